@@ -37,9 +37,8 @@ type BatchRef struct {
 
 // ParseRef returns the reference to the caller's batch with the given id.
 func (h Batches) ParseRef(ctx context.Context, id string) (BatchRef, error) {
-	tenant, noTenant := h.server.CallerTenant(ctx)
-	known, badEpochs := EpochsOf(ctx)
-	return BatchRef{tenant, id, known}, cmp.Or(noTenant, badEpochs, cell.CheckID("batch_id", id))
+	tenant, known, badCaller := h.server.CallerLanes(ctx)
+	return BatchRef{tenant, id, known}, cmp.Or(badCaller, cell.CheckID("batch_id", id))
 }
 
 // absentBatchError means that neither of the tenant's lanes has the batch here. It wraps the result
@@ -109,12 +108,7 @@ func (h Batches) read(ctx context.Context, n BatchRef) (m *pb.Batch, err error) 
 // BatchTo converts a batch for the API.
 func BatchTo(l *engine.Lane, b *engine.Batch) *pb.Batch {
 	running := min(l.Running(b.ID), b.Live())
-	next := func(when engine.When) string {
-		if id := b.Next[when].Job; id != (cell.JobID{}) {
-			return id.String()
-		}
-		return ""
-	}
+	next := func(when engine.When) string { return optionalID(b.Next[when].Job) }
 	m := &pb.Batch{
 		Id: b.ID, Class: wire.Class(l.ID.Class), Retention: wire.Duration(b.Retention),
 		CreateTime: wire.Time(b.Created), CloseTime: wire.Time(b.Closed), FinishTime: wire.Time(b.Finished),
@@ -319,11 +313,10 @@ func (h Batches) ListBatches(
 	ctx context.Context, req *pb.ListBatchesRequest,
 ) (*pb.ListBatchesResponse, error) {
 	s := h.server
-	tenant, noTenant := s.CallerTenant(ctx)
-	known, badEpochs := EpochsOf(ctx)
+	tenant, known, badCaller := s.CallerLanes(ctx)
 	class, badClass := wire.ParseClass("class", req.GetClass())
 	size, badSize := admit.Page("page_size", req.GetPageSize())
-	if err := cmp.Or(noTenant, badEpochs, badClass, badSize); err != nil {
+	if err := cmp.Or(badCaller, badClass, badSize); err != nil {
 		return nil, s.Fail(ctx, err)
 	}
 	resp := &pb.ListBatchesResponse{NextPageToken: req.GetPageToken()}
@@ -362,7 +355,13 @@ func (h Batches) WaitBatch(
 	if err := cmp.Or(badName, badTimeout, tooLong); err != nil {
 		return nil, s.Fail(ctx, err)
 	}
-	if err := h.await(ctx, n, timeout); err != nil {
+	pending := func(v replica.View) *engine.Lane {
+		if l, b, err := FindBatch(v, n); err == nil && b.Finished == 0 {
+			return l
+		}
+		return nil
+	}
+	if err := s.await(ctx, batchWaitID(n.ID), newWatcher(false), timeout, pending); err != nil {
 		return nil, s.Fail(ctx, err)
 	}
 	m, err := h.read(ctx, n)
@@ -377,20 +376,4 @@ func (h Batches) WaitBatch(
 func batchWaitID(id string) cell.JobID {
 	sum := sha256.Sum256([]byte(id))
 	return cell.JobID(sum[:16])
-}
-
-// await is Jobs.await for a batch.
-func (h Batches) await(ctx context.Context, n BatchRef, timeout time.Duration) error {
-	s, w, id := h.server, newWatcher(false), batchWaitID(n.ID)
-	var lane cell.Lane
-	s.replica.Update(func(v replica.View) {
-		if l, b, err := FindBatch(v, n); err == nil && b.Finished == 0 && v.Leader != nil {
-			lane = l.ID
-			s.waiters.add(lane, id, w)
-		}
-	})
-	if lane == (cell.Lane{}) {
-		return nil // the caller's read of the batch reports the reason
-	}
-	return s.waitFor(ctx, lane, id, w, timeout)
 }

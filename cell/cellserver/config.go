@@ -66,11 +66,7 @@ func DefaultConfig(name string) Config {
 
 // Validate returns all of c's errors joined, or nil.
 func (c Config) Validate() error {
-	var errs []error
-	if err := cell.CheckID("cell", c.Cell); err != nil {
-		errs = append(errs, err)
-	}
-	errs = append(errs, c.Schedules.validate())
+	errs := []error{cell.CheckID("cell", c.Cell), c.Schedules.validate()}
 	if c.Caller == nil {
 		errs = append(errs, errors.New(
 			"caller is missing: configure how requests are authenticated"))

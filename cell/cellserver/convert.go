@@ -74,25 +74,18 @@ func specOf(now cell.Instant, job *fairleadv1.JobSpec, s *admit.Job, buf []byte)
 	if s.Deadline, err = wire.ParseTime("deadline", job.GetDeadline()); err != nil {
 		return err
 	}
-	for _, d := range []struct {
-		field string
-		from  *durationpb.Duration
-		to    *time.Duration
-	}{
-		{"execution_timeout", job.GetExecutionTimeout(), &s.ExecutionTimeout},
-		{"retention", job.GetRetention(), &s.Retention},
-		{"retry.delay_min", job.GetRetry().GetDelayMin(), &s.Retry.DelayMin},
-		{"retry.delay_max", job.GetRetry().GetDelayMax(), &s.Retry.DelayMax},
-	} {
-		if *d.to, err = wire.ParseDuration(d.field, d.from); err != nil {
-			return err
+	duration := func(field string, m *durationpb.Duration) (d time.Duration) {
+		if err == nil {
+			d, err = wire.ParseDuration(field, m)
 		}
+		return d
 	}
-	delay, err := wire.ParseDuration("delay", job.GetDelay())
-	if err != nil {
-		return err
-	}
-	after, err := wire.ParseDuration("deadline_after", job.GetDeadlineAfter())
+	s.ExecutionTimeout = duration("execution_timeout", job.GetExecutionTimeout())
+	s.Retention = duration("retention", job.GetRetention())
+	s.Retry.DelayMin = duration("retry.delay_min", job.GetRetry().GetDelayMin())
+	s.Retry.DelayMax = duration("retry.delay_max", job.GetRetry().GetDelayMax())
+	delay := duration("delay", job.GetDelay())
+	after := duration("deadline_after", job.GetDeadlineAfter())
 	if err != nil {
 		return err
 	}

@@ -18,15 +18,7 @@ import (
 func (h Jobs) ExplainJob(
 	ctx context.Context, req *fairleadv1.ExplainJobRequest,
 ) (*fairleadv1.ExplainJobResponse, error) {
-	var resp *fairleadv1.ExplainJobResponse
-	err := h.server.replica.Read(ctx, func() (err error) {
-		resp, err = h.explain(ctx, req)
-		return err
-	})
-	if err != nil {
-		return nil, h.server.Fail(ctx, err)
-	}
-	return resp, nil
+	return ServeRead(ctx, h.server, req, h.explain)
 }
 
 func (h Jobs) explain(

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"time"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/admit"
@@ -36,6 +35,13 @@ func (s *Server) CallerTenant(ctx context.Context) (cell.TenantID, error) {
 		return "", errNoCaller
 	}
 	return c.Tenant, s.predecessors.check(c)
+}
+
+// CallerLanes returns the caller's tenant, and the epochs that the gateway knows for its lanes.
+func (s *Server) CallerLanes(ctx context.Context) (cell.TenantID, leader.Epochs, error) {
+	tenant, noTenant := s.CallerTenant(ctx)
+	known, badEpochs := EpochsOf(ctx)
+	return tenant, known, cmp.Or(noTenant, badEpochs)
 }
 
 // Submit accepts one job.
@@ -101,11 +107,7 @@ func (h Jobs) submit(
 	ctx context.Context, call *leader.Submit, jobs []*fairleadv1.JobSpec, prefix func(int) string,
 ) ([]engine.Result, error) {
 	s := h.server
-	tenant, err := s.CallerTenant(ctx)
-	if err != nil {
-		return nil, err
-	}
-	known, err := EpochsOf(ctx)
+	tenant, known, err := s.CallerLanes(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -271,10 +273,9 @@ type jobRef struct {
 }
 
 func (h Jobs) parseRef(ctx context.Context, text string) (jobRef, error) {
-	tenant, noTenant := h.server.CallerTenant(ctx)
-	known, badEpochs := EpochsOf(ctx)
+	tenant, known, badCaller := h.server.CallerLanes(ctx)
 	id, badID := cell.ParseJobID("job_id", text)
-	return jobRef{tenant, id, known}, cmp.Or(noTenant, badEpochs, badID)
+	return jobRef{tenant, id, known}, cmp.Or(badCaller, badID)
 }
 
 // CancelJob cancels a job.
@@ -356,7 +357,15 @@ func (h Jobs) WaitJob(
 	if err := cmp.Or(badJob, badTimeout, tooLong); err != nil {
 		return nil, s.Fail(ctx, err)
 	}
-	if err := h.await(ctx, n, req.FailedAttempts, timeout); err != nil {
+	failed := req.FailedAttempts // if set, a further failed attempt also ends the wait
+	pending := func(v replica.View) *engine.Lane {
+		j, err := findJob(v, n)
+		if err != nil || j.State.Ended() || failed != nil && j.Failed > *failed {
+			return nil
+		}
+		return j.Lane
+	}
+	if err := s.await(ctx, n.id, newWatcher(failed != nil), timeout, pending); err != nil {
 		return nil, s.Fail(ctx, err)
 	}
 	job, err := h.read(ctx, req.GetJobId(), false)
@@ -365,24 +374,4 @@ func (h Jobs) WaitJob(
 	}
 	// The API uses the engine's numbers.
 	return &fairleadv1.WaitJobResponse{Job: job, Done: engine.JobState(job.GetState()).Ended()}, nil
-}
-
-// await returns when the job has finished, or has more than *failed failed attempts if failed is
-// not nil. It also returns when the timeout expires, the cell stops, or the job is not served here.
-// It returns an error only if ctx is done.
-func (h Jobs) await(ctx context.Context, n jobRef, failed *int32, timeout time.Duration) error {
-	w := newWatcher(failed != nil)
-	var lane cell.Lane
-	h.server.replica.Update(func(v replica.View) {
-		j, err := findJob(v, n)
-		if err != nil || j.State.Ended() || failed != nil && j.Failed > *failed || v.Leader == nil {
-			return
-		}
-		lane = j.Lane.ID
-		h.server.waiters.add(lane, n.id, w)
-	})
-	if lane == (cell.Lane{}) {
-		return nil // the caller's read of the job reports the reason
-	}
-	return h.server.waitFor(ctx, lane, n.id, w, timeout)
 }

@@ -1,6 +1,7 @@
 package cellserver
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/fairlead/fairlead/cell"
@@ -86,10 +87,7 @@ func (s *Server) orphanError(v replica.View, worker cell.TenantID, id cell.JobID
 func (h Workers) unknownJobError(unknown error, worker cell.TenantID, id cell.JobID) error {
 	s := h.server
 	return replica.Query(s.replica, func(v replica.View) error {
-		if err := s.orphanError(v, worker, id); err != nil {
-			return err
-		}
-		return unknown
+		return cmp.Or(s.orphanError(v, worker, id), unknown)
 	})
 }
 

@@ -13,40 +13,32 @@ import (
 func (h Jobs) RunJobNow(
 	ctx context.Context, req *pb.RunJobNowRequest,
 ) (*pb.RunJobNowResponse, error) {
-	resp, err := h.runNow(ctx, req.GetJobId())
+	n, err := h.parseRef(ctx, req.GetJobId())
 	if err != nil {
 		return nil, h.server.Fail(ctx, err)
-	}
-	return resp, nil
-}
-
-func (h Jobs) runNow(ctx context.Context, id string) (*pb.RunJobNowResponse, error) {
-	n, err := h.parseRef(ctx, id)
-	if err != nil {
-		return nil, err
 	}
 	x := &leader.Bulk{
 		Tenant: n.tenant, Action: leader.ActionRunNow, Jobs: []cell.JobID{n.id}, Epochs: n.known,
 		States: []engine.JobState{engine.Delayed},
 	}
 	if err := h.server.replica.Do(ctx, &leader.Call{Bulk: x}); err != nil {
-		return nil, err
+		return nil, h.server.Fail(ctx, err)
 	}
 	result := x.Results[0]
 	if result.Err != nil {
-		return nil, h.server.withRedirect(result.Err, n.tenant)
+		return nil, h.server.Fail(ctx, h.server.withRedirect(result.Err, n.tenant))
 	}
 	// The read confirms leadership, and reports a job that is missing or in another cell.
-	job, err := h.read(ctx, id, false)
+	job, err := h.read(ctx, req.GetJobId(), false)
 	if err != nil {
-		return nil, err
+		return nil, h.server.Fail(ctx, err)
 	}
 	if state := engine.JobState(job.GetState()); result.Duplicate && state.Ended() {
 		asked := "run now: retry it instead"
 		if successor := job.GetReplacedByJobId(); successor != "" {
 			asked = "run now: it was replaced by " + successor
 		}
-		return nil, &engine.StateError{JobID: n.id, State: state, Asked: asked}
+		return nil, h.server.Fail(ctx, &engine.StateError{JobID: n.id, State: state, Asked: asked})
 	}
 	return &pb.RunJobNowResponse{Job: job, Changed: !result.Duplicate}, nil
 }

@@ -149,3 +149,17 @@ func (s *Server) forget(id cell.TenantID) {
 		(*onErase)(id)
 	}
 }
+
+// ServeRead answers a request with a linearizable read. Its error is an API error.
+func ServeRead[Req, Resp any](
+	ctx context.Context, s *Server, req Req, read func(context.Context, Req) (*Resp, error),
+) (resp *Resp, err error) {
+	err = s.replica.Read(ctx, func() (err error) {
+		resp, err = read(ctx, req)
+		return err
+	})
+	if err != nil {
+		return nil, s.Fail(ctx, err)
+	}
+	return resp, nil
+}

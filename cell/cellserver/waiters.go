@@ -120,16 +120,27 @@ func (s *Server) wakeFailureWatchers(v replica.View, entry *engine.Entry, a *eng
 	}
 }
 
-// waitFor waits until a registered watcher is woken, the timeout expires or ctx is done.
-func (s *Server) waitFor(
-	ctx context.Context, lane cell.Lane, id cell.JobID, w *watcher, timeout time.Duration,
+// await waits until w is woken for a job or a batch, the timeout expires, the lane leaves or the
+// cell stops. pending returns the lane, or nil if there is nothing to wait for. await returns an
+// error only if ctx is done: the caller's next read reports anything else.
+func (s *Server) await(
+	ctx context.Context, id cell.JobID, w *watcher, timeout time.Duration,
+	pending func(replica.View) *engine.Lane,
 ) error {
-	timer := time.NewTimer(timeout)
-	defer timer.Stop()
+	var lane cell.Lane
+	s.replica.Update(func(v replica.View) {
+		if l := pending(v); l != nil && v.Leader != nil {
+			lane = l.ID
+			s.waiters.add(lane, id, w)
+		}
+	})
+	if lane == (cell.Lane{}) {
+		return nil
+	}
 	select {
 	case <-w.done:
 		return nil
-	case <-timer.C:
+	case <-time.After(timeout):
 	case <-ctx.Done():
 	}
 	s.replica.Update(func(replica.View) { s.waiters.remove(lane, id, w) })

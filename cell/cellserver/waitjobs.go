@@ -29,12 +29,11 @@ func (h Jobs) WaitJobs(
 	ctx context.Context, req *fairleadv1.WaitJobsRequest,
 ) (*fairleadv1.WaitJobsResponse, error) {
 	s := h.server
-	tenant, noTenant := s.CallerTenant(ctx)
-	known, badEpochs := EpochsOf(ctx)
+	tenant, known, badCaller := s.CallerLanes(ctx)
 	timeout, badTimeout := wire.ParseDuration("timeout", req.GetTimeout())
 	timeout, tooLong := admit.Wait("timeout", timeout, admit.WaitMax)
 	tooMany := admit.WaitJobs("job_ids", len(req.GetJobIds()))
-	if err := cmp.Or(noTenant, badEpochs, badTimeout, tooLong, tooMany); err != nil {
+	if err := cmp.Or(badCaller, badTimeout, tooLong, tooMany); err != nil {
 		return nil, s.Fail(ctx, err)
 	}
 	var jobs []awaited

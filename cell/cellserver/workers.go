@@ -66,18 +66,12 @@ func (h Workers) parsePoll(ctx context.Context, req *fairleadv1.LeaseRequest) (*
 		ReportSequence: req.GetReportSequence(), Want: int(req.GetMaxJobs()),
 		Floating: req.GetFloating(), Leaving: req.GetLeaving(),
 	}
-	if p.Slots == 0 {
-		p.Slots = max(1, int64(req.GetMaxJobs()))
-	}
-	if p.Want == 0 {
-		p.Want = int(p.Slots + p.Prefetch)
-	}
+	p.Slots = cmp.Or(p.Slots, max(1, int64(req.GetMaxJobs())))
+	p.Want = cmp.Or(p.Want, int(p.Slots+p.Prefetch))
 	if p.Session.Name == "" {
 		p.Session.Name = uuid.NewString()
 	}
-	if p.Worker == "" {
-		p.Worker = p.Session.Name
-	}
+	p.Worker = cmp.Or(p.Worker, p.Session.Name)
 	group, badGroup := cell.CheckWorkerGroup("group", int64(req.GetGroup()))
 	held, badHeld := refsOf("held", req.GetHeld())
 	p.Group, p.Held = group, held

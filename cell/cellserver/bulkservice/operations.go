@@ -199,8 +199,7 @@ func bulkPlan(spec *pb.BulkSpec) (leader.Action, filter, error) {
 		pb.BulkAction_BULK_ACTION_RUN_NOW:    leader.ActionRunNow,
 	}[spec.GetAction()]
 	wrong := func(field, remedy, format string, args ...any) (leader.Action, filter, error) {
-		problem := fmt.Sprintf(format, args...)
-		return 0, filter{}, &cell.FieldError{Field: field, Problem: problem, Remedy: remedy}
+		return 0, filter{}, cell.Invalidf(field, remedy, format, args...)
 	}
 	switch p := spec.GetPriority(); {
 	case !known:

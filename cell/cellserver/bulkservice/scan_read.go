@@ -33,35 +33,25 @@ const (
 func (s *Service) ScanCell(
 	ctx context.Context, req *pb.ScanCellRequest,
 ) (*pb.ScanCellResponse, error) {
-	resp := &pb.ScanCellResponse{}
-	err := s.replica.Read(ctx, func() error {
-		w, err := s.newScan(req.GetResume())
-		if err != nil {
-			return err
-		}
-		if err := w.read(ctx, req, resp); err != nil {
-			return err
-		}
-		resp.Progress = w.progress()
-		return nil
-	})
-	if err != nil {
-		return nil, s.server.Fail(ctx, err)
-	}
-	return resp, nil
+	return cellserver.ServeRead(ctx, s.server, req, s.scanCell)
 }
 
-func (w *scan) read(ctx context.Context, req *pb.ScanCellRequest, resp *pb.ScanCellResponse) error {
-	f, err := scanFilter(req)
+func (s *Service) scanCell(
+	ctx context.Context, req *pb.ScanCellRequest,
+) (*pb.ScanCellResponse, error) {
+	w, badResume := s.newScan(req.GetResume())
+	f, badFilter := scanFilter(req)
+	err := cmp.Or(badResume, badFilter)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	f.at = w.service.replica.Now()
+	f.at = s.replica.Now()
 	limit := int(req.GetLimit())
 	if limit < 1 || limit > scanLimitMax {
-		return cell.Invalidf("limit", "use several pages",
+		return nil, cell.Invalidf("limit", "use several pages",
 			"is %d, outside 1 to %d", limit, scanLimitMax)
 	}
+	resp := &pb.ScanCellResponse{}
 	after := cell.TenantID(req.GetAfterTenant())
 	switch req.GetKind() { //nolint:exhaustive // the default rejects an unspecified kind
 	case pb.ScanKind_SCAN_KIND_JOBS:
@@ -82,7 +72,8 @@ func (w *scan) read(ctx context.Context, req *pb.ScanCellRequest, resp *pb.ScanC
 	default:
 		err = cell.Invalidf("kind", "use a ScanKind", "is missing or unknown")
 	}
-	return err
+	resp.Progress = w.progress()
+	return resp, err
 }
 
 func scanFilter(req *pb.ScanCellRequest) (filter, error) {

@@ -1,6 +1,7 @@
 package bulkservice
 
 import (
+	"cmp"
 	"context"
 	"encoding/base64"
 	"encoding/binary"
@@ -32,10 +33,7 @@ func (p walkPosition) token() string {
 
 // parseWalkPosition parses a token. An empty token starts at the filter's first class.
 func parseWalkPosition(text string, f *filter) (walkPosition, error) {
-	p := walkPosition{class: cell.ClassInteractive}
-	if f.class != 0 {
-		p.class = f.class
-	}
+	p := walkPosition{class: cmp.Or(f.class, cell.ClassInteractive)}
 	if text == "" {
 		return p, nil
 	}
@@ -80,16 +78,11 @@ type walk struct {
 }
 
 func (s *Service) newWalk(ctx context.Context, f filter, token string) (*walk, error) {
-	w := &walk{filter: f, service: s, scanMax: bulkScanMax}
-	var err error
-	if w.tenant, err = s.server.CallerTenant(ctx); err != nil {
-		return nil, err
-	}
-	if w.known, err = cellserver.EpochsOf(ctx); err != nil {
-		return nil, err
-	}
-	w.walkPosition, err = parseWalkPosition(token, &w.filter)
-	return w, err
+	tenant, known, badCaller := s.server.CallerLanes(ctx)
+	at, badToken := parseWalkPosition(token, &f)
+	return &walk{
+		filter: f, walkPosition: at, service: s, tenant: tenant, known: known, scanMax: bulkScanMax,
+	}, cmp.Or(badCaller, badToken)
 }
 
 // next calls take for each matching job until take returns false, the lane ends or scanMax is

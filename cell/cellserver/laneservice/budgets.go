@@ -33,7 +33,7 @@ func (h Tenancy) ShareBudgets(
 			Id: string(call.Shares[i].ID), Used: u.Used, PacePercent: int32(u.PacePercent),
 			JobsWaiting: u.Jobs, TenantsWaiting: u.Tenants, NextUnits: u.NextUnits,
 			Weight: int64(u.Weight), Reserved: u.Reserved, Kept: u.Kept,
-			Stops:   stopsMessage(u.Stops),
+			Stops:   wire.Each(u.Stops, stopTo),
 			Holders: convert.BudgetHoldersTo(u.Holders, func(cell.TenantID) bool { return true }),
 		})
 	}
@@ -63,13 +63,9 @@ func budgetsOf(req *pb.ShareBudgetsRequest) (*leader.Budgets, error) {
 	return call, nil
 }
 
-// stopsMessage converts the stops of one budget to messages.
-func stopsMessage(stops []budget.Stop) (all []*pb.BudgetStop) {
-	for _, s := range stops {
-		all = append(all, &pb.BudgetStop{
-			Reason: pb.BudgetStopReason(s.Reason), Tenant: string(s.Tenant), Key: s.Key,
-			NextTime: wire.Time(s.Until),
-		})
+func stopTo(s budget.Stop) *pb.BudgetStop {
+	return &pb.BudgetStop{
+		Reason: pb.BudgetStopReason(s.Reason), Tenant: string(s.Tenant), Key: s.Key,
+		NextTime: wire.Time(s.Until),
 	}
-	return all
 }

@@ -18,37 +18,28 @@ import (
 func (h Lanes) ExportLane(
 	ctx context.Context, req *fairleadv1.ExportLaneRequest,
 ) (*fairleadv1.ExportLaneResponse, error) {
-	resp, err := h.service.export(ctx, req)
-	if err != nil {
-		return nil, h.service.server.Fail(ctx, err)
-	}
-	resp.Answers, resp.AnswersSlow = h.service.replica.Stats().SlowResponses(req.GetAnswersSeen(),
-		req.GetSlowAfter().AsDuration())
-	return resp, nil
-}
-
-func (s *Service) export(
-	ctx context.Context, req *fairleadv1.ExportLaneRequest,
-) (*fairleadv1.ExportLaneResponse, error) {
-	m, err := parseLaneRef(req)
-	if err != nil {
-		return nil, err
-	}
-	most, err := intInRange("bytes_max", req.GetBytesMax(), exportBytesDefault, exportBytesMax)
-	if err != nil {
-		return nil, err
+	s := h.service
+	m, badLane := parseLaneRef(req)
+	most, badMax := intInRange("bytes_max", req.GetBytesMax(), exportBytesDefault, exportBytesMax)
+	if err := cmp.Or(badLane, badMax); err != nil {
+		return nil, s.server.Fail(ctx, err)
 	}
 	resp := &fairleadv1.ExportLaneResponse{}
 	next := cursorOf(req.GetCursor())
 	var records engine.Chunk
-	err = s.replica.Scan(ctx, func(v replica.View) (bool, error) {
+	err := s.replica.Scan(ctx, func(v replica.View) (bool, error) {
 		return exportPiece(v, m, &next, most, &records, resp)
 	})
+	if err == nil {
+		err = s.replica.Fill(records)
+	}
 	if err != nil {
-		return nil, err
+		return nil, s.server.Fail(ctx, err)
 	}
 	resp.Records = records.Bytes
-	return resp, s.replica.Fill(records)
+	resp.Answers, resp.AnswersSlow = s.replica.Stats().SlowResponses(req.GetAnswersSeen(),
+		req.GetSlowAfter().AsDuration())
+	return resp, nil
 }
 
 // exportPiece adds one step's records after next to records, advances next and updates resp. It
@@ -166,7 +157,7 @@ func (h Lanes) ImportLane(
 func (h Lanes) DigestLane(
 	ctx context.Context, req *fairleadv1.DigestLaneRequest,
 ) (*fairleadv1.DigestLaneResponse, error) {
-	return serveRead(ctx, h.service, req, h.service.digest)
+	return cellserver.ServeRead(ctx, h.service.server, req, h.service.digest)
 }
 
 func (s *Service) digest(

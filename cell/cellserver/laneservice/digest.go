@@ -121,8 +121,6 @@ func (v *digestWorker) done(lane cell.Lane) {
 
 // runDigestWorker does the requested background work until ctx is done.
 func (s *Service) runDigestWorker(ctx context.Context) {
-	rest := time.NewTimer(0)
-	defer rest.Stop()
 	for {
 		lane, tenant, ok := s.digests.next()
 		if !ok {
@@ -139,9 +137,8 @@ func (s *Service) runDigestWorker(ctx context.Context) {
 		} else if s.advanceDigest(lane) {
 			s.digests.done(lane)
 		}
-		rest.Reset(digestPauseRatio * time.Since(began))
 		select {
-		case <-rest.C:
+		case <-time.After(digestPauseRatio * time.Since(began)):
 		case <-ctx.Done():
 			return
 		}

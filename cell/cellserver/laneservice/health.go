@@ -102,10 +102,8 @@ func (h health) measured(state *engine.State, id cell.JobID) (*engine.Job, *lane
 // state is shared.
 func healthOf(state *engine.State) health {
 	h, now := health{}, state.Time()
-	for i := range state.TenantCount() {
-		for _, c := range cell.Classes() {
-			h.follow(state.TenantAt(i).Lane(c), now, now)
-		}
+	for i := range state.LaneCount() {
+		h.follow(state.LaneAt(i), now, now)
 	}
 	return h
 }
@@ -195,23 +193,15 @@ func (m *laneHealth) grant(now cell.Instant, j *engine.Job) {
 // end records the end of an attempt. A released or preempted attempt counts as neither success nor
 // failure.
 func (m *laneHealth) end(now cell.Instant, kind engine.OutcomeKind) {
-	if m.closed {
-		return
-	}
-	bad := false
-	switch kind {
-	case engine.OutcomeSuccess:
-	case engine.OutcomeFailure, engine.OutcomeFatal, engine.OutcomeLoss, engine.OutcomeCrash:
-		bad = true
-	case engine.OutcomeNone, engine.OutcomeRelease, engine.OutcomePreempt:
-		return
-	default:
+	failed := kind == engine.OutcomeFailure || kind == engine.OutcomeFatal ||
+		kind == engine.OutcomeLoss || kind == engine.OutcomeCrash
+	if m.closed || !failed && kind != engine.OutcomeSuccess {
 		return
 	}
 	m.roll(now)
 	c := m.present()
 	c.ended++
-	if bad {
+	if failed {
 		c.failed++
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/cellserver"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/replica"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -15,7 +16,7 @@ import (
 func (h Tenancy) ListLanes(
 	ctx context.Context, req *fairleadv1.ListLanesRequest,
 ) (*fairleadv1.ListLanesResponse, error) {
-	return serveRead(ctx, h.service, req, h.listLanes)
+	return cellserver.ServeRead(ctx, h.service.server, req, h.listLanes)
 }
 
 func (h Tenancy) listLanes(

@@ -58,7 +58,6 @@ func (h Lanes) GetLanes(
 			return replica.ErrNotLeading
 		}
 		resp.Index, resp.Time = v.State.Index(), wire.Time(s.replica.Now())
-		resp.Lanes = nil
 		if t := v.State.Tenant(tenant); t != nil {
 			resp.PolicyEpoch = uint64(t.Policy.Epoch)
 			for _, c := range cell.Classes() {
@@ -208,10 +207,7 @@ func intInRange(field string, n, otherwise, most int32) (int, error) {
 		return 0, cell.Invalidf(field, "use a value in that range, or none",
 			"is %d, outside 1 to %d", n, most)
 	}
-	if n == 0 {
-		n = otherwise
-	}
-	return int(n), nil
+	return int(cmp.Or(n, otherwise)), nil
 }
 
 // logStep logs one step of a lane's migration. The only error that comes with a result is

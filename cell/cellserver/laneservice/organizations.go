@@ -20,17 +20,16 @@ func (h Tenancy) MeasureOrganizations(
 			"has %d entries, but the limit is %d", n, PoliciesMax))
 	}
 	resp := &pb.MeasureOrganizationsResponse{}
-	measure := func(v replica.View) (more bool, err error) {
+	err := s.replica.ReadView(ctx, func(v replica.View) error {
 		if v.Leader == nil {
-			return false, replica.ErrNotLeading
+			return replica.ErrNotLeading
 		}
-		resp.Uses = nil
 		for _, id := range req.GetOrganizations() {
 			resp.Uses = append(resp.Uses, organizationUse(v, cell.OrganizationID(id), s.replica.Now()))
 		}
-		return false, nil
-	}
-	if err := s.replica.Read(ctx, func() error { return s.replica.Scan(ctx, measure) }); err != nil {
+		return nil
+	})
+	if err != nil {
 		return nil, s.server.Fail(ctx, err)
 	}
 	return resp, nil

@@ -16,7 +16,6 @@ import (
 type Service struct {
 	server    *cellserver.Server
 	replica   *replica.Replica
-	cfg       *cellserver.Config
 	schedules ScheduleChecker
 
 	// The cell's lock guards health and charges.
@@ -37,7 +36,7 @@ type ScheduleChecker interface {
 // New returns the service. The caller must add its Hooks to the server's replica.
 func New(server *cellserver.Server, schedules ScheduleChecker) *Service {
 	return &Service{
-		server: server, replica: server.Replica(), cfg: server.Config(),
+		server: server, replica: server.Replica(),
 		schedules: schedules, health: health{}, charges: charges{}, digests: newDigestWorker(),
 		configureOrder: configureOrder{lock: semaphore.NewWeighted(1)},
 	}
@@ -80,18 +79,4 @@ func (s *Service) restoring(state *engine.State) (install func()) {
 		s.health = restored
 		s.digests.forgetAll()
 	}
-}
-
-// serveRead answers a request with a linearizable read. Its error is an API error.
-func serveRead[Req, Resp any](
-	ctx context.Context, s *Service, req Req, read func(context.Context, Req) (*Resp, error),
-) (resp *Resp, err error) {
-	err = s.replica.Read(ctx, func() (err error) {
-		resp, err = read(ctx, req)
-		return err
-	})
-	if err != nil {
-		return nil, s.server.Fail(ctx, err)
-	}
-	return resp, nil
 }

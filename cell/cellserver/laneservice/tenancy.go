@@ -45,10 +45,7 @@ func (h Tenancy) Configure(
 		return nil, s.server.Fail(ctx, cell.Invalidf("tenants", "use several calls",
 			"has %d entries including organizations, but the limit is %d", n, PoliciesMax))
 	}
-	organizations := make([]tenancy.OrganizationPolicy, 0, len(req.GetOrganizations()))
-	for _, m := range req.GetOrganizations() {
-		organizations = append(organizations, organizationOf(m))
-	}
+	organizations := wire.Each(req.GetOrganizations(), organizationOf)
 	tenants := make([]tenancy.TenantPolicy, 0, len(req.GetTenants()))
 	for i, m := range req.GetTenants() {
 		t, err := wire.ParsePolicy(fmt.Sprintf("tenants[%d]", i), m)
@@ -83,7 +80,7 @@ func organizationOf(m *fairleadv1.OrganizationPromise) tenancy.OrganizationPolic
 func (h Tenancy) MeasureDemand(
 	ctx context.Context, req *fairleadv1.MeasureDemandRequest,
 ) (*fairleadv1.MeasureDemandResponse, error) {
-	return serveRead(ctx, h.service, req, h.measure)
+	return cellserver.ServeRead(ctx, h.service.server, req, h.measure)
 }
 
 func (h Tenancy) measure(

@@ -5,6 +5,7 @@ import (
 	"github.com/fairlead/fairlead/cell/measure"
 	"github.com/fairlead/fairlead/cell/replica"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/wire"
 )
 
 // leavingTenantsMax limits the tenants whose short jobs one response describes.
@@ -71,9 +72,7 @@ func workerDemand(v replica.View, now cell.Instant) *pb.WorkerDemand {
 	}
 	for _, p := range v.Leader.PinnedSlots(now) {
 		pinned := &pb.PinnedSlots{Interactive: p.Classes[0], Batch: p.Classes[1], Slots: p.Slots}
-		for _, op := range p.Operations {
-			pinned.Operations = append(pinned.Operations, string(op))
-		}
+		pinned.Operations = wire.Strings(p.Operations)
 		m.Pinned = append(m.Pinned, pinned)
 	}
 	return m

@@ -21,11 +21,31 @@ import (
 func (h Status) CaptureTrace(
 	ctx context.Context, req *pb.CaptureTraceRequest,
 ) (*pb.CaptureTraceResponse, error) {
-	resp, err := h.service.capture(ctx, req)
-	if err != nil {
-		return nil, h.service.server.Fail(ctx, err)
+	s := h.service
+	c := capture{service: s, resp: &pb.CaptureTraceResponse{}}
+	var badSize, badFrom, badTo, err error
+	c.size, badSize = admit.Page("page_size", cmp.Or(req.GetPageSize(), admit.PageMax))
+	c.from, badFrom = wire.ParseTime("from", req.GetFrom())
+	c.to, badTo = wire.ParseTime("to", req.GetTo())
+	if err := cmp.Or(badSize, badFrom, badTo); err != nil {
+		return nil, s.server.Fail(ctx, err)
 	}
-	return resp, nil
+	if c.to != 0 && c.to <= c.from {
+		return nil, s.server.Fail(ctx, cell.Invalidf("to", "give a later time, or none",
+			"is %v, not after from", c.to.Time()))
+	}
+	if c.last, err = convert.ParsePageToken(req.GetPageToken()); err != nil {
+		return nil, s.server.Fail(ctx, err)
+	}
+	for _, step := range []func(replica.View) (more bool, err error){c.find, c.take} {
+		if err := s.replica.Scan(ctx, step); err != nil {
+			return nil, s.server.Fail(ctx, err)
+		}
+	}
+	if c.truncated {
+		c.resp.NextPageToken = convert.PageToken(c.last)
+	}
+	return c.resp, nil
 }
 
 const (
@@ -37,35 +57,6 @@ const (
 	// be short, with a token to continue.
 	captureScanMax = 20_000
 )
-
-func (s *Service) capture(
-	ctx context.Context, req *pb.CaptureTraceRequest,
-) (*pb.CaptureTraceResponse, error) {
-	c := capture{service: s, resp: &pb.CaptureTraceResponse{}}
-	var badSize, badFrom, badTo, err error
-	c.size, badSize = admit.Page("page_size", cmp.Or(req.GetPageSize(), admit.PageMax))
-	c.from, badFrom = wire.ParseTime("from", req.GetFrom())
-	c.to, badTo = wire.ParseTime("to", req.GetTo())
-	if err := cmp.Or(badSize, badFrom, badTo); err != nil {
-		return nil, err
-	}
-	if c.to != 0 && c.to <= c.from {
-		return nil, cell.Invalidf("to", "give a later time, or none",
-			"is %v, not after from", c.to.Time())
-	}
-	if c.last, err = convert.ParsePageToken(req.GetPageToken()); err != nil {
-		return nil, err
-	}
-	for _, step := range []func(replica.View) (more bool, err error){c.find, c.take} {
-		if err := s.replica.Scan(ctx, step); err != nil {
-			return nil, err
-		}
-	}
-	if c.truncated {
-		c.resp.NextPageToken = convert.PageToken(c.last)
-	}
-	return c.resp, nil
-}
 
 // capture builds a page by merging the lanes' job lists in order of acceptance. It holds the cell's
 // lock in short steps. Changes between steps are harmless: lists grow only at their ends, and
@@ -166,8 +157,10 @@ func (s *Service) record(j *engine.Job) *pb.TraceRecord {
 		Arrival: wire.Time(j.Created), Start: wire.Time(j.LeasedAt),
 		Cost: int64(j.Charged), DeclaredCost: int64(j.Spec.Cost), State: convert.StateTo(j.State),
 		Deadline: wire.Time(j.Spec.Deadline),
+		Priority: j.Spec.Priority, Preemptible: j.Spec.Preemptible, Sidelined: j.Spec.Sidelined,
 	}
-	captureScheduling(m, &j.Spec.Scheduling)
+	// A trace has no space for the keys that the cell adds to a full set.
+	m.ConcurrencyKeys = convert.KeysTo(j.Spec.Keys[:min(len(j.Spec.Keys), cell.ConcurrencyKeysMax)])
 	if j.State.Ended() {
 		m.Finish = wire.Time(j.Finished)
 		if ran := s.runTime(j); ran > 0 {
@@ -189,12 +182,4 @@ func (s *Service) runTime(j *engine.Job) time.Duration {
 	default:
 		return j.Ran
 	}
-}
-
-// captureScheduling copies a job's scheduling options into its trace record.
-func captureScheduling(m *pb.TraceRecord, s *cell.Scheduling) {
-	m.Priority, m.Preemptible = s.Priority, s.Preemptible
-	// A trace has no space for the keys that the cell adds to a full set.
-	m.ConcurrencyKeys = convert.KeysTo(s.Keys[:min(len(s.Keys), cell.ConcurrencyKeysMax)])
-	m.Sidelined = s.Sidelined
 }

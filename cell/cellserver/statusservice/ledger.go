@@ -24,8 +24,8 @@ func (h Ledger) GetLedger(
 	ctx context.Context, req *pb.GetLedgerRequest,
 ) (*pb.GetLedgerResponse, error) {
 	s, resp := h.service, &pb.GetLedgerResponse{}
-	err := s.replica.Read(ctx, func() (err error) {
-		resp.Setup, err = s.setup()
+	err := s.replica.ReadView(ctx, func(v replica.View) (err error) {
+		resp.Setup, err = s.setup(v)
 		return err
 	})
 	switch {
@@ -44,25 +44,23 @@ func (h Ledger) GetLedger(
 	return resp, nil
 }
 
-func (s *Service) setup() (*pb.CellSetup, error) {
-	return replica.Query2(s.replica, func(v replica.View) (*pb.CellSetup, error) {
-		if v.Leader == nil {
-			return nil, replica.ErrNotLeading
-		}
-		cfg := &s.cfg.Leader
-		m := &pb.CellSetup{Slots: v.Leader.CountSlots(s.replica.Now()), Fifo: cfg.Sched.Policy == sched.PolicyFIFO}
-		if cfg.Costing.ByUnit {
-			m.CostUnit = cfg.Costing.UnitName()
-		}
-		for i, slots := range cfg.Sched.Nominal(m.Slots) {
-			b, o := cfg.Sched.Bulkheads[i], cfg.Measure.Objectives[i]
-			m.Classes = append(m.Classes, &pb.ClassSetup{
-				Slots: slots, Parts: b.NominalParts, Capacity: int64(b.Capacity),
-				ObjectivePpm: o.PPM, ObjectiveWithin: durationpb.New(o.Within),
-			})
-		}
-		return m, nil
-	})
+func (s *Service) setup(v replica.View) (*pb.CellSetup, error) {
+	if v.Leader == nil {
+		return nil, replica.ErrNotLeading
+	}
+	cfg := &s.cfg.Leader
+	m := &pb.CellSetup{Slots: v.Leader.CountSlots(s.replica.Now()), Fifo: cfg.Sched.Policy == sched.PolicyFIFO}
+	if cfg.Costing.ByUnit {
+		m.CostUnit = cfg.Costing.UnitName()
+	}
+	for i, slots := range cfg.Sched.Nominal(m.Slots) {
+		b, o := cfg.Sched.Bulkheads[i], cfg.Measure.Objectives[i]
+		m.Classes = append(m.Classes, &pb.ClassSetup{
+			Slots: slots, Parts: b.NominalParts, Capacity: int64(b.Capacity),
+			ObjectivePpm: o.PPM, ObjectiveWithin: durationpb.New(o.Within),
+		})
+	}
+	return m, nil
 }
 
 func (s *Service) tenantHours(

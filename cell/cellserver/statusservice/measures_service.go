@@ -1,6 +1,7 @@
 package statusservice
 
 import (
+	"cmp"
 	"context"
 	"encoding/base64"
 	"encoding/json"
@@ -50,7 +51,7 @@ func (h Measures) view(ctx context.Context, use func(replica.View) error) error 
 				"names cell %.40q, but the only cell is %s", named, s.cfg.Cell)
 		}
 	}
-	return s.replica.Read(ctx, func() error { return replica.Query(s.replica, use) })
+	return s.replica.ReadView(ctx, use)
 }
 
 // GetTenantMeasures returns the statistics of the caller's tenant.
@@ -58,17 +59,14 @@ func (h Measures) GetTenantMeasures(
 	ctx context.Context, req *pb.GetTenantMeasuresRequest,
 ) (*pb.GetTenantMeasuresResponse, error) {
 	s := h.service
-	id, err := s.server.CallerTenant(ctx)
-	if err != nil {
-		return nil, s.server.Fail(ctx, err)
-	}
-	length, err := windowOf(req.GetWindow())
-	if err != nil {
+	id, badCaller := s.server.CallerTenant(ctx)
+	length, badWindow := windowOf(req.GetWindow())
+	if err := cmp.Or(badCaller, badWindow); err != nil {
 		return nil, s.server.Fail(ctx, err)
 	}
 	resp := &pb.GetTenantMeasuresResponse{Tenant: string(id)}
 	var snapshot *measure.Snapshot
-	err = h.read(ctx, func(v replica.View, m *measure.Cell) {
+	err := h.read(ctx, func(v replica.View, m *measure.Cell) {
 		t := v.State.Tenant(id)
 		if t == nil {
 			return

@@ -34,8 +34,8 @@ func (h Usage) GetUsage(ctx context.Context, r *pb.GetUsageRequest) (*pb.GetUsag
 	}
 	var resp *pb.GetUsageResponse
 	if err == nil {
-		err = s.replica.Read(ctx, func() (err error) {
-			resp, err = h.of(id, cell.Operation(r.GetOperation()))
+		err = s.replica.ReadView(ctx, func(v replica.View) (err error) {
+			resp, err = h.of(v, id, cell.Operation(r.GetOperation()))
 			return err
 		})
 	}
@@ -57,59 +57,59 @@ func (h Usage) GetUsage(ctx context.Context, r *pb.GetUsageRequest) (*pb.GetUsag
 }
 
 // of returns the part of a tenant's usage that comes from the state.
-func (h Usage) of(id cell.TenantID, op cell.Operation) (*pb.GetUsageResponse, error) {
+func (h Usage) of(
+	v replica.View, id cell.TenantID, op cell.Operation,
+) (*pb.GetUsageResponse, error) {
 	s := h.service
-	return replica.Query2(s.replica, func(v replica.View) (*pb.GetUsageResponse, error) {
-		t, now := v.State.Tenant(id), s.replica.Now()
-		switch {
-		case v.Leader == nil:
-			return nil, replica.ErrNotLeading
-		case t == nil:
-			return nil, engine.ErrTenantUnknown
-		}
-		p, ahead := &t.Policy, s.replica.Ahead()
-		credit, _ := v.Leader.Credit(now, id)
-		resp := &pb.GetUsageResponse{
-			Tenant: string(id), Time: wire.Time(now.Add(-ahead)),
-			CostUnit: v.Leader.CostUnit(), Moving: t.Apart(),
-			Weight: p.Weight.Float(), Limit: p.Limit.Float(), RunningMax: p.RunningMax,
-			CreditMax: float64(p.Credit.Max) / cell.Unit, CreditLeft: float64(credit) / cell.Unit,
-		}
-		allowance := admit.NewAllowance(p, s.cfg.Leader.Zones)
-		allowance.Ahead = ahead
-		allowance.Resume(now, t.Usage, false)
-		for _, st := range allowance.Standings() {
-			m := limitUsageTo(st)
-			m.ResetTime = wire.Time(now.Add(st.Reset - ahead))
-			resp.Limits = append(resp.Limits, m)
-		}
-		next := allowance.Check(nil, admit.Demand{
-			Class: cell.ClassBatch, Operation: op, Bytes: 1,
-			Cost: s.cfg.Leader.ExpectedCost(t, &engine.Spec{Operation: op}),
-		})
-		for _, c := range cell.Classes() {
-			addClassUsage(resp, t.Lane(c))
-			jobs, _ := t.Lane(c).Live()
-			next = admit.Sizes{Jobs: jobs + 1}.Check(next, p)
-			err := v.Leader.CheckCapacity(t.Lane(c).ID, &engine.Spec{Operation: op})
-			if full, ok := errors.AsType[*cell.LimitError](err); ok {
-				full.RetryAfter = 0 // it is unknown when capacity will be free
-				next = append(next, admit.Hit{Action: admit.Refused, Err: full})
-			}
-			if _, paused := p.Pauses.Refusing(c, op); paused {
-				next = append(next, admit.Hit{Action: admit.Refused, Err: &cell.LimitError{Limit: "pause"}})
-			}
-		}
-		if worst := admit.Worst(next); worst.Action != admit.Refused {
-			resp.NextAcceptTime = wire.Time(now)
-		} else {
-			resp.LimitedBy = worst.Err.Limit
-			if worst.Err.RetryAfter > 0 {
-				resp.NextAcceptTime = wire.Time(now.Add(worst.Err.RetryAfter))
-			}
-		}
-		return resp, nil
+	t, now := v.State.Tenant(id), s.replica.Now()
+	switch {
+	case v.Leader == nil:
+		return nil, replica.ErrNotLeading
+	case t == nil:
+		return nil, engine.ErrTenantUnknown
+	}
+	p, ahead := &t.Policy, s.replica.Ahead()
+	credit, _ := v.Leader.Credit(now, id)
+	resp := &pb.GetUsageResponse{
+		Tenant: string(id), Time: wire.Time(now.Add(-ahead)),
+		CostUnit: v.Leader.CostUnit(), Moving: t.Apart(),
+		Weight: p.Weight.Float(), Limit: p.Limit.Float(), RunningMax: p.RunningMax,
+		CreditMax: float64(p.Credit.Max) / cell.Unit, CreditLeft: float64(credit) / cell.Unit,
+	}
+	allowance := admit.NewAllowance(p, s.cfg.Leader.Zones)
+	allowance.Ahead = ahead
+	allowance.Resume(now, t.Usage, false)
+	for _, st := range allowance.Standings() {
+		m := limitUsageTo(st)
+		m.ResetTime = wire.Time(now.Add(st.Reset - ahead))
+		resp.Limits = append(resp.Limits, m)
+	}
+	next := allowance.Check(nil, admit.Demand{
+		Class: cell.ClassBatch, Operation: op, Bytes: 1,
+		Cost: s.cfg.Leader.ExpectedCost(t, &engine.Spec{Operation: op}),
 	})
+	for _, c := range cell.Classes() {
+		addClassUsage(resp, t.Lane(c))
+		jobs, _ := t.Lane(c).Live()
+		next = admit.Sizes{Jobs: jobs + 1}.Check(next, p)
+		err := v.Leader.CheckCapacity(t.Lane(c).ID, &engine.Spec{Operation: op})
+		if full, ok := errors.AsType[*cell.LimitError](err); ok {
+			full.RetryAfter = 0 // it is unknown when capacity will be free
+			next = append(next, admit.Hit{Action: admit.Refused, Err: full})
+		}
+		if _, paused := p.Pauses.Refusing(c, op); paused {
+			next = append(next, admit.Hit{Action: admit.Refused, Err: &cell.LimitError{Limit: "pause"}})
+		}
+	}
+	if worst := admit.Worst(next); worst.Action != admit.Refused {
+		resp.NextAcceptTime = wire.Time(now)
+	} else {
+		resp.LimitedBy = worst.Err.Limit
+		if worst.Err.RetryAfter > 0 {
+			resp.NextAcceptTime = wire.Time(now.Add(worst.Err.RetryAfter))
+		}
+	}
+	return resp, nil
 }
 
 func addClassUsage(resp *pb.GetUsageResponse, l *engine.Lane) {

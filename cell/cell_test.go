@@ -49,7 +49,7 @@ func TestCheckID(t *testing.T) {
 		"an umlaut":              {"größe", false},
 		"a look-alike letter":    {"аcme", false},
 		"half a character":       {"acme\xc3", false},
-		"a byte that is no text": {"acme\xff", false},
+		"invalid UTF-8":          {"acme\xff", false},
 		"an overlong form of a":  {"acme\xc1\xa1", false},
 		"a surrogate":            {"acme\xed\xa0\x80", false},
 		"markup":                 {"<b>", false},

@@ -63,7 +63,7 @@ func TestParseTenantID(t *testing.T) {
 	}
 }
 
-// anyText draws ordinary characters, and now and then bytes that are none.
+// anyText draws ordinary characters, and occasionally invalid UTF-8.
 func anyText(t *rapid.T) string {
 	return rapid.OneOf(rapid.String(), rapid.StringMatching(`[a-z0-9@|/ %,ö́̈-]{1,20}`),
 		rapid.Map(rapid.SliceOfN(rapid.Byte(), 0, 20), func(b []byte) string {
@@ -84,7 +84,7 @@ func TestTenantIDProperties(t *testing.T) {
 			}
 		}
 		if cell.PlainID(s) && header != s {
-			t.Fatalf("%q, which releases before know, is escaped as %q", s, header)
+			t.Fatalf("%q, which is valid in earlier releases, is escaped as %q", s, header)
 		}
 		id, err := cell.ParseTenantID("f", s)
 		if err != nil {

@@ -428,10 +428,10 @@ func TestCallsAtTheirLimits(t *testing.T) {
 		_, err := admit.LeaseDuration("f", d)
 		bad("lease", err, "5s to 1h0m0s")
 	}
-	good("room, least", admit.Slots("f", 1, 1))
-	good("room, most", admit.Slots("f", admit.SlotsMax, 1))
-	bad("room of 0", admit.Slots("f", 0, 1), "1 to 1000")
-	bad("room of 1001", admit.Slots("f", admit.SlotsMax+1, 0), "0 to 1000")
+	good("slots, minimum", admit.Slots("f", 1, 1))
+	good("slots, maximum", admit.Slots("f", admit.SlotsMax, 1))
+	bad("0 slots", admit.Slots("f", 0, 1), "1 to 1000")
+	bad("1001 slots", admit.Slots("f", admit.SlotsMax+1, 0), "0 to 1000")
 
 	l := admit.DefaultLimits()
 	good("result", l.Result("f", &engine.Payload{Data: make([]byte, l.ResultBytesMax)}))

@@ -13,9 +13,9 @@ import (
 
 const unit cell.Rate = 1_000_000
 
-// promised returns the claims of the published example, which reserve 8,400 of a capacity of
+// exampleClaims returns the claims of the published example, which reserve 8,400 of a capacity of
 // 12,000.
-func promised(demands ...cell.Rate) []allocate.Claim {
+func exampleClaims(demands ...cell.Rate) []allocate.Claim {
 	return []allocate.Claim{
 		{Name: "alder", Demand: demands[0], Reservation: 3_600 * unit, Weight: 3000},
 		{Name: "birch", Demand: demands[1], Reservation: 3_000 * unit, Weight: 2000},
@@ -68,7 +68,7 @@ func equal(t *testing.T, what string, got []cell.Rate, want ...cell.Rate) {
 
 // TestReservationBorrow checks the reservations, borrowing and shortfall of the published example.
 func TestReservationBorrow(t *testing.T) {
-	p := mustAllocate(t, 12_000*unit, promised(5_400*unit, 4_050*unit, 2_700*unit))
+	p := mustAllocate(t, 12_000*unit, exampleClaims(5_400*unit, 4_050*unit, 2_700*unit))
 	equal(t, "reserved", ratesOf(p.Claims, func(s allocate.Share) cell.Rate { return s.Reserved }),
 		units(3_600, 3_000, 1_800)...)
 	equal(t, "entitled", ratesOf(p.Claims, entitled), units(5_400, 4_200, 2_400)...)
@@ -86,7 +86,7 @@ func TestReservationBorrow(t *testing.T) {
 
 func TestUnlimitedDemand(t *testing.T) {
 	p := mustAllocate(t, 12_000*unit,
-		promised(allocate.Unlimited, allocate.Unlimited, allocate.Unlimited))
+		exampleClaims(allocate.Unlimited, allocate.Unlimited, allocate.Unlimited))
 	equal(t, "final", ratesOf(p.Claims, final), units(5_400, 4_200, 2_400)...)
 	equal(t, "first pass", ratesOf(p.Claims, entitled), units(5_400, 4_200, 2_400)...)
 	if p.Demand != allocate.Unlimited || p.Deficit != 0 || p.Claims[0].Short != 0 {
@@ -99,7 +99,7 @@ func TestUnlimitedDemand(t *testing.T) {
 // 2,571.43.
 func TestReservationsShrink(t *testing.T) {
 	p := mustAllocate(t, 6_000*unit,
-		promised(allocate.Unlimited, allocate.Unlimited, allocate.Unlimited))
+		exampleClaims(allocate.Unlimited, allocate.Unlimited, allocate.Unlimited))
 	equal(t, "final", ratesOf(p.Claims, final), 2_571_428_571, 2_142_857_143, 1_285_714_286)
 	equal(t, "pool, idle", []cell.Rate{p.Pool, p.Idle}, 0, 0)
 }
@@ -192,7 +192,7 @@ func TestNestedReservationsShrink(t *testing.T) {
 
 // A tenant that wants less than its shrunken reservation has all of it, and the others shrink less.
 func TestSmallDemandKeepsItsShrunkenReservation(t *testing.T) {
-	p := mustAllocate(t, 3_000*unit, promised(600*unit, allocate.Unlimited, allocate.Unlimited))
+	p := mustAllocate(t, 3_000*unit, exampleClaims(600*unit, allocate.Unlimited, allocate.Unlimited))
 	equal(t, "final", ratesOf(p.Claims, final), units(600, 1_500, 900)...)
 }
 
@@ -230,7 +230,7 @@ func TestLimits(t *testing.T) {
 func TestNobody(t *testing.T) {
 	p := mustAllocate(t, 5*unit, nil)
 	equal(t, "idle, demand", []cell.Rate{p.Idle, p.Demand}, 5*unit, 0)
-	p = mustAllocate(t, 0, promised(unit, unit, unit), allocate.Organization{
+	p = mustAllocate(t, 0, exampleClaims(unit, unit, unit), allocate.Organization{
 		Name: "empty", Reservation: unit,
 	})
 	equal(t, "final", ratesOf(p.Claims, final), 0, 0, 0)
@@ -272,7 +272,7 @@ func TestRefusals(t *testing.T) {
 		"weight below 0": {
 			claims: one(allocate.Claim{Name: "a", Weight: -1}), field: "tenants[a].weight",
 		},
-		"limit below promise": {
+		"limit below reservation": {
 			claims: one(allocate.Claim{Name: "a", Limit: 1, Reservation: 2}),
 			field:  "tenants[a].limit",
 		},
@@ -293,7 +293,7 @@ func TestRefusals(t *testing.T) {
 			organizations: []allocate.Organization{{Name: "o", Limit: 2}},
 			field:         "organizations[o].limit",
 		},
-		"organization limited below its promise": {
+		"organization limited below its reservation": {
 			organizations: []allocate.Organization{{Name: "o", Limit: 2, Reservation: 3}},
 			field:         "organizations[o].limit",
 		},

@@ -11,7 +11,7 @@ import (
 	"github.com/fairlead/fairlead/cell/allocate"
 )
 
-// input is a plan's input that is in order.
+// input is a valid input for a plan.
 type input struct {
 	capacity      cell.Rate
 	claims        []allocate.Claim

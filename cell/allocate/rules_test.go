@@ -187,9 +187,9 @@ func (in input) withoutLimits() input {
 	return in
 }
 
-// TestEqualsTheRules runs the scheduler's rules until they reach a steady state. Every claim must
+// TestPlanMatchesRuleModel runs the scheduler's rules until they reach a steady state. Every claim must
 // get its planned share, to within 1% of the capacity.
-func TestEqualsTheRules(t *testing.T) {
+func TestPlanMatchesRuleModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		// Rates of 20 and more, so that a burst is more than one unit of any.
 		in := drawInput(t, 10, true).times(20)

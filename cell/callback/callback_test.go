@@ -47,7 +47,7 @@ func TestGuard(t *testing.T) {
 			"127.0.0.1 ::1 172.17.0.2 8.8.8.8",
 			"169.254.169.254 fd00:ec2::254",
 		},
-		"as an operator says": {
+		"allowed by an operator": {
 			callback.Guard{
 				Allow: networks(t, "10.1.0.0/16"), Deny: networks(t, "10.1.2.3", "8.8.0.0/16"),
 			},

@@ -42,11 +42,11 @@ func TestVerdict(t *testing.T) {
 		"fenced":                {cell.WaitSuspended, 0, []float64{9}, cause.Move},
 		"paused during a fault": {cell.WaitPaused, 0.5, []float64{9}, cause.OwnLimit},
 		"not offered":           {cell.WaitNoWorker, 0, []float64{9}, cause.NoWorker},
-		"nobody asks":           {cell.WaitUnasked, 0, []float64{9}, cause.Fault},
+		"no demand":             {cell.WaitUnasked, 0, []float64{9}, cause.Fault},
 		"slots are lost":        {cell.WaitNeighbours, 0.2, []float64{2, 2}, cause.Fault},
 		"within its share":      {cell.WaitNeighbours, 0.1, []float64{1, 9}, cause.Neighbour},
 		"alone":                 {cell.WaitOwnJobs, 0, []float64{9}, cause.OwnVolume},
-		"like everybody": {
+		"equal demand": {
 			cell.WaitNeighbours, 0, []float64{3.3, 3, 3}, cause.TooFewWorkers,
 		},
 		"one of two floods":       {cell.WaitNeighbours, 0, []float64{9, 9, 1}, cause.OwnVolume},
@@ -95,11 +95,11 @@ func TestLongJobsAreBlamed(t *testing.T) {
 	period.Add(divide(t, 0, 1, 9).Diagnosis(0, &e), 100)
 	got := period.Diagnosis()
 	if got != (cause.Diagnosis{Cause: cause.Neighbour, Neighbour: "long"}) {
-		t.Errorf("the verdict is %v", got)
+		t.Errorf("the diagnosis is %v", got)
 	}
 	period.Add(cause.Diagnosis{Cause: cause.Fault}, 101)
 	if got := period.Diagnosis(); got != (cause.Diagnosis{Cause: cause.Fault}) {
-		t.Errorf("outvoted, the verdict is %v", got)
+		t.Errorf("outvoted, the diagnosis is %v", got)
 	}
 }
 

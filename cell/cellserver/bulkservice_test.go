@@ -80,7 +80,7 @@ func (w *testCell) wantBulkDone(id string, changed int64) *pb.Bulk {
 	return b
 }
 
-// failWith submits a job of acme that fails for good.
+// failWith submits a job of acme that fails permanently.
 func (w *testCell) failWith(operation, text string) string {
 	w.t.Helper()
 	id := w.submit(w.acme, &pb.JobSpec{Operation: operation})

@@ -41,7 +41,7 @@ func TestLogAheadOfTheClock(t *testing.T) {
 
 		time.Sleep(59 * time.Second)
 		w.wantState(w.acme, delayed, engine.Delayed)
-		time.Sleep(9 * time.Second) // a minute by a clock that runs a tenth slower, and a look
+		time.Sleep(9 * time.Second) // a minute on a clock that runs 10% slower, plus one check
 		w.wantState(w.acme, delayed, engine.Ready)
 		time.Sleep(8 * time.Minute)
 		w.wantState(w.acme, dying, engine.Ready)

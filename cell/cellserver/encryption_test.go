@@ -66,7 +66,7 @@ func (w *testCell) wantNoSecret() {
 
 // Every response returns payloads and results in plaintext, and no stored data contains the
 // plaintext.
-func TestEncryptedOnEveryWay(t *testing.T) {
+func TestEveryPathEncrypts(t *testing.T) {
 	for _, sent := range []*fairleadv1.Payload{
 		{
 			Body:        &fairleadv1.Payload_Json{Json: `"` + secretText + `"`},

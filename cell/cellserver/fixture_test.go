@@ -27,7 +27,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 var (
 	errDropped = errors.New("the entry was not applied")
-	errUnclear = errors.New("nobody knows what became of the entry")
+	errUnclear = errors.New("the entry's outcome is unknown")
 )
 
 // entryOutcome is the scripted result of proposing an entry.
@@ -196,7 +196,7 @@ type testCell struct {
 	t   *testing.T
 	log *fakeLog
 
-	acme, globex, worker context.Context //nolint:containedctx // each is who makes a request, for as long as the test lasts
+	acme, globex, worker context.Context //nolint:containedctx // each carries a caller's identity
 }
 
 // startCell starts a cell. It is closed when the test ends.

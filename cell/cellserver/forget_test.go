@@ -40,8 +40,8 @@ func (w *testCell) leaveTraces() {
 func TestDeletionClearsStatistics(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, nil)
-		var told []cell.TenantID
-		w.OnErase(func(id cell.TenantID) { told = append(told, id) })
+		var redirectInfo []cell.TenantID
+		w.OnErase(func(id cell.TenantID) { redirectInfo = append(redirectInfo, id) })
 		w.leaveTraces()
 		shown := func() string {
 			st := w.status()
@@ -54,8 +54,8 @@ func TestDeletionClearsStatistics(t *testing.T) {
 				t.Errorf("want %q only before the deletion:\n%s\n%s", text, before, shown())
 			}
 		}
-		if !strings.Contains(shown(), "error of globex") || !slices.Contains(told, "acme") {
-			t.Errorf("the status shows %s, and OnErase received %v", shown(), told)
+		if !strings.Contains(shown(), "error of globex") || !slices.Contains(redirectInfo, "acme") {
+			t.Errorf("the status shows %s, and OnErase received %v", shown(), redirectInfo)
 		}
 
 		successor := tenancy.TenantPolicy{

@@ -128,7 +128,7 @@ func TestLaneHealth(t *testing.T) {
 		if err := b.Lead(b.log); err != nil {
 			t.Fatal(err)
 		}
-		b.wantHealth("of a state that came from elsewhere", 0, 0)
+		b.wantHealth("after a restore", 0, 0)
 
 		time.Sleep(time.Second)
 		p.switchOver(batch)

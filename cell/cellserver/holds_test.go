@@ -330,7 +330,7 @@ func BenchmarkHolds(b *testing.B) {
 	c := newLargeCell(b)
 	last := c.fill(holdJobs(), c.now.Add(time.Hour))
 	runtime.GC()
-	tell := func(name string, tries int, f func() error) {
+	callWithEpochs := func(name string, tries int, f func() error) {
 		least := time.Hour
 		for range tries {
 			least = min(least, c.longest(f).Took)
@@ -340,14 +340,14 @@ func BenchmarkHolds(b *testing.B) {
 			b.ReportMetric(least.Seconds()*1e3, "ms-held")
 		})
 	}
-	tell("lead", 1, func() error {
+	callWithEpochs("lead", 1, func() error {
 		c.lead()
 		return nil
 	})
 	const tries = 5
 	for _, l := range c.readCalls(last) {
 		if l.name != "snapshot" { // the OS always preempts one of its pieces; see TestHoldsAreShort
-			tell(l.name, tries, l.ask)
+			callWithEpochs(l.name, tries, l.ask)
 		}
 	}
 	epoch := cell.Epoch(1)
@@ -363,14 +363,14 @@ func BenchmarkHolds(b *testing.B) {
 	for i := range many {
 		many[i] = fmt.Sprint("many-", i)
 	}
-	tell("policies of 500 tenants", tries, func() error { return configure(many...) })
-	tell("policy of the flood", tries, func() error { return configure("flood") })
-	tell("pause of all operations", tries, func() error { return c.pause("inventive") })
-	tell("digest of the flood", 1, func() error { return c.digest("flood") })
+	callWithEpochs("policies of 500 tenants", tries, func() error { return configure(many...) })
+	callWithEpochs("policy of the flood", tries, func() error { return configure("flood") })
+	callWithEpochs("pause of all operations", tries, func() error { return c.pause("inventive") })
+	callWithEpochs("digest of the flood", 1, func() error { return c.digest("flood") })
 	// The first worker that offers an operation has every lane that waits for it entered at once.
-	tell("first worker", 1, func() error { return c.lease(1, 1) })
-	tell("1000 leases granted", 1, func() error { return c.lease(4, 250) })
-	tell("1000 leases lost", 1, c.lose)
+	callWithEpochs("first worker", 1, func() error { return c.lease(1, 1) })
+	callWithEpochs("1000 leases granted", 1, func() error { return c.lease(4, 250) })
+	callWithEpochs("1000 leases lost", 1, c.lose)
 	for _, h := range c.s.Stats().LongHolders() {
 		b.Logf("%-40s %5d times, longest %v", h.Name, h.Times, h.Longest)
 	}

@@ -480,7 +480,7 @@ func TestExplainNamesOwnHoldersOnly(t *testing.T) {
 }
 
 // Another tenant's job gets the same error as a missing one. A malformed id is an invalid argument.
-func TestAnothersJobIsNotFound(t *testing.T) {
+func TestOtherTenantsJobIsNotFound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, nil)
 		theirs := w.submit(w.globex, &fairleadv1.JobSpec{Operation: "op"})
@@ -546,6 +546,6 @@ func TestNoCaller(t *testing.T) {
 		// A tenant has no lane until the control plane configures it.
 		_, err = w.Jobs().Submit(as(t.Context(), application("stranger")),
 			&fairleadv1.SubmitRequest{Job: &fairleadv1.JobSpec{Operation: "op"}})
-		wantRejection(t, "a stranger", err, connect.CodeNotFound, "NOT_FOUND", "")
+		wantRejection(t, "an unknown tenant", err, connect.CodeNotFound, "NOT_FOUND", "")
 	})
 }

@@ -262,7 +262,7 @@ func TestLaneRecords(t *testing.T) {
 		a.submit(a.acme, &fairleadv1.JobSpec{Operation: "q"})
 		time.Sleep(2 * laneservice.OperationsAgeMax)
 		var needed []string
-		for range 2 { // the first asks for it to be looked up again
+		for range 2 { // the first call triggers a refresh
 			resp, err := a.Lanes().GetLanes(t.Context(),
 				&fairleadv1.GetLanesRequest{Tenant: "acme"})
 			if err != nil {
@@ -450,7 +450,7 @@ func (p *pair) apart() []string {
 }
 
 // Lists of any page size and captures contain every job once, including jobs that share a number.
-func TestPagesOfLanesThatMet(t *testing.T) {
+func TestPagingLanesFromDifferentCells(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := openPair(t, nil)
 		ids := p.apart()
@@ -497,7 +497,7 @@ func TestPagesOfLanesThatMet(t *testing.T) {
 	})
 }
 
-// capturedIn returns the jobs that a cell's capture has, each of which it has once.
+// capturedIn returns the jobs in a cell's capture, and checks that each appears once.
 func capturedIn(t *testing.T, w *testCell, size int32) map[string]bool {
 	t.Helper()
 	seen := map[string]bool{}

@@ -27,7 +27,7 @@ func (w *testCell) foreign(facts ...engine.Fact) {
 // Another leader's entry arrives before the loss of leadership is reported. The call in flight gets
 // an unknown outcome, the waiting calls get "not applied", and no call succeeds until this replica
 // leads again.
-func TestForeignEntryDeposes(t *testing.T) {
+func TestForeignEntryEndsLeadership(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, nil)
 		id := w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op"})
@@ -62,7 +62,7 @@ func TestForeignEntryDeposes(t *testing.T) {
 		wantRejection(t, "the entry's", <-inFlight, connect.CodeUnavailable, "OUTCOME_UNKNOWN", "")
 		wantRejection(t, "the poll", <-poll, connect.CodeUnavailable, "NOT_APPLIED", "")
 		wantRejection(t, "the wait", <-wait, connect.CodeUnavailable, "NOT_APPLIED", "")
-		wantRejection(t, "one that came after", submit(), connect.CodeUnavailable,
+		wantRejection(t, "a later job", submit(), connect.CodeUnavailable,
 			"NOT_APPLIED", "")
 		// The entry in flight is in the log, so it is applied after all.
 		w.log.index++
@@ -121,7 +121,7 @@ func TestRestoreUnderALeader(t *testing.T) {
 		}
 		w.wantState(w.acme, before, engine.Ready)
 		_, err = w.Jobs().GetJob(w.acme, &fairleadv1.GetJobRequest{JobId: after})
-		wantRejection(t, "what came after the copy", err, connect.CodeNotFound, "NOT_FOUND", "")
+		wantRejection(t, "a job submitted after the copy", err, connect.CodeNotFound, "NOT_FOUND", "")
 		w.sound()
 	})
 }

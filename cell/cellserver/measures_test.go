@@ -29,7 +29,7 @@ func (w *testCell) tenantMeasures(who context.Context) *pb.GetTenantMeasuresResp
 }
 
 // A waiting job already counts as late. Only an operator sees which tenant delays it.
-func TestStarvedTenantIsBroken(t *testing.T) {
+func TestStarvedTenantBreachesItsSLO(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, func(c *cellserver.Config) { c.Leader.Measure.Period = 10 * time.Second })
 		w.submit(w.acme, &pb.JobSpec{Operation: "op"})

@@ -115,18 +115,18 @@ func BenchmarkMemory(b *testing.B) {
 // and logs with that in a cell below their feature level. The two take turns, and the ratio is the
 // median of the pairs.
 func BenchmarkHistoryOfSuccesses(b *testing.B) {
-	var doors [2]*handlerCell
+	var cells [2]*handlerCell
 	for i, level := range []int{cell.Level5, cell.Level6} {
-		doors[i] = newHandlerCell(struct{ testing.TB }{b})
-		doors[i].s.RaiseLevel(level)
+		cells[i] = newHandlerCell(struct{ testing.TB }{b})
+		cells[i].s.RaiseLevel(level)
 	}
 	var ratios []float64
 	for b.Loop() {
 		var took [2]time.Duration
-		for turn := range doors {
+		for turn := range cells {
 			i, began := (turn+len(ratios))%2, time.Now()
-			doors[i].submit(true)
-			doors[i].drain()
+			cells[i].submit(true)
+			cells[i].drain()
 			took[i] = time.Since(began)
 		}
 		ratios = append(ratios, float64(took[1])/float64(took[0]))

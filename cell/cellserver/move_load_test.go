@@ -185,7 +185,7 @@ func (l *load) runAll(t *testing.T, random *rand.Rand, renew bool) {
 type mover struct {
 	pair   *pair
 	random *rand.Rand
-	renew  bool // leaders are made anew
+	renew  bool // leaders are rebuilt
 }
 
 func (m *mover) classes() []fairleadv1.Class {
@@ -241,7 +241,7 @@ func (m *mover) back() {
 	}
 }
 
-// leave makes the lane that is not its owner's a tombstone, and empties it.
+// leave turns the non-owner's copy of the lane into a tombstone, and wipes it.
 func (p *pair) leave(c fairleadv1.Class) {
 	p.t.Helper()
 	p.set(p.other(c), c, fairleadv1.LaneMode_LANE_MODE_TOMBSTONE)

@@ -269,7 +269,7 @@ func TestMove(t *testing.T) {
 		p.wantGone(a, first, lease, connect.CodeFailedPrecondition, "MOVED", "moved;batch;3")
 		_, err := a.Jobs().GetJob(a.acme, &fairleadv1.GetJobRequest{JobId: nowhere})
 		if errorHeader(err) != "moved;any;3" {
-			t.Errorf("a job that is nowhere: %v with %q", err, errorHeader(err))
+			t.Errorf("an unknown job: %v with %q", err, errorHeader(err))
 		}
 		b.wantState(b.acme, first, engine.Leased)
 		b.wantState(b.acme, second, engine.Ready)

@@ -15,20 +15,20 @@ import (
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
-// told holds the redirect headers of a response or an error.
-type told struct {
+// redirectInfo holds the redirect headers of a response or an error.
+type redirectInfo struct {
 	lane, tenants string
 	err           error
 }
 
-// tell makes a call with a gateway's epochs, and returns the redirect.
-func tell(ctx context.Context, epochs string, call func(context.Context) error) told {
+// callWithEpochs makes a call with a gateway's epochs, and returns the redirect.
+func callWithEpochs(ctx context.Context, epochs string, call func(context.Context) error) redirectInfo {
 	ctx, info := connect.NewClientContext(ctx)
 	if epochs != "" {
 		info.RequestHeader().Set(wire.HeaderEpochs, epochs)
 	}
 	err := call(ctx)
-	return told{
+	return redirectInfo{
 		lane:    info.ResponseHeader().Get(wire.HeaderLane),
 		tenants: info.ResponseHeader().Get(wire.HeaderLaneTenants), err: err,
 	}
@@ -58,7 +58,7 @@ func TestMoveOnTheWire(t *testing.T) {
 					Jobs: []*fairleadv1.JobSpec{job(interactive, "i"), job(batch, "b")},
 				})
 				if err == nil && resp.GetResults()[0].GetRejection() != nil {
-					err = fmt.Errorf("the lane that is here: %v", resp)
+					err = fmt.Errorf("the local lane: %v", resp)
 				}
 				return err
 			}
@@ -82,7 +82,7 @@ func TestMoveOnTheWire(t *testing.T) {
 					}},
 				})
 				if err == nil && len(resp.GetCancels()) > 0 {
-					err = fmt.Errorf("the lease is taken back: %v", resp)
+					err = fmt.Errorf("the lease was revoked: %v", resp)
 				}
 				return err
 			}
@@ -109,7 +109,7 @@ func TestMoveOnTheWire(t *testing.T) {
 				what, epochs string, call func(context.Context) error, reason, lane, tenants string,
 			) {
 				t.Helper()
-				got := tell(t.Context(), epochs, call)
+				got := callWithEpochs(t.Context(), epochs, call)
 				r := rejection.From(got.err)
 				if r.GetReason() != reason || (got.err == nil) != (reason == "") ||
 					got.lane != lane || got.tenants != tenants {
@@ -119,8 +119,8 @@ func TestMoveOnTheWire(t *testing.T) {
 			}
 			want("an epoch of a lane that never moved", "9,9",
 				submit(interactive, "never"), "", "", "")
-			want("an epoch that is none", "9", submit(interactive, "none"), "BAD_FIELD", "", "")
-			want("a job that is nowhere", "", get(nowhere), "NOT_FOUND", "", "")
+			want("an invalid epoch", "9", submit(interactive, "none"), "BAD_FIELD", "", "")
+			want("an unknown job", "", get(nowhere), "NOT_FOUND", "", "")
 			p.stage(batch)
 			p.copy(batch, 0)
 
@@ -131,7 +131,7 @@ func TestMoveOnTheWire(t *testing.T) {
 			want("a list", "4,4", list(0), "MOVING", "moving;batch;5", "")
 			want("a list of the other class", "4,4", list(interactive), "", "", "")
 			want("a job", "4,4", get(id), "MOVING", "moving;batch;5", "")
-			want("a job that is nowhere", "4,4", get(nowhere), "NOT_FOUND", "", "")
+			want("an unknown job", "4,4", get(nowhere), "NOT_FOUND", "", "")
 			want("an outcome", "", outcome, "", "moving;batch;5", "acme")
 
 			p.copy(batch, 0)
@@ -144,7 +144,7 @@ func TestMoveOnTheWire(t *testing.T) {
 			want("a list", "4,6", list(0), "", "moved;batch;6", "")
 			want("a list of the class", "4,6", list(batch), "MOVED", "moved;batch;6", "")
 			want("a job", "4,6", get(id), "MOVED", "moved;batch;6", "")
-			want("a job that is nowhere", "4,6", get(nowhere), "NOT_FOUND", "moved;any;6", "")
+			want("an unknown job", "4,6", get(nowhere), "NOT_FOUND", "moved;any;6", "")
 			want("an outcome", "", outcome, "", "moved;batch;6", "acme")
 			want("an extension", "", report, "", "moved;batch;6", "acme")
 			want("a poll", "", poll, "", "moved;batch;6", "acme")
@@ -153,11 +153,11 @@ func TestMoveOnTheWire(t *testing.T) {
 			p.fence(batch)
 			p.copy(batch, 0)
 			p.commit(batch) // back, at epoch 8
-			want("a gateway that is late", "4,6", submit(batch, "x"), "MOVED", "moved;batch;8", "")
-			want("a gateway that is ahead", "4,9", submit(batch, "z"), "", "", "")
-			want("reads are of the one lane that is open", "4,6", get(id), "", "", "")
-			want("a gateway that knows", "4,8", submit(batch, "x"), "", "", "")
-			want("one that does not say", "", submit(batch, "y"), "", "", "")
+			want("a gateway with an old epoch", "4,6", submit(batch, "x"), "MOVED", "moved;batch;8", "")
+			want("a gateway with a newer epoch", "4,9", submit(batch, "z"), "", "", "")
+			want("reads cover only the open lane", "4,6", get(id), "", "", "")
+			want("a gateway with the current epoch", "4,8", submit(batch, "x"), "", "", "")
+			want("a gateway without an epoch", "", submit(batch, "y"), "", "", "")
 		})
 	}
 }
@@ -242,7 +242,7 @@ func TestOwnWorkersFollow(t *testing.T) {
 			synctest.Wait()
 			began := time.Now()
 			p.fence(c)
-			wantBlocked(t, "a poll of a lane that is fenced", polled)
+			wantBlocked(t, "a poll of a fenced lane", polled)
 			p.copy(c, 0)
 			p.commit(c)
 			err := <-polled

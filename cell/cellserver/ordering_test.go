@@ -122,7 +122,7 @@ func TestCancelledHeadHoldsItsSequenceUntilItStops(t *testing.T) {
 }
 
 // A job's wait, which SLOs count, starts when it becomes the head.
-func TestTimeBehindTheHeadIsNoWait(t *testing.T) {
+func TestTimeInASequenceDoesNotCountAsWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, keepingConditions)
 		head := inSequence("s")

@@ -115,7 +115,7 @@ func TestOnlySharedWaitsAreOverload(t *testing.T) {
 		for range 15 {
 			w.fillBacklog(w.globex, 1)
 			w.runJobs(3)
-			want(false, "a quiet tenant beside it")
+			want(false, "a quiet tenant during the flood")
 		}
 		w.fillBacklog(w.globex, 100)
 		time.Sleep(time.Minute)

@@ -102,7 +102,7 @@ func TestPausedRejects(t *testing.T) {
 
 // A worker learns which of its jobs are paused, and releases the unstarted ones. That costs no
 // attempt.
-func TestPausedIsRecalled(t *testing.T) {
+func TestPausedJobsAreRecalled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, nil)
 		for _, op := range []string{"export", "export", "op"} {

@@ -160,7 +160,7 @@ func TestPlanScheduleUsesTheTenantsZone(t *testing.T) {
 	})
 }
 
-func TestPlanScheduleIsNotTheTenants(t *testing.T) {
+func TestTenantCannotEditPlanSchedule(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, withLevel6)
 		p := onPlan(t, "acme", definition("@hourly"))

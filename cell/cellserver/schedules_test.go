@@ -55,7 +55,7 @@ func (w *testCell) scheduleStatus(who context.Context, id string) *pb.ScheduleSt
 	return resp.GetSchedule().GetStatus()
 }
 
-func TestScheduleNumbersAreTheAPIs(t *testing.T) {
+func TestScheduleEnumsMatchTheAPI(t *testing.T) {
 	got := []any{
 		pb.Overlap(schedule.OverlapSkip), pb.Overlap(schedule.OverlapQueue),
 		pb.Overlap(schedule.OverlapAllow), pb.Overlap(schedule.OverlapCancel),

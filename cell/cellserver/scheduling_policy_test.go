@@ -283,7 +283,7 @@ func TestExplainTenant(t *testing.T) {
 			t.Errorf("the busy lane: %v", batch)
 		}
 		_, err = w.ExplainTenant(ctx, "nobody")
-		wantRejection(t, "a tenant there is not", err, connect.CodeNotFound, "NOT_FOUND", "")
+		wantRejection(t, "an unknown tenant", err, connect.CodeNotFound, "NOT_FOUND", "")
 	})
 }
 
@@ -363,7 +363,7 @@ func TestCaptureTrace(t *testing.T) {
 		w := startCell(t, nil)
 		begin := time.Now()
 		var tenants []tenancy.TenantPolicy
-		for i := range 600 { // more than are looked at in one go
+		for i := range 600 { // more than one step of the scan visits
 			tenants = append(tenants, tenancy.TenantPolicy{
 				Tenant: cell.TenantID(fmt.Sprintf("t%03d", i)), Weight: 1000, Epoch: 1,
 			})
@@ -433,7 +433,7 @@ func TestCaptureTrace(t *testing.T) {
 }
 
 // Jobs removed between two pages are skipped, and new jobs are included.
-func TestCaptureTraceWhileJobsGo(t *testing.T) {
+func TestCaptureTraceWhileJobsAreRemoved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, nil)
 		var ids []string

@@ -91,7 +91,7 @@ func (w *testCell) prepare(name string) (*fairleadv1.JobLease, string) {
 }
 
 // No call returns, and no change is visible, before its entry is applied.
-func TestNothingLeavesBeforeTheLog(t *testing.T) {
+func TestNoResponseBeforeCommit(t *testing.T) {
 	for name, call := range mutations() {
 		synctest.Test(t, func(t *testing.T) {
 			w := startCell(t, nil)
@@ -216,7 +216,7 @@ func TestLostEntry(t *testing.T) {
 				r := wantRejection(t, kind+" "+name, call(w, l, id),
 					connect.CodeUnavailable, c.reason, "")
 				if r.GetRetryAfter().AsDuration() <= 0 ||
-					strings.Contains(r.GetMessage(), "nobody knows") {
+					strings.Contains(r.GetMessage(), "outcome unknown") {
 					t.Errorf("%s %s: %v", kind, name, r)
 				}
 				if w.hash() != before {
@@ -374,12 +374,12 @@ func TestClose(t *testing.T) {
 		closed := inBackground(func() error { w.Close(); return nil })
 		synctest.Wait()
 		wantBlocked(t, "Close, with an entry in flight", closed)
-		wantBlocked(t, "what is in flight", inFlight)
+		wantBlocked(t, "the call in flight", inFlight)
 		release()
 		if err := errors.Join(<-closed, <-inFlight); err != nil {
 			t.Error(err)
 		}
-		wantRejection(t, "what was not in flight", <-inbox, connect.CodeUnavailable,
+		wantRejection(t, "the queued call", <-inbox, connect.CodeUnavailable,
 			"NOT_APPLIED", "")
 		wantRejection(t, "the poll", <-poll, connect.CodeUnavailable, "NOT_APPLIED", "")
 		wantRejection(t, "the wait", <-wait, connect.CodeUnavailable, "NOT_APPLIED", "")
@@ -390,7 +390,7 @@ func TestClose(t *testing.T) {
 		wantRejection(t, "a wait afterwards", err, connect.CodeUnavailable, "NOT_APPLIED", "")
 		_, err = w.Jobs().GetJob(w.acme, &fairleadv1.GetJobRequest{JobId: id})
 		// the local state may be stale
-		wantRejection(t, "a look afterwards", err, connect.CodeUnavailable, "NOT_APPLIED", "")
+		wantRejection(t, "a later read", err, connect.CodeUnavailable, "NOT_APPLIED", "")
 		_, err = w.Jobs().ExplainJob(w.acme, &fairleadv1.ExplainJobRequest{JobId: id})
 		wantRejection(t, "explain afterwards", err, connect.CodeUnavailable, "NOT_APPLIED", "")
 		_, err = w.Status().GetStatus(t.Context(), &fairleadv1.GetStatusRequest{})
@@ -562,7 +562,7 @@ func TestSnapshotFailures(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, nil)
 		w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op"})
-		full := errors.New("no room")
+		full := errors.New("disk full")
 		for range 2 {
 			snapshot, err := w.Snapshot()
 			if err != nil {
@@ -673,7 +673,7 @@ func TestDiskNearlyFull(t *testing.T) {
 		look()
 		w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op"})
 
-		const room, payload = 1 << 20, 60 << 10 // a flood that is faster than the next look
+		const room, payload = 1 << 20, 60 << 10 // a flood that arrives before the next disk check
 		free.Store(replica.DiskFreeMinDefault + room)
 		look()
 		large := &fairleadv1.JobSpec{Operation: "op", Payload: &fairleadv1.Payload{

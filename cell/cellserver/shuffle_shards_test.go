@@ -42,7 +42,7 @@ func TestShuffleShards(t *testing.T) {
 			_, err := w.Workers().Lease(w.worker, &fairleadv1.LeaseRequest{
 				Operations: []string{"op"}, Slots: 1, Group: group,
 			})
-			wantRejection(t, "a group that is none", err, connect.CodeInvalidArgument,
+			wantRejection(t, "an invalid group", err, connect.CodeInvalidArgument,
 				"BAD_FIELD", "group")
 		}
 	})

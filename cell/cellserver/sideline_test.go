@@ -63,7 +63,7 @@ func TestSidelinedJobRunsLastAndIsNeverLate(t *testing.T) {
 	})
 }
 
-func TestSidelineIsBounded(t *testing.T) {
+func TestOverflowQueueIsLimited(t *testing.T) {
 	for name, bound := range map[string]func(*tenancy.TenantPolicy){
 		"own bound": func(p *tenancy.TenantPolicy) {
 			p.Terms.Set(tenancy.TermSidelineJobsMax, 9)

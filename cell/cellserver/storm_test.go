@@ -26,7 +26,7 @@ func TestRejectsKeyOnlyWhereTheLeaderWould(t *testing.T) {
 		w.submit(w.acme, &pb.JobSpec{
 			Operation: "op", IdempotencyKey: "a", Class: pb.Class_CLASS_BATCH,
 		})
-		want(false, "new", "with room for one")
+		want(false, "new", "with capacity for one job")
 		release := w.log.hold()
 		go func() { _, _ = w.offer(w.acme, &pb.JobSpec{Operation: "op", IdempotencyKey: "b"}) }()
 		synctest.Wait()

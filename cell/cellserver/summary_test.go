@@ -224,7 +224,7 @@ func TestAnOperatorsPauseIsNotAStall(t *testing.T) {
 	})
 }
 
-func TestCancelledWebhooksAreNotSaidToRetry(t *testing.T) {
+func TestCancelledWebhooksAreNotReportedAsRetrying(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, newFakeReceivers(t).configureLevel6)
 		w.submit(w.acme, &pb.JobSpec{Operation: "op", Callback: callbackTo("down")})

@@ -97,12 +97,12 @@ func TestPayloadTerms(t *testing.T) {
 		}
 		bounded("the cell's", 100, 100)
 		set(1000, 50)
-		bounded("its own", 1000, 50)
+		bounded("the tenant's limit", 1000, 50)
 		w.Follow()
 		if err := w.Lead(w.log); err != nil {
 			t.Fatal(err)
 		}
-		bounded("its own, after another led", 1000, 50)
+		bounded("the tenant's limit, after a failover", 1000, 50)
 		set(0, 0)
 		bounded("taken away", 100, 100)
 	})

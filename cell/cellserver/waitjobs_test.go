@@ -54,7 +54,7 @@ func TestWaitJobs(t *testing.T) {
 	})
 }
 
-func TestProgressIsTheLeaseHolders(t *testing.T) {
+func TestOnlyTheLeaseHolderSetsProgress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, nil)
 		id := w.submit(w.acme, &pb.JobSpec{Operation: "op"})

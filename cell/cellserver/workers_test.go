@@ -233,7 +233,7 @@ func TestWorkersBadInput(t *testing.T) {
 		id := w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op"})
 		bounded := as(t.Context(), platformWorker("op"))
 		for name, c := range map[string]struct {
-			ctx    context.Context //nolint:containedctx // who asks, for this row of the table
+			ctx    context.Context //nolint:containedctx // the caller in this case
 			change func(*fairleadv1.LeaseRequest)
 			field  string
 			word   string
@@ -752,7 +752,7 @@ func TestWaitForFailures(t *testing.T) {
 		}
 		for n := range int32(3) {
 			began := time.Now()
-			told, end := wait(&n), wait(nil)
+			redirectInfo, end := wait(&n), wait(nil)
 			var l *fairleadv1.JobLease
 			for l == nil {
 				leases := w.lease(w.worker, &fairleadv1.LeaseRequest{
@@ -766,7 +766,7 @@ func TestWaitForFailures(t *testing.T) {
 				Session:  "s",
 				Outcomes: []*fairleadv1.Outcome{failed(l, &fairleadv1.Failure{Error: "no disk"})},
 			})
-			got, err := told()
+			got, err := redirectInfo()
 			if err != nil || got.GetJob().GetFailedAttempts() != n+1 ||
 				got.GetJob().GetError() != "no disk" || got.GetDone() != (n == 2) {
 				t.Errorf("attempt %d: %v, %v after %v", n+1, got, err, time.Since(began))
@@ -782,7 +782,7 @@ func TestWaitForFailures(t *testing.T) {
 }
 
 // Every way of finishing a job wakes its waiters.
-func TestWaitEndsWithEveryEnd(t *testing.T) {
+func TestWaitReturnsForEveryFinalState(t *testing.T) {
 	for name, c := range map[string]struct {
 		spec *fairleadv1.JobSpec
 		end  func(w *testCell, id string)

@@ -86,7 +86,7 @@ func TestJudge(t *testing.T) {
 		"another is odd":          {3, []time.Duration{0, 60 * s}, Right, 0},
 		"one away, one agrees":    {3, []time.Duration{s}, Right, 0},
 		"one away, one disagrees": {3, []time.Duration{60 * s}, Unknown, 0},
-		"nobody answers":          {3, nil, Unknown, 0},
+		"no replica responds":     {3, nil, Unknown, 0},
 		"all differ":              {3, []time.Duration{60 * s, -60 * s}, Unknown, 0},
 		"two that disagree":       {2, []time.Duration{60 * s}, Unknown, 0},
 		"as far as they may be":   {3, []time.Duration{-SkewMax, -60 * s}, Right, 0},

@@ -21,7 +21,7 @@ func allowanceLimits(memory, disk int64) engine.Limits {
 }
 
 // attemptRandomJob submits a job and ends its first attempt. Equal numbers give equal jobs.
-func (x *site) attemptRandomJob(n byte) {
+func (x *testCell) attemptRandomJob(n byte) {
 	random, id := rand.New(rand.NewPCG(uint64(n), 1)), cell.JobID{1, n}
 	payload := engine.Payload{Kind: engine.PayloadData, Data: make([]byte, random.IntN(4000))}
 	x.must(&engine.SubmitFact{ID: id, Tenant: "acme", Class: cell.ClassBatch, Spec: engine.Spec{
@@ -44,10 +44,10 @@ func TestEvictionsAreReplicatedAndMigrated(t *testing.T) {
 		"memory": allowanceLimits(64<<10, 1<<30), "disk": allowanceLimits(1<<30, 96<<10),
 	} {
 		t.Run(name, func(t *testing.T) {
-			source, restarted, target := newSite(t, limits), newSite(t, limits), newSite(t, limits)
-			for _, x := range []*site{source, restarted} {
+			source, restarted, target := newTestCell(t, limits), newTestCell(t, limits), newTestCell(t, limits)
+			for _, x := range []*testCell{source, restarted} {
 				x.must(&engine.PolicyFact{Policy: sitePolicy()})
-				x.must(&engine.TrackFact{Lane: siteLane, Move: siteMove})
+				x.must(&engine.TrackFact{Lane: testLane, Move: siteMove})
 			}
 			target.must(siteStage(2))
 			for n := range byte(120) {
@@ -65,8 +65,8 @@ func TestEvictionsAreReplicatedAndMigrated(t *testing.T) {
 				source.s.Hash() != restarted.s.Hash() {
 				t.Errorf("want evictions and equal replicas; evicted %+v", source.s.Evictions())
 			}
-			for name, x := range map[string]*site{"restart": restarted, "migration": target} {
-				if got, want := x.s.Lane(siteLane).Evictions(), source.s.Evictions(); got != want {
+			for name, x := range map[string]*testCell{"restart": restarted, "migration": target} {
+				if got, want := x.s.Lane(testLane).Evictions(), source.s.Evictions(); got != want {
 					t.Errorf("after a %s the lane counts %+v, want %+v", name, got, want)
 				}
 			}
@@ -83,13 +83,13 @@ func TestEvictionsAreReplicatedAndMigrated(t *testing.T) {
 }
 
 func TestImportChecksAllowances(t *testing.T) {
-	source := newSite(t, allowanceLimits(1<<30, 1<<30))
+	source := newTestCell(t, allowanceLimits(1<<30, 1<<30))
 	source.must(&engine.PolicyFact{Policy: sitePolicy()})
 	for n := range byte(30) {
 		source.attemptRandomJob(n)
 	}
-	source.must(&engine.TrackFact{Lane: siteLane, Move: siteMove})
-	records, _, end, err := source.s.Export(siteLane, engine.Cursor{}, 1<<20, 1000)
+	source.must(&engine.TrackFact{Lane: testLane, Move: siteMove})
+	records, _, end, err := source.s.Export(testLane, engine.Cursor{}, 1<<20, 1000)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -97,10 +97,10 @@ func TestImportChecksAllowances(t *testing.T) {
 		for name, limits := range map[string]engine.Limits{
 			"memory": allowanceLimits(size, 1<<30), "disk": allowanceLimits(1<<30, size),
 		} {
-			target := newSite(t, limits)
+			target := newTestCell(t, limits)
 			target.must(siteStage(2))
 			r := target.do(&engine.ImportFact{
-				Lane: siteLane, Move: siteMove, End: end, Records: records.Bytes,
+				Lane: testLane, Move: siteMove, End: end, Records: records.Bytes,
 			})
 			limit, ok := errors.AsType[*cell.LimitError](r.Err)
 			if !ok || !strings.Contains(limit.Remedy, name) {

@@ -19,7 +19,7 @@ func logOf(text string) engine.Log {
 	return engine.Log{Text: engine.Payload{Kind: engine.PayloadData, Data: []byte(text)}}
 }
 
-func historySite(t *testing.T, change func(*engine.Limits)) *site {
+func historySite(t *testing.T, change func(*engine.Limits)) *testCell {
 	return tieredSite(t, func(l *engine.Limits) {
 		l.AttemptHistory, l.CrashesMax = true, 3
 		change(l)
@@ -28,7 +28,7 @@ func historySite(t *testing.T, change func(*engine.Limits)) *site {
 
 // attemptsRun applies random facts to one job, and remembers every attempt in full.
 type attemptsRun struct {
-	*site
+	*testCell
 
 	d      *rand.Rand
 	id     cell.JobID
@@ -148,7 +148,7 @@ func TestAttemptsModel(t *testing.T) {
 		f := linked(1, nil)
 		f.Spec.Retry.AttemptsMax, f.Spec.Retention = 4, 24*time.Hour
 		x.must(f)
-		r := &attemptsRun{site: x, d: rand.New(rand.NewPCG(seed, 1)), id: f.ID}
+		r := &attemptsRun{testCell: x, d: rand.New(rand.NewPCG(seed, 1)), id: f.ID}
 		for i := range 120 {
 			x.pass(600 * time.Millisecond)
 			r.step(f.Tenant)
@@ -210,7 +210,7 @@ func TestOnlyTheLatestErrorIsKeptInFull(t *testing.T) {
 }
 
 // Logs must not displace the payloads that a retry needs.
-func TestOldLogsGoBeforePayloads(t *testing.T) {
+func TestOldLogsAreEvictedBeforePayloads(t *testing.T) {
 	x := historySite(t, func(l *engine.Limits) { l.FinishedBytesMax = 100 << 10 })
 	var ids []cell.JobID
 	for range 60 {

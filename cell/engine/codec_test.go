@@ -219,11 +219,11 @@ func goldenFacts() map[string]engine.Fact {
 			Spec: withGoldenLinks(lower), Epoch: 11, Packed: true,
 		},
 		"batch": &engine.BatchFact{
-			Lane: siteLane, Epoch: 34, ID: "b", Close: true, Retention: 35,
+			Lane: testLane, Epoch: 34, ID: "b", Close: true, Retention: 35,
 			Callback: goldenCallback(),
 		},
 		"batch-level6": &engine.BatchFact{
-			Lane: siteLane, Epoch: 34, ID: "b", Close: true, Retention: 35,
+			Lane: testLane, Epoch: 34, ID: "b", Close: true, Retention: 35,
 			Cancel: true, Delete: true,
 			Callback: engine.Callback{
 				URL: "u", Secret: "s", AttemptsMax: 3, Authorization: "a", SecondSecret: "t",
@@ -576,7 +576,7 @@ func zeroField(v reflect.Value, path string) string {
 	if v.Type() == reflect.TypeFor[*engine.Links]() {
 		return "" // no job has all of them: see TestLinksAgainstModel
 	}
-	switch v.Kind() { //nolint:exhaustive // whatever else there is has nothing in it
+	switch v.Kind() { //nolint:exhaustive // all other fields are empty
 	case reflect.Pointer:
 		return zeroField(v.Elem(), path)
 	case reflect.Slice, reflect.Array:
@@ -1017,14 +1017,14 @@ func TestEntryRejected(t *testing.T) {
 	varint := func(v uint64) []byte { return binary.AppendUvarint(nil, v) }
 	id := make([]byte, 16)
 	cases := map[string][]byte{
-		"nothing":                    nil,
-		"another version":            {2, 0, 0},
-		"an unknown kind":            withRecord(99, nil),
-		"kind 0":                     withRecord(0, nil),
-		"more records than bytes":    append([]byte{1, 0}, varint(math.MaxUint64)...),
-		"fewer records than said":    {1, 0, 2, 5, 0, 0, 0, 0},
-		"more records than said":     {1, 0, 0, 5, 0, 0, 0, 0},
-		"a record longer than there": {1, 0, 1, 5, 0xff, 0xff, 0xff, 0xff},
+		"nothing":                     nil,
+		"another version":             {2, 0, 0},
+		"an unknown kind":             withRecord(99, nil),
+		"kind 0":                      withRecord(0, nil),
+		"more records than bytes":     append([]byte{1, 0}, varint(math.MaxUint64)...),
+		"fewer records than declared": {1, 0, 2, 5, 0, 0, 0, 0},
+		"more records than declared":  {1, 0, 0, 5, 0, 0, 0, 0},
+		"a record longer than there":  {1, 0, 1, 5, 0xff, 0xff, 0xff, 0xff},
 		"a number too long": {
 			1, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0,
 		},
@@ -1040,7 +1040,7 @@ func TestEntryRejected(t *testing.T) {
 			slices.Concat(id, []byte{1, 2}, id[:8], []byte{8})),
 		"an unknown payload kind": withRecord(3,
 			slices.Concat(id, []byte{1, 2}, id[:8], []byte{1, 3})),
-		"a truth that is neither": withRecord(6,
+		"an invalid boolean": withRecord(6,
 			slices.Concat(id, []byte{1, 2}, id[:8], []byte{0, 0, 1, 0, 0, 0, 2})),
 		"an attempt out of range": withRecord(7,
 			slices.Concat(id, []byte{1}, binary.AppendVarint(nil, 1<<31))),
@@ -1064,8 +1064,8 @@ func TestEntryRejected(t *testing.T) {
 	}
 }
 
-// TestSnapshotFlipped flips every bit of a snapshot, and cuts it off at every byte.
-func TestSnapshotFlipped(t *testing.T) {
+// TestSnapshotWithFlippedBits flips every bit of a snapshot, and cuts it off at every byte.
+func TestSnapshotWithFlippedBits(t *testing.T) {
 	x := newFixture(t, fixtureLimits())
 	x.waiting(0, 0)
 	x.must(x.lease())
@@ -1128,9 +1128,9 @@ func sealSnapshot(records []record) []byte {
 	return b
 }
 
-// TestSnapshotContradicts restores snapshots that are intact, but inconsistent or from another
+// TestInconsistentSnapshot restores snapshots that are intact, but inconsistent or from another
 // version.
-func TestSnapshotContradicts(t *testing.T) {
+func TestInconsistentSnapshot(t *testing.T) {
 	s := goldenState(t)
 	base := splitSnapshot(snapshotOf(t, s))
 	got, err := engine.Restore(fixtureLimits(), bytes.NewReader(sealSnapshot(base)))
@@ -1243,24 +1243,24 @@ func FuzzRestore(f *testing.F) {
 }
 
 func FuzzImport(f *testing.F) {
-	a := newSite(f, fixtureLimits())
+	a := newTestCell(f, fixtureLimits())
 	a.must(&engine.PolicyFact{Policy: sitePolicy()})
 	a.run(a.submit("k"))
 	a.submit("l")
-	a.must(&engine.TrackFact{Lane: siteLane, Move: siteMove})
+	a.must(&engine.TrackFact{Lane: testLane, Move: siteMove})
 	for n := 1; n < 2000; n *= 3 {
-		records, _, _, err := a.s.Export(siteLane, engine.Cursor{}, n, 1000)
+		records, _, _, err := a.s.Export(testLane, engine.Cursor{}, n, 1000)
 		if err != nil {
 			f.Fatal(err)
 		}
 		f.Add(records.Bytes)
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
-		x := newSite(t, fixtureLimits())
+		x := newTestCell(t, fixtureLimits())
 		x.must(siteStage(2))
 		end := engine.Cursor{Seeded: engine.SeededAll, Change: 1}
 		before := x.s.Hash()
-		r := x.do(&engine.ImportFact{Lane: siteLane, Move: siteMove, End: end, Records: b})
+		r := x.do(&engine.ImportFact{Lane: testLane, Move: siteMove, End: end, Records: b})
 		if r.Err != nil {
 			x.s.Apply(1, &engine.Entry{})
 			if x.s.Hash() != before {

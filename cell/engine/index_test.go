@@ -34,9 +34,9 @@ func takeAny[T any](d *rand.Rand, list *[]T) T {
 	return takeLast(list)
 }
 
-// TestKeyRunsAreAList inserts and removes keys at both ends and in the middle, and compares the
+// TestKeyRunsMatchAListModel inserts and removes keys at both ends and in the middle, and compares the
 // result with a sorted list.
-func TestKeyRunsAreAList(t *testing.T) {
+func TestKeyRunsMatchAListModel(t *testing.T) {
 	for seed := range uint64(6) {
 		d := rand.New(rand.NewPCG(seed, 3))
 		var q keyRuns

@@ -9,9 +9,9 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-// TestInspectionFinds corrupts a state in each way that a running cell's self-check must detect,
+// TestInspectionFindsCorruption corrupts a state in each way that a running cell's self-check must detect,
 // both before the check and between its steps.
-func TestInspectionFinds(t *testing.T) {
+func TestInspectionFindsCorruption(t *testing.T) {
 	t.Parallel()
 	cases := map[string]func(s *State, j, ended *Job){
 		"the cell's live jobs": func(s *State, _, _ *Job) { s.liveJobs++ },
@@ -19,12 +19,12 @@ func TestInspectionFinds(t *testing.T) {
 		"the cell's states":    func(s *State, _, _ *Job) { s.counts[Ready]-- },
 		"a lane's live jobs":   func(_ *State, j, _ *Job) { j.Lane.liveJobs++ },
 		"a lane's states":      func(_ *State, j, _ *Job) { j.Lane.counts[Leased]++ },
-		"a job that is not known": func(s *State, j, _ *Job) {
+		"a job missing from the index": func(s *State, j, _ *Job) {
 			s.jobs.Remove(tagOf(s.seed, j.ID), j.position)
 		},
-		"what idle lanes share": func(_ *State, j, _ *Job) { j.Lane.other().Change++ },
-		"a job's state":         func(_ *State, j, _ *Job) { j.State = Delayed },
-		"a key that is gone": func(_ *State, j, _ *Job) {
+		"a write to the shared part of idle lanes": func(_ *State, j, _ *Job) { j.Lane.other().Change++ },
+		"a job's state": func(_ *State, j, _ *Job) { j.State = Delayed },
+		"a missing idempotency key": func(_ *State, j, _ *Job) {
 			j.Lane.keys.index = container.Index[keyRef]{}
 		},
 		"a timer out of place": func(_ *State, _, ended *Job) {
@@ -32,7 +32,7 @@ func TestInspectionFinds(t *testing.T) {
 			*a, *b = *b, *a
 		},
 		"ended jobs out of order": func(_ *State, _, ended *Job) { ended.newer = nil },
-		"a lane that times nobody": func(s *State, j, _ *Job) {
+		"a lane missing from the timer heap": func(s *State, j, _ *Job) {
 			s.timing[j.Lane.timed].timed = 99
 		},
 	}

@@ -68,7 +68,7 @@ func keysAtFullRate(t testing.TB, window time.Duration, windows int) {
 			}
 		}
 		each := (testenv.LiveHeap() - before) / s.Keys()
-		t.Logf("after window %d: %d keys stand, at %d bytes each", i+1, s.Keys(), each)
+		t.Logf("after window %d: %d keys are kept, at %d bytes each", i+1, s.Keys(), each)
 		if each > engine.KeyBytes*5/4 {
 			t.Errorf("an idempotency key uses %d bytes, but is accounted as %d",
 				each, engine.KeyBytes)

@@ -108,7 +108,7 @@ func (m *naiveLinks) settle() {
 // linkRun drives a lane at random. Between any two entries, even with waiters partly released, the
 // lane may be restored or migrated to a cell whose clock is behind.
 type linkRun struct {
-	*site
+	*testCell
 
 	random *rand.Rand
 	limits engine.Limits
@@ -124,7 +124,7 @@ func newLinkRun(t *testing.T, seed uint64, seen map[string]int) *linkRun {
 	limits.TimersPerEntryMax = 1 + int(seed%3)
 	limits.FinishedJobsMax = []int64{1, 4, 1000, 1000}[seed%4]
 	r := &linkRun{
-		site: newSite(t, limits), random: rand.New(rand.NewPCG(seed, 1)), limits: limits, epoch: 1,
+		testCell: newTestCell(t, limits), random: rand.New(rand.NewPCG(seed, 1)), limits: limits, epoch: 1,
 		model: naiveLinks{batches: map[string]*naiveBatch{}, posts: map[string]int{}},
 		ends:  map[cell.JobID]engine.JobState{}, seen: seen,
 	}
@@ -178,10 +178,10 @@ func (r *linkRun) move() {
 	if r.busy() {
 		r.seen["moved while telling"]++
 	}
-	to := newSite(r.t, r.limits)
+	to := newTestCell(r.t, r.limits)
 	to.ids, to.now = r.ids, r.now-5
-	r.step(&engine.TrackFact{Lane: siteLane, Move: siteMove, Off: true},
-		&engine.TrackFact{Lane: siteLane, Move: siteMove})
+	r.step(&engine.TrackFact{Lane: testLane, Move: siteMove, Off: true},
+		&engine.TrackFact{Lane: testLane, Move: siteMove})
 	r.epoch += 3
 	to.must(siteStage(r.epoch - 2))
 	r.copyTo(to)
@@ -190,14 +190,14 @@ func (r *linkRun) move() {
 	r.copyTo(to)
 	var sums [2][32]byte
 	for i, s := range []*engine.State{r.s, to.s} {
-		s.AdvanceDigest(siteLane, 1<<20)
-		digest, _ := s.Digest(siteLane)
+		s.AdvanceDigest(testLane, 1<<20)
+		digest, _ := s.Digest(testLane)
 		sums[i] = digest.Sum
 	}
 	if sums[0] != sums[1] {
 		r.t.Fatal("the digests differ")
 	}
-	r.site = to
+	r.testCell = to
 	r.observe(r.entry(&engine.Entry{Facts: []engine.Fact{siteMode(cell.ModeOpen, r.epoch, 1000)}}))
 	r.twin = r.restored(snapshotOf(r.t, r.s))
 }
@@ -299,7 +299,7 @@ func (r *linkRun) submitLinked(k engine.Links, accepted bool) {
 }
 
 func (r *linkRun) changeBatch() {
-	f := &engine.BatchFact{Lane: siteLane, ID: r.batchName(), Retention: time.Hour}
+	f := &engine.BatchFact{Lane: testLane, ID: r.batchName(), Retention: time.Hour}
 	switch b := r.model.batches[f.ID]; {
 	case b == nil:
 		f.Callback = r.callback()
@@ -394,7 +394,7 @@ func (r *linkRun) compare() {
 			r.t.Fatalf("%v with %+v is %v, in the model %v", j.id, j.links, got, j.state)
 		}
 	}
-	l := r.s.Lane(siteLane)
+	l := r.s.Lane(testLane)
 	for id, want := range r.model.batches {
 		got, _ := l.Batch(id)
 		running := want.count(func(s engine.JobState) bool { return s == engine.Leased })
@@ -446,7 +446,7 @@ func TestLinksAgainstModel(t *testing.T) {
 
 // Calls arrive while waiters are partly released, which the model cannot order. No job may wait
 // forever, and the batches' counts must add up.
-func TestLinksNeverStick(t *testing.T) {
+func TestLinkedJobsNeverGetStuck(t *testing.T) {
 	t.Parallel()
 	for seed := range linkSeeds() {
 		r := newLinkRun(t, seed, map[string]int{})
@@ -454,7 +454,7 @@ func TestLinksNeverStick(t *testing.T) {
 			r.act()
 		}
 		for id := range r.model.batches {
-			r.do(&engine.BatchFact{Lane: siteLane, ID: id, Close: true})
+			r.do(&engine.BatchFact{Lane: testLane, ID: id, Close: true})
 		}
 		for _, j := range r.model.jobs { // oldest first: a job waits for older ones only
 			for r.busy() {
@@ -470,7 +470,7 @@ func TestLinksNeverStick(t *testing.T) {
 			}
 		}
 		for id, want := range r.model.batches {
-			got, _ := r.s.Lane(siteLane).Batch(id)
+			got, _ := r.s.Lane(testLane).Batch(id)
 			if got.Finished == 0 || got.Live() != 0 || got.Jobs != int64(len(want.members)) {
 				t.Errorf("seed %d: batch %s is %+v, with %d jobs", seed, id, got, len(want.members))
 			}
@@ -482,8 +482,8 @@ func TestLinksNeverStick(t *testing.T) {
 func TestDeletedBatchLeavesItsID(t *testing.T) {
 	t.Parallel()
 	r := newLinkRun(t, 2, map[string]int{})
-	create := &engine.BatchFact{Lane: siteLane, ID: "b", Retention: time.Hour}
-	remove := &engine.BatchFact{Lane: siteLane, ID: "b", Delete: true}
+	create := &engine.BatchFact{Lane: testLane, ID: "b", Retention: time.Hour}
+	remove := &engine.BatchFact{Lane: testLane, ID: "b", Delete: true}
 	member := linked(1, &engine.Links{Batch: "b"})
 	waiter := linked(2, &engine.Links{
 		After: []engine.Dependency{{Batch: "b"}}, When: engine.WhenEnded,
@@ -495,7 +495,7 @@ func TestDeletedBatchLeavesItsID(t *testing.T) {
 		{remove, engine.ErrBatchUnknown},
 		{create, nil},
 		{member, nil},
-		{&engine.BatchFact{Lane: siteLane, ID: "b", Close: true}, nil},
+		{&engine.BatchFact{Lane: testLane, ID: "b", Close: true}, nil},
 		{waiter, nil},
 		{remove, engine.ErrBatchUnfinished},
 		{&engine.CancelFact{ID: member.ID, Tenant: "acme"}, nil},
@@ -511,7 +511,7 @@ func TestDeletedBatchLeavesItsID(t *testing.T) {
 		}
 	}
 	r.move()
-	b, ok := r.s.Lane(siteLane).Batch("b")
+	b, ok := r.s.Lane(testLane).Batch("b")
 	if !ok || b.Jobs != 0 || b.Failures() != 0 || b.Closed != 0 {
 		t.Errorf("the new batch is %+v", b)
 	}

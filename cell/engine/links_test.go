@@ -41,8 +41,8 @@ func withGoldenLinks(spec engine.Spec) engine.Spec {
 	return spec
 }
 
-func linkSite(t testing.TB) *site {
-	x := newSite(t, engine.DefaultLimits())
+func linkSite(t testing.TB) *testCell {
+	x := newTestCell(t, engine.DefaultLimits())
 	x.must(&engine.PolicyFact{Policy: sitePolicy()})
 	return x
 }
@@ -102,7 +102,7 @@ func TestBlockedJobKeepsItsTimes(t *testing.T) {
 // A batch is removed by its retention, and a later one of its id does not count its jobs.
 func TestBatchRetention(t *testing.T) {
 	x := linkSite(t)
-	create := &engine.BatchFact{Lane: siteLane, ID: "b", Retention: time.Minute}
+	create := &engine.BatchFact{Lane: testLane, ID: "b", Retention: time.Minute}
 	x.must(create)
 	job := linked(1, &engine.Links{Batch: "b"})
 	x.must(job)
@@ -116,14 +116,14 @@ func TestBatchRetention(t *testing.T) {
 	x.must(create)
 	x.must(&engine.RetryFact{ID: job.ID, Tenant: "acme"})
 	x.run(job.ID)
-	if b, _ := x.s.Lane(siteLane).Batch("b"); b.Jobs != 0 || b.Live() != 0 || b.Failures() != 0 {
+	if b, _ := x.s.Lane(testLane).Batch("b"); b.Jobs != 0 || b.Live() != 0 || b.Failures() != 0 {
 		t.Errorf("the new batch is %+v", b)
 	}
 }
 
 func TestBatchPace(t *testing.T) {
 	x := linkSite(t)
-	x.must(&engine.BatchFact{Lane: siteLane, ID: "b", Retention: time.Hour})
+	x.must(&engine.BatchFact{Lane: testLane, ID: "b", Retention: time.Hour})
 	for n := range 200 {
 		x.must(linked(n, &engine.Links{Batch: "b"}))
 	}
@@ -138,7 +138,7 @@ func TestBatchPace(t *testing.T) {
 			x.run(linked(next, nil).ID)
 			next++
 		}
-		b, _ := x.s.Lane(siteLane).Batch("b")
+		b, _ := x.s.Lane(testLane).Batch("b")
 		if b.Pace(x.now) < phase.least || b.Pace(x.now) > phase.most {
 			t.Errorf("after %d jobs the pace is %v, want %v to %v",
 				next, b.Pace(x.now), phase.least, phase.most)
@@ -160,7 +160,7 @@ func TestPostLife(t *testing.T) {
 	x.must(&engine.OutcomeFact{
 		ID: f.ID, Token: x.s.Job(f.ID).Lease.Token, Kind: engine.OutcomeFatal, Error: awkward,
 	})
-	post := x.s.Lane(siteLane).After(1)
+	post := x.s.Lane(testLane).After(1)
 	var body struct {
 		Type, Tenant string
 		Job          struct {
@@ -206,15 +206,15 @@ func FuzzLinks(f *testing.F) {
 	k := &engine.Links{Batch: "b", After: []engine.Dependency{{Job: cell.JobID{1}}, {Batch: "c"}}}
 	k.Callback = engine.Callback{URL: "http://a", Secret: "s", AttemptsMax: 1}
 	f.Add("b", make([]byte, 220), engine.AppendEntry(nil, &engine.Entry{Facts: []engine.Fact{
-		&engine.BatchFact{Lane: siteLane, ID: "c"},
-		&engine.BatchFact{Lane: siteLane, ID: "c", Close: true},
+		&engine.BatchFact{Lane: testLane, ID: "c"},
+		&engine.BatchFact{Lane: testLane, ID: "c", Close: true},
 		linked(1, k), &engine.PostFact{ID: cell.JobID{1}, Error: "e"},
 	}}))
 	f.Add("~"+cell.JobID{1}.String(), []byte{5}, []byte{})
 	f.Fuzz(func(t *testing.T, id string, data, entry []byte) {
 		x := linkSite(t)
 		x.do(&engine.ObjectFact{
-			Lane: siteLane, Kind: engine.ObjectBatch, ID: id, Data: data, Due: start + 1,
+			Lane: testLane, Kind: engine.ObjectBatch, ID: id, Data: data, Due: start + 1,
 		})
 		if e, err := engine.DecodeEntry(entry); err == nil {
 			x.entry(e)
@@ -276,7 +276,7 @@ func runLinked(b *testing.B, jobs int, k *engine.Links) (took []time.Duration) {
 		}
 	}
 	gate := linked(jobs, nil)
-	apply(&engine.BatchFact{Lane: siteLane, ID: "b", Retention: time.Hour}, gate)
+	apply(&engine.BatchFact{Lane: testLane, ID: "b", Retention: time.Hour}, gate)
 	each(func(n int) engine.Fact { return linked(n, k) })
 	apply(&engine.GrantFact{ID: gate.ID})
 	apply(&engine.OutcomeFact{

@@ -18,7 +18,7 @@ import (
 )
 
 // submitPlain submits jobs as the SDK does, with 200 bytes of payload, from the entry's bytes.
-func (c *crowd) submitPlain(from, to uint64) {
+func (c *largeState) submitPlain(from, to uint64) {
 	payload := engine.Payload{Kind: engine.PayloadJSON, Data: make([]byte, 200)}
 	content := engine.Parts{Payload: payload}.Pack()
 	var encoded []byte
@@ -26,7 +26,7 @@ func (c *crowd) submitPlain(from, to uint64) {
 		e := engine.Entry{Time: c.now}
 		for ; from < to && len(e.Facts) < 500; from++ {
 			e.Facts = append(e.Facts, &engine.SubmitFact{
-				ID: crowdID(from), Tenant: "acme", Class: cell.ClassBatch, Packed: true,
+				ID: largeStateJobID(from), Tenant: "acme", Class: cell.ClassBatch, Packed: true,
 				Spec: engine.Spec{
 					Operation: "report.render", Key: fmt.Sprintf("%026d", from),
 					KeyWindow: time.Minute, Content: content, Retry: engine.Retry{AttemptsMax: 3},
@@ -44,7 +44,7 @@ func (c *crowd) submitPlain(from, to uint64) {
 func TestMemoryIsReleased(t *testing.T) {
 	testenv.NeedFull(t, "it measures the heap of 50,000 jobs")
 	const jobs, spared = 50_000, 1000
-	c := newCrowd(t, 0)
+	c := newLargeState(t, 0)
 	before := testenv.LiveHeap()
 	c.submitPlain(0, jobs)
 	each := (testenv.LiveHeap() - before) / jobs
@@ -54,7 +54,7 @@ func TestMemoryIsReleased(t *testing.T) {
 	}
 	for i := range uint64(jobs) {
 		if i%spared != 0 {
-			c.apply(&engine.CancelFact{ID: crowdID(i), Tenant: "acme"})
+			c.apply(&engine.CancelFact{ID: largeStateJobID(i), Tenant: "acme"})
 		}
 	}
 	c.now += cell.Instant(time.Hour)
@@ -62,7 +62,7 @@ func TestMemoryIsReleased(t *testing.T) {
 		c.apply()
 	}
 	each = (testenv.LiveHeap() - before) / (jobs / spared)
-	t.Logf("a job that is left keeps %d bytes", each)
+	t.Logf("each remaining job keeps %d bytes", each)
 	if each > 1500 {
 		t.Error("want at most 1,500 bytes each")
 	}
@@ -75,7 +75,7 @@ func restoreParallel(in io.Reader, parallel func(...func())) (*engine.State, err
 	return engine.RestoreWith(engine.DefaultLimits(), in, engine.RestoreOptions{Parallel: parallel})
 }
 
-func atOnce(tasks ...func()) {
+func runConcurrently(tasks ...func()) {
 	var all sync.WaitGroup
 	for _, task := range tasks {
 		all.Go(task)
@@ -85,7 +85,7 @@ func atOnce(tasks ...func()) {
 
 // TestRestoreParallel restores a snapshot of many blocks, one of whose records is larger than any.
 func TestRestoreParallel(t *testing.T) {
-	c := newCrowd(t, 20_000)
+	c := newLargeState(t, 20_000)
 	large := c.submission(c.size)
 	large.Spec.Content = engine.Parts{Traceparent: strings.Repeat("x", 9<<20)}.Pack()
 	c.apply(large)
@@ -99,7 +99,7 @@ func TestRestoreParallel(t *testing.T) {
 		}
 	}
 	for name, parallel := range map[string]func(...func()){
-		"at once": atOnce, "backwards": backwards,
+		"at once": runConcurrently, "backwards": backwards,
 	} {
 		in := iotest.HalfReader(bytes.NewReader(whole))
 		s, err := restoreParallel(in, parallel)
@@ -112,7 +112,7 @@ func TestRestoreParallel(t *testing.T) {
 	}
 	broken := io.MultiReader(bytes.NewReader(whole[:len(whole)/8]),
 		iotest.ErrReader(io.ErrClosedPipe))
-	_, err := restoreParallel(broken, atOnce)
+	_, err := restoreParallel(broken, runConcurrently)
 	if !errors.Is(err, engine.ErrSnapshot) || !errors.Is(err, io.ErrClosedPipe) {
 		t.Errorf("a reader that fails: %v", err)
 	}
@@ -121,7 +121,7 @@ func TestRestoreParallel(t *testing.T) {
 // An idempotency key must map to one job, even in a snapshot with a valid checksum.
 func TestRestoreRejectsAKeyOfTwoJobs(t *testing.T) {
 	for _, ended := range []bool{false, true} {
-		a, b := newCrowd(t, 0), newCrowd(t, 0)
+		a, b := newLargeState(t, 0), newLargeState(t, 0)
 		first, second := a.submission(4), a.submission(8)
 		a.apply(first, second)
 		if ended {
@@ -146,16 +146,16 @@ func TestRestoreRejectsAKeyOfTwoJobs(t *testing.T) {
 func BenchmarkBacklog(b *testing.B) {
 	b.Run("submit", func(b *testing.B) {
 		b.ReportAllocs()
-		newCrowd(b, 0).submitPlain(0, uint64(b.N))
+		newLargeState(b, 0).submitPlain(0, uint64(b.N))
 	})
 	b.Run("restore", func(b *testing.B) {
 		b.ReportAllocs()
-		c := newCrowd(b, 0)
+		c := newLargeState(b, 0)
 		c.submitPlain(0, uint64(b.N))
 		snapshot := snapshotOf(b, c.s)
 		testenv.LiveHeap()
 		b.ResetTimer()
-		_, err := restoreParallel(bytes.NewReader(snapshot), atOnce)
+		_, err := restoreParallel(bytes.NewReader(snapshot), runConcurrently)
 		if err != nil {
 			b.Fatal(err)
 		}

@@ -86,18 +86,18 @@ func modelCoverage() []string {
 }
 
 // mix spreads a drawn word's bits (the finaliser of SplitMix64), since rapid prefers small ones.
-func mix(x uint64) *dice {
+func mix(x uint64) *randomSource {
 	x ^= x >> 30
 	x *= 0xbf58476d1ce4e5b9
 	x ^= x >> 27
 	x *= 0x94d049bb133111eb
-	return &dice{x ^ x>>31}
+	return &randomSource{x ^ x>>31}
 }
 
-// dice extracts small random numbers from a word.
-type dice struct{ word uint64 }
+// randomSource extracts small random numbers from a word.
+type randomSource struct{ word uint64 }
 
-func (d *dice) n(n uint64) uint64 {
+func (d *randomSource) n(n uint64) uint64 {
 	v := d.word % n
 	// the rest of the word, spread again: it must not run out
 	d.word = d.word/n*0x9e3779b97f4a7c15 + 0x632be59bd9b4e019
@@ -105,7 +105,7 @@ func (d *dice) n(n uint64) uint64 {
 	return v
 }
 
-func (d *dice) one(of uint64) bool { return d.n(of) == of-1 }
+func (d *randomSource) one(of uint64) bool { return d.n(of) == of-1 }
 
 type modelRun struct {
 	disk memoryDisk // has the payloads of replica b
@@ -166,7 +166,7 @@ func modelTenant(i uint64) cell.TenantID {
 	return cell.TenantID([]string{"acme", "globex", "nobody", "late"}[i])
 }
 
-func (r *modelRun) command(d *dice) {
+func (r *modelRun) command(d *randomSource) {
 	switch k := d.n(64); {
 	case k < 16:
 		r.entry.Facts = append(r.entry.Facts, r.submit(d))
@@ -204,7 +204,7 @@ func (r *modelRun) command(d *dice) {
 }
 
 // account makes an account of each kind.
-func (r *modelRun) account(d *dice) {
+func (r *modelRun) account(d *randomSource) {
 	at := cell.LaneAccount{
 		Rounds: int64(d.n(9)), Deficit: int64(d.n(99)) - 50, Ahead: time.Duration(d.n(3)),
 	}
@@ -237,7 +237,7 @@ func modelOrganization(i uint64) cell.OrganizationID {
 }
 
 // rare generates the facts that change limits and policies.
-func (r *modelRun) rare(d *dice) {
+func (r *modelRun) rare(d *randomSource) {
 	if d.one(6) {
 		r.entry.Facts = append(r.entry.Facts, &engine.OrganizationFact{
 			Policy: tenancy.OrganizationPolicy{
@@ -265,7 +265,7 @@ func (r *modelRun) rare(d *dice) {
 	}})
 }
 
-func (r *modelRun) submit(d *dice) *engine.SubmitFact {
+func (r *modelRun) submit(d *randomSource) *engine.SubmitFact {
 	r.ids++
 	f := &engine.SubmitFact{Tenant: modelTenant(d.n(2)), Class: cell.Class(1 + d.n(2))}
 	if d.one(20) {
@@ -325,7 +325,7 @@ func (r *modelRun) submit(d *dice) *engine.SubmitFact {
 }
 
 // pick returns a random job, which usually exists.
-func (r *modelRun) pick(d *dice) cell.JobID {
+func (r *modelRun) pick(d *randomSource) cell.JobID {
 	switch {
 	case len(r.model.jobs) > 0 && !d.one(8):
 		return r.model.jobs[d.n(uint64(len(r.model.jobs)))].ID
@@ -337,7 +337,7 @@ func (r *modelRun) pick(d *dice) cell.JobID {
 }
 
 // pickState is like pick, but prefers a job in the given state.
-func (r *modelRun) pickState(d *dice, state engine.JobState) cell.JobID {
+func (r *modelRun) pickState(d *randomSource, state engine.JobState) cell.JobID {
 	if !d.one(10) {
 		n := uint64(len(r.model.jobs))
 		for i, from := uint64(0), d.n(max(1, n)); i < n; i++ {
@@ -349,14 +349,14 @@ func (r *modelRun) pickState(d *dice, state engine.JobState) cell.JobID {
 	return r.pick(d)
 }
 
-func (r *modelRun) owner(d *dice, id cell.JobID) cell.TenantID {
+func (r *modelRun) owner(d *randomSource, id cell.JobID) cell.TenantID {
 	if j := r.model.job(id); j != nil && !d.one(10) {
 		return j.Lane.Tenant
 	}
 	return modelTenant(d.n(3))
 }
 
-func (r *modelRun) token(d *dice, id cell.JobID) engine.Token {
+func (r *modelRun) token(d *randomSource, id cell.JobID) engine.Token {
 	var t engine.Token
 	if j := r.model.job(id); j != nil {
 		t = j.Lease.Token
@@ -372,8 +372,8 @@ func (r *modelRun) token(d *dice, id cell.JobID) engine.Token {
 	return t
 }
 
-func (r *modelRun) grant(d *dice) *engine.GrantFact {
-	if len(r.tokens) > 0 && d.one(4) { // a lease that goes on, if it was lost
+func (r *modelRun) grant(d *randomSource) *engine.GrantFact {
+	if len(r.tokens) > 0 && d.one(4) { // resumes the lease if it was lost
 		f := r.tokens[d.n(uint64(len(r.tokens)))]
 		return &engine.GrantFact{ID: f.ID, Lease: engine.Lease{Token: f.Token}, Resume: true}
 	}
@@ -384,7 +384,7 @@ func (r *modelRun) grant(d *dice) *engine.GrantFact {
 	}}
 }
 
-func (r *modelRun) outcome(d *dice) *engine.OutcomeFact {
+func (r *modelRun) outcome(d *randomSource) *engine.OutcomeFact {
 	if len(r.tokens) > 0 && d.one(6) { // a duplicate report
 		f := r.tokens[d.n(uint64(len(r.tokens)))]
 		return &f
@@ -657,7 +657,7 @@ func (r *modelRun) compareTenants() {
 		if t.Account != m.tenantAccounts[id] || t.Held() != held ||
 			!slices.Equal(t.Starts(), m.starts[id]) ||
 			!slices.Equal(estimates, m.estimates[id]) {
-			r.t.Fatalf("after entry %d: %q stands at %+v, holds %d, started at %v, is estimated at %v; want %+v, %d, %v, %v",
+			r.t.Fatalf("after entry %d: %q has account %+v, %d leases, starts %v, estimates %v; want %+v, %d, %v, %v",
 				r.index, id, t.Account,
 				t.Held(), t.Starts(), estimates, m.tenantAccounts[id], held, m.starts[id],
 				m.estimates[id])
@@ -696,7 +696,7 @@ func view(j *engine.Job) modelJob {
 }
 
 // snap snapshots replica b piece by piece, and then replaces b with the restored state.
-func (r *modelRun) snap(d *dice) {
+func (r *modelRun) snap(d *randomSource) {
 	switch {
 	case r.snapshot == nil:
 		var err error

@@ -259,7 +259,7 @@ func (d *driver) move() cell.Move {
 	return cell.Move{Migration: cell.MigrationID(fmt.Sprintf("m%d", d.number)), Attempt: d.attempt}
 }
 
-func (r *moveRun) command(d *dice) {
+func (r *moveRun) command(d *randomSource) {
 	switch k := d.n(36); {
 	case k >= 32:
 		r.object(d)
@@ -280,7 +280,7 @@ func (r *moveRun) command(d *dice) {
 }
 
 // traffic performs a random action of a caller or worker, usually in the lane's home cell.
-func (r *moveRun) traffic(d *dice) {
+func (r *moveRun) traffic(d *randomSource) {
 	class := int(d.n(2))
 	v := r.lanes[class]
 	c := v.home
@@ -334,7 +334,7 @@ func (r *moveRun) checkResult(c, class int, epoch cell.Epoch, res engine.Result)
 	return true
 }
 
-func (r *moveRun) submit(c, class int, epoch cell.Epoch, d *dice) {
+func (r *moveRun) submit(c, class int, epoch cell.Epoch, d *randomSource) {
 	r.ids++
 	f := &engine.SubmitFact{Tenant: movedTenant, Class: cell.Class(class + 1), Epoch: epoch}
 	f.ID = cell.JobID{
@@ -389,7 +389,7 @@ func (r *moveRun) submit(c, class int, epoch cell.Epoch, d *dice) {
 }
 
 // pick returns one of the lane's latest jobs in a state there, if there is one.
-func (r *moveRun) pick(c, class int, d *dice, states ...engine.JobState) *engine.Job {
+func (r *moveRun) pick(c, class int, d *randomSource, states ...engine.JobState) *engine.Job {
 	l := r.cells[c].a.Lane(laneOf(class))
 	if l == nil {
 		return nil
@@ -407,7 +407,7 @@ func (r *moveRun) pick(c, class int, d *dice, states ...engine.JobState) *engine
 	return found[d.n(uint64(len(found)))]
 }
 
-func (r *moveRun) grant(c, class int, d *dice) {
+func (r *moveRun) grant(c, class int, d *randomSource) {
 	j := r.pick(c, class, d, engine.Ready)
 	if j == nil {
 		return
@@ -431,7 +431,7 @@ func (r *moveRun) grant(c, class int, d *dice) {
 }
 
 // outcome reports an outcome with the latest token from either cell.
-func (r *moveRun) outcome(c, class int, epoch cell.Epoch, d *dice) {
+func (r *moveRun) outcome(c, class int, epoch cell.Epoch, d *randomSource) {
 	var known []*ledgerJob
 	for i := len(r.jobs) - 1; i >= 0 && len(known) < 12; i-- {
 		if l := r.jobs[i]; l.live && l.lane == class && l.token != (engine.Token{}) {
@@ -473,7 +473,7 @@ func (r *moveRun) outcome(c, class int, epoch cell.Epoch, d *dice) {
 }
 
 // other cancels, retries or charges.
-func (r *moveRun) other(c, class int, epoch cell.Epoch, d *dice) {
+func (r *moveRun) other(c, class int, epoch cell.Epoch, d *randomSource) {
 	switch d.n(3) {
 	case 0:
 		if j := r.pick(c, class, d, engine.Delayed, engine.Ready, engine.Leased); j != nil {
@@ -509,7 +509,7 @@ func (r *moveRun) other(c, class int, epoch cell.Epoch, d *dice) {
 }
 
 // account spends some of the tenant's credit.
-func (r *moveRun) account(c, class int, d *dice) {
+func (r *moveRun) account(c, class int, d *randomSource) {
 	x := r.cells[c]
 	l := x.a.Lane(laneOf(class))
 	if l == nil || l.Mode != cell.ModeOpen {
@@ -545,7 +545,7 @@ func (r *moveRun) creditOf(c int) cell.Cost {
 }
 
 // drive runs the next step of a lane's migration.
-func (r *moveRun) drive(class int, d *dice) {
+func (r *moveRun) drive(class int, d *randomSource) {
 	v := r.lanes[class]
 	switch v.phase {
 	case driveIdle:
@@ -564,7 +564,7 @@ func (r *moveRun) drive(class int, d *dice) {
 }
 
 // begin stages the lane in the other cell.
-func (r *moveRun) begin(class int, d *dice) {
+func (r *moveRun) begin(class int, d *randomSource) {
 	v := r.lanes[class]
 	v.number, v.attempt = v.number+10+class, 1
 	r.stage(class)
@@ -596,7 +596,7 @@ func (r *moveRun) stage(class int) {
 
 // copyChunk copies the next records from the lane's home to the other cell, and reports whether
 // there was nothing left.
-func (r *moveRun) copyChunk(class int, d *dice) bool {
+func (r *moveRun) copyChunk(class int, d *randomSource) bool {
 	v := r.lanes[class]
 	source, target := r.cells[v.home], r.cells[1-v.home]
 	from := target.a.Lane(laneOf(class)).Cursor
@@ -658,7 +658,7 @@ func (r *moveRun) mustMode(c, class int, m cell.Mode, epoch cell.Epoch) {
 	}
 }
 
-func (r *moveRun) copying(class int, d *dice) {
+func (r *moveRun) copying(class int, d *randomSource) {
 	v := r.lanes[class]
 	switch {
 	case d.one(40):
@@ -707,7 +707,7 @@ func (r *moveRun) abort(class int) {
 	v.phase = driveWipe
 }
 
-func (r *moveRun) fenced(class int, d *dice) {
+func (r *moveRun) fenced(class int, d *randomSource) {
 	v := r.lanes[class]
 	if d.one(4) {
 		v.epoch++
@@ -758,7 +758,7 @@ func (r *moveRun) transferLane(class, from, to int, leaves cell.Mode) {
 	}
 }
 
-func (r *moveRun) moved(class int, d *dice) {
+func (r *moveRun) moved(class int, d *randomSource) {
 	v := r.lanes[class]
 	switch {
 	case d.one(12): // released
@@ -774,7 +774,7 @@ func (r *moveRun) moved(class int, d *dice) {
 }
 
 // giveBack completes a reversal. At this point home is the fenced target.
-func (r *moveRun) giveBack(class int, d *dice) {
+func (r *moveRun) giveBack(class int, d *randomSource) {
 	v := r.lanes[class]
 	if !r.copyChunk(class, d) {
 		return
@@ -793,7 +793,7 @@ func (r *moveRun) giveBack(class int, d *dice) {
 }
 
 // wipe deletes the copy left in the other cell.
-func (r *moveRun) wipe(class int, d *dice) {
+func (r *moveRun) wipe(class int, d *randomSource) {
 	v := r.lanes[class]
 	res := r.do(1-v.home, &engine.WipeFact{
 		Lane: laneOf(class), Move: v.move(), Max: 1 + int(d.n(6)),
@@ -815,7 +815,7 @@ func (r *moveRun) wipe(class int, d *dice) {
 }
 
 // digest advances a lane's digest in only one replica, which must not make the replicas diverge.
-func (r *moveRun) digest(c, class int, d *dice) {
+func (r *moveRun) digest(c, class int, d *randomSource) {
 	if l := r.cells[c].a.Lane(laneOf(class)); l != nil {
 		r.cells[c].a.AdvanceDigest(l.ID, 1+int(d.n(20)))
 		r.cells[c].disk.advanceDigest(r.cells[c].b, l.ID, int(d.n(3)))
@@ -950,7 +950,7 @@ func (r *moveRun) check() {
 }
 
 // snap snapshots a second replica piece by piece, and then replaces it with the restored state.
-func (r *moveRun) snap(d *dice) {
+func (r *moveRun) snap(d *randomSource) {
 	x := r.cells[d.n(2)]
 	if x.snapshot == nil {
 		var err error

@@ -17,8 +17,8 @@ import (
 	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
-// site is one cell in a migration test.
-type site struct {
+// testCell is one cell in a migration test.
+type testCell struct {
 	t     testing.TB
 	s     *engine.State
 	index uint64
@@ -26,17 +26,17 @@ type site struct {
 	ids   int
 }
 
-func newSite(t testing.TB, limits engine.Limits) *site {
-	return &site{t: t, s: newState(t, limits), now: start}
+func newTestCell(t testing.TB, limits engine.Limits) *testCell {
+	return &testCell{t: t, s: newState(t, limits), now: start}
 }
 
 // do applies one fact through its bytes, and checks the state.
-func (x *site) do(f engine.Fact) engine.Result {
+func (x *testCell) do(f engine.Fact) engine.Result {
 	x.t.Helper()
 	return x.entry(&engine.Entry{Facts: []engine.Fact{f}}).Results[0]
 }
 
-func (x *site) entry(e *engine.Entry) engine.Applied {
+func (x *testCell) entry(e *engine.Entry) engine.Applied {
 	x.t.Helper()
 	e.Time = x.now
 	e, err := engine.DecodeEntry(engine.AppendEntry(nil, e))
@@ -51,7 +51,7 @@ func (x *site) entry(e *engine.Entry) engine.Applied {
 	return a
 }
 
-func (x *site) must(f engine.Fact) engine.Result {
+func (x *testCell) must(f engine.Fact) engine.Result {
 	x.t.Helper()
 	r := x.do(f)
 	if r.Err != nil || r.Duplicate {
@@ -61,7 +61,7 @@ func (x *site) must(f engine.Fact) engine.Result {
 }
 
 // mustReject applies a fact that must be rejected and may change only the index.
-func (x *site) mustReject(f engine.Fact, target error) engine.Result {
+func (x *testCell) mustReject(f engine.Fact, target error) engine.Result {
 	x.t.Helper()
 	x.entry(&engine.Entry{})
 	before := snapshotOf(x.t, x.s)
@@ -77,7 +77,7 @@ func (x *site) mustReject(f engine.Fact, target error) engine.Result {
 }
 
 var (
-	siteLane = cell.Lane{Tenant: "acme", Class: cell.ClassBatch}
+	testLane = cell.Lane{Tenant: "acme", Class: cell.ClassBatch}
 	siteMove = cell.Move{Migration: "m", Attempt: 1}
 )
 
@@ -89,14 +89,14 @@ func sitePolicy() tenancy.TenantPolicy {
 }
 
 func siteStage(epoch cell.Epoch) *engine.StageFact {
-	return &engine.StageFact{Lane: siteLane, Policy: sitePolicy(), Move: siteMove, Epoch: epoch}
+	return &engine.StageFact{Lane: testLane, Policy: sitePolicy(), Move: siteMove, Epoch: epoch}
 }
 
 func siteMode(m cell.Mode, epoch cell.Epoch, share int32) *engine.ModeFact {
-	return &engine.ModeFact{Lane: siteLane, Mode: m, Epoch: epoch, Move: siteMove, Share: share}
+	return &engine.ModeFact{Lane: testLane, Mode: m, Epoch: epoch, Move: siteMove, Share: share}
 }
 
-func (x *site) submit(key string) cell.JobID {
+func (x *testCell) submit(key string) cell.JobID {
 	x.t.Helper()
 	x.ids++
 	f := &engine.SubmitFact{
@@ -111,7 +111,7 @@ func (x *site) submit(key string) cell.JobID {
 }
 
 // run runs a job to success.
-func (x *site) run(id cell.JobID) {
+func (x *testCell) run(id cell.JobID) {
 	x.t.Helper()
 	x.must(&engine.GrantFact{
 		ID: id, Lease: engine.Lease{Token: engine.Token{Nonce: 1}, Session: "s", Charged: 1},
@@ -121,12 +121,12 @@ func (x *site) run(id cell.JobID) {
 	})
 }
 
-// copyTo copies all that is to be copied of the lane.
-func (x *site) copyTo(to *site) {
+// copyTo copies the lane's remaining records.
+func (x *testCell) copyTo(to *testCell) {
 	x.t.Helper()
 	for {
-		from := to.s.Lane(siteLane).Cursor
-		records, _, next, err := x.s.Export(siteLane, from, 1<<16, 1000)
+		from := to.s.Lane(testLane).Cursor
+		records, _, next, err := x.s.Export(testLane, from, 1<<16, 1000)
 		if err != nil {
 			x.t.Fatal(err)
 		}
@@ -134,19 +134,19 @@ func (x *site) copyTo(to *site) {
 			return
 		}
 		to.must(&engine.ImportFact{
-			Lane: siteLane, Move: siteMove, Begin: from, End: next, Records: records.Bytes,
+			Lane: testLane, Move: siteMove, Begin: from, End: next, Records: records.Bytes,
 		})
 	}
 }
 
 // moved returns two cells after a migration. The second owns the lane, and the first keeps it on
 // standby.
-func moved(t testing.TB, fill func(*site)) (a, b *site) {
-	a, b = newSite(t, fixtureLimits()), newSite(t, fixtureLimits())
+func moved(t testing.TB, fill func(*testCell)) (a, b *testCell) {
+	a, b = newTestCell(t, fixtureLimits()), newTestCell(t, fixtureLimits())
 	a.must(&engine.PolicyFact{Policy: sitePolicy()})
 	fill(a)
 	b.must(siteStage(2))
-	a.must(&engine.TrackFact{Lane: siteLane, Move: siteMove})
+	a.must(&engine.TrackFact{Lane: testLane, Move: siteMove})
 	a.copyTo(b)
 	a.must(siteMode(cell.ModeFenced, 3, 0))
 	a.copyTo(b)
@@ -157,13 +157,13 @@ func moved(t testing.TB, fill func(*site)) (a, b *site) {
 }
 
 // laneIn creates a lane in the given mode, at epoch 5 and attempt 1.
-func laneIn(t testing.TB, m cell.Mode) *site {
-	x := newSite(t, fixtureLimits())
+func laneIn(t testing.TB, m cell.Mode) *testCell {
+	x := newTestCell(t, fixtureLimits())
 	switch m {
 	case cell.ModeStaged:
 		x.must(siteStage(5))
 		x.must(&engine.ImportFact{
-			Lane: siteLane, Move: siteMove, End: engine.Cursor{Seeded: engine.SeededAll},
+			Lane: testLane, Move: siteMove, End: engine.Cursor{Seeded: engine.SeededAll},
 		})
 		return x
 	case cell.ModeTombstone:
@@ -207,8 +207,8 @@ func TestModeTable(t *testing.T) {
 				{"higher, another's", 6, other},
 			} {
 				x := laneIn(t, from)
-				r := x.do(&engine.ModeFact{Lane: siteLane, Mode: to, Epoch: c.epoch, Move: c.move})
-				l := x.s.Lane(siteLane)
+				r := x.do(&engine.ModeFact{Lane: testLane, Mode: to, Epoch: c.epoch, Move: c.move})
+				l := x.s.Lane(testLane)
 				answer := "refused: " + errorText(r.Err)
 				switch {
 				case r.Duplicate:
@@ -245,30 +245,30 @@ func TestModeTable(t *testing.T) {
 // TestStageTable stages a lane over every mode.
 func TestStageTable(t *testing.T) {
 	for name, c := range map[string]struct {
-		site  func() *site
-		epoch cell.Epoch
-		want  error
-		mode  bool // a *ModeError
+		testCell func() *testCell
+		epoch    cell.Epoch
+		want     error
+		mode     bool // a *ModeError
 	}{
-		"a tenant that is not known": {
-			func() *site { return newSite(t, fixtureLimits()) }, 1, nil, false,
+		"an unknown tenant": {
+			func() *testCell { return newTestCell(t, fixtureLimits()) }, 1, nil, false,
 		},
 		"at no epoch": {
-			func() *site { return newSite(t, fixtureLimits()) }, 0, engine.ErrMoveStale, false,
+			func() *testCell { return newTestCell(t, fixtureLimits()) }, 0, engine.ErrMoveStale, false,
 		},
 		"over one that left": {
-			func() *site { return laneIn(t, cell.ModeTombstone) }, 6, nil, false,
+			func() *testCell { return laneIn(t, cell.ModeTombstone) }, 6, nil, false,
 		},
 		"over one that left then": {
-			func() *site { return laneIn(t, cell.ModeTombstone) }, 5, nil, false,
+			func() *testCell { return laneIn(t, cell.ModeTombstone) }, 5, nil, false,
 		},
 		"over one that left later": {
-			func() *site { return laneIn(t, cell.ModeTombstone) }, 4, engine.ErrMoveStale, false,
+			func() *testCell { return laneIn(t, cell.ModeTombstone) }, 4, engine.ErrMoveStale, false,
 		},
 		"over one staged before, empty": {
-			func() *site { return laneIn(t, cell.ModeStaged) }, 5, nil, false,
+			func() *testCell { return laneIn(t, cell.ModeStaged) }, 5, nil, false,
 		},
-		"over one that a later has": {func() *site {
+		"over one that a later has": {func() *testCell {
 			x := laneIn(t, cell.ModeTombstone)
 			f := siteStage(5)
 			f.Move.Attempt = 8
@@ -276,33 +276,33 @@ func TestStageTable(t *testing.T) {
 			return x
 		}, 5, engine.ErrMoveStale, false},
 		"over an open one, never used": {
-			func() *site { return laneIn(t, cell.ModeOpen) }, 6, nil, false,
+			func() *testCell { return laneIn(t, cell.ModeOpen) }, 6, nil, false,
 		},
 		"over an open one, at its epoch": {
-			func() *site { return laneIn(t, cell.ModeOpen) }, 5, engine.ErrMoveStale, false,
+			func() *testCell { return laneIn(t, cell.ModeOpen) }, 5, engine.ErrMoveStale, false,
 		},
-		"over an open one in use": {func() *site {
+		"over an open one in use": {func() *testCell {
 			x := laneIn(t, cell.ModeOpen)
 			x.submit("")
 			return x
 		}, 6, nil, true},
-		"over a fenced one": {func() *site { return laneIn(t, cell.ModeFenced) }, 6, nil, true},
+		"over a fenced one": {func() *testCell { return laneIn(t, cell.ModeFenced) }, 6, nil, true},
 		"over one on standby": {
-			func() *site { return laneIn(t, cell.ModeStandby) }, 6, nil, true,
+			func() *testCell { return laneIn(t, cell.ModeStandby) }, 6, nil, true,
 		},
-		"over what was left": {
-			func() *site { return leftovers(t) }, 9, engine.ErrLaneFilled, false,
+		"over an abandoned copy": {
+			func() *testCell { return leftovers(t) }, 9, engine.ErrLaneFilled, false,
 		},
-		"over what is left yet": {
-			func() *site { x := leftovers(t); x.must(siteWipe(1)); return x }, 9,
+		"over a partly wiped copy": {
+			func() *testCell { x := leftovers(t); x.must(siteWipe(1)); return x }, 9,
 			engine.ErrLaneFilled, false,
 		},
-		"over what was wiped": {
-			func() *site { x := leftovers(t); x.must(siteWipe(9)); return x }, 9, nil, false,
+		"over a wiped copy": {
+			func() *testCell { x := leftovers(t); x.must(siteWipe(9)); return x }, 9, nil, false,
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			x := c.site()
+			x := c.testCell()
 			f := siteStage(c.epoch)
 			f.Move.Attempt = 7
 			r := x.do(f)
@@ -315,7 +315,7 @@ func TestStageTable(t *testing.T) {
 			if !errors.Is(r.Err, c.want) {
 				t.Fatalf("got %v, want %v", r.Err, c.want)
 			}
-			l := x.s.Lane(siteLane)
+			l := x.s.Lane(testLane)
 			if c.want == nil &&
 				(l.Mode != cell.ModeStaged || l.Epoch != c.epoch || l.Cursor != engine.Cursor{} ||
 					l.Charged != 0) {
@@ -326,12 +326,12 @@ func TestStageTable(t *testing.T) {
 }
 
 func siteWipe(n int) *engine.WipeFact {
-	return &engine.WipeFact{Lane: siteLane, Move: siteMove, Max: n}
+	return &engine.WipeFact{Lane: testLane, Move: siteMove, Max: n}
 }
 
 // leftovers is a lane that left with jobs in it.
-func leftovers(t testing.TB) *site {
-	a, _ := moved(t, func(x *site) {
+func leftovers(t testing.TB) *testCell {
+	a, _ := moved(t, func(x *testCell) {
 		x.submit("k")
 		x.run(x.submit("l"))
 	})
@@ -341,12 +341,12 @@ func leftovers(t testing.TB) *site {
 
 // A partly copied lane cannot be opened.
 func TestPartlyCopiedLaneCannotOpen(t *testing.T) {
-	x := newSite(t, fixtureLimits())
+	x := newTestCell(t, fixtureLimits())
 	x.must(siteStage(2))
 	if r := x.do(siteStage(2)); !r.Duplicate || r.Index != 1 {
 		t.Errorf("staged again: %+v", r)
 	}
-	x.must(&engine.ImportFact{Lane: siteLane, Move: siteMove, End: engine.Cursor{Seeded: 7}})
+	x.must(&engine.ImportFact{Lane: testLane, Move: siteMove, End: engine.Cursor{Seeded: 7}})
 	var mode *engine.ModeError
 	if r := x.do(siteMode(cell.ModeOpen, 3, 0)); !errors.As(r.Err, &mode) {
 		t.Errorf("got %v", r.Err)
@@ -356,7 +356,7 @@ func TestPartlyCopiedLaneCannotOpen(t *testing.T) {
 // A policy reopens the lanes of a tenant that is reassigned without a migration, but no migrating
 // lane.
 func TestPolicyOpensAgain(t *testing.T) {
-	x := newSite(t, fixtureLimits())
+	x := newTestCell(t, fixtureLimits())
 	x.must(siteStage(5))
 	p := sitePolicy()
 	p.Epoch = 50
@@ -373,11 +373,11 @@ func TestPolicyOpensAgain(t *testing.T) {
 	}
 	p.Epoch = 61
 	a := x.entry(&engine.Entry{Facts: []engine.Fact{&engine.PolicyFact{Policy: p}}})
-	if other.Mode != cell.ModeOpen || x.s.Lane(siteLane).Mode != cell.ModeOpen ||
+	if other.Mode != cell.ModeOpen || x.s.Lane(testLane).Mode != cell.ModeOpen ||
 		len(a.Lanes) != 2 {
-		t.Fatalf("assigned again, they are %v and %v", other.Mode, x.s.Lane(siteLane).Mode)
+		t.Fatalf("assigned again, they are %v and %v", other.Mode, x.s.Lane(testLane).Mode)
 	}
-	l := x.s.Lane(siteLane)
+	l := x.s.Lane(testLane)
 	if err := l.CheckLane(59); !errors.Is(err, engine.ErrLaneMoved) {
 		t.Errorf("an epoch of before it left: %v", err)
 	}
@@ -418,16 +418,16 @@ func TestLaneErrors(t *testing.T) {
 			var lane *engine.LaneError
 			if want[i] != nil &&
 				(!errors.As(got.Err, &lane) || lane.Epoch != 5 || lane.Mode != m ||
-					lane.Lane != siteLane) {
+					lane.Lane != testLane) {
 				t.Errorf("%v, epoch %d: %+v", m, epoch, lane)
 			}
 		}
 	}
 }
 
-// TestNothingOfAFencedLane fires no timer, and takes no account, of a lane that is not open.
-func TestNothingOfAFencedLane(t *testing.T) {
-	x := newSite(t, fixtureLimits())
+// A lane that is not open fires no timers and accepts no accounts.
+func TestFencedLaneIgnoresTimersAndAccounts(t *testing.T) {
+	x := newTestCell(t, fixtureLimits())
 	x.must(&engine.PolicyFact{Policy: sitePolicy()})
 	x.run(x.submit("k"))
 	x.submit("")
@@ -435,9 +435,9 @@ func TestNothingOfAFencedLane(t *testing.T) {
 	before := x.s.NextTimer()
 	x.now += 10 * cell.Instant(time.Hour)
 	a := x.entry(&engine.Entry{
-		Accounts: []engine.AccountFact{{Lane: siteLane, Account: cell.LaneAccount{Rounds: 9}}},
+		Accounts: []engine.AccountFact{{Lane: testLane, Account: cell.LaneAccount{Rounds: 9}}},
 	})
-	l := x.s.Lane(siteLane)
+	l := x.s.Lane(testLane)
 	if before != 0 || len(a.Ended)+len(a.Woken) > 0 || l.Count(engine.Succeeded) != 1 ||
 		l.Keys() != 1 || l.Account != (cell.LaneAccount{}) {
 		t.Errorf("timer %d, %+v, %d keys, account %+v", before, a, l.Keys(), l.Account)
@@ -451,13 +451,13 @@ func TestNothingOfAFencedLane(t *testing.T) {
 
 // TestInheritance follows a tenant's credit, starts and estimates.
 func TestInheritance(t *testing.T) {
-	a, b := moved(t, func(x *site) {
+	a, b := moved(t, func(x *testCell) {
 		x.run(x.submit(""))
 		x.now += second
 		x.run(x.submit(""))
 		x.entry(&engine.Entry{
 			Accounts: []engine.AccountFact{{
-				Lane: siteLane, Account: cell.LaneAccount{Rounds: 3, Deficit: -7},
+				Lane: testLane, Account: cell.LaneAccount{Rounds: 3, Deficit: -7},
 			}},
 			TenantAccounts: []engine.TenantAccountFact{{
 				Tenant:  "acme",
@@ -476,8 +476,8 @@ func TestInheritance(t *testing.T) {
 	if e := to.Estimate("op"); e != from.Estimate("op") || e.Samples != 2 {
 		t.Errorf("estimate %+v, was %+v", e, from.Estimate("op"))
 	}
-	l := b.s.Lane(siteLane)
-	if l.Charged != a.s.Lane(siteLane).Charged || l.Account.Rounds != 3 || l.Account.Deficit != -7 {
+	l := b.s.Lane(testLane)
+	if l.Charged != a.s.Lane(testLane).Charged || l.Account.Rounds != 3 || l.Account.Deficit != -7 {
 		t.Errorf("the lane's account is %+v", l.Account)
 	}
 	// Back again with a half, while nothing else of the tenant is at the first.
@@ -493,10 +493,10 @@ func TestInheritance(t *testing.T) {
 
 // Credit that the source's other lane spends during the fence is deducted from the source's part.
 func TestSpentWhileFenced(t *testing.T) {
-	a, b := newSite(t, fixtureLimits()), newSite(t, fixtureLimits())
+	a, b := newTestCell(t, fixtureLimits()), newTestCell(t, fixtureLimits())
 	a.must(&engine.PolicyFact{Policy: sitePolicy()})
 	b.must(siteStage(2))
-	a.must(&engine.TrackFact{Lane: siteLane, Move: siteMove})
+	a.must(&engine.TrackFact{Lane: testLane, Move: siteMove})
 	a.must(siteMode(cell.ModeFenced, 3, 0))
 	a.copyTo(b)
 	a.entry(&engine.Entry{
@@ -514,11 +514,11 @@ func TestSpentWhileFenced(t *testing.T) {
 
 // A tracked lane discards its oldest deletion records.
 func TestTrackedDeletions(t *testing.T) {
-	x := newSite(t, fixtureLimits())
+	x := newTestCell(t, fixtureLimits())
 	x.s.LetGoBeyond(10)
 	x.must(&engine.PolicyFact{Policy: sitePolicy()})
-	x.must(&engine.TrackFact{Lane: siteLane, Move: siteMove})
-	_, _, begun, err := x.s.Export(siteLane, engine.Cursor{}, 1000, 1000)
+	x.must(&engine.TrackFact{Lane: testLane, Move: siteMove})
+	_, _, begun, err := x.s.Export(testLane, engine.Cursor{}, 1000, 1000)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -535,12 +535,12 @@ func TestTrackedDeletions(t *testing.T) {
 		if rerr != nil || restored.Hash() != x.s.Hash() {
 			t.Fatalf("restored: %v", rerr)
 		}
-		_, _, _, err = x.s.Export(siteLane, begun, 1<<16, 1000)
+		_, _, _, err = x.s.Export(testLane, begun, 1<<16, 1000)
 	}
 	if n != 11 || !errors.Is(err, engine.ErrCursorLost) {
 		t.Errorf("after %d jobs: %v", n, err)
 	}
-	if _, _, _, err := x.s.Export(siteLane, engine.Cursor{}, 1000, 1000); err != nil {
+	if _, _, _, err := x.s.Export(testLane, engine.Cursor{}, 1000, 1000); err != nil {
 		t.Errorf("from the beginning: %v", err)
 	}
 }
@@ -548,28 +548,28 @@ func TestTrackedDeletions(t *testing.T) {
 // An export whose last change exactly fills it still includes the account, since no later export
 // would.
 func TestCopyEndsWithTheAccount(t *testing.T) {
-	a, b := newSite(t, fixtureLimits()), newSite(t, fixtureLimits())
+	a, b := newTestCell(t, fixtureLimits()), newTestCell(t, fixtureLimits())
 	a.must(&engine.PolicyFact{Policy: sitePolicy()})
 	b.must(siteStage(2))
-	a.must(&engine.TrackFact{Lane: siteLane, Move: siteMove})
+	a.must(&engine.TrackFact{Lane: testLane, Move: siteMove})
 	a.copyTo(b)
 	for steps := 1; steps < 8; steps++ {
 		for range 2 {
 			a.run(a.submit(fmt.Sprint(a.ids)))
 		}
-		for to := b.s.Lane(siteLane); to.Cursor != (engine.Cursor{
-			Seeded: engine.SeededAll, Change: a.s.Lane(siteLane).Change,
+		for to := b.s.Lane(testLane); to.Cursor != (engine.Cursor{
+			Seeded: engine.SeededAll, Change: a.s.Lane(testLane).Change,
 		}); {
 			begin := to.Cursor
-			records, _, next, err := a.s.Export(siteLane, begin, 1<<16, steps)
+			records, _, next, err := a.s.Export(testLane, begin, 1<<16, steps)
 			if err != nil {
 				t.Fatal(err)
 			}
 			b.must(&engine.ImportFact{
-				Lane: siteLane, Move: siteMove, Begin: begin, End: next, Records: records.Bytes,
+				Lane: testLane, Move: siteMove, Begin: begin, End: next, Records: records.Bytes,
 			})
 		}
-		if got, want := b.s.Lane(siteLane).Charged, a.s.Lane(siteLane).Charged; got != want {
+		if got, want := b.s.Lane(testLane).Charged, a.s.Lane(testLane).Charged; got != want {
 			t.Errorf("%d records at a time: charged %v, not %v", steps, got, want)
 		}
 	}
@@ -577,22 +577,22 @@ func TestCopyEndsWithTheAccount(t *testing.T) {
 
 // An invalid import is rejected and changes nothing.
 func TestImportRejected(t *testing.T) {
-	a := newSite(t, fixtureLimits())
+	a := newTestCell(t, fixtureLimits())
 	a.must(&engine.PolicyFact{Policy: sitePolicy()})
 	a.run(a.submit("k"))
 	id := a.submit("l")
-	a.must(&engine.TrackFact{Lane: siteLane, Move: siteMove})
-	records, _, next, err := a.s.Export(siteLane, engine.Cursor{}, 1<<20, 1000)
+	a.must(&engine.TrackFact{Lane: testLane, Move: siteMove})
+	records, _, next, err := a.s.Export(testLane, engine.Cursor{}, 1<<20, 1000)
 	if err != nil {
 		t.Fatal(err)
 	}
-	good := engine.ImportFact{Lane: siteLane, Move: siteMove, End: next, Records: records.Bytes}
+	good := engine.ImportFact{Lane: testLane, Move: siteMove, End: next, Records: records.Bytes}
 	with := func(change func(*engine.ImportFact)) *engine.ImportFact {
 		f := good
 		change(&f)
 		return &f
 	}
-	b := newSite(t, fixtureLimits())
+	b := newTestCell(t, fixtureLimits())
 	b.mustReject(&good, engine.ErrTenantUnknown)
 	b.must(siteStage(2))
 	b.mustReject(with(func(f *engine.ImportFact) { f.Move.Attempt++ }), engine.ErrMoveStale)
@@ -606,10 +606,10 @@ func TestImportRejected(t *testing.T) {
 			// cut between records, it is a whole chunk
 			r := b.do(with(func(f *engine.ImportFact) { f.Records = records.Bytes[:n] }))
 			if r.Err == nil {
-				b = newSite(t, fixtureLimits())
+				b = newTestCell(t, fixtureLimits())
 				b.must(siteStage(2))
 			} else if !errors.Is(r.Err, engine.ErrFormat) ||
-				b.s.Lane(siteLane).Cursor != (engine.Cursor{}) {
+				b.s.Lane(testLane).Cursor != (engine.Cursor{}) {
 				t.Fatalf("%d bytes of %d: %v", n, len(records.Bytes), r.Err)
 			}
 		}
@@ -629,7 +629,7 @@ func TestImportRejected(t *testing.T) {
 	} {
 		l := fixtureLimits()
 		change(&l)
-		c := newSite(t, l)
+		c := newTestCell(t, l)
 		c.must(siteStage(2))
 		c.must(&engine.PolicyFact{
 			Policy: tenancy.TenantPolicy{Tenant: "globex", Weight: 1, Epoch: 1},
@@ -638,32 +638,32 @@ func TestImportRejected(t *testing.T) {
 		var limit *cell.LimitError
 		r := c.do(&good)
 		if !errors.As(r.Err, &limit) || limit.Limit != name || limit.Scope != cell.ScopeCell ||
-			c.s.Lane(siteLane).Cursor != (engine.Cursor{}) {
+			c.s.Lane(testLane).Cursor != (engine.Cursor{}) {
 			t.Errorf("%s: %v", name, r.Err)
 		}
 	}
-	c := newSite(t, fixtureLimits())
+	c := newTestCell(t, fixtureLimits())
 	c.must(siteStage(2))
 	c.must(&good)
 	c.mustReject(&good, engine.ErrCursor)
 	c.must(siteWipe(1))
-	c.mustReject(&engine.ImportFact{Lane: siteLane, Move: siteMove, Begin: next, End: next},
+	c.mustReject(&engine.ImportFact{Lane: testLane, Move: siteMove, Begin: next, End: next},
 		engine.ErrLaneFilled)
-	if r := c.must(siteWipe(1000)); r.Left != 0 || c.s.Lane(siteLane).Cursor != (engine.Cursor{}) {
+	if r := c.must(siteWipe(1000)); r.Left != 0 || c.s.Lane(testLane).Cursor != (engine.Cursor{}) {
 		t.Errorf("%d records are left", r.Left)
 	}
 }
 
 // Any single change to a copy changes its digest, and the bucket identifies the record.
 func TestDigestDetectsEveryChange(t *testing.T) {
-	a, b := moved(t, func(x *site) {
+	a, b := moved(t, func(x *testCell) {
 		x.submit("k")
 		x.run(x.submit("l"))
 	})
-	whole := func(x *site) engine.LaneDigest {
-		for !x.s.AdvanceDigest(siteLane, 1) {
+	whole := func(x *testCell) engine.LaneDigest {
+		for !x.s.AdvanceDigest(testLane, 1) {
 		}
-		d, ok := x.s.Digest(siteLane)
+		d, ok := x.s.Digest(testLane)
 		if !ok {
 			t.Fatal("not whole")
 		}
@@ -684,7 +684,7 @@ func TestDigestDetectsEveryChange(t *testing.T) {
 			continue
 		}
 		differ++
-		records, _ := b.s.BucketRecords(siteLane, i, 0, 1000)
+		records, _ := b.s.BucketRecords(testLane, i, 0, 1000)
 		if !slices.ContainsFunc(records, func(r engine.RecordDigest) bool {
 			return !r.Key && r.ID == id.String()
 		}) {
@@ -768,15 +768,15 @@ func BenchmarkMove(b *testing.B) {
 	limits := engine.DefaultLimits()
 	a := filledLane(b, limits, 200_000)
 	a.Apply(2, &engine.Entry{
-		Time: start, Facts: []engine.Fact{&engine.TrackFact{Lane: siteLane, Move: siteMove}},
+		Time: start, Facts: []engine.Fact{&engine.TrackFact{Lane: testLane, Move: siteMove}},
 	})
 	for b.Loop() {
 		to := newState(b, limits)
 		to.Apply(1, &engine.Entry{Time: start, Facts: []engine.Fact{siteStage(2)}})
 		var bytes int
 		for index := uint64(2); ; index++ {
-			from := to.Lane(siteLane).Cursor
-			records, _, next, err := a.Export(siteLane, from, 256<<10, 2048)
+			from := to.Lane(testLane).Cursor
+			records, _, next, err := a.Export(testLane, from, 256<<10, 2048)
 			if err != nil {
 				b.Fatal(err)
 			}
@@ -785,7 +785,7 @@ func BenchmarkMove(b *testing.B) {
 			}
 			bytes += len(records.Bytes)
 			f := &engine.ImportFact{
-				Lane: siteLane, Move: siteMove, Begin: from, End: next, Records: records.Bytes,
+				Lane: testLane, Move: siteMove, Begin: from, End: next, Records: records.Bytes,
 			}
 			r := to.Apply(index, &engine.Entry{Time: start, Facts: []engine.Fact{f}}).Results[0]
 			if r.Err != nil {
@@ -798,7 +798,7 @@ func BenchmarkMove(b *testing.B) {
 
 // goldenMoved returns a state with tracked and filled lanes in every mode, and all their records.
 func goldenMoved(t testing.TB) *engine.State {
-	a, b := moved(t, func(x *site) {
+	a, b := moved(t, func(x *testCell) {
 		x.submit("a key that lives")
 		x.run(x.submit("a key in its window"))
 		f := &engine.SubmitFact{ID: cell.JobID{7}, Tenant: "acme", Class: cell.ClassBatch}
@@ -880,7 +880,7 @@ func TestMovedGolden(t *testing.T) {
 
 // A proof returns the entry's index and changes nothing.
 func TestProve(t *testing.T) {
-	x := newSite(t, fixtureLimits())
+	x := newTestCell(t, fixtureLimits())
 	if r := x.must(&engine.ProveFact{Tenant: "acme", Move: siteMove, Token: 5}); r.Index != 1 {
 		t.Errorf("got %+v", r)
 	}
@@ -888,7 +888,7 @@ func TestProve(t *testing.T) {
 
 // Totals count a cell's own events, not imported jobs.
 func TestTotals(t *testing.T) {
-	_, b := moved(t, func(x *site) {
+	_, b := moved(t, func(x *testCell) {
 		for range 5 {
 			x.run(x.submit(""))
 		}

@@ -20,8 +20,8 @@ type ledgerObject struct {
 	data    string
 }
 
-// object writes or deletes an object in either cell, sometimes for a version that is past.
-func (r *moveRun) object(d *dice) {
+// object writes or deletes an object in either cell, sometimes with a stale version.
+func (r *moveRun) object(d *randomSource) {
 	c, class := int(d.n(2)), int(d.n(2))
 	l := r.cells[c].a.Lane(laneOf(class))
 	if l == nil {

@@ -250,7 +250,7 @@ func TestRepeatedSubmissionReplacesNothing(t *testing.T) {
 func TestReplacedJobsSpareTheHistory(t *testing.T) {
 	limits := engine.DefaultLimits()
 	limits.FinishedJobsMax, limits.TieredRetention = 50, true
-	x := newSite(t, limits)
+	x := newTestCell(t, limits)
 	x.must(&engine.PolicyFact{Policy: sitePolicy()})
 	for range 45 {
 		x.run(x.submit(""))
@@ -271,7 +271,7 @@ func TestReplacedJobsSpareTheHistory(t *testing.T) {
 // sequencedBytes returns the heap bytes per job of a backlog in sequences, with 200 bytes of
 // payload and an idempotency key as in submitPlain.
 func sequencedBytes(tb testing.TB, jobs, sequences uint64) uint64 {
-	c := newCrowd(tb, 0)
+	c := newLargeState(tb, 0)
 	content := engine.Parts{
 		Payload: engine.Payload{Kind: engine.PayloadJSON, Data: make([]byte, 200)},
 	}.Pack()
@@ -280,7 +280,7 @@ func sequencedBytes(tb testing.TB, jobs, sequences uint64) uint64 {
 		e := engine.Entry{Time: c.now}
 		for ; n < jobs && len(e.Facts) < 500; n++ {
 			f := ordered(0, engine.Ordering{Sequence: fmt.Sprint("account-", n%sequences)})
-			f.ID, f.Spec.Key, f.Spec.Content = crowdID(n), fmt.Sprintf("%026d", n), content
+			f.ID, f.Spec.Key, f.Spec.Content = largeStateJobID(n), fmt.Sprintf("%026d", n), content
 			e.Facts = append(e.Facts, f)
 		}
 		c.decoded(engine.AppendEntry(nil, &e), len(e.Facts))

@@ -10,17 +10,17 @@ import (
 	"github.com/fairlead/fairlead/cell/engine"
 )
 
-func tieredSite(t testing.TB, change func(*engine.Limits)) *site {
+func tieredSite(t testing.TB, change func(*engine.Limits)) *testCell {
 	limits := engine.DefaultLimits()
 	limits.TieredRetention = true
 	change(&limits)
-	x := newSite(t, limits)
+	x := newTestCell(t, limits)
 	x.must(&engine.PolicyFact{Policy: sitePolicy()})
 	return x
 }
 
 // finish submits a job and ends its first attempt. A success has a result of 1,000 bytes.
-func (x *site) finish(k *engine.Links, kind engine.OutcomeKind) cell.JobID {
+func (x *testCell) finish(k *engine.Links, kind engine.OutcomeKind) cell.JobID {
 	x.t.Helper()
 	x.ids++
 	f := linked(x.ids, k)
@@ -35,7 +35,7 @@ func (x *site) finish(k *engine.Links, kind engine.OutcomeKind) cell.JobID {
 }
 
 // pass advances the clock, and applies entries until no timer is due.
-func (x *site) pass(d time.Duration) {
+func (x *testCell) pass(d time.Duration) {
 	x.t.Helper()
 	until := x.now.Add(d)
 	for at := x.s.NextTimer(); at != 0 && at <= until; at = x.s.NextTimer() {
@@ -96,16 +96,16 @@ func TestOpenBatchPinsAreBounded(t *testing.T) {
 	policy := sitePolicy()
 	policy.BacklogBytesMax = backlog
 	x.must(&engine.PolicyFact{Policy: policy})
-	x.must(&engine.BatchFact{Lane: siteLane, ID: "b", Retention: 2 * time.Hour})
+	x.must(&engine.BatchFact{Lane: testLane, ID: "b", Retention: 2 * time.Hour})
 	for range 50 {
 		x.finish(&engine.Links{Batch: "b"}, engine.OutcomeSuccess)
 	}
-	if pinned := x.s.Lane(siteLane).PinnedBytes(); pinned > backlog/2 || pinned < backlog/3 {
+	if pinned := x.s.Lane(testLane).PinnedBytes(); pinned > backlog/2 || pinned < backlog/3 {
 		t.Errorf("%d bytes are pinned in a backlog of %d", pinned, backlog)
 	}
 	x.pass(3 * time.Hour)
-	if x.s.Lane(siteLane).Left() != 0 {
-		t.Errorf("%d records outlive the batch", x.s.Lane(siteLane).Left())
+	if x.s.Lane(testLane).Left() != 0 {
+		t.Errorf("%d records outlive the batch", x.s.Lane(testLane).Left())
 	}
 }
 
@@ -113,11 +113,11 @@ func TestOpenBatchPinsAreBounded(t *testing.T) {
 func TestPinsLeaveCapacityForOthers(t *testing.T) {
 	const capacity = 60_000
 	x := tieredSite(t, func(l *engine.Limits) { l.FinishedJobsMax, l.LiveBytesMax = 1, capacity })
-	x.must(&engine.BatchFact{Lane: siteLane, ID: "b", Retention: time.Hour})
+	x.must(&engine.BatchFact{Lane: testLane, ID: "b", Retention: time.Hour})
 	for n := range 30 {
 		x.must(linked(n, &engine.Links{Batch: "b"}))
 	}
-	x.must(&engine.BatchFact{Lane: siteLane, ID: "b", Close: true})
+	x.must(&engine.BatchFact{Lane: testLane, ID: "b", Close: true})
 	x.must(linked(99, &engine.Links{After: []engine.Dependency{{Batch: "b"}}}))
 	for n := range 30 {
 		id := linked(n, nil).ID
@@ -127,7 +127,7 @@ func TestPinsLeaveCapacityForOthers(t *testing.T) {
 			Result: engine.Payload{Kind: engine.PayloadData, Data: make([]byte, 5000)},
 		})
 	}
-	if pinned := x.s.Lane(siteLane).PinnedBytes(); pinned == 0 || pinned > capacity/2 {
+	if pinned := x.s.Lane(testLane).PinnedBytes(); pinned == 0 || pinned > capacity/2 {
 		t.Errorf("%d bytes are pinned in a cell of %d", pinned, capacity)
 	}
 }
@@ -149,15 +149,15 @@ func TestPinsUnderRandomLinks(t *testing.T) {
 					t.Fatalf("seed %d: %v was evicted while %v depends on it", seed, id, dependent)
 				}
 			}
-			pinned = pinned || r.s.Lane(siteLane).PinnedBytes() > 0
+			pinned = pinned || r.s.Lane(testLane).PinnedBytes() > 0
 		}
 		for _, j := range r.model.jobs {
 			r.do(&engine.CancelFact{ID: j.id, Tenant: "acme"})
 		}
 		r.pass(3 * time.Hour)
-		l := r.s.Lane(siteLane)
+		l := r.s.Lane(testLane)
 		if finished, _ := l.Finished(); finished != 0 || l.ObjectCount(engine.ObjectBatch) != 0 {
-			t.Errorf("seed %d: %d finished jobs and %d batches are kept for good",
+			t.Errorf("seed %d: %d finished jobs and %d batches never expire",
 				seed, finished, l.ObjectCount(engine.ObjectBatch))
 		}
 	}
@@ -187,7 +187,7 @@ func (r *linkRun) neededJobs() map[cell.JobID]cell.JobID {
 
 func TestGoldenPinnedSnapshot(t *testing.T) {
 	x := tieredSite(t, func(l *engine.Limits) { l.FinishedJobsMax, l.CrashesMax = 1, 3 })
-	x.must(&engine.BatchFact{Lane: siteLane, ID: "b", Retention: time.Hour})
+	x.must(&engine.BatchFact{Lane: testLane, ID: "b", Retention: time.Hour})
 	member := x.finish(&engine.Links{Batch: "b"}, engine.OutcomeFatal)
 	x.finish(nil, engine.OutcomeFatal)
 	old := golden(t, "snapshot-pinned", snapshotOf(t, x.s))

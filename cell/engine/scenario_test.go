@@ -438,7 +438,7 @@ func TestDropped(t *testing.T) {
 	if n := x.s.Count(engine.Succeeded); n != 1 {
 		t.Errorf("%d succeeded jobs are kept, want 1", n-1)
 	}
-	run(501, 20_000) // more than the bound: it ends, and loses its own result
+	run(501, 20_000) // above the limit, so the job finishes without its result
 	x.want(engine.Succeeded)
 	if !x.s.Job(x.id).Dropped {
 		t.Error("a result larger than the bound is kept")
@@ -446,7 +446,7 @@ func TestDropped(t *testing.T) {
 }
 
 // When two tenants' results fill the cell, only the tenant that retains more loses any.
-func TestFinishedOfCell(t *testing.T) {
+func TestCellLimitOnFinishedJobs(t *testing.T) {
 	limits := fixtureLimits()
 	limits.FinishedBytesMax = 50_000
 	limits.FinishedJobsMax = 1000
@@ -580,7 +580,7 @@ func TestPrecheckExtra(t *testing.T) {
 		"cell jobs":  {engine.Extra{CellJobs: 20}, "backlog_jobs_max"},
 		"cell bytes": {engine.Extra{CellBytes: 100_000}, "backlog_bytes_max"},
 		"keys":       {engine.Extra{Keys: 50}, "key_records_max"},
-		"just room": {
+		"exactly at the limit": {
 			engine.Extra{LaneJobs: 19, CellJobs: 19, Keys: 49, LaneBytes: 100_000 - f.Spec.Bytes()},
 			"",
 		},
@@ -622,7 +622,7 @@ func TestRetryWithoutItsKey(t *testing.T) {
 			t.Errorf("the idempotency key maps to %v, want the other job", r.JobID)
 		}
 		x.must(x.lease())
-		x.must(x.outcome(engine.OutcomeSuccess)) // and the other's key is not the first one's to end
+		x.must(x.outcome(engine.OutcomeSuccess)) // the first job must not release the second job's key
 		x.pass(x.now + 3600*second)
 		if r := x.do(x.submission()); !r.Duplicate || r.JobID != other {
 			t.Errorf("after the first job is removed, the idempotency key maps to %v", r.JobID)
@@ -635,7 +635,7 @@ func TestRetryWithoutItsKey(t *testing.T) {
 			t.Errorf("the idempotency key does not map to the retried job: %+v", r)
 		}
 	})
-	t.Run("no room for it", func(t *testing.T) {
+	t.Run("above the limit", func(t *testing.T) {
 		x := newFixture(t, fixtureLimits())
 		f := x.submission()
 		f.Spec.Retention = time.Hour
@@ -755,7 +755,7 @@ func TestTimersPerEntry(t *testing.T) {
 		}
 	}
 	if x.s.NextTimer() != 0 {
-		t.Error("there is a timer still")
+		t.Error("a timer remains")
 	}
 }
 

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// eachLeaf calls visit with a function that sets one field of a Spec, for every field there is.
+// eachLeaf calls visit once per field of a Spec, with a function that sets that field.
 func eachLeaf(t reflect.Type, path []int, visit func(name string, set func(*Spec))) {
 	for i := range t.NumField() {
 		f, path := t.Field(i), append(slices.Clip(path), i)
@@ -32,7 +32,7 @@ func eachLeaf(t reflect.Type, path []int, visit func(name string, set func(*Spec
 }
 
 // A field that is added to Spec and not to shapeName would give one job the setting of another.
-func TestNoJobGetsAnothersShape(t *testing.T) {
+func TestDifferentSpecsGetDifferentShapes(t *testing.T) {
 	eachLeaf(reflect.TypeFor[Spec](), nil, func(name string, set func(*Spec)) {
 		var plain, other Spec
 		set(&other)

@@ -22,7 +22,7 @@ func TestRecordsKeepTheirSizeClass(t *testing.T) {
 
 func TestIdleTenantsAreSmall(t *testing.T) {
 	const tenants = 10_000
-	c := newCrowd(t, 0)
+	c := newLargeState(t, 0)
 	before := testenv.LiveHeap()
 	for i := range tenants {
 		id := cell.TenantID(fmt.Sprint("tenant-", i))

@@ -32,7 +32,7 @@ func (b *backlog) submission(n uint64) *engine.SubmitFact {
 	}
 	payload := engine.Payload{Kind: engine.PayloadData, Data: bytes.Repeat([]byte{byte(n)}, size)}
 	f := &engine.SubmitFact{
-		ID: crowdID(n), Tenant: crowdTenant(n / 300 % 2), Class: cell.ClassBatch, Packed: n%5 != 0,
+		ID: largeStateJobID(n), Tenant: largeStateTenant(n / 300 % 2), Class: cell.ClassBatch, Packed: n%5 != 0,
 		BodyHash: [16]byte{byte(n)},
 		Spec: engine.Spec{
 			Operation: cell.Operation(fmt.Sprint("op-", n%3)), Retention: time.Minute,
@@ -61,12 +61,12 @@ func (b *backlog) fact(rising bool) engine.Fact {
 	case roll < 8 || roll == 80:
 		return b.submission(n) // a repetition
 	case roll < 10 || roll == 81:
-		return &engine.PriorityFact{ID: crowdID(n), Tenant: tenant, Priority: 1}
+		return &engine.PriorityFact{ID: largeStateJobID(n), Tenant: tenant, Priority: 1}
 	case roll%2 == 0:
-		return &engine.CancelFact{ID: crowdID(n), Tenant: tenant}
+		return &engine.CancelFact{ID: largeStateJobID(n), Tenant: tenant}
 	default:
 		b.front = min(b.front+1, b.jobs)
-		return &engine.GrantFact{ID: crowdID(b.front), Lease: engine.Lease{Session: "s"}}
+		return &engine.GrantFact{ID: largeStateJobID(b.front), Lease: engine.Lease{Session: "s"}}
 	}
 }
 
@@ -131,7 +131,7 @@ func (b *backlog) compare() {
 // round continues from the previous round's restored state.
 func TestSlabsDoNotChangeBehavior(t *testing.T) {
 	b := &backlog{
-		t: t, d: rand.New(rand.NewPCG(1, 2)), with: newCrowd(t, 0).s, without: newCrowd(t, 0).s,
+		t: t, d: rand.New(rand.NewPCG(1, 2)), with: newLargeState(t, 0).s, without: newLargeState(t, 0).s,
 	}
 	b.without.ShelveNone()
 	restoredShelved := 0
@@ -151,7 +151,7 @@ func TestSlabsDoNotChangeBehavior(t *testing.T) {
 			inspected = inspected || inspection.Step(200, func(*engine.Job) error { return nil })
 		}
 		in := bytes.NewReader(saved)
-		marked, err := restoreParallel(in, atOnce)
+		marked, err := restoreParallel(in, runConcurrently)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -172,7 +172,7 @@ func TestSlabsDoNotChangeBehavior(t *testing.T) {
 	}
 }
 
-// scannedBytes returns how much of the heap the garbage collector looks through.
+// scannedBytes returns how much of the heap the garbage collector scans.
 func scannedBytes() int64 {
 	runtime.GC()
 	sample := []metrics.Sample{{Name: "/gc/scan/heap:bytes"}}
@@ -183,12 +183,12 @@ func scannedBytes() int64 {
 func TestTheCollectorDoesNotWalkABacklog(t *testing.T) {
 	testenv.NeedFull(t, "it restores 100,000 jobs twice")
 	const jobs = 100_000
-	c := newCrowd(t, 0)
+	c := newLargeState(t, 0)
 	before := scannedBytes()
 	c.submitPlain(0, jobs)
 	for _, when := range []string{"submitted", "restored"} {
 		if each := (scannedBytes() - before) / jobs; each > 4 {
-			t.Errorf("the collector looks through %d bytes for each job that was %s", each, when)
+			t.Errorf("the collector scans %d bytes for each job that was %s", each, when)
 		}
 		var err error
 		c.s, err = engine.Restore(engine.DefaultLimits(), bytes.NewReader(snapshotOf(t, c.s)))
@@ -201,25 +201,25 @@ func TestTheCollectorDoesNotWalkABacklog(t *testing.T) {
 // Turning a backlog into records would make the garbage collector delay the cell's other tenants.
 func TestMigrationKeepsABacklogInSlabs(t *testing.T) {
 	const jobs = 600
-	a, b := newSite(t, engine.DefaultLimits()), newSite(t, engine.DefaultLimits())
+	a, b := newTestCell(t, engine.DefaultLimits()), newTestCell(t, engine.DefaultLimits())
 	a.must(&engine.PolicyFact{Policy: sitePolicy()})
 	var ids []cell.JobID
 	for i := range jobs {
 		ids = append(ids, a.submit(fmt.Sprint("key-", i)))
 	}
 	b.must(siteStage(2))
-	a.must(&engine.TrackFact{Lane: siteLane, Move: siteMove})
-	b.s.AdvanceDigest(siteLane, 1) // complete before the first import
-	a.s.AdvanceDigest(siteLane, jobs/2)
+	a.must(&engine.TrackFact{Lane: testLane, Move: siteMove})
+	b.s.AdvanceDigest(testLane, 1) // complete before the first import
+	a.s.AdvanceDigest(testLane, jobs/2)
 	a.copyTo(b)
 	for _, i := range []int{100, jobs - 100} { // before and after the digest's position
 		a.run(ids[i])
 	}
 	a.copyTo(b)
 	var sums []engine.LaneDigest
-	for _, x := range []*site{a, b} {
-		x.s.AdvanceDigest(siteLane, 2*jobs)
-		sum, done := x.s.Digest(siteLane)
+	for _, x := range []*testCell{a, b} {
+		x.s.AdvanceDigest(testLane, 2*jobs)
+		sum, done := x.s.Digest(testLane)
 		if n := x.s.Shelved(); !done || n < jobs*3/4 {
 			t.Errorf("%d of %d jobs are in slabs, and the digest is complete: %v", n, jobs, done)
 		}

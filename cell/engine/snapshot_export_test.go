@@ -48,9 +48,9 @@ func checkSnapshotExport(t fatalf, snapshot []byte) {
 	}
 }
 
-func crowdSnapshot(t testing.TB, jobs uint64) []byte {
+func largeSnapshot(t testing.TB, jobs uint64) []byte {
 	t.Helper()
-	c := newCrowd(t, jobs)
+	c := newLargeState(t, jobs)
 	c.churn(1)
 	n, err := c.s.BeginSnapshot()
 	var snapshot []byte
@@ -64,7 +64,7 @@ func crowdSnapshot(t testing.TB, jobs uint64) []byte {
 }
 
 func TestIndexRejectsDamage(t *testing.T) {
-	snapshot := crowdSnapshot(t, 2000)
+	snapshot := largeSnapshot(t, 2000)
 	checkSnapshotExport(t, snapshot)
 	for at := 0; at < len(snapshot); at += len(snapshot) / testenv.Size(10, 40) {
 		flipped := slices.Clone(snapshot)

@@ -14,8 +14,8 @@ import (
 	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
-// crowd is a state with many jobs, for tests at scale.
-type crowd struct {
+// largeState is a state with many jobs, for tests at scale.
+type largeState struct {
 	t     testing.TB
 	s     *engine.State
 	index uint64
@@ -23,23 +23,23 @@ type crowd struct {
 	size  uint64
 }
 
-func crowdID(i uint64) (id cell.JobID) {
+func largeStateJobID(i uint64) (id cell.JobID) {
 	binary.BigEndian.PutUint64(id[8:], i)
 	return id
 }
 
-// newCrowd creates n jobs of four tenants. Of every ten, one is finished, one running, one delayed
+// newLargeState creates n jobs of four tenants. Of every ten, one is finished, one running, one delayed
 // for a second, and one expires in a second.
-func newCrowd(t testing.TB, n uint64) *crowd {
+func newLargeState(t testing.TB, n uint64) *largeState {
 	t.Helper()
 	s, err := engine.New(engine.DefaultLimits())
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &crowd{t: t, s: s, now: start, size: n}
+	c := &largeState{t: t, s: s, now: start, size: n}
 	for i := range uint64(4) {
 		c.apply(&engine.PolicyFact{
-			Policy: tenancy.TenantPolicy{Tenant: crowdTenant(i), Weight: 1000, Epoch: 1},
+			Policy: tenancy.TenantPolicy{Tenant: largeStateTenant(i), Weight: 1000, Epoch: 1},
 		})
 	}
 	for from := uint64(0); from < n; from += 1000 {
@@ -58,14 +58,14 @@ func newCrowd(t testing.TB, n uint64) *crowd {
 	return c
 }
 
-func crowdTenant(i uint64) cell.TenantID {
+func largeStateTenant(i uint64) cell.TenantID {
 	return cell.TenantID([]string{"acme", "globex", "initech", "umbrella"}[i%4])
 }
 
-func (c *crowd) submission(i uint64) *engine.SubmitFact {
+func (c *largeState) submission(i uint64) *engine.SubmitFact {
 	f := &engine.SubmitFact{
-		ID: crowdID(i), Tenant: crowdTenant(i), Class: cell.ClassBatch, Spec: engine.Spec{
-			Operation: "op", Key: "key-" + crowdID(i).String(), Content: engine.Parts{
+		ID: largeStateJobID(i), Tenant: largeStateTenant(i), Class: cell.ClassBatch, Spec: engine.Spec{
+			Operation: "op", Key: "key-" + largeStateJobID(i).String(), Content: engine.Parts{
 				Payload: engine.Payload{Kind: engine.PayloadJSON, Data: []byte(`{"invoice":4711}`)},
 			}.Pack(),
 			Retry: engine.Retry{AttemptsMax: 3}, Retention: time.Minute,
@@ -85,22 +85,22 @@ func (c *crowd) submission(i uint64) *engine.SubmitFact {
 	return f
 }
 
-func (c *crowd) grant(i uint64) *engine.GrantFact {
+func (c *largeState) grant(i uint64) *engine.GrantFact {
 	return &engine.GrantFact{
-		ID:    crowdID(i),
+		ID:    largeStateJobID(i),
 		Lease: engine.Lease{Token: engine.Token{Nonce: i}, Session: "s", Worker: "w", Charged: 5},
 	}
 }
 
-func (c *crowd) outcome(i uint64, attempt int32, k engine.OutcomeKind) *engine.OutcomeFact {
+func (c *largeState) outcome(i uint64, attempt int32, k engine.OutcomeKind) *engine.OutcomeFact {
 	return &engine.OutcomeFact{
-		ID: crowdID(i), Token: engine.Token{Epoch: 1, Attempt: attempt, Nonce: i},
+		ID: largeStateJobID(i), Token: engine.Token{Epoch: 1, Attempt: attempt, Nonce: i},
 		Kind: k, Charged: 7,
 	}
 }
 
 // apply applies facts as one entry and returns the number accepted.
-func (c *crowd) apply(facts ...engine.Fact) int {
+func (c *largeState) apply(facts ...engine.Fact) int {
 	c.index++
 	taken := 0
 	for _, r := range c.s.Apply(c.index, &engine.Entry{Time: c.now, Facts: facts}).Results {
@@ -112,34 +112,34 @@ func (c *crowd) apply(facts ...engine.Fact) int {
 }
 
 // churn does one of everything to jobs all over the state.
-func (c *crowd) churn(round uint64) int {
+func (c *largeState) churn(round uint64) int {
 	i := round * 7919 * 10 // jobs whose number ends in 0 have finished
 	at := func(digit uint64) uint64 { return (i + digit) % c.size }
 	c.now += second / 50
 	return c.apply(
 		c.submission(c.size+round),
-		&engine.RetryFact{ID: crowdID(at(0)), Tenant: crowdTenant(at(0))},
+		&engine.RetryFact{ID: largeStateJobID(at(0)), Tenant: largeStateTenant(at(0))},
 		c.outcome(at(1), 1, engine.OutcomeSuccess),
 		c.grant(at(4)),
 		&engine.ChargeFact{
-			ID:    crowdID(at(4)),
+			ID:    largeStateJobID(at(4)),
 			Token: engine.Token{Epoch: 1, Attempt: 1, Nonce: at(4)}, Charged: 50,
 		},
 		c.outcome(at(4), 1, engine.OutcomeFailure),
-		&engine.CancelFact{ID: crowdID(at(5)), Tenant: crowdTenant(at(5))},
+		&engine.CancelFact{ID: largeStateJobID(at(5)), Tenant: largeStateTenant(at(5))},
 		&engine.PolicyFact{
 			Policy: tenancy.TenantPolicy{
-				Tenant: crowdTenant(round), Weight: cell.Weight(round), Epoch: 1,
+				Tenant: largeStateTenant(round), Weight: cell.Weight(round), Epoch: 1,
 			},
 		},
 		&engine.PolicyFact{
 			Policy: tenancy.TenantPolicy{
-				Tenant: cell.TenantID("new-" + crowdID(round).String()), Epoch: 1,
+				Tenant: cell.TenantID("new-" + largeStateJobID(round).String()), Epoch: 1,
 			},
 		},
 		&engine.OrganizationFact{
 			Policy: tenancy.OrganizationPolicy{
-				Organization: cell.OrganizationID("new-" + crowdID(round%99).String()),
+				Organization: cell.OrganizationID("new-" + largeStateJobID(round%99).String()),
 			},
 		},
 	)
@@ -152,7 +152,7 @@ func TestSnapshotWhileApplying(t *testing.T) {
 	if sampled() {
 		size /= 10
 	}
-	c := newCrowd(t, size)
+	c := newLargeState(t, size)
 	mark := c.s.Hash()
 	n, err := c.s.BeginSnapshot()
 	if err != nil {
@@ -199,14 +199,14 @@ func TestSnapshotWhileApplying(t *testing.T) {
 // If every job changes before a snapshot's first piece, the saved copies are still written in
 // bounded pieces.
 func TestSnapshotSetAside(t *testing.T) {
-	c := newCrowd(t, 20_000)
+	c := newLargeState(t, 20_000)
 	mark := c.s.Hash()
 	n, err := c.s.BeginSnapshot()
 	if err != nil {
 		t.Fatal(err)
 	}
 	for i := range c.size {
-		c.apply(&engine.CancelFact{ID: crowdID(i), Tenant: crowdTenant(i)})
+		c.apply(&engine.CancelFact{ID: largeStateJobID(i), Tenant: largeStateTenant(i)})
 	}
 	c.now += cell.Instant(2 * time.Minute)
 	for c.s.Count(engine.Cancelled) > 0 { // the retention of all of them ends
@@ -231,12 +231,12 @@ func TestSnapshotSetAside(t *testing.T) {
 func BenchmarkApplySubmit(b *testing.B) {
 	b.ReportAllocs()
 	const batch = 50
-	var c *crowd
+	var c *largeState
 	var encoded []byte
 	for i := uint64(0); b.Loop(); i++ { // an iteration is one job
 		if i%500_000 == 0 {
 			b.StopTimer()
-			c = newCrowd(b, 0)
+			c = newLargeState(b, 0)
 			b.StartTimer()
 		}
 		if i%batch != 0 {
@@ -252,7 +252,7 @@ func BenchmarkApplySubmit(b *testing.B) {
 }
 
 // decoded applies an entry as a replica does, from its bytes.
-func (c *crowd) decoded(encoded []byte, want int) {
+func (c *largeState) decoded(encoded []byte, want int) {
 	e, err := engine.DecodeEntry(encoded)
 	if err != nil {
 		c.t.Fatal(err)
@@ -272,7 +272,7 @@ func (c *crowd) decoded(encoded []byte, want int) {
 func BenchmarkApplyLifecycle(b *testing.B) {
 	b.ReportAllocs()
 	const batch = 50
-	c := newCrowd(b, 0)
+	c := newLargeState(b, 0)
 	var encoded []byte
 	// an iteration is one job, from its submission to the end of its retention and its key's window
 	for i := uint64(0); b.Loop(); i++ {
@@ -294,7 +294,7 @@ func BenchmarkApplyLifecycle(b *testing.B) {
 func BenchmarkDecodeEntry(b *testing.B) {
 	b.ReportAllocs()
 	const batch = 50
-	c := newCrowd(b, 0)
+	c := newLargeState(b, 0)
 	e := engine.Entry{Time: c.now}
 	for k := range uint64(batch) {
 		e.Facts = append(e.Facts, c.submission(k))
@@ -311,7 +311,7 @@ func BenchmarkDecodeEntry(b *testing.B) {
 
 func BenchmarkSnapshot100k(b *testing.B) {
 	b.ReportAllocs()
-	c := newCrowd(b, 100_000)
+	c := newLargeState(b, 100_000)
 	var piece []byte
 	pieces := 0
 	for b.Loop() {
@@ -329,7 +329,7 @@ func BenchmarkSnapshot100k(b *testing.B) {
 
 func BenchmarkRestore100k(b *testing.B) {
 	b.ReportAllocs()
-	snapshot := snapshotOf(b, newCrowd(b, 100_000).s)
+	snapshot := snapshotOf(b, newLargeState(b, 100_000).s)
 	b.SetBytes(int64(len(snapshot)))
 	for b.Loop() {
 		if _, err := engine.Restore(engine.DefaultLimits(), bytes.NewReader(snapshot)); err != nil {
@@ -343,14 +343,14 @@ func BenchmarkRestore100k(b *testing.B) {
 // them all.
 func TestTrimIsBounded(t *testing.T) {
 	testenv.NeedFull(t, "it creates 100,000 jobs")
-	c := newCrowd(t, 100_000) // two lanes have 5,000 finished jobs each
+	c := newLargeState(t, 100_000) // two lanes have 5,000 finished jobs each
 	l := engine.DefaultLimits()
 	l.FinishedJobsMax = 10
 	c.apply(&engine.LimitsFact{Limits: l})
-	lane := c.s.Lane(cell.Lane{Tenant: crowdTenant(4), Class: cell.ClassBatch})
+	lane := c.s.Lane(cell.Lane{Tenant: largeStateTenant(4), Class: cell.ClassBatch})
 	for i, want := range []int64{5000 + 1 - 4096, 10, 10} {
 		id := uint64(4 + 20*i) // a ready job of the first tenant
-		c.apply(&engine.CancelFact{ID: crowdID(id), Tenant: crowdTenant(id)})
+		c.apply(&engine.CancelFact{ID: largeStateJobID(id), Tenant: largeStateTenant(id)})
 		var kept int64
 		for st := engine.Succeeded; st <= engine.Quarantined; st++ {
 			kept += lane.Count(st)

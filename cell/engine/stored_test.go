@@ -75,7 +75,7 @@ func (d *memoryDisk) advanceDigest(s *engine.State, lane cell.Lane, steps int) (
 	return done
 }
 
-func TestStubStandsForItsContent(t *testing.T) {
+func TestStubIsEquivalentToItsContent(t *testing.T) {
 	data := bytes.Repeat([]byte("payload "), 2048)
 	for name, payload := range map[string]engine.Payload{
 		"json":      {Kind: engine.PayloadJSON, Data: data},

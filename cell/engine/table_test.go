@@ -288,7 +288,7 @@ func tableCommands() commandSet {
 	c.fact("policy", func(*fixture) engine.Fact {
 		return &engine.PolicyFact{Policy: tenancy.TenantPolicy{Tenant: "acme", Weight: 5, Epoch: 8}}
 	})
-	c.fact("policy of an organization there is not", func(*fixture) engine.Fact {
+	c.fact("policy with an unknown organization", func(*fixture) engine.Fact {
 		return &engine.PolicyFact{
 			Policy: tenancy.TenantPolicy{
 				Tenant: "acme", Organization: "holding", Weight: 5, Epoch: 8,

@@ -18,7 +18,7 @@ func budgetSimulation(t *testing.T, limit string, seed uint64) *simulation {
 	cfg := testConfig()
 	cfg.Level = cell.Level4
 	w := newSimulation(t, cfg, engine.DefaultLimits(), seed)
-	w.unchecked = true // its checks at rest know no budgets
+	w.unchecked = true // the simulation's idle checks ignore budgets
 	for _, id := range []cell.TenantID{"a", "b"} {
 		w.tenant(tenancy.TenantPolicy{Tenant: id, Weight: cell.WeightDefault})
 	}

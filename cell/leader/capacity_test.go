@@ -148,11 +148,11 @@ func (c *backlogCell) checkHoldings(t testing.TB, lane cell.Lane) {
 	c.lead.draft.reset(c.now, c.now, 0)
 	have := c.lead.held(l, c.lead.laneState(lane), c.state.Organization(organization))
 	if have != want {
-		t.Errorf("%v holds %+v, its jobs come to %+v", lane, have, want)
+		t.Errorf("%v holds %+v, but its jobs add up to %+v", lane, have, want)
 	}
 }
 
-func roomLimits() engine.Limits {
+func backlogLimits() engine.Limits {
 	limits := engine.DefaultLimits()
 	limits.LiveJobsMax, limits.LiveBytesMax, limits.KeyRecordsMax = 5000, 64<<20, 8000
 	return limits
@@ -164,7 +164,7 @@ func roomLimits() engine.Limits {
 func TestNewcomers(t *testing.T) {
 	payloads := [][]byte{nil, make([]byte, 64<<10), make([]byte, 3000)}
 	rapid.Check(t, func(rt *rapid.T) {
-		c := newRoomCell(t, roomLimits())
+		c := newRoomCell(t, backlogLimits())
 		var lanes []cell.Lane
 		for i := range rapid.IntRange(1, 12).Draw(rt, "floods") {
 			id := cell.TenantID(fmt.Sprintf("flood-%d", i))
@@ -208,7 +208,7 @@ func TestNewcomers(t *testing.T) {
 
 // After several floods, a new tenant's ordinary submission in each class is accepted in full.
 func TestNewTenantsHaveCapacity(t *testing.T) {
-	limits := roomLimits()
+	limits := backlogLimits()
 	limits.LiveJobsMax, limits.KeyRecordsMax = 32_000, 32_000
 	c := newRoomCell(t, limits)
 	for i := range 6 {
@@ -232,7 +232,7 @@ func TestNewTenantsHaveCapacity(t *testing.T) {
 // A single flooding tenant gets most of the cell but leaves a fifth free, regardless of its weight
 // and the number of classes that it floods.
 func TestLoneFlood(t *testing.T) {
-	limits := roomLimits()
+	limits := backlogLimits()
 	for name, c := range map[string]struct {
 		weight  cell.Weight
 		payload []byte
@@ -266,7 +266,7 @@ func TestLoneFlood(t *testing.T) {
 // TestKeysOfATenant checks the bound on a tenant's own keys, at it and beyond, in one entry and in
 // several.
 func TestKeysOfATenant(t *testing.T) {
-	c := newRoomCell(t, roomLimits())
+	c := newRoomCell(t, backlogLimits())
 	c.tenant("a", "", cell.WeightDefault)
 	p := tenancy.TenantPolicy{Tenant: "a", Weight: cell.WeightDefault, Epoch: 2}
 	p.Terms.Set(tenancy.TermKeysMax, 10)
@@ -290,7 +290,7 @@ func TestKeysOfATenant(t *testing.T) {
 // immediately, and their keys count for three more minutes. No job is rejected up to the rate in
 // docs/operate/sizing.md.
 func TestKeysOfASteadyTenant(t *testing.T) {
-	limits := roomLimits()
+	limits := backlogLimits()
 	limits.KeyRecordsMax = 2600
 	for rate, all := range map[int]bool{10: true, 11: false} {
 		c := newRoomCell(t, limits)

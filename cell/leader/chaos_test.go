@@ -38,15 +38,15 @@ func TestNothingLost(t *testing.T) {
 	t.Log(seen)
 }
 
-// TestLostAnswersCostNothing is TestNothingLost with healthy workers, so no lease may expire. The
+// TestLostResponsesExpireNoLease is TestNothingLost with healthy workers, so no lease may expire. The
 // leases of a lost response must be redelivered or released, across any change of leader.
-func TestLostAnswersCostNothing(t *testing.T) {
+func TestLostResponsesExpireNoLease(t *testing.T) {
 	for seed := range *simulations {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) { chaos(t, seed, true) })
 	}
 }
 
-func chaos(t *testing.T, seed uint64, gentle bool) *simulation {
+func chaos(t *testing.T, seed uint64, faultFree bool) *simulation {
 	t.Helper()
 	rng := rand.New(rand.NewPCG(seed, 2))
 	cfg := testConfig()
@@ -80,7 +80,7 @@ func chaos(t *testing.T, seed uint64, gentle bool) *simulation {
 		w.commit = func() time.Duration { return time.Duration(w.rng.IntN(4)) * time.Millisecond }
 	}
 	c := &chaosRun{
-		simulation: w, rng: rng, gentle: gentle, unordered: seed%3 != 1,
+		simulation: w, rng: rng, faultFree: faultFree, unordered: seed%3 != 1,
 		lossy: 0.2 * float64(rng.IntN(3)), ops: []cell.Operation{"op", "pdf", "mail"},
 	}
 	if seed%2 == 1 {
@@ -107,12 +107,12 @@ func chaos(t *testing.T, seed uint64, gentle bool) *simulation {
 type chaosRun struct {
 	*simulation
 
-	rng    *rand.Rand
-	deal   *rand.Rand // nil where there are no groups
-	lossy  float64
-	ops    []cell.Operation
-	gentle bool
-	epoch  cell.Epoch
+	rng       *rand.Rand
+	deal      *rand.Rand // nil where there are no groups
+	lossy     float64
+	ops       []cell.Operation
+	faultFree bool
+	epoch     cell.Epoch
 	// unordered leaves out sequences and unique keys.
 	unordered bool
 }
@@ -133,7 +133,7 @@ func (c *chaosRun) step() {
 		p = w.order[rng.IntN(len(w.order))]
 		n = rng.IntN(40)
 	}
-	if c.gentle && (n >= 24 && n < 26 || n == 34) {
+	if c.faultFree && (n >= 24 && n < 26 || n == 34) {
 		n = 20 // no worker dies or stops extending
 	}
 	switch {
@@ -257,7 +257,7 @@ func (c *chaosRun) join() {
 	if c.deal != nil {
 		k.group = cell.WorkerGroup(c.deal.IntN(3))
 	}
-	k.loseCall, k.polite, k.prompt = c.lossy, c.gentle, rng.IntN(2) == 0
+	k.loseCall, k.polite, k.prompt = c.lossy, c.faultFree, rng.IntN(2) == 0
 	k.duration = time.Duration(5+rng.IntN(10)) * time.Second
 	k.wait = time.Duration(1+rng.IntN(10)) * time.Second
 	switch rng.IntN(6) {
@@ -276,7 +276,7 @@ func (c *chaosRun) job() job {
 			tenant:  []cell.TenantID{"a", "b", "c", "d"}[rng.IntN(4)],
 			class:   cell.Classes()[rng.IntN(2)],
 			run:     time.Duration(rng.IntN(3000)) * time.Millisecond,
-			crashes: rng.IntN(40) == 0 && !c.gentle,
+			crashes: rng.IntN(40) == 0 && !c.faultFree,
 		},
 		spec: engine.Spec{
 			Operation: c.ops[rng.IntN(3)], Cost: cell.Cost(rng.IntN(100_000)),
@@ -375,7 +375,7 @@ func (c *chaosRun) settle() {
 		if j.Attempt == 0 && j.Charged != 0 {
 			w.tb.Errorf("%s never ran, and is charged %d", p.name, j.Charged)
 		}
-		if c.gentle && j.Lost > 0 {
+		if c.faultFree && j.Lost > 0 {
 			w.tb.Errorf("%d leases of %s expired", j.Lost, p.name)
 		}
 		if p.done > 1 && p.ended > 0 {

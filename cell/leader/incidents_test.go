@@ -20,7 +20,7 @@ type incident struct {
 	*manualMigration
 
 	slots   float64
-	load    float64       // the part of the slots that is used while all is well
+	load    float64       // the fraction of the slots in use before the incident
 	usual   time.Duration // run time
 	lasts   time.Duration
 	streams []*stream // the victim's first
@@ -38,14 +38,14 @@ const (
 	incidentWithin                = 5 * time.Second
 )
 
-type plant struct {
+type incidentKind struct {
 	name string
 	want cause.Cause
 	do   func(*incident)
 }
 
-func plants() []plant {
-	return []plant{
+func incidentKinds() []incidentKind {
+	return []incidentKind{
 		{"burst", cause.OwnVolume, (*incident).burst},
 		{"flood", cause.OwnVolume, (*incident).flood},
 		{"limit", cause.OwnLimit, (*incident).limit},
@@ -59,11 +59,11 @@ func plants() []plant {
 	}
 }
 
-// TestPlantedIncidents wants the cause, and the neighbour's name, right in 95 % of the incidents
+// The diagnosis must name the right cause and neighbor in 95% of the injected incidents
 // that broke the victim's objective.
-func TestPlantedIncidents(t *testing.T) {
+func TestInjectedIncidentsAreDiagnosed(t *testing.T) {
 	each, right := testenv.Size(1, 50), 0
-	for kind, p := range plants() {
+	for kind, p := range incidentKinds() {
 		want, got := cause.Diagnosis{Cause: p.want}, map[cause.Diagnosis]int{}
 		if p.want == cause.Neighbour {
 			want.Neighbour = culprit
@@ -83,7 +83,7 @@ func TestPlantedIncidents(t *testing.T) {
 		t.Logf("%-25s %v; %d more were harmless", p.name, got, seed-each)
 		right += got[want]
 	}
-	all := each * len(plants())
+	all := each * len(incidentKinds())
 	t.Logf("%d of %d are right", right, all)
 	if 100*right < 95*all {
 		t.Error("want 95 %")

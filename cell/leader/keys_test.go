@@ -14,9 +14,9 @@ import (
 // Only a tenant at its limit of idempotency keys is told when the next one expires, whether the
 // limit is its own or its share of the cell's.
 func TestFullOfKeys(t *testing.T) {
-	for name, own := range map[string]bool{"its own bound": true, "its share": false} {
+	for name, own := range map[string]bool{"the tenant's own limit": true, "its share": false} {
 		t.Run(name, func(t *testing.T) {
-			limits := roomLimits()
+			limits := backlogLimits()
 			if !own {
 				limits.KeyRecordsMax = 100
 			}

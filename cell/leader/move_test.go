@@ -151,7 +151,7 @@ func TestFencedLaneAcceptsNothing(t *testing.T) {
 
 // A lease survives a fence that outlasts it, even across a change of leader. It expires a full
 // duration after the lane reopens.
-func TestFenceStopsTheTime(t *testing.T) {
+func TestFenceStopsLeaseClocks(t *testing.T) {
 	for name, elect := range map[string]bool{"same leader": false, "new leader": true} {
 		t.Run(name, func(t *testing.T) {
 			m := newManualMigration(t)

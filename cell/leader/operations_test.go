@@ -16,7 +16,7 @@ import (
 // operations. This holds within and across entries, and for delayed and retried jobs.
 func TestOperationsOfALane(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
-		o := operationsTrial{rt: rt, cell: newRoomCell(t, roomLimits()), bound: 3}
+		o := operationsTrial{rt: rt, cell: newRoomCell(t, backlogLimits()), bound: 3}
 		o.live, o.cell.lead.cfg.OperationsMax = map[cell.JobID]cell.Operation{}, int64(o.bound)
 		o.cell.lead.RaiseLevel(cell.Level6) // for retries of delayed jobs
 		p := tenancy.TenantPolicy{Tenant: "a", Weight: cell.WeightDefault, Epoch: 1}

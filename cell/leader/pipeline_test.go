@@ -41,7 +41,7 @@ func busySimulation(t *testing.T, seed uint64) *simulation {
 	}
 	w.commit = func() time.Duration { return time.Millisecond + millis(2) }
 	c := &chaosRun{
-		simulation: w, rng: rng, gentle: seed%2 == 0, unordered: seed%5 != 4,
+		simulation: w, rng: rng, faultFree: seed%2 == 0, unordered: seed%5 != 4,
 		ops: []cell.Operation{"mail", "op", "pdf"},
 	}
 	tenants := []cell.TenantID{"a", "b", "c", "d"}
@@ -55,7 +55,7 @@ func busySimulation(t *testing.T, seed uint64) *simulation {
 	for i := range 4 {
 		k := w.worker(fmt.Sprint("w", i), 2+rng.IntN(8), rng.IntN(8))
 		k.offer, k.prompt = sched.SortOperations(c.ops), i > 0
-		k.loseCall, k.polite = 0.05*float64(rng.IntN(2)), c.gentle
+		k.loseCall, k.polite = 0.05*float64(rng.IntN(2)), c.faultFree
 		k.start()
 	}
 	w.runFor(time.Second)
@@ -160,7 +160,7 @@ func TestARepeatedReportWaitsForItsGrant(t *testing.T) {
 // A job that was sealed ahead may find no capacity when it is applied. It is rejected, and the
 // scheduler drops it.
 func TestAJobSealedAheadMayBeRejected(t *testing.T) {
-	c := newRoomCell(t, roomLimits())
+	c := newRoomCell(t, backlogLimits())
 	c.tenant("a", "", cell.WeightDefault)
 	c.lead.cfg.EntryBytesMax, c.lead.cfg.CallBytesPerEntry = 1, 1
 	c.lead.cfg.EntryBytesAloneMax = 1

@@ -12,34 +12,34 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-// cellOfOne is a cell with one tenant, for tests that speak to the leader call by call.
-type cellOfOne struct {
+// singleTenantCell is a cell with one tenant, for tests that speak to the leader call by call.
+type singleTenantCell struct {
 	*simulation
 
 	t *testing.T
 }
 
-func newCellOfOne(t *testing.T, change func(*Config)) *cellOfOne {
+func newSingleTenantCell(t *testing.T, change func(*Config)) *singleTenantCell {
 	t.Helper()
 	cfg := testConfig()
 	if change != nil {
 		change(&cfg)
 	}
-	c := &cellOfOne{simulation: newSimulation(t, cfg, engine.DefaultLimits(), 1), t: t}
+	c := &singleTenantCell{simulation: newSimulation(t, cfg, engine.DefaultLimits(), 1), t: t}
 	c.tenant(tenancy.TenantPolicy{Tenant: "a", Weight: cell.WeightDefault})
 	c.run(c.now)
 	return c
 }
 
-func (c *cellOfOne) jobs(n int) {
+func (c *singleTenantCell) jobs(n int) {
 	for range n {
 		c.submit(job{plan: plan{tenant: "a", class: cell.ClassBatch}})
 	}
 	c.run(c.now)
 }
 
-// poll hands in a poll of session s, and returns it once nothing is left to do.
-func (c *cellOfOne) poll(sequence, reports int64, want int, held ...Leased) *Call {
+// poll enqueues a poll of session s, and returns it once the leader is idle.
+func (c *singleTenantCell) poll(sequence, reports int64, want int, held ...Leased) *Call {
 	p := &Poll{
 		Session: SessionID{Name: "s"}, Worker: "w", Operations: []cell.Operation{"op"},
 		Classes: [2]bool{true, true}, Slots: 3, Sequence: sequence, ReportSequence: reports,
@@ -54,7 +54,7 @@ func (c *cellOfOne) poll(sequence, reports int64, want int, held ...Leased) *Cal
 	return x
 }
 
-func (c *cellOfOne) report(sequence int64, want int, done ...Leased) *Call {
+func (c *singleTenantCell) report(sequence int64, want int, done ...Leased) *Call {
 	r := &Report{Session: SessionID{Name: "s"}, Sequence: sequence, Want: want}
 	for _, le := range done {
 		r.Outcomes = append(r.Outcomes, Outcome{
@@ -85,14 +85,14 @@ func same(a, b []Leased) bool {
 // A call that is repeated after a lost response returns the same leases. A later poll releases
 // those that the worker does not list.
 func TestRedelivery(t *testing.T) {
-	for name, between := range map[string]func(*cellOfOne){
-		"at once":      func(*cellOfOne) {},
-		"later":        func(c *cellOfOne) { c.runFor(10 * time.Second) },
-		"a new leader": func(c *cellOfOne) { c.restart() },
-		"more jobs":    func(c *cellOfOne) { c.jobs(5) },
+	for name, between := range map[string]func(*singleTenantCell){
+		"at once":      func(*singleTenantCell) {},
+		"later":        func(c *singleTenantCell) { c.runFor(10 * time.Second) },
+		"a new leader": func(c *singleTenantCell) { c.restart() },
+		"more jobs":    func(c *singleTenantCell) { c.jobs(5) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			c := newCellOfOne(t, nil)
+			c := newSingleTenantCell(t, nil)
 			c.jobs(3)
 			first := c.poll(1, 0, 2)
 			between(c)
@@ -133,7 +133,7 @@ func TestRedelivery(t *testing.T) {
 func TestRepeatedInOneEntry(t *testing.T) {
 	for name, outcomes := range map[string]int{"outcomes": 1, "no outcomes": 0} {
 		t.Run(name, func(t *testing.T) {
-			c := newCellOfOne(t, nil)
+			c := newSingleTenantCell(t, nil)
 			c.jobs(3)
 			had := c.poll(1, 0, 1).Poll.Leases
 			one, two := c.report(1, 1, had[:outcomes]...), c.report(1, 1, had[:outcomes]...)
@@ -148,16 +148,16 @@ func TestRepeatedInOneEntry(t *testing.T) {
 // Concurrent reports may be reordered. Each is granted different jobs, and gets the same jobs again
 // when it is repeated immediately, later or to a new leader.
 func TestReportsInFlight(t *testing.T) {
-	c := newCellOfOne(t, nil)
+	c := newSingleTenantCell(t, nil)
 	c.jobs(9)
 	had := c.poll(1, 0, 2).Poll.Leases
 	newer, older := c.report(reportsInFlightMax, 1, had[1]), c.report(1, 1)
-	twin := c.report(1, 1)
+	cellPair := c.report(1, 1)
 	c.run(c.now)
 	first := older.Report.Leases
-	if len(first) != 1 || len(newer.Report.Leases) != 1 || !same(first, twin.Report.Leases) {
+	if len(first) != 1 || len(newer.Report.Leases) != 1 || !same(first, cellPair.Report.Leases) {
 		t.Fatalf("the newer carries %v, the older %v, and its twin %v",
-			newer.Report.Leases, first, twin.Report.Leases)
+			newer.Report.Leases, first, cellPair.Report.Leases)
 	}
 	for _, between := range []func(){func() {}, c.restart} {
 		between()
@@ -175,12 +175,12 @@ func TestReportRefillsTheSlotsThatItFrees(t *testing.T) {
 		beside         bool
 		outcomes, want int
 	}{
-		"alone":         {false, 2, 3},
-		"many outcomes": {false, 9, refillFactorMax},
-		"beside others": {true, 2, 1},
+		"alone":              {false, 2, 3},
+		"many outcomes":      {false, 9, refillFactorMax},
+		"with other tenants": {true, 2, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
-			c := newCellOfOne(t, func(cfg *Config) { cfg.GrantsPerEntryMax = 1 })
+			c := newSingleTenantCell(t, func(cfg *Config) { cfg.GrantsPerEntryMax = 1 })
 			c.jobs(20)
 			var had []Leased
 			for range tt.outcomes {
@@ -208,7 +208,7 @@ func TestReportRefillsTheSlotsThatItFrees(t *testing.T) {
 // When a session's calls arrive out of order, an older poll does not replace a newer one, and a
 // much older report gets no jobs.
 func TestOvertaken(t *testing.T) {
-	c := newCellOfOne(t, nil)
+	c := newSingleTenantCell(t, nil)
 	newer := c.poll(5, 0, 1)
 	older := c.poll(4, 0, 1)
 	if !older.done || !errors.Is(older.Err, ErrPollReplaced) || newer.done {
@@ -243,7 +243,7 @@ func TestAbandoned(t *testing.T) {
 		"not repeated soon":  {1, 6 * time.Second, engine.Ready},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := newCellOfOne(t, nil)
+			w := newSingleTenantCell(t, nil)
 			w.jobs(1)
 			p := w.poll(c.sequence, 0, 1)
 			w.lead.Abandon(p)
@@ -260,7 +260,7 @@ func TestAbandoned(t *testing.T) {
 // A session beyond the limit is rejected with the limit's scope. A tenant's own workers count only
 // against its limit.
 func TestSessionsBounded(t *testing.T) {
-	c := newCellOfOne(t, func(cfg *Config) { cfg.SessionsMax, cfg.TenantSessionsMax = 5, 2 })
+	c := newSingleTenantCell(t, func(cfg *Config) { cfg.SessionsMax, cfg.TenantSessionsMax = 5, 2 })
 	open := func(tenant cell.TenantID, name string) *cell.LimitError {
 		x := &Call{Poll: &Poll{
 			Session: SessionID{Tenant: tenant, Name: name}, Operations: []cell.Operation{"op"},
@@ -306,7 +306,7 @@ func TestSessionsBounded(t *testing.T) {
 
 // Policies are ordered by epoch, and reach the scheduler only if the state accepts them.
 func TestPolicies(t *testing.T) {
-	c := newCellOfOne(t, nil)
+	c := newSingleTenantCell(t, nil)
 	set := func(policies ...tenancy.TenantPolicy) []engine.Result {
 		x := &Call{Policy: &Policy{Policies: policies}}
 		c.call(x, nil)
@@ -341,7 +341,7 @@ func TestPolicies(t *testing.T) {
 // A retry is rejected cleanly if the same entry evicts the job to make space for another finished
 // one.
 func TestRetryBesideAnEnd(t *testing.T) {
-	c := newCellOfOne(t, nil)
+	c := newSingleTenantCell(t, nil)
 	limits := engine.DefaultLimits()
 	limits.FinishedJobsMax = 1
 	c.simulation = newSimulation(t, c.cfg, limits, 1)
@@ -367,7 +367,7 @@ func TestRetryBesideAnEnd(t *testing.T) {
 
 // Wake returns the time of the next seal, which is now while there is work to grant or seal.
 func TestWake(t *testing.T) {
-	c := newCellOfOne(t, func(cfg *Config) {
+	c := newSingleTenantCell(t, func(cfg *Config) {
 		cfg.GrantsPerEntryMax, cfg.CallBytesPerEntry = 1, 1
 		cfg.EntryBytesMax, cfg.EntryBytesAloneMax = 1, 1
 	})
@@ -409,10 +409,10 @@ func TestWake(t *testing.T) {
 	}
 }
 
-// Reports of a tenant that is alone are answered one after the other, in entries of a bounded size.
-func TestLargeReportsGoInOneAfterTheOther(t *testing.T) {
+// With one active tenant, reports are answered in order, in entries of a limited size.
+func TestLargeReportsAreSealedInOrder(t *testing.T) {
 	const reports, each = 4, 250
-	c := newCellOfOne(t, func(cfg *Config) { cfg.GrantsPerEntryMax = reports * each })
+	c := newSingleTenantCell(t, func(cfg *Config) { cfg.GrantsPerEntryMax = reports * each })
 	c.jobs(reports * each)
 	p := &Poll{
 		Session: SessionID{Name: "s"}, Operations: []cell.Operation{"op"}, Slots: reports * each,

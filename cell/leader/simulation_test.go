@@ -39,28 +39,28 @@ type simulation struct {
 	loseEntry float64
 	unchecked bool // invariants are not checked, for speed
 	unbounded bool // grants are not held to bounds
-	flying    [][]byte
+	inFlight  [][]byte
 	ahead     uint64 // entries that were sealed while another was in flight
 	// idleAllowed permits an idle worker while a job is ready, which happens when a budget is
 	// exhausted.
 	idleAllowed bool
 
-	events  eventQueue
-	pushed  uint64
-	wakeAt  cell.Instant
-	plans   map[cell.JobID]*plan
-	order   []*plan // by acceptance, refused ones included
-	names   map[string]*plan
-	named   map[cell.TenantID]int
-	workers []*worker
-	crashed int // workers
-	ids     uint64
-	starts  []start
-	steps   int
-	reasons map[Reason]int // why jobs waited at rest
-	watch   func(*engine.Entry)
-	twin    *twin // nil unless the simulation is one of a pair
-	side    int
+	events   eventQueue
+	pushed   uint64
+	wakeAt   cell.Instant
+	plans    map[cell.JobID]*plan
+	order    []*plan // by acceptance, refused ones included
+	names    map[string]*plan
+	named    map[cell.TenantID]int
+	workers  []*worker
+	crashed  int // workers
+	ids      uint64
+	starts   []start
+	steps    int
+	reasons  map[Reason]int // why jobs waited while the leader was idle
+	watch    func(*engine.Entry)
+	cellPair *cellPair // nil unless the simulation is one of a pair
+	side     int
 	// The grant times of each tenant's jobs since its start rate last changed, and that rate.
 	grants map[cell.TenantID][]cell.Instant
 	rated  map[cell.TenantID]tenancy.StartRate
@@ -264,11 +264,11 @@ func (w *simulation) sealAhead() {
 
 // commitAfter commits an entry after a delay, behind the entry in flight.
 func (w *simulation) commitAfter(entry []byte, delay time.Duration) {
-	w.flying = append(w.flying, entry)
+	w.inFlight = append(w.inFlight, entry)
 	w.after(delay, rankCommit, func() {
-		if len(w.flying) > 0 { // or it was lost with the one before it
-			oldest := w.flying[0]
-			w.flying = w.flying[1:]
+		if len(w.inFlight) > 0 { // or it was lost with the one before it
+			oldest := w.inFlight[0]
+			w.inFlight = w.inFlight[1:]
 			w.settle(oldest)
 		}
 	})
@@ -282,10 +282,10 @@ func (w *simulation) settle(entry []byte) {
 		if applied {
 			w.apply(entry)
 		}
-		if len(w.flying) > 0 && w.rng.IntN(2) == 0 {
-			w.applyBehind(w.flying[0], applied)
+		if len(w.inFlight) > 0 && w.rng.IntN(2) == 0 {
+			w.applyBehind(w.inFlight[0], applied)
 		}
-		w.flying = nil
+		w.inFlight = nil
 		done := old.Failed(errLost)
 		w.elect()
 		w.finish(done)
@@ -543,7 +543,7 @@ func (w *simulation) restart() {
 	if err != nil {
 		w.tb.Fatal(err)
 	}
-	w.events, w.flying = eventsWithout(w.events, rankCommit), nil
+	w.events, w.inFlight = eventsWithout(w.events, rankCommit), nil
 	old := w.lead
 	w.state = state
 	w.elect()
@@ -625,8 +625,8 @@ func (w *simulation) submit(jobs ...job) []*plan {
 		copy(f.BodyHash[:], fmt.Sprintf("%v %v", spec.Operation, p.run))
 		s.Items = append(s.Items, f)
 	}
-	if w.twin != nil {
-		w.twin.send(s, plans)
+	if w.cellPair != nil {
+		w.cellPair.send(s, plans)
 		return plans
 	}
 	w.send(s, plans)

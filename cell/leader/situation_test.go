@@ -37,7 +37,7 @@ func TestAKilledWorkerIsAFaultBeforeItsLeasesEnd(t *testing.T) {
 	x.wantGoingOn(cause.Diagnosis{Cause: cause.Fault})
 }
 
-func TestOnlyOneTenantsUnknownOperationIsItsOwnDoing(t *testing.T) {
+func TestUnknownOperationOfOneTenantIsSelfInflicted(t *testing.T) {
 	x := newIncident(t, 1)
 	x.streams[0].spec.Operation = "new"
 	x.pass(time.Minute)
@@ -83,7 +83,7 @@ func (x *incident) outage() {
 	}
 }
 
-func TestAFloodIsNoVictim(t *testing.T) {
+func TestFloodIsNotReportedAsAffected(t *testing.T) {
 	const flood = 4000
 	for name, upset := range map[string]func(*incident){
 		"of an outage": (*incident).outage, "of a restart": (*incident).restart,
@@ -96,7 +96,7 @@ func TestAFloodIsNoVictim(t *testing.T) {
 		x.pass(20 * time.Second)
 		s := x.situation()
 		if len(s.OwnDoing) == 0 || s.OwnDoing[0].Lane.Tenant != culprit {
-			t.Errorf("%s: the flood is not its own doing", name)
+			t.Errorf("%s: the flood is not classified as self-delayed", name)
 		}
 		for _, got := range s.Incidents {
 			if got.From < began || got.Late > flood/2 {

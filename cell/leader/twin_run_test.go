@@ -15,21 +15,21 @@ import (
 // workers and leader restarts. Every accepted job must finish once in its lane's cell, no success
 // may count twice, and each leader must match its state at every step.
 func TestLanesMove(t *testing.T) {
-	runTwins(t, false)
+	runMigrations(t, false)
 }
 
 // TestLeasesSurviveMoves is TestLanesMove without faults, so no lease may expire.
 func TestLeasesSurviveMoves(t *testing.T) {
-	runTwins(t, true)
+	runMigrations(t, true)
 }
 
-func runTwins(t *testing.T, gentle bool) {
+func runMigrations(t *testing.T, faultFree bool) {
 	t.Helper()
 	var opened, unfenced, reversed, released, redirected, inherited int
 	moving, seeds := 0, *twins
 	for seed := range seeds {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
-			x := newTwin(t, seed, gentle)
+			x := newCellPair(t, seed, faultFree)
 			for range 100 {
 				x.step()
 				x.runFor(time.Duration(x.rng.IntN(1200)) * time.Millisecond)
@@ -43,7 +43,7 @@ func runTwins(t *testing.T, gentle bool) {
 			moving += x.sides[0].reasons[ReasonMoving] + x.sides[1].reasons[ReasonMoving]
 		})
 	}
-	t.Logf("%d lanes moved with %d leases, %d did not, %d came back, %d were let go; %d calls were sent on; %d jobs waited for it",
+	t.Logf("%d lanes moved with %d leases, %d aborted, %d reversed, %d released; %d calls redirected; %d jobs delayed",
 		opened, inherited, unfenced, reversed, released, redirected, moving)
 	if seeds >= 6 && !t.Failed() &&
 		min(opened, unfenced, reversed, released, redirected, inherited, moving) == 0 {
@@ -51,7 +51,7 @@ func runTwins(t *testing.T, gentle bool) {
 	}
 }
 
-func (x *twin) step() {
+func (x *cellPair) step() {
 	x.sides[0].checkReads()
 	x.sides[1].checkReads()
 	rng := x.rng
@@ -63,7 +63,7 @@ func (x *twin) step() {
 	if len(order) > 0 {
 		n, p = rng.IntN(40), order[rng.IntN(len(order))]
 	}
-	if x.gentle && (n >= 22 && n < 26 || n == 28) {
+	if x.faultFree && (n >= 22 && n < 26 || n == 28) {
 		n = 20
 	}
 	switch {
@@ -99,7 +99,7 @@ func (x *twin) step() {
 
 // confirm raises an open lane's epoch, as after a fence that was abandoned before it reached the
 // cell.
-func (x *twin) confirm(lane cell.Lane) {
+func (x *cellPair) confirm(lane cell.Lane) {
 	h := x.homes[lane]
 	if x.moves[lane] != nil {
 		return
@@ -113,7 +113,7 @@ func (x *twin) confirm(lane cell.Lane) {
 	m.mode(h.side, cell.ModeOpen, h.epoch, m.end)
 }
 
-func (x *twin) retry(p *plan) {
+func (x *cellPair) retry(p *plan) {
 	to, known := x.side(p.lane())
 	c := &Call{
 		Retry: &Retry{Tenant: p.tenant, JobID: p.id, Overrides: p.overrides(), Epochs: known},
@@ -123,18 +123,18 @@ func (x *twin) retry(p *plan) {
 			p.ended--
 		}
 	})
-	if !x.gentle { // a lost entry may have been applied
+	if !x.faultFree { // a lost entry may have been applied
 		p.ended = -1000
 	}
 }
 
 // configure changes a tenant's policy in every cell that knows the tenant.
-func (x *twin) configure() {
+func (x *cellPair) configure() {
 	name := twinTenants()[x.rng.IntN(4)]
 	x.setPolicy(x.policy(name))
 }
 
-func (x *twin) setPolicy(p tenancy.TenantPolicy) {
+func (x *cellPair) setPolicy(p tenancy.TenantPolicy) {
 	var hosts [2]bool
 	for _, c := range cell.Classes() {
 		lane := cell.Lane{Tenant: p.Tenant, Class: c}
@@ -151,7 +151,7 @@ func (x *twin) setPolicy(p tenancy.TenantPolicy) {
 }
 
 // settle starts healthy workers, waits for the migrations, and checks every job's outcome.
-func (x *twin) settle() {
+func (x *cellPair) settle() {
 	x.tb.Helper()
 	for _, name := range twinTenants() {
 		x.setPolicy(tenancy.TenantPolicy{
@@ -190,7 +190,7 @@ func (x *twin) settle() {
 	}
 }
 
-func (x *twin) idle() bool {
+func (x *cellPair) idle() bool {
 	for _, s := range x.sides {
 		if live, _ := s.state.Live(); live > 0 || s.lead.leases.len() > 0 {
 			return false
@@ -199,7 +199,7 @@ func (x *twin) idle() bool {
 	return true
 }
 
-func (x *twin) checkPlan(p *plan) {
+func (x *cellPair) checkPlan(p *plan) {
 	x.tb.Helper()
 	if !p.answered {
 		x.tb.Fatalf("the submission of %s was never answered", p.name)
@@ -221,11 +221,11 @@ func (x *twin) checkPlan(p *plan) {
 	case int(j.Failed) > p.failed:
 		x.tb.Errorf("%s failed %d times, and %d attempts are counted as failed",
 			p.name, p.failed, j.Failed)
-	case x.gentle && j.Lost > 0:
+	case x.faultFree && j.Lost > 0:
 		x.tb.Errorf("%d leases of %s expired", j.Lost, p.name)
 	case p.done > 1 && p.ended > 0:
 		x.tb.Errorf("%d successes of %s were accepted", p.done, p.name)
-	case j.State == engine.Succeeded && p.done == 0 && x.gentle:
+	case j.State == engine.Succeeded && p.done == 0 && x.faultFree:
 		x.tb.Errorf("%s succeeded without an accepted success report", p.name)
 	}
 }

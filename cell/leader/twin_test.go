@@ -19,16 +19,16 @@ import (
 var twins = flag.Uint64("twins", testenv.Size[uint64](1, 6),
 	"how many pairs of simulations with moving lanes to run")
 
-// twin is two simulated cells on one clock. Lanes migrate between them under load, with rollbacks
+// cellPair is two simulated cells on one clock. Lanes migrate between them under load, with rollbacks
 // and changes of leader. It plays minimal versions of the gateway, the control plane and the mover.
-type twin struct {
-	tb     testing.TB
-	rng    *rand.Rand
-	sides  [2]*chaosRun
-	homes  map[cell.Lane]*home
-	epoch  cell.Epoch
-	moves  map[cell.Lane]*move
-	gentle bool
+type cellPair struct {
+	tb        testing.TB
+	rng       *rand.Rand
+	sides     [2]*chaosRun
+	homes     map[cell.Lane]*home
+	epoch     cell.Epoch
+	moves     map[cell.Lane]*move
+	faultFree bool
 	opened, unfenced, reversed, released,
 	redirected, imported, inherited int
 }
@@ -44,7 +44,7 @@ type home struct {
 
 // move is the migration of one lane.
 type move struct {
-	t        *twin
+	t        *cellPair
 	lane     cell.Lane
 	name     cell.Move
 	from, to int
@@ -54,11 +54,11 @@ type move struct {
 	staged   cell.Epoch
 }
 
-func newTwin(t *testing.T, seed uint64, gentle bool) *twin {
+func newCellPair(t *testing.T, seed uint64, faultFree bool) *cellPair {
 	t.Helper()
-	x := &twin{
+	x := &cellPair{
 		tb: t, rng: rand.New(rand.NewPCG(seed, 7)), homes: map[cell.Lane]*home{},
-		moves: map[cell.Lane]*move{}, gentle: gentle,
+		moves: map[cell.Lane]*move{}, faultFree: faultFree,
 	}
 	for i := range x.sides {
 		cfg := testConfig()
@@ -79,12 +79,12 @@ func newTwin(t *testing.T, seed uint64, gentle bool) *twin {
 		limits := engine.DefaultLimits()
 		limits.TimersPerEntryMax = 1 + x.rng.IntN(50)
 		w := newSimulation(t, cfg, limits, seed*2+uint64(i))
-		w.twin, w.side = x, i
+		w.cellPair, w.side = x, i
 		w.commit = func() time.Duration { return time.Duration(w.rng.IntN(4)) * time.Millisecond }
 		x.sides[i] = &chaosRun{
-			simulation: w, rng: x.rng, gentle: gentle, ops: []cell.Operation{"op", "pdf", "mail"},
+			simulation: w, rng: x.rng, faultFree: faultFree, ops: []cell.Operation{"op", "pdf", "mail"},
 		}
-		if !gentle {
+		if !faultFree {
 			x.sides[i].lossy = 0.1 * float64(x.rng.IntN(3))
 			x.sides[i].loseEntries(0.01 * float64(x.rng.IntN(2)))
 		}
@@ -109,19 +109,19 @@ func newTwin(t *testing.T, seed uint64, gentle bool) *twin {
 func twinTenants() []cell.TenantID { return []cell.TenantID{"a", "b", "c", "d"} }
 
 // next returns an epoch above all before: of lanes and policies alike.
-func (x *twin) next() cell.Epoch {
+func (x *cellPair) next() cell.Epoch {
 	x.epoch++
 	return x.epoch
 }
 
-func (x *twin) policy(name cell.TenantID) tenancy.TenantPolicy {
+func (x *cellPair) policy(name cell.TenantID) tenancy.TenantPolicy {
 	p := x.sides[0].policy(name)
 	p.Epoch = x.next()
 	return p
 }
 
 // run advances both simulations.
-func (x *twin) run(until cell.Instant) {
+func (x *cellPair) run(until cell.Instant) {
 	x.tb.Helper()
 	for {
 		next := until + 1
@@ -152,11 +152,11 @@ func (x *twin) run(until cell.Instant) {
 	}
 }
 
-func (x *twin) runFor(d time.Duration) { x.run(x.sides[0].now.Add(d)) }
+func (x *cellPair) runFor(d time.Duration) { x.run(x.sides[0].now.Add(d)) }
 
 // side returns the cell that a gateway calls for a lane, and the epochs that it sends: usually
 // current, sometimes missing or stale.
-func (x *twin) side(lane cell.Lane) (*chaosRun, Epochs) {
+func (x *cellPair) side(lane cell.Lane) (*chaosRun, Epochs) {
 	h := x.homes[lane]
 	side, epoch := h.side, h.epoch
 	switch x.rng.IntN(8) {
@@ -172,7 +172,7 @@ func (x *twin) side(lane cell.Lane) (*chaosRun, Epochs) {
 
 // owner is like side, for a worker's report. A report is routed by the table alone, because a cell
 // that never had the lease cannot redirect it.
-func (x *twin) owner(lane cell.Lane) (*chaosRun, Epochs) {
+func (x *cellPair) owner(lane cell.Lane) (*chaosRun, Epochs) {
 	h := x.homes[lane]
 	var known Epochs
 	if x.rng.IntN(2) == 0 {
@@ -182,7 +182,7 @@ func (x *twin) owner(lane cell.Lane) (*chaosRun, Epochs) {
 }
 
 // updateRoute updates a gateway's route after a redirect.
-func (x *twin) updateRoute(lane cell.Lane) {
+func (x *cellPair) updateRoute(lane cell.Lane) {
 	h := x.homes[lane]
 	h.staleSide, h.stale = h.side, h.epoch
 	x.redirected++
@@ -191,7 +191,7 @@ func (x *twin) updateRoute(lane cell.Lane) {
 func isLane(err error) bool { return errors.As(err, new(*engine.LaneError)) }
 
 // send submits each lane's jobs to its home cell, and retries while the lane's mode rejects them.
-func (x *twin) send(s *Submit, plans []*plan) {
+func (x *cellPair) send(s *Submit, plans []*plan) {
 	byLane := map[cell.Lane][]int{}
 	var lanes []cell.Lane
 	for i := range s.Items {
@@ -212,7 +212,7 @@ func (x *twin) send(s *Submit, plans []*plan) {
 	}
 }
 
-func (x *twin) sendTo(lane cell.Lane, s *Submit, plans []*plan) {
+func (x *cellPair) sendTo(lane cell.Lane, s *Submit, plans []*plan) {
 	to, known := x.side(lane)
 	c := &Call{Submit: &Submit{Items: append([]engine.SubmitFact(nil), s.Items...), Epochs: known}}
 	to.call(c, func() {
@@ -240,13 +240,13 @@ func (x *twin) sendTo(lane cell.Lane, s *Submit, plans []*plan) {
 }
 
 // soon is a gateway's retry delay.
-func (x *twin) soon() time.Duration { return time.Duration(1+x.rng.IntN(20)) * time.Millisecond }
+func (x *cellPair) soon() time.Duration { return time.Duration(1+x.rng.IntN(20)) * time.Millisecond }
 
 // laneOf returns the lane of a plan's job.
 func (p *plan) lane() cell.Lane { return cell.Lane{Tenant: p.tenant, Class: p.class} }
 
 // reported forwards a report's redirected items, and gives the worker the merged response.
-func (x *twin) reported(k *worker, r *Report, c *Call) {
+func (x *cellPair) reported(k *worker, r *Report, c *Call) {
 	if c.Err != nil {
 		k.reported(r, c)
 		return
@@ -272,7 +272,7 @@ func (x *twin) reported(k *worker, r *Report, c *Call) {
 }
 
 // forward puts an outcome to the home of its job's lane, until it is answered there.
-func (x *twin) forward(k *worker, r *Report, o *Outcome, result *engine.Result, done func()) {
+func (x *cellPair) forward(k *worker, r *Report, o *Outcome, result *engine.Result, done func()) {
 	lane := k.w.plans[o.JobID].lane()
 	to, known := x.owner(lane)
 	to.after(x.soon(), rankArrive, func() {
@@ -290,7 +290,7 @@ func (x *twin) forward(k *worker, r *Report, o *Outcome, result *engine.Result, 
 }
 
 // extend puts an extension to the home of its job's lane, until it is answered there.
-func (x *twin) extend(k *worker, r *Report, answer *Call, ref LeaseRef, done func()) {
+func (x *cellPair) extend(k *worker, r *Report, answer *Call, ref LeaseRef, done func()) {
 	lane := k.w.plans[ref.JobID].lane()
 	to, known := x.owner(lane)
 	to.after(x.soon(), rankArrive, func() {
@@ -308,7 +308,7 @@ func (x *twin) extend(k *worker, r *Report, answer *Call, ref LeaseRef, done fun
 }
 
 // ask repeats a call until the cell's leader responds, and then continues.
-func (x *twin) ask(side int, make func() *Call, then func(*engine.Result)) {
+func (x *cellPair) ask(side int, make func() *Call, then func(*engine.Result)) {
 	c := make()
 	s := x.sides[side]
 	s.call(c, func() {
@@ -322,7 +322,7 @@ func (x *twin) ask(side int, make func() *Call, then func(*engine.Result)) {
 }
 
 // start begins to move a lane, unless it moves.
-func (x *twin) start(lane cell.Lane) {
+func (x *cellPair) start(lane cell.Lane) {
 	if x.moves[lane] != nil {
 		return
 	}

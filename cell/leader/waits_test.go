@@ -25,7 +25,7 @@ func TestLoggedWaits(t *testing.T) {
 		"a delay is no wait": {
 			"4", "submit A delay=2s\nrun 3s\nworker w", cell.WaitParts{cell.WaitNoWorker: s},
 		},
-		"a delay ends while nobody leads": {
+		"a delay ends without a leader": {
 			"4", "submit A delay=2s\nrestart after=5s\nworker w",
 			cell.WaitParts{cell.WaitUnknown: 3 * s},
 		},

@@ -44,7 +44,7 @@ type attempt struct {
 	leased   Leased
 	plan     *plan
 	started  bool
-	stopped  bool // the cell said so
+	stopped  bool // by the cell
 	aborted  bool // stopped before completion
 	began    cell.Instant
 	outcome  *Outcome
@@ -207,7 +207,7 @@ func (k *worker) take(leases []Leased) {
 	}
 	// A new leader does not know the leases that migrated away, so it overestimates its sessions'
 	// free slots until they finish.
-	if live > k.slots+k.prefetch && (k.w.twin == nil || k.w.twin.gentle) {
+	if live > k.slots+k.prefetch && (k.w.cellPair == nil || k.w.cellPair.faultFree) {
 		k.w.tb.Fatalf("%s holds %d jobs with a capacity of %d", k.id.Name, live, k.slots+k.prefetch)
 	}
 	k.fill()
@@ -317,8 +317,8 @@ func (k *worker) sendReport() {
 		Extensions: r.Extensions, Handlers: r.Handlers, Checkpoints: slices.Clone(r.Checkpoints),
 	}}
 	k.w.call(c, func() {
-		if k.w.twin != nil {
-			k.w.twin.reported(k, r, c)
+		if k.w.cellPair != nil {
+			k.w.cellPair.reported(k, r, c)
 			return
 		}
 		k.reported(r, c)

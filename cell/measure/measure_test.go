@@ -263,7 +263,7 @@ func TestSlotsWanted(t *testing.T) {
 		"flood":          {[]LaneSample{steady, steady, flood}, 10, 10, 1, 0},
 		"reserved flood": {[]LaneSample{steady, steady, reserved}, 10, 23, 1, 0},
 		"own limit":      {[]LaneSample{queue(2, 1e6, cell.WaitKey)}, 10, 2, 0, 0},
-		"nobody offers": {
+		"no worker offers the operation": {
 			[]LaneSample{steady, queue(0, 1e6, cell.WaitNoWorker)}, 10, 2, 0, time.Minute,
 		},
 		"from zero": {[]LaneSample{queue(0, 1, cell.WaitNoWorker)}, 0, 1, 0, time.Minute},
@@ -406,7 +406,7 @@ func crowded(tenants int) (*fakeLeader, []cell.TenantID) {
 	return f, ids
 }
 
-// BenchmarkJob is all that is counted of a job, at 20,000 jobs a second.
+// BenchmarkJob records all events of a job, at 20,000 jobs a second.
 func BenchmarkJob(b *testing.B) {
 	for _, tenants := range []int{10, 100_000} {
 		b.Run(fmt.Sprint(tenants, "-tenants"), func(b *testing.B) {

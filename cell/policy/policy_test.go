@@ -67,7 +67,7 @@ func TestExample(t *testing.T) {
 		{Tenant: "cedar", Weight: 1000, Reservation: [2]cell.Rate{0, 1_800_000_000}, Epoch: 1},
 	}
 	want.Default.RunningMax = 20
-	got.Objects = nil // TestManifest looks at those
+	got.Objects = nil // TestManifest covers these
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("got  %+v\nwant %+v", got, want)
 	}

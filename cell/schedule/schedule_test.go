@@ -165,7 +165,7 @@ func TestBackfillFillsTheGaps(t *testing.T) {
 	}
 }
 
-func TestManualRunsHeedOverlap(t *testing.T) {
+func TestManualRunsHonorOverlap(t *testing.T) {
 	for overlap, refused := range map[Overlap]bool{
 		OverlapSkip: true, OverlapQueue: true, OverlapAllow: false, OverlapCancel: false,
 	} {

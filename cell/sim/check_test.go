@@ -99,10 +99,10 @@ policy:
 			"has expired, with its deadline at 0s",
 		},
 		"no state": {func(run *sim.Run) { run.Records[0].State = 9 }, "is state(9)"},
-		"taken back, unseen": {
+		"an unrecorded preemption": {
 			func(run *sim.Run) { run.Revoked = nil }, "by its record, and 0 times by the attempts",
 		},
-		"taken back too late": {
+		"preempted too late": {
 			func(run *sim.Run) { run.Revoked[0].End += time.Hour }, "was taken back at",
 		},
 		"still running": {

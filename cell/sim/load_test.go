@@ -31,7 +31,7 @@ func files(texts map[string]string) sim.Opener {
 
 // everything is a scenario that uses every field.
 const everything = `scenario: everything
-summary: every word that there is
+summary: every key
 seed: 5
 unit: tokens
 backlog_max: 100
@@ -72,7 +72,7 @@ policy: # the lines of faults in it count from the file's start
 // TestLoad loads a scenario that uses every field, and checks the result.
 func TestLoad(t *testing.T) {
 	s := load(t, everything)
-	if s.Name != "everything" || s.Summary != "every word that there is" || s.Seed != 5 ||
+	if s.Name != "everything" || s.Summary != "every key" || s.Seed != 5 ||
 		s.Unit != "tokens" || s.BacklogMax != 100 || s.Until != time.Minute {
 		t.Errorf("%+v", s)
 	}
@@ -178,7 +178,7 @@ func TestLoadRejects(t *testing.T) {
 		"no YAML":       {"a: [", "s.yaml:1: did not find expected node content"},
 		"a list":        {"- a", "s.yaml:1: is not a mapping"},
 		"nothing to do": {"workers: [{slots: 1}]", "s.yaml:1: cohorts are missing"},
-		"nobody to do it": {
+		"no workers": {
 			"cohorts: [{name: a, arrivals: {at: 0s}, service: 1ms}]", "workers are missing",
 		},
 		"unknown": {

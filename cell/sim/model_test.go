@@ -111,7 +111,7 @@ func drawPolicy(t *rapid.T) *policy.File {
 	return &p
 }
 
-// drawShuffleShards puts workers into groups, and gives tenants hands of them, in half of the
+// drawShuffleShards puts workers into groups, and gives tenants shuffle shards, in half of the
 // scenarios.
 func drawShuffleShards(t *rapid.T, s *sim.Scenario) {
 	if rapid.Bool().Draw(t, "no groups") {
@@ -127,7 +127,7 @@ func drawShuffleShards(t *rapid.T, s *sim.Scenario) {
 	s.Policy.Default.Groups = hand()
 }
 
-// offered reports whether any worker of the tenant's hand offers an operation.
+// offered reports whether any worker in the tenant's shuffle shard offers an operation.
 func offered(s *sim.Scenario, tenant string, op cell.Operation) bool {
 	hand := s.Policy.TenantPolicy(cell.TenantID(tenant)).Groups
 	return slices.ContainsFunc(s.Workers, func(w sim.Workers) bool {

@@ -60,7 +60,7 @@ cohorts:
 		"unlimited": {
 			scenario(12, [3]int{6000, 3000, 5000}), [3]float64{5400, 4200, 2400},
 		},
-		"below what is reserved": {
+		"less capacity than reservations": {
 			scenario(6, [3]int{6000, 3000, 5000}), [3]float64{2571, 2143, 1286},
 		},
 	} {

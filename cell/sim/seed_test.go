@@ -24,7 +24,7 @@ func TestReseed(t *testing.T) {
 		t.Fatal(err)
 	}
 	if same := load(7); !reflect.DeepEqual(same, own) {
-		t.Error("with its own seed it is another")
+		t.Error("passing the scenario's own seed changed it")
 	}
 	if other := load(8); other.Seed != 8 || reflect.DeepEqual(other.Jobs, own.Jobs) {
 		t.Error("with another seed it is the same")

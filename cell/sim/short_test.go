@@ -12,8 +12,8 @@ import (
 	"github.com/fairlead/fairlead/cell/policy"
 )
 
-// beside combines quiet tenants' short jobs with other tenants' load.
-type beside struct {
+// mixedLoad combines quiet tenants' short jobs with other tenants' load.
+type mixedLoad struct {
 	workers   []Workers
 	short     time.Duration
 	tenants   int
@@ -27,7 +27,7 @@ type beside struct {
 	usedLeast float64       // minimum utilization while others have work
 }
 
-func (b *beside) scenario() *Scenario {
+func (b *mixedLoad) scenario() *Scenario {
 	rng := rand.New(rand.NewPCG(1, 1))
 	s := &Scenario{Name: "beside", Seed: 1, Unit: cell.UnitSlotSeconds, Workers: b.workers}
 	class := cmp.Or(b.class, cell.ClassBatch)
@@ -65,7 +65,7 @@ type outcome struct {
 	used                 float64 // utilization until the others finished
 }
 
-func (b *beside) outcome(t *testing.T, file policy.File) outcome {
+func (b *mixedLoad) outcome(t *testing.T, file policy.File) outcome {
 	t.Helper()
 	s := b.scenario()
 	run, err := Simulate(s, PolicyOf("it", file), nil)
@@ -113,20 +113,20 @@ func group(slots int) []Workers { return []Workers{{Slots: slots}} }
 // Short jobs arrive while long ones fill the cell. Each case defeats a simpler rule. Without any
 // rule, short jobs wait as long as long ones run.
 func TestShortJobsStartSoon(t *testing.T) {
-	thumbnails := beside{
+	thumbnails := mixedLoad{
 		short: 100 * time.Millisecond, tenants: 10, every: 10 * time.Second,
 		lasts: 300 * time.Second, begins: 10 * time.Second, p95: time.Second, usedLeast: 0.7,
 	}
-	cases := map[string]func(b *beside){}
+	cases := map[string]func(b *mixedLoad){}
 	for _, slots := range []int{4, 8, 32, 200} {
-		cases[fmt.Sprintf("%d slots, 15 s jobs", slots)] = func(b *beside) {
+		cases[fmt.Sprintf("%d slots, 15 s jobs", slots)] = func(b *mixedLoad) {
 			b.workers, b.others = group(slots), flood(slots, 20, 15*time.Second)
 		}
 	}
-	cases["10 min jobs, which nobody knows yet"] = func(b *beside) {
+	cases["10 min jobs without an estimate"] = func(b *mixedLoad) {
 		b.workers, b.others = group(32), flood(32, 3, 600*time.Second)
 	}
-	cases["15 s jobs beside 10 min jobs"] = func(b *beside) {
+	cases["15 s jobs beside 10 min jobs"] = func(b *mixedLoad) {
 		b.workers, b.others = group(8), flood(8, 15, 600*time.Second)
 		b.short = 15 * time.Second
 		b.tenants = 4
@@ -135,7 +135,7 @@ func TestShortJobsStartSoon(t *testing.T) {
 		b.begins = 500 * time.Second
 		b.p95 = 30 * time.Second
 	}
-	cases["one in twenty is long"] = func(b *beside) {
+	cases["one in twenty is long"] = func(b *mixedLoad) {
 		b.workers, b.others = group(8), func(job func(string, time.Duration)) {
 			for n := range 2000 {
 				job("bulk",
@@ -143,19 +143,19 @@ func TestShortJobsStartSoon(t *testing.T) {
 			}
 		}
 	}
-	cases["three slots' worth of short work"] = func(b *beside) {
+	cases["three slots' worth of short work"] = func(b *mixedLoad) {
 		b.workers, b.others = group(32), flood(32, 20, 15*time.Second)
 		b.short, b.tenants, b.every = time.Second, 30, 10*time.Second
 		b.begins = 100 * time.Second
 	}
-	cases["two kinds of workers"] = func(b *beside) {
+	cases["two kinds of workers"] = func(b *mixedLoad) {
 		b.workers = []Workers{
 			{Slots: 8, Operations: []cell.Operation{"export", "thumbnail"}},
 			{Slots: 24, Operations: []cell.Operation{"other"}},
 		}
 		b.others, b.usedLeast = flood(8, 20, 15*time.Second), 0.7/4
 	}
-	cases["fifty tenants' jobs of one operation"] = func(b *beside) {
+	cases["fifty tenants' jobs of one operation"] = func(b *mixedLoad) {
 		b.workers, b.others = group(8), func(job func(string, time.Duration)) {
 			for n := range 50 * 6 {
 				job(fmt.Sprint("busy", n%50),
@@ -166,7 +166,7 @@ func TestShortJobsStartSoon(t *testing.T) {
 	for _, class := range cell.Classes() {
 		for _, slots := range []int{4, 8} {
 			cases[fmt.Sprintf("%d slots, long jobs in %v and a rush of short ones in the other",
-				slots, class)] = func(b *beside) {
+				slots, class)] = func(b *mixedLoad) {
 				b.workers = group(slots)
 				b.others = flood(slots, 10, 15*time.Second)
 				b.class = class

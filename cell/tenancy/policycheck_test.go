@@ -124,7 +124,7 @@ func TestOrganizationPolicyCheck(t *testing.T) {
 		own    []string
 		below  []string
 	}{
-		"nothing promised": {tenancy.OrganizationPolicy{}, [2]cell.Rate{5, 6}, nil, nil},
+		"no guarantees": {tenancy.OrganizationPolicy{}, [2]cell.Rate{5, 6}, nil, nil},
 		"exactly": {
 			tenancy.OrganizationPolicy{Reservation: [2]cell.Rate{5, 6}, Limit: 12},
 			[2]cell.Rate{5, 6},
@@ -179,7 +179,7 @@ func TestNestingIsOneRule(t *testing.T) {
 		}
 		others := two("others")
 		if o.CheckReserved(others) != nil {
-			return // not a state that there is
+			return // an unreachable state
 		}
 		p := tenancy.TenantPolicy{Tenant: "a", Reservation: two("tenant")}
 		sum := [2]cell.Rate{others[0] + p.Reservation[0], others[1] + p.Reservation[1]}

@@ -31,7 +31,7 @@ func TestHundredSlotHours(t *testing.T) {
 			lanes: []*Usage{lane("a", 90, 0, 0), lane("b", 0, 0, 30)},
 			want:  [][rules]Money{{90, 90, 90}, {10, 10, 10}},
 		},
-		"nobody reserves": {
+		"no reservations": {
 			lanes: []*Usage{lane("a", 30, 0, 0), lane("b", 10, 0, 0)},
 			want:  [][rules]Money{{75, 75, 60}, {25, 25, 40}},
 		},

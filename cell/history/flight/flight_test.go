@@ -74,7 +74,7 @@ func sample() Block {
 	return b.Seal()
 }
 
-func TestStoredFormStays(t *testing.T) {
+func TestStoredFormatIsStable(t *testing.T) {
 	const want = "f1465231d7d011a24a0000000000000000000000000000000000000001000000000000000200000000" +
 		"00000003ff9f030206080a0e88041002041a0c021202020161016f026f70016b14"
 	if got := hex.EncodeToString(sample().Bytes); got != want {

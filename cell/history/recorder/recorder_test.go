@@ -89,7 +89,7 @@ func TestHoursHaveTheirOwnPart(t *testing.T) {
 	})
 }
 
-func TestCrashesNeitherLoseNorDouble(t *testing.T) {
+func TestCrashesLoseAndDuplicateNothing(t *testing.T) {
 	run(t, func(t *testing.T, w *recordedCell) {
 		r := rand.New(rand.NewPCG(1, 2))
 		for range 40 {
@@ -189,7 +189,7 @@ func TestRetention(t *testing.T) {
 	})
 }
 
-func TestGivesWayOnAFullDisk(t *testing.T) {
+func TestRingShrinksOnAFullDisk(t *testing.T) {
 	run(t, func(t *testing.T, w *recordedCell) {
 		w.work("acme", 1, second)
 		w.Sync()

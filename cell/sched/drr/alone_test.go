@@ -40,9 +40,9 @@ func (h *events) Pop() any {
 	return x
 }
 
-// floor simulates servers in virtual microseconds. If overruns is set, a job that outlasts its
+// serverPool simulates servers in virtual microseconds. If overruns is set, a job that outlasts its
 // charge is charged as much again. Every job is settled when it finishes.
-type floor struct {
+type serverPool struct {
 	tb       testing.TB
 	ring     *drr.Ring[*tenant]
 	free     int
@@ -51,21 +51,21 @@ type floor struct {
 	pending  events
 }
 
-func newFloor(tb testing.TB, quantum int64, servers int, overruns bool) *floor {
+func newServerPool(tb testing.TB, quantum int64, servers int, overruns bool) *serverPool {
 	tb.Helper()
 	r := must(drr.New[*tenant](drr.Config{Quantum: quantum, FlowsMax: 100}))(tb)
 	if err := r.OpenSet(0); err != nil {
 		tb.Fatal(err)
 	}
-	return &floor{tb: tb, ring: r, free: servers, overruns: overruns}
+	return &serverPool{tb: tb, ring: r, free: servers, overruns: overruns}
 }
 
-func (f *floor) after(d int64, do func()) {
+func (f *serverPool) after(d int64, do func()) {
 	f.seq++
 	heap.Push(&f.pending, event{at: f.now + d, seq: f.seq, do: do})
 }
 
-func (f *floor) add(t *tenant) *tenant {
+func (f *serverPool) add(t *tenant) *tenant {
 	t.flow = must(f.ring.NewFlow(t, drr.WeightUnit))(f.tb)
 	t.started = f.now
 	if t.waiting > 0 {
@@ -75,13 +75,13 @@ func (f *floor) add(t *tenant) *tenant {
 	return t
 }
 
-func (f *floor) submit(t *tenant, jobs int) {
+func (f *serverPool) submit(t *tenant, jobs int) {
 	t.waiting += jobs
 	f.ring.Activate(t.flow, 0)
 	f.dispatch()
 }
 
-func (f *floor) dispatch() {
+func (f *serverPool) dispatch() {
 	for f.free > 0 {
 		flow, ok := f.ring.Next(0)
 		if !ok {
@@ -100,7 +100,7 @@ func (f *floor) dispatch() {
 	}
 }
 
-func (f *floor) run(t *tenant) {
+func (f *serverPool) run(t *tenant) {
 	charged, done := t.declared, false
 	var overrun func()
 	overrun = func() {
@@ -127,7 +127,7 @@ func (f *floor) run(t *tenant) {
 	})
 }
 
-func (f *floor) runUntil(end int64) {
+func (f *serverPool) runUntil(end int64) {
 	for len(f.pending) > 0 && f.pending[0].at <= end {
 		e := heap.Pop(&f.pending).(event) //nolint:errcheck // only events are pushed
 		f.now = e.at
@@ -143,13 +143,13 @@ const second = 1_000_000
 
 // each runs a test for quanta below, at and above the costs in it, with and without overruns
 // charged while they happen.
-func eachFloor(t *testing.T, test func(t *testing.T, f *floor)) {
+func eachServerPool(t *testing.T, test func(t *testing.T, f *serverPool)) {
 	t.Helper()
 	for _, quantum := range []int64{1_000, 2_000, 5_000, 10_000} {
 		for _, overruns := range []bool{false, true} {
 			name := map[bool]string{false: "settled at the end", true: "overruns charged"}[overruns]
 			t.Run(drr.Weight(quantum).String()+" ms, "+name, func(t *testing.T) {
-				test(t, newFloor(t, quantum, 4, overruns))
+				test(t, newServerPool(t, quantum, 4, overruns))
 			})
 		}
 	}
@@ -160,7 +160,7 @@ func eachFloor(t *testing.T, test func(t *testing.T, f *floor)) {
 // 2.4 to 3.6 of four servers.
 func TestDebtToAnAbsentRival(t *testing.T) {
 	for _, short := range testenv.Size([]int64{1_000}, []int64{500, 1_000, 3_000}) {
-		eachFloor(t, func(t *testing.T, f *floor) {
+		eachServerPool(t, func(t *testing.T, f *serverPool) {
 			liar := f.add(&tenant{declared: 1_000, actual: 10_000, waiting: 1_000})
 			f.add(&tenant{declared: short, actual: short, waiting: 6, think: 20})
 			f.runUntil(10 * second)
@@ -177,7 +177,7 @@ func TestDebtToAnAbsentRival(t *testing.T) {
 }
 
 // bursts submits jobs at once, again and again.
-func (f *floor) bursts(t *tenant, jobs int, every int64) {
+func (f *serverPool) bursts(t *tenant, jobs int, every int64) {
 	f.submit(t, jobs)
 	f.after(every, func() { f.bursts(t, jobs, every) })
 }
@@ -192,7 +192,7 @@ func TestBurstsBesideAClosedLoop(t *testing.T) {
 		for _, quantum := range []int64{1_000, 5_000, 10_000} {
 			for _, overruns := range []bool{false, true} {
 				used := func(declared int64) float64 {
-					f := newFloor(t, quantum, 4, overruns)
+					f := newServerPool(t, quantum, 4, overruns)
 					x := f.add(&tenant{declared: declared, actual: 10_000, think: -1})
 					f.add(&tenant{declared: short, actual: short, waiting: 4, think: 20})
 					f.bursts(x, 2, 6_666)
@@ -220,7 +220,7 @@ func TestBurstsBesideAClosedLoop(t *testing.T) {
 // follow the ratio of the jobs' lengths, declared honestly or not.
 func TestClosedLoopThatFillsTheServers(t *testing.T) {
 	for _, declared := range []int64{1_000, 10_000} {
-		f := newFloor(t, 1_000, 4, true)
+		f := newServerPool(t, 1_000, 4, true)
 		x := f.add(&tenant{declared: declared, actual: 10_000, waiting: 10_000})
 		f.add(&tenant{declared: 1_000, actual: 1_000, waiting: 4, think: 20})
 		f.runUntil(4 * second)
@@ -234,7 +234,7 @@ func TestClosedLoopThatFillsTheServers(t *testing.T) {
 // none waits long.
 func TestNewcomerCausesNoStarvation(t *testing.T) {
 	for _, jobs := range []int{3, 4, 5, 6, 8, 1_000} {
-		eachFloor(t, func(t *testing.T, f *floor) {
+		eachServerPool(t, func(t *testing.T, f *serverPool) {
 			a := f.add(&tenant{declared: 1_000, actual: 10_000, waiting: jobs, think: 20})
 			b := f.add(&tenant{declared: 1_000, actual: 10_000, waiting: jobs, think: 20})
 			f.runUntil(10 * second)
@@ -258,7 +258,7 @@ func TestNewcomerCausesNoStarvation(t *testing.T) {
 // it still gets half when one arrives.
 func TestAloneIsNoDebt(t *testing.T) {
 	for _, jobs := range []int{4, 6, 1_000} {
-		eachFloor(t, func(t *testing.T, f *floor) {
+		eachServerPool(t, func(t *testing.T, f *serverPool) {
 			a := f.add(&tenant{declared: 1_000, actual: 10_000, waiting: jobs, think: 20})
 			f.runUntil(10 * second)
 			a.gap, a.used = 0, 0
@@ -282,7 +282,7 @@ func TestDebtStaysBounded(t *testing.T) {
 	for seed := range testenv.Size[uint64](20, 100) {
 		rng := rand.New(rand.NewPCG(seed, 1))
 		quantum, servers := pick(rng, 1_000, 2_000, 5_000, 10_000), 1+rng.IntN(8)
-		f := newFloor(t, quantum, servers, rng.IntN(2) == 0)
+		f := newServerPool(t, quantum, servers, rng.IntN(2) == 0)
 		var all []*tenant
 		for range 1 + rng.IntN(4) {
 			actual := pick(rng, 1_000, 3_000, 10_000, 30_000)

@@ -68,7 +68,7 @@ func (w *twins) reopen(t *rapid.T) {
 	}
 }
 
-// TestSharedClockStops wants a clock at its end to stand still, and amounts that are none to be
+// An exhausted clock must stop, and invalid amounts must be
 // ignored.
 func TestSharedClockStops(t *testing.T) {
 	clock := new(drr.IdleClock)

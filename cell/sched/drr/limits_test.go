@@ -140,7 +140,7 @@ func TestSmallRingIsSmall(t *testing.T) {
 			t.Errorf("%s: %.0f bytes, at most %.0f", what, each, most)
 		}
 	}
-	step("room for the first set", 400, func(i int) { rings[i] = ringOf(t, cfg, 0) })
+	step("a ring without sets", 400, func(i int) { rings[i] = ringOf(t, cfg, 0) })
 	step("that set", 16, func(i int) {
 		if err := rings[i].OpenSet(0); err != nil {
 			t.Fatal(err)

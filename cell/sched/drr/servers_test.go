@@ -54,7 +54,7 @@ func (h byEnd) Less(i, j int) bool {
 	return h[i].end < h[j].end || h[i].end == h[j].end && h[i].seq < h[j].seq
 }
 func (h byEnd) Swap(i, j int) { h[i], h[j] = h[j], h[i] }
-func (h *byEnd) Push(x any)   { *h = append(*h, x.(running)) } //nolint:errcheck // only what runs is pushed
+func (h *byEnd) Push(x any)   { *h = append(*h, x.(running)) } //nolint:errcheck // only running jobs are pushed
 func (h *byEnd) Pop() any {
 	old := *h
 	x := old[len(old)-1]
@@ -95,7 +95,7 @@ func runServers(r *drr.Ring[int], perSet []int, jobs int, job func(*drr.Flow[int
 		if len(h) == 0 {
 			break
 		}
-		j := heap.Pop(&h).(running) //nolint:errcheck // only what runs is pushed
+		j := heap.Pop(&h).(running) //nolint:errcheck // only running jobs are pushed
 		now = j.end
 		used[j.flow.Value] += j.actual
 		if settle {

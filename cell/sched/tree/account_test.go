@@ -142,9 +142,9 @@ func TestRestoreWithoutAMeter(t *testing.T) {
 		t.Errorf("%s by %v", id, tier)
 	}
 	if w.tree.RestoreOrganization("m", cell.OrganizationAccount{}) {
-		t.Error("an organization that is not known was restored")
+		t.Error("an unknown organization was restored")
 	}
 	if _, ok := w.tree.OrganizationAccount("m"); ok {
-		t.Error("an organization that is not known has an account")
+		t.Error("an unknown organization has an account")
 	}
 }

@@ -98,7 +98,7 @@ func (c *dispatcher) dispatch(tb testing.TB, tr *tree.Tree[int], last bool) {
 	c.now += cell.Instant(c.step)
 	p, ok := tr.Next(c.now, cell.ClassBatch, 0)
 	if !ok {
-		return // everybody is at a limit
+		return // all tenants are at their limits
 	}
 	c.tiers[p.Tier]++
 	tr.Charge(p, 0, cell.Cost(1000+c.rng.Int64N(20_000)))

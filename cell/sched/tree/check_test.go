@@ -28,17 +28,17 @@ func TestCheckDetectsBrokenInvariants(t *testing.T) {
 		"a lane that waits by credit that it lacks": {
 			func(t *Tree[int]) { t.tenants["b"].meter.hasCredit = false }, "has credit false",
 		},
-		"a limit that let go too late": {
+		"a limit released too late": {
 			func(t *Tree[int]) { t.tenants["b"].meter.limit = tag{at: int64(t.now) + 5} },
 			"limited false",
 		},
 		"a tenant limited by nothing": {
 			func(t *Tree[int]) { t.tenants["a"].limited = true }, "limited without a limit",
 		},
-		"a timer for nobody": {
+		"a timer without an owner": {
 			func(t *Tree[int]) { t.setTimer(&t.tenants["b"].meter.timer, 1<<62) }, "timer is set",
 		},
-		"a timer that nobody has": {
+		"a missing timer": {
 			func(t *Tree[int]) {
 				t.timers.put(&heapEntry[int]{lane: t.tenants["a"].Lane(cell.ClassBatch), key: 1})
 			},
@@ -48,11 +48,11 @@ func TestCheckDetectsBrokenInvariants(t *testing.T) {
 			n := &t.organizations["m"].branches[1].node
 			t.ring(n).Deactivate(n.flow, 0)
 		}, "organization m: batch in set 0: in the rotation"},
-		"an organization that is not represented": {func(t *Tree[int]) {
+		"an organization missing from its heap": {func(t *Tree[int]) {
 			g := t.organizations["m"].branches[1].inSet(0)
 			t.classes[1].offers[0].reserved.remove(&g.leastReserved)
 		}, "represented false"},
-		"an organization that is by another tag": {
+		"an organization with the wrong tag": {
 			func(t *Tree[int]) { t.organizations["m"].branches[1].inSet(0).leastReserved.key++ },
 			"represented by",
 		},
@@ -65,7 +65,7 @@ func TestCheckDetectsBrokenInvariants(t *testing.T) {
 		"a sum of reservations": {
 			func(t *Tree[int]) { t.organizations["m"].reserved[1]-- }, "reserve",
 		},
-		"a sum that is promised away": {
+		"a wrong sum of reservations": {
 			func(t *Tree[int]) { t.organizations["m"].policy.Reservation[1] = 1 }, "below",
 		},
 		"a count of an organization's": {
@@ -83,7 +83,7 @@ func TestCheckDetectsBrokenInvariants(t *testing.T) {
 		"a heap out of order": {
 			func(t *Tree[int]) { t.classes[1].offers[0].reserved.items[0].key = 1 << 60 }, "keyed",
 		},
-		"a set that is closed": {func(t *Tree[int]) { t.open = drr.Sets{} }, "closed"},
+		"a closed set": {func(t *Tree[int]) { t.open = drr.Sets{} }, "closed"},
 	}
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {

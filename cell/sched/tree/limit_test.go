@@ -237,7 +237,7 @@ func TestLeavingABlockedOrganization(t *testing.T) {
 	check("the first is back", 0, time.Second)
 	w.tree.Deactivate(w.lane(a), 0)
 	w.advance(time.Second)
-	check("let go", 0, 0)
+	check("released", 0, 0)
 	w.tree.Activate(w.lane(a), 0)
 	check("the first is back again", 1, 0)
 	w.tree.Release(w.tree.Tenant("b"))

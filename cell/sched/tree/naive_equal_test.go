@@ -130,14 +130,14 @@ func (w *pair) tenant(t *rapid.T) {
 		}
 	}
 	// Tenants keep their organization here. Another test covers changes.
-	if old := w.model.person(p.Tenant); old != nil {
+	if old := w.model.naiveTenant(p.Tenant); old != nil {
 		p.Organization = old.policy.Organization
 	} else {
 		p.Organization = rapid.SampledFrom([]cell.OrganizationID{"", "m", "n"}).Draw(t, "of")
 	}
 	fault := w.model.setTenant(p, w.now)
 	n, err := w.tree.SetTenant(p, func(class cell.Class) *leaf {
-		return w.model.person(p.Tenant).lanes[class.Index()]
+		return w.model.naiveTenant(p.Tenant).lanes[class.Index()]
 	})
 	if (err != nil) != fault {
 		t.Fatalf("%+v: refused with %v, want refused: %t", p, err, fault)
@@ -244,7 +244,7 @@ func (w *pair) describe(class cell.Class, set drr.SetID) string {
 		standing := w.tree.Standing(w.tree.Tenant(l.policy.Tenant).Lane(class))
 		out += fmt.Sprintf("\n%s: reserves %d by %d, spends %d of %d; tree: %+v",
 			l.policy.Tenant, l.policy.Reservation[id.class],
-			l.tags[set], l.spend, w.model.creditNow(l.person), standing)
+			l.tags[set], l.spend, w.model.creditNow(l.naiveTenant), standing)
 	}
 	return out
 }

@@ -13,7 +13,7 @@ import (
 // setOrganization implements rule 3 for an organization. It reports whether the policy is rejected.
 func (m *naive) setOrganization(p tenancy.OrganizationPolicy) bool {
 	b := m.branch(p.Organization)
-	if m.breaks(p, m.promisedBelow(b, nil)) {
+	if m.breaks(p, m.tenantPolicies(b, nil)) {
 		return true
 	}
 	if b == nil {
@@ -44,9 +44,9 @@ func (m *naive) setOrganization(p tenancy.OrganizationPolicy) bool {
 	return false
 }
 
-// promisedBelow returns the policies of the organization's tenants, with one proposed change
+// tenantPolicies returns the policies of the organization's tenants, with one proposed change
 // applied.
-func (m *naive) promisedBelow(b *branch, changed *tenancy.TenantPolicy) []tenancy.TenantPolicy {
+func (m *naive) tenantPolicies(b *branch, changed *tenancy.TenantPolicy) []tenancy.TenantPolicy {
 	var out []tenancy.TenantPolicy
 	for _, p := range m.people {
 		if b != nil && p.org == b && (changed == nil || changed.Tenant != p.policy.Tenant) {
@@ -87,19 +87,19 @@ func (m *naive) setTenant(p tenancy.TenantPolicy, now cell.Instant) bool {
 		p.Limit > 0 && p.Limit < p.Reservation[0]+p.Reservation[1] {
 		return true
 	}
-	if b != nil && m.breaks(b.policy, m.promisedBelow(b, &p)) {
+	if b != nil && m.breaks(b.policy, m.tenantPolicies(b, &p)) {
 		return true
 	}
-	n := m.person(p.Tenant)
+	n := m.naiveTenant(p.Tenant)
 	if n == nil {
-		n = &person{org: b, limit: never, spend: never}
+		n = &naiveTenant{org: b, limit: never, spend: never}
 		for class := range 2 {
 			parent := m.roots[class]
 			if b != nil {
 				parent = b.inner[class]
 			}
 			l := &leaf{
-				person: n, class: class, active: map[drr.SetID]bool{}, joined: map[drr.SetID]bool{},
+				naiveTenant: n, class: class, active: map[drr.SetID]bool{}, joined: map[drr.SetID]bool{},
 			}
 			l.reserve = reserve{
 				tags:  map[drr.SetID]cell.Instant{},
@@ -177,7 +177,7 @@ func (r *reserve) become(m *naive, class int, from, to cell.Rate) {
 }
 
 // setCredit changes the bucket: a larger one has as much more in it at once.
-func (m *naive) setCredit(p *person, c tenancy.Credit) {
+func (m *naive) setCredit(p *naiveTenant, c tenancy.Credit) {
 	old := p.policy.Credit
 	if old == c {
 		return

@@ -25,7 +25,7 @@ type clockID struct {
 type clock struct {
 	now  int64 // the round
 	idle int64 // free time that has not made a round yet
-	due  int64 // rounds that pass at the next look at a flow that waits alone
+	due  int64 // rounds that pass when a lone flow is next visited
 	part int64 // cost charged to a flow alone that has not made a round yet
 }
 

@@ -18,7 +18,7 @@ type naive struct {
 	burst    [2]time.Duration
 	now      cell.Instant
 	branches []*branch
-	people   []*person
+	people   []*naiveTenant
 	roots    [2]*rounds
 	sets     []drr.SetID
 	virtual  map[virtualID]*virtual
@@ -57,8 +57,8 @@ type branch struct {
 	floors map[virtualID]cell.Instant
 }
 
-// person is a tenant.
-type person struct {
+// naiveTenant is a tenant.
+type naiveTenant struct {
 	policy  tenancy.TenantPolicy
 	org     *branch
 	lanes   [2]*leaf
@@ -71,7 +71,7 @@ type person struct {
 
 // leaf is a tenant in a class.
 type leaf struct {
-	*person
+	*naiveTenant
 	reserve
 
 	class  int
@@ -106,7 +106,7 @@ func (m *naive) branch(id cell.OrganizationID) *branch {
 	return nil
 }
 
-func (m *naive) person(id cell.TenantID) *person {
+func (m *naive) naiveTenant(id cell.TenantID) *naiveTenant {
 	for _, p := range m.people {
 		if p.policy.Tenant == id {
 			return p
@@ -116,7 +116,7 @@ func (m *naive) person(id cell.TenantID) *person {
 }
 
 // top returns the id of the top-level node: the organization's, or else the tenant's.
-func (p *person) top() string {
+func (p *naiveTenant) top() string {
 	if p.org != nil {
 		return string(p.org.policy.Organization)
 	}
@@ -151,8 +151,8 @@ func (b *branch) floor(id virtualID) cell.Instant {
 	return at
 }
 
-func (m *naive) below(b *branch) []*person {
-	var out []*person
+func (m *naive) below(b *branch) []*naiveTenant {
+	var out []*naiveTenant
 	for _, p := range m.people {
 		if p.org == b {
 			out = append(out, p)
@@ -171,7 +171,7 @@ func (m *naive) refresh() {
 	}
 }
 
-func (m *naive) refreshPerson(p *person) {
+func (m *naive) refreshPerson(p *naiveTenant) {
 	for class, l := range p.lanes {
 		for _, set := range m.sets {
 			if may := l.may(set, m.now); may != l.joined[set] {
@@ -200,12 +200,12 @@ func (m *naive) turnLeaf(l *leaf, id virtualID, joins bool) {
 		l.rise(m, id)
 	}
 	l.joined[id.set] = true
-	m.seat(l.person)
+	m.seat(l.naiveTenant)
 }
 
 // seat gives a tenant with credit a tag in each set where it waits. A reservation that is added
 // later counts from that tag.
-func (m *naive) seat(p *person) {
+func (m *naive) seat(p *naiveTenant) {
 	for class, l := range p.lanes {
 		for _, set := range m.sets {
 			if l.joined[set] && p.policy.Credit.Extra > 0 && m.creditNow(p) > 0 {
@@ -221,7 +221,7 @@ func (m *naive) refreshBranch(b *branch) {
 	for class := range 2 {
 		for _, set := range m.sets {
 			id := virtualID{class, set}
-			waits := slices.ContainsFunc(m.below(b), func(p *person) bool {
+			waits := slices.ContainsFunc(m.below(b), func(p *naiveTenant) bool {
 				return p.lanes[class].joined[set]
 			})
 			if may := waits && b.limit <= m.now; may != b.joined[id] {
@@ -324,7 +324,7 @@ func (m *naive) pass(id virtualID) cell.Instant {
 
 // creditNow returns the tenant's credit. The bucket refills only after the last charge is paid off
 // and a burst has passed.
-func (m *naive) creditNow(p *person) cell.Cost {
+func (m *naive) creditNow(p *naiveTenant) cell.Cost {
 	c := p.policy.Credit
 	if p.filling == 0 || m.now <= p.filling {
 		return p.credit
@@ -361,7 +361,7 @@ func (m *naive) next(class int, set drr.SetID) (choice, bool) {
 	}
 	if len(leaves) > 1 {
 		if l := first(leaves, func(l *leaf) (cell.Instant, bool) {
-			return l.spend, l.policy.Credit.Extra > 0 && m.creditNow(l.person) > 0 &&
+			return l.spend, l.policy.Credit.Extra > 0 && m.creditNow(l.naiveTenant) > 0 &&
 				l.spend <= m.now
 		}, same); l != nil {
 			return choice{l, tree.TierCredit}, true
@@ -440,7 +440,7 @@ func (m *naive) account(c choice, set drr.SetID, cost cell.Cost, granted bool) {
 		}
 	}
 	if extra := l.policy.Credit.Extra; extra > 0 && c.tier == tree.TierCredit {
-		l.credit = min(l.policy.Credit.Max, m.creditNow(l.person)-cost)
+		l.credit = min(l.policy.Credit.Max, m.creditNow(l.naiveTenant)-cost)
 		// After a pause it starts afresh, or a bucket would not last as long as it holds.
 		if cost > 0 && l.spend < m.now.Add(-m.burst[class]) {
 			l.spend = m.now
@@ -467,7 +467,7 @@ func (m *naive) account(c choice, set drr.SetID, cost cell.Cost, granted bool) {
 		}
 		turn(m.roots[class], top)
 	}
-	m.seat(l.person)
+	m.seat(l.naiveTenant)
 	m.refresh()
 }
 

@@ -21,14 +21,14 @@ func TestInfeasiblePoliciesAreRejected(t *testing.T) {
 		field string
 		says  []string
 	}{
-		"an organization that is not known": {
+		"an unknown organization": {
 			func(w *simulation) error {
 				return w.set(tenancy.TenantPolicy{Tenant: "x", Organization: "nobody", Weight: 1})
 			},
 			"organization",
 			[]string{"nobody"},
 		},
-		"an id that is none": {
+		"an invalid id": {
 			func(w *simulation) error { return w.set(tenancy.TenantPolicy{Tenant: "", Weight: 1}) },
 			"tenant.id", nil,
 		},
@@ -64,7 +64,7 @@ func TestInfeasiblePoliciesAreRejected(t *testing.T) {
 				return w.set(tenancy.TenantPolicy{Tenant: "a", Credit: tenancy.Credit{Max: 5}})
 			}, "credit.extra", nil,
 		},
-		"a new tenant beyond what its organization reserves": {
+		"a new tenant beyond its organization's reservation": {
 			func(w *simulation) error {
 				return w.set(tenancy.TenantPolicy{
 					Tenant: "x", Organization: "m", Reservation: both(101, 0),
@@ -82,7 +82,7 @@ func TestInfeasiblePoliciesAreRejected(t *testing.T) {
 			"reservation_interactive",
 			[]string{"201", "200"},
 		},
-		"a tenant that moves in with more than there is": {
+		"a tenant that joins with too large a reservation": {
 			func(w *simulation) error {
 				return w.set(tenancy.TenantPolicy{
 					Tenant: "b", Organization: "m", Reservation: both(150, 0),

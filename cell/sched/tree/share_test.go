@@ -102,7 +102,7 @@ func TestIdleForgivesAtEachLevel(t *testing.T) {
 		t.Fatalf("%d and %d rounds behind, want 101", s.Own.Rounds, s.Organization.Rounds)
 	}
 	w.tree.Idle(testClass, units(60))
-	w.tree.Idle(cell.ClassBatch, units(1000)) // the other class's is not this one's
+	w.tree.Idle(cell.ClassBatch, units(1000)) // each class has its own
 	if s := w.tree.Standing(w.lane(a)); s.Own.Rounds != 41 || s.Organization.Rounds != 41 {
 		t.Errorf("%d and %d rounds behind, want 41", s.Own.Rounds, s.Organization.Rounds)
 	}

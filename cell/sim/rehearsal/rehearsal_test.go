@@ -19,13 +19,13 @@ func TestOutcomes(t *testing.T) {
 		load     float64
 		busy     int64 // slots that the neighbour's recorded jobs take, of 20
 		run      time.Duration
-		want     string // kept as recorded, harmed, kept in the flood
+		want     string // SLO met as recorded, others affected, SLO met in the flood
 	}{
-		"within the reservation":     {6, 0, 2, 10 * time.Second, "true [] true"},
-		"far beyond it":              {1, 12, 2, 10 * time.Second, "true [] false"},
-		"beyond the cell":            {6, 25, 2, 10 * time.Second, "false [] false"},
-		"long jobs keep lent slots":  {8, 0, 2, time.Hour, "true [] false"},
-		"a neighbour lived on spare": {6, 0, 18, 10 * time.Second, "true [globex] true"},
+		"within the reservation":              {6, 0, 2, 10 * time.Second, "true [] true"},
+		"far beyond it":                       {1, 12, 2, 10 * time.Second, "true [] false"},
+		"beyond the cell":                     {6, 25, 2, 10 * time.Second, "false [] false"},
+		"long jobs keep lent slots":           {8, 0, 2, time.Hour, "true [] false"},
+		"a neighbor relied on spare capacity": {6, 0, 18, 10 * time.Second, "true [globex] true"},
 	} {
 		const from, to = 1e18, 1e18 + cell.Instant(time.Hour)
 		s := &scene.Scene{Sched: sched.DefaultConfig(), Objectives: tenancy.DefaultObjectives()}

@@ -10,7 +10,7 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-func TestCatchingUpIsNotOnesOwnDoing(t *testing.T) {
+func TestCatchingUpIsNotSelfInflicted(t *testing.T) {
 	o := &replay.Observed{}
 	lane := func(tenant string, asked float64) *replay.Lane {
 		l := &replay.Lane{ID: batch(tenant), Asked: asked}
@@ -32,7 +32,7 @@ func TestCatchingUpIsNotOnesOwnDoing(t *testing.T) {
 }
 
 func TestOneDeadlineDoesNotApplyToAllJobs(t *testing.T) {
-	r := newTape(t, sceneAt(time.Minute, 4))
+	r := newRecording(t, sceneAt(time.Minute, 4))
 	for i, tenant := range []string{"mixed", "mixed", "all", "all"} {
 		e := life(tenant, i, time.Duration(i)*time.Second, 0, 0)[0]
 		if i > 0 {
@@ -53,7 +53,7 @@ func TestIdleWorkersOfAnotherOperationHideNoNeighbour(t *testing.T) {
 	s.AddWorkers(scene.Workers{
 		Operations: []cell.Operation{"mail"}, Classes: [2]bool{true, true}, Count: 1, Slots: 32,
 	})
-	r := newTape(t, s)
+	r := newRecording(t, s)
 	events := life("acme", 8, time.Second, 100*time.Second, 101*time.Second)
 	for i := range 8 {
 		events = append(events, life("hooli", i, 0, 0, 100*time.Second)...)

@@ -7,7 +7,7 @@ import (
 	"github.com/fairlead/fairlead/cell/sim/replay"
 )
 
-func TestABriefLatenessIsLookedAtCloser(t *testing.T) {
+func TestBriefLatenessIsExaminedInDetail(t *testing.T) {
 	const step = 10
 	lane := func(tenant cell.TenantID, late int64, first, last cell.Instant) *replay.Lane {
 		return &replay.Lane{

@@ -41,8 +41,8 @@ func sceneAt(now time.Duration, slots int64) *scene.Scene {
 	}
 }
 
-// tape records events into a digest.
-type tape struct {
+// recording records events into a digest.
+type recording struct {
 	*replay.Digest
 
 	tb    testing.TB
@@ -51,11 +51,11 @@ type tape struct {
 	index uint64
 }
 
-func newTape(tb testing.TB, s *scene.Scene) *tape {
-	return &tape{tb: tb, scene: s, Digest: replay.NewDigest(s, start, s.Time)}
+func newRecording(tb testing.TB, s *scene.Scene) *recording {
+	return &recording{tb: tb, scene: s, Digest: replay.NewDigest(s, start, s.Time)}
 }
 
-func (r *tape) add(events ...flight.Event) {
+func (r *recording) add(events ...flight.Event) {
 	slices.SortStableFunc(events, func(a, b flight.Event) int { return cmp.Compare(a.At, b.At) })
 	for _, e := range events {
 		r.index++
@@ -67,13 +67,13 @@ func (r *tape) add(events ...flight.Event) {
 	}
 }
 
-func (r *tape) flush() {
+func (r *recording) flush() {
 	if err := r.Add(r.block.Seal()); err != nil {
 		r.tb.Fatal(err)
 	}
 }
 
-func (r *tape) finish() *Case {
+func (r *recording) finish() *Case {
 	r.add(slotsAt(r.scene.Time.Sub(start), r.scene.Slots()))
 	r.flush()
 	c := &Case{Scene: r.scene, Work: r.Finish(), Pace: func() error { return nil }}
@@ -148,7 +148,7 @@ func simulate(t *testing.T, jobs []sim.Job, r *Remedy) (events []flight.Event, l
 func caseOf(t *testing.T, jobs []sim.Job) (*Case, int64) {
 	t.Helper()
 	events, late := simulate(t, jobs, &Remedy{})
-	r := newTape(t, sceneAt(12*time.Hour, 40))
+	r := newRecording(t, sceneAt(12*time.Hour, 40))
 	r.add(events...)
 	return r.finish(), late
 }
@@ -190,7 +190,7 @@ func TestEachMitigationMatchesItsPrediction(t *testing.T) {
 	}
 }
 
-func TestOnlyWorkersHelpAgainstTooFew(t *testing.T) {
+func TestOnlyMoreWorkersFixAShortage(t *testing.T) {
 	c, _ := caseOf(t, night(1, 17, 0, 0))
 	x, _ := compare(t, c)
 	if best := x.Remedies[0]; c.Cause != cause.TooFewWorkers || best.Kind != Workers ||
@@ -213,7 +213,7 @@ func TestAReplayFollowsTheSlots(t *testing.T) {
 	for i := range 5 {
 		events = append(events, life("acme", i, 11*m, 20*m, 21*m)...)
 	}
-	r := newTape(t, sceneAt(time.Hour, 40))
+	r := newRecording(t, sceneAt(time.Hour, 40))
 	r.add(events...)
 	c := r.finish()
 	x, kinds := compare(t, c)
@@ -232,7 +232,7 @@ func flooded(tb testing.TB, jobs, tenants int) *Case {
 		Lane: batch("hooli"), Operation: "op", Count: 1e7, Since: start, Estimate: 12e8,
 	}
 	s.Queues, s.Running = []scene.Jobs{long}, slices.Repeat([]scene.Jobs{long}, 40)
-	r, gap := newTape(tb, s), now/time.Duration(jobs)
+	r, gap := newRecording(tb, s), now/time.Duration(jobs)
 	for i := range 40 {
 		r.add(life("hooli", i, 0, 0, 0)[:2]...)
 	}

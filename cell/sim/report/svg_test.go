@@ -22,7 +22,7 @@ import (
 
 // For any names and times, a picture is XML with known elements only, has no scripts or external
 // references, and stays within its bounds.
-func TestPicturesAreSound(t *testing.T) {
+func TestPicturesAreValidSVG(t *testing.T) {
 	check := func(t rapidOrTesting, runs []*sim.Run, w report.Window) {
 		for name, drawing := range map[string][]byte{
 			"timeline": report.Timeline(runs, w), "waits": report.Waits(runs),
@@ -224,7 +224,7 @@ func pathInside(d string, width, height float64) error {
 }
 
 // The bars of two jobs on one slot never overlap in a timeline.
-func TestBarsOverlapNowhere(t *testing.T) {
+func TestBarsDoNotOverlap(t *testing.T) {
 	box := regexp.MustCompile(`M([\d.]+) ([\d.]+)h([\d.]+)v([\d.]+)h-`)
 	for _, run := range threePolicies() {
 		type bar struct{ y, from, to float64 }

@@ -8,7 +8,7 @@ import (
 	"github.com/fairlead/fairlead/cell/sim/trace"
 )
 
-func TestErrorValueIsNoComment(t *testing.T) {
+func TestErrorValueIsNotAComment(t *testing.T) {
 	head := "arrival_ms,tenant,service_ms\n0,acme,1\n# " + strings.Repeat("long ", 30_000) + "\n"
 	for _, value := range []string{"#N/A", "#DIV/0!", "#REF!"} {
 		_, err := trace.Read(strings.NewReader(head+value+",acme,1"), trace.Options{})

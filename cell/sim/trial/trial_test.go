@@ -28,11 +28,11 @@ func TestTrial(t *testing.T) {
 		"sidelined": {
 			policy{Quotas: "jobs=1,per=day,overflow=sideline"}, "|+++", 0, 2,
 		},
-		"a retry is no submission":     {policy{Quotas: "jobs=2,per=day"}, "|+1r+", 0, 0},
-		"real cost counts":             {policy{Quotas: "cost=5,per=day"}, "|++1+", 1, 0},
-		"ends make room":               {policy{BacklogJobsMax: 1}, "|+1++", 1, 0},
-		"a refused job makes no room":  {policy{BacklogBytesMax: 110}, "|++2+", 2, 0},
-		"jobs may have ended in a gap": {policy{BacklogJobsMax: 1}, "|+?+", 0, 0},
+		"a retry is no submission":         {policy{Quotas: "jobs=2,per=day"}, "|+1r+", 0, 0},
+		"real cost counts":                 {policy{Quotas: "cost=5,per=day"}, "|++1+", 1, 0},
+		"finished jobs free capacity":      {policy{BacklogJobsMax: 1}, "|+1++", 1, 0},
+		"a rejected job frees no capacity": {policy{BacklogBytesMax: 110}, "|++2+", 2, 0},
+		"jobs may have ended in a gap":     {policy{BacklogJobsMax: 1}, "|+?+", 0, 0},
 	} {
 		at := func(i int) cell.Instant { return cell.Instant(time.Duration(i+1) * time.Second) }
 		x := trial.New(trial.Config{

@@ -17,7 +17,7 @@ func sameAsLibrary(t interface{ Errorf(string, ...any) }, text string) {
 }
 
 // JSON validation agrees with the standard library for any content.
-func TestJSONIsTheLibrarys(t *testing.T) {
+func TestValidJSONMatchesTheStandardLibrary(t *testing.T) {
 	nested := func(n int) string { return strings.Repeat("[", n) + strings.Repeat("]", n) }
 	for _, text := range []string{
 		"", " ", "null", "nul", "nulll", " true ", "-", "-0", "01", "1.", ".5", "1e", "1E+2", "1e-",

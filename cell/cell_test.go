@@ -34,7 +34,7 @@ func TestCheckID(t *testing.T) {
 		"a digit":                {"7", true},
 		"all kinds of character": {"Acme-2.eu_west:Z", true},
 		"the longest":            {strings.Repeat("x", cell.IDBytesMax), true},
-		"one too long":           {strings.Repeat("x", cell.IDBytesMax+1), false},
+		"one byte too long":      {strings.Repeat("x", cell.IDBytesMax+1), false},
 		"a megabyte":             {strings.Repeat("x", 1<<20), false},
 		"nothing":                {"", false},
 		"a space":                {" ", false},
@@ -325,7 +325,7 @@ func TestCallerDeniesByDefault(t *testing.T) {
 
 func TestInstant(t *testing.T) {
 	if cell.InstantOf(time.Time{}) != 0 || !cell.Instant(0).Time().IsZero() {
-		t.Error("no time is not 0")
+		t.Error("the zero time does not convert to 0")
 	}
 	rapid.Check(t, func(t *rapid.T) {
 		i := cell.Instant(rapid.Int64().Draw(t, "instant"))
@@ -374,7 +374,8 @@ func TestErrors(t *testing.T) {
 		RetryAfter: time.Second, Remedy: "wait until waiting jobs have run",
 	}
 	got := limit.Error()
-	want := "backlog_jobs_max of the lane would be 501, but the limit is 500: wait until waiting jobs have run"
+	want := "backlog_jobs_max of the lane would be 501, " +
+		"but the limit is 500: wait until waiting jobs have run"
 	if got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}

@@ -36,7 +36,7 @@ func FuzzValues(f *testing.F) {
 		checkReadBack(t, text, ofField(ParseTenantID), func(id TenantID) string {
 			return string(id)
 		})
-		_, _ = ParseCount(text) // it has no written form
+		_, _ = ParseCount(text) // it has no text form
 	})
 }
 

@@ -192,7 +192,8 @@ func TestNestedReservationsShrink(t *testing.T) {
 
 // A tenant that wants less than its shrunken reservation has all of it, and the others shrink less.
 func TestSmallDemandKeepsItsShrunkenReservation(t *testing.T) {
-	p := mustAllocate(t, 3_000*unit, exampleClaims(600*unit, allocate.Unlimited, allocate.Unlimited))
+	p := mustAllocate(t, 3_000*unit,
+		exampleClaims(600*unit, allocate.Unlimited, allocate.Unlimited))
 	equal(t, "final", ratesOf(p.Claims, final), units(600, 1_500, 900)...)
 }
 
@@ -306,7 +307,7 @@ func TestRefusals(t *testing.T) {
 				t.Errorf("got %v, want one about %s", err, c.field)
 			}
 			if len(p.Claims) != 0 {
-				t.Error("a plan in spite of it")
+				t.Error("got a plan despite the error")
 			}
 		})
 	}

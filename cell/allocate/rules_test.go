@@ -187,15 +187,16 @@ func (in input) withoutLimits() input {
 	return in
 }
 
-// TestPlanMatchesRuleModel runs the scheduler's rules until they reach a steady state. Every claim must
-// get its planned share, to within 1% of the capacity.
+// TestPlanMatchesRuleModel runs the scheduler's rules until they reach a steady state. Every claim
+// must get its planned share, to within 1% of the capacity.
 func TestPlanMatchesRuleModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		// Rates of 20 and more, so that a burst is more than one unit of any.
 		in := drawInput(t, 10, true).times(20)
 		in.capacity = max(in.capacity, 60)
 		for i := range in.claims {
-			in.claims[i].Weight = min(in.claims[i].Weight, 5_000) // or the long run is too long
+			// Otherwise convergence takes too long.
+			in.claims[i].Weight = min(in.claims[i].Weight, 5_000)
 		}
 		for i := range in.organizations {
 			in.organizations[i].Weight = min(in.organizations[i].Weight, 5_000)
@@ -216,7 +217,7 @@ func TestPlanMatchesRuleModel(t *testing.T) {
 		for range measured * int(in.capacity) {
 			w.step()
 		}
-		const fine = 1000 // the plan's own rounding is no part of this
+		const fine = 1000 // excludes the plan's rounding error
 		p := in.times(fine).plan(t)
 		for i, a := range actors {
 			got, want := a.got/measured, float64(p.Claims[i].Final)/fine

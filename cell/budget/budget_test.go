@@ -37,8 +37,8 @@ type cluster struct {
 	divider Divider
 	parts   []Part
 	version int
-	starts  []Start  // of all cells, each by itself
-	late    []func() // messages that are on their way
+	starts  []Start  // per cell
+	late    []func() // in-flight messages
 }
 
 func newCluster(t *testing.T, limit string, cells int) *cluster {
@@ -126,7 +126,7 @@ func (c *cluster) check() {
 		used += int64(len(s.ends)) * s.units
 	}
 	if used > c.limit.Units {
-		c.t.Fatalf("%d of %v are used, with the parts %v", used, c.limit, c.parts)
+		c.t.Fatalf("%d of %v are used, with the shares %v", used, c.limit, c.parts)
 	}
 }
 
@@ -156,7 +156,7 @@ func TestNeverAboveTheLimit(t *testing.T) {
 			switch s := c.sites[r.IntN(len(c.sites))]; r.IntN(7) {
 			case 0:
 				s.cutOff = !s.cutOff
-			case 1: // control has another leader
+			case 1: // the control plane's leader changed
 				c.divider = Divider{}
 			case 2: // the cell has
 				old := s.meter

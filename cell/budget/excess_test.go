@@ -90,7 +90,7 @@ func TestKeptUnitsStayWithTheirCell(t *testing.T) {
 			})
 		}
 		if parts[0].Share != 20 || parts[1].Share != 80 {
-			t.Errorf("with jobs of %d units the parts are %v", units, parts)
+			t.Errorf("with jobs of %d units the shares are %v", units, parts)
 		}
 	}
 }

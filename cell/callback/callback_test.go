@@ -40,7 +40,8 @@ func TestGuard(t *testing.T) {
 			allowed: "8.8.8.8 172.32.0.1 2606:4700::1 ::ffff:8.8.8.8 64:ff9b::808:808",
 			refused: "0.0.0.0 127.0.0.1 127.9.9.9 10.1.2.3 172.16.0.1 192.168.1.1 169.254.169.254 " +
 				"100.100.100.200 168.63.129.16 224.0.0.1 255.255.255.255 :: ::1 fe80::1 fe80::1%eth0 " +
-				"fd00:ec2::254 ff02::1 ::ffff:10.0.0.1 ::10.0.0.1 64:ff9b::a00:1 64:ff9b:1::1 2002:a00:1:: 2001::1",
+				"fd00:ec2::254 ff02::1 ::ffff:10.0.0.1 ::10.0.0.1 " +
+				"64:ff9b::a00:1 64:ff9b:1::1 2002:a00:1:: 2001::1",
 		},
 		"in dev": {
 			callback.Guard{Allow: callback.Local()},
@@ -159,7 +160,8 @@ func TestPost(t *testing.T) {
 		},
 		"/gone": {Error: "the receiver responded with 410 Gone", Fatal: true},
 		"/moved": {
-			Error: "the receiver responded with 307 Temporary Redirect, and redirects are not followed",
+			Error: "the receiver responded with 307 Temporary Redirect, " +
+				"and redirects are not followed",
 		},
 	} {
 		if got := post(t, cfg, receiver.URL+path); got != want {

@@ -150,7 +150,7 @@ func TestChildRacesWithItsParentsOutcome(t *testing.T) {
 					"BATCH_PARENT", "")
 				w.wantBatch("b", pb.BatchState_BATCH_STATE_SUCCEEDED, 1)
 			}
-			w.sound()
+			w.checkInvariants()
 		})
 	}
 }

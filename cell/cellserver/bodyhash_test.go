@@ -38,7 +38,7 @@ func TestKeysOutliveTheFeatureLevel(t *testing.T) {
 			for key, id := range ids {
 				for _, retry := range []bool{true, false} {
 					if again := w.submit(w.acme, spec(key, retry)); again != id {
-						t.Errorf("%s, repeated at level %d with retry_key %v, is another job",
+						t.Errorf("%s, repeated at level %d with retry_key %v, created a new job",
 							key, level, retry)
 					}
 				}
@@ -114,7 +114,7 @@ func TestDeadlineAfter(t *testing.T) {
 			w.wantState(w.acme, id, engine.Ready)
 			time.Sleep(2 * time.Second)
 			if w.job(w.acme, id).GetState() != convert.StateTo(engine.Expired) {
-				t.Errorf("%s: it waits after its deadline", name)
+				t.Errorf("%s: still waiting after the deadline", name)
 			}
 		}
 		_, err := w.Jobs().Submit(w.acme, &fairleadv1.SubmitRequest{

@@ -76,7 +76,7 @@ func (w *testCell) wantBulkDone(id string, changed int64) *pb.Bulk {
 	if b.GetState() != pb.BulkState_BULK_STATE_DONE || b.GetChanged() != changed {
 		w.t.Fatalf("%v, want it done with %d changed", b, changed)
 	}
-	w.sound()
+	w.checkInvariants()
 	return b
 }
 
@@ -452,7 +452,7 @@ func TestBulkWhileWorkersRun(t *testing.T) {
 			}
 			w.report(w.worker, report)
 			synctest.Wait()
-			w.sound()
+			w.checkInvariants()
 		}
 		ran := w.count(w.acme, inStates(engine.Succeeded))
 		if ran == 0 || ran == jobs {

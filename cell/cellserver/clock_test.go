@@ -82,7 +82,7 @@ func TestClockSetWhileLeading(t *testing.T) {
 				})
 				w.wantState(w.acme, running, engine.Succeeded)
 
-				off.Store(0) // and back: nothing waits for the hour that was
+				off.Store(0) // stepping back must not delay anything by an hour
 				later := w.submit(w.acme, &fairleadv1.JobSpec{
 					Operation: "op", Delay: durationpb.New(10 * time.Second),
 				})

@@ -23,11 +23,11 @@ func TestDelayedConfigureDoesNotUndoAPause(t *testing.T) {
 		}{
 			{"first", 0, 2, 5, true, true},
 			{"delayed", 0, 2, 4, false, false},
-			{"of a deposed leader", 0, 1, 9, false, false},
+			{"from a deposed leader", 0, 1, 9, false, false},
 			{"repeated", 0, 2, 5, true, true},
-			{"of the next leader", 0, 3, 1, false, true},
-			{"of an earlier release", 0, 0, 0, true, true},
-			{"of a rebuilt control plane", laneservice.ConfigureOrderMemory, 1, 1, false, true},
+			{"from the next leader", 0, 3, 1, false, true},
+			{"from an earlier release", 0, 0, 0, true, true},
+			{"from a rebuilt control plane", laneservice.ConfigureOrderMemory, 1, 1, false, true},
 		} {
 			time.Sleep(step.wait)
 			tenant := &pb.TenantPromise{Tenant: "acme", Weight: int64(cell.WeightDefault), Epoch: 1}

@@ -70,7 +70,7 @@ func TestRetryCannotDeadlockASequence(t *testing.T) {
 		w.mustRetryJob(retry) // the batch has finished and released the other job
 		w.runOne("later", true)
 		w.runOne("row", true)
-		w.sound()
+		w.checkInvariants()
 	})
 }
 
@@ -103,6 +103,6 @@ func TestDeadlockIsReported(t *testing.T) {
 		w.wantProblem(problem.Deadlocks, "")
 		w.runOne("child", true)
 		w.wantState(w.acme, child, engine.Succeeded)
-		w.sound()
+		w.checkInvariants()
 	})
 }

@@ -145,7 +145,7 @@ func TestIdempotencyAcrossEncryption(t *testing.T) {
 			t.Error("the stored hash confirms a guess of the payload")
 		}
 		if got := w.job(w.acme, before).GetPayload().GetJson(); got != "1" {
-			t.Errorf("the job of before has %q", got)
+			t.Errorf("the earlier job has %q", got)
 		}
 	})
 }

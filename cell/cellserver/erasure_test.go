@@ -40,12 +40,12 @@ func (w *testCell) erase() int64 {
 			w.t.Fatal(err)
 		}
 		jobs[i] = resp.GetRecords().GetJobs()
-		w.sound()
+		w.checkInvariants()
 	}
 	if jobs[0] != jobs[1] {
 		w.t.Errorf("closing twice counts %v jobs", jobs)
 	}
-	for left := int64(1); left > 0; w.sound() {
+	for left := int64(1); left > 0; w.checkInvariants() {
 		req := &fairleadv1.WipeTenantRequest{Tenant: "acme", Epoch: erasedAt}
 		resp, err := w.Erasure().WipeTenant(w.t.Context(), req)
 		if err != nil {
@@ -141,7 +141,7 @@ func (w *testCell) wantErased(move *fairleadv1.Move) {
 			w.t.Errorf("the marker is in %q", data)
 		}
 	}
-	w.restored(bytes.NewReader(w.saved())).sound()
+	w.restored(bytes.NewReader(w.saved())).checkInvariants()
 }
 
 func TestSuccessorOfAnErasedTenant(t *testing.T) {
@@ -153,7 +153,7 @@ func TestSuccessorOfAnErasedTenant(t *testing.T) {
 			w.report(w.worker, &fairleadv1.ReportRequest{
 				Session: "s", Outcomes: []*fairleadv1.Outcome{succeeded(l, "1")},
 			})
-			w.sound()
+			w.checkInvariants()
 			return id
 		}
 		first := run()

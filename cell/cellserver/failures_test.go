@@ -70,7 +70,8 @@ func TestSlowlyAlternatingFailuresAreReportedToTheirTenant(t *testing.T) {
 
 func TestStatusAndFailureGroupsAgree(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const trace = "exit status 1: Traceback (most recent call last):\n  File \"a.py\", line %d\n%s"
+		const trace = "exit status 1: Traceback (most recent call last):\n" +
+			"  File \"a.py\", line %d\n%s"
 		w := startCell(t, atLevel6)
 		for i := range 5 {
 			w.finishJobs(w.acme, 2, fmt.Sprintf(trace, i, "KeyError: 'email'"))

@@ -19,11 +19,17 @@ import (
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/replica"
 	"github.com/fairlead/fairlead/cell/tenancy"
+	"github.com/fairlead/fairlead/e2e/testenv"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) { goleak.VerifyTestMain(testRunner{m}) }
+
+// testRunner adapts testenv.Run to goleak.
+type testRunner struct{ m *testing.M }
+
+func (r testRunner) Run() int { return testenv.Run(r.m) }
 
 var (
 	errDropped = errors.New("the entry was not applied")
@@ -43,9 +49,9 @@ type fakeLog struct {
 	done  chan struct{}
 
 	mu       sync.Mutex
-	held     chan struct{}  // closed when entries may go on; nil when nothing holds them
+	held     chan struct{}  // closed to release blocked entries; nil when not blocking
 	outcomes []entryOutcome // of the next entries
-	entries  [][]byte       // proposed, whatever became of them
+	entries  [][]byte       // proposed, whether or not committed
 	index    uint64         // last applied index
 	deposed  error          // returned by Verify
 }
@@ -371,4 +377,18 @@ func (w *testCell) config() cellserver.Config {
 // stateOf returns a cell's state, for tests that read it while nothing else runs.
 func stateOf(n *cellnode.Node) *engine.State {
 	return replica.Query(n.Replica, func(v replica.View) *engine.State { return v.State })
+}
+
+// checkInvariants checks the state, and the leader unless an entry is in flight.
+func (w *testCell) checkInvariants() {
+	w.t.Helper()
+	w.Update(func(v replica.View) {
+		err := v.State.Check()
+		if !v.Leader.InFlight() {
+			err = errors.Join(err, v.Leader.Check())
+		}
+		if err != nil {
+			w.t.Errorf("%s: %v", w.Config().Cell, err)
+		}
+	})
 }

@@ -274,9 +274,9 @@ func TestHoldsAreShort(t *testing.T) {
 	if _, err := n.WriteTo(&p); err != nil {
 		t.Fatal(err)
 	}
-	slices.Sort(p.took) // the OS preempts some of the many pieces
+	slices.Sort(p.took) // the OS preempts some of the many chunks
 	if most := p.took[len(p.took)*3/4]; most >= replica.LongHold {
-		t.Errorf("a snapshot holds the lock for %v for each of its %d pieces", most, len(p.took))
+		t.Errorf("a snapshot holds the lock for %v for each of its %d chunks", most, len(p.took))
 	}
 	c.checkRenewal(log)
 }
@@ -346,7 +346,7 @@ func BenchmarkHolds(b *testing.B) {
 	})
 	const tries = 5
 	for _, l := range c.readCalls(last) {
-		if l.name != "snapshot" { // the OS always preempts one of its pieces; see TestHoldsAreShort
+		if l.name != "snapshot" { // the OS always preempts one of its chunks; see TestHoldsAreShort
 			callWithEpochs(l.name, tries, l.ask)
 		}
 	}
@@ -355,7 +355,10 @@ func BenchmarkHolds(b *testing.B) {
 		epoch++
 		policies := make([]tenancy.TenantPolicy, len(tenants))
 		for i, t := range tenants {
-			policies[i] = tenancy.TenantPolicy{Tenant: cell.TenantID(t), Weight: cell.WeightDefault, RunningMax: 1e5 + int64(epoch), Epoch: epoch} //nolint:gosec // small
+			policies[i] = tenancy.TenantPolicy{
+				Tenant: cell.TenantID(t), Weight: cell.WeightDefault,
+				RunningMax: 1e5 + int64(epoch), Epoch: epoch, //nolint:gosec // small
+			}
 		}
 		return c.s.Configure(b.Context(), nil, policies)
 	}

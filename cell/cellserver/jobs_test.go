@@ -67,8 +67,9 @@ func TestEnumsAreInOrder(t *testing.T) {
 	if r != fairleadv1.WaitReason_WAIT_REASON_RUNNING {
 		t.Errorf("a job whose worker has yet to stop waits for %v", r)
 	}
-	if r := cellserver.ReasonTo(leader.ReasonMoving); r != fairleadv1.WaitReason_WAIT_REASON_UNSPECIFIED {
-		t.Errorf("a job whose lane moves waits for %v", r)
+	reason := cellserver.ReasonTo(leader.ReasonMoving)
+	if reason != fairleadv1.WaitReason_WAIT_REASON_UNSPECIFIED {
+		t.Errorf("a job whose lane moves waits for %v", reason)
 	}
 	if len(reasons) != len(fairleadv1.WaitReason_name)-1 ||
 		!strings.HasPrefix(leader.Reason(len(reasons)+3).String(), "reason(") {
@@ -321,7 +322,7 @@ func TestListPages(t *testing.T) {
 		}
 		for name, c := range map[string]struct {
 			req  *fairleadv1.ListJobsRequest
-			keep func(i int) bool // by the job's place in the order of submission
+			keep func(i int) bool // indexed by submission order
 		}{
 			"operation": {
 				&fairleadv1.ListJobsRequest{Operation: "op.1", PageSize: 4},
@@ -407,7 +408,7 @@ func TestCancelRetryExplain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, nil)
 		id := w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op"})
-		for i, want := range []bool{true, false} { // the second finds it ended
+		for i, want := range []bool{true, false} { // the second call finds it finished
 			resp, err := w.Jobs().CancelJob(w.acme, &fairleadv1.CancelJobRequest{JobId: id})
 			if err != nil || resp.GetCancelled() != want ||
 				resp.GetJob().GetState() != fairleadv1.JobState_JOB_STATE_CANCELLED ||
@@ -435,14 +436,14 @@ func TestCancelRetryExplain(t *testing.T) {
 		l := w.leaseOne(w.worker, "s", "op")
 		x, err = w.Jobs().ExplainJob(w.acme, &fairleadv1.ExplainJobRequest{JobId: id})
 		if err != nil || x.GetReason() != fairleadv1.WaitReason_WAIT_REASON_RUNNING {
-			t.Errorf("explain a running one: %v, %v", x, err)
+			t.Errorf("explain a running job: %v, %v", x, err)
 		}
 		w.report(w.worker, &fairleadv1.ReportRequest{
 			Session: "s", Outcomes: []*fairleadv1.Outcome{succeeded(l, "1")},
 		})
 		x, err = w.Jobs().ExplainJob(w.acme, &fairleadv1.ExplainJobRequest{JobId: id})
 		if err != nil || x.GetReason() != fairleadv1.WaitReason_WAIT_REASON_ENDED {
-			t.Errorf("explain an ended one: %v, %v", x, err)
+			t.Errorf("explain a finished job: %v, %v", x, err)
 		}
 		_, err = w.Jobs().RetryJob(w.acme, &fairleadv1.RetryJobRequest{JobId: id})
 		wantRejection(t, "retry of a success", err, connect.CodeFailedPrecondition,
@@ -453,7 +454,7 @@ func TestCancelRetryExplain(t *testing.T) {
 		x, err = w.Jobs().ExplainJob(w.acme, &fairleadv1.ExplainJobRequest{JobId: delayed})
 		if err != nil || x.GetReason() != fairleadv1.WaitReason_WAIT_REASON_NOT_BEFORE ||
 			!x.GetNextTime().AsTime().Equal(time.Now().Add(time.Hour)) {
-			t.Errorf("explain a delayed one: %v, %v", x, err)
+			t.Errorf("explain a delayed job: %v, %v", x, err)
 		}
 	})
 }

@@ -166,7 +166,7 @@ func TestLaneCallsAreRepeated(t *testing.T) {
 		broken := proto.CloneOf(request)
 		broken.Cursor, broken.Records = x.GetNext(),
 			broken.GetRecords()[:len(broken.GetRecords())-1]
-		wantRejection(t, "a chunk that was cut off",
+		wantRejection(t, "a truncated chunk",
 			second(b.Lanes().ImportLane(t.Context(), broken)), connect.CodeFailedPrecondition,
 			"BAD_RECORDS", "")
 		late := &fairleadv1.Move{Migration: "m2", Attempt: 1}
@@ -311,7 +311,7 @@ func TestMoveThroughNewLeaders(t *testing.T) {
 		wantRejection(t, "a submission",
 			second(a.Jobs().Submit(a.acme, &fairleadv1.SubmitRequest{Job: job(batch, "x")})),
 			connect.CodeUnavailable, "MOVING", "")
-		time.Sleep(time.Hour) // no lease ends while it is fenced
+		time.Sleep(time.Hour) // no lease expires while the lane is fenced
 		anew()
 		p.copy(batch, 0)
 		p.wantEqual(batch)
@@ -406,10 +406,11 @@ func TestMigrationWithoutCapacity(t *testing.T) {
 		wantRejection(t, "a submission while it drains", submit(batch), connect.CodeUnavailable,
 			"CELL_DRAINING", "")
 		p.fence(batch)
-		wantRejection(t, "one to the fence", submit(batch), connect.CodeUnavailable, "MOVING", "")
+		wantRejection(t, "a submission to a fenced lane", submit(batch),
+			connect.CodeUnavailable, "MOVING", "")
 		p.copy(batch, 0)
 		p.commit(batch)
-		wantRejection(t, "one to a lane that has left", submit(batch),
+		wantRejection(t, "a submission to a migrated lane", submit(batch),
 			connect.CodeFailedPrecondition, "MOVED", "")
 		wantRejection(t, "one to the other", submit(interactive), connect.CodeUnavailable,
 			"CELL_DRAINING", "")
@@ -463,7 +464,7 @@ func TestPagingLanesFromDifferentCells(t *testing.T) {
 			})
 		})
 		if len(numbers) == len(ids) {
-			t.Fatal("no two jobs have one number")
+			t.Fatal("no two jobs share a number")
 		}
 		for size := int32(1); size <= 4; size++ {
 			seen := map[string]bool{}

@@ -68,7 +68,7 @@ func TestLeadFollowLead(t *testing.T) {
 			Session: "s", Outcomes: []*fairleadv1.Outcome{succeeded(held.GetLeases()[0], "1")},
 		})
 		if err != nil || report.GetResults()[0].GetRejection() != nil {
-			t.Fatalf("the outcome of a lease from before: %v, %v", report, err)
+			t.Fatalf("the outcome of an earlier lease: %v, %v", report, err)
 		}
 		w.wantState(w.acme, id, engine.Succeeded)
 		w.Close()

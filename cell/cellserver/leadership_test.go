@@ -69,7 +69,7 @@ func TestForeignEntryEndsLeadership(t *testing.T) {
 		entries := w.log.proposed()
 		w.Apply(w.log.index, bytes.Clone(entries[len(entries)-1]))
 		release()
-		wantRejection(t, "one in the inbox", <-inbox, connect.CodeUnavailable, "NOT_APPLIED", "")
+		wantRejection(t, "a queued call", <-inbox, connect.CodeUnavailable, "NOT_APPLIED", "")
 		if w.Leading() {
 			t.Error("the replica is still the leader")
 		}
@@ -77,7 +77,7 @@ func TestForeignEntryEndsLeadership(t *testing.T) {
 		if err := w.Lead(w.log); err != nil {
 			t.Fatal(err)
 		}
-		w.sound()
+		w.checkInvariants()
 		again, err := w.Jobs().Submit(w.acme, &fairleadv1.SubmitRequest{
 			Job: &fairleadv1.JobSpec{Operation: "op", IdempotencyKey: "k"},
 		})
@@ -121,8 +121,9 @@ func TestRestoreUnderALeader(t *testing.T) {
 		}
 		w.wantState(w.acme, before, engine.Ready)
 		_, err = w.Jobs().GetJob(w.acme, &fairleadv1.GetJobRequest{JobId: after})
-		wantRejection(t, "a job submitted after the copy", err, connect.CodeNotFound, "NOT_FOUND", "")
-		w.sound()
+		wantRejection(t, "a job submitted after the copy", err,
+			connect.CodeNotFound, "NOT_FOUND", "")
+		w.checkInvariants()
 	})
 }
 
@@ -130,7 +131,7 @@ func TestRestoreUnderALeader(t *testing.T) {
 // was lost.
 func TestPartOfABatchIsUnknown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, oneJobAnEntry)
+		w := startCell(t, oneJobPerEntry)
 		release := w.log.hold()
 		jobs := make([]*fairleadv1.JobSpec, 3) // two of them get in flight
 		for i := range jobs {
@@ -209,7 +210,8 @@ func TestReadAcrossLeaderships(t *testing.T) {
 			w.Follow()
 			return w.Lead(w.log)
 		})
-		if err != replica.ErrNotLeading || w.Term() != leadership+2 { //nolint:errorlint // it is returned as it is
+		//nolint:errorlint // returned unchanged
+		if err != replica.ErrNotLeading || w.Term() != leadership+2 {
 			t.Errorf("%v, leadership %d after %d", err, w.Term(), leadership)
 		}
 	})

@@ -228,7 +228,7 @@ func TestLinksRejected(t *testing.T) {
 		own, foreign := w.submit(w.acme, member), w.submit(w.globex, &pb.JobSpec{Operation: "op"})
 		w.closeBatch(&pb.CloseBatchRequest{BatchId: "closed", Then: &pb.JobSpec{Operation: "one"}})
 		if w.submit(w.acme, member) != own {
-			t.Error("a repetition after the close is another job")
+			t.Error("a duplicate submission after the close created a new job")
 		}
 		const precondition, invalid = connect.CodeFailedPrecondition, connect.CodeInvalidArgument
 		for name, c := range map[string]struct {
@@ -358,7 +358,8 @@ func TestSlowReceiverDelaysOnlyItself(t *testing.T) {
 		for range 10 {
 			w.endWithCallback(w.globex, "slow")
 		}
-		receivers.wantPosts("slow", 10) // the other half of the cell's places is for tenants with none
+		// The other half of the cell's places is for tenants with none.
+		receivers.wantPosts("slow", 10)
 		w.endWithCallback(w.acme, "slow")
 		_, err := w.Jobs().Submit(w.acme, &pb.SubmitRequest{
 			Job: &pb.JobSpec{Operation: "op", Callback: callbackTo("x")},

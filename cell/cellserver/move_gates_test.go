@@ -182,7 +182,8 @@ func TestUnreadableKeyStopsOnlyItsTenant(t *testing.T) {
 					return
 				}
 
-				w.mustGiveKey(ringOf(t, 2, 1), key) // the control plane still has the old master key
+				// The control plane still has the old master key.
+				w.mustGiveKey(ringOf(t, 2, 1), key)
 				l := w.leaseOne(w.worker, "t", "op")
 				if !strings.Contains(l.GetPayload().GetJson(), secretText) {
 					t.Errorf("after the key was rewrapped: %v", l)

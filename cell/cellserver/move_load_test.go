@@ -23,7 +23,7 @@ type load struct {
 	mu   sync.Mutex
 	ids  map[string]string           // job IDs by idempotency key
 	of   map[string]fairleadv1.Class // classes by job ID
-	done map[string]int              // how often the end of each job was accepted
+	done map[string]int              // accepted outcomes per job
 	stop chan struct{}
 	// The number of calls that were rejected because of their lane.
 	refused map[string]int
@@ -49,7 +49,7 @@ func (l *load) retryElsewhere(
 			return
 		}
 		if i > 10_000 {
-			t.Errorf("%s: it never ends: %v", what, r)
+			t.Errorf("%s: never finished: %v", what, r)
 			return
 		}
 		time.Sleep(time.Millisecond)
@@ -275,7 +275,7 @@ func (l *load) check(t *testing.T) {
 	}
 	for key, id := range l.ids {
 		if l.done[id] != 1 {
-			t.Errorf("the end of %s, key %s, was accepted %d times", id, key, l.done[id])
+			t.Errorf("the outcome of %s, key %s, was accepted %d times", id, key, l.done[id])
 		}
 		w := l.p.owner(l.of[id])
 		w.wantState(w.acme, id, engine.Succeeded)

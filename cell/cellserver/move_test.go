@@ -12,7 +12,6 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/cellserver"
 	"github.com/fairlead/fairlead/cell/engine"
-	"github.com/fairlead/fairlead/cell/replica"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/wire"
 )
@@ -302,16 +301,7 @@ func TestMove(t *testing.T) {
 func (p *pair) check() {
 	p.t.Helper()
 	for _, w := range p.cells {
-		w.Update(func(v replica.View) {
-			if err := v.State.Check(); err != nil {
-				p.t.Errorf("%s: %v", w.Config().Cell, err)
-			}
-			if !v.Leader.InFlight() {
-				if err := v.Leader.Check(); err != nil {
-					p.t.Errorf("%s: %v", w.Config().Cell, err)
-				}
-			}
-		})
+		w.checkInvariants()
 	}
 }
 
@@ -324,7 +314,7 @@ func errorHeader(err error) string {
 }
 
 func connectAs(err error, ce **connect.Error) bool {
-	e, ok := err.(*connect.Error) //nolint:errorlint // handlers return it as it is
+	e, ok := err.(*connect.Error) //nolint:errorlint // handlers return it unchanged
 	*ce = e
 	return ok
 }

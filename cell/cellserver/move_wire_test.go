@@ -22,7 +22,9 @@ type redirectInfo struct {
 }
 
 // callWithEpochs makes a call with a gateway's epochs, and returns the redirect.
-func callWithEpochs(ctx context.Context, epochs string, call func(context.Context) error) redirectInfo {
+func callWithEpochs(
+	ctx context.Context, epochs string, call func(context.Context) error,
+) redirectInfo {
 	ctx, info := connect.NewClientContext(ctx)
 	if epochs != "" {
 		info.RequestHeader().Set(wire.HeaderEpochs, epochs)
@@ -91,7 +93,7 @@ func TestMoveOnTheWire(t *testing.T) {
 					Session: "w1", Outcomes: []*fairleadv1.Outcome{succeeded(lease, "1")},
 				})
 				if err == nil && resp.GetResults()[0].GetRejection() == nil {
-					err = fmt.Errorf("it was taken: %v", resp)
+					err = fmt.Errorf("the request was accepted: %v", resp)
 				}
 				return err
 			}
@@ -138,7 +140,7 @@ func TestMoveOnTheWire(t *testing.T) {
 			p.commit(batch) // at epoch 6
 			want("a submission to the old home", "4,4", submit(batch, "x"), "MOVED",
 				"moved;batch;6", "")
-			want("one that the old home is behind of", "4,7", submit(batch, "x"), "BEHIND",
+			want("an epoch newer than the source cell's", "4,7", submit(batch, "x"), "BEHIND",
 				"behind;batch;6", "")
 			want("a batch", "4,6", both, "", "moved;batch;6", "")
 			want("a list", "4,6", list(0), "", "moved;batch;6", "")
@@ -153,7 +155,8 @@ func TestMoveOnTheWire(t *testing.T) {
 			p.fence(batch)
 			p.copy(batch, 0)
 			p.commit(batch) // back, at epoch 8
-			want("a gateway with an old epoch", "4,6", submit(batch, "x"), "MOVED", "moved;batch;8", "")
+			want("a gateway with an old epoch", "4,6", submit(batch, "x"),
+				"MOVED", "moved;batch;8", "")
 			want("a gateway with a newer epoch", "4,9", submit(batch, "z"), "", "", "")
 			want("reads cover only the open lane", "4,6", get(id), "", "", "")
 			want("a gateway with the current epoch", "4,8", submit(batch, "x"), "", "", "")
@@ -257,7 +260,7 @@ func TestOwnWorkersFollow(t *testing.T) {
 			}
 		}
 		err := <-poll()
-		wantRejection(t, "a poll where no lane is", err,
+		wantRejection(t, "a poll of a cell without the lane", err,
 			connect.CodeFailedPrecondition, "MOVED", "")
 		if got := errorHeader(err); got != "moved;any;3" {
 			t.Errorf("unexpected redirect %q", got)

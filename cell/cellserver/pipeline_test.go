@@ -32,9 +32,9 @@ func TestTwoEntriesInFlight(t *testing.T) {
 
 func twoInFlight(t *testing.T, first, second entryOutcome) {
 	t.Helper()
-	w := startCell(t, oneJobAnEntry)
+	w := startCell(t, oneJobPerEntry)
 	request := &fairleadv1.SubmitBatchRequest{}
-	for i := range 2 { // one job an entry
+	for i := range 2 { // one job per entry
 		request.Jobs = append(request.Jobs,
 			&fairleadv1.JobSpec{Operation: "op", IdempotencyKey: fmt.Sprint(i)})
 	}
@@ -53,7 +53,7 @@ func twoInFlight(t *testing.T, first, second entryOutcome) {
 	answer := inBackground(submit)
 	synctest.Wait()
 	if n := len(w.log.proposed()) - before; n != 2 || len(answer) > 0 {
-		t.Fatalf("%d entries are in flight, and %d answers given", n, len(answer))
+		t.Fatalf("%d entries are in flight, and %d responses were sent", n, len(answer))
 	}
 	release()
 	err := <-answer
@@ -69,9 +69,9 @@ func twoInFlight(t *testing.T, first, second entryOutcome) {
 	if err := submit(); err != nil || jobs() != 2 {
 		t.Errorf("repeated call: %d jobs, %v", jobs(), err)
 	}
-	w.sound()
+	w.checkInvariants()
 }
 
-func oneJobAnEntry(c *cellserver.Config) {
+func oneJobPerEntry(c *cellserver.Config) {
 	c.Leader.EntryBytesMax, c.Leader.EntryBytesAloneMax, c.Leader.CallBytesPerEntry = 1, 1, 1
 }

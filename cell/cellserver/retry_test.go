@@ -51,8 +51,6 @@ func (w *testCell) wantGranted(session string, n int) []*pb.JobLease {
 	return got
 }
 
-func (w *testCell) checkInvariants() { (&pair{t: w.t, cells: [2]*testCell{w, w}}).check() }
-
 func TestRetryKeepsDelay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, keepingConditions)
@@ -203,7 +201,8 @@ func TestRetryWaitsForTheOldHandler(t *testing.T) {
 	for name, interfere := range map[string]func(w *testCell, old *pb.JobLease){
 		"nothing else":    func(*testCell, *pb.JobLease) {},
 		"a leader change": func(w *testCell, _ *pb.JobLease) { w.failover() },
-		"a poll that omits the lease": func(w *testCell, _ *pb.JobLease) { // as the workers of 0.6.0 do
+		// As the workers of 0.6.0 do.
+		"a poll that omits the lease": func(w *testCell, _ *pb.JobLease) {
 			w.lease(w.worker, &pb.LeaseRequest{
 				Session: "old", Operations: []string{"other"}, Slots: 2, Sequence: 2,
 				Wait: durationpb.New(time.Second),
@@ -262,7 +261,7 @@ func TestRetryWaitsForTheOldHandlerAfterAMigration(t *testing.T) {
 		b.mustRetryJob(&pb.RetryJobRequest{JobId: id})
 		b.wantGranted("new", 0)
 		p.check()
-		time.Sleep(time.Minute) // the old worker is never heard of again
+		time.Sleep(time.Minute) // the old worker never calls again
 		b.wantGranted("new", 1)
 	})
 }

@@ -37,7 +37,7 @@ func TestRetryKeyWindow(t *testing.T) {
 				id := w.submit(w.acme, spec)
 				time.Sleep(c.holds + time.Hour) // the key is kept while the job is live
 				if again := w.submit(w.acme, spec); again != id {
-					t.Errorf("repeated while it lives, %s is %s", id, again)
+					t.Errorf("resubmitted while unfinished, %s is %s", id, again)
 				}
 				_, err := w.Jobs().CancelJob(w.acme, &fairleadv1.CancelJobRequest{JobId: id})
 				if err != nil {
@@ -72,7 +72,8 @@ func TestRepeatedAfterItsDeadline(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Hour)
-		for level := cell.Level1; level <= cell.Level4; level++ { // levels hash the body differently
+		// Levels hash the body differently.
+		for level := cell.Level1; level <= cell.Level4; level++ {
 			w.RaiseLevel(level)
 			again, err := submit("op", "k")
 			if err != nil || !again.GetDuplicate() || again.GetJobId() != first.GetJobId() {
@@ -87,6 +88,6 @@ func TestRepeatedAfterItsDeadline(t *testing.T) {
 				t.Errorf("a new job with the key %q: %v", key, err)
 			}
 		}
-		w.sound()
+		w.checkInvariants()
 	})
 }

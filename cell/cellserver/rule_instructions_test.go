@@ -115,7 +115,7 @@ func TestRuleBulkCancelStartsNoJob(t *testing.T) {
 			if n := w.count(w.acme, inStates(engine.Delayed, engine.Ready)); n > 0 {
 				t.Errorf("a %s cancellation left %d jobs", how, n)
 			}
-			w.sound()
+			w.checkInvariants()
 		})
 	}
 }
@@ -201,7 +201,7 @@ func TestRuleOnlyTheLatestVersionStarts(t *testing.T) {
 					}
 				}
 				synctest.Wait()
-				w.sound()
+				w.checkInvariants()
 			}
 		})
 	}
@@ -283,7 +283,7 @@ func TestRuleSequenceWaitsForATimedOutHandler(t *testing.T) {
 			}
 			w.finish("stuck", released(head, &pb.Release{}))
 			w.wantGranted("idle", 1)
-			w.sound()
+			w.checkInvariants()
 		})
 	}
 }

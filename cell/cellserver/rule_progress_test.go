@@ -59,7 +59,8 @@ func TestRuleOnlyFailuresWithoutProgressAddUp(t *testing.T) {
 					cursor++
 					failures = 0
 				}
-				w.checkpoint(l, jsonState("starting")) // not progress, since every attempt stores it
+				// Not progress, since every attempt stores it.
+				w.checkpoint(l, jsonState("starting"))
 				state := jsonState(fmt.Sprint(cursor))
 				if advances && r.IntN(3) == 0 { // the worker crashes
 					w.checkpoint(l, state)
@@ -77,7 +78,7 @@ func TestRuleOnlyFailuresWithoutProgressAddUp(t *testing.T) {
 					w.checkpoint(l, state)
 				}
 				w.finish("s", outcome)
-				w.sound()
+				w.checkInvariants()
 			}
 			w.wantState(w.acme, id, engine.Failed)
 		})

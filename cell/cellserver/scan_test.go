@@ -188,7 +188,8 @@ func TestCrossTenantBulkTakesTurnsAndStops(t *testing.T) {
 			w.submit(last, &pb.JobSpec{Operation: "op", Class: pb.Class(1 + i%2)})
 		}
 		other := w.submit(w.globex, &pb.JobSpec{Operation: "other"})
-		for range w.Config().Bulk.RunningMax { // a tenant at its own limit does not block the operator
+		// A tenant at its own limit does not block the operator.
+		for range w.Config().Bulk.RunningMax {
 			w.beginBulk(&pb.BulkSpec{Action: bulkPrioritize, Priority: 1, Rate: 1})
 		}
 		start := &pb.ChangeCellBulkRequest{
@@ -212,7 +213,7 @@ func TestCrossTenantBulkTakesTurnsAndStops(t *testing.T) {
 			t.Errorf("%v, with %d of the large tenant's jobs", b, large)
 		}
 		w.wantState(w.globex, other, engine.Ready)
-		w.sound()
+		w.checkInvariants()
 	})
 }
 
@@ -243,7 +244,7 @@ func TestRunNow(t *testing.T) {
 				t.Errorf("%v, %v", resp, err)
 			}
 			w.wantState(w.acme, id, want)
-			w.sound()
+			w.checkInvariants()
 		}
 		hour := durationpb.New(time.Hour)
 		first := w.submit(w.acme, &pb.JobSpec{Operation: "op", Delay: hour})

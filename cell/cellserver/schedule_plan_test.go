@@ -102,7 +102,7 @@ func TestPlanScheduleFollowsItsDefinition(t *testing.T) {
 		time.Sleep(25 * time.Minute)
 		p := onPlan(t, "acme", d)
 		p.PlanJoined = cell.Instant(nowNanos())
-		time.Sleep(6 * time.Minute) // the cell hears of the new member late
+		time.Sleep(6 * time.Minute) // the cell learns of the new member late
 		w.storePolicy(p)
 		time.Sleep(10 * time.Minute)
 		w.wantFired("1 00:30", "1 00:40")
@@ -177,7 +177,8 @@ func TestTenantCannotEditPlanSchedule(t *testing.T) {
 		}
 		wantRejection(t, "its id", w.trySchedule(w.acme, "plan/t", cronSpec("@daily", 0)),
 			connect.CodeInvalidArgument, "BAD_FIELD", "id")
-		w.newSchedule(w.acme, "s", cronSpec("@yearly", 0)) // the plan uses neither the name nor the limit
+		// The plan uses neither the name nor the limit.
+		w.newSchedule(w.acme, "s", cronSpec("@yearly", 0))
 		if _, err := w.Schedules().RunSchedule(w.acme, &pb.RunScheduleRequest{Id: id}); err != nil {
 			t.Error(err)
 		}

@@ -65,8 +65,10 @@ func TestScheduleEnumsMatchTheAPI(t *testing.T) {
 		pb.RunKind(schedule.KindBackfill), pb.RunKind(schedule.KindSkipped),
 		pb.RunKind(schedule.KindMissed),
 	}
-	const want = "[OVERLAP_SKIP OVERLAP_QUEUE OVERLAP_ALLOW OVERLAP_CANCEL CATCH_UP_NONE CATCH_UP_ONE " +
-		"CATCH_UP_ALL RUN_KIND_SCHEDULED RUN_KIND_MANUAL RUN_KIND_BACKFILL RUN_KIND_SKIPPED RUN_KIND_MISSED]"
+	const want = "[OVERLAP_SKIP OVERLAP_QUEUE OVERLAP_ALLOW " +
+		"OVERLAP_CANCEL CATCH_UP_NONE CATCH_UP_ONE " +
+		"CATCH_UP_ALL RUN_KIND_SCHEDULED RUN_KIND_MANUAL " +
+		"RUN_KIND_BACKFILL RUN_KIND_SKIPPED RUN_KIND_MISSED]"
 	if fmt.Sprint(got) != want {
 		t.Error(got)
 	}
@@ -244,7 +246,7 @@ func TestRunAndBackfillAreSafeToRepeat(t *testing.T) {
 		run := &pb.RunScheduleRequest{Id: "s", RequestId: "r"}
 		w.log.next(entryOutcome{dropped: true, err: errUnclear})
 		_, lost := w.Schedules().RunSchedule(w.acme, run)
-		wantRejection(t, "a lost answer", lost, connect.CodeUnavailable, "OUTCOME_UNKNOWN", "")
+		wantRejection(t, "a lost response", lost, connect.CodeUnavailable, "OUTCOME_UNKNOWN", "")
 		for range 2 {
 			_, badRun := w.Schedules().RunSchedule(w.acme, run)
 			_, badBackfill := w.Schedules().BackfillSchedule(w.acme, &pb.BackfillScheduleRequest{

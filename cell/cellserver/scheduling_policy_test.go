@@ -152,7 +152,7 @@ func TestExplainBounds(t *testing.T) {
 				Reason: fairleadv1.WaitReason_WAIT_REASON_LIMIT, Limit: "limit",
 				Value: 2.5, Bound: 2.5,
 			},
-			next: 9 * time.Second, // ten seconds' worth, less the second that may be made up for
+			next: 9 * time.Second, // ten seconds' worth, less the one-second catch-up allowance
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -234,20 +234,10 @@ func TestLostEntry(t *testing.T) {
 						t.Errorf("%s %s: the lease is lost: %v", kind, name, resp)
 					}
 				}
-				w.sound()
+				w.checkInvariants()
 			})
 		}
 	}
-}
-
-// sound checks the invariants of state and leader.
-func (w *testCell) sound() {
-	w.t.Helper()
-	w.Update(func(v replica.View) {
-		if err := errors.Join(v.State.Check(), v.Leader.Check()); err != nil {
-			w.t.Error(err)
-		}
-	})
 }
 
 // If an entry is applied but its outcome is unknown, a retry with the idempotency key returns the
@@ -263,7 +253,7 @@ func TestAppliedAndUnknown(t *testing.T) {
 			t.Errorf("%v, %v", again, err)
 		}
 		w.leaseOne(w.worker, "s", "op")
-		w.sound()
+		w.checkInvariants()
 	})
 }
 
@@ -289,7 +279,7 @@ func TestLostEntryEndsPolls(t *testing.T) {
 		}
 		first := inBackground(submit)
 		synctest.Wait()
-		second := inBackground(submit) // in the inbox: it never was in the entry
+		second := inBackground(submit) // still queued, so not part of the entry
 		synctest.Wait()
 		release()
 		wantRejection(t, "the entry's", <-first, connect.CodeUnavailable, "NOT_APPLIED", "")
@@ -338,7 +328,7 @@ func TestStateRejectsAGrant(t *testing.T) {
 			"NOT_APPLIED", "")
 		w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op"})
 		w.leaseOne(w.worker, "s", "op")
-		w.sound()
+		w.checkInvariants()
 	})
 }
 
@@ -501,7 +491,7 @@ func TestSnapshotWhileServing(t *testing.T) {
 			return out.Write(p)
 		}))
 		if err != nil || written != int64(out.Len()) || writes < 2 {
-			t.Fatalf("%d bytes of %d in %d pieces, %v", written, out.Len(), writes, err)
+			t.Fatalf("%d bytes of %d in %d chunks, %v", written, out.Len(), writes, err)
 		}
 		snapshot.Release()
 		if w.hash() == marked {
@@ -519,7 +509,7 @@ func TestSnapshotWhileServing(t *testing.T) {
 		if resp.GetResults()[0].GetRejection() != nil {
 			t.Errorf("the lease did not survive: %v", resp)
 		}
-		again.sound()
+		again.checkInvariants()
 
 		// A truncated or abandoned snapshot cannot be restored.
 		if _, err := w.Snapshot(); err != nil {

@@ -51,7 +51,7 @@ func TestSidelinedJobRunsLastAndIsNeverLate(t *testing.T) {
 		if !w.job(w.acme, id).GetSidelined() || w.status().GetJobs().GetSidelined() != 1 {
 			t.Error("the job or the status does not show the overflow queue")
 		}
-		w.sound()
+		w.checkInvariants()
 		order = append(order, w.runJobs(2)...)
 		if slices.Index(order, id) != 3 {
 			t.Errorf("%s ran in %v", id, order)

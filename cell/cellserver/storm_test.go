@@ -46,7 +46,7 @@ func TestRejectsKeyOnlyWhereTheLeaderWould(t *testing.T) {
 		w.storePolicy(policyWith("acme", terms))
 		want(false, "new", "where it would be sidelined")
 		if w.RefusesKey("globex", "new") || w.RefusesKey("nobody", "new") {
-			t.Error("a tenant without a rate is refused")
+			t.Error("a tenant without a rate limit was rejected")
 		}
 	})
 }

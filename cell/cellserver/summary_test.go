@@ -144,7 +144,11 @@ func TestJobsWithoutAWorkerAreReported(t *testing.T) {
 }
 
 func TestStalledSchedulesAreReported(t *testing.T) {
-	const allow, skip, queue = pb.Overlap_OVERLAP_ALLOW, pb.Overlap_OVERLAP_SKIP, pb.Overlap_OVERLAP_QUEUE
+	const (
+		allow = pb.Overlap_OVERLAP_ALLOW
+		skip  = pb.Overlap_OVERLAP_SKIP
+		queue = pb.Overlap_OVERLAP_QUEUE
+	)
 	for name, c := range map[string]struct {
 		overlap pb.Overlap
 		stop    func(*testCell)

@@ -78,7 +78,7 @@ func TestPayloadTerms(t *testing.T) {
 			wantRejection(t, what+": a payload above", err, connect.CodeInvalidArgument,
 				rejection.ReasonBadField, "job.payload")
 			if _, err := w.Jobs().Submit(w.acme, spec(payload)); err != nil {
-				t.Errorf("%s: a payload at the bound: %v", what, err)
+				t.Errorf("%s: a payload at the limit: %v", what, err)
 			}
 			l := w.leaseOne(w.worker, "s", "op")
 			above := w.report(w.worker, &fairleadv1.ReportRequest{
@@ -86,13 +86,13 @@ func TestPayloadTerms(t *testing.T) {
 			})
 			got := above.GetResults()[0].GetRejection().GetField()
 			if got != "outcomes[0].success.result" {
-				t.Errorf("%s: a result above is answered %v", what, above)
+				t.Errorf("%s: a result above the limit got %v", what, above)
 			}
 			at := w.report(w.worker, &fairleadv1.ReportRequest{
 				Session: "s", Outcomes: []*fairleadv1.Outcome{succeeded(l, text(result))},
 			})
 			if at.GetResults()[0].GetRejection() != nil {
-				t.Errorf("%s: a result at the bound is answered %v", what, at)
+				t.Errorf("%s: a result at the limit got %v", what, at)
 			}
 		}
 		bounded("the cell's", 100, 100)

@@ -38,7 +38,7 @@ func TestWaitJobs(t *testing.T) {
 		}
 		wait(time.Minute, 0, 0, ids...)
 		wait(0, 0, 2, ids[0], "nonsense", w.submit(w.globex, &pb.JobSpec{Operation: "op"}))
-		for i, id := range ids { // whichever ends wakes it
+		for i, id := range ids { // any finished job wakes the call
 			time.AfterFunc(time.Second, func() {
 				_, _ = w.Jobs().CancelJob(w.acme, &pb.CancelJobRequest{JobId: id})
 			})

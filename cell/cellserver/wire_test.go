@@ -29,7 +29,7 @@ import (
 type httpCell struct {
 	*testCell
 	server *httptest.Server
-	open   atomic.Int64 // requests that a handler is at
+	open   atomic.Int64 // in-flight requests
 }
 
 const callerHeader = "X-Test-Caller"
@@ -234,7 +234,8 @@ func anyJSON(t *rapid.T, depth int) string {
 		return rapid.SampledFrom([]string{"null", "true", "false", "0", "-0", "1e999"}).Draw(t,
 			"word")
 	case 1:
-		return rapid.StringMatching(`-?[1-9][0-9]{0,40}(\.[0-9]{1,20})?([eE][+-]?[0-9]{1,4})?`).Draw(t, "number")
+		return rapid.StringMatching(`-?[1-9][0-9]{0,40}(\.[0-9]{1,20})?([eE][+-]?[0-9]{1,4})?`).
+			Draw(t, "number")
 	case 2:
 		return anyText(t)
 	case 3:

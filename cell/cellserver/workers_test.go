@@ -488,7 +488,7 @@ func TestPollAbandoned(t *testing.T) {
 				t.Errorf("%s: %v after %v", name, l, time.Since(began))
 			}
 			if j := w.job(w.acme, id); j.GetFailedAttempts() != 0 || j.GetLostAttempts() != 0 {
-				t.Errorf("%s: the job paid for it: %v", name, j)
+				t.Errorf("%s: the attempt counted against the job: %v", name, j)
 			}
 		})
 	}
@@ -573,7 +573,8 @@ func TestExtensionsAndExpiry(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if c := w.report(w.worker, &fairleadv1.ReportRequest{Session: "b"}).GetCancels(); len(c) != 1 || c[0].GetToken() != b.GetToken() {
+		c = w.report(w.worker, &fairleadv1.ReportRequest{Session: "b"}).GetCancels()
+		if len(c) != 1 || c[0].GetToken() != b.GetToken() {
 			t.Errorf("%v", c)
 		}
 	})
@@ -648,7 +649,8 @@ func TestTenantsOwnWorker(t *testing.T) {
 		nobodys := w.report(as(t.Context(), tenantWorker("globex")), report).GetResults()[0]
 		if theirs.GetRejection().GetReason() != "NOT_FOUND" || theirs.GetState() != 0 ||
 			!proto.Equal(theirs, nobodys) {
-			t.Errorf("another tenant's outcome: %v, of a job that never was: %v", theirs, nobodys)
+			t.Errorf("outcome for another tenant's job: %v, for an unknown job: %v",
+				theirs, nobodys)
 		}
 		w.wantState(w.acme, id, engine.Leased)
 	})

@@ -48,7 +48,7 @@ func TestClockBehindTheLog(t *testing.T) {
 	var c Clock
 	c.Now(read(0, 0))
 	c.Reach(start.Add(time.Minute))
-	c.Reach(start) // does not take it back
+	c.Reach(start) // time does not go backward
 	if now := c.Now(read(10, 0)); now != start.Add(69*time.Second) || c.Ahead() != 59*time.Second {
 		t.Errorf("ten seconds later it is %v after the start, %v ahead", now.Sub(start), c.Ahead())
 	}
@@ -79,21 +79,21 @@ func TestJudge(t *testing.T) {
 		want   Status
 		off    time.Duration
 	}{
-		"alone":                   {1, nil, Right, 0},
-		"three that agree":        {3, []time.Duration{s, -s}, Right, 0},
-		"the odd one out":         {3, []time.Duration{-60 * s, -61 * s}, Wrong, 60 * s},
-		"behind":                  {3, []time.Duration{60 * s, 61 * s}, Wrong, -61 * s},
-		"another is odd":          {3, []time.Duration{0, 60 * s}, Right, 0},
-		"one away, one agrees":    {3, []time.Duration{s}, Right, 0},
-		"one away, one disagrees": {3, []time.Duration{60 * s}, Unknown, 0},
-		"no replica responds":     {3, nil, Unknown, 0},
-		"all differ":              {3, []time.Duration{60 * s, -60 * s}, Unknown, 0},
-		"two that disagree":       {2, []time.Duration{60 * s}, Unknown, 0},
-		"as far as they may be":   {3, []time.Duration{-SkewMax, -60 * s}, Right, 0},
+		"alone":                        {1, nil, Right, 0},
+		"three that agree":             {3, []time.Duration{s, -s}, Right, 0},
+		"this clock is the outlier":    {3, []time.Duration{-60 * s, -61 * s}, Wrong, 60 * s},
+		"behind":                       {3, []time.Duration{60 * s, 61 * s}, Wrong, -61 * s},
+		"another clock is the outlier": {3, []time.Duration{0, 60 * s}, Right, 0},
+		"one away, one agrees":         {3, []time.Duration{s}, Right, 0},
+		"one away, one disagrees":      {3, []time.Duration{60 * s}, Unknown, 0},
+		"no replica responds":          {3, nil, Unknown, 0},
+		"all differ":                   {3, []time.Duration{60 * s, -60 * s}, Unknown, 0},
+		"two that disagree":            {2, []time.Duration{60 * s}, Unknown, 0},
+		"as far as they may be":        {3, []time.Duration{-SkewMax, -60 * s}, Right, 0},
 		"further than they may be": {
 			3, []time.Duration{-SkewMax - 1, -SkewMax - 1}, Wrong, SkewMax + 1,
 		},
-		"two of five are odd": {5, []time.Duration{60 * s, 0, s, 90 * s}, Right, 0},
+		"two of five are outliers": {5, []time.Duration{60 * s, 0, s, 90 * s}, Right, 0},
 		"in a minority of two": {
 			5, []time.Duration{0, 60 * s, 61 * s, 62 * s}, Wrong, -61 * s,
 		},

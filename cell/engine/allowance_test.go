@@ -44,12 +44,14 @@ func TestEvictionsAreReplicatedAndMigrated(t *testing.T) {
 		"memory": allowanceLimits(64<<10, 1<<30), "disk": allowanceLimits(1<<30, 96<<10),
 	} {
 		t.Run(name, func(t *testing.T) {
-			source, restarted, target := newTestCell(t, limits), newTestCell(t, limits), newTestCell(t, limits)
+			source := newTestCell(t, limits)
+			restarted := newTestCell(t, limits)
+			target := newTestCell(t, limits)
 			for _, x := range []*testCell{source, restarted} {
-				x.must(&engine.PolicyFact{Policy: sitePolicy()})
+				x.must(&engine.PolicyFact{Policy: cellPolicy()})
 				x.must(&engine.TrackFact{Lane: testLane, Move: siteMove})
 			}
-			target.must(siteStage(2))
+			target.must(cellStage(2))
 			for n := range byte(120) {
 				source.attemptRandomJob(n)
 				source.copyTo(target)
@@ -84,7 +86,7 @@ func TestEvictionsAreReplicatedAndMigrated(t *testing.T) {
 
 func TestImportChecksAllowances(t *testing.T) {
 	source := newTestCell(t, allowanceLimits(1<<30, 1<<30))
-	source.must(&engine.PolicyFact{Policy: sitePolicy()})
+	source.must(&engine.PolicyFact{Policy: cellPolicy()})
 	for n := range byte(30) {
 		source.attemptRandomJob(n)
 	}
@@ -93,12 +95,13 @@ func TestImportChecksAllowances(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, size := range []int64{512, 16 << 10} { // too small for the backlog, and for finished jobs
+	// Too small for the backlog, and for finished jobs.
+	for _, size := range []int64{512, 16 << 10} {
 		for name, limits := range map[string]engine.Limits{
 			"memory": allowanceLimits(size, 1<<30), "disk": allowanceLimits(1<<30, size),
 		} {
 			target := newTestCell(t, limits)
-			target.must(siteStage(2))
+			target.must(cellStage(2))
 			r := target.do(&engine.ImportFact{
 				Lane: testLane, Move: siteMove, End: end, Records: records.Bytes,
 			})

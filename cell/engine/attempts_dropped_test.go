@@ -10,7 +10,7 @@ import (
 // A log follows its outcome, which may already have cost the job its payload and details.
 func TestLogOfATrimmedJobIsMarkedAsDropped(t *testing.T) {
 	for _, level7 := range []bool{false, true} {
-		x := historySite(t, func(l *engine.Limits) {
+		x := historyCell(t, func(l *engine.Limits) {
 			l.KeepFailures, l.FinishedBytesMax = level7, 4<<10
 		})
 		f := linked(1, nil)

@@ -19,8 +19,8 @@ func logOf(text string) engine.Log {
 	return engine.Log{Text: engine.Payload{Kind: engine.PayloadData, Data: []byte(text)}}
 }
 
-func historySite(t *testing.T, change func(*engine.Limits)) *testCell {
-	return tieredSite(t, func(l *engine.Limits) {
+func historyCell(t *testing.T, change func(*engine.Limits)) *testCell {
+	return tieredCell(t, func(l *engine.Limits) {
 		l.AttemptHistory, l.CrashesMax = true, 3
 		change(l)
 	})
@@ -141,7 +141,7 @@ func TestAttemptsModel(t *testing.T) {
 	longest := 0
 	for seed := range uint64(60) {
 		keepFailures := seed%3 > 0
-		x := historySite(t, func(l *engine.Limits) { l.KeepFailures = keepFailures })
+		x := historyCell(t, func(l *engine.Limits) { l.KeepFailures = keepFailures })
 		if seed%2 == 0 {
 			x.s.ShelveAll()
 		}
@@ -158,7 +158,7 @@ func TestAttemptsModel(t *testing.T) {
 				var err error
 				s, err = engine.Restore(engine.DefaultLimits(), bytes.NewReader(snapshotOf(t, x.s)))
 				if err != nil || s.Hash() != x.s.Hash() {
-					t.Fatalf("seed %d: the snapshot is another state: %v", seed, err)
+					t.Fatalf("seed %d: the restored state differs: %v", seed, err)
 				}
 			}
 			j := s.Job(f.ID)
@@ -179,7 +179,7 @@ func TestAttemptsModel(t *testing.T) {
 }
 
 func TestSuccessStoresNoHistory(t *testing.T) {
-	x := historySite(t, func(*engine.Limits) {})
+	x := historyCell(t, func(*engine.Limits) {})
 	j := x.s.Job(x.finish(nil, engine.OutcomeSuccess))
 	all := j.Attempts()
 	if j.HistoryBytes() != 0 || len(all) != 1 || all[0].Outcome != engine.AttemptSucceeded {
@@ -188,7 +188,7 @@ func TestSuccessStoresNoHistory(t *testing.T) {
 }
 
 func TestOnlyTheLatestErrorIsKeptInFull(t *testing.T) {
-	x := historySite(t, func(*engine.Limits) {})
+	x := historyCell(t, func(*engine.Limits) {})
 	f := linked(1, nil)
 	f.Spec.Retry.AttemptsMax = 9
 	x.must(f)
@@ -211,7 +211,7 @@ func TestOnlyTheLatestErrorIsKeptInFull(t *testing.T) {
 
 // Logs must not displace the payloads that a retry needs.
 func TestOldLogsAreEvictedBeforePayloads(t *testing.T) {
-	x := historySite(t, func(l *engine.Limits) { l.FinishedBytesMax = 100 << 10 })
+	x := historyCell(t, func(l *engine.Limits) { l.FinishedBytesMax = 100 << 10 })
 	var ids []cell.JobID
 	for range 60 {
 		id := x.finish(nil, engine.OutcomeFatal)
@@ -244,7 +244,7 @@ func TestFrozenJobKeepsEveryField(t *testing.T) {
 	}
 	var snapshots [2][]byte
 	for i := range snapshots {
-		x := historySite(t, func(*engine.Limits) {})
+		x := historyCell(t, func(*engine.Limits) {})
 		if i == 1 {
 			x.s.ShelveAll()
 		}

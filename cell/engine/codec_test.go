@@ -597,7 +597,8 @@ func goldenState(t testing.TB) *engine.State {
 	x := newFixture(t, fixtureLimits())
 	rows["failed and dropped"](x)
 	delete(rows, "failed and dropped")
-	delete(rows, "failed, its key with another") // time passes in it, so that the waiting jobs would expire
+	// Time passes in it, so that the waiting jobs would expire.
+	delete(rows, "failed, its key with another")
 	delete(rows, "forgotten, its key standing")
 	for _, later := range []string{
 		"ready after a loss", "ready after a crash", "delayed after a loss",
@@ -670,10 +671,10 @@ func TestGoldenSnapshot(t *testing.T) {
 			t.Error(name, err)
 		}
 		if restored.Hash() != s.Hash() || restored.Limits() != s.Limits() {
-			t.Errorf("%s: the old bytes restore to another state", name)
+			t.Errorf("%s: the golden bytes restore to a different state", name)
 		}
 		if !bytes.Equal(now, old) {
-			t.Errorf("%s: the same state has other bytes now", name)
+			t.Errorf("%s: the state's encoding changed", name)
 		}
 	}
 }
@@ -731,7 +732,7 @@ func drawFact(t *rapid.T) engine.Fact {
 	num := rapid.Int64()
 	i32 := rapid.Int32()
 	text := rapid.StringN(0, 12, 40)
-	data := func(name string) []byte { // nil and empty are one in the log
+	data := func(name string) []byte { // the log encodes nil and empty alike
 		if b := rapid.SliceOfN(rapid.Byte(), 0, 40).Draw(t, name); len(b) > 0 {
 			return b
 		}
@@ -758,7 +759,7 @@ func drawFact(t *rapid.T) engine.Fact {
 		for i := range rapid.IntRange(0, len(v)).Draw(t, "resources") {
 			v[i] = num.Draw(t, "resource")
 		}
-		if v == (cell.Resources{}) { // nil and nothing are one in the log
+		if v == (cell.Resources{}) { // the log encodes nil and empty alike
 			return nil
 		}
 		return &v
@@ -967,11 +968,11 @@ func TestEntryTruncated(t *testing.T) {
 		for n := range b {
 			got, err := engine.DecodeEntry(b[:n])
 			if !errors.Is(err, engine.ErrFormat) || got != nil {
-				t.Errorf("%s cut off at %d of %d: %+v, %v", name, n, len(b), got, err)
+				t.Errorf("%s truncated at %d of %d: %+v, %v", name, n, len(b), got, err)
 			}
 		}
 		if err := decodeError(append(b, 0)); !errors.Is(err, engine.ErrFormat) {
-			t.Errorf("%s with a byte too many: %v", name, err)
+			t.Errorf("%s with a trailing byte: %v", name, err)
 		}
 	}
 }
@@ -1005,7 +1006,8 @@ func TestRecordShorter(t *testing.T) {
 		t.Fatal("not a policy")
 	}
 	b := engine.AppendEntry(nil, &engine.Entry{Facts: []engine.Fact{f}})
-	got, err := engine.DecodeEntry(withRecord(b[3], b[8:len(b)-1])) // without the epoch, which is one byte
+	// Without the epoch, which is one byte.
+	got, err := engine.DecodeEntry(withRecord(b[3], b[8:len(b)-1]))
 	old := *f
 	old.Policy.Epoch = 0
 	if err != nil || !reflect.DeepEqual(got.Facts, []engine.Fact{&old}) {
@@ -1030,9 +1032,9 @@ func TestEntryRejected(t *testing.T) {
 		},
 		"a text longer than there": withRecord(5,
 			append(slices.Clone(id), varint(math.MaxUint64)...)),
-		"a text of 4 GiB":   withRecord(5, append(slices.Clone(id), varint(4<<30)...)),
-		"half an id":        withRecord(5, id[:8]),
-		"a job of no class": withRecord(2, append(slices.Clone(id), 0, 3)),
+		"a text of 4 GiB":             withRecord(5, append(slices.Clone(id), varint(4<<30)...)),
+		"half an id":                  withRecord(5, id[:8]),
+		"a job with an invalid class": withRecord(2, append(slices.Clone(id), 0, 3)),
 		"labels without end": withRecord(2, slices.Concat(id, []byte{1, 'a', 1}, id,
 			[]byte{0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0},
 			varint(1<<40))),
@@ -1044,8 +1046,8 @@ func TestEntryRejected(t *testing.T) {
 			slices.Concat(id, []byte{1, 2}, id[:8], []byte{0, 0, 1, 0, 0, 0, 2})),
 		"an attempt out of range": withRecord(7,
 			slices.Concat(id, []byte{1}, binary.AppendVarint(nil, 1<<31))),
-		"an account of no class": withRecord(100, []byte{1, 'a', 9}),
-		"a channel out of a byte": withRecord(6,
+		"an account with an invalid class": withRecord(100, []byte{1, 'a', 9}),
+		"a channel that overflows a byte": withRecord(6,
 			slices.Concat(id, []byte{1, 2}, id[:8], []byte{0, 0}, varint(256))),
 	}
 	for name, b := range cases {
@@ -1086,7 +1088,7 @@ func TestSnapshotWithFlippedBits(t *testing.T) {
 		}
 		s, err := engine.Restore(fixtureLimits(), bytes.NewReader(b[:i]))
 		if s != nil || !errors.Is(err, engine.ErrSnapshot) {
-			t.Fatalf("cut off at %d of %d: %v", i, len(b), err)
+			t.Fatalf("truncated at %d of %d: %v", i, len(b), err)
 		}
 	}
 	if _, err := engine.Restore(fixtureLimits(), bytes.NewReader(b)); err != nil {
@@ -1144,15 +1146,15 @@ func TestInconsistentSnapshot(t *testing.T) {
 		records []record
 		want    error
 	}{
-		"nothing":             {nil, nil},
-		"no header":           {base[1:], engine.ErrSnapshot},
-		"two headers":         {slices.Concat(base[:1], base), engine.ErrSnapshot},
-		"a job twice":         {append(slices.Clone(base), base[index(3)]), engine.ErrSnapshot},
-		"a key twice":         {append(slices.Clone(base), base[index(4)]), engine.ErrSnapshot},
-		"a job without lane":  {slices.Concat(base[:1], base[index(3):]), engine.ErrFormat},
-		"an unknown kind":     {append(slices.Clone(base), record{77, nil}), engine.ErrFormat},
-		"a header of nothing": {append([]record{{1, nil}}, base[1:]...), engine.ErrSnapshot},
-		"a job of nothing":    {append(slices.Clone(base), record{3, nil}), engine.ErrFormat},
+		"nothing":            {nil, nil},
+		"no header":          {base[1:], engine.ErrSnapshot},
+		"two headers":        {slices.Concat(base[:1], base), engine.ErrSnapshot},
+		"a job twice":        {append(slices.Clone(base), base[index(3)]), engine.ErrSnapshot},
+		"a key twice":        {append(slices.Clone(base), base[index(4)]), engine.ErrSnapshot},
+		"a job without lane": {slices.Concat(base[:1], base[index(3):]), engine.ErrFormat},
+		"an unknown kind":    {append(slices.Clone(base), record{77, nil}), engine.ErrFormat},
+		"an empty header":    {append([]record{{1, nil}}, base[1:]...), engine.ErrSnapshot},
+		"an empty job":       {append(slices.Clone(base), record{3, nil}), engine.ErrFormat},
 		// no account
 		"another policy": {
 			append(slices.Clone(base), record{2, []byte{1, 4, 'a', 'c', 'm', 'e', 2}}),
@@ -1244,7 +1246,7 @@ func FuzzRestore(f *testing.F) {
 
 func FuzzImport(f *testing.F) {
 	a := newTestCell(f, fixtureLimits())
-	a.must(&engine.PolicyFact{Policy: sitePolicy()})
+	a.must(&engine.PolicyFact{Policy: cellPolicy()})
 	a.run(a.submit("k"))
 	a.submit("l")
 	a.must(&engine.TrackFact{Lane: testLane, Move: siteMove})
@@ -1257,7 +1259,7 @@ func FuzzImport(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
 		x := newTestCell(t, fixtureLimits())
-		x.must(siteStage(2))
+		x.must(cellStage(2))
 		end := engine.Cursor{Seeded: engine.SeededAll, Change: 1}
 		before := x.s.Hash()
 		r := x.do(&engine.ImportFact{Lane: testLane, Move: siteMove, End: end, Records: b})
@@ -1272,7 +1274,7 @@ func FuzzImport(f *testing.F) {
 		if err != nil || restored.Hash() != x.s.Hash() {
 			t.Fatalf("restored: %v", err)
 		}
-		x.must(siteMode(cell.ModeOpen, 3, 0))
+		x.must(cellMode(cell.ModeOpen, 3, 0))
 		x.now = math.MaxInt64
 		x.entry(&engine.Entry{})
 	})

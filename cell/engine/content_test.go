@@ -80,7 +80,7 @@ func TestPackedJobs(t *testing.T) {
 				t.Errorf("packed is %v, and the %s is %x", packed, name, b)
 			}
 			if packed && !bytes.Equal(b, golden(t, name+"-packed", b)) {
-				t.Errorf("the %s has other bytes now", name)
+				t.Errorf("the encoding of the %s changed", name)
 			}
 		}
 		x.s.AdvanceDigest(lane, 10)

@@ -93,7 +93,7 @@ func TestTenantLimitsOnFinishedJobs(t *testing.T) {
 	for name, c := range map[string]struct {
 		term       tenancy.Term
 		value      int64
-		kept, full int64 // jobs, and those of them that are whole
+		kept, full int64 // all jobs, and untrimmed jobs
 	}{
 		"none":       {0, 0, 10, 10},
 		"fewer jobs": {tenancy.TermEndedJobsMax, 4, 4, 4},
@@ -122,7 +122,7 @@ func TestTenantLimitsOnFinishedJobs(t *testing.T) {
 				}
 			}
 			if kept != c.kept || full != c.full {
-				t.Errorf("%d ended jobs of %d bytes are kept, %d whole; want %d and %d",
+				t.Errorf("%d finished jobs of %d bytes are kept, %d untrimmed; want %d and %d",
 					kept, bytes, full, c.kept, c.full)
 			}
 		})

@@ -34,8 +34,8 @@ func takeAny[T any](d *rand.Rand, list *[]T) T {
 	return takeLast(list)
 }
 
-// TestKeyRunsMatchAListModel inserts and removes keys at both ends and in the middle, and compares the
-// result with a sorted list.
+// TestKeyRunsMatchAListModel inserts and removes keys at both ends and in the middle, and compares
+// the result with a sorted list.
 func TestKeyRunsMatchAListModel(t *testing.T) {
 	for seed := range uint64(6) {
 		d := rand.New(rand.NewPCG(seed, 3))

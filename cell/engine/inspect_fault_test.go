@@ -9,8 +9,8 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-// TestInspectionFindsCorruption corrupts a state in each way that a running cell's self-check must detect,
-// both before the check and between its steps.
+// TestInspectionFindsCorruption corrupts a state in each way that a running cell's self-check must
+// detect, both before the check and between its steps.
 func TestInspectionFindsCorruption(t *testing.T) {
 	t.Parallel()
 	cases := map[string]func(s *State, j, ended *Job){
@@ -22,7 +22,9 @@ func TestInspectionFindsCorruption(t *testing.T) {
 		"a job missing from the index": func(s *State, j, _ *Job) {
 			s.jobs.Remove(tagOf(s.seed, j.ID), j.position)
 		},
-		"a write to the shared part of idle lanes": func(_ *State, j, _ *Job) { j.Lane.other().Change++ },
+		"a write to the shared part of idle lanes": func(_ *State, j, _ *Job) {
+			j.Lane.other().Change++
+		},
 		"a job's state": func(_ *State, j, _ *Job) { j.State = Delayed },
 		"a missing idempotency key": func(_ *State, j, _ *Job) {
 			j.Lane.keys.index = container.Index[keyRef]{}

@@ -48,7 +48,7 @@ func (b *naiveBatch) count(is func(engine.JobState) bool) (n int64) {
 	return n
 }
 
-func endedBadly(s engine.JobState) bool { return s.Ended() && s != engine.Succeeded }
+func endedUnsuccessfully(s engine.JobState) bool { return s.Ended() && s != engine.Succeeded }
 
 func (m *naiveLinks) end(j *naiveJob, state engine.JobState) {
 	j.state = state
@@ -61,9 +61,9 @@ func (m *naiveLinks) end(j *naiveJob, state engine.JobState) {
 func (m *naiveLinks) verdict(d engine.Dependency, when engine.When) (goes, never bool) {
 	var over, bad bool
 	if b := m.batches[d.Batch]; b != nil {
-		over, bad = b.done, b.cancelled || b.count(endedBadly) > 0
+		over, bad = b.done, b.cancelled || b.count(endedUnsuccessfully) > 0
 	} else {
-		over, bad = m.job(d.Job).state.Ended(), endedBadly(m.job(d.Job).state)
+		over, bad = m.job(d.Job).state.Ended(), endedUnsuccessfully(m.job(d.Job).state)
 	}
 	switch when {
 	case engine.WhenFailed:
@@ -124,11 +124,12 @@ func newLinkRun(t *testing.T, seed uint64, seen map[string]int) *linkRun {
 	limits.TimersPerEntryMax = 1 + int(seed%3)
 	limits.FinishedJobsMax = []int64{1, 4, 1000, 1000}[seed%4]
 	r := &linkRun{
-		testCell: newTestCell(t, limits), random: rand.New(rand.NewPCG(seed, 1)), limits: limits, epoch: 1,
+		testCell: newTestCell(t, limits), random: rand.New(rand.NewPCG(seed, 1)),
+		limits: limits, epoch: 1,
 		model: naiveLinks{batches: map[string]*naiveBatch{}, posts: map[string]int{}},
 		ends:  map[cell.JobID]engine.JobState{}, seen: seen,
 	}
-	r.must(&engine.PolicyFact{Policy: sitePolicy()})
+	r.must(&engine.PolicyFact{Policy: cellPolicy()})
 	r.twin = r.restored(snapshotOf(t, r.s))
 	return r
 }
@@ -183,10 +184,10 @@ func (r *linkRun) move() {
 	r.step(&engine.TrackFact{Lane: testLane, Move: siteMove, Off: true},
 		&engine.TrackFact{Lane: testLane, Move: siteMove})
 	r.epoch += 3
-	to.must(siteStage(r.epoch - 2))
+	to.must(cellStage(r.epoch - 2))
 	r.copyTo(to)
 	r.step() // these changes overwrite the copied records
-	r.must(siteMode(cell.ModeFenced, r.epoch-1, 0))
+	r.must(cellMode(cell.ModeFenced, r.epoch-1, 0))
 	r.copyTo(to)
 	var sums [2][32]byte
 	for i, s := range []*engine.State{r.s, to.s} {
@@ -198,7 +199,7 @@ func (r *linkRun) move() {
 		r.t.Fatal("the digests differ")
 	}
 	r.testCell = to
-	r.observe(r.entry(&engine.Entry{Facts: []engine.Fact{siteMode(cell.ModeOpen, r.epoch, 1000)}}))
+	r.observe(r.entry(&engine.Entry{Facts: []engine.Fact{cellMode(cell.ModeOpen, r.epoch, 1000)}}))
 	r.twin = r.restored(snapshotOf(r.t, r.s))
 }
 
@@ -373,7 +374,7 @@ func (r *linkRun) act() {
 func (r *linkRun) drain() {
 	for entries := 0; r.busy(); entries++ {
 		if entries == 5000 {
-			r.t.Fatalf("no rest after %d entries; a timer is due in %v",
+			r.t.Fatalf("not idle after %d entries; a timer is due in %v",
 				entries, r.s.NextTimer().Sub(r.now))
 		}
 		// Each move sets the clock back, so steps alone need never reach the timer.
@@ -398,7 +399,8 @@ func (r *linkRun) compare() {
 	for id, want := range r.model.batches {
 		got, _ := l.Batch(id)
 		running := want.count(func(s engine.JobState) bool { return s == engine.Leased })
-		if got.Jobs != int64(len(want.members)) || got.Failures() != want.count(endedBadly) ||
+		if got.Jobs != int64(len(want.members)) ||
+			got.Failures() != want.count(endedUnsuccessfully) ||
 			got.Jobs-got.Live() != want.count(engine.JobState.Ended) ||
 			(got.Finished != 0) != want.done || (got.CancelledAt != 0) != want.cancelled ||
 			l.Running(id) != running {
@@ -439,7 +441,7 @@ func TestLinksAgainstModel(t *testing.T) {
 	}
 	for _, want := range wanted {
 		if seen[want] == 0 {
-			t.Errorf("no run had: %s", want)
+			t.Errorf("no run covered: %s", want)
 		}
 	}
 }

@@ -41,9 +41,9 @@ func withGoldenLinks(spec engine.Spec) engine.Spec {
 	return spec
 }
 
-func linkSite(t testing.TB) *testCell {
+func linkCell(t testing.TB) *testCell {
 	x := newTestCell(t, engine.DefaultLimits())
-	x.must(&engine.PolicyFact{Policy: sitePolicy()})
+	x.must(&engine.PolicyFact{Policy: cellPolicy()})
 	return x
 }
 
@@ -55,7 +55,7 @@ func afterJob(id cell.JobID) *engine.Links {
 // served last.
 func TestReleaseIsBounded(t *testing.T) {
 	const waiters = 3000
-	x := linkSite(t)
+	x := linkCell(t)
 	first, other := x.submit(""), x.submit("")
 	facts := []engine.Fact{linked(0, afterJob(other))}
 	for n := range waiters {
@@ -78,7 +78,7 @@ func TestReleaseIsBounded(t *testing.T) {
 }
 
 func TestBlockedJobKeepsItsTimes(t *testing.T) {
-	x := linkSite(t)
+	x := linkCell(t)
 	first := x.submit("")
 	late, early := linked(1, afterJob(first)), linked(2, afterJob(first))
 	late.Spec.NotBefore, early.Spec.Deadline = start+20*second, start+5*second
@@ -101,7 +101,7 @@ func TestBlockedJobKeepsItsTimes(t *testing.T) {
 
 // A batch is removed by its retention, and a later one of its id does not count its jobs.
 func TestBatchRetention(t *testing.T) {
-	x := linkSite(t)
+	x := linkCell(t)
 	create := &engine.BatchFact{Lane: testLane, ID: "b", Retention: time.Minute}
 	x.must(create)
 	job := linked(1, &engine.Links{Batch: "b"})
@@ -122,7 +122,7 @@ func TestBatchRetention(t *testing.T) {
 }
 
 func TestBatchPace(t *testing.T) {
-	x := linkSite(t)
+	x := linkCell(t)
 	x.must(&engine.BatchFact{Lane: testLane, ID: "b", Retention: time.Hour})
 	for n := range 200 {
 		x.must(linked(n, &engine.Links{Batch: "b"}))
@@ -148,7 +148,7 @@ func TestBatchPace(t *testing.T) {
 
 func TestPostLife(t *testing.T) {
 	const awkward = "a \"quoted\" \\ line\n\x01 of größe"
-	x := linkSite(t)
+	x := linkCell(t)
 	f := linked(1, &engine.Links{
 		Callback: engine.Callback{URL: "https://a.example:8/x?y", AttemptsMax: 2},
 	})
@@ -212,7 +212,7 @@ func FuzzLinks(f *testing.F) {
 	}}))
 	f.Add("~"+cell.JobID{1}.String(), []byte{5}, []byte{})
 	f.Fuzz(func(t *testing.T, id string, data, entry []byte) {
-		x := linkSite(t)
+		x := linkCell(t)
 		x.do(&engine.ObjectFact{
 			Lane: testLane, Kind: engine.ObjectBatch, ID: id, Data: data, Due: start + 1,
 		})
@@ -255,7 +255,7 @@ func BenchmarkLinks(b *testing.B) {
 
 // runLinked takes jobs through their lives, and returns how long each entry took.
 func runLinked(b *testing.B, jobs int, k *engine.Links) (took []time.Duration) {
-	x := linkSite(b)
+	x := linkCell(b)
 	apply := func(facts ...engine.Fact) {
 		x.index++
 		x.now++

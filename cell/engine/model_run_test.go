@@ -195,7 +195,8 @@ func (r *modelRun) command(d *randomSource) {
 	case k == 51:
 		r.now += cell.Instant(d.n(100)) * cell.Instant(time.Second)
 	case k == 52:
-		r.entry.Time = r.now - cell.Instant(d.n(9))*cell.Instant(time.Second) // a clock that went back
+		// A clock that went back.
+		r.entry.Time = r.now - cell.Instant(d.n(9))*cell.Instant(time.Second)
 		r.seal()
 	default:
 		r.now += cell.Instant(d.n(3000)) * cell.Instant(time.Millisecond)
@@ -301,7 +302,8 @@ func (r *modelRun) submit(d *randomSource) *engine.SubmitFact {
 		f.Spec.NotBefore = r.now + cell.Instant(d.n(10))*cell.Instant(time.Second)
 	}
 	if d.one(4) {
-		f.Spec.Deadline = r.now + cell.Instant(d.n(12))*cell.Instant(time.Second) - cell.Instant(2*time.Second)
+		f.Spec.Deadline = r.now + cell.Instant(d.n(12))*cell.Instant(time.Second) -
+			cell.Instant(2*time.Second)
 	}
 	if d.one(8) {
 		setLabels(&f.Spec, []engine.Label{{Name: "a", Value: "b"}, {Name: "c", Value: "dd"}})
@@ -415,7 +417,8 @@ func (r *modelRun) outcome(d *randomSource) *engine.OutcomeFact {
 		f.Used = &cell.Resources{int64(d.n(9)), 6: int64(d.n(2)) * math.MaxInt64}
 	}
 	if d.one(3) {
-		f.WakeAt = r.now + cell.Instant(d.n(9000))*cell.Instant(time.Millisecond) - cell.Instant(time.Second)
+		f.WakeAt = r.now + cell.Instant(d.n(9000))*cell.Instant(time.Millisecond) -
+			cell.Instant(time.Second)
 	}
 	r.tokens = append(r.tokens, f)
 	r.tokens = r.tokens[max(0, len(r.tokens)-12):]
@@ -477,7 +480,7 @@ func (r *modelRun) precheck(e *engine.Entry) {
 	default:
 		return
 	}
-	twin := *r.model // shallow: only the answer is of interest, so the jobs are copied
+	twin := *r.model // a shallow copy suffices for the result, with the jobs cloned
 	twin.jobs = nil
 	for _, j := range r.model.jobs {
 		c := *j
@@ -612,7 +615,8 @@ func (r *modelRun) compareLanes() {
 		j, b := l.Live()
 		if j != jobs || b != bytes || l.Charged != r.model.charged[l.ID] ||
 			l.Tenant.Policy != r.model.policies[l.ID.Tenant] {
-			r.t.Fatalf("after entry %d: lane %v has %d jobs of %d bytes, charged %d; want %d of %d, charged %d",
+			r.t.Fatalf("after entry %d: lane %v has %d jobs of %d bytes, charged %d; "+
+				"want %d of %d, charged %d",
 				r.index, l.ID, j, b, l.Charged,
 				jobs, bytes, r.model.charged[l.ID])
 		}
@@ -657,7 +661,8 @@ func (r *modelRun) compareTenants() {
 		if t.Account != m.tenantAccounts[id] || t.Held() != held ||
 			!slices.Equal(t.Starts(), m.starts[id]) ||
 			!slices.Equal(estimates, m.estimates[id]) {
-			r.t.Fatalf("after entry %d: %q has account %+v, %d leases, starts %v, estimates %v; want %+v, %d, %v, %v",
+			r.t.Fatalf("after entry %d: %q has account %+v, %d leases, "+
+				"starts %v, estimates %v; want %+v, %d, %v, %v",
 				r.index, id, t.Account,
 				t.Held(), t.Starts(), estimates, m.tenantAccounts[id], held, m.starts[id],
 				m.estimates[id])
@@ -667,7 +672,8 @@ func (r *modelRun) compareTenants() {
 			bound, held, ok := t.Concurrency(key)
 			live, wantHeld := m.carrying(k)
 			if ok != (live > 0) || ok && (bound != m.concurrency[k] || held != wantHeld) {
-				r.t.Fatalf("after entry %d: key %q of %q has %d of %d held, %v; want %d of %d of %d live jobs",
+				r.t.Fatalf("after entry %d: key %q of %q has %d of %d held, %v; "+
+					"want %d of %d of %d live jobs",
 					r.index, key, id, held, bound, ok,
 					wantHeld, m.concurrency[k], live)
 			}
@@ -743,7 +749,7 @@ func (r *modelRun) restore() {
 		r.disk.apply(restored, index, e, b)
 	}
 	if restored.Hash() != r.b.Hash() {
-		r.t.Fatalf("restored and brought up to entry %d, the snapshot is another state", r.index)
+		r.t.Fatalf("restored and replayed to entry %d, the state differs", r.index)
 	}
 	r.seen["snapshot restored"]++
 	if r.pieces > 3 && len(r.since) > 3 {

@@ -25,7 +25,7 @@ type model struct {
 	tenantAccounts  map[cell.TenantID]cell.TenantAccount
 	organizations   map[cell.OrganizationID]*engine.Organization
 	starts          map[cell.TenantID][]cell.Instant
-	estimates       map[cell.TenantID][]modelEstimate // the one observed longest ago first
+	estimates       map[cell.TenantID][]modelEstimate // least recently observed first
 	concurrency     map[modelConcurrency]int64        // bounds
 	jobs            []*modelJob
 	keys            []*modelKey

@@ -195,7 +195,7 @@ func (r *moveRun) apply(c int, e *engine.Entry) engine.Applied {
 		x.since = append(x.since, b)
 	}
 	if x.index%hashEvery == 0 && x.a.Hash() != x.b.Hash() {
-		r.t.Fatalf("the replicas of cell %d are different states after entry %d: %T",
+		r.t.Fatalf("the replicas of cell %d diverged after entry %d: %T",
 			c, x.index, e.Facts)
 	}
 	for i := range got[0].Results {
@@ -465,7 +465,7 @@ func (r *moveRun) outcome(c, class int, epoch cell.Epoch, d *randomSource) {
 		return
 	}
 	if leased != (res.Err == nil && !res.Duplicate) {
-		r.t.Fatalf("the outcome of a lease that lives, %v: %+v", leased, res)
+		r.t.Fatalf("the outcome of an active lease, %v: %+v", leased, res)
 	}
 	if leased && l.token.Epoch < j.Lane.Epoch {
 		r.seen["late outcome taken"]++
@@ -576,7 +576,7 @@ func (r *moveRun) begin(class int, d *randomSource) {
 	}
 	l := r.cells[1-v.home].a.Lane(laneOf(1 - class))
 	if l.Mode == cell.ModeOpen && r.lanes[1-class].home == v.home {
-		r.t.Fatal("a policy opened a lane that is elsewhere")
+		r.t.Fatal("a policy opened a lane that another cell owns")
 	}
 }
 
@@ -608,7 +608,7 @@ func (r *moveRun) copyChunk(class int, d *randomSource) bool {
 	records := source.disk.fill(chunk)
 	if next == from {
 		if count != 0 || len(records) != 0 {
-			r.t.Fatalf("%d records and no way forward", count)
+			r.t.Fatalf("%d records, but the cursor did not advance", count)
 		}
 		return true
 	}
@@ -860,17 +860,17 @@ func (r *moveRun) compare(class int) {
 		for !x.disk.advanceDigest(x.b, laneOf(class), 7) {
 		}
 		if stored, _ := x.b.Digest(laneOf(class)); stored != digests[c] {
-			r.t.Fatalf("cell %d has another digest when its payloads are on disk", c)
+			r.t.Fatalf("cell %d has a different digest when its payloads are on disk", c)
 		}
 		for i := range 8 { // a varying sample of the 256
 			bucket := int(r.ids+uint64(i)*37) % engine.Buckets
 			if r.bucket(c, class, bucket) != digests[c].Buckets[bucket] {
-				r.t.Fatalf("cell %d kept another digest than its records have", c)
+				r.t.Fatalf("the cached digest of cell %d does not match its records", c)
 			}
 		}
 	}
 	if a, b := r.content(0, class), r.content(1, class); !reflect.DeepEqual(a, b) {
-		r.t.Fatalf("all is copied, and the lanes differ:\n%+v\n%+v", a, b)
+		r.t.Fatalf("the lanes differ after a full copy:\n%+v\n%+v", a, b)
 	}
 	if digests[0].Sum != digests[1].Sum {
 		r.t.Fatal("the lanes are equal, and their digests are not")
@@ -878,11 +878,12 @@ func (r *moveRun) compare(class int) {
 	source := r.cells[r.lanes[class].home].a.Lane(laneOf(class))
 	target := r.cells[1-r.lanes[class].home].a.Lane(laneOf(class))
 	if target.Cursor != (engine.Cursor{Seeded: engine.SeededAll, Change: source.Change}) {
-		r.t.Fatalf("all is copied up to %+v, of change %d", target.Cursor, source.Change)
+		r.t.Fatalf("the full copy ends at %+v, but the last change is %d",
+			target.Cursor, source.Change)
 	}
 	jobs, changes := r.cells[r.lanes[class].home].a.ExportLeft(laneOf(class), target.Cursor)
 	if jobs != 0 || changes != 0 {
-		r.t.Fatalf("all is copied, and %d jobs and %d changes are left", jobs, changes)
+		r.t.Fatalf("%d jobs and %d changes remain after a full copy", jobs, changes)
 	}
 }
 
@@ -996,7 +997,7 @@ func (r *moveRun) snap(d *randomSource) {
 			x.disk.apply(restored, index, e, b)
 		}
 		if restored.Hash() != x.b.Hash() {
-			r.t.Fatal("restored and brought up to now, a snapshot is another state")
+			r.t.Fatal("the state differs after restore and replay")
 		}
 		r.seen["snapshot restored"]++
 		x.b, x.snapshot = restored, nil

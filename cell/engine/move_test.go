@@ -81,18 +81,18 @@ var (
 	siteMove = cell.Move{Migration: "m", Attempt: 1}
 )
 
-func sitePolicy() tenancy.TenantPolicy {
+func cellPolicy() tenancy.TenantPolicy {
 	return tenancy.TenantPolicy{
 		Tenant: "acme", Weight: 1000, Epoch: 1, Credit: tenancy.Credit{Max: 1000},
 		Starts: tenancy.StartRate{Jobs: 5, Per: time.Minute},
 	}
 }
 
-func siteStage(epoch cell.Epoch) *engine.StageFact {
-	return &engine.StageFact{Lane: testLane, Policy: sitePolicy(), Move: siteMove, Epoch: epoch}
+func cellStage(epoch cell.Epoch) *engine.StageFact {
+	return &engine.StageFact{Lane: testLane, Policy: cellPolicy(), Move: siteMove, Epoch: epoch}
 }
 
-func siteMode(m cell.Mode, epoch cell.Epoch, share int32) *engine.ModeFact {
+func cellMode(m cell.Mode, epoch cell.Epoch, share int32) *engine.ModeFact {
 	return &engine.ModeFact{Lane: testLane, Mode: m, Epoch: epoch, Move: siteMove, Share: share}
 }
 
@@ -143,15 +143,15 @@ func (x *testCell) copyTo(to *testCell) {
 // standby.
 func moved(t testing.TB, fill func(*testCell)) (a, b *testCell) {
 	a, b = newTestCell(t, fixtureLimits()), newTestCell(t, fixtureLimits())
-	a.must(&engine.PolicyFact{Policy: sitePolicy()})
+	a.must(&engine.PolicyFact{Policy: cellPolicy()})
 	fill(a)
-	b.must(siteStage(2))
+	b.must(cellStage(2))
 	a.must(&engine.TrackFact{Lane: testLane, Move: siteMove})
 	a.copyTo(b)
-	a.must(siteMode(cell.ModeFenced, 3, 0))
+	a.must(cellMode(cell.ModeFenced, 3, 0))
 	a.copyTo(b)
-	b.must(siteMode(cell.ModeOpen, 4, 1000))
-	a.must(siteMode(cell.ModeStandby, 4, 1000))
+	b.must(cellMode(cell.ModeOpen, 4, 1000))
+	a.must(cellMode(cell.ModeStandby, 4, 1000))
 	b.ids = a.ids + 100
 	return a, b
 }
@@ -161,24 +161,24 @@ func laneIn(t testing.TB, m cell.Mode) *testCell {
 	x := newTestCell(t, fixtureLimits())
 	switch m {
 	case cell.ModeStaged:
-		x.must(siteStage(5))
+		x.must(cellStage(5))
 		x.must(&engine.ImportFact{
 			Lane: testLane, Move: siteMove, End: engine.Cursor{Seeded: engine.SeededAll},
 		})
 		return x
 	case cell.ModeTombstone:
-		x.must(siteStage(4))
-		x.must(siteMode(m, 5, 0))
+		x.must(cellStage(4))
+		x.must(cellMode(m, 5, 0))
 		return x
 	case cell.ModeFenced:
-		x.must(&engine.PolicyFact{Policy: sitePolicy()})
-		x.must(siteMode(m, 5, 0))
+		x.must(&engine.PolicyFact{Policy: cellPolicy()})
+		x.must(cellMode(m, 5, 0))
 		return x
 	case cell.ModeOpen, cell.ModeStandby:
 	}
-	x.must(&engine.PolicyFact{Policy: sitePolicy()})
-	x.must(siteMode(cell.ModeFenced, 4, 0))
-	x.must(siteMode(m, 5, 0))
+	x.must(&engine.PolicyFact{Policy: cellPolicy()})
+	x.must(cellMode(cell.ModeFenced, 4, 0))
+	x.must(cellMode(m, 5, 0))
 	return x
 }
 
@@ -253,24 +253,26 @@ func TestStageTable(t *testing.T) {
 		"an unknown tenant": {
 			func() *testCell { return newTestCell(t, fixtureLimits()) }, 1, nil, false,
 		},
-		"at no epoch": {
-			func() *testCell { return newTestCell(t, fixtureLimits()) }, 0, engine.ErrMoveStale, false,
+		"without an epoch": {
+			func() *testCell { return newTestCell(t, fixtureLimits()) },
+			0, engine.ErrMoveStale, false,
 		},
-		"over one that left": {
+		"over a migrated lane": {
 			func() *testCell { return laneIn(t, cell.ModeTombstone) }, 6, nil, false,
 		},
-		"over one that left then": {
+		"over a lane migrated at the same epoch": {
 			func() *testCell { return laneIn(t, cell.ModeTombstone) }, 5, nil, false,
 		},
-		"over one that left later": {
-			func() *testCell { return laneIn(t, cell.ModeTombstone) }, 4, engine.ErrMoveStale, false,
+		"over a lane migrated at a later epoch": {
+			func() *testCell { return laneIn(t, cell.ModeTombstone) },
+			4, engine.ErrMoveStale, false,
 		},
 		"over one staged before, empty": {
 			func() *testCell { return laneIn(t, cell.ModeStaged) }, 5, nil, false,
 		},
-		"over one that a later has": {func() *testCell {
+		"over a lane of a later migration": {func() *testCell {
 			x := laneIn(t, cell.ModeTombstone)
-			f := siteStage(5)
+			f := cellStage(5)
 			f.Move.Attempt = 8
 			x.must(f)
 			return x
@@ -281,29 +283,31 @@ func TestStageTable(t *testing.T) {
 		"over an open one, at its epoch": {
 			func() *testCell { return laneIn(t, cell.ModeOpen) }, 5, engine.ErrMoveStale, false,
 		},
-		"over an open one in use": {func() *testCell {
+		"over an open lane in use": {func() *testCell {
 			x := laneIn(t, cell.ModeOpen)
 			x.submit("")
 			return x
 		}, 6, nil, true},
-		"over a fenced one": {func() *testCell { return laneIn(t, cell.ModeFenced) }, 6, nil, true},
-		"over one on standby": {
+		"over a fenced lane": {
+			func() *testCell { return laneIn(t, cell.ModeFenced) }, 6, nil, true,
+		},
+		"over a standby lane": {
 			func() *testCell { return laneIn(t, cell.ModeStandby) }, 6, nil, true,
 		},
 		"over an abandoned copy": {
 			func() *testCell { return leftovers(t) }, 9, engine.ErrLaneFilled, false,
 		},
 		"over a partly wiped copy": {
-			func() *testCell { x := leftovers(t); x.must(siteWipe(1)); return x }, 9,
+			func() *testCell { x := leftovers(t); x.must(cellWipe(1)); return x }, 9,
 			engine.ErrLaneFilled, false,
 		},
 		"over a wiped copy": {
-			func() *testCell { x := leftovers(t); x.must(siteWipe(9)); return x }, 9, nil, false,
+			func() *testCell { x := leftovers(t); x.must(cellWipe(9)); return x }, 9, nil, false,
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			x := c.testCell()
-			f := siteStage(c.epoch)
+			f := cellStage(c.epoch)
 			f.Move.Attempt = 7
 			r := x.do(f)
 			if c.mode {
@@ -325,7 +329,7 @@ func TestStageTable(t *testing.T) {
 	}
 }
 
-func siteWipe(n int) *engine.WipeFact {
+func cellWipe(n int) *engine.WipeFact {
 	return &engine.WipeFact{Lane: testLane, Move: siteMove, Max: n}
 }
 
@@ -335,20 +339,20 @@ func leftovers(t testing.TB) *testCell {
 		x.submit("k")
 		x.run(x.submit("l"))
 	})
-	a.must(siteMode(cell.ModeTombstone, 5, 0))
+	a.must(cellMode(cell.ModeTombstone, 5, 0))
 	return a
 }
 
 // A partly copied lane cannot be opened.
 func TestPartlyCopiedLaneCannotOpen(t *testing.T) {
 	x := newTestCell(t, fixtureLimits())
-	x.must(siteStage(2))
-	if r := x.do(siteStage(2)); !r.Duplicate || r.Index != 1 {
+	x.must(cellStage(2))
+	if r := x.do(cellStage(2)); !r.Duplicate || r.Index != 1 {
 		t.Errorf("staged again: %+v", r)
 	}
 	x.must(&engine.ImportFact{Lane: testLane, Move: siteMove, End: engine.Cursor{Seeded: 7}})
 	var mode *engine.ModeError
-	if r := x.do(siteMode(cell.ModeOpen, 3, 0)); !errors.As(r.Err, &mode) {
+	if r := x.do(cellMode(cell.ModeOpen, 3, 0)); !errors.As(r.Err, &mode) {
 		t.Errorf("got %v", r.Err)
 	}
 }
@@ -357,19 +361,19 @@ func TestPartlyCopiedLaneCannotOpen(t *testing.T) {
 // lane.
 func TestPolicyOpensAgain(t *testing.T) {
 	x := newTestCell(t, fixtureLimits())
-	x.must(siteStage(5))
-	p := sitePolicy()
+	x.must(cellStage(5))
+	p := cellPolicy()
 	p.Epoch = 50
 	x.must(&engine.PolicyFact{Policy: p})
 	other := x.s.Lane(cell.Lane{Tenant: "acme", Class: cell.ClassInteractive})
 	if other.Mode != cell.ModeTombstone {
 		t.Fatalf("the other lane is %v", other.Mode)
 	}
-	x.must(siteMode(cell.ModeTombstone, 60, 0))
+	x.must(cellMode(cell.ModeTombstone, 60, 0))
 	p.Epoch = 55
 	x.must(&engine.PolicyFact{Policy: p})
 	if other.Mode != cell.ModeTombstone {
-		t.Fatalf("a policy of before it left made it %v", other.Mode)
+		t.Fatalf("a policy from before the migration made the lane %v", other.Mode)
 	}
 	p.Epoch = 61
 	a := x.entry(&engine.Entry{Facts: []engine.Fact{&engine.PolicyFact{Policy: p}}})
@@ -379,7 +383,7 @@ func TestPolicyOpensAgain(t *testing.T) {
 	}
 	l := x.s.Lane(testLane)
 	if err := l.CheckLane(59); !errors.Is(err, engine.ErrLaneMoved) {
-		t.Errorf("an epoch of before it left: %v", err)
+		t.Errorf("an epoch from before the migration: %v", err)
 	}
 	for _, epoch := range []cell.Epoch{0, 60, 61, 99} {
 		if err := l.CheckLane(epoch); err != nil {
@@ -428,10 +432,10 @@ func TestLaneErrors(t *testing.T) {
 // A lane that is not open fires no timers and accepts no accounts.
 func TestFencedLaneIgnoresTimersAndAccounts(t *testing.T) {
 	x := newTestCell(t, fixtureLimits())
-	x.must(&engine.PolicyFact{Policy: sitePolicy()})
+	x.must(&engine.PolicyFact{Policy: cellPolicy()})
 	x.run(x.submit("k"))
 	x.submit("")
-	x.must(siteMode(cell.ModeFenced, 2, 0))
+	x.must(cellMode(cell.ModeFenced, 2, 0))
 	before := x.s.NextTimer()
 	x.now += 10 * cell.Instant(time.Hour)
 	a := x.entry(&engine.Entry{
@@ -442,9 +446,9 @@ func TestFencedLaneIgnoresTimersAndAccounts(t *testing.T) {
 		l.Keys() != 1 || l.Account != (cell.LaneAccount{}) {
 		t.Errorf("timer %d, %+v, %d keys, account %+v", before, a, l.Keys(), l.Account)
 	}
-	x.must(siteMode(cell.ModeOpen, 3, 0))
+	x.must(cellMode(cell.ModeOpen, 3, 0))
 	if l.Count(engine.Succeeded) != 0 || l.Keys() != 0 {
-		t.Errorf("open again, it has %d jobs that ended and %d keys past their time",
+		t.Errorf("the reopened lane has %d finished jobs and %d expired keys",
 			l.Count(engine.Succeeded), l.Keys())
 	}
 }
@@ -481,10 +485,10 @@ func TestInheritance(t *testing.T) {
 		t.Errorf("the lane's account is %+v", l.Account)
 	}
 	// Back again with a half, while nothing else of the tenant is at the first.
-	b.must(siteMode(cell.ModeFenced, 5, 0))
+	b.must(cellMode(cell.ModeFenced, 5, 0))
 	b.copyTo(a)
-	a.must(siteMode(cell.ModeOpen, 6, 500))
-	b.must(siteMode(cell.ModeTombstone, 6, 500))
+	a.must(cellMode(cell.ModeOpen, 6, 500))
+	b.must(cellMode(cell.ModeTombstone, 6, 500))
 	if from.Account.Credit != 300 || to.Account.Credit != 300 { // its interactive lane never left
 		t.Errorf("credit after returning half of 600 = %d and %d, want 300 each",
 			from.Account.Credit, to.Account.Credit)
@@ -494,18 +498,18 @@ func TestInheritance(t *testing.T) {
 // Credit that the source's other lane spends during the fence is deducted from the source's part.
 func TestSpentWhileFenced(t *testing.T) {
 	a, b := newTestCell(t, fixtureLimits()), newTestCell(t, fixtureLimits())
-	a.must(&engine.PolicyFact{Policy: sitePolicy()})
-	b.must(siteStage(2))
+	a.must(&engine.PolicyFact{Policy: cellPolicy()})
+	b.must(cellStage(2))
 	a.must(&engine.TrackFact{Lane: testLane, Move: siteMove})
-	a.must(siteMode(cell.ModeFenced, 3, 0))
+	a.must(cellMode(cell.ModeFenced, 3, 0))
 	a.copyTo(b)
 	a.entry(&engine.Entry{
 		TenantAccounts: []engine.TenantAccountFact{{
 			Tenant: "acme", Account: cell.TenantAccount{Credit: 700, CreditAt: start},
 		}},
 	})
-	b.must(siteMode(cell.ModeOpen, 4, 400))
-	a.must(siteMode(cell.ModeStandby, 4, 400))
+	b.must(cellMode(cell.ModeOpen, 4, 400))
+	a.must(cellMode(cell.ModeStandby, 4, 400))
 	got, left := b.s.Tenant("acme").Account.Credit, a.s.Tenant("acme").Account.Credit
 	if got != 400 || left != 300 {
 		t.Errorf("%d of the credit moved and %d is left, want 400 and 300", got, left)
@@ -516,7 +520,7 @@ func TestSpentWhileFenced(t *testing.T) {
 func TestTrackedDeletions(t *testing.T) {
 	x := newTestCell(t, fixtureLimits())
 	x.s.LetGoBeyond(10)
-	x.must(&engine.PolicyFact{Policy: sitePolicy()})
+	x.must(&engine.PolicyFact{Policy: cellPolicy()})
 	x.must(&engine.TrackFact{Lane: testLane, Move: siteMove})
 	_, _, begun, err := x.s.Export(testLane, engine.Cursor{}, 1000, 1000)
 	if err != nil {
@@ -549,8 +553,8 @@ func TestTrackedDeletions(t *testing.T) {
 // would.
 func TestCopyEndsWithTheAccount(t *testing.T) {
 	a, b := newTestCell(t, fixtureLimits()), newTestCell(t, fixtureLimits())
-	a.must(&engine.PolicyFact{Policy: sitePolicy()})
-	b.must(siteStage(2))
+	a.must(&engine.PolicyFact{Policy: cellPolicy()})
+	b.must(cellStage(2))
 	a.must(&engine.TrackFact{Lane: testLane, Move: siteMove})
 	a.copyTo(b)
 	for steps := 1; steps < 8; steps++ {
@@ -578,7 +582,7 @@ func TestCopyEndsWithTheAccount(t *testing.T) {
 // An invalid import is rejected and changes nothing.
 func TestImportRejected(t *testing.T) {
 	a := newTestCell(t, fixtureLimits())
-	a.must(&engine.PolicyFact{Policy: sitePolicy()})
+	a.must(&engine.PolicyFact{Policy: cellPolicy()})
 	a.run(a.submit("k"))
 	id := a.submit("l")
 	a.must(&engine.TrackFact{Lane: testLane, Move: siteMove})
@@ -594,7 +598,7 @@ func TestImportRejected(t *testing.T) {
 	}
 	b := newTestCell(t, fixtureLimits())
 	b.mustReject(&good, engine.ErrTenantUnknown)
-	b.must(siteStage(2))
+	b.must(cellStage(2))
 	b.mustReject(with(func(f *engine.ImportFact) { f.Move.Attempt++ }), engine.ErrMoveStale)
 	r := b.mustReject(with(func(f *engine.ImportFact) { f.Begin.Change++; f.End.Change++ }),
 		engine.ErrCursor)
@@ -607,7 +611,7 @@ func TestImportRejected(t *testing.T) {
 			r := b.do(with(func(f *engine.ImportFact) { f.Records = records.Bytes[:n] }))
 			if r.Err == nil {
 				b = newTestCell(t, fixtureLimits())
-				b.must(siteStage(2))
+				b.must(cellStage(2))
 			} else if !errors.Is(r.Err, engine.ErrFormat) ||
 				b.s.Lane(testLane).Cursor != (engine.Cursor{}) {
 				t.Fatalf("%d bytes of %d: %v", n, len(records.Bytes), r.Err)
@@ -630,7 +634,7 @@ func TestImportRejected(t *testing.T) {
 		l := fixtureLimits()
 		change(&l)
 		c := newTestCell(t, l)
-		c.must(siteStage(2))
+		c.must(cellStage(2))
 		c.must(&engine.PolicyFact{
 			Policy: tenancy.TenantPolicy{Tenant: "globex", Weight: 1, Epoch: 1},
 		})
@@ -643,13 +647,13 @@ func TestImportRejected(t *testing.T) {
 		}
 	}
 	c := newTestCell(t, fixtureLimits())
-	c.must(siteStage(2))
+	c.must(cellStage(2))
 	c.must(&good)
 	c.mustReject(&good, engine.ErrCursor)
-	c.must(siteWipe(1))
+	c.must(cellWipe(1))
 	c.mustReject(&engine.ImportFact{Lane: testLane, Move: siteMove, Begin: next, End: next},
 		engine.ErrLaneFilled)
-	if r := c.must(siteWipe(1000)); r.Left != 0 || c.s.Lane(testLane).Cursor != (engine.Cursor{}) {
+	if r := c.must(cellWipe(1000)); r.Left != 0 || c.s.Lane(testLane).Cursor != (engine.Cursor{}) {
 		t.Errorf("%d records are left", r.Left)
 	}
 }
@@ -710,7 +714,7 @@ func TestModeCost(t *testing.T) {
 					index++
 					epoch++
 					r := s.Apply(index, &engine.Entry{
-						Time: start, Facts: []engine.Fact{siteMode(m, epoch, 0)},
+						Time: start, Facts: []engine.Fact{cellMode(m, epoch, 0)},
 					}).Results[0]
 					if r.Err != nil {
 						b.Fatal(r.Err)
@@ -729,7 +733,7 @@ func TestModeCost(t *testing.T) {
 // filledLane returns a lane with the given number of jobs.
 func filledLane(t testing.TB, limits engine.Limits, jobs int) *engine.State {
 	s := newState(t, limits)
-	p := sitePolicy()
+	p := cellPolicy()
 	p.Starts = tenancy.StartRate{}
 	facts := []engine.Fact{&engine.PolicyFact{Policy: p}}
 	for i := range jobs {
@@ -772,7 +776,7 @@ func BenchmarkMove(b *testing.B) {
 	})
 	for b.Loop() {
 		to := newState(b, limits)
-		to.Apply(1, &engine.Entry{Time: start, Facts: []engine.Fact{siteStage(2)}})
+		to.Apply(1, &engine.Entry{Time: start, Facts: []engine.Fact{cellStage(2)}})
 		var bytes int
 		for index := uint64(2); ; index++ {
 			from := to.Lane(testLane).Cursor
@@ -816,7 +820,7 @@ func goldenMoved(t testing.TB) *engine.State {
 		lane := cell.Lane{
 			Tenant: cell.TenantID(fmt.Sprintf("t%d", i)), Class: cell.ClassInteractive,
 		}
-		p := sitePolicy()
+		p := cellPolicy()
 		p.Tenant = lane.Tenant
 		if m == cell.ModeStaged || m == cell.ModeTombstone {
 			x.must(&engine.StageFact{Lane: lane, Policy: p, Move: siteMove, Epoch: 3})
@@ -865,7 +869,7 @@ func TestMovedGolden(t *testing.T) {
 	}
 	err = restored.Check()
 	if err != nil || restored.Hash() != s.Hash() || string(now) != string(old) {
-		t.Errorf("the old bytes restore to another state: %v", err)
+		t.Errorf("the golden bytes restore to a different state: %v", err)
 	}
 	records := splitSnapshot(old)
 	for kind, n := range map[byte]int{9: 5, 10: 3} {
@@ -895,12 +899,12 @@ func TestTotals(t *testing.T) {
 	})
 	accepted, ended := b.s.Totals()
 	if accepted != 5 || ended != 0 || b.s.Passed() != 5 {
-		t.Errorf("the last number is %d, %d of them passed by, and %d ended",
+		t.Errorf("the last number is %d, with %d skipped and %d finished",
 			accepted, b.s.Passed(), ended)
 	}
 	b.run(b.submit(""))
 	if accepted, ended := b.s.Totals(); accepted != 6 || ended != 1 || b.s.Passed() != 5 {
-		t.Errorf("the last number is %d, %d of them passed by, and %d ended",
+		t.Errorf("the last number is %d, with %d skipped and %d finished",
 			accepted, b.s.Passed(), ended)
 	}
 }

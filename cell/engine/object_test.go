@@ -75,7 +75,8 @@ func (r *moveRun) checkObjects() {
 			r.t.Fatalf("objects of class %d: %v, by the ledger %v", class, got, r.objects[class])
 		}
 		for id, o := range r.objects[class] {
-			if l.Mode == cell.ModeOpen && o.kind == engine.ObjectSchedule && 0 < o.due && o.due <= until {
+			if l.Mode == cell.ModeOpen && o.kind == engine.ObjectSchedule &&
+				0 < o.due && o.due <= until {
 				want[v.home] = append(want[v.home], fmt.Sprint(l.ID.Class, "/", id))
 			}
 		}

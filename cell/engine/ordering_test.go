@@ -230,7 +230,7 @@ func TestImportKeepsThePlacesOfRetriedJobs(t *testing.T) {
 }
 
 func TestRepeatedSubmissionReplacesNothing(t *testing.T) {
-	x := linkSite(t)
+	x := linkCell(t)
 	o := engine.Ordering{Unique: "u", Replace: true}
 	old, newer, repeat := ordered(1, o), ordered(2, o), ordered(3, o)
 	old.Spec.Key, repeat.Spec.Key = "k", "k"
@@ -251,7 +251,7 @@ func TestReplacedJobsSpareTheHistory(t *testing.T) {
 	limits := engine.DefaultLimits()
 	limits.FinishedJobsMax, limits.TieredRetention = 50, true
 	x := newTestCell(t, limits)
-	x.must(&engine.PolicyFact{Policy: sitePolicy()})
+	x.must(&engine.PolicyFact{Policy: cellPolicy()})
 	for range 45 {
 		x.run(x.submit(""))
 	}

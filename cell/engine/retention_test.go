@@ -10,12 +10,12 @@ import (
 	"github.com/fairlead/fairlead/cell/engine"
 )
 
-func tieredSite(t testing.TB, change func(*engine.Limits)) *testCell {
+func tieredCell(t testing.TB, change func(*engine.Limits)) *testCell {
 	limits := engine.DefaultLimits()
 	limits.TieredRetention = true
 	change(&limits)
 	x := newTestCell(t, limits)
-	x.must(&engine.PolicyFact{Policy: sitePolicy()})
+	x.must(&engine.PolicyFact{Policy: cellPolicy()})
 	return x
 }
 
@@ -46,7 +46,7 @@ func (x *testCell) pass(d time.Duration) {
 }
 
 func TestFailedRetention(t *testing.T) {
-	x := tieredSite(t, func(*engine.Limits) {})
+	x := tieredCell(t, func(*engine.Limits) {})
 	success, failure := x.finish(nil, engine.OutcomeSuccess), x.finish(nil, engine.OutcomeFatal)
 	x.pass(5*time.Hour - time.Second)
 	if x.s.Job(success) != nil || x.s.Job(failure) == nil {
@@ -69,7 +69,7 @@ func TestEvictionOrder(t *testing.T) {
 		"by age alone before level 6": {false, 15, 0, 20},
 	} {
 		t.Run(name, func(t *testing.T) {
-			x := tieredSite(t, func(l *engine.Limits) {
+			x := tieredCell(t, func(l *engine.Limits) {
 				l.TieredRetention, l.FinishedJobsMax = c.tiered, 20
 			})
 			for range c.failures {
@@ -92,8 +92,8 @@ func TestEvictionOrder(t *testing.T) {
 // A batch that is never closed pins a bounded part of the backlog, and only until it expires.
 func TestOpenBatchPinsAreBounded(t *testing.T) {
 	const backlog = 40_000
-	x := tieredSite(t, func(l *engine.Limits) { l.FinishedJobsMax, l.TimersPerEntryMax = 2, 3 })
-	policy := sitePolicy()
+	x := tieredCell(t, func(l *engine.Limits) { l.FinishedJobsMax, l.TimersPerEntryMax = 2, 3 })
+	policy := cellPolicy()
 	policy.BacklogBytesMax = backlog
 	x.must(&engine.PolicyFact{Policy: policy})
 	x.must(&engine.BatchFact{Lane: testLane, ID: "b", Retention: 2 * time.Hour})
@@ -112,7 +112,7 @@ func TestOpenBatchPinsAreBounded(t *testing.T) {
 // Results arrive without admission control, so one tenant's dependencies must not fill the cell.
 func TestPinsLeaveCapacityForOthers(t *testing.T) {
 	const capacity = 60_000
-	x := tieredSite(t, func(l *engine.Limits) { l.FinishedJobsMax, l.LiveBytesMax = 1, capacity })
+	x := tieredCell(t, func(l *engine.Limits) { l.FinishedJobsMax, l.LiveBytesMax = 1, capacity })
 	x.must(&engine.BatchFact{Lane: testLane, ID: "b", Retention: time.Hour})
 	for n := range 30 {
 		x.must(linked(n, &engine.Links{Batch: "b"}))
@@ -138,7 +138,8 @@ func TestPinsUnderRandomLinks(t *testing.T) {
 	t.Parallel()
 	pinned := false
 	for seed := range linkSeeds() {
-		r := newLinkRun(t, 4*seed+seed%2, map[string]int{}) // the seeds that keep 1 or 4 finished jobs
+		// The seeds that keep 1 or 4 finished jobs.
+		r := newLinkRun(t, 4*seed+seed%2, map[string]int{})
 		r.limits.TieredRetention, r.random = true, rand.New(rand.NewPCG(seed, 2))
 		r.step(&engine.LimitsFact{Limits: r.limits})
 		for range 120 {
@@ -186,13 +187,13 @@ func (r *linkRun) neededJobs() map[cell.JobID]cell.JobID {
 }
 
 func TestGoldenPinnedSnapshot(t *testing.T) {
-	x := tieredSite(t, func(l *engine.Limits) { l.FinishedJobsMax, l.CrashesMax = 1, 3 })
+	x := tieredCell(t, func(l *engine.Limits) { l.FinishedJobsMax, l.CrashesMax = 1, 3 })
 	x.must(&engine.BatchFact{Lane: testLane, ID: "b", Retention: time.Hour})
 	member := x.finish(&engine.Links{Batch: "b"}, engine.OutcomeFatal)
 	x.finish(nil, engine.OutcomeFatal)
 	old := golden(t, "snapshot-pinned", snapshotOf(t, x.s))
 	s, err := engine.Restore(engine.DefaultLimits(), bytes.NewReader(old))
 	if err != nil || s.Hash() != x.s.Hash() || !s.Job(member).Pinned() {
-		t.Errorf("the stored snapshot restores another state: %v", err)
+		t.Errorf("the stored snapshot restores a different state: %v", err)
 	}
 }

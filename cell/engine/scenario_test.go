@@ -48,7 +48,7 @@ func (x *fixture) mustReject(f engine.Fact, target error) engine.Result {
 func (x *fixture) same(before [32]byte) {
 	x.t.Helper()
 	after := x.s.Hash()
-	x.s.Apply(x.index-1, &engine.Entry{}) // back to the index of before, to compare
+	x.s.Apply(x.index-1, &engine.Entry{}) // restore the previous index for the comparison
 	defer x.s.Apply(x.index, &engine.Entry{})
 	if x.s.Hash() != before {
 		x.t.Fatalf("the state changed: %x %x", before, after)
@@ -441,7 +441,7 @@ func TestDropped(t *testing.T) {
 	run(501, 20_000) // above the limit, so the job finishes without its result
 	x.want(engine.Succeeded)
 	if !x.s.Job(x.id).Dropped {
-		t.Error("a result larger than the bound is kept")
+		t.Error("a result larger than the limit was retained")
 	}
 }
 
@@ -461,7 +461,7 @@ func TestCellLimitOnFinishedJobs(t *testing.T) {
 		o := x.outcome(engine.OutcomeSuccess)
 		o.Result.Data = make([]byte, 5000)
 		x.must(o)
-		x.pass(x.now + 101*second) // the keys have a bound of their own
+		x.pass(x.now + 101*second) // keys have their own limit
 	}
 	for i := range 3 {
 		run(i, "globex")
@@ -510,7 +510,7 @@ func TestBacklogLimits(t *testing.T) {
 	x.number(500)
 	x.limited(x.submission(), "backlog_jobs_max", cell.ScopeLane, 501, 500)
 	other := x.submission()
-	other.Class = cell.ClassInteractive // the bound is each lane's
+	other.Class = cell.ClassInteractive // the limit is per lane
 	x.must(other)
 	x.number(501)
 	other = x.submission()
@@ -616,13 +616,14 @@ func TestRetryWithoutItsKey(t *testing.T) {
 			x.must(f)
 		})
 		if x.want(engine.Ready).Spec.Key != "" {
-			t.Error("two live jobs have one key")
+			t.Error("two unfinished jobs share a key")
 		}
 		if r := x.do(x.submission()); !r.Duplicate || r.JobID != other {
 			t.Errorf("the idempotency key maps to %v, want the other job", r.JobID)
 		}
 		x.must(x.lease())
-		x.must(x.outcome(engine.OutcomeSuccess)) // the first job must not release the second job's key
+		// The first job must not release the second job's key.
+		x.must(x.outcome(engine.OutcomeSuccess))
 		x.pass(x.now + 3600*second)
 		if r := x.do(x.submission()); !r.Duplicate || r.JobID != other {
 			t.Errorf("after the first job is removed, the idempotency key maps to %v", r.JobID)

@@ -15,7 +15,8 @@ func eachLeaf(t reflect.Type, path []int, visit func(name string, set func(*Spec
 			continue
 		}
 		visit(f.Name, func(sp *Spec) {
-			switch v := reflect.ValueOf(sp).Elem().FieldByIndex(path); v.Kind() { //nolint:exhaustive // others panic
+			//nolint:exhaustive // others panic
+			switch v := reflect.ValueOf(sp).Elem().FieldByIndex(path); v.Kind() {
 			case reflect.Bool:
 				v.SetBool(true)
 			case reflect.String:
@@ -55,6 +56,6 @@ func TestShapesAreSharedAndEditedAlone(t *testing.T) {
 	}
 	a.edit().Priority = 5
 	if b.Priority != 0 || all.keep(&Spec{Operation: "op"}).Priority != 0 {
-		t.Error("an edit reached another job")
+		t.Error("an edit changed another job")
 	}
 }

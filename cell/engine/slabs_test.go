@@ -32,7 +32,8 @@ func (b *backlog) submission(n uint64) *engine.SubmitFact {
 	}
 	payload := engine.Payload{Kind: engine.PayloadData, Data: bytes.Repeat([]byte{byte(n)}, size)}
 	f := &engine.SubmitFact{
-		ID: largeStateJobID(n), Tenant: largeStateTenant(n / 300 % 2), Class: cell.ClassBatch, Packed: n%5 != 0,
+		ID: largeStateJobID(n), Tenant: largeStateTenant(n / 300 % 2),
+		Class: cell.ClassBatch, Packed: n%5 != 0,
 		BodyHash: [16]byte{byte(n)},
 		Spec: engine.Spec{
 			Operation: cell.Operation(fmt.Sprint("op-", n%3)), Retention: time.Minute,
@@ -131,7 +132,8 @@ func (b *backlog) compare() {
 // round continues from the previous round's restored state.
 func TestSlabsDoNotChangeBehavior(t *testing.T) {
 	b := &backlog{
-		t: t, d: rand.New(rand.NewPCG(1, 2)), with: newLargeState(t, 0).s, without: newLargeState(t, 0).s,
+		t: t, d: rand.New(rand.NewPCG(1, 2)),
+		with: newLargeState(t, 0).s, without: newLargeState(t, 0).s,
 	}
 	b.without.ShelveNone()
 	restoredShelved := 0
@@ -157,7 +159,7 @@ func TestSlabsDoNotChangeBehavior(t *testing.T) {
 		}
 		err = errors.Join(marked.Check(), inspection.Err())
 		if err != nil || marked.Hash() != want {
-			t.Fatalf("round %d: the snapshot is not of its mark, or: %v", round, err)
+			t.Fatalf("round %d: the snapshot differs from the state at its mark: %v", round, err)
 		}
 		b.compare()
 		b.with, err = engine.Restore(engine.DefaultLimits(), bytes.NewReader(snapshotOf(t, b.with)))
@@ -202,12 +204,12 @@ func TestTheCollectorDoesNotWalkABacklog(t *testing.T) {
 func TestMigrationKeepsABacklogInSlabs(t *testing.T) {
 	const jobs = 600
 	a, b := newTestCell(t, engine.DefaultLimits()), newTestCell(t, engine.DefaultLimits())
-	a.must(&engine.PolicyFact{Policy: sitePolicy()})
+	a.must(&engine.PolicyFact{Policy: cellPolicy()})
 	var ids []cell.JobID
 	for i := range jobs {
 		ids = append(ids, a.submit(fmt.Sprint("key-", i)))
 	}
-	b.must(siteStage(2))
+	b.must(cellStage(2))
 	a.must(&engine.TrackFact{Lane: testLane, Move: siteMove})
 	b.s.AdvanceDigest(testLane, 1) // complete before the first import
 	a.s.AdvanceDigest(testLane, jobs/2)

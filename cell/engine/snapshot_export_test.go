@@ -37,7 +37,8 @@ func checkSnapshotExport(t fatalf, snapshot []byte) {
 				return nil
 			}))
 			if err != nil || !bytes.Equal(got, want) || chunks[0].Begin != from {
-				t.Fatalf("the export of %v from %v has %d bytes that differ from the state's %d: %v",
+				t.Fatalf("the export of %v from %v has %d bytes "+
+					"that differ from the state's %d: %v",
 					l.ID, from, len(got), len(want), err)
 			}
 			if sum := chunks[len(chunks)-1].Digest; !bytes.Equal(sum, digest.Sum[:]) {

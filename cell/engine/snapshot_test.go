@@ -28,8 +28,8 @@ func largeStateJobID(i uint64) (id cell.JobID) {
 	return id
 }
 
-// newLargeState creates n jobs of four tenants. Of every ten, one is finished, one running, one delayed
-// for a second, and one expires in a second.
+// newLargeState creates n jobs of four tenants. Of every ten, one is finished, one running, one
+// delayed for a second, and one expires in a second.
 func newLargeState(t testing.TB, n uint64) *largeState {
 	t.Helper()
 	s, err := engine.New(engine.DefaultLimits())
@@ -64,7 +64,8 @@ func largeStateTenant(i uint64) cell.TenantID {
 
 func (c *largeState) submission(i uint64) *engine.SubmitFact {
 	f := &engine.SubmitFact{
-		ID: largeStateJobID(i), Tenant: largeStateTenant(i), Class: cell.ClassBatch, Spec: engine.Spec{
+		ID: largeStateJobID(i), Tenant: largeStateTenant(i), Class: cell.ClassBatch,
+		Spec: engine.Spec{
 			Operation: "op", Key: "key-" + largeStateJobID(i).String(), Content: engine.Parts{
 				Payload: engine.Payload{Kind: engine.PayloadJSON, Data: []byte(`{"invoice":4711}`)},
 			}.Pack(),

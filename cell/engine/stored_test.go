@@ -100,7 +100,7 @@ func TestStubIsEquivalentToItsContent(t *testing.T) {
 				t.Errorf("%s: the stub %q does not describe its content", name, stub)
 			}
 			if !bytes.Equal(disk.fill(stub.Expand()), want) {
-				t.Errorf("%s: the stub expands to another content", name)
+				t.Errorf("%s: the stub expands to different content", name)
 			}
 			if got, ok := stub.Within(e.Logged); ok != packed || ok && !bytes.Equal(got, want) {
 				t.Errorf("%s, packed %v: Within returned %d bytes and %v",

@@ -74,7 +74,7 @@ func TestBudgetHoldsThroughLeaders(t *testing.T) {
 			hash := w.state.Hash()
 			w.restart()
 			if w.state.Hash() != hash {
-				t.Fatalf("seed %d: the snapshot has another state", seed)
+				t.Fatalf("seed %d: the restored state differs", seed)
 			}
 		}
 		w.runFor(2 * time.Minute)

@@ -314,7 +314,7 @@ func TestKeysOfASteadyTenant(t *testing.T) {
 			c.do(&Call{Bulk: end})
 		}
 		if (refused == 0) != all {
-			t.Errorf("at %d jobs a second %d are refused, and %d keys are kept",
+			t.Errorf("at %d jobs per second, %d were rejected and %d keys retained",
 				rate, refused, c.state.Keys())
 		}
 	}
@@ -380,7 +380,7 @@ func TestFloorOfNewcomers(t *testing.T) {
 			rt.Errorf("a newcomer gets %d where %d are free: want %d", got, free, want)
 		}
 		if free >= one && got == 0 {
-			rt.Errorf("a newcomer gets nothing where %d are free", free)
+			rt.Errorf("a new tenant gets no capacity although %d are free", free)
 		}
 	})
 }

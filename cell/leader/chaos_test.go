@@ -38,8 +38,8 @@ func TestNothingLost(t *testing.T) {
 	t.Log(seen)
 }
 
-// TestLostResponsesExpireNoLease is TestNothingLost with healthy workers, so no lease may expire. The
-// leases of a lost response must be redelivered or released, across any change of leader.
+// TestLostResponsesExpireNoLease is TestNothingLost with healthy workers, so no lease may expire.
+// The leases of a lost response must be redelivered or released, across any change of leader.
 func TestLostResponsesExpireNoLease(t *testing.T) {
 	for seed := range *simulations {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) { chaos(t, seed, true) })
@@ -352,14 +352,14 @@ func (c *chaosRun) settle() {
 	}
 	for _, p := range w.order {
 		if !p.answered {
-			w.tb.Fatalf("the submission of %s was never answered", p.name)
+			w.tb.Fatalf("the submission of %s got no response", p.name)
 		}
 		if p.result.Err != nil || p.result.JobID != p.id {
 			continue // rejected, or a duplicate of another job
 		}
 		j := w.state.Job(p.id)
 		if j == nil && (w.state.Limits().FinishedJobsMax < 1000 || w.replaced[p.id]) {
-			continue // forgotten since it ended
+			continue // evicted after it finished
 		}
 		if j == nil {
 			w.tb.Fatalf("%s was accepted, and is gone", p.name)

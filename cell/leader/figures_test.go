@@ -230,7 +230,7 @@ func TestUnderDeclaring(t *testing.T) {
 			}
 			share := used["liar"].Seconds() / (used["liar"] + used["honest"]).Seconds()
 			if share > 0.51 {
-				t.Errorf("the liar got %.1f %% of the time", 100*share)
+				t.Errorf("the tenant that under-declares got %.1f %% of the time", 100*share)
 			} else {
 				t.Logf("the liar got %.2f %%", 100*share)
 			}

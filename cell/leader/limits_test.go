@@ -21,14 +21,16 @@ const largeDisk = 100 << 30
 func TestOneTenantCannotFillTheCell(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		explicit := rapid.SampledFrom([]int64{0, 0, 512 << 10}).Draw(t, "backlog-bytes-max")
-		c := newSizedCell(t, 1<<20, largeDisk, func(c *Config) { c.Capacity.LiveBytesMax = explicit })
+		c := newSizedCell(t, 1<<20, largeDisk,
+			func(c *Config) { c.Capacity.LiveBytesMax = explicit })
 		size := rapid.SampledFrom([]int{0, 120, 1000, 8 << 10})
 		for step := range testenv.Size(3, 8) {
 			switch action := rapid.IntRange(0, 5).Draw(t, "action"); {
 			case step == 0 || action == 5:
 				c.flood(sizedJob{
 					payload: size.Draw(t, "payload"), ownKey: rapid.Bool().Draw(t, "key"),
-					webhook: rapid.Bool().Draw(t, "webhook"), interactive: rapid.Bool().Draw(t, "class"),
+					webhook:     rapid.Bool().Draw(t, "webhook"),
+					interactive: rapid.Bool().Draw(t, "class"),
 				})
 			case action == 4:
 				c.work(smallResult)
@@ -40,7 +42,8 @@ func TestOneTenantCannotFillTheCell(t *testing.T) {
 			}
 			c.wait(2 * time.Minute)
 			c.mustSubmit(1, sizedJob{tenant: 1 + step, payload: 200, ownKey: true})
-			if used, most := c.state.Footprint().Resident(), c.state.Limits().MemoryBytesMax; used > most {
+			used, most := c.state.Footprint().Resident(), c.state.Limits().MemoryBytesMax
+			if used > most {
 				t.Fatalf("the state takes %d bytes of %d", used, most)
 			}
 		}
@@ -60,7 +63,8 @@ func TestFootprintMatchesHeap(t *testing.T) {
 			compare := func(stage string) {
 				c.wait(2 * time.Minute)
 				heap, counted := testenv.LiveHeap()-base, c.state.Footprint().Resident()
-				t.Logf("%s: %d bytes per job are counted, and %d used", stage, counted/jobs, heap/jobs)
+				t.Logf("%s: %d bytes per job are counted, and %d used",
+					stage, counted/jobs, heap/jobs)
 				if counted < heap*3/4 || counted > heap*5/4 {
 					t.Errorf("%s: the count is off by more than 25%%", stage)
 				}
@@ -146,7 +150,8 @@ func TestFailedJobsUseTheDisk(t *testing.T) {
 	}
 	c.lead.SetDiskSize(largeDisk)
 	if more := fail() - lost; more != 0 || c.state.Count(engine.Failed) != 600 {
-		t.Errorf("a large disk lost %d payloads, and has %d jobs", more, c.state.Count(engine.Failed))
+		t.Errorf("a large disk lost %d payloads, and has %d jobs",
+			more, c.state.Count(engine.Failed))
 	}
 	c.must(c.state.Check())
 }
@@ -231,7 +236,8 @@ func TestAllowancesWaitForLevel7(t *testing.T) {
 		c.lead.RaiseLevel(cell.Level7)
 		more := c.flood(job)
 		if grows && more < 15*before || !grows && more != 0 {
-			t.Errorf("backlog-bytes-max %d: %d jobs fit, and %d more at level 7", explicit, before, more)
+			t.Errorf("backlog-bytes-max %d: %d jobs fit, and %d more at level 7",
+				explicit, before, more)
 		}
 		c.must(c.state.Check())
 	}

@@ -31,7 +31,7 @@ func (w *simulation) failOver() {
 	hash := w.state.Hash()
 	w.restart()
 	if w.state.Hash() != hash {
-		w.tb.Fatal("the snapshot has another state")
+		w.tb.Fatal("the restored state differs")
 	}
 }
 

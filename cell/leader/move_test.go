@@ -129,7 +129,7 @@ func TestFencedLaneAcceptsNothing(t *testing.T) {
 		}
 	}
 	if r := m.report(le, Epochs{}, false); len(r.Cancels)+len(r.Elsewhere) > 0 {
-		t.Errorf("an extension is answered by %+v and %+v", r.Cancels, r.Elsewhere)
+		t.Errorf("an extension returned %+v and %+v", r.Cancels, r.Elsewhere)
 	}
 	// No worker is granted that lane's waiting jobs.
 	m.worker("other", 4, 0).start()
@@ -220,7 +220,7 @@ func TestLeaseLeaves(t *testing.T) {
 	for range 3 {
 		m.runFor(8 * time.Second)
 		if r := m.report(le, Epochs{}, false); len(r.Cancels) > 0 || len(r.Elsewhere) != 1 {
-			t.Fatalf("an extension is answered by %+v and %+v", r.Cancels, r.Elsewhere)
+			t.Fatalf("an extension returned %+v and %+v", r.Cancels, r.Elsewhere)
 		}
 	}
 	if used() != 1 {
@@ -376,7 +376,7 @@ func TestJobFinishedInAnotherCell(t *testing.T) {
 	n.mode(cell.ModeFenced)
 	n.copyTo(m, at)
 	if r := m.report(le, Epochs{}, false); len(r.Cancels) != 0 || len(r.Elsewhere) != 1 {
-		t.Errorf("an extension is answered by %+v and %+v", r.Cancels, r.Elsewhere)
+		t.Errorf("an extension returned %+v and %+v", r.Cancels, r.Elsewhere)
 	}
 	m.epoch = 200
 	m.mode(cell.ModeOpen)

@@ -139,7 +139,7 @@ func TestARepeatedReportWaitsForItsGrant(t *testing.T) {
 		w.call(&Call{Report: r}, func() {
 			answers++
 			if len(r.Leases) != 1 || r.Leases[0].Token.Attempt != 1 {
-				t.Errorf("answer %d has the leases %+v", answers, r.Leases)
+				t.Errorf("response %d has the leases %+v", answers, r.Leases)
 			}
 		})
 		if !w.lead.InFlight() {
@@ -149,7 +149,7 @@ func TestARepeatedReportWaitsForItsGrant(t *testing.T) {
 	}
 	w.runFor(time.Millisecond)
 	if answers != 0 {
-		t.Errorf("%d answers before the grant is committed", answers)
+		t.Errorf("%d responses before the grant was committed", answers)
 	}
 	w.runFor(3 * time.Second)
 	if answers != 2 {

@@ -40,7 +40,7 @@ func TestIncidentIgnoresWorkersOfOtherOperations(t *testing.T) {
 			}
 			quiet, flood, mailer := streamOf(victim), streamOf(culprit), streamOf("mailer")
 			mailer.spec.Operation = "mail"
-			x.sendJobs(flood, 8, x.usual) // its operation passes for a short one
+			x.sendJobs(flood, 8, x.usual) // its operation is classified as short
 			x.pass(5 * time.Second)
 			x.sendJobs(flood, 100, 2*time.Minute)
 			x.pass(2 * time.Second)
@@ -97,7 +97,7 @@ func TestIncidentFiguresAddUp(t *testing.T) {
 	x.streams[0].spec.Operation = "new"
 	x.pass(20 * time.Second)
 	k.drain()
-	x.pass(7 * time.Minute) // longer than the window of a lane's own figures
+	x.pass(7 * time.Minute) // longer than the window of a lane's statistics
 	check(false)
 	k = x.worker("second", 50, 0)
 	k.offer = []cell.Operation{"new"}

@@ -118,7 +118,7 @@ func TestReadsWithAllFeatures(t *testing.T) {
 				ops: []cell.Operation{"op", "op", "pdf"},
 			}
 			w.organization(tenancy.OrganizationPolicy{Organization: "holding", Weight: 1000})
-			for _, name := range twinTenants() {
+			for _, name := range pairTenants() {
 				w.tenant(c.policy(name))
 			}
 			w.shareNamed([]string{"1", "2", "1/s"}[seed%3])

@@ -49,7 +49,7 @@ type simulation struct {
 	pushed   uint64
 	wakeAt   cell.Instant
 	plans    map[cell.JobID]*plan
-	order    []*plan // by acceptance, refused ones included
+	order    []*plan // in submission order, including rejected jobs
 	names    map[string]*plan
 	named    map[cell.TenantID]int
 	workers  []*worker
@@ -81,7 +81,7 @@ type plan struct {
 	// throttle, if set, returns the Retry-After with which its destination answers now, or 0.
 	throttle func() time.Duration
 	at       cell.Instant
-	result   engine.Result // of its submission
+	result   engine.Result // submission time
 	answered bool
 	started  cell.Instant // when it first ran
 	done     int          // accepted success reports
@@ -124,7 +124,9 @@ func (q eventQueue) Less(i, j int) bool {
 func (q eventQueue) Swap(i, j int) { q[i], q[j] = q[j], q[i] }
 
 // Push implements heap.Interface.
-func (q *eventQueue) Push(x any) { *q = append(*q, x.(event)) } //nolint:errcheck // only events are pushed
+func (q *eventQueue) Push(x any) {
+	*q = append(*q, x.(event)) //nolint:errcheck // only events are pushed
+}
 
 // Pop implements heap.Interface.
 func (q *eventQueue) Pop() any {

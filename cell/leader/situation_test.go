@@ -12,7 +12,7 @@ import (
 
 func (x *incident) situation() measure.Situation { return x.lead.Measures(x.now).Situation() }
 
-func (x *incident) wantGoingOn(want cause.Diagnosis) {
+func (x *incident) wantOngoing(want cause.Diagnosis) {
 	x.t.Helper()
 	all := x.situation().Incidents
 	if len(all) == 0 {
@@ -32,9 +32,9 @@ func TestAKilledWorkerIsAFaultBeforeItsLeasesEnd(t *testing.T) {
 	}
 	x.pass(20 * time.Second)
 	if int64(len(x.lead.leases.heap)) < x.lead.slots/2 {
-		t.Fatal("the leases have ended already")
+		t.Fatal("the leases have already expired")
 	}
-	x.wantGoingOn(cause.Diagnosis{Cause: cause.Fault})
+	x.wantOngoing(cause.Diagnosis{Cause: cause.Fault})
 }
 
 func TestUnknownOperationOfOneTenantIsSelfInflicted(t *testing.T) {
@@ -47,7 +47,7 @@ func TestUnknownOperationOfOneTenantIsSelfInflicted(t *testing.T) {
 	}
 	x.streams[1].spec.Operation = "new"
 	x.pass(time.Minute)
-	x.wantGoingOn(cause.Diagnosis{Cause: cause.NoWorker})
+	x.wantOngoing(cause.Diagnosis{Cause: cause.NoWorker})
 }
 
 func TestANeighbourOfTheOtherClassIsNamedUntilItIsOver(t *testing.T) {
@@ -55,7 +55,7 @@ func TestANeighbourOfTheOtherClassIsNamedUntilItIsOver(t *testing.T) {
 	for _, s := range x.streams {
 		s.slots *= 0.35 / x.load // within either class's own part
 	}
-	x.usual = 3 * time.Second // too long for the slots that are kept
+	x.usual = 3 * time.Second // too long for the headroom slots
 	x.pass(5 * time.Minute)
 	other := cell.Classes()[1-x.lane.Class.Index()]
 	for range int(x.slots) {
@@ -63,7 +63,7 @@ func TestANeighbourOfTheOtherClassIsNamedUntilItIsOver(t *testing.T) {
 	}
 	x.pass(3 * time.Minute)
 	want := cause.Diagnosis{Cause: cause.Neighbour, Neighbour: culprit}
-	x.wantGoingOn(want)
+	x.wantOngoing(want)
 	x.pass(9 * time.Minute) // the jobs that were kept from the headroom run after the others
 	all := x.situation().Incidents
 	if last := all[len(all)-1]; !last.Over || last.Diagnosis != want || last.Onset >= last.From {
@@ -86,7 +86,7 @@ func (x *incident) outage() {
 func TestFloodIsNotReportedAsAffected(t *testing.T) {
 	const flood = 4000
 	for name, upset := range map[string]func(*incident){
-		"of an outage": (*incident).outage, "of a restart": (*incident).restart,
+		"outage": (*incident).outage, "restart": (*incident).restart,
 	} {
 		x := newIncident(t, 1)
 		x.sendJobs(&stream{policy: tenancy.TenantPolicy{Tenant: culprit}}, flood, x.usual)

@@ -22,7 +22,7 @@ func TestLoggedWaits(t *testing.T) {
 			"4", "submit A\nrun 2s\nrestart after=3s\nrun 1s\nworker w",
 			cell.WaitParts{cell.WaitUnknown: 5 * s, cell.WaitNoWorker: s},
 		},
-		"a delay is no wait": {
+		"a delay does not count as waiting": {
 			"4", "submit A delay=2s\nrun 3s\nworker w", cell.WaitParts{cell.WaitNoWorker: s},
 		},
 		"a delay ends without a leader": {

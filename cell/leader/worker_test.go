@@ -23,17 +23,17 @@ type worker struct {
 	duration time.Duration
 	every    time.Duration // between extensions; 0 for a third of the duration
 	wait     time.Duration // poll timeout
-	loseCall float64       // how likely an answer is to get lost
+	loseCall float64       // probability of losing a response
 	noPolls  bool          // after the first poll, asks for jobs only in reports
 	deaf     bool          // keeps running without extending leases
 	prompt   bool          // stops cancelled jobs instead of finishing them
-	polite   bool          // when it drains it waits for its last poll, rather than giving it up
+	polite   bool          // on drain, waits for its last poll instead of cancelling it
 	insists  bool          // polls every ten seconds even without free slots
 
 	alive, draining bool
 	seq, reportSeq  int64
 	reportSeen      int64
-	held            []*attempt // in the order of their coming
+	held            []*attempt // in arrival order
 	running         int
 	poll            *Call
 	report          *Report // unanswered
@@ -55,7 +55,7 @@ type attempt struct {
 
 func (w *simulation) worker(name string, slots, prefetch int) *worker {
 	if w.side > 0 {
-		name += "-there" // sessions are one worker's in all cells
+		name += "-there" // a worker uses one session in all cells
 	}
 	k := &worker{
 		w: w, id: SessionID{Name: name}, offer: []cell.Operation{"op"},

@@ -126,7 +126,7 @@ func TestFaults(t *testing.T) {
 			}
 			for _, e := range faults.Unwrap() {
 				if f, ok := errors.AsType[*Fault](e); !ok || f.Problem == "" {
-					t.Errorf("%v has no problem", e)
+					t.Errorf("%v passed validation", e)
 				}
 			}
 		})

@@ -54,15 +54,15 @@ func calendar(tb testing.TB, expression, zone string) Calendar {
 
 func TestFireTimes(t *testing.T) {
 	for name, c := range map[string]struct{ cron, zone, after, want string }{
-		"a time that spring leaves out": {
+		"a time skipped by daylight saving": {
 			"30 2 * * *", "Europe/Berlin", "2027-03-27 12:00 +0100",
 			"03-28 03:00 +0200, 03-29 02:30 +0200",
 		},
-		"several that it leaves out fire once": {
+		"several skipped times fire once": {
 			"*/20 2,3 * * *", "Europe/Berlin", "2027-03-27 12:00 +0100",
 			"03-28 03:00 +0200, 03-28 03:20 +0200",
 		},
-		"a time that autumn repeats": {
+		"a time repeated by daylight saving": {
 			"30 2 * * *", "Europe/Berlin", "2027-10-30 12:00 +0200",
 			"10-31 02:30 +0200, 11-01 02:30 +0100",
 		},

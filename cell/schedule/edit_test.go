@@ -22,7 +22,11 @@ func TestARunThatWaitsForItsSpreadSurvives(t *testing.T) {
 		fired   []int
 	}{
 		"a brief pause": {
-			func(s *scheduleRunner) { s.Pause(); s.runUntil(13); s.Resume(s.now) }, 0, []int{10, 20, 30},
+			func(s *scheduleRunner) {
+				s.Pause()
+				s.runUntil(13)
+				s.Resume(s.now)
+			}, 0, []int{10, 20, 30},
 		},
 		"a long pause": {
 			func(s *scheduleRunner) { s.Pause(); s.runUntil(26); s.Resume(s.now) }, 2, []int{30},
@@ -32,7 +36,9 @@ func TestARunThatWaitsForItsSpreadSurvives(t *testing.T) {
 			[]int{10, 20, 30},
 		},
 		"other times": {
-			func(s *scheduleRunner) { s.retime(calendar(t, "11,31 * * * *", "UTC")) }, 0, []int{10, 31},
+			func(s *scheduleRunner) {
+				s.retime(calendar(t, "11,31 * * * *", "UTC"))
+			}, 0, []int{10, 31},
 		},
 		"other times while paused": {func(s *scheduleRunner) {
 			s.Pause()

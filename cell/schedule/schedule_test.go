@@ -156,7 +156,7 @@ func TestBackfillFillsTheGaps(t *testing.T) {
 		t.Errorf("a second backfill: %v", err)
 	}
 	s.runUntil(79)
-	s.want(t, 0, 0, 10, 20, 50, -10, 0, 60, 30, 70, 40) // its jobs make no fire time be skipped
+	s.want(t, 0, 0, 10, 20, 50, -10, 0, 60, 30, 70, 40) // its jobs cause no skipped fire times
 	if b, _ := s.PlanBackfill(s.now, minute(-10), 0, false, 9); b.Total != 0 || len(s.Fired) != 1 {
 		t.Errorf("%d are left, in %v", b.Total, s.Fired)
 	}

@@ -52,29 +52,29 @@ policy:
 		},
 		"too short": {func(run *sim.Run) { find(run, "d").End-- }, "of 10ms"},
 		"for less":  {func(run *sim.Run) { find(run, "d").Charged-- }, "was charged"},
-		"another's slot": {
+		"wrong slot": {
 			func(run *sim.Run) { r := find(run, "b"); move(r, time.Hour, 0) }, "does not offer",
 		},
-		"another's group": {
+		"wrong group": {
 			func(run *sim.Run) { run.Rules.HandOf["b"] = 1<<4 | 1 },
 			`of b, whose groups are "1 and 5"`,
 		},
 		"no slot": {func(run *sim.Run) { find(run, "d").Slot = 3 }, "on slot 3, of 3"},
-		"one slot for two": {
+		"two jobs in one slot": {
 			func(run *sim.Run) { run.Records[0].Slot, run.Records[2].Slot = 2, 2 },
 			"slot 2 runs job",
 		},
 		"more than slots": {func(run *sim.Run) { run.Slots = 1 }, "jobs run on 1 slots"},
-		"more of a key": {
+		"over a key limit": {
 			func(run *sim.Run) { move(&run.Records[5], -10*ms, 2) }, "hold the key db",
 		},
-		"more of a class": {
+		"over a class limit": {
 			func(run *sim.Run) { run.Rules.ClassMax[1] = 1 }, "batch jobs run, of at most 1",
 		},
-		"more of a tenant": {
+		"over a tenant limit": {
 			func(run *sim.Run) { run.Rules.RunningMaxOf["b"] = 1 }, "jobs of b run, of at most 1",
 		},
-		"more of any tenant": {
+		"over the default tenant limit": {
 			func(run *sim.Run) { run.Rules.RunningMax = 1; delete(run.Rules.RunningMaxOf, "b") },
 			"jobs of b run, of at most 1",
 		},

@@ -51,7 +51,8 @@ func TestSimulatorEqualsCell(t *testing.T) {
 			r := &run.Records[i]
 			at, granted := want.at[i]
 			if granted != (r.State == sim.StateCompleted) || granted && at != r.Start {
-				t.Fatalf("job %d of %s is %v and starts at %v in the simulator; in the cell at %v, %v\nin the simulator:%s\nin the cell:%s",
+				t.Fatalf("job %d of %s is %v and starts at %v in the simulator; in the cell at %v, %v\n"+
+					"in the simulator:%s\nin the cell:%s",
 					i, r.Job.Tenant, r.State, r.Start, at, granted,
 					listed(s, dispatched(run), func(i int) time.Duration {
 						return run.Records[i].Start
@@ -172,7 +173,7 @@ func newCell(t *rapid.T, s *sim.Scenario) *leaderCell {
 		}
 		c.sessions = append(c.sessions, k)
 	}
-	c.ask() // the workers are there before the first job: the order in a round is that of the coming
+	c.ask() // workers connect before the first job, since a round follows arrival order
 	c.rest()
 	return c
 }

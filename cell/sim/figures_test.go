@@ -111,7 +111,8 @@ func TestQuietIsProtected(t *testing.T) {
 	}
 	s.Policy = &p
 	run = simulate(t, s, "fairlead")
-	if finished, used := last(cohortValues(run, "bulk", end)), utilisation(run); finished != 26_000*ms || used != 9981 {
+	finished, used = last(cohortValues(run, "bulk", end)), utilisation(run)
+	if finished != 26_000*ms || used != 9981 {
 		t.Errorf("with lend_after 0 the bulk finishes at %v, utilisation %d", finished, used)
 	}
 }
@@ -148,7 +149,8 @@ func TestQuietAndBulk(t *testing.T) {
 			finished := last(cohortValues(run, "bulk", end))
 			used := utilisation(run)
 			if p95 != c.p95 || most != c.most || finished != c.finished || used != c.used {
-				t.Errorf("quiet p95 %v, max %v, bulk finished %v, utilisation %d; want %v, %v, %v, %d",
+				t.Errorf("quiet p95 %v, max %v, bulk finished %v, utilisation %d; "+
+					"want %v, %v, %v, %d",
 					p95, most, finished, used, c.p95, c.most, c.finished, c.used)
 			}
 		})

@@ -411,7 +411,8 @@ func TestBuiltins(t *testing.T) {
 func TestSimulateRejects(t *testing.T) {
 	fine := func() *sim.Scenario {
 		return load(t,
-			"workers: [{slots: 1}]\ncohorts: [{name: a, arrivals: {at: 0s, jobs: 2}, service: 1ms}]\n")
+			"workers: [{slots: 1}]\n"+
+				"cohorts: [{name: a, arrivals: {at: 0s, jobs: 2}, service: 1ms}]\n")
 	}
 	fifo, err := sim.PolicyNamed("fifo")
 	if err != nil {
@@ -448,7 +449,8 @@ func TestSimulateRejects(t *testing.T) {
 	}
 	done := 0
 	s := load(t,
-		"workers: [{slots: 9}]\ncohorts: [{name: a, arrivals: {at: 0s, jobs: 10000}, service: 1ms}]\n")
+		"workers: [{slots: 9}]\n"+
+			"cohorts: [{name: a, arrivals: {at: 0s, jobs: 10000}, service: 1ms}]\n")
 	if _, err := sim.Simulate(s, fifo, func(n, all int) {
 		if n <= done || all != 10_000 {
 			t.Errorf("%d of %d after %d", n, all, done)
@@ -461,7 +463,8 @@ func TestSimulateRejects(t *testing.T) {
 
 // A policy whose tenant differs from the jobs' only in letter case is reported.
 func TestPolicyForUnknownTenant(t *testing.T) {
-	s := load(t, "workers: [{slots: 1}]\ncohorts: [{name: acme, arrivals: {at: 0s}, service: 1ms}]\n"+
+	s := load(t, "workers: [{slots: 1}]\n"+
+		"cohorts: [{name: acme, arrivals: {at: 0s}, service: 1ms}]\n"+
 		"policy: {tenants: [{id: Acme, weight: 2}, {id: globex}]}\n")
 	for policy, want := range map[string]int{sim.PolicyFairlead: 1, sim.PolicyFIFO: 0} {
 		p, err := sim.PolicyNamed(policy)

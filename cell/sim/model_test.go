@@ -198,7 +198,7 @@ func TestRandomScenarios(t *testing.T) {
 			}
 			again, err := sim.Simulate(s, p, nil)
 			if err != nil || !reflect.DeepEqual(run, again) {
-				t.Fatalf("%s: another run of the same differs: %v", name, err)
+				t.Fatalf("%s: a second run differs: %v", name, err)
 			}
 		}
 	})

@@ -22,7 +22,8 @@ func rates(run *sim.Run, from, to time.Duration) map[string]float64 {
 		}
 		begin, end := max(from, r.Start), min(to, r.Start+r.Job.Service)
 		if begin < end {
-			out[r.Job.Cohort] += float64(r.Job.Charge()) / cell.Unit * float64(end-begin) / float64(r.Job.Service)
+			out[r.Job.Cohort] += float64(r.Job.Charge()) / cell.Unit *
+				float64(end-begin) / float64(r.Job.Service)
 		}
 	}
 	for name := range out {

@@ -10,7 +10,8 @@ import (
 
 // Another seed redraws the workload, the same seed reproduces it, and fixed values stay.
 func TestReseed(t *testing.T) {
-	const text = "workers: {slots: 2}\nseed: 7\ncohorts:\n  - name: a\n    arrivals: {poisson: 20, until: 3s}\n    service: {uniform: [1ms, 2s]}\n"
+	const text = "workers: {slots: 2}\nseed: 7\ncohorts:\n  - name: a\n" +
+		"    arrivals: {poisson: 20, until: 3s}\n    service: {uniform: [1ms, 2s]}\n"
 	load := func(seed uint64) *sim.Scenario {
 		t.Helper()
 		s, err := sim.LoadSeeded("drawn", []byte(text), nil, &seed)
@@ -27,7 +28,7 @@ func TestReseed(t *testing.T) {
 		t.Error("passing the scenario's own seed changed it")
 	}
 	if other := load(8); other.Seed != 8 || reflect.DeepEqual(other.Jobs, own.Jobs) {
-		t.Error("with another seed it is the same")
+		t.Error("a different seed produced the same scenario")
 	}
 	for _, name := range []string{"quiet-and-bulk-500ms", "three-hundred"} {
 		plain, err := sim.BuiltinSeeded(name, nil)
@@ -40,13 +41,14 @@ func TestReseed(t *testing.T) {
 		}
 	}
 	if _, err := sim.LoadSeeded("s", []byte(text), nil, new(uint64(math.MaxUint64))); err == nil {
-		t.Error("a seed that no text can have is taken")
+		t.Error("an out-of-range seed was accepted")
 	}
 }
 
 // A scenario that loads can be given another seed, however it was saved.
 func TestReseedReadsWhatLoads(t *testing.T) {
-	const text = "cohorts: [{name: a, arrivals: {at: 0s, jobs: 1}, service: 1s}]\nworkers: {slots: 1}\n"
+	const text = "cohorts: [{name: a, arrivals: {at: 0s, jobs: 1}, service: 1s}]\n" +
+		"workers: {slots: 1}\n"
 	for _, saved := range []string{"\ufeff" + text, "---\n---\n" + text} {
 		s, err := sim.LoadSeeded("s", []byte(saved), nil, new(uint64(7)))
 		if err != nil || s.Seed != 7 {

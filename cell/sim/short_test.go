@@ -14,15 +14,16 @@ import (
 
 // mixedLoad combines quiet tenants' short jobs with other tenants' load.
 type mixedLoad struct {
-	workers   []Workers
-	short     time.Duration
-	tenants   int
-	every     time.Duration // between a tenant's short jobs, on average
-	lasts     time.Duration // the duration of the arrivals
-	begins    time.Duration // the start of the other load and of the measurement
-	others    func(job func(tenant string, run time.Duration))
-	class     cell.Class    // of the others; batch when 0
-	rush      int           // jobs of 0.1 s that one more tenant has in the other class, all at once
+	workers []Workers
+	short   time.Duration
+	tenants int
+	every   time.Duration // between a tenant's short jobs, on average
+	lasts   time.Duration // the duration of the arrivals
+	begins  time.Duration // the start of the other load and of the measurement
+	others  func(job func(tenant string, run time.Duration))
+	class   cell.Class // of the others; batch when 0
+	// Jobs of 0.1 s that one more tenant has in the other class, all at once.
+	rush      int
 	p95       time.Duration // the limit on the short jobs' wait
 	usedLeast float64       // minimum utilization while others have work
 }
@@ -188,11 +189,12 @@ func TestShortJobsStartSoon(t *testing.T) {
 			t.Logf("without: p50 %v, p95 %v, most %v, %.0f %% used, done after %v",
 				without.p50, without.p95, without.most, 100*without.used, without.done)
 			if got.p95 > b.p95 || got.used < b.usedLeast {
-				t.Errorf("short jobs wait %v at p95, of at most %v, and %.2f of the slots are used, of %.2f at least",
+				t.Errorf("short jobs wait %v at p95, want at most %v; "+
+					"utilization is %.2f, want at least %.2f",
 					got.p95, b.p95, got.used, b.usedLeast)
 			}
 			if without.p95 <= b.p95 {
-				t.Errorf("without slots that are kept they wait %v, which shows nothing",
+				t.Errorf("without headroom they wait only %v, so the case tests nothing",
 					without.p95)
 			}
 		})

@@ -16,11 +16,12 @@ import (
 
 // Logs store the terms' numbers and the audit chain their names, so existing terms never change.
 func TestTermsKeepTheirNumbersAndNames(t *testing.T) {
-	const first = "1 keys_max 2 ended_jobs_max 3 ended_bytes_max 4 payload_bytes_max 5 result_bytes_max 6 request_rate 7 request_burst 8 decoding_bytes_max"
+	const first = "1 keys_max 2 ended_jobs_max 3 ended_bytes_max 4 payload_bytes_max 5 " +
+		"result_bytes_max 6 request_rate 7 request_burst 8 decoding_bytes_max"
 	var all []string
 	for i, info := range tenancy.AllTerms() {
 		if int(info.Term) != i+1 {
-			t.Errorf("%s has the number %d at place %d of the table", info.Name, info.Term, i+1)
+			t.Errorf("%s has the number %d at index %d of the table", info.Name, info.Term, i+1)
 		}
 		if info.Name == "" || info.Max < 1 || info.Level < cell.Level2 || info.Help == "" {
 			t.Errorf("the row of %s is not complete: %+v", info.Name, info)

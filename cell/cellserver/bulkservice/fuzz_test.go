@@ -15,7 +15,7 @@ func FuzzPageTokens(f *testing.F) {
 
 	f.Fuzz(func(t *testing.T, text string) {
 		if text == "" {
-			return // the beginning has no token
+			return // the first page has no token
 		}
 		if end, err := parseListEnd(text); err == nil {
 			if again, err := parseListEnd(end.token()); err != nil || again != end {

@@ -13,7 +13,7 @@ func TestLaneModesAreInOrder(t *testing.T) {
 		mode, err := modeOf(m)
 		if m == fairleadv1.LaneMode_LANE_MODE_UNSPECIFIED {
 			if err == nil {
-				t.Error("no mode is a mode")
+				t.Error("an unspecified mode was accepted")
 			}
 			continue
 		}

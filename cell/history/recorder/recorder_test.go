@@ -39,7 +39,8 @@ func TestEveryKindOfAttempt(t *testing.T) {
 
 		jobs, s := w.capture(replay.Window{})
 		equal(t, "jobs", jobs,
-			"acme 0s+2s, acme 0s+3s, acme 0s+2s, globex 0s+7s, globex 0s+4s, acme 2s+3s, acme 2s+3s")
+			"acme 0s+2s, acme 0s+3s, acme 0s+2s, "+
+				"globex 0s+7s, globex 0s+4s, acme 2s+3s, acme 2s+3s")
 		equal(t, "summary", s, replay.Summary{
 			Begins: midnight, Jobs: 7, Estimated: 1, Private: 1, SlotsMin: 10, SlotsMax: 10,
 		})

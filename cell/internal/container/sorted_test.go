@@ -87,7 +87,10 @@ func compareSorted(t *testing.T, o *Sorted[uint64], model []uint64, number uint6
 	if len(model) > 0 {
 		first = model[0]
 	}
-	got := [...]uint64{value(o.Before(number)), value(o.At(number)), value(o.After(number)), value(o.First()), uint64(o.Behind(number))} //nolint:gosec // a count
+	got := [...]uint64{
+		value(o.Before(number)), value(o.At(number)), value(o.After(number)), value(o.First()),
+		uint64(o.Behind(number)), //nolint:gosec // a count
+	}
 	if want := [...]uint64{before, at, after, first, uint64(len(model) - behind)}; got != want {
 		t.Fatalf("around %d before, at, after, first and count behind are %d, want %d",
 			number, got, want)

@@ -13,10 +13,11 @@ import (
 type tenant struct {
 	declared, actual int64
 	waiting          int
-	think            int64 // after a job ends, the time until the next is submitted; negative: none is
-	used             int64
-	started, gap     int64 // the last start, and the longest time between two
-	flow             *drr.Flow[*tenant]
+	// After a job ends, the time until the next is submitted; negative: none is.
+	think        int64
+	used         int64
+	started, gap int64 // the last start, and the longest time between two
+	flow         *drr.Flow[*tenant]
 }
 
 // event is a scheduled action.
@@ -32,7 +33,10 @@ func (h events) Less(i, j int) bool {
 	return h[i].at < h[j].at || h[i].at == h[j].at && h[i].seq < h[j].seq
 }
 func (h events) Swap(i, j int) { h[i], h[j] = h[j], h[i] }
-func (h *events) Push(x any)   { *h = append(*h, x.(event)) } //nolint:errcheck // only events are pushed
+func (h *events) Push(x any) {
+	*h = append(*h, x.(event)) //nolint:errcheck // only events are pushed
+}
+
 func (h *events) Pop() any {
 	old := *h
 	x := old[len(old)-1]
@@ -200,14 +204,16 @@ func TestBurstsBesideAClosedLoop(t *testing.T) {
 					return float64(x.used) / (4 * second)
 				}
 				honest, liar := used(10_000), used(1_000)
-				t.Logf("jobs of %4d us, quantum %5d, overruns charged %5t: %.2f servers, declaring a tenth %.2f",
+				t.Logf("jobs of %4d us, quantum %5d, "+
+					"overruns charged %5t: %.2f servers, declaring a tenth %.2f",
 					short, quantum, overruns, honest, liar)
 				most := 2.5
 				if overruns {
 					most = 2.15
 				}
 				if honest > 2.01 || liar > most {
-					t.Errorf("jobs of %d us, quantum %d, overruns charged %t: %.2f of 4 servers, declaring a tenth %.2f",
+					t.Errorf("jobs of %d us, quantum %d, "+
+						"overruns charged %t: %.2f of 4 servers, declaring a tenth %.2f",
 						short, quantum, overruns, honest, liar)
 				}
 			}

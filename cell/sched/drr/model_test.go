@@ -430,7 +430,8 @@ func (w *twins) compare() error {
 			behind := e.rho - m.now[m.ring(m.flows[i], set)]
 			if a.Behind != behind || a.Deficit != e.d || a.Unseen != m.flows[i].charged-e.seen ||
 				f.Active(set) != e.active {
-				return fmt.Errorf("flow %d set %d: account %+v active %t, want behind %d deficit %d unseen %d active %t",
+				return fmt.Errorf("flow %d set %d: account %+v active %t, "+
+					"want behind %d deficit %d unseen %d active %t",
 					i, set, a, f.Active(set), behind, e.d, m.flows[i].charged-e.seen, e.active)
 			}
 		}

@@ -178,7 +178,8 @@ func TestLeavingASetErasesNothing(t *testing.T) {
 			r.Deactivate(a, 1)
 		}
 		if inSecond > steps/1000 {
-			t.Errorf("looking in every %d dispatches got it %d of %d", period, inSecond, steps)
+			t.Errorf("becoming ready every %d dispatches, the flow got %d of %d",
+				period, inSecond, steps)
 		}
 	}
 }

@@ -54,7 +54,10 @@ func (h byEnd) Less(i, j int) bool {
 	return h[i].end < h[j].end || h[i].end == h[j].end && h[i].seq < h[j].seq
 }
 func (h byEnd) Swap(i, j int) { h[i], h[j] = h[j], h[i] }
-func (h *byEnd) Push(x any)   { *h = append(*h, x.(running)) } //nolint:errcheck // only running jobs are pushed
+func (h *byEnd) Push(x any) {
+	*h = append(*h, x.(running)) //nolint:errcheck // only running jobs are pushed
+}
+
 func (h *byEnd) Pop() any {
 	old := *h
 	x := old[len(old)-1]
@@ -65,7 +68,8 @@ func (h *byEnd) Pop() any {
 // runServers serves jobs on as many servers per set as given, in virtual time, and returns the time
 // that each flow has used. A job's actual cost is the time it runs. Flows whose jobs never end are
 // active all the time.
-func runServers(r *drr.Ring[int], perSet []int, jobs int, job func(*drr.Flow[int]) (declared, actual int64),
+func runServers(
+	r *drr.Ring[int], perSet []int, jobs int, job func(*drr.Flow[int]) (declared, actual int64),
 	settle bool,
 ) map[int]int64 {
 	var (

@@ -56,7 +56,8 @@ func TestTokensNotTickets(t *testing.T) {
 		}
 	}
 	if ratio := jobs[2] / jobs[3]; math.Abs(ratio-200) > 2 {
-		t.Errorf("four times the tokens at a fiftieth of the cost are %.1f times the tickets, want 200",
+		t.Errorf("four times the tokens at a fiftieth of the "+
+			"cost are %.1f times the tickets, want 200",
 			ratio)
 	}
 }

@@ -46,7 +46,7 @@ func TestBucketLastsExactly(t *testing.T) {
 				w.tree.Charge(p, 0, cell.Cost(units(p.Lane.Value.cost)))
 				if p.Tier == tree.TierCredit {
 					spent += p.Lane.Value.cost
-					continue // at the very same time: would it get another?
+					continue // probe for a second grant at the same instant
 				}
 				w.now += 1e6
 			}
@@ -104,7 +104,7 @@ func TestTenantAloneBurnsNoCredit(t *testing.T) {
 	b := w.tenant(claim{id: "b", cost: 1, weight: 1, ops: -1}, nil)
 	w.wants(w.rates(10*time.Second), 0.005, map[string]float64{"a": 1000})
 	if got := w.tree.Standing(w.lane(a)); got.Credit != cell.Cost(units(2000)) || !got.Spendable {
-		t.Errorf("alone it has burnt: %+v", got)
+		t.Errorf("credit was spent without contention: %+v", got)
 	}
 	b.start()
 	w.wants(w.rates(10*time.Second), 0.01, map[string]float64{"a": 600, "b": 400})

@@ -45,7 +45,7 @@ func TestLimitIsMetExactly(t *testing.T) {
 				}
 				// No job may run a nanosecond earlier.
 				if _, ok := w.tree.Next(at-1, testClass, 0); ok {
-					t.Fatalf("a runs before %d, when it was to be woken", at)
+					t.Fatalf("a runs before its wake-up time %d", at)
 				}
 				w.now = at
 			}
@@ -174,7 +174,7 @@ func TestOrganizationLimitBlocksAllItsTenants(t *testing.T) {
 		}
 		p, ok := w.tree.Next(w.now, testClass, 0)
 		if !ok || p.Lane == w.lane(b) {
-			t.Fatal("none of the organization's waits")
+			t.Fatal("none of the organization's lanes is waiting")
 		}
 		w.tree.Charge(p, 0, cell.Cost(units(600)))
 		touched[lanes] = w.tree.Touched()

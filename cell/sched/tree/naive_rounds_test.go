@@ -24,9 +24,9 @@ type clockID struct {
 // clock is the position of a rotation of flows.
 type clock struct {
 	now  int64 // the round
-	idle int64 // free time that has not made a round yet
+	idle int64 // idle time short of a full round
 	due  int64 // rounds that pass when a lone flow is next visited
-	part int64 // cost charged to a flow alone that has not made a round yet
+	part int64 // cost charged to a lone flow, short of a full round
 }
 
 type flow struct {

@@ -84,7 +84,8 @@ func TestSetThatFellBehindStillReserves(t *testing.T) {
 	}
 	w.tenant(claim{id: "a", cost: 1, reservation: 1000, weight: 1}, nil)
 	x := w.tenant(claim{id: "x", cost: 1, reservation: 250, weight: 1, ops: -1}, nil)
-	for range 600 { // the short set falls behind by five minutes, while x has its reservation elsewhere
+	// The short set falls behind by five minutes, while x has its reservation elsewhere.
+	for range 600 {
 		w.run(time.Second)
 		w.tree.Activate(w.lane(x), 1)
 		for range 250 {

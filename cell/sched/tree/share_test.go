@@ -140,7 +140,8 @@ func TestSettlementHitsTheSameAccounts(t *testing.T) {
 					}
 				}
 				o, _ := w.tree.OrganizationAccount("m")
-				return w.tree.Standing(w.lane(a)), w.tree.LaneAccount(w.lane(a)), w.tree.TenantAccount(w.tree.Tenant("a")), o, w.tree.Charged(w.lane(a))
+				return w.tree.Standing(w.lane(a)), w.tree.LaneAccount(w.lane(a)),
+					w.tree.TenantAccount(w.tree.Tenant("a")), o, w.tree.Charged(w.lane(a))
 			}
 			s, l, n, o, c := make3(30)
 			for _, costs := range [][]float64{

@@ -322,7 +322,7 @@ func TestWords(t *testing.T) {
 			}
 		}
 		if strings.ContainsAny(s, "\x00\x1b\n") && plain(s) == s {
-			t.Fatalf("%q is shown as it is", s)
+			t.Fatalf("%q is not escaped", s)
 		}
 	})
 }

@@ -4,11 +4,13 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/fairlead/fairlead/cell/sim"
 	"github.com/fairlead/fairlead/cell/sim/report"
+	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
 // picturesFolder holds the pictures of the documentation, and the scenarios that were drawn for
@@ -56,6 +58,9 @@ func TestPictures(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
+			if strings.HasPrefix(name, "two-million") && !testenv.Rewrite() {
+				testenv.NeedFull(t, "it simulates a large export")
+			}
 			s := scenario(t, p.scenario)
 			var runs []*sim.Run
 			for _, policy := range p.policies {

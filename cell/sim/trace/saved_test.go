@@ -65,49 +65,61 @@ func TestCommonExportFormats(t *testing.T) {
 			text: "arrival_ms,tenant,service_ms\n0,acme,1.5E+03\n2.5E2,globex,120.5\n",
 		},
 		"title and blanks": {
-			text: "Job report, November;;\n;;\n\nArrival (ms);TENANT;Service MS\n0;acme;1500\n;;\n250;globex;120,5\n;;\n",
+			text: "Job report, November;;\n;;\n\nArrival (ms);TENANT;Service MS\n" +
+				"0;acme;1500\n;;\n250;globex;120,5\n;;\n",
 		},
 		"comments": {
-			text: "# exported: \"today\"\narrival_ms,tenant,service_ms\n0,acme,1500\n# half\n250,globex,120.5\n",
+			text: "# exported: \"today\"\narrival_ms,tenant,service_ms\n" +
+				"0,acme,1500\n# half\n250,globex,120.5\n",
 		},
 		"separator line": {
 			text: "sep=|\narrival_ms|tenant|service_ms\n0|acme|1500\n250|globex|120.5\n",
 		},
 		"quotes and blanks": {
-			text: "\"arrival_ms\", \"tenant\", \"service_ms\"\n\"0\", \"acme\", \"1500\"\n250 , globex ,120.5\n",
+			text: "\"arrival_ms\", \"tenant\", \"service_ms\"\n" +
+				"\"0\", \"acme\", \"1500\"\n250 , globex ,120.5\n",
 		},
 		"other columns": {
-			text: "id,arrival_ms,tenant,state,service_ms,\n7,0,acme,ok,1500,\n8,250,globex,ok,120.5,\n",
+			text: "id,arrival_ms,tenant,state,service_ms,\n" +
+				"7,0,acme,ok,1500,\n8,250,globex,ok,120.5,\n",
 			note: "ignored columns: id, state",
 		},
 		"units in cells": {
 			text: "arrival_ms,tenant,service_ms\n0 ms,acme,1.5 s\n0.25s,globex,120.5ms\n",
 		},
 		"ISO times": {
-			text: "arrival_ms,tenant,service_ms\n2026-11-03T08:00:01Z,acme,1500\n2026-11-03T09:00:01.250+01:00,globex,120.5\n",
+			text: "arrival_ms,tenant,service_ms\n2026-11-03T08:00:01Z,acme,1500\n" +
+				"2026-11-03T09:00:01.250+01:00,globex,120.5\n",
 		},
-		"times of a database": {
-			text: "arrival_ms,tenant,service_ms\n2026-11-03 08:00:01+00,acme,1500\n2026-11-03 08:00:01.25+00,globex,120.5\n",
+		"database timestamps": {
+			text: "arrival_ms,tenant,service_ms\n2026-11-03 08:00:01+00,acme,1500\n" +
+				"2026-11-03 08:00:01.25+00,globex,120.5\n",
 		},
 		"times without a zone": {
-			text: "arrival_ms;tenant;service_ms\n03.11.2026 08:00:01;acme;1500\n03.11.2026 08:00:01,250;globex;120,5\n",
+			text: "arrival_ms;tenant;service_ms\n03.11.2026 08:00:01;acme;1500\n" +
+				"03.11.2026 08:00:01,250;globex;120,5\n",
 			note: "without a zone",
 		},
 		"milliseconds since 1970": {
-			text: "arrival_ms,tenant,service_ms\n1793692801000,acme,1500\n1793692801250,globex,120.5\n",
+			text: "arrival_ms,tenant,service_ms\n" +
+				"1793692801000,acme,1500\n1793692801250,globex,120.5\n",
 			note: "milliseconds since 1970",
 		},
 		"backwards": {
-			text: "arrival_ms,tenant,service_ms\n1793692801250,globex,120.5\n1793692801000,acme,1500\n",
+			text: "arrival_ms,tenant,service_ms\n" +
+				"1793692801250,globex,120.5\n1793692801000,acme,1500\n",
 		},
 		"an export": {
-			text:    "id,customer,created_at,started_at,duration\n1,acme,1793692801,x,1.5\n2,globex,1793692801.25,y,0.1205\n",
+			text: "id,customer,created_at,started_at,duration\n" +
+				"1,acme,1793692801,x,1.5\n2,globex,1793692801.25,y,0.1205\n",
 			columns: []string{"arrival=created_at", "run=duration:s", "tenant=customer"},
 			note:    "arrival is created_at, in seconds since 1970; run is duration, in seconds",
 		},
 		"start and end": {
-			text: "org,created,begun,done\nacme,2026-11-03T08:00:01Z,2026-11-03T08:00:02Z,2026-11-03T08:00:03.5Z\n" +
-				"globex,2026-11-03T08:00:01.25Z,2026-11-03T08:00:02Z,2026-11-03T08:00:02.1205Z\nglobex,2026-11-03T08:00:02Z,2026-11-03T08:00:02Z,NULL\n",
+			text: "org,created,begun,done\n" +
+				"acme,2026-11-03T08:00:01Z,2026-11-03T08:00:02Z,2026-11-03T08:00:03.5Z\n" +
+				"globex,2026-11-03T08:00:01.25Z,2026-11-03T08:00:02Z,2026-11-03T08:00:02.1205Z\n" +
+				"globex,2026-11-03T08:00:02Z,2026-11-03T08:00:02Z,NULL\n",
 			columns: []string{"arrival=created", "start=begun", "end=done", "tenant=org"},
 			note:    "unfinished jobs skipped: 1",
 		},
@@ -201,7 +213,7 @@ func TestTwoReadings(t *testing.T) {
 			text: head + "0;acme;31:31\n",
 			says: []string{"line 2", "minutes and seconds, or hours and minutes", "00:31:31"},
 		},
-		"zone or none": {
+		"optional time zone": {
 			text: head + "2026-11-03T08:00:01Z;acme;5\n2026-11-03T08:00:02;acme;5\n",
 			says: []string{"line 3", "without a time zone", "hours off"},
 		},

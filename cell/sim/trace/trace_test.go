@@ -121,7 +121,8 @@ func TestForms(t *testing.T) {
 		},
 		"standard workload format": {
 			"; Computer: a machine\n 1 10.25 -1 3600.0 8 -1 -1 -1 -1 -1 -1 7 2 -1 -1 -1 -1 -1\n" +
-				"2 0 -1 0 -1 -1 -1 1 -1 -1 -1 7 2 -1 -1 -1 -1 -1 ; short\n3 0 -1 -1 4 -1 -1 4 -1 -1 -1 7 2 -1 -1 -1 -1 -1 0.5\n",
+				"2 0 -1 0 -1 -1 -1 1 -1 -1 -1 7 2 -1 -1 -1 -1 -1 ; short\n" +
+				"3 0 -1 -1 4 -1 -1 4 -1 -1 -1 7 2 -1 -1 -1 -1 -1 0.5\n",
 			trace.FormSWF, "processor_hours",
 			[]plain{
 				{single, 1, 0, time.Second, 0, 0, 278},
@@ -129,7 +130,8 @@ func TestForms(t *testing.T) {
 			},
 		},
 		"tokens": {
-			"TIMESTAMP,ContextTokens,GeneratedTokens\n2023-11-16 18:15:46.6805900,374,44\n2023-11-16 18:15:47.6805901,10,0\n",
+			"TIMESTAMP,ContextTokens,GeneratedTokens\n" +
+				"2023-11-16 18:15:46.6805900,374,44\n2023-11-16 18:15:47.6805901,10,0\n",
 			trace.FormTokens, "tokens",
 			[]plain{
 				{request("tenant-01"), 0, 0, 917400 * time.Microsecond, 0, 0, 418_000_000},
@@ -149,7 +151,8 @@ func TestForms(t *testing.T) {
 				t.Fatal(err)
 			}
 			z.Close()
-			if got := toPlain(read(t, packed.String(), trace.Options{Form: c.form}).Jobs); !reflect.DeepEqual(got, c.want) {
+			got = toPlain(read(t, packed.String(), trace.Options{Form: c.form}).Jobs)
+			if !reflect.DeepEqual(got, c.want) {
 				t.Errorf("packed: %+v", got)
 			}
 		})

@@ -28,7 +28,7 @@ func TestTrial(t *testing.T) {
 		"sidelined": {
 			policy{Quotas: "jobs=1,per=day,overflow=sideline"}, "|+++", 0, 2,
 		},
-		"a retry is no submission":         {policy{Quotas: "jobs=2,per=day"}, "|+1r+", 0, 0},
+		"a retry is not a submission":      {policy{Quotas: "jobs=2,per=day"}, "|+1r+", 0, 0},
 		"real cost counts":                 {policy{Quotas: "cost=5,per=day"}, "|++1+", 1, 0},
 		"finished jobs free capacity":      {policy{BacklogJobsMax: 1}, "|+1++", 1, 0},
 		"a rejected job frees no capacity": {policy{BacklogBytesMax: 110}, "|++2+", 2, 0},

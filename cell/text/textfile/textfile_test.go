@@ -63,7 +63,7 @@ func TestLines(t *testing.T) {
 		for _, l := range rapid.SliceOf(line).Draw(t, "lines") {
 			e := end.Draw(t, "end")
 			if e == "\n" && l == "" && strings.HasSuffix(text.String(), "\r") {
-				e = "\r\n" // or else the two would be one line end
+				e = "\r\n" // otherwise the two would form one line ending
 			}
 			text.WriteString(l + e)
 			want.WriteString(l + "\n")

@@ -19,8 +19,9 @@ import (
 var twins = flag.Uint64("twins", testenv.Size[uint64](1, 6),
 	"how many pairs of simulations with moving lanes to run")
 
-// cellPair is two simulated cells on one clock. Lanes migrate between them under load, with rollbacks
-// and changes of leader. It plays minimal versions of the gateway, the control plane and the mover.
+// cellPair is two simulated cells on one clock. Lanes migrate between them under load, with
+// rollbacks and changes of leader. It plays minimal versions of the gateway, the control plane and
+// the mover.
 type cellPair struct {
 	tb        testing.TB
 	rng       *rand.Rand
@@ -82,7 +83,8 @@ func newCellPair(t *testing.T, seed uint64, faultFree bool) *cellPair {
 		w.cellPair, w.side = x, i
 		w.commit = func() time.Duration { return time.Duration(w.rng.IntN(4)) * time.Millisecond }
 		x.sides[i] = &chaosRun{
-			simulation: w, rng: x.rng, faultFree: faultFree, ops: []cell.Operation{"op", "pdf", "mail"},
+			simulation: w, rng: x.rng, faultFree: faultFree,
+			ops: []cell.Operation{"op", "pdf", "mail"},
 		}
 		if !faultFree {
 			x.sides[i].lossy = 0.1 * float64(x.rng.IntN(3))
@@ -91,7 +93,7 @@ func newCellPair(t *testing.T, seed uint64, faultFree bool) *cellPair {
 		w.organization(tenancy.OrganizationPolicy{Organization: "holding", Weight: 1000})
 	}
 	x.sides[1].plans, x.sides[1].names = x.sides[0].plans, x.sides[0].names
-	for i, name := range twinTenants() {
+	for i, name := range pairTenants() {
 		side := i % 2
 		x.sides[side].tenant(x.policy(name))
 		for _, c := range cell.Classes() {
@@ -106,7 +108,7 @@ func newCellPair(t *testing.T, seed uint64, faultFree bool) *cellPair {
 	return x
 }
 
-func twinTenants() []cell.TenantID { return []cell.TenantID{"a", "b", "c", "d"} }
+func pairTenants() []cell.TenantID { return []cell.TenantID{"a", "b", "c", "d"} }
 
 // next returns an epoch above all before: of lanes and policies alike.
 func (x *cellPair) next() cell.Epoch {
@@ -240,7 +242,9 @@ func (x *cellPair) sendTo(lane cell.Lane, s *Submit, plans []*plan) {
 }
 
 // soon is a gateway's retry delay.
-func (x *cellPair) soon() time.Duration { return time.Duration(1+x.rng.IntN(20)) * time.Millisecond }
+func (x *cellPair) soon() time.Duration {
+	return time.Duration(1+x.rng.IntN(20)) * time.Millisecond
+}
 
 // laneOf returns the lane of a plan's job.
 func (p *plan) lane() cell.Lane { return cell.Lane{Tenant: p.tenant, Class: p.class} }

@@ -24,7 +24,7 @@ func (x *fixture) restored() *engine.State {
 		x.t.Fatal(err)
 	}
 	if s.Hash() != x.s.Hash() {
-		x.t.Fatal("the snapshot restores to another state")
+		x.t.Fatal("the restored state differs")
 	}
 	return s
 }

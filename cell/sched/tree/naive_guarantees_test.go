@@ -99,7 +99,8 @@ func (m *naive) setTenant(p tenancy.TenantPolicy, now cell.Instant) bool {
 				parent = b.inner[class]
 			}
 			l := &leaf{
-				naiveTenant: n, class: class, active: map[drr.SetID]bool{}, joined: map[drr.SetID]bool{},
+				naiveTenant: n, class: class,
+				active: map[drr.SetID]bool{}, joined: map[drr.SetID]bool{},
 			}
 			l.reserve = reserve{
 				tags:  map[drr.SetID]cell.Instant{},

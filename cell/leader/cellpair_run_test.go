@@ -43,7 +43,8 @@ func runMigrations(t *testing.T, faultFree bool) {
 			moving += x.sides[0].reasons[ReasonMoving] + x.sides[1].reasons[ReasonMoving]
 		})
 	}
-	t.Logf("%d lanes moved with %d leases, %d aborted, %d reversed, %d released; %d calls redirected; %d jobs delayed",
+	t.Logf("%d lanes moved with %d leases, %d aborted, %d reversed, %d released; "+
+		"%d calls redirected; %d jobs delayed",
 		opened, inherited, unfenced, reversed, released, redirected, moving)
 	if seeds >= 6 && !t.Failed() &&
 		min(opened, unfenced, reversed, released, redirected, inherited, moving) == 0 {
@@ -74,7 +75,7 @@ func (x *cellPair) step() {
 		}
 		x.sides[0].submit(jobs...)
 	case n < 22:
-		x.start(cell.Lane{Tenant: twinTenants()[rng.IntN(4)], Class: cell.Classes()[rng.IntN(2)]})
+		x.start(cell.Lane{Tenant: pairTenants()[rng.IntN(4)], Class: cell.Classes()[rng.IntN(2)]})
 	case n < 24:
 		k.abandon()
 	case n < 26:
@@ -130,7 +131,7 @@ func (x *cellPair) retry(p *plan) {
 
 // configure changes a tenant's policy in every cell that knows the tenant.
 func (x *cellPair) configure() {
-	name := twinTenants()[x.rng.IntN(4)]
+	name := pairTenants()[x.rng.IntN(4)]
 	x.setPolicy(x.policy(name))
 }
 
@@ -153,7 +154,7 @@ func (x *cellPair) setPolicy(p tenancy.TenantPolicy) {
 // settle starts healthy workers, waits for the migrations, and checks every job's outcome.
 func (x *cellPair) settle() {
 	x.tb.Helper()
-	for _, name := range twinTenants() {
+	for _, name := range pairTenants() {
 		x.setPolicy(tenancy.TenantPolicy{
 			Tenant: name, Weight: 1000, RunningMax: 15, Epoch: x.next(),
 		})

@@ -14,6 +14,4 @@
 //   - FAIRLEAD_FULL runs long tests at full size, and FAIRLEAD_CLUSTER enables cluster tests.
 //   - FAIRLEAD_BINARY names a binary to test instead of one built from the tree, such as one built
 //     with the race detector.
-//   - FAIRLEAD_PROFILE names a directory. The servers of e2e/server then run inside the test binary
-//     and write a CPU profile there when they are terminated.
 package harness

@@ -16,10 +16,9 @@ import (
 // Environment variables that select a test binary's role, and those documented in the package
 // comment.
 const (
-	roleEnv    = "FAIRLEAD_E2E_ROLE"
-	argsEnv    = "FAIRLEAD_E2E_ARGS"
-	binaryEnv  = "FAIRLEAD_BINARY"
-	profileEnv = "FAIRLEAD_PROFILE"
+	roleEnv   = "FAIRLEAD_E2E_ROLE"
+	argsEnv   = "FAIRLEAD_E2E_ARGS"
+	binaryEnv = "FAIRLEAD_BINARY"
 )
 
 // Role is the main function of a test binary that was re-executed as a child process. args holds

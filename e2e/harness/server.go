@@ -72,13 +72,6 @@ func (s *Server) Process() *Process { return s.process }
 // Launch starts the process and does not wait until it is ready.
 func (s *Server) Launch() {
 	s.tb.Helper()
-	s.began = time.Now()
-	if dir := profileDir(); dir != "" {
-		s.process = Spawn(s.tb, ProfiledRole, ProfiledArgs{
-			Dir: s.cfg.Dir, Listen: s.listen, Tenants: s.cfg.Tenants, Policy: s.cfg.Policy, Profile: dir,
-		}, nil)
-		return
-	}
 	args := []string{
 		"dev", "--dir", s.cfg.Dir, "--listen", s.listen, "--policy", s.cfg.Policy, "--log-level", "warn",
 	}

@@ -5,4 +5,4 @@ package harness
 import "syscall"
 
 // This platform has no such signals: see NeedSignals.
-const signalStop, signalContinue, signalTrace syscall.Signal = 0, 0, 0
+const signalStop, signalContinue syscall.Signal = 0, 0

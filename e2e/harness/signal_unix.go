@@ -4,4 +4,4 @@ package harness
 
 import "syscall"
 
-const signalStop, signalContinue, signalTrace = syscall.SIGSTOP, syscall.SIGCONT, syscall.SIGUSR1
+const signalStop, signalContinue = syscall.SIGSTOP, syscall.SIGCONT

@@ -19,6 +19,5 @@ import (
 func TestMain(m *testing.M) {
 	os.Exit(harness.Main(m, map[string]harness.Role{
 		workerRole: runWorkerRole, quietWorkerRole: runQuietWorkerRole, noiseRole: runNoiseRole,
-		harness.ProfiledRole: runProfiledServer,
 	}))
 }

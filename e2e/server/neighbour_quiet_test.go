@@ -92,7 +92,6 @@ func (q *quietTenants) one(ctx context.Context, c *client.Client, timed bool) {
 			q.stalled = time.Now()
 			q.stalls = append(q.stalls, fmt.Sprintf("%v, of which %v to submit",
 				ended.Round(time.Millisecond), submitted.Round(time.Millisecond)))
-			q.server.SaveTrace()
 		}
 	}
 }

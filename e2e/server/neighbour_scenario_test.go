@@ -98,7 +98,6 @@ func (s *deployment) startWorker() {
 	cfg := s.server.ClientConfig("worker")
 	args := workerArgs{
 		Addr: cfg.Addr, Token: string(cfg.Token), Slots: slots, Prefetch: prefetch,
-		Profile: os.Getenv("FAIRLEAD_PROFILE"),
 	}
 	s.worker = harness.Spawn(s.tb, workerRole, args, func(line []byte) {
 		var x execution

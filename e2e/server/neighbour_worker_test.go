@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"log/slog"
 	"os"
@@ -13,7 +12,6 @@ import (
 
 	"github.com/fairlead/fairlead/dataplane/client"
 	"github.com/fairlead/fairlead/dataplane/worker"
-	"github.com/fairlead/fairlead/e2e/harness"
 )
 
 const (
@@ -29,8 +27,8 @@ const jobTime = 5 * time.Millisecond
 // workerArgs configure a worker process. The token is a string, because a client.Token would be
 // masked.
 type workerArgs struct {
-	Addr, Token, Profile string
-	Slots, Prefetch      int
+	Addr, Token     string
+	Slots, Prefetch int
 }
 
 // execution is one run of a handler. Times are unix nanoseconds.
@@ -43,16 +41,11 @@ type execution struct {
 
 // runWorkerRole works until it is terminated. It prints an empty execution when the first job
 // starts, and the real ones only at the end, to keep printing out of the measurement.
-func runWorkerRole(ctx context.Context, text json.RawMessage) (err error) {
+func runWorkerRole(ctx context.Context, text json.RawMessage) error {
 	var args workerArgs
 	if err := json.Unmarshal(text, &args); err != nil {
 		return err
 	}
-	stop, err := harness.Profile(args.Profile, "worker")
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, stop()) }()
 	var mu sync.Mutex
 	var done []execution
 	reg := worker.NewRegistry()

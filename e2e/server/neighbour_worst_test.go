@@ -60,8 +60,7 @@ type trial struct {
 // BenchmarkWorst prints quiet tenants' submission and completion latencies with and without a
 // hostile tenant. FAIRLEAD_WORST_TIME sets each load's duration (6 s), and FAIRLEAD_WORST_JOBS
 // limits its setup (100,000). With FAIRLEAD_FULL they are 2 minutes and 2,000,000, and all loads
-// together last 10 minutes. With FAIRLEAD_PROFILE=DIR, the server saves an execution trace there at
-// every stall.
+// together last 10 minutes.
 func BenchmarkWorst(b *testing.B) {
 	one := trial{length: 6 * time.Second, jobs: 100_000, memory: memory}
 	all := trial{length: one.length, jobs: 20_000, memory: memory}
@@ -222,7 +221,7 @@ func (s *testServer) end() (peak int64) {
 	}
 	peak, _ = s.server.Process().PeakMemory()
 	s.hands.Kill()
-	s.server.Process().Terminate(20 * time.Second) // so that a profile is written
+	s.server.Process().Terminate(20 * time.Second)
 	if refused := s.quiet.refusals; len(refused) > 0 {
 		s.tb.Errorf("%d submissions of quiet tenants were rejected: %v", len(refused), refused[0])
 	}

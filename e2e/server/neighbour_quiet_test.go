@@ -23,7 +23,6 @@ const (
 
 // quietTenants submits jobs, and records their submission and completion latencies.
 type quietTenants struct {
-	server  *harness.Server
 	clients []*client.Client
 
 	mu            sync.Mutex
@@ -35,7 +34,7 @@ type quietTenants struct {
 
 func newQuietTenants(tb testing.TB, server *harness.Server) *quietTenants {
 	tb.Helper()
-	q := &quietTenants{server: server}
+	q := &quietTenants{}
 	for i := range quietCount {
 		cfg := server.ClientConfig(quietName(i))
 		cfg.AttemptsMax = 1

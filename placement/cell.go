@@ -195,7 +195,6 @@ type Cell struct {
 	Unstaffed bool
 	// UnassignedWorkers is set if some floating workers may serve neither this cell nor any other.
 	UnassignedWorkers bool
-	Replicas          int
 	Groups            int // worker groups for shuffle sharding; 0 for none
 	Hand              int // worker groups per tenant
 	// Generation is the version of the cell's record. A decision refers to one version.

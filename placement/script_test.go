@@ -154,7 +154,6 @@ func (s *script) find(id string) *placement.Tenant {
 func (s *script) cell(f []string) {
 	c := placement.Cell{
 		ID: cell.ID(f[0]), Kind: placement.KindPooled, Phase: placement.PhaseOpen, Generation: 3,
-		Replicas: 1,
 	}
 	for i, amount := range strings.Split(f[1], "/") {
 		switch n := s.number(amount); i {

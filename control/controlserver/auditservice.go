@@ -1,6 +1,7 @@
 package controlserver
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strconv"
@@ -32,12 +33,10 @@ func (a auditService) ListAudit(
 	if err != nil {
 		return nil, err
 	}
-	before := uint64(0)
-	if last != "" {
-		if before, err = strconv.ParseUint(last, 10, 64); err != nil {
-			return nil, cell.Invalidf("page_token", "pass the previous page's next_page_token",
-				"names the record %.40q", last)
-		}
+	before, err := strconv.ParseUint(cmp.Or(last, "0"), 10, 64)
+	if err != nil {
+		return nil, cell.Invalidf("page_token", "pass the previous page's next_page_token",
+			"names the record %.40q", last)
 	}
 	view := a.machine.View()
 	bounds, err := view.AuditBounds()

@@ -71,12 +71,11 @@ func (h backupService) CreateBackup(
 	if err != nil {
 		return h.fail(ctx, err)
 	}
-	if !req.GetDownload() && h.server.cfg.Backup.Store == nil {
-		return h.fail(ctx, errNoBackupTarget)
-	}
 	take := r.backups.Create
 	if req.GetDownload() {
 		take = r.backups.Download
+	} else if h.server.cfg.Backup.Store == nil {
+		return h.fail(ctx, errNoBackupTarget)
 	}
 	var sent time.Time
 	b, err := take(ctx, func(id, name string, offset int64, data []byte) error {

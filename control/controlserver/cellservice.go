@@ -312,7 +312,7 @@ func (s *Server) cellMessage(
 		m.AbandonTime = wire.Time(s.machine.View().Abandoned(c.ID))
 		return m
 	}
-	if w, ok := r.fleet.staffing()[c.ID]; ok {
+	if w, ok := r.fleet.latest().Cells[c.ID]; ok {
 		m.Workers = &pb.CellWorkers{
 			SlotsFloating: int64(w.Floating), SlotsPinned: int64(w.Pinned),
 			MeasuredCapacity: loadMessage(placement.Load{Compute: cell.Rate(w.Capacity)}).GetCompute(),

@@ -1,6 +1,7 @@
 package controlserver
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -47,9 +48,7 @@ func (s clusterService) GetCluster(
 	m.FeatureLevelMax = int32(level)
 	for a := range view.Agents("") {
 		agent := agentMessage(a)
-		if at, ok := r.lastSeen(a.Name); ok {
-			agent.LastSeen = wire.Time(at)
-		}
+		agent.LastSeen = wire.Time(r.seenOf(a.Name).At)
 		m.Agents = append(m.Agents, agent)
 	}
 	for home := range view.Cells("") {
@@ -68,10 +67,7 @@ func (s clusterService) commonLevel(r *leadership) (level int, least command.Age
 	level, least = command.FeatureLevelMax(), s.cfg.Name
 	now := s.instant()
 	for a := range s.machine.View().Agents("") {
-		at, ok := r.lastSeen(a.Name)
-		if !ok {
-			at = r.began // silence counts only from the start of this term
-		}
+		at := cmp.Or(r.seenOf(a.Name).At, r.began) // silence counts only within this term
 		if now.Sub(at) <= recentlySeenMax && a.FeatureLevelMax < level {
 			level, least = a.FeatureLevelMax, a.Name
 		}

@@ -72,7 +72,6 @@ func quotedTenant(v state.View, req *pb.QuoteTenantRequest) (t state.Tenant, exi
 		in.weight(&p.Weight, *req.Weight)
 	}
 	if req.Organization != nil {
-		p.Organization = ""
 		in.organization("organization", &p.Organization, *req.Organization)
 	}
 	if req.Placement != nil {

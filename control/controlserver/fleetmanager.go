@@ -115,7 +115,7 @@ func (x *fleetManager) shareOf(id cell.ID, cells int) *pb.FleetShare {
 	if cells == 1 {
 		return &pb.FleetShare{}
 	}
-	s, measured := x.staffing()[id]
+	s, measured := x.latest().Cells[id]
 	cfg := x.server.cfg.Fleet
 	if !measured || x.server.instant().Sub(x.leadership.began) < cfg.Interval+cfg.Tick() {
 		return nil
@@ -164,7 +164,7 @@ const (
 // gates delays a migration's first switch, for a limited time, until the target has free slots for
 // the tenant's short jobs and reservation.
 func (x *fleetManager) gates(m *migrate.Record) []migrate.Gate {
-	awaited := math.Ceil(x.staffing()[m.Target].Awaited)
+	awaited := math.Ceil(x.latest().Cells[m.Target].Awaited)
 	if awaited == 0 || m.State != migrate.Ready {
 		return nil
 	}
@@ -177,26 +177,13 @@ func (x *fleetManager) gates(m *migrate.Record) []migrate.Gate {
 	return []migrate.Gate{g}
 }
 
-// staffing returns the cells' workers, or nil if they have not been measured.
-func (x *fleetManager) staffing() map[cell.ID]fleet.Staffing {
-	if status := x.status.Load(); status != nil {
-		return status.Cells
-	}
-	return nil
-}
-
-// unassigned returns the number of floating workers that may serve no cell.
-func (x *fleetManager) unassigned() int {
-	if status := x.status.Load(); status != nil {
-		return status.Unassigned
-	}
-	return 0
-}
+// latest returns the fleet's status, which is empty until the cells have been measured.
+func (x *fleetManager) latest() *fleet.Status { return cmp.Or(x.status.Load(), &fleet.Status{}) }
 
 // capacities returns the compute capacity that each cell's workers give it, or nil if the cells
 // have not been measured.
 func (x *fleetManager) capacities() map[cell.ID]cell.Rate {
-	staffing := x.staffing()
+	staffing := x.latest().Cells
 	if staffing == nil {
 		return nil
 	}

@@ -95,10 +95,7 @@ func (s keyService) RevokeKey(
 		return nil, err
 	}
 	k, err := s.changeKey(ctx, command.RevokeKey{Key: id, Time: s.instant()})
-	if err != nil {
-		return nil, err
-	}
-	return &pb.RevokeKeyResponse{Key: keyMessage(k)}, nil
+	return &pb.RevokeKeyResponse{Key: keyMessage(k)}, err
 }
 
 // resolveKeyID accepts an API key's id or its secret, and returns the id. Someone who finds a

@@ -164,14 +164,6 @@ func (r *leadership) seenOf(name command.AgentName) reconcile.Seen {
 	return r.seen[name]
 }
 
-// lastSeen returns when an agent last registered in this term.
-func (r *leadership) lastSeen(name command.AgentName) (cell.Instant, bool) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	seen, ok := r.seen[name]
-	return seen.At, ok
-}
-
 // cellLeader identifies a cell's leader and its term.
 type cellLeader struct {
 	name command.AgentName
@@ -221,11 +213,9 @@ func (r *leadership) tenancy(id cell.ID) fairleadv1connect.TenancyServiceClient 
 // cellSeen returns when any agent of a cell last registered.
 func (r *leadership) cellSeen(id cell.ID) (latest cell.Instant, ok bool) {
 	for a := range r.machine.View().AgentsOf(id) {
-		if at, seen := r.lastSeen(a.Name); seen {
-			latest, ok = max(latest, at), true
-		}
+		latest = max(latest, r.seenOf(a.Name).At)
 	}
-	return latest, ok
+	return latest, latest != 0
 }
 
 // await waits until there may be work. It returns false when the leadership has ended.
@@ -250,7 +240,7 @@ func (r *leadership) observed() reconcile.Observed {
 	defer r.mu.Unlock()
 	return reconcile.Observed{
 		Since: r.began, Agents: maps.Clone(r.seen),
-		Workers: r.fleet.capacities(), UnassignedWorkers: r.fleet.unassigned(),
+		Workers: r.fleet.capacities(), UnassignedWorkers: r.fleet.latest().Unassigned,
 	}
 }
 

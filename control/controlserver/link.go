@@ -398,11 +398,9 @@ func (l *cellLink) enqueue(actions []reconcile.Action) { trySend(l.actions, acti
 func (l *cellLink) setLeader(leader cellLeader) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.leader == leader {
-		return false
-	}
+	changed := l.leader != leader
 	l.leader = leader
-	return true
+	return changed
 }
 
 func (l *cellLink) lockAndFlush(ctx context.Context) error {

@@ -242,12 +242,10 @@ func (s migrationService) ListMigrations(
 	if err != nil {
 		return nil, err
 	}
-	before := uint64(0)
-	if after != "" {
-		if before, err = strconv.ParseUint(after, 10, 64); err != nil {
-			return nil, cell.Invalidf("page_token", "pass the previous page's next_page_token",
-				"does not belong to this list")
-		}
+	before, err := strconv.ParseUint(cmp.Or(after, "0"), 10, 64)
+	if err != nil {
+		return nil, cell.Invalidf("page_token", "pass the previous page's next_page_token",
+			"does not belong to this list")
 	}
 	rows := s.machine.View().Migrations(before)
 	if name := req.GetCell(); name != "" {

@@ -113,10 +113,9 @@ func (m *Moves) notifyCells(record *migrate.Record, e migrate.Event) {
 		cells = slices.DeleteFunc(cells, func(id cell.ID) bool { return id == owner })
 	}
 	for _, id := range cells {
-		if _, ok := m.server.machine.View().Cell(id); !ok {
-			continue
+		if _, ok := m.server.machine.View().Cell(id); ok {
+			m.leadership.link(id).sendSoon(policyRef{tenant: record.Tenant})
 		}
-		m.leadership.link(id).sendSoon(policyRef{tenant: record.Tenant})
 	}
 }
 

@@ -133,10 +133,7 @@ func (s placementService) assignmentMessages(v state.View, a state.Assignment) [
 
 // demandOf returns the demand that placement assumes for a tenant in its peak hour.
 func demandOf(v state.View, id cell.TenantID) placement.Load {
-	t, ok := v.Tenant(id)
-	if !ok {
-		return placement.Load{}
-	}
+	t, _ := v.Tenant(id) // an unknown tenant has no demand
 	floor := max(t.Rules.ComputeMin, t.Policy.Reservation[0]+t.Policy.Reservation[1])
 	return v.Profile(id).Day(placement.Load{Compute: floor}).Peak()
 }

@@ -2,6 +2,7 @@ package controlserver
 
 import (
 	"context"
+	"crypto/sha256"
 	"time"
 
 	"connectrpc.com/connect"
@@ -152,12 +153,12 @@ func (s registry) Bootstrap(
 	if err != nil {
 		return nil, err
 	}
-	hash, err := hashOf("admin_key_hash", req.GetAdminKeyHash())
-	if err != nil {
-		return nil, err
+	hash := req.GetAdminKeyHash()
+	if len(hash) != sha256.Size {
+		return nil, cell.Invalidf("admin_key_hash", "give the 32 bytes of a SHA-256",
+			"has %d bytes", len(hash))
 	}
-	actor := p.actor()
-	created, err := s.bootstrapCluster(ctx, actor, hash)
+	created, err := s.bootstrapCluster(ctx, p.actor(), [sha256.Size]byte(hash))
 	if err == nil && created {
 		err = s.addVoters(ctx, req.GetVoters())
 	}
@@ -296,7 +297,7 @@ func (s registry) mayJoin(
 	if (a.Role != role || a.Cell != id) && (!a.Standby || role != command.RoleStandby) {
 		return &state.ExistsError{Kind: state.KindAgent, ID: string(name)}
 	}
-	if at, ok := r.lastSeen(name); ok && s.instant().Sub(at) < aliveMax {
+	if at := r.seenOf(name).At; at != 0 && s.instant().Sub(at) < aliveMax {
 		return preconditionf(reasonAgentAlive, "name",
 			"agent %s is running: stop it first to replace it, or choose another name", name)
 	}
@@ -317,13 +318,4 @@ func tokenError(err error) error {
 		return errJoinToken
 	}
 	return err
-}
-
-// hashOf checks that b has the length of a SHA-256.
-func hashOf(field string, b []byte) ([32]byte, error) {
-	if len(b) != 32 {
-		return [32]byte{}, cell.Invalidf(field, "give the 32 bytes of a SHA-256",
-			"has %d bytes", len(b))
-	}
-	return [32]byte(b), nil
 }

@@ -1,6 +1,7 @@
 package controlserver
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strings"
@@ -18,15 +19,10 @@ func (s tenantService) ResetQuota(
 	ctx context.Context, req *pb.ResetQuotaRequest,
 ) (_ *pb.ResetQuotaResponse, err error) {
 	defer s.convertError(ctx, &err)
-	if _, err := s.leading(); err != nil {
-		return nil, err
-	}
-	t, err := s.tenant("id", req.GetId())
-	if err != nil {
-		return nil, err
-	}
-	filter, err := tenancy.ParseQuotaFilter(req.GetUnit(), req.GetPer(), req.Operation)
-	if err != nil {
+	_, errLead := s.leading()
+	t, errTenant := s.tenant("id", req.GetId())
+	filter, errFilter := tenancy.ParseQuotaFilter(req.GetUnit(), req.GetPer(), req.Operation)
+	if err := cmp.Or(errLead, errTenant, errFilter); err != nil {
 		return nil, err
 	}
 	resp := &pb.ResetQuotaResponse{Tenant: string(t.ID())}

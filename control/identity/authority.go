@@ -1,7 +1,6 @@
 package identity
 
 import (
-	"bytes"
 	"cmp"
 	"crypto/ecdsa"
 	"crypto/elliptic"
@@ -14,8 +13,9 @@ import (
 	"fmt"
 	"net"
 	"net/url"
+	"slices"
+	"strings"
 	"time"
-	"unicode/utf8"
 
 	"github.com/fairlead/fairlead/cell"
 )
@@ -74,12 +74,9 @@ func CreateCA(clusterID string, now time.Time) (*CA, error) {
 // ParseCA returns the authority of a certificate and its key, both PEM. It returns an error that
 // wraps [ErrAuthority] when they are not one.
 func ParseCA(certificate, key []byte) (*CA, error) {
-	certs, err := parseCertificates(certificate)
-	if err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrAuthority, err)
-	}
-	private, err := parseKey(key)
-	if err != nil {
+	certs, certErr := parseCertificates(certificate)
+	private, keyErr := parseKey(key)
+	if err := cmp.Or(certErr, keyErr); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrAuthority, err)
 	}
 	// During CA rotation the file is a bundle. Sign with the certificate that matches the key.
@@ -233,28 +230,18 @@ const hostBytesMax = 253
 // CheckHost returns a *[cell.FieldError] naming field unless h is an IP address or a DNS name,
 // optionally with a leading wildcard.
 func CheckHost(field, h string) error {
-	bad := cell.Invalidf(field, "give it as 10.0.0.7 or agent-1.example.com",
-		"%.60q is neither an address nor a host name", h)
-	if net.ParseIP(h) != nil {
+	labels := strings.Split(strings.TrimPrefix(h, "*."), ".")
+	if net.ParseIP(h) != nil || len(h) <= hostBytesMax && !slices.ContainsFunc(labels, badLabel) {
 		return nil
 	}
-	if len(h) > hostBytesMax || !utf8.ValidString(h) {
-		return bad
-	}
-	for i, label := range bytes.Split([]byte(h), []byte(".")) {
-		if i == 0 && string(label) == "*" && len(h) > 1 {
-			continue
-		}
-		if len(label) == 0 || len(label) > clusterIDBytesMax || label[0] == '-' || label[len(label)-1] == '-' {
-			return bad
-		}
-		for _, c := range label {
-			if (c < 'a' || c > 'z') && (c < 'A' || c > 'Z') && (c < '0' || c > '9') && c != '-' && c != '_' {
-				return bad
-			}
-		}
-	}
-	return nil
+	return cell.Invalidf(field, "give it as 10.0.0.7 or agent-1.example.com",
+		"%.60q is neither an address nor a host name", h)
+}
+
+func badLabel(label string) bool {
+	const allowed = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_"
+	return label == "" || len(label) > clusterIDBytesMax || strings.Trim(label, "-") != label ||
+		strings.Trim(label, allowed) != ""
 }
 
 // Certifier signs certificates for joining agents on behalf of the control plane's registry. It is
@@ -319,12 +306,7 @@ func parseKey(text []byte) (*ecdsa.PrivateKey, error) {
 // parseCertificates reads one certificate or more.
 func parseCertificates(text []byte) ([]*x509.Certificate, error) {
 	var certs []*x509.Certificate
-	for {
-		var block *pem.Block
-		block, text = pem.Decode(text)
-		if block == nil {
-			break
-		}
+	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
 		if block.Type != "CERTIFICATE" {
 			return nil, fmt.Errorf("it has a %.40q among its certificates", block.Type)
 		}

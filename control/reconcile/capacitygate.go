@@ -69,9 +69,8 @@ func CapacityGate(v state.View, snapshot *placement.Snapshot, m *migrate.Record)
 			resident = l.Hours
 		}
 	}
-	counted := slices.ContainsFunc(slices.Collect(v.LiveMigrations()), func(m state.Migration) bool {
-		return m.Tenant == tenant && m.Target == target
-	})
+	latest, migrated := v.MigrationOf(tenant)
+	counted := migrated && !latest.Done() && latest.Target == target
 	homes := v.Homes(tenant)
 	counted = counted || homes[0].Cell == target || homes[1].Cell == target
 	worst, text, alone := 0.0, "", false

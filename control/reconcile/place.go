@@ -124,8 +124,7 @@ func cellsOf(v state.View, o Observed, now cell.Instant, cfg Config) (cells []pl
 func CellOf(c state.Cell) placement.Cell {
 	return placement.Cell{
 		ID: c.ID, Kind: c.Kind, Phase: c.Phase, Labels: c.Labels, Capacity: c.Capacity,
-		Replicas: c.Replicas, Groups: c.Groups, Hand: c.Hand,
-		Generation: c.Generation, ClaimedBy: c.ClaimedBy,
+		Groups: c.Groups, Hand: c.Hand, Generation: c.Generation, ClaimedBy: c.ClaimedBy,
 	}
 }
 

@@ -324,12 +324,11 @@ func TestConfig(t *testing.T) {
 		}
 	}
 	for name, change := range map[string]func(*Config){
-		"lost_after":   func(c *Config) { c.LostAfter = c.SeenMax - 1 },
-		"forget_after": func(c *Config) { c.ForgetAfter = c.LostAfter - 1 },
-		"seen_max":     func(c *Config) { c.SeenMax = 366 * 24 * time.Hour },
-		"pause_max":    func(c *Config) { c.Evacuation.PauseMax = 0 },
-		"canary_jobs":  func(c *Config) { c.Whales.Options.CanaryJobs = -1 },
-		"hour":         func(c *Config) { *c = c.WithHour(placement.HourLength(time.Millisecond)) },
+		"lost_after":  func(c *Config) { c.LostAfter = c.SeenMax - 1 },
+		"seen_max":    func(c *Config) { c.SeenMax = 366 * 24 * time.Hour },
+		"pause_max":   func(c *Config) { c.Evacuation.PauseMax = 0 },
+		"canary_jobs": func(c *Config) { c.Whales.Options.CanaryJobs = -1 },
+		"hour":        func(c *Config) { *c = c.WithHour(placement.HourLength(time.Millisecond)) },
 	} {
 		cfg := DefaultConfig()
 		change(&cfg)

@@ -35,9 +35,6 @@ type Config struct {
 	// ReplaceAfter is how long a replica must fail to respond to its leader before it is replaced.
 	// The default, 10 min, outlasts a reboot.
 	ReplaceAfter time.Duration
-	// ForgetAfter is how long a gateway must be silent before its record is removed, since gateway
-	// names are transient. The default is 24 h. It must be at least LostAfter.
-	ForgetAfter time.Duration
 	// RetryAfter is the delay before retrying a tenant that fit in no cell, unless the cells
 	// change. The default is 30 s.
 	RetryAfter time.Duration
@@ -53,7 +50,7 @@ type Config struct {
 // DefaultConfig returns the defaults documented on each field.
 func DefaultConfig() Config {
 	return Config{
-		SeenMax: 10 * time.Second, LostAfter: time.Minute, ForgetAfter: 24 * time.Hour,
+		SeenMax: 10 * time.Second, LostAfter: time.Minute,
 		RetryAfter: 30 * time.Second, ReplaceAfter: 10 * time.Minute,
 		Placement: placement.DefaultConfig(), Whales: Whales{Options: migrate.DefaultOptions()},
 		Evacuation: evacuationOptions(),
@@ -72,10 +69,6 @@ func (c Config) Validate() error {
 		{
 			"lost_after", c.LostAfter, c.SeenMax,
 			"a cell must not count as lost while its agents may still be called",
-		},
-		{
-			"forget_after", c.ForgetAfter, c.LostAfter,
-			"an agent must not be forgotten before it counts as lost",
 		},
 		{"replace_after", c.ReplaceAfter, time.Second, "a replica responds about once a second"},
 		{"retry_after", c.RetryAfter, time.Second, "each attempt examines every cell"},

@@ -34,7 +34,7 @@ func Step(v state.View, o Observed, now cell.Instant, cfg Config) []Action {
 		window(logs, logsMax, now),
 		placeTenants(v, o, now, cfg),
 		window(slices.Concat(releaseSpares(v, now), evacuateCells(v, o, now, cfg)), movesMax, now),
-		window(forgetGateways(v, o, now, cfg), forgetsMax, now),
+		window(forgetGateways(v, o, now), forgetsMax, now),
 	)
 }
 
@@ -147,11 +147,12 @@ func (w cellContext) repair() []Action {
 
 // forgetGateways removes gateways and standbys that have long been silent, since they hold no state
 // and their names are transient.
-func forgetGateways(v state.View, o Observed, now cell.Instant, cfg Config) []Action {
+func forgetGateways(v state.View, o Observed, now cell.Instant) []Action {
+	const forgetAfter = 24 * time.Hour
 	var actions []Action
 	for a := range v.Agents("") {
 		if (a.Role == command.RoleGateway || a.Role == command.RoleStandby) &&
-			now.Sub(max(o.LastSeen(a.Name), a.Updated)) > cfg.ForgetAfter {
+			now.Sub(max(o.LastSeen(a.Name), a.Updated)) > forgetAfter {
 			actions = append(actions, Propose{command.ForgetAgent{Name: a.Name, Time: now}})
 		}
 	}

@@ -1,6 +1,8 @@
 package reconcile
 
 import (
+	"slices"
+
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/state"
@@ -45,12 +47,7 @@ func CheckVoters(v state.View, o Observed, now cell.Instant, cfg Config, c state
 
 // silent reports whether the cell has agents and none has reported recently.
 func (o Observed) silent(v state.View, id cell.ID, now cell.Instant, cfg Config) bool {
-	agents := 0
-	for a := range v.AgentsOf(id) {
-		agents++
-		if o.fresh(a.Name, now, cfg) {
-			return false
-		}
-	}
-	return agents > 0
+	agents := agentsOf(v, id)
+	fresh := func(a state.Agent) bool { return o.fresh(a.Name, now, cfg) }
+	return len(agents) > 0 && !slices.ContainsFunc(agents, fresh)
 }

@@ -106,7 +106,7 @@ func (s *State) recordDemand(c command.RecordDemand) Result {
 		from *string
 		used placement.Sample
 	}
-	recorded, next := 0, make(map[step]*string) // idle tenants all take the same step
+	next := make(map[step]*string) // idle tenants all take the same step
 	for _, sample := range c.Samples {
 		used := sample.Sample
 		if m, moving := s.View().liveOf(sample.Tenant); moving && m.Names(c.Cell) {
@@ -123,7 +123,6 @@ func (s *State) recordDemand(c command.RecordDemand) Result {
 			next[this] = s.pack(unpack(row.body).Record(c.Hour, used))
 		}
 		s.profiles.Put(packedProfile{row.tenant, next[this]})
-		recorded++
 	}
-	return Result{Recorded: recorded, Repeated: recorded == 0}
+	return Result{Repeated: len(next) == 0}
 }

@@ -413,7 +413,7 @@ func TestDemandWhileMoving(t *testing.T) {
 				compute = 12
 			}
 			if r := apply(t, s, s.Index()+1, demandOf(id, "a", compute)); r.Refused != nil ||
-				r.Recorded != 1 {
+				r.Repeated {
 				t.Fatal(r)
 			}
 		}

@@ -155,7 +155,6 @@ type Result struct {
 	JoinToken  JoinToken // of CreateJoinToken and UseJoinToken
 	// Of migration commands. Tenant is also set if its lanes' cells or epochs changed.
 	Migration Migration
-	Recorded  int       // of RecordDemand: samples of tenants assigned to the cell
 	Declared  *Declared // of Declare
 	Deletion  Deletion  // of DeleteTenant and AdvanceDeletion
 	// KeysDropped lists the API keys removed by DeleteTenant or DeleteOrganization.

@@ -14,14 +14,15 @@ import (
 type concurrencyLimit struct {
 	most, byCell int
 
-	mu    sync.Mutex
-	ready map[cell.MigrationID]bool // blocked only by the limit
-	gone  map[cell.MigrationID]bool // admitted, but the record does not show it yet
+	mu       sync.Mutex
+	ready    map[cell.MigrationID]bool // blocked only by the limit
+	admitted map[cell.MigrationID]bool // admitted, but the record does not show it yet
 }
 
 func newConcurrencyLimit(most, byCell int) *concurrencyLimit {
 	return &concurrencyLimit{
-		most: most, byCell: byCell, ready: make(map[cell.MigrationID]bool), gone: make(map[cell.MigrationID]bool),
+		most: most, byCell: byCell,
+		ready: make(map[cell.MigrationID]bool), admitted: make(map[cell.MigrationID]bool),
 	}
 }
 
@@ -36,9 +37,9 @@ func active(r *migrate.Record) bool {
 func (t *concurrencyLimit) gate(r *migrate.Record, live []migrate.Record, ready bool) migrate.Gate {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	delete(t.gone, r.ID)
+	delete(t.admitted, r.ID)
 	t.ready[r.ID] = ready
-	all, in, declared := t.standingLocked(r, live)
+	all, in, declared := t.countLocked(r, live)
 	no := func(why string) migrate.Gate {
 		return migrate.Gate{Name: migrate.GateTurn, Verdict: migrate.Fail, Evidence: why}
 	}
@@ -61,15 +62,15 @@ func (t *concurrencyLimit) gate(r *migrate.Record, live []migrate.Record, ready 
 		}
 	}
 	if ready {
-		t.gone[r.ID] = true
+		t.admitted[r.ID] = true
 	}
 	return migrate.Gate{Name: migrate.GateTurn, Verdict: migrate.Pass, Evidence: fmt.Sprintf(
 		"%d of at most %d are in progress", under, t.most)}
 }
 
-// standingLocked counts the active migrations other than r, in total and by cell, and returns the
+// countLocked counts the active migrations other than r, in total and by cell, and returns the
 // ready queued ones in start order.
-func (t *concurrencyLimit) standingLocked(
+func (t *concurrencyLimit) countLocked(
 	r *migrate.Record, live []migrate.Record,
 ) (all int, in map[cell.ID]int, declared []*migrate.Record) {
 	in = make(map[cell.ID]int)
@@ -77,11 +78,11 @@ func (t *concurrencyLimit) standingLocked(
 		o := &live[i]
 		waits := o.Queued() && o.Held == ""
 		if !waits {
-			delete(t.gone, o.ID)
+			delete(t.admitted, o.ID)
 		}
 		switch {
 		case o.ID == r.ID:
-		case active(o) || t.gone[o.ID]:
+		case active(o) || t.admitted[o.ID]:
 			all++
 			in[o.Source]++
 			in[o.Target]++
@@ -97,7 +98,7 @@ func (t *concurrencyLimit) standingLocked(
 func (t *concurrencyLimit) leave(id cell.MigrationID) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	delete(t.gone, id)
+	delete(t.admitted, id)
 	delete(t.ready, id)
 }
 

@@ -1,6 +1,7 @@
 package mover
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math"
@@ -88,7 +89,7 @@ func (r *round) copy(ctx context.Context) (int64, error) {
 	var reads sync.WaitGroup
 	defer reads.Wait()
 	defer stop()
-	turnedAway, moved := 0, int64(0)
+	mismatches, moved := 0, int64(0)
 	var ahead <-chan reading
 	for {
 		c, err := r.next(ctx, ahead)
@@ -108,14 +109,14 @@ func (r *round) copy(ctx context.Context) (int64, error) {
 			return moved, err
 		}
 		if !taken {
-			turnedAway++
-			if turnedAway == cursorMismatchMax {
+			mismatches++
+			if mismatches == cursorMismatchMax {
 				return moved, errCursorMismatch
 			}
 			ahead = nil // it starts at the wrong cursor
 			continue
 		}
-		turnedAway, moved = 0, moved+c.GetCount()
+		mismatches, moved = 0, moved+c.GetCount()
 		r.notify(c)
 		if c.last() || ahead == nil && r.over() {
 			return moved, nil
@@ -222,10 +223,7 @@ func (r *round) put(ctx context.Context, c *chunk) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	r.cursor = m.GetCursor()
-	if r.cursor == nil {
-		r.cursor = &fairleadv1.LaneCursor{}
-	}
+	r.cursor = cmp.Or(m.GetCursor(), &fairleadv1.LaneCursor{})
 	c.arrived = m.GetDigest()
 	return m.GetApplied(), nil
 }
@@ -245,10 +243,8 @@ func pause(ctx context.Context, d time.Duration) error {
 	if d <= 0 {
 		return nil
 	}
-	timer := time.NewTimer(d)
-	defer timer.Stop()
 	select {
-	case <-timer.C:
+	case <-time.After(d):
 		return nil
 	case <-ctx.Done():
 		return context.Cause(ctx)

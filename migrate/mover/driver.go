@@ -67,8 +67,6 @@ func newDriver(cfg Config, turns *concurrencyLimit, id cell.MigrationID) *driver
 	}
 }
 
-func (d *driver) ended() bool { return d.done.Load() }
-
 // errKilled is returned when a failpoint ends a driver.
 var errKilled = errors.New("mover: a failpoint ended the driver")
 
@@ -337,10 +335,7 @@ func (d *driver) failed(ctx context.Context, r *migrate.Record, e migrate.Effect
 	key := keyOf(e)
 	f := d.failures[key]
 	f.times++
-	delay := retryMax
-	if shift := f.times - 1; shift < 8 {
-		delay = min(retryMax, retryMin<<shift)
-	}
+	delay := min(retryMax, retryMin<<min(f.times-1, 8))
 	if urgent(r) {
 		delay = min(delay, retryUrgent)
 	}
@@ -354,12 +349,10 @@ func (d *driver) failed(ctx context.Context, r *migrate.Record, e migrate.Effect
 
 // urgent reports whether a lane is paused: fenced, or committed but not yet open at its new owner.
 func urgent(r *migrate.Record) bool {
-	for _, l := range r.Lanes {
-		if fenced(l.Phase) || l.Phase == migrate.Committed || l.Phase == migrate.ReverseCommitted {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(r.Lanes[:], func(l migrate.Lane) bool {
+		return fenced(l.Phase) ||
+			l.Phase == migrate.Committed || l.Phase == migrate.ReverseCommitted
+	})
 }
 
 func fenced(p migrate.Phase) bool { return p == migrate.Fencing || p == migrate.ReverseFencing }

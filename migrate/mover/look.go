@@ -1,6 +1,7 @@
 package mover
 
 import (
+	"cmp"
 	"context"
 	"math"
 	"slices"
@@ -82,9 +83,7 @@ func (d *driver) look(ctx context.Context, r *migrate.Record, id cell.ID) error 
 	if err != nil {
 		if ctx.Err() == nil { // a cancelled call says nothing about the cell
 			c.Reachable = false
-			if c.Since == 0 {
-				c.Since = now
-			}
+			c.Since = cmp.Or(c.Since, now)
 		}
 		return err
 	}
@@ -99,10 +98,7 @@ func (d *driver) look(ctx context.Context, r *migrate.Record, id cell.ID) error 
 	}
 	proved, baseline := c.Proved, c.Baseline
 	*c = CellSeen(m)
-	c.At, c.Proved, c.Baseline = now, proved, baseline
-	if c.Baseline == 0 {
-		c.Baseline = c.AnswerP99
-	}
+	c.At, c.Proved, c.Baseline = now, proved, cmp.Or(baseline, c.AnswerP99)
 	return nil
 }
 

@@ -89,7 +89,7 @@ func (m *Mover) Run(ctx context.Context) error {
 	defer drivers.Wait()
 	for {
 		changed := m.cfg.Control.Changed()
-		maps.DeleteFunc(running, func(_ cell.MigrationID, d *driver) bool { return d.ended() })
+		maps.DeleteFunc(running, func(_ cell.MigrationID, d *driver) bool { return d.done.Load() })
 		for _, r := range m.cfg.Control.Live() {
 			if running[r.ID] != nil {
 				continue

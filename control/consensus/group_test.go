@@ -153,6 +153,13 @@ func quietConfig(dir string) Config {
 	return cfg
 }
 
+// tempConfig returns the configuration of a single replica in a new logDir.
+func tempConfig(t *testing.T) Config {
+	cfg := quietConfig(logDir(t))
+	cfg.SegmentBytes = testenv.Size(1<<20, cfg.SegmentBytes)
+	return cfg
+}
+
 // testContext returns a context with the test's timeout.
 func testContext(t testing.TB) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
@@ -189,7 +196,7 @@ func propose(t testing.TB, g *Group, data []byte) (any, uint64) {
 }
 
 func TestRestartReplays(t *testing.T) {
-	cfg := quietConfig(t.TempDir())
+	cfg := tempConfig(t)
 	want := &fakeMachine{}
 	proposed := uint64(0)
 	for round := range 4 {
@@ -219,7 +226,7 @@ func TestRestartReplays(t *testing.T) {
 }
 
 func TestProposalsKeepTheirOrder(t *testing.T) {
-	g := openGroup(t, quietConfig(t.TempDir()), &fakeMachine{})
+	g := openGroup(t, tempConfig(t), &fakeMachine{})
 	defer closeGroup(t, g)
 	var proposals []*Proposal
 	for i := range 300 {
@@ -237,7 +244,7 @@ func TestProposalsKeepTheirOrder(t *testing.T) {
 }
 
 func TestProposalsAreRejected(t *testing.T) {
-	cfg := quietConfig(t.TempDir())
+	cfg := tempConfig(t)
 	cfg.EntryBytesMax = 100
 	m := &fakeMachine{}
 	g := openGroup(t, cfg, m)
@@ -266,7 +273,7 @@ func TestProposalsAreRejected(t *testing.T) {
 // Canceling a wait does not cancel the proposal.
 func TestWaitGivesUp(t *testing.T) {
 	m := &fakeMachine{applying: make(chan struct{})}
-	g := openGroup(t, quietConfig(t.TempDir()), m)
+	g := openGroup(t, tempConfig(t), m)
 	defer closeGroup(t, g)
 	p := g.Propose([]byte("slow"))
 	cause := errors.New("the caller went away")
@@ -287,7 +294,7 @@ func TestWaitGivesUp(t *testing.T) {
 
 // Apply is blocked until more than ProposalsMax callers are waiting.
 func TestProposeWaitsForCapacity(t *testing.T) {
-	cfg := quietConfig(t.TempDir())
+	cfg := tempConfig(t)
 	cfg.ProposalsMax = 4
 	m := &fakeMachine{applying: make(chan struct{})}
 	g := openGroup(t, cfg, m)
@@ -315,7 +322,7 @@ func TestProposeWaitsForCapacity(t *testing.T) {
 // that were reported as applied.
 func TestCloseWaitsForProposalsInFlight(t *testing.T) {
 	m := &fakeMachine{}
-	g := openGroup(t, quietConfig(t.TempDir()), m)
+	g := openGroup(t, tempConfig(t), m)
 	var callers sync.WaitGroup
 	var mu sync.Mutex
 	applied := uint64(0)
@@ -351,7 +358,7 @@ func TestCloseWaitsForProposalsInFlight(t *testing.T) {
 }
 
 func TestDirectoryIsLocked(t *testing.T) {
-	cfg := quietConfig(t.TempDir())
+	cfg := tempConfig(t)
 	g := openGroup(t, cfg, &fakeMachine{})
 	start := time.Now()
 	if _, err := Open(cfg, &fakeMachine{}); !errors.Is(err, ErrLocked) ||
@@ -364,7 +371,7 @@ func TestDirectoryIsLocked(t *testing.T) {
 }
 
 func TestForeignDirectory(t *testing.T) {
-	cfg := quietConfig(t.TempDir())
+	cfg := tempConfig(t)
 	closeGroup(t, openGroup(t, cfg, &fakeMachine{}))
 	other := cfg
 	other.ID = "voter-2"
@@ -414,7 +421,7 @@ func TestFirstStartCanBeInterrupted(t *testing.T) {
 }
 
 func TestReadyHonoursItsContext(t *testing.T) {
-	cfg := quietConfig(t.TempDir())
+	cfg := tempConfig(t)
 	// It waits to be added to a group, so it never leads.
 	cfg.Transport, cfg.Advertise = newFakeNet().listen(cfg.ID), cfg.ID
 	cfg.ElectionTimeout, cfg.ProposalsMax = time.Minute, 0

@@ -68,7 +68,7 @@ func TestPurgeLeavesNoFileWithTheEntry(t *testing.T) {
 // A segment that was ended early has no index. A restart before the snapshot must still read it.
 func TestRestartInTheMiddleOfAPurge(t *testing.T) {
 	t.Parallel()
-	cfg := quietConfig(t.TempDir())
+	cfg := tempConfig(t)
 	cfg.SegmentBytes = 64 << 10
 	g := openGroup(t, cfg, &fakeMachine{})
 	_, index := propose(t, g, []byte("first"))

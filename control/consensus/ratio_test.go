@@ -3,7 +3,7 @@ package consensus
 import "testing"
 
 func TestSnapshotRatioBringsSnapshotsForward(t *testing.T) {
-	cfg := quietConfig(t.TempDir())
+	cfg := tempConfig(t)
 	cfg.SnapshotBytes, cfg.SnapshotRatio = 16<<10, 4
 	g := openGroup(t, cfg, &fakeMachine{padding: 256 << 10})
 	defer closeGroup(t, g)

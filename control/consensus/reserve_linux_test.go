@@ -176,12 +176,13 @@ func TestFullDiskEmptiesItself(t *testing.T) {
 
 // The directory shrinks automatically once a backlog has finished.
 func TestDiskSpaceIsReclaimed(t *testing.T) {
+	testenv.NeedFull(t, "it writes 50 MiB to disk")
 	t.Parallel()
 	cfg := quietConfig(t.TempDir())
 	cfg.SegmentBytes, cfg.SnapshotBytes, cfg.SnapshotPause = 1<<20, 16<<20, 20*time.Millisecond
 	g := openGroup(t, cfg, &store{})
 	defer closeGroup(t, g)
-	jobs := testenv.Size(20, 50) // both exceed SnapshotBytes
+	const jobs = 50
 	for range jobs {
 		propose(t, g, make([]byte, 1<<20))
 	}

@@ -76,7 +76,7 @@ func TestRestoreReplacesTheStateEverywhere(t *testing.T) {
 // A modified, truncated or extended file is rejected and leaves the group unchanged.
 func TestRestoreRejectsDamagedFile(t *testing.T) {
 	l := checkedLedger{ledger: newLedger()}
-	cfg := quietConfig(t.TempDir())
+	cfg := tempConfig(t)
 	g := openGroup(t, cfg, &l)
 	defer closeGroup(t, g)
 	for number := range uint64(10) {
@@ -129,7 +129,7 @@ func TestRestoreRejectsDamagedFile(t *testing.T) {
 
 // A state is restored into a new directory, and survives a restart.
 func TestRestoreIntoAnotherGroup(t *testing.T) {
-	from := openGroup(t, quietConfig(t.TempDir()), newLedger())
+	from := openGroup(t, tempConfig(t), newLedger())
 	for number := range uint64(10) {
 		propose(t, from, ledgerEntry(number, 10))
 	}
@@ -138,7 +138,7 @@ func TestRestoreIntoAnotherGroup(t *testing.T) {
 		t.Fatal(err)
 	}
 	closeGroup(t, from)
-	cfg := quietConfig(t.TempDir())
+	cfg := tempConfig(t)
 	l := newLedger()
 	to := openGroup(t, cfg, l)
 	propose(t, to, ledgerEntry(100, 10))

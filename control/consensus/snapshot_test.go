@@ -15,7 +15,7 @@ import (
 
 // Proposals are applied while a snapshot is blocked in WriteTo.
 func TestApplyContinuesDuringSnapshot(t *testing.T) {
-	cfg := quietConfig(t.TempDir())
+	cfg := tempConfig(t)
 	m := &fakeMachine{writing: make(chan struct{}), proceed: make(chan struct{})}
 	g := openGroup(t, cfg, m)
 	propose(t, g, []byte("before"))
@@ -68,7 +68,7 @@ func awaitStats(t *testing.T, g *Group, what string, holds func(Stats) bool) Sta
 // TestSnapshotsFollowBytes proposes below and above the threshold, and above the size of a large
 // snapshot.
 func TestSnapshotsFollowBytes(t *testing.T) {
-	cfg := quietConfig(t.TempDir())
+	cfg := tempConfig(t)
 	cfg.SnapshotBytes = 64 << 10
 	m := &fakeMachine{padding: 256 << 10}
 	g := openGroup(t, cfg, m)
@@ -101,7 +101,7 @@ func TestSnapshotsFollowBytes(t *testing.T) {
 
 // A process that restarts often must still compact its log.
 func TestBytesAreCountedAcrossRestarts(t *testing.T) {
-	cfg := quietConfig(t.TempDir())
+	cfg := tempConfig(t)
 	cfg.SnapshotBytes = 64 << 10
 	for i := range 6 {
 		g := openGroup(t, cfg, &fakeMachine{})
@@ -141,7 +141,7 @@ func TestCompactionKeepsTrailingEntries(t *testing.T) {
 // The state machine fails one snapshot.
 func TestFailedSnapshotHarmsNothing(t *testing.T) {
 	m := &failingMachine{err: errors.New("out of memory")}
-	g := openGroup(t, quietConfig(t.TempDir()), m)
+	g := openGroup(t, tempConfig(t), m)
 	defer closeGroup(t, g)
 	propose(t, g, []byte("entry"))
 	if err := g.SnapshotNow(testContext(t)); err == nil {
@@ -172,7 +172,7 @@ func (m *failingMachine) Snapshot() (Snapshot, error) {
 
 // Open returns the state machine's error.
 func TestRejectedRestore(t *testing.T) {
-	cfg := quietConfig(t.TempDir())
+	cfg := tempConfig(t)
 	g := openGroup(t, cfg, &fakeMachine{})
 	propose(t, g, []byte("entry"))
 	if err := g.SnapshotNow(testContext(t)); err != nil {
@@ -196,7 +196,7 @@ func (m rejectingMachine) Restore(io.Reader) error { return m.err }
 
 // Finished snapshots must stay.
 func TestUnfinishedSnapshotsAreRemoved(t *testing.T) {
-	cfg := quietConfig(t.TempDir())
+	cfg := tempConfig(t)
 	closeGroup(t, openGroup(t, cfg, &fakeMachine{}))
 	unfinished := filepath.Join(cfg.Dir, snapshotDirName, "2-17-1700000000000"+tmpSuffix)
 	if err := os.MkdirAll(unfinished, 0o700); err != nil {
@@ -212,7 +212,7 @@ func TestUnfinishedSnapshotsAreRemoved(t *testing.T) {
 // Close interrupts a snapshot that is being written.
 func TestCloseStopsASnapshot(t *testing.T) {
 	m := &fakeMachine{writing: make(chan struct{}), proceed: make(chan struct{}), padding: 1 << 20}
-	g := openGroup(t, quietConfig(t.TempDir()), m)
+	g := openGroup(t, tempConfig(t), m)
 	propose(t, g, []byte("entry"))
 	taken := make(chan error, 1)
 	go func() { taken <- g.SnapshotNow(testContext(t)) }()

@@ -29,7 +29,8 @@ type isolationRig struct {
 	fleet []workerSpec
 	stops []context.CancelFunc // by worker
 
-	payload *pb.Payload // of every job
+	payload   *pb.Payload // of every job
+	floodKind jobKind     // see floodFirstCell
 
 	mu   sync.Mutex
 	jobs []*timedJob

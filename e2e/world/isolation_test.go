@@ -51,6 +51,8 @@ var isolationScenes = []struct {
 	{"election", "12x4", cronScene(func(r *isolationRig) { r.killControl() })},
 	{"deploy", "12x4", cronScene((*isolationRig).rollingDeploy)},
 	{"trace", "12x4", traceScene},
+	{"faster-cron", "12x4 3x4 100x1", withFasterFlood(cronScene(func(*isolationRig) {}))},
+	{"faster-pulse", "12x4 3x4 100x1 sets", withFasterFlood(pulseScene)},
 	{"cron", "12x4 3x4 100x1 unequal sets pinned", cronScene(func(*isolationRig) {})},
 	{"agents", "12x4 3x4 100x1", steadyScene(60, longJobs(5, 60), 0.07, 600)},
 	{"steady", "12x4", steadyScene(2, shortJobs, 0.15, 180)},
@@ -58,7 +60,7 @@ var isolationScenes = []struct {
 	{"payloads", "12x4", payloadScene},
 }
 
-const sampleScenes, fullScenes = 2, 8
+const sampleScenes, fullScenes = 2, 10
 
 // eachIsolationRun runs a subtest for the first of the named fleets, or with -isolation.seeds for
 // every fleet and seed.
@@ -127,9 +129,17 @@ func compareLayouts(t *testing.T, fleet []workerSpec, one, two sceneResult) {
 	}
 }
 
-// floodFirstCell starts a flood of jobs that run for about a minute.
+// withFasterFlood gives a scene a flood whose jobs finish so often that fewer slots are held.
+func withFasterFlood(scene func(*isolationRig) sceneResult) func(*isolationRig) sceneResult {
+	return func(r *isolationRig) sceneResult {
+		r.floodKind = longJobs(3, 12)
+		return scene(r)
+	}
+}
+
+// floodFirstCell starts a flood. By default, its jobs run for about a minute.
 func (r *isolationRig) floodFirstCell(lasts float64) {
-	r.flood("flood", r.tenants("flood", r.a, 1), longJobs(40, 90), lasts)
+	r.flood("flood", r.tenants("flood", r.a, 1), cmp.Or(r.floodKind, longJobs(40, 90)), lasts)
 }
 
 func (r *isolationRig) resultSince(t float64) sceneResult {

@@ -17,7 +17,10 @@ VERSION ?= $(or $(patsubst v%,%,$(shell git describe --tags --exact-match --dirt
 COMMIT ?= $(shell git describe --always --abbrev=40 --exclude='*' --dirty 2>/dev/null)
 LDFLAGS = -s -w -X main.version=$(VERSION) -X main.commit=$(COMMIT)
 # The linker drops debug information, so the compiler need not make it. GOGC speeds the compiler up.
-BUILD = GOGC=400 CGO_ENABLED=0 go build -trimpath -gcflags=all=-dwarf=false -ldflags '$(LDFLAGS)'
+# Builds, tests and the binary that tests start share these flags, so a package is compiled once.
+GO = CGO_ENABLED=0 GOFLAGS="$$(go env GOFLAGS) -trimpath -gcflags=all=-dwarf=false \
+	'-toolexec=env GOGC=600 GOMEMLIMIT=1500MiB'" go
+BUILD = $(GO) build -ldflags '$(LDFLAGS)'
 PKG ?= ./...
 BENCH ?= .
 COUNT ?= 5
@@ -66,12 +69,12 @@ up: image ## Start the local cluster of docker-compose.yml and wait until it is 
 	@echo 'For a link that opens the console, run: $(COMPOSE) run --rm cli console'
 
 .PHONY: test
-test: ## Run the tests (PKG=./...)
-	go test $(PKG)
+test: ## Run the tests; vet is left to lint (PKG=./...)
+	$(GO) test -vet=off $(PKG)
 
 .PHONY: test-full
 test-full: ## Run the tests with the long ones at their full size (PKG=./...)
-	FAIRLEAD_FULL=1 go test $(PKG)
+	FAIRLEAD_FULL=1 $(GO) test -vet=off $(PKG)
 
 .PHONY: compat
 compat: ## Check that data and users of the last release go on with this tree

@@ -16,9 +16,10 @@ const (
 	// OrganizationShareMax limits the fraction of an organization's tenants in one pooled cell,
 	// rounded up. It applies only if another open cell could take them.
 	OrganizationShareMax float64 = 0.5
-	// SmallShare is the share of a cell up to which a tenant is placed by best fit. One that needs
-	// at least LargeShare goes to the emptiest cell. Sizes in between blend the two.
-	SmallShare, LargeShare float64 = 0.02, 0.1
+	// SmallShare is the share of a cell up to which a tenant is placed by best fit.
+	SmallShare float64 = 0.02
+	// LargeShare is the share from which it goes to the emptiest cell. Sizes in between blend both.
+	LargeShare float64 = 0.1
 	// Tolerance is how far above the average a cell's share may be before that counts against it.
 	Tolerance float64 = 0.1
 

@@ -74,8 +74,8 @@ func TestOnlyABurstTakesTheSlotsOfQuietTenants(t *testing.T) {
 			}
 			sim.runFor(4 * time.Second)
 			sim.submit(quietJobs, batchJob("steady", "generate"), time.Hour)
-			for i := range time.Duration(100) {
-				sim.submit(1, batchJob("flood", "generate"), 3*time.Second+i%7*300*ms)
+			for i := range 100 {
+				sim.submit(1, batchJob("flood", "generate"), time.Duration(3000+i%7*300)*ms)
 			}
 			sim.submit(100, batchJob("flood", "generate"), time.Hour)
 			sim.runFor(20*time.Second + 50*ms)

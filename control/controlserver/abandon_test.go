@@ -9,7 +9,6 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/migrate"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
 )
@@ -22,10 +21,10 @@ func (c *cluster) kill(id cell.ID) {
 
 // registerCell registers an agent of a cell with the given state, and returns the response.
 func (c *cluster) registerCell(
-	name command.AgentName, id cell.ID, address string, req *fairleadv1.RegisterRequest,
-) *fairleadv1.RegisterResponse {
+	name command.AgentName, id cell.ID, address string, req *pb.RegisterRequest,
+) *pb.RegisterResponse {
 	c.t.Helper()
-	req.Agent = &fairleadv1.Agent{
+	req.Agent = &pb.Agent{
 		Name: string(name), Role: pb.AgentRole(command.RoleCell), Cell: string(id),
 		ApiAddress: address + ":443", RaftAddress: address + ":444", Version: "v1",
 		FeatureLevelMax: int32(command.FeatureLevelMax()),
@@ -41,7 +40,7 @@ func TestPlacementCheckReportsADeadCell(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
 		c.moves()
 		c.kill("west")
-		resp, err := c.Placement().CheckPlacement(c.ctx, &fairleadv1.CheckPlacementRequest{})
+		resp, err := c.Placement().CheckPlacement(c.ctx, &pb.CheckPlacementRequest{})
 		if found := resp.GetFindings(); err != nil || len(found) == 0 ||
 			found[0].GetKind() != "cell_down" || found[0].GetCell() != "west" {
 			t.Errorf("findings %v, error %v", found, err)
@@ -57,18 +56,18 @@ func TestOperationsThatNeedADeadCellAdviseAbandoningIt(t *testing.T) {
 			before := c.drive(m, id, eventsUntilRamping()...)
 			c.kill(dead)
 			errs := map[string]error{}
-			for _, action := range []fairleadv1.MigrationAction{
-				fairleadv1.MigrationAction_MIGRATION_ACTION_ABORT,
-				fairleadv1.MigrationAction_MIGRATION_ACTION_REVERSE,
-				fairleadv1.MigrationAction_MIGRATION_ACTION_COMPLETE,
+			for _, action := range []pb.MigrationAction{
+				pb.MigrationAction_MIGRATION_ACTION_ABORT,
+				pb.MigrationAction_MIGRATION_ACTION_REVERSE,
+				pb.MigrationAction_MIGRATION_ACTION_COMPLETE,
 			} {
 				_, errs[action.String()] = c.Migrations().ControlMigration(c.ctx,
-					&fairleadv1.ControlMigrationRequest{Id: id, Action: action})
+					&pb.ControlMigrationRequest{Id: id, Action: action})
 			}
 			_, errs["evacuate"] = c.CellService().EvacuateCell(c.ctx,
-				&fairleadv1.EvacuateCellRequest{Name: string(dead)})
+				&pb.EvacuateCellRequest{Name: string(dead)})
 			_, errs["delete"] = c.CellService().DeleteCell(c.ctx,
-				&fairleadv1.DeleteCellRequest{Name: string(dead)})
+				&pb.DeleteCellRequest{Name: string(dead)})
 			for name, err := range errs {
 				if r := rejection.From(err); r.GetReason() != "CELL_DOWN" ||
 					!strings.Contains(r.GetMessage(), "fairlead cell abandon "+string(dead)) {
@@ -85,17 +84,17 @@ func TestOperationsThatNeedADeadCellAdviseAbandoningIt(t *testing.T) {
 func TestAbandonCell(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
 		m := c.moves()
-		c.tenantIn("oak", &fairleadv1.PlacementRules{Cell: "east"})
+		c.tenantIn("oak", &pb.PlacementRules{Cell: "east"})
 		id := c.startMove("ash", "west").GetId()
 		c.drive(m, id, eventsUntilRamping()...)
 		_, err := c.Cluster().SetFeatureLevel(c.ctx,
-			&fairleadv1.SetFeatureLevelRequest{Level: cell.Level6})
+			&pb.SetFeatureLevelRequest{Level: cell.Level6})
 		if err != nil {
 			t.Fatal(err)
 		}
-		abandon := func(dryRun bool) (*fairleadv1.AbandonCellResponse, error) {
+		abandon := func(dryRun bool) (*pb.AbandonCellResponse, error) {
 			return c.CellService().AbandonCell(c.ctx,
-				&fairleadv1.AbandonCellRequest{Name: "east", DryRun: dryRun})
+				&pb.AbandonCellRequest{Name: "east", DryRun: dryRun})
 		}
 		if _, err := abandon(false); rejection.From(err).GetReason() != "CELL_ALIVE" {
 			t.Fatalf("abandoning a live cell: %v", err)
@@ -135,7 +134,7 @@ func (c *cluster) checkFenced(id cell.ID) {
 	name := command.AgentName(id + "-a")
 	returns := func(when string) {
 		c.t.Helper()
-		old := &fairleadv1.RegisterRequest{LogOpen: true, Leader: true}
+		old := &pb.RegisterRequest{LogOpen: true, Leader: true}
 		if !c.registerCell(name, id, "old", old).GetAbandoned() {
 			c.t.Errorf("the old agent is not fenced %s", when)
 		}
@@ -145,18 +144,18 @@ func (c *cluster) checkFenced(id cell.ID) {
 	}
 	returns("after the abandonment")
 	_, err := c.CellService().DeleteCell(c.ctx,
-		&fairleadv1.DeleteCellRequest{Name: string(id)})
+		&pb.DeleteCellRequest{Name: string(id)})
 	if err != nil {
 		c.t.Fatal(err)
 	}
 	_, err = c.CellService().CreateCell(c.ctx,
-		&fairleadv1.CreateCellRequest{Name: string(id)})
+		&pb.CreateCellRequest{Name: string(id)})
 	if err != nil {
 		c.t.Fatal(err)
 	}
 	returns("in a new cell of the same name")
-	received := c.registerCell(name, id, "new", &fairleadv1.RegisterRequest{})
-	again := c.registerCell(name, id, "new", &fairleadv1.RegisterRequest{
+	received := c.registerCell(name, id, "new", &pb.RegisterRequest{})
+	again := c.registerCell(name, id, "new", &pb.RegisterRequest{
 		CellIncarnation: received.GetCellIncarnation(),
 	})
 	if _, ok := c.machine.View().Agent(name); !ok || received.GetAbandoned() ||
@@ -174,7 +173,7 @@ func TestAgentWithoutAVotersLogIsBarred(t *testing.T) {
 			"east-b": {"east-a", "the Raft address east-a:444 belongs to voter east-a"},
 			"east-c": {"east-c", ""},
 		} {
-			resp := c.registerCell(name, "east", agent.address, &fairleadv1.RegisterRequest{})
+			resp := c.registerCell(name, "east", agent.address, &pb.RegisterRequest{})
 			if resp.GetRaftBarred() != agent.want {
 				t.Errorf("%s is barred for %q, want %q", name, resp.GetRaftBarred(), agent.want)
 			}

@@ -24,7 +24,6 @@ import (
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/consensus"
 	"github.com/fairlead/fairlead/control/state"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 	"github.com/fairlead/fairlead/proto/rejection"
@@ -211,13 +210,13 @@ type fakeAgents struct {
 
 	mu            sync.Mutex
 	held          heldRecords
-	voters        []*fairleadv1.Peer
-	tenants       map[cell.TenantID]*fairleadv1.TenantPromise
-	organizations map[cell.OrganizationID]*fairleadv1.OrganizationPromise
+	voters        []*pb.Peer
+	tenants       map[cell.TenantID]*pb.TenantPromise
+	organizations map[cell.OrganizationID]*pb.OrganizationPromise
 	draining      bool
 	calls         int
 	drains        int
-	use           map[cell.TenantID]*fairleadv1.TenantUse
+	use           map[cell.TenantID]*pb.TenantUse
 	hang          bool  // calls end only with their contexts
 	fail          error // returned by every call
 	onMeasure     func()
@@ -248,8 +247,8 @@ func (f *fakeAgents) set(change func()) {
 }
 
 func (f *fakeAgents) Configure(
-	ctx context.Context, r *fairleadv1.ConfigureRequest,
-) (*fairleadv1.ConfigureResponse, error) {
+	ctx context.Context, r *pb.ConfigureRequest,
+) (*pb.ConfigureResponse, error) {
 	if err := f.enter(ctx, "configure"); err != nil {
 		return nil, err
 	}
@@ -264,7 +263,7 @@ func (f *fakeAgents) Configure(
 	}
 	for _, t := range r.GetTenants() {
 		if t.GetReservationBatch() > 1e15 {
-			return nil, rejection.New(connect.CodeInvalidArgument, &fairleadv1.Rejection{
+			return nil, rejection.New(connect.CodeInvalidArgument, &pb.Rejection{
 				Reason: rejection.ReasonBadField, Field: "reservation_batch",
 				Message: "reservation_batch is too much: lower it",
 			})
@@ -275,12 +274,12 @@ func (f *fakeAgents) Configure(
 		}
 		f.tenants[cell.TenantID(t.GetTenant())] = t
 	}
-	return &fairleadv1.ConfigureResponse{}, nil
+	return &pb.ConfigureResponse{}, nil
 }
 
 func (f *fakeAgents) MeasureDemand(
-	ctx context.Context, r *fairleadv1.MeasureDemandRequest,
-) (*fairleadv1.MeasureDemandResponse, error) {
+	ctx context.Context, r *pb.MeasureDemandRequest,
+) (*pb.MeasureDemandResponse, error) {
 	f.mu.Lock()
 	then := f.onMeasure
 	f.mu.Unlock()
@@ -292,7 +291,7 @@ func (f *fakeAgents) MeasureDemand(
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	m := &fairleadv1.MeasureDemandResponse{Time: timestamppb.Now()}
+	m := &pb.MeasureDemandResponse{Time: timestamppb.Now()}
 	for _, id := range slices.Sorted(maps.Keys(f.tenants)) {
 		if string(id) <= r.GetAfter() {
 			continue
@@ -301,7 +300,7 @@ func (f *fakeAgents) MeasureDemand(
 			m.More = true
 			break
 		}
-		use := &fairleadv1.TenantUse{Tenant: string(id)}
+		use := &pb.TenantUse{Tenant: string(id)}
 		if u, ok := f.use[id]; ok {
 			use = proto.CloneOf(u)
 		}
@@ -311,36 +310,36 @@ func (f *fakeAgents) MeasureDemand(
 }
 
 func (f *fakeAgents) ExplainTenancy(
-	ctx context.Context, r *fairleadv1.ExplainTenancyRequest,
-) (*fairleadv1.ExplainTenancyResponse, error) {
+	ctx context.Context, r *pb.ExplainTenancyRequest,
+) (*pb.ExplainTenancyResponse, error) {
 	if err := f.enter(ctx, "explain"); err != nil {
 		return nil, err
 	}
-	b, err := proto.Marshal(&fairleadv1.ExplainTenantResponse{Cell: string(f.name), Running: 3})
-	return &fairleadv1.ExplainTenancyResponse{Explanation: b}, err
+	b, err := proto.Marshal(&pb.ExplainTenantResponse{Cell: string(f.name), Running: 3})
+	return &pb.ExplainTenancyResponse{Explanation: b}, err
 }
 
 func (f *fakeAgents) OpenLog(
-	ctx context.Context, r *fairleadv1.OpenLogRequest,
-) (*fairleadv1.OpenLogResponse, error) {
+	ctx context.Context, r *pb.OpenLogRequest,
+) (*pb.OpenLogResponse, error) {
 	if err := f.enter(ctx, "open"); err != nil {
 		return nil, err
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.voters = r.GetVoters()
-	return &fairleadv1.OpenLogResponse{}, nil
+	return &pb.OpenLogResponse{}, nil
 }
 
 func (f *fakeAgents) GetLog(
-	ctx context.Context, _ *fairleadv1.GetLogRequest,
-) (*fairleadv1.GetLogResponse, error) {
+	ctx context.Context, _ *pb.GetLogRequest,
+) (*pb.GetLogResponse, error) {
 	if err := f.enter(ctx, "log"); err != nil {
 		return nil, err
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	m := &fairleadv1.GetLogResponse{
+	m := &pb.GetLogResponse{
 		Open: len(f.voters) > 0, CommitIndex: 1000, LastIndex: 1001, Term: 4,
 	}
 	for _, v := range f.voters {
@@ -355,42 +354,42 @@ func (f *fakeAgents) GetLog(
 }
 
 func (f *fakeAgents) ChangePeer(
-	ctx context.Context, r *fairleadv1.ChangePeerRequest,
-) (*fairleadv1.ChangePeerResponse, error) {
+	ctx context.Context, r *pb.ChangePeerRequest,
+) (*pb.ChangePeerResponse, error) {
 	if err := f.enter(ctx, "change"); err != nil {
 		return nil, err
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	at := slices.IndexFunc(f.voters, func(p *fairleadv1.Peer) bool {
+	at := slices.IndexFunc(f.voters, func(p *pb.Peer) bool {
 		return p.GetName() == r.GetPeer().GetName()
 	})
-	if r.GetChange() == fairleadv1.PeerChange_PEER_CHANGE_REMOVE &&
+	if r.GetChange() == pb.PeerChange_PEER_CHANGE_REMOVE &&
 		len(f.voters)-1 < int(r.GetVotersMin()) {
-		return nil, rejection.New(connect.CodeFailedPrecondition, &fairleadv1.Rejection{
+		return nil, rejection.New(connect.CodeFailedPrecondition, &pb.Rejection{
 			Reason: "QUORUM", Message: "too few: add one first",
 		})
 	}
 	if at >= 0 {
 		f.voters = slices.Delete(slices.Clone(f.voters), at, at+1)
 	}
-	if r.GetChange() != fairleadv1.PeerChange_PEER_CHANGE_REMOVE {
+	if r.GetChange() != pb.PeerChange_PEER_CHANGE_REMOVE {
 		p := proto.CloneOf(r.GetPeer())
-		p.Voter = r.GetChange() == fairleadv1.PeerChange_PEER_CHANGE_ADD_VOTER
+		p.Voter = r.GetChange() == pb.PeerChange_PEER_CHANGE_ADD_VOTER
 		f.voters = append(f.voters, p)
 	}
-	return &fairleadv1.ChangePeerResponse{}, nil
+	return &pb.ChangePeerResponse{}, nil
 }
 
 func (f *fakeAgents) Lead(
-	ctx context.Context, _ *fairleadv1.LeadRequest,
-) (*fairleadv1.LeadResponse, error) {
-	return &fairleadv1.LeadResponse{}, f.enter(ctx, "lead")
+	ctx context.Context, _ *pb.LeadRequest,
+) (*pb.LeadResponse, error) {
+	return &pb.LeadResponse{}, f.enter(ctx, "lead")
 }
 
 func (f *fakeAgents) Save(
-	context.Context, *fairleadv1.SaveRequest,
-) (*connect.ServerStreamForClient[fairleadv1.SaveResponse], error) {
+	context.Context, *pb.SaveRequest,
+) (*connect.ServerStreamForClient[pb.SaveResponse], error) {
 	return nil, connect.NewError(connect.CodeUnavailable, errors.New("not here"))
 }
 
@@ -404,7 +403,7 @@ func (f *fakeAgents) now() *fakeAgents {
 	}
 }
 
-func (f *fakeAgents) tenant(id cell.TenantID) *fairleadv1.TenantPromise {
+func (f *fakeAgents) tenant(id cell.TenantID) *pb.TenantPromise {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.tenants[id]
@@ -424,9 +423,9 @@ func (d *fakeDialer) cell(id cell.ID) *fakeAgents {
 	f, ok := d.cells[id]
 	if !ok {
 		f = &fakeAgents{
-			name: id, tenants: map[cell.TenantID]*fairleadv1.TenantPromise{},
-			use:           map[cell.TenantID]*fairleadv1.TenantUse{},
-			organizations: map[cell.OrganizationID]*fairleadv1.OrganizationPromise{},
+			name: id, tenants: map[cell.TenantID]*pb.TenantPromise{},
+			use:           map[cell.TenantID]*pb.TenantUse{},
+			organizations: map[cell.OrganizationID]*pb.OrganizationPromise{},
 		}
 		d.cells[id] = f
 	}
@@ -502,7 +501,7 @@ func (c *cluster) replica(g *fakeGroup) *Server {
 		Log: slog.New(slog.DiscardHandler), Name: "control-1", ClusterID: "cluster-x", Group: g,
 		Replicas: 1, Dialer: c.dialer,
 		Certifier: &fakeCertifier{}, GossipKeys: func() [][]byte { return [][]byte{{9}} },
-		Members: func() []*fairleadv1.Member { return []*fairleadv1.Member{{Name: "m"}} },
+		Members: func() []*pb.Member { return []*pb.Member{{Name: "m"}} },
 		Caller: func(ctx context.Context) (cell.Caller, bool) {
 			caller, ok := ctx.Value(callerKey{}).(cell.Caller)
 			return caller, ok
@@ -554,7 +553,7 @@ func (c *cluster) registerAll() {
 // register registers an agent. A cell's agent reports an open log once it has received its voters.
 func (c *cluster) register(role command.Role, name command.AgentName, id cell.ID) {
 	c.t.Helper()
-	req := &fairleadv1.RegisterRequest{Agent: &fairleadv1.Agent{
+	req := &pb.RegisterRequest{Agent: &pb.Agent{
 		Name: string(name), Role: pb.AgentRole(role), Cell: string(id),
 		ApiAddress: string(name) + ":443", RaftAddress: string(name) + ":444",
 		Version: "v1", FeatureLevelMax: int32(command.FeatureLevelMax()),
@@ -562,7 +561,7 @@ func (c *cluster) register(role command.Role, name command.AgentName, id cell.ID
 	if role == command.RoleCell {
 		f := c.dialer.cell(id)
 		f.set(func() {
-			req.LogOpen = slices.ContainsFunc(f.voters, func(p *fairleadv1.Peer) bool {
+			req.LogOpen = slices.ContainsFunc(f.voters, func(p *pb.Peer) bool {
 				return p.GetName() == string(name)
 			})
 			req.Leader = req.GetLogOpen() && f.voters[0].GetName() == string(name)
@@ -577,8 +576,8 @@ func (c *cluster) register(role command.Role, name command.AgentName, id cell.ID
 // openCell makes a cell with one agent and waits until it is open.
 func (c *cluster) openCell(id cell.ID, capacity float64, labels map[string]string) *fakeAgents {
 	c.t.Helper()
-	_, err := c.CellService().CreateCell(c.ctx, &fairleadv1.CreateCellRequest{
-		Name: string(id), Labels: labels, Capacity: &fairleadv1.Load{Compute: capacity},
+	_, err := c.CellService().CreateCell(c.ctx, &pb.CreateCellRequest{
+		Name: string(id), Labels: labels, Capacity: &pb.Load{Compute: capacity},
 	})
 	if err != nil {
 		c.t.Fatal(err)
@@ -592,9 +591,9 @@ func (c *cluster) openCell(id cell.ID, capacity float64, labels map[string]strin
 	return c.dialer.cell(id)
 }
 
-func (c *cluster) tenantIn(id string, rules *fairleadv1.PlacementRules) *fairleadv1.Tenant {
+func (c *cluster) tenantIn(id string, rules *pb.PlacementRules) *pb.Tenant {
 	c.t.Helper()
-	a, err := c.Tenants().CreateTenant(c.ctx, &fairleadv1.CreateTenantRequest{
+	a, err := c.Tenants().CreateTenant(c.ctx, &pb.CreateTenantRequest{
 		Id: id, Placement: rules,
 	})
 	if err != nil {
@@ -607,7 +606,7 @@ func (c *cluster) tenantIn(id string, rules *fairleadv1.PlacementRules) *fairlea
 func (c *cluster) bootstrap() {
 	c.t.Helper()
 	_, err := c.Registry().Bootstrap(asPeer(c.t.Context(), command.RoleControl, "control-1",
-		""), &fairleadv1.BootstrapRequest{
+		""), &pb.BootstrapRequest{
 		AdminKeyHash: bytes.Repeat([]byte{7}, 32),
 	})
 	if err != nil {
@@ -633,7 +632,7 @@ func TestCellsFormAndAcceptTenants(t *testing.T) {
 		east := c.openCell("east", 100, map[string]string{"zone": "east"})
 		west := c.openCell("west", 100, map[string]string{"zone": "west"})
 		for id, zone := range map[string]string{"ash": "east", "elm": "west"} {
-			got := c.tenantIn(id, &fairleadv1.PlacementRules{
+			got := c.tenantIn(id, &pb.PlacementRules{
 				Require: map[string]string{"zone": zone},
 			})
 			if got.GetCell() != zone || got.GetEpoch() == 0 {
@@ -646,7 +645,7 @@ func TestCellsFormAndAcceptTenants(t *testing.T) {
 		}
 		calls := west.now().calls
 		_, err := c.Tenants().UpdateTenant(c.ctx,
-			&fairleadv1.UpdateTenantRequest{Id: "ash", Weight: new(5.0)})
+			&pb.UpdateTenantRequest{Id: "ash", Weight: new(5.0)})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -655,12 +654,12 @@ func TestCellsFormAndAcceptTenants(t *testing.T) {
 			t.Errorf("east has %v, west was called %d times",
 				east.tenant("ash"), west.now().calls-calls)
 		}
-		x, err := c.Tenants().ExplainTenant(c.ctx, &fairleadv1.ExplainTenantRequest{Id: "elm"})
+		x, err := c.Tenants().ExplainTenant(c.ctx, &pb.ExplainTenantRequest{Id: "elm"})
 		if err != nil || x.GetCell() != "west" || x.GetTenant().GetId() != "elm" ||
 			x.GetRunning() != 3 {
 			t.Errorf("%v, %v", x, err)
 		}
-		l, err := c.CellService().ListCells(c.ctx, &fairleadv1.ListCellsRequest{})
+		l, err := c.CellService().ListCells(c.ctx, &pb.ListCellsRequest{})
 		if err != nil || len(l.GetCells()) != 2 || l.GetCells()[0].GetLeader() != "east-a" ||
 			l.GetCells()[0].GetTenants() != 1 ||
 			l.GetCells()[0].GetLastSeen() == nil {
@@ -673,8 +672,8 @@ func TestCellsFormAndAcceptTenants(t *testing.T) {
 func TestSilentCellHasNoLeader(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
 		c.openCell("east", 100, nil)
-		look := func() *fairleadv1.Cell {
-			l, err := c.CellService().GetCell(c.ctx, &fairleadv1.GetCellRequest{Name: "east"})
+		look := func() *pb.Cell {
+			l, err := c.CellService().GetCell(c.ctx, &pb.GetCellRequest{Name: "east"})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -702,7 +701,7 @@ func TestOrganizationSpansCells(t *testing.T) {
 		east := c.openCell("east", 100, map[string]string{"zone": "east"})
 		west := c.openCell("west", 100, map[string]string{"zone": "west"})
 		_, err := c.Organizations().CreateOrganization(c.ctx,
-			&fairleadv1.CreateOrganizationRequest{Id: "group", Weight: new(2.0)})
+			&pb.CreateOrganizationRequest{Id: "group", Weight: new(2.0)})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -711,16 +710,16 @@ func TestOrganizationSpansCells(t *testing.T) {
 			t.Error("the cell received an organization that has no tenant in it")
 		}
 		for _, zone := range []string{"east", "west"} {
-			_, err := c.Tenants().CreateTenant(c.ctx, &fairleadv1.CreateTenantRequest{
+			_, err := c.Tenants().CreateTenant(c.ctx, &pb.CreateTenantRequest{
 				Id: "in-" + zone, Organization: "group",
-				Placement: &fairleadv1.PlacementRules{Require: map[string]string{"zone": zone}},
+				Placement: &pb.PlacementRules{Require: map[string]string{"zone": zone}},
 			})
 			if err != nil {
 				t.Fatal(err)
 			}
 		}
 		_, err = c.Organizations().UpdateOrganization(c.ctx,
-			&fairleadv1.UpdateOrganizationRequest{Id: "group", Weight: new(3.0)})
+			&pb.UpdateOrganizationRequest{Id: "group", Weight: new(3.0)})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -738,15 +737,15 @@ func TestHungCellDoesNotStallOthers(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
 		east := c.openCell("east", 100, map[string]string{"zone": "east"})
 		west := c.openCell("west", 100, map[string]string{"zone": "west"})
-		rules := func(zone string) *fairleadv1.PlacementRules {
-			return &fairleadv1.PlacementRules{Require: map[string]string{"zone": zone}}
+		rules := func(zone string) *pb.PlacementRules {
+			return &pb.PlacementRules{Require: map[string]string{"zone": zone}}
 		}
 		c.tenantIn("elm", rules("west"))
 		west.set(func() { west.hang = true })
 		var wg sync.WaitGroup
 		wg.Go(func() {
 			_, err := c.Tenants().UpdateTenant(c.ctx,
-				&fairleadv1.UpdateTenantRequest{Id: "elm", Weight: new(5.0)})
+				&pb.UpdateTenantRequest{Id: "elm", Weight: new(5.0)})
 			if rejection.From(err).GetReason() != "CELL_BEHIND" {
 				t.Error(err)
 			}
@@ -778,7 +777,7 @@ func TestNewLeaderResendsPolicies(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
 		east := c.openCell("east", 100, nil)
 		c.tenantIn("ash", nil)
-		_, err := c.CellService().DrainCell(c.ctx, &fairleadv1.DrainCellRequest{Name: "east"})
+		_, err := c.CellService().DrainCell(c.ctx, &pb.DrainCellRequest{Name: "east"})
 		synctest.Wait()
 		if err != nil || !east.now().draining {
 			t.Fatalf("%v, draining %v", err, east.now().draining)
@@ -793,12 +792,12 @@ func TestNewLeaderResendsPolicies(t *testing.T) {
 			t.Error("the server still leads after its term ended")
 		}
 		_, err = c.Tenants().GetTenant(c.ctx,
-			&fairleadv1.GetTenantRequest{Id: "ash"})
+			&pb.GetTenantRequest{Id: "ash"})
 		if rejection.From(err).GetReason() != "NOT_APPLIED" {
 			t.Error(err)
 		}
 		_, err = c.Tenants().CreateTenant(c.ctx,
-			&fairleadv1.CreateTenantRequest{Id: "late"})
+			&pb.CreateTenantRequest{Id: "late"})
 		if rejection.From(err).GetReason() != "NOT_APPLIED" {
 			t.Error(err)
 		}
@@ -833,30 +832,30 @@ func TestNewLeaderResendsPolicies(t *testing.T) {
 func TestUnplacedUntilThereIsCapacity(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
 		c.openCell("east", 100, map[string]string{"zone": "east"})
-		rules := &fairleadv1.PlacementRules{Require: map[string]string{"zone": "west"}}
+		rules := &pb.PlacementRules{Require: map[string]string{"zone": "west"}}
 		_, err := c.Tenants().CreateTenant(c.ctx,
-			&fairleadv1.CreateTenantRequest{Id: "elm", Placement: rules})
+			&pb.CreateTenantRequest{Id: "elm", Placement: rules})
 		if r := rejection.From(err); connect.CodeOf(err) != connect.CodeUnavailable ||
 			r.GetReason() != "UNPLACED" ||
 			!bytes.Contains([]byte(r.GetMessage()), []byte("east")) {
 			t.Errorf("%v, %v", err, r)
 		}
-		g, err := c.Tenants().GetTenant(c.ctx, &fairleadv1.GetTenantRequest{Id: "elm"})
+		g, err := c.Tenants().GetTenant(c.ctx, &pb.GetTenantRequest{Id: "elm"})
 		if err != nil || g.GetTenant().GetCell() != "" ||
 			g.GetTenant().GetPlacement().GetRequire()["zone"] != "west" {
 			t.Errorf("%v, %v", g, err)
 		}
 		_, err = c.Tenants().ExplainTenant(c.ctx,
-			&fairleadv1.ExplainTenantRequest{Id: "elm"})
+			&pb.ExplainTenantRequest{Id: "elm"})
 		if rejection.From(err).GetReason() != "UNPLACED" {
 			t.Error(err)
 		}
 		u, err := c.Tenants().UpdateTenant(c.ctx,
-			&fairleadv1.UpdateTenantRequest{Id: "elm", Weight: new(2.0)})
+			&pb.UpdateTenantRequest{Id: "elm", Weight: new(2.0)})
 		if err != nil || u.GetTenant().GetWeight() != 2 || u.GetTenant().GetCell() != "" {
 			t.Errorf("%v, %v", u, err)
 		}
-		show, err := c.Placement().ShowPlacement(c.ctx, &fairleadv1.ShowPlacementRequest{})
+		show, err := c.Placement().ShowPlacement(c.ctx, &pb.ShowPlacementRequest{})
 		if err != nil || !slices.Equal(show.GetUnplaced(), []string{"elm"}) {
 			t.Errorf("%v, %v", show, err)
 		}

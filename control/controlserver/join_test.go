@@ -13,7 +13,6 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/command"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
 )
@@ -22,9 +21,9 @@ import (
 // retry.
 func TestBootstrapOnce(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) { // already bootstrapped
-		ask := func(role command.Role, b byte) (*fairleadv1.BootstrapResponse, error) {
+		ask := func(role command.Role, b byte) (*pb.BootstrapResponse, error) {
 			return c.Registry().Bootstrap(asPeer(t.Context(), role, "control-1", ""),
-				&fairleadv1.BootstrapRequest{AdminKeyHash: bytes.Repeat([]byte{b}, 32)})
+				&pb.BootstrapRequest{AdminKeyHash: bytes.Repeat([]byte{b}, 32)})
 		}
 		again, err := ask(command.RoleControl, 7)
 		if err != nil || !again.GetCreated() || again.GetClusterId() != "cluster-x" {
@@ -42,7 +41,7 @@ func TestBootstrapOnce(t *testing.T) {
 			!caller.May(cell.PermissionAdmin) || !caller.May(cell.PermissionOperate) {
 			t.Errorf("%+v, %v", caller, ok)
 		}
-		g, err := c.Cluster().GetCluster(c.ctx, &fairleadv1.GetClusterRequest{})
+		g, err := c.Cluster().GetCluster(c.ctx, &pb.GetClusterRequest{})
 		if err != nil || g.GetClusterId() != "cluster-x" || g.GetFeatureLevel() != 1 ||
 			int(g.GetFeatureLevelMax()) != command.FeatureLevelMax() ||
 			g.GetLeader() != "control-1" {
@@ -54,7 +53,7 @@ func TestBootstrapOnce(t *testing.T) {
 // The voters that the log lacks are added.
 func TestBootstrapAddsVoters(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
-		if err := (registry{c.Server}).addVoters(t.Context(), []*fairleadv1.Peer{
+		if err := (registry{c.Server}).addVoters(t.Context(), []*pb.Peer{
 			{Name: "control-1", RaftAddress: "c1:1"}, {Name: "control-2", RaftAddress: "c2:1"},
 		}); err != nil {
 			t.Fatal(err)
@@ -68,7 +67,7 @@ func TestBootstrapAddsVoters(t *testing.T) {
 
 func (c *cluster) token(role command.Role, id, name string) string {
 	c.t.Helper()
-	a, err := c.Cluster().CreateJoinToken(c.ctx, &fairleadv1.CreateJoinTokenRequest{
+	a, err := c.Cluster().CreateJoinToken(c.ctx, &pb.CreateJoinTokenRequest{
 		Role: pb.AgentRole(role), Cell: id, Name: name,
 	})
 	if err != nil {
@@ -90,8 +89,8 @@ func TestJoin(t *testing.T) {
 			p.LogValue().String() != "[secret]" {
 			t.Errorf("%v", err)
 		}
-		join := func(token, name string, csr string) (*fairleadv1.JoinResponse, error) {
-			return c.Registry().Join(t.Context(), &fairleadv1.JoinRequest{
+		join := func(token, name string, csr string) (*pb.JoinResponse, error) {
+			return c.Registry().Join(t.Context(), &pb.JoinRequest{
 				Token: token, Name: name, Csr: []byte(csr),
 			})
 		}
@@ -167,7 +166,7 @@ func TestJoinRace(t *testing.T) {
 		)
 		for i := range 10 {
 			wg.Go(func() {
-				_, err := c.Registry().Join(t.Context(), &fairleadv1.JoinRequest{
+				_, err := c.Registry().Join(t.Context(), &pb.JoinRequest{
 					Token: token, Name: fmt.Sprint("g", i), Csr: []byte("csr"),
 				})
 				mu.Lock()
@@ -188,34 +187,34 @@ func TestJoinRace(t *testing.T) {
 
 func TestJoinTokenRejections(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
-		gateway := fairleadv1.AgentRole_AGENT_ROLE_GATEWAY
+		gateway := pb.AgentRole_AGENT_ROLE_GATEWAY
 		for name, x := range map[string]struct {
-			req    *fairleadv1.CreateJoinTokenRequest
+			req    *pb.CreateJoinTokenRequest
 			field  string
 			reason string
 		}{
 			"short": {
-				&fairleadv1.CreateJoinTokenRequest{
+				&pb.CreateJoinTokenRequest{
 					Role: gateway, Lifetime: durationpb.New(time.Second),
 				}, "lifetime", "BAD_FIELD",
 			},
 			"long": {
-				&fairleadv1.CreateJoinTokenRequest{
+				&pb.CreateJoinTokenRequest{
 					Role: gateway, Lifetime: durationpb.New(25 * time.Hour),
 				}, "lifetime", "BAD_FIELD",
 			},
-			"no role": {&fairleadv1.CreateJoinTokenRequest{}, "role", "BAD_FIELD"},
+			"no role": {&pb.CreateJoinTokenRequest{}, "role", "BAD_FIELD"},
 			"no cell": {
-				&fairleadv1.CreateJoinTokenRequest{Role: fairleadv1.AgentRole_AGENT_ROLE_CELL},
+				&pb.CreateJoinTokenRequest{Role: pb.AgentRole_AGENT_ROLE_CELL},
 				"cell", "BAD_FIELD",
 			},
 			"unknown cell": {
-				&fairleadv1.CreateJoinTokenRequest{
-					Role: fairleadv1.AgentRole_AGENT_ROLE_CELL, Cell: "x",
+				&pb.CreateJoinTokenRequest{
+					Role: pb.AgentRole_AGENT_ROLE_CELL, Cell: "x",
 				}, "cell", "NOT_FOUND",
 			},
 			"cell": {
-				&fairleadv1.CreateJoinTokenRequest{Role: gateway, Cell: "x"}, "cell", "NOT_FOUND",
+				&pb.CreateJoinTokenRequest{Role: gateway, Cell: "x"}, "cell", "NOT_FOUND",
 			},
 		} {
 			_, err := c.Cluster().CreateJoinToken(c.ctx, x.req)
@@ -225,11 +224,11 @@ func TestJoinTokenRejections(t *testing.T) {
 		}
 		c.cfg.Certifier = nil
 		_, err := c.Cluster().CreateJoinToken(c.ctx,
-			&fairleadv1.CreateJoinTokenRequest{Role: gateway})
+			&pb.CreateJoinTokenRequest{Role: gateway})
 		if rejection.From(err).GetReason() != "NO_AUTHORITY" {
 			t.Error(err)
 		}
-		_, err = c.Registry().Join(t.Context(), &fairleadv1.JoinRequest{
+		_, err = c.Registry().Join(t.Context(), &pb.JoinRequest{
 			Token: newJoinToken([32]byte{}).Reveal(), Name: "g", Csr: []byte("x"),
 		})
 		if rejection.From(err).GetReason() != "NO_AUTHORITY" {
@@ -242,22 +241,22 @@ func TestJoinTokenRejections(t *testing.T) {
 // changed.
 func TestRegister(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
-		agent := func(change func(*fairleadv1.Agent)) *fairleadv1.RegisterRequest {
-			a := &fairleadv1.Agent{
-				Name: "g", Role: fairleadv1.AgentRole_AGENT_ROLE_GATEWAY, ApiAddress: "g:1",
+		agent := func(change func(*pb.Agent)) *pb.RegisterRequest {
+			a := &pb.Agent{
+				Name: "g", Role: pb.AgentRole_AGENT_ROLE_GATEWAY, ApiAddress: "g:1",
 				Version: "v1", FeatureLevelMax: 1,
 			}
 			change(a)
-			return &fairleadv1.RegisterRequest{Agent: a}
+			return &pb.RegisterRequest{Agent: a}
 		}
 		ctx := asPeer(t.Context(), command.RoleGateway, "g", "")
-		a, err := c.Registry().Register(ctx, agent(func(*fairleadv1.Agent) {}))
+		a, err := c.Registry().Register(ctx, agent(func(*pb.Agent) {}))
 		if err != nil || a.GetFeatureLevel() != 1 {
 			t.Errorf("%v, %v", a, err)
 		}
 		index := c.machine.View().Index()
 		for range 3 {
-			if _, err := c.Registry().Register(ctx, agent(func(*fairleadv1.Agent) {})); err != nil {
+			if _, err := c.Registry().Register(ctx, agent(func(*pb.Agent) {})); err != nil {
 				t.Error(err)
 			}
 		}
@@ -265,17 +264,17 @@ func TestRegister(t *testing.T) {
 			t.Errorf("%d entries for nothing", got-index)
 		}
 		_, err = c.Registry().Register(ctx,
-			agent(func(a *fairleadv1.Agent) { a.ApiAddress = "g:2" }))
+			agent(func(a *pb.Agent) { a.ApiAddress = "g:2" }))
 		if err != nil {
 			t.Error(err)
 		}
 		if got, _ := c.machine.View().Agent("g"); got.APIAddress != "g:2" {
 			t.Errorf("%+v", got)
 		}
-		for name, change := range map[string]func(*fairleadv1.Agent){
-			"name": func(a *fairleadv1.Agent) { a.Name = "h" },
-			"role": func(a *fairleadv1.Agent) { a.Role = fairleadv1.AgentRole_AGENT_ROLE_CONTROL },
-			"cell": func(a *fairleadv1.Agent) { a.Cell = "east" },
+		for name, change := range map[string]func(*pb.Agent){
+			"name": func(a *pb.Agent) { a.Name = "h" },
+			"role": func(a *pb.Agent) { a.Role = pb.AgentRole_AGENT_ROLE_CONTROL },
+			"cell": func(a *pb.Agent) { a.Cell = "east" },
 		} {
 			_, err := c.Registry().Register(ctx,
 				agent(change))
@@ -284,12 +283,12 @@ func TestRegister(t *testing.T) {
 			}
 		}
 		_, err = c.Registry().Register(t.Context(),
-			agent(func(*fairleadv1.Agent) {}))
+			agent(func(*pb.Agent) {}))
 		if connect.CodeOf(err) != connect.CodePermissionDenied {
 			t.Error(err)
 		}
 		c.register(command.RoleControl, "control-1", "")
-		a, err = c.Registry().Register(ctx, agent(func(*fairleadv1.Agent) {}))
+		a, err = c.Registry().Register(ctx, agent(func(*pb.Agent) {}))
 		if err != nil || len(a.GetControl()) != 1 ||
 			a.GetControl()[0].GetApiAddress() != "control-1:443" {
 			t.Errorf("%v, %v", a, err)
@@ -310,42 +309,42 @@ func TestFeatureLevel(t *testing.T) {
 			t.Errorf("%d of %s", level, least)
 		}
 		if a, err := c.Cluster().SetFeatureLevel(c.ctx,
-			&fairleadv1.SetFeatureLevelRequest{Level: 1}); err != nil || a.GetLevel() != 1 {
+			&pb.SetFeatureLevelRequest{Level: 1}); err != nil || a.GetLevel() != 1 {
 			t.Errorf("%v, %v", a, err)
 		}
 		above := int32(command.FeatureLevelMax()) + 1
 		for _, level := range []int32{0, -1, above, 100} {
 			_, err := c.Cluster().SetFeatureLevel(c.ctx,
-				&fairleadv1.SetFeatureLevelRequest{Level: level})
+				&pb.SetFeatureLevelRequest{Level: level})
 			if rejection.From(err).GetField() != "level" {
 				t.Errorf("%d: %v", level, err)
 			}
 		}
 		ctx := asPeer(t.Context(), command.RoleGateway, "old", "")
-		old := &fairleadv1.Agent{
-			Name: "old", Role: fairleadv1.AgentRole_AGENT_ROLE_GATEWAY, ApiAddress: "old:1",
+		old := &pb.Agent{
+			Name: "old", Role: pb.AgentRole_AGENT_ROLE_GATEWAY, ApiAddress: "old:1",
 			Version: "v1", FeatureLevelMax: 1,
 		}
 		if a, err := c.Registry().Register(ctx,
-			&fairleadv1.RegisterRequest{Agent: old}); err != nil || a.GetFeatureLevel() != 1 {
+			&pb.RegisterRequest{Agent: old}); err != nil || a.GetFeatureLevel() != 1 {
 			t.Errorf("%v, %v", a, err)
 		}
 		_, err = c.Cluster().SetFeatureLevel(c.ctx,
-			&fairleadv1.SetFeatureLevelRequest{Level: 2})
+			&pb.SetFeatureLevelRequest{Level: 2})
 		if rejection.From(err).GetField() != "level" {
 			t.Errorf("an agent does not understand it: %v", err)
 		}
 		old.FeatureLevelMax = 2
 		if a, err := c.Registry().Register(ctx,
-			&fairleadv1.RegisterRequest{Agent: old}); err != nil || a.GetFeatureLevel() != 1 {
+			&pb.RegisterRequest{Agent: old}); err != nil || a.GetFeatureLevel() != 1 {
 			t.Errorf("%v, %v", a, err)
 		}
 		if a, err := c.Cluster().SetFeatureLevel(c.ctx,
-			&fairleadv1.SetFeatureLevelRequest{Level: 2}); err != nil || a.GetLevel() != 2 {
+			&pb.SetFeatureLevelRequest{Level: 2}); err != nil || a.GetLevel() != 2 {
 			t.Errorf("%v, %v", a, err)
 		}
 		if a, err := c.Registry().Register(ctx,
-			&fairleadv1.RegisterRequest{Agent: old}); err != nil || a.GetFeatureLevel() != 2 {
+			&pb.RegisterRequest{Agent: old}); err != nil || a.GetFeatureLevel() != 2 {
 			t.Errorf("agents received %v, %v", a, err)
 		}
 	})

@@ -15,6 +15,9 @@ import (
 const (
 	// A flow's burst ends when it has over burstSizeMax jobs, or has started burstStartsMax.
 	burstSizeMax, burstStartsMax = 12, 48
+	// A burst is under slow start, because jobs that arrive together may be unlike earlier ones. It
+	// may have burstSizeFirst jobs, plus one for each completion.
+	burstSizeFirst = 5
 	// An operation cycles only if more than one in longRunsPart of its runs is not short.
 	longRunsPart = 8
 	// It is borderline only if more than one in steadyPart is outside any backlog. After an outage,
@@ -128,7 +131,9 @@ func (s *Scheduler) freedSoon(w workers) int64 {
 
 // isBurst reports whether a backlogged lane's queue may use the slots of quiet tenants.
 func (s *Scheduler) isBurst(q *queue) bool {
-	return q.operation.turnover.cycling && s.headroom.crowding == 0 && q.flow.burstLeft > 0
+	f := q.flow
+	return q.operation.turnover.cycling && s.headroom.crowding == 0 &&
+		f.burstLeft > 0 && f.jobs <= burstSizeFirst+f.burstProven
 }
 
 // updateBurst begins or ends the burst of a flow that has just gained a job. Its tenant must have
@@ -137,8 +142,10 @@ func (s *Scheduler) updateBurst(t *tenant, f *flow) {
 	switch {
 	case f.jobs == quietJobs+1 && t.find(f.operation) != nil:
 		f.burstLeft = burstStartsMax
-	case f.jobs > burstSizeMax && f.burstLeft > 0:
-		f.burstLeft = 0
+	case f.jobs > burstSizeFirst && f.burstLeft > 0:
+		if f.jobs > burstSizeMax {
+			f.burstLeft = 0
+		}
 		s.reclassify(t, f.operation)
 	}
 }

@@ -54,7 +54,8 @@ func TestOnlyABurstTakesTheSlotsOfQuietTenants(t *testing.T) {
 		newcomer, strict, stalled bool
 		wantStart                 bool
 	}{
-		"a burst":                   {jobs: burstSizeMax - quietJobs, wantStart: true},
+		"a burst":                   {jobs: 3, wantStart: true},
+		"many jobs at once":         {jobs: 8},
 		"a backlog":                 {jobs: burstSizeMax},
 		"a newcomer":                {jobs: 1, newcomer: true},
 		"strict isolation":          {jobs: 1, strict: true},

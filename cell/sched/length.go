@@ -139,6 +139,7 @@ func (s *Scheduler) Ran(id cell.JobID, ran time.Duration) {
 	s.learn(t, j.operation.name, t.estimate(j.operation.name))
 	t.estimates[0].runs.observe(ran)
 	s.noteQuietLease(le.pool, le)
+	f.burstProven = min(f.burstProven+1, f.jobs)
 	f.proven++
 	if !s.isShort(ran) || s.cfg.Isolation == IsolationStrict {
 		f.proven = 0

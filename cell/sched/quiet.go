@@ -108,6 +108,8 @@ type flow struct {
 	overdue   int32 // leases that were expected to be short and are not
 	// proven counts consecutive short completions, up to the number of jobs left.
 	proven int32
+	// burstProven is like proven, for completions of any length.
+	burstProven int32
 	// burstLeft is the number of jobs that it may still start as a burst; see headroom_turnover.go.
 	burstLeft int16
 	// leavesSlot is copied from the latest lease; see headroom_slow.go.

@@ -198,8 +198,11 @@ func (h hijacker) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 func TestAStoppedCellsStreamDelaysNoOtherCell(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var open atomic.Int64
+		// The call that starts the probes must not use the stopped stream, which it would end.
+		probing := make(chan struct{})
 		tc := newTestCluster(t, map[cell.ID]int{"a": 1, "b": 1}, func(c *Config) {
 			c.Dial = func(_ context.Context, to gateway.Peer, _ string) (net.Conn, error) {
+				<-probing
 				near, far := net.Pipe()
 				go func() {
 					in := bufio.NewReader(far)
@@ -225,6 +228,7 @@ func TestAStoppedCellsStreamDelaysNoOtherCell(t *testing.T) {
 			tc.agents[id+"-1"].set(func(a *fakeAgent) { a.stream = cellstream.Version })
 			tc.do(tc.request(t.Context(), gateway.Secret("t-"+id), submit))
 		}
+		close(probing)
 		synctest.Wait()
 		answers := make(chan testResponse, 20)
 		for range cap(answers) {

@@ -102,10 +102,10 @@ func (s *Scheduler) nextSidelined(ask Ask, admits length) (Grant, bool) {
 
 // lastSlot reports whether the workers have at most one free slot besides those kept for short
 // jobs. Sidelined jobs leave it for the next regular job, which would otherwise wait for one of
-// them to finish.
+// them to finish. An idle pool always takes one sidelined job, because it may keep all other slots.
 func (s *Scheduler) lastSlot(ask Ask) bool {
 	c := s.workerPoolOf(ask.Offer, ask.Classes)
-	return s.headroomEnabled() && c != nil && c.slots >= spareFromSlots &&
+	return s.headroomEnabled() && c != nil && c.slots >= spareFromSlots && c.held > 0 &&
 		c.slots-c.held <= 1+slices.Max(c.kept[:])
 }
 

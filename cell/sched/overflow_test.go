@@ -169,3 +169,26 @@ func TestSidelinedJobsLeaveASlot(t *testing.T) {
 		}
 	}
 }
+
+// In a fleet, a small cell can keep all slots but one. Sparing that one too would leave none.
+func TestSidelinedJobStartsInAnIdlePool(t *testing.T) {
+	for slots := int64(2); slots <= 12; slots++ {
+		for reserved := cell.Rate(1); reserved <= 12; reserved++ {
+			d := newRig(t, func(c *Config) { c.Bulkheads[1].NominalParts = 100 }, "op")
+			d.Resize(slots, slots)
+			d.Staff(d.offer, [2]bool{true, true}, slots, slots)
+			d.policy(reserving("gold", reserved))
+			d.JoinFleet(d.now, 48, 0)
+			// Workers keep slots only after they have run a job.
+			regular := d.add(Item{Lane: laneOf("gold")})
+			d.grantAll()
+			d.Drop(regular)
+
+			d.add(Item{Lane: laneOf("flood"), Scheduling: cell.Scheduling{Sidelined: true}})
+			if d.grantAll() != 1 {
+				t.Errorf("the job did not start on %d idle slots, %d reserved", slots, reserved)
+			}
+			d.check()
+		}
+	}
+}

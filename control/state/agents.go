@@ -65,7 +65,7 @@ func (v View) Agents(after command.AgentName) iter.Seq[Agent] {
 
 // AgentsOf returns a cell's agents, ordered by name. An empty id selects agents without a cell.
 func (v View) AgentsOf(id cell.ID) iter.Seq[Agent] {
-	return v.agents.By(byCell).Under(string(id), "")
+	return v.agents.Under(byCell, string(id), "")
 }
 
 // JoinToken returns the token whose SHA-256 is hash, if it is still stored. Expired tokens may have

@@ -100,8 +100,8 @@ func (v View) Assignments(after cell.TenantID) iter.Seq[Assignment] {
 func (v View) AssignmentsIn(id cell.ID, after cell.TenantID) iter.Seq[Assignment] {
 	return func(yield func(Assignment) bool) {
 		// Only tenants that are moving have their batch lane here without the other.
-		apart := slices.Collect(v.assignments.By(byBatchCell).Under(string(id), string(after)))
-		for row := range v.assignments.By(byCell).Under(string(id), string(after)) {
+		apart := slices.Collect(v.assignments.Under(byBatchCell, string(id), string(after)))
+		for row := range v.assignments.Under(byCell, string(id), string(after)) {
 			for ; len(apart) > 0 && apart[0].tenant < row.tenant; apart = apart[1:] {
 				if !apart[0].each(id, yield) {
 					return

@@ -345,10 +345,10 @@ func (s *State) checkMigrations() []string {
 		}
 		number = m.Number
 	}
-	if all != s.migrations.Len() || live != s.migrations.By(byLive).Len() || listed != live ||
+	if all != s.migrations.Len() || live != s.migrations.LenBy(byLive) || listed != live ||
 		ended > s.endedMax || v.LiveMigrationsCount() != live {
 		fail("%d migrations, %d live (%d listed) and %d ended, counted as %d and %d", all, live,
-			listed, ended, s.migrations.Len(), s.migrations.By(byLive).Len())
+			listed, ended, s.migrations.Len(), s.migrations.LenBy(byLive))
 	}
 	return wrong
 }

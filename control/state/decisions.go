@@ -61,7 +61,7 @@ func (s *State) putDecision(d decision) {
 	s.decisions.Put(decisionRow{d.tenant, s.keepText(d.text), d.at, d.index})
 	s.head.decisionBytes += len(d.text)
 	for s.head.decisionBytes > s.decisionsBytesMax {
-		oldest, _ := firstOf(s.decisions.By(byAge).All())
+		oldest, _ := firstOf(s.decisions.AllBy(byAge))
 		s.dropDecision(oldest)
 	}
 }

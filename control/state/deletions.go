@@ -77,7 +77,7 @@ func (v View) Deletions(after cell.TenantID) iter.Seq[Deletion] {
 }
 
 // LiveDeletions returns the deletions that have not finished, the oldest first.
-func (v View) LiveDeletions() iter.Seq[Deletion] { return v.deletions.By(byLive).All() }
+func (v View) LiveDeletions() iter.Seq[Deletion] { return v.deletions.AllBy(byLive) }
 
 // Deleted reports whether the tenant was deleted and has not been recreated.
 func (v View) Deleted(id cell.TenantID) bool {
@@ -116,7 +116,7 @@ func (s *State) checkNotDeleting(id cell.TenantID) error {
 }
 
 func (s *State) checkDeletionLimit() error {
-	if live := s.deletions.By(byLive).Len(); live >= DeletionsLiveMax {
+	if live := s.deletions.LenBy(byLive); live >= DeletionsLiveMax {
 		return full(limitDeletions, live, DeletionsLiveMax,
 			"wait until some have finished: "+
 				"fairlead tenant receipt shows what they are waiting for").Refused
@@ -156,7 +156,7 @@ func (s *State) deleteTenant(index uint64, c command.DeleteTenant) Result {
 func (v View) erasures(index uint64, id cell.TenantID) []command.Erasure {
 	homes := v.Homes(id)
 	expected := []cell.ID{homes[0].Cell, homes[1].Cell}
-	for m := range v.migrations.By(byTenant).Under(string(id), "") {
+	for m := range v.migrations.Under(byTenant, string(id), "") {
 		expected = append(expected, m.Source, m.Target)
 	}
 	all := []command.Erasure{{Stage: command.StageWiped, Index: index, Closed: v.head.clock}}
@@ -180,7 +180,7 @@ func (s *State) dropTenant(t Tenant) (keys []command.KeyID) {
 		keys = append(keys, k.ID)
 		s.keys.Drop(k)
 	}
-	for m := range v.migrations.By(byTenant).Under(string(id), "") {
+	for m := range v.migrations.Under(byTenant, string(id), "") {
 		s.migrations.Drop(m)
 	}
 	s.dropAssignments(id)
@@ -214,8 +214,8 @@ func (s *State) advanceDeletion(c command.AdvanceDeletion) Result {
 		d.Finished = s.head.clock
 	}
 	s.deletions.Put(d)
-	for s.deletions.By(byEnd).Len() > DeletionsEndedMax {
-		oldest, _ := firstOf(s.deletions.By(byEnd).All())
+	for s.deletions.LenBy(byEnd) > DeletionsEndedMax {
+		oldest, _ := firstOf(s.deletions.AllBy(byEnd))
 		s.deletions.Drop(oldest)
 	}
 	return Result{Deletion: d}

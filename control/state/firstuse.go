@@ -48,7 +48,7 @@ func (v View) PrefixOwner(id cell.TenantID) (Organization, bool) {
 
 func (v View) prefixOwner(id string, except cell.OrganizationID) (Organization, bool) {
 	for n := range len(id) {
-		for o := range v.organizations.By(byPrefix).Under(id[:n+1], "") {
+		for o := range v.organizations.Under(byPrefix, id[:n+1], "") {
 			if o.ID() != except {
 				return o, true
 			}
@@ -71,7 +71,7 @@ func (v View) checkTenantPrefix(o Organization) error {
 		}
 	}
 	other, overlaps := v.prefixOwner(prefix, o.ID())
-	for next := range v.organizations.By(byPrefix).From(table.Key{Group: prefix}) {
+	for next := range v.organizations.FromBy(byPrefix, table.Key{Group: prefix}) {
 		if overlaps || !strings.HasPrefix(next.TenantPrefix, prefix) {
 			break
 		}

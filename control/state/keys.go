@@ -82,7 +82,7 @@ func (v View) Key(id command.KeyID) (Key, bool) { return v.keys.Get(string(id)) 
 
 // KeyByHash returns the key whose secret has this SHA-256, live or not.
 func (v View) KeyByHash(hash [sha256.Size]byte) (Key, bool) {
-	return v.keys.By(byHash).Get(string(hash[:]))
+	return v.keys.GetBy(byHash, string(hash[:]))
 }
 
 // Keys returns the keys whose id is above after, ordered by id.
@@ -93,7 +93,7 @@ func (v View) Keys(after command.KeyID) iter.Seq[Key] {
 // KeysOf returns the tenant's keys, or the platform's for no tenant, whose id is above after,
 // ordered by id.
 func (v View) KeysOf(tenant cell.TenantID, after command.KeyID) iter.Seq[Key] {
-	return v.keys.By(byTenant).Under(string(tenant), string(after))
+	return v.keys.Under(byTenant, string(tenant), string(after))
 }
 
 func (s *State) createKey(c command.CreateKey) Result {

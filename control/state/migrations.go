@@ -126,7 +126,7 @@ func (v View) liveOf(tenant cell.TenantID) (Migration, bool) {
 
 // Migrations returns the migrations whose Number is below before, the newest first; 0 for all.
 func (v View) Migrations(before uint64) iter.Seq[Migration] {
-	return v.migrations.By(byAge).From(plain(newest(before - 1)))
+	return v.migrations.FromBy(byAge, plain(newest(before-1)))
 }
 
 // MigrationsOf is like Migrations but returns only migrations from or to the cell.
@@ -142,11 +142,11 @@ func (v View) MigrationsOf(id cell.ID, before uint64) iter.Seq[Migration] {
 
 // LiveMigrations returns the migrations that have not ended, the oldest first.
 func (v View) LiveMigrations() iter.Seq[Migration] {
-	return v.migrations.By(byLive).All()
+	return v.migrations.AllBy(byLive)
 }
 
 // LiveMigrationsCount returns the number of unfinished migrations.
-func (v View) LiveMigrationsCount() int { return v.migrations.By(byLive).Len() }
+func (v View) LiveMigrationsCount() int { return v.migrations.LenBy(byLive) }
 
 // checkNoMigration returns an *[InUseError] if a live migration is from or to the cell.
 func (v View) checkNoMigration(id cell.ID, remedy string) error {
@@ -207,8 +207,8 @@ func (s *State) startMigration(index uint64, c command.StartMigration) Result {
 	if old, moving := v.liveOf(c.Tenant); moving {
 		return Result{Refused: existsError(old)}
 	}
-	if s.migrations.By(byLive).Len() >= s.liveMax {
-		return full(limitMigrations, s.migrations.By(byLive).Len(), s.liveMax,
+	if s.migrations.LenBy(byLive) >= s.liveMax {
+		return full(limitMigrations, s.migrations.LenBy(byLive), s.liveMax,
 			"wait until some have finished: only a few copy at a time")
 	}
 	homes := v.Homes(c.Tenant)
@@ -341,8 +341,8 @@ func (s *State) syncAssignments(index uint64, was migrate.Record, m Migration) T
 
 // forgetMigrations drops the oldest finished migrations beyond MigrationsEndedMax.
 func (s *State) forgetMigrations() {
-	for s.migrations.By(byEnd).Len() > s.endedMax {
-		oldest, _ := firstOf(s.migrations.By(byEnd).All())
+	for s.migrations.LenBy(byEnd) > s.endedMax {
+		oldest, _ := firstOf(s.migrations.AllBy(byEnd))
 		s.migrations.Drop(oldest)
 	}
 }

@@ -89,7 +89,7 @@ func (v View) Holds(after cell.TenantID) iter.Seq[Hold] { return v.holds.After(s
 func (v View) HoldsLen() int { return v.holds.Len() }
 
 // ResolvingHolds returns the holds that the operator has decided on.
-func (v View) ResolvingHolds() iter.Seq[Hold] { return v.holds.By(byLive).All() }
+func (v View) ResolvingHolds() iter.Seq[Hold] { return v.holds.AllBy(byLive) }
 
 // Suspended reports whether a hold keeps the tenant out of service. Its policy must not be sent to
 // a cell, which would open empty lanes, and its migration must not be driven.
@@ -229,7 +229,9 @@ func (v View) ChangesMigrations(x command.Correction) bool {
 }
 
 func (s *State) canCorrectHomes(index uint64, x command.Correction) bool {
-	numbered := s.migrations.By(byEnd).Has(sortableUint(index)) || s.migrations.By(byAge).Has(newest(index))
+	_, ended := s.migrations.GetBy(byEnd, sortableUint(index))
+	_, started := s.migrations.GetBy(byAge, newest(index))
+	numbered := ended || started
 	return s.cells.Has(string(x.Homes[0])) && s.cells.Has(string(x.Homes[1])) &&
 		(!numbered || !s.View().ChangesMigrations(x))
 }

@@ -246,11 +246,11 @@ func (s *State) restoreMigration(m Migration) error {
 		return badSnapshot("migration %q appears twice, or has no id, or its tenant is missing",
 			m.ID)
 	}
-	if _, same := v.migrations.By(byAge).Get(newest(m.Number)); same {
+	if _, same := v.migrations.GetBy(byAge, newest(m.Number)); same {
 		return badSnapshot("migration %q was declared with another", m.ID)
 	}
 	if m.Done() {
-		_, same := v.migrations.By(byEnd).Get(sortableUint(m.EndNumber))
+		_, same := v.migrations.GetBy(byEnd, sortableUint(m.EndNumber))
 		if same || m.EndNumber == 0 {
 			return badSnapshot("migration %q has ended with another, or never", m.ID)
 		}

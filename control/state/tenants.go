@@ -78,7 +78,7 @@ func (v View) Tenants(after cell.TenantID) iter.Seq[Tenant] {
 
 // TenantsOf returns the tenants of the organization whose id is above after, ordered by id.
 func (v View) TenantsOf(id cell.OrganizationID, after cell.TenantID) iter.Seq[Tenant] {
-	return tenantsOf(v.tenants.By(byOrganization).Under(string(id), string(after)))
+	return tenantsOf(v.tenants.Under(byOrganization, string(id), string(after)))
 }
 
 // TenantsLen returns how many tenants there are.
@@ -88,7 +88,7 @@ func (v View) TenantsLen() int { return v.tenants.Len() }
 // ordered by id.
 func (v View) TenantsAlike(id cell.TenantID) iter.Seq[Tenant] {
 	folded := cell.FoldID(string(id))
-	rows := slices.Collect(v.tenants.By(byFold).Under(folded, ""))
+	rows := slices.Collect(v.tenants.Under(byFold, folded, ""))
 	lower := strings.ToLower(folded)
 	if row, ok := v.tenants.Get(lower); ok && lowerCase(row.id) && cell.FoldID(lower) == folded {
 		rows = append(rows, row)

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// index implements Index. A table's primary index, by ID, also implements version.
+// index holds the rows in one order. A table's primary index, by ID, also implements version.
 type index[T any] struct {
 	Order[T]
 	root *node[T]
@@ -19,16 +19,19 @@ type index[T any] struct {
 
 func newIndex[T any](o Order[T]) index[T] { return index[T]{Order: o, root: &node[T]{}} }
 
-func (x *index[T]) reader() Index[T] {
-	return Index[T]{x.Len, x.Has, x.Get, x.Ref, x.All, x.From, x.After, x.Under}
-}
-
 func (x *index[T]) newVersion() *version[T] {
-	x.version = &version[T]{x.reader(), x.By, x.First, x.replace, x.fork}
+	x.version = &version[T]{
+		x.Len, x.Has, x.Get, x.Ref, x.All, x.From, x.After,
+		x.LenBy, x.GetBy, x.AllBy, x.FromBy, x.Under, x.First,
+		x.replace, x.fork,
+	}
 	return x.version
 }
 
-func (x *index[T]) By(name string) Index[T] { return x.secondary(name).reader() }
+func (x *index[T]) LenBy(name string) int                 { return x.secondary(name).Len() }
+func (x *index[T]) GetBy(name, id string) (T, bool)       { return x.secondary(name).Get(id) }
+func (x *index[T]) AllBy(name string) iter.Seq[T]         { return x.secondary(name).All() }
+func (x *index[T]) FromBy(name string, k Key) iter.Seq[T] { return x.secondary(name).From(k) }
 
 func (x *index[T]) First(name, group string) (first T, ok bool) {
 	by := x.secondary(name)
@@ -117,10 +120,11 @@ func (x *index[T]) All() iter.Seq[T] { return x.From(Key{}) }
 
 func (x *index[T]) After(id string) iter.Seq[T] { return x.From(Key{ID: above(id)}) }
 
-func (x *index[T]) Under(group, after string) iter.Seq[T] {
+func (x *index[T]) Under(name, group, after string) iter.Seq[T] {
+	by := x.secondary(name)
 	return func(yield func(T) bool) {
-		x.root.ascend(Key{group, above(after)}, x.key, func(row *T) bool {
-			return x.key(row).Group == group && yield(*row)
+		by.root.ascend(Key{group, above(after)}, by.key, func(row *T) bool {
+			return by.key(row).Group == group && yield(*row)
 		})
 	}
 }

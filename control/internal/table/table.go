@@ -13,8 +13,8 @@ import (
 // may be read concurrently.
 type Table[T any] struct{ *version[T] }
 
-// Index reads a table in one order.
-type Index[T any] struct {
+// version is one state of a table.
+type version[T any] struct {
 	Len func() int
 	Has func(id string) bool
 	Get func(id string) (T, bool)
@@ -23,18 +23,19 @@ type Index[T any] struct {
 	All func() iter.Seq[T]
 	// From returns the rows whose key is at least k.
 	From func(k Key) iter.Seq[T]
-	// After returns the rows whose ID is above id. The index must not have groups.
+	// After returns the rows whose ID is above id.
 	After func(id string) iter.Seq[T]
-	// Under returns the rows of a group whose ID is above after.
-	Under func(group, after string) iter.Seq[T]
-}
 
-type version[T any] struct {
-	Index[T]
-	// By returns a secondary index. It panics for one that the table does not have.
-	By func(name string) Index[T]
-	// First returns the first row of a group in a secondary index. Unlike By, it does not allocate.
+	// These read the secondary index with the given name. They panic if there is none.
+	LenBy  func(name string) int
+	GetBy  func(name, id string) (T, bool)
+	AllBy  func(name string) iter.Seq[T]
+	FromBy func(name string, k Key) iter.Seq[T]
+	// Under returns the rows of a group whose ID is above after.
+	Under func(name, group, after string) iter.Seq[T]
+	// First returns the first row of a group. Unlike Under, it does not allocate.
 	First func(name, group string) (T, bool)
+
 	// replace puts row, or nothing if it is nil, in the place of the row that has the ID of like.
 	replace func(like, row *T) *version[T]
 	fork    func(inPlace *bool) *version[T]

@@ -62,7 +62,7 @@ func TestTableIsAPersistentMap(t *testing.T) {
 			}
 		}
 		for _, group := range []string{"a", "aa", "b"} {
-			first, _ := firstOf(rows.By("group").Under(group, ""))
+			first, _ := firstOf(rows.Under("group", group, ""))
 			if got, _ := rows.First("group", group); got != first {
 				t.Fatalf("copy %d begins group %s with %v, want %v", i, group, got, first)
 			}
@@ -71,7 +71,7 @@ func TestTableIsAPersistentMap(t *testing.T) {
 		want = slices.DeleteFunc(want, func(r testRow) bool {
 			return r.group != "a" || r.id <= after
 		})
-		if got := slices.Collect(rows.By("group").Under("a", after)); !slices.Equal(got, want) {
+		if got := slices.Collect(rows.Under("group", "a", after)); !slices.Equal(got, want) {
 			t.Fatalf("copy %d has %v after %s, want %v", i, got, after, want)
 		}
 	}
@@ -89,6 +89,20 @@ func TestEmptiedIndexKeepsNoNodes(t *testing.T) {
 	}
 	if size := x.root.size(); size > 0 {
 		t.Errorf("the root still has %d children or rows", size)
+	}
+}
+
+func TestSecondaryLookupsDoNotAllocate(t *testing.T) {
+	id := func(r *testRow) string { return r.id }
+	rows := New(new(false), id, NewOrder("group", groupKey))
+	rows.Put(testRow{"1", "a"})
+	allocations := testing.AllocsPerRun(10, func() {
+		rows.LenBy("group")
+		rows.GetBy("group", "1")
+		rows.First("group", "a")
+	})
+	if allocations > 0 {
+		t.Errorf("the lookups allocate %v times", allocations)
 	}
 }
 

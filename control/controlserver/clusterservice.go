@@ -7,6 +7,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/command"
+	"github.com/fairlead/fairlead/control/identity"
 	"github.com/fairlead/fairlead/control/state"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
@@ -20,6 +21,10 @@ const (
 	// transferPoll and transferMax control the wait for the new leader after a transfer.
 	transferPoll = 50 * time.Millisecond
 	transferMax  = 5 * time.Second
+
+	joinTokenLifetime    = time.Hour
+	joinTokenLifetimeMin = time.Minute
+	joinTokenLifetimeMax = 24 * time.Hour
 )
 
 // clusterService implements ClusterService, which manages agents, Raft membership and snapshots.
@@ -122,7 +127,7 @@ func (s clusterService) CreateJoinToken(
 	if _, ok := s.machine.View().Cell(id); id != "" && !ok {
 		return nil, &state.NotFoundError{Kind: state.KindCell, ID: string(id)}
 	}
-	token := newJoinToken(s.cfg.Certifier.Fingerprint())
+	token := identity.NewToken(s.cfg.Certifier.Fingerprint())
 	now := s.instant()
 	r, err := s.propose(ctx, command.CreateJoinToken{
 		Hash: token.Hash(), Role: roleOf(req.GetRole()), Cell: id,

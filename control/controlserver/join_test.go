@@ -13,6 +13,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/command"
+	"github.com/fairlead/fairlead/control/identity"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
 )
@@ -84,9 +85,8 @@ func TestJoin(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
 		c.openCell("east", 100, nil)
 		token := c.token(command.RoleCell, "east", "")
-		if p, err := parseJoinToken(token); err != nil ||
-			fmt.Sprintf("%v %+v %s", p, p, p) != "[secret] [secret] [secret]" ||
-			p.LogValue().String() != "[secret]" {
+		p, err := identity.ParseToken("token", token)
+		if err != nil || fmt.Sprintf("%v %+v", p, p) != "(join token) (join token)" {
 			t.Errorf("%v", err)
 		}
 		join := func(token, name string, csr string) (*pb.JoinResponse, error) {
@@ -113,7 +113,7 @@ func TestJoin(t *testing.T) {
 				reason: "JOIN_TOKEN_INVALID",
 			},
 			"unknown": {
-				token: newJoinToken([32]byte{}).Reveal(), name: "x",
+				token: identity.NewToken([32]byte{}).Reveal(), name: "x",
 				code: connect.CodePermissionDenied, reason: "JOIN_TOKEN_INVALID",
 			},
 			"another's": {
@@ -229,7 +229,7 @@ func TestJoinTokenRejections(t *testing.T) {
 			t.Error(err)
 		}
 		_, err = c.Registry().Join(t.Context(), &pb.JoinRequest{
-			Token: newJoinToken([32]byte{}).Reveal(), Name: "g", Csr: []byte("x"),
+			Token: identity.NewToken([32]byte{}).Reveal(), Name: "g", Csr: []byte("x"),
 		})
 		if rejection.From(err).GetReason() != "NO_AUTHORITY" {
 			t.Error(err)

@@ -10,6 +10,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/consensus"
+	"github.com/fairlead/fairlead/control/identity"
 	"github.com/fairlead/fairlead/control/reconcile"
 	"github.com/fairlead/fairlead/control/state"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -242,7 +243,7 @@ func (s registry) addVoters(ctx context.Context, voters []*pb.Peer) error {
 // only afterward, so only one of two concurrent requests gets a certificate.
 func (s registry) Join(ctx context.Context, req *pb.JoinRequest) (_ *pb.JoinResponse, err error) {
 	defer s.convertError(ctx, &err)
-	token, err := parseJoinToken(req.GetToken())
+	token, err := identity.ParseToken("token", req.GetToken())
 	if err != nil {
 		return nil, err
 	}

@@ -17,8 +17,8 @@ const (
 	secretMask   = "[secret]"
 )
 
-// Secret is an API key's secret or a join token. It is printed and logged as [secret], and only
-// Reveal returns its text.
+// Secret is an API key's secret. It is printed and logged as [secret], and only Reveal returns its
+// text.
 type Secret struct{ text string }
 
 // NewSecret returns a fresh secret of 256 random bits.

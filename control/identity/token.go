@@ -1,6 +1,7 @@
 package identity
 
 import (
+	"crypto/rand"
 	"crypto/sha256"
 	"encoding/base64"
 	"fmt"
@@ -18,6 +19,15 @@ const tokenSecretBytes = 32
 type Token struct {
 	text        string
 	fingerprint [sha256.Size]byte
+}
+
+// NewToken returns a token made of the CA's fingerprint, so that an agent cannot be lured to
+// another cluster, and 256 random bits.
+func NewToken(fingerprint [sha256.Size]byte) Token {
+	secret := make([]byte, tokenSecretBytes)
+	_, _ = rand.Read(secret) // crashes the process instead of failing
+	text := base64.RawURLEncoding.EncodeToString(append(fingerprint[:], secret...))
+	return Token{text: TokenPrefix + text, fingerprint: fingerprint}
 }
 
 // ParseToken parses a join token. For invalid input it returns a *[cell.FieldError] that names
@@ -39,6 +49,9 @@ func ParseToken(field, s string) (Token, error) {
 
 // Reveal returns the text.
 func (t Token) Reveal() string { return t.text }
+
+// Hash returns the stored form of the token.
+func (t Token) Hash() [sha256.Size]byte { return sha256.Sum256([]byte(t.text)) }
 
 // Fingerprint returns the SHA-256 of the authority's certificate that it pins.
 func (t Token) Fingerprint() [sha256.Size]byte { return t.fingerprint }

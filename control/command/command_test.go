@@ -123,7 +123,7 @@ func corpus() map[string]Command {
 			Tenant: "acme", Time: 4, Set: 1 << tenancy.SettingWeight,
 			Values: tenancy.TenantPolicy{Weight: 7},
 		},
-		"create-tenant-promises": CreateTenant{
+		"create-tenant-settings": CreateTenant{
 			Tenant: "acme", Organization: "group", Time: 6,
 			Values: tenancy.TenantPolicy{
 				Weight: 1000, Reservation: [2]cell.Rate{1, 3_600_000_000}, Limit: cell.RateMax,
@@ -131,7 +131,7 @@ func corpus() map[string]Command {
 				Starts: tenancy.StartRate{Jobs: 5, Per: 2 * time.Minute},
 			},
 		},
-		"update-tenant-promises": UpdateTenant{
+		"update-tenant-settings": UpdateTenant{
 			Tenant: "acme", Organization: new(cell.OrganizationID("group")), Time: 9,
 			Set: 1<<tenancy.SettingReservationInteractive | 1<<tenancy.SettingReservationBatch |
 				1<<tenancy.SettingLimit | 1<<tenancy.SettingCredit |
@@ -142,7 +142,7 @@ func corpus() map[string]Command {
 				Starts: tenancy.StartRate{Jobs: 8, Per: time.Second},
 			},
 		},
-		"update-tenant-promises-to-zero": UpdateTenant{
+		"update-tenant-settings-to-zero": UpdateTenant{
 			Tenant: "acme", Organization: new(cell.OrganizationID("")), Time: 9,
 			Set: 1<<tenancy.SettingReservationInteractive | 1<<tenancy.SettingReservationBatch |
 				1<<tenancy.SettingLimit | 1<<tenancy.SettingCredit |
@@ -152,7 +152,7 @@ func corpus() map[string]Command {
 				Starts: tenancy.StartRate{},
 			},
 		},
-		"update-tenant-one-promise": UpdateTenant{
+		"update-tenant-one-setting": UpdateTenant{
 			Tenant: "acme", Time: 9, Set: 1 << tenancy.SettingReservationBatch,
 			Values: tenancy.TenantPolicy{Reservation: [2]cell.Rate{0, 2}},
 		},
@@ -527,7 +527,7 @@ func TestCheck(t *testing.T) {
 		"tenant, starts": {
 			withTenant(func(c *CreateTenant) { c.Values.Starts.Jobs = 1 }), "starts.per",
 		},
-		"tenant, all settings": {corpus()["create-tenant-promises"], ""},
+		"tenant, all settings": {corpus()["create-tenant-settings"], ""},
 		"update, organization": {
 			UpdateTenant{Tenant: "a", Time: 1, Organization: new(cell.OrganizationID(" a"))},
 			"organization",
@@ -554,7 +554,7 @@ func TestCheck(t *testing.T) {
 		"update of capacity": {
 			UpdateTenant{Tenant: "a", Time: 1, Capacity: [2]cell.Rate{1, 1}}, "request",
 		},
-		"update, settings to 0":   {corpus()["update-tenant-promises-to-zero"], ""},
+		"update, settings to 0":   {corpus()["update-tenant-settings-to-zero"], ""},
 		"organization":            {corpus()["create-organization"], ""},
 		"organization without id": {CreateOrganization{Time: 1}, "id"},
 		"organization, name": {

@@ -65,11 +65,12 @@ func (s *Server) listPeers(ctx context.Context, id cell.ID) (*pb.ListPeersRespon
 		Term: stats.Term, LastIndex: stats.LastIndex, CommitIndex: stats.CommitIndex,
 		SnapshotIndex: stats.SnapshotIndex, VotersWanted: int32(s.cfg.Replicas),
 	}
-	m.Peers = wire.Each(peers, peerMessage)
+	m.Peers = wire.Each(peers, PeerMessage)
 	return m, nil
 }
 
-func peerMessage(p consensus.PeerStatus) *pb.Peer {
+// PeerMessage returns the wire form of a member of a Raft group.
+func PeerMessage(p consensus.PeerStatus) *pb.Peer {
 	m := &pb.Peer{
 		Name: p.ID, RaftAddress: p.Address, Voter: p.Voter, Leader: p.Leader,
 		Incarnation: p.Incarnation,

@@ -81,15 +81,15 @@ func (s *Server) saveCell(ctx context.Context, id cell.ID, w io.Writer) error {
 }
 
 // newChunkWriter returns a writer that sends its data in messages of at most chunkBytes.
-func newChunkWriter(send chunkSender) *bufio.Writer { return bufio.NewWriterSize(send, chunkBytes) }
+func newChunkWriter(send ChunkSender) *bufio.Writer { return bufio.NewWriterSize(send, chunkBytes) }
 
-// chunkSender sends one message, and may retain its data.
-type chunkSender func([]byte) error
+// ChunkSender sends one message, and must not retain its data.
+type ChunkSender func([]byte) error
 
-// Write implements [io.Writer].
-func (send chunkSender) Write(data []byte) (sent int, err error) {
+// Write implements [io.Writer]. It splits data into messages far below the size limit.
+func (send ChunkSender) Write(data []byte) (sent int, err error) {
 	for chunk := range slices.Chunk(data, chunkBytes) {
-		if err := send(slices.Clone(chunk)); err != nil {
+		if err := send(chunk); err != nil {
 			return sent, err
 		}
 		sent += len(chunk)

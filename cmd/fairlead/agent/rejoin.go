@@ -7,8 +7,6 @@ import (
 	"sync"
 	"time"
 
-	"google.golang.org/protobuf/types/known/durationpb"
-
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/consensus"
@@ -140,12 +138,4 @@ func (r *replicaService) RecoverLog(
 		return nil, err
 	}
 	return &pb.RecoverLogResponse{Plan: plan}, nil
-}
-
-// lastContact returns how long ago a follower heard from its leader, or nil if that is unknown.
-func lastContact(s consensus.Stats) *durationpb.Duration {
-	if s.LastContact == 0 {
-		return nil
-	}
-	return durationpb.New(s.LastContact)
 }

@@ -8,12 +8,13 @@ import (
 	"slices"
 
 	"connectrpc.com/connect"
-	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/fairlead/fairlead/control/consensus"
+	"github.com/fairlead/fairlead/control/controlserver"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 	"github.com/fairlead/fairlead/proto/rejection"
+	"github.com/fairlead/fairlead/proto/wire"
 )
 
 // These rejection reasons supplement those of package rejection.
@@ -88,20 +89,12 @@ func (r *replicaService) GetLog(
 	leader, _ := r.log.Leader()
 	resp := &pb.GetLogResponse{
 		Open: len(peers) > 0, Name: r.name, Leader: leader, Leads: stats.Leader, Term: stats.Term,
-		LastIndex: stats.LastIndex, LastTerm: stats.LastTerm, LastContact: lastContact(stats),
+		LastIndex: stats.LastIndex, LastTerm: stats.LastTerm,
+		LastContact: wire.Duration(stats.LastContact),
 		Incarnation: r.log.current().Incarnation(),
 		CommitIndex: stats.CommitIndex, SnapshotIndex: stats.SnapshotIndex, AppliedIndex: stats.AppliedIndex,
 	}
-	for _, p := range peers {
-		m := &pb.Peer{
-			Name: p.ID, RaftAddress: p.Address, Voter: p.Voter, Leader: p.Leader, LastIndex: p.LastIndex,
-			Incarnation: p.Incarnation,
-		}
-		if p.Known {
-			m.LastContact = durationpb.New(p.LastContact)
-		}
-		resp.Peers = append(resp.Peers, m)
-	}
+	resp.Peers = wire.Each(peers, controlserver.PeerMessage)
 	return resp, nil
 }
 
@@ -146,28 +139,11 @@ func (r *replicaService) Lead(
 func (r *replicaService) Save(
 	ctx context.Context, _ *pb.SaveRequest, stream *connect.ServerStream[pb.SaveResponse],
 ) error {
-	if err := r.log.Save(ctx, saveWriter{stream}); err != nil {
+	send := func(data []byte) error { return stream.Send(&pb.SaveResponse{Data: data}) }
+	if err := r.log.Save(ctx, controlserver.ChunkSender(send)); err != nil {
 		return r.fail(err)
 	}
 	return nil
-}
-
-// saveChunkBytes limits one message of a snapshot. It is far below the message size limit.
-const saveChunkBytes = 256 << 10
-
-// saveWriter writes to the response stream of Save.
-type saveWriter struct {
-	stream *connect.ServerStream[pb.SaveResponse]
-}
-
-// Write implements io.Writer.
-func (w saveWriter) Write(b []byte) (int, error) {
-	for piece := range slices.Chunk(b, saveChunkBytes) {
-		if err := w.stream.Send(&pb.SaveResponse{Data: piece}); err != nil {
-			return 0, err
-		}
-	}
-	return len(b), nil
 }
 
 // fail converts err to an API error.

@@ -18,6 +18,7 @@ import (
 	"github.com/fairlead/fairlead/control/state"
 	"github.com/fairlead/fairlead/proto/rejection"
 	"github.com/fairlead/fairlead/proto/timezone"
+	"github.com/fairlead/fairlead/proto/wire"
 )
 
 // faultsShown limits the faults listed in the rejection of a manifest.
@@ -159,10 +160,7 @@ func (s *Server) collectChanges(updates map[cell.ID][]policyRef, d *state.Declar
 
 // manifestRejection converts a manifest's errors to an API error.
 func manifestRejection(all *document.FaultsError) error {
-	var lines []string
-	for _, f := range all.Faults[:min(len(all.Faults), faultsShown)] {
-		lines = append(lines, f.Error())
-	}
+	lines := wire.Each(all.Faults[:min(len(all.Faults), faultsShown)], (*document.Fault).Error)
 	if more := len(all.Faults) - faultsShown; more > 0 {
 		lines = append(lines, fmt.Sprintf("and %d more", more))
 	}

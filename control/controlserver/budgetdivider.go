@@ -16,6 +16,7 @@ import (
 	"github.com/fairlead/fairlead/control/internal/sleep"
 	"github.com/fairlead/fairlead/control/state"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/wire"
 )
 
 const (
@@ -166,10 +167,7 @@ func (x *budgetDivider) divideLocked(view state.View, uses budgetReports) comman
 		if x.dividers[b.ID] == nil {
 			x.dividers[b.ID] = &budget.Divider{}
 		}
-		parts := make([]budget.Part, len(cells))
-		for i, id := range cells {
-			parts[i] = b.Part(id)
-		}
+		parts := wire.Each(cells, b.Part)
 		if b.Limit.Scope == cell.BudgetShared { // otherwise each cell applies the whole limit
 			parts = x.dividers[b.ID].Divide(b.Limit.Units, parts, budgetUses(uses[b.ID]))
 		}

@@ -29,24 +29,24 @@ func (s cellService) CreateCell(
 	ctx context.Context, req *pb.CreateCellRequest,
 ) (_ *pb.CreateCellResponse, err error) {
 	defer s.convertError(ctx, &err)
+	if err := s.topology.requireCluster(errOneCell); err != nil {
+		return nil, err
+	}
+	create := command.CreateCell{
+		Cell: cell.ID(req.GetName()), Kind: kindOf(req.GetKind()),
+		Replicas: cmp.Or(int(req.GetReplicas()), 1), Labels: labelsOf(req.GetLabels()),
+		Groups: int(req.GetWorkerGroups()), Hand: int(req.GetHand()), Time: s.instant(),
+	}
 	var standbys command.AssignStandbys
-	m, err := s.changeCell(ctx, func() (command.Command, error) {
-		if err := s.topology.requireCluster(errOneCell); err != nil {
-			return nil, err
-		}
-		create := command.CreateCell{
-			Cell: cell.ID(req.GetName()), Kind: kindOf(req.GetKind()),
-			Replicas: cmp.Or(int(req.GetReplicas()), 1), Labels: labelsOf(req.GetLabels()),
-			Groups: int(req.GetWorkerGroups()), Hand: int(req.GetHand()), Time: s.instant(),
-		}
-		var err error
-		create.Capacity, err = loadOf("capacity", req.GetCapacity())
-		if err == nil && req.GetFromStandby() {
-			create.Replicas = cmp.Or(int(req.GetReplicas()), standbyReplicas)
-			standbys, err = s.standbysFor(create)
-		}
-		return create, err
-	})
+	create.Capacity, err = loadOf("capacity", req.GetCapacity())
+	if err == nil && req.GetFromStandby() {
+		create.Replicas = cmp.Or(int(req.GetReplicas()), standbyReplicas)
+		standbys, err = s.standbysFor(create)
+	}
+	if err != nil {
+		return nil, err
+	}
+	m, err := s.changeCell(ctx, create)
 	if err == nil && req.GetFromStandby() {
 		_, err = s.propose(context.WithoutCancel(ctx), standbys)
 	}
@@ -58,26 +58,24 @@ func (s cellService) UpdateCell(
 	ctx context.Context, req *pb.UpdateCellRequest,
 ) (_ *pb.UpdateCellResponse, err error) {
 	defer s.convertError(ctx, &err)
-	m, err := s.changeCell(ctx, func() (command.Command, error) {
-		update := command.UpdateCell{Cell: cell.ID(req.GetName()), Time: s.instant()}
-		if req.GetSetLabels() {
-			update.Labels = new(labelsOf(req.GetLabels()))
+	update := command.UpdateCell{Cell: cell.ID(req.GetName()), Time: s.instant()}
+	if req.GetSetLabels() {
+		update.Labels = new(labelsOf(req.GetLabels()))
+	}
+	if req.Capacity != nil {
+		capacity, err := loadOf("capacity", req.GetCapacity())
+		if err != nil {
+			return nil, err
 		}
-		if req.Capacity != nil {
-			capacity, err := loadOf("capacity", req.GetCapacity())
-			if err != nil {
-				return nil, err
-			}
-			update.Capacity = &capacity
-		}
-		if req.WorkerGroups != nil {
-			update.Groups = new(int(req.GetWorkerGroups()))
-		}
-		if req.Hand != nil {
-			update.Hand = new(int(req.GetHand()))
-		}
-		return update, nil
-	})
+		update.Capacity = &capacity
+	}
+	if req.WorkerGroups != nil {
+		update.Groups = new(int(req.GetWorkerGroups()))
+	}
+	if req.Hand != nil {
+		update.Hand = new(int(req.GetHand()))
+	}
+	m, err := s.changeCell(ctx, update)
 	return &pb.UpdateCellResponse{Cell: m}, err
 }
 
@@ -175,9 +173,8 @@ func (s cellService) setPhase(
 			return nil, err
 		}
 	}
-	m, err := s.changeCell(ctx, func() (command.Command, error) {
-		return command.SetCellPhase{Cell: home.ID, Phase: phase, Time: s.instant()}, nil
-	})
+	c := command.SetCellPhase{Cell: home.ID, Phase: phase, Time: s.instant()}
+	m, err := s.changeCell(ctx, c)
 	if err != nil || phase != placement.PhaseDraining && home.Phase != placement.PhaseDraining {
 		return m, err
 	}
@@ -249,16 +246,9 @@ func (s cellService) DeleteCell(
 	return &pb.DeleteCellResponse{}, err
 }
 
-// changeCell commits the command that of returns, wakes the leader's loop, and returns the updated
-// cell.
-func (s cellService) changeCell(
-	ctx context.Context, of func() (command.Command, error),
-) (*pb.Cell, error) {
+// changeCell commits c, wakes the leader's loop, and returns the updated cell.
+func (s cellService) changeCell(ctx context.Context, c command.Command) (*pb.Cell, error) {
 	r, err := s.leading()
-	if err != nil {
-		return nil, err
-	}
-	c, err := of()
 	if err != nil {
 		return nil, err
 	}

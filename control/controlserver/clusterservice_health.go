@@ -38,7 +38,7 @@ func (s clusterService) GetClusterHealth(
 	defer s.convertError(ctx, &err)
 	r, err := s.leading()
 	if err != nil {
-		return nil, errNotLeading
+		return nil, err
 	}
 	return &pb.GetClusterHealthResponse{Problems: s.problems(r)}, nil
 }

@@ -26,27 +26,21 @@ const (
 	wipesPerRound = 100
 )
 
-// erasers runs one eraser for each log in which deletions are in progress.
-type erasers struct {
-	server     *Server
-	leadership *leadership
-}
-
-// run carries out the state's deletions until ctx ends. All progress is recorded in the state, so a
-// new leader resumes the work. Each log with work has its own goroutine, so a hung cell delays no
-// other.
-func (x erasers) run(ctx context.Context) {
+// runErasers carries out the state's deletions until ctx ends. All progress is recorded in the
+// state, so a new leader resumes the work. Each log with work has its own eraser, so a hung cell
+// delays no other.
+func (r *leadership) runErasers(ctx context.Context) {
 	var workers sync.WaitGroup
 	defer workers.Wait()
 	var busy sync.Map // by cell.ID
 	for {
-		changed := x.server.machine.changed()
-		work := reconcile.Erasures(x.server.machine.View())
+		changed := r.machine.changed()
+		work := reconcile.Erasures(r.machine.View())
 		for id := range work {
 			if _, running := busy.LoadOrStore(id, true); !running {
 				workers.Go(func() {
 					defer busy.Delete(id)
-					e := eraser{server: x.server, leadership: x.leadership, log: id}
+					e := eraser{server: r.server, leadership: r, log: id}
 					e.run(ctx)
 				})
 			}

@@ -497,13 +497,9 @@ func optionsMessage(o migrate.Options) *pb.MigrationOptions {
 
 // gateMessages converts gates for the API, whose enum uses the same numbers.
 func gateMessages(gates []migrate.Gate) []*pb.Gate {
-	var out []*pb.Gate
-	for _, g := range gates {
-		out = append(out, &pb.Gate{
-			Name: g.Name, Verdict: pb.GateVerdict(g.Verdict), Evidence: g.Evidence,
-		})
-	}
-	return out
+	return wire.Each(gates, func(g migrate.Gate) *pb.Gate {
+		return &pb.Gate{Name: g.Name, Verdict: pb.GateVerdict(g.Verdict), Evidence: g.Evidence}
+	})
 }
 
 func progressMessage(p migrate.Progress) *pb.MigrationProgress {

@@ -428,7 +428,7 @@ func TestPolicyFile(t *testing.T) {
 		},
 		{Tenant: "cedar", Weight: 1000, Reservation: [2]cell.Rate{0, 10}},
 	}
-	promise := func() uint64 {
+	apply := func() uint64 {
 		t.Helper()
 		before := r.machine.View().Index()
 		if err := r.ApplyPolicy(t.Context(), objectsOf(groups, tenants)); err != nil {
@@ -452,18 +452,18 @@ func TestPolicyFile(t *testing.T) {
 		}
 		return r.machine.View().Index() - before
 	}
-	promise()
-	if n := promise(); n != 0 {
+	apply()
+	if n := apply(); n != 0 {
 		t.Errorf("%d commands for nothing", n)
 	}
 	groups[0].Reservation[1], tenants[0].Reservation[1], tenants[1].Reservation[1] = 80, 30, 50
-	promise()
+	apply()
 	r.cfg.Capacity = [2]cell.Rate{0, 90}
 	// the second fits once the last is lowered
 	tenants[0].Reservation[1], tenants[2].Reservation[1], groups[0].Reservation[1] = 20, 20, 70
-	promise()
+	apply()
 	tenants[0].Weight = 1
-	if n := promise(); n != 1 {
+	if n := apply(); n != 1 {
 		t.Errorf("%d commands for one change", n)
 	}
 	_, err := r.tenants.UpdateTenant(t.Context(),

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"iter"
-	"math/bits"
 	"slices"
 	"strings"
 
@@ -140,11 +139,7 @@ func demandOf(v state.View, id cell.TenantID) placement.Load {
 
 // handMessage returns the worker groups in a shuffle shard, numbered from 1.
 func handMessage(groups uint64) []int32 {
-	var out []int32
-	for ; groups != 0; groups &= groups - 1 {
-		out = append(out, int32(bits.TrailingZeros64(groups))+1)
-	}
-	return out
+	return wire.Each(cell.WorkerGroups(groups), func(g cell.WorkerGroup) int32 { return int32(g) })
 }
 
 // PlanPlacement implements PlacementService.

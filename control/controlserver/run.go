@@ -98,7 +98,7 @@ func (s *Server) lead(ctx context.Context, r *leadership, lost <-chan struct{}) 
 
 // startDuties starts the leader's background loops, which run until ctx ends.
 func (s *Server) startDuties(ctx context.Context, r *leadership, workers *sync.WaitGroup) {
-	duties := []func(context.Context){r.budgets.run, erasers{s, r}.run}
+	duties := []func(context.Context){r.budgets.run, r.runErasers}
 	if s.topology.hasAgents() {
 		recoverer := &recoverer{server: s, leadership: r, silent: map[cell.ID]bool{}}
 		organizations := &organizationDivider{server: s, leadership: r}

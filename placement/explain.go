@@ -4,7 +4,6 @@ import (
 	"math"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/fairlead/fairlead/cell"
 )
@@ -170,18 +169,6 @@ func formatGroups(set uint64) string {
 		}
 	}
 	return strings.Join(groups, ", ")
-}
-
-// formatDuration writes 24h rather than 24h0m0s.
-func formatDuration(d time.Duration) string {
-	text := d.String()
-	if strings.HasSuffix(text, "m0s") {
-		text = strings.TrimSuffix(text, "0s")
-	}
-	if strings.HasSuffix(text, "h0m") {
-		text = strings.TrimSuffix(text, "0m")
-	}
-	return text
 }
 
 func formatInt(n int64) string { return strconv.FormatInt(n, 10) }

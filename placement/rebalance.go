@@ -130,10 +130,10 @@ func (s *Snapshot) crowds(i int32) bool {
 func (s *Snapshot) overspent(left *budget, t *tenantState) string {
 	if left.moves <= 0 {
 		return fmt.Sprintf("the budget of %d migrations in %s is used up",
-			s.cfg.MovesMax, formatDuration(s.cfg.MovePeriod))
+			s.cfg.MovesMax, cell.FormatDuration(s.cfg.MovePeriod))
 	}
 	return fmt.Sprintf("its %d bytes exceed the %d that remain of the budget of %d in %s",
-		t.Bytes, max(0, left.bytes), s.cfg.MoveBytesMax, formatDuration(s.cfg.MovePeriod))
+		t.Bytes, max(0, left.bytes), s.cfg.MoveBytesMax, cell.FormatDuration(s.cfg.MovePeriod))
 }
 
 // coolDownEnd returns the end of a tenant's cool-down, or 0 if it may move.
@@ -176,7 +176,7 @@ func (s *Snapshot) moveWhales(plan *Plan, left *budget, done undoLog) undoLog {
 			w.Held = "its last migration was undone, so it stays until " + clock(until)
 		case until != 0:
 			w.Held = fmt.Sprintf("it arrived less than %s ago and stays until %s",
-				formatDuration(s.cfg.CoolDown), clock(until))
+				cell.FormatDuration(s.cfg.CoolDown), clock(until))
 		case !left.covers(t.Bytes):
 			w.Held = s.overspent(left, t)
 		case d.Target == "":
@@ -360,7 +360,7 @@ func (s *Snapshot) explainHeld(plan *Plan, x int, h holdReasons) {
 	addNote(h.moving, "being migrated")
 	addNote(h.fixed, "pinned to it by their rules")
 	addNote(h.cooling, "that arrived less than %s ago (the first may move at %s)",
-		formatDuration(s.cfg.CoolDown), clock(h.until))
+		cell.FormatDuration(s.cfg.CoolDown), clock(h.until))
 	addNote(h.budget, "over the budget: %s", h.spent)
 	addNote(h.nowhere, "that no other cell can take")
 	addNote(h.weight, "that gain less than %v per GiB", GainPerGiBMin)

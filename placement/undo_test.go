@@ -192,9 +192,10 @@ func TestMoveIsUndone(t *testing.T) {
 	if now := mutableState(s); now != was {
 		t.Errorf("%v left\n%s\nof\n%s", d, now, was)
 	}
-	if formatDuration(90*time.Minute) != "1h30m" || formatDuration(24*time.Hour) != "24h" ||
-		formatDuration(time.Minute) != "1m" ||
-		formatDuration(10*time.Second) != "10s" {
+	if cell.FormatDuration(90*time.Minute) != "1h30m" ||
+		cell.FormatDuration(24*time.Hour) != "24h" ||
+		cell.FormatDuration(time.Minute) != "1m" ||
+		cell.FormatDuration(10*time.Second) != "10s" {
 		t.Error("durations are formatted incorrectly")
 	}
 }

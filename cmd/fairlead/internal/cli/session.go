@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"net/http"
 	"strings"
 	"time"
 
@@ -107,8 +108,8 @@ func (a *App) DialTarget(l *config.Loaded, id Target) (*Session, error) {
 			Doing: "use the address " + id.Addr, Addr: id.Addr, Identity: id.KeyName, Err: err,
 		}
 	}
-	hc, url := conn.HTTP, conn.URL
-	opts := append(conn.Options, connect.WithInterceptors(userAgent("fairlead/"+a.Version)))
+	hc := userAgent{name: "fairlead/" + a.Version, next: conn.HTTP}
+	url, opts := conn.URL, conn.Options
 	return &Session{
 		Jobs:          fairleadv1connect.NewJobServiceClient(hc, url, opts...),
 		Bulks:         fairleadv1connect.NewBulkServiceClient(hc, url, opts...),
@@ -169,28 +170,16 @@ func CheckPlain(l *config.Loaded, id Target) error {
 }
 
 // userAgent identifies this binary in the server's log.
-type userAgent string
-
-// WrapUnary implements [connect.Interceptor].
-func (u userAgent) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
-	return func(ctx context.Context, req connect.AnyRequest) (connect.AnyResponse, error) {
-		req.Header().Set("User-Agent", string(u))
-		return next(ctx, req)
-	}
+type userAgent struct {
+	name string
+	next connect.HTTPClient
 }
 
-// WrapStreamingClient implements [connect.Interceptor].
-func (u userAgent) WrapStreamingClient(next connect.StreamingClientFunc) connect.StreamingClientFunc {
-	return func(ctx context.Context, spec connect.Spec) connect.StreamingClientConn {
-		conn := next(ctx, spec)
-		conn.RequestHeader().Set("User-Agent", string(u))
-		return conn
-	}
-}
-
-// WrapStreamingHandler implements [connect.Interceptor].
-func (u userAgent) WrapStreamingHandler(next connect.StreamingHandlerFunc) connect.StreamingHandlerFunc {
-	return next
+// Do implements [connect.HTTPClient].
+func (u userAgent) Do(req *http.Request) (*http.Response, error) {
+	req = req.Clone(req.Context())
+	req.Header.Set("User-Agent", u.name)
+	return u.next.Do(req)
 }
 
 // NoteAddress prints the server's address if it comes from a configuration file in the working

@@ -15,6 +15,7 @@ import (
 	"github.com/fairlead/fairlead/control/backup"
 	"github.com/fairlead/fairlead/control/restore"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/wire"
 )
 
 // clusterRestore restores parts of a running cluster from backups. Each step is decided from the
@@ -96,7 +97,7 @@ func (x *clusterRestore) restoreControl(ctx context.Context) error {
 	if x.all {
 		what += " and every lost cell"
 		for c := range view.Cells("") {
-			tenants := cli.TextsOf(view.TenantsIn(c.ID), tenantText)
+			tenants := wire.Strings(view.TenantsIn(c.ID))
 			if _, err := x.gather(ctx, string(c.ID), tenants); err != nil {
 				return err
 			}
@@ -124,8 +125,6 @@ func (x *clusterRestore) restoreControl(ctx context.Context) error {
 	noteUnknownKeys(a, resp)
 	return nil
 }
-
-func tenantText(id cell.TenantID) string { return string(id) }
 
 // backupOf returns the newest backup that has all of a cell's data. Without one, it returns the
 // newest that has some, or else the newest.

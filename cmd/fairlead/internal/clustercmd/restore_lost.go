@@ -6,6 +6,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/text/display"
+	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	"github.com/fairlead/fairlead/migrate"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -29,10 +30,7 @@ func (r *cellRestore) planAbandon(ctx context.Context) error {
 		return context.Cause(ctx)
 	}
 	for _, m := range r.loss.GetMigrations() {
-		copied := cell.Instant(0)
-		if m.GetCopyTime() != nil {
-			copied = cell.InstantOf(m.GetCopyTime().AsTime())
-		}
+		copied := cli.InstantOrZero(m.GetCopyTime())
 		if row := r.row(m.GetTenant()); row != nil && row.Outcome == restorePlanned &&
 			m.GetOutcome() == string(migrate.OutcomeCopy) &&
 			migrate.PreferBackup(cell.InstantOf(row.saved.Time()), copied) {

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/fairlead/fairlead/cell"
@@ -15,6 +14,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/wire"
 )
 
 // filterFlags select a subset of a tenant's jobs.
@@ -108,22 +108,15 @@ func (f *filterFlags) command(a *cli.App, spec cli.Spec) *cobra.Command {
 }
 
 func (f *filterFlags) filter(now time.Time) *pb.JobFilter {
-	m := &pb.JobFilter{
+	return &pb.JobFilter{
+		States:    wire.Each(f.states.Values, stateOf),
+		OlderThan: wire.Duration(max(0, f.older.Value)),
+		NewerThan: wire.Duration(max(0, f.newer.Value)),
 		Operation: f.operation, Class: cli.ClassOf(f.class.Value), Labels: f.labels.Labels,
 		ErrorContains: f.errorText, ErrorGroup: f.errorGroup, IdPart: f.idPart, IdempotencyKey: f.key,
 		SubmittedAfter: f.submittedAfter.At(now), SubmittedBefore: f.submittedBefore.At(now),
 		EndedAfter: f.endedAfter.At(now), EndedBefore: f.endedBefore.At(now),
 	}
-	for _, name := range f.states.Values {
-		m.States = append(m.States, stateOf(name))
-	}
-	if f.older.Value > 0 {
-		m.OlderThan = durationpb.New(f.older.Value)
-	}
-	if f.newer.Value > 0 {
-		m.NewerThan = durationpb.New(f.newer.Value)
-	}
-	return m
 }
 
 // filterText describes a filter. defaults lists the states that apply if the filter has none.

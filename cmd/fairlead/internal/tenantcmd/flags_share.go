@@ -8,12 +8,12 @@ import (
 	"unicode/utf8"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cmd/fairlead/config"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/wire"
 )
 
 // creditValue is a flag that takes a burst credit, or 0 for none.
@@ -68,11 +68,7 @@ func (v *startsValue) Set(s string) error {
 
 // starts returns the flag's value. Zeros remove the limit.
 func (v *startsValue) starts() *pb.StartRate {
-	r := &pb.StartRate{Jobs: v.jobs}
-	if v.per != 0 {
-		r.Per = durationpb.New(v.per)
-	}
-	return r
+	return &pb.StartRate{Jobs: v.jobs, Per: wire.Duration(v.per)}
 }
 
 // shareFlags are the fair share flags of both tenants and organizations. A flag that was not given

@@ -300,9 +300,10 @@ var importTable = []Layer{
 	{Path: "control/controlserver", Kind: Edge, May: []string{
 		"cell", "cell/budget", "cell/cause", "cell/history/costing", "cell/history/hours",
 		"cell/policy", "cell/schedule", "cell/text/document", "control/backup", "control/command",
-		"control/consensus", "control/internal/contract", "control/internal/manifest",
-		"control/internal/orgshare", "control/internal/quote", "control/internal/sleep",
-		"control/reconcile", "control/state", "migrate", "placement", "placement/fleet",
+		"control/consensus", "control/identity", "control/internal/contract",
+		"control/internal/manifest", "control/internal/orgshare", "control/internal/quote",
+		"control/internal/sleep", "control/reconcile", "control/state", "migrate", "placement",
+		"placement/fleet",
 		"proto/problem", "proto/schedulespec", "proto/timezone", "proto/wire", pb, rejection, rpc,
 	}},
 

@@ -18,12 +18,12 @@ func TestBriefLatenessIsExaminedInDetail(t *testing.T) {
 		lanes    []*replay.Lane
 		from, to cell.Instant // both 0 for none
 	}{
-		"brief":                        {[]*replay.Lane{lane("own", 5, 100, 105)}, 80, 115},
-		"four steps long":              {[]*replay.Lane{lane("own", 5, 100, 140)}, 0, 0},
-		"never late":                   {[]*replay.Lane{lane("own", 0, 0, 0)}, 0, 0},
-		"attributed to another tenant": {[]*replay.Lane{lane("harmed", 5, 100, 105)}, 0, 0},
-		"at the beginning":             {[]*replay.Lane{lane("own", 5, 3, 4)}, 0, 14},
-		"at the end":                   {[]*replay.Lane{lane("own", 5, 595, 599)}, 575, 600},
+		"brief":                    {[]*replay.Lane{lane("own", 5, 100, 105)}, 80, 115},
+		"four steps long":          {[]*replay.Lane{lane("own", 5, 100, 140)}, 0, 0},
+		"never late":               {[]*replay.Lane{lane("own", 0, 0, 0)}, 0, 0},
+		"caused by another tenant": {[]*replay.Lane{lane("affected", 5, 100, 105)}, 0, 0},
+		"at the beginning":         {[]*replay.Lane{lane("own", 5, 3, 4)}, 0, 14},
+		"at the end":               {[]*replay.Lane{lane("own", 5, 595, 599)}, 575, 600},
 		"the worse of two": {
 			[]*replay.Lane{lane("own", 9, 300, 301), lane("own too", 5, 100, 105)}, 280, 311,
 		},

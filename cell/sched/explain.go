@@ -178,6 +178,26 @@ func (s *Scheduler) explainClass(w *Why, j *job) bool {
 	return true
 }
 
+// explainKept reports whether a job waits because slots are kept from it, and lists the long jobs
+// that hold the other slots.
+func (s *Scheduler) explainKept(w *Why, j *job) bool {
+	var sets uint64
+	for all := s.setsFor(j); all != 0; all &= all - 1 {
+		if set := first(all); s.mayTake(j.class.Index(), set) && s.keptFrom(j, set) {
+			sets |= 1 << set
+		}
+	}
+	if sets == 0 || w.Place.MayTake {
+		return false
+	}
+	w.Reason, w.Value, w.Bound = ReasonKept, 0, 0
+	w.Headroom = s.headroomOf(sets)
+	w.Holders = s.holders(func(le *lease) bool {
+		return !le.private && le.offered && sets>>le.offer&1 == 1 && le.length > quick
+	})
+	return true
+}
+
 // explainTurn explains a job whose class may take a slot, so that the job only waits for its turn
 // at a worker's poll.
 func (s *Scheduler) explainTurn(w *Why, j *job) {

@@ -188,6 +188,26 @@ func (s *Scheduler) reclassifyAll(op *operation) {
 	op.unclassified = len(op.queues)
 }
 
+// catchUp continues work that earlier calls deferred. It iterates backwards, because a removed
+// element is replaced by the last one, which has already been visited.
+func (s *Scheduler) catchUp() {
+	s.refileSome()
+	k, n := &s.headroom, &s.work.classified
+	for k.classifying.len() > 0 && *n > 0 {
+		op := k.classifying.items[k.classifying.from]
+		for op.unclassified = min(op.unclassified, len(op.queues)); op.unclassified > 0 && *n > 0; *n-- {
+			op.unclassified--
+			q := op.queues[op.unclassified]
+			s.updateQuiet(q.lane.owner)
+			s.setLength(q, s.classifyLength(q))
+		}
+		if op.unclassified == 0 {
+			k.classifying.pop()
+		}
+	}
+	s.fillShort()
+}
+
 // reclassify recomputes the length of a tenant's queues of an operation.
 func (s *Scheduler) reclassify(t *tenant, name cell.Operation) {
 	if t.lanes == [2]*lane{} {

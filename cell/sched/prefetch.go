@@ -47,6 +47,17 @@ func (s *Scheduler) prefetchRotation(ask Ask) drr.SetID {
 	return set
 }
 
+// longsOf returns how many of an offer set's slots hold leases longer than each tier.
+func (s *Scheduler) longsOf(id OfferID) [tiers]int64 {
+	var longs [tiers]int64
+	for i := range s.offers.sets[id].pools {
+		for tier, n := range s.offers.sets[id].pools[i].longs {
+			longs[tier] += n
+		}
+	}
+	return longs
+}
+
 func (s *Scheduler) instant(j *job) bool {
 	ran, known := s.typical(j.owner, s.offers.latest(j.operation))
 	return known && ran <= instantMax

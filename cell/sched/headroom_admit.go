@@ -1,0 +1,121 @@
+package sched
+
+import (
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/sched/drr"
+)
+
+// This file decides which jobs may start while slots are held.
+
+// admitted returns the longest job length of a class that any worker of an offer set receives.
+func (s *Scheduler) admitted(class int, set drr.SetID) length {
+	o := s.offers.sets[set]
+	admits, staffed := quick, false
+	for i := range o.pools {
+		if c := &o.pools[i]; c.slots > 0 && c.takes(class) {
+			admits, staffed = max(admits, c.admits()), true
+		}
+	}
+	if !staffed {
+		return long
+	}
+	return admits
+}
+
+// anyFor reports whether the class has a job that the offer set's workers currently receive.
+func (s *Scheduler) anyFor(c cell.Class, set drr.SetID) bool {
+	if s.turns.Waiting(c, set) == 0 {
+		return false
+	}
+	l := s.admitted(c.Index(), set)
+	if l == long || s.turns.Waiting(c, rotation(set, l)) > 0 {
+		return true
+	}
+	_, ok := s.entitled(c, set)
+	return ok
+}
+
+// refuses reports whether no live worker currently receives a queue's jobs, because of their length
+// or because none can run them.
+func (s *Scheduler) refuses(q *queue) bool {
+	for sets := s.offersOf(q) & s.offers.live; sets != 0; sets &= sets - 1 {
+		if q.length <= s.admitted(q.lane.class.Index(), first(sets)) {
+			return false
+		}
+	}
+	return true
+}
+
+// keptFrom reports whether a job's length currently excludes it from an offer set's workers.
+func (s *Scheduler) keptFrom(j *job, set drr.SetID) bool {
+	if j.group == nil || j.group.queue.length <= s.admitted(j.class.Index(), set) {
+		return false
+	}
+	return s.refusesLong(j, set)
+}
+
+// refusesLong reports whether a long job may not use a kept slot.
+func (s *Scheduler) refusesLong(j *job, set drr.SetID) bool {
+	pick, ok := s.entitled(j.class, set)
+	return !ok || pick.Lane.Value != j.owner
+}
+
+// Keeps reports whether a waiting job is too long for the slots that are kept for short jobs on the
+// offer set's workers that accept these classes.
+func (s *Scheduler) Keeps(id cell.JobID, offer OfferID, classes [2]bool) bool {
+	j, c := s.job(id), s.workerPoolOf(offer, classes)
+	if j == nil || j.group == nil || c == nil || j.group.queue.length <= c.admits() {
+		return false
+	}
+	return s.refusesLong(j, drr.SetID(offer))
+}
+
+// crowded returns a class whose nominal share is filled by long jobs while it has short jobs
+// waiting, and the longest length to grant it. Those short jobs may use the kept slots even though
+// the slots belong to the other class's share. Otherwise a steady flow of the other class's short
+// jobs would take them all. The classes alternate when they hold equally many.
+func (s *Scheduler) crowded(ask Ask) (cell.Class, length, bool) {
+	c, set := s.workerPoolOf(ask.Offer, ask.Classes), drr.SetID(ask.Offer)
+	if c == nil || ask.Beyond || ask.Classes != [2]bool{true, true} || c.kept == [tiers]int64{} {
+		return 0, 0, false
+	}
+	for i, class := range cell.Classes() {
+		if s.bulkheads.used[i] < s.bulkheads.nominal[i] || s.turns.Waiting(class, set) == 0 {
+			continue // it gets a normal turn, or has no jobs
+		}
+		rival := s.lending.ready[1-i]>>set&1 == 1 && s.mayTake(1-i, set)
+		if !rival || !s.bulkheads.mayTake(i, true) {
+			continue // the slot is uncontested, or is never lent
+		}
+		for tier, kept := range c.kept {
+			own, others := c.shorts[i][tier], c.shorts[1-i][tier]
+			if s.displaced(class, set, length(tier), min(own, kept)) {
+				return class, long, true
+			}
+			if own >= kept || own > others || own == others && c.latest == i {
+				continue
+			}
+			l := length(tier)
+			s.openShort(set, l)
+			if s.turns.Waiting(class, rotation(set, l)) > 0 {
+				return class, l, true
+			}
+		}
+	}
+	return 0, 0, false
+}
+
+// displaced reports whether a class's share is full only because inKept of its jobs of length up to
+// l run in kept slots, while a longer job waits for a slot that its tenant has reserved.
+func (s *Scheduler) displaced(c cell.Class, set drr.SetID, l length, inKept int64) bool {
+	i := c.Index()
+	if s.bulkheads.used[i]-inKept >= s.bulkheads.nominal[i] {
+		return false
+	}
+	pick, ok := s.entitled(c, set)
+	if !ok {
+		return false
+	}
+	j := pick.Lane.Value.lanes[i].best(set, s.offers.sets[set].operations, long)
+	return j != nil && j.group.queue.length > l
+}

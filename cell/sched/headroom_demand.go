@@ -1,0 +1,202 @@
+package sched
+
+import (
+	"math"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/sched/drr"
+)
+
+// This file tracks the demand for headroom: the recent short and quiet jobs of each set of workers.
+
+// demandsMax limits the distinct sets of workers for which short-job load is tracked. The least
+// recently used one is evicted.
+const demandsMax = 64
+
+// The averaging windows of the short-job load and of its bursts, as multiples of the target wait.
+const loadMemory, burstMemory = 60, 5
+
+// burstJobs keeps floods out of the peak of short jobs, which holds slots for many minutes.
+const burstJobs = 4
+
+// standingBacklog is the number of waiting jobs per slot beyond which a lane's jobs of a short
+// operation do not count as load. Such a backlog gets its share from the rotation.
+const standingBacklog = 4
+
+// demand is the short and the quiet work that one set of workers can run.
+type demand struct {
+	who    workers
+	used   cell.Instant        // for eviction
+	at     [tiers]cell.Instant // the last short arrival and the last quiet completion; 0 for never
+	load   float64             // of short jobs in slots, as of at[quick]
+	weight cell.Weight         // of the last short job's tenant
+	// onlyShort is the operation of all short jobs so far, or nil if there were several.
+	onlyShort *operation
+	// burst is like load, but covers a few seconds and only tenants with at most burstJobs jobs.
+	burst float64
+	// peaks holds the highest recent burst, and the most slots that quiet jobs have held at once.
+	peaks [tiers]peak
+	// by is the tenant of the last job, and other is the time of the last job of any other tenant.
+	by    cell.TenantID
+	other cell.Instant
+	held  Headroom // the result of the last review, without names
+
+	sharing bool // see updateSharing
+}
+
+// last returns the time of the last job.
+func (d *demand) last() cell.Instant { return max(d.at[quick], d.at[quiet]) }
+
+// peak is a recent maximum. It falls by an eighth, at least one, in every step of time.
+type peak struct {
+	slots int64
+	at    cell.Instant // when it was last reached or lowered
+}
+
+// update records the slots in use now, and returns when the peak next falls, or 0 for never.
+func (p *peak) update(now cell.Instant, slots int64, step time.Duration) cell.Instant {
+	step = max(step, time.Second)
+	for p.slots > slots && p.at.Add(step) <= now {
+		*p = peak{p.slots - max(1, p.slots/8), p.at.Add(step)}
+	}
+	if slots >= p.slots {
+		*p = peak{slots, now}
+		return 0
+	}
+	return p.at.Add(step)
+}
+
+// workers identifies workers by bitmaps of offer sets: those that accept both classes, and those
+// that accept only one.
+type workers struct {
+	both, one uint64
+	class     int // the class of one
+}
+
+// workersFor returns the live workers that can run a tenant's jobs of an operation in a class.
+func (s *Scheduler) workersFor(t *tenant, class int, op *operation) workers {
+	w := workers{}
+	all := op.sets & s.offers.of(t.node.Groups()) & s.offers.live
+	for sets := all; sets != 0; sets &= sets - 1 {
+		set := first(sets)
+		if s.offers.sets[set].pools[2].slots > 0 {
+			w.both |= 1 << set
+		}
+		if s.offers.sets[set].pools[class].slots > 0 {
+			w.one |= 1 << set
+			w.class = class
+		}
+	}
+	return w
+}
+
+// eachWorkerPool calls do for each worker pool in w.
+func (s *Scheduler) eachWorkerPool(w workers, do func(set drr.SetID, c *workerPool)) {
+	for sets := w.both; sets != 0; sets &= sets - 1 {
+		if o := s.offers.sets[first(sets)]; o != nil {
+			do(first(sets), &o.pools[2])
+		}
+	}
+	for sets := w.one; sets != 0; sets &= sets - 1 {
+		if o := s.offers.sets[first(sets)]; o != nil {
+			do(first(sets), &o.pools[w.class])
+		}
+	}
+}
+
+// noteShortJob adds a short job to the load.
+func (s *Scheduler) noteShortJob(j *job, op *operation) {
+	d := s.noteDemand(j, op, quick)
+	if d == nil {
+		return
+	}
+	j.counted = true
+	l := j.owner.lanes[j.class.Index()]
+	if l != nil && l.waitingFor(op) > standingBacklog*s.bulkheads.slots {
+		return
+	}
+	ran, _ := s.typical(j.owner, op)
+	before, added := slotsFor(d.load), float64(min(ran, s.ShortMax()))/s.window()
+	d.load += added
+	d.weight = j.owner.node.Weight()
+	s.headroom.stale = s.headroom.stale || slotsFor(d.load) != before
+	if j.owner.jobs <= burstJobs {
+		d.burst += added * loadMemory / burstMemory
+		s.noteBurst(d)
+	}
+}
+
+// noteBurst updates the peak of short jobs. Their average load hides tenants that are busy for only
+// a part of each minute.
+func (s *Scheduler) noteBurst(d *demand) {
+	most := s.inFleet(s.bulkheads.slots) * s.cfg.KeptMaxPercent / 100
+	slots := min(most, int64(d.burst))
+	s.headroom.stale = s.headroom.stale || slots > d.peaks[quick].slots
+	d.peaks[quick].update(s.now, slots, s.cfg.KeepFor)
+}
+
+// waitingFor returns the number of the lane's waiting jobs of an operation.
+func (l *lane) waitingFor(op *operation) (jobs int64) {
+	for q := l.queue(op); q != nil; q = q.sibling {
+		jobs += int64(q.size)
+	}
+	return jobs
+}
+
+// noteDemand records a short or quiet job. It returns nil if no worker can run the job.
+func (s *Scheduler) noteDemand(j *job, op *operation, l length) *demand {
+	w := s.workersFor(j.owner, j.class.Index(), op)
+	if w == (workers{}) {
+		return nil
+	}
+	d := s.demand(w)
+	if d.at[l] == 0 || s.now > d.at[l].Add(s.cfg.KeepFor) {
+		s.headroom.stale = true
+	}
+	if id := j.owner.node.ID(); id != d.by {
+		d.by, d.other = id, d.last()
+	}
+	if l == quick {
+		if d.at[quick] == 0 {
+			d.onlyShort = op
+		} else if d.onlyShort != op {
+			d.onlyShort = nil
+		}
+		d.load = s.loadOf(d)
+		d.burst *= math.Exp(-float64(s.now.Sub(d.at[quick])) / float64(burstMemory*s.startWithin()))
+	}
+	d.at[l], d.used = s.now, s.now
+	return d
+}
+
+// demand returns the load record for w, creating it if needed.
+func (s *Scheduler) demand(w workers) *demand {
+	var oldest *demand
+	for _, d := range s.headroom.demands {
+		if d.who == w {
+			return d
+		}
+		if oldest == nil || d.used < oldest.used {
+			oldest = d
+		}
+	}
+	if len(s.headroom.demands) == demandsMax {
+		*oldest = demand{who: w}
+		return oldest
+	}
+	d := &demand{who: w}
+	s.headroom.demands = append(s.headroom.demands, d)
+	return d
+}
+
+// window returns the averaging window of the short-job load.
+func (s *Scheduler) window() float64 { return loadMemory * float64(s.startWithin()) }
+
+// loadOf returns the current short-job load, after exponential decay.
+func (s *Scheduler) loadOf(d *demand) float64 {
+	if d.load == 0 {
+		return 0
+	}
+	return d.load * math.Exp(-float64(s.now.Sub(d.at[quick]))/s.window())
+}

@@ -1,0 +1,67 @@
+package sched
+
+import "github.com/fairlead/fairlead/cell/sched/drr"
+
+// While a worker's slots are held, it receives jobs from a separate rotation. Removing long jobs
+// from the main rotation instead would cost them their position.
+
+// rotation returns the ID of the rotation for an offer set's jobs of length up to l.
+func rotation(set drr.SetID, l length) drr.SetID {
+	if l == long {
+		return set
+	}
+	return set + OffersMax*drr.SetID(l+1)
+}
+
+// openShort opens an offer set's rotation for short jobs, which later calls fill incrementally. It
+// lasts as long as the set. Most cells never need one.
+func (s *Scheduler) openShort(set drr.SetID, l length) {
+	o := s.offers.sets[set]
+	if o.short[l] || s.offers.closing>>set&1 == 1 {
+		return
+	}
+	s.openRotation(rotation(set, l))
+	o.short[l] = true
+	s.headroom.filling.push(filling{o, set, [2]int{len(s.runnable.lanes[0]), len(s.runnable.lanes[1])}})
+	s.fillShort()
+}
+
+// filling is a short-job rotation that the first left lanes of runnable have yet to join.
+type filling struct {
+	offer *offer
+	set   drr.SetID
+	left  [2]int
+}
+
+func (s *Scheduler) fillShort() {
+	k, n := &s.headroom, &s.work.filled
+	for k.filling.len() > 0 && *n > 0 {
+		x := &k.filling.items[k.filling.from]
+		gone := s.offers.sets[x.set] != x.offer
+		for i := range x.left {
+			lanes := s.runnable.lanes[i]
+			for x.left[i] = min(x.left[i], len(lanes)); x.left[i] > 0 && *n > 0 && !gone; *n-- {
+				x.left[i]--
+				s.refresh(lanes[x.left[i]], x.set)
+			}
+		}
+		if gone || x.left == [2]int{} {
+			k.filling.pop()
+		}
+	}
+}
+
+// refresh keeps a lane in an offer set's short-job rotations exactly while it has a runnable short
+// job.
+func (s *Scheduler) refresh(l *lane, set drr.SetID) {
+	o := s.offers.sets[set]
+	for i, open := range o.short {
+		switch {
+		case !open:
+		case l.active>>set&1 == 1 && l.best(set, o.operations, length(i)) != nil:
+			s.turns.Activate(l.node(), rotation(set, length(i)))
+		default:
+			s.turns.Deactivate(l.node(), rotation(set, length(i)))
+		}
+	}
+}

@@ -73,7 +73,7 @@ func (s *Scheduler) livePools(yield func(*workerPool) bool) {
 // holdAfterElection keeps backlogs out of the last free slot while a new leader has not heard from
 // all workers. Those that have polled may have too few slots to hold one by themselves.
 func (s *Scheduler) holdAfterElection() {
-	if !s.holdsForQuiet() || s.inFleet(s.bulkheads.slots)*s.cfg.KeptMaxPercent < 100 {
+	if !s.holdsForQuiet() || s.idleMax(s.bulkheads.slots) < 1 {
 		return
 	}
 	for c := range s.livePools {
@@ -99,7 +99,7 @@ func (s *Scheduler) reviewDemand(d *demand) {
 			busy += max(0, c.longs[quick]-c.yieldable)
 		}
 	})
-	s.sizeHeadroom(d, slots, quietHeld, flooding)
+	d.held = s.sizeHeadroom(d, slots, quietHeld, flooding)
 	d.updateSharing(slots-busy, flooding)
 	kept, admits := [tiers]int64{d.held.Short, d.held.Total()}, long
 	for tier, n := range [tiers]int64{d.closedToQuiet(), d.held.Total()} {

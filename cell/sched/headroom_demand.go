@@ -14,11 +14,11 @@ import (
 // recently used one is evicted.
 const demandsMax = 64
 
-// The averaging windows of the short-job load and of its bursts, as multiples of the target wait.
-const loadMemory, burstMemory = 60, 5
+// The averaging windows of the short-job load and of its spikes, as multiples of the target wait.
+const loadMemory, spikeMemory = 60, 5
 
-// burstJobs keeps floods out of the peak of short jobs, which holds slots for many minutes.
-const burstJobs = 4
+// spikeJobs keeps floods out of the peak of short jobs, which holds slots for many minutes.
+const spikeJobs = 4
 
 // standingBacklog is the number of waiting jobs per slot beyond which a lane's jobs of a short
 // operation do not count as load. Such a backlog gets its share from the rotation.
@@ -33,9 +33,9 @@ type demand struct {
 	weight cell.Weight         // of the last short job's tenant
 	// onlyShort is the operation of all short jobs so far, or nil if there were several.
 	onlyShort *operation
-	// burst is like load, but covers a few seconds and only tenants with at most burstJobs jobs.
-	burst float64
-	// peaks holds the highest recent burst, and the most slots that quiet jobs have held at once.
+	// spike is like load, but covers a few seconds and only tenants with at most spikeJobs jobs.
+	spike float64
+	// peaks holds the highest recent spike, and the most slots that quiet jobs have held at once.
 	peaks [tiers]peak
 	// by is the tenant of the last job, and other is the time of the last job of any other tenant.
 	by    cell.TenantID
@@ -121,17 +121,16 @@ func (s *Scheduler) noteShortJob(j *job, op *operation) {
 	d.load += added
 	d.weight = j.owner.node.Weight()
 	s.headroom.stale = s.headroom.stale || slotsFor(d.load) != before
-	if j.owner.jobs <= burstJobs {
-		d.burst += added * loadMemory / burstMemory
-		s.noteBurst(d)
+	if j.owner.jobs <= spikeJobs {
+		d.spike += added * loadMemory / spikeMemory
+		s.noteSpike(d)
 	}
 }
 
-// noteBurst updates the peak of short jobs. Their average load hides tenants that are busy for only
+// noteSpike updates the peak of short jobs. Their average load hides tenants that are busy for only
 // a part of each minute.
-func (s *Scheduler) noteBurst(d *demand) {
-	most := s.inFleet(s.bulkheads.slots) * s.cfg.KeptMaxPercent / 100
-	slots := min(most, int64(d.burst))
+func (s *Scheduler) noteSpike(d *demand) {
+	slots := min(s.idleMax(s.bulkheads.slots), int64(d.spike))
 	s.headroom.stale = s.headroom.stale || slots > d.peaks[quick].slots
 	d.peaks[quick].update(s.now, slots, s.cfg.KeepFor)
 }
@@ -164,7 +163,7 @@ func (s *Scheduler) noteDemand(j *job, op *operation, l length) *demand {
 			d.onlyShort = nil
 		}
 		d.load = s.loadOf(d)
-		d.burst *= math.Exp(-float64(s.now.Sub(d.at[quick])) / float64(burstMemory*s.startWithin()))
+		d.spike *= math.Exp(-float64(s.now.Sub(d.at[quick])) / float64(spikeMemory*s.startWithin()))
 	}
 	d.at[l], d.used = s.now, s.now
 	return d

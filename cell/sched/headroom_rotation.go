@@ -22,7 +22,8 @@ func (s *Scheduler) openShort(set drr.SetID, l length) {
 	}
 	s.openRotation(rotation(set, l))
 	o.short[l] = true
-	s.headroom.filling.push(filling{o, set, [2]int{len(s.runnable.lanes[0]), len(s.runnable.lanes[1])}})
+	left := [2]int{len(s.runnable.lanes[0]), len(s.runnable.lanes[1])}
+	s.headroom.filling.push(filling{o, set, left})
 	s.fillShort()
 }
 
@@ -33,6 +34,8 @@ type filling struct {
 	left  [2]int
 }
 
+// fillShort adds lanes to newly opened rotations within the work budget. Like catchUp, it iterates
+// backwards.
 func (s *Scheduler) fillShort() {
 	k, n := &s.headroom, &s.work.filled
 	for k.filling.len() > 0 && *n > 0 {

@@ -18,61 +18,114 @@ const separateSlotsMin = 16
 
 // sizeHeadroom decides how many of their slots a demand's workers hold back. flooding is set if
 // they run a backlog of long or unknown jobs in a cell with several tenants.
-func (s *Scheduler) sizeHeadroom(d *demand, slots, quietHeld int64, flooding bool) {
-	k, h := &s.headroom, &d.held
-	*h = Headroom{Slots: slots}
-	whole := s.inFleet(slots)
-	lasts, most := s.holdTime(whole), whole*s.cfg.KeptMaxPercent/100
-	if most == 0 {
-		return
+func (s *Scheduler) sizeHeadroom(d *demand, slots, quietHeld int64, flooding bool) Headroom {
+	h := Headroom{Slots: slots}
+	if s.idleMax(slots) == 0 {
+		return h
 	}
-	load := s.loadOf(d)
-	short, shortFalls := s.forShort(d, load, lasts)
-	others, quietFalls := s.forQuiet(d, quietHeld, lasts)
-	k.falls = sooner(k.falls, sooner(shortFalls, quietFalls))
-	k.falls = sooner(k.falls, d.peaks[quick].update(s.now, 0, s.cfg.KeepFor))
-	if burst := d.peaks[quick].slots; burst > max(short, quietJobs) {
-		others = max(others, burst+1-short) // a burst's longer jobs may use these slots too
+	wanted := s.wantedHeadroom(d, slots, quietHeld)
+	limits := s.limitHeadroom(d, slots, wanted.load)
+
+	// Short jobs are served first, then reservations, then quiet tenants.
+	h.Short = min(wanted.short, limits.unreserved)
+	h.Reserved = min(s.headroom.reservations.slots(), limits.total-h.Short)
+	h.Quiet = min(wanted.quiet, limits.unreserved-h.Short, limits.total-h.Total())
+
+	// Slots that are about to be freed replace held ones, but only down to a floor.
+	floor := min(h.Quiet, s.quietFloor(slots))
+	h.Quiet = max(h.Quiet-s.freedSoon(d.who), floor)
+
+	if s.holdsForNewcomer(&h, limits, flooding) {
+		h.Quiet = max(h.Quiet, 1)
+	}
+	return h
+}
+
+// idleMax returns how many slots may be held idle by workers that have the given total.
+func (s *Scheduler) idleMax(slots int64) int64 {
+	return s.inFleet(slots) * s.cfg.KeptMaxPercent / 100
+}
+
+// wantedSlots is the headroom that a demand would get without any limit.
+type wantedSlots struct {
+	short, quiet int64
+	load         float64 // the slots that its short jobs keep busy
+}
+
+// wantedHeadroom returns the slots that a demand needs, and schedules a review for when they decay.
+func (s *Scheduler) wantedHeadroom(d *demand, slots, quietHeld int64) wantedSlots {
+	k := &s.headroom
+	lasts, load := s.holdTime(s.inFleet(slots)), s.loadOf(d)
+	shortSlots, shortFalls := s.forShort(d, load, lasts)
+	quietSlots, quietFalls := s.forQuiet(d, quietHeld, lasts)
+	spikeFalls := d.peaks[quick].update(s.now, 0, s.cfg.KeepFor)
+	k.falls = sooner(sooner(k.falls, spikeFalls), sooner(shortFalls, quietFalls))
+
+	w := wantedSlots{short: shortSlots, quiet: quietSlots, load: load}
+	if spike := d.peaks[quick].slots; spike > max(w.short, quietJobs) {
+		w.quiet = max(w.quiet, spike+1-w.short) // a spike's longer jobs may use these slots too
 	}
 	if s.alone(d, lasts) {
-		others = 0
+		w.quiet = 0
 		if k.fleet.slots == 0 { // a tenant must not lose its headroom by moving to a dedicated cell
-			short = 0
+			w.short = 0
 		}
 	}
 	if k.fleet.arriving > 0 {
-		load += s.arrivingLoad()
-		short = slotsFor(load)
+		w.load += s.arrivingLoad()
+		w.short = slotsFor(w.load)
 	}
 	if s.cfg.Isolation == IsolationStrict && s.tree.Len() > 1 {
-		others = max(others, 1)
+		w.quiet = max(w.quiet, 1)
 	}
 	if !s.holdsForQuiet() {
-		others = 0
+		w.quiet = 0
 	}
-	// The limit is on idle slots. Those that short jobs keep busy are added, but only up to their
-	// tenant's weighted share against the backlogs of long jobs.
-	half := max(most, whole/2)
-	if whole > slots {
-		half = min(half, slots-1)
+	return w
+}
+
+// headroomLimits caps the slots that a set of workers holds back.
+type headroomLimits struct {
+	unreserved int64 // for short jobs and quiet tenants together
+	total      int64 // including reservations
+}
+
+// limitHeadroom returns the limits for a demand whose short jobs keep load slots busy.
+func (s *Scheduler) limitHeadroom(d *demand, slots int64, load float64) headroomLimits {
+	k := &s.headroom
+	idle, fleetSlots := s.idleMax(slots), s.inFleet(slots)
+	sharesFleet := fleetSlots > slots
+	total := max(idle, fleetSlots/2)
+	if sharesFleet {
+		total = min(total, slots-1)
 	}
-	share := int64(float64(whole) * float64(d.weight) / float64(max(1, d.weight+k.longWeight)))
-	most = min(half, most+int64(load), max(most, share))
-	if whole > slots && k.fleet.arriving == 0 && int64(s.waiting-k.paused) <= slots {
-		// Without a flood, the fleet gives the cell no slots beyond its steady load and headroom. The
-		// longer jobs of that load need some of them.
-		most = min(most, slots*2/3)
+	// The configured limit is on idle slots. Those that short jobs keep busy are added, but only up
+	// to their tenant's weighted share against the backlogs of long jobs.
+	share := int64(float64(fleetSlots) * float64(d.weight) / float64(max(1, d.weight+k.longWeight)))
+	unreserved := min(total, idle+int64(load), max(idle, share))
+	if sharesFleet && k.fleet.arriving == 0 && int64(s.waiting-k.paused) <= slots {
+		// Without a flood, the fleet gives the cell no slots beyond its steady load and headroom.
+		// The longer jobs of that load need some of them.
+		unreserved = min(unreserved, slots*2/3)
 	}
-	h.Short = min(short, most)
-	h.Reserved = min(k.reservations.slots(), half-h.Short)
-	h.Quiet = min(others, most-h.Short, half-h.Total())
-	h.Quiet = max(h.Quiet-s.freedSoon(d.who), min(h.Quiet, quietJobs, 1+whole/separateSlotsMin))
-	// A newcomer has no recent load, so beside a flood a slot is held for it without any.
-	only := (flooding || k.flooded) && h.Total() == 0 && half > 0
-	separate := flooding && slots >= separateSlotsMin && h.Total() < slots-1
-	if s.holdsForQuiet() && (only || separate) {
-		h.Quiet = max(h.Quiet, 1)
+	return headroomLimits{unreserved: unreserved, total: total}
+}
+
+// quietFloor returns the slots that stay held for quiet tenants however often jobs finish, so that
+// a quiet job need not wait for a completion. A large pool can afford one for each job of a tenant.
+func (s *Scheduler) quietFloor(slots int64) int64 {
+	if s.inFleet(slots) < separateSlotsMin {
+		return 1
 	}
+	return quietJobs
+}
+
+// holdsForNewcomer reports whether a slot is held beside a flood for a tenant that has no recent
+// demand. A small pool holds it only if it holds no other.
+func (s *Scheduler) holdsForNewcomer(h *Headroom, limits headroomLimits, flooding bool) bool {
+	onlySlot := (flooding || s.headroom.flooded) && h.Total() == 0 && limits.total > 0
+	separateSlot := flooding && h.Slots >= separateSlotsMin && h.Total() < h.Slots-1
+	return s.holdsForQuiet() && (onlySlot || separateSlot)
 }
 
 // slotsFor returns the slots that a load needs: the load itself, plus a margin for uneven arrivals.

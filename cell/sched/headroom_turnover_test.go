@@ -97,3 +97,40 @@ func TestOnlyABurstTakesTheSlotsOfQuietTenants(t *testing.T) {
 		})
 	}
 }
+
+// The target wait is one second. Offer sets 0 and 1 are the workers', set 2 has other workers, and
+// set 3 has none left.
+func TestFreedSoon(t *testing.T) {
+	// Half of the operation's runs are not short.
+	cycling := func(sets uint64, borderline bool, gaps ...time.Duration) *operation {
+		op := &operation{sets: sets}
+		op.turnover = turnover{all: 64, longRuns: 32, cycling: true, borderline: borderline}
+		for _, gap := range gaps {
+			op.turnover.gaps.observe(gap)
+		}
+		return op
+	}
+	const gap = time.Second / 8
+	rare := cycling(0b1, false, time.Second)
+	for name, c := range map[string]struct {
+		operations []*operation
+		want       int64
+	}{
+		"nothing cycles":              {nil, 0},
+		"only long runs count":        {[]*operation{cycling(0b1, false, gap)}, 4},
+		"all borderline runs count":   {[]*operation{cycling(0b1, true, gap)}, 8},
+		"a wave counts once":          {[]*operation{cycling(0b1, true, ms, ms, ms, 400*ms)}, 2},
+		"half a slot is none":         {[]*operation{rare}, 0},
+		"fractions add up":            {[]*operation{rare, rare}, 1},
+		"workers of one class":        {[]*operation{cycling(0b11, false, gap)}, 4},
+		"other workers run it too":    {[]*operation{cycling(0b101, false, gap)}, 0},
+		"the other workers have left": {[]*operation{cycling(0b1001, false, gap)}, 4},
+	} {
+		s := &Scheduler{cfg: DefaultConfig()}
+		s.offers.live = 0b111
+		s.headroom.cycling = c.operations
+		if got := s.freedSoon(workers{both: 0b1, one: 0b10}); got != c.want {
+			t.Errorf("%s: got %d slots, want %d", name, got, c.want)
+		}
+	}
+}

@@ -14,7 +14,7 @@ import (
 // tree, built from the tenants' weights and organizations and the budget's reservations. Both
 // classes of a tenant share one member.
 type waitlist struct {
-	tree *tree.Tree[*member] // nil until the first tenant joins
+	tree *tree.Tree // nil until the first tenant joins
 	open drr.Sets
 	// queues counts the waitlisted queues. runnable counts, by class, those that each offer set can
 	// run.
@@ -43,7 +43,7 @@ func waitlistSet(class int, set drr.SetID) drr.SetID { return drr.SetID(class)*O
 
 // member is a tenant in a waitlist.
 type member struct {
-	node   *tree.Lane[*member]
+	node   *tree.Lane
 	claims []*claim // its waitlisted queues
 	// lead is how many more units its interactive jobs have recently received than its batch jobs.
 	lead int64
@@ -51,6 +51,12 @@ type member struct {
 	parent   cell.OrganizationID
 	weight   cell.Weight
 	reserved int64
+}
+
+// memberAt returns the member at a node of a waitlist's tree.
+func memberAt(n *tree.Tenant) *member {
+	m, _ := n.Value.(*member)
+	return m
 }
 
 // queueState is the state of a queue that uses a budget.
@@ -295,7 +301,7 @@ func (s *Scheduler) memberOf(b *localBudget, t *tenant) *member {
 		cfg := s.cfg.tree()
 		cfg.Rounds, cfg.Burst[0] = drr.RoundsMin, min(max(time.Second, b.Limit.Per/10), tree.BurstMax)
 		var err error
-		l.tree, err = tree.New[*member](cfg)
+		l.tree, err = tree.New(cfg)
 		mustWaitlist(err)
 		l.parents = map[cell.OrganizationID]parent{}
 		l.open.Add(allMembers)
@@ -303,8 +309,8 @@ func (s *Scheduler) memberOf(b *localBudget, t *tenant) *member {
 	}
 	l.tree.Advance(s.now)
 	n := l.tree.Tenant(t.node.ID())
-	if n != nil && len(n.Lane(cell.ClassInteractive).Value.claims) > 0 {
-		return n.Lane(cell.ClassInteractive).Value
+	if n != nil && len(memberAt(n).claims) > 0 {
+		return memberAt(n)
 	}
 	p := tenancy.TenantPolicy{
 		Tenant: t.node.ID(), Organization: t.node.Organization(), Weight: t.node.Weight(), Epoch: 1,
@@ -320,14 +326,13 @@ func (s *Scheduler) memberOf(b *localBudget, t *tenant) *member {
 	}
 	if n == nil || n.Policy() != p {
 		var err error
-		n, err = l.tree.SetTenant(p, func(cell.Class) *member { return nil })
+		n, err = l.tree.SetTenant(p)
 		mustWaitlist(err)
 	}
-	node := n.Lane(cell.ClassInteractive)
-	if node.Value == nil {
-		node.Value = &member{node: node}
+	if n.Value == nil {
+		n.Value = &member{node: n.Lane(cell.ClassInteractive)}
 	}
-	st := node.Value
+	st := memberAt(n)
 	st.parent, st.weight, st.reserved = p.Organization, weight, reserved
 	return st
 }
@@ -388,7 +393,7 @@ func (s *Scheduler) chargeWaitlist(
 ) (*member, tree.Tier) {
 	if b == from.budget {
 		b.waitlist.tree.Charge(from.pick, allMembers, cost)
-		return from.pick.Lane.Value, from.pick.Tier
+		return memberAt(from.pick.Lane.Tenant()), from.pick.Tier
 	}
 	owner := j.owner
 	if s.fifoTenant != nil {

@@ -81,7 +81,7 @@ func (s *Scheduler) laneOf(t *tenant, c cell.Class, op cell.Operation) *lane {
 }
 
 // node returns the lane's node in the tree that decides turns.
-func (l *lane) node() *tree.Lane[*tenant] { return l.owner.node.Lane(l.class) }
+func (l *lane) node() *tree.Lane { return l.owner.node.Lane(l.class) }
 
 // forgetLane frees an empty lane.
 func (s *Scheduler) forgetLane(l *lane) {

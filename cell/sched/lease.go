@@ -414,7 +414,7 @@ func (s *Scheduler) chargedSet(le *lease) drr.SetID {
 }
 
 // nodeOf returns the lane in the tree that the job's turn is charged to.
-func (s *Scheduler) nodeOf(j *job) *tree.Lane[*tenant] {
+func (s *Scheduler) nodeOf(j *job) *tree.Lane {
 	if s.fifoTenant != nil {
 		return s.fifoTenant.node.Lane(j.class)
 	}

@@ -93,7 +93,7 @@ func (s *Scheduler) nextSidelined(ask Ask, admits length) (Grant, bool) {
 				s.removeWaiting(j)
 				continue
 			}
-			pick := tree.Pick[*tenant]{Lane: s.nodeOf(j), Tier: tree.TierSidelined}
+			pick := tree.Pick{Lane: s.nodeOf(j), Tier: tree.TierSidelined}
 			return s.grant(j, ask, pick, set), true
 		}
 	}

@@ -58,11 +58,11 @@ func (s *Scheduler) applyPauses(t *tenant, was tenancy.Pauses) {
 // dropSavings removes the entitlement that a resumed tenant accrued while paused: the reservation
 // of a lane that had nothing to run, and the credit of a fully paused tenant. The tenant should
 // resume at its normal share, and not burst at the expense of others.
-func (s *Scheduler) dropSavings(n *tree.Tenant[*tenant], was tenancy.Pauses) {
+func (s *Scheduler) dropSavings(n *tree.Tenant, was tenancy.Pauses) {
 	if n.Pauses().Len() >= was.Len() || s.fifoTenant != nil {
 		return
 	}
-	t := n.Lane(cell.ClassInteractive).Value
+	t := tenantAt(n)
 	for i, c := range cell.Classes() {
 		if t != nil && t.lanes[i] != nil && t.lanes[i].active != 0 {
 			continue

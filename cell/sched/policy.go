@@ -59,9 +59,9 @@ func (s *Scheduler) SetTenant(p tenancy.TenantPolicy) error {
 	s.reserved.tenant(old, -1)
 	s.reserved.tenant(p, 1)
 	err := s.reserved.check(before, s.cfg)
-	var node *tree.Tenant[*tenant]
+	var node *tree.Tenant
 	if err == nil {
-		node, err = s.tree.SetTenant(p, func(cell.Class) *tenant { return nil })
+		node, err = s.tree.SetTenant(p)
 	}
 	if err != nil {
 		s.reserved.tenant(p, -1)

@@ -129,8 +129,8 @@ func (s *Scheduler) noteTenant(t *tenant) {
 	}
 }
 
-func (s *Scheduler) noteLimit(n *tree.Tenant[*tenant]) {
-	if t := n.Lane(cell.ClassInteractive).Value; t != nil {
+func (s *Scheduler) noteLimit(n *tree.Tenant) {
+	if t := tenantAt(n); t != nil {
 		s.noteTenant(t)
 	}
 }

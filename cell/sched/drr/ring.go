@@ -29,31 +29,31 @@ const roundMax int64 = 1 << 62
 // 400 bytes with one set. Each further set takes 290 bytes plus a pointer per lower set ID. A set's
 // first active flow adds 16 bytes per Config.Rounds, and so does its first flow of weight zero: 1
 // KB at 64 rounds, 66 KB at 4,096.
-type Ring[T any] struct {
+type Ring struct {
 	cfg     Config
 	touched int
 	// The first set is inline. Most rings use only one, and with very many rings each pointer that
 	// a dispatch follows is a cache miss.
 	firstSet SetID
-	first    offer[T]
-	sets     []*offer[T] // by number, up to the largest that was ever open
+	first    offer
+	sets     []*offer // by number, up to the largest that was ever open
 	flows    int
 }
 
 // New makes a Ring without sets or flows. It returns the errors of Config.Validate.
-func New[T any](cfg Config) (*Ring[T], error) {
+func New(cfg Config) (*Ring, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	return &Ring[T]{cfg: cfg}, nil
+	return &Ring{cfg: cfg}, nil
 }
 
 // Len returns the number of flows.
-func (r *Ring[T]) Len() int { return r.flows }
+func (r *Ring) Len() int { return r.flows }
 
 // OpenSet creates the ring of an offer set, unless it is already open. It returns a *SetError if
 // the ID is MaxSets or above.
-func (r *Ring[T]) OpenSet(set SetID) error {
+func (r *Ring) OpenSet(set SetID) error {
 	if set >= MaxSets {
 		return &SetError{Set: set}
 	}
@@ -65,7 +65,7 @@ func (r *Ring[T]) OpenSet(set SetID) error {
 	case r.first.generation == 0:
 		r.firstSet, r.sets[set] = set, &r.first
 	default:
-		r.sets[set] = new(offer[T])
+		r.sets[set] = new(offer)
 	}
 	if o := r.sets[set]; !o.open() {
 		o.generation++
@@ -79,24 +79,24 @@ func (r *Ring[T]) OpenSet(set SetID) error {
 // CloseSet drops the ring of an offer set and all accounts in it. It does nothing if the set is not
 // open. Past charges stay in the flows' totals. Its cost grows with the number of flows active in
 // the set.
-func (r *Ring[T]) CloseSet(set SetID) {
+func (r *Ring) CloseSet(set SetID) {
 	o := r.offer(set)
 	if o == nil {
 		return
 	}
-	for _, w := range []*wheel[T]{&o.main, &o.zero} {
+	for _, w := range []*wheel{&o.main, &o.zero} {
 		for w.active > 0 {
 			w.remove(w.first())
 		}
 	}
-	*o = offer[T]{generation: o.generation + 1}
+	*o = offer{generation: o.generation + 1}
 }
 
 // Open reports whether the set is open.
-func (r *Ring[T]) Open(set SetID) bool { return r.offer(set) != nil }
+func (r *Ring) Open(set SetID) bool { return r.offer(set) != nil }
 
 // NewFlow adds an inactive flow. It returns a *WeightError or ErrFull on failure.
-func (r *Ring[T]) NewFlow(value T, weight Weight) (*Flow[T], error) {
+func (r *Ring) NewFlow(value any, weight Weight) (*Flow, error) {
 	if err := weight.Validate(); err != nil {
 		return nil, err
 	}
@@ -104,22 +104,22 @@ func (r *Ring[T]) NewFlow(value T, weight Weight) (*Flow[T], error) {
 		return nil, ErrFull
 	}
 	r.flows++
-	return &Flow[T]{Value: value, ring: r, weight: weight}, nil
+	return &Flow{Value: value, ring: r, weight: weight}, nil
 }
 
 // Remove removes the flow and its accounts from every set. Later charges and settlements for it are
 // ignored, and activating it panics.
-func (r *Ring[T]) Remove(f *Flow[T]) {
+func (r *Ring) Remove(f *Flow) {
 	if !r.owns(f) {
 		return
 	}
-	f.each(func(e *entry[T]) {
+	f.each(func(e *entry) {
 		if e.place != inactive {
 			r.offer(e.set).wheel(f.weight).remove(e)
 		}
 	})
 	f.ring = nil
-	f.first = entry[T]{}
+	f.first = entry{}
 	f.extra = nil
 	r.flows--
 }
@@ -127,7 +127,7 @@ func (r *Ring[T]) Remove(f *Flow[T]) {
 // SetWeight changes the flow's weight and reschedules it immediately. The amount already spent in
 // this and later rounds is kept, and is paid from the new quantum. It returns a *WeightError for an
 // invalid weight.
-func (r *Ring[T]) SetWeight(f *Flow[T], weight Weight) error {
+func (r *Ring) SetWeight(f *Flow, weight Weight) error {
 	if err := weight.Validate(); err != nil {
 		return err
 	}
@@ -135,7 +135,7 @@ func (r *Ring[T]) SetWeight(f *Flow[T], weight Weight) error {
 		return nil
 	}
 	quantum := r.cfg.quantumOf(weight)
-	f.each(func(e *entry[T]) {
+	f.each(func(e *entry) {
 		if o := r.offer(e.set); o != nil && o.generation == e.generation {
 			e.reweigh(o.wheel(f.weight), o.wheel(weight), quantum)
 		}
@@ -145,7 +145,7 @@ func (r *Ring[T]) SetWeight(f *Flow[T], weight Weight) error {
 }
 
 // Round returns the set's current round number; zero if it is not open.
-func (r *Ring[T]) Round(set SetID) int64 {
+func (r *Ring) Round(set SetID) int64 {
 	o := r.offer(set)
 	if o == nil {
 		return 0
@@ -154,7 +154,7 @@ func (r *Ring[T]) Round(set SetID) int64 {
 }
 
 // Waiting returns how many flows are active in the set.
-func (r *Ring[T]) Waiting(set SetID) int {
+func (r *Ring) Waiting(set SetID) int {
 	o := r.offer(set)
 	if o == nil {
 		return 0
@@ -163,12 +163,12 @@ func (r *Ring[T]) Waiting(set SetID) int {
 }
 
 // Touched returns how many flows have been inspected or moved since the last Next began.
-func (r *Ring[T]) Touched() int { return r.touched }
+func (r *Ring) Touched() int { return r.touched }
 
-func (r *Ring[T]) owns(f *Flow[T]) bool { return f != nil && f.ring == r }
+func (r *Ring) owns(f *Flow) bool { return f != nil && f.ring == r }
 
 // offer returns an open set's state after applying shared idle time, or nil.
-func (r *Ring[T]) offer(set SetID) *offer[T] {
+func (r *Ring) offer(set SetID) *offer {
 	o := &r.first
 	if set != r.firstSet {
 		if int(set) >= len(r.sets) {
@@ -186,7 +186,7 @@ func (r *Ring[T]) offer(set SetID) *offer[T] {
 }
 
 // account returns the flow's account in a set and its wheel, or nil if it has no valid account.
-func (r *Ring[T]) account(f *Flow[T], set SetID) (*entry[T], *wheel[T]) {
+func (r *Ring) account(f *Flow, set SetID) (*entry, *wheel) {
 	if r == nil || !r.owns(f) {
 		return nil, nil
 	}
@@ -203,7 +203,7 @@ func (r *Ring[T]) account(f *Flow[T], set SetID) (*entry[T], *wheel[T]) {
 
 // ensureAccount returns the flow's account in a set, created and refreshed as needed, and its
 // wheel. It returns nil if the set is closed or the flow was removed.
-func (r *Ring[T]) ensureAccount(f *Flow[T], set SetID) (*entry[T], *wheel[T]) {
+func (r *Ring) ensureAccount(f *Flow, set SetID) (*entry, *wheel) {
 	if !r.owns(f) {
 		return nil, nil
 	}

@@ -276,8 +276,12 @@ func (c *Client) submit(ctx context.Context, spec *pb.JobSpec) (Submitted, error
 	}
 	defer lock.release()
 	c.retry.addCalls(1)
+	var last *Error // the job's latest rejection
 	for tries := c.retry.tries(); ; {
 		result, err := c.batches.submit(ctx, c.actingAs, spec, lock)
+		if err != nil && last != nil && ctx.Err() != nil {
+			err = contextError(ctx, last, last.Unknown || AsError(err).Unknown)
+		}
 		if err != nil {
 			// The batch's retries are exhausted
 			return Submitted{IdempotencyKey: spec.GetIdempotencyKey()}, err
@@ -285,12 +289,12 @@ func (c *Client) submit(ctx context.Context, spec *pb.JobSpec) (Submitted, error
 		if result.GetRejection() == nil {
 			return submittedOf(spec, result), nil
 		}
-		e := singleJobError(FromRejection(result.GetRejection()))
-		if !tries.again(ctx, e) {
+		last = singleJobError(FromRejection(result.GetRejection()))
+		if !tries.again(ctx, last) {
 			if ctx.Err() != nil {
-				e = contextError(ctx, e, e.Unknown)
+				last = contextError(ctx, last, last.Unknown)
 			}
-			return Submitted{IdempotencyKey: spec.GetIdempotencyKey()}, e
+			return Submitted{IdempotencyKey: spec.GetIdempotencyKey()}, last
 		}
 	}
 }

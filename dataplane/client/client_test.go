@@ -838,3 +838,33 @@ func TestSpeaksProtobuf(t *testing.T) {
 		t.Errorf("the client sent the content types %v: %v", types, err)
 	}
 }
+
+func TestTimeoutDuringARetryKeepsTheReason(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newFakeServer()
+		rejected := false
+		s.judge = func(*fairleadv1.JobSpec) *fairleadv1.Rejection {
+			rejected = true
+			return &fairleadv1.Rejection{
+				Code: "resource_exhausted", Reason: "BACKLOG_JOBS_MAX",
+				RetryAfter: durationProto(time.Second),
+			}
+		}
+		s.before = func(ctx context.Context, _ int, _ []*fairleadv1.JobSpec) error {
+			if rejected {
+				<-ctx.Done()
+			}
+			return ctx.Err()
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+		defer cancel()
+		_, err := direct(t, s, Config{}).Submit(ctx, Job{Operation: "op"})
+		e := AsError(err)
+		if !errors.Is(err, context.DeadlineExceeded) || e.Reason != "BACKLOG_JOBS_MAX" {
+			t.Fatalf("got %#v, want a timeout with the reason of the rejection", e)
+		}
+		if !e.Unknown {
+			t.Error("the outcome of the unanswered retry counts as known")
+		}
+	})
+}

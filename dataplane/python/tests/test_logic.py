@@ -10,11 +10,20 @@ from pathlib import Path
 from typing import Any
 from unittest import mock
 
-from fairlead import Client, FairleadError, InvalidArgument, Unauthenticated, Unavailable
+from fairlead import (
+    Client,
+    DeadlineExceeded,
+    FairleadError,
+    InvalidArgument,
+    Unauthenticated,
+    Unavailable,
+)
 from fairlead._contact import Contact
 from fairlead._endpoint import resolve
+from fairlead._errors import bad_field, from_rejection
 from fairlead._http import Response, read_response
 from fairlead._retry import Budget, PollLength
+from fairlead._submit import Submission
 from fairlead._transport import interpret
 
 AWAY = Unavailable("away")
@@ -68,6 +77,20 @@ class Retries(unittest.TestCase):
     def test_the_budget_allows_a_burst_and_then_10_a_second(self) -> None:
         budget = Budget(0)
         self.assertEqual(sum(budget.delay(0, 3.05, 1, AWAY) is not None for _ in range(999)), 130)
+
+    def test_a_timeout_describes_the_last_rejection_of_its_job(self) -> None:
+        full = from_rejection({"code": "resource_exhausted", "reason": "BACKLOG_JOBS_MAX"})
+        full.limit, full.bound, full.retry_after = "backlog_jobs_max", 10, 1
+        job: Any = mock.Mock(_order=None)
+        submission = Submission([job, job], 0, set())
+        submission.until = 30
+        submission.record(0, iter([full, bad_field("job.delay", "is negative")]))
+        error = submission.outcomes()[0]
+        assert isinstance(error, DeadlineExceeded)
+        self.assertEqual(
+            (error.code, error.reason, error.limit, error.bound, error.retry_after),
+            ("deadline_exceeded", "BACKLOG_JOBS_MAX", "backlog_jobs_max", 10, 1),
+        )
 
     def test_polls_become_shorter_than_a_proxys_limit(self) -> None:
         poll = PollLength()

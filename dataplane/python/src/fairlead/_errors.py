@@ -93,7 +93,10 @@ _BY_CODE = {kind.code: kind for kind in FairleadError.__subclasses__()}
 
 
 class DeadlineExceeded(FairleadError, TimeoutError):
-    """The call's `timeout` passed. See `outcome_unknown`."""
+    """The call's `timeout` passed. See `outcome_unknown`.
+
+    For a submission, `reason`, `limit` and `retry_after` are those of the job's last rejection.
+    """
 
     code = "deadline_exceeded"
 
@@ -148,7 +151,13 @@ def checked_id(field: str, value: str) -> str:
 
 def timed_out(last: FairleadError | None = None) -> FairleadError:
     why = f"; the last try failed: {last}" if last else ""
-    return with_outcome(DeadlineExceeded(f"the call timed out{why}"), unknown=True)
+    error = DeadlineExceeded(f"the call timed out{why}")
+    error.outcome_unknown = True
+    if last:
+        error.reason, error.retry_after = last.reason, last.retry_after
+        error.limit, error.scope = last.limit, last.scope
+        error.value, error.bound = last.value, last.bound
+    return error
 
 
 def check_range(field: str, value: float, low: float, high: float) -> None:

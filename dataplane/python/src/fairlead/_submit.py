@@ -50,7 +50,7 @@ class Submission:
         self.failures = 0
         self.gave_up: FairleadError | None = None  # why the caller sends no further parts
         self.outlasted: FairleadError | None = None  # an error that outlasted the time for retries
-        self._last_error: FairleadError | None = None
+        self._last_errors: dict[int, FairleadError] = {}
         self._unknown: set[int] = set()  # jobs that an earlier try may have created
         self.order = {i: spec._order for i, spec in enumerate(specs) if spec._order}
         self._failed = failed
@@ -88,7 +88,7 @@ class Submission:
             if not isinstance(result, FairleadError):
                 self.results[i] = result
                 continue
-            self._last_error = result
+            self._last_errors[i] = result
             if result.outcome_unknown:
                 self._unknown.add(i)
             again = worth_retrying(result, self.until - now)
@@ -113,8 +113,10 @@ class Submission:
         """Called by the submitting thread, which may have stopped waiting before the end."""
         results = dict(self.results)
         if len(results) < len(self.specs):
-            self.gave_up = error = timed_out(self._last_error)
-            return [results.get(i, error) for i in range(len(self.specs))]
+            unanswered = (i for i in range(len(self.specs)) if i not in results)
+            timeouts = {i: timed_out(self._last_errors.get(i)) for i in unanswered}
+            self.gave_up = timeouts[min(timeouts)]
+            results.update(timeouts)
         return [results[i] for i in range(len(results))]
 
 

@@ -195,12 +195,7 @@ func New(cfg Config) (*Client, error) {
 		order:     &orderLocks{},
 		retryKeys: cfg.retryWindow() <= repeatMax, // longer retries need longer-lived keys
 	}
-	sendAs := func(
-		ctx context.Context, as *actingTenant, specs []*pb.JobSpec,
-	) ([]*pb.SubmitResult, error) {
-		return c.sendBatch(as.context(ctx), specs)
-	}
-	c.batches = newCoalescer(cfg.BatchesInFlight, cfg.TenantBatchesInFlight, sendAs)
+	c.batches = newCoalescer(cfg.BatchesInFlight, cfg.TenantBatchesInFlight, c.sendBatch)
 	return c, nil
 }
 
@@ -321,15 +316,17 @@ func submittedOf(spec *pb.JobSpec, r *pb.SubmitResult) Submitted {
 
 // sendBatch sends one batch with retries. The next batch fills in the meantime, so during an outage
 // all callers share one sequence of retries.
-func (c *Client) sendBatch(ctx context.Context, specs []*pb.JobSpec) ([]*pb.SubmitResult, error) {
-	if err := c.actingAs.check(); err != nil {
+func (c *Client) sendBatch(
+	ctx context.Context, as *actingTenant, specs []*pb.JobSpec,
+) ([]*pb.SubmitResult, error) {
+	if err := as.check(); err != nil {
 		return nil, err
 	}
 	most := time.Duration(0)
 	if c.retryKeys {
 		most = repeatMax
 	}
-	answer, err := callWithRetries(c.actingAs.context(ctx), c.retry, most, c.service.SubmitBatch,
+	answer, err := callWithRetries(as.context(ctx), c.retry, most, c.service.SubmitBatch,
 		&pb.SubmitBatchRequest{Jobs: specs})
 	if err != nil {
 		return nil, err
@@ -403,7 +400,7 @@ func (c *Client) sendInOrder(
 	if len(sent) == 0 {
 		return nil
 	}
-	answers, err := c.sendBatch(ctx, sent)
+	answers, err := c.sendBatch(ctx, c.actingAs, sent)
 	for k, i := range at {
 		switch {
 		case err != nil:

@@ -227,28 +227,28 @@ func NewHTTPClient(addr string, protocol Protocol, tlsConfig *tls.Config) (*http
 
 func newHTTPClient(u *url.URL, protocol Protocol, tlsConfig *tls.Config) *http.Client {
 	dialer := &net.Dialer{Timeout: dialTimeout, KeepAlive: pingAfter}
-	c := &http.Client{
-		Transport: &http.Transport{
-			Proxy:                 http.ProxyFromEnvironment,
-			DialContext:           dialer.DialContext,
-			TLSClientConfig:       tlsConfig,
-			TLSHandshakeTimeout:   handshakeTimeout,
-			ExpectContinueTimeout: time.Second,
-			MaxIdleConns:          idleConnsMax,
-			MaxIdleConnsPerHost:   idleConnsMax,
-			IdleConnTimeout:       idleTimeout,
-			DisableCompression:    true, // Connect compresses
-			Protocols:             protocols(u, protocol),
+	t := &http.Transport{
+		Proxy:                 http.ProxyFromEnvironment,
+		DialContext:           dialer.DialContext,
+		TLSClientConfig:       tlsConfig,
+		TLSHandshakeTimeout:   handshakeTimeout,
+		ExpectContinueTimeout: time.Second,
+		MaxIdleConns:          idleConnsMax,
+		MaxIdleConnsPerHost:   idleConnsMax,
+		IdleConnTimeout:       idleTimeout,
+		DisableCompression:    true, // Connect compresses
+		Protocols:             protocols(u, protocol),
 
-			HTTP2: &http.HTTP2Config{SendPingTimeout: pingAfter, PingTimeout: pingTimeout},
-		},
+		HTTP2: &http.HTTP2Config{SendPingTimeout: pingAfter, PingTimeout: pingTimeout},
+	}
+	c := &http.Client{
+		Transport: t,
 		// Following a redirect could leak the API key.
 		CheckRedirect: func(*http.Request, []*http.Request) error {
 			return http.ErrUseLastResponse
 		},
 	}
-	t, ok := c.Transport.(*http.Transport)
-	if ok && protocol == ProtocolAuto && t.Protocols.UnencryptedHTTP2() {
+	if protocol == ProtocolAuto && t.Protocols.UnencryptedHTTP2() {
 		c.Transport = newFallbackTransport(t)
 	}
 	return c

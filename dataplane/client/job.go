@@ -165,29 +165,28 @@ func (j *Job) spec() (*pb.JobSpec, error) {
 }
 
 func checkText(s *pb.JobSpec) error {
-	const remedy = "encode it as UTF-8"
+	invalid := func(field, name string) error {
+		return badField(field, fmt.Sprintf("has %.64q, which is not UTF-8", name),
+			"encode it as UTF-8")
+	}
 	for _, k := range s.ConcurrencyKeys {
 		if !utf8.ValidString(k.GetKey()) {
-			return badField("job.concurrency_keys",
-				fmt.Sprintf("has %.64q, which is not UTF-8", k.GetKey()), remedy)
+			return invalid("job.concurrency_keys", k.GetKey())
 		}
 	}
 	for name := range s.Resources {
 		if !utf8.ValidString(name) {
-			return badField("job.resources", fmt.Sprintf("has %.64q, which is not UTF-8", name),
-				remedy)
+			return invalid("job.resources", name)
 		}
 	}
 	for name := range s.Budgets {
 		if !utf8.ValidString(name) {
-			return badField("job.budgets", fmt.Sprintf("has %.64q, which is not UTF-8", name),
-				remedy)
+			return invalid("job.budgets", name)
 		}
 	}
 	for name, value := range s.Labels {
 		if !utf8.ValidString(name) || !utf8.ValidString(value) {
-			return badField("job.labels", fmt.Sprintf("has %.64q, which is not UTF-8", name),
-				remedy)
+			return invalid("job.labels", name)
 		}
 	}
 	return cmp.Or(

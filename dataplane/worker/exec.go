@@ -133,7 +133,9 @@ func (p *program) run(ctx context.Context, task *Task) (client.Payload, error) {
 	stdout, stderr := &headBuffer{max: ResultBytesHard}, &tailBuffer{max: stderrBytesMax}
 	used := newUsageFile()
 	defer used.finish(ctx)
-	defer used.watch(ctx)()
+	// A stopping program's usage still counts.
+	stopUsage := background(context.WithoutCancel(ctx), used.watch)
+	defer stopUsage()
 	path, err := exec.LookPath(p.argv[0])
 	if err != nil && !errors.Is(err, exec.ErrDot) {
 		return client.Payload{}, Unable(fmt.Errorf("start: %w", err))
@@ -166,9 +168,7 @@ func (p *program) run(ctx context.Context, task *Task) (client.Payload, error) {
 	stopped := make(chan struct{})
 	var killer sync.WaitGroup
 	killer.Go(func() { terminate(ctx, cmd, p.cfg.KillGrace, stopped) })
-	watching, stopWatching := context.WithCancel(ctx)
-	var watcher sync.WaitGroup
-	watcher.Go(func() { files.watch(watching) })
+	stopWatching := background(ctx, files.watch)
 	err = waitGroup(cmd, func() {
 		close(stopped)
 		killer.Wait()
@@ -176,7 +176,6 @@ func (p *program) run(ctx context.Context, task *Task) (client.Payload, error) {
 	})
 	output.close()
 	stopWatching()
-	watcher.Wait()
 	files.read()
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok && ctx.Err() == nil &&
 		stoppedBySignal(exit.ProcessState) && drains(ctx) {

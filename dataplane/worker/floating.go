@@ -83,16 +83,14 @@ func (w *Worker) float(base, leasing context.Context, s *session) (end func() er
 		},
 	}
 	s.service = f
-	ctx, stop := context.WithCancel(base)
-	var loops sync.WaitGroup
-	loops.Go(func() { f.runFormer(ctx) })
-	loops.Go(func() {
-		f.run(leasing)
+	stopFormer := background(base, f.runFormer)
+	stopAssignments := background(leasing, func(ctx context.Context) {
+		f.run(ctx)
 		f.leave(base)
 	})
 	return func() error {
-		stop()
-		loops.Wait()
+		stopFormer()
+		stopAssignments()
 		return f.close(base)
 	}
 }

@@ -111,6 +111,17 @@ func notify(c chan struct{}) {
 	}
 }
 
+// background runs a function in a goroutine. stop cancels its context and waits for it to return.
+func background(ctx context.Context, run func(context.Context)) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var running sync.WaitGroup
+	running.Go(func() { run(ctx) })
+	return func() {
+		cancel()
+		running.Wait()
+	}
+}
+
 // runSlot runs handlers until the slots are closed. base is never cancelled; each attempt is
 // cancelled individually with its own cause.
 func (s *session) runSlot(base context.Context) {

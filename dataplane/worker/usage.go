@@ -177,24 +177,16 @@ func (f usageFile) read() (string, error) {
 // usagePollInterval is how often the usage file of a running program is read.
 const usagePollInterval = time.Second
 
-// watch passes the file's complete lines on to lease extensions until stop is called.
-func (f usageFile) watch(ctx context.Context) (stop func()) {
+// watch passes the file's complete lines on to lease extensions until ctx ends.
+func (f usageFile) watch(ctx context.Context) {
 	u, ok := ctx.Value(usageKey{}).(*usage)
-	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx)) // a stopping program still counts
-	var watcher sync.WaitGroup
-	watcher.Go(func() {
-		for ok && f.path != "" && client.Pause(ctx, usagePollInterval) == nil {
-			var parsed usage
-			text, _ := f.read() // finish reports errors
-			parsed.addText(text[:strings.LastIndexByte(text, '\n')+1], "\n")
-			u.mu.Lock()
-			u.written = parsed.used
-			u.mu.Unlock()
-		}
-	})
-	return func() {
-		cancel()
-		watcher.Wait()
+	for ok && f.path != "" && client.Pause(ctx, usagePollInterval) == nil {
+		var parsed usage
+		text, _ := f.read() // finish reports errors
+		parsed.addText(text[:strings.LastIndexByte(text, '\n')+1], "\n")
+		u.mu.Lock()
+		u.written = parsed.used
+		u.mu.Unlock()
 	}
 }
 

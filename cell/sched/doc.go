@@ -27,8 +27,7 @@
 //   - Measurement: wait*.go and slottime.go. The method is in wait_accumulator.go.
 //   - Queries: explain.go, status.go, use.go, position.go, front.go, queues.go, obstructed.go,
 //     forecast.go and outlook.go.
-//   - Data structures: index.go, headindex.go, heap.go, pagedheap.go, slabstore.go and
-//     workbudget.go.
+//   - Data structures: index.go, headindex.go, heap.go, slabstore.go and workbudget.go.
 //   - Invariant checks: check*.go.
 //
 // # Offer sets and shuffle shards

@@ -10,17 +10,6 @@ import (
 // flows_max.
 var ErrFull = errors.New("drr: flows_max is reached; remove idle flows or raise it")
 
-// SetError is returned when a set's number is not below MaxSets.
-type SetError struct {
-	Set SetID
-}
-
-// Error names the limit and the remedy.
-func (e *SetError) Error() string {
-	return fmt.Sprintf("drr: offer set %d, must be from 0 to %d: close sets that no server offers any more",
-		e.Set, MaxSets-1)
-}
-
 // roundMax is the last round number. Once it is reached, flows are served round-robin. See
 // RoundsAheadMax for why that does not happen.
 const roundMax int64 = 1 << 62
@@ -51,11 +40,12 @@ func New(cfg Config) (*Ring, error) {
 // Len returns the number of flows.
 func (r *Ring) Len() int { return r.flows }
 
-// OpenSet creates the ring of an offer set, unless it is already open. It returns a *SetError if
+// OpenSet creates the ring of an offer set, unless it is already open. It returns an error if
 // the ID is MaxSets or above.
 func (r *Ring) OpenSet(set SetID) error {
 	if set >= MaxSets {
-		return &SetError{Set: set}
+		return fmt.Errorf("drr: offer set %d, must be from 0 to %d: close sets that no server "+
+			"offers any more", set, MaxSets-1)
 	}
 	if n := int(set) + 1; n > len(r.sets) {
 		r.sets = slices.Grow(r.sets, n-len(r.sets))[:n]
@@ -95,7 +85,7 @@ func (r *Ring) CloseSet(set SetID) {
 // Open reports whether the set is open.
 func (r *Ring) Open(set SetID) bool { return r.offer(set) != nil }
 
-// NewFlow adds an inactive flow. It returns a *WeightError or ErrFull on failure.
+// NewFlow adds an inactive flow. It returns ErrFull, or an error for an invalid weight.
 func (r *Ring) NewFlow(value any, weight Weight) (*Flow, error) {
 	if err := weight.Validate(); err != nil {
 		return nil, err
@@ -125,7 +115,7 @@ func (r *Ring) Remove(f *Flow) {
 }
 
 // SetWeight changes the flow's weight and reschedules it immediately. The amount already spent in
-// this and later rounds is kept, and is paid from the new quantum. It returns a *WeightError for an
+// this and later rounds is kept, and is paid from the new quantum. It returns an error for an
 // invalid weight.
 func (r *Ring) SetWeight(f *Flow, weight Weight) error {
 	if err := weight.Validate(); err != nil {

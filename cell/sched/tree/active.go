@@ -10,7 +10,7 @@ import (
 // Activate marks the lane as having a runnable job for the set. It does nothing if the lane is
 // already active there. It panics if the set is not open, which is a bug in the caller.
 func (t *Tree) Activate(l *Lane, set drr.SetID) {
-	if !t.isOpen(set) {
+	if !t.open.Has(set) {
 		panic(fmt.Sprintf("tree: activate %s/%s in set %d, which is not open", l.tenant.id, l.Class(), set))
 	}
 	if l.Active(set) {
@@ -128,15 +128,9 @@ func (t *Tree) join(l *Lane, set drr.SetID) {
 func (t *Tree) leave(l *Lane, set drr.SetID) {
 	t.ring(l).Deactivate(l.flow, set)
 	o, b := &t.classes[l.class].offers[set], l.branch()
-	reserved, credit := &o.reserved, &o.credit
-	if b != nil {
-		g := b.inSet(set)
-		reserved, credit = &g.reserved, &g.credit
-	}
-	if l.extra != nil {
-		if e := l.extra.entries.get(set); e != nil {
-			t.touched += reserved.remove(&e.reserved) + credit.remove(&e.credit)
-		}
+	if e := l.entryIn(set); e != nil {
+		t.touched += t.reservedHeap(l, set).remove(&e.reserved)
+		t.touched += t.creditHeap(l, set).remove(&e.credit)
 	}
 	if b == nil {
 		o.waiting--

@@ -16,7 +16,7 @@ type Pick struct {
 func (t *Tree) Next(now cell.Instant, class cell.Class, set drr.SetID) (Pick, bool) {
 	t.touched = 0
 	t.Advance(now)
-	if !t.isOpen(set) {
+	if !t.open.Has(set) {
 		return Pick{}, false
 	}
 	s := &t.classes[class.Index()]
@@ -43,7 +43,7 @@ func (t *Tree) Next(now cell.Instant, class cell.Class, set drr.SetID) (Pick, bo
 // It does not advance any rotation.
 func (t *Tree) Reserved(now cell.Instant, class cell.Class, set drr.SetID) (Pick, bool) {
 	t.Advance(now)
-	if !t.isOpen(set) {
+	if !t.open.Has(set) {
 		return Pick{}, false
 	}
 	s := &t.classes[class.Index()]

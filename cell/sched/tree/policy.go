@@ -28,7 +28,7 @@ func (t *Tree) SetOrganization(p tenancy.OrganizationPolicy) error {
 	o.policy = p
 	limit, reservation := p.Enforced()
 	for i := range o.branches {
-		must(t.reweigh(&o.branches[i].node))
+		t.reweigh(&o.branches[i].node)
 		t.setReservation(&o.branches[i].node, int64(reservation[i]))
 	}
 	t.setOrganizationLimit(o, int64(limit))
@@ -103,7 +103,7 @@ func (t *Tree) SetTenant(p tenancy.TenantPolicy) (*Tenant, error) {
 	}
 	n.set(p)
 	for i := range n.lanes {
-		must(t.reweigh(&n.lanes[i]))
+		t.reweigh(&n.lanes[i])
 		t.setReservation(&n.lanes[i], int64(p.Reservation[i]))
 	}
 	t.setMeter(n, p)
@@ -237,9 +237,8 @@ func (n *Tenant) set(p tenancy.TenantPolicy) {
 	}
 }
 
-func (t *Tree) reweigh(l *Lane) error {
-	if l.flow == nil {
-		return nil
+func (t *Tree) reweigh(l *Lane) {
+	if l.flow != nil {
+		must(t.ring(l).SetWeight(l.flow, l.weight()))
 	}
-	return t.ring(l).SetWeight(l.flow, l.weight())
 }

@@ -43,7 +43,7 @@ func (t *Tree) flowOf(l *Lane, set drr.SetID) (*drr.Ring, *drr.Flow) {
 
 // chargeRing charges the node's flow, or settles an earlier charge.
 func (t *Tree) chargeRing(l *Lane, set drr.SetID, cost int64, granted bool) {
-	if !t.isOpen(set) {
+	if !t.open.Has(set) {
 		return
 	}
 	r, f := t.flowOf(l, set)

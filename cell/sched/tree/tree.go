@@ -87,8 +87,8 @@ func (t *Tree) Organization(id cell.OrganizationID) (tenancy.OrganizationPolicy,
 	return tenancy.OrganizationPolicy{}, false
 }
 
-// OpenSet creates an offer set in both classes, unless it is already open. It returns a
-// *drr.SetError if the ID is drr.MaxSets or above.
+// OpenSet creates an offer set in both classes, unless it is already open. It returns an
+// error if the ID is drr.MaxSets or above.
 func (t *Tree) OpenSet(set drr.SetID) error {
 	for i := range t.classes {
 		if err := t.classes[i].root.OpenSet(set); err != nil {
@@ -103,7 +103,7 @@ func (t *Tree) OpenSet(set drr.SetID) error {
 // the set is not open. Its cost grows with the number of organizations, and also with the number of
 // tenants if any lane is still active, so deactivate lanes first.
 func (t *Tree) CloseSet(set drr.SetID) {
-	if !t.isOpen(set) {
+	if !t.open.Has(set) {
 		return
 	}
 	if t.classes[0].offers[set].active+t.classes[1].offers[set].active > 0 {
@@ -127,8 +127,6 @@ func (t *Tree) CloseSet(set drr.SetID) {
 	}
 	t.open.Remove(set)
 }
-
-func (t *Tree) isOpen(set drr.SetID) bool { return t.open.Has(set) }
 
 // Advance moves the clock forward, never back, and unblocks the lanes whose limit has expired. The
 // first call starts the clock.
@@ -158,7 +156,7 @@ func (t *Tree) Wake() cell.Instant {
 
 // Waiting returns how many lanes of the class may run in the set.
 func (t *Tree) Waiting(class cell.Class, set drr.SetID) int {
-	if !t.isOpen(set) {
+	if !t.open.Has(set) {
 		return 0
 	}
 	return t.classes[class.Index()].offers[set].waiting

@@ -195,7 +195,8 @@ func (s *Scheduler) catchUp() {
 	k, n := &s.headroom, &s.work.classified
 	for k.classifying.len() > 0 && *n > 0 {
 		op := k.classifying.items[k.classifying.from]
-		for op.unclassified = min(op.unclassified, len(op.queues)); op.unclassified > 0 && *n > 0; *n-- {
+		op.unclassified = min(op.unclassified, len(op.queues))
+		for ; op.unclassified > 0 && *n > 0; *n-- {
 			op.unclassified--
 			q := op.queues[op.unclassified]
 			s.updateQuiet(q.lane.owner)

@@ -28,7 +28,8 @@ type meter struct {
 
 func newMeter(l *Lane) *meter {
 	return &meter{
-		timer: heapEntry{lane: l, id: l.id()}, limit: tag{at: never}, spent: tag{at: never}, filled: never,
+		timer: heapEntry{lane: l, id: l.id()},
+		limit: tag{at: never}, spent: tag{at: never}, filled: never,
 	}
 }
 

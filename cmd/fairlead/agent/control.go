@@ -85,6 +85,5 @@ type controlLog struct{ log *replicatedLog }
 
 // Propose implements controlserver.Log.
 func (l controlLog) Propose(ctx context.Context, data []byte) (any, error) {
-	result, _, err := l.log.current().Propose(data).Wait(ctx)
-	return result, err
+	return controlserver.GroupLog(l.log.current()).Propose(ctx, data)
 }

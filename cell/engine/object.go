@@ -133,11 +133,11 @@ type objectTree interface {
 
 func newLaneObjects() *laneObjects {
 	const degree = 16
+	less := func(a, b *Object) bool { return a.Kind < b.Kind || a.Kind == b.Kind && a.ID < b.ID }
 	return &laneObjects{
 		byHash: map[keyHash]*Object{},
-		byID: btree.NewG(degree, func(a, b *Object) bool {
-			return a.Kind < b.Kind || a.Kind == b.Kind && a.ID < b.ID
-		}),
+		// Most lanes have one object, and the default free list would cost each of them 256 bytes.
+		byID: btree.NewWithFreeListG(degree, less, btree.NewFreeListG[*Object](0)),
 	}
 }
 

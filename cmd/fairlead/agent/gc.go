@@ -19,12 +19,16 @@ const (
 	// gcGarbageBytesMin keeps a small cell from collecting hundreds of times a second.
 	gcGarbageBytesMin = 24 << 20
 	// Garbage may normally reach 1/gcScanPart of the memory with pointers, which determines the
-	// memory that a machine needs. A busy process may keep what it allocates in gcInterval, but at
-	// most gcScanFactor times the memory with pointers and at most gcGarbageBytes.
+	// memory that a machine needs. A busy process may keep what it allocates in one interval.
+	// That may equal the memory with pointers, or be gcScanFactor times as much up to
+	// gcGarbageBytes.
 	gcScanPart     = 3
-	gcInterval     = 400 * time.Millisecond
 	gcScanFactor   = 4
 	gcGarbageBytes = 192 << 20
+	// Requests are slow while the collector marks, which takes about a millisecond per MiB with
+	// pointers. The interval grows with that time, so that few requests are affected.
+	gcIntervalMin    = 400 * time.Millisecond
+	gcIntervalPerMiB = 30 * time.Millisecond
 	// The percentage is clamped, because even memory without pointers has to be swept.
 	gcPercentMin = 5
 	gcPercentMax = 400
@@ -51,11 +55,11 @@ func tuneGC(ctx context.Context) {
 		case <-nextCollection():
 		}
 		metrics.Read(heap)
-		recent := float64(heap[2].Value.Uint64()-allocated) * float64(gcInterval) /
-			float64(max(time.Millisecond, time.Since(last)))
+		elapsed := max(time.Millisecond, time.Since(last))
+		rate := float64(heap[2].Value.Uint64()-allocated) / elapsed.Seconds()
 		last, allocated = time.Now(), heap[2].Value.Uint64()
 		// Each change stops the world briefly, so small changes are skipped.
-		next := gcPercent(heap[0].Value.Uint64(), heap[1].Value.Uint64(), uint64(recent))
+		next := gcPercent(heap[0].Value.Uint64(), heap[1].Value.Uint64(), rate)
 		if 4*next < 3*percent || 3*next > 4*percent {
 			percent = next
 			debug.SetGCPercent(percent)
@@ -71,9 +75,11 @@ func nextCollection() <-chan struct{} {
 }
 
 // gcPercent computes the percentage from the live bytes, the part of them that contains pointers,
-// and the bytes allocated per gcInterval.
-func gcPercent(live, scanned, recent uint64) int {
-	busy := min(recent, gcScanFactor*scanned, gcGarbageBytes)
+// and the bytes allocated per second.
+func gcPercent(live, scanned uint64, rate float64) int {
+	seconds := max(gcIntervalMin.Seconds(), float64(scanned>>20)*gcIntervalPerMiB.Seconds())
+	busyMax := max(scanned, min(gcScanFactor*scanned, gcGarbageBytes))
+	busy := min(uint64(rate*seconds), busyMax)
 	garbage := max(gcGarbageBytesMin, scanned/gcScanPart, busy)
 	return int(max(gcPercentMin, min(gcPercentMax, garbage*100/max(1, live))))
 }

@@ -8,20 +8,23 @@ import (
 func TestGCPercent(t *testing.T) {
 	const mib = 1 << 20
 	for _, c := range []struct {
-		what                          string
-		live, scanned, made, expected uint64 // the last is garbage
+		name                         string
+		live, scanned, rate, garbage uint64 // in MiB, and MiB per second
 	}{
-		{"a cell that has just started", mib, mib, mib, 4 * mib},
-		{"a small cell", 12 * mib, 4 * mib, 300 * mib, 24 * mib},
-		{"a backlog in slabs", 400 * mib, 5 * mib, 300 * mib, 24 * mib},
-		{"a very large one", 4000 * mib, 20 * mib, 300 * mib, 200 * mib},
-		{"many idle tenants", 200 * mib, 150 * mib, 10 * mib, 50 * mib},
-		{"the same under some load", 200 * mib, 150 * mib, 100 * mib, 100 * mib},
-		{"and under a flood", 200 * mib, 150 * mib, 300 * mib, 192 * mib},
-		{"millions of delayed jobs", 2000 * mib, 1500 * mib, 300 * mib, 500 * mib},
+		{"a cell that has just started", 1, 1, 1, 4},
+		{"a small cell", 12, 4, 750, 24},
+		{"a backlog in slabs", 400, 5, 750, 24},
+		{"a very large backlog in slabs", 4000, 20, 750, 200},
+		{"many idle tenants", 200, 150, 5, 50},
+		{"many tenants under light load", 200, 150, 20, 90},
+		{"many tenants under a flood", 200, 150, 750, 192},
+		{"a plan's schedule fires for 50,000 tenants", 400, 300, 60, 300},
+		{"millions of delayed jobs under light load", 2000, 1500, 5, 500},
+		{"millions of delayed jobs under a flood", 2000, 1500, 750, 1500},
 	} {
-		if got := c.live * uint64(gcPercent(c.live, c.scanned, c.made)) / 100; got != c.expected {
-			t.Errorf("%s may make %d MiB of garbage, not %d", c.what, got/mib, c.expected/mib)
+		percent := gcPercent(c.live*mib, c.scanned*mib, float64(c.rate*mib))
+		if got := c.live * uint64(percent) / 100; got != c.garbage {
+			t.Errorf("%s: %d MiB of garbage is allowed, want %d", c.name, got, c.garbage)
 		}
 	}
 }

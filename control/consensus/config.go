@@ -88,7 +88,8 @@ type Config struct {
 
 	// SnapshotBytes is how many bytes of entries may follow a snapshot before the next one is
 	// taken. When the last snapshot was larger than this, its size counts instead, so that writing
-	// snapshots never costs more than writing the log. Default 64 MiB.
+	// snapshots never costs more than writing the log. Some replicas wait up to half as long again,
+	// so that they take turns. Default 64 MiB.
 	SnapshotBytes int64
 
 	// SnapshotRatio divides the last snapshot's size in that rule. It suits a state that restores

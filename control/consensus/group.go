@@ -198,6 +198,8 @@ func (g *Group) upkeep() {
 		}
 		applied := g.machine.applied.Load()
 		g.files.reserve.fill(g.snapshots.next(applied))
+		members := g.raft.GetConfiguration().Configuration().Servers
+		g.snapshots.stagger(members, raft.ServerID(g.cfg.ID))
 		g.snapshots.tidy(applied)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -47,6 +48,7 @@ type snapshotter struct {
 	refused       chan struct{}   // capacity one: a follower rejects the entire log
 
 	base   atomic.Int64 // the applied bytes that the last snapshot covers
+	phase  atomic.Int64 // see stagger
 	paused atomic.Bool  // after a failure
 	taken  atomic.Uint64
 	fails  atomic.Uint64
@@ -76,7 +78,17 @@ func (s *snapshotter) threshold() int64 {
 	if r.short.Load() {
 		return min(usual, max(r.min/2, last/8))
 	}
-	return usual
+	return usual + usual/staggerPart*s.phase.Load()
+}
+
+// Each phase after the first raises a replica's threshold by 1/staggerPart.
+const staggerPhases, staggerPart = 3, 4
+
+// stagger gives the members different thresholds. They apply the same entries, so they would
+// otherwise all write their snapshots at once, and every commit would wait for a busy disk.
+func (s *snapshotter) stagger(members []raft.Server, self raft.ServerID) {
+	position := slices.IndexFunc(members, func(m raft.Server) bool { return m.ID == self })
+	s.phase.Store(int64(max(0, position) % staggerPhases))
 }
 
 // setSlack lets the log grow further after a snapshot with that many borrowed bytes. Such bytes

@@ -124,6 +124,9 @@ func (h Jobs) submit(
 	if room := s.replica.CheckCapacity(); room != nil {
 		return results, s.rejectAll(ctx, room, tenant, known, jobs, results)
 	}
+	if len(call.Items) == len(jobs) {
+		call.Results = results // saves the leader an allocation under the cell's lock
+	}
 	bytes := submittedBytes(call.Items)
 	s.replica.ReserveDisk(bytes)
 	defer s.replica.ReleaseDisk(bytes)

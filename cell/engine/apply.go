@@ -59,15 +59,22 @@ type Result struct {
 
 // Apply applies a log entry. The index must increase with each call. Apply never fails: an invalid
 // fact is rejected in its own result.
-func (s *State) Apply(index uint64, e *Entry) Applied { return s.ApplyObserved(index, e, nil) }
+func (s *State) Apply(index uint64, e *Entry) Applied {
+	a := s.ApplyObserved(index, e, nil)
+	s.results = nil // the caller keeps them
+	return a
+}
 
-// ApplyObserved is Apply with an observer, which may be nil and must not change the state.
+// ApplyObserved is Apply with an observer, which may be nil and must not change the state. The next
+// entry overwrites the results.
 func (s *State) ApplyObserved(index uint64, e *Entry, observe Observer) Applied {
 	s.index = index
 	s.time = max(s.time, e.Time)
 	s.source = payloadSource{bytes: e.Logged, entry: index}
 	s.applyUsages(e)
-	a := Applied{Results: make([]Result, len(e.Facts))}
+	clear(s.results)
+	s.results = slices.Grow(s.results[:0], len(e.Facts))[:len(e.Facts)]
+	a := Applied{Results: s.results}
 	for i, f := range e.Facts {
 		a.Results[i] = s.applyFact(f, &a)
 		if r := &a.Results[i]; observe != nil && r.Err == nil && !r.Duplicate {

@@ -38,6 +38,7 @@ type State struct {
 	cooling          []*Job       // see freezeQueued
 	shelveFrom       int64        // see the constant
 	submitted        Job          // the last submitted job, or its copy
+	results          []Result     // of the last entry; see ApplyObserved
 	seed             maphash.Seed // see tagOf
 	shapes           shapes
 	noProgress       Progress // stays empty: see Progress

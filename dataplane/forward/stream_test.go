@@ -23,8 +23,8 @@ import (
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
-// newStreamedReality returns a cluster whose gateway has a stream to the cell's leader.
-func newStreamedReality(t *testing.T) *tlsCluster {
+// newStreamingCluster returns a cluster whose gateway has a stream to the cell's leader.
+func newStreamingCluster(t *testing.T) *tlsCluster {
 	t.Helper()
 	w := newTLSCluster(t, func(c *Config) { c.ProbeEvery = 20 * time.Millisecond })
 	for _, name := range []string{"a-1", "a-2"} {
@@ -59,7 +59,7 @@ func (w *tlsCluster) awaitStream(t *testing.T, agent string) {
 }
 
 func TestStreamsCarryEveryProtocol(t *testing.T) {
-	w := newStreamedReality(t)
+	w := newStreamingCluster(t)
 	w.servers["a-1"].set(func(s *server) {
 		s.submit = func(ctx context.Context, r *pb.SubmitRequest) (*pb.SubmitResponse, error) {
 			info, _ := wire.CallInfoFrom(ctx)
@@ -98,7 +98,7 @@ func TestStreamsCarryEveryProtocol(t *testing.T) {
 }
 
 func TestLargeBodiesAndOlderCellsGetPlainRequests(t *testing.T) {
-	w := newStreamedReality(t)
+	w := newStreamingCluster(t)
 	_, before := w.fwd.Attempts()
 	_, err := w.jobs(t).Submit(t.Context(), &pb.SubmitRequest{
 		Job: &pb.JobSpec{Operation: strings.Repeat("x", 2<<20)},
@@ -124,7 +124,7 @@ func TestLargeBodiesAndOlderCellsGetPlainRequests(t *testing.T) {
 }
 
 func TestTheStreamFollowsTheLeader(t *testing.T) {
-	w := newStreamedReality(t)
+	w := newStreamingCluster(t)
 	w.servers["a-2"].lead(true, "a-2", 2)
 	w.servers["a-1"].lead(false, "a-2", 2)
 	w.awaitStream(t, "a-2")
@@ -162,7 +162,7 @@ func (w *tlsCluster) hold(
 }
 
 func TestACallOnABrokenStreamIsUnknownAndNotRepeated(t *testing.T) {
-	w := newStreamedReality(t)
+	w := newStreamingCluster(t)
 	done, served := w.hold(t, nil)
 	(*w.dialed.Load()).Close()
 	if err := <-done; rejection.From(err).GetReason() != rejection.ReasonOutcomeUnknown ||
@@ -174,7 +174,7 @@ func TestACallOnABrokenStreamIsUnknownAndNotRepeated(t *testing.T) {
 }
 
 func TestAStoppingGatewayFinishesItsStreamedCalls(t *testing.T) {
-	w, release := newStreamedReality(t), make(chan struct{})
+	w, release := newStreamingCluster(t), make(chan struct{})
 	done, _ := w.hold(t, release)
 	w.fwd.Close()
 	close(release)

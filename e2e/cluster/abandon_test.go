@@ -37,7 +37,7 @@ func newAbandonFixture(t *testing.T) *restoreFixture {
 		}
 	}
 	c.CLI(nil, "migrate", "start", "--tenant", "acme", "--to", restoreCell, "--manual")
-	newMoves(t, c, "acme").awaitState(fairleadv1.MigrationState_MIGRATION_STATE_READY)
+	newMigrator(t, c, "acme").awaitState(fairleadv1.MigrationState_MIGRATION_STATE_READY)
 	c.CLI(nil, "cluster", "snapshot", "save", r.file, "--cell", pool)
 	return r
 }
@@ -60,7 +60,7 @@ func TestAbandonTheTargetInTheRollbackWindow(t *testing.T) {
 	harness.NeedCluster(t)
 	t.Parallel()
 	r := newAbandonFixture(t)
-	m := newMoves(t, r.Cluster, "acme")
+	m := newMigrator(t, r.Cluster, "acme")
 	m.undo()
 	m.start(restoreCell)
 	m.cutOver()
@@ -112,7 +112,7 @@ func TestRestoreAbandonsTheSourceOfAMigration(t *testing.T) {
 	r.want(r.restoreOnceCellIsDown("--lost", pool), "restored\n<nil>")
 	r.wantJobs("acme", lostJobs)
 	r.wantJobs("globex", lostJobs)
-	newMoves(t, r.Cluster, "acme").awaitState(fairleadv1.MigrationState_MIGRATION_STATE_ABORTED)
+	newMigrator(t, r.Cluster, "acme").awaitState(fairleadv1.MigrationState_MIGRATION_STATE_ABORTED)
 	if cells := r.CLI(nil, "cell", "list", "-o", "name"); cells != restoreCell+"\n" {
 		t.Errorf("the cells are %q", cells)
 	}

@@ -115,7 +115,7 @@ func moveBacklog(tb testing.TB) backlogMove {
 		Tenants: []string{"whale", "quiet"}, Env: fastWipeEnv(), Each: isolateSource(tb),
 	})
 	const defaultJobs, batch, writers = 20_000, 500, 4
-	out := backlogMove{jobs: numberOf(tb, jobsEnv, defaultJobs)}
+	out := backlogMove{jobs: intFromEnv(tb, jobsEnv, defaultJobs)}
 	whale := dialJobs(tb, c.ClientConfig("whale"))
 	fill(tb, whale, out.jobs, batch, writers)
 
@@ -140,10 +140,10 @@ func moveBacklog(tb testing.TB) backlogMove {
 	// A worker at the target offers the operation, but leases none of these jobs.
 	running.Go(func() { pollInteractive(ctx, tb, c, dedicated) })
 
-	m := newMoves(tb, c, "whale")
+	m := newMigrator(tb, c, "whale")
 	m.within += time.Duration(out.jobs) * time.Millisecond / 2 // the copy is throttled
 	begin := time.Now()
-	options := quick()
+	options := shortCanary()
 	options.CanaryJobs = new(int64) // the jobs must keep waiting, which would fail a canary
 	m.startWith(dedicated, options)
 	m.awaitState(fairleadv1.MigrationState_MIGRATION_STATE_SHADOWING,

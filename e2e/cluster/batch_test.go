@@ -30,7 +30,7 @@ func TestBatchesMove(t *testing.T) {
 	defer receiver.Close()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*moveTimeout)
 	defer cancel()
-	app, m := c.Client("acme"), newMoves(t, c, "acme")
+	app, m := c.Client("acme"), newMigrator(t, c, "acme")
 	must := func(_ any, err error) {
 		t.Helper()
 		if err != nil {
@@ -96,9 +96,9 @@ func TestBatchesMove(t *testing.T) {
 }
 
 // switchOne moves one class, and leaves the other where it is.
-func (m *moves) switchOne(target string, class pb.Class) {
+func (m *migrator) switchOne(target string, class pb.Class) {
 	m.tb.Helper()
-	options := quick()
+	options := shortCanary()
 	options.Manual = true
 	m.startWith(target, options)
 	m.awaitState(pb.MigrationState_MIGRATION_STATE_READY)

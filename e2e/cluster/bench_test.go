@@ -16,7 +16,7 @@ func BenchmarkMigration(b *testing.B) {
 	c := whaleCluster(b, nil, 1)
 	whale := startLoad(b, c, "whale", pool, 9, 2, 2)
 	whale.addWorkers(b, c, dedicated, 2)
-	m := newMoves(b, c, "whale")
+	m := newMigrator(b, c, "whale")
 	var reverses []time.Duration
 	for b.Loop() {
 		reverses = append(reverses, m.migrateAndReverse(dedicated))

@@ -160,13 +160,13 @@ func TestBudgetHoldsOverCellsAndLeaders(t *testing.T) {
 // killed.
 func BenchmarkBudget(b *testing.B) {
 	p := startBudgetCluster(b)
-	p.submitBacklog("flood", numberOf(b, "FAIRLEAD_BUDGET_JOBS", 500_000))
+	p.submitBacklog("flood", intFromEnv(b, "FAIRLEAD_BUDGET_JOBS", 500_000))
 	stop := p.work()
 	p.await("flood", 300)
 	sent := map[string]time.Time{}
 	senders := []*client.Client{p.Client("near"), p.Client("far")}
 	began := time.Now()
-	for i := range 2 * numberOf(b, "FAIRLEAD_BUDGET_CODES", 200) {
+	for i := range 2 * intFromEnv(b, "FAIRLEAD_BUDGET_CODES", 200) {
 		at := time.Now()
 		job, err := senders[i%2].Submit(b.Context(), client.Job{Operation: "sms"})
 		if err != nil {

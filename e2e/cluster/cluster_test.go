@@ -23,8 +23,8 @@ const (
 	seedEnv   = "FAIRLEAD_FAULT_SEED"
 )
 
-// numberOf returns the integer in an environment variable, or fallback if it is unset.
-func numberOf(tb testing.TB, env string, fallback int) int {
+// intFromEnv returns the integer in an environment variable, or fallback if it is unset.
+func intFromEnv(tb testing.TB, env string, fallback int) int {
 	tb.Helper()
 	text := os.Getenv(env)
 	if text == "" {
@@ -84,7 +84,7 @@ func TestControlIsNotNeeded(t *testing.T) {
 		a.Process.Kill()
 	}
 	calls, before := l.calls.Load(), l.errs.Load()
-	harness.Pause(t, time.Duration(numberOf(t, "FAIRLEAD_CONTROL_DOWN_SECONDS", 6))*time.Second)
+	harness.Pause(t, time.Duration(intFromEnv(t, "FAIRLEAD_CONTROL_DOWN_SECONDS", 6))*time.Second)
 	checkFewFailures(t, "calls while the control plane was down",
 		l.errs.Load()-before, l.calls.Load()-calls)
 	g := c.Agent("gateway-1")
@@ -173,14 +173,14 @@ func TestFaults(t *testing.T) {
 		Network: network,
 		Placed:  map[string]string{"acme": "cell-a", "globex": "cell-b"},
 	})
-	seed := uint64(numberOf(t, seedEnv, 1))
+	seed := uint64(intFromEnv(t, seedEnv, 1))
 	random := rand.New(rand.NewPCG(seed, 0))
 	t.Logf("reproduce with %s=%d", seedEnv, seed)
 	a := startLoad(t, c, "acme", "cell-a", seed, 2, 2)
 	b := startLoad(t, c, "globex", "cell-b", seed, 1, 1)
 	a.awaitStreams(t)
 	all := faults()
-	for round := range numberOf(t, roundsEnv, len(all)) {
+	for round := range intFromEnv(t, roundsEnv, len(all)) {
 		f := all[round%len(all)]
 		if round >= len(all) {
 			f = all[random.IntN(len(all))]

@@ -123,7 +123,7 @@ func TestDeleteWhileSubmittingAndMoving(t *testing.T) {
 	echoMarked(t, c, dedicated)
 	harness.Eventually(t, moveTimeout, "jobs are accepted",
 		func() bool { return accepted.Load() > 20 })
-	m := newMoves(t, c, "whale")
+	m := newMigrator(t, c, "whale")
 	m.start(dedicated)
 	harness.Eventually(t, moveTimeout, "all 4 replicas have the marker", func() bool {
 		copied := m.current().GetProgress().GetBytesCopied() > 0 // cheaper to ask than the files

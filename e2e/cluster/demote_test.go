@@ -25,7 +25,7 @@ func TestDemotion(t *testing.T) {
 	whale.addWorkers(t, c, dedicated, 2)
 	conn := c.Conn("admin")
 	placements := fairleadv1connect.NewPlacementServiceClient(conn.HTTP, conn.URL, conn.Options...)
-	m := newMoves(t, c, "whale")
+	m := newMigrator(t, c, "whale")
 	m.migrateAndComplete(dedicated)
 	before := m.current()
 
@@ -65,9 +65,9 @@ func TestDemotion(t *testing.T) {
 
 // migrateAndComplete migrates the tenant and completes the migration. It skips the canary, because
 // one class has no jobs.
-func (m *moves) migrateAndComplete(target string) {
+func (m *migrator) migrateAndComplete(target string) {
 	m.tb.Helper()
-	options := quick()
+	options := shortCanary()
 	options.CanaryJobs = new(int64)
 	m.startWith(target, options)
 	m.cutOver()
@@ -76,7 +76,7 @@ func (m *moves) migrateAndComplete(target string) {
 }
 
 // setCapacity sets a cell's tested capacity.
-func (m *moves) setCapacity(cellName string, compute float64) {
+func (m *migrator) setCapacity(cellName string, compute float64) {
 	m.tb.Helper()
 	conn := m.c.Conn("admin")
 	cells := fairleadv1connect.NewCellServiceClient(conn.HTTP, conn.URL, conn.Options...)
@@ -92,7 +92,7 @@ func (m *moves) setCapacity(cellName string, compute float64) {
 const exitBlocked = 3
 
 // plan returns the output and the exit code of fairlead migrate plan.
-func (m *moves) plan(target string) (text string, code int) {
+func (m *migrator) plan(target string) (text string, code int) {
 	m.tb.Helper()
 	text, err := m.c.TryCLI(nil, "migrate", "plan", "--tenant", m.tenant,
 		"--to", target, "-o", "table")

@@ -41,7 +41,7 @@ func TestEncryptedTenantMovesAndNeedsNoControl(t *testing.T) {
 			}
 		},
 	})
-	jobs, m := dialJobs(t, c.ClientConfig("whale")), newMoves(t, c, "whale")
+	jobs, m := dialJobs(t, c.ClientConfig("whale")), newMigrator(t, c, "whale")
 	var ids []string
 	submitAndRead := func(ctx context.Context) error {
 		resp, err := jobs.Submit(ctx, &fairleadv1.SubmitRequest{Job: &fairleadv1.JobSpec{
@@ -90,7 +90,7 @@ func BenchmarkEncryption(b *testing.B) {
 	}
 	for _, size := range []int{256, 4 << 10, 32 << 10} {
 		b.Run(fmt.Sprint(size), func(b *testing.B) {
-			jobs := max(1, numberOf(b, encryptionJobsEnv, 5000)/(1+size/2048))
+			jobs := max(1, intFromEnv(b, encryptionJobsEnv, 5000)/(1+size/2048))
 			var took [2]time.Duration
 			ran := 0
 			for b.Loop() {

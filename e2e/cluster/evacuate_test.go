@@ -31,7 +31,7 @@ func TestEvacuation(t *testing.T) {
 		return l.calls.Load() > before
 	})
 
-	m := newMoves(t, c, "acme")
+	m := newMigrator(t, c, "acme")
 	cells := fairleadv1connect.NewCellServiceClient(conn.HTTP, conn.URL, conn.Options...)
 	m.retry("evacuate "+home, func(ctx context.Context) error {
 		_, err := cells.EvacuateCell(ctx, &fairleadv1.EvacuateCellRequest{Name: home})

@@ -30,7 +30,7 @@ func TestFailoverTimes(t *testing.T) {
 	streams.await(t)
 
 	var cells, control []time.Duration
-	for i := range max(2, numberOf(t, roundsEnv, 0)) {
+	for i := range max(2, intFromEnv(t, roundsEnv, 0)) {
 		leader := c.MustLead("cell-a")
 		leader.Process.Kill()
 		cells = append(cells, awaitRecovery(t, a, "a cell's leader was killed"))

@@ -64,7 +64,7 @@ type fleetScene struct {
 	b       *testing.B
 	ctx     context.Context //nolint:containedctx // it is the scene's lifetime
 	cluster *harness.Cluster
-	whale   *moves
+	whale   *migrator
 	small   []string // the tenants of cell-b
 	clients map[string]*client.Client
 	began   time.Time
@@ -100,7 +100,7 @@ func newFleetScene(b *testing.B, env []string) *fleetScene {
 	for _, id := range tenants {
 		s.clients[id] = s.cluster.Client(id)
 	}
-	s.whale = newMoves(b, s.cluster, "whale")
+	s.whale = newMigrator(b, s.cluster, "whale")
 	return s
 }
 

@@ -13,7 +13,7 @@ import (
 // two minutes, so it runs only when rounds of faults are requested.
 func TestMembershipHeals(t *testing.T) {
 	harness.NeedCluster(t)
-	if numberOf(t, roundsEnv, 0) == 0 {
+	if intFromEnv(t, roundsEnv, 0) == 0 {
 		t.Skipf("it takes two minutes: set %s", roundsEnv)
 	}
 	c := harness.StartCluster(t, harness.ClusterConfig{

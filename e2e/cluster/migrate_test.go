@@ -32,8 +32,8 @@ const (
 	cutEnv     = "FAIRLEAD_CUT_SECONDS"
 )
 
-// moves drives migrations of one tenant.
-type moves struct {
+// migrator drives migrations of one tenant.
+type migrator struct {
 	tb     testing.TB
 	c      *harness.Cluster
 	tenant string
@@ -42,10 +42,10 @@ type moves struct {
 	pauses []time.Duration
 }
 
-func newMoves(tb testing.TB, c *harness.Cluster, tenant string) *moves {
+func newMigrator(tb testing.TB, c *harness.Cluster, tenant string) *migrator {
 	tb.Helper()
 	conn := c.Conn("admin")
-	return &moves{
+	return &migrator{
 		tb: tb, c: c, tenant: tenant, within: moveTimeout,
 		client: fairleadv1connect.NewMigrationServiceClient(conn.HTTP, conn.URL, conn.Options...),
 	}
@@ -63,8 +63,8 @@ func whaleCluster(tb testing.TB, network *harness.Network, replicas int) *harnes
 // fastWipeEnv configures agents to wipe a migration's source soon after its release.
 func fastWipeEnv() []string { return []string{"FAIRLEAD_AGENT_WIPE_DELAY=1s"} }
 
-// quick makes the canary short and leaves the end of the rollback window to the test.
-func quick() *fairleadv1.MigrationOptions {
+// shortCanary returns options that leave the end of the rollback window to the test.
+func shortCanary() *fairleadv1.MigrationOptions {
 	jobs := int64(5)
 	return &fairleadv1.MigrationOptions{
 		CanaryJobs: &jobs, CanaryTime: durationpb.New(500 * time.Millisecond),
@@ -72,12 +72,12 @@ func quick() *fairleadv1.MigrationOptions {
 	}
 }
 
-func (m *moves) start(target string) {
+func (m *migrator) start(target string) {
 	m.tb.Helper()
-	m.startWith(target, quick())
+	m.startWith(target, shortCanary())
 }
 
-func (m *moves) startWith(target string, options *fairleadv1.MigrationOptions) {
+func (m *migrator) startWith(target string, options *fairleadv1.MigrationOptions) {
 	m.tb.Helper()
 	m.retry("start a migration to "+target, func(ctx context.Context) error {
 		_, err := m.client.StartMigration(ctx,
@@ -87,7 +87,7 @@ func (m *moves) startWith(target string, options *fairleadv1.MigrationOptions) {
 }
 
 // act retries an action until the control plane accepts it.
-func (m *moves) act(a fairleadv1.MigrationAction) {
+func (m *migrator) act(a fairleadv1.MigrationAction) {
 	m.tb.Helper()
 	m.retry(a.String(), func(ctx context.Context) error {
 		_, err := m.client.ControlMigration(ctx, &fairleadv1.ControlMigrationRequest{
@@ -97,7 +97,7 @@ func (m *moves) act(a fairleadv1.MigrationAction) {
 	})
 }
 
-func (m *moves) retry(what string, do func(context.Context) error) {
+func (m *migrator) retry(what string, do func(context.Context) error) {
 	m.tb.Helper()
 	var last error
 	deadline := time.Now().Add(m.within)
@@ -113,7 +113,7 @@ func (m *moves) retry(what string, do func(context.Context) error) {
 }
 
 // current returns the tenant's latest migration, or nil if the control plane is unavailable.
-func (m *moves) current() *fairleadv1.Migration {
+func (m *migrator) current() *fairleadv1.Migration {
 	ctx, cancel := context.WithTimeout(m.tb.Context(), callTimeout)
 	defer cancel()
 	resp, err := m.client.GetMigration(ctx, &fairleadv1.GetMigrationRequest{Tenant: m.tenant})
@@ -124,7 +124,7 @@ func (m *moves) current() *fairleadv1.Migration {
 }
 
 // awaitState waits for one of the states, and returns the migration as it is then.
-func (m *moves) awaitState(states ...fairleadv1.MigrationState) *fairleadv1.Migration {
+func (m *migrator) awaitState(states ...fairleadv1.MigrationState) *fairleadv1.Migration {
 	m.tb.Helper()
 	var last *fairleadv1.Migration
 	deadline := time.Now().Add(m.within)
@@ -141,7 +141,7 @@ func (m *moves) awaitState(states ...fairleadv1.MigrationState) *fairleadv1.Migr
 }
 
 // cutOver waits until every class has moved, and notes the pauses.
-func (m *moves) cutOver() {
+func (m *migrator) cutOver() {
 	m.tb.Helper()
 	for _, l := range m.awaitState(fairleadv1.MigrationState_MIGRATION_STATE_CUT_OVER).GetLanes() {
 		m.pauses = append(m.pauses, l.GetPause().AsDuration())
@@ -150,7 +150,7 @@ func (m *moves) cutOver() {
 
 // migrateAndReverse migrates the tenant and reverses the migration. It returns the time from the
 // command until the source serves and the target is wiped.
-func (m *moves) migrateAndReverse(target string) time.Duration {
+func (m *migrator) migrateAndReverse(target string) time.Duration {
 	m.tb.Helper()
 	m.start(target)
 	m.cutOver()
@@ -169,10 +169,10 @@ func TestMigrationUnderLoad(t *testing.T) {
 	whale.awaitStreams(t)
 	whale.addWorkers(t, c, dedicated, 2)
 	quiet := startLoadIn(t, c, whale.history, "quiet", pool, 6, 1, 1)
-	m := newMoves(t, c, "whale")
+	m := newMigrator(t, c, "whale")
 
 	var reverses []time.Duration
-	for range numberOf(t, movesEnv, 1) {
+	for range intFromEnv(t, movesEnv, 1) {
 		reverses = append(reverses, m.migrateAndReverse(dedicated).Round(time.Millisecond))
 	}
 	slices.Sort(reverses)
@@ -206,16 +206,16 @@ func TestMigrationSurvivesKills(t *testing.T) {
 	harness.NeedCluster(t)
 	t.Parallel()
 	c := whaleCluster(t, nil, 1)
-	seed := uint64(numberOf(t, seedEnv, 1))
+	seed := uint64(intFromEnv(t, seedEnv, 1))
 	random := rand.New(rand.NewPCG(seed, 1))
 	t.Logf("reproduce with %s=%d", seedEnv, seed)
 	whale := startLoad(t, c, "whale", pool, seed, 2, 2)
 	whale.awaitStreams(t)
 	whale.addWorkers(t, c, dedicated, 2)
-	m := newMoves(t, c, "whale")
+	m := newMigrator(t, c, "whale")
 	home, other := pool, dedicated
 	const defaultRounds = 4
-	for round := range numberOf(t, movesEnv, defaultRounds) {
+	for round := range intFromEnv(t, movesEnv, defaultRounds) {
 		m.start(other)
 		victim := m.victim(random)
 		delay := time.Duration(random.IntN(2500)) * time.Millisecond
@@ -239,7 +239,7 @@ func TestMigrationSurvivesKills(t *testing.T) {
 }
 
 // victim picks a participant of the migration.
-func (m *moves) victim(random *rand.Rand) *harness.Agent {
+func (m *migrator) victim(random *rand.Rand) *harness.Agent {
 	switch random.IntN(4) {
 	case 0:
 		return m.c.MustLead("")
@@ -254,7 +254,7 @@ func (m *moves) victim(random *rand.Rand) *harness.Agent {
 }
 
 // undo aborts the migration, or reverses it where that is too late.
-func (m *moves) undo() {
+func (m *migrator) undo() {
 	m.tb.Helper()
 	m.retry("abort or reverse", func(ctx context.Context) error {
 		_, err := m.client.ControlMigration(ctx, &fairleadv1.ControlMigrationRequest{
@@ -282,14 +282,14 @@ func TestMigrationWithSuspendedSource(t *testing.T) {
 	c := whaleCluster(t, nil, 1)
 	whale := startLoad(t, c, "whale", pool, 7, 2, 2)
 	whale.addWorkers(t, c, dedicated, 2)
-	m := newMoves(t, c, "whale")
+	m := newMigrator(t, c, "whale")
 	m.start(dedicated)
 	m.awaitState(fairleadv1.MigrationState_MIGRATION_STATE_READY,
 		fairleadv1.MigrationState_MIGRATION_STATE_RAMPING,
 		fairleadv1.MigrationState_MIGRATION_STATE_CUT_OVER)
 	source := c.MustLead(pool)
 	source.Process.Pause()
-	harness.Pause(t, time.Duration(numberOf(t, suspendEnv, 6))*time.Second)
+	harness.Pause(t, time.Duration(intFromEnv(t, suspendEnv, 6))*time.Second)
 	source.Process.Resume()
 	m.cutOver()
 	whale.finish(t)
@@ -311,13 +311,13 @@ func TestGatewayThatMissedTheMove(t *testing.T) {
 	for _, a := range c.Agents("control") {
 		late.Host.Cut(a.Host)
 	}
-	m := newMoves(t, c, "whale")
+	m := newMigrator(t, c, "whale")
 	m.start(dedicated)
 	m.cutOver()
 	m.act(fairleadv1.MigrationAction_MIGRATION_ACTION_COMPLETE)
 	m.awaitState(fairleadv1.MigrationState_MIGRATION_STATE_RELEASED)
 
-	harness.Pause(t, time.Duration(numberOf(t, cutEnv, 1))*time.Second)
+	harness.Pause(t, time.Duration(intFromEnv(t, cutEnv, 1))*time.Second)
 
 	cfg := c.ClientConfig("whale")
 	cfg.Addr = "https://" + late.API()

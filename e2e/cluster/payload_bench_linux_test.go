@@ -44,7 +44,7 @@ func BenchmarkStoredBacklog(b *testing.B) {
 		var polling sync.WaitGroup
 		b.Cleanup(polling.Wait)
 		polling.Go(func() { pollInteractive(b.Context(), b, c, dedicated) })
-		m, options := newMoves(b, c, "whale"), quick()
+		m, options := newMigrator(b, c, "whale"), shortCanary()
 		m.within += time.Hour
 		options.CanaryJobs = new(int64) // the jobs must keep waiting, which would fail a canary
 		measureNeighbor(b, c, func() {
@@ -63,7 +63,7 @@ func startStoredBacklog(b *testing.B) (c *harness.Cluster, jobs int) {
 		Control: 1, Cells: map[string]int{pool: 1, dedicated: 1}, Dedicated: []string{dedicated},
 		Tenants: []string{"whale", "quiet"}, Env: []string{"FAIRLEAD_AGENT_LIMITS_MEMORY=512MiB"},
 	})
-	jobs = numberOf(b, storedJobsEnv, 131_072)
+	jobs = intFromEnv(b, storedJobsEnv, 131_072)
 	whale := dialJobs(b, c.ClientConfig("whale"))
 	for n := 0; n < jobs; {
 		req := &fairleadv1.SubmitBatchRequest{}

@@ -95,7 +95,7 @@ tenants: [{id: acme, plan: small}, {id: globex, plan: small}, {id: initech, plan
 // BenchmarkPlans applies FAIRLEAD_TENANTS tenants on five plans to two cells, then edits one plan
 // and all five. An edit is answered when the cells have it. Meanwhile a neighbour submits.
 func BenchmarkPlans(b *testing.B) {
-	n := numberOf(b, "FAIRLEAD_TENANTS", 100_000)
+	n := intFromEnv(b, "FAIRLEAD_TENANTS", 100_000)
 	c := harness.StartCluster(b, harness.ClusterConfig{
 		Control: 1, Cells: map[string]int{"cell-a": 1, "cell-b": 1},
 		Tenants: []string{"neighbour", "zulu"},

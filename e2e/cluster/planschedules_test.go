@@ -24,7 +24,7 @@ func TestPlanScheduleInACluster(t *testing.T) {
 		Control: 1, Cells: map[string]int{pool: 3, dedicated: 1}, Dedicated: []string{dedicated},
 		Tenants: []string{"whale"},
 	})
-	whale, m := c.Client("whale"), newMoves(t, c, "whale")
+	whale, m := c.Client("whale"), newMigrator(t, c, "whale")
 	c.CLI(nil, "plan", "create", "pro")
 	c.CLI(nil, "tenant", "update", "whale", "--plan", "pro")
 	c.CLI(nil, "schedule", "create", "tick", "tick", "--plan", "pro", "--every", "1s",
@@ -47,7 +47,7 @@ func TestPlanScheduleInACluster(t *testing.T) {
 		a.Launch()
 	}
 	runTicks(t, c, dedicated)
-	options := quick()
+	options := shortCanary()
 	options.CanaryJobs = new(int64(0))
 	m.retry("start a migration", func(ctx context.Context) error {
 		_, err := m.client.StartMigration(ctx,
@@ -110,7 +110,7 @@ func (f *firings) work(b *testing.B, config client.Config, cellName string) {
 // due at once, with a spread of FAIRLEAD_SPREAD_SECONDS. Workers verify that every tenant gets
 // exactly one job. Meanwhile a neighbour submits.
 func BenchmarkPlanSchedule(b *testing.B) {
-	n := numberOf(b, "FAIRLEAD_TENANTS", 100_000)
+	n := intFromEnv(b, "FAIRLEAD_TENANTS", 100_000)
 	c := harness.StartCluster(b, harness.ClusterConfig{
 		Control: 1, Cells: map[string]int{"cell-a": 1, "cell-b": 1}, Tenants: []string{"neighbour"},
 		Env: []string{fmt.Sprint("FAIRLEAD_AGENT_CELL_TENANTS_MAX=", 2*n)},
@@ -130,7 +130,7 @@ func BenchmarkPlanSchedule(b *testing.B) {
 	besideNeighbour(b, c, "creating", func() {
 		c.CLI(nil, "schedule", "create", "digest", "digest", "--plan", "pro", "--at", "1s",
 			"--class", "batch",
-			"--spread", fmt.Sprint(numberOf(b, "FAIRLEAD_SPREAD_SECONDS", 10), "s"))
+			"--spread", fmt.Sprint(intFromEnv(b, "FAIRLEAD_SPREAD_SECONDS", 10), "s"))
 		b.ReportMetric(time.Since(began).Seconds(), "create-s")
 	})
 	besideNeighbour(b, c, "firing", func() {

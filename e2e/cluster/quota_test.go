@@ -120,7 +120,7 @@ func TestLimitsAreExactThroughThreeGateways(t *testing.T) {
 
 	c.CLI(nil, "job", "cancel", "--tenant", "jobs", "--all", "--yes")
 	defer idleWorker(t, c, "cell-b")()
-	m := newMoves(t, c, "jobs")
+	m := newMigrator(t, c, "jobs")
 	m.start("cell-b")
 	m.cutOver()
 	want("jobs", "after a move", 0)

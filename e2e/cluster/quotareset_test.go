@@ -33,7 +33,7 @@ func TestQuotaResetDuringAMigration(t *testing.T) {
 	submit(5)
 	c.CLI(nil, "migrate", "start", "acme", "--to", "cell-b", "--manual", "--canary-time", "10ms",
 		"--canary-jobs", "0")
-	newMoves(t, c, "acme").awaitState(fairleadv1.MigrationState_MIGRATION_STATE_READY)
+	newMigrator(t, c, "acme").awaitState(fairleadv1.MigrationState_MIGRATION_STATE_READY)
 	c.CLI(nil, "quota", "reset", "acme", "--yes")
 	submit(2)
 	harness.Eventually(t, time.Minute, "both classes have switched", func() bool {

@@ -141,7 +141,7 @@ func TestRestoreEndsAMoveIntoTheLostCell(t *testing.T) {
 	c.CLI(nil, "tenant", "update", "acme", "--cell", "")
 	load := startLoad(t, c, "acme", pool, 5, 1, 1)
 	load.addWorkers(t, c, dedicated, 1)
-	m := newMoves(t, c, "acme")
+	m := newMigrator(t, c, "acme")
 	m.start(dedicated)
 	m.cutOver()
 	load.end()
@@ -252,7 +252,7 @@ func TestBulkFollowsItsTenant(t *testing.T) {
 		t.Fatal(err)
 	}
 	startLoad(t, c, "whale", pool, 9, 1, 1).addWorkers(t, c, dedicated, 1)
-	m := newMoves(t, c, "whale")
+	m := newMigrator(t, c, "whale")
 	m.start(dedicated)
 	m.cutOver()
 	b, err = whale.WaitBulk(t.Context(), b.GetId(), nil)

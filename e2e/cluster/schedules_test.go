@@ -35,7 +35,7 @@ func TestSchedulesInACluster(t *testing.T) {
 		Control: 1, Cells: map[string]int{pool: 3, dedicated: 1}, Dedicated: []string{dedicated},
 		Tenants: []string{"whale"},
 	})
-	ctx, whale, m := t.Context(), c.Client("whale"), newMoves(t, c, "whale")
+	ctx, whale, m := t.Context(), c.Client("whale"), newMigrator(t, c, "whale")
 	must := func(_ any, err error) {
 		t.Helper()
 		if err != nil {
@@ -62,7 +62,7 @@ func TestSchedulesInACluster(t *testing.T) {
 	killed.Launch()
 
 	runTicks(t, c, dedicated)
-	options := quick()
+	options := shortCanary()
 	options.Manual, options.CanaryJobs = true, new(int64(0))
 	m.startWith(dedicated, options)
 	m.awaitState(fairleadv1.MigrationState_MIGRATION_STATE_READY)
@@ -152,8 +152,8 @@ func wantEverySecondOnce(t *testing.T, tenant *client.Client, s *fairleadv1.Sche
 // spread of FAIRLEAD_SPREAD_SECONDS and then without. It compares the time that another tenant's
 // submissions take meanwhile with that before and after.
 func BenchmarkMidnight(b *testing.B) {
-	n := numberOf(b, "FAIRLEAD_SCHEDULES", 10_000)
-	spread := time.Duration(numberOf(b, "FAIRLEAD_SPREAD_SECONDS", 600)) * time.Second
+	n := intFromEnv(b, "FAIRLEAD_SCHEDULES", 10_000)
+	spread := time.Duration(intFromEnv(b, "FAIRLEAD_SPREAD_SECONDS", 600)) * time.Second
 	tenants := []string{"neighbour"}
 	for i := range 10 {
 		tenants = append(tenants, fmt.Sprint("tenant-", i))

@@ -36,7 +36,7 @@ const (
 // Use -benchtime 1x.
 func BenchmarkSequences(b *testing.B) {
 	harness.NeedCluster(b)
-	jobs, faults := numberOf(b, sequenceJobsEnv, 1_000_000), numberOf(b, sequenceFaultsEnv, 1) != 0
+	jobs, faults := intFromEnv(b, sequenceJobsEnv, 1_000_000), intFromEnv(b, sequenceFaultsEnv, 1) != 0
 	var plain float64
 	for _, name := range []string{"plain", "sequenced"} {
 		b.Run(name, func(b *testing.B) {
@@ -103,7 +103,7 @@ func (r *sequenceRun) run(faults bool) time.Duration {
 		r.await(20, began)
 		r.c.MustLead(pool).Process.Kill()
 		r.await(30, began)
-		m := newMoves(r.tb, r.c, "whale")
+		m := newMigrator(r.tb, r.c, "whale")
 		m.within = sequenceRunMax // the copy yields to the load on its source
 		m.start(dedicated)
 		kills[1]()
@@ -126,7 +126,7 @@ func (r *sequenceRun) await(percent int, began time.Time) {
 }
 
 // awaitCopy logs the run's progress until the migration has cut over.
-func (r *sequenceRun) awaitCopy(m *moves, began time.Time) {
+func (r *sequenceRun) awaitCopy(m *migrator, began time.Time) {
 	logged := time.Now()
 	harness.Eventually(r.tb, sequenceRunMax, "the tenant has moved", func() bool {
 		state := m.current().GetState()

@@ -61,9 +61,11 @@ func (o *Observed) NoteStall(r Record, now cell.Instant, cfg Config) {
 	}
 }
 
-// firstFailure returns the first gate that fails, other than the wait for a turn.
+// isFailure reports whether a gate fails, and is not the wait for a turn.
+func isFailure(g Gate) bool { return g.Verdict == Fail && g.Name != GateTurn }
+
 func firstFailure(gates []Gate) (Gate, bool) {
-	i := slices.IndexFunc(gates, func(g Gate) bool { return g.Verdict == Fail && g.Name != GateTurn })
+	i := slices.IndexFunc(gates, isFailure)
 	if i < 0 {
 		return Gate{}, false
 	}

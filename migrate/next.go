@@ -284,9 +284,11 @@ func (d *planner) pass(gates []Gate, e Event) {
 	d.propose(e)
 }
 
-// keepGates records the gates if the set of failing ones has changed.
+// keepGates records the gates if the set of failing ones has changed, or a step has begun or
+// ceased to fail.
 func (d *planner) keepGates(gates []Gate) {
-	if sameFailures(gates, d.r.Gates) || d.now.Sub(d.r.GatesAt) < progressEvery {
+	same := sameFailures(gates, d.r.Gates) && showsFailingStep(gates) == showsFailingStep(d.r.Gates)
+	if same || d.now.Sub(d.r.GatesAt) < progressEvery {
 		return
 	}
 	d.propose(Event{Kind: EventGates, Gates: gates})

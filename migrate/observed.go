@@ -160,6 +160,8 @@ type Observed struct {
 	Gates []Gate
 	// Progress is the driver's copy progress, or nil before anything is copied.
 	Progress *Progress
+	// FailingStep describes a step that keeps failing, with its error, or is empty.
+	FailingStep string
 	// Stall is kept by [Observed.NoteStall], which a driver calls before [Next].
 	Stall Stall
 }

@@ -237,7 +237,9 @@ var importTable = []Layer{
 		Path: "migrate", Kind: Pure, May: []string{"cell"},
 		Also: []string{"crypto/sha256"}, Why: "digests decide whether a move lost anything",
 	},
-	{Path: "migrate/mover", Kind: Edge, May: []string{"cell", "migrate", pb, rejection, rpc}},
+	{Path: "migrate/mover", Kind: Edge, May: []string{
+		"cell", "cell/text/display", "migrate", pb, rejection, rpc,
+	}},
 
 	// The control plane.
 	{
@@ -303,8 +305,8 @@ var importTable = []Layer{
 		"control/consensus", "control/identity", "control/internal/contract",
 		"control/internal/manifest", "control/internal/orgshare", "control/internal/quote",
 		"control/internal/sleep", "control/reconcile", "control/state", "migrate", "placement",
-		"placement/fleet",
-		"proto/problem", "proto/schedulespec", "proto/timezone", "proto/wire", pb, rejection, rpc,
+		"placement/fleet", "proto/problem", "proto/schedulespec", "proto/timezone", "proto/wire",
+		pb, rejection, rpc,
 	}},
 
 	// The data plane.

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/text/display"
 	"github.com/fairlead/fairlead/migrate"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
@@ -23,6 +24,8 @@ const (
 	retryMin    = 50 * time.Millisecond
 	retryMax    = 10 * time.Second
 	retryUrgent = 100 * time.Millisecond
+	// failuresShown is how often an effect must fail in a row before the status gives its error.
+	failuresShown = 5
 	// callMin is the shortest timeout of a call.
 	callMin = 50 * time.Millisecond
 	// spinsMax is how many steps may run back to back without a change to the record. Further steps
@@ -328,6 +331,21 @@ func keyOf(e migrate.Effect) effectKey {
 type failure struct {
 	times int
 	due   time.Time
+	err   error // the latest
+}
+
+// failingStep describes an effect that keeps failing and is still being retried, or returns "".
+func (d *driver) failingStep(now time.Time) string {
+	var steps []string
+	for key, f := range d.failures {
+		if f.times >= failuresShown && now.Sub(f.due) < retryMax {
+			steps = append(steps, fmt.Sprintf("%s: %v", key, f.err))
+		}
+	}
+	if len(steps) == 0 {
+		return ""
+	}
+	return display.Line(slices.Min(steps)) // the control plane stores only printable text
 }
 
 // failed remembers that an effect has failed.
@@ -335,6 +353,7 @@ func (d *driver) failed(ctx context.Context, r *migrate.Record, e migrate.Effect
 	key := keyOf(e)
 	f := d.failures[key]
 	f.times++
+	f.err = err
 	delay := min(retryMax, retryMin<<min(f.times-1, 8))
 	if urgent(r) {
 		delay = min(delay, retryUrgent)

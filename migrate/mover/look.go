@@ -249,6 +249,7 @@ func (d *driver) observed(r *migrate.Record, now time.Time) migrate.Observed {
 		}
 	}
 	d.seen.Progress = d.progressLocked(r, now)
+	d.seen.FailingStep = d.failingStep(now)
 	if !d.urgent {
 		d.seen.NoteStall(*r, cell.InstantOf(now), d.cfg.Migrate)
 	}

@@ -2,6 +2,7 @@ package mover
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -107,4 +108,47 @@ func TestOnlyAStalledCopyIsHeld(t *testing.T) {
 			t.Errorf("a copy that advances again is %s", got)
 		}
 	})
+}
+
+// An operator must not need the control plane's log to learn why a cell rejects a step.
+func TestRejectedStepIsExplained(t *testing.T) {
+	t.Parallel()
+	for _, rejected := range []string{"StageLane", "ImportLane"} {
+		synctest.Test(t, func(t *testing.T) {
+			a, b := newFakeLaneService("a"), newFakeLaneService("b")
+			a.open("acme", 1, 3)
+			b.reject = func(method string, _ proto.Message) error {
+				if method == rejected {
+					return errors.New("the cell is full\x1b\xff")
+				}
+				return nil
+			}
+			c := newFakeControl(a, b)
+			c.declare(t, "m1", "acme", "a", "b", nil)
+			defer start(t, c.mover(t, nil))()
+			gates := func() string {
+				r, _ := c.Record("m1")
+				return fmt.Sprint(r.Gates)
+			}
+
+			time.Sleep(30 * time.Second)
+			if !strings.Contains(gates(), "the cell is full") {
+				t.Errorf("%s: the gates do not give the cause: %s", rejected, gates())
+			}
+			if strings.ContainsAny(gates(), "\x1b\xff") {
+				t.Errorf("%s: the control plane would reject the text %q", rejected, gates())
+			}
+			time.Sleep(6 * time.Minute)
+			if got := c.state("m1"); !strings.Contains(got, "the cell is full") {
+				t.Errorf("%s: the hold does not give the cause: %s", rejected, got)
+			}
+
+			b.set(func() { b.reject = nil })
+			time.Sleep(time.Minute)
+			c.wantState(t, "m1", migrate.CutOver.String())
+			if strings.Contains(gates(), "the cell is full") {
+				t.Errorf("%s: the gates still give the cause: %s", rejected, gates())
+			}
+		})
+	}
 }

@@ -36,7 +36,8 @@ const (
 // Use -benchtime 1x.
 func BenchmarkSequences(b *testing.B) {
 	harness.NeedCluster(b)
-	jobs, faults := intFromEnv(b, sequenceJobsEnv, 1_000_000), intFromEnv(b, sequenceFaultsEnv, 1) != 0
+	jobs := intFromEnv(b, sequenceJobsEnv, 1_000_000)
+	faults := intFromEnv(b, sequenceFaultsEnv, 1) != 0
 	var plain float64
 	for _, name := range []string{"plain", "sequenced"} {
 		b.Run(name, func(b *testing.B) {

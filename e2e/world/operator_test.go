@@ -3,6 +3,7 @@ package world
 import (
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -167,6 +168,9 @@ func (o operator) advanceMigrations() error {
 		act := func(a pb.MigrationAction) {
 			o.quietly().try(&pb.ControlMigrationRequest{Id: m.GetId(), Action: a})
 		}
+		if slices.ContainsFunc(m.GetGates(), reportsFullBacklog) {
+			o.cancelBacklogs()
+		}
 		switch held := m.GetHeld(); {
 		case strings.HasPrefix(held, migrate.HeldDigest):
 			o.fail("a migration's copy equals its source", "%s: %s", m.GetTenant(), held)
@@ -187,6 +191,19 @@ func (o operator) advanceMigrations() error {
 			})))
 	}
 	return err
+}
+
+var fullBacklog = regexp.MustCompile(`backlog_(jobs|bytes)_max of the cell`)
+
+func reportsFullBacklog(g *pb.Gate) bool { return fullBacklog.MatchString(g.GetEvidence()) }
+
+// cancelBacklogs frees capacity for a migration, because the world has no larger cell.
+func (o operator) cancelBacklogs() {
+	for _, id := range tenantIDs {
+		for _, class := range []pb.Class{pb.Class_CLASS_INTERACTIVE, pb.Class_CLASS_BATCH} {
+			o.forTenant(id).cancelAll(&pb.JobFilter{Class: class})
+		}
+	}
 }
 
 func (o operator) checkDeletions() error {
@@ -287,8 +304,14 @@ func (c client) removeEndlessWork() {
 	if c.has(schedules) {
 		c.try(&pb.DeleteScheduleRequest{Id: scheduleID})
 	}
-	req := &pb.CancelJobsRequest{Filter: &pb.JobFilter{Operation: misspelledOperation}}
-	for more := c.has(typos); more; more = req.GetPageToken() != "" {
+	if c.has(typos) {
+		c.cancelAll(&pb.JobFilter{Operation: misspelledOperation})
+	}
+}
+
+func (c client) cancelAll(filter *pb.JobFilter) {
+	req := &pb.CancelJobsRequest{Filter: filter}
+	for more := true; more; more = req.GetPageToken() != "" {
 		resp, _ := call[*pb.CancelJobsResponse](c, req) // the caller tries again
 		req.PageToken = resp.GetNextPageToken()
 	}

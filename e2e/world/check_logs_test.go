@@ -77,6 +77,10 @@ func (m *model) updateJob(in cell.ID, known *job, j *engine.Job) {
 	}
 	m.checkHistory(known, j)
 	known.state, known.gone = j.State, known.tenant.deleted != 0
+	known.expires = 0
+	if j.State.Ended() {
+		known.expires = j.Finished.Add(j.Retention())
+	}
 }
 
 // checkAdmission checks the idempotency key and the quota of a new job.
@@ -128,7 +132,8 @@ func (m *model) checkJobs(in cell.ID, s *engine.State, l *engine.Lane) {
 	for _, j := range ours.jobs {
 		if !j.gone && s.Job(j.id) == nil {
 			j.gone = true
-			if !j.state.Ended() || !mayEvict {
+			expired := j.expires != 0 && j.expires <= s.Time() // perhaps during the switch
+			if !j.state.Ended() || !mayEvict && !expired {
 				m.fail("no accepted job is lost", "%v is open in %s without %v, which was %v in %s",
 					l.ID, in, j.id, j.state, ours.holder)
 			}

@@ -125,7 +125,8 @@ func BenchmarkPlanSchedule(b *testing.B) {
 	f := &firings{jobs: map[string]string{}}
 	f.work(b, c.ClientConfig("worker"), "cell-a")
 	f.work(b, c.ClientConfig("worker"), "cell-b")
-	besideNeighbour(b, c, "quiet", func() { harness.Pause(b, 2*time.Second) })
+	const quietTime = 10 * time.Second // a p99 needs over a thousand samples
+	besideNeighbour(b, c, "quiet", func() { harness.Pause(b, quietTime) })
 	began = time.Now()
 	besideNeighbour(b, c, "creating", func() {
 		c.CLI(nil, "schedule", "create", "digest", "digest", "--plan", "pro", "--at", "1s",
@@ -145,7 +146,8 @@ func BenchmarkPlanSchedule(b *testing.B) {
 		})
 		b.ReportMetric(time.Since(began).Seconds(), "all-ran-s")
 	})
-	harness.Pause(b, time.Second) // for a second job to arrive
+	// A second job would arrive during this pause.
+	besideNeighbour(b, c, "after", func() { harness.Pause(b, quietTime) })
 	if tenants, doubled := f.count(); tenants != n || doubled != 0 {
 		b.Errorf("%d of %d tenants had a job, and %d jobs were doubled", tenants, n, doubled)
 	}

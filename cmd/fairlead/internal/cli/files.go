@@ -13,16 +13,20 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 )
 
-// CheckNewFile returns an error if the file exists, unless force is set.
+// CheckNewFile returns an error if the file exists, unless force is set. A directory, pipe or
+// device is never replaced.
 func CheckNewFile(path string, force bool) error {
 	if path == "-" {
 		return nil
 	}
-	_, err := os.Lstat(path)
+	info, err := os.Lstat(path)
 	switch {
 	case err == nil && !force:
 		return failure.New(failure.Refused, path+" already exists").
 			Fix("specify another file, or overwrite it with --force")
+	case err == nil && !info.Mode().IsRegular() && info.Mode().Type() != fs.ModeSymlink:
+		return failure.Usagef("specify a file, or - for standard output",
+			"%s is not a regular file", path)
 	case err != nil && !errors.Is(err, fs.ErrNotExist):
 		return failure.Usagef("specify another file", "cannot access %s: %v", path, err)
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/agent/agentconfig"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
+	"github.com/fairlead/fairlead/control/command"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
@@ -214,6 +215,20 @@ so the command asks for confirmation.`,
 	return cmd
 }
 
+// noteOutdatedAgents names the agents that keep the cluster below this release's feature level.
+func noteOutdatedAgents(s *cli.Session, c *pb.GetClusterResponse) {
+	newest := command.FeatureLevelMax()
+	var names []string
+	for _, g := range c.GetAgents() {
+		if int(g.GetFeatureLevelMax()) < newest {
+			names = append(names, output.Safe(g.GetName()))
+		}
+	}
+	if len(names) > 0 && int(c.GetFeatureLevelMax()) < newest {
+		s.Notef("Level %d needs a newer release on %s.", newest, strings.Join(names, ", "))
+	}
+}
+
 func upgrade(ctx context.Context, s *cli.Session, level int32) error {
 	c, err := cli.Call(ctx, s, "get the cluster", s.Cluster.GetCluster, &pb.GetClusterRequest{})
 	if err != nil {
@@ -225,6 +240,7 @@ func upgrade(ctx context.Context, s *cli.Session, level int32) error {
 	done := &pb.SetFeatureLevelResponse{Level: level}
 	name := strconv.Itoa(int(level))
 	if level == c.GetFeatureLevel() {
+		noteOutdatedAgents(s, c)
 		return s.Out.Resultf(name, done, "The feature level is already %d.", level)
 	}
 	if s.DryRun {

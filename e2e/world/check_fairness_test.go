@@ -48,7 +48,8 @@ func (m *model) checkFairness(in cell.ID, granted *engine.Job) {
 	}
 }
 
-// isBelowShare reports whether the lane's tenant runs nothing, and no setting holds it back.
+// isBelowShare reports whether the lane's tenant runs nothing, has no large debt, and no setting
+// holds it back.
 func (m *model) isBelowShare(s *engine.State, l *engine.Lane) bool {
 	for _, class := range cell.Classes() {
 		own := s.Lane(cell.Lane{Tenant: l.ID.Tenant, Class: class})
@@ -57,6 +58,13 @@ func (m *model) isBelowShare(s *engine.State, l *engine.Lane) bool {
 		}
 	}
 	p := l.Tenant.Policy
+	debt := l.Account.Rounds
+	if o := s.Organization(p.Organization); o != nil {
+		debt = max(debt, o.Account.Lanes[l.ID.Class.Index()].Rounds)
+	}
+	if debt > passedOverMax {
+		return false // shares are of slot time, so many short jobs rightly follow a long one
+	}
 	return p.Pauses == "" && (p.Organization == "" || !m.has(organizationLimits))
 }
 

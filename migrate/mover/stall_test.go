@@ -7,6 +7,7 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+	"unicode/utf8"
 
 	"google.golang.org/protobuf/proto"
 
@@ -135,7 +136,7 @@ func TestRejectedStepIsExplained(t *testing.T) {
 			if !strings.Contains(gates(), "the cell is full") {
 				t.Errorf("%s: the gates do not give the cause: %s", rejected, gates())
 			}
-			if strings.ContainsAny(gates(), "\x1b\xff") {
+			if strings.Contains(gates(), "\x1b") || !utf8.ValidString(gates()) {
 				t.Errorf("%s: the control plane would reject the text %q", rejected, gates())
 			}
 			time.Sleep(6 * time.Minute)

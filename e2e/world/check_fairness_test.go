@@ -1,7 +1,9 @@
 package world
 
 import (
+	"cmp"
 	"slices"
+	"time"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
@@ -14,6 +16,8 @@ const (
 	passedOverMax = 40
 	// floodJobs is above that limit, so serving jobs in order of arrival would break it.
 	floodJobs = 60
+	// jobTimeMin is the run time of the shortest jobs.
+	jobTimeMin = 50 * time.Millisecond
 )
 
 // flood submits many jobs for one tenant, and then one for every tenant.
@@ -23,6 +27,26 @@ func flood(s *step) {
 	s.quietly().try(&pb.SubmitBatchRequest{Jobs: slices.Repeat([]*pb.JobSpec{job}, floodJobs)})
 	for _, id := range tenantIDs {
 		s.forTenant(id).try(&pb.SubmitRequest{Job: job})
+	}
+}
+
+// share identifies a class of an organization, or of a tenant without one.
+type share struct {
+	owner string
+	class cell.Class
+}
+
+func shareOf(l *engine.Lane) share {
+	return share{cmp.Or(string(l.Tenant.Policy.Organization), string(l.ID.Tenant)), l.ID.Class}
+}
+
+// countSlotTime adds the time of a cell's running jobs since its previous entry.
+func (m *model) countSlotTime(s *engine.State, now cell.Instant) {
+	elapsed := max(0, now.Sub(s.Time()))
+	for i := range s.LaneCount() {
+		if l := s.LaneAt(i); l.Mode == cell.ModeOpen {
+			m.slotTime[shareOf(l)] += time.Duration(l.Count(engine.Leased)) * elapsed
+		}
 	}
 }
 
@@ -41,15 +65,16 @@ func (m *model) checkFairness(in cell.ID, granted *engine.Job) {
 		} else if granted.Spec.Operation == plainOperation {
 			ours.passedOver++
 		}
-		if ours.passedOver > passedOverMax {
+		// Shares are of slot time, so others may first catch up with what the lane has used.
+		owed := int(m.slotTime[shareOf(l)] / jobTimeMin)
+		if ours.passedOver > passedOverMax+owed {
 			m.fail("a tenant below its share is served",
 				"%s started %d jobs of other tenants while %v waited", in, ours.passedOver, l.ID)
 		}
 	}
 }
 
-// isBelowShare reports whether the lane's tenant runs nothing, has no large debt, and no setting
-// holds it back.
+// isBelowShare reports whether the lane's tenant runs nothing, and no setting holds it back.
 func (m *model) isBelowShare(s *engine.State, l *engine.Lane) bool {
 	for _, class := range cell.Classes() {
 		own := s.Lane(cell.Lane{Tenant: l.ID.Tenant, Class: class})
@@ -58,13 +83,6 @@ func (m *model) isBelowShare(s *engine.State, l *engine.Lane) bool {
 		}
 	}
 	p := l.Tenant.Policy
-	debt := l.Account.Rounds
-	if o := s.Organization(p.Organization); o != nil {
-		debt = max(debt, o.Account.Lanes[l.ID.Class.Index()].Rounds)
-	}
-	if debt > passedOverMax {
-		return false // shares are of slot time, so many short jobs rightly follow a long one
-	}
 	return p.Pauses == "" && (p.Organization == "" || !m.has(organizationLimits))
 }
 

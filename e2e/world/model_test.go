@@ -30,6 +30,8 @@ type model struct {
 	byMarker map[string]*tenant        // also their predecessors
 	jobs     map[cell.JobID]*job
 	budgets  budgetLedger
+
+	slotTime map[share]time.Duration // since the start of the run
 }
 
 // tenant is one tenant from its creation to its deletion. An id can belong to several in turn.
@@ -79,7 +81,8 @@ func newModel(w *world) *model {
 	m := &model{
 		world: w, cells: map[cell.ID]*engine.State{}, control: state.New().View(),
 		tenants: map[cell.TenantID]*tenant{}, byMarker: map[string]*tenant{},
-		jobs: map[cell.JobID]*job{},
+		jobs:     map[cell.JobID]*job{},
+		slotTime: map[share]time.Duration{},
 	}
 	for _, name := range cellNames {
 		m.cells[cell.ID(name)] = must(engine.New(w.cellLimits()))
@@ -93,6 +96,7 @@ func (m *model) applyCellEntry(name string, index uint64, data []byte) {
 	defer m.mu.Unlock()
 	id, entry := cell.ID(name), must(engine.DecodeEntry(data))
 	s := m.cells[id]
+	m.countSlotTime(s, entry.Time)
 	applied := s.ApplyObserved(index, entry, func(f engine.Fact, j *engine.Job) {
 		if j != nil {
 			m.observeFact(id, entry.Time, f, j)

@@ -120,7 +120,7 @@ func (w worker) lease(wait time.Duration) ([]*pb.JobLease, error) {
 
 // run runs one attempt. Long jobs hurry once the steps are over, to keep the run short.
 func (w worker) run(l *pb.JobLease) {
-	pause(w.alive, 50*time.Millisecond)
+	pause(w.alive, jobTimeMin)
 	const extendEvery = jobTimeMax / 4
 	for ran := time.Duration(0); l.GetLabels()[behaviorLabel] == runsLong &&
 		ran < jobTimeMax; ran += extendEvery {

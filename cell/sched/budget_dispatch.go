@@ -41,7 +41,7 @@ const (
 type waitlistTurn struct {
 	*claim
 	budget *localBudget // nil for a claim that has finished gathering
-	pick   tree.Pick
+	pick   tree.Pick[*member]
 }
 
 // move reports whether this call may move one more queue. If not, Wake asks for another call.
@@ -132,7 +132,7 @@ func widest(needs *needs) *localBudget {
 }
 
 // slotTurn returns a claim that records a pick from the slot order.
-func (s *Scheduler) slotTurn(j *job, pick tree.Pick, admits length) claim {
+func (s *Scheduler) slotTurn(j *job, pick tree.Pick[*tenant], admits length) claim {
 	q := j.group.queue
 	return claim{sets: s.offersOf(q), tier: pick.Tier, exempt: q.length > admits}
 }
@@ -172,7 +172,7 @@ const (
 // applyBudgets decides between the job that has the class's slot turn, which may be nil, and the
 // waitlists.
 func (s *Scheduler) applyBudgets(
-	class cell.Class, ask Ask, admits length, pick tree.Pick, j *job,
+	class cell.Class, ask Ask, admits length, pick tree.Pick[*tenant], j *job,
 ) (Grant, decision) {
 	stuck, free := false, true
 	if j != nil {
@@ -185,8 +185,8 @@ func (s *Scheduler) applyBudgets(
 	if ask.Beyond && !free {
 		return Grant{}, rejected
 	}
-	precedes := j != nil && !stuck &&
-		(pick.Tier.IsReservation() || free && j.owner.held == 0 && s.budgets.streak >= streakMax)
+	precedes := j != nil && !stuck && (pick.Tier == tree.TierReserved ||
+		pick.Tier == tree.TierOrganization || free && j.owner.held == 0 && s.budgets.streak >= streakMax)
 	if !ask.Beyond && !precedes {
 		moves := s.budgets.moves
 		if g, ok := s.nextFromWaitlist(class, ask, admits, j == nil); ok {
@@ -279,7 +279,7 @@ func (s *Scheduler) freeAt(b *localBudget) cell.Instant {
 func (s *Scheduler) firstIn(b *localBudget, force bool) (t waitlistTurn, undecided bool) {
 	for l := &b.waitlist; l.queues > 0; {
 		pick, _ := l.tree.Next(s.now, cell.ClassInteractive, allMembers)
-		c := memberAt(pick.Lane.Tenant()).best(func(*claim) bool { return true })
+		c := pick.Lane.Value.best(func(*claim) bool { return true })
 		switch {
 		case c == nil && (!force || !s.move()):
 			return t, true
@@ -350,7 +350,7 @@ func (s *Scheduler) nextFor(
 		if !ok {
 			return waitlistTurn{}, budget.Never
 		}
-		c := memberAt(pick.Lane.Tenant()).best(passes)
+		c := pick.Lane.Value.best(passes)
 		switch {
 		case c != nil && s.eligible(c):
 			return waitlistTurn{c, b, pick}, s.capacityAt(b, nil, units+s.unitsOf(c, b))
@@ -444,7 +444,7 @@ func (s *Scheduler) finishTurn(t waitlistTurn) {
 func (s *Scheduler) grantFromWaitlist(t waitlistTurn, ask Ask, admits length) Grant {
 	j, q := t.job(), t.queue
 	class, set := q.lane.class, drr.SetID(ask.Offer)
-	pick := tree.Pick{Lane: s.nodeOf(j), Tier: t.tier}
+	pick := tree.Pick[*tenant]{Lane: s.nodeOf(j), Tier: t.tier}
 	s.finishTurn(t)
 	streak := s.budgets.streak
 	s.lending.tiers[class.Index()][set] = pick.Tier
@@ -651,6 +651,6 @@ func (s *Scheduler) privateTurn(q *queue) (waitlistTurn, bool) {
 		return head, s.capacityAt(b, c, s.unitsOf(c, b)) <= s.now && s.complete(head)
 	}
 	// The head of the waitlist may be waiting for a slot, which this job does not need.
-	t := waitlistTurn{c, b, tree.Pick{Lane: c.member.node, Tier: tree.TierShared}}
+	t := waitlistTurn{c, b, tree.Pick[*member]{Lane: c.member.node, Tier: tree.TierShared}}
 	return t, head.claim != nil && s.mayStart(q)
 }

@@ -176,7 +176,7 @@ func (s *Scheduler) reviewReservations(b *localBudget) {
 		if b.waitlist.queues == 0 || b.waitlist.tree.Tenant(u.tenant) == nil {
 			continue
 		}
-		st := memberAt(b.waitlist.tree.Tenant(u.tenant))
+		st := b.waitlist.tree.Tenant(u.tenant).Lane(cell.ClassInteractive).Value
 		for _, c := range slices.Backward(st.claims) { // sendBack removes c
 			if takes := s.budgets.takes(c.job()); s.unitsOf(c, b) > 0 {
 				s.wakeAt(b.meter.ReservedRoom(takes.of(b)))

@@ -14,7 +14,7 @@ import (
 // tree, built from the tenants' weights and organizations and the budget's reservations. Both
 // classes of a tenant share one member.
 type waitlist struct {
-	tree *tree.Tree // nil until the first tenant joins
+	tree *tree.Tree[*member] // nil until the first tenant joins
 	open drr.Sets
 	// queues counts the waitlisted queues. runnable counts, by class, those that each offer set can
 	// run.
@@ -43,7 +43,7 @@ func waitlistSet(class int, set drr.SetID) drr.SetID { return drr.SetID(class)*O
 
 // member is a tenant in a waitlist.
 type member struct {
-	node   *tree.Lane
+	node   *tree.Lane[*member]
 	claims []*claim // its waitlisted queues
 	// lead is how many more units its interactive jobs have recently received than its batch jobs.
 	lead int64
@@ -51,12 +51,6 @@ type member struct {
 	parent   cell.OrganizationID
 	weight   cell.Weight
 	reserved int64
-}
-
-// memberAt returns the member at a node of a waitlist's tree.
-func memberAt(n *tree.Tenant) *member {
-	m, _ := n.Value.(*member)
-	return m
 }
 
 // queueState is the state of a queue that uses a budget.
@@ -127,10 +121,21 @@ func (c *claim) unlist() {
 	if c.budget == nil {
 		return
 	}
-	moved := swapRemove(&c.budget.claims[c.attributed], c.at)
-	moved.at = c.at
+	list := &c.budget.claims[c.attributed]
+	last := takeLast(list)
+	if last != c {
+		(*list)[c.at], last.at = last, c.at
+	}
 	c.budget.jobs -= int64(c.queue.size)
 	c.budget = nil
+}
+
+func takeLast[T any](list *[]*T) *T {
+	end := len(*list) - 1
+	last := (*list)[end]
+	(*list)[end] = nil
+	*list = (*list)[:end]
+	return last
 }
 
 // dropClaim ends a queue's use of a budget.
@@ -172,7 +177,13 @@ func (s *Scheduler) sendAllBack(t *tenant) {
 	if t == nil || !s.budgets.on() && len(s.budgets.retired) == 0 {
 		return
 	}
-	s.eachQueue(t, s.sendBack)
+	for _, l := range t.lanes {
+		if l != nil {
+			for _, q := range l.queues {
+				s.sendBack(q)
+			}
+		}
+	}
 }
 
 // reset forgets a queue's slot turn. The caller offers the queue again if it has a top.
@@ -222,7 +233,7 @@ func (s *Scheduler) joinWaitlist(c *claim) {
 func (l *waitlist) activate(st *member, set drr.SetID) {
 	if !l.open.Has(set) {
 		l.open.Add(set)
-		must(l.tree.OpenSet(set))
+		mustWaitlist(l.tree.OpenSet(set))
 	}
 	l.tree.Activate(st.node, set)
 }
@@ -284,16 +295,16 @@ func (s *Scheduler) memberOf(b *localBudget, t *tenant) *member {
 		cfg := s.cfg.tree()
 		cfg.Rounds, cfg.Burst[0] = drr.RoundsMin, min(max(time.Second, b.Limit.Per/10), tree.BurstMax)
 		var err error
-		l.tree, err = tree.New(cfg)
-		must(err)
+		l.tree, err = tree.New[*member](cfg)
+		mustWaitlist(err)
 		l.parents = map[cell.OrganizationID]parent{}
 		l.open.Add(allMembers)
-		must(l.tree.OpenSet(allMembers))
+		mustWaitlist(l.tree.OpenSet(allMembers))
 	}
 	l.tree.Advance(s.now)
 	n := l.tree.Tenant(t.node.ID())
-	if n != nil && len(memberAt(n).claims) > 0 {
-		return memberAt(n)
+	if n != nil && len(n.Lane(cell.ClassInteractive).Value.claims) > 0 {
+		return n.Lane(cell.ClassInteractive).Value
 	}
 	p := tenancy.TenantPolicy{
 		Tenant: t.node.ID(), Organization: t.node.Organization(), Weight: t.node.Weight(), Epoch: 1,
@@ -309,13 +320,14 @@ func (s *Scheduler) memberOf(b *localBudget, t *tenant) *member {
 	}
 	if n == nil || n.Policy() != p {
 		var err error
-		n, err = l.tree.SetTenant(p)
-		must(err)
+		n, err = l.tree.SetTenant(p, func(cell.Class) *member { return nil })
+		mustWaitlist(err)
 	}
-	if n.Value == nil {
-		n.Value = &member{node: n.Lane(cell.ClassInteractive)}
+	node := n.Lane(cell.ClassInteractive)
+	if node.Value == nil {
+		node.Value = &member{node: node}
 	}
-	st := memberAt(n)
+	st := node.Value
 	st.parent, st.weight, st.reserved = p.Organization, weight, reserved
 	return st
 }
@@ -325,7 +337,7 @@ func (s *Scheduler) memberOf(b *localBudget, t *tenant) *member {
 func (l *waitlist) setParent(o tenancy.OrganizationPolicy) {
 	p := tenancy.OrganizationPolicy{Organization: o.Organization, Weight: o.Weight, Epoch: 1}
 	if old, ok := l.tree.Organization(p.Organization); !ok || old != p {
-		must(l.tree.SetOrganization(p))
+		mustWaitlist(l.tree.SetOrganization(p))
 	}
 }
 
@@ -336,6 +348,14 @@ func (b *localBudget) rate(units int64) cell.Rate {
 		perSecond /= b.Limit.Per.Seconds() * float64(b.scale())
 	}
 	return cell.Rate(max(1, min(perSecond, float64(cell.RateMax)/cell.BudgetEntriesMax)))
+}
+
+// mustWaitlist panics on an error from a waitlist's tree. The scheduler's main tree has already
+// accepted the same input.
+func mustWaitlist(err error) {
+	if err != nil {
+		panic("sched: a budget's line: " + err.Error())
+	}
 }
 
 // best returns the member's next claim among those that fit, or nil. The two classes alternate by
@@ -368,7 +388,7 @@ func (s *Scheduler) chargeWaitlist(
 ) (*member, tree.Tier) {
 	if b == from.budget {
 		b.waitlist.tree.Charge(from.pick, allMembers, cost)
-		return memberAt(from.pick.Lane.Tenant()), from.pick.Tier
+		return from.pick.Lane.Value, from.pick.Tier
 	}
 	owner := j.owner
 	if s.fifoTenant != nil {

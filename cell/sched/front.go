@@ -20,13 +20,13 @@ const (
 // the earlier ones run. If many jobs block each other, the result may be incomplete. Under FIFO it
 // returns only paused and suspended jobs.
 func (s *Scheduler) Front(id cell.Lane, n int) []cell.JobID {
-	l := s.findLane(id)
-	if l == nil || n <= 0 {
+	t := s.tenantOf(id.Tenant)
+	if t == nil || t.lanes[id.Class.Index()] == nil || n <= 0 {
 		return nil
 	}
 	n = min(n, FrontMax)
 	f := front{scheduler: s, taken: map[*key]int64{}, seen: map[keyWaitID]bool{}}
-	for _, q := range l.queues {
+	for _, q := range t.lanes[id.Class.Index()].queues {
 		s.loadFront(&q.unkeyed, n)
 		f.addGroup(&q.awake, 0)
 	}
@@ -104,15 +104,20 @@ func (f *front) next() *job {
 	if j.late(f.scheduler.now) {
 		return nil
 	}
-	for _, k := range c.group.keys.all() {
-		f.taken[k]++
+	for _, k := range c.group.keys {
+		if k != nil {
+			f.taken[k]++
+		}
 	}
 	return j
 }
 
 // sleepers adds the groups that st would wake: those asleep on one of its keys that has capacity.
 func (f *front) sleepers(st *keyGroup) {
-	for _, k := range st.keys.all() {
+	for _, k := range st.keys {
+		if k == nil {
+			return
+		}
 		id := keyWaitID{k, st.queue}
 		if w := f.scheduler.waits[id]; w != nil && k.hasCapacity() && !f.seen[id] {
 			f.seen[id] = true
@@ -123,7 +128,5 @@ func (f *front) sleepers(st *keyGroup) {
 
 // full reports whether one of the group's keys would be full once the selected jobs run.
 func (f *front) full(st *keyGroup) bool {
-	return slices.ContainsFunc(st.keys.all(), func(k *key) bool {
-		return k.held+f.taken[k] >= k.max
-	})
+	return slices.ContainsFunc(st.keys[:], func(k *key) bool { return k != nil && k.held+f.taken[k] >= k.max })
 }

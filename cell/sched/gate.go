@@ -79,8 +79,8 @@ func (k *key) isGate() bool { return strings.HasPrefix(k.name, gateKeyPrefix) }
 
 // gate returns the key that stands for budget keys, or nil.
 func (ks *keySet) gate() *key {
-	for _, k := range ks.all() {
-		if k.isGate() {
+	for _, k := range ks {
+		if k != nil && k.isGate() {
 			return k
 		}
 	}
@@ -228,7 +228,15 @@ func (s *Scheduler) openKeys(ks *keySet) {
 }
 
 // updateGates checks the next job of each of a tenant's queues, after one of its gates changed.
-func (s *Scheduler) updateGates(t *tenant) { s.eachQueue(t, s.updateTop) }
+func (s *Scheduler) updateGates(t *tenant) {
+	for _, l := range s.lanesOf(t) {
+		if l != nil {
+			for _, q := range l.queues {
+				s.updateTop(q)
+			}
+		}
+	}
+}
 
 // reopenGates is updateGates for a change that may also open the tenant's keys.
 func (s *Scheduler) reopenGates(t *tenant) {

@@ -57,7 +57,7 @@ func (s *Scheduler) keptFrom(j *job, set drr.SetID) bool {
 // refusesLong reports whether a long job may not use a kept slot.
 func (s *Scheduler) refusesLong(j *job, set drr.SetID) bool {
 	pick, ok := s.entitled(j.class, set)
-	return !ok || picked(pick) != j.owner
+	return !ok || pick.Lane.Value != j.owner
 }
 
 // Keeps reports whether a waiting job is too long for the slots that are kept for short jobs on the
@@ -116,6 +116,6 @@ func (s *Scheduler) displaced(c cell.Class, set drr.SetID, l length, inKept int6
 	if !ok {
 		return false
 	}
-	j := picked(pick).lanes[i].best(set, s.offers.sets[set].operations, long)
+	j := pick.Lane.Value.lanes[i].best(set, s.offers.sets[set].operations, long)
 	return j != nil && j.group.queue.length > l
 }

@@ -8,13 +8,13 @@ import (
 // activeReservations sums the slots that recently active or configured tenants have reserved and
 // do not hold.
 type activeReservations struct {
-	byTenant map[*tree.Tenant]*activeReservation
+	byTenant map[*tree.Tenant[*tenant]]*activeReservation
 	expiry   cell.Heap[*activeReservation, expiryOrder]
 	unheld   cell.Rate
 }
 
 type activeReservation struct {
-	node   *tree.Tenant
+	node   *tree.Tenant[*tenant]
 	unheld cell.Rate
 	// active is the tenant's last activity. filed is an earlier value of it that orders the heap,
 	// so that a submission does not move the entry.
@@ -33,12 +33,12 @@ func (x *activeReservations) slots() int64 { return int64((x.unheld + slotRate -
 // unheld returns the part of a tenant's reservation that it does not hold. It is 0 if cost is not
 // slot time, because a reservation is then not a number of slots. It is also 0 for a suspended
 // lane, such as the copy that a migration leaves in the source for a day.
-func (s *Scheduler) unheld(n *tree.Tenant, class int) cell.Rate {
+func (s *Scheduler) unheld(n *tree.Tenant[*tenant], class int) cell.Rate {
 	if s.cfg.OverrunMin == 0 {
 		return 0
 	}
 	r := n.Reservation()[class]
-	if t := tenantAt(n); t != nil {
+	if t := n.Lane(cell.ClassInteractive).Value; t != nil {
 		if t.suspended(class) {
 			return 0
 		}
@@ -48,7 +48,7 @@ func (s *Scheduler) unheld(n *tree.Tenant, class int) cell.Rate {
 }
 
 // renewReservation records that a tenant has submitted a job or received a new reservation.
-func (s *Scheduler) renewReservation(n *tree.Tenant) {
+func (s *Scheduler) renewReservation(n *tree.Tenant[*tenant]) {
 	if n.Reservation() == [2]cell.Rate{} || !s.headroomEnabled() {
 		return
 	}
@@ -64,7 +64,7 @@ func (s *Scheduler) renewReservation(n *tree.Tenant) {
 }
 
 // updateReservation records that a tenant has taken or freed a slot.
-func (s *Scheduler) updateReservation(n *tree.Tenant) {
+func (s *Scheduler) updateReservation(n *tree.Tenant[*tenant]) {
 	if n.Reservation() != [2]cell.Rate{} {
 		s.renewReservation(n)
 		s.recount(s.headroom.reservations.byTenant[n])
@@ -92,7 +92,7 @@ func (s *Scheduler) expireReservations() {
 			return
 		}
 		// Waiting jobs are no sign of activity, because they may never be able to run.
-		if t := tenantAt(r.node); t != nil && t.held > 0 {
+		if t := r.node.Lane(cell.ClassInteractive).Value; t != nil && t.held > 0 {
 			r.active = s.now
 		}
 		if r.active > r.filed {

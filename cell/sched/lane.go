@@ -51,14 +51,19 @@ type operation struct {
 // remove deletes a queue from the list. Other queues only move toward the front, and refiled ones
 // stay contiguous, so that neither incremental pass misses one.
 func (op *operation) remove(q *queue) {
-	if q.opAt < op.refiled { // trade places with the last refiled queue
-		op.refiled--
-		other := op.queues[op.refiled]
-		op.queues[q.opAt], op.queues[op.refiled] = other, q
-		other.opAt, q.opAt = q.opAt, op.refiled
+	free := q.opAt
+	move := func(from int) {
+		if from != free {
+			op.queues[free], op.queues[from].opAt = op.queues[from], free
+			free = from
+		}
 	}
-	moved := swapRemove(&op.queues, q.opAt)
-	moved.opAt = q.opAt
+	if free < op.refiled {
+		op.refiled--
+		move(op.refiled)
+	}
+	move(len(op.queues) - 1)
+	takeLast(&op.queues)
 }
 
 // laneOf returns the lane for a tenant's jobs of an operation, creating it if needed.
@@ -75,16 +80,8 @@ func (s *Scheduler) laneOf(t *tenant, c cell.Class, op cell.Operation) *lane {
 	return l
 }
 
-// findLane returns a tenant's own lane, or nil if it is empty.
-func (s *Scheduler) findLane(id cell.Lane) *lane {
-	if t := s.tenantOf(id.Tenant); t != nil {
-		return t.lanes[id.Class.Index()]
-	}
-	return nil
-}
-
 // node returns the lane's node in the tree that decides turns.
-func (l *lane) node() *tree.Lane { return l.owner.node.Lane(l.class) }
+func (l *lane) node() *tree.Lane[*tenant] { return l.owner.node.Lane(l.class) }
 
 // forgetLane frees an empty lane.
 func (s *Scheduler) forgetLane(l *lane) {
@@ -161,8 +158,10 @@ func (s *Scheduler) forgetQueue(q *queue) {
 	if l.index != nil {
 		l.index.place(q, false)
 	}
-	moved := swapRemove(&l.queues, q.laneAt)
-	moved.laneAt = q.laneAt
+	last := l.queues[len(l.queues)-1]
+	l.queues[q.laneAt], last.laneAt = last, q.laneAt
+	l.queues[len(l.queues)-1] = nil
+	l.queues = l.queues[:len(l.queues)-1]
 	op.remove(q)
 	q.unkeyed.jobs = q.unkeyed.jobs.Spare(spareCapMax)
 	q.awake = q.awake.Spare(spareCapMax)
@@ -281,6 +280,9 @@ func (r *runnable) add(l *lane) {
 }
 
 func (r *runnable) remove(l *lane) {
-	moved := swapRemove(&r.lanes[l.class.Index()], l.at)
-	moved.at = l.at
+	list := &r.lanes[l.class.Index()]
+	last := (*list)[len(*list)-1]
+	(*list)[l.at], last.at = last, l.at
+	(*list)[len(*list)-1] = nil
+	*list = (*list)[:len(*list)-1]
 }

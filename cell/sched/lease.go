@@ -145,15 +145,12 @@ func (s *Scheduler) keysFor(t *tenant, keys []cell.ConcurrencyKey, seq uint64) k
 	return s.keysOf(t, keys, seq)
 }
 
-// lease creates a lease for a job. The lease takes over the references in ks and counts against
-// those keys, so the caller must then call blockFullKeys.
+// lease creates a lease for a job. The lease takes over the references in ks.
 func (s *Scheduler) lease(j *job, ks keySet) *lease {
 	le := s.spareLeases.get()
 	le.job, le.keys = j, ks
 	j.lease = le
-	for _, k := range ks.all() {
-		k.held++
-	}
+	s.acquireKeys(&le.keys)
 	return le
 }
 
@@ -212,11 +209,15 @@ func (s *Scheduler) scheduleOverrun(le *lease) {
 // reservation is not borrowed, so it is never revocable.
 func (s *Scheduler) updateRevocable(le *lease) {
 	may := le.job.extra().Preemptible && le.offered && !le.ending && !le.spared &&
-		!le.tier.IsReservation() && !le.suspended()
-	if may != le.victim {
-		le.victim = may
-		s.leases.victims[le.class()][le.offer].Place(le, may)
+		le.tier != tree.TierReserved && le.tier != tree.TierOrganization && !le.suspended()
+	v := &s.leases.victims[le.class()][le.offer]
+	switch {
+	case may && !le.victim:
+		v.Push(le)
+	case !may && le.victim:
+		v.Remove(le)
 	}
+	le.victim = may
 }
 
 // Adopt reports the offer set and classes with which the job's worker has polled. The lease counts
@@ -254,8 +255,10 @@ func (s *Scheduler) Drop(id cell.JobID) bool {
 	s.beginCall()
 	s.handOver(le)
 	j := le.job
-	moved := swapRemove(&s.leases.all, le.at)
-	moved.at = le.at
+	last := s.leases.all[len(s.leases.all)-1]
+	s.leases.all[le.at], last.at = last, le.at
+	s.leases.all[len(s.leases.all)-1] = nil
+	s.leases.all = s.leases.all[:len(s.leases.all)-1]
 	if le.due != 0 {
 		s.leases.due.Remove(le)
 	}
@@ -411,7 +414,7 @@ func (s *Scheduler) chargedSet(le *lease) drr.SetID {
 }
 
 // nodeOf returns the lane in the tree that the job's turn is charged to.
-func (s *Scheduler) nodeOf(j *job) *tree.Lane {
+func (s *Scheduler) nodeOf(j *job) *tree.Lane[*tenant] {
 	if s.fifoTenant != nil {
 		return s.fifoTenant.node.Lane(j.class)
 	}

@@ -195,8 +195,7 @@ func (s *Scheduler) catchUp() {
 	k, n := &s.headroom, &s.work.classified
 	for k.classifying.len() > 0 && *n > 0 {
 		op := k.classifying.items[k.classifying.from]
-		op.unclassified = min(op.unclassified, len(op.queues))
-		for ; op.unclassified > 0 && *n > 0; *n-- {
+		for op.unclassified = min(op.unclassified, len(op.queues)); op.unclassified > 0 && *n > 0; *n-- {
 			op.unclassified--
 			q := op.queues[op.unclassified]
 			s.updateQuiet(q.lane.owner)
@@ -268,7 +267,7 @@ func (s *Scheduler) initLength(le *lease) {
 		le.length = long
 	}
 	if short {
-		le.grows = le.granted.Add(s.ShortMax() + 1)
+		le.grows = le.granted.Add(2*s.startWithin() + 1)
 		s.leases.growing.Push(le)
 	}
 	s.reclassify(t, op.name)

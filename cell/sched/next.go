@@ -95,7 +95,9 @@ func (s *Scheduler) admitsTo(ask Ask) (length, bool) {
 
 // turn picks the next lane among jobs of length up to admits. It returns the pick, its rotation and
 // its job.
-func (s *Scheduler) turn(c cell.Class, ask Ask, admits length) (tree.Pick, drr.SetID, *job) {
+func (s *Scheduler) turn(
+	c cell.Class, ask Ask, admits length,
+) (tree.Pick[*tenant], drr.SetID, *job) {
 	set := drr.SetID(ask.Offer)
 	operations := s.offers.sets[set].operations
 	if len(s.yields.handovers) > 0 && !ask.Beyond {
@@ -105,7 +107,7 @@ func (s *Scheduler) turn(c cell.Class, ask Ask, admits length) (tree.Pick, drr.S
 	}
 	if admits < long && !ask.Beyond && !ask.crowded {
 		if pick, ok := s.entitled(c, set); ok {
-			return pick, set, picked(pick).lanes[c.Index()].best(set, operations, long)
+			return pick, set, pick.Lane.Value.lanes[c.Index()].best(set, operations, long)
 		}
 	}
 	turns := rotation(set, admits)
@@ -116,17 +118,17 @@ func (s *Scheduler) turn(c cell.Class, ask Ask, admits length) (tree.Pick, drr.S
 	if !ok {
 		return pick, turns, nil
 	}
-	return pick, turns, picked(pick).lanes[c.Index()].best(set, operations, admits)
+	return pick, turns, pick.Lane.Value.lanes[c.Index()].best(set, operations, admits)
 }
 
 // entitled returns the tenant whose turn it is by its own reservation, if it holds fewer slots than
 // it has reserved. It may use those slots for jobs of any length.
-func (s *Scheduler) entitled(c cell.Class, set drr.SetID) (tree.Pick, bool) {
+func (s *Scheduler) entitled(c cell.Class, set drr.SetID) (tree.Pick[*tenant], bool) {
 	pick, ok := s.turns.Reserved(s.now, c, set)
 	if !ok || s.cfg.OverrunMin == 0 {
 		return pick, ok // cost is not slot time, so a reservation is not in slots
 	}
-	held := cell.Rate(picked(pick).taken()[c.Index()])
+	held := cell.Rate(pick.Lane.Value.taken()[c.Index()])
 	return pick, held*slotRate < pick.Lane.Tenant().Policy().Reservation[c.Index()]
 }
 
@@ -167,7 +169,7 @@ func (s *Scheduler) nextOf(c cell.Class, ask Ask, admits length) (Grant, bool) {
 }
 
 // grant charges a picked job and leases it to the worker.
-func (s *Scheduler) grant(j *job, ask Ask, pick tree.Pick, turns drr.SetID) Grant {
+func (s *Scheduler) grant(j *job, ask Ask, pick tree.Pick[*tenant], turns drr.SetID) Grant {
 	j = s.probeFor(j)
 	cost := s.expected(j)
 	// Charge while the lane is still in the rotation, so that it does not leave with a deficit that
@@ -220,8 +222,10 @@ func (s *Scheduler) start(j *job) *lease {
 	s.endWait(j)
 	j.group.queue.pace.start(s.now)
 	ks := j.group.keys
-	for _, k := range ks.all() {
-		k.refs++
+	for _, k := range ks {
+		if k != nil {
+			k.refs++
+		}
 	}
 	le := s.lease(j, ks)
 	le.granted = s.now

@@ -11,10 +11,11 @@ const keyGroupsCounted = 64
 // does not grow with the backlog.
 func (s *Scheduler) Obstructed(now cell.Instant, id cell.Lane) (blocked, unserved int64) {
 	s.Advance(now)
-	l := s.findLane(id)
-	if l == nil {
+	t := s.tenantOf(id.Tenant)
+	if t == nil || t.lanes[id.Class.Index()] == nil {
 		return 0, 0
 	}
+	l := t.lanes[id.Class.Index()]
 	waiting, free := int64(0), int64(0)
 	for _, q := range l.queues {
 		n := s.startable(q)
@@ -25,7 +26,7 @@ func (s *Scheduler) Obstructed(now cell.Instant, id cell.Lane) (blocked, unserve
 			free += n
 		}
 	}
-	room := max(0, l.owner.left(s.now, waiting))
+	room := max(0, t.left(s.now, waiting))
 	if s.turns.LimitedUntil(l.node()) > s.now {
 		room = 0
 	}
@@ -41,7 +42,13 @@ func (s *Scheduler) startable(q *queue) (n int64) {
 	}
 	for i := range min(q.awake.Len(), keyGroupsCounted) {
 		st := q.awake.At(i)
-		n += min(int64(st.len()), max(0, st.keys.left()))
+		jobs := int64(st.len())
+		for _, k := range st.keys {
+			if k != nil {
+				jobs = min(jobs, max(0, k.max-k.held))
+			}
+		}
+		n += jobs
 	}
 	return n + int64(max(0, q.awake.Len()-keyGroupsCounted))
 }

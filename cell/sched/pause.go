@@ -39,25 +39,30 @@ func (s *Scheduler) applyPauses(t *tenant, was tenancy.Pauses) {
 		}
 		return
 	}
-	s.eachQueue(t, func(q *queue) {
-		if paused := t.paused(q.lane.class.Index(), q.operation.name); paused != q.paused {
-			s.countPaused(q, -q.size)
-			q.paused = paused
-			s.noteQueue(q)
-			s.countPaused(q, q.size)
-			s.updateTop(q)
+	for _, l := range s.lanesOf(t) {
+		if l == nil {
+			continue
 		}
-	})
+		for _, q := range l.queues {
+			if paused := t.paused(l.class.Index(), q.operation.name); paused != q.paused {
+				s.countPaused(q, -q.size)
+				q.paused = paused
+				s.noteQueue(q)
+				s.countPaused(q, q.size)
+				s.updateTop(q)
+			}
+		}
+	}
 }
 
 // dropSavings removes the entitlement that a resumed tenant accrued while paused: the reservation
 // of a lane that had nothing to run, and the credit of a fully paused tenant. The tenant should
 // resume at its normal share, and not burst at the expense of others.
-func (s *Scheduler) dropSavings(n *tree.Tenant, was tenancy.Pauses) {
+func (s *Scheduler) dropSavings(n *tree.Tenant[*tenant], was tenancy.Pauses) {
 	if n.Pauses().Len() >= was.Len() || s.fifoTenant != nil {
 		return
 	}
-	t := tenantAt(n)
+	t := n.Lane(cell.ClassInteractive).Value
 	for i, c := range cell.Classes() {
 		if t != nil && t.lanes[i] != nil && t.lanes[i].active != 0 {
 			continue

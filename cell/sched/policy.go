@@ -59,9 +59,9 @@ func (s *Scheduler) SetTenant(p tenancy.TenantPolicy) error {
 	s.reserved.tenant(old, -1)
 	s.reserved.tenant(p, 1)
 	err := s.reserved.check(before, s.cfg)
-	var node *tree.Tenant
+	var node *tree.Tenant[*tenant]
 	if err == nil {
-		node, err = s.tree.SetTenant(p)
+		node, err = s.tree.SetTenant(p, func(cell.Class) *tenant { return nil })
 	}
 	if err != nil {
 		s.reserved.tenant(p, -1)

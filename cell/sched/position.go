@@ -76,7 +76,10 @@ func (p *position) countGroups(q *queue, in *container.Heap[*keyGroup, headOrder
 }
 
 func (p *position) sleepers(q *queue, st *keyGroup) {
-	for _, k := range st.keys.all() {
+	for _, k := range st.keys {
+		if k == nil {
+			return
+		}
 		id := keyWaitID{k, q}
 		w := p.scheduler.waits[id]
 		if w == nil || p.seen[id] {

@@ -100,7 +100,8 @@ func (s *Scheduler) runnableJobs(class int, enough int64) int64 {
 
 // runnableOf returns how many jobs of an active lane its keys and caps allow to run.
 func (s *Scheduler) runnableOf(l *lane) int64 {
-	if l.owner.blocked() || s.turns.LimitedUntil(l.node()) > s.now {
+	if st := s.turns.Standing(l.node()); st.Held || st.LimitedUntil > s.now ||
+		st.OrganizationLimitedUntil > s.now {
 		return 0
 	}
 	var plain, keyed int64
@@ -127,8 +128,10 @@ func (s *Scheduler) runnableOf(l *lane) int64 {
 // left returns how many more leases all of the keys allow.
 func (ks *keySet) left() int64 {
 	n := int64(math.MaxInt64)
-	for _, k := range ks.all() {
-		n = min(n, k.max-k.held)
+	for _, k := range ks {
+		if k != nil {
+			n = min(n, k.max-k.held)
+		}
 	}
 	return n
 }

@@ -28,11 +28,12 @@ const queuesWalked = 256
 func (l *lane) walked() []*queue { return l.queues[:min(len(l.queues), queuesWalked)] }
 
 func (s *Scheduler) someQueues(id cell.Lane) []*queue {
-	l := s.findLane(id)
-	if l == nil {
+	t := s.tenantOf(id.Tenant)
+	if t == nil || t.lanes[id.Class.Index()] == nil {
 		return nil
 	}
-	return l.queues[:min(len(l.queues), queuesSeen)]
+	queues := t.lanes[id.Class.Index()].queues
+	return queues[:min(len(queues), queuesSeen)]
 }
 
 // Unoffered returns an operation that is queued in the lane but offered by no live worker, if there

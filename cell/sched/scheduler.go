@@ -15,7 +15,7 @@ type Scheduler struct {
 
 	// tree holds the tenants and their accounts, and turns decides which lane is served next. They
 	// are the same tree except under FIFO, where turns holds only fifoTenant.
-	tree, turns *tree.Tree
+	tree, turns *tree.Tree[*tenant]
 	fifoTenant  *tenant // represents all tenants under FIFO; otherwise nil
 	reserved    reserved
 	bulkheads   bulkheads
@@ -67,7 +67,7 @@ func New(cfg Config, now cell.Instant) (*Scheduler, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	t, err := tree.New(cfg.tree())
+	t, err := tree.New[*tenant](cfg.tree())
 	if err != nil {
 		return nil, err
 	}
@@ -81,7 +81,7 @@ func New(cfg Config, now cell.Instant) (*Scheduler, error) {
 	s.overflow.lanes = map[overflowID]*lane{}
 	s.pending.most = movesMax
 	s.offers.operations = map[cell.Operation]*operation{}
-	s.headroom.reservations.byTenant = map[*tree.Tenant]*activeReservation{}
+	s.headroom.reservations.byTenant = map[*tree.Tenant[*tenant]]*activeReservation{}
 	s.reserved.organizations = map[cell.OrganizationID]*orgReservation{}
 	s.turns.Advance(now)
 	if cfg.Policy == PolicyFIFO {
@@ -94,25 +94,20 @@ func New(cfg Config, now cell.Instant) (*Scheduler, error) {
 func (s *Scheduler) initFIFO() error {
 	one := s.cfg.tree()
 	one.LanesMax = 2
-	turns, err := tree.New(one)
+	turns, err := tree.New[*tenant](one)
 	if err != nil {
 		return err
 	}
-	node, err := turns.SetTenant(tenancy.TenantPolicy{
-		Tenant: "everybody", Weight: cell.WeightDefault, Epoch: 1,
-	})
+	node, err := turns.SetTenant(
+		tenancy.TenantPolicy{Tenant: "everybody", Weight: cell.WeightDefault, Epoch: 1}, func(cell.Class) *tenant {
+			return nil
+		},
+	)
 	if err != nil {
 		return err
 	}
 	s.turns, s.fifoTenant = turns, s.newTenant(node)
 	return nil
-}
-
-// must panics on an error from a tree whose input the scheduler has already validated.
-func must(err error) {
-	if err != nil {
-		panic("sched: " + err.Error())
-	}
 }
 
 // Resize sets the number of live slots, and the workers' total capacity (room), which is slots plus

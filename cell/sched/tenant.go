@@ -12,7 +12,7 @@ import (
 // lane. Other tenants exist only in the tree. Most tenants are idle at any moment, so the struct is
 // kept small.
 type tenant struct {
-	node      *tree.Tenant
+	node      *tree.Tenant[*tenant]
 	lanes     [2]*lane        // by cell.Class.Index; nil if empty
 	keys      map[string]*key // keys of its waiting and leased jobs
 	caps      *caps           // nil if it has none
@@ -22,19 +22,10 @@ type tenant struct {
 	holder    *holder         // nil while it has no lease
 }
 
-// tenantAt returns the state of a node's tenant, or nil if it has none.
-func tenantAt(n *tree.Tenant) *tenant {
-	t, _ := n.Value.(*tenant)
-	return t
-}
-
-// picked returns the tenant whose turn it is.
-func picked(p tree.Pick) *tenant { return tenantAt(p.Lane.Tenant()) }
-
 // tenantOf returns a tenant's state, or nil if it has none.
 func (s *Scheduler) tenantOf(id cell.TenantID) *tenant {
 	if node := s.tree.Tenant(id); node != nil {
-		return tenantAt(node)
+		return node.Lane(cell.ClassInteractive).Value
 	}
 	return nil
 }
@@ -46,16 +37,18 @@ func (s *Scheduler) tenant(id cell.TenantID) *tenant {
 	if node == nil {
 		return nil
 	}
-	if t := tenantAt(node); t != nil {
+	if t := node.Lane(cell.ClassInteractive).Value; t != nil {
 		return t
 	}
 	return s.newTenant(node)
 }
 
-func (s *Scheduler) newTenant(node *tree.Tenant) *tenant {
+func (s *Scheduler) newTenant(node *tree.Tenant[*tenant]) *tenant {
 	t := s.spareTenants.get()
 	t.node = node
-	node.Value = t
+	for _, c := range cell.Classes() {
+		node.Lane(c).Value = t
+	}
 	t.applyCaps(node.Policy())
 	return t
 }
@@ -66,7 +59,9 @@ func (s *Scheduler) forgetTenant(t *tenant) {
 	if t.jobs > 0 || len(t.estimates) > 0 || t.caps.counts(s.now) {
 		return
 	}
-	t.node.Value = nil
+	for _, c := range cell.Classes() {
+		t.node.Lane(c).Value = nil
+	}
 	*t = tenant{}
 	s.spareTenants.put(t)
 }

@@ -129,8 +129,8 @@ func (s *Scheduler) noteTenant(t *tenant) {
 	}
 }
 
-func (s *Scheduler) noteLimit(n *tree.Tenant) {
-	if t := tenantAt(n); t != nil {
+func (s *Scheduler) noteLimit(n *tree.Tenant[*tenant]) {
+	if t := n.Lane(cell.ClassInteractive).Value; t != nil {
 		s.noteTenant(t)
 	}
 }
@@ -138,8 +138,16 @@ func (s *Scheduler) noteLimit(n *tree.Tenant) {
 // notePolicy updates a tenant's accumulators after a policy change.
 func (s *Scheduler) notePolicy(t *tenant, old *tenancy.TenantPolicy) {
 	s.noteTenant(t)
-	if old.Groups != t.node.Groups() || old.Organization != t.node.Organization() {
-		s.eachQueue(t, s.reattach)
+	if old.Groups == t.node.Groups() && old.Organization == t.node.Organization() {
+		return
+	}
+	for _, l := range t.lanes {
+		if l == nil {
+			continue
+		}
+		for _, q := range l.queues {
+			s.reattach(q)
+		}
 	}
 }
 
@@ -198,8 +206,8 @@ func (s *Scheduler) noteKey(k *key) {
 
 // watchKeys subscribes a new key group to changes of its keys.
 func (s *Scheduler) watchKeys(st *keyGroup) {
-	for _, k := range st.keys.all() {
-		if len(k.watched) < watchedMax && !s.cfg.WaitsOff {
+	for _, k := range st.keys {
+		if k != nil && len(k.watched) < watchedMax && !s.cfg.WaitsOff {
 			k.watched = append(k.watched, st)
 		}
 	}
@@ -207,7 +215,9 @@ func (s *Scheduler) watchKeys(st *keyGroup) {
 
 func (s *Scheduler) unwatchKeys(st *keyGroup) {
 	s.freeAccumulator(st.accumulator)
-	for _, k := range st.keys.all() {
-		k.watched = slices.DeleteFunc(k.watched, func(o *keyGroup) bool { return o == st })
+	for _, k := range st.keys {
+		if k != nil {
+			k.watched = slices.DeleteFunc(k.watched, func(o *keyGroup) bool { return o == st })
+		}
 	}
 }

@@ -1,6 +1,10 @@
 package sched
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/fairlead/fairlead/cell/sched/tree"
+)
 
 // leaseCount is a number of leases, and how many of them were granted by a reservation.
 type leaseCount struct{ all, reserved int32 }
@@ -28,7 +32,7 @@ func (h *holdings) count(le *lease, by int32) {
 		at, *h = len(*h), append(*h, holding{pool: le.pool, class: class})
 	}
 	n := &(*h)[at].count
-	if le.tier.IsReservation() {
+	if le.tier == tree.TierReserved || le.tier == tree.TierOrganization {
 		n.reserved += by
 	}
 	n.all += by

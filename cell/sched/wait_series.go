@@ -11,7 +11,7 @@ import (
 // tenantSeries identifies a tenant whose slot time is summed separately. Only the few tenants that
 // hold the largest part of some wait pool have one, because a noisy neighbor holds many slots.
 type tenantSeries struct {
-	node  *tree.Tenant
+	node  *tree.Tenant[*tenant]
 	since cell.Instant // earlier readings belong to another tenant
 	// weight is the largest fraction of a pool that the tenant has held, with exponential decay.
 	weight float64
@@ -54,7 +54,7 @@ func (s *Scheduler) selectSeries(until cell.Instant) {
 }
 
 // seriesFor returns the series that a tenant has or takes over, or nil.
-func (s *Scheduler) seriesFor(n *tree.Tenant, until cell.Instant) *tenantSeries {
+func (s *Scheduler) seriesFor(n *tree.Tenant[*tenant], until cell.Instant) *tenantSeries {
 	series, weakest := &s.stats.series, 0
 	for i := range series {
 		if series[i].node == n {
@@ -75,7 +75,7 @@ func (s *Scheduler) seriesFor(n *tree.Tenant, until cell.Instant) *tenantSeries 
 	return &series[weakest]
 }
 
-func (s *Scheduler) weightOf(n *tree.Tenant) float64 {
+func (s *Scheduler) weightOf(n *tree.Tenant[*tenant]) float64 {
 	weight := 0.0
 	for _, p := range s.stats.pools {
 		if p.held.all > 0 {
@@ -86,10 +86,10 @@ func (s *Scheduler) weightOf(n *tree.Tenant) float64 {
 }
 
 // borrowedBy returns how many of a tenant's unreserved leases delay the pool's jobs.
-func (p *waitPool) borrowedBy(n *tree.Tenant) int32 {
+func (p *waitPool) borrowedBy(n *tree.Tenant[*tenant]) int32 {
 	if n == nil {
 		return 0
 	}
-	held := tenantAt(n).holdings().in(p)[p.scope]
+	held := n.Lane(cell.ClassInteractive).Value.holdings().in(p)[p.scope]
 	return held.all - held.reserved
 }

@@ -88,7 +88,7 @@ func (s *Scheduler) handOver(le *lease) {
 }
 
 // handedOver returns the job that takes a slot that was yielded in the offer set, or nil.
-func (s *Scheduler) handedOver(c cell.Class, set drr.SetID) (tree.Pick, *job) {
+func (s *Scheduler) handedOver(c cell.Class, set drr.SetID) (tree.Pick[*tenant], *job) {
 	all := &s.yields.handovers
 	for i := 0; i < len(*all); {
 		h := (*all)[i]
@@ -103,10 +103,10 @@ func (s *Scheduler) handedOver(c cell.Class, set drr.SetID) (tree.Pick, *job) {
 		}
 		if l := t.lanes[c.Index()]; l != nil && l.active>>set&1 == 1 && s.runnableOf(l) > 0 {
 			j := l.best(set, s.offers.sets[set].operations, long)
-			return tree.Pick{Lane: s.nodeOf(j), Tier: tree.TierShared}, j
+			return tree.Pick[*tenant]{Lane: s.nodeOf(j), Tier: tree.TierShared}, j
 		}
 	}
-	return tree.Pick{}, nil
+	return tree.Pick[*tenant]{}, nil
 }
 
 // ReviewYields decides which jobs are asked to yield. Call it after the grants, before the workers'

@@ -14,19 +14,19 @@ import (
 type deficit struct {
 	workers []Workers
 	keys    keyCounts
-	ring    *drr.Ring
-	flows   map[string]*drr.Flow
+	ring    *drr.Ring[*waitQueue]
+	flows   map[string]*drr.Flow[*waitQueue]
 }
 
 func newDeficit(s *Scenario) (*deficit, error) {
 	tenants := s.tenants()
 	quantum := toQuantum(int64(s.meanCost(declared))) // a round is about one job of each tenant
-	ring, err := drr.New(drr.Config{Quantum: quantum, FlowsMax: max(1, len(tenants))})
+	ring, err := drr.New[*waitQueue](drr.Config{Quantum: quantum, FlowsMax: max(1, len(tenants))})
 	if err != nil {
 		return nil, err
 	}
 	d := &deficit{
-		workers: s.Workers, keys: keyCounts{}, ring: ring, flows: map[string]*drr.Flow{},
+		workers: s.Workers, keys: keyCounts{}, ring: ring, flows: map[string]*drr.Flow[*waitQueue]{},
 	}
 	for i := range s.Workers {
 		if err := ring.OpenSet(drr.SetID(i)); err != nil {
@@ -54,11 +54,6 @@ func newDeficit(s *Scenario) (*deficit, error) {
 	return d, nil
 }
 
-func queueOf(f *drr.Flow) *waitQueue {
-	q, _ := f.Value.(*waitQueue)
-	return q
-}
-
 // declared returns the cost that deficit charges for a job.
 func declared(j *Job) cell.Cost { return max(1, cmp.Or(j.Cost, j.Charge())) }
 
@@ -80,16 +75,16 @@ func toQuantum(cost int64) int64 {
 // Arrive implements Dispatcher.
 func (d *deficit) Arrive(_ time.Duration, r *Record) error {
 	f := d.flows[r.Job.Tenant]
-	queueOf(f).push(r)
+	f.Value.push(r)
 	d.refresh(f)
 	return nil
 }
 
 // refresh activates the flow in exactly the offer sets for which it has a runnable job.
-func (d *deficit) refresh(f *drr.Flow) {
+func (d *deficit) refresh(f *drr.Flow[*waitQueue]) {
 	for i := range d.workers {
 		set := drr.SetID(i)
-		switch ready := queueOf(f).first(&d.workers[i]) != nil; {
+		switch ready := f.Value.first(&d.workers[i]) != nil; {
 		case ready && !f.Active(set):
 			d.ring.Activate(f, set)
 		case !ready && f.Active(set):
@@ -105,7 +100,7 @@ func (d *deficit) Next(_ time.Duration, workers int) (*Record, bool) {
 	if !ok {
 		return nil, false
 	}
-	r := queueOf(f).take(&d.workers[workers])
+	r := f.Value.take(&d.workers[workers])
 	d.ring.Charge(f, set, int64(declared(r.Job)))
 	d.refresh(f)
 	return r, true
@@ -122,6 +117,6 @@ func (d *deficit) Complete(_ time.Duration, r *Record) {
 // Remove implements Dispatcher.
 func (d *deficit) Remove(_ time.Duration, r *Record) {
 	f := d.flows[r.Job.Tenant]
-	queueOf(f).removed()
+	f.Value.removed()
 	d.refresh(f)
 }

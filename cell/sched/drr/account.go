@@ -28,7 +28,7 @@ type Account struct {
 }
 
 // Account returns the flow's account in the set.
-func (f *Flow) Account(set SetID) Account {
+func (f *Flow[T]) Account(set SetID) Account {
 	a := Account{Behind: NoStanding, Charged: f.charged, Largest: f.largest}
 	if e, w := f.ring.account(f, set); e != nil && e.round != noRound {
 		a.Behind = e.round - w.now
@@ -41,7 +41,7 @@ func (f *Flow) Account(set SetID) Account {
 // Restore replaces the flow's total, its largest charge and its account in the set. Invalid values
 // are clamped. It does nothing if the set is not open, or if the flow was removed or is active in
 // the set, so restore before activating.
-func (r *Ring) Restore(f *Flow, set SetID, a Account) {
+func (r *Ring[T]) Restore(f *Flow[T], set SetID, a Account) {
 	o := r.offer(set)
 	if !r.owns(f) || o == nil || f.Active(set) {
 		return
@@ -49,7 +49,7 @@ func (r *Ring) Restore(f *Flow, set SetID, a Account) {
 	e, w := f.open(set, o.generation), o.wheel(f.weight)
 	// Preserve the other sets' unseen charges, regardless of the order of restores.
 	by := arith.Sub(a.Charged, f.charged)
-	f.each(func(o *entry) { o.seen = arith.Add(o.seen, by) })
+	f.each(func(o *entry[T]) { o.seen = arith.Add(o.seen, by) })
 	f.charged, f.largest = a.Charged, max(a.Largest, 0)
 	e.seen = arith.Sub(a.Charged, a.Unseen)
 	e.round, e.deficit = min(arith.Add(w.now, min(a.Behind, RoundsAheadMax)), roundMax), a.Deficit
@@ -62,7 +62,7 @@ func (r *Ring) Restore(f *Flow, set SetID, a Account) {
 }
 
 // RoundOf returns the current round of the flow's wheel in a set, or 0 if the set is not open.
-func (r *Ring) RoundOf(f *Flow, set SetID) int64 {
+func (r *Ring[T]) RoundOf(f *Flow[T], set SetID) int64 {
 	o := r.offer(set)
 	if o == nil {
 		return 0

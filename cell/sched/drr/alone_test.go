@@ -17,7 +17,7 @@ type tenant struct {
 	think        int64
 	used         int64
 	started, gap int64 // the last start, and the longest time between two
-	flow         *drr.Flow
+	flow         *drr.Flow[*tenant]
 }
 
 // event is a scheduled action.
@@ -48,7 +48,7 @@ func (h *events) Pop() any {
 // charge is charged as much again. Every job is settled when it finishes.
 type serverPool struct {
 	tb       testing.TB
-	ring     *drr.Ring
+	ring     *drr.Ring[*tenant]
 	free     int
 	overruns bool
 	now, seq int64
@@ -57,7 +57,7 @@ type serverPool struct {
 
 func newServerPool(tb testing.TB, quantum int64, servers int, overruns bool) *serverPool {
 	tb.Helper()
-	r := must(drr.New(drr.Config{Quantum: quantum, FlowsMax: 100}))(tb)
+	r := must(drr.New[*tenant](drr.Config{Quantum: quantum, FlowsMax: 100}))(tb)
 	if err := r.OpenSet(0); err != nil {
 		tb.Fatal(err)
 	}
@@ -91,7 +91,7 @@ func (f *serverPool) dispatch() {
 		if !ok {
 			return
 		}
-		t := valueOf[*tenant](flow)
+		t := flow.Value
 		f.free--
 		t.waiting--
 		f.ring.Charge(flow, 0, t.declared)

@@ -11,16 +11,16 @@ import (
 
 // fill returns a ring of n active flows, shuffled and served a few times, so that the ring's order
 // is unrelated to the memory layout.
-func fill(tb testing.TB, n int, cost func() int64) *drr.Ring {
+func fill(tb testing.TB, n int, cost func() int64) *drr.Ring[int] {
 	tb.Helper()
-	r, err := drr.New(drr.DefaultConfig())
+	r, err := drr.New[int](drr.DefaultConfig())
 	if err != nil {
 		tb.Fatal(err)
 	}
 	if err := r.OpenSet(0); err != nil {
 		tb.Fatal(err)
 	}
-	flows := make([]*drr.Flow, n)
+	flows := make([]*drr.Flow[int], n)
 	for i := range flows {
 		if flows[i], err = r.NewFlow(i, drr.WeightUnit*drr.Weight(1+i%4)); err != nil {
 			tb.Fatal(err)

@@ -9,12 +9,12 @@ import (
 // Check walks every ring and returns an error for the first invariant that does not hold, or nil.
 // Its time grows with the number of active flows: it is for tests, simulations and the periodic
 // self-check of a running cell.
-func (r *Ring) Check() error {
+func (r *Ring[T]) Check() error {
 	for i, o := range r.sets {
 		if o == nil {
 			continue
 		}
-		c := checker{ring: r, offer: o, set: SetID(i)}
+		c := checker[T]{ring: r, offer: o, set: SetID(i)}
 		if err := errors.Join(c.wheel(&o.main), c.wheel(&o.zero)); err != nil {
 			return fmt.Errorf("drr: set %d: %w", i, err)
 		}
@@ -23,13 +23,13 @@ func (r *Ring) Check() error {
 }
 
 // checker checks one set.
-type checker struct {
-	ring  *Ring
-	offer *offer
+type checker[T any] struct {
+	ring  *Ring[T]
+	offer *offer[T]
 	set   SetID
 }
 
-func (c checker) wheel(w *wheel) error {
+func (c checker[T]) wheel(w *wheel[T]) error {
 	n, err := c.near(w)
 	if err != nil {
 		return err
@@ -53,14 +53,14 @@ func (c checker) wheel(w *wheel) error {
 	return nil
 }
 
-func (c checker) near(w *wheel) (int, error) {
+func (c checker[T]) near(w *wheel[T]) (int, error) {
 	n := 0
 	for i := range w.near.lists {
 		l := &w.near.lists[i]
 		if has := w.near.words[i>>6]>>(i&63)&1 == 1; has != (l.head != nil) || (l.head == nil) != (l.tail == nil) {
 			return n, fmt.Errorf("list %d: bit %t, head %t, tail %t", i, has, l.head != nil, l.tail != nil)
 		}
-		var prev *entry
+		var prev *entry[T]
 		for e := l.head; e != nil; prev, e = e, e.next {
 			n++
 			if e.prev != prev || e.place != inWheel || w.near.place(e.round) != i ||
@@ -83,7 +83,7 @@ func (c checker) near(w *wheel) (int, error) {
 	return n, nil
 }
 
-func (c checker) entry(e *entry, w *wheel) error {
+func (c checker[T]) entry(e *entry[T], w *wheel[T]) error {
 	alive := c.offer.open() && e.generation == c.offer.generation
 	switch {
 	case e.flow == nil || e.flow.ring != c.ring || e.set != c.set || !alive:

@@ -9,7 +9,7 @@ import (
 // refresh brings an inactive account up to the current round. An account in debt keeps its round.
 // Otherwise the leftover deficit has expired. Charges from other sets are first set against the
 // rounds that have passed, or a flow could escape them by briefly leaving this set.
-func (w *wheel) refresh(e *entry) {
+func (w *wheel[T]) refresh(e *entry[T]) {
 	if e.round >= w.now {
 		return
 	}
@@ -28,7 +28,7 @@ func (w *wheel) refresh(e *entry) {
 
 // forward adds quanta q to an account until its deficit is positive, and schedules it that many
 // rounds after from. Debt beyond the round last is forgiven.
-func (e *entry) forward(from, last, q int64) {
+func (e *entry[T]) forward(from, last, q int64) {
 	owed := arith.Sub(0, e.deficit)
 	k := arith.Add(owed/q, 1)
 	// The result is in (0, q], and no product can overflow.
@@ -37,7 +37,7 @@ func (e *entry) forward(from, last, q int64) {
 }
 
 // debit charges an account for service in its own set.
-func (w *wheel) debit(e *entry, cost int64) {
+func (w *wheel[T]) debit(e *entry[T], cost int64) {
 	f := e.flow
 	f.largest = max(f.largest, cost)
 	e.advance(cost)
@@ -57,7 +57,7 @@ const yieldMemory = 64
 // yield postpones an account that has spent its deficit, at most to the round last. It counts the
 // rounds yielded, which limit the deficit that a refund can restore. The count resets wherever debt
 // may be forgiven: when the flow leaves, and when it is served alone.
-func (w *wheel) yield(e *entry, last int64) {
+func (w *wheel[T]) yield(e *entry[T], last int64) {
 	filed, from := w.detach(e), e.round
 	e.forward(from, last, e.flow.quantum())
 	if filed {
@@ -68,7 +68,7 @@ func (w *wheel) yield(e *entry, last int64) {
 }
 
 // credit applies a refund. delta is negative.
-func (w *wheel) credit(e *entry, delta int64) {
+func (w *wheel[T]) credit(e *entry[T], delta int64) {
 	e.advance(delta)
 	e.deficit = arith.Sub(e.deficit, delta)
 	w.applySurplus(e)
@@ -77,7 +77,7 @@ func (w *wheel) credit(e *entry, delta int64) {
 // applySurplus moves an account with more than a quantum of deficit to an earlier round, at most to
 // the current one. It keeps only the surplus that the flow paid for by waiting, because forgiven
 // debt is not refunded.
-func (w *wheel) applySurplus(e *entry) {
+func (w *wheel[T]) applySurplus(e *entry[T]) {
 	q := e.flow.quantum()
 	if e.deficit > q && e.round > w.now {
 		steps := min((e.deficit-1)/q, e.round-w.now)
@@ -91,7 +91,7 @@ func (w *wheel) applySurplus(e *entry) {
 
 // advance adds to both the flow's total and this set's view of it, so that a saturated total does
 // not look like a charge from another set.
-func (e *entry) advance(by int64) {
+func (e *entry[T]) advance(by int64) {
 	before := e.flow.charged
 	e.flow.charged = arith.Add(before, by)
 	e.seen = arith.Add(e.seen, e.flow.charged-before)
@@ -99,7 +99,7 @@ func (e *entry) advance(by int64) {
 
 // detach removes an active account from its round so that the round can change, and reports whether
 // it was active. reattach undoes it.
-func (w *wheel) detach(e *entry) bool {
+func (w *wheel[T]) detach(e *entry[T]) bool {
 	if e.place == inactive {
 		return false
 	}
@@ -109,7 +109,7 @@ func (w *wheel) detach(e *entry) bool {
 	return true
 }
 
-func (w *wheel) reattach(e *entry, filed bool) {
+func (w *wheel[T]) reattach(e *entry[T], filed bool) {
 	if filed {
 		moves := w.far.moves
 		w.insert(e)
@@ -119,7 +119,7 @@ func (w *wheel) reattach(e *entry, filed bool) {
 
 // catchUp applies charges from other sets to the head. If that exhausts its deficit, catchUp
 // postpones it and returns true.
-func (w *wheel) catchUp(e *entry) bool {
+func (w *wheel[T]) catchUp(e *entry[T]) bool {
 	f := e.flow
 	x := arith.Sub(f.charged, e.seen)
 	if x == 0 {
@@ -138,7 +138,7 @@ func (w *wheel) catchUp(e *entry) bool {
 // reweigh moves the account to the wheel of its new weight, which may be the same wheel. It
 // preserves the amount spent since the start of the current round, so that changing a weight and
 // changing it back has no effect.
-func (e *entry) reweigh(from, to *wheel, quantum int64) {
+func (e *entry[T]) reweigh(from, to *wheel[T], quantum int64) {
 	if e.round < from.now {
 		e.round = noRound
 		return
@@ -153,12 +153,12 @@ func (e *entry) reweigh(from, to *wheel, quantum int64) {
 }
 
 // foreignRoundsMax returns how many rounds charges from other sets can postpone the flow.
-func (f *Flow) foreignRoundsMax() int64 {
+func (f *Flow[T]) foreignRoundsMax() int64 {
 	return max(ForeignRoundsMin, f.rounds(ForeignDebtMax))
 }
 
 // rounds returns how many rounds the flow needs to pay for the given number of its largest charges,
 // up to RoundsAheadMax.
-func (f *Flow) rounds(charges int64) int64 {
+func (f *Flow[T]) rounds(charges int64) int64 {
 	return min(arith.Mul(charges, f.largest)/f.quantum(), RoundsAheadMax)
 }

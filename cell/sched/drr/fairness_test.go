@@ -32,7 +32,7 @@ func TestBound(t *testing.T) {
 		n := rapid.IntRange(2, 6).Draw(t, "flows")
 		top := rapid.SampledFrom([]int64{1, 5_000, 10_000, 50_000, 1_000_000, 1_000_000_000})
 		cost := make([]*rapid.Generator[int64], n)
-		flows, tops := make([]*drr.Flow, n), make([]float64, n)
+		flows, tops := make([]*drr.Flow[int], n), make([]float64, n)
 		for i := range n {
 			w := drr.Weight(rapid.SampledFrom([]int64{200, 1000, 1000, 1500, 3000, 10_000}).Draw(t,
 				"weight"))
@@ -85,7 +85,7 @@ func TestBound(t *testing.T) {
 			}
 			watch()
 			if f, ok := r.Next(0); ok {
-				r.Charge(f, 0, cost[valueOf[int](f)].Draw(t, "cost"))
+				r.Charge(f, 0, cost[f.Value].Draw(t, "cost"))
 			}
 			watch()
 		}
@@ -99,7 +99,7 @@ func TestSharesFollowWeights(t *testing.T) {
 		const quantum = 10_000
 		r := ring(t, quantum, 1)
 		n := rapid.IntRange(2, 8).Draw(t, "flows")
-		flows, tops := make([]*drr.Flow, n), make([]int64, n)
+		flows, tops := make([]*drr.Flow[int], n), make([]int64, n)
 		var weights float64
 		for i := range n {
 			w := drr.Weight(rapid.Int64Range(100, 20_000).Draw(t, "weight"))
@@ -112,7 +112,7 @@ func TestSharesFollowWeights(t *testing.T) {
 		var total float64
 		for range 20_000 {
 			f, _ := r.Next(0)
-			c := 1 + rng.Int64N(tops[valueOf[int](f)])
+			c := 1 + rng.Int64N(tops[f.Value])
 			r.Charge(f, 0, c)
 			total += float64(c)
 		}
@@ -284,7 +284,7 @@ func TestSettledSharesAreActual(t *testing.T) {
 				liar, honest := must(r.NewFlow(0, 1000))(t), must(r.NewFlow(1, 1000))(t)
 				r.Activate(liar, 0)
 				r.Activate(honest, 0)
-				used := runServers(r, []int{servers}, jobs, func(f *drr.Flow) (int64, int64) {
+				used := runServers(r, []int{servers}, jobs, func(f *drr.Flow[int]) (int64, int64) {
 					if f == liar {
 						return c.declared, c.actual
 					}

@@ -5,41 +5,41 @@ import "slices"
 // far holds the flows scheduled beyond the wheel, in a heap ordered by round and then by insertion.
 // It is 4-ary with inline keys, so each level of a descent reads 96 adjacent bytes. Storing
 // positions in a separate array, so that a move touches no flow, was measured and is no faster.
-type far struct {
-	items []farItem
+type far[T any] struct {
+	items []farItem[T]
 	seq   uint64 // sequence number of the last insertion
 	moves int    // entries moved within the array, for Touched
 }
 
-type farItem struct {
+type farItem[T any] struct {
 	round int64
 	seq   uint64
-	e     *entry
+	e     *entry[T]
 }
 
 const farFan = 4
 
-func (a farItem) before(b farItem) bool {
+func (a farItem[T]) before(b farItem[T]) bool {
 	return a.round < b.round || a.round == b.round && a.seq < b.seq
 }
 
-func (h *far) push(e *entry) {
+func (h *far[T]) push(e *entry[T]) {
 	h.seq++
-	h.items = append(h.items, farItem{round: e.round, seq: h.seq, e: e})
+	h.items = append(h.items, farItem[T]{round: e.round, seq: h.seq, e: e})
 	h.up(len(h.items) - 1)
 }
 
 // reserve grows the capacity to n entries, so that a later push does not allocate.
-func (h *far) reserve(n int) {
+func (h *far[T]) reserve(n int) {
 	if n > cap(h.items) {
 		h.items = slices.Grow(h.items, n-len(h.items))
 	}
 }
 
-func (h *far) remove(i int) {
+func (h *far[T]) remove(i int) {
 	last := len(h.items) - 1
 	moved := h.items[last]
-	h.items[last] = farItem{}
+	h.items[last] = farItem[T]{}
 	h.items = h.items[:last]
 	if i == last {
 		return
@@ -52,7 +52,7 @@ func (h *far) remove(i int) {
 	}
 }
 
-func (h *far) up(i int) {
+func (h *far[T]) up(i int) {
 	it := h.items[i]
 	for i > 0 {
 		parent := (i - 1) / farFan
@@ -65,7 +65,7 @@ func (h *far) up(i int) {
 	h.put(i, it)
 }
 
-func (h *far) down(i int) {
+func (h *far[T]) down(i int) {
 	it := h.items[i]
 	for {
 		child := i*farFan + 1
@@ -87,7 +87,7 @@ func (h *far) down(i int) {
 	h.put(i, it)
 }
 
-func (h *far) put(i int, it farItem) {
+func (h *far[T]) put(i int, it farItem[T]) {
 	h.items[i] = it
 	it.e.pos = int32(i)
 	h.moves++

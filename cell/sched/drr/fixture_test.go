@@ -5,8 +5,8 @@ import "github.com/fairlead/fairlead/cell/sched/drr"
 // queue drives set 0 of a Ring with a FIFO of items per flow. A flow is created on first use, with
 // a weight of one.
 type queue struct {
-	ring  *drr.Ring
-	flows map[string]*drr.Flow
+	ring  *drr.Ring[*backlog]
+	flows map[string]*drr.Flow[*backlog]
 }
 
 type backlog struct{ items []queuedItem }
@@ -17,14 +17,14 @@ type queuedItem struct {
 }
 
 func newQueue(cfg drr.Config) (*queue, error) {
-	r, err := drr.New(cfg)
+	r, err := drr.New[*backlog](cfg)
 	if err != nil {
 		return nil, err
 	}
-	return &queue{ring: r, flows: map[string]*drr.Flow{}}, r.OpenSet(0)
+	return &queue{ring: r, flows: map[string]*drr.Flow[*backlog]{}}, r.OpenSet(0)
 }
 
-func (q *queue) flow(name string) (f *drr.Flow, err error) {
+func (q *queue) flow(name string) (f *drr.Flow[*backlog], err error) {
 	f = q.flows[name]
 	if f == nil {
 		f, err = q.ring.NewFlow(&backlog{}, drr.WeightUnit)
@@ -38,8 +38,7 @@ func (q *queue) Push(flow, item string, cost int64) error {
 	if err != nil {
 		return err
 	}
-	b := valueOf[*backlog](f)
-	b.items = append(b.items, queuedItem{item, cost})
+	f.Value.items = append(f.Value.items, queuedItem{item, cost})
 	q.ring.Activate(f, 0)
 	return nil
 }
@@ -49,11 +48,10 @@ func (q *queue) Pop() (string, bool) {
 	if !ok {
 		return "", false
 	}
-	b := valueOf[*backlog](f)
-	it := b.items[0]
+	it := f.Value.items[0]
 	q.ring.Charge(f, 0, it.cost)
-	b.items = b.items[1:]
-	if len(b.items) == 0 {
+	f.Value.items = f.Value.items[1:]
+	if len(f.Value.items) == 0 {
 		q.ring.Deactivate(f, 0)
 	}
 	return it.name, true
@@ -76,7 +74,7 @@ func (q *queue) Account(flow string) drr.Account {
 
 func (q *queue) Waiting(flow string) int {
 	if f := q.flows[flow]; f != nil {
-		return len(valueOf[*backlog](f).items)
+		return len(f.Value.items)
 	}
 	return 0
 }
@@ -92,8 +90,3 @@ func (q *queue) Remove(flow string) int {
 func (q *queue) Settle(flow string, delta int64) { q.ring.Settle(q.flows[flow], 0, delta) }
 func (q *queue) Idle(time int64)                 { q.ring.Idle(0, time) }
 func (q *queue) Round() int64                    { return q.ring.Round(0) }
-
-func valueOf[T any](f *drr.Flow) T {
-	value, _ := f.Value.(T)
-	return value
-}

@@ -106,7 +106,7 @@ func TestNothingIsAllocated(t *testing.T) {
 func TestIdleFlowIsSmall(t *testing.T) {
 	const n, most = 100_000, 192
 	r := ring(t, 1000, 1)
-	flows := make([]*drr.Flow, n)
+	flows := make([]*drr.Flow[int], n)
 	before := testenv.LiveHeap()
 	for i := range flows {
 		flows[i] = must(r.NewFlow(i, drr.WeightUnit))(t)
@@ -128,7 +128,7 @@ func TestSmallRingIsSmall(t *testing.T) {
 	const n = 5_000
 	idle := new(drr.IdleClock)
 	cfg := drr.Config{Quantum: 1000, FlowsMax: 10, Rounds: drr.RoundsMin, Idle: idle}
-	rings, flows := make([]*drr.Ring, n), make([]*drr.Flow, 2*n)
+	rings, flows := make([]*drr.Ring[int], n), make([]*drr.Flow[int], 2*n)
 	step := func(what string, most float64, do func(i int)) {
 		before := testenv.LiveHeap()
 		for i := range n {
@@ -163,7 +163,7 @@ func TestExtremesAreDefined(t *testing.T) {
 		quantum := rapid.SampledFrom([]int64{drr.QuantumMin, 10_000, drr.QuantumMax}).Draw(t,
 			"quantum")
 		r := ring(t, quantum, 2)
-		var flows []*drr.Flow
+		var flows []*drr.Flow[int]
 		for i, w := range []drr.Weight{0, 1, drr.WeightUnit, drr.WeightMax} {
 			f := must(r.NewFlow(i, w))(t)
 			r.Activate(f, 0)
@@ -210,7 +210,7 @@ func TestExtremesAreDefined(t *testing.T) {
 	})
 }
 
-// TestRefusals wants an error for each bad input.
+// TestRefusals wants the typed error for each bad input.
 func TestRefusals(t *testing.T) {
 	for name, cfg := range map[string]drr.Config{
 		"no quantum":         {Quantum: 0, FlowsMax: 1},
@@ -225,7 +225,7 @@ func TestRefusals(t *testing.T) {
 		"negative rounds":    {Quantum: 1000, FlowsMax: 1, Rounds: -64},
 		"everything at once": {},
 	} {
-		_, err := drr.New(cfg)
+		_, err := drr.New[int](cfg)
 		var bad *drr.ConfigError
 		if !errors.As(err, &bad) || bad.Remedy == "" || !strings.Contains(err.Error(), bad.Field) {
 			t.Errorf("%s: got %v", name, err)
@@ -237,17 +237,19 @@ func TestRefusals(t *testing.T) {
 	if err := drr.DefaultConfig().Validate(); err != nil {
 		t.Errorf("the defaults: %v", err)
 	}
-	r := must(drr.New(drr.Config{Quantum: 1000, FlowsMax: 1}))(t)
-	if err := r.OpenSet(drr.MaxSets); err == nil {
+	r := must(drr.New[int](drr.Config{Quantum: 1000, FlowsMax: 1}))(t)
+	var bad *drr.SetError
+	if err := r.OpenSet(drr.MaxSets); !errors.As(err, &bad) || bad.Set != drr.MaxSets {
 		t.Errorf("set %d: got %v", drr.MaxSets, err)
 	}
+	var weight *drr.WeightError
 	for _, w := range []drr.Weight{-1, math.MinInt64, drr.WeightMax + 1} {
-		if _, err := r.NewFlow(1, w); err == nil {
+		if _, err := r.NewFlow(1, w); !errors.As(err, &weight) {
 			t.Errorf("weight %d: got %v", w, err)
 		}
 	}
 	f := must(r.NewFlow(1, drr.WeightUnit))(t)
-	if err := r.SetWeight(f, -1); err == nil {
+	if err := r.SetWeight(f, -1); !errors.As(err, &weight) {
 		t.Errorf("weight -1: got %v", err)
 	}
 	if _, err := r.NewFlow(2, drr.WeightUnit); !errors.Is(err, drr.ErrFull) {
@@ -313,7 +315,7 @@ func TestRestore(t *testing.T) {
 		sets := rapid.IntRange(1, 4).Draw(t, "sets")
 		from, to := ring(t, 1000, sets), ring(t, 1000, sets)
 		rng := random(t)
-		var flows []*drr.Flow
+		var flows []*drr.Flow[int]
 		for i := range rapid.IntRange(1, 6).Draw(t, "flows") {
 			flows = append(flows, must(from.NewFlow(i, drr.Weight(rng.IntN(3)*700)))(t))
 		}

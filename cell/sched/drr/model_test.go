@@ -298,9 +298,9 @@ func TestRingEqualsModel(t *testing.T) {
 
 // twins is a ring and its model, with the same flows.
 type twins struct {
-	ring   *drr.Ring
+	ring   *drr.Ring[int]
 	model  *model
-	flows  []*drr.Flow
+	flows  []*drr.Flow[int]
 	sets   drr.SetID
 	weight *rapid.Generator[drr.Weight]
 	cost   *rapid.Generator[int64]
@@ -334,7 +334,7 @@ func newTwins(t *rapid.T, clock *drr.IdleClock, sets int) *twins {
 	return w
 }
 
-func (w *twins) pick(t *rapid.T) (*drr.Flow, *modelFlow, drr.SetID) {
+func (w *twins) pick(t *rapid.T) (*drr.Flow[int], *modelFlow, drr.SetID) {
 	i := rapid.IntRange(0, len(w.flows)-1).Draw(t, "flow")
 	return w.flows[i], w.model.flows[i], w.set(t)
 }
@@ -359,7 +359,7 @@ func (w *twins) dispatch(t *rapid.T) {
 	set := w.set(t)
 	f, ok := w.ring.Next(set)
 	want := w.model.next(set)
-	if ok != (want != nil) || ok && valueOf[int](f) != want.id {
+	if ok != (want != nil) || ok && f.Value != want.id {
 		t.Fatalf("next in set %d: flow %v, want %v", set, f, want)
 	}
 	if ok {

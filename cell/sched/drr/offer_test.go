@@ -90,7 +90,7 @@ func TestOverlappingSets(t *testing.T) {
 				}
 			}
 		}
-		job := func(f *drr.Flow) (int64, int64) {
+		job := func(f *drr.Flow[int]) (int64, int64) {
 			c := 1_000 + rng.Int64N(19_000)
 			return c, c
 		}
@@ -136,7 +136,7 @@ func TestSpreadingOverSetsGainsNothing(t *testing.T) {
 					}
 				}
 				rng := rand.New(rand.NewPCG(1, 2))
-				used := runServers(r, servers, 2_000*sets, func(*drr.Flow) (int64, int64) {
+				used := runServers(r, servers, 2_000*sets, func(*drr.Flow[int]) (int64, int64) {
 					c := 1_000 + rng.Int64N(19_000)
 					return c, c
 				}, true)

@@ -10,6 +10,17 @@ import (
 // flows_max.
 var ErrFull = errors.New("drr: flows_max is reached; remove idle flows or raise it")
 
+// SetError is returned when a set's number is not below MaxSets.
+type SetError struct {
+	Set SetID
+}
+
+// Error names the limit and the remedy.
+func (e *SetError) Error() string {
+	return fmt.Sprintf("drr: offer set %d, must be from 0 to %d: close sets that no server offers any more",
+		e.Set, MaxSets-1)
+}
+
 // roundMax is the last round number. Once it is reached, flows are served round-robin. See
 // RoundsAheadMax for why that does not happen.
 const roundMax int64 = 1 << 62
@@ -18,34 +29,33 @@ const roundMax int64 = 1 << 62
 // 400 bytes with one set. Each further set takes 290 bytes plus a pointer per lower set ID. A set's
 // first active flow adds 16 bytes per Config.Rounds, and so does its first flow of weight zero: 1
 // KB at 64 rounds, 66 KB at 4,096.
-type Ring struct {
+type Ring[T any] struct {
 	cfg     Config
 	touched int
 	// The first set is inline. Most rings use only one, and with very many rings each pointer that
 	// a dispatch follows is a cache miss.
 	firstSet SetID
-	first    offer
-	sets     []*offer // by number, up to the largest that was ever open
+	first    offer[T]
+	sets     []*offer[T] // by number, up to the largest that was ever open
 	flows    int
 }
 
 // New makes a Ring without sets or flows. It returns the errors of Config.Validate.
-func New(cfg Config) (*Ring, error) {
+func New[T any](cfg Config) (*Ring[T], error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	return &Ring{cfg: cfg}, nil
+	return &Ring[T]{cfg: cfg}, nil
 }
 
 // Len returns the number of flows.
-func (r *Ring) Len() int { return r.flows }
+func (r *Ring[T]) Len() int { return r.flows }
 
-// OpenSet creates the ring of an offer set, unless it is already open. It returns an error if
+// OpenSet creates the ring of an offer set, unless it is already open. It returns a *SetError if
 // the ID is MaxSets or above.
-func (r *Ring) OpenSet(set SetID) error {
+func (r *Ring[T]) OpenSet(set SetID) error {
 	if set >= MaxSets {
-		return fmt.Errorf("drr: offer set %d, must be from 0 to %d: close sets that no server "+
-			"offers any more", set, MaxSets-1)
+		return &SetError{Set: set}
 	}
 	if n := int(set) + 1; n > len(r.sets) {
 		r.sets = slices.Grow(r.sets, n-len(r.sets))[:n]
@@ -55,7 +65,7 @@ func (r *Ring) OpenSet(set SetID) error {
 	case r.first.generation == 0:
 		r.firstSet, r.sets[set] = set, &r.first
 	default:
-		r.sets[set] = new(offer)
+		r.sets[set] = new(offer[T])
 	}
 	if o := r.sets[set]; !o.open() {
 		o.generation++
@@ -69,24 +79,24 @@ func (r *Ring) OpenSet(set SetID) error {
 // CloseSet drops the ring of an offer set and all accounts in it. It does nothing if the set is not
 // open. Past charges stay in the flows' totals. Its cost grows with the number of flows active in
 // the set.
-func (r *Ring) CloseSet(set SetID) {
+func (r *Ring[T]) CloseSet(set SetID) {
 	o := r.offer(set)
 	if o == nil {
 		return
 	}
-	for _, w := range []*wheel{&o.main, &o.zero} {
+	for _, w := range []*wheel[T]{&o.main, &o.zero} {
 		for w.active > 0 {
 			w.remove(w.first())
 		}
 	}
-	*o = offer{generation: o.generation + 1}
+	*o = offer[T]{generation: o.generation + 1}
 }
 
 // Open reports whether the set is open.
-func (r *Ring) Open(set SetID) bool { return r.offer(set) != nil }
+func (r *Ring[T]) Open(set SetID) bool { return r.offer(set) != nil }
 
-// NewFlow adds an inactive flow. It returns ErrFull, or an error for an invalid weight.
-func (r *Ring) NewFlow(value any, weight Weight) (*Flow, error) {
+// NewFlow adds an inactive flow. It returns a *WeightError or ErrFull on failure.
+func (r *Ring[T]) NewFlow(value T, weight Weight) (*Flow[T], error) {
 	if err := weight.Validate(); err != nil {
 		return nil, err
 	}
@@ -94,30 +104,30 @@ func (r *Ring) NewFlow(value any, weight Weight) (*Flow, error) {
 		return nil, ErrFull
 	}
 	r.flows++
-	return &Flow{Value: value, ring: r, weight: weight}, nil
+	return &Flow[T]{Value: value, ring: r, weight: weight}, nil
 }
 
 // Remove removes the flow and its accounts from every set. Later charges and settlements for it are
 // ignored, and activating it panics.
-func (r *Ring) Remove(f *Flow) {
+func (r *Ring[T]) Remove(f *Flow[T]) {
 	if !r.owns(f) {
 		return
 	}
-	f.each(func(e *entry) {
+	f.each(func(e *entry[T]) {
 		if e.place != inactive {
 			r.offer(e.set).wheel(f.weight).remove(e)
 		}
 	})
 	f.ring = nil
-	f.first = entry{}
+	f.first = entry[T]{}
 	f.extra = nil
 	r.flows--
 }
 
 // SetWeight changes the flow's weight and reschedules it immediately. The amount already spent in
-// this and later rounds is kept, and is paid from the new quantum. It returns an error for an
+// this and later rounds is kept, and is paid from the new quantum. It returns a *WeightError for an
 // invalid weight.
-func (r *Ring) SetWeight(f *Flow, weight Weight) error {
+func (r *Ring[T]) SetWeight(f *Flow[T], weight Weight) error {
 	if err := weight.Validate(); err != nil {
 		return err
 	}
@@ -125,7 +135,7 @@ func (r *Ring) SetWeight(f *Flow, weight Weight) error {
 		return nil
 	}
 	quantum := r.cfg.quantumOf(weight)
-	f.each(func(e *entry) {
+	f.each(func(e *entry[T]) {
 		if o := r.offer(e.set); o != nil && o.generation == e.generation {
 			e.reweigh(o.wheel(f.weight), o.wheel(weight), quantum)
 		}
@@ -135,7 +145,7 @@ func (r *Ring) SetWeight(f *Flow, weight Weight) error {
 }
 
 // Round returns the set's current round number; zero if it is not open.
-func (r *Ring) Round(set SetID) int64 {
+func (r *Ring[T]) Round(set SetID) int64 {
 	o := r.offer(set)
 	if o == nil {
 		return 0
@@ -144,7 +154,7 @@ func (r *Ring) Round(set SetID) int64 {
 }
 
 // Waiting returns how many flows are active in the set.
-func (r *Ring) Waiting(set SetID) int {
+func (r *Ring[T]) Waiting(set SetID) int {
 	o := r.offer(set)
 	if o == nil {
 		return 0
@@ -153,12 +163,12 @@ func (r *Ring) Waiting(set SetID) int {
 }
 
 // Touched returns how many flows have been inspected or moved since the last Next began.
-func (r *Ring) Touched() int { return r.touched }
+func (r *Ring[T]) Touched() int { return r.touched }
 
-func (r *Ring) owns(f *Flow) bool { return f != nil && f.ring == r }
+func (r *Ring[T]) owns(f *Flow[T]) bool { return f != nil && f.ring == r }
 
 // offer returns an open set's state after applying shared idle time, or nil.
-func (r *Ring) offer(set SetID) *offer {
+func (r *Ring[T]) offer(set SetID) *offer[T] {
 	o := &r.first
 	if set != r.firstSet {
 		if int(set) >= len(r.sets) {
@@ -176,7 +186,7 @@ func (r *Ring) offer(set SetID) *offer {
 }
 
 // account returns the flow's account in a set and its wheel, or nil if it has no valid account.
-func (r *Ring) account(f *Flow, set SetID) (*entry, *wheel) {
+func (r *Ring[T]) account(f *Flow[T], set SetID) (*entry[T], *wheel[T]) {
 	if r == nil || !r.owns(f) {
 		return nil, nil
 	}
@@ -193,7 +203,7 @@ func (r *Ring) account(f *Flow, set SetID) (*entry, *wheel) {
 
 // ensureAccount returns the flow's account in a set, created and refreshed as needed, and its
 // wheel. It returns nil if the set is closed or the flow was removed.
-func (r *Ring) ensureAccount(f *Flow, set SetID) (*entry, *wheel) {
+func (r *Ring[T]) ensureAccount(f *Flow[T], set SetID) (*entry[T], *wheel[T]) {
 	if !r.owns(f) {
 		return nil, nil
 	}

@@ -15,14 +15,14 @@ type fataler interface {
 }
 
 // ring returns a Ring with open sets, numbered from 0.
-func ring(t fataler, quantum int64, sets int) *drr.Ring {
+func ring(t fataler, quantum int64, sets int) *drr.Ring[int] {
 	t.Helper()
 	return ringOf(t, drr.Config{Quantum: quantum, FlowsMax: 1 << 20}, sets)
 }
 
-func ringOf(t fataler, cfg drr.Config, sets int) *drr.Ring {
+func ringOf(t fataler, cfg drr.Config, sets int) *drr.Ring[int] {
 	t.Helper()
-	r, err := drr.New(cfg)
+	r, err := drr.New[int](cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -43,7 +43,7 @@ func random(t *rapid.T) *rand.Rand {
 type running struct {
 	end, seq         int64
 	set              drr.SetID
-	flow             *drr.Flow
+	flow             *drr.Flow[int]
 	declared, actual int64
 }
 
@@ -69,7 +69,7 @@ func (h *byEnd) Pop() any {
 // that each flow has used. A job's actual cost is the time it runs. Flows whose jobs never end are
 // active all the time.
 func runServers(
-	r *drr.Ring, perSet []int, jobs int, job func(*drr.Flow) (declared, actual int64),
+	r *drr.Ring[int], perSet []int, jobs int, job func(*drr.Flow[int]) (declared, actual int64),
 	settle bool,
 ) map[int]int64 {
 	var (
@@ -101,7 +101,7 @@ func runServers(
 		}
 		j := heap.Pop(&h).(running) //nolint:errcheck // only running jobs are pushed
 		now = j.end
-		used[valueOf[int](j.flow)] += j.actual
+		used[j.flow.Value] += j.actual
 		if settle {
 			r.Settle(j.flow, j.set, j.actual-j.declared)
 		}

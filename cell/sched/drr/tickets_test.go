@@ -33,7 +33,7 @@ func TestTokensNotTickets(t *testing.T) {
 		{1_000, func() int64 { return 5_000 }},
 	}
 	r := ring(t, quantumTickets, 1)
-	var flows []*drr.Flow
+	var flows []*drr.Flow[int]
 	for i, x := range tenants {
 		f := must(r.NewFlow(i, x.weight))(t)
 		r.Activate(f, 0)
@@ -43,10 +43,10 @@ func TestTokensNotTickets(t *testing.T) {
 	var total int64
 	for total < 10_000_000*token {
 		f, _ := r.Next(0)
-		c := tenants[valueOf[int](f)].cost() * token
+		c := tenants[f.Value].cost() * token
 		r.Charge(f, 0, c)
 		total += c
-		jobs[valueOf[int](f)]++
+		jobs[f.Value]++
 	}
 	for i, f := range flows {
 		got, want := float64(f.Charged())/float64(total), float64(f.Weight())/8_000
@@ -70,7 +70,7 @@ func TestThreeTimesTheEstimate(t *testing.T) {
 		a, b := must(r.NewFlow(0, drr.WeightUnit))(t), must(r.NewFlow(1, drr.WeightUnit))(t)
 		r.Activate(a, 0)
 		r.Activate(b, 0)
-		used := runServers(r, []int{4}, 20_000, func(f *drr.Flow) (int64, int64) {
+		used := runServers(r, []int{4}, 20_000, func(f *drr.Flow[int]) (int64, int64) {
 			if f == a {
 				return 500 * token, 1_500 * token
 			}

@@ -17,11 +17,10 @@ const (
 	WeightMax Weight = 10_000_000 * WeightUnit
 )
 
-// Validate returns an error unless the weight is from 0 to WeightMax.
+// Validate returns a *WeightError unless the weight is from 0 to WeightMax.
 func (w Weight) Validate() error {
 	if w < 0 || w > WeightMax {
-		return fmt.Errorf("drr: weight %s, must be 0 (run only when no other flow waits) or from "+
-			"0.001 to %d", w, WeightMax/WeightUnit)
+		return &WeightError{Value: float64(w) / float64(WeightUnit)}
 	}
 	return nil
 }
@@ -29,4 +28,16 @@ func (w Weight) Validate() error {
 // String is the weight as a decimal number.
 func (w Weight) String() string {
 	return strconv.FormatFloat(float64(w)/float64(WeightUnit), 'f', -1, 64)
+}
+
+// WeightError is returned for an invalid weight.
+type WeightError struct {
+	Value float64 // as given, in units
+}
+
+// Error names the valid range and the remedy.
+func (e *WeightError) Error() string {
+	return fmt.Sprintf("drr: weight %s, must be 0 (run only when no other flow waits) or from "+
+		"0.001 to %d",
+		strconv.FormatFloat(e.Value, 'f', -1, 64), WeightMax/WeightUnit)
 }

@@ -17,45 +17,45 @@ const noRound int64 = math.MinInt64
 // flows as now advances would make one jump cost time proportional to their number. The first flow
 // is therefore the earlier of two heads. In the same round the heap's head goes first, since it was
 // inserted earlier.
-type wheel struct {
-	now    int64 // N, the current round; no entry is scheduled before it
-	idle   int64 // idle time short of a whole round
-	due    int64 // rounds that pass at the next grant to a flow that waits alone
-	part   int64 // uncontended cost short of a whole round
-	active int   // active entries
-	near   near  // allocated on first use; most sets have no flow of weight zero
-	far    far
+type wheel[T any] struct {
+	now    int64   // N, the current round; no entry is scheduled before it
+	idle   int64   // idle time short of a whole round
+	due    int64   // rounds that pass at the next grant to a flow that waits alone
+	part   int64   // uncontended cost short of a whole round
+	active int     // active entries
+	near   near[T] // allocated on first use; most sets have no flow of weight zero
+	far    far[T]
 }
 
 // near holds the upcoming rounds, indexed by round modulo the number of lists. It has at most 64
 // words of 64 rounds, so one summary word finds the first non-empty word.
-type near struct {
+type near[T any] struct {
 	summary uint64    // which words are not zero
 	word    [1]uint64 // backs words if one is enough
 	words   []uint64
-	lists   []list // the length is a power of two
+	lists   []list[T] // the length is a power of two
 }
 
 // list holds the entries of one round in insertion order.
-type list struct {
-	head, tail *entry
+type list[T any] struct {
+	head, tail *entry[T]
 }
 
-func (n *near) init(rounds int) {
+func (n *near[T]) init(rounds int) {
 	if rounds == 0 {
 		rounds = RoundsMax
 	}
-	n.words, n.lists = n.word[:], make([]list, rounds)
+	n.words, n.lists = n.word[:], make([]list[T], rounds)
 	if rounds > 64 {
 		n.words = make([]uint64, rounds/64)
 	}
 }
 
 // place returns the index of a round's list.
-func (n *near) place(round int64) int { return int(round & int64(len(n.lists)-1)) }
+func (n *near[T]) place(round int64) int { return int(round & int64(len(n.lists)-1)) }
 
 // first returns the entry that is next, or nil.
-func (w *wheel) first() *entry {
+func (w *wheel[T]) first() *entry[T] {
 	e := w.near.first(w.near.place(w.now))
 	if len(w.far.items) > 0 && (e == nil || w.far.items[0].round <= e.round) {
 		return w.far.items[0].e
@@ -65,7 +65,7 @@ func (w *wheel) first() *entry {
 
 // first returns the head of the first non-empty list from index start on, wrapping around, or nil.
 // It reads at most two words and the summary.
-func (n *near) first(start int) *entry {
+func (n *near[T]) first(start int) *entry[T] {
 	if n.summary == 0 {
 		return nil
 	}
@@ -84,7 +84,7 @@ func (n *near) first(start int) *entry {
 }
 
 // insert appends the entry to its round, which must not be in the past.
-func (w *wheel) insert(e *entry) {
+func (w *wheel[T]) insert(e *entry[T]) {
 	w.active++
 	if w.near.lists == nil {
 		w.near.init(e.flow.ring.cfg.Rounds)
@@ -99,7 +99,7 @@ func (w *wheel) insert(e *entry) {
 }
 
 // remove takes the entry out of its round.
-func (w *wheel) remove(e *entry) {
+func (w *wheel[T]) remove(e *entry[T]) {
 	w.active--
 	if e.place == inFar {
 		w.far.remove(int(e.pos))
@@ -109,7 +109,7 @@ func (w *wheel) remove(e *entry) {
 	e.place = inactive
 }
 
-func (n *near) append(e *entry) {
+func (n *near[T]) append(e *entry[T]) {
 	i := n.place(e.round)
 	l := &n.lists[i]
 	e.prev, e.next = l.tail, nil
@@ -123,7 +123,7 @@ func (n *near) append(e *entry) {
 	l.tail = e
 }
 
-func (n *near) remove(e *entry) {
+func (n *near[T]) remove(e *entry[T]) {
 	i := n.place(e.round)
 	l := &n.lists[i]
 	if e.prev != nil {
@@ -149,7 +149,7 @@ func (n *near) remove(e *entry) {
 // waiting, it jumps there. If e is alone, it advances only by the cost charged in the meantime, so
 // that e keeps its debt to a rival that returns a moment later. That debt is capped at LoneDebtMax
 // charges, or it could accumulate and stall e for seconds when a rival arrives.
-func (w *wheel) advanceRound(e *entry) {
+func (w *wheel[T]) advanceRound(e *entry[T]) {
 	if w.active > 1 {
 		w.now = e.round
 	} else {
@@ -160,19 +160,19 @@ func (w *wheel) advanceRound(e *entry) {
 }
 
 // alone reports whether no flow other than e's is active.
-func (w *wheel) alone(e *entry) bool {
+func (w *wheel[T]) alone(e *entry[T]) bool {
 	return w.active == 0 || w.active == 1 && e.place != inactive
 }
 
 // chargeAlone counts a charge made while no other flow was waiting.
-func (w *wheel) chargeAlone(cost, quantum int64) {
+func (w *wheel[T]) chargeAlone(cost, quantum int64) {
 	c := arith.Add(w.part, cost)
 	w.due = arith.Add(w.due, c/quantum)
 	w.part = c % quantum
 }
 
 // addIdle advances an empty wheel by one round per quantum of idle time.
-func (w *wheel) addIdle(time, quantum int64) {
+func (w *wheel[T]) addIdle(time, quantum int64) {
 	if w.active > 0 || time <= 0 {
 		return
 	}

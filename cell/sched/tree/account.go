@@ -8,7 +8,7 @@ import (
 )
 
 // LaneAccount returns the lane's account in a form that can be persisted.
-func (t *Tree) LaneAccount(l *Lane) cell.LaneAccount {
+func (t *Tree[T]) LaneAccount(l *Lane[T]) cell.LaneAccount {
 	var a cell.LaneAccount
 	a.Rounds, a.Deficit = t.debt(l)
 	a.Ahead = time.Duration(t.ahead(l))
@@ -17,7 +17,7 @@ func (t *Tree) LaneAccount(l *Lane) cell.LaneAccount {
 
 // RestoreLane restores a lane's account. It does not change the lane's turn in offer sets where it
 // is already waiting.
-func (t *Tree) RestoreLane(l *Lane, a cell.LaneAccount) {
+func (t *Tree[T]) RestoreLane(l *Lane[T], a cell.LaneAccount) {
 	t.inherit(l, a.Rounds, a.Deficit)
 	x := l.extra
 	if x == nil || x.rate == 0 {
@@ -39,7 +39,7 @@ func (t *Tree) RestoreLane(l *Lane, a cell.LaneAccount) {
 }
 
 // TenantAccount returns the state of the tenant's limit and credit.
-func (t *Tree) TenantAccount(n *Tenant) cell.TenantAccount {
+func (t *Tree[T]) TenantAccount(n *Tenant[T]) cell.TenantAccount {
 	m := n.meter
 	if m == nil {
 		return cell.TenantAccount{}
@@ -56,7 +56,7 @@ func instantOf(t tag) cell.Instant { return cell.Instant(max(0, t.due())) }
 
 // RestoreTenant restores a tenant's account. It does nothing if the tenant has neither a limit nor
 // credit, so set the policy first.
-func (t *Tree) RestoreTenant(n *Tenant, a cell.TenantAccount) {
+func (t *Tree[T]) RestoreTenant(n *Tenant[T], a cell.TenantAccount) {
 	m := n.meter
 	if m == nil {
 		return
@@ -77,7 +77,7 @@ func tagOf(i cell.Instant) tag {
 }
 
 // OrganizationAccount returns an organization's account, or false if it is unknown.
-func (t *Tree) OrganizationAccount(id cell.OrganizationID) (cell.OrganizationAccount, bool) {
+func (t *Tree[T]) OrganizationAccount(id cell.OrganizationID) (cell.OrganizationAccount, bool) {
 	o := t.organizations[id]
 	if o == nil {
 		return cell.OrganizationAccount{}, false
@@ -93,7 +93,7 @@ func (t *Tree) OrganizationAccount(id cell.OrganizationID) (cell.OrganizationAcc
 }
 
 // RestoreOrganization restores an organization's account, or returns false if it is unknown.
-func (t *Tree) RestoreOrganization(id cell.OrganizationID, a cell.OrganizationAccount) bool {
+func (t *Tree[T]) RestoreOrganization(id cell.OrganizationID, a cell.OrganizationAccount) bool {
 	o := t.organizations[id]
 	if o == nil {
 		return false
@@ -111,7 +111,7 @@ func (t *Tree) RestoreOrganization(id cell.OrganizationID, a cell.OrganizationAc
 // debt returns how many rounds the node is behind in the set where it was last charged, and its
 // deficit in that round. It returns 0 if the node is at most one round behind. For inherited debt
 // it uses the set that has repaid the most.
-func (t *Tree) debt(l *Lane) (rounds, deficit int64) {
+func (t *Tree[T]) debt(l *Lane[T]) (rounds, deficit int64) {
 	if l.extra != nil && l.extra.inherited != nil {
 		rounds, deficit = leftOf(l.extra.inherited, t.ring(l), l.flow)
 	} else if l.flow != nil {

@@ -9,8 +9,8 @@ import (
 
 // Activate marks the lane as having a runnable job for the set. It does nothing if the lane is
 // already active there. It panics if the set is not open, which is a bug in the caller.
-func (t *Tree) Activate(l *Lane, set drr.SetID) {
-	if !t.open.Has(set) {
+func (t *Tree[T]) Activate(l *Lane[T], set drr.SetID) {
+	if !t.isOpen(set) {
 		panic(fmt.Sprintf("tree: activate %s/%s in set %d, which is not open", l.tenant.id, l.Class(), set))
 	}
 	if l.Active(set) {
@@ -33,7 +33,7 @@ func (t *Tree) Activate(l *Lane, set drr.SetID) {
 
 // Deactivate marks the lane as having no runnable job for the set. The rest of its turn is lost,
 // but its debt stays. It does nothing if the lane is not active there.
-func (t *Tree) Deactivate(l *Lane, set drr.SetID) {
+func (t *Tree[T]) Deactivate(l *Lane[T], set drr.SetID) {
 	if !l.Active(set) {
 		return
 	}
@@ -49,7 +49,7 @@ func (t *Tree) Deactivate(l *Lane, set drr.SetID) {
 
 // Hold blocks a tenant in both classes and all sets, because one of its caps is reached. Holds are
 // counted.
-func (t *Tree) Hold(n *Tenant) {
+func (t *Tree[T]) Hold(n *Tenant[T]) {
 	was := n.blocked()
 	n.held++
 	t.updateBlocked(n, was)
@@ -59,7 +59,7 @@ func (t *Tree) Hold(n *Tenant) {
 }
 
 // Release undoes one Hold. It panics if there is none, which is a bug in the caller.
-func (t *Tree) Release(n *Tenant) {
+func (t *Tree[T]) Release(n *Tenant[T]) {
 	if n.held == 0 {
 		panic(fmt.Sprintf("tree: release %s, which is not held", n.id))
 	}
@@ -71,10 +71,10 @@ func (t *Tree) Release(n *Tenant) {
 	}
 }
 
-func (n *Tenant) blocked() bool { return n.held > 0 || n.limited }
+func (n *Tenant[T]) blocked() bool { return n.held > 0 || n.limited }
 
 // updateBlocked makes the tenant's active lanes join or leave if its blocked state has changed.
-func (t *Tree) updateBlocked(n *Tenant, was bool) {
+func (t *Tree[T]) updateBlocked(n *Tenant[T], was bool) {
 	is := n.blocked()
 	if was == is {
 		return
@@ -92,7 +92,7 @@ func (t *Tree) updateBlocked(n *Tenant, was bool) {
 }
 
 // join adds an unblocked lane to the set's rotation and heaps.
-func (t *Tree) join(l *Lane, set drr.SetID) {
+func (t *Tree[T]) join(l *Lane[T], set drr.SetID) {
 	r, f := t.flowOf(l, set)
 	r.Activate(f, set)
 	t.joinReserved(l, set)
@@ -125,12 +125,18 @@ func (t *Tree) join(l *Lane, set drr.SetID) {
 }
 
 // leave undoes join.
-func (t *Tree) leave(l *Lane, set drr.SetID) {
+func (t *Tree[T]) leave(l *Lane[T], set drr.SetID) {
 	t.ring(l).Deactivate(l.flow, set)
 	o, b := &t.classes[l.class].offers[set], l.branch()
-	if e := l.entryIn(set); e != nil {
-		t.touched += t.reservedHeap(l, set).remove(&e.reserved)
-		t.touched += t.creditHeap(l, set).remove(&e.credit)
+	reserved, credit := &o.reserved, &o.credit
+	if b != nil {
+		g := b.inSet(set)
+		reserved, credit = &g.reserved, &g.credit
+	}
+	if l.extra != nil {
+		if e := l.extra.entries.get(set); e != nil {
+			t.touched += reserved.remove(&e.reserved) + credit.remove(&e.credit)
+		}
 	}
 	if b == nil {
 		o.waiting--
@@ -155,7 +161,7 @@ func (t *Tree) leave(l *Lane, set drr.SetID) {
 
 // joinRoot adds an organization to the set's root rotation and heaps. The organization must have a
 // waiting lane and be within its limit.
-func (t *Tree) joinRoot(b *branch, set drr.SetID) {
+func (t *Tree[T]) joinRoot(b *branch[T], set drr.SetID) {
 	r, f := t.flowOf(&b.node, set)
 	r.Activate(f, set)
 	s := &t.classes[b.node.class]
@@ -168,7 +174,7 @@ func (t *Tree) joinRoot(b *branch, set drr.SetID) {
 }
 
 // leaveRoot undoes joinRoot.
-func (t *Tree) leaveRoot(b *branch, set drr.SetID) {
+func (t *Tree[T]) leaveRoot(b *branch[T], set drr.SetID) {
 	t.ring(&b.node).Deactivate(b.node.flow, set)
 	b.node.sets.Remove(set)
 	if e := b.extra.entries.get(set); e != nil {

@@ -16,10 +16,10 @@ import (
 // forest builds a tree of depth 3 with n backlogged tenants, ten per organization. Half have a
 // reservation, a quarter a limit, and an eighth credit. They are shuffled and run, so that the
 // tree's order is unrelated to the memory layout.
-func forest(tb testing.TB, n int) (*tree.Tree, *dispatcher) {
+func forest(tb testing.TB, n int) (*tree.Tree[int], *dispatcher) {
 	tb.Helper()
 	tr := treeWithTenants(tb, n)
-	lanes := make([]*tree.Lane, n)
+	lanes := make([]*tree.Lane[int], n)
 	for i := range lanes {
 		lanes[i] = tr.Tenant(tenantID(i)).Lane(cell.ClassBatch)
 	}
@@ -37,12 +37,12 @@ func forest(tb testing.TB, n int) (*tree.Tree, *dispatcher) {
 
 func tenantID(i int) cell.TenantID { return cell.TenantID(fmt.Sprintf("tenant-%07d", i)) }
 
-func treeWithTenants(tb testing.TB, n int) *tree.Tree {
+func treeWithTenants(tb testing.TB, n int) *tree.Tree[int] {
 	tb.Helper()
 	cfg := tree.DefaultConfig()
 	cfg.LanesMax = 4 << 20
 	cfg.OrganizationsMax = max(1, n)
-	tr, err := tree.New(cfg)
+	tr, err := tree.New[int](cfg)
 	if err != nil {
 		tb.Fatal(err)
 	}
@@ -77,7 +77,7 @@ func treeWithTenants(tb testing.TB, n int) *tree.Tree {
 		if i%8 == 2 {
 			p.Credit = tenancy.Credit{Max: 1e9, Refill: 100, Extra: 1_000}
 		}
-		if _, err := tr.SetTenant(p); err != nil {
+		if _, err := tr.SetTenant(p, func(cell.Class) int { return i }); err != nil {
 			tb.Fatal(err)
 		}
 	}
@@ -94,7 +94,7 @@ type dispatcher struct {
 }
 
 // dispatch grants one job; when the lane's last it is, it gets the next at once.
-func (c *dispatcher) dispatch(tb testing.TB, tr *tree.Tree, last bool) {
+func (c *dispatcher) dispatch(tb testing.TB, tr *tree.Tree[int], last bool) {
 	c.now += cell.Instant(c.step)
 	p, ok := tr.Next(c.now, cell.ClassBatch, 0)
 	if !ok {
@@ -138,7 +138,7 @@ func BenchmarkIdle(b *testing.B) {
 	const n = 100_000
 	for b.Loop() {
 		cfg := tree.DefaultConfig()
-		tr, err := tree.New(cfg)
+		tr, err := tree.New[*int](cfg)
 		if err != nil {
 			b.Fatal(err)
 		}
@@ -151,7 +151,8 @@ func BenchmarkIdle(b *testing.B) {
 		}
 		withIDs := testenv.LiveHeap()
 		for _, id := range ids {
-			_, err := tr.SetTenant(tenancy.TenantPolicy{Tenant: id, Weight: 1000, Epoch: 1})
+			_, err := tr.SetTenant(tenancy.TenantPolicy{Tenant: id, Weight: 1000, Epoch: 1},
+				func(cell.Class) *int { return nil })
 			if err != nil {
 				b.Fatal(err)
 			}

@@ -52,7 +52,7 @@ func TestExtremesAreDefined(t *testing.T) {
 			drr.QuantumMin, drr.DefaultQuantum, drr.QuantumMax,
 		}).Draw(t, "quantum")
 		cfg.Burst = [2]time.Duration{tree.BurstMin, tree.BurstMax}
-		tr, err := tree.New(cfg)
+		tr, err := tree.New[string](cfg)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -69,7 +69,7 @@ func TestExtremesAreDefined(t *testing.T) {
 
 // stress runs commands with extreme values.
 type stress struct {
-	t    *tree.Tree
+	t    *tree.Tree[string]
 	cfg  tree.Config
 	now  cell.Instant
 	ids  []cell.TenantID
@@ -111,7 +111,7 @@ func (s *stress) tenant(t *rapid.T) {
 			Extra: r("extra"),
 		}
 	}
-	n, err := s.t.SetTenant(p)
+	n, err := s.t.SetTenant(p, func(c cell.Class) string { return string(p.Tenant) + c.String() })
 	if err == nil {
 		for _, id := range s.ids {
 			if id == n.ID() {
@@ -122,7 +122,7 @@ func (s *stress) tenant(t *rapid.T) {
 	}
 }
 
-func (s *stress) lane(t *rapid.T) *tree.Lane {
+func (s *stress) lane(t *rapid.T) *tree.Lane[string] {
 	if len(s.ids) == 0 {
 		t.Skip("nobody")
 	}

@@ -1,8 +1,6 @@
 package tree
 
 import (
-	"slices"
-
 	"github.com/fairlead/fairlead/cell/sched/drr"
 )
 
@@ -40,7 +38,10 @@ func (m *bySet[E]) open(set drr.SetID) (e *E, made bool) {
 		return &m.one, true
 	}
 	e = new(E)
-	m.more = slices.Insert(m.more, m.index(set), e)
+	i := m.index(set)
+	m.more = append(m.more, nil)
+	copy(m.more[i+1:], m.more[i:])
+	m.more[i] = e
 	m.sets.Add(set)
 	return e, true
 }

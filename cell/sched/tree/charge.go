@@ -8,24 +8,24 @@ import (
 
 // Charge subtracts the cost of a dispatch that Next picked from the accounts of its tier and from
 // the limits. A cost below 1 counts as 1, so that no lane is served indefinitely for free.
-func (t *Tree) Charge(p Pick, set drr.SetID, cost cell.Cost) {
+func (t *Tree[T]) Charge(p Pick[T], set drr.SetID, cost cell.Cost) {
 	t.ChargeTurn(p, set, cost, cost)
 }
 
 // ChargeTurn is Charge for a cell whose turns are counted in another unit than its reservations,
 // credits and limits.
-func (t *Tree) ChargeTurn(p Pick, set drr.SetID, cost, turn cell.Cost) {
+func (t *Tree[T]) ChargeTurn(p Pick[T], set drr.SetID, cost, turn cell.Cost) {
 	t.account(p.Lane, set, p.Tier, int64(max(cost, 1)), int64(max(turn, 1)), true)
 }
 
 // Settle corrects what was charged for a dispatch, on the same accounts: a positive delta is
 // charged on top, a negative one given back.
-func (t *Tree) Settle(l *Lane, set drr.SetID, tier Tier, delta cell.Cost) {
+func (t *Tree[T]) Settle(l *Lane[T], set drr.SetID, tier Tier, delta cell.Cost) {
 	t.SettleTurn(l, set, tier, delta, delta)
 }
 
 // SettleTurn is Settle for a charge of ChargeTurn.
-func (t *Tree) SettleTurn(l *Lane, set drr.SetID, tier Tier, delta, turn cell.Cost) {
+func (t *Tree[T]) SettleTurn(l *Lane[T], set drr.SetID, tier Tier, delta, turn cell.Cost) {
 	if delta != 0 || turn != 0 {
 		t.account(l, set, tier, int64(delta), int64(turn), false)
 	}
@@ -33,7 +33,7 @@ func (t *Tree) SettleTurn(l *Lane, set drr.SetID, tier Tier, delta, turn cell.Co
 
 // account charges the tier's accounts, and always the limits. Borrowed work does not spend a
 // reservation, and reserved work does not spend a turn.
-func (t *Tree) account(l *Lane, set drr.SetID, tier Tier, cost, turn int64, granted bool) {
+func (t *Tree[T]) account(l *Lane[T], set drr.SetID, tier Tier, cost, turn int64, granted bool) {
 	n, b := l.tenant, l.branch()
 	now, burst := int64(t.now), t.classes[l.class].burst
 	switch tier {
@@ -76,4 +76,4 @@ func (t *Tree) account(l *Lane, set drr.SetID, tier Tier, cost, turn int64, gran
 }
 
 // Charged returns the lane's total charges in all tiers, minus refunds.
-func (t *Tree) Charged(l *Lane) cell.Cost { return cell.Cost(l.charged) }
+func (t *Tree[T]) Charged(l *Lane[T]) cell.Cost { return cell.Cost(l.charged) }

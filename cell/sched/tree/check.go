@@ -15,8 +15,8 @@ import (
 // Check walks everything and returns an error for the first invariant that does not hold, or nil.
 // Its time grows with the number of tenants: it is for tests, simulations and the periodic
 // self-check of a running cell.
-func (t *Tree) Check() error {
-	c := checker{tree: t, sums: map[*organization][2]cell.Rate{}}
+func (t *Tree[T]) Check() error {
+	c := checker[T]{tree: t, sums: map[*organization[T]][2]cell.Rate{}}
 	for _, id := range slices.Sorted(maps.Keys(t.tenants)) {
 		if err := c.tenant(t.tenants[id]); err != nil {
 			return fmt.Errorf("tree: tenant %s: %w", id, err)
@@ -42,16 +42,16 @@ func (t *Tree) Check() error {
 }
 
 // checker holds the counts that Check accumulates.
-type checker struct {
-	tree                          *Tree
+type checker[T any] struct {
+	tree                          *Tree[T]
 	active, waiting               [2][drr.MaxSets]int
 	reserved, orgReserved, credit [2][drr.MaxSets]int // expected heap sizes
 	timers                        int
 	// The sum of its tenants' reservations
-	sums map[*organization][2]cell.Rate
+	sums map[*organization[T]][2]cell.Rate
 }
 
-func (c *checker) tenant(n *Tenant) error {
+func (c *checker[T]) tenant(n *Tenant[T]) error {
 	t := c.tree
 	if o := n.organization; o != nil {
 		sum := c.sums[o]
@@ -86,14 +86,14 @@ func (c *checker) tenant(n *Tenant) error {
 	return nil
 }
 
-func (t *Tree) checkTimer(s *heapEntry, at int64) error {
+func (t *Tree[T]) checkTimer(s *heapEntry[T], at int64) error {
 	if set := at != math.MaxInt64; s.inHeap() != set || set && (s.key != at || at <= int64(t.now)) {
 		return fmt.Errorf("at %d a timer is set %t for %d, want %d", t.now, s.inHeap(), s.key, at)
 	}
 	return nil
 }
 
-func (c *checker) lane(l *Lane) error {
+func (c *checker[T]) lane(l *Lane[T]) error {
 	t, joined, b := c.tree, c.tree.joined(l), l.branch()
 	for set := range drr.SetID(drr.MaxSets) {
 		in := joined.Has(set)
@@ -110,7 +110,10 @@ func (c *checker) lane(l *Lane) error {
 		if in && free {
 			c.waiting[l.class][set]++
 		}
-		e := l.entryIn(set)
+		var e *entry[T]
+		if l.extra != nil {
+			e = l.extra.entries.get(set)
+		}
 		reserved := in && l.extra != nil && l.extra.rate > 0
 		credit := in && l.tenant.meter != nil && l.tenant.meter.hasCredit
 		if has := e != nil && e.reserved.inHeap(); has != reserved {
@@ -130,7 +133,7 @@ func (c *checker) lane(l *Lane) error {
 	return nil
 }
 
-func (c *checker) organization(o *organization) error {
+func (c *checker[T]) organization(o *organization[T]) error {
 	if err := o.policy.CheckReserved(o.reserved); err != nil {
 		return err
 	}
@@ -169,7 +172,7 @@ func (c *checker) organization(o *organization) error {
 	return nil
 }
 
-func (c *checker) branchSet(b *branch, set drr.SetID) error {
+func (c *checker[T]) branchSet(b *branch[T], set drr.SetID) error {
 	g, i := b.inSet(set), b.node.class
 	waiting := 0
 	if b.ring != nil {
@@ -189,8 +192,8 @@ func (c *checker) branchSet(b *branch, set drr.SetID) error {
 		return err
 	}
 	for _, s := range []struct {
-		entry  *heapEntry
-		inside *heap
+		entry  *heapEntry[T]
+		inside *heap[T]
 		floor  int64
 		count  *int
 	}{
@@ -219,7 +222,7 @@ func (c *checker) branchSet(b *branch, set drr.SetID) error {
 	return nil
 }
 
-func (c *checker) class(i int) error {
+func (c *checker[T]) class(i int) error {
 	s := &c.tree.classes[i]
 	if err := s.root.Check(); err != nil {
 		return err
@@ -231,7 +234,7 @@ func (c *checker) class(i int) error {
 				set, c.active[i][set], c.waiting[i][set], o.active, o.waiting)
 		}
 		for _, h := range []struct {
-			heap *heap
+			heap *heap[T]
 			want int
 		}{
 			{&o.reserved, c.reserved[i][set]}, {&o.orgReserved, c.orgReserved[i][set]}, {&o.credit, c.credit[i][set]},
@@ -243,7 +246,7 @@ func (c *checker) class(i int) error {
 				return fmt.Errorf("set %d: %w", set, err)
 			}
 		}
-		for _, h := range []*heap{&o.reserved, &o.orgReserved} {
+		for _, h := range []*heap[T]{&o.reserved, &o.orgReserved} {
 			if least := h.least(); least != nil && o.v > arith.Add(least.key, 2*s.burst) {
 				return fmt.Errorf("set %d: virtual time %d is more than two bursts after %d", set, o.v, least.key)
 			}
@@ -253,7 +256,7 @@ func (c *checker) class(i int) error {
 }
 
 // check verifies the heap order and each entry's stored position.
-func (h *heap) check() error {
+func (h *heap[T]) check() error {
 	for i, it := range h.items {
 		if it.entry.pos != int32(i)+1 || it.key != it.entry.key {
 			return fmt.Errorf("seat %d: keyed %d for %d, at %d", i, it.key, it.entry.key, it.entry.pos)

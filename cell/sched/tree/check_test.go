@@ -13,77 +13,77 @@ import (
 // TestCheckDetectsBrokenInvariants breaks one thing at a time in a tree of everything.
 func TestCheckDetectsBrokenInvariants(t *testing.T) {
 	cases := map[string]struct {
-		breaks func(t *Tree)
+		breaks func(t *Tree[int])
 		says   string
 	}{
-		"nothing": {func(*Tree) {}, ""},
-		"a lane that left the rotation": {func(t *Tree) {
+		"nothing": {func(*Tree[int]) {}, ""},
+		"a lane that left the rotation": {func(t *Tree[int]) {
 			l := t.tenants["a"].Lane(cell.ClassBatch)
 			t.ring(l).Deactivate(l.flow, 0)
 		}, "in the rotation"},
-		"a lane that left by its reservation only": {func(t *Tree) {
+		"a lane that left by its reservation only": {func(t *Tree[int]) {
 			l := t.tenants["a"].Lane(cell.ClassBatch)
 			t.reservedHeap(l, 0).remove(&l.extra.entries.get(0).reserved)
 		}, "waits by its reservation"},
 		"a lane that waits by credit that it lacks": {
-			func(t *Tree) { t.tenants["b"].meter.hasCredit = false }, "has credit false",
+			func(t *Tree[int]) { t.tenants["b"].meter.hasCredit = false }, "has credit false",
 		},
 		"a limit released too late": {
-			func(t *Tree) { t.tenants["b"].meter.limit = tag{at: int64(t.now) + 5} },
+			func(t *Tree[int]) { t.tenants["b"].meter.limit = tag{at: int64(t.now) + 5} },
 			"limited false",
 		},
 		"a tenant limited by nothing": {
-			func(t *Tree) { t.tenants["a"].limited = true }, "limited without a limit",
+			func(t *Tree[int]) { t.tenants["a"].limited = true }, "limited without a limit",
 		},
 		"a timer without an owner": {
-			func(t *Tree) { t.setTimer(&t.tenants["b"].meter.timer, 1<<62) }, "timer is set",
+			func(t *Tree[int]) { t.setTimer(&t.tenants["b"].meter.timer, 1<<62) }, "timer is set",
 		},
 		"a missing timer": {
-			func(t *Tree) {
-				t.timers.put(&heapEntry{lane: t.tenants["a"].Lane(cell.ClassBatch), key: 1})
+			func(t *Tree[int]) {
+				t.timers.put(&heapEntry[int]{lane: t.tenants["a"].Lane(cell.ClassBatch), key: 1})
 			},
 			"timers set",
 		},
-		"an organization that left the rotation": {func(t *Tree) {
+		"an organization that left the rotation": {func(t *Tree[int]) {
 			n := &t.organizations["m"].branches[1].node
 			t.ring(n).Deactivate(n.flow, 0)
 		}, "organization m: batch in set 0: in the rotation"},
-		"an organization missing from its heap": {func(t *Tree) {
+		"an organization missing from its heap": {func(t *Tree[int]) {
 			g := t.organizations["m"].branches[1].inSet(0)
 			t.classes[1].offers[0].reserved.remove(&g.leastReserved)
 		}, "represented false"},
 		"an organization with the wrong tag": {
-			func(t *Tree) { t.organizations["m"].branches[1].inSet(0).leastReserved.key++ },
+			func(t *Tree[int]) { t.organizations["m"].branches[1].inSet(0).leastReserved.key++ },
 			"represented by",
 		},
-		"an organization's own reservation": {func(t *Tree) {
+		"an organization's own reservation": {func(t *Tree[int]) {
 			t.classes[1].offers[0].orgReserved.remove(&t.organizations["m"].branches[1].extra.entries.get(0).reserved)
 		}, "organization m: batch in set 0: waits by its reservation"},
 		"an organization's limit": {
-			func(t *Tree) { t.organizations["m"].limited = true }, "waits true",
+			func(t *Tree[int]) { t.organizations["m"].limited = true }, "waits true",
 		},
 		"a sum of reservations": {
-			func(t *Tree) { t.organizations["m"].reserved[1]-- }, "reserve",
+			func(t *Tree[int]) { t.organizations["m"].reserved[1]-- }, "reserve",
 		},
 		"a wrong sum of reservations": {
-			func(t *Tree) { t.organizations["m"].policy.Reservation[1] = 1 }, "below",
+			func(t *Tree[int]) { t.organizations["m"].policy.Reservation[1] = 1 }, "below",
 		},
 		"a count of an organization's": {
-			func(t *Tree) { t.organizations["m"].runnable++ }, "may run",
+			func(t *Tree[int]) { t.organizations["m"].runnable++ }, "may run",
 		},
 		"a count inside an organization": {
-			func(t *Tree) { t.organizations["m"].branches[1].inSet(0).runnable++ }, "counted",
+			func(t *Tree[int]) { t.organizations["m"].branches[1].inSet(0).runnable++ }, "counted",
 		},
 		"a count of those that wait": {
-			func(t *Tree) { t.classes[1].offers[0].waiting-- }, "wait, counted",
+			func(t *Tree[int]) { t.classes[1].offers[0].waiting-- }, "wait, counted",
 		},
 		"virtual time that runs away": {
-			func(t *Tree) { t.classes[1].offers[0].v += 1e15 }, "more than two bursts",
+			func(t *Tree[int]) { t.classes[1].offers[0].v += 1e15 }, "more than two bursts",
 		},
 		"a heap out of order": {
-			func(t *Tree) { t.classes[1].offers[0].reserved.items[0].key = 1 << 60 }, "keyed",
+			func(t *Tree[int]) { t.classes[1].offers[0].reserved.items[0].key = 1 << 60 }, "keyed",
 		},
-		"a closed set": {func(t *Tree) { t.open = drr.Sets{} }, "closed"},
+		"a closed set": {func(t *Tree[int]) { t.open = drr.Sets{} }, "closed"},
 	}
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {
@@ -99,9 +99,9 @@ func TestCheckDetectsBrokenInvariants(t *testing.T) {
 }
 
 // everything is a tree with a tenant for each tier and account, all of them waiting.
-func everything(tb testing.TB) *Tree {
+func everything(tb testing.TB) *Tree[int] {
 	tb.Helper()
-	tr, err := New(DefaultConfig())
+	tr, err := New[int](DefaultConfig())
 	if err != nil {
 		tb.Fatal(err)
 	}
@@ -123,7 +123,7 @@ func everything(tb testing.TB) *Tree {
 		},
 		{Tenant: "c", Weight: 0, Reservation: [2]cell.Rate{0, 1e6}},
 	} {
-		n, err := tr.SetTenant(p)
+		n, err := tr.SetTenant(p, func(cell.Class) int { return 0 })
 		if err != nil {
 			tb.Fatal(err)
 		}

@@ -43,9 +43,9 @@ func TestBucketLastsExactly(t *testing.T) {
 			spent := 0.0
 			for w.now < start.Add(c.want) {
 				p, _ := w.tree.Next(w.now, testClass, 0)
-				w.tree.Charge(p, 0, cell.Cost(units(lineOf(p).cost)))
+				w.tree.Charge(p, 0, cell.Cost(units(p.Lane.Value.cost)))
 				if p.Tier == tree.TierCredit {
-					spent += lineOf(p).cost
+					spent += p.Lane.Value.cost
 					continue // probe for a second grant at the same instant
 				}
 				w.now += 1e6

@@ -3,29 +3,29 @@ package tree
 import "strings"
 
 // heapEntry is an intrusive heap element, embedded in its owner. The zero value is in no heap.
-type heapEntry struct {
-	lane *Lane  // the owner, or the lane that represents it
-	id   string // breaks the frequent ties; cached here to save four memory reads
+type heapEntry[T any] struct {
+	lane *Lane[T] // the owner, or the lane that represents it
+	id   string   // breaks the frequent ties; cached here to save four memory reads
 	key  int64
 	pos  int32 // index in the heap + 1, 0 when it is in none
 }
 
-func (s *heapEntry) inHeap() bool { return s.pos > 0 }
+func (s *heapEntry[T]) inHeap() bool { return s.pos > 0 }
 
 // heap orders entries by key and then by ID. It is 4-ary with inline keys, so each level of a
 // descent reads 64 adjacent bytes. Its methods return how many entries they moved.
-type heap struct {
-	items []item
+type heap[T any] struct {
+	items []item[T]
 }
 
-type item struct {
+type item[T any] struct {
 	key   int64
-	entry *heapEntry
+	entry *heapEntry[T]
 }
 
 const heapFan = 4
 
-func (a item) before(b item) bool {
+func (a item[T]) before(b item[T]) bool {
 	if a.key != b.key {
 		return a.key < b.key
 	}
@@ -36,7 +36,7 @@ func (a item) before(b item) bool {
 }
 
 // least returns the first entry, or nil.
-func (h *heap) least() *heapEntry {
+func (h *heap[T]) least() *heapEntry[T] {
 	if len(h.items) == 0 {
 		return nil
 	}
@@ -44,8 +44,8 @@ func (h *heap) least() *heapEntry {
 }
 
 // put inserts the entry, or repositions it by its current key and lane.
-func (h *heap) put(s *heapEntry) int {
-	it := item{key: s.key, entry: s}
+func (h *heap[T]) put(s *heapEntry[T]) int {
+	it := item[T]{key: s.key, entry: s}
 	if s.pos == 0 {
 		h.items = append(h.items, it)
 		return h.up(len(h.items)-1, it)
@@ -58,13 +58,13 @@ func (h *heap) put(s *heapEntry) int {
 }
 
 // remove deletes the entry, if it is in the heap.
-func (h *heap) remove(s *heapEntry) int {
+func (h *heap[T]) remove(s *heapEntry[T]) int {
 	if s.pos == 0 {
 		return 0
 	}
 	i, last := int(s.pos)-1, len(h.items)-1
 	moved := h.items[last]
-	h.items[last] = item{}
+	h.items[last] = item[T]{}
 	h.items = h.items[:last]
 	s.pos = 0
 	if i == last {
@@ -76,7 +76,7 @@ func (h *heap) remove(s *heapEntry) int {
 	return 1 + h.down(i, moved)
 }
 
-func (h *heap) up(i int, it item) int {
+func (h *heap[T]) up(i int, it item[T]) int {
 	moves := 1
 	for ; i > 0; moves++ {
 		parent := (i - 1) / heapFan
@@ -90,7 +90,7 @@ func (h *heap) up(i int, it item) int {
 	return moves
 }
 
-func (h *heap) down(i int, it item) int {
+func (h *heap[T]) down(i int, it item[T]) int {
 	moves := 1
 	for ; ; moves++ {
 		child := i*heapFan + 1
@@ -113,7 +113,7 @@ func (h *heap) down(i int, it item) int {
 	return moves
 }
 
-func (h *heap) set(i int, it item) {
+func (h *heap[T]) set(i int, it item[T]) {
 	h.items[i] = it
 	it.entry.pos = int32(i) + 1
 }

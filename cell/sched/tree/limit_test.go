@@ -143,7 +143,7 @@ func TestEveryTierIsLimited(t *testing.T) {
 				credit(1000, 0, 100)(p)
 			})
 		w.tree.Activate(w.lane(a), 0)
-		w.tree.Charge(tree.Pick{Lane: w.lane(a), Tier: tier}, 0, cell.Cost(units(800)))
+		w.tree.Charge(tree.Pick[*line]{Lane: w.lane(a), Tier: tier}, 0, cell.Cost(units(800)))
 		s := w.tree.Standing(w.lane(a))
 		if s.LimitedUntil != w.now.Add(3*time.Second) ||
 			s.OrganizationLimitedUntil != w.now.Add(time.Second) {
@@ -152,7 +152,7 @@ func TestEveryTierIsLimited(t *testing.T) {
 	}
 	w := newSimulation(t, 1000)
 	a := w.tenant(claim{id: "a", weight: 1}, limit(200))
-	w.tree.Charge(tree.Pick{Lane: w.lane(a), Tier: tree.TierNone}, 0, cell.Cost(units(800)))
+	w.tree.Charge(tree.Pick[*line]{Lane: w.lane(a), Tier: tree.TierNone}, 0, cell.Cost(units(800)))
 	if s := w.tree.Standing(w.lane(a)); s.LimitedUntil != 0 || w.tree.Charged(w.lane(a)) != 0 {
 		t.Errorf("work on the tenant's own worker was charged: %+v", s)
 	}

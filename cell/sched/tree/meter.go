@@ -13,8 +13,8 @@ const never = int64(math.MinInt64)
 
 // meter holds the accounts of a tenant's limit and credit, or of an organization's limit. Both
 // classes charge them.
-type meter struct {
-	timer heapEntry // when the limit unblocks or credit returns; set only while needed
+type meter[T any] struct {
+	timer heapEntry[T] // when the limit unblocks or credit returns; set only while needed
 
 	rate  int64 // of the limit, micro-units of cost per second; 0: none
 	limit tag   // L
@@ -26,16 +26,15 @@ type meter struct {
 	hasCredit bool  // the balance was positive at the last update
 }
 
-func newMeter(l *Lane) *meter {
-	return &meter{
-		timer: heapEntry{lane: l, id: l.id()},
-		limit: tag{at: never}, spent: tag{at: never}, filled: never,
+func newMeter[T any](l *Lane[T]) *meter[T] {
+	return &meter[T]{
+		timer: heapEntry[T]{lane: l, id: l.id()}, limit: tag{at: never}, spent: tag{at: never}, filled: never,
 	}
 }
 
 // setLimit changes the limit's rate and rescales the outstanding debt. Removing the limit clears
 // the debt.
-func (m *meter) setLimit(rate, now int64) {
+func (m *meter[T]) setLimit(rate, now int64) {
 	switch {
 	case m.rate == rate:
 	case m.rate == 0 || rate == 0:
@@ -47,7 +46,7 @@ func (m *meter) setLimit(rate, now int64) {
 }
 
 // setCredit changes the bucket. Enlarging it adds the difference to the balance immediately.
-func (m *meter) setCredit(c tenancy.Credit, now int64) {
+func (m *meter[T]) setCredit(c tenancy.Credit, now int64) {
 	if m.credit == c {
 		return
 	}
@@ -66,7 +65,7 @@ func (m *meter) setCredit(c tenancy.Credit, now int64) {
 }
 
 // charge applies a cost to the limit. A negative cost is a refund.
-func (m *meter) charge(cost, now, burst int64) {
+func (m *meter[T]) charge(cost, now, burst int64) {
 	if m.rate == 0 {
 		return
 	}
@@ -77,7 +76,7 @@ func (m *meter) charge(cost, now, burst int64) {
 }
 
 // limited reports whether the limit blocks. A saturated tag blocks forever.
-func (m *meter) limited(now int64) bool {
+func (m *meter[T]) limited(now int64) bool {
 	at := m.limit.due()
 	return m.rate > 0 && (at > now || at == math.MaxInt64)
 }
@@ -85,7 +84,7 @@ func (m *meter) limited(now int64) bool {
 // spend applies a cost or a refund to the credit. After a pause of more than a burst, the tag
 // restarts from now, so that a bucket always lasts its balance divided by the extra rate. After
 // shorter gaps, the tenant may catch up.
-func (m *meter) spend(cost, now, burst int64) {
+func (m *meter[T]) spend(cost, now, burst int64) {
 	if m.credit.Extra == 0 {
 		return
 	}
@@ -105,7 +104,7 @@ func (m *meter) spend(cost, now, burst int64) {
 }
 
 // balanceAt returns the bucket's balance.
-func (m *meter) balanceAt(now int64) int64 {
+func (m *meter[T]) balanceAt(now int64) int64 {
 	if m.filled == never {
 		return int64(m.credit.Max)
 	}
@@ -117,7 +116,7 @@ func (m *meter) balanceAt(now int64) int64 {
 }
 
 // refillTime returns when an empty bucket has a positive balance again, or MaxInt64 for never.
-func (m *meter) refillTime() int64 {
+func (m *meter[T]) refillTime() int64 {
 	if m.credit.Refill == 0 {
 		return math.MaxInt64
 	}
@@ -130,7 +129,7 @@ func (m *meter) refillTime() int64 {
 
 // updateTenant brings all state that depends on the tenant's limit and credit up to date: whether
 // it is blocked, its entries in the credit heaps, and its timer.
-func (t *Tree) updateTenant(n *Tenant) {
+func (t *Tree[T]) updateTenant(n *Tenant[T]) {
 	m := n.meter
 	if m == nil {
 		return
@@ -156,16 +155,21 @@ func (t *Tree) updateTenant(n *Tenant) {
 }
 
 // updateCreditEntry adds a runnable lane to the credit heap by its tag K, or removes it.
-func (t *Tree) updateCreditEntry(l *Lane, set drr.SetID) {
-	h, b, m := t.creditHeap(l, set), l.branch(), l.tenant.meter
+func (t *Tree[T]) updateCreditEntry(l *Lane[T], set drr.SetID) {
+	h, b, m := &t.classes[l.class].offers[set].credit, l.branch(), l.tenant.meter
+	if b != nil {
+		h = &b.inSet(set).credit
+	}
 	if m.hasCredit {
 		e := t.enter(l, set)
 		if key := m.spent.due(); !e.credit.inHeap() || e.credit.key != key {
 			e.credit.key = key
 			t.touched += h.put(&e.credit)
 		}
-	} else if e := l.entryIn(set); e != nil {
-		t.touched += h.remove(&e.credit)
+	} else if l.extra != nil {
+		if e := l.extra.entries.get(set); e != nil {
+			t.touched += h.remove(&e.credit)
+		}
 	}
 	if b != nil {
 		t.refresh(b, set)
@@ -173,10 +177,10 @@ func (t *Tree) updateCreditEntry(l *Lane, set drr.SetID) {
 }
 
 // arm sets the tenant's timer.
-func (t *Tree) arm(n *Tenant) { t.setTimer(&n.meter.timer, n.nextChange()) }
+func (t *Tree[T]) arm(n *Tenant[T]) { t.setTimer(&n.meter.timer, n.nextChange()) }
 
 // nextChange returns when the tenant's limit unblocks or its credit returns, or MaxInt64 for never.
-func (n *Tenant) nextChange() int64 {
+func (n *Tenant[T]) nextChange() int64 {
 	m := n.meter
 	switch {
 	case n.idle():
@@ -192,7 +196,7 @@ func (n *Tenant) nextChange() int64 {
 
 // updateOrganization brings an organization's limit up to date. It takes one step per offer set
 // with waiting lanes, regardless of their number.
-func (t *Tree) updateOrganization(o *organization) {
+func (t *Tree[T]) updateOrganization(o *organization[T]) {
 	m := o.meter
 	if m == nil {
 		return
@@ -214,7 +218,7 @@ func (t *Tree) updateOrganization(o *organization) {
 
 // nextChange returns when the organization's limit unblocks its waiting lanes, or MaxInt64 for
 // never.
-func (o *organization) nextChange() int64 {
+func (o *organization[T]) nextChange() int64 {
 	if o.limited && o.runnable > 0 {
 		return o.meter.limit.due()
 	}
@@ -222,7 +226,7 @@ func (o *organization) nextChange() int64 {
 }
 
 // updateBranch makes an organization join or leave after its limit has started or stopped blocking.
-func (t *Tree) updateBranch(b *branch, set drr.SetID) {
+func (t *Tree[T]) updateBranch(b *branch[T], set drr.SetID) {
 	g, o := b.inSet(set), &t.classes[b.node.class].offers[set]
 	switch {
 	case g.runnable == 0:
@@ -236,7 +240,7 @@ func (t *Tree) updateBranch(b *branch, set drr.SetID) {
 }
 
 // setTimer sets a timer. MaxInt64 cancels it.
-func (t *Tree) setTimer(s *heapEntry, at int64) {
+func (t *Tree[T]) setTimer(s *heapEntry[T], at int64) {
 	if at == math.MaxInt64 {
 		t.timers.remove(s)
 		return
@@ -248,7 +252,7 @@ func (t *Tree) setTimer(s *heapEntry, at int64) {
 }
 
 // fire runs all timers that are due.
-func (t *Tree) fire() {
+func (t *Tree[T]) fire() {
 	for {
 		s := t.timers.least()
 		if s == nil || s.key > int64(t.now) {

@@ -42,7 +42,7 @@ func TestTreeEqualsNaive(t *testing.T) {
 
 // pair is a tree and its model, with the same tenants.
 type pair struct {
-	tree    *tree.Tree
+	tree    *tree.Tree[*leaf]
 	model   *naive
 	now     cell.Instant
 	granted []grant
@@ -50,7 +50,7 @@ type pair struct {
 
 // grant is a charge that may be settled.
 type grant struct {
-	pick tree.Pick
+	pick tree.Pick[*leaf]
 	set  drr.SetID
 	cost cell.Cost
 }
@@ -60,7 +60,7 @@ func newPair(t *rapid.T) *pair {
 	cfg.Quantum = 1000
 	burst := rapid.SampledFrom([]time.Duration{50 * time.Millisecond, time.Second}).Draw(t, "burst")
 	cfg.Burst = [2]time.Duration{burst, burst}
-	tr, err := tree.New(cfg)
+	tr, err := tree.New[*leaf](cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -136,7 +136,9 @@ func (w *pair) tenant(t *rapid.T) {
 		p.Organization = rapid.SampledFrom([]cell.OrganizationID{"", "m", "n"}).Draw(t, "of")
 	}
 	fault := w.model.setTenant(p, w.now)
-	n, err := w.tree.SetTenant(p)
+	n, err := w.tree.SetTenant(p, func(class cell.Class) *leaf {
+		return w.model.naiveTenant(p.Tenant).lanes[class.Index()]
+	})
 	if (err != nil) != fault {
 		t.Fatalf("%+v: refused with %v, want refused: %t", p, err, fault)
 	}
@@ -154,18 +156,13 @@ func (w *pair) refused(t *rapid.T, err error) {
 }
 
 // lane draws a lane and an open set.
-func (w *pair) lane(t *rapid.T) (*leaf, *tree.Lane, drr.SetID) {
+func (w *pair) lane(t *rapid.T) (*leaf, *tree.Lane[*leaf], drr.SetID) {
 	if len(w.model.people) == 0 {
 		t.Skip("nobody is there")
 	}
 	p := rapid.SampledFrom(w.model.people).Draw(t, "of")
 	class := classes.Draw(t, "class")
 	return p.lanes[class.Index()], w.tree.Tenant(p.policy.Tenant).Lane(class), w.anySet(t)
-}
-
-// leafOf returns the model's counterpart of a picked lane.
-func (w *pair) leafOf(p tree.Pick) *leaf {
-	return w.model.naiveTenant(p.Lane.Tenant().ID()).lanes[p.Lane.Class().Index()]
 }
 
 var classes = rapid.SampledFrom([]cell.Class{cell.ClassInteractive, cell.ClassBatch})
@@ -214,7 +211,7 @@ func (w *pair) next(t *rapid.T) {
 	class, set := classes.Draw(t, "class"), w.anySet(t)
 	want, ok := w.model.next(class.Index(), set)
 	pick, got := w.tree.Next(w.now, class, set)
-	if got != ok || ok && (w.leafOf(pick) != want.lane || pick.Tier != want.tier) {
+	if got != ok || ok && (pick.Lane.Value != want.lane || pick.Tier != want.tier) {
 		t.Fatalf("%v in set %d: %s, want %s%s",
 			class, set, shown(pick, got), want.shown(ok), w.describe(class, set))
 	}
@@ -252,7 +249,7 @@ func (w *pair) describe(class cell.Class, set drr.SetID) string {
 	return out
 }
 
-func shown(p tree.Pick, ok bool) string {
+func shown(p tree.Pick[*leaf], ok bool) string {
 	if !ok {
 		return "nobody"
 	}
@@ -277,7 +274,7 @@ func (w *pair) settle(t *rapid.T) {
 		g.cost, 3 * g.cost, -g.cost / 2000 * 1000, -g.cost,
 	}).Draw(t, "delta")
 	w.tree.Settle(g.pick.Lane, g.set, g.pick.Tier, delta)
-	w.model.settle(choice{w.leafOf(g.pick), g.pick.Tier}, g.set, delta)
+	w.model.settle(choice{g.pick.Lane.Value, g.pick.Tier}, g.set, delta)
 	g.cost += delta
 	if g.cost == 0 {
 		w.granted = slices.Delete(w.granted, i, i+1)

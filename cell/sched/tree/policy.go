@@ -12,13 +12,13 @@ import (
 // immediately. It returns one or more *cell.FieldError if the policy is invalid or does not cover
 // its tenants' reservations. It returns a *cell.LimitError if Config.OrganizationsMax would be
 // exceeded. An error changes nothing.
-func (t *Tree) SetOrganization(p tenancy.OrganizationPolicy) error {
+func (t *Tree[T]) SetOrganization(p tenancy.OrganizationPolicy) error {
 	o := t.organizations[p.Organization]
 	if err := t.checkOrganization(p, o); err != nil {
 		return err
 	}
 	if o == nil {
-		o = &organization{}
+		o = &organization[T]{}
 		for i := range o.branches {
 			b := &o.branches[i]
 			b.organization, b.node.class, b.node.extra, b.extra.branch = o, uint8(i), &b.extra, b
@@ -28,14 +28,14 @@ func (t *Tree) SetOrganization(p tenancy.OrganizationPolicy) error {
 	o.policy = p
 	limit, reservation := p.Enforced()
 	for i := range o.branches {
-		t.reweigh(&o.branches[i].node)
+		must(t.reweigh(&o.branches[i].node))
 		t.setReservation(&o.branches[i].node, int64(reservation[i]))
 	}
 	t.setOrganizationLimit(o, int64(limit))
 	return nil
 }
 
-func (t *Tree) setOrganizationLimit(o *organization, limit int64) {
+func (t *Tree[T]) setOrganizationLimit(o *organization[T], limit int64) {
 	if o.meter == nil {
 		if limit == 0 {
 			return
@@ -49,7 +49,7 @@ func (t *Tree) setOrganizationLimit(o *organization, limit int64) {
 	t.updateOrganization(o)
 }
 
-func (t *Tree) checkOrganization(p tenancy.OrganizationPolicy, o *organization) error {
+func (t *Tree[T]) checkOrganization(p tenancy.OrganizationPolicy, o *organization[T]) error {
 	if err := p.Check(); err != nil {
 		return err
 	}
@@ -70,13 +70,14 @@ func (t *Tree) checkOrganization(p tenancy.OrganizationPolicy, o *organization) 
 	return nil
 }
 
-// SetTenant adds a tenant or changes its policy. Changes apply to active lanes immediately,
-// including a move to another organization, which carries over the lanes' debt.
+// SetTenant adds a tenant or changes its policy. For a new tenant, value supplies each lane's
+// Value. Changes apply to active lanes immediately, including a move to another organization, which
+// carries over the lanes' debt.
 //
 // It returns one or more *cell.FieldError if the policy is invalid, or its organization is unknown
 // or cannot cover its reservations. It returns a *cell.LimitError if Config.LanesMax would be
 // exceeded. An error changes nothing.
-func (t *Tree) SetTenant(p tenancy.TenantPolicy) (*Tenant, error) {
+func (t *Tree[T]) SetTenant(p tenancy.TenantPolicy, value func(cell.Class) T) (*Tenant[T], error) {
 	n := t.tenants[p.Tenant]
 	if err := t.checkTenant(p, n); err != nil {
 		return nil, err
@@ -85,7 +86,7 @@ func (t *Tree) SetTenant(p tenancy.TenantPolicy) (*Tenant, error) {
 		n = t.newTenant(p.Tenant)
 		for i := range n.lanes {
 			l := &n.lanes[i]
-			l.tenant, l.class = n, uint8(i)
+			l.tenant, l.class, l.Value = n, uint8(i), value(cell.Classes()[i])
 		}
 		t.tenants[p.Tenant] = n
 	}
@@ -103,7 +104,7 @@ func (t *Tree) SetTenant(p tenancy.TenantPolicy) (*Tenant, error) {
 	}
 	n.set(p)
 	for i := range n.lanes {
-		t.reweigh(&n.lanes[i])
+		must(t.reweigh(&n.lanes[i]))
 		t.setReservation(&n.lanes[i], int64(p.Reservation[i]))
 	}
 	t.setMeter(n, p)
@@ -112,10 +113,10 @@ func (t *Tree) SetTenant(p tenancy.TenantPolicy) (*Tenant, error) {
 
 // newTenant allocates tenants in batches. They are never freed, so individual allocations would
 // fragment the heap.
-func (t *Tree) newTenant(id cell.TenantID) *Tenant {
+func (t *Tree[T]) newTenant(id cell.TenantID) *Tenant[T] {
 	const atOnceMax = 256
 	if len(t.spare) == 0 {
-		t.spare = slices.Grow([]Tenant(nil), min(1+len(t.tenants)/8, atOnceMax))
+		t.spare = slices.Grow([]Tenant[T](nil), min(1+len(t.tenants)/8, atOnceMax))
 		t.spare = t.spare[:cap(t.spare)] // use the capacity that the allocator rounded up to
 	}
 	n := &t.spare[0]
@@ -125,7 +126,7 @@ func (t *Tree) newTenant(id cell.TenantID) *Tenant {
 
 // move gives the tenant a new parent. Its lanes keep their debt, and its reservations move to the
 // new parent's sum.
-func (t *Tree) move(n *Tenant, to *organization) {
+func (t *Tree[T]) move(n *Tenant[T], to *organization[T]) {
 	var debts [2]inherited
 	for i := range n.lanes {
 		l := &n.lanes[i]
@@ -166,7 +167,7 @@ func (t *Tree) move(n *Tenant, to *organization) {
 
 // carryDebt copies the lanes' debt to the offer sets in which they are not waiting, so that a new
 // shuffle shard does not erase it.
-func (t *Tree) carryDebt(n *Tenant) {
+func (t *Tree[T]) carryDebt(n *Tenant[T]) {
 	for i := range n.lanes {
 		l := &n.lanes[i]
 		if rounds, deficit := t.debt(l); rounds > 0 {
@@ -176,7 +177,7 @@ func (t *Tree) carryDebt(n *Tenant) {
 }
 
 // setMeter changes the tenant's limit and credit.
-func (t *Tree) setMeter(n *Tenant, p tenancy.TenantPolicy) {
+func (t *Tree[T]) setMeter(n *Tenant[T], p tenancy.TenantPolicy) {
 	if n.meter == nil {
 		if p.Limit == 0 && p.Credit == (tenancy.Credit{}) {
 			return
@@ -188,7 +189,7 @@ func (t *Tree) setMeter(n *Tenant, p tenancy.TenantPolicy) {
 	t.updateTenant(n)
 }
 
-func (t *Tree) checkTenant(p tenancy.TenantPolicy, n *Tenant) error {
+func (t *Tree[T]) checkTenant(p tenancy.TenantPolicy, n *Tenant[T]) error {
 	values := p
 	values.Tenant, values.Organization, values.Epoch = "", "", 0
 	if values != t.valid {
@@ -227,7 +228,7 @@ func (t *Tree) checkTenant(p tenancy.TenantPolicy, n *Tenant) error {
 }
 
 // set stores the policy in as little memory as possible.
-func (n *Tenant) set(p tenancy.TenantPolicy) {
+func (n *Tenant[T]) set(p tenancy.TenantPolicy) {
 	n.weight, n.epoch, n.policy = p.Weight, p.Epoch, nil
 	if p != (tenancy.TenantPolicy{
 		Tenant: p.Tenant, Organization: p.Organization, Weight: p.Weight, Epoch: p.Epoch,
@@ -237,8 +238,9 @@ func (n *Tenant) set(p tenancy.TenantPolicy) {
 	}
 }
 
-func (t *Tree) reweigh(l *Lane) {
-	if l.flow != nil {
-		must(t.ring(l).SetWeight(l.flow, l.weight()))
+func (t *Tree[T]) reweigh(l *Lane[T]) error {
+	if l.flow == nil {
+		return nil
 	}
+	return t.ring(l).SetWeight(l.flow, l.weight())
 }

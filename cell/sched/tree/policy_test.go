@@ -145,19 +145,21 @@ func TestInfeasiblePoliciesAreRejected(t *testing.T) {
 }
 
 func (w *simulation) set(p tenancy.TenantPolicy) error {
-	return w.setLine(p, &line{})
+	_, err := w.tree.SetTenant(p, func(cell.Class) *line { return &line{} })
+	return err
 }
 
 // The limits on the number of tenants and organizations apply only to new ones.
 func TestFullTreeRejects(t *testing.T) {
 	cfg := tree.DefaultConfig()
 	cfg.LanesMax, cfg.OrganizationsMax = 5, 1
-	tr, err := tree.New(cfg)
+	tr, err := tree.New[int](cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
 	set := func(id cell.TenantID) error {
-		_, err := tr.SetTenant(tenancy.TenantPolicy{Tenant: id, Weight: 1, Epoch: 1})
+		_, err := tr.SetTenant(tenancy.TenantPolicy{Tenant: id, Weight: 1, Epoch: 1},
+			func(cell.Class) int { return 0 })
 		return err
 	}
 	err = errors.Join(set("a"), set("b"), set("a"), tr.SetOrganization(organization("m", 1, 0, 0)),
@@ -175,7 +177,7 @@ func TestFullTreeRejects(t *testing.T) {
 
 // TestAllConfigErrorsAreReported in one error.
 func TestAllConfigErrorsAreReported(t *testing.T) {
-	_, err := tree.New(tree.Config{
+	_, err := tree.New[int](tree.Config{
 		Quantum: 1001, LanesMax: 1, Burst: [2]time.Duration{0, 2 * time.Hour},
 	})
 	if err == nil {
@@ -200,7 +202,7 @@ func TestPolicyChangesReachActiveTenants(t *testing.T) {
 	edit := func(id string, change func(*tenancy.TenantPolicy)) {
 		p := w.tree.Tenant(cell.TenantID(id)).Policy()
 		change(&p)
-		if _, err := w.tree.SetTenant(p); err != nil {
+		if _, err := w.tree.SetTenant(p, nil); err != nil {
 			t.Fatal(err)
 		}
 		if w.tree.Tenant(cell.TenantID(id)).Policy() != p {

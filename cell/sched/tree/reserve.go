@@ -9,15 +9,15 @@ import (
 // entry holds a node's heap entries in one offer set. R is in the set's own virtual time, because
 // each set falls behind according to its own shortage of servers. Every charge advances R in all
 // sets.
-type entry struct {
-	reserved heapEntry // by R, in the tenants' heap or the organizations' heap
-	credit   heapEntry // by K
+type entry[T any] struct {
+	reserved heapEntry[T] // by R, in the tenants' heap or the organizations' heap
+	credit   heapEntry[T] // by K
 }
 
 // extra holds the state that few nodes have: inherited debt, a reservation or credit. An
 // organization's node always has one.
-type extra struct {
-	branch    *branch // the branch of an organization's node; nil for a tenant's lane
+type extra[T any] struct {
+	branch    *branch[T] // the branch of an organization's node; nil for a tenant's lane
 	inherited *inherited
 
 	rate int64     // r, micro-units of cost per second; 0: no reservation
@@ -25,20 +25,12 @@ type extra struct {
 	from drr.SetID // the set in which the reservation was last charged
 	home int64     // R in that set, while the node has no entry there
 
-	entries bySet[entry]
-}
-
-// entryIn returns the node's entry in a set, or nil.
-func (l *Lane) entryIn(set drr.SetID) *entry {
-	if l.extra == nil {
-		return nil
-	}
-	return l.extra.entries.get(set)
+	entries bySet[entry[T]]
 }
 
 // enter returns the node's entry in a set. A new entry's R is as far ahead of the set's virtual
 // time as it is in other sets.
-func (t *Tree) enter(l *Lane, set drr.SetID) *entry {
+func (t *Tree[T]) enter(l *Lane[T], set drr.SetID) *entry[T] {
 	x := l.more()
 	if e := x.entries.get(set); e != nil {
 		return e
@@ -55,7 +47,7 @@ func (t *Tree) enter(l *Lane, set drr.SetID) *entry {
 // bursts after the smallest waiting tag. Under scarcity it therefore runs slower and all
 // reservations shrink in proportion; lost time is not made up. In an empty or closed set it runs
 // like real time.
-func (o *offer) virtual(now cell.Instant, burst int64) int64 {
+func (o *offer[T]) virtual(now cell.Instant, burst int64) int64 {
 	v := arith.Add(o.v, int64(now.Sub(o.polled)))
 	if r := o.reserved.least(); r != nil {
 		v = min(v, arith.Add(r.key, 2*burst))
@@ -67,13 +59,13 @@ func (o *offer) virtual(now cell.Instant, burst int64) int64 {
 }
 
 // advance updates the set's virtual time.
-func (o *offer) advance(now cell.Instant, burst int64) {
+func (o *offer[T]) advance(now cell.Instant, burst int64) {
 	o.v, o.polled = o.virtual(now, burst), now
 }
 
 // joinReserved adds a node with a reservation to its heap. At most one burst of unused reservation
 // carries over.
-func (t *Tree) joinReserved(l *Lane, set drr.SetID) {
+func (t *Tree[T]) joinReserved(l *Lane[T], set drr.SetID) {
 	if l.extra == nil || l.extra.rate == 0 {
 		return
 	}
@@ -86,7 +78,7 @@ func (t *Tree) joinReserved(l *Lane, set drr.SetID) {
 }
 
 // reservedHeap returns the heap in which the node waits by R.
-func (t *Tree) reservedHeap(l *Lane, set drr.SetID) *heap {
+func (t *Tree[T]) reservedHeap(l *Lane[T], set drr.SetID) *heap[T] {
 	if l.tenant == nil {
 		return &t.classes[l.class].offers[set].orgReserved
 	}
@@ -96,16 +88,8 @@ func (t *Tree) reservedHeap(l *Lane, set drr.SetID) *heap {
 	return &t.classes[l.class].offers[set].reserved
 }
 
-// creditHeap returns the heap in which a tenant's lane waits by K.
-func (t *Tree) creditHeap(l *Lane, set drr.SetID) *heap {
-	if b := l.branch(); b != nil {
-		return &b.inSet(set).credit
-	}
-	return &t.classes[l.class].offers[set].credit
-}
-
 // reserve applies a cost or a refund to the node's reservation.
-func (t *Tree) reserve(l *Lane, set drr.SetID, cost int64) {
+func (t *Tree[T]) reserve(l *Lane[T], set drr.SetID, cost int64) {
 	x := l.extra
 	if x == nil || x.rate == 0 {
 		return
@@ -123,7 +107,7 @@ func (t *Tree) reserve(l *Lane, set drr.SetID, cost int64) {
 }
 
 // moveReserved moves R in one set.
-func (t *Tree) moveReserved(l *Lane, set drr.SetID, by int64) {
+func (t *Tree[T]) moveReserved(l *Lane[T], set drr.SetID, by int64) {
 	s := &t.classes[l.class]
 	o := &s.offers[set]
 	e := l.extra.entries.get(set)
@@ -149,7 +133,7 @@ func (t *Tree) moveReserved(l *Lane, set drr.SetID, by int64) {
 }
 
 // refresh sets the organization's root entries for R and K to the smallest ones among its lanes.
-func (t *Tree) refresh(b *branch, set drr.SetID) {
+func (t *Tree[T]) refresh(b *branch[T], set drr.SetID) {
 	o, g := &t.classes[b.node.class].offers[set], b.inSet(set)
 	waits := b.node.sets.Has(set)
 	t.represent(&o.reserved, &g.leastReserved, g.reserved.least(), waits, g.floor)
@@ -158,7 +142,7 @@ func (t *Tree) refresh(b *branch, set drr.SetID) {
 
 // represent makes an organization's entry s mirror its first lane's entry, with the key raised to
 // floor.
-func (t *Tree) represent(h *heap, s, inside *heapEntry, waits bool, floor int64) {
+func (t *Tree[T]) represent(h *heap[T], s, inside *heapEntry[T], waits bool, floor int64) {
 	if inside == nil || !waits {
 		t.touched += h.remove(s)
 		return
@@ -172,7 +156,7 @@ func (t *Tree) represent(h *heap, s, inside *heapEntry, waits bool, floor int64)
 
 // ahead returns how far R is ahead of virtual time in the set where it was last charged. A node
 // that is not waiting is at most one burst behind.
-func (t *Tree) ahead(l *Lane) int64 {
+func (t *Tree[T]) ahead(l *Lane[T]) int64 {
 	x := l.extra
 	if x == nil || x.rate == 0 {
 		return 0
@@ -193,7 +177,7 @@ func (t *Tree) ahead(l *Lane) int64 {
 
 // setReservation changes a node's rate. A new reservation counts from now. An existing one keeps
 // its excess charges and its accumulated wait.
-func (t *Tree) setReservation(l *Lane, rate int64) {
+func (t *Tree[T]) setReservation(l *Lane[T], rate int64) {
 	if l.extra == nil && rate == 0 || l.extra != nil && l.extra.rate == rate {
 		return
 	}
@@ -203,7 +187,7 @@ func (t *Tree) setReservation(l *Lane, rate int64) {
 	x.part = 0
 	o := &s.offers[x.from]
 	if old == 0 {
-		if !t.open.Has(x.from) {
+		if !t.isOpen(x.from) {
 			for set := range t.open.All() {
 				x.from = set
 				o = &s.offers[x.from]
@@ -240,7 +224,7 @@ func (t *Tree) setReservation(l *Lane, rate int64) {
 }
 
 // joined returns the sets in which the node is in its parent's rotation.
-func (t *Tree) joined(l *Lane) drr.Sets {
+func (t *Tree[T]) joined(l *Lane[T]) drr.Sets {
 	if l.tenant != nil && l.tenant.blocked() {
 		return drr.Sets{}
 	}

@@ -90,7 +90,7 @@ func TestSetThatFellBehindStillReserves(t *testing.T) {
 		w.tree.Activate(w.lane(x), 1)
 		for range 250 {
 			p, ok := w.tree.Next(w.now, testClass, 1)
-			if !ok || lineOf(p) != x {
+			if !ok || p.Lane.Value != x {
 				t.Fatal("x is alone in its set")
 			}
 			w.tree.Charge(p, 1, cell.Cost(units(1)))
@@ -121,7 +121,7 @@ func TestOfferSetsDoNotMultiplyAReservation(t *testing.T) {
 			t.Fatal("both wait")
 		}
 		w.tree.Charge(p, set(i%2), cell.Cost(units(1)))
-		lineOf(p).served++
+		p.Lane.Value.served++
 	}
 	if got := float64(a.served) / 20; got < 398 || got > 402 {
 		t.Errorf("a gets %.1f a second in two sets, want 400", got)
@@ -183,7 +183,7 @@ func TestOverrunOfReservationIsPaidByIt(t *testing.T) {
 	used := map[*line]float64{}
 	for end := w.now + 20e9; w.now < end; {
 		p, _ := w.tree.Next(w.now, testClass, 0)
-		l := lineOf(p)
+		l := p.Lane.Value
 		w.tree.Charge(p, 0, cell.Cost(units(1)))
 		cost := 1.0
 		if l == a {

@@ -9,13 +9,13 @@ import (
 const branchRounds = 64
 
 // ring returns the rotation that contains the node.
-func (t *Tree) ring(l *Lane) *drr.Ring {
+func (t *Tree[T]) ring(l *Lane[T]) *drr.Ring[*Lane[T]] {
 	b := l.branch()
 	if b == nil {
 		return t.classes[l.class].root
 	}
 	if b.ring == nil {
-		r, err := drr.New(drr.Config{
+		r, err := drr.New[*Lane[T]](drr.Config{
 			Quantum: t.cfg.Quantum, FlowsMax: t.cfg.LanesMax, Rounds: branchRounds, Idle: t.classes[l.class].idle,
 		})
 		must(err)
@@ -25,7 +25,7 @@ func (t *Tree) ring(l *Lane) *drr.Ring {
 }
 
 // flowOf returns the node's rotation and flow, ready for use in an open set.
-func (t *Tree) flowOf(l *Lane, set drr.SetID) (*drr.Ring, *drr.Flow) {
+func (t *Tree[T]) flowOf(l *Lane[T], set drr.SetID) (*drr.Ring[*Lane[T]], *drr.Flow[*Lane[T]]) {
 	r := t.ring(l)
 	if !r.Open(set) {
 		must(r.OpenSet(set))
@@ -42,8 +42,8 @@ func (t *Tree) flowOf(l *Lane, set drr.SetID) (*drr.Ring, *drr.Flow) {
 }
 
 // chargeRing charges the node's flow, or settles an earlier charge.
-func (t *Tree) chargeRing(l *Lane, set drr.SetID, cost int64, granted bool) {
-	if !t.open.Has(set) {
+func (t *Tree[T]) chargeRing(l *Lane[T], set drr.SetID, cost int64, granted bool) {
+	if !t.isOpen(set) {
 		return
 	}
 	r, f := t.flowOf(l, set)
@@ -69,7 +69,7 @@ type inherited struct {
 
 // inherit gives the node debt from elsewhere. It applies immediately in the open sets where the
 // node is not waiting yet, and later in new sets.
-func (t *Tree) inherit(l *Lane, rounds, deficit int64) {
+func (t *Tree[T]) inherit(l *Lane[T], rounds, deficit int64) {
 	if rounds <= 0 {
 		if l.extra != nil {
 			l.extra.inherited = nil
@@ -92,7 +92,7 @@ func (t *Tree) inherit(l *Lane, rounds, deficit int64) {
 
 // apply gives the flow its inherited debt in a set where it does not have it yet. A set's rounds
 // start at 0, so the rounds that have passed count as repaid.
-func apply(h *inherited, r *drr.Ring, f *drr.Flow, set drr.SetID) {
+func apply[T any](h *inherited, r *drr.Ring[*Lane[T]], f *drr.Flow[*Lane[T]], set drr.SetID) {
 	if h.applied.Has(set) {
 		return
 	}
@@ -104,7 +104,7 @@ func apply(h *inherited, r *drr.Ring, f *drr.Flow, set drr.SetID) {
 }
 
 // leftOf returns the remaining inherited debt, taken from the set with the least.
-func leftOf(h *inherited, r *drr.Ring, f *drr.Flow) (rounds, deficit int64) {
+func leftOf[T any](h *inherited, r *drr.Ring[*Lane[T]], f *drr.Flow[*Lane[T]]) (rounds, deficit int64) {
 	rounds, deficit = h.rounds, h.deficit
 	if f == nil {
 		return rounds, deficit

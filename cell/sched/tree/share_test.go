@@ -42,7 +42,7 @@ func TestSharesAreInCostAtEachLevel(t *testing.T) {
 	}
 	for range 20_000 {
 		p, _ := w.tree.Next(w.now, testClass, 0)
-		l := lineOf(p)
+		l := p.Lane.Value
 		w.tree.Charge(p, 0, cell.Cost(units(l.cost)))
 		l.served += units(l.cost)
 		sa, sb, sc := float64(a.served)/1e6, float64(b.served)/1e6, float64(c.served)/1e6
@@ -78,7 +78,7 @@ func TestOfferSetsDoNotMultiplyAShare(t *testing.T) {
 					t.Fatal("a waits everywhere")
 				}
 				w.tree.Charge(p, s, cell.Cost(units(1)))
-				lineOf(p).served++
+				p.Lane.Value.served++
 			}
 			if a.served != 15_000 && (a.served < 14_950 || a.served > 15_050) {
 				t.Errorf("a is served %d times, b %d", a.served, b.served)
@@ -131,7 +131,7 @@ func TestSettlementHitsTheSameAccounts(t *testing.T) {
 					})
 				w.tree.Activate(w.lane(w.tenant(claim{id: "b", weight: 1}, nil)), 0)
 				w.tree.Activate(w.lane(a), 0)
-				w.tree.Charge(tree.Pick{Lane: w.lane(a), Tier: tier}, 0,
+				w.tree.Charge(tree.Pick[*line]{Lane: w.lane(a), Tier: tier}, 0,
 					cell.Cost(units(costs[0])))
 				for _, c := range costs[1:] {
 					w.tree.Settle(w.lane(a), 0, tier, cell.Cost(units(c)))
@@ -172,7 +172,7 @@ func TestUnderestimatesGainNothing(t *testing.T) {
 			p, _ := w.tree.Next(w.now, testClass, 0)
 			w.tree.Charge(p, 0, cell.Cost(units(1)))
 			cost := 1.
-			if lineOf(p) == a {
+			if p.Lane.Value == a {
 				cost = 3
 				used += cost
 				if settled {

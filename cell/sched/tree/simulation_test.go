@@ -37,7 +37,7 @@ type line struct {
 // capacity.
 type simulation struct {
 	tb       testing.TB
-	tree     *tree.Tree
+	tree     *tree.Tree[*line]
 	now      cell.Instant
 	capacity int64 // micro-units per second
 	lines    []*line
@@ -60,7 +60,7 @@ func newWorldAt(tb testing.TB, capacity float64, now cell.Instant) *simulation {
 	tb.Helper()
 	cfg := tree.DefaultConfig()
 	cfg.Quantum = 1_000_000
-	t, err := tree.New(cfg)
+	t, err := tree.New[*line](cfg)
 	if err != nil {
 		tb.Fatal(err)
 	}
@@ -86,29 +86,15 @@ func (w *simulation) tenant(c claim, change func(*tenancy.TenantPolicy)) *line {
 	if change != nil {
 		change(&p)
 	}
-	if err := w.setLine(p, l); err != nil {
+	if _, err := w.tree.SetTenant(p, func(cell.Class) *line { return l }); err != nil {
 		w.tb.Fatal(err)
 	}
 	w.lines = append(w.lines, l)
 	return l
 }
 
-func (w *simulation) lane(l *line) *tree.Lane {
+func (w *simulation) lane(l *line) *tree.Lane[*line] {
 	return w.tree.Tenant(cell.TenantID(l.id)).Lane(testClass)
-}
-
-// setLine sets a tenant's policy. If the tenant is new, l becomes its line.
-func (w *simulation) setLine(p tenancy.TenantPolicy, l *line) error {
-	n, err := w.tree.SetTenant(p)
-	if err == nil && n.Value == nil {
-		n.Value = l
-	}
-	return err
-}
-
-func lineOf(p tree.Pick) *line {
-	l, _ := p.Lane.Tenant().Value.(*line)
-	return l
 }
 
 // run serves for a time.
@@ -139,7 +125,7 @@ func (w *simulation) run(d time.Duration) {
 			w.now += 100e3
 			continue
 		}
-		l := lineOf(pick)
+		l := pick.Lane.Value
 		cost := units(l.cost)
 		w.tree.Charge(pick, 0, cell.Cost(cost))
 		l.served += cost
@@ -207,7 +193,7 @@ func (w *simulation) take(cost float64) (string, tree.Tier) {
 		return "nobody", 0
 	}
 	w.tree.Charge(p, 0, cell.Cost(units(cost)))
-	return lineOf(p).id, p.Tier
+	return p.Lane.Value.id, p.Tier
 }
 
 // advance advances the clock without polling.
@@ -234,7 +220,7 @@ func (w *simulation) move(id, to string) {
 	w.tb.Helper()
 	p := w.tree.Tenant(cell.TenantID(id)).Policy()
 	p.Organization = cell.OrganizationID(to)
-	if _, err := w.tree.SetTenant(p); err != nil {
+	if _, err := w.tree.SetTenant(p, nil); err != nil {
 		w.tb.Fatal(err)
 	}
 }

@@ -38,7 +38,7 @@ type Shares struct {
 }
 
 // Standing returns the lane's current state in the offer set where it was last charged.
-func (t *Tree) Standing(l *Lane) Standing {
+func (t *Tree[T]) Standing(l *Lane[T]) Standing {
 	n, now := l.tenant, int64(t.now)
 	s := Standing{Held: n.held > 0, Own: t.shares(l)}
 	if m := n.meter; m != nil {
@@ -59,7 +59,7 @@ func (t *Tree) Standing(l *Lane) Standing {
 
 // LimitedUntil returns when neither the tenant's nor the organization's limit blocks the lane, or 0
 // if that is so now.
-func (t *Tree) LimitedUntil(l *Lane) (until cell.Instant) {
+func (t *Tree[T]) LimitedUntil(l *Lane[T]) (until cell.Instant) {
 	if m := l.tenant.meter; m != nil {
 		until = m.until(int64(t.now))
 	}
@@ -70,14 +70,14 @@ func (t *Tree) LimitedUntil(l *Lane) (until cell.Instant) {
 }
 
 // until returns when the limit unblocks, or 0 if it does not block.
-func (m *meter) until(now int64) cell.Instant {
+func (m *meter[T]) until(now int64) cell.Instant {
 	if !m.limited(now) {
 		return 0
 	}
 	return cell.Instant(m.limit.due())
 }
 
-func (t *Tree) shares(l *Lane) Shares {
+func (t *Tree[T]) shares(l *Lane[T]) Shares {
 	s := Shares{Weight: cell.Weight(l.weight()), Ahead: time.Duration(t.ahead(l))}
 	if l.extra != nil {
 		s.Reservation = cell.Rate(l.extra.rate)

@@ -9,14 +9,14 @@ import (
 )
 
 // Tree holds a cell's tenants, organizations and their accounts. See the package documentation.
-type Tree struct {
+type Tree[T any] struct {
 	cfg           Config
 	now           cell.Instant
-	classes       [2]classState // by cell.Class.Index
-	tenants       map[cell.TenantID]*Tenant
-	spare         []Tenant // see newTenant
-	organizations map[cell.OrganizationID]*organization
-	timers        heap
+	classes       [2]classState[T] // by cell.Class.Index
+	tenants       map[cell.TenantID]*Tenant[T]
+	spare         []Tenant[T] // see newTenant
+	organizations map[cell.OrganizationID]*organization[T]
+	timers        heap[T]
 	open          drr.Sets
 	started       bool // Advance has been called
 	touched       int
@@ -25,44 +25,44 @@ type Tree struct {
 	valid tenancy.TenantPolicy
 
 	// See WatchLimits.
-	tenantLimited       func(*Tenant)
+	tenantLimited       func(*Tenant[T])
 	organizationLimited func(cell.OrganizationID)
 }
 
 // classState is one class's half of the tree.
-type classState struct {
-	root   *drr.Ring      // the rotation of the cell's direct children
-	idle   *drr.IdleClock // idle time, shared by all rotations of the class
-	burst  int64          // nanoseconds
-	offers [drr.MaxSets]offer
+type classState[T any] struct {
+	root   *drr.Ring[*Lane[T]] // the rotation of the cell's direct children
+	idle   *drr.IdleClock      // idle time, shared by all rotations of the class
+	burst  int64               // nanoseconds
+	offers [drr.MaxSets]offer[T]
 }
 
 // offer is an offer set in a class.
-type offer struct {
+type offer[T any] struct {
 	v      int64        // V, nanoseconds
 	polled cell.Instant // when v was last updated
 
-	reserved    heap // the cell's children by R; an organization has its tenants' smallest
-	orgReserved heap // organizations, by their own R
-	credit      heap // the cell's children by K; an organization has its tenants' smallest
+	reserved    heap[T] // the cell's children by R; an organization has its tenants' smallest
+	orgReserved heap[T] // organizations, by their own R
+	credit      heap[T] // the cell's children by K; an organization has its tenants' smallest
 
 	active  int // lanes that the caller activated
 	waiting int // active lanes that are not blocked
 }
 
 // New returns an empty Tree. It returns the errors of Config.Validate.
-func New(cfg Config) (*Tree, error) {
+func New[T any](cfg Config) (*Tree[T], error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	t := &Tree{
-		cfg: cfg, tenants: map[cell.TenantID]*Tenant{},
-		organizations: map[cell.OrganizationID]*organization{},
+	t := &Tree[T]{
+		cfg: cfg, tenants: map[cell.TenantID]*Tenant[T]{},
+		organizations: map[cell.OrganizationID]*organization[T]{},
 	}
 	for i := range t.classes {
 		s := &t.classes[i]
 		s.idle, s.burst = &drr.IdleClock{}, int64(cfg.Burst[i])
-		root, err := drr.New(drr.Config{
+		root, err := drr.New[*Lane[T]](drr.Config{
 			Quantum: cfg.Quantum, FlowsMax: drr.FlowsMax, Rounds: cfg.Rounds, Idle: s.idle,
 		})
 		if err != nil {
@@ -74,22 +74,22 @@ func New(cfg Config) (*Tree, error) {
 }
 
 // Tenant returns the tenant of an id, or nil when the tree does not know it.
-func (t *Tree) Tenant(id cell.TenantID) *Tenant { return t.tenants[id] }
+func (t *Tree[T]) Tenant(id cell.TenantID) *Tenant[T] { return t.tenants[id] }
 
 // Len returns how many tenants are known.
-func (t *Tree) Len() int { return len(t.tenants) }
+func (t *Tree[T]) Len() int { return len(t.tenants) }
 
 // Organization returns an organization's policy; false when the tree does not know it.
-func (t *Tree) Organization(id cell.OrganizationID) (tenancy.OrganizationPolicy, bool) {
+func (t *Tree[T]) Organization(id cell.OrganizationID) (tenancy.OrganizationPolicy, bool) {
 	if o := t.organizations[id]; o != nil {
 		return o.policy, true
 	}
 	return tenancy.OrganizationPolicy{}, false
 }
 
-// OpenSet creates an offer set in both classes, unless it is already open. It returns an
-// error if the ID is drr.MaxSets or above.
-func (t *Tree) OpenSet(set drr.SetID) error {
+// OpenSet creates an offer set in both classes, unless it is already open. It returns a
+// *drr.SetError if the ID is drr.MaxSets or above.
+func (t *Tree[T]) OpenSet(set drr.SetID) error {
 	for i := range t.classes {
 		if err := t.classes[i].root.OpenSet(set); err != nil {
 			return err
@@ -102,8 +102,8 @@ func (t *Tree) OpenSet(set drr.SetID) error {
 // CloseSet drops an offer set and all accounts in it, and deactivates its lanes. It does nothing if
 // the set is not open. Its cost grows with the number of organizations, and also with the number of
 // tenants if any lane is still active, so deactivate lanes first.
-func (t *Tree) CloseSet(set drr.SetID) {
-	if !t.open.Has(set) {
+func (t *Tree[T]) CloseSet(set drr.SetID) {
+	if !t.isOpen(set) {
 		return
 	}
 	if t.classes[0].offers[set].active+t.classes[1].offers[set].active > 0 {
@@ -128,9 +128,11 @@ func (t *Tree) CloseSet(set drr.SetID) {
 	t.open.Remove(set)
 }
 
+func (t *Tree[T]) isOpen(set drr.SetID) bool { return t.open.Has(set) }
+
 // Advance moves the clock forward, never back, and unblocks the lanes whose limit has expired. The
 // first call starts the clock.
-func (t *Tree) Advance(now cell.Instant) {
+func (t *Tree[T]) Advance(now cell.Instant) {
 	if !t.started {
 		t.started = true
 		for i := range t.classes {
@@ -147,7 +149,7 @@ func (t *Tree) Advance(now cell.Instant) {
 
 // Wake returns the earliest time at which a waiting lane's limit unblocks or its credit returns, or
 // 0.
-func (t *Tree) Wake() cell.Instant {
+func (t *Tree[T]) Wake() cell.Instant {
 	if s := t.timers.least(); s != nil {
 		return cell.Instant(s.key)
 	}
@@ -155,8 +157,8 @@ func (t *Tree) Wake() cell.Instant {
 }
 
 // Waiting returns how many lanes of the class may run in the set.
-func (t *Tree) Waiting(class cell.Class, set drr.SetID) int {
-	if !t.open.Has(set) {
+func (t *Tree[T]) Waiting(class cell.Class, set drr.SetID) int {
+	if !t.isOpen(set) {
 		return 0
 	}
 	return t.classes[class.Index()].offers[set].waiting
@@ -164,12 +166,12 @@ func (t *Tree) Waiting(class cell.Class, set drr.SetID) int {
 
 // Idle reports slot time, in micro-units of cost, that went unused because no lane of the class was
 // waiting. Debt in empty rotations shrinks by one round per quantum.
-func (t *Tree) Idle(class cell.Class, microunits int64) {
+func (t *Tree[T]) Idle(class cell.Class, microunits int64) {
 	t.classes[class.Index()].idle.Pass(microunits)
 }
 
 // Touched returns how many nodes have been inspected or moved since the last Next began.
-func (t *Tree) Touched() int { return t.touched }
+func (t *Tree[T]) Touched() int { return t.touched }
 
 // must panics on an error that only a bug in this package can cause.
 func must(err error) {

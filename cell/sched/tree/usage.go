@@ -56,7 +56,7 @@ func (u *usage) add(now int64, class uint8, cost int64, granted bool) {
 
 // OrganizationUse returns an organization's usage and demand at now, given the number of its
 // unfinished jobs. It changes nothing, and returns the zero value for an unknown organization.
-func (t *Tree) OrganizationUse(
+func (t *Tree[T]) OrganizationUse(
 	id cell.OrganizationID, now cell.Instant, jobs int64,
 ) tenancy.OrganizationUse {
 	o := t.organizations[id]
@@ -97,7 +97,7 @@ func rateOf(cost float64, per time.Duration) cell.Rate {
 }
 
 // waiting reports whether a lane of the branch could run, ignoring the organization's limit.
-func (b *branch) waiting() bool {
+func (b *branch[T]) waiting() bool {
 	for set := range b.bySet.sets.All() {
 		if b.inSet(set).runnable > 0 {
 			return true
@@ -108,7 +108,7 @@ func (b *branch) waiting() bool {
 
 // keepSavings prepares a raise of the limit to rate, so that the unused burst keeps its value in
 // cost. Otherwise an organization would get a new burst whenever its share moves to another cell.
-func (m *meter) keepSavings(rate, now, burst int64) {
+func (m *meter[T]) keepSavings(rate, now, burst int64) {
 	if m.rate == 0 || rate <= m.rate || m.limited(now) {
 		return
 	}

@@ -132,8 +132,8 @@ func TestReservationFollowsDemandAboveTheTenantsOwn(t *testing.T) {
 // simCell runs one tenant of the organization on the real scheduling tree, with unlimited workers.
 type simCell struct {
 	id      cell.ID
-	tree    *tree.Tree
-	lane    *tree.Lane
+	tree    *tree.Tree[int]
+	lane    *tree.Lane[int]
 	epoch   cell.Epoch
 	busy    bool
 	charged float64 // in cost units
@@ -153,7 +153,7 @@ func newSimCell(t *testing.T, id cell.ID, p tenancy.OrganizationPolicy, now cell
 	t.Helper()
 	c := &simCell{id: id}
 	var err error
-	if c.tree, err = tree.New(tree.DefaultConfig()); err != nil {
+	if c.tree, err = tree.New[int](tree.DefaultConfig()); err != nil {
 		t.Fatal(err)
 	}
 	c.tree.Advance(now)
@@ -163,7 +163,7 @@ func newSimCell(t *testing.T, id cell.ID, p tenancy.OrganizationPolicy, now cell
 	c.receive(t, p)
 	n, err := c.tree.SetTenant(tenancy.TenantPolicy{
 		Tenant: "t", Organization: p.Organization, Weight: cell.WeightDefault, Epoch: 1,
-	})
+	}, func(cell.Class) int { return 0 })
 	if err != nil {
 		t.Fatal(err)
 	}

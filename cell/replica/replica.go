@@ -85,7 +85,13 @@ func (r *Replica) Leading() bool {
 
 // run seals and proposes entries until ctx is done.
 func (r *Replica) run(ctx context.Context) {
-	timer := time.NewTimer(0)
+	// A wake-up starts the first pass. A timer that is due at once can crash the race detector in a
+	// synctest bubble, if another goroutine has one too.
+	select {
+	case r.wake <- struct{}{}:
+	default:
+	}
+	timer := time.NewTimer(checkInterval)
 	defer timer.Stop()
 	check := time.NewTicker(checkInterval)
 	defer check.Stop()

@@ -87,10 +87,7 @@ func (r *Replica) Leading() bool {
 func (r *Replica) run(ctx context.Context) {
 	// A wake-up starts the first pass. A timer that is due at once can crash the race detector in a
 	// synctest bubble, if another goroutine has one too.
-	select {
-	case r.wake <- struct{}{}:
-	default:
-	}
+	r.signal()
 	timer := time.NewTimer(checkInterval)
 	defer timer.Stop()
 	check := time.NewTicker(checkInterval)

@@ -65,7 +65,7 @@ func (m *model) checkFairness(in cell.ID, granted *engine.Job) {
 		} else if granted.Spec.Operation == plainOperation {
 			ours.passedOver++
 		}
-		// Shares are of slot time, so others may first catch up with what the lane has used.
+		// Fairness is measured in slot time, so other tenants may first match this lane's usage.
 		owed := int(m.slotTime[shareOf(l)] / jobTimeMin)
 		if ours.passedOver > passedOverMax+owed {
 			m.fail("a tenant below its share is served",

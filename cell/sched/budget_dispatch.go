@@ -185,8 +185,8 @@ func (s *Scheduler) applyBudgets(
 	if ask.Beyond && !free {
 		return Grant{}, rejected
 	}
-	precedes := j != nil && !stuck && (pick.Tier == tree.TierReserved ||
-		pick.Tier == tree.TierOrganization || free && j.owner.held == 0 && s.budgets.streak >= streakMax)
+	precedes := j != nil && !stuck &&
+		(pick.Tier.IsReservation() || free && j.owner.held == 0 && s.budgets.streak >= streakMax)
 	if !ask.Beyond && !precedes {
 		moves := s.budgets.moves
 		if g, ok := s.nextFromWaitlist(class, ask, admits, j == nil); ok {

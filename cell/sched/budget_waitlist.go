@@ -177,13 +177,7 @@ func (s *Scheduler) sendAllBack(t *tenant) {
 	if t == nil || !s.budgets.on() && len(s.budgets.retired) == 0 {
 		return
 	}
-	for _, l := range t.lanes {
-		if l != nil {
-			for _, q := range l.queues {
-				s.sendBack(q)
-			}
-		}
-	}
+	s.eachQueue(t, s.sendBack)
 }
 
 // reset forgets a queue's slot turn. The caller offers the queue again if it has a top.
@@ -233,7 +227,7 @@ func (s *Scheduler) joinWaitlist(c *claim) {
 func (l *waitlist) activate(st *member, set drr.SetID) {
 	if !l.open.Has(set) {
 		l.open.Add(set)
-		mustWaitlist(l.tree.OpenSet(set))
+		must(l.tree.OpenSet(set))
 	}
 	l.tree.Activate(st.node, set)
 }
@@ -296,10 +290,10 @@ func (s *Scheduler) memberOf(b *localBudget, t *tenant) *member {
 		cfg.Rounds, cfg.Burst[0] = drr.RoundsMin, min(max(time.Second, b.Limit.Per/10), tree.BurstMax)
 		var err error
 		l.tree, err = tree.New[*member](cfg)
-		mustWaitlist(err)
+		must(err)
 		l.parents = map[cell.OrganizationID]parent{}
 		l.open.Add(allMembers)
-		mustWaitlist(l.tree.OpenSet(allMembers))
+		must(l.tree.OpenSet(allMembers))
 	}
 	l.tree.Advance(s.now)
 	n := l.tree.Tenant(t.node.ID())
@@ -321,7 +315,7 @@ func (s *Scheduler) memberOf(b *localBudget, t *tenant) *member {
 	if n == nil || n.Policy() != p {
 		var err error
 		n, err = l.tree.SetTenant(p, func(cell.Class) *member { return nil })
-		mustWaitlist(err)
+		must(err)
 	}
 	node := n.Lane(cell.ClassInteractive)
 	if node.Value == nil {
@@ -337,7 +331,7 @@ func (s *Scheduler) memberOf(b *localBudget, t *tenant) *member {
 func (l *waitlist) setParent(o tenancy.OrganizationPolicy) {
 	p := tenancy.OrganizationPolicy{Organization: o.Organization, Weight: o.Weight, Epoch: 1}
 	if old, ok := l.tree.Organization(p.Organization); !ok || old != p {
-		mustWaitlist(l.tree.SetOrganization(p))
+		must(l.tree.SetOrganization(p))
 	}
 }
 
@@ -348,14 +342,6 @@ func (b *localBudget) rate(units int64) cell.Rate {
 		perSecond /= b.Limit.Per.Seconds() * float64(b.scale())
 	}
 	return cell.Rate(max(1, min(perSecond, float64(cell.RateMax)/cell.BudgetEntriesMax)))
-}
-
-// mustWaitlist panics on an error from a waitlist's tree. The scheduler's main tree has already
-// accepted the same input.
-func mustWaitlist(err error) {
-	if err != nil {
-		panic("sched: a budget's line: " + err.Error())
-	}
 }
 
 // best returns the member's next claim among those that fit, or nil. The two classes alternate by

@@ -34,6 +34,11 @@ func (b *bulkheads) resize(slots, room int64) {
 
 func (b *bulkheads) lendable(i int) int64 { return b.nominal[i] * b.cfg[i].LendablePercent / 100 }
 
+// lent returns how much of class i's nominal share the other class is using.
+func (b *bulkheads) lent(i int) int64 {
+	return max(0, min(b.used[1-i]-b.nominal[1-i], b.nominal[i]-b.used[i]))
+}
+
 // limit returns how many leases class i may hold. That is the whole capacity unless the other class
 // withholds part of its nominal share; then it is the class's own nominal share plus the lent
 // slots. Prefetched leases count too, because a worker may start them before they can be stopped.

@@ -1,6 +1,8 @@
 package sched
 
 import (
+	"slices"
+
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
@@ -41,17 +43,12 @@ func (s *Scheduler) updateCaps(t *tenant) {
 		s.block(t, capped)
 	}
 	paced := c.starts.next(c.rate) > s.now
-	switch {
-	case paced && c.paced:
-		s.paced.Fix(c)
-	case paced:
-		c.paced = true
-		s.paced.Push(c)
-		s.block(t, true)
-	case c.paced:
-		c.paced = false
-		s.paced.Remove(c)
-		s.block(t, false)
+	if paced || c.paced {
+		s.paced.Place(c, paced)
+	}
+	if paced != c.paced {
+		c.paced = paced
+		s.block(t, paced)
 	}
 }
 
@@ -112,7 +109,7 @@ func (x *starts) resize(n int64) {
 		return
 	}
 	// Unroll the ring, oldest first.
-	at := append(append(make([]cell.Instant, 0, len(x.at)), x.at[x.from:]...), x.at[:x.from]...)
+	at := slices.Concat(x.at[x.from:], x.at[:x.from])
 	x.at, x.from = at[max(0, len(at)-int(n)):], 0
 }
 

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/cell/sched/tree"
 )
 
 // Reason explains why a ready job is not running.
@@ -222,8 +221,7 @@ func (s *Scheduler) outranked(j *job, tenants int64) bool {
 		return false
 	}
 	for sets := s.setsFor(j); sets != 0; sets &= sets - 1 {
-		if t := s.lending.tiers[j.class.Index()][first(sets)]; t == tree.TierReserved ||
-			t == tree.TierOrganization {
+		if s.lending.tiers[j.class.Index()][first(sets)].IsReservation() {
 			return true
 		}
 	}

@@ -11,30 +11,22 @@ import (
 // job count by the expected cost or, without samples, by the next job's declared cost. Under FIFO
 // it counts only paused and suspended jobs.
 func (s *Scheduler) Backlog(id cell.Lane) cell.Cost {
-	t := s.tenantOf(id.Tenant)
-	if t == nil || t.lanes[id.Class.Index()] == nil {
+	l := s.findLane(id)
+	if l == nil {
 		return 0
 	}
-	l, total, jobs := t.lanes[id.Class.Index()], cell.Cost(0), 0
+	total, jobs := cell.Cost(0), 0
 	for _, q := range l.walked() {
 		jobs += q.size
 		seed := s.cfg.CostDefault
-		for _, st := range []*keyGroup{q.unkeyed.first(), q.awake.First()} {
-			if st != nil && st.head().extra().cost > 0 {
+		for _, st := range []*keyGroup{&q.unkeyed, q.awake.First()} {
+			if st != nil && st.jobs.Len() > 0 && st.head().extra().cost > 0 {
 				seed = st.head().extra().cost
 			}
 		}
-		total += cell.Cost(q.size) * min(t.estimate(q.operation.name).Of(seed), cell.CostMax)
+		total += cell.Cost(q.size) * min(l.owner.estimate(q.operation.name).Of(seed), cell.CostMax)
 	}
 	return total + total/cell.Cost(jobs)*cell.Cost(l.ready-jobs) // extrapolate to the other queues
-}
-
-// first returns st if it has jobs, and nil otherwise.
-func (st *keyGroup) first() *keyGroup {
-	if st.jobs.Len() == 0 {
-		return nil
-	}
-	return st
 }
 
 // contendersMax limits the lanes that Forecast samples.

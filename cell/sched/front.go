@@ -20,13 +20,13 @@ const (
 // the earlier ones run. If many jobs block each other, the result may be incomplete. Under FIFO it
 // returns only paused and suspended jobs.
 func (s *Scheduler) Front(id cell.Lane, n int) []cell.JobID {
-	t := s.tenantOf(id.Tenant)
-	if t == nil || t.lanes[id.Class.Index()] == nil || n <= 0 {
+	l := s.findLane(id)
+	if l == nil || n <= 0 {
 		return nil
 	}
 	n = min(n, FrontMax)
 	f := front{scheduler: s, taken: map[*key]int64{}, seen: map[keyWaitID]bool{}}
-	for _, q := range t.lanes[id.Class.Index()].queues {
+	for _, q := range l.queues {
 		s.loadFront(&q.unkeyed, n)
 		f.addGroup(&q.awake, 0)
 	}

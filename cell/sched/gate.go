@@ -228,15 +228,7 @@ func (s *Scheduler) openKeys(ks *keySet) {
 }
 
 // updateGates checks the next job of each of a tenant's queues, after one of its gates changed.
-func (s *Scheduler) updateGates(t *tenant) {
-	for _, l := range s.lanesOf(t) {
-		if l != nil {
-			for _, q := range l.queues {
-				s.updateTop(q)
-			}
-		}
-	}
-}
+func (s *Scheduler) updateGates(t *tenant) { s.eachQueue(t, s.updateTop) }
 
 // reopenGates is updateGates for a change that may also open the tenant's keys.
 func (s *Scheduler) reopenGates(t *tenant) {

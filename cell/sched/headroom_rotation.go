@@ -20,7 +20,7 @@ func (s *Scheduler) openShort(set drr.SetID, l length) {
 	if o.short[l] || s.offers.closing>>set&1 == 1 {
 		return
 	}
-	s.openRotation(rotation(set, l))
+	must(s.turns.OpenSet(rotation(set, l)))
 	o.short[l] = true
 	left := [2]int{len(s.runnable.lanes[0]), len(s.runnable.lanes[1])}
 	s.headroom.filling.push(filling{o, set, left})

@@ -80,6 +80,14 @@ func (s *Scheduler) laneOf(t *tenant, c cell.Class, op cell.Operation) *lane {
 	return l
 }
 
+// findLane returns a tenant's own lane, or nil if it is empty.
+func (s *Scheduler) findLane(id cell.Lane) *lane {
+	if t := s.tenantOf(id.Tenant); t != nil {
+		return t.lanes[id.Class.Index()]
+	}
+	return nil
+}
+
 // node returns the lane's node in the tree that decides turns.
 func (l *lane) node() *tree.Lane[*tenant] { return l.owner.node.Lane(l.class) }
 

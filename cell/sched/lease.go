@@ -209,15 +209,11 @@ func (s *Scheduler) scheduleOverrun(le *lease) {
 // reservation is not borrowed, so it is never revocable.
 func (s *Scheduler) updateRevocable(le *lease) {
 	may := le.job.extra().Preemptible && le.offered && !le.ending && !le.spared &&
-		le.tier != tree.TierReserved && le.tier != tree.TierOrganization && !le.suspended()
-	v := &s.leases.victims[le.class()][le.offer]
-	switch {
-	case may && !le.victim:
-		v.Push(le)
-	case !may && le.victim:
-		v.Remove(le)
+		!le.tier.IsReservation() && !le.suspended()
+	if may != le.victim {
+		le.victim = may
+		s.leases.victims[le.class()][le.offer].Place(le, may)
 	}
-	le.victim = may
 }
 
 // Adopt reports the offer set and classes with which the job's worker has polled. The lease counts

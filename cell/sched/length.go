@@ -267,7 +267,7 @@ func (s *Scheduler) initLength(le *lease) {
 		le.length = long
 	}
 	if short {
-		le.grows = le.granted.Add(2*s.startWithin() + 1)
+		le.grows = le.granted.Add(s.ShortMax() + 1)
 		s.leases.growing.Push(le)
 	}
 	s.reclassify(t, op.name)

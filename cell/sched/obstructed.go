@@ -11,11 +11,10 @@ const keyGroupsCounted = 64
 // does not grow with the backlog.
 func (s *Scheduler) Obstructed(now cell.Instant, id cell.Lane) (blocked, unserved int64) {
 	s.Advance(now)
-	t := s.tenantOf(id.Tenant)
-	if t == nil || t.lanes[id.Class.Index()] == nil {
+	l := s.findLane(id)
+	if l == nil {
 		return 0, 0
 	}
-	l := t.lanes[id.Class.Index()]
 	waiting, free := int64(0), int64(0)
 	for _, q := range l.queues {
 		n := s.startable(q)
@@ -26,7 +25,7 @@ func (s *Scheduler) Obstructed(now cell.Instant, id cell.Lane) (blocked, unserve
 			free += n
 		}
 	}
-	room := max(0, t.left(s.now, waiting))
+	room := max(0, l.owner.left(s.now, waiting))
 	if s.turns.LimitedUntil(l.node()) > s.now {
 		room = 0
 	}

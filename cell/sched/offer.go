@@ -126,7 +126,7 @@ func (s *Scheduler) Change(from OfferID, operations []cell.Operation, group cell
 }
 
 func (s *Scheduler) openAt(i int, key string, operations []cell.Operation, group cell.WorkerGroup) {
-	s.openRotation(drr.SetID(i))
+	must(s.turns.OpenSet(drr.SetID(i)))
 	o := &offer{key: key, group: group}
 	s.offers.sets[i] = o
 	s.offers.assign(i, group)
@@ -141,12 +141,6 @@ func (s *Scheduler) openAt(i int, key string, operations []cell.Operation, group
 		}
 	}
 	s.refileSome()
-}
-
-func (s *Scheduler) openRotation(set drr.SetID) {
-	if err := s.turns.OpenSet(set); err != nil {
-		panic("sched: " + err.Error())
-	}
 }
 
 // evictOffer frees the index of an offer set without workers, for openAt.

@@ -65,6 +65,18 @@ func (s *Scheduler) lanesOf(t *tenant) [4]*lane {
 	return [...]*lane{t.lanes[0], t.lanes[1], s.overflow.of(t, 0), s.overflow.of(t, 1)}
 }
 
+// eachQueue calls do for each of a tenant's queues, including those of its overflow lanes.
+func (s *Scheduler) eachQueue(t *tenant, do func(*queue)) {
+	for _, l := range s.lanesOf(t) {
+		if l == nil {
+			continue
+		}
+		for _, q := range l.queues {
+			do(q)
+		}
+	}
+}
+
 // sidelinedSets returns the offer sets that may find a sidelined job of a class.
 func (s *Scheduler) sidelinedSets(class int) uint64 {
 	if len(s.overflow.order.lanes[class]) == 0 {
@@ -153,8 +165,7 @@ func (s *Scheduler) overflowJob(l *lane, set drr.SetID) *job {
 	if j == nil {
 		return nil
 	}
-	st := s.turns.Standing(l.node())
-	if until := max(st.LimitedUntil, st.OrganizationLimitedUntil); until > s.now {
+	if until := s.turns.LimitedUntil(l.node()); until > s.now {
 		s.retryOverflow(until)
 		return nil
 	}

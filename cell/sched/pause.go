@@ -39,20 +39,15 @@ func (s *Scheduler) applyPauses(t *tenant, was tenancy.Pauses) {
 		}
 		return
 	}
-	for _, l := range s.lanesOf(t) {
-		if l == nil {
-			continue
+	s.eachQueue(t, func(q *queue) {
+		if paused := t.paused(q.lane.class.Index(), q.operation.name); paused != q.paused {
+			s.countPaused(q, -q.size)
+			q.paused = paused
+			s.noteQueue(q)
+			s.countPaused(q, q.size)
+			s.updateTop(q)
 		}
-		for _, q := range l.queues {
-			if paused := t.paused(l.class.Index(), q.operation.name); paused != q.paused {
-				s.countPaused(q, -q.size)
-				q.paused = paused
-				s.noteQueue(q)
-				s.countPaused(q, q.size)
-				s.updateTop(q)
-			}
-		}
-	}
+	})
 }
 
 // dropSavings removes the entitlement that a resumed tenant accrued while paused: the reservation

@@ -100,8 +100,7 @@ func (s *Scheduler) runnableJobs(class int, enough int64) int64 {
 
 // runnableOf returns how many jobs of an active lane its keys and caps allow to run.
 func (s *Scheduler) runnableOf(l *lane) int64 {
-	if st := s.turns.Standing(l.node()); st.Held || st.LimitedUntil > s.now ||
-		st.OrganizationLimitedUntil > s.now {
+	if l.owner.blocked() || s.turns.LimitedUntil(l.node()) > s.now {
 		return 0
 	}
 	var plain, keyed int64

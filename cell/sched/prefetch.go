@@ -79,6 +79,6 @@ func (s *Scheduler) noteSlowFlood(c *workerPool, le *lease) {
 // noteHeldSlotUse stops prefetch while a held slot runs a short job that is not instant.
 func (s *Scheduler) noteHeldSlotUse(c *workerPool, le *lease) {
 	if c.admits() < long && le.length == quick && !s.instant(le.job) {
-		c.slowUntil = s.now.Add(2 * s.startWithin())
+		c.slowUntil = s.now.Add(s.ShortMax())
 	}
 }

@@ -28,12 +28,11 @@ const queuesWalked = 256
 func (l *lane) walked() []*queue { return l.queues[:min(len(l.queues), queuesWalked)] }
 
 func (s *Scheduler) someQueues(id cell.Lane) []*queue {
-	t := s.tenantOf(id.Tenant)
-	if t == nil || t.lanes[id.Class.Index()] == nil {
+	l := s.findLane(id)
+	if l == nil {
 		return nil
 	}
-	queues := t.lanes[id.Class.Index()].queues
-	return queues[:min(len(queues), queuesSeen)]
+	return l.queues[:min(len(l.queues), queuesSeen)]
 }
 
 // Unoffered returns an operation that is queued in the lane but offered by no live worker, if there

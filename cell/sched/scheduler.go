@@ -110,6 +110,13 @@ func (s *Scheduler) initFIFO() error {
 	return nil
 }
 
+// must panics on an error from a tree whose input the scheduler has already validated.
+func must(err error) {
+	if err != nil {
+		panic("sched: " + err.Error())
+	}
+}
+
 // Resize sets the number of live slots, and the workers' total capacity (room), which is slots plus
 // prefetch.
 func (s *Scheduler) Resize(slots, room int64) {

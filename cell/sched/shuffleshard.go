@@ -71,15 +71,7 @@ func (s *Scheduler) setsFor(j *job) uint64 {
 // reshard moves a tenant's waiting jobs to the workers of its new shuffle shard. Existing leases
 // stay where they are.
 func (s *Scheduler) reshard(t *tenant, was uint64) {
-	if t.node.Groups() == was {
-		return
-	}
-	for _, l := range s.lanesOf(t) {
-		if l == nil {
-			continue
-		}
-		for _, q := range l.queues {
-			s.refile(q)
-		}
+	if t.node.Groups() != was {
+		s.eachQueue(t, s.refile)
 	}
 }

@@ -48,7 +48,7 @@ func (s *Scheduler) countSlots(elapsed time.Duration) {
 	// Prefetched leases use no slot.
 	running := min(1, float64(b.slots)/float64(max(1, b.used[0]+b.used[1])))
 	for i := range w.slotTime.Classes {
-		lent := max(0, min(b.used[1-i]-b.nominal[1-i], b.nominal[i]-b.used[i]))
+		lent := b.lent(i)
 		w.slotTime.Classes[i].Used += float64(b.used[i]) * running * seconds
 		w.slotTime.Classes[i].Lent += float64(lent) * seconds
 		w.slotTime.Classes[1-i].Borrowed += float64(lent) * seconds

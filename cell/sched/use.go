@@ -40,7 +40,7 @@ func (s *Scheduler) Use(c cell.Class) ClassUse {
 	u := ClassUse{
 		Nominal: b.nominal[i], Lendable: b.lendable(i), Used: b.used[i], Reserved: s.reserved.total[i],
 		Limit: max(b.nominal[i], min(b.limit(i, lent), free)),
-		Lent:  max(0, min(b.used[1-i]-b.nominal[1-i], b.nominal[i]-b.used[i])),
+		Lent:  b.lent(i),
 	}
 	if most := max(b.nominal[i], min(b.limit(i, true), free)); most > u.Limit {
 		u.HeldBack, u.Until = most-u.Limit, until
@@ -130,12 +130,12 @@ func (l *lane) heads() []*job {
 // is empty, and under FIFO, where lanes have no queues of their own. It examines about headsSeen
 // jobs, starting with the head of each key group, so the result is approximate for a larger lane.
 func (s *Scheduler) Oldest(id cell.Lane) (cell.Instant, bool) {
-	t := s.tenantOf(id.Tenant)
-	if t == nil || t.lanes[id.Class.Index()] == nil {
+	l := s.findLane(id)
+	if l == nil {
 		return 0, false
 	}
 	oldest := cell.Instant(math.MaxInt64)
-	heads := t.lanes[id.Class.Index()].heads()
+	heads := l.heads()
 	for _, head := range heads {
 		// The head may have arrived first but been delayed, so jobs behind it may have waited
 		// longer.
@@ -150,12 +150,11 @@ func (s *Scheduler) Oldest(id cell.Lane) (cell.Instant, bool) {
 // blocks. It returns false if the lane is empty, and under FIFO, where lanes have no queues of
 // their own.
 func (s *Scheduler) First(id cell.Lane) (cell.JobID, bool) {
-	t := s.tenantOf(id.Tenant)
-	if t == nil || t.lanes[id.Class.Index()] == nil {
+	l := s.findLane(id)
+	if l == nil {
 		return cell.JobID{}, false
 	}
 	var best *job
-	l := t.lanes[id.Class.Index()]
 	for _, q := range l.walked() {
 		best = q.better(best)
 	}

@@ -47,12 +47,12 @@ func (s *Scheduler) Waited(id cell.JobID) (w cell.Wait, ok bool) {
 // LongestWait is Waited for the job that has waited longest of those at the front of a lane's
 // queues. It returns false under FIFO, where lanes have no queues of their own.
 func (s *Scheduler) LongestWait(id cell.Lane) (w cell.Wait, ok bool) {
-	t := s.tenantOf(id.Tenant)
-	if t == nil || t.lanes[id.Class.Index()] == nil || s.cfg.WaitsOff {
+	l := s.findLane(id)
+	if l == nil || s.cfg.WaitsOff {
 		return w, false
 	}
 	var longest *job
-	for _, j := range t.lanes[id.Class.Index()].heads() {
+	for _, j := range l.heads() {
 		if j.checkpoint != nil && (longest == nil || j.waitStart() < longest.waitStart()) {
 			longest = j
 		}

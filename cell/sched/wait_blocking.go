@@ -138,16 +138,8 @@ func (s *Scheduler) noteLimit(n *tree.Tenant[*tenant]) {
 // notePolicy updates a tenant's accumulators after a policy change.
 func (s *Scheduler) notePolicy(t *tenant, old *tenancy.TenantPolicy) {
 	s.noteTenant(t)
-	if old.Groups == t.node.Groups() && old.Organization == t.node.Organization() {
-		return
-	}
-	for _, l := range t.lanes {
-		if l == nil {
-			continue
-		}
-		for _, q := range l.queues {
-			s.reattach(q)
-		}
+	if old.Groups != t.node.Groups() || old.Organization != t.node.Organization() {
+		s.eachQueue(t, s.reattach)
 	}
 }
 

@@ -1,10 +1,6 @@
 package sched
 
-import (
-	"slices"
-
-	"github.com/fairlead/fairlead/cell/sched/tree"
-)
+import "slices"
 
 // leaseCount is a number of leases, and how many of them were granted by a reservation.
 type leaseCount struct{ all, reserved int32 }
@@ -32,7 +28,7 @@ func (h *holdings) count(le *lease, by int32) {
 		at, *h = len(*h), append(*h, holding{pool: le.pool, class: class})
 	}
 	n := &(*h)[at].count
-	if le.tier == tree.TierReserved || le.tier == tree.TierOrganization {
+	if le.tier.IsReservation() {
 		n.reserved += by
 	}
 	n.all += by

@@ -23,6 +23,9 @@ const (
 	TierSidelined Tier = 5
 )
 
+// IsReservation reports whether t is a tenant's or an organization's reservation.
+func (t Tier) IsReservation() bool { return t == TierReserved || t == TierOrganization }
+
 func (t Tier) String() string {
 	switch t {
 	case TierNone:

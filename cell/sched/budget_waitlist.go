@@ -121,21 +121,10 @@ func (c *claim) unlist() {
 	if c.budget == nil {
 		return
 	}
-	list := &c.budget.claims[c.attributed]
-	last := takeLast(list)
-	if last != c {
-		(*list)[c.at], last.at = last, c.at
-	}
+	moved := swapRemove(&c.budget.claims[c.attributed], c.at)
+	moved.at = c.at
 	c.budget.jobs -= int64(c.queue.size)
 	c.budget = nil
-}
-
-func takeLast[T any](list *[]*T) *T {
-	end := len(*list) - 1
-	last := (*list)[end]
-	(*list)[end] = nil
-	*list = (*list)[:end]
-	return last
 }
 
 // dropClaim ends a queue's use of a budget.

@@ -110,11 +110,9 @@ func (s *Scheduler) checkLeases(f *violations, refs map[*key]int) {
 			f.add("the lease of %v is lost", le.job.ID)
 		}
 		held[le.job.owner]++
-		for _, k := range le.keys {
-			if k != nil {
-				carried[k]++
-				refs[k]++
-			}
+		for _, k := range le.keys.all() {
+			carried[k]++
+			refs[k]++
 		}
 		if le.due != 0 {
 			due++
@@ -359,10 +357,8 @@ func (s *Scheduler) checkQueue(f *violations, t *tenant, q *queue, refs map[*key
 				f.add("%v is in the wrong key group", j.ID)
 			}
 		}
-		for _, k := range st.keys {
-			if k != nil {
-				refs[k]++
-			}
+		for _, k := range st.keys.all() {
+			refs[k]++
 		}
 		if st.asleep == nil {
 			awake++

@@ -104,20 +104,15 @@ func (f *front) next() *job {
 	if j.late(f.scheduler.now) {
 		return nil
 	}
-	for _, k := range c.group.keys {
-		if k != nil {
-			f.taken[k]++
-		}
+	for _, k := range c.group.keys.all() {
+		f.taken[k]++
 	}
 	return j
 }
 
 // sleepers adds the groups that st would wake: those asleep on one of its keys that has capacity.
 func (f *front) sleepers(st *keyGroup) {
-	for _, k := range st.keys {
-		if k == nil {
-			return
-		}
+	for _, k := range st.keys.all() {
 		id := keyWaitID{k, st.queue}
 		if w := f.scheduler.waits[id]; w != nil && k.hasCapacity() && !f.seen[id] {
 			f.seen[id] = true
@@ -128,5 +123,7 @@ func (f *front) sleepers(st *keyGroup) {
 
 // full reports whether one of the group's keys would be full once the selected jobs run.
 func (f *front) full(st *keyGroup) bool {
-	return slices.ContainsFunc(st.keys[:], func(k *key) bool { return k != nil && k.held+f.taken[k] >= k.max })
+	return slices.ContainsFunc(st.keys.all(), func(k *key) bool {
+		return k.held+f.taken[k] >= k.max
+	})
 }

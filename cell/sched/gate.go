@@ -79,8 +79,8 @@ func (k *key) isGate() bool { return strings.HasPrefix(k.name, gateKeyPrefix) }
 
 // gate returns the key that stands for budget keys, or nil.
 func (ks *keySet) gate() *key {
-	for _, k := range ks {
-		if k != nil && k.isGate() {
+	for _, k := range ks.all() {
+		if k.isGate() {
 			return k
 		}
 	}

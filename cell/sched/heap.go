@@ -20,6 +20,17 @@ func checkHeap[T comparable, O cell.HeapOrder[T]](h cell.Heap[T, O], name string
 	return nil
 }
 
+// swapRemove deletes the element at index i of an unordered list by moving the last element there.
+// It returns that element, whose stored index the caller must set to i.
+func swapRemove[T any](list *[]*T, i int) (moved *T) {
+	end := len(*list) - 1
+	moved = (*list)[end]
+	(*list)[i] = moved
+	(*list)[end] = nil
+	*list = (*list)[:end]
+	return moved
+}
+
 // Limits of the free lists. A cell in a steady state allocates nothing, and releases memory after a
 // flood.
 const (

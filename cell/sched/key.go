@@ -35,12 +35,18 @@ func (k *key) hasCapacity() bool { return k.held < k.max && k.closed == nil }
 // one for its budget keys.
 type keySet [cell.ConcurrencyKeysMax + 2]*key
 
+// all returns the keys without the padding.
+func (ks *keySet) all() []*key {
+	n := 0
+	for n < len(ks) && ks[n] != nil {
+		n++
+	}
+	return ks[:n]
+}
+
 // full returns the first key that is at its limit, or nil.
 func (ks *keySet) full() *key {
-	for _, k := range ks {
-		if k == nil {
-			return nil
-		}
+	for _, k := range ks.all() {
 		if !k.hasCapacity() {
 			return k
 		}
@@ -109,22 +115,9 @@ func (s *Scheduler) setKeyLimit(k *key, most int64, seq uint64) {
 	}
 }
 
-// acquireKeys counts a lease against the keys. The caller must then call blockFullKeys.
-func (s *Scheduler) acquireKeys(ks *keySet) {
-	for _, k := range ks {
-		if k == nil {
-			return
-		}
-		k.held++
-	}
-}
-
 // blockFullKeys blocks the queue tops that carry one of the keys, if that key is now full.
 func (s *Scheduler) blockFullKeys(ks *keySet) {
-	for _, k := range ks {
-		if k == nil {
-			return
-		}
+	for _, k := range ks.all() {
 		if !k.hasCapacity() {
 			s.keyFilled(k)
 		}
@@ -142,10 +135,7 @@ func (s *Scheduler) keyFilled(k *key) {
 
 // releaseKeys ends a lease's use of the keys. The references remain until unref.
 func (s *Scheduler) releaseKeys(ks *keySet) {
-	for _, k := range ks {
-		if k == nil {
-			break
-		}
+	for _, k := range ks.all() {
 		had := k.hasCapacity()
 		k.held--
 		if !had && k.hasCapacity() {
@@ -156,10 +146,7 @@ func (s *Scheduler) releaseKeys(ks *keySet) {
 
 // unref releases references to keys, and frees keys that have none left.
 func (s *Scheduler) unref(ks *keySet) {
-	for _, k := range ks {
-		if k == nil {
-			return
-		}
+	for _, k := range ks.all() {
 		k.refs--
 		if k.refs > 0 {
 			continue
@@ -212,10 +199,7 @@ func (s *Scheduler) wake(k *key, q *queue) {
 // wakeBehind wakes the next group on each key that has capacity, after a group with those keys has
 // moved back or emptied.
 func (s *Scheduler) wakeBehind(ks *keySet, q *queue) {
-	for _, k := range ks {
-		if k == nil {
-			return
-		}
+	for _, k := range ks.all() {
 		if k.hasCapacity() {
 			s.wake(k, q)
 		}
@@ -246,17 +230,11 @@ func (s *Scheduler) unsleep(st *keyGroup) {
 	if w.groups.Len() > 0 {
 		return
 	}
-	k := w.key
-	last := k.waits[len(k.waits)-1]
-	k.waits[w.at], last.at = last, w.at
-	k.waits[len(k.waits)-1] = nil
-	k.waits = k.waits[:len(k.waits)-1]
-	q := w.queue
-	last = q.asleep[len(q.asleep)-1]
-	q.asleep[w.queueAt], last.queueAt = last, w.queueAt
-	q.asleep[len(q.asleep)-1] = nil
-	q.asleep = q.asleep[:len(q.asleep)-1]
-	delete(s.waits, keyWaitID{k, w.queue})
+	moved := swapRemove(&w.key.waits, w.at)
+	moved.at = w.at
+	moved = swapRemove(&w.queue.asleep, w.queueAt)
+	moved.queueAt = w.queueAt
+	delete(s.waits, keyWaitID{w.key, w.queue})
 	w.key, w.queue = nil, nil
 	w.groups = w.groups.Spare(spareCapMax)
 	s.spareWaits.put(w)

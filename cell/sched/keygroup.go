@@ -1,6 +1,8 @@
 package sched
 
 import (
+	"slices"
+
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/internal/container"
 )
@@ -213,10 +215,7 @@ func (s *Scheduler) setTop(q *queue, top *keyGroup) {
 	}
 	if top != nil {
 		s.noteKeyGroup(top)
-		for i, k := range top.keys {
-			if k == nil {
-				break
-			}
+		for i, k := range top.keys.all() {
 			top.topAt[i] = int32(len(k.tops))
 			k.tops = append(k.tops, top)
 		}
@@ -233,18 +232,8 @@ func (s *Scheduler) setTop(q *queue, top *keyGroup) {
 
 // removeFromTops removes the group from its keys' tops.
 func (st *keyGroup) removeFromTops() {
-	for i, k := range st.keys {
-		if k == nil {
-			return
-		}
-		last := k.tops[len(k.tops)-1]
-		k.tops[st.topAt[i]] = last
-		for j, lk := range last.keys {
-			if lk == k {
-				last.topAt[j] = st.topAt[i]
-			}
-		}
-		k.tops[len(k.tops)-1] = nil
-		k.tops = k.tops[:len(k.tops)-1]
+	for i, k := range st.keys.all() {
+		moved := swapRemove(&k.tops, int(st.topAt[i]))
+		moved.topAt[slices.Index(moved.keys[:], k)] = st.topAt[i]
 	}
 }

@@ -51,19 +51,14 @@ type operation struct {
 // remove deletes a queue from the list. Other queues only move toward the front, and refiled ones
 // stay contiguous, so that neither incremental pass misses one.
 func (op *operation) remove(q *queue) {
-	free := q.opAt
-	move := func(from int) {
-		if from != free {
-			op.queues[free], op.queues[from].opAt = op.queues[from], free
-			free = from
-		}
-	}
-	if free < op.refiled {
+	if q.opAt < op.refiled { // trade places with the last refiled queue
 		op.refiled--
-		move(op.refiled)
+		other := op.queues[op.refiled]
+		op.queues[q.opAt], op.queues[op.refiled] = other, q
+		other.opAt, q.opAt = q.opAt, op.refiled
 	}
-	move(len(op.queues) - 1)
-	takeLast(&op.queues)
+	moved := swapRemove(&op.queues, q.opAt)
+	moved.opAt = q.opAt
 }
 
 // laneOf returns the lane for a tenant's jobs of an operation, creating it if needed.
@@ -166,10 +161,8 @@ func (s *Scheduler) forgetQueue(q *queue) {
 	if l.index != nil {
 		l.index.place(q, false)
 	}
-	last := l.queues[len(l.queues)-1]
-	l.queues[q.laneAt], last.laneAt = last, q.laneAt
-	l.queues[len(l.queues)-1] = nil
-	l.queues = l.queues[:len(l.queues)-1]
+	moved := swapRemove(&l.queues, q.laneAt)
+	moved.laneAt = q.laneAt
 	op.remove(q)
 	q.unkeyed.jobs = q.unkeyed.jobs.Spare(spareCapMax)
 	q.awake = q.awake.Spare(spareCapMax)
@@ -288,9 +281,6 @@ func (r *runnable) add(l *lane) {
 }
 
 func (r *runnable) remove(l *lane) {
-	list := &r.lanes[l.class.Index()]
-	last := (*list)[len(*list)-1]
-	(*list)[l.at], last.at = last, l.at
-	(*list)[len(*list)-1] = nil
-	*list = (*list)[:len(*list)-1]
+	moved := swapRemove(&r.lanes[l.class.Index()], l.at)
+	moved.at = l.at
 }

@@ -145,12 +145,15 @@ func (s *Scheduler) keysFor(t *tenant, keys []cell.ConcurrencyKey, seq uint64) k
 	return s.keysOf(t, keys, seq)
 }
 
-// lease creates a lease for a job. The lease takes over the references in ks.
+// lease creates a lease for a job. The lease takes over the references in ks and counts against
+// those keys, so the caller must then call blockFullKeys.
 func (s *Scheduler) lease(j *job, ks keySet) *lease {
 	le := s.spareLeases.get()
 	le.job, le.keys = j, ks
 	j.lease = le
-	s.acquireKeys(&le.keys)
+	for _, k := range ks.all() {
+		k.held++
+	}
 	return le
 }
 
@@ -251,10 +254,8 @@ func (s *Scheduler) Drop(id cell.JobID) bool {
 	s.beginCall()
 	s.handOver(le)
 	j := le.job
-	last := s.leases.all[len(s.leases.all)-1]
-	s.leases.all[le.at], last.at = last, le.at
-	s.leases.all[len(s.leases.all)-1] = nil
-	s.leases.all = s.leases.all[:len(s.leases.all)-1]
+	moved := swapRemove(&s.leases.all, le.at)
+	moved.at = le.at
 	if le.due != 0 {
 		s.leases.due.Remove(le)
 	}

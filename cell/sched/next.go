@@ -222,10 +222,8 @@ func (s *Scheduler) start(j *job) *lease {
 	s.endWait(j)
 	j.group.queue.pace.start(s.now)
 	ks := j.group.keys
-	for _, k := range ks {
-		if k != nil {
-			k.refs++
-		}
+	for _, k := range ks.all() {
+		k.refs++
 	}
 	le := s.lease(j, ks)
 	le.granted = s.now

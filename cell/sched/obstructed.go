@@ -41,13 +41,7 @@ func (s *Scheduler) startable(q *queue) (n int64) {
 	}
 	for i := range min(q.awake.Len(), keyGroupsCounted) {
 		st := q.awake.At(i)
-		jobs := int64(st.len())
-		for _, k := range st.keys {
-			if k != nil {
-				jobs = min(jobs, max(0, k.max-k.held))
-			}
-		}
-		n += jobs
+		n += min(int64(st.len()), max(0, st.keys.left()))
 	}
 	return n + int64(max(0, q.awake.Len()-keyGroupsCounted))
 }

@@ -76,10 +76,7 @@ func (p *position) countGroups(q *queue, in *container.Heap[*keyGroup, headOrder
 }
 
 func (p *position) sleepers(q *queue, st *keyGroup) {
-	for _, k := range st.keys {
-		if k == nil {
-			return
-		}
+	for _, k := range st.keys.all() {
 		id := keyWaitID{k, q}
 		w := p.scheduler.waits[id]
 		if w == nil || p.seen[id] {

@@ -127,10 +127,8 @@ func (s *Scheduler) runnableOf(l *lane) int64 {
 // left returns how many more leases all of the keys allow.
 func (ks *keySet) left() int64 {
 	n := int64(math.MaxInt64)
-	for _, k := range ks {
-		if k != nil {
-			n = min(n, k.max-k.held)
-		}
+	for _, k := range ks.all() {
+		n = min(n, k.max-k.held)
 	}
 	return n
 }

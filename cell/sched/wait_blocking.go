@@ -198,8 +198,8 @@ func (s *Scheduler) noteKey(k *key) {
 
 // watchKeys subscribes a new key group to changes of its keys.
 func (s *Scheduler) watchKeys(st *keyGroup) {
-	for _, k := range st.keys {
-		if k != nil && len(k.watched) < watchedMax && !s.cfg.WaitsOff {
+	for _, k := range st.keys.all() {
+		if len(k.watched) < watchedMax && !s.cfg.WaitsOff {
 			k.watched = append(k.watched, st)
 		}
 	}
@@ -207,9 +207,7 @@ func (s *Scheduler) watchKeys(st *keyGroup) {
 
 func (s *Scheduler) unwatchKeys(st *keyGroup) {
 	s.freeAccumulator(st.accumulator)
-	for _, k := range st.keys {
-		if k != nil {
-			k.watched = slices.DeleteFunc(k.watched, func(o *keyGroup) bool { return o == st })
-		}
+	for _, k := range st.keys.all() {
+		k.watched = slices.DeleteFunc(k.watched, func(o *keyGroup) bool { return o == st })
 	}
 }

@@ -162,7 +162,12 @@ func TestRuleEditedScheduleReplacesARetryingRun(t *testing.T) {
 				time.Sleep(10 * time.Second)
 			}
 			if !fixed {
-				w.wantState(w.acme, old.GetJobId(), engine.Delayed)
+				// The backoff has full jitter, so the run may be delayed or already be ready.
+				got, err := w.Jobs().GetJob(w.acme, &pb.GetJobRequest{JobId: old.GetJobId()})
+				state := got.GetJob().GetState()
+				if state != pb.JobState_JOB_STATE_DELAYED && state != pb.JobState_JOB_STATE_READY {
+					t.Errorf("the run is %v (%v), want it to await its retry", state, err)
+				}
 				return
 			}
 			w.wantState(w.acme, old.GetJobId(), engine.Cancelled)

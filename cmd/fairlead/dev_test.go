@@ -219,7 +219,7 @@ func failPermanently(context.Context, *worker.Task) (client.Payload, error) {
 }
 
 // failAttempt leases a job of the operation and fails the attempt.
-func (d *devServer) failAttempt(operation, message string) {
+func (d *devServer) failAttempt(operation string, reason *fairleadv1.Failure) {
 	d.tb.Helper()
 	conn, err := client.Dial(d.direct("worker"))
 	if err != nil {
@@ -237,7 +237,7 @@ func (d *devServer) failAttempt(operation, message string) {
 	_, err = workers.Report(d.tb.Context(), &fairleadv1.ReportRequest{
 		Outcomes: []*fairleadv1.Outcome{{
 			JobId: lease.GetJobId(), Token: lease.GetToken(),
-			Result: &fairleadv1.Outcome_Failure{Failure: &fairleadv1.Failure{Error: message}},
+			Result: &fairleadv1.Outcome_Failure{Failure: reason},
 		}},
 	})
 	if err != nil {

@@ -9,9 +9,12 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/types/known/durationpb"
+
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/dataplane/client"
 	"github.com/fairlead/fairlead/dataplane/worker"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // lineListener is a writer that is called with each line.
@@ -51,7 +54,8 @@ func TestWaitReportsProgress(t *testing.T) {
 	}
 }
 
-// Each failed attempt is printed when it happens, with its error and the time of the next one.
+// Each failed attempt is printed when it happens, with its error. The backoff has full jitter, so
+// the next attempt may be delayed, ready or running by then.
 func TestWaitReportsFailures(t *testing.T) {
 	t.Parallel()
 	d := newDevServer(t)
@@ -66,19 +70,41 @@ func TestWaitReportsFailures(t *testing.T) {
 		if err := d.awaitCalls(ctx, "WaitJob", 2+n); err != nil {
 			t.Fatal(err)
 		}
-		d.failAttempt("flaky", message)
+		d.failAttempt("flaky", &pb.Failure{Error: message})
 	}
 	if got := <-code; got != failure.Failed {
 		t.Errorf("exit code %d", got)
 	}
 	for _, want := range []string{
-		`attempt 1 of 3 failed: no disk\\x1b\[2J; the next attempt is `,
-		`attempt 2 of 3 failed: still none; the next attempt is `,
+		`attempt 1 of 3 failed: no disk\\x1b\[2J; the next attempt `,
+		`attempt 2 of 3 failed: still none; the next attempt `,
 		`attempt 3 of 3 failed: none at all; no attempts are left\n`,
 	} {
 		if !regexp.MustCompile(id + ": " + want).MatchString(stderr.String()) {
 			t.Errorf("the output lacks %q: %s", want, stderr)
 		}
+	}
+}
+
+func TestWaitReportsWhenARetryIsDue(t *testing.T) {
+	t.Parallel()
+	d := newDevServer(t)
+	id := d.submit("flaky")
+	d.failAttempt("flaky", &pb.Failure{Error: "busy", RetryAfter: durationpb.New(time.Hour)})
+	ctx, cancel := context.WithTimeout(t.Context(), awaitMax)
+	defer cancel()
+
+	a, _, _ := fakeApp("")
+	var report string
+	a.Err = lineListener(func(line string) {
+		if strings.Contains(line, "failed: busy") {
+			report = line
+			cancel()
+		}
+	})
+	a.execute(ctx, d.asAcme("job", "wait", id))
+	if !strings.Contains(report, "the next attempt is due in ") {
+		t.Errorf("the failure was reported as %q", report)
 	}
 }
 

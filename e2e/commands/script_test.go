@@ -1,6 +1,7 @@
 package commands
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -67,7 +68,7 @@ func TestScripts(t *testing.T) {
 			"await":  command(2, await),
 			"keep":   command(1, keep),
 			"fill":   command(2, fill),
-			"flip":   command(1, flip),
+			"flip":   command(2, flip),
 			"unhex":  command(2, unhex),
 			"gone":   command(1, gone),
 			"target": command(1, target),
@@ -178,30 +179,21 @@ func fill(ts *testscript.TestScript, args []string) error {
 	return os.WriteFile(ts.MkAbs(args[1]), []byte(`"`+strings.Repeat("x", n-2)+`"`), 0o600)
 }
 
-// flip changes a byte in the middle of the largest log file below a directory.
+// flip changes a byte of the given text in a log directory's first segment. An arbitrary byte could
+// be padding between entries, where a change is harmless.
 func flip(ts *testscript.TestScript, args []string) error {
-	var path string
-	var middle int
-	err := filepath.WalkDir(ts.MkAbs(args[0]), func(name string, d os.DirEntry, err error) error {
-		if err != nil || d.IsDir() || filepath.Ext(name) != ".wal" {
-			return err
-		}
-		content, err := os.ReadFile(name)
-		used := len(strings.TrimRight(string(content), "\x00"))
-		if used/2 > middle {
-			path, middle = name, used/2
-		}
-		return err
-	})
-	if err != nil || path == "" {
-		return fmt.Errorf("no log below %s: %w", args[0], err)
+	dir, text := args[0], args[1]
+	segments, _ := filepath.Glob(filepath.Join(ts.MkAbs(dir), "*.wal"))
+	if len(segments) == 0 {
+		return fmt.Errorf("no log in %s", dir)
 	}
-	content, err := os.ReadFile(path)
-	if err != nil {
-		return err
+	content := []byte(ts.ReadFile(segments[0]))
+	at := bytes.Index(content, []byte(text))
+	if at < 0 {
+		return fmt.Errorf("%s does not contain %q", segments[0], text)
 	}
-	content[middle] ^= 0x55
-	return os.WriteFile(path, content, 0o600)
+	content[at] ^= 0x55
+	return os.WriteFile(segments[0], content, 0o600)
 }
 
 // unhex writes a file of bytes that a script cannot hold.

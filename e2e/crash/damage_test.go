@@ -62,20 +62,21 @@ func TestDamagedLogStopsTheServer(t *testing.T) {
 	}
 }
 
-// middleOfLog returns the log's largest file and the middle of its written part. The files are
-// preallocated.
+// middleOfLog returns the log's largest file and the offset of a tenant ID near the middle of its
+// written part. The exact middle could be padding between entries, where a change is harmless.
 func middleOfLog(t *testing.T, dir string) (path string, at int) {
 	t.Helper()
 	written := 0
 	walk(t, filepath.Join(dir, "cell-1"), func(name string, content []byte) {
 		if n := len(bytes.TrimRight(content, "\x00")); filepath.Ext(name) == ".wal" && n > written {
 			path, written = name, n
+			at = bytes.LastIndex(content[:n/2], []byte("acme"))
 		}
 	})
 	if path == "" {
 		t.Fatal("the cell has no log files where they are expected")
 	}
-	return path, written / 2
+	return path, at
 }
 
 func flip(t *testing.T, path string, at int) {

@@ -106,7 +106,6 @@ func largePayload() string {
 
 // runNoiseRole sets up a load, reports that, and runs it until it is stopped.
 func runNoiseRole(ctx context.Context, text json.RawMessage) error {
-	lowerPriority()
 	t := &tenant{}
 	if err := json.Unmarshal(text, &t.args); err != nil {
 		return err
@@ -129,6 +128,8 @@ func runNoiseRole(ctx context.Context, text json.RawMessage) error {
 	if err := t.print(); err != nil {
 		return err
 	}
+	// The setup must succeed, and at idle priority its calls would time out on a busy machine.
+	lowerPriority()
 	if n.run != nil {
 		n.run(t, ctx)
 	}

@@ -35,14 +35,18 @@ func CheckNewFile(path string, force bool) error {
 
 // SaveFile writes a temporary file next to path and renames it once it is complete and durable.
 // Only its owner can read it. The path "-" means standard output.
-func (a *App) SaveFile(path, what string, write func(io.Writer) error) error {
+func (a *App) SaveFile(
+	ctx context.Context, path, what string, write func(context.Context, io.Writer) error,
+) error {
 	if path == "-" {
-		return write(a.Out)
+		return write(ctx, a.Out)
 	}
+	ctx, stop := InterruptOnHangup(ctx)
+	defer stop()
 	created := false
 	err := atomicfile.Replace(path, func(f *os.File) error {
 		created = true
-		return write(f)
+		return write(ctx, f)
 	})
 	if !created {
 		return failure.Usagef("specify a file in a writable directory",

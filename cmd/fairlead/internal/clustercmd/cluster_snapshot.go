@@ -55,11 +55,11 @@ output.`,
 			ctx, cancel := context.WithTimeout(ctx, snapshotTimeout)
 			defer cancel()
 			var n int64
-			err := s.SaveFile(s.Arg, "the snapshot", func(to io.Writer) (err error) {
+			receive := func(ctx context.Context, to io.Writer) (err error) {
 				n, err = receiveSnapshot(ctx, s, a.Cell, to)
 				return err
-			})
-			if err != nil {
+			}
+			if err := s.SaveFile(ctx, s.Arg, "the snapshot", receive); err != nil {
 				return err
 			}
 			if s.Arg == "-" {

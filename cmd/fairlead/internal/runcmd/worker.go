@@ -199,7 +199,8 @@ func work(a *cli.App, cmd *cobra.Command, argv []string) error {
 // runWorker runs a worker until ctx is done or the terminal is closed. A second signal immediately
 // stops the worker and all its child processes.
 func runWorker(ctx context.Context, a *cli.App, w *worker.Worker, id cli.Target) error {
-	ctx, cancel := context.WithCancelCause(ctx)
+	ctx, stop := cli.InterruptOnHangup(ctx)
+	defer stop()
 	ended := make(chan struct{})
 	cleanup := func() {
 		w.Halt()
@@ -207,22 +208,10 @@ func runWorker(ctx context.Context, a *cli.App, w *worker.Worker, id cli.Target)
 	}
 	a.OnForcedExit.Store(&cleanup)
 	var group sync.WaitGroup
-	if !signal.Ignored(syscall.SIGHUP) { // nohup ignores it
-		signals, stop := hangups()
-		defer stop()
-		group.Go(func() {
-			select {
-			case <-signals:
-				cancel(failure.ErrInterrupted)
-			case <-ctx.Done():
-			}
-		})
-	}
 	// A drain can also leave orphans.
 	reaping, stopReaping := context.WithCancel(context.WithoutCancel(ctx))
 	group.Go(func() { worker.ReapOrphans(reaping) })
 	err := workerEnded(a, w, id, w.Run(ctx))
-	cancel(nil)
 	stopReaping()
 	group.Wait()
 	close(ended)

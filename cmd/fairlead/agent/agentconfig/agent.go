@@ -58,7 +58,8 @@ type Agent struct {
 	// Hosts lists up to 16 names and addresses to add to a certificate obtained by joining.
 	Hosts []string `mapstructure:"hosts"`
 	// Policy is a cell's scheduling policy: fairlead, fifo or the path of a policy file. A control
-	// plane agent applies the file's plans, organizations and tenants.
+	// plane agent applies the file's plans, organizations and tenants. Use fifo only for
+	// comparisons: it ignores caps and concurrency keys, and gives a tenant's own workers no jobs.
 	Policy string `mapstructure:"policy"`
 	// KeysStaleMax is how long a gateway accepts known API keys while it cannot reach the control
 	// plane. After that, it rejects every key.

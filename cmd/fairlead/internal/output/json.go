@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"unicode/utf8"
 
 	"google.golang.org/protobuf/encoding/protojson"
@@ -20,7 +21,8 @@ import (
 
 // AppendMessage appends m to b as JSON. It uses protojson's mapping, omits unset fields, orders
 // fields by number, is deterministic, and embeds JSON payloads verbatim. indent is the indentation
-// of the closing brace. With compact, the result is one line unless a payload contains newlines.
+// of the closing brace. With compact, the result is one line, so a payload's line breaks become
+// spaces.
 //
 // protojson itself is unsuitable: it encodes a payload's document as a string, and deliberately
 // varies its white space between builds.
@@ -54,11 +56,19 @@ func (e *encoder) message(m protoreflect.Message, indent string) error {
 		e.key(f.JSONName())
 		if isPayload && f.Name() == "json" && json.Valid([]byte(payload.GetJson())) &&
 			utf8.ValidString(payload.GetJson()) {
-			e.b = append(e.b, payload.GetJson()...)
+			e.document(payload.GetJson())
 			return nil
 		}
 		return e.field(f, m.Get(f), inner)
 	})
+}
+
+// document embeds valid JSON, in which line breaks can only be white space between tokens.
+func (e *encoder) document(text string) {
+	if e.compact {
+		text = strings.NewReplacer("\n", " ", "\r", " ").Replace(text)
+	}
+	e.b = append(e.b, text...)
 }
 
 func setFields(m protoreflect.Message) []protoreflect.FieldDescriptor {

@@ -78,18 +78,20 @@ func TestJSONMatchesProtojson(t *testing.T) {
 	})
 }
 
-// A JSON payload is printed byte for byte, and invalid JSON is printed as a string.
+// A JSON payload is printed byte for byte, except for line breaks in a compact message. Invalid
+// JSON is printed as a string.
 func TestPayloadsAreVerbatim(t *testing.T) {
 	for name, tc := range map[string]struct{ text, want string }{
 		"spaces": {`{ "b" : 1,  "a":2 }`, `"json":{ "b" : 1,  "a":2 }`},
 		"big numbers": {
 			`[9007199254740993, 1e400, -0.10]`, `"json":[9007199254740993, 1e400, -0.10]`,
 		},
-		"same keys": {`{"a":1,"a":2}`, `"json":{"a":1,"a":2}`},
-		"scalar":    {`null`, `"json":null`},
-		"string":    {`"a\u0000<"`, `"json":"a\u0000<"`},
-		"not JSON":  {`{"a":`, `"json":"{\"a\":"`},
-		"empty":     {``, `"json":""`},
+		"line breaks": {"[\r\n\"a\\n\"]\n", `"json":[  "a\n"] `},
+		"same keys":   {`{"a":1,"a":2}`, `"json":{"a":1,"a":2}`},
+		"scalar":      {`null`, `"json":null`},
+		"string":      {`"a\u0000<"`, `"json":"a\u0000<"`},
+		"not JSON":    {`{"a":`, `"json":"{\"a\":"`},
+		"empty":       {``, `"json":""`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			got, err := output.AppendMessage(nil,

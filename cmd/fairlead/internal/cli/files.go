@@ -14,29 +14,43 @@ import (
 )
 
 // CheckNewFile returns an error if the file exists, unless force is set. A directory, pipe or
-// device is never replaced.
+// device is never replaced, and neither is a link to one.
 func CheckNewFile(path string, force bool) error {
-	if path == "-" {
-		return nil
-	}
-	info, err := os.Lstat(path)
+	const remedy = "specify a file, or - for standard output"
+	_, err := os.Lstat(path)
 	switch {
-	case err == nil && !force:
+	case path == "":
+		return failure.Usagef(remedy, "the file name is empty")
+	case path == "-" || errors.Is(err, fs.ErrNotExist):
+		return nil
+	case err != nil:
+		return failure.Usagef("specify another file", "cannot access %s: %v", path, err)
+	case !force:
 		return failure.New(failure.Refused, path+" already exists").
 			Fix("specify another file, or overwrite it with --force")
-	case err == nil && !info.Mode().IsRegular() && info.Mode().Type() != fs.ModeSymlink:
-		return failure.Usagef("specify a file, or - for standard output",
-			"%s is not a regular file", path)
-	case err != nil && !errors.Is(err, fs.ErrNotExist):
-		return failure.Usagef("specify another file", "cannot access %s: %v", path, err)
+	case isSpecial(path):
+		return failure.Usagef(remedy, "%s is not a regular file", path)
 	}
 	return nil
 }
 
+// isSpecial reports whether path leads to anything but a regular file. That includes /dev/stdout
+// when the output is redirected to a file.
+func isSpecial(path string) bool {
+	info, err := os.Stat(path)
+	if err != nil {
+		return false // a dangling link can be replaced
+	}
+	stdout, _ := os.Stat("/dev/stdout") // without one, SameFile returns false
+	return !info.Mode().IsRegular() || os.SameFile(info, stdout)
+}
+
 // SaveFile writes a temporary file next to path and renames it once it is complete and durable.
-// Only its owner can read it. The path "-" means standard output.
+// Only its owner can read it. The path "-" means standard output. It repeats [CheckNewFile] at the
+// end, because another process may have created the file meanwhile.
 func (a *App) SaveFile(
-	ctx context.Context, path, what string, write func(context.Context, io.Writer) error,
+	ctx context.Context, path, what string, force bool,
+	write func(context.Context, io.Writer) error,
 ) error {
 	if path == "-" {
 		return write(ctx, a.Out)
@@ -46,7 +60,10 @@ func (a *App) SaveFile(
 	created := false
 	err := atomicfile.Replace(path, func(f *os.File) error {
 		created = true
-		return write(ctx, f)
+		if err := write(ctx, f); err != nil {
+			return err
+		}
+		return CheckNewFile(path, force)
 	})
 	if !created {
 		return failure.Usagef("specify a file in a writable directory",

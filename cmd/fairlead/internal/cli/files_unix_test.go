@@ -27,11 +27,27 @@ func TestHangupLeavesNoPartialFile(t *testing.T) {
 		return context.Cause(ctx)
 	}
 	dir := t.TempDir()
-	err := new(App).SaveFile(t.Context(), filepath.Join(dir, "acme.jsonl"), "the export", hangUp)
+	path := filepath.Join(dir, "acme.jsonl")
+	err := new(App).SaveFile(t.Context(), path, "the export", false, hangUp)
 	if !errors.Is(err, failure.ErrInterrupted) {
 		t.Errorf("got %v, want an interruption", err)
 	}
 	if files, err := os.ReadDir(dir); err != nil || len(files) > 0 {
 		t.Errorf("the directory holds %v (%v), want nothing", files, err)
+	}
+}
+
+func TestFileCreatedDuringASaveNeedsForce(t *testing.T) {
+	for force, want := range map[bool]string{false: "theirs", true: "ours"} {
+		path := filepath.Join(t.TempDir(), "acme.jsonl")
+		write := func(_ context.Context, to io.Writer) error {
+			_, err := io.WriteString(to, "ours")
+			return errors.Join(err, os.WriteFile(path, []byte("theirs"), 0o600))
+		}
+		err := new(App).SaveFile(t.Context(), path, "the export", force, write)
+		got, _ := os.ReadFile(path)
+		if string(got) != want || (err == nil) != force {
+			t.Errorf("with force %v: the file holds %q (%v), want %q", force, got, err, want)
+		}
 	}
 }

@@ -244,6 +244,11 @@ func upgrade(ctx context.Context, s *cli.Session, level int32) error {
 		return s.Out.Resultf(name, done, "The feature level is already %d.", level)
 	}
 	if s.DryRun {
+		least, most := c.GetFeatureLevel(), max(c.GetFeatureLevel(), c.GetFeatureLevelMax())
+		if level < least || level > most {
+			return cell.Invalidf("--level", "use a level that fairlead cluster get shows",
+				"is %d, outside %d to %d", level, least, most)
+		}
 		return s.Out.Resultf(name, done,
 			"Dry run: the feature level would rise from %d to %d. Nothing was changed.",
 			c.GetFeatureLevel(), level)

@@ -59,7 +59,7 @@ output.`,
 				n, err = receiveSnapshot(ctx, s, a.Cell, to)
 				return err
 			}
-			if err := s.SaveFile(ctx, s.Arg, "the snapshot", receive); err != nil {
+			if err := s.SaveFile(ctx, s.Arg, "the snapshot", force, receive); err != nil {
 				return err
 			}
 			if s.Arg == "-" {

@@ -43,7 +43,7 @@ Requires an API key with the admin scope.`,
 			if x.own, err = s.DialTarget(s.Config, id); err != nil {
 				return err
 			}
-			err = s.SaveFile(ctx, path, "the export", x.write)
+			err = s.SaveFile(ctx, path, "the export", force, x.write)
 			if err == nil {
 				s.Notef("Exported %s: %s.", output.Safe(x.tenant), x.summary())
 			}

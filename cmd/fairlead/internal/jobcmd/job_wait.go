@@ -76,6 +76,7 @@ func waitClient(s *cli.Session) (*client.Client, error) {
 // them. The error reflects their final states.
 func waitAll(ctx context.Context, s *cli.Session, ids []string) error {
 	clients := map[cli.Target]*client.Client{} // an operator's jobs may belong to several tenants
+	again := s.Suggest("job wait", ids)
 	var jobs []*pb.Job
 	for _, id := range ids {
 		if err := s.ActForJob(id); err != nil {
@@ -89,7 +90,7 @@ func waitAll(ctx context.Context, s *cli.Session, ids []string) error {
 			defer c.Close()
 			clients[s.Target] = c
 		}
-		j, err := waitOne(ctx, s, clients[s.Target], id)
+		j, err := waitOne(ctx, s, clients[s.Target], id, again)
 		if err != nil {
 			return err
 		}
@@ -128,8 +129,10 @@ func finalState(a *cli.App, jobs []*pb.Job) error {
 	}
 }
 
-// waitOne waits until the job finishes or ctx is done.
-func waitOne(ctx context.Context, s *cli.Session, c *client.Client, id string) (*pb.Job, error) {
+// waitOne waits until the job finishes or ctx is done. again is the command that repeats the wait.
+func waitOne(
+	ctx context.Context, s *cli.Session, c *client.Client, id, again string,
+) (*pb.Job, error) {
 	doing := "wait for the job " + id
 	// Fail quickly if the server never responded, but keep waiting if it goes away later.
 	first, err := cli.CallWithRetry(ctx, s, s.Timeout, false, doing, s.Jobs.WaitJob,
@@ -151,10 +154,10 @@ func waitOne(ctx context.Context, s *cli.Session, c *client.Client, id string) (
 			x, _ := explain(context.WithoutCancel(ctx), s, id) // the cause is optional
 			p.Why = x.GetMessage()
 		}
-		return nil, p.Fix("the job continues; wait again with: " + s.Suggest("job wait", id))
+		return nil, p.Fix("the job continues; wait again with: " + again)
 	default:
 		call := s.CallError(doing, err)
-		call.Remedy = "the job is not affected; wait again with: " + s.Suggest("job wait", id)
+		call.Remedy = "the job is not affected; wait again with: " + again
 		p := failure.Explain(call)
 		if e, ok := errors.AsType[*client.Error](err); ok && p.Code == failure.Unreachable {
 			// The message says how long the server has been unreachable.

@@ -251,7 +251,7 @@ func (d *inputs) policyGate() Gate {
 	if d.r.State == Reversing {
 		current = s >= t
 	}
-	return gate(GatePolicy, current, "the tenant's policy has epoch %d at %s, but %d at %s",
+	return gate(GatePolicy, current, "the tenant's policy has epoch %d at %s and %d at %s",
 		s, d.r.Source, t, d.r.Target)
 }
 

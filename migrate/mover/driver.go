@@ -345,7 +345,8 @@ func (d *driver) failingStep(now time.Time) string {
 	if len(steps) == 0 {
 		return ""
 	}
-	return display.Line(slices.Min(steps)) // the control plane stores only printable text
+	first, _, _ := strings.Cut(slices.Min(steps), "\n") // joined errors tend to repeat the first
+	return display.Line(first)                          // the control plane stores only printable text
 }
 
 // failed remembers that an effect has failed.

@@ -120,7 +120,7 @@ func TestRejectedStepIsExplained(t *testing.T) {
 			a.open("acme", 1, 3)
 			b.reject = func(method string, _ proto.Message) error {
 				if method == rejected {
-					return errors.New("the cell is full\x1b\xff")
+					return errors.New("the cell is full\x1b\xff\nsecond error")
 				}
 				return nil
 			}
@@ -135,6 +135,9 @@ func TestRejectedStepIsExplained(t *testing.T) {
 			time.Sleep(30 * time.Second)
 			if !strings.Contains(gates(), "the cell is full") {
 				t.Errorf("%s: the gates do not give the cause: %s", rejected, gates())
+			}
+			if strings.Contains(gates(), "second error") {
+				t.Errorf("%s: the gates give more than the first error: %s", rejected, gates())
 			}
 			if strings.Contains(gates(), "\x1b") || !utf8.ValidString(gates()) {
 				t.Errorf("%s: the control plane would reject the text %q", rejected, gates())

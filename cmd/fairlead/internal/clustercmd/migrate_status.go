@@ -98,7 +98,7 @@ func printMigration(s *cli.Session, m *pb.Migration) error {
 			l.GetEpoch(), output.ProtoDuration(l.GetPause()), l.GetPosition(),
 			s.Age(l.GetFenceTime()), s.Age(l.GetCommitTime()), s.Age(l.GetActivateTime()))
 	}
-	addGates(&desc, m.GetGates())
+	addGates(&desc, moveview.Gates(m))
 	return s.Out.Result(m.GetId(), m, desc)
 }
 

@@ -104,6 +104,15 @@ func Line(m *pb.Migration) string {
 	return text
 }
 
+// Gates returns the gates to display. They are not evaluated during a hold for an unreachable cell,
+// so those that passed before it are left out.
+func Gates(m *pb.Migration) []*pb.Gate {
+	outdated := strings.HasPrefix(m.GetHeld(), migrate.HeldUnreachable)
+	return slices.DeleteFunc(slices.Clone(m.GetGates()), func(g *pb.Gate) bool {
+		return outdated && g.GetVerdict() == pb.GateVerdict_GATE_VERDICT_PASS
+	})
+}
+
 // Blocked returns the failing gates with their evidence, and separately only their names, which
 // callers use to detect a change. Both are empty if no gate fails.
 func Blocked(m *pb.Migration) (text, names string) {

@@ -203,3 +203,17 @@ func TestAWaitIsExplained(t *testing.T) {
 		}
 	}
 }
+
+func TestNoGatePassesWhileACellIsUnreachable(t *testing.T) {
+	m := &fairleadv1.Migration{Gates: []*fairleadv1.Gate{
+		{Name: "target", Verdict: fairleadv1.GateVerdict_GATE_VERDICT_PASS},
+		{Name: "lag", Verdict: fairleadv1.GateVerdict_GATE_VERDICT_FAIL},
+	}}
+	if got := moveview.Gates(m); len(got) != 2 {
+		t.Errorf("without a hold, the gates are %v, want both", got)
+	}
+	m.Held = "unreachable: cell-b has not responded for 30s"
+	if got := moveview.Gates(m); len(got) != 1 || got[0].GetName() != "lag" {
+		t.Errorf("during the hold, the gates are %v, want only lag", got)
+	}
+}

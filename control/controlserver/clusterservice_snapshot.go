@@ -70,14 +70,14 @@ func (s *Server) saveCell(ctx context.Context, id cell.ID, w io.Writer) error {
 	}
 	saved, err := leader.Save(ctx, &pb.SaveRequest{})
 	if err != nil {
-		return err
+		return cellError(id, err)
 	}
 	for saved.Receive() {
 		if _, err := w.Write(saved.Msg().GetData()); err != nil {
 			return errors.Join(err, saved.Close())
 		}
 	}
-	return errors.Join(saved.Err(), saved.Close())
+	return cellError(id, errors.Join(saved.Err(), saved.Close()))
 }
 
 // newChunkWriter returns a writer that sends its data in messages of at most chunkBytes.

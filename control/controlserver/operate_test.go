@@ -936,6 +936,9 @@ func TestCellRejections(t *testing.T) {
 				"name", "BAD_FIELD",
 			},
 			"save": {c.fail(c.ctx, c.saveLog(c.ctx, "none", nil)), "cell", "NOT_FOUND"},
+			"save a cell that is down": {
+				c.fail(c.ctx, c.saveLog(c.ctx, "east", nil)), "", "CELL_UNREACHABLE",
+			},
 			"key's hash": {
 				second(c.Registry().Bootstrap(asPeer(c.ctx, command.RoleControl, "control-1", ""),
 					&fairleadv1.BootstrapRequest{})), "admin_key_hash", "BAD_FIELD",

@@ -68,7 +68,7 @@ func TestScripts(t *testing.T) {
 			"await":  command(2, await),
 			"keep":   command(1, keep),
 			"fill":   command(2, fill),
-			"flip":   command(2, flip),
+			"flip":   command(1, flip),
 			"unhex":  command(2, unhex),
 			"gone":   command(1, gone),
 			"target": command(1, target),
@@ -179,11 +179,12 @@ func fill(ts *testscript.TestScript, args []string) error {
 	return os.WriteFile(ts.MkAbs(args[1]), []byte(`"`+strings.Repeat("x", n-2)+`"`), 0o600)
 }
 
-// flip changes a byte of the given text in a log directory's first segment. An arbitrary byte could
+// flip changes a byte in the first entry of a cell's log that names acme. An arbitrary byte could
 // be padding between entries, where a change is harmless.
 func flip(ts *testscript.TestScript, args []string) error {
-	dir, text := args[0], args[1]
-	segments, _ := filepath.Glob(filepath.Join(ts.MkAbs(dir), "*.wal"))
+	const text = "acme"
+	dir := args[0]
+	segments, _ := filepath.Glob(filepath.Join(ts.MkAbs(dir), "log", "*.wal"))
 	if len(segments) == 0 {
 		return fmt.Errorf("no log in %s", dir)
 	}

@@ -345,8 +345,9 @@ func (d *driver) failingStep(now time.Time) string {
 	if len(steps) == 0 {
 		return ""
 	}
-	first, _, _ := strings.Cut(slices.Min(steps), "\n") // joined errors tend to repeat the first
-	return display.Line(first)                          // the control plane stores only printable text
+	// Joined errors tend to repeat the first one.
+	first, _, _ := strings.Cut(slices.Min(steps), "\n")
+	return display.Line(first) // the control plane stores only printable text
 }
 
 // failed remembers that an effect has failed.

@@ -98,11 +98,8 @@ func (s *Scheduler) initFIFO() error {
 	if err != nil {
 		return err
 	}
-	node, err := turns.SetTenant(
-		tenancy.TenantPolicy{Tenant: "everybody", Weight: cell.WeightDefault, Epoch: 1}, func(cell.Class) *tenant {
-			return nil
-		},
-	)
+	policy := tenancy.TenantPolicy{Tenant: "everybody", Weight: cell.WeightDefault, Epoch: 1}
+	node, err := turns.SetTenant(policy, func(cell.Class) *tenant { return nil })
 	if err != nil {
 		return err
 	}

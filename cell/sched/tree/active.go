@@ -128,15 +128,9 @@ func (t *Tree[T]) join(l *Lane[T], set drr.SetID) {
 func (t *Tree[T]) leave(l *Lane[T], set drr.SetID) {
 	t.ring(l).Deactivate(l.flow, set)
 	o, b := &t.classes[l.class].offers[set], l.branch()
-	reserved, credit := &o.reserved, &o.credit
-	if b != nil {
-		g := b.inSet(set)
-		reserved, credit = &g.reserved, &g.credit
-	}
-	if l.extra != nil {
-		if e := l.extra.entries.get(set); e != nil {
-			t.touched += reserved.remove(&e.reserved) + credit.remove(&e.credit)
-		}
+	if e := l.entryIn(set); e != nil {
+		t.touched += t.reservedHeap(l, set).remove(&e.reserved)
+		t.touched += t.creditHeap(l, set).remove(&e.credit)
 	}
 	if b == nil {
 		o.waiting--

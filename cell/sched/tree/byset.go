@@ -1,6 +1,8 @@
 package tree
 
 import (
+	"slices"
+
 	"github.com/fairlead/fairlead/cell/sched/drr"
 )
 
@@ -38,10 +40,7 @@ func (m *bySet[E]) open(set drr.SetID) (e *E, made bool) {
 		return &m.one, true
 	}
 	e = new(E)
-	i := m.index(set)
-	m.more = append(m.more, nil)
-	copy(m.more[i+1:], m.more[i:])
-	m.more[i] = e
+	m.more = slices.Insert(m.more, m.index(set), e)
 	m.sets.Add(set)
 	return e, true
 }

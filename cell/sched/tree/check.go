@@ -110,10 +110,7 @@ func (c *checker[T]) lane(l *Lane[T]) error {
 		if in && free {
 			c.waiting[l.class][set]++
 		}
-		var e *entry[T]
-		if l.extra != nil {
-			e = l.extra.entries.get(set)
-		}
+		e := l.entryIn(set)
 		reserved := in && l.extra != nil && l.extra.rate > 0
 		credit := in && l.tenant.meter != nil && l.tenant.meter.hasCredit
 		if has := e != nil && e.reserved.inHeap(); has != reserved {

@@ -156,20 +156,15 @@ func (t *Tree[T]) updateTenant(n *Tenant[T]) {
 
 // updateCreditEntry adds a runnable lane to the credit heap by its tag K, or removes it.
 func (t *Tree[T]) updateCreditEntry(l *Lane[T], set drr.SetID) {
-	h, b, m := &t.classes[l.class].offers[set].credit, l.branch(), l.tenant.meter
-	if b != nil {
-		h = &b.inSet(set).credit
-	}
+	h, b, m := t.creditHeap(l, set), l.branch(), l.tenant.meter
 	if m.hasCredit {
 		e := t.enter(l, set)
 		if key := m.spent.due(); !e.credit.inHeap() || e.credit.key != key {
 			e.credit.key = key
 			t.touched += h.put(&e.credit)
 		}
-	} else if l.extra != nil {
-		if e := l.extra.entries.get(set); e != nil {
-			t.touched += h.remove(&e.credit)
-		}
+	} else if e := l.entryIn(set); e != nil {
+		t.touched += h.remove(&e.credit)
 	}
 	if b != nil {
 		t.refresh(b, set)

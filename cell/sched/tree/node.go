@@ -27,11 +27,9 @@ func (n *Tenant[T]) Policy() tenancy.TenantPolicy {
 	if n.policy != nil {
 		return *n.policy
 	}
-	p := tenancy.TenantPolicy{Tenant: n.id, Weight: n.weight, Epoch: n.epoch}
-	if n.organization != nil {
-		p.Organization = n.organization.policy.Organization
+	return tenancy.TenantPolicy{
+		Tenant: n.id, Organization: n.Organization(), Weight: n.weight, Epoch: n.epoch,
 	}
-	return p
 }
 
 // Reservation returns the reservations in the tenant's policy, by cell.Class.Index.

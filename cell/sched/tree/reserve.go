@@ -28,6 +28,14 @@ type extra[T any] struct {
 	entries bySet[entry[T]]
 }
 
+// entryIn returns the node's entry in a set, or nil.
+func (l *Lane[T]) entryIn(set drr.SetID) *entry[T] {
+	if l.extra == nil {
+		return nil
+	}
+	return l.extra.entries.get(set)
+}
+
 // enter returns the node's entry in a set. A new entry's R is as far ahead of the set's virtual
 // time as it is in other sets.
 func (t *Tree[T]) enter(l *Lane[T], set drr.SetID) *entry[T] {
@@ -86,6 +94,14 @@ func (t *Tree[T]) reservedHeap(l *Lane[T], set drr.SetID) *heap[T] {
 		return &b.inSet(set).reserved
 	}
 	return &t.classes[l.class].offers[set].reserved
+}
+
+// creditHeap returns the heap in which a tenant's lane waits by K.
+func (t *Tree[T]) creditHeap(l *Lane[T], set drr.SetID) *heap[T] {
+	if b := l.branch(); b != nil {
+		return &b.inSet(set).credit
+	}
+	return &t.classes[l.class].offers[set].credit
 }
 
 // reserve applies a cost or a refund to the node's reservation.
@@ -187,7 +203,7 @@ func (t *Tree[T]) setReservation(l *Lane[T], rate int64) {
 	x.part = 0
 	o := &s.offers[x.from]
 	if old == 0 {
-		if !t.isOpen(x.from) {
+		if !t.open.Has(x.from) {
 			for set := range t.open.All() {
 				x.from = set
 				o = &s.offers[x.from]

@@ -169,18 +169,11 @@ func TestDocsNameCommands(t *testing.T) {
 	}
 }
 
-// TestDocsStayShort counts words as wc -w does.
+// TestDocsStayShort limits the README, which a new user reads whole. It counts words as wc -w does.
 func TestDocsStayShort(t *testing.T) {
 	t.Parallel()
-	const readmeWordsMax, manualWordsMax = 1_000, 42_000
-	pages, total := handWrittenPages(t), 0
-	for _, text := range pages {
-		total += len(strings.Fields(text))
-	}
-	if total > manualWordsMax {
-		t.Errorf("the hand-written pages have %d words, want at most %d", total, manualWordsMax)
-	}
-	if n := len(strings.Fields(pages["README.md"])); n > readmeWordsMax {
+	const readmeWordsMax = 1_000
+	if n := len(strings.Fields(handWrittenPages(t)["README.md"])); n > readmeWordsMax {
 		t.Errorf("README.md has %d words, want at most %d", n, readmeWordsMax)
 	}
 }

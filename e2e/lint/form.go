@@ -10,8 +10,9 @@ import (
 	"strings"
 )
 
-// functionLinesMax keeps a function short enough to review on one screen.
-const functionLinesMax = 70
+// functionStatementsMax keeps a function short enough to review at once. It counts statements, so
+// that blank lines, comments and wrapped lines cost nothing.
+const functionStatementsMax = 60
 
 // vagueNames lists vague package names, which attract unrelated code.
 func vagueNames() []string {
@@ -173,13 +174,29 @@ func (t *Tree) CheckFunctionLength() []Finding {
 			if !ok {
 				continue
 			}
-			lines := t.Fset.Position(d.End()).Line - t.Fset.Position(d.Pos()).Line + 1
-			if lines > functionLinesMax {
+			if count := countStatements(d); count > functionStatementsMax {
 				out.addf(t.at(d.Pos()),
-					"%s has %d lines, more than %d: keep the branches, move the leaves out",
-					d.Name.Name, lines, functionLinesMax)
+					"%s has %d statements, more than %d: move a step into its own function",
+					d.Name.Name, count, functionStatementsMax)
 			}
 		}
 	}
 	return out
+}
+
+// countStatements counts the statements in all blocks of a function, including its closures. The
+// header of an if, for or switch belongs to that statement, and a case label is not a statement.
+func countStatements(function *ast.FuncDecl) int {
+	count := 0
+	for node := range ast.Preorder(function) {
+		switch node := node.(type) {
+		case *ast.BlockStmt:
+			count += len(node.List)
+		case *ast.CaseClause:
+			count += len(node.Body) - 1 // the enclosing block has counted the label
+		case *ast.CommClause:
+			count += len(node.Body) - 1
+		}
+	}
+	return count
 }

@@ -1963,7 +1963,10 @@ type ResetQuotaRequest struct {
 	// Only quotas of this operation. An empty value selects the quotas that count all operations.
 	Operation *string `protobuf:"bytes,4,opt,name=operation,proto3,oneof" json:"operation,omitempty"`
 	// Return the matching quotas without resetting them.
-	DryRun        bool `protobuf:"varint,5,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	DryRun bool `protobuf:"varint,5,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	// Reset the tenant's usage of this budget instead of its quotas. The budget's limit must be per
+	// tenant or per key. It excludes unit, per and operation, and needs feature level 8.
+	Budget        string `protobuf:"bytes,6,opt,name=budget,proto3" json:"budget,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2033,6 +2036,13 @@ func (x *ResetQuotaRequest) GetDryRun() bool {
 	return false
 }
 
+func (x *ResetQuotaRequest) GetBudget() string {
+	if x != nil {
+		return x.Budget
+	}
+	return ""
+}
+
 // ResetQuotaResponse is the result of TenantService.ResetQuota.
 type ResetQuotaResponse struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -2040,7 +2050,10 @@ type ResetQuotaResponse struct {
 	// The matching quotas, written as in Tenant.
 	Quotas []string `protobuf:"bytes,2,rep,name=quotas,proto3" json:"quotas,omitempty"`
 	// When they were reset. Unset in a dry run.
-	ResetTime     *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=reset_time,json=resetTime,proto3" json:"reset_time,omitempty"`
+	ResetTime *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=reset_time,json=resetTime,proto3" json:"reset_time,omitempty"`
+	// The budget that the request named, and its limit.
+	Budget        string `protobuf:"bytes,4,opt,name=budget,proto3" json:"budget,omitempty"`
+	BudgetLimit   string `protobuf:"bytes,5,opt,name=budget_limit,json=budgetLimit,proto3" json:"budget_limit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2094,6 +2107,20 @@ func (x *ResetQuotaResponse) GetResetTime() *timestamppb.Timestamp {
 		return x.ResetTime
 	}
 	return nil
+}
+
+func (x *ResetQuotaResponse) GetBudget() string {
+	if x != nil {
+		return x.Budget
+	}
+	return ""
+}
+
+func (x *ResetQuotaResponse) GetBudgetLimit() string {
+	if x != nil {
+		return x.BudgetLimit
+	}
+	return ""
 }
 
 // ExplainTenantRequest is the request for TenantService.ExplainTenant.
@@ -4006,20 +4033,23 @@ const file_fairlead_v1_admin_proto_rawDesc = "" +
 	"\x03all\x18\x05 \x01(\bR\x03all\"]\n" +
 	"\x14ResumeTenantResponse\x12+\n" +
 	"\x06tenant\x18\x01 \x01(\v2\x13.fairlead.v1.TenantR\x06tenant\x12\x18\n" +
-	"\achanged\x18\x02 \x01(\bR\achanged\"\x93\x01\n" +
+	"\achanged\x18\x02 \x01(\bR\achanged\"\xab\x01\n" +
 	"\x11ResetQuotaRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04unit\x18\x02 \x01(\tR\x04unit\x12\x10\n" +
 	"\x03per\x18\x03 \x01(\tR\x03per\x12!\n" +
 	"\toperation\x18\x04 \x01(\tH\x00R\toperation\x88\x01\x01\x12\x17\n" +
-	"\adry_run\x18\x05 \x01(\bR\x06dryRunB\f\n" +
+	"\adry_run\x18\x05 \x01(\bR\x06dryRun\x12\x16\n" +
+	"\x06budget\x18\x06 \x01(\tR\x06budgetB\f\n" +
 	"\n" +
-	"_operation\"\x7f\n" +
+	"_operation\"\xba\x01\n" +
 	"\x12ResetQuotaResponse\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
 	"\x06quotas\x18\x02 \x03(\tR\x06quotas\x129\n" +
 	"\n" +
-	"reset_time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\tresetTime\"&\n" +
+	"reset_time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\tresetTime\x12\x16\n" +
+	"\x06budget\x18\x04 \x01(\tR\x06budget\x12!\n" +
+	"\fbudget_limit\x18\x05 \x01(\tR\vbudgetLimit\"&\n" +
 	"\x14ExplainTenantRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"\xbd\x04\n" +
 	"\x15ExplainTenantResponse\x12+\n" +

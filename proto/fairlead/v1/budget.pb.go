@@ -695,7 +695,10 @@ type UpdateBudgetRequest struct {
 	Operations   map[string]int32 `protobuf:"bytes,3,rep,name=operations,proto3" json:"operations,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	Reservations map[string]int32 `protobuf:"bytes,4,rep,name=reservations,proto3" json:"reservations,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	// Validate the change and return the resulting budget without saving it.
-	DryRun        bool `protobuf:"varint,5,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	DryRun bool `protobuf:"varint,5,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	// Also set the usage of a shared rate limit to zero, in every reachable cell. It needs feature
+	// level 8. For a limit per tenant or per key, use TenantService.ResetQuota.
+	ResetUsage    bool `protobuf:"varint,6,opt,name=reset_usage,json=resetUsage,proto3" json:"reset_usage,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -761,6 +764,13 @@ func (x *UpdateBudgetRequest) GetReservations() map[string]int32 {
 func (x *UpdateBudgetRequest) GetDryRun() bool {
 	if x != nil {
 		return x.DryRun
+	}
+	return false
+}
+
+func (x *UpdateBudgetRequest) GetResetUsage() bool {
+	if x != nil {
+		return x.ResetUsage
 	}
 	return false
 }
@@ -904,8 +914,10 @@ type ShareBudgetsRequest struct {
 	// Ends the pauses and debts of this budget, or of this operation and its budgets.
 	ResumeBudget    string `protobuf:"bytes,4,opt,name=resume_budget,json=resumeBudget,proto3" json:"resume_budget,omitempty"`
 	ResumeOperation string `protobuf:"bytes,5,opt,name=resume_operation,json=resumeOperation,proto3" json:"resume_operation,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// Also sets the usage of resume_budget to zero.
+	ResetUsage    bool `protobuf:"varint,6,opt,name=reset_usage,json=resetUsage,proto3" json:"reset_usage,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ShareBudgetsRequest) Reset() {
@@ -971,6 +983,13 @@ func (x *ShareBudgetsRequest) GetResumeOperation() string {
 		return x.ResumeOperation
 	}
 	return ""
+}
+
+func (x *ShareBudgetsRequest) GetResetUsage() bool {
+	if x != nil {
+		return x.ResetUsage
+	}
+	return false
 }
 
 // BudgetShare is a budget and the units of it that one cell may use.
@@ -1317,7 +1336,7 @@ const file_fairlead_v1_budget_proto_rawDesc = "" +
 	"page_token\x18\x02 \x01(\tR\tpageToken\"l\n" +
 	"\x13ListBudgetsResponse\x12-\n" +
 	"\abudgets\x18\x01 \x03(\v2\x13.fairlead.v1.BudgetR\abudgets\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\x8d\x03\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xae\x03\n" +
 	"\x13UpdateBudgetRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x19\n" +
 	"\x05limit\x18\x02 \x01(\tH\x00R\x05limit\x88\x01\x01\x12P\n" +
@@ -1325,7 +1344,9 @@ const file_fairlead_v1_budget_proto_rawDesc = "" +
 	"operations\x18\x03 \x03(\v20.fairlead.v1.UpdateBudgetRequest.OperationsEntryR\n" +
 	"operations\x12V\n" +
 	"\freservations\x18\x04 \x03(\v22.fairlead.v1.UpdateBudgetRequest.ReservationsEntryR\freservations\x12\x17\n" +
-	"\adry_run\x18\x05 \x01(\bR\x06dryRun\x1a=\n" +
+	"\adry_run\x18\x05 \x01(\bR\x06dryRun\x12\x1f\n" +
+	"\vreset_usage\x18\x06 \x01(\bR\n" +
+	"resetUsage\x1a=\n" +
 	"\x0fOperationsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x05R\x05value:\x028\x01\x1a?\n" +
@@ -1337,13 +1358,15 @@ const file_fairlead_v1_budget_proto_rawDesc = "" +
 	"\x06budget\x18\x01 \x01(\v2\x13.fairlead.v1.BudgetR\x06budget\"%\n" +
 	"\x13DeleteBudgetRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"\x16\n" +
-	"\x14DeleteBudgetResponse\"\xcd\x01\n" +
+	"\x14DeleteBudgetResponse\"\xee\x01\n" +
 	"\x13ShareBudgetsRequest\x12\x1a\n" +
 	"\brestores\x18\x01 \x01(\x04R\brestores\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x120\n" +
 	"\x06shares\x18\x03 \x03(\v2\x18.fairlead.v1.BudgetShareR\x06shares\x12#\n" +
 	"\rresume_budget\x18\x04 \x01(\tR\fresumeBudget\x12)\n" +
-	"\x10resume_operation\x18\x05 \x01(\tR\x0fresumeOperation\"\xe3\x02\n" +
+	"\x10resume_operation\x18\x05 \x01(\tR\x0fresumeOperation\x12\x1f\n" +
+	"\vreset_usage\x18\x06 \x01(\bR\n" +
+	"resetUsage\"\xe3\x02\n" +
 	"\vBudgetShare\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05limit\x18\x02 \x01(\tR\x05limit\x12H\n" +

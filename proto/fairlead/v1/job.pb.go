@@ -1232,8 +1232,9 @@ type Job struct {
 	// The job exceeded a rate limit or quota and is in the overflow queue. It runs only when no other
 	// job needs the slot.
 	Sidelined bool `protobuf:"varint,32,opt,name=sidelined,proto3" json:"sidelined,omitempty"`
-	// The progress that the running attempt last reported. It is not stored, so after a restart, a
-	// leader change or a migration it is absent until the worker next extends the lease.
+	// The progress that an unfinished job last reported. It is stored when an attempt ends, so a job
+	// keeps it while it waits for a retry. After a restart, a leader change or a migration, a running
+	// job shows the stored value, if any, until the worker next extends the lease.
 	Progress *Progress `protobuf:"bytes,40,opt,name=progress,proto3" json:"progress,omitempty"`
 	// The last checkpoint that an attempt stored. It is discarded when the job succeeds, and is
 	// present only where the payload is.

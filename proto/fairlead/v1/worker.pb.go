@@ -338,9 +338,12 @@ type JobLease struct {
 	// are turned off. Send no log, log_truncated or timed_out then, for the same reason.
 	LogBytesMax int32 `protobuf:"varint,100,opt,name=log_bytes_max,json=logBytesMax,proto3" json:"log_bytes_max,omitempty"`
 	// The job's sequence, if it has one.
-	Sequence      string `protobuf:"bytes,110,opt,name=sequence,proto3" json:"sequence,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Sequence string `protobuf:"bytes,110,opt,name=sequence,proto3" json:"sequence,omitempty"`
+	// The cell accepts Outcome.progress, Outcome.stepped and Extension.stepped. It is false below
+	// feature level 8. Send none of them then, because an older gateway would reject the request.
+	AcceptsProgress bool `protobuf:"varint,120,opt,name=accepts_progress,json=acceptsProgress,proto3" json:"accepts_progress,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *JobLease) Reset() {
@@ -513,6 +516,13 @@ func (x *JobLease) GetSequence() string {
 	return ""
 }
 
+func (x *JobLease) GetAcceptsProgress() bool {
+	if x != nil {
+		return x.AcceptsProgress
+	}
+	return false
+}
+
 // ReportRequest is the request for WorkerService.Report.
 type ReportRequest struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
@@ -610,7 +620,9 @@ type Outcome struct {
 	Result isOutcome_Result `protobuf_oneof:"result"`
 	// How long the handler ran.
 	RunTime *durationpb.Duration `protobuf:"bytes,6,opt,name=run_time,json=runTime,proto3" json:"run_time,omitempty"`
-	// The attempt's usage by resource, as in JobSpec.resources.
+	// The attempt's usage by resource, as in JobSpec.resources. An entry of 0 says that the attempt
+	// used none, and returns what it took from budgets of that resource. Leave out a resource that
+	// the handler did not report, so that its estimate counts.
 	Resources map[string]float64 `protobuf:"bytes,7,rep,name=resources,proto3" json:"resources,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"fixed64,2,opt,name=value"`
 	// A checkpoint to store with a failure or a release, as in Extension. A release with a checkpoint
 	// is how a job yields. If the cell cannot store the checkpoint, the outcome still counts.
@@ -622,7 +634,12 @@ type Outcome struct {
 	// the log. If the cell cannot store the log, the outcome still counts.
 	Log string `protobuf:"bytes,100,opt,name=log,proto3" json:"log,omitempty"`
 	// The handler logged more than log holds.
-	LogTruncated  bool `protobuf:"varint,101,opt,name=log_truncated,json=logTruncated,proto3" json:"log_truncated,omitempty"`
+	LogTruncated bool `protobuf:"varint,101,opt,name=log_truncated,json=logTruncated,proto3" json:"log_truncated,omitempty"`
+	// The handler's latest progress, to send with a failure or a release. The job shows it while it
+	// waits for its next attempt. If unset, the progress of the last extension is kept.
+	Progress *Progress `protobuf:"bytes,120,opt,name=progress,proto3" json:"progress,omitempty"`
+	// As in Extension.
+	Stepped       bool `protobuf:"varint,121,opt,name=stepped,proto3" json:"stepped,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -740,6 +757,20 @@ func (x *Outcome) GetLogTruncated() bool {
 	return false
 }
 
+func (x *Outcome) GetProgress() *Progress {
+	if x != nil {
+		return x.Progress
+	}
+	return nil
+}
+
+func (x *Outcome) GetStepped() bool {
+	if x != nil {
+		return x.Stepped
+	}
+	return false
+}
+
 type isOutcome_Result interface {
 	isOutcome_Result()
 }
@@ -808,7 +839,7 @@ func (x *Success) GetResult() *Payload {
 	return nil
 }
 
-// Failure spends an attempt, unless it has retry_after.
+// Failure spends an attempt, unless it has retry_after and its destination is throttled.
 type Failure struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// At most 8 KiB are kept.
@@ -954,8 +985,12 @@ type Extension struct {
 	// killed. If empty, the previous value is kept. Send it when it has changed, and otherwise with
 	// every tenth extension, because a new leader does not know it. Put at most 512 KiB of logs in
 	// one request.
-	Log           string `protobuf:"bytes,100,opt,name=log,proto3" json:"log,omitempty"`
-	LogTruncated  bool   `protobuf:"varint,101,opt,name=log_truncated,json=logTruncated,proto3" json:"log_truncated,omitempty"`
+	Log          string `protobuf:"bytes,100,opt,name=log,proto3" json:"log,omitempty"`
+	LogTruncated bool   `protobuf:"varint,101,opt,name=log_truncated,json=logTruncated,proto3" json:"log_truncated,omitempty"`
+	// This attempt has completed a step of an iteration, so its checkpoint marks work that no later
+	// attempt repeats. Such a checkpoint clears far more failures than one that is merely new. Once
+	// it is true, send it with every extension and with the outcome.
+	Stepped       bool `protobuf:"varint,120,opt,name=stepped,proto3" json:"stepped,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1049,6 +1084,13 @@ func (x *Extension) GetLog() string {
 func (x *Extension) GetLogTruncated() bool {
 	if x != nil {
 		return x.LogTruncated
+	}
+	return false
+}
+
+func (x *Extension) GetStepped() bool {
+	if x != nil {
+		return x.Stepped
 	}
 	return false
 }
@@ -1211,7 +1253,8 @@ func (x *CheckpointResult) GetRejection() *Rejection {
 // OutcomeResult says whether an outcome was accepted.
 type OutcomeResult struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The job's state after the outcome.
+	// The job's state after the outcome. An accepted failure is final if and only if the state is
+	// failed. Do not infer that from the lease's attempts, because not every failure uses one.
 	State JobState `protobuf:"varint,1,opt,name=state,proto3,enum=fairlead.v1.JobState" json:"state,omitempty"`
 	// Set if the outcome was rejected. The code is aborted if the lease is no longer valid for the
 	// job.
@@ -1302,7 +1345,7 @@ const file_fairlead_v1_worker_proto_rawDesc = "" +
 	"\x05token\x18\x02 \x01(\tR\x05token\"X\n" +
 	"\rLeaseResponse\x12-\n" +
 	"\x06leases\x18\x01 \x03(\v2\x15.fairlead.v1.JobLeaseR\x06leases\x12\x18\n" +
-	"\asession\x18\x02 \x01(\tR\asession\"\xa7\a\n" +
+	"\asession\x18\x02 \x01(\tR\asession\"\xd2\a\n" +
 	"\bJobLease\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\tR\x05token\x12\x16\n" +
@@ -1328,7 +1371,8 @@ const file_fairlead_v1_worker_proto_rawDesc = "" +
 	"checkpoint\x120\n" +
 	"\x14checkpoint_bytes_max\x18\x15 \x01(\x05R\x12checkpointBytesMax\x12\"\n" +
 	"\rlog_bytes_max\x18d \x01(\x05R\vlogBytesMax\x12\x1a\n" +
-	"\bsequence\x18n \x01(\tR\bsequence\x1a9\n" +
+	"\bsequence\x18n \x01(\tR\bsequence\x12)\n" +
+	"\x10accepts_progress\x18x \x01(\bR\x0facceptsProgress\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xca\x01\n" +
@@ -1339,7 +1383,7 @@ const file_fairlead_v1_worker_proto_rawDesc = "" +
 	"\n" +
 	"extensions\x18\x04 \x03(\v2\x16.fairlead.v1.ExtensionR\n" +
 	"extensions\x12\x19\n" +
-	"\bmax_jobs\x18\x05 \x01(\x05R\amaxJobs\"\xfa\x03\n" +
+	"\bmax_jobs\x18\x05 \x01(\x05R\amaxJobs\"\xc7\x04\n" +
 	"\aOutcome\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\tR\x05token\x120\n" +
@@ -1352,7 +1396,9 @@ const file_fairlead_v1_worker_proto_rawDesc = "" +
 	"checkpoint\x18\x14 \x01(\v2\x14.fairlead.v1.PayloadR\n" +
 	"checkpoint\x12\x10\n" +
 	"\x03log\x18d \x01(\tR\x03log\x12#\n" +
-	"\rlog_truncated\x18e \x01(\bR\flogTruncated\x1a<\n" +
+	"\rlog_truncated\x18e \x01(\bR\flogTruncated\x121\n" +
+	"\bprogress\x18x \x01(\v2\x15.fairlead.v1.ProgressR\bprogress\x12\x18\n" +
+	"\astepped\x18y \x01(\bR\astepped\x1a<\n" +
 	"\x0eResourcesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01B\b\n" +
@@ -1366,7 +1412,7 @@ const file_fairlead_v1_worker_proto_rawDesc = "" +
 	"retryAfter\x12\x1b\n" +
 	"\ttimed_out\x18d \x01(\bR\btimedOut\":\n" +
 	"\aRelease\x12/\n" +
-	"\x05delay\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x05delay\"\x96\x03\n" +
+	"\x05delay\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x05delay\"\xb0\x03\n" +
 	"\tExtension\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\tR\x05token\x121\n" +
@@ -1379,7 +1425,8 @@ const file_fairlead_v1_worker_proto_rawDesc = "" +
 	"\tcan_yield\x18\x15 \x01(\bR\bcanYield\x12\x1c\n" +
 	"\tunstarted\x18\x16 \x01(\bR\tunstarted\x12\x10\n" +
 	"\x03log\x18d \x01(\tR\x03log\x12#\n" +
-	"\rlog_truncated\x18e \x01(\bR\flogTruncated\x1a<\n" +
+	"\rlog_truncated\x18e \x01(\bR\flogTruncated\x12\x18\n" +
+	"\astepped\x18x \x01(\bR\astepped\x1a<\n" +
 	"\x0eResourcesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\"\xc7\x02\n" +
@@ -1463,31 +1510,32 @@ var file_fairlead_v1_worker_proto_depIdxs = []int32{
 	17, // 19: fairlead.v1.Outcome.run_time:type_name -> google.protobuf.Duration
 	14, // 20: fairlead.v1.Outcome.resources:type_name -> fairlead.v1.Outcome.ResourcesEntry
 	18, // 21: fairlead.v1.Outcome.checkpoint:type_name -> fairlead.v1.Payload
-	18, // 22: fairlead.v1.Success.result:type_name -> fairlead.v1.Payload
-	17, // 23: fairlead.v1.Failure.retry_after:type_name -> google.protobuf.Duration
-	17, // 24: fairlead.v1.Release.delay:type_name -> google.protobuf.Duration
-	20, // 25: fairlead.v1.Extension.progress:type_name -> fairlead.v1.Progress
-	15, // 26: fairlead.v1.Extension.resources:type_name -> fairlead.v1.Extension.ResourcesEntry
-	18, // 27: fairlead.v1.Extension.checkpoint:type_name -> fairlead.v1.Payload
-	12, // 28: fairlead.v1.ReportResponse.results:type_name -> fairlead.v1.OutcomeResult
-	1,  // 29: fairlead.v1.ReportResponse.cancels:type_name -> fairlead.v1.LeaseRef
-	3,  // 30: fairlead.v1.ReportResponse.leases:type_name -> fairlead.v1.JobLease
-	1,  // 31: fairlead.v1.ReportResponse.recalls:type_name -> fairlead.v1.LeaseRef
-	1,  // 32: fairlead.v1.ReportResponse.yields:type_name -> fairlead.v1.LeaseRef
-	11, // 33: fairlead.v1.ReportResponse.checkpoints:type_name -> fairlead.v1.CheckpointResult
-	21, // 34: fairlead.v1.CheckpointResult.rejection:type_name -> fairlead.v1.Rejection
-	22, // 35: fairlead.v1.OutcomeResult.state:type_name -> fairlead.v1.JobState
-	21, // 36: fairlead.v1.OutcomeResult.rejection:type_name -> fairlead.v1.Rejection
-	17, // 37: fairlead.v1.OutcomeResult.retry_in:type_name -> google.protobuf.Duration
-	0,  // 38: fairlead.v1.WorkerService.Lease:input_type -> fairlead.v1.LeaseRequest
-	4,  // 39: fairlead.v1.WorkerService.Report:input_type -> fairlead.v1.ReportRequest
-	2,  // 40: fairlead.v1.WorkerService.Lease:output_type -> fairlead.v1.LeaseResponse
-	10, // 41: fairlead.v1.WorkerService.Report:output_type -> fairlead.v1.ReportResponse
-	40, // [40:42] is the sub-list for method output_type
-	38, // [38:40] is the sub-list for method input_type
-	38, // [38:38] is the sub-list for extension type_name
-	38, // [38:38] is the sub-list for extension extendee
-	0,  // [0:38] is the sub-list for field type_name
+	20, // 22: fairlead.v1.Outcome.progress:type_name -> fairlead.v1.Progress
+	18, // 23: fairlead.v1.Success.result:type_name -> fairlead.v1.Payload
+	17, // 24: fairlead.v1.Failure.retry_after:type_name -> google.protobuf.Duration
+	17, // 25: fairlead.v1.Release.delay:type_name -> google.protobuf.Duration
+	20, // 26: fairlead.v1.Extension.progress:type_name -> fairlead.v1.Progress
+	15, // 27: fairlead.v1.Extension.resources:type_name -> fairlead.v1.Extension.ResourcesEntry
+	18, // 28: fairlead.v1.Extension.checkpoint:type_name -> fairlead.v1.Payload
+	12, // 29: fairlead.v1.ReportResponse.results:type_name -> fairlead.v1.OutcomeResult
+	1,  // 30: fairlead.v1.ReportResponse.cancels:type_name -> fairlead.v1.LeaseRef
+	3,  // 31: fairlead.v1.ReportResponse.leases:type_name -> fairlead.v1.JobLease
+	1,  // 32: fairlead.v1.ReportResponse.recalls:type_name -> fairlead.v1.LeaseRef
+	1,  // 33: fairlead.v1.ReportResponse.yields:type_name -> fairlead.v1.LeaseRef
+	11, // 34: fairlead.v1.ReportResponse.checkpoints:type_name -> fairlead.v1.CheckpointResult
+	21, // 35: fairlead.v1.CheckpointResult.rejection:type_name -> fairlead.v1.Rejection
+	22, // 36: fairlead.v1.OutcomeResult.state:type_name -> fairlead.v1.JobState
+	21, // 37: fairlead.v1.OutcomeResult.rejection:type_name -> fairlead.v1.Rejection
+	17, // 38: fairlead.v1.OutcomeResult.retry_in:type_name -> google.protobuf.Duration
+	0,  // 39: fairlead.v1.WorkerService.Lease:input_type -> fairlead.v1.LeaseRequest
+	4,  // 40: fairlead.v1.WorkerService.Report:input_type -> fairlead.v1.ReportRequest
+	2,  // 41: fairlead.v1.WorkerService.Lease:output_type -> fairlead.v1.LeaseResponse
+	10, // 42: fairlead.v1.WorkerService.Report:output_type -> fairlead.v1.ReportResponse
+	41, // [41:43] is the sub-list for method output_type
+	39, // [39:41] is the sub-list for method input_type
+	39, // [39:39] is the sub-list for extension type_name
+	39, // [39:39] is the sub-list for extension extendee
+	0,  // [0:39] is the sub-list for field type_name
 }
 
 func init() { file_fairlead_v1_worker_proto_init() }

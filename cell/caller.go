@@ -17,11 +17,17 @@ const (
 	PermissionWork    Permission = 3 // lease and report
 	PermissionOperate Permission = 4 // inspect cells and operate the cluster
 	PermissionAdmin   Permission = 5 // manage tenants and API keys
+
+	// PermissionProvision creates tenants and sets their plans. It needs Level8.
+	PermissionProvision Permission = 6
 )
 
 // Permissions lists every permission.
 func Permissions() []Permission {
-	return []Permission{PermissionSubmit, PermissionRead, PermissionWork, PermissionOperate, PermissionAdmin}
+	return []Permission{
+		PermissionSubmit, PermissionRead, PermissionWork, PermissionOperate, PermissionAdmin,
+		PermissionProvision,
+	}
 }
 
 func (p Permission) String() string {
@@ -36,6 +42,8 @@ func (p Permission) String() string {
 		return "operate"
 	case PermissionAdmin:
 		return "admin"
+	case PermissionProvision:
+		return "provision"
 	default:
 		return fmt.Sprintf("permission(%d)", uint8(p))
 	}
@@ -43,7 +51,9 @@ func (p Permission) String() string {
 
 // OfPlatformOnly reports whether p is restricted to platform API keys, so that no tenant's key may
 // hold it.
-func (p Permission) OfPlatformOnly() bool { return p == PermissionOperate || p == PermissionAdmin }
+func (p Permission) OfPlatformOnly() bool {
+	return p == PermissionOperate || p == PermissionAdmin || p == PermissionProvision
+}
 
 // ParsePermission returns the permission named s. It returns a *[FieldError] for any other word.
 func ParsePermission(field, s string) (Permission, error) {

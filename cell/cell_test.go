@@ -277,8 +277,8 @@ func TestPermission(t *testing.T) {
 			platform = append(platform, p.String())
 		}
 	}
-	if !slices.Equal(platform, []string{"operate", "admin"}) {
-		t.Errorf("platform-only permissions = %v, want operate and admin", platform)
+	if !slices.Equal(platform, []string{"operate", "admin", "provision"}) {
+		t.Errorf("platform-only permissions = %v, want operate, admin and provision", platform)
 	}
 	for _, s := range []string{
 		"", "Admin", "admin ", "admin,read", "*", strings.Repeat("x", 1<<20),

@@ -59,6 +59,19 @@ type Wait struct {
 	// Neighbours lists the tenants that held the most slot time during the wait, largest first.
 	// Unused entries are zero. Only operators may see them.
 	Neighbours [NeighboursMax]Neighbour
+	// Drain says who caused the part WaitBudget. It is not stored.
+	Drain Drain
+}
+
+// Drain describes other tenants' part in a wait for a shared budget.
+type Drain struct {
+	// ByOthers is set if other tenants, in any cell, had a part of the budget.
+	ByOthers bool
+	// Alone is about how long the tenant's jobs would wait if it had the whole budget to itself.
+	Alone time.Duration
+	// Tenant is the budget's largest user, if it is in this cell and stands out. Only operators may
+	// see it.
+	Tenant TenantID
 }
 
 // OnOwnWorkers corrects the wait of a job that runs on its tenant's own workers. Time without a

@@ -65,6 +65,9 @@ func (c CreateKey) check() error {
 }
 
 func (c CreateKey) level() (int, string) {
+	if slices.Contains(c.Permissions, cell.PermissionProvision) {
+		return cell.Level8, "scopes"
+	}
 	if c.Organization != "" {
 		return cell.Level3, "organization"
 	}
@@ -106,13 +109,14 @@ func (c RevokeKey) audit() (string, []string) { return string(c.Key), nil }
 func checkPermissions(c CreateKey, ps []cell.Permission) error {
 	const field = "scopes"
 	if len(ps) == 0 {
-		return cell.Invalidf(field, "give at least one of submit, read, work, operate, admin",
-			"is empty")
+		return cell.Invalidf(field,
+			"give at least one of submit, read, work, operate, admin, provision", "is empty")
 	}
 	for i, p := range ps {
 		switch {
 		case !slices.Contains(cell.Permissions(), p):
-			return cell.Invalidf(field, "use one or more of submit, read, work, operate, admin",
+			return cell.Invalidf(field,
+				"use one or more of submit, read, work, operate, admin, provision",
 				"contains %s, which is not a scope", p)
 		case i > 0 && p == ps[i-1]:
 			return cell.Invalidf(field, "give each scope once", "contains %s twice", p)

@@ -170,6 +170,7 @@ func permission(field string, s pb.Scope) (cell.Permission, error) {
 		}
 	}
 	return 0, cell.Invalidf(field,
-		"use one or more of SCOPE_SUBMIT, SCOPE_READ, SCOPE_WORK, SCOPE_OPERATE and SCOPE_ADMIN",
+		"use one or more of SCOPE_SUBMIT, SCOPE_READ, SCOPE_WORK, SCOPE_OPERATE, SCOPE_ADMIN "+
+			"and SCOPE_PROVISION",
 		"is %s, which is not a scope", s)
 }

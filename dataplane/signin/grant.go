@@ -45,8 +45,8 @@ func ParseGrant(field, text string) (Grant, error) {
 		switch {
 		case err != nil:
 			return Grant{}, err
-		case p == cell.PermissionWork:
-			return fault("but the console does not use the work scope")
+		case p == cell.PermissionWork, p == cell.PermissionProvision:
+			return fault("but the console does not use the " + p.String() + " scope")
 		case bound && p.OfPlatformOnly():
 			return fault("but a tenant cannot have the scope " + p.String())
 		}

@@ -24,7 +24,7 @@ func PublicProcedures() []PublicProcedure {
 			public = append(public, PublicProcedure{
 				Path: path, ForTenant: p.ForTenant, Anonymous: p.Anonymous,
 				Scopes: slices.DeleteFunc(cell.Permissions(), func(scope cell.Permission) bool {
-					asOperator := p.Operators && scope.OfPlatformOnly()
+					asOperator := p.Operators && (scope == operate || scope == admin)
 					return scope != p.Scope && scope != p.OrScope && !asOperator
 				}),
 			})

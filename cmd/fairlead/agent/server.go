@@ -170,15 +170,21 @@ func (a *Agent) addAdminKeyFile(ctx context.Context, path string) error {
 	return a.addAdminKey(ctx, secret)
 }
 
-// addAdminKey creates an API key with every scope, unless the secret is in use or was revoked.
+// addAdminKey creates an API key that may do everything, unless the secret is in use or was revoked.
 func (a *Agent) addAdminKey(ctx context.Context, secret controlserver.Secret) error {
 	hash := secret.Hash()
 	if _, exists := a.control.server.Lookup(hash); exists {
 		return nil
 	}
+
+	// The admin scope includes provision, which not every feature level can store.
+	scopes := []cell.Permission{
+		cell.PermissionSubmit, cell.PermissionRead, cell.PermissionWork, cell.PermissionOperate,
+		cell.PermissionAdmin,
+	}
 	key := controlserver.StartKey{
 		ID: command.KeyID(fmt.Sprintf("key_admin-%x", hash[:8])), Secret: secret,
-		Permissions: cell.Permissions(), Description: "the server's admin key",
+		Permissions: scopes, Description: "the server's admin key",
 	}
 	return a.control.server.Bootstrap(ctx, controlserver.Start{Keys: []controlserver.StartKey{key}})
 }

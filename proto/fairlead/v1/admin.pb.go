@@ -38,6 +38,8 @@ const (
 	Scope_SCOPE_OPERATE Scope = 4
 	// Manage tenants and API keys.
 	Scope_SCOPE_ADMIN Scope = 5
+	// Create tenants and set their plans, and nothing else. It needs feature level 8.
+	Scope_SCOPE_PROVISION Scope = 6
 )
 
 // Enum value maps for Scope.
@@ -49,6 +51,7 @@ var (
 		3: "SCOPE_WORK",
 		4: "SCOPE_OPERATE",
 		5: "SCOPE_ADMIN",
+		6: "SCOPE_PROVISION",
 	}
 	Scope_value = map[string]int32{
 		"SCOPE_UNSPECIFIED": 0,
@@ -57,6 +60,7 @@ var (
 		"SCOPE_WORK":        3,
 		"SCOPE_OPERATE":     4,
 		"SCOPE_ADMIN":       5,
+		"SCOPE_PROVISION":   6,
 	}
 )
 
@@ -4208,7 +4212,7 @@ const file_fairlead_v1_admin_proto_rawDesc = "" +
 	"\x10RevokeKeyRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"7\n" +
 	"\x11RevokeKeyResponse\x12\"\n" +
-	"\x03key\x18\x01 \x01(\v2\x10.fairlead.v1.KeyR\x03key*t\n" +
+	"\x03key\x18\x01 \x01(\v2\x10.fairlead.v1.KeyR\x03key*\x89\x01\n" +
 	"\x05Scope\x12\x15\n" +
 	"\x11SCOPE_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fSCOPE_SUBMIT\x10\x01\x12\x0e\n" +
@@ -4217,7 +4221,8 @@ const file_fairlead_v1_admin_proto_rawDesc = "" +
 	"\n" +
 	"SCOPE_WORK\x10\x03\x12\x11\n" +
 	"\rSCOPE_OPERATE\x10\x04\x12\x0f\n" +
-	"\vSCOPE_ADMIN\x10\x052\xea\a\n" +
+	"\vSCOPE_ADMIN\x10\x05\x12\x13\n" +
+	"\x0fSCOPE_PROVISION\x10\x062\xea\a\n" +
 	"\rTenantService\x12U\n" +
 	"\fCreateTenant\x12 .fairlead.v1.CreateTenantRequest\x1a!.fairlead.v1.CreateTenantResponse\"\x00\x12O\n" +
 	"\tGetTenant\x12\x1d.fairlead.v1.GetTenantRequest\x1a\x1e.fairlead.v1.GetTenantResponse\"\x03\x90\x02\x01\x12U\n" +

@@ -417,8 +417,10 @@ type BulkRecord struct {
 	// The number of each lane's newest job at the start; 0 when that is not known.
 	LastInteractive uint64 `protobuf:"varint,4,opt,name=last_interactive,json=lastInteractive,proto3" json:"last_interactive,omitempty"`
 	LastBatch       uint64 `protobuf:"varint,5,opt,name=last_batch,json=lastBatch,proto3" json:"last_batch,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// For a retry of stranded jobs, Bulk.changed at the start of the current pass over the lanes.
+	ChangedBeforePass int64 `protobuf:"varint,6,opt,name=changed_before_pass,json=changedBeforePass,proto3" json:"changed_before_pass,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *BulkRecord) Reset() {
@@ -482,6 +484,13 @@ func (x *BulkRecord) GetLastInteractive() uint64 {
 func (x *BulkRecord) GetLastBatch() uint64 {
 	if x != nil {
 		return x.LastBatch
+	}
+	return 0
+}
+
+func (x *BulkRecord) GetChangedBeforePass() int64 {
+	if x != nil {
+		return x.ChangedBeforePass
 	}
 	return 0
 }
@@ -1118,7 +1127,7 @@ const file_fairlead_v1_bulk_proto_rawDesc = "" +
 	"stopped_by\x18\r \x01(\tR\tstoppedBy\x12\x1a\n" +
 	"\bbatch_id\x18\x82\x01 \x01(\tR\abatchId\x12 \n" +
 	"\vall_tenants\x18\x96\x01 \x01(\bR\n" +
-	"allTenants\"\xb9\x01\n" +
+	"allTenants\"\xe9\x01\n" +
 	"\n" +
 	"BulkRecord\x12%\n" +
 	"\x04bulk\x18\x01 \x01(\v2\x11.fairlead.v1.BulkR\x04bulk\x12(\n" +
@@ -1126,7 +1135,8 @@ const file_fairlead_v1_bulk_proto_rawDesc = "" +
 	"\x03seq\x18\x03 \x01(\x04R\x03seq\x12)\n" +
 	"\x10last_interactive\x18\x04 \x01(\x04R\x0flastInteractive\x12\x1d\n" +
 	"\n" +
-	"last_batch\x18\x05 \x01(\x04R\tlastBatch\"M\n" +
+	"last_batch\x18\x05 \x01(\x04R\tlastBatch\x12.\n" +
+	"\x13changed_before_pass\x18\x06 \x01(\x03R\x11changedBeforePass\"M\n" +
 	"\x10StartBulkRequest\x12)\n" +
 	"\x04spec\x18\x01 \x01(\v2\x15.fairlead.v1.BulkSpecR\x04spec\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\":\n" +

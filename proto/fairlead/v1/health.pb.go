@@ -130,6 +130,9 @@ const (
 	// Failed jobs that were evicted before their retention ended, the latest within an hour.
 	// Subjects: cell, tenant and class.
 	ProblemKind_PROBLEM_KIND_EVICTED_FAILURES ProblemKind = 21
+	// The waiting jobs of tenants whose running jobs have all taken far longer than usual. Subjects:
+	// cell, tenant, and operation and job_id for the job that has run longest.
+	ProblemKind_PROBLEM_KIND_STALLED_TENANTS ProblemKind = 22
 )
 
 // Enum value maps for ProblemKind.
@@ -157,6 +160,7 @@ var (
 		19: "PROBLEM_KIND_THROTTLED",
 		20: "PROBLEM_KIND_KEY_CAPACITY",
 		21: "PROBLEM_KIND_EVICTED_FAILURES",
+		22: "PROBLEM_KIND_STALLED_TENANTS",
 	}
 	ProblemKind_value = map[string]int32{
 		"PROBLEM_KIND_UNSPECIFIED":       0,
@@ -181,6 +185,7 @@ var (
 		"PROBLEM_KIND_THROTTLED":         19,
 		"PROBLEM_KIND_KEY_CAPACITY":      20,
 		"PROBLEM_KIND_EVICTED_FAILURES":  21,
+		"PROBLEM_KIND_STALLED_TENANTS":   22,
 	}
 )
 
@@ -2144,7 +2149,7 @@ const file_fairlead_v1_health_proto_rawDesc = "" +
 	"\bSeverity\x12\x18\n" +
 	"\x14SEVERITY_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10SEVERITY_WARNING\x10\x01\x12\x15\n" +
-	"\x11SEVERITY_CRITICAL\x10\x02*\xb7\x05\n" +
+	"\x11SEVERITY_CRITICAL\x10\x02*\xd9\x05\n" +
 	"\vProblemKind\x12\x1c\n" +
 	"\x18PROBLEM_KIND_UNSPECIFIED\x10\x00\x12\x1a\n" +
 	"\x16PROBLEM_KIND_CELL_DOWN\x10\x01\x12\x1d\n" +
@@ -2168,7 +2173,8 @@ const file_fairlead_v1_health_proto_rawDesc = "" +
 	"\x1ePROBLEM_KIND_STALLED_SEQUENCES\x10\x12\x12\x1a\n" +
 	"\x16PROBLEM_KIND_THROTTLED\x10\x13\x12\x1d\n" +
 	"\x19PROBLEM_KIND_KEY_CAPACITY\x10\x14\x12!\n" +
-	"\x1dPROBLEM_KIND_EVICTED_FAILURES\x10\x15B;Z9github.com/fairlead/fairlead/proto/fairlead/v1;fairleadv1b\x06proto3"
+	"\x1dPROBLEM_KIND_EVICTED_FAILURES\x10\x15\x12 \n" +
+	"\x1cPROBLEM_KIND_STALLED_TENANTS\x10\x16B;Z9github.com/fairlead/fairlead/proto/fairlead/v1;fairleadv1b\x06proto3"
 
 var (
 	file_fairlead_v1_health_proto_rawDescOnce sync.Once

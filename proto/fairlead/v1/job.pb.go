@@ -3062,8 +3062,13 @@ type JobFilter struct {
 	SubmittedAfter  *timestamppb.Timestamp `protobuf:"bytes,72,opt,name=submitted_after,json=submittedAfter,proto3" json:"submitted_after,omitempty"`
 	SubmittedBefore *timestamppb.Timestamp `protobuf:"bytes,73,opt,name=submitted_before,json=submittedBefore,proto3" json:"submitted_before,omitempty"`
 	// Finished at or after the first time, and before the second. An unfinished job matches neither.
-	EndedAfter    *timestamppb.Timestamp `protobuf:"bytes,74,opt,name=ended_after,json=endedAfter,proto3" json:"ended_after,omitempty"`
-	EndedBefore   *timestamppb.Timestamp `protobuf:"bytes,75,opt,name=ended_before,json=endedBefore,proto3" json:"ended_before,omitempty"`
+	EndedAfter  *timestamppb.Timestamp `protobuf:"bytes,74,opt,name=ended_after,json=endedAfter,proto3" json:"ended_after,omitempty"`
+	EndedBefore *timestamppb.Timestamp `protobuf:"bytes,75,opt,name=ended_before,json=endedBefore,proto3" json:"ended_before,omitempty"`
+	// Only stranded jobs: those that were cancelled because a dependency did not succeed, and whose
+	// dependencies have since been retried or are selected too. A bulk operation needs feature level
+	// 8 for it. With RetryJobs, start over until no job is retried. A search lists only the first
+	// stranded job of each chain.
+	Stranded      bool `protobuf:"varint,76,opt,name=stranded,proto3" json:"stranded,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3201,6 +3206,13 @@ func (x *JobFilter) GetEndedBefore() *timestamppb.Timestamp {
 		return x.EndedBefore
 	}
 	return nil
+}
+
+func (x *JobFilter) GetStranded() bool {
+	if x != nil {
+		return x.Stranded
+	}
+	return false
 }
 
 // CountJobsRequest is the request for JobService.CountJobs.
@@ -4501,7 +4513,7 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\"Q\n" +
 	"\x11RunJobNowResponse\x12\"\n" +
 	"\x03job\x18\x01 \x01(\v2\x10.fairlead.v1.JobR\x03job\x12\x18\n" +
-	"\achanged\x18\x02 \x01(\bR\achanged\"\x9b\x06\n" +
+	"\achanged\x18\x02 \x01(\bR\achanged\"\xb7\x06\n" +
 	"\tJobFilter\x12-\n" +
 	"\x06states\x18\x01 \x03(\x0e2\x15.fairlead.v1.JobStateR\x06states\x12\x1c\n" +
 	"\toperation\x18\x02 \x01(\tR\toperation\x12(\n" +
@@ -4521,7 +4533,8 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\x10submitted_before\x18I \x01(\v2\x1a.google.protobuf.TimestampR\x0fsubmittedBefore\x12;\n" +
 	"\vended_after\x18J \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"endedAfter\x12=\n" +
-	"\fended_before\x18K \x01(\v2\x1a.google.protobuf.TimestampR\vendedBefore\x1a9\n" +
+	"\fended_before\x18K \x01(\v2\x1a.google.protobuf.TimestampR\vendedBefore\x12\x1a\n" +
+	"\bstranded\x18L \x01(\bR\bstranded\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"a\n" +

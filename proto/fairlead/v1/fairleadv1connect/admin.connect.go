@@ -94,14 +94,15 @@ const (
 
 // TenantServiceClient is a client for the fairlead.v1.TenantService service.
 type TenantServiceClient interface {
-	// CreateTenant creates a tenant and opens its lanes.
+	// CreateTenant creates a tenant and opens its lanes. With the provision scope, the request may
+	// have only id, display_name and plan, and the response has only the tenant's id and plan.
 	CreateTenant(context.Context, *v1.CreateTenantRequest) (*v1.CreateTenantResponse, error)
 	// GetTenant returns one tenant.
 	GetTenant(context.Context, *v1.GetTenantRequest) (*v1.GetTenantResponse, error)
 	// ListTenants returns tenants in the order of their ids.
 	ListTenants(context.Context, *v1.ListTenantsRequest) (*v1.ListTenantsResponse, error)
 	// UpdateTenant changes the fields that are set. The change also applies to jobs that are already
-	// waiting.
+	// waiting. With the provision scope, the request and the response have only the id and a plan.
 	UpdateTenant(context.Context, *v1.UpdateTenantRequest) (*v1.UpdateTenantResponse, error)
 	// PauseTenant stops a tenant's jobs from starting, optionally only for one class or operation.
 	// Running jobs continue. The pause lasts until ResumeTenant, across restarts and migrations. It
@@ -325,14 +326,15 @@ func (c *tenantServiceClient) ExplainTenant(ctx context.Context, req *v1.Explain
 
 // TenantServiceHandler is an implementation of the fairlead.v1.TenantService service.
 type TenantServiceHandler interface {
-	// CreateTenant creates a tenant and opens its lanes.
+	// CreateTenant creates a tenant and opens its lanes. With the provision scope, the request may
+	// have only id, display_name and plan, and the response has only the tenant's id and plan.
 	CreateTenant(context.Context, *v1.CreateTenantRequest) (*v1.CreateTenantResponse, error)
 	// GetTenant returns one tenant.
 	GetTenant(context.Context, *v1.GetTenantRequest) (*v1.GetTenantResponse, error)
 	// ListTenants returns tenants in the order of their ids.
 	ListTenants(context.Context, *v1.ListTenantsRequest) (*v1.ListTenantsResponse, error)
 	// UpdateTenant changes the fields that are set. The change also applies to jobs that are already
-	// waiting.
+	// waiting. With the provision scope, the request and the response have only the id and a plan.
 	UpdateTenant(context.Context, *v1.UpdateTenantRequest) (*v1.UpdateTenantResponse, error)
 	// PauseTenant stops a tenant's jobs from starting, optionally only for one class or operation.
 	// Running jobs continue. The pause lasts until ResumeTenant, across restarts and migrations. It

@@ -172,7 +172,7 @@ func drainBacklog(
 		}
 		outcomes := &fairleadv1.ReportRequest{Session: "drain"}
 		for _, l := range leased.GetLeases() {
-			if l.GetTenant() == "whale" {
+			if l.GetTenant() != "quiet" {
 				checkPayload(b, l.GetPayload(), l.GetLabels()[keyLabel], storedJobBytes)
 				done++
 			}

@@ -25,6 +25,7 @@ PKG ?= ./...
 BENCH ?= .
 COUNT ?= 5
 FUZZTIME ?= 30s
+SOAKTIME ?= 1h
 PROFILETIME ?= 5s
 
 .PHONY: help
@@ -131,6 +132,10 @@ browser: ## Test the console in headless Chromium (ARGS='-shots DIR')
 .PHONY: e2e
 e2e: ## Run the end-to-end tests against real processes, uncached
 	FAIRLEAD_FULL=1 FAIRLEAD_CLUSTER=1 go test -count=1 -p 1 ./e2e/...
+
+.PHONY: soak
+soak: ## Run a cluster under faults (SOAKTIME=1h); needs Linux, Python, Node and Prometheus
+	$(GO) test -vet=off -count=1 -timeout 0 -v -run '^TestSoak$$' ./e2e/cluster -soak.time $(SOAKTIME)
 
 .PHONY: fuzz
 fuzz: ## Fuzz every target in turn (FUZZTIME=30s, PKG=./...)

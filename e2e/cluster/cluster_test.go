@@ -14,7 +14,7 @@ import (
 
 func TestMain(m *testing.M) {
 	harness.SetParallel(3)
-	os.Exit(harness.Main(m, nil))
+	os.Exit(harness.Main(m, map[string]harness.Role{"soak": soakMain}))
 }
 
 // Environment variables that set the duration and the seed of the faults.

@@ -92,13 +92,19 @@ type prometheusServer struct {
 
 func startPrometheus(t *testing.T, targets []string) prometheusServer {
 	t.Helper()
+	return startPrometheusEvery(t, targets, "1s")
+}
+
+// startPrometheusEvery starts a server that scrapes and evaluates its rules at the given interval.
+func startPrometheusEvery(t *testing.T, targets []string, interval string) prometheusServer {
+	t.Helper()
 	p, dir := prometheusServer{t, freeAddress(t)}, t.TempDir()
 	noError(t, os.CopyFS(dir, os.DirFS(monitoringDir)))
 	noError(t, os.Mkdir(filepath.Join(dir, "targets"), 0o700))
 	config, err := os.ReadFile(filepath.Join(dir, "prometheus.yml"))
 	noError(t, err)
 	for name, text := range map[string]string{
-		"prometheus.yml":   strings.ReplaceAll(string(config), "15s", "1s"),
+		"prometheus.yml":   strings.ReplaceAll(string(config), "15s", interval),
 		"targets/all.json": `[{"targets": ["` + strings.Join(targets, `", "`) + `"]}]`,
 	} {
 		noError(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))

@@ -52,12 +52,19 @@ func Main(m *testing.M, roles map[string]Role) int {
 // line may be nil.
 func Spawn(tb testing.TB, role string, args any, line func([]byte)) *Process {
 	tb.Helper()
+	cmd := RoleCommand(tb, role, args)
+	cmd.Stdout = launch.Lines(line)
+	return Start(tb, role, cmd)
+}
+
+// RoleCommand returns a command that runs the test binary again in a role.
+func RoleCommand(tb testing.TB, role string, args any) *exec.Cmd {
+	tb.Helper()
 	self, err := os.Executable()
 	must(tb, err)
 	text, err := json.Marshal(args)
 	must(tb, err)
 	cmd := exec.CommandContext(tb.Context(), self, "-test.run=^$")
 	cmd.Env = []string{roleEnv + "=" + role, argsEnv + "=" + string(text)}
-	cmd.Stdout = launch.Lines(line)
-	return Start(tb, role, cmd)
+	return cmd
 }

@@ -483,8 +483,11 @@ func (*ListBackupsRequest) Descriptor() ([]byte, []int) {
 
 // ListBackupsResponse is the response of BackupService.ListBackups.
 type ListBackupsResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Backups       []*Backup              `protobuf:"bytes,1,rep,name=backups,proto3" json:"backups,omitempty"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Backups []*Backup              `protobuf:"bytes,1,rep,name=backups,proto3" json:"backups,omitempty"`
+	// The backups that have files but no manifest, because they are running or were interrupted. They
+	// cannot be restored. Only id and start_time are set.
+	Unfinished    []*Backup `protobuf:"bytes,2,rep,name=unfinished,proto3" json:"unfinished,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -522,6 +525,13 @@ func (*ListBackupsResponse) Descriptor() ([]byte, []int) {
 func (x *ListBackupsResponse) GetBackups() []*Backup {
 	if x != nil {
 		return x.Backups
+	}
+	return nil
+}
+
+func (x *ListBackupsResponse) GetUnfinished() []*Backup {
+	if x != nil {
+		return x.Unfinished
 	}
 	return nil
 }
@@ -811,9 +821,12 @@ const file_fairlead_v1_backup_proto_rawDesc = "" +
 	"\x06offset\x18\x03 \x01(\x03R\x06offset\x12\x12\n" +
 	"\x04data\x18\x04 \x01(\fR\x04data\x12+\n" +
 	"\x06backup\x18\x05 \x01(\v2\x13.fairlead.v1.BackupR\x06backup\"\x14\n" +
-	"\x12ListBackupsRequest\"D\n" +
+	"\x12ListBackupsRequest\"y\n" +
 	"\x13ListBackupsResponse\x12-\n" +
-	"\abackups\x18\x01 \x03(\v2\x13.fairlead.v1.BackupR\abackups\"7\n" +
+	"\abackups\x18\x01 \x03(\v2\x13.fairlead.v1.BackupR\abackups\x123\n" +
+	"\n" +
+	"unfinished\x18\x02 \x03(\v2\x13.fairlead.v1.BackupR\n" +
+	"unfinished\"7\n" +
 	"\x11ReadBackupRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04file\x18\x02 \x01(\tR\x04file\"(\n" +
@@ -877,23 +890,24 @@ var file_fairlead_v1_backup_proto_depIdxs = []int32{
 	11, // 7: fairlead.v1.BackupFile.cell_create_time:type_name -> google.protobuf.Timestamp
 	0,  // 8: fairlead.v1.CreateBackupResponse.backup:type_name -> fairlead.v1.Backup
 	0,  // 9: fairlead.v1.ListBackupsResponse.backups:type_name -> fairlead.v1.Backup
-	12, // 10: fairlead.v1.GetBackupStatusResponse.interval:type_name -> google.protobuf.Duration
-	11, // 11: fairlead.v1.GetBackupStatusResponse.newest_time:type_name -> google.protobuf.Timestamp
-	12, // 12: fairlead.v1.GetBackupStatusResponse.age:type_name -> google.protobuf.Duration
-	11, // 13: fairlead.v1.GetBackupStatusResponse.last_error_time:type_name -> google.protobuf.Timestamp
-	3,  // 14: fairlead.v1.BackupService.CreateBackup:input_type -> fairlead.v1.CreateBackupRequest
-	5,  // 15: fairlead.v1.BackupService.ListBackups:input_type -> fairlead.v1.ListBackupsRequest
-	7,  // 16: fairlead.v1.BackupService.ReadBackup:input_type -> fairlead.v1.ReadBackupRequest
-	9,  // 17: fairlead.v1.BackupService.GetBackupStatus:input_type -> fairlead.v1.GetBackupStatusRequest
-	4,  // 18: fairlead.v1.BackupService.CreateBackup:output_type -> fairlead.v1.CreateBackupResponse
-	6,  // 19: fairlead.v1.BackupService.ListBackups:output_type -> fairlead.v1.ListBackupsResponse
-	8,  // 20: fairlead.v1.BackupService.ReadBackup:output_type -> fairlead.v1.ReadBackupResponse
-	10, // 21: fairlead.v1.BackupService.GetBackupStatus:output_type -> fairlead.v1.GetBackupStatusResponse
-	18, // [18:22] is the sub-list for method output_type
-	14, // [14:18] is the sub-list for method input_type
-	14, // [14:14] is the sub-list for extension type_name
-	14, // [14:14] is the sub-list for extension extendee
-	0,  // [0:14] is the sub-list for field type_name
+	0,  // 10: fairlead.v1.ListBackupsResponse.unfinished:type_name -> fairlead.v1.Backup
+	12, // 11: fairlead.v1.GetBackupStatusResponse.interval:type_name -> google.protobuf.Duration
+	11, // 12: fairlead.v1.GetBackupStatusResponse.newest_time:type_name -> google.protobuf.Timestamp
+	12, // 13: fairlead.v1.GetBackupStatusResponse.age:type_name -> google.protobuf.Duration
+	11, // 14: fairlead.v1.GetBackupStatusResponse.last_error_time:type_name -> google.protobuf.Timestamp
+	3,  // 15: fairlead.v1.BackupService.CreateBackup:input_type -> fairlead.v1.CreateBackupRequest
+	5,  // 16: fairlead.v1.BackupService.ListBackups:input_type -> fairlead.v1.ListBackupsRequest
+	7,  // 17: fairlead.v1.BackupService.ReadBackup:input_type -> fairlead.v1.ReadBackupRequest
+	9,  // 18: fairlead.v1.BackupService.GetBackupStatus:input_type -> fairlead.v1.GetBackupStatusRequest
+	4,  // 19: fairlead.v1.BackupService.CreateBackup:output_type -> fairlead.v1.CreateBackupResponse
+	6,  // 20: fairlead.v1.BackupService.ListBackups:output_type -> fairlead.v1.ListBackupsResponse
+	8,  // 21: fairlead.v1.BackupService.ReadBackup:output_type -> fairlead.v1.ReadBackupResponse
+	10, // 22: fairlead.v1.BackupService.GetBackupStatus:output_type -> fairlead.v1.GetBackupStatusResponse
+	19, // [19:23] is the sub-list for method output_type
+	15, // [15:19] is the sub-list for method input_type
+	15, // [15:15] is the sub-list for extension type_name
+	15, // [15:15] is the sub-list for extension extendee
+	0,  // [0:15] is the sub-list for field type_name
 }
 
 func init() { file_fairlead_v1_backup_proto_init() }

@@ -91,7 +91,7 @@ const (
 	ProblemKind_PROBLEM_KIND_FAILING_JOBS ProblemKind = 4
 	// The waiting jobs of one operation that no worker offers. Subjects: cell, tenant, operation.
 	ProblemKind_PROBLEM_KIND_NO_WORKER ProblemKind = 5
-	// Cells that shed load or have a full disk. Subjects: cell.
+	// Cells that shed load or have a full disk. Subjects: cell, and agent for a replica's disk.
 	ProblemKind_PROBLEM_KIND_OVERLOAD ProblemKind = 6
 	// Agents that stopped reporting to the control plane. Subjects: agent, and cell for a replica.
 	ProblemKind_PROBLEM_KIND_DEAD_AGENTS ProblemKind = 7
@@ -133,6 +133,8 @@ const (
 	// The waiting jobs of tenants whose running jobs have all taken far longer than usual. Subjects:
 	// cell, tenant, and operation and job_id for the job that has run longest.
 	ProblemKind_PROBLEM_KIND_STALLED_TENANTS ProblemKind = 22
+	// Jobs whose payloads were damaged on the cell's disk. Subjects: cell, tenant, class, job_id.
+	ProblemKind_PROBLEM_KIND_DAMAGED_PAYLOADS ProblemKind = 23
 )
 
 // Enum value maps for ProblemKind.
@@ -161,6 +163,7 @@ var (
 		20: "PROBLEM_KIND_KEY_CAPACITY",
 		21: "PROBLEM_KIND_EVICTED_FAILURES",
 		22: "PROBLEM_KIND_STALLED_TENANTS",
+		23: "PROBLEM_KIND_DAMAGED_PAYLOADS",
 	}
 	ProblemKind_value = map[string]int32{
 		"PROBLEM_KIND_UNSPECIFIED":       0,
@@ -186,6 +189,7 @@ var (
 		"PROBLEM_KIND_KEY_CAPACITY":      20,
 		"PROBLEM_KIND_EVICTED_FAILURES":  21,
 		"PROBLEM_KIND_STALLED_TENANTS":   22,
+		"PROBLEM_KIND_DAMAGED_PAYLOADS":  23,
 	}
 )
 
@@ -2149,7 +2153,7 @@ const file_fairlead_v1_health_proto_rawDesc = "" +
 	"\bSeverity\x12\x18\n" +
 	"\x14SEVERITY_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10SEVERITY_WARNING\x10\x01\x12\x15\n" +
-	"\x11SEVERITY_CRITICAL\x10\x02*\xd9\x05\n" +
+	"\x11SEVERITY_CRITICAL\x10\x02*\xfc\x05\n" +
 	"\vProblemKind\x12\x1c\n" +
 	"\x18PROBLEM_KIND_UNSPECIFIED\x10\x00\x12\x1a\n" +
 	"\x16PROBLEM_KIND_CELL_DOWN\x10\x01\x12\x1d\n" +
@@ -2174,7 +2178,8 @@ const file_fairlead_v1_health_proto_rawDesc = "" +
 	"\x16PROBLEM_KIND_THROTTLED\x10\x13\x12\x1d\n" +
 	"\x19PROBLEM_KIND_KEY_CAPACITY\x10\x14\x12!\n" +
 	"\x1dPROBLEM_KIND_EVICTED_FAILURES\x10\x15\x12 \n" +
-	"\x1cPROBLEM_KIND_STALLED_TENANTS\x10\x16B;Z9github.com/fairlead/fairlead/proto/fairlead/v1;fairleadv1b\x06proto3"
+	"\x1cPROBLEM_KIND_STALLED_TENANTS\x10\x16\x12!\n" +
+	"\x1dPROBLEM_KIND_DAMAGED_PAYLOADS\x10\x17B;Z9github.com/fairlead/fairlead/proto/fairlead/v1;fairleadv1b\x06proto3"
 
 var (
 	file_fairlead_v1_health_proto_rawDescOnce sync.Once

@@ -835,7 +835,9 @@ type DiskStatus struct {
 	FreeBytesMin  int64 `protobuf:"varint,2,opt,name=free_bytes_min,json=freeBytesMin,proto3" json:"free_bytes_min,omitempty"`
 	ReservedBytes int64 `protobuf:"varint,3,opt,name=reserved_bytes,json=reservedBytes,proto3" json:"reserved_bytes,omitempty"`
 	// New jobs are rejected, but outcomes are still accepted.
-	Full          bool `protobuf:"varint,4,opt,name=full,proto3" json:"full,omitempty"`
+	Full bool `protobuf:"varint,4,opt,name=full,proto3" json:"full,omitempty"`
+	// The voters whose disks are nearly full. New jobs are rejected unless a majority has space.
+	FullReplicas  []string `protobuf:"bytes,5,rep,name=full_replicas,json=fullReplicas,proto3" json:"full_replicas,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -896,6 +898,13 @@ func (x *DiskStatus) GetFull() bool {
 		return x.Full
 	}
 	return false
+}
+
+func (x *DiskStatus) GetFullReplicas() []string {
+	if x != nil {
+		return x.FullReplicas
+	}
+	return nil
 }
 
 // ClockStatus is another replica's clock.
@@ -1969,14 +1978,15 @@ const file_fairlead_v1_status_proto_rawDesc = "" +
 	"LockHolder\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05times\x18\x02 \x01(\x03R\x05times\x123\n" +
-	"\alongest\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\alongest\"\x8c\x01\n" +
+	"\alongest\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\alongest\"\xb1\x01\n" +
 	"\n" +
 	"DiskStatus\x12\x1d\n" +
 	"\n" +
 	"free_bytes\x18\x01 \x01(\x03R\tfreeBytes\x12$\n" +
 	"\x0efree_bytes_min\x18\x02 \x01(\x03R\ffreeBytesMin\x12%\n" +
 	"\x0ereserved_bytes\x18\x03 \x01(\x03R\rreservedBytes\x12\x12\n" +
-	"\x04full\x18\x04 \x01(\bR\x04full\"n\n" +
+	"\x04full\x18\x04 \x01(\bR\x04full\x12#\n" +
+	"\rfull_replicas\x18\x05 \x03(\tR\ffullReplicas\"n\n" +
 	"\vClockStatus\x12\x18\n" +
 	"\areplica\x18\x01 \x01(\tR\areplica\x12/\n" +
 	"\x05ahead\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x05ahead\x12\x14\n" +

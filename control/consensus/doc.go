@@ -57,7 +57,8 @@
 //     [Config.AwaitAdmission] keeps an empty replica from answering under a voter's ID.
 //   - [Recover] rebuilds a group that has lost its majority from one replica.
 //   - A follower that lags behind the compacted log receives a snapshot and then empties its log. A
-//     crash in between is repaired at the next start.
+//     crash in between is repaired at the next start. Meanwhile the leader retains the entries that
+//     the follower needs next: see catchup.go.
 //   - Replicas hash the entries that they apply, and compare the hashes at checkpoint entries. One
 //     that a majority contradicts stops with [ErrDiverged]: see hash.go and divergence.go.
 //   - A leader that its clients do not reach hands over: see serving.go.

@@ -141,6 +141,7 @@ func (g *Group) start(sm StateMachine) error {
 	if g.cfg.Transport != nil {
 		g.network = newNetwork(g.cfg, g.answerPeer, g.Incarnation())
 		g.network.refused = g.snapshots.refuse
+		g.files.guard.deletable = g.deletable
 		won = g.network.forget
 		if err := g.guardRequests(); err != nil {
 			return errors.Join(err, g.network.Close())
@@ -196,6 +197,7 @@ func (g *Group) upkeep() {
 		case <-g.stop:
 			return
 		}
+		g.files.guard.resumeCompaction()
 		applied := g.machine.applied.Load()
 		g.files.reserve.fill(g.snapshots.next(applied))
 		members := g.raft.GetConfiguration().Configuration().Servers

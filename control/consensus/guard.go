@@ -39,6 +39,9 @@ type guard struct {
 	voters   func() int      // nil where recent is
 	snapshot func() position // the end of the newest snapshot; nil where recent is
 
+	deletable func(high uint64) uint64 // see catchup.go; nil where recent is
+	postponed atomic.Uint64            // the last entry that is retained only for followers, or 0
+
 	background atomic.Pointer[backgroundWrite] // the latest one
 
 	stored    atomic.Int64  // bytes of entries written since the process started
@@ -295,7 +298,7 @@ func (g *guard) DeleteRange(low, high uint64) error {
 	if high >= last {
 		return g.deleteSuffix(low, high)
 	}
-	return g.write("delete entries", func() error { return g.log.DeleteRange(low, high) })
+	return g.compact(high)
 }
 
 func (g *guard) deleteSuffix(low, high uint64) error {

@@ -64,6 +64,7 @@ type contact struct {
 	round uint64
 	// The last entry that Raft is known to count as replicated to it in this term
 	matched uint64
+	failed  bool // a request has failed since this response
 }
 
 var (
@@ -121,7 +122,7 @@ func (n *network) AppendEntries(
 	if node := n.node.Load(); node != nil {
 		committed = node.CommitIndex()
 	}
-	err := n.NetworkTransport.AppendEntries(id, peerAddress(id, target), args, resp)
+	err := n.sendEntries(id, target, args, resp)
 	switch {
 	case err == nil:
 		c := contact{at: time.Now(), lastIndex: resp.LastLog, committed: committed}

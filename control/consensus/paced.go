@@ -2,9 +2,6 @@ package consensus
 
 import (
 	"io"
-	"os"
-	"path/filepath"
-	"runtime"
 	"time"
 )
 
@@ -17,6 +14,9 @@ const (
 	// pacedPauseFactor is the pause after a step, as a multiple of the step's duration.
 	pacedPauseFactor = 3
 	pacedPauseMax    = 20 * time.Millisecond
+	// unsyncedBytesMax limits the bytes that any snapshot syncs at once, even a received or an
+	// urgent one. Syncing gigabytes would hold up every log on the disk beyond its write deadline.
+	unsyncedBytesMax = 16 << 20
 
 	snapshotStateFile = "state.bin" // raft's name
 )
@@ -56,34 +56,14 @@ func (w *pacedWriter) Write(data []byte) (int, error) {
 // writePaced writes a snapshot to the sink in steps, unless the disk urgently needs the space that
 // the snapshot will free.
 func (s *snapshotSink) writePaced(generation Snapshot, logged func() int64) (int64, error) {
-	// Raft does not expose its file, but syncing through another descriptor has the same effect.
-	path := filepath.Join(s.store.dir, s.ID()+tmpSuffix, snapshotStateFile)
-	file, err := os.OpenFile(path, os.O_WRONLY, 0)
-	if err != nil {
-		return 0, err
-	}
-	defer file.Close() //nolint:errcheck // nothing is written through it
 	if s.store.reserve.short.Load() {
 		return generation.WriteTo(s)
 	}
-	return generation.WriteTo(&pacedWriter{to: s, sync: file.Sync, logged: logged, began: time.Now()})
+	return generation.WriteTo(&pacedWriter{to: s, sync: s.sync, logged: logged, began: time.Now()})
 }
 
-// holdFiles keeps the files in dir open until release is called. Deleting one then only removes its
-// name: its pages and blocks, which take some 20 ms for a segment, are freed by release.
-func holdFiles(dir string) (release func()) {
-	var held []*os.File
-	if runtime.GOOS != "windows" { // where an open file cannot be deleted
-		entries, _ := os.ReadDir(dir) // a file that is not held is only deleted more slowly
-		for _, entry := range entries {
-			if file, err := os.Open(filepath.Join(dir, entry.Name())); err == nil {
-				held = append(held, file)
-			}
-		}
-	}
-	return func() {
-		for _, file := range held {
-			_ = file.Close() // it was not written
-		}
-	}
+// sync flushes the snapshot's bytes so far to the disk.
+func (s *snapshotSink) sync() error {
+	s.synced = s.size
+	return s.file.Sync()
 }

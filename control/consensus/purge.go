@@ -49,6 +49,8 @@ func (g *Group) Purge(index uint64) (purged bool, err error) {
 		return err == nil, err
 	case next == 0:
 		raise(&g.files.log.rotation.cut, index)
+	case oldest >= index && (g.files.reserve.discards.busy() || g.files.guard.postponed.Load() >= next-1):
+		// The compaction is still in progress, and another snapshot would not hasten it.
 	case g.raft.AppliedIndex() >= next:
 		raise(&g.snapshots.purge, next)
 		g.snapshots.hurry()

@@ -19,6 +19,9 @@ const (
 	// snapshotStep is the space released at a time for a snapshot being written, so other processes
 	// cannot take more than that.
 	snapshotStep = 1 << 20
+	// resizeStep is the most by which the reserve changes in one hold of its lock, for which the
+	// log's writes wait.
+	resizeStep = 32 << 20
 	// upkeepEvery is the interval at which the reserve is checked and refilled.
 	upkeepEvery = time.Second
 )
@@ -45,6 +48,7 @@ type reserve struct {
 	short  atomic.Bool  // the reserve is below its target
 
 	releasing sync.WaitGroup // see release
+	discards  discards
 
 	mu      sync.Mutex
 	file    *os.File // nil if space cannot be reserved
@@ -92,10 +96,14 @@ func (c *claim) more(bytes int64) {
 	defer r.mu.Unlock()
 	r.claimed += bytes
 	c.left += bytes
+
+	free, err := FreeBytes(r.dir)
+	for err == nil && free < r.claimed+r.entry && r.discards.removeNext() {
+		free, err = FreeBytes(r.dir)
+	}
 	if r.file == nil || r.size == 0 {
 		return
 	}
-	free, err := FreeBytes(r.dir)
 	if missing := r.claimed + r.entry - free; err == nil && missing > 0 {
 		missing = min(missing, r.size)
 		r.cutLocked(r.size - missing)
@@ -130,27 +138,41 @@ func (r *reserve) want(snapshot int64) int64 { return r.min + snapshot + snapsho
 
 // fill grows or shrinks the reserve to suit a next snapshot of that size.
 func (r *reserve) fill(snapshot int64) {
+	for more := true; more; {
+		more = r.resize(snapshot)
+	}
+}
+
+// resize takes one step of fill, and reports whether another is needed.
+func (r *reserve) resize(snapshot int64) (more bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.file == nil {
 		r.covers.Store(1 << 62)
-		return
+		return false
 	}
 	if r.claimed > 0 { // the free space is already claimed
-		return
+		return false
 	}
+
 	want := r.want(snapshot)
-	step := r.min / 8 // avoids frequent resizing
-	whole := (want + step - 1) / step * step
+	unit := r.min / 8 // avoids frequent resizing
+	whole := (want + unit - 1) / unit * unit
+	before := r.size
 	switch {
-	case r.size > whole+step:
-		r.cutLocked(whole)
+	case r.size > whole+unit:
+		r.cutLocked(max(whole, r.size-resizeStep))
 	case r.size < want:
-		r.growLocked(whole)
+		r.growLocked(min(whole, r.size+resizeStep))
 	}
+	if r.size == before+resizeStep || r.size == before-resizeStep {
+		return true
+	}
+
 	r.covers.Store((r.size - r.min) / 9 * 8)
 	r.missed = max(0, want-r.size)
 	r.short.Store(r.missed > 0)
+	return false
 }
 
 func (r *reserve) growLocked(size int64) {
@@ -193,6 +215,7 @@ func (r *reserve) space() (DiskSpace, error) {
 }
 
 func (r *reserve) close() error {
+	r.discards.worker.Wait()
 	r.releasing.Wait()
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -119,6 +119,9 @@ func fillDisk(t *testing.T, g *Group) (accepted int) {
 			if err := g.SnapshotNow(t.Context()); err != nil && !errors.Is(err, ErrNothingNew) {
 				t.Fatal(err)
 			}
+			awaitStats(t, g, "the old files are deleted", func(Stats) bool {
+				return !g.files.reserve.discards.busy()
+			})
 			g.files.reserve.releasing.Wait()
 			g.files.reserve.fill(g.snapshots.next(g.machine.applied.Load()))
 		}

@@ -89,6 +89,19 @@ func (r *segmentReaders) find(index uint64) *segmentReader {
 	return nil
 }
 
+// bytesBetween returns the size of the segments that a compaction up to last deletes, and one that
+// stops before first does not.
+func (r *segmentReaders) bytesBetween(first, last uint64) (total int64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for i := 1; i < len(r.segments); i++ {
+		if end := r.segments[i].info.BaseIndex - 1; first <= end && end <= last {
+			total += int64(r.segments[i-1].info.SizeLimit)
+		}
+	}
+	return total
+}
+
 // openEntry returns the data of a stored entry without verifying it. hung is called if a read
 // exceeds its deadline.
 func (r *segmentReaders) openEntry(index uint64, hung func(error)) (io.ReaderAt, error) {

@@ -38,6 +38,7 @@ type segmentLog struct {
 	dir      string
 	meta     *segmentMeta
 	rotation *rotation
+	filer    *segmentFiler
 	readers  *segmentReaders
 	mu       sync.Mutex // serializes StoreLogs and DeleteRange
 }
@@ -67,12 +68,13 @@ func openSegments(
 		return nil, segmentError(err)
 	}
 	return &segmentLog{
-		WAL: log, dir: path, meta: meta, rotation: rotated, readers: &filer.readers,
+		WAL: log, dir: path, meta: meta, rotation: rotated, filer: filer, readers: &filer.readers,
 	}, nil
 }
 
 // Close implements io.Closer.
 func (l *segmentLog) Close() error {
+	defer l.filer.reserve.discards.worker.Wait()
 	defer l.readers.close()
 	return l.WAL.Close()
 }
@@ -105,7 +107,6 @@ func (l *segmentLog) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*raf
 
 // DeleteRange implements raft.LogStore.
 func (l *segmentLog) DeleteRange(low, high uint64) error {
-	defer holdFiles(l.dir)()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.WAL.DeleteRange(low, high)
@@ -343,10 +344,16 @@ func (f *segmentFiler) Open(info types.SegmentInfo) (opened types.SegmentReader,
 	return opened, f.readers.add(f.path(info), info, opened)
 }
 
-// Delete implements types.SegmentFiler.
+// Delete implements types.SegmentFiler. The file is deleted in the background.
 func (f *segmentFiler) Delete(baseIndex, id uint64) error {
 	f.readers.remove(id)
-	return f.SegmentFiler.Delete(baseIndex, id)
+	f.reserve.discards.add(func() {
+		if err := f.SegmentFiler.Delete(baseIndex, id); err != nil {
+			f.reserve.logger.Error("cannot delete a compacted log file; the next start retries",
+				"error", err)
+		}
+	})
+	return nil
 }
 
 // sealWatcher detects when the library finds the segment full and is about to rotate.

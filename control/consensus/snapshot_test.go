@@ -132,6 +132,7 @@ func TestCompactionKeepsTrailingEntries(t *testing.T) {
 	if last := g.Stats().LastIndex; err != nil || first != last-cfg.TrailingLogs+1 {
 		t.Fatalf("the log has %d to %d, %v; want the last %d", first, last, err, cfg.TrailingLogs)
 	}
+	g.files.reserve.discards.worker.Wait()
 	segments, err := filepath.Glob(filepath.Join(cfg.Dir, segmentsDirName, "*.wal"))
 	if err != nil || len(segments) > 2 {
 		t.Fatalf("%d segments of 64 KiB hold 32 KiB of entries: %v", len(segments), err)

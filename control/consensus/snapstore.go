@@ -183,6 +183,9 @@ func (s *snapshotStore) Create(version raft.SnapshotVersion, index, term uint64,
 	sink := &snapshotSink{SnapshotSink: inner, store: s, space: space, end: position{term, index}}
 	header, err := encodeHeader(snapshotHeader{index, term, configuration, configurationIndex})
 	if err == nil {
+		sink.file, err = os.OpenFile(sink.unfinishedPath(), os.O_WRONLY, 0)
+	}
+	if err == nil {
 		_, err = sink.Write(header)
 	}
 	if err != nil {
@@ -314,10 +317,18 @@ type snapshotSink struct {
 	size  int64
 	end   position
 
+	// file is a second descriptor of the file that Raft writes and does not expose.
+	file   *os.File
+	synced int64 // the value of size at the last sync
+
 	// These fields are set for a snapshot that a Borrower writes.
 	borrower BorrowerSnapshot
 	stateAt  int64
 	replaced func() bool
+}
+
+func (s *snapshotSink) unfinishedPath() string {
+	return filepath.Join(s.store.dir, s.ID()+tmpSuffix, snapshotStateFile)
 }
 
 // Write implements raft.SnapshotSink.
@@ -331,6 +342,9 @@ func (s *snapshotSink) Write(data []byte) (int, error) {
 	n, err := s.SnapshotSink.Write(data)
 	s.size += int64(n)
 	s.space.use(int64(n))
+	if err == nil && s.size-s.synced >= unsyncedBytesMax {
+		err = s.sync()
+	}
 	return n, err
 }
 
@@ -345,6 +359,7 @@ func (s *snapshotSink) Close() error {
 	}
 	defer s.space.done()
 	defer s.store.holdNewest()()
+	_ = s.file.Close() // nothing was written through it
 	if err := s.SnapshotSink.Close(); err != nil {
 		return err
 	}
@@ -375,5 +390,14 @@ func (s *snapshotStore) holdNewest() (release func()) {
 // Cancel implements raft.SnapshotSink.
 func (s *snapshotSink) Cancel() error {
 	defer s.space.done()
-	return s.SnapshotSink.Cancel()
+	_ = s.file.Close() // nothing was written through it
+	path := s.unfinishedPath()
+	defer s.store.reserve.release(s.store.reserve.hold(path))
+
+	err := s.SnapshotSink.Cancel()
+	if err != nil {
+		// On a full disk Raft fails to flush the file, and then neither closes nor deletes it.
+		err = errors.Join(err, os.Truncate(path, 0), os.RemoveAll(filepath.Dir(path)))
+	}
+	return err
 }

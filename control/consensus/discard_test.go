@@ -1,0 +1,49 @@
+package consensus
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/raft-wal/types"
+)
+
+// slowFiler pauses before it deletes a file.
+type slowFiler struct {
+	types.SegmentFiler
+	pause func()
+}
+
+func (f slowFiler) Delete(baseIndex, id uint64) error {
+	f.pause()
+	return f.SegmentFiler.Delete(baseIndex, id)
+}
+
+func TestCompactionMayOutlastTheWriteDeadline(t *testing.T) {
+	cfg := quietConfig(memoryDir(t))
+	synctest.Test(t, func(t *testing.T) {
+		cfg.SegmentBytes, cfg.WriteDeadline = 64<<10, 3*time.Second
+		cfg.OnFatal = func(err error) { t.Errorf("the replica stopped: %v", err) }
+		g := openGroup(t, cfg, &fakeMachine{})
+		defer closeGroup(t, g)
+		for range 10 {
+			propose(t, g, make([]byte, cfg.SegmentBytes))
+		}
+		filer := g.files.log.filer
+		filer.SegmentFiler = slowFiler{filer.SegmentFiler, func() { time.Sleep(time.Second) }}
+
+		if err := g.SnapshotNow(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		propose(t, g, []byte("written while files are deleted"))
+
+		time.Sleep(15 * time.Second)
+		left, err := filer.SegmentFiler.List()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if len(left) > 2 {
+			t.Errorf("%d segments are left, want at most 2", len(left))
+		}
+	})
+}

@@ -58,6 +58,9 @@ func (m *Meter) Kept() int64 { return m.kept }
 // Used returns the units that are held, or that started within the period.
 func (m *Meter) Used() int64 { return m.held + m.window.units }
 
+// Starts returns the starts within the period, which the caller must not modify.
+func (m *Meter) Starts() []Start { return m.window.Starts() }
+
 // Advance moves the clock forward, never back.
 func (m *Meter) Advance(now cell.Instant) {
 	m.now = max(m.now, now)

@@ -33,6 +33,7 @@ func TestLeaseInEveryEncoding(t *testing.T) {
 		ExecutionTimeout: time.Hour, Retry: engine.Retry{AttemptsMax: 9},
 	}
 	le.LogBytesMax = 8 << 10
+	le.AcceptsProgress = true
 	le.Spec.Links = &engine.Links{Ordering: engine.Ordering{Sequence: "ledger"}}
 	var leases []leader.Leased
 	want := &fairleadv1.ReportResponse{}
@@ -54,6 +55,7 @@ func TestLeaseInEveryEncoding(t *testing.T) {
 			NotBefore: timestamppb.New(at.Add(1)), Deadline: timestamppb.New(at.Add(2)),
 			ExecutionTimeout: durationpb.New(time.Hour), LeaseDuration: durationpb.New(le.Duration),
 			Checkpoint: convert.PayloadTo(&p), CheckpointBytesMax: 16 << 10, Sequence: "ledger",
+			AcceptsProgress: true,
 		})
 	}
 	whole := want.GetLeases()[0].ProtoReflect()

@@ -13,10 +13,8 @@ func (h Workers) addHandlers(r *leader.Report, extensions []*fairleadv1.Extensio
 	for i, x := range extensions {
 		state := leader.Handler{
 			Unstarted: x.GetUnstarted(), CanYield: x.GetCanYield(),
-			Log: h.parseLog(r.Extensions[i].JobID, x),
-		}
-		if p := x.GetProgress(); p != nil {
-			state.Progress = cell.NewProgress(p.GetFraction(), p.GetText())
+			Log:      h.parseLog(r.Extensions[i].JobID, x),
+			Progress: progressOf(x.GetProgress()), Stepped: x.GetStepped(),
 		}
 		if state == (leader.Handler{}) {
 			continue
@@ -43,9 +41,33 @@ func addUsage(r *leader.Report, extensions []*fairleadv1.Extension) {
 	}
 }
 
-// JobWithProgress converts a job for the API, with its progress, which only the leader knows.
+// reportedZeros returns the resources that have an entry of zero, as opposed to none.
+func reportedZeros(amounts map[string]float64) (zeros []cell.Resource) {
+	if len(amounts) == 0 {
+		return nil
+	}
+	for _, r := range cell.AllResources() {
+		if n, ok := amounts[r.String()]; ok && n == 0 {
+			zeros = append(zeros, r)
+		}
+	}
+	return zeros
+}
+
+func progressOf(m *fairleadv1.Progress) *cell.Progress {
+	if m == nil {
+		return nil
+	}
+	return cell.NewProgress(m.GetFraction(), m.GetText())
+}
+
+// JobWithProgress converts a job for the API, with the progress of its running attempt, which only
+// the leader knows, or else that of an earlier attempt.
 func JobWithProgress(v replica.View, j *engine.Job, whole bool) *fairleadv1.Job {
 	m := jobTo(j, whole)
+	if p := j.Carryover().Progress; p != (cell.Progress{}) {
+		m.Progress = &fairleadv1.Progress{Fraction: p.Fraction, Text: p.Text}
+	}
 	if v.Leader == nil || j.State != engine.Leased {
 		return m
 	}

@@ -233,6 +233,9 @@ func (s *State) setPolicy(t *Tenant, p *tenancy.TenantPolicy) {
 	if p.Starts.Jobs != t.Policy.Starts.Jobs {
 		s.touchTenant(t)
 	}
+	for _, id := range p.QuotaResets.BudgetsSince(t.Policy.QuotaResets) {
+		s.resetSpending(t, id)
+	}
 	t.Policy = *p
 	t.Policy.PlanSchedules = s.internPlanSchedules(p.PlanSchedules)
 	s.enroll(t)
@@ -626,42 +629,30 @@ func (s *State) applyOutcome(f *OutcomeFact, a *Applied) Result {
 		s.settleUsage(j, f.Charged)
 	}
 	s.recordOutcome(j, f)
-	if f.Progressed {
-		j.Failed, j.Crashes = 0, 0
+	if f.Carryover != nil {
+		s.setCarryover(j, *f.Carryover)
 	}
-	switch f.Kind {
-	case OutcomeSuccess:
+
+	d := s.Decision(j, f)
+	j.Failed, j.Crashes = d.Strikes.Failures, d.Strikes.Crashes
+	if f.Kind == OutcomeLoss || f.Kind == OutcomeCrash {
+		j.Lost++
+	}
+
+	switch d.State {
+	case Succeeded:
 		s.setResult(j, f.Result)
 		s.end(j, eventSucceed, a)
-	case OutcomeFatal:
-		j.Failed++
+	case Failed:
 		s.end(j, eventFailFinally, a)
-	case OutcomeFailure:
-		if !f.Throttled {
-			j.Failed++
-		}
-		if j.Failed >= j.Spec.Retry.AttemptsMax {
-			s.end(j, eventFailFinally, a)
-			break
-		}
-		s.requeue(j, eventFail, f.WakeAt, a)
-	case OutcomeRelease:
-		s.requeue(j, eventRelease, f.WakeAt, a)
-	case OutcomeLoss:
-		j.Lost++
-		s.requeue(j, eventLose, f.WakeAt, a)
-	case OutcomeCrash:
-		j.Lost++
-		j.Crashes++
-		if j.Crashes >= s.limits.CrashesMax {
-			s.end(j, eventQuarantine, a)
-			break
-		}
-		s.requeue(j, eventLose, f.WakeAt, a)
-	case OutcomePreempt:
-		s.requeue(j, eventPreempt, 0, a)
-	case OutcomeNone:
-		panic("engine: an outcome of no kind")
+	case Quarantined:
+		s.end(j, eventQuarantine, a)
+	case Cancelled:
+		s.replace(j, j.Spec.Links.ReplacedBy, a)
+	case Ready:
+		s.requeue(j, f)
+	case Delayed, Leased, Expired:
+		panic("engine: an outcome cannot leave a job " + d.State.String())
 	}
 	j.LastOutcome = f.Kind
 	return Result{JobID: j.ID, State: j.State}
@@ -702,12 +693,19 @@ func (s *State) CheckOutcome(f *OutcomeFact) (*Job, Result) {
 	return j, r
 }
 
-// requeue ends the lease of a job that will run again, unless it was superseded while it ran.
-func (s *State) requeue(j *Job, e jobEvent, wakeAt cell.Instant, a *Applied) {
-	if j.Superseded() {
-		s.replace(j, j.Spec.Links.ReplacedBy, a)
-		return
+// requeue ends the lease of a job that will run again.
+func (s *State) requeue(j *Job, f *OutcomeFact) {
+	e, wakeAt := eventFail, f.WakeAt
+	switch f.Kind {
+	case OutcomeRelease:
+		e = eventRelease
+	case OutcomeLoss, OutcomeCrash:
+		e = eventLose
+	case OutcomePreempt:
+		e, wakeAt = eventPreempt, 0
+	case OutcomeFailure, OutcomeFatal, OutcomeSuccess, OutcomeNone:
 	}
+
 	s.touch(j)
 	s.disarm(j)
 	j.WakeAt = wakeAt
@@ -771,6 +769,7 @@ func (s *State) end(j *Job, e jobEvent, a *Applied) {
 	s.touch(j)
 	s.disarm(j)
 	s.ownProgress(j)
+	s.setCarryover(j, Carryover{})
 	s.ended++
 	j.Finished = s.time
 	s.moveDisarmed(j, e, false)

@@ -234,12 +234,19 @@ func TestOldLogsAreEvictedBeforePayloads(t *testing.T) {
 	}
 }
 
+func wholeCarryover() *engine.Carryover {
+	return &engine.Carryover{
+		Cleared:  engine.Strikes{Failures: 3, Crashes: 1},
+		Progress: cell.Progress{Fraction: 0.6, Text: "page 3"}, FractionMax: 0.7,
+	}
+}
+
 // The model tests compare frozen jobs with others. This one has the fields that they leave empty.
 func TestFrozenJobKeepsEveryField(t *testing.T) {
 	n := reflect.TypeFor[engine.Progress]().NumField() +
 		reflect.TypeFor[engine.Metering]().NumField() +
 		reflect.TypeFor[engine.Lease]().NumField()
-	if n != 34 {
+	if n != 35 {
 		t.Errorf("there are %d fields: add the new one to frozenFields and to this test", n)
 	}
 	var snapshots [2][]byte
@@ -261,6 +268,7 @@ func TestFrozenJobKeepsEveryField(t *testing.T) {
 		x.must(&engine.OutcomeFact{
 			ID: f.ID, Token: token, Kind: engine.OutcomeFailure, Error: "slow down",
 			Throttled: true, Used: &cell.Resources{7}, Ran: 8, Charged: 9, WakeAt: x.now + second,
+			Carryover: wholeCarryover(),
 		})
 		x.must(&engine.LogFact{ID: f.ID, Token: token, Log: logOf("429")})
 		j := x.s.Job(f.ID)

@@ -164,6 +164,15 @@ func goldenFacts() map[string]engine.Fact {
 			Used: &cell.Resources{7, 6, 5, 4, 3, 2, 1}, Ran: 9, Epoch: 12, Throttled: true,
 			TimedOut: true, Brief: true, Progressed: true,
 		},
+		"outcome-level8": &engine.OutcomeFact{
+			ID: id, Token: token, Kind: engine.OutcomeFailure, Result: engine.Payload{
+				Kind: engine.PayloadJSON, ContentType: "x/y", Data: []byte(`1`),
+			},
+			Error: "429", WakeAt: 6, Charged: 77,
+			Used: &cell.Resources{7, 6, 5, 4, 3, 2, 1}, Ran: 9, Epoch: 12, Throttled: true,
+			TimedOut: true, Brief: true, Progressed: true, Recovered: true,
+			Carryover: wholeCarryover(),
+		},
 
 		"limits-history-level6":    &engine.LimitsFact{Limits: historyLimits},
 		"limits-allowances-level7": &engine.LimitsFact{Limits: allowances},
@@ -375,7 +384,7 @@ func goldenLaneFacts(policy tenancy.TenantPolicy) map[string]engine.Fact {
 func goldenWholeOf(facts map[string]engine.Fact, name string) string {
 	kind, _, _ := strings.Cut(name, "-")
 	for _, suffix := range []string{
-		"-allowances-level7",
+		"-level8", "-allowances-level7",
 		"-level7", "-plan-level6", "-history-level6", "-level6", "-budgeted",
 		"-linked", "-sidelined",
 		"-packed", "-encrypted", "-metered", "-paused", "-resumed", "-limited", "-brief", "-routed",

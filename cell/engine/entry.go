@@ -119,6 +119,10 @@ type OutcomeFact struct {
 	// Progressed marks an attempt that changed the job's checkpoint, so that earlier failures and
 	// crashes no longer count. It needs cell.Level7.
 	Progressed bool
+	// Recovered marks an advance after which earlier throttled attempts no longer lengthen the
+	// backoff. Carryover, unless it is nil, replaces the job's. Both need cell.Level8.
+	Recovered bool
+	Carryover *Carryover
 }
 
 // Teaches reports whether the attempt updates its operation's estimates. A throttled attempt says

@@ -79,7 +79,7 @@ func (j *Job) Footprint() Footprint {
 // LiveFootprint returns the footprint that the job has while it is unfinished, or after a retry.
 func (j *Job) LiveFootprint() Footprint {
 	f := j.Spec.liveFootprint(j.Spec.Content, j.Spec.Key, j.attemptBytes())
-	f.Add(DataFootprint(j.Result.Bytes()), 1)
+	f.Add(DataFootprint(j.Result.Bytes()+j.carryoverBytes()), 1)
 	return f
 }
 

@@ -144,6 +144,7 @@ func (j *Job) frozenFields(w *wire, sp *Spec) {
 		j.setMetering(m)
 	}
 	j.meteringEnd(w)
+	j.carryoverEnd(w)
 	w.partOf(string(m.history), &j.Error)
 }
 

@@ -235,7 +235,8 @@ func (sp *shape) bytes(content Content, key string) int64 {
 
 // Bytes returns the job's backlog size, which includes its checkpoint and its history.
 func (j *Job) Bytes() int64 {
-	return j.Spec.bytes(j.Spec.Content, j.Spec.Key) + j.Checkpoint().Bytes() + int64(j.HistoryBytes())
+	return j.Spec.bytes(j.Spec.Content, j.Spec.Key) + j.Checkpoint().Bytes() +
+		int64(j.HistoryBytes()) + j.carryoverBytes()
 }
 
 // finishedBytes returns the size that a finished job counts against the retention limits.

@@ -24,6 +24,8 @@ type Budgets struct {
 	ResumeBudget    cell.BudgetID
 	ResumeOperation cell.Operation
 	Resumed         bool
+	// ResetUsage also sets the usage of ResumeBudget to zero, if that is a shared rate.
+	ResetUsage bool
 }
 
 // stopsReportedMax limits the stops in a budget's usage report.
@@ -33,6 +35,9 @@ const stopsReportedMax = 10
 func (l *Leader) endStops(x *Budgets) {
 	if x.ResumeBudget == "" && x.ResumeOperation == "" {
 		return
+	}
+	if x.ResetUsage && l.sched.ResetBudget(x.ResumeBudget) {
+		l.draft.add(&engine.BudgetStopFact{Budget: x.ResumeBudget, Forgiven: true}, factBytes, ref{})
 	}
 	for _, stop := range l.sched.EndStops(x.ResumeBudget, x.ResumeOperation) {
 		x.Resumed = true
@@ -44,6 +49,17 @@ func (l *Leader) endStops(x *Budgets) {
 			f.Forgiven, f.Tenant, f.Key = true, stop.Tenant, stop.Key
 		}
 		l.draft.add(f, factBytes+len(f.Key), ref{})
+	}
+}
+
+// prepareBudgetResets applies a policy's new budget resets to the scheduler ahead of the commit.
+func (l *Leader) prepareBudgetResets(p *tenancy.TenantPolicy) {
+	t := l.state.Tenant(p.Tenant)
+	if t == nil {
+		return
+	}
+	for _, id := range p.QuotaResets.BudgetsSince(t.Policy.QuotaResets) {
+		l.sched.ResetSpending(p.Tenant, id)
 	}
 }
 

@@ -545,6 +545,7 @@ func (l *Leader) prepareTenantPolicy(p *tenancy.TenantPolicy) (engine.Fact, engi
 	if err := l.sched.SetTenant(*p); err != nil {
 		return nil, engine.Result{Err: err}, true
 	}
+	l.prepareBudgetResets(p)
 	d.tenants[p.Tenant] = struct{}{}
 	return &engine.PolicyFact{Policy: *p}, engine.Result{}, true
 }
@@ -641,8 +642,8 @@ func (l *Leader) mustAdd(it sched.Item) bool {
 // backOff returns the delay after a failed attempt: exponential with full jitter (Brooker,
 // "Exponential Backoff and Jitter", 2015). If the lane's retry budget is spent and other jobs are
 // waiting, the delay is the maximum, at least RetryHold, plus jitter.
-func (l *Leader) backOff(j *engine.Job) time.Duration {
-	ceiling := backOffCeiling(j)
+func (l *Leader) backOff(j *engine.Job, doublings int32) time.Duration {
+	ceiling := backOffCeiling(j, doublings)
 	if b := l.laneState(j.Lane.ID); b.retries >= 1 {
 		b.retries--
 	} else if l.sched.Starved() {

@@ -157,6 +157,9 @@ func explainDelay(x *Explanation, now cell.Instant) {
 		if n := j.Metering().Throttles; n > 0 {
 			x.Message += fmt.Sprintf("; throttled attempts that did not count: %d", n)
 		}
+		if n := j.Carryover().Cleared.Failures; n > 0 {
+			x.Message += fmt.Sprintf("; failures that its checkpoints cleared: %d", n)
+		}
 	case engine.OutcomeLoss, engine.OutcomeCrash:
 		x.Message = fmt.Sprintf("worker %q was lost while holding it (loss number %d): it may "+
 			"run again at %s", j.Lease.Worker, j.Lost, at)

@@ -314,10 +314,11 @@ func TestBackOff(t *testing.T) {
 		l.laneState(lane.ID).retries = retriesMax
 		var least, most time.Duration = c.ceiling, 0
 		for range 50 {
-			d := l.backOff(&engine.Job{
+			j := &engine.Job{
 				Lane: lane, Spec: (&engine.Spec{Retry: c.retry}).Kept(),
 				Progress: &engine.Progress{Failed: c.failed},
-			})
+			}
+			d := l.backOff(j, retriesOf(j))
 			least, most = min(least, d), max(most, d)
 		}
 		if least < 0 || most > c.ceiling ||

@@ -51,14 +51,30 @@ func (l *Leader) RunningLog(id cell.JobID) *engine.Log {
 
 // addOutcome adds the fact that ends an attempt of j, followed by its log, which may be nil.
 func (l *Leader) addOutcome(j *engine.Job, f *engine.OutcomeFact, log *engine.Log, to ref) {
-	finishes := !f.Throttled && !l.runsAgain(j, f.Kind)
+	finishes := !l.state.Decision(j, f).RunsAgain()
 	if !l.state.Limits().AttemptHistory {
 		f.TimedOut = false
 	} else if !finishes {
 		f.Brief = !l.reserveAttempt(j, f.Error)
 	}
-	l.draft.add(f, factBytes+dataCost(len(f.Result.Data))+len(f.Error), to)
+	l.reserveCarryover(j, f.Carryover)
+	l.draft.add(f, factBytes+dataCost(len(f.Result.Data))+len(f.Error)+int(f.Carryover.Bytes()), to)
 	l.addLog(j, f.Token, log, finishes)
+}
+
+// reserveCarryover counts a job's new carryover, which may be nil, against its backlog. It drops
+// the text of the progress if that does not fit.
+func (l *Leader) reserveCarryover(j *engine.Job, c *engine.Carryover) {
+	if c == nil {
+		return
+	}
+
+	old := j.Carryover()
+	b, more := l.laneState(j.Lane.ID), c.Bytes()-old.Bytes()
+	if more > 0 && l.checkCheckpointShare(j.Lane, b, more) != nil {
+		c.Progress.Text = ""
+	}
+	l.growHistory(j.Lane, max(0, c.Bytes()-old.Bytes()))
 }
 
 // reserveAttempt counts the record of an attempt against the backlog of a job that runs again, and

@@ -1,6 +1,7 @@
 package leader
 
 import (
+	"slices"
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
@@ -18,6 +19,7 @@ func (l *Leader) spendRunning(le *lease, used *cell.Resources) {
 	if used == nil {
 		return
 	}
+	le.metered = true
 	units, _ := l.sched.Spend(le.job, used, sched.StageRunning)
 	j := l.state.Job(le.job)
 	if j == nil || le.revoked || le.frozen {
@@ -31,13 +33,32 @@ func (l *Leader) spendRunning(le *lease, used *cell.Resources) {
 	}
 }
 
+// unusedResources returns the resources of which an attempt used none, unless its outcome reports
+// an amount. A forgiven rejection that shows no sign of work made a call and used nothing else.
+// Its estimate must not count, or free attempts would use up a daily budget.
+func (l *Leader) unusedResources(le *lease, o *Outcome, decided decision) []cell.Resource {
+	if l.Level() < cell.Level8 {
+		return nil // an older replica ignores a total of zero
+	}
+
+	worked := decided.advanced || le.metered && o.Used == nil
+	if !decided.Forgiven || worked {
+		return o.Unused
+	}
+	return slices.DeleteFunc(cell.AllResources(), func(r cell.Resource) bool {
+		return r == cell.ResourceCalls && !slices.Contains(o.Unused, r)
+	})
+}
+
 // spendEnded settles the budgets of an attempt that f is about to end.
-func (l *Leader) spendEnded(j *engine.Job, le *lease, f *engine.OutcomeFact) {
+func (l *Leader) spendEnded(
+	j *engine.Job, le *lease, f *engine.OutcomeFact, unused []cell.Resource,
+) {
 	stage := sched.StageInterrupted
 	if f.Teaches() {
 		stage = sched.StageFinished
 	}
-	units, learned := l.sched.Spend(le.job, f.Used, stage)
+	units, learned := l.sched.Spend(le.job, f.Used, stage, unused...)
 	if learned != nil || units != "" && units != j.Metering().Units {
 		l.logSpend(le, units, learned)
 	}
@@ -62,19 +83,6 @@ func (l *Leader) logBudgetStops(le *lease) {
 // retriesOf counts a job's attempts that failed or were throttled.
 func retriesOf(j *engine.Job) int32 { return j.Failed + j.Metering().Throttles }
 
-// noteDestination tells the scheduler how the job's destination answered, and reports whether the
-// attempt is free because that destination is throttled.
-func (l *Leader) noteDestination(j *engine.Job, o *Outcome) bool {
-	if o.Kind == engine.OutcomeSuccess {
-		l.sched.Succeeded(j.ID, retriesOf(j))
-	}
-	if o.Kind != engine.OutcomeFailure || o.Delay <= 0 {
-		return false
-	}
-	throttled := l.sched.Rejected(j.ID, retriesOf(j), o.Delay)
-	return throttled && l.forgivesThrottle(j)
-}
-
 // forgivesThrottle reports whether a throttled attempt of the job spends none of its attempts. A
 // deadline ends the job in any case.
 func (l *Leader) forgivesThrottle(j *engine.Job) bool {
@@ -83,11 +91,10 @@ func (l *Leader) forgivesThrottle(j *engine.Job) bool {
 		(j.Spec.Deadline != 0 || since == 0 || l.draft.entry.Time.Sub(since) < l.cfg.ThrottleMax)
 }
 
-// backOffCeiling returns the longest back-off after a job's latest attempt. It doubles with each
-// earlier attempt that failed or was throttled.
-func backOffCeiling(j *engine.Job) time.Duration {
+// backOffCeiling returns the longest back-off of a job after so many doublings.
+func backOffCeiling(j *engine.Job, doublings int32) time.Duration {
 	r := &j.Spec.Retry
-	if n := min(retriesOf(j), 62); r.DelayMin <= r.DelayMax>>n {
+	if n := min(doublings, 62); r.DelayMin <= r.DelayMax>>n {
 		return r.DelayMin << n
 	}
 	return r.DelayMax

@@ -10,10 +10,10 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-// meteredSimulation is budgetSimulation at level 7. Without a limit it has no budget.
+// meteredSimulation is budgetSimulation at level 8. Without a limit it has no budget.
 func meteredSimulation(t *testing.T, limit string) *simulation {
 	cfg := testConfig()
-	cfg.Level, cfg.ThrottleMax = cell.Level7, time.Hour
+	cfg.Level, cfg.ThrottleMax = cell.Level8, time.Hour
 	w := newSimulation(t, cfg, engine.DefaultLimits(), 1)
 	w.unchecked = true
 	for _, id := range []cell.TenantID{"a", "b"} {

@@ -88,7 +88,11 @@ func (l *Leader) prepareStagedPolicy(p *tenancy.TenantPolicy) error {
 	if t := l.state.Tenant(p.Tenant); t != nil && p.Epoch < t.Policy.Epoch {
 		return nil
 	}
-	return l.sched.SetTenant(*p)
+	if err := l.sched.SetTenant(*p); err != nil {
+		return err
+	}
+	l.prepareBudgetResets(p)
+	return nil
 }
 
 // sealCopies appends as many copy calls as fit, and at least one if the entry is empty.

@@ -93,7 +93,7 @@ func (l *Leader) beginReport(r *Report) {
 			l.extend(le)
 			l.spendRunning(le, r.Used[x])
 			l.noteYield(r, le, h.CanYield)
-			le.progress = cmp.Or(h.Progress, le.progress)
+			le.noteProgress(h.Progress, h.Stepped)
 			le.holdLog(cmp.Or(h.Log, le.log))
 			if l.paused(le) || le.began == 0 && s.hungSlots() > 0 ||
 				h.Unstarted && l.state.Job(le.job).Superseded() {
@@ -115,6 +115,12 @@ func (l *Leader) beginReport(r *Report) {
 			r.Cancels = append(r.Cancels, x)
 		}
 	}
+}
+
+// noteProgress records what a handler says about its progress, which may be nil.
+func (le *lease) noteProgress(progress *cell.Progress, stepped bool) {
+	le.progress = cmp.Or(progress, le.progress)
+	le.stepped = le.stepped || stepped
 }
 
 // Progress returns what the running attempt of a job last reported to this leader, or nil.
@@ -160,23 +166,26 @@ func (l *Leader) sealOutcome(c *Call, r *Report, o *Outcome) {
 	if o.Checkpoint.Kind != engine.PayloadNone && o.Kind != engine.OutcomeSuccess {
 		_ = l.sealCheckpoint(c, le, o.Checkpoint) // without it, the job resumes from the one before
 	}
-	j = l.creditProgress(le, j, f)
-	f.Throttled = l.noteDestination(j, o)
+	le.noteProgress(o.Progress, o.Stepped)
+
+	decided := l.decide(le, j, f, o.Delay)
 	f.Ran, f.Used = l.ran(le, o), o.Used
-	if f.Throttled || l.runsAgain(j, o.Kind) {
-		f.WakeAt = l.wakeAt(j, o)
+	if decided.RunsAgain() {
+		f.WakeAt = l.wakeAt(j, o, decided.doublings)
 	}
 	d.jobs[o.JobID] = struct{}{}
 	d.outcomes++
-	l.finishAttempt(le, j, f)
+	l.finishAttempt(le, j, f, decided, l.unusedResources(le, o, decided))
 	l.addOutcome(j, f, o.Log, ref{call: c, item: r.next})
 }
 
 // finishAttempt charges an attempt whose handler ran, ends its lease, and queues the job if it is
 // ready again.
-func (l *Leader) finishAttempt(le *lease, j *engine.Job, f *engine.OutcomeFact) {
+func (l *Leader) finishAttempt(
+	le *lease, j *engine.Job, f *engine.OutcomeFact, decided decision, unused []cell.Resource,
+) {
 	f.Charged = l.settle(le, f.Ran, f.Used, f.Kind.Teaches())
-	l.spendEnded(j, le, f)
+	l.spendEnded(j, le, f, unused)
 	if f.Teaches() && !le.private {
 		l.sched.Observe(j.Lane.ID.Tenant, j.Spec.Operation, f.Charged)
 		l.sched.Ran(j.ID, f.Ran)
@@ -187,8 +196,8 @@ func (l *Leader) finishAttempt(le *lease, j *engine.Job, f *engine.OutcomeFact) 
 		l.end(le)
 	}
 	l.measureEnd(j, le, outcomeOf(f.Kind), f.Ran)
-	if l.runsAgain(j, f.Kind) && f.WakeAt <= l.draft.entry.Time {
-		l.mustAdd(l.itemOf(j))
+	if decided.RunsAgain() && f.WakeAt <= l.draft.entry.Time {
+		l.queueAgain(j, decided)
 	}
 }
 
@@ -201,33 +210,15 @@ func (l *Leader) ran(le *lease, o *Outcome) time.Duration {
 	return min(max(0, o.RunTime), elapsed)
 }
 
-func (l *Leader) runsAgain(j *engine.Job, kind engine.OutcomeKind) bool {
-	if j.Superseded() {
-		return false
-	}
-	switch kind {
-	case engine.OutcomeFailure:
-		return j.Failed+1 < j.Spec.Retry.AttemptsMax
-	case engine.OutcomeRelease, engine.OutcomeLoss, engine.OutcomePreempt:
-		return true
-	case engine.OutcomeCrash:
-		return j.Crashes+1 < l.state.Limits().CrashesMax
-	case engine.OutcomeSuccess, engine.OutcomeFatal, engine.OutcomeNone:
-		return false
-	default:
-		return false
-	}
-}
-
 // wakeAt returns when a job may run again after an outcome.
-func (l *Leader) wakeAt(j *engine.Job, o *Outcome) cell.Instant {
+func (l *Leader) wakeAt(j *engine.Job, o *Outcome, doublings int32) cell.Instant {
 	switch {
 	case o.Delay > 0 && o.Kind == engine.OutcomeFailure:
-		return l.draft.entry.Time.Add(max(o.Delay, l.draft.jitter(backOffCeiling(j))))
+		return l.draft.entry.Time.Add(max(o.Delay, l.draft.jitter(backOffCeiling(j, doublings))))
 	case o.Delay > 0:
 		return l.draft.entry.Time.Add(o.Delay)
 	case o.Kind == engine.OutcomeFailure:
-		return l.draft.entry.Time.Add(l.backOff(j))
+		return l.draft.entry.Time.Add(l.backOff(j, doublings))
 	default:
 		return 0
 	}

@@ -23,6 +23,8 @@ type budgets struct {
 	fixed      bool // see FixBudgetUnits
 	throttling bool // the throttle of some shared budget is not idle
 
+	rejections budget.Ledger[budget.Pool] // see throttle_pool.go
+
 	ready [2]uint64    // by class, the offer sets in which a waitlisted job could start
 	wake  cell.Instant // when ready may next change on its own; 0 for never
 	moves int          // queues that this call may still move into or out of waitlists

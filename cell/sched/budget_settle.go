@@ -3,6 +3,7 @@ package sched
 import (
 	"cmp"
 	"iter"
+	"slices"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/budget"
@@ -68,13 +69,13 @@ const (
 
 // Spend settles a lease's budgets by the total that its attempt has used, which is nil if unknown.
 // It returns the lease's units of those budgets, and the usage from which the tenant's means have
-// learned, or nil. Call it before Drop.
+// learned, or nil. A zero counts as a report only for the unused resources. Call it before Drop.
 //
 // An attempt that finishes without reporting a resource counts at least its operation's units, so
 // that a submitter cannot undercut them. The report of a tenant's own worker can only add units, up
 // to the limit that its job could have declared.
 func (s *Scheduler) Spend(
-	id cell.JobID, used *cell.Resources, stage Stage,
+	id cell.JobID, used *cell.Resources, stage Stage, unused ...cell.Resource,
 ) (units cell.Units, learned *cell.Resources) {
 	le := s.leaseOf(id)
 	if le == nil || len(le.budgetHolds) == 0 {
@@ -89,8 +90,9 @@ func (s *Scheduler) Spend(
 			continue
 		}
 		total := budget.UnitsOf(used, b.resource)
-		switch trusted := total > 0 && !le.private; {
-		case trusted && stage == StageFinished:
+		reported := total > 0 || slices.Contains(unused, b.resource)
+		switch trusted := reported && !le.private; {
+		case trusted && stage == StageFinished && total > 0: // a zero is not typical of the work
 			learned = cmp.Or(learned, &cell.Resources{})
 			learned[b.resource] = used[b.resource]
 		case trusted && stage == StageRunning:

@@ -153,10 +153,11 @@ func (s *Scheduler) rejectOwn(j *job, d destination, a budget.Attempt, delay tim
 // job was a probe. Call it before Drop.
 func (s *Scheduler) Succeeded(id cell.JobID, retries int32) {
 	le := s.leaseOf(id)
-	if le == nil || !s.mayThrottle(le.job.owner) {
+	if le == nil {
 		return
 	}
 	a := budget.Attempt{Job: id, Began: le.granted, Retries: retries}
+	s.poolSuccess(le, a)
 	s.eachThrottle(le.job, func(t *throttle, _ destination, shared bool) {
 		if shared && le.private {
 			return

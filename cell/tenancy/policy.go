@@ -36,7 +36,7 @@ type TenantPolicy struct {
 	Terms Terms
 	// Quotas limit its submissions per hour, day or month.
 	Quotas Quotas
-	// QuotaResets records when an operator last reset each quota.
+	// QuotaResets records when an operator last reset each quota and budget.
 	QuotaResets QuotaResets
 	// Budgets lists the budgets that its jobs may name.
 	Budgets BudgetList

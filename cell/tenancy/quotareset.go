@@ -43,6 +43,9 @@ func (rs QuotaResets) With(now cell.Instant, quotas Quotas, f QuotaFilter) Quota
 			words = append(words, q.resetPrefix()+strconv.FormatInt(int64(at), 10))
 		}
 	}
+	for id, at := range rs.budgets() {
+		words = append(words, budgetResetWord(id, at))
+	}
 	slices.Sort(words)
 	return QuotaResets(strings.Join(slices.Compact(words), " "))
 }

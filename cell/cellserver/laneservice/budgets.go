@@ -22,6 +22,9 @@ func (h Tenancy) ShareBudgets(
 		return nil, s.server.Fail(ctx, err)
 	}
 	s.replica.RaiseLevel(cell.Level4) // the call implies this level, and may arrive before it
+	if call.ResetUsage {
+		s.replica.RaiseLevel(cell.Level8)
+	}
 	if err := s.replica.Do(ctx, &leader.Call{Budgets: call}); err != nil {
 		return nil, s.server.Fail(ctx, err)
 	}
@@ -44,6 +47,7 @@ func budgetsOf(req *pb.ShareBudgetsRequest) (*leader.Budgets, error) {
 	call := &leader.Budgets{
 		ResumeBudget:    cell.BudgetID(req.GetResumeBudget()),
 		ResumeOperation: cell.Operation(req.GetResumeOperation()),
+		ResetUsage:      req.GetResetUsage(),
 	}
 	call.Version = budget.Version{Restores: req.GetRestores(), Changes: req.GetVersion()}
 	var last cell.BudgetID

@@ -1,0 +1,39 @@
+package engine
+
+import (
+	"slices"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/budget"
+)
+
+// resetSpending empties a tenant's accounts of one budget.
+func (s *State) resetSpending(t *Tenant, id cell.BudgetID) {
+	i, ok := s.budgets.table.Index(string(id))
+	if !ok || s.budgets.Shares[i].Limit.Scope == cell.BudgetShared {
+		return
+	}
+
+	s.touchTenant(t)
+	per, total := s.budgets.Shares[i].Limit.Per, &s.budgets.windows[i]
+	for account, window := range t.Spending {
+		if account.Budget != id {
+			continue
+		}
+		window.Expire(s.time, per)
+		for _, start := range window.Starts() {
+			total.Return(s.time, start.At, per, start.Units)
+		}
+		*window = budget.Window{}
+	}
+}
+
+// sinceReset returns an imported account's starts after the tenant's last reset of its budget. The
+// source cell may have exported them before it heard of that reset.
+func (x spent) sinceReset(t *Tenant) []budget.Start {
+	reset := t.Policy.QuotaResets.OfBudget(x.account.Budget)
+	if reset == 0 {
+		return x.starts
+	}
+	return slices.DeleteFunc(slices.Clone(x.starts), func(s budget.Start) bool { return s.At <= reset })
+}

@@ -1,0 +1,61 @@
+package sched
+
+import (
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/budget"
+)
+
+// Each destination that has rejected a job lately has one [budget.Pool] for all tenants and budget
+// keys. A tenant's own workers are not trusted with evidence that affects other tenants.
+
+// pool returns the name of the destination's pool.
+func (d destination) pool() budget.Account {
+	if d.budget == nil {
+		return d.account
+	}
+	return budget.Account{Budget: d.account.Budget}
+}
+
+func (s *Scheduler) poolIdle(_ budget.Account, p *budget.Pool) bool { return p.Idle(s.now) }
+
+// PoolRejection is like [Scheduler.Rejected] for the evidence of all tenants together. It reports
+// whether that excuses the rejection, and delays no job.
+func (s *Scheduler) PoolRejection(id cell.JobID, retries int32, delay time.Duration) (excused bool) {
+	le := s.leaseOf(id)
+	if le == nil || le.private {
+		return false
+	}
+
+	pools := &s.budgets.rejections
+	a := budget.Attempt{Job: id, Began: le.granted, Retries: retries}
+	for _, d := range s.destinationsOf(nil, le.job) {
+		if pools.Get(d.pool()) == nil && pools.Full() {
+			pools.Sweep(1, s.poolIdle)
+			continue // the tenant's own evidence still applies
+		}
+		if pools.Open(d.pool(), s.poolIdle).Reject(s.now, a, delay) {
+			excused = true
+		}
+	}
+	return excused
+}
+
+func (s *Scheduler) poolSuccess(le *lease, a budget.Attempt) {
+	pools := &s.budgets.rejections
+	if pools.Len() == 0 || le.private {
+		return
+	}
+
+	var buf [budget.NeedsMax]destination
+	for _, d := range s.destinationsOf(buf[:0], le.job) {
+		switch p := pools.Get(d.pool()); {
+		case p == nil:
+		case p.Idle(s.now):
+			pools.Sweep(1, s.poolIdle)
+		default:
+			p.Succeed(s.now, a)
+		}
+	}
+}

@@ -100,6 +100,7 @@ func corpus() map[string]Command {
 				tenancy.OrganizationPolicy{Limit: 8, Reservation: [2]cell.Rate{2, 4}},
 				[]cell.ID{"a", "b"})},
 		}},
+		"reset-quota-of-a-budget": ResetQuota{Tenant: "acme", Time: 4, Budget: "llm"},
 		"reset-quota": ResetQuota{
 			Tenant: "acme", Time: 4,
 			Filter: tenancy.QuotaFilter{

@@ -13,6 +13,8 @@ type ResetQuota struct {
 	Tenant cell.TenantID
 	Filter tenancy.QuotaFilter
 	Time   cell.Instant
+	// Budget, if set, is reset for the tenant instead of its quotas. It needs Level8.
+	Budget cell.BudgetID
 }
 
 func (c ResetQuota) at() cell.Instant { return c.Time }
@@ -23,13 +25,32 @@ func (c *ResetQuota) fields(w *codec.Wire) {
 	codec.Number(w, 3, &c.Filter.Per)
 	codec.Optional(w, 4, &c.Filter.Operation, codec.Text)
 	codec.Number(w, 5, &c.Time)
+	codec.Text(w, 6, &c.Budget)
 }
 
 func (c ResetQuota) check() error {
-	return cmp.Or(cell.CheckTenantID("id", string(c.Tenant)), c.Filter.Check(), checkTime(c.Time))
+	return cmp.Or(cell.CheckTenantID("id", string(c.Tenant)), c.Filter.Check(), checkTime(c.Time),
+		c.CheckBudget())
 }
 
-func (ResetQuota) level() (int, string) { return cell.Level6, "a quota reset" }
+// CheckBudget returns a *[cell.FieldError] if Budget is invalid or is combined with a filter.
+func (c ResetQuota) CheckBudget() error {
+	if c.Budget == "" {
+		return nil
+	}
+	if c.Filter != (tenancy.QuotaFilter{}) {
+		return cell.Invalidf("budget", "reset the budget and the quotas separately",
+			"cannot be combined with a unit, a period or an operation")
+	}
+	return cell.CheckID("budget", string(c.Budget))
+}
+
+func (c ResetQuota) level() (int, string) {
+	if c.Budget != "" {
+		return cell.Level8, "a budget reset"
+	}
+	return cell.Level6, "a quota reset"
+}
 
 func (c ResetQuota) audit() (string, []string) {
 	f := c.Filter
@@ -37,6 +58,9 @@ func (c ResetQuota) audit() (string, []string) {
 		return string(c.Tenant), nil
 	}
 	var detail []string
+	if c.Budget != "" {
+		detail = append(detail, word("budget", string(c.Budget)))
+	}
 	if f.Unit != 0 {
 		detail = append(detail, word("unit", f.Unit.String()))
 	}

@@ -25,6 +25,14 @@ func (s tenantService) ResetQuota(
 	if err := cmp.Or(errLead, errTenant, errFilter); err != nil {
 		return nil, err
 	}
+
+	c := command.ResetQuota{
+		Tenant: t.ID(), Filter: filter, Time: s.instant(), Budget: cell.BudgetID(req.GetBudget()),
+	}
+	if c.Budget != "" {
+		return s.resetTenantBudget(ctx, c, req.GetDryRun())
+	}
+
 	resp := &pb.ResetQuotaResponse{Tenant: string(t.ID())}
 	for _, q := range t.Policy.Quotas.List() {
 		if filter.Matches(q.Meter) {
@@ -34,7 +42,6 @@ func (s tenantService) ResetQuota(
 	if len(resp.Quotas) == 0 {
 		return nil, noQuotaError(t.Policy.Quotas)
 	}
-	c := command.ResetQuota{Tenant: t.ID(), Filter: filter, Time: s.instant()}
 	if req.GetDryRun() {
 		return resp, errors.Join(s.needLevel(command.Level(c)), s.verify(ctx))
 	}
@@ -45,7 +52,8 @@ func (s tenantService) ResetQuota(
 
 func noQuotaError(quotas tenancy.Quotas) error {
 	if quotas == "" {
-		return cell.Invalidf("id", "check the tenant's id", "names a tenant without quotas")
+		return cell.Invalidf("id", "check the tenant's id, or name a budget to reset",
+			"names a tenant without quotas")
 	}
 	return cell.Invalidf("id", "select one of "+strings.Join(quotas.Texts(), "; "),
 		"names a tenant with no quota of that unit, period and operation")

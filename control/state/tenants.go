@@ -171,7 +171,20 @@ func (s *State) resetQuota(c command.ResetQuota) Result {
 	if !ok {
 		return notFound(KindTenant, c.Tenant)
 	}
-	t.Policy.QuotaResets = t.Policy.QuotaResets.With(s.head.clock, t.Policy.Quotas, c.Filter)
+
+	exists := func(id cell.BudgetID) bool {
+		_, found := s.View().Budget(id)
+		return found
+	}
+	switch resets := t.Policy.QuotaResets; {
+	case c.Budget == "":
+		t.Policy.QuotaResets = resets.With(s.head.clock, t.Policy.Quotas, c.Filter)
+	case exists(c.Budget):
+		t.Policy.QuotaResets = resets.WithBudget(s.head.clock, c.Budget, exists)
+	default:
+		return notFound(KindBudget, c.Budget)
+	}
+
 	t.Updated = s.head.clock
 	s.storeTenant(t)
 	return Result{Tenant: t}

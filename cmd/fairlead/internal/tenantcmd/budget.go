@@ -96,6 +96,7 @@ jobs name with --budget BUDGET/KEY. Add "unpaced" to let the limit be spent at o
 
 func budgetUpdateCommand(a *cli.App) *cobra.Command {
 	var f budgetFlags
+	var resetUsage bool
 	return a.AdminCommand(cli.Spec{
 		Use: "update BUDGET", Short: "Update a budget",
 		Long: `Change the specified settings of a budget. The change also applies to waiting jobs.
@@ -103,17 +104,24 @@ Set an operation or a reservation to 0 units to remove it.
 
 Past usage still counts: after you lower the limit, no job starts until usage is below it.
 
-Every update, even to the same limit, ends the budget's automatic pauses and forgives its debts.`,
+Every update, even to the same limit, ends the budget's automatic pauses and forgives its debts.
+With --reset-usage, a shared rate limit also forgets its past usage. To reset a limit per tenant or
+per key, use "fairlead quota reset TENANT --budget BUDGET".`,
 		Example: `  fairlead budget update sms --shared-limit 200/s --reservation acme=20
   fairlead budget update sms --operation sms.send=0 --operation sms.long=3 --dry-run`,
 		DryRun: "validate and show the changes without applying them",
-		Flags:  f.add,
+		Flags: func(cmd *cobra.Command) {
+			f.add(cmd)
+			cmd.Flags().BoolVar(&resetUsage, "reset-usage", false,
+				"set the usage of a shared rate limit to zero")
+		},
 		Run: func(ctx context.Context, s *cli.Session) error {
 			req := &pb.UpdateBudgetRequest{
 				Id: s.Arg, Limit: cli.IfSet(s.Cmd, "shared-limit", f.limit), DryRun: s.DryRun,
 				Operations: f.operations.Units, Reservations: f.reservations.Units,
+				ResetUsage: resetUsage,
 			}
-			if req.Limit == nil && len(req.Operations)+len(req.Reservations) == 0 {
+			if req.Limit == nil && len(req.Operations)+len(req.Reservations) == 0 && !resetUsage {
 				return failure.Usagef("specify a flag such as --shared-limit", "no changes specified")
 			}
 			resp, err := cli.Do(ctx, s, s.Budgets.UpdateBudget, req)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
@@ -28,9 +29,13 @@ func quotaResetCommand(a *cli.App) *cobra.Command {
 		Use: "reset TENANT", Short: "Set the usage of a tenant's quotas to zero",
 		Long: `Reset gives a tenant its whole quota back for the rest of the current period, in every cell
 that holds the tenant. Without --unit, --per and --operation it resets all of the tenant's quotas.
-Billing and cost reports do not change. It needs an API key with the scope admin.`,
+Billing and cost reports do not change. It needs an API key with the scope admin.
+
+With --budget, it resets the tenant's usage of a budget that applies per tenant or per key, and
+leaves the quotas as they are. Jobs that were waiting for the budget start at once.`,
 		Example: "  fairlead quota reset acme --dry-run\n" +
-			"  fairlead quota reset acme --per day --operation invoice.export --yes",
+			"  fairlead quota reset acme --per day --operation invoice.export --yes\n" +
+			"  fairlead quota reset acme --budget llm --yes",
 		Complete: a.CompleteOne(cli.TenantNames),
 		Yes:      true,
 		Check: func(cmd *cobra.Command, args []string) error {
@@ -38,14 +43,27 @@ Billing and cost reports do not change. It needs an API key with the scope admin
 			if _, err := tenancy.ParseQuotaFilter(req.GetUnit(), req.GetPer(), req.Operation); err != nil {
 				return err
 			}
+			if cmd.Flags().Changed("budget") { // an empty name must not reset all quotas
+				if err := cell.CheckID("budget", req.GetBudget()); err != nil {
+					return err
+				}
+			}
 			return cli.CheckTenant("TENANT", args[0])
 		},
 		Run: func(ctx context.Context, s *cli.Session) error {
 			question := fmt.Sprintf("Reset the selected quotas of tenant %s?", s.Arg)
+			action := "reset the quotas of " + s.Arg
+			if req.GetBudget() != "" {
+				question = fmt.Sprintf("Reset the budget %s for tenant %s?", req.GetBudget(), s.Arg)
+				action = "reset the budget of " + s.Arg
+			}
 			if err := s.Confirm(ctx, s.Yes || req.GetDryRun(), question); err != nil {
 				return err
 			}
-			resp, err := cli.Call(ctx, s, "reset the quotas of "+s.Arg, s.Tenants.ResetQuota, req)
+			if err := checkBudgetReset(ctx, s, action, req); err != nil {
+				return err
+			}
+			resp, err := cli.Call(ctx, s, action, s.Tenants.ResetQuota, req)
 			if err != nil {
 				return err
 			}
@@ -57,8 +75,27 @@ Billing and cost reports do not change. It needs an API key with the scope admin
 	flags.StringVar(&req.Per, "per", "", "reset only quotas of this `period`: hour, day or month")
 	flags.StringVar(&operation, "operation", "",
 		"reset only quotas of the operation with this `name`; \"\" selects those without an operation")
+	flags.StringVar(&req.Budget, "budget", "",
+		"reset the tenant's usage of the budget with this `id` instead of its quotas")
 	flags.BoolVar(&req.DryRun, "dry-run", false, "list the quotas without resetting them")
 	return cmd
+}
+
+// checkBudgetReset tries a budget's reset as a dry run, because a server of an earlier release
+// would ignore the budget and reset all of the tenant's quotas.
+func checkBudgetReset(
+	ctx context.Context, s *cli.Session, action string, req *pb.ResetQuotaRequest,
+) error {
+	if req.GetBudget() == "" {
+		return nil
+	}
+
+	trial := &pb.ResetQuotaRequest{Id: req.GetId(), Budget: req.GetBudget(), DryRun: true}
+	resp, err := cli.Call(ctx, s, action, s.Tenants.ResetQuota, trial)
+	if err == nil && resp.GetBudget() == "" {
+		return &cell.LevelError{Feature: "a budget reset", Level: cell.Level8}
+	}
+	return err
 }
 
 func printQuotaReset(s *cli.Session, resp *pb.ResetQuotaResponse) error {
@@ -68,12 +105,19 @@ func printQuotaReset(s *cli.Session, resp *pb.ResetQuotaResponse) error {
 	label := "Would reset"
 	if resp.GetResetTime() != nil {
 		label = "Reset"
-		defer s.HintCommand("usage", resp.GetTenant())
+		if resp.GetBudget() == "" {
+			defer s.HintCommand("usage", resp.GetTenant())
+		} else {
+			defer s.HintCommand("budget get", resp.GetBudget())
+		}
 	}
 	var desc output.Fields
 	desc.Line("Tenant", resp.GetTenant())
 	for _, quota := range resp.GetQuotas() {
 		desc.Line(label, quota)
+	}
+	if resp.GetBudget() != "" {
+		desc.Line(label, fmt.Sprintf("budget %s (%s)", resp.GetBudget(), resp.GetBudgetLimit()))
 	}
 	return s.Out.Print(desc)
 }

@@ -172,7 +172,7 @@ func (d *planner) provisioned() {
 
 func (d *planner) catchingUp() {
 	gates := d.gates()
-	since := max(d.r.Entered, d.r.Resumed)
+	since := max(d.r.Entered, d.r.Resumed, d.o.Stall.advanced)
 	if failed(gates, GateLag) && d.now.Sub(since) >= d.cfg.GateTimeout && d.r.Held == "" {
 		d.hold(HeldLag, fmt.Sprintf("the copy has not caught up in %s: %s", d.cfg.GateTimeout, failing(gates)))
 		return

@@ -95,6 +95,11 @@ func (s *State) Export(
 	case from == Cursor{Seeded: SeededAll, Change: l.Change}:
 		return Chunk{}, 0, from, nil
 	}
+	if from.Seeded != SeededAll && s.aboutToLose(k, from) {
+		records, count, next = s.exportOldestChanges(k, from, bytesMax, steps)
+		return records, count, next, nil
+	}
+
 	var w wire
 	if from.Seeded != SeededAll { // the chunk is likely to be full
 		w.b = make([]byte, 0, bytesMax+bytesMax/4)
@@ -132,6 +137,31 @@ func (s *State) Export(
 		}
 	}
 	return w.chunk(), count, from, nil
+}
+
+// aboutToLose reports whether the tracker may soon discard changes that a copy has not received.
+// The seed then yields to them, or the seed of a large and busy lane would never finish in time.
+// Otherwise the seed goes first, because jobs that arrive in order are stored more compactly.
+func (s *State) aboutToLose(k *tracker, at Cursor) bool {
+	half := s.goneMax / 2
+	return k.gone > half && k.changes.Behind(at.Change) > int64(half)
+}
+
+// exportOldestChanges exports changes ahead of the rest of the seed. Every record carries its
+// current value, so the order does not affect the result.
+func (s *State) exportOldestChanges(
+	k *tracker, from Cursor, bytesMax, steps int,
+) (records Chunk, count int, next Cursor) {
+	var w wire
+	for ; count < steps && len(w.b) < bytesMax; count++ {
+		t := k.changes.After(from.Change)
+		if t == nil {
+			break
+		}
+		w.putChange(s, t)
+		from.Change = t.number
+	}
+	return w.chunk(), count, from
 }
 
 // ExportLeft returns the number of jobs and changes that a copy at cur has yet to receive.

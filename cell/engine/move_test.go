@@ -549,6 +549,44 @@ func TestTrackedDeletions(t *testing.T) {
 	}
 }
 
+// A seed may take longer than the tracker keeps deletions.
+func TestLongSeedKeepsUpWithDeletions(t *testing.T) {
+	a, b := newTestCell(t, engine.DefaultLimits()), newTestCell(t, engine.DefaultLimits())
+	a.s.LetGoBeyond(20)
+	a.s.ShelveAll()
+	b.s.ShelveAll()
+	a.must(&engine.PolicyFact{Policy: cellPolicy()})
+	var backlog []cell.JobID
+	for i := range 400 {
+		backlog = append(backlog, a.submit(fmt.Sprint("key-", i)))
+	}
+	b.must(cellStage(2))
+	a.must(&engine.TrackFact{Lane: testLane, Move: siteMove})
+
+	for i := 0; b.s.Lane(testLane).Cursor.Seeded != engine.SeededAll; i++ {
+		a.run(backlog[i*37%len(backlog)]) // on both sides of the seed's position
+		a.submit("")
+		a.now = a.now.Add(2 * time.Hour) // earlier jobs and their idempotency keys expire
+
+		from := b.s.Lane(testLane).Cursor
+		records, _, next, err := a.s.Export(testLane, from, 1<<16, 10)
+		if err != nil {
+			t.Fatalf("chunk %d: %v", i, err)
+		}
+		b.must(&engine.ImportFact{
+			Lane: testLane, Move: siteMove, Begin: from, End: next, Records: records.Bytes,
+		})
+	}
+	a.copyTo(b)
+
+	a.s.AdvanceDigest(testLane, 10_000)
+	b.s.AdvanceDigest(testLane, 10_000)
+	want, _ := a.s.Digest(testLane)
+	if got, whole := b.s.Digest(testLane); !whole || got.Sum != want.Sum {
+		t.Errorf("the copy's digest is %x (complete: %v), want %x", got.Sum, whole, want.Sum)
+	}
+}
+
 // An export whose last change exactly fills it still includes the account, since no later export
 // would.
 func TestCopyEndsWithTheAccount(t *testing.T) {

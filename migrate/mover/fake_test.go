@@ -69,6 +69,7 @@ type fakeLaneService struct {
 	calls        map[string]int
 	chunkRecords int                    // records in a chunk
 	health       *fairleadv1.LaneHealth // of every lane
+	digestLeft   int32                  // the thousandths of every digest that are not computed
 }
 
 var _ fairleadv1connect.LaneServiceClient = (*fakeLaneService)(nil)
@@ -261,6 +262,9 @@ func (c *fakeLaneService) GetLanes(
 		if l := c.lanes[laneKey{r.GetTenant(), class}]; l != nil {
 			v := l.view(class)
 			v.Health = c.health
+			if c.digestLeft > 0 {
+				v.Digest = nil
+			}
 			m.Lanes = append(m.Lanes, v)
 		} else {
 			m.Lanes = append(m.Lanes, &fairleadv1.LaneView{Class: class})
@@ -469,6 +473,9 @@ func (c *fakeLaneService) DigestLane(
 	l, err := c.lane(r.GetTenant(), r.GetClass(), r.GetMove())
 	if err != nil {
 		return nil, err
+	}
+	if c.digestLeft > 0 {
+		return &fairleadv1.DigestLaneResponse{Done: 1000 - c.digestLeft}, nil
 	}
 	return &fairleadv1.DigestLaneResponse{
 		Digest: l.digest(), Index: c.index, Change: l.change, Done: 1000,

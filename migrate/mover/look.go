@@ -96,9 +96,16 @@ func (d *driver) look(ctx context.Context, r *migrate.Record, id cell.ID) error 
 			d.jobs[laneIn{id, class}] = v.GetJobsDelayed() + v.GetJobsReady() + v.GetJobsLeased() + v.GetJobsEnded()
 		}
 	}
-	proved, baseline := c.Proved, c.Baseline
+
+	before := *c
 	*c = CellSeen(m)
-	c.At, c.Proved, c.Baseline = now, proved, cmp.Or(baseline, c.AnswerP99)
+	c.At, c.Proved, c.Baseline = now, before.Proved, cmp.Or(before.Baseline, c.AnswerP99)
+	for i := range c.Lanes {
+		// Only DigestLane reports the progress of an incomplete digest.
+		if done := before.Lanes[i].DigestDone; done < migrate.Whole && c.Lanes[i].DigestDone == 0 {
+			c.Lanes[i].DigestDone = done
+		}
+	}
 	return nil
 }
 

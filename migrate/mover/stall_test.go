@@ -156,3 +156,53 @@ func TestRejectedStepIsExplained(t *testing.T) {
 		})
 	}
 }
+
+func TestOnlyAStalledDigestIsHeld(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		a, b := newFakeLaneService("a"), newFakeLaneService("b")
+		a.open("acme", 1, 3)
+		a.digestLeft, a.latency = 1000, 500*time.Millisecond
+		c := newFakeControl(a, b)
+		c.declare(t, "m1", "acme", "a", "b", nil)
+		defer start(t, c.mover(t, nil))()
+
+		for range 7 {
+			time.Sleep(time.Minute)
+			a.set(func() { a.digestLeft -= 10 })
+		}
+		if got := c.state("m1"); got != "shadowing" {
+			t.Fatalf("with a slow digest the migration is %q, want shadowing", got)
+		}
+
+		time.Sleep(6 * time.Minute)
+		c.wantState(t, "m1", "shadowing, held: gate: digest")
+	})
+}
+
+func TestLongCatchUpIsNotHeld(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		a, b := newFakeLaneService("a"), newFakeLaneService("b")
+		a.open("acme", 1, 120)
+		a.chunkRecords, a.latency = 2, 900*time.Millisecond
+		c := newFakeControl(a, b)
+		c.declare(t, "m1", "acme", "a", "b", nil)
+		defer start(t, c.mover(t, nil))()
+
+		time.Sleep(30 * time.Second)
+		for i := range 1100 {
+			if err := a.submit("acme", pb.Class_CLASS_BATCH, fmt.Sprint("late-", i)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		for c.state("m1") == "seeding" {
+			time.Sleep(time.Second)
+		}
+
+		time.Sleep(6 * time.Minute)
+		if got, want := c.state("m1"), migrate.CatchingUp.String(); got != want {
+			t.Errorf("with a shrinking lag the migration is %q, want %q", got, want)
+		}
+	})
+}

@@ -61,6 +61,14 @@ func (v *digestWorker) want(lane cell.Lane) {
 	v.signal()
 }
 
+// wantOperations requests a scan of a tenant's operations.
+func (v *digestWorker) wantOperations(tenant cell.TenantID) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.refresh[tenant] = true
+	v.signal()
+}
+
 func (v *digestWorker) signal() {
 	select {
 	case v.wake <- struct{}{}:
@@ -103,6 +111,11 @@ func (v *digestWorker) storeOperations(tenant cell.TenantID, n operationSet) {
 func (v *digestWorker) next() (lane cell.Lane, tenant cell.TenantID, ok bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
+	for tenant := range v.refresh { // order-free: each gets its turn
+		if _, cached := v.operations[tenant]; !cached {
+			return cell.Lane{}, tenant, true // calls time out until this scan is done
+		}
+	}
 	for lane := range v.wanted { // order-free: each gets its turn
 		return lane, "", true
 	}
@@ -189,7 +202,13 @@ func (s *Service) Operations(ctx context.Context, tenant cell.TenantID) []string
 	if ok {
 		return operations
 	}
+
 	n := s.scanOperations(ctx, tenant)
+	if ctx.Err() != nil {
+		// The scan of a large tenant outlasted the call. The next call gets the whole result.
+		s.digests.wantOperations(tenant)
+		return nil
+	}
 	s.digests.storeOperations(tenant, n)
 	return n.operations
 }

@@ -96,8 +96,7 @@ func (c Catalog) Put(ctx context.Context, id, name string, write func(io.Writer)
 // Commit finishes a backup. It removes the files that the manifest does not list, and stores the
 // manifest.
 func (c Catalog) Commit(ctx context.Context, b *pb.Backup) error {
-	unlisted := func(name string) bool { return File(b, name) == nil }
-	if err := c.deleteFiles(ctx, b.GetId(), unlisted); err != nil {
+	if err := c.deleteUnlisted(ctx, b); err != nil {
 		return err
 	}
 	body, err := protojson.Marshal(b)
@@ -114,6 +113,13 @@ func (c Catalog) Commit(ctx context.Context, b *pb.Backup) error {
 	})
 }
 
+// deleteUnlisted deletes the files that a manifest does not list, except for the checkpoint.
+func (c Catalog) deleteUnlisted(ctx context.Context, b *pb.Backup) error {
+	return c.deleteFiles(ctx, b.GetId(), func(name string) bool {
+		return File(b, name) == nil && name != checkpointFile
+	})
+}
+
 // Remove deletes a backup, finished or not.
 func (c Catalog) Remove(ctx context.Context, id string) error {
 	if err := CheckName(id, manifestFile); err != nil {
@@ -122,7 +128,12 @@ func (c Catalog) Remove(ctx context.Context, id string) error {
 	if err := c.Store.Delete(ctx, id+"/"+manifestFile); err != nil {
 		return err
 	}
-	return c.deleteFiles(ctx, id, func(string) bool { return true })
+
+	// The checkpoint goes last, so that the next leader completes an interrupted removal.
+	if err := c.deleteUnlisted(ctx, &pb.Backup{Id: id}); err != nil {
+		return err
+	}
+	return c.Store.Delete(ctx, id+"/"+checkpointFile)
 }
 
 func (c Catalog) deleteFiles(ctx context.Context, id string, match func(name string) bool) error {
@@ -147,6 +158,18 @@ func (c Catalog) Open(ctx context.Context, id, name string) (io.ReadCloser, erro
 func (c Catalog) List(ctx context.Context) ([]*pb.Backup, error) {
 	all, _, err := c.list(ctx)
 	return all, err
+}
+
+// ListAll is like List, but also returns the backups that are running or were interrupted.
+func (c Catalog) ListAll(ctx context.Context) (*pb.ListBackupsResponse, error) {
+	all, unfinished, err := c.list(ctx)
+	listing := &pb.ListBackupsResponse{Backups: all}
+	for _, id := range unfinished {
+		started, _ := timeOf(id)
+		b := &pb.Backup{Id: id, StartTime: timestamppb.New(started)}
+		listing.Unfinished = append(listing.Unfinished, b)
+	}
+	return listing, err
 }
 
 // list also returns the ids of the backups without a manifest.
@@ -250,7 +273,8 @@ func Copy(w io.Writer, r io.Reader, f *pb.BackupFile) error {
 	}
 }
 
-// unfinishedAgeMax is the age at which a backup without a manifest is taken to be abandoned.
+// unfinishedAgeMax is the age at which a backup without a manifest is taken to be abandoned, unless
+// it has a checkpoint of this history.
 const unfinishedAgeMax = 6 * time.Hour
 
 // Prune deletes the backups that have expired for own's server, and returns the cluster's others,
@@ -271,7 +295,10 @@ func (c Catalog) Prune(
 	}
 	for _, id := range unfinished {
 		started, _ := timeOf(id)
-		if BelongsTo(id, own.Cluster) && now.Sub(started) >= unfinishedAgeMax {
+		if !BelongsTo(id, own.Cluster) || now.Sub(started) < unfinishedAgeMax {
+			continue
+		}
+		if at := c.readCheckpoint(ctx, id); at == nil || HistoryOf(at.manifest) != own {
 			err = cmp.Or(err, remove(id))
 		}
 	}

@@ -25,18 +25,22 @@ import (
 )
 
 const (
-	// stallMax ends a backup that makes no progress. A large cell sends nothing while it
-	// writes its snapshot.
+	// stallMax ends a backup that makes no progress.
 	stallMax = 20 * time.Minute
-	// saveAttempts is how often a cell is asked for its snapshot, and retryDelay the pause
-	// in between. Together they outlast an election.
-	saveAttempts = 3
-	retryDelay   = 2 * time.Second
+	// A cell sends nothing while it writes its snapshot, which takes time in proportion to its
+	// state. So that wait doubles after each backup that it has ended, up to stallDoublingsMax times.
+	stallDoublingsMax = 6
+	// saveAttempts is how often a log is asked for its snapshot, and retryDelay the pause in
+	// between. Together they outlast an election. Each transfer that breaks off earns them again,
+	// up to saveAttemptsMax in all.
+	saveAttempts    = 3
+	saveAttemptsMax = 12
+	retryDelay      = 2 * time.Second
 	// savedHeadBytes is enough for the header of a saved state.
 	savedHeadBytes = 4 << 10
 )
 
-var errStalled = fmt.Errorf("the backup made no progress for %v", stallMax)
+var errStalled = fmt.Errorf("the backup made no progress for at least %v", stallMax)
 
 // Progress receives each part of a backup's file as it is written. An error ends the backup.
 type Progress func(id, file string, offset int64, data []byte) error
@@ -44,30 +48,65 @@ type Progress func(id, file string, offset int64, data []byte) error
 // run takes one backup.
 type run struct {
 	scheduler *Scheduler
-	// store stores a file, replacing any earlier one with that name.
-	store    func(ctx context.Context, id, name string, write func(io.Writer) error) error
-	progress Progress
-	manifest *pb.Backup
+	progress  Progress
+	manifest  *pb.Backup
+	// download is set if the files' data goes only to progress.
+	download bool
+	// interrupted is the checkpoint to resume from, or nil.
+	interrupted *checkpoint
+
+	saved map[cell.ID]savedCell
+	gaps  map[cell.ID]string
 
 	watchdog *time.Timer
-	// resume is when the rate limit allows the next write.
-	resume time.Time
+	// nextWrite is when the rate limit allows the next write.
+	nextWrite time.Time
+}
+
+// savedCell is what the control plane knew just before a cell was saved.
+type savedCell struct {
+	view        state.View
+	assignments string
+}
+
+func (x *run) savedIn(v state.View, id cell.ID) savedCell {
+	return savedCell{v, assignmentsDigest(v, id, x.manifest.GetStartTime().AsTime())}
+}
+
+func (x *Scheduler) newRun(manifest *pb.Backup, progress Progress) *run {
+	return &run{
+		scheduler: x, progress: progress, manifest: manifest,
+		saved: map[cell.ID]savedCell{}, gaps: map[cell.ID]string{},
+	}
 }
 
 // Download takes a backup without storing it, so the files' data goes only to progress.
 func (x *Scheduler) Download(ctx context.Context, progress Progress) (*pb.Backup, error) {
-	r := &run{scheduler: x, progress: progress, manifest: &pb.Backup{}}
-	r.store = func(_ context.Context, _, _ string, write func(io.Writer) error) error {
-		return write(io.Discard)
-	}
+	r := x.newRun(&pb.Backup{}, progress)
+	r.download = true
 	return r.manifest, r.take(ctx)
+}
+
+// store stores a file, replacing any earlier one with that name. It confirms the leadership before
+// the file appears, so that a former leader does not overwrite its successor's file.
+func (x *run) store(ctx context.Context, id, name string, write func(io.Writer) error) error {
+	confirmed := func(w io.Writer) error {
+		if err := write(w); err != nil {
+			return err
+		}
+		return x.scheduler.confirm(ctx)
+	}
+	if x.download {
+		return confirmed(io.Discard)
+	}
+	return x.scheduler.catalog().Put(ctx, id, name, confirmed)
 }
 
 // take waits for any running backup, writes the files and fills in the manifest. The control plane
 // is saved last, so that it knows every tenant, setting and data key that the cells' snapshots
 // have.
 func (x *run) take(ctx context.Context) error {
-	s, m := x.scheduler, x.manifest
+	s := x.scheduler
 	if s.busy.Acquire(ctx, 1) != nil {
 		return context.Cause(ctx)
 	}
@@ -78,15 +117,15 @@ func (x *run) take(ctx context.Context) error {
 	if s.source.View().Recovery().Active {
 		return state.ErrRecovering
 	}
-	h, now := s.history(), s.source.Now()
-	m.Id, m.StartTime = NewID(h.Cluster, now), timestamppb.New(now)
-	m.ClusterId, m.SingleServer = h.Cluster, s.source.SingleServer
-	m.ClusterCreateTime, m.RestoreTime = wire.Time(h.Created), wire.Time(h.Restored)
+
 	x.watchdog = time.AfterFunc(stallMax, func() { cancel(errStalled) })
 	defer x.watchdog.Stop()
-	err := x.saveCells(ctx)
+	err := x.begin(ctx)
 	if err == nil {
-		_, err = x.saveLog(ctx, ControlFile, "")
+		err = x.saveCells(ctx)
+	}
+	if err == nil {
+		err = x.saveControl(ctx)
 	}
 	if err == nil && s.cfg.Files != nil {
 		err = x.saveFiles(ctx)
@@ -98,51 +137,102 @@ func (x *run) take(ctx context.Context) error {
 	return err
 }
 
-// saveCells saves every cell, and notes a gap for each that it cannot save. A cell that gains a
-// tenant meanwhile is saved again, because the tenant's old cell may have been saved without it.
+// begin names a new backup, or prepares to continue an interrupted one.
+func (x *run) begin(ctx context.Context) error {
+	if x.interrupted != nil {
+		return x.resume(ctx, x.interrupted)
+	}
+
+	s, m := x.scheduler, x.manifest
+	h, now := s.history(), s.source.Now()
+	m.Id, m.StartTime = NewID(h.Cluster, now), timestamppb.New(now)
+	m.ClusterId, m.SingleServer = h.Cluster, s.source.SingleServer
+	m.ClusterCreateTime, m.RestoreTime = wire.Time(h.Created), wire.Time(h.Restored)
+	if !x.download {
+		s.running.Store(m.GetId(), true)
+	}
+	return nil
+}
+
+// saveCells saves every cell, and notes a gap for each that it cannot save.
 func (x *run) saveCells(ctx context.Context) error {
-	s := x.scheduler
-	savedAt, gaps := map[cell.ID]state.View{}, map[cell.ID]string{}
-	for attempt := 0; ; attempt++ {
-		began, failed := s.source.View(), false
-		todo := slices.DeleteFunc(slices.Collect(began.Cells("")), func(c state.Cell) bool {
-			at, saved := savedAt[c.ID]
-			if saved && gainedTenant(at, began, c.ID) {
-				saved, gaps[c.ID] = false, "a tenant migrated to it after it was saved"
-			}
-			if !c.Serves() && c.Tenants > 0 {
-				gaps[c.ID] = "it is " + c.Phase.String()
-			}
-			return saved || !c.Serves()
-		})
-		if len(todo) == 0 || attempt == saveAttempts {
-			break
-		}
+	todo, attempts := x.unsavedCells(), saveAttempts
+	for attempt := 1; attempt <= attempts && len(todo) > 0; attempt++ {
+		failed := false
 		for _, c := range todo {
-			view := s.source.View()
-			f, err := x.saveLog(ctx, CellFile(string(c.ID)), c.ID)
-			if source, ok := errors.AsType[sourceError](err); ok && ctx.Err() == nil {
-				gaps[c.ID], failed = source.Error(), true
-				delete(savedAt, c.ID)
-				continue
-			} else if err != nil {
+			err := x.saveCell(ctx, c)
+			source, fromSource := errors.AsType[sourceError](err)
+			if err != nil && (!fromSource || ctx.Err() != nil) {
 				return err
 			}
-			f.Cell, f.CellCreateTime, savedAt[c.ID] = string(c.ID), wire.Time(c.Created), view
-			delete(gaps, c.ID)
-			if awaitsBackup(view, c.ID) {
-				gaps[c.ID] = "some of its tenants have not been restored yet"
+			if fromSource {
+				x.gaps[c.ID], failed = source.Error(), true
+			}
+			if source.brokeOff {
+				attempts = min(attempt+saveAttempts, saveAttemptsMax)
 			}
 		}
-		if failed && attempt+1 < saveAttempts && sleep.For(ctx, retryDelay) != nil {
+
+		if failed && attempt < attempts && sleep.For(ctx, retryDelay) != nil {
 			return context.Cause(ctx)
 		}
+		todo = x.unsavedCells()
 	}
-	for _, id := range slices.Sorted(maps.Keys(gaps)) {
-		gap := &pb.BackupGap{Cell: string(id), Reason: gaps[id]}
+
+	for _, id := range slices.Sorted(maps.Keys(x.gaps)) {
+		gap := &pb.BackupGap{Cell: string(id), Reason: x.gaps[id]}
 		x.manifest.Gaps = append(x.manifest.Gaps, gap)
 	}
 	return nil
+}
+
+// unsavedCells returns the cells to save next. A cell that has gained a tenant is saved again,
+// because the tenant's old cell may have been saved without it.
+func (x *run) unsavedCells() (todo []state.Cell) {
+	now := x.scheduler.source.View()
+	for c := range now.Cells("") {
+		before, saved := x.saved[c.ID]
+		if saved && gainedTenant(before.view, now, c.ID) {
+			saved = false
+			x.gaps[c.ID] = "a tenant migrated to it after it was saved"
+		}
+
+		if !c.Serves() && c.Tenants > 0 {
+			x.gaps[c.ID] = "it is " + c.Phase.String()
+		}
+		if c.Serves() && !saved {
+			todo = append(todo, c)
+		}
+	}
+	return todo
+}
+
+func (x *run) saveCell(ctx context.Context, c state.Cell) error {
+	view := x.scheduler.source.View()
+	delete(x.saved, c.ID)
+	f, err := x.saveLog(ctx, CellFile(string(c.ID)), c.ID)
+	if err != nil {
+		return err
+	}
+
+	f.Cell, f.CellCreateTime = string(c.ID), wire.Time(c.Created)
+	x.saved[c.ID] = x.savedIn(view, c.ID)
+	delete(x.gaps, c.ID)
+	if awaitsBackup(view, c.ID) {
+		x.gaps[c.ID] = "some of its tenants have not been restored yet"
+	}
+	return nil
+}
+
+// saveControl saves the control plane. A brief failure must not discard the cells' snapshots.
+func (x *run) saveControl(ctx context.Context) error {
+	for attempt := 1; ; attempt++ {
+		_, err := x.saveLog(ctx, ControlFile, "")
+		_, fromSource := errors.AsType[sourceError](err)
+		if !fromSource || attempt == saveAttempts || sleep.For(ctx, retryDelay) != nil {
+			return err
+		}
+	}
 }
 
 // gainedTenant reports whether a lane has moved from another cell to this one.
@@ -168,13 +258,23 @@ func awaitsBackup(v state.View, id cell.ID) bool {
 func (x *run) saveLog(ctx context.Context, name string, id cell.ID) (*pb.BackupFile, error) {
 	var info consensus.SavedInfo
 	f, err := x.put(ctx, name, func(w *fileWriter) (err error) {
-		if err = x.scheduler.source.SaveLog(ctx, id, w); err == nil {
+		s := x.scheduler
+		x.watchdog.Reset(stallMax << min(s.snapshotStalls.Load(), stallDoublingsMax))
+		if err = s.source.SaveLog(ctx, id, w); err == nil {
 			info, err = consensus.ReadSavedInfo(bytes.NewReader(w.head))
 		}
-		if err != nil && !w.failed {
-			return sourceError{err}
+		if err == nil || w.failed {
+			return err
 		}
-		return err
+
+		if w.written == 0 && errors.Is(context.Cause(ctx), errStalled) {
+			s.snapshotStalls.Add(1)
+		}
+		if ctx.Err() == nil {
+			s.source.Log.InfoContext(ctx, "cannot get a snapshot for the backup",
+				"backup", x.manifest.GetId(), "file", name, "error", err)
+		}
+		return sourceError{error: err, brokeOff: w.written > 0}
 	})
 	if err == nil {
 		f.LogIndex, f.LogTerm = info.Index, info.Term
@@ -183,7 +283,11 @@ func (x *run) saveLog(ctx context.Context, name string, id cell.ID) (*pb.BackupF
 }
 
 // sourceError is a failure to get a snapshot, as opposed to storing it.
-type sourceError struct{ error }
+type sourceError struct {
+	error
+
+	brokeOff bool // a part of the snapshot had arrived
+}
 
 func (e sourceError) Unwrap() error { return e.error }
 
@@ -209,6 +313,10 @@ func (x *run) put(
 		return f.GetName() == name
 	})
 	x.watchdog.Reset(stallMax)
+	if err := x.saveCheckpoint(ctx); err != nil {
+		return nil, err
+	}
+
 	w := &fileWriter{sum: sha256.New()}
 	err := x.store(ctx, m.GetId(), name, func(to io.Writer) error {
 		w.send = func(data []byte) error {
@@ -236,11 +344,11 @@ func (x *run) throttle(ctx context.Context, written int) error {
 		return nil
 	}
 	// A little credit makes up for timers that fire late, but allows no long burst.
-	if earliest := time.Now().Add(-10 * time.Millisecond); x.resume.Before(earliest) {
-		x.resume = earliest
+	if earliest := time.Now().Add(-10 * time.Millisecond); x.nextWrite.Before(earliest) {
+		x.nextWrite = earliest
 	}
-	x.resume = x.resume.Add(time.Duration(written) * time.Second / time.Duration(rate))
-	return sleep.For(ctx, time.Until(x.resume))
+	x.nextWrite = x.nextWrite.Add(time.Duration(written) * time.Second / time.Duration(rate))
+	return sleep.For(ctx, time.Until(x.nextWrite))
 }
 
 // fileWriter measures a file of a backup while it is sent.

@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/semaphore"
@@ -27,8 +28,8 @@ const (
 	startDelay = 5 * time.Second
 	// failureDelay is the wait after a failed backup, unless the interval is shorter.
 	failureDelay = time.Minute
-	// targetTimeout limits listing a target or deleting from it.
-	targetTimeout = 2 * time.Minute
+	// cleanupTimeout limits removing the files of a failed backup. The schedule removes the rest.
+	cleanupTimeout = 5 * time.Second
 	// restDivisor gives the part of the interval that passes between the end of a backup and
 	// the next scheduled one, so that slow backups do not load the cells without a break.
 	restDivisor = 4
@@ -55,7 +56,9 @@ type Config struct {
 type Source struct {
 	View func() state.View
 	// SaveLog writes a snapshot of a cell, or of the control plane if id is empty.
-	SaveLog      func(ctx context.Context, id cell.ID, w io.Writer) error
+	SaveLog func(ctx context.Context, id cell.ID, w io.Writer) error
+	// Confirm returns an error unless this replica still leads the control plane.
+	Confirm      func(ctx context.Context) error
 	SingleServer bool
 	Now          func() time.Time
 	Log          *slog.Logger
@@ -67,6 +70,10 @@ type Scheduler struct {
 	cfg    Config
 	source Source
 	busy   *semaphore.Weighted // held while a backup is written
+	// running has the ids of the backups that this scheduler is writing.
+	running sync.Map
+	// snapshotStalls counts the backups that ended while they waited for a snapshot.
+	snapshotStalls atomic.Int32
 
 	mu        sync.Mutex
 	since     time.Time    // when this leader could first have taken a backup
@@ -112,15 +119,30 @@ func (x *Scheduler) Run(ctx context.Context) {
 		x.busy.Release(1)
 		err := x.prune(ctx)
 		wait := x.untilDue()
-		if wait <= 0 {
-			began := time.Now()
-			err = x.create(ctx, &pb.Backup{Scheduled: true}, ignoreProgress)
-			wait = max(x.cfg.Interval-time.Since(began), x.cfg.Interval/restDivisor)
+		if interrupted := x.findInterrupted(ctx); interrupted != nil || wait <= 0 {
+			wait, err = x.createScheduled(ctx, interrupted)
 		}
 		if err == nil {
 			delay = wait
 		}
 	}
+}
+
+// createScheduled takes a backup, or resumes one if interrupted is not nil. It returns the time
+// until the next one.
+func (x *Scheduler) createScheduled(
+	ctx context.Context, interrupted *checkpoint,
+) (time.Duration, error) {
+	r := x.newRun(&pb.Backup{Scheduled: true}, ignoreProgress)
+	if interrupted != nil {
+		r.manifest, r.interrupted = interrupted.manifest, interrupted
+		x.source.Log.InfoContext(ctx, "resuming an interrupted backup", "backup", r.manifest.GetId())
+		x.noteInterruption(r.manifest)
+	}
+
+	err := x.create(ctx, r)
+	age := max(0, x.source.Now().Sub(r.manifest.GetStartTime().AsTime()))
+	return max(x.cfg.Interval-age, x.cfg.Interval/restDivisor), err
 }
 
 func hasCells(v state.View) bool {
@@ -147,32 +169,31 @@ func ignoreProgress(string, string, int64, []byte) error { return nil }
 // Create takes a manual backup into the target.
 func (x *Scheduler) Create(ctx context.Context, progress Progress) (*pb.Backup, error) {
 	b := &pb.Backup{}
-	return b, x.create(ctx, b, progress)
+	return b, x.create(ctx, x.newRun(b, progress))
 }
 
 // List returns the target's backups, newest first, with their expiry times.
-func (x *Scheduler) List(ctx context.Context) ([]*pb.Backup, error) {
-	ctx, cancel := context.WithTimeout(ctx, targetTimeout)
-	defer cancel()
-	all, err := x.catalog().List(ctx)
-	x.cfg.Retention.SetExpiry(all, x.history(), x.source.Now())
-	return all, err
+func (x *Scheduler) List(ctx context.Context) (*pb.ListBackupsResponse, error) {
+	ctx, catalog, stop := x.watchedCatalog(ctx)
+	defer stop()
+	listing, err := catalog.ListAll(ctx)
+	x.cfg.Retention.SetExpiry(listing.GetBackups(), x.history(), x.source.Now())
+	return listing, err
 }
 
 // create takes a backup into the target, and deletes the expired ones.
-func (x *Scheduler) create(ctx context.Context, b *pb.Backup, progress Progress) error {
-	r := &run{scheduler: x, store: x.catalog().Put, progress: progress, manifest: b}
+func (x *Scheduler) create(ctx context.Context, r *run) error {
+	b := r.manifest
+	defer func() { x.running.Delete(b.GetId()) }()
 	err := r.take(ctx)
-	finish, cancel := context.WithTimeout(ctx, targetTimeout)
-	defer cancel()
 	if err == nil {
-		err = x.catalog().Commit(finish, b)
+		err = x.commit(ctx, b)
 	}
 	if err != nil {
-		_ = x.catalog().Remove(finish, b.GetId()) // otherwise a later prune removes the files
-		x.report(ctx, err)
+		x.abandon(ctx, b, err)
 		return err
 	}
+
 	if !b.GetScheduled() {
 		keep := x.cfg.Retention.Daily
 		b.ExpireTime = timestamppb.New(b.GetStartTime().AsTime().Add(keep))
@@ -190,15 +211,60 @@ func (x *Scheduler) create(ctx context.Context, b *pb.Backup, progress Progress)
 	return nil
 }
 
+// commit stores a backup's manifest in place of its checkpoint.
+func (x *Scheduler) commit(ctx context.Context, b *pb.Backup) error {
+	ctx, catalog, stop := x.watchedCatalog(ctx)
+	defer stop()
+	if err := x.confirm(ctx); err != nil {
+		return err
+	}
+	if err := catalog.Commit(ctx, b); err != nil {
+		return err
+	}
+	_ = catalog.Store.Delete(ctx, b.GetId()+"/"+checkpointFile) // it is ignored next to a manifest
+	return nil
+}
+
+// ErrLeaderChanged is returned if the control plane's leader changes during a backup.
+var ErrLeaderChanged = errors.New("the control plane's leader changed during the backup")
+
+// confirm returns [ErrLeaderChanged] unless this replica still leads. A former leader must stop,
+// because its state may be old, and because its successor resumes or removes the backup.
+func (x *Scheduler) confirm(ctx context.Context) error {
+	if x.source.Confirm(ctx) != nil {
+		return cmp.Or(context.Cause(ctx), ErrLeaderChanged)
+	}
+	return nil
+}
+
+// abandon reports a backup that did not finish. It removes the files, unless the next leader will
+// resume the backup.
+func (x *Scheduler) abandon(ctx context.Context, b *pb.Backup, cause error) {
+	interrupted := ctx.Err() != nil || x.confirm(ctx) != nil
+	if !interrupted {
+		x.report(ctx, cause)
+	} else if b.GetId() != "" {
+		x.source.Log.WarnContext(ctx, "backup interrupted",
+			"backup", b.GetId(), "resumable", b.GetScheduled(), "error", cause)
+	}
+	if interrupted && b.GetScheduled() {
+		return
+	}
+
+	cleanup, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
+	defer cancel()
+	_ = x.catalog().Remove(cleanup, b.GetId()) // findInterrupted finds what remains
+}
+
 // prune deletes expired backups, and remembers the others.
 func (x *Scheduler) prune(ctx context.Context) error {
 	history := x.history()
 	if history.Cluster == "" {
 		return nil
 	}
-	call, cancel := context.WithTimeout(ctx, targetTimeout)
-	defer cancel()
-	kept, listed, err := x.catalog().Prune(call, history, x.cfg.Retention, x.source.Now())
+	call, catalog, stop := x.watchedCatalog(ctx)
+	defer stop()
+	kept, listed, err := catalog.Prune(call, history, x.cfg.Retention, x.source.Now())
 	if listed {
 		own, _ := history.Lineage(kept)
 		x.mu.Lock()

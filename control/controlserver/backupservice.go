@@ -44,6 +44,8 @@ func (h backupService) fail(ctx context.Context, err error) error {
 		return nil
 	case invalid, errors.Is(err, errNotLeading), errors.Is(err, state.ErrRecovering):
 		return h.server.fail(ctx, err)
+	case errors.Is(err, backup.ErrLeaderChanged):
+		code, reason = connect.CodeUnavailable, rejection.ReasonNotApplied
 	case errors.Is(err, errNoBackupTarget):
 		reason = reasonNoBackupTarget
 	}
@@ -102,8 +104,8 @@ func (h backupService) ListBackups(
 	if err != nil {
 		return nil, h.fail(ctx, err)
 	}
-	all, err := x.List(ctx)
-	return &pb.ListBackupsResponse{Backups: all}, h.fail(ctx, err)
+	listing, err := x.List(ctx)
+	return listing, h.fail(ctx, err)
 }
 
 // ReadBackup implements BackupService.
@@ -158,8 +160,17 @@ func (s *Server) BackupStatus() *pb.GetBackupStatusResponse {
 }
 
 func (s *Server) newBackupScheduler() *backup.Scheduler {
-	return backup.NewScheduler(s.cfg.Backup, backup.Source{
+	var x *backup.Scheduler
+	confirm := func(ctx context.Context) error {
+		// Even this replica's next term has another scheduler, which takes over the backup.
+		if r := s.leadership.Load(); r != nil && r.backups != x {
+			return errNotLeading
+		}
+		return s.verify(ctx)
+	}
+	x = backup.NewScheduler(s.cfg.Backup, backup.Source{
 		View: s.machine.View, SaveLog: s.saveLog, SingleServer: !s.topology.hasAgents(),
-		Now: s.cfg.Now, Log: s.cfg.Log,
+		Confirm: confirm, Now: s.cfg.Now, Log: s.cfg.Log,
 	})
+	return x
 }

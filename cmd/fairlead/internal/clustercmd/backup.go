@@ -109,8 +109,12 @@ expiry times are not shown.`,
 			}
 			if s := source.session; s != nil {
 				noteBackupError(cmd.Context(), s)
-			} else if len(source.all) == 0 {
+			} else if len(source.all)+len(source.unfinished) == 0 {
 				a.Notef("The target has no backups: %s.", emptyTargetRemedy)
+			}
+			for _, b := range source.unfinished {
+				a.Notef("Backup %s is unfinished: it is running or was interrupted. Its files take "+
+					"space, but cannot be restored.", output.Safe(b.GetId()))
 			}
 			noteBackupSize(a, source.all)
 			return output.WriteList(source.out, backupView(a), source.all)

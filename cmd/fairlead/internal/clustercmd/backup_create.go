@@ -3,16 +3,20 @@ package clustercmd
 import (
 	"cmp"
 	"context"
+	"errors"
 	"io"
 	"os"
+	"time"
 
 	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
+	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	"github.com/fairlead/fairlead/control/backup"
 	"github.com/fairlead/fairlead/control/backup/target"
+	"github.com/fairlead/fairlead/dataplane/client"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
@@ -35,15 +39,7 @@ If a cell does not respond, the others are still saved, and the exit code is 1.`
 			return err
 		},
 		Run: func(ctx context.Context, s *cli.Session) error {
-			stream, err := s.Backups.CreateBackup(ctx,
-				&pb.CreateBackupRequest{Download: into.Store != nil})
-			if err != nil {
-				return s.CallError("take a backup", cli.InterruptOr(ctx, err))
-			}
-			defer stream.Close() //nolint:errcheck // what matters was received
-			r := &backupReceiver{session: s, stream: stream, shown: s.NewProgress()}
-			b, err := r.receive(ctx, into)
-			r.shown.End()
+			b, err := createBackup(ctx, s, into)
 			if err != nil {
 				return err
 			}
@@ -57,6 +53,34 @@ If a cell does not respond, the others are still saved, and the exit code is 1.`
 	return cmd
 }
 
+// An interrupted backup is attempted backupAttempts times, backupRetryDelay apart. Together they
+// outlast an election.
+const (
+	backupAttempts   = 5
+	backupRetryDelay = 2 * time.Second
+)
+
+// createBackup takes a backup, and starts again if an election or a restart interrupts it.
+func createBackup(ctx context.Context, s *cli.Session, into backup.Catalog) (*pb.Backup, error) {
+	for attempt := 1; ; attempt++ {
+		r := &backupReceiver{session: s, shown: s.NewProgress()}
+		b, err := r.take(ctx, into)
+		r.shown.End()
+
+		begun := attempt > 1 || r.message != nil
+		call, isCall := errors.AsType[*failure.Call](err)
+		if !isCall || !begun || attempt == backupAttempts || ctx.Err() != nil ||
+			!client.Transient(client.AsError(call.Err)) {
+			return b, err
+		}
+
+		s.Notef("The backup was interrupted; starting again: %s", output.Safe(call.Err.Error()))
+		if err := client.Pause(ctx, backupRetryDelay); err != nil {
+			return nil, err
+		}
+	}
+}
+
 // backupReceiver reads the stream of CreateBackup.
 type backupReceiver struct {
 	session *cli.Session
@@ -64,6 +88,16 @@ type backupReceiver struct {
 	shown   *cli.Progress
 	message *pb.CreateBackupResponse // the latest
 	err     error                    // why the stream ended
+}
+
+// take makes one attempt.
+func (r *backupReceiver) take(ctx context.Context, into backup.Catalog) (_ *pb.Backup, err error) {
+	req := &pb.CreateBackupRequest{Download: into.Store != nil}
+	if r.stream, err = r.session.Backups.CreateBackup(ctx, req); err != nil {
+		return nil, r.session.CallError("take a backup", cli.InterruptOr(ctx, err))
+	}
+	defer r.stream.Close() //nolint:errcheck // what matters was received
+	return r.receive(ctx, into)
 }
 
 func (r *backupReceiver) next(ctx context.Context) bool {

@@ -46,6 +46,8 @@ type backupSource struct {
 	named   bool         // all has only the backup that the operator named
 	tempDir string       // for downloads; empty for the system's
 	loaded  map[string]*loadedFile
+	// unfinished are the backups that are running or were interrupted.
+	unfinished []*pb.Backup
 }
 
 // loadedFile is a verified file of a backup. It has the field that fits its kind.
@@ -66,6 +68,7 @@ func openBackups(a *cli.App, cmd *cobra.Command, location string) (*backupSource
 		resp, err := cli.Call(ctx, s, "list the backups", s.Backups.ListBackups,
 			&pb.ListBackupsRequest{})
 		x.session, x.out, x.all = s, s.Out, resp.GetBackups()
+		x.unfinished = resp.GetUnfinished()
 		return x, err
 	}
 	l, err := a.Load(cmd)
@@ -78,9 +81,11 @@ func openBackups(a *cli.App, cmd *cobra.Command, location string) (*backupSource
 	}
 	call, cancel := context.WithTimeoutCause(ctx, targetStallMax, errTargetStalled)
 	defer cancel()
-	if x.all, err = x.catalog.List(call); err != nil {
+	listing, err := x.catalog.ListAll(call)
+	if err != nil {
 		return nil, targetProblem(ctx, "list", err)
 	}
+	x.all, x.unfinished = listing.GetBackups(), listing.GetUnfinished()
 	return x, nil
 }
 

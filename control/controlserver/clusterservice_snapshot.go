@@ -24,7 +24,7 @@ import (
 const (
 	// chunkBytes is the size of each message of a streamed snapshot.
 	chunkBytes = 256 << 10
-	// restoreTimeout limits a restore, including the upload of its file.
+	// restoreTimeout limits the wait for each part of a restore's file, and then its installation.
 	restoreTimeout = 10 * time.Minute
 )
 
@@ -139,8 +139,10 @@ func (s clusterService) restoreSnapshot(
 	defer s.proposing.Unlock()
 	defer file.end()
 	// Once the file has arrived, the restore finishes even if the operator disconnects.
-	finish, cancel := context.WithTimeout(context.WithoutCancel(ctx), restoreTimeout)
-	defer cancel()
+	finish, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
+	defer cancel(nil)
+	file.watchdog = time.AfterFunc(restoreTimeout, func() { cancel(context.DeadlineExceeded) })
+	defer file.watchdog.Stop()
 	info, err := s.cfg.Group.Restore(finish, file)
 	if err != nil && !errors.Is(err, consensus.ErrUnknown) {
 		return nil, err
@@ -174,6 +176,8 @@ type chunkReader struct {
 	stream restoreStream
 	rest   []byte
 	end    func() // called after the last chunk
+	// watchdog is restarted by each chunk after the first.
+	watchdog *time.Timer
 }
 
 // first reads the first chunk, which must not name a cell.
@@ -204,6 +208,7 @@ func (f *chunkReader) Read(b []byte) (int, error) {
 			return 0, io.EOF
 		}
 		f.rest = f.stream.Msg().GetData()
+		f.watchdog.Reset(restoreTimeout)
 	}
 	n := copy(b, f.rest)
 	f.rest = f.rest[n:]

@@ -23,6 +23,8 @@ const (
 	// bucketsPerCall limits the buckets whose records are read for one response, because the cell
 	// scans the whole lane for each.
 	bucketsPerCall = 16
+	// diffPageTime ends a response early if those scans are slow.
+	diffPageTime = 2 * time.Second
 	// digestPoll is the polling interval for a digest that a cell is computing.
 	digestPoll = 50 * time.Millisecond
 )
@@ -58,8 +60,11 @@ func (s migrationService) DiffMigration(
 		return nil, errNoCopy
 	}
 	c.source, c.target = r.lanes(of.Source), r.lanes(of.Target)
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
+	if _, limited := ctx.Deadline(); !limited { // a caller may allow a large lane more time
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, callTimeout)
+		defer cancel()
+	}
 	return c.diff(ctx, int(req.GetAfterBucket()))
 }
 
@@ -90,7 +95,7 @@ func (c *laneComparison) diff(ctx context.Context, after int) (*pb.DiffMigration
 		return nil, cellError(c.record.Target, errors.New(
 			"it has a different number of buckets: run the same release on both cells"))
 	}
-	read := 0
+	read, began := 0, time.Now()
 	for i := range source.GetBuckets() {
 		if bytes.Equal(source.GetBuckets()[i], target.GetBuckets()[i]) {
 			continue
@@ -98,7 +103,8 @@ func (c *laneComparison) diff(ctx context.Context, after int) (*pb.DiffMigration
 		out.BucketsDiffer++
 		switch bucket := i + 1; {
 		case bucket <= after || out.GetNextBucket() != 0:
-		case read == bucketsPerCall || len(out.GetDifferences()) >= differencesMax:
+		case read == bucketsPerCall, len(out.GetDifferences()) >= differencesMax,
+			read > 0 && time.Since(began) >= diffPageTime:
 			out.NextBucket = int32(bucket - 1)
 		default:
 			read++

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"time"
 
 	"connectrpc.com/connect"
 
@@ -151,6 +152,13 @@ func (x *restoreCall) stage(ctx context.Context, classes []cell.Class) (cell.Mov
 	if err := x.closeLanes(ctx, classes); err != nil {
 		return cell.Move{}, err
 	}
+	// A wipe may take several calls, so no lane is staged before all are empty.
+	for _, class := range classes {
+		if err := x.wipe(ctx, class); err != nil {
+			return cell.Move{}, err
+		}
+	}
+
 	move := x.nextMove()
 	for _, class := range classes {
 		l := &x.lanes[class.Index()]
@@ -158,9 +166,6 @@ func (x *restoreCall) stage(ctx context.Context, classes []cell.Class) (cell.Mov
 			if err := x.assign(ctx, "about to be restored"); err != nil { // only a later epoch closes it
 				return move, err
 			}
-		}
-		if err := x.wipe(ctx, class); err != nil {
-			return move, err
 		}
 		policy := x.tenant.Policy
 		policy.Groups, policy.Pauses = x.groups, x.server.machine.View().PausesOf(x.tenant)
@@ -178,9 +183,14 @@ func (x *restoreCall) stage(ctx context.Context, classes []cell.Class) (cell.Mov
 	return move, nil
 }
 
-// wipe empties a lane that a restore has staged or closed.
+// wipeCallTime is how long one call wipes a lane. It ends before the caller's deadline, so that the
+// caller can tell a large lane from an outage.
+const wipeCallTime = 2 * time.Second
+
+// wipe empties a lane that a restore has staged or closed. If that takes long, it returns a
+// rejection that asks the caller to repeat its call.
 func (x *restoreCall) wipe(ctx context.Context, class cell.Class) error {
-	l := x.lanes[class.Index()]
+	l, began := x.lanes[class.Index()], time.Now()
 	for left := l.StagedByRestore() || l.ClosedByRestore(); left; {
 		resp, err := x.client.WipeLane(ctx, &pb.WipeLaneRequest{
 			Move: moveMessage(l.Move), Tenant: string(x.id), Class: pb.Class(class),
@@ -189,6 +199,10 @@ func (x *restoreCall) wipe(ctx context.Context, class cell.Class) error {
 			return cellError(x.Target, err)
 		}
 		left = resp.GetLeft() > 0
+		if left && time.Since(began) >= wipeCallTime {
+			return rejectf(connect.CodeUnavailable, reasonStillWiping, "",
+				"%d old records remain to be removed from %s: repeat the call", resp.GetLeft(), x.Target)
+		}
 	}
 	return nil
 }

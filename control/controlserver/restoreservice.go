@@ -17,6 +17,7 @@ import (
 
 const (
 	reasonNotRestorable = "NOT_RESTORABLE"
+	reasonStillWiping   = "STILL_WIPING"
 	// restoreFileBytesMax limits the name of a snapshot, which becomes part of an id.
 	restoreFileBytesMax = 64
 )

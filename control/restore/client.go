@@ -159,13 +159,23 @@ func (c Client) copyLane(
 	return digest, cmp.Or(sending.Wait(), err)
 }
 
+// call makes a call through [Client.Retry]. Removing a large tenant's old records takes many calls,
+// which make progress and so do not count as retries.
 func call[Req, Resp any](
 	ctx context.Context, c Client, doing string,
 	method func(context.Context, *Req) (*Resp, error), req *Req,
 ) (resp *Resp, err error) {
-	err = c.Retry(ctx, doing, func(ctx context.Context) (err error) {
-		resp, err = method(ctx, req)
-		return err
-	})
-	return resp, err
+	for {
+		wiping := false
+		err = c.Retry(ctx, doing, func(ctx context.Context) (err error) {
+			resp, err = method(ctx, req)
+			if wiping = rejection.From(err).GetReason() == "STILL_WIPING"; wiping {
+				return nil
+			}
+			return err
+		})
+		if err != nil || !wiping {
+			return resp, err
+		}
+	}
 }

@@ -18,8 +18,19 @@ import (
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-// snapshotTimeout limits a save or a restore, which transfers the whole state.
-const snapshotTimeout = time.Hour
+// snapshotStallMax ends a save or a restore that transfers nothing. The whole transfer has no
+// deadline, because it grows with the state.
+const snapshotStallMax = time.Hour
+
+// untilStalled returns a context that ends unless progress is called every snapshotStallMax.
+func untilStalled(ctx context.Context) (_ context.Context, progress, stop func()) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	watchdog := time.AfterFunc(snapshotStallMax, func() { cancel(context.DeadlineExceeded) })
+	return ctx, func() { watchdog.Reset(snapshotStallMax) }, func() {
+		watchdog.Stop()
+		cancel(nil)
+	}
+}
 
 // snapshotChunkBytes is the size of one stream message. It is far below the message limit, but
 // keeps the number of messages low.
@@ -52,8 +63,6 @@ output.`,
 			return cmp.Or(cli.CheckCell(cmd, args), cli.CheckNewFile(args[0], force))
 		},
 		Run: func(ctx context.Context, s *cli.Session) error {
-			ctx, cancel := context.WithTimeout(ctx, snapshotTimeout)
-			defer cancel()
 			var n int64
 			receive := func(ctx context.Context, to io.Writer) (err error) {
 				n, err = receiveSnapshot(ctx, s, a.Cell, to)
@@ -88,6 +97,9 @@ func receiveSnapshot(
 	ctx context.Context, s *cli.Session, cellName string, to io.Writer,
 ) (int64, error) {
 	doing := "save the state of " + cli.CellOrControl(cellName)
+	ctx, progress, stop := untilStalled(ctx)
+	defer stop()
+
 	stream, err := s.Cluster.SaveSnapshot(ctx, &pb.SaveSnapshotRequest{Cell: cellName})
 	if err != nil {
 		return 0, s.CallError(doing, cli.InterruptOr(ctx, err))
@@ -101,6 +113,7 @@ func receiveSnapshot(
 			return n, fmt.Errorf("writing the snapshot: %w", err)
 		}
 		n += int64(len(stream.Msg().GetData()))
+		progress()
 		bar.Updatef("%s: %s", doing, output.Bytes(n))
 	}
 	if err := stream.Err(); err != nil {
@@ -168,8 +181,7 @@ func restoreSnapshot(a *cli.App, cmd *cobra.Command, path string) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(cmd.Context(), snapshotTimeout)
-	defer cancel()
+	ctx := cmd.Context()
 	c, err := cli.Call(ctx, s, "get the cluster", s.Cluster.GetCluster, &pb.GetClusterRequest{})
 	if err != nil {
 		return err
@@ -230,6 +242,9 @@ func sendSnapshot(
 	ctx context.Context, s *cli.Session, from io.Reader, size int64,
 ) (*pb.RestoreSnapshotResponse, error) {
 	const doing = "restore the state of control"
+	ctx, progress, stop := untilStalled(ctx)
+	defer stop()
+
 	stream, err := s.Cluster.RestoreSnapshot(ctx)
 	if err != nil {
 		return nil, s.CallError(doing, cli.InterruptOr(ctx, err))
@@ -251,6 +266,7 @@ func sendSnapshot(
 			return nil, s.CallError(doing, cli.InterruptOr(ctx, err))
 		}
 		sent += int64(n)
+		progress()
 		bar.Updatef("%s: %s of %s", doing, output.Bytes(sent), output.Bytes(size))
 	}
 	resp, err := stream.CloseAndReceive()

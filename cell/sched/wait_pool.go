@@ -111,8 +111,8 @@ func (s *Scheduler) partOf(p *waitPool) cell.WaitPart {
 	part := cell.WaitNoWorker
 	for sets := p.sets & s.offers.live; sets != 0; sets &= sets - 1 {
 		set := first(sets)
-		staffed, free := s.staffing(set, p.class)
-		if staffed && part == cell.WaitNoWorker {
+		_, free := s.staffing(set, p.class)
+		if s.presentSlots(set, p.class) > 0 && part == cell.WaitNoWorker {
 			part = waitSlots
 		}
 		if !free || p.sets == anySets {
@@ -144,11 +144,19 @@ func (s *Scheduler) staffing(set drr.SetID, class int) (staffed, free bool) {
 	return one.slots+both.slots > 0, one.free()+both.free() > 0
 }
 
+// presentSlots returns an offer set's slots for a class that run a job or ask for one.
+func (s *Scheduler) presentSlots(set drr.SetID, class int) int64 {
+	pools := &s.offers.sets[set].pools
+	one, both := &pools[class], &pools[2]
+	return one.slots - one.absent + both.slots - both.absent
+}
+
 // free returns the pool's idle slots. Slots kept for short jobs count as busy, because a job that
-// waits despite them is waiting for a long job to finish.
+// waits despite them is waiting for a long job to finish. Absent slots do not count either: every
+// deploy leaves some behind, and they are no evidence that a worker has failed.
 func (c *workerPool) free() int64 {
 	if c.admits() < long {
 		return 0
 	}
-	return max(0, c.slots-c.held)
+	return max(0, c.slots-c.absent-c.held)
 }

@@ -61,6 +61,9 @@ type Config struct {
 	// DiskFreeMin is the number of free bytes below which submissions and retries are rejected.
 	// Calls that finish work are still accepted. The default is 128 MiB.
 	DiskFreeMin int64
+	// Interrupted reports whether an error of the log has a passing cause, such as an election. It
+	// may be nil.
+	Interrupted func(error) bool
 	// Recorder stores the cell's history. It may be nil. Its owner closes it.
 	Recorder *recorder.Recorder
 	// ReplicateSlots sends worker slot counts through the log, from feature level 4 on, so that

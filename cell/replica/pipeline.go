@@ -53,7 +53,7 @@ func (r *Replica) awaitOldest(ctx context.Context, inFlight *pipeline) {
 	p := inFlight.entries[0]
 	inFlight.entries = slices.Delete(inFlight.entries, 0, 1)
 	if _, _, err := p.Wait(ctx); err != nil {
-		r.entryLost(err)
+		r.entryLost(ctx, err)
 		return
 	}
 	now := time.Now()

@@ -177,8 +177,8 @@ func (r *Replica) failStaleCalls() []*leader.Call {
 
 // entryLost marks the leader as stale after an entry that was not applied, or whose outcome is
 // unknown.
-func (r *Replica) entryLost(err error) {
-	r.cfg.Logger.Error("log entry lost; rebuilding the scheduler", "error", err)
+func (r *Replica) entryLost(ctx context.Context, err error) {
+	r.cfg.Logger.Log(ctx, r.Severity(err), "log entry not confirmed; its callers retry", "error", err)
 	r.mu.Lock()
 	if r.stale != nil {
 		err = errUnconfirmed // one error must be true of both entries in flight

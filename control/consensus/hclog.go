@@ -2,6 +2,7 @@ package consensus
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
 )
 
 // raftLogger adapts slog to Raft's logger interface. Everything below Warn is logged at debug
@@ -107,7 +109,29 @@ func (l raftLogger) Info(msg string, args ...any) { l.log(slog.LevelDebug, msg, 
 func (l raftLogger) Warn(msg string, args ...any) { l.log(slog.LevelWarn, msg, args...) }
 
 // Error implements hclog.Logger.
-func (l raftLogger) Error(msg string, args ...any) { l.log(slog.LevelError, msg, args...) }
+func (l raftLogger) Error(msg string, args ...any) { l.log(errorLevel(msg, args), msg, args...) }
+
+// errorLevel lowers the errors that Raft reports during a restart, an election or a compaction. A
+// replica that stays away and snapshots that keep failing have alerts of their own.
+func errorLevel(msg string, args []any) slog.Level {
+	switch msg {
+	case "failed to heartbeat to", "failed to appendEntries to", "failed to make requestVote RPC",
+		"peer has newer term, stopping replication", "failed to decode incoming command",
+		"failed to flush response", "failed to send snapshot to", "failed to install snapshot",
+		"failed to copy snapshot", "failed to receive whole snapshot", "failed to take snapshot":
+		return slog.LevelWarn
+	}
+
+	// A follower that needs a compacted entry gets a snapshot instead.
+	routine := []error{raft.ErrLogNotFound, errDisconnected}
+	for _, arg := range args {
+		err, _ := arg.(error)
+		if slices.ContainsFunc(routine, func(target error) bool { return errors.Is(err, target) }) {
+			return slog.LevelWarn
+		}
+	}
+	return slog.LevelError
+}
 
 // With implements hclog.Logger.
 func (l raftLogger) With(args ...any) hclog.Logger {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"strings"
 	"time"
 
@@ -124,10 +125,20 @@ func (s *Server) fail(ctx context.Context, err error) error {
 		return retryLater(rejection.ReasonNotApplied, "the change was not applied, "+
 			"because the control plane's log is not accepting entries: try again")
 	}
-	s.cfg.Log.ErrorContext(ctx, "outcome of a change is unknown", "error", err)
+	s.cfg.Log.Log(ctx, severity(err), "outcome of a change is unknown", "error", err)
 	return reject(connect.CodeUnavailable, rejection.ReasonOutcomeUnknown, "", errors.New(
 		"it is unknown whether the change was applied: "+
 			"check the current state before you repeat it"))
+}
+
+// severity returns the level at which to log a failed change. A logged error raises an alert, which
+// an election, a restarting agent or a caller that gives up must not do.
+func severity(err error) slog.Level {
+	gaveUp := errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)
+	if gaveUp || consensus.Interrupted(err) || connect.CodeOf(err) == connect.CodeUnavailable {
+		return slog.LevelWarn
+	}
+	return slog.LevelError
 }
 
 // convertError converts a handler's error, if it has one, to an API error. Handlers defer it.

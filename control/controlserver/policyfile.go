@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"slices"
 
@@ -70,7 +71,12 @@ func (s *Server) applyPolicyFile(ctx context.Context) {
 			_, err = s.proposeUnaudited(ctx, command.Declare{PolicyDigest: digest, Time: s.instant()})
 		}
 		if err != nil && ctx.Err() == nil {
-			s.cfg.Log.ErrorContext(ctx, "cannot apply the policy file; retrying", "error", err)
+			// A first attempt may precede the feature level that a bootstrap is about to set.
+			level := slog.LevelWarn
+			if cluster == tried {
+				level = severity(err)
+			}
+			s.cfg.Log.Log(ctx, level, "cannot apply the policy file; retrying", "error", err)
 			tried, next = cluster, s.cfg.Now().Add(rejectedRetryDelay)
 		}
 	}

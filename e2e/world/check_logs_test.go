@@ -294,25 +294,12 @@ func (m *model) checkBudget(in cell.ID, at cell.Instant, granted *job) {
 	}
 }
 
-// expectedErrors are the ERROR lines that the injected faults explain.
-var expectedErrors = []string{
-	"log entry lost; rebuilding the scheduler",
-	"outcome of a change is unknown",
-}
-
 // checkLogLine checks a line of an agent's log. It needs no lock.
 func (w *world) checkLogLine(agent string, r slog.Record, attrs []slog.Attr) {
 	if strings.HasPrefix(r.Message, "cannot send tenant changes") {
 		w.masterKeys.lastWarning.Store(time.Now().UnixNano())
 	}
-	expected := r.Level < slog.LevelError || slices.Contains(expectedErrors, r.Message)
-	if r.Message == "outcome of a call is unknown" {
-		// A leader may step down between the entries of one large call.
-		expected = slices.ContainsFunc(attrs, func(a slog.Attr) bool {
-			return a.Value.String() == "another replica may have been the leader"
-		})
-	}
-	if !expected && agent != w.model.lost() {
+	if r.Level >= slog.LevelError && agent != w.model.lost() {
 		w.fail("agents log no errors", "%s: %s %v", agent, r.Message, attrs)
 	}
 }

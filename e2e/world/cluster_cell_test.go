@@ -67,6 +67,7 @@ func cellConfig(p *process) cellserver.Config {
 	cfg.Logger, cfg.MasterKeys = w.logger(p.peer.Name), w.masterKeys.forCells()
 	cfg.Caller, cfg.Refused = gateway.CallerFrom, gateway.RefusedFrom
 	cfg.NotApplied = func(err error) bool { return errors.Is(err, consensus.ErrNotApplied) }
+	cfg.Interrupted = consensus.Interrupted
 	cfg.Leader.Level, cfg.Leader.Limits = command.FeatureLevelMax(), w.cellLimits()
 	cfg.Leader.RetryHold = jobTimeMax
 	if w.has(tinyObjects) {

@@ -3,6 +3,7 @@ package scheduleservice
 import (
 	"cmp"
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -38,6 +39,9 @@ func (s *Service) stepSchedule(ctx context.Context, o scheduleObject) error {
 		return err // the rejection is not stored either
 	}
 	x, now := s.loadSchedule(o), s.timeOfDay()
+	if errors.Is(x.fault, engine.ErrTenantUnknown) {
+		return x.fault // the tenant was deleted after the schedule became due
+	}
 	if x.retired != 0 {
 		change := x.change(now)
 		change.Object.Delete = change.Object.Due <= now

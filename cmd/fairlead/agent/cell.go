@@ -65,6 +65,7 @@ func newCell(ctx context.Context, p *process, o cellOptions) (*cellRole, error) 
 	sc.Caller, sc.Refused, sc.Yield = gateway.CallerFrom, gateway.RefusedFrom, gateway.Yield
 	sc.Wall, sc.Memory = wallClock, p.memory.status
 	sc.NotApplied = func(err error) bool { return errors.Is(err, consensus.ErrNotApplied) }
+	sc.Interrupted = consensus.Interrupted
 	// The cell calls the functions that use r.log only once it leads, and the log is open by then.
 	sc.Disk = func() (replica.Disk, error) {
 		d, err := r.log.current().Disk()

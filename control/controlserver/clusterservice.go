@@ -3,6 +3,7 @@ package controlserver
 import (
 	"cmp"
 	"context"
+	"strings"
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
@@ -15,8 +16,8 @@ import (
 )
 
 const (
-	// recentlySeenMax is how long a silent agent still limits the feature level, because a
-	// restarting machine comes back with the release that it had.
+	// recentlySeenMax is how long a silent agent without a vote still limits the feature level,
+	// because a restarting machine comes back with the release that it had.
 	recentlySeenMax = 10 * time.Minute
 	// transferPoll and transferMax control the wait for the new leader after a transfer.
 	transferPoll = 50 * time.Millisecond
@@ -49,8 +50,16 @@ func (s clusterService) GetCluster(
 		Restores: cluster.Restores, RestoreTime: wire.Time(cluster.Restored),
 		Leader: string(s.cfg.Name),
 	}
-	level, _ := s.commonLevel(r)
-	m.FeatureLevelMax = int32(level)
+
+	outdated, err := s.outdatedAgents(ctx, r, command.FeatureLevelMax())
+	if err != nil {
+		return nil, err
+	}
+	m.FeatureLevelMax = int32(command.FeatureLevelMax())
+	for _, a := range outdated {
+		m.FeatureLevelMax = min(m.GetFeatureLevelMax(), int32(a.FeatureLevelMax))
+	}
+
 	for a := range view.Agents("") {
 		agent := agentMessage(a)
 		agent.LastSeen = wire.Time(r.seenOf(a.Name).At)
@@ -66,18 +75,48 @@ func (s clusterService) GetCluster(
 	return m, s.verify(ctx)
 }
 
-// commonLevel returns the highest feature level that all recently seen agents support, and the
-// agent that limits it.
-func (s clusterService) commonLevel(r *leadership) (level int, least command.AgentName) {
-	level, least = command.FeatureLevelMax(), s.cfg.Name
-	now := s.instant()
-	for a := range s.machine.View().Agents("") {
-		at := cmp.Or(r.seenOf(a.Name).At, r.began) // silence counts only within this term
-		if now.Sub(at) <= recentlySeenMax && a.FeatureLevelMax < level {
-			level, least = a.FeatureLevelMax, a.Name
+// outdatedAgents returns the agents that keep the cluster below a feature level. A voter counts
+// however long it has been silent, because its group needs it to read the log when it returns.
+func (s clusterService) outdatedAgents(
+	ctx context.Context, r *leadership, level int,
+) (outdated []state.Agent, err error) {
+	view, now := s.machine.View(), s.instant()
+	for a := range view.Agents("") {
+		if a.FeatureLevelMax >= level {
+			continue
+		}
+
+		home, _ := view.Cell(a.Cell)
+		voters, err := registry(s).votersOf(ctx, a.Agent, home)
+		if err != nil {
+			return nil, err
+		}
+		votes := hasVoter(voters, a.Name) && (a.Cell == "" || home.Serves())
+
+		seen := cmp.Or(r.seenOf(a.Name).At, r.began) // silence counts only within this term
+		if votes || now.Sub(seen) <= recentlySeenMax {
+			outdated = append(outdated, a)
 		}
 	}
-	return level, least
+	return outdated, nil
+}
+
+// checkLevel rejects a feature level that some agents do not support, and names them.
+func (s clusterService) checkLevel(ctx context.Context, r *leadership, level int) error {
+	outdated, err := s.outdatedAgents(ctx, r, level)
+	if err != nil {
+		return err
+	}
+
+	names := wire.Each(outdated, func(a state.Agent) string { return string(a.Name) })
+	if len(names) == 0 && level > command.FeatureLevelMax() {
+		names = []string{string(s.cfg.Name)} // this agent has not registered
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	return cell.Invalidf("level", "upgrade those agents, or remove them from the cluster",
+		"is %d, which needs a newer release on %s", level, strings.Join(names, ", "))
 }
 
 // SetFeatureLevel implements ClusterService.
@@ -89,10 +128,8 @@ func (s clusterService) SetFeatureLevel(
 	if err != nil {
 		return nil, err
 	}
-	if level, least := s.commonLevel(r); int(req.GetLevel()) > level {
-		return nil, cell.Invalidf("level",
-			"upgrade every agent first, or stop that agent and wait until it is forgotten",
-			"is %d, but agent %s supports at most %d", req.GetLevel(), least, level)
+	if err := s.checkLevel(ctx, r, int(req.GetLevel())); err != nil {
+		return nil, err
 	}
 	c := command.SetFeatureLevel{Level: int(req.GetLevel()), Time: s.instant()}
 	c.Autopilot = c.Level >= cell.Level6 && isNew(s.machine.View())

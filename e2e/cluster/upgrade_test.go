@@ -149,6 +149,11 @@ func TestUpgradeAndBack(t *testing.T) {
 	if err == nil && command.FeatureLevelMax() > releasedLevel {
 		t.Fatal("the level was raised while agents did not understand it")
 	}
+	_, err = c.TryCLI(nil, "cluster", "upgrade", "--yes")
+	const outdated = "cell-a-2, cell-a-3, control-2, control-3"
+	if command.FeatureLevelMax() > releasedLevel && !strings.Contains(fmt.Sprint(err), outdated) {
+		t.Errorf("the upgrade returned %v, want an error that names %s", err, outdated)
+	}
 	acme.finish(t)
 	old := u.records("cell-a")
 	u.lead("cell-a-1")

@@ -16,6 +16,7 @@ import (
 	"github.com/fairlead/fairlead/cell/text/display"
 	"github.com/fairlead/fairlead/cmd/fairlead/agent/agentconfig"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
+	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	"github.com/fairlead/fairlead/control/command"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -196,7 +197,8 @@ func clusterUpgradeCommand(a *cli.App) *cobra.Command {
 	cmd := a.AdminCommand(cli.Spec{
 		Use: "upgrade", Short: "Raise the cluster's feature level",
 		Long: `Raise the cluster's feature level after all agents run the new release. By default
-the command selects the highest level that all recently seen agents support.
+the command selects the highest level that all voters and all recently seen agents support. If
+agents of an older release keep the level from rising, the command names them and fails.
 
 Agents of older releases can no longer run in the cluster afterwards. The change cannot be undone,
 so the command asks for confirmation.`,
@@ -215,18 +217,24 @@ so the command asks for confirmation.`,
 	return cmd
 }
 
-// noteOutdatedAgents names the agents that keep the cluster below this release's feature level.
-func noteOutdatedAgents(s *cli.Session, c *pb.GetClusterResponse) {
-	newest := command.FeatureLevelMax()
-	var names []string
-	for _, g := range c.GetAgents() {
-		if int(g.GetFeatureLevelMax()) < newest {
-			names = append(names, output.Safe(g.GetName()))
+// outdatedAgents names the agents that keep the cluster below the newest feature level of this
+// command or of any agent. It returns "" if there are none.
+func outdatedAgents(c *pb.GetClusterResponse) (names string, newest int32) {
+	newest = int32(command.FeatureLevelMax())
+	for _, agent := range c.GetAgents() {
+		newest = max(newest, agent.GetFeatureLevelMax())
+	}
+	if max(c.GetFeatureLevel(), c.GetFeatureLevelMax()) >= newest {
+		return "", newest
+	}
+
+	var outdated []string
+	for _, agent := range c.GetAgents() {
+		if agent.GetFeatureLevelMax() < newest {
+			outdated = append(outdated, output.Safe(agent.GetName()))
 		}
 	}
-	if len(names) > 0 && int(c.GetFeatureLevelMax()) < newest {
-		s.Notef("Level %d needs a newer release on %s.", newest, strings.Join(names, ", "))
-	}
+	return strings.Join(outdated, ", "), newest
 }
 
 func upgrade(ctx context.Context, s *cli.Session, level int32) error {
@@ -234,13 +242,24 @@ func upgrade(ctx context.Context, s *cli.Session, level int32) error {
 	if err != nil {
 		return err
 	}
+
+	outdated, newest := outdatedAgents(c)
 	if level == 0 {
 		level = max(c.GetFeatureLevelMax(), c.GetFeatureLevel())
+		if outdated != "" && level == c.GetFeatureLevel() {
+			return failure.Newf(failure.Refused,
+				"the feature level stays at %d, because level %d needs a newer release on %s",
+				level, newest, outdated).
+				Fix("upgrade those agents or remove them from the cluster, then repeat the command")
+		}
 	}
+	if outdated != "" {
+		s.Notef("Level %d needs a newer release on %s.", newest, outdated)
+	}
+
 	done := &pb.SetFeatureLevelResponse{Level: level}
 	name := strconv.Itoa(int(level))
 	if level == c.GetFeatureLevel() {
-		noteOutdatedAgents(s, c)
 		return s.Out.Resultf(name, done, "The feature level is already %d.", level)
 	}
 	if s.DryRun {

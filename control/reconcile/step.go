@@ -81,6 +81,13 @@ func (w cellContext) form() []Action {
 	slices.SortStableFunc(able, func(a, b state.Agent) int {
 		return oneIf(b.LogOpen) - oneIf(a.LogOpen) // otherwise by name
 	})
+
+	// An empty agent must not take the place of one that has the cell's log and is only silent.
+	choosesEmpty := !able[w.cell.Replicas-1].LogOpen
+	if choosesEmpty && slices.ContainsFunc(w.agents, w.silentWithLog) {
+		return nil
+	}
+
 	var voters []command.Replica
 	for _, a := range able[:w.cell.Replicas] {
 		voters = append(voters, command.Replica{Name: a.Name, RaftAddress: a.RaftAddress})
@@ -105,7 +112,21 @@ func (w cellContext) openLogs() []Action {
 			actions = append(actions, OpenLog{w.cell.ID, a, w.cell.Voters})
 		}
 	}
+
+	// A majority with new logs could outvote the existing one. Without logs, those voters still
+	// elect the replica that has it, and then copy it.
+	if len(actions) > len(w.cell.Voters)/2 && slices.ContainsFunc(w.agents, w.mayHaveEntries) {
+		return nil
+	}
 	return actions
+}
+
+func (w cellContext) silentWithLog(a state.Agent) bool { return a.LogOpen && !w.fresh(a.Name) }
+
+// mayHaveEntries reports whether a voter's log may have had a leader. A new log is in term 1.
+func (w cellContext) mayHaveEntries(a state.Agent) bool {
+	seen := w.seen.Agents[a.Name]
+	return w.votes(a.Name) >= 0 && (w.silentWithLog(a) || seen.LogOpen && seen.Term > 1)
 }
 
 // votes returns the agent's index among the voters, or -1.

@@ -29,6 +29,9 @@ const (
 type RaftTransport struct {
 	net.Listener
 
+	// DialContext opens TCP connections. It may be replaced before the transport is used.
+	DialContext func(ctx context.Context, network, address string) (net.Conn, error)
+
 	server  *tls.Config
 	client  func(name string) *tls.Config
 	log     *slog.Logger
@@ -40,7 +43,7 @@ func (s *Store) RaftTransport(listener net.Listener, log *slog.Logger) *RaftTran
 	own := s.Identity()
 	same, protocols := Expect{Role: own.Role, Cell: own.Cell}, []string{raftProtocol}
 	return &RaftTransport{
-		Listener: listener, log: log,
+		Listener: listener, DialContext: new(net.Dialer).DialContext, log: log,
 		server: s.server(tls.RequireAndVerifyClientCert, protocols, []Expect{same}),
 		client: func(name string) *tls.Config {
 			return s.client(Expect{Role: own.Role, Cell: own.Cell, Name: name}, protocols)
@@ -76,8 +79,7 @@ func (t *RaftTransport) Dial(name, address string, timeout time.Duration) (net.C
 		ctx, cancel = context.WithTimeout(ctx, timeout)
 		defer cancel()
 	}
-	var dialer net.Dialer
-	conn, err := dialer.DialContext(ctx, "tcp", address)
+	conn, err := t.DialContext(ctx, "tcp", address)
 	if err != nil {
 		return nil, err
 	}

@@ -2,9 +2,12 @@ package gossip
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
+	"net/netip"
 	"time"
 
 	"github.com/hashicorp/memberlist"
@@ -50,6 +53,8 @@ type Config struct {
 	// Seeds returns gossip addresses to join through, which may include this agent's own. It is
 	// called repeatedly.
 	Seeds func() []string
+	// Lookup resolves a seed's host. The default is the system's resolver.
+	Lookup func(host string) ([]netip.Addr, error)
 	// RejoinInterval is how often seeds that are not alive are contacted. The default is 15 s.
 	RejoinInterval time.Duration
 	// Transport, if set, replaces UDP and TCP.
@@ -62,6 +67,12 @@ func (c Config) withDefaults() Config {
 	c.RejoinInterval = cmp.Or(c.RejoinInterval, RejoinIntervalDefault)
 	if c.Seeds == nil {
 		c.Seeds = func() []string { return nil }
+	}
+	if c.Lookup == nil {
+		c.Lookup = func(host string) ([]netip.Addr, error) {
+			//nolint:forbidigo // gossip runs until Close, and the resolver has its own timeout
+			return net.DefaultResolver.LookupNetIP(context.Background(), "ip", host)
+		}
 	}
 	c.Logger = cmp.Or(c.Logger, slog.Default())
 	return c

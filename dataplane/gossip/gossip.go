@@ -199,25 +199,40 @@ func (g *Gossip) rejoin() {
 			seed == g.cfg.ListenAddress {
 			continue
 		}
-		if resolvesTo(seed, alive) {
-			continue
+		addresses, err := g.resolve(seed)
+		if err == nil && !allMembers(addresses, alive) {
+			err = g.join(addresses, len(alive) == 1)
 		}
-		if err := g.join(seed, len(alive) == 1); err != nil {
+		if err != nil {
 			g.log.Debug("a seed does not respond", "seed", seed, "error", err)
 		}
 	}
 	g.forget(time.Now())
 }
 
-// resolvesTo reports whether a seed's name leads only to the given members, which are known by IP
-// address. Addresses in a family that no member uses, such as ::1 for localhost, are ignored.
-func resolvesTo(seed string, members map[string]bool) bool {
-	host, port, _ := net.SplitHostPort(seed) // an invalid seed does not resolve
-	ips, _ := net.LookupIP(host)             //nolint:noctx // memberlist resolves it the same way
-	var known, unknown [2]bool               // by family
+// resolve returns a seed's IP addresses with its port, so that memberlist never waits for DNS.
+func (g *Gossip) resolve(seed string) (addresses []string, err error) {
+	host, port, err := net.SplitHostPort(seed)
+	if err != nil {
+		return nil, err
+	}
+	ips, err := g.cfg.Lookup(host)
 	for _, ip := range ips {
-		family := len(ip.To4()) / net.IPv4len
-		if members[net.JoinHostPort(ip.String(), port)] {
+		addresses = append(addresses, net.JoinHostPort(ip.Unmap().String(), port))
+	}
+	return addresses, err
+}
+
+// allMembers reports whether a seed's addresses lead only to the given members. Addresses in a
+// family that no member uses, such as ::1 for localhost, are ignored.
+func allMembers(addresses []string, members map[string]bool) bool {
+	var known, unknown [2]bool // for IPv4 and IPv6
+	for _, address := range addresses {
+		family := 0
+		if strings.HasPrefix(address, "[") {
+			family = 1
+		}
+		if members[address] {
 			known[family] = true
 		} else {
 			unknown[family] = true

@@ -473,7 +473,8 @@ func TestValidate(t *testing.T) {
 
 func TestNamedSeedsAreFoundAmongMembers(t *testing.T) {
 	members := map[string]bool{"127.0.0.1:7702": true}
-	if !resolvesTo("localhost:7702", members) || resolvesTo("localhost:7712", members) {
+	localhost := func(port string) []string { return []string{"127.0.0.1:" + port, "[::1]:" + port} }
+	if !allMembers(localhost("7702"), members) || allMembers(localhost("7712"), members) {
 		t.Error("a seed must be rejoined exactly when it is not a live member")
 	}
 }

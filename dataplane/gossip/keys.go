@@ -166,8 +166,8 @@ func (g *Gossip) broadcastKeys() {
 
 // join contacts a seed. An agent without peers does not know which keys the others have, so it
 // tries each one.
-func (g *Gossip) join(seed string, alone bool) error {
-	_, err := g.list.Join([]string{seed})
+func (g *Gossip) join(addresses []string, alone bool) error {
+	_, err := g.list.Join(addresses)
 	if err == nil || !alone {
 		return err
 	}
@@ -176,7 +176,7 @@ func (g *Gossip) join(seed string, alone bool) error {
 		if useErr := g.ring.UseKey(k); useErr != nil {
 			return useErr
 		}
-		if _, err = g.list.Join([]string{seed}); err == nil {
+		if _, err = g.list.Join(addresses); err == nil {
 			return nil
 		}
 	}

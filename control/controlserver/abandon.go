@@ -4,8 +4,10 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
+
+	"connectrpc.com/connect"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/command"
@@ -31,7 +33,10 @@ func (s *Server) abandon(
 	}
 	view := s.machine.View()
 	c := command.AbandonCell{Cell: lost.ID, KeepTenants: req.GetKeepTenants()}
-	resp := &pb.AbandonCellResponse{Migrations: s.migrationOutcomes(ctx, r, view, lost.ID)}
+	resp := &pb.AbandonCellResponse{}
+	if resp.Migrations, err = s.migrationOutcomes(ctx, r, view, lost.ID); err != nil {
+		return nil, err
+	}
 	for _, m := range resp.GetMigrations() {
 		if m.GetOutcome() == string(migrate.OutcomeCopy) &&
 			slices.Contains(req.GetDiscardCopies(), m.GetTenant()) &&
@@ -95,14 +100,14 @@ func ownsBoth(v state.View, id cell.ID, tenant cell.TenantID) bool {
 }
 
 // migrationOutcomes predicts the outcome of each live migration of the lost cell, by asking the
-// surviving cell which copies it has.
+// surviving cell which copies it has. It fails if a silent cell's copy would be discarded.
 func (s *Server) migrationOutcomes(
 	ctx context.Context, r *leadership, v state.View, lost cell.ID,
-) []*pb.AbandonedMigration {
+) ([]*pb.AbandonedMigration, error) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	var all []*pb.AbandonedMigration
-	var asking sync.WaitGroup
+	var asking errgroup.Group
 	for m := range v.LiveMigrations() {
 		if !m.Names(lost) {
 			continue
@@ -112,13 +117,17 @@ func (s *Server) migrationOutcomes(
 			Id: string(m.ID), Tenant: string(m.Tenant), Survivor: string(survivor),
 		}
 		all = append(all, out)
-		asking.Go(func() {
+		asking.Go(func() error {
 			var seen migrate.CellSeen
 			if m.State >= migrate.Seeding && m.Lost == "" && s.cfg.Seen != nil {
 				req := &pb.GetLanesRequest{Tenant: string(m.Tenant)}
 				lanes, err := r.lanes(survivor).GetLanes(ctx, req)
 				if err == nil {
 					seen = s.cfg.Seen(lanes)
+				} else if discardsUnseenCopy(v, r, &m.Record, lost) {
+					return rejectf(connect.CodeUnavailable, reasonCellUnreachable, "name",
+						"cell %s does not respond, and may have the last copy of tenant %s: start "+
+							"its agents, or abandon that cell first", survivor, m.Tenant)
 				}
 			}
 			outcome := m.OutcomeOfLoss(lost, &seen)
@@ -126,10 +135,18 @@ func (s *Server) migrationOutcomes(
 			if outcome == migrate.OutcomeCopy {
 				out.CopyTime = wire.Time(m.CopyTime())
 			}
+			return nil
 		})
 	}
-	asking.Wait()
-	return all
+	return all, asking.Wait()
+}
+
+// discardsUnseenCopy reports whether abandoning a cell without an answer from the migration's other
+// cell would wipe a copy that may be complete.
+func discardsUnseenCopy(v state.View, r *leadership, m *migrate.Record, lost cell.ID) bool {
+	survivor, _ := v.Cell(m.Survivor(lost))
+	mayHaveCopy := m.State > migrate.Seeding && !lostEveryLog(v, r, survivor)
+	return mayHaveCopy && m.OutcomeOfLoss(lost, &migrate.CellSeen{}) == migrate.OutcomeLost
 }
 
 // describeLoss adds the lost tenants and the pending deletions to a response that already lists its

@@ -14,6 +14,7 @@ import (
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 	"github.com/fairlead/fairlead/proto/rejection"
+	"github.com/fairlead/fairlead/proto/wire"
 )
 
 const (
@@ -48,7 +49,7 @@ func (s clusterService) RecoverCell(
 	for a := range s.machine.View().AgentsOf(home.ID) {
 		replicas = append(replicas, s.cfg.Dialer.Replica(a))
 	}
-	plan, err := PlanRecovery(ctx, replicas, req.GetSurvivor())
+	plan, err := PlanRecovery(ctx, replicas, req.GetSurvivor(), s.cfg.Running)
 	if err != nil {
 		return nil, err
 	}
@@ -65,17 +66,35 @@ func (s clusterService) RecoverCell(
 
 // PlanRecovery asks a group's replicas for their logs and chooses the most complete one. It rejects
 // a group that can still elect a leader, and a survivor, if one is named, that is not the best.
+// running is [Config.Running].
 func PlanRecovery(
 	ctx context.Context, replicas []rpc.ReplicaServiceClient, survivor string,
+	running func(name string) bool,
 ) (*pb.QuorumRecovery, error) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	logs, _ := askAll(replicas, func(r rpc.ReplicaServiceClient) (*pb.GetLogResponse, error) {
 		return r.GetLog(ctx, &pb.GetLogRequest{}) // a lost replica's log stays nil
 	})
-	return chooseSurvivor(slices.DeleteFunc(logs, func(l *pb.GetLogResponse) bool {
-		return !l.GetOpen()
-	}), survivor)
+	responded := wire.Each(logs, (*pb.GetLogResponse).GetName)
+
+	logs = slices.DeleteFunc(logs, func(l *pb.GetLogResponse) bool { return !l.GetOpen() })
+	plan, err := chooseSurvivor(logs, survivor)
+	if err != nil || running == nil {
+		return plan, err
+	}
+
+	// A replica that is still reading a large log is as silent as a lost one.
+	for _, name := range plan.GetFenced() {
+		if !slices.Contains(responded, name) && running(name) {
+			return nil, rejection.New(connect.CodeFailedPrecondition, &pb.Rejection{
+				Reason: reasonAgentAlive,
+				Message: name + " is running but has not reported its log, which may be the most " +
+					"complete: wait until it has started, or stop it to give up that log",
+			})
+		}
+	}
+	return plan, nil
 }
 
 func chooseSurvivor(logs []*pb.GetLogResponse, survivor string) (*pb.QuorumRecovery, error) {

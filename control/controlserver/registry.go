@@ -159,8 +159,10 @@ func (s registry) Bootstrap(
 		return nil, cell.Invalidf("admin_key_hash", "give the 32 bytes of a SHA-256",
 			"has %d bytes", len(hash))
 	}
+	// A repeated call may name voters that have since been replaced, or removed by a recovery.
+	_, existed := s.machine.View().Cluster()
 	created, err := s.bootstrapCluster(ctx, p.actor(), [sha256.Size]byte(hash))
-	if err == nil && created {
+	if err == nil && created && !existed {
 		err = s.addVoters(ctx, req.GetVoters())
 	}
 	if err == nil {
@@ -298,7 +300,14 @@ func (s registry) mayJoin(
 	if (a.Role != role || a.Cell != id) && (!a.Standby || role != command.RoleStandby) {
 		return &state.ExistsError{Kind: state.KindAgent, ID: string(name)}
 	}
-	if at := r.seenOf(name).At; at != 0 && s.instant().Sub(at) < aliveMax {
+
+	at := r.seenOf(name).At
+	if at == 0 && !r.observed().Silent(name, s.instant(), *s.cfg.Reconcile) {
+		return rejectf(connect.CodeUnavailable, reasonAgentAlive, "name",
+			"agent %s may be running, because the control plane's leader was just elected: try "+
+				"again in %v", name, s.cfg.Reconcile.SeenMax)
+	}
+	if at != 0 && s.instant().Sub(at) < aliveMax {
 		return preconditionf(reasonAgentAlive, "name",
 			"agent %s is running: stop it first to replace it, or choose another name", name)
 	}

@@ -62,6 +62,8 @@ type Config struct {
 	GossipKeys func() [][]byte
 	// Members returns the agents as seen by gossip. It may be nil.
 	Members func() []*pb.Member
+	// Running reports whether an agent's process answers a ping. It may be nil.
+	Running func(name string) bool
 	// Reconcile configures the leader's decisions. The default is [reconcile.DefaultConfig].
 	Reconcile *reconcile.Config
 	// Fleet configures the assignment of floating workers. The default is [fleet.DefaultConfig].

@@ -51,6 +51,8 @@ func startCellHost(ctx context.Context, n *node) (_ roleHost, err error) {
 	if n.cell, err = newCell(ctx, n.process, o); err != nil {
 		return nil, err
 	}
+	// An empty replica may have lost a voter's log, and only the control plane can rule that out.
+	n.cell.log.current().Bar()
 	h.cellRole, n.streams.Recheck = n.cell, n.store.Recheck
 	h.leading.start(ctx, h.leadUnlessFenced)
 	return h, nil
@@ -74,8 +76,8 @@ func (h *cellHost) lead(ctx context.Context) {
 			continue
 		}
 		if err := h.server.Lead(h.log); err != nil {
-			h.node.logger.Error("cannot lead the cell; transferring leadership to another replica",
-				"error", err)
+			h.node.logger.Log(ctx, h.server.Severity(err),
+				"cannot lead the cell; transferring leadership to another replica", "error", err)
 			h.transferLeadership(ctx)
 			continue
 		}
@@ -154,7 +156,7 @@ func (h *cellHost) status() gateway.LeaderStatus {
 }
 
 func (h *cellHost) describe(req *pb.RegisterRequest) {
-	req.LogOpen, req.CellIncarnation = h.log.formed(context.Background()), h.fence.incarnation.Load()
+	req.LogOpen, req.CellIncarnation = h.log.formed(), h.fence.incarnation.Load()
 	req.Incarnation = new(h.log.current().Incarnation())
 	term := h.term.Load()
 	req.Leader, req.Term = term != 0 && h.log.current().Serves(), max(term, h.log.Stats().Term)

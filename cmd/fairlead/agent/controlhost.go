@@ -10,26 +10,21 @@ import (
 	"net/http"
 	"time"
 
-	"connectrpc.com/connect"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cmd/fairlead/agent/mounts"
 	"github.com/fairlead/fairlead/control/command"
-	"github.com/fairlead/fairlead/control/consensus"
 	"github.com/fairlead/fairlead/control/controlserver"
 	"github.com/fairlead/fairlead/control/identity"
 	"github.com/fairlead/fairlead/control/reconcile"
-	"github.com/fairlead/fairlead/dataplane/client"
 	"github.com/fairlead/fairlead/dataplane/gateway"
-	"github.com/fairlead/fairlead/dataplane/route"
 	"github.com/fairlead/fairlead/migrate"
 	"github.com/fairlead/fairlead/migrate/mover"
 	"github.com/fairlead/fairlead/placement"
 	"github.com/fairlead/fairlead/placement/fleet"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
-	"github.com/fairlead/fairlead/proto/wire"
 )
 
 // controlLogDir holds the control plane's log, below the state directory.
@@ -73,7 +68,7 @@ func (n *node) controlConfig() controlserver.Config {
 		ClusterID: n.id.ClusterID, Peer: peerFrom, Replicas: max(1, len(a.ControlAddresses())),
 		Dialer: newClusterDialer(n.transports), GossipKeys: n.store.GossipKeys, Members: n.members,
 		Reconcile: &loop, Migrate: migrations, Seen: mover.CellSeen, Policy: n.cfg.Objects,
-		Fleet: fleet.Config(a.Fleet),
+		Fleet: fleet.Config(a.Fleet), Running: n.gossip.Responds,
 		Drive: func(ctx context.Context, moves *controlserver.Moves) error {
 			return drive(ctx, moves, migrations, n.logger)
 		},
@@ -121,13 +116,13 @@ func (h *controlHost) leadership() (leads bool, leader string) {
 func (h *controlHost) status() gateway.LeaderStatus {
 	leads, leader := h.leadership()
 	return gateway.LeaderStatus{
-		Name: h.node.cfg.Agent.Name, Open: h.log.formed(context.Background()), Leader: leads, LeaderName: leader,
+		Name: h.node.cfg.Agent.Name, Open: h.log.formed(), Leader: leads, LeaderName: leader,
 		Term: h.log.Stats().Term,
 	}
 }
 
 func (h *controlHost) describe(req *pb.RegisterRequest) {
-	req.LogOpen = h.log.formed(context.Background())
+	req.LogOpen = h.log.formed()
 	req.Incarnation = new(h.log.current().Incarnation())
 	req.Leader, req.Term = h.server.Leads(), h.log.Stats().Term
 }
@@ -189,63 +184,6 @@ func (n *node) members() []*pb.Member {
 	return all
 }
 
-// bootstrapper forms the control plane's log before the cluster's record is created in it.
-type bootstrapper struct {
-	fairleadv1connect.RegistryServiceHandler
-	host *controlHost
-}
-
-// formTimeout limits the wait for the first election.
-const formTimeout = 20 * time.Second
-
-// Bootstrap implements RegistryService. The log starts with all its initial voters, so that none
-// has to be added while another may be down. The elected leader then creates the cluster's record.
-func (b bootstrapper) Bootstrap(
-	ctx context.Context, req *pb.BootstrapRequest,
-) (*pb.BootstrapResponse, error) {
-	h := b.host
-	voters := peersOf(req.GetVoters())
-	if len(voters) == 0 {
-		voters = []consensus.Peer{{ID: h.node.cfg.Agent.Name, Address: h.node.cfg.Agent.RaftAddress(), Voter: true}}
-	}
-	if !h.log.formed(ctx) && (h.log.barred.Load() || h.node.controlFormed(ctx)) {
-		if address, ok := h.node.controlLeader(ctx); ok {
-			return h.node.registryOf(route.Replica{Address: address}).Bootstrap(ctx, req)
-		}
-	} else if err := h.log.Form(ctx, voters); err != nil {
-		return nil, reject(connect.CodeFailedPrecondition, "NOT_FORMED",
-			"the control plane's log was not formed: "+err.Error())
-	}
-	ctx, cancel := context.WithTimeout(ctx, formTimeout)
-	defer cancel()
-	for ctx.Err() == nil {
-		leads, leader := h.leadership()
-		switch {
-		case leads:
-			return b.RegistryServiceHandler.Bootstrap(ctx, req)
-		case leader != "":
-			if address, ok := h.node.controlLeader(ctx); ok {
-				return h.node.registryOf(route.Replica{Name: leader, Address: address}).Bootstrap(ctx, req)
-			}
-		}
-		_ = client.Pause(ctx, leaderRoundPause) // the loop checks ctx
-	}
-	return nil, reject(connect.CodeUnavailable, "NO_LEADER",
-		"the control plane's log was formed but has no leader yet: start a majority of its "+
-			"voters, then repeat the call")
-}
-
-// controlLeader returns the API address of the control agent that claims to be the leader.
-func (n *node) controlLeader(ctx context.Context) (address string, ok bool) {
-	for _, p := range n.controls.all() {
-		transport := n.transports.to(gateway.Peer{Role: wire.RoleControl, Name: p.name})
-		if s, err := askLeader(ctx, transport, p.address); err == nil && s.Leader {
-			return p.address, true
-		}
-	}
-	return "", false
-}
-
 // askLeader fetches an agent's view of its log's leadership.
 func askLeader(ctx context.Context, transport http.RoundTripper, address string) (gateway.LeaderStatus, error) {
 	var s gateway.LeaderStatus
@@ -258,6 +196,9 @@ func askLeader(ctx context.Context, transport http.RoundTripper, address string)
 	resp, err := transport.RoundTrip(req)
 	if err != nil {
 		return s, err
+	}
+	if resp.StatusCode != http.StatusOK { // a rejection would decode as a replica without a log
+		return s, errors.Join(fmt.Errorf("%s responded with %s", address, resp.Status), resp.Body.Close())
 	}
 	err = json.NewDecoder(io.LimitReader(resp.Body, leaderResponseMax)).Decode(&s)
 	return s, errors.Join(err, resp.Body.Close())

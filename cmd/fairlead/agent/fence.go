@@ -15,9 +15,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell/text/display"
 	"github.com/fairlead/fairlead/control/identity"
-	"github.com/fairlead/fairlead/dataplane/gateway"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
-	"github.com/fairlead/fairlead/proto/wire"
 )
 
 const (
@@ -138,21 +136,4 @@ func (n *node) admit(log *replicatedLog, resp *pb.RegisterResponse) {
 			"reason", why,
 			"see", display.Command("cluster peers", display.Flag("cell", n.cfg.Agent.Cell)))
 	}
-}
-
-// controlFormed reports whether another control agent has a log. A repeated bootstrap must then not
-// create one here: this agent may be a voter that lost its own.
-func (n *node) controlFormed(ctx context.Context) bool {
-	var formed atomic.Bool
-	var asking sync.WaitGroup
-	for _, p := range n.controls.all() {
-		asking.Go(func() {
-			transport := n.transports.to(gateway.Peer{Role: wire.RoleControl, Name: p.name})
-			if s, err := askLeader(ctx, transport, p.address); err == nil && s.Open {
-				formed.Store(true)
-			}
-		})
-	}
-	asking.Wait()
-	return formed.Load()
 }

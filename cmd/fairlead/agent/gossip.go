@@ -3,6 +3,8 @@ package agent
 import (
 	"context"
 	"fmt"
+	"net"
+	"net/netip"
 	"time"
 
 	"github.com/fairlead/fairlead/dataplane/client"
@@ -17,7 +19,7 @@ const (
 )
 
 // startGossip joins the gossip pool. Gossip carries only hints.
-func (n *node) startGossip() error {
+func (n *node) startGossip(ctx context.Context) error {
 	a := n.cfg.Agent
 	keys := n.store.GossipKeys()
 	if len(keys) == 0 {
@@ -28,16 +30,46 @@ func (n *node) startGossip() error {
 	if a.HasLog() {
 		raftAddress = a.RaftAddress()
 	}
-	var err error
+	advertised, err := n.ownGossipAddress(ctx)
+	if err != nil {
+		return fmt.Errorf("gossip advertise address: %w", err)
+	}
+
 	n.gossip, err = gossip.Open(gossip.Config{
 		Cluster: n.id.ClusterID, Name: a.Name, Role: a.Role, Cell: a.Cell, APIAddress: a.APIAddress(),
 		ListenAddress: a.GossipListen, RaftAddress: raftAddress,
-		AdvertiseAddress: a.GossipAddress(), Keys: keys, Seeds: n.seeds, Logger: n.logger,
+		AdvertiseAddress: advertised, Keys: keys, Seeds: n.seeds, Logger: n.logger,
+		Lookup: n.lookupSeed,
 	})
 	if err != nil {
 		return fmt.Errorf("gossip: %w", err)
 	}
+	n.gossiping.Store(true)
 	return nil
+}
+
+// ownGossipAddress returns the advertised gossip address with its host resolved.
+func (n *node) ownGossipAddress(ctx context.Context) (string, error) {
+	host, port, err := net.SplitHostPort(n.cfg.Agent.GossipAddress())
+	if err != nil {
+		return "", err
+	}
+	ip, err := n.resolver.LookupOwn(ctx, host)
+	return net.JoinHostPort(ip.String(), port), err
+}
+
+func (n *node) lookupSeed(host string) ([]netip.Addr, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), peerDialTimeout)
+	defer cancel()
+	return n.resolver.Lookup(ctx, host)
+}
+
+// gossipedIPs returns nothing while gossip starts, which already resolves its seeds.
+func (n *node) gossipedIPs(host string) []netip.Addr {
+	if !n.gossiping.Load() {
+		return nil
+	}
+	return n.gossip.IPsOf(host)
 }
 
 // seeds returns the gossip seeds of the current configuration.

@@ -97,9 +97,10 @@ func (l *replicatedLog) current() *consensus.Group {
 	return l.group
 }
 
-// formed reports whether the log has members.
-func (l *replicatedLog) formed(ctx context.Context) bool {
-	peers, err := l.current().Peers(ctx)
+// formed reports whether the log has members. It takes no context, because an expired one would
+// make the log look empty.
+func (l *replicatedLog) formed() bool {
+	peers, err := l.current().Peers(context.Background())
 	return err == nil && len(peers) > 0
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/atomicfile"
 	"github.com/fairlead/fairlead/cmd/fairlead/agent/agentconfig"
+	"github.com/fairlead/fairlead/cmd/fairlead/agent/resolver"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/consensus"
 	"github.com/fairlead/fairlead/control/identity"
@@ -36,6 +37,8 @@ type ClusterConfig struct {
 	// Reload delivers the reloaded configuration, in which changes to fixed settings have already
 	// been rejected. It may be nil.
 	Reload <-chan agentconfig.Agent
+	// DNS resolves the host names of agents. The default is the system's resolver.
+	DNS resolver.LookupFunc
 }
 
 // roleHost is the part of a cluster's agent that depends on its role.
@@ -53,6 +56,9 @@ type roleHost interface {
 // clusterRequestGrace is process.requestGrace in a cluster.
 const clusterRequestGrace = 2 * time.Second
 
+// addressesFile stores the last DNS answers for agents' host names, in the state directory.
+const addressesFile = "addresses"
+
 // node is a running agent of a cluster: a process with an identity, gossip and a registration.
 type node struct {
 	*process
@@ -61,12 +67,14 @@ type node struct {
 	running    atomic.Pointer[agentconfig.Agent] // cfg.Agent as last reloaded
 	store      *identity.Store
 	id         identity.Identity
+	resolver   *resolver.Resolver
 	transports transports
 	controls   *controlAddresses
 	toControl  *leaderTransport
 
 	host        roleHost
 	gossip      *gossip.Gossip
+	gossiping   atomic.Bool // gossip is set
 	reach       reach
 	registrar   *registrar
 	registering background
@@ -99,6 +107,11 @@ func (n *node) run(ctx context.Context) (change func() error, err error) {
 	configured, logger := n.cfg.Agent, n.cfg.Logger
 	n.running.Store(&configured)
 	n.controls = newControlAddresses(configured.ControlAddresses(), configured.Dir)
+	n.resolver = resolver.Open(resolver.Config{
+		DNS: n.cfg.DNS, Gossip: n.gossipedIPs, Path: filepath.Join(configured.Dir, addressesFile),
+		Logger: logger.With("agent", configured.Name),
+	})
+	defer n.resolver.Close()
 	if err := n.identify(ctx, logger.With("agent", configured.Name)); err != nil {
 		return nil, err
 	}
@@ -139,7 +152,7 @@ func (n *node) startRoles(ctx context.Context) (_ http.Handler, _ *tls.Config, e
 	if err := n.listen(ctx, n.cfg.Agent.Listen); err != nil {
 		return nil, nil, err
 	}
-	if err := n.startGossip(); err != nil {
+	if err := n.startGossip(ctx); err != nil {
 		return nil, nil, err
 	}
 	n.afterDrain, n.certificateExpires = n.leaveGossip, n.store.Expires
@@ -185,7 +198,7 @@ func (n *node) identify(ctx context.Context, logger *slog.Logger) error {
 			"use this agent's own certificate", a.TLSPath(), has, want)
 	}
 	n.cfg.Agent.Role, n.cfg.Agent.Cell = string(n.id.Role), string(n.id.Cell)
-	n.transports = transports{n.store}
+	n.transports = transports{n.store, n.resolver}
 	n.toControl = newLeaderTransport(n.transports, wire.RoleControl, "", n.controls.all)
 	return nil
 }
@@ -237,7 +250,9 @@ func (n *node) logConfig(ctx context.Context, dir string) logConfig {
 			if err != nil {
 				return nil, err
 			}
-			return n.store.RaftTransport(listener, n.logger), nil
+			transport := n.store.RaftTransport(listener, n.logger)
+			transport.DialContext = n.resolver.DialContext
+			return transport, nil
 		},
 	}
 }

@@ -41,8 +41,7 @@ func (n *node) obey(ctx context.Context, log *replicatedLog, resp *pb.RegisterRe
 		}
 		n.restart("the standby was assigned a role", func() error { return nil })
 	case pb.AgentOrder_AGENT_ORDER_REJOIN, pb.AgentOrder_AGENT_ORDER_FORM:
-		// With an expired context, a log that has members would look empty and be set aside.
-		if log != nil && !log.formed(context.WithoutCancel(ctx)) {
+		if log != nil && !log.formed() {
 			n.restart("the replica has no log and takes a new Raft identity", func() error {
 				return n.reset(log, order == pb.AgentOrder_AGENT_ORDER_FORM)
 			})
@@ -114,7 +113,7 @@ func (h *controlHost) recoverControl(
 				"https://"+p.address, clientOptions()...))
 		}
 	}
-	plan, err := controlserver.PlanRecovery(ctx, replicas, self.Name)
+	plan, err := controlserver.PlanRecovery(ctx, replicas, self.Name, n.gossip.Responds)
 	if err != nil || dryRun {
 		return plan, err
 	}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/tlsbatch"
+	"github.com/fairlead/fairlead/cmd/fairlead/agent/resolver"
 	"github.com/fairlead/fairlead/control/identity"
 	"github.com/fairlead/fairlead/dataplane/client"
 	"github.com/fairlead/fairlead/dataplane/gateway"
@@ -40,7 +41,10 @@ const (
 
 // transports creates mutual TLS transports to other agents. Each rejects a server that does not
 // have the expected identity.
-type transports struct{ store *identity.Store }
+type transports struct {
+	store    *identity.Store
+	resolver *resolver.Resolver
+}
 
 // to returns a transport to one agent, or to any agent of a role if p has no name. It has its own
 // connection pool.
@@ -48,9 +52,13 @@ func (l transports) to(p gateway.Peer) http.RoundTripper {
 	var protocols http.Protocols
 	protocols.SetHTTP1(true)
 	protocols.SetHTTP2(true)
-	dialer := net.Dialer{Timeout: peerDialTimeout}
+	dial := func(ctx context.Context, network, address string) (net.Conn, error) {
+		ctx, cancel := context.WithTimeout(ctx, peerDialTimeout)
+		defer cancel()
+		return l.resolver.DialContext(ctx, network, address)
+	}
 	return &http.Transport{
-		DialContext:           dialer.DialContext,
+		DialContext:           dial,
 		TLSClientConfig:       l.clientTLS(p),
 		TLSHandshakeTimeout:   peerDialTimeout,
 		ForceAttemptHTTP2:     true,
@@ -64,7 +72,7 @@ func (l transports) to(p gateway.Peer) http.RoundTripper {
 
 // dial opens a connection of its own to one agent, for a cell stream.
 func (l transports) dial(ctx context.Context, p gateway.Peer, address string) (net.Conn, error) {
-	conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
+	conn, err := l.resolver.DialContext(ctx, "tcp", address)
 	if err != nil {
 		return nil, err
 	}

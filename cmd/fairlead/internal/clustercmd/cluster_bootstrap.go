@@ -19,6 +19,7 @@ import (
 	"github.com/fairlead/fairlead/dataplane/client"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
+	"github.com/fairlead/fairlead/proto/rejection"
 )
 
 // votersMax limits the control plane's initial voters. More would slow every change without adding
@@ -49,6 +50,9 @@ func clusterBootstrapCommand(a *cli.App) *cobra.Command {
 		Long: `Initialize a new cluster. The command tells one control agent which control agents
 are voters, and installs the first admin API key. It authenticates with a control agent's
 certificate from --tls-dir. Repeating it changes nothing and is not an error.
+
+A cluster is created only once every voter, and every agent in agent.control, has reported that it
+has no log. Until then, the command names the missing agents.
 
 A new cluster starts at the newest feature level. Pass --upgrade=false if agents of an older
 release will join.
@@ -207,10 +211,16 @@ func (b *bootstrapper) retry(ctx context.Context, do func(context.Context) error
 	var last error
 	poll := cli.Poll{Interval: bootstrapDelayMin, IntervalMax: bootstrapDelayMax}
 	err := poll.Until(ctx, func() (bool, error) {
-		first := last == nil
+		previous := last
 		last = do(ctx)
+		if last != nil && previous != nil && ctx.Err() != nil {
+			last = previous // it says what the wait was for
+			return false, nil
+		}
+
 		again := last != nil && cli.Transient(last)
-		if again && first {
+		reason, previousReason := rejection.From(last), rejection.From(previous)
+		if again && (previous == nil || reason.GetMessage() != previousReason.GetMessage()) {
 			b.app.Notef("Waiting for the control plane at %s: %v", b.flags.control, last)
 		}
 		return !again, nil

@@ -300,13 +300,12 @@ func TestRegister(t *testing.T) {
 func TestFeatureLevel(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
 		c.register(command.RoleControl, "control-1", "")
-		r, err := c.leading()
+		cluster, err := c.Cluster().GetCluster(c.ctx, &pb.GetClusterRequest{})
 		if err != nil {
 			t.Fatal(err)
 		}
-		level, least := (clusterService{c.Server}).commonLevel(r)
-		if level != command.FeatureLevelMax() || least != "control-1" {
-			t.Errorf("%d of %s", level, least)
+		if got := int(cluster.GetFeatureLevelMax()); got != command.FeatureLevelMax() {
+			t.Errorf("the agents support level %d, want %d", got, command.FeatureLevelMax())
 		}
 		if a, err := c.Cluster().SetFeatureLevel(c.ctx,
 			&pb.SetFeatureLevelRequest{Level: 1}); err != nil || a.GetLevel() != 1 {

@@ -54,18 +54,20 @@ type namedCluster struct {
 	agents  map[string]launch.Agent
 	stop    map[string]func()
 	dnsDown atomic.Bool
+	secret  controlserver.Secret
 	client  client.Config
 	admin   *client.Conn
 }
 
 func namedAddress(name string, port int) string { return fmt.Sprintf("%s.invalid:%d", name, port) }
 
-func startNamedCluster(t *testing.T) *namedCluster {
+// newNamedCluster prepares the certificates and ports, and starts no agent.
+func newNamedCluster(t *testing.T) *namedCluster {
 	c := &namedCluster{
 		t: t, dir: t.TempDir(), agents: map[string]launch.Agent{}, stop: map[string]func(){},
 	}
-	secret := controlserver.NewSecret()
-	pki := identity.PrepareConfig{Dir: filepath.Join(c.dir, "pki"), AdminSecret: secret.Reveal}
+	c.secret = controlserver.NewSecret()
+	pki := identity.PrepareConfig{Dir: filepath.Join(c.dir, "pki"), AdminSecret: c.secret.Reveal}
 	for _, a := range launch.Agents(3, map[string]int{"cell-a": 3}, 1) {
 		check(t, a.ChoosePorts())
 		c.agents[a.Name] = a
@@ -74,17 +76,22 @@ func startNamedCluster(t *testing.T) *namedCluster {
 	}
 	_, err := identity.Prepare(pki, time.Now())
 	check(t, err)
+	return c
+}
 
+func startNamedCluster(t *testing.T) *namedCluster {
+	c := newNamedCluster(t)
 	for name := range c.agents {
 		c.start(name)
 	}
-	c.bootstrap(secret)
+	c.bootstrap()
 
 	gateway := c.agents["gateway-1"]
 	c.client = client.Config{
-		Addr: "https://" + gateway.API(), CAFile: filepath.Join(pki.Dir, identity.CAFile),
-		Token: client.Token(secret.Reveal()),
+		Addr: "https://" + gateway.API(), CAFile: filepath.Join(c.dir, "pki", identity.CAFile),
+		Token: client.Token(c.secret.Reveal()),
 	}
+	var err error
 	c.admin, err = client.Dial(c.client)
 	check(t, err)
 	t.Cleanup(c.admin.Close)
@@ -138,8 +145,8 @@ func (c *namedCluster) start(name string) {
 	c.t.Cleanup(c.stop[name])
 }
 
-func (c *namedCluster) bootstrap(secret controlserver.Secret) {
-	hash := secret.Hash()
+func (c *namedCluster) bootstrap() {
+	hash := c.secret.Hash()
 	req := &pb.BootstrapRequest{AdminKeyHash: hash[:]}
 	for name, a := range c.agents {
 		if a.Role == launch.RoleControl {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -47,7 +48,8 @@ var ErrYield error = &outcomeError{err: errors.New("yielded"), snooze: true}
 // Checkpoint returns once the state is on disk. If the cell is unreachable or rejects it, the
 // worker logs a warning and the job continues after at most 10 s. The errors are a
 // *[cell.FieldError] for state that cannot be encoded in [CheckpointBytesMax], the cause of ctx,
-// and [ErrNoAttempt] for a Task that is not being run.
+// and [ErrNoAttempt] for a Task that is not being run. If the handler returns the first of them,
+// the job fails permanently, because a retry would only repeat the work.
 func (t *Task) Checkpoint(ctx context.Context, state any) error {
 	if err := t.checkpoints.record(client.Encode(state)); err != nil {
 		return err
@@ -114,6 +116,10 @@ func Iterate[C any](
 		if err := task.checkpoints.record(state); err != nil {
 			return Fatal(err)
 		}
+		if stepped {
+			task.checkpoints.stepped.Store(true)
+		}
+
 		// Decoding an unchanged cursor would repeat one step forever if only unexported fields
 		// move.
 		if !bytes.Equal(state.Body(), decoded.Body()) {
@@ -149,7 +155,8 @@ type checkpoints struct {
 	session  *session // nil in Execute
 	lease    *pb.JobLease
 	draining <-chan struct{}
-	began    time.Time // when the handler started
+	began    time.Time   // when the handler started
+	stepped  atomic.Bool // a step has returned the next cursor in this attempt
 
 	mu       sync.Mutex
 	latest   *pb.Payload   // replaced, never modified
@@ -183,7 +190,7 @@ func (c *checkpoints) record(state client.Payload) error {
 	}
 	if err != nil {
 		return &cell.FieldError{
-			Field: "checkpoint", Problem: err.Error(),
+			Field: fieldCheckpoint, Problem: err.Error(),
 			Remedy: "store a small value, such as a cursor or a reference to the data",
 		}
 	}
@@ -200,6 +207,15 @@ func (c *checkpoints) record(state client.Payload) error {
 		c.latest = m
 	}
 	return nil
+}
+
+// fieldCheckpoint is the field that the errors of record name.
+const fieldCheckpoint = "checkpoint"
+
+// isInvalidCheckpoint reports whether err wraps the rejection of a state by record.
+func isInvalidCheckpoint(err error) bool {
+	invalid, ok := errors.AsType[*cell.FieldError](err)
+	return ok && invalid.Field == fieldCheckpoint
 }
 
 // advanced reports whether the attempt has recorded a new checkpoint.
@@ -284,6 +300,7 @@ func (a *attempt) extension() *pb.Extension {
 	}
 	if a.phase == phaseRunning && !a.revoked {
 		x.Checkpoint, _, x.CanYield = a.checkpoints.state()
+		x.Stepped = a.lease.GetAcceptsProgress() && a.checkpoints.stepped.Load()
 		a.log.addTo(x)
 	}
 	return x

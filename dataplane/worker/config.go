@@ -103,7 +103,8 @@ type Config struct {
 	StopAtLeaseEnd bool
 	// Middleware wraps every handler, the first outermost.
 	Middleware []Middleware
-	// OnFailure is called when a handler has failed, before the failure is reported. Its context
+	// OnFailure is called when a handler has failed. After a fatal error or the last attempt it is
+	// called once the cell has answered, and otherwise before the failure is reported. Its context
 	// ends after 5 s, and the worker then stops waiting for it. It is not called for a job that
 	// expires or whose worker dies.
 	OnFailure func(ctx context.Context, f Failure)

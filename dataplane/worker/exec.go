@@ -87,7 +87,8 @@ type ExecConfig struct {
 // The file named by FAIRLEAD_CHECKPOINT_FILE holds the job's last checkpoint, if it has one. What
 // the program writes there is stored about once a second and when it exits; see [Task.Checkpoint].
 // The file named by FAIRLEAD_YIELD_FILE exists while the job is asked to yield, which the program
-// does by exiting with [ExitYield].
+// does by exiting with [ExitYield]. A program that fails or yields with a checkpoint above
+// [CheckpointBytesMax] fails its job permanently.
 //
 // The program inherits the worker's environment except FAIRLEAD_TOKEN. Where known, it also gets
 // FAIRLEAD_JOB_ID, FAIRLEAD_OPERATION, FAIRLEAD_TENANT, FAIRLEAD_CLASS, FAIRLEAD_ATTEMPT,

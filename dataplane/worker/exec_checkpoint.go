@@ -91,9 +91,9 @@ func (f *checkpointFiles) read() bool {
 	case err != nil && !errors.Is(err, fs.ErrNotExist):
 		f.err = err
 	case len(content) > CheckpointBytesMax:
-		f.err = fmt.Errorf("%s has more than %d bytes: store the data elsewhere and write a "+
-			"reference", envCheckpointFile, CheckpointBytesMax)
-	case len(content) > 0 && !bytes.Equal(content, f.content):
+		f.err = Fatal(fmt.Errorf("%s has more than %d bytes: store the data elsewhere and write a "+
+			"reference", envCheckpointFile, CheckpointBytesMax))
+	case len(content) > 0 && (f.err != nil || !bytes.Equal(content, f.content)):
 		f.content, f.err = content, f.task.checkpoints.record(textPayload(content))
 	}
 	return len(f.content) > 0

@@ -396,3 +396,20 @@ func TestExecLogEndsWithTheLastError(t *testing.T) {
 		}
 	}
 }
+
+func TestExecReportedZeroIsSent(t *testing.T) {
+	const line = `echo tokens=0 >"$FAIRLEAD_USAGE_FILE"; exit 1`
+	got := runShell(t.Context(), t, line, execTask(client.Payload{})).proto(nil).GetResources()
+	if _, sent := got["tokens"]; !sent {
+		t.Errorf("got %v, want an entry for tokens", got)
+	}
+}
+
+func TestExecOversizedCheckpointIsFatal(t *testing.T) {
+	for _, exit := range []string{"exit 1", "exit 99"} {
+		line := `head -c 20000 /dev/zero >"$FAIRLEAD_CHECKPOINT_FILE"; ` + exit
+		if out := runShell(t.Context(), t, line, execTask(client.Payload{})); !out.Fatal {
+			t.Errorf("%s: got the retried error %q, want a fatal one", exit, out.Error)
+		}
+	}
+}

@@ -57,14 +57,16 @@ func TestFailuresKeepTheirCauses(t *testing.T) {
 				return client.Payload{}, c.handler()
 			}, task, &out)
 			s.notifyFailure(t.Context(), task, &out)
-			if !errors.Is(got.Err, io.EOF) || got.Final != c.final || task.LastAttempt != c.last {
-				t.Errorf("the hook got %+v", got)
-			}
 			a := &attempt{lease: lease, report: reportOf(lease, out)}
 			result := &fairleadv1.OutcomeResult{}
 			a.report.cause = task.err
 			if c.final {
 				result.State = fairleadv1.JobState_JOB_STATE_FAILED
+			}
+			s.answerHooksLocked(t.Context(), []*attempt{a}, []*fairleadv1.OutcomeResult{result})
+			s.hooks.Wait()
+			if !errors.Is(got.Err, io.EOF) || got.Final != c.final || task.LastAttempt != c.last {
+				t.Errorf("the hook got %+v", got)
 			}
 			s.logOutcome(note{a, result})
 			if !errors.Is(logged, io.EOF) ||

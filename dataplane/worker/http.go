@@ -232,6 +232,14 @@ func (p *poster) callError(ctx context.Context, err error) error {
 	if ue, ok := errors.AsType[*url.Error](err); ok {
 		err = ue.Err
 	}
+	if headersTooLarge(err) {
+		return Fatal(fmt.Errorf("post to %s: the response headers exceed %d bytes: keep %s "+
+			"within %d bytes", p.url.Host, headerBytesMax, headerCheckpoint, CheckpointBytesMax))
+	}
+	if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, ErrTimedOut) {
+		// If the network has forgotten the connections, each would cost a job an attempt.
+		p.client.CloseIdleConnections()
+	}
 	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
 		return fmt.Errorf("post to %s: no response within %v", p.url.Host, p.cfg.Timeout)
 	}

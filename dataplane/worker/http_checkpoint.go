@@ -28,6 +28,9 @@ func (p *poster) run(ctx context.Context, task *Task) (client.Payload, error) {
 			if bad := task.checkpoints.record(textPayload([]byte(checkpoint))); bad != nil {
 				return client.Payload{}, Fatal(bad)
 			}
+			if errors.Is(err, errContinue) {
+				task.checkpoints.stepped.Store(true)
+			}
 		}
 		switch {
 		case !errors.Is(err, errContinue):
@@ -40,4 +43,11 @@ func (p *poster) run(ctx context.Context, task *Task) (client.Payload, error) {
 			}
 		}
 	}
+}
+
+// headersTooLarge reports whether a response exceeded headerBytesMax, as one with a far too large
+// checkpoint does. net/http exports no error for this.
+func headersTooLarge(err error) bool {
+	return strings.Contains(err.Error(), "server response headers exceeded") ||
+		strings.Contains(err.Error(), "response header list larger than")
 }

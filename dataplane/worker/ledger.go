@@ -57,6 +57,9 @@ type attempt struct {
 	stuck       bool      // it was reported as failed, but its handler has not returned
 	revokedAt   time.Time // set by watchCancelled if its handler is running
 	lingers     bool      // its handler has ignored the revocation for cancelGrace
+
+	answered  chan struct{} // closed when its Report ends; nil unless its failure hook waits
+	jobFailed bool          // the cell's answer, set before answered is closed
 }
 
 // report is an outcome in its wire form.

@@ -70,6 +70,8 @@ type Outcome struct {
 	// Log is the log that the cell keeps: that of an attempt that failed or was stopped, or whose
 	// job asked to keep it. See [Task.Logger].
 	Log Log
+
+	reported resourceSet // tells a reported zero in Used from no report
 }
 
 // Execute runs task as a [Worker] would: through middleware, of which the first is the outermost,
@@ -135,6 +137,7 @@ func execute(ctx context.Context, h HandlerFunc, task *Task, out *Outcome) {
 		out.Log = task.log.take(out.Verdict == VerdictFailure || stopped || out.Unable != "")
 		var fault error
 		out.Used, fault = within.usage.take()
+		out.reported = within.usage.reportedResources()
 		if fault != nil {
 			out.UsageFault = clip(fault.Error())
 		}
@@ -166,6 +169,8 @@ func outcomeOf(result client.Payload, err, cause error, task *Task) Outcome {
 		}
 	}
 	switch {
+	case isInvalidCheckpoint(err):
+		return Outcome{Verdict: VerdictFailure, Fatal: true, Error: clip(err.Error())}
 	case errors.Is(cause, ErrTimedOut):
 		return Outcome{Verdict: VerdictFailure, TimedOut: true, Error: clip(fmt.Sprintf(
 			"execution timeout of %v: %v", task.ExecutionTimeout, err))}
@@ -195,7 +200,7 @@ func (o Outcome) proto(l *pb.JobLease) *pb.Outcome {
 	if o.RunTime > 0 {
 		p.RunTime = durationpb.New(o.RunTime)
 	}
-	p.Resources = o.Used.Map()
+	p.Resources = o.reported.withZeros(o.Used.Map())
 	p.Checkpoint, _ = o.Checkpoint.Proto() // record has validated it
 	p.Log, p.LogTruncated = o.Log.Text, o.Log.Truncated
 	switch o.Verdict {

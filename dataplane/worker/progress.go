@@ -18,6 +18,14 @@ func Progress(ctx context.Context, fraction float64, text string) {
 	}
 }
 
+// addProgress adds how far the attempt got to a failure or a release.
+func (a *attempt) addProgress(outcome *pb.Outcome) {
+	if outcome.GetSuccess() == nil && a.lease.GetAcceptsProgress() {
+		outcome.Progress = a.progress.Load()
+		outcome.Stepped = a.checkpoints.stepped.Load()
+	}
+}
+
 type progressKey struct{}
 
 // progress holds a handler's latest progress report.

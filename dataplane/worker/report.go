@@ -108,6 +108,7 @@ func (s *session) reported(
 	s.mu.Lock()
 	s.ledger.reports.close(req.GetSequence(), len(batch), int(req.GetMaxJobs()))
 	s.ledger.settle(batch)
+	s.answerHooksLocked(ctx, batch, answer.GetResults())
 	var notes []note
 	if err != nil {
 		s.stats.Unreported += int64(len(batch))
@@ -125,7 +126,6 @@ func (s *session) reported(
 	s.mu.Unlock()
 	for _, n := range notes {
 		s.logOutcome(n)
-		s.notifyExhausted(ctx, n)
 	}
 	s.revoke(answer.GetCancels())
 	s.recall(answer.GetRecalls())

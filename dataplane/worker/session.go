@@ -54,8 +54,9 @@ type session struct {
 	prefetchWake   chan struct{} // capacity 1: the worker may hold more than its minimum
 	checkpointWake chan struct{} // capacity 1: a handler waits for its checkpoint to be stored
 
-	slots slots
-	hooks sync.WaitGroup // the failure hooks that run outside a slot
+	slots        slots
+	hooks        sync.WaitGroup // the failure hooks that run after a Report
+	reportsEnded chan struct{}  // closed when no more Reports are answered
 
 	mu          sync.Mutex
 	ledger      ledger
@@ -95,6 +96,7 @@ func newSession(cfg Config, service Service, handlers map[string]HandlerFunc) *s
 	s.window, s.announced = newWindow(cfg, s.began), offer{cfg.Slots, cfg.Prefetch}
 	s.checkpointWake = make(chan struct{}, 1)
 	s.prefetchWake = make(chan struct{}, 1)
+	s.reportsEnded = make(chan struct{})
 	s.tracer = tracing.Tracer(cfg.Client.TracerProvider)
 	for _, c := range cfg.Classes {
 		s.classes = append(s.classes, pb.Class(c)) // the numbers are the same
@@ -184,7 +186,7 @@ func (s *session) wakeSlotLocked() {
 func (s *session) runAttempt(ctx context.Context, a *attempt) {
 	out := exitedOutcome
 	task := taskOf(a.lease)
-	defer func() { s.ended(a, out, task.err) }()
+	defer func() { s.conclude(ctx, a, task, &out) }()
 	task.checkpoints = a.checkpoints.begin(s, a.lease)
 	task.log = a.log.begin(int(a.lease.GetLogBytesMax()), task.Labels, s.log)
 	h := s.handlers[task.Operation]
@@ -212,6 +214,7 @@ func (s *session) runAttempt(ctx context.Context, a *attempt) {
 func (s *session) ended(a *attempt, out Outcome, cause error) {
 	r := reportOf(a.lease, out)
 	r.cause = cause
+	a.addProgress(r.outcome)
 	s.mu.Lock()
 	cancel := a.cancel
 	s.stats.BusyTime += out.RunTime

@@ -44,6 +44,7 @@ func (l *ledger) markStuck(now time.Time, grace time.Duration, stacks []byte) (s
 			Error: fmt.Sprintf("execution timeout of %v: the handler did not stop", timeout),
 		})
 		r.outcome.Checkpoint = unsent
+		a.addProgress(r.outcome)
 		cancel := a.cancel
 		a.stuck = true
 		l.end(a, r)

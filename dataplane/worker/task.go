@@ -27,7 +27,8 @@ type Task struct {
 	// LastCheckpoint is the state that an earlier attempt stored with [Task.Checkpoint]. It is zero
 	// if there is none.
 	LastCheckpoint client.Payload
-	// LastAttempt is set if the job fails permanently when this attempt fails.
+	// LastAttempt is set if no attempt is left. A new checkpoint or a [RetryAfter] can still earn
+	// another.
 	LastAttempt bool
 	// Sequence is the job's sequence, if any. Its later jobs wait until this one has finished.
 	Sequence string

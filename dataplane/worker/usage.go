@@ -22,7 +22,8 @@ var ErrNoAttempt = errors.New("worker: the context is not that of an attempt")
 // precision of one millionth. The resources are cpu_ms, tokens, memory_byte_ms, read_bytes,
 // write_bytes, network_bytes and calls. The total is reported with each lease extension and with
 // every kind of outcome. It settles the job's budgets, and a cell that charges by a resource uses
-// it to learn job costs. Usage added after the handler returns is lost.
+// it to learn job costs. Usage added after the handler returns is lost. An amount of 0 counts as a
+// report: it returns the job's estimate to its budgets.
 //
 // Use returns a *[cell.FieldError] if the resource is unknown or the amount or total is out of
 // range, and [ErrNoAttempt] outside an attempt. It adds nothing in those cases. It may be called
@@ -39,11 +40,31 @@ type usageKey struct{}
 
 // usage accumulates one attempt's resource usage.
 type usage struct {
-	mu   sync.Mutex
-	used cell.Resources
+	mu       sync.Mutex
+	used     cell.Resources
+	reported resourceSet
 	// written is the usage in a running program's usage file so far.
 	written cell.Resources
 	fault   error // the first error in usage that a program or endpoint reported
+}
+
+// resourceSet says of each [cell.Resource] whether it is a member.
+type resourceSet [len(cell.Resources{})]bool
+
+// withZeros adds a zero to amounts, which may be nil, for each member that it lacks.
+func (s resourceSet) withZeros(amounts map[string]float64) map[string]float64 {
+	for i, member := range s {
+		if !member {
+			continue
+		}
+		if amounts == nil {
+			amounts = map[string]float64{}
+		}
+		if name := cell.Resource(i).String(); amounts[name] == 0 {
+			amounts[name] = 0
+		}
+	}
+	return amounts
 }
 
 // attemptContext combines a context with its attempt's task and usage in one allocation.
@@ -81,7 +102,15 @@ func (u *usage) add(resource string, amount float64) error {
 		return err
 	}
 	u.used = sum
+	kind, _ := cell.ParseResource("resources", resource) // ParseResources has validated it
+	u.reported[kind] = true
 	return nil
+}
+
+func (u *usage) reportedResources() resourceSet {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return u.reported
 }
 
 // take returns the usage and the first parse error.

@@ -158,6 +158,7 @@ func (w *Worker) Run(ctx context.Context) error {
 	abandoned := s.drain(stopLease)
 	stopCalls()
 	calls.Wait()
+	close(s.reportsEnded)
 	s.hooks.Wait()
 	return errors.Join(cause, endFloating(), s.close(abandoned))
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -160,6 +161,7 @@ func Dial(cfg Config) (*Conn, error) {
 		}
 	}
 	b, compressMin := newBearer(hc, cfg.Token, cfg.Cell, as), max(0, cfg.CompressBytesMin)
+	b.closeIdle = c.idle
 	if cfg.CompressBytesMin == 0 && !local {
 		compressMin = compressBytesMin
 	}
@@ -320,6 +322,8 @@ type bearer struct {
 	cell  []string      // nil for none
 	as    *actingTenant // the default tenant, or nil
 	http2 atomic.Bool   // the last response used HTTP/2
+
+	closeIdle func() // leaves the connections of a caller's own client open
 }
 
 func newBearer(next *http.Client, token Token, cellName string, as *actingTenant) *bearer {
@@ -341,6 +345,9 @@ func (b *bearer) Do(req *http.Request) (*http.Response, error) {
 	resp, err := b.next.Do(req)
 	if err == nil {
 		b.http2.Store(resp.ProtoMajor == 2)
+	} else if errors.Is(req.Context().Err(), context.DeadlineExceeded) {
+		// A NAT or load balancer forgets all connections at once, and each would cost a timeout.
+		b.closeIdle()
 	}
 	return resp, err
 }

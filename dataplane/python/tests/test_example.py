@@ -66,6 +66,52 @@ INTEGRATION = """
     assert sorted(repr(job.payload) for job in jobs) == ["'direct'", repr(b"\\xff")], jobs
 """
 
+MODEL = """
+    import shop.worker
+    from fairlead import Operation
+    from fairlead.django import enqueue
+    from fairlead.django_models import OutboxRow
+
+    for payload in {"invoice": 42}, [1], "7", 7:
+        written = OutboxRow.objects.create(tenant="acme", operation="note", payload=payload)
+        for key in written.pk, enqueue(Operation("note")(payload), tenant="acme"):
+            got = OutboxRow.objects.get(pk=key).payload
+            assert got == payload, (got, payload)
+"""
+
+CONNECTIONS = """
+    import asyncio, threading
+    from shop.worker import worker
+    from asgiref.sync import sync_to_async
+    from django.db import connection
+    from fairlead import Operation, testing
+
+    opened, hooked = {}, threading.Event()
+
+    def connect(user):
+        connection.ensure_connection()
+        opened[user] = connection.connection
+
+    @worker.on("awaiting")
+    async def awaiting(task):
+        await asyncio.to_thread(connect, "to_thread")
+        raise OSError
+
+    worker.on("blocking")(lambda task: connect("handler"))
+    worker.on_failure(lambda *_: connect("hook"))
+    worker.on_failure(lambda *_: sync_to_async(connect)("async hook"))
+    worker.on_failure(lambda *_: hooked.set())
+
+    with testing.server(binary=FAIRLEAD) as server:
+        with server.working(worker):
+            for name in "awaiting", "blocking":
+                server.client().submit(Operation(name, attempts_max=1)(None)).wait()
+            hooked.wait()
+        left_open = [user for user, raw in opened.items() if not raw.closed]
+    assert len(opened) == 4, opened
+    assert not left_open, left_open
+"""
+
 
 class Example(WithPrograms):
     def setUp(self) -> None:
@@ -160,3 +206,7 @@ class Example(WithPrograms):
         self.assertNotIn("permanently", workers.output() + successor.output())
         self.write("integration.py", INTEGRATION)
         self.finish(self.python, "integration.py")
+        for name, source in ("model", MODEL), ("connections", CONNECTIONS):
+            with self.subTest(name):
+                self.write("check.py", source.replace("FAIRLEAD", repr(FAIRLEAD)))
+                self.finish(self.python, "check.py")

@@ -34,6 +34,8 @@ class Checkpoints:
         self._polled_at = self._step_max = 0.0
         self.asked = False
         """The server has asked the job to yield."""
+        self.stepped = False
+        """A step of the iteration helper has completed in this attempt."""
 
         self._lock = threading.Lock()
         self.rejected = self.advanced = False

@@ -11,11 +11,12 @@ from collections import defaultdict, deque
 from collections.abc import AsyncIterator, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import Future
 from contextlib import suppress
-from typing import Any, Generic, TypeVar
+from typing import Any, Generic, TypeVar, cast
 
 from . import _background as background
 from . import _batch as batches
 from . import _schedule as schedules
+from . import _tenant as tenants
 from . import _tracing as tracing
 from . import _wire as wire
 from ._batch import BatchInfo
@@ -72,7 +73,7 @@ class _BaseClient:
             ca_file: The cluster's ca.crt. By default FAIRLEAD_CA_FILE, or the system's authorities.
             ssl_context: Used instead of ca_file, such as for a client certificate.
             allow_plain: Allow http:// to another machine; FAIRLEAD_ALLOW_PLAIN by default.
-            retry_for: How long a call is retried, at most 150 seconds.
+            retry_for: How long a call is retried without progress, at most 150 seconds.
         """
         window = wire.seconds("retry_for", retry_for)
         check_range("retry_for", window, 0, RETRY_FOR_MAX)
@@ -110,13 +111,16 @@ class _BaseClient:
                 self._channel.submit(self._tenant, part)
             sent.append(part)
             if len(sent) > LOOKAHEAD and not eager:
-                yield (oldest := sent.popleft())
+                try:
+                    yield (oldest := sent.popleft())
+                except GeneratorExit:
+                    _cancel(sent)
+                    raise
                 gave_up = gave_up or oldest.gave_up
         try:
             yield from sent
-        finally:  # nothing more is sent for a caller that was interrupted
-            for part in sent:
-                part.done.cancel()
+        finally:
+            _cancel(sent)
 
     def _handles(self, part: Submission, kind: type[_BaseJob]) -> list[Any]:
         return [
@@ -174,25 +178,27 @@ class Client(_BaseClient):
     def submit(self, job: JobSpec[R], *, timeout: Duration | None = None) -> Job[R]:
         """Return once the job is on the server's disk, or raise FairleadError."""
         with tracing.sending(checked_job(job)._operation.name, self._tenant):
-            try:
-                return self._submit([job], _until(timeout))[0]
-            except BatchError as batch:
-                raise batch.errors[0] from None
+            return _only(self._submit([job], _until(timeout)))
 
     def submit_batch(
         self, jobs: Iterable[JobSpec[R]], *, timeout: Duration | None = None
     ) -> list[Job[R]]:
-        """Submit any number of jobs. If some are rejected, raise BatchError after the others."""
-        with tracing.sending("", self._tenant):
-            return self._submit(jobs, _until(timeout))
+        """Submit any number of jobs. If some are rejected, raise BatchError after the others.
 
-    def _submit(self, jobs: Iterable[JobSpec[R]], until: float | None) -> list[Job[R]]:
+        Under a rate limit, it continues for as long as jobs are accepted, or until `timeout`.
+        """
+        with tracing.sending("", self._tenant):
+            return _all_accepted(self._submit(jobs, _until(timeout)))
+
+    def _submit(
+        self, jobs: Iterable[JobSpec[R]], until: float | None
+    ) -> list[Job[R] | FairleadError]:
         results = []
         for part in self._send(jobs):
             with suppress(TimeoutError):  # each job without a result gets the error
                 _block([part.done], until)
             results += self._handles(part, Job)
-        return _all_accepted(results)
+        return results
 
     def job(self, job_id: str, operation: Operation[Any, Any] | None = None) -> Job[Any]:
         """Return the handle of an earlier job. With its operation, the result has its type."""
@@ -290,6 +296,25 @@ class Client(_BaseClient):
         """Wait until a job batch is closed and all its jobs have finished."""
         return self._do(timeout, batches.wait, batch_id)
 
+    def create_tenant(
+        self,
+        tenant: str,
+        *,
+        plan: str = "",
+        display_name: str = "",
+        timeout: Duration | None = None,
+    ) -> None:
+        """Create a tenant. The API key needs the scope `provision` or `admin`.
+
+        Raises AlreadyExists and changes nothing if the tenant exists, which can also follow a lost
+        response. Call `set_plan` in that case.
+        """
+        _answer(self._channel.run("", tenants.create, tenant, plan, display_name), timeout)
+
+    def set_plan(self, tenant: str, plan: str, *, timeout: Duration | None = None) -> None:
+        """Change a tenant's plan, with the same scope as `create_tenant`. It is safe to repeat."""
+        _answer(self._channel.run("", tenants.set_plan, tenant, plan), timeout)
+
     def _do(self, timeout: Duration | None, flow: Flow[T], *args: object) -> T:
         return _answer(self._channel.run(self._tenant, flow, *args), timeout)
 
@@ -351,25 +376,24 @@ class AsyncClient(_BaseClient):
     async def submit(self, job: JobSpec[R], *, timeout: Duration | None = None) -> AsyncJob[R]:
         """See `Client.submit`."""
         with tracing.sending(checked_job(job)._operation.name, self._tenant):
-            try:
-                return (await self._submit([job], _until(timeout)))[0]
-            except BatchError as batch:
-                raise batch.errors[0] from None
+            return _only(await self._submit([job], _until(timeout)))
 
     async def submit_batch(
         self, jobs: Iterable[JobSpec[R]], *, timeout: Duration | None = None
     ) -> list[AsyncJob[R]]:
         """See `Client.submit_batch`."""
         with tracing.sending("", self._tenant):
-            return await self._submit(jobs, _until(timeout))
+            return _all_accepted(await self._submit(jobs, _until(timeout)))
 
-    async def _submit(self, jobs: Iterable[JobSpec[R]], until: float | None) -> list[AsyncJob[R]]:
+    async def _submit(
+        self, jobs: Iterable[JobSpec[R]], until: float | None
+    ) -> list[AsyncJob[R] | FairleadError]:
         results = []
         for part in self._send(jobs):
             with suppress(TimeoutError):  # each job without a result gets the error
                 await _gather([part.done], until)
             results += self._handles(part, AsyncJob)
-        return _all_accepted(results)
+        return results
 
     def job(self, job_id: str, operation: Operation[Any, Any] | None = None) -> AsyncJob[Any]:
         """See `Client.job`."""
@@ -476,6 +500,23 @@ class AsyncClient(_BaseClient):
         """See `Client.wait_batch`."""
         return await self._do(timeout, batches.wait, batch_id)
 
+    async def create_tenant(
+        self,
+        tenant: str,
+        *,
+        plan: str = "",
+        display_name: str = "",
+        timeout: Duration | None = None,
+    ) -> None:
+        """See `Client.create_tenant`."""
+        await _answer_async(
+            self._channel.run("", tenants.create, tenant, plan, display_name), timeout
+        )
+
+    async def set_plan(self, tenant: str, plan: str, *, timeout: Duration | None = None) -> None:
+        """See `Client.set_plan`."""
+        await _answer_async(self._channel.run("", tenants.set_plan, tenant, plan), timeout)
+
     async def _do(self, timeout: Duration | None, flow: Flow[T], *args: object) -> T:
         return await _answer_async(self._channel.run(self._tenant, flow, *args), timeout)
 
@@ -531,14 +572,28 @@ async def _job_call(call: Call, method: str, request: Message) -> Message:
     return await call(f"JobService/{method}", request)
 
 
+def _cancel(parts: Iterable[Submission]) -> None:
+    """Send nothing more for a caller that was interrupted."""
+    for part in parts:
+        part.done.cancel()
+
+
 def _until(timeout: Duration | None) -> float | None:
     return None if timeout is None else monotonic() + wire.seconds("timeout", timeout)
 
 
-def _all_accepted(results: list[T]) -> list[T]:
-    if (batch := BatchError(results)).errors:
-        raise batch
-    return results
+def _only(results: list[T | FairleadError]) -> T:
+    # An error that is also in a variable forms a cycle with its traceback, which keeps the payload
+    # in memory until the next full garbage collection.
+    if isinstance(results[0], FairleadError):
+        raise cast(FairleadError, results.pop())
+    return results[0]
+
+
+def _all_accepted(results: list[T | FairleadError]) -> list[T]:
+    if any(isinstance(result, FairleadError) for result in results):
+        raise BatchError(results)
+    return cast("list[T]", results)
 
 
 def _watch(jobs: Sequence[_BaseJob]) -> list[Future[Message]]:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import AsyncIterator, Awaitable, Iterator
 from contextlib import asynccontextmanager, contextmanager, suppress
 
 from asgiref.sync import ThreadSensitiveContext, sync_to_async
@@ -32,6 +32,12 @@ async def around_async_job(task: object) -> AsyncIterator[None]:
             yield
         finally:
             await sync_to_async(connections.close_all)()
+
+
+async def with_own_connections(work: Awaitable[object]) -> object:
+    """Await an async hook, or the coroutine that a plain handler returned, like an async job."""
+    async with around_async_job(None):
+        return await work
 
 
 def _refresh_connections(*, ping: bool) -> None:

@@ -167,6 +167,15 @@ def check_range(field: str, value: float, low: float, high: float) -> None:
         raise bad_field(field, f"is {value}: give {low} to {high}")
 
 
+def detached(error: FairleadError) -> FairleadError:
+    """Drop the tracebacks of an error that is kept. They form cycles that hold the request."""
+    link: BaseException | None = error
+    while link:
+        link.__traceback__ = None
+        link = link.__context__
+    return error
+
+
 def with_outcome(error: FairleadError, *, unknown: bool) -> FairleadError:
     """Return a copy, since the callers who share a request each raise their own error."""
     error = copy.copy(error)

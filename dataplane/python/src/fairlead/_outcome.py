@@ -7,6 +7,7 @@ import logging
 import os
 import traceback
 from contextlib import suppress
+from contextvars import copy_context
 from typing import Any
 
 from . import _typed as typed
@@ -122,12 +123,24 @@ def with_log(task: Task[Any], fields: str) -> str:
     return fields
 
 
-def with_checkpoint(task: Task[Any], fields: str) -> str:
-    """Add the checkpoint that the server does not have yet, unless the job is done."""
-    unsent = task._checkpoints and task._checkpoints.unsent
-    if not unsent or fields.startswith('"success"'):
+def with_progress(task: Task[Any], fields: str) -> str:
+    """Add how far the attempt got, with any unsent checkpoint, unless the job is done."""
+    if fields.startswith('"success"'):
         return fields
-    return f'{fields},"checkpoint":{wire.dumps(unsent)}'
+
+    checkpoints = task._checkpoints
+    if checkpoints and (unsent := checkpoints.unsent):
+        fields += f',"checkpoint":{wire.dumps(unsent)}'
+    if task._lease.get("acceptsProgress"):  # older servers reject these fields
+        if checkpoints and checkpoints.stepped:
+            fields += ',"stepped":true'
+        if task._progress:
+            fields += f',"progress":{wire.dumps(task._progress)}'
+    return fields
+
+
+def with_resources(task: Task[Any], fields: str) -> str:
+    return f'{fields},"resources":{wire.dumps(task._used)}' if task._used else fields
 
 
 def unusable(task: Task[Any], why: str) -> str:
@@ -137,10 +150,10 @@ def unusable(task: Task[Any], why: str) -> str:
 
 def _failure(task: Task[Any], text: str, error: BaseException, **more: object) -> str:
     text, throttled = wire.clip(text, ERROR_BYTES_MAX), "retryAfter" in more
-    # Only the server knows whether a throttled attempt counts.
-    final = "fatal" in more or task.last_attempt and not throttled
-    task._failure = Failure(error, final)
-    log_failure(task, text, final, None if throttled else error)
+    likely_final = "fatal" in more or task.last_attempt and not throttled
+    task._failure = Failure(error, text, likely_final, copy_context())
+    if not likely_final:
+        log_failure(task, text, False, None if throttled else error)
     return '"failure":' + wire.dumps({"error": text, **more})
 
 

@@ -10,6 +10,7 @@ TRY_TIMEOUT = 10.0
 DELAY_MIN, DELAY_MAX = 0.05, 2.0
 REST_PER_JOB = 0.001
 POLL_MIN, POLL_MAX = 2.0, 25.0
+RATE_LIMITS = ("submit_rate", "submit_cost_rate")
 
 # Applications seed the shared generator, which would make their processes retry in step.
 _random = random.SystemRandom()
@@ -32,6 +33,22 @@ def rest(refusals: list[FairleadError]) -> float:
     """
     rated = [error for error in refusals if error.limit == "submit_rate"]
     return min(REST_PER_JOB * len(rated), rated[0].bound * rated[0].retry_after) if rated else 0.0
+
+
+def resend_size(sent: int, accepted: int, limit: str) -> int:
+    """How many pending jobs a call sends next. `limit` rejected some of the last ones, if any.
+
+    Under a limit, it sends a few more than were accepted. A rate limit applies to all jobs alike.
+    Any other may block only the first jobs, so the size grows until the later ones are tried too.
+    """
+    if limit in RATE_LIMITS or limit and accepted:
+        return accepted + accepted // 2 + 1
+    return 2 * sent
+
+
+def proves_absence(error: FairleadError) -> bool:
+    """Whether no earlier try created the job. These limits never reject a duplicate."""
+    return error.limit in RATE_LIMITS or error.limit.startswith("backlog_")
 
 
 class Budget:

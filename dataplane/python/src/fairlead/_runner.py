@@ -9,7 +9,7 @@ import threading
 from collections.abc import Awaitable, Callable, Coroutine
 from concurrent.futures import Future
 from contextlib import AsyncExitStack, ExitStack, nullcontext, suppress
-from contextvars import copy_context
+from contextvars import Context, copy_context
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple, TypeVar
 
@@ -22,7 +22,7 @@ from ._clock import use_real_time
 from ._job import Operation
 from ._log import capture_records, capturing
 from ._observers import Observer, Observing, log_error, sentry_scope
-from ._task import Fatal, Task
+from ._task import Failure, Fatal, Task
 
 T = TypeVar("T")
 
@@ -49,9 +49,13 @@ class Registry:
 class Runner:
     """Its `run` methods return the fields of an Outcome."""
 
-    def __init__(self, registry: Registry, loop: asyncio.AbstractEventLoop | None) -> None:
+    def __init__(
+        self, registry: Registry, loop: asyncio.AbstractEventLoop | None, has_server: bool = False
+    ) -> None:
         """Without a loop, each coroutine that a thread awaits gets a loop of its own."""
         self.routes, self._hooks, self._loop = registry.routes, registry.hooks, loop
+        self._has_server = has_server
+        self._django: Any = None
         self.asynchronous = {
             name
             for name, route in self.routes.items()
@@ -78,9 +82,16 @@ class Runner:
     def _add_django_middleware(self) -> None:
         from . import _django
 
+        self._django = _django
         caches: list[Middleware] = [_django.CachePool().around_job]
         self._around[:0] = [_django.around_job, *caches]
         self._around_async[:0] = [_django.around_async_job, *caches]
+
+    def close_connections(self) -> None:
+        """Close this thread's database connections. Django leaves them open when a thread ends."""
+        if self._django:
+            with suppress(Exception):  # a broken connection is as good as closed
+                self._django.connections.close_all()
 
     def run(self, task: Task[Any]) -> str:
         """Run a `def` handler in this thread, in a context that has no other job's variables."""
@@ -138,7 +149,7 @@ class Runner:
             else:
                 fields = outcome.returned(task, value, operation._result)
             task._coroutine, task._outcome = None, fields
-            if task._failure and self._hooks:
+            if self._hooks and self._due_failure(task):
                 with suppress(asyncio.CancelledError):  # a stop that was meant for the handler
                     await self._notify_async(task)
             return fields
@@ -158,34 +169,60 @@ class Runner:
 
     def notify_in_thread(self, task: Task[Any]) -> Future[None]:
         """Call the failure hooks from an event loop, which they must not block."""
+        return self._in_thread(copy_context(), lambda: self._notify(task))
+
+    def conclude(self, task: Task[Any], failure: Failure, final: bool) -> Future[None]:
+        """Log a failure and call its hooks, now that the server has said whether it is final."""
+
+        def announce() -> None:
+            outcome.log_failure(task, failure.text, final, failure.error)
+            self._call_hooks(task, failure.error, final)
+
+        return self._in_thread(failure.context, announce)
+
+    def _in_thread(self, context: Context, work: Callable[[], None]) -> Future[None]:
         done: Future[None] = Future()
 
-        def notify() -> None:
-            self._notify(task)
-            self.notifying.discard(done)
-            settle(done, None)
+        def run() -> None:
+            try:
+                work()
+            finally:
+                self.close_connections()
+                self.notifying.discard(done)
+                settle(done, None)
 
         self.notifying.add(done)
-        threading.Thread(target=copy_context().run, args=[notify], daemon=True).start()
+        threading.Thread(target=context.run, args=[run], daemon=True).start()
         return done
 
-    def _notify(self, task: Task[Any]) -> None:
+    def _due_failure(self, task: Task[Any]) -> Failure | None:
+        """Return the attempt's failure if its hooks run before it is reported."""
+        failure = task._failure
         # A stuck handler's attempt has been reported by the time that the handler fails.
-        if not task._failure or task._notified:
-            return
-        task._notified = True
-        self.notifying.add(task)
+        if not failure or task._notified or task._concluded:
+            return None
+        return None if failure.likely_final and self._has_server else failure
+
+    def _notify(self, task: Task[Any]) -> None:
+        if failure := self._due_failure(task):
+            task._notified = True
+            self.notifying.add(task)
+            self._call_hooks(task, failure.error, failure.likely_final)
+            self.notifying.discard(task)
+
+    def _call_hooks(self, task: Task[Any], error: BaseException, final: bool) -> None:
         for hook in self._hooks:
             try:
-                self._resolve(hook(task, *task._failure), None)
+                self._resolve(hook(task, error, final), None)
             except BaseException:
                 log_error("a failure hook of %s (%s) failed", task.id, task.operation)
-        self.notifying.discard(task)
 
     def _resolve(self, value: Any, stoppable: Task[Any] | None) -> Any:
         """If a plain function returned a coroutine, wait until the event loop has run it."""
         if not hasattr(type(value), "__await__"):
             return value
+        if self._django:
+            value = self._django.with_own_connections(value)
         value, error = self.wait_for(_captured(value, stoppable))
         if error:
             raise error

@@ -17,13 +17,14 @@ from . import _outcome as outcome
 from ._clock import monotonic
 from ._contact import Contact
 from ._errors import FairleadError, WorkerStuck
+from ._executor import Executor
 from ._floating import Floating
 from ._health import Status
 from ._ledger import Ledger, Report
 from ._member import Member
 from ._retry import TRY_TIMEOUT, PollLength, backoff
 from ._runner import Runner
-from ._slots import PROBES_MISSED_MAX, Slots
+from ._slots import HOOKS_TIMEOUT, PROBES_MISSED_MAX, Slots
 from ._task import Failure, Task
 from ._transport import Transport, foreign
 from ._window import Window
@@ -54,6 +55,8 @@ HURRIED_GRACE = 1.0
 CANCEL_GRACE = 1.0
 # Liveness fails if the network thread is held up for this long, for example by a log handler.
 TICK_GAP_MAX = 30.0
+# How many jobs one log record names.
+JOBS_LOGGED_MAX = 20
 
 
 @dataclass(frozen=True)
@@ -80,9 +83,11 @@ class Session:
         runner: Runner,
         stops: Callable[[], int],
         member: Member | None,
+        executor: Executor | None,
     ) -> None:
         """`stops` counts the requests to stop. The first drains, and the second hurries."""
         self._stops, self._runner, self._member = stops, runner, member
+        self._executor = executor
         self.loop = background.loop()
         self._settings, self._id = settings, str(uuid.uuid4())
         self._offer: Message = {**settings.offer, "session": self._id}
@@ -139,7 +144,8 @@ class Session:
         abandoned = bool(self._abandoned or slots.stuck or self._runner.notifying)
         if self._ledger.blocked or abandoned and not await self._loop_responds():
             _exit.force("a handler still blocks the event loop")
-        if abandoned or slots.interrupted:
+        calls_left = self._executor and self._executor.abandoned(monotonic())
+        if abandoned or slots.interrupted or calls_left:
             _exit.guard(slots.loop, abandoned)
 
     async def _loop_responds(self) -> bool:
@@ -291,19 +297,12 @@ class Session:
         for (task, fields), result in zip(report.outcomes, answer["results"]):
             if "rejection" in result:
                 self._refused(task, fields, result["rejection"])
-            elif task._failure and result.get("state") == "JOB_STATE_FAILED":
-                self._failed_permanently(task, task._failure)
+            if task._failure and task not in self._ledger.held:  # or its outcome was replaced
+                self._slots.conclude(task, _failed_its_job(task._failure, fields, result))
         self._receive(answer)
         if failures and self._ledger.overtaken(report):
             self._poll_anew()  # the server repeats the jobs of its latest answer only
         self._advance()
-
-    def _failed_permanently(self, task: Task[Any], failure: Failure) -> None:
-        """Tell the hooks if the server has counted a last attempt that might have been free."""
-        if not failure.final:
-            task._failure, task._notified = Failure(failure.error, True), False
-            outcome.log_failure(task, "no attempts are left", True, failure.error)
-            self._runner.notify_in_thread(task)
 
     def _refused(self, task: Task[Any], fields: str, rejection: Message) -> None:
         why = rejection.get("message")
@@ -311,8 +310,10 @@ class Session:
             # Otherwise the lease would expire, and the job run again to the same end. The
             # replacement has no run time, so it is not replaced in turn.
             self._ledger.held[task] = monotonic()
-            self._finished(task, outcome.unusable(task, f"the server rejected the result: {why}"))
-            self._runner.notify_in_thread(task)
+            failure = outcome.unusable(task, f"the server rejected the result: {why}")
+            if "resources" not in rejection.get("field", ""):
+                failure = outcome.with_resources(task, failure)
+            self._finished(task, failure)
         elif not task.stopped and fields != outcome.RELEASE:
             log.warning("the outcome of %s does not count: %s", task.id, why)
 
@@ -387,14 +388,43 @@ class Session:
             self._slots.recall(late, "timed_out")
             overdue = [task for task, expires in held.items() if expires < now + TICK]
             self._slots.recall(overdue, "lease_lost" if self._settings.stop_at_lease_end else None)
+            self._report_stall(now - self._ticked_at)
             self._ticked_at = now
             self._slots.abandon_hooks()
             self._watch_handlers()
             self._watch_slots(now)
+            self._watch_executor(now)
             self._advance()
             if self._member:
                 self._slots.publish(self._member)
                 self._member.status = self.status()
+
+    def _report_stall(self, gap: float) -> None:
+        """Explain why leases were lost. Nothing can be logged until the stall is over."""
+        lease = self._settings.lease_duration
+        if gap < lease - min(EXTEND_EVERY_MAX, lease / 3):
+            return
+
+        started = [task for task in self._ledger.held if task._started][:JOBS_LOGGED_MAX]
+        if started:
+            log.error(
+                "no lease was extended for %.0f s, and leases last %g s: a handler held the global "
+                "interpreter lock, or the process was paused. These jobs may run again or be "
+                "quarantined: %s. Raise lease_duration, or move such work to a subprocess",
+                gap,
+                lease,
+                ", ".join(f"{t.id} ({t.operation}, tenant {t.tenant})" for t in started),
+            )
+
+    def _watch_executor(self, now: float) -> None:
+        if not self._executor or self._failure:
+            return
+
+        stuck = self._executor.abandoned(now - self._settings.timeout_grace)
+        if stuck >= self._executor.stuck_max:
+            problem = f"{stuck} cancelled asyncio.to_thread calls are stuck"
+            log.error("%s: give blocking calls their own timeouts", problem)
+            self._fail(WorkerStuck(f"{problem}: restart the worker"))
 
     def _watch_handlers(self) -> None:
         """Take a blocked event loop and stuck handlers out of service."""
@@ -439,9 +469,20 @@ class Session:
         if self._abandoned:
             log.warning("%d handlers did not stop; releasing their jobs", self._abandoned)
         await self._until(lambda: not ledger.held and not self._polling, TRY_TIMEOUT, HURRIED_GRACE)
-        await self._until(lambda: not self._runner.notifying, settings.stop_grace, HURRIED_GRACE)
+        await self._finish_threads()
         if ledger.held:
             log.warning("%d outcomes were not reported; those jobs run again", len(ledger.held))
+
+    async def _finish_threads(self) -> None:
+        """Wait for the last hooks, and for idle slots to close their database connections."""
+        for task in self._ledger.held:
+            self._slots.conclude(task, job_failed=False)
+
+        grace = max(self._settings.stop_grace, HOOKS_TIMEOUT)
+        await self._until(lambda: not self._runner.notifying, grace, HURRIED_GRACE)
+        await self._until(
+            lambda: self._slots.threads_ended(self._abandoned), HOOKS_TIMEOUT, HOOKS_TIMEOUT
+        )
 
     async def _until(self, done: Callable[[], bool], limit: float, hurried: float) -> None:
         until = monotonic() + limit
@@ -479,6 +520,13 @@ class Session:
             self._fail(error)
 
 
+def _failed_its_job(failure: Failure, fields: str, result: Message) -> bool:
+    if result.get("state") != "JOB_STATE_FAILED" or not fields.startswith('"failure"'):
+        return False
+    # The server rejects the outcome of a last attempt that it has timed out itself.
+    return failure.likely_final or "rejection" not in result
+
+
 def _ref(task: Task[Any]) -> Message:
     return {"jobId": task.id, "token": task._lease["token"]}
 
@@ -506,6 +554,8 @@ def _extension(task: Task[Any]) -> Message:
     if checkpoints := task._checkpoints:
         if unsent := checkpoints.unsent:
             extension["checkpoint"] = unsent
+        if checkpoints.stepped and task._lease.get("acceptsProgress"):
+            extension["stepped"] = True
         if checkpoints.can_yield:
             extension["canYield"] = True
     return extension

@@ -59,6 +59,10 @@ class Slots:
         self._running: set[Task[Any]] = set()
         self._stuck: set[Task[Any]] = set()
         self._in_hooks: dict[Task[Any], float] = {}
+        # Failures that keep their slots until the server has answered and their hooks have run,
+        # with the time at which each stops waiting for its hooks.
+        self._concluding: dict[Task[Any], float] = {}
+        self._threads_alive = 0
         self._surplus_threads: set[Task[Any]] = set()
         self._threads = self._probes_missed = 0
         self._ended = 0
@@ -102,6 +106,22 @@ class Slots:
             times = [task._cancelled_at for task in self._running if task._cancelled_at]
             return self.stuck + sum(at <= cancelled_before for at in times)
 
+    def conclude(self, task: Task[Any], job_failed: bool) -> None:
+        """Call the hooks that wait for the server's answer to a failure, or that it surprises."""
+        failure = task._failure
+        if not failure or task._concluded or not (failure.likely_final or job_failed):
+            return
+        task._concluded = True
+
+        def free_slot(_: object) -> None:
+            with self._lock:
+                self._concluding.pop(task, None)
+            self._fill()
+
+        with self._lock:
+            self._concluding[task] = monotonic() + HOOKS_TIMEOUT
+        self._runner.conclude(task, failure, job_failed).add_done_callback(free_slot)
+
     def abandon_hooks(self) -> None:
         """Report the attempts that wait too long for their hooks, and reuse their slots."""
         now = monotonic()
@@ -112,8 +132,12 @@ class Slots:
             in_threads = [task for task in late if task.operation not in self._async]
             self._surplus_threads.update(in_threads)
             self._threads -= len(in_threads)
+            reported = [task for task, until in self._concluding.items() if now > until]
+            for task in reported:
+                del self._concluding[task]
         for task in late:
             self._finished(task, _with_usage(task, task._outcome or outcome.RELEASE))
+        for task in late + reported:
             log.warning("a hook of %s (%s) takes over %g s", task.id, task.operation, HOOKS_TIMEOUT)
         if self._waiting:  # also for the slot of a stuck handler that has returned
             self._fill()
@@ -129,7 +153,7 @@ class Slots:
             self._stuck.update(late)
         stacks = [(task, _stack(task, blocked)) for task in late]
         for task in late:
-            self._finished(task, outcome.with_checkpoint(task, outcome.stuck(task)))
+            self._finished(task, outcome.with_progress(task, outcome.stuck(task)))
             self._runner.notify_in_thread(task)
         return stacks
 
@@ -177,17 +201,23 @@ class Slots:
             for _ in range(self._threads):
                 self._for_threads.put(None)
         for task in abandoned:
-            self._finished(task, outcome.with_checkpoint(task, outcome.RELEASE))
+            self._finished(task, outcome.with_progress(task, outcome.RELEASE))
         return len(abandoned)
+
+    def threads_ended(self, abandoned: int) -> bool:
+        """After `close`, whether all threads that can end have closed their connections."""
+        return self._threads_alive <= abandoned + self.stuck + len(self._surplus_threads)
+
+    def _can_start(self) -> bool:
+        occupied = len(self._running) + len(self._stuck) + len(self._concluding)
+        return bool(self._waiting and occupied < self._size and self.starts_left)
 
     def _fill(self) -> None:
         for_loop = []
         with self._lock:
             if not self._running:
                 self._busy_since = monotonic()
-            while (
-                self._waiting and len(self._running) + self.stuck < self._size and self.starts_left
-            ):
+            while self._can_start():
                 task = self._take()
                 if task.operation in self._async:
                     for_loop.append(task)
@@ -196,6 +226,7 @@ class Slots:
                 if self._threads < len(self._running) + self.stuck:
                     # Daemons, so that a handler that ignores the stop cannot keep the process.
                     self._threads += 1
+                    self._threads_alive += 1
                     threading.Thread(target=self._work, name="fairlead-slot", daemon=True).start()
         if for_loop and threading.get_ident() == self._loop_thread:
             self._spawn(for_loop)
@@ -209,6 +240,14 @@ class Slots:
         return task
 
     def _work(self) -> None:
+        try:
+            self._run_tasks()
+        finally:
+            self._runner.close_connections()
+            with self._lock:
+                self._threads_alive -= 1
+
+    def _run_tasks(self) -> None:
         following = None
         while task := following or self._for_threads.get():
             try:
@@ -251,7 +290,9 @@ class Slots:
                 return None
             self._running.remove(task)
             self._ended += 1
-            waits = self._waiting and self.starts_left
+            if task._failure and task._failure.likely_final:
+                self._concluding[task] = math.inf
+            waits = self._can_start()
             if waits and (next(iter(self._waiting)).operation in self._async) == on_loop:
                 following = self._take()
             elif not self._running:
@@ -271,9 +312,7 @@ def _after_crash(task: Task[Any], error: BaseException) -> str:
 def _with_usage(task: Task[Any], fields: str) -> str:
     if task._started:
         fields += f',"runTime":"{monotonic() - task._started:.9f}s"'
-    if task._used:
-        fields += f',"resources":{wire.dumps(task._used)}'
-    return outcome.with_checkpoint(task, fields) if task._checkpoints else fields
+    return outcome.with_progress(task, outcome.with_resources(task, fields))
 
 
 def _stack(task: Task[Any], blocked: bool) -> str:

@@ -7,18 +7,21 @@ submissions with the same order keys have ended, after all their retries.
 from __future__ import annotations
 
 import asyncio
+import math
 import secrets
 from collections import deque
 from collections.abc import Iterable, Iterator
 from concurrent.futures import Future
+from dataclasses import dataclass
+from itertools import islice
 from typing import Any, Optional, Union
 
 from . import _tracing as tracing
 from ._background import settle, spawn
 from ._clock import monotonic
-from ._errors import FairleadError, bad_field, from_rejection, timed_out, with_outcome
+from ._errors import FairleadError, bad_field, detached, from_rejection, timed_out, with_outcome
 from ._job import JobSpec, OrderKey, checked_job
-from ._retry import Budget, backoff, rest, worth_retrying
+from ._retry import Budget, backoff, proves_absence, resend_size, rest, worth_retrying
 from ._transport import Transport, foreign
 from ._wire import BATCH_BYTES_MAX, BATCH_ITEMS_MAX, Message
 
@@ -36,10 +39,23 @@ def _after_rejection() -> FairleadError:
     return from_rejection({"code": "aborted", "reason": EARLIER_JOB_REJECTED, "message": message})
 
 
+@dataclass
+class CallProgress:
+    """Shared by the parts of one call, which compete for the same limits."""
+
+    accepted_at: float = -math.inf
+
+
 class Submission:
     """Jobs of one caller that fit into one request."""
 
-    def __init__(self, specs: list[JobSpec[Any]], size: int, failed: set[OrderKey]) -> None:
+    def __init__(
+        self,
+        specs: list[JobSpec[Any]],
+        size: int,
+        failed: set[OrderKey],
+        progress: CallProgress | None = None,
+    ) -> None:
         """`failed` has the order keys of the call's jobs that were not accepted."""
         prefix, parent = secrets.token_hex(16), tracing.traceparent()
         self.specs, self.size = specs, size
@@ -52,13 +68,28 @@ class Submission:
         self.outlasted: FairleadError | None = None  # an error that outlasted the time for retries
         self._last_errors: dict[int, FairleadError] = {}
         self._unknown: set[int] = set()  # jobs that an earlier try may have created
+        # The deadlines of those that may still exist. Progress does not extend them, because the
+        # server forgets a generated idempotency key.
+        self._in_doubt: dict[int, float] = {}
+        self._resend_size = len(specs)
+        self.progress = progress or CallProgress()
         self.order = {i: spec._order for i, spec in enumerate(specs) if spec._order}
         self._failed = failed
         self.ended: asyncio.Event | None = None
         """Set when none of its ordered jobs will be sent again."""
 
+    @property
+    def next_size(self) -> int:
+        """How many of the pending jobs the next request carries."""
+        return len(self.pending) if self._in_doubt else min(len(self.pending), self._resend_size)
+
     def outgoing(self) -> list[Outgoing]:
-        return [(text, self.order.get(i)) for i, text in self.pending.items()]
+        jobs = islice(self.pending.items(), self.next_size)
+        return [(text, self.order.get(i)) for i, text in jobs]
+
+    def renew(self, retry_for: float) -> None:
+        """Count the time for retries from the call's last accepted job."""
+        self.until = max(self.until, self.progress.accepted_at + retry_for)
 
     def begin_turn(self) -> None:
         """Fail the jobs that would overtake one that failed in an earlier part of the call."""
@@ -80,31 +111,69 @@ class Submission:
             self._failed.update(self.order[i] for i in self.pending if i in self.order)
             self.ended.set()
 
-    def record(self, now: float, results: Iterator[Result]) -> float:
-        """Take a result for each pending job. Return the wait asked for those still pending."""
-        tried, self.pending, wait = self.pending, {}, 0.0
-        retried: set[OrderKey] = set()
-        for i, result in zip(tried, results):
+    def record(self, now: float, results: Iterator[Result]) -> float | None:
+        """Take a result for each outgoing job. Return the wait asked for, if any is retried."""
+        indexes, sent = list(self.pending), self.next_size
+        accepted = 0
+        retried: list[FairleadError] = []
+        retried_keys: set[OrderKey] = set()
+        for i, result in zip(indexes[:sent], results):
             if not isinstance(result, FairleadError):
-                self.results[i] = result
-                continue
-            self._last_errors[i] = result
-            if result.outcome_unknown:
-                self._unknown.add(i)
-            again = worth_retrying(result, self.until - now)
-            if key := self.order.get(i):
-                # It is sent again or given up together with the earlier job of its key.
-                again = key not in self._failed and (again or key in retried)
-                (retried if again else self._failed).add(key)
-            if again:
-                self.pending[i], wait = tried[i], max(wait, result.retry_after)
-                continue
-            self.results[i] = with_outcome(result, unknown=i in self._unknown)
-            if result.transient and now >= self.until:
-                self.gave_up = self.outlasted = result
+                accepted += 1
+                self._resolve(i, result)
+            elif self._should_retry(now, i, result, retried_keys):
+                retried.append(result)
+            else:
+                self._give_up(now, i, result)
+
+        for i in indexes[sent:]:
+            if now >= self.until:
+                self._give_up(now, i, self._last_errors[i])
+            elif self.order.get(i) in self._failed:
+                self._give_up(now, i, self._behind_failure(i))
+
         if not self.pending:
             self.end()
-        return wait
+            return None
+
+        limit = next((error.limit for error in retried if error.limit), "")
+        self._resend_size = resend_size(sent, accepted, limit)
+        return max((error.retry_after for error in retried), default=None)
+
+    def _should_retry(
+        self, now: float, i: int, error: FairleadError, retried_keys: set[OrderKey]
+    ) -> bool:
+        self._last_errors[i] = error
+        if error.outcome_unknown:
+            self._unknown.add(i)
+            self._in_doubt.setdefault(i, self.until)
+        elif proves_absence(error):
+            self._in_doubt.pop(i, None)
+
+        until = min(self.until, self._in_doubt.get(i, math.inf))
+        again = worth_retrying(error, until - now)
+        if key := self.order.get(i):
+            # It is sent again or given up together with the earlier job of its key.
+            again = key not in self._failed and (again or key in retried_keys)
+            if again:
+                retried_keys.add(key)
+        return again
+
+    def _behind_failure(self, i: int) -> FairleadError:
+        last = self._last_errors[i]
+        return last if last.reason == EARLIER_JOB_REJECTED else _after_rejection()
+
+    def _give_up(self, now: float, i: int, error: FairleadError) -> None:
+        self._resolve(i, with_outcome(error, unknown=i in self._unknown))
+        if key := self.order.get(i):
+            self._failed.add(key)
+        if error.transient and now >= self.until:
+            self.gave_up = self.outlasted = error
+
+    def _resolve(self, i: int, result: Result) -> None:
+        self.results[i] = result
+        del self.pending[i]
+        self._in_doubt.pop(i, None)
 
     def record_all(self, now: float, error: FairleadError) -> None:
         self.record(now, iter([error] * len(self.pending)))
@@ -126,15 +195,16 @@ def split(specs: Iterable[JobSpec[Any]]) -> Iterator[Submission]:
     part: list[JobSpec[Any]] = []
     size = 0
     failed: set[OrderKey] = set()
+    progress = CallProgress()
     for spec in specs:
         length = len(checked_job(spec)._fields)
         if len(part) == BATCH_ITEMS_MAX or part and size + length > BATCH_BYTES_MAX:
-            yield Submission(part, size, failed)
+            yield Submission(part, size, failed, progress)
             part, size = [], 0
         part.append(spec)
         size += length
     if part:
-        yield Submission(part, size, failed)
+        yield Submission(part, size, failed, progress)
 
 
 class Submitter:
@@ -193,7 +263,7 @@ class Submitter:
                 failures = 0
             except FairleadError as error:
                 failures += 1
-                await asyncio.sleep(self._requeue(queue, batch, failures, error))
+                await asyncio.sleep(self._requeue(queue, batch, failures, detached(error)))
             except Exception as error:  # whatever went wrong, no caller may wait for ever
                 for submission in batch:
                     submission.end(error)
@@ -208,7 +278,7 @@ class Submitter:
         except FairleadError as error:
             if error.code != "invalid_argument" or error.field == "Fairlead-Tenant":
                 raise
-            return [error] if len(jobs) == 1 else await self._bisect(tenant, jobs)
+            return [detached(error)] if len(jobs) == 1 else await self._bisect(tenant, jobs)
         results = answer.get("results", [])
         if len(results) != len(jobs):
             raise foreign(f"{len(results)} results for {len(jobs)} jobs")
@@ -224,24 +294,35 @@ class Submitter:
             try:
                 answers = iter(await self._send(tenant, sent) if sent else [])
             except FairleadError as error:
-                answers = iter([error] * len(sent))
+                answers = iter([detached(error)] * len(sent))
             results += [_after_rejection() if key in failed else next(answers) for _, key in half]
         return results
 
     def _distribute(self, tenant: str, batch: list[Submission], results: list[Result]) -> None:
         now, each = monotonic(), iter(results)
         for submission in batch:
-            wait = submission.record(now, each)
-            if submission.pending:  # they wait outside the queue, so that other jobs pass
+            own = list(islice(each, submission.next_size))
+            if not all(isinstance(result, FairleadError) for result in own):
+                submission.progress.accepted_at = now
+                submission.failures = 0
+            submission.renew(self._retry_for)
+
+            wait = submission.record(now, iter(own))
+            if wait is not None:  # they wait outside the queue, so that other jobs pass
                 submission.failures += 1
                 delay = min(backoff(submission.failures, wait), submission.until - now)
                 asyncio.get_running_loop().call_later(delay, self._enqueue, tenant, submission)
+            elif submission.pending:
+                self._enqueue(tenant, submission)
 
     def _requeue(
         self, queue: deque[Submission], batch: list[Submission], failures: int, error: FairleadError
     ) -> float:
         """Handle the failure of a whole request, and return how long to pause."""
         now = monotonic()
+        for submission in (*batch, *queue):
+            submission.renew(self._retry_for)
+
         delay = self._budget.delay(now, max(s.until for s in batch), failures, error)
         for submission in batch:
             if delay is None:
@@ -262,7 +343,7 @@ def _take(queue: deque[Submission]) -> list[Submission]:
         if queue[0].done.done():  # failed, or cancelled by its caller
             queue.popleft().end()
             continue
-        jobs, size = jobs + len(queue[0].pending), size + queue[0].size
+        jobs, size = jobs + queue[0].next_size, size + queue[0].size
         if batch and (jobs > BATCH_ITEMS_MAX or size > BATCH_BYTES_MAX):
             break
         batch.append(queue.popleft())

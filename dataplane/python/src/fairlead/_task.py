@@ -7,14 +7,16 @@ import inspect
 import logging
 import threading
 from collections.abc import Awaitable, Callable, Mapping
+from contextvars import Context
 from datetime import datetime, timezone
 from typing import Any, Generic, Literal, NamedTuple, TypeVar
 
 from . import _wire as wire
 from ._checkpoint import Checkpoints
-from ._errors import check_range
+from ._errors import InvalidArgument, check_range
 from ._job import JobClass, JobSpec, with_fields
 from ._log import Tail, TaskLogger
+from ._retry_after import header_delay
 from ._wire import Duration, Message
 
 log = logging.getLogger("fairlead")
@@ -37,16 +39,29 @@ class Fatal(Exception):
     """Raise it to fail the job now: no retry can help."""
 
 
+class InvalidCheckpoint(InvalidArgument, Fatal):
+    """Fails the job unless the handler catches it, since a retry would only repeat the work."""
+
+    reason, field = "BAD_FIELD", "checkpoint"
+
+
 class RetryAfter(Exception):
     """Raise it to retry the job after at least this delay, as for HTTP 429.
 
     It normally uses an attempt and affects no other job. If several jobs are refused and few
     succeed, the server pauses their rate budgets, or else the tenant's operation, and attempts are
     free during that pause. To wait without using an attempt, raise Snooze.
+
+    The delay may be the text of a Retry-After header, with seconds or a date, which gives 1 second
+    to 1 day. A header that is None or unreadable gives 1 second.
     """
 
-    def __init__(self, delay: Duration, message: str = "the handler asked for a retry") -> None:
+    def __init__(
+        self, delay: Duration | str | None, message: str = "the handler asked for a retry"
+    ) -> None:
         super().__init__(message)
+        if delay is None or isinstance(delay, str):
+            delay = header_delay(delay or "", datetime.now(timezone.utc))
         self.delay = _bounded(delay)
 
 
@@ -72,7 +87,11 @@ class Stopped(BaseException):
 
 class Failure(NamedTuple):
     error: BaseException
-    final: bool
+    text: str
+    likely_final: bool
+    """It is fatal or in the last attempt, so its log record and hooks wait for the server."""
+    context: Context
+    """The job's context variables, for those hooks."""
 
 
 def in_event_loop() -> bool:
@@ -100,7 +119,7 @@ class Task(Generic[P]):
     """Set when the handler has returned, before its hooks run."""
     _coroutine: asyncio.Task[None] | None = None
     _thread = 0
-    _draining = _notified = _warned_of_usage = _keep_log = False
+    _draining = _notified = _concluded = _warned_of_usage = _keep_log = False
     _log: Tail | None = None
     _logger: TaskLogger | None = None
     _failure: Failure | None = None
@@ -125,7 +144,7 @@ class Task(Generic[P]):
 
     @property
     def last_attempt(self) -> bool:
-        """Whether the job fails permanently if this attempt fails."""
+        """Whether no attempt is left. A new checkpoint or a RetryAfter can still earn another."""
         return bool(
             0 < self._lease.get("attemptsMax", 0) <= self._lease.get("attemptsFailed", 0) + 1
         )
@@ -235,10 +254,10 @@ class Task(Generic[P]):
 
         It returns once the state is on disk; in an async handler, await it. If the server is
         unreachable or rejects it, a warning is logged and the job continues after at most 10 s.
+        A larger state raises InvalidArgument, which fails the job permanently unless it is caught.
         """
-        checkpoints = self._own_checkpoints()
-        checkpoints.record(state)
-        storing = checkpoints.storing()
+        self._record(state)
+        storing = self._own_checkpoints().storing()
         self._flush()
         if not in_event_loop():
             storing.wait()
@@ -291,14 +310,21 @@ class Task(Generic[P]):
     def _resume(self, first: object) -> Any:
         cursor = self.last_checkpoint if "checkpoint" in self._lease else first
         self._own_checkpoints().poll()
-        return wire.decode_payload(self._own_checkpoints().record(cursor))
+        return wire.decode_payload(self._record(cursor))
 
     def _stepped(self, cursor: object) -> Any:
-        stored = self._own_checkpoints().record(cursor)
+        stored = self._record(cursor)
+        self._own_checkpoints().stepped = True
         self.check()
         if self.should_yield:
             raise Yield()
         return wire.decode_payload(stored)
+
+    def _record(self, state: object) -> Message:
+        try:
+            return self._own_checkpoints().record(state)
+        except InvalidArgument as error:
+            raise InvalidCheckpoint(str(error)) from None
 
     def _own_checkpoints(self) -> Checkpoints:
         """Most jobs have none, so they are made on demand."""

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
+import math
 import ssl
 from contextlib import suppress
 from urllib.parse import quote
@@ -54,9 +56,16 @@ class Transport:
             f"{_id_header('Fairlead-Tenant', tenant)}Content-Length: {len(body)}\r\n\r\n{body}"
         )
         connection = await self._connection(min(timeout, TRY_TIMEOUT))
+        began = monotonic()
         try:
             response = await connection.exchange(request.encode(), timeout)
+        except asyncio.CancelledError:
+            # The caller's timeout may be shorter than ours. Keep what has worked in the meantime.
+            self._close_idle(unused_since=began)
+            raise
         except OSError as error:
+            # A NAT or load balancer forgets all connections at once, and each would cost a timeout.
+            self._close_idle()
             lost = Unavailable(f"no answer from {self._url.geturl()}: {error}")
             raise with_outcome(lost, unknown=True) from None
         if self._closed or len(self._idle) >= IDLE_CONNECTIONS_MAX:
@@ -68,8 +77,11 @@ class Transport:
     def close(self) -> None:
         """Close the idle connections now, and the others when their calls end."""
         self._closed = True
-        while self._idle:
-            self._idle.pop()[0].close()
+        self._close_idle()
+
+    def _close_idle(self, unused_since: float = math.inf) -> None:
+        while self._idle and self._idle[0][1] <= unused_since:
+            self._idle.pop(0)[0].close()
 
     async def _connection(self, timeout: float) -> Connection:
         while self._idle:

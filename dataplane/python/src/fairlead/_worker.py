@@ -14,6 +14,7 @@ from contextlib import asynccontextmanager, contextmanager
 from typing import Any, NoReturn, Protocol, TypeVar, overload
 
 from . import _background as background
+from . import _executor
 from . import _green as green
 from . import _health as health
 from . import _signals as signals
@@ -162,6 +163,7 @@ class Worker:
         self._registry = Registry(capture_logging=capture_logging)
         self._member: Member | None = None
         self._session: Session | None = None
+        self._own_loop: asyncio.AbstractEventLoop | None = None
         self._stops = 0
 
     @overload
@@ -205,10 +207,12 @@ class Worker:
     def on_failure(self, hook: F) -> F:
         """Call `hook(task, error, final)` after each failed attempt, including timeouts.
 
-        `final` means that the job will not be retried. The hook may be a `def` or an `async def`,
-        and its own exceptions are logged. The worker waits for it for 5 seconds. It cannot run for
-        an attempt whose process died. After a RetryAfter in the last attempt, it runs a second time
-        with `final` if the server counts that attempt.
+        `final` means that the server has failed the job. So after a fatal error or the last
+        attempt, the hook runs once the server has answered, and otherwise before the failure is
+        reported. After a RetryAfter, it runs a second time with `final` if the job has failed.
+
+        The hook may be a `def` or an `async def`, and its own exceptions are logged. The worker
+        waits for it for 5 seconds. It cannot run for an attempt whose process died.
         """
         self._idle_registry().hooks.append(hook)
         return hook
@@ -233,7 +237,7 @@ class Worker:
 
     def _run(self) -> None:
         # asyncio.run would wait for ever for a handler that ignores its cancellation.
-        loop = asyncio.new_event_loop()
+        loop = self._own_loop = asyncio.new_event_loop()
         use_real_time(loop)
         try:
             with signals.calling(self.stop), green.private_loop():
@@ -261,17 +265,28 @@ class Worker:
         if not self._registry.routes:
             raise RuntimeError("the worker has no handler: add one with @worker.on(operation)")
         transport, member = self._connect(), self._member
-        runner = Runner(self._registry, asyncio.get_running_loop())
+        runner = Runner(self._registry, asyncio.get_running_loop(), has_server=True)
 
         def stops() -> int:
             # A service manager may signal the supervisor and its processes at the same time.
             return max(min(self._stops, 1), member.requested_stops()) if member else self._stops
 
-        session = Session(transport, self._settings, runner, stops, member)
+        session = Session(
+            transport, self._settings, runner, stops, member, self._watch_executor(runner)
+        )
         address = None if member else self._settings.health
         with health.serving(address, session.status), background.waiting():
             _log_start(list(runner.routes), self._settings.offer["slots"], transport.server)
             await self._await_session(session)
+
+    def _watch_executor(self, runner: Runner) -> _executor.Executor | None:
+        loop = asyncio.get_running_loop()
+        if loop is not self._own_loop:
+            return _executor.adopt(loop) if runner.asynchronous else None
+
+        executor = _executor.install(loop)
+        executor.after_call = runner.close_connections
+        return executor
 
     async def _await_session(self, session: Session) -> None:
         self._session = session

@@ -32,6 +32,7 @@ from ._clock import monotonic
 from ._endpoint import Endpoint
 from ._errors import bad_field, check_range
 from ._job import JobSpec, Progress, to_message
+from ._outcome import log_failure
 from ._runner import Runner, uses_django
 from ._task import Task
 from ._transport import Transport
@@ -74,6 +75,7 @@ def run(
 
     The payload and the result are encoded as for a server, and the job's timeout applies. All
     attempts before `attempt` count as failed, and `checkpoint` is the last one that they stored.
+    A failure in the last attempt is final here, although a server may forgive it.
     """
     runner = _runner(worker, None)
     if job._operation.name in runner.asynchronous:
@@ -144,7 +146,10 @@ def _outcome(job: JobSpec[R], task: Task[Any], fields: str) -> Outcome[R]:
     state: Any = "succeeded" if kind == "success" else "released"
     error = result = None
     if task._failure:
-        state, error = "failed" if task._failure.final else "retrying", task._failure.error
+        state, error = "retrying", task._failure.error
+        if task._failure.likely_final:
+            state = "failed"
+            log_failure(task, task._failure.text, True, error)
     if "result" in report:
         result = typed.load(job._operation._result, wire.decode_payload(report["result"]), "result")
     delay = report.get("delay") or report.get("retryAfter")

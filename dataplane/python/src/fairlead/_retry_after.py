@@ -1,0 +1,27 @@
+"""Reads the HTTP header Retry-After (RFC 9110, section 10.2.3)."""
+
+from __future__ import annotations
+
+import re
+from datetime import datetime, timezone
+
+# A provider's delay is kept within these seconds, as in `fairlead worker --http`.
+DELAY_MIN, DELAY_MAX = 1.0, 24 * 3600.0
+
+
+def header_delay(text: str, now: datetime) -> float:
+    """Return seconds. An unreadable header gives the minimum: the provider still throttles."""
+    return min(max(DELAY_MIN, _seconds(text.strip(), now)), DELAY_MAX)
+
+
+def _seconds(text: str, now: datetime) -> float:
+    if re.fullmatch(r"[0-9]+(\.[0-9]+)?", text):
+        return float(text)
+
+    from email.utils import parsedate_to_datetime  # it is slow to import and rarely needed
+
+    try:
+        date = parsedate_to_datetime(text)
+    except (TypeError, ValueError, LookupError, OverflowError):
+        return 0
+    return (date.replace(tzinfo=date.tzinfo or timezone.utc) - now).total_seconds()

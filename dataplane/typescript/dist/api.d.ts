@@ -97,6 +97,7 @@ export interface Lease extends LeaseRef {
     checkpoint?: Payload;
     checkpointBytesMax?: number;
     logBytesMax?: number;
+    acceptsProgress?: boolean;
     sequence?: string;
 }
 export interface Outcome extends LeaseRef {
@@ -113,6 +114,11 @@ export interface Outcome extends LeaseRef {
     release?: {
         delay?: string;
     };
+    progress?: {
+        fraction: number;
+        text: string;
+    };
+    stepped?: boolean;
     runTime?: string;
     resources?: Record<string, number>;
     log?: string;
@@ -246,6 +252,8 @@ export interface Answers {
         batch: Batch;
         done?: boolean;
     };
+    "TenantService/CreateTenant": object;
+    "TenantService/UpdateTenant": object;
     "FleetService/Assign": Assignment;
     "WorkerService/Lease": WorkerAnswer;
     "WorkerService/Report": WorkerAnswer;

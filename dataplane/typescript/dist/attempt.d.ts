@@ -31,6 +31,7 @@ export declare class Attempt implements Task {
     checkpoints?: Checkpoints;
     constructor(lease: Lease, send: (message: ToSession) => void, warn: (message: string) => void);
     get signal(): AbortSignal;
+    get leaseKey(): string;
     get sequence(): string;
     get fireTime(): Date | undefined;
     get batchId(): string;

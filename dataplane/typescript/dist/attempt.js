@@ -96,6 +96,9 @@ class Attempt {
     get signal() {
         return (this.#controller ??= new AbortController()).signal;
     }
+    get leaseKey() {
+        return (0, api_1.leaseKey)(this.#lease);
+    }
     get sequence() {
         return this.#lease.sequence ?? "";
     }
@@ -165,14 +168,14 @@ class Attempt {
     };
     iterate = async (first, step) => {
         const checkpoints = this.#ownCheckpoints();
-        const record = (state) => wire.decodePayload(checkpoints.record(state));
-        let cursor = record(this.lastCheckpoint ?? first ?? null) ?? first;
+        const resumed = checkpoints.record(this.lastCheckpoint ?? first ?? null);
+        let cursor = wire.decodePayload(resumed) ?? first;
         checkpoints.poll();
         for (let turnBegan = timers_1.performance.now();;) {
             const next = await step(cursor);
             if (next === undefined || next === null)
                 return;
-            cursor = record(next);
+            cursor = wire.decodePayload(checkpoints.recordStep(next));
             // Steps that never wait for I/O would keep requests from reaching this thread.
             if (timers_1.performance.now() - turnBegan > messages_1.TURN_MAX)
                 turnBegan = await (0, timers_1.nextTurn)().then(now);

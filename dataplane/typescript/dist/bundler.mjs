@@ -696,6 +696,14 @@ function rest(refusals) {
     return 0;
   return Math.min(REST_PER_JOB * rated.length, rated[0].bound * rated[0].retryAfter);
 }
+var RATE_LIMITS = ["submit_rate", "submit_cost_rate"];
+function resendSize(sent, accepted, limit) {
+  const paced = RATE_LIMITS.includes(limit) || limit !== "" && accepted > 0;
+  return paced ? Math.floor(1.5 * accepted) + 1 : 2 * sent;
+}
+function provesAbsence({ limit }) {
+  return RATE_LIMITS.includes(limit) || limit.startsWith("backlog_");
+}
 var TOKENS_PER_CALL = 0.1;
 var TOKENS_PER_MS = 10 / 1e3;
 var TOKENS_MAX = 100;
@@ -741,7 +749,7 @@ import * as timers from "node:timers";
 import * as promises from "node:timers/promises";
 var { clearInterval, clearTimeout, setImmediate, setInterval, setTimeout } = timers;
 var { setImmediate: nextTurn, setTimeout: sleep } = promises;
-var { performance } = hooks;
+var { performance: performance2 } = hooks;
 var { nextTick } = process;
 var { queueMicrotask } = globalThis;
 function startTimeout(expire, delay) {
@@ -914,6 +922,7 @@ var Transport = class {
   #target;
   #prefix;
   #headers;
+  #idleSince = /* @__PURE__ */ new WeakMap();
   constructor(endpoint, cell) {
     const url = new URL(endpoint.url);
     const { tls, proxy } = endpoint;
@@ -923,6 +932,7 @@ var Transport = class {
     const peer = forwarder ?? { protocol, hostname: hostname2, port };
     const secure = peer.protocol === "https:";
     this.#agent = secure ? new https2.Agent({ ...POOL, ...tls }) : new http2.Agent(POOL);
+    this.#agent.on("free", (socket) => this.#idleSince.set(socket, performance2.now()));
     if (proxy && tls)
       tunnel(this.#agent, proxy, url);
     this.#target = { ...peer, method: "POST", agent: this.#agent };
@@ -950,10 +960,12 @@ var Transport = class {
       request2.setHeader("Fairlead-Cell", encodeURIComponent(cell));
     const late = () => request2.destroy(new Error(`timed out after ${Math.round(timeout)} ms`));
     const timer = setTimeout(late, timeout);
+    const began = performance2.now();
     let response;
     try {
       response = await exchange(request2, body);
     } catch (error) {
+      this.#closeIdle(signal?.aborted ? began : Infinity);
       signal?.throwIfAborted();
       throw this.#unanswered(request2, error);
     } finally {
@@ -965,8 +977,13 @@ var Transport = class {
   /** Closes the idle connections now, and the others when their calls end. */
   close() {
     this.#agent.maxFreeSockets = 0;
-    for (const socket of Object.values(this.#agent.freeSockets).flat())
-      socket?.destroy();
+    this.#closeIdle(Infinity);
+  }
+  #closeIdle(unusedSince) {
+    for (const socket of Object.values(this.#agent.freeSockets).flat()) {
+      if (socket && (this.#idleSince.get(socket) ?? 0) <= unusedSince)
+        socket.destroy();
+    }
   }
   #unanswered(request2, error) {
     const why = error.message || error.code;
@@ -1017,16 +1034,18 @@ function foreign(what, details) {
 }
 
 // src/submit.ts
+var EARLIER_JOB_REJECTED = "EARLIER_JOB_REJECTED";
 function afterRejection() {
   const message = "an earlier job of the same sequence or unique key was not accepted";
-  const reason = "EARLIER_JOB_REJECTED";
+  const reason = EARLIER_JOB_REJECTED;
   return new FairleadError("aborted", `${message}: submit it first`, { reason });
 }
 var Submission = class {
   /** `failed` has the order keys of the call's jobs that were not accepted. */
-  constructor(specs, size, { signal, traceparent }, failed) {
+  constructor(specs, size, { signal, traceparent }, failed, progress) {
     this.size = size;
     this.failed = failed;
+    this.progress = progress;
     const prefix = randomUUID2();
     const trace = traceparent ? `,"traceparent":${JSON.stringify(traceparent)}` : "";
     this.signal = signal;
@@ -1044,7 +1063,6 @@ var Submission = class {
   }
   results = [];
   done;
-  /** `unknown` marks a job that an earlier try may have created. */
   pending;
   /** The order keys of its jobs. */
   orders = /* @__PURE__ */ new Set();
@@ -1055,6 +1073,7 @@ var Submission = class {
   signal;
   /** The verdicts of asynchronous schemas on the payloads, if there are any. */
   invalid;
+  #resendSize = Infinity;
   #resolve;
   /** The order keys of the jobs that it did not send. Its earlier jobs are still sent. */
   #broken = /* @__PURE__ */ new Set();
@@ -1084,33 +1103,70 @@ var Submission = class {
     }
     this.#finish();
   }
-  /** Takes a result for each pending job. Returns the wait asked for those still pending. */
-  record(now2, next) {
-    let wait = 0;
-    const retried = /* @__PURE__ */ new Set();
-    this.pending = this.pending.filter((job) => {
-      let result = next();
-      if (result instanceof FairleadError) {
-        job.unknown ||= result.outcomeUnknown;
-        let again = worthRetrying(result, this.until - now2);
-        if (job.order) {
-          again = !this.failed.has(job.order) && (again || retried.has(job.order));
-          (again ? retried : this.failed).add(job.order);
-        }
-        if (again) {
-          wait = Math.max(wait, result.retryAfter);
-          return true;
-        }
-        if (result.transient && now2 >= this.until)
-          this.gaveUp = result;
-        result = withOutcome(result, job.unknown);
+  /** The pending jobs that the next request carries. */
+  get outgoing() {
+    const { pending } = this;
+    const all = pending.length <= this.#resendSize || pending.some((job) => job.inDoubtUntil);
+    return all ? pending : pending.slice(0, this.#resendSize);
+  }
+  /** Counts the time for retries from the call's last accepted job. */
+  renew(retryFor) {
+    this.until = Math.max(this.until, this.progress.acceptedAt + retryFor);
+  }
+  /** Takes a result for each outgoing job. Returns the wait asked for, if any is retried. */
+  record(now2, resultOf) {
+    const sent = this.outgoing;
+    const retried = [];
+    const retriedOrders = /* @__PURE__ */ new Set();
+    let accepted = 0;
+    sent.forEach((job, position) => {
+      const result = resultOf(position);
+      if (!(result instanceof FairleadError)) {
+        accepted++;
+        this.results[job.index] = result;
+      } else if (this.#shouldRetry(now2, job, result, retriedOrders)) {
+        retried.push(result);
+      } else {
+        this.#giveUp(now2, job, result);
       }
-      this.results[job.index] = result;
-      return false;
     });
+    for (const job of this.pending.slice(sent.length)) {
+      const last = job.lastError;
+      if (now2 >= this.until) {
+        this.#giveUp(now2, job, last);
+      } else if (job.order && this.failed.has(job.order)) {
+        this.#giveUp(now2, job, last.reason === EARLIER_JOB_REJECTED ? last : afterRejection());
+      }
+    }
+    this.pending = this.pending.filter(({ index }) => !this.results[index]);
     if (this.pending.length === 0)
       this.#finish();
-    return wait;
+    const limit = retried.find((error) => error.limit)?.limit ?? "";
+    this.#resendSize = resendSize(sent.length, accepted, limit);
+    return retried.length > 0 ? Math.max(...retried.map((error) => error.retryAfter)) : void 0;
+  }
+  #shouldRetry(now2, job, error, orders) {
+    job.lastError = error;
+    if (error.outcomeUnknown) {
+      job.unknown = true;
+      job.inDoubtUntil ??= this.until;
+    } else if (provesAbsence(error)) {
+      job.inDoubtUntil = void 0;
+    }
+    const worth = worthRetrying(error, Math.min(this.until, job.inDoubtUntil ?? Infinity) - now2);
+    if (!job.order)
+      return worth;
+    const again = !this.failed.has(job.order) && (worth || orders.has(job.order));
+    if (again)
+      orders.add(job.order);
+    return again;
+  }
+  #giveUp(now2, job, error) {
+    this.results[job.index] = withOutcome(error, job.unknown);
+    if (job.order)
+      this.failed.add(job.order);
+    if (error.transient && now2 >= this.until)
+      this.gaveUp = error;
   }
 };
 function* split(specs, caller) {
@@ -1120,17 +1176,18 @@ function* split(specs, caller) {
   let part = [];
   let size = 0;
   const failed = /* @__PURE__ */ new Set();
+  const progress = { acceptedAt: -Infinity };
   for (const spec of specs) {
     const { length } = checkedSpec(spec).fields;
     if (part.length === BATCH_ITEMS_MAX || size > 0 && size + length > BATCH_BYTES_MAX) {
-      yield new Submission(part, size, caller, failed);
+      yield new Submission(part, size, caller, failed, progress);
       [part, size] = [[], 0];
     }
     part.push(spec);
     size += length;
   }
   if (size > 0)
-    yield new Submission(part, size, caller, failed);
+    yield new Submission(part, size, caller, failed, progress);
 }
 var LOOKAHEAD = 2;
 var JOB_BYTES_MAX = 4 << 20;
@@ -1157,7 +1214,7 @@ var Submitter = class {
         break;
       if (gaveUp) {
         const unsent = withOutcome(gaveUp, false);
-        part.record(performance.now(), () => unsent);
+        part.record(performance2.now(), () => unsent);
       } else if (eager) {
         void this.#takeTurn(tenant, part);
       } else {
@@ -1182,7 +1239,7 @@ var Submitter = class {
     const earlier = new Set(lines.map((line) => this.#last.get(line)));
     for (const line of lines)
       this.#last.set(line, part);
-    part.until = performance.now() + this.retryFor;
+    part.until = performance2.now() + this.retryFor;
     let gaveUp;
     for (const other of earlier) {
       await other?.done;
@@ -1190,9 +1247,9 @@ var Submitter = class {
     }
     earlier.clear();
     part.dropUnsendable(await part.invalid);
-    if (gaveUp && performance.now() >= part.until) {
+    if (gaveUp && performance2.now() >= part.until) {
       const unsent = withOutcome(gaveUp, false);
-      part.record(performance.now(), () => unsent);
+      part.record(performance2.now(), () => unsent);
     } else {
       this.#start(tenant, part);
     }
@@ -1202,7 +1259,7 @@ var Submitter = class {
         this.#last.delete(line);
   }
   #start(tenant, part) {
-    part.until = performance.now() + this.retryFor;
+    part.until = performance2.now() + this.retryFor;
     this.budget.earn();
     this.#enqueue(tenant, part);
   }
@@ -1216,7 +1273,7 @@ var Submitter = class {
   async #drain(tenant, queue) {
     let failures = 0;
     for (let batch = take(queue); batch.length > 0; batch = take(queue)) {
-      const jobs = batch.flatMap((submission) => submission.pending);
+      const jobs = batch.flatMap((submission) => submission.outgoing);
       try {
         const results = await this.#send(tenant, jobs);
         this.#distribute(tenant, batch, results);
@@ -1265,19 +1322,30 @@ var Submitter = class {
     return [...first, ...later.map((job) => behind(job) ? afterRejection() : second[next++])];
   }
   #distribute(tenant, batch, results) {
-    const now2 = performance.now();
+    const now2 = performance2.now();
     let next = 0;
     for (const submission of batch) {
-      const wait = submission.record(now2, () => results[next++]);
-      if (submission.pending.length === 0)
+      const own = results.slice(next, next += submission.outgoing.length);
+      if (own.some((result) => !(result instanceof FairleadError))) {
+        submission.progress.acceptedAt = now2;
+        submission.failures = 0;
+      }
+      submission.renew(this.retryFor);
+      const wait = submission.record(now2, (position) => own[position]);
+      if (wait === void 0) {
+        if (submission.pending.length > 0)
+          this.#enqueue(tenant, submission);
         continue;
+      }
       const delay = Math.min(backoff(++submission.failures, wait), submission.until - now2);
       setTimeout(() => this.#enqueue(tenant, submission), delay);
     }
   }
   /** Handles the failure of a whole request, and returns how long to pause. */
   #requeue(queue, batch, failures, error) {
-    const now2 = performance.now();
+    const now2 = performance2.now();
+    for (const submission of [...batch, ...queue])
+      submission.renew(this.retryFor);
     const delay = this.budget.delay(now2, Math.max(...batch.map((s) => s.until)), failures, error);
     for (const submission of batch) {
       if (delay === void 0)
@@ -1302,7 +1370,7 @@ function take(queue) {
       submission.abandon();
     if (submission.pending.length === 0)
       continue;
-    jobs += submission.pending.length;
+    jobs += submission.outgoing.length;
     size += submission.size;
     if (batch.length > 0 && (jobs > BATCH_ITEMS_MAX || size > BATCH_BYTES_MAX))
       break;
@@ -1326,7 +1394,7 @@ var Turns = class {
     else
       line.running++;
     try {
-      if (full && line.gaveUp && performance.now() > until)
+      if (full && line.gaveUp && performance2.now() > until)
         throw withOutcome(line.gaveUp, false);
       line.gaveUp = void 0;
       return await call();
@@ -1420,19 +1488,19 @@ var Waiter = class {
       this.#polls.delete(tenant);
   }
   async #poll(tenant, signal, ask) {
-    const until = performance.now() + SILENCE_MAX;
+    const until = performance2.now() + SILENCE_MAX;
     for (let failures = 0; ; ) {
-      const began = performance.now();
+      const began = performance2.now();
       try {
         const options = { tenant, signal, timeout: this.#length.ms + TRY_TIMEOUT };
         const answer = await ask(encodeDuration("timeout", this.#length.ms), options);
-        this.#length.answered(performance.now() - began);
+        this.#length.answered(performance2.now() - began);
         return answer;
       } catch (thrown) {
         const error = failedCall(thrown);
-        if (!worthRetrying(error, until - performance.now()))
+        if (!worthRetrying(error, until - performance2.now()))
           throw withOutcome(error, false);
-        if (this.#length.wasCut(performance.now() - began, error))
+        if (this.#length.wasCut(performance2.now() - began, error))
           continue;
         await sleep(backoff(++failures, error.retryAfter), void 0, { signal });
       }
@@ -1504,7 +1572,7 @@ var Channel = class {
     }
   }
   call(tenant, to, request2, options) {
-    const until = performance.now() + this.retryFor;
+    const until = performance2.now() + this.retryFor;
     const tries = async (signal) => {
       this.#budget.earn();
       for (let failures = 1, unknown = false; ; failures++) {
@@ -1513,7 +1581,7 @@ var Channel = class {
         } catch (thrown) {
           const error = failedCall(thrown);
           unknown ||= error.outcomeUnknown;
-          const delay = this.#budget.delay(performance.now(), until, failures, error);
+          const delay = this.#budget.delay(performance2.now(), until, failures, error);
           if (delay === void 0)
             throw withOutcome(error, unknown);
           await sleep(delay, void 0, { signal });
@@ -1535,11 +1603,11 @@ import { join } from "node:path";
 // src/settings.ts
 var UNITS = { ms: 1, s: 1e3, m: 6e4, h: 36e5, d: 864e5 };
 var DURATION_PART = /(\d+(?:\.\d+)?)(ms|s|m|h|d)/g;
-function read(name, expected, parse2) {
+function read(name, expected, parse3) {
   const text2 = process.env[name]?.trim();
   if (!text2)
     return void 0;
-  const value = parse2(text2);
+  const value = parse3(text2);
   if (value === void 0)
     throw badField(name, `is "${text2}": give ${expected}`);
   return value;
@@ -1949,7 +2017,10 @@ var Client = class {
       throw result;
     return result;
   }
-  /** Submits any number of jobs. If some are refused, throws a BatchError after the others. */
+  /**
+   * Submits any number of jobs. If some are rejected, throws a BatchError after the others. Under a
+   * rate limit, it continues for as long as jobs are accepted, or until `timeout`.
+   */
   async submitBatch(jobs, options) {
     const results = await this.#submit(jobs, options);
     if (results.every((result) => result instanceof Job))
@@ -2026,6 +2097,21 @@ var Client = class {
         yield decodeSchedule(schedule);
       request2.pageToken = page.nextPageToken ?? "";
     } while (request2.pageToken);
+  }
+  /**
+   * Creates a tenant. The API key needs the scope `provision` or `admin`. Rejects with the code
+   * already_exists and changes nothing if the tenant exists, which can also follow a lost response.
+   * Call `setPlan` in that case.
+   */
+  async createTenant(id, tenant = {}, options) {
+    checkOptions("a tenant", tenant, { plan: true, displayName: true });
+    const request2 = { ...tenant, id: checkedId("id", id) };
+    await this.#channel.call("", "TenantService/CreateTenant", request2, options);
+  }
+  /** Changes a tenant's plan, with the same scope as `createTenant`. It is safe to repeat. */
+  async setPlan(id, plan, options) {
+    const request2 = { id: checkedId("id", id), plan: checkedId("plan", plan) };
+    await this.#channel.call("", "TenantService/UpdateTenant", request2, options);
   }
   /**
    * Refuses new calls and closes the connections. An idle client keeps no process alive, so this
@@ -2184,6 +2270,19 @@ async function outboxStatement(tenant, job, options = {}) {
   return { id, text: text2, values };
 }
 
+// src/retry-after.ts
+var [DELAY_MIN2, DELAY_MAX2] = [1e3, 24 * 36e5];
+function headerDelay(text2, now2) {
+  return Math.min(Math.max(DELAY_MIN2, parse2(text2.trim(), now2) || 0), DELAY_MAX2);
+}
+function parse2(text2, now2) {
+  if (/^\d+(\.\d+)?$/.test(text2))
+    return 1e3 * Number(text2);
+  if (!/\d\d:\d\d:\d\d/.test(text2))
+    return NaN;
+  return Date.parse(/ \d{4}$/.test(text2) ? `${text2} GMT` : text2) - now2;
+}
+
 // src/task.ts
 var Stopped = class extends Error {
   constructor(reason) {
@@ -2203,7 +2302,8 @@ var RetryAfter = class extends Error {
   delay;
   constructor(delay, message = "the handler asked for a retry", options) {
     super(message, options);
-    this.delay = bounded(delay);
+    delay ??= "";
+    this.delay = typeof delay === "string" ? headerDelay(delay, Date.now()) : bounded(delay);
   }
 };
 var Snooze = class extends Error {
@@ -2214,8 +2314,8 @@ var Snooze = class extends Error {
     this.delay = bounded(delay);
   }
 };
-var DELAY_MAX2 = 365 * 24 * 36e5;
-var bounded = (delay) => Math.min(Math.max(1, milliseconds("delay", delay)), DELAY_MAX2);
+var DELAY_MAX3 = 365 * 24 * 36e5;
+var bounded = (delay) => Math.min(Math.max(1, milliseconds("delay", delay)), DELAY_MAX3);
 brand(Stopped, "Stopped");
 brand(Yield, "Yield");
 brand(Fatal, "Fatal");
@@ -2312,20 +2412,14 @@ var Checkpoints = class {
   #polledAt = 0;
   #stepMax = 0;
   #asked = false;
+  #stepped = false;
   /** Whether the attempt has recorded a new checkpoint. */
   get advanced() {
     return this.#version > 0;
   }
   /** Makes state the checkpoint to send with the next extension, and returns its stored form. */
   record(state) {
-    const payload = encodePayload("checkpoint", state);
-    if (!payload)
-      throw badField("checkpoint", "is undefined: give a JSON value or a Uint8Array");
-    const size = Buffer.byteLength(payload.json ?? payload.data, payload.json ? "utf8" : "base64");
-    if (size > BYTES_MAX) {
-      const remedy = "store the data elsewhere and checkpoint a reference";
-      throw badField("checkpoint", `has ${size} bytes, but the limit is ${BYTES_MAX}: ${remedy}`);
-    }
+    const payload = encode(state);
     if (!this.lease.checkpointBytesMax) {
       this.#reject("checkpoints need release 0.7.0 and feature level 6");
       return payload;
@@ -2334,10 +2428,19 @@ var Checkpoints = class {
       return payload;
     this.#latest = payload;
     this.#version++;
-    if (performance.now() - this.#passedAt >= TICK)
+    if (performance2.now() - this.#passedAt >= TICK)
       this.#pass();
     else
       this.#passing ??= setTimeout(() => this.#pass(), TICK);
+    return payload;
+  }
+  /** Like record, for the cursor that a step of the iteration helper has returned. */
+  recordStep(cursor) {
+    const payload = this.record(cursor);
+    if (!this.#stepped && this.lease.acceptsProgress) {
+      this.#stepped = true;
+      this.send({ type: "stepped", key: this.#key });
+    }
     return payload;
   }
   /** Like record, but sends it now and waits for the response. */
@@ -2358,7 +2461,7 @@ var Checkpoints = class {
     if (!this.#polledAt && this.lease.checkpointBytesMax) {
       this.send({ type: "canYield", key: this.#key });
     }
-    const now2 = performance.now();
+    const now2 = performance2.now();
     this.#stepMax = Math.max(this.#stepMax, now2 - (this.#polledAt || now2));
     this.#polledAt = now2;
     return this.#asked;
@@ -2388,7 +2491,7 @@ var Checkpoints = class {
   }
   #pass() {
     clearTimeout(this.#passing);
-    [this.#passing, this.#passedAt] = [void 0, performance.now()];
+    [this.#passing, this.#passedAt] = [void 0, performance2.now()];
     const [state, version, awaited] = [this.#latest, this.#version, this.#waiters.length > 0];
     this.send({ type: "checkpoint", key: this.#key, state, version, awaited });
   }
@@ -2406,6 +2509,22 @@ var Checkpoints = class {
     this.rejected = true;
   }
 };
+function encode(state) {
+  try {
+    const payload = encodePayload("checkpoint", state);
+    if (!payload)
+      throw badField("checkpoint", "is undefined: give a JSON value or a Uint8Array");
+    const size = Buffer.byteLength(payload.json ?? payload.data, payload.json ? "utf8" : "base64");
+    if (size > BYTES_MAX) {
+      const remedy = "store the data elsewhere and checkpoint a reference";
+      throw badField("checkpoint", `has ${size} bytes, but the limit is ${BYTES_MAX}: ${remedy}`);
+    }
+    return payload;
+  } catch (error) {
+    const cause = new Fatal("a retry would produce the same checkpoint");
+    throw Object.assign(failedCall(error), { cause });
+  }
+}
 
 // src/log.ts
 import { format as format2 } from "node:util";
@@ -2476,7 +2595,7 @@ var Attempt = class {
   labels;
   deadline;
   timeout;
-  started = performance.now();
+  started = performance2.now();
   traceparent;
   payload;
   /** Why the attempt failed, once it has. */
@@ -2519,6 +2638,9 @@ var Attempt = class {
   }
   get signal() {
     return (this.#controller ??= new AbortController()).signal;
+  }
+  get leaseKey() {
+    return leaseKey(this.#lease);
   }
   get sequence() {
     return this.#lease.sequence ?? "";
@@ -2585,15 +2707,15 @@ var Attempt = class {
   };
   iterate = async (first, step) => {
     const checkpoints = this.#ownCheckpoints();
-    const record = (state) => decodePayload(checkpoints.record(state));
-    let cursor = record(this.lastCheckpoint ?? first ?? null) ?? first;
+    const resumed = checkpoints.record(this.lastCheckpoint ?? first ?? null);
+    let cursor = decodePayload(resumed) ?? first;
     checkpoints.poll();
-    for (let turnBegan = performance.now(); ; ) {
+    for (let turnBegan = performance2.now(); ; ) {
       const next = await step(cursor);
       if (next === void 0 || next === null)
         return;
-      cursor = record(next);
-      if (performance.now() - turnBegan > TURN_MAX)
+      cursor = decodePayload(checkpoints.recordStep(next));
+      if (performance2.now() - turnBegan > TURN_MAX)
         turnBegan = await nextTurn().then(now);
       this.#controller?.signal.throwIfAborted();
       if (this.shouldYield())
@@ -2627,7 +2749,7 @@ var Attempt = class {
     if (this.#logged && !this.#reportsLog(verdict)) {
       this.#send({ type: "logged", key: leaseKey(this.#lease) });
     }
-    const runTime = encodeDuration("runTime", performance.now() - this.started);
+    const runTime = encodeDuration("runTime", performance2.now() - this.started);
     const outcome = { jobId: this.id, token: this.#lease.token, runTime, resources: this.#used };
     return { ...outcome, ...verdict, checkpoint: this.checkpoints?.finish(!!verdict.success) };
   }
@@ -2672,14 +2794,15 @@ var Attempt = class {
     }
   }
 };
-var now = () => performance.now();
+var now = () => performance2.now();
 function failure(text2, more) {
   return { failure: { error: clip(text2, ERROR_LENGTH_MAX), ...more } };
 }
 
 // src/runner.ts
+import { AsyncResource } from "node:async_hooks";
 var HOOKS_TIMEOUT = 5e3;
-function isFinal(task, { fatal, retryAfter }) {
+function isLikelyFinal(task, { fatal, retryAfter }) {
   return fatal === true || task.lastAttempt && !retryAfter;
 }
 var Runner = class {
@@ -2696,6 +2819,10 @@ var Runner = class {
   #hooks;
   /** The operations whose changed results have been logged. */
   #changed = /* @__PURE__ */ new Set();
+  #unanswered = /* @__PURE__ */ new Map();
+  #announcing = /* @__PURE__ */ new Set();
+  #keepingSlots = /* @__PURE__ */ new Set();
+  #hasEnded = false;
   /** Never rejects. */
   run(task) {
     return this.tracing ? this.tracing.process(task, () => this.#run(task)) : this.#run(task);
@@ -2704,9 +2831,28 @@ var Runner = class {
     task.abandoned = true;
     return this.#failed(task, new Error(error), { error });
   }
-  /** Tells the hooks that the server has counted a throttled last attempt. */
-  exhausted(task) {
-    return this.#failed(task, task.error, { error: "no attempts are left", fatal: true });
+  /** A failure keeps its slot until its hooks have run, which limits how many run at once. */
+  get slotsKept() {
+    return this.#keepingSlots.size;
+  }
+  /** Calls the hooks that wait for the server's answer to a failure, or that it surprises. */
+  async conclude(key, jobFailed, rejected = false) {
+    const failure2 = this.#unanswered.get(key);
+    this.#unanswered.delete(key);
+    if (failure2 && (failure2.likelyFinal || jobFailed && !rejected)) {
+      const announced = failure2.announce(jobFailed);
+      this.#announcing.add(announced);
+      await announced;
+      this.#announcing.delete(announced);
+    }
+    this.#keepingSlots.delete(key);
+  }
+  /** Waits for the last hooks, once no more answers can arrive. */
+  async concludeAll() {
+    this.#hasEnded = true;
+    for (const key of this.#unanswered.keys())
+      void this.conclude(key, false);
+    await Promise.all(this.#announcing);
   }
   async #run(task) {
     const { operation: operation2 } = task;
@@ -2721,7 +2867,16 @@ var Runner = class {
     return outcome;
   }
   async #failed(task, error, failure2) {
-    const final = isFinal(task, failure2);
+    const context = new AsyncResource("FairleadFailure");
+    const announce = (final) => context.runInAsyncScope(() => this.#announce(task, error, failure2, final));
+    const likelyFinal = isLikelyFinal(task, failure2);
+    this.#unanswered.set(task.leaseKey, { likelyFinal, announce });
+    if (!likelyFinal || this.#hasEnded)
+      await announce(false);
+    else if (this.#hooks.length > 0 && !task.abandoned)
+      this.#keepingSlots.add(task.leaseKey);
+  }
+  async #announce(task, error, failure2, final) {
     const job = `${task.id} (${task.operation}, tenant ${task.tenant})`;
     const failed = `attempt ${task.attempt} of ${job} failed`;
     if (final)
@@ -2767,8 +2922,11 @@ function parseListen(given) {
   throw badField("healthListen", `is "${given}": give an address such as :8081, or off`);
 }
 
+// src/signals.ts
+var SIGNAL_ECHO = 1e3;
+
 // src/slots.ts
-import { AsyncResource } from "node:async_hooks";
+import { AsyncResource as AsyncResource2 } from "node:async_hooks";
 var Slots = class {
   constructor(size, runner, tickets, send) {
     this.size = size;
@@ -2778,10 +2936,8 @@ var Slots = class {
   }
   #waiting = /* @__PURE__ */ new Map();
   #running = /* @__PURE__ */ new Map();
-  /** Throttled last attempts, until the server says whether they count. */
-  #throttled = /* @__PURE__ */ new Map();
   /** The asynchronous context in which the worker was started. No handler runs in it. */
-  #origin = new AsyncResource("FairleadWorker");
+  #origin = new AsyncResource2("FairleadWorker");
   #ended = [];
   #turnBegan;
   /** The tenant and operation of the handlers started since outcomes were last sent. */
@@ -2821,11 +2977,9 @@ var Slots = class {
     if (task)
       void this.#inFreshContext(() => this.runner.abandon(task, error));
   }
-  settleThrottled(key, failed) {
-    const task = this.#throttled.get(key);
-    this.#throttled.delete(key);
-    if (task && failed)
-      void this.#inFreshContext(() => this.runner.exhausted(task));
+  /** Takes the server's answer to a failure, whose hooks may have kept a slot. */
+  conclude(key, jobFailed, rejected) {
+    void this.runner.conclude(key, jobFailed, rejected).then(() => this.#fill());
   }
   stopLate(now2) {
     for (const attempt of this.#running.values()) {
@@ -2835,7 +2989,8 @@ var Slots = class {
   }
   #fill() {
     for (const [key, lease] of this.#waiting) {
-      if (this.#running.size >= this.size || this.#turnLength() > TURN_MAX)
+      const occupied = this.#running.size + this.runner.slotsKept;
+      if (occupied >= this.size || this.#turnLength() > TURN_MAX)
         return;
       const kind = lease.tenant + "\n" + lease.operation;
       if ((this.#kind ??= kind) !== kind)
@@ -2847,7 +3002,7 @@ var Slots = class {
   }
   /** Otherwise a job would inherit the AsyncLocalStorage values of the job that freed its slot. */
   #inFreshContext(work) {
-    const fresh = this.#origin.runInAsyncScope(() => new AsyncResource("FairleadJob"));
+    const fresh = this.#origin.runInAsyncScope(() => new AsyncResource2("FairleadJob"));
     return fresh.runInAsyncScope(work);
   }
   /**
@@ -2868,23 +3023,20 @@ var Slots = class {
   }
   #turnLength() {
     if (this.#turnBegan === void 0) {
-      this.#turnBegan = performance.now();
+      this.#turnBegan = performance2.now();
       setImmediate(() => {
         this.#turnBegan = void 0;
         if (this.#waiting.size > 0)
           setImmediate(() => this.#fill());
       });
     }
-    return performance.now() - this.#turnBegan;
+    return performance2.now() - this.#turnBegan;
   }
   async #run(key, lease) {
     const task = new Attempt(lease, this.send, this.runner.log.warn);
     this.#running.set(key, task);
     const outcome = await this.runner.run(task);
     this.#running.delete(key);
-    if (outcome.failure?.retryAfter && task.lastAttempt && !task.abandoned) {
-      this.#throttled.set(key, task);
-    }
     this.#end(outcome);
     this.#fill();
   }
@@ -2946,7 +3098,6 @@ var SLOTS_MAX = 1e3;
 var SLOTS_DEFAULT_MIN = 4;
 var GROUPS_MAX = 64;
 var HOUR = 36e5;
-var SIGNAL_ECHO = 1e3;
 var OPERATIONS_LOGGED_MAX = 20;
 var OPTIONS5 = {
   ...CONNECTION_OPTIONS,
@@ -3038,7 +3189,7 @@ var Worker = class {
    * Works until `stop` is called. Ctrl-C and SIGTERM call it, unless you pass a signal of your own.
    * Rejects with a FairleadError if the server refuses this worker for good, and with WorkerStuck
    * if half of the slots are stuck. If a stuck handler blocks the event loop, the worker kills the
-   * process instead.
+   * process instead. It also does so if the loop is still blocked at the end of a signal's drain.
    */
   async run({ signal } = {}) {
     if (this.#stop)
@@ -3052,7 +3203,7 @@ var Worker = class {
     signal?.addEventListener("abort", stop);
     const stopListening = signal ? void 0 : onStopSignal(stop);
     try {
-      await this.#work();
+      await this.#work(!signal);
     } finally {
       this.#stop = void 0;
       signal?.removeEventListener("abort", stop);
@@ -3069,14 +3220,15 @@ var Worker = class {
     copy.registry = this.registry;
     return copy;
   }
-  async #work() {
+  async #work(handlesSignals) {
     const operations = [...this.registry.handlers.keys()];
     const offer = { ...this.#settings.offer, operations };
     const endpoint = resolve("worker", this.#options);
     const log = logTo(this.#options.logger);
     const runner = new Runner(this.registry, log, findTracing(this.#options.openTelemetry));
     const tickets = new Tickets();
-    const thread = startSession({ ...this.#settings, offer, endpoint, tickets: tickets.buffer });
+    const settings = { ...this.#settings, offer, endpoint, handlesSignals };
+    const thread = startSession({ ...settings, tickets: tickets.buffer });
     const send = (message) => thread.postMessage(JSON.stringify(message));
     const hidden = operations.length - OPERATIONS_LOGGED_MAX;
     const names = operations.slice(0, OPERATIONS_LOGGED_MAX).join(",");
@@ -3085,7 +3237,7 @@ var Worker = class {
     const slots = new Slots(offer.slots, runner, tickets, send);
     const clock = setInterval(() => {
       tickets.beat();
-      slots.stopLate(performance.now());
+      slots.stopLate(performance2.now());
     }, TICK);
     this.#stop = () => {
       send({ type: "stop" });
@@ -3097,21 +3249,22 @@ var Worker = class {
       clearInterval(clock);
       slots.drain("shutdown");
       await thread.terminate();
+      await runner.concludeAll();
     }
   }
 };
 var defaultSlots = () => Math.max(SLOTS_DEFAULT_MIN, cpus().length);
 function startSession(workerData) {
   const options = { workerData, execArgv: [] };
-  return true ? new Thread('"use strict";var Te=Object.create;var G=Object.defineProperty;var ve=Object.getOwnPropertyDescriptor;var Ae=Object.getOwnPropertyNames;var Oe=Object.getPrototypeOf,Me=Object.prototype.hasOwnProperty;var Le=(o,e,t,r)=>{if(e&&typeof e=="object"||typeof e=="function")for(let n of Ae(e))!Me.call(o,n)&&n!==t&&G(o,n,{get:()=>e[n],enumerable:!(r=ve(e,n))||r.enumerable});return o};var b=(o,e,t)=>(t=o!=null?Te(Oe(o)):{},Le(e||!o||!o.__esModule?G(t,"default",{value:o,enumerable:!0}):t,o));var Re=require("node:crypto"),J=require("node:timers/promises"),A=require("node:worker_threads");var l=o=>o.jobId+o.token;var O=class{constructor(e){this.warn=e}problem="not connected yet";#e=!1;#t;#n;answered(){this.#n!==void 0&&this.warn("the server is reachable again"),this.#e=!0,this.problem=this.#t=this.#n=void 0}isFinal(e,{code:t,message:r}){if(this.problem=`the last call to the server failed: ${t}`,t==="invalid_argument"||t==="unimplemented")return!0;if(t==="unauthenticated"||t==="permission_denied"){if(this.#t??=e,!this.#e||e-this.#t>=6e4)return!0}else this.#t=void 0;return e-(this.#n??-1/0)>=6e4&&(this.#n=e,this.warn(`a call to the server failed; the worker keeps trying: ${r}`)),!1}};function U(o,e,t){let r=Symbol.for(`fairlead.${e}`);Object.defineProperty(o.prototype,r,{value:!0}),Object.defineProperty(o,Symbol.hasInstance,{value(n){return this!==o?Function.prototype[Symbol.hasInstance].call(this,n):n?.[r]===!0||!!t&&n?.name===e&&t(n)}})}var m=class extends Error{constructor(t,r,n={}){let{cause:s,...i}=n;super(r,s===void 0?void 0:{cause:s});this.code=t;Object.assign(this,i)}name="FairleadError";reason="";field="";limit="";scope="";value=0;bound=0;retryAfter=0;existingJobId="";outcomeUnknown=!1;get transient(){return this.code==="resource_exhausted"||this.code==="aborted"?this.retryAfter>0&&this.reason!=="QUOTA":this.code==="unavailable"||this.code==="deadline_exceeded"}};function Z(o){let e=(t="")=>t.replace(/^jobs\\[\\d+\\]/,"job");return new m(o.code,e(o.message),{reason:o.reason??"",field:e(o.field),limit:o.limit??"",scope:o.scope??"",value:Number(o.value??0),bound:Number(o.bound??0),retryAfter:1e3*parseFloat(o.retryAfter??"0s"),existingJobId:o.existingJobId??"",outcomeUnknown:o.reason==="OUTCOME_UNKNOWN"})}function k(o,e){let t={reason:"BAD_FIELD",field:o};return new m("invalid_argument",`${o} ${e}`,t)}function p(o){if(o instanceof m)return o;throw o}var H=class extends Error{name="WorkerStuck"};U(m,"FairleadError");U(H,"WorkerStuck");var Pe=32,Ie=96<<10;function Q(o){let[e,t,r]=[0,0,0];for(let n of o){if(t===Pe||r>Ie||e===500)break;n.checkpoint&&t++,r+=n.log?.bytesDue??0,e++}return o.splice(0,e)}function ee(o){let{ref:e,lease:t,started:r,progress:n,checkpoint:s,canYield:i}=o,a=t?.checkpointBytesMax?o.used:void 0,c=t?.checkpointBytesMax&&r===void 0?!0:void 0,d={progress:n,resources:a,unstarted:c,canYield:i,checkpoint:s?.state};return{...e,...d,...o.log?.forExtension()}}function te(o,e,{checkpoints:t=[],yields:r=[]},n){let s=new Map(t.map(a=>[l(a),a])),i=new Set(r.map(l));o.forEach((a,c)=>{let[d,u]=[l(a.ref),e[c]];if(i.has(d)!==!!a.asked&&n({type:"yield",key:d,asked:a.asked=i.has(d)}),!u)return;let f=s.get(d),h=f?f.rejection?.message:"its lease is no longer valid";!h&&a.checkpoint===u&&(a.checkpoint=void 0);let y=f?.rejection?.retryAfter!==void 0;n({type:"stored",key:d,version:u.version,error:h,again:y})})}var T=require("node:timers/promises");var P=b(require("node:http")),ce=b(require("node:https")),de=require("node:url");function ne(o){let e=o.find(({type:s})=>/(^|\\/)fairlead\\.v1\\.Rejection$/.test(s)),t=re(Buffer.from(e.value,"base64")),r=s=>t.get(s)?.toString(),n=re(t.get(9)??Buffer.alloc(0));if(!r(1))throw new Error("the rejection has no code");return{code:r(1),reason:r(2),message:r(3)??"",field:r(4),limit:r(5),scope:r(6),value:r(7),bound:r(8),retryAfter:`${(Number(n.get(1)??0)+Number(n.get(2)??0)/1e9).toFixed(9)}s`,existingJobId:r(10)}}function re(o){let e=0,t=i=>{if(i<0||e+i>o.length)throw new Error("the message is truncated");return o.subarray(e,e+=i)},r=()=>{for(let i=0n,a=0n;a<70n;a+=7n){let[c]=t(1);if(i|=BigInt(c&127)<<a,c<128)return BigInt.asIntN(64,i)}throw new Error("a varint is too long")},n={0:r,1:()=>t(8),2:()=>t(Number(r())),5:()=>t(4)},s=new Map;for(;e<o.length;){let i=Number(r());s.set(i>>3,n[i&7]())}return s}var Be=b(require("node:http")),je=b(require("node:https")),W=require("node:net"),oe=require("node:url");function se(o,e=0){return e+Math.random()*Math.min(2e3,50*2**(o-1))}var pt=10/1e3;var M=class{ms=25e3;answered(e){e>=this.ms&&(this.ms=Math.min(25e3,this.ms*17/16))}wasCut(e,t){let r=!t.reason&&e>2e3&&e<this.ms;return r&&(this.ms=Math.max(2e3,e*3/4)),r}};var $e=b(require("node:perf_hooks")),Ne=b(require("node:timers")),Ce=b(require("node:timers/promises")),{clearInterval:gt,clearTimeout:R,setImmediate:yt,setInterval:bt,setTimeout:L}=Ne,{setImmediate:wt,setTimeout:kt}=Ce,{performance:xt}=$e,{nextTick:St}=process,{queueMicrotask:Rt}=globalThis;function X(o){let{protocol:e,hostname:t,port:r,auth:n}=(0,oe.urlToHttpOptions)(new URL(o)),s={};n&&(s["Proxy-Authorization"]=`Basic ${Buffer.from(n).toString("base64")}`);let i=(0,W.isIP)(t)?"":t;return{protocol:e,hostname:t,port:r,servername:i,headers:s}}var E=class extends Error{};function ie(o,e,t){let r=o,n=r.createConnection.bind(o),s=`${t.hostname}:${t.port||443}`,i={...X(e),method:"CONNECT",path:s,agent:!1};i.headers.Host=s,r.createConnection=(a,c)=>{let d=(i.protocol==="https:"?je:Be).request(i),u=L(()=>d.destroy(new Error("timed out")),1e4),f=h=>{R(u),c(new E(`the proxy ${new URL(e).host} failed: ${h}`))};d.on("error",h=>f(h.message||`${h.code}`)),d.on("connect",({statusCode:h=0},y)=>{if(h<200||h>299)return y.destroy(),f(`HTTP ${h}`);R(u);try{c(null,n({...a,socket:y.setNoDelay()},c))}catch(D){y.destroy(),c(D)}}),d.end()}}var ae={keepAlive:!0,maxFreeSockets:16,timeout:3e4,noDelay:!0},z="not a Fairlead response",_=class{#e;#t;#n;#s;#r;constructor(e,t){let r=new URL(e.url),{tls:n,proxy:s}=e,{protocol:i,hostname:a,port:c}=(0,de.urlToHttpOptions)(r);this.#e=e.url;let d=s&&!n?X(s):void 0,u=d??{protocol:i,hostname:a,port:c},f=u.protocol==="https:";this.#t=f?new ce.Agent({...ae,...n}):new P.Agent(ae),s&&n&&ie(this.#t,s,r),this.#n={...u,method:"POST",agent:this.#t},this.#s=`${d?e.url:r.pathname.replace(/\\/$/,"")}/fairlead.v1.`,this.#r={...d&&{...d.headers,Host:r.host},Authorization:`Bearer ${e.token}`,"User-Agent":"fairlead-node","Content-Type":"application/json","Connect-Protocol-Version":"1","Accept-Encoding":"identity"},t&&(this.#r["Fairlead-Cell"]=encodeURIComponent(t))}async post(e,t,r){let{tenant:n,cell:s,signal:i,timeout:a=1e4}=r;i?.throwIfAborted();let c=this.#s+e,d=P.request({...this.#n,path:c,headers:this.#r,signal:i});n&&d.setHeader("Fairlead-Tenant",encodeURIComponent(n)),s&&d.setHeader("Fairlead-Cell",encodeURIComponent(s));let f=L(()=>d.destroy(new Error(`timed out after ${Math.round(a)} ms`)),a),h;try{h=await Je(d,t)}catch(y){throw i?.throwIfAborted(),this.#i(d,y)}finally{R(f)}return i?.throwIfAborted(),De(h)}close(){this.#t.maxFreeSockets=0;for(let e of Object.values(this.#t.freeSockets).flat())e?.destroy()}#i(e,t){let r=t.message||t.code;if(e.socket?.authorizationError)return new m("unauthenticated",`the certificate of ${this.#e} is not trusted (${r}): check the address, and give the cluster\'s ca.crt as caFile or FAIRLEAD_CA_FILE`,{cause:t});let n=t.code==="ECONNREFUSED"||t.syscall==="getaddrinfo"||t instanceof E,s=`${n?"cannot connect to":"no answer from"} ${this.#e}: ${r}`;return new m("unavailable",s,{outcomeUnknown:!n,cause:t})}};function Je(o,e){return new Promise((t,r)=>{o.on("error",r).on("response",n=>{let s=[];n.on("data",i=>s.push(i)),n.on("error",r).on("end",()=>t({head:n,chunks:s}))}),o.end(e)})}function De({head:o,chunks:e}){let t=o.statusCode??0,r=Buffer.concat(e).toString(),n;try{let s=JSON.parse(r);if(t===200&&s&&typeof s=="object")return s;n=Z(ne(s.details))}catch{let s=Math.max(0,1e3*Number(o.headers["retry-after"])||0);n=q(`HTTP ${t} ${JSON.stringify(r.slice(0,160).trim())}`,{outcomeUnknown:t<300||t>=500,retryAfter:Math.min(s,2e3)})}throw n}function q(o,e){let t=`${z} (${o}): check the address and any proxy`;return new m("unavailable",t,{outcomeUnknown:!0,...e})}var le=1e4,I=1e3,Ue=250,He=16,ue=({jobId:o,token:e})=>({jobId:o,token:e}),he=(o="0s")=>1e3*parseFloat(o),$=class{constructor(e,t){this.transport=e;this.host=t}#e;#t=[];#n=0;#s=le;#r=!1;async post(e,t,r){let n=this.#e??await this.#i(r.signal);return e==="Lease"?this.#x(n,t,r):this.#t.length===0?this.#d(n,e,t,r):this.#g(n,t,r)}byCell(e){return[void 0,...this.#t].map(r=>e.filter(({ref:n})=>this.#a(n)===r))}async leave(){if(this.#r=!0,!this.#e?.cell&&!this.#e?.unassigned)return;let e=JSON.stringify({...this.host.request,leaving:!0});await this.transport.post("FleetService/Assign",e,{timeout:I}).catch(p)}async flush(){return await this.#f(),this.#t.reduce((e,t)=>e+t.unsent.size,0)}async#i(e){try{return await this.#h(e)}catch(t){e?.throwIfAborted();let{code:r,message:n,outcomeUnknown:s}=p(t);if(!(n.includes(z)&&!s)&&r!=="permission_denied"&&r!=="unimplemented")throw t;return this.#u({})}}async#l(){for(await(0,T.setTimeout)(this.#s);!this.#r;await(0,T.setTimeout)(this.#s))await this.#h().catch(p)}async#o(){for(;;)await(0,T.setTimeout)(Ue),await this.#f()}async#h(e){let{request:t}=this.host,r=Math.min(t.slots,this.host.held().length),{cell:n,group:s}=this.#e??{},i=JSON.stringify({...t,slotsBusy:r,cell:n,group:s}),a=await this.transport.post("FleetService/Assign",i,{signal:e});return this.#s=Math.max(100,he(a.interval)||le),this.#u(a)}#u(e){let t=this.#e;if(t&&t.cell===e.cell&&t.group===e.group&&t.unassigned===e.unassigned)return t;e.unassigned&&this.host.warn(`no cell is assigned to this worker; waiting: ${e.reason}`),this.#n++;let r=this.host.request.session+(t?`-${this.#n}`:""),n={...e,session:r,calls:0,leases:new Map,unsent:new Map};if(this.#e=n,t){for(let s of this.host.held())this.#a(s)||t.leases.set(l(s),s);this.#t.push(t),this.host.announce()}else this.#l(),this.#o();return n}#a(e){return this.#t.find(t=>t.leases.has(l(e)))}async#d(e,t,r,n){let s={};if(e.unassigned)return s;let{session:i,cell:a}=e,c=JSON.stringify({...r,session:i});e.calls++;try{s=await this.transport.post(`WorkerService/${t}`,c,{...n,cell:a})}finally{e.calls--}if(e!==this.#e)for(let d of s.leases??[])e.leases.set(l(d),ue(d));return s}async#x(e,t,r){let n=t.held.filter(d=>!this.#a(d)),s=t.slots-(t.held.length-n.length);if(e.unassigned||s<1)return(0,T.setTimeout)(he(t.wait),{},{signal:r.signal});let i=e.cell?!0:void 0,a=s<t.slots?{prefetch:0}:{},c={...t,...a,slots:s,held:n,floating:i,group:e.group};return e.last=c,this.#d(e,"Lease",c,r)}async#g(e,t,r){let{outcomes:n=[],extensions:[s]=[]}=t,i=s&&this.#a(s);if(i)return this.#d(i,"Report",t,{timeout:I});let a=n.map(h=>this.#a(h)??e),c=h=>n.filter((y,D)=>a[D]===h),d=new Map;for(let h of new Set(a))h!==e&&d.set(h,await this.#c(h,c(h)));let u={...t,outcomes:c(e)},f=await this.#d(e,"Report",u,r);return d.set(e,f),{...f,results:a.map(h=>d.get(h)?.results?.shift()??{})}}async#c(e,t){let r={};try{r=await this.#d(e,"Report",{outcomes:t},{timeout:I})}catch(n){if(p(n).code!=="not_found"){for(let s of t)e.unsent.set(l(s),s);return r}}for(let n of t)e.unsent.delete(l(n));return r}async#f(){for(let e of[...this.#t]){let{leases:t,unsent:r}=e,n=new Set(this.host.held().map(l)),s=[...t.keys()].filter(i=>!n.has(i));for(let i of s)t.delete(i);s.length>0&&this.host.announce(),e.last&&e.calls===0&&await this.#S(e,e.last),r.size>0&&await this.#c(e,[...r.values()].slice(0,He)),t.size+r.size+e.calls===0&&!e.last&&(this.#t=this.#t.filter(i=>i!==e))}}async#S(e,t){e.last=void 0;let r=[...e.leases.values(),...e.unsent.values()].map(ue),n={...t,sequence:t.sequence+1,held:r,wait:"0s",leaving:!0};await this.#d(e,"Lease",n,{timeout:I}).catch(p)}};var fe=require("node:events"),pe=require("node:http");async function me(o,e){let t=(0,pe.createServer)(({url:s=""},i)=>{let a=e.get(s.split("?")[0]),c=a?a():`not found: use ${[...e.keys()].join(" or ")}`;i.writeHead(c?a?503:404:200,{"Content-Type":"text/plain"}),i.end(`${c??"ok"}\n`)});try{await(0,fe.once)(t.listen(o),"listening")}catch(s){throw k("healthListen",`cannot be used: ${s.message}`)}let{address:r,port:n}=t.address();return`http://${r.includes(":")?`[${r}]`:r}:${n}`}var Xe=2,ge=64,ye=1e3,N=class{constructor(e){this.capacity=e}held=new Map;active=0;draining=!1;blocked=!1;degraded=!1;#e=[];#t=new Set;#n=0;#s=!1;grant({jobId:e,token:t},r,n){let s={jobId:e,token:t};this.held.set(l(s),{ref:s,expires:r,lease:n}),this.active++}end(e){let t=this.held.get(l(e));!t||t.ended||(t.ended=!0,this.active--,this.#e.push(t.log?{...e,...t.log.fields}:e))}get accepting(){return!this.draining&&!this.blocked}get room(){return Math.max(0,this.capacity-this.held.size)}get leaseSize(){return Math.min(ye,this.degraded?Math.max(1,this.room):this.capacity)}get live(){return[...this.held.values()].filter(e=>!e.cancelled)}get wantsLease(){return this.room>0&&(this.#s||this.active===this.held.size)}get canReport(){return this.#e.length>0&&this.#t.size<Xe}get reportIsFull(){return this.#e.length>=ge||this.active===0}openReport(){let[e,t]=[0,0];for(let s of this.#e){if(t+=ze(s),e===ge||e>0&&t>1048576)break;e++}this.#t.add(++this.#n);let r=Math.max(0,this.capacity-this.held.size+e),n=this.accepting?Math.min(ye,r):0;return{sequence:this.#n,outcomes:this.#e.splice(0,e),maxJobs:n}}closeReport(e,t){this.#t.delete(e.sequence),this.#s=t===0;for(let r of e.outcomes)this.held.delete(l(r))}overtaken(e){return e.sequence<this.#n}get answeredSequence(){return Math.min(this.#n+1,...this.#t)-1}};function ze({success:o,failure:e,checkpoint:t,log:r=""}){let n=o?.result??t;return 2*(r.length+(e?.error.length??0))+(n?.json??n?.data??"").length}var qe=10;var C=class{constructor(e){this.bytesMax=e}#e="";#t=!1;#n=0;add(e){this.#e+=e,this.#n=0,this.#e.length>2*this.bytesMax&&this.#s()}get fields(){return this.#s(),{log:this.#e,logTruncated:this.#t}}get bytesDue(){return this.#n>0?0:Math.min(3*this.#e.length,this.bytesMax)}forExtension(){if(!(--this.#n>=0))return this.#n=qe-1,this.fields}resend(){this.#n=0}#s(){let e=Buffer.from(this.#e),t=Math.max(0,e.length-this.bytesMax);for(;(e[t]&192)===128;)t++;this.#t||=t>0,this.#e=e.toString("utf8",t)}};var B=class{constructor(e=new SharedArrayBuffer(4*16384)){this.buffer=e;this.#e=new Int32Array(e)}#e;#t=[];#n=0;#s=0;beat(){Atomics.add(this.#e,0,1)}start([e,t]){return Atomics.compareExchange(this.#e,e,t,-t)===t}get beats(){return Atomics.load(this.#e,0)}issue(){let e=this.#t.pop()??++this.#n;return this.#s=this.#s%2147483647+1,Atomics.store(this.#e,e,this.#s),[e,this.#s]}hasStarted([e,t]){return Atomics.load(this.#e,e)===-t}takeBack([e,t]){return Atomics.compareExchange(this.#e,e,t,0)===t}discard([e]){Atomics.store(this.#e,e,0),this.#t.push(e)}};var we=require("node:fs"),ke=require("node:timers/promises");var be=50,Ye=1e3,Ke=1e3,j=class{constructor(e,t,r,n){this.settings=e;this.ledger=t;this.tickets=r;this.send=n;this.#e=e.offer.slots}failure;problem;#e;#t=new Map;#n=new Set;#s=0;#r=0;#i=Promise.resolve();get stuck(){return this.#t.size}get stillRunning(){return[...this.#t].filter(([t])=>!this.ledger.held.has(t)).map(([,t])=>({ref:t,expires:1/0}))}returned(e){let t=this.#t.size>0&&this.#t.get(l(e));t&&(this.#t.delete(l(t)),this.#n.add(t))}check(e){let{ledger:t,tickets:r}=this,{beats:n}=r;[this.#r,this.#s]=[n===this.#s?this.#r+1:0,n],t.blocked=this.#r>=be,this.#r===be&&Y("the event loop is blocked; leasing no jobs until it runs again");for(let s of t.held.values()){let{lease:i}=s;!i||s.ended||(r.hasStarted(i.ticket)?this.#u(s,i,e):this.#h()&&r.takeBack(i.ticket)&&t.end({...s.ref,release:{}}))}this.#l(),this.#o(e),this.stuck>0&&(t.blocked||2*this.stuck>=this.#e)&&(this.failure??=`${this.stuck} of ${this.#e} slots are stuck: restart the worker`)}async finish(){await this.#i,!(!this.failure||!this.ledger.blocked)&&(Y(`${this.failure}; killing the process, because its event loop is blocked`),process.kill(process.pid,"SIGKILL"))}#l(){for(let e of this.#n)this.ledger.held.has(l(e))||(this.#n.delete(e),this.ledger.grant(e,1/0),this.ledger.end({...e,release:{}}))}#o(e){let{ledger:t}=this,r=[...t.held.values()].filter(s=>s.started&&!s.ended),n=s=>this.stuck+r.filter(({cancelled:i=1/0})=>e-i>=s).length;if(t.degraded=n(Ke)>0,n(this.settings.timeoutGrace)>=this.#e)this.problem="every slot has a handler that does not stop";else{let s=t.blocked&&r.length<this.#e;this.problem=s?"the event loop is blocked":void 0}}#h(){let{active:e,blocked:t,degraded:r}=this.ledger;return t||r&&e+this.stuck>this.#e}#u(e,t,r){let n=parseFloat(t.executionTimeout??"Infinity");if(r-(e.started??=r)<1e3*n+this.settings.timeoutGrace||this.#r>2&&!this.ledger.blocked)return;let s=`execution time-out of ${n}s: the handler did not stop`,i={error:s,timedOut:t.logBytesMax?!0:void 0};this.ledger.end({...e.ref,failure:i,checkpoint:e.checkpoint?.state}),this.#t.set(l(t),e.ref),this.send({type:"stuck",key:l(t),error:s});let c=`the handler of ${`${t.jobId} (${t.operation}, tenant ${t.tenant})`} is stuck; its slot is out of service`;if(!this.ledger.blocked){let u="It awaits a promise, for which Node keeps no stack";return this.send({type:"log",level:"warn",message:`${c}. ${u}`})}let d=u=>Y(`${c}:\n${u}`);this.#i=this.#i.then(Ve).then(d)}};function Y(o){try{(0,we.writeSync)(2,`fairlead: ${o}\n`)}catch{}}async function Ve(){let o="    its stack is not available, as when it waits in native code";try{let e=new(await import("node:inspector")).Session;e.connectToMainThread();let t=new Map;e.on("Debugger.scriptParsed",({params:n})=>t.set(n.scriptId,n.url));let r=new Promise(n=>e.once("Debugger.paused",({params:s})=>{let i=s.callFrames.slice(0,30).map(({functionName:a,location:c})=>{let d=`${t.get(c.scriptId)}:${c.lineNumber+1}`;return`    at ${a||"<anonymous>"} (${d})`});n(i.join(`\n`))}));return e.post("Debugger.enable"),e.post("Debugger.pause"),await Promise.race([r,(0,ke.setTimeout)(Ye,o)]).finally(()=>{e.disconnect()})}catch{return o}}var F=class{constructor(e,t,r){this.slots=e;this.minimum=t;this.horizon=r;this.size=t}size;#e={since:0,ended:0,busy:0,heldMax:0};#t=0;#n=0;#s=0;#r=!1;observe(e,t,r){if(this.horizon===0||this.minimum===0||this.minimum>=256)return!1;let n=this.#e;return this.#t>0&&(n.busy+=e-this.#n),n.ended+=Math.max(0,this.#t-r),n.heldMax=Math.max(n.heldMax,t),this.#t=r,this.#n=e,e-n.since>=5*this.horizon&&this.#i(e)}#i(e){let{ended:t,busy:r,heldMax:n}=this.#e;this.#e={since:e,ended:0,busy:0,heldMax:0};let s=this.#t-this.slots>Math.max(this.minimum,t),i=s&&this.#r;this.#r=s,i&&(this.#s=e+100*5*this.horizon);let a=t*this.horizon/Math.max(r,1e-6),c=Math.min(a,2*(n-this.slots),256),d=c>=1&&e>=this.#s?2**Math.floor(Math.log2(c)):0;return this.size=Math.max(this.minimum,d),i}};var{hasOwnProperty:Kt}=Object.prototype;var xe=require("node:crypto"),Ge=(0,xe.randomUUID)(),Gt=new RegExp(`"${Ge}(-?\\\\d+)"`,"g");var Ze=1e12;function Qe(o,e){if(!Number.isFinite(e))throw k(o,`is ${e}: give milliseconds`);return e}function Se(o,e){if(e!==void 0){if(Qe(o,e)<=Ze)return`${(e/1e3).toFixed(9)}s`;throw k(o,`is ${e}, which looks like a timestamp: give milliseconds from now`)}}var et=1,tt=3e3,rt=1e3,nt=1e4,st=500,K=1e3,g=o=>A.parentPort?.postMessage(JSON.stringify(o)),x=o=>g({type:"log",level:"warn",message:o});function S(o,e){o.length>0&&g({type:"recall",keys:o,reason:e})}var V=class{constructor(e){this.settings=e;if(this.#s=new _(e.endpoint,e.cell),this.#r=new N(e.offer.slots+e.offer.prefetch),this.#i=new F(e.offer.slots,e.offer.prefetch,e.prefetchTime),this.#l=new B(e.tickets),this.#o=new j(e,this.#r,this.#l,g),e.cell||e.offer.group)return;let{worker:t,operations:r,classes:n,slots:s}=e.offer;this.#a=new $(this.#s,{request:{session:this.#e,worker:t,operations:r,classes:n,slots:s,labels:e.labels},held:()=>[...this.#r.held.values()].map(i=>i.ref),announce:()=>void(this.#r.draining||this.#m()),warn:x})}#e=(0,Re.randomUUID)();#t=new O(x);#n=new M;#s;#r;#i;#l;#o;#h=performance.now();#u=!1;#a;#d=0;#x=0;#g=0;#c;#f;async start(){let{health:e}=this.settings;try{let t=e&&await me(e,this.#S());t&&g({type:"log",level:"info",message:`health endpoint: ${t}/-/health`})}catch(t){return this.#b(p(t))}setInterval(()=>this.#_(),100),this.#p()}#S(){let e=()=>this.#o.failure??this.#o.problem,t=()=>e()??(this.#r.draining?"stopping":this.#t.problem);return new Map(Object.entries({"/-/health":e,"/-/ready":t}))}handle(e){switch(e.type){case"ended":for(let t of e.outcomes)this.#o.returned(t),this.#r.end(t);return this.#p();case"progress":{let t=this.#r.held.get(e.key);t&&(t.progress=e.progress);return}case"used":{let t=this.#r.held.get(e.key);t&&(t.used=e.resources);return}case"logged":{let t=this.#r.held.get(e.key);if(!t?.lease?.logBytesMax)return;e.line===void 0?t.log=void 0:(t.log??=new C(t.lease.logBytesMax)).add(e.line);return}case"checkpoint":case"canYield":{let t=this.#r.held.get(e.key);return t?(e.type==="canYield"?t.canYield=!0:t.checkpoint=e,void this.#R()):void 0}case"stop":this.#d++,this.#b()}}#p(e=!1){let t=this.#r;for(t.accepting&&this.#v();t.canReport&&(e||t.reportIsFull);)this.#O(t.openReport());t.canReport?this.#f??=setTimeout(()=>this.#p(!0),et):(clearTimeout(this.#f),this.#f=void 0);let r=performance.now()-this.#g>nt;t.accepting&&!this.#c&&(t.wantsLease||r)&&this.#m()}#v(){let[e,t,r]=[this.#r,this.#i,performance.now()],{offer:n}=this.settings;if(t.observe(r,e.held.size,e.active)){let c=[...e.held].filter(([,d])=>!d.ended);S(c.slice(t.slots+t.minimum).map(([d])=>d))}let s=t.slots-this.#o.stuck,i=e.degraded?0:t.size;e.capacity=s+i,!(!(s!==n.slots||i!==n.prefetch)||e.held.size>e.capacity)&&(this.#c&&r-this.#g<st||(Object.assign(n,{slots:s,prefetch:i}),this.#m()))}async#m(){this.#c?.abort();let{signal:e}=this.#c=new AbortController,t={...this.settings.offer,maxJobs:this.#r.leaseSize,sequence:++this.#x,reportSequence:this.#r.answeredSequence,held:[...this.#r.held.values()].map(r=>r.ref)};try{if(this.#r.accepting)await this.#A(t,e);else{let r={...t,maxJobs:1,wait:"0.001s"};this.#y(await this.#k("Lease",r,{signal:e,timeout:K}))}}catch(r){e.aborted||p(r)}e.aborted||(this.#c=void 0,this.#p())}async#A(e,t){let r=this.#r.room>0;for(let n=0;;){let s=this.#g=performance.now(),i=this.settings.health&&this.#t.problem,a=r&&!i?this.#n.ms:0,c={...e,wait:Se("wait",a)};try{let d=await this.#k("Lease",c,{signal:t,timeout:a+1e4}),u=performance.now()-s;this.#n.answered(u),this.#y(d),a>0&&!d.leases&&u<1e3&&await(0,J.setTimeout)(100);return}catch(d){let u=p(d);if(this.#n.wasCut(performance.now()-s,u))continue;await this.#T(++n,u)}}}async#O(e){let t,r=0;for(;;)try{if(t=await this.#k("Report",e,{}),t.results?.length===e.outcomes.length)break;throw q("results are missing")}catch(n){await this.#T(++r,p(n))}for(let n of e.outcomes){let s=this.#r.held.get(l(n))?.lease?.ticket;s&&this.#l.discard(s)}this.#r.closeReport(e,t.leases?.length??0),t.results.forEach(({rejection:n,state:s},i)=>{let a=e.outcomes[i];n&&this.#M(a,n),a.failure?.retryAfter&&g({type:"throttled",key:l(a),failed:s==="JOB_STATE_FAILED"})}),this.#y(t),r>0&&this.#r.overtaken(e)&&this.#m(),this.#p()}#M({jobId:e,token:t,release:r,runTime:n},{reason:s,message:i}){if(r||x(`the outcome of ${e} does not count: ${i}`),s!=="BAD_FIELD"||!n)return;let a={error:`the server rejected the result: ${i}`,fatal:!0};g({type:"log",level:"error",message:`${e} failed permanently: ${a.error}`}),this.#r.grant({jobId:e,token:t},1/0),this.#r.end({jobId:e,token:t,failure:a})}#y({cancels:e=[],recalls:t=[],leases:r=[]}){let n=this.#r;for(let a of e.map(l)){let c=n.held.get(a);!c||c.cancelled||(c.cancelled=performance.now(),S([a],"cancelled"))}S(t.map(l));let s=performance.now()+this.settings.leaseDuration,i=r.map(a=>Object.assign(a,{ticket:this.#l.issue()}));for(let a of i)n.grant(a,s,a),n.accepting||n.end({jobId:a.jobId,token:a.token,release:{}});r.length>0&&n.accepting&&g({type:"add",leases:i})}async#R(){if(!this.#u){this.#u=!0;for(let e=this.#E();e.length>0;e=this.#E())await this.#L(e);this.#u=!1}}#E(){let e=[...this.#r.held.values()],t=Math.min(tt,this.settings.leaseDuration/3),r=e.some(n=>n.checkpoint??n.canYield)?rt:t;return performance.now()-this.#h<r?e.filter(n=>n.checkpoint?.awaited):(this.#h=performance.now(),[...e,...this.#o.stillRunning])}async#L(e){let{leaseDuration:t}=this.settings,r=Math.min(1e4,t/3),n=(this.#a?.byCell(e)??[e]).filter(s=>s.length>0);for(;n.length>0;){let s=Q(n[0]);n[0].length===0&&n.shift();let[i,a]=[performance.now(),s.map(c=>c.checkpoint)];for(let c of a)c&&(c.awaited=!1);try{let c=s.map(ee),d=await this.#k("Report",{extensions:c},{timeout:r});this.#y(d);for(let u of s)u.expires=i+t;te(s,a,d,g)}catch(c){p(c);for(let d of s)d.log?.resend()}}}#_(){let e=performance.now()+100,r=this.#r.live.filter(s=>!s.ended&&s.expires<e).map(s=>l(s.ref));S(r,this.settings.stopAtLeaseEnd?"lease_lost":void 0);let n=this.#r.blocked;this.#o.check(performance.now()),this.#r.blocked&&!n&&this.#c&&this.#m(),this.#o.failure&&this.#b(),this.#R(),this.#p()}async#b(e){let t=this.#r,{held:r}=t,{drainTimeout:n,stopGrace:s}=this.settings;if(t.draining)return;t.draining=!0,S([...r.keys()]),this.#c&&this.#m();let i=this.#a?.leave(),a=()=>t.active===0;await this.#w(a,100,0),a()||x(`stopping: ${t.active} running jobs have ${n/1e3} s`),await this.#w(a,n,0),S([...r.keys()],"shutdown"),await this.#w(a,s,K),a()||x(`${t.active} handlers did not stop; releasing their jobs`);for(let{ref:u,checkpoint:f}of r.values())t.end({...u,release:{},checkpoint:f?.state});await this.#w(()=>r.size===0&&!this.#c,1e4,K),await i;let c=r.size+(await this.#a?.flush()??0);c>0&&x(`${c} outcomes were not reported; those jobs run again`);let d=this.#o.failure;await this.#o.finish(),g({type:"end",refusal:e&&{...e,message:e.message},stuck:d})}async#w(e,t,r){let n=performance.now()+t;for(;!e()&&performance.now()<n;)this.#d>1&&(n=Math.min(n,performance.now()+r)),await(0,J.setTimeout)(100/10)}async#k(e,t,r){let n=()=>JSON.stringify({session:this.#e,...t}),s=await(this.#a?.post(e,t,r)??this.#s.post(`WorkerService/${e}`,n(),r));return this.#t.answered(),s}async#T(e,t){this.#t.isFinal(performance.now(),t)&&this.#b(t),await(0,J.setTimeout)(se(e,t.retryAfter))}},Ee=new V(A.workerData);A.parentPort?.on("message",o=>Ee.handle(JSON.parse(o)));Ee.start();', { ...options, eval: true }) : new Thread(join(__dirname, "session.js"), options);
+  return true ? new Thread('"use strict";var Oe=Object.create;var Q=Object.defineProperty;var Me=Object.getOwnPropertyDescriptor;var Ie=Object.getOwnPropertyNames;var Le=Object.getPrototypeOf,_e=Object.prototype.hasOwnProperty;var Pe=(o,e,t,n)=>{if(e&&typeof e=="object"||typeof e=="function")for(let r of Ie(e))!_e.call(o,r)&&r!==t&&Q(o,r,{get:()=>e[r],enumerable:!(n=Me(e,r))||n.enumerable});return o};var y=(o,e,t)=>(t=o!=null?Oe(Le(o)):{},Pe(e||!o||!o.__esModule?Q(t,"default",{value:o,enumerable:!0}):t,o));var Ee=require("node:crypto"),O=require("node:timers/promises"),M=require("node:worker_threads");var h=o=>o.jobId+o.token;var I=class{constructor(e){this.warn=e}problem="not connected yet";#e=!1;#t;#r;answered(){this.#r!==void 0&&this.warn("the server is reachable again"),this.#e=!0,this.problem=this.#t=this.#r=void 0}isFinal(e,{code:t,message:n}){if(this.problem=`the last call to the server failed: ${t}`,t==="invalid_argument"||t==="unimplemented")return!0;if(t==="unauthenticated"||t==="permission_denied"){if(this.#t??=e,!this.#e||e-this.#t>=6e4)return!0}else this.#t=void 0;return e-(this.#r??-1/0)>=6e4&&(this.#r=e,this.warn(`a call to the server failed; the worker keeps trying: ${n}`)),!1}};function U(o,e,t){let n=Symbol.for(`fairlead.${e}`);Object.defineProperty(o.prototype,n,{value:!0}),Object.defineProperty(o,Symbol.hasInstance,{value(r){return this!==o?Function.prototype[Symbol.hasInstance].call(this,r):r?.[n]===!0||!!t&&r?.name===e&&t(r)}})}var m=class extends Error{constructor(t,n,r={}){let{cause:s,...i}=r;super(n,s===void 0?void 0:{cause:s});this.code=t;Object.assign(this,i)}name="FairleadError";reason="";field="";limit="";scope="";value=0;bound=0;retryAfter=0;existingJobId="";outcomeUnknown=!1;get transient(){return this.code==="resource_exhausted"||this.code==="aborted"?this.retryAfter>0&&this.reason!=="QUOTA":this.code==="unavailable"||this.code==="deadline_exceeded"}};function ee(o){let e=(t="")=>t.replace(/^jobs\\[\\d+\\]/,"job");return new m(o.code,e(o.message),{reason:o.reason??"",field:e(o.field),limit:o.limit??"",scope:o.scope??"",value:Number(o.value??0),bound:Number(o.bound??0),retryAfter:1e3*parseFloat(o.retryAfter??"0s"),existingJobId:o.existingJobId??"",outcomeUnknown:o.reason==="OUTCOME_UNKNOWN"})}function k(o,e){let t={reason:"BAD_FIELD",field:o};return new m("invalid_argument",`${o} ${e}`,t)}function p(o){if(o instanceof m)return o;throw o}var H=class extends Error{name="WorkerStuck"};U(m,"FairleadError");U(H,"WorkerStuck");var Ne=32,Ce=96<<10;function te(o){let[e,t,n]=[0,0,0];for(let r of o){if(t===Ne||n>Ce||e===500)break;r.checkpoint&&t++,n+=r.log?.bytesDue??0,e++}return o.splice(0,e)}function ne(o){let{ref:e,lease:t,started:n,progress:r,checkpoint:s,canYield:i}=o,a=t?.checkpointBytesMax?o.used:void 0,c=t?.checkpointBytesMax&&n===void 0?!0:void 0,d={progress:r,resources:a,unstarted:c,canYield:i,checkpoint:s?.state};return{...e,...d,stepped:o.stepped,...o.log?.forExtension()}}function re(o,e,{checkpoints:t=[],yields:n=[]},r){let s=new Map(t.map(a=>[h(a),a])),i=new Set(n.map(h));o.forEach((a,c)=>{let[d,l]=[h(a.ref),e[c]];if(i.has(d)!==!!a.asked&&r({type:"yield",key:d,asked:a.asked=i.has(d)}),!l)return;let f=s.get(d),u=f?f.rejection?.message:"its lease is no longer valid";!u&&a.checkpoint===l&&(a.checkpoint=void 0);let g=f?.rejection?.retryAfter!==void 0;r({type:"stored",key:d,version:l.version,error:u,again:g})})}var A=require("node:timers/promises");var $=y(require("node:http")),le=y(require("node:https")),ue=require("node:url");function oe(o){let e=o.find(({type:s})=>/(^|\\/)fairlead\\.v1\\.Rejection$/.test(s)),t=se(Buffer.from(e.value,"base64")),n=s=>t.get(s)?.toString(),r=se(t.get(9)??Buffer.alloc(0));if(!n(1))throw new Error("the rejection has no code");return{code:n(1),reason:n(2),message:n(3)??"",field:n(4),limit:n(5),scope:n(6),value:n(7),bound:n(8),retryAfter:`${(Number(r.get(1)??0)+Number(r.get(2)??0)/1e9).toFixed(9)}s`,existingJobId:n(10)}}function se(o){let e=0,t=i=>{if(i<0||e+i>o.length)throw new Error("the message is truncated");return o.subarray(e,e+=i)},n=()=>{for(let i=0n,a=0n;a<70n;a+=7n){let[c]=t(1);if(i|=BigInt(c&127)<<a,c<128)return BigInt.asIntN(64,i)}throw new Error("a varint is too long")},r={0:n,1:()=>t(8),2:()=>t(Number(n())),5:()=>t(4)},s=new Map;for(;e<o.length;){let i=Number(n());s.set(i>>3,r[i&7]())}return s}var De=y(require("node:http")),Je=y(require("node:https")),z=require("node:net"),ae=require("node:url");function ie(o,e=0){return e+Math.random()*Math.min(2e3,50*2**(o-1))}var yt=10/1e3;var L=class{ms=25e3;answered(e){e>=this.ms&&(this.ms=Math.min(25e3,this.ms*17/16))}wasCut(e,t){let n=!t.reason&&e>2e3&&e<this.ms;return n&&(this.ms=Math.max(2e3,e*3/4)),n}};var je=y(require("node:perf_hooks")),Be=y(require("node:timers")),Fe=y(require("node:timers/promises")),{clearInterval:kt,clearTimeout:v,setImmediate:xt,setInterval:St,setTimeout:_}=Be,{setImmediate:Rt,setTimeout:Tt}=Fe,{performance:W}=je,{nextTick:vt}=process,{queueMicrotask:Et}=globalThis;function X(o){let{protocol:e,hostname:t,port:n,auth:r}=(0,ae.urlToHttpOptions)(new URL(o)),s={};r&&(s["Proxy-Authorization"]=`Basic ${Buffer.from(r).toString("base64")}`);let i=(0,z.isIP)(t)?"":t;return{protocol:e,hostname:t,port:n,servername:i,headers:s}}var E=class extends Error{};function ce(o,e,t){let n=o,r=n.createConnection.bind(o),s=`${t.hostname}:${t.port||443}`,i={...X(e),method:"CONNECT",path:s,agent:!1};i.headers.Host=s,n.createConnection=(a,c)=>{let d=(i.protocol==="https:"?Je:De).request(i),l=_(()=>d.destroy(new Error("timed out")),1e4),f=u=>{v(l),c(new E(`the proxy ${new URL(e).host} failed: ${u}`))};d.on("error",u=>f(u.message||`${u.code}`)),d.on("connect",({statusCode:u=0},g)=>{if(u<200||u>299)return g.destroy(),f(`HTTP ${u}`);v(l);try{c(null,r({...a,socket:g.setNoDelay()},c))}catch(T){g.destroy(),c(T)}}),d.end()}}var de={keepAlive:!0,maxFreeSockets:16,timeout:3e4,noDelay:!0},q="not a Fairlead response",P=class{#e;#t;#r;#s;#n;#i=new WeakMap;constructor(e,t){let n=new URL(e.url),{tls:r,proxy:s}=e,{protocol:i,hostname:a,port:c}=(0,ue.urlToHttpOptions)(n);this.#e=e.url;let d=s&&!r?X(s):void 0,l=d??{protocol:i,hostname:a,port:c},f=l.protocol==="https:";this.#t=f?new le.Agent({...de,...r}):new $.Agent(de),this.#t.on("free",u=>this.#i.set(u,W.now())),s&&r&&ce(this.#t,s,n),this.#r={...l,method:"POST",agent:this.#t},this.#s=`${d?e.url:n.pathname.replace(/\\/$/,"")}/fairlead.v1.`,this.#n={...d&&{...d.headers,Host:n.host},Authorization:`Bearer ${e.token}`,"User-Agent":"fairlead-node","Content-Type":"application/json","Connect-Protocol-Version":"1","Accept-Encoding":"identity"},t&&(this.#n["Fairlead-Cell"]=encodeURIComponent(t))}async post(e,t,n){let{tenant:r,cell:s,signal:i,timeout:a=1e4}=n;i?.throwIfAborted();let c=this.#s+e,d=$.request({...this.#r,path:c,headers:this.#n,signal:i});r&&d.setHeader("Fairlead-Tenant",encodeURIComponent(r)),s&&d.setHeader("Fairlead-Cell",encodeURIComponent(s));let f=_(()=>d.destroy(new Error(`timed out after ${Math.round(a)} ms`)),a),u=W.now(),g;try{g=await He(d,t)}catch(T){throw this.#a(i?.aborted?u:1/0),i?.throwIfAborted(),this.#o(d,T)}finally{v(f)}return i?.throwIfAborted(),We(g)}close(){this.#t.maxFreeSockets=0,this.#a(1/0)}#a(e){for(let t of Object.values(this.#t.freeSockets).flat())t&&(this.#i.get(t)??0)<=e&&t.destroy()}#o(e,t){let n=t.message||t.code;if(e.socket?.authorizationError)return new m("unauthenticated",`the certificate of ${this.#e} is not trusted (${n}): check the address, and give the cluster\'s ca.crt as caFile or FAIRLEAD_CA_FILE`,{cause:t});let r=t.code==="ECONNREFUSED"||t.syscall==="getaddrinfo"||t instanceof E,s=`${r?"cannot connect to":"no answer from"} ${this.#e}: ${n}`;return new m("unavailable",s,{outcomeUnknown:!r,cause:t})}};function He(o,e){return new Promise((t,n)=>{o.on("error",n).on("response",r=>{let s=[];r.on("data",i=>s.push(i)),r.on("error",n).on("end",()=>t({head:r,chunks:s}))}),o.end(e)})}function We({head:o,chunks:e}){let t=o.statusCode??0,n=Buffer.concat(e).toString(),r;try{let s=JSON.parse(n);if(t===200&&s&&typeof s=="object")return s;r=ee(oe(s.details))}catch{let s=Math.max(0,1e3*Number(o.headers["retry-after"])||0);r=Y(`HTTP ${t} ${JSON.stringify(n.slice(0,160).trim())}`,{outcomeUnknown:t<300||t>=500,retryAfter:Math.min(s,2e3)})}throw r}function Y(o,e){let t=`${q} (${o}): check the address and any proxy`;return new m("unavailable",t,{outcomeUnknown:!0,...e})}var he=1e4,N=1e3,ze=250,Xe=16,fe=({jobId:o,token:e})=>({jobId:o,token:e}),pe=(o="0s")=>1e3*parseFloat(o),C=class{constructor(e,t){this.transport=e;this.host=t}#e;#t=[];#r=0;#s=he;#n=!1;async post(e,t,n){let r=this.#e??await this.#i(n.signal);return e==="Lease"?this.#g(r,t,n):this.#t.length===0?this.#l(r,e,t,n):this.#S(r,t,n)}byCell(e){return[void 0,...this.#t].map(n=>e.filter(({ref:r})=>this.#c(r)===n))}async leave(){if(this.#n=!0,!this.#e?.cell&&!this.#e?.unassigned)return;let e=JSON.stringify({...this.host.request,leaving:!0});await this.transport.post("FleetService/Assign",e,{timeout:N}).catch(p)}async flush(){return await this.#d(),this.#t.reduce((e,t)=>e+t.unsent.size,0)}async#i(e){try{return await this.#h(e)}catch(t){e?.throwIfAborted();let{code:n,message:r,outcomeUnknown:s}=p(t);if(!(r.includes(q)&&!s)&&n!=="permission_denied"&&n!=="unimplemented")throw t;return this.#u({})}}async#a(){for(await(0,A.setTimeout)(this.#s);!this.#n;await(0,A.setTimeout)(this.#s))await this.#h().catch(p)}async#o(){for(;;)await(0,A.setTimeout)(ze),await this.#d()}async#h(e){let{request:t}=this.host,n=Math.min(t.slots,this.host.held().length),{cell:r,group:s}=this.#e??{},i=JSON.stringify({...t,slotsBusy:n,cell:r,group:s}),a=await this.transport.post("FleetService/Assign",i,{signal:e});return this.#s=Math.max(100,pe(a.interval)||he),this.#u(a)}#u(e){let t=this.#e;if(t&&t.cell===e.cell&&t.group===e.group&&t.unassigned===e.unassigned)return t;e.unassigned&&this.host.warn(`no cell is assigned to this worker; waiting: ${e.reason}`),this.#r++;let n=this.host.request.session+(t?`-${this.#r}`:""),r={...e,session:n,calls:0,leases:new Map,unsent:new Map};if(this.#e=r,t){for(let s of this.host.held())this.#c(s)||t.leases.set(h(s),s);this.#t.push(t),this.host.announce()}else this.#a(),this.#o();return r}#c(e){return this.#t.find(t=>t.leases.has(h(e)))}async#l(e,t,n,r){let s={};if(e.unassigned)return s;let{session:i,cell:a}=e,c=JSON.stringify({...n,session:i});e.calls++;try{s=await this.transport.post(`WorkerService/${t}`,c,{...r,cell:a})}finally{e.calls--}if(e!==this.#e)for(let d of s.leases??[])e.leases.set(h(d),fe(d));return s}async#g(e,t,n){let r=t.held.filter(d=>!this.#c(d)),s=t.slots-(t.held.length-r.length);if(e.unassigned||s<1)return(0,A.setTimeout)(pe(t.wait),{},{signal:n.signal});let i=e.cell?!0:void 0,a=s<t.slots?{prefetch:0}:{},c={...t,...a,slots:s,held:r,floating:i,group:e.group};return e.last=c,this.#l(e,"Lease",c,n)}async#S(e,t,n){let{outcomes:r=[],extensions:[s]=[]}=t,i=s&&this.#c(s);if(i)return this.#l(i,"Report",t,{timeout:N});let a=r.map(u=>this.#c(u)??e),c=u=>r.filter((g,T)=>a[T]===u),d=new Map;for(let u of new Set(a))u!==e&&d.set(u,await this.#f(u,c(u)));let l={...t,outcomes:c(e)},f=await this.#l(e,"Report",l,n);return d.set(e,f),{...f,results:a.map(u=>d.get(u)?.results?.shift()??{})}}async#f(e,t){let n={};try{n=await this.#l(e,"Report",{outcomes:t},{timeout:N})}catch(r){if(p(r).code!=="not_found"){for(let s of t)e.unsent.set(h(s),s);return n}}for(let r of t)e.unsent.delete(h(r));return n}async#d(){for(let e of[...this.#t]){let{leases:t,unsent:n}=e,r=new Set(this.host.held().map(h)),s=[...t.keys()].filter(i=>!r.has(i));for(let i of s)t.delete(i);s.length>0&&this.host.announce(),e.last&&e.calls===0&&await this.#b(e,e.last),n.size>0&&await this.#f(e,[...n.values()].slice(0,Xe)),t.size+n.size+e.calls===0&&!e.last&&(this.#t=this.#t.filter(i=>i!==e))}}async#b(e,t){e.last=void 0;let n=[...e.leases.values(),...e.unsent.values()].map(fe),r={...t,sequence:t.sequence+1,held:n,wait:"0s",leaving:!0};await this.#l(e,"Lease",r,{timeout:N}).catch(p)}};var me=require("node:events"),ge=require("node:http");async function be(o,e){let t=(0,ge.createServer)(({url:s=""},i)=>{let a=e.get(s.split("?")[0]),c=a?a():`not found: use ${[...e.keys()].join(" or ")}`;i.writeHead(c?a?503:404:200,{"Content-Type":"text/plain"}),i.end(`${c??"ok"}\n`)});try{await(0,me.once)(t.listen(o),"listening")}catch(s){throw k("healthListen",`cannot be used: ${s.message}`)}let{address:n,port:r}=t.address();return`http://${n.includes(":")?`[${n}]`:n}:${r}`}var Ye=2,ye=64,we=1e3,j=class{constructor(e){this.capacity=e}held=new Map;active=0;draining=!1;blocked=!1;degraded=!1;#e=[];#t=new Set;#r=0;#s=!1;grant({jobId:e,token:t},n,r){let s={jobId:e,token:t};this.held.set(h(s),{ref:s,expires:n,lease:r}),this.active++}end(e){let t=this.held.get(h(e));!t||t.ended||(t.ended=!0,this.active--,!e.success&&t.lease?.acceptsProgress&&(e={...e,progress:t.progress,stepped:t.stepped}),this.#e.push(t.log?{...e,...t.log.fields}:e))}get accepting(){return!this.draining&&!this.blocked}get room(){return Math.max(0,this.capacity-this.held.size)}get leaseSize(){return Math.min(we,this.degraded?Math.max(1,this.room):this.capacity)}get live(){return[...this.held.values()].filter(e=>!e.cancelled)}get wantsLease(){return this.room>0&&(this.#s||this.active===this.held.size)}get canReport(){return this.#e.length>0&&this.#t.size<Ye}get reportIsFull(){return this.#e.length>=ye||this.active===0}openReport(){let[e,t]=[0,0];for(let s of this.#e){if(t+=Ge(s),e===ye||e>0&&t>1048576)break;e++}this.#t.add(++this.#r);let n=Math.max(0,this.capacity-this.held.size+e),r=this.accepting?Math.min(we,n):0;return{sequence:this.#r,outcomes:this.#e.splice(0,e),maxJobs:r}}closeReport(e,t){this.#t.delete(e.sequence),this.#s=t===0;for(let n of e.outcomes)this.held.delete(h(n))}overtaken(e){return e.sequence<this.#r}get answeredSequence(){return Math.min(this.#r+1,...this.#t)-1}};function Ge({success:o,failure:e,checkpoint:t,log:n=""}){let r=o?.result??t;return 2*(n.length+(e?.error.length??0))+(r?.json??r?.data??"").length}var Ke=10;var B=class{constructor(e){this.bytesMax=e}#e="";#t=!1;#r=0;add(e){this.#e+=e,this.#r=0,this.#e.length>2*this.bytesMax&&this.#s()}get fields(){return this.#s(),{log:this.#e,logTruncated:this.#t}}get bytesDue(){return this.#r>0?0:Math.min(3*this.#e.length,this.bytesMax)}forExtension(){if(!(--this.#r>=0))return this.#r=Ke-1,this.fields}resend(){this.#r=0}#s(){let e=Buffer.from(this.#e),t=Math.max(0,e.length-this.bytesMax);for(;(e[t]&192)===128;)t++;this.#t||=t>0,this.#e=e.toString("utf8",t)}};var G=require("node:os"),Ve=1e3;function ke(o){let e=-1/0,t=()=>{performance.now()-e<Ve||(e=performance.now(),o())};try{let n=process;n.noDeprecation||(n.noDeprecation=!0);let{Signal:r}=n.binding("signal_wrap");for(let s of[G.constants.signals.SIGINT,G.constants.signals.SIGTERM]){let i=new r;i.onsignal=t,i.start(s)}}catch{}}var F=class{constructor(e=new SharedArrayBuffer(4*16384)){this.buffer=e;this.#e=new Int32Array(e)}#e;#t=[];#r=0;#s=0;beat(){Atomics.add(this.#e,0,1)}start([e,t]){return Atomics.compareExchange(this.#e,e,t,-t)===t}get beats(){return Atomics.load(this.#e,0)}issue(){let e=this.#t.pop()??++this.#r;return this.#s=this.#s%2147483647+1,Atomics.store(this.#e,e,this.#s),[e,this.#s]}hasStarted([e,t]){return Atomics.load(this.#e,e)===-t}takeBack([e,t]){return Atomics.compareExchange(this.#e,e,t,0)===t}discard([e]){Atomics.store(this.#e,e,0),this.#t.push(e)}};var Se=require("node:fs"),Re=require("node:timers/promises");var xe=50,Ze=1e3,Qe=1e3,D=class{constructor(e,t,n,r){this.settings=e;this.ledger=t;this.tickets=n;this.send=r;this.#e=e.offer.slots}failure;problem;#e;#t=new Map;#r=new Set;#s=0;#n=0;#i=Promise.resolve();get stuck(){return this.#t.size}get stillRunning(){return[...this.#t].filter(([t])=>!this.ledger.held.has(t)).map(([,t])=>({ref:t,expires:1/0}))}returned(e){let t=this.#t.size>0&&this.#t.get(h(e));t&&(this.#t.delete(h(t)),this.#r.add(t))}check(e){let{ledger:t,tickets:n}=this,{beats:r}=n;[this.#n,this.#s]=[r===this.#s?this.#n+1:0,r],t.blocked=this.#n>=xe,this.#n===xe&&K("the event loop is blocked; leasing no jobs until it runs again");for(let s of t.held.values()){let{lease:i}=s;!i||s.ended||(n.hasStarted(i.ticket)?this.#u(s,i,e):this.#h()&&n.takeBack(i.ticket)&&t.end({...s.ref,release:{}}))}this.#a(),this.#o(e),this.stuck>0&&(t.blocked||2*this.stuck>=this.#e)&&(this.failure??=`${this.stuck} of ${this.#e} slots are stuck: restart the worker`)}async finish(){await this.#i,this.failure&&this.ledger.blocked&&this.kill(this.failure)}kill(e){K(`${e}; killing the process, because its event loop is blocked`),process.kill(process.pid,"SIGKILL")}#a(){for(let e of this.#r)this.ledger.held.has(h(e))||(this.#r.delete(e),this.ledger.grant(e,1/0),this.ledger.end({...e,release:{}}))}#o(e){let{ledger:t}=this,n=[...t.held.values()].filter(s=>s.started&&!s.ended),r=s=>this.stuck+n.filter(({cancelled:i=1/0})=>e-i>=s).length;if(t.degraded=r(Qe)>0,r(this.settings.timeoutGrace)>=this.#e)this.problem="every slot has a handler that does not stop";else{let s=t.blocked&&n.length<this.#e;this.problem=s?"the event loop is blocked":void 0}}#h(){let{active:e,blocked:t,degraded:n}=this.ledger;return t||n&&e+this.stuck>this.#e}#u(e,t,n){let r=parseFloat(t.executionTimeout??"Infinity");if(n-(e.started??=n)<1e3*r+this.settings.timeoutGrace||this.#n>2&&!this.ledger.blocked)return;let s=`execution time-out of ${r}s: the handler did not stop`,i={error:s,timedOut:t.logBytesMax?!0:void 0};this.ledger.end({...e.ref,failure:i,checkpoint:e.checkpoint?.state}),this.#t.set(h(t),e.ref),this.send({type:"stuck",key:h(t),error:s});let c=`the handler of ${`${t.jobId} (${t.operation}, tenant ${t.tenant})`} is stuck; its slot is out of service`;if(!this.ledger.blocked){let l="It awaits a promise, for which Node keeps no stack";return this.send({type:"log",level:"warn",message:`${c}. ${l}`})}let d=l=>K(`${c}:\n${l}`);this.#i=this.#i.then(et).then(d)}};function K(o){try{(0,Se.writeSync)(2,`fairlead: ${o}\n`)}catch{}}async function et(){let o="    its stack is not available, as when it waits in native code";try{let e=new(await import("node:inspector")).Session;e.connectToMainThread();let t=new Map;e.on("Debugger.scriptParsed",({params:r})=>t.set(r.scriptId,r.url));let n=new Promise(r=>e.once("Debugger.paused",({params:s})=>{let i=s.callFrames.slice(0,30).map(({functionName:a,location:c})=>{let d=`${t.get(c.scriptId)}:${c.lineNumber+1}`;return`    at ${a||"<anonymous>"} (${d})`});r(i.join(`\n`))}));return e.post("Debugger.enable"),e.post("Debugger.pause"),await Promise.race([n,(0,Re.setTimeout)(Ze,o)]).finally(()=>{e.disconnect()})}catch{return o}}var J=class{constructor(e,t,n){this.slots=e;this.minimum=t;this.horizon=n;this.size=t}size;#e={since:0,ended:0,busy:0,heldMax:0};#t=0;#r=0;#s=0;#n=!1;observe(e,t,n){if(this.horizon===0||this.minimum===0||this.minimum>=256)return!1;let r=this.#e;return this.#t>0&&(r.busy+=e-this.#r),r.ended+=Math.max(0,this.#t-n),r.heldMax=Math.max(r.heldMax,t),this.#t=n,this.#r=e,e-r.since>=5*this.horizon&&this.#i(e)}#i(e){let{ended:t,busy:n,heldMax:r}=this.#e;this.#e={since:e,ended:0,busy:0,heldMax:0};let s=this.#t-this.slots>Math.max(this.minimum,t),i=s&&this.#n;this.#n=s,i&&(this.#s=e+100*5*this.horizon);let a=t*this.horizon/Math.max(n,1e-6),c=Math.min(a,2*(r-this.slots),256),d=c>=1&&e>=this.#s?2**Math.floor(Math.log2(c)):0;return this.size=Math.max(this.minimum,d),i}};var{hasOwnProperty:Qt}=Object.prototype;var Te=require("node:crypto"),tt=(0,Te.randomUUID)(),tn=new RegExp(`"${tt}(-?\\\\d+)"`,"g");var nt=1e12;function rt(o,e){if(!Number.isFinite(e))throw k(o,`is ${e}: give milliseconds`);return e}function ve(o,e){if(e!==void 0){if(rt(o,e)<=nt)return`${(e/1e3).toFixed(9)}s`;throw k(o,`is ${e}, which looks like a timestamp: give milliseconds from now`)}}var st=1,ot=3e3,it=1e3,at=1e4,ct=500,V=1e3,b=o=>M.parentPort?.postMessage(JSON.stringify(o)),S=o=>b({type:"log",level:"warn",message:o});function R(o,e){o.length>0&&b({type:"recall",keys:o,reason:e})}var Z=class{constructor(e){this.settings=e;if(this.#s=new P(e.endpoint,e.cell),this.#n=new j(e.offer.slots+e.offer.prefetch),this.#i=new J(e.offer.slots,e.offer.prefetch,e.prefetchTime),this.#a=new F(e.tickets),this.#o=new D(e,this.#n,this.#a,b),e.cell||e.offer.group)return;let{worker:t,operations:n,classes:r,slots:s}=e.offer;this.#c=new C(this.#s,{request:{session:this.#e,worker:t,operations:n,classes:r,slots:s,labels:e.labels},held:()=>[...this.#n.held.values()].map(i=>i.ref),announce:()=>void(this.#n.draining||this.#m()),warn:S})}#e=(0,Ee.randomUUID)();#t=new I(S);#r=new L;#s;#n;#i;#a;#o;#h=performance.now();#u=!1;#c;#l=0;#g=0;#S=0;#f=0;#d;#b;async start(){let{health:e,handlesSignals:t}=this.settings;t&&ke(()=>{this.#g++,this.#y()});try{let n=e&&await be(e,this.#E());n&&b({type:"log",level:"info",message:`health endpoint: ${n}/-/health`})}catch(n){return this.#y(p(n))}setInterval(()=>this.#_(),100),this.#p()}#E(){let e=()=>this.#o.failure??this.#o.problem,t=()=>e()??(this.#n.draining?"stopping":this.#t.problem);return new Map(Object.entries({"/-/health":e,"/-/ready":t}))}handle(e){switch(e.type){case"ended":for(let t of e.outcomes)this.#o.returned(t),this.#n.end(t);return this.#p();case"progress":{let t=this.#n.held.get(e.key);t&&(t.progress=e.progress);return}case"used":{let t=this.#n.held.get(e.key);t&&(t.used=e.resources);return}case"stepped":{let t=this.#n.held.get(e.key);t&&(t.stepped=!0);return}case"logged":{let t=this.#n.held.get(e.key);if(!t?.lease?.logBytesMax)return;e.line===void 0?t.log=void 0:(t.log??=new B(t.lease.logBytesMax)).add(e.line);return}case"checkpoint":case"canYield":{let t=this.#n.held.get(e.key);return t?(e.type==="canYield"?t.canYield=!0:t.checkpoint=e,void this.#R()):void 0}case"stop":this.#l++,this.#y()}}#p(e=!1){let t=this.#n;for(t.accepting&&this.#A();t.canReport&&(e||t.reportIsFull);)this.#M(t.openReport());t.canReport?this.#b??=setTimeout(()=>this.#p(!0),st):(clearTimeout(this.#b),this.#b=void 0);let n=performance.now()-this.#f>at;t.accepting&&!this.#d&&(t.wantsLease||n)&&this.#m()}#A(){let[e,t,n]=[this.#n,this.#i,performance.now()],{offer:r}=this.settings;if(t.observe(n,e.held.size,e.active)){let c=[...e.held].filter(([,d])=>!d.ended);R(c.slice(t.slots+t.minimum).map(([d])=>d))}let s=t.slots-this.#o.stuck,i=e.degraded?0:t.size;e.capacity=s+i,!(!(s!==r.slots||i!==r.prefetch)||e.held.size>e.capacity)&&(this.#d&&n-this.#f<ct||(Object.assign(r,{slots:s,prefetch:i}),this.#m()))}async#m(){this.#d?.abort();let{signal:e}=this.#d=new AbortController,t={...this.settings.offer,maxJobs:this.#n.leaseSize,sequence:++this.#S,reportSequence:this.#n.answeredSequence,held:[...this.#n.held.values()].map(n=>n.ref)};try{if(this.#n.accepting)await this.#O(t,e);else{let n={...t,maxJobs:1,wait:"0.001s"};this.#k(await this.#x("Lease",n,{signal:e,timeout:V}))}}catch(n){e.aborted||p(n)}e.aborted||(this.#d=void 0,this.#p())}async#O(e,t){let n=this.#n.room>0;for(let r=0;;){let s=this.#f=performance.now(),i=this.settings.health&&this.#t.problem,a=n&&!i?this.#r.ms:0,c={...e,wait:ve("wait",a)};try{let d=await this.#x("Lease",c,{signal:t,timeout:a+1e4}),l=performance.now()-s;this.#r.answered(l),this.#k(d),a>0&&!d.leases&&l<1e3&&await(0,O.setTimeout)(100);return}catch(d){let l=p(d);if(this.#r.wasCut(performance.now()-s,l))continue;await this.#v(++r,l)}}}async#M(e){let t,n=0;for(;;)try{if(t=await this.#x("Report",e,{}),t.results?.length===e.outcomes.length)break;throw Y("results are missing")}catch(r){await this.#v(++n,p(r))}for(let r of e.outcomes){let s=this.#n.held.get(h(r))?.lease?.ticket;s&&this.#a.discard(s)}this.#n.closeReport(e,t.leases?.length??0),t.results.forEach(({rejection:r,state:s},i)=>{let a=e.outcomes[i];if(r&&this.#I(a,r),!a.failure)return;let c=h(a);if(this.#n.held.has(c))return;b({type:"answered",key:c,jobFailed:s==="JOB_STATE_FAILED",rejected:!!r})}),this.#k(t),n>0&&this.#n.overtaken(e)&&this.#m(),this.#p()}#I(e,{reason:t,message:n,field:r}){let{jobId:s,token:i,release:a,runTime:c}=e;if(a||S(`the outcome of ${s} does not count: ${n}`),t!=="BAD_FIELD"||!c)return;let d={error:`the server rejected the result: ${n}`,fatal:!0};b({type:"log",level:"error",message:`${s} failed permanently: ${d.error}`}),this.#n.grant({jobId:s,token:i},1/0);let l=r?.includes("resources")?void 0:e.resources;this.#n.end({jobId:s,token:i,failure:d,resources:l})}#k({cancels:e=[],recalls:t=[],leases:n=[]}){let r=this.#n;for(let a of e.map(h)){let c=r.held.get(a);!c||c.cancelled||(c.cancelled=performance.now(),R([a],"cancelled"))}R(t.map(h));let s=performance.now()+this.settings.leaseDuration,i=n.map(a=>Object.assign(a,{ticket:this.#a.issue()}));for(let a of i)r.grant(a,s,a),r.accepting||r.end({jobId:a.jobId,token:a.token,release:{}});n.length>0&&r.accepting&&b({type:"add",leases:i})}async#R(){if(!this.#u){this.#u=!0;for(let e=this.#T();e.length>0;e=this.#T())await this.#L(e);this.#u=!1}}#T(){let e=[...this.#n.held.values()],t=Math.min(ot,this.settings.leaseDuration/3),n=e.some(r=>r.checkpoint??r.canYield)?it:t;return performance.now()-this.#h<n?e.filter(r=>r.checkpoint?.awaited):(this.#h=performance.now(),[...e,...this.#o.stillRunning])}async#L(e){let{leaseDuration:t}=this.settings,n=Math.min(1e4,t/3),r=(this.#c?.byCell(e)??[e]).filter(s=>s.length>0);for(;r.length>0;){let s=te(r[0]);r[0].length===0&&r.shift();let[i,a]=[performance.now(),s.map(c=>c.checkpoint)];for(let c of a)c&&(c.awaited=!1);try{let c=s.map(ne),d=await this.#x("Report",{extensions:c},{timeout:n});this.#k(d);for(let l of s)l.expires=i+t;re(s,a,d,b)}catch(c){p(c);for(let d of s)d.log?.resend()}}}#_(){let e=performance.now()+100,n=this.#n.live.filter(s=>!s.ended&&s.expires<e).map(s=>h(s.ref));R(n,this.settings.stopAtLeaseEnd?"lease_lost":void 0);let r=this.#n.blocked;this.#o.check(performance.now()),this.#n.blocked&&!r&&this.#d&&this.#m(),this.#o.failure&&this.#y(),this.#R(),this.#p()}async#y(e){let t=this.#n,{held:n}=t,{drainTimeout:r,stopGrace:s}=this.settings;if(t.draining)return;t.draining=!0;let i=performance.now()+r+s;R([...n.keys()]),this.#d&&this.#m();let a=this.#c?.leave(),c=()=>t.active===0;await this.#w(c,100,0),c()||S(`stopping: ${t.active} running jobs have ${r/1e3} s`),await this.#w(c,r,0),R([...n.keys()],"shutdown"),await this.#w(c,s,V),c()||S(`${t.active} handlers did not stop; releasing their jobs`);for(let{ref:f,checkpoint:u}of n.values())t.end({...f,release:{},checkpoint:u?.state});await this.#w(()=>n.size===0&&!this.#d,1e4,V),await a;let d=n.size+(await this.#c?.flush()??0);d>0&&S(`${d} outcomes were not reported; those jobs run again`);let l=this.#o.failure;await this.#o.finish(),b({type:"end",refusal:e&&{...e,message:e.message},stuck:l}),await this.#P(i)}async#P(e){for(await this.#w(()=>!1,e-performance.now(),0);this.#g===0||!this.#n.blocked;)await(0,O.setTimeout)(100);this.#o.kill("the worker was told to stop")}async#w(e,t,n){let r=performance.now()+t;for(;!e()&&performance.now()<r;)(this.#l>1||this.#g>1)&&(r=Math.min(r,performance.now()+n)),await(0,O.setTimeout)(100/10)}async#x(e,t,n){let r=()=>JSON.stringify({session:this.#e,...t}),s=await(this.#c?.post(e,t,n)??this.#s.post(`WorkerService/${e}`,r(),n));return this.#t.answered(),s}async#v(e,t){this.#t.isFinal(performance.now(),t)&&this.#y(t),await(0,O.setTimeout)(ie(e,t.retryAfter))}},Ae=new Z(M.workerData);M.parentPort?.on("message",o=>Ae.handle(JSON.parse(o)));Ae.start();', { ...options, eval: true }) : new Thread(join(__dirname, "session.js"), options);
 }
 function onStopSignal(stop) {
   let [last, listening] = [-Infinity, true];
-  const echoLeft = () => last + SIGNAL_ECHO - performance.now();
+  const echoLeft = () => last + SIGNAL_ECHO - performance2.now();
   const receive = () => {
     if (!listening || echoLeft() > 0)
       return;
-    last = performance.now();
+    last = performance2.now();
     stop();
   };
   const remove = () => process.off("SIGINT", receive).off("SIGTERM", receive);
@@ -3154,8 +3307,8 @@ function relay(thread, slots, log) {
           return slots.attempt(message.key)?.checkpoints?.handle(message);
         case "stuck":
           return slots.abandon(message.key, message.error);
-        case "throttled":
-          return slots.settleThrottled(message.key, message.failed);
+        case "answered":
+          return slots.conclude(message.key, message.jobFailed, message.rejected);
         case "log":
           return log[message.level](message.message);
         case "end": {
@@ -3218,7 +3371,8 @@ async function run(target, job, options = {}) {
   const { success, failure: failure2, release, ...rest2 } = await runner.run(task);
   cancelTimeout();
   options.signal?.removeEventListener("abort", cancel);
-  const failed = failure2 && isFinal(task, failure2) ? "failed" : "retry";
+  const failed = failure2 && isLikelyFinal(task, failure2) ? "failed" : "retry";
+  await runner.conclude(key, failed === "failed");
   const delay = failure2?.retryAfter ?? release?.delay;
   return {
     outcome: success ? "succeeded" : release ? "released" : failed,

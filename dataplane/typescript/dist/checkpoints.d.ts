@@ -12,6 +12,8 @@ export declare class Checkpoints {
     get advanced(): boolean;
     /** Makes state the checkpoint to send with the next extension, and returns its stored form. */
     record(state: unknown): Payload;
+    /** Like record, for the cursor that a step of the iteration helper has returned. */
+    recordStep(cursor: unknown): Payload;
     /** Like record, but sends it now and waits for the response. */
     store(state: unknown): Promise<void>;
     /** Returns whether the server asks the job to yield, and tells it that the job listens. */

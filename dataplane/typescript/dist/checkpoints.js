@@ -5,6 +5,7 @@ exports.Checkpoints = void 0;
 const api_1 = require("./api");
 const errors_1 = require("./errors");
 const messages_1 = require("./messages");
+const task_1 = require("./task");
 const timers_1 = require("./timers");
 const wire_1 = require("./wire");
 const BYTES_MAX = 16 << 10;
@@ -31,6 +32,7 @@ class Checkpoints {
     #polledAt = 0;
     #stepMax = 0;
     #asked = false;
+    #stepped = false;
     constructor(lease, send, warn) {
         this.lease = lease;
         this.send = send;
@@ -44,14 +46,7 @@ class Checkpoints {
     }
     /** Makes state the checkpoint to send with the next extension, and returns its stored form. */
     record(state) {
-        const payload = (0, wire_1.encodePayload)("checkpoint", state);
-        if (!payload)
-            throw (0, errors_1.badField)("checkpoint", "is undefined: give a JSON value or a Uint8Array");
-        const size = Buffer.byteLength(payload.json ?? payload.data, payload.json ? "utf8" : "base64");
-        if (size > BYTES_MAX) {
-            const remedy = "store the data elsewhere and checkpoint a reference";
-            throw (0, errors_1.badField)("checkpoint", `has ${size} bytes, but the limit is ${BYTES_MAX}: ${remedy}`);
-        }
+        const payload = encode(state);
         if (!this.lease.checkpointBytesMax) {
             this.#reject("checkpoints need release 0.7.0 and feature level 6");
             return payload;
@@ -65,6 +60,15 @@ class Checkpoints {
             this.#pass();
         else
             this.#passing ??= (0, timers_1.setTimeout)(() => this.#pass(), messages_1.TICK);
+        return payload;
+    }
+    /** Like record, for the cursor that a step of the iteration helper has returned. */
+    recordStep(cursor) {
+        const payload = this.record(cursor);
+        if (!this.#stepped && this.lease.acceptsProgress) {
+            this.#stepped = true;
+            this.send({ type: "stepped", key: this.#key });
+        }
         return payload;
     }
     /** Like record, but sends it now and waits for the response. */
@@ -134,3 +138,21 @@ class Checkpoints {
     }
 }
 exports.Checkpoints = Checkpoints;
+/** Its error fails the job unless the handler catches it. */
+function encode(state) {
+    try {
+        const payload = (0, wire_1.encodePayload)("checkpoint", state);
+        if (!payload)
+            throw (0, errors_1.badField)("checkpoint", "is undefined: give a JSON value or a Uint8Array");
+        const size = Buffer.byteLength(payload.json ?? payload.data, payload.json ? "utf8" : "base64");
+        if (size > BYTES_MAX) {
+            const remedy = "store the data elsewhere and checkpoint a reference";
+            throw (0, errors_1.badField)("checkpoint", `has ${size} bytes, but the limit is ${BYTES_MAX}: ${remedy}`);
+        }
+        return payload;
+    }
+    catch (error) {
+        const cause = new task_1.Fatal("a retry would produce the same checkpoint");
+        throw Object.assign((0, errors_1.failedCall)(error), { cause });
+    }
+}

@@ -8,7 +8,7 @@ import type { ScheduleInfo, ScheduleOptions } from "./schedule";
 export interface ClientOptions extends ConnectionOptions {
     /** The tenant to act for; FAIRLEAD_TENANT by default. See `forTenant`. */
     tenant?: string;
-    /** How long a call is retried: 30,000 ms by default, at most 150,000. */
+    /** How long a call is retried without progress: 30,000 ms by default, at most 150,000. */
     retryFor?: number;
 }
 /** Overrides conditions that a retried job otherwise keeps. */
@@ -17,6 +17,10 @@ export interface RetryOptions extends CallOptions {
     now?: boolean;
     /** Removes the job's deadline. A job whose deadline has passed needs it. */
     dropDeadline?: boolean;
+}
+export interface TenantOptions {
+    plan?: string;
+    displayName?: string;
 }
 export interface JobFilter {
     operation?: string | {
@@ -33,7 +37,10 @@ export declare class Client {
     forTenant(tenant: string): Client;
     /** Resolves once the job is on the server's disk, or rejects with a FairleadError. */
     submit<R>(job: JobSpec<R>, options?: CallOptions): Promise<Job<R>>;
-    /** Submits any number of jobs. If some are refused, throws a BatchError after the others. */
+    /**
+     * Submits any number of jobs. If some are rejected, throws a BatchError after the others. Under a
+     * rate limit, it continues for as long as jobs are accepted, or until `timeout`.
+     */
     submitBatch<R>(jobs: Iterable<JobSpec<R>>, options?: CallOptions): Promise<Job<R>[]>;
     /** Returns the handle of a job that was submitted earlier. */
     job<R = unknown>(id: string): Job<R>;
@@ -51,6 +58,14 @@ export declare class Client {
     schedule(id: string): Schedule;
     /** Lists the tenant's schedules. */
     schedules(options?: CallOptions): AsyncGenerator<ScheduleInfo>;
+    /**
+     * Creates a tenant. The API key needs the scope `provision` or `admin`. Rejects with the code
+     * already_exists and changes nothing if the tenant exists, which can also follow a lost response.
+     * Call `setPlan` in that case.
+     */
+    createTenant(id: string, tenant?: TenantOptions, options?: CallOptions): Promise<void>;
+    /** Changes a tenant's plan, with the same scope as `createTenant`. It is safe to repeat. */
+    setPlan(id: string, plan: string, options?: CallOptions): Promise<void>;
     /**
      * Refuses new calls and closes the connections. An idle client keeps no process alive, so this
      * is optional. Does nothing on a `forTenant` client.

@@ -43,7 +43,10 @@ class Client {
             throw result;
         return result;
     }
-    /** Submits any number of jobs. If some are refused, throws a BatchError after the others. */
+    /**
+     * Submits any number of jobs. If some are rejected, throws a BatchError after the others. Under a
+     * rate limit, it continues for as long as jobs are accepted, or until `timeout`.
+     */
     async submitBatch(jobs, options) {
         const results = await this.#submit(jobs, options);
         if (results.every((result) => result instanceof Job))
@@ -121,6 +124,22 @@ class Client {
                 yield (0, schedule_1.decodeSchedule)(schedule);
             request.pageToken = page.nextPageToken ?? "";
         } while (request.pageToken);
+    }
+    /**
+     * Creates a tenant. The API key needs the scope `provision` or `admin`. Rejects with the code
+     * already_exists and changes nothing if the tenant exists, which can also follow a lost response.
+     * Call `setPlan` in that case.
+     */
+    async createTenant(id, tenant = {}, options) {
+        (0, errors_1.checkOptions)("a tenant", tenant, { plan: true, displayName: true });
+        const request = { ...tenant, id: (0, wire_1.checkedId)("id", id) };
+        await this.#channel.call("", "TenantService/CreateTenant", request, options);
+    }
+    /** Changes a tenant's plan, with the same scope as `createTenant`. It is safe to repeat. */
+    async setPlan(id, plan, options) {
+        // An empty plan would remove the tenant's plan, and so its limits.
+        const request = { id: (0, wire_1.checkedId)("id", id), plan: (0, wire_1.checkedId)("plan", plan) };
+        await this.#channel.call("", "TenantService/UpdateTenant", request, options);
     }
     /**
      * Refuses new calls and closes the connections. An idle client keeps no process alive, so this

@@ -10,7 +10,7 @@ export { Batch } from "./batch";
 export type { BatchInfo, BatchOptions, FollowUps } from "./batch";
 export type { CallOptions } from "./channel";
 export { BatchError, Client, Job, JobFailed } from "./client";
-export type { ClientOptions, JobFilter, RetryOptions } from "./client";
+export type { ClientOptions, JobFilter, RetryOptions, TenantOptions } from "./client";
 export type { ConnectionOptions, OpenTelemetry } from "./endpoint";
 export { FairleadError, WorkerStuck } from "./errors";
 export type { ErrorCode } from "./errors";

@@ -20,6 +20,8 @@ export interface Held {
     };
     /** What its handler has logged. */
     log?: Tail;
+    /** A step of the iteration helper has completed, and the server accepts that field. */
+    stepped?: boolean;
     canYield?: boolean;
     asked?: boolean;
     /** When the server took it back. */

@@ -38,6 +38,9 @@ class Ledger {
             return;
         held.ended = true;
         this.active--;
+        if (!outcome.success && held.lease?.acceptsProgress) {
+            outcome = { ...outcome, progress: held.progress, stepped: held.stepped };
+        }
         this.#ended.push(held.log ? { ...outcome, ...held.log.fields } : outcome);
     }
     get accepting() {

@@ -29,6 +29,8 @@ export interface Settings {
     stopGrace: number;
     timeoutGrace: number;
     stopAtLeaseEnd: boolean;
+    /** Whether SIGINT and SIGTERM stop the worker. */
+    handlesSignals: boolean;
     health?: Address;
     tickets: SharedArrayBuffer;
 }
@@ -63,11 +65,12 @@ export declare type ToSlots = {
     key: string;
     error: string;
 }
-/** The server has answered a throttled attempt, and may have failed its job. */
+/** The server has answered a failure. It may have rejected the outcome, or failed the job. */
  | {
-    type: "throttled";
+    type: "answered";
     key: string;
-    failed: boolean;
+    jobFailed: boolean;
+    rejected: boolean;
 } | {
     type: "log";
     level: "info" | "warn" | "error";
@@ -105,6 +108,9 @@ export declare type ToSession = {
     line?: string;
 } | {
     type: "canYield";
+    key: string;
+} | {
+    type: "stepped";
     key: string;
 } | {
     type: "stop";

@@ -32,5 +32,6 @@ export interface RunResult<R = unknown> {
 /**
  * Runs one attempt of a job in this process, with a worker's middleware and failure hooks or with a
  * single handler. The payload and the result are encoded and validated as they are in production.
+ * A failure in the last attempt is final here, although a server may forgive it.
  */
 export declare function run<R>(target: Worker | Handler<any, unknown>, job: JobSpec<R>, options?: RunOptions): Promise<RunResult<R>>;

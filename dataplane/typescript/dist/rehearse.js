@@ -25,6 +25,7 @@ const ignore = () => { };
 /**
  * Runs one attempt of a job in this process, with a worker's middleware and failure hooks or with a
  * single handler. The payload and the result are encoded and validated as they are in production.
+ * A failure in the last attempt is final here, although a server may forgive it.
  */
 async function run(target, job, options = {}) {
     (0, errors_1.checkOptions)("a test run", options, OPTIONS);
@@ -59,7 +60,8 @@ async function run(target, job, options = {}) {
     const { success, failure, release, ...rest } = await runner.run(task);
     cancelTimeout();
     options.signal?.removeEventListener("abort", cancel);
-    const failed = failure && (0, runner_1.isFinal)(task, failure) ? "failed" : "retry";
+    const failed = failure && (0, runner_1.isLikelyFinal)(task, failure) ? "failed" : "retry";
+    await runner.conclude(key, failed === "failed");
     const delay = failure?.retryAfter ?? release?.delay;
     return {
         outcome: success ? "succeeded" : release ? "released" : failed,

@@ -10,6 +10,14 @@ export declare function worthRetrying(error: FairleadError, timeLeft: number): b
  * its burst takes to come back.
  */
 export declare function rest(refusals: FairleadError[]): number;
+/**
+ * How many pending jobs a call sends next. `limit` rejected some of the last ones, if any. Under a
+ * limit, it sends a few more than were accepted. A rate limit applies to all jobs alike. Any other
+ * may block only the first jobs, so the size grows until the later ones are tried too.
+ */
+export declare function resendSize(sent: number, accepted: number, limit: string): number;
+/** Whether no earlier try created the job. These limits never reject a duplicate. */
+export declare function provesAbsence({ limit }: FairleadError): boolean;
 /** A token bucket that keeps a client's retries from multiplying the load on a weak server. */
 export declare class Budget {
     #private;

@@ -1,7 +1,7 @@
 "use strict";
 // When to try again. Times are milliseconds, and the numbers are the same in every SDK.
 Object.defineProperty(exports, "__esModule", { value: true });
-exports.PollLength = exports.Budget = exports.rest = exports.worthRetrying = exports.backoff = exports.DELAY_MAX = exports.TRY_TIMEOUT = void 0;
+exports.PollLength = exports.Budget = exports.provesAbsence = exports.resendSize = exports.rest = exports.worthRetrying = exports.backoff = exports.DELAY_MAX = exports.TRY_TIMEOUT = void 0;
 exports.TRY_TIMEOUT = 10000;
 exports.DELAY_MAX = 2000;
 const DELAY_MIN = 50;
@@ -29,6 +29,22 @@ function rest(refusals) {
     return Math.min(REST_PER_JOB * rated.length, rated[0].bound * rated[0].retryAfter);
 }
 exports.rest = rest;
+const RATE_LIMITS = ["submit_rate", "submit_cost_rate"];
+/**
+ * How many pending jobs a call sends next. `limit` rejected some of the last ones, if any. Under a
+ * limit, it sends a few more than were accepted. A rate limit applies to all jobs alike. Any other
+ * may block only the first jobs, so the size grows until the later ones are tried too.
+ */
+function resendSize(sent, accepted, limit) {
+    const paced = RATE_LIMITS.includes(limit) || (limit !== "" && accepted > 0);
+    return paced ? Math.floor(1.5 * accepted) + 1 : 2 * sent;
+}
+exports.resendSize = resendSize;
+/** Whether no earlier try created the job. These limits never reject a duplicate. */
+function provesAbsence({ limit }) {
+    return RATE_LIMITS.includes(limit) || limit.startsWith("backlog_");
+}
+exports.provesAbsence = provesAbsence;
 const TOKENS_PER_CALL = 0.1;
 const TOKENS_PER_MS = 10 / 1000;
 const TOKENS_MAX = 100;

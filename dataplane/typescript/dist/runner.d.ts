@@ -14,8 +14,8 @@ export interface Registry {
     hooks: FailureHook[];
 }
 declare type Failed = NonNullable<Outcome["failure"]>;
-/** Only the server knows whether a throttled attempt counts. */
-export declare function isFinal(task: Attempt, { fatal, retryAfter }: Failed): boolean;
+/** The log line and the hooks of such a failure wait for the server, which alone decides. */
+export declare function isLikelyFinal(task: Attempt, { fatal, retryAfter }: Failed): boolean;
 export declare class Runner {
     #private;
     readonly log: Log;
@@ -24,7 +24,11 @@ export declare class Runner {
     /** Never rejects. */
     run(task: Attempt): Promise<Outcome>;
     abandon(task: Attempt, error: string): Promise<void>;
-    /** Tells the hooks that the server has counted a throttled last attempt. */
-    exhausted(task: Attempt): Promise<void>;
+    /** A failure keeps its slot until its hooks have run, which limits how many run at once. */
+    get slotsKept(): number;
+    /** Calls the hooks that wait for the server's answer to a failure, or that it surprises. */
+    conclude(key: string, jobFailed: boolean, rejected?: boolean): Promise<void>;
+    /** Waits for the last hooks, once no more answers can arrive. */
+    concludeAll(): Promise<void>;
 }
 export {};

@@ -1,7 +1,8 @@
 "use strict";
 // What surrounds each handler: tracing, middleware, validation, the log and the failure hooks.
 Object.defineProperty(exports, "__esModule", { value: true });
-exports.Runner = exports.isFinal = void 0;
+exports.Runner = exports.isLikelyFinal = void 0;
+const node_async_hooks_1 = require("node:async_hooks");
 const causes_1 = require("./causes");
 const intact_1 = require("./intact");
 const schema_1 = require("./schema");
@@ -9,11 +10,11 @@ const task_1 = require("./task");
 const timers_1 = require("./timers");
 /** How long an outcome waits for the failure hooks. */
 const HOOKS_TIMEOUT = 5000;
-/** Only the server knows whether a throttled attempt counts. */
-function isFinal(task, { fatal, retryAfter }) {
+/** The log line and the hooks of such a failure wait for the server, which alone decides. */
+function isLikelyFinal(task, { fatal, retryAfter }) {
     return fatal === true || (task.lastAttempt && !retryAfter);
 }
-exports.isFinal = isFinal;
+exports.isLikelyFinal = isLikelyFinal;
 class Runner {
     log;
     tracing;
@@ -21,6 +22,10 @@ class Runner {
     #hooks;
     /** The operations whose changed results have been logged. */
     #changed = new Set();
+    #unanswered = new Map();
+    #announcing = new Set();
+    #keepingSlots = new Set();
+    #hasEnded = false;
     constructor(registry, log, tracing) {
         this.log = log;
         this.tracing = tracing;
@@ -38,9 +43,29 @@ class Runner {
         task.abandoned = true;
         return this.#failed(task, new Error(error), { error });
     }
-    /** Tells the hooks that the server has counted a throttled last attempt. */
-    exhausted(task) {
-        return this.#failed(task, task.error, { error: "no attempts are left", fatal: true });
+    /** A failure keeps its slot until its hooks have run, which limits how many run at once. */
+    get slotsKept() {
+        return this.#keepingSlots.size;
+    }
+    /** Calls the hooks that wait for the server's answer to a failure, or that it surprises. */
+    async conclude(key, jobFailed, rejected = false) {
+        const failure = this.#unanswered.get(key);
+        this.#unanswered.delete(key);
+        // The server rejects the outcome of a last attempt that it has timed out itself.
+        if (failure && (failure.likelyFinal || (jobFailed && !rejected))) {
+            const announced = failure.announce(jobFailed);
+            this.#announcing.add(announced);
+            await announced;
+            this.#announcing.delete(announced);
+        }
+        this.#keepingSlots.delete(key);
+    }
+    /** Waits for the last hooks, once no more answers can arrive. */
+    async concludeAll() {
+        this.#hasEnded = true;
+        for (const key of this.#unanswered.keys())
+            void this.conclude(key, false);
+        await Promise.all(this.#announcing);
     }
     async #run(task) {
         const { operation } = task;
@@ -56,7 +81,16 @@ class Runner {
         return outcome;
     }
     async #failed(task, error, failure) {
-        const final = isFinal(task, failure);
+        const context = new node_async_hooks_1.AsyncResource("FairleadFailure");
+        const announce = (final) => context.runInAsyncScope(() => this.#announce(task, error, failure, final));
+        const likelyFinal = isLikelyFinal(task, failure);
+        this.#unanswered.set(task.leaseKey, { likelyFinal, announce });
+        if (!likelyFinal || this.#hasEnded)
+            await announce(false);
+        else if (this.#hooks.length > 0 && !task.abandoned)
+            this.#keepingSlots.add(task.leaseKey);
+    }
+    async #announce(task, error, failure, final) {
         const job = `${task.id} (${task.operation}, tenant ${task.tenant})`;
         const failed = `attempt ${task.attempt} of ${job} failed`;
         if (final)

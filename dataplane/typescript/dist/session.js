@@ -15,6 +15,7 @@ const ledger_1 = require("./ledger");
 const log_1 = require("./log");
 const messages_1 = require("./messages");
 const retry_1 = require("./retry");
+const signals_1 = require("./signals");
 const tickets_1 = require("./tickets");
 const transport_1 = require("./transport");
 const watchdog_1 = require("./watchdog");
@@ -55,6 +56,8 @@ class Session {
     #extending = false;
     #floating;
     #stops = 0;
+    /** Counted apart, because each also arrives as a stop unless the event loop is blocked. */
+    #signals = 0;
     #leaseSequence = 0;
     #leasedAt = 0;
     #polling;
@@ -77,7 +80,13 @@ class Session {
         });
     }
     async start() {
-        const { health } = this.settings;
+        const { health, handlesSignals } = this.settings;
+        if (handlesSignals) {
+            (0, signals_1.onStopSignalInThread)(() => {
+                this.#signals++;
+                void this.#drain();
+            });
+        }
         try {
             const url = health && (await (0, health_1.serveHealth)(health, this.#probes()));
             if (url)
@@ -112,6 +121,12 @@ class Session {
                 const held = this.#ledger.held.get(message.key);
                 if (held)
                     held.used = message.resources;
+                return;
+            }
+            case "stepped": {
+                const held = this.#ledger.held.get(message.key);
+                if (held)
+                    held.stepped = true;
                 return;
             }
             case "logged": {
@@ -259,9 +274,13 @@ class Session {
             const outcome = report.outcomes[i];
             if (rejection)
                 this.#refused(outcome, rejection);
-            if (outcome.failure?.retryAfter) {
-                send({ type: "throttled", key: (0, api_1.leaseKey)(outcome), failed: state === "JOB_STATE_FAILED" });
-            }
+            if (!outcome.failure)
+                return;
+            const key = (0, api_1.leaseKey)(outcome);
+            if (this.#ledger.held.has(key))
+                return; // its outcome was replaced
+            const jobFailed = state === "JOB_STATE_FAILED";
+            send({ type: "answered", key, jobFailed, rejected: !!rejection });
         });
         this.#receive(answer);
         // The server repeats the jobs of its latest answer only.
@@ -269,7 +288,8 @@ class Session {
             void this.#poll();
         this.#advance();
     }
-    #refused({ jobId, token, release, runTime }, { reason, message }) {
+    #refused(outcome, { reason, message, field }) {
+        const { jobId, token, release, runTime } = outcome;
         if (!release)
             warn(`the outcome of ${jobId} does not count: ${message}`);
         if (reason !== "BAD_FIELD" || !runTime)
@@ -279,7 +299,8 @@ class Session {
         const failure = { error: `the server rejected the result: ${message}`, fatal: true };
         send({ type: "log", level: "error", message: `${jobId} failed permanently: ${failure.error}` });
         this.#ledger.grant({ jobId, token }, Infinity);
-        this.#ledger.end({ jobId, token, failure });
+        const resources = field?.includes("resources") ? undefined : outcome.resources;
+        this.#ledger.end({ jobId, token, failure, resources });
     }
     #receive({ cancels = [], recalls = [], leases = [] }) {
         const ledger = this.#ledger;
@@ -371,6 +392,7 @@ class Session {
         if (ledger.draining)
             return;
         ledger.draining = true;
+        const deadline = performance.now() + drainTimeout + stopGrace;
         recall([...held.keys()]);
         if (this.#polling)
             void this.#poll();
@@ -395,11 +417,20 @@ class Session {
         const stuck = this.#watchdog.failure;
         await this.#watchdog.finish();
         send({ type: "end", refusal: refusal && { ...refusal, message: refusal.message }, stuck });
+        await this.#enforceSignal(deadline);
+    }
+    /** An event loop that runs terminates this thread first, when it reads the message "end". */
+    async #enforceSignal(deadline) {
+        await this.#until(() => false, deadline - performance.now(), 0);
+        while (this.#signals === 0 || !this.#ledger.blocked)
+            await (0, promises_1.setTimeout)(messages_1.TICK);
+        this.#watchdog.kill("the worker was told to stop");
     }
     async #until(done, limit, hurried) {
         let until = performance.now() + limit;
         while (!done() && performance.now() < until) {
-            if (this.#stops > 1)
+            const repeated = this.#stops > 1 || this.#signals > 1;
+            if (repeated)
                 until = Math.min(until, performance.now() + hurried);
             await (0, promises_1.setTimeout)(messages_1.TICK / 10);
         }

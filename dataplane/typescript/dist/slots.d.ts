@@ -17,6 +17,7 @@ export declare class Slots {
     attempt(key: string): Attempt | undefined;
     /** Reports the failure of an attempt whose handler is stuck. */
     abandon(key: string, error: string): void;
-    settleThrottled(key: string, failed: boolean): void;
+    /** Takes the server's answer to a failure, whose hooks may have kept a slot. */
+    conclude(key: string, jobFailed: boolean, rejected: boolean): void;
     stopLate(now: number): void;
 }

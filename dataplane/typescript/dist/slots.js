@@ -14,8 +14,6 @@ class Slots {
     send;
     #waiting = new Map();
     #running = new Map();
-    /** Throttled last attempts, until the server says whether they count. */
-    #throttled = new Map();
     /** The asynchronous context in which the worker was started. No handler runs in it. */
     #origin = new node_async_hooks_1.AsyncResource("FairleadWorker");
     #ended = [];
@@ -63,11 +61,9 @@ class Slots {
         if (task)
             void this.#inFreshContext(() => this.runner.abandon(task, error));
     }
-    settleThrottled(key, failed) {
-        const task = this.#throttled.get(key);
-        this.#throttled.delete(key);
-        if (task && failed)
-            void this.#inFreshContext(() => this.runner.exhausted(task));
+    /** Takes the server's answer to a failure, whose hooks may have kept a slot. */
+    conclude(key, jobFailed, rejected) {
+        void this.runner.conclude(key, jobFailed, rejected).then(() => this.#fill());
     }
     stopLate(now) {
         for (const attempt of this.#running.values()) {
@@ -77,7 +73,8 @@ class Slots {
     }
     #fill() {
         for (const [key, lease] of this.#waiting) {
-            if (this.#running.size >= this.size || this.#turnLength() > messages_1.TURN_MAX)
+            const occupied = this.#running.size + this.runner.slotsKept;
+            if (occupied >= this.size || this.#turnLength() > messages_1.TURN_MAX)
                 return;
             const kind = lease.tenant + "\n" + lease.operation;
             if ((this.#kind ??= kind) !== kind)
@@ -124,9 +121,6 @@ class Slots {
         this.#running.set(key, task);
         const outcome = await this.runner.run(task);
         this.#running.delete(key);
-        if (outcome.failure?.retryAfter && task.lastAttempt && !task.abandoned) {
-            this.#throttled.set(key, task);
-        }
         this.#end(outcome);
         this.#fill();
     }

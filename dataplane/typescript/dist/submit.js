@@ -11,18 +11,19 @@ const job_1 = require("./job");
 const retry_1 = require("./retry");
 const timers_1 = require("./timers");
 const transport_1 = require("./transport");
+const EARLIER_JOB_REJECTED = "EARLIER_JOB_REJECTED";
 function afterRejection() {
     const message = "an earlier job of the same sequence or unique key was not accepted";
-    const reason = "EARLIER_JOB_REJECTED";
+    const reason = EARLIER_JOB_REJECTED;
     return new errors_1.FairleadError("aborted", `${message}: submit it first`, { reason });
 }
 /** Jobs of one caller that fit into one request. */
 class Submission {
     size;
     failed;
+    progress;
     results = [];
     done;
-    /** `unknown` marks a job that an earlier try may have created. */
     pending;
     /** The order keys of its jobs. */
     orders = new Set();
@@ -33,13 +34,15 @@ class Submission {
     signal;
     /** The verdicts of asynchronous schemas on the payloads, if there are any. */
     invalid;
+    #resendSize = Infinity;
     #resolve;
     /** The order keys of the jobs that it did not send. Its earlier jobs are still sent. */
     #broken = new Set();
     /** `failed` has the order keys of the call's jobs that were not accepted. */
-    constructor(specs, size, { signal, traceparent }, failed) {
+    constructor(specs, size, { signal, traceparent }, failed, progress) {
         this.size = size;
         this.failed = failed;
+        this.progress = progress;
         const prefix = (0, node_crypto_1.randomUUID)();
         const trace = traceparent ? `,"traceparent":${JSON.stringify(traceparent)}` : "";
         this.signal = signal;
@@ -81,34 +84,75 @@ class Submission {
         }
         this.#finish();
     }
-    /** Takes a result for each pending job. Returns the wait asked for those still pending. */
-    record(now, next) {
-        let wait = 0;
-        const retried = new Set();
-        this.pending = this.pending.filter((job) => {
-            let result = next();
-            if (result instanceof errors_1.FairleadError) {
-                job.unknown ||= result.outcomeUnknown;
-                let again = (0, retry_1.worthRetrying)(result, this.until - now);
-                if (job.order) {
-                    // It is sent again or given up together with the earlier job of its key.
-                    again = !this.failed.has(job.order) && (again || retried.has(job.order));
-                    (again ? retried : this.failed).add(job.order);
-                }
-                if (again) {
-                    wait = Math.max(wait, result.retryAfter);
-                    return true;
-                }
-                if (result.transient && now >= this.until)
-                    this.gaveUp = result;
-                result = (0, errors_1.withOutcome)(result, job.unknown);
+    /** The pending jobs that the next request carries. */
+    get outgoing() {
+        const { pending } = this;
+        const all = pending.length <= this.#resendSize || pending.some((job) => job.inDoubtUntil);
+        return all ? pending : pending.slice(0, this.#resendSize);
+    }
+    /** Counts the time for retries from the call's last accepted job. */
+    renew(retryFor) {
+        this.until = Math.max(this.until, this.progress.acceptedAt + retryFor);
+    }
+    /** Takes a result for each outgoing job. Returns the wait asked for, if any is retried. */
+    record(now, resultOf) {
+        const sent = this.outgoing;
+        const retried = [];
+        const retriedOrders = new Set();
+        let accepted = 0;
+        sent.forEach((job, position) => {
+            const result = resultOf(position);
+            if (!(result instanceof errors_1.FairleadError)) {
+                accepted++;
+                this.results[job.index] = result;
             }
-            this.results[job.index] = result;
-            return false;
+            else if (this.#shouldRetry(now, job, result, retriedOrders)) {
+                retried.push(result);
+            }
+            else {
+                this.#giveUp(now, job, result);
+            }
         });
+        for (const job of this.pending.slice(sent.length)) {
+            const last = job.lastError; // the first request carried every job
+            if (now >= this.until) {
+                this.#giveUp(now, job, last);
+            }
+            else if (job.order && this.failed.has(job.order)) {
+                this.#giveUp(now, job, last.reason === EARLIER_JOB_REJECTED ? last : afterRejection());
+            }
+        }
+        this.pending = this.pending.filter(({ index }) => !this.results[index]);
         if (this.pending.length === 0)
             this.#finish();
-        return wait;
+        const limit = retried.find((error) => error.limit)?.limit ?? "";
+        this.#resendSize = (0, retry_1.resendSize)(sent.length, accepted, limit);
+        return retried.length > 0 ? Math.max(...retried.map((error) => error.retryAfter)) : undefined;
+    }
+    #shouldRetry(now, job, error, orders) {
+        job.lastError = error;
+        if (error.outcomeUnknown) {
+            job.unknown = true;
+            job.inDoubtUntil ??= this.until;
+        }
+        else if ((0, retry_1.provesAbsence)(error)) {
+            job.inDoubtUntil = undefined;
+        }
+        const worth = (0, retry_1.worthRetrying)(error, Math.min(this.until, job.inDoubtUntil ?? Infinity) - now);
+        if (!job.order)
+            return worth;
+        // It is sent again or given up together with the earlier job of its key.
+        const again = !this.failed.has(job.order) && (worth || orders.has(job.order));
+        if (again)
+            orders.add(job.order);
+        return again;
+    }
+    #giveUp(now, job, error) {
+        this.results[job.index] = (0, errors_1.withOutcome)(error, job.unknown);
+        if (job.order)
+            this.failed.add(job.order);
+        if (error.transient && now >= this.until)
+            this.gaveUp = error;
     }
 }
 function* split(specs, caller) {
@@ -118,18 +162,19 @@ function* split(specs, caller) {
     let part = [];
     let size = 0;
     const failed = new Set();
+    const progress = { acceptedAt: -Infinity };
     for (const spec of specs) {
         // A code unit has at most 3 bytes, and the server takes requests of 4 times the bound.
         const { length } = (0, job_1.checkedSpec)(spec).fields;
         if (part.length === api_1.BATCH_ITEMS_MAX || (size > 0 && size + length > api_1.BATCH_BYTES_MAX)) {
-            yield new Submission(part, size, caller, failed);
+            yield new Submission(part, size, caller, failed, progress);
             [part, size] = [[], 0];
         }
         part.push(spec);
         size += length;
     }
     if (size > 0)
-        yield new Submission(part, size, caller, failed);
+        yield new Submission(part, size, caller, failed, progress);
 }
 /** Requests that a batch prepares ahead, so that the server does not wait for the encoding. */
 const LOOKAHEAD = 2;
@@ -226,7 +271,7 @@ class Submitter {
     async #drain(tenant, queue) {
         let failures = 0;
         for (let batch = take(queue); batch.length > 0; batch = take(queue)) {
-            const jobs = batch.flatMap((submission) => submission.pending);
+            const jobs = batch.flatMap((submission) => submission.outgoing);
             try {
                 const results = await this.#send(tenant, jobs);
                 this.#distribute(tenant, batch, results);
@@ -280,9 +325,18 @@ class Submitter {
         const now = timers_1.performance.now();
         let next = 0;
         for (const submission of batch) {
-            const wait = submission.record(now, () => results[next++]);
-            if (submission.pending.length === 0)
+            const own = results.slice(next, (next += submission.outgoing.length));
+            if (own.some((result) => !(result instanceof errors_1.FairleadError))) {
+                submission.progress.acceptedAt = now;
+                submission.failures = 0;
+            }
+            submission.renew(this.retryFor);
+            const wait = submission.record(now, (position) => own[position]);
+            if (wait === undefined) {
+                if (submission.pending.length > 0)
+                    this.#enqueue(tenant, submission);
                 continue;
+            }
             // They wait outside the queue, so that other jobs pass.
             const delay = Math.min((0, retry_1.backoff)(++submission.failures, wait), submission.until - now);
             (0, timers_1.setTimeout)(() => this.#enqueue(tenant, submission), delay);
@@ -291,6 +345,8 @@ class Submitter {
     /** Handles the failure of a whole request, and returns how long to pause. */
     #requeue(queue, batch, failures, error) {
         const now = timers_1.performance.now();
+        for (const submission of [...batch, ...queue])
+            submission.renew(this.retryFor);
         const delay = this.budget.delay(now, Math.max(...batch.map((s) => s.until)), failures, error);
         for (const submission of batch) {
             if (delay === undefined)
@@ -317,7 +373,7 @@ function take(queue) {
             submission.abandon();
         if (submission.pending.length === 0)
             continue;
-        jobs += submission.pending.length;
+        jobs += submission.outgoing.length;
         size += submission.size;
         if (batch.length > 0 && (jobs > api_1.BATCH_ITEMS_MAX || size > api_1.BATCH_BYTES_MAX))
             break;

@@ -3,6 +3,7 @@
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.Snooze = exports.RetryAfter = exports.Fatal = exports.Yield = exports.Stopped = void 0;
 const brand_1 = require("./brand");
+const retry_after_1 = require("./retry-after");
 const wire_1 = require("./wire");
 /** Why a task's signal aborted. */
 class Stopped extends Error {
@@ -29,13 +30,17 @@ exports.Fatal = Fatal;
  * uses an attempt and affects no other job. If several jobs are refused and few succeed, the server
  * pauses their rate budgets, or else the tenant's operation, and attempts are free during that
  * pause. To wait without using an attempt, throw `Snooze`.
+ *
+ * A string is the text of a Retry-After header, with seconds or a date, which gives 1 second to 1
+ * day. A header that is absent or unreadable gives 1 second.
  */
 class RetryAfter extends Error {
     name = "RetryAfter";
     delay;
     constructor(delay, message = "the handler asked for a retry", options) {
         super(message, options);
-        this.delay = bounded(delay);
+        delay ??= "";
+        this.delay = typeof delay === "string" ? (0, retry_after_1.headerDelay)(delay, Date.now()) : bounded(delay);
     }
 }
 exports.RetryAfter = RetryAfter;

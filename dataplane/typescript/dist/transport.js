@@ -42,6 +42,7 @@ class Transport {
     #target;
     #prefix;
     #headers;
+    #idleSince = new WeakMap();
     constructor(endpoint, cell) {
         const url = new URL(endpoint.url);
         const { tls, proxy } = endpoint;
@@ -52,6 +53,7 @@ class Transport {
         const peer = forwarder ?? { protocol, hostname, port };
         const secure = peer.protocol === "https:";
         this.#agent = secure ? new https.Agent({ ...POOL, ...tls }) : new http.Agent(POOL);
+        this.#agent.on("free", (socket) => this.#idleSince.set(socket, timers_1.performance.now()));
         if (proxy && tls)
             (0, proxy_1.tunnel)(this.#agent, proxy, url);
         this.#target = { ...peer, method: "POST", agent: this.#agent };
@@ -79,11 +81,15 @@ class Transport {
             request.setHeader("Fairlead-Cell", encodeURIComponent(cell));
         const late = () => request.destroy(new Error(`timed out after ${Math.round(timeout)} ms`));
         const timer = (0, timers_1.setTimeout)(late, timeout);
+        const began = timers_1.performance.now();
         let response;
         try {
             response = await exchange(request, body);
         }
         catch (error) {
+            // A NAT or load balancer forgets all connections at once, and each would cost a timeout. The
+            // caller's own timeout is weaker evidence, so keep what has worked in the meantime.
+            this.#closeIdle(signal?.aborted ? began : Infinity);
             signal?.throwIfAborted();
             throw this.#unanswered(request, error);
         }
@@ -96,8 +102,13 @@ class Transport {
     /** Closes the idle connections now, and the others when their calls end. */
     close() {
         this.#agent.maxFreeSockets = 0;
-        for (const socket of Object.values(this.#agent.freeSockets).flat())
-            socket?.destroy();
+        this.#closeIdle(Infinity);
+    }
+    #closeIdle(unusedSince) {
+        for (const socket of Object.values(this.#agent.freeSockets).flat()) {
+            if (socket && (this.#idleSince.get(socket) ?? 0) <= unusedSince)
+                socket.destroy();
+        }
     }
     #unanswered(request, error) {
         const why = error.message || error.code;

@@ -22,4 +22,5 @@ export declare class Watchdog {
     check(now: number): void;
     /** Ends the process if the worker has failed and the application's thread cannot learn of it. */
     finish(): Promise<void>;
+    kill(why: string): void;
 }

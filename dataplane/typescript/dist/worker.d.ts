@@ -86,7 +86,7 @@ export declare class Worker {
      * Works until `stop` is called. Ctrl-C and SIGTERM call it, unless you pass a signal of your own.
      * Rejects with a FairleadError if the server refuses this worker for good, and with WorkerStuck
      * if half of the slots are stuck. If a stuck handler blocks the event loop, the worker kills the
-     * process instead.
+     * process instead. It also does so if the loop is still blocked at the end of a signal's drain.
      */
     run({ signal }?: {
         signal?: AbortSignal;

@@ -33,6 +33,7 @@ const health_1 = require("./health");
 const messages_1 = require("./messages");
 const runner_1 = require("./runner");
 const env = __importStar(require("./settings"));
+const signals_1 = require("./signals");
 const slots_1 = require("./slots");
 const tickets_1 = require("./tickets");
 const timers_1 = require("./timers");
@@ -43,8 +44,6 @@ const SLOTS_MAX = 1000;
 const SLOTS_DEFAULT_MIN = 4;
 const GROUPS_MAX = 64;
 const HOUR = 3600000;
-/** A terminal signals the whole process group, and npm forwards the signal too. */
-const SIGNAL_ECHO = 1000;
 const OPERATIONS_LOGGED_MAX = 20;
 const OPTIONS = {
     ...endpoint_1.CONNECTION_OPTIONS,
@@ -132,7 +131,7 @@ class Worker {
      * Works until `stop` is called. Ctrl-C and SIGTERM call it, unless you pass a signal of your own.
      * Rejects with a FairleadError if the server refuses this worker for good, and with WorkerStuck
      * if half of the slots are stuck. If a stuck handler blocks the event loop, the worker kills the
-     * process instead.
+     * process instead. It also does so if the loop is still blocked at the end of a signal's drain.
      */
     async run({ signal } = {}) {
         if (this.#stop)
@@ -146,7 +145,7 @@ class Worker {
         signal?.addEventListener("abort", stop);
         const stopListening = signal ? undefined : onStopSignal(stop);
         try {
-            await this.#work();
+            await this.#work(!signal);
         }
         finally {
             this.#stop = undefined;
@@ -164,14 +163,15 @@ class Worker {
         copy.registry = this.registry;
         return copy;
     }
-    async #work() {
+    async #work(handlesSignals) {
         const operations = [...this.registry.handlers.keys()];
         const offer = { ...this.#settings.offer, operations };
         const endpoint = (0, endpoint_1.resolve)("worker", this.#options);
         const log = logTo(this.#options.logger);
         const runner = new runner_1.Runner(this.registry, log, (0, tracing_1.findTracing)(this.#options.openTelemetry));
         const tickets = new tickets_1.Tickets();
-        const thread = startSession({ ...this.#settings, offer, endpoint, tickets: tickets.buffer });
+        const settings = { ...this.#settings, offer, endpoint, handlesSignals };
+        const thread = startSession({ ...settings, tickets: tickets.buffer });
         const send = (message) => thread.postMessage(JSON.stringify(message));
         const hidden = operations.length - OPERATIONS_LOGGED_MAX;
         const names = operations.slice(0, OPERATIONS_LOGGED_MAX).join(",");
@@ -193,6 +193,7 @@ class Worker {
             (0, timers_1.clearInterval)(clock);
             slots.drain("shutdown");
             await thread.terminate();
+            await runner.concludeAll();
         }
     }
 }
@@ -208,7 +209,7 @@ function startSession(workerData) {
 /** Calls stop at each SIGINT or SIGTERM that is not an echo. The result stops listening. */
 function onStopSignal(stop) {
     let [last, listening] = [-Infinity, true];
-    const echoLeft = () => last + SIGNAL_ECHO - timers_1.performance.now();
+    const echoLeft = () => last + signals_1.SIGNAL_ECHO - timers_1.performance.now();
     const receive = () => {
         if (!listening || echoLeft() > 0)
             return;
@@ -258,8 +259,8 @@ function relay(thread, slots, log) {
                     return slots.attempt(message.key)?.checkpoints?.handle(message);
                 case "stuck":
                     return slots.abandon(message.key, message.error);
-                case "throttled":
-                    return slots.settleThrottled(message.key, message.failed);
+                case "answered":
+                    return slots.conclude(message.key, message.jobFailed, message.rejected);
                 case "log":
                     return log[message.level](message.message);
                 case "end": {

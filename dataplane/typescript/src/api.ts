@@ -102,6 +102,7 @@ export interface Lease extends LeaseRef {
   checkpoint?: Payload;
   checkpointBytesMax?: number;
   logBytesMax?: number;
+  acceptsProgress?: boolean;
   sequence?: string;
 }
 
@@ -110,6 +111,8 @@ export interface Outcome extends LeaseRef {
   success?: { result?: Payload };
   failure?: { error: string; fatal?: boolean; retryAfter?: string; timedOut?: boolean };
   release?: { delay?: string };
+  progress?: { fraction: number; text: string };
+  stepped?: boolean;
   runTime?: string;
   resources?: Record<string, number>;
   log?: string;
@@ -185,6 +188,8 @@ export interface Answers {
   "BatchService/DeleteBatch": object;
   "BatchService/GetBatch": { batch: Batch };
   "BatchService/WaitBatch": { batch: Batch; done?: boolean };
+  "TenantService/CreateTenant": object;
+  "TenantService/UpdateTenant": object;
   "FleetService/Assign": Assignment;
   "WorkerService/Lease": WorkerAnswer;
   "WorkerService/Report": WorkerAnswer;

@@ -81,6 +81,10 @@ export class Attempt implements Task {
     return (this.#controller ??= new AbortController()).signal;
   }
 
+  get leaseKey(): string {
+    return leaseKey(this.#lease);
+  }
+
   get sequence(): string {
     return this.#lease.sequence ?? "";
   }
@@ -156,13 +160,13 @@ export class Attempt implements Task {
 
   readonly iterate = async <C>(first: C, step: Step<C>): Promise<void> => {
     const checkpoints = this.#ownCheckpoints();
-    const record = (state: unknown) => wire.decodePayload(checkpoints.record(state)) as C;
-    let cursor = record(this.lastCheckpoint ?? first ?? null) ?? first;
+    const resumed = checkpoints.record(this.lastCheckpoint ?? first ?? null);
+    let cursor = (wire.decodePayload(resumed) as C) ?? first;
     checkpoints.poll();
     for (let turnBegan = performance.now(); ; ) {
       const next = await step(cursor);
       if (next === undefined || next === null) return;
-      cursor = record(next);
+      cursor = wire.decodePayload(checkpoints.recordStep(next)) as C;
       // Steps that never wait for I/O would keep requests from reaching this thread.
       if (performance.now() - turnBegan > TURN_MAX) turnBegan = await nextTurn().then(now);
       this.#controller?.signal.throwIfAborted();

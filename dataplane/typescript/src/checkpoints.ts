@@ -1,8 +1,9 @@
 // Passes an attempt's checkpoints to the session, and requests to yield the other way.
 
 import { type Lease, leaseKey, type Payload } from "./api";
-import { badField } from "./errors";
+import { badField, failedCall } from "./errors";
 import { TICK, type ToSession, type ToSlots } from "./messages";
+import { Fatal } from "./task";
 import { clearTimeout, performance, setTimeout } from "./timers";
 import { encodePayload } from "./wire";
 
@@ -28,6 +29,7 @@ export class Checkpoints {
   #polledAt = 0;
   #stepMax = 0;
   #asked = false;
+  #stepped = false;
 
   constructor(
     private readonly lease: Lease,
@@ -45,13 +47,7 @@ export class Checkpoints {
 
   /** Makes state the checkpoint to send with the next extension, and returns its stored form. */
   record(state: unknown): Payload {
-    const payload = encodePayload("checkpoint", state);
-    if (!payload) throw badField("checkpoint", "is undefined: give a JSON value or a Uint8Array");
-    const size = Buffer.byteLength(payload.json ?? payload.data!, payload.json ? "utf8" : "base64");
-    if (size > BYTES_MAX) {
-      const remedy = "store the data elsewhere and checkpoint a reference";
-      throw badField("checkpoint", `has ${size} bytes, but the limit is ${BYTES_MAX}: ${remedy}`);
-    }
+    const payload = encode(state);
     if (!this.lease.checkpointBytesMax) {
       this.#reject("checkpoints need release 0.7.0 and feature level 6");
       return payload;
@@ -62,6 +58,16 @@ export class Checkpoints {
     // A message for every step of a fast loop would cost more than the steps.
     if (performance.now() - this.#passedAt >= TICK) this.#pass();
     else this.#passing ??= setTimeout(() => this.#pass(), TICK);
+    return payload;
+  }
+
+  /** Like record, for the cursor that a step of the iteration helper has returned. */
+  recordStep(cursor: unknown): Payload {
+    const payload = this.record(cursor);
+    if (!this.#stepped && this.lease.acceptsProgress) {
+      this.#stepped = true;
+      this.send({ type: "stepped", key: this.#key });
+    }
     return payload;
   }
 
@@ -128,5 +134,22 @@ export class Checkpoints {
     const message = `a checkpoint of ${this.lease.jobId} was not stored; the job continues: ${why}`;
     if (!this.rejected) this.warn(message);
     this.rejected = true;
+  }
+}
+
+/** Its error fails the job unless the handler catches it. */
+function encode(state: unknown): Payload {
+  try {
+    const payload = encodePayload("checkpoint", state);
+    if (!payload) throw badField("checkpoint", "is undefined: give a JSON value or a Uint8Array");
+    const size = Buffer.byteLength(payload.json ?? payload.data!, payload.json ? "utf8" : "base64");
+    if (size > BYTES_MAX) {
+      const remedy = "store the data elsewhere and checkpoint a reference";
+      throw badField("checkpoint", `has ${size} bytes, but the limit is ${BYTES_MAX}: ${remedy}`);
+    }
+    return payload;
+  } catch (error) {
+    const cause = new Fatal("a retry would produce the same checkpoint");
+    throw Object.assign(failedCall(error), { cause });
   }
 }

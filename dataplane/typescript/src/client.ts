@@ -16,7 +16,7 @@ const RETRY_FOR_MAX = 150_000;
 export interface ClientOptions extends ConnectionOptions {
   /** The tenant to act for; FAIRLEAD_TENANT by default. See `forTenant`. */
   tenant?: string;
-  /** How long a call is retried: 30,000 ms by default, at most 150,000. */
+  /** How long a call is retried without progress: 30,000 ms by default, at most 150,000. */
   retryFor?: number;
 }
 
@@ -28,6 +28,11 @@ export interface RetryOptions extends CallOptions {
   now?: boolean;
   /** Removes the job's deadline. A job whose deadline has passed needs it. */
   dropDeadline?: boolean;
+}
+
+export interface TenantOptions {
+  plan?: string;
+  displayName?: string;
 }
 
 export interface JobFilter {
@@ -71,7 +76,10 @@ export class Client {
     return result;
   }
 
-  /** Submits any number of jobs. If some are refused, throws a BatchError after the others. */
+  /**
+   * Submits any number of jobs. If some are rejected, throws a BatchError after the others. Under a
+   * rate limit, it continues for as long as jobs are accepted, or until `timeout`.
+   */
   async submitBatch<R>(jobs: Iterable<JobSpec<R>>, options?: CallOptions): Promise<Job<R>[]> {
     const results = await this.#submit(jobs, options);
     if (results.every((result): result is Job<R> => result instanceof Job)) return results;
@@ -152,6 +160,24 @@ export class Client {
       for (const schedule of page.schedules ?? []) yield decodeSchedule(schedule);
       request.pageToken = page.nextPageToken ?? "";
     } while (request.pageToken);
+  }
+
+  /**
+   * Creates a tenant. The API key needs the scope `provision` or `admin`. Rejects with the code
+   * already_exists and changes nothing if the tenant exists, which can also follow a lost response.
+   * Call `setPlan` in that case.
+   */
+  async createTenant(id: string, tenant: TenantOptions = {}, options?: CallOptions): Promise<void> {
+    checkOptions("a tenant", tenant, { plan: true, displayName: true });
+    const request = { ...tenant, id: checkedId("id", id) };
+    await this.#channel.call("", "TenantService/CreateTenant", request, options);
+  }
+
+  /** Changes a tenant's plan, with the same scope as `createTenant`. It is safe to repeat. */
+  async setPlan(id: string, plan: string, options?: CallOptions): Promise<void> {
+    // An empty plan would remove the tenant's plan, and so its limits.
+    const request = { id: checkedId("id", id), plan: checkedId("plan", plan) };
+    await this.#channel.call("", "TenantService/UpdateTenant", request, options);
   }
 
   /**

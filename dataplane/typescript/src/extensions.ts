@@ -28,7 +28,7 @@ export function extensionOf(held: Held): object {
   const resources = lease?.checkpointBytesMax ? held.used : undefined;
   const unstarted = lease?.checkpointBytesMax && started === undefined ? true : undefined;
   const fields = { progress, resources, unstarted, canYield, checkpoint: checkpoint?.state };
-  return { ...ref, ...fields, ...held.log?.forExtension() };
+  return { ...ref, ...fields, stepped: held.stepped, ...held.log?.forExtension() };
 }
 
 /** Passes the response to an extension on to the handlers. `sent` has each lease's checkpoint. */

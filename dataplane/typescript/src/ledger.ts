@@ -25,6 +25,8 @@ export interface Held {
   checkpoint?: { state: Payload; version: number; awaited: boolean };
   /** What its handler has logged. */
   log?: Tail;
+  /** A step of the iteration helper has completed, and the server accepts that field. */
+  stepped?: boolean;
   canYield?: boolean;
   asked?: boolean;
   /** When the server took it back. */
@@ -67,6 +69,9 @@ export class Ledger {
     if (!held || held.ended) return;
     held.ended = true;
     this.active--;
+    if (!outcome.success && held.lease?.acceptsProgress) {
+      outcome = { ...outcome, progress: held.progress, stepped: held.stepped };
+    }
     this.#ended.push(held.log ? { ...outcome, ...held.log.fields } : outcome);
   }
 

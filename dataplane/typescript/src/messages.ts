@@ -33,6 +33,8 @@ export interface Settings {
   stopGrace: number;
   timeoutGrace: number;
   stopAtLeaseEnd: boolean;
+  /** Whether SIGINT and SIGTERM stop the worker. */
+  handlesSignals: boolean;
   health?: Address;
   tickets: SharedArrayBuffer;
 }
@@ -48,8 +50,8 @@ export type ToSlots =
   | { type: "recall"; keys: string[]; reason?: StopReason }
   /** The session has failed the attempt of a stuck handler. */
   | { type: "stuck"; key: string; error: string }
-  /** The server has answered a throttled attempt, and may have failed its job. */
-  | { type: "throttled"; key: string; failed: boolean }
+  /** The server has answered a failure. It may have rejected the outcome, or failed the job. */
+  | { type: "answered"; key: string; jobFailed: boolean; rejected: boolean }
   | { type: "log"; level: "info" | "warn" | "error"; message: string }
   | { type: "end"; refusal?: { code: ErrorCode; message: string }; stuck?: string };
 
@@ -61,4 +63,5 @@ export type ToSession =
   /** Adds a line to the attempt's log. Without a line, its outcome goes without the log. */
   | { type: "logged"; key: string; line?: string }
   | { type: "canYield"; key: string }
+  | { type: "stepped"; key: string }
   | { type: "stop" };

@@ -6,7 +6,7 @@ import { badField, checkOptions, inRange, type Names } from "./errors";
 import { type JobSpec, type Progress, toMessage } from "./job";
 import { Tail } from "./log";
 import type { ToSession } from "./messages";
-import { isFinal, Runner } from "./runner";
+import { isLikelyFinal, Runner } from "./runner";
 import type { Handler } from "./task";
 import { startTimeout } from "./timers";
 import { decodePayload, encodePayload } from "./wire";
@@ -58,6 +58,7 @@ const ignore = () => {};
 /**
  * Runs one attempt of a job in this process, with a worker's middleware and failure hooks or with a
  * single handler. The payload and the result are encoded and validated as they are in production.
+ * A failure in the last attempt is final here, although a server may forgive it.
  */
 export async function run<R>(
   target: Worker | Handler<any, unknown>,
@@ -94,7 +95,8 @@ export async function run<R>(
   cancelTimeout();
   options.signal?.removeEventListener("abort", cancel);
 
-  const failed = failure && isFinal(task, failure) ? "failed" : "retry";
+  const failed = failure && isLikelyFinal(task, failure) ? "failed" : "retry";
+  await runner.conclude(key, failed === "failed");
   const delay = failure?.retryAfter ?? release?.delay;
   return {
     outcome: success ? "succeeded" : release ? "released" : failed,

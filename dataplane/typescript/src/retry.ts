@@ -29,6 +29,23 @@ export function rest(refusals: FairleadError[]): number {
   return Math.min(REST_PER_JOB * rated.length, rated[0].bound * rated[0].retryAfter);
 }
 
+const RATE_LIMITS = ["submit_rate", "submit_cost_rate"];
+
+/**
+ * How many pending jobs a call sends next. `limit` rejected some of the last ones, if any. Under a
+ * limit, it sends a few more than were accepted. A rate limit applies to all jobs alike. Any other
+ * may block only the first jobs, so the size grows until the later ones are tried too.
+ */
+export function resendSize(sent: number, accepted: number, limit: string): number {
+  const paced = RATE_LIMITS.includes(limit) || (limit !== "" && accepted > 0);
+  return paced ? Math.floor(1.5 * accepted) + 1 : 2 * sent;
+}
+
+/** Whether no earlier try created the job. These limits never reject a duplicate. */
+export function provesAbsence({ limit }: FairleadError): boolean {
+  return RATE_LIMITS.includes(limit) || limit.startsWith("backlog_");
+}
+
 const TOKENS_PER_CALL = 0.1;
 const TOKENS_PER_MS = 10 / 1000;
 const TOKENS_MAX = 100;

@@ -1,5 +1,6 @@
 // What surrounds each handler: tracing, middleware, validation, the log and the failure hooks.
 
+import { AsyncResource } from "node:async_hooks";
 import type { Outcome } from "./api";
 import type { Attempt } from "./attempt";
 import { describe } from "./causes";
@@ -24,8 +25,15 @@ export interface Registry {
 type Run = (task: Attempt) => unknown;
 type Failed = NonNullable<Outcome["failure"]>;
 
-/** Only the server knows whether a throttled attempt counts. */
-export function isFinal(task: Attempt, { fatal, retryAfter }: Failed): boolean {
+/** A failure that the server has not answered yet. */
+interface Unanswered {
+  likelyFinal: boolean;
+  /** Logs the failure and calls the hooks, in the job's asynchronous context. */
+  announce(final: boolean): Promise<void>;
+}
+
+/** The log line and the hooks of such a failure wait for the server, which alone decides. */
+export function isLikelyFinal(task: Attempt, { fatal, retryAfter }: Failed): boolean {
   return fatal === true || (task.lastAttempt && !retryAfter);
 }
 
@@ -34,6 +42,10 @@ export class Runner {
   readonly #hooks: FailureHook[];
   /** The operations whose changed results have been logged. */
   readonly #changed = new Set<string>();
+  readonly #unanswered = new Map<string, Unanswered>();
+  readonly #announcing = new Set<Promise<void>>();
+  readonly #keepingSlots = new Set<string>();
+  #hasEnded = false;
 
   constructor(registry: Registry, readonly log: Log, private readonly tracing?: Tracing) {
     this.#hooks = registry.hooks;
@@ -53,9 +65,30 @@ export class Runner {
     return this.#failed(task, new Error(error), { error });
   }
 
-  /** Tells the hooks that the server has counted a throttled last attempt. */
-  exhausted(task: Attempt): Promise<void> {
-    return this.#failed(task, task.error, { error: "no attempts are left", fatal: true });
+  /** A failure keeps its slot until its hooks have run, which limits how many run at once. */
+  get slotsKept(): number {
+    return this.#keepingSlots.size;
+  }
+
+  /** Calls the hooks that wait for the server's answer to a failure, or that it surprises. */
+  async conclude(key: string, jobFailed: boolean, rejected = false): Promise<void> {
+    const failure = this.#unanswered.get(key);
+    this.#unanswered.delete(key);
+    // The server rejects the outcome of a last attempt that it has timed out itself.
+    if (failure && (failure.likelyFinal || (jobFailed && !rejected))) {
+      const announced = failure.announce(jobFailed);
+      this.#announcing.add(announced);
+      await announced;
+      this.#announcing.delete(announced);
+    }
+    this.#keepingSlots.delete(key);
+  }
+
+  /** Waits for the last hooks, once no more answers can arrive. */
+  async concludeAll(): Promise<void> {
+    this.#hasEnded = true;
+    for (const key of this.#unanswered.keys()) void this.conclude(key, false);
+    await Promise.all(this.#announcing);
   }
 
   async #run(task: Attempt): Promise<Outcome> {
@@ -70,8 +103,18 @@ export class Runner {
     return outcome;
   }
 
-  async #failed(task: Attempt, error: unknown, failure: Failed) {
-    const final = isFinal(task, failure);
+  async #failed(task: Attempt, error: unknown, failure: Failed): Promise<void> {
+    const context = new AsyncResource("FairleadFailure");
+    const announce = (final: boolean) =>
+      context.runInAsyncScope(() => this.#announce(task, error, failure, final));
+    const likelyFinal = isLikelyFinal(task, failure);
+    this.#unanswered.set(task.leaseKey, { likelyFinal, announce });
+
+    if (!likelyFinal || this.#hasEnded) await announce(false);
+    else if (this.#hooks.length > 0 && !task.abandoned) this.#keepingSlots.add(task.leaseKey);
+  }
+
+  async #announce(task: Attempt, error: unknown, failure: Failed, final: boolean): Promise<void> {
     const job = `${task.id} (${task.operation}, tenant ${task.tenant})`;
     const failed = `attempt ${task.attempt} of ${job} failed`;
     if (final) this.log.error(`${failed} permanently: ${failure.error}`);

@@ -15,6 +15,7 @@ import { type Held, Ledger, type Report } from "./ledger";
 import { Tail } from "./log";
 import { type Settings, TICK, type ToSession, type ToSlots } from "./messages";
 import { backoff, PollLength, TRY_TIMEOUT } from "./retry";
+import { onStopSignalInThread } from "./signals";
 import type { StopReason } from "./task";
 import { Tickets } from "./tickets";
 import { foreign, Transport, type TryOptions } from "./transport";
@@ -58,6 +59,8 @@ class Session {
   #extending = false;
   readonly #floating?: Floating;
   #stops = 0;
+  /** Counted apart, because each also arrives as a stop unless the event loop is blocked. */
+  #signals = 0;
   #leaseSequence = 0;
   #leasedAt = 0;
   #polling?: AbortController;
@@ -80,7 +83,13 @@ class Session {
   }
 
   async start(): Promise<void> {
-    const { health } = this.settings;
+    const { health, handlesSignals } = this.settings;
+    if (handlesSignals) {
+      onStopSignalInThread(() => {
+        this.#signals++;
+        void this.#drain();
+      });
+    }
     try {
       const url = health && (await serveHealth(health, this.#probes()));
       if (url) send({ type: "log", level: "info", message: `health endpoint: ${url}/-/health` });
@@ -113,6 +122,11 @@ class Session {
       case "used": {
         const held = this.#ledger.held.get(message.key);
         if (held) held.used = message.resources;
+        return;
+      }
+      case "stepped": {
+        const held = this.#ledger.held.get(message.key);
+        if (held) held.stepped = true;
         return;
       }
       case "logged": {
@@ -243,9 +257,11 @@ class Session {
     answer.results.forEach(({ rejection, state }, i) => {
       const outcome = report.outcomes[i];
       if (rejection) this.#refused(outcome, rejection);
-      if (outcome.failure?.retryAfter) {
-        send({ type: "throttled", key: leaseKey(outcome), failed: state === "JOB_STATE_FAILED" });
-      }
+      if (!outcome.failure) return;
+      const key = leaseKey(outcome);
+      if (this.#ledger.held.has(key)) return; // its outcome was replaced
+      const jobFailed = state === "JOB_STATE_FAILED";
+      send({ type: "answered", key, jobFailed, rejected: !!rejection });
     });
     this.#receive(answer);
     // The server repeats the jobs of its latest answer only.
@@ -253,7 +269,8 @@ class Session {
     this.#advance();
   }
 
-  #refused({ jobId, token, release, runTime }: Outcome, { reason, message }: Rejection): void {
+  #refused(outcome: Outcome, { reason, message, field }: Rejection): void {
+    const { jobId, token, release, runTime } = outcome;
     if (!release) warn(`the outcome of ${jobId} does not count: ${message}`);
     if (reason !== "BAD_FIELD" || !runTime) return;
     // Otherwise the lease would expire, and the job run again to the same end. The replacement has
@@ -261,7 +278,8 @@ class Session {
     const failure = { error: `the server rejected the result: ${message}`, fatal: true };
     send({ type: "log", level: "error", message: `${jobId} failed permanently: ${failure.error}` });
     this.#ledger.grant({ jobId, token }, Infinity);
-    this.#ledger.end({ jobId, token, failure });
+    const resources = field?.includes("resources") ? undefined : outcome.resources;
+    this.#ledger.end({ jobId, token, failure, resources });
   }
 
   #receive({ cancels = [], recalls = [], leases = [] }: WorkerAnswer): void {
@@ -346,6 +364,7 @@ class Session {
     const { drainTimeout, stopGrace } = this.settings;
     if (ledger.draining) return;
     ledger.draining = true;
+    const deadline = performance.now() + drainTimeout + stopGrace;
     recall([...held.keys()]);
     if (this.#polling) void this.#poll();
 
@@ -367,12 +386,21 @@ class Session {
     const stuck = this.#watchdog.failure;
     await this.#watchdog.finish();
     send({ type: "end", refusal: refusal && { ...refusal, message: refusal.message }, stuck });
+    await this.#enforceSignal(deadline);
+  }
+
+  /** An event loop that runs terminates this thread first, when it reads the message "end". */
+  async #enforceSignal(deadline: number): Promise<void> {
+    await this.#until(() => false, deadline - performance.now(), 0);
+    while (this.#signals === 0 || !this.#ledger.blocked) await sleep(TICK);
+    this.#watchdog.kill("the worker was told to stop");
   }
 
   async #until(done: () => boolean, limit: number, hurried: number): Promise<void> {
     let until = performance.now() + limit;
     while (!done() && performance.now() < until) {
-      if (this.#stops > 1) until = Math.min(until, performance.now() + hurried);
+      const repeated = this.#stops > 1 || this.#signals > 1;
+      if (repeated) until = Math.min(until, performance.now() + hurried);
       await sleep(TICK / 10);
     }
   }

@@ -12,8 +12,6 @@ import { nextTick, performance, queueMicrotask, setImmediate } from "./timers";
 export class Slots {
   readonly #waiting = new Map<string, Granted>();
   readonly #running = new Map<string, Attempt>();
-  /** Throttled last attempts, until the server says whether they count. */
-  readonly #throttled = new Map<string, Attempt>();
   /** The asynchronous context in which the worker was started. No handler runs in it. */
   readonly #origin = new AsyncResource("FairleadWorker");
   #ended: Outcome[] = [];
@@ -62,10 +60,9 @@ export class Slots {
     if (task) void this.#inFreshContext(() => this.runner.abandon(task, error));
   }
 
-  settleThrottled(key: string, failed: boolean): void {
-    const task = this.#throttled.get(key);
-    this.#throttled.delete(key);
-    if (task && failed) void this.#inFreshContext(() => this.runner.exhausted(task));
+  /** Takes the server's answer to a failure, whose hooks may have kept a slot. */
+  conclude(key: string, jobFailed: boolean, rejected: boolean): void {
+    void this.runner.conclude(key, jobFailed, rejected).then(() => this.#fill());
   }
 
   stopLate(now: number): void {
@@ -76,7 +73,8 @@ export class Slots {
 
   #fill(): void {
     for (const [key, lease] of this.#waiting) {
-      if (this.#running.size >= this.size || this.#turnLength() > TURN_MAX) return;
+      const occupied = this.#running.size + this.runner.slotsKept;
+      if (occupied >= this.size || this.#turnLength() > TURN_MAX) return;
       const kind = lease.tenant + "\n" + lease.operation;
       if ((this.#kind ??= kind) !== kind) return this.#settle();
       this.#waiting.delete(key);
@@ -122,9 +120,6 @@ export class Slots {
     this.#running.set(key, task);
     const outcome = await this.runner.run(task);
     this.#running.delete(key);
-    if (outcome.failure?.retryAfter && task.lastAttempt && !task.abandoned) {
-      this.#throttled.set(key, task);
-    }
     this.#end(outcome);
     this.#fill();
   }

@@ -6,7 +6,7 @@ import { randomUUID } from "node:crypto";
 import { BATCH_BYTES_MAX, BATCH_ITEMS_MAX, type SubmitResult } from "./api";
 import { badField, failedCall, FairleadError, fromRejection, withOutcome } from "./errors";
 import { checkedSpec, type JobSpec } from "./job";
-import { backoff, type Budget, rest, worthRetrying } from "./retry";
+import { backoff, type Budget, provesAbsence, resendSize, rest, worthRetrying } from "./retry";
 import { nextTick, nextTurn, performance, setTimeout, sleep } from "./timers";
 import { foreign, type Transport } from "./transport";
 
@@ -24,9 +24,28 @@ interface Outgoing {
   order?: string;
 }
 
+interface Pending extends Outgoing {
+  index: number;
+  /** An earlier try may have created the job. */
+  unknown: boolean;
+  /**
+   * Its deadline while it may still exist. Progress does not extend it, because the server forgets
+   * a generated idempotency key.
+   */
+  inDoubtUntil?: number;
+  lastError?: FairleadError;
+}
+
+/** Shared by the parts of one call, which compete for the same limits. */
+interface CallProgress {
+  acceptedAt: number;
+}
+
+const EARLIER_JOB_REJECTED = "EARLIER_JOB_REJECTED";
+
 function afterRejection(): FairleadError {
   const message = "an earlier job of the same sequence or unique key was not accepted";
-  const reason = "EARLIER_JOB_REJECTED";
+  const reason = EARLIER_JOB_REJECTED;
   return new FairleadError("aborted", `${message}: submit it first`, { reason });
 }
 
@@ -34,8 +53,7 @@ function afterRejection(): FairleadError {
 class Submission {
   readonly results: Result[] = [];
   readonly done: Promise<void>;
-  /** `unknown` marks a job that an earlier try may have created. */
-  pending: (Outgoing & { index: number; unknown: boolean })[];
+  pending: Pending[];
   /** The order keys of its jobs. */
   readonly orders = new Set<string>();
   until = 0;
@@ -45,6 +63,7 @@ class Submission {
   readonly signal?: AbortSignal;
   /** The verdicts of asynchronous schemas on the payloads, if there are any. */
   readonly invalid?: Promise<(FairleadError | undefined)[]>;
+  #resendSize = Infinity;
   #resolve!: () => void;
   /** The order keys of the jobs that it did not send. Its earlier jobs are still sent. */
   readonly #broken = new Set<string>();
@@ -55,6 +74,7 @@ class Submission {
     readonly size: number,
     { signal, traceparent }: Caller,
     private readonly failed: Set<string>,
+    readonly progress: CallProgress,
   ) {
     const prefix = randomUUID();
     const trace = traceparent ? `,"traceparent":${JSON.stringify(traceparent)}` : "";
@@ -96,32 +116,75 @@ class Submission {
     this.#finish();
   }
 
-  /** Takes a result for each pending job. Returns the wait asked for those still pending. */
-  record(now: number, next: () => Result): number {
-    let wait = 0;
-    const retried = new Set<string>();
-    this.pending = this.pending.filter((job) => {
-      let result = next();
-      if (result instanceof FairleadError) {
-        job.unknown ||= result.outcomeUnknown;
-        let again = worthRetrying(result, this.until - now);
-        if (job.order) {
-          // It is sent again or given up together with the earlier job of its key.
-          again = !this.failed.has(job.order) && (again || retried.has(job.order));
-          (again ? retried : this.failed).add(job.order);
-        }
-        if (again) {
-          wait = Math.max(wait, result.retryAfter);
-          return true;
-        }
-        if (result.transient && now >= this.until) this.gaveUp = result;
-        result = withOutcome(result, job.unknown);
+  /** The pending jobs that the next request carries. */
+  get outgoing(): Pending[] {
+    const { pending } = this;
+    const all = pending.length <= this.#resendSize || pending.some((job) => job.inDoubtUntil);
+    return all ? pending : pending.slice(0, this.#resendSize);
+  }
+
+  /** Counts the time for retries from the call's last accepted job. */
+  renew(retryFor: number): void {
+    this.until = Math.max(this.until, this.progress.acceptedAt + retryFor);
+  }
+
+  /** Takes a result for each outgoing job. Returns the wait asked for, if any is retried. */
+  record(now: number, resultOf: (position: number) => Result): number | undefined {
+    const sent = this.outgoing;
+    const retried: FairleadError[] = [];
+    const retriedOrders = new Set<string>();
+    let accepted = 0;
+    sent.forEach((job, position) => {
+      const result = resultOf(position);
+      if (!(result instanceof FairleadError)) {
+        accepted++;
+        this.results[job.index] = result;
+      } else if (this.#shouldRetry(now, job, result, retriedOrders)) {
+        retried.push(result);
+      } else {
+        this.#giveUp(now, job, result);
       }
-      this.results[job.index] = result;
-      return false;
     });
+
+    for (const job of this.pending.slice(sent.length)) {
+      const last = job.lastError!; // the first request carried every job
+      if (now >= this.until) {
+        this.#giveUp(now, job, last);
+      } else if (job.order && this.failed.has(job.order)) {
+        this.#giveUp(now, job, last.reason === EARLIER_JOB_REJECTED ? last : afterRejection());
+      }
+    }
+
+    this.pending = this.pending.filter(({ index }) => !this.results[index]);
     if (this.pending.length === 0) this.#finish();
-    return wait;
+
+    const limit = retried.find((error) => error.limit)?.limit ?? "";
+    this.#resendSize = resendSize(sent.length, accepted, limit);
+    return retried.length > 0 ? Math.max(...retried.map((error) => error.retryAfter)) : undefined;
+  }
+
+  #shouldRetry(now: number, job: Pending, error: FairleadError, orders: Set<string>): boolean {
+    job.lastError = error;
+    if (error.outcomeUnknown) {
+      job.unknown = true;
+      job.inDoubtUntil ??= this.until;
+    } else if (provesAbsence(error)) {
+      job.inDoubtUntil = undefined;
+    }
+
+    const worth = worthRetrying(error, Math.min(this.until, job.inDoubtUntil ?? Infinity) - now);
+    if (!job.order) return worth;
+
+    // It is sent again or given up together with the earlier job of its key.
+    const again = !this.failed.has(job.order) && (worth || orders.has(job.order));
+    if (again) orders.add(job.order);
+    return again;
+  }
+
+  #giveUp(now: number, job: Pending, error: FairleadError): void {
+    this.results[job.index] = withOutcome(error, job.unknown);
+    if (job.order) this.failed.add(job.order);
+    if (error.transient && now >= this.until) this.gaveUp = error;
   }
 }
 
@@ -132,17 +195,18 @@ function* split(specs: Iterable<JobSpec>, caller: Caller): Generator<Submission>
   let part: JobSpec[] = [];
   let size = 0;
   const failed = new Set<string>();
+  const progress = { acceptedAt: -Infinity };
   for (const spec of specs) {
     // A code unit has at most 3 bytes, and the server takes requests of 4 times the bound.
     const { length } = checkedSpec(spec).fields;
     if (part.length === BATCH_ITEMS_MAX || (size > 0 && size + length > BATCH_BYTES_MAX)) {
-      yield new Submission(part, size, caller, failed);
+      yield new Submission(part, size, caller, failed, progress);
       [part, size] = [[], 0];
     }
     part.push(spec);
     size += length;
   }
-  if (size > 0) yield new Submission(part, size, caller, failed);
+  if (size > 0) yield new Submission(part, size, caller, failed, progress);
 }
 
 /** Requests that a batch prepares ahead, so that the server does not wait for the encoding. */
@@ -235,7 +299,7 @@ export class Submitter {
   async #drain(tenant: string, queue: Submission[]): Promise<void> {
     let failures = 0;
     for (let batch = take(queue); batch.length > 0; batch = take(queue)) {
-      const jobs = batch.flatMap((submission) => submission.pending);
+      const jobs = batch.flatMap((submission) => submission.outgoing);
       try {
         const results = await this.#send(tenant, jobs);
         this.#distribute(tenant, batch, results);
@@ -287,8 +351,18 @@ export class Submitter {
     const now = performance.now();
     let next = 0;
     for (const submission of batch) {
-      const wait = submission.record(now, () => results[next++]);
-      if (submission.pending.length === 0) continue;
+      const own = results.slice(next, (next += submission.outgoing.length));
+      if (own.some((result) => !(result instanceof FairleadError))) {
+        submission.progress.acceptedAt = now;
+        submission.failures = 0;
+      }
+      submission.renew(this.retryFor);
+
+      const wait = submission.record(now, (position) => own[position]);
+      if (wait === undefined) {
+        if (submission.pending.length > 0) this.#enqueue(tenant, submission);
+        continue;
+      }
       // They wait outside the queue, so that other jobs pass.
       const delay = Math.min(backoff(++submission.failures, wait), submission.until - now);
       setTimeout(() => this.#enqueue(tenant, submission), delay);
@@ -298,6 +372,8 @@ export class Submitter {
   /** Handles the failure of a whole request, and returns how long to pause. */
   #requeue(queue: Submission[], batch: Submission[], failures: number, error: FairleadError) {
     const now = performance.now();
+    for (const submission of [...batch, ...queue]) submission.renew(this.retryFor);
+
     const delay = this.budget.delay(now, Math.max(...batch.map((s) => s.until)), failures, error);
     for (const submission of batch) {
       if (delay === undefined) submission.until = now;
@@ -320,7 +396,7 @@ function take(queue: Submission[]): Submission[] {
     const submission = queue[taken];
     if (submission.signal?.aborted) submission.abandon();
     if (submission.pending.length === 0) continue;
-    jobs += submission.pending.length;
+    jobs += submission.outgoing.length;
     size += submission.size;
     if (batch.length > 0 && (jobs > BATCH_ITEMS_MAX || size > BATCH_BYTES_MAX)) break;
     batch.push(submission);

@@ -3,6 +3,7 @@
 import { brand } from "./brand";
 import type { JobClass, JobSpec } from "./job";
 import type { Logger } from "./log";
+import { headerDelay } from "./retry-after";
 import { milliseconds } from "./wire";
 
 export type Handler<P, R> = (task: Task<P>) => R | PromiseLike<R>;
@@ -16,8 +17,9 @@ export interface Failure {
   /** What the handler threw. */
   error: unknown;
   /**
-   * The job will not be retried. After a `RetryAfter` in the last attempt, the hook runs a second
-   * time with this set if the server counts that attempt.
+   * The server has failed the job. So after a fatal error or the last attempt, the hook runs once
+   * the server has answered, and otherwise before the failure is reported. After a `RetryAfter`, it
+   * runs a second time with this set if the job has failed.
    */
   final: boolean;
 }
@@ -39,7 +41,7 @@ export interface Task<P = unknown> {
   readonly attempt: number;
   /** How many attempts may fail. Those that were released or lost do not count. */
   readonly attemptsMax: number;
-  /** Whether a failure of this attempt fails the job. */
+  /** Whether no attempt is left. A new checkpoint or a `RetryAfter` can still earn another. */
   readonly lastAttempt: boolean;
   readonly labels: Readonly<Record<string, string>>;
   readonly traceparent: string;
@@ -78,7 +80,8 @@ export interface Task<P = unknown> {
   /**
    * Stores a JSON value or a Uint8Array, at most 16 KiB, as the `lastCheckpoint` of later attempts.
    * Resolves once it is on disk. If the server is unreachable or rejects it, a warning is logged
-   * and it resolves after at most 10 s.
+   * and it resolves after at most 10 s. A larger state rejects with an error that fails the job
+   * permanently unless it is caught.
    */
   checkpoint(state: unknown): Promise<void>;
   /**
@@ -124,14 +127,22 @@ export class Fatal extends Error {
  * uses an attempt and affects no other job. If several jobs are refused and few succeed, the server
  * pauses their rate budgets, or else the tenant's operation, and attempts are free during that
  * pause. To wait without using an attempt, throw `Snooze`.
+ *
+ * A string is the text of a Retry-After header, with seconds or a date, which gives 1 second to 1
+ * day. A header that is absent or unreadable gives 1 second.
  */
 export class RetryAfter extends Error {
   override name = "RetryAfter";
   readonly delay: number;
 
-  constructor(delay: number, message = "the handler asked for a retry", options?: { cause?: any }) {
+  constructor(
+    delay: number | string | null | undefined,
+    message = "the handler asked for a retry",
+    options?: { cause?: any },
+  ) {
     super(message, options);
-    this.delay = bounded(delay);
+    delay ??= "";
+    this.delay = typeof delay === "string" ? headerDelay(delay, Date.now()) : bounded(delay);
   }
 }
 

@@ -10,7 +10,7 @@ import type { Endpoint } from "./endpoint";
 import { FairleadError, fromRejection } from "./errors";
 import { proxyRequest, tunnel, TunnelError } from "./proxy";
 import { DELAY_MAX, TRY_TIMEOUT } from "./retry";
-import { clearTimeout, setTimeout } from "./timers";
+import { clearTimeout, performance, setTimeout } from "./timers";
 
 // Firewalls and load balancers drop idle connections without notice, few sooner than 30 s.
 const POOL = { keepAlive: true, maxFreeSockets: 16, timeout: 30_000, noDelay: true };
@@ -30,6 +30,7 @@ export class Transport {
   readonly #target: http.RequestOptions;
   readonly #prefix: string;
   readonly #headers: Record<string, string>;
+  readonly #idleSince = new WeakMap<object, number>();
 
   constructor(endpoint: Endpoint, cell?: string) {
     const url = new URL(endpoint.url);
@@ -41,6 +42,7 @@ export class Transport {
     const peer = forwarder ?? { protocol, hostname, port };
     const secure = peer.protocol === "https:";
     this.#agent = secure ? new https.Agent({ ...POOL, ...tls }) : new http.Agent(POOL);
+    this.#agent.on("free", (socket) => this.#idleSince.set(socket, performance.now()));
     if (proxy && tls) tunnel(this.#agent as https.Agent, proxy, url);
     this.#target = { ...peer, method: "POST", agent: this.#agent };
     this.#prefix = `${forwarder ? endpoint.url : url.pathname.replace(/\/$/, "")}/fairlead.v1.`;
@@ -65,10 +67,14 @@ export class Transport {
     if (cell) request.setHeader("Fairlead-Cell", encodeURIComponent(cell));
     const late = () => request.destroy(new Error(`timed out after ${Math.round(timeout)} ms`));
     const timer = setTimeout(late, timeout);
+    const began = performance.now();
     let response: Response;
     try {
       response = await exchange(request, body);
     } catch (error) {
+      // A NAT or load balancer forgets all connections at once, and each would cost a timeout. The
+      // caller's own timeout is weaker evidence, so keep what has worked in the meantime.
+      this.#closeIdle(signal?.aborted ? began : Infinity);
       signal?.throwIfAborted();
       throw this.#unanswered(request, error as NodeJS.ErrnoException);
     } finally {
@@ -81,7 +87,13 @@ export class Transport {
   /** Closes the idle connections now, and the others when their calls end. */
   close(): void {
     this.#agent.maxFreeSockets = 0;
-    for (const socket of Object.values(this.#agent.freeSockets).flat()) socket?.destroy();
+    this.#closeIdle(Infinity);
+  }
+
+  #closeIdle(unusedSince: number): void {
+    for (const socket of Object.values(this.#agent.freeSockets).flat()) {
+      if (socket && (this.#idleSince.get(socket) ?? 0) <= unusedSince) socket.destroy();
+    }
   }
 
   #unanswered(request: http.ClientRequest, error: NodeJS.ErrnoException): FairleadError {

@@ -85,8 +85,11 @@ export class Watchdog {
   /** Ends the process if the worker has failed and the application's thread cannot learn of it. */
   async finish(): Promise<void> {
     await this.#logging;
-    if (!this.failure || !this.ledger.blocked) return;
-    print(`${this.failure}; killing the process, because its event loop is blocked`);
+    if (this.failure && this.ledger.blocked) this.kill(this.failure);
+  }
+
+  kill(why: string): void {
+    print(`${why}; killing the process, because its event loop is blocked`);
     process.kill(process.pid, "SIGKILL");
   }
 

@@ -8,6 +8,7 @@ import type { JobClass, Operation } from "./job";
 import { type Settings, TICK, type ToSession, type ToSlots } from "./messages";
 import { type Log, type Registry, Runner } from "./runner";
 import * as env from "./settings";
+import { SIGNAL_ECHO } from "./signals";
 import { Slots } from "./slots";
 import type { FailureHook, Handler, Middleware } from "./task";
 import { Tickets } from "./tickets";
@@ -23,8 +24,6 @@ const SLOTS_MAX = 1000;
 const SLOTS_DEFAULT_MIN = 4;
 const GROUPS_MAX = 64;
 const HOUR = 3_600_000;
-/** A terminal signals the whole process group, and npm forwards the signal too. */
-const SIGNAL_ECHO = 1000;
 const OPERATIONS_LOGGED_MAX = 20;
 
 /**
@@ -117,7 +116,7 @@ const OPTIONS: Names<WorkerOptions> = {
 /** Leases jobs and runs their handlers. */
 export class Worker {
   readonly #options: WorkerOptions;
-  readonly #settings: Omit<Settings, "endpoint" | "tickets">;
+  readonly #settings: Omit<Settings, "endpoint" | "tickets" | "handlesSignals">;
   /** @internal */
   registry: Registry = { handlers: new Map(), middleware: [], hooks: [] };
   #stop?: () => void;
@@ -197,7 +196,7 @@ export class Worker {
    * Works until `stop` is called. Ctrl-C and SIGTERM call it, unless you pass a signal of your own.
    * Rejects with a FairleadError if the server refuses this worker for good, and with WorkerStuck
    * if half of the slots are stuck. If a stuck handler blocks the event loop, the worker kills the
-   * process instead.
+   * process instead. It also does so if the loop is still blocked at the end of a signal's drain.
    */
   async run({ signal }: { signal?: AbortSignal } = {}): Promise<void> {
     if (this.#stop) throw new Error("the worker is already running");
@@ -209,7 +208,7 @@ export class Worker {
     signal?.addEventListener("abort", stop);
     const stopListening = signal ? undefined : onStopSignal(stop);
     try {
-      await this.#work();
+      await this.#work(!signal);
     } finally {
       this.#stop = undefined;
       signal?.removeEventListener("abort", stop);
@@ -229,14 +228,15 @@ export class Worker {
     return copy;
   }
 
-  async #work(): Promise<void> {
+  async #work(handlesSignals: boolean): Promise<void> {
     const operations = [...this.registry.handlers.keys()];
     const offer = { ...this.#settings.offer, operations };
     const endpoint = resolve("worker", this.#options);
     const log = logTo(this.#options.logger);
     const runner = new Runner(this.registry, log, findTracing(this.#options.openTelemetry));
     const tickets = new Tickets();
-    const thread = startSession({ ...this.#settings, offer, endpoint, tickets: tickets.buffer });
+    const settings = { ...this.#settings, offer, endpoint, handlesSignals };
+    const thread = startSession({ ...settings, tickets: tickets.buffer });
     const send = (message: ToSession) => thread.postMessage(JSON.stringify(message));
     const hidden = operations.length - OPERATIONS_LOGGED_MAX;
     const names = operations.slice(0, OPERATIONS_LOGGED_MAX).join(",");
@@ -257,6 +257,7 @@ export class Worker {
       clearInterval(clock);
       slots.drain("shutdown");
       await thread.terminate();
+      await runner.concludeAll();
     }
   }
 }
@@ -319,8 +320,8 @@ function relay(thread: Thread, slots: Slots, log: Log): Promise<void> {
           return slots.attempt(message.key)?.checkpoints?.handle(message);
         case "stuck":
           return slots.abandon(message.key, message.error);
-        case "throttled":
-          return slots.settleThrottled(message.key, message.failed);
+        case "answered":
+          return slots.conclude(message.key, message.jobFailed, message.rejected);
         case "log":
           return log[message.level](message.message);
         case "end": {

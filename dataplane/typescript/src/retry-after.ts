@@ -1,0 +1,17 @@
+// Reads the HTTP header Retry-After (RFC 9110, section 10.2.3).
+
+/** A provider's delay is kept within these milliseconds, as in `fairlead worker --http`. */
+const [DELAY_MIN, DELAY_MAX] = [1000, 24 * 3_600_000];
+
+/** Returns milliseconds. An unreadable header gives the minimum: the provider still throttles. */
+export function headerDelay(text: string, now: number): number {
+  return Math.min(Math.max(DELAY_MIN, parse(text.trim(), now) || 0), DELAY_MAX);
+}
+
+function parse(text: string, now: number): number {
+  if (/^\d+(\.\d+)?$/.test(text)) return 1000 * Number(text);
+
+  // Date.parse finds a date in almost any text, and reads one without a zone as local time.
+  if (!/\d\d:\d\d:\d\d/.test(text)) return NaN;
+  return Date.parse(/ \d{4}$/.test(text) ? `${text} GMT` : text) - now;
+}

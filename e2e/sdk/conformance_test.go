@@ -23,6 +23,7 @@ func TestConformance(t *testing.T) {
 		"wrong key":      {run: wrongKeyIsFinal},
 		"failures":       {run: failuresAreReported},
 		"last throttle":  {run: throttledLastAttemptIsFinal},
+		"forgiven":       {run: forgivenFailureIsNotFinal},
 		"extension":      {run: blockedHandlerKeepsItsLease},
 		"cancellation":   {run: cancellationReachesTheHandler},
 		"drain":          {run: drainFinishesAndReleases},

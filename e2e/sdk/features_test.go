@@ -39,6 +39,8 @@ func featureChecks() map[string]func(r *rig, w *featureWorker) {
 		"Run now":                        delayedJobRunsNow,
 		"Unique jobs":                    uniqueJobsAreKeptOrReplaced,
 		"Verify webhooks":                webhookIsVerified,
+		"Create a tenant":                tenantIsCreated,
+		"Set a tenant's plan":            planIsChanged,
 		"Job batches":                    batchIsClosed,
 		"Tests without a server":         handlerRunsAlone,
 		"Settings":                       settingsNameAProxy,

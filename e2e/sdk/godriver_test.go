@@ -138,6 +138,10 @@ func goFeature(ctx context.Context, c *client.Client, req request) (err error) {
 			ID: "nightly", Cron: "@every 2w on mon,thu at 09:00", TimeZone: "Europe/Berlin",
 			End: scheduleEnd, Job: job,
 		})
+	case "create_tenant":
+		return c.Tenants().Create(ctx, client.Tenant{ID: "newco", Plan: "small"})
+	case "set_plan":
+		return c.Tenants().SetPlan(ctx, "newco", "large")
 	case "end_group":
 		return cancelAndDelete(ctx, c, "doomed")
 	case "verify":
@@ -275,7 +279,7 @@ func goWorker(ctx context.Context, cfg client.Config, req request) (err error) {
 
 func failureHook(_ context.Context, f worker.Failure) {
 	switch f.Task.Operation {
-	case "doomed", "fail_once":
+	case "doomed", "fail_once", "draft":
 		emit(event{ID: f.Task.ID, State: map[bool]string{true: "final", false: "retry"}[f.Final]})
 	case "hook_throws":
 		panic("a broken hook")
@@ -326,6 +330,7 @@ func handlers(req request) *worker.Registry {
 		})
 	}
 	worker.HandleResult(r, "crash_once", crashOnce)
+	worker.Handle(r, "draft", draft)
 	worker.Handle(r, "count", count)
 	worker.HandleOperation(r, defined, func(_ context.Context, j *worker.Job[int]) (int, error) {
 		if !j.LastAttempt {
@@ -390,6 +395,17 @@ func count(ctx context.Context, j *worker.Job[string]) error {
 		first = false
 		_, missing := os.Stat(j.Args)
 		return n + 1, missing == nil, client.Pause(ctx, 20*time.Millisecond)
+	})
+}
+
+// draft always fails. Its first step uses no tokens, and completes only in the last attempt.
+func draft(ctx context.Context, j *worker.Job[any]) error {
+	return worker.Iterate(ctx, j.Task, 0, func(ctx context.Context, n int) (int, bool, error) {
+		if n == 0 && j.LastAttempt {
+			return 1, false, worker.Use(ctx, "tokens", 0)
+		}
+		worker.Progress(ctx, 0.5, "")
+		return 0, false, errors.New("out of paper")
 	})
 }
 

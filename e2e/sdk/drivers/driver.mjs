@@ -101,6 +101,10 @@ async function feature(client, job) {
         timeZone: "Europe/Berlin",
         end: "2037-03-29",
       });
+    case "create_tenant":
+      return client.createTenant("newco", { plan: "small" });
+    case "set_plan":
+      return client.setPlan("newco", "large");
     case "end_group": {
       const batch = client.batch("doomed");
       await batch.cancel();
@@ -140,7 +144,8 @@ function announce(task, next) {
 }
 
 function hook({ task: { id, operation }, final }) {
-  if (["doomed", "fail_once"].includes(operation)) emit({ id, state: final ? "final" : "retry" });
+  const watched = ["doomed", "fail_once", "draft"].includes(operation);
+  if (watched) emit({ id, state: final ? "final" : "retry" });
   if (operation === "hook_throws") throw new Error("a broken hook");
   if (operation === "hook_hangs") return new Promise(() => {});
 }
@@ -232,6 +237,17 @@ function count({ id, payload, iterate }) {
   });
 }
 
+function draft({ iterate, lastAttempt, progress, use }) {
+  return iterate(0, (n) => {
+    if (n === 0 && lastAttempt) {
+      use({ tokens: 0 });
+      return 1;
+    }
+    progress(0.5);
+    throw new Error("out of paper");
+  });
+}
+
 function work() {
   const { cell, slots, lease, drain, stopAtLeaseEnd } = request;
   const times = { leaseDuration: ms(lease), drainTimeout: ms(drain), stopGrace: 90_000 };
@@ -261,6 +277,7 @@ function work() {
     .on("hook_throws", chatty)
     .on("hook_hangs", chatty)
     .on("crash_once", crashOnce)
+    .on("draft", draft)
     .on("count", count)
     .run();
 }

@@ -126,6 +126,10 @@ async def feature(client: Any, do: str) -> None:
             end=date(2037, 3, 29),
         )
         await call(client.set_schedule, schedule)
+    elif do == "create_tenant":
+        await call(partial(client.create_tenant, "newco", plan="small"))
+    elif do == "set_plan":
+        await call(client.set_plan, "newco", "large")
     elif do == "end_group":
         await call(client.cancel_batch, "doomed")
         emit(state=(await call(client.wait_batch, "doomed")).state)
@@ -165,7 +169,7 @@ def announce(task: Task[Any]) -> Iterator[None]:
 
 
 def failed(task: Task[Any], _: BaseException, final: bool) -> None:
-    if task.operation in ("doomed", "fail_once"):
+    if task.operation in ("doomed", "fail_once", "draft"):
         emit(id=task.id, state="final" if final else "retry")
     elif task.operation == "hook_throws":
         raise SystemExit("a broken hook")
@@ -299,6 +303,17 @@ async def count_async(task: Task[str]) -> None:
     await task.iterate_async(0, lambda n: asyncio.to_thread(step, n))
 
 
+def draft(task: Task[None]) -> None:
+    def step(n: int) -> int:
+        if n == 0 and task.last_attempt:
+            task.use(tokens=0)
+            return 1
+        task.progress(0.5)
+        raise OSError("out of paper")
+
+    task.iterate(0, step)
+
+
 def work() -> None:
     if REQUEST["brokenTracer"]:
         install_broken_tracer()
@@ -329,6 +344,7 @@ def work() -> None:
         on(operation, lambda _: None)
     for operation in "chatty", "hook_throws", "hook_hangs":
         on(operation, chatty)
+    on("draft", draft)
     on("context", context)
     on("parent", parent)
     on("block", block)

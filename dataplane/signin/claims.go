@@ -23,7 +23,9 @@ func unverified(claims map[string]any, name string) bool {
 	flags := verifications()[name]
 	for _, flag := range flags {
 		if value := claims[flag]; value != nil {
-			return fmt.Sprint(value) != "true" // Amazon Cognito sends a string
+			// Amazon Cognito sends the string "true", and Entra ID may send "1".
+			text := fmt.Sprint(value)
+			return text != "true" && text != "1"
 		}
 	}
 	return flags != nil

@@ -84,6 +84,8 @@ func TestProviders(t *testing.T) {
 		"entra overage with roles": {groupsClaim: "roles", claims: tooMany, want: in},
 		"entra by email":           {groupsClaim: "email", want: unverified},
 		"entra by verified email":  {"email", "", object{"xms_edov": true}, nil, in},
+		"entra verified as text":   {"email", "", object{"xms_edov": "1"}, nil, in},
+		"entra unverified as text": {"email", "", object{"xms_edov": "0"}, nil, unverified},
 		"okta":                     {want: in},
 		"okta with listed scopes":  {scopes: "email groups", want: in},
 		"okta without the scope":   {scopes: "email", want: "is not in a group"},

@@ -97,7 +97,8 @@ func (r Rule) Answer(
 
 func (r Rule) inScope(c *cell.Caller) bool {
 	return slices.ContainsFunc(c.Permissions, func(p cell.Permission) bool {
-		forStaff := p == cell.PermissionOperate || p == cell.PermissionAdmin
+		forStaff := p == cell.PermissionOperate || p == cell.PermissionAdmin ||
+			p == cell.PermissionProvision
 		return slices.Contains(r.Scopes, p.String()) && (!forStaff || c.Tenant == "")
 	})
 }

@@ -138,7 +138,7 @@ func (m *matrix) createKeys(keys rpc.KeyServiceClient) {
 			m.identities[owner+" "+scope] = identity{key.GetSecret(), new(c)}
 		}
 	}
-	add("platform", cell.Caller{}, "submit", "read", "work", "operate", "admin")
+	add("platform", cell.Caller{}, "submit", "read", "work", "operate", "admin", "provision")
 	add("organization", cell.Caller{Organization: "group"}, "submit", "read")
 	add("tenant", cell.Caller{Tenant: "acme"}, "submit", "work", "submit,read", "read")
 }

@@ -34,6 +34,7 @@ var (
 	allRoles     = []string{RoleControl, RoleCell, RoleGateway, RoleStandby}
 
 	forAdmins        = Procedure{ServedBy: Control, Scope: admin}
+	forProvisioners  = Procedure{ServedBy: Control, Scope: admin, OrScope: cell.PermissionProvision}
 	forOperators     = Procedure{ServedBy: Control, Scope: operate, OrScope: admin}
 	controlToReplica = Procedure{ServedBy: Agent, AgentRoles: controlRole}
 	controlToLeader  = Procedure{ServedBy: Agent, AgentRoles: controlRole, LeaderOnly: true}
@@ -218,10 +219,10 @@ var procedures = map[string]Procedure{
 	},
 	rpc.ContractServiceQuoteTenantProcedure: operatorReport(Control),
 
-	rpc.TenantServiceCreateTenantProcedure: forAdmins,
+	rpc.TenantServiceCreateTenantProcedure: forProvisioners,
 	rpc.TenantServiceGetTenantProcedure:    forAdmins,
 	rpc.TenantServiceListTenantsProcedure:  forAdmins,
-	rpc.TenantServiceUpdateTenantProcedure: forAdmins,
+	rpc.TenantServiceUpdateTenantProcedure: forProvisioners,
 	rpc.TenantServiceResetQuotaProcedure:   forAdmins,
 	// An on-call operator can pause and diagnose a tenant without being able to change its policy.
 	rpc.TenantServicePauseTenantProcedure:   forOperators,

@@ -92,11 +92,12 @@ organization's tenants. With neither, it is a platform key and acts for all tena
 An application that serves many tenants uses one platform or organization key with the submit and
 read scopes. It names the tenant in each call, with the Fairlead-Tenant header, ForTenant in the
 Go SDK, or --tenant on the command line. A platform key with the work scope leases the jobs of all
-tenants.`,
+tenants. One with the provision scope can create tenants and set their plans, and nothing else.`,
 		Example: `  fairlead key create --scope submit,read --description 'the application'
   fairlead key create --organization acme-group --scope submit,read
   fairlead key create --tenant acme --scope submit,read --description 'web shop'
   fairlead key create --scope work --operation invoice.export --lifetime 90d
+  fairlead key create --scope provision --description 'billing webhook'
   fairlead key create --tenant acme --scope read -o json`,
 		Check: func(cmd *cobra.Command, _ []string) (err error) {
 			req, err = f.request(cmd)

@@ -168,7 +168,7 @@ Borrowing another tenant's idle capacity does not count against the borrower's o
 			}
 			noteWarnings(a, resp.GetWarnings())
 			warnOfReservation(a, resp.GetTenant())
-			if err := tenantView(s).Print(s.Out, resp.GetTenant()); err != nil {
+			if err := printChangedTenant(s, resp.GetTenant()); err != nil {
 				return err
 			}
 			s.HintCommand("key create", display.Flag("tenant", s.Arg),
@@ -178,6 +178,19 @@ Borrowing another tenant's idle capacity does not count against the borrower's o
 	})
 	f.add(cmd, false)
 	return cmd
+}
+
+// printChangedTenant prints the result of a change. The provision scope receives only the id and
+// the plan, and the full view would present the missing settings as zero.
+func printChangedTenant(s *cli.Session, t *pb.Tenant) error {
+	if !proto.Equal(t, &pb.Tenant{Kind: t.GetKind(), Id: t.GetId(), Plan: t.GetPlan()}) {
+		return tenantView(s).Print(s.Out, t)
+	}
+
+	var fields output.Fields
+	fields.Line("Tenant", t.GetId())
+	fields.Line("Plan", t.GetPlan())
+	return s.Out.Result(t.GetId(), t, fields)
 }
 
 // unplaced reports whether a tenant was saved, but no cell can take it.
@@ -226,7 +239,7 @@ jobs. New placement rules affect future placement decisions and do not move the 
 			if s.Given("reservation") || s.Given("plan") {
 				warnOfReservation(a, resp.GetTenant())
 			}
-			return tenantView(s).Print(s.Out, resp.GetTenant())
+			return printChangedTenant(s, resp.GetTenant())
 		},
 	})
 	f.add(cmd, true)

@@ -96,7 +96,7 @@ func changeJob(name string) action {
 			Effects: a.effects, Button: a.phrase("the job"), Back: jobURL(tenant, j.GetId()),
 			Commands: []string{command("job "+a.Name, "", j.GetId(), "tenant", v.get("tenant"))},
 			do: func(ctx context.Context) (string, error) {
-				return a.changeOne(forTenant(ctx, tenant), v, j.GetId())
+				return a.changeOne(forTenant(ctx, tenant), v, tenant, j.GetId())
 			},
 		}
 		if !a.appliesTo(j.GetState()) {
@@ -107,12 +107,15 @@ func changeJob(name string) action {
 	}
 }
 
-func (a jobAction) changeOne(ctx context.Context, v *visit, id string) (string, error) {
+func (a jobAction) changeOne(ctx context.Context, v *visit, tenant, id string) (string, error) {
 	client := api(v, rpc.NewJobServiceClient)
 	switch a.Name {
 	case "retry":
 		_, err := client.RetryJob(ctx, &pb.RetryJobRequest{JobId: id})
-		return "The job was retried.", err
+		if err != nil {
+			return "", err
+		}
+		return strings.TrimSpace("The job was retried. " + strandedNote(ctx, v, tenant)), nil
 	case "run-now":
 		got, err := client.RunJobNow(ctx, &pb.RunJobNowRequest{JobId: id})
 		if got.GetJob().GetState() == pb.JobState_JOB_STATE_DELAYED {

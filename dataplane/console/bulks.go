@@ -159,6 +159,11 @@ func bulkPage(ctx context.Context, v *visit, tenant string) (*page, error) {
 	if w := b.GetWaiting(); w != nil {
 		p.Notes = append(p.Notes, "It continues by itself.", sentence(w.GetMessage()))
 	}
+	if !unfinished && b.GetSpec().GetAction() == pb.BulkAction_BULK_ACTION_RETRY {
+		if note := strandedNote(ctx, v, tenant); note != "" {
+			p.Notes = append(p.Notes, note)
+		}
+	}
 	view.Counts.add("Matched", jobs(b.GetMatched()))
 	view.Counts.add("Changed", jobs(b.GetChanged()))
 	view.Counts.add("Needed no change", jobs(b.GetPassed()))

@@ -212,6 +212,9 @@ func describeFilter(f *pb.JobFilter) (d facts) {
 	if age := f.GetNewerThan(); age != nil {
 		d.add("Newer than", duration(age))
 	}
+	if f.GetStranded() {
+		d.add("Stranded", "cancelled by a dependency that has since been retried")
+	}
 	if n := len(f.GetJobIds()); n > 0 {
 		d.add("Selection", jobs(n))
 	}

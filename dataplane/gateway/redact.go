@@ -33,7 +33,7 @@ var visibleFields = map[protoreflect.FullName][]protoreflect.Name{
 	},
 	"fairlead.v1.JobFilter": {
 		"states", "operation", "class", "older_than", "newer_than", "submitted_after",
-		"submitted_before", "ended_after", "ended_before", "job_ids", "id_part",
+		"submitted_before", "ended_after", "ended_before", "job_ids", "id_part", "stranded",
 	},
 	"fairlead.v1.Batch": {
 		"id", "class", "state", "counts", "create_time", "close_time", "finish_time", "retention",

@@ -38,6 +38,7 @@ type filter struct {
 	key    string              // the idempotency key; empty for any
 
 	exceptWebhooks bool
+	stranded       *engine.Stranded // nil unless only stranded jobs match
 }
 
 // byName reports whether the filter selects jobs by id or by idempotency key.
@@ -64,14 +65,15 @@ func (p period) has(at cell.Instant) bool {
 	return p == period{} || at != 0 && at >= p.after && (p.before == 0 || at < p.before)
 }
 
-func (f *filter) matches(j *engine.Job) bool {
+func (f *filter) matches(state *engine.State, j *engine.Job) bool {
 	age := f.at.Sub(j.Created)
 	return (len(f.states) == 0 || slices.Contains(f.states, j.State)) && f.matchesName(j) &&
 		(f.class == 0 || f.class == j.Lane.ID.Class) &&
 		(f.operation == "" || f.operation == j.Spec.Operation) && (f.older == 0 || age > f.older) &&
 		(f.newer == 0 || age < f.newer) &&
 		f.submitted.has(j.Created) && (f.ended == period{} || f.ended.has(j.Finished)) &&
-		(!f.exceptWebhooks || !j.IsPost()) && f.matchesLabels(j) && f.matchesError(j)
+		(!f.exceptWebhooks || !j.IsPost()) && f.matchesLabels(j) && f.matchesError(j) &&
+		(f.stranded == nil || f.stranded.Select(state, j)) // last, because it remembers the job
 }
 
 func (f *filter) matchesError(j *engine.Job) bool {
@@ -111,6 +113,9 @@ func (f *filter) steps(j *engine.Job) int {
 	if f.errorGroup != "" {
 		n += patternSteps(j)
 	}
+	if f.stranded != nil && j.Spec.Links != nil {
+		n += len(j.Spec.Links.After)
+	}
 	return n
 }
 
@@ -118,7 +123,7 @@ func (f *filter) steps(j *engine.Job) int {
 func (f *filter) byStateAlone() bool {
 	return len(f.states) > 0 && f.operation == "" && len(f.labels) == 0 &&
 		f.older == 0 && f.newer == 0 && f.submitted == period{} && f.ended == period{} &&
-		len(f.errorText) == 0 && f.errorGroup == "" && !f.byName()
+		len(f.errorText) == 0 && f.errorGroup == "" && !f.byName() && f.stranded == nil
 }
 
 func (f *filter) matchesLabels(j *engine.Job) bool {
@@ -214,7 +219,8 @@ func filterOf(req filterMessage) (filter, error) {
 	f.submitted, badSubmitted = filterPeriod("submitted", req.GetSubmittedAfter(), req.GetSubmittedBefore())
 	f.ended, badEnded = filterPeriod("ended", req.GetEndedAfter(), req.GetEndedBefore())
 	f.errorText, f.errorGroup = []byte(strings.ToLower(req.GetErrorContains())), req.GetErrorGroup()
-	return f, cmp.Or(badNewer, badSubmitted, badEnded, checkErrorFields(req), f.parseNames(req))
+	return f, cmp.Or(badNewer, badSubmitted, badEnded, checkErrorFields(req), f.parseNames(req),
+		f.parseStranded(req))
 }
 
 // filterIDsMax limits the job ids of a filter, so that they fit into a stored bulk operation.

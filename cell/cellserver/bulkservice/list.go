@@ -106,7 +106,7 @@ func (l *listing) step(v replica.View) (more bool) {
 		cost := l.steps(j)
 		steps, l.scanned = steps+cost, l.scanned+cost
 		l.end = listEnd{seq: j.Seq, class: j.Lane.ID.Class}
-		if j.Lane.Mode == cell.ModeOpen && l.matches(j) {
+		if j.Lane.Mode == cell.ModeOpen && l.matches(v.State, j) {
 			steps += l.add(v, j)
 		}
 		return true

@@ -252,6 +252,9 @@ func (s *Service) checkStart(m *pb.Bulk) (filter, error) {
 	if err := cmp.Or(cell.CheckID("id", m.GetId()), convert.Under("spec.", badSpec)); err != nil {
 		return f, err
 	}
+	if f.stranded != nil {
+		return f, s.server.RequireLevel(cell.Level8, "a bulk operation on stranded jobs")
+	}
 	if m.GetAllTenants() || action == leader.ActionRunNow || f.byName() {
 		return f, s.server.RequireLevel(cell.Level6, "this kind of bulk operation")
 	}

@@ -31,6 +31,9 @@ type selection struct {
 func (w *walk) collect(ctx context.Context, x *leader.Bulk, size int) ([]walkPosition, error) {
 	s := &selection{walk: w, call: x, size: size, seen: map[cell.JobID]bool{}}
 	w.newestFirst = x.Action == leader.ActionCancel
+	if w.stranded != nil {
+		w.stranded = &engine.Stranded{} // the state now shows what became of earlier selections
+	}
 	err := w.next(ctx, func(j *engine.Job) bool {
 		s.searched = 0
 		return s.add(j)

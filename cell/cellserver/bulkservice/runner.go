@@ -179,6 +179,9 @@ func (p *bulkStep) scan(ctx context.Context, x *leader.Bulk, size int) {
 // update updates the record to reflect the jobs that the leader has sealed.
 func (p *bulkStep) update(results []engine.Result, f *engine.ObjectFact) {
 	m, handled := p.GetBulk(), p.count(results)
+	if p.walk.stranded != nil { // a count does not follow a chain from one step to the next
+		m.Matched = max(m.GetMatched(), m.GetChanged()+m.GetPassed()+m.GetRefused())
+	}
 	at, done := p.walk.walkPosition, p.walk.done
 	if handled < len(p.positions) {
 		at, done = p.positions[handled], false
@@ -195,7 +198,11 @@ func (p *bulkStep) update(results []engine.Result, f *engine.ObjectFact) {
 		m.Waiting, due = p.walk.service.bulkWaiting(p.wait), due.Add(bulkRetry)
 	case done && m.GetState() == pb.BulkState_BULK_STATE_COUNTING && m.GetMatched() > 0:
 		m.State = pb.BulkState_BULK_STATE_RUNNING
-		p.Class, p.Seq = wire.Class(cmp.Or(p.walk.filter.class, cell.ClassInteractive)), 0
+		p.rewind()
+	case done && p.needsAnotherPass():
+		p.ChangedBeforePass = m.GetChanged()
+		m.Refused, m.Refusal = 0, "" // the next pass meets those jobs again
+		p.rewind()
 	case done:
 		p.end(pb.BulkState_BULK_STATE_DONE, p.now)
 		due = due.Add(p.limits.Retention)
@@ -203,6 +210,12 @@ func (p *bulkStep) update(results []engine.Result, f *engine.ObjectFact) {
 		due = due.Add(time.Duration(handled) * time.Second / time.Duration(rate))
 	}
 	*f = p.fact(due)
+}
+
+// rewind returns the record to the first job of the first lane.
+func (p *bulkStep) rewind() {
+	p.Class = wire.Class(cmp.Or(p.walk.filter.class, cell.ClassInteractive))
+	p.Seq = 0
 }
 
 // count adds results to the record, up to the first job that must wait, and returns how many it

@@ -72,6 +72,7 @@ func (s *scanState) forgetSwitches() {
 // scan visits a piece of the cell's open lanes. A lane is open in only one cell, so the scans of
 // all cells together see each job once, unless its lane switches meanwhile.
 type scan struct {
+	state   *engine.State // valid during a hold of the lock
 	service *Service
 	order   uint64 // see scanState; 0 at the start
 	lane    uint64 // the index of the lane to visit next
@@ -111,6 +112,7 @@ func (w *scan) lanes(ctx context.Context, visit func(*engine.Lane) (finished boo
 			return false, errScanLost
 		}
 		w.order = shared.order
+		w.state = v.State
 		for w.spent = 0; w.spent < scanStepsPerHold && !w.full; w.spent++ {
 			w.done = w.lane >= uint64(v.State.LaneCount())
 			if w.done {
@@ -146,7 +148,7 @@ func (w *scan) jobs(
 			return false
 		}
 		w.spent += f.steps(j)
-		if f.matches(j) && !take(j) {
+		if f.matches(w.state, j) && !take(j) {
 			w.full, finished = true, false
 			return false
 		}

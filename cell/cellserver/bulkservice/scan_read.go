@@ -165,7 +165,7 @@ func (n *newestJobs) lookUp(ids []cell.JobID) {
 	n.done = true
 	n.service.replica.View(func(v replica.View) {
 		for _, id := range ids {
-			if j := v.State.Job(id); j != nil && n.isOpen(j.Lane) && n.filter.matches(j) {
+			if j := v.State.Job(id); j != nil && n.isOpen(j.Lane) && n.filter.matches(v.State, j) {
 				n.add(j)
 			}
 		}
@@ -206,6 +206,9 @@ func (n *newestJobs) add(j *engine.Job) bool {
 func (w *scan) count(ctx context.Context, f *filter) ([]*pb.ScanGroup, error) {
 	var g failureGroup
 	err := w.lanes(ctx, func(l *engine.Lane) bool {
+		if f.stranded != nil {
+			return w.countStranded(l, f, &g)
+		}
 		if !f.byStateAlone() || f.class != 0 {
 			return w.jobs(l, f, nil, func(*engine.Job) bool {
 				g.count(l.ID.Tenant, 1)

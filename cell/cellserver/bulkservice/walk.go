@@ -64,6 +64,7 @@ type walk struct {
 	filter
 	walkPosition
 	service     *Service
+	state       *engine.State // valid during a hold of the lock
 	tenant      cell.TenantID
 	known       leader.Epochs
 	batch       string // if set, only the jobs of this job batch are in scope
@@ -99,6 +100,7 @@ func (w *walk) next(ctx context.Context, take func(*engine.Job) bool) error {
 		if err := cellserver.CheckReadable(l, w.known[w.walkPosition.class.Index()]); err != nil {
 			return false, err
 		}
+		w.state = v.State
 		w.begin(v, l)
 		if w.total != nil && w.seq == 0 && w.byStateAlone() &&
 			(!w.exceptWebhooks || l.Callbacks() == 0) {
@@ -146,7 +148,7 @@ func (w *walk) pass(j *engine.Job) {
 	}
 }
 
-func (w *walk) selects(j *engine.Job) bool { return w.inScope(j) && w.matches(j) }
+func (w *walk) selects(j *engine.Job) bool { return w.inScope(j) && w.matches(w.state, j) }
 
 // begin fixes the walk's start time and the lane's last job on the first visit.
 func (w *walk) begin(v replica.View, l *engine.Lane) {

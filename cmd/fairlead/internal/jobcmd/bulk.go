@@ -111,6 +111,7 @@ The exit code is 1 if the operation was stopped, and 4 if any jobs were rejected
 			if err != nil {
 				return err
 			}
+			noteStrandedAfter(ctx, s, b)
 			return bulkProblem(a, b)
 		},
 	})
@@ -176,6 +177,7 @@ func followBulk(ctx context.Context, s *cli.Session, b *pb.Bulk) error {
 	if err != nil {
 		return err
 	}
+	noteStrandedAfter(ctx, s, b)
 	return bulkProblem(s.App, b)
 }
 

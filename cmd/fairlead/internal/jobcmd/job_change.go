@@ -2,6 +2,8 @@ package jobcmd
 
 import (
 	"context"
+	"maps"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -44,6 +46,10 @@ func cancelNamedJobs(ctx context.Context, s *cli.Session) error {
 			s.Notef("Job %s had already finished: %s.", c.id,
 				stateText(c.response.GetJob().GetState()))
 		}
+		if successor := c.response.GetJob().GetReplacedByJobId(); successor != "" {
+			s.Notef("Job %s was replaced. To cancel its successor too, run: %s", c.id,
+				s.Suggest("job cancel", successor))
+		}
 		return c.response, c.err
 	})
 }
@@ -61,21 +67,28 @@ concurrency keys. A job whose deadline has passed is retried only with --drop-de
 
 With --all, the server retries every job that matches the filters. By default it selects failed,
 expired and quarantined jobs. Cancelled jobs require --state cancelled. With --all-tenants, an
-operator retries the matching jobs of every tenant, and the tenants take turns.`,
+operator retries the matching jobs of every tenant, and the tenants take turns.
+
+A retry does not bring back the jobs that the failure cancelled, such as the rest of a chain or a
+batch's success job. The command counts these stranded jobs, and --stranded retries them.`,
 		Example: `  fairlead job retry 0190a1b2
   fairlead job retry 0190a1b2 --now --drop-deadline
   fairlead job retry --all --operation invoice.export --newer-than 6h --dry-run
   fairlead job retry --all --state failed --label batch=7 --yes
-  fairlead job retry --all-tenants --operation invoice.export --ended-after 2h --dry-run`,
+  fairlead job retry --all-tenants --operation invoice.export --ended-after 2h --dry-run
+  fairlead job retry --all --stranded`,
 		Run: many.retryNamedJobs,
 	})
 	cmd.Flags().BoolVar(&many.now, "now", false,
 		"do not wait for the job's delay, its dependencies or other jobs of its schedule")
 	cmd.Flags().BoolVar(&many.dropDeadline, "drop-deadline", false, "remove the job's deadline")
+	cmd.Flags().BoolVar(&many.stranded, "stranded", false,
+		"with --all, select the jobs that were cancelled by a dependency that has since been retried")
 	return cmd
 }
 
 func (f *bulkFlags) retryNamedJobs(ctx context.Context, s *cli.Session) error {
+	sessions := map[string]cli.Session{} // by tenant, since an operator may name jobs of several
 	err := cli.ForEach(s, jobView(s.App), func(arg string) (*pb.Job, error) {
 		id, err := s.ResolveJobID(ctx, arg)
 		if err != nil {
@@ -87,8 +100,15 @@ func (f *bulkFlags) retryNamedJobs(ctx context.Context, s *cli.Session) error {
 			s.Notef("Warning: %s was cancelled again because of its dependencies. Retry "+
 				"those first, or add --now.", id)
 		}
+		if err == nil {
+			sessions[s.Target.Tenant] = *s
+		}
 		return resp.GetJob(), err
 	})
+
+	for _, tenant := range slices.Sorted(maps.Keys(sessions)) {
+		noteStranded(ctx, new(sessions[tenant]))
+	}
 	if err == nil {
 		s.Hintf("%s", s.Suggest("job wait", s.Args))
 	}

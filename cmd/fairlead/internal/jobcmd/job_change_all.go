@@ -82,6 +82,8 @@ func (f *bulkFlags) checkSelection(cmd *cobra.Command, args []string, takesIDs b
 	case f.all && len(args) > 0:
 		return failure.Usagef("specify only one of them",
 			"--all cannot be combined with the job id %.60q", args[0])
+	case f.stranded && f.now:
+		return failure.Usagef("omit --now", "--now would run the stranded jobs of a chain out of order")
 	case f.rate < 0:
 		return failure.Usagef("specify a number of jobs per second, or omit the flag",
 			"--rate is %d, below 0", f.rate)
@@ -329,7 +331,7 @@ func countJobs(
 	ctx context.Context, s *cli.Session, filter *pb.JobFilter, defaults []string,
 ) (int64, error) {
 	filter = proto.CloneOf(filter)
-	if len(filter.States) == 0 {
+	if len(filter.States) == 0 && !filter.Stranded {
 		for _, name := range defaults {
 			filter.States = append(filter.States, stateOf(name))
 		}

@@ -27,6 +27,7 @@ type filterFlags struct {
 
 	errorText, errorGroup string
 	idPart, key           string
+	stranded              bool // only job retry has the flag
 
 	tenantScope
 
@@ -38,7 +39,7 @@ type filterFlags struct {
 func searchFlags() []string {
 	return []string{
 		"error", "error-group", "submitted-after", "submitted-before", "ended-after", "ended-before",
-		"id", "idempotency-key",
+		"id", "idempotency-key", "stranded",
 	}
 }
 
@@ -116,6 +117,7 @@ func (f *filterFlags) filter(now time.Time) *pb.JobFilter {
 		ErrorContains: f.errorText, ErrorGroup: f.errorGroup, IdPart: f.idPart, IdempotencyKey: f.key,
 		SubmittedAfter: f.submittedAfter.At(now), SubmittedBefore: f.submittedBefore.At(now),
 		EndedAfter: f.endedAfter.At(now), EndedBefore: f.endedBefore.At(now),
+		Stranded: f.stranded,
 	}
 }
 
@@ -125,6 +127,9 @@ func filterText(f *pb.JobFilter, defaults []string) string {
 	states := cli.TextsOf(f.GetStates(), stateText)
 	if len(states) == 0 {
 		states = defaults
+	}
+	if f.GetStranded() {
+		states = []string{"stranded"}
 	}
 	add := func(set bool, name, value string) {
 		if set {

@@ -104,12 +104,19 @@ func waitAll(ctx context.Context, s *cli.Session, ids []string) error {
 
 // finalState returns the error that determines the exit code, or nil if every job succeeded.
 func finalState(a *cli.App, jobs []*pb.Job) error {
-	var bad []string
+	var bad, successors []string
 	for _, j := range jobs {
-		if j.GetState() != pb.JobState_JOB_STATE_SUCCEEDED {
-			bad = append(bad, fmt.Sprintf("%s %s", j.GetId(), stateText(j.GetState())))
+		if j.GetState() == pb.JobState_JOB_STATE_SUCCEEDED {
+			continue
 		}
+		line := fmt.Sprintf("%s %s", j.GetId(), stateText(j.GetState()))
+		if successor := j.GetReplacedByJobId(); successor != "" {
+			line += ", replaced by " + successor
+			successors = append(successors, successor)
+		}
+		bad = append(bad, line)
 	}
+
 	switch {
 	case len(bad) == 0:
 		return nil
@@ -118,6 +125,10 @@ func finalState(a *cli.App, jobs []*pb.Job) error {
 		p := failure.New(failure.Failed, "job "+j.GetId()+" finished as "+stateText(j.GetState())).
 			Because(strings.TrimSpace(j.GetError()))
 		p.Remedy = "retry it with: " + a.Suggest("job retry", j.GetId())
+		if len(successors) > 0 {
+			p.Remedy = "it was replaced; wait for its successor with: " +
+				a.Suggest("job wait", successors)
+		}
 		if hasLog(j) {
 			p.Remedy = "see its log with: " + a.Suggest("job logs", j.GetId()) + "\n" + p.Remedy
 		}
@@ -125,8 +136,23 @@ func finalState(a *cli.App, jobs []*pb.Job) error {
 	default:
 		return failure.Newf(failure.Failed, "%d of %d jobs did not succeed", len(bad), len(jobs)).
 			Because(strings.Join(bad, "\n")).
-			Fix("retry them with: " + a.Suggest("job retry", "JOB..."))
+			Fix(remedyForJobs(a, len(bad), successors))
 	}
+}
+
+// remedyForJobs says how to go on after several unsuccessful jobs. Those that were replaced cannot
+// be retried.
+func remedyForJobs(a *cli.App, unsuccessful int, successors []string) string {
+	retry := a.Suggest("job retry", "JOB...")
+	if len(successors) == 0 {
+		return "retry them with: " + retry
+	}
+
+	remedy := "wait for the successors with: " + a.Suggest("job wait", successors)
+	if unsuccessful > len(successors) {
+		remedy += "\nretry the others with: " + retry
+	}
+	return remedy
 }
 
 // waitOne waits until the job finishes or ctx is done. again is the command that repeats the wait.

@@ -5,7 +5,7 @@
 // compares the tenant's demand with its fair share and with the other tenants' demand.
 //
 // Invariants: Evidence has a fixed size regardless of the number of jobs, and a [Diagnosis] takes
-// constant time once the class is divided. Only the cause [Neighbour] names another tenant.
+// constant time once the class is divided. Only [Neighbour] and [Drained] name another tenant.
 package cause
 
 import (
@@ -29,17 +29,19 @@ const (
 	Move                       // the tenant was moving between cells
 	// UnknownOperation is NoWorker for a name that looks misspelled.
 	UnknownOperation
-	// Budget is an operator's limit on a downstream resource that all tenants share.
+	// Budget is an operator's limit on a downstream resource that the tenant itself exceeds.
 	Budget
+	// Drained is a shared budget that would have sufficed for the tenant, but that others used up.
+	Drained
 )
 
 // Count is the number of causes.
-const Count = int(Budget) + 1
+const Count = int(Drained) + 1
 
 func (c Cause) String() string {
 	return [Count]string{
 		"unknown", "own_volume", "own_limit", "neighbour", "too_few_workers", "no_worker", "fault",
-		"move", "unknown_operation", "budget",
+		"move", "unknown_operation", "budget", "budget_drained",
 	}[c]
 }
 
@@ -48,6 +50,9 @@ func (c Cause) String() string {
 func (c Cause) Own() bool {
 	return c == OwnVolume || c == OwnLimit || c == UnknownOperation || c == Budget
 }
+
+// ByOthers reports whether the cause lies with other tenants, one of which may be named.
+func (c Cause) ByOthers() bool { return c == Neighbour || c == Drained }
 
 // Named returns the cause of that name, or Unknown.
 func Named(name string) Cause {
@@ -72,6 +77,7 @@ type Evidence struct {
 	// OwnVolume or Neighbour, depending on the slots' holder.
 	seconds  [Count]float32
 	suspects suspects
+	drainer  cell.TenantID // of the latest wait for a drained budget
 }
 
 // Add counts the wait, complete or not, of a late job whose SLO target is within.
@@ -86,6 +92,10 @@ func (e *Evidence) Add(w *cell.Wait, within time.Duration) {
 	if seenEnough(&sums) {
 		sums[Unknown] = 0
 	}
+	if IsDrained(w, within) {
+		sums[Drained], sums[Budget] = sums[Budget], 0
+		e.drainer = w.Drain.Tenant
+	}
 	for c, d := range sums {
 		e.seconds[c] += float32(d.Seconds())
 	}
@@ -95,6 +105,12 @@ func (e *Evidence) Add(w *cell.Wait, within time.Duration) {
 		harm := min(1, float64(max(1, n.Run))/float64(max(1, within)))
 		e.suspects.add(n.Tenant, float32(n.Time.Seconds()*harm))
 	}
+}
+
+// IsDrained reports whether other tenants caused a job's wait for budgets: with the budgets to
+// itself, its tenant would have met the SLO target within.
+func IsDrained(w *cell.Wait, within time.Duration) bool {
+	return w.Drain.ByOthers && w.Drain.Alone <= within
 }
 
 // seenEnough reports whether the known part of a wait is representative of the whole. Otherwise an
@@ -163,7 +179,7 @@ func (t *Tally) Add(v Diagnosis, jobs int64) {
 // Diagnosis returns the result that covers the most jobs.
 func (t *Tally) Diagnosis() Diagnosis {
 	v := Diagnosis{Cause: largest(&t.jobs)}
-	if v.Cause == Neighbour {
+	if v.Cause.ByOthers() {
 		v.Neighbour = t.suspects.names[0]
 	}
 	return v

@@ -113,10 +113,11 @@ func (d *Division) loadOf(lane int) float64 {
 
 // Diagnosis returns the cause of a lane's late waits. lane is an index in Class.Lanes.
 func (d *Division) Diagnosis(lane int, e *Evidence) Diagnosis {
-	if c, ok := e.directCause(); ok {
+	switch c, direct := e.directCause(); {
+	case c == Drained:
+		return Diagnosis{Cause: c, Neighbour: e.drainer}
+	case direct:
 		return Diagnosis{Cause: c}
-	}
-	switch {
 	case d.lost > lostMax:
 		return Diagnosis{Cause: Fault}
 	case d.Displaced(lane) && d.flooded:

@@ -55,11 +55,13 @@ func (h Jobs) explain(
 			Budget: string(x.Bound.Budget),
 		}
 		caller, _ := s.cfg.Caller(ctx)
-		resp.Wait = explainedWaitTo(v.Leader.Waited(x.Job), caller)
+		wait := v.Leader.Waited(x.Job)
+		resp.Wait = explainedWaitTo(wait, caller)
 		if x.Reason.OfSlots() {
 			resp.SlotHolders = slotHoldersTo(v.Leader.SlotHolders(x.Job), n.tenant, caller)
 		}
 		if x.Reason == leader.ReasonBudget {
+			resp.Message += drainText(wait.Drain, caller.Operates())
 			resp.BudgetHolders = convert.BudgetHoldersTo(v.Leader.BudgetHolders(x.Bound.Budget, n.tenant),
 				func(holder cell.TenantID) bool { return holder == n.tenant || caller.Operates() })
 		}
@@ -76,6 +78,18 @@ func (h Jobs) explain(
 		}
 		return resp, nil
 	})
+}
+
+// drainText ends the explanation of a wait for a budget. Only operators see another tenant's name.
+func drainText(d cell.Drain, operator bool) string {
+	switch {
+	case !d.ByOthers:
+		return ""
+	case operator && d.Tenant != "":
+		return "; " + string(d.Tenant) + " has used most of the budget"
+	default:
+		return "; other tenants have used most of the budget"
+	}
 }
 
 // slotHoldersTo converts the slot holders. Only operators see the names of other tenants.
@@ -159,6 +173,9 @@ func (s *Server) laneStanding(
 		RoundsBehind: st.Own.Rounds, Deficit: st.Own.Deficit,
 		OrganizationRoundsBehind: st.Organization.Rounds, OrganizationDeficit: st.Organization.Deficit,
 		SlotsHeld: x.SlotsHeld[c.Index()], SlotTime: durationpb.New(x.SlotTime[c.Index()]),
+	}
+	if next.Reason == leader.ReasonBudget {
+		m.Message += drainText(v.Leader.Waited(next.Job).Drain, true) // only operators get here
 	}
 	if st.Own.Reservation > 0 {
 		m.ReservationAhead = durationpb.New(st.Own.Ahead)

@@ -31,6 +31,7 @@ func (l *Leader) eraseLane(lane *engine.Lane) {
 		le.parted = false
 	}
 	b := l.laneState(lane.ID)
+	b.use.turnover = laneTurnover{}
 	b.use.sampled -= b.slotTime // a successor's statistics start at zero
 	b.slotTime, b.retries, b.allowance = 0, retriesMax, nil
 	l.unreserve(lane.Tenant)

@@ -113,7 +113,7 @@ func (c *Cell) recentAttainment(l *lane) Attainment {
 	if a.overdue > 0 {
 		result.Cause, result.Condition = latest.Cause, c.conditionOf(a)
 	}
-	if result.Cause == cause.Neighbour {
+	if result.Cause.ByOthers() {
 		result.Neighbour = latest.Neighbour
 	}
 	return result

@@ -34,7 +34,7 @@ const (
 // alone. A flood is named before its own jobs are late, and until its backlog has drained, so that
 // its last jobs do not look like a victim's.
 func (a *activity) nextStatus(x *laneData, bySLO Status) Status {
-	ownFault := x.limited && x.ready > 0 || bySLO == SelfDelayed
+	ownFault := x.limited && !x.drained && x.ready > 0 || bySLO == SelfDelayed
 	switch {
 	case bySLO == Affected:
 		return Affected

@@ -46,6 +46,9 @@ type localBudget struct {
 	meter    budget.Meter
 	throttle throttle // for all tenants; idle unless the budget is shared
 	waitlist waitlist
+	// contention and largestUser explain waits; see wait_budget.go.
+	contention  budget.Contention
+	largestUser cell.TenantID
 	// gatherer is the multi-budget job for which this budget keeps units free, or nil.
 	gatherer *claim
 	// The head of the waitlist at the last review, and the units kept free for it.
@@ -289,6 +292,7 @@ func (s *Scheduler) spend(le *lease) {
 	for _, n := range takes.all() {
 		b, t := n.budget, budgetHold{need: n, beyond: needs.of(n.budget)}
 		b.start(s.now, j.owner.node.ID(), n.units)
+		s.noteBudgetStart(j, n)
 		if b == from.budget || b.tight(s.now) && t.beyond > 0 {
 			t.charged = b.cost(t.beyond, s.runOf(j))
 			t.member, t.tier = s.chargeWaitlist(b, j, from, t.charged)
@@ -330,6 +334,7 @@ func (s *Scheduler) refund(le *lease) {
 			continue
 		}
 		t.budget.hold(le.job.owner.node.ID(), t.units, -1)
+		s.noteBudgetRelease(le, t.need)
 		if t.member != nil {
 			delta := t.budget.cost(t.beyond, s.now.Sub(le.granted)) - t.charged
 			t.budget.waitlist.tree.Settle(t.member.node, allMembers, t.tier, delta)

@@ -3,6 +3,7 @@ package sched
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/budget"
@@ -37,6 +38,9 @@ func (s *Scheduler) newLocalBudget(spec cell.Budget, old *localBudget) *localBud
 	b.resource, b.settled = spec.Limit.Resource()
 	if old != nil && old.shared() == b.shared() {
 		b.meter = old.meter
+		b.contention = old.contention.Scaled(budget.Load(b.Limit, 1, time.Second) /
+			budget.Load(old.Limit, 1, time.Second))
+		b.largestUser = old.largestUser
 		if b.Limit.Per > 0 {
 			b.throttle = old.throttle
 		}
@@ -138,6 +142,7 @@ func (s *Scheduler) localize(b *localBudget, u *budgetUser) {
 // suspended or resumed.
 func (s *Scheduler) localizeTenant(id cell.TenantID) {
 	for _, b := range s.budgets.all {
+		s.forgetBudgetUse(b, id)
 		if u := b.users[id]; u != nil {
 			s.localize(b, u)
 		}

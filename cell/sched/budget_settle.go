@@ -123,6 +123,7 @@ func (s *Scheduler) correct(le *lease, t *budgetHold, b *localBudget, units int6
 	j := le.job
 	id := j.owner.node.ID()
 	b.meter.Correct(le.granted, units)
+	s.noteBudgetCorrection(b, j.owner, units)
 	if u := b.users[id]; u != nil && units < 0 {
 		u.window.Return(s.now, le.granted, b.Limit.Per, -units)
 		b.refresh(u)

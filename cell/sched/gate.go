@@ -54,6 +54,7 @@ func (g *gates) throttle(a budget.Account) *throttle {
 type alarm struct {
 	at     cell.Instant
 	reason cell.WaitPart
+	shared bool   // the gate is the pause of a budget for all tenants
 	queue  *queue // nil for a key
 	key    *key
 	index  int32
@@ -191,6 +192,7 @@ func (s *Scheduler) closeGate(st *keyGroup) bool {
 		s.keyFilled(k)
 	default:
 		q.closed = &alarm{at: g.until, reason: cell.WaitBudget, queue: q}
+		q.closed.shared = g.budget != nil && g.throttle == &g.budget.throttle
 		s.alarms.Push(q.closed)
 		if g.budget == nil {
 			q.closed.reason = cell.WaitStartRate

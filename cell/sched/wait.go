@@ -148,6 +148,7 @@ func (s *Scheduler) waited(j *job, w *cell.Wait) {
 	w.Parts[cell.WaitOwnJobs], w.Parts[cell.WaitReserved] = own, reserved
 	w.Parts[cell.WaitNeighbours] = slots - own - reserved
 	w.Parts[j.earlierPart] += max(0, j.earlier)
+	w.Drain = s.drainOf(j, &w.Parts, x.gated)
 }
 
 // rank adds a neighbor to a wait if it is among the largest.

@@ -35,6 +35,8 @@ const unblocked = cell.WaitUnknown
 type waitSums struct {
 	at   cell.Instant
 	time [waitSlots + 1]time.Duration
+	// gated is the part of the time for budgets that no other tenant can have caused.
+	gated time.Duration
 	// The remaining fields advance while slots are busy or held back: microseconds by scope, and
 	// the slot-microseconds of the delaying leases. The series exclude reserved leases.
 	scoped             [scopes]int64
@@ -51,6 +53,7 @@ func (x *waitSums) add(o *waitSums, sign int64, series *[seriesCount]tenantSerie
 	for i := range o.scoped {
 		x.scoped[i] += sign * o.scoped[i]
 	}
+	x.gated += time.Duration(sign) * o.gated
 	x.all += sign * o.all
 	x.own += sign * o.own
 	x.reserved += sign * o.reserved
@@ -80,6 +83,7 @@ type waitAccumulator struct {
 	parent *waitAccumulator // nil for a wait pool
 	base   waitSums
 	reason cell.WaitPart
+	gated  bool               // the reason is a budget or throttle of the tenant alone
 	own    [scopes]leaseCount // for a lane: its tenant's leases
 	pool   *waitPool
 	// organization is set in an organization's accumulator.
@@ -115,6 +119,9 @@ func (s *Scheduler) read(g *waitAccumulator, x *waitSums) {
 			x.time[p] = 0
 		}
 		*x = waitSums{at: x.at, time: x.time}
+		if g.gated {
+			x.gated = x.time[cell.WaitBudget]
+		}
 	}
 	x.add(&g.base, 1, &s.stats.series)
 }
@@ -131,8 +138,17 @@ func (s *Scheduler) reconfigure(g *waitAccumulator, change func()) {
 }
 
 func (s *Scheduler) setReason(g *waitAccumulator, reason cell.WaitPart) {
-	if g.reason != reason {
-		s.reconfigure(g, func() { g.reason = reason })
+	s.setBlocker(g, reason, false)
+}
+
+// setGate blocks an accumulator for the reason of a closed gate.
+func (s *Scheduler) setGate(g *waitAccumulator, closed *alarm) {
+	s.setBlocker(g, closed.reason, !closed.shared)
+}
+
+func (s *Scheduler) setBlocker(g *waitAccumulator, reason cell.WaitPart, gated bool) {
+	if g.reason != reason || g.gated != gated {
+		s.reconfigure(g, func() { g.reason, g.gated = reason, gated })
 	}
 }
 

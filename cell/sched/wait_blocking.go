@@ -164,7 +164,7 @@ func (s *Scheduler) noteQueue(q *queue) {
 	case q.paused && q.shared != nil:
 		s.setReason(s.ownAccumulator(q), cell.WaitPaused)
 	case q.closed != nil && q.shared != nil:
-		s.setReason(s.ownAccumulator(q), q.closed.reason)
+		s.setGate(s.ownAccumulator(q), q.closed)
 	case q.claim != nil && q.claim.attributed == 1 && q.shared != nil:
 		s.setReason(s.ownAccumulator(q), cell.WaitBudget)
 	case q.own != nil:
@@ -180,11 +180,11 @@ func (s *Scheduler) noteKeyGroup(st *keyGroup) {
 		if st.accumulator == nil {
 			st.accumulator = s.newAccumulator(s.ownAccumulator(st.queue))
 		}
-		reason := cell.WaitKey
 		if closed := st.keys.full().closed; closed != nil {
-			reason = closed.reason
+			s.setGate(st.accumulator, closed)
+		} else {
+			s.setReason(st.accumulator, cell.WaitKey)
 		}
-		s.setReason(st.accumulator, reason)
 	case st.accumulator != nil:
 		s.setReason(st.accumulator, unblocked)
 	}

@@ -21,6 +21,15 @@ func (v *summary) nameFloods(o *pb.GetOverviewResponse, recent *pb.SlotSeries) {
 	if len(names) == 0 || v.Tone == toneBad || len(o.GetIncidents()) > 0 || len(unknownCells(o)) > 0 {
 		return
 	}
+
+	// A tenant that would be late even alone is no incident, but a flood still prolongs its wait.
+	waitsForBudget := func(p *pb.Party) bool {
+		return p.GetCause() == "budget" && !slices.Contains(names, p.GetTenant())
+	}
+	if slices.ContainsFunc(o.GetOwnDoing(), waitsForBudget) {
+		return
+	}
+
 	var cells []string
 	for _, p := range o.GetFloods() {
 		cells = appendOnce(cells, p.GetCell())

@@ -39,6 +39,9 @@ func TestAFloodIsCalledContainedOnlyIfThatIsKnown(t *testing.T) {
 		"warning":  {withProblem(problem.Warning), true},
 		"critical": {withProblem(problem.Critical), false},
 		"incident": {&pb.GetOverviewResponse{Incidents: []*pb.Incident{{}}}, false},
+		"another tenant waits for a budget": {
+			&pb.GetOverviewResponse{OwnDoing: []*pb.Party{{Tenant: "acme", Cause: "budget"}}}, false,
+		},
 		"unknown cell": {
 			&pb.GetOverviewResponse{Cells: []*pb.CellOverview{{}, {Problem: "down"}}}, false,
 		},

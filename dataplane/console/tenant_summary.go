@@ -66,12 +66,8 @@ func tenantSummary(c Caller, m *pb.GetTenantMeasuresResponse, waiting int64) sum
 			subject, duration(o.GetLongestWait()), sloTarget)
 	}
 	if now.GetBroken() {
-		because := causeText(now.GetCause())
-		if now.GetNeighbour() != "" {
-			because = now.GetNeighbour() + "'s jobs held the slots"
-		}
 		v.Lead = fmt.Sprintf("%s of %s started late or are still waiting, because %s. ",
-			display.Number(now.GetLate()), jobs(all), because)
+			display.Number(now.GetLate()), jobs(all), namedCauseText(now))
 		if !isAffected(now) {
 			v.Tone, v.Mark = "", "Late because of "+words(now.GetCause())+", which does not count as an "+
 				"SLO breach"

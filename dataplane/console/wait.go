@@ -98,6 +98,7 @@ func causeText(name string) string {
 		"neighbour":         "another customer's jobs held the shared slots",
 		"own_volume":        "more was submitted than a fair share of the slots can run",
 		"budget":            "a budget shared by all tenants was used up",
+		"budget_drained":    "other customers' jobs used up a shared budget",
 		"own_limit":         "a limit or a pause held them back",
 		"too_few_workers":   "there were too few workers for the total load",
 		"no_worker":         "no worker offered their operation",
@@ -105,6 +106,18 @@ func causeText(name string) string {
 		"move":              "they were being migrated to another cell",
 		"unknown_operation": "no worker knows their operation, which may be misspelled",
 	}[name], "of a cause that is not known yet")
+}
+
+// namedCauseText is causeText with the responsible tenant, whom the API names only to operators.
+func namedCauseText(a *pb.Attainment) string {
+	switch {
+	case a.GetNeighbour() == "":
+		return causeText(a.GetCause())
+	case cause.Named(a.GetCause()) == cause.Drained:
+		return a.GetNeighbour() + "'s jobs used up a shared budget"
+	default:
+		return a.GetNeighbour() + "'s jobs held the slots"
+	}
 }
 
 // waitsFor completes "it waits".

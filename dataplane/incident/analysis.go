@@ -80,6 +80,9 @@ func (e *analysis) run(ctx context.Context) (*summary.Findings, error) {
 	if !e.forecast && !whole {
 		e.Incident = e.Recorded()
 	}
+	if e.Cause == cause.Drained {
+		return &e.Findings, nil // the simulated mitigations only move slots
+	}
 	e.Held = max(e.Peak(e.Observed), summary.Held(e.Incident))
 	if e.Neighbour != "" {
 		e.planMove(ctx)

@@ -106,6 +106,15 @@ groups:
           summary: 'Sequences in {{ $labels.cell }} are stalled'
           runbook: docs/operate/troubleshooting.md#sequence-stalled
 
+      # The first jobs of a long operation look like a stall until one of them finishes.
+      - alert: FairleadTenantsStalled
+        expr: max by (cell) (fairlead_health_problem{kind="stalled_tenants"})
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Tenants in {{ $labels.cell }} are stalled'
+          runbook: docs/operate/troubleshooting.md#tenant-stalled
+
       - alert: FairleadKeysNearLimit
         expr: max by (cell) (fairlead_health_problem{kind="key_capacity"})
         for: 5m

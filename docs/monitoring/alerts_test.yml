@@ -156,6 +156,20 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: fairlead_health_problem{cell="a",kind="stalled_tenants",severity="warning",name=""}
+        values: _x30 3x60
+    alert_rule_test:
+      - {alertname: FairleadTenantsStalled, eval_time: 29m, exp_alerts: []}
+      - alertname: FairleadTenantsStalled
+        eval_time: 89m
+        exp_alerts:
+          - exp_labels: {cell: a, severity: warning}
+            exp_annotations:
+              summary: Tenants in a are stalled
+              runbook: docs/operate/troubleshooting.md#tenant-stalled
+
+  - interval: 1m
+    input_series:
       - series: fairlead_health_problem{cell="a",kind="evicted_failures",severity="warning",name=""}
         values: _x30 3x60
     alert_rule_test:

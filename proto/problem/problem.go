@@ -38,6 +38,7 @@ const (
 	Throttled        = pb.ProblemKind_PROBLEM_KIND_THROTTLED
 	KeyCapacity      = pb.ProblemKind_PROBLEM_KIND_KEY_CAPACITY
 	EvictedFailures  = pb.ProblemKind_PROBLEM_KIND_EVICTED_FAILURES
+	StalledTenants   = pb.ProblemKind_PROBLEM_KIND_STALLED_TENANTS
 
 	Warning  = pb.Severity_SEVERITY_WARNING
 	Critical = pb.Severity_SEVERITY_CRITICAL

@@ -57,6 +57,10 @@ func jobText(p *pb.Problem, s *pb.ProblemSubject) (summary, command string) {
 	case StalledSequences:
 		return fmt.Sprintf("%s of %s %s stalled.", display.Count(p.Count, "sequence", "sequences"),
 			whose, verb(p.Count, "is", "are")), display.Command("job explain", s.JobId, tenant)
+	case StalledTenants:
+		return fmt.Sprintf("%s %s stalled: %s waiting behind running jobs that do not finish.", whose,
+				verb(p.Tenants, "is", "are"), display.Count(p.Count, "job is", "jobs are")),
+			display.Command("job list --state running", tenant)
 	case Rejections:
 		summary = fmt.Sprintf("%s of %s were rejected in the last ten minutes",
 			display.Count(p.Count, "job", "jobs"), whose)

@@ -222,6 +222,7 @@ func (x *survey) visit(v replica.View, t *engine.Tenant) bool {
 	if here {
 		x.failures(v, t.Policy.Tenant)
 		x.rejections(v, t.Policy.Tenant)
+		x.stalledTenant(v, t)
 	}
 	return true
 }
@@ -315,7 +316,7 @@ func (x *survey) finish(v replica.View) {
 	}
 	delayed := false // a budget that delays nobody beyond their SLO works as intended
 	if m := v.Measures(); m != nil {
-		delayed = m.Breached(cause.Budget) > 0
+		delayed = m.Breached(cause.Budget)+m.Breached(cause.Drained) > 0
 	}
 	_, shares := v.State.Budgets()
 	for _, share := range shares {

@@ -208,6 +208,9 @@ func (f *Facts) missed() (list []*pb.MissedHour) {
 }
 
 func because(v cause.Diagnosis) string {
+	if v.Neighbour != "" && v.Cause == cause.Drained {
+		return "Jobs of " + string(v.Neighbour) + " used up a budget that you share."
+	}
 	if v.Neighbour != "" {
 		return "Jobs of " + string(v.Neighbour) + " held the slots that you share."
 	}
@@ -223,6 +226,7 @@ func because(v cause.Diagnosis) string {
 
 		cause.UnknownOperation: "The jobs named an operation that no worker knows.",
 		cause.Budget:           "The jobs waited for a budget that all customers share.",
+		cause.Drained:          "Other customers' jobs used up a budget that you share.",
 	}[v.Cause]
 }
 

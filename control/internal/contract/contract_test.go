@@ -108,3 +108,19 @@ func TestItAdmits(t *testing.T) {
 		}
 	}
 }
+
+func TestADrainedBudgetIsOurs(t *testing.T) {
+	f := month()
+	miss(&f.Hours[5], hours.Waits{Late: 20}, cause.Diagnosis{Cause: cause.Drained, Neighbour: "hooli"})
+
+	for operator, want := range map[bool]string{
+		false: "Ours: Other customers' jobs used up a budget that you share.",
+		true:  "Ours: Jobs of hooli used up a budget that you share.",
+	} {
+		f.Operator = operator
+		missed := contract.Write(f).Missed[0]
+		if got := missed.Whose + ": " + missed.Text; got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}

@@ -42,6 +42,8 @@ func TestOverview(t *testing.T) {
 	}
 	failing, older := failingIn("a"), cellWith("a", 0, nil)
 	older.Health = nil
+	drained := cellWith("a", 9, nil)
+	drained.Incidents[0].Cause = "budget_drained"
 	silent := &pb.GetSituationResponse{Cell: &pb.CellOverview{Cell: "c", State: Unknown}}
 	for name, c := range map[string]struct {
 		cells cells
@@ -53,6 +55,9 @@ func TestOverview(t *testing.T) {
 		"silent":        {cells{cellWith("a", 0, nil), silent}, Unknown, "c does not respond"},
 		"also silent": {
 			cells{cellWith("a", 9, nil), silent}, Unknown, "2 problems|c does not respond",
+		},
+		"drained budget": {
+			cells{drained}, Late, "hooli used up a shared budget; acme and 2 others miss their SLO.",
 		},
 		"older release": {cells{older}, Unknown, "checks are unavailable in a"},
 		"failing": {

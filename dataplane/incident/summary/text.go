@@ -12,6 +12,9 @@ import (
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
+// budgetDrained is the cause of the incidents that have nothing to do with slots.
+const budgetDrained = "budget_drained"
+
 // Clock formats a time in UTC. It includes seconds if t is close to now, and the date if t is at
 // least 12 hours away.
 func Clock(now, t time.Time) string {
@@ -94,7 +97,7 @@ func describe(x *pb.Incident) {
 			"recorded."})
 	}
 	causes := withRole(x, Cause)
-	if len(causes) == 0 {
+	if len(causes) == 0 || x.Cause == budgetDrained {
 		return
 	}
 	if run := causes[0].Run.AsDuration(); run > worst(x).GetPromised().AsDuration()/2 {
@@ -119,6 +122,8 @@ func recovering(x *pb.Incident) bool {
 func because(x *pb.Incident, tense func(present, past string) string) string {
 	slots := display.Count(x.Slots, "slot", "slots")
 	switch {
+	case x.Cause == budgetDrained:
+		return cmp.Or(x.Neighbour, "Other tenants") + " used up a shared budget"
 	case x.NeighbourCell != "":
 		return fmt.Sprintf("A backlog in %s %s due to %s", x.NeighbourCell,
 			tense("holds slots that are", "held slots that were"), x.Cell)
@@ -157,6 +162,10 @@ func advice(x *pb.Incident) string {
 	if x.NeighbourCell != "" {
 		return "Workers that move to " + x.Cell + " bring their slots as the jobs of " +
 			x.NeighbourCell + " finish. Only adding workers helps sooner."
+	}
+	if x.Cause == budgetDrained {
+		return "Reserve part of the budget for the affected tenants, add a budget per tenant, or " +
+			"raise the limit: see fairlead budget list. More workers do not help."
 	}
 	why := x.Cause
 	if x.Neighbour != "" {

@@ -1,0 +1,157 @@
+package sched
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/budget"
+)
+
+// This file works out who caused a wait for a shared budget. It compares the waiting tenant with
+// the whole limit and not with a culprit, so it needs to know nothing about other cells.
+
+const (
+	// ownUseMin is the part of a budget's recent usage from which a tenant's waits are its own.
+	ownUseMin = 0.5
+	// drainerUseMin is the part from which a tenant is named. It is well above a half, so that
+	// neither of two equal floods is.
+	drainerUseMin = 0.6
+	// aloneMax keeps the estimate for a huge backlog from overflowing.
+	aloneMax = 365 * 24 * time.Hour
+)
+
+// tracksUse reports whether a tenant's usage of a budget is remembered. A tenant that has left or
+// was deleted may still have leases, which must not bring its name back.
+func (s *Scheduler) tracksUse(b *localBudget, t *tenant) bool {
+	return b.shared() && !s.cfg.WaitsOff && !t.departed()
+}
+
+func (t *tenant) departed() bool { return t.suspended(0) && t.suspended(1) }
+
+// noteBudgetStart records the units of the job that is being granted.
+func (s *Scheduler) noteBudgetStart(j *job, n need) {
+	b, id := n.budget, j.owner.node.ID()
+	if !s.tracksUse(b, j.owner) {
+		return
+	}
+
+	run := s.runOf(j)
+	load := budget.Load(b.Limit, n.units, run)
+	ready := s.now.Add(-s.stats.granted.Parts.Total())
+	b.contention.Start(s.now, ready, b.Limit.Per, id, load)
+	if b.Limit.Per > 0 {
+		b.contention.Use(id, load)
+	}
+	b.rankUser(id, run)
+}
+
+// noteBudgetRelease records for how long an ending lease has held units.
+func (s *Scheduler) noteBudgetRelease(le *lease, n need) {
+	if b, t := n.budget, le.job.owner; s.tracksUse(b, t) {
+		ran := s.now.Sub(le.granted)
+		b.contention.Release(t.node.ID(), budget.Load(b.Limit, n.units, ran), ran)
+		b.rankUser(t.node.ID(), ran)
+	}
+}
+
+// noteBudgetCorrection records that a tenant's job has used more or fewer units than it took.
+func (s *Scheduler) noteBudgetCorrection(b *localBudget, t *tenant, units int64) {
+	if s.tracksUse(b, t) {
+		b.contention.Correct(t.node.ID(), budget.Load(b.Limit, units, 0))
+		b.rankUser(t.node.ID(), 0)
+	}
+}
+
+// forgetBudgetUse removes the name of a tenant that has left or was deleted.
+func (s *Scheduler) forgetBudgetUse(b *localBudget, id cell.TenantID) {
+	if t := s.tenantOf(id); t == nil || !t.departed() {
+		return
+	}
+	b.contention.Forget(id)
+	if b.largestUser == id {
+		b.largestUser = ""
+	}
+}
+
+func (b *localBudget) rankUser(id cell.TenantID, run time.Duration) {
+	if id != b.largestUser && b.partUsedBy(id, run) > b.partUsedBy(b.largestUser, run) {
+		b.largestUser = id
+	}
+}
+
+func (b *localBudget) heldBy(id cell.TenantID) int64 {
+	if u := b.users[id]; u != nil {
+		return u.held
+	}
+	return 0
+}
+
+// partUsedBy returns a tenant's part of the budget's recent usage, from 0 to 1. The shares of other
+// cells count as used, and units that are still held count as held for run.
+func (b *localBudget) partUsedBy(id cell.TenantID, run time.Duration) float64 {
+	own := b.contention.Used(id) + budget.Load(b.Limit, b.heldBy(id), run)
+	if own == 0 {
+		return 0
+	}
+
+	metered := budget.Load(b.Limit, b.meter.Used(), run)
+	total := b.contention.Total() + metered
+	if b.Limit.Per > 0 {
+		// Both count the same starts, but only the meter knows those under an earlier leader.
+		total = max(b.contention.Total(), metered)
+	}
+	return own / max(own, total) * float64(b.meter.Share()) / float64(b.Limit.Units)
+}
+
+// drainOf returns other tenants' part in a job's wait for budgets. gated is the part of that wait
+// that the tenant's own budgets and throttles caused.
+func (s *Scheduler) drainOf(j *job, parts *cell.WaitParts, gated time.Duration) cell.Drain {
+	if parts[cell.WaitBudget] <= 2*gated || j.group == nil {
+		return cell.Drain{}
+	}
+
+	alone := gated
+	var scarcest *localBudget
+	needs := s.budgets.needs(j, s.now)
+	for _, n := range needs.all() {
+		if n.wide {
+			return cell.Drain{} // it would not start in an idle budget either
+		}
+		alone = max(alone, s.waitAlone(j, n, parts.Total()))
+		if scarcest == nil || n.budget.exhaustedAt > scarcest.exhaustedAt {
+			scarcest = n.budget
+		}
+	}
+
+	run := s.runOf(j)
+	if scarcest == nil || scarcest.partUsedBy(j.owner.node.ID(), run) > ownUseMin {
+		return cell.Drain{}
+	}
+
+	drain := cell.Drain{ByOthers: true, Alone: alone}
+	if scarcest.partUsedBy(scarcest.largestUser, run) >= drainerUseMin {
+		drain.Tenant = scarcest.largestUser
+	}
+	return drain
+}
+
+// waitAlone estimates how long the jobs of j's queue would wait if their tenant had the whole
+// budget. It considers j and the last job, so that a flood's first jobs do not pass for victims.
+func (s *Scheduler) waitAlone(j *job, n need, waited time.Duration) time.Duration {
+	b, id := n.budget, j.owner.node.ID()
+	solo := b.contention.Solo(id)
+
+	// The usual run time is learned only while slots are held back for short jobs.
+	run := cmp.Or(s.UsualRun(id, j.operation.name), solo.Ran, s.runOf(j))
+	if b.heldBy(id) > 0 && solo.Started != 0 {
+		run = max(run, s.now.Sub(solo.Started)) // it may not have finished any job yet
+	}
+
+	// The last job may have arrived only now, when part of the queue would have been served.
+	queued := float64(j.group.queue.size-1) * budget.Load(b.Limit, n.units, run)
+	ahead := solo.Ahead(s.now.Add(-waited)) + max(0, queued-waited.Seconds())
+
+	seconds := ahead - budget.Burst(b.Limit, n.units, run)
+	return time.Duration(min(max(0, seconds), aloneMax.Seconds()) * float64(time.Second))
+}

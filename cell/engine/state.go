@@ -68,6 +68,7 @@ type State struct {
 	source            payloadSource // of the entry being applied
 	storeFrom         int           // see StoredPayloadBytesMin
 	payloadGeneration uint32        // see RestoreOptions
+	loggedPayloads    []PayloadRef  // see LoggedPayloads
 
 	posting map[*Lane]struct{} // lanes with callbacks that are due
 

@@ -156,12 +156,25 @@ func (s *State) stub(j *Job, src *payloadSource) {
 	if at < 0 {
 		return
 	}
-	stub := appendStub(make([]byte, 0, stubBytes), kind, PayloadRef{
+	ref := PayloadRef{
 		Generation: s.payloadGeneration, Entry: src.entry, Offset: src.base + int64(at),
 		Size: uint32(len(data)), Checksum: payloadChecksum(data),
-	})
+	}
+	if src.entry > 0 {
+		s.loggedPayloads = append(s.LoggedPayloads(src.entry), ref)
+	}
+	stub := appendStub(make([]byte, 0, stubBytes), kind, ref)
 	j.Spec.Content = joinContent(Payload{payloadStub, string(media), stub}, rest)
 	if d := j.Lane.digest; d != nil {
 		d.prefixes[j.Seq] = hashPrefix(canonicalHead(j), data)
 	}
+}
+
+// LoggedPayloads returns the payloads that stay in the entry that was just applied, in order. The
+// result is valid until the next Apply.
+func (s *State) LoggedPayloads(entry uint64) []PayloadRef {
+	if len(s.loggedPayloads) > 0 && s.loggedPayloads[0].Entry == entry {
+		return s.loggedPayloads
+	}
+	return s.loggedPayloads[:0]
 }

@@ -48,6 +48,7 @@ func (l *Leader) wantedLimits() engine.Limits {
 	case c.MemoryBytes == 0:
 	case level >= cell.Level7 || logged.HasAllowances():
 		c.setAllowances(&limits, l.diskAllowance())
+		limits.FinishedCellBytesMax = l.finishedBytesMax(&limits)
 	default:
 		c.setFixedShares(&limits)
 	}

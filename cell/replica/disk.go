@@ -1,8 +1,10 @@
 package replica
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"sync/atomic"
 
 	"github.com/fairlead/fairlead/cell/shed"
@@ -24,16 +26,82 @@ type Disk struct {
 	Reserved int64 // bytes that the log has reserved for its next files
 	Missing  int64 // bytes that the log still needs to reserve
 	Smallest int64 // bytes that the replica with the smallest disk can use in all; 0 if unknown
+	Used     int64 // bytes of the log and its snapshot
+
+	// Name is this replica's name, or empty outside a cluster.
+	Name string
+	// Followers holds the disks of the other voters that respond, by name. FollowersNeeded of them
+	// complete a majority.
+	Followers       map[string]Disk
+	FollowersNeeded int
 }
 
 // DiskState is the result of a disk check.
 type DiskState struct {
 	Disk
 	Min int64 // the minimum for Free, including Missing
+
+	followers []diskMargin // most space first
+	// limiting is the disk with the least space in the majority that has the most. The leader is
+	// always part of that majority.
+	limiting diskMargin
+	usable   int64 // by each replica of that majority, including the space that it uses now
 }
 
-// Full reports whether the free space is below the minimum.
-func (d *DiskState) Full() bool { return d.Free < d.Min }
+// diskMargin is one replica's free space and its minimum.
+type diskMargin struct {
+	follower  string // empty for the leader
+	free, min int64
+	usable    int64
+}
+
+func (m diskMargin) left() int64 { return m.free - m.min }
+
+func (d *Disk) margin(follower string, freeMin int64) diskMargin {
+	m := diskMargin{follower: follower, free: d.Free, min: freeMin}
+	m.usable = max(1, d.Free+d.Reserved+d.Used-min(freeMin, DiskFreeMinDefault))
+	if d.Missing > 0 {
+		// The log reserves any freed space first.
+		m.min = max(m.min, d.Free+1) + d.Missing
+	}
+	return m
+}
+
+// assessDisks works out how much a majority of the cell's voters can still store.
+func assessDisks(found Disk, freeMin int64) *DiskState {
+	own := found.margin("", freeMin)
+	d := &DiskState{Disk: found, Min: own.min, limiting: own, usable: own.usable}
+
+	for name, disk := range found.Followers {
+		d.followers = append(d.followers, disk.margin(name, freeMin))
+	}
+	slices.SortFunc(d.followers, func(a, b diskMargin) int { return cmp.Compare(b.left(), a.left()) })
+
+	for _, m := range d.followers[:min(found.FollowersNeeded, len(d.followers))] {
+		d.usable = min(d.usable, m.usable)
+		if m.left() < d.limiting.left() {
+			d.limiting = m
+		}
+	}
+	return d
+}
+
+// Full reports whether the leader, or a follower that its majority needs, has too little space.
+func (d *DiskState) Full() bool { return d.limiting.left() < 0 }
+
+// FullReplicas returns the sorted names of the voters that have too little space.
+func (d *DiskState) FullReplicas() (names []string) {
+	if d.Name != "" && d.Free < d.Min {
+		names = append(names, d.Name)
+	}
+	for _, m := range d.followers {
+		if m.left() < 0 {
+			names = append(names, m.follower)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
 
 // watchDisk checks the free space. A failed check changes nothing, since the log itself fails
 // loudly when it cannot write.
@@ -49,17 +117,14 @@ func (r *Replica) watchDisk() {
 		r.cfg.Logger.Warn("cannot read free disk space", "error", err)
 		return
 	}
-	now := &DiskState{Disk: found, Min: r.cfg.DiskFreeMin}
-	if found.Missing > 0 {
-		// The log reserves any freed space first.
-		now.Min = max(now.Min, found.Free+1) + found.Missing
-	}
+	now := assessDisks(found, r.cfg.DiskFreeMin)
 	before := r.disk.Swap(now)
 	r.diskUse.checked()
 	switch was := before != nil && before.Full(); {
 	case now.Full() && !was:
 		r.cfg.Logger.Warn("disk nearly full; rejecting submissions but accepting outcomes",
-			"free_bytes", now.Free, "min_bytes", now.Min)
+			"free_bytes", now.limiting.free, "min_bytes", now.limiting.min,
+			"replicas", now.FullReplicas())
 	case was && !now.Full():
 		r.cfg.Logger.Info("disk space is available again; accepting submissions",
 			"free_bytes", now.Free, "min_bytes", now.Min)
@@ -108,12 +173,12 @@ func (r *Replica) CheckDisk() error {
 		return nil
 	}
 	// The disk is full, or much has arrived since the last check.
-	if d.Free-r.diskUse.bytes() < d.Min {
+	if d.limiting.left() < r.diskUse.bytes() {
 		r.watchDisk()
 		d = r.disk.Load()
 	}
-	if free := d.Free - r.diskUse.bytes(); free < d.Min {
-		return &DiskError{Free: max(0, free), Min: d.Min}
+	if free := d.limiting.free - r.diskUse.bytes(); free < d.limiting.min {
+		return &DiskError{Free: max(0, free), Min: d.limiting.min}
 	}
 	return nil
 }

@@ -58,6 +58,7 @@ func (r *Replica) AddHooks(hooks ...Hooks) { r.hooks = append(r.hooks, hooks...)
 
 // Forget runs the Erased hooks for a tenant. The caller must not hold the lock.
 func (r *Replica) Forget(tenant cell.TenantID) {
+	r.payloads.salvage.forget(tenant)
 	for i := range r.hooks {
 		if f := r.hooks[i].Erased; f != nil {
 			f(tenant)

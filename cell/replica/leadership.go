@@ -87,6 +87,7 @@ var errOvertaken = errors.New(
 func (r *Replica) makeLeader(
 	ctx context.Context, review func(*engine.Tenant), install func(*leader.Leader),
 ) error {
+	r.watchDisk() // the first entry has limits that depend on it
 	r.mu.Lock()
 	state, index := r.state, r.state.Index()
 	filling, err := leader.Begin(r.cfg.Leader, state, r.advanceClock(state.Time()))
@@ -106,6 +107,9 @@ func (r *Replica) makeLeader(
 		lead, err := filling.Step(r.Now(), leaderBuildStep)
 		if lead != nil {
 			lead.RaiseLevel(r.cfg.Leader.Level) // the level may have risen since Begin
+			if d := r.disk.Load(); d != nil {
+				lead.SetUsableDisk(d.usable)
+			}
 			r.leaderBuilt(lead)
 			install(lead)
 		}

@@ -11,10 +11,10 @@ func (r *Replica) sampleLoad() {
 	// Use the fastest write, as CoDel does: a burst slows some writes, but only overload slows all
 	// of them. A single slow write is forgotten before it causes any shedding.
 	x := shed.Sample{LogWait: r.responses.fastest(time.Now().Add(-r.cfg.Leader.Shed.After / 2))}
-	var diskSize int64
+	var diskSize, usable int64
 	if d := r.disk.Load(); d != nil {
-		diskSize = d.Smallest
-		x.DiskLeft = max(1, d.Free-d.Min)
+		diskSize, usable = d.Smallest, d.usable
+		x.DiskLeft = max(1, d.limiting.left())
 	}
 	if r.cfg.Memory != nil {
 		m := r.cfg.Memory()
@@ -24,6 +24,7 @@ func (r *Replica) sampleLoad() {
 	r.mu.Lock()
 	if r.lead != nil && r.stale == nil {
 		r.lead.SetDiskSize(diskSize)
+		r.lead.SetUsableDisk(usable)
 		was = r.lead.Overload()
 		r.lead.SampleLoad(r.Now(), x)
 		is = r.lead.Overload()

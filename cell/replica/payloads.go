@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/fairlead/fairlead/cell/damage"
 	"github.com/fairlead/fairlead/cell/engine"
 )
 
@@ -30,6 +31,7 @@ type payloadStore struct {
 	openEntry func(index uint64) (io.ReaderAt, error) // nil keeps all payloads in memory
 	fail      func(error)
 	recent    entryCache
+	salvage   salvage
 
 	// mu is held during reads, so that they end before their files are deleted. It is never taken
 	// under the cell's lock.
@@ -72,12 +74,21 @@ func (r *Replica) UseLog(openEntry func(index uint64) (io.ReaderAt, error), fail
 }
 
 // Load returns a job's content with its payload, which must not be modified. It may wait for the
-// disk, so the caller must not hold the cell's lock. Its error wraps ErrPayloadUnavailable.
+// disk, so the caller must not hold the cell's lock. Its error is ErrPayloadDamaged, or wraps
+// ErrPayloadUnavailable.
 func (r *Replica) Load(c engine.Content) (engine.Content, error) {
 	ref, stored := c.Stored()
 	if !stored {
 		return c, nil
 	}
+	whole, err := r.loadStored(c, ref)
+	if err == nil && damage.Marked(whole.Payload().Data) {
+		return nil, ErrPayloadDamaged
+	}
+	return whole, err
+}
+
+func (r *Replica) loadStored(c engine.Content, ref engine.PayloadRef) (engine.Content, error) {
 	if whole, ok := c.Within(r.payloads.recent.get(ref)); ok {
 		return whole, nil
 	}
@@ -88,7 +99,8 @@ func (r *Replica) Load(c engine.Content) (engine.Content, error) {
 	return chunk.Bytes, nil
 }
 
-// Fill reads the payloads that a chunk lacks, under the same conditions as Load.
+// Fill reads the payloads that a chunk lacks, under the same conditions as Load. A sole voter
+// substitutes a marker for a damaged payload.
 func (r *Replica) Fill(c engine.Chunk) error {
 	if len(c.Holes) == 0 {
 		return nil
@@ -100,6 +112,11 @@ func (r *Replica) Fill(c engine.Chunk) error {
 		err := in.read(h.PayloadRef, c.Space(h))
 		if errors.Is(err, ErrPayloadUnavailable) {
 			return err
+		}
+		if errors.Is(err, errPayloadChecksum) && r.payloads.salvage.active() {
+			damage.Mark(c.Space(h), h.Checksum)
+			r.noteDamage(spanOf(h.PayloadRef), r.payloads.describe(h.PayloadRef))
+			continue
 		}
 		if err != nil {
 			r.payloads.fail(fmt.Errorf("a payload in %s: %w", r.payloads.describe(h.PayloadRef), err))

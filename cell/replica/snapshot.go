@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/fairlead/fairlead/cell/damage"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/leader"
 )
@@ -80,6 +81,7 @@ type Snapshot struct {
 	// These fields describe the payloads that WriteTo has copied from the disk.
 	relocations  []relocation
 	payloadBytes int64
+	spans        []damage.Span // only on a sole voter
 }
 
 // WriteTo writes the state as it was when it was marked. It holds the cell's lock in short steps,
@@ -98,6 +100,11 @@ func (n *Snapshot) WriteTo(w io.Writer) (written int64, err error) {
 		for _, h := range chunk.Holes {
 			n.relocations = append(n.relocations, relocation{h.Entry, h.Offset, written + int64(h.At)})
 			n.payloadBytes += int64(h.Size)
+			if n.replica.payloads.salvage.active() {
+				span := spanOf(h.PayloadRef)
+				span.Offset = written + int64(h.At)
+				n.spans = append(n.spans, span)
+			}
 		}
 		m, err := w.Write(n.walk.Seal(chunk.Bytes, last))
 		written += int64(m)
@@ -117,6 +124,9 @@ func (n *Snapshot) Committed(file File) (payloadBytes int64) {
 	})
 	return n.payloadBytes
 }
+
+// Payloads returns the payloads that a sole voter has copied into the snapshot, in order.
+func (n *Snapshot) Payloads() []damage.Span { return n.spans }
 
 // Release ends the snapshot, whether or not it was written.
 func (n *Snapshot) Release() {

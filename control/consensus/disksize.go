@@ -4,6 +4,7 @@ import (
 	"io/fs"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -14,6 +15,8 @@ const diskSizeEvery = time.Minute
 
 // diskSizes tracks the space that each voter's log can use: its own files plus the free space.
 type diskSizes struct {
+	latest atomic.Pointer[reportRound]
+
 	mu sync.Mutex
 	// own never falls, so that another process that fills the disk for a while evicts no data.
 	own      int64
@@ -77,4 +80,35 @@ func (g *Group) SmallestDisk() int64 {
 		}
 	}
 	return smallest
+}
+
+// reportRound holds the reports of one exchange, and the value of guard.stored before it.
+type reportRound struct {
+	reports map[raft.ServerID]report
+	stored  int64
+}
+
+// VoterDisks returns the space of the other voters that respond, by name, and how many of them must
+// store an entry. A voter that does not report its space is assumed to be one of those.
+func (g *Group) VoterDisks() (disks map[string]DiskSpace, needed int) {
+	round := g.disks.latest.Load()
+	if round == nil {
+		return nil, 0
+	}
+	needed = min(g.network.voters()/2, len(round.reports))
+
+	// The entries since the reports take space in each voter's log, and as much in its reserve.
+	taken := 2 * (g.files.guard.stored.Load() - round.stored)
+	disks = map[string]DiskSpace{}
+	for id, r := range round.reports {
+		if r.Space == nil {
+			needed--
+			continue
+		}
+		space := *r.Space
+		space.Used += min(taken, space.Free)
+		space.Free -= min(taken, space.Free)
+		disks[nameOf(id)] = space
+	}
+	return disks, max(0, needed)
 }

@@ -12,6 +12,7 @@ import (
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 
 	"github.com/fairlead/fairlead/cell/atomicfile"
+	"github.com/fairlead/fairlead/cell/damage"
 )
 
 const lockName = "lock"
@@ -25,6 +26,8 @@ const lockName = "lock"
 //	snapshots/  Raft's file snapshots
 //	reserve     disk space preallocated for the log
 //	diverged    exists only if the replica was stopped for its log hash
+//
+// A sole voter also has payload-sums/: see payloadsums.go.
 type files struct {
 	lock        *os.File
 	votes       *raftboltdb.BoltStore
@@ -39,11 +42,29 @@ type files struct {
 	fresh       bool          // nothing was ever logged
 	identified  bool          // the directory recorded its owner before this start
 	replayBytes int64         // bytes of entries after the newest snapshot
+	marked      []damage.Span // the payloads that open has salvaged
 }
 
-// open takes the lock, verifies everything in the directory and opens it. On error nothing stays
-// open.
-func (f *files) open(cfg Config, onFatal func(error)) (err error) {
+// open takes the lock, verifies everything in the directory and opens it. It salvages the files of
+// a sole voter if necessary. On error nothing stays open.
+func (f *files) open(cfg Config, onFatal func(error)) error {
+	openErr := f.openVerified(cfg, onFatal)
+	if !errors.Is(openErr, ErrCorrupt) || errors.Is(openErr, ErrDiverged) {
+		return openErr
+	}
+
+	marked, err := salvage(cfg.Dir)
+	if err != nil {
+		return errors.Join(openErr, unlessMissing(err))
+	}
+	if len(marked) > 0 {
+		cfg.Logger.Warn("discarded damaged payloads", "payloads", len(marked), "cause", openErr)
+	}
+	*f = files{marked: marked}
+	return f.openVerified(cfg, onFatal)
+}
+
+func (f *files) openVerified(cfg Config, onFatal func(error)) (err error) {
 	if err := atomicfile.MakeDir(cfg.Dir); err != nil {
 		return err
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"slices"
 	"strconv"
 	"sync"
@@ -85,7 +86,7 @@ const installsAlarm = 3
 // cfg.ID is the new group's only voter. With one, the replica is a member of cfg.Voters or, if that
 // is empty, waits to be added. Open returns once the newest snapshot is restored; Ready waits for
 // the log replay too. If the error wraps ErrLocked, ErrCorrupt or ErrForeign, nothing was deleted
-// and no corrupt file was written to.
+// and nothing but a damaged payload was overwritten: see [Salvager].
 func Open(cfg Config, sm StateMachine) (*Group, error) {
 	cfg = cfg.withDefaults()
 	if err := cfg.Validate(); err != nil {
@@ -137,10 +138,15 @@ func (g *Group) start(sm StateMachine) error {
 		g.files.lendTo(b)
 		g.snapshots.borrower = b
 	}
+	if s, ok := sm.(Salvager); ok {
+		g.prepareSalvage(s)
+	}
 	won := func() {}
 	if g.cfg.Transport != nil {
 		g.network = newNetwork(g.cfg, g.answerPeer, g.Incarnation())
 		g.network.refused = g.snapshots.refuse
+		g.network.checkSpace = g.checkSpace
+		g.files.snapshots.unreadable = g.snapshots.refuse // Raft would try to send it forever
 		g.files.guard.deletable = g.deletable
 		won = g.network.forget
 		if err := g.guardRequests(); err != nil {
@@ -178,6 +184,7 @@ func (g *Group) start(sm StateMachine) error {
 // replayed is called when a leader has applied its log, before it serves.
 func (g *Group) replayed() {
 	g.files.guard.release()
+	g.reviewSalvage()
 	g.checkClockBeforeServing()
 }
 
@@ -197,6 +204,7 @@ func (g *Group) upkeep() {
 		case <-g.stop:
 			return
 		}
+		g.reviewSalvage()
 		g.files.guard.resumeCompaction()
 		applied := g.machine.applied.Load()
 		g.files.reserve.fill(g.snapshots.next(applied))
@@ -341,9 +349,9 @@ func checkOwner(cfg Config, f *files, node *raft.Raft) error {
 	return nil
 }
 
-// Propose submits data to the log. It blocks only while ProposalsMax proposals are unfinished. A
-// goroutine's proposals enter the log in call order. The group retains data, so the caller must
-// not modify it.
+// Propose submits data to the log. It blocks only while ProposalsMax proposals are unfinished, or
+// while a nearly full disk needs a snapshot. A goroutine's proposals enter the log in call order.
+// The group retains data, so the caller must not modify it.
 func (g *Group) Propose(data []byte) *Proposal {
 	p := &Proposal{done: make(chan struct{})}
 	if len(data) > g.cfg.EntryBytesMax {
@@ -351,6 +359,7 @@ func (g *Group) Propose(data []byte) *Proposal {
 			ErrNotApplied, ErrTooLarge, len(data), g.cfg.EntryBytesMax))
 		return p
 	}
+	g.awaitSpace()
 	if err := g.proposals.add(p); err != nil {
 		p.end(nil, 0, fmt.Errorf("%w: %w", ErrNotApplied, err))
 		return p
@@ -462,16 +471,22 @@ func (g *Group) Stats() Stats {
 	return s
 }
 
-// DiskSpace describes the disk space available to a group's directory.
+// DiskSpace describes the disk space available to a group's directory. It is part of a report, so
+// its field names must not change.
 type DiskSpace struct {
 	Free     int64 // available to any process
 	Reserved int64 // set aside for the log's next files and snapshot
 	Missing  int64 // could not be reserved; accept no new work while nonzero
+	Used     int64 // by the log and the newest snapshot
 }
 
 // Disk returns the available disk space. Its error wraps [errors.ErrUnsupported] on platforms that
 // do not report it.
-func (g *Group) Disk() (DiskSpace, error) { return g.files.reserve.space() }
+func (g *Group) Disk() (DiskSpace, error) {
+	space, err := g.files.reserve.space()
+	space.Used = g.files.log.readers.bytesBetween(0, math.MaxUint64) + g.files.snapshots.lastSize.Load()
+	return space, err
+}
 
 // fatal stops a replica whose store has failed or has diverged. The replica disconnects first,
 // because no other takes over while its heartbeats arrive.

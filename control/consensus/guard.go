@@ -206,6 +206,13 @@ func entryBytes(entry *raft.Log) int64 {
 	return int64(len(entry.Data)) + overhead
 }
 
+func entriesBytes(entries []*raft.Log) (total int64) {
+	for _, entry := range entries {
+		total += entryBytes(entry)
+	}
+	return total
+}
+
 // GetLog implements raft.LogStore.
 func (g *guard) GetLog(index uint64, entry *raft.Log) error {
 	if err := g.usable(); err != nil {

@@ -66,6 +66,11 @@ func (n *network) handle(rpc raft.RPC) raft.RPCResponse {
 	}
 	switch request := rpc.Command.(type) {
 	case *raft.AppendEntriesRequest:
+		if len(request.Entries) > 0 {
+			if err := n.checkSpace(entriesBytes(request.Entries)); err != nil {
+				return raft.RPCResponse{Error: err}
+			}
+		}
 		return n.receiveEntries(request)
 	case *raft.InstallSnapshotRequest:
 		return n.receiveSnapshot(request, stallReader{rpc.Reader, n})

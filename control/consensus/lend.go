@@ -144,6 +144,12 @@ func (s *snapshotSink) handOver() error {
 		return err
 	}
 	s.store.setSlack(b.Committed(file))
+
+	if snapshot, ok := b.(SalvagerSnapshot); ok && s.store.sums.active() {
+		dir := filepath.Join(s.store.dir, s.ID())
+		whole := regionHead{Size: s.size, Checksum: s.checksum}
+		s.store.sums.recordSnapshot(dir, whole, s.stateAt, snapshot.Payloads())
+	}
 	return nil
 }
 
@@ -163,5 +169,6 @@ func restoreBorrower(b Borrower, source, state io.Reader, hashBytes int) error {
 	if err := b.RestoreFile(state, file); err != nil {
 		return errors.Join(err, file.Close())
 	}
+	opened.restored(int64(hashBytes))
 	return nil
 }

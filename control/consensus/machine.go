@@ -43,6 +43,8 @@ type machine struct {
 	// Called after each Restore once running is set; an error is fatal
 	onInstall func(error)
 
+	sums *payloadSums // nil unless sm is a Salvager
+
 	restores   atomic.Uint64 // attempts to replace the state
 	applied    atomic.Int64  // bytes of the entries applied since the start
 	lastIndex  atomic.Uint64 // of the last of them
@@ -70,6 +72,7 @@ func (m *machine) Apply(entry *raft.Log) any {
 	var result any
 	if !isCheckpoint {
 		result = m.sm.Apply(entry.Index, entry.Data)
+		m.sums.recordEntry(entry.Index, entry.Data)
 	}
 	if id, ok := decodeProposalID(entry.Extensions); ok {
 		m.proposals.finish(id, result, entry.Index, nil)

@@ -40,6 +40,7 @@ type network struct {
 
 	electionTimeout time.Duration
 	refused         func() // called when a follower rejects the entire log
+	checkSpace      func(bytes int64) error
 	log             *guard
 	node            atomic.Pointer[raft.Raft] // nil until it runs
 

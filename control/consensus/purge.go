@@ -101,7 +101,11 @@ func (s *snapshotter) purging() bool {
 
 // trailing returns how many entries to retain after the next snapshot of a log that ends at last.
 func (s *snapshotter) trailing(last uint64) uint64 {
-	usual := s.sizes.within(s.trailingBytes)
+	bytes := s.trailingBytes
+	if s.store.reserve.short.Load() {
+		bytes /= 4 // so that they seldom keep a whole segment from being deleted
+	}
+	usual := s.sizes.within(bytes)
 	if keep := s.purge.Swap(0); keep != 0 && keep <= last {
 		return min(usual, last-keep+1)
 	}

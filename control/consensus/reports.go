@@ -21,16 +21,21 @@ const (
 // different releases exchange it as JSON, so its field names must not change.
 type report struct {
 	Hash      logHash
-	Reach     int   // see Config.Reach
-	Stalled   bool  // it leads without serving
-	DiskBytes int64 // see diskSizes
+	Reach     int        // see Config.Reach
+	Stalled   bool       // it leads without serving
+	DiskBytes int64      // see diskSizes
+	Space     *DiskSpace // nil if it is unknown
 }
 
 func (g *Group) ownReport() report {
-	return report{
+	own := report{
 		Hash: g.machine.currentHash(), Reach: g.cfg.Reach(), Stalled: g.service.stalled.Load(),
 		DiskBytes: g.disks.measure(g.files.reserve.dir),
 	}
+	if space, err := g.Disk(); err == nil {
+		own.Space = &space
+	}
+	return own
 }
 
 // answerReports answers each report on conn with this replica's own, until conn fails.
@@ -67,10 +72,12 @@ func (g *Group) watchPeers() {
 		}
 		members, own := g.raft.GetConfiguration().Configuration(), g.ownReport()
 		clients = clients.forVoters(members, g.files.owner)
+		stored := g.files.guard.stored.Load()
 		reports := clients.exchange(g.network.streams, own)
 		g.checkHash(own.Hash, reports, countVoters(members))
 		g.checkService(reports)
 		g.disks.note(clients, reports)
+		g.disks.latest.Store(&reportRound{reports, stored})
 	}
 }
 

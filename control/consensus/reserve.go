@@ -46,6 +46,8 @@ type reserve struct {
 
 	covers atomic.Int64 // the largest next snapshot that the reserve covers
 	short  atomic.Bool  // the reserve is below its target
+	// snapshotted is the size so far of the snapshots that are being written.
+	snapshotted atomic.Int64
 
 	releasing sync.WaitGroup // see release
 	discards  discards
@@ -151,7 +153,7 @@ func (r *reserve) resize(snapshot int64) (more bool) {
 		r.covers.Store(1 << 62)
 		return false
 	}
-	if r.claimed > 0 { // the free space is already claimed
+	if r.snapshotted.Load() > 0 { // the space is being used for its purpose
 		return false
 	}
 
@@ -180,7 +182,7 @@ func (r *reserve) growLocked(size int64) {
 	if err != nil {
 		return
 	}
-	size = min(size, r.size+free-voteStoreBytes)
+	size = min(size, r.size+free-r.claimed-voteStoreBytes)
 	if size <= r.size {
 		return
 	}

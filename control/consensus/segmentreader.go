@@ -104,7 +104,7 @@ func (r *segmentReaders) bytesBetween(first, last uint64) (total int64) {
 
 // openEntry returns the data of a stored entry without verifying it. hung is called if a read
 // exceeds its deadline.
-func (r *segmentReaders) openEntry(index uint64, hung func(error)) (io.ReaderAt, error) {
+func (r *segmentReaders) openEntry(index uint64, hung func(error)) (*io.SectionReader, error) {
 	s := r.find(index)
 	if s == nil {
 		return nil, fmt.Errorf("no segment has entry %d", index)

@@ -41,6 +41,8 @@ type segmentLog struct {
 	filer    *segmentFiler
 	readers  *segmentReaders
 	mu       sync.Mutex // serializes StoreLogs and DeleteRange
+	// room is a lower bound on the unused bytes of the last segment.
+	room atomic.Int64
 }
 
 // openSegments opens the log in dir.
@@ -92,6 +94,11 @@ func segmentError(err error) error {
 func (l *segmentLog) StoreLogs(entries []*raft.Log) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
+	// The write that fills a segment runs past the file's allocation.
+	if size := entriesBytes(entries); l.room.Add(-size) < 0 {
+		defer l.filer.reserve.claim(size).done()
+	}
 	if err := l.WAL.StoreLogs(entries); err != nil {
 		return err
 	}
@@ -99,6 +106,7 @@ func (l *segmentLog) StoreLogs(entries []*raft.Log) error {
 		return nil
 	}
 	l.rotation.pending = false
+	l.room.Store(int64(l.meta.segmentBytes))
 	return <-l.rotation.done
 }
 
@@ -348,7 +356,9 @@ func (f *segmentFiler) Open(info types.SegmentInfo) (opened types.SegmentReader,
 func (f *segmentFiler) Delete(baseIndex, id uint64) error {
 	f.readers.remove(id)
 	f.reserve.discards.add(func() {
-		if err := f.SegmentFiler.Delete(baseIndex, id); err != nil {
+		name := segment.FileName(types.SegmentInfo{BaseIndex: baseIndex, ID: id})
+		sumsErr := unlessMissing(os.Remove(filepath.Join(filepath.Dir(f.dir), sumsName, name)))
+		if err := errors.Join(sumsErr, f.SegmentFiler.Delete(baseIndex, id)); err != nil {
 			f.reserve.logger.Error("cannot delete a compacted log file; the next start retries",
 				"error", err)
 		}

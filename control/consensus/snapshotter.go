@@ -50,6 +50,7 @@ type snapshotter struct {
 	base   atomic.Int64 // the applied bytes that the last snapshot covers
 	phase  atomic.Int64 // see stagger
 	paused atomic.Bool  // after a failure
+	urgent atomic.Bool  // entries wait for the next snapshot; see backpressure.go
 	taken  atomic.Uint64
 	fails  atomic.Uint64
 	took   atomic.Int64 // nanoseconds
@@ -118,7 +119,7 @@ func (s *snapshotter) consider(applied int64) {
 }
 
 func (s *snapshotter) due(applied int64) bool {
-	return applied-s.base.Load() >= s.threshold() && !s.paused.Load()
+	return (applied-s.base.Load() >= s.threshold() || s.urgent.Load()) && !s.paused.Load()
 }
 
 func (s *snapshotter) hurry() { signal(s.wake) }
@@ -184,6 +185,7 @@ func (s *snapshotter) run(node *raft.Raft, m *machine, log *guard, logger *slog.
 		s.rest(before)
 		failed := err != nil && !errors.Is(err, ErrNothingNew)
 		s.paused.Store(failed)
+		s.urgent.Store(false)
 		if failed {
 			s.fails.Add(1)
 			logger.Warn("snapshot failed; retrying", "error", err, "retry_in", pause)

@@ -65,8 +65,12 @@ type snapshotStore struct {
 	// all again.
 	verified atomic.Pointer[openedSnapshot]
 
+	// unreadable is called when a snapshot fails verification. It is nil without a Transport.
+	unreadable func()
+
 	failRead func(error)  // nil unless the state machine is a Borrower
 	slack    atomic.Int64 // see setSlack
+	sums     *payloadSums // nil unless it is a Salvager
 	lentMu   sync.Mutex
 	lent     []*os.File
 }
@@ -140,6 +144,9 @@ func (s *snapshotStore) lastEntry() position { return *cmp.Or(s.end.Load(), &pos
 // close closes the lent snapshots, and the one that newest opened unless Raft has taken it.
 func (s *snapshotStore) close() error {
 	s.closeLent()
+	if s.sums != nil {
+		s.sums.close()
+	}
 	if opened := s.verified.Swap(nil); opened != nil {
 		return opened.state.Close()
 	}
@@ -221,6 +228,9 @@ func (s *snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, erro
 	meta, file, err := s.inner.Open(id)
 	if err != nil {
 		s.readers.Add(-1)
+		if s.unreadable != nil && !errors.Is(err, os.ErrNotExist) {
+			s.unreadable()
+		}
 		return nil, nil, fmt.Errorf("%w: snapshot %s: %w", ErrCorrupt, id, err)
 	}
 	state := snapshotReader{ReadCloser: file, closed: sync.OnceFunc(func() { s.readers.Add(-1) })}
@@ -235,6 +245,9 @@ func (s *snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, erro
 	// writes its own.
 	meta.Size -= size
 	state.lend = func(offset int64) (File, error) { return s.lend(id, size+offset) }
+	state.restored = func(offset int64) {
+		s.sums.recordRestored(filepath.Join(s.dir, id), size+offset)
+	}
 	return meta, state, nil
 }
 
@@ -243,6 +256,8 @@ type snapshotReader struct {
 	io.ReadCloser
 	closed func()
 	lend   func(offset int64) (File, error)
+	// restored is called once a borrower has restored the state at that offset.
+	restored func(offset int64)
 }
 
 // Close implements io.Closer.
@@ -317,6 +332,9 @@ type snapshotSink struct {
 	size  int64
 	end   position
 
+	checksum uint32 // CRC32C of the bytes so far
+	ended    bool
+
 	// file is a second descriptor of the file that Raft writes and does not expose.
 	file   *os.File
 	synced int64 // the value of size at the last sync
@@ -341,6 +359,8 @@ func (s *snapshotSink) Write(data []byte) (int, error) {
 	}
 	n, err := s.SnapshotSink.Write(data)
 	s.size += int64(n)
+	s.checksum = crc32.Update(s.checksum, castagnoli(), data[:n])
+	s.store.reserve.snapshotted.Add(int64(n))
 	s.space.use(int64(n))
 	if err == nil && s.size-s.synced >= unsyncedBytesMax {
 		err = s.sync()
@@ -357,7 +377,7 @@ func (s *snapshotSink) Close() error {
 	if s.end.before(s.store.lastEntry()) || s.borrower != nil && s.replaced() {
 		return errors.Join(errSuperseded, s.Cancel())
 	}
-	defer s.space.done()
+	defer s.releaseSpace()
 	defer s.store.holdNewest()()
 	_ = s.file.Close() // nothing was written through it
 	if err := s.SnapshotSink.Close(); err != nil {
@@ -366,6 +386,15 @@ func (s *snapshotSink) Close() error {
 	s.store.lastSize.Store(s.size)
 	s.store.end.Store(new(s.end))
 	return s.handOver()
+}
+
+// releaseSpace ends the snapshot's use of the reserve. It is idempotent.
+func (s *snapshotSink) releaseSpace() {
+	if !s.ended {
+		s.ended = true
+		s.space.done()
+		s.store.reserve.snapshotted.Add(-s.size)
+	}
 }
 
 // holdNewest is called before Raft replaces the newest snapshot, and release afterwards. The old
@@ -389,7 +418,7 @@ func (s *snapshotStore) holdNewest() (release func()) {
 
 // Cancel implements raft.SnapshotSink.
 func (s *snapshotSink) Cancel() error {
-	defer s.space.done()
+	defer s.releaseSpace()
 	_ = s.file.Close() // nothing was written through it
 	path := s.unfinishedPath()
 	defer s.store.reserve.release(s.store.reserve.hold(path))

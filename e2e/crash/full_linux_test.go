@@ -214,3 +214,32 @@ func TestStateDirectoryGone(t *testing.T) {
 		})
 	}
 }
+
+// The jobs' results are larger than the free space, and smaller than the disk.
+func TestNearlyFullDiskDrains(t *testing.T) {
+	testenv.NeedFull(t, "it stores 360 MB of results")
+	const jobs, batch, resultBytes = 6000, 100, 60_000
+	for name, left := range map[string]int64{"200 MiB left": 200 << 20, "nothing left": 0} {
+		t.Run(name, func(t *testing.T) {
+			disk := smallDisk(t, "640m")
+			s := startPayloadServer(t, filepath.Join(disk, "state"))
+			for range jobs / batch {
+				s.submit("op", batch, 100)
+			}
+			other := takeFreeSpace(t, disk)
+			info, err := os.Stat(other)
+			s.must(err)
+			s.must(os.Truncate(other, info.Size()-left))
+
+			for finished := 0; finished < jobs; {
+				leases := s.run("op", repeating("result", resultBytes))
+				if len(leases) == 0 {
+					t.Fatalf("%d jobs ran, want %d", finished, jobs)
+				}
+				finished += len(leases)
+			}
+			s.Kill()
+			s.Start()
+		})
+	}
+}

@@ -81,7 +81,7 @@ func Token(p *pb.Problem) string {
 	s, head := Subject(p), ""
 	if p.GetKind() == LateJobs { // the name identifies an incident, and its worst tenant changes
 		s = &pb.ProblemSubject{}
-	} else if p.GetKind() == Deadlocks || p.GetKind() == StalledSequences {
+	} else if k := p.GetKind(); k == Deadlocks || k == StalledSequences || k == DamagedPayloads {
 		// In other kinds, the job is only an example.
 		head = s.JobId
 	}

@@ -39,10 +39,15 @@ const (
 	KeyCapacity      = pb.ProblemKind_PROBLEM_KIND_KEY_CAPACITY
 	EvictedFailures  = pb.ProblemKind_PROBLEM_KIND_EVICTED_FAILURES
 	StalledTenants   = pb.ProblemKind_PROBLEM_KIND_STALLED_TENANTS
+	DamagedPayloads  = pb.ProblemKind_PROBLEM_KIND_DAMAGED_PAYLOADS
 
 	Warning  = pb.Severity_SEVERITY_WARNING
 	Critical = pb.Severity_SEVERITY_CRITICAL
 )
+
+// FullReplicas is the name of the Overload problem of cells that still accept jobs, because only a
+// minority of their replicas has a full disk.
+const FullReplicas = "disk"
 
 const (
 	// SubjectsMax limits the subjects of a problem.

@@ -104,7 +104,15 @@ func clusterText(p *pb.Problem, s *pb.ProblemSubject) (summary, command string) 
 	case ControlDown:
 		return "The control plane does not respond, so the health of agents, migrations and " +
 			"backups is unknown.", display.Command("cluster members")
+	case DamagedPayloads:
+		return display.Count(p.Count, "payload was", "payloads were") + " damaged on disk.",
+			ListCommand(p)
 	case Overload:
+		if p.Name == FullReplicas {
+			return fmt.Sprintf("The %s of %s %s nearly full.", verb(p.Count, "disk", "disks"),
+					names(p, (*pb.ProblemSubject).GetAgent), verb(p.Count, "is", "are")),
+				display.Command("status", display.Flag("cell", s.Cell))
+		}
 		return fmt.Sprintf("%s %s new jobs to protect %s.", cells, verb(p.Count, "rejects", "reject"),
 			verb(p.Count, "itself", "themselves")), display.Command("status", display.Flag("cell", s.Cell))
 	case DeadAgents:

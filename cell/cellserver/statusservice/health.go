@@ -2,6 +2,7 @@ package statusservice
 
 import (
 	"context"
+	"slices"
 
 	"google.golang.org/protobuf/proto"
 
@@ -56,12 +57,14 @@ func (s *Service) ownProblems(x *surveyResult) (all []*pb.Problem) {
 	} else if s.cfg.Leader.Measure.Off {
 		add(problem.NoData, problem.Warning, errMeasuresOff.Error())
 	}
-	if overload := s.overloadStatus(); s.diskStatus().GetFull() {
-		add(problem.Overload, problem.Critical, "its leader's disk is full")
+
+	disk, overload := s.diskStatus(), s.overloadStatus()
+	if disk.GetFull() {
+		add(problem.Overload, problem.Critical, fullDisksText(disk))
 	} else if overload.GetLevel() > 0 && overload.GetMode() == string(shed.Enforce) {
 		add(problem.Overload, problem.Critical, overload.GetMessage())
 	}
-	return all
+	return slices.Concat(all, s.fullMinority(disk), s.damagedPayloads())
 }
 
 // Report is a cell's health and its counters, for metrics.

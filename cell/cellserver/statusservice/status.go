@@ -262,6 +262,7 @@ func (s *Service) diskStatus() *pb.DiskStatus {
 	}
 	return &pb.DiskStatus{
 		FreeBytes: d.Free, FreeBytesMin: d.Min, ReservedBytes: d.Reserved, Full: d.Full(),
+		FullReplicas: d.FullReplicas(),
 	}
 }
 

@@ -67,13 +67,7 @@ func newCell(ctx context.Context, p *process, o cellOptions) (*cellRole, error) 
 	sc.NotApplied = func(err error) bool { return errors.Is(err, consensus.ErrNotApplied) }
 	sc.Interrupted = consensus.Interrupted
 	// The cell calls the functions that use r.log only once it leads, and the log is open by then.
-	sc.Disk = func() (replica.Disk, error) {
-		d, err := r.log.current().Disk()
-		return replica.Disk{
-			Free: d.Free, Reserved: d.Reserved, Missing: d.Missing,
-			Smallest: r.log.current().SmallestDisk(),
-		}, err
-	}
+	sc.Disk = r.disk
 	if o.log.hasPeers() {
 		sc.ReplicateSlots = true
 		sc.DoubtsClock = func() bool { return r.log.current().DoubtsClock() }

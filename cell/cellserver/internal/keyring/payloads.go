@@ -1,6 +1,7 @@
 package keyring
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -72,12 +73,16 @@ func Placeholder(c engine.Content) *fairleadv1.Payload {
 	return &fairleadv1.Payload{ContentType: string(c)}
 }
 
-// loadMessage returns m, or the payload that it is the Placeholder of.
+// loadMessage returns m, or the payload that it is the Placeholder of. It returns nil for a damaged
+// payload, so that the job and the lists that include it remain readable.
 func (ring *Keyring) loadMessage(m *fairleadv1.Payload) (*fairleadv1.Payload, error) {
 	if m == nil || m.GetBody() != nil {
 		return m, nil
 	}
 	c, err := ring.replica.Load(engine.Content(m.GetContentType()))
+	if errors.Is(err, replica.ErrPayloadDamaged) {
+		return nil, nil
+	}
 	return convert.PayloadTo(new(c.Payload())), err
 }
 
@@ -120,15 +125,23 @@ func (ring *Keyring) decryptMessage(
 
 // DecryptLeases returns the leases with their payloads loaded and decrypted. It omits a lease for
 // which that fails, so that the others still run. The leader later takes that lease back, which
-// does not count as a failed attempt. The caller must not hold the cell's lock.
-func (ring *Keyring) DecryptLeases(leases []leader.Leased) []leader.Leased {
+// does not count as a failed attempt. A job whose payload is damaged fails instead. The caller must
+// not hold the cell's lock.
+func (ring *Keyring) DecryptLeases(
+	ctx context.Context, session leader.SessionID, leases []leader.Leased,
+) []leader.Leased {
 	if !ring.encrypts() && !anyStored(leases) {
 		return leases
 	}
 	// The leader may still read an abandoned poll's leases.
 	plain := make([]leader.Leased, 0, len(leases))
-	for _, le := range leases {
-		if err := ring.decryptLease(&le); err != nil {
+	for i, le := range leases {
+		err := ring.decryptLease(&le)
+		if errors.Is(err, replica.ErrPayloadDamaged) {
+			ring.replica.FailDamaged(ctx, session, &leases[i])
+			continue
+		}
+		if err != nil {
 			// Otherwise the tenant was just deleted, or the replica reports the cause.
 			if !errors.Is(err, engine.ErrTenantUnknown) && !errors.Is(err, replica.ErrPayloadUnavailable) {
 				ring.logger.Error("cannot decrypt a job's payload; not running it",

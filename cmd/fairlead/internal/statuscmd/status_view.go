@@ -87,15 +87,23 @@ func runningText(st *pb.GetStatusResponse) string {
 
 // addMachine describes the leader's disk and memory, and any problems with the replicas' clocks.
 func addMachine(desc *output.Fields, st *pb.GetStatusResponse, wide bool) {
-	if d := st.GetDisk(); d.GetFull() {
+	d := st.GetDisk()
+	replicas := output.Safe(strings.Join(d.GetFullReplicas(), ", "))
+	switch {
+	case d.GetFull() && replicas != "":
+		desc.Line("Disk", "FULL on "+replicas+"; new jobs are rejected, and results are still accepted")
+	case d.GetFull():
 		desc.Line("Disk", "FULL: "+output.Bytes(d.GetFreeBytes())+" free, below the minimum of "+
 			output.Bytes(d.GetFreeBytesMin())+"; new jobs are rejected, and results are still "+
 			"accepted")
-	} else if d != nil {
+	case d != nil:
 		text := output.Bytes(d.GetFreeBytes()) + " free; new jobs are rejected below " +
 			output.Bytes(d.GetFreeBytesMin())
 		if wide {
 			text += "; " + output.Bytes(d.GetReservedBytes()) + " more reserved for the log"
+		}
+		if replicas != "" {
+			text += "; FULL on " + replicas
 		}
 		desc.Line("Disk", text)
 	}

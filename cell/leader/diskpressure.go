@@ -1,0 +1,45 @@
+package leader
+
+import "github.com/fairlead/fairlead/cell/engine"
+
+// The disk allowance assumes that the cell has its disk to itself. When other files take the space,
+// submissions stop, but outcomes cannot, and their results would grow the state until no snapshot
+// fits. The state therefore stops growing: a new result then displaces an old one.
+
+const (
+	// The state may grow to 1/usableParts of the space that it can use now. That holds two
+	// snapshots, the log between them, and as much to spare.
+	usableParts = 4
+	// finishedBytesMin is kept on any disk, so that a caller can still fetch a recent result.
+	finishedBytesMin = 4 << 20
+)
+
+// SetUsableDisk tells the leader how much space a majority of the replicas can use now, or 0 if
+// that is unknown. Losing space never shrinks the state, because the loss may be brief.
+func (l *Leader) SetUsableDisk(bytes int64) {
+	if bytes == 0 {
+		return
+	}
+	stored := l.state.Footprint().Disk
+	if l.storedMax > 0 {
+		stored = min(stored, l.storedMax)
+	}
+	l.storedMax = max(bytes/usableParts, stored, 1)
+}
+
+// finishedBytesMax returns the limit on finished jobs, which is the usual one while the disk can
+// hold the allowance.
+func (l *Leader) finishedBytesMax(usual *engine.Limits) int64 {
+	if l.storedMax == 0 || l.storedMax >= usual.DiskBytesMax {
+		return usual.FinishedCellBytesMax
+	}
+	limit := max(l.storedMax-l.state.Held().Disk, finishedBytesMin)
+
+	// Each change takes a log entry, so the logged limit may be a little higher.
+	slack := limit / diskSlackParts
+	logged := l.state.Limits().FinishedCellBytesMax
+	if logged < limit || logged > limit+2*slack {
+		logged = limit + slack
+	}
+	return min(logged, usual.FinishedCellBytesMax)
+}

@@ -164,6 +164,10 @@ func largest(sums *[Count]float32) Cause {
 	return best
 }
 
+// drainerJobsMin is the part of the late jobs for which a tenant must have drained a budget to be
+// named.
+const drainerJobsMin = 0.25
+
 // Tally combines the results of a period into one. The zero value is empty.
 type Tally struct {
 	jobs     [Count]float32
@@ -179,7 +183,10 @@ func (t *Tally) Add(v Diagnosis, jobs int64) {
 // Diagnosis returns the result that covers the most jobs.
 func (t *Tally) Diagnosis() Diagnosis {
 	v := Diagnosis{Cause: largest(&t.jobs)}
-	if v.Cause.ByOthers() {
+
+	// One of many floods may lead for a moment, which does not make it the cause of a whole period.
+	fleeting := v.Cause == Drained && t.suspects.weights[0] < drainerJobsMin*t.jobs[Drained]
+	if v.Cause.ByOthers() && !fleeting {
 		v.Neighbour = t.suspects.names[0]
 	}
 	return v

@@ -90,13 +90,17 @@ func (b *localBudget) heldBy(id cell.TenantID) int64 {
 // partUsedBy returns a tenant's part of the budget's recent usage, from 0 to 1. The shares of other
 // cells count as used, and units that are still held count as held for run.
 func (b *localBudget) partUsedBy(id cell.TenantID, run time.Duration) float64 {
-	own := b.contention.Used(id) + budget.Load(b.Limit, b.heldBy(id), run)
+	held := budget.Load(b.Limit, b.heldBy(id), run)
+	own := b.contention.Used(id) + held
 	if own == 0 {
 		return 0
 	}
 
-	metered := budget.Load(b.Limit, b.meter.Used(), run)
-	total := b.contention.Total() + metered
+	// Others' running jobs may be as long as the tenant's last one. Otherwise the first of several
+	// equal floods to finish a job would seem to be the only user.
+	othersRun := max(run, b.contention.Solo(id).Ran)
+	metered := budget.Load(b.Limit, b.meter.Used()-b.heldBy(id), othersRun)
+	total := b.contention.Total() + held + metered
 	if b.Limit.Per > 0 {
 		// Both count the same starts, but only the meter knows those under an earlier leader.
 		total = max(b.contention.Total(), metered)

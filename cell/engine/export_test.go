@@ -32,6 +32,12 @@ func (s *State) KeysOf(lane cell.Lane) []string {
 // LetGoBeyond lowers how many records of a tracked lane may be gone.
 func (s *State) LetGoBeyond(n int) { s.goneMax = n }
 
+// LetsGoEarly reports whether LetGoBeyond was called.
+func (s *State) LetsGoEarly() bool { return s.goneMax != trackedDeletionsMax }
+
+// InSnapshot reports whether a snapshot is in progress.
+func (s *State) InSnapshot() bool { return s.snapshot != nil }
+
 // ShelveAll makes every lane shelve the jobs that it can, however few wait.
 func (s *State) ShelveAll() { s.shelveFrom = 0 }
 

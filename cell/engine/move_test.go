@@ -44,7 +44,7 @@ func (x *testCell) entry(e *engine.Entry) engine.Applied {
 		x.t.Fatal(err)
 	}
 	x.index++
-	a := x.s.Apply(x.index, e)
+	a := applyChecked(x.t, x.s, x.index, e)
 	if err := x.s.Check(); err != nil {
 		x.t.Fatal(err)
 	}

@@ -24,6 +24,8 @@ type RestoreOptions struct {
 	LeavePayloads bool
 	// Generation distinguishes this state's references to payloads from those of earlier states.
 	Generation uint32
+	// Compact shelves and freezes jobs even in short lanes, so that tests reach those forms.
+	Compact bool
 }
 
 func runInOrder(tasks ...func()) {
@@ -39,6 +41,9 @@ func RestoreWith(limits Limits, in io.Reader, o RestoreOptions) (*State, error) 
 		return nil, err
 	}
 	s.payloadGeneration = o.Generation
+	if o.Compact {
+		s.shelveFrom = 0
+	}
 	rs := restorer{state: s, parallel: o.Parallel, leavePayloads: o.LeavePayloads}
 	if rs.parallel == nil {
 		rs.parallel = runInOrder

@@ -123,7 +123,8 @@ func (n *Snapshot) numberOf(t *changeEntry) uint64 {
 	return 0
 }
 
-// touch must be called before a job's record changes.
+// touch must be called before a job's record changes. Each new call of it, or of the methods below,
+// needs a test that fails without it: see touch_cases_test.go.
 func (s *State) touch(j *Job) {
 	s.unshelve(j)
 	s.mark(j)

@@ -70,7 +70,7 @@ func (x *fixture) entry(facts ...engine.Fact) engine.Applied {
 	}
 	x.index++
 	want := x.model.apply(e)
-	got := x.s.Apply(x.index, e)
+	got := applyChecked(x.t, x.s, x.index, e)
 	if err := x.s.Check(); err != nil {
 		x.t.Fatal(err)
 	}

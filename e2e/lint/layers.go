@@ -148,6 +148,7 @@ var importTable = []Layer{
 		Also: []string{"github.com/netresearch/go-cron"},
 		Why:  "only its parser is used, and never on text that names a time zone",
 	},
+	{Path: "cell/engine/enginetest", Kind: Pure, May: []string{"cell/engine"}},
 	{Path: "cell/admit", Kind: Pure, May: []string{"cell", "cell/arith", "cell/engine"}},
 	{
 		Path: "cell/measure", Kind: Pure,

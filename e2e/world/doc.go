@@ -11,7 +11,9 @@
 // calls (network_test.go).
 //
 // Safety is checked throughout. The model (model_test.go) follows every log, and check_logs_test.go
-// has its invariants. Every response passes through check_responses_test.go.
+// has its invariants. Every response passes through check_responses_test.go. A sample of each
+// cell's entries is applied during a snapshot and replayed on it (check_snapshots_test.go); add
+// -world.snapshots 1 to check all.
 //
 // Liveness is checked when the steps are over. The operator (operator_test.go) follows the manual
 // to recover the cluster, evacuates a cell, rotates the master key, and expects every migration,

@@ -379,6 +379,7 @@ func (d *planner) breached(gates []Gate) bool {
 		case g.Name == GateReverseLag:
 			d.hold(HeldLag, g.Evidence)
 			return true
+		case d.o.Source.Lanes[0].Full || d.o.Source.Lanes[1].Full: // the tenant cannot go back
 		case d.o.Source.Reachable: // a rollback needs the source
 			d.propose(Event{
 				Kind: EventReverse, Why: fmt.Sprintf("the gate %s: %s", g.Name, g.Evidence), Gates: gates,

@@ -32,6 +32,8 @@ type LaneSeen struct {
 	// Tracked lanes number their changes. Broken means that the changes after the follower's cursor
 	// are no longer available.
 	Tracked, Broken bool
+	// Full is set on a follower whose cell rejected the latest changes for lack of capacity.
+	Full bool
 	// Change is the number of the last change, Cursor how far the lane was filled.
 	Change uint64
 	Cursor Cursor
@@ -146,6 +148,10 @@ type CellSeen struct {
 	Offered, Needed  []cell.Operation
 	Slots, SlotsUsed int64
 	PolicyEpoch      cell.Epoch // of the tenant's policy there; 0 for none
+	// FitChecked is set if the target has compared the tenant's size with its free capacity, and
+	// Shortage then says why the tenant does not fit, if it does not.
+	FitChecked bool
+	Shortage   string
 	// Proved is the attempt whose canary reached the cell's log, or 0.
 	Proved uint32
 	Lanes  [2]LaneSeen // by Class.Index

@@ -191,6 +191,8 @@ type Cell struct {
 	// Measured is the compute that the cell's workers provide, or 0 if unknown. Without a tested
 	// capacity it is used for scoring, but not as a limit, because workers can be added.
 	Measured cell.Rate
+	// Storage is nil until the cell has reported it.
+	Storage *Storage
 	// Unstaffed is set if the cell has no pinned workers and no floating worker may serve it.
 	Unstaffed bool
 	// UnassignedWorkers is set if some floating workers may serve neither this cell nor any other.

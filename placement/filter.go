@@ -22,7 +22,7 @@ const (
 	apart                 // a tenant of the same group is there
 	blastRadius           // too many would be lost with it
 	workers               // it cannot get workers
-	capacity              // beyond what it was tested to carry
+	capacity              // beyond what it was tested to carry, or can store
 	failureReserve        // the failure reserve would be too small
 	filters               // how many there are
 )
@@ -130,7 +130,7 @@ func (s *Snapshot) filter(t *tenantState, i int, a constraints) filter {
 	if c.Unstaffed && c.kind == KindPooled && !a.unstaffed {
 		return workers
 	}
-	if !within(t.top, c.space) && !c.holds(t.day) {
+	if !within(t.top, c.space) && !c.holds(t.day) || s.storageShortage(t, c) != "" {
 		return capacity
 	}
 	if !a.reserve || !s.cfg.FailureReserve {
@@ -230,6 +230,9 @@ func (s *Snapshot) because(t *tenantState, i int, f filter) string {
 	case workers:
 		return "cannot get any: " + WorkersRemedy(c.Labels)
 	case capacity:
+		if shortage := s.storageShortage(t, c); shortage != "" {
+			return shortage
+		}
 		return c.overfull(c.load.Add(*t.day), c.bound)
 	case failureReserve:
 		return s.unreserved(t, c)

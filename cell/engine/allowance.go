@@ -50,14 +50,10 @@ func (s *State) reclaim() {
 		return
 	}
 	for range trimStepsMax {
-		memory := retainable(s.limits.MemoryBytesMax, s.held.Resident(), s.inactive.Memory)
-		disk := retainable(s.limits.DiskBytesMax, s.held.Disk, s.inactive.Disk)
-		switch largest := s.byMemory[0]; {
-		// A lane's results leave as much memory free as they take, so that it can migrate to a
-		// similar cell.
-		case largest.weightedMemory() > memory-s.evictable.Memory:
-			s.reclaimMemory(largest)
-		case s.evictable.Disk > disk:
+		switch memory, disk := s.overAllowances(); {
+		case memory:
+			s.reclaimMemory(s.byMemory[0])
+		case disk:
 			s.reclaimDisk(s.keepers[0])
 		default:
 			return
@@ -170,16 +166,16 @@ func (s *State) checkImportAllowances(l *Lane, records []portable) error {
 	held, finished := s.importGrowth(l, records)
 	fixed := s.held
 	fixed.Add(s.inactive, 1)
-	memory, disk := s.limits.MemoryBytesMax, s.limits.DiskBytesMax
+	memory, disk := withOverdraft(s.limits.MemoryBytesMax), withOverdraft(s.limits.DiskBytesMax)
 	const orFewer = ", or lower its ended_jobs_max"
 	for _, c := range [...]struct {
 		limit, remedy      string
 		value, more, bound int64
 	}{
 		{"backlog_bytes_max", "memory", s.held.Committed(), held.Committed(), s.HeldMemoryMax()},
-		{"backlog_bytes_max", "disk", s.held.Disk, held.Disk, disk},
-		{"finished_cell_bytes_max", "memory" + orFewer, fixed.Resident(), finished.Memory, memory / 4 * 5},
-		{"finished_cell_bytes_max", "disk" + orFewer, fixed.Disk, finished.Disk, disk / 4 * 5},
+		{"backlog_bytes_max", "disk", s.held.Disk, held.Disk, s.limits.DiskBytesMax},
+		{"finished_cell_bytes_max", "memory" + orFewer, fixed.Resident(), finished.Memory, memory},
+		{"finished_cell_bytes_max", "disk" + orFewer, fixed.Disk, finished.Disk, disk},
 	} {
 		if c.more > 0 && c.value+c.more > c.bound {
 			return &cell.LimitError{

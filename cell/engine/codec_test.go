@@ -83,6 +83,8 @@ func goldenFacts() map[string]engine.Fact {
 	level7Limits.KeepBudgetKeys = true
 	allowances := level7Limits
 	allowances.MemoryBytesMax, allowances.DiskBytesMax = 12, 13
+	level8Limits := allowances
+	level8Limits.CopyOverdraft = true
 	retained := withGoldenLinks(budgeted)
 	retained.Retry.FailedRetentionSeconds = 39
 	lease := engine.Lease{
@@ -176,6 +178,7 @@ func goldenFacts() map[string]engine.Fact {
 
 		"limits-history-level6":    &engine.LimitsFact{Limits: historyLimits},
 		"limits-allowances-level7": &engine.LimitsFact{Limits: allowances},
+		"limits-level8":            &engine.LimitsFact{Limits: level8Limits},
 		"post-level7": &engine.PostFact{
 			ID: id, Attempt: 36, Error: "e", WakeAt: 37, Throttled: true, Ran: 9, Brief: true,
 		},

@@ -194,6 +194,9 @@ func (s *State) Footprint() Footprint {
 // countFootprint mirrors a change of [Lane.Held] in the lane's organization and in the cell.
 func (s *State) countFootprint(l *Lane, f Footprint, n int64) {
 	s.held.Add(f, n)
+	if !l.isOpen() {
+		s.copiesHeld.Add(f, n)
+	}
 	if o := l.Tenant.organization; o != nil {
 		o.held.Add(f, n)
 	}
@@ -209,14 +212,18 @@ func (s *State) setError(j *Job, text string) {
 // footprints compares the footprints of the cell with those of the lanes.
 func (c *checker) footprints() {
 	s := c.state
-	var held, evictable, inactive Footprint
+	var held, evictable, inactive, copiesHeld Footprint
 	for _, l := range s.lanes {
 		held.Add(l.Held(), 1)
 		if l.isOpen() {
 			evictable.Add(l.retained, 1)
 		} else {
 			inactive.Add(l.retained, 1)
+			copiesHeld.Add(l.Held(), 1)
 		}
+	}
+	if copiesHeld != s.copiesHeld {
+		c.fault("the cell counts %v in copies, its lanes have %v", s.copiesHeld, copiesHeld)
 	}
 	if held != s.held || evictable != s.evictable || inactive != s.inactive {
 		c.fault("the cell counts footprints %v, %v and %v, its lanes have %v, %v and %v",

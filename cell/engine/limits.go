@@ -59,6 +59,9 @@ type Limits struct {
 	// divides them among lanes, and Apply evicts finished jobs to stay within them. The leader sets
 	// both from cell.Level7 on.
 	MemoryBytesMax, DiskBytesMax int64
+	// CopyOverdraft keeps the copies of migrating lanes from evicting finished jobs. The leader sets
+	// it from cell.Level8 on.
+	CopyOverdraft bool
 }
 
 // Unlimited is the value of a size limit that is left to the allowances.

@@ -154,6 +154,7 @@ func (s *State) setMode(l *Lane, mode cell.Mode, epoch cell.Epoch, move cell.Mov
 	s.inactiveBytes -= l.finishedBytes
 	s.evictable.Add(l.retained, 1)
 	s.inactive.Add(l.retained, -1)
+	s.copiesHeld.Add(l.Held(), -1)
 	s.keepers.Push(l)
 	s.byMemory.Push(l)
 	s.retime(l)
@@ -173,6 +174,7 @@ func (s *State) closeLane(l *Lane) {
 	s.byMemory.Remove(l)
 	s.evictable.Add(l.retained, -1)
 	s.inactive.Add(l.retained, 1)
+	s.copiesHeld.Add(l.Held(), 1)
 	s.finishedBytes -= l.finishedBytes
 	s.inactiveBytes += l.finishedBytes
 }

@@ -59,7 +59,9 @@ type State struct {
 	spentBytes          int64 // see Job.spentBytes
 	// held cannot be evicted. The other two are the finished jobs of open lanes and of the rest.
 	held, evictable, inactive Footprint
-	evictions                 Evictions
+	// copiesHeld is the part of held in lanes that are not open.
+	copiesHeld Footprint
+	evictions  Evictions
 
 	// passed and numbered are the amounts that imports added to accepted and ended since the
 	// process started.

@@ -69,10 +69,7 @@ func (r *resource) bound(more int64, weight, parent cell.Weight) int64 {
 		return r.holding.lane
 	}
 	reserve := r.capacity / reserveParts
-	always := max(r.floor.least, free/floorParts)
-	if free > reserve/2 {
-		always = max(always, r.little())
-	}
+	always := r.always()
 	if r.holding.lane == 0 {
 		always = max(always, more) // an empty lane's first job is accepted at any size
 	}
@@ -90,6 +87,16 @@ func (r *resource) bound(more int64, weight, parent cell.Weight) int64 {
 	}
 	bound = min(bound, h.lane+of(share)-h.tenant, of(share*withinThousandths/1000))
 	return max(bound, always)
+}
+
+// always returns the amount that a lane may hold whatever its share is.
+func (r *resource) always() int64 {
+	free := r.capacity - r.used
+	always := max(r.floor.least, free/floorParts)
+	if free > r.capacity/reserveParts/2 {
+		always = max(always, r.little())
+	}
+	return always
 }
 
 // little returns the size up to which a lane is not considered the cause of a full cell.
@@ -223,7 +230,7 @@ func (l *Leader) checkShare(b *laneState, more growth) error {
 		}
 	}
 	var buffer [5]demand
-	for _, c := range l.appendDemands(buffer[:0], &held, more) {
+	for _, c := range l.appendDemands(buffer[:0], l.draftUsage(), &held, more) {
 		if c.more == 0 || c.capacity == engine.Unlimited {
 			continue
 		}
@@ -265,9 +272,9 @@ type demand struct {
 }
 
 // appendDemands appends what a lane's growth asks of each of the cell's resources.
-func (l *Leader) appendDemands(all []demand, held *holdings, more growth) []demand {
+func (l *Leader) appendDemands(all []demand, used growth, held *holdings, more growth) []demand {
 	const bytesLimit = "backlog_bytes_max"
-	limits, used := l.state.Limits(), l.draftUsage()
+	limits := l.state.Limits()
 	keysMax := limits.KeyRecordsMax
 	if more.lastingKey {
 		keysMax = limits.LastingKeysMax()

@@ -44,6 +44,7 @@ func (l *Leader) wantedLimits() engine.Limits {
 	limits.KeepFailures = level >= cell.Level7 || logged.KeepFailures
 	limits.Supersede = level >= cell.Level7 || logged.Supersede
 	limits.KeepBudgetKeys = level >= cell.Level7 || logged.KeepBudgetKeys
+	limits.CopyOverdraft = level >= cell.Level8 || logged.CopyOverdraft
 	switch c := &l.cfg.Capacity; {
 	case c.MemoryBytes == 0:
 	case level >= cell.Level7 || logged.HasAllowances():

@@ -18,6 +18,8 @@ import (
 type Move struct {
 	Fact   engine.Fact
 	Result engine.Result
+	// Restore marks an import from a backup, to which the tenant's share does not apply.
+	Restore bool
 }
 
 // moves holds the pending migration calls and the leader's state for lanes that other cells run.
@@ -98,6 +100,7 @@ func (l *Leader) prepareStagedPolicy(p *tenancy.TenantPolicy) error {
 // sealCopies appends as many copy calls as fit, and at least one if the entry is empty.
 func (l *Leader) sealCopies() {
 	d, m := &l.draft, &l.moves
+	var imported engine.Size // by the calls sealed here
 	for len(m.copies) > 0 {
 		c := m.copies[0]
 		size := factBytes
@@ -109,7 +112,7 @@ func (l *Leader) sealCopies() {
 			return
 		}
 		m.copies = slices.Delete(m.copies, 0, 1)
-		if !l.refuseErased(c) {
+		if !l.refuseErased(c) && l.admitCopy(c, &imported) {
 			d.add(c.Move.Fact, size, ref{call: c})
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/state"
+	"github.com/fairlead/fairlead/placement"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 	"github.com/fairlead/fairlead/proto/wire"
@@ -83,8 +84,10 @@ func (c cellClient) explainTenant(
 	return x, nil
 }
 
+// measure reads the usage of every tenant, and records the cell's storage for placement.
 func (c cellClient) measure(ctx context.Context, each func(cell.Instant, *pb.TenantUse)) error {
 	after, client := "", c.tenancy()
+	storage := &placement.Storage{}
 	for {
 		call, cancel := context.WithTimeout(ctx, callTimeout)
 		page, err := client.MeasureDemand(call, &pb.MeasureDemandRequest{
@@ -101,11 +104,28 @@ func (c cellClient) measure(ctx context.Context, each func(cell.Instant, *pb.Ten
 			}
 			after = use.GetTenant()
 			each(at, use)
+			backlog := placement.Space{Memory: use.GetMemory(), Disk: use.GetDisk()}
+			storage.SetBacklog(cell.TenantID(after), backlog)
 		}
 		if !page.GetMore() || len(page.GetTenants()) == 0 {
+			c.recordStorage(storage, page)
 			return nil
 		}
 	}
+}
+
+func (c cellClient) recordStorage(storage *placement.Storage, last *pb.MeasureDemandResponse) {
+	r := c.leadership
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if last.ArrivalDiskMax == nil { // the cell's leader runs an earlier release
+		delete(r.storage, c.id)
+		return
+	}
+
+	storage.ArrivalMax.Memory = last.GetArrivalMemoryMax()
+	storage.ArrivalMax.Disk = last.GetArrivalDiskMax()
+	r.storage[c.id] = storage
 }
 
 // organizationPolicyIn returns an organization's policy for a cell, or nil if it does not exist.

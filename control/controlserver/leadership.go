@@ -20,6 +20,7 @@ import (
 	"github.com/fairlead/fairlead/control/internal/sleep"
 	"github.com/fairlead/fairlead/control/reconcile"
 	"github.com/fairlead/fairlead/control/state"
+	"github.com/fairlead/fairlead/placement"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
@@ -48,9 +49,10 @@ type leadership struct {
 	backups    *backup.Scheduler
 	recovery   recoveryStatus
 
-	mu    sync.Mutex
-	seen  map[command.AgentName]reconcile.Seen
-	links map[cell.ID]*cellLink
+	mu      sync.Mutex
+	seen    map[command.AgentName]reconcile.Seen
+	links   map[cell.ID]*cellLink
+	storage map[cell.ID]*placement.Storage // the values are immutable
 }
 
 func (s *Server) newLeadership(term uint64) *leadership {
@@ -58,6 +60,7 @@ func (s *Server) newLeadership(term uint64) *leadership {
 		server: s,
 		term:   term, began: s.instant(), machine: s.machine, wake: make(chan struct{}, 1),
 		seen: make(map[command.AgentName]reconcile.Seen), links: make(map[cell.ID]*cellLink),
+		storage: make(map[cell.ID]*placement.Storage),
 	}
 	r.placer = &placer{server: s, leadership: r, held: semaphore.NewWeighted(1)}
 	r.reconciler = &reconciler{server: s, leadership: r, tried: map[cell.TenantID]reconcile.Tried{}}
@@ -101,6 +104,7 @@ func (r *leadership) syncLinks() map[cell.ID]*cellLink {
 	for id := range r.links {
 		if _, ok := view.Cell(id); !ok {
 			delete(r.links, id)
+			delete(r.storage, id)
 		}
 	}
 	return maps.Clone(r.links)
@@ -239,7 +243,7 @@ func (r *leadership) observed() reconcile.Observed {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return reconcile.Observed{
-		Since: r.began, Agents: maps.Clone(r.seen),
+		Since: r.began, Agents: maps.Clone(r.seen), Storage: maps.Clone(r.storage),
 		Workers: r.fleet.capacities(), UnassignedWorkers: r.fleet.latest().Unassigned,
 	}
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
-// planObserveTimeout limits how long a plan waits for the cells. A cell that does not respond
+// planObserveTimeout limits how long a plan waits for each cell. A cell that does not respond
 // becomes a blocker.
 const planObserveTimeout = 3 * time.Second
 

@@ -105,7 +105,7 @@ func cellsOf(v state.View, o Observed, now cell.Instant, cfg Config) (cells []pl
 	for c := range v.Cells("") {
 		p := CellOf(c)
 		p.Spare = v.IsSpare(c)
-		p.Measured = o.Workers[c.ID]
+		p.Measured, p.Storage = o.Workers[c.ID], o.Storage[c.ID]
 		p.Unstaffed = o.Workers != nil && p.Measured == 0
 		p.UnassignedWorkers = o.UnassignedWorkers > 0
 		if p.Phase == placement.PhaseOpen && o.silent(v, c.ID, now, cfg) {

@@ -107,6 +107,8 @@ type Observed struct {
 	Placing map[cell.TenantID]bool
 	// Workers holds the compute that each cell's workers provide. It is nil until it is measured.
 	Workers map[cell.ID]cell.Rate
+	// Storage holds the latest report of each cell that has sent one.
+	Storage map[cell.ID]*placement.Storage
 	// UnassignedWorkers is the number of floating workers that may serve no cell.
 	UnassignedWorkers int
 }

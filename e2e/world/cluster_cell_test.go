@@ -93,6 +93,9 @@ func (w *world) cellLimits() engine.Limits {
 	l.LiveBytesMax, l.KeyRecordsMax = engine.Unlimited, engine.Unlimited
 	l.FinishedBytesMax, l.FinishedCellBytesMax = engine.Unlimited, engine.Unlimited
 	l.MemoryBytesMax, l.DiskBytesMax = 1<<30, 4<<30
+	if w.diskBytes > 0 {
+		l.DiskBytesMax = w.diskBytes
+	}
 	if w.has(tinyAllowances) {
 		l.MemoryBytesMax, l.DiskBytesMax = 96<<10, 64<<10
 	}

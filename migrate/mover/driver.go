@@ -15,6 +15,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/text/display"
 	"github.com/fairlead/fairlead/migrate"
+	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
@@ -52,10 +53,11 @@ type driver struct {
 
 	mu       sync.Mutex // guards the fields below against concurrent effects
 	seen     migrate.Observed
-	looks    uint64             // the number of observations started
-	lastLook map[cell.ID]uint64 // the observation that seen reflects
-	jobs     map[laneIn]int64   // job counts, in all states
-	lanes    [2]copying         // by Class.Index
+	looks    uint64                  // the number of observations started
+	lastLook map[cell.ID]uint64      // the observation that seen reflects
+	jobs     map[laneIn]int64        // job counts, in all states
+	lanes    [2]copying              // by Class.Index
+	sizes    [2]*fairleadv1.LaneSize // at the source, by Class.Index
 	total    counters
 	// bytesBefore is the number of bytes that earlier drivers copied.
 	bytesBefore int64

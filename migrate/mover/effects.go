@@ -217,6 +217,11 @@ func (d *driver) copyLane(ctx context.Context, r *migrate.Record, e migrate.Copy
 			d.lanes[e.Class.Index()] = copying{from: e.From, attempt: r.Attempt, broken: e.From}
 			return idleCopy, nil
 		}
+		if rejection.From(err).GetScope() == string(cell.ScopeTenant) {
+			d.mu.Lock()
+			d.copyingLocked(r, e).full = true
+			d.mu.Unlock()
+		}
 		// Refresh both observations
 		return 0, errors.Join(err, d.look(ctx, r, e.From), d.look(ctx, r, e.To))
 	}

@@ -69,6 +69,7 @@ type fakeLaneService struct {
 	calls        map[string]int
 	chunkRecords int                    // records in a chunk
 	health       *fairleadv1.LaneHealth // of every lane
+	jobsMax      int64                  // if set, the cell reports sizes, and an arriving lane may have this many jobs
 	digestLeft   int32                  // the thousandths of every digest that are not computed
 }
 
@@ -256,12 +257,18 @@ func (c *fakeLaneService) GetLanes(
 		Index: c.index, Time: timestamppb.Now(), CommitP50: durationpb.New(c.p99 / 2),
 		CommitP99: durationpb.New(c.p99), Slots: 10, PolicyEpoch: 1,
 	}
+	if r.GetArrival().GetBatch().GetJobs() > c.jobsMax {
+		m.Shortage = new("too many jobs")
+	}
 	for _, class := range []fairleadv1.Class{
 		fairleadv1.Class_CLASS_INTERACTIVE, fairleadv1.Class_CLASS_BATCH,
 	} {
 		if l := c.lanes[laneKey{r.GetTenant(), class}]; l != nil {
 			v := l.view(class)
 			v.Health = c.health
+			if c.jobsMax > 0 {
+				v.Size = &fairleadv1.LaneSize{Jobs: int64(len(l.jobs))}
+			}
 			if c.digestLeft > 0 {
 				v.Digest = nil
 			}

@@ -20,6 +20,7 @@ type copying struct {
 	seedLeft, changesLeft int64
 	compared              migrate.Comparison
 	broken                cell.ID // the cell that lost needed changes, if any
+	full                  bool    // the follower's cell has lacked capacity since it was last up to date
 	attempt               uint32  // the attempt that these fields describe
 }
 
@@ -66,16 +67,52 @@ func (c *counters) perRecord() int64 {
 // recordBytesGuess is the assumed size of a record until one is copied.
 const recordBytesGuess = 1 << 10
 
-// look reads the tenant's lanes from a cell. Among concurrent reads, the one that started last
-// wins.
+// look reads the tenant's lanes from a cell. The target needs the tenant's size to say whether it
+// fits, so it is asked again when the source first reports that size.
 func (d *driver) look(ctx context.Context, r *migrate.Record, id cell.ID) error {
+	unsized := d.arrival(r) == nil
+	if err := d.readLanes(ctx, r, id); err != nil {
+		return err
+	}
+	if id == r.Source && unsized && d.arrival(r) != nil {
+		_ = d.readLanes(ctx, r, r.Target) // a failure marks the target as unreachable
+	}
+	return nil
+}
+
+// arrival describes the tenant for the target's capacity check. It returns nil if the tenant's size
+// is unknown, or if the check no longer matters.
+func (d *driver) arrival(r *migrate.Record) *fairleadv1.Arrival {
+	d.mu.Lock()
+	interactive, batch := d.sizes[cell.ClassInteractive.Index()], d.sizes[cell.ClassBatch.Index()]
+	d.mu.Unlock()
+	if batch == nil || r.State > migrate.Ramping || urgent(r) {
+		return nil
+	}
+
+	tenant, organization, err := d.cfg.Control.Policies(*r)
+	if err != nil {
+		return nil // the tenant was deleted
+	}
+	return &fairleadv1.Arrival{
+		Tenant: tenant, Organization: organization, Interactive: interactive, Batch: batch,
+	}
+}
+
+// readLanes makes one observation. Among concurrent ones, the one that started last wins.
+func (d *driver) readLanes(ctx context.Context, r *migrate.Record, id cell.ID) error {
 	call, cancel := d.call(ctx, r)
 	defer cancel()
 	d.mu.Lock()
 	d.looks++
 	began := d.looks
 	d.mu.Unlock()
-	m, err := d.client(id).GetLanes(call, &fairleadv1.GetLanesRequest{Tenant: string(r.Tenant)})
+
+	req := &fairleadv1.GetLanesRequest{Tenant: string(r.Tenant)}
+	if id == r.Target {
+		req.Arrival = d.arrival(r)
+	}
+	m, err := d.client(id).GetLanes(call, req)
 	now := cell.InstantOf(time.Now())
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -94,6 +131,9 @@ func (d *driver) look(ctx context.Context, r *migrate.Record, id cell.ID) error 
 	for _, v := range m.GetLanes() {
 		if class := cell.Class(v.GetClass()); class.Valid() {
 			d.jobs[laneIn{id, class}] = v.GetJobsDelayed() + v.GetJobsReady() + v.GetJobsLeased() + v.GetJobsEnded()
+			if id == r.Source {
+				d.sizes[class.Index()] = v.GetSize()
+			}
 		}
 	}
 
@@ -118,6 +158,7 @@ func CellSeen(m *fairleadv1.GetLanesResponse) migrate.CellSeen {
 		Offered:   operations(m.GetOperationsOffered()), Needed: operations(m.GetOperationsNeeded()),
 		Slots: m.GetSlots(), SlotsUsed: m.GetSlotsUsed(),
 		PolicyEpoch: cell.Epoch(m.GetPolicyEpoch()),
+		FitChecked:  m.Shortage != nil, Shortage: m.GetShortage(),
 	}
 	for _, v := range m.GetLanes() {
 		if class := cell.Class(v.GetClass()); class.Valid() {
@@ -199,10 +240,8 @@ func (d *driver) copied(r *migrate.Record, e migrate.Copy, c chunk, at *fairlead
 	d.seen.Cell(r, e.To).Lanes[e.Class.Index()].Cursor = migrate.Cursor{
 		Seeded: at.GetSeeded(), Change: at.GetChange(),
 	}
-	one := &d.lanes[e.Class.Index()]
-	if one.from != e.From || one.attempt != r.Attempt {
-		*one = copying{from: e.From, attempt: r.Attempt}
-	}
+	one := d.copyingLocked(r, e)
+	one.full = one.full && !c.last() // until it has caught up
 	one.known, one.seedLeft, one.changesLeft = true, c.GetSeedLeft(), c.GetChangesLeft()
 	if c.last() {
 		one.complete = c.asked
@@ -211,6 +250,15 @@ func (d *driver) copied(r *migrate.Record, e migrate.Copy, c chunk, at *fairlead
 		one.compared = x
 	}
 	d.total.add(int64(len(c.GetRecords())), c.GetCount(), time.Now())
+}
+
+// copyingLocked returns the state of a copy, which starts afresh with each attempt and direction.
+func (d *driver) copyingLocked(r *migrate.Record, e migrate.Copy) *copying {
+	one := &d.lanes[e.Class.Index()]
+	if one.from != e.From || one.attempt != r.Attempt {
+		*one = copying{from: e.From, attempt: r.Attempt}
+	}
+	return one
 }
 
 // throttleLocked returns the throttle for copying from a cell.
@@ -239,6 +287,7 @@ func (d *driver) observed(r *migrate.Record, now time.Time) migrate.Observed {
 		}
 		from, filled := &d.seen.Cell(r, one.from).Lanes[i], &d.seen.Cell(r, to).Lanes[i]
 		from.Broken, filled.Compared = one.broken == one.from, one.compared
+		from.Full, filled.Full = false, one.full
 		from.LagKnown, from.SeedLeft = one.known, one.seedLeft
 		from.ChangesLeft = one.changesLeft
 		if from.Change >= filled.Cursor.Change {

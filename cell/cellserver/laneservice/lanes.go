@@ -69,6 +69,9 @@ func (h Lanes) GetLanes(
 			resp.Slots, resp.SlotsUsed = resp.Slots+use.Nominal, resp.SlotsUsed+use.Used
 		}
 		resp.OperationsOffered, resp.OperationsNeeded = workerOperations(v, tenant, used)
+		if arrival := req.GetArrival(); arrival != nil {
+			resp.Shortage = new(shortageOf(v.Leader, tenant, arrival))
+		}
 		return nil
 	})
 	if err != nil {
@@ -114,7 +117,7 @@ func (s *Service) describeLane(v replica.View, l *engine.Lane) *fairleadv1.LaneV
 		JobsDelayed: l.Count(engine.Delayed), JobsReady: l.Count(engine.Ready),
 		JobsLeased: l.Count(engine.Leased), JobsEnded: ended,
 		Keys: l.Keys(), Bytes: bytes + endedBytes, Charged: int64(l.Charged), Submitted: l.Submitted,
-		Granted:       l.Granted,
+		Granted: l.Granted, Size: sizeTo(l.Size()),
 		PredictedWait: wire.Duration(v.Leader.Predict(l.ID)), Health: s.Health(v, l.ID),
 	}
 	if l.Mode == cell.ModeOpen {
@@ -213,7 +216,7 @@ func intInRange(field string, n, otherwise, most int32) (int, error) {
 // logStep logs one step of a lane's migration. The only error that comes with a result is
 // engine.ErrCursor, because the leader may still write the result of an abandoned call.
 func (s *Service) logStep(ctx context.Context, f engine.Fact) (engine.Result, error) {
-	x := &leader.Move{Fact: f}
+	x := &leader.Move{Fact: f, Restore: isRestore(f)}
 	err := s.replica.Commit(ctx, &leader.Call{Move: x}, &x.Result)
 	if err != nil && !errors.Is(err, engine.ErrCursor) {
 		return engine.Result{}, err

@@ -1,0 +1,53 @@
+package laneservice
+
+import (
+	"strings"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/leader"
+	"github.com/fairlead/fairlead/cell/tenancy"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+// restorePrefix begins the id of a move that restores a backup, as in package migrate.
+const restorePrefix = "restore-"
+
+func isRestore(f engine.Fact) bool {
+	chunk, ok := f.(*engine.ImportFact)
+	return ok && strings.HasPrefix(string(chunk.Move.Migration), restorePrefix)
+}
+
+// shortageOf explains why an arriving tenant would not fit, or returns "".
+func shortageOf(l *leader.Leader, tenant cell.TenantID, a *pb.Arrival) string {
+	policy := tenancy.TenantPolicy{
+		Tenant: tenant, Weight: cell.Weight(a.GetTenant().GetWeight()),
+		Organization: cell.OrganizationID(a.GetTenant().GetOrganization()),
+	}
+	size := sizeOf(a.GetInteractive())
+	size.Add(sizeOf(a.GetBatch()), 1)
+
+	if err := l.CheckArrival(&policy, cell.Weight(a.GetOrganization().GetWeight()), size); err != nil {
+		return err.Error()
+	}
+	return ""
+}
+
+func sizeOf(m *pb.LaneSize) engine.Size {
+	return engine.Size{
+		Jobs: m.GetJobs(), Bytes: m.GetBytes(), Keys: m.GetKeys(),
+		Held: engine.Footprint{
+			Memory: m.GetMemory(), Reserved: m.GetReservedMemory(), Keys: m.GetKeysMemory(),
+			Disk: m.GetDisk(),
+		},
+		Finished: engine.Footprint{Memory: m.GetFinishedMemory(), Disk: m.GetFinishedDisk()},
+	}
+}
+
+func sizeTo(z engine.Size) *pb.LaneSize {
+	return &pb.LaneSize{
+		Jobs: z.Jobs, Bytes: z.Bytes, Keys: z.Keys,
+		Memory: z.Held.Memory, ReservedMemory: z.Held.Reserved, KeysMemory: z.Held.Keys,
+		Disk: z.Held.Disk, FinishedMemory: z.Finished.Memory, FinishedDisk: z.Finished.Disk,
+	}
+}

@@ -1,0 +1,71 @@
+package placement
+
+import (
+	"fmt"
+
+	"github.com/fairlead/fairlead/cell"
+)
+
+// Space is an amount of memory and of disk space, in bytes.
+type Space struct{ Memory, Disk int64 }
+
+// backlogBytesMin is the size below which a backlog does not affect placement. Cells keep a reserve
+// for small tenants.
+const backlogBytesMin = 1 << 20
+
+// Storage is a cell's latest report on its allowances. Unlike a tested capacity, they always apply.
+type Storage struct {
+	// ArrivalMax is the largest backlog that a tenant may bring to the cell.
+	ArrivalMax Space
+
+	backlogs map[cell.TenantID]Space
+}
+
+// SetBacklog records the size of a tenant's backlog in the cell.
+func (st *Storage) SetBacklog(tenant cell.TenantID, size Space) {
+	if max(size.Memory, size.Disk) < backlogBytesMin {
+		return
+	}
+	if st.backlogs == nil {
+		st.backlogs = map[cell.TenantID]Space{}
+	}
+	st.backlogs[tenant] = size
+}
+
+// backlogOf returns the backlog that a tenant would bring to another cell.
+func (s *Snapshot) backlogOf(t *tenantState) Space {
+	if home := s.cell(t.Home); home != none && s.cells[home].Storage != nil {
+		return s.cells[home].Storage.backlogs[t.ID]
+	}
+	return Space{}
+}
+
+// storageShortage says why a tenant's backlog does not fit in a cell, or returns "". The tenants
+// that are moving there count in full, although a part of them may have arrived.
+func (s *Snapshot) storageShortage(t *tenantState, c *cellState) string {
+	if c.Storage == nil || t.Home == "" || t.Home == c.ID {
+		return ""
+	}
+	need, free := s.backlogOf(t), c.Storage.ArrivalMax
+	if need == (Space{}) {
+		return ""
+	}
+
+	for _, i := range c.tenants {
+		if other := &s.tenants[i]; other.Home != c.ID && other.ID != t.ID {
+			arriving := s.backlogOf(other)
+			free.Memory -= arriving.Memory
+			free.Disk -= arriving.Disk
+		}
+	}
+
+	const format = "the tenant's backlog takes %s bytes of %s, and its share there would be %s"
+	switch {
+	case need.Disk > free.Disk:
+		return fmt.Sprintf(format, formatInt(need.Disk), "disk space", formatInt(max(0, free.Disk)))
+	case need.Memory > free.Memory:
+		return fmt.Sprintf(format, formatInt(need.Memory), "memory", formatInt(max(0, free.Memory)))
+	default:
+		return ""
+	}
+}

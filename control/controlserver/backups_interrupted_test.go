@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
@@ -84,7 +85,7 @@ func (r *backupRig) lead(term time.Duration) *pb.GetBackupStatusResponse {
 	time.AfterFunc(term, cancel)
 	x := r.scheduler()
 	x.Run(ctx)
-	time.Sleep(time.Second)
+	synctest.Wait() // for the directory's abandoned writes
 	return x.Status()
 }
 

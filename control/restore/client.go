@@ -169,7 +169,8 @@ func call[Req, Resp any](
 		wiping := false
 		err = c.Retry(ctx, doing, func(ctx context.Context) (err error) {
 			resp, err = method(ctx, req)
-			if wiping = rejection.From(err).GetReason() == "STILL_WIPING"; wiping {
+			wiping = rejection.From(err).GetReason() == "STILL_WIPING"
+			if wiping {
 				return nil
 			}
 			return err

@@ -11,7 +11,7 @@ import (
 
 // Two equal cells each have a backlog of 55% of the disk allowance.
 func TestTenantMovesOnlyWhereItFits(t *testing.T) {
-	const diskBytes, jobs = 4 << 20, 10
+	const diskBytes, jobs = 4 << 20, 40
 	s := scenario{seed: 1, plain: true, empty: true, diskBytes: diskBytes}
 	runScriptIn(t, s, func(o operator) {
 		const goal = "a tenant moves only where it fits"
@@ -38,7 +38,7 @@ func TestTenantMovesOnlyWhereItFits(t *testing.T) {
 			}
 		}
 
-		placed := fmt.Sprint(o.mustCall(&pb.ExplainPlacementRequest{Tenant: mover}))
+		placed := fmt.Sprint(o.mustCall(&pb.ExplainPlacementRequest{Tenant: mover, Now: true}))
 		if !strings.Contains(placed, "backlog takes") {
 			o.fail(goal, "placement says %s, want it to reject %s", placed, full)
 		}

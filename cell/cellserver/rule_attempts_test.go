@@ -218,7 +218,9 @@ func TestNothingIsCarriedOverBelowLevel8(t *testing.T) {
 }
 
 // longestBackoff fails a job's attempts after new checkpoints, and returns the longest retry delay.
-func (w *testCell) longestBackoff(id string, failure *pb.Failure, stepped bool) (longest time.Duration) {
+func (w *testCell) longestBackoff(
+	id string, failure *pb.Failure, stepped bool,
+) (longest time.Duration) {
 	w.runDrafts(id, 30, func(w *testCell, l *pb.JobLease) {
 		outcome := failed(l, failure)
 		outcome.Stepped = stepped

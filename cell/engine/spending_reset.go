@@ -35,5 +35,6 @@ func (x spent) sinceReset(t *Tenant) []budget.Start {
 	if reset == 0 {
 		return x.starts
 	}
-	return slices.DeleteFunc(slices.Clone(x.starts), func(s budget.Start) bool { return s.At <= reset })
+	earlier := func(s budget.Start) bool { return s.At <= reset }
+	return slices.DeleteFunc(slices.Clone(x.starts), earlier)
 }

@@ -88,7 +88,9 @@ func (l *Leader) advanceOf(
 
 // noteRejection tells the scheduler that the job's destination asked it to wait, and returns the
 // evidence that the destination is throttled.
-func (l *Leader) noteRejection(j *engine.Job, retries int32, delay time.Duration) engine.Throttling {
+func (l *Leader) noteRejection(
+	j *engine.Job, retries int32, delay time.Duration,
+) engine.Throttling {
 	paced := l.sched.Rejected(j.ID, retries, delay)
 	// Below level 8, the further attempts would use up token budgets.
 	pooled := l.Level() >= cell.Level8 && l.sched.PoolRejection(j.ID, retries, delay)
@@ -106,7 +108,9 @@ func (l *Leader) noteRejection(j *engine.Job, retries int32, delay time.Duration
 }
 
 // carryoverAfter returns the job's new carryover, or nil if it is unchanged. progress may be nil.
-func carryoverAfter(j *engine.Job, cleared engine.Strikes, progress *cell.Progress) *engine.Carryover {
+func carryoverAfter(
+	j *engine.Job, cleared engine.Strikes, progress *cell.Progress,
+) *engine.Carryover {
 	c := j.Carryover()
 	c.Cleared = cleared
 	c.Progress = *cmp.Or(progress, &c.Progress)

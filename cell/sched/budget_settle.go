@@ -69,7 +69,7 @@ const (
 
 // Spend settles a lease's budgets by the total that its attempt has used, which is nil if unknown.
 // It returns the lease's units of those budgets, and the usage from which the tenant's means have
-// learned, or nil. A zero counts as a report only for the unused resources. Call it before Drop.
+// learned, or nil. A zero is a report only for the unused resources. Call it before Drop.
 //
 // An attempt that finishes without reporting a resource counts at least its operation's units, so
 // that a submitter cannot undercut them. The report of a tenant's own worker can only add units, up

@@ -22,7 +22,9 @@ func (s *Scheduler) poolIdle(_ budget.Account, p *budget.Pool) bool { return p.I
 
 // PoolRejection is like [Scheduler.Rejected] for the evidence of all tenants together. It reports
 // whether that excuses the rejection, and delays no job.
-func (s *Scheduler) PoolRejection(id cell.JobID, retries int32, delay time.Duration) (excused bool) {
+func (s *Scheduler) PoolRejection(
+	id cell.JobID, retries int32, delay time.Duration,
+) (excused bool) {
 	le := s.leaseOf(id)
 	if le == nil || le.private {
 		return false

@@ -13,7 +13,8 @@ type ResetQuota struct {
 	Tenant cell.TenantID
 	Filter tenancy.QuotaFilter
 	Time   cell.Instant
-	// Budget, if set, is reset for the tenant instead of its quotas. It needs Level8.
+	// Budget, if set, is reset for the tenant instead of its quotas. It needs Level8. Without a
+	// Tenant, the command only audits the reset of a shared budget, whose usage the cells hold.
 	Budget cell.BudgetID
 }
 
@@ -29,9 +30,15 @@ func (c *ResetQuota) fields(w *codec.Wire) {
 }
 
 func (c ResetQuota) check() error {
+	if c.Shared() {
+		return cmp.Or(c.CheckBudget(), checkTime(c.Time))
+	}
 	return cmp.Or(cell.CheckTenantID("id", string(c.Tenant)), c.Filter.Check(), checkTime(c.Time),
 		c.CheckBudget())
 }
+
+// Shared reports whether the command is about a shared budget instead of a tenant.
+func (c ResetQuota) Shared() bool { return c.Tenant == "" && c.Budget != "" }
 
 // CheckBudget returns a *[cell.FieldError] if Budget is invalid or is combined with a filter.
 func (c ResetQuota) CheckBudget() error {
@@ -53,6 +60,10 @@ func (c ResetQuota) level() (int, string) {
 }
 
 func (c ResetQuota) audit() (string, []string) {
+	if c.Shared() {
+		return "budget/" + string(c.Budget), nil
+	}
+
 	f := c.Filter
 	if f.Check() != nil {
 		return string(c.Tenant), nil

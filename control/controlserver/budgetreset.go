@@ -55,8 +55,13 @@ func (s budgetService) resetSharedBudget(ctx context.Context, id string) (*pb.Bu
 		return nil, err
 	}
 
-	_, silent := lead.budgets.endStops(ctx, &pb.ShareBudgetsRequest{ResumeBudget: id, ResetUsage: true})
-	s.cfg.Log.InfoContext(ctx, "budget usage reset", "budget", id, "actor", s.actor(ctx))
+	record := command.ResetQuota{Budget: cell.BudgetID(id), Time: s.instant()}
+	if _, err := s.propose(ctx, record); err != nil {
+		return nil, err
+	}
+
+	reset := &pb.ShareBudgetsRequest{ResumeBudget: id, ResetUsage: true}
+	_, silent := lead.budgets.endStops(ctx, reset)
 	if len(silent) > 0 {
 		// Not "unavailable", because a client's retries would reset the other cells again and again.
 		return nil, rejectf(connect.CodeFailedPrecondition, reasonCellUnreachable, "",
@@ -72,7 +77,7 @@ func (s budgetService) resetSharedBudget(ctx context.Context, id string) (*pb.Bu
 	return s.budgetMessage(b), nil
 }
 
-// wrongResetError rejects a reset that does not suit the budget's limit, and names the one that does.
+// wrongResetError rejects a reset that does not suit the budget, and names the one that does.
 func wrongResetError(field string, b cell.Budget) error {
 	remedy := "reset it for one tenant: " +
 		display.Command("quota reset TENANT", display.Flag("budget", string(b.ID)))

@@ -167,6 +167,9 @@ func (s *State) updateTenant(c command.UpdateTenant) Result {
 }
 
 func (s *State) resetQuota(c command.ResetQuota) Result {
+	if c.Shared() {
+		return Result{}
+	}
 	t, ok := s.View().Tenant(c.Tenant)
 	if !ok {
 		return notFound(KindTenant, c.Tenant)

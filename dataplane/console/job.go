@@ -173,6 +173,9 @@ func jobSummary(j *pb.Job, why *pb.ExplainJobResponse, sloTarget time.Duration) 
 		v.Headline += ", behind " + display.Count(ahead, "earlier job", "earlier jobs")
 	}
 	v.Headline += "."
+	if p := j.GetProgress(); p != nil {
+		v.Headline += fmt.Sprintf(" It is %d %% done.", int(100*p.GetFraction()))
+	}
 	if next := why.GetNextTime(); next != nil {
 		v.Headline += " It can start on " + date(next) + "."
 	}

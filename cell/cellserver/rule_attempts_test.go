@@ -35,7 +35,12 @@ func endInRejection(w *testCell, l *pb.JobLease) {
 	w.finish("s", failed(l, &pb.Failure{RetryAfter: durationpb.New(time.Second)}))
 }
 
-func endInCrash(_ *testCell, l *pb.JobLease) {
+// endInCrash reports nothing, so that the lease expires.
+func endInCrash(*testCell, *pb.JobLease) {}
+
+// endAttempt runs a script, and then waits for as long as the lease could last.
+func (w *testCell) endAttempt(l *pb.JobLease, end attemptScript) {
+	end(w, l)
 	time.Sleep(l.GetLeaseDuration().AsDuration() + time.Second)
 }
 
@@ -62,7 +67,7 @@ func (w *testCell) runDrafts(id string, runsMax int, end attemptScript) (runs in
 	for ; runs < runsMax && w.job(w.acme, id).GetFinishTime() == nil; runs++ {
 		l := w.leaseNow(id)
 		w.checkpoint(l, jsonState(fmt.Sprint("draft ", l.GetAttempt())))
-		end(w, l)
+		w.endAttempt(l, end)
 	}
 	w.checkInvariants()
 	return runs
@@ -78,7 +83,6 @@ func TestCheckpointsClearALimitedNumberOfFailures(t *testing.T) {
 		for page := range 30 {
 			w.checkpoint(l, jsonState(fmt.Sprint(l.GetAttempt(), page)))
 		}
-		time.Sleep(time.Second)
 		endInError(w, l)
 	}
 	rising := func(attempt int32) float64 { return float64(attempt) / 1000 }
@@ -188,7 +192,7 @@ func TestWaitingJobKeepsItsProgress(t *testing.T) {
 					}
 				}
 
-				end(w, w.leaseNow(id))
+				w.endAttempt(w.leaseNow(id), end)
 				check("while the job waits", want)
 				l := w.leaseNow(id)
 				check("when it starts again", want)

@@ -13,6 +13,7 @@ func TestQuarantinedJobHasAnError(t *testing.T) {
 		"out of paper": "out of paper",
 	} {
 		j := &engine.Job{Lane: &engine.Lane{}, State: engine.Quarantined}
+		j.Spec = new(engine.Spec).Kept()
 		j.Progress = &engine.Progress{Error: stored}
 		if got := jobTo(j, false).GetError(); !strings.Contains(got, want) {
 			t.Errorf("got the error %q, want one with %q", got, want)

@@ -104,19 +104,19 @@ func TestFailureSaysHowFarItGot(t *testing.T) {
 		"in the first step": {0, true, false},
 		"to an older cell":  {1, false, false},
 	} {
-		step := func(ctx context.Context, n int) (int, bool, error) {
-			time.Sleep(2 * extendEveryMax)
-			if n < tt.steps {
-				return n + 1, false, nil
-			}
-			Progress(ctx, 0.6, "")
-			return 0, false, io.EOF
-		}
-		handler := func(ctx context.Context, task *Task) (client.Payload, error) {
-			return client.Payload{}, Iterate(ctx, task, 0, step)
-		}
-
 		synctest.Test(t, func(t *testing.T) {
+			step := func(ctx context.Context, n int) (int, bool, error) {
+				time.Sleep(2 * extendEveryMax)
+				if n < tt.steps {
+					return n + 1, false, nil
+				}
+				Progress(ctx, 0.6, "")
+				return 0, false, io.EOF
+			}
+			handler := func(ctx context.Context, task *Task) (client.Payload, error) {
+				return client.Payload{}, Iterate(ctx, task, 0, step)
+			}
+
 			c := &decidingCell{fakeCell: newFakeCell(), result: &pb.OutcomeResult{}}
 			c.acceptsProgress = tt.acceptsProgress
 			c.add(1, nil)

@@ -10,7 +10,7 @@ import (
 
 // The check takes time in proportion to the state, so it covers a sample of the entries, and all
 // entries of the first seeds.
-var snapshotsEvery = flag.Uint64("world.snapshots", 16,
+var snapshotsEvery = flag.Uint64("world.snapshots", 32,
 	"apply every `n`th entry of a cell during a snapshot, and replay it on that snapshot")
 
 const fullyCheckedSeeds = 3

@@ -193,7 +193,7 @@ func (o operator) advanceMigrations() error {
 	return err
 }
 
-var fullBacklog = regexp.MustCompile(`backlog_(jobs|bytes)_max of the cell`)
+var fullBacklog = regexp.MustCompile(`backlog_(jobs|bytes)_max of the (cell|tenant)`)
 
 func reportsFullBacklog(g *pb.Gate) bool { return fullBacklog.MatchString(g.GetEvidence()) }
 

@@ -16,6 +16,9 @@ const (
 	DiskFreeMinDefault = 128 << 20
 	// diskInterval is the interval between checks of the disk and the load.
 	diskInterval = shed.Interval
+	// diskCheckBytes of entries cause an earlier check. One interval's results can otherwise grow
+	// the state beyond what a disk that has just filled can snapshot.
+	diskCheckBytes = 2 << 20
 	// LimitDiskFree is the name of the limit that [DiskError] reports.
 	LimitDiskFree = "disk_free_bytes_min"
 )
@@ -131,12 +134,29 @@ func (r *Replica) watchDisk() {
 	}
 }
 
+// countProposed tells the leader about the disk after every diskCheckBytes of entries.
+func (r *Replica) countProposed(bytes int) {
+	r.diskUse.proposed += bytes
+	if r.diskUse.proposed < diskCheckBytes {
+		return
+	}
+	r.diskUse.proposed = 0
+
+	r.watchDisk()
+	r.Update(func(v View) {
+		if d := r.disk.Load(); d != nil && v.Current() {
+			v.Leader.SetUsableDisk(d.usable)
+		}
+	})
+}
+
 // diskUse counts the job bytes that the last disk check did not see, because a flood can fill the
 // disk between two checks.
 type diskUse struct {
 	since    atomic.Int64 // reserved since the last check
 	inFlight atomic.Int64 // of calls in progress
 	unseen   atomic.Int64 // of calls that were in progress at the last check
+	proposed int          // see countProposed; owned by the run loop
 }
 
 func (u *diskUse) checked() {

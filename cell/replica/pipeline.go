@@ -109,6 +109,7 @@ func (r *Replica) propose(entry *engine.Entry) Proposal {
 	r.unapplied.add(sealed{data, decode})
 	p := r.log.Propose(data)
 	_, _ = decode() // Apply reports the error
+	r.countProposed(len(data))
 	return p
 }
 

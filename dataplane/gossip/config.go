@@ -2,11 +2,9 @@ package gossip
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
 	"net/netip"
 	"time"
 
@@ -53,7 +51,7 @@ type Config struct {
 	// Seeds returns gossip addresses to join through, which may include this agent's own. It is
 	// called repeatedly.
 	Seeds func() []string
-	// Lookup resolves a seed's host. The default is the system's resolver.
+	// Lookup resolves a seed's host. Without it, seeds must be IP addresses.
 	Lookup func(host string) ([]netip.Addr, error)
 	// RejoinInterval is how often seeds that are not alive are contacted. The default is 15 s.
 	RejoinInterval time.Duration
@@ -70,8 +68,11 @@ func (c Config) withDefaults() Config {
 	}
 	if c.Lookup == nil {
 		c.Lookup = func(host string) ([]netip.Addr, error) {
-			//nolint:forbidigo // gossip runs until Close, and the resolver has its own timeout
-			return net.DefaultResolver.LookupNetIP(context.Background(), "ip", host)
+			ip, err := netip.ParseAddr(host)
+			if err != nil {
+				return nil, err
+			}
+			return []netip.Addr{ip}, nil
 		}
 	}
 	c.Logger = cmp.Or(c.Logger, slog.Default())

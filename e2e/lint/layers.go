@@ -115,6 +115,7 @@ var importTable = []Layer{
 	},
 	{Path: "cell/sched/drr", Kind: Pure, May: []string{"cell/arith"}},
 	{Path: "cell/sched/tree", Kind: Pure, May: []string{"cell", "cell/arith", "cell/sched/drr"}},
+	{Path: "cell/sched/headroom", Kind: Pure, May: []string{"cell"}},
 	{Path: "cell/budget", Kind: Pure, May: []string{"cell"}},
 	{
 		Path: "cell/internal/container", Kind: Pure, May: []string{"cell"},
@@ -122,7 +123,7 @@ var importTable = []Layer{
 	},
 	{Path: "cell/sched", Kind: Pure, May: []string{
 		"cell", "cell/arith", "cell/budget", "cell/internal/container", "cell/sched/drr",
-		"cell/sched/tree",
+		"cell/sched/headroom", "cell/sched/tree",
 	}},
 	{Path: "cell/shed", Kind: Pure, May: []string{"cell"}},
 	{Path: "cell/allocate", Kind: Pure, May: []string{"cell", "cell/arith"}},

@@ -1,0 +1,62 @@
+package headroom
+
+import (
+	"math"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+)
+
+const (
+	// A need rises to a higher inflow within about rise jobs, and forgets it within about memory.
+	rise, memory = 4, 128
+	// silentGaps is the number of usual gaps after which jobs count as having stopped.
+	silentGaps = 4
+)
+
+// Need learns how many free slots the tenants that do not flood need at once. The zero value has
+// seen no job.
+type Need struct {
+	inflow float64
+	slots  float64 // the upper range of the inflow that recent jobs met
+	gaps   Gaps
+}
+
+// Take records that a tenant that does not flood has taken slots.
+func (n *Need) Take(slots float64) { n.inflow += slots }
+
+// Release records that any tenant has released slots.
+func (n *Need) Release(slots float64) { n.inflow = max(0, n.inflow-slots) }
+
+// Inflow returns the slots that were taken and that no release has replaced yet.
+func (n *Need) Inflow() float64 { return n.inflow }
+
+// Learn records the inflow that a job met at its start. Call it when the job ends, and only if its
+// tenant is no large flood by then, because the first jobs of a flood look like a burst.
+func (n *Need) Learn(now cell.Instant, inflow float64) {
+	if inflow > n.slots {
+		n.slots += (inflow - n.slots) / rise
+	} else {
+		n.slots -= (n.slots - inflow) / memory
+	}
+	n.gaps.Observe(now)
+}
+
+// Slots returns the need, without a margin. The needs of several pools add up.
+func (n *Need) Slots() float64 { return n.slots }
+
+// Expires returns when the need lapses unless another job ends: after keepFor plus a few of the
+// usual gaps between bursts. It returns 0 if nothing has been learned.
+func (n *Need) Expires(keepFor time.Duration) cell.Instant {
+	if n.gaps.last == 0 {
+		return 0
+	}
+	return n.gaps.last.Add(keepFor + silentGaps*n.gaps.usual())
+}
+
+// Size returns the slots to leave free for a need, if floods are about to release some. It adds the
+// square root for uneven arrivals, and is at least one.
+func Size(need, released float64) int64 {
+	need = max(0, need-released)
+	return max(1, int64(math.Ceil(need+math.Sqrt(need))))
+}

@@ -1,0 +1,79 @@
+package headroom
+
+// QuietJobs is the number of jobs, waiting or running, up to which a tenant is quiet. The last free
+// slot is for quiet tenants.
+const QuietJobs = 2
+
+// Pool is a set of slots, as one tenant finds it.
+type Pool struct {
+	Slots int64
+	// Bursts is the number of other waiting tenants that are neither quiet nor floods.
+	Bursts int64
+	// Flooded is the number of slots that floods hold, or their recent [Mean] if that is more.
+	Flooded float64
+}
+
+// Tenant is one tenant's use of a pool, in slots.
+type Tenant struct {
+	// Peak is the most jobs, waiting or running, that it has had since its queue was last empty.
+	Peak int64
+	Held int64
+	// Siblings is the number of slots that its organization's other tenants hold outside floods.
+	Siblings int64
+	// Started counts the jobs that it has started since it last held no slot.
+	Started int64
+	// Share is the result of [Backlogs.Share] for the other tenants' backlogs.
+	Share float64
+}
+
+// Standing says how a tenant's next job competes with the floods.
+type Standing uint8
+
+// The standings.
+const (
+	// Behind takes turns with the floods, and leaves the headroom free.
+	Behind Standing = iota
+	// Borrowing takes turns with the floods, and may use the headroom.
+	Borrowing
+	// Ahead goes before the floods, and may use the headroom.
+	Ahead
+)
+
+// IsFlood reports whether a tenant with the given [Tenant.Peak] floods a number of slots.
+func IsFlood(peak, slots int64) bool { return peak > max(QuietJobs, slots) }
+
+// IsLargeFlood reports whether a flood is always [Behind]. No slots are held for its jobs.
+func IsLargeFlood(peak, slots int64) bool { return Pool{Slots: slots}.part(peak) == 0 }
+
+// Standing returns the standing of a tenant's next job.
+//
+// A tenant above its share may still borrow idle slots, because its share beside several floods may
+// be smaller than the bursts that the headroom is held for. That ends when it has been busy for one
+// job per slot, or when the floods stay below a quarter of the slots. Otherwise a few tenants with a
+// steady load would starve the floods.
+func (p Pool) Standing(t Tenant) Standing {
+	held, part := float64(t.Held), p.part(t.Peak)
+
+	// A flood that arrives one job at a time looks like a burst until it holds every slot.
+	half := float64(p.Slots) / 2
+	mayBorrow := t.Started < p.Slots && 4*p.Flooded >= float64(p.Slots)
+	switch {
+	case held < part*min(half, t.Share):
+		return Ahead
+	case mayBorrow && held+float64(t.Siblings) < part*half:
+		return Borrowing
+	}
+	return Behind
+}
+
+// part returns the part of its allowance that a tenant keeps. It falls from 1 at one job per slot
+// to 0 at two.
+func (p Pool) part(peak int64) float64 {
+	if peak <= QuietJobs {
+		return 1
+	}
+
+	// Many bursts at once amount to a flood, so each counts as larger. The largest lose first.
+	jobs := float64(peak) * max(1, float64(p.Bursts)/2)
+	return min(1, max(0, 2-jobs/float64(max(1, p.Slots))))
+}

@@ -1,6 +1,11 @@
 package sched
 
-import "github.com/fairlead/fairlead/cell"
+import (
+	"maps"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/sched/headroom"
+)
 
 // checkHeadroom verifies that the counts of long leases match the live leases, that queues have the
 // right length, and that a lane is in a short-job rotation exactly when it has a runnable short
@@ -44,6 +49,7 @@ func (s *Scheduler) checkHeadroom(f *violations) {
 			f.add("a flow has %v leases and overdue leases, but counts %+v", n, *x)
 		}
 	}
+	s.checkBacklogs(f)
 	unheld := cell.Rate(0)
 	for _, r := range s.headroom.reservations.expiry {
 		unheld += s.unheld(r.node, 0) + s.unheld(r.node, 1)
@@ -70,6 +76,32 @@ func (s *Scheduler) checkHeadroom(f *violations) {
 		for _, l := range lanes {
 			s.checkShort(f, l)
 		}
+	}
+}
+
+// checkBacklogs verifies the sums of backlogs, and the organizations' use.
+func (s *Scheduler) checkBacklogs(f *violations) {
+	want := headroomState{organizations: map[cell.OrganizationID]organizationUse{}}
+	for _, lanes := range s.runnable.lanes {
+		for _, l := range lanes {
+			part := l.backlogPart
+			for sets := part.sets & l.active; sets != 0; sets &= sets - 1 {
+				want.waiting[first(sets)] = want.waiting[first(sets)].Plus(part.inSets)
+			}
+			want.addUse(part.organization, 0, part.inOwn)
+		}
+	}
+	for _, le := range s.leases.all {
+		if le.flow != nil && !le.ending {
+			want.addUse(le.job.owner.node.Organization(), 1, headroom.Backlogs{})
+		}
+	}
+
+	if want.waiting != s.headroom.waiting {
+		f.add("the sums of backlogs differ from the runnable lanes' parts")
+	}
+	if counted := s.headroom.organizations; !maps.Equal(want.organizations, counted) {
+		f.add("organizations use %v, and %v is counted", want.organizations, counted)
 	}
 }
 
@@ -107,6 +139,9 @@ func (s *Scheduler) checkShort(f *violations, l *lane) {
 	for sets := l.active; sets != 0; sets &= sets - 1 {
 		set := first(sets)
 		o := s.offers.sets[set]
+		if is := l.node().Active(aheadRotation(set)); is != (o.ahead && l.ahead) && settled {
+			f.add("%s waits ahead of the floods of set %d: %v", l.owner.node.ID(), set, is)
+		}
 		for i, open := range o.short {
 			has := open && l.best(set, o.operations, length(i)) != nil
 			if is := l.node().Active(rotation(set, length(i))); is != has && settled {

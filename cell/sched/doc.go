@@ -56,11 +56,11 @@
 //
 // # Headroom
 //
-// A few slots are held back from backlogs, so that short jobs and quiet tenants' jobs start quickly
-// under any load. See headroom.go and prefetch.go. Run times are measured from the tenant's own
-// jobs of the operation, or from all tenants' jobs. Each offer set has up to three rotations: for
-// all jobs, for short jobs, and for short and quiet jobs. The latter two are opened when slots are
-// first held, and are filled incrementally.
+// Floods leave some slots free, so that short jobs and other tenants' jobs start quickly. Package
+// headroom has the rule, and headroom.go and prefetch.go apply it. Run times are measured from the
+// tenant's own jobs of the operation, or from all tenants' jobs. Each offer set has up to five
+// rotations: one for each length (see length.go), and one for the lanes that go ahead of floods.
+// All but the main one are opened when they are first needed, and are filled incrementally.
 //
 // # Budgets
 //

@@ -92,6 +92,9 @@ func (s *Scheduler) crowded(ask Ask) (cell.Class, length, bool) {
 			if s.displaced(class, set, length(tier), min(own, kept)) {
 				return class, long, true
 			}
+			if length(tier) > quick && c.admits() == long {
+				continue // the free slot is not one of those kept for small tenants
+			}
 			if own >= kept || own > others || own == others && c.latest == i {
 				continue
 			}

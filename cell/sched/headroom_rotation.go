@@ -1,6 +1,10 @@
 package sched
 
-import "github.com/fairlead/fairlead/cell/sched/drr"
+import (
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/sched/drr"
+	"github.com/fairlead/fairlead/cell/sched/tree"
+)
 
 // While a worker's slots are held, it receives jobs from a separate rotation. Removing long jobs
 // from the main rotation instead would cost them their position.
@@ -20,8 +24,40 @@ func (s *Scheduler) openShort(set drr.SetID, l length) {
 	if o.short[l] || s.offers.closing>>set&1 == 1 {
 		return
 	}
-	must(s.turns.OpenSet(rotation(set, l)))
 	o.short[l] = true
+	s.openRotation(set, rotation(set, l))
+}
+
+// aheadRotation returns the ID of the rotation for an offer set's lanes that go ahead of floods.
+func aheadRotation(set drr.SetID) drr.SetID { return set + OffersMax*drr.SetID(tiers+1) }
+
+// turnAhead picks a lane that goes ahead of the offer set's floods, and its job of length up to
+// admits. The job is nil if there is none.
+//
+// The other rotations charge a job's whole run time at its start. The second job of a burst would
+// wait there until every flood had used as much, however far its tenant is below its share.
+func (s *Scheduler) turnAhead(c cell.Class, set drr.SetID, admits length) (tree.Pick[*tenant], *job) {
+	if s.headroom.waiting[set].Held == 0 || s.turns.Waiting(c, set) < 2 {
+		return tree.Pick[*tenant]{}, nil
+	}
+
+	o := s.offers.sets[set]
+	if !o.ahead {
+		o.ahead = true
+		s.openRotation(set, aheadRotation(set))
+	}
+
+	pick, ok := s.turns.Next(s.now, c, aheadRotation(set))
+	if !ok {
+		return pick, nil
+	}
+	return pick, pick.Lane.Value.lanes[c.Index()].best(set, o.operations, admits)
+}
+
+// openRotation opens one of an offer set's further rotations, and begins to fill it.
+func (s *Scheduler) openRotation(set, id drr.SetID) {
+	must(s.turns.OpenSet(id))
+	o := s.offers.sets[set]
 	left := [2]int{len(s.runnable.lanes[0]), len(s.runnable.lanes[1])}
 	s.headroom.filling.push(filling{o, set, left})
 	s.fillShort()
@@ -58,6 +94,14 @@ func (s *Scheduler) fillShort() {
 // job.
 func (s *Scheduler) refresh(l *lane, set drr.SetID) {
 	o := s.offers.sets[set]
+	switch {
+	case !o.ahead:
+	case l.ahead && l.active>>set&1 == 1:
+		s.turns.Activate(l.node(), aheadRotation(set))
+	default:
+		s.turns.Deactivate(l.node(), aheadRotation(set))
+	}
+
 	for i, open := range o.short {
 		switch {
 		case !open:

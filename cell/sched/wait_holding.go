@@ -57,6 +57,8 @@ type holder struct {
 	taken    [2]int32 // by class, the leases that occupy a shared slot and are not ending
 	holdings holdings
 	flows    []*flow // those with a lease
+	counted  organizationPart
+	started  int64 // leases since the tenant last had none
 }
 
 func (t *tenant) taken() [2]int32 {

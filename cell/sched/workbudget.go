@@ -81,6 +81,7 @@ func (s *Scheduler) takeOver(set drr.SetID) {
 	for l := range long + 1 {
 		s.turns.CloseSet(rotation(set, l))
 	}
+	s.turns.CloseSet(aheadRotation(set))
 	must(s.turns.OpenSet(set))
 	s.offers.closing &^= 1 << set
 	s.headroom.stale = true // no short-job rotation could be opened in the meantime

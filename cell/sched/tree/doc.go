@@ -76,7 +76,7 @@
 // of their number. Advancing time unblocks the nodes that are due, which is amortized against the
 // charges that blocked them. Nothing is allocated once the heaps have grown.
 //
-// A tenant takes 176 bytes, or about 210 with its map entry. Each lane that has had a job adds 144,
+// A tenant takes 192 bytes, or about 225 with its map entry. Each lane that has had a job adds 144,
 // and 176 more with a reservation or credit. A limit or credit adds 128. An organization takes 1
 // KB, plus 1.5 KB for each class and set that its tenants use.
 //

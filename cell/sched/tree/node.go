@@ -73,7 +73,7 @@ type Lane[T any] struct {
 	tenant  *Tenant[T]          // nil: an organization's node
 	flow    *drr.Flow[*Lane[T]] // its flow in its parent's rotation; nil until needed
 	extra   *extra[T]           // rarely used fields
-	sets    drr.Sets            // where it is active; for an organization, where a lane can run
+	sets    laneSets            // where it is active; for an organization, where a lane can run
 	charged int64
 	class   uint8     // cell.Class.Index
 	last    drr.SetID // the set in which the rotation last charged it

@@ -244,5 +244,5 @@ func (t *Tree[T]) joined(l *Lane[T]) drr.Sets {
 	if l.tenant != nil && l.tenant.blocked() {
 		return drr.Sets{}
 	}
-	return l.sets
+	return l.sets.snapshot()
 }

@@ -10,9 +10,9 @@ import (
 )
 
 const (
-	// frontMax is the number of a queue's jobs that the scheduler holds at a time. Only the first
-	// affects its decisions.
-	frontMax = 4
+	// The scheduler holds only the front of each queue. It needs over frontPerSlot jobs per slot to
+	// tell a flood from a burst. Fronts shrink, down to frontMin, to total at most frontsMax jobs.
+	frontPerSlot, frontMin, frontsMax = 2, 4, 50_000
 	// trainingJobs is the number of each party's jobs that train the scheduler's estimates before a
 	// trial, to match the cell's. Other tenants get one.
 	trainingJobs = 16
@@ -46,6 +46,7 @@ func (c *cursor) take(jobs int64) replay.Batch {
 
 // fill gives the trial its work.
 func (t *trial) fill() {
+	t.front = t.frontSize()
 	queues, budgets := map[*replay.Stream]*queue{}, budget.NewTable(t.Scene.Budgets)
 	for _, s := range t.Work.Streams {
 		budgeted := len(budgets.Needs(new([budget.NeedsMax]budget.Need), s.Operation, s.Budgets)) > 0
@@ -72,6 +73,30 @@ func (t *trial) fill() {
 	for _, q := range t.queues {
 		t.feed(q)
 	}
+}
+
+// frontSize returns the number of a queue's jobs that the scheduler holds at a time.
+func (t *trial) frontSize() int {
+	var slots int64
+	for _, count := range t.Work.Slots {
+		slots = max(slots, count.Slots)
+	}
+	size := frontMin + frontPerSlot*(slots+t.remedy.Workers*t.SlotsEach)
+
+	jobs := map[*replay.Stream]int64{}
+	for _, b := range t.Work.Batches {
+		jobs[b.Stream] += b.Jobs
+	}
+	for ; size > frontMin; size /= 2 {
+		var total int64
+		for _, s := range t.Work.Streams {
+			total += min(size, jobs[s])
+		}
+		if total <= frontsMax {
+			return int(size)
+		}
+	}
+	return frontMin
 }
 
 func (t *trial) teach(q *queue) {
@@ -108,7 +133,7 @@ func expired(b *replay.Batch, now cell.Instant) int64 {
 
 // feed gives the scheduler the queue's front, and notes when there is more.
 func (t *trial) feed(q *queue) {
-	for q.fed < frontMax && q.batches.next() <= t.now {
+	for q.fed < t.front && q.batches.next() <= t.now {
 		c := q.batches.First()
 		if gone := expired(&c.Batch, t.now) - c.taken; gone > 0 {
 			t.waited(new(c.take(gone)), t.now)
@@ -119,7 +144,7 @@ func (t *trial) feed(q *queue) {
 		q.batches.Place(c, c.taken < c.Jobs)
 	}
 	q.at = q.batches.next()
-	t.arrivals.Place(q, q.fed < frontMax)
+	t.arrivals.Place(q, q.fed < t.front)
 }
 
 func (t *trial) enqueue(j *job) {

@@ -128,8 +128,10 @@ func simulate(t *testing.T, jobs []sim.Job, r *Remedy) (events []flight.Event, l
 	t.Helper()
 	p := policy.Default()
 	p.Tenants = r.Policies
+
+	// In a Slice, reservations begin as lent out. A mitigation's are new, so they are held.
 	s := &sim.Scenario{
-		Name: "night", Jobs: jobs, Slice: true, Unit: cell.UnitSlotSeconds,
+		Name: "night", Jobs: jobs, Unit: cell.UnitSlotSeconds,
 		Workers: []sim.Workers{{Slots: 40 + 4*int(r.Workers)}},
 	}
 	run, err := sim.Simulate(s, sim.PolicyOf("test", p), nil)
@@ -167,6 +169,8 @@ func compare(tb testing.TB, c *Case) (*Comparison, map[Kind]*Remedy) {
 }
 
 func TestEachMitigationMatchesItsPrediction(t *testing.T) {
+	var lateInAll int64
+	bias := map[Kind]int64{}
 	for seed := range uint64(3) {
 		jobs := night(seed, 6, 140, 50*time.Minute)
 		c, late := caseOf(t, jobs)
@@ -178,14 +182,24 @@ func TestEachMitigationMatchesItsPrediction(t *testing.T) {
 		if len(kinds) != int(Move)+1 || x.Remedies[0].Kind != RunningMax || kinds[Weight].Helps {
 			t.Errorf("seed %d: %v is the first of %d", seed, x.Remedies[0].Kind, len(kinds))
 		}
+
+		lateInAll += late
 		for _, r := range x.Remedies {
 			_, want := simulate(t, jobs, r)
+			bias[r.Kind] += r.Late - want
 			// Chance decides which tenant is idle when a slot frees up, and the effect lasts an
 			// hour.
-			if r.Kind != Move && math.Abs(float64(r.Late-want)) > 0.2*float64(late) {
+			if r.Kind != Move && math.Abs(float64(r.Late-want)) > 0.3*float64(late) {
 				t.Errorf("seed %d, %v: %d late jobs predicted, and %d are",
 					seed, r.Kind, r.Late, want)
 			}
+		}
+	}
+
+	for kind, jobs := range bias {
+		if kind != Move && max(jobs, -jobs) > lateInAll/10 {
+			t.Errorf("%v: predictions are off by %d jobs in all, want at most %d",
+				kind, jobs, lateInAll/10)
 		}
 	}
 }

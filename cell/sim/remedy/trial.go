@@ -28,6 +28,7 @@ type trial struct {
 	now         cell.Instant
 	fleetStates []fleetState // by fleet
 	queues      []*queue
+	front       int // see frontSize
 	arrivals    timeline[*queue]
 	ends        timeline[*job]
 	jobs        map[cell.JobID]*job // that the scheduler has

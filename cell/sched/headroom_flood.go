@@ -1,0 +1,223 @@
+package sched
+
+import (
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/sched/headroom"
+)
+
+// This file tracks the floods of each offer set, and compares other lanes with them. Shares follow
+// the hierarchy: an organization is compared with the cell's floods, and its tenants with its own.
+
+// backlogPart is a lane's contribution to the sums of backlogs. It is zero unless the lane has a
+// runnable job, because a backlog that is paused or capped has no claim to more slots.
+type backlogPart struct {
+	sets         uint64
+	inSets       headroom.Backlogs
+	organization cell.OrganizationID
+	inOwn        headroom.Backlogs // in its organization
+}
+
+// organizationUse is the use of slots by an organization's tenants.
+type organizationUse struct {
+	held   int64
+	floods headroom.Backlogs
+}
+
+// organizationPart is a tenant's contribution to an organizationUse.
+type organizationPart struct {
+	id   cell.OrganizationID
+	held int64
+}
+
+// floods reports whether a lane, which may be nil, is a large flood.
+func (l *lane) floods() bool { return l != nil && l.large }
+
+// held returns the shared slots that the lane's tenant holds in the lane's class.
+func (l *lane) held() int64 { return int64(l.owner.taken()[l.class.Index()]) }
+
+// slotsOf returns the slots of the workers that can run a lane's jobs, or the cell's slots if those
+// workers are unknown.
+func (s *Scheduler) slotsOf(l *lane) int64 {
+	var slots int64
+	for sets := l.active & s.offers.live; sets != 0; sets &= sets - 1 {
+		pools := &s.offers.sets[first(sets)].pools
+		slots += pools[l.class.Index()].slots + pools[2].slots
+	}
+	if slots == 0 {
+		return s.bulkheads.slots
+	}
+	return slots
+}
+
+// vacantFor returns the free slots beyond the headroom that a lane could use. There are many when
+// a flood's equal jobs have just finished together.
+func (s *Scheduler) vacantFor(l *lane) int64 {
+	var vacant int64
+	for sets := l.active & s.offers.live; sets != 0; sets &= sets - 1 {
+		pools := &s.offers.sets[first(sets)].pools
+		for _, c := range [...]*workerPool{&pools[l.class.Index()], &pools[2]} {
+			vacant += max(0, c.slots-c.absent-c.held-c.kept[bursty])
+		}
+	}
+	return vacant
+}
+
+// updateFlood decides whether a lane floods, and updates the sums.
+func (s *Scheduler) updateFlood(l *lane) {
+	slots, was := s.slotsOf(l), l.flood
+	l.flood = headroom.IsFlood(l.peak, slots)
+	l.large = headroom.IsLargeFlood(l.peak, slots)
+	if l.flood && !was {
+		// Its first jobs were taken for a burst.
+		for _, d := range s.headroom.demands {
+			d.needs[quiet].Release(float64(l.held()))
+		}
+	}
+	s.countBacklog(l)
+}
+
+// countBacklog replaces a lane's contribution to the sums of backlogs.
+func (s *Scheduler) countBacklog(l *lane) {
+	k := &s.headroom
+	old, part := l.backlogPart, s.backlogPartOf(l)
+	if part == old {
+		return
+	}
+	l.backlogPart = part
+
+	for sets := old.sets | part.sets; sets != 0; sets &= sets - 1 {
+		set := first(sets)
+		if k.waiting[set].Floods == 0 {
+			k.floodSlots[set] = headroom.Mean{}
+		}
+		k.floodSlots[set].Observe(s.now, k.waiting[set].Held)
+	}
+
+	for sets := old.sets; sets != 0; sets &= sets - 1 {
+		k.waiting[first(sets)] = k.waiting[first(sets)].Minus(old.inSets)
+	}
+	k.addUse(old.organization, 0, headroom.Backlogs{}.Minus(old.inOwn))
+
+	for sets := part.sets; sets != 0; sets &= sets - 1 {
+		k.waiting[first(sets)] = k.waiting[first(sets)].Plus(part.inSets)
+	}
+	k.addUse(part.organization, 0, part.inOwn)
+}
+
+func (s *Scheduler) backlogPartOf(l *lane) backlogPart {
+	if !l.backlogged || l.active == 0 || l.owner.blocked() {
+		return backlogPart{}
+	}
+	if !l.flood {
+		return backlogPart{sets: l.active, inSets: headroom.Backlogs{Bursts: 1}}
+	}
+
+	own := headroom.Flood(l.held(), l.owner.node.Weight())
+	id := l.owner.node.Organization()
+	if id == "" {
+		return backlogPart{sets: l.active, inSets: own}
+	}
+
+	policy, _ := s.tree.Organization(id)
+	whole := headroom.Flood(s.headroom.organizations[id].held, policy.Weight)
+	whole.Held = own.Held
+	return backlogPart{sets: l.active, inSets: whole, organization: id, inOwn: own}
+}
+
+// countInOrganization updates the slots that a tenant's organization holds.
+func (s *Scheduler) countInOrganization(t *tenant) {
+	h := t.holder
+	if h == nil {
+		return
+	}
+
+	old := h.counted
+	h.counted = organizationPart{t.node.Organization(), int64(h.taken[0] + h.taken[1])}
+	s.headroom.addUse(h.counted.id, h.counted.held, headroom.Backlogs{})
+	s.headroom.addUse(old.id, -old.held, headroom.Backlogs{})
+}
+
+// addUse adds to an organization's use, and forgets an organization that has none left.
+func (k *headroomState) addUse(id cell.OrganizationID, held int64, floods headroom.Backlogs) {
+	if id == "" {
+		return
+	}
+
+	use := k.organizations[id]
+	use = organizationUse{use.held + held, use.floods.Plus(floods)}
+	if use == (organizationUse{}) {
+		delete(k.organizations, id)
+		return
+	}
+	k.organizations[id] = use
+}
+
+// slotPoolOf describes a lane's workers. A backlog may wait in several of their offer sets, so counts
+// are not added up.
+func (s *Scheduler) slotPoolOf(l *lane) headroom.Pool {
+	k, pool := &s.headroom, headroom.Pool{Slots: s.slotsOf(l)}
+	for sets := l.active; sets != 0; sets &= sets - 1 {
+		set := first(sets)
+		pool.Bursts = max(pool.Bursts, k.waiting[set].Bursts-l.backlogPart.inSets.Bursts)
+		pool.Flooded = max(pool.Flooded, float64(k.waiting[set].Held), k.floodSlots[set].Slots())
+	}
+	return pool
+}
+
+// shareOf returns a lane's fair share, in slots, beside the other floods that wait for its workers.
+func (s *Scheduler) shareOf(l *lane) float64 {
+	var others headroom.Backlogs
+	for sets := l.active; sets != 0; sets &= sets - 1 {
+		others = others.Plus(s.headroom.waiting[first(sets)]).Minus(l.backlogPart.inSets)
+	}
+
+	vacant := s.vacantFor(l)
+	weight, id := l.owner.node.Weight(), l.owner.node.Organization()
+	if id == "" {
+		return others.Share(weight, vacant)
+	}
+
+	// The lane can take slots over from its organization's floods, but not from its other tenants.
+	policy, _ := s.tree.Organization(id)
+	floods, taken := s.siblingsOf(l)
+	return min(floods.Share(weight, vacant), others.Share(policy.Weight, vacant)-float64(taken))
+}
+
+// siblingsOf returns the other floods of a lane's organization, and the slots that the rest of the
+// organization holds.
+func (s *Scheduler) siblingsOf(l *lane) (floods headroom.Backlogs, taken int64) {
+	id := l.owner.node.Organization()
+	if id == "" {
+		return floods, 0
+	}
+
+	use := s.headroom.organizations[id]
+	floods = use.floods.Minus(l.backlogPart.inOwn)
+	return floods, use.held - floods.Held - l.held()
+}
+
+// standingOf returns the length of a lane's jobs by the lane's size alone, and whether the lane
+// goes ahead of the floods.
+func (s *Scheduler) standingOf(l *lane) (rank length, ahead bool) {
+	standing := headroom.Behind
+	if !l.large {
+		use := headroom.Tenant{Peak: l.peak, Held: l.held(), Share: s.shareOf(l)}
+		_, use.Siblings = s.siblingsOf(l)
+		if h := l.owner.holder; h != nil {
+			use.Started = h.started
+		}
+		standing = s.slotPoolOf(l).Standing(use)
+	}
+
+	// Any backlog gets its first slot at once, unless there are enough to fill the headroom.
+	firstSlot := l.held() == 0 && s.headroom.crowding == 0
+	switch {
+	case !l.backlogged || firstSlot:
+		rank = quiet
+	case standing == headroom.Behind:
+		rank = long
+	default:
+		rank = bursty
+	}
+	return rank, standing == headroom.Ahead
+}

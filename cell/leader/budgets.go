@@ -268,6 +268,9 @@ func budgetMessage(w *sched.Why, now cell.Instant) string {
 	if b.Kept > 0 {
 		text += fmt.Sprintf("; %d more are reserved for other tenants", b.Kept)
 	}
+	if b.Headroom > 0 {
+		text += fmt.Sprintf("; it must leave %d free for tenants with fewer jobs", b.Headroom)
+	}
 	if b.PacePercent < 100 {
 		text += fmt.Sprintf("; the provider has throttled it to %d%% of its rate", b.PacePercent)
 	}

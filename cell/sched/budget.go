@@ -46,6 +46,7 @@ type localBudget struct {
 	meter    budget.Meter
 	throttle throttle // for all tenants; idle unless the budget is shared
 	waitlist waitlist
+	headroom budgetHeadroom
 	// contention and largestUser explain waits; see wait_budget.go.
 	contention  budget.Contention
 	largestUser cell.TenantID
@@ -255,6 +256,9 @@ type budgetHold struct {
 	tier    tree.Tier
 	charged cell.Cost
 	beyond  int64 // the units that the tenant's reservation did not cover
+
+	flood  bool    // its tenant flooded the budget when it started
+	inflow float64 // at that time; see budget_headroom.go
 }
 
 // holdUnits counts a lease against those of the given budgets that it uses. It is for leases that
@@ -293,6 +297,7 @@ func (s *Scheduler) spend(le *lease) {
 		b, t := n.budget, budgetHold{need: n, beyond: needs.of(n.budget)}
 		b.start(s.now, j.owner.node.ID(), n.units)
 		s.noteBudgetStart(j, n)
+		s.beginBudgetNeed(j, &t)
 		if b == from.budget || b.tight(s.now) && t.beyond > 0 {
 			t.charged = b.cost(t.beyond, s.runOf(j))
 			t.member, t.tier = s.chargeWaitlist(b, j, from, t.charged)
@@ -333,6 +338,7 @@ func (s *Scheduler) refund(le *lease) {
 		if t.budget.Limit.Per > 0 {
 			continue
 		}
+		s.endBudgetNeed(le.job, t)
 		t.budget.hold(le.job.owner.node.ID(), t.units, -1)
 		s.noteBudgetRelease(le, t.need)
 		if t.member != nil {
@@ -349,7 +355,7 @@ func (s *Scheduler) explainBudget(w *Why, j *job) bool {
 	}
 	takes, needs := s.budgets.takes(j), s.budgets.needs(j, s.now)
 	at := slices.IndexFunc(needs.all(), func(n need) bool {
-		return n.wide || n.budget.meter.Room(n.units) > s.now
+		return n.wide || n.budget.meter.Room(n.units) > s.now || s.intrudes(n.budget, j, n.units)
 	})
 	if at < 0 {
 		at = slices.IndexFunc(needs.all(), func(n need) bool { return n.budget.tight(s.now) })
@@ -362,7 +368,7 @@ func (s *Scheduler) explainBudget(w *Why, j *job) bool {
 	w.Budget = BudgetWait{
 		ID: b.ID, Limit: b.Limit, Units: takes.of(b), Tenants: b.waitlist.tenants,
 		TooWide: needs.list[at].wide, Kept: b.meter.Kept(),
-		PacePercent: b.throttle.pacePercent(s.now, b),
+		PacePercent: b.throttle.pacePercent(s.now, b), Headroom: s.unitsToLeave(b, j, units),
 	}
 	if u := b.users[j.owner.node.ID()]; u != nil {
 		w.Budget.Kept -= u.kept
@@ -384,6 +390,7 @@ type BudgetWait struct {
 	Tenants     int64 // tenants in the waitlist
 	PacePercent int
 	Kept        int64 // unused units that are reserved for other tenants
+	Headroom    int64 // units that the job must leave free for smaller tenants
 	TooWide     bool  // the job takes more than its tenant can ever have
 	// Stop is set if a throttle or a full table of keys blocks the job.
 	Stop budget.StopReason

@@ -23,6 +23,7 @@ import (
 //  5. A job with several budgets goes through the waitlist of each exhausted one. After its turn in
 //     all of them it gathers: they keep its units free until it starts. A budget does that for one
 //     job at a time.
+//  6. A flood leaves some units of a concurrency budget free; see budget_headroom.go.
 //
 // The slot order alone would starve a job that needs many units, and would give a tenant one share
 // per operation. Taking units first would let a tenant with few slots hoard them.
@@ -82,9 +83,11 @@ func (s *Scheduler) capacityAt(b *localBudget, c *claim, units int64) cell.Insta
 }
 
 // obstacle returns the first budget that requires a job to go through its waitlist, or nil.
-func (s *Scheduler) obstacle(needs *needs, c *claim) *need {
+func (s *Scheduler) obstacle(needs *needs, j *job) *need {
 	for i, n := range needs.all() {
-		if n.wide || n.budget.tight(s.now) || s.capacityAt(n.budget, c, n.units+n.budget.firstUnits) > s.now {
+		b := n.budget
+		if n.wide || b.tight(s.now) || s.capacityAt(b, nil, n.units+b.firstUnits) > s.now ||
+			s.intrudes(b, j, n.units) {
 			return &needs.list[i]
 		}
 	}
@@ -102,7 +105,7 @@ func (s *Scheduler) divert(j *job, turn claim) (must, moved bool) {
 		return true, moved
 	}
 	needs := s.budgets.needs(j, s.now)
-	n := s.obstacle(&needs, nil)
+	n := s.obstacle(&needs, j)
 	if n == nil || !s.move() {
 		return n != nil, false
 	}
@@ -335,6 +338,9 @@ func (s *Scheduler) nextFor(
 		return head, budget.Never
 	}
 	units := b.kept(s.unitsOf(head.claim, b))
+	if s.capacityAt(b, head.claim, units) <= s.now && s.claimIntrudes(b, head.claim) {
+		units = 0 // the free units are for smaller tenants
+	}
 	if units > 0 {
 		at := s.capacityAt(b, head.claim, units)
 		if s.runs(head.claim, in) {
@@ -344,7 +350,9 @@ func (s *Scheduler) nextFor(
 			return waitlistTurn{}, at
 		}
 	}
-	passes := func(c *claim) bool { return s.runs(c, in) && b.kept(s.unitsOf(c, b)) > 0 }
+	passes := func(c *claim) bool {
+		return s.runs(c, in) && b.kept(s.unitsOf(c, b)) > 0 && !s.claimIntrudes(b, c)
+	}
 	for set := waitlistSet(in.class, in.set); ; {
 		pick, ok := b.waitlist.tree.Next(s.now, cell.ClassInteractive, set)
 		if !ok {
@@ -362,6 +370,7 @@ func (s *Scheduler) nextFor(
 			// Its jobs are too long for the slot or need too many units. It keeps its position in
 			// allMembers.
 			b.waitlist.tree.Deactivate(pick.Lane, set)
+			s.noteSkipped(b, pick.Lane.Value)
 		default:
 			s.sendBack(c.queue)
 		}
@@ -384,7 +393,7 @@ func (s *Scheduler) complete(t waitlistTurn) bool {
 		if !slices.Contains(t.passed, b) {
 			units, due = units+b.firstUnits, b.tight(s.now) && b.waitlist.queues > 0
 		}
-		if due || s.capacityAt(b, t.claim, units) > s.now {
+		if due || s.capacityAt(b, t.claim, units) > s.now || s.intrudes(b, t.job(), n.units) {
 			if lacking == nil || slices.Contains(t.passed, lacking.budget) {
 				lacking = &needs.list[i]
 			}
@@ -507,6 +516,12 @@ func (s *Scheduler) reviewWaitlist(b *localBudget) {
 			b.exhausted = true
 			b.noteExhausted(s.now, s.unitsOf(head.claim, b))
 		}
+		if s.claimIntrudes(b, head.claim) {
+			b.exhausted = true
+			b.noteExhausted(s.now, b.firstUnits)
+			_, falls := s.headroomBeside(b, head.queue.lane.owner)
+			s.wakeAt(falls)
+		}
 		if head.asked != 0 {
 			s.wakeAt(head.asked.Add(askedFor))
 		}
@@ -563,7 +578,7 @@ func (s *Scheduler) budgetWake() cell.Instant {
 // through a waitlist.
 func (s *Scheduler) mayStart(q *queue) bool {
 	needs := s.budgets.needs(q.top.head(), s.now)
-	return s.obstacle(&needs, nil) == nil && !s.sharedPause(q.top.head())
+	return s.obstacle(&needs, q.top.head()) == nil && !s.sharedPause(q.top.head())
 }
 
 // bestSidelined returns an overflow lane's first offered job that needs only uncontested units.
@@ -578,7 +593,7 @@ func (s *Scheduler) bestSidelined(l *lane, operations func(*operation) bool) (be
 			continue
 		}
 		needs := s.budgets.needs(q.top.head(), s.now)
-		n := s.obstacle(&needs, nil)
+		n := s.obstacle(&needs, q.top.head())
 		if n == nil {
 			best = q.better(best)
 			continue
@@ -590,6 +605,10 @@ func (s *Scheduler) bestSidelined(l *lane, operations func(*operation) bool) (be
 		at := s.capacityAt(b, nil, n.units+b.firstUnits)
 		if b.tight(s.now) {
 			at = max(at, b.exhaustedAt.Add(tightFor))
+		}
+		if s.intrudes(b, q.top.head(), n.units) {
+			_, falls := s.headroomBeside(b, l.owner)
+			at = max(at, falls)
 		}
 		if at != budget.Never {
 			s.retryOverflow(at)
@@ -643,7 +662,7 @@ func (s *Scheduler) privateTurn(q *queue) (waitlistTurn, bool) {
 		return waitlistTurn{claim: c}, s.gatheredAt(c) <= s.now
 	}
 	b := c.budget
-	if s.freeAt(b) > s.now {
+	if s.freeAt(b) > s.now || s.claimIntrudes(b, c) {
 		return waitlistTurn{}, false
 	}
 	head, _ := s.firstIn(b, true)
@@ -652,5 +671,8 @@ func (s *Scheduler) privateTurn(q *queue) (waitlistTurn, bool) {
 	}
 	// The head of the waitlist may be waiting for a slot, which this job does not need.
 	t := waitlistTurn{c, b, tree.Pick[*member]{Lane: c.member.node, Tier: tree.TierShared}}
+	if head.claim != nil && s.claimIntrudes(b, head.claim) {
+		return t, s.capacityAt(b, nil, s.unitsOf(c, b)) <= s.now && s.complete(t)
+	}
 	return t, head.claim != nil && s.mayStart(q)
 }

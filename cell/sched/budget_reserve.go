@@ -22,6 +22,8 @@ type budgetUser struct {
 	// reserved is its whole reservation, local the part that applies in this cell, and kept the
 	// unused part of that.
 	reserved, local, kept int64
+	// peak and started are those of headroom.Tenant, in units.
+	peak, started int64
 }
 
 func (u *budgetUser) used() int64 { return u.held + u.window.Units() }
@@ -41,6 +43,8 @@ func (s *Scheduler) newLocalBudget(spec cell.Budget, old *localBudget) *localBud
 		b.contention = old.contention.Scaled(budget.Load(b.Limit, 1, time.Second) /
 			budget.Load(old.Limit, 1, time.Second))
 		b.largestUser = old.largestUser
+		b.headroom = old.headroom
+		b.headroom.flooded, b.headroom.skipped = 0, fifoQueue[*member]{}
 		if b.Limit.Per > 0 {
 			b.throttle = old.throttle
 		}

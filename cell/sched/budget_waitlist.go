@@ -47,6 +47,8 @@ type member struct {
 	claims []*claim // its waitlisted queues
 	// lead is how many more units its interactive jobs have recently received than its batch jobs.
 	lead int64
+	// skipped is set while it is in budgetHeadroom.skipped.
+	skipped bool
 	// The member's contribution to the waitlist's totals.
 	parent   cell.OrganizationID
 	weight   cell.Weight

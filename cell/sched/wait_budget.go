@@ -69,6 +69,9 @@ func (s *Scheduler) forgetBudgetUse(b *localBudget, id cell.TenantID) {
 		return
 	}
 	b.contention.Forget(id)
+	if b.headroom.lastUser == id {
+		b.headroom.lastUser = ""
+	}
 	if b.largestUser == id {
 		b.largestUser = ""
 	}

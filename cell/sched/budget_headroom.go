@@ -1,0 +1,219 @@
+package sched
+
+import (
+	"slices"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/sched/headroom"
+)
+
+// This file applies the rule of package headroom to shared concurrency budgets, with units in place
+// of slots. While the head of a waitlist must leave the headroom free, smaller tenants pass it.
+//
+// A budget holds nothing for newcomers, because many budgets only ever have one user.
+
+// budgetHeadroom is what a budget has learned about its tenants.
+type budgetHeadroom struct {
+	need     headroom.Need
+	releases headroom.Gaps // of units by floods
+	flooded  int64         // the units that floods hold
+
+	// lastUser finished the latest job outside a flood, at lastAt. otherAt is the time of the latest
+	// such job of any other tenant.
+	lastUser        cell.TenantID
+	lastAt, otherAt cell.Instant
+
+	// skipped holds the members whose bursts found only the last unit free.
+	skipped fifoQueue[*member]
+}
+
+// hasHeadroom reports whether the rule applies to a budget.
+func (s *Scheduler) hasHeadroom(b *localBudget) bool {
+	return b.Limit.Per == 0 && b.shared() && b.keeps() && s.headroomEnabled()
+}
+
+// unreserved returns the cell's units, without those that are kept for reservations.
+func (b *localBudget) unreserved() int64 { return max(0, b.meter.Share()-b.meter.Kept()) }
+
+// headroomBeside returns the units that are held for tenants other than t, and when that number
+// falls unless another of their jobs finishes.
+func (s *Scheduler) headroomBeside(b *localBudget, t *tenant) (int64, cell.Instant) {
+	h := &b.headroom
+	usedAt := h.lastAt
+	if h.lastUser == t.node.ID() {
+		usedAt = h.otherAt
+	}
+
+	end := usedAt.Add(s.holdTime(b.unreserved()))
+	if usedAt == 0 || end <= s.now {
+		return 0, 0
+	}
+
+	limit := b.unreserved() * s.cfg.KeptMaxPercent / 100
+	expires := h.need.Expires(s.cfg.KeepFor)
+	if expires <= s.now {
+		return min(limit, 1), end
+	}
+
+	// Bursts leave the last unit, so they pass a flood only if that leaves at least two.
+	size := max(2, headroom.Size(h.need.Slots(), h.releases.Within(s.now, s.startWithin())))
+	return min(limit, size), min(end, expires)
+}
+
+// unitsToLeave returns the units that must remain free when a job takes the given ones. A tenant's
+// first job leaves none, so no job is too large to start.
+func (s *Scheduler) unitsToLeave(b *localBudget, j *job, units int64) int64 {
+	if b.headroom.lastAt == 0 || !s.hasHeadroom(b) {
+		return 0
+	}
+	u := b.users[j.owner.node.ID()]
+	if u == nil || u.held == 0 {
+		return 0
+	}
+
+	held, _ := s.headroomBeside(b, j.owner)
+	peak := s.peakUnits(u, j, units)
+	if held == 0 || peak <= quietJobs*units {
+		return 0
+	}
+
+	pool := headroom.Pool{Slots: b.unreserved(), Flooded: float64(b.headroom.flooded)}
+	use := headroom.Tenant{
+		Peak: peak, Held: u.held, Started: u.started, Share: s.budgetShare(b, j),
+	}
+	if pool.Standing(use) == headroom.Behind {
+		return held
+	}
+	return 1
+}
+
+// intrudes reports whether a job would take units of the headroom that it may not use.
+func (s *Scheduler) intrudes(b *localBudget, j *job, units int64) bool {
+	leave := s.unitsToLeave(b, j, units)
+	return leave > 0 && b.meter.Room(units+leave+s.gathered(b, nil)) > s.now
+}
+
+// claimIntrudes is like intrudes for the next job in a waitlist.
+func (s *Scheduler) claimIntrudes(b *localBudget, c *claim) bool {
+	return b.headroom.lastAt != 0 && s.intrudes(b, c.job(), s.unitsOf(c, b))
+}
+
+// queuedLike returns the number of waiting jobs with the lane and the operation of j.
+func (s *Scheduler) queuedLike(j *job) int64 {
+	l := j.owner.lanes[j.class.Index()]
+	if l == nil {
+		return 0
+	}
+	return l.waitingFor(s.offers.latest(j.operation))
+}
+
+// peakUnits returns the most units that a tenant has held and waited for during its backlog. It
+// assumes that the waiting jobs take as many units as j.
+func (s *Scheduler) peakUnits(u *budgetUser, j *job, units int64) int64 {
+	return max(u.peak, u.held+units*s.queuedLike(j))
+}
+
+// budgetShare returns the weighted part of a budget that a waiting job's tenant has among the
+// tenants in the waitlist. The tenants of an organization divide its part equally.
+func (s *Scheduler) budgetShare(b *localBudget, j *job) float64 {
+	weight, tenants := j.owner.node.Weight(), 1
+	counted := j.group.queue.aside()
+	if o, ok := s.tree.Organization(j.owner.node.Organization()); ok {
+		waiting := b.waitlist.parents[o.Organization].tenants
+		weight, tenants, counted = o.Weight, max(1, waiting), waiting > 0
+	}
+
+	total := b.waitlist.weight
+	if !counted {
+		total += weight
+	}
+	return float64(b.unreserved()) * float64(weight) / float64(max(1, total)) / float64(tenants)
+}
+
+// beginBudgetNeed counts a job that has just taken its units and is still in its queue.
+func (s *Scheduler) beginBudgetNeed(j *job, hold *budgetHold) {
+	b := hold.budget
+	if !s.hasHeadroom(b) || hold.beyond == 0 {
+		return
+	}
+
+	u, behind := b.users[j.owner.node.ID()], max(0, s.queuedLike(j)-1)
+	if u.jobs == 1 {
+		u.started = 0
+	}
+	u.started += hold.units
+	u.peak = max(u.peak, u.held+behind*hold.units)
+
+	hold.flood = headroom.IsFlood(u.peak, b.unreserved())
+	if hold.flood {
+		b.headroom.flooded += hold.units
+	} else {
+		b.headroom.need.Take(float64(hold.beyond))
+		// The inflow may include the first jobs of a flood, but only until those have finished.
+		hold.inflow = b.headroom.need.Inflow()
+	}
+	if behind == 0 {
+		u.peak = 0
+	}
+}
+
+// endBudgetNeed learns from a job that is about to release its units.
+func (s *Scheduler) endBudgetNeed(j *job, hold budgetHold) {
+	b, id := hold.budget, j.owner.node.ID()
+	if !s.hasHeadroom(b) {
+		return
+	}
+
+	h := &b.headroom
+	h.need.Release(float64(hold.units))
+	floodsNow := headroom.IsFlood(s.peakUnits(b.users[id], j, hold.units), b.unreserved())
+	switch {
+	case hold.flood:
+		h.flooded -= hold.units
+		h.releases.Observe(s.now)
+	case hold.inflow > 0 && !floodsNow && !j.owner.departed():
+		h.need.Learn(s.now, hold.inflow)
+		if id != h.lastUser {
+			h.lastUser, h.otherAt = id, h.lastAt
+		}
+		h.lastAt = s.now
+	}
+	b.reconsider(id)
+}
+
+// noteSkipped remembers a member that lost its turn because only the last unit was free.
+func (s *Scheduler) noteSkipped(b *localBudget, m *member) {
+	leavesLast := func(c *claim) bool { return s.unitsToLeave(b, c.job(), s.unitsOf(c, b)) == 1 }
+	if !m.skipped && slices.ContainsFunc(m.claims, leavesLast) {
+		m.skipped = true
+		b.headroom.skipped.push(m)
+	}
+}
+
+// reconsider lets two members try again to pass the head of the waitlist: the tenant that releases
+// units, whose standing may improve, and the member that was skipped first.
+func (b *localBudget) reconsider(id cell.TenantID) {
+	l := &b.waitlist
+	if l.tree == nil || b.headroom.lastAt == 0 {
+		return
+	}
+
+	if n := l.tree.Tenant(id); n != nil {
+		l.reactivate(n.Lane(cell.ClassInteractive).Value)
+	}
+	if skipped := &b.headroom.skipped; skipped.len() > 0 {
+		m := skipped.items[skipped.from]
+		skipped.pop()
+		m.skipped = false
+		l.reactivate(m)
+	}
+}
+
+// reactivate returns a member to the rotations of the offer sets that can run its jobs.
+func (l *waitlist) reactivate(m *member) {
+	for _, c := range m.claims {
+		for sets := c.sets; sets != 0; sets &= sets - 1 {
+			l.activate(m, waitlistSet(c.class(), first(sets)))
+		}
+	}
+}

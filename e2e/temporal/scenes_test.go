@@ -40,6 +40,10 @@ var scenes = []struct {
 		w.quietJobs(0)
 		w.backlog(floodTenant, "export", contentionStart, slots, w.around(1))
 	}},
+	{"bursts", func(w *workload) {
+		w.bursts()
+		w.backlog(floodTenant, "export", contentionStart, slots, w.around(30))
+	}},
 	{"flood-first", func(w *workload) {
 		const interval = 0.1
 		runTime := w.around(30)
@@ -86,6 +90,18 @@ func (w *workload) quietJobs(from float64) {
 	runTime := w.around(0.1)
 	for t := from; t < arrivalsEnd; t += w.rand.ExpFloat64() / perSecond {
 		w.add(tenantName(w.rand.IntN(quietTenants)), "notify", t, runTime())
+	}
+}
+
+// bursts has one tenant after another submit a few longer jobs at once.
+func (w *workload) bursts() {
+	const jobs, interval = 3, 4.0
+	runTime := w.around(3)
+	for t := 0.0; t < arrivalsEnd; t += interval {
+		tenant := tenantName(w.rand.IntN(quietTenants))
+		for range jobs {
+			w.add(tenant, "generate", t, runTime())
+		}
 	}
 }
 

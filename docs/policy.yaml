@@ -12,8 +12,8 @@
 policy: fairlead
 
 # The trade-off between quiet tenants' waits and slot use. balanced holds a few slots back from
-# backlogs of long jobs. strict holds them back from every backlog, for unpredictable run times such
-# as AI agents. off holds none.
+# backlogs of long jobs. strict holds them back from every backlog, which leaves more slots idle
+# and helps only if a flood of short jobs turns long. off holds none.
 isolation: balanced
 
 # The cost that a tenant of weight 1 may spend in one turn, in millionths of a unit (here 10

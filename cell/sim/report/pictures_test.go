@@ -41,6 +41,13 @@ func TestPictures(t *testing.T) {
 			[]string{sim.PolicyFIFO, sim.PolicyRR, sim.PolicyCappedRR, sim.PolicyFairlead},
 			report.Waits,
 		},
+		"bursts-and-flood": {
+			"bursts-and-flood.yaml",
+			[]string{sim.PolicyRR, sim.PolicyFairlead},
+			func(runs []*sim.Run) []byte {
+				return report.Timeline(runs, report.Window{To: 2 * time.Minute})
+			},
+		},
 		"lend-and-return": {
 			"lend-and-return.yaml",
 			[]string{sim.PolicyFIFO, sim.PolicyFairlead},

@@ -61,9 +61,14 @@ func TestRoutineOperationsAreQuiet(t *testing.T) {
 	c.MustLead("")
 	c.CLI(nil, "cluster", "upgrade", "--yes")
 
-	t.Log("elections")
+	t.Log("a transfer of leadership, and an election")
 	u.lead("cell-a-1")
-	u.lead("cell-a-2")
+	killed := c.Agent("cell-a-1")
+	killed.Process.Kill()
+	wantNoErrorLogged(t, killed.Name, killed.Process)
+	killed.Launch()
+	killed.Healthy()
+	c.MustLead("cell-a")
 
 	t.Log("a deploy of workers")
 	stopOldWorker()

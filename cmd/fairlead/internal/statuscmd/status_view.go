@@ -88,10 +88,11 @@ func runningText(st *pb.GetStatusResponse) string {
 // addMachine describes the leader's disk and memory, and any problems with the replicas' clocks.
 func addMachine(desc *output.Fields, st *pb.GetStatusResponse, wide bool) {
 	d := st.GetDisk()
-	replicas := output.Safe(strings.Join(d.GetFullReplicas(), ", "))
+	replicas := strings.Join(d.GetFullReplicas(), ", ")
 	switch {
 	case d.GetFull() && replicas != "":
-		desc.Line("Disk", "FULL on "+replicas+"; new jobs are rejected, and results are still accepted")
+		desc.Line("Disk", "FULL on "+output.Safe(replicas)+
+			"; new jobs are rejected, and results are still accepted")
 	case d.GetFull():
 		desc.Line("Disk", "FULL: "+output.Bytes(d.GetFreeBytes())+" free, below the minimum of "+
 			output.Bytes(d.GetFreeBytesMin())+"; new jobs are rejected, and results are still "+
@@ -103,7 +104,7 @@ func addMachine(desc *output.Fields, st *pb.GetStatusResponse, wide bool) {
 			text += "; " + output.Bytes(d.GetReservedBytes()) + " more reserved for the log"
 		}
 		if replicas != "" {
-			text += "; FULL on " + replicas
+			text += "; FULL on " + output.Safe(replicas)
 		}
 		desc.Line("Disk", text)
 	}

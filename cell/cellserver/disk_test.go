@@ -86,7 +86,7 @@ func TestDamagedPayloadFailsItsJobAndRaisesAProblem(t *testing.T) {
 		t.Errorf("the problem names the job %q, want %q", got, id)
 	}
 
-	w.Replica.Forget("acme")
+	w.Forget("acme")
 	p = w.wantProblem(problem.DamagedPayloads, "1 payload was damaged")
 	if got := problem.Subject(p).GetTenant(); got != "" {
 		t.Errorf("the problem names the deleted tenant %q", got)

@@ -164,7 +164,7 @@ func growthOfSize(z engine.Size) growth {
 // would begin to reject the submissions of both its lanes.
 func (a *arrival) bound(d *demand) int64 {
 	free, reserve := max(0, d.capacity-d.used), d.capacity/reserveParts
-	floors := min(free, int64(len(cell.Classes()))*d.always())
+	floors := min(free, 2*d.always()) // one for each lane
 	if a.restore {
 		// Shares depend on the order of arrival, and all tenants of a lost cell must fit in its
 		// replacement. So a restore only leaves space for small lanes.

@@ -91,6 +91,7 @@ var importTable = []Layer{
 	},
 	{Path: "cell/arith", Kind: Pure},
 	{Path: "cell/atomicfile", Kind: Edge},
+	{Path: "cell/damage", Kind: Pure},
 	{Path: "cell/tlsbatch", Kind: Edge},
 	{Path: "cell/clock", Kind: Pure, May: []string{"cell"}},
 	{
@@ -186,8 +187,8 @@ var importTable = []Layer{
 
 	// The running cell, its server and the services on top of it.
 	{Path: "cell/replica", Kind: Edge, May: []string{
-		"cell", "cell/clock", "cell/engine", "cell/history/flight", "cell/history/recorder",
-		"cell/leader", "cell/measure", "cell/shed",
+		"cell", "cell/clock", "cell/damage", "cell/engine", "cell/history/flight",
+		"cell/history/recorder", "cell/leader", "cell/measure", "cell/shed",
 	}},
 	{Path: "cell/cellserver/internal/convert", Kind: Wire, May: []string{
 		"cell", "cell/budget", "cell/engine", pb,
@@ -289,7 +290,9 @@ var importTable = []Layer{
 	}},
 	// It serves the control plane's log and the cells', so it sees their states only through an
 	// interface.
-	{Path: "control/consensus", Kind: Edge, May: []string{"cell", "cell/atomicfile", "cell/clock"}},
+	{Path: "control/consensus", Kind: Edge, May: []string{
+		"cell", "cell/atomicfile", "cell/clock", "cell/damage",
+	}},
 	{Path: "control/internal/sleep", Kind: Edge},
 	{Path: "control/backup", Kind: Edge, May: []string{
 		"cell", "control/command", "control/consensus", "control/internal/sleep", "control/state",

@@ -215,7 +215,6 @@ func (b *bootstrapper) retry(ctx context.Context, do func(context.Context) error
 		last = do(ctx)
 		if last != nil && previous != nil && ctx.Err() != nil {
 			last = previous // it says what the wait was for
-			return false, nil
 		}
 
 		again := last != nil && cli.Transient(last)

@@ -32,7 +32,8 @@ func TestSalvageAcceptsOnlyDamagedPayloads(t *testing.T) {
 			i := slices.IndexFunc(r.payloads, func(p damage.Span) bool {
 				return p.Offset <= at && at < p.Offset+int64(p.Size)
 			})
-			if confined = confined && i >= 0; confined {
+			confined = confined && i >= 0
+			if confined {
 				p := r.payloads[i]
 				damage.Mark(repaired[p.Offset:][:p.Size], p.Checksum)
 			}

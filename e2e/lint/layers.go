@@ -91,7 +91,7 @@ var importTable = []Layer{
 	},
 	{Path: "cell/arith", Kind: Pure},
 	{Path: "cell/atomicfile", Kind: Edge},
-	{Path: "cell/damage", Kind: Pure},
+	{Path: "cell/damage", Kind: Pure, Also: []string{"hash/crc32"}},
 	{Path: "cell/tlsbatch", Kind: Edge},
 	{Path: "cell/clock", Kind: Pure, May: []string{"cell"}},
 	{

@@ -341,7 +341,7 @@ type HeadroomStatus struct {
 	// The workers' slots, and up to five of their operations.
 	Slots      int64    `protobuf:"varint,1,opt,name=slots,proto3" json:"slots,omitempty"`
 	Operations []string `protobuf:"bytes,2,rep,name=operations,proto3" json:"operations,omitempty"`
-	// The slots held for short jobs, for tenants with at most two jobs, and for tenants below their
+	// The slots held for short jobs, for tenants that do not flood, and for tenants below their
 	// reservation.
 	Short    int64 `protobuf:"varint,3,opt,name=short,proto3" json:"short,omitempty"`
 	Quiet    int64 `protobuf:"varint,4,opt,name=quiet,proto3" json:"quiet,omitempty"`

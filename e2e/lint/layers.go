@@ -91,7 +91,10 @@ var importTable = []Layer{
 	},
 	{Path: "cell/arith", Kind: Pure},
 	{Path: "cell/atomicfile", Kind: Edge},
-	{Path: "cell/damage", Kind: Pure, Also: []string{"hash/crc32"}},
+	{
+		Path: "cell/damage", Kind: Pure, Also: []string{"hash/crc32"},
+		Why: "a marker has the checksum of the payload that it replaces",
+	},
 	{Path: "cell/tlsbatch", Kind: Edge},
 	{Path: "cell/clock", Kind: Pure, May: []string{"cell"}},
 	{

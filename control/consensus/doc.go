@@ -19,7 +19,7 @@
 //     snapshot has a CRC32C that is verified before serving. A mark file records how far the log
 //     was acknowledged, which detects a log that lost its end. Only the torn tail of an interrupted
 //     write is repaired, since it was never acknowledged. A sole voter may also discard a damaged
-//     payload: see [Salvager].
+//     payload, and entries that its snapshot covers: see [Salvager].
 //   - The log never takes the disk space that its next snapshot needs: see backpressure.go.
 //   - Snapshots are triggered by bytes, not entry counts, and are written concurrently with Apply.
 //   - A [Borrower] can read an applied entry until it has been given a snapshot that covers it.

@@ -43,6 +43,7 @@ type files struct {
 	identified  bool          // the directory recorded its owner before this start
 	replayBytes int64         // bytes of entries after the newest snapshot
 	marked      []damage.Span // the payloads that open has salvaged
+	salvaging   bool          // the entries that the snapshot covers are deleted unread
 }
 
 // open takes the lock, verifies everything in the directory and opens it. It salvages the files of
@@ -60,7 +61,7 @@ func (f *files) open(cfg Config, onFatal func(error)) error {
 	if len(marked) > 0 {
 		cfg.Logger.Warn("discarded damaged payloads", "payloads", len(marked), "cause", openErr)
 	}
-	*f = files{marked: marked}
+	*f = files{marked: marked, salvaging: true}
 	return f.openVerified(cfg, onFatal)
 }
 
@@ -117,6 +118,11 @@ func (f *files) openVerified(cfg Config, onFatal func(error)) (err error) {
 	if found, err = f.dropOverruled(found); err != nil {
 		return err
 	}
+	if f.salvaging && found.lastIndex > 0 {
+		if err := f.guard.DeleteRange(1, found.snapshotIndex); err != nil {
+			return err
+		}
+	}
 	f.end = max(found.lastIndex, found.snapshotIndex)
 	f.fresh = found.lastIndex == 0 && found.snapshotIndex == 0
 	f.replayBytes = found.replayBytes
@@ -167,7 +173,12 @@ func (f *files) openLog(cfg Config, newest *raft.SnapshotMeta, at progress) (fou
 		newRaftLogger(cfg.Logger, "log")); err != nil {
 		return contents{}, err
 	}
-	if found, err = verifyStore(f.log, f.votes, newest); err != nil {
+
+	var needed raft.LogStore = f.log
+	if f.salvaging && newest != nil {
+		needed = logAfter{f.log, newest.Index}
+	}
+	if found, err = verifyStore(needed, f.votes, newest); err != nil {
 		return contents{}, err
 	}
 	return found, found.reaches(at)
@@ -177,10 +188,18 @@ func (f *files) openLog(cfg Config, newest *raft.SnapshotMeta, at progress) (fou
 // so after installing a snapshot, but a crash can intervene. Nothing is lost, because a snapshot
 // holds only committed entries, so conflicting ones were never acknowledged.
 func (f *files) dropOverruled(found contents) (contents, error) {
-	if !found.overruled() {
+	// The first index exceeds the last if a damaged tail was the only entry after a compaction.
+	emptied := found.firstIndex > found.lastIndex && found.lastIndex > 0
+	if !found.overruled() && !emptied {
 		return found, nil
 	}
-	if err := f.guard.DeleteRange(found.firstIndex, found.lastIndex); err != nil {
+
+	first, err := f.guard.FirstIndex() // found omits the entries that a salvage has skipped
+	if err != nil {
+		return found, err
+	}
+	low, high := min(first, found.lastIndex), max(first, found.lastIndex)
+	if err := f.guard.DeleteRange(low, high); err != nil {
 		return found, err
 	}
 	found.firstIndex, found.lastIndex, found.lastTerm = 0, 0, 0

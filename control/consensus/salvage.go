@@ -104,6 +104,23 @@ func salvage(dir string) (marked []damage.Span, err error) {
 	return marked, nil
 }
 
+// logAfter hides the entries that a verified snapshot covers. A sole voter does not need them, so
+// damage to them need not be confined to a payload.
+type logAfter struct {
+	raft.LogStore
+
+	snapshotIndex uint64
+}
+
+// FirstIndex implements raft.LogStore.
+func (l logAfter) FirstIndex() (uint64, error) {
+	first, err := l.LogStore.FirstIndex()
+	if first == 0 || err != nil {
+		return first, err
+	}
+	return max(first, l.snapshotIndex+1), nil
+}
+
 // salvageSnapshot also updates the CRC64 that Raft keeps, which markers do not preserve.
 func salvageSnapshot(dir string) ([]damage.Span, error) {
 	statePath := filepath.Join(dir, snapshotStateFile)

@@ -180,3 +180,54 @@ func TestDamagedPayloadCostsOnlyItsJob(t *testing.T) {
 		t.Errorf("the intact job has the payload %.40q, want %.40q", got, want)
 	}
 }
+
+// The snapshot of a backup covers the log's last entries, so damage to them must cost nothing.
+func TestDamageThatASnapshotCoversCostsNothing(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"last entry", "entry of an earlier release"} {
+		t.Run(name, func(t *testing.T) {
+			const size = 8 << 10
+			s := startPayloadServer(t, "")
+			s.submit("covered", 1, size)
+			s.backUp()
+			if name != "last entry" {
+				s.submit("later", 1, size)
+			}
+
+			s.Kill()
+			s.damage(segmentFiles, "covered")
+			for _, sums := range s.files("payload-sums/*") { // earlier releases wrote none
+				s.must(os.Remove(sums))
+			}
+			s.Start()
+
+			got, want := s.job("covered").GetPayload().GetData(), repeating("covered", size).GetData()
+			if !bytes.Equal(got, want) {
+				t.Errorf("the job has the payload %.40q, want %.40q", got, want)
+			}
+			if name != "last entry" {
+				s.job("later")
+			}
+
+			s.submit("afterward", 1, size)
+			s.Kill()
+			s.Start()
+			s.job("afterward")
+		})
+	}
+}
+
+// backUp takes a backup, and discards it.
+func (s *payloadServer) backUp() {
+	s.t.Helper()
+	admin := s.Conn("admin")
+	backups := fairleadv1connect.NewBackupServiceClient(admin.HTTP, admin.URL, admin.Options...)
+	stream, err := backups.CreateBackup(s.t.Context(), &pb.CreateBackupRequest{Download: true})
+	s.must(err)
+	defer stream.Close()
+
+	for more := true; more; {
+		more = stream.Receive()
+	}
+	s.must(stream.Err())
+}

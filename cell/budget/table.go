@@ -3,6 +3,7 @@ package budget
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"github.com/fairlead/fairlead/cell"
 )
@@ -89,6 +90,11 @@ const MeanScale = 1000
 // among its cost estimates. No operation can have that name.
 func MeanName(op cell.Operation, r cell.Resource) cell.Operation {
 	return op + "/" + cell.Operation(r.String())
+}
+
+// IsMeanName reports whether name is the [MeanName] of some operation for a resource.
+func IsMeanName(name cell.Operation, r cell.Resource) bool {
+	return strings.HasSuffix(string(name), string(MeanName("", r)))
 }
 
 // UnitsOf converts the usage of a resource to whole units, rounded up. used may be nil.

@@ -157,3 +157,46 @@ func TestResetGivesASharedBudgetBack(t *testing.T) {
 		})
 	}
 }
+
+// A runaway job raises its tenant's estimate to the whole limit, which would then allow one job.
+func TestResetForgetsARunawayEstimate(t *testing.T) {
+	for _, restore := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			w := startCell(t, withCarryover)
+			w.shareTokens(dailyTokens)
+			w.submitWithAttempts(1)
+			runaway := failed(w.poll("s")[0], &pb.Failure{})
+			runaway.Resources = map[string]float64{"tokens": 20_000}
+			w.finish("s", runaway)
+
+			w.resetTokens(time.Now(), cell.WeightDefault)
+			if restore {
+				w = w.restored(bytes.NewReader(w.saved()))
+			}
+			w.wantBrokenRuns(10, map[string]float64{"tokens": 10})
+		})
+	}
+}
+
+func TestResetDoesNotReturnARunningJobsEstimateTwice(t *testing.T) {
+	for _, limit := range []string{dailyTokens, "4000 tokens/day unpaced"} {
+		synctest.Test(t, func(t *testing.T) {
+			w := startCell(t, withCarryover)
+			w.shareTokens(limit)
+			w.submitWithAttempts(1)
+			earlier := failed(w.poll("earlier")[0], &pb.Failure{})
+			earlier.Resources = map[string]float64{"tokens": 0}
+
+			// Each kind of budget ignores the other kind's reset.
+			w.resetTokens(time.Now(), cell.WeightDefault)
+			req := &pb.ShareBudgetsRequest{ResumeBudget: "llm", ResetUsage: true}
+			if _, err := w.Tenancy().ShareBudgets(t.Context(), req); err != nil {
+				t.Fatal(err)
+			}
+			w.wantBrokenRuns(4, nil)
+
+			w.finish("earlier", earlier)
+			w.wantBrokenRuns(0, nil)
+		})
+	}
+}

@@ -7,7 +7,7 @@ import (
 	"github.com/fairlead/fairlead/cell/budget"
 )
 
-// resetSpending empties a tenant's accounts of one budget.
+// resetSpending empties a tenant's accounts of one budget, and forgets its mean usage.
 func (s *State) resetSpending(t *Tenant, id cell.BudgetID) {
 	i, ok := s.budgets.table.Index(string(id))
 	if !ok || s.budgets.Shares[i].Limit.Scope == cell.BudgetShared {
@@ -15,6 +15,12 @@ func (s *State) resetSpending(t *Tenant, id cell.BudgetID) {
 	}
 
 	s.touchTenant(t)
+	if resource, settled := s.budgets.Shares[i].Limit.Resource(); settled {
+		t.estimates = slices.DeleteFunc(t.estimates, func(e operationEstimate) bool {
+			return budget.IsMeanName(e.operation, resource)
+		})
+	}
+
 	per, total := s.budgets.Shares[i].Limit.Per, &s.budgets.windows[i]
 	for account, window := range t.Spending {
 		if account.Budget != id {

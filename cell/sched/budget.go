@@ -256,6 +256,7 @@ type budgetHold struct {
 	tier    tree.Tier
 	charged cell.Cost
 	beyond  int64 // the units that the tenant's reservation did not cover
+	reset   bool  // a reset of the budget has returned the units
 
 	flood  bool    // its tenant flooded the budget when it started
 	inflow float64 // at that time; see budget_headroom.go

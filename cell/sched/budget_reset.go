@@ -1,6 +1,8 @@
 package sched
 
 import (
+	"slices"
+
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/budget"
 )
@@ -8,7 +10,16 @@ import (
 // ResetSpending sets a tenant's usage of a budget that is not shared to zero, for all of its keys.
 func (s *Scheduler) ResetSpending(tenant cell.TenantID, id cell.BudgetID) {
 	t, b := s.tenantOf(tenant), s.budgets.find(id)
-	if t == nil || t.gates() == nil || b == nil || b.shared() {
+	if t == nil || b == nil || b.shared() {
+		return
+	}
+
+	// After a runaway job, the tenant's mean would make each job wait for the whole limit.
+	t.estimates = slices.DeleteFunc(t.estimates, func(e estimate) bool {
+		return b.settled && budget.IsMeanName(e.operation, b.resource)
+	})
+	s.markHoldsReset(id, t)
+	if t.gates() == nil {
 		return
 	}
 
@@ -40,10 +51,26 @@ func (s *Scheduler) ResetBudget(id cell.BudgetID) bool {
 
 	b.meter.Advance(s.now)
 	b.meter.Forgive()
+	s.markHoldsReset(id, nil)
 	for _, u := range b.users { // order-free: entries are independent
 		b.resetUser(u)
 	}
 	return true
+}
+
+// markHoldsReset records that a reset has returned the units of running jobs: those of one tenant,
+// or of all if t is nil.
+func (s *Scheduler) markHoldsReset(id cell.BudgetID, t *tenant) {
+	for _, le := range s.leases.all {
+		if t != nil && le.job.owner != t {
+			continue
+		}
+		for i := range le.budgetHolds {
+			if hold := &le.budgetHolds[i]; hold.budget.ID == id {
+				hold.reset = true
+			}
+		}
+	}
 }
 
 func (b *localBudget) resetUser(u *budgetUser) {

@@ -104,6 +104,9 @@ func (s *Scheduler) Spend(
 		default:
 			total = max(min(total, b.Limit.Units), t.units)
 		}
+		if t.reset {
+			total = max(total, t.units) // a refund would cancel the usage of later jobs
+		}
 		if total != t.units {
 			s.correct(le, t, b, total-t.units)
 			t.units = total

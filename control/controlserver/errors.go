@@ -135,7 +135,12 @@ func (s *Server) fail(ctx context.Context, err error) error {
 // an election, a restarting agent or a caller that gives up must not do.
 func severity(err error) slog.Level {
 	gaveUp := errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)
-	if gaveUp || consensus.Interrupted(err) || connect.CodeOf(err) == connect.CodeUnavailable {
+
+	// An RPC error that no peer has sent comes from the connection, as when a download breaks off.
+	call, isCall := errors.AsType[*connect.Error](err)
+	disconnected := isCall && (!connect.IsWireError(call) || call.Code() == connect.CodeUnavailable)
+
+	if gaveUp || disconnected || consensus.Interrupted(err) {
 		return slog.LevelWarn
 	}
 	return slog.LevelError

@@ -214,6 +214,6 @@ func (l *Leader) checkEvictions(a *arrival) error {
 		Limit: "finished_cell_bytes_max", Scope: cell.ScopeTenant,
 		Value: value, Bound: max(0, value-excess), RetryAfter: time.Minute,
 		Remedy: fmt.Sprintf("other tenants use the rest of the cell's %s; choose another cell, let "+
-			"its backlog drain, or lower its ended_jobs_max", noun),
+			"its backlog drain, or delete some of its finished jobs", noun),
 	}
 }

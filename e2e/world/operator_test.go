@@ -171,6 +171,10 @@ func (o operator) advanceMigrations() error {
 		if slices.ContainsFunc(m.GetGates(), reportsFullBacklog) {
 			o.cancelBacklogs()
 		}
+		if slices.ContainsFunc(m.GetGates(), reportsEvictions) {
+			o.cancelBacklogs()
+			o.deleteFinishedJobs(m.GetTenant())
+		}
 		switch held := m.GetHeld(); {
 		case strings.HasPrefix(held, migrate.HeldDigest):
 			o.fail("a migration's copy equals its source", "%s: %s", m.GetTenant(), held)
@@ -196,6 +200,20 @@ func (o operator) advanceMigrations() error {
 var fullBacklog = regexp.MustCompile(`backlog_(jobs|bytes)_max of the (cell|tenant)`)
 
 func reportsFullBacklog(g *pb.Gate) bool { return fullBacklog.MatchString(g.GetEvidence()) }
+
+// reportsEvictions reports whether a copy waits because it would evict other tenants' jobs.
+func reportsEvictions(g *pb.Gate) bool {
+	return strings.Contains(g.GetEvidence(), "finished_cell_bytes_max of the tenant")
+}
+
+// deleteFinishedJobs shrinks a tenant that does not fit in its target, as the manual advises.
+func (o operator) deleteFinishedJobs(tenant string) {
+	for _, class := range []pb.Class{pb.Class_CLASS_INTERACTIVE, pb.Class_CLASS_BATCH} {
+		o.forTenant(tenant).try(&pb.StartBulkRequest{Spec: &pb.BulkSpec{
+			Action: pb.BulkAction_BULK_ACTION_DELETE, Filter: &pb.JobFilter{Class: class},
+		}})
+	}
+}
 
 // cancelBacklogs frees capacity for a migration, because the world has no larger cell.
 func (o operator) cancelBacklogs() {

@@ -83,3 +83,17 @@ func TestBudgetHeadroomDoesNotStarveLargeJobs(t *testing.T) {
 	}
 	sim.check()
 }
+
+// The flood has finished no job yet, so all of the recorded usage is the earlier tenant's.
+func TestBudgetsOnlyHolderBlamesNobodyElse(t *testing.T) {
+	for _, isolation := range []Isolation{IsolationBalanced, IsolationOff} {
+		sim := newFloodedBudget(t, "earlier", isolation)
+		sim.runFor(10 * time.Second)
+
+		var wait cell.Wait
+		sim.waited(sim.job(id(sim.seq)), &wait)
+		if wait.Parts[cell.WaitBudget] == 0 || wait.Drain.ByOthers {
+			t.Errorf("isolation %v: got %+v, want a wait for its own use of the budget", isolation, wait)
+		}
+	}
+}

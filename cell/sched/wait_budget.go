@@ -125,6 +125,9 @@ func (s *Scheduler) drainOf(j *job, parts *cell.WaitParts, gated time.Duration) 
 		if n.wide {
 			return cell.Drain{} // it would not start in an idle budget either
 		}
+		if s.blocksItself(j, n) {
+			return cell.Drain{}
+		}
 		alone = max(alone, s.waitAlone(j, n, parts.Total()))
 		if scarcest == nil || n.budget.exhaustedAt > scarcest.exhaustedAt {
 			scarcest = n.budget
@@ -141,6 +144,17 @@ func (s *Scheduler) drainOf(j *job, parts *cell.WaitParts, gated time.Duration) 
 		drain.Tenant = scarcest.largestUser
 	}
 	return drain
+}
+
+// blocksItself reports whether a job does not fit a concurrency budget in which its own tenant holds
+// most of the units in use. Past usage cannot explain that wait, because those units were returned.
+func (s *Scheduler) blocksItself(j *job, n need) bool {
+	b := n.budget
+	inUse := b.meter.Used() + b.Limit.Units - b.meter.Share()
+	if b.Limit.Per > 0 || float64(b.heldBy(j.owner.node.ID())) <= ownUseMin*float64(inUse) {
+		return false
+	}
+	return b.meter.Room(n.units) > s.now || s.intrudes(b, j, n.units)
 }
 
 // waitAlone estimates how long the jobs of j's queue would wait if their tenant had the whole

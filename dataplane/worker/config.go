@@ -109,8 +109,8 @@ type Config struct {
 	// expires or whose worker dies.
 	OnFailure func(ctx context.Context, f Failure)
 	// HealthListen is the address, such as ":7710", at which Run serves /-/health, which fails
-	// while the worker cannot start jobs, and /-/ready, which also fails while it drains or cannot
-	// reach the server.
+	// while the worker cannot start jobs, and /-/ready, which also fails until a server has
+	// accepted the worker, and while it drains or cannot reach the server.
 	HealthListen string
 	// Logger receives operational messages. It defaults to [slog.Default]. A job's final failure is
 	// logged at the error level, with an error that wraps the handler's.

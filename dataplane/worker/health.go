@@ -11,9 +11,13 @@ import (
 	"github.com/fairlead/fairlead/cell"
 )
 
+func (s *session) hasProbes() bool {
+	return s.cfg.HealthListen != "" && s.cfg.HealthListen != "off"
+}
+
 // serveHealth serves the probes of [Config.HealthListen] until stop is called.
 func (s *session) serveHealth(ctx context.Context) (stop func(), err error) {
-	if s.cfg.HealthListen == "" || s.cfg.HealthListen == "off" {
+	if !s.hasProbes() {
 		return func() {}, nil
 	}
 	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", s.cfg.HealthListen)
@@ -57,13 +61,26 @@ func (s *session) serveLive(w http.ResponseWriter, _ *http.Request) {
 	}
 }
 
+// contactProblem returns why the worker does not count as connected, or "". Only a response counts,
+// because a rollout must stop at a worker whose first call hangs.
+func (s *session) contactProblem() string {
+	switch {
+	case s.unreachable.Load():
+		return "the server is unreachable"
+	case !s.accepted.Load():
+		return "no server has accepted the worker yet"
+	default:
+		return ""
+	}
+}
+
 func (s *session) serveReady(w http.ResponseWriter, r *http.Request) {
 	select {
 	case <-s.shutdown.draining:
 		http.Error(w, "the worker is draining", http.StatusServiceUnavailable)
 	default:
-		if s.unreachable.Load() {
-			http.Error(w, "the server is unreachable", http.StatusServiceUnavailable)
+		if problem := s.contactProblem(); problem != "" {
+			http.Error(w, problem, http.StatusServiceUnavailable)
 			return
 		}
 		s.serveLive(w, r)

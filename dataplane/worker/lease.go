@@ -152,6 +152,10 @@ func (s *session) lease(
 	ctx context.Context, c *caller, req *pb.LeaseRequest,
 ) (*pb.LeaseResponse, error) {
 	for {
+		if s.hasProbes() && s.contactProblem() != "" {
+			req.Wait = durationpb.New(0) // readiness must not wait for the end of a long poll
+		}
+
 		began, wait := time.Now(), req.GetWait().AsDuration()
 		attempt, cancel := context.WithTimeout(ctx, wait+callTimeout)
 		answer, err := s.service.Lease(attempt, req)

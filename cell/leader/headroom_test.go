@@ -28,3 +28,26 @@ func TestReopenedLaneLeavesTheHeldSlotFree(t *testing.T) {
 		t.Errorf("the flood holds %d of 8 slots and then %d, want 7", before, after)
 	}
 }
+
+func TestNewLeaderKeepsTheHeadroom(t *testing.T) {
+	m := newManualMigration(t)
+	m.cfg.Sched = sched.DefaultConfig()
+	m.restart()
+	m.worker("first", 12, 0).start()
+	m.worker("second", 12, 0).start()
+	for range 5 {
+		m.submit(job{plan: plan{tenant: "b", class: cell.ClassBatch, run: 5 * time.Second}})
+	}
+	m.runFor(10 * time.Second)
+	for range 150 {
+		m.one(20 * time.Second)
+	}
+	m.runFor(10 * time.Second)
+
+	before := m.lead.Use(cell.ClassBatch).Used
+	m.restart()
+	m.runFor(45 * time.Second)
+	if after := m.lead.Use(cell.ClassBatch).Used; before > 19 || after != before {
+		t.Errorf("the flood holds %d of 24 slots and then %d, want at most 19 throughout", before, after)
+	}
+}

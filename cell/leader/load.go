@@ -88,6 +88,7 @@ func (f *Filling) Step(now cell.Instant, records int) (*Leader, error) {
 	}
 	l.sched.BoundCapacity(f.capacity)
 	l.applyDeparted()
+	l.sched.InheritHeadroom()
 	return l, nil
 }
 

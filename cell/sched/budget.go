@@ -339,7 +339,7 @@ func (s *Scheduler) refund(le *lease) {
 		if t.budget.Limit.Per > 0 {
 			continue
 		}
-		s.endBudgetNeed(le.job, t)
+		s.endBudgetNeed(le, t)
 		t.budget.hold(le.job.owner.node.ID(), t.units, -1)
 		s.noteBudgetRelease(le, t.need)
 		if t.member != nil {

@@ -14,9 +14,10 @@ import (
 
 // budgetHeadroom is what a budget has learned about its tenants.
 type budgetHeadroom struct {
-	need     headroom.Need
-	releases headroom.Gaps // of units by floods
-	flooded  int64         // the units that floods hold
+	need      headroom.Need
+	releases  headroom.Gaps // of units by floods
+	flooded   int64         // the units that floods hold
+	inherited inheritance
 
 	// lastUser finished the latest job outside a flood, at lastAt. otherAt is the time of the latest
 	// such job of any other tenant.
@@ -26,6 +27,9 @@ type budgetHeadroom struct {
 	// skipped holds the members whose bursts found only the last unit free.
 	skipped fifoQueue[*member]
 }
+
+// unused reports whether the budget has never had a reason to hold units.
+func (h *budgetHeadroom) unused() bool { return h.lastAt == 0 && h.inherited.until == 0 }
 
 // hasHeadroom reports whether the rule applies to a budget.
 func (s *Scheduler) hasHeadroom(b *localBudget) bool {
@@ -38,6 +42,14 @@ func (b *localBudget) unreserved() int64 { return max(0, b.meter.Share()-b.meter
 // headroomBeside returns the units that are held for tenants other than t, and when that number
 // falls unless another of their jobs finishes.
 func (s *Scheduler) headroomBeside(b *localBudget, t *tenant) (int64, cell.Instant) {
+	learned, falls := s.learnedBeside(b, t)
+	inherited, lapses := b.headroom.inherited.spared(s.now, b.unreserved())
+	limit := b.unreserved() * s.cfg.KeptMaxPercent / 100
+	return min(limit, max(learned, inherited)), sooner(falls, lapses)
+}
+
+// learnedBeside is like headroomBeside for the need that this leader has seen, without any limit.
+func (s *Scheduler) learnedBeside(b *localBudget, t *tenant) (int64, cell.Instant) {
 	h := &b.headroom
 	usedAt := h.lastAt
 	if h.lastUser == t.node.ID() {
@@ -49,21 +61,20 @@ func (s *Scheduler) headroomBeside(b *localBudget, t *tenant) (int64, cell.Insta
 		return 0, 0
 	}
 
-	limit := b.unreserved() * s.cfg.KeptMaxPercent / 100
 	expires := h.need.Expires(s.cfg.KeepFor)
 	if expires <= s.now {
-		return min(limit, 1), end
+		return 1, end
 	}
 
 	// Bursts leave the last unit, so they pass a flood only if that leaves at least two.
 	size := max(2, headroom.Size(h.need.Slots(), h.releases.Within(s.now, s.startWithin())))
-	return min(limit, size), min(end, expires)
+	return size, min(end, expires)
 }
 
 // unitsToLeave returns the units that must remain free when a job takes the given ones. A tenant's
 // first job leaves none, so no job is too large to start.
 func (s *Scheduler) unitsToLeave(b *localBudget, j *job, units int64) int64 {
-	if b.headroom.lastAt == 0 || !s.hasHeadroom(b) {
+	if b.headroom.unused() || !s.hasHeadroom(b) {
 		return 0
 	}
 	u := b.users[j.owner.node.ID()]
@@ -81,7 +92,7 @@ func (s *Scheduler) unitsToLeave(b *localBudget, j *job, units int64) int64 {
 	use := headroom.Tenant{
 		Peak: peak, Held: u.held, Started: u.started, Share: s.budgetShare(b, j),
 	}
-	if pool.Standing(use) == headroom.Behind {
+	if s.weightless(j.owner) || pool.Standing(use) == headroom.Behind {
 		return held
 	}
 	return 1
@@ -95,7 +106,7 @@ func (s *Scheduler) intrudes(b *localBudget, j *job, units int64) bool {
 
 // claimIntrudes is like intrudes for the next job in a waitlist.
 func (s *Scheduler) claimIntrudes(b *localBudget, c *claim) bool {
-	return b.headroom.lastAt != 0 && s.intrudes(b, c.job(), s.unitsOf(c, b))
+	return !b.headroom.unused() && s.intrudes(b, c.job(), s.unitsOf(c, b))
 }
 
 // queuedLike returns the number of waiting jobs with the lane and the operation of j.
@@ -144,7 +155,7 @@ func (s *Scheduler) beginBudgetNeed(j *job, hold *budgetHold) {
 	u.started += hold.units
 	u.peak = max(u.peak, u.held+behind*hold.units)
 
-	hold.flood = headroom.IsFlood(u.peak, b.unreserved())
+	hold.flood = headroom.IsFlood(u.peak, b.unreserved()) || s.weightless(j.owner)
 	if hold.flood {
 		b.headroom.flooded += hold.units
 	} else {
@@ -157,8 +168,18 @@ func (s *Scheduler) beginBudgetNeed(j *job, hold *budgetHold) {
 	}
 }
 
+// inheritUnits counts units that a flood took under the previous leader.
+func (s *Scheduler) inheritUnits(hold *budgetHold, until cell.Instant) {
+	if b := hold.budget; s.hasHeadroom(b) {
+		hold.flood = true
+		b.headroom.flooded += hold.units
+		b.headroom.inherited.add(hold.units, until)
+	}
+}
+
 // endBudgetNeed learns from a job that is about to release its units.
-func (s *Scheduler) endBudgetNeed(j *job, hold budgetHold) {
+func (s *Scheduler) endBudgetNeed(le *lease, hold budgetHold) {
+	j := le.job
 	b, id := hold.budget, j.owner.node.ID()
 	if !s.hasHeadroom(b) {
 		return
@@ -170,7 +191,7 @@ func (s *Scheduler) endBudgetNeed(j *job, hold budgetHold) {
 	switch {
 	case hold.flood:
 		h.flooded -= hold.units
-		h.releases.Observe(s.now)
+		h.releases.ObserveEnd(le.granted, s.now)
 	case hold.inflow > 0 && !floodsNow && !j.owner.departed():
 		h.need.Learn(s.now, hold.inflow)
 		if id != h.lastUser {
@@ -194,7 +215,7 @@ func (s *Scheduler) noteSkipped(b *localBudget, m *member) {
 // units, whose standing may improve, and the member that was skipped first.
 func (b *localBudget) reconsider(id cell.TenantID) {
 	l := &b.waitlist
-	if l.tree == nil || b.headroom.lastAt == 0 {
+	if l.tree == nil || b.headroom.unused() {
 		return
 	}
 

@@ -62,11 +62,22 @@ func (s *Scheduler) vacantFor(l *lane) int64 {
 	return vacant
 }
 
+// weightless reports whether a tenant or its organization has weight zero. It has no share, so any
+// backlog of its jobs counts as a large flood.
+func (s *Scheduler) weightless(t *tenant) bool {
+	if id := t.node.Organization(); id != "" {
+		if policy, ok := s.tree.Organization(id); ok && policy.Weight == 0 {
+			return true
+		}
+	}
+	return t.node.Weight() == 0
+}
+
 // updateFlood decides whether a lane floods, and updates the sums.
 func (s *Scheduler) updateFlood(l *lane) {
 	slots, was := s.slotsOf(l), l.flood
 	l.flood = headroom.IsFlood(l.peak, slots)
-	l.large = headroom.IsLargeFlood(l.peak, slots)
+	l.large = headroom.IsLargeFlood(l.peak, slots) || l.backlogged && s.weightless(l.owner)
 	if l.flood && !was {
 		// Its first jobs were taken for a burst.
 		for _, d := range s.headroom.demands {

@@ -22,6 +22,15 @@ func (g *Gaps) Observe(now cell.Instant) {
 	g.last = now
 }
 
+// ObserveEnd records the end of a job. The first gap counts from that job's start. Otherwise equal
+// jobs that finish together would pass for a fast and steady flow.
+func (g *Gaps) ObserveEnd(started, now cell.Instant) {
+	if g.last == 0 {
+		g.last = started
+	}
+	g.Observe(now)
+}
+
 // usual returns the length of the gap that a random moment falls into, or 0 if it is unknown.
 // Unlike the mean, it counts events that happen together as one.
 func (g *Gaps) usual() time.Duration {

@@ -380,6 +380,9 @@ var procedures = map[string]Procedure{
 	rpc.TenancyServiceMeasureOrganizationsProcedure: controlToLeader,
 	rpc.TenancyServiceCountRejectionsProcedure:      gatewayToLeader,
 
+	rpc.DispatchServiceWatchBidsProcedure: gatewayToLeader,
+	rpc.DispatchServiceTakeTurnProcedure:  gatewayToLeader,
+
 	rpc.LaneServiceGetLanesProcedure:    controlToLeader,
 	rpc.LaneServiceStageLaneProcedure:   controlToLeader,
 	rpc.LaneServiceTrackLaneProcedure:   controlToLeader,

@@ -42,7 +42,9 @@ type AssignRequest struct {
 	Cell  string `protobuf:"bytes,8,opt,name=cell,proto3" json:"cell,omitempty"`
 	Group int32  `protobuf:"varint,9,opt,name=group,proto3" json:"group,omitempty"`
 	// The worker is shutting down. A worker that stops calling without this counts as lost.
-	Leaving       bool `protobuf:"varint,10,opt,name=leaving,proto3" json:"leaving,omitempty"`
+	Leaving bool `protobuf:"varint,10,opt,name=leaving,proto3" json:"leaving,omitempty"`
+	// The worker serves all cells. Set it only after a response with may_share.
+	Shared        bool `protobuf:"varint,120,opt,name=shared,proto3" json:"shared,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -147,6 +149,13 @@ func (x *AssignRequest) GetLeaving() bool {
 	return false
 }
 
+func (x *AssignRequest) GetShared() bool {
+	if x != nil {
+		return x.Shared
+	}
+	return false
+}
+
 // AssignResponse is the response of FleetService.Assign.
 type AssignResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -160,7 +169,9 @@ type AssignResponse struct {
 	// Why the cell has changed, or why there is none.
 	Reason string `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
 	// The time until the next call.
-	Interval      *durationpb.Duration `protobuf:"bytes,5,opt,name=interval,proto3" json:"interval,omitempty"`
+	Interval *durationpb.Duration `protobuf:"bytes,5,opt,name=interval,proto3" json:"interval,omitempty"`
+	// The worker may ignore cell and group, and serve all cells with LeaseRequest.shared.
+	MayShare      bool `protobuf:"varint,120,opt,name=may_share,json=mayShare,proto3" json:"may_share,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -230,11 +241,18 @@ func (x *AssignResponse) GetInterval() *durationpb.Duration {
 	return nil
 }
 
+func (x *AssignResponse) GetMayShare() bool {
+	if x != nil {
+		return x.MayShare
+	}
+	return false
+}
+
 var File_fairlead_v1_fleet_proto protoreflect.FileDescriptor
 
 const file_fairlead_v1_fleet_proto_rawDesc = "" +
 	"\n" +
-	"\x17fairlead/v1/fleet.proto\x12\vfairlead.v1\x1a\x15fairlead/v1/job.proto\x1a\x1egoogle/protobuf/duration.proto\"\xa0\x02\n" +
+	"\x17fairlead/v1/fleet.proto\x12\vfairlead.v1\x1a\x15fairlead/v1/job.proto\x1a\x1egoogle/protobuf/duration.proto\"\xb8\x02\n" +
 	"\rAssignRequest\x12\x18\n" +
 	"\asession\x18\x01 \x01(\tR\asession\x12\x16\n" +
 	"\x06worker\x18\x02 \x01(\tR\x06worker\x12\x1e\n" +
@@ -249,7 +267,8 @@ const file_fairlead_v1_fleet_proto_rawDesc = "" +
 	"\x04cell\x18\b \x01(\tR\x04cell\x12\x14\n" +
 	"\x05group\x18\t \x01(\x05R\x05group\x12\x18\n" +
 	"\aleaving\x18\n" +
-	" \x01(\bR\aleaving\"\xa9\x01\n" +
+	" \x01(\bR\aleaving\x12\x16\n" +
+	"\x06shared\x18x \x01(\bR\x06shared\"\xc6\x01\n" +
 	"\x0eAssignResponse\x12\x12\n" +
 	"\x04cell\x18\x01 \x01(\tR\x04cell\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\x05R\x05group\x12\x1e\n" +
@@ -257,7 +276,8 @@ const file_fairlead_v1_fleet_proto_rawDesc = "" +
 	"unassigned\x18\x03 \x01(\bR\n" +
 	"unassigned\x12\x16\n" +
 	"\x06reason\x18\x04 \x01(\tR\x06reason\x125\n" +
-	"\binterval\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\binterval2S\n" +
+	"\binterval\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\binterval\x12\x1b\n" +
+	"\tmay_share\x18x \x01(\bR\bmayShare2S\n" +
 	"\fFleetService\x12C\n" +
 	"\x06Assign\x12\x1a.fairlead.v1.AssignRequest\x1a\x1b.fairlead.v1.AssignResponse\"\x00B;Z9github.com/fairlead/fairlead/proto/fairlead/v1;fairleadv1b\x06proto3"
 

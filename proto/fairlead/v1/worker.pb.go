@@ -59,7 +59,13 @@ type LeaseRequest struct {
 	Floating bool `protobuf:"varint,20,opt,name=floating,proto3" json:"floating,omitempty"`
 	// The worker has moved to another cell. The call returns at once without jobs, and the session
 	// keeps only the slots of the leases that it still holds.
-	Leaving       bool `protobuf:"varint,21,opt,name=leaving,proto3" json:"leaving,omitempty"`
+	Leaving bool `protobuf:"varint,21,opt,name=leaving,proto3" json:"leaving,omitempty"`
+	// The worker takes the jobs of all cells that it may serve. Set it only after
+	// AssignResponse.may_share, and name no cell. Such a worker must send a session and a sequence,
+	// and report each lease to JobLease.cell. The call does not wait unless a slot is free.
+	Shared bool `protobuf:"varint,120,opt,name=shared,proto3" json:"shared,omitempty"`
+	// A shared worker's labels, as in AssignRequest.
+	Labels        []string `protobuf:"bytes,121,rep,name=labels,proto3" json:"labels,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -199,11 +205,29 @@ func (x *LeaseRequest) GetLeaving() bool {
 	return false
 }
 
+func (x *LeaseRequest) GetShared() bool {
+	if x != nil {
+		return x.Shared
+	}
+	return false
+}
+
+func (x *LeaseRequest) GetLabels() []string {
+	if x != nil {
+		return x.Labels
+	}
+	return nil
+}
+
 // LeaseRef names one lease.
 type LeaseRef struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	JobId         string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
-	Token         string                 `protobuf:"bytes,2,opt,name=token,proto3" json:"token,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	JobId string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
+	Token string                 `protobuf:"bytes,2,opt,name=token,proto3" json:"token,omitempty"`
+	// A shared worker sets these in LeaseRequest.held. cell repeats JobLease.cell. A lease is stalled
+	// if its handler has returned and its cell is slow to accept the outcome. It then takes no slot.
+	Cell          string `protobuf:"bytes,120,opt,name=cell,proto3" json:"cell,omitempty"`
+	Stalled       bool   `protobuf:"varint,121,opt,name=stalled,proto3" json:"stalled,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -250,6 +274,20 @@ func (x *LeaseRef) GetToken() string {
 		return x.Token
 	}
 	return ""
+}
+
+func (x *LeaseRef) GetCell() string {
+	if x != nil {
+		return x.Cell
+	}
+	return ""
+}
+
+func (x *LeaseRef) GetStalled() bool {
+	if x != nil {
+		return x.Stalled
+	}
+	return false
 }
 
 // LeaseResponse is the response of WorkerService.Lease.
@@ -342,8 +380,11 @@ type JobLease struct {
 	// The cell accepts Outcome.progress, Outcome.stepped and Extension.stepped. It is false below
 	// feature level 8. Send none of them then, because an older gateway would reject the request.
 	AcceptsProgress bool `protobuf:"varint,120,opt,name=accepts_progress,json=acceptsProgress,proto3" json:"accepts_progress,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// For a shared worker, the cell to send as Fairlead-Cell with this lease's Report calls. A lease
+	// that a Report returns has none, and belongs to that call's cell.
+	Cell          string `protobuf:"bytes,121,opt,name=cell,proto3" json:"cell,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *JobLease) Reset() {
@@ -521,6 +562,13 @@ func (x *JobLease) GetAcceptsProgress() bool {
 		return x.AcceptsProgress
 	}
 	return false
+}
+
+func (x *JobLease) GetCell() string {
+	if x != nil {
+		return x.Cell
+	}
+	return ""
 }
 
 // ReportRequest is the request for WorkerService.Report.
@@ -1320,7 +1368,7 @@ var File_fairlead_v1_worker_proto protoreflect.FileDescriptor
 
 const file_fairlead_v1_worker_proto_rawDesc = "" +
 	"\n" +
-	"\x18fairlead/v1/worker.proto\x12\vfairlead.v1\x1a\x15fairlead/v1/job.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x88\x04\n" +
+	"\x18fairlead/v1/worker.proto\x12\vfairlead.v1\x1a\x15fairlead/v1/job.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xb8\x04\n" +
 	"\fLeaseRequest\x12\x18\n" +
 	"\asession\x18\x01 \x01(\tR\asession\x12\x16\n" +
 	"\x06worker\x18\x02 \x01(\tR\x06worker\x12\x1e\n" +
@@ -1339,13 +1387,17 @@ const file_fairlead_v1_worker_proto_rawDesc = "" +
 	"\x0elease_duration\x18\f \x01(\v2\x19.google.protobuf.DurationR\rleaseDuration\x12\x14\n" +
 	"\x05group\x18\r \x01(\x05R\x05group\x12\x1a\n" +
 	"\bfloating\x18\x14 \x01(\bR\bfloating\x12\x18\n" +
-	"\aleaving\x18\x15 \x01(\bR\aleaving\"7\n" +
+	"\aleaving\x18\x15 \x01(\bR\aleaving\x12\x16\n" +
+	"\x06shared\x18x \x01(\bR\x06shared\x12\x16\n" +
+	"\x06labels\x18y \x03(\tR\x06labels\"e\n" +
 	"\bLeaseRef\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x14\n" +
-	"\x05token\x18\x02 \x01(\tR\x05token\"X\n" +
+	"\x05token\x18\x02 \x01(\tR\x05token\x12\x12\n" +
+	"\x04cell\x18x \x01(\tR\x04cell\x12\x18\n" +
+	"\astalled\x18y \x01(\bR\astalled\"X\n" +
 	"\rLeaseResponse\x12-\n" +
 	"\x06leases\x18\x01 \x03(\v2\x15.fairlead.v1.JobLeaseR\x06leases\x12\x18\n" +
-	"\asession\x18\x02 \x01(\tR\asession\"\xd2\a\n" +
+	"\asession\x18\x02 \x01(\tR\asession\"\xe6\a\n" +
 	"\bJobLease\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\tR\x05token\x12\x16\n" +
@@ -1372,7 +1424,8 @@ const file_fairlead_v1_worker_proto_rawDesc = "" +
 	"\x14checkpoint_bytes_max\x18\x15 \x01(\x05R\x12checkpointBytesMax\x12\"\n" +
 	"\rlog_bytes_max\x18d \x01(\x05R\vlogBytesMax\x12\x1a\n" +
 	"\bsequence\x18n \x01(\tR\bsequence\x12)\n" +
-	"\x10accepts_progress\x18x \x01(\bR\x0facceptsProgress\x1a9\n" +
+	"\x10accepts_progress\x18x \x01(\bR\x0facceptsProgress\x12\x12\n" +
+	"\x04cell\x18y \x01(\tR\x04cell\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xca\x01\n" +

@@ -1,7 +1,9 @@
 package worker
 
 import (
+	"cmp"
 	"context"
+	"log/slog"
 	"time"
 
 	"connectrpc.com/connect"
@@ -25,19 +27,33 @@ const (
 type caller struct {
 	session  *session
 	call     string
+	pipeline *pipeline // nil unless the call is a Report
 	tries    int       // consecutive failures
 	since    time.Time // time of the first failure
 	loggedAt time.Time // when a failure was last logged
 	refused  time.Time // start of the current run of API key rejections, or zero
 }
 
+// vital reports whether the call's failures make the worker unready or end its run. They do not if
+// the worker can lease from other cells.
+func (c *caller) vital() bool { return c.pipeline == nil || c.session.isHome(c.pipeline) }
+
+func (c *caller) log() *slog.Logger {
+	if c.vital() {
+		return c.session.log
+	}
+	return c.session.log.With("cell", cmp.Or(c.pipeline.cell, c.pipeline.visit.cell))
+}
+
 // answered notes that the server has answered.
 func (c *caller) answered() {
-	c.session.unreachable.Store(false)
+	if c.session.unreachable.Load() && c.vital() {
+		c.session.unreachable.Store(false)
+	}
 	if c.tries == 0 {
 		return
 	}
-	c.session.log.Info("the server is reachable again",
+	c.log().Info("the server is reachable again",
 		"call", c.call, "after", time.Since(c.since).Round(time.Millisecond))
 	c.tries, c.refused = 0, time.Time{}
 }
@@ -45,15 +61,17 @@ func (c *caller) answered() {
 // failed records a failure and returns the delay before the next attempt. final is set if the
 // server has rejected this worker permanently.
 func (c *caller) failed(e *client.Error) (wait time.Duration, final bool) {
-	now := time.Now()
-	c.session.unreachable.Store(true)
+	now, vital := time.Now(), c.vital()
+	if vital {
+		c.session.unreachable.Store(true)
+	}
 	c.tries++
 	if c.tries == 1 {
 		c.since, c.loggedAt = now, time.Time{}
 	}
 	wait = c.session.backoff.Next(c.tries, e.RetryAfter)
 	switch {
-	case !definite(e):
+	case !vital || !definite(e):
 		c.refused = time.Time{}
 	case !refusesKey(e) || !c.session.accepted.Load():
 		return wait, true
@@ -67,10 +85,10 @@ func (c *caller) failed(e *client.Error) (wait time.Duration, final bool) {
 	}
 	c.loggedAt = now
 	if c.refused.IsZero() {
-		c.session.log.Warn("the server is unreachable; retrying", "call", c.call, "error", e,
+		c.log().Warn("the server is unreachable; retrying", "call", c.call, "error", e,
 			"for", now.Sub(c.since).Round(time.Second), "next_try", wait)
 	} else {
-		c.session.log.Error("the server rejects the worker's API key; the worker will exit "+
+		c.log().Error("the server rejects the worker's API key; the worker will exit "+
 			"unless the key is accepted again", "call", c.call, "error", e,
 			"within", refusedMax-now.Sub(c.refused))
 	}

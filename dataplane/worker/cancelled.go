@@ -44,6 +44,6 @@ func (s *session) watchCancelled() {
 		l.lingering++
 		s.applyWindowLocked()
 		l.trim(l.capacity - l.running)
-		notify(s.reportWake)
+		s.flushLocked()
 	}
 }

@@ -155,8 +155,9 @@ type checkpoints struct {
 	session  *session // nil in Execute
 	lease    *pb.JobLease
 	draining <-chan struct{}
-	began    time.Time   // when the handler started
-	stepped  atomic.Bool // a step has returned the next cursor in this attempt
+	wake     chan struct{} // asks for an extension now
+	began    time.Time     // when the handler started
+	stepped  atomic.Bool   // a step has returned the next cursor in this attempt
 
 	mu       sync.Mutex
 	latest   *pb.Payload   // replaced, never modified
@@ -169,11 +170,12 @@ type checkpoints struct {
 }
 
 // begin prepares c for a handler, and returns it.
-func (c *checkpoints) begin(s *session, lease *pb.JobLease) *checkpoints {
+func (c *checkpoints) begin(s *session, a *attempt) *checkpoints {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.session, c.lease, c.draining = s, lease, s.shutdown.draining
-	c.latest, c.stored = lease.GetCheckpoint(), lease.GetCheckpoint()
+	c.session, c.lease, c.draining = s, a.lease, s.shutdown.draining
+	c.wake = a.pipeline.checkpointWake
+	c.latest, c.stored = a.lease.GetCheckpoint(), a.lease.GetCheckpoint()
 	return c
 }
 
@@ -237,7 +239,7 @@ func (c *checkpoints) flush(ctx context.Context) error {
 	}
 	answered := c.answered
 	c.mu.Unlock()
-	notify(c.session.checkpointWake)
+	notify(c.wake)
 	select {
 	case <-answered:
 	case <-ctx.Done():

@@ -44,20 +44,34 @@ func (s *session) notifyFailure(ctx context.Context, task *Task, out *Outcome) {
 }
 
 // conclude reports an outcome. After a failure that may be final, it keeps the slot until the cell
-// has answered and the hook has run, which limits how many hooks run at once.
+// has answered and the hook has run, which limits how many hooks run at once. If the outcome
+// stalls, the slot goes to other cells' jobs and the hook runs without one.
 func (s *session) conclude(ctx context.Context, a *attempt, task *Task, out *Outcome) {
 	hookWaits := s.cfg.OnFailure != nil && likelyFinal(task, out) && s.expectAnswer(a)
 	s.ended(a, *out, task.err)
 	if !hookWaits {
 		return
 	}
+
+	select {
+	case <-a.stallWake:
+		go s.awaitAnswer(ctx, a, task, out.Error)
+		return
+	case <-a.answered:
+	case <-s.reportsEnded:
+	}
+	s.awaitAnswer(ctx, a, task, out.Error)
+}
+
+// awaitAnswer calls the hook that expectAnswer has registered, once the cell has answered.
+func (s *session) awaitAnswer(ctx context.Context, a *attempt, task *Task, text string) {
 	defer s.hooks.Done()
 
 	select {
 	case <-a.answered:
 	case <-s.reportsEnded:
 	}
-	err := &attemptError{out.Error, task.err}
+	err := &attemptError{text, task.err}
 	s.callFailureHook(ctx, Failure{Task: task, Err: err, Final: a.jobFailed})
 }
 
@@ -71,6 +85,7 @@ func (s *session) expectAnswer(a *attempt) bool {
 	}
 
 	a.answered = make(chan struct{})
+	a.stallWake = make(chan struct{}, 1)
 	s.hooks.Add(1)
 	return true
 }

@@ -33,15 +33,15 @@ func (f *flight) close(sequence int64, outcomes, credit int) {
 }
 
 // wantsReport reports whether to send a Report now, with at most limit in flight.
-func (l *ledger) wantsReport(limit int) bool {
-	switch span := l.reports.span(); {
-	case len(l.ended) == 0 || span >= limit:
+func (l *ledger) wantsReport(p *pipeline, limit int) bool {
+	switch span := p.reports.span(); {
+	case len(p.ended) == 0 || span >= limit:
 		return false
 	case span == 0:
 		return true
 	default:
 		// A call costs as much as several jobs. Another is worthwhile only if the cell is granting
 		// all requested jobs, and the Report is large enough or the queue is almost empty.
-		return !l.short && (len(l.ended) >= l.capacity/limit || len(l.queue) <= PrefetchDefault)
+		return !p.short && (len(p.ended) >= l.capacity/limit || len(l.queue) <= PrefetchDefault)
 	}
 }

@@ -131,11 +131,11 @@ func TestReportsShareALargeWindow(t *testing.T) {
 	for _, tt := range []struct{ capacity, reports, want int }{
 		{1000, 4, 250}, {1000, 1, reportOutcomesMax}, {40, 4, 40}, {100, 4, reportShareMin},
 	} {
-		l := newLedger(tt.capacity)
+		l := newLedger(tt.capacity, newVisit(assignment{}, nil))
 		for range tt.capacity {
-			l.release(&attempt{})
+			l.release(&attempt{pipeline: l.home})
 		}
-		if got := len(l.takeEnded(tt.reports)); got != tt.want {
+		if got := len(l.takeEnded(l.home, tt.reports)); got != tt.want {
 			t.Errorf("%+v: a Report takes %d", tt, got)
 		}
 	}

@@ -61,7 +61,8 @@ func TestReadinessDoesNotWaitForALongPoll(t *testing.T) {
 
 		for i, want := range []time.Duration{0, PollWaitDefault} {
 			began := time.Now()
-			_, err := s.lease(t.Context(), &caller{session: s}, s.leaseRequestLocked(nil))
+			p := &leaseCall{visit: s.ledger.visit, req: s.leaseRequestLocked(nil)}
+			_, err := s.lease(t.Context(), &caller{session: s}, p)
 			if took := time.Since(began); err != nil || took != want {
 				t.Errorf("call %d took %v, want %v: %v", i+1, took, want, err)
 			}

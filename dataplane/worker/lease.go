@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -11,8 +12,8 @@ import (
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-// errDraining is returned when a drain interrupts a Lease.
-var errDraining = errors.New("draining")
+// errInterrupted is returned when a drain or a move interrupts a Lease.
+var errInterrupted = errors.New("interrupted")
 
 // pollWaitMin limits how short polls become behind a proxy that cuts them.
 const pollWaitMin = 2 * time.Second
@@ -28,51 +29,101 @@ const (
 // slots from a busy worker nor report its operations as served.
 const fullLeaseEvery = 10 * time.Second
 
+// An empty response that took this long causes no backoff. A gateway may end a shared Lease after
+// about a second.
+const (
+	heldLeaseMin       = time.Second
+	heldSharedLeaseMin = heldLeaseMin / 2
+)
+
+// leaseCall is one Lease and its retries.
+type leaseCall struct {
+	visit *visit
+	req   *pb.LeaseRequest
+	full  bool // it is shared and has no free slot, so the gateway responds at once
+}
+
+// bounced reports whether an empty response came too early. The cell is then stopping, or counts
+// more leases than this worker has.
+func (p *leaseCall) bounced(took time.Duration) bool {
+	least := heldLeaseMin
+	if p.visit.shared {
+		least = heldSharedLeaseMin
+	}
+	return !p.full && took < min(least, p.req.GetWait().AsDuration()/2)
+}
+
 // runLease keeps a Lease open while the ledger wants one, until ctx ends. base ends with the drain.
 func (s *session) runLease(ctx, base context.Context, operations []string) {
+	defer s.leaveShared(base, operations)
 	empty := client.Backoff{Min: emptyDelayMin, Max: emptyDelayMax}
 	caller := &caller{session: s, call: "lease"}
 	full := time.NewTicker(fullLeaseEvery)
 	defer full.Stop()
-	for fast := 0; ; {
-		req := s.nextLease(operations)
-		for req == nil {
-			select {
-			case <-s.leaseWake:
-				req = s.nextLease(operations)
-			case <-full.C:
-				req = s.fullLease(operations)
-			case <-ctx.Done():
-				return
-			}
-		}
-		began := time.Now()
-		answer, err := s.lease(ctx, caller, req)
-		if errors.Is(err, errDraining) {
-			answer = s.lastLease(base, operations)
-		}
-		s.leased(answer)
-		if err != nil {
+	for bounces := 0; ; {
+		call, interrupt := context.WithCancel(ctx)
+		p := s.awaitLease(ctx, operations, full.C, interrupt)
+		if p == nil {
+			interrupt()
 			return
 		}
-		waited := time.Since(began) >= min(time.Second, req.GetWait().AsDuration()/2)
-		if len(answer.GetLeases()) > 0 || waited {
-			fast = 0
+
+		began := time.Now()
+		answer, err := s.lease(call, caller, p)
+		interrupt()
+		interrupted := errors.Is(err, errInterrupted)
+		if interrupted && ctx.Err() != nil && !p.visit.shared {
+			answer = s.lastLease(base, p.visit, operations)
+		}
+		s.leased(p.visit, answer)
+		if err != nil && !interrupted {
+			return
+		}
+
+		if interrupted || len(answer.GetLeases()) > 0 || !p.bounced(time.Since(began)) {
+			bounces = 0
 			continue
 		}
-		// The cell did not hold the call: it is stopping, or counts more leases than this worker
-		// has. Back off to avoid a busy loop.
-		fast++
-		if client.Pause(ctx, empty.Next(fast, 0)) != nil {
+		bounces++
+		if client.Pause(ctx, empty.Next(bounces, 0)) != nil {
 			return
 		}
 	}
 }
 
-// nextLease returns the Lease to make now, or nil.
-func (s *session) nextLease(operations []string) *pb.LeaseRequest {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+// awaitLease returns the next Lease to make, or nil if ctx ends. interrupt must end that Lease.
+func (s *session) awaitLease(
+	ctx context.Context, operations []string, full <-chan time.Time, interrupt context.CancelFunc,
+) *leaseCall {
+	for next := s.nextLeaseLocked; ; {
+		s.mu.Lock()
+		s.expirePrefetchLocked()
+		if req := next(operations); req != nil {
+			v := s.ledger.visit
+			v.last, v.interrupt = req, interrupt
+			p := &leaseCall{visit: v, req: req, full: v.shared && v.freeSlots(req) <= 0}
+			s.ledger.parked = p.full
+			if !v.shared {
+				s.startExtendLocked(s.ledger.home)
+			}
+			s.mu.Unlock()
+			return p
+		}
+		s.mu.Unlock()
+
+		select {
+		case <-s.leaseWake:
+			next = s.nextLeaseLocked
+		case <-full:
+			next = s.fullLeaseLocked
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}
+
+// nextLeaseLocked returns the Lease to make now, or nil.
+func (s *session) nextLeaseLocked(operations []string) *pb.LeaseRequest {
 	if !s.ledger.wantsLease() {
 		if s.mustAnnounceLocked() {
 			return s.announcementLocked(operations)
@@ -87,11 +138,14 @@ func (s *session) nextLease(operations []string) *pb.LeaseRequest {
 	s.ledger.leasing, s.ledger.stale = true, false
 	req := s.leaseRequestLocked(offer)
 	if trial { // probe with one job whether the operation works again
-		req.Slots = int32(min(s.announced.slots, s.ledger.running+1))
+		req.Slots = int32(min(s.announced.slots, max(1, s.ledger.running+1-s.ledger.away())))
 		req.Prefetch, req.MaxJobs = 0, 1
 	}
 	if s.window.grown() { // the cell must soon hear that an idle worker's window has shrunk
 		req.Wait = durationpb.New(min(s.pollWait, s.window.idleMax()))
+	}
+	if req.GetShared() && req.GetPrefetch() > 0 { // the offer must not outlast its reason
+		more = earlier(more, s.prefetchUntil)
 	}
 	if !more.IsZero() {
 		wait := min(req.GetWait().AsDuration(), more.Sub(now))
@@ -100,11 +154,9 @@ func (s *session) nextLease(operations []string) *pb.LeaseRequest {
 	return req
 }
 
-// fullLease returns the periodic Lease of a full worker, or nil if the worker has capacity.
-func (s *session) fullLease(operations []string) *pb.LeaseRequest {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.ledger.room() > 0 {
+// fullLeaseLocked returns the periodic Lease of a full worker, or nil if the worker has capacity.
+func (s *session) fullLeaseLocked(operations []string) *pb.LeaseRequest {
+	if s.ledger.room() > 0 && !s.ledger.parked {
 		return nil
 	}
 	return s.announcementLocked(operations)
@@ -112,7 +164,7 @@ func (s *session) fullLease(operations []string) *pb.LeaseRequest {
 
 // announcementLocked returns a Lease that describes the worker and waits for nothing, or nil.
 func (s *session) announcementLocked(operations []string) *pb.LeaseRequest {
-	if s.ledger.draining || s.ledger.leasing || s.ledger.capacity == 0 {
+	if s.ledger.draining || s.ledger.leasing || s.offerLocked().slots < 1 {
 		return nil
 	}
 	offer, trial, _ := s.ledger.offers(operations, time.Now())
@@ -129,28 +181,33 @@ func (s *session) leaseRequestLocked(operations []string) *pb.LeaseRequest {
 	s.leaseSeq++
 	s.stats.LeaseCalls++
 	s.announced = s.offerLocked()
-	return &pb.LeaseRequest{
-		Session:        s.id,
+	v := s.ledger.visit
+	req := &pb.LeaseRequest{
+		Session:        v.session,
 		Worker:         s.cfg.Name,
 		Operations:     operations,
-		Slots:          int32(s.announced.slots),
+		Slots:          int32(max(1, s.announced.slots)), // only a last Lease can have none
 		Prefetch:       int32(s.announced.prefetch),
 		MaxJobs:        int32(s.ledger.leaseSize()),
 		Sequence:       s.leaseSeq,
-		ReportSequence: s.ledger.reports.answered,
-		Held:           s.ledger.refs(),
+		ReportSequence: v.reportSequence(),
+		Held:           s.ledger.refs(v),
 		Wait:           durationpb.New(s.pollWait),
 		LeaseDuration:  durationpb.New(s.cfg.LeaseDuration),
-		Group:          int32(s.cfg.Group),
+		Group:          cmp.Or(v.group, int32(s.cfg.Group)),
 		Classes:        s.classes,
+		Floating:       v.shared || v.cell != "",
 	}
+	if v.shared {
+		req.Shared, req.Labels = true, s.cfg.Labels
+	}
+	return req
 }
 
-// lease retries one Lease until it is answered, changing only its wait. It returns errDraining if
-// ctx ends, or the server's rejection if that is final.
-func (s *session) lease(
-	ctx context.Context, c *caller, req *pb.LeaseRequest,
-) (*pb.LeaseResponse, error) {
+// lease retries one Lease until it is answered, changing only its wait. It returns errInterrupted
+// if ctx ends, or the server's rejection if that is final.
+func (s *session) lease(ctx context.Context, c *caller, p *leaseCall) (*pb.LeaseResponse, error) {
+	req := p.req
 	for {
 		if s.hasProbes() && s.contactProblem() != "" {
 			req.Wait = durationpb.New(0) // readiness must not wait for the end of a long poll
@@ -158,7 +215,7 @@ func (s *session) lease(
 
 		began, wait := time.Now(), req.GetWait().AsDuration()
 		attempt, cancel := context.WithTimeout(ctx, wait+callTimeout)
-		answer, err := s.service.Lease(attempt, req)
+		answer, err := p.visit.service.Lease(attempt, req)
 		cancel()
 		took := time.Since(began)
 		if err == nil {
@@ -170,7 +227,7 @@ func (s *session) lease(
 			return answer, nil
 		}
 		if ctx.Err() != nil {
-			return nil, errDraining
+			return nil, errInterrupted
 		}
 		e := client.AsError(err)
 		if e.Reason == "" && took > pollWaitMin && took < wait {
@@ -181,7 +238,7 @@ func (s *session) lease(
 		}
 		if !c.again(ctx, e) {
 			if ctx.Err() != nil {
-				return nil, errDraining
+				return nil, errInterrupted
 			}
 			return nil, e
 		}
@@ -192,17 +249,25 @@ func (s *session) lease(
 // be stuck until their leases expire. Another Lease tells the cell that they are not held, so it
 // releases them without using an attempt. It asks for one job, the minimum, and the worker releases
 // that too.
-func (s *session) lastLease(base context.Context, operations []string) *pb.LeaseResponse {
+func (s *session) lastLease(base context.Context, v *visit, operations []string) *pb.LeaseResponse {
 	s.mu.Lock()
+	if v != s.ledger.visit { // its farewell does the same
+		s.mu.Unlock()
+		return nil
+	}
 	req := s.leaseRequestLocked(operations)
 	s.mu.Unlock()
 	req.MaxJobs, req.Wait = 1, durationpb.New(lastLeaseWait)
+	if v.shared {
+		req.Leaving, req.Wait = true, durationpb.New(0)
+	}
+
 	ctx, cancel := context.WithTimeout(base, lastLeaseTimeout)
 	defer cancel()
-	answer, err := s.service.Lease(ctx, req)
+	answer, err := v.service.Lease(ctx, req)
 	if err != nil && ctx.Err() == nil {
 		// A stream that has just been cut is replaced at once. An outage must not delay the exit.
-		answer, err = s.service.Lease(ctx, req)
+		answer, err = v.service.Lease(ctx, req)
 	}
 	if err != nil {
 		s.log.Warn("cannot release the last leased jobs; other workers get them when their "+
@@ -212,17 +277,44 @@ func (s *session) lastLease(base context.Context, operations []string) *pb.Lease
 	return answer
 }
 
-// leased processes the response to a Lease, which may be nil.
-func (s *session) leased(answer *pb.LeaseResponse) {
+// leaveShared waits for the drain, and then tells the gateway to stop counting a shared worker's
+// slots.
+func (s *session) leaveShared(base context.Context, operations []string) {
+	<-s.shutdown.draining
 	s.mu.Lock()
-	s.ledger.leasing = false
-	s.grantedLocked(answer.GetLeases())
-	draining, ended := s.ledger.draining, len(s.ledger.ended) > 0
+	v := s.ledger.visit
 	s.mu.Unlock()
-	if ended {
-		notify(s.reportWake)
+	if !v.shared {
+		return
 	}
-	if draining {
+
+	s.leased(v, s.lastLease(base, v, operations))
+	s.mu.Lock()
+	s.ledger.leaving = false
+	s.mu.Unlock()
+	notify(s.changed)
+}
+
+// leased processes the response to a Lease, which may be nil.
+func (s *session) leased(v *visit, answer *pb.LeaseResponse) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.ledger.leasing, v.interrupt = false, nil
+	for leases := answer.GetLeases(); len(leases) > 0; {
+		cell, n := leases[0].GetCell(), 1
+		for n < len(leases) && leases[n].GetCell() == cell {
+			n++
+		}
+		s.grantLocked(v.pipeline(cell), leases[:n])
+		s.ledger.parked = false
+		leases = leases[n:]
+	}
+	s.grantedLocked()
+
+	if v != s.ledger.visit {
+		s.retireLocked(v)
+	}
+	if s.ledger.draining {
 		notify(s.changed)
 	}
 }

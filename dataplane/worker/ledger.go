@@ -26,6 +26,14 @@ const askMax = 1_000
 // leaseKey names a lease.
 type leaseKey struct{ job, token string }
 
+// leaseRef is implemented by the messages that name a lease.
+type leaseRef interface {
+	GetJobId() string
+	GetToken() string
+}
+
+func keyOf(r leaseRef) leaseKey { return leaseKey{r.GetJobId(), r.GetToken()} }
+
 // phase is the state of a held lease.
 type phase uint8
 
@@ -39,6 +47,7 @@ const (
 type attempt struct {
 	lease    *pb.JobLease
 	key      leaseKey
+	pipeline *pipeline     // to the cell that granted it
 	duration time.Duration // how long an extension lasts
 	expires  time.Time     // when the lease ends unless it is extended
 	phase    phase
@@ -58,6 +67,10 @@ type attempt struct {
 	revokedAt   time.Time // set by watchCancelled if its handler is running
 	lingers     bool      // its handler has ignored the revocation for cancelGrace
 
+	endedAt time.Time // zero unless its outcome can stall
+	stalled bool      // its outcome is overdue, and it no longer takes a slot
+
+	stallWake chan struct{} // capacity 1: it has stalled; nil unless its failure hook waits
 	answered  chan struct{} // closed when its Report ends; nil unless its failure hook waits
 	jobFailed bool          // the cell's answer, set before answered is closed
 }
@@ -83,28 +96,56 @@ type ledger struct {
 	capacity int // slots + prefetch
 	held     map[leaseKey]*attempt
 	queue    []*attempt // not started, in the order of their grants; revoked ones are skipped
-	ended    []*attempt // to be reported, in the order in which they ended
+	stalled  int        // held leases that do not count against the capacity
+
+	visit *visit      // the current one
+	home  *pipeline   // the current visit's only pipeline; nil if the visit is shared
+	due   []*pipeline // those with new outcomes
 
 	running   int
 	lingering int        // running handlers that ignore their cancellation
 	stuck     []*attempt // their handlers occupy slots but no longer count as running
-	reports   flight
 	draining  bool
 	leasing   bool // a Lease is under way
-	short     bool // the last Report that asked for jobs brought fewer
-	starved   bool // it brought none; only that proves an empty queue, as grants are capped
+	parked    bool // a shared Lease had no free slot, and none has been freed since
+	leaving   bool // the drain waits for a shared visit's last Lease
 
 	outages map[string]*outage // by operation
 	stale   bool               // the offered operations changed since the last Lease
 }
 
-func newLedger(capacity int) ledger {
-	return ledger{capacity: capacity, held: make(map[leaseKey]*attempt, capacity)}
+func newLedger(capacity int, first *visit) ledger {
+	l := ledger{capacity: capacity, held: make(map[leaseKey]*attempt, capacity)}
+	l.enter(first)
+	return l
 }
 
-// room returns how many more leases may be held. A finished attempt counts as held until it is
-// reported.
-func (l *ledger) room() int { return max(0, l.capacity-len(l.held)) }
+// counted returns how many leases count against the capacity. A finished attempt counts until it is
+// reported or stalls.
+func (l *ledger) counted() int { return len(l.held) - l.stalled }
+
+// room returns how many more leases may be held.
+func (l *ledger) room() int { return max(0, l.capacity-l.counted()) }
+
+func (l *ledger) hold(a *attempt) {
+	l.held[a.key] = a
+	a.pipeline.visit.counted++
+}
+
+func (l *ledger) forget(a *attempt) {
+	delete(l.held, a.key)
+	if a.stalled {
+		a.stalled = false
+		l.stalled--
+	} else {
+		l.uncount(a)
+	}
+}
+
+func (l *ledger) uncount(a *attempt) {
+	a.pipeline.visit.counted--
+	l.parked = false
+}
 
 // leaseSize returns how many jobs a Lease should request.
 func (l *ledger) leaseSize() int {
@@ -114,13 +155,13 @@ func (l *ledger) leaseSize() int {
 	return min(l.capacity, askMax)
 }
 
-// jobsToRequest returns how many jobs a Report of n outcomes should request: the capacity that is
-// free once it and the Reports in flight are answered.
+// jobsToRequest returns how many jobs a Report of n outcomes should request from the home cell:
+// the capacity that is free once it and the Reports in flight are answered.
 func (l *ledger) jobsToRequest(n int) int {
 	if l.draining || l.stale { // the cell would hand out what the last Lease offered
 		return 0
 	}
-	held := len(l.held) - n - l.reports.outcomes + l.reports.credit
+	held := l.counted() - n - l.home.reports.outcomes + l.home.reports.credit
 	return min(max(0, l.capacity-held), askMax)
 }
 
@@ -136,18 +177,24 @@ func (l *ledger) unreported() int {
 }
 
 // wantsLease reports whether to open a Lease. The worker must have capacity, and either no pending
-// Report requests jobs or the last one that did got none.
+// Report requests jobs or the last one that did got none. A shared worker does not wait for
+// Reports, because each asks only one cell.
 func (l *ledger) wantsLease() bool {
 	if l.draining || l.leasing || l.room() == 0 {
 		return false
 	}
-	fetched := l.reports.credit > 0 || len(l.ended) > 0
-	return l.starved || l.stale || !fetched
+	if l.visit.shared {
+		return !l.parked
+	}
+	fetched := l.home.reports.credit > 0 || len(l.home.ended) > 0
+	return l.home.starved || l.stale || !fetched
 }
 
 // grant adds leases and returns how many were new, since a replayed response repeats them. It
 // releases them immediately during a drain or if their operation cannot run here.
-func (l *ledger) grant(leases []*pb.JobLease, now time.Time, defaultDuration time.Duration) int {
+func (l *ledger) grant(
+	p *pipeline, leases []*pb.JobLease, now time.Time, defaultDuration time.Duration,
+) int {
 	n := 0
 	for _, lease := range leases {
 		key := keyOf(lease)
@@ -155,12 +202,14 @@ func (l *ledger) grant(leases []*pb.JobLease, now time.Time, defaultDuration tim
 			continue
 		}
 		n++
-		a := &attempt{lease: lease, key: key, duration: lease.GetLeaseDuration().AsDuration()}
+		a := &attempt{
+			lease: lease, key: key, pipeline: p, duration: lease.GetLeaseDuration().AsDuration(),
+		}
 		if a.duration <= 0 {
 			a.duration = defaultDuration
 		}
 		a.granted, a.expires = now, now.Add(a.duration)
-		l.held[key] = a
+		l.hold(a)
 		full := l.degraded() && l.running+len(l.queue) >= l.capacity // the cell has not heard yet
 		if l.draining || full || l.out(lease.GetOperation(), now) {
 			l.release(a)
@@ -175,7 +224,7 @@ func (l *ledger) grant(leases []*pb.JobLease, now time.Time, defaultDuration tim
 func (l *ledger) release(a *attempt) {
 	a.phase = phaseEnded
 	a.report = reportOf(a.lease, Outcome{Verdict: VerdictRelease, Log: a.log.take(true)})
-	l.ended = append(l.ended, a)
+	l.enqueue(a)
 }
 
 // next takes the oldest lease that waits, or returns nil.
@@ -212,24 +261,24 @@ func (l *ledger) end(a *attempt, r report) bool {
 		l.release(a)
 		return true
 	}
-	l.ended = append(l.ended, a)
+	l.enqueue(a)
 	return true
 }
 
 // takeEnded takes one Report's share of the outcomes, which stay held until it is answered. If one
 // Report took them all, the worker and the cell would alternate instead of overlapping.
-func (l *ledger) takeEnded(reports int) []*attempt {
+func (l *ledger) takeEnded(p *pipeline, reports int) []*attempt {
 	n, bytes := 0, 0
 	most := min(max(reportShareMin, (l.capacity+reports-1)/reports), reportOutcomesMax)
-	for n < len(l.ended) && n < most &&
-		(n == 0 || bytes+l.ended[n].report.bytes <= reportBytesMax) {
-		bytes += l.ended[n].report.bytes
+	for n < len(p.ended) && n < most &&
+		(n == 0 || bytes+p.ended[n].report.bytes <= reportBytesMax) {
+		bytes += p.ended[n].report.bytes
 		n++
 	}
-	batch := l.ended[:n:n]
-	l.ended = l.ended[n:]
-	if len(l.ended) == 0 {
-		l.ended = nil
+	batch := p.ended[:n:n]
+	p.ended = p.ended[n:]
+	if len(p.ended) == 0 {
+		p.ended = nil
 	}
 	return batch
 }
@@ -237,7 +286,7 @@ func (l *ledger) takeEnded(reports int) []*attempt {
 // settle forgets leases whose outcomes were reported, or never can be.
 func (l *ledger) settle(batch []*attempt) {
 	for _, a := range batch {
-		delete(l.held, a.key)
+		l.forget(a)
 	}
 }
 
@@ -254,8 +303,8 @@ func (l *ledger) amend(a *attempt, why *pb.Rejection) bool {
 		Error: clip("the cell rejected the result: " + why.GetMessage()),
 	})
 	a.report.outcome.RunTime, a.report.outcome.Resources = was.GetRunTime(), was.GetResources()
-	l.held[a.key] = a
-	l.ended = append(l.ended, a)
+	l.hold(a)
+	l.enqueue(a)
 	return true
 }
 
@@ -284,18 +333,19 @@ func (l *ledger) recall(ref *pb.LeaseRef) bool {
 	return true
 }
 
-// expire returns the running attempts whose leases have expired. It also drops and counts expired
+// expire returns p's running attempts whose leases have expired. It also drops and counts expired
 // attempts that have not started, since another worker may have those jobs.
-func (l *ledger) expire(now time.Time) (running []*attempt, dropped int) {
+func (l *ledger) expire(p *pipeline, now time.Time) (running []*attempt, dropped int) {
 	for _, a := range l.held {
-		if a.revoked || a.overdue || a.phase == phaseEnded || now.Before(a.expires) {
+		if a.pipeline != p || a.revoked || a.overdue || a.phase == phaseEnded ||
+			now.Before(a.expires) {
 			continue
 		}
 		a.overdue = true
 		if a.phase == phaseQueued {
 			dropped++
 			a.revoked = true
-			delete(l.held, a.key)
+			l.forget(a)
 		} else {
 			running = append(running, a)
 		}
@@ -303,30 +353,33 @@ func (l *ledger) expire(now time.Time) (running []*attempt, dropped int) {
 	return running, dropped
 }
 
-// extendable returns the leases to extend. They include finished attempts that are not yet
+// extendable returns p's leases to extend. They include finished attempts that are not yet
 // reported, and expired ones, since only the cell knows whether it reassigned the job. A revoked or
 // stuck attempt is extended while its handler runs, to keep its concurrency keys and its sequence.
-func (l *ledger) extendable() []*attempt {
-	list := make([]*attempt, 0, len(l.held))
+func (l *ledger) extendable(p *pipeline) []*attempt {
+	var list []*attempt
 	for _, a := range l.held {
-		if !a.revoked || a.phase == phaseRunning {
+		if a.pipeline == p && (!a.revoked || a.phase == phaseRunning) {
 			list = append(list, a)
 		}
 	}
 	for _, a := range l.stuck {
-		if l.held[a.key] == nil {
+		if a.pipeline == p && l.held[a.key] == nil {
 			list = append(list, a)
 		}
 	}
 	return list
 }
 
-// refs names the leases held, for a Lease. The cell frees the slots of all others.
-func (l *ledger) refs() []*pb.LeaseRef {
+// refs names a visit's leases, for a Lease. The cell frees the slots of all others.
+func (l *ledger) refs(v *visit) []*pb.LeaseRef {
 	refs := make([]*pb.LeaseRef, 0, len(l.held))
 	for _, a := range l.held {
-		if !a.revoked || a.stopping() {
-			refs = append(refs, &pb.LeaseRef{JobId: a.key.job, Token: a.key.token})
+		if a.pipeline.visit == v && (v.shared || !a.revoked || a.stopping()) {
+			refs = append(refs, &pb.LeaseRef{
+				JobId: a.key.job, Token: a.key.token,
+				Cell: a.pipeline.cell, Stalled: v.shared && a.stalled,
+			})
 		}
 	}
 	return refs
@@ -335,6 +388,7 @@ func (l *ledger) refs() []*pb.LeaseRef {
 // drain stops new attempts from starting and releases the queued ones.
 func (l *ledger) drain() {
 	l.draining = true
+	l.leaving = l.visit.shared
 	l.trim(0)
 }
 
@@ -360,7 +414,7 @@ func (l *ledger) giveUp() int {
 		l.running--
 		if a.revoked {
 			a.phase = phaseEnded
-			delete(l.held, a.key)
+			l.forget(a)
 			continue
 		}
 		l.release(a)
@@ -370,5 +424,5 @@ func (l *ledger) giveUp() int {
 
 // drained reports whether nothing runs and nothing is left to report.
 func (l *ledger) drained() bool {
-	return l.running == 0 && len(l.ended) == 0 && l.reports.span() == 0 && !l.leasing
+	return l.running == 0 && len(l.held) == 0 && !l.leasing && !l.leaving
 }

@@ -22,25 +22,25 @@ func TestWantsLease(t *testing.T) {
 		"draining":          {change: func(l *ledger) { l.draining = true }},
 		"a Report will ask": {held: 2, ended: 1},
 		"a Report asks": {held: 2, change: func(l *ledger) {
-			l.reports.open(0, 1)
+			l.home.reports.open(0, 1)
 		}},
 		"a Report does not ask": {
-			held: 2, change: func(l *ledger) { l.reports.open(0, 0) }, want: true,
+			held: 2, change: func(l *ledger) { l.home.reports.open(0, 0) }, want: true,
 		},
 		"the last Report brought nothing": {
-			held: 2, ended: 1, change: func(l *ledger) { l.starved = true }, want: true,
+			held: 2, ended: 1, change: func(l *ledger) { l.home.starved = true }, want: true,
 		},
 		"nothing, but no capacity is left": {held: 3, ended: 1, change: func(l *ledger) {
-			l.starved = true
+			l.home.starved = true
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			l := newLedger(3)
+			l := newLedger(3, newVisit(assignment{}, nil))
 			var leases []*fairleadv1.JobLease
 			for i := range tt.held {
 				leases = append(leases, &fairleadv1.JobLease{JobId: string(rune('a' + i))})
 			}
-			l.grant(leases, time.Time{}, time.Minute)
+			l.grant(l.home, leases, time.Time{}, time.Minute)
 			for range tt.ended {
 				a := l.next(time.Time{})
 				l.end(a, reportOf(a.lease, Outcome{Verdict: VerdictSuccess}))
@@ -57,12 +57,13 @@ func TestWantsLease(t *testing.T) {
 
 // The end of a revoked lease is reported, even while an open Lease lists it.
 func TestRevokedLeasesAreReported(t *testing.T) {
-	l := newLedger(3)
-	l.grant([]*fairleadv1.JobLease{{JobId: "running"}, {JobId: "queued"}}, time.Time{}, time.Minute)
+	l := newLedger(3, newVisit(assignment{}, nil))
+	l.grant(l.home, []*fairleadv1.JobLease{{JobId: "running"}, {JobId: "queued"}},
+		time.Time{}, time.Minute)
 	running := l.next(time.Time{})
 	released := func(id string) {
 		t.Helper()
-		back := l.takeEnded(1)
+		back := l.takeEnded(l.home, 1)
 		if len(back) != 1 || back[0].key.job != id || back[0].report.verdict != VerdictRelease {
 			t.Fatalf("reported %v, want the release of %s", back, id)
 		}
@@ -71,7 +72,7 @@ func TestRevokedLeasesAreReported(t *testing.T) {
 	l.revoke(&fairleadv1.LeaseRef{JobId: "running"})
 	l.revoke(&fairleadv1.LeaseRef{JobId: "queued"})
 	released("queued")
-	if list := l.extendable(); len(list) != 1 || list[0] != running {
+	if list := l.extendable(l.home); len(list) != 1 || list[0] != running {
 		t.Errorf("extends %v, want the lease whose handler is still stopping", list)
 	}
 	l.end(running, reportOf(running.lease, Outcome{Verdict: VerdictSuccess}))
@@ -83,8 +84,8 @@ func TestRevokedLeasesAreReported(t *testing.T) {
 
 // A recalled job is released if it has not started, and otherwise continues.
 func TestRecall(t *testing.T) {
-	l := newLedger(3)
-	l.grant([]*fairleadv1.JobLease{{JobId: "a"}, {JobId: "b"}, {JobId: "c"}},
+	l := newLedger(3, newVisit(assignment{}, nil))
+	l.grant(l.home, []*fairleadv1.JobLease{{JobId: "a"}, {JobId: "b"}, {JobId: "c"}},
 		time.Time{}, time.Minute)
 	running := l.next(time.Time{})
 	for id, want := range map[string]bool{"a": false, "b": true, "none": false} {
@@ -93,7 +94,7 @@ func TestRecall(t *testing.T) {
 			t.Errorf("%s was handed back: %v", id, !want)
 		}
 	}
-	back := l.takeEnded(1)
+	back := l.takeEnded(l.home, 1)
 	if len(back) != 1 || back[0].key.job != "b" || back[0].report.verdict != VerdictRelease {
 		t.Errorf("reported %v", back)
 	}

@@ -170,7 +170,7 @@ func (s *session) watchTrialLocked(a *attempt) {
 // offerAgain makes the next Lease announce the worker's current operations.
 func (s *session) offerAgain() {
 	s.mu.Lock()
-	s.ledger.stale = true
+	s.ledger.stale, s.ledger.parked = true, false
 	s.mu.Unlock()
 	notify(s.leaseWake)
 }

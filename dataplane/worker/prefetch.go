@@ -37,7 +37,7 @@ func (s *session) checkPrefetchLocked(now time.Time, wasOverdue bool) bool {
 	if overdue && wasOverdue {
 		l.trim(w.min)
 		w.stalled(now)
-		notify(s.reportWake)
+		s.flushLocked()
 	}
 	w.expire(now)
 	s.applyWindowLocked()
@@ -47,8 +47,8 @@ func (s *session) checkPrefetchLocked(now time.Time, wasOverdue bool) bool {
 // applyWindowLocked sets the ledger's capacity from the window and wakes the affected loops.
 func (s *session) applyWindowLocked() {
 	offer := s.offerLocked()
-	s.ledger.capacity = offer.slots + offer.prefetch
-	if s.mustAnnounceLocked() {
+	s.ledger.capacity = offer.slots + offer.prefetch + s.ledger.away()
+	if s.mustAnnounceLocked() || s.ledger.visit.shared && s.ledger.wantsLease() {
 		notify(s.leaseWake)
 	}
 	if s.aboveMinimumLocked() {
@@ -63,9 +63,13 @@ func (s *session) aboveMinimumLocked() bool {
 
 // mustAnnounceLocked reports whether to make a Lease just to tell the cell the worker's capacity. A
 // smaller one waits until the worker is within it: the cell would count the excess against the
-// room of other workers.
+// room of other workers. A shared worker's prefetch applies to one Lease and needs no announcement.
 func (s *session) mustAnnounceLocked() bool {
-	return s.announced != s.offerLocked() && len(s.ledger.held) <= s.ledger.capacity
+	offer := s.offerLocked()
+	if s.ledger.visit.shared {
+		offer.prefetch = s.announced.prefetch
+	}
+	return s.announced != offer && s.ledger.counted() <= s.ledger.capacity
 }
 
 // trim releases all but the oldest of the leases that wait for a slot.

@@ -164,7 +164,7 @@ func TestMixedJobsAreNotReturnedOverAndOver(t *testing.T) {
 // The cell rejects a request for more than askMax, and treats 0 as slots + prefetch.
 func TestLargestWorkerAsksWithinTheBound(t *testing.T) {
 	s := newSession(Config{Slots: SlotsMax}.withDefaults(), nil, nil)
-	lease, report := s.nextLease([]string{"op"}).GetMaxJobs(), s.ledger.jobsToRequest(0)
+	lease, report := s.nextLeaseLocked([]string{"op"}).GetMaxJobs(), s.ledger.jobsToRequest(0)
 	if lease != askMax || report != askMax {
 		t.Errorf("a Lease asks for %d jobs and a Report for %d, want %d", lease, report, askMax)
 	}

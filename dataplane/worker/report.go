@@ -4,83 +4,106 @@ import (
 	"context"
 	"fmt"
 	"runtime"
-	"slices"
 	"time"
+
+	"connectrpc.com/connect"
 
 	"github.com/fairlead/fairlead/dataplane/client"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/rejection"
 )
 
-// runReport reports outcomes, one call at a time, until ctx ends. Several goroutines run it.
-func (s *session) runReport(ctx context.Context) {
-	caller := &caller{session: s, call: "report"}
+// reportIdleEvery is how often a goroutine in runReport checks whether it is still needed.
+const reportIdleEvery = 10 * time.Second
+
+// runReport reports p's outcomes, one call at a time, until it is idle or ctx ends. Several
+// goroutines run it.
+func (s *session) runReport(ctx context.Context, p *pipeline) {
+	caller := &caller{session: s, call: "report", pipeline: p}
+	idle := time.NewTicker(reportIdleEvery)
+	defer idle.Stop()
 	for last := 0; ; {
 		if last > 1 {
 			// The response has just woken slots whose jobs may be short. Yielding lets their
 			// outcomes share one Report.
 			runtime.Gosched()
 		}
-		batch, req := s.nextReport()
+		batch, req := s.nextReport(p)
 		last = len(batch)
 		if req == nil {
 			select {
-			case <-s.reportWake:
+			case <-p.reportWake:
+				continue
+			case <-idle.C:
+				if s.dismissReporter(p) {
+					return
+				}
 				continue
 			case <-ctx.Done():
 				return
 			}
 		}
 		answer, err := s.report(ctx, caller, req)
-		s.reported(ctx, batch, req, answer, err)
+		s.reported(ctx, p, batch, req, answer, err)
 		if err != nil {
 			return
 		}
 	}
 }
 
-// nextReport returns the Report to make now, or nil.
-func (s *session) nextReport() ([]*attempt, *pb.ReportRequest) {
+// dismissReporter reports whether a spare goroutine of p must end.
+func (s *session) dismissReporter(p *pipeline) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	limit := s.reportsMax()
-	if !s.ledger.wantsReport(limit) {
+	if len(p.ended) > 0 {
+		return false
+	}
+	p.spare--
+	return true
+}
+
+// nextReport returns the Report to make now, or nil.
+func (s *session) nextReport(p *pipeline) ([]*attempt, *pb.ReportRequest) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	limit := s.reportsMax(p)
+	if !s.ledger.wantsReport(p, limit) {
 		return nil, nil
 	}
-	batch := s.ledger.takeEnded(limit)
-	credit := s.ledger.jobsToRequest(len(batch))
+	batch := s.ledger.takeEnded(p, limit)
+	credit := s.ledger.refill(p, batch)
 	s.stats.ReportCalls++
 	req := &pb.ReportRequest{
-		Session: s.id, Sequence: s.ledger.reports.open(len(batch), credit), MaxJobs: int32(credit),
-		Outcomes: make([]*pb.Outcome, len(batch)),
+		Session: p.visit.session, Sequence: p.reports.open(len(batch), credit),
+		MaxJobs: int32(credit), Outcomes: make([]*pb.Outcome, len(batch)),
 	}
 	for i, a := range batch {
 		req.Outcomes[i] = a.report.outcome
 	}
-	if s.ledger.wantsReport(limit) { // more than one Report can carry
-		notify(s.reportWake)
-	}
+	p.spare--
+	s.wakeReportLocked(p) // there may be more than one Report can carry
 	return batch, req
 }
 
 // reportsMax is how many Reports may be in flight now.
-func (s *session) reportsMax() int {
+func (s *session) reportsMax(p *pipeline) int {
 	if s.cfg.ReportsInFlight > 0 {
 		return s.cfg.ReportsInFlight
 	}
-	if streaming(s.service) {
+	if p.streaming() {
 		return ReportsInFlightDefault
 	}
 	return 1
 }
 
-// report retries one Report unchanged until it is answered. It returns an error only if ctx ends. A
-// final rejection ends the run, but the outcomes may still be accepted during the drain.
+// report retries one Report until it is answered. It returns an error only if ctx ends. A final
+// rejection ends the run, but the outcomes may still be accepted during the drain.
 func (s *session) report(
 	ctx context.Context, c *caller, req *pb.ReportRequest,
 ) (*pb.ReportResponse, error) {
 	for {
 		attempt, cancel := context.WithTimeout(ctx, callTimeout)
-		answer, err := s.service.Report(attempt, req)
+		answer, err := c.pipeline.service.Report(attempt, req)
 		cancel()
 		if err == nil {
 			c.answered()
@@ -90,6 +113,16 @@ func (s *session) report(
 			return nil, context.Cause(ctx)
 		}
 		e := client.AsError(err)
+		if !s.isHome(c.pipeline) {
+			if why := rejection.From(err); why != nil && e.Code == connect.CodeNotFound {
+				return rejectAll(req, why), nil // the cell was deleted
+			}
+			// Other cells may have filled the slots by the time that a retry arrives.
+			req = &pb.ReportRequest{
+				Session: req.GetSession(), Sequence: req.GetSequence(), Outcomes: req.GetOutcomes(),
+			}
+		}
+
 		wait, final := c.failed(e)
 		if final {
 			s.fail(e)
@@ -100,13 +133,23 @@ func (s *session) report(
 	}
 }
 
+// rejectAll returns a response that rejects each outcome of req.
+func rejectAll(req *pb.ReportRequest, why *pb.Rejection) *pb.ReportResponse {
+	answer := &pb.ReportResponse{}
+	for range req.GetOutcomes() {
+		answer.Results = append(answer.Results, &pb.OutcomeResult{Rejection: why})
+	}
+	return answer
+}
+
 // reported processes the response to a Report.
 func (s *session) reported(
-	ctx context.Context, batch []*attempt, req *pb.ReportRequest,
+	ctx context.Context, p *pipeline, batch []*attempt, req *pb.ReportRequest,
 	answer *pb.ReportResponse, err error,
 ) {
 	s.mu.Lock()
-	s.ledger.reports.close(req.GetSequence(), len(batch), int(req.GetMaxJobs()))
+	p.spare++
+	p.reports.close(req.GetSequence(), len(batch), int(req.GetMaxJobs()))
 	s.ledger.settle(batch)
 	s.answerHooksLocked(ctx, batch, answer.GetResults())
 	var notes []note
@@ -115,10 +158,11 @@ func (s *session) reported(
 	} else {
 		notes = s.countLocked(batch, answer.GetResults())
 		s.window.resize(time.Now())
-		s.grantedLocked(answer.GetLeases())
+		s.grantLocked(p, answer.GetLeases())
+		s.grantedLocked()
 		if req.GetMaxJobs() > 0 {
 			got := len(answer.GetLeases())
-			s.ledger.short, s.ledger.starved = got < int(req.GetMaxJobs()), got == 0
+			p.short, p.starved = got < int(req.GetMaxJobs()), got == 0
 		}
 	}
 	lease := s.ledger.wantsLease()
@@ -170,118 +214,4 @@ func (s *session) countLocked(batch []*attempt, results []*pb.OutcomeResult) []n
 		}
 	}
 	return notes
-}
-
-// runExtend extends the leases held until ctx ends, and stops the handlers of those that ran out.
-// In between, it sends the checkpoints that handlers wait for.
-func (s *session) runExtend(ctx context.Context) {
-	caller := &caller{session: s, call: "extend leases"}
-	t := time.NewTimer(s.untilExtension())
-	defer t.Stop()
-	for {
-		select {
-		case <-t.C:
-			s.extend(ctx, caller, false)
-			s.expire()
-			s.watchStuck()
-			s.watchCancelled()
-			t.Reset(s.untilExtension())
-		case <-s.checkpointWake:
-			s.extend(ctx, caller, true)
-		case <-ctx.Done():
-			return
-		}
-	}
-}
-
-// untilExtension returns the time until the next extension: a third of a lease, or less if a lease
-// expires sooner, a job uses checkpoints or a handler has just been cancelled.
-func (s *session) untilExtension() time.Duration {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	d, now := s.extendEvery, time.Now()
-	for _, a := range s.ledger.extendable() {
-		if a.phase == phaseEnded {
-			continue
-		}
-		if !a.overdue && !a.revoked {
-			d = min(d, a.expires.Sub(now))
-		}
-		if a.stopping() && !a.lingers {
-			d = min(d, cancelGrace)
-		}
-		if unsent, _, canYield := a.checkpoints.state(); unsent != nil || canYield {
-			d = min(d, checkpointEvery)
-		}
-	}
-	return max(d, time.Millisecond)
-}
-
-// extend tries once to extend every lease, or only those whose handlers wait for a checkpoint.
-// After a failure it waits for the next tick, since each lease has time for two more.
-func (s *session) extend(ctx context.Context, c *caller, onlyWaiting bool) {
-	s.mu.Lock()
-	list, timeout := s.ledger.extendable(), min(callTimeout, s.extendEvery/2)
-	s.mu.Unlock()
-	list = slices.DeleteFunc(list, func(a *attempt) bool {
-		_, waits, _ := a.checkpoints.state()
-		return onlyWaiting && !waits
-	})
-	for _, group := range s.byCell(list) {
-		s.extendGroup(ctx, c, group, timeout)
-	}
-}
-
-func (s *session) extendGroup(
-	ctx context.Context, c *caller, list []*attempt, timeout time.Duration,
-) {
-	for len(list) > 0 {
-		s.mu.Lock()
-		chunk, extensions := extensionChunk(list)
-		s.mu.Unlock()
-		list = list[len(chunk):]
-		req := &pb.ReportRequest{Session: s.id, Extensions: extensions}
-		sent := time.Now()
-		call, cancel := context.WithTimeout(ctx, timeout)
-		answer, err := s.service.Report(call, req)
-		cancel()
-		if err != nil {
-			if ctx.Err() == nil {
-				c.failed(client.AsError(err)) // the other calls decide whether this is final
-			}
-			return
-		}
-		c.answered()
-		s.mu.Lock()
-		s.stats.ExtendCalls++
-		for _, a := range chunk {
-			a.expires, a.overdue = sent.Add(a.duration), false // the cell's timer started later
-		}
-		s.mu.Unlock()
-		s.revoke(answer.GetCancels())
-		s.recall(answer.GetRecalls())
-		answerCheckpoints(chunk, req, answer)
-	}
-}
-
-// expire handles expired leases. Handlers keep running unless StopAtLeaseEnd is set, because an
-// unavailable server cannot reassign their jobs and decides who owns them once it is back.
-func (s *session) expire() {
-	s.mu.Lock()
-	running, dropped := s.ledger.expire(time.Now())
-	s.stats.Lost += int64(len(running) + dropped)
-	var list []context.CancelCauseFunc
-	for _, a := range running {
-		if s.cfg.StopAtLeaseEnd && a.cancel != nil {
-			list = append(list, a.cancel)
-		}
-	}
-	s.mu.Unlock()
-	if len(running)+dropped == 0 {
-		return
-	}
-	s.log.Warn("leases expired while the server was unreachable",
-		"running", len(running), "stopped", len(list), "not_started", dropped)
-	stop(list, ErrLeaseLost)
-	notify(s.leaseWake)
 }

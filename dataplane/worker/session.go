@@ -30,11 +30,10 @@ const (
 	extendEveryMax = 3 * time.Second
 )
 
-// session is one run of a worker. It has one goroutine each for leasing, extensions and prefetch,
-// one per Report in flight, and one per slot that has been needed. They share the ledger.
+// session is one run of a worker. It has one goroutine each for leasing and prefetch, one per slot
+// that has been needed, and those of each [pipeline]. They share the ledger.
 type session struct {
 	cfg         Config
-	service     Service
 	handlers    map[string]HandlerFunc // wrapped
 	id          string
 	classes     []pb.Class
@@ -46,15 +45,14 @@ type session struct {
 	unreachable atomic.Bool // the latest call failed
 	verbose     bool        // successes are logged too
 
-	leaseWake  chan struct{} // capacity 1: wakes runLease
-	reportWake chan struct{} // capacity 1: wakes runReport
-	changed    chan struct{} // capacity 1: wakes await during a drain
-	fatal      chan error    // capacity 1: the server's final rejection
+	leaseWake chan struct{} // capacity 1: wakes runLease
+	changed   chan struct{} // capacity 1: wakes await during a drain
+	fatal     chan error    // capacity 1: the server's final rejection
 
-	prefetchWake   chan struct{} // capacity 1: the worker may hold more than its minimum
-	checkpointWake chan struct{} // capacity 1: a handler waits for its checkpoint to be stored
+	prefetchWake chan struct{} // capacity 1: the worker may hold more than its minimum
 
 	slots        slots
+	calls        sync.WaitGroup // the goroutines that call the server
 	hooks        sync.WaitGroup // the failure hooks that run after a Report
 	reportsEnded chan struct{}  // closed when no more Reports are answered
 
@@ -66,6 +64,13 @@ type session struct {
 	began       time.Time
 	leaseSeq    int64
 	extendEvery time.Duration // a third of the shortest lease
+
+	visits        []*visit  // those whose connections are not closed yet
+	moves         int       // since the first Lease
+	prefetchUntil time.Time // zero while a shared worker must not prefetch
+	sweeping      bool      // see startSweepLocked
+	// spawnLocked adds a goroutine to calls. It does nothing once the drain has ended.
+	spawnLocked func(run func(context.Context))
 
 	pollWait time.Duration // how long a Lease waits; owned by runLease
 }
@@ -83,18 +88,19 @@ type slots struct {
 
 func newSession(cfg Config, service Service, handlers map[string]HandlerFunc) *session {
 	s := &session{
-		cfg: cfg, service: service, handlers: handlers, id: rand.Text(),
+		cfg: cfg, handlers: handlers, id: rand.Text(),
 		backoff:   client.Backoff{Min: retryDelayMin, Max: retryDelayMax},
 		shutdown:  newShutdownSignals(),
-		leaseWake: make(chan struct{}, 1), reportWake: make(chan struct{}, 1),
-		changed: make(chan struct{}, 1), fatal: make(chan error, 1),
-		pollWait: cfg.PollWait, ledger: newLedger(cfg.Slots + cfg.Prefetch), began: time.Now(),
+		leaseWake: make(chan struct{}, 1),
+		changed:   make(chan struct{}, 1), fatal: make(chan error, 1),
+		pollWait: cfg.PollWait, began: time.Now(),
 		extendEvery: min(cfg.LeaseDuration/3, extendEveryMax),
 	}
 	s.log = cfg.Logger.With("worker", cfg.Name, "session", s.id)
 	s.verbose = s.log.Enabled(context.Background(), slog.LevelDebug) //nolint:forbidigo // no call's
 	s.window, s.announced = newWindow(cfg, s.began), offer{cfg.Slots, cfg.Prefetch}
-	s.checkpointWake = make(chan struct{}, 1)
+	s.ledger = newLedger(cfg.Slots+cfg.Prefetch, newVisit(assignment{}, service))
+	s.ledger.visit.session = s.id
 	s.prefetchWake = make(chan struct{}, 1)
 	s.reportsEnded = make(chan struct{})
 	s.tracer = tracing.Tracer(cfg.Client.TracerProvider)
@@ -187,7 +193,7 @@ func (s *session) runAttempt(ctx context.Context, a *attempt) {
 	out := exitedOutcome
 	task := taskOf(a.lease)
 	defer func() { s.conclude(ctx, a, task, &out) }()
-	task.checkpoints = a.checkpoints.begin(s, a.lease)
+	task.checkpoints = a.checkpoints.begin(s, a)
 	task.log = a.log.begin(int(a.lease.GetLogBytesMax()), task.Labels, s.log)
 	h := s.handlers[task.Operation]
 	if h == nil { // only a faulty cell grants an operation that was not requested
@@ -224,7 +230,11 @@ func (s *session) ended(a *attempt, out Outcome, cause error) {
 		s.applyWindowLocked()
 	}
 	log := s.updateOutageLocked(a, &out)
-	report, draining := s.ledger.wantsReport(s.reportsMax()), s.ledger.draining
+	if s.ledger.visit.shared {
+		s.updatePrefetchLocked(out.RunTime)
+	}
+	s.flushLocked()
+	draining := s.ledger.draining
 	s.mu.Unlock()
 	cancel(nil)
 	if log != nil {
@@ -232,9 +242,6 @@ func (s *session) ended(a *attempt, out Outcome, cause error) {
 	}
 	if !wanted { // abandoned, so a Report may not refill its slot
 		notify(s.leaseWake)
-	}
-	if report {
-		notify(s.reportWake)
 	}
 	if draining {
 		notify(s.changed)
@@ -249,16 +256,25 @@ func stop(list []context.CancelCauseFunc, cause error) {
 	}
 }
 
-// grantedLocked adds granted leases and wakes a slot.
-func (s *session) grantedLocked(leases []*pb.JobLease) {
-	s.stats.Leased += int64(s.ledger.grant(leases, time.Now(), s.cfg.LeaseDuration))
-	s.window.holds(len(s.ledger.held))
-	s.applyWindowLocked()
+// grantLocked adds the leases that p's cell has granted. Call grantedLocked afterward.
+func (s *session) grantLocked(p *pipeline, leases []*pb.JobLease) {
+	s.stats.Leased += int64(s.ledger.grant(p, leases, time.Now(), s.cfg.LeaseDuration))
 	for _, l := range leases {
 		if d := l.GetLeaseDuration().AsDuration(); d > 0 {
 			s.extendEvery = min(s.extendEvery, d/3)
 		}
 	}
+	s.startExtendLocked(p)
+	if p != s.ledger.home {
+		s.startSweepLocked()
+	}
+}
+
+// grantedLocked wakes the goroutines that a response has made work for.
+func (s *session) grantedLocked() {
+	s.window.holds(s.ledger.counted())
+	s.applyWindowLocked()
+	s.flushLocked()
 	s.wakeSlotLocked()
 }
 
@@ -275,9 +291,9 @@ func (s *session) revoke(refs []*pb.LeaseRef) {
 			list = append(list, cancel)
 		}
 	}
+	s.flushLocked()
 	s.mu.Unlock()
 	stop(list, ErrCancelled)
-	notify(s.reportWake)
 }
 
 // recall releases the unstarted jobs that the cell asked for, without using an attempt.
@@ -289,11 +305,11 @@ func (s *session) recall(refs []*pb.LeaseRef) {
 			n++
 		}
 	}
+	s.flushLocked()
 	s.mu.Unlock()
 	if n > 0 {
 		s.log.Info("releasing jobs that have not started, because they are paused or cannot "+
 			"start here", "jobs", n)
-		notify(s.reportWake)
 	}
 }
 

@@ -63,7 +63,7 @@ func (l *ledger) markStuck(now time.Time, grace time.Duration, stacks []byte) (s
 func (l *ledger) releaseStuck(a *attempt) {
 	l.stuck = slices.DeleteFunc(l.stuck, func(other *attempt) bool { return other == a })
 	if l.held[a.key] == nil && !l.draining {
-		l.held[a.key] = &attempt{lease: a.lease, key: a.key, revoked: true}
+		l.hold(&attempt{lease: a.lease, key: a.key, pipeline: a.pipeline, revoked: true})
 		l.release(l.held[a.key])
 	}
 }
@@ -84,11 +84,11 @@ func (s *session) watchStuck() {
 	stuck := s.ledger.markStuck(now, s.cfg.TimeoutGrace, stacks)
 	total := len(s.ledger.stuck)
 	s.applyWindowLocked()
+	s.flushLocked()
 	s.mu.Unlock()
 	if len(stuck) == 0 {
 		return
 	}
-	notify(s.reportWake)
 	notify(s.changed)
 	for _, a := range stuck {
 		s.log.Error("a handler is stuck past its execution timeout; its slot is out of service",
@@ -103,10 +103,12 @@ func (s *session) watchStuck() {
 // offer is the capacity that the worker announces to the cell.
 type offer struct{ slots, prefetch int }
 
-// offerLocked returns the worker's capacity. Nothing is prefetched while it is degraded.
+// offerLocked returns the worker's capacity in the current visit. Nothing is prefetched unless a
+// queued job is likely to start soon.
 func (s *session) offerLocked() offer {
-	if s.ledger.degraded() {
-		return offer{slots: s.cfg.Slots - len(s.ledger.stuck)}
+	l := &s.ledger
+	if l.degraded() || l.away() > 0 || l.visit.shared && s.prefetchUntil.IsZero() {
+		return offer{slots: s.cfg.Slots - len(l.stuck) - l.away()}
 	}
 	return offer{s.cfg.Slots, s.window.size}
 }

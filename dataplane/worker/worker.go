@@ -1,7 +1,6 @@
 package worker
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -139,15 +138,18 @@ func (w *Worker) Run(ctx context.Context) error {
 	defer stopCalls()
 	defer stopLease()
 	s.slots.spawn = func() { s.slots.running.Go(func() { s.runSlot(base) }) }
-
-	endFloating := w.float(base, leaseCtx, s)
-	var calls sync.WaitGroup
-	calls.Go(func() { s.runLease(leaseCtx, callCtx, w.operations) })
-	for range cmp.Or(w.cfg.ReportsInFlight, ReportsInFlightDefault) {
-		calls.Go(func() { s.runReport(callCtx) })
+	s.spawnLocked = func(run func(context.Context)) {
+		if callCtx.Err() == nil {
+			s.calls.Go(func() { run(callCtx) })
+		}
 	}
-	calls.Go(func() { s.runExtend(callCtx) })
-	calls.Go(func() { s.runPrefetch(leaseCtx) })
+
+	s.calls.Go(func() {
+		if f := w.newFloating(s); f == nil || f.start(leaseCtx) {
+			s.runLease(leaseCtx, callCtx, w.operations)
+		}
+	})
+	s.calls.Go(func() { s.runPrefetch(leaseCtx) })
 	var cause error
 	select {
 	case <-ctx.Done():
@@ -156,11 +158,17 @@ func (w *Worker) Run(ctx context.Context) error {
 		s.log.Error("worker stopped", "error", cause)
 	}
 	abandoned := s.drain(stopLease)
+
+	s.mu.Lock() // no goroutine may be spawned during the wait
 	stopCalls()
-	calls.Wait()
+	s.mu.Unlock()
+	s.calls.Wait()
 	close(s.reportsEnded)
 	s.hooks.Wait()
-	return errors.Join(cause, endFloating(), s.close(abandoned))
+	for _, v := range s.visits {
+		v.close()
+	}
+	return errors.Join(cause, s.close(abandoned))
 }
 
 // server returns the server's URL for the log, or "custom" for a [Service] that the caller
@@ -233,11 +241,11 @@ func (s *session) snapshot() Stats {
 func (s *session) drain(stopLease context.CancelFunc) (abandoned int) {
 	s.mu.Lock()
 	s.ledger.drain()
+	s.flushLocked()
 	running := s.ledger.running
 	s.mu.Unlock()
 	stopLease()
 	close(s.shutdown.draining)
-	notify(s.reportWake)
 	s.log.Info("draining: leasing no more jobs and waiting for running jobs to finish",
 		"running", running, "within", s.cfg.DrainTimeout)
 
@@ -250,8 +258,8 @@ func (s *session) drain(stopLease context.CancelFunc) (abandoned int) {
 		if !s.await(idle, s.cfg.StopGrace, haltGrace) {
 			s.mu.Lock()
 			abandoned = s.ledger.giveUp()
+			s.flushLocked()
 			s.mu.Unlock()
-			notify(s.reportWake)
 		}
 	}
 	s.await(s.ledger.drained, s.cfg.StopGrace, haltGrace)

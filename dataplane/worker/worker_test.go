@@ -714,17 +714,17 @@ func TestRunTwice(t *testing.T) {
 
 // Large results are split over several Reports to stay within the server's size limit.
 func TestReportsAreBoundedInBytes(t *testing.T) {
-	l := newLedger(100)
+	l := newLedger(100, newVisit(assignment{}, nil))
 	var leases []*fairleadv1.JobLease
 	for i := range 100 {
 		leases = append(leases, &fairleadv1.JobLease{
 			JobId: fmt.Sprint(i), Token: "t", LeaseDuration: durationpb.New(time.Second),
 		})
 	}
-	if n := l.grant(leases, time.Time{}, time.Second); n != 100 {
+	if n := l.grant(l.home, leases, time.Time{}, time.Second); n != 100 {
 		t.Fatalf("granted %d", n)
 	}
-	if n := l.grant(leases, time.Time{}, time.Second); n != 0 {
+	if n := l.grant(l.home, leases, time.Time{}, time.Second); n != 0 {
 		t.Fatalf("granted %d again", n)
 	}
 	big := client.Bytes("", make([]byte, ResultBytesMax))
@@ -732,7 +732,7 @@ func TestReportsAreBoundedInBytes(t *testing.T) {
 		l.end(a, reportOf(a.lease, Outcome{Verdict: VerdictSuccess, Result: big}))
 	}
 	reports := 0
-	for batch := l.takeEnded(1); len(batch) > 0; batch = l.takeEnded(1) {
+	for batch := l.takeEnded(l.home, 1); len(batch) > 0; batch = l.takeEnded(l.home, 1) {
 		if len(batch) > 16 {
 			t.Errorf("%d results of 64 KiB in a report", len(batch))
 		}

@@ -362,7 +362,7 @@ func (h Batches) WaitBatch(
 		return nil
 	}
 	if err := s.await(ctx, batchWaitID(n.ID), newWatcher(false), timeout, pending); err != nil {
-		return nil, s.Fail(ctx, err)
+		return nil, s.abandonedWait(err)
 	}
 	m, err := h.read(ctx, n)
 	if err != nil {

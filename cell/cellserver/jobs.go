@@ -369,7 +369,7 @@ func (h Jobs) WaitJob(
 		return j.Lane
 	}
 	if err := s.await(ctx, n.id, newWatcher(failed != nil), timeout, pending); err != nil {
-		return nil, s.Fail(ctx, err)
+		return nil, s.abandonedWait(err)
 	}
 	job, err := h.read(ctx, req.GetJobId(), false)
 	if err != nil {

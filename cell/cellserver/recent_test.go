@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"connectrpc.com/connect"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/fairlead/fairlead/cell"
@@ -228,6 +229,37 @@ func TestExitedWorker(t *testing.T) {
 			x.GetWorkers() != 0 ||
 			!strings.Contains(x.GetMessage(), `worker "box-1" did, and was last seen`) {
 			t.Errorf("wrong explanation: %v, %v", x, err)
+		}
+	})
+}
+
+// A caller that stops waiting at its own deadline was not rejected. "fairlead job wait" does that
+// for every slow job, in order to explain the delay.
+func TestAbandonedWaitIsNoRejection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := startCell(t, func(c *cellserver.Config) { c.Leader.Level = cell.Level4 })
+		id := w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op"})
+		_, err := w.Batches().CreateBatch(w.acme, &fairleadv1.CreateBatchRequest{BatchId: "b"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		soon := func() context.Context {
+			ctx, cancel := context.WithTimeout(w.acme, time.Second)
+			t.Cleanup(cancel)
+			return ctx
+		}
+
+		_, errJob := w.Jobs().WaitJob(soon(), &fairleadv1.WaitJobRequest{JobId: id})
+		_, errJobs := w.Jobs().WaitJobs(soon(), &fairleadv1.WaitJobsRequest{JobIds: []string{id}})
+		_, errBatch := w.Batches().WaitBatch(soon(), &fairleadv1.WaitBatchRequest{BatchId: "b"})
+
+		for i, err := range []error{errJob, errJobs, errBatch} {
+			if connect.CodeOf(err) != connect.CodeDeadlineExceeded {
+				t.Errorf("wait %d ended with %v, want its deadline", i, err)
+			}
+		}
+		if got := w.status().GetRefusals(); len(got) > 0 {
+			t.Errorf("the status lists rejections: %v", got)
 		}
 	})
 }

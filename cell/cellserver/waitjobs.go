@@ -41,7 +41,12 @@ func (h Jobs) WaitJobs(
 		id, err := cell.ParseJobID("job_ids", text)
 		jobs = append(jobs, awaited{jobRef: jobRef{tenant, id, known}, text: text, malformed: err})
 	}
+
 	h.awaitAny(ctx, jobs, timeout)
+	if err := ctx.Err(); err != nil {
+		return nil, s.abandonedWait(err)
+	}
+
 	var resp *fairleadv1.WaitJobsResponse
 	var away RedirectHint
 	if err := s.replica.Read(ctx, func() (err error) {

@@ -113,7 +113,12 @@ func TestDocsRun(t *testing.T) {
 	}
 }
 
-func startsServer(e manual.Example) bool { return strings.HasSuffix(e.Text, "fairlead dev\n") }
+func startsServer(e manual.Example) bool {
+	return strings.HasSuffix(e.Text, "fairlead dev\n") || startsApplication(e)
+}
+
+// startsApplication matches the example application, which runs its own "fairlead server".
+func startsApplication(e manual.Example) bool { return e.Text == "python3 run.py\n" }
 
 func runExamples(t *testing.T, all []manual.Example) {
 	root, err := filepath.Abs(checkout)
@@ -211,6 +216,9 @@ func exampleCommand(t *testing.T, e manual.Example, saved string) string {
 	case "fails":
 		return fmt.Sprintf("if example '%s'; then echo 'it should have failed'; exit 1; fi", saved)
 	case "terminal":
+		if startsApplication(e) {
+			return fmt.Sprintf("example '%s' &", saved) // the guide's next example waits for it
+		}
 		return fmt.Sprintf("example '%s' &\nready", saved)
 	case "eventually":
 		return fmt.Sprintf("eventually '%s'", saved)

@@ -169,6 +169,30 @@ func TestDocsNameCommands(t *testing.T) {
 	}
 }
 
+// TestDocsQuoteTheApplication keeps the guide's excerpts equal to the code that its commands run.
+func TestDocsQuoteTheApplication(t *testing.T) {
+	t.Parallel()
+	squeeze := func(text string) string { return strings.Join(strings.Fields(text), " ") }
+	var source strings.Builder
+	for _, text := range checkoutFiles(t, `^dataplane/python/examples/helpdesk/\w+\.(py|yaml)$`) {
+		source.WriteString(squeeze(text) + "\n")
+	}
+
+	const guide = "docs/start/application.md"
+	excerpts, _ := manual.Examples(guide, handWrittenPages(t)[guide])
+	excerpts = slices.DeleteFunc(excerpts, func(e manual.Example) bool {
+		return e.Lang != "python" && e.Lang != "yaml"
+	})
+	if len(excerpts) == 0 {
+		t.Fatalf("%s quotes no code", guide)
+	}
+	for _, e := range excerpts {
+		if !strings.Contains(source.String(), squeeze(e.Text)) {
+			t.Errorf("%s: the application does not have this code", e.At)
+		}
+	}
+}
+
 // TestDocsStayShort limits the README, which a new user reads whole. It counts words as wc -w does.
 func TestDocsStayShort(t *testing.T) {
 	t.Parallel()

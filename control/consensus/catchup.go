@@ -86,6 +86,13 @@ func (n *network) oldestNeeded(retaining bool) uint64 {
 		return oldest
 	}
 
+	// A follower that has just returned may get its snapshot before its first heartbeat.
+	for _, value := range n.installs.Range {
+		if began, ok := value.(time.Time); ok && time.Since(began) <= ioTimeouts*n.electionTimeout {
+			return 1
+		}
+	}
+
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, c := range n.contacts {

@@ -44,6 +44,8 @@ type network struct {
 	log             *guard
 	node            atomic.Pointer[raft.Raft] // nil until it runs
 
+	installs sync.Map // when each snapshot transfer in progress began, by follower
+
 	rounds   atomic.Uint64 // counts leadership checks
 	caughtUp atomic.Bool   // this replica has matched a leader's log since it started
 	disputed atomic.Bool   // this replica's log hash is in doubt
@@ -178,7 +180,10 @@ func (n *network) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, a
 	if c, ok := n.contact(id); ok && args.LastLogIndex <= c.lastIndex && c.lastIndex < c.committed {
 		n.refused()
 	}
+
+	n.installs.Store(id, time.Now())
 	err := n.NetworkTransport.InstallSnapshot(id, peerAddress(id, target), args, resp, data)
+	n.installs.Delete(id)
 	if err != nil {
 		n.awaitContact(id)
 	}

@@ -2,11 +2,12 @@ package leader
 
 // A free slot is headroom only if its worker would accept a job in it. An SDK with a free slot
 // always asks for jobs, so one that has stopped asking is draining or dead. Its free slots are
-// absent until it asks again. Other workers may poll at intervals, and are never absent.
+// absent until it asks again. Other workers may poll at intervals, and are never absent. The
+// gateways say when a shared worker has stopped asking.
 
 // setAsking records whether a session's worker is asking for jobs.
 func (l *Leader) setAsking(s *session, asking bool) {
-	s.stoppedAsking = !asking && s.poll == nil && s.pollSeq > 0
+	s.stoppedAsking = !asking && s.poll == nil && s.pollSeq > 0 && !s.shared()
 	l.countAbsent(s)
 }
 

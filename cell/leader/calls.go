@@ -195,6 +195,9 @@ func (l *Leader) sealCall(c *Call, part int) sealResult {
 	case c.Poll != nil:
 		l.openPoll(c, c.Poll)
 		return sealed
+	case c.Watch != nil:
+		l.openWatch(c, c.Watch)
+		return sealed
 	case c.Cancel != nil:
 		return l.finishSealed(c, l.cancel(c.Cancel, ref{call: c}))
 	case c.Retry != nil:

@@ -305,6 +305,7 @@ func (l *Leader) handOverLeases(b *laneState, now cell.Instant) {
 		l.revoke(le)
 	}
 	l.applyDeparted()
+	l.shared.called = 0 // see fit
 }
 
 // inherit takes over a lane that has opened here. Like a new leader, it restores the lane's account

@@ -10,6 +10,7 @@ type bulkheads struct {
 	capacity int64 // live slots plus the workers' prefetch
 	nominal  [2]int64
 	used     [2]int64 // leases held, by the class of their job
+	away     [2]int64 // slots that run other cells' jobs, by class
 }
 
 // resize recomputes the nominal shares by the largest remainder method. Each class gets at least
@@ -58,23 +59,26 @@ func (b *bulkheads) limit(i int, lent bool) int64 {
 	return most
 }
 
+// taken returns the leases of class i in all cells that share the workers.
+func (b *bulkheads) taken(i int) int64 { return b.used[i] + b.away[i] }
+
 // mayTake reports whether the class may have another lease.
 func (b *bulkheads) mayTake(i int, lent bool) bool {
-	return b.used[0]+b.used[1] < b.capacity && b.used[i] < b.limit(i, lent)
+	return b.used[0]+b.used[1] < b.capacity && b.taken(i) < b.limit(i, lent)
 }
 
 // order returns the classes in dispatch order: first those below their nominal share, by increasing
 // used/nominal, then the borrowers. Interactive wins a tie.
 func (b *bulkheads) order() [2]cell.Class {
 	first, second := cell.ClassInteractive, cell.ClassBatch
-	below := [2]bool{b.used[0] < b.nominal[0], b.used[1] < b.nominal[1]}
+	below := [2]bool{b.taken(0) < b.nominal[0], b.taken(1) < b.nominal[1]}
 	switch {
 	case below[0] != below[1]:
 		if below[1] {
 			first, second = second, first
 		}
 	// Compare used/nominal without dividing.
-	case b.used[1]*max(1, b.nominal[0]) < b.used[0]*max(1, b.nominal[1]):
+	case b.taken(1)*max(1, b.nominal[0]) < b.taken(0)*max(1, b.nominal[1]):
 		first, second = second, first
 	}
 	return [2]cell.Class{first, second}

@@ -48,6 +48,9 @@ func (s *Scheduler) arrivingLoad() float64 {
 
 // inFleet scales a part of the cell's slots to the same part of the fleet.
 func (s *Scheduler) inFleet(slots int64) int64 {
+	if s.shared.sets&s.offers.live != 0 {
+		return slots // the cell sees the fleet already
+	}
 	return max(slots, slots*s.headroom.fleet.slots/max(1, s.bulkheads.slots))
 }
 

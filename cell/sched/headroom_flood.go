@@ -56,7 +56,7 @@ func (s *Scheduler) vacantFor(l *lane) int64 {
 	for sets := l.active & s.offers.live; sets != 0; sets &= sets - 1 {
 		pools := &s.offers.sets[first(sets)].pools
 		for _, c := range [...]*workerPool{&pools[l.class.Index()], &pools[2]} {
-			vacant += max(0, c.slots-c.absent-c.held-c.kept[bursty])
+			vacant += max(0, c.slots-c.absent-c.taken()-c.kept[bursty])
 		}
 	}
 	return vacant
@@ -169,8 +169,9 @@ func (s *Scheduler) slotPoolOf(l *lane) headroom.Pool {
 	k, pool := &s.headroom, headroom.Pool{Slots: s.slotsOf(l)}
 	for sets := l.active; sets != 0; sets &= sets - 1 {
 		set := first(sets)
-		pool.Bursts = max(pool.Bursts, k.waiting[set].Bursts-l.backlogPart.inSets.Bursts)
-		pool.Flooded = max(pool.Flooded, float64(k.waiting[set].Held), k.floodSlots[set].Slots())
+		waiting := s.backlogsOf(set)
+		pool.Bursts = max(pool.Bursts, waiting.Bursts-l.backlogPart.inSets.Bursts)
+		pool.Flooded = max(pool.Flooded, float64(waiting.Held), k.floodSlots[set].Slots())
 	}
 	return pool
 }
@@ -179,7 +180,7 @@ func (s *Scheduler) slotPoolOf(l *lane) headroom.Pool {
 func (s *Scheduler) shareOf(l *lane) float64 {
 	var others headroom.Backlogs
 	for sets := l.active; sets != 0; sets &= sets - 1 {
-		others = others.Plus(s.headroom.waiting[first(sets)]).Minus(l.backlogPart.inSets)
+		others = others.Plus(s.backlogsOf(first(sets))).Minus(l.backlogPart.inSets)
 	}
 
 	vacant := s.vacantFor(l)

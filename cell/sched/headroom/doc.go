@@ -26,7 +26,7 @@
 // # Several pools
 //
 // Every input is a sum. To apply the rule to workers that several cells share, add up the cells'
-// slots, [Need.Slots], [Gaps.Within], [Mean.Slots] and [Backlogs], and each tenant's jobs.
+// [Backlogs], and replay each cell's [Tally] into one [Need].
 //
 // Every function takes constant time. The package is pure and not safe for concurrent use.
 package headroom

@@ -20,13 +20,20 @@ type Need struct {
 	inflow float64
 	slots  float64 // the upper range of the inflow that recent jobs met
 	gaps   Gaps
+	tally  Tally
 }
 
 // Take records that a tenant that does not flood has taken slots.
-func (n *Need) Take(slots float64) { n.inflow += slots }
+func (n *Need) Take(slots float64) {
+	n.inflow += slots
+	n.tally.Taken += slots
+}
 
 // Release records that any tenant has released slots.
-func (n *Need) Release(slots float64) { n.inflow = max(0, n.inflow-slots) }
+func (n *Need) Release(slots float64) {
+	n.inflow = max(0, n.inflow-slots)
+	n.tally.Released += slots
+}
 
 // Inflow returns the slots that were taken and that no release has replaced yet.
 func (n *Need) Inflow() float64 { return n.inflow }
@@ -40,9 +47,12 @@ func (n *Need) Learn(now cell.Instant, inflow float64) {
 		n.slots -= (n.slots - inflow) / memory
 	}
 	n.gaps.Observe(now)
+
+	n.tally.Lessons++
+	n.tally.Learned += inflow
 }
 
-// Slots returns the need, without a margin. The needs of several pools add up.
+// Slots returns the need, without a margin.
 func (n *Need) Slots() float64 { return n.slots }
 
 // Expires returns when the need lapses unless another job ends: after keepFor plus a few of the

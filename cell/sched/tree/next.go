@@ -55,6 +55,17 @@ func (t *Tree[T]) Reserved(now cell.Instant, class cell.Class, set drr.SetID) (P
 	return Pick[T]{}, false
 }
 
+// Owed reports whether Next would now pick a lane by its organization's reservation or by its credit,
+// if no lane's own reservation came first. Call it after Reserved. It does not advance any rotation.
+func (t *Tree[T]) Owed(class cell.Class, set drr.SetID) bool {
+	o := &t.classes[class.Index()].offers[set]
+	if r := o.orgReserved.least(); r != nil && r.key <= o.v {
+		return true
+	}
+	k := o.credit.least()
+	return k != nil && k.key <= int64(t.now) && o.waiting > 1
+}
+
 // rotate descends a non-empty rotation level by level, and returns the lane whose turn it is.
 func (t *Tree[T]) rotate(r *drr.Ring[*Lane[T]], set drr.SetID) *Lane[T] {
 	for {

@@ -1,0 +1,199 @@
+package leader
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/sched"
+	"github.com/fairlead/fairlead/cell/sharing"
+)
+
+const (
+	// rosterLasts is how long a gateway's workers count after its last watch.
+	rosterLasts = 3 * sharing.WatchMax
+	// rollCallEvery is the longest time between two comparisons of the sessions with the rosters.
+	rollCallEvery = time.Second
+
+	// If a fleet has more than poolsEager pools, the cell opens only those for which it has had jobs
+	// within poolLingers. The scheduler has no space for all.
+	poolsEager  = sched.OffersMax / 2
+	poolLingers = time.Minute
+)
+
+// rosters holds the workers that the gateways have announced. Each gets a session, whether or not it
+// has ever had a job here. A worker may be in several rosters.
+type rosters struct {
+	byGateway []*roster
+	wanted    map[sharing.PoolID]cell.Instant // when each pool last had jobs
+	called    cell.Instant                    // the last roll call; 0 if the next is due
+
+	sessions  []*session // of shared workers
+	irregular []*session // those whose size follows their leases; see fit
+	summoned  []*session // see summons
+}
+
+type roster struct {
+	gateway string
+	version uint64
+	pools   []sharing.Pool
+	seen    cell.Instant
+}
+
+// noteRoster renews or replaces a gateway's roster.
+func (l *Leader) noteRoster(w *Watch) {
+	x := &l.shared
+	at := slices.IndexFunc(x.byGateway, func(r *roster) bool { return r.gateway == w.Gateway })
+	if at < 0 {
+		at = len(x.byGateway)
+		x.byGateway = append(x.byGateway, &roster{gateway: w.Gateway})
+	}
+
+	r := x.byGateway[at]
+	r.seen = l.draft.now
+	if w.HasRoster && w.RosterVersion > r.version {
+		r.version, r.pools, x.called = w.RosterVersion, w.Roster, 0
+		l.callRoll()
+	}
+	w.RosterVersion = r.version
+}
+
+// callRoll brings the sessions of shared workers up to date.
+func (l *Leader) callRoll() {
+	x, now := &l.shared, l.draft.now
+	if len(x.byGateway)+len(x.sessions) == 0 {
+		return
+	}
+	if x.called != 0 && now.Sub(x.called) < rollCallEvery {
+		for _, s := range x.irregular {
+			l.fit(s)
+		}
+		return
+	}
+	x.called = now
+
+	x.byGateway = slices.DeleteFunc(x.byGateway, func(r *roster) bool {
+		return now.Sub(r.seen) > rosterLasts
+	})
+	for _, s := range x.sessions {
+		if s.turnAt != now {
+			s.listed = 0
+		}
+	}
+	for _, pool := range l.wantedPools() {
+		for _, w := range pool.Workers {
+			l.enlist(pool, w)
+		}
+	}
+
+	x.irregular = nil
+	for _, s := range x.sessions {
+		l.fit(s)
+		l.noteSummons(s)
+		if s.extra > 0 {
+			x.irregular = append(x.irregular, s)
+		}
+	}
+}
+
+// wantedPools returns the rosters' entries for the pools that should be open.
+func (l *Leader) wantedPools() []*sharing.Pool {
+	x, now := &l.shared, l.draft.now
+	var pools []*sharing.Pool
+	wanted := map[sharing.PoolID]cell.Instant{}
+	for _, r := range x.byGateway {
+		for i := range r.pools {
+			pools = append(pools, &r.pools[i])
+			wanted[r.pools[i].ID] = x.wanted[r.pools[i].ID]
+		}
+	}
+	x.wanted = wanted
+	if len(wanted) <= poolsEager {
+		return pools
+	}
+
+	for _, s := range x.sessions {
+		if len(s.held) > 0 || now.Sub(s.turnAt) <= 2*rollCallEvery {
+			wanted[s.pool] = now
+		}
+	}
+	return slices.DeleteFunc(pools, func(p *sharing.Pool) bool {
+		if l.sched.Sharing().Wants(p.Operations) {
+			wanted[p.ID] = now
+		}
+		return wanted[p.ID] == 0 || now.Sub(wanted[p.ID]) > poolLingers
+	})
+}
+
+// enlist gives a worker of a roster a session. A worker beyond the cell's limits on sessions or offer
+// sets is left out, and serves the other cells.
+func (l *Leader) enlist(pool *sharing.Pool, w sharing.Worker) {
+	id := SessionID{Name: w.Session}
+	s := l.sessions[id]
+	if s == nil && l.checkSessionLimits("") != nil {
+		return
+	}
+	if s == nil {
+		s = &session{id: id, seen: l.draft.now}
+	}
+
+	if s.pool != pool.ID && s.poll == nil {
+		l.setAsking(s, true)
+		turn := &Turn{Turn: sharing.Turn{Pool: pool.ID}}
+		if l.offer(s, &Poll{Operations: pool.Operations, Classes: pool.Classes, Turn: turn}) != nil {
+			return
+		}
+		l.enter(s)
+		s.worker, s.operations = w.Name, pool.Operations
+		s.polled, s.floating = true, true
+	}
+	if !s.leaving {
+		s.listed = min(cmp.Or(s.listed, w.Slots), w.Slots)
+	}
+}
+
+// setPool moves a session into a pool, or with 0 out of the shared workers. Call it while the session
+// still has its old offer.
+func (l *Leader) setPool(s *session, pool sharing.PoolID) {
+	x := &l.shared
+	l.setExtra(s, 0)
+	switch {
+	case pool != 0 && !s.shared():
+		x.sessions = append(x.sessions, s)
+	case pool == 0 && s.shared():
+		x.sessions = slices.DeleteFunc(x.sessions, func(other *session) bool { return other == s })
+		s.listed = 0
+	}
+	s.pool = pool
+
+	if pool == 0 && len(x.sessions) == 0 && l.sched.Sharing().Contested() {
+		l.sched.Sharing().Observe(&sharing.Elsewhere{})
+	}
+}
+
+// fit sizes a shared worker's session. A worker that has left keeps one slot for each of its leases.
+// The lease of a migrated job gets a slot of its own, because its new cell counts it too.
+func (l *Leader) fit(s *session) {
+	if !s.shared() {
+		return
+	}
+
+	extra := int64(0)
+	switch {
+	case s.listed == 0:
+		extra, s.offeredPrefetch = min(s.offeredSlots, int64(len(s.held))), 0
+	case s.revoked > 0:
+		extra = s.slots - s.slotsHere()
+	}
+	l.setExtra(s, extra)
+	s.offeredSlots = min(s.listed+extra, l.cfg.SessionLeasesMax)
+	l.resizeOffered(s)
+}
+
+func (l *Leader) setExtra(s *session, extra int64) {
+	if extra != s.extra {
+		l.sched.Sharing().AddExtra(s.offer, extra-s.extra)
+		s.extra = extra
+	}
+}

@@ -1,0 +1,164 @@
+package sched
+
+import (
+	"slices"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/sched/drr"
+	"github.com/fairlead/fairlead/cell/sched/headroom"
+	"github.com/fairlead/fairlead/cell/sharing"
+)
+
+// Sharing is the scheduler's interface for workers that also serve other cells. The scheduler counts
+// all of their slots as its own, and adds the other cells' use to its sums. Bulkheads and headroom
+// therefore apply to the whole fleet, by the same code as in one cell.
+type Sharing struct{ s *Scheduler }
+
+// Sharing returns the interface for shared workers.
+func (s *Scheduler) Sharing() Sharing { return Sharing{s} }
+
+// sharedState is what the scheduler knows about the other cells.
+type sharedState struct {
+	sets         uint64 // the offer sets of shared workers
+	contested    bool   // other cells have tenants
+	reservedIdle int64
+}
+
+// sharedPool is the part of an offer set that only shared workers have. They all accept the same
+// classes, and so form one workerPool.
+type sharedPool struct {
+	id      sharing.PoolID
+	workers *workerPool
+	extra   int64 // see [Sharing.AddExtra]
+}
+
+// Open is like [Scheduler.Open] for a shared worker. Each pool has its own offer set.
+func (x Sharing) Open(
+	id sharing.PoolID, operations []cell.Operation, classes [2]bool,
+) (OfferID, error) {
+	set, err := x.s.open(operations, 0, id)
+	if err != nil {
+		return 0, err
+	}
+
+	pool := &x.s.offers.sets[set].shared
+	pool.id, pool.workers = id, x.s.workerPoolOf(set, classes)
+	x.s.shared.sets |= 1 << set
+	return set, nil
+}
+
+// AddExtra adds to a pool's busy slots that other cells must not count, because their workers have
+// left or their jobs now belong to another cell. A negative value subtracts.
+func (x Sharing) AddExtra(set OfferID, slots int64) { x.s.offers.sets[set].shared.extra += slots }
+
+// Wants reports whether jobs of any of the operations are waiting.
+func (x Sharing) Wants(operations []cell.Operation) bool {
+	return slices.ContainsFunc(operations, func(name cell.Operation) bool {
+		op := x.s.offers.operations[name]
+		return op != nil && len(op.queues) > 0
+	})
+}
+
+// Contested reports whether other cells have tenants that may want the shared workers.
+func (x Sharing) Contested() bool { return x.s.shared.contested }
+
+// Away returns the number of slots that run other cells' jobs.
+func (x Sharing) Away() int64 { return x.s.bulkheads.away[0] + x.s.bulkheads.away[1] }
+
+// Observe replaces the figures of the other cells.
+func (x Sharing) Observe(e *sharing.Elsewhere) {
+	s := x.s
+	s.shared.contested, s.shared.reservedIdle = e.HasTenants, e.ReservedIdle
+	s.headroom.stale = true
+
+	s.bulkheads.away = [2]int64{}
+	for _, pool := range s.sharedPools {
+		away := sharing.Use{}
+		if at := slices.IndexFunc(e.Uses, pool.matches); at >= 0 {
+			away = e.Uses[at]
+		}
+		pool.workers.away = away
+		s.bulkheads.away[0] += away.Leases[0]
+		s.bulkheads.away[1] += away.Leases[1]
+	}
+
+	for _, d := range s.headroom.demands {
+		d.fleet = sharing.Need{}
+	}
+	if !e.HasTenants {
+		return
+	}
+	for i := range e.Needs {
+		s.adoptNeed(&e.Needs[i])
+	}
+}
+
+func (p *sharedPool) matches(use sharing.Use) bool { return use.Pool == p.id }
+
+// sharedPools yields the pools of shared workers with their offer sets.
+func (s *Scheduler) sharedPools(yield func(drr.SetID, *sharedPool) bool) {
+	for sets := s.shared.sets; sets != 0; sets &= sets - 1 {
+		if !yield(first(sets), &s.offers.sets[first(sets)].shared) {
+			return
+		}
+	}
+}
+
+// adoptNeed has those of the need's pools that serve this cell keep slots free for it.
+func (s *Scheduler) adoptNeed(n *sharing.Need) {
+	var who workers
+	for set, pool := range s.sharedPools {
+		switch c := pool.workers; {
+		case c.slots == 0 || !slices.Contains(n.Pools, pool.id):
+		case c.takes(0) && c.takes(1):
+			who.both |= 1 << set
+		case c.takes(0):
+			who.one |= 1 << set
+		default:
+			who.one |= 1 << set
+			who.class = 1
+		}
+	}
+	if who == (workers{}) {
+		return
+	}
+
+	// Several needs may come down to the same workers, as after a release with a new operation.
+	d := s.demand(who)
+	d.used = s.now
+	d.fleet.Pools, d.fleet.Load = n.Pools, max(d.fleet.Load, n.Load)
+	for l := range d.needs {
+		d.fleet.Inflow[l] = max(d.fleet.Inflow[l], n.Inflow[l])
+		d.fleet.Slots[l] = max(d.fleet.Slots[l], n.Slots[l])
+		d.fleet.Free[l] = max(d.fleet.Free[l], n.Free[l])
+		d.needs[l].SetInflow(d.fleet.Inflow[l])
+	}
+}
+
+// wantedInFleet is like wantedHeadroom for a demand that a gateway follows in all cells.
+func (s *Scheduler) wantedInFleet(d *demand) wantedSlots {
+	w := wantedSlots{load: s.loadOf(d) + d.fleet.Load}
+	if d.fleet.Free[quick] > 0 {
+		w.short = slotsFor(w.load)
+	}
+	if !s.holdsForQuiet() {
+		return w
+	}
+
+	w.quiet = max(d.fleet.Free[quiet], d.fleet.Free[quick]-w.short)
+	if s.cfg.Isolation == IsolationStrict {
+		w.quiet = max(w.quiet, 1)
+	}
+	return w
+}
+
+// backlogsOf sums the backlogs that wait for an offer set's workers, in all cells.
+func (s *Scheduler) backlogsOf(set drr.SetID) headroom.Backlogs {
+	if s.shared.sets>>set&1 == 0 {
+		return s.headroom.waiting[set]
+	}
+	return s.headroom.waiting[set].Plus(s.offers.sets[set].shared.workers.away.Backlogs)
+}
+
+// taken returns the pool's leases from all cells.
+func (c *workerPool) taken() int64 { return c.held + c.away.Leases[0] + c.away.Leases[1] }

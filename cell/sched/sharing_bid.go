@@ -1,0 +1,189 @@
+package sched
+
+import (
+	"math"
+	"slices"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/sched/drr"
+	"github.com/fairlead/fairlead/cell/sharing"
+)
+
+// A bid may overstate the runnable jobs, which costs one call. It must not omit any, because the
+// cell gets no turn without a bid.
+
+const (
+	// lanesBidding limits the lanes of a class that are examined. They are the newest, and serve as a
+	// sample of the others: only the ratio of their slots to their weights matters.
+	lanesBidding = 256
+	// prefetchedRunMax is the longest typical run time for which a shared worker prefetches.
+	prefetchedRunMax = 50 * time.Millisecond
+)
+
+// bidder collects the bids of one class for one offer set.
+type bidder struct {
+	s     *Scheduler
+	set   drr.SetID
+	class cell.Class
+	bids  [sharing.Priorities]sharing.Bid
+}
+
+func (s *Scheduler) appendBids(list []sharing.Bid, set drr.SetID, class cell.Class) []sharing.Bid {
+	b := bidder{s: s, set: set, class: class}
+	for i := range b.bids {
+		b.bids[i].Short, b.bids[i].Instant = true, true
+	}
+
+	if s.turns.Waiting(class, set) > 0 {
+		lanes := s.runnable.lanes[class.Index()]
+		for _, l := range lanes[max(0, len(lanes)-lanesBidding):] {
+			b.addLane(l)
+		}
+		b.addOwed()
+	}
+	b.addUnseen()
+
+	for priority := range sharing.Priorities {
+		bid := &b.bids[priority]
+		if bid.Jobs == [sharing.Lengths]int64{} {
+			continue
+		}
+		bid.Pool, bid.Class, bid.Priority = s.offers.sets[set].shared.id, class, priority
+		bid.Short = bid.Short && bid.Jobs[quick] > 0
+		bid.Instant = bid.Instant && bid.Short
+		list = append(list, *bid)
+	}
+	return list
+}
+
+// addLane adds a lane's jobs, slots and weight to the bid of its priority.
+func (b *bidder) addLane(l *lane) {
+	s := b.s
+	if l.active>>b.set&1 == 0 || l.owner.blocked() || s.turns.LimitedUntil(l.node()) > s.now {
+		return
+	}
+
+	priority, jobsMax := s.priorityOf(l)
+	bid, left := &b.bids[priority], l.owner.left(s.now, math.MaxInt32)
+	var leases int64
+	for _, q := range l.walked() {
+		if s.offersOf(q)>>b.set&1 == 0 {
+			continue
+		}
+		if q.flow == nil {
+			leases = l.held()
+		} else {
+			leases += int64(q.flow.held)
+		}
+		if q.offers() {
+			left -= b.addQueue(bid, q, min(left, int64(q.size)), jobsMax)
+		}
+	}
+
+	reserved := int64(0)
+	if s.cfg.OverrunMin > 0 { // otherwise a reservation is not in slots
+		reserved = int64(l.owner.node.Reservation()[b.class.Index()] / slotRate)
+	}
+	bid.Leases += max(0, min(leases, l.held()-reserved))
+	bid.Weights = s.addWeight(bid.Weights, l.owner)
+}
+
+// priorityOf returns a lane's priority, and for about how many jobs that holds.
+func (s *Scheduler) priorityOf(l *lane) (sharing.Priority, int64) {
+	switch {
+	case l.belowReservation:
+		return sharing.Reserved, max(1, int64(s.unheld(l.owner.node, l.class.Index())/slotRate))
+	case s.weightless(l.owner):
+		return sharing.Leftover, math.MaxInt32
+	case l.ahead && s.headroomEnabled():
+		share := min(s.shareOf(l), float64(s.slotsOf(l)))
+		return sharing.Ahead, max(1, int64(share)-l.held())
+	default:
+		return sharing.Shared, math.MaxInt32
+	}
+}
+
+// addQueue adds jobs of a queue to a bid, and returns how many. Instant jobs are exempt from jobsMax,
+// because they need large batches and soon return their slots.
+func (b *bidder) addQueue(bid *sharing.Bid, q *queue, jobs, jobsMax int64) int64 {
+	ran, known := b.s.typical(q.lane.owner, q.operation)
+	short := known && b.s.isShort(ran)
+	instant := known && ran <= prefetchedRunMax
+	if !b.s.headroomEnabled() {
+		short, instant = true, true // run times are unknown, and any job may be prefetched
+	}
+
+	if !instant {
+		jobs = min(jobs, jobsMax)
+	}
+	if !short && q.length < q.lane.size() && !q.lane.belowReservation {
+		// Only the first job of a backlog or of an operation gets that length.
+		bid.Jobs[q.lane.size()] += max(0, jobs-1)
+		bid.Jobs[q.length] += min(1, jobs)
+	} else {
+		bid.Jobs[q.length] += jobs
+	}
+
+	if q.length == quick {
+		bid.Short, bid.Instant = bid.Short && short, bid.Instant && instant
+	}
+	return jobs
+}
+
+// addWeight adds a tenant's weight to the entry of its organization.
+func (s *Scheduler) addWeight(weights []sharing.Weight, t *tenant) []sharing.Weight {
+	id := t.node.Organization()
+	at := slices.IndexFunc(weights, func(w sharing.Weight) bool { return w.Organization == id })
+	if at < 0 {
+		at = len(weights)
+		policy, _ := s.tree.Organization(id)
+		weights = append(weights, sharing.Weight{
+			Organization: id, OfOrganization: float64(policy.Weight),
+		})
+	}
+	weights[at].OfTenants += float64(t.node.Weight())
+	return weights
+}
+
+// addOwed bids for the turn of a reservation or a credit that is counted in cost instead of slots.
+func (b *bidder) addOwed() {
+	s := b.s
+	if b.bids[sharing.Reserved].Jobs != [sharing.Lengths]int64{} {
+		return
+	}
+
+	if _, ok := s.entitled(b.class, b.set); ok {
+		b.addGuess(sharing.Reserved, quick)
+	} else if s.turns.Owed(b.class, b.set) {
+		b.addGuess(sharing.Reserved, long)
+	}
+}
+
+// addUnseen bids for the jobs that addLane does not find: those beyond its limits, those in a budget's
+// waitlist and those in the overflow queue.
+func (b *bidder) addUnseen() {
+	s, class := b.s, b.class.Index()
+	admitted := s.admitted(class, b.set)
+	found := slices.ContainsFunc(b.bids[:], func(bid sharing.Bid) bool {
+		return slices.Max(bid.Jobs[:admitted+1]) > 0
+	})
+
+	if s.budgets.ready[class]>>b.set&1 == 1 || !found && s.anyFor(b.class, b.set) {
+		b.addGuess(sharing.Shared, admitted)
+	}
+	if s.sidelinedSets(class)>>b.set&1 == 1 {
+		b.addGuess(sharing.Leftover, long)
+	}
+}
+
+// addGuess bids for one job about whose tenant nothing is known.
+func (b *bidder) addGuess(priority sharing.Priority, l length) {
+	bid := &b.bids[priority]
+	bid.Jobs[l]++
+	bid.Short = bid.Short && l != quick
+	if len(bid.Weights) == 0 {
+		bid.Weights = []sharing.Weight{{OfTenants: float64(cell.WeightDefault)}}
+		bid.Leases = b.s.offers.sets[b.set].shared.workers.byClass[b.class.Index()]
+	}
+}

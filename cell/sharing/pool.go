@@ -1,0 +1,90 @@
+package sharing
+
+import (
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/sched/headroom"
+)
+
+// PoolID identifies the workers that have the same operations, classes and labels. Every gateway
+// derives the same ID from those. Zero stands for workers that are not shared.
+type PoolID uint64
+
+// Pool lists one gateway's workers of a pool.
+type Pool struct {
+	ID         PoolID
+	Operations []cell.Operation // sorted
+	Classes    [2]bool          // by cell.Class.Index
+	Workers    []Worker
+}
+
+// Worker is a shared worker. It has the same session in every cell.
+type Worker struct {
+	Session, Name string
+	Slots         int64
+}
+
+// Use is the use of a pool by one cell or by several.
+type Use struct {
+	Pool PoolID
+	// Slots is the size of the pool. It is not a sum, because every cell sees the same workers.
+	Slots int64
+	// Leases counts the leases by cell.Class.Index.
+	Leases [2]int64
+	// Long is the number of slots whose jobs are not short, and Flooding the part that backlogs hold.
+	Long, Flooding int64
+	Backlogs       headroom.Backlogs
+}
+
+// Plus returns the combined use.
+func (u Use) Plus(other Use) Use {
+	u.Leases[0] += other.Leases[0]
+	u.Leases[1] += other.Leases[1]
+	u.Long += other.Long
+	u.Flooding += other.Flooding
+	u.Backlogs = u.Backlogs.Plus(other.Backlogs)
+	return u
+}
+
+// Minus undoes Plus.
+func (u Use) Minus(other Use) Use {
+	u.Leases[0] -= other.Leases[0]
+	u.Leases[1] -= other.Leases[1]
+	u.Long -= other.Long
+	u.Flooding -= other.Flooding
+	u.Backlogs = u.Backlogs.Minus(other.Backlogs)
+	return u
+}
+
+// Elsewhere tells a cell about all the others.
+type Elsewhere struct {
+	// HasTenants is false if the cell has the workers to itself.
+	HasTenants   bool
+	ReservedIdle int64
+	// Uses counts running jobs only, and no prefetched ones.
+	Uses  []Use
+	Needs []Need
+}
+
+// Need is the need for free slots in a set of pools. Its arrays hold the values for short jobs and
+// for the other jobs of small tenants. They cover all cells, because the peak of the cells' sum is
+// much lower than the sum of their peaks.
+type Need struct {
+	Pools []PoolID // sorted
+	// Load is the number of slots that the other cells' short jobs keep busy.
+	Load float64
+	// Inflow and Slots are the state of a [headroom.Need], and Free is its [headroom.Size].
+	Inflow, Slots [2]float64
+	Free          [2]int64
+}
+
+// Turn offers a cell some of one worker's capacity.
+type Turn struct {
+	Pool PoolID
+	// Jobs limits the jobs. The first Free of them get a slot at once, and the rest are prefetched.
+	Jobs, Free int64
+	// Away is the number of the worker's slots that other cells hold.
+	Away int64
+	// Exclusive is set if no other cell is being offered the worker.
+	Exclusive bool
+	Elsewhere *Elsewhere
+}

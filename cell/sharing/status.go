@@ -1,0 +1,149 @@
+package sharing
+
+import (
+	"math"
+	"slices"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/sched/headroom"
+)
+
+// Lengths is the number of job lengths that the scheduler distinguishes. Each needs more free slots
+// than the one before it, and a job of length 0 may take any slot.
+const Lengths = 4
+
+// Unlimited is the value of [Demand.LongMax] where no slots are held.
+const Unlimited = math.MaxInt32
+
+// WatchMax is the longest that a cell waits before it sends an unchanged status.
+const WatchMax = time.Second
+
+// Status is a cell's use of the shared workers and its demand for more. It is immutable.
+type Status struct {
+	// Leader identifies the cell's leader, and Version orders that leader's statuses.
+	Leader, Version uint64
+
+	HasTenants bool
+	// ReservedIdle is the number of slots that active tenants have reserved and do not hold.
+	ReservedIdle int64
+	// Crashing is set while the cell's jobs keep killing workers.
+	Crashing bool
+
+	// These repeat the scheduler's settings.
+	BatchShare           float64
+	StartWithin, KeepFor time.Duration
+
+	Uses    []Use
+	Bids    []Bid
+	Demands []Demand
+	Summons []Summons
+}
+
+// Priority orders the bids of one class, as a scheduler orders its tenants.
+type Priority int32
+
+// The priorities, from first to last.
+const (
+	Reserved Priority = iota // tenants or organizations below their reservations
+	Ahead                    // tenants that go ahead of floods
+	Shared                   // backlogs, which share by weight
+	Leftover                 // weight zero, and the overflow queue
+	Priorities
+)
+
+// BidKey distinguishes the bids of one cell.
+type BidKey struct {
+	Pool     PoolID
+	Class    cell.Class
+	Priority Priority
+}
+
+// Bid asks for slots on behalf of some of a cell's tenants.
+type Bid struct {
+	BidKey
+	// Jobs estimates the runnable jobs of each length.
+	Jobs [Lengths]int64
+	// Short is set if the jobs of length 0 are known to be short, and Instant if they are so short
+	// that they need prefetch.
+	Short, Instant bool
+	// Leases is the number that the tenants hold beyond their reservations.
+	Leases  int64
+	Weights []Weight
+}
+
+// Weight is the weight of a bid's tenants in one organization, or in none.
+type Weight struct {
+	Organization              cell.OrganizationID
+	OfOrganization, OfTenants float64
+}
+
+// Demand is a cell's demand for free slots in the pools that can run certain jobs.
+type Demand struct {
+	Pools []PoolID // sorted
+	// The cell starts a job of a length only while the [Use.Long] of these pools, summed over all
+	// cells, is below LongMax.
+	LongMax [Lengths]int64
+	// Load is the number of slots that the cell's short jobs keep busy.
+	Load float64
+	// Tallies has the events of short jobs, and those of the other jobs.
+	Tallies [2]Tally
+	// FloodReleases counts the slots that floods have released under this leader.
+	FloodReleases int64
+}
+
+// Tally is a cell's contribution to a [Need].
+type Tally struct {
+	headroom.Tally
+	Recent bool // the cell has lately had such jobs
+	// Need is the last known [Need.Slots], from which a new gateway starts.
+	Need float64
+}
+
+// Summons asks for a turn with one worker, whether or not the cell has a bid.
+type Summons struct {
+	Session string
+	Reason  Reason
+}
+
+// Reason is the purpose of a [Summons]. A greater one takes precedence.
+type Reason int32
+
+// The reasons.
+const (
+	// Unconfirmed means that a grant may not have reached the worker.
+	Unconfirmed Reason = iota + 1
+	// Emptying means that a job that may kill workers waits to run alone on this one.
+	Emptying
+	// OnTrial means that such a job is running there.
+	OnTrial
+)
+
+// Urgent reports whether a gateway that still has the old status could miss a job or misjudge the
+// headroom.
+func (s *Status) Urgent(old *Status) bool {
+	sameLong := func(a, b Use) bool { return a.Pool == b.Pool && a.Long == b.Long }
+	sameLimit := func(a, b Demand) bool { return a.LongMax == b.LongMax }
+
+	return s.Crashing != old.Crashing || s.ReservedIdle != old.ReservedIdle ||
+		!slices.Equal(s.Summons, old.Summons) ||
+		!slices.EqualFunc(s.Uses, old.Uses, sameLong) ||
+		!slices.EqualFunc(s.Bids, old.Bids, sameKinds) ||
+		!slices.EqualFunc(s.Demands, old.Demands, sameLimit)
+}
+
+// sameKinds reports whether two bids differ only in their amounts.
+func sameKinds(a, b Bid) bool {
+	for length := range Lengths {
+		if (a.Jobs[length] > 0) != (b.Jobs[length] > 0) {
+			return false
+		}
+	}
+	return a.BidKey == b.BidKey
+}
+
+// Drifted reports whether any number of jobs or leases has changed.
+func (s *Status) Drifted(old *Status) bool {
+	sameAmounts := func(a, b Bid) bool { return a.Jobs == b.Jobs && a.Leases == b.Leases }
+	return !slices.Equal(s.Uses, old.Uses) || !slices.EqualFunc(s.Bids, old.Bids, sameAmounts)
+}

@@ -1,0 +1,112 @@
+package dispatchwire
+
+import (
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/sched/headroom"
+	"github.com/fairlead/fairlead/cell/sharing"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/wire"
+)
+
+func poolID(id sharing.PoolID) uint64      { return uint64(id) }
+func parsePoolID(id uint64) sharing.PoolID { return sharing.PoolID(id) }
+
+// Roster returns the message for a gateway's pools.
+func Roster(pools []sharing.Pool) *pb.DispatchRoster {
+	return &pb.DispatchRoster{Pools: each(pools, func(p sharing.Pool) *pb.DispatchPool {
+		return &pb.DispatchPool{
+			Id: uint64(p.ID), Interactive: p.Classes[0], Batch: p.Classes[1],
+			Operations: each(p.Operations, func(op cell.Operation) string { return string(op) }),
+			Workers: each(p.Workers, func(w sharing.Worker) *pb.DispatchWorker {
+				return &pb.DispatchWorker{Session: w.Session, Name: w.Name, Slots: w.Slots}
+			}),
+		}
+	})}
+}
+
+// ParseRoster undoes [Roster].
+func ParseRoster(m *pb.DispatchRoster) []sharing.Pool {
+	return each(m.GetPools(), func(p *pb.DispatchPool) sharing.Pool {
+		return sharing.Pool{
+			ID: sharing.PoolID(p.GetId()), Classes: [2]bool{p.GetInteractive(), p.GetBatch()},
+			Operations: wire.Names[cell.Operation](p.GetOperations()),
+			Workers: each(p.GetWorkers(), func(w *pb.DispatchWorker) sharing.Worker {
+				return sharing.Worker{Session: w.GetSession(), Name: w.GetName(), Slots: w.GetSlots()}
+			}),
+		}
+	})
+}
+
+// Turn returns the request for a turn of a worker's call.
+func Turn(t sharing.Turn, lease *pb.LeaseRequest) *pb.TakeTurnRequest {
+	return &pb.TakeTurnRequest{
+		Lease: lease, Pool: uint64(t.Pool), Jobs: t.Jobs, Free: t.Free, Away: t.Away,
+		Exclusive: t.Exclusive, Elsewhere: Elsewhere(t.Elsewhere),
+	}
+}
+
+// ParseTurn undoes [Turn].
+func ParseTurn(m *pb.TakeTurnRequest) sharing.Turn {
+	return sharing.Turn{
+		Pool: sharing.PoolID(m.GetPool()), Jobs: m.GetJobs(), Free: m.GetFree(), Away: m.GetAway(),
+		Exclusive: m.GetExclusive(), Elsewhere: ParseElsewhere(m.GetElsewhere()),
+	}
+}
+
+// Elsewhere returns the message for e, or nil for nil.
+func Elsewhere(e *sharing.Elsewhere) *pb.DispatchElsewhere {
+	if e == nil {
+		return nil
+	}
+	return &pb.DispatchElsewhere{
+		HasTenants: e.HasTenants, ReservedIdle: e.ReservedIdle, Uses: each(e.Uses, use),
+		Needs: each(e.Needs, func(n sharing.Need) *pb.DispatchNeed {
+			return &pb.DispatchNeed{
+				Pools: each(n.Pools, poolID), Load: n.Load,
+				Inflow: n.Inflow[:], Slots: n.Slots[:], Free: n.Free[:],
+			}
+		}),
+	}
+}
+
+// ParseElsewhere undoes [Elsewhere].
+func ParseElsewhere(m *pb.DispatchElsewhere) *sharing.Elsewhere {
+	if m == nil {
+		return nil
+	}
+	return &sharing.Elsewhere{
+		HasTenants: m.GetHasTenants(), ReservedIdle: m.GetReservedIdle(),
+		Uses: each(m.GetUses(), parseUse), Needs: each(m.GetNeeds(), parseNeed),
+	}
+}
+
+func parseNeed(m *pb.DispatchNeed) sharing.Need {
+	n := sharing.Need{Pools: each(m.GetPools(), parsePoolID), Load: m.GetLoad()}
+	copy(n.Inflow[:], m.GetInflow())
+	copy(n.Slots[:], m.GetSlots())
+	copy(n.Free[:], m.GetFree())
+	return n
+}
+
+func use(u sharing.Use) *pb.DispatchUse {
+	b := &u.Backlogs
+	return &pb.DispatchUse{
+		Pool: uint64(u.Pool), Slots: u.Slots, Leases: u.Leases[:], Long: u.Long, Flooding: u.Flooding,
+		Bursts: b.Bursts, Floods: b.Floods, FloodSlots: b.Held, FloodSquares: b.Squares,
+		FloodWeighted: b.Weighted, FloodWeight: int64(b.Weight),
+	}
+}
+
+func parseUse(m *pb.DispatchUse) sharing.Use {
+	u := sharing.Use{
+		Pool: sharing.PoolID(m.GetPool()), Slots: m.GetSlots(),
+		Long: m.GetLong(), Flooding: m.GetFlooding(),
+		Backlogs: headroom.Backlogs{
+			Bursts: m.GetBursts(), Floods: m.GetFloods(), Held: m.GetFloodSlots(),
+			Squares: m.GetFloodSquares(), Weighted: m.GetFloodWeighted(),
+			Weight: cell.Weight(m.GetFloodWeight()),
+		},
+	}
+	copy(u.Leases[:], m.GetLeases())
+	return u
+}

@@ -1,0 +1,116 @@
+// Package dispatchwire converts between the types of package sharing and the messages of
+// DispatchService.
+package dispatchwire
+
+import (
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/sched/headroom"
+	"github.com/fairlead/fairlead/cell/sharing"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+func each[From, To any](list []From, convert func(From) To) []To {
+	if len(list) == 0 {
+		return nil
+	}
+
+	out := make([]To, len(list))
+	for i, x := range list {
+		out[i] = convert(x)
+	}
+	return out
+}
+
+// Status returns the message for a status.
+func Status(s *sharing.Status) *pb.DispatchStatus {
+	return &pb.DispatchStatus{
+		Leader: s.Leader, Version: s.Version,
+		HasTenants: s.HasTenants, ReservedIdle: s.ReservedIdle, Crashing: s.Crashing,
+		BatchShare:       s.BatchShare,
+		StartWithinNanos: int64(s.StartWithin), KeepForNanos: int64(s.KeepFor),
+		Uses: each(s.Uses, use), Bids: each(s.Bids, bid), Demands: each(s.Demands, demand),
+		Summons: each(s.Summons, func(x sharing.Summons) *pb.DispatchSummons {
+			return &pb.DispatchSummons{Session: x.Session, Reason: int32(x.Reason)}
+		}),
+	}
+}
+
+// ParseStatus undoes [Status].
+func ParseStatus(m *pb.DispatchStatus) *sharing.Status {
+	return &sharing.Status{
+		Leader: m.GetLeader(), Version: m.GetVersion(),
+		HasTenants: m.GetHasTenants(), ReservedIdle: m.GetReservedIdle(), Crashing: m.GetCrashing(),
+		BatchShare:  m.GetBatchShare(),
+		StartWithin: time.Duration(m.GetStartWithinNanos()),
+		KeepFor:     time.Duration(m.GetKeepForNanos()),
+		Uses:        each(m.GetUses(), parseUse),
+		Bids:        each(m.GetBids(), parseBid),
+		Demands:     each(m.GetDemands(), parseDemand),
+		Summons: each(m.GetSummons(), func(x *pb.DispatchSummons) sharing.Summons {
+			return sharing.Summons{Session: x.GetSession(), Reason: sharing.Reason(x.GetReason())}
+		}),
+	}
+}
+
+func bid(b sharing.Bid) *pb.DispatchBid {
+	return &pb.DispatchBid{
+		Pool: uint64(b.Pool), Batch: b.Class == cell.ClassBatch, Priority: int32(b.Priority),
+		Jobs: b.Jobs[:], Short: b.Short, Instant: b.Instant, Leases: b.Leases,
+		Weights: each(b.Weights, func(w sharing.Weight) *pb.DispatchWeight {
+			return &pb.DispatchWeight{
+				Organization:   string(w.Organization),
+				OfOrganization: w.OfOrganization, OfTenants: w.OfTenants,
+			}
+		}),
+	}
+}
+
+func parseBid(m *pb.DispatchBid) sharing.Bid {
+	b := sharing.Bid{
+		BidKey: sharing.BidKey{
+			Pool: sharing.PoolID(m.GetPool()), Class: cell.ClassInteractive,
+			Priority: sharing.Priority(m.GetPriority()),
+		},
+		Short: m.GetShort(), Instant: m.GetInstant(), Leases: m.GetLeases(),
+		Weights: each(m.GetWeights(), func(w *pb.DispatchWeight) sharing.Weight {
+			return sharing.Weight{
+				Organization:   cell.OrganizationID(w.GetOrganization()),
+				OfOrganization: w.GetOfOrganization(), OfTenants: w.GetOfTenants(),
+			}
+		}),
+	}
+	if m.GetBatch() {
+		b.Class = cell.ClassBatch
+	}
+	copy(b.Jobs[:], m.GetJobs())
+	return b
+}
+
+func demand(d sharing.Demand) *pb.DispatchDemand {
+	return &pb.DispatchDemand{
+		Pools: each(d.Pools, poolID), LongMax: d.LongMax[:], Load: d.Load,
+		FloodReleases: d.FloodReleases,
+		Tallies: each(d.Tallies[:], func(t sharing.Tally) *pb.DispatchTally {
+			return &pb.DispatchTally{
+				Recent: t.Recent, Need: t.Need,
+				Taken: t.Taken, Released: t.Released, Lessons: t.Lessons, Learned: t.Learned,
+			}
+		}),
+	}
+}
+
+func parseDemand(m *pb.DispatchDemand) sharing.Demand {
+	d := sharing.Demand{
+		Pools: each(m.GetPools(), parsePoolID), Load: m.GetLoad(), FloodReleases: m.GetFloodReleases(),
+	}
+	copy(d.LongMax[:], m.GetLongMax())
+	copy(d.Tallies[:], each(m.GetTallies(), func(t *pb.DispatchTally) sharing.Tally {
+		return sharing.Tally{Recent: t.GetRecent(), Need: t.GetNeed(), Tally: headroom.Tally{
+			Taken: t.GetTaken(), Released: t.GetReleased(),
+			Lessons: t.GetLessons(), Learned: t.GetLearned(),
+		}}
+	}))
+	return d
+}

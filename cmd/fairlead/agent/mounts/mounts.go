@@ -33,11 +33,12 @@ func Cell(s *cellnode.Node) []gateway.Mount {
 	}
 }
 
-// ClusterCell adds the services that a cell in a cluster offers to the control plane.
+// ClusterCell adds the services that a cell in a cluster offers to other agents.
 func ClusterCell(s *cellnode.Node) []gateway.Mount {
 	options := gateway.HandlerOptions()
 	return append(Cell(s),
 		gateway.Mounted(rpc.NewTenancyServiceHandler(s.Tenancy(), options...)),
+		gateway.Mounted(rpc.NewDispatchServiceHandler(s.Dispatch(), options...)),
 		gateway.Mounted(rpc.NewLedgerServiceHandler(s.Ledger(), options...)),
 		gateway.Mounted(rpc.NewLaneServiceHandler(s.Lanes(), options...)),
 		gateway.Mounted(rpc.NewErasureServiceHandler(s.Erasure(), options...)),

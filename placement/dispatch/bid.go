@@ -1,0 +1,176 @@
+package dispatch
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/sharing"
+)
+
+const (
+	// averageWindow is the time over which a bid's slots are averaged.
+	averageWindow = 30 * time.Second
+
+	// A bid whose turns bring no job is skipped for a time that doubles between these limits.
+	refusalDelayMin = time.Millisecond
+	refusalDelayMax = 250 * time.Millisecond
+)
+
+// bid is a cell's bid with its recent history.
+type bid struct {
+	sharing.Bid
+	source *source
+	total  *total
+
+	weight   float64 // see weigh
+	offered  int64   // jobs in turns that are in flight
+	average  float64 // of Leases, as of averaged
+	averaged cell.Instant
+
+	refusalDelay time.Duration
+	notBefore    cell.Instant
+}
+
+// replaceBids follows a cell's new status. A bid that continues keeps its history and its position.
+func (b *Board) replaceBids(now cell.Instant, s *source) {
+	ended := s.bids
+	s.bids = nil
+	for _, latest := range s.status.Bids {
+		t := b.totals[latest.Pool]
+		if t == nil {
+			continue
+		}
+
+		var x *bid
+		at := slices.IndexFunc(ended, func(old *bid) bool { return old.BidKey == latest.BidKey })
+		if at < 0 {
+			x = &bid{source: s, total: t, average: float64(latest.Leases), averaged: now}
+			t.bids = append(t.bids, x)
+		} else {
+			x = ended[at]
+			ended = slices.Delete(ended, at, at+1)
+			x.advance(now)
+		}
+		x.Bid = latest
+		s.bids = append(s.bids, x)
+	}
+
+	for _, x := range ended {
+		x.total.bids = without(x.total.bids, x)
+	}
+}
+
+func (x *bid) advance(now cell.Instant) {
+	step := 1 - math.Exp(-float64(now.Sub(x.averaged))/float64(averageWindow))
+	x.average += (float64(x.Leases) - x.average) * step
+	x.averaged = now
+}
+
+// weigh sets the weights of a pool's bids. An organization's weight is divided among its tenants in
+// all cells.
+func weigh(bids []*bid) {
+	type group struct {
+		sharing.BidKey
+		organization cell.OrganizationID
+	}
+	members := map[group]float64{}
+	for _, x := range bids {
+		for _, w := range x.Weights {
+			members[group{x.BidKey, w.Organization}] += w.OfTenants
+		}
+	}
+
+	const weightMin = 1e-6 // so that bids of weight zero share equally
+	for _, x := range bids {
+		x.weight = weightMin
+		for _, w := range x.Weights {
+			if w.Organization == "" || w.OfTenants == 0 {
+				x.weight += w.OfTenants
+				continue
+			}
+			x.weight += w.OfOrganization * w.OfTenants / members[group{x.BidKey, w.Organization}]
+		}
+	}
+}
+
+// load returns a bid's slots per unit of weight. Its average moves that by up to one slot, so that a
+// share of less than a slot is met over time.
+func (x *bid) load() float64 {
+	leases := float64(x.Leases)
+	slots := leases + float64(x.offered) + min(1, max(-0.5, x.average-leases))
+	if x.Instant {
+		slots *= x.total.running()
+	}
+	return slots / x.weight
+}
+
+// compareBids puts first the bid that one scheduler would serve first.
+func compareBids(a, b *bid, firstClass cell.Class) int {
+	switch a.Class {
+	case b.Class:
+		return cmp.Or(cmp.Compare(a.Priority, b.Priority), cmp.Compare(a.load(), b.load()))
+	case firstClass:
+		return -1
+	default:
+		return 1
+	}
+}
+
+// firstClass returns the class that is further below its nominal share of the pool.
+func (t *total) firstClass() cell.Class {
+	leases := t.Leases
+	for _, x := range t.bids {
+		leases[x.Class.Index()] += x.offered
+	}
+
+	batchShare := t.bids[0].source.status.BatchShare
+	if float64(leases[1])*(1-batchShare) < float64(leases[0])*batchShare {
+		return cell.ClassBatch
+	}
+	return cell.ClassInteractive
+}
+
+// startable returns how many more of a bid's jobs the headroom admits, and the length of the first.
+func (b *Board) startable(now cell.Instant, x *bid) (jobs int64, length int) {
+	jobs = -x.offered
+	for length, waiting := range x.Jobs {
+		jobs += waiting
+		if jobs > 0 {
+			return min(jobs, b.spare(now, x, length)), length
+		}
+	}
+	return 0, 0
+}
+
+// spare returns the slots in which a bid's cell would start jobs of a length.
+func (b *Board) spare(now cell.Instant, x *bid, length int) int64 {
+	spare := int64(sharing.Unlimited)
+	for i := range x.source.status.Demands {
+		d := &x.source.status.Demands[i]
+		if d.LongMax[length] == sharing.Unlimited || !slices.Contains(d.Pools, x.Pool) {
+			continue
+		}
+
+		left := d.LongMax[length]
+		for _, id := range d.Pools {
+			if t := b.totals[id]; t != nil {
+				left -= t.Long + t.starting(now, nil)
+			}
+		}
+		spare = min(spare, left)
+	}
+	return spare
+}
+
+// noteResult delays a bid whose cell has refused a turn, for a reason that its status does not show.
+func (x *bid) noteResult(now cell.Instant, granted int64) {
+	if granted > 0 {
+		x.refusalDelay, x.notBefore = 0, 0
+		return
+	}
+	x.notBefore = now.Add(x.refusalDelay)
+	x.refusalDelay = min(refusalDelayMax, max(refusalDelayMin, 2*x.refusalDelay))
+}

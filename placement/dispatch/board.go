@@ -1,0 +1,61 @@
+package dispatch
+
+import (
+	"slices"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/sharing"
+)
+
+const (
+	// Patience is how long a poll waits for a cell. The jobs of a slower cell go with a later poll.
+	Patience = 250 * time.Millisecond
+	// TickEvery is the time between calls of [Board.Tick].
+	TickEvery = 50 * time.Millisecond
+
+	// WorkersMax and PoolsMax limit one gateway's workers. The polls of further ones are rejected.
+	WorkersMax = 10_000
+	PoolsMax   = 256
+)
+
+// Board matches one gateway's shared workers with the cells.
+type Board struct {
+	sources []*source
+	pools   []*pool
+	workers map[string]*worker // by session
+
+	troubled []*source // see findTroubled
+	doubters []*worker // see noteDoubts
+
+	// These also cover the pools of other gateways.
+	totals map[sharing.PoolID]*total
+	needs  []*need
+
+	rosterVersion uint64
+	rosterStale   bool
+	rosterAt      cell.Instant // when the version last changed
+}
+
+// New returns a board without cells or workers.
+func New() *Board {
+	return &Board{
+		workers: map[string]*worker{}, totals: map[sharing.PoolID]*total{}, rosterVersion: 1,
+	}
+}
+
+// Workers returns the number of workers that have polled recently.
+func (b *Board) Workers() int { return len(b.workers) }
+
+// Tick does the work that depends only on time.
+func (b *Board) Tick(now cell.Instant) {
+	for _, p := range b.pools {
+		p.workers = slices.DeleteFunc(p.workers, func(w *worker) bool { return b.expire(now, w) })
+	}
+	b.pools = slices.DeleteFunc(b.pools, func(p *pool) bool { return len(p.workers) == 0 })
+
+	for _, s := range b.sources {
+		b.expireStatus(now, s)
+	}
+	b.publishRoster(now)
+}

@@ -1,0 +1,23 @@
+// Package dispatch gives the free slots of shared workers to cells, so that any number of cells
+// behaves like one.
+//
+// Each gateway has a [Board]. It holds the workers' polls and each cell's latest status (see package
+// sharing). [Board.Next] ranks the cells' bids as one scheduler ranks tenants: by class, then by
+// priority, then by slots per unit of weight. It returns turns, each of which lets one cell lease
+// jobs for one worker.
+//
+// Start with next.go. worker.go follows a poll from its arrival to its response, source.go follows
+// the cells, and elsewhere.go sums them up. check.go recovers lost grants, and contain.go deals with
+// jobs that kill workers.
+//
+// Invariants:
+//
+//   - A board holds nothing that must survive it. Outcomes go straight to the cells, and a cell
+//     recovers a lost grant from the worker's next list of leases.
+//   - Gateways do not coordinate. A worker has one poll at a time, and every count of slots in use
+//     comes from the cells.
+//   - No poll waits for a cell longer than [Patience].
+//   - A worker gets jobs only from cells whose labels it has.
+//
+// The package is pure and not safe for concurrent use.
+package dispatch

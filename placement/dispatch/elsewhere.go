@@ -1,0 +1,233 @@
+package dispatch
+
+import (
+	"math"
+	"slices"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/sched/headroom"
+	"github.com/fairlead/fairlead/cell/sharing"
+)
+
+// total is the use of one pool by all cells.
+type total struct {
+	sharing.Use
+	cells        int
+	reservedIdle int64
+	bids         []*bid
+	turns        []*Turn // in flight
+}
+
+func (b *Board) addUses(status *sharing.Status) {
+	for _, use := range status.Uses {
+		t := b.totals[use.Pool]
+		if t == nil {
+			t = &total{Use: sharing.Use{Pool: use.Pool}}
+			b.totals[use.Pool] = t
+		}
+		t.Use = t.Plus(use)
+		t.Slots = use.Slots
+		t.cells++
+		t.reservedIdle += status.ReservedIdle
+	}
+}
+
+func (b *Board) removeUses(status *sharing.Status) {
+	for _, use := range status.Uses {
+		t := b.totals[use.Pool]
+		t.Use = t.Minus(use)
+		t.cells--
+		t.reservedIdle -= status.ReservedIdle
+		if t.cells == 0 {
+			delete(b.totals, use.Pool)
+		}
+	}
+}
+
+// running returns the part of the pool's short leases that have a slot. The rest are prefetched.
+func (t *total) running() float64 {
+	short := t.Leases[0] + t.Leases[1] - t.Long
+	return min(1, float64(max(1, t.Slots-t.Long))/float64(max(1, short)))
+}
+
+// starting returns the jobs that are not short in the pool's turns. It leaves out the turns of one
+// cell, which may be nil.
+func (t *total) starting(now cell.Instant, except *source) (jobs int64) {
+	for _, turn := range t.turns {
+		if turn.source != except && turn.reserves(now) {
+			jobs += turn.long
+		}
+	}
+	return jobs
+}
+
+// inflow returns the small tenants' part of those jobs, in the turns that have been sent.
+func (t *total) inflow() (jobs int64) {
+	for _, turn := range t.turns {
+		if turn.sent {
+			jobs += turn.small
+		}
+	}
+	return jobs
+}
+
+// The indexes of a need's arrays.
+const short, other = 0, 1
+
+// need learns from all cells' events how many slots a set of pools should keep free.
+type need struct {
+	pools  []sharing.PoolID
+	cells  int
+	recent [2]int // cells with recent jobs
+	load   float64
+
+	learned  [2]headroom.Need
+	releases headroom.Gaps
+	created  cell.Instant
+	drained  cell.Instant // see drain
+}
+
+func (b *Board) needOf(now cell.Instant, pools []sharing.PoolID) *need {
+	for _, n := range b.needs {
+		if slices.Equal(n.pools, pools) {
+			return n
+		}
+	}
+
+	n := &need{pools: pools, created: now, drained: now}
+	b.needs = append(b.needs, n)
+	return n
+}
+
+func demandOf(status *sharing.Status, pools []sharing.PoolID) sharing.Demand {
+	for _, d := range status.Demands {
+		if slices.Equal(d.Pools, pools) {
+			return d
+		}
+	}
+	return sharing.Demand{}
+}
+
+// replaceDemands applies the events between two statuses of a cell.
+func (b *Board) replaceDemands(now cell.Instant, old, status *sharing.Status) {
+	for i := range status.Demands {
+		d := &status.Demands[i]
+		n := b.needOf(now, d.Pools)
+		n.count(d, 1)
+		if old.Leader == status.Leader {
+			n.drain(now, status)
+			n.replay(now, demandOf(old, d.Pools), d)
+			continue
+		}
+		for kind, tally := range d.Tallies {
+			n.learned[kind].Inherit(now, tally.Need)
+		}
+	}
+
+	for i := range old.Demands {
+		n := b.needOf(now, old.Demands[i].Pools)
+		n.count(&old.Demands[i], -1)
+		if n.cells == 0 {
+			b.needs = without(b.needs, n)
+		}
+	}
+}
+
+func (n *need) count(d *sharing.Demand, by int) {
+	n.cells += by
+	n.load += float64(by) * d.Load
+	for kind, tally := range d.Tallies {
+		if tally.Recent {
+			n.recent[kind] += by
+		}
+	}
+}
+
+// drain lets the inflow of short jobs decay. It is the work that has arrived within their target wait.
+func (n *need) drain(now cell.Instant, settings *sharing.Status) {
+	waits := float64(now.Sub(n.drained)) / float64(max(1, settings.StartWithin))
+	n.learned[short].SetInflow(n.learned[short].Inflow() * math.Exp(-waits))
+	n.drained = now
+}
+
+func (n *need) replay(now cell.Instant, old sharing.Demand, d *sharing.Demand) {
+	for kind, tally := range d.Tallies {
+		events := tally.Since(old.Tallies[kind].Tally)
+		if kind == short {
+			events.Released = 0 // drain has done that for all cells
+		}
+		n.learned[kind].Replay(now, events)
+	}
+	for range d.FloodReleases - old.FloodReleases {
+		n.releases.ObserveEnd(n.created, now)
+	}
+}
+
+// Elsewhere sums up all cells but one. It returns nil while the board has not heard from them.
+func (b *Board) Elsewhere(now cell.Instant, id cell.ID) *sharing.Elsewhere {
+	s := b.source(id)
+	if s == nil || s.status.Leader == 0 || !b.informed(now) {
+		return nil
+	}
+
+	e := &sharing.Elsewhere{HasTenants: b.hasRivals(s)}
+	for _, own := range s.status.Uses {
+		t := b.totals[own.Pool]
+		e.ReservedIdle = max(e.ReservedIdle, t.reservedIdle-s.status.ReservedIdle)
+		if use := t.beside(now, s, own); use != (sharing.Use{Pool: own.Pool, Slots: t.Slots}) {
+			e.Uses = append(e.Uses, use)
+		}
+	}
+	for _, n := range b.needs {
+		if n.concerns(s) {
+			e.Needs = append(e.Needs, b.describe(now, n, s))
+		}
+	}
+	return e
+}
+
+// beside returns the use of a pool by all cells but one. Turns in flight count as granted, or floods
+// that begin together in several cells would each take the same spare slots.
+func (t *total) beside(now cell.Instant, s *source, own sharing.Use) sharing.Use {
+	use := t.Minus(own)
+	if leases := use.Leases[0] + use.Leases[1]; leases > use.Long {
+		slots := float64(use.Long) + float64(leases-use.Long)*t.running()
+		for class, n := range use.Leases {
+			use.Leases[class] = int64(float64(n) * slots / float64(leases))
+		}
+	}
+
+	use.Long += t.starting(now, s)
+	return use
+}
+
+func (n *need) concerns(s *source) bool {
+	return slices.ContainsFunc(s.status.Uses, func(use sharing.Use) bool {
+		return slices.Contains(n.pools, use.Pool)
+	})
+}
+
+// describe returns a need as one cell should see it.
+func (b *Board) describe(now cell.Instant, n *need, s *source) sharing.Need {
+	settings := s.status
+	n.drain(now, settings)
+	out := sharing.Need{Pools: n.pools, Load: max(0, n.load-demandOf(s.status, n.pools).Load)}
+
+	for kind := range n.learned {
+		learned := &n.learned[kind]
+		out.Inflow[kind] = learned.Inflow()
+		if learned.Expires(settings.KeepFor) > now {
+			out.Slots[kind] = learned.Slots()
+		}
+		if n.recent[kind] > 0 {
+			out.Free[kind] = headroom.Size(out.Slots[kind], n.releases.Within(now, settings.StartWithin))
+		}
+	}
+
+	for _, id := range n.pools {
+		if t := b.totals[id]; t != nil {
+			out.Inflow[other] += float64(t.inflow())
+		}
+	}
+	return out
+}

@@ -1,0 +1,128 @@
+package dispatch
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/sharing"
+)
+
+// instantPortions is the number of portions in which a worker's prefetch is divided among bids.
+const instantPortions = 16
+
+// Next returns the turns to begin now. Call it after every change, and pass each turn's result to
+// [Board.Finish].
+func (b *Board) Next(now cell.Instant) []*Turn {
+	r := round{Board: b, now: now}
+	r.checkWorkers()
+	if b.informed(now) {
+		for _, p := range b.pools {
+			if t := b.totals[p.id]; t != nil && len(t.bids) > 0 {
+				r.divide(p, t)
+			}
+		}
+	}
+
+	for _, t := range r.begun {
+		t.Elsewhere = b.Elsewhere(now, t.Cell)
+		t.sent = true
+	}
+	return r.begun
+}
+
+// round is one call of Next.
+type round struct {
+	*Board
+	now   cell.Instant
+	begun []*Turn
+}
+
+// divide gives a pool's free slots to the best bid, one at a time.
+func (r *round) divide(p *pool, t *total) {
+	var bids []*bid
+	for _, x := range t.bids {
+		jobs, _ := r.startable(r.now, x)
+		if jobs > 0 && r.now >= x.notBefore && x.source.responsive(r.now) && p.serves(x.source) {
+			x.advance(r.now)
+			bids = append(bids, x)
+		}
+	}
+	if len(bids) == 0 {
+		return
+	}
+	weigh(t.bids)
+
+	workers, prefetching := r.available(p), true
+	for len(bids) > 0 && len(workers) > 0 {
+		class := t.firstClass()
+		best := slices.MinFunc(bids, func(a, b *bid) int { return compareBids(a, b, class) })
+		jobs, length := r.startable(r.now, best)
+		if jobs <= 0 {
+			bids = without(bids, best)
+			continue
+		}
+
+		prefetches := best.prefetches(length)
+		w := r.choose(workers, best.source, prefetches && prefetching)
+		if w == nil {
+			// Workers that keep prefetching would never have a free slot for this bid.
+			prefetching = prefetching && prefetches
+			bids = without(bids, best)
+			continue
+		}
+
+		portion := int64(1)
+		_, room := w.capacity(r.now)
+		if prefetches && prefetching {
+			portion = min(jobs, room, max(1, w.Prefetch/instantPortions))
+		}
+		r.turn(w, best.source).offer(r.now, best, portion, length)
+		if portion == room {
+			workers = without(workers, w)
+		}
+	}
+}
+
+// prefetches reports whether a bid's jobs of a length may wait on a worker that runs instant jobs.
+func (x *bid) prefetches(length int) bool {
+	return length == 0 && (x.Instant || x.Short && x.Priority <= sharing.Ahead)
+}
+
+// available returns the workers of a pool that can take jobs.
+func (r *round) available(p *pool) (workers []*worker) {
+	for _, w := range p.workers {
+		if _, room := w.capacity(r.now); room <= 0 || w.Leaving || !w.waiting(r.now) {
+			continue
+		}
+		if _, reason := r.summoner(w); reason < sharing.Emptying {
+			workers = append(workers, w)
+		}
+	}
+	return workers
+}
+
+// choose returns the best worker for a cell's next job, or nil.
+func (r *round) choose(workers []*worker, s *source, prefetch bool) (best *worker) {
+	rivals := r.hasRivals(s)
+	var bestCost int
+	var bestFree int64
+	for _, w := range workers {
+		free, _ := w.capacity(r.now)
+		if t := w.turnWith(s); t != nil && t.sent || free <= 0 && !prefetch {
+			continue
+		}
+		if rivals && !s.mayUse(r.now, w) {
+			continue
+		}
+
+		cost := 0
+		if rivals {
+			cost = r.mixingCost(w, s, free)
+		}
+		if best == nil || cmp.Or(cmp.Compare(cost, bestCost), cmp.Compare(bestFree, free)) < 0 {
+			best, bestCost, bestFree = w, cost, free
+		}
+	}
+	return best
+}

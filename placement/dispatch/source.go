@@ -1,0 +1,130 @@
+package dispatch
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/sharing"
+)
+
+// statusOutlives is how long the last status of an unreachable cell still counts. By then the other
+// cells have a roster without the slots of its jobs.
+const statusOutlives = time.Second
+
+// Cell is a cell that shared workers may serve.
+type Cell struct {
+	ID     cell.ID
+	Labels []string // required of its workers, each as key=value
+}
+
+// source is a cell as a source of jobs.
+type source struct {
+	Cell
+	added     cell.Instant
+	downSince cell.Instant // 0 while it is reachable
+	status    *sharing.Status
+	bids      []*bid
+	turns     []*Turn // in flight
+	exposed   []exposure
+}
+
+// SetCells replaces the cells.
+func (b *Board) SetCells(now cell.Instant, cells []Cell) {
+	sources := make([]*source, len(cells))
+	for i, c := range cells {
+		s := b.source(c.ID)
+		if s == nil {
+			s = &source{added: now, status: &sharing.Status{HasTenants: true}}
+		}
+		if !slices.Equal(s.Labels, c.Labels) {
+			b.rosterStale = true
+		}
+		s.Cell, sources[i] = c, s
+	}
+
+	for _, s := range b.sources {
+		if !slices.Contains(sources, s) {
+			s.downSince = now
+			b.replaceStatus(now, s, &sharing.Status{})
+		}
+	}
+	slices.SortFunc(sources, func(a, b *source) int { return cmp.Compare(a.ID, b.ID) })
+	b.sources = sources
+}
+
+// source returns a cell's record, or nil.
+func (b *Board) source(id cell.ID) *source {
+	at, found := slices.BinarySearchFunc(b.sources, id, func(s *source, id cell.ID) int {
+		return cmp.Compare(s.ID, id)
+	})
+	if !found {
+		return nil
+	}
+	return b.sources[at]
+}
+
+// Known identifies the last status of a cell.
+func (b *Board) Known(id cell.ID) (leader, version uint64) {
+	if s := b.source(id); s != nil && s.downSince == 0 {
+		return s.status.Leader, s.status.Version
+	}
+	return 0, 0
+}
+
+// Observe records a cell's status, unless a later one has overtaken it.
+func (b *Board) Observe(now cell.Instant, id cell.ID, status *sharing.Status) {
+	s := b.source(id)
+	if s == nil {
+		return
+	}
+
+	s.downSince = 0
+	if status.Leader != s.status.Leader || status.Version > s.status.Version {
+		b.replaceStatus(now, s, status)
+	}
+}
+
+// Unreachable records that a cell does not respond. It gets no turns until its next status.
+func (b *Board) Unreachable(now cell.Instant, id cell.ID) {
+	if s := b.source(id); s != nil {
+		s.downSince = cmp.Or(s.downSince, now)
+	}
+}
+
+func (b *Board) expireStatus(now cell.Instant, s *source) {
+	if s.downSince != 0 && s.status.Leader != 0 && now.Sub(s.downSince) >= statusOutlives {
+		b.replaceStatus(now, s, &sharing.Status{HasTenants: s.status.HasTenants})
+	}
+}
+
+func (b *Board) replaceStatus(now cell.Instant, s *source, status *sharing.Status) {
+	old := s.status
+	s.status = status
+	b.addUses(status)
+	b.replaceBids(now, s)
+	b.removeUses(old)
+	b.replaceDemands(now, old, status)
+	b.findTroubled()
+}
+
+// informed reports whether every cell has sent a status or has had time to. Until then the sums
+// would make the fleet look emptier than it is.
+func (b *Board) informed(now cell.Instant) bool {
+	return !slices.ContainsFunc(b.sources, func(s *source) bool {
+		return s.status.Leader == 0 && s.downSince == 0 && now.Sub(s.added) < Patience
+	})
+}
+
+// responsive reports whether a cell may begin another turn.
+func (s *source) responsive(now cell.Instant) bool {
+	return s.downSince == 0 && (len(s.turns) == 0 || !s.turns[0].late(now))
+}
+
+// hasRivals reports whether any other cell has tenants.
+func (b *Board) hasRivals(s *source) bool {
+	return slices.ContainsFunc(b.sources, func(other *source) bool {
+		return other != s && other.status.HasTenants
+	})
+}

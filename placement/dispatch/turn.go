@@ -1,0 +1,112 @@
+package dispatch
+
+import (
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/sharing"
+)
+
+// Turn is one call to a cell on behalf of a worker's open poll.
+type Turn struct {
+	sharing.Turn
+	Result
+	Cell    cell.ID
+	Session string
+	Slots   int64 // the worker's, as the roster has them
+
+	worker *worker
+	source *source
+	total  *total // nil without jobs
+	bids   map[*bid]int64
+	// long counts the jobs that are not known to be short, and small those of small tenants among
+	// them.
+	long, small int64
+	// urgent is set if the jobs may take slots of the headroom.
+	urgent bool
+
+	began, finished cell.Instant
+	sent, discarded bool
+}
+
+// Result is a cell's response to a turn.
+type Result struct {
+	Status  *sharing.Status // nil if the call failed
+	Granted int64
+	Bytes   int
+	// Leases is for the caller's use. The board does not touch it.
+	Leases any
+}
+
+// turn returns this round's turn of a worker with a cell, and begins one if necessary.
+func (r *round) turn(w *worker, s *source) *Turn {
+	if t := w.turnWith(s); t != nil {
+		return t
+	}
+
+	t := &Turn{
+		Turn: sharing.Turn{Pool: w.pool.id, Away: w.occupied - w.Leases[s.ID]},
+		Cell: s.ID, Session: w.Session, Slots: max(1, w.listed),
+		worker: w, source: s, bids: map[*bid]int64{}, began: r.now,
+	}
+	w.turns = append(w.turns, t)
+	s.turns = append(s.turns, t)
+	r.begun = append(r.begun, t)
+	return t
+}
+
+// offer adds jobs of a bid to the turn.
+func (t *Turn) offer(now cell.Instant, x *bid, jobs int64, length int) {
+	if t.total == nil {
+		t.total = x.total
+		t.total.turns = append(t.total.turns, t)
+		t.source.expose(now, t.worker)
+	}
+
+	free, _ := t.worker.capacity(now)
+	t.Free += min(jobs, max(0, free))
+	t.Jobs += jobs
+	t.bids[x] += jobs
+	x.offered += jobs
+
+	t.urgent = t.urgent || length < sharing.Lengths-1
+	if length > 0 || !x.Short {
+		t.long += jobs
+		if x.Priority <= sharing.Ahead {
+			t.small += jobs
+		}
+	}
+}
+
+func (t *Turn) late(now cell.Instant) bool { return now.Sub(t.began) >= Patience }
+
+// reserves reports whether the turn keeps its slots from other cells. A slow cell may not tie up the
+// headroom. It does keep the slots of its backlogs, which would otherwise always go to faster cells.
+func (t *Turn) reserves(now cell.Instant) bool {
+	return !t.late(now) || t.Jobs > 0 && !t.urgent && t.source.downSince == 0
+}
+
+// Finish records the result of a turn.
+func (b *Board) Finish(now cell.Instant, t *Turn, result Result) {
+	w, s := t.worker, t.source
+	t.Result, t.finished = result, now
+	w.turns = without(w.turns, t)
+	s.turns = without(s.turns, t)
+	if t.total != nil {
+		t.total.turns = without(t.total.turns, t)
+	}
+	for x, jobs := range t.bids { // order-free: the bids are independent
+		x.offered -= jobs
+		x.noteResult(now, result.Granted)
+	}
+
+	if result.Status != nil {
+		b.Observe(now, s.ID, result.Status)
+	}
+	switch {
+	case result.Granted == 0:
+	case t.discarded:
+		w.doubt(s)
+	default:
+		w.inbox = append(w.inbox, t)
+	}
+	b.noteDoubts(w)
+}

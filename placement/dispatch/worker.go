@@ -1,0 +1,216 @@
+package dispatch
+
+import (
+	"slices"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/sharing"
+)
+
+const (
+	// A worker with a free slot polls again at once, and a full one every 10 s. After a longer
+	// silence it has died or has gone to another gateway.
+	idleSilence = time.Second
+	fullSilence = 12 * time.Second
+
+	// recountEvery limits a poll while the board depends on the worker's own count of its leases.
+	recountEvery = time.Second
+	// responseBytesMax limits the jobs in a response, unless they all come from one turn.
+	responseBytesMax = 4 << 20
+)
+
+// Poll is a worker's request for jobs.
+type Poll struct {
+	Offer
+	Session, Name string
+	// Sequence rises by one with each poll, and stays the same in a retry.
+	Sequence                 int64
+	Slots, Prefetch, JobsMax int64
+	// Leases counts, by cell, the leases that occupy the worker.
+	Leases map[cell.ID]int64
+	Wait   time.Duration
+	// Leaving marks the last poll, which only returns the grants that did not arrive.
+	Leaving bool
+}
+
+// worker is a shared worker with its latest poll.
+type worker struct {
+	Poll
+	pool   *pool
+	listed int64 // its slots in the roster
+
+	open           bool
+	opened, closed cell.Instant
+	occupied       int64 // the sum of Leases, plus the jobs of the response
+
+	turns   []*Turn   // in flight
+	inbox   []*Turn   // finished, with jobs that await delivery
+	senders []*source // of the last response
+	doubted []*source // cells whose grants may not have arrived
+	checked cell.Instant
+}
+
+// Open begins a poll and replaces the session's previous one. Call [Board.Next] with the same time,
+// and then [Board.Respond] until it is done. Open returns false for a poll that a later one has
+// overtaken, and a *[cell.LimitError] if there are too many workers or pools.
+func (b *Board) Open(now cell.Instant, p *Poll) (bool, error) {
+	w := b.workers[p.Session]
+	switch {
+	case w == nil && len(b.workers) >= WorkersMax:
+		return false, full("gateway_workers_max", WorkersMax, "run more gateways, or larger workers")
+	case w == nil:
+		w = &worker{}
+	case p.Sequence < w.Sequence:
+		return false, nil
+	}
+	if err := b.join(w, &p.Offer); err != nil {
+		return false, err
+	}
+	b.workers[p.Session] = w
+
+	if p.Sequence == w.Sequence || p.Leaving {
+		w.doubt(w.senders...)
+	}
+	if p.Sequence > w.Sequence+1 || p.Leaving {
+		// A poll at another gateway may have made the cells release the undelivered jobs.
+		w.discardGrants()
+	}
+
+	w.Poll, w.open, w.opened = *p, true, now
+	w.senders, w.occupied = nil, 0
+	for _, leases := range p.Leases { // order-free: a sum
+		w.occupied += leases
+	}
+	if w.occupied >= w.Slots || p.Leaving {
+		w.Wait = 0 // outcomes bypass the board, which would not notice a slot becoming free
+	}
+
+	b.noteDoubts(w)
+	b.list(now, w)
+	b.publishRoster(now)
+	return true, nil
+}
+
+// Respond ends a poll if it is due, and returns the turns whose jobs it delivers. Otherwise it
+// returns when to call again if no turn of the worker finishes first.
+func (b *Board) Respond(now cell.Instant, session string) (turns []*Turn, again cell.Instant) {
+	w := b.workers[session]
+	for _, t := range w.turns {
+		if !t.late(now) {
+			return nil, t.began.Add(Patience)
+		}
+	}
+	if until := b.deadline(w); len(w.inbox) == 0 && now < until {
+		return nil, min(until, now.Add(recountEvery))
+	}
+
+	n, bytes := 0, 0
+	for _, t := range w.inbox {
+		bytes += t.Bytes
+		if n > 0 && bytes > responseBytesMax {
+			break
+		}
+		n++
+		w.occupied += t.Granted
+		w.senders = append(w.senders, t.source)
+	}
+	turns = slices.Clone(w.inbox[:n])
+	w.inbox = slices.Delete(w.inbox, 0, n)
+
+	b.Close(now, session)
+	return turns, 0
+}
+
+// Close ends a poll whose caller has gone.
+func (b *Board) Close(now cell.Instant, session string) {
+	w := b.workers[session]
+	w.open, w.closed = false, now
+}
+
+// deadline returns when a poll ends without jobs.
+func (b *Board) deadline(w *worker) cell.Instant {
+	if _, reason := b.summoner(w); reason >= sharing.Emptying || b.stranded(w) > 0 {
+		return w.opened.Add(min(w.Wait, recountEvery))
+	}
+	return w.opened.Add(w.Wait)
+}
+
+// asking reports whether the worker can be expected to take further jobs.
+func (w *worker) asking(now cell.Instant) bool {
+	silence := idleSilence
+	if w.occupied >= w.Slots {
+		silence = fullSilence
+	}
+	return !w.Leaving && (w.open || now.Sub(w.closed) < silence)
+}
+
+// waiting reports whether the worker's poll may begin a turn.
+func (w *worker) waiting(now cell.Instant) bool {
+	return w.open && len(w.inbox) == 0 && now <= w.opened.Add(w.Wait)
+}
+
+// capacity returns how many more jobs the poll can take: in free slots, and with prefetch.
+func (w *worker) capacity(now cell.Instant) (free, room int64) {
+	offered := int64(0)
+	for _, t := range w.turns {
+		if !t.reserves(now) {
+			continue
+		}
+		if t.Exclusive {
+			return 0, 0
+		}
+		offered += t.Jobs
+	}
+
+	free = w.Slots - w.occupied - offered
+	room = min(w.JobsMax-offered, free+w.Prefetch)
+	return min(free, room), room
+}
+
+// turnWith returns the worker's unfinished turn with a cell, or nil. There is at most one, because a
+// second would make the cell release the jobs of the first.
+func (w *worker) turnWith(s *source) *Turn {
+	for _, t := range w.turns {
+		if t.source == s {
+			return t
+		}
+	}
+	return nil
+}
+
+func (w *worker) doubt(sources ...*source) {
+	for _, s := range sources {
+		if !slices.Contains(w.doubted, s) {
+			w.doubted = append(w.doubted, s)
+		}
+	}
+}
+
+// discardGrants gives up the jobs that the worker has not received yet.
+func (w *worker) discardGrants() {
+	for _, t := range w.turns {
+		t.discarded = true
+	}
+	for _, t := range w.inbox {
+		w.doubt(t.source)
+	}
+	w.inbox = nil
+}
+
+// expire updates a worker that may have fallen silent, and reports whether it was forgotten.
+func (b *Board) expire(now cell.Instant, w *worker) bool {
+	b.list(now, w)
+	if w.open {
+		return false
+	}
+
+	if len(w.inbox) > 0 && now.Sub(w.inbox[0].finished) > idleSilence {
+		w.discardGrants()
+	}
+	if len(w.turns) > 0 || now.Sub(w.closed) < fullSilence {
+		return false
+	}
+	delete(b.workers, w.Session)
+	return true
+}

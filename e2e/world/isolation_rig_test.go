@@ -116,6 +116,12 @@ func (r *isolationRig) sleepUntil(t float64) bool {
 	return pause(r.alive, inSeconds(max(0, t-r.now())))
 }
 
+func (r *isolationRig) hasStarted(task *sdkworker.Task) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.jobs[must(strconv.Atoi(task.Labels["n"]))].started < r.now()
+}
+
 func (r *isolationRig) handle(_ context.Context, task *sdkworker.Task) (sdk.Payload, error) {
 	r.mu.Lock()
 	j := r.jobs[must(strconv.Atoi(task.Labels["n"]))]

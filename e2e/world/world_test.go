@@ -89,7 +89,7 @@ func runInstalled(ctx context.Context, s scenario, use func(operator)) *world {
 	}
 	w.addNode(wire.RoleControl, controlName, bootControl)
 	w.addNode(wire.RoleGateway, gatewayName, bootGateway)
-	for _, name := range cellNames {
+	for _, name := range w.cellNames() {
 		w.addNode(wire.RoleCell, name, bootCell)
 	}
 
@@ -129,7 +129,7 @@ func (o operator) install() {
 
 	o = operator{o.quietly()}
 	o.mustCall(&pb.SetFeatureLevelRequest{Level: int32(command.FeatureLevelMax())})
-	for _, name := range cellNames {
+	for _, name := range o.cellNames() {
 		o.mustCall(o.newCell(name))
 		o.nodes[name].start()
 	}

@@ -1,0 +1,115 @@
+package world
+
+import (
+	"flag"
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"testing"
+
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+var cellsSeeds = flag.String("cells.seeds", "", "score the generated scenes of these `seeds`")
+
+// workload describes bursts of small tenants beside floods, like the scenes of package sim. Real
+// servers cost more than the simulator, so its ranges are narrower. Times are in seconds.
+type workload struct {
+	Slots, Workers, Tenants int
+	Load                    float64 // the part of the slots that small tenants use
+	Run, FloodRun           float64 // medians
+	Burst                   int     // a small tenant submits 1 to Burst jobs together
+	Weights                 []float64
+
+	SameOperation, SameClass bool
+	Sets                     bool // some workers run only the floods' operation
+}
+
+func generateCells(seed uint64) (workload, layout) {
+	random := rand.New(rand.NewPCG(seed, 2))
+	between := func(low, high float64) float64 { return low * math.Pow(high/low, random.Float64()) }
+	oneOf := func(values ...int) int { return values[random.IntN(len(values))] }
+
+	w := workload{
+		Slots: oneOf(24, 48, 48, 96), Workers: oneOf(1, 2, 2, 3, 6, 12, 24, 48),
+		Tenants: int(between(8, 64)), Load: between(0.05, 0.3),
+		Run: between(0.5, 15), FloodRun: between(5, 60), Burst: oneOf(1, 1, 3, 5, 10),
+		SameOperation: oneOf(0, 1) == 1, SameClass: oneOf(0, 1) == 1,
+	}
+	w.Workers = min(w.Workers, w.Slots)
+	w.Sets = w.Workers >= 3 && oneOf(0, 1) == 1
+	for range oneOf(1, 1, 2, 3) {
+		w.Weights = append(w.Weights, float64(oneOf(1, 1, 2, 5)))
+	}
+
+	l := layout{
+		cells: int(between(2, 33)), gateways: oneOf(1, 2, 3), spray: oneOf(0, 1) == 1,
+		fleet: workersOf(w.Workers, w.Slots/w.Workers), seed: seed,
+	}
+	if w.Sets {
+		copy(l.fleet, workersOf(w.Workers/3, w.Slots/w.Workers, "export"))
+	}
+	return w, l
+}
+
+func (w *workload) run(r *cellsRig) figures {
+	small := jobKind{"notify", pb.Class_CLASS_INTERACTIVE, w.Run / 2, w.Run * 2}
+	flood := longJobs(w.FloodRun/2, w.FloodRun*2)
+	if w.SameOperation {
+		small.operation = flood.operation
+	}
+	if w.SameClass {
+		flood.class = small.class
+	}
+
+	every := small.mean() * float64(1+w.Burst) / 2 / (w.Load * r.slots)
+	lasts := min(600, max(120, 100*every, 4*w.FloodRun))
+	begin := lasts / 3
+	since := begin + 4*w.FloodRun
+
+	quiet, random := r.spread("quiet", w.Tenants), rand.New(rand.NewPCG(r.seed, 1))
+	r.tasks.Go(func() {
+		for at := 1.0; r.sleepUntil(at); at += every * random.ExpFloat64() {
+			r.enqueue(random, "quiet", quiet[random.IntN(len(quiet))], small, 1+random.IntN(w.Burst))
+		}
+	})
+
+	r.sleepUntil(begin)
+	var groups []string
+	for i, weight := range w.Weights {
+		groups = append(groups, fmt.Sprint("flood", i))
+		tenant := r.tenants(groups[i], r.in(i), 1, func(t *pb.CreateTenantRequest) { t.Weight = &weight })
+		r.flood(groups[i], tenant, flood, since+lasts-begin)
+	}
+	return r.figures(since, since+lasts, groups...)
+}
+
+// Goroutines make no two runs alike, so this measures a rate and judges no single scene.
+func TestCellsOnGeneratedScenes(t *testing.T) {
+	if *cellsSeeds == "" {
+		t.Skip("set -cells.seeds to run it")
+	}
+
+	seeds, passed, misses := parseRanges(t, *cellsSeeds), 0, map[string]int{}
+	for _, seed := range seeds {
+		w, l := generateCells(uint64(seed))
+		var one, many figures
+		runCells(t, l.inOneCell(), func(r *cellsRig) { one = w.run(r) })
+		runCells(t, l, func(r *cellsRig) {
+			many = w.run(r)
+			r.checkNoReruns()
+		})
+
+		shortfalls := slices.Compact(many.shortfalls(one))
+		t.Logf("seed %d: got %v; one cell has %v", seed, many, one)
+		for _, shortfall := range shortfalls {
+			misses[shortfall]++
+			t.Logf("  %s: %d cells, %d gateways, spray %v, %+v", shortfall, l.cells, l.gateways, l.spray, w)
+		}
+		if len(shortfalls) == 0 {
+			passed++
+		}
+	}
+	t.Logf("%d of %d scenes behave like one cell; the others: %v", passed, len(seeds), misses)
+}

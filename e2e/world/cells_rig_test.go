@@ -1,0 +1,175 @@
+package world
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	sdk "github.com/fairlead/fairlead/dataplane/client"
+	sdkworker "github.com/fairlead/fairlead/dataplane/worker"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/wire"
+)
+
+// layout is the shape of a cluster and its fleet.
+type layout struct {
+	cells, gateways int
+	// spray sends each call of a worker to the next gateway. Otherwise a worker stays with one.
+	spray bool
+	fleet []workerSpec
+	seed  uint64
+}
+
+func (l layout) inOneCell() layout {
+	l.cells = 1
+	return l
+}
+
+// cellsRig deals tenants out to any number of cells.
+type cellsRig struct {
+	*isolationRig
+	layout layout
+
+	reruns, crashes atomic.Int64
+}
+
+// killerTenant's jobs kill their workers, which restart after restartDelay.
+const (
+	killerTenant = "killer0"
+	restartDelay = 5 * time.Second
+)
+
+func runCells(t *testing.T, l layout, scene func(*cellsRig)) {
+	t.Helper()
+	s := scenario{seed: l.seed, plain: true, empty: true, defaults: true, pooledCells: l.cells}
+	synctest.Test(t, func(t *testing.T) {
+		w := runInstalled(t.Context(), s, func(o operator) {
+			r := &cellsRig{layout: l, isolationRig: &isolationRig{
+				fleetTest: &fleetTest{T: t, operator: operator{o.quietly()}}, fleet: l.fleet,
+				a: s.cellNames()[0], rand: rand.New(rand.NewPCG(l.seed, 0)),
+			}}
+			r.startFleet()
+			scene(r)
+		})
+		if v := w.violation.Load(); v != nil {
+			t.Errorf("%s: %s", v.invariant, v.detail)
+		}
+	})
+}
+
+// workerGateway names the gateways of the workers. Producers use another, which never fails.
+func workerGateway(n int) string { return fmt.Sprint(gatewayName, n) }
+
+func (r *cellsRig) startFleet() {
+	for n := range max(1, r.layout.gateways) {
+		r.addNode(wire.RoleGateway, workerGateway(n), bootGateway)
+		r.nodes[workerGateway(n)].start()
+	}
+	pause(r.alive, 3*time.Second)
+
+	for _, spec := range r.fleet {
+		r.slots += float64(spec.slots)
+		r.hire(spec)
+	}
+	pause(r.alive, 2*time.Second)
+	r.began = time.Now()
+}
+
+// in returns the n-th cell, counting round.
+func (r *cellsRig) in(n int) string { return r.cellNames()[n%r.layout.cells] }
+
+// spread creates n tenants, each in the cell after that of the one before.
+func (r *cellsRig) spread(name string, n int) (ids []string) {
+	for i := range n {
+		ids = append(ids, r.tenants(fmt.Sprint(name, i, "-"), r.in(i), 1)...)
+	}
+	return ids
+}
+
+// backlog floods the n-th cell with a new tenant, whose name is also its group's.
+func (r *cellsRig) backlog(name string, n int, options ...func(*pb.CreateTenantRequest)) {
+	r.flood(name, r.tenants(name, r.in(n), 1, options...), longJobs(10, 30), 200)
+}
+
+// busy returns the percentage of the slots that have run jobs since the given time.
+func (r *cellsRig) busy(since float64) (percent float64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, j := range r.jobs {
+		percent += max(0, min(r.now(), j.started+j.run)-max(since, j.started))
+	}
+	return 100 * percent / (r.now() - since) / r.slots
+}
+
+// balancer is a load balancer in front of the gateways, as one worker sees it.
+type balancer struct {
+	transport
+	layout layout
+	next   atomic.Int64
+}
+
+func (b *balancer) RoundTrip(req *http.Request) (*http.Response, error) {
+	if b.layout.spray {
+		b.next.Add(1)
+	}
+	req = req.Clone(req.Context())
+	req.URL.Host = workerGateway(int(b.next.Load()) % max(1, b.layout.gateways))
+	return b.transport.RoundTrip(req)
+}
+
+// hire starts a worker, and replaces it whenever a job kills it.
+func (r *cellsRig) hire(spec workerSpec) {
+	alive, kill := context.WithCancel(r.alive)
+	running, drain := context.WithCancel(alive)
+	r.mu.Lock()
+	number := len(r.stops)
+	r.stops = append(r.stops, drain)
+	r.mu.Unlock()
+
+	if spec.operations == nil {
+		spec.operations = []string{"notify", "export"}
+	}
+	registry := sdkworker.NewRegistry()
+	for _, op := range spec.operations {
+		must(0, registry.Add(op, r.handlerWith(kill)))
+	}
+
+	gateways := &balancer{transport: transport{net: r.net, alive: alive}, layout: r.layout}
+	gateways.next.Store(int64(number))
+	cfg := sdkworker.Config{
+		Client: r.connection(r.keys.worker), Slots: spec.slots, Logger: r.logger("worker"),
+		Name: fmt.Sprint("worker-", number), DrainTimeout: 2 * time.Minute,
+	}
+	cfg.Client.PlainCalls, cfg.Client.HTTPClient.Transport = true, gateways
+	w := must(sdkworker.New(cfg, registry))
+
+	r.tasks.Go(func() {
+		if err := w.Run(running); running.Err() == nil {
+			r.fail("no worker stops", "%v", err)
+		}
+	})
+	r.tasks.Go(func() {
+		<-alive.Done()
+		if pause(r.alive, restartDelay) {
+			r.crashes.Add(1)
+			r.hire(spec)
+		}
+	})
+}
+
+func (r *cellsRig) handlerWith(kill func()) sdkworker.HandlerFunc {
+	return func(ctx context.Context, task *sdkworker.Task) (sdk.Payload, error) {
+		if task.Tenant == killerTenant {
+			pause(r.alive, 300*time.Millisecond)
+			kill()
+		} else if r.hasStarted(task) {
+			r.reruns.Add(1)
+		}
+		return r.handle(ctx, task)
+	}
+}

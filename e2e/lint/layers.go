@@ -71,6 +71,9 @@ var importTable = []Layer{
 	{Path: "proto/problem", Kind: Wire, May: []string{"cell/text/display", pb}},
 	{Path: "proto/tenantpage", Kind: Wire, May: []string{"cell", "cell/admit", pb}},
 	{Path: "proto/wire", Kind: Wire, May: []string{"cell", pb, rpc}},
+	{Path: "proto/wire/dispatchwire", Kind: Wire, May: []string{
+		"cell", "cell/sched/headroom", "cell/sharing", "proto/wire", pb,
+	}},
 	{Path: "proto/webhook", Kind: Wire},
 	{Path: "proto/ordering", Kind: Wire, May: []string{pb}},
 	{Path: "proto/timezone", Kind: Wire, May: []string{"cell"}},
@@ -120,6 +123,7 @@ var importTable = []Layer{
 	{Path: "cell/sched/drr", Kind: Pure, May: []string{"cell/arith"}},
 	{Path: "cell/sched/tree", Kind: Pure, May: []string{"cell", "cell/arith", "cell/sched/drr"}},
 	{Path: "cell/sched/headroom", Kind: Pure, May: []string{"cell"}},
+	{Path: "cell/sharing", Kind: Pure, May: []string{"cell", "cell/sched/headroom"}},
 	{Path: "cell/budget", Kind: Pure, May: []string{"cell"}},
 	{
 		Path: "cell/internal/container", Kind: Pure, May: []string{"cell"},
@@ -127,7 +131,7 @@ var importTable = []Layer{
 	},
 	{Path: "cell/sched", Kind: Pure, May: []string{
 		"cell", "cell/arith", "cell/budget", "cell/internal/container", "cell/sched/drr",
-		"cell/sched/headroom", "cell/sched/tree",
+		"cell/sched/headroom", "cell/sched/tree", "cell/sharing",
 	}},
 	{Path: "cell/shed", Kind: Pure, May: []string{"cell"}},
 	{Path: "cell/allocate", Kind: Pure, May: []string{"cell", "cell/arith"}},
@@ -167,7 +171,7 @@ var importTable = []Layer{
 	},
 	{Path: "cell/leader", Kind: Pure, May: []string{
 		"cell", "cell/admit", "cell/budget", "cell/engine", "cell/history/scene", "cell/measure",
-		"cell/sched", "cell/sched/tree", "cell/shed", "cell/tally",
+		"cell/sched", "cell/sched/tree", "cell/sharing", "cell/shed", "cell/tally",
 	}},
 	{
 		Path: "cell/history/scene", Kind: Pure, May: []string{"cell", "cell/budget", "cell/sched"},
@@ -210,7 +214,7 @@ var importTable = []Layer{
 		"cell/cellserver/internal/dispatch", "cell/cellserver/internal/keyring", "cell/crypt",
 		"cell/engine", "cell/leader", "cell/measure", "cell/replica", "cell/sched", "cell/shed",
 		"cell/tally", "cell/text/textfile", "proto/ordering", "proto/timezone", "proto/wire", pb,
-		rejection, rpc, tracing,
+		"proto/wire/dispatchwire", rejection, rpc, tracing,
 	}},
 	{Path: "cell/cellserver/bulkservice", Kind: Edge, May: []string{
 		"cell", "cell/admit", "cell/cellserver", "cell/cellserver/internal/convert", "cell/engine",
@@ -238,6 +242,11 @@ var importTable = []Layer{
 
 	// Placement and migration.
 	{Path: "placement", Kind: Pure, May: []string{"cell", "cell/arith"}},
+	{
+		Path: "placement/dispatch", Kind: Pure,
+		May:  []string{"cell", "cell/sched/headroom", "cell/sharing"},
+		Also: []string{"hash/fnv"}, Why: "every gateway derives the same ID for a pool",
+	},
 	{Path: "placement/fleet", Kind: Pure, May: []string{"cell"}},
 	{
 		Path: "migrate", Kind: Pure, May: []string{"cell"},
@@ -328,7 +337,7 @@ var importTable = []Layer{
 	{Path: "dataplane/forward", Kind: Edge, May: []string{
 		"cell", "cell/admit", "cell/atomicfile", "dataplane/cellstream", "dataplane/gateway",
 		"dataplane/internal/limit", "dataplane/route", "placement/fleet", "proto/wire", pb,
-		rejection, rpc,
+		"cell/sharing", "placement/dispatch", "proto/wire/dispatchwire", rejection, rpc,
 	}},
 	{Path: "dataplane/cellstream", Kind: Edge, May: []string{
 		"cell/tlsbatch", "dataplane/internal/limit",

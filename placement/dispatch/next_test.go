@@ -1,0 +1,122 @@
+package dispatch
+
+import (
+	"fmt"
+	"maps"
+	"math"
+	"math/rand/v2"
+	"testing"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/sharing"
+)
+
+func (r *rig) want(turns []*Turn, want map[cell.ID]int64) {
+	r.t.Helper()
+	if got := jobsByCell(turns); !maps.Equal(got, want) {
+		r.t.Errorf("the turns have the jobs %v, want %v", got, want)
+	}
+}
+
+func TestBacklogsShareByWeight(t *testing.T) {
+	for seed := range uint64(200) {
+		random := rand.New(rand.NewPCG(seed, 0))
+		ids := []cell.ID{"a", "b", "c"}
+		r, weights, all := newRig(t, ids...), map[cell.ID]float64{}, 0.0
+		for _, id := range ids {
+			weights[id] = float64(1 + random.IntN(9))
+			all += weights[id]
+			r.show(id, r.status(backlog(weights[id])))
+		}
+
+		var turns []*Turn
+		var slots int64
+		for w := range 1 + random.IntN(12) {
+			p := pollOf(fmt.Sprint(w), 1, 1+random.Int64N(30))
+			slots += p.Slots
+			turns = append(turns, r.open(p)...)
+		}
+
+		for id, weight := range weights {
+			got, want := jobsByCell(turns)[id], float64(slots)*weight/all
+			if math.Abs(float64(got)-want) > 2 {
+				t.Errorf("seed %d: cell %s has %d slots, want %.1f", seed, id, got, want)
+			}
+		}
+	}
+}
+
+func TestPrioritiesComeBeforeWeights(t *testing.T) {
+	r := newRig(t, "leftover", "backlog", "small", "reserved")
+	r.show("leftover", r.status(bidOf(sharing.Leftover, longest, 10, 0)))
+	r.show("backlog", r.status(backlog(100)))
+	r.show("small", r.status(oneJob()))
+	r.show("reserved", r.status(bidOf(sharing.Reserved, 0, 2, 1)))
+
+	r.want(r.open(pollOf("first", 1, 2)), map[cell.ID]int64{"reserved": 2})
+	r.want(r.open(pollOf("second", 1, 4)), map[cell.ID]int64{"small": 1, "backlog": 3})
+}
+
+func TestFloodsThatBeginTogetherLeaveOneHeadroom(t *testing.T) {
+	r := newRig(t, "a", "b")
+	for _, id := range []cell.ID{"a", "b"} {
+		status := r.status(backlog(1))
+		status.Demands = []sharing.Demand{{
+			Pools: []sharing.PoolID{offer.ID()}, LongMax: [...]int64{sharing.Unlimited, 44, 44, 40},
+		}}
+		r.show(id, status)
+	}
+
+	turns := r.open(pollOf("w", 1, 48))
+	r.want(turns, map[cell.ID]int64{"a": 20, "b": 20})
+	if got := turns[0].Elsewhere.Uses[0].Long; got != 20 {
+		t.Errorf("a cell is told of %d long jobs elsewhere, want 20", got)
+	}
+}
+
+func TestWorkerServesOnlyCellsWhoseLabelsItHas(t *testing.T) {
+	r := newRig(t, "eu", "any")
+	r.show("eu", r.status(backlog(1)))
+	r.SetCells(r.now, []Cell{{ID: "eu", Labels: []string{"residency=eu"}}, {ID: "any"}})
+
+	r.want(r.open(pollOf("w", 1, 4)), nil)
+	if got := r.Roster("eu"); len(got) != 0 {
+		t.Errorf("the cell's roster is %v, want none", got)
+	}
+}
+
+func TestCellsKeepToTheirOwnWorkers(t *testing.T) {
+	r := newRig(t, "a", "b")
+	for _, id := range []cell.ID{"a", "b"} {
+		p := pollOf("of-"+string(id), 1, 8)
+		p.Leases = map[cell.ID]int64{id: 5}
+		r.open(p)
+	}
+
+	r.show("b", r.status(bidOf(sharing.Ahead, 0, 3, 1)))
+	if got := r.only(r.Next(r.now)).Session; got != "of-b" {
+		t.Errorf("the jobs went to the worker %s, want of-b", got)
+	}
+}
+
+func TestCrashingCellGetsAQuarterOfTheWorkers(t *testing.T) {
+	r := newRig(t, "a", "b")
+	for w := range 12 {
+		r.open(pollOf(fmt.Sprint(w), 1, 4))
+	}
+
+	status := r.status(backlog(1))
+	status.Crashing = true
+	r.show("a", status)
+	r.want(r.Next(r.now), map[cell.ID]int64{"a": 12})
+}
+
+func TestWorkerOnTrialServesNoOtherCell(t *testing.T) {
+	r := newRig(t, "a", "b")
+	for id, reason := range map[cell.ID]sharing.Reason{"a": sharing.Emptying, "b": sharing.OnTrial} {
+		status := r.status(backlog(1))
+		status.Summons = []sharing.Summons{{Session: "w", Reason: reason}}
+		r.show(id, status)
+	}
+	r.want(r.open(pollOf("w", 1, 4)), map[cell.ID]int64{"b": 0})
+}

@@ -1,0 +1,102 @@
+package dispatch
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+
+	"github.com/fairlead/fairlead/cell"
+)
+
+func (r *rig) respond(session string) []*Turn {
+	r.t.Helper()
+	turns, again := r.Respond(r.now, session)
+	if again != 0 {
+		r.t.Fatalf("the poll waits for %v, want a response", again.Sub(r.now))
+	}
+	return turns
+}
+
+// leaveSlowCellBehind returns a turn that has outlasted the first poll of the worker w.
+func leaveSlowCellBehind(t *testing.T) (*rig, *Turn) {
+	r := newRig(t, "fast", "slow")
+	r.show("slow", r.status(oneJob()))
+	slow := r.only(r.open(pollOf("w", 1, 4)))
+	r.show("fast", r.status(oneJob()))
+	r.grant(r.only(r.Next(r.now)))
+
+	r.wait(Patience)
+	r.want(r.respond("w"), map[cell.ID]int64{"fast": 1})
+	return r, slow
+}
+
+func TestSlowCellsJobsGoWithTheNextPoll(t *testing.T) {
+	r, slow := leaveSlowCellBehind(t)
+	r.want(r.open(pollOf("w", 2, 4)), nil)
+	r.grant(slow)
+	r.want(r.respond("w"), map[cell.ID]int64{"slow": 1})
+}
+
+func TestLateJobsAreReturnedAfterAPollElsewhere(t *testing.T) {
+	r, slow := leaveSlowCellBehind(t)
+	r.open(pollOf("w", 3, 4))
+	r.grant(slow)
+
+	r.want(r.Next(r.now), map[cell.ID]int64{"slow": 0})
+	delivered, _ := r.Respond(r.now, "w")
+	r.want(delivered, nil)
+}
+
+func TestRepeatedPollAsksForItsJobsAgain(t *testing.T) {
+	r := newRig(t, "a", "b")
+	r.show("a", r.status(oneJob()))
+	r.grant(r.only(r.open(pollOf("w", 1, 1))))
+	r.respond("w")
+
+	r.show("b", r.status(backlog(1)))
+	r.want(r.open(pollOf("w", 1, 1)), map[cell.ID]int64{"a": 0})
+}
+
+func TestRosterLeavesOutTheSlotsOfAnUnreachableCell(t *testing.T) {
+	r := newRig(t, "a", "b")
+	p := pollOf("w", 1, 8)
+	p.Leases = map[cell.ID]int64{"a": 2, "b": 3}
+	r.open(p)
+
+	r.Unreachable(r.now, "b")
+	r.wait(TickEvery)
+	if got := r.Roster("a")[0].Workers[0].Slots; got != 5 {
+		t.Errorf("the worker is listed with %d slots, want 5", got)
+	}
+}
+
+func TestBoardForgetsEverything(t *testing.T) {
+	r := newRig(t, "a")
+	r.show("a", r.status(backlog(1)))
+	turn := r.only(r.open(pollOf("w", 1, 8)))
+	r.Close(r.now, "w")
+	r.SetCells(r.now, nil)
+	r.grant(turn)
+
+	r.wait(fullSilence)
+	if len(r.workers)+len(r.pools)+len(r.totals)+len(r.needs) > 0 {
+		t.Errorf("the board is %+v, want it empty", r.Board)
+	}
+}
+
+func TestTooManyPoolsAreRejected(t *testing.T) {
+	r := newRig(t, "a")
+	var err error
+	for n := range PoolsMax + 1 {
+		p := pollOf(fmt.Sprint(n), 1, 1)
+		p.Labels = []string{fmt.Sprint("n=", n)}
+		_, err = r.Open(r.now, p)
+	}
+
+	if _, ok := errors.AsType[*cell.LimitError](err); !ok {
+		t.Errorf("the last poll got %v, want a limit error", err)
+	}
+	if got := r.Workers(); got != PoolsMax {
+		t.Errorf("the board has %d workers, want %d", got, PoolsMax)
+	}
+}

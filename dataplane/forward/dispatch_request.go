@@ -9,7 +9,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/admit"
 	"github.com/fairlead/fairlead/dataplane/route"
-	"github.com/fairlead/fairlead/placement/dispatch"
+	"github.com/fairlead/fairlead/placement/auction"
 	"github.com/fairlead/fairlead/placement/fleet"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
@@ -71,8 +71,8 @@ func leaseForPlatform(
 }
 
 // parseSharedPoll validates a Lease as a cell would. The cells trust the result.
-func parseSharedPoll(req *pb.LeaseRequest, caller cell.Caller) (*dispatch.Poll, error) {
-	p := &dispatch.Poll{
+func parseSharedPoll(req *pb.LeaseRequest, caller cell.Caller) (*auction.Poll, error) {
+	p := &auction.Poll{
 		Session: req.GetSession(), Name: cmp.Or(req.GetWorker(), req.GetSession()),
 		Sequence: req.GetSequence(), Wait: leaseWait(req), Leaving: req.GetLeaving(),
 		Slots:    int64(cmp.Or(req.GetSlots(), max(1, req.GetMaxJobs()))),
@@ -107,7 +107,7 @@ func parseSharedPoll(req *pb.LeaseRequest, caller cell.Caller) (*dispatch.Poll, 
 	)
 }
 
-func parseOffer(offer *dispatch.Offer, req *pb.LeaseRequest, caller cell.Caller) error {
+func parseOffer(offer *auction.Offer, req *pb.LeaseRequest, caller cell.Caller) error {
 	if n := len(req.GetOperations()); n < 1 || n > operationsMax {
 		return cell.Invalidf("operations", "offer the operations that the worker has handlers for",
 			"has %d, outside 1 to %d", n, operationsMax)

@@ -12,7 +12,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/sharing"
 	"github.com/fairlead/fairlead/dataplane/internal/limit"
-	"github.com/fairlead/fairlead/placement/dispatch"
+	"github.com/fairlead/fairlead/placement/auction"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 	"github.com/fairlead/fairlead/proto/wire/dispatchwire"
@@ -41,7 +41,7 @@ func (d *dispatcher) startLocked(ctx context.Context) {
 	}
 	d.background(func(context.Context) {
 		defer stop()
-		ticker := time.NewTicker(dispatch.TickEvery)
+		ticker := time.NewTicker(auction.TickEvery)
 		defer ticker.Stop()
 		for d.tick() {
 			select {
@@ -80,7 +80,7 @@ func (d *dispatcher) followRoutesLocked() {
 	}
 	d.table = table
 
-	var cells []dispatch.Cell
+	var cells []auction.Cell
 	old := d.watches
 	d.watches = make(map[cell.ID]*bidWatch, len(old))
 	for _, c := range table.Cells() {
@@ -93,7 +93,7 @@ func (d *dispatcher) followRoutesLocked() {
 			d.background(func(ctx context.Context) { d.watch(ctx, w) })
 		}
 		d.watches[c.Name] = w
-		cells = append(cells, dispatch.Cell{ID: c.Name, Labels: c.WorkerLabels})
+		cells = append(cells, auction.Cell{ID: c.Name, Labels: c.WorkerLabels})
 	}
 	d.board.SetCells(d.now(), cells)
 }

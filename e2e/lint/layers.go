@@ -243,7 +243,7 @@ var importTable = []Layer{
 	// Placement and migration.
 	{Path: "placement", Kind: Pure, May: []string{"cell", "cell/arith"}},
 	{
-		Path: "placement/dispatch", Kind: Pure,
+		Path: "placement/auction", Kind: Pure,
 		May:  []string{"cell", "cell/sched/headroom", "cell/sharing"},
 		Also: []string{"hash/fnv"}, Why: "every gateway derives the same ID for a pool",
 	},
@@ -337,7 +337,7 @@ var importTable = []Layer{
 	{Path: "dataplane/forward", Kind: Edge, May: []string{
 		"cell", "cell/admit", "cell/atomicfile", "dataplane/cellstream", "dataplane/gateway",
 		"dataplane/internal/limit", "dataplane/route", "placement/fleet", "proto/wire", pb,
-		"cell/sharing", "placement/dispatch", "proto/wire/dispatchwire", rejection, rpc,
+		"cell/sharing", "placement/auction", "proto/wire/dispatchwire", rejection, rpc,
 	}},
 	{Path: "dataplane/cellstream", Kind: Edge, May: []string{
 		"cell/tlsbatch", "dataplane/internal/limit",

@@ -1,4 +1,4 @@
-// Package dispatch gives the free slots of shared workers to cells, so that any number of cells
+// Package auction gives the free slots of shared workers to cells, so that any number of cells
 // behaves like one.
 //
 // Each gateway has a [Board]. It holds the workers' polls and each cell's latest status (see package
@@ -20,4 +20,4 @@
 //   - A worker gets jobs only from cells whose labels it has.
 //
 // The package is pure and not safe for concurrent use.
-package dispatch
+package auction

@@ -1,4 +1,4 @@
-package dispatch
+package auction
 
 import (
 	"github.com/fairlead/fairlead/cell"

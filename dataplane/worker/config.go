@@ -57,7 +57,7 @@ type Config struct {
 	// Name is a display name of at most 128 bytes. It defaults to the host name.
 	Name string
 	// Cell pins a platform worker to one cell. It defaults to Client.Cell. A worker without Cell,
-	// Group and Service is floating: the control plane sends it to the cell that needs it.
+	// Group and Service is floating: it serves the cells that need it.
 	Cell string
 	// Labels describes a floating worker, with each label as key=value, such as residency=eu. The
 	// worker serves only cells whose labels it has.
@@ -77,7 +77,7 @@ type Config struct {
 	// unstarted. The range is 1 ms to 1 s, and the default is 2 ms. Setting Prefetch without
 	// PrefetchTime fixes the prefetch.
 	PrefetchTime time.Duration
-	// ReportsInFlight is how many calls with outcomes may await their answers, at most 8. The
+	// ReportsInFlight is how many calls with outcomes may await one cell's answers, at most 8. The
 	// default is 4 over a stream, and 1 otherwise. Set more than 1 only for servers that have
 	// streams: with an older one, the jobs of a lost answer may wait until their leases expire.
 	ReportsInFlight int

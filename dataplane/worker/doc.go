@@ -20,10 +20,19 @@
 // same sequence number and the cell replays the response. A separate unary call extends all leases
 // three times per lease duration.
 //
+// # Several cells
+//
+// If the server allows it, a worker that is not pinned is shared: the gateway fills its Lease with
+// jobs from any cell. The worker sends each cell's outcomes and extensions separately, so that a
+// slow cell delays no other. An outcome that is unconfirmed after 250 ms frees its slot and is
+// retried until its cell accepts it. A shared worker prefetches only right after a short job, and
+// releases a job that has waited a second for a slot.
+//
 // # Guarantees
 //
-//   - The worker leases only operations that have a handler. It never holds more than slots plus
-//     prefetch jobs, which bounds its memory regardless of the cell or the network.
+//   - The worker leases only operations that have a handler. It requests no more than slots plus
+//     prefetch jobs and keeps at most 1,000 further outcomes, which limits its memory regardless of
+//     the cells or the network.
 //   - Unless it is fixed, the prefetch adapts to throughput ([Config.PrefetchTime]), and jobs that
 //     wait too long for a slot are released.
 //   - Each lease is reported once. A job that never started or was interrupted by shutdown is

@@ -152,6 +152,9 @@ func (s *session) sweep() time.Time {
 
 	s.applyWindowLocked()
 	s.flushLocked()
+	if s.ledger.wantsLease() {
+		notify(s.leaseWake)
+	}
 	s.sweeping = !next.IsZero()
 	return next
 }

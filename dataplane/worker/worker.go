@@ -54,7 +54,7 @@ type Stats struct {
 	Succeeded  int64 // outcomes reported, by verdict
 	Failed     int64
 	Released   int64
-	Refused    int64 // outcomes that the cell rejected because the lease was stale
+	Refused    int64 // outcomes rejected because the lease was stale or its cell was deleted
 	Unreported int64 // outcomes that never reached the cell
 	Cancelled  int64 // handlers told to stop because the cell took the job back
 	Lost       int64 // leases not extended in time, regardless of the outcome

@@ -23,22 +23,18 @@ func rejectingCell(code connect.Code) cellFault {
 	return cellFault{err: rejection.New(code, &pb.Rejection{Reason: "TEST", Message: "no"})}
 }
 
-func withGateway(t *testing.T, test func(*testing.T, *fakeGateway)) {
-	t.Helper()
-	synctest.Test(t, func(t *testing.T) { test(t, newFakeGateway(t)) })
-}
-
-// after lets d pass and returns the worker's statistics.
-func (r *running) after(d time.Duration) Stats {
+// advance lets d pass and returns the worker's statistics.
+func (r *running) advance(d time.Duration) Stats {
 	time.Sleep(d)
 	synctest.Wait()
 	return r.worker.Stats()
 }
 
 func TestSharedWorkerAnnouncesItself(t *testing.T) {
-	withGateway(t, func(t *testing.T, g *fakeGateway) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newFakeGateway(t)
 		labels := []string{"residency=eu"}
-		g.start(Config{Slots: 4, Labels: labels}).after(0)
+		g.start(Config{Slots: 4, Labels: labels}).advance(0)
 
 		assigns, lease := g.calls().assigns, g.calls().lastLease()
 		if len(assigns) != 2 || assigns[0].GetShared() || !assigns[1].GetShared() ||
@@ -53,7 +49,8 @@ func TestSharedWorkerAnnouncesItself(t *testing.T) {
 }
 
 func TestSharedWorkerServesEveryCell(t *testing.T) {
-	withGateway(t, func(t *testing.T, g *fakeGateway) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newFakeGateway(t)
 		cells := []string{"a", "A", "eu.west-1", "__proto__", strings.Repeat("x", 128)}
 		r := g.start(Config{Slots: 8})
 
@@ -62,11 +59,11 @@ func TestSharedWorkerServesEveryCell(t *testing.T) {
 			for _, cell := range slices.Repeat(cells, 40) {
 				g.add(cell, 1, time.Millisecond)
 			}
-			if st := r.after(time.Second); st.Succeeded != 200*(round+1) {
+			if st := r.advance(time.Second); st.Succeeded != 200*(round+1) {
 				t.Errorf("round %d: %+v", round, st)
 			}
 
-			r.after(time.Minute)
+			r.advance(time.Minute)
 			s := r.worker.session
 			s.mu.Lock()
 			for cell, p := range s.ledger.visit.pipelines {
@@ -90,12 +87,13 @@ func TestSharedWorkerServesEveryCell(t *testing.T) {
 
 // A Lease lists every job held and needs a decision by the gateway, so it must stay rare.
 func TestReportsRefillASharedWorker(t *testing.T) {
-	withGateway(t, func(t *testing.T, g *fakeGateway) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newFakeGateway(t)
 		for _, cell := range slices.Repeat([]string{"a", "b", "c", "d"}, 500) {
 			g.setFault(cell, cellFault{delay: time.Millisecond})
 			g.add(cell, 1, 0)
 		}
-		st := g.start(Config{Slots: 16, Prefetch: 16}).after(50 * time.Millisecond)
+		st := g.start(Config{Slots: 16, Prefetch: 16}).advance(50 * time.Millisecond)
 		if st.Succeeded < 700 || st.LeaseCalls > 3 {
 			t.Errorf("want at least 700 jobs from at most 3 Leases: %+v", st)
 		}
@@ -103,32 +101,34 @@ func TestReportsRefillASharedWorker(t *testing.T) {
 }
 
 func TestFullSharedWorkerWaitsForASlot(t *testing.T) {
-	withGateway(t, func(t *testing.T, g *fakeGateway) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newFakeGateway(t)
 		g.setFault("a", cellFault{delay: 50 * time.Millisecond})
 		g.add("a", 1, time.Millisecond)
 		r := g.start(Config{Slots: 1})
-		if st := r.after(50 * time.Millisecond); st.LeaseCalls != 2 {
+		if st := r.advance(50 * time.Millisecond); st.LeaseCalls != 2 {
 			t.Errorf("want one Lease for the slot and one to prefetch: %+v", st)
 		}
 
 		g.add("b", 1, time.Minute)
-		if st := r.after(time.Millisecond); st.Running != 1 {
+		if st := r.advance(time.Millisecond); st.Running != 1 {
 			t.Errorf("the freed slot was not filled at once: %+v", st)
 		}
 
-		before := r.after(time.Second).LeaseCalls
-		if n := r.after(3*fullLeaseEvery).LeaseCalls - before; n != 3 {
+		before := r.advance(time.Second).LeaseCalls
+		if n := r.advance(3*fullLeaseEvery).LeaseCalls - before; n != 3 {
 			t.Errorf("the full worker announced itself %d times, want 3", n)
 		}
 	})
 }
 
 func TestSharedPrefetchFollowsTheLastJob(t *testing.T) {
-	withGateway(t, func(t *testing.T, g *fakeGateway) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newFakeGateway(t)
 		r := g.start(Config{Slots: 1})
 		expect := func(wait time.Duration, want int32) {
 			t.Helper()
-			r.after(wait)
+			r.advance(wait)
 			if got := g.calls().lastLease().GetPrefetch(); got != want {
 				t.Errorf("the prefetch is %d, want %d", got, want)
 			}
@@ -146,15 +146,16 @@ func TestSharedPrefetchFollowsTheLastJob(t *testing.T) {
 }
 
 func TestExcessJobsAreQueuedAndThenReleased(t *testing.T) {
-	withGateway(t, func(t *testing.T, g *fakeGateway) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newFakeGateway(t)
 		g.excess = 2
 		g.add("a", 1, queuedMax/2)
 		g.add("b", 5, time.Minute)
 		r := g.start(Config{Slots: 1})
-		if st := r.after(queuedMax - 1); st.Succeeded != 1 || st.Running != 1 || st.Queued != 1 {
+		if st := r.advance(queuedMax - 1); st.Succeeded != 1 || st.Running != 1 || st.Queued != 1 {
 			t.Errorf("before the limit: %+v", st)
 		}
-		if st := r.after(1); st.Released != 1 || st.Leased != 3 {
+		if st := r.advance(1); st.Released != 1 || st.Leased != 3 {
 			t.Errorf("want one job released and none in its place: %+v", st)
 		}
 	})
@@ -168,24 +169,25 @@ func TestFaultyCellDelaysNoOther(t *testing.T) {
 		"rejecting":   rejectingCell(connect.CodeInvalidArgument),
 		"proxy's 404": {err: connect.NewError(connect.CodeNotFound, io.EOF)},
 	} {
-		withGateway(t, func(t *testing.T, g *fakeGateway) {
+		synctest.Test(t, func(t *testing.T) {
+			g := newFakeGateway(t)
 			g.setFault("bad", fault)
 			g.add("bad", 2, time.Second)
 			g.add("good", 4, time.Second)
 			r := g.start(Config{Slots: 2})
-			if st := r.after(time.Second + stallAfter - 1); st.Leased != 2 {
+			if st := r.advance(time.Second + stallAfter - 1); st.Leased != 2 {
 				t.Errorf("%s: the outcomes stalled early: %+v", name, st)
 			}
-			if st := r.after(2*time.Second + 1); st.Succeeded != 4 || st.Pending != 2 {
+			if st := r.advance(2*time.Second + 1); st.Succeeded != 4 || st.Pending != 2 {
 				t.Errorf("%s: the other cell was delayed: %+v", name, st)
 			}
 
-			r.after(15 * time.Second)
+			r.advance(15 * time.Second)
 			if problem := r.worker.session.contactProblem(); problem != "" {
 				t.Errorf("%s: %s", name, problem)
 			}
 			g.setFault("bad", cellFault{})
-			if st := r.after(time.Minute); st.Succeeded != 6 {
+			if st := r.advance(time.Minute); st.Succeeded != 6 {
 				t.Errorf("%s: after the recovery: %+v", name, st)
 			}
 			mustStop(t, r)
@@ -194,10 +196,11 @@ func TestFaultyCellDelaysNoOther(t *testing.T) {
 }
 
 func TestRetriedReportRequestsNoJobs(t *testing.T) {
-	withGateway(t, func(t *testing.T, g *fakeGateway) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newFakeGateway(t)
 		g.setFault("a", cellFault{err: errLost()})
 		g.add("a", 1, 0)
-		g.start(Config{Slots: 1}).after(time.Second)
+		g.start(Config{Slots: 1}).advance(time.Second)
 		reports := g.calls().reports
 		first, retry := reports[0], reports[1]
 		if first.GetMaxJobs() != 1 || retry.GetMaxJobs() != 0 || retry.GetSequence() != 1 {
@@ -207,12 +210,13 @@ func TestRetriedReportRequestsNoJobs(t *testing.T) {
 }
 
 func TestDeletedCellsOutcomesAreDropped(t *testing.T) {
-	withGateway(t, func(t *testing.T, g *fakeGateway) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newFakeGateway(t)
 		g.setFault("gone", rejectingCell(connect.CodeNotFound))
 		g.add("gone", 1, 5*time.Second)
 		g.add("a", 1, 0)
 		r := g.start(Config{Slots: 1})
-		if st := r.after(5 * time.Second); st.Refused != 1 || st.Succeeded != 1 || st.Pending != 0 {
+		if st := r.advance(5 * time.Second); st.Refused != 1 || st.Succeeded != 1 || st.Pending != 0 {
 			t.Errorf("stats %+v", st)
 		}
 		mustStop(t, r)
@@ -220,59 +224,63 @@ func TestDeletedCellsOutcomesAreDropped(t *testing.T) {
 }
 
 func TestStalledOutcomesAreLimited(t *testing.T) {
-	withGateway(t, func(t *testing.T, g *fakeGateway) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newFakeGateway(t)
 		const slots, jobs = 300, 1500
 		g.setFault("a", hungCell)
 		g.add("a", jobs, time.Second)
 		r := g.start(Config{Slots: slots})
-		st := r.after(fullLeaseEvery)
+		st := r.advance(fullLeaseEvery)
 		if n := stalledIn(g.calls().lastLease()); n != stalledMax || st.Leased != stalledMax+slots {
 			t.Errorf("%d are stalled: %+v", n, st)
 		}
 
 		g.setFault("a", cellFault{})
-		if st := r.after(time.Minute); st.Succeeded != jobs {
+		if st := r.advance(time.Minute); st.Succeeded != jobs {
 			t.Errorf("after the recovery: %+v", st)
 		}
 	})
 }
 
 func TestLeasesExpireOnlyInTheHungCells(t *testing.T) {
-	withGateway(t, func(t *testing.T, g *fakeGateway) {
-		for _, cell := range strings.Fields("a b c d e f g") {
+	synctest.Test(t, func(t *testing.T) {
+		g := newFakeGateway(t)
+		for cell := range strings.FieldsSeq("a b c d e f g") {
 			g.setFault(cell, hungCell)
 			g.add(cell, 1, time.Minute)
 		}
 		g.add("good", 1, time.Minute)
 		r := g.start(Config{Slots: 8, LeaseDuration: LeaseDurationMin, StopAtLeaseEnd: true})
-		if st := r.after(LeaseDurationMin + time.Second); st.Lost != 7 || st.Running != 1 {
+		if st := r.advance(LeaseDurationMin + time.Second); st.Lost != 7 || st.Running != 1 {
 			t.Errorf("after one lease duration: %+v", st)
 		}
-		if st := r.after(time.Minute); st.Lost != 7 || st.Succeeded != 1 {
+		if st := r.advance(time.Minute); st.Lost != 7 || st.Succeeded != 1 {
 			t.Errorf("in the end: %+v", st)
 		}
 	})
 }
 
 func TestHungCellDelaysNoOtherCheckpoint(t *testing.T) {
-	withGateway(t, func(t *testing.T, g *fakeGateway) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newFakeGateway(t)
 		g.setFault("bad", hungCell)
 		g.add("bad", 1, 0)
 		save := func(ctx context.Context, task *Task) (client.Payload, error) {
 			return client.Payload{}, task.Checkpoint(ctx, 1)
 		}
 		r := g.startWith(Config{Slots: 2}, save)
-		r.after(time.Millisecond)
+		r.advance(time.Millisecond)
 
 		g.add("good", 1, 0)
-		if st := r.after(0); st.Succeeded != 1 || st.Running != 1 || st.ExtendCalls != 1 {
+		if st := r.advance(0); st.Succeeded != 1 || st.Running != 1 || st.ExtendCalls != 1 {
 			t.Errorf("stats %+v", st)
 		}
 	})
 }
 
 func TestFailureHookOfAStalledOutcomeTakesNoSlot(t *testing.T) {
-	withGateway(t, func(t *testing.T, g *fakeGateway) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newFakeGateway(t)
 		g.setFault("slow", cellFault{delay: 5 * time.Second})
 		g.add("slow", 1, 0)
 		g.add("good", 1, 0)
@@ -291,13 +299,14 @@ func TestFailureHookOfAStalledOutcomeTakesNoSlot(t *testing.T) {
 }
 
 func TestSharedWorkerRefillsNoJobsThatItCannotRun(t *testing.T) {
-	withGateway(t, func(t *testing.T, g *fakeGateway) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newFakeGateway(t)
 		g.add("a", 100, 0)
 		cfg := Config{Slots: 1, Prefetch: -1}
 		r := g.startWith(cfg, func(context.Context, *Task) (client.Payload, error) {
 			return client.Payload{}, Unable(io.EOF)
 		})
-		if st := r.after(2 * unableDelayMin); st.Leased != 2 || st.Released != 2 {
+		if st := r.advance(2 * unableDelayMin); st.Leased != 2 || st.Released != 2 {
 			t.Errorf("want the first job and one probe: %+v", st)
 		}
 	})
@@ -305,10 +314,11 @@ func TestSharedWorkerRefillsNoJobsThatItCannotRun(t *testing.T) {
 
 func TestSharedDrainSendsOneLastLease(t *testing.T) {
 	for _, jobs := range []int{0, 1, 5} {
-		withGateway(t, func(t *testing.T, g *fakeGateway) {
+		synctest.Test(t, func(t *testing.T) {
+			g := newFakeGateway(t)
 			g.add("a", jobs, 5*time.Second)
 			r := g.start(Config{Slots: 2})
-			before := r.after(time.Second / 2)
+			before := r.advance(time.Second / 2)
 			mustStop(t, r)
 
 			calls := g.calls()
@@ -328,14 +338,15 @@ func TestSharedDrainSendsOneLastLease(t *testing.T) {
 }
 
 func TestDrainGivesUpOnlyOnTheHungCell(t *testing.T) {
-	withGateway(t, func(t *testing.T, g *fakeGateway) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newFakeGateway(t)
 		g.setFault("bad", hungCell)
 		g.add("bad", 1, 0)
 		g.add("good", 1, 5*time.Second)
 		r := g.start(Config{Slots: 1})
-		r.after(time.Second)
+		r.advance(time.Second)
 		err := r.stop()
-		if st := r.after(0); !errors.Is(err, ErrUnreported) || st.Unreported != 1 ||
+		if st := r.advance(0); !errors.Is(err, ErrUnreported) || st.Unreported != 1 ||
 			st.Succeeded != 1 {
 			t.Errorf("Run = %v with %+v", err, st)
 		}

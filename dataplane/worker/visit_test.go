@@ -3,6 +3,7 @@ package worker
 import (
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -14,14 +15,15 @@ func TestMoveKeepsRunningJobs(t *testing.T) {
 		"from shared": {&pb.AssignResponse{MayShare: true}, &pb.AssignResponse{Cell: "b"}},
 		"to a cell":   {&pb.AssignResponse{Cell: "a"}, &pb.AssignResponse{Cell: "b"}},
 	} {
-		withGateway(t, func(t *testing.T, g *fakeGateway) {
+		synctest.Test(t, func(t *testing.T) {
+			g := newFakeGateway(t)
 			g.assign(tt.from)
 			g.add("a", 2, time.Minute)
 			r := g.start(Config{Slots: 3, Labels: []string{"residency=eu"}, StopAtLeaseEnd: true})
-			r.after(0)
+			r.advance(0)
 			former := g.calls().lastLease()
 			g.assign(tt.to)
-			r.after(time.Second)
+			r.advance(time.Second)
 
 			leases := g.calls().leases
 			farewell := leases[slices.IndexFunc(leases, (*pb.LeaseRequest).GetLeaving)]
@@ -32,12 +34,12 @@ func TestMoveKeepsRunningJobs(t *testing.T) {
 			}
 
 			g.add("b", 3, 2*time.Minute)
-			st, lease := r.after(fullLeaseEvery), g.calls().lastLease()
+			st, lease := r.advance(fullLeaseEvery), g.calls().lastLease()
 			if st.Leased != 3 || lease.GetSlots() != 1 || len(lease.GetHeld()) != 1 ||
 				lease.GetSession() == former.GetSession() {
 				t.Errorf("%s: want one slot in a new session: %v, %+v", name, lease, st)
 			}
-			if st := r.after(50 * time.Second); st.Succeeded != 2 || st.Running != 3 {
+			if st := r.advance(50 * time.Second); st.Succeeded != 2 || st.Running != 3 {
 				t.Errorf("%s: the former visit's slots were not passed on: %+v", name, st)
 			}
 
@@ -50,37 +52,39 @@ func TestMoveKeepsRunningJobs(t *testing.T) {
 }
 
 func TestMoveFreesTheSlotsOfAHungCell(t *testing.T) {
-	withGateway(t, func(t *testing.T, g *fakeGateway) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newFakeGateway(t)
 		g.assign(&pb.AssignResponse{Cell: "a"})
 		g.setFault("a", hungCell)
 		g.add("a", 1, 0)
 		g.add("b", 1, 0)
 		r := g.start(Config{Slots: 1})
-		r.after(time.Second / 2)
+		r.advance(time.Second / 2)
 
 		g.assign(&pb.AssignResponse{Cell: "b"})
-		if st := r.after(time.Second); st.Succeeded != 1 || st.Pending != 1 {
+		if st := r.advance(time.Second); st.Succeeded != 1 || st.Pending != 1 {
 			t.Errorf("after the move: %+v", st)
 		}
 		g.setFault("a", cellFault{})
-		if st := r.after(time.Minute); st.Succeeded != 2 {
+		if st := r.advance(time.Minute); st.Succeeded != 2 {
 			t.Errorf("after the recovery: %+v", st)
 		}
 	})
 }
 
 func TestUnassignedWorkerWaits(t *testing.T) {
-	withGateway(t, func(t *testing.T, g *fakeGateway) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newFakeGateway(t)
 		g.assign(&pb.AssignResponse{Unassigned: true})
 		g.add("a", 1, 0)
 		r := g.start(Config{Slots: 1})
-		r.after(time.Minute)
+		r.advance(time.Minute)
 		if leases := g.calls().leases; len(leases) > 0 {
 			t.Errorf("the worker sent %v", leases)
 		}
 
 		g.assign(&pb.AssignResponse{MayShare: true})
-		if st := r.after(time.Second); st.Succeeded != 1 {
+		if st := r.advance(time.Second); st.Succeeded != 1 {
 			t.Errorf("after its assignment: %+v", st)
 		}
 	})

@@ -53,14 +53,14 @@ image: ## Build the image fairlead:dev for the Docker daemon's platform (IMAGE=.
 	docker build -q -t $(IMAGE) .
 
 .PHONY: version
-version: ## Set the version of the binary and both SDKs (NEXT=1.2.3)
+version: ## Set the version of the binary, the chart and both SDKs (NEXT=1.2.3)
 	@[[ '$(NEXT)' =~ ^[0-9]+\.[0-9]+\.[0-9]+$$ ]] || { echo 'NEXT must look like 1.2.3' >&2; exit 2; }
-	perl -pi -e 's/^(const nextVersion =|__version__ =|  "version":) ".*"/$$1 "$(NEXT)"/' \
+	perl -pi -e 's/^(const nextVersion =|__version__ =|  "version":|version:|appVersion:) ".*"/$$1 "$(NEXT)"/' \
 		cmd/fairlead/cmd_version.go dataplane/python/src/fairlead/__init__.py \
-		dataplane/typescript/package.json
+		dataplane/typescript/package.json cmd/fairlead/chart/Chart.yaml
 
 .PHONY: release
-release: ## Build archives, packages and the image into bin/release (VERSION=..., ARGS=-help)
+release: ## Build archives, packages, the image and the chart into bin/release (VERSION=..., ARGS=-help)
 	rm -rf bin/release
 	go -C .tools/release run . -version '$(VERSION)' $(ARGS)
 
@@ -132,6 +132,10 @@ browser: ## Test the console in headless Chromium (ARGS='-shots DIR')
 .PHONY: e2e
 e2e: ## Run the end-to-end tests against real processes, uncached
 	FAIRLEAD_FULL=1 FAIRLEAD_CLUSTER=1 go test -count=1 -p 1 ./e2e/...
+
+.PHONY: kubernetes
+kubernetes: ## Run the chart's pods in Docker, also through an upgrade and a restore
+	FAIRLEAD_FULL=1 FAIRLEAD_CLUSTER=1 $(GO) -C e2e/deploy test -vet=off -count=1 -timeout 30m -v .
 
 .PHONY: soak
 soak: ## Run a cluster under faults (SOAKTIME=1h); needs Linux, Python, Node and Prometheus

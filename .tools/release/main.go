@@ -67,6 +67,9 @@ func (r *release) run(ctx context.Context) error {
 			return err
 		}
 	}
+	if err := r.packChart(); err != nil {
+		return err
+	}
 	documents, err := r.documents(ctx)
 	if err != nil {
 		return err

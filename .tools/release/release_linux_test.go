@@ -40,6 +40,9 @@ func TestRelease(t *testing.T) {
 	for _, tc := range []struct{ needs, script, want string }{
 		{"true", "sha256sum --check SHA256SUMS", ".deb: OK"},
 		{"true", "tar xf *_linux_*.tar.gz && */fairlead version", version},
+		{"true", "tar xOf *_chart.tgz fairlead/Chart.yaml", `appVersion: "` + version + `"`},
+		{"true", "tar xOf *_chart.tgz fairlead/Chart.yaml", `version: "` + version[1:] + `"`},
+		{"true", "tar tf *_chart.tgz", "fairlead/templates/_helpers.tpl"},
 		{"true", "cat *.cdx.json", "pkg:golang/github.com/hashicorp/raft@v"},
 		{"true", "cat */" + licensesFile, "Mozilla Public License"},
 		{"true", ". */completions/fairlead.bash && complete -p fairlead", "__start_fairlead"},

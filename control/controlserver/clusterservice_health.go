@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -58,6 +59,7 @@ func (s *Server) Health() *pb.Health {
 func (s *Server) problems(r *leadership) []*pb.Problem {
 	view := s.machine.View()
 	all := append(s.deadAgents(r, view), r.outboxes.stuck(s.instant(), view)...)
+	all = append(all, sharedMachines(r, view)...)
 	for m := range view.LiveMigrations() {
 		if m.Held != "" {
 			all = append(all, problem.Of(problem.HeldMigrations, problem.Warning, &pb.ProblemSubject{
@@ -110,6 +112,39 @@ func (s *Server) deadAgents(r *leadership, view state.View) (all []*pb.Problem) 
 		all = append(all, problem.Of(problem.NoData, problem.Warning, &pb.ProblemSubject{
 			Detail: "the control plane's new leader has not heard from " +
 				display.Count(unheard, "agent", "agents") + " yet",
+		}))
+	}
+	return all
+}
+
+// sharedMachines returns a problem for each Raft group that depends on a single machine although it
+// is replicated.
+func sharedMachines(r *leadership, view state.View) (all []*pb.Problem) {
+	groups := map[cell.ID][]command.AgentName{}
+	for _, peer := range r.healer.controlPeers.Load().GetPeers() {
+		if peer.GetVoter() {
+			groups[""] = append(groups[""], command.AgentName(peer.GetName()))
+		}
+	}
+	for c := range view.Cells("") {
+		if !c.Serves() {
+			continue
+		}
+		for _, voter := range c.Voters {
+			groups[c.ID] = append(groups[c.ID], voter.Name)
+		}
+	}
+
+	observed := r.observed()
+	for _, id := range slices.Sorted(maps.Keys(groups)) {
+		machine, voters := observed.CriticalMachine(groups[id])
+		if machine == "" {
+			continue
+		}
+		all = append(all, problem.Of(problem.SharedMachine, problem.Warning, &pb.ProblemSubject{
+			Cell: string(id), Agent: string(voters[0]),
+			Detail: fmt.Sprintf("%s runs %s: give each replica its own machine",
+				machine, strings.Join(wire.Strings(voters), ", ")),
 		}))
 	}
 	return all

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
@@ -38,6 +39,8 @@ type healer struct {
 	server     *Server
 	leadership *leadership
 	health     sync.Map // from cell.ID to GroupHealth
+
+	controlPeers atomic.Pointer[pb.ListPeersResponse] // as last examined
 }
 
 // Healing returns the health of every replicated group and the number of running standbys. Only
@@ -129,6 +132,9 @@ func (g *groupHealer) step(ctx context.Context) (whole bool, err error) {
 	peers, err := s.listPeers(ctx, g.id)
 	if err != nil || !slices.ContainsFunc(peers.GetPeers(), (*pb.Peer).GetLeader) {
 		return false, err
+	}
+	if g.id == "" {
+		g.controlPeers.Store(peers)
 	}
 	if consensus.Recoveries(peers.GetTerm()) < record.Recoveries {
 		return false, nil // the survivor has not taken over yet

@@ -139,8 +139,8 @@ func agentOf(req *pb.RegisterRequest) command.Agent {
 	}
 }
 
-// Bootstrap implements RegistryService. It creates the cluster's record and its first admin key. A
-// second call changes nothing, and its response says so.
+// Bootstrap implements RegistryService. It creates the cluster's record and its first API keys,
+// and applies the deployed cells. Repeating a call changes nothing.
 func (s registry) Bootstrap(
 	ctx context.Context, req *pb.BootstrapRequest,
 ) (_ *pb.BootstrapResponse, err error) {
@@ -159,6 +159,10 @@ func (s registry) Bootstrap(
 		return nil, cell.Invalidf("admin_key_hash", "give the 32 bytes of a SHA-256",
 			"has %d bytes", len(hash))
 	}
+	if req.GetDryRun() {
+		return s.previewDeployment(ctx, req)
+	}
+
 	// A repeated call may name voters that have since been replaced, or removed by a recovery.
 	_, existed := s.machine.View().Cluster()
 	created, err := s.bootstrapCluster(ctx, p.actor(), [sha256.Size]byte(hash))
@@ -171,8 +175,15 @@ func (s registry) Bootstrap(
 	if err != nil {
 		return nil, err
 	}
+
 	c, _ := s.machine.View().Cluster()
-	return &pb.BootstrapResponse{ClusterId: c.ID, Created: created}, nil
+	resp := &pb.BootstrapResponse{ClusterId: c.ID, Created: created}
+	resp.WorkerKeyUnknown, err = s.addWorkerKey(ctx, p.actor(), req.GetWorkerKeyHash())
+	if err != nil {
+		return nil, err
+	}
+	resp.Cells, err = s.deployCells(ctx, req.GetCells())
+	return resp, err
 }
 
 // bootstrapCluster creates the record and the key if they are missing, so it can be repeated after

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/control/identity"
 )
 
 const (
@@ -40,6 +41,15 @@ func ParseSecret(field, s string) (Secret, error) {
 			"is not an API key secret")
 	}
 	return Secret{s}, nil
+}
+
+// ReadSecret is like [ParseSecret] for the text in a file that other users cannot read.
+func ReadSecret(field, path string) (Secret, error) {
+	text, err := identity.ReadSecret(path)
+	if err != nil {
+		return Secret{}, err
+	}
+	return ParseSecret(field, strings.TrimSpace(string(text)))
 }
 
 // Reveal returns the text, to be shown once.

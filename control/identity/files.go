@@ -31,6 +31,8 @@ const (
 	dirMode    = 0o700
 	secretMode = 0o600
 	publicMode = 0o644
+	// remountedMode is secretMode after Kubernetes has given the fsGroup access to a volume.
+	remountedMode = 0o660
 	// fileBytesMax limits a file that is read: a bundle of certificates has a few KiB.
 	fileBytesMax = 1 << 20
 )
@@ -116,6 +118,10 @@ func checkMode(path string, f *os.File) error {
 	if err != nil {
 		return cannotBe("inspected", path, err)
 	}
+	if RestoreSecretMode(path, info) {
+		return nil
+	}
+
 	forbidden := fs.FileMode(0o077)
 	if mountedByRoot(info) {
 		// Kubernetes mounts secrets as root's, and lets a pod's user read them by its group only.
@@ -127,6 +133,13 @@ func checkMode(path string, f *os.File) error {
 			"is a secret that other users can read (mode %04o)", mode)
 	}
 	return nil
+}
+
+// RestoreSecretMode makes a secret that this user wrote private again after Kubernetes has mounted
+// its volume, and reports whether it did so. A file with any other mode is left alone.
+func RestoreSecretMode(path string, info fs.FileInfo) bool {
+	return info.Mode().Perm() == remountedMode && ownedByUser(info) &&
+		os.Chmod(path, secretMode) == nil
 }
 
 // WriteSecret atomically writes a file that only its owner can read.

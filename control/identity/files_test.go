@@ -282,3 +282,25 @@ func TestToken(t *testing.T) {
 		}
 	}
 }
+
+// Kubernetes adds group access to every file of a volume that it mounts with an fsGroup.
+func TestAuthorityReopensOnARemountedVolume(t *testing.T) {
+	if runtime.GOOS == "windows" {
+		t.Skip("Windows has no file modes")
+	}
+	dir := t.TempDir()
+	for range 2 {
+		if _, _, err := PrepareAuthority(dir, "test", start); err != nil {
+			t.Fatal(err)
+		}
+		for _, name := range []string{CAKeyFile, GossipFile} {
+			path := filepath.Join(dir, name)
+			if info, err := os.Stat(path); err != nil || info.Mode().Perm() != secretMode {
+				t.Errorf("%s is not private: %v", name, err)
+			}
+			if err := os.Chmod(path, 0o660); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+}

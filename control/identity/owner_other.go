@@ -5,3 +5,5 @@ package identity
 import "io/fs"
 
 func mountedByRoot(fs.FileInfo) bool { return false }
+
+func ownedByUser(fs.FileInfo) bool { return false }

@@ -17,8 +17,9 @@ import (
 // The files in a cluster's directory, besides the CA and gossip keys. Each agent has a subdirectory
 // named after it.
 const (
-	ClusterFile  = "cluster.yaml" // the cluster's id
-	AdminKeyFile = "admin.key"    // the secret of the first admin API key
+	ClusterFile   = "cluster.yaml" // the cluster's id
+	AdminKeyFile  = "admin.key"    // the secret of the first admin API key
+	WorkerKeyFile = "worker.key"   // the secret of the workers' first API key
 )
 
 // AgentsMax limits the agents that one directory is prepared for: each costs a key and a folder.
@@ -35,6 +36,8 @@ type PrepareConfig struct {
 	Agents []Request
 	// AdminSecret makes the secret of the first admin key. Required.
 	AdminSecret func() string
+	// WorkerSecret makes the secret of the workers' first API key. If it is nil, they get none.
+	WorkerSecret func() string
 	// Renew makes new keys and certificates for agents that have them already.
 	Renew bool
 	// DryRun reports the files that would be created without writing them.
@@ -62,6 +65,11 @@ func Prepare(cfg PrepareConfig, now time.Time) ([]Made, error) {
 	}
 	_, err := p.readOrCreate(filepath.Join(cfg.Dir, AdminKeyFile), secretMode,
 		func() ([]byte, error) { return []byte(cfg.AdminSecret() + "\n"), nil })
+	if err == nil && cfg.WorkerSecret != nil {
+		// This file has no line break, because Kubernetes copies it into an environment variable.
+		_, err = p.readOrCreate(filepath.Join(cfg.Dir, WorkerKeyFile), secretMode,
+			func() ([]byte, error) { return []byte(cfg.WorkerSecret()), nil })
+	}
 	if err != nil {
 		return p.made, err
 	}

@@ -93,6 +93,7 @@ type Seen struct {
 	Restarting  bool   // it was told to change its Raft identity
 	Standby     bool   // it runs as a standby, even if it has been assigned a role
 	Labels      string // a standby's, as name=value separated by spaces
+	Machine     string // empty if it is unknown
 }
 
 // Observed holds the current leader's observations. They are not replicated.

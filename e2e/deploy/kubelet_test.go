@@ -3,14 +3,19 @@ package deploy
 import (
 	"archive/tar"
 	"bytes"
+	"cmp"
 	"context"
+	"crypto/rand"
 	"crypto/tls"
+	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"net/http"
 	"os"
 	"os/exec"
 	"path"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -28,31 +33,54 @@ import (
 // files with their owner and mode, and the DNS names that Kubernetes would give them.
 type fakeKubelet struct {
 	t          *testing.T
-	name       string // of its network and its image
+	name       string // of its network and its image, and the prefix of its volumes
 	objects    []meta.Object
-	containers map[string]string // by pod
+	containers map[string]string               // by pod
+	templates  map[string]core.PodTemplateSpec // by pod
+	nodes      map[string]string               // by pod; other pods have a node of their own
+	volumes    map[string]bool
 }
+
+// releasedImage runs the last release. Every other image runs this tree.
+const releasedImage = "fairlead:released"
 
 type file struct {
 	tar.Header
 	content []byte
 }
 
-func newKubelet(t *testing.T) *fakeKubelet {
+// newKubelet makes the test parallel. The released binary is optional.
+func newKubelet(t *testing.T, released string) *fakeKubelet {
+	harness.NeedCluster(t)
+	if runtime.GOOS != "linux" {
+		t.Skip("the containers need a binary for Linux")
+	}
 	need(t, "docker")
 	if _, err := try(t, "docker", "version"); err != nil {
 		t.Skipf("no Docker engine answers: %v", err)
 	}
+	t.Parallel()
+
 	k := &fakeKubelet{
-		t: t, name: fmt.Sprint("fairlead-pods-", os.Getpid()), containers: map[string]string{},
+		t: t, name: fmt.Sprint("fairlead-", strings.ToLower(t.Name()), "-", os.Getpid()),
+		containers: map[string]string{}, templates: map[string]core.PodTemplateSpec{},
+		nodes: map[string]string{}, volumes: map[string]bool{},
 	}
-	binary, err := os.ReadFile(harness.Binary(t))
-	must(t, err)
 	t.Cleanup(k.clean)
-	k.send([]file{
-		{tar.Header{Name: "fairlead", Mode: 0o755}, binary},
-		{tar.Header{Name: "data/", Mode: 0o2775, Gid: 10001}, nil},
-	}, "import", "-", k.name)
+
+	var image []file
+	for name, source := range map[string]string{"fairlead": harness.Binary(t), "released": released} {
+		if source != "" {
+			binary, err := os.ReadFile(source)
+			must(t, err)
+			image = append(image, file{tar.Header{Name: name, Mode: 0o755}, binary})
+		}
+	}
+	// A new volume takes the group and the mode of its mount point, which stands in for fsGroup.
+	for _, dir := range []string{"data/", "tls/", "tmp/", "backups/"} {
+		image = append(image, file{tar.Header{Name: dir, Mode: 0o2775, Gid: 10001}, nil})
+	}
+	k.send(image, "import", "-", k.name)
 	run(t, "docker", "network", "create", "--internal", k.name)
 	return k
 }
@@ -71,6 +99,7 @@ func (k *fakeKubelet) clean() {
 		}
 	}
 	docker(remove...)
+	docker(append([]string{"volume", "rm"}, slices.Collect(maps.Keys(k.volumes))...)...)
 	docker("network", "rm", k.name)
 	docker("rmi", k.name)
 }
@@ -92,14 +121,52 @@ func (k *fakeKubelet) send(files []file, args ...string) {
 	must(k.t, err)
 }
 
-// start replaces a pod's container with a new one that has empty disks.
-func (k *fakeKubelet) start(name string, pod core.PodTemplateSpec, c core.Container) string {
-	if old := k.containers[name]; old != "" {
-		run(k.t, "docker", "rm", "--force", "--volumes", old)
+// start replaces a pod, which keeps only its persistent volumes. It runs the init containers, and
+// returns when the main container has started.
+func (k *fakeKubelet) start(name string, pod core.PodTemplateSpec) {
+	k.templates[name] = pod
+	uid := rand.Text()
+	for _, c := range pod.Spec.InitContainers {
+		k.startContainer(name, uid, c)
+		if log, ok := k.finish(name); !ok {
+			k.t.Fatalf("the container %s of %s failed:\n%s", c.Name, name, log)
+		}
 	}
+	k.startContainer(name, uid, pod.Spec.Containers[0])
+}
+
+// finish waits for a pod's container to exit. It returns the log and whether it succeeded.
+func (k *fakeKubelet) finish(pod string) (log string, ok bool) {
+	ctx, cancel := context.WithTimeout(k.t.Context(), patience)
+	defer cancel()
+	code, err := exec.CommandContext(ctx, "docker", "wait", k.containers[pod]).Output()
+	must(k.t, err)
+	out, err := exec.CommandContext(ctx, "docker", "logs", k.containers[pod]).CombinedOutput()
+	must(k.t, err)
+	return string(out), string(code) == "0\n"
+}
+
+// kill removes a pod's container, if it has one.
+func (k *fakeKubelet) kill(pod string) {
+	if id := k.containers[pod]; id != "" {
+		run(k.t, "docker", "rm", "--force", id)
+		delete(k.containers, pod)
+	}
+}
+
+// loseDisk removes a pod and its volume.
+func (k *fakeKubelet) loseDisk(pod string) {
+	k.kill(pod)
+	run(k.t, "docker", "volume", "rm", k.name+"-data-"+pod)
+}
+
+func (k *fakeKubelet) startContainer(name, uid string, c core.Container) {
+	k.kill(name)
+	pod := k.templates[name]
 	user := pod.Spec.SecurityContext
 	args := []string{
 		"create", "--network", k.name, "--hostname", name, "--cap-drop=ALL",
+		"--dns=127.0.0.1", // unknown names fail at once, and no lookup leaves the container
 		fmt.Sprintf("--user=%d:%d", *user.RunAsUser, *user.RunAsGroup),
 		fmt.Sprint("--read-only=", *c.SecurityContext.ReadOnlyRootFilesystem),
 	}
@@ -112,25 +179,55 @@ func (k *fakeKubelet) start(name string, pod core.PodTemplateSpec, c core.Contai
 			args = append(args, "--network-alias", name+"."+host)
 		}
 	}
-	for _, mount := range c.VolumeMounts {
-		args = append(args, "--volume", mount.MountPath)
+	if c.Name == "worker" { // it exits if it reaches a gateway before its API key does
+		args = append(args, "--restart=on-failure")
 	}
-	args = slices.Concat(args, k.variables(name, c), []string{k.name, "/fairlead"}, c.Args)
+
+	contents := map[string][]file{}
+	for _, mount := range c.VolumeMounts {
+		volume, files := k.volume(name, uid, mount.Name)
+		k.volumes[volume] = true
+		contents[mount.MountPath] = files
+		args = append(args, "--volume", volume+":"+mount.MountPath)
+	}
+
+	program := "/fairlead"
+	if c.Image == releasedImage {
+		program = "/released"
+	}
+	variables, expand := k.variables(name, c)
+	args = slices.Concat(args, variables, []string{k.name, program})
+	for _, arg := range c.Args {
+		args = append(args, expand.Replace(arg))
+	}
+
 	id := run(k.t, "docker", args...)
 	k.containers[name] = id
-	for _, mount := range c.VolumeMounts {
-		for _, v := range pod.Spec.Volumes {
-			if v.Name == mount.Name && v.EmptyDir == nil {
-				k.send(k.files(v, int(*user.FSGroup)), "cp", "-", id+":"+mount.MountPath)
-			}
+	for dir, files := range contents {
+		if len(files) > 0 {
+			k.send(files, "cp", "-", id+":"+dir)
 		}
 	}
 	run(k.t, "docker", "start", id)
-	return id
 }
 
-func (k *fakeKubelet) variables(pod string, c core.Container) (args []string) {
-	var known []string
+// volume returns the Docker volume behind a mount, and the files to put there.
+func (k *fakeKubelet) volume(pod, uid, mount string) (string, []file) {
+	for _, v := range k.templates[pod].Spec.Volumes {
+		switch {
+		case v.Name != mount:
+		case v.PersistentVolumeClaim != nil:
+			return k.name + "-" + v.PersistentVolumeClaim.ClaimName, nil
+		default:
+			return k.name + "-" + mount + "-" + uid, k.files(pod, v)
+		}
+	}
+	return k.name + "-" + mount + "-" + pod, nil // from the StatefulSet's claim template
+}
+
+// variables returns Docker's arguments for the environment, and a replacer for references to it.
+func (k *fakeKubelet) variables(pod string, c core.Container) ([]string, *strings.Replacer) {
+	var args, known []string
 	for _, v := range c.Env {
 		value := strings.NewReplacer(known...).Replace(v.Value)
 		switch from := v.ValueFrom; {
@@ -138,34 +235,60 @@ func (k *fakeKubelet) variables(pod string, c core.Container) (args []string) {
 		case from.SecretKeyRef != nil:
 			ref := from.SecretKeyRef
 			value = string(all[*core.Secret](k.objects)[ref.Name].Data[ref.Key])
-		case from.FieldRef.FieldPath == "metadata.name":
-			value = pod
+		default:
+			value = k.field(pod, from.FieldRef)
 		}
 		known, args = append(known, "$("+v.Name+")", value), append(args, "--env", v.Name+"="+value)
 	}
-	return args
+	return args, strings.NewReplacer(known...)
+}
+
+// field implements the downward API.
+func (k *fakeKubelet) field(pod string, ref *core.ObjectFieldSelector) string {
+	fields := map[string]string{
+		"metadata.name": pod, "spec.nodeName": cmp.Or(k.nodes[pod], "node-of-"+pod),
+	}
+	for key, value := range k.templates[pod].Annotations {
+		fields["metadata.annotations['"+key+"']"] = value
+	}
+
+	value, ok := fields[ref.FieldPath]
+	if !ok {
+		k.t.Fatalf("%s has no field %s", pod, ref.FieldPath)
+	}
+	return value
 }
 
 // files returns a volume's files. They are root's, and readable by the pod's group.
-func (k *fakeKubelet) files(v core.Volume, group int) (files []file) {
+func (k *fakeKubelet) files(pod string, v core.Volume) (files []file) {
+	group := int(*k.templates[pod].Spec.SecurityContext.FSGroup)
 	add := func(name string, mode int32, content []byte) {
 		header := tar.Header{Name: name, Mode: int64(mode | 0o440), Gid: group}
 		files = append(files, file{header, content})
 	}
-	if v.ConfigMap != nil {
+	switch {
+	case v.ConfigMap != nil:
 		for name, text := range all[*core.ConfigMap](k.objects)[v.ConfigMap.Name].Data {
 			add(name, 0o644, []byte(text))
 		}
+	case v.DownwardAPI != nil:
+		for _, item := range v.DownwardAPI.Items {
+			add(item.Path, 0o644, []byte(k.field(pod, item.FieldRef)))
+		}
+	}
+	if v.Secret == nil {
 		return files
 	}
+
+	mode := *cmp.Or(v.Secret.DefaultMode, new(core.SecretVolumeSourceDefaultMode))
 	data := all[*core.Secret](k.objects)[v.Secret.SecretName].Data
 	for _, item := range v.Secret.Items {
 		add(path.Dir(item.Path)+"/", 0o755, nil)
-		add(item.Path, *v.Secret.DefaultMode, data[item.Key])
+		add(item.Path, mode, data[item.Key])
 	}
 	if v.Secret.Items == nil {
 		for name, content := range data {
-			add(name, *v.Secret.DefaultMode, content)
+			add(name, mode, content)
 		}
 	}
 	return files
@@ -186,27 +309,60 @@ func (k *fakeKubelet) agents() map[string]core.PodTemplateSpec {
 
 // await waits until a pod passes a probe.
 func (k *fakeKubelet) await(pod string, probe *core.Probe) {
+	k.t.Helper()
+	k.until(pod+" passes its probe", func() error { return k.probe(pod, probe) })
+}
+
+// until repeats a check until it passes. It polls slowly, because each check starts a process.
+func (k *fakeKubelet) until(what string, check func() error) {
+	k.t.Helper()
+	err := launch.Until(k.t.Context(), patience, time.Second/2,
+		func(context.Context) error { return check() })
+	if err != nil {
+		k.t.Fatalf("waiting until %s: %v", what, err)
+	}
+}
+
+func (k *fakeKubelet) probe(pod string, probe *core.Probe) error {
 	const format = "--format={{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}"
 	ip := run(k.t, "docker", "inspect", format, k.containers[pod])
 	if ip == "" {
-		k.t.Fatalf("%s has ended", pod)
+		return errors.New("it is not running")
 	}
+
+	ctx, cancel := context.WithTimeout(k.t.Context(), 5*time.Second)
+	defer cancel()
+	if tcp := probe.TCPSocket; tcp != nil {
+		conn, err := new(net.Dialer).DialContext(ctx, "tcp", net.JoinHostPort(ip, tcp.Port.String()))
+		if err != nil {
+			return err
+		}
+		return conn.Close()
+	}
+
 	// Like the kubelet, this client neither verifies nor presents a certificate.
 	transport := &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}
 	defer transport.CloseIdleConnections()
-	harness.Eventually(k.t, patience, pod+" passes its probe", func() bool {
-		ctx, cancel := context.WithTimeout(k.t.Context(), 5*time.Second)
-		defer cancel()
-		if tcp := probe.TCPSocket; tcp != nil {
-			conn, err := new(net.Dialer).DialContext(ctx, "tcp",
-				net.JoinHostPort(ip, tcp.Port.String()))
-			return err == nil && conn.Close() == nil
-		}
-		get := probe.HTTPGet
-		url := string(get.Scheme) + "://" + net.JoinHostPort(ip, get.Port.String()) + get.Path
-		req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, http.NoBody)
-		must(k.t, err)
-		resp, err := transport.RoundTrip(req)
-		return err == nil && resp.Body.Close() == nil && resp.StatusCode == http.StatusOK
-	})
+	get := probe.HTTPGet
+	url := string(get.Scheme) + "://" + net.JoinHostPort(ip, get.Port.String()) + get.Path
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, http.NoBody)
+	must(k.t, err)
+	resp, err := transport.RoundTrip(req)
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
+		return errors.New(resp.Status)
+	}
+	return nil
+}
+
+// awaitReady waits until a pod has passed all its probes.
+func (k *fakeKubelet) awaitReady(pod string) {
+	k.t.Helper()
+	c := k.templates[pod].Spec.Containers[0]
+	for _, probe := range []*core.Probe{c.StartupProbe, c.LivenessProbe, c.ReadinessProbe} {
+		k.await(pod, probe)
+	}
 }

@@ -1,4 +1,4 @@
-// Package deploy checks the Kubernetes and systemd files that fairlead cluster prepare writes, and
+// Package deploy checks the Helm chart and the files that fairlead cluster prepare writes, and
 // starts real clusters from them. It is a separate module, so that the product does not depend on
 // Kubernetes.
 package deploy

@@ -2,10 +2,12 @@ package deploy
 
 import (
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
 
+	admission "k8s.io/api/admissionregistration/v1"
 	apps "k8s.io/api/apps/v1"
 	autoscaling "k8s.io/api/autoscaling/v2"
 	batch "k8s.io/api/batch/v1"
@@ -13,6 +15,7 @@ import (
 	networking "k8s.io/api/networking/v1"
 	policy "k8s.io/api/policy/v1"
 	meta "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/serializer/json"
@@ -24,19 +27,33 @@ import (
 const agents = `control-1=control control-2=control control-3=control gateway-1=gateway
 	cell-a-1=cell/cell-a cell-a-2=cell/cell-a cell-a-3=cell/cell-a `
 
-// manifests prepares a cluster, and decodes its objects as the API server does in strict mode.
+var customResource = regexp.MustCompile(`(?m)^apiVersion: (keda\.sh|monitoring\.coreos\.com)/`)
+
+// manifests prepares a cluster, and returns its objects.
 func manifests(t *testing.T, dir, words string) []meta.Object {
+	t.Helper()
+	return decode(t, run(t, harness.Binary(t), prepareArgs(dir, "kubernetes", words)...))
+}
+
+// decode reads objects as the API server does in strict mode. Custom resources have no schema here.
+func decode(t *testing.T, text string) []meta.Object {
 	t.Helper()
 	scheme, builder := runtime.NewScheme(), runtime.NewSchemeBuilder(apps.AddToScheme,
 		autoscaling.AddToScheme, batch.AddToScheme, core.AddToScheme, networking.AddToScheme,
-		policy.AddToScheme)
+		policy.AddToScheme, admission.AddToScheme)
 	must(t, builder.AddToScheme(scheme))
 	decoder := json.NewSerializerWithOptions(json.DefaultMetaFactory, scheme, scheme,
 		json.SerializerOptions{Yaml: true, Strict: true})
 	var objects []meta.Object
-	text := run(t, harness.Binary(t), prepareArgs(dir, "kubernetes", words)...)
 	for document := range strings.SplitSeq(text, "\n---\n") {
-		decoded, _, err := decoder.Decode([]byte(document), nil, nil)
+		if strings.TrimSpace(document) == "" {
+			continue
+		}
+		var into runtime.Object
+		if customResource.MatchString(document) {
+			into = &unstructured.Unstructured{}
+		}
+		decoded, _, err := decoder.Decode([]byte(document), nil, into)
 		object, ok := decoded.(meta.Object)
 		if err != nil || !ok {
 			t.Fatalf("%v in:\n%s", err, document)
@@ -57,6 +74,22 @@ func all[T meta.Object](objects []meta.Object) map[string]T {
 	return found
 }
 
+// podTemplates returns the pod templates of all workloads by name.
+func podTemplates(objects []meta.Object) map[string]core.PodTemplateSpec {
+	pods := map[string]core.PodTemplateSpec{}
+	for _, object := range objects {
+		switch o := object.(type) {
+		case *apps.StatefulSet:
+			pods[o.Name] = o.Spec.Template
+		case *apps.Deployment:
+			pods[o.Name] = o.Spec.Template
+		case *batch.Job:
+			pods[o.Name] = o.Spec.Template
+		}
+	}
+	return pods
+}
+
 func selects(selector *meta.LabelSelector, pod map[string]string) bool {
 	s, err := meta.LabelSelectorAsSelector(selector)
 	return err == nil && s.Matches(labels.Set(pod))
@@ -72,12 +105,7 @@ func TestObjectsFitTogether(t *testing.T) {
 			t.Errorf("%s in namespace %q: %v", o.GetName(), o.GetNamespace(), faults)
 		}
 	}
-	pods, selectors := map[string]core.PodTemplateSpec{}, map[string]*meta.LabelSelector{}
-	for name, s := range all[*apps.StatefulSet](objects) {
-		pods[name], selectors[name] = s.Spec.Template, s.Spec.Selector
-	}
 	for name, d := range all[*apps.Deployment](objects) {
-		pods[name], selectors[name] = d.Spec.Template, d.Spec.Selector
 		scaler := all[*autoscaling.HorizontalPodAutoscaler](objects)[name].Spec
 		metric, env := scaler.Metrics[0].External, d.Spec.Template.Spec.Containers[0].Env
 		slots := core.EnvVar{
@@ -88,10 +116,25 @@ func TestObjectsFitTogether(t *testing.T) {
 			t.Errorf("%s is not scaled by the fleet's metric and its own slots", name)
 		}
 	}
-	if len(pods) != 5 {
-		t.Fatalf("%d workloads, want control, gateways, two cells and the workers", len(pods))
+	if n := len(podTemplates(objects)); n != 6 {
+		t.Fatalf("%d workloads, want control, gateways, two cells, the workers and the job", n)
 	}
-	for name, pod := range pods {
+	checkSelectors(t, objects)
+}
+
+// checkSelectors checks that the selectors of each workload match its own pods and no others.
+func checkSelectors(t *testing.T, objects []meta.Object) {
+	selectors := map[string]*meta.LabelSelector{}
+	for name, s := range all[*apps.StatefulSet](objects) {
+		selectors[name] = s.Spec.Selector
+	}
+	for name, d := range all[*apps.Deployment](objects) {
+		selectors[name] = d.Spec.Selector
+	}
+
+	pods := podTemplates(objects)
+	for name := range selectors {
+		pod := pods[name]
 		budget := all[*policy.PodDisruptionBudget](objects)[name]
 		own := []*meta.LabelSelector{selectors[name], budget.Spec.Selector}
 		for _, spread := range pod.Spec.TopologySpreadConstraints {
@@ -166,8 +209,50 @@ func admits(objects []meta.Object, from, to endpoint, port int) bool {
 	return !isolated
 }
 
-func TestNetworkPolicies(t *testing.T) {
-	objects := manifests(t, t.TempDir(), agents)
+// inBothForms runs a test on the manifests and on the chart.
+func inBothForms(t *testing.T, test func(*testing.T, []meta.Object)) {
+	t.Run("manifests", func(t *testing.T) { test(t, manifests(t, t.TempDir(), agents)) })
+	t.Run("chart", func(t *testing.T) { test(t, chartObjects(t, "")) })
+}
+
+func TestNoNodeGetsTwoReplicas(t *testing.T) {
+	inBothForms(t, func(t *testing.T, objects []meta.Object) {
+		for _, name := range []string{"control", "cell-a"} {
+			set := all[*apps.StatefulSet](objects)[name].Spec
+			want := []core.PodAffinityTerm{
+				{TopologyKey: core.LabelHostname, LabelSelector: set.Selector},
+			}
+			apart := set.Template.Spec.Affinity.PodAntiAffinity
+			if !reflect.DeepEqual(apart.RequiredDuringSchedulingIgnoredDuringExecution, want) {
+				t.Errorf("%s has the anti-affinity %v", name, apart)
+			}
+		}
+	})
+}
+
+func TestOldWorkersStayUntilNewOnesAreAccepted(t *testing.T) {
+	inBothForms(t, func(t *testing.T, objects []meta.Object) {
+		for name, d := range all[*apps.Deployment](objects) {
+			probe := d.Spec.Template.Spec.Containers[0].ReadinessProbe.HTTPGet.Path
+			if probe != "/-/ready" || d.Spec.Strategy.RollingUpdate.MaxUnavailable.String() != "0" {
+				t.Errorf("a broken release of %s would replace good workers", name)
+			}
+		}
+	})
+}
+
+func TestRenewalRestartsGateways(t *testing.T) {
+	dir := t.TempDir()
+	before := all[*apps.StatefulSet](manifests(t, dir, agents))["gateway"]
+	after := all[*apps.StatefulSet](manifests(t, dir, agents+"--renew"))["gateway"]
+	if reflect.DeepEqual(before.Spec.Template, after.Spec.Template) {
+		t.Error("the gateways would keep their old certificates")
+	}
+}
+
+func TestNetworkPolicies(t *testing.T) { inBothForms(t, checkNetworkPolicies) }
+
+func checkNetworkPolicies(t *testing.T, objects []meta.Object) {
 	pods := map[string]endpoint{"app": {namespace: "shop"}, "prometheus": {namespace: "monitoring"}}
 	for name, s := range all[*apps.StatefulSet](objects) {
 		pods[name] = endpoint{s.Namespace, s.Spec.Template.Labels}
@@ -247,6 +332,7 @@ func TestMistakes(t *testing.T) {
 		agents + "--namespace=Jobs":            `--namespace is "Jobs"`,
 		agents + "--namespace=jobs":            "add --renew",
 		agents + `--image="`:                   "--image is",
+		agents + "--output=helm":               "prepares no agents",
 		agents + "--image=a --output=systemd":  "--image applies only to Kubernetes",
 	} {
 		out, err := try(t, harness.Binary(t), prepareArgs(dir, "kubernetes", words)...)

@@ -54,7 +54,7 @@ func Subject(p *pb.Problem) *pb.ProblemSubject {
 // Abridged reports whether a problem's summary leaves some of its objects unnamed.
 func Abridged(p *pb.Problem) bool {
 	switch p.GetKind() { //nolint:exhaustive // the others name only their first subject
-	case CellDown, Overload, DeadAgents, StuckOutbox, HeldMigrations, NoData:
+	case CellDown, Overload, DeadAgents, StuckOutbox, HeldMigrations, NoData, SharedMachine:
 		return len(p.GetSubjects()) > namedMax
 	case LateJobs:
 		return p.GetTenants() > int64(len(p.GetSubjects()))

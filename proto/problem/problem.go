@@ -40,6 +40,7 @@ const (
 	EvictedFailures  = pb.ProblemKind_PROBLEM_KIND_EVICTED_FAILURES
 	StalledTenants   = pb.ProblemKind_PROBLEM_KIND_STALLED_TENANTS
 	DamagedPayloads  = pb.ProblemKind_PROBLEM_KIND_DAMAGED_PAYLOADS
+	SharedMachine    = pb.ProblemKind_PROBLEM_KIND_SHARED_MACHINE
 
 	Warning  = pb.Severity_SEVERITY_WARNING
 	Critical = pb.Severity_SEVERITY_CRITICAL

@@ -119,6 +119,9 @@ func clusterText(p *pb.Problem, s *pb.ProblemSubject) (summary, command string) 
 		return fmt.Sprintf("%s %s %s down.", verb(p.Count, "Agent", "Agents"),
 				names(p, (*pb.ProblemSubject).GetAgent), verb(p.Count, "is", "are")),
 			display.Command("cluster get")
+	case SharedMachine:
+		group := func(s *pb.ProblemSubject) string { return cmp.Or(s.Cell, "the control plane") }
+		return "Losing one machine would stop " + names(p, group) + ".", ListCommand(p)
 	case StuckOutbox:
 		return fmt.Sprintf("%s %s %s stuck.", verb(p.Count, "Outbox", "Outboxes"),
 				names(p, (*pb.ProblemSubject).GetOutbox), verb(p.Count, "is", "are")),

@@ -39,8 +39,10 @@ func (b bootstrapper) Bootstrap(
 	ctx context.Context, req *pb.BootstrapRequest,
 ) (*pb.BootstrapResponse, error) {
 	h := b.host
-	if err := h.formIfNew(ctx, peersOf(req.GetVoters())); err != nil {
-		return nil, err
+	if !req.GetDryRun() {
+		if err := h.formIfNew(ctx, peersOf(req.GetVoters())); err != nil {
+			return nil, err
+		}
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, formTimeout)

@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"os"
 	"path/filepath"
 	"strings"
 	"sync/atomic"
@@ -18,6 +19,7 @@ import (
 	"github.com/fairlead/fairlead/cell/atomicfile"
 	"github.com/fairlead/fairlead/cmd/fairlead/agent/agentconfig"
 	"github.com/fairlead/fairlead/cmd/fairlead/agent/resolver"
+	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/consensus"
 	"github.com/fairlead/fairlead/control/identity"
@@ -81,6 +83,9 @@ type node struct {
 	hinting     background
 	renewing    background
 
+	public    *serverCertificate // nil unless a gateway has agent.tls-cert-file
+	rereading background
+
 	restarting atomic.Bool
 	restarts   chan func() error // receives the change for which the agent restarts
 }
@@ -128,6 +133,9 @@ func (n *node) run(ctx context.Context) (change func() error, err error) {
 	n.registering.start(ctx, n.registrar.run)
 	n.hinting.start(ctx, n.publishHints)
 	n.renewing.start(ctx, n.renewCertificates)
+	if n.public != nil {
+		n.rereading.start(ctx, n.public.run)
+	}
 	var watching background
 	switch h := n.host.(type) {
 	case *controlHost:
@@ -142,6 +150,7 @@ func (n *node) run(ctx context.Context) (change func() error, err error) {
 	n.logger.Info("agent is stopping")
 	p.stopping.Store(true)
 	watching.end()
+	n.rereading.end()
 	n.renewing.end()
 	n.hinting.end()
 	n.registering.end()
@@ -166,7 +175,8 @@ func (n *node) startRoles(ctx context.Context) (_ http.Handler, _ *tls.Config, e
 		peers = append(peers, identity.Expect{Role: identity.RoleCell},
 			identity.Expect{Role: identity.RoleStandby})
 	}
-	return n.withReady(n.withDump(n.withReach(n.host.handler()))), n.store.GatewayTLS(peers...), nil
+	tlsConfig, err := n.withPublicCertificate(n.store.GatewayTLS(peers...))
+	return n.withReady(n.withDump(n.withReach(n.host.handler()))), tlsConfig, err
 }
 
 // identify loads the agent's certificate, or obtains one with the join token. A standby that has
@@ -196,6 +206,11 @@ func (n *node) identify(ctx context.Context, logger *slog.Logger) error {
 	if has := n.store.Provisioned(); has != want {
 		return fmt.Errorf("the certificate in %s belongs to %v, but the configuration says %v: "+
 			"use this agent's own certificate", a.TLSPath(), has, want)
+	}
+	if a.HasLog() {
+		if err := checkOwner(a.Dir, n.id.ClusterID); err != nil {
+			return err
+		}
 	}
 	n.cfg.Agent.Role, n.cfg.Agent.Cell = string(n.id.Role), string(n.id.Cell)
 	n.transports = transports{n.store, n.resolver}
@@ -290,14 +305,34 @@ func (n *node) registration() *pb.RegisterRequest {
 	}}
 	if a.HasLog() {
 		req.Agent.RaftAddress = a.RaftAddress()
+		req.Machine = machineOf(a)
 	}
 	req.Standby = n.store.Provisioned().Role == identity.RoleStandby
 	n.host.describe(req)
 	return req
 }
 
+// machineOf returns the name of an agent's machine, or "". A cluster on loopback addresses is
+// deliberately on one machine, and many machines call themselves localhost.
+func machineOf(a agentconfig.Agent) string {
+	if a.Machine != "" {
+		return a.Machine
+	}
+
+	advertised, _, _ := net.SplitHostPort(a.RaftAddress()) // the address was validated
+	name, err := os.Hostname()
+	if err != nil || setting.Loopback(advertised) || strings.HasPrefix(name, "localhost") {
+		return ""
+	}
+	return name
+}
+
 func (n *node) learn(ctx context.Context, resp *pb.RegisterResponse) {
-	if err := n.controls.learn(resp.GetControl()); err != nil {
+	err := n.controls.learn(resp.GetControl())
+	if err == nil && n.cfg.Agent.HasLog() {
+		err = recordOwner(n.cfg.Agent.Dir, n.id.ClusterID)
+	}
+	if err != nil {
 		n.logger.Error("cannot write to the state directory", "error", err)
 	}
 	switch h := n.host.(type) {

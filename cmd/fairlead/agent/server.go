@@ -60,6 +60,9 @@ func StartServer(ctx context.Context, cfg Config, options agentconfig.Server) (*
 	s := &Server{Agent: a, options: options}
 	err = a.start(ctx, s.startRoles)
 	if err == nil {
+		err = s.ensureWorkerKey(ctx)
+	}
+	if err == nil {
 		err = s.ensureAdminKey(ctx) // last, so that a failed start does not lose the secret
 	}
 	if err != nil {
@@ -140,12 +143,40 @@ func (s *Server) publishURL(public string) error {
 		[]byte(scheme+net.JoinHostPort(local, port)+"\n"))
 }
 
+// isNew reports whether the server has yet to get its first admin key.
+func (s *Server) isNew() bool {
+	for key := range s.control.machine.View().KeysOf("", "") {
+		if key.ID != controlserver.FirstWorkerKey {
+			return false
+		}
+	}
+	return true
+}
+
+// ensureWorkerKey adds the key in the configured file to a new server. A later start must not add
+// it, because it may have been revoked.
+func (s *Server) ensureWorkerKey(ctx context.Context) error {
+	if s.options.WorkerKeyFile == "" || !s.isNew() {
+		return nil
+	}
+	secret, err := controlserver.ReadSecret("worker-key-file", s.options.WorkerKeyFile)
+	if err != nil {
+		return err
+	}
+
+	key := controlserver.StartKey{
+		ID: controlserver.FirstWorkerKey, Secret: secret, Description: "the workers' first key",
+		Permissions: []cell.Permission{cell.PermissionWork},
+	}
+	return s.control.server.Bootstrap(ctx, controlserver.Start{Keys: []controlserver.StartKey{key}})
+}
+
 // ensureAdminKey adds the key in the configured file, or else a first key if there is none.
 func (s *Server) ensureAdminKey(ctx context.Context) error {
 	if path := s.options.AdminKeyFile; path != "" {
 		return s.addAdminKeyFile(ctx, path)
 	}
-	for range s.control.machine.View().KeysOf("", "") {
+	if !s.isNew() {
 		return nil
 	}
 	secret := controlserver.NewSecret()

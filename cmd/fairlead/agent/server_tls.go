@@ -106,6 +106,32 @@ func (c *serverCertificate) run(ctx context.Context) {
 	}
 }
 
+// withPublicCertificate adds a gateway's agent.tls-cert-file to its TLS configuration. The name
+// that a client asks for selects the certificate, because other agents, and clients that connect by
+// an internal name or an address, trust only the cluster's CA.
+func (n *node) withPublicCertificate(cluster *tls.Config) (_ *tls.Config, err error) {
+	a := n.cfg.Agent
+	if a.TLSCertFile == "" {
+		return cluster, nil
+	}
+	n.public, err = newServerCertificate(certificateFiles(a.TLSCertFile, a.TLSKeyFile), n.logger)
+	if err != nil {
+		return nil, err
+	}
+
+	advertised, _, _ := net.SplitHostPort(a.APIAddress()) // the address was validated
+	public := n.public.tlsConfig()
+	both := cluster.Clone()
+	both.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+		covered := n.public.current.Load().Leaf.VerifyHostname(hello.ServerName) == nil
+		if covered && hello.ServerName != advertised {
+			return public, nil
+		}
+		return cluster.GetConfigForClient(hello)
+	}
+	return both, nil
+}
+
 // serverHosts returns the names and addresses for a server's own certificate, beginning with the
 // one that clients most likely use.
 func serverHosts(configured []string, listening net.Addr) []string {

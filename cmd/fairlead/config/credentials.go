@@ -12,6 +12,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
+	"github.com/fairlead/fairlead/control/identity"
 )
 
 // CredentialsFile names the file with the API keys in the state directory of fairlead dev.
@@ -60,7 +61,8 @@ func ReadCredentials(dir string) (*Credentials, error) {
 	if err != nil {
 		return nil, fmt.Errorf("reading the dev credentials: %w", err)
 	}
-	if mode := info.Mode().Perm(); mode&0o077 != 0 && runtime.GOOS != "windows" {
+	mode := info.Mode().Perm()
+	if mode&0o077 != 0 && runtime.GOOS != "windows" && !identity.RestoreSecretMode(path, info) {
 		return nil, fmt.Errorf("%s is readable by other users (mode %04o): run chmod 600 on it, "+
 			"or create new keys", path, mode)
 	}

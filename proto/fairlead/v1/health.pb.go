@@ -135,6 +135,9 @@ const (
 	ProblemKind_PROBLEM_KIND_STALLED_TENANTS ProblemKind = 22
 	// Jobs whose payloads were damaged on the cell's disk. Subjects: cell, tenant, class, job_id.
 	ProblemKind_PROBLEM_KIND_DAMAGED_PAYLOADS ProblemKind = 23
+	// Raft groups that the loss of one machine would stop, because it runs several of their voters.
+	// Subjects: agent for one of those voters, and cell unless the group is the control plane.
+	ProblemKind_PROBLEM_KIND_SHARED_MACHINE ProblemKind = 24
 )
 
 // Enum value maps for ProblemKind.
@@ -164,6 +167,7 @@ var (
 		21: "PROBLEM_KIND_EVICTED_FAILURES",
 		22: "PROBLEM_KIND_STALLED_TENANTS",
 		23: "PROBLEM_KIND_DAMAGED_PAYLOADS",
+		24: "PROBLEM_KIND_SHARED_MACHINE",
 	}
 	ProblemKind_value = map[string]int32{
 		"PROBLEM_KIND_UNSPECIFIED":       0,
@@ -190,6 +194,7 @@ var (
 		"PROBLEM_KIND_EVICTED_FAILURES":  21,
 		"PROBLEM_KIND_STALLED_TENANTS":   22,
 		"PROBLEM_KIND_DAMAGED_PAYLOADS":  23,
+		"PROBLEM_KIND_SHARED_MACHINE":    24,
 	}
 )
 
@@ -2153,7 +2158,7 @@ const file_fairlead_v1_health_proto_rawDesc = "" +
 	"\bSeverity\x12\x18\n" +
 	"\x14SEVERITY_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10SEVERITY_WARNING\x10\x01\x12\x15\n" +
-	"\x11SEVERITY_CRITICAL\x10\x02*\xfc\x05\n" +
+	"\x11SEVERITY_CRITICAL\x10\x02*\x9d\x06\n" +
 	"\vProblemKind\x12\x1c\n" +
 	"\x18PROBLEM_KIND_UNSPECIFIED\x10\x00\x12\x1a\n" +
 	"\x16PROBLEM_KIND_CELL_DOWN\x10\x01\x12\x1d\n" +
@@ -2179,7 +2184,8 @@ const file_fairlead_v1_health_proto_rawDesc = "" +
 	"\x19PROBLEM_KIND_KEY_CAPACITY\x10\x14\x12!\n" +
 	"\x1dPROBLEM_KIND_EVICTED_FAILURES\x10\x15\x12 \n" +
 	"\x1cPROBLEM_KIND_STALLED_TENANTS\x10\x16\x12!\n" +
-	"\x1dPROBLEM_KIND_DAMAGED_PAYLOADS\x10\x17B;Z9github.com/fairlead/fairlead/proto/fairlead/v1;fairleadv1b\x06proto3"
+	"\x1dPROBLEM_KIND_DAMAGED_PAYLOADS\x10\x17\x12\x1f\n" +
+	"\x1bPROBLEM_KIND_SHARED_MACHINE\x10\x18B;Z9github.com/fairlead/fairlead/proto/fairlead/v1;fairleadv1b\x06proto3"
 
 var (
 	file_fairlead_v1_health_proto_rawDescOnce sync.Once

@@ -26,6 +26,9 @@ type Agent struct {
 	// Labels describes a standby, as name=value. A standby never joins a cell that has a different
 	// value for one of its labels.
 	Labels []string `mapstructure:"labels"`
+	// Machine names the machine that the agent runs on, for the warning about replicas that share
+	// one. If unset, it is the host name, unless the agent advertises a loopback address.
+	Machine string `mapstructure:"machine"`
 	// Dir is the state directory. It is created if it is missing.
 	Dir string `mapstructure:"dir"`
 	// Listen is the API's listen address. Port 0 picks a free port and requires advertise.
@@ -52,6 +55,11 @@ type Agent struct {
 	// TLSDir is the directory with the agent's certificate and keys. If unset, it is tls in the
 	// state directory.
 	TLSDir string `mapstructure:"tls-dir"`
+	// TLSCertFile names a PEM certificate chain that a gateway serves to clients that ask for one
+	// of its DNS names, except the advertised one. Changes are picked up within ten seconds.
+	TLSCertFile string `mapstructure:"tls-cert-file"`
+	// TLSKeyFile names the PEM private key of tls-cert-file.
+	TLSKeyFile string `mapstructure:"tls-key-file"`
 	// JoinTokenFile names a file with a join token, which obtains a certificate if the agent has
 	// none.
 	JoinTokenFile string `mapstructure:"join-token-file"`

@@ -7,6 +7,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
+	"github.com/fairlead/fairlead/control/identity"
 	"github.com/fairlead/fairlead/placement"
 )
 
@@ -26,6 +27,9 @@ func (a Agent) Validate() []setting.Fault {
 	setting.Within(c, "whales.return-days", a.Whales.ReturnDays, 1, placement.DaysKept-1,
 		"give a number such as 7")
 	a.checkLabels(c)
+	checkKeyPair(c, a.TLSCertFile, a.TLSKeyFile)
+	c.RejectIf(a.TLSCertFile != "" && a.Role != roleGateway, "tls-cert-file",
+		"leave it out, or use the role gateway", "is set for the role %.40s", a.Role)
 	a.checkLimitRoles(c)
 	c.RejectIf(a.Dir == "", "dir", "give a directory such as "+DefaultAgentDir, "is empty")
 	usesPolicy := a.Role == roleCell || a.Role == roleStandby || a.Role == "" ||
@@ -65,6 +69,9 @@ func (a Agent) checkLabels(c *setting.Checker) {
 
 func (a Agent) checkIdentity(c *setting.Checker) {
 	c.Field(cell.CheckID("name", a.Name))
+	if a.Machine != "" {
+		c.Field(identity.CheckHost("machine", a.Machine))
+	}
 	c.OneOf("role", a.Role, AgentRoles())
 	if a.Role == roleCell {
 		c.Parsed(cell.ParseCellID("cell", a.Cell))

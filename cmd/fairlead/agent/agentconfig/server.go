@@ -31,6 +31,9 @@ type Server struct {
 	// AdminKeyFile names a file with an admin API key, which the server adds at startup. If the
 	// file is missing, the server writes a new key to it. If unset, the first key is printed.
 	AdminKeyFile string `mapstructure:"admin-key-file"`
+	// WorkerKeyFile names a file with an API key for workers, which a new server adds at its first
+	// start.
+	WorkerKeyFile string `mapstructure:"worker-key-file"`
 	// Policy is the scheduling policy: fairlead, fifo or the path of a policy file.
 	Policy string `mapstructure:"policy"`
 
@@ -77,14 +80,10 @@ func (s Server) Validate() []setting.Fault {
 }
 
 func (s Server) checkTLS(c *setting.Checker) {
-	const both = "give both the certificate and its key"
-	switch {
-	case s.PlainHTTP && s.TLSCertFile+s.TLSKeyFile != "":
+	if s.PlainHTTP && s.TLSCertFile+s.TLSKeyFile != "" {
 		c.Reject("plain-http", "remove one of them", "cannot be combined with a certificate")
-	case s.TLSCertFile != "" && s.TLSKeyFile == "":
-		c.Reject("tls-key-file", both, "is empty")
-	case s.TLSCertFile == "" && s.TLSKeyFile != "":
-		c.Reject("tls-cert-file", both, "is empty")
+	} else {
+		checkKeyPair(c, s.TLSCertFile, s.TLSKeyFile)
 	}
 	setting.Within(c, "certificate-lifetime", s.CertificateLifetime, identity.LifetimeMin,
 		identity.CALifetime, "give a duration such as 90d")
@@ -94,4 +93,10 @@ func (s Server) checkTLS(c *setting.Checker) {
 	for _, host := range s.Hosts {
 		c.Field(identity.CheckHost("hosts", host))
 	}
+}
+
+func checkKeyPair(c *setting.Checker, certFile, keyFile string) {
+	const both = "give both the certificate and its key"
+	c.RejectIf(certFile != "" && keyFile == "", "tls-key-file", both, "is empty")
+	c.RejectIf(certFile == "" && keyFile != "", "tls-cert-file", both, "is empty")
 }

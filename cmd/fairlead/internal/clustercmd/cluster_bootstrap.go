@@ -38,7 +38,9 @@ type bootstrapFlags struct {
 	voters                   []*pb.Peer
 	wait                     bool
 	timeout                  *cli.DurationValue
-	upgrade                  bool
+	upgrade, dryRun          bool
+	workerKeyFile            string
+	cells                    cellList
 }
 
 func clusterBootstrapCommand(a *cli.App) *cobra.Command {
@@ -58,7 +60,12 @@ A new cluster starts at the newest feature level. Pass --upgrade=false if agents
 release will join.
 
 With --wait, the command waits until the control plane is reachable and ready, so you can start it
-together with the agents.`,
+together with the agents.
+
+A deployment lists all its cells with --cell. The command creates the missing ones, grows a cell
+from 1 replica to 3, and with --wait waits for their voters. It exits with code 4 if a cell would
+shrink or is left out. --dry-run checks only that and the number of voters. It passes with a
+warning if the control plane does not respond, so that it cannot block a repair.`,
 		Example: `  fairlead cluster bootstrap --control control-1:7700 --voter control-1=control-1:7701 --tls-dir ./cluster/control-1 --admin-key-file ./cluster/admin.key
   fairlead cluster bootstrap --control 10.0.0.1:7700 --voter control-1=10.0.0.1:7701 --voter control-2=10.0.0.2:7701 --voter control-3=10.0.0.3:7701 --tls-dir /data/tls --admin-key-file /data/admin.key --wait`,
 		Check: f.check,
@@ -74,6 +81,10 @@ together with the agents.`,
 		"`directory` that contains a control agent's certificate (required)")
 	flags.StringVar(&f.keyFile, "admin-key-file", "",
 		"`file` that contains the first admin API key (required)")
+	flags.StringVar(&f.workerKeyFile, "worker-key-file", "",
+		"`file` that contains an API key for workers, which a new cluster adds")
+	flags.Func("cell", "deployed cell, as `"+seedCellForm+"`; repeat for every cell", f.cells.add)
+	flags.BoolVar(&f.dryRun, "dry-run", false, "only check that the cells and voters fit the cluster")
 	flags.BoolVar(&f.wait, "wait", false, "wait until the control plane is reachable and ready")
 	flags.Var(f.timeout, "wait-timeout", "maximum time to wait")
 	flags.BoolVar(&f.upgrade, "upgrade", true,
@@ -111,27 +122,21 @@ func bootstrap(a *cli.App, cmd *cobra.Command, f *bootstrapFlags) error {
 		return err
 	}
 	defer control.CloseIdleConnections()
-	text, err := identity.ReadSecret(f.keyFile)
-	if err != nil {
+
+	b := &bootstrapper{
+		controlClient: control, app: a, flags: f, timeout: l.Config.Client.RequestTimeout,
+	}
+	if err := b.readKeys(); err != nil {
 		return err
 	}
-	secret, err := controlserver.ParseSecret("--admin-key-file", strings.TrimSpace(string(text)))
-	if err != nil {
-		return err
+	if f.dryRun {
+		return b.preview(cmd.Context())
 	}
-	hash := secret.Hash()
-	b := &bootstrapper{control, a, f}
-	resp, err := b.run(cmd.Context(), l.Config.Client.RequestTimeout,
-		&pb.BootstrapRequest{AdminKeyHash: hash[:], Voters: f.voters})
+	resp, err := b.run(cmd.Context())
 	if err != nil {
 		return control.callError("bootstrap the cluster", err)
 	}
-	if !resp.GetCreated() {
-		a.Notef("The cluster is already bootstrapped. Nothing was changed.")
-	} else if err := b.raiseLevel(cmd.Context(), strings.TrimSpace(string(text))); err != nil {
-		a.Notef("Warning: the feature level was not raised: %s. Run: fairlead cluster upgrade",
-			output.SafeText(err.Error()))
-	}
+
 	a.HintCommand("cluster get", display.Flag("addr", "https://"+f.control),
 		display.Flag("ca-file", f.tlsDir+"/"+identity.CAFile),
 		display.Flag("token-file", f.keyFile))
@@ -139,25 +144,81 @@ func bootstrap(a *cli.App, cmd *cobra.Command, f *bootstrapFlags) error {
 	desc.Line("Cluster", resp.GetClusterId())
 	voter := func(p *pb.Peer) string { return p.GetName() + "=" + p.GetRaftAddress() }
 	desc.Line("Voters", strings.Join(cli.TextsOf(f.voters, voter), ","))
+	if len(f.cells) > 0 {
+		desc.Line("Cells", strings.Join(cli.TextsOf(resp.GetCells(), (*pb.Cell).GetName), ","))
+	}
 	return a.Printer(l).Result(resp.GetClusterId(), resp, desc)
 }
 
 // bootstrapper bootstraps a cluster through one control agent.
 type bootstrapper struct {
 	*controlClient
-	app   *cli.App
-	flags *bootstrapFlags
+	app     *cli.App
+	flags   *bootstrapFlags
+	timeout time.Duration // of one call
+
+	adminKey      controlserver.Secret
+	workerKeyHash []byte
 }
 
-// run sends the request once or, with --wait, until the control plane has responded and is serving.
-func (b *bootstrapper) run(
-	ctx context.Context, timeout time.Duration, req *pb.BootstrapRequest,
-) (*pb.BootstrapResponse, error) {
+func (b *bootstrapper) readKeys() (err error) {
+	b.adminKey, err = controlserver.ReadSecret("--admin-key-file", b.flags.keyFile)
+	if err != nil || b.flags.workerKeyFile == "" {
+		return err
+	}
+
+	workerKey, err := controlserver.ReadSecret("--worker-key-file", b.flags.workerKeyFile)
+	hash := workerKey.Hash()
+	b.workerKeyHash = hash[:]
+	return err
+}
+
+// call makes one Bootstrap call.
+func (b *bootstrapper) call(ctx context.Context, cells cellList) (*pb.BootstrapResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, b.timeout)
+	defer cancel()
+
+	hash := b.adminKey.Hash()
+	registry := fairleadv1connect.NewRegistryServiceClient(b.Client, b.url)
+	return registry.Bootstrap(ctx, &pb.BootstrapRequest{
+		AdminKeyHash: hash[:], WorkerKeyHash: b.workerKeyHash, Voters: b.flags.voters,
+		Cells: cells, DryRun: b.flags.dryRun,
+	})
+}
+
+// run forms the control plane, raises a new cluster's feature level and then deploys the cells.
+func (b *bootstrapper) run(ctx context.Context) (*pb.BootstrapResponse, error) {
+	resp, err := b.form(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if resp.GetWorkerKeyUnknown() {
+		b.app.Notef("Warning: the cluster does not accept the API key in %s. Replace it with one "+
+			"from: fairlead key create --scope work", b.flags.workerKeyFile)
+	}
+
+	if resp.GetCreated() {
+		err = b.raiseLevel(ctx, b.adminKey.Reveal())
+	}
+	switch {
+	case len(b.flags.cells) > 0 && err != nil:
+		return nil, err // once there are cells, repeating the command would not raise the level
+	case len(b.flags.cells) > 0:
+		return b.deployCells(ctx)
+	case err != nil:
+		b.app.Notef("Warning: the feature level was not raised: %s. Run: fairlead cluster upgrade",
+			output.SafeText(err.Error()))
+	case !resp.GetCreated():
+		b.app.Notef("The cluster is already bootstrapped. Nothing was changed.")
+	}
+	return resp, nil
+}
+
+// form sends the request once or, with --wait, until the control plane is serving.
+func (b *bootstrapper) form(ctx context.Context) (*pb.BootstrapResponse, error) {
 	var resp *pb.BootstrapResponse
 	ask := func(ctx context.Context) (err error) {
-		ctx, cancel := context.WithTimeout(ctx, timeout)
-		defer cancel()
-		resp, err = fairleadv1connect.NewRegistryServiceClient(b.Client, b.url).Bootstrap(ctx, req)
+		resp, err = b.call(ctx, nil)
 		return err
 	}
 	ready := func(ctx context.Context) error { return cli.Probe(ctx, b.Client, b.url) }
@@ -219,7 +280,10 @@ func (b *bootstrapper) retry(ctx context.Context, do func(context.Context) error
 
 		again := last != nil && cli.Transient(last)
 		reason, previousReason := rejection.From(last), rejection.From(previous)
-		if again && (previous == nil || reason.GetMessage() != previousReason.GetMessage()) {
+		step, _ := errors.AsType[cli.NotYetError](last)
+		previousStep, _ := errors.AsType[cli.NotYetError](previous)
+		changed := reason.GetMessage() != previousReason.GetMessage() || step != previousStep
+		if again && (previous == nil || changed) {
 			b.app.Notef("Waiting for the control plane at %s: %v", b.flags.control, last)
 		}
 		return !again, nil

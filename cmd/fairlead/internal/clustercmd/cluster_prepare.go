@@ -55,12 +55,15 @@ agents and gateways are also valid for localhost.
 The targets subdirectory lists the agents for Prometheus (file_sd_configs). Start the agents with
 --metrics-listen :7703, or with an address on a network that tenants cannot reach.
 
--o kubernetes writes the cluster's manifests, including private keys, to kubernetes.yaml in the
-directory, and to standard output unless that is a terminal. -o systemd adds unit files and a
-configuration file for each agent. Both formats require you to list every agent of the cluster.`,
+-o helm creates only the files of the Helm chart's Secret, including an API key for workers, and
+takes no agents. -o systemd adds unit files and a configuration file for each agent.
+
+-o kubernetes is deprecated in favor of the chart. It writes the cluster's manifests, including
+private keys, to kubernetes.yaml in the directory, and to standard output unless that is a
+terminal. Like -o systemd, it requires you to list every agent of the cluster.`,
 		Example: `  fairlead cluster prepare --dir ./cluster --agent control-1=control --agent cell-a-1=cell/cell-a --agent gateway-1=gateway@api.example.com
   fairlead cluster prepare --dir ./cluster --file agents.yaml
-  fairlead cluster prepare --dir ./cluster --file agents.yaml -o kubernetes | kubectl apply -f -
+  fairlead cluster prepare --dir ./cluster -o helm
   fairlead cluster prepare --dir ./cluster --file agents.yaml -o systemd
   fairlead cluster prepare --dir ./cluster --agent gateway-1=gateway@api.example.com --renew`,
 		RunE: func(cmd *cobra.Command, _ []string) error { return prepareCluster(a, cmd, &f) },
@@ -92,12 +95,12 @@ func prepareCluster(a *cli.App, cmd *cobra.Command, f *prepareFlags) error {
 		}
 		requests = append(requests, more...)
 	}
-	if len(requests) == 0 {
-		return failure.Usagef("list agents with --agent "+agentForm+" or --file", "no agents specified")
-	}
 	p, err := offlinePrinter(a, cmd)
 	if err != nil {
 		return err
+	}
+	if len(requests) == 0 && p.Format != formatHelm {
+		return failure.Usagef("list agents with --agent "+agentForm+" or --file", "no agents specified")
 	}
 	if p.Format == formatKubernetes {
 		return prepareKubernetes(a, cmd.Flags(), f, requests)
@@ -105,6 +108,9 @@ func prepareCluster(a *cli.App, cmd *cobra.Command, f *prepareFlags) error {
 	if i := slices.IndexFunc(kubernetesFlags(), cmd.Flags().Changed); i >= 0 {
 		return failure.Usagef("add -o kubernetes", "--%s applies only to Kubernetes",
 			kubernetesFlags()[i])
+	}
+	if p.Format == formatHelm {
+		return prepareHelm(a, f, requests)
 	}
 	if p.Format == formatSystemd {
 		return prepareSystemd(a, f, requests)
@@ -141,13 +147,15 @@ func prepareIdentities(
 	}
 	made, err := identity.Prepare(identity.PrepareConfig{
 		Dir: f.dir, ClusterID: f.cluster, Agents: requests, Renew: f.renew, DryRun: f.dryRun,
-		AdminSecret: func() string { return controlserver.NewSecret().Reveal() },
+		AdminSecret: newKeySecret,
 	}, a.Now())
 	if err != nil {
 		return nil, prepareProblem(err)
 	}
 	return made, nil
 }
+
+func newKeySecret() string { return controlserver.NewSecret().Reveal() }
 
 func printPrepared(a *cli.App, p *output.Printer, f *prepareFlags, made []identity.Made) error {
 	err := printMade(p, made)

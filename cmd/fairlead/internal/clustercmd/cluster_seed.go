@@ -1,6 +1,7 @@
 package clustercmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -42,7 +43,7 @@ const (
 )
 
 type seedFlags struct {
-	cells   []*pb.CreateCellRequest
+	cells   cellList
 	tenants []*pb.CreateTenantRequest
 	keysDir string
 	wait    *cli.DurationValue
@@ -88,7 +89,7 @@ Requires an API key with the admin scope.`,
 	flags := cmd.Flags()
 	flags.Func("cell",
 		"cell with 1 or 3 replicas, pooled by default, as `"+seedCellForm+"`; repeatable",
-		f.addCell)
+		f.cells.add)
 	flags.Func("tenant",
 		"tenant, optionally pinned to a cell, as `"+seedTenantForm+"`; repeatable", f.addTenant)
 	flags.StringVar(&f.keysDir, "keys-dir", "",
@@ -204,8 +205,13 @@ func (d *seeder) retry(ctx context.Context, doing string, do func(context.Contex
 
 // ensureCell creates a cell unless it exists.
 func (d *seeder) ensureCell(ctx context.Context, req *pb.CreateCellRequest) error {
+	req.Kind = cmp.Or(req.GetKind(), pb.CellKind_CELL_KIND_POOLED)
 	return d.retry(ctx, "create the cell "+req.GetName(), func(ctx context.Context) error {
-		_, err := d.session.Cells.GetCell(ctx, &pb.GetCellRequest{Name: req.GetName()})
+		resp, err := d.session.Cells.GetCell(ctx, &pb.GetCellRequest{Name: req.GetName()})
+		if has := resp.GetCell().GetReplicas(); err == nil && has != req.GetReplicas() {
+			d.session.Notef("Warning: %s exists with %s, not %d.", req.GetName(),
+				display.Count(int64(has), "replica", "replicas"), req.GetReplicas())
+		}
 		isNew := connect.CodeOf(err) == connect.CodeNotFound
 		if isNew {
 			_, err = d.session.Cells.CreateCell(ctx, req)
@@ -363,8 +369,11 @@ func (d *seeder) print(p *output.Printer) error {
 	return p.Items(names, d.done, table)
 }
 
-// addCell parses one --cell.
-func (f *seedFlags) addCell(s string) error {
+// cellList holds the values of --cell.
+type cellList []*pb.CreateCellRequest
+
+// add parses one --cell.
+func (l *cellList) add(s string) error {
 	name, rest, ok := strings.Cut(s, "=")
 	replicas, kind, hasKind := strings.Cut(rest, "/")
 	n, err := strconv.Atoi(replicas)
@@ -372,19 +381,19 @@ func (f *seedFlags) addCell(s string) error {
 		return cli.BadValue("expected a cell name and 1 or 3 replicas",
 			"use the form cell-a=3 or whale-1=1/dedicated")
 	}
-	req := &pb.CreateCellRequest{Name: name, Replicas: int32(n), Kind: pb.CellKind_CELL_KIND_POOLED}
+	req := &pb.CreateCellRequest{Name: name, Replicas: int32(n)}
 	if hasKind {
 		req.Kind = pb.CellKind(pb.CellKind_value["CELL_KIND_"+strings.ToUpper(kind)])
 		if req.GetKind() == 0 {
 			return cli.NotOneOf(kind, cellKinds())
 		}
 	}
-	for _, c := range f.cells {
+	for _, c := range *l {
 		if c.GetName() == name {
 			return cli.BadValue("the cell is repeated", "specify each cell once")
 		}
 	}
-	f.cells = append(f.cells, req)
+	*l = append(*l, req)
 	return nil
 }
 

@@ -30,6 +30,7 @@ import (
 
 // Output formats that only cluster prepare supports.
 const (
+	formatHelm       = "helm"
 	formatKubernetes = "kubernetes"
 	formatSystemd    = "systemd"
 )
@@ -47,7 +48,7 @@ func kubernetesFlags() []string {
 
 func addDeployFlags(cmd *cobra.Command, k *deploy.Kubernetes) {
 	f := cmd.Flags()
-	cli.OutputFlag(f, formatKubernetes, formatSystemd)
+	cli.OutputFlag(f, formatHelm, formatKubernetes, formatSystemd)
 	f.StringVar(&k.Namespace, "namespace", "fairlead", "Kubernetes `namespace` of the cluster")
 	f.StringVar(&k.MonitoringNamespace, "monitoring-namespace", "monitoring",
 		"Kubernetes `namespace` whose pods may read metrics")
@@ -55,6 +56,29 @@ func addDeployFlags(cmd *cobra.Command, k *deploy.Kubernetes) {
 	f.StringVar(&k.WorkerImage, "worker-image", "",
 		"container `image` of your workers (default: echo workers)")
 	f.StringVar(&k.StorageClass, "storage-class", "", "Kubernetes storage `class` for the volumes")
+}
+
+// prepareHelm creates the files of the chart's Secret.
+func prepareHelm(a *cli.App, f *prepareFlags, requests []identity.Request) error {
+	if len(requests) > 0 || f.renew {
+		return failure.Usagef("omit --agent, --file and --renew",
+			"-o helm prepares no agents, because the chart's pods get certificates when they start")
+	}
+
+	made, err := identity.Prepare(identity.PrepareConfig{
+		Dir: f.dir, ClusterID: f.cluster, DryRun: f.dryRun,
+		AdminSecret: newKeySecret, WorkerSecret: newKeySecret,
+	}, a.Now())
+	if err != nil {
+		return prepareProblem(err)
+	}
+	if err := printPrepared(a, tablePrinter(a), f, made); err != nil || f.dryRun {
+		return err
+	}
+
+	a.Hintf("kubectl --namespace=fairlead create secret generic fairlead --from-file %s",
+		display.ShellWord(f.dir))
+	return nil
 }
 
 func prepareKubernetes(
@@ -114,11 +138,12 @@ func prepareKubernetes(
 	} else {
 		_, err = io.WriteString(a.Out, manifests)
 	}
+	a.Notef("Warning: -o kubernetes is deprecated. Use the Helm chart and -o helm instead.")
 	next := "give the workers a key"
 	if len(before) > 0 {
 		next = "restart the replicas if their image changed"
 	}
-	a.Hintf("kubectl apply -f %s, then %s: see docs/operate/kubernetes.md",
+	a.Hintf("kubectl apply -f %s, then %s: see docs/operate/kubernetes-manifests.md",
 		display.ShellWord(manifestsPath), next)
 	return err
 }

@@ -184,6 +184,19 @@ type set struct {
 // Replicas returns the number of pods to start.
 func (s set) Replicas() int { return len(s.Agents.Pods()) }
 
+// CertificatesChecksum changes whenever the certificate of one of the set's agents does.
+func (s set) CertificatesChecksum() (string, error) {
+	var all []byte
+	for _, a := range s.Agents {
+		certificate, err := s.File(a.Name, identity.CertFile)
+		if err != nil {
+			return "", err
+		}
+		all = append(all, certificate...)
+	}
+	return fmt.Sprintf("%.8x", sha256.Sum256(all)), nil
+}
+
 func (m manifests) Sets() []set {
 	var sets []set
 	for _, a := range m.Cluster {

@@ -66,6 +66,8 @@ func addAgentFlags(cmd *cobra.Command) {
 		add("cell", "`cell` that the agent is a replica of (required for the cell role)")
 		add("dir", "state `directory`")
 		add("tls-dir", "`directory` that contains the agent's certificate (default: tls in --dir)")
+		add("tls-cert-file", "PEM `file` with a certificate chain that a gateway serves to clients")
+		add("tls-key-file", "PEM `file` with the private key of --tls-cert-file")
 		add("join-token-file",
 			"`file` that contains a join token, used to obtain a certificate if the agent has none")
 		add("hosts",

@@ -1,0 +1,47 @@
+{{- range $key, $worker := include "fairlead.workers" . | fromJson }}
+{{- $name := printf "workers-%s" $key }}
+{{- $scaling := $worker.autoscaling }}
+{{- if gt $scaling.minReplicas $scaling.maxReplicas }}
+  {{- fail (printf "workers.%s.autoscaling.minReplicas is above maxReplicas: lower it" $key) }}
+{{- end }}
+{{- if eq $scaling.kind "hpa" }}
+---
+# This needs prometheus-adapter with the rule in docs/monitoring/hpa-adapter.yml.
+apiVersion: autoscaling/v2
+kind: HorizontalPodAutoscaler
+metadata:
+  name: {{ $name }}
+  {{- include "fairlead.metadata" $ | nindent 2 }}
+spec:
+  scaleTargetRef: {apiVersion: apps/v1, kind: Deployment, name: {{ $name }}}
+  minReplicas: {{ $scaling.minReplicas }}
+  maxReplicas: {{ $scaling.maxReplicas }}
+  metrics:
+    - type: External
+      external:
+        metric: {name: {{ quote $scaling.metric }}}
+        target: {type: AverageValue, averageValue: {{ int $worker.slots | quote }}}
+{{- else if eq $scaling.kind "keda" }}
+---
+apiVersion: keda.sh/v1alpha1
+kind: ScaledObject
+metadata:
+  name: {{ $name }}
+  {{- include "fairlead.metadata" $ | nindent 2 }}
+spec:
+  scaleTargetRef: {name: {{ $name }}}
+  minReplicaCount: {{ $scaling.minReplicas }}
+  maxReplicaCount: {{ $scaling.maxReplicas }}
+  triggers:
+    - type: prometheus
+      metricType: AverageValue
+      metadata:
+        serverAddress: {{ quote $scaling.prometheus }}
+        # The two maxima bridge a change of leader, and count the old and the new leader once.
+        {{- $query := printf "max(max_over_time(%s[2m]))" $scaling.metric }}
+        query: {{ $scaling.query | default $query | quote }}
+        threshold: {{ int $worker.slots | quote }}
+        # A missing value does not mean that no worker is needed.
+        ignoreNullValues: "false"
+{{- end }}
+{{- end }}

@@ -216,7 +216,8 @@ func TestDeletedCellsOutcomesAreDropped(t *testing.T) {
 		g.add("gone", 1, 5*time.Second)
 		g.add("a", 1, 0)
 		r := g.start(Config{Slots: 1})
-		if st := r.advance(5 * time.Second); st.Refused != 1 || st.Succeeded != 1 || st.Pending != 0 {
+		st := r.advance(5 * time.Second)
+		if st.Refused != 1 || st.Succeeded != 1 || st.Pending != 0 {
 			t.Errorf("stats %+v", st)
 		}
 		mustStop(t, r)

@@ -186,6 +186,16 @@ class WithoutAServer(WithPrograms):
             outcome = testing.run(worker, untyped(None, timeout=0.01))
         self.assertEqual((outcome.state, type(outcome.error)), ("retrying", TimeoutError))
 
+    def test_usage_stays_within_the_servers_limit(self) -> None:
+        def handler(task: Task[None]) -> None:
+            self.assertRaises(InvalidArgument, task.use, tokens=2e9)
+            task.use(tokens=1e9)
+            self.assertRaisesRegex(InvalidArgument, "total", task.use, tokens=1)
+
+        worker = Worker()
+        worker.on("copy")(handler)
+        self.assertEqual(testing.run(worker, untyped(None)).state, "succeeded")
+
     def test_throttling_is_not_a_final_failure(self) -> None:
         worker = Worker()
         worker.on("copy")(mock.Mock(side_effect=RetryAfter(7)))

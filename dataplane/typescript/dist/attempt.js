@@ -38,6 +38,8 @@ const timers_1 = require("./timers");
 const wire = __importStar(require("./wire"));
 /** How many milliseconds of usage share one message to the thread that extends leases. */
 const USAGE_DELAY = 200;
+/** The most of each resource in one attempt. The server rejects an outcome with more. */
+const USAGE_MAX = 1e9;
 const RESOURCES = "cpu_ms tokens memory_byte_ms read_bytes write_bytes network_bytes calls".split(" ");
 const PROGRESS_LENGTH_MAX = 256;
 /** More than any server takes. A larger result could spoil the Report that others share. */
@@ -137,7 +139,11 @@ class Attempt {
         const used = (this.#used ??= Object.create(null));
         for (const [name, amount] of Object.entries(resources)) {
             if (RESOURCES.includes(name)) {
-                used[name] = (used[name] ?? 0) + (0, errors_1.inRange)(name, amount, 0, 1e12);
+                const total = (used[name] ?? 0) + (0, errors_1.inRange)(name, amount, 0, USAGE_MAX);
+                if (total > USAGE_MAX) {
+                    throw (0, errors_1.badField)(name, `would total ${total}: report at most ${USAGE_MAX}`);
+                }
+                used[name] = total;
             }
             else if (!this.#warnedOfUsage) {
                 // The server would reject the whole outcome.

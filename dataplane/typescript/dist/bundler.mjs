@@ -2580,6 +2580,7 @@ var Tail = class {
 
 // src/attempt.ts
 var USAGE_DELAY = 200;
+var USAGE_MAX = 1e9;
 var RESOURCES = "cpu_ms tokens memory_byte_ms read_bytes write_bytes network_bytes calls".split(" ");
 var PROGRESS_LENGTH_MAX = 256;
 var RESULT_BYTES_MAX = 1 << 20;
@@ -2679,7 +2680,11 @@ var Attempt = class {
     const used = this.#used ??= /* @__PURE__ */ Object.create(null);
     for (const [name, amount] of Object.entries(resources)) {
       if (RESOURCES.includes(name)) {
-        used[name] = (used[name] ?? 0) + inRange(name, amount, 0, 1e12);
+        const total = (used[name] ?? 0) + inRange(name, amount, 0, USAGE_MAX);
+        if (total > USAGE_MAX) {
+          throw badField(name, `would total ${total}: report at most ${USAGE_MAX}`);
+        }
+        used[name] = total;
       } else if (!this.#warnedOfUsage) {
         this.#warnedOfUsage = true;
         const problem = `${JSON.stringify(name.slice(0, 64))}, which is not a resource`;

@@ -15,6 +15,8 @@ import * as wire from "./wire";
 
 /** How many milliseconds of usage share one message to the thread that extends leases. */
 const USAGE_DELAY = 200;
+/** The most of each resource in one attempt. The server rejects an outcome with more. */
+const USAGE_MAX = 1e9;
 const RESOURCES =
   "cpu_ms tokens memory_byte_ms read_bytes write_bytes network_bytes calls".split(" ");
 const PROGRESS_LENGTH_MAX = 256;
@@ -128,7 +130,11 @@ export class Attempt implements Task {
     const used = (this.#used ??= Object.create(null));
     for (const [name, amount] of Object.entries(resources)) {
       if (RESOURCES.includes(name)) {
-        used[name] = (used[name] ?? 0) + inRange(name, amount, 0, 1e12);
+        const total = (used[name] ?? 0) + inRange(name, amount, 0, USAGE_MAX);
+        if (total > USAGE_MAX) {
+          throw badField(name, `would total ${total}: report at most ${USAGE_MAX}`);
+        }
+        used[name] = total;
       } else if (!this.#warnedOfUsage) {
         // The server would reject the whole outcome.
         this.#warnedOfUsage = true;

@@ -104,6 +104,15 @@ test("an unknown resource is left out of the outcome", async () => {
   assert.deepEqual([run.outcome, run.resources], ["succeeded", { tokens: 2 }]);
 });
 
+test("usage stays within the server's limit", async () => {
+  const run = await testing.run((task) => {
+    assert.throws(() => task.use({ tokens: 2e9 }), { field: "tokens" });
+    task.use({ tokens: 1e9 });
+    assert.throws(() => task.use({ tokens: 1 }), /total/);
+  }, plain());
+  assert.deepEqual([run.outcome, run.resources], ["succeeded", { tokens: 1e9 }]);
+});
+
 test("the outbox rejects what would break its guarantee", async () => {
   const db = { query: assert.fail };
   await assert.rejects(insertOutbox({ ...db, idleCount: 0 }, "acme", plain()), /pool.connect/);

@@ -13,7 +13,7 @@ from typing import Any, Generic, Literal, NamedTuple, TypeVar
 
 from . import _wire as wire
 from ._checkpoint import Checkpoints
-from ._errors import InvalidArgument, check_range
+from ._errors import InvalidArgument, bad_field, check_range
 from ._job import JobClass, JobSpec, with_fields
 from ._log import Tail, TaskLogger
 from ._retry_after import header_delay
@@ -29,6 +29,7 @@ StopReason = Literal["cancelled", "timed_out", "lease_lost", "shutdown"]
 
 DELAY_MAX = 365 * 24 * 3600
 PROGRESS_BYTES_MAX = 256
+USAGE_MAX = 10**9  # of each resource in one attempt; the server rejects an outcome with more
 RESOURCES = "cpu_ms tokens memory_byte_ms read_bytes write_bytes network_bytes calls".split()
 
 # Stops are rare, so all tasks share one condition and none pays for its own.
@@ -233,12 +234,15 @@ class Task(Generic[P]):
         """Add to what the attempt has used, such as `task.use(tokens=812)`. It settles budgets.
 
         The resources are cpu_ms, tokens, memory_byte_ms, read_bytes, write_bytes, network_bytes and
-        calls. Other names are ignored with a warning.
+        calls. Other names are ignored with a warning. Each total may be at most 1e9.
         """
         for name, amount in resources.items():
-            check_range(name, amount, 0, 1e12)
             if name in RESOURCES:
-                self._used = {**self._used, name: self._used.get(name, 0.0) + float(amount)}
+                check_range(name, amount, 0, USAGE_MAX)
+                total = self._used.get(name, 0.0) + float(amount)
+                if total > USAGE_MAX:
+                    raise bad_field(name, f"would total {total}: report at most {USAGE_MAX}")
+                self._used = {**self._used, name: total}
             elif not self._warned_of_usage:  # the server would reject the whole outcome
                 self._warned_of_usage = True
                 message = "%s reported %.64r, which is not a resource and is ignored: use %s"

@@ -213,7 +213,7 @@ func (s *Snapshot) decide(t *tenantState, why Reason, a constraints) Decision {
 		a.crowd = true
 		ans = s.pick(t, a)
 	}
-	d := Decision{Tenant: t.ID, Source: t.Home, Reason: why, Demand: t.top, Bytes: t.Bytes}
+	d := Decision{Tenant: t.ID, Source: t.Home, Reason: why, Demand: t.top, Bytes: s.bytesToCopy(t)}
 	if t.unknown {
 		d.Source = ""
 	}

@@ -1,6 +1,7 @@
 package placement
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/fairlead/fairlead/cell"
@@ -19,6 +20,7 @@ type Storage struct {
 	ArrivalMax Space
 
 	backlogs map[cell.TenantID]Space
+	jobBytes map[cell.TenantID]int64
 }
 
 // SetBacklog records the size of a tenant's backlog in the cell.
@@ -30,6 +32,26 @@ func (st *Storage) SetBacklog(tenant cell.TenantID, size Space) {
 		st.backlogs = map[cell.TenantID]Space{}
 	}
 	st.backlogs[tenant] = size
+}
+
+// SetJobBytes records the size of a tenant's unfinished jobs in the cell.
+func (st *Storage) SetJobBytes(tenant cell.TenantID, size int64) {
+	if size <= 0 {
+		return
+	}
+	if st.jobBytes == nil {
+		st.jobBytes = map[cell.TenantID]int64{}
+	}
+	st.jobBytes[tenant] = size
+}
+
+// bytesToCopy returns the size of a tenant's move. It prefers the cell's latest report to the
+// tenant's profile, which covers only whole hours.
+func (s *Snapshot) bytesToCopy(t *tenantState) int64 {
+	if home := s.cell(t.Home); home != none && s.cells[home].Storage != nil {
+		return cmp.Or(s.cells[home].Storage.jobBytes[t.ID], t.Bytes)
+	}
+	return t.Bytes
 }
 
 // backlogOf returns the backlog that a tenant would bring to another cell.

@@ -9,6 +9,26 @@ import (
 	"github.com/fairlead/fairlead/placement"
 )
 
+// A tenant has no profile until its first hour has been measured.
+func TestEvacuationShowsTheLatestSize(t *testing.T) {
+	cells := []placement.Cell{
+		{ID: "source", Kind: placement.KindPooled, Phase: placement.PhaseOpen},
+		{ID: "target", Kind: placement.KindPooled, Phase: placement.PhaseOpen},
+	}
+	cells[0].Storage = &placement.Storage{}
+	cells[0].Storage.SetJobBytes("acme", 5000)
+	tenants := []placement.Tenant{{ID: "acme", Home: "source"}}
+
+	s := placement.NewSnapshot(placement.DefaultConfig(), 1, cells, tenants, nil)
+	plan, err := s.Evacuate("source")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := plan.Decisions[0].Bytes; got != 5000 {
+		t.Errorf("the plan copies %d bytes, want 5000", got)
+	}
+}
+
 func TestEvacuationRespectsStorage(t *testing.T) {
 	const backlog = 100 << 20
 	withSpace := func(id cell.ID, memory, disk int64) placement.Cell {

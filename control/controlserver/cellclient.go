@@ -106,6 +106,7 @@ func (c cellClient) measure(ctx context.Context, each func(cell.Instant, *pb.Ten
 			each(at, use)
 			backlog := placement.Space{Memory: use.GetMemory(), Disk: use.GetDisk()}
 			storage.SetBacklog(cell.TenantID(after), backlog)
+			storage.SetJobBytes(cell.TenantID(after), use.GetBytes())
 		}
 		if !page.GetMore() || len(page.GetTenants()) == 0 {
 			c.recordStorage(storage, page)

@@ -41,6 +41,7 @@ func newLeader(change func(*Config)) *fakeLeader {
 
 func (f *fakeLeader) Objective(cell.Lane) tenancy.Objective { return f.c.cfg.Objectives[1] }
 func (f *fakeLeader) Plan(id cell.TenantID) tenancy.PlanID  { return f.plans[id] }
+func (f *fakeLeader) Serves(cell.Lane) bool                 { return true }
 func (f *fakeLeader) Cell(cell.Instant) CellSample          { return CellSample{Slots: f.slots} }
 
 func (f *fakeLeader) Lane(now cell.Instant, id cell.Lane) LaneSample {

@@ -50,8 +50,9 @@ func (x *Search) Step(c *Cell) bool {
 	for end := min(len(c.tenants), x.next+pieceTenants); x.next < end; x.next++ {
 		t := c.tenants[x.next]
 		for i, class := range cell.Classes() {
-			if l := &t.lanes[i]; l.hadJobs() && (x.Class == 0 || x.Class == class) {
-				s := c.standing(l, cell.Lane{Tenant: t.id, Class: class})
+			l, id := &t.lanes[i], cell.Lane{Tenant: t.id, Class: class}
+			if l.hadJobs() && (x.Class == 0 || x.Class == class) && c.source.Serves(id) {
+				s := c.standing(l, id)
 				s.Plan = c.source.Plan(t.id)
 				x.consider(s)
 			}

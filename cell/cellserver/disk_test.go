@@ -81,6 +81,11 @@ func TestDamagedPayloadFailsItsJobAndRaisesAProblem(t *testing.T) {
 	}
 	wantFailure("retry")
 
+	list, err := w.Jobs().ListJobs(w.acme, &pb.ListJobsRequest{Whole: true})
+	if err != nil || len(list.GetJobs()) != 1 || !list.GetJobs()[0].GetPayloadDamaged() {
+		t.Errorf("got the list %v (%v), want one job with payload_damaged", list, err)
+	}
+
 	p := w.wantProblem(problem.DamagedPayloads, "1 payload was damaged")
 	if got := problem.Subject(p).GetJobId(); got != id {
 		t.Errorf("the problem names the job %q, want %q", got, id)

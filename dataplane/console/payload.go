@@ -27,6 +27,9 @@ func payloadPage(ctx context.Context, v *visit, tenant string) (*page, error) {
 	if j.GetPayloadExpired() {
 		payload.About = "The payload was dropped after the job succeeded."
 	}
+	if j.GetPayloadDamaged() {
+		payload.About = "The payload was damaged on the server's disk and cannot be recovered."
+	}
 	result := showPayload("Result", j.GetResult())
 	if j.GetResultExpired() {
 		result.About = "The result was dropped because the tenant's results exceeded their size " +

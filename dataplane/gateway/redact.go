@@ -23,7 +23,8 @@ var visibleFields = map[protoreflect.FullName][]protoreflect.Name{
 		"id", "operation", "class", "state", "priority", "not_before", "deadline",
 		"execution_timeout", "cost", "retry", "retention", "create_time", "lease_time",
 		"finish_time", "attempt", "failed_attempts", "lost_attempts", "result_expired",
-		"charged_cost", "preemptible", "wait", "payload_expired", "sidelined", "unique_policy",
+		"charged_cost", "preemptible", "wait", "payload_expired", "payload_damaged",
+		"sidelined", "unique_policy",
 		"delay_max", "replaced_by_job_id",
 	},
 	"fairlead.v1.JobSpec": {

@@ -156,6 +156,20 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: fairlead_health_problem{cell="a",kind="damaged_payloads",severity="warning",name=""}
+        values: _x30 1x60
+    alert_rule_test:
+      - {alertname: FairleadPayloadsDamaged, eval_time: 29m, exp_alerts: []}
+      - alertname: FairleadPayloadsDamaged
+        eval_time: 89m
+        exp_alerts:
+          - exp_labels: {cell: a, severity: warning}
+            exp_annotations:
+              summary: Payloads in a were damaged on disk
+              runbook: docs/operate/troubleshooting.md#damaged-payload
+
+  - interval: 1m
+    input_series:
       - series: fairlead_health_problem{cell="a",kind="stalled_tenants",severity="warning",name=""}
         values: _x30 3x60
     alert_rule_test:

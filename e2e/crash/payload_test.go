@@ -175,6 +175,9 @@ func TestDamagedPayloadCostsOnlyItsJob(t *testing.T) {
 	if got := s.job("finished").GetState(); got != pb.JobState_JOB_STATE_SUCCEEDED {
 		t.Errorf("the finished job is %v, want it succeeded", got)
 	}
+	if !s.job("snapshot-at-start").GetPayloadDamaged() || s.job("intact").GetPayloadDamaged() {
+		t.Error("payload_damaged does not tell a damaged payload from an intact one")
+	}
 	got, want := s.job("intact").GetPayload().GetData(), repeating("intact", size).GetData()
 	if !bytes.Equal(got, want) {
 		t.Errorf("the intact job has the payload %.40q, want %.40q", got, want)

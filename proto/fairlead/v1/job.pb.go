@@ -1215,6 +1215,9 @@ type Job struct {
 	ResultExpired bool `protobuf:"varint,23,opt,name=result_expired,json=resultExpired,proto3" json:"result_expired,omitempty"`
 	// The job succeeded, and its payload was dropped to save space.
 	PayloadExpired bool `protobuf:"varint,33,opt,name=payload_expired,json=payloadExpired,proto3" json:"payload_expired,omitempty"`
+	// The payload is absent because its only copy was damaged on disk. It is set only in responses
+	// that would include the payload.
+	PayloadDamaged bool `protobuf:"varint,34,opt,name=payload_damaged,json=payloadDamaged,proto3" json:"payload_damaged,omitempty"`
 	// The error of the last failed attempt, at most 8 KiB.
 	Error string `protobuf:"bytes,24,opt,name=error,proto3" json:"error,omitempty"`
 	// The name of the worker that holds the job or held it last.
@@ -1454,6 +1457,13 @@ func (x *Job) GetResultExpired() bool {
 func (x *Job) GetPayloadExpired() bool {
 	if x != nil {
 		return x.PayloadExpired
+	}
+	return false
+}
+
+func (x *Job) GetPayloadDamaged() bool {
+	if x != nil {
+		return x.PayloadDamaged
 	}
 	return false
 }
@@ -4333,7 +4343,7 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\rsecond_secret\x18\x83\x01 \x01(\tR\fsecondSecret\"4\n" +
 	"\x0eConcurrencyKey\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x10\n" +
-	"\x03max\x18\x02 \x01(\x03R\x03max\"\xcb\x11\n" +
+	"\x03max\x18\x02 \x01(\x03R\x03max\"\xf4\x11\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\toperation\x18\x02 \x01(\tR\toperation\x12(\n" +
@@ -4363,7 +4373,8 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\rlost_attempts\x18\x15 \x01(\x05R\flostAttempts\x12,\n" +
 	"\x06result\x18\x16 \x01(\v2\x14.fairlead.v1.PayloadR\x06result\x12%\n" +
 	"\x0eresult_expired\x18\x17 \x01(\bR\rresultExpired\x12'\n" +
-	"\x0fpayload_expired\x18! \x01(\bR\x0epayloadExpired\x12\x14\n" +
+	"\x0fpayload_expired\x18! \x01(\bR\x0epayloadExpired\x12'\n" +
+	"\x0fpayload_damaged\x18\" \x01(\bR\x0epayloadDamaged\x12\x14\n" +
 	"\x05error\x18\x18 \x01(\tR\x05error\x12\x16\n" +
 	"\x06worker\x18\x19 \x01(\tR\x06worker\x12!\n" +
 	"\fcharged_cost\x18\x1a \x01(\x03R\vchargedCost\x12F\n" +

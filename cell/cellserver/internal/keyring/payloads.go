@@ -73,17 +73,16 @@ func Placeholder(c engine.Content) *fairleadv1.Payload {
 	return &fairleadv1.Payload{ContentType: string(c)}
 }
 
-// loadMessage returns m, or the payload that it is the Placeholder of. It returns nil for a damaged
-// payload, so that the job and the lists that include it remain readable.
+// loadMessage returns m, or the payload that it is the Placeholder of.
 func (ring *Keyring) loadMessage(m *fairleadv1.Payload) (*fairleadv1.Payload, error) {
 	if m == nil || m.GetBody() != nil {
 		return m, nil
 	}
 	c, err := ring.replica.Load(engine.Content(m.GetContentType()))
-	if errors.Is(err, replica.ErrPayloadDamaged) {
-		return nil, nil
+	if err != nil {
+		return nil, err
 	}
-	return convert.PayloadTo(new(c.Payload())), err
+	return convert.PayloadTo(new(c.Payload())), nil
 }
 
 // DecryptJobs loads and decrypts the payloads and results of a tenant's jobs in a response. A job
@@ -93,9 +92,15 @@ func (ring *Keyring) DecryptJobs(tenant cell.TenantID, jobs ...*fairleadv1.Job) 
 		if j == nil {
 			continue
 		}
-		if j.Payload, err = ring.loadMessage(j.GetPayload()); err != nil {
+
+		// A job with a damaged payload, and the lists that include it, must remain readable.
+		j.Payload, err = ring.loadMessage(j.GetPayload())
+		if errors.Is(err, replica.ErrPayloadDamaged) {
+			j.PayloadDamaged = true
+		} else if err != nil {
 			return err
 		}
+
 		if j.Payload, err = ring.decryptMessage(tenant, j.GetPayload()); err != nil {
 			return err
 		}

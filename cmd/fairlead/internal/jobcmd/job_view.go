@@ -100,6 +100,9 @@ func printJob(s *cli.Session, j *pb.Job) error {
 	if j.GetPayloadExpired() {
 		payload = "(dropped after the job succeeded)"
 	}
+	if j.GetPayloadDamaged() {
+		payload = "(lost: it was damaged on the server's disk)"
+	}
 	desc.Line("Payload", output.Text(payload))
 	desc.Line("Checkpoint", output.Text(payloadText(j.GetCheckpoint(), s.Out.Wide())))
 	result := payloadText(j.GetResult(), s.Out.Wide())

@@ -62,15 +62,21 @@ type export struct {
 	own    *cli.Session // acts for the tenant
 	tenant string
 
-	to     *bufio.Writer
-	bar    *cli.Progress
-	buf    []byte
-	counts map[string]int64 // lines written, by kind
-	bytes  int64
+	to      *bufio.Writer
+	bar     *cli.Progress
+	buf     []byte
+	counts  map[string]int64 // lines written, by kind
+	bytes   int64
+	damaged int64 // jobs whose payloads are lost
 }
 
 func (x *export) summary() string {
-	return fmt.Sprintf("%d jobs, %s", x.counts["job"], output.Bytes(x.bytes))
+	text := fmt.Sprintf("%d jobs, %s", x.counts["job"], output.Bytes(x.bytes))
+	if x.damaged > 0 {
+		text += fmt.Sprintf("; the payload is missing from %d of them, because it was damaged on disk",
+			x.damaged)
+	}
+	return text
 }
 
 func (x *export) write(ctx context.Context, to io.Writer) error {
@@ -100,6 +106,9 @@ func (x *export) line(kind string, m proto.Message) (err error) {
 	x.buf = append(x.buf, "}\n"...)
 	if _, err := x.to.Write(x.buf); err != nil {
 		return fmt.Errorf("writing the export: %w", err)
+	}
+	if job, ok := m.(*pb.Job); ok && job.GetPayloadDamaged() {
+		x.damaged++
 	}
 	x.counts[kind]++
 	x.bytes += int64(len(x.buf))

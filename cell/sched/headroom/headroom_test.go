@@ -140,3 +140,13 @@ func TestWithin(t *testing.T) {
 		}
 	}
 }
+
+// A flood of 10 s jobs in waves releases a twentieth of a slot within a second.
+func TestSizeCountsOnWholeReleasesOnly(t *testing.T) {
+	const need = 3.22 // just enough for a sixth slot
+	for released, want := range map[float64]int64{0: 6, 0.05: 6, 1: 4} {
+		if got := Size(need, released); got != want {
+			t.Errorf("got %d slots with %v about to be released, want %d", got, released, want)
+		}
+	}
+}

@@ -65,8 +65,8 @@ func (n *Need) Expires(keepFor time.Duration) cell.Instant {
 }
 
 // Size returns the slots to leave free for a need, if floods are about to release some. It adds the
-// square root for uneven arrivals, and is at least one.
+// square root for uneven arrivals, and is at least one. A fraction of a release starts no job.
 func Size(need, released float64) int64 {
-	need = max(0, need-released)
+	need = max(0, need-math.Floor(released))
 	return max(1, int64(math.Ceil(need+math.Sqrt(need))))
 }

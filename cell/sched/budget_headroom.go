@@ -1,7 +1,6 @@
 package sched
 
 import (
-	"math"
 	"slices"
 
 	"github.com/fairlead/fairlead/cell"
@@ -92,10 +91,6 @@ func (s *Scheduler) unitsToLeave(b *localBudget, j *job, units int64) int64 {
 	pool := headroom.Pool{Slots: b.unreserved(), Flooded: float64(b.headroom.flooded)}
 	use := headroom.Tenant{
 		Peak: peak, Held: u.held, Started: u.started, Share: s.budgetShare(b, j),
-		Shrinking: u.held+units*s.queuedLike(j) < peak,
-	}
-	if use.Share >= float64(pool.Slots) {
-		use.Share = math.Inf(1) // no other tenant waits
 	}
 	if s.weightless(j.owner) || pool.Standing(use) == headroom.Behind {
 		return held

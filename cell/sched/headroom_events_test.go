@@ -229,16 +229,3 @@ func TestNoHeadroomIsHeldForBurstsOfWeightZero(t *testing.T) {
 		})
 	}
 }
-
-func TestShrinkingBurstUsesTheHeadroomIfNobodyFloods(t *testing.T) {
-	onSlotsAndBudget(t, func(_ *testing.T, sim *simulation) {
-		sim.submit(1, batchJob("large", "export"), 5*time.Second)
-		sim.submit(47, batchJob("large", "export"), time.Hour)
-		sim.runFor(time.Second)
-		sim.wantRunning(42) // it may be the beginning of a flood
-
-		sim.runFor(5 * time.Second)
-		sim.wantRunning(47)
-		sim.wantStartsAtOnce("quiet", 1, 1)
-	})
-}

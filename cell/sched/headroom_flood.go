@@ -214,7 +214,6 @@ func (s *Scheduler) standingOf(l *lane) (rank length, ahead bool) {
 	standing := headroom.Behind
 	if !l.large {
 		use := headroom.Tenant{Peak: l.peak, Held: l.held(), Share: s.shareOf(l)}
-		use.Shrinking = s.eligibleJobs(l)+use.Held < l.peak
 		_, use.Siblings = s.siblingsOf(l)
 		if h := l.owner.holder; h != nil {
 			use.Started = h.started

@@ -1,7 +1,5 @@
 package headroom
 
-import "math"
-
 // QuietJobs is the number of jobs, waiting or running, up to which a tenant is quiet. The last free
 // slot is for quiet tenants.
 const QuietJobs = 2
@@ -20,8 +18,6 @@ type Tenant struct {
 	// Peak is the most jobs, waiting or running, that it has had since its queue was last empty.
 	Peak int64
 	Held int64
-	// Shrinking is set if it has fewer jobs than Peak now.
-	Shrinking bool
 	// Siblings is the number of slots that its organization's other tenants hold outside floods.
 	Siblings int64
 	// Started counts the jobs that it has started since it last held no slot.
@@ -61,14 +57,11 @@ func (p Pool) Standing(t Tenant) Standing {
 	// A flood that arrives one job at a time looks like a burst until it holds every slot.
 	half := float64(p.Slots) / 2
 	mayBorrow := t.Started < p.Slots && 4*p.Flooded >= float64(p.Slots)
-	uncontested := p.Bursts == 0 && math.IsInf(t.Share, 1)
 	switch {
 	case held < part*min(half, t.Share):
 		return Ahead
 	case mayBorrow && held+float64(t.Siblings) < part*half:
 		return Borrowing
-	case t.Shrinking && uncontested && !IsFlood(t.Peak, p.Slots):
-		return Borrowing // it is not the beginning of a flood
 	}
 	return Behind
 }

@@ -23,6 +23,7 @@ workerDefaults:
   volumeMounts: [{name: public, mountPath: /public}]
 `
 	r := newRelease(newKubelet(t, ""), t.TempDir())
+	r.nodes = map[string]string{"control-1": "a", "control-2": "a", "cell-b-1": "b", "cell-b-3": "b"}
 	r.addPublicCertificate("gateway-1")
 	r.install(values)
 	r.operate("tenant create acme")
@@ -34,18 +35,19 @@ workerDefaults:
 
 	r.token = secretOf(t, r.operate("key create --scope admin,operate -o json"))
 	r.operate("key revoke key_bootstrap")
-	r.nodes = map[string]string{"cell-b-1": "crowded", "cell-b-3": "crowded"}
 	r.upgrade(values + "cells: {cell-b: {}}")
-	r.until("the status warns about the shared node", func() error {
-		if out := r.operate("status"); !strings.Contains(out, "one machine would stop cell-b.") {
+	r.until("the status warns about the shared nodes", func() error {
+		const want = "Losing one machine would stop the control plane and cell-b."
+		if out := r.operate("status"); !strings.Contains(out, want) {
 			return errors.New(out)
 		}
 		return nil
 	})
 
 	log, ok := r.preflight(values)
+	t.Log(log)
 	if ok || !strings.Contains(log, "leaves out the cell cell-b") {
-		t.Errorf("an upgrade may remove a serving cell:\n%s", log)
+		t.Error("an upgrade may remove a serving cell")
 	}
 }
 

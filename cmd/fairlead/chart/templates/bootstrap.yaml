@@ -53,6 +53,7 @@ kind: Job
 metadata:
   name: bootstrap-{{ sha256sum $template | trunc 8 }}
   {{- include "fairlead.metadata" . | nindent 2 }}
+    # This continues the labels above.
     app.kubernetes.io/component: bootstrap
 spec:
   backoffLimit: 10

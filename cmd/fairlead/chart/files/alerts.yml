@@ -380,6 +380,14 @@ groups:
           summary: 'Writes to the log of {{ $labels.instance }} take over 100 ms'
           runbook: docs/operate/troubleshooting.md#calls-slow
 
+      - alert: FairleadPayloadsDamaged
+        expr: max by (cell) (fairlead_health_problem{kind="damaged_payloads"})
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Payloads in {{ $labels.cell }} were damaged on disk'
+          runbook: docs/operate/troubleshooting.md#damaged-payload
+
       - alert: FairleadSnapshotsFailing
         expr: increase(fairlead_raft_snapshot_failures_total[15m]) > 0
         for: 1m

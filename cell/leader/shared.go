@@ -66,7 +66,8 @@ type sharedSession struct {
 	extra  int64          // see [sched.Sharing.AddExtra]
 	size   int64          // its slots in its last turn, which was at turnAt
 	turnAt cell.Instant
-	blamed bool // see noteLoss
+
+	blamed, exposed bool // see noteLoss and expose
 }
 
 func (s *session) shared() bool { return s.pool != 0 }

@@ -29,6 +29,8 @@ func (l *Leader) reasonToSummon(s *session) sharing.Reason {
 		return sharing.Emptying
 	case slices.ContainsFunc(s.held, unconfirmed):
 		return sharing.Unconfirmed
+	case s.exposed:
+		return sharing.Exposed
 	default:
 		return 0
 	}
@@ -53,35 +55,79 @@ func (l *Leader) summons() (all []sharing.Summons) {
 	return all
 }
 
-// A cell counts as crashing from its blamesMax-th dead worker, until blameLasts passes without another.
-// That is more than one job kills before it is quarantined.
+// A cell is blamed for a dead worker that had just received many of its jobs, or that ran one of them
+// alone. It counts as crashing from blameMax, until blameLasts passes without more. One job is
+// quarantined before it gets that far.
 const (
-	blamesMax  = 4
+	blameForMany, blameForOne = 2, 1
+
+	blameMax   = 4
 	blameLasts = 2 * time.Minute
 )
 
-// blame counts the shared workers that the cell's jobs have probably killed.
+// blame scores the shared workers that the cell's jobs have probably killed.
 type blame struct {
-	workers int
+	score   int
 	last    cell.Instant
+	exposed cell.Instant // when the cell last got further workers
 }
 
 func (b *blame) crashing(now cell.Instant) bool {
-	return b.workers >= blamesMax && now.Sub(b.last) < blameLasts
+	return b.score >= blameMax && now.Sub(b.last) < blameLasts
 }
 
-// noteLoss blames the cell for a dead worker that ran one of its jobs alone, or that had just
-// received its jobs for more than half of the slots.
+// noteLoss decides whether a lost lease puts the blame for its worker's death on this cell.
 func (l *Leader) noteLoss(le *lease, kind engine.OutcomeKind) {
 	s, b, now := le.session, &l.shared.blame, l.draft.now
-	filled := !le.clock.started && 2*int64(len(s.held)) > s.size
-	if !s.shared() || s.blamed || kind != engine.OutcomeCrash && !filled {
+	var score int
+	switch {
+	case !s.shared() || s.blamed:
+		return
+	case kind == engine.OutcomeCrash:
+		score = blameForOne
+	case s.seen.Sub(le.granted) < confirmWithin && 3*int64(len(s.held)) > s.size:
+		score = blameForMany
+	default:
 		return
 	}
 
 	if now.Sub(b.last) >= blameLasts {
-		b.workers = 0
+		b.score = 0
 	}
-	b.workers++
+	b.score += score
 	b.last, s.blamed = now, true
+	l.shared.called = 0 // the lost jobs must not reach other workers first
+}
+
+// A crashing cell keeps the workers that it has used within exposedAfterTurn. Once per exposeEvery it
+// also gets one in exposedShare of each pool's other workers, and at least one.
+const (
+	exposedAfterTurn = 10 * time.Second
+	exposeEvery      = time.Minute
+	exposedShare     = 8
+)
+
+// expose decides which workers the cell may use while it is crashing.
+func (l *Leader) expose() {
+	x, now := &l.shared, l.draft.now
+	crashing := x.blame.crashing(now)
+	others := map[sharing.PoolID][]*session{}
+	for _, s := range x.sessions {
+		inUse := len(s.held) > 0 || now.Sub(s.turnAt) < exposedAfterTurn
+		s.exposed = crashing && (s.exposed || inUse)
+		if crashing && !s.exposed && s.listed > 0 {
+			others[s.pool] = append(others[s.pool], s)
+		}
+	}
+	if len(others) == 0 || now.Sub(x.blame.exposed) < exposeEvery {
+		return
+	}
+
+	x.blame.exposed = now
+	for _, sessions := range others { // order-free: the pools are independent
+		// The newest workers are the least likely to run other cells' jobs.
+		for _, s := range sessions[len(sessions)-max(1, len(sessions)/exposedShare):] {
+			s.exposed = true
+		}
+	}
 }

@@ -87,6 +87,8 @@ func (l *Leader) callRoll() {
 		}
 	}
 
+	l.expose()
+
 	x.irregular = nil
 	for _, s := range x.sessions {
 		l.fit(s)

@@ -138,7 +138,9 @@ func (s *Scheduler) adoptNeed(n *sharing.Need) {
 // wantedInFleet is like wantedHeadroom for a demand that a gateway follows in all cells.
 func (s *Scheduler) wantedInFleet(d *demand) wantedSlots {
 	w := wantedSlots{load: s.loadOf(d) + d.fleet.Load}
-	if d.fleet.Free[quick] > 0 {
+
+	// Some cell has usually mistaken a job for a short one, so a lapsed need gets no slot of its own.
+	if d.fleet.Free[quick] > 0 && (d.fleet.Slots[quick] > 0 || d.fleet.Free[quiet] == 0) {
 		w.short = slotsFor(w.load)
 	}
 	if !s.holdsForQuiet() {

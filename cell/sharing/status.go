@@ -27,7 +27,7 @@ type Status struct {
 	HasTenants bool
 	// ReservedIdle is the number of slots that active tenants have reserved and do not hold.
 	ReservedIdle int64
-	// Crashing is set while the cell's jobs keep killing workers.
+	// Crashing is set while the cell's jobs keep killing workers. It gets only those in Summons.
 	Crashing bool
 
 	// These repeat the scheduler's settings.
@@ -111,8 +111,10 @@ type Reason int32
 
 // The reasons.
 const (
+	// Exposed asks for no turn. It only permits a crashing cell to use the worker.
+	Exposed Reason = iota + 1
 	// Unconfirmed means that a grant may not have reached the worker.
-	Unconfirmed Reason = iota + 1
+	Unconfirmed
 	// Emptying means that a job that may kill workers waits to run alone on this one.
 	Emptying
 	// OnTrial means that such a job is running there.

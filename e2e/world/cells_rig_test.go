@@ -157,6 +157,7 @@ func (r *cellsRig) hire(spec workerSpec) {
 		<-alive.Done()
 		if pause(r.alive, restartDelay) {
 			r.crashes.Add(1)
+			r.Logf("a job killed worker %d at %.0f s", number, r.now()-restartDelay.Seconds())
 			r.hire(spec)
 		}
 	})

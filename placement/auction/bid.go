@@ -154,13 +154,17 @@ func (b *Board) spare(now cell.Instant, x *bid, length int) int64 {
 			continue
 		}
 
-		left := d.LongMax[length]
+		left, starting := d.LongMax[length], int64(0)
 		for _, id := range d.Pools {
 			if t := b.totals[id]; t != nil {
-				left -= t.Long + t.starting(now, nil)
+				left -= t.Long
+				starting += t.starting(now, nil)
 			}
 		}
-		spare = min(spare, left)
+		if length == sharing.Lengths-1 {
+			left -= left / 2 // another gateway may be giving the same slots to another flood
+		}
+		spare = min(spare, left-starting)
 	}
 	return spare
 }

@@ -25,7 +25,7 @@ type Board struct {
 	pools   []*pool
 	workers map[string]*worker // by session
 
-	troubled []*source // see findTroubled
+	troubled []*source // see replaceSummons
 	doubters []*worker // see noteDoubts
 
 	// These also cover the pools of other gateways.

@@ -59,17 +59,21 @@ func (b *Board) noteDoubts(w *worker) {
 // cell's wins, on every gateway.
 func (b *Board) summoner(w *worker) (first *source, reason sharing.Reason) {
 	for _, s := range b.troubled {
-		for _, summons := range s.status.Summons {
-			if summons.Session == w.Session && summons.Reason > reason {
-				first, reason = s, summons.Reason
-			}
+		if r := s.summoned[w.Session]; r > max(reason, sharing.Exposed) {
+			first, reason = s, r
 		}
 	}
 	return first, reason
 }
 
-// findTroubled lists the few cells that have summoned or killed workers.
-func (b *Board) findTroubled() {
+// replaceSummons follows a cell's new status, and lists the few cells that have summoned or killed
+// workers.
+func (b *Board) replaceSummons(changed *source) {
+	clear(changed.summoned)
+	for _, summons := range changed.status.Summons {
+		changed.summoned[summons.Session] = summons.Reason
+	}
+
 	b.troubled = b.troubled[:0]
 	for _, s := range b.sources {
 		if s.status.Crashing || len(s.status.Summons) > 0 {

@@ -3,57 +3,14 @@ package auction
 import (
 	"math"
 	"slices"
-	"time"
-
-	"github.com/fairlead/fairlead/cell"
 )
 
 // A job that kills its worker interrupts the other cells' jobs there. Each worker therefore serves
-// few cells, and a cell that keeps killing workers gets new ones slowly: one in exposedShare per
-// exposedWindow, and at least one.
-const (
-	exposedShare  = 4
-	exposedWindow = time.Minute
-)
-
-// exposure records that a crashing cell has been given a worker.
-type exposure struct {
-	session string
-	at      cell.Instant
-}
+// few cells, and a cell that keeps killing workers gets only those that it names.
 
 // mayUse reports whether a cell may lease jobs for a worker.
-func (s *source) mayUse(now cell.Instant, w *worker) bool {
-	if !s.status.Crashing || s.uses(w) {
-		return true
-	}
-
-	recent, live := 0, 0
-	for _, e := range s.exposed {
-		if now.Sub(e.at) < exposedWindow {
-			recent++
-		}
-	}
-	for _, peer := range w.pool.workers {
-		if peer.open {
-			live++
-		}
-	}
-	return recent < max(1, live/exposedShare)
-}
-
-func (s *source) uses(w *worker) bool {
-	return w.Leases[s.ID] > 0 ||
-		slices.ContainsFunc(s.exposed, func(e exposure) bool { return e.session == w.Session })
-}
-
-func (s *source) expose(now cell.Instant, w *worker) {
-	s.exposed = slices.DeleteFunc(s.exposed, func(e exposure) bool {
-		return now.Sub(e.at) >= exposedWindow
-	})
-	if s.status.Crashing && !s.uses(w) {
-		s.exposed = append(s.exposed, exposure{w.Session, now})
-	}
+func (s *source) mayUse(w *worker) bool {
+	return !s.status.Crashing || s.summoned[w.Session] != 0
 }
 
 // mixingCost ranks a worker for a cell's job, lowest first. A cell fills its workers halfway, then
@@ -80,6 +37,6 @@ func (r *round) mixingCost(w *worker, s *source, free int64) int {
 // endangered reports whether a crashing cell other than s uses a worker.
 func (r *round) endangered(w *worker, s *source) bool {
 	return slices.ContainsFunc(r.troubled, func(other *source) bool {
-		return other != s && other.status.Crashing && other.uses(w)
+		return other != s && other.status.Crashing && other.mayUse(w)
 	})
 }

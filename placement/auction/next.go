@@ -112,7 +112,7 @@ func (r *round) choose(workers []*worker, s *source, prefetch bool) (best *worke
 		if t := w.turnWith(s); t != nil && t.sent || free <= 0 && !prefetch {
 			continue
 		}
-		if rivals && !s.mayUse(r.now, w) {
+		if rivals && !s.mayUse(w) {
 			continue
 		}
 

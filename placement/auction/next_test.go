@@ -57,7 +57,7 @@ func TestPrioritiesComeBeforeWeights(t *testing.T) {
 	r.want(r.open(pollOf("second", 1, 4)), map[cell.ID]int64{"small": 1, "backlog": 3})
 }
 
-func TestFloodsThatBeginTogetherLeaveOneHeadroom(t *testing.T) {
+func TestFloodsTakeHalfOfTheSpareSlotsAtOnce(t *testing.T) {
 	r := newRig(t, "a", "b")
 	for _, id := range []cell.ID{"a", "b"} {
 		status := r.status(backlog(1))
@@ -68,9 +68,9 @@ func TestFloodsThatBeginTogetherLeaveOneHeadroom(t *testing.T) {
 	}
 
 	turns := r.open(pollOf("w", 1, 48))
-	r.want(turns, map[cell.ID]int64{"a": 20, "b": 20})
-	if got := turns[0].Elsewhere.Uses[0].Long; got != 20 {
-		t.Errorf("a cell is told of %d long jobs elsewhere, want 20", got)
+	r.want(turns, map[cell.ID]int64{"a": 10, "b": 10})
+	if got := turns[0].Elsewhere.Uses[0].Long; got != 10 {
+		t.Errorf("a cell is told of %d long jobs elsewhere, want 10", got)
 	}
 }
 
@@ -99,7 +99,7 @@ func TestCellsKeepToTheirOwnWorkers(t *testing.T) {
 	}
 }
 
-func TestCrashingCellGetsAQuarterOfTheWorkers(t *testing.T) {
+func TestCrashingCellGetsOnlyItsExposedWorkers(t *testing.T) {
 	r := newRig(t, "a", "b")
 	for w := range 12 {
 		r.open(pollOf(fmt.Sprint(w), 1, 4))
@@ -107,8 +107,9 @@ func TestCrashingCellGetsAQuarterOfTheWorkers(t *testing.T) {
 
 	status := r.status(backlog(1))
 	status.Crashing = true
+	status.Summons = []sharing.Summons{{Session: "7", Reason: sharing.Exposed}}
 	r.show("a", status)
-	r.want(r.Next(r.now), map[cell.ID]int64{"a": 12})
+	r.want(r.Next(r.now), map[cell.ID]int64{"a": 4})
 }
 
 func TestWorkerOnTrialServesNoOtherCell(t *testing.T) {

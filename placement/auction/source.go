@@ -26,8 +26,8 @@ type source struct {
 	downSince cell.Instant // 0 while it is reachable
 	status    *sharing.Status
 	bids      []*bid
-	turns     []*Turn // in flight
-	exposed   []exposure
+	turns     []*Turn                   // in flight
+	summoned  map[string]sharing.Reason // by session
 }
 
 // SetCells replaces the cells.
@@ -36,7 +36,10 @@ func (b *Board) SetCells(now cell.Instant, cells []Cell) {
 	for i, c := range cells {
 		s := b.source(c.ID)
 		if s == nil {
-			s = &source{added: now, status: &sharing.Status{HasTenants: true}}
+			s = &source{
+				added: now, status: &sharing.Status{HasTenants: true},
+				summoned: map[string]sharing.Reason{},
+			}
 		}
 		if !slices.Equal(s.Labels, c.Labels) {
 			b.rosterStale = true
@@ -106,7 +109,7 @@ func (b *Board) replaceStatus(now cell.Instant, s *source, status *sharing.Statu
 	b.replaceBids(now, s)
 	b.removeUses(old)
 	b.replaceDemands(now, old, status)
-	b.findTroubled()
+	b.replaceSummons(s)
 }
 
 // informed reports whether every cell has sent a status or has had time to. Until then the sums

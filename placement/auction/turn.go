@@ -58,7 +58,6 @@ func (t *Turn) offer(now cell.Instant, x *bid, jobs int64, length int) {
 	if t.total == nil {
 		t.total = x.total
 		t.total.turns = append(t.total.turns, t)
-		t.source.expose(now, t.worker)
 	}
 
 	free, _ := t.worker.capacity(now)

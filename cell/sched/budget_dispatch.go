@@ -159,7 +159,15 @@ func (s *Scheduler) divertAll(ask Ask, admits length) bool {
 	}
 	// A prefetched job would start later than its units were counted. So jobs with budgets are
 	// never prefetched, and neither are other jobs while one with a budget needs a free slot.
-	return !ask.Beyond || !ready
+	return !ask.Prefetch || !ready
+}
+
+// retryIfMoved asks for an immediate wake-up if this call moved a queue. A queue that moved for the
+// second class may have unblocked a job of the first.
+func (x *budgets) retryIfMoved(now cell.Instant) {
+	if x.on() && x.moves < movesMax {
+		x.again = now + 1
+	}
 }
 
 // decision is the outcome of applying budgets to a slot turn.
@@ -185,12 +193,12 @@ func (s *Scheduler) applyBudgets(
 		}
 		stuck, free = must, s.budgets.takes(j).n == 0
 	}
-	if ask.Beyond && !free {
+	if ask.Prefetch && !free {
 		return Grant{}, rejected
 	}
 	precedes := j != nil && !stuck &&
 		(pick.Tier.IsReservation() || free && j.owner.held == 0 && s.budgets.streak >= streakMax)
-	if !ask.Beyond && !precedes {
+	if !ask.Prefetch && !precedes {
 		moves := s.budgets.moves
 		if g, ok := s.nextFromWaitlist(class, ask, admits, j == nil); ok {
 			return g, granted

@@ -259,7 +259,7 @@ func TestJobsOfBudgetsAreNotPrefetched(t *testing.T) {
 	sim.Resize(1, 9)
 	sim.setBudget("sms", "1/s", parseUnits("sms"))
 	beyond := func() cell.Operation {
-		g, _ := sim.Next(Ask{Now: sim.now, Offer: w.offer, Classes: w.classes, Beyond: true})
+		g, _ := sim.Next(Ask{Now: sim.now, Offer: w.offer, Classes: w.classes, Prefetch: true})
 		return g.Item.Operation
 	}
 	sim.submit(2, batchJob("a", "sms"), time.Hour)

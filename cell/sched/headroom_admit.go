@@ -76,7 +76,7 @@ func (s *Scheduler) Keeps(id cell.JobID, offer OfferID, classes [2]bool) bool {
 // jobs would take them all. The classes alternate when they hold equally many.
 func (s *Scheduler) crowded(ask Ask) (cell.Class, length, bool) {
 	c, set := s.workerPoolOf(ask.Offer, ask.Classes), drr.SetID(ask.Offer)
-	if c == nil || ask.Beyond || ask.Classes != [2]bool{true, true} || c.kept == [tiers]int64{} {
+	if c == nil || ask.Prefetch || ask.Classes != [2]bool{true, true} || c.kept == [tiers]int64{} {
 		return 0, 0, false
 	}
 	for i, class := range cell.Classes() {

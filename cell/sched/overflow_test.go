@@ -124,7 +124,7 @@ func TestSidelinedJobsShareByWeightAndOweNothing(t *testing.T) {
 	if account := x.LaneAccount(last.Lane); account != (cell.LaneAccount{}) {
 		t.Errorf("the lane owes %+v", account)
 	}
-	x.ask.Beyond = true
+	x.ask.Prefetch = true
 	if _, ok := x.Next(x.ask); ok {
 		t.Error("a sidelined job was prefetched")
 	}

@@ -31,7 +31,7 @@ func (s *script) grants(w scriptArgs) string {
 
 func (s *script) grant(by string, beyond bool) (Grant, bool) {
 	g, ok := s.Next(Ask{
-		Now: s.now, Offer: s.offers[by], Classes: [2]bool{true, true}, Beyond: beyond,
+		Now: s.now, Offer: s.offers[by], Classes: [2]bool{true, true}, Prefetch: beyond,
 	})
 	if ok {
 		s.started[s.names[g.Item.ID]] = s.now

@@ -1,0 +1,86 @@
+package sched
+
+import (
+	"iter"
+	"slices"
+
+	"github.com/fairlead/fairlead/cell"
+)
+
+// NextPrivate leases a tenant's next job to that tenant's own worker. The job occupies no shared
+// slot and is not charged, so bulkheads and limits do not apply. Caps, concurrency keys and budgets
+// do. Under FIFO it returns nothing, because tenants have no queues of their own. The operations
+// must be sorted.
+func (s *Scheduler) NextPrivate(
+	now cell.Instant, id cell.TenantID, operations []cell.Operation, classes [2]bool,
+) (Grant, bool) {
+	s.Advance(now)
+	t := s.tenantOf(id)
+	if t == nil || t.blocked() || s.fifoTenant != nil {
+		return Grant{}, false
+	}
+	for i, l := range s.lanesOf(t) {
+		for ; l != nil && classes[l.class.Index()] && !l.suspended(); l = s.lanesOf(t)[i] {
+			best := s.bestNamed
+			if s.budgets.on() {
+				best = s.bestPrivate
+			}
+			j := best(l, operations)
+			if j == nil {
+				break
+			}
+			if j.late(s.now) {
+				s.removeWaiting(j)
+				continue
+			}
+			j = s.probeFor(j)
+			g := Grant{Item: j.item(), Wait: &s.stats.granted}
+			le := s.start(j)
+			le.private, g.Units = true, le.taken()
+			g.Wait.OnOwnWorkers()
+			s.countLease(le)
+			s.blockFullKeys(&le.keys)
+			return g, true
+		}
+	}
+	return Grant{}, false
+}
+
+// bestNamed returns the lane's first runnable job among operations that need not form an offer set.
+func (s *Scheduler) bestNamed(l *lane, operations []cell.Operation) *job {
+	if min(len(l.queues), len(operations)) > headsScanned {
+		return l.index.best(long, func(q *queue) bool { return q.operation.among(operations) })
+	}
+	var best *job
+	for q := range s.namedQueues(l, operations) {
+		best = q.better(best)
+	}
+	return best
+}
+
+// namedQueues yields the lane's queues of the sorted operations.
+func (s *Scheduler) namedQueues(l *lane, operations []cell.Operation) iter.Seq[*queue] {
+	return func(yield func(*queue) bool) {
+		if len(operations) > headsScanned {
+			for _, q := range l.queues {
+				if q.operation.among(operations) && !yield(q) {
+					return
+				}
+			}
+			return
+		}
+		for _, name := range operations {
+			for q := l.queue(s.offers.operations[name]); q != nil; q = q.sibling {
+				if !yield(q) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// among reports whether op is one of the sorted operations.
+func (op *operation) among(operations []cell.Operation) bool {
+	_, found := slices.BinarySearch(operations, op.name)
+	return found
+}

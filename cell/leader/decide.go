@@ -41,9 +41,7 @@ func (l *Leader) decide(
 	}
 
 	// The destination is judged by the retries that remain after a checkpoint has cleared some.
-	if f.Kind == engine.OutcomeSuccess {
-		l.sched.Succeeded(j.ID, d.doublings)
-	} else if f.Kind == engine.OutcomeFailure && delay > 0 {
+	if f.Kind == engine.OutcomeFailure && delay > 0 {
 		ending.Throttling = l.noteRejection(j, d.doublings, delay)
 		d.Decision = engine.Decide(standing, ending)
 	}

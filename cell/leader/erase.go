@@ -3,6 +3,7 @@ package leader
 import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/sched"
 )
 
 // refuseErased rejects a late migration call for a deleted tenant, and reports whether it did. The
@@ -36,9 +37,11 @@ func (l *Leader) eraseLane(lane *engine.Lane) {
 	b.slotTime, b.retries, b.allowance = 0, retriesMax, nil
 	l.unreserve(lane.Tenant)
 	l.sched.Suspend(lane.ID) // again: the scheduler may have learned of the tenant just now
-	l.sched.RestoreLane(lane.ID, cell.LaneAccount{})
-	l.sched.RestoreTenant(lane.ID.Tenant, cell.TenantAccount{})
-	l.sched.RestoreSpending(lane.ID.Tenant, lane.Tenant.Spending)
+
+	blank := sched.SavedLane(lane.ID, cell.LaneAccount{})
+	blank.Account = &cell.TenantAccount{}
+	blank.Spending = lane.Tenant.Spending
+	l.sched.Restore(blank)
 }
 
 // forgetEstimates clears what the scheduler learned of a tenant that is about to be erased: a
@@ -48,7 +51,9 @@ func (l *Leader) forgetEstimates(f *engine.EraseFact) {
 	if t == nil || f.Epoch <= t.Policy.Epoch {
 		return
 	}
-	for op := range t.Estimates {
-		l.sched.SetEstimate(f.Tenant, op, cell.Estimate{})
+
+	blank := func(yield func(cell.Operation, cell.Estimate) bool) {
+		t.Estimates(func(op cell.Operation, _ cell.Estimate) bool { return yield(op, cell.Estimate{}) })
 	}
+	l.sched.Restore(sched.Saved{Tenant: f.Tenant, Estimates: blank})
 }

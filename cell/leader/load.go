@@ -2,6 +2,7 @@ package leader
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
@@ -98,7 +99,7 @@ func (l *Leader) fillOrganization(o *engine.Organization) error {
 	if err := l.sched.SetOrganization(o.Policy); err != nil {
 		return fmt.Errorf("organization %s: %w", id, err)
 	}
-	l.sched.RestoreOrganization(id, o.Account)
+	l.sched.Restore(sched.Saved{Organization: id, OrganizationAccount: &o.Account})
 	if owes(o.Account.Lanes[0]) || owes(o.Account.Lanes[1]) {
 		l.debts.owe(debtor{organization: id})
 	}
@@ -112,16 +113,16 @@ func (l *Leader) fillTenant(t *engine.Tenant) error {
 	if err := l.sched.SetTenant(p); err != nil {
 		return fmt.Errorf("tenant %s: %w", id, err)
 	}
+
+	saved := sched.Saved{Tenant: id, Estimates: t.Estimates, Spending: t.Spending}
 	if t.Account != (cell.TenantAccount{}) {
-		l.sched.RestoreTenant(id, t.Account)
+		saved.Account = &t.Account
 	}
 	if at := t.Starts(); len(at) > 0 {
-		l.sched.RestoreStarts(id, at)
+		saved.Starts = slices.Values(at)
 	}
-	l.sched.RestoreSpending(id, t.Spending)
-	for op, e := range t.Estimates {
-		l.sched.SetEstimate(id, op, e)
-	}
+	l.sched.Restore(saved)
+
 	for _, c := range cell.Classes() {
 		lane := t.Lane(c)
 		if lane.Mode != cell.ModeOpen {
@@ -131,7 +132,7 @@ func (l *Leader) fillTenant(t *engine.Tenant) error {
 		if lane.Account == (cell.LaneAccount{}) {
 			continue
 		}
-		l.sched.RestoreLane(lane.ID, lane.Account)
+		l.sched.Restore(sched.SavedLane(lane.ID, lane.Account))
 		if lane.Mode == cell.ModeOpen && owes(lane.Account) {
 			l.debts.owe(debtor{lane: lane.ID})
 		}

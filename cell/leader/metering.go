@@ -50,20 +50,6 @@ func (l *Leader) unusedResources(le *lease, o *Outcome, decided decision) []cell
 	})
 }
 
-// spendEnded settles the budgets of an attempt that f is about to end.
-func (l *Leader) spendEnded(
-	j *engine.Job, le *lease, f *engine.OutcomeFact, unused []cell.Resource,
-) {
-	stage := sched.StageInterrupted
-	if f.Teaches() {
-		stage = sched.StageFinished
-	}
-	units, learned := l.sched.Spend(le.job, f.Used, stage, unused...)
-	if learned != nil || units != "" && units != j.Metering().Units {
-		l.logSpend(le, units, learned)
-	}
-}
-
 func (l *Leader) logSpend(le *lease, units cell.Units, learned *cell.Resources) {
 	f := &engine.SpendFact{ID: le.job, Token: le.token, Units: units, Learned: learned}
 	l.draft.add(f, factBytes+len(units), ref{})

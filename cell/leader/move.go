@@ -9,6 +9,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/sched"
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
@@ -196,13 +197,12 @@ func (l *Leader) learnTenant(t *engine.Tenant) {
 		differs = l.sched.Estimate(id, op) != e
 		return !differs
 	})
+
+	saved := sched.Saved{Tenant: id, Starts: slices.Values(t.Starts()), Spending: t.Spending}
 	if differs {
-		for op, e := range t.Estimates {
-			l.sched.SetEstimate(id, op, e)
-		}
+		saved.Estimates = t.Estimates
 	}
-	l.sched.RestoreStarts(id, t.Starts())
-	l.sched.RestoreSpending(id, t.Spending)
+	l.sched.Restore(saved)
 }
 
 // syncLaneMode updates the leader's view of a lane to match its mode.
@@ -235,7 +235,8 @@ func (l *Leader) syncLaneMode(lane *engine.Lane, now cell.Instant) {
 		l.unreserve(lane.Tenant)
 	}
 	if a := lane.Tenant.Account; a != l.sched.TenantAccount(lane.ID.Tenant) {
-		l.sched.RestoreTenant(lane.ID.Tenant, a) // credit moves with the tenant's lanes
+		// Credit moves with the tenant's lanes.
+		l.sched.Restore(sched.Saved{Tenant: lane.ID.Tenant, Account: &a})
 	}
 	if lane.Mode == cell.ModeOpen && owes(lane.Account) {
 		l.debts.owe(debtor{lane: lane.ID})
@@ -311,7 +312,7 @@ func (l *Leader) handOverLeases(b *laneState, now cell.Instant) {
 // inherit takes over a lane that has opened here. Like a new leader, it restores the lane's account
 // and adopts its leases.
 func (l *Leader) inherit(lane *engine.Lane, now cell.Instant) {
-	l.sched.RestoreLane(lane.ID, lane.Account)
+	l.sched.Restore(sched.SavedLane(lane.ID, lane.Account))
 	l.learnTenant(lane.Tenant)
 	var jobs []*engine.Job
 	for id := range l.moves.away { // order-free: sorted below

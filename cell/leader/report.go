@@ -2,35 +2,41 @@ package leader
 
 import (
 	"cmp"
-	"errors"
 	"slices"
-	"time"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
 )
 
+// sealReport adds a worker's report to the entry: extensions, checkpoints, outcomes, and then its
+// request for more jobs. After about part bytes it stops, and a later call continues from there.
 func (l *Leader) sealReport(c *Call, r *Report, part int) sealResult {
 	d := &l.draft
 	if r.Results == nil {
 		r.Results = make([]engine.Result, len(r.Outcomes))
 		l.beginReport(r)
 	}
+
 	limit := d.bytes + part
 	if !l.sealCheckpoints(c, r, limit) {
 		return partly
 	}
+
 	for ; r.next < len(r.Outcomes); r.next++ {
 		if d.bytes >= limit {
 			return partly
 		}
 		o := &r.Outcomes[r.next]
-		if d.busy(o.JobID) || o.Kind != engine.OutcomeRelease &&
-			l.resume(r.Session.Tenant, LeaseRef{JobID: o.JobID, Token: o.Token}, true) {
-			return deferred
+		if d.busy(o.JobID) {
+			return deferred // another fact in this entry affects the job
+		}
+		named := LeaseRef{JobID: o.JobID, Token: o.Token}
+		if o.Kind != engine.OutcomeRelease && l.resume(r.Session.Tenant, named, true) {
+			return deferred // the resumed lease must commit first
 		}
 		l.sealOutcome(c, r, o)
 	}
+
 	if !l.requestJobs(c, r) {
 		return deferred
 	}
@@ -50,14 +56,16 @@ func (l *Leader) requestJobs(c *Call, r *Report) bool {
 	if s == nil {
 		return true
 	}
+
 	l.setAsking(s, r.Want > 0)
 	if s.leaving {
 		l.shrink(s)
 		return true
 	}
+
 	same := func(x *Call) bool { return x.session == s && x.Report.Sequence == r.Sequence }
 	switch {
-	case r.Sequence <= 0:
+	case r.Sequence <= 0: // the worker does not number its reports
 	case r.Sequence > s.reportSeq:
 		s.reportSeq = r.Sequence
 	case r.Sequence <= s.reportSeq-reportsInFlightMax:
@@ -67,6 +75,7 @@ func (l *Leader) requestJobs(c *Call, r *Report) bool {
 	default:
 		r.Leases = l.redelivered(s, engine.ChannelReport, r.Sequence)
 	}
+
 	c.left = r.Want - len(r.Leases)
 	if c.left > 0 && (s.offered || s.private()) {
 		l.draft.asking = append(l.draft.asking, c)
@@ -74,46 +83,67 @@ func (l *Leader) requestJobs(c *Call, r *Report) bool {
 	return true
 }
 
-// beginReport extends the leases that the report names.
+// beginReport answers the report's requests to extend leases.
 func (l *Leader) beginReport(r *Report) {
 	s := l.sessions[r.Session]
 	if s != nil {
 		s.seen = l.draft.now
 		defer l.forgetHung(s, r.Outcomes)
 	}
+
 	for _, x := range r.Extensions {
-		le := l.leases.get(x.JobID)
-		if le != nil && le.token == (engine.Token{}) {
-			le = nil // the grant has not committed, so the state may not have its job yet
+		l.answerExtension(r, s, x)
+	}
+}
+
+// answerExtension extends a lease, redirects its worker to the cell that the lane has moved to, or
+// tells the worker to stop. s is nil if the worker's session is unknown.
+func (l *Leader) answerExtension(r *Report, s *session, x LeaseRef) {
+	le := l.leases.get(x.JobID)
+	// Until a grant commits, it has no token, and the state may not have its job.
+	inSession := le != nil && le.token != (engine.Token{}) && le.session == s
+	current := inSession && le.token == x.Token
+
+	switch {
+	case current && !le.revoked:
+		l.extendRunning(r, le, x)
+
+	case current && le.parted, l.elsewhere(r.Session.Tenant, x):
+		if inSession && le.parted {
+			l.extend(le) // the job still occupies a slot here
 		}
-		switch {
-		case le != nil && le.token == x.Token && le.session == s && !le.revoked:
-			h := r.Handlers[x]
-			l.timeHandler(le, h.Unstarted)
-			l.extend(le)
-			l.spendRunning(le, r.Used[x])
-			l.noteYield(r, le, h.CanYield)
-			le.noteProgress(h.Progress, h.Stepped)
-			le.holdLog(cmp.Or(h.Log, le.log))
-			if l.paused(le) || le.began == 0 && s.hungSlots() > 0 ||
-				h.Unstarted && l.state.Job(le.job).Superseded() {
-				r.Recalls = append(r.Recalls, x)
-			}
-		case le != nil && le.parted && le.token == x.Token && le.session == s, l.elsewhere(r.Session.Tenant, x):
-			if le != nil && le.parted && le.session == s {
-				l.extend(le) // keep its capacity held
-			}
-			r.Elsewhere = append(r.Elsewhere, x)
-		case l.resume(r.Session.Tenant, x, false):
-		default:
-			if le != nil && le.token == x.Token && le.session == s {
-				l.extendStopping(le)
-			}
-			if s != nil {
-				l.noteHung(s, x)
-			}
-			r.Cancels = append(r.Cancels, x)
+		r.Elsewhere = append(r.Elsewhere, x)
+
+	case l.resume(r.Session.Tenant, x, false):
+	// The worker gets its lease back.
+
+	default:
+		if current {
+			l.extendStopping(le)
 		}
+		if s != nil {
+			l.noteHung(s, x)
+		}
+		r.Cancels = append(r.Cancels, x)
+	}
+}
+
+// extendRunning extends a valid lease and records its handler's status. It recalls a job that the
+// worker should no longer start.
+func (l *Leader) extendRunning(r *Report, le *lease, x LeaseRef) {
+	handler := r.Handlers[x]
+	l.timeHandler(le, handler.Unstarted)
+	l.extend(le)
+
+	l.spendRunning(le, r.Used[x])
+	l.noteYield(r, le, handler.CanYield)
+	le.noteProgress(handler.Progress, handler.Stepped)
+	le.holdLog(cmp.Or(handler.Log, le.log))
+
+	behindHungHandler := le.began == 0 && le.session.hungSlots() > 0
+	superseded := handler.Unstarted && l.state.Job(le.job).Superseded()
+	if l.paused(le) || behindHungHandler || superseded {
+		r.Recalls = append(r.Recalls, x)
 	}
 }
 
@@ -131,99 +161,6 @@ func (l *Leader) Progress(id cell.JobID) *cell.Progress {
 	return nil
 }
 
-func (l *Leader) sealOutcome(c *Call, r *Report, o *Outcome) {
-	d := &l.draft
-	f := &engine.OutcomeFact{
-		ID: o.JobID, Token: o.Token, Kind: o.Kind, Result: o.Result, Error: o.Error,
-		TimedOut: o.TimedOut,
-	}
-	if r.Epochs != (Epochs{}) {
-		if j := l.state.Job(o.JobID); j != nil {
-			f.Epoch = r.Epochs.of(j.Lane.ID.Class)
-		}
-	}
-	le := l.leases.get(o.JobID)
-	if le != nil && le.token != o.Token {
-		le = nil
-	}
-	j, pre := l.state.CheckOutcome(f)
-	if pre.Err == nil && !pre.Duplicate && (le == nil || le.session.id.Tenant != r.Session.Tenant) {
-		pre.Err = engine.ErrLeaseStale // the lease belongs to another worker
-	}
-	if le != nil && le.parted && errors.Is(pre.Err, engine.ErrJobUnknown) { // its lane was wiped
-		pre.Err = l.state.Lane(le.laneState.lane).CheckLane(0)
-	}
-	if pre.Err != nil || pre.Duplicate {
-		if le != nil && le.revoked && le.session.id.Tenant == r.Session.Tenant &&
-			!lingers(j, f) {
-			l.spendRunning(le, o.Used)
-			l.end(le) // the worker has stopped
-		}
-		l.addLateLog(j, o)
-		r.Results[r.next] = pre
-		return
-	}
-	if o.Checkpoint.Kind != engine.PayloadNone && o.Kind != engine.OutcomeSuccess {
-		_ = l.sealCheckpoint(c, le, o.Checkpoint) // without it, the job resumes from the one before
-	}
-	le.noteProgress(o.Progress, o.Stepped)
-
-	decided := l.decide(le, j, f, o.Delay)
-	f.Ran, f.Used = l.ran(le, o), o.Used
-	if decided.RunsAgain() {
-		f.WakeAt = l.wakeAt(j, o, decided.doublings)
-	}
-	d.jobs[o.JobID] = struct{}{}
-	d.outcomes++
-	l.finishAttempt(le, j, f, decided, l.unusedResources(le, o, decided))
-	l.addOutcome(j, f, o.Log, ref{call: c, item: r.next})
-}
-
-// finishAttempt charges an attempt whose handler ran, ends its lease, and queues the job if it is
-// ready again.
-func (l *Leader) finishAttempt(
-	le *lease, j *engine.Job, f *engine.OutcomeFact, decided decision, unused []cell.Resource,
-) {
-	f.Charged = l.settle(le, f.Ran, f.Used, f.Kind.Teaches())
-	l.spendEnded(j, le, f, unused)
-	if f.Teaches() && !le.private {
-		l.sched.Observe(j.Lane.ID.Tenant, j.Spec.Operation, f.Charged)
-		l.sched.Ran(j.ID, f.Ran)
-	}
-	if lingers(j, f) {
-		l.linger(le, lingerMax)
-	} else {
-		l.end(le)
-	}
-	l.measureEnd(j, le, outcomeOf(f.Kind), f.Ran)
-	if decided.RunsAgain() && f.WakeAt <= l.draft.entry.Time {
-		l.queueAgain(j, decided)
-	}
-}
-
-// ran returns the attempt's run time as the worker reports it, capped at the lease's age.
-func (l *Leader) ran(le *lease, o *Outcome) time.Duration {
-	elapsed := le.elapsed(l.draft.now)
-	if o.RunTime <= 0 && o.Kind != engine.OutcomeRelease {
-		return max(time.Microsecond, elapsed)
-	}
-	return min(max(0, o.RunTime), elapsed)
-}
-
-// wakeAt returns when a job may run again after an outcome.
-func (l *Leader) wakeAt(j *engine.Job, o *Outcome, doublings int32) cell.Instant {
-	switch {
-	case o.Delay > 0 && o.Kind == engine.OutcomeFailure:
-		return l.draft.entry.Time.Add(max(o.Delay, l.draft.jitter(backOffCeiling(j, doublings))))
-	case o.Delay > 0:
-		return l.draft.entry.Time.Add(o.Delay)
-	case o.Kind == engine.OutcomeFailure:
-		return l.draft.entry.Time.Add(l.backOff(j, doublings))
-	default:
-		return 0
-	}
-}
-
 // closeReport completes a report whose outcomes are all handled, adding the other leases that the
 // worker must stop.
 func (l *Leader) closeReport(c *Call) {
@@ -231,10 +168,12 @@ func (l *Leader) closeReport(c *Call) {
 	if s == nil || s.revoked == 0 {
 		return
 	}
+
 	named := make(map[LeaseRef]struct{}, len(r.Cancels))
 	for _, x := range r.Cancels {
 		named[x] = struct{}{}
 	}
+
 	for _, le := range s.held {
 		x := LeaseRef{JobID: le.job, Token: le.token}
 		if _, ok := named[x]; le.revoked && !le.parted && !ok {

@@ -26,16 +26,6 @@ func (s *Scheduler) Overdrawn(id cell.Lane) cell.Cost {
 	return cell.Cost(min(float64(own.Rounds)*each, float64(cell.CostMax)))
 }
 
-// RestoreLane restores a lane's account during a rebuild. It returns false if the tenant is
-// unknown.
-func (s *Scheduler) RestoreLane(id cell.Lane, a cell.LaneAccount) bool {
-	n := s.tree.Tenant(id.Tenant)
-	if n != nil {
-		s.tree.RestoreLane(n.Lane(id.Class), a)
-	}
-	return n != nil
-}
-
 // TenantAccount returns the state of a tenant's limit and credit, or the zero account if the tenant
 // is unknown.
 func (s *Scheduler) TenantAccount(id cell.TenantID) cell.TenantAccount {
@@ -43,16 +33,6 @@ func (s *Scheduler) TenantAccount(id cell.TenantID) cell.TenantAccount {
 		return s.tree.TenantAccount(n)
 	}
 	return cell.TenantAccount{}
-}
-
-// RestoreTenant restores a tenant's account during a rebuild. It returns false if the tenant is
-// unknown.
-func (s *Scheduler) RestoreTenant(id cell.TenantID, a cell.TenantAccount) bool {
-	n := s.tree.Tenant(id)
-	if n != nil {
-		s.tree.RestoreTenant(n, a)
-	}
-	return n != nil
 }
 
 // OrganizationAccount returns an organization's account, or false if it is unknown.
@@ -67,30 +47,6 @@ func (s *Scheduler) OrganizationUse(
 	return s.tree.OrganizationUse(id, now, jobs)
 }
 
-// RestoreOrganization restores an organization's account during a rebuild. It returns false if the
-// organization is unknown.
-func (s *Scheduler) RestoreOrganization(id cell.OrganizationID, a cell.OrganizationAccount) bool {
-	return s.tree.RestoreOrganization(id, a)
-}
-
-// RestoreStarts sets the recent start times, oldest first, that count against a tenant's start
-// rate. It returns false if the tenant is unknown.
-func (s *Scheduler) RestoreStarts(id cell.TenantID, at []cell.Instant) bool {
-	t := s.tenant(id)
-	if t == nil {
-		return false
-	}
-	if c := t.caps; c != nil {
-		c.starts = starts{}
-		for _, x := range at {
-			c.starts.add(x, c.rate)
-		}
-		s.updateCaps(t)
-	}
-	s.forgetTenant(t)
-	return true
-}
-
 // Estimate returns the expected cost of a tenant's jobs of an operation, or the zero estimate if
 // there are no samples.
 func (s *Scheduler) Estimate(id cell.TenantID, op cell.Operation) cell.Estimate {
@@ -98,23 +54,6 @@ func (s *Scheduler) Estimate(id cell.TenantID, op cell.Operation) cell.Estimate 
 		return t.estimate(op)
 	}
 	return cell.Estimate{}
-}
-
-// SetEstimate restores the expected cost of a tenant's jobs of an operation during a rebuild. Call
-// it for the most recently observed operation last. It returns false if the tenant is unknown.
-func (s *Scheduler) SetEstimate(id cell.TenantID, op cell.Operation, e cell.Estimate) bool {
-	t := s.tenant(id)
-	if t == nil {
-		return false
-	}
-	s.learn(t, op, e)
-	if r := &t.estimates[0].runs; r.sum == 0 && s.cfg.OverrunMin > 0 && e.Samples > 0 {
-		// Cost is slot time here, so it also gives the run time.
-		seconds := float32(e.Mean) / 1e6
-		r.sum, r.squares = float32(e.Samples)*seconds, float32(e.Samples)*seconds*seconds
-		s.reclassify(t, op)
-	}
-	return true
 }
 
 // Observe records the actual cost of a tenant's job. It returns false if the tenant is unknown.

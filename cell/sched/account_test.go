@@ -27,11 +27,11 @@ func TestDebtOutlivesARestart(t *testing.T) {
 		t.Fatalf("account = %+v, want a debt of at least 40 rounds", account)
 	}
 	d := newRig(t, nil)
-	if d.RestoreLane(laneOf("a"), account) {
+	if d.restoreLane(laneOf("a"), account) {
 		t.Error("the account of a tenant that is not known was restored")
 	}
 	d.weight("a", cell.WeightDefault)
-	if !d.RestoreLane(laneOf("a"), account) || d.LaneAccount(laneOf("a")) != account {
+	if !d.restoreLane(laneOf("a"), account) || d.LaneAccount(laneOf("a")) != account {
 		t.Errorf("got %+v, want %+v", d.LaneAccount(laneOf("a")), account)
 	}
 	d.add(Item{Lane: laneOf("a"), Cost: 10_000})
@@ -64,13 +64,13 @@ func TestAccountsOutliveARestart(t *testing.T) {
 	old.add(Item{Lane: laneOf("a"), Cost: 60 * cell.Cost(cell.Unit)})
 	old.grantUpTo(old.offer, 1)
 	d := newRig(t, nil)
-	if d.RestoreTenant("a", cell.TenantAccount{}) ||
-		d.RestoreOrganization("o", cell.OrganizationAccount{}) {
+	if d.restoreTenant("a", cell.TenantAccount{}) ||
+		d.restoreOrganization("o", cell.OrganizationAccount{}) {
 		t.Error("accounts of an unknown tenant were restored")
 	}
 	set(d)
 	o, ok := old.OrganizationAccount("o")
-	if !ok || !d.RestoreTenant("a", old.TenantAccount("a")) || !d.RestoreOrganization("o", o) {
+	if !ok || !d.restoreTenant("a", old.TenantAccount("a")) || !d.restoreOrganization("o", o) {
 		t.Fatal("accounts were not restored")
 	}
 	waits := d.add(Item{Lane: laneOf("a")})
@@ -95,13 +95,13 @@ func TestAccountsOutliveARestart(t *testing.T) {
 // Estimates follow observations, and the least recently observed one is evicted.
 func TestEstimates(t *testing.T) {
 	d := newRig(t, nil)
-	if d.Observe("a", "op", 5) || d.SetEstimate("a", "op", cell.Estimate{}) ||
+	if d.Observe("a", "op", 5) || d.setEstimate("a", "op", cell.Estimate{}) ||
 		d.Estimate("a", "op") != (cell.Estimate{}) {
 		t.Error("an estimate was stored for an unknown tenant")
 	}
 	d.weight("a", cell.WeightDefault)
 	for n := range EstimatesMax {
-		d.SetEstimate("a", cell.Operation(fmt.Sprint("op", n)), cell.Estimate{
+		d.setEstimate("a", cell.Operation(fmt.Sprint("op", n)), cell.Estimate{
 			Mean: cell.Cost(n), Samples: 1,
 		})
 	}

@@ -270,9 +270,9 @@ func (s *Scheduler) passGates(j *job) (gated bool) {
 	return gated
 }
 
-// RestoreSpending replaces a tenant's usage of the budgets that are not shared, and forgets its
+// restoreSpending replaces a tenant's usage of the budgets that are not shared, and forgets its
 // throttles. It is for a rebuild, a migration and a deletion.
-func (s *Scheduler) RestoreSpending(
+func (s *Scheduler) restoreSpending(
 	id cell.TenantID, accounts iter.Seq2[budget.Account, *budget.Window],
 ) {
 	if t := s.tenantOf(id); t != nil && t.gates() != nil {

@@ -505,7 +505,7 @@ func (p *modelRun) restart(t *rapid.T) {
 		if err := s.SetTenant(p.tenants[tenant]); err != nil {
 			t.Fatal(err)
 		}
-		s.RestoreStarts(tenant, p.starts[tenant])
+		s.restoreStarts(tenant, p.starts[tenant])
 	}
 	for lane := range p.suspended {
 		s.Suspend(lane)

@@ -149,14 +149,10 @@ func (s *Scheduler) rejectOwn(j *job, d destination, a budget.Attempt, delay tim
 	return t.Throttled(s.now)
 }
 
-// Succeeded records that a leased job succeeded, which ends the pause of its destinations if the
-// job was a probe. Call it before Drop.
-func (s *Scheduler) Succeeded(id cell.JobID, retries int32) {
-	le := s.leaseOf(id)
-	if le == nil {
-		return
-	}
-	a := budget.Attempt{Job: id, Began: le.granted, Retries: retries}
+// succeeded records that a leased job succeeded, which ends the pause of its destinations if the
+// job was a probe.
+func (s *Scheduler) succeeded(le *lease, retries int32) {
+	a := budget.Attempt{Job: le.job.ID, Began: le.granted, Retries: retries}
 	s.poolSuccess(le, a)
 	s.eachThrottle(le.job, func(t *throttle, _ destination, shared bool) {
 		if shared && le.private {

@@ -104,7 +104,7 @@ func TestWorkOfAnInstantIsBounded(t *testing.T) {
 			prepare: func(x *manyTenants) {
 				x.openAll("many")
 				for _, q := range x.operation("many").queues {
-					x.SetEstimate(q.lane.owner.node.ID(), "many", cell.Estimate{
+					x.setEstimate(q.lane.owner.node.ID(), "many", cell.Estimate{
 						Mean: 1000, Samples: 20,
 					})
 				}

@@ -50,12 +50,9 @@ func (d *Driver) Pass(to cell.Instant, free int64) {
 // Complete ends the lease of a job that has finished. used is its reported usage, or nil. Complete
 // panics if the job is not leased.
 func (d *Driver) Complete(job sched.Item, cost cell.Cost, ran time.Duration, used *cell.Resources) {
-	d.Settle(job.ID, cost)
-	if used != nil {
-		d.Spend(job.ID, used, sched.StageFinished)
-	}
-	d.Observe(job.Lane.Tenant, job.Operation, cost)
-	d.Ran(job.ID, ran)
+	d.Finish(sched.Attempt{
+		Job: job.ID, Cost: cost, Ran: ran, Used: used, Completed: true, Succeeded: true,
+	})
 	if !d.Drop(job.ID) {
 		panic("driver: job " + job.ID.String() + " completes without a lease")
 	}

@@ -36,10 +36,10 @@ func (l *Leader) endStops(x *Budgets) {
 	if x.ResumeBudget == "" && x.ResumeOperation == "" {
 		return
 	}
-	if x.ResetUsage && l.sched.ResetBudget(x.ResumeBudget) {
+	if x.ResetUsage && l.sched.Budgets().Reset(x.ResumeBudget) {
 		l.draft.add(&engine.BudgetStopFact{Budget: x.ResumeBudget, Forgiven: true}, factBytes, ref{})
 	}
-	for _, stop := range l.sched.EndStops(x.ResumeBudget, x.ResumeOperation) {
+	for _, stop := range l.sched.Throttles().EndStops(x.ResumeBudget, x.ResumeOperation) {
 		x.Resumed = true
 		if stop.Reason != budget.StopDebt || l.Level() < cell.Level6 {
 			continue
@@ -59,12 +59,12 @@ func (l *Leader) prepareBudgetResets(p *tenancy.TenantPolicy) {
 		return
 	}
 	for _, id := range p.QuotaResets.BudgetsSince(t.Policy.QuotaResets) {
-		l.sched.ResetSpending(p.Tenant, id)
+		l.sched.Budgets().ResetSpending(p.Tenant, id)
 	}
 }
 
-// Stops returns the budgets and operations that are stopped. See [sched.Scheduler.Stops].
-func (l *Leader) Stops() []budget.Stop { return l.sched.Stops() }
+// Stops returns the budgets and operations that are stopped. See [sched.Throttles.Stops].
+func (l *Leader) Stops() []budget.Stop { return l.sched.Throttles().Stops() }
 
 func (l *Leader) sealBudgets(c *Call, x *Budgets) sealResult {
 	d := &l.draft
@@ -116,7 +116,7 @@ func (d *departedUnits) countDivision() bool {
 // then calls applyDeparted.
 func (l *Leader) depart(j *engine.Job) {
 	d := &l.moves.departed
-	for id, units := range l.sched.HeldUnits(j.Spec.Operation, j.Spec.Budgets) {
+	for id, units := range l.sched.Budgets().HeldUnits(j.Spec.Operation, j.Spec.Budgets) {
 		if d.units == nil {
 			d.units = map[cell.BudgetID]int64{}
 		}
@@ -132,7 +132,7 @@ func (l *Leader) setShares(shares []budget.Share) {
 	for i := range shares {
 		shares[i].Units = max(0, shares[i].Units-d.units[shares[i].ID])
 	}
-	l.sched.SetBudgets(shares)
+	l.sched.Budgets().Set(shares)
 }
 
 // applyDeparted lowers the scheduler's shares after calls of depart.
@@ -148,13 +148,13 @@ func (l *Leader) answerBudgets(c *Call) {
 	x := c.Budgets
 	x.Version, x.Shares = l.state.Budgets()
 	stops := map[cell.BudgetID][]budget.Stop{}
-	for _, stop := range l.sched.Stops() {
+	for _, stop := range l.sched.Throttles().Stops() {
 		if len(stops[stop.Budget]) < stopsReportedMax {
 			stops[stop.Budget] = append(stops[stop.Budget], stop)
 		}
 	}
 	for _, share := range x.Shares {
-		use := l.sched.BudgetUse(l.draft.entry.Time, share.ID)
+		use := l.sched.Budgets().Use(l.draft.entry.Time, share.ID)
 		use.Stops = stops[share.ID]
 		x.Uses = append(x.Uses, use)
 	}
@@ -164,10 +164,10 @@ func (l *Leader) answerBudgets(c *Call) {
 // fillBudgets loads the budgets into a new scheduler. It must run before any job is added.
 func (l *Leader) fillBudgets() {
 	_, shares := l.state.Budgets()
-	l.sched.FixBudgetUnits(l.Level() < cell.Level6)
+	l.sched.Budgets().FixUnits(l.Level() < cell.Level6)
 	l.setShares(shares)
 	for i, share := range shares {
-		l.sched.RestoreBudget(share.ID, l.state.BudgetStarts(i), l.state.BudgetStop(share.ID))
+		l.sched.Budgets().Restore(share.ID, l.state.BudgetStarts(i), l.state.BudgetStop(share.ID))
 	}
 }
 
@@ -175,9 +175,9 @@ func (l *Leader) refuseBudgets(f *engine.SubmitFact) error {
 	return CheckBudgets(l.state, &l.state.Tenant(f.Tenant).Policy, f.Spec.Budgets)
 }
 
-// BudgetHolders returns the holders of a budget's units. See [sched.Scheduler.BudgetHolders].
+// BudgetHolders returns the holders of a budget's units. See [sched.Budgets.Holders].
 func (l *Leader) BudgetHolders(id cell.BudgetID, also cell.TenantID) []budget.Holder {
-	return l.sched.BudgetHolders(id, also)
+	return l.sched.Budgets().Holders(id, also)
 }
 
 // CheckBudgets returns a *cell.FieldError for a new job that names a budget which its tenant may

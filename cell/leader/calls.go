@@ -386,7 +386,7 @@ func (l *Leader) accept(s *Submit, b *laneState, f *engine.SubmitFact, more grow
 	accepted, _ := l.state.Totals()
 	seq := accepted + d.accepted + 1
 	if f.Spec.NotBefore > d.entry.Time || f.Spec.Links.Delays() {
-		if l.sched.Waits(f.ID) || !d.claim(f.ID) {
+		if l.sched.Query().Waits(f.ID) || !d.claim(f.ID) {
 			return false
 		}
 		l.bind(f.Tenant, f.Spec.Keys, seq)
@@ -649,7 +649,7 @@ func (l *Leader) backOff(j *engine.Job, doublings int32) time.Duration {
 	ceiling := backOffCeiling(j, doublings)
 	if b := l.laneState(j.Lane.ID); b.retries >= 1 {
 		b.retries--
-	} else if l.sched.Starved() {
+	} else if l.sched.Query().Starved() {
 		hold := max(ceiling, l.cfg.RetryHold)
 		return hold + l.draft.jitter(hold/4)
 	}

@@ -50,7 +50,7 @@ func (l *Leader) checkJobs(f *faults) {
 		if j.State == engine.Leased && !ownsLeases(j.Lane.Mode) {
 			away++
 		}
-		if l.sched.Waits(j.ID) {
+		if l.sched.Query().Waits(j.ID) {
 			ready++
 		}
 		return true
@@ -73,7 +73,7 @@ func (l *Leader) CheckJob(j *engine.Job) error {
 
 func (l *Leader) checkJob(f *faults, j *engine.Job) {
 	le := l.leases.get(j.ID)
-	waits := l.sched.Waits(j.ID)
+	waits := l.sched.Query().Waits(j.ID)
 	late := j.State == engine.Ready && j.Spec.Deadline != 0 && j.Spec.Deadline <= l.last
 	if waits != (j.State == engine.Ready) && !late {
 		f.add("%v is %v, and waits in the scheduler: %v", j.ID, j.State, waits)
@@ -132,7 +132,7 @@ func (l *Leader) checkSessions(f *faults) {
 		f.add("sessions hold %d leases of %d", live, l.leases.len())
 	}
 	for _, c := range cell.Classes() {
-		if u := l.sched.Use(c).Used; u != held[c.Index()] {
+		if u := l.sched.Query().Use(c).Used; u != held[c.Index()] {
 			f.add("%v uses %d, and %d of its leases live", c, u, held[c.Index()])
 		}
 	}
@@ -145,7 +145,7 @@ func (l *Leader) checkLanes(f *faults) {
 		if b := l.laneStates[lane.ID]; b != nil {
 			mode, withheld = b.mode, b.withheld
 		}
-		if suspended := l.sched.Suspended(lane.ID); mode != lane.Mode ||
+		if suspended := l.sched.Query().Suspended(lane.ID); mode != lane.Mode ||
 			suspended != (mode != cell.ModeOpen || withheld) {
 			f.add("lane %v is %v, the leader has it as %v, and in the scheduler it is suspended: %v",
 				lane.ID, lane.Mode, mode, suspended)
@@ -163,7 +163,7 @@ func (l *Leader) checkLanes(f *faults) {
 		}
 	}
 	for _, t := range l.state.Tenants() {
-		l.sched.Bounds(t.Policy.Tenant, func(key string, most int64) bool {
+		l.sched.Query().Bounds(t.Policy.Tenant, func(key string, most int64) bool {
 			if bound, _, ok := t.Concurrency(key); ok && bound != most {
 				f.add("key %q of tenant %s is bound by %d, and by %d in the scheduler",
 					key, t.Policy.Tenant, bound, most)
@@ -202,7 +202,7 @@ func (l *Leader) checkHeld(f *faults) {
 	tenants, keys := map[cell.TenantID]int64{}, map[key]int64{}
 	live := map[cell.TenantID]int64{}
 	for _, le := range l.leases.heap {
-		h, ok := l.sched.Held(le.job)
+		h, ok := l.sched.Query().Held(le.job)
 		lane := le.laneState.lane
 		switch {
 		case !ok:
@@ -225,11 +225,11 @@ func (l *Leader) checkHeld(f *faults) {
 	fifo := l.cfg.Sched.Policy == sched.PolicyFIFO // FIFO ignores concurrency keys
 	for _, t := range l.state.Tenants() {
 		id := t.Policy.Tenant
-		if n := l.sched.HeldBy(id); n != tenants[id] {
+		if n := l.sched.Query().HeldBy(id); n != tenants[id] {
 			f.add("the scheduler holds %d jobs of tenant %s, which has %d leases", n, id, tenants[id])
 		}
 		for op, e := range t.Estimates {
-			if known := l.sched.Estimate(id, op); known != e {
+			if known := l.sched.Query().Estimate(id, op); known != e {
 				f.add("jobs of %s of tenant %s are estimated at %+v, and the scheduler has %+v", op, id, e, known)
 			}
 		}
@@ -238,7 +238,7 @@ func (l *Leader) checkHeld(f *faults) {
 		}
 	}
 	for k, n := range keys { // order-free: faults of each
-		if held := l.sched.KeyHeld(k.tenant, k.name); held != n && !fifo {
+		if held := l.sched.Query().KeyHeld(k.tenant, k.name); held != n && !fifo {
 			f.add("the scheduler holds %d jobs of key %q of tenant %s, of which there are %d leases",
 				held, k.name, k.tenant, n)
 		}

@@ -38,7 +38,7 @@ func (l *Leader) Coverage(now cell.Instant) *Coverage {
 // Unserved yields a lane's waiting jobs that no worker can run, by operation.
 func (l *Leader) Unserved(now cell.Instant, c *Coverage, id cell.Lane) iter.Seq[sched.Unserved] {
 	return func(yield func(sched.Unserved) bool) {
-		for u := range l.sched.Unserved(now, id, c.sets[id.Class.Index()]) {
+		for u := range l.sched.Query().Unserved(now, id, c.sets[id.Class.Index()]) {
 			offers := func(s *session) bool {
 				_, offered := slices.BinarySearch(s.operations, u.Operation)
 				return offered && s.classes[id.Class.Index()]
@@ -52,7 +52,7 @@ func (l *Leader) Unserved(now cell.Instant, c *Coverage, id cell.Lane) iter.Seq[
 
 // BudgetBacklog returns a budget's units in use and the jobs that wait for it.
 func (l *Leader) BudgetBacklog(id cell.BudgetID) (used, jobs int64) {
-	return l.sched.BudgetBacklog(id)
+	return l.sched.Budgets().Backlog(id)
 }
 
 // sampleOffers returns the slots of each set of operations, or nothing if there is only one set.
@@ -79,7 +79,7 @@ func (l *Leader) sampleOffers(now cell.Instant) []measure.Offer {
 	var offers []measure.Offer
 	for id, o := range byID {
 		if o.Bit != 0 {
-			o.Overlaps = l.sched.Overlaps(sched.OfferID(id)) & open
+			o.Overlaps = l.sched.Query().Overlaps(sched.OfferID(id)) & open
 			offers = append(offers, o)
 		}
 	}
@@ -88,11 +88,11 @@ func (l *Leader) sampleOffers(now cell.Instant) []measure.Offer {
 
 // offersOf returns the offer sets of a lane's main operation. See [measure.LaneSample].
 func (l *Leader) offersOf(id cell.Lane, operations []measure.OperationJobs) uint64 {
-	if sets, waits := l.sched.WaitingSets(id); waits || len(operations) == 0 {
+	if sets, waits := l.sched.Query().WaitingSets(id); waits || len(operations) == 0 {
 		return sets
 	}
 	most := slices.MaxFunc(operations, func(a, b measure.OperationJobs) int {
 		return cmp.Compare(a.Jobs, b.Jobs)
 	})
-	return l.sched.OfferSets(most.Operation)
+	return l.sched.Query().OfferSets(most.Operation)
 }

@@ -36,7 +36,7 @@ func (l *Leader) checkDeadline(s *Submit, b *laneState, f *engine.SubmitFact) er
 		return nil
 	}
 	now := l.draft.entry.Time
-	outlook := l.sched.Outlook(l.item(f.ID, b.lane, &f.Spec, math.MaxUint64, now))
+	outlook := l.sched.Query().Outlook(l.item(f.ID, b.lane, &f.Spec, math.MaxUint64, now))
 	left := max(0, f.Spec.Deadline.Sub(now))
 	if outlook.Wait <= left {
 		return nil

@@ -89,9 +89,9 @@ func (l *Leader) advanceOf(
 func (l *Leader) noteRejection(
 	j *engine.Job, retries int32, delay time.Duration,
 ) engine.Throttling {
-	paced := l.sched.Rejected(j.ID, retries, delay)
+	paced := l.sched.Throttles().Rejected(j.ID, retries, delay)
 	// Below level 8, the further attempts would use up token budgets.
-	pooled := l.Level() >= cell.Level8 && l.sched.PoolRejection(j.ID, retries, delay)
+	pooled := l.Level() >= cell.Level8 && l.sched.Throttles().PoolRejection(j.ID, retries, delay)
 
 	switch {
 	case !l.forgivesThrottle(j):

@@ -53,7 +53,9 @@ func (l *Leader) forgetEstimates(f *engine.EraseFact) {
 	}
 
 	blank := func(yield func(cell.Operation, cell.Estimate) bool) {
-		t.Estimates(func(op cell.Operation, _ cell.Estimate) bool { return yield(op, cell.Estimate{}) })
+		t.Estimates(func(op cell.Operation, _ cell.Estimate) bool {
+			return yield(op, cell.Estimate{})
+		})
 	}
 	l.sched.Restore(sched.Saved{Tenant: f.Tenant, Estimates: blank})
 }

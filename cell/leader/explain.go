@@ -111,7 +111,7 @@ func (l *Leader) Explain(now cell.Instant, tenant cell.TenantID, id cell.JobID) 
 	}
 	// Say what the head of the queue waits for. This goes one level deep and no further: positions
 	// in a large lane are estimates, so the head may seem to wait behind other jobs too.
-	first, _ := l.sched.First(j.Lane.ID)
+	first, _ := l.sched.Query().First(j.Lane.ID)
 	if head := l.state.Job(first); head != nil && head.Spec.Operation == j.Spec.Operation {
 		if of := l.explainJob(now, head); of.Reason != ReasonOwnQueue {
 			x.Message = queueMessage(&x) + ", and the first of them is waiting: " + of.Message
@@ -124,7 +124,7 @@ func (l *Leader) Explain(now cell.Instant, tenant cell.TenantID, id cell.JobID) 
 func (l *Leader) explainJob(now cell.Instant, j *engine.Job) Explanation {
 	lane := j.Lane
 	staff := l.workersFor(now, j)
-	x := Explanation{Job: j, Workers: staff.workers, Slots: staff.slots, Class: l.sched.Use(lane.ID.Class)}
+	x := Explanation{Job: j, Workers: staff.workers, Slots: staff.slots, Class: l.sched.Query().Use(lane.ID.Class)}
 	switch j.State {
 	case engine.Delayed:
 		if !l.explainLinks(&x, now) {
@@ -221,7 +221,7 @@ func endedMessage(j *engine.Job) string {
 }
 
 func (l *Leader) explainReady(x *Explanation, staff workerSummary, now cell.Instant) {
-	w, waits := l.sched.Explain(now, x.Job.ID)
+	w, waits := l.sched.Query().Explain(now, x.Job.ID)
 	x.Position, x.Estimated = w.Place.Position, w.Place.Estimated
 	// Count its own tenant even if no worker offers the operation
 	x.Tenants = max(1, w.Place.Tenants)
@@ -461,12 +461,12 @@ func (l *Leader) explainPrivate(x *Explanation, w *sched.Why, now cell.Instant) 
 	if w.Place.Position > 1 {
 		w.Reason = sched.ReasonOwnQueue
 	}
-	l.sched.ExplainBudget(x.Job.ID, w)
-	if s, ok := l.sched.ExplainTenant(now, p.Tenant); ok && s.NextStart > now {
+	l.sched.Budgets().Explain(x.Job.ID, w)
+	if s, ok := l.sched.Query().ExplainTenant(now, p.Tenant); ok && s.NextStart > now {
 		w.Reason, w.Value, w.Bound, w.Per, w.Next = sched.ReasonStartRate, s.Starts, s.Rate.Jobs,
 			s.Rate.Per, s.NextStart
 	}
-	if held := l.sched.HeldBy(p.Tenant); p.RunningMax > 0 && held >= p.RunningMax {
+	if held := l.sched.Query().HeldBy(p.Tenant); p.RunningMax > 0 && held >= p.RunningMax {
 		w.Reason, w.Value, w.Bound = sched.ReasonRunningCap, held, p.RunningMax
 	}
 	for _, k := range x.Job.Spec.Keys {
@@ -479,12 +479,12 @@ func (l *Leader) explainPrivate(x *Explanation, w *sched.Why, now cell.Instant) 
 // keyHeld returns a concurrency key's number of leases and its limit.
 func (l *Leader) keyHeld(t *engine.Tenant, key string) (held, bound int64) {
 	bound, _, _ = t.Concurrency(key)
-	return l.sched.KeyHeld(t.Policy.Tenant, key), bound
+	return l.sched.Query().KeyHeld(t.Policy.Tenant, key), bound
 }
 
 // ownReservation describes a lane's usage of its own reservation.
 func (l *Leader) ownReservation(id cell.Lane, now cell.Instant) string {
-	s, ok := l.sched.ExplainTenant(now, id.Tenant)
+	s, ok := l.sched.Query().ExplainTenant(now, id.Tenant)
 	if !ok {
 		return ""
 	}
@@ -502,7 +502,7 @@ const overdrawnMin = 100
 
 // overdrawn explains a delay that is caused by the tenant's recent usage above its share.
 func (l *Leader) overdrawn(id cell.Lane) string {
-	more := l.sched.Overdrawn(id)
+	more := l.sched.Query().Overdrawn(id)
 	if int64(more) < overdrawnMin*l.cfg.Sched.Quantum {
 		return ""
 	}
@@ -585,13 +585,13 @@ func SortSessions(infos []SessionInfo) {
 
 // Oldest returns when the first job that waits in a lane was accepted; false when that is not
 // known.
-func (l *Leader) Oldest(lane cell.Lane) (cell.Instant, bool) { return l.sched.Oldest(lane) }
+func (l *Leader) Oldest(lane cell.Lane) (cell.Instant, bool) { return l.sched.Query().Oldest(lane) }
 
 // Headroom returns the slots that are held back from backlogs.
 func (l *Leader) Headroom() []sched.Headroom { return l.sched.Headroom() }
 
 // Use returns a class's capacity and usage. It modifies the scheduler, so it needs the write lock.
-func (l *Leader) Use(c cell.Class) sched.ClassUse { return l.sched.Use(c) }
+func (l *Leader) Use(c cell.Class) sched.ClassUse { return l.sched.Query().Use(c) }
 
 // organizationWait ends the message about an organization's limit. It predicts no time for an
 // organization that spans cells, because the cell's share changes every second.

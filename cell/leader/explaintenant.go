@@ -27,7 +27,7 @@ type TenantExplanation struct {
 // only advances the scheduler's clock.
 func (l *Leader) ExplainTenant(now cell.Instant, id cell.TenantID) (TenantExplanation, bool) {
 	t := l.state.Tenant(id)
-	standing, ok := l.sched.ExplainTenant(now, id)
+	standing, ok := l.sched.Query().ExplainTenant(now, id)
 	if t == nil || !ok {
 		return TenantExplanation{}, false
 	}
@@ -45,7 +45,7 @@ func (l *Leader) ExplainTenant(now cell.Instant, id cell.TenantID) (TenantExplan
 		}
 	}
 	for i, c := range cell.Classes() {
-		if job, ok := l.sched.First(cell.Lane{Tenant: id, Class: c}); ok {
+		if job, ok := l.sched.Query().First(cell.Lane{Tenant: id, Class: c}); ok {
 			x.Next[i], _ = l.Explain(now, id, job)
 		}
 	}
@@ -58,5 +58,5 @@ func (l *Leader) CostUnit() string { return l.cfg.Costing.UnitName() }
 // OrganizationUse returns an organization's usage and demand in this cell.
 func (l *Leader) OrganizationUse(o *engine.Organization, now cell.Instant) tenancy.OrganizationUse {
 	jobs, _ := o.Live()
-	return l.sched.OrganizationUse(o.Policy.Organization, now, jobs)
+	return l.sched.Query().OrganizationUse(o.Policy.Organization, now, jobs)
 }

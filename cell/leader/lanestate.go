@@ -141,7 +141,7 @@ func (l *Leader) logLane(lane *engine.Lane, should func(logged, now cell.LaneAcc
 	if lane.Mode != cell.ModeOpen {
 		return // its account stays as of the fence
 	}
-	a := l.sched.LaneAccount(lane.ID)
+	a := l.sched.Query().LaneAccount(lane.ID)
 	if should(lane.Account, a) {
 		l.draft.entry.Accounts = append(l.draft.entry.Accounts, engine.AccountFact{Lane: lane.ID, Account: a})
 	} else {
@@ -159,7 +159,7 @@ func (l *Leader) logTenant(t *engine.Tenant) {
 		t.Policy.Credit.Max == 0 && t.Account == (cell.TenantAccount{}) {
 		return
 	}
-	if a := l.sched.TenantAccount(id); a != t.Account {
+	if a := l.sched.Query().TenantAccount(id); a != t.Account {
 		l.draft.entry.TenantAccounts = append(l.draft.entry.TenantAccounts,
 			engine.TenantAccountFact{Tenant: id, Account: a})
 	}
@@ -169,7 +169,7 @@ func (l *Leader) logTenant(t *engine.Tenant) {
 // true for either class.
 func (l *Leader) logOrganization(id cell.OrganizationID, should func(logged, now cell.LaneAccount) bool) {
 	o := l.state.Organization(id)
-	a, ok := l.sched.OrganizationAccount(id)
+	a, ok := l.sched.Query().OrganizationAccount(id)
 	if o == nil || !ok {
 		return
 	}

@@ -10,5 +10,5 @@ func (l *Leader) Level() int { return l.cfg.Level }
 // stay in the log.
 func (l *Leader) RaiseLevel(level int) {
 	l.cfg.Level = max(l.cfg.Level, level)
-	l.sched.FixBudgetUnits(l.cfg.Level < cell.Level6)
+	l.sched.Budgets().FixUnits(l.cfg.Level < cell.Level6)
 }

@@ -20,7 +20,7 @@ func (l *Leader) spendRunning(le *lease, used *cell.Resources) {
 		return
 	}
 	le.metered = true
-	units, _ := l.sched.Spend(le.job, used, sched.StageRunning)
+	units, _ := l.sched.Budgets().Spend(le.job, used, sched.StageRunning)
 	j := l.state.Job(le.job)
 	if j == nil || le.revoked || le.frozen {
 		return
@@ -59,7 +59,7 @@ func (l *Leader) logSpend(le *lease, units cell.Units, learned *cell.Resources) 
 // logBudgetStops logs the stops of a lease's budgets that differ from the log by a second or more.
 func (l *Leader) logBudgetStops(le *lease) {
 	now := l.draft.entry.Time
-	for id, until := range l.sched.BudgetStops(le.job) {
+	for id, until := range l.sched.Budgets().Stops(le.job) {
 		if max(now, until).Sub(max(now, l.state.BudgetStop(id))).Abs() >= time.Second {
 			l.draft.add(&engine.BudgetStopFact{Budget: id, Until: until}, factBytes, ref{})
 		}

@@ -194,7 +194,7 @@ func (l *Leader) learnTenant(t *engine.Tenant) {
 	id := t.Policy.Tenant
 	differs := false
 	t.Estimates(func(op cell.Operation, e cell.Estimate) bool {
-		differs = l.sched.Estimate(id, op) != e
+		differs = l.sched.Query().Estimate(id, op) != e
 		return !differs
 	})
 
@@ -234,7 +234,7 @@ func (l *Leader) syncLaneMode(lane *engine.Lane, now cell.Instant) {
 	if lane.Mode == cell.ModeTombstone {
 		l.unreserve(lane.Tenant)
 	}
-	if a := lane.Tenant.Account; a != l.sched.TenantAccount(lane.ID.Tenant) {
+	if a := lane.Tenant.Account; a != l.sched.Query().TenantAccount(lane.ID.Tenant) {
 		// Credit moves with the tenant's lanes.
 		l.sched.Restore(sched.Saved{Tenant: lane.ID.Tenant, Account: &a})
 	}
@@ -260,9 +260,9 @@ func (l *Leader) Withhold(tenant cell.TenantID, withheld bool) {
 }
 
 // Obstructed returns how many of a lane's ready jobs a free slot would not start. See
-// [sched.Scheduler.Obstructed].
+// [sched.Query.Obstructed].
 func (l *Leader) Obstructed(now cell.Instant, lane cell.Lane) (blocked, unserved int64) {
-	return l.sched.Obstructed(now, lane)
+	return l.sched.Query().Obstructed(now, lane)
 }
 
 // unreserve releases a tenant's reservation once both of its lanes have left, so that others can
@@ -390,10 +390,12 @@ func (l *Leader) elsewhere(tenant cell.TenantID, x LeaseRef) bool {
 // Predict estimates the wait of a job submitted to a lane now, as if the lane were open. It returns
 // 0 if the wait is zero or unknown. It modifies the scheduler, so it needs the write lock.
 func (l *Leader) Predict(lane cell.Lane) time.Duration {
-	wait, _ := l.sched.Forecast(lane)
+	wait, _ := l.sched.Query().Forecast(lane)
 	return wait
 }
 
 // Shadow returns the jobs, at most n and sched.FrontMax, that would be granted first in a lane, in
 // their order, if it were open and its workers offered everything. It grants nothing.
-func (l *Leader) Shadow(lane cell.Lane, n int) []cell.JobID { return l.sched.Front(lane, n) }
+func (l *Leader) Shadow(lane cell.Lane, n int) []cell.JobID {
+	return l.sched.Query().Front(lane, n)
+}

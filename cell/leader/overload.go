@@ -93,7 +93,7 @@ func (l *Leader) queueAge(now cell.Instant) time.Duration {
 	for i, id := range l.served.tenants {
 		age := time.Duration(0)
 		for _, c := range cell.Classes() {
-			w, _ := l.sched.LongestWait(cell.Lane{Tenant: id, Class: c})
+			w, _ := l.sched.Query().LongestWait(cell.Lane{Tenant: id, Class: c})
 			age = max(age, w.Parts[cell.WaitNeighbours]+w.Parts[cell.WaitReserved])
 		}
 		if id != "" && (age > 0 || now.Sub(l.served.at[i]) < servedFor) {

@@ -184,7 +184,7 @@ func TestAJobSealedAheadMayBeRejected(t *testing.T) {
 		}
 	}
 	for i, taken := range []bool{true, false} {
-		err, waits := s.Results[i].Err, c.lead.sched.Waits(s.Items[i].ID)
+		err, waits := s.Results[i].Err, c.lead.sched.Query().Waits(s.Items[i].ID)
 		if (err == nil) != taken || waits != taken {
 			t.Errorf("job %d: %v; it waits: %v", i, err, waits)
 		}

@@ -89,7 +89,8 @@ func (l *Leader) finishAttempt(
 	f.Charged = l.costOf(le, f.Ran, f.Used, f.Kind.Teaches())
 	receipt := l.sched.Finish(sched.Attempt{
 		Job: j.ID, Cost: f.Charged, Ran: f.Ran, Used: f.Used, Unused: unused,
-		Completed: f.Teaches(), Succeeded: f.Kind == engine.OutcomeSuccess, Retries: decided.doublings,
+		Completed: f.Teaches(), Succeeded: f.Kind == engine.OutcomeSuccess,
+		Retries: decided.doublings,
 	})
 
 	if !le.private && le.charged != f.Charged {

@@ -41,7 +41,7 @@ func ownerOf(j *engine.Job) cell.TenantID {
 // fits reports whether the job's tenant, concurrency keys and budgets have capacity for it.
 func (l *Leader) fits(j *engine.Job) bool {
 	t := j.Lane.Tenant
-	if most := t.Policy.RunningMax; most > 0 && l.sched.HeldBy(t.Policy.Tenant) >= most {
+	if most := t.Policy.RunningMax; most > 0 && l.sched.Query().HeldBy(t.Policy.Tenant) >= most {
 		return false
 	}
 	for _, k := range j.Spec.Keys {
@@ -49,5 +49,5 @@ func (l *Leader) fits(j *engine.Job) bool {
 			return false
 		}
 	}
-	return l.sched.BudgetsHold(j.Spec.Operation, j.Spec.Budgets)
+	return l.sched.Budgets().LimitConcurrency(j.Spec.Operation, j.Spec.Budgets)
 }

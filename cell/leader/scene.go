@@ -87,7 +87,7 @@ func (r *SceneReader) tenant(t *engine.Tenant) {
 		}
 		oldest, _ := r.l.longestWait(lane.ID)
 		since, listed := r.Scene.Time.Add(-oldest.Parts.Total()), false
-		for op, n := range r.l.sched.Queues(lane.ID) {
+		for op, n := range r.l.sched.Query().Queues(lane.ID) {
 			r.add(&r.Scene.Queues, lane.ID, op, n, since)
 			listed = true
 		}
@@ -103,7 +103,7 @@ func (r *SceneReader) add(
 	if len(*to) < scene.QueuesMax {
 		*to = append(*to, scene.Jobs{
 			Lane: lane, Operation: op, Count: n, Since: since,
-			Estimate: r.l.sched.Estimate(lane.Tenant, op).Mean,
+			Estimate: r.l.sched.Query().Estimate(lane.Tenant, op).Mean,
 		})
 	}
 }

@@ -285,7 +285,7 @@ func (s *script) standing(a args) string {
 	switch a.word(0) {
 	case "estimate":
 		op := cell.Operation(a.word(2))
-		learned, scheduled := t.Estimate(op), w.lead.sched.Estimate(id, op)
+		learned, scheduled := t.Estimate(op), w.lead.sched.Query().Estimate(id, op)
 		if learned != scheduled {
 			s.t.Errorf("the state has learned %+v, and the scheduler %+v", learned, scheduled)
 		}

@@ -493,11 +493,11 @@ func (w *simulation) free(j *engine.Job, x Explanation, s *session) bool {
 		return false // from some sets of operations, and this one may be one of them
 	}
 	if w.cfg.Sched.Policy == sched.PolicyFIFO {
-		place, waits := w.lead.sched.Place(j.ID)
+		place, waits := w.lead.sched.Query().Place(j.ID)
 		return !private && waits && place.MayTake
 	}
 	t := j.Lane.Tenant
-	standing, _ := w.lead.sched.ExplainTenant(w.now, t.Policy.Tenant)
+	standing, _ := w.lead.sched.Query().ExplainTenant(w.now, t.Policy.Tenant)
 	p := t.Policy
 	if p.RunningMax > 0 && standing.Held >= p.RunningMax || standing.NextStart > w.now {
 		return false
@@ -511,7 +511,7 @@ func (w *simulation) free(j *engine.Job, x Explanation, s *session) bool {
 		return true
 	}
 	st := standing.Lanes[j.Lane.ID.Class.Index()].Tree
-	place, _ := w.lead.sched.Place(j.ID)
+	place, _ := w.lead.sched.Query().Place(j.ID)
 	if w.lead.sched.Keeps(j.ID, s.offer, s.classes) {
 		return false
 	}

@@ -62,7 +62,7 @@ func (l *Leader) Stalled(now cell.Instant, t *engine.Tenant) (Stall, bool) {
 		stall.For = max(stall.For, l.waitBehindOwnJobs(lane))
 		stall.Usual = max(stall.Usual, turnover.longRun)
 		for _, op := range l.operationsOf(lane) {
-			stall.Usual = max(stall.Usual, l.sched.UsualRun(lane.ID.Tenant, op.Operation))
+			stall.Usual = max(stall.Usual, l.sched.Query().UsualRun(lane.ID.Tenant, op.Operation))
 		}
 	}
 

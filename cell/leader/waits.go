@@ -46,7 +46,7 @@ func (l *Leader) Waited(j *engine.Job) cell.Wait {
 	if j.State != engine.Ready {
 		return cell.Wait{Parts: j.Lease.Waited.Parts()}
 	}
-	w, _ := l.sched.Waited(j.ID)
+	w, _ := l.sched.Query().Waited(j.ID)
 	if l.tenantSessions[j.Lane.ID.Tenant] > 0 && l.workersFor(l.last, j).workers > 0 {
 		w.OnOwnWorkers()
 	}
@@ -55,7 +55,7 @@ func (l *Leader) Waited(j *engine.Job) cell.Wait {
 
 // longestWait returns the wait so far of a lane's oldest job; false when none waits.
 func (l *Leader) longestWait(lane cell.Lane) (cell.Wait, bool) {
-	w, ok := l.sched.LongestWait(lane)
+	w, ok := l.sched.Query().LongestWait(lane)
 	if l.tenantSessions[lane.Tenant] > 0 {
 		w.OnOwnWorkers()
 	}

@@ -88,9 +88,9 @@ func TestDeadWorkersLoseSlotTime(t *testing.T) {
 	}{
 		{"run 41s", 0}, {"kill w\nrun 3m", 0.5}, {"worker u slots=2\nrun 1m", 0},
 	} {
-		before := x.w.lead.sched.SlotTime()
+		before := x.w.lead.sched.Query().SlotTime()
 		x.runLines(step.script)
-		after := x.w.lead.sched.SlotTime()
+		after := x.w.lead.sched.Query().SlotTime()
 		lost := (after.Lost - before.Lost) / (after.Live - before.Live)
 		if math.Abs(lost-step.lost) > 0.02 {
 			t.Errorf("%q: %.3f of the slot time is lost, want %.1f", step.script, lost, step.lost)

@@ -22,7 +22,7 @@ func TestDebtOutlivesARestart(t *testing.T) {
 		old.add(Item{Lane: laneOf("b"), Cost: 10_000})
 	}
 	old.grantUpTo(old.offer, 2)
-	account := old.LaneAccount(laneOf("a"))
+	account := old.Query().LaneAccount(laneOf("a"))
 	if account.Rounds < 40 {
 		t.Fatalf("account = %+v, want a debt of at least 40 rounds", account)
 	}
@@ -31,8 +31,8 @@ func TestDebtOutlivesARestart(t *testing.T) {
 		t.Error("the account of a tenant that is not known was restored")
 	}
 	d.weight("a", cell.WeightDefault)
-	if !d.restoreLane(laneOf("a"), account) || d.LaneAccount(laneOf("a")) != account {
-		t.Errorf("got %+v, want %+v", d.LaneAccount(laneOf("a")), account)
+	if !d.restoreLane(laneOf("a"), account) || d.Query().LaneAccount(laneOf("a")) != account {
+		t.Errorf("got %+v, want %+v", d.Query().LaneAccount(laneOf("a")), account)
 	}
 	d.add(Item{Lane: laneOf("a"), Cost: 10_000})
 	for range 100 {
@@ -69,25 +69,26 @@ func TestAccountsOutliveARestart(t *testing.T) {
 		t.Error("accounts of an unknown tenant were restored")
 	}
 	set(d)
-	o, ok := old.OrganizationAccount("o")
-	if !ok || !d.restoreTenant("a", old.TenantAccount("a")) || !d.restoreOrganization("o", o) {
+	o, ok := old.Query().OrganizationAccount("o")
+	if !ok || !d.restoreTenant("a", old.Query().TenantAccount("a")) ||
+		!d.restoreOrganization("o", o) {
 		t.Fatal("accounts were not restored")
 	}
 	waits := d.add(Item{Lane: laneOf("a")})
-	if w, _ := d.Explain(d.now, waits); w.Reason != ReasonLimit || w.Next != 1050*second {
+	if w, _ := d.Query().Explain(d.now, waits); w.Reason != ReasonLimit || w.Next != 1050*second {
 		t.Errorf("unexpected explanation: %+v", w)
 	}
 	tenant.Limit = 0
 	set(d)
-	w, _ := d.Explain(d.now, waits)
+	w, _ := d.Query().Explain(d.now, waits)
 	if w.Reason != ReasonOrganizationLimit || w.Next != 1020*second {
 		t.Errorf("unexpected explanation: %+v", w)
 	}
-	if got, _ := d.OrganizationAccount("o"); got.LimitTag != o.LimitTag {
+	if got, _ := d.Query().OrganizationAccount("o"); got.LimitTag != o.LimitTag {
 		t.Errorf("got %+v, want %+v", got, o)
 	}
-	if d.TenantAccount("unknown") != (cell.TenantAccount{}) ||
-		d.LaneAccount(laneOf("unknown")) != (cell.LaneAccount{}) {
+	if d.Query().TenantAccount("unknown") != (cell.TenantAccount{}) ||
+		d.Query().LaneAccount(laneOf("unknown")) != (cell.LaneAccount{}) {
 		t.Error("an unknown tenant has an account")
 	}
 }
@@ -96,7 +97,7 @@ func TestAccountsOutliveARestart(t *testing.T) {
 func TestEstimates(t *testing.T) {
 	d := newRig(t, nil)
 	if d.Observe("a", "op", 5) || d.setEstimate("a", "op", cell.Estimate{}) ||
-		d.Estimate("a", "op") != (cell.Estimate{}) {
+		d.Query().Estimate("a", "op") != (cell.Estimate{}) {
 		t.Error("an estimate was stored for an unknown tenant")
 	}
 	d.weight("a", cell.WeightDefault)
@@ -106,15 +107,16 @@ func TestEstimates(t *testing.T) {
 		})
 	}
 	d.Observe("a", "op0", 100)
-	if got := d.Estimate("a", "op0"); got != (cell.Estimate{Mean: 50, Samples: 2}) {
+	if got := d.Query().Estimate("a", "op0"); got != (cell.Estimate{Mean: 50, Samples: 2}) {
 		t.Errorf("Estimate = %+v, want a mean of 50 from 2 samples", got)
 	}
 	d.Observe("a", "another", 7)
-	if d.Estimate("a", "op1") != (cell.Estimate{}) || d.Estimate("a", "op2") == (cell.Estimate{}) {
+	if d.Query().Estimate("a", "op1") != (cell.Estimate{}) ||
+		d.Query().Estimate("a", "op2") == (cell.Estimate{}) {
 		t.Error("want only the least recently observed estimate to be evicted")
 	}
-	if d.Estimate("a", "another") != (cell.Estimate{Mean: 7, Samples: 1}) ||
-		d.Estimate("a", "op0").Samples != 2 {
+	if d.Query().Estimate("a", "another") != (cell.Estimate{Mean: 7, Samples: 1}) ||
+		d.Query().Estimate("a", "op0").Samples != 2 {
 		t.Error("the latest observation was evicted")
 	}
 	d.add(Item{Lane: laneOf("a"), Cost: 1})
@@ -135,18 +137,18 @@ func TestConcurrencyLimitUpdates(t *testing.T) {
 		d.add(Item{Lane: laneOf("a"), Scheduling: cell.Scheduling{Keys: key(1)}})
 	}
 	got := d.grantUpTo(d.offer, 5)
-	if got != "a1" || d.KeyHeld("a", "k") != 1 || d.KeyHeld("a", "l") != 0 ||
-		d.KeyHeld("b", "k") != 0 {
+	if got != "a1" || d.Query().KeyHeld("a", "k") != 1 || d.Query().KeyHeld("a", "l") != 0 ||
+		d.Query().KeyHeld("b", "k") != 0 {
 		t.Errorf("unexpected grants: %q", got)
 	}
 	d.Bound("a", key(3)[0], 9)
 	d.Bound("a", key(1)[0], 8) // an earlier one
 	d.Bound("unknown", key(1)[0], 10)
-	if got := d.grantUpTo(d.offer, 5); got != "a2 a3" || d.KeyHeld("a", "k") != 3 {
+	if got := d.grantUpTo(d.offer, 5); got != "a2 a3" || d.Query().KeyHeld("a", "k") != 3 {
 		t.Errorf("unexpected grants: %q", got)
 	}
 	d.Bound("a", key(-5)[0], 11)
-	if w, _ := d.Explain(d.now, id(4)); w.Bound != 1 || w.Value != 3 {
+	if w, _ := d.Query().Explain(d.now, id(4)); w.Bound != 1 || w.Value != 3 {
 		t.Errorf("unexpected explanation: %+v", w)
 	}
 	d.check()
@@ -162,14 +164,14 @@ func TestConcurrencyLimitSurvivesRevocation(t *testing.T) {
 	d.add(first)
 	d.grantUpTo(d.offer, 1)
 	d.add(Item{Lane: laneOf("a"), Scheduling: cell.Scheduling{Keys: key(3)}})
-	held, _ := d.Held(id(1))
+	held, _ := d.Query().Held(id(1))
 	first.ID, first.Seq, first.Operation = id(1), held.Seq, held.Operation
 	if added, err := d.Add(first); !added || err != nil {
 		t.Fatal(added, err)
 	}
 	d.Remove(id(2))
 	d.Drop(id(1))
-	d.Bounds("a", func(name string, most int64) bool {
+	d.Query().Bounds("a", func(name string, most int64) bool {
 		if name != "k" || most != 3 {
 			t.Errorf("%s has the limit %d, want 3", name, most)
 		}
@@ -181,10 +183,10 @@ func TestConcurrencyLimitSurvivesRevocation(t *testing.T) {
 // TestFirstAndOldest checks a lane's first runnable job and its oldest waiting job.
 func TestFirstAndOldest(t *testing.T) {
 	d := newRig(t, nil, "op", "other")
-	if _, ok := d.First(laneOf("a")); ok {
+	if _, ok := d.Query().First(laneOf("a")); ok {
 		t.Error("First found a job in an empty lane")
 	}
-	if _, ok := d.Oldest(laneOf("a")); ok {
+	if _, ok := d.Query().Oldest(laneOf("a")); ok {
 		t.Error("Oldest found a job in an empty lane")
 	}
 	key := []cell.ConcurrencyKey{{Key: "k", Max: 1}}
@@ -192,25 +194,25 @@ func TestFirstAndOldest(t *testing.T) {
 	d.add(Item{Lane: laneOf("a"), Created: 910 * second, Scheduling: cell.Scheduling{Keys: key}})
 	d.add(Item{Lane: laneOf("a"), Created: 920 * second, Operation: "other"})
 	d.grantUpTo(d.offer, 1)
-	if first, ok := d.First(laneOf("a")); !ok || first != id(3) {
+	if first, ok := d.Query().First(laneOf("a")); !ok || first != id(3) {
 		t.Errorf("First = %v, want job 3", first)
 	}
-	if oldest, ok := d.Oldest(laneOf("a")); !ok || oldest != 910*second {
+	if oldest, ok := d.Query().Oldest(laneOf("a")); !ok || oldest != 910*second {
 		t.Errorf("Oldest = %d, want 910 s", oldest)
 	}
 	d.add(Item{Lane: laneOf("delayed"), Created: 100 * second, Delayed: 800})
 	d.add(Item{Lane: laneOf("delayed"), Created: 200 * second})
-	if oldest, ok := d.Oldest(laneOf("delayed")); !ok || oldest != 200*second {
+	if oldest, ok := d.Query().Oldest(laneOf("delayed")); !ok || oldest != 200*second {
 		t.Errorf("with a delayed job, Oldest = %d, want 200 s", oldest)
 	}
 	d.Remove(id(4))
 	d.Remove(id(5))
 	d.add(Item{Lane: laneOf("delayed"), Created: 100 * second, Delayed: 800})
-	if oldest, ok := d.Oldest(laneOf("delayed")); !ok || oldest != 900*second {
+	if oldest, ok := d.Query().Oldest(laneOf("delayed")); !ok || oldest != 900*second {
 		t.Errorf("with only a delayed job, Oldest = %d, want 900 s", oldest)
 	}
 	d.Remove(id(3))
-	if first, ok := d.First(laneOf("a")); !ok || first != id(2) {
+	if first, ok := d.Query().First(laneOf("a")); !ok || first != id(2) {
 		t.Errorf("First = %v, want the blocked job 2", first)
 	}
 }
@@ -369,7 +371,7 @@ func TestLeaseRecords(t *testing.T) {
 	d := newRig(t, nil)
 	d.add(Item{Lane: laneOf("a"), Cost: 70_000, Scheduling: cell.Scheduling{Preemptible: true}})
 	d.grantUpTo(d.offer, 1)
-	h, ok := d.Held(id(1))
+	h, ok := d.Query().Held(id(1))
 	if want := (Held{
 		Job: id(1), Lane: laneOf("a"), Operation: "op", Seq: 1, Tier: tree.TierShared,
 		Offer: d.offer, Offered: true, Charged: 70_000, Granted: 1000 * second,
@@ -378,15 +380,16 @@ func TestLeaseRecords(t *testing.T) {
 		t.Errorf("got %+v, want %+v", h, want)
 	}
 	d.Hold(Held{Job: id(9), Lane: laneOf("a"), Charged: -7})
-	if h, _ := d.Held(id(9)); h.Offered || h.Tier != tree.TierShared || h.Charged != 0 {
+	if h, _ := d.Query().Held(id(9)); h.Offered || h.Tier != tree.TierShared || h.Charged != 0 {
 		t.Errorf("unexpected lease: %+v", h)
 	}
 	d.Adopt(id(9), d.offer, [2]bool{true, true})
 	d.Adopt(id(8), d.offer, [2]bool{true, true})
-	if h, _ := d.Held(id(9)); !h.Offered || h.Offer != d.offer {
+	if h, _ := d.Query().Held(id(9)); !h.Offered || h.Offer != d.offer {
 		t.Errorf("unexpected lease: %+v", h)
 	}
-	if _, ok := d.Held(id(8)); ok || d.HeldBy("a") != 2 || d.HeldBy("unknown") != 0 {
+	if _, ok := d.Query().Held(id(8)); ok || d.Query().HeldBy("a") != 2 ||
+		d.Query().HeldBy("unknown") != 0 {
 		t.Error("an unknown tenant holds a lease")
 	}
 	d.check()

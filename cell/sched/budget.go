@@ -10,20 +10,19 @@ import (
 	"github.com/fairlead/fairlead/cell/sched/tree"
 )
 
-// budgets holds the cell's shares of the downstream resources that all tenants share. A job waits
+// Budgets holds the cell's shares of the downstream resources that all tenants share. A job waits
 // for its slot turn first and for its budget second. See budget_dispatch.go for the rules and
 // budget_waitlist.go for the waitlists.
-type budgets struct {
+type Budgets struct {
+	s *Scheduler
+
 	all   []*localBudget // indexed as in table
 	table budget.Table
 	// retired holds changed or deleted budgets. Each call returns some of their queues to the slot
 	// order.
-	retired    []*localBudget
-	scoped     bool // some budget applies per tenant or per key
-	fixed      bool // see FixBudgetUnits
-	throttling bool // the throttle of some shared budget is not idle
-
-	rejections budget.Ledger[budget.Pool] // see throttle_pool.go
+	retired []*localBudget
+	scoped  bool // some budget applies per tenant or per key
+	fixed   bool // see FixUnits
 
 	ready [2]uint64    // by class, the offer sets in which a waitlisted job could start
 	wake  cell.Instant // when ready may next change on its own; 0 for never
@@ -112,17 +111,17 @@ func (x *needs) of(b *localBudget) int64 {
 	return 0
 }
 
-func (x *budgets) on() bool { return len(x.all) > 0 }
+func (bs *Budgets) on() bool { return len(bs.all) > 0 }
 
 // takes returns all units that a job takes when it starts.
-func (x *budgets) takes(j *job) needs { return x.needsOf(j.operation.name, j.extra().Budgets, j) }
+func (bs *Budgets) takes(j *job) needs { return bs.needsOf(j.operation.name, j.extra().Budgets, j) }
 
 // needsOf estimates the units of budgets that are settled by use, unless j is nil.
-func (x *budgets) needsOf(op cell.Operation, named cell.Units, j *job) (out needs) {
+func (bs *Budgets) needsOf(op cell.Operation, named cell.Units, j *job) (out needs) {
 	var buf [budget.NeedsMax]budget.Need
-	for _, n := range x.table.Needs(&buf, op, named) {
-		b := x.all[n.Index]
-		if b.settled && j != nil && !x.fixed {
+	for _, n := range bs.table.Needs(&buf, op, named) {
+		b := bs.all[n.Index]
+		if b.settled && j != nil && !bs.fixed {
 			n.Units = b.estimate(j, n)
 		}
 		if out.n < len(out.list) { // the control plane and admission control reject more
@@ -133,17 +132,17 @@ func (x *budgets) needsOf(op cell.Operation, named cell.Units, j *job) (out need
 	return out
 }
 
-// SetBudgets replaces the budgets and the cell's shares of them. Past usage still counts, and
+// Set replaces the budgets and the cell's shares of them. Past usage still counts, and
 // running jobs immediately hold their units of a new budget. Changing anything but the share
 // returns the budget's waitlist to the slot order.
-func (s *Scheduler) SetBudgets(shares []budget.Share) {
-	x := &s.budgets
+func (bs *Budgets) Set(shares []budget.Share) {
+	s := bs.s
 	all := make([]*localBudget, len(shares))
 	var fresh []*localBudget
 	for i, share := range shares {
-		b := x.find(share.ID)
+		b := bs.find(share.ID)
 		if b == nil || b.Budget != share.Budget {
-			b = s.newLocalBudget(share.Budget, b)
+			b = bs.newLocalBudget(share.Budget, b)
 			fresh = append(fresh, b)
 		}
 		if !b.shared() {
@@ -153,54 +152,54 @@ func (s *Scheduler) SetBudgets(shares []budget.Share) {
 		b.meter.Set(share.Limit, share.Units)
 		all[i] = b
 	}
-	for _, b := range x.all {
+	for _, b := range bs.all {
 		if !slices.Contains(all, b) {
-			x.retired = append(x.retired, b)
+			bs.retired = append(bs.retired, b)
 		}
 	}
 	regate := false
-	if !slices.Equal(all, x.all) {
+	if !slices.Equal(all, bs.all) {
 		scoped := slices.ContainsFunc(all, func(b *localBudget) bool { return !b.shared() })
 		regate = true
-		x.all, x.table, x.scoped = all, budget.NewTable(shares), scoped
+		bs.all, bs.table, bs.scoped = all, budget.NewTable(shares), scoped
 	}
 	if slices.ContainsFunc(fresh, func(b *localBudget) bool { return b.Limit.Per == 0 }) {
 		for _, le := range s.leases.all {
-			s.holdUnits(le, fresh)
+			bs.holdUnits(le, fresh)
 		}
 	}
-	x.ready, x.wake = [2]uint64{}, 0
+	bs.ready, bs.wake = [2]uint64{}, 0
 	s.beginCall()
 	if regate {
-		s.expireSweeps()
-		s.reopenAllGates()
+		s.gates.expireSweeps()
+		s.gates.reopenAllGates()
 	}
 }
 
-func (x *budgets) find(id cell.BudgetID) *localBudget {
-	if i, ok := x.table.Index(string(id)); ok {
-		return x.all[i]
+func (bs *Budgets) find(id cell.BudgetID) *localBudget {
+	if i, ok := bs.table.Index(string(id)); ok {
+		return bs.all[i]
 	}
 	return nil
 }
 
-// RestoreBudget restores the starts of a rate budget's last period, and the time until which it is
+// Restore restores the starts of a rate budget's last period, and the time until which it is
 // stopped, during a rebuild.
-func (s *Scheduler) RestoreBudget(id cell.BudgetID, starts []budget.Start, stop cell.Instant) {
-	if b := s.budgets.find(id); b != nil {
+func (bs *Budgets) Restore(id cell.BudgetID, starts []budget.Start, stop cell.Instant) {
+	if b := bs.find(id); b != nil {
 		b.meter.Restore(starts, stop)
 	}
 }
 
-// BudgetUse returns a budget's usage and demand, and starts the next reporting interval.
-func (s *Scheduler) BudgetUse(now cell.Instant, id cell.BudgetID) budget.Use {
-	s.Advance(now)
-	b := s.budgets.find(id)
+// Use returns a budget's usage and demand, and starts the next reporting interval.
+func (bs *Budgets) Use(now cell.Instant, id cell.BudgetID) budget.Use {
+	bs.s.Advance(now)
+	b := bs.find(id)
 	if b == nil {
 		return budget.Use{}
 	}
 	use := b.peak
-	use.Holders, use.PacePercent = s.BudgetHolders(id, ""), s.slowestPace(b)
+	use.Holders, use.PacePercent = bs.Holders(id, ""), bs.s.throttles.slowestPace(b)
 	use.Used, use.Kept = b.meter.Used()+b.meter.Kept(), b.meter.Kept()
 	if b.keeps() { // kept reservations count even when their tenants are idle
 		use.Reserved = 0
@@ -229,18 +228,18 @@ func (b *localBudget) noteDemand(units int64) {
 	p.Reserved = max(p.Reserved, l.reserved)
 }
 
-// BudgetsHold reports whether a job's concurrency budgets have capacity for it.
-func (s *Scheduler) BudgetsHold(op cell.Operation, named cell.Units) bool {
-	needs := s.budgets.needsOf(op, named, nil)
+// LimitConcurrency reports whether a job's concurrency budgets have capacity for it.
+func (bs *Budgets) LimitConcurrency(op cell.Operation, named cell.Units) bool {
+	needs := bs.needsOf(op, named, nil)
 	return !slices.ContainsFunc(needs.all(), func(n need) bool {
-		return n.budget.Limit.Per == 0 && n.budget.meter.Room(n.units) > s.now
+		return n.budget.Limit.Per == 0 && n.budget.meter.Room(n.units) > bs.s.now
 	})
 }
 
 // HeldUnits yields the units that a job holds while it runs, by budget.
-func (s *Scheduler) HeldUnits(op cell.Operation, named cell.Units) iter.Seq2[cell.BudgetID, int64] {
+func (bs *Budgets) HeldUnits(op cell.Operation, named cell.Units) iter.Seq2[cell.BudgetID, int64] {
 	return func(yield func(cell.BudgetID, int64) bool) {
-		needs := s.budgets.needsOf(op, named, nil)
+		needs := bs.needsOf(op, named, nil)
 		for _, n := range needs.all() {
 			if n.budget.Limit.Per == 0 && !yield(n.budget.ID, n.units) {
 				return
@@ -264,8 +263,8 @@ type budgetHold struct {
 
 // holdUnits counts a lease against those of the given budgets that it uses. It is for leases that
 // were not granted under these budgets.
-func (s *Scheduler) holdUnits(le *lease, of []*localBudget) {
-	needs := s.budgets.takes(le.job)
+func (bs *Budgets) holdUnits(le *lease, of []*localBudget) {
+	needs := bs.takes(le.job)
 	for _, n := range needs.all() {
 		if n.budget.Limit.Per == 0 && slices.Contains(of, n.budget) {
 			n.budget.hold(le.job.owner.node.ID(), n.units, 1)
@@ -275,11 +274,11 @@ func (s *Scheduler) holdUnits(le *lease, of []*localBudget) {
 }
 
 // heldOf returns the units of a budget that leases hold.
-func (s *Scheduler) heldOf(b *localBudget) (units int64) {
+func (bs *Budgets) heldOf(b *localBudget) (units int64) {
 	if b.Limit.Per > 0 {
 		return 0
 	}
-	for _, le := range s.leases.all {
+	for _, le := range bs.s.leases.all {
 		for _, t := range le.budgetHolds {
 			if t.budget == b {
 				units += t.units
@@ -290,34 +289,35 @@ func (s *Scheduler) heldOf(b *localBudget) (units int64) {
 }
 
 // spend takes a starting job's units from all its budgets.
-func (s *Scheduler) spend(le *lease) {
-	j, from := le.job, s.budgets.turn
-	s.budgets.turn, s.budgets.streak = waitlistTurn{}, 0
-	takes, needs := s.budgets.takes(j), s.budgets.needs(j, s.now)
+func (bs *Budgets) spend(le *lease) {
+	s := bs.s
+	j, from := le.job, bs.turn
+	bs.turn, bs.streak = waitlistTurn{}, 0
+	takes, needs := bs.takes(j), bs.needs(j, s.now)
 	for _, n := range takes.all() {
 		b, t := n.budget, budgetHold{need: n, beyond: needs.of(n.budget)}
 		b.start(s.now, j.owner.node.ID(), n.units)
-		s.noteBudgetStart(j, n)
+		s.stats.noteBudgetStart(j, n)
 		s.beginBudgetNeed(j, &t)
 		if b == from.budget || b.tight(s.now) && t.beyond > 0 {
-			t.charged = b.cost(t.beyond, s.runOf(j))
-			t.member, t.tier = s.chargeWaitlist(b, j, from, t.charged)
+			t.charged = b.cost(t.beyond, bs.runOf(j))
+			t.member, t.tier = bs.chargeWaitlist(b, j, from, t.charged)
 		}
-		if b.Limit.Per == 0 || b.settled && !s.budgets.fixed {
+		if b.Limit.Per == 0 || b.settled && !bs.fixed {
 			le.budgetHolds = append(le.budgetHolds, t)
 		}
 	}
 }
 
 // runOf returns how long a job is expected to run.
-func (s *Scheduler) runOf(j *job) time.Duration {
+func (bs *Budgets) runOf(j *job) time.Duration {
 	if e := j.owner.find(j.operation.name); e != nil && e.runs.sum > 0 {
 		return e.runs.typical()
 	}
-	if s.cfg.CostByUnit {
+	if bs.s.cfg.CostByUnit {
 		return turnRunMin
 	}
-	return time.Duration(s.cfg.CostDefault) * time.Microsecond
+	return time.Duration(bs.s.cfg.CostDefault) * time.Microsecond
 }
 
 // cost returns the waitlist's charge for units. A rate budget charges the units. A concurrency
@@ -334,27 +334,28 @@ func (b *localBudget) cost(units int64, run time.Duration) cell.Cost {
 func (b *localBudget) scale() int64 { return 1 + (b.Limit.Units-1)/(int64(cell.CostMax)/cell.Unit) }
 
 // refund releases the units of an ending lease, and settles its charges by its actual run time.
-func (s *Scheduler) refund(le *lease) {
+func (bs *Budgets) refund(le *lease) {
 	for _, t := range le.budgetHolds {
 		if t.budget.Limit.Per > 0 {
 			continue
 		}
-		s.endBudgetNeed(le, t)
+		bs.s.endBudgetNeed(le, t)
 		t.budget.hold(le.job.owner.node.ID(), t.units, -1)
-		s.noteBudgetRelease(le, t.need)
+		bs.s.stats.noteBudgetRelease(le, t.need)
 		if t.member != nil {
-			delta := t.budget.cost(t.beyond, s.now.Sub(le.granted)) - t.charged
+			delta := t.budget.cost(t.beyond, bs.s.now.Sub(le.granted)) - t.charged
 			t.budget.waitlist.tree.Settle(t.member.node, allMembers, t.tier, delta)
 		}
 	}
 }
 
 // explainBudget reports whether a job waits for a budget.
-func (s *Scheduler) explainBudget(w *Why, j *job) bool {
-	if !s.budgets.on() || j.group == nil {
+func (bs *Budgets) explainBudget(w *Why, j *job) bool {
+	s := bs.s
+	if !bs.on() || j.group == nil {
 		return false
 	}
-	takes, needs := s.budgets.takes(j), s.budgets.needs(j, s.now)
+	takes, needs := bs.takes(j), bs.needs(j, s.now)
 	at := slices.IndexFunc(needs.all(), func(n need) bool {
 		return n.wide || n.budget.meter.Room(n.units) > s.now || s.intrudes(n.budget, j, n.units)
 	})
@@ -397,10 +398,10 @@ type BudgetWait struct {
 	Stop budget.StopReason
 }
 
-// ExplainBudget sets a budget as the reason in w if the job waits for one. It is for jobs that run
+// Explain sets a budget as the reason in w if the job waits for one. It is for jobs that run
 // only on their tenant's own workers, for which Explain only reports that no worker offers them.
-func (s *Scheduler) ExplainBudget(id cell.JobID, w *Why) {
-	if j := s.job(id); j != nil && j.group != nil && !s.explainGate(w, j) {
-		s.explainBudget(w, j)
+func (bs *Budgets) Explain(id cell.JobID, w *Why) {
+	if j := bs.s.job(id); j != nil && j.group != nil && !bs.s.gates.explainGate(w, j) {
+		bs.explainBudget(w, j)
 	}
 }

@@ -46,21 +46,21 @@ type waitlistTurn struct {
 }
 
 // move reports whether this call may move one more queue. If not, Wake asks for another call.
-func (s *Scheduler) move() bool {
-	if s.budgets.moves == 0 {
-		s.budgets.again = s.now + 1
+func (bs *Budgets) move() bool {
+	if bs.moves == 0 {
+		bs.again = bs.s.now + 1
 		return false
 	}
-	s.budgets.moves--
+	bs.moves--
 	return true
 }
 
 // gathered returns the units that a budget keeps free for a job other than c's.
-func (s *Scheduler) gathered(b *localBudget, c *claim) int64 {
+func (bs *Budgets) gathered(b *localBudget, c *claim) int64 {
 	if b.gatherer == nil || b.gatherer == c {
 		return 0
 	}
-	return b.kept(s.unitsOf(b.gatherer, b))
+	return b.kept(bs.unitsOf(b.gatherer, b))
 }
 
 // kept returns the units to keep free for a job of the given size. It keeps none for a job larger
@@ -74,8 +74,8 @@ func (b *localBudget) kept(units int64) int64 {
 }
 
 // capacityAt returns when a budget can supply the given units to c, which may be nil.
-func (s *Scheduler) capacityAt(b *localBudget, c *claim, units int64) cell.Instant {
-	at := b.meter.Room(units + s.gathered(b, c))
+func (bs *Budgets) capacityAt(b *localBudget, c *claim, units int64) cell.Instant {
+	at := b.meter.Room(units + bs.gathered(b, c))
 	if c != nil && c.overtaken {
 		return at
 	}
@@ -83,11 +83,11 @@ func (s *Scheduler) capacityAt(b *localBudget, c *claim, units int64) cell.Insta
 }
 
 // obstacle returns the first budget that requires a job to go through its waitlist, or nil.
-func (s *Scheduler) obstacle(needs *needs, j *job) *need {
+func (bs *Budgets) obstacle(needs *needs, j *job) *need {
 	for i, n := range needs.all() {
 		b := n.budget
-		if n.wide || b.tight(s.now) || s.capacityAt(b, nil, n.units+b.firstUnits) > s.now ||
-			s.intrudes(b, j, n.units) {
+		if n.wide || b.tight(bs.s.now) || bs.capacityAt(b, nil, n.units+b.firstUnits) > bs.s.now ||
+			bs.s.intrudes(b, j, n.units) {
 			return &needs.list[i]
 		}
 	}
@@ -96,28 +96,29 @@ func (s *Scheduler) obstacle(needs *needs, j *job) *need {
 
 // divert moves the queue of a job that has its slot turn to a budget's waitlist, if the job must
 // wait there. It reports whether the job must wait, and whether this call had a move left for it.
-func (s *Scheduler) divert(j *job, turn claim) (must, moved bool) {
-	if s.sharedPause(j) {
-		moved = s.move()
+func (bs *Budgets) divert(j *job, turn claim) (must, moved bool) {
+	s := bs.s
+	if s.throttles.sharedPause(j) {
+		moved = bs.move()
 		if moved {
 			s.updateTop(j.group.queue) // closes its gate
 		}
 		return true, moved
 	}
-	needs := s.budgets.needs(j, s.now)
-	n := s.obstacle(&needs, j)
-	if n == nil || !s.move() {
+	needs := bs.needs(j, s.now)
+	n := bs.obstacle(&needs, j)
+	if n == nil || !bs.move() {
 		return n != nil, false
 	}
 	q := j.group.queue
-	c := s.registerClaim(q, n.budget)
+	c := bs.registerClaim(q, n.budget)
 	c.sets, c.tier, c.exempt, c.asked = turn.sets, turn.tier, turn.exempt, turn.asked
 	if wide := widest(&needs); wide != nil {
-		s.setAside(q, wide, tooWide)
+		bs.setAside(q, wide, tooWide)
 		return true, true
 	}
-	s.setAside(q, n.budget, inWaitlist)
-	if s.capacityAt(n.budget, nil, n.units) > s.now {
+	bs.setAside(q, n.budget, inWaitlist)
+	if bs.capacityAt(n.budget, nil, n.units) > s.now {
 		n.budget.noteExhausted(s.now, n.units)
 	}
 	return true, true
@@ -135,25 +136,25 @@ func widest(needs *needs) *localBudget {
 }
 
 // slotTurn returns a claim that records a pick from the slot order.
-func (s *Scheduler) slotTurn(j *job, pick tree.Pick[*tenant], admits length) claim {
+func (bs *Budgets) slotTurn(j *job, pick tree.Pick[*tenant], admits length) claim {
 	q := j.group.queue
-	return claim{sets: s.offersOf(q), tier: pick.Tier, exempt: q.length > admits}
+	return claim{sets: bs.s.offersOf(q), tier: pick.Tier, exempt: q.length > admits}
 }
 
 // divertAll diverts jobs in both classes before either gets the slot. Otherwise the first class
 // would take every unit as soon as it is freed. It returns false if the request must get no job.
-func (s *Scheduler) divertAll(ask Ask, admits length) bool {
+func (bs *Budgets) divertAll(ask Ask, admits length) bool {
 	set, ready := drr.SetID(ask.Offer), false
 	for i, class := range cell.Classes() {
-		if !ask.Classes[i] || !s.mayTake(i, set) {
+		if !ask.Classes[i] || !bs.s.mayTake(i, set) {
 			continue
 		}
-		ready = ready || s.budgets.ready[i]>>set&1 == 1
+		ready = ready || bs.ready[i]>>set&1 == 1
 		for moved := true; moved; {
-			pick, _, j := s.turn(class, ask, admits)
+			pick, _, j := bs.s.turn(class, ask, admits)
 			moved = j != nil
 			if moved {
-				_, moved = s.divert(j, s.slotTurn(j, pick, admits))
+				_, moved = bs.divert(j, bs.slotTurn(j, pick, admits))
 			}
 		}
 	}
@@ -164,9 +165,9 @@ func (s *Scheduler) divertAll(ask Ask, admits length) bool {
 
 // retryIfMoved asks for an immediate wake-up if this call moved a queue. A queue that moved for the
 // second class may have unblocked a job of the first.
-func (x *budgets) retryIfMoved(now cell.Instant) {
-	if x.on() && x.moves < movesMax {
-		x.again = now + 1
+func (bs *Budgets) retryIfMoved(now cell.Instant) {
+	if bs.on() && bs.moves < movesMax {
+		bs.again = now + 1
 	}
 }
 
@@ -180,30 +181,30 @@ const (
 	rejected                 // the class gets nothing
 )
 
-// applyBudgets decides between the job that has the class's slot turn, which may be nil, and the
+// apply decides between the job that has the class's slot turn, which may be nil, and the
 // waitlists.
-func (s *Scheduler) applyBudgets(
+func (bs *Budgets) apply(
 	class cell.Class, ask Ask, admits length, pick tree.Pick[*tenant], j *job,
 ) (Grant, decision) {
 	stuck, free := false, true
 	if j != nil {
-		must, moved := s.divert(j, s.slotTurn(j, pick, admits))
+		must, moved := bs.divert(j, bs.slotTurn(j, pick, admits))
 		if moved {
 			return Grant{}, askAgain
 		}
-		stuck, free = must, s.budgets.takes(j).n == 0
+		stuck, free = must, bs.takes(j).n == 0
 	}
 	if ask.Prefetch && !free {
 		return Grant{}, rejected
 	}
 	precedes := j != nil && !stuck &&
-		(pick.Tier.IsReservation() || free && j.owner.held == 0 && s.budgets.streak >= streakMax)
+		(pick.Tier.IsReservation() || free && j.owner.held == 0 && bs.streak >= streakMax)
 	if !ask.Prefetch && !precedes {
-		moves := s.budgets.moves
-		if g, ok := s.nextFromWaitlist(class, ask, admits, j == nil); ok {
+		moves := bs.moves
+		if g, ok := bs.nextFromWaitlist(class, ask, admits, j == nil); ok {
 			return g, granted
 		}
-		if moves != s.budgets.moves {
+		if moves != bs.moves {
 			return Grant{}, askAgain
 		}
 	}
@@ -215,19 +216,21 @@ func (s *Scheduler) applyBudgets(
 
 // nextFromWaitlist grants a job from one of the waitlists, in round-robin order. idle is set if the
 // class has no other job for the slot.
-func (s *Scheduler) nextFromWaitlist(class cell.Class, ask Ask, admits length, idle bool) (Grant, bool) {
-	x, other := &s.budgets, 1-class.Index()
+func (bs *Budgets) nextFromWaitlist(
+	class cell.Class, ask Ask, admits length, idle bool,
+) (Grant, bool) {
+	other := 1 - class.Index()
 	slot := slot{class: class.Index(), set: drr.SetID(ask.Offer), admits: admits}
-	slot.either = idle && ask.Classes[other] && s.mayTake(other, slot.set)
-	for i := range x.all {
-		at := (x.from + i) % len(x.all)
-		t, ok := s.serve(x.all[at], slot)
-		if ok && !t.job().late(s.now) {
-			x.from = at + 1
-			return s.grantFromWaitlist(t, ask, admits), true
+	slot.either = idle && ask.Classes[other] && bs.s.mayTake(other, slot.set)
+	for i := range bs.all {
+		at := (bs.from + i) % len(bs.all)
+		t, ok := bs.serve(bs.all[at], slot)
+		if ok && !t.job().late(bs.s.now) {
+			bs.from = at + 1
+			return bs.grantFromWaitlist(t, ask, admits), true
 		}
-		if ok && s.move() {
-			s.removeWaiting(t.job()) // its queue keeps its turn for the next job
+		if ok && bs.move() {
+			bs.s.removeWaiting(t.job()) // its queue keeps its turn for the next job
 			break
 		}
 	}
@@ -244,7 +247,7 @@ type slot struct {
 }
 
 // runs reports whether a claim's job can run in a slot.
-func (s *Scheduler) runs(c *claim, in slot) bool {
+func (bs *Budgets) runs(c *claim, in slot) bool {
 	if c.class() != in.class || c.sets>>in.set&1 == 0 {
 		return false
 	}
@@ -252,17 +255,18 @@ func (s *Scheduler) runs(c *claim, in slot) bool {
 }
 
 // serve returns the claim on b that can start in the slot now.
-func (s *Scheduler) serve(b *localBudget, in slot) (waitlistTurn, bool) {
-	if c := b.gatherer; c != nil && s.runs(c, in) && s.eligible(c) && s.gatheredAt(c) <= s.now {
+func (bs *Budgets) serve(b *localBudget, in slot) (waitlistTurn, bool) {
+	if c := b.gatherer; c != nil && bs.runs(c, in) && bs.eligible(c) &&
+		bs.gatheredAt(c) <= bs.s.now {
 		return waitlistTurn{claim: c}, true
 	}
-	for b.waitlist.sets[in.class]>>in.set&1 == 1 && s.freeAt(b) <= s.now {
-		head, _ := s.firstIn(b, true)
-		t, at := s.nextFor(b, head, in, true)
-		if t.claim == nil || at > s.now {
+	for b.waitlist.sets[in.class]>>in.set&1 == 1 && bs.freeAt(b) <= bs.s.now {
+		head, _ := bs.firstIn(b, true)
+		t, at := bs.nextFor(b, head, in, true)
+		if t.claim == nil || at > bs.s.now {
 			break
 		}
-		if s.complete(t) {
+		if bs.complete(t) {
 			head.overtaken = head.overtaken || head.claim != t.claim
 			return t, true
 		}
@@ -276,8 +280,8 @@ func (s *Scheduler) serve(b *localBudget, in slot) (waitlistTurn, bool) {
 // freeAt returns the earliest time at which any waitlisted job could fit. The head must not be
 // looked up earlier, because that would advance the rotation past tenants that are getting their
 // next slot turn.
-func (s *Scheduler) freeAt(b *localBudget) cell.Instant {
-	at := b.meter.Room(1 + s.gathered(b, nil))
+func (bs *Budgets) freeAt(b *localBudget) cell.Instant {
+	at := b.meter.Room(1 + bs.gathered(b, nil))
 	if b.first != nil && b.first.overtaken {
 		return at
 	}
@@ -287,38 +291,40 @@ func (s *Scheduler) freeAt(b *localBudget) cell.Instant {
 // firstIn returns the head of a budget's waitlist, and sends back earlier claims that can no longer
 // run. If the first tenant only kept its position and has no claim, force removes it; otherwise
 // firstIn sets undecided.
-func (s *Scheduler) firstIn(b *localBudget, force bool) (t waitlistTurn, undecided bool) {
+func (bs *Budgets) firstIn(b *localBudget, force bool) (t waitlistTurn, undecided bool) {
 	for l := &b.waitlist; l.queues > 0; {
-		pick, _ := l.tree.Next(s.now, cell.ClassInteractive, allMembers)
+		pick, _ := l.tree.Next(bs.s.now, cell.ClassInteractive, allMembers)
 		c := pick.Lane.Value.best(func(*claim) bool { return true })
 		switch {
-		case c == nil && (!force || !s.move()):
+		case c == nil && (!force || !bs.move()):
 			return t, true
 		case c == nil:
 			l.tree.Deactivate(pick.Lane, allMembers)
-		case s.eligible(c):
-			b.first, b.firstUnits = c, b.kept(s.unitsOf(c, b))
+		case bs.eligible(c):
+			b.first, b.firstUnits = c, b.kept(bs.unitsOf(c, b))
 			return waitlistTurn{c, b, pick}, false
-		case !s.move():
+		case !bs.move():
 			return t, true
 		default:
-			s.sendBack(c.queue)
+			bs.sendBack(c.queue)
 		}
 	}
 	return t, false
 }
 
-func (s *Scheduler) unitsOf(c *claim, b *localBudget) int64 {
-	needs := s.budgets.needs(c.job(), s.now)
+func (bs *Budgets) unitsOf(c *claim, b *localBudget) int64 {
+	needs := bs.needs(c.job(), bs.s.now)
 	return needs.of(b)
 }
 
 // eligible reports whether a claim's job waits only for its budgets and a slot. If not, no units
 // are kept for it.
-func (s *Scheduler) eligible(c *claim) bool {
+func (bs *Budgets) eligible(c *claim) bool {
+	s := bs.s
 	j, l := c.job(), c.queue.lane
-	needs := s.budgets.needs(j, s.now)
-	if needs.of(c.budget) == 0 || widest(&needs) != nil || l.owner.blocked() || s.sharedPause(j) {
+	needs := bs.needs(j, s.now)
+	if needs.of(c.budget) == 0 || widest(&needs) != nil || l.owner.blocked() ||
+		s.throttles.sharedPause(j) {
 		return false
 	}
 	if c.asked != 0 {
@@ -329,8 +335,8 @@ func (s *Scheduler) eligible(c *claim) bool {
 	}
 	for sets := c.sets & s.offers.live; sets != 0; sets &= sets - 1 {
 		// Workers that have not reported their slots yet also count.
-		staffed, _ := s.staffing(first(sets), c.class())
-		if other, _ := s.staffing(first(sets), 1-c.class()); staffed || !other {
+		staffed, _ := s.stats.staffing(first(sets), c.class())
+		if other, _ := s.stats.staffing(first(sets), 1-c.class()); staffed || !other {
 			return true
 		}
 	}
@@ -339,27 +345,29 @@ func (s *Scheduler) eligible(c *claim) bool {
 
 // nextFor returns the waitlisted claim that may start in a slot, and when. That is the head, or
 // else a claim that leaves the head's units free.
-func (s *Scheduler) nextFor(
+func (bs *Budgets) nextFor(
 	b *localBudget, head waitlistTurn, in slot, force bool,
 ) (waitlistTurn, cell.Instant) {
+	s := bs.s
 	if head.claim == nil {
 		return head, budget.Never
 	}
-	units := b.kept(s.unitsOf(head.claim, b))
-	if s.capacityAt(b, head.claim, units) <= s.now && s.claimIntrudes(b, head.claim) {
+	units := b.kept(bs.unitsOf(head.claim, b))
+	if bs.capacityAt(b, head.claim, units) <= s.now && s.claimIntrudes(b, head.claim) {
 		units = 0 // the free units are for smaller tenants
 	}
 	if units > 0 {
-		at := s.capacityAt(b, head.claim, units)
-		if s.runs(head.claim, in) {
+		at := bs.capacityAt(b, head.claim, units)
+		if bs.runs(head.claim, in) {
 			return head, at
 		}
-		if at > s.now || in.either && s.runs(head.claim, slot{1 - in.class, in.set, in.admits, false}) {
+		if at > s.now || in.either &&
+			bs.runs(head.claim, slot{1 - in.class, in.set, in.admits, false}) {
 			return waitlistTurn{}, at
 		}
 	}
 	passes := func(c *claim) bool {
-		return s.runs(c, in) && b.kept(s.unitsOf(c, b)) > 0 && !s.claimIntrudes(b, c)
+		return bs.runs(c, in) && b.kept(bs.unitsOf(c, b)) > 0 && !s.claimIntrudes(b, c)
 	}
 	for set := waitlistSet(in.class, in.set); ; {
 		pick, ok := b.waitlist.tree.Next(s.now, cell.ClassInteractive, set)
@@ -368,11 +376,11 @@ func (s *Scheduler) nextFor(
 		}
 		c := pick.Lane.Value.best(passes)
 		switch {
-		case c != nil && s.eligible(c):
-			return waitlistTurn{c, b, pick}, s.capacityAt(b, nil, units+s.unitsOf(c, b))
+		case c != nil && bs.eligible(c):
+			return waitlistTurn{c, b, pick}, bs.capacityAt(b, nil, units+bs.unitsOf(c, b))
 		case !force:
 			return waitlistTurn{}, s.now // the next poll with a free slot decides
-		case !s.move():
+		case !bs.move():
 			return waitlistTurn{}, budget.Never
 		case c == nil:
 			// Its jobs are too long for the slot or need too many units. It keeps its position in
@@ -380,15 +388,16 @@ func (s *Scheduler) nextFor(
 			b.waitlist.tree.Deactivate(pick.Lane, set)
 			s.noteSkipped(b, pick.Lane.Value)
 		default:
-			s.sendBack(c.queue)
+			bs.sendBack(c.queue)
 		}
 	}
 }
 
 // complete reports whether a job that has its turn in one budget also fits in its other budgets. If
 // not, and this call has a move left, the job moves to the next waitlist or starts gathering.
-func (s *Scheduler) complete(t waitlistTurn) bool {
-	needs := s.budgets.needs(t.job(), s.now)
+func (bs *Budgets) complete(t waitlistTurn) bool {
+	s := bs.s
+	needs := bs.needs(t.job(), s.now)
 	var lacking *need
 	for i, n := range needs.all() {
 		b := n.budget
@@ -401,13 +410,13 @@ func (s *Scheduler) complete(t waitlistTurn) bool {
 		if !slices.Contains(t.passed, b) {
 			units, due = units+b.firstUnits, b.tight(s.now) && b.waitlist.queues > 0
 		}
-		if due || s.capacityAt(b, t.claim, units) > s.now || s.intrudes(b, t.job(), n.units) {
+		if due || bs.capacityAt(b, t.claim, units) > s.now || s.intrudes(b, t.job(), n.units) {
 			if lacking == nil || slices.Contains(t.passed, lacking.budget) {
 				lacking = &needs.list[i]
 			}
 		}
 	}
-	if lacking == nil || !s.move() {
+	if lacking == nil || !bs.move() {
 		return lacking == nil
 	}
 	if !slices.Contains(t.passed, t.budget) {
@@ -416,10 +425,10 @@ func (s *Scheduler) complete(t waitlistTurn) bool {
 	gathers := slices.Contains(t.passed, lacking.budget) &&
 		!slices.ContainsFunc(needs.all(), func(n need) bool { return n.budget.gatherer != nil })
 	if !gathers {
-		s.setAside(t.queue, lacking.budget, inWaitlist)
+		bs.setAside(t.queue, lacking.budget, inWaitlist)
 		return false
 	}
-	s.setAside(t.queue, lacking.budget, gathering)
+	bs.setAside(t.queue, lacking.budget, gathering)
 	t.passed = t.passed[:0]
 	for _, n := range needs.all() {
 		n.budget.gatherer, t.passed = t.claim, append(t.passed, n.budget)
@@ -429,13 +438,13 @@ func (s *Scheduler) complete(t waitlistTurn) bool {
 
 // gatheredAt returns when a gathering job fits in all its budgets. It ignores their paces, which
 // other jobs would otherwise keep using up in turn.
-func (s *Scheduler) gatheredAt(c *claim) (at cell.Instant) {
-	needs := s.budgets.needs(c.job(), s.now)
+func (bs *Budgets) gatheredAt(c *claim) (at cell.Instant) {
+	needs := bs.needs(c.job(), bs.s.now)
 	for _, n := range needs.all() {
-		room := n.budget.meter.Room(n.units + s.gathered(n.budget, c))
+		room := n.budget.meter.Room(n.units + bs.gathered(n.budget, c))
 		at = max(at, room)
-		if room > s.now {
-			n.budget.noteExhausted(s.now, n.units)
+		if room > bs.s.now {
+			n.budget.noteExhausted(bs.s.now, n.units)
 		}
 	}
 	return at
@@ -443,95 +452,96 @@ func (s *Scheduler) gatheredAt(c *claim) (at cell.Instant) {
 
 // finishTurn spends a tenant's slot turn when its job starts from a waitlist. It returns the
 // tenant's queues of that class to the slot order.
-func (s *Scheduler) finishTurn(t waitlistTurn) {
+func (bs *Budgets) finishTurn(t waitlistTurn) {
 	q, st := t.queue, t.member
 	if st != nil {
-		st.served(t.class(), s.unitsOf(t.claim, t.budget))
+		st.served(t.class(), bs.unitsOf(t.claim, t.budget))
 		for _, c := range slices.Backward(st.claims) { // sendBack removes c
 			if c != t.claim && c.class() == t.class() {
-				s.sendBack(c.queue)
+				bs.sendBack(c.queue)
 			}
 		}
 	}
-	s.reset(t.claim, q.size > 1 || q.lane.ready > 1)
-	s.offer(q, true)
+	bs.reset(t.claim, q.size > 1 || q.lane.ready > 1)
+	bs.s.offer(q, true)
 }
 
 // grantFromWaitlist gives a slot to the job that a waitlist has picked.
-func (s *Scheduler) grantFromWaitlist(t waitlistTurn, ask Ask, admits length) Grant {
+func (bs *Budgets) grantFromWaitlist(t waitlistTurn, ask Ask, admits length) Grant {
+	s := bs.s
 	j, q := t.job(), t.queue
 	class, set := q.lane.class, drr.SetID(ask.Offer)
 	pick := tree.Pick[*tenant]{Lane: s.nodeOf(j), Tier: t.tier}
-	s.finishTurn(t)
-	streak := s.budgets.streak
+	bs.finishTurn(t)
+	streak := bs.streak
 	s.lending.tiers[class.Index()][set] = pick.Tier
-	s.budgets.turn = t
+	bs.turn = t
 	g := s.grant(j, ask, pick, set)
-	s.budgets.streak, g.Reclaim = streak+1, s.reclaimed(class)
+	bs.streak, g.Reclaim = streak+1, s.stats.reclaimed(class)
 	return g
 }
 
-// reviewBudgets computes the offer sets in which waitlisted jobs could start, and when that
+// review computes the offer sets in which waitlisted jobs could start, and when that
 // changes.
-func (s *Scheduler) reviewBudgets() {
-	x := &s.budgets
-	x.ready, x.wake, x.throttling = [2]uint64{}, 0, false
-	for _, b := range x.all {
-		x.throttling = x.throttling || !b.throttle.Idle(s.now)
-		b.meter.Advance(s.now)
-		s.reviewReservations(b)
+func (bs *Budgets) review() {
+	bs.ready, bs.wake, bs.s.throttles.sharedActive = [2]uint64{}, 0, false
+	for _, b := range bs.all {
+		bs.s.throttles.sharedActive = bs.s.throttles.sharedActive || !b.throttle.Idle(bs.s.now)
+		b.meter.Advance(bs.s.now)
+		bs.reviewReservations(b)
 		if b.exhausted {
-			b.exhaustedAt, b.exhausted = s.now, false
+			b.exhaustedAt, b.exhausted = bs.s.now, false
 		}
 	}
-	for _, b := range x.all {
+	for _, b := range bs.all {
 		if b.gatherer != nil {
-			s.reviewGatherer(b.gatherer)
+			bs.reviewGatherer(b.gatherer)
 		}
 		if b.waitlist.queues > 0 {
-			s.reviewWaitlist(b)
+			bs.reviewWaitlist(b)
 		}
-		s.attributeWaits(b)
+		bs.attributeWaits(b)
 	}
 }
 
-func (s *Scheduler) reviewGatherer(c *claim) {
-	if !s.eligible(c) {
-		if s.move() {
-			s.sendBack(c.queue)
+func (bs *Budgets) reviewGatherer(c *claim) {
+	if !bs.eligible(c) {
+		if bs.move() {
+			bs.sendBack(c.queue)
 		}
 		return
 	}
-	at := s.gatheredAt(c)
-	for sets := c.sets & s.offers.live; sets != 0; sets &= sets - 1 {
-		if in := s.slotOf(c.class(), first(sets)); s.runs(c, in) {
-			s.readyAt(in, at)
+	at := bs.gatheredAt(c)
+	for sets := c.sets & bs.s.offers.live; sets != 0; sets &= sets - 1 {
+		if in := bs.slotOf(c.class(), first(sets)); bs.runs(c, in) {
+			bs.readyAt(in, at)
 		}
 	}
-	s.wakeAt(at)
+	bs.wakeAt(at)
 }
 
-func (s *Scheduler) reviewWaitlist(b *localBudget) {
-	at := s.freeAt(b)
+func (bs *Budgets) reviewWaitlist(b *localBudget) {
+	s := bs.s
+	at := bs.freeAt(b)
 	head, undecided := waitlistTurn{}, true
 	if empty := b.meter.Share() <= b.meter.Kept(); at <= s.now || b.first != nil || empty {
-		head, undecided = s.firstIn(b, empty)
+		head, undecided = bs.firstIn(b, empty)
 	}
 	if head.claim != nil {
 		if b.firstUnits > 0 {
-			at = s.capacityAt(b, head.claim, b.firstUnits)
+			at = bs.capacityAt(b, head.claim, b.firstUnits)
 		} else {
 			b.exhausted = true
-			b.noteExhausted(s.now, s.unitsOf(head.claim, b))
+			b.noteExhausted(s.now, bs.unitsOf(head.claim, b))
 		}
 		if s.claimIntrudes(b, head.claim) {
 			b.exhausted = true
 			b.noteExhausted(s.now, b.firstUnits)
 			_, falls := s.headroomBeside(b, head.queue.lane.owner)
-			s.wakeAt(falls)
+			bs.wakeAt(falls)
 		}
 		if head.asked != 0 {
-			s.wakeAt(head.asked.Add(askedFor))
+			bs.wakeAt(head.asked.Add(askedFor))
 		}
 	} else if !undecided {
 		return
@@ -539,69 +549,69 @@ func (s *Scheduler) reviewWaitlist(b *localBudget) {
 	if at > s.now {
 		b.exhausted = true
 		b.noteExhausted(s.now, max(1, b.firstUnits))
-		s.wakeAt(at)
+		bs.wakeAt(at)
 		return
 	}
 	for class := range b.waitlist.sets {
 		for sets := b.waitlist.sets[class] & s.offers.live; sets != 0; sets &= sets - 1 {
-			in := s.slotOf(class, first(sets))
+			in := bs.slotOf(class, first(sets))
 			if !undecided {
-				_, at = s.nextFor(b, head, in, false)
+				_, at = bs.nextFor(b, head, in, false)
 			}
-			s.readyAt(in, at)
+			bs.readyAt(in, at)
 		}
 	}
 }
 
-func (s *Scheduler) slotOf(class int, set drr.SetID) slot {
-	return slot{class: class, set: set, admits: s.admitted(class, set)}
+func (bs *Budgets) slotOf(class int, set drr.SetID) slot {
+	return slot{class: class, set: set, admits: bs.s.admitted(class, set)}
 }
 
-func (s *Scheduler) readyAt(in slot, at cell.Instant) {
-	if at <= s.now {
-		s.budgets.ready[in.class] |= 1 << in.set
+func (bs *Budgets) readyAt(in slot, at cell.Instant) {
+	if at <= bs.s.now {
+		bs.ready[in.class] |= 1 << in.set
 	}
-	s.wakeAt(at)
+	bs.wakeAt(at)
 }
 
-func (s *Scheduler) wakeAt(at cell.Instant) {
-	if at > s.now && at != budget.Never {
-		s.budgets.wake = sooner(s.budgets.wake, at)
+func (bs *Budgets) wakeAt(at cell.Instant) {
+	if at > bs.s.now && at != budget.Never {
+		bs.wake = sooner(bs.wake, at)
 	}
 }
 
-// budgetWake returns when a job that waits for a budget may start, 0 for never.
-func (s *Scheduler) budgetWake() cell.Instant {
-	x := &s.budgets
+// nextWake returns when a job that waits for a budget may start, 0 for never.
+func (bs *Budgets) nextWake() cell.Instant {
 	switch {
-	case len(x.retired) > 0:
-		return s.soon(s.work.attributed)
-	case x.again > s.now:
-		return x.again
+	case len(bs.retired) > 0:
+		return bs.s.soon(bs.s.work.attributed)
+	case bs.again > bs.s.now:
+		return bs.again
 	}
-	return x.wake
+	return bs.wake
 }
 
 // mayStart reports whether the next job of q, which must have a top, can start without going
 // through a waitlist.
-func (s *Scheduler) mayStart(q *queue) bool {
-	needs := s.budgets.needs(q.top.head(), s.now)
-	return s.obstacle(&needs, q.top.head()) == nil && !s.sharedPause(q.top.head())
+func (bs *Budgets) mayStart(q *queue) bool {
+	needs := bs.needs(q.top.head(), bs.s.now)
+	return bs.obstacle(&needs, q.top.head()) == nil && !bs.s.throttles.sharedPause(q.top.head())
 }
 
 // bestSidelined returns an overflow lane's first offered job that needs only uncontested units.
 // Sidelined jobs never join a waitlist.
-func (s *Scheduler) bestSidelined(l *lane, operations func(*operation) bool) (best *job) {
+func (bs *Budgets) bestSidelined(l *lane, operations func(*operation) bool) (best *job) {
+	s := bs.s
 	for _, q := range l.queues[:min(len(l.queues), headsSeen)] {
 		if q.top == nil || !operations(q.operation) {
 			continue
 		}
-		if g := s.throttleGate(q.top.head()); g.until != 0 {
+		if g := s.throttles.throttleGate(q.top.head()); g.until != 0 {
 			s.retryOverflow(g.until)
 			continue
 		}
-		needs := s.budgets.needs(q.top.head(), s.now)
-		n := s.obstacle(&needs, q.top.head())
+		needs := bs.needs(q.top.head(), s.now)
+		n := bs.obstacle(&needs, q.top.head())
 		if n == nil {
 			best = q.better(best)
 			continue
@@ -610,7 +620,7 @@ func (s *Scheduler) bestSidelined(l *lane, operations func(*operation) bool) (be
 		if !b.tight(s.now) && !n.wide {
 			b.noteDemand(n.units)
 		}
-		at := s.capacityAt(b, nil, n.units+b.firstUnits)
+		at := bs.capacityAt(b, nil, n.units+b.firstUnits)
 		if b.tight(s.now) {
 			at = max(at, b.exhaustedAt.Add(tightFor))
 		}
@@ -627,23 +637,24 @@ func (s *Scheduler) bestSidelined(l *lane, operations func(*operation) bool) (be
 
 // bestPrivate replaces bestNamed in a cell with budgets. A tenant's own workers call the same
 // providers, so their jobs join the same waitlists, but without a slot turn first.
-func (s *Scheduler) bestPrivate(l *lane, operations []cell.Operation) *job {
+func (bs *Budgets) bestPrivate(l *lane, operations []cell.Operation) *job {
+	s := bs.s
 	offered := func(op *operation) bool { return op.among(operations) }
 	if l.overflow {
-		return s.bestSidelined(l, offered)
+		return bs.bestSidelined(l, offered)
 	}
 	j, must := s.bestNamed(l, operations), false
 	for moved := true; moved && j != nil; {
-		must, moved = s.divert(j, claim{asked: s.now})
+		must, moved = bs.divert(j, claim{asked: s.now})
 		if moved {
 			j = s.bestNamed(l, operations)
 		}
 	}
 	for q := range s.namedQueues(l, operations) {
-		if t, ok := s.privateTurn(q); ok {
+		if t, ok := bs.privateTurn(q); ok {
 			j = t.job()
-			s.finishTurn(t)
-			s.budgets.turn = t
+			bs.finishTurn(t)
+			bs.turn = t
 			return j
 		}
 	}
@@ -655,7 +666,8 @@ func (s *Scheduler) bestPrivate(l *lane, operations []cell.Operation) *job {
 
 // privateTurn reports whether a queue that waits for a budget may start a job on its tenant's own
 // worker.
-func (s *Scheduler) privateTurn(q *queue) (waitlistTurn, bool) {
+func (bs *Budgets) privateTurn(q *queue) (waitlistTurn, bool) {
+	s := bs.s
 	c := q.claim
 	if !q.aside() || c.state == tooWide {
 		return waitlistTurn{}, false
@@ -663,24 +675,24 @@ func (s *Scheduler) privateTurn(q *queue) (waitlistTurn, bool) {
 	if c.asked != 0 {
 		c.asked = s.now
 	}
-	if !s.eligible(c) || c.job().late(s.now) || !slices.Contains(s.budgets.all, c.budget) {
+	if !bs.eligible(c) || c.job().late(s.now) || !slices.Contains(bs.all, c.budget) {
 		return waitlistTurn{}, false
 	}
 	if c.state == gathering {
-		return waitlistTurn{claim: c}, s.gatheredAt(c) <= s.now
+		return waitlistTurn{claim: c}, bs.gatheredAt(c) <= s.now
 	}
 	b := c.budget
-	if s.freeAt(b) > s.now || s.claimIntrudes(b, c) {
+	if bs.freeAt(b) > s.now || s.claimIntrudes(b, c) {
 		return waitlistTurn{}, false
 	}
-	head, _ := s.firstIn(b, true)
+	head, _ := bs.firstIn(b, true)
 	if head.claim == c {
-		return head, s.capacityAt(b, c, s.unitsOf(c, b)) <= s.now && s.complete(head)
+		return head, bs.capacityAt(b, c, bs.unitsOf(c, b)) <= s.now && bs.complete(head)
 	}
 	// The head of the waitlist may be waiting for a slot, which this job does not need.
 	t := waitlistTurn{c, b, tree.Pick[*member]{Lane: c.member.node, Tier: tree.TierShared}}
 	if head.claim != nil && s.claimIntrudes(b, head.claim) {
-		return t, s.capacityAt(b, nil, s.unitsOf(c, b)) <= s.now && s.complete(t)
+		return t, bs.capacityAt(b, nil, bs.unitsOf(c, b)) <= s.now && bs.complete(t)
 	}
-	return t, head.claim != nil && s.mayStart(q)
+	return t, head.claim != nil && bs.mayStart(q)
 }

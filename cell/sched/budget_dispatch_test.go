@@ -168,15 +168,15 @@ func TestBudgetWaitBlamesNoTenant(t *testing.T) {
 	last := sim.submit(500, batchJob("a", "sms"), 20*ms)
 	sim.submit(5000, batchJob("b", "x"), 100*ms)
 	sim.runFor(10 * time.Second)
-	w, _ := sim.Waited(last)
+	w, _ := sim.Query().Waited(last)
 	if w.Parts[cell.WaitBudget] < w.Parts.Total()*95/100 || w.Parts.Total() != 10*time.Second {
 		t.Errorf("the wait is %v", w.Parts)
 	}
-	why, _ := sim.Explain(sim.now, last)
+	why, _ := sim.Query().Explain(sim.now, last)
 	if why.Reason != ReasonBudget || why.Budget.ID != "sms" || why.Bound != 20 {
 		t.Errorf("unexpected explanation: %+v", why)
 	}
-	if use := sim.BudgetUse(sim.now, "sms"); use.Jobs < 290 || use.Tenants != 1 || use.Used < 19 {
+	if use := sim.budgets.Use(sim.now, "sms"); use.Jobs < 290 || use.Tenants != 1 || use.Used < 19 {
 		t.Errorf("unexpected budget usage: %+v", use)
 	}
 	sim.setBudget("sms", "5000/s", parseUnits("sms"))
@@ -184,7 +184,7 @@ func TestBudgetWaitBlamesNoTenant(t *testing.T) {
 	sim.runFor(2 * time.Second)
 	last = sim.submit(1, batchJob("a", "sms"), 20*ms)
 	sim.runFor(2 * time.Second)
-	if w, _ := sim.Waited(last); w.Parts[cell.WaitBudget] > 0 {
+	if w, _ := sim.Query().Waited(last); w.Parts[cell.WaitBudget] > 0 {
 		t.Errorf("the budget has capacity, but the wait is %v", w.Parts)
 	}
 }
@@ -203,11 +203,12 @@ func TestBudgetChangesLive(t *testing.T) {
 	sim.submit(4, batchJob("c", "x"), time.Second)
 	sim.runFor(time.Second)
 	sim.wantStarts(map[string]int{"b": 0, "c": 4}) // a job that can never fit blocks no other
-	if why, _ := sim.Explain(sim.now, wide); why.Reason != ReasonBudget || why.Budget.Units != 8 {
+	if why, _ := sim.Query().Explain(sim.now, wide); why.Reason != ReasonBudget ||
+		why.Budget.Units != 8 {
 		t.Errorf("unexpected explanation: %+v", why)
 	}
 	sim.removeBudget("db")
-	sim.SetBudgets(sim.shares)
+	sim.budgets.Set(sim.shares)
 	sim.runFor(ms)
 	sim.wantStarts(map[string]int{"b": 1})
 }
@@ -217,17 +218,17 @@ func TestAJobWiderThanTheShareBlocksNoOthers(t *testing.T) {
 	sim.addWorker(20, "sms")
 	sim.setBudget("sms", "100/s", parseUnits("sms"))
 	sim.shares[0].Units = 50
-	sim.SetBudgets(sim.shares)
+	sim.budgets.Set(sim.shares)
 	sim.submit(1, batchJob("a", "sms", "sms=80"), ms)
 	sim.submit(1000, batchJob("b", "sms"), ms)
 	sim.runFor(5 * time.Second)
 	sim.wantStarts(map[string]int{"a": 0, "b": 250})
-	sim.BudgetUse(sim.now, "sms")
-	if use := sim.BudgetUse(sim.now, "sms"); use.NextUnits != 80 {
+	sim.budgets.Use(sim.now, "sms")
+	if use := sim.budgets.Use(sim.now, "sms"); use.NextUnits != 80 {
 		t.Errorf("the control plane receives %+v", use)
 	}
 	sim.shares[0].Units = 80
-	sim.SetBudgets(sim.shares)
+	sim.budgets.Set(sim.shares)
 	sim.runFor(1100 * ms)
 	sim.wantStarts(map[string]int{"a": 1})
 }
@@ -283,13 +284,13 @@ func TestOutageDoesNotTakeAllSlots(t *testing.T) {
 	sim.addWorker(20, "sms", "x")
 	sim.setBudget("sms", "1000/s", parseUnits("sms"))
 	sim.shares[0].Units = 0
-	sim.SetBudgets(sim.shares)
+	sim.budgets.Set(sim.shares)
 	for i := range 200 {
 		sim.submit(1, batchJob(cell.TenantID(fmt.Sprint("t", i)), "sms"), time.Second)
 	}
 	sim.runFor(time.Second)
 	sim.shares[0].Units = 1000
-	sim.SetBudgets(sim.shares)
+	sim.budgets.Set(sim.shares)
 	sim.runFor(500 * ms)
 	sim.submit(1, batchJob("other", "x"), ms)
 	sim.runFor(time.Second)
@@ -307,10 +308,11 @@ func TestOwnWorkersCannotPauseASharedBudget(t *testing.T) {
 		if !ok {
 			t.Fatal("the tenant's own worker gets nothing")
 		}
-		sim.Rejected(id, 0, time.Minute)
+		sim.throttles.Rejected(id, 0, time.Minute)
 		sim.runFor(10 * ms)
 	}
-	if stops := sim.Stops(); len(stops) != 2 || stops[0].Tenant != "a" || stops[1].Tenant != "b" {
+	if stops := sim.throttles.Stops(); len(stops) != 2 || stops[0].Tenant != "a" ||
+		stops[1].Tenant != "b" {
 		t.Errorf("the stops are %+v, want one for each tenant", stops)
 	}
 }
@@ -381,7 +383,7 @@ func (sim *simulation) applyRandomChange(r *rand.Rand) {
 	case 5:
 		s := &sim.shares[r.IntN(len(sim.shares))]
 		s.Units = r.Int64N(s.Limit.Units + 1)
-		sim.SetBudgets(sim.shares)
+		sim.budgets.Set(sim.shares)
 	case 6:
 		sim.setBudget("db", fmt.Sprint(2+r.IntN(6)), parseUnits([]string{"y=2", "z"}[r.IntN(2)]),
 			[]map[string]int32{nil, {"a": 2}, {"a": 1, "b": 1}}[r.IntN(3)])

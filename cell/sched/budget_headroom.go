@@ -101,12 +101,12 @@ func (s *Scheduler) unitsToLeave(b *localBudget, j *job, units int64) int64 {
 // intrudes reports whether a job would take units of the headroom that it may not use.
 func (s *Scheduler) intrudes(b *localBudget, j *job, units int64) bool {
 	leave := s.unitsToLeave(b, j, units)
-	return leave > 0 && b.meter.Room(units+leave+s.gathered(b, nil)) > s.now
+	return leave > 0 && b.meter.Room(units+leave+s.budgets.gathered(b, nil)) > s.now
 }
 
 // claimIntrudes is like intrudes for the next job in a waitlist.
 func (s *Scheduler) claimIntrudes(b *localBudget, c *claim) bool {
-	return !b.headroom.unused() && s.intrudes(b, c.job(), s.unitsOf(c, b))
+	return !b.headroom.unused() && s.intrudes(b, c.job(), s.budgets.unitsOf(c, b))
 }
 
 // queuedLike returns the number of waiting jobs with the lane and the operation of j.
@@ -204,7 +204,9 @@ func (s *Scheduler) endBudgetNeed(le *lease, hold budgetHold) {
 
 // noteSkipped remembers a member that lost its turn because only the last unit was free.
 func (s *Scheduler) noteSkipped(b *localBudget, m *member) {
-	leavesLast := func(c *claim) bool { return s.unitsToLeave(b, c.job(), s.unitsOf(c, b)) == 1 }
+	leavesLast := func(c *claim) bool {
+		return s.unitsToLeave(b, c.job(), s.budgets.unitsOf(c, b)) == 1
+	}
 	if !m.skipped && slices.ContainsFunc(m.claims, leavesLast) {
 		m.skipped = true
 		b.headroom.skipped.push(m)

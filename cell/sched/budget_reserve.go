@@ -35,7 +35,7 @@ const displaySteps = 8
 
 // newLocalBudget returns a budget that inherits the usage of old, which may be nil. The caller must
 // still count the running jobs.
-func (s *Scheduler) newLocalBudget(spec cell.Budget, old *localBudget) *localBudget {
+func (bs *Budgets) newLocalBudget(spec cell.Budget, old *localBudget) *localBudget {
 	b := &localBudget{Budget: spec}
 	b.resource, b.settled = spec.Limit.Resource()
 	if old != nil && old.shared() == b.shared() {
@@ -48,10 +48,10 @@ func (s *Scheduler) newLocalBudget(spec cell.Budget, old *localBudget) *localBud
 		if b.Limit.Per > 0 {
 			b.throttle = old.throttle
 		}
-		b.meter.Hold(-s.heldOf(old))
+		b.meter.Hold(-bs.heldOf(old))
 		b.meter.Keep(-b.meter.Kept())
 	}
-	if !spec.Limit.KeepsReservations() || s.fifoTenant != nil {
+	if !spec.Limit.KeepsReservations() || bs.s.fifoTenant != nil {
 		return b
 	}
 	b.users = map[cell.TenantID]*budgetUser{}
@@ -63,7 +63,7 @@ func (s *Scheduler) newLocalBudget(spec cell.Budget, old *localBudget) *localBud
 	for id, units := range spec.Reservations.All() {
 		u := b.user(cell.TenantID(id))
 		u.reserved, b.reserved, b.reservers = units, b.reserved+units, append(b.reservers, u)
-		s.localize(b, u)
+		bs.localize(b, u)
 	}
 	return b
 }
@@ -128,11 +128,12 @@ func (b *localBudget) addUsage(now cell.Instant, id cell.TenantID, units int64) 
 
 // localize computes how much of a reservation applies in this cell. While a tenant's classes are in
 // two cells, each cell keeps half.
-func (s *Scheduler) localize(b *localBudget, u *budgetUser) {
+func (bs *Budgets) localize(b *localBudget, u *budgetUser) {
 	u.local = 0
 	open := 0
 	for i, part := range [2]int64{u.reserved - u.reserved/2, u.reserved / 2} {
-		if t := s.tenantOf(u.tenant); s.tree.Tenant(u.tenant) != nil && (t == nil || !t.suspended(i)) {
+		if t := bs.s.tenantOf(u.tenant); bs.s.tree.Tenant(u.tenant) != nil &&
+			(t == nil || !t.suspended(i)) {
 			u.local, open = u.local+part, open+1
 		}
 	}
@@ -144,19 +145,19 @@ func (s *Scheduler) localize(b *localBudget, u *budgetUser) {
 
 // localizeTenant updates the reservations of a tenant that is new to the cell, or whose lane was
 // suspended or resumed.
-func (s *Scheduler) localizeTenant(id cell.TenantID) {
-	for _, b := range s.budgets.all {
-		s.forgetBudgetUse(b, id)
+func (bs *Budgets) localizeTenant(id cell.TenantID) {
+	for _, b := range bs.all {
+		bs.s.stats.forgetBudgetUse(b, id)
 		if u := b.users[id]; u != nil {
-			s.localize(b, u)
+			bs.localize(b, u)
 		}
 	}
 }
 
 // needs returns the free units that a waiting job requires: its units minus those kept for its
 // tenant. It omits a budget whose kept units cover the job, and one that is not shared.
-func (x *budgets) needs(j *job, now cell.Instant) needs {
-	all, out := x.takes(j), needs{}
+func (bs *Budgets) needs(j *job, now cell.Instant) needs {
+	all, out := bs.takes(j), needs{}
 	for _, n := range all.all() {
 		b, most := n.budget, n.budget.Limit.Units-n.budget.reserved
 		units := n.units
@@ -176,10 +177,10 @@ func (x *budgets) needs(j *job, now cell.Instant) needs {
 
 // reviewReservations frees rate units whose period has ended, and removes from the waitlist the
 // queues that their tenant's reservation now covers.
-func (s *Scheduler) reviewReservations(b *localBudget) {
+func (bs *Budgets) reviewReservations(b *localBudget) {
 	for _, u := range b.reservers {
 		if per := b.Limit.Per; per > 0 {
-			u.window.Expire(s.now, per)
+			u.window.Expire(bs.s.now, per)
 			b.refresh(u)
 		}
 		if b.waitlist.queues == 0 || b.waitlist.tree.Tenant(u.tenant) == nil {
@@ -187,23 +188,23 @@ func (s *Scheduler) reviewReservations(b *localBudget) {
 		}
 		st := b.waitlist.tree.Tenant(u.tenant).Lane(cell.ClassInteractive).Value
 		for _, c := range slices.Backward(st.claims) { // sendBack removes c
-			if takes := s.budgets.takes(c.job()); s.unitsOf(c, b) > 0 {
-				s.wakeAt(b.meter.ReservedRoom(takes.of(b)))
-			} else if s.move() {
-				s.sendBack(c.queue)
+			if takes := bs.takes(c.job()); bs.unitsOf(c, b) > 0 {
+				bs.wakeAt(b.meter.ReservedRoom(takes.of(b)))
+			} else if bs.move() {
+				bs.sendBack(c.queue)
 			}
 		}
 		if starts := u.window.Starts(); len(starts) > 0 && len(st.claims) > 0 {
-			s.wakeAt(starts[0].At.Add(b.Limit.Per))
+			bs.wakeAt(starts[0].At.Add(b.Limit.Per))
 		}
 	}
 }
 
-// BudgetHolders returns the tenants that use a budget or have units kept, largest first: at most
+// Holders returns the tenants that use a budget or have units kept, largest first: at most
 // HoldersMax and the tenant named by also, and then the total of the rest. It returns nothing for
 // a rate with a short period, whose units nobody holds for long.
-func (s *Scheduler) BudgetHolders(id cell.BudgetID, also cell.TenantID) []budget.Holder {
-	b := s.budgets.find(id)
+func (bs *Budgets) Holders(id cell.BudgetID, also cell.TenantID) []budget.Holder {
+	b := bs.find(id)
 	if b == nil || !b.keeps() {
 		return nil
 	}
@@ -213,7 +214,7 @@ func (s *Scheduler) BudgetHolders(id cell.BudgetID, also cell.TenantID) []budget
 	var top, own []budget.Holder
 	rest := budget.Holder{Units: b.meter.Used(), Kept: b.meter.Kept()}
 	for _, u := range b.users { // order-free: the largest are selected
-		u.window.Expire(s.now, b.Limit.Per)
+		u.window.Expire(bs.s.now, b.Limit.Per)
 		b.refresh(u)
 		rest.Jobs += u.jobs
 		switch h := (budget.Holder{Tenant: u.tenant, Units: u.used(), Jobs: u.jobs, Kept: u.kept}); {
@@ -228,7 +229,7 @@ func (s *Scheduler) BudgetHolders(id cell.BudgetID, also cell.TenantID) []budget
 	}
 	top = append(top, own...)
 	slices.SortFunc(top, larger)
-	s.nameOldest(b, top)
+	bs.nameOldest(b, top)
 	for _, h := range top {
 		rest.Units, rest.Jobs, rest.Kept = rest.Units-h.Units, rest.Jobs-h.Jobs, rest.Kept-h.Kept
 	}
@@ -239,12 +240,12 @@ func (s *Scheduler) BudgetHolders(id cell.BudgetID, also cell.TenantID) []budget
 }
 
 // nameOldest fills in each holder's longest-running job, among the first leasesSeen leases.
-func (s *Scheduler) nameOldest(b *localBudget, holders []budget.Holder) {
+func (bs *Budgets) nameOldest(b *localBudget, holders []budget.Holder) {
 	if b.Limit.Per > 0 || b.meter.Used() == 0 {
 		return
 	}
 	oldest := make([]*lease, len(holders))
-	for _, le := range s.leases.all[:min(len(s.leases.all), leasesSeen)] {
+	for _, le := range bs.s.leases.all[:min(len(bs.s.leases.all), leasesSeen)] {
 		if !le.holds(b) {
 			continue
 		}

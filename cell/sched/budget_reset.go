@@ -8,8 +8,9 @@ import (
 )
 
 // ResetSpending sets a tenant's usage of a budget that is not shared to zero, for all of its keys.
-func (s *Scheduler) ResetSpending(tenant cell.TenantID, id cell.BudgetID) {
-	t, b := s.tenantOf(tenant), s.budgets.find(id)
+func (bs *Budgets) ResetSpending(tenant cell.TenantID, id cell.BudgetID) {
+	s := bs.s
+	t, b := s.tenantOf(tenant), bs.find(id)
 	if t == nil || b == nil || b.shared() {
 		return
 	}
@@ -18,7 +19,7 @@ func (s *Scheduler) ResetSpending(tenant cell.TenantID, id cell.BudgetID) {
 	t.estimates = slices.DeleteFunc(t.estimates, func(e estimate) bool {
 		return b.settled && budget.IsMeanName(e.operation, b.resource)
 	})
-	s.markHoldsReset(id, t)
+	bs.markHoldsReset(id, t)
 	if t.gates() == nil {
 		return
 	}
@@ -27,7 +28,7 @@ func (s *Scheduler) ResetSpending(tenant cell.TenantID, id cell.BudgetID) {
 		if account.Budget != id {
 			continue
 		}
-		s.syncMeter(t, b, meter)
+		s.gates.syncMeter(t, b, meter)
 		for _, start := range meter.Starts() {
 			b.meter.Correct(start.At, -start.Units)
 		}
@@ -39,19 +40,19 @@ func (s *Scheduler) ResetSpending(tenant cell.TenantID, id cell.BudgetID) {
 
 	t.gates().sweepAt = 0 // the emptied keys make way for new ones
 	s.beginCall()
-	s.reopenGates(t)
+	s.gates.reopenGates(t)
 }
 
-// ResetBudget sets the usage of a shared rate to zero, and reports whether there is such a budget.
-func (s *Scheduler) ResetBudget(id cell.BudgetID) bool {
-	b := s.budgets.find(id)
+// Reset sets the usage of a shared rate to zero, and reports whether there is such a budget.
+func (bs *Budgets) Reset(id cell.BudgetID) bool {
+	b := bs.find(id)
 	if b == nil || !b.shared() || b.Limit.Per == 0 {
 		return false
 	}
 
-	b.meter.Advance(s.now)
+	b.meter.Advance(bs.s.now)
 	b.meter.Forgive()
-	s.markHoldsReset(id, nil)
+	bs.markHoldsReset(id, nil)
 	for _, u := range b.users { // order-free: entries are independent
 		b.resetUser(u)
 	}
@@ -60,8 +61,8 @@ func (s *Scheduler) ResetBudget(id cell.BudgetID) bool {
 
 // markHoldsReset records that a reset has returned the units of running jobs: those of one tenant,
 // or of all if t is nil.
-func (s *Scheduler) markHoldsReset(id cell.BudgetID, t *tenant) {
-	for _, le := range s.leases.all {
+func (bs *Budgets) markHoldsReset(id cell.BudgetID, t *tenant) {
+	for _, le := range bs.s.leases.all {
 		if t != nil && le.job.owner != t {
 			continue
 		}

@@ -12,8 +12,8 @@ import (
 // A rate budget that names a resource is settled by use. A grant takes an estimate, and the usage
 // that the worker reports replaces it in the window, the pace and the tenant's waitlist turn.
 
-// FixBudgetUnits turns settling off or on. It is off while the cell's log cannot store the results.
-func (s *Scheduler) FixBudgetUnits(fixed bool) { s.budgets.fixed = fixed }
+// FixUnits turns settling off or on. It is off while the cell's log cannot store the results.
+func (bs *Budgets) FixUnits(fixed bool) { bs.fixed = fixed }
 
 // estimate returns the units that a job takes at its start: those that it declares, or else its
 // tenant's mean, or else those of its operation. A single unit is no declaration, since a job that
@@ -49,9 +49,9 @@ func (le *lease) taken() (units cell.Units) {
 }
 
 // holdTaken is the reverse of taken, for a lease that an earlier leader granted.
-func (s *Scheduler) holdTaken(le *lease, taken cell.Units) {
+func (bs *Budgets) holdTaken(le *lease, taken cell.Units) {
 	for id, units := range taken.All() {
-		if b := s.budgets.find(cell.BudgetID(id)); b != nil && b.settled {
+		if b := bs.find(cell.BudgetID(id)); b != nil && b.settled {
 			le.budgetHolds = append(le.budgetHolds, budgetHold{need: need{budget: b, units: units}})
 		}
 	}
@@ -74,18 +74,18 @@ const (
 // An attempt that finishes without reporting a resource counts at least its operation's units, so
 // that a submitter cannot undercut them. The report of a tenant's own worker can only add units, up
 // to the limit that its job could have declared.
-func (s *Scheduler) Spend(
+func (bs *Budgets) Spend(
 	id cell.JobID, used *cell.Resources, stage Stage, unused ...cell.Resource,
 ) (units cell.Units, learned *cell.Resources) {
-	le := s.leaseOf(id)
+	le := bs.s.leaseOf(id)
 	if le == nil || len(le.budgetHolds) == 0 {
 		return "", nil
 	}
-	s.beginCall()
+	bs.s.beginCall()
 	j := le.job
 	for i := range le.budgetHolds {
 		t := &le.budgetHolds[i]
-		b := s.budgets.find(t.budget.ID) // the budget may have changed since the grant
+		b := bs.find(t.budget.ID) // the budget may have changed since the grant
 		if !t.budget.settled || b == nil || !b.settled || b.resource != t.budget.resource {
 			continue
 		}
@@ -108,25 +108,26 @@ func (s *Scheduler) Spend(
 			total = max(total, t.units) // a refund would cancel the usage of later jobs
 		}
 		if total != t.units {
-			s.correct(le, t, b, total-t.units)
+			bs.correct(le, t, b, total-t.units)
 			t.units = total
 		}
 	}
 	for _, r := range cell.AllResources() {
 		if n := budget.UnitsOf(learned, r); n > 0 {
 			name := budget.MeanName(j.operation.name, r)
-			s.Observe(j.owner.node.ID(), name, cell.Cost(n*budget.MeanScale))
+			bs.s.Observe(j.owner.node.ID(), name, cell.Cost(n*budget.MeanScale))
 		}
 	}
 	return le.taken(), learned
 }
 
 // correct adds units to what a lease has taken from b, or returns them if the number is negative.
-func (s *Scheduler) correct(le *lease, t *budgetHold, b *localBudget, units int64) {
+func (bs *Budgets) correct(le *lease, t *budgetHold, b *localBudget, units int64) {
+	s := bs.s
 	j := le.job
 	id := j.owner.node.ID()
 	b.meter.Correct(le.granted, units)
-	s.noteBudgetCorrection(b, j.owner, units)
+	s.stats.noteBudgetCorrection(b, j.owner, units)
 	if u := b.users[id]; u != nil && units < 0 {
 		u.window.Return(s.now, le.granted, b.Limit.Per, -units)
 		b.refresh(u)
@@ -134,13 +135,13 @@ func (s *Scheduler) correct(le *lease, t *budgetHold, b *localBudget, units int6
 		b.addUsage(s.now, id, units)
 	}
 	if !b.shared() {
-		if m := s.openAccount(j, b); m != nil {
+		if m := s.gates.openAccount(j, b); m != nil {
 			m.Correct(le.granted, units)
 			if m.DebtUntil() != 0 {
-				s.noteStop(j.owner, accountOf(j, b), j.operation.name)
+				s.throttles.noteStop(j.owner, accountOf(j, b), j.operation.name)
 			}
-			s.openKeys(&le.keys)
-			s.updateGates(j.owner)
+			s.gates.openKeys(&le.keys)
+			s.gates.updateGates(j.owner)
 		}
 		return
 	}
@@ -155,21 +156,21 @@ func (s *Scheduler) correct(le *lease, t *budgetHold, b *localBudget, units int6
 	case t.member != nil && t.budget == b:
 		b.waitlist.tree.Settle(t.member.node, allMembers, t.tier, cost)
 		t.charged += cost
-	case units > 0 && (b.tight(s.now) || s.capacityAt(b, nil, 1) > s.now):
-		t.member, t.tier = s.chargeWaitlist(b, j, waitlistTurn{}, cost)
+	case units > 0 && (b.tight(s.now) || bs.capacityAt(b, nil, 1) > s.now):
+		t.member, t.tier = bs.chargeWaitlist(b, j, waitlistTurn{}, cost)
 		t.budget, t.charged = b, cost
 	}
 }
 
-// BudgetStops yields the shared rate budgets of a leased job, each with the result of
+// Stops yields the shared rate budgets of a leased job, each with the result of
 // [budget.Meter.StoppedUntil].
-func (s *Scheduler) BudgetStops(id cell.JobID) iter.Seq2[cell.BudgetID, cell.Instant] {
+func (bs *Budgets) Stops(id cell.JobID) iter.Seq2[cell.BudgetID, cell.Instant] {
 	return func(yield func(cell.BudgetID, cell.Instant) bool) {
-		le := s.leaseOf(id)
+		le := bs.s.leaseOf(id)
 		if le == nil {
 			return
 		}
-		takes := s.budgets.takes(le.job)
+		takes := bs.takes(le.job)
 		for _, n := range takes.all() {
 			if b := n.budget; b.shared() && b.Limit.Per > 0 && !yield(b.ID, b.meter.StoppedUntil()) {
 				return

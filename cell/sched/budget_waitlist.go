@@ -96,15 +96,15 @@ func (c *claim) job() *job  { return c.queue.top.head() }
 
 // registerClaim registers a queue with b and removes it from any other budget. The queue must not
 // be in a waitlist.
-func (s *Scheduler) registerClaim(q *queue, b *localBudget) *claim {
+func (bs *Budgets) registerClaim(q *queue, b *localBudget) *claim {
 	if q.claim == nil {
 		q.claim = &claim{queue: q}
 	}
 	c := q.claim
 	if c.budget != b {
 		c.unlist()
-		c.list(b, b.tight(s.now))
-		s.noteQueue(q)
+		c.list(b, b.tight(bs.s.now))
+		bs.s.stats.noteQueue(q)
 	}
 	return c
 }
@@ -130,56 +130,56 @@ func (c *claim) unlist() {
 }
 
 // dropClaim ends a queue's use of a budget.
-func (s *Scheduler) dropClaim(q *queue) {
-	s.sendBack(q)
+func (bs *Budgets) dropClaim(q *queue) {
+	bs.sendBack(q)
 	q.claim.unlist()
 	q.claim = nil
-	s.noteQueue(q)
+	bs.s.stats.noteQueue(q)
 }
 
 // setAside takes a queue with a runnable top out of the slot order, or out of another waitlist.
-func (s *Scheduler) setAside(q *queue, b *localBudget, to queueState) *claim {
+func (bs *Budgets) setAside(q *queue, b *localBudget, to queueState) *claim {
 	offered := !q.aside()
 	if !offered {
-		s.leave(q.claim, false)
+		bs.leave(q.claim, false)
 	}
-	c := s.registerClaim(q, b)
+	c := bs.registerClaim(q, b)
 	c.state = to
 	if offered {
-		s.offer(q, false)
+		bs.s.offer(q, false)
 	}
 	if to == inWaitlist {
-		s.joinWaitlist(c)
+		bs.joinWaitlist(c)
 	}
 	return c
 }
 
 // sendBack returns a queue to the slot order, unless it is already there.
-func (s *Scheduler) sendBack(q *queue) {
+func (bs *Budgets) sendBack(q *queue) {
 	if q.aside() {
-		s.reset(q.claim, false)
-		s.offer(q, true)
+		bs.reset(q.claim, false)
+		bs.s.offer(q, true)
 	}
 }
 
 // sendAllBack calls sendBack for all of a tenant's queues. It must precede any change in which
 // workers may run them.
-func (s *Scheduler) sendAllBack(t *tenant) {
-	if t == nil || !s.budgets.on() && len(s.budgets.retired) == 0 {
+func (bs *Budgets) sendAllBack(t *tenant) {
+	if t == nil || !bs.on() && len(bs.retired) == 0 {
 		return
 	}
-	s.eachQueue(t, s.sendBack)
+	bs.s.eachQueue(t, bs.sendBack)
 }
 
 // reset forgets a queue's slot turn. The caller offers the queue again if it has a top.
-func (s *Scheduler) reset(c *claim, keepPlace bool) {
-	s.leave(c, keepPlace)
+func (bs *Budgets) reset(c *claim, keepPlace bool) {
+	bs.leave(c, keepPlace)
 	*c = claim{queue: c.queue, budget: c.budget, attributed: c.attributed, at: c.at, passed: c.passed[:0]}
 }
 
 // leave ends a claim's current state. With keepPlace, its tenant stays in the waitlist's rotation,
 // so that it does not lose its weighted rounds while it gets its next slot turn.
-func (s *Scheduler) leave(c *claim, keepPlace bool) {
+func (bs *Budgets) leave(c *claim, keepPlace bool) {
 	switch c.state {
 	case inWaitlist:
 		c.budget.waitlist.remove(c, keepPlace)
@@ -198,9 +198,9 @@ func (s *Scheduler) leave(c *claim, keepPlace bool) {
 }
 
 // joinWaitlist adds a claim to its budget's waitlist.
-func (s *Scheduler) joinWaitlist(c *claim) {
+func (bs *Budgets) joinWaitlist(c *claim) {
 	l := &c.budget.waitlist
-	st := s.memberOf(c.budget, c.queue.lane.owner)
+	st := bs.memberOf(c.budget, c.queue.lane.owner)
 	c.member, st.claims = st, append(st.claims, c)
 	if len(st.claims) == 1 {
 		l.count(st, 1)
@@ -274,10 +274,10 @@ func (l *waitlist) count(st *member, by int) {
 
 // memberOf returns a tenant's waitlist member. It refreshes the member's policy unless the member
 // has claims, which is safe because a policy change first sends the tenant's queues back.
-func (s *Scheduler) memberOf(b *localBudget, t *tenant) *member {
+func (bs *Budgets) memberOf(b *localBudget, t *tenant) *member {
 	l := &b.waitlist
 	if l.tree == nil {
-		cfg := s.cfg.tree()
+		cfg := bs.s.cfg.tree()
 		cfg.Rounds, cfg.Burst[0] = drr.RoundsMin, min(max(time.Second, b.Limit.Per/10), tree.BurstMax)
 		var err error
 		l.tree, err = tree.New[*member](cfg)
@@ -286,7 +286,7 @@ func (s *Scheduler) memberOf(b *localBudget, t *tenant) *member {
 		l.open.Add(allMembers)
 		must(l.tree.OpenSet(allMembers))
 	}
-	l.tree.Advance(s.now)
+	l.tree.Advance(bs.s.now)
 	n := l.tree.Tenant(t.node.ID())
 	if n != nil && len(n.Lane(cell.ClassInteractive).Value.claims) > 0 {
 		return n.Lane(cell.ClassInteractive).Value
@@ -299,7 +299,7 @@ func (s *Scheduler) memberOf(b *localBudget, t *tenant) *member {
 		p.Reservation[0] = b.rate(reserved)
 	}
 	weight := p.Weight
-	if o, ok := s.tree.Organization(p.Organization); ok {
+	if o, ok := bs.s.tree.Organization(p.Organization); ok {
 		weight = o.Weight
 		l.setParent(o)
 	}
@@ -360,7 +360,7 @@ func (st *member) served(class int, units int64) {
 }
 
 // chargeWaitlist charges a job's tenant in a budget's waitlist.
-func (s *Scheduler) chargeWaitlist(
+func (bs *Budgets) chargeWaitlist(
 	b *localBudget, j *job, from waitlistTurn, cost cell.Cost,
 ) (*member, tree.Tier) {
 	if b == from.budget {
@@ -368,32 +368,32 @@ func (s *Scheduler) chargeWaitlist(
 		return from.pick.Lane.Value, from.pick.Tier
 	}
 	owner := j.owner
-	if s.fifoTenant != nil {
-		owner = s.fifoTenant
+	if bs.s.fifoTenant != nil {
+		owner = bs.s.fifoTenant
 	}
-	st := s.memberOf(b, owner)
+	st := bs.memberOf(b, owner)
 	b.waitlist.tree.Settle(st.node, allMembers, tree.TierShared, cost)
 	return st, tree.TierShared
 }
 
 // drain sends back some of the queues that use retired budgets.
-func (s *Scheduler) drain() {
-	x := &s.budgets
-	for ; s.work.attributed > 0 && len(x.retired) > 0; s.work.attributed-- {
-		switch b := x.retired[0]; {
+func (bs *Budgets) drain() {
+	for ; bs.s.work.attributed > 0 && len(bs.retired) > 0; bs.s.work.attributed-- {
+		switch b := bs.retired[0]; {
 		case len(b.claims[0]) > 0:
-			s.dropClaim(b.claims[0][0].queue)
+			bs.dropClaim(b.claims[0][0].queue)
 		case len(b.claims[1]) > 0:
-			s.dropClaim(b.claims[1][0].queue)
+			bs.dropClaim(b.claims[1][0].queue)
 		default:
-			x.retired = slices.Delete(x.retired, 0, 1)
+			bs.retired = slices.Delete(bs.retired, 0, 1)
 		}
 	}
 }
 
 // attributeWaits updates some of a budget's queues, so that their wait is attributed to the budget
 // while it is tight and to the slots otherwise.
-func (s *Scheduler) attributeWaits(b *localBudget) {
+func (bs *Budgets) attributeWaits(b *localBudget) {
+	s := bs.s
 	tight, wrong := b.tight(s.now), 1
 	if tight {
 		wrong = 0
@@ -402,6 +402,6 @@ func (s *Scheduler) attributeWaits(b *localBudget) {
 		c := b.claims[wrong][0]
 		c.unlist()
 		c.list(b, tight)
-		s.noteQueue(c.queue)
+		s.stats.noteQueue(c.queue)
 	}
 }

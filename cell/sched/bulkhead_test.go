@@ -164,7 +164,7 @@ func ExampleScheduler_Use() {
 		panic(err)
 	}
 	s.Resize(10, 14)
-	fmt.Printf("%+v\n", s.Use(cell.ClassInteractive))
+	fmt.Printf("%+v\n", s.Query().Use(cell.ClassInteractive))
 	// Output: {Nominal:6 Lendable:6 Used:0 Limit:14 Lent:0 HeldBack:0 Until:0 Reserved:0}
 }
 

@@ -58,7 +58,7 @@ func (s *Scheduler) block(t *tenant, blocked bool) {
 	} else {
 		s.tree.Release(t.node)
 	}
-	s.noteTenant(t)
+	s.stats.noteTenant(t)
 }
 
 // blocked reports whether the tenant's running cap or start rate is reached.

@@ -6,8 +6,10 @@ import "slices"
 // order is reachable from its budget.
 func (s *Scheduler) checkBudgets(f *violations) {
 	for _, b := range slices.Concat(s.budgets.all, s.budgets.retired) {
-		if b.Limit.Per == 0 && slices.Contains(s.budgets.all, b) && s.heldOf(b) != b.meter.Used() {
-			f.add("leases hold %d of budget %s, and %d are counted", s.heldOf(b), b.ID, b.meter.Used())
+		if b.Limit.Per == 0 && slices.Contains(s.budgets.all, b) &&
+			s.budgets.heldOf(b) != b.meter.Used() {
+			f.add("leases hold %d of budget %s, and %d are counted",
+				s.budgets.heldOf(b), b.ID, b.meter.Used())
 		}
 		s.checkUsers(f, b)
 		var jobs int64
@@ -44,9 +46,9 @@ func (s *Scheduler) checkUsers(f *violations, b *localBudget) {
 	for _, u := range b.users { // order-free: sums
 		held, kept = held+u.held, kept+max(0, u.local-u.used())
 	}
-	if b.keeps() && (held != s.heldOf(b) || kept != b.meter.Kept()) {
+	if b.keeps() && (held != s.budgets.heldOf(b) || kept != b.meter.Kept()) {
 		f.add("the tenants of budget %s hold %d and have %d kept; %d and %d are counted",
-			b.ID, held, kept, s.heldOf(b), b.meter.Kept())
+			b.ID, held, kept, s.budgets.heldOf(b), b.meter.Kept())
 	}
 }
 

@@ -9,11 +9,21 @@
 // The scheduler is a cache. All of its state derives from the cell's state, except the order within
 // one round of the rotation, so its owner can discard and rebuild it at any time.
 //
+// # A job's path
+//
+// [Scheduler.Add] queues a job, and [Scheduler.Next] leases it at its estimated cost.
+// [Scheduler.Finish] accounts for the attempt, and [Scheduler.Drop] frees its slot. A new leader
+// loads the stored accounts with [Scheduler.Restore] and the running jobs with [Scheduler.Hold].
+//
+// [Budgets], [Throttles], [Yields] and [Sharing] each add one feature to that path. [Query] answers
+// questions.
+//
 // # Files
 //
 // Start with [Scheduler.Add] in scheduler.go and [Scheduler.Next] in next.go.
 //
-//   - Core: scheduler.go, next.go, config.go, policy.go, tenant.go and account.go.
+//   - Core: scheduler.go, next*.go, grant.go, finish.go, restore.go, parts.go, config.go,
+//     policy.go, tenant.go and account.go.
 //   - Waiting jobs: a lane (lane.go) has a queue per operation (siblings.go), which holds key
 //     groups (keygroup.go) of jobs (item.go, priority.go).
 //   - Blocking: key.go and pending.go (concurrency keys), caps.go, pause.go and suspend.go.

@@ -79,9 +79,10 @@ const HoldersMax = 10
 
 // Explain returns why a waiting job is not running, or false if the job is not waiting. Its cost
 // does not grow with the number of waiting or running jobs.
-func (s *Scheduler) Explain(now cell.Instant, id cell.JobID) (Why, bool) {
+func (qy Query) Explain(now cell.Instant, id cell.JobID) (Why, bool) {
+	s := qy.s
 	s.Advance(now)
-	place, ok := s.Place(id)
+	place, ok := qy.Place(id)
 	if !ok {
 		return Why{}, false
 	}
@@ -91,8 +92,8 @@ func (s *Scheduler) Explain(now cell.Instant, id cell.JobID) (Why, bool) {
 		w.Reason, w.Holders = ReasonStopping, []cell.JobID{id}
 		return w, true
 	}
-	if !s.explainOwn(&w, j) && !s.explainBudget(&w, j) && !s.explainClass(&w, j) {
-		s.explainTurn(&w, j)
+	if !s.explainOwn(&w, j) && !s.budgets.explainBudget(&w, j) && !qy.explainClass(&w, j) {
+		qy.explainTurn(&w, j)
 	}
 	return w, true
 }
@@ -113,7 +114,7 @@ func (s *Scheduler) explainOwn(w *Why, j *job) bool {
 			j.group.queue.operation.sets&s.offers.live != 0
 		return true
 	}
-	if s.explainGate(w, j) {
+	if s.gates.explainGate(w, j) {
 		return true
 	}
 	if k := j.group.keys.full(); k != nil && !k.isGate() {
@@ -145,9 +146,9 @@ func (s *Scheduler) explainOwn(w *Why, j *job) bool {
 }
 
 // explainClass looks for a reason in the job's lane or class.
-func (s *Scheduler) explainClass(w *Why, j *job) bool {
+func (qy Query) explainClass(w *Why, j *job) bool {
 	i := j.class.Index()
-	u := s.Use(j.class)
+	u := qy.Use(j.class)
 	w.Value, w.Bound = u.Used, u.Limit
 	if w.Place.Position > 1 {
 		w.Reason = ReasonOwnQueue
@@ -157,11 +158,11 @@ func (s *Scheduler) explainClass(w *Why, j *job) bool {
 		w.Value, w.Bound = 0, 0
 		return false
 	}
-	if s.explainKept(w, j) {
+	if qy.explainKept(w, j) {
 		return true
 	}
-	for sets := s.setsFor(j); sets != 0; sets &= sets - 1 {
-		if back, at := s.heldBack(i, first(sets)); back {
+	for sets := qy.s.setsFor(j); sets != 0; sets &= sets - 1 {
+		if back, at := qy.s.heldBack(i, first(sets)); back {
 			w.Reason, w.Next = ReasonHeldBack, sooner(w.Next, at)
 		}
 	}
@@ -170,16 +171,19 @@ func (s *Scheduler) explainClass(w *Why, j *job) bool {
 	}
 	// The class's slots are held by borrowers or by its own jobs.
 	w.Reason = ReasonClassSlots
-	if s.outranked(j, w.Place.Tenants) {
+	if qy.outranked(j, w.Place.Tenants) {
 		w.Reason = ReasonReservation
 	}
-	w.Holders = s.holders(func(le *lease) bool { return !le.private && (le.class() == i || u.Used < u.Nominal) })
+	w.Holders = qy.s.holders(func(le *lease) bool {
+		return !le.private && (le.class() == i || u.Used < u.Nominal)
+	})
 	return true
 }
 
 // explainKept reports whether a job waits because slots are kept from it, and lists the long jobs
 // that hold the other slots.
-func (s *Scheduler) explainKept(w *Why, j *job) bool {
+func (qy Query) explainKept(w *Why, j *job) bool {
+	s := qy.s
 	var sets uint64
 	for all := s.setsFor(j); all != 0; all &= all - 1 {
 		if set := first(all); s.mayTake(j.class.Index(), set) && s.keptFrom(j, set) {
@@ -199,11 +203,11 @@ func (s *Scheduler) explainKept(w *Why, j *job) bool {
 
 // explainTurn explains a job whose class may take a slot, so that the job only waits for its turn
 // at a worker's poll.
-func (s *Scheduler) explainTurn(w *Why, j *job) {
+func (qy Query) explainTurn(w *Why, j *job) {
 	switch {
 	case w.Place.Tenants <= 1:
 		w.Reason = ReasonNext
-	case s.outranked(j, w.Place.Tenants):
+	case qy.outranked(j, w.Place.Tenants):
 		w.Reason = ReasonReservation
 	default:
 		w.Reason = ReasonTurn
@@ -212,7 +216,8 @@ func (s *Scheduler) explainTurn(w *Why, j *job) {
 
 // outranked reports whether the class's latest slot went to a tenant below its reservation, while
 // the job's tenant is not below its own.
-func (s *Scheduler) outranked(j *job, tenants int64) bool {
+func (qy Query) outranked(j *job, tenants int64) bool {
+	s := qy.s
 	if tenants <= 1 {
 		return false
 	}

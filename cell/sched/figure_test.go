@@ -88,7 +88,7 @@ func serve(t *testing.T, s *Scheduler, jobs []*burst) {
 			j.start, j.started = ms, true
 			running++
 		}
-		if running < 8 && s.Takeable() != 0 {
+		if running < 8 && s.Query().Takeable() != 0 {
 			t.Fatalf("at %d ms only %d of 8 slots are busy, although a job is runnable",
 				ms, running)
 		}

@@ -37,7 +37,7 @@ func (s *Scheduler) Finish(a Attempt) Receipt {
 	}
 
 	if a.Succeeded {
-		s.succeeded(le, a.Retries)
+		s.throttles.succeeded(le, a.Retries)
 	}
 	if !le.private {
 		s.settleLease(le, a.Cost)
@@ -47,7 +47,7 @@ func (s *Scheduler) Finish(a Attempt) Receipt {
 	if a.Completed {
 		stage = StageFinished
 	}
-	units, learned := s.Spend(a.Job, a.Used, stage, a.Unused...)
+	units, learned := s.budgets.Spend(a.Job, a.Used, stage, a.Unused...)
 
 	// A tenant's own worker says nothing about how its jobs run on shared ones.
 	if a.Completed && !le.private {

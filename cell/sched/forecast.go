@@ -10,15 +10,15 @@ import (
 // Backlog estimates the total cost of a lane's waiting jobs. For each operation it multiplies the
 // job count by the expected cost or, without samples, by the next job's declared cost. Under FIFO
 // it counts only paused and suspended jobs.
-func (s *Scheduler) Backlog(id cell.Lane) cell.Cost {
-	l := s.findLane(id)
+func (qy Query) Backlog(id cell.Lane) cell.Cost {
+	l := qy.s.findLane(id)
 	if l == nil {
 		return 0
 	}
 	total, jobs := cell.Cost(0), 0
 	for _, q := range l.walked() {
 		jobs += q.size
-		seed := s.cfg.CostDefault
+		seed := qy.s.cfg.CostDefault
 		for _, st := range []*keyGroup{&q.unkeyed, q.awake.First()} {
 			if st != nil && st.jobs.Len() > 0 && st.head().extra().cost > 0 {
 				seed = st.head().extra().cost
@@ -37,13 +37,14 @@ const contendersMax = 1024
 // its reservation plus its weighted share of the class's spare slots. Organizations are ignored. It
 // returns false if cost is not slot time, there are no slots, the tenant has neither a reservation
 // nor a weight, or the policy is FIFO.
-func (s *Scheduler) Forecast(id cell.Lane) (time.Duration, bool) {
+func (qy Query) Forecast(id cell.Lane) (time.Duration, bool) {
+	s := qy.s
 	node := s.tree.Tenant(id.Tenant)
 	i := id.Class.Index()
 	if node == nil || s.fifoTenant != nil || s.cfg.OverrunMin == 0 {
 		return 0, false
 	}
-	backlog := s.Backlog(id)
+	backlog := qy.Backlog(id)
 	if backlog == 0 {
 		return 0, true
 	}
@@ -57,7 +58,7 @@ func (s *Scheduler) Forecast(id cell.Lane) (time.Duration, bool) {
 			weights += float64(stride) * float64(n.Weight())
 		}
 	}
-	capacity := float64(s.Use(id.Class).Limit) * float64(slotRate)
+	capacity := float64(qy.Use(id.Class).Limit) * float64(slotRate)
 	rate := float64(own.Reservation[i]) * min(1, capacity/max(reserved, 1))
 	if weights > 0 {
 		rate += max(0, capacity-reserved) * float64(own.Weight) / weights

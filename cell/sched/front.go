@@ -19,15 +19,15 @@ const (
 // It omits jobs past their deadline, and jobs that a concurrency key blocks now or would block once
 // the earlier ones run. If many jobs block each other, the result may be incomplete. Under FIFO it
 // returns only paused and suspended jobs.
-func (s *Scheduler) Front(id cell.Lane, n int) []cell.JobID {
-	l := s.findLane(id)
+func (qy Query) Front(id cell.Lane, n int) []cell.JobID {
+	l := qy.s.findLane(id)
 	if l == nil || n <= 0 {
 		return nil
 	}
 	n = min(n, FrontMax)
-	f := front{scheduler: s, taken: map[*key]int64{}, seen: map[keyWaitID]bool{}}
+	f := front{scheduler: qy.s, taken: map[*key]int64{}, seen: map[keyWaitID]bool{}}
 	for _, q := range l.queues {
-		s.loadFront(&q.unkeyed, n)
+		qy.s.loadFront(&q.unkeyed, n)
 		f.addGroup(&q.awake, 0)
 	}
 	var ids []cell.JobID

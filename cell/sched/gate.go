@@ -18,6 +18,13 @@ import (
 // extra concurrency key without a limit, and that key is closed instead of the queue. Gates do not
 // apply under FIFO.
 
+// gatekeeper closes the gates of all tenants, and opens them when they are due.
+type gatekeeper struct {
+	s *Scheduler
+
+	alarms cell.Heap[*alarm, alarmOrder] // one for each closed gate
+}
+
 // gates holds a tenant's gates.
 type gates struct {
 	accounts  budget.Ledger[budget.Meter]
@@ -65,9 +72,9 @@ type alarmOrder struct{}
 func (alarmOrder) Before(a, b *alarm) bool { return a.at < b.at }
 func (alarmOrder) Index(a *alarm) *int32   { return &a.index }
 
-func (s *Scheduler) stopAlarm(a **alarm) {
+func (gk *gatekeeper) stopAlarm(a **alarm) {
 	if *a != nil {
-		s.alarms.Remove(*a)
+		gk.alarms.Remove(*a)
 		*a = nil
 	}
 }
@@ -117,23 +124,23 @@ func accountOf(j *job, b *localBudget) budget.Account {
 
 // syncMeter brings one of a tenant's meters up to date. While its classes are in two cells, each
 // cell has half of the limit.
-func (s *Scheduler) syncMeter(t *tenant, b *localBudget, m *budget.Meter) {
+func (gk *gatekeeper) syncMeter(t *tenant, b *localBudget, m *budget.Meter) {
 	share := b.Limit.Units
 	if t.suspended(0) || t.suspended(1) {
 		share = max(1, share/2)
 	}
-	m.Advance(s.now)
+	m.Advance(gk.s.now)
 	m.Set(b.Limit, share)
 }
 
 // openAccount returns the meter of a job's account, creating it if needed, or nil under FIFO.
-func (s *Scheduler) openAccount(j *job, b *localBudget) *budget.Meter {
-	if s.fifoTenant != nil {
+func (gk *gatekeeper) openAccount(j *job, b *localBudget) *budget.Meter {
+	if gk.s.fifoTenant != nil {
 		return nil
 	}
-	idle := func(a budget.Account, m *budget.Meter) bool { return s.accountIdle(j.owner, a, m) }
+	idle := func(a budget.Account, m *budget.Meter) bool { return gk.accountIdle(j.owner, a, m) }
 	m := j.owner.ensureGates().accounts.Open(accountOf(j, b), idle)
-	s.syncMeter(j.owner, b, m)
+	gk.syncMeter(j.owner, b, m)
 	return m
 }
 
@@ -148,14 +155,15 @@ type closedGate struct {
 }
 
 // gateOf returns the gate that blocks a job, preferring one that blocks its whole queue.
-func (s *Scheduler) gateOf(j *job) closedGate {
-	closed := s.throttleGate(j)
+func (gk *gatekeeper) gateOf(j *job) closedGate {
+	s := gk.s
+	closed := s.throttles.throttleGate(j)
 	if j.owner.gates() == nil || !s.budgets.scoped {
 		return closed
 	}
 	takes := s.budgets.takes(j)
 	for _, n := range takes.all() {
-		g := s.accountGate(j, n)
+		g := gk.accountGate(j, n)
 		if g.until > s.now && (closed.until == 0 || closed.keyed && !g.keyed) {
 			closed = g
 		}
@@ -164,106 +172,107 @@ func (s *Scheduler) gateOf(j *job) closedGate {
 }
 
 // accountGate returns the gate of a job's account in one budget. Its time may be in the past.
-func (s *Scheduler) accountGate(j *job, n need) closedGate {
+func (gk *gatekeeper) accountGate(j *job, n need) closedGate {
 	a := accountOf(j, n.budget)
 	m := j.owner.gates().accounts.Get(a)
 	switch {
 	case m == nil && a.Key != "":
-		return s.keyGate(j.owner, n)
+		return gk.keyGate(j.owner, n)
 	case m == nil || n.budget.shared():
 		return closedGate{}
 	}
-	s.syncMeter(j.owner, n.budget, m)
+	gk.syncMeter(j.owner, n.budget, m)
 	until := max(m.Room(min(n.units, m.Share())), m.Due())
 	return closedGate{until: until, need: n, meter: m, keyed: a.Key != ""}
 }
 
 // closeGate checks the gates of a queue's first runnable group. If one blocks it, closeGate closes
 // the queue or the group's extra key, and returns true.
-func (s *Scheduler) closeGate(st *keyGroup) bool {
-	q, g := st.queue, s.gateOf(st.head())
+func (gk *gatekeeper) closeGate(st *keyGroup) bool {
+	q, g := st.queue, gk.gateOf(st.head())
 	was := q.closed
-	s.stopAlarm(&q.closed)
+	gk.stopAlarm(&q.closed)
 	switch k := st.keys.gate(); {
 	case g.until == 0:
 	case g.keyed:
 		k.closed = &alarm{at: g.until, reason: cell.WaitBudget, key: k}
-		s.alarms.Push(k.closed)
-		s.keyFilled(k)
+		gk.alarms.Push(k.closed)
+		gk.s.keyFilled(k)
 	default:
 		q.closed = &alarm{at: g.until, reason: cell.WaitBudget, queue: q}
 		q.closed.shared = g.budget != nil && g.throttle == &g.budget.throttle
-		s.alarms.Push(q.closed)
+		gk.alarms.Push(q.closed)
 		if g.budget == nil {
 			q.closed.reason = cell.WaitStartRate
 		}
 	}
 	if was != q.closed {
-		s.noteQueue(q)
+		gk.s.stats.noteQueue(q)
 	}
 	return g.until != 0
 }
 
 // openGates checks the queues and keys again that were closed until the given time.
-func (s *Scheduler) openGates(until cell.Instant) {
-	for a := s.alarms.First(); a != nil && a.at <= until; a = s.alarms.First() {
-		s.ring(a)
+func (gk *gatekeeper) openGates(until cell.Instant) {
+	for a := gk.alarms.First(); a != nil && a.at <= until; a = gk.alarms.First() {
+		gk.ring(a)
 	}
 }
 
-func (s *Scheduler) ring(a *alarm) {
+func (gk *gatekeeper) ring(a *alarm) {
 	if q := a.queue; q != nil {
-		s.stopAlarm(&q.closed)
-		s.noteQueue(q)
-		s.updateTop(q)
+		gk.stopAlarm(&q.closed)
+		gk.s.stats.noteQueue(q)
+		gk.s.updateTop(q)
 		return
 	}
-	s.stopAlarm(&a.key.closed)
-	s.keyFreed(a.key)
+	gk.stopAlarm(&a.key.closed)
+	gk.s.keyFreed(a.key)
 }
 
 // openKeys checks a closed key among ks again, after units were returned to its account.
-func (s *Scheduler) openKeys(ks *keySet) {
+func (gk *gatekeeper) openKeys(ks *keySet) {
 	if k := ks.gate(); k != nil && k.closed != nil {
-		s.ring(k.closed)
+		gk.ring(k.closed)
 	}
 }
 
 // updateGates checks the next job of each of a tenant's queues, after one of its gates changed.
-func (s *Scheduler) updateGates(t *tenant) { s.eachQueue(t, s.updateTop) }
+func (gk *gatekeeper) updateGates(t *tenant) { gk.s.eachQueue(t, gk.s.updateTop) }
 
 // reopenGates is updateGates for a change that may also open the tenant's keys.
-func (s *Scheduler) reopenGates(t *tenant) {
+func (gk *gatekeeper) reopenGates(t *tenant) {
 	if t.gates() == nil {
 		return
 	}
-	for _, a := range slices.Clone(s.alarms) {
+	for _, a := range slices.Clone(gk.alarms) {
 		if a.key != nil && a.key.owner == t && a.key.closed == a {
-			s.ring(a)
+			gk.ring(a)
 		}
 	}
-	s.updateGates(t)
+	gk.updateGates(t)
 }
 
 // reopenAllGates checks everything that is closed again, after the budgets changed.
-func (s *Scheduler) reopenAllGates() {
-	for _, a := range slices.Clone(s.alarms) {
+func (gk *gatekeeper) reopenAllGates() {
+	for _, a := range slices.Clone(gk.alarms) {
 		if a.key != nil && a.key.closed == a || a.queue != nil && a.queue.closed == a {
-			s.ring(a)
+			gk.ring(a)
 		}
 	}
 }
 
 // passGates counts a starting job in its gates, and reports whether it has any.
-func (s *Scheduler) passGates(j *job) (gated bool) {
-	gated = s.passThrottles(j)
+func (gk *gatekeeper) passGates(j *job) (gated bool) {
+	s := gk.s
+	gated = s.throttles.passThrottles(j)
 	if !s.budgets.scoped || s.fifoTenant != nil {
 		return gated
 	}
 	takes := s.budgets.takes(j)
 	for _, n := range takes.all() {
 		if !n.budget.shared() {
-			s.openAccount(j, n.budget).Start(n.units)
+			gk.openAccount(j, n.budget).Start(n.units)
 			gated = true
 		}
 	}
@@ -272,33 +281,34 @@ func (s *Scheduler) passGates(j *job) (gated bool) {
 
 // restoreSpending replaces a tenant's usage of the budgets that are not shared, and forgets its
 // throttles. It is for a rebuild, a migration and a deletion.
-func (s *Scheduler) restoreSpending(
+func (gk *gatekeeper) restoreSpending(
 	id cell.TenantID, accounts iter.Seq2[budget.Account, *budget.Window],
 ) {
+	s := gk.s
 	if t := s.tenantOf(id); t != nil && t.gates() != nil {
 		*t.gates() = gates{}
 	}
 	for a, w := range accounts {
 		if b := s.budgets.find(a.Budget); b != nil && s.fifoTenant == nil && s.tenant(id) != nil {
 			m := s.tenant(id).ensureGates().accounts.Open(a, nil)
-			s.syncMeter(s.tenant(id), b, m)
+			gk.syncMeter(s.tenant(id), b, m)
 			m.Restore(w.Starts(), 0)
 			if m.DebtUntil() != 0 {
-				s.noteStop(s.tenant(id), a, "")
+				s.throttles.noteStop(s.tenant(id), a, "")
 			}
 		}
 	}
 	if t := s.tenantOf(id); t != nil {
 		s.beginCall()
-		s.reopenGates(t)
+		gk.reopenGates(t)
 	}
 }
 
 // explainGate reports whether a queued job waits for a gate.
-func (s *Scheduler) explainGate(w *Why, j *job) bool {
-	g := s.gateOf(j)
+func (gk *gatekeeper) explainGate(w *Why, j *job) bool {
+	g := gk.gateOf(j)
 	if q := j.group.queue; g.until == 0 && q.closed != nil && q.awake.First() != nil {
-		g = s.gateOf(q.awake.First().head()) // a larger job ahead of it does not fit
+		g = gk.gateOf(q.awake.First().head()) // a larger job ahead of it does not fit
 	}
 	if g.until == 0 {
 		return false

@@ -14,17 +14,18 @@ import (
 const sweepsPerPeriod, sweepIntervalMin = 16, time.Second
 
 // accountIdle reports whether none of an account's usage still counts.
-func (s *Scheduler) accountIdle(t *tenant, a budget.Account, m *budget.Meter) bool {
-	b := s.budgets.find(a.Budget)
+func (gk *gatekeeper) accountIdle(t *tenant, a budget.Account, m *budget.Meter) bool {
+	b := gk.s.budgets.find(a.Budget)
 	if b == nil || b.shared() {
 		return true
 	}
-	s.syncMeter(t, b, m)
+	gk.syncMeter(t, b, m)
 	return m.Idle()
 }
 
 // keyGate returns the gate that blocks a job whose key has no account yet.
-func (s *Scheduler) keyGate(t *tenant, n need) closedGate {
+func (gk *gatekeeper) keyGate(t *tenant, n need) closedGate {
+	s := gk.s
 	g := t.gates()
 	if g.accounts.Full() && g.sweepAt <= s.now {
 		period := cell.BudgetPeriodMax
@@ -32,28 +33,28 @@ func (s *Scheduler) keyGate(t *tenant, n need) closedGate {
 			if b := s.budgets.find(a.Budget); b != nil {
 				period = min(period, b.Limit.Per)
 			}
-			return s.accountIdle(t, a, m)
+			return gk.accountIdle(t, a, m)
 		})
 		g.sweepAt = s.now.Add(max(sweepIntervalMin, period/sweepsPerPeriod))
 	}
 	if !g.accounts.Full() {
 		return closedGate{}
 	}
-	s.noteStop(t, budget.Account{Budget: n.budget.ID}, "")
+	s.throttles.noteStop(t, budget.Account{Budget: n.budget.ID}, "")
 	return closedGate{until: g.sweepAt, need: n, keyed: true}
 }
 
 // lacksKeys reports whether a tenant's new keys of a budget are waiting for a sweep.
-func (s *Scheduler) lacksKeys(t *tenant, id cell.BudgetID) bool {
-	b, g := s.budgets.find(id), t.gates()
+func (gk *gatekeeper) lacksKeys(t *tenant, id cell.BudgetID) bool {
+	b, g := gk.s.budgets.find(id), t.gates()
 	return b != nil && b.Limit.Scope == cell.BudgetPerKey &&
-		g != nil && g.accounts.Full() && g.sweepAt > s.now
+		g != nil && g.accounts.Full() && g.sweepAt > gk.s.now
 }
 
 // expireSweeps makes every full table due for a sweep, after the budgets changed.
-func (s *Scheduler) expireSweeps() {
-	for x := range s.stops { // order-free: entries are independent
-		if t := s.tenantOf(x.tenant); t != nil && t.gates() != nil {
+func (gk *gatekeeper) expireSweeps() {
+	for x := range gk.s.throttles.stops { // order-free: entries are independent
+		if t := gk.s.tenantOf(x.tenant); t != nil && t.gates() != nil {
 			t.gates().sweepAt = 0
 		}
 	}

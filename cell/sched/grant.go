@@ -8,7 +8,7 @@ import (
 
 // grant charges a picked job and leases it to the worker.
 func (s *Scheduler) grant(j *job, ask Ask, pick tree.Pick[*tenant], turns drr.SetID) Grant {
-	j = s.probeFor(j)
+	j = s.throttles.probeFor(j)
 	cost := s.expected(j)
 	// Charge while the lane is still in the rotation, so that it does not leave with a deficit that
 	// it has already spent.
@@ -62,7 +62,7 @@ func (s *Scheduler) expected(j *job) cell.Cost {
 
 // start turns a waiting job into a lease, which the caller fills in and passes to countLease.
 func (s *Scheduler) start(j *job) *lease {
-	s.endWait(j)
+	s.stats.endWait(j)
 	j.group.queue.pace.start(s.now)
 
 	ks := j.group.keys
@@ -72,14 +72,14 @@ func (s *Scheduler) start(j *job) *lease {
 	le := s.lease(j, ks)
 	le.granted = s.now
 	if s.budgets.on() {
-		s.spend(le)
+		s.budgets.spend(le)
 	}
 
-	gated := s.passGates(j)
+	gated := s.gates.passGates(j)
 	s.waiting--
 	s.unqueue(j)
 	if gated {
-		s.updateGates(j.owner)
+		s.gates.updateGates(j.owner)
 	}
 	if c := j.owner.caps; c != nil && s.fifoTenant == nil {
 		c.starts.add(s.now, c.rate)

@@ -50,12 +50,12 @@ func (sim *simulation) restart() {
 	if sim.Scheduler, err = New(old.cfg, old.now); err != nil {
 		sim.tb.Fatal(err)
 	}
-	sim.SetBudgets(sim.shares)
+	sim.budgets.Set(sim.shares)
 	sim.weight("small", cell.WeightDefault)
 	sim.weight("flood", cell.WeightDefault)
 
 	for n := range sim.seq {
-		if held, ok := old.Held(id(n + 1)); ok {
+		if held, ok := old.Query().Held(id(n + 1)); ok {
 			held.Offered = false
 			sim.Hold(held)
 		} else if j := old.job(id(n + 1)); j != nil {

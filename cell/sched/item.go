@@ -20,7 +20,7 @@ type Item struct {
 	Created   cell.Instant // when it was accepted; a retry keeps its place
 	// Seconds after Created before it became runnable; not counted as waiting
 	Delayed  int32
-	Retried  bool         // it has failed before, and [Scheduler.MayThrottle] holds
+	Retried  bool         // it has failed before, and [Throttles.MayThrottle] holds
 	Deadline cell.Instant // 0 for none
 	// Cost is the cost declared by the submitter, or 0. It applies only until the cost of the
 	// tenant's jobs of the operation has been observed.

@@ -127,7 +127,7 @@ func (s *Scheduler) blockFullKeys(ks *keySet) {
 // keyFilled finds a new top for every queue whose top carries k, which is now full. The cost is
 // amortized, because each such top was woken or added once before.
 func (s *Scheduler) keyFilled(k *key) {
-	s.noteKey(k)
+	s.stats.noteKey(k)
 	for len(k.tops) > 0 {
 		s.updateTop(k.tops[len(k.tops)-1].queue)
 	}
@@ -152,7 +152,7 @@ func (s *Scheduler) unref(ks *keySet) {
 			continue
 		}
 		delete(k.owner.keys, k.name)
-		s.stopAlarm(&k.closed)
+		s.gates.stopAlarm(&k.closed)
 		*k = key{tops: k.tops[:0], waits: k.waits[:0], watched: k.watched}
 		s.spareKeys.put(k)
 	}
@@ -160,7 +160,7 @@ func (s *Scheduler) unref(ks *keySet) {
 
 // keyFreed wakes the first sleeping group in each queue that waits for k, which has capacity again.
 func (s *Scheduler) keyFreed(k *key) {
-	s.noteKey(k)
+	s.stats.noteKey(k)
 	k.opening, k.cursor = false, len(k.waits)-1
 	s.continueOpening(k)
 }
@@ -193,7 +193,7 @@ func (s *Scheduler) wake(k *key, q *queue) {
 	st := w.groups.First()
 	s.unsleep(st)
 	q.awake.Push(st)
-	s.noteKeyGroup(st)
+	s.stats.noteKeyGroup(st)
 }
 
 // wakeBehind wakes the next group on each key that has capacity, after a group with those keys has
@@ -219,7 +219,7 @@ func (s *Scheduler) sleep(st *keyGroup, k *key) {
 	}
 	st.asleep = w
 	w.groups.Push(st)
-	s.noteKeyGroup(st)
+	s.stats.noteKeyGroup(st)
 }
 
 // unsleep removes a group from its wait list.
@@ -253,8 +253,8 @@ func (s *Scheduler) Rebound(id cell.TenantID, name string, most int64) {
 
 // Bounds calls yield with the name and limit of each concurrency key that the tenant's waiting or
 // leased jobs carry, in no particular order, until yield returns false.
-func (s *Scheduler) Bounds(id cell.TenantID, yield func(name string, most int64) bool) {
-	t := s.tenantOf(id)
+func (qy Query) Bounds(id cell.TenantID, yield func(name string, most int64) bool) {
+	t := qy.s.tenantOf(id)
 	if t == nil {
 		return
 	}

@@ -87,7 +87,7 @@ func (s *Scheduler) keyGroupOf(q *queue, ks keySet) *keyGroup {
 		q.keyed = map[keySet]*keyGroup{}
 	}
 	q.keyed[ks] = st
-	s.watchKeys(st)
+	s.stats.watchKeys(st)
 	return st
 }
 
@@ -152,7 +152,7 @@ func (s *Scheduler) pull(j *job) {
 	s.updateTop(q)
 	if empty && st != &q.unkeyed {
 		delete(q.keyed, st.keys)
-		s.unwatchKeys(st)
+		s.stats.unwatchKeys(st)
 		s.unref(&st.keys)
 		st.jobs = st.jobs.Spare(spareCapMax)
 		*st = keyGroup{jobs: st.jobs}
@@ -176,8 +176,8 @@ func (s *Scheduler) updateTop(q *queue) {
 			return
 		}
 		k := top.keys.full()
-		gated := q.closed != nil || q.lane.owner.gates() != nil || s.budgets.throttling
-		if k == nil && gated && s.closeGate(top) {
+		gated := q.closed != nil || q.lane.owner.gates() != nil || s.throttles.sharedActive
+		if k == nil && gated && s.gates.closeGate(top) {
 			if q.closed != nil || q.unsettled {
 				s.setTop(q, nil)
 				return
@@ -187,7 +187,7 @@ func (s *Scheduler) updateTop(q *queue) {
 		if k == nil {
 			s.setTop(q, top)
 			if c := q.claim; c != nil && (c.state == tooWide || c.state == gathering) {
-				s.sendBack(q) // both states refer to one job, which may no longer be next
+				s.budgets.sendBack(q) // both states refer to one job, which may no longer be next
 			}
 			return
 		}
@@ -214,7 +214,7 @@ func (s *Scheduler) setTop(q *queue, top *keyGroup) {
 		old.removeFromTops()
 	}
 	if top != nil {
-		s.noteKeyGroup(top)
+		s.stats.noteKeyGroup(top)
 		for i, k := range top.keys.all() {
 			top.topAt[i] = int32(len(k.tops))
 			k.tops = append(k.tops, top)
@@ -224,7 +224,7 @@ func (s *Scheduler) setTop(q *queue, top *keyGroup) {
 	q.reindex()
 	switch {
 	case top == nil && q.aside():
-		s.reset(q.claim, false)
+		s.budgets.reset(q.claim, false)
 	case (old == nil) != (top == nil):
 		s.offer(q, top != nil)
 	}

@@ -36,7 +36,7 @@ func (x *lending) begin(set int) {
 func (s *Scheduler) observe() {
 	s.review()
 	if s.budgets.on() {
-		s.reviewBudgets()
+		s.budgets.review()
 	}
 	x := &s.lending
 	for i, c := range cell.Classes() {

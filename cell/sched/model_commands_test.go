@@ -50,7 +50,7 @@ func (p *modelRun) add(t *rapid.T) {
 // pruneExpired removes the expired jobs that the scheduler has discarded.
 func (p *modelRun) pruneExpired() {
 	p.waiting = slices.DeleteFunc(p.waiting, func(it Item) bool {
-		return p.late(it) && !p.s.Waits(it.ID)
+		return p.late(it) && !p.s.Query().Waits(it.ID)
 	})
 	p.pruneKeys()
 }
@@ -271,7 +271,7 @@ func (p *modelRun) suspend(t *rapid.T) {
 		p.suspended[lane] = true
 		p.s.Suspend(lane)
 	}
-	if p.s.Suspended(lane) != p.suspended[lane] {
+	if p.s.Query().Suspended(lane) != p.suspended[lane] {
 		t.Fatalf("%v is suspended: %v", lane, !p.suspended[lane])
 	}
 	p.recordReadiness()
@@ -288,7 +288,9 @@ func (p *modelRun) setKeyLimit(t *rapid.T) {
 		p.keyLimits[keyName(tenant, key)] = keyLimit{most, b.seq}
 	}
 	if p.cfg.Policy == PolicyFairlead {
-		for name, got := range func(yield func(string, int64) bool) { p.s.Bounds(tenant, yield) } {
+		for name, got := range func(yield func(string, int64) bool) {
+			p.s.Query().Bounds(tenant, yield)
+		} {
 			if want, known := p.keyLimits[keyName(tenant, name)]; !known || got != want.max {
 				t.Fatalf("key %s of %s has the limit %d, want %+v", name, tenant, got, want)
 			}
@@ -315,7 +317,7 @@ func (p *modelRun) time(t *rapid.T) {
 		t.Fatalf("Wake = %d, but a job is runnable at %d", wake, p.now)
 	}
 	p.s.Advance(p.now)
-	if !was && !p.grantable(p.now) && p.s.Takeable() != 0 {
+	if !was && !p.grantable(p.now) && p.s.Query().Takeable() != 0 {
 		t.Fatal("Takeable reports a job, but none is runnable")
 	}
 	p.recordReadiness()
@@ -335,7 +337,7 @@ func (p *modelRun) check(t *rapid.T) {
 			p.s.Len(), len(p.s.leases.all), len(p.waiting), len(p.held))
 	}
 	for _, it := range p.waiting {
-		w, ok := p.s.Explain(p.now, it.ID)
+		w, ok := p.s.Query().Explain(p.now, it.ID)
 		want := p.reason(it, p.now)
 		if !ok || want != 0 && w.Reason != want || want == 0 && w.Reason < ReasonOwnQueue {
 			t.Fatalf("%+v waits for %v, want %v", it, w.Reason, want)
@@ -354,25 +356,27 @@ func (p *modelRun) check(t *rapid.T) {
 	for _, tenant := range tenantNames() {
 		for _, c := range cell.Classes() {
 			lane := cell.Lane{Tenant: tenant, Class: c}
-			if got, want := p.s.Front(lane, FrontMax), p.front(lane); !slices.Equal(got, want) {
+			got, want := p.s.Query().Front(lane, FrontMax), p.front(lane)
+			if !slices.Equal(got, want) {
 				t.Fatalf("the front of %v is %v, want %v, of %+v", lane, got, want, p.waiting)
 			}
 		}
 	}
 	for _, h := range p.held {
-		got, ok := p.s.Held(h.Job)
+		got, ok := p.s.Query().Held(h.Job)
 		if !ok || got.Charged != h.Charged || got.Private != h.Private ||
 			got.Granted != h.Granted || got.Lane != h.Lane {
 			t.Fatalf("got %+v, want %+v", got, h)
 		}
 	}
 	for _, tenant := range tenantNames() {
-		if p.s.HeldBy(tenant) != p.heldBy(tenant) {
-			t.Fatalf("%s holds %d, want %d", tenant, p.s.HeldBy(tenant), p.heldBy(tenant))
+		if p.s.Query().HeldBy(tenant) != p.heldBy(tenant) {
+			t.Fatalf("%s holds %d, want %d", tenant, p.s.Query().HeldBy(tenant), p.heldBy(tenant))
 		}
 	}
 	for _, c := range cell.Classes() {
-		if u := p.s.Use(c); u.Used != p.used()[c.Index()] || u.Nominal != p.nominals()[c.Index()] {
+		if u := p.s.Query().Use(c); u.Used != p.used()[c.Index()] ||
+			u.Nominal != p.nominals()[c.Index()] {
 			t.Fatalf("%v: %+v, want %d of %d", c, u, p.used()[c.Index()], p.nominals()[c.Index()])
 		}
 	}
@@ -382,7 +386,7 @@ func (p *modelRun) check(t *rapid.T) {
 			starved = starved || p.workers[offer] > 0 && p.anyReady(class, offer, p.now)
 		}
 	}
-	if got := p.s.Starved(); got != starved {
+	if got := p.s.Query().Starved(); got != starved {
 		t.Fatalf("starved: %v, want %v", got, starved)
 	}
 	for offer := range p.offers {
@@ -392,7 +396,7 @@ func (p *modelRun) check(t *rapid.T) {
 				p.workers[offer] > 0 && p.mayTake(class, offer, p.now) &&
 					p.anyReady(class, offer, p.now)
 		}
-		if got := p.s.Takeable()>>offer&1 == 1; got != takeable {
+		if got := p.s.Query().Takeable()>>offer&1 == 1; got != takeable {
 			t.Fatalf("Takeable for offer %d = %v, want %v", offer, got, takeable)
 		}
 	}

@@ -23,7 +23,7 @@ func (s *Scheduler) NextPrivate(
 		for ; l != nil && classes[l.class.Index()] && !l.suspended(); l = s.lanesOf(t)[i] {
 			best := s.bestNamed
 			if s.budgets.on() {
-				best = s.bestPrivate
+				best = s.budgets.bestPrivate
 			}
 			j := best(l, operations)
 			if j == nil {
@@ -33,7 +33,7 @@ func (s *Scheduler) NextPrivate(
 				s.removeWaiting(j)
 				continue
 			}
-			j = s.probeFor(j)
+			j = s.throttles.probeFor(j)
 			g := Grant{Item: j.item(), Wait: &s.stats.granted}
 			le := s.start(j)
 			le.private, g.Units = true, le.taken()

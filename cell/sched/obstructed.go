@@ -9,7 +9,8 @@ const keyGroupsCounted = 64
 // are held back by a pause, budget, concurrency key, cap or limit. Unserved jobs are the others
 // whose operation no platform worker offers to the tenant. Sidelined jobs are not counted. The cost
 // does not grow with the backlog.
-func (s *Scheduler) Obstructed(now cell.Instant, id cell.Lane) (blocked, unserved int64) {
+func (qy Query) Obstructed(now cell.Instant, id cell.Lane) (blocked, unserved int64) {
+	s := qy.s
 	s.Advance(now)
 	l := s.findLane(id)
 	if l == nil {
@@ -17,7 +18,7 @@ func (s *Scheduler) Obstructed(now cell.Instant, id cell.Lane) (blocked, unserve
 	}
 	waiting, free := int64(0), int64(0)
 	for _, q := range l.queues {
-		n := s.startable(q)
+		n := qy.startable(q)
 		waiting += int64(q.size)
 		if n > 0 && s.setsFor(q.top.head()) == 0 {
 			unserved += n
@@ -35,8 +36,8 @@ func (s *Scheduler) Obstructed(now cell.Instant, id cell.Lane) (blocked, unserve
 }
 
 // startable returns how many of a queue's jobs its pause, budgets and concurrency keys let start.
-func (s *Scheduler) startable(q *queue) (n int64) {
-	if q.top == nil || s.budgets.on() && !s.mayStart(q) {
+func (qy Query) startable(q *queue) (n int64) {
+	if q.top == nil || qy.s.budgets.on() && !qy.s.budgets.mayStart(q) {
 		return 0
 	}
 	for i := range min(q.awake.Len(), keyGroupsCounted) {

@@ -55,7 +55,8 @@ type Outlook struct {
 // Outlook predicts the wait of a job with a deadline before it is added. It errs toward a short
 // wait. It returns the zero value if few jobs have started, the lane is paused, or no worker offers
 // the operation. Its cost does not grow with the backlog.
-func (s *Scheduler) Outlook(it Item) Outlook {
+func (qy Query) Outlook(it Item) Outlook {
+	s := qy.s
 	t, op, class := s.tenantOf(it.Lane.Tenant), s.offers.operations[it.Operation], it.Lane.Class
 	if t == nil || op == nil {
 		return Outlook{}

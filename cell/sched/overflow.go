@@ -158,7 +158,7 @@ func (s *Scheduler) overflowJob(l *lane, set drr.SetID) *job {
 	}
 	var j *job
 	if s.budgets.on() {
-		j = s.bestSidelined(l, func(op *operation) bool { return op.sets>>set&1 == 1 })
+		j = s.budgets.bestSidelined(l, func(op *operation) bool { return op.sets>>set&1 == 1 })
 	} else {
 		j = l.best(set, o.operations, long)
 	}

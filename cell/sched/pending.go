@@ -43,7 +43,7 @@ func (s *Scheduler) beginCall() {
 	s.budgets.moves = movesMax
 	s.catchUp()
 	if len(s.budgets.retired) > 0 {
-		s.drain()
+		s.budgets.drain()
 	}
 	if p.empty() || s.work.moved <= 0 {
 		return

@@ -52,7 +52,7 @@ func (s *Scheduler) SetTenant(p tenancy.TenantPolicy) error {
 	if n := s.tree.Tenant(p.Tenant); n != nil {
 		old = n.Policy()
 		if old != p {
-			s.sendAllBack(s.tenantOf(p.Tenant))
+			s.budgets.sendAllBack(s.tenantOf(p.Tenant))
 		}
 	}
 	before := s.reserved.total
@@ -74,14 +74,14 @@ func (s *Scheduler) SetTenant(p tenancy.TenantPolicy) error {
 		s.recount(s.headroom.reservations.byTenant[node])
 	}
 	s.headroom.stale = true
-	s.localizeTenant(p.Tenant)
+	s.budgets.localizeTenant(p.Tenant)
 	if t := s.tenantOf(p.Tenant); t != nil {
 		s.reshard(t, old.Groups)
 		s.applyPauses(t, old.Pauses)
 		t.applyCaps(p)
 		s.updateCaps(t)
 		s.heldChanged(t)
-		s.notePolicy(t, &old)
+		s.stats.notePolicy(t, &old)
 	}
 	return nil
 }

@@ -84,7 +84,7 @@ func TestPositions(t *testing.T) {
 						want++
 					}
 				}
-				p, ok := s.Place(id)
+				p, ok := s.Query().Place(id)
 				near := float64(want-p.Position) <= off*jobs && float64(p.Position-want) <= off*jobs
 				if !ok || !p.Estimated && p.Position != want ||
 					p.Estimated && (!near || want < samplesMax/10) {

@@ -14,9 +14,9 @@ func (s *Scheduler) SetPriority(id cell.JobID, priority int32) {
 		j.Priority = priority
 		return
 	}
-	s.carryWait(j)
+	s.stats.carryWait(j)
 	s.unqueue(j)
 	j.Priority = priority
 	s.enqueue(j)
-	s.carryWait(j)
+	s.stats.carryWait(j)
 }

@@ -11,9 +11,9 @@ const queuesSeen = 16
 
 // Queues yields some of the operations that are queued in a lane, with their job counts. Under FIFO
 // it covers only paused and suspended jobs.
-func (s *Scheduler) Queues(id cell.Lane) iter.Seq2[cell.Operation, int64] {
+func (qy Query) Queues(id cell.Lane) iter.Seq2[cell.Operation, int64] {
 	return func(yield func(cell.Operation, int64) bool) {
-		for _, q := range s.someQueues(id) {
+		for _, q := range qy.s.someQueues(id) {
 			if !yield(q.operation.name, int64(q.size)) {
 				return
 			}
@@ -38,15 +38,15 @@ func (s *Scheduler) someQueues(id cell.Lane) []*queue {
 // Unoffered returns an operation that is queued in the lane but offered by no live worker, if there
 // is one. strange is set if all such operations look misspelled: no other tenant has queued them,
 // and none is known to have run.
-func (s *Scheduler) Unoffered(id cell.Lane) (name cell.Operation, strange bool) {
-	for _, q := range s.someQueues(id) {
+func (qy Query) Unoffered(id cell.Lane) (name cell.Operation, strange bool) {
+	for _, q := range qy.s.someQueues(id) {
 		op := q.operation
-		if op.sets&s.offers.live != 0 {
+		if op.sets&qy.s.offers.live != 0 {
 			continue
 		}
 		last := len(op.queues) - 1
 		shared := last > 1 || op.queues[0].lane.owner != op.queues[last].lane.owner
-		if shared || op.runs.sum > 0 || s.Estimate(id.Tenant, op.name).Samples > 0 {
+		if shared || op.runs.sum > 0 || qy.Estimate(id.Tenant, op.name).Samples > 0 {
 			return op.name, false
 		}
 		name = op.name

@@ -56,7 +56,7 @@ func (s *Scheduler) Restore(saved Saved) {
 		s.restoreStarts(saved.Tenant, slices.Collect(saved.Starts))
 	}
 	if saved.Spending != nil {
-		s.restoreSpending(saved.Tenant, saved.Spending)
+		s.gates.restoreSpending(saved.Tenant, saved.Spending)
 	}
 }
 

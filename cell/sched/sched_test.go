@@ -46,7 +46,7 @@ func TestLaneOrder(t *testing.T) {
 					d.add(it)
 				}
 				for n, it := range c.items {
-					p, ok := d.Place(id(uint64(n + 1)))
+					p, ok := d.Query().Place(id(uint64(n + 1)))
 					want := int64(slices.Index(strings.Fields(c.want), d.names[id(uint64(n+1))]) +
 						1)
 					if !ok || p.Position != want {
@@ -131,12 +131,12 @@ func TestOffers(t *testing.T) {
 	if got := d.grantUpTo(x, 5); got != "a1" {
 		t.Error(got)
 	}
-	if !d.Starved() || d.Takeable() == 0 {
+	if !d.Query().Starved() || d.Query().Takeable() == 0 {
 		t.Error("b waits and is offered")
 	}
 	d.Leave(xy)
 	d.Leave(xy)
-	if d.Starved() {
+	if d.Query().Starved() {
 		t.Error("y is no longer offered")
 	}
 	if again := d.open("x", "y"); again != xy {
@@ -291,7 +291,7 @@ func TestNextPrivate(t *testing.T) {
 	if s := strings.Join(got, " "); s != "a3 a1" || d.Len() != 1 {
 		t.Errorf("%s, and %d wait", s, d.Len())
 	}
-	if u := d.Use(cell.ClassBatch).Used; u != 0 {
+	if u := d.Query().Use(cell.ClassBatch).Used; u != 0 {
 		t.Errorf("they hold %d of the cell's slots", u)
 	}
 }
@@ -302,15 +302,15 @@ func TestPlace(t *testing.T) {
 	d.add(Item{Lane: laneOf("a")})
 	last := d.add(Item{Lane: laneOf("a")})
 	d.add(Item{Lane: laneOf("b")})
-	if p, ok := d.Place(last); !ok || p != (Place{Position: 2, Tenants: 2, MayTake: true}) {
+	if p, ok := d.Query().Place(last); !ok || p != (Place{Position: 2, Tenants: 2, MayTake: true}) {
 		t.Errorf("Place = %+v, %v", p, ok)
 	}
 	d.grantUpTo(d.offer, 1)
-	if p, ok := d.Place(last); !ok || p != (Place{Position: 1, Tenants: 2}) {
+	if p, ok := d.Query().Place(last); !ok || p != (Place{Position: 1, Tenants: 2}) {
 		t.Errorf("Place = %+v, %v", p, ok)
 	}
 	d.Remove(last)
-	if _, ok := d.Place(last); ok || d.Remove(last) || d.Waits(last) {
+	if _, ok := d.Query().Place(last); ok || d.Remove(last) || d.Query().Waits(last) {
 		t.Error("a removed job is still waiting")
 	}
 }

@@ -144,11 +144,11 @@ func (s *script) resumeLane(w scriptArgs) string {
 }
 
 func (s *script) frontOf(w scriptArgs) string {
-	return s.namesOf(s.Front(laneNamed(w.at(0)), int(number(w.at(1)))))
+	return s.namesOf(s.Query().Front(laneNamed(w.at(0)), int(number(w.at(1)))))
 }
 
 func (s *script) forecast(w scriptArgs) string {
-	wait, known := s.Forecast(laneNamed(w.at(0)))
+	wait, known := s.Query().Forecast(laneNamed(w.at(0)))
 	if !known {
 		return "unknown"
 	}
@@ -195,7 +195,7 @@ func (s *script) overrun(scriptArgs) string {
 }
 
 func (s *script) why(w scriptArgs) string {
-	y, ok := s.Explain(s.now, s.ids[w.at(0)])
+	y, ok := s.Query().Explain(s.now, s.ids[w.at(0)])
 	if !ok {
 		return "it does not wait"
 	}
@@ -228,7 +228,7 @@ func (s *script) why(w scriptArgs) string {
 func (s *script) use(scriptArgs) string {
 	var out []string
 	for _, c := range cell.Classes() {
-		u := s.Use(c)
+		u := s.Query().Use(c)
 		line := fmt.Sprintf("%v: %d of %d nominal, at most %d", c, u.Used, u.Nominal, u.Limit)
 		if u.Lent > 0 {
 			line += fmt.Sprintf(", %d lent", u.Lent)
@@ -247,7 +247,7 @@ func (s *script) use(scriptArgs) string {
 func (s *script) describeTenants(scriptArgs) string {
 	var out []string
 	for _, name := range slices.Sorted(maps.Keys(s.counts)) {
-		x, _ := s.ExplainTenant(s.now, cell.TenantID(name))
+		x, _ := s.Query().ExplainTenant(s.now, cell.TenantID(name))
 		line := fmt.Sprintf("%s: %d wait, %d held", name, x.Lanes[0].Ready+x.Lanes[1].Ready, x.Held)
 		if x.RunningMax > 0 {
 			line += fmt.Sprintf(" of %d", x.RunningMax)
@@ -285,7 +285,8 @@ func (s *script) work(w scriptArgs) string {
 	starts, slotTime := map[string]int{}, map[string]time.Duration{}
 	for {
 		for _, name := range slices.Sorted(maps.Keys(s.started)) {
-			if _, held := s.Held(s.ids[name]); held && s.now.Sub(s.started[name]) >= runTime(name) {
+			if _, held := s.Query().Held(s.ids[name]); held &&
+				s.now.Sub(s.started[name]) >= runTime(name) {
 				s.end(scriptArgs{list: []string{name}})
 			}
 		}
@@ -294,7 +295,7 @@ func (s *script) work(w scriptArgs) string {
 		}
 		next := end
 		for name, at := range s.started {
-			if _, held := s.Held(s.ids[name]); held {
+			if _, held := s.Query().Held(s.ids[name]); held {
 				next = min(next, at.Add(runTime(name)))
 			}
 		}
@@ -302,7 +303,7 @@ func (s *script) work(w scriptArgs) string {
 			next = min(next, at)
 		}
 		for name := range s.started {
-			if h, held := s.Held(s.ids[name]); held {
+			if h, held := s.Query().Held(s.ids[name]); held {
 				slotTime[string(h.Lane.Tenant)] += next.Sub(s.now)
 			}
 		}

@@ -57,7 +57,7 @@ func (s *Scheduler) queueFor(l *lane, j *job) *queue {
 	q.named, q.retried = j.extra().Budgets, j.retried
 	if s.budgets.on() && !l.overflow {
 		if needs := s.budgets.takes(j); needs.n > 0 {
-			s.registerClaim(q, needs.list[0].budget)
+			s.budgets.registerClaim(q, needs.list[0].budget)
 		}
 	}
 	return q

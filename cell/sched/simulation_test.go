@@ -90,7 +90,7 @@ func (sim *simulation) setBudget(
 	}
 	sim.removeBudget(id)
 	sim.shares = append(sim.shares, budget.Share{Budget: b, Units: b.Limit.Units})
-	sim.SetBudgets(sim.shares)
+	sim.budgets.Set(sim.shares)
 }
 
 func (sim *simulation) removeBudget(id string) {
@@ -175,7 +175,7 @@ func (sim *simulation) dispatch() {
 			case w.held >= w.slots:
 			case w.tenant != "":
 				g, ok = sim.NextPrivate(sim.now, w.tenant, w.operations, w.classes)
-			case sim.Takeable()>>w.offer&1 == 1:
+			case sim.Query().Takeable()>>w.offer&1 == 1:
 				g, ok = sim.Next(Ask{Now: sim.now, Offer: w.offer, Classes: w.classes})
 			}
 			if ok {

@@ -63,7 +63,7 @@ func TestSlabsDoNotChangeBehavior(t *testing.T) {
 				return s.Remove(other.ID)
 			case roll < 81:
 				s.SetPriority(other.ID, int32(step%3-1))
-				return s.Front(other.Lane, FrontMax)
+				return s.Query().Front(other.Lane, FrontMax)
 			}
 			g, ok := s.NextPrivate(next.Created, "a", []cell.Operation{"op"}, [2]bool{true, true})
 			s.Drop(g.Item.ID)

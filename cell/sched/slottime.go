@@ -22,7 +22,7 @@ type outage struct {
 }
 
 // SlotTime returns how the slots were used, up to the scheduler's current time.
-func (s *Scheduler) SlotTime() cell.SlotTime { return s.stats.slotTime }
+func (qy Query) SlotTime() cell.SlotTime { return qy.s.stats.slotTime }
 
 // Lose reports that a job's worker has died or stopped responding. Call it before Drop. It does
 // nothing if the job is not leased or the lease is private.
@@ -39,23 +39,24 @@ func (s *Scheduler) Lose(id cell.JobID) {
 }
 
 // countSlots adds one clock step to the slot time.
-func (s *Scheduler) countSlots(elapsed time.Duration) {
-	w, b, seconds := &s.stats, &s.bulkheads, elapsed.Seconds()
-	missed := min(elapsed, max(0, w.outage.until.Sub(s.now)))
-	dead := float64(max(0, w.outage.slots-b.slots)) * missed.Seconds()
-	w.slotTime.Live += float64(b.slots)*seconds + dead
-	w.slotTime.Lost += float64(s.unasked())*seconds + dead
+func (ws *waitStats) countSlots(elapsed time.Duration) {
+	s := ws.s
+	b, seconds := &s.bulkheads, elapsed.Seconds()
+	missed := min(elapsed, max(0, ws.outage.until.Sub(s.now)))
+	dead := float64(max(0, ws.outage.slots-b.slots)) * missed.Seconds()
+	ws.slotTime.Live += float64(b.slots)*seconds + dead
+	ws.slotTime.Lost += float64(s.unasked())*seconds + dead
 	// Prefetched leases use no slot.
 	running := min(1, float64(b.slots)/float64(max(1, b.used[0]+b.used[1])))
-	for i := range w.slotTime.Classes {
+	for i := range ws.slotTime.Classes {
 		lent := b.lent(i)
-		w.slotTime.Classes[i].Used += float64(b.used[i]) * running * seconds
-		w.slotTime.Classes[i].Lent += float64(lent) * seconds
-		w.slotTime.Classes[1-i].Borrowed += float64(lent) * seconds
+		ws.slotTime.Classes[i].Used += float64(b.used[i]) * running * seconds
+		ws.slotTime.Classes[i].Lent += float64(lent) * seconds
+		ws.slotTime.Classes[1-i].Borrowed += float64(lent) * seconds
 		if lent > 0 && s.lending.ready[i] != 0 {
-			w.reclaiming[i] += elapsed
+			ws.reclaiming[i] += elapsed
 		} else {
-			w.reclaiming[i] = 0
+			ws.reclaiming[i] = 0
 		}
 	}
 }
@@ -80,19 +81,19 @@ func (s *Scheduler) unasked() int64 {
 
 // reclaimed returns how long a class waited for slots that it had lent, if the latest grant ended
 // that wait. The wait ends when the class has its nominal share again or has nothing left to run.
-func (s *Scheduler) reclaimed(c cell.Class) time.Duration {
-	i, b := c.Index(), &s.bulkheads
-	took := s.stats.reclaiming[i]
+func (ws *waitStats) reclaimed(c cell.Class) time.Duration {
+	i, b := c.Index(), &ws.s.bulkheads
+	took := ws.reclaiming[i]
 	if took == 0 {
 		return 0
 	}
 	if b.used[i] < b.nominal[i] && b.used[1-i] > b.nominal[1-i] {
-		for sets := s.lending.ready[i]; sets != 0; sets &= sets - 1 {
-			if s.turns.Waiting(c, first(sets)) > 0 {
+		for sets := ws.s.lending.ready[i]; sets != 0; sets &= sets - 1 {
+			if ws.s.turns.Waiting(c, first(sets)) > 0 {
 				return 0
 			}
 		}
 	}
-	s.stats.reclaiming[i] = 0
+	ws.reclaiming[i] = 0
 	return took
 }

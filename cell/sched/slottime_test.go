@@ -30,7 +30,7 @@ func TestLentSlots(t *testing.T) {
 		}
 	}
 	classes := [2]cell.ClassTime{{Used: 1, Lent: 35}, {Used: 59, Borrowed: 35}}
-	if got, want := d.SlotTime(), (cell.SlotTime{Live: 60, Classes: classes}); got != want {
+	if got, want := d.Query().SlotTime(), (cell.SlotTime{Live: 60, Classes: classes}); got != want {
 		t.Errorf("slot time %+v, want %+v", got, want)
 	}
 }
@@ -58,10 +58,10 @@ func TestWaitsBeyondTrackingLimits(t *testing.T) {
 	if len(d.stats.pools) != poolsMax+1 {
 		t.Errorf("%d pools", len(d.stats.pools))
 	}
-	if w, _ := d.Waited(keyed); w.Parts != (cell.WaitParts{cell.WaitKey: time.Second}) {
+	if w, _ := d.Query().Waited(keyed); w.Parts != (cell.WaitParts{cell.WaitKey: time.Second}) {
 		t.Errorf("behind a full key: %v", w.Parts)
 	}
-	if w, _ := d.Waited(id(d.seq)); w.Parts.Total() != time.Second {
+	if w, _ := d.Query().Waited(id(d.seq)); w.Parts.Total() != time.Second {
 		t.Errorf("in the shared pool: %v", w.Parts)
 	}
 }

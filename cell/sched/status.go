@@ -46,7 +46,8 @@ const KeysShown = 20
 
 // ExplainTenant returns a tenant's current state, or false if the tenant is unknown. It examines
 // every lease, and the tenant's keys.
-func (s *Scheduler) ExplainTenant(now cell.Instant, id cell.TenantID) (TenantStanding, bool) {
+func (qy Query) ExplainTenant(now cell.Instant, id cell.TenantID) (TenantStanding, bool) {
+	s := qy.s
 	s.Advance(now)
 	node := s.tree.Tenant(id)
 	if node == nil {
@@ -87,7 +88,7 @@ func (s *Scheduler) ExplainTenant(now cell.Instant, id cell.TenantID) (TenantSta
 			left--
 		}
 	}
-	for _, k := range s.keysSeen(t) {
+	for _, k := range qy.keysSeen(t) {
 		if !k.isGate() {
 			x.Keys = append(x.Keys, KeyStanding{
 				Key: k.name, Held: k.held, Max: k.max, Waiting: k.sleepers(),
@@ -103,7 +104,7 @@ func (s *Scheduler) ExplainTenant(now cell.Instant, id cell.TenantID) (TenantSta
 
 // keysSeen returns the tenant's concurrency keys in no particular order. A tenant may have as many
 // keys as jobs, so beyond headsSeen it returns a sample of awaited and held keys.
-func (s *Scheduler) keysSeen(t *tenant) []*key {
+func (qy Query) keysSeen(t *tenant) []*key {
 	var keys []*key
 	if len(t.keys) <= headsSeen {
 		for _, k := range t.keys { // order-free: as documented
@@ -128,7 +129,7 @@ func (s *Scheduler) keysSeen(t *tenant) []*key {
 			}
 		}
 	}
-	for _, le := range s.leases.all[:min(len(s.leases.all), leasesSeen)] {
+	for _, le := range qy.s.leases.all[:min(len(qy.s.leases.all), leasesSeen)] {
 		if le.job.owner == t {
 			for _, k := range le.keys {
 				see(k)

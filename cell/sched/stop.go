@@ -18,29 +18,29 @@ type stopID struct {
 }
 
 // noteStop indexes an account. op is the operation that caused its stop, or empty.
-func (s *Scheduler) noteStop(t *tenant, a budget.Account, op cell.Operation) {
-	if s.stops == nil {
-		s.stops = map[stopID]cell.Operation{}
+func (ts *Throttles) noteStop(t *tenant, a budget.Account, op cell.Operation) {
+	if ts.stops == nil {
+		ts.stops = map[stopID]cell.Operation{}
 	}
-	s.stops[stopID{t.node.ID(), a}] = op
-	if len(s.stops) > 2*s.stopsPruned {
-		s.pruneStops()
+	ts.stops[stopID{t.node.ID(), a}] = op
+	if len(ts.stops) > 2*ts.stopsPruned {
+		ts.pruneStops()
 	}
 }
 
-func (s *Scheduler) pruneStops() {
-	for x := range s.stops { // order-free: entries are independent
-		t, _ := s.stateOf(x)
-		if s.stopOf(x).Reason == 0 && (t == nil || !t.Throttled(s.now)) {
-			delete(s.stops, x)
+func (ts *Throttles) pruneStops() {
+	for x := range ts.stops { // order-free: entries are independent
+		t, _ := ts.stateOf(x)
+		if ts.stopOf(x).Reason == 0 && (t == nil || !t.Throttled(ts.s.now)) {
+			delete(ts.stops, x)
 		}
 	}
-	s.stopsPruned = len(s.stops)
+	ts.stopsPruned = len(ts.stops)
 }
 
 // stateOf returns an account's throttle and meter, either of which may be nil.
-func (s *Scheduler) stateOf(x stopID) (*throttle, *budget.Meter) {
-	b, t := s.budgets.find(x.account.Budget), s.tenantOf(x.tenant)
+func (ts *Throttles) stateOf(x stopID) (*throttle, *budget.Meter) {
+	b, t := ts.s.budgets.find(x.account.Budget), ts.s.tenantOf(x.tenant)
 	switch {
 	case b == nil && x.account.Budget != "":
 		return nil, nil
@@ -53,32 +53,33 @@ func (s *Scheduler) stateOf(x stopID) (*throttle, *budget.Meter) {
 }
 
 // stopOf describes an account's stop. The reason is 0 if it has none.
-func (s *Scheduler) stopOf(x stopID) budget.Stop {
-	stop := budget.Stop{Tenant: x.tenant, Operation: s.stops[x]}
+func (ts *Throttles) stopOf(x stopID) budget.Stop {
+	s := ts.s
+	stop := budget.Stop{Tenant: x.tenant, Operation: ts.stops[x]}
 	if x.account.Budget != "" {
 		stop.Account = x.account
 	}
 	owner := s.tenantOf(x.tenant)
-	switch t, m := s.stateOf(x); {
+	switch t, m := ts.stateOf(x); {
 	case owner != nil && owner.suspended(0) && owner.suspended(1): // it is in another cell
 	case m != nil && m.DebtUntil() > s.now:
 		stop.Reason, stop.Until = budget.StopDebt, m.DebtUntil()
 	case t != nil && t.Paused(s.now):
 		stop.Reason, stop.Until = budget.StopPaused, max(s.now, t.ProbeDue(cell.JobID{}, false))
-	case x.account.Key == "" && owner != nil && s.lacksKeys(owner, x.account.Budget):
+	case x.account.Key == "" && owner != nil && s.gates.lacksKeys(owner, x.account.Budget):
 		stop.Reason, stop.Until = budget.StopKeysFull, owner.gates().sweepAt
 	}
 	return stop
 }
 
 // stopIDs returns the shared budgets and the indexed accounts, sorted.
-func (s *Scheduler) stopIDs() (ids []stopID) {
-	for _, b := range s.budgets.all {
+func (ts *Throttles) stopIDs() (ids []stopID) {
+	for _, b := range ts.s.budgets.all {
 		if b.shared() {
 			ids = append(ids, stopID{account: budget.Account{Budget: b.ID}})
 		}
 	}
-	for x := range s.stops { // order-free: sorted below
+	for x := range ts.stops { // order-free: sorted below
 		ids = append(ids, x)
 	}
 	slices.SortFunc(ids, func(a, b stopID) int {
@@ -89,9 +90,9 @@ func (s *Scheduler) stopIDs() (ids []stopID) {
 }
 
 // Stops returns the current stops, ordered by tenant and budget. It changes nothing.
-func (s *Scheduler) Stops() (stops []budget.Stop) {
-	for _, x := range s.stopIDs() {
-		if stop := s.stopOf(x); stop.Reason != 0 {
+func (ts *Throttles) Stops() (stops []budget.Stop) {
+	for _, x := range ts.stopIDs() {
+		if stop := ts.stopOf(x); stop.Reason != 0 {
 			stops = append(stops, stop)
 		}
 	}
@@ -99,14 +100,14 @@ func (s *Scheduler) Stops() (stops []budget.Stop) {
 }
 
 // slowestPace returns the lowest percentage of a budget's rate that one of its throttles allows.
-func (s *Scheduler) slowestPace(b *localBudget) int {
-	percent := b.throttle.pacePercent(s.now, b)
-	for x := range s.stops { // order-free: a minimum
+func (ts *Throttles) slowestPace(b *localBudget) int {
+	percent := b.throttle.pacePercent(ts.s.now, b)
+	for x := range ts.stops { // order-free: a minimum
 		if x.account.Budget != b.ID {
 			continue
 		}
-		if t, _ := s.stateOf(x); t != nil {
-			percent = min(percent, t.pacePercent(s.now, b))
+		if t, _ := ts.stateOf(x); t != nil {
+			percent = min(percent, t.pacePercent(ts.s.now, b))
 		}
 	}
 	return percent
@@ -114,10 +115,11 @@ func (s *Scheduler) slowestPace(b *localBudget) int {
 
 // EndStops ends the pauses, ramps and debts of a budget, or of an operation and its budgets. Either
 // may be empty. It returns what it ended.
-func (s *Scheduler) EndStops(id cell.BudgetID, op cell.Operation) (ended []budget.Stop) {
-	for _, x := range s.stopIDs() {
-		t, m := s.stateOf(x)
-		b, stop := s.budgets.find(x.account.Budget), s.stopOf(x)
+func (ts *Throttles) EndStops(id cell.BudgetID, op cell.Operation) (ended []budget.Stop) {
+	s := ts.s
+	for _, x := range ts.stopIDs() {
+		t, m := ts.stateOf(x)
+		b, stop := s.budgets.find(x.account.Budget), ts.stopOf(x)
 		ofBudget := b != nil && (b.ID == id || b.Operations.Of(string(op)) > 0)
 		ofOperation := op != "" && (stop.Operation == op || t != nil && t.operation == op)
 		throttled := t != nil && t.Throttled(s.now)
@@ -134,6 +136,6 @@ func (s *Scheduler) EndStops(id cell.BudgetID, op cell.Operation) (ended []budge
 		ended = append(ended, stop)
 	}
 	s.beginCall()
-	s.reopenAllGates()
+	s.gates.reopenAllGates()
 	return ended
 }

@@ -17,8 +17,8 @@ func (s *Scheduler) Suspend(id cell.Lane) bool { return s.suspend(id, true) }
 func (s *Scheduler) Resume(id cell.Lane) bool { return s.suspend(id, false) }
 
 // Suspended reports whether a lane is suspended.
-func (s *Scheduler) Suspended(id cell.Lane) bool {
-	t := s.tenantOf(id.Tenant)
+func (qy Query) Suspended(id cell.Lane) bool {
+	t := qy.s.tenantOf(id.Tenant)
 	return t != nil && t.suspended(id.Class.Index())
 }
 
@@ -30,12 +30,12 @@ func (s *Scheduler) suspend(id cell.Lane, suspended bool) bool {
 	i := id.Class.Index()
 	if t.suspended(i) != suspended {
 		s.beginCall()
-		s.sendAllBack(t)
+		s.budgets.sendAllBack(t)
 		s.withhold(t, i, suspended)
 		s.heldChanged(t) // its reservation stops or starts to count
-		s.noteTenant(t)
-		s.localizeTenant(id.Tenant)
-		s.reopenGates(t)
+		s.stats.noteTenant(t)
+		s.budgets.localizeTenant(id.Tenant)
+		s.gates.reopenGates(t)
 		for _, le := range s.leases.all {
 			if le.job.owner == t && le.class() == i && !le.private {
 				s.scheduleOverrun(le)
@@ -78,13 +78,13 @@ func (s *Scheduler) withhold(t *tenant, class int, suspended bool) {
 func (s *Scheduler) rearrange(t *tenant, class int, change func()) {
 	jobs := append(t.queued(t, class), s.fifoTenant.queued(t, class)...)
 	for _, j := range jobs {
-		s.carryWait(j)
+		s.stats.carryWait(j)
 		s.unqueue(j)
 	}
 	change()
 	for _, j := range jobs {
 		s.enqueue(j)
-		s.carryWait(j)
+		s.stats.carryWait(j)
 	}
 }
 

@@ -14,6 +14,17 @@ import (
 //
 // A pause closes a gate. New and retried jobs probe separately, so they wait in separate queues.
 
+// Throttles slows or pauses the jobs whose destinations reject them.
+type Throttles struct {
+	s *Scheduler
+
+	sharedActive bool                       // the throttle of some shared budget is not idle
+	rejections   budget.Ledger[budget.Pool] // see throttle_pool.go
+
+	stops       map[stopID]cell.Operation // see stop.go
+	stopsPruned int                       // their number after the last pruning
+}
+
 // destination is a provider as one tenant sees it.
 type destination struct {
 	need                   // without a budget for an operation
@@ -34,8 +45,8 @@ type throttle struct {
 const mixedFor = time.Second
 
 // destinationsOf appends a job's destinations to buf.
-func (s *Scheduler) destinationsOf(buf []destination, j *job) []destination {
-	takes, scope := s.budgets.takes(j), cell.BudgetShared
+func (ts *Throttles) destinationsOf(buf []destination, j *job) []destination {
+	takes, scope := ts.s.budgets.takes(j), cell.BudgetShared
 	for _, n := range takes.all() {
 		scope = max(scope, n.budget.Limit.Scope)
 	}
@@ -52,23 +63,23 @@ func (s *Scheduler) destinationsOf(buf []destination, j *job) []destination {
 
 // MayThrottle reports whether any throttle could apply to a tenant. Only then do its retried jobs
 // need queues of their own.
-func (s *Scheduler) MayThrottle(id cell.TenantID) bool { return s.mayThrottle(s.tenantOf(id)) }
+func (ts *Throttles) MayThrottle(id cell.TenantID) bool { return ts.mayThrottle(ts.s.tenantOf(id)) }
 
-func (s *Scheduler) mayThrottle(t *tenant) bool {
-	return s.budgets.throttling || t != nil && t.gates() != nil && t.gates().throttles.Len() > 0
+func (ts *Throttles) mayThrottle(t *tenant) bool {
+	return ts.sharedActive || t != nil && t.gates() != nil && t.gates().throttles.Len() > 0
 }
 
 // eachThrottle visits the throttles that apply to a job and are not idle.
-func (s *Scheduler) eachThrottle(j *job, visit func(t *throttle, d destination, shared bool)) {
-	if !s.mayThrottle(j.owner) {
+func (ts *Throttles) eachThrottle(j *job, visit func(t *throttle, d destination, shared bool)) {
+	if !ts.mayThrottle(j.owner) {
 		return
 	}
 	var buf [budget.NeedsMax]destination
-	for _, d := range s.destinationsOf(buf[:0], j) {
-		if d.budget != nil && !d.budget.throttle.Idle(s.now) {
+	for _, d := range ts.destinationsOf(buf[:0], j) {
+		if d.budget != nil && !d.budget.throttle.Idle(ts.s.now) {
 			visit(&d.budget.throttle, d, true)
 		}
-		if t := j.owner.gates().throttle(d.account); t != nil && !t.Idle(s.now) {
+		if t := j.owner.gates().throttle(d.account); t != nil && !t.Idle(ts.s.now) {
 			visit(t, d, false)
 		}
 	}
@@ -77,17 +88,18 @@ func (s *Scheduler) eachThrottle(j *job, visit func(t *throttle, d destination, 
 // Rejected records that a leased job's destination asked it to wait for delay, and reports whether
 // the destination is throttled. retries counts the job's earlier failures and rejections. Call it
 // before Drop.
-func (s *Scheduler) Rejected(id cell.JobID, retries int32, delay time.Duration) (throttled bool) {
+func (ts *Throttles) Rejected(id cell.JobID, retries int32, delay time.Duration) (throttled bool) {
+	s := ts.s
 	le := s.leaseOf(id)
 	if le == nil {
 		return false
 	}
 	s.beginCall()
 	j, a := le.job, budget.Attempt{Job: id, Began: le.granted, Retries: retries}
-	for _, d := range s.destinationsOf(nil, j) {
+	for _, d := range ts.destinationsOf(nil, j) {
 		// A tenant's own worker is not trusted with a throttle that affects all tenants.
 		if b := d.budget; b != nil && b.shared() && !le.private {
-			s.rejectShared(j, d, a, delay)
+			ts.rejectShared(j, d, a, delay)
 			if b.throttle.Throttled(s.now) {
 				throttled = true
 				continue
@@ -97,15 +109,16 @@ func (s *Scheduler) Rejected(id cell.JobID, retries int32, delay time.Duration) 
 				continue
 			}
 		}
-		if s.rejectOwn(j, d, a, delay) {
+		if ts.rejectOwn(j, d, a, delay) {
 			throttled = true
 		}
 	}
-	s.updateGates(j.owner)
+	s.gates.updateGates(j.owner)
 	return throttled
 }
 
-func (s *Scheduler) rejectShared(j *job, d destination, a budget.Attempt, delay time.Duration) {
+func (ts *Throttles) rejectShared(j *job, d destination, a budget.Attempt, delay time.Duration) {
+	s := ts.s
 	t, id := &d.budget.throttle, j.owner.node.ID()
 	if a.Retries == 0 || t.Throttled(s.now) { // a job that is always rejected is no second witness
 		if t.tenant != id && !t.Idle(s.now) {
@@ -116,21 +129,22 @@ func (s *Scheduler) rejectShared(j *job, d destination, a budget.Attempt, delay 
 	t.operation, t.units = j.operation.name, d.units
 	wasPaused := t.Paused(s.now)
 	t.Reject(s.now, a, delay, s.now < t.mixedAt.Add(mixedFor) || s.fifoTenant != nil)
-	s.budgets.throttling = true
+	ts.sharedActive = true
 	if wasPaused || !t.Paused(s.now) {
 		return
 	}
 	// The tenants' own pauses would otherwise each need their own probes afterwards.
-	for x := range s.stops { // order-free: entries are independent
-		if own, _ := s.stateOf(x); x.account == d.account && own != nil {
+	for x := range ts.stops { // order-free: entries are independent
+		if own, _ := ts.stateOf(x); x.account == d.account && own != nil {
 			*own = throttle{}
 		}
 	}
-	s.reopenAllGates()
+	s.gates.reopenAllGates()
 }
 
 // rejectOwn reports whether the destination is throttled for the job's tenant.
-func (s *Scheduler) rejectOwn(j *job, d destination, a budget.Attempt, delay time.Duration) bool {
+func (ts *Throttles) rejectOwn(j *job, d destination, a budget.Attempt, delay time.Duration) bool {
+	s := ts.s
 	if s.fifoTenant != nil {
 		return false
 	}
@@ -144,17 +158,18 @@ func (s *Scheduler) rejectOwn(j *job, d destination, a budget.Attempt, delay tim
 	t.operation, t.units = j.operation.name, d.units
 	t.Reject(s.now, a, delay, true)
 	if t.Paused(s.now) {
-		s.noteStop(j.owner, d.account, j.operation.name)
+		ts.noteStop(j.owner, d.account, j.operation.name)
 	}
 	return t.Throttled(s.now)
 }
 
 // succeeded records that a leased job succeeded, which ends the pause of its destinations if the
 // job was a probe.
-func (s *Scheduler) succeeded(le *lease, retries int32) {
+func (ts *Throttles) succeeded(le *lease, retries int32) {
+	s := ts.s
 	a := budget.Attempt{Job: le.job.ID, Began: le.granted, Retries: retries}
-	s.poolSuccess(le, a)
-	s.eachThrottle(le.job, func(t *throttle, _ destination, shared bool) {
+	ts.poolSuccess(le, a)
+	ts.eachThrottle(le.job, func(t *throttle, _ destination, shared bool) {
 		if shared && le.private {
 			return
 		}
@@ -164,22 +179,22 @@ func (s *Scheduler) succeeded(le *lease, retries int32) {
 		}
 		s.beginCall()
 		if shared {
-			s.reopenAllGates()
+			s.gates.reopenAllGates()
 		} else {
-			s.reopenGates(le.job.owner)
+			s.gates.reopenGates(le.job.owner)
 		}
 	})
 }
 
 // throttleGate returns the gate that a throttle closes for a queued job. The ramp of a shared
 // budget is no gate: it slows the waitlist, where tenants take turns.
-func (s *Scheduler) throttleGate(j *job) (closed closedGate) {
-	s.eachThrottle(j, func(t *throttle, d destination, shared bool) {
+func (ts *Throttles) throttleGate(j *job) (closed closedGate) {
+	ts.eachThrottle(j, func(t *throttle, d destination, shared bool) {
 		until := t.ProbeDue(j.ID, j.group.queue.retried)
 		if !shared {
 			until = max(until, t.RampDue())
 		}
-		if until > max(s.now, closed.until) {
+		if until > max(ts.s.now, closed.until) {
 			keyed := d.budget != nil && d.account.Key != ""
 			closed = closedGate{until: until, need: d.need, throttle: t, keyed: keyed}
 		}
@@ -189,24 +204,25 @@ func (s *Scheduler) throttleGate(j *job) (closed closedGate) {
 
 // sharedPause reports whether a job must wait although its queue is open. The pause of a shared
 // budget may affect every tenant, so it closes each queue only at its turn.
-func (s *Scheduler) sharedPause(j *job) bool {
-	return s.budgets.throttling && s.throttleGate(j).until != 0
+func (ts *Throttles) sharedPause(j *job) bool {
+	return ts.sharedActive && ts.throttleGate(j).until != 0
 }
 
 // passThrottles counts a starting job, and reports whether its tenant's gates may have changed.
-func (s *Scheduler) passThrottles(j *job) (gated bool) {
-	s.eachThrottle(j, func(t *throttle, _ destination, _ bool) {
-		t.Start(s.now, j.ID, j.group.queue.retried)
-		gated = gated || t.Throttled(s.now)
+func (ts *Throttles) passThrottles(j *job) (gated bool) {
+	ts.eachThrottle(j, func(t *throttle, _ destination, _ bool) {
+		t.Start(ts.s.now, j.ID, j.group.queue.retried)
+		gated = gated || t.Throttled(ts.s.now)
 	})
 	return gated
 }
 
 // probeFor returns the job to start in place of head. That is head itself, unless a pause asks for
 // the newest job and the two are interchangeable.
-func (s *Scheduler) probeFor(head *job) *job {
+func (ts *Throttles) probeFor(head *job) *job {
+	s := ts.s
 	group, newest := head.group, false
-	s.eachThrottle(head, func(t *throttle, _ destination, _ bool) {
+	ts.eachThrottle(head, func(t *throttle, _ destination, _ bool) {
 		newest = newest || t.ProbesNewest(s.now)
 	})
 	if !newest || head.fifo || group.queue.retried || len(head.extra().Keys) > 0 {

@@ -18,46 +18,46 @@ func (d destination) pool() budget.Account {
 	return budget.Account{Budget: d.account.Budget}
 }
 
-func (s *Scheduler) poolIdle(_ budget.Account, p *budget.Pool) bool { return p.Idle(s.now) }
+func (ts *Throttles) poolIdle(_ budget.Account, p *budget.Pool) bool { return p.Idle(ts.s.now) }
 
-// PoolRejection is like [Scheduler.Rejected] for the evidence of all tenants together. It reports
+// PoolRejection is like [Throttles.Rejected] for the evidence of all tenants together. It reports
 // whether that excuses the rejection, and delays no job.
-func (s *Scheduler) PoolRejection(
+func (ts *Throttles) PoolRejection(
 	id cell.JobID, retries int32, delay time.Duration,
 ) (excused bool) {
-	le := s.leaseOf(id)
+	le := ts.s.leaseOf(id)
 	if le == nil || le.private {
 		return false
 	}
 
-	pools := &s.budgets.rejections
+	pools := &ts.rejections
 	a := budget.Attempt{Job: id, Began: le.granted, Retries: retries}
-	for _, d := range s.destinationsOf(nil, le.job) {
+	for _, d := range ts.destinationsOf(nil, le.job) {
 		if pools.Get(d.pool()) == nil && pools.Full() {
-			pools.Sweep(1, s.poolIdle)
+			pools.Sweep(1, ts.poolIdle)
 			continue // the tenant's own evidence still applies
 		}
-		if pools.Open(d.pool(), s.poolIdle).Reject(s.now, a, delay) {
+		if pools.Open(d.pool(), ts.poolIdle).Reject(ts.s.now, a, delay) {
 			excused = true
 		}
 	}
 	return excused
 }
 
-func (s *Scheduler) poolSuccess(le *lease, a budget.Attempt) {
-	pools := &s.budgets.rejections
+func (ts *Throttles) poolSuccess(le *lease, a budget.Attempt) {
+	pools := &ts.rejections
 	if pools.Len() == 0 || le.private {
 		return
 	}
 
 	var buf [budget.NeedsMax]destination
-	for _, d := range s.destinationsOf(buf[:0], le.job) {
+	for _, d := range ts.destinationsOf(buf[:0], le.job) {
 		switch p := pools.Get(d.pool()); {
 		case p == nil:
-		case p.Idle(s.now):
-			pools.Sweep(1, s.poolIdle)
+		case p.Idle(ts.s.now):
+			pools.Sweep(1, ts.poolIdle)
 		default:
-			p.Succeed(s.now, a)
+			p.Succeed(ts.s.now, a)
 		}
 	}
 }

@@ -23,10 +23,10 @@ func TestThrottlesAtRandom(t *testing.T) {
 		down, retries := true, map[cell.JobID]int32{}
 		sim.onFinish = func(r attempt) bool {
 			if !down || retries[r.ID] == 3 {
-				sim.Succeeded(r.ID, retries[r.ID])
+				sim.throttles.succeeded(sim.leaseOf(r.ID), retries[r.ID])
 				return false
 			}
-			throttled := sim.Rejected(r.ID, retries[r.ID], time.Second)
+			throttled := sim.throttles.Rejected(r.ID, retries[r.ID], time.Second)
 			paused = paused || throttled
 			retries[r.ID]++
 			r.Retried = true
@@ -48,15 +48,15 @@ func TestThrottlesAtRandom(t *testing.T) {
 			sim.runFor(time.Duration(random.IntN(5000)) * ms)
 			down = random.IntN(4) > 0
 			if random.IntN(8) == 0 {
-				sim.EndStops("api", "")
+				sim.throttles.EndStops("api", "")
 			}
 		}
 		down = false
 		sim.runFor(3 * time.Minute)
 		sim.check()
-		if sim.Len() > 0 || len(sim.Stops()) > 0 {
+		if sim.Len() > 0 || len(sim.throttles.Stops()) > 0 {
 			t.Fatalf("seed %d: %d jobs still wait, with the stops %+v",
-				seed, sim.Len(), sim.Stops())
+				seed, sim.Len(), sim.throttles.Stops())
 		}
 	}
 	if !paused {

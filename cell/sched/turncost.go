@@ -49,7 +49,7 @@ func (s *Scheduler) expectedTurn(j *job, cost cell.Cost) cell.Cost {
 	if !s.turnsInSlotTime() {
 		return cost
 	}
-	return s.resourceUse.turnOf(s.runOf(j).Seconds())
+	return s.resourceUse.turnOf(s.budgets.runOf(j).Seconds())
 }
 
 // settleTurn sets what a lease has taken from its tenant's turn.

@@ -23,7 +23,8 @@ type ClassUse struct {
 
 // Use returns a class's slot entitlement and usage. Slots held back in any offer set count as held
 // back. Use updates the readiness state, so it must not run concurrently with readers.
-func (s *Scheduler) Use(c cell.Class) ClassUse {
+func (qy Query) Use(c cell.Class) ClassUse {
+	s := qy.s
 	s.observe()
 	i := c.Index()
 	b := &s.bulkheads
@@ -63,7 +64,8 @@ type Place struct {
 
 // Place returns a job's position, or false if the job is not waiting. Its cost does not grow with
 // the backlog.
-func (s *Scheduler) Place(id cell.JobID) (Place, bool) {
+func (qy Query) Place(id cell.JobID) (Place, bool) {
+	s := qy.s
 	j := s.job(id)
 	if j == nil || !j.waits() {
 		return Place{}, false
@@ -129,8 +131,8 @@ func (l *lane) heads() []*job {
 // Oldest returns when the lane's longest-waiting job became runnable. It returns false if the lane
 // is empty, and under FIFO, where lanes have no queues of their own. It examines about headsSeen
 // jobs, starting with the head of each key group, so the result is approximate for a larger lane.
-func (s *Scheduler) Oldest(id cell.Lane) (cell.Instant, bool) {
-	l := s.findLane(id)
+func (qy Query) Oldest(id cell.Lane) (cell.Instant, bool) {
+	l := qy.s.findLane(id)
 	if l == nil {
 		return 0, false
 	}
@@ -149,8 +151,8 @@ func (s *Scheduler) Oldest(id cell.Lane) (cell.Instant, bool) {
 // First returns the lane's next job regardless of the workers' offers, preferring one that no key
 // blocks. It returns false if the lane is empty, and under FIFO, where lanes have no queues of
 // their own.
-func (s *Scheduler) First(id cell.Lane) (cell.JobID, bool) {
-	l := s.findLane(id)
+func (qy Query) First(id cell.Lane) (cell.JobID, bool) {
+	l := qy.s.findLane(id)
 	if l == nil {
 		return cell.JobID{}, false
 	}

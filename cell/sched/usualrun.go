@@ -8,13 +8,13 @@ import (
 
 // UsualRun returns how long a tenant's jobs of an operation usually run. Until the tenant has
 // finished one, it uses the jobs of all tenants. It returns 0 if there are none either.
-func (s *Scheduler) UsualRun(id cell.TenantID, name cell.Operation) time.Duration {
-	if t := s.tenantOf(id); t != nil {
+func (qy Query) UsualRun(id cell.TenantID, name cell.Operation) time.Duration {
+	if t := qy.s.tenantOf(id); t != nil {
 		if e := t.find(name); e != nil && e.runs.sum > 0 {
 			return e.runs.typical()
 		}
 	}
-	if op := s.offers.operations[name]; op != nil && op.runs.sum > 0 {
+	if op := qy.s.offers.operations[name]; op != nil && op.runs.sum > 0 {
 		return op.runs.typical()
 	}
 	return 0

@@ -9,6 +9,8 @@ import (
 
 // waitStats measures waits and slot time. No decision depends on it.
 type waitStats struct {
+	s *Scheduler
+
 	pools      []*waitPool
 	stopping   waitAccumulator // for jobs whose last lease has not been dropped yet
 	holdings   holdings
@@ -35,20 +37,20 @@ func (s *Scheduler) Backdate(id cell.JobID, ready cell.Instant, part cell.WaitPa
 
 // Waited returns a job's wait up to the scheduler's current time. It returns false if the job is
 // not waiting or waits are not measured.
-func (s *Scheduler) Waited(id cell.JobID) (w cell.Wait, ok bool) {
-	j := s.job(id)
+func (qy Query) Waited(id cell.JobID) (w cell.Wait, ok bool) {
+	j := qy.s.job(id)
 	if j == nil || j.checkpoint == nil {
 		return w, false
 	}
-	s.waited(j, &w)
+	qy.s.stats.waited(j, &w)
 	return w, true
 }
 
 // LongestWait is Waited for the job that has waited longest of those at the front of a lane's
 // queues. It returns false under FIFO, where lanes have no queues of their own.
-func (s *Scheduler) LongestWait(id cell.Lane) (w cell.Wait, ok bool) {
-	l := s.findLane(id)
-	if l == nil || s.cfg.WaitsOff {
+func (qy Query) LongestWait(id cell.Lane) (w cell.Wait, ok bool) {
+	l := qy.s.findLane(id)
+	if l == nil || qy.s.cfg.WaitsOff {
 		return w, false
 	}
 	var longest *job
@@ -60,7 +62,7 @@ func (s *Scheduler) LongestWait(id cell.Lane) (w cell.Wait, ok bool) {
 	if longest == nil {
 		return w, false // under FIFO the lane may hold only sidelined jobs
 	}
-	s.waited(longest, &w)
+	qy.s.stats.waited(longest, &w)
 	return w, true
 }
 
@@ -68,10 +70,10 @@ func (s *Scheduler) LongestWait(id cell.Lane) (w cell.Wait, ok bool) {
 func (j *job) waitStart() cell.Instant { return j.checkpoint.sums.at.Add(-j.earlier) }
 
 // accumulatorOf returns the most specific accumulator of a waiting job.
-func (s *Scheduler) accumulatorOf(j *job) *waitAccumulator {
+func (ws *waitStats) accumulatorOf(j *job) *waitAccumulator {
 	switch st := j.group; {
 	case st == nil:
-		return &s.stats.stopping
+		return &ws.stopping
 	case st.accumulator != nil:
 		return st.accumulator
 	case st.queue.own != nil:
@@ -83,50 +85,50 @@ func (s *Scheduler) accumulatorOf(j *job) *waitAccumulator {
 
 // beginWait starts measuring the wait of a newly added job. Sidelined jobs have no SLO and are not
 // measured.
-func (s *Scheduler) beginWait(j *job) {
-	if s.cfg.WaitsOff || j.Sidelined {
+func (ws *waitStats) beginWait(j *job) {
+	if ws.s.cfg.WaitsOff || j.Sidelined {
 		return
 	}
 	behind := 0
 	if j.group != nil && j.Priority <= 0 {
 		behind = max(j.group.len(), j.group.queue.awake.Len()) - 1
 	}
-	j.checkpoint = s.checkpointAt(s.accumulatorOf(j), behind)
-	j.earlier = j.checkpoint.sums.at.Sub(s.now)
+	j.checkpoint = ws.checkpointAt(ws.accumulatorOf(j), behind)
+	j.earlier = j.checkpoint.sums.at.Sub(ws.s.now)
 }
 
 // endWait stores the wait of a job that is being granted in stats.granted.
-func (s *Scheduler) endWait(j *job) {
+func (ws *waitStats) endWait(j *job) {
 	if j.checkpoint != nil {
-		s.waited(j, &s.stats.granted)
-		s.releaseCheckpoint(j)
+		ws.waited(j, &ws.granted)
+		ws.releaseCheckpoint(j)
 	} else if j.Sidelined {
-		s.stats.granted = cell.Wait{}
+		ws.granted = cell.Wait{}
 	}
 }
 
 // carryWait preserves the wait of a job that moves to another accumulator, and must be called
 // twice. Before the move, it turns the checkpoint into the wait so far. After the move, it turns
 // that back into a checkpoint.
-func (s *Scheduler) carryWait(j *job) {
+func (ws *waitStats) carryWait(j *job) {
 	if j.checkpoint == nil {
 		return
 	}
-	m := s.spareCheckpoints.get()
-	s.sinceCheckpoint(j, &m.sums)
-	s.releaseCheckpoint(j)
+	m := ws.s.spareCheckpoints.get()
+	ws.sinceCheckpoint(j, &m.sums)
+	ws.releaseCheckpoint(j)
 	j.checkpoint, m.jobs = m, 1
 }
 
-func (s *Scheduler) sinceCheckpoint(j *job, x *waitSums) {
-	s.read(s.accumulatorOf(j), x)
-	x.add(&j.checkpoint.sums, -1, &s.stats.series)
+func (ws *waitStats) sinceCheckpoint(j *job, x *waitSums) {
+	ws.read(ws.accumulatorOf(j), x)
+	x.add(&j.checkpoint.sums, -1, &ws.series)
 }
 
 // waited sets w to a job's wait so far.
-func (s *Scheduler) waited(j *job, w *cell.Wait) {
+func (ws *waitStats) waited(j *job, w *cell.Wait) {
 	var x waitSums
-	s.sinceCheckpoint(j, &x)
+	ws.sinceCheckpoint(j, &x)
 	if j.earlier < 0 {
 		x.shorten(-j.earlier)
 	}
@@ -134,12 +136,12 @@ func (s *Scheduler) waited(j *job, w *cell.Wait) {
 	copy(w.Parts[:waitSlots], x.time[:])
 	slots := x.time[waitSlots]
 	for i, held := range x.series {
-		switch c := &s.stats.series[i]; {
+		switch c := &ws.series[i]; {
 		case held <= 0:
 		case c.node != j.owner.node:
 			share := portion(slots+x.time[cell.WaitHeldBack], held, x.all)
 			rank(w, cell.Neighbour{Tenant: c.node.ID(), Time: share, Run: c.run})
-		case s.fifoTenant != nil:
+		case ws.s.fifoTenant != nil:
 			x.own = held // under FIFO all tenants share the accumulator
 		}
 	}
@@ -148,7 +150,7 @@ func (s *Scheduler) waited(j *job, w *cell.Wait) {
 	w.Parts[cell.WaitOwnJobs], w.Parts[cell.WaitReserved] = own, reserved
 	w.Parts[cell.WaitNeighbours] = slots - own - reserved
 	w.Parts[j.earlierPart] += max(0, j.earlier)
-	w.Drain = s.drainOf(j, &w.Parts, x.gated)
+	w.Drain = ws.drainOf(j, &w.Parts, x.gated)
 }
 
 // rank adds a neighbor to a wait if it is among the largest.

@@ -101,13 +101,13 @@ type checkpoint struct {
 }
 
 // read sets x to the accumulator's current sums.
-func (s *Scheduler) read(g *waitAccumulator, x *waitSums) {
+func (ws *waitStats) read(g *waitAccumulator, x *waitSums) {
 	if g.parent == nil {
 		*x = g.base
-		x.at = s.now
+		x.at = ws.s.now
 		return
 	}
-	s.read(g.parent, x)
+	ws.read(g.parent, x)
 	if g.reason == unblocked {
 		for i, n := range g.own {
 			x.own += x.scoped[i] * int64(n.all)
@@ -123,47 +123,47 @@ func (s *Scheduler) read(g *waitAccumulator, x *waitSums) {
 			x.gated = x.time[cell.WaitBudget]
 		}
 	}
-	x.add(&g.base, 1, &s.stats.series)
+	x.add(&g.base, 1, &ws.series)
 }
 
 // reconfigure applies a change to an accumulator without changing its current sums.
-func (s *Scheduler) reconfigure(g *waitAccumulator, change func()) {
+func (ws *waitStats) reconfigure(g *waitAccumulator, change func()) {
 	var before, after waitSums
-	s.read(g, &before)
+	ws.read(g, &before)
 	change()
 	g.base = waitSums{}
-	s.read(g, &after)
-	before.add(&after, -1, &s.stats.series)
+	ws.read(g, &after)
+	before.add(&after, -1, &ws.series)
 	g.base = before
 }
 
-func (s *Scheduler) setReason(g *waitAccumulator, reason cell.WaitPart) {
-	s.setBlocker(g, reason, false)
+func (ws *waitStats) setReason(g *waitAccumulator, reason cell.WaitPart) {
+	ws.setBlocker(g, reason, false)
 }
 
 // setGate blocks an accumulator for the reason of a closed gate.
-func (s *Scheduler) setGate(g *waitAccumulator, closed *alarm) {
-	s.setBlocker(g, closed.reason, !closed.shared)
+func (ws *waitStats) setGate(g *waitAccumulator, closed *alarm) {
+	ws.setBlocker(g, closed.reason, !closed.shared)
 }
 
-func (s *Scheduler) setBlocker(g *waitAccumulator, reason cell.WaitPart, gated bool) {
+func (ws *waitStats) setBlocker(g *waitAccumulator, reason cell.WaitPart, gated bool) {
 	if g.reason != reason || g.gated != gated {
-		s.reconfigure(g, func() { g.reason, g.gated = reason, gated })
+		ws.reconfigure(g, func() { g.reason, g.gated = reason, gated })
 	}
 }
 
 // newAccumulator returns an unblocked accumulator with the same sums as its parent, so that
 // checkpoints of the parent remain valid for it.
-func (s *Scheduler) newAccumulator(parent *waitAccumulator) *waitAccumulator {
-	g := s.spareAccumulators.get()
+func (ws *waitStats) newAccumulator(parent *waitAccumulator) *waitAccumulator {
+	g := ws.s.spareAccumulators.get()
 	g.parent, g.pool = parent, parent.pool
 	return g
 }
 
-func (s *Scheduler) freeAccumulator(g *waitAccumulator) {
+func (ws *waitStats) freeAccumulator(g *waitAccumulator) {
 	if g != nil {
 		*g = waitAccumulator{}
-		s.spareAccumulators.put(g)
+		ws.s.spareAccumulators.put(g)
 	}
 }
 
@@ -177,14 +177,14 @@ const (
 )
 
 // checkpointAt returns a checkpoint of g for a new job that waits behind the given number of jobs.
-func (s *Scheduler) checkpointAt(g *waitAccumulator, behind int) *checkpoint {
+func (ws *waitStats) checkpointAt(g *waitAccumulator, behind int) *checkpoint {
 	m := g.latest
-	shared := m != nil && m.accumulator == g && (m.sums.at == s.now ||
+	shared := m != nil && m.accumulator == g && (m.sums.at == ws.s.now ||
 		behind >= checkpointQueueMin && int(m.jobs) < behind/checkpointPart &&
-			s.now.Sub(m.sums.at) <= checkpointAgeMax)
+			ws.s.now.Sub(m.sums.at) <= checkpointAgeMax)
 	if !shared {
-		m = s.spareCheckpoints.get()
-		s.read(g, &m.sums)
+		m = ws.s.spareCheckpoints.get()
+		ws.read(g, &m.sums)
 		m.accumulator, g.latest = g, m
 	}
 	m.jobs++
@@ -192,7 +192,7 @@ func (s *Scheduler) checkpointAt(g *waitAccumulator, behind int) *checkpoint {
 }
 
 // releaseCheckpoint releases a job's checkpoint, if it has one.
-func (s *Scheduler) releaseCheckpoint(j *job) {
+func (ws *waitStats) releaseCheckpoint(j *job) {
 	m := j.checkpoint
 	if m == nil {
 		return
@@ -201,6 +201,6 @@ func (s *Scheduler) releaseCheckpoint(j *job) {
 	m.jobs--
 	if m.jobs == 0 {
 		m.accumulator = nil
-		s.spareCheckpoints.put(m)
+		ws.s.spareCheckpoints.put(m)
 	}
 }

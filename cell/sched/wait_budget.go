@@ -23,23 +23,23 @@ const (
 
 // tracksUse reports whether a tenant's usage of a budget is remembered. A tenant that has left or
 // was deleted may still have leases, which must not bring its name back.
-func (s *Scheduler) tracksUse(b *localBudget, t *tenant) bool {
-	return b.shared() && !s.cfg.WaitsOff && !t.departed()
+func (ws *waitStats) tracksUse(b *localBudget, t *tenant) bool {
+	return b.shared() && !ws.s.cfg.WaitsOff && !t.departed()
 }
 
 func (t *tenant) departed() bool { return t.suspended(0) && t.suspended(1) }
 
 // noteBudgetStart records the units of the job that is being granted.
-func (s *Scheduler) noteBudgetStart(j *job, n need) {
+func (ws *waitStats) noteBudgetStart(j *job, n need) {
 	b, id := n.budget, j.owner.node.ID()
-	if !s.tracksUse(b, j.owner) {
+	if !ws.tracksUse(b, j.owner) {
 		return
 	}
 
-	run := s.runOf(j)
+	run := ws.s.budgets.runOf(j)
 	load := budget.Load(b.Limit, n.units, run)
-	ready := s.now.Add(-s.stats.granted.Parts.Total())
-	b.contention.Start(s.now, ready, b.Limit.Per, id, load)
+	ready := ws.s.now.Add(-ws.granted.Parts.Total())
+	b.contention.Start(ws.s.now, ready, b.Limit.Per, id, load)
 	if b.Limit.Per > 0 {
 		b.contention.Use(id, load)
 	}
@@ -47,25 +47,25 @@ func (s *Scheduler) noteBudgetStart(j *job, n need) {
 }
 
 // noteBudgetRelease records for how long an ending lease has held units.
-func (s *Scheduler) noteBudgetRelease(le *lease, n need) {
-	if b, t := n.budget, le.job.owner; s.tracksUse(b, t) {
-		ran := s.now.Sub(le.granted)
+func (ws *waitStats) noteBudgetRelease(le *lease, n need) {
+	if b, t := n.budget, le.job.owner; ws.tracksUse(b, t) {
+		ran := ws.s.now.Sub(le.granted)
 		b.contention.Release(t.node.ID(), budget.Load(b.Limit, n.units, ran), ran)
 		b.rankUser(t.node.ID(), ran)
 	}
 }
 
 // noteBudgetCorrection records that a tenant's job has used more or fewer units than it took.
-func (s *Scheduler) noteBudgetCorrection(b *localBudget, t *tenant, units int64) {
-	if s.tracksUse(b, t) {
+func (ws *waitStats) noteBudgetCorrection(b *localBudget, t *tenant, units int64) {
+	if ws.tracksUse(b, t) {
 		b.contention.Correct(t.node.ID(), budget.Load(b.Limit, units, 0))
 		b.rankUser(t.node.ID(), 0)
 	}
 }
 
 // forgetBudgetUse removes the name of a tenant that has left or was deleted.
-func (s *Scheduler) forgetBudgetUse(b *localBudget, id cell.TenantID) {
-	if t := s.tenantOf(id); t == nil || !t.departed() {
+func (ws *waitStats) forgetBudgetUse(b *localBudget, id cell.TenantID) {
+	if t := ws.s.tenantOf(id); t == nil || !t.departed() {
 		return
 	}
 	b.contention.Forget(id)
@@ -113,28 +113,28 @@ func (b *localBudget) partUsedBy(id cell.TenantID, run time.Duration) float64 {
 
 // drainOf returns other tenants' part in a job's wait for budgets. gated is the part of that wait
 // that the tenant's own budgets and throttles caused.
-func (s *Scheduler) drainOf(j *job, parts *cell.WaitParts, gated time.Duration) cell.Drain {
+func (ws *waitStats) drainOf(j *job, parts *cell.WaitParts, gated time.Duration) cell.Drain {
 	if parts[cell.WaitBudget] <= 2*gated || j.group == nil {
 		return cell.Drain{}
 	}
 
 	alone := gated
 	var scarcest *localBudget
-	needs := s.budgets.needs(j, s.now)
+	needs := ws.s.budgets.needs(j, ws.s.now)
 	for _, n := range needs.all() {
 		if n.wide {
 			return cell.Drain{} // it would not start in an idle budget either
 		}
-		if s.blocksItself(j, n) {
+		if ws.blocksItself(j, n) {
 			return cell.Drain{}
 		}
-		alone = max(alone, s.waitAlone(j, n, parts.Total()))
+		alone = max(alone, ws.waitAlone(j, n, parts.Total()))
 		if scarcest == nil || n.budget.exhaustedAt > scarcest.exhaustedAt {
 			scarcest = n.budget
 		}
 	}
 
-	run := s.runOf(j)
+	run := ws.s.budgets.runOf(j)
 	if scarcest == nil || scarcest.partUsedBy(j.owner.node.ID(), run) > ownUseMin {
 		return cell.Drain{}
 	}
@@ -148,23 +148,24 @@ func (s *Scheduler) drainOf(j *job, parts *cell.WaitParts, gated time.Duration) 
 
 // blocksItself reports whether a job does not fit a concurrency budget in which its own tenant holds
 // most of the units in use. Past usage cannot explain that wait, because those units were returned.
-func (s *Scheduler) blocksItself(j *job, n need) bool {
+func (ws *waitStats) blocksItself(j *job, n need) bool {
 	b := n.budget
 	inUse := b.meter.Used() + b.Limit.Units - b.meter.Share()
 	if b.Limit.Per > 0 || float64(b.heldBy(j.owner.node.ID())) <= ownUseMin*float64(inUse) {
 		return false
 	}
-	return b.meter.Room(n.units) > s.now || s.intrudes(b, j, n.units)
+	return b.meter.Room(n.units) > ws.s.now || ws.s.intrudes(b, j, n.units)
 }
 
 // waitAlone estimates how long the jobs of j's queue would wait if their tenant had the whole
 // budget. It considers j and the last job, so that a flood's first jobs do not pass for victims.
-func (s *Scheduler) waitAlone(j *job, n need, waited time.Duration) time.Duration {
+func (ws *waitStats) waitAlone(j *job, n need, waited time.Duration) time.Duration {
+	s := ws.s
 	b, id := n.budget, j.owner.node.ID()
 	solo := b.contention.Solo(id)
 
 	// The usual run time is learned only while slots are held back for short jobs.
-	run := cmp.Or(s.UsualRun(id, j.operation.name), solo.Ran, s.runOf(j))
+	run := cmp.Or(s.Query().UsualRun(id, j.operation.name), solo.Ran, s.budgets.runOf(j))
 	if b.heldBy(id) > 0 && solo.Started != 0 {
 		run = max(run, s.now.Sub(solo.Started)) // it may not have finished any job yet
 	}

@@ -76,11 +76,11 @@ func (t *tenant) holdings() holdings {
 }
 
 // countHolding adds a lease to the holdings, or removes it if by is -1.
-func (s *Scheduler) countHolding(le *lease, by int32) {
-	if s.cfg.WaitsOff || le.private {
+func (ws *waitStats) countHolding(le *lease, by int32) {
+	if ws.s.cfg.WaitsOff || le.private {
 		return
 	}
-	s.stats.holdings.count(le, by)
+	ws.holdings.count(le, by)
 	le.job.owner.holder.holdings.count(le, by)
-	s.noteTenant(le.job.owner)
+	ws.noteTenant(le.job.owner)
 }

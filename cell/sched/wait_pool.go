@@ -29,52 +29,51 @@ const (
 	anySets  uint64 = math.MaxUint64
 )
 
-func (s *Scheduler) waitPoolOf(class int, sets uint64) *waitPool {
-	for _, p := range s.stats.pools {
+func (ws *waitStats) waitPoolOf(class int, sets uint64) *waitPool {
+	for _, p := range ws.pools {
 		if p.class == class && p.sets == sets {
 			return p
 		}
 	}
-	if len(s.stats.pools) >= poolsMax && sets != 0 && sets != anySets {
-		return s.waitPoolOf(class, anySets)
+	if len(ws.pools) >= poolsMax && sets != 0 && sets != anySets {
+		return ws.waitPoolOf(class, anySets)
 	}
-	p := s.sparePools.get()
+	p := ws.s.sparePools.get()
 	p.class, p.sets, p.accumulator.pool = class, sets, p
 	if p.organizations == nil {
 		p.organizations = map[cell.OrganizationID]*waitAccumulator{}
 	}
-	s.stats.pools = append(s.stats.pools, p)
+	ws.pools = append(ws.pools, p)
 	return p
 }
 
 // dropPool recycles a pool without resetting its sums. The next user continues from them.
-func (s *Scheduler) dropPool(p *waitPool) {
-	at := slices.Index(s.stats.pools, p)
-	s.stats.pools = slices.Delete(s.stats.pools, at, at+1)
-	s.sparePools.put(p)
+func (ws *waitStats) dropPool(p *waitPool) {
+	at := slices.Index(ws.pools, p)
+	ws.pools = slices.Delete(ws.pools, at, at+1)
+	ws.s.sparePools.put(p)
 }
 
 // elapse attributes the time from now to until to the scheduler's current state.
-func (s *Scheduler) elapse(until cell.Instant) {
-	if s.cfg.WaitsOff {
+func (ws *waitStats) elapse(until cell.Instant) {
+	if ws.s.cfg.WaitsOff {
 		return
 	}
-	w := &s.stats
-	elapsed := until.Sub(s.now)
-	w.stopping.base.time[cell.WaitStopping] += elapsed
-	s.countSlots(elapsed)
+	elapsed := until.Sub(ws.s.now)
+	ws.stopping.base.time[cell.WaitStopping] += elapsed
+	ws.countSlots(elapsed)
 	contended := false
-	for _, p := range w.pools {
-		s.classify(p)
+	for _, p := range ws.pools {
+		ws.classify(p)
 		p.accumulator.base.time[p.part] += elapsed
 		contended = contended || p.held.all > 0
 	}
 	if !contended {
 		return
 	}
-	s.selectSeries(until)
-	micros := int64(until/1000 - s.now/1000)
-	for _, p := range w.pools {
+	ws.selectSeries(until)
+	micros := int64(until/1000 - ws.s.now/1000)
+	for _, p := range ws.pools {
 		if p.held.all == 0 {
 			continue
 		}
@@ -82,22 +81,22 @@ func (s *Scheduler) elapse(until cell.Instant) {
 		x.scoped[p.scope] += micros
 		x.all += micros * int64(p.held.all)
 		x.reserved += micros * int64(p.held.reserved)
-		for i := range w.series {
-			x.series[i] += micros * int64(p.borrowedBy(w.series[i].node))
+		for i := range ws.series {
+			x.series[i] += micros * int64(p.borrowedBy(ws.series[i].node))
 		}
 	}
 }
 
 // classify determines why a pool's jobs wait, and which leases delay them.
-func (s *Scheduler) classify(p *waitPool) {
-	p.part, p.held = s.partOf(p), leaseCount{}
+func (ws *waitStats) classify(p *waitPool) {
+	p.part, p.held = ws.partOf(p), leaseCount{}
 	if p.part != waitSlots && p.part != cell.WaitHeldBack {
 		return
 	}
-	b, held := &s.bulkheads, s.stats.holdings.in(p)
+	b, held := &ws.s.bulkheads, ws.holdings.in(p)
 	workers := held[scopeWorkers].all
 	switch {
-	case p.part == waitSlots && workers > 0 && workers < held[scopeCell].all && s.workersFull(p):
+	case p.part == waitSlots && workers > 0 && workers < held[scopeCell].all && ws.workersFull(p):
 		p.scope = scopeWorkers
 	case b.used[p.class] < b.nominal[p.class]:
 		p.scope = scopeCell
@@ -107,30 +106,30 @@ func (s *Scheduler) classify(p *waitPool) {
 	p.held = held[p.scope]
 }
 
-func (s *Scheduler) partOf(p *waitPool) cell.WaitPart {
+func (ws *waitStats) partOf(p *waitPool) cell.WaitPart {
 	part := cell.WaitNoWorker
-	for sets := p.sets & s.offers.live; sets != 0; sets &= sets - 1 {
+	for sets := p.sets & ws.s.offers.live; sets != 0; sets &= sets - 1 {
 		set := first(sets)
-		_, free := s.staffing(set, p.class)
-		if s.presentSlots(set, p.class) > 0 && part == cell.WaitNoWorker {
+		_, free := ws.staffing(set, p.class)
+		if ws.presentSlots(set, p.class) > 0 && part == cell.WaitNoWorker {
 			part = waitSlots
 		}
 		if !free || p.sets == anySets {
 			continue
 		}
-		if s.mayTake(p.class, set) {
+		if ws.s.mayTake(p.class, set) {
 			return cell.WaitUnasked
 		}
-		if back, _ := s.heldBack(p.class, set); back {
+		if back, _ := ws.s.heldBack(p.class, set); back {
 			part = cell.WaitHeldBack
 		}
 	}
 	return part
 }
 
-func (s *Scheduler) workersFull(p *waitPool) bool {
-	for sets := p.sets & s.offers.live; sets != 0; sets &= sets - 1 {
-		if _, free := s.staffing(first(sets), p.class); free {
+func (ws *waitStats) workersFull(p *waitPool) bool {
+	for sets := p.sets & ws.s.offers.live; sets != 0; sets &= sets - 1 {
+		if _, free := ws.staffing(first(sets), p.class); free {
 			return false
 		}
 	}
@@ -138,15 +137,15 @@ func (s *Scheduler) workersFull(p *waitPool) bool {
 }
 
 // staffing reports whether an offer set has workers for a class, and whether they have a free slot.
-func (s *Scheduler) staffing(set drr.SetID, class int) (staffed, free bool) {
-	pools := &s.offers.sets[set].pools
+func (ws *waitStats) staffing(set drr.SetID, class int) (staffed, free bool) {
+	pools := &ws.s.offers.sets[set].pools
 	one, both := &pools[class], &pools[2]
 	return one.slots+both.slots > 0, one.free()+both.free() > 0
 }
 
 // presentSlots returns an offer set's slots for a class that run a job or ask for one.
-func (s *Scheduler) presentSlots(set drr.SetID, class int) int64 {
-	pools := &s.offers.sets[set].pools
+func (ws *waitStats) presentSlots(set drr.SetID, class int) int64 {
+	pools := &ws.s.offers.sets[set].pools
 	one, both := &pools[class], &pools[2]
 	return one.slots - one.absent + both.slots - both.absent
 }

@@ -30,32 +30,31 @@ const (
 
 // selectSeries gives a series to each sampled tenant that holds more than twice as much as the
 // smallest tenant that has one.
-func (s *Scheduler) selectSeries(until cell.Instant) {
-	w := &s.stats
-	if until.Sub(w.selected) < selectionEvery {
+func (ws *waitStats) selectSeries(until cell.Instant) {
+	if until.Sub(ws.selected) < selectionEvery {
 		return
 	}
-	fade := math.Exp(-float64(until.Sub(w.selected)) / float64(seriesMemory))
-	w.selected = until
-	for i := range w.series {
-		c := &w.series[i]
-		c.weight = max(c.weight*fade, s.weightOf(c.node))
+	fade := math.Exp(-float64(until.Sub(ws.selected)) / float64(seriesMemory))
+	ws.selected = until
+	for i := range ws.series {
+		c := &ws.series[i]
+		c.weight = max(c.weight*fade, ws.weightOf(c.node))
 	}
-	w.selections++
-	all := s.leases.all
+	ws.selections++
+	all := ws.s.leases.all
 	stride := (len(all) + candidatesMax - 1) / candidatesMax
-	for i := w.selections % stride; i < len(all); i += stride {
+	for i := ws.selections % stride; i < len(all); i += stride {
 		j := all[i].job
-		if c := s.seriesFor(j.owner.node, until); c != nil && !all[i].private {
-			typical, _ := s.typical(j.owner, s.offers.latest(j.operation))
+		if c := ws.seriesFor(j.owner.node, until); c != nil && !all[i].private {
+			typical, _ := ws.s.typical(j.owner, ws.s.offers.latest(j.operation))
 			c.run = max(typical, until.Sub(all[i].granted), c.run-c.run/candidatesMax)
 		}
 	}
 }
 
 // seriesFor returns the series that a tenant has or takes over, or nil.
-func (s *Scheduler) seriesFor(n *tree.Tenant[*tenant], until cell.Instant) *tenantSeries {
-	series, weakest := &s.stats.series, 0
+func (ws *waitStats) seriesFor(n *tree.Tenant[*tenant], until cell.Instant) *tenantSeries {
+	series, weakest := &ws.series, 0
 	for i := range series {
 		if series[i].node == n {
 			return &series[i]
@@ -64,20 +63,20 @@ func (s *Scheduler) seriesFor(n *tree.Tenant[*tenant], until cell.Instant) *tena
 			weakest = i
 		}
 	}
-	weight := s.weightOf(n)
+	weight := ws.weightOf(n)
 	if weight <= 2*series[weakest].weight {
 		return nil
 	}
 	series[weakest] = tenantSeries{node: n, since: until, weight: weight}
-	for _, p := range s.stats.pools {
+	for _, p := range ws.pools {
 		p.accumulator.base.series[weakest] = 0
 	}
 	return &series[weakest]
 }
 
-func (s *Scheduler) weightOf(n *tree.Tenant[*tenant]) float64 {
+func (ws *waitStats) weightOf(n *tree.Tenant[*tenant]) float64 {
 	weight := 0.0
-	for _, p := range s.stats.pools {
+	for _, p := range ws.pools {
 		if p.held.all > 0 {
 			weight = max(weight, float64(p.borrowedBy(n))/float64(p.held.all))
 		}

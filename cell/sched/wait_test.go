@@ -349,7 +349,7 @@ func (d *waitModel) compare(job cell.JobID, got *cell.Wait) {
 func (d *waitModel) finish() {
 	d.must(d.Check())
 	for job := range d.records {
-		w, _ := d.Waited(job)
+		w, _ := d.Query().Waited(job)
 		d.compare(job, &w)
 		d.Remove(job)
 	}

@@ -69,9 +69,9 @@ func (s *Scheduler) refileQueues(op *operation) bool {
 		}
 		s.work.refiled--
 		q := op.queues[op.refiled]
-		s.sendBack(q)
+		s.budgets.sendBack(q)
 		s.refile(q)
-		s.reattach(q)
+		s.stats.reattach(q)
 	}
 	return true
 }

@@ -127,14 +127,14 @@ func TestWorkOfAnInstantIsBounded(t *testing.T) {
 		"a budget is deleted": {
 			prepare: func(x *manyTenants) {
 				limit := cell.BudgetLimit{Units: 10}
-				x.SetBudgets([]budget.Share{{
+				x.budgets.Set([]budget.Share{{
 					Budget: cell.Budget{ID: "b", Limit: limit}, Units: 10,
 				}})
 				for _, q := range x.operation("many").queues {
-					x.registerClaim(q, x.budgets.all[0])
+					x.budgets.registerClaim(q, x.budgets.all[0])
 				}
 			},
-			cause: func(x *manyTenants) { x.SetBudgets(nil) },
+			cause: func(x *manyTenants) { x.budgets.Set(nil) },
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -180,9 +180,9 @@ func TestIncrementalOpenKeepsDispatchOrder(t *testing.T) {
 	offer := whole.open("many")
 	pieces.open("many")
 	for pieces.offers.opening != 0 {
-		if g, ok := pieces.Next(pieces.ask(offer)); ok || pieces.Takeable() != 0 {
+		if g, ok := pieces.Next(pieces.ask(offer)); ok || pieces.Query().Takeable() != 0 {
 			t.Fatalf("%v is granted, or %b takeable, before all have entered",
-				g.Item.ID, pieces.Takeable())
+				g.Item.ID, pieces.Query().Takeable())
 		}
 		pieces.Advance(pieces.Wake(pieces.now))
 	}
@@ -294,7 +294,7 @@ func TestSharedCheckpointsKeepWaitsExact(t *testing.T) {
 		d.Advance(d.now.Add(apart))
 	}
 	for n := range jobs {
-		w, _ := d.Waited(id(uint64(n + 1)))
+		w, _ := d.Query().Waited(id(uint64(n + 1)))
 		off := (w.Parts[cell.WaitNoWorker] - time.Duration(max(0, jobs/2-n))*apart).Abs()
 		if w.Parts.Total() != time.Duration(jobs-n)*apart ||
 			off > time.Duration(n/checkpointPart)*apart {

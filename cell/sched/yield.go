@@ -30,8 +30,10 @@ const (
 	yieldLanesSeen = 256
 )
 
-// yields is the scheduler's state for yielding.
-type yields struct {
+// Yields decides which jobs are asked to yield, and hands their slots over.
+type Yields struct {
+	s *Scheduler
+
 	able      int64 // leases that can yield
 	reviewed  cell.Instant
 	handovers []handover
@@ -54,18 +56,19 @@ type handover struct {
 // CanYield records whether a leased job yields its slot on request, and reports whether it is asked
 // to. It does nothing if the job is not leased or its worker pool is unknown, as that of a
 // tenant's own worker is.
-func (s *Scheduler) CanYield(id cell.JobID, can bool) bool {
+func (ys *Yields) CanYield(id cell.JobID, can bool) bool {
+	s := ys.s
 	le := s.leaseOf(id)
 	if le == nil || le.pool == nil || s.cfg.YieldAfter == 0 || s.fifoTenant != nil {
 		return false
 	}
 	y := &le.yielding
 	y.ignored = y.ignored || y.asked != 0 && s.now.Sub(y.asked) > yieldIgnoredAfter
-	s.setAbleToYield(le, can && !y.ignored)
+	ys.setAbleToYield(le, can && !y.ignored)
 	return y.asked != 0
 }
 
-func (s *Scheduler) setAbleToYield(le *lease, able bool) {
+func (ys *Yields) setAbleToYield(le *lease, able bool) {
 	y := &le.yielding
 	if y.able == able {
 		return
@@ -75,21 +78,22 @@ func (s *Scheduler) setAbleToYield(le *lease, able bool) {
 	if !able {
 		by, y.asked = -1, 0
 	}
-	s.yields.able += by
+	ys.able += by
 	le.pool.yieldable += by
-	s.headroom.stale = true
+	ys.s.headroom.stale = true
 }
 
 // handOver keeps the slot of a lease that is being dropped for the lane that asked for it.
-func (s *Scheduler) handOver(le *lease) {
+func (ys *Yields) handOver(le *lease) {
 	if y := &le.yielding; y.asked != 0 {
-		s.yields.handovers = append(s.yields.handovers, handover{y.to, drr.SetID(le.offer), s.now})
+		ys.handovers = append(ys.handovers, handover{y.to, drr.SetID(le.offer), ys.s.now})
 	}
 }
 
 // handedOver returns the job that takes a slot that was yielded in the offer set, or nil.
-func (s *Scheduler) handedOver(c cell.Class, set drr.SetID) (tree.Pick[*tenant], *job) {
-	all := &s.yields.handovers
+func (ys *Yields) handedOver(c cell.Class, set drr.SetID) (tree.Pick[*tenant], *job) {
+	s := ys.s
+	all := &ys.handovers
 	for i := 0; i < len(*all); {
 		h := (*all)[i]
 		if s.now.Sub(h.at) <= askedWithin && (h.set != set || h.lane.Class != c) {
@@ -109,20 +113,20 @@ func (s *Scheduler) handedOver(c cell.Class, set drr.SetID) (tree.Pick[*tenant],
 	return tree.Pick[*tenant]{}, nil
 }
 
-// ReviewYields decides which jobs are asked to yield. Call it after the grants, before the workers'
+// Review decides which jobs are asked to yield. Call it after the grants, before the workers'
 // extensions are answered by CanYield. It does nothing if it ran recently.
-func (s *Scheduler) ReviewYields(now cell.Instant) {
-	if s.yields.able == 0 || now.Sub(s.yields.reviewed) < yieldEvery {
+func (ys *Yields) Review(now cell.Instant) {
+	if ys.able == 0 || now.Sub(ys.reviewed) < yieldEvery {
 		return
 	}
-	s.Advance(now)
-	s.yields.reviewed = now
-	s.yields.handovers = slices.DeleteFunc(s.yields.handovers, func(h handover) bool {
+	ys.s.Advance(now)
+	ys.reviewed = now
+	ys.handovers = slices.DeleteFunc(ys.handovers, func(h handover) bool {
 		return now.Sub(h.at) > askedWithin
 	})
 	asked, claimed := map[*lease]cell.Lane{}, map[cell.Lane]bool{}
-	if claims := s.yieldClaims(); len(claims) > 0 {
-		p := s.newYieldPlan()
+	if claims := ys.claims(); len(claims) > 0 {
+		p := ys.newPlan()
 		for len(claims) > 0 && len(asked) < yieldsMax {
 			c := slices.MinFunc(claims, p.compareNeed)
 			le := p.take(c)
@@ -135,26 +139,26 @@ func (s *Scheduler) ReviewYields(now cell.Instant) {
 			}
 		}
 	}
-	for _, le := range s.leases.all {
+	for _, le := range ys.s.leases.all {
 		y := &le.yielding
 		if to, ok := asked[le]; ok {
 			y.asked, y.to = cmp.Or(y.asked, now), to
-		} else if y.asked != 0 && (!claimed[y.to] || !s.slowToYield(le)) {
+		} else if y.asked != 0 && (!claimed[y.to] || !ys.slowToYield(le)) {
 			y.asked = 0
 		}
 	}
 }
 
-// yieldWake returns when ReviewYields should run next, or 0.
-func (s *Scheduler) yieldWake() cell.Instant {
-	if s.yields.able == 0 || s.waiting == 0 {
+// wake returns when Review should run next, or 0.
+func (ys *Yields) wake() cell.Instant {
+	if ys.able == 0 || ys.s.waiting == 0 {
 		return 0
 	}
-	return s.yields.reviewed.Add(yieldEvery)
+	return ys.reviewed.Add(yieldEvery)
 }
 
-func (s *Scheduler) slowToYield(le *lease) bool {
-	return le.yielding.asked != 0 && s.now.Sub(le.yielding.asked) > yieldPatience
+func (ys *Yields) slowToYield(le *lease) bool {
+	return le.yielding.asked != 0 && ys.s.now.Sub(le.yielding.asked) > yieldPatience
 }
 
 // yieldClaim is a lane that has waited for a slot for at least Config.YieldAfter.
@@ -166,7 +170,8 @@ type yieldClaim struct {
 	jobs  int64        // how many more it could start
 }
 
-func (s *Scheduler) yieldClaims() []*yieldClaim {
+func (ys *Yields) claims() []*yieldClaim {
+	s := ys.s
 	var claims []*yieldClaim
 	for _, lanes := range s.runnable.lanes {
 		for _, l := range lanes[max(0, len(lanes)-yieldLanesSeen):] {

@@ -43,7 +43,8 @@ type party struct {
 	class    int
 }
 
-func (s *Scheduler) newYieldPlan() *yieldPlan {
+func (ys *Yields) newPlan() *yieldPlan {
+	s := ys.s
 	p := &yieldPlan{s: s, shares: map[shareID]*slotShare{}}
 	holders := map[*slotShare]*yieldHolder{}
 	for _, le := range s.leases.all {
@@ -152,7 +153,7 @@ func (p *yieldPlan) take(c *yieldClaim) *lease {
 // readiness is lowest for a lease whose request is on its way, and highest for one that is slow.
 func (p *yieldPlan) readiness(le *lease) int {
 	switch {
-	case p.s.slowToYield(le):
+	case p.s.yields.slowToYield(le):
 		return 2
 	case le.yielding.asked == 0:
 		return 1

@@ -84,7 +84,7 @@ func newFairlead(s *Scenario, p *policy.File) (*fairlead, error) {
 		f.offers = append(f.offers, offer)
 	}
 	for i, c := range cell.Classes() {
-		own, other := core.Use(c), core.Use(cell.Classes()[1-i])
+		own, other := core.Query().Use(c), core.Query().Use(cell.Classes()[1-i])
 		f.rules.ClassMax[i] = max(own.Nominal, min(
 			int64(s.Slots())-(other.Nominal-other.Lendable), own.Nominal+
 				int64(s.Slots())*cfg.Bulkheads[i].BorrowMaxPercent/100,
@@ -99,7 +99,7 @@ func (f *fairlead) setBudgets(s *Scenario, budgets []cell.Budget) {
 	for _, b := range budgets {
 		shares = append(shares, budget.Share{Budget: b, Units: b.Limit.Units})
 	}
-	f.sched.SetBudgets(shares)
+	f.sched.Budgets().Set(shares)
 	f.budgeted = len(shares) > 0
 	if unit, err := cell.ParseResource("unit", s.Unit); err == nil {
 		f.unit = &unit

@@ -41,7 +41,7 @@ func anythingChanges(t *rapid.T, w *simulation, groups int) {
 			if asked > 5 {
 				break
 			}
-			if why, ok := w.s.Explain(w.now, id); !ok || w.checkReason(j, why) != nil {
+			if why, ok := w.s.Query().Explain(w.now, id); !ok || w.checkReason(j, why) != nil {
 				t.Fatalf("at %v: %+v waits because of %v: %v: %+v",
 					w.now.Sub(epoch), j.Item, why.Reason, w.checkReason(j, why), why)
 			}

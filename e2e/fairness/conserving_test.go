@@ -118,7 +118,7 @@ func (w *simulation) idle(t *rapid.T) {
 			continue
 		}
 		if w.hardCap(j) == "" {
-			why, _ := w.s.Explain(w.now, j.ID)
+			why, _ := w.s.Query().Explain(w.now, j.ID)
 			t.Fatalf("at %v: %+v waits despite a free slot, with the reason %v",
 				w.now.Sub(epoch), j.Item, why)
 		}

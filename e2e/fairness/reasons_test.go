@@ -29,7 +29,7 @@ func TestReasonsAreTrue(t *testing.T) {
 				if asked > 20 {
 					break
 				}
-				why, ok := w.s.Explain(w.now, id)
+				why, ok := w.s.Query().Explain(w.now, id)
 				if !ok {
 					t.Fatalf("at %v: the scheduler does not know the waiting job %+v", w.now.Sub(epoch), j.Item)
 				}

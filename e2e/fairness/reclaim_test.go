@@ -92,7 +92,7 @@ func (b *alternatingLoad) checkInvariants() {
 		b.t.Fatalf("at %v: %v", w.now.Sub(epoch), err)
 	}
 	for i, c := range cell.Classes() {
-		u := w.s.Use(c)
+		u := w.s.Query().Use(c)
 		if b.waiting(i) == 0 || u.Used >= u.Nominal {
 			b.below[i] = 0
 			continue
@@ -115,7 +115,7 @@ func (b *alternatingLoad) revoking(named []*run, stopping int64) {
 		return
 	}
 	i := named[0].job.Lane.Class.Index()
-	victim, owner := w.s.Use(cell.Classes()[i]), w.s.Use(cell.Classes()[1-i])
+	victim, owner := w.s.Query().Use(cell.Classes()[i]), w.s.Query().Use(cell.Classes()[1-i])
 	n := int64(len(named)) + stopping
 	for _, r := range named {
 		if r.job.Lane.Class.Index() != i {

@@ -256,7 +256,7 @@ func (w *simulation) pass(to cell.Instant) {
 	if to <= w.now {
 		return
 	}
-	if !w.s.Starved() {
+	if !w.s.Query().Starved() {
 		if free := w.slots() - int64(len(w.runs)); free > 0 {
 			w.s.Idle(free * to.Sub(w.now).Microseconds())
 		}
@@ -433,17 +433,17 @@ func (w *simulation) held() error {
 		used[r.job.Lane.Class.Index()]++
 	}
 	for i, c := range cell.Classes() {
-		if u := w.s.Use(c); u.Used != used[i] || u.Nominal != w.nominal(i) {
+		if u := w.s.Query().Use(c); u.Used != used[i] || u.Nominal != w.nominal(i) {
 			return fmt.Errorf("%v holds %d of its own %d, and %d run of %d",
 				c, u.Used, u.Nominal, used[i], w.nominal(i))
 		}
 	}
 	for id, a := range w.books { // order-free: each for itself
-		if n := w.s.HeldBy(id); n != a.held {
+		if n := w.s.Query().HeldBy(id); n != a.held {
 			return fmt.Errorf("%s holds %d, and %d run", id, n, a.held)
 		}
 		for key, held := range a.keys { // order-free: each for itself
-			if n := w.s.KeyHeld(id, key); n != held {
+			if n := w.s.Query().KeyHeld(id, key); n != held {
 				return fmt.Errorf("%s holds %d with the key %s, and %d run", id, n, key, held)
 			}
 		}

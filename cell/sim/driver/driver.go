@@ -42,7 +42,7 @@ func (d *Driver) Pass(to cell.Instant, free int64) {
 	elapsed := to.Sub(d.now)
 	d.now = to
 	d.Advance(to)
-	if elapsed > 0 && free > 0 && !d.Starved() {
+	if elapsed > 0 && free > 0 && !d.Query().Starved() {
 		d.Idle(free * elapsed.Microseconds())
 	}
 }

@@ -98,7 +98,7 @@ func (t *trial) setUp() (err error) {
 		return err
 	}
 	t.sched.Advance(t.now)
-	t.sched.SetBudgets(t.Scene.Budgets)
+	t.sched.Budgets().Set(t.Scene.Budgets)
 	if err := t.applyPolicies(); err != nil {
 		return err
 	}

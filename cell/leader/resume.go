@@ -49,5 +49,5 @@ func (l *Leader) fits(j *engine.Job) bool {
 			return false
 		}
 	}
-	return l.sched.Budgets().LimitConcurrency(j.Spec.Operation, j.Spec.Budgets)
+	return l.sched.Budgets().HaveCapacity(j.Spec.Operation, j.Spec.Budgets)
 }

@@ -228,8 +228,8 @@ func (b *localBudget) noteDemand(units int64) {
 	p.Reserved = max(p.Reserved, l.reserved)
 }
 
-// LimitConcurrency reports whether a job's concurrency budgets have capacity for it.
-func (bs *Budgets) LimitConcurrency(op cell.Operation, named cell.Units) bool {
+// HaveCapacity reports whether a job's concurrency budgets have capacity for it.
+func (bs *Budgets) HaveCapacity(op cell.Operation, named cell.Units) bool {
 	needs := bs.needsOf(op, named, nil)
 	return !slices.ContainsFunc(needs.all(), func(n need) bool {
 		return n.budget.Limit.Per == 0 && n.budget.meter.Room(n.units) > bs.s.now

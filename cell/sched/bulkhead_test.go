@@ -158,7 +158,7 @@ func TestBulkheadsHold(t *testing.T) {
 	})
 }
 
-func ExampleScheduler_Use() {
+func ExampleQuery_Use() {
 	s, err := New(DefaultConfig(), 0)
 	if err != nil {
 		panic(err)

@@ -258,7 +258,10 @@ func immutableFields(objects []meta.Object) map[string]any {
 	for _, object := range objects {
 		switch o := object.(type) {
 		case *apps.StatefulSet:
-			s := o.Spec
+			s := o.Spec.DeepCopy()
+			for i := range s.VolumeClaimTemplates {
+				s.VolumeClaimTemplates[i].TypeMeta = meta.TypeMeta{} // the API server ignores it
+			}
 			fields["statefulset/"+o.Name] = []any{
 				s.Selector, s.ServiceName, s.PodManagementPolicy, s.VolumeClaimTemplates,
 			}

@@ -6,7 +6,7 @@ mode: cluster
 
 image:
   repository: fairlead
-  # The default is the chart's appVersion.
+  # The default is the chart's appVersion. To pin a digest, write TAG@sha256:DIGEST.
   tag: ""
   pullPolicy: IfNotPresent
 # For all pods, such as [{name: registry}].
@@ -19,7 +19,8 @@ secret: fairlead
 clusterDomain: cluster.local
 
 # Options for all agents. control, gateway, cellDefaults, each cell and server accept the same keys
-# and take precedence. Maps are merged, and lists are replaced.
+# and take precedence. Maps are merged, and lists are replaced. Set the disk size and the resources
+# of cells under cellDefaults, whose own defaults override the ones here.
 agents:
   # The "agent" section of docs/reference/configuration.md, or "server" in that mode. An agent
   # rejects an option that its role does not use, so set such options for that role only.

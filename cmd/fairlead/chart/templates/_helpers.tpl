@@ -88,7 +88,13 @@ imagePullSecrets: {{ toJson . }}
 {{/* The fields that every container has. */}}
 {{- define "fairlead.container" -}}
 {{- $image := .root.Values.image }}
-{{- $tag := coalesce .options.imageTag $image.tag .root.Chart.AppVersion -}}
+{{- $tag := coalesce .options.imageTag $image.tag .root.Chart.AppVersion }}
+{{- if contains ":" (base $image.repository) }}
+  {{- fail "image.repository ends in a tag or a digest: move it to image.tag" }}
+{{- end }}
+{{- if hasPrefix "sha256:" $tag }}
+  {{- fail "an image tag is only a digest: write it as TAG@sha256:DIGEST" }}
+{{- end -}}
 image: {{ .options.image | default (printf "%s:%s" $image.repository $tag) | quote }}
 imagePullPolicy: {{ $image.pullPolicy }}
 terminationMessagePolicy: FallbackToLogsOnError

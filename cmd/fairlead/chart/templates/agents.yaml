@@ -31,10 +31,11 @@ spec:
     matchLabels: {{- $selector | nindent 6 }}
   template:
     metadata:
-      labels: {{- merge (fromYaml $selector) $set.podLabels | toYaml | nindent 8 }}
+      labels:
+        {{- merge (fromYaml $selector) ($set.podLabels | default dict) | toYaml | nindent 8 }}
       annotations:
         {{- $scrape := dict "prometheus.io/scrape" "true" "prometheus.io/port" "7703" }}
-        {{- mergeOverwrite $scrape $set.podAnnotations | toYaml | nindent 8 }}
+        {{- mergeOverwrite $scrape ($set.podAnnotations | default dict) | toYaml | nindent 8 }}
         # Unlike a ConfigMap, an annotation changes one pod at a time, so a mistake in the
         # configuration stops the rollout before it reaches a majority.
         fairlead/config: | {{- include "fairlead.config" $pod | nindent 10 }}
@@ -76,8 +77,12 @@ spec:
           {{- include "fairlead.container" $pod | nindent 10 }}
           args: [{{ $command }}, --config=/config/fairlead.yaml]
           env:
-            {{- include (printf "fairlead.%sEnv" $command) $pod | nindent 12 }}
+            {{- $env := include (printf "fairlead.%sEnv" $command) $pod }}
+            {{- $env | nindent 12 }}
             {{- range $set.env }}
+            {{- if contains (printf "{name: %s," .name) $env }}
+              {{- fail (printf "the chart sets %s for %s: remove it from env" .name $name) }}
+            {{- end }}
             - {{ toJson . }}
             {{- end }}
           {{- with $envFrom }}
@@ -117,10 +122,16 @@ spec:
           secret: {secretName: {{ quote . }}, defaultMode: 288} # 0440
         {{- end }}
         {{- range $set.volumes }}
+        {{- if eq .name "data" "secret" "tls" "config" "public-tls" }}
+          {{- fail (printf "%s already has a volume named %s: rename yours" $name .name) }}
+        {{- end }}
         - {{ toJson . }}
         {{- end }}
   volumeClaimTemplates:
-    - metadata: {name: data}
+    # The API server would add the type, which Argo CD then reports as drift.
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata: {name: data}
       spec:
         accessModes: [ReadWriteOnce]
         {{- with $set.storage.className }}

@@ -5,7 +5,7 @@
 {{- $domain := printf "agents.%s.svc" .root.Release.Namespace }}
 {{- $labels := dict "app.kubernetes.io/name" "fairlead-bootstrap" -}}
 metadata:
-  labels: {{ merge $labels $sets.control.podLabels | toJson }}
+  labels: {{ merge $labels ($sets.control.podLabels | default dict) | toJson }}
   {{- with $sets.control.podAnnotations }}
   annotations: {{ toJson . }}
   {{- end }}

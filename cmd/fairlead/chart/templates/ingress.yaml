@@ -23,7 +23,8 @@ kind: Ingress
 metadata:
   name: gateway
   {{- include "fairlead.metadata" . | nindent 2 }}
-  annotations: {{- mergeOverwrite $annotations $ingress.annotations | toYaml | nindent 4 }}
+  annotations:
+    {{- mergeOverwrite $annotations ($ingress.annotations | default dict) | toYaml | nindent 4 }}
 spec:
   {{- with $ingress.className }}
   ingressClassName: {{ quote . }}

@@ -83,6 +83,9 @@ spec:
           secret: {secretName: {{ quote $secret }}, items: [{key: ca.crt, path: ca.crt}]}
         - {name: tmp, emptyDir: {}}
         {{- range $worker.volumes }}
+        {{- if eq .name "authority" "tmp" }}
+          {{- fail (printf "%s already has a volume named %s: rename yours" $name .name) }}
+        {{- end }}
         - {{ toJson . }}
         {{- end }}
 ---

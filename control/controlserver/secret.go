@@ -52,6 +52,18 @@ func ReadSecret(field, path string) (Secret, error) {
 	return ParseSecret(field, strings.TrimSpace(string(text)))
 }
 
+// ReadWorkerSecret is like [ReadSecret], but rejects the admin's secret. A secret identifies one API
+// key, so either the workers or the admin would get the other's scopes.
+func ReadWorkerSecret(field, path string, admin Secret) (Secret, error) {
+	secret, err := ReadSecret(field, path)
+	if err == nil && secret.Hash() == admin.Hash() {
+		return Secret{}, cell.Invalidf(field,
+			"give workers their own, such as worker.key from fairlead cluster prepare -o helm",
+			"contains the admin API key")
+	}
+	return secret, err
+}
+
 // Reveal returns the text, to be shown once.
 func (s Secret) Reveal() string { return s.text }
 

@@ -334,6 +334,7 @@ func TestMistakes(t *testing.T) {
 		agents + `--image="`:                   "--image is",
 		agents + "--output=helm":               "prepares no agents",
 		agents + "--image=a --output=systemd":  "--image applies only to Kubernetes",
+		"--image=a --output=helm":              "pass it to Helm",
 	} {
 		out, err := try(t, harness.Binary(t), prepareArgs(dir, "kubernetes", words)...)
 		if err == nil || out != "" || !strings.Contains(err.Error(), want) {

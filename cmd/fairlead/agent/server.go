@@ -159,7 +159,10 @@ func (s *Server) ensureWorkerKey(ctx context.Context) error {
 	if s.options.WorkerKeyFile == "" || !s.isNew() {
 		return nil
 	}
-	secret, err := controlserver.ReadSecret("worker-key-file", s.options.WorkerKeyFile)
+
+	// ensureAdminKey creates a missing file, and reports an invalid one.
+	admin, _ := controlserver.ReadSecret("admin-key-file", s.options.AdminKeyFile)
+	secret, err := controlserver.ReadWorkerSecret("worker-key-file", s.options.WorkerKeyFile, admin)
 	if err != nil {
 		return err
 	}

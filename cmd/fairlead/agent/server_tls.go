@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/text/textfile"
 	"github.com/fairlead/fairlead/control/identity"
 	"github.com/fairlead/fairlead/dataplane/client"
 )
@@ -46,7 +47,7 @@ func ownCertificate(ca *identity.CA, hosts []string, lifetime time.Duration) cer
 // certificateFiles reads a certificate that another program renews.
 func certificateFiles(certFile, keyFile string) certificateSource {
 	return func(*tls.Certificate) (*tls.Certificate, error) {
-		pair, err := tls.LoadX509KeyPair(certFile, keyFile)
+		pair, err := loadKeyPair(certFile, keyFile)
 		if err != nil {
 			return nil, cell.Invalidf("tls-cert-file",
 				"give a PEM certificate chain, and its private key as --tls-key-file",
@@ -54,6 +55,19 @@ func certificateFiles(certFile, keyFile string) certificateSource {
 		}
 		return &pair, nil
 	}
+}
+
+// loadKeyPair is like [tls.LoadX509KeyPair], but accepts a byte order mark and UTF-16.
+func loadKeyPair(certFile, keyFile string) (tls.Certificate, error) {
+	chain, err := os.ReadFile(certFile)
+	if err != nil {
+		return tls.Certificate{}, err
+	}
+	key, err := os.ReadFile(keyFile)
+	if err != nil {
+		return tls.Certificate{}, err
+	}
+	return tls.X509KeyPair(textfile.Decode(chain), textfile.Decode(key))
 }
 
 // serverCertificate holds the certificate that a server presents. It is safe for concurrent use.

@@ -63,8 +63,8 @@ func TestServerRereadsCertificateFiles(t *testing.T) {
 			return issued
 		}
 		first, second := issue("first"), issue("second")
-		write(cert, first.Certificate)
-		write(key, first.Key)
+		write(cert, append([]byte("\ufeff"), first.Certificate...)) // as Windows editors save it
+		write(key, append([]byte("\ufeff"), first.Key...))
 		c := runCertificate(t, certificateFiles(cert, key))
 		write(cert, second.Certificate)
 		if name := c.current.Load().Leaf.Subject.CommonName; name != "first" {

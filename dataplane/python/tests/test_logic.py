@@ -121,6 +121,10 @@ class Settings(unittest.TestCase):
             with self.assertRaisesRegex(InvalidArgument, f"^{field} "):
                 Client(**settings)
 
+    def test_a_token_variable_may_hold_a_saved_file(self) -> None:
+        with mock.patch.dict(os.environ, {"FAIRLEAD_TOKEN": "\ufeffsecret\r\n"}, clear=True):
+            self.assertEqual(resolve("worker", None, None, None, None, False).token, "secret")
+
     def test_a_token_file_may_be_saved_in_any_way(self) -> None:
         with tempfile.TemporaryDirectory() as directory:
             path = Path(directory, "token")

@@ -167,8 +167,8 @@ func (b *bootstrapper) readKeys() (err error) {
 		return err
 	}
 
-	workerKey, err := controlserver.ReadSecret("--worker-key-file", b.flags.workerKeyFile)
-	hash := workerKey.Hash()
+	key, err := controlserver.ReadWorkerSecret("--worker-key-file", b.flags.workerKeyFile, b.adminKey)
+	hash := key.Hash()
 	b.workerKeyHash = hash[:]
 	return err
 }

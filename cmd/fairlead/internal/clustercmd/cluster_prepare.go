@@ -106,8 +106,7 @@ func prepareCluster(a *cli.App, cmd *cobra.Command, f *prepareFlags) error {
 		return prepareKubernetes(a, cmd.Flags(), f, requests)
 	}
 	if i := slices.IndexFunc(kubernetesFlags(), cmd.Flags().Changed); i >= 0 {
-		return failure.Usagef("add -o kubernetes", "--%s applies only to Kubernetes",
-			kubernetesFlags()[i])
+		return misplacedFlag(kubernetesFlags()[i], p.Format == formatHelm)
 	}
 	if p.Format == formatHelm {
 		return prepareHelm(a, f, requests)
@@ -318,4 +317,13 @@ func readAgent(r *document.Reader, n *yaml.Node, at string) identity.Request {
 		}},
 	)
 	return q
+}
+
+// misplacedFlag returns the error for a flag that only the generated manifests use.
+func misplacedFlag(name string, helm bool) error {
+	if helm {
+		return failure.Usagef("omit it here, and pass it to Helm or put it in the chart's values",
+			"--%s does not affect the files of -o helm", name)
+	}
+	return failure.Usagef("add -o kubernetes", "--%s applies only to Kubernetes", name)
 }

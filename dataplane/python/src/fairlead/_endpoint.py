@@ -42,7 +42,7 @@ def resolve(
         token = _read_text("FAIRLEAD_TOKEN_FILE", token_file)
     if not token:
         addr, token, tenant = _from_dev(role, addr)
-    token = token.strip()
+    token = token.lstrip("\ufeff").strip()  # a Kubernetes Secret keeps a file's byte order mark
     if not re.fullmatch(r"[!-~]+", token):
         raise bad_field("token", "has characters that no API key has: give only the secret")
 

@@ -125,10 +125,7 @@ var importTable = []Layer{
 	{Path: "cell/sched/headroom", Kind: Pure, May: []string{"cell"}},
 	{Path: "cell/sharing", Kind: Pure, May: []string{"cell", "cell/sched/headroom"}},
 	{Path: "cell/budget", Kind: Pure, May: []string{"cell"}},
-	{
-		Path: "cell/internal/container", Kind: Pure, May: []string{"cell"},
-		Also: []string{"unsafe"}, Why: "one sorted list serves all pointer types",
-	},
+	{Path: "cell/internal/container", Kind: Pure, May: []string{"cell"}},
 	{Path: "cell/sched", Kind: Pure, May: []string{
 		"cell", "cell/arith", "cell/budget", "cell/internal/container", "cell/sched/drr",
 		"cell/sched/headroom", "cell/sched/tree", "cell/sharing",

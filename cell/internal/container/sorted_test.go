@@ -55,7 +55,7 @@ func TestSorted(t *testing.T) {
 	for len(model) > 0 {
 		take(rng.IntN(len(model)))
 	}
-	if o.First() != nil || len(o.list.runs) > 0 {
+	if o.First() != nil || len(o.runs) > 0 {
 		t.Error("the container is not empty")
 	}
 }

@@ -1,7 +1,8 @@
 // Package table holds rows in ordered copy-on-write tables.
 //
 // The implementation is behind function values for the sake of build time. Go compiles the methods
-// of a generic type, even of an interface, again in every package that can reach the type.
+// of a generic type, even of an interface, again in every package that can reach the type. With
+// methods, the control plane's tables cost each importer of its state two more CPU seconds.
 package table
 
 import (

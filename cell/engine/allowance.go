@@ -36,9 +36,9 @@ func (s *State) HeldMemoryMax() int64 {
 	allowance := s.limits.MemoryBytesMax
 	switch {
 	case s.limits.LiveBytesMax != Unlimited:
-		return max(allowance, s.limits.LiveBytesMax+s.held.Keys)
+		return max(allowance, s.limits.LiveBytesMax+s.totals.held.Keys)
 	case s.limits.KeyRecordsMax != Unlimited:
-		return max(allowance, allowance/2+s.held.Keys) // the keys leave half for the backlog
+		return max(allowance, allowance/2+s.totals.held.Keys) // the keys leave half for the backlog
 	default:
 		return allowance
 	}
@@ -46,15 +46,15 @@ func (s *State) HeldMemoryMax() int64 {
 
 // reclaim evicts finished jobs until they fit in the allowances. It runs at the end of Apply.
 func (s *State) reclaim() {
-	if !s.limits.HasAllowances() || len(s.keepers) == 0 {
+	if !s.limits.HasAllowances() || len(s.retention.byBytes) == 0 {
 		return
 	}
 	for range trimStepsMax {
 		switch memory, disk := s.overAllowances(); {
 		case memory:
-			s.reclaimMemory(s.byMemory[0])
+			s.reclaimMemory(s.retention.byMemory[0])
 		case disk:
-			s.reclaimDisk(s.keepers[0])
+			s.reclaimDisk(s.retention.byBytes[0])
 		default:
 			return
 		}
@@ -119,7 +119,7 @@ func (j *Job) spentBytes() int64 {
 // indexSpent adds a job with a spent payload to its lane's index, or removes it if n is -1.
 func (s *State) indexSpent(j *Job, n int64) {
 	bytes := j.spentBytes()
-	s.spentBytes += n * bytes
+	s.totals.spentBytes += n * bytes
 	switch {
 	case bytes == 0:
 	case n > 0:
@@ -131,7 +131,7 @@ func (s *State) indexSpent(j *Job, n int64) {
 
 // spentBytesMax returns the size of the spent payloads that a lane may keep now.
 func (s *State) spentBytesMax() int64 {
-	free := min(s.limits.MemoryBytesMax, s.limits.DiskBytesMax)/spentParts - s.spentBytes
+	free := min(s.limits.MemoryBytesMax, s.limits.DiskBytesMax)/spentParts - s.totals.spentBytes
 	return min(max(free, spentLaneBytesMin), spentLaneBytesMax)
 }
 
@@ -153,8 +153,8 @@ func (s *State) allowancesFitPin(j *Job) bool {
 		return free >= allowance/pinReserveParts && pinned+more <= free
 	}
 	f, pinned := j.Footprint(), j.Lane.tiers[tierPinned].footprint
-	return fits(s.limits.MemoryBytesMax, s.held.Committed(), pinned.Memory, f.Memory) &&
-		fits(s.limits.DiskBytesMax, s.held.Disk, pinned.Disk, f.Disk)
+	return fits(s.limits.MemoryBytesMax, s.totals.held.Committed(), pinned.Memory, f.Memory) &&
+		fits(s.limits.DiskBytesMax, s.totals.held.Disk, pinned.Disk, f.Disk)
 }
 
 // checkImportAllowances returns a *cell.LimitError if the records do not fit in the allowances.
@@ -164,16 +164,19 @@ func (s *State) checkImportAllowances(l *Lane, records []portable) error {
 		return nil
 	}
 	held, finished := s.importGrowth(l, records)
-	fixed := s.held
-	fixed.Add(s.inactive, 1)
+	fixed := s.totals.held
+	fixed.Add(s.totals.inactive, 1)
 	memory, disk := withOverdraft(s.limits.MemoryBytesMax), withOverdraft(s.limits.DiskBytesMax)
 	const orFewer = ", or lower its ended_jobs_max"
 	for _, c := range [...]struct {
 		limit, remedy      string
 		value, more, bound int64
 	}{
-		{"backlog_bytes_max", "memory", s.held.Committed(), held.Committed(), s.HeldMemoryMax()},
-		{"backlog_bytes_max", "disk", s.held.Disk, held.Disk, s.limits.DiskBytesMax},
+		{
+			"backlog_bytes_max", "memory", s.totals.held.Committed(), held.Committed(),
+			s.HeldMemoryMax(),
+		},
+		{"backlog_bytes_max", "disk", s.totals.held.Disk, held.Disk, s.limits.DiskBytesMax},
 		{"finished_cell_bytes_max", "memory" + orFewer, fixed.Resident(), finished.Memory, memory},
 		{"finished_cell_bytes_max", "disk" + orFewer, fixed.Disk, finished.Disk, disk},
 	} {

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"slices"
+	"strings"
 	"time"
 	"unicode/utf8"
 
@@ -377,4 +378,15 @@ func (s *State) applyLog(f *LogFact) Result {
 		s.trimFinished(j.Lane)
 	}
 	return Result{JobID: j.ID, State: j.State}
+}
+
+// cutText truncates text to at most n bytes at a rune boundary, so that it stays valid UTF-8.
+func cutText(text string, n int) string {
+	if len(text) <= n {
+		return text
+	}
+	for n > 0 && !utf8.RuneStart(text[n]) {
+		n--
+	}
+	return strings.Clone(text[:n])
 }

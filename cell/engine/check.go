@@ -12,7 +12,8 @@ import (
 // whole state at once, so it is meant for tests. A running cell uses an [Inspection].
 func (s *State) Check() error {
 	c := checker{
-		state: s, lanes: map[*Lane]*laneSums{}, held: map[*Tenant]int64{}, keyed: map[*concurrency]keySums{},
+		state: s, lanes: map[*Lane]*laneSums{}, leased: map[*Tenant]int64{},
+		keyed: map[*concurrency]keySums{},
 	}
 	for j := range s.Jobs {
 		c.job(j)
@@ -32,22 +33,22 @@ func (s *State) Check() error {
 		pinned += l.PinnedBytes()
 		keys += l.Keys()
 	}
-	if pinned != s.pinnedBytes {
-		c.fault("the cell counts %d pinned bytes, its lanes have %d", s.pinnedBytes, pinned)
+	if pinned != s.totals.pinnedBytes {
+		c.fault("the cell counts %d pinned bytes, its lanes have %d", s.totals.pinnedBytes, pinned)
 	}
 	c.total(&total)
-	if 2*len(s.tenants) != len(s.lanes) {
-		c.fault("%d lanes of %d tenants", len(s.lanes), len(s.tenants))
+	if 2*len(s.directory.tenants) != len(s.directory.lanes) {
+		c.fault("%d lanes of %d tenants", len(s.directory.lanes), len(s.directory.tenants))
 	}
 	c.tenants()
 	c.organizations()
 	c.footprints()
-	if finished != s.finishedBytes || len(s.keepers) != open {
+	if finished != s.totals.finishedBytes || len(s.retention.byBytes) != open {
 		c.fault("the cell counts %d bytes of ended jobs in %d open lanes, its %d open lanes %d",
-			s.finishedBytes, len(s.keepers), open, finished)
+			s.totals.finishedBytes, len(s.retention.byBytes), open, finished)
 	}
-	if keys != s.keyRecords {
-		c.fault("the cell counts %d keys, its lanes have %d", s.keyRecords, keys)
+	if keys != s.totals.keyRecords {
+		c.fault("the cell counts %d keys, its lanes have %d", s.totals.keyRecords, keys)
 	}
 	c.keys()
 	c.lists()
@@ -58,13 +59,13 @@ func (s *State) Check() error {
 type checker struct {
 	state  *State
 	lanes  map[*Lane]*laneSums
-	held   map[*Tenant]int64 // leases
+	leased map[*Tenant]int64 // leases
 	keyed  map[*concurrency]keySums
 	faults []error
 }
 
 // keySums holds the expected counts of a concurrency key, by class.
-type keySums struct{ live, held [2]int64 }
+type keySums struct{ live, leased [2]int64 }
 
 // laneSums are a lane's counters.
 type laneSums struct {
@@ -108,7 +109,7 @@ func (c *checker) record(j *Job) {
 	if !j.Lane.timers.holds(j) {
 		c.fault("%v, which is %v, has timer %d and is due at %d", j.ID, j.State, j.timer, j.timerAt())
 	}
-	if j.Progress == &s.noProgress && !j.untried() {
+	if j.Progress == &s.empty.progress && !j.untried() {
 		c.fault("%v, which is %v, shares its progress with other jobs", j.ID, j.State)
 	}
 	if j.State == Leased && j.Lease.Token.Attempt != j.Attempt {
@@ -124,8 +125,8 @@ func (c *checker) record(j *Job) {
 
 // has reports whether the id index points to this record, or to the job that it copies.
 func (s *State) has(j *Job) bool {
-	position, found := s.positionOf(j.ID)
-	return found && position == j.position && (j.inSlab() || j.is(*s.all.At(int(position))))
+	position, found := s.store.positionOf(j.ID)
+	return found && position == j.position && (j.inSlab() || j.is(*s.store.all.At(int(position))))
 }
 
 // hasLiveKey reports whether a live job's idempotency key points to the job.
@@ -134,7 +135,7 @@ func (s *State) hasLiveKey(j *Job) bool {
 		return false
 	}
 	its := func(ref keyRef) bool { return ref == liveKey(j) }
-	_, found := j.Lane.keys.index.Find(tagOf(s.seed, hashKey(j.Spec.Key)), its)
+	_, found := j.Lane.keys.index.Find(tagOf(s.store.seed, hashKey(j.Spec.Key)), its)
 	return found
 }
 
@@ -144,12 +145,12 @@ func (c *checker) concurrency(j *Job) {
 	if j.State.Ended() {
 		return
 	}
-	var held int64
+	var leased int64
 	if j.State == Leased {
-		held = 1
+		leased = 1
 	}
-	if j.Lane.holds() {
-		c.held[t] += held
+	if j.Lane.countsLeases() {
+		c.leased[t] += leased
 	}
 	for _, k := range j.Spec.Keys {
 		record := t.concurrency[k.Key]
@@ -159,22 +160,22 @@ func (c *checker) concurrency(j *Job) {
 		}
 		sums := c.keyed[record]
 		sums.live[j.Lane.ID.Class.Index()]++
-		sums.held[j.Lane.ID.Class.Index()] += held
+		sums.leased[j.Lane.ID.Class.Index()] += leased
 		c.keyed[record] = sums
 	}
 }
 
-// tenants checks each tenant's own data, and that every held count equals the number of live
+// tenants checks each tenant's own data, and that every leased count equals the number of live
 // leases.
 func (c *checker) tenants() {
 	s := c.state
 	keys := 0
 	for _, t := range s.Tenants() {
 		id := t.Policy.Tenant
-		if t.Held() != c.held[t] {
-			c.fault("tenant %q counts %d leases, and has %d", id, t.Held(), c.held[t])
+		if t.Leased() != c.leased[t] {
+			c.fault("tenant %q counts %d leases, and has %d", id, t.Leased(), c.leased[t])
 		}
-		if o := t.Policy.Organization; o != "" && s.organizations[o] == nil {
+		if o := t.Policy.Organization; o != "" && s.directory.organizations[o] == nil {
 			c.fault("tenant %q is of organization %q, which has no record", id, o)
 		}
 		if n := len(t.starts.at); n > startsKept(t) || n < startsKept(t) && t.starts.first != 0 {
@@ -183,30 +184,32 @@ func (c *checker) tenants() {
 		keys += len(t.concurrency)
 		c.estimates(t)
 	}
-	if keys != len(s.concurrency) {
-		c.fault("%d concurrency keys in the walk, and tenants have %d", len(s.concurrency), keys)
+	if keys != len(s.directory.concurrency) {
+		c.fault("%d concurrency keys in the walk, and tenants have %d",
+			len(s.directory.concurrency), keys)
 	}
-	for i, k := range s.concurrency {
+	for i, k := range s.directory.concurrency {
 		if sums := c.keyed[k]; k.position != i || k.tenant.concurrency[k.key] != k ||
-			k.live != sums.live || k.held != sums.held ||
+			k.live != sums.live || k.leased != sums.leased ||
 			k.live == [2]int64{} {
 			c.fault("concurrency key %q of tenant %q counts %d live jobs and %d leases, and has %d and %d",
 				k.key, k.tenant.Policy.Tenant, k.live,
-				k.held, sums.live, sums.held)
+				k.leased, sums.live, sums.leased)
 		}
 	}
-	if len(s.organizationList) != len(s.organizations) {
-		c.fault("%d organizations in the walk, %d by id", len(s.organizationList), len(s.organizations))
+	if len(s.directory.organizationList) != len(s.directory.organizations) {
+		c.fault("%d organizations in the walk, %d by id",
+			len(s.directory.organizationList), len(s.directory.organizations))
 	}
 }
 
 // organizations checks each organization's counters against its tenants' lanes.
 func (c *checker) organizations() {
 	sums := map[*Organization]*Organization{}
-	for _, o := range c.state.organizations { // order-free: makes a map
+	for _, o := range c.state.directory.organizations { // order-free: makes a map
 		sums[o] = &Organization{}
 	}
-	for id, t := range c.state.tenants { // order-free: sums
+	for id, t := range c.state.directory.tenants { // order-free: sums
 		if t.organization != c.state.organizationOf(t) {
 			c.fault("tenant %q is counted for another organization than %q", id, t.Policy.Organization)
 			continue
@@ -284,7 +287,7 @@ func (c *checker) lane(l *Lane) {
 func (c *checker) keys() {
 	s := c.state
 	var listed, live int64
-	for _, l := range s.lanes {
+	for _, l := range s.directory.lanes {
 		if l.keys != nil {
 			listed += c.keyRuns(l, &l.keys.long) + c.keyRuns(l, &l.keys.brief)
 		}
@@ -294,8 +297,9 @@ func (c *checker) keys() {
 			live++
 		}
 	}
-	if listed+live != s.keyRecords {
-		c.fault("%d keys are listed and %d are of live jobs, of %d", listed, live, s.keyRecords)
+	if listed+live != s.totals.keyRecords {
+		c.fault("%d keys are listed and %d are of live jobs, of %d",
+			listed, live, s.totals.keyRecords)
 	}
 }
 
@@ -339,7 +343,7 @@ func checkOrder[T any](c *checker, l *Lane, what string, o *container.Sorted[T])
 func (c *checker) lists() {
 	s := c.state
 	listed := 0
-	for _, l := range s.lanes {
+	for _, l := range s.directory.lanes {
 		checkOrder(c, l, "jobs", &l.list)
 		listed += c.slabs(l)
 		for number, j := range l.list.All {
@@ -349,8 +353,8 @@ func (c *checker) lists() {
 			}
 		}
 	}
-	if listed != s.jobs.Len() {
-		c.fault("the lanes list %d jobs of %d", listed, s.jobs.Len())
+	if listed != s.store.byID.Len() {
+		c.fault("the lanes list %d jobs of %d", listed, s.store.byID.Len())
 	}
 }
 
@@ -369,7 +373,8 @@ func (c *checker) slabs(l *Lane) (jobs int) {
 				live, bytes = live+1, bytes+int(r.content+r.key)
 			}
 		}
-		if own, _ := c.state.slabs.At(b.first); own != b || b.lane != l || first != b.firstSeq() ||
+		if own, _ := c.state.store.slabs.At(b.first); own != b || b.lane != l ||
+			first != b.firstSeq() ||
 			live != b.live || bytes != b.liveBytes || live == 0 || b.jobs[b.head].taken {
 			c.fault("the slab of %v from %d is lost, or miscounts its %d jobs", l.ID, first, live)
 		}
@@ -383,17 +388,17 @@ func (c *checker) slabs(l *Lane) (jobs int) {
 
 // moves checks that every change in a tracked lane is numbered once and refers to a valid record.
 func (c *checker) moves() {
-	if n := len(c.state.dirty); n > 0 {
+	if n := len(c.state.tracking.dirty); n > 0 {
 		c.fault("%d changes have no numbers", n)
 	}
 	tracked := 0
-	for _, l := range c.state.lanes {
+	for _, l := range c.state.directory.lanes {
 		if l.tracker != nil {
 			tracked++
 			c.tracker(l, l.tracker)
 		}
 	}
-	if n := len(c.state.tracked); n != tracked {
+	if n := len(c.state.tracking.lanes); n != tracked {
 		c.fault("%d lanes are listed as tracked, %d are", n, tracked)
 	}
 }
@@ -407,7 +412,7 @@ func (l *Lane) contradicts() string {
 	case !l.Mode.Valid() || (l.Mode == cell.ModeFenced) != (l.Fence != 0) &&
 		(l.Mode == cell.ModeFenced || l.isOpen()):
 		return fmt.Sprintf("is %v, fenced at %d", l.Mode, l.Fence)
-	case l.Tracked != (k != nil) || k != nil && (!l.holds() || k.since > l.Change):
+	case l.Tracked != (k != nil) || k != nil && (!l.countsLeases() || k.since > l.Change):
 		return fmt.Sprintf("is %v, tracked %v, at change %d", l.Mode, l.Tracked, l.Change)
 	case !filled && (l.Cursor != Cursor{} || l.inherited != nil), filled && l.Cursor.Change != l.Change:
 		return fmt.Sprintf("is %v, filled up to %v, at change %d", l.Mode, l.Cursor, l.Change)

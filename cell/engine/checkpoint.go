@@ -67,16 +67,16 @@ func (s *State) leased(id cell.JobID, t Token) (*Job, Result) {
 // setResult replaces the checkpoint of a leased job with another, or with its result, and updates
 // the backlog's size.
 func (s *State) setResult(j *Job, p Payload) {
-	if s.inspection != nil {
-		s.inspection.follow(j, -1, false)
-		defer s.inspection.follow(j, 1, false)
+	if s.inspections.current != nil {
+		s.inspections.current.follow(j, -1, false)
+		defer s.inspections.current.follow(j, 1, false)
 	}
 	growth := p.Bytes() - j.Result.Bytes()
 	j.Result = p
-	s.liveBytes += growth
+	s.totals.liveBytes += growth
 	j.Lane.liveBytes += growth
 	j.Lane.backlog.Add(DataFootprint(growth), 1)
-	s.countFootprint(j.Lane, DataFootprint(growth), 1)
+	s.totals.addHeld(j.Lane, DataFootprint(growth), 1)
 	if o := j.Lane.Tenant.organization; o != nil {
 		o.add(0, growth, 0)
 	}
@@ -85,6 +85,6 @@ func (s *State) setResult(j *Job, p Payload) {
 // PrecheckGrowth returns a *cell.LimitError if a job of the lane cannot grow by the given bytes.
 func (s *State) PrecheckGrowth(l *Lane, bytes int64, x Extra) error {
 	// The number of jobs does not change, and may already be above a lowered limit.
-	x.LaneJobs, x.CellJobs = -l.liveJobs, -s.liveJobs
+	x.LaneJobs, x.CellJobs = -l.liveJobs, -s.totals.liveJobs
 	return s.checkBacklog(l, bytes, x)
 }

@@ -8,11 +8,11 @@ type concurrency struct {
 	tenant *Tenant
 	key    string
 	bound  int64 // set by the most recently accepted job
-	// live counts unfinished jobs and held their leases, by class. A job that lists the key twice
+	// live counts unfinished jobs and leased their leases, by class. A job that lists the key twice
 	// counts twice.
-	live, held [2]int64
+	live, leased [2]int64
 
-	position int    // index in State.concurrency
+	position int    // index in State.directory.concurrency
 	written  uint64 // the last snapshot generation that has this record
 }
 
@@ -43,19 +43,22 @@ func (s *State) leaveKeys(j *Job) {
 		}
 		s.touchConcurrency(c)
 		delete(t.concurrency, k.Key)
-		last := s.concurrency[len(s.concurrency)-1]
-		if s.snapshot != nil {
-			s.snapshot.movingConcurrency(last, c.position)
+		last := s.directory.concurrency[len(s.directory.concurrency)-1]
+		if s.snapshots.current != nil {
+			s.snapshots.current.movingConcurrency(last, c.position)
 		}
-		s.concurrency[c.position], last.position = last, c.position
-		s.concurrency[len(s.concurrency)-1] = nil
-		s.concurrency = s.concurrency[:len(s.concurrency)-1]
+		s.directory.concurrency[c.position], last.position = last, c.position
+		s.directory.concurrency[len(s.directory.concurrency)-1] = nil
+		s.directory.concurrency = s.directory.concurrency[:len(s.directory.concurrency)-1]
 	}
 }
 
 func (s *State) newConcurrency(t *Tenant, k cell.ConcurrencyKey) *concurrency {
-	c := &concurrency{tenant: t, key: k.Key, bound: k.Max, position: len(s.concurrency), written: s.generation}
-	s.concurrency = append(s.concurrency, c)
+	c := &concurrency{
+		tenant: t, key: k.Key, bound: k.Max, position: len(s.directory.concurrency),
+		written: s.snapshots.generation,
+	}
+	s.directory.concurrency = append(s.directory.concurrency, c)
 	if t.concurrency == nil {
 		t.concurrency = map[string]*concurrency{}
 	}
@@ -63,9 +66,9 @@ func (s *State) newConcurrency(t *Tenant, k cell.ConcurrencyKey) *concurrency {
 	return c
 }
 
-// countHeld adds n, 1 or -1, to the lease count of each of the job's concurrency keys.
-func (s *State) countHeld(j *Job, n int64) {
+// countKeyLeases adds n, 1 or -1, to the lease count of each of the job's concurrency keys.
+func (s *State) countKeyLeases(j *Job, n int64) {
 	for _, k := range j.Spec.Keys {
-		j.Lane.Tenant.concurrency[k.Key].held[j.Lane.ID.Class.Index()] += n
+		j.Lane.Tenant.concurrency[k.Key].leased[j.Lane.ID.Class.Index()] += n
 	}
 }

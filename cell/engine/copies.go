@@ -38,7 +38,7 @@ func (s *State) ImportGrowth(f *ImportFact) (growth Size, ok bool) {
 	if l == nil || l.isOpen() || l.Move != f.Move || l.Cursor != f.Begin {
 		return Size{}, false
 	}
-	records, err := portables(f.Records, &s.shapes)
+	records, err := portables(f.Records, &s.store.shapes)
 	if err != nil {
 		return Size{}, false
 	}
@@ -110,22 +110,22 @@ func (s *State) CopyExcess(growth Size) (memory, disk int64) {
 
 // overAllowances reports whether finished jobs must be evicted to free memory or disk space.
 func (s *State) overAllowances() (memory, disk bool) {
-	limits, evictable := &s.limits, s.evictable
-	held, inactive := s.held, s.inactive
+	limits, evictable := &s.limits, s.totals.evictable
+	held, inactive := s.totals.held, s.totals.inactive
 	if limits.CopyOverdraft {
 		// The open lanes have grown into the overdraft, or a restore has exceeded it.
 		memory = evictable.Memory >
 			retainable(withOverdraft(s.HeldMemoryMax()), held.Resident(), inactive.Memory)
 		disk = evictable.Disk > retainable(withOverdraft(limits.DiskBytesMax), held.Disk, inactive.Disk)
 
-		held.Add(s.copiesHeld, -1)
+		held.Add(s.totals.copiesHeld, -1)
 		inactive = Footprint{}
 	}
 
 	// A lane's results leave as much memory free as they take, so that it can migrate to a similar
 	// cell.
 	free := retainable(limits.MemoryBytesMax, held.Resident(), inactive.Memory) - evictable.Memory
-	memory = memory || s.byMemory[0].weightedMemory() > free
+	memory = memory || s.retention.byMemory[0].weightedMemory() > free
 	disk = disk || evictable.Disk > retainable(limits.DiskBytesMax, held.Disk, inactive.Disk)
 	return memory, disk
 }

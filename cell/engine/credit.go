@@ -31,12 +31,12 @@ type creditTransfer struct {
 // wholeShare is 100%, in thousandths.
 const wholeShare = 1000
 
-// applyShares applies this entry's credit transfers. A lane takes a share of the credit as of its
-// fence, because the destination was told that amount and the tenant's other lane may have spent
-// some since.
-func (s *State) applyShares() {
-	for i, h := range s.shares {
-		s.shares[i] = creditTransfer{}
+// applyCreditTransfers applies this entry's credit transfers. A lane takes a share of the credit as
+// of its fence, because the destination was told that amount and the tenant's other lane may have
+// spent some since.
+func (s *State) applyCreditTransfers() {
+	for i, h := range s.applying.transfers {
+		s.applying.transfers[i] = creditTransfer{}
 		l, t := h.lane, h.lane.Tenant
 		part := max(0, min(h.thousandths, wholeShare))
 		fenced := l.atFence
@@ -58,14 +58,14 @@ func (s *State) applyShares() {
 		case cell.ModeStaged:
 		}
 	}
-	s.shares = s.shares[:0]
+	s.applying.transfers = s.applying.transfers[:0]
 }
 
 // inherit applies the tenant state from the source cell. It replaces the local state, or merges
 // with it if the tenant's other lane is here.
 func (s *State) inherit(l *Lane, in *inherited, thousandths int32) {
 	t := l.Tenant
-	beside := l.other().holds()
+	beside := l.other().countsLeases()
 	got := in.account
 	got.Credit = portion(got.Credit, thousandths)
 	if beside {

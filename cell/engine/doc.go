@@ -17,6 +17,17 @@
 // A State is not safe for concurrent use. Its owner holds one lock around Apply, reads and
 // [Snapshot.Encode].
 //
+// # Terms
+//
+//   - A fact is one command in an entry.
+//   - A live job is unfinished. A pinned job is finished, but another job may read its result.
+//   - Held memory or disk space cannot be evicted.
+//   - A post is a job that delivers a webhook.
+//   - To touch a record is to announce a change, so that a snapshot in progress saves the old value
+//     and a migration sends the new one. To mark a record is to tell only the migration.
+//   - To arm or disarm a job is to set or remove its timer.
+//   - To own a part of a job or lane is to replace the shared empty part with a writable one.
+//
 // # Migration
 //
 // A lane can migrate between cells; see [cell.Mode] and transition in modes.go. The mover tracks
@@ -33,7 +44,7 @@
 //
 //   - A job is in exactly one state, and is counted once by its lane and once by the cell.
 //   - Only a leased job has a live lease.
-//   - The held count of a tenant or concurrency key equals its number of live leases.
+//   - The leased count of a tenant or concurrency key equals its number of live leases.
 //   - A lane's live jobs and bytes are the sums over its jobs.
 //   - An idempotency key refers to one job.
 //   - Only the head of a sequence can be ready or leased, and one job waits under a unique key.
@@ -50,14 +61,17 @@
 //
 // # Files
 //
-//   - Core: entry.go, apply.go, state.go, job.go, tenant.go, transition.go, timers.go,
-//     checkpoint.go, attempts.go, history.go.
+//   - A job's path, in order: precheck.go, apply_submit.go, apply_grant.go, apply_charge.go,
+//     apply_outcome.go.
+//   - The state: state.go, directory.go, tenant.go, lane.go, jobstore.go, job.go, totals.go.
+//   - Core: entry.go, apply.go, apply_policy.go, transition.go, timers.go, checkpoint.go,
+//     attempts.go, history.go.
 //   - Retention and idempotency keys: finished.go, pin.go, keys.go, keyset.go.
 //   - Dependencies, job batches and callbacks: links.go, batch.go, post.go, object.go.
 //   - Sequences and unique keys: ordering.go, unique.go.
 //   - Migration: move.go, modes.go, track.go, export.go, import.go, digest.go, credit.go.
 //   - Encoding: wire.go, codec.go, fields.go, records.go, portable.go, content.go.
 //   - Snapshots: snapshot.go, restore.go, restore_read.go, restore_build.go.
-//   - Storage: stored.go, chunk.go, slabs.go, frozen.go, keyruns.go, shape.go, order.go, paged.go.
+//   - Storage: stored.go, chunk.go, slabs.go, frozen.go, keyruns.go, shape.go.
 //   - Verification: check.go, inspect.go, hash.go.
 package engine

@@ -7,8 +7,8 @@ import (
 	"github.com/fairlead/fairlead/cell"
 )
 
-// dueQueue holds a lane's objects of one kind that have a due time. State.due holds the queues of
-// open lanes, so opening or closing a lane moves all of its objects at once.
+// dueQueue holds a lane's objects of one kind that have a due time. State.agenda.objects holds the
+// queues of open lanes, so opening or closing a lane moves all of its objects at once.
 type dueQueue struct {
 	objects cell.Heap[*Object, objectsByDue]
 	index   int32
@@ -47,33 +47,33 @@ func (s *State) placeDue(o *Object, in bool) {
 	kind := o.dueKind()
 	q := &o.Lane.objects.due[kind]
 	q.objects.Place(o, in)
-	s.due[kind].Place(q, o.Lane.isOpen() && len(q.objects) > 0)
+	s.agenda.objects[kind].Place(q, o.Lane.isOpen() && len(q.objects) > 0)
 }
 
-// placeDueQueues adds a lane's queues to State.due, or removes them.
+// placeDueQueues adds a lane's queues to State.agenda.objects, or removes them.
 func (s *State) placeDueQueues(l *Lane, in bool) {
 	if l.objects == nil {
 		return
 	}
 	for kind := range l.objects.due {
 		q := &l.objects.due[kind]
-		s.due[kind].Place(q, in && len(q.objects) > 0)
+		s.agenda.objects[kind].Place(q, in && len(q.objects) > 0)
 	}
 }
 
 // NextDue returns when the first object of a kind is due in an open lane, and 0 for never.
 func (s *State) NextDue(kind ObjectKind) cell.Instant {
-	if len(s.due[kind]) == 0 {
+	if len(s.agenda.objects[kind]) == 0 {
 		return 0
 	}
-	return s.due[kind][0].objects[0].Due
+	return s.agenda.objects[kind][0].objects[0].Due
 }
 
 // DueLanes calls yield for every open lane that has an object of a kind due by until, roughly in
 // the order of their times, until it returns false. Unless it was stopped, it returns when the
 // first object of any other lane is due, and 0 for never.
 func (s *State) DueLanes(kind ObjectKind, until cell.Instant, yield func(*Lane) bool) cell.Instant {
-	queues := s.due[kind]
+	queues := s.agenda.objects[kind]
 	return walkDue(len(queues), until,
 		func(i int) cell.Instant { return queues[i].objects[0].Due },
 		func(i int) bool { return yield(queues[i].objects[0].Lane) })

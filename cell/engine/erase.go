@@ -45,7 +45,7 @@ func (t *Tenant) ErasedAt(epoch cell.Epoch) bool {
 }
 
 func (s *State) applyErase(f *EraseFact, a *Applied) Result {
-	t := s.tenants[f.Tenant]
+	t := s.directory.tenants[f.Tenant]
 	switch {
 	case f.Epoch == 0:
 		return Result{Err: ErrPolicyStale}

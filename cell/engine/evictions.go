@@ -23,7 +23,7 @@ type EvictionCount struct {
 }
 
 // Evictions returns the early evictions of all lanes since the state was created or restored.
-func (s *State) Evictions() Evictions { return s.evictions }
+func (s *State) Evictions() Evictions { return s.retention.evictions }
 
 // Evictions returns the lane's early evictions.
 func (l *Lane) Evictions() Evictions { return l.evictions }
@@ -33,7 +33,7 @@ func (s *State) countEviction(j *Job) {
 	if j.Dropped || j.Replaced() || after(j.Finished, j.Retention()) <= s.time {
 		return
 	}
-	s.evictions.add(j, s.time)
+	s.retention.evictions.add(j, s.time)
 	s.touchLane(j.Lane)
 	j.Lane.evictions.add(j, s.time)
 }

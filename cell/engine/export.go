@@ -143,7 +143,7 @@ func (s *State) Export(
 // The seed then yields to them, or the seed of a large and busy lane would never finish in time.
 // Otherwise the seed goes first, because jobs that arrive in order are stored more compactly.
 func (s *State) aboutToLose(k *tracker, at Cursor) bool {
-	half := s.goneMax / 2
+	half := s.tracking.goneMax / 2
 	return k.gone > half && k.changes.Behind(at.Change) > int64(half)
 }
 

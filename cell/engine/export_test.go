@@ -30,26 +30,26 @@ func (s *State) KeysOf(lane cell.Lane) []string {
 }
 
 // LetGoBeyond lowers how many records of a tracked lane may be gone.
-func (s *State) LetGoBeyond(n int) { s.goneMax = n }
+func (s *State) LetGoBeyond(n int) { s.tracking.goneMax = n }
 
 // LetsGoEarly reports whether LetGoBeyond was called.
-func (s *State) LetsGoEarly() bool { return s.goneMax != trackedDeletionsMax }
+func (s *State) LetsGoEarly() bool { return s.tracking.goneMax != trackedDeletionsMax }
 
 // InSnapshot reports whether a snapshot is in progress.
-func (s *State) InSnapshot() bool { return s.snapshot != nil }
+func (s *State) InSnapshot() bool { return s.snapshots.current != nil }
 
 // ShelveAll makes every lane shelve the jobs that it can, however few wait.
-func (s *State) ShelveAll() { s.shelveFrom = 0 }
+func (s *State) ShelveAll() { s.store.shelveFrom = 0 }
 
 // ShelveNone stops all lanes from storing submitted jobs in slabs.
-func (s *State) ShelveNone() { s.shelveFrom = math.MaxInt64 }
+func (s *State) ShelveNone() { s.store.shelveFrom = math.MaxInt64 }
 
 // Shelved returns how many jobs are in slabs.
-func (s *State) Shelved() int { return s.JobCount() - s.all.Len() }
+func (s *State) Shelved() int { return s.JobCount() - s.store.all.Len() }
 
 // Frozen returns how many jobs are frozen.
 func (s *State) Frozen() (n int) {
-	for _, j := range s.all.All {
+	for _, j := range s.store.all.All {
 		if j.frozen() {
 			n++
 		}
@@ -65,7 +65,7 @@ func (s *State) Track(lane cell.Lane) {
 }
 
 // StoreAll leaves payloads of any size on disk.
-func (s *State) StoreAll() { s.storeFrom = 1 }
+func (s *State) StoreAll() { s.payloads.storeFrom = 1 }
 
 // RestoreAllStored restores a snapshot and leaves payloads of any size in it.
 func RestoreAllStored(in io.Reader) (*State, error) {

@@ -117,8 +117,8 @@ func (s *State) trimFinished(l *Lane) {
 			s.dropSpent(l)
 		case l.finishedBytes > bytesMax:
 			s.trim(l)
-		case s.finishedBytes > s.limits.finishedCellBytes():
-			s.trim(s.keepers[0])
+		case s.totals.finishedBytes > s.limits.finishedCellBytes():
+			s.trim(s.retention.byBytes[0])
 		default:
 			return
 		}
@@ -231,9 +231,9 @@ func (s *State) pushFinished(j *Job) {
 
 // number allocates a finish sequence number without counting a finished job, as imports need.
 func (s *State) number() uint64 {
-	s.ended++
-	s.numbered++
-	return s.ended
+	s.serials.ended++
+	s.serials.importedEnds++
+	return s.serials.ended
 }
 
 // forget removes a finished job. Its idempotency key remains until the key's window ends.
@@ -271,14 +271,14 @@ func (s *State) remove(j *Job) {
 }
 
 func (s *State) removeFromAll(j *Job) {
-	s.jobs.Remove(tagOf(s.seed, j.ID), j.position)
-	last := s.all.Pop()
+	s.store.byID.Remove(tagOf(s.store.seed, j.ID), j.position)
+	last := s.store.all.Pop()
 	if last == j {
 		return
 	}
-	if s.snapshot != nil {
-		s.snapshot.moving(last, int(j.position))
+	if s.snapshots.current != nil {
+		s.snapshots.current.moving(last, int(j.position))
 	}
-	s.jobs.Change(tagOf(s.seed, last.ID), last.position, j.position)
-	*s.all.At(int(j.position)), last.position = last, j.position
+	s.store.byID.Change(tagOf(s.store.seed, last.ID), last.position, j.position)
+	*s.store.all.At(int(j.position)), last.position = last, j.position
 }

@@ -181,25 +181,14 @@ func (l *Lane) Held() Footprint {
 func (o *Organization) Held() Footprint { return o.held }
 
 // Held returns the sum of [Lane.Held] over all lanes.
-func (s *State) Held() Footprint { return s.held }
+func (s *State) Held() Footprint { return s.totals.held }
 
 // Footprint returns the footprint of all jobs, objects and idempotency keys.
 func (s *State) Footprint() Footprint {
-	f := s.held
-	f.Add(s.evictable, 1)
-	f.Add(s.inactive, 1)
+	f := s.totals.held
+	f.Add(s.totals.evictable, 1)
+	f.Add(s.totals.inactive, 1)
 	return f
-}
-
-// countFootprint mirrors a change of [Lane.Held] in the lane's organization and in the cell.
-func (s *State) countFootprint(l *Lane, f Footprint, n int64) {
-	s.held.Add(f, n)
-	if !l.isOpen() {
-		s.copiesHeld.Add(f, n)
-	}
-	if o := l.Tenant.organization; o != nil {
-		o.held.Add(f, n)
-	}
 }
 
 // setError replaces the last error of a job that has been touched, and updates its size.
@@ -213,7 +202,7 @@ func (s *State) setError(j *Job, text string) {
 func (c *checker) footprints() {
 	s := c.state
 	var held, evictable, inactive, copiesHeld Footprint
-	for _, l := range s.lanes {
+	for _, l := range s.directory.lanes {
 		held.Add(l.Held(), 1)
 		if l.isOpen() {
 			evictable.Add(l.retained, 1)
@@ -222,11 +211,11 @@ func (c *checker) footprints() {
 			copiesHeld.Add(l.Held(), 1)
 		}
 	}
-	if copiesHeld != s.copiesHeld {
-		c.fault("the cell counts %v in copies, its lanes have %v", s.copiesHeld, copiesHeld)
+	if copiesHeld != s.totals.copiesHeld {
+		c.fault("the cell counts %v in copies, its lanes have %v", s.totals.copiesHeld, copiesHeld)
 	}
-	if held != s.held || evictable != s.evictable || inactive != s.inactive {
+	if held != s.totals.held || evictable != s.totals.evictable || inactive != s.totals.inactive {
 		c.fault("the cell counts footprints %v, %v and %v, its lanes have %v, %v and %v",
-			s.held, s.evictable, s.inactive, held, evictable, inactive)
+			s.totals.held, s.totals.evictable, s.totals.inactive, held, evictable, inactive)
 	}
 }

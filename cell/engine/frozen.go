@@ -31,26 +31,26 @@ func (j *Job) waitsAgain() bool {
 
 // freezeLater queues a job for freezing. That must wait, because the caller holds its record.
 func (s *State) freezeLater(j *Job) {
-	if j.waitsAgain() && j.Lane.counts[j.State] > s.shelveFrom {
-		s.cooling = append(s.cooling, j)
+	if j.waitsAgain() && j.Lane.counts[j.State] > s.store.shelveFrom {
+		s.store.cooling = append(s.store.cooling, j)
 	}
 }
 
 // freezeQueued freezes the queued jobs that still qualify. It runs at the end of Apply and of a
 // restore. The previous records become copies, so that those in Applied stay valid.
 func (s *State) freezeQueued() {
-	for len(s.cooling) > 0 {
-		j := takeLast(&s.cooling)
+	for len(s.store.cooling) > 0 {
+		j := takeLast(&s.store.cooling)
 		if j.gone || j.thawed || !j.waitsAgain() || j.Lane.watched() ||
 			len(j.Error)+j.HistoryBytes()+len(j.Result.Data) > frozenBytesMax {
 			continue
 		}
-		w, sp := &s.scratch, j.Spec.Whole()
+		w, sp := &s.tracking.scratch, j.Spec.Whole()
 		w.b = w.b[:0]
 		j.frozenFields(w, &sp)
 		sp.NotBefore, sp.Deadline, sp.Key = 0, 0, string(w.b)
 		record := new(*j)
-		record.Progress, record.Spec, j.thawed = nil, s.shapes.keep(&sp), true
+		record.Progress, record.Spec, j.thawed = nil, s.store.shapes.keep(&sp), true
 		record.changeEntry = nil // left from a migration that is over
 		s.replaceRecord(record)
 	}
@@ -109,7 +109,7 @@ func (s *State) unfreeze(j *Job) {
 
 // replaceRecord makes everything that points to a job's record point to j.
 func (s *State) replaceRecord(j *Job) {
-	*s.all.At(int(j.position)) = j
+	*s.store.all.At(int(j.position)) = j
 	j.Lane.list.Replace(j.Seq, j)
 	if j.timer != 0 {
 		j.Lane.timers.At(int(j.timer) - 1).job = j

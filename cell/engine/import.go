@@ -23,7 +23,7 @@ func (s *State) applyImport(f *ImportFact, a *Applied) Result {
 	case f.Begin != l.Cursor, f.End.Seeded < f.Begin.Seeded, f.End.Change < f.Begin.Change:
 		return Result{Err: ErrCursor, Cursor: l.Cursor}
 	}
-	records, err := portables(f.Records, &s.shapes)
+	records, err := portables(f.Records, &s.store.shapes)
 	if err == nil {
 		err = s.checkImport(l, records, s.restingBytesMax(f.Headroom))
 	}
@@ -93,10 +93,10 @@ func (s *State) checkImport(l *Lane, records []portable, restingMax int64) error
 		value, more int64
 		bound       int64
 	}{
-		{"backlog_jobs_max", s.liveJobs, jobs, s.limits.LiveJobsMax},
-		{"backlog_bytes_max", s.liveBytes, bytes, s.limits.LiveBytesMax},
-		{"key_records_max", s.keyRecords, keys, s.limits.KeyRecordsMax},
-		{"finished_cell_bytes_max", s.inactiveBytes, finished, restingMax},
+		{"backlog_jobs_max", s.totals.liveJobs, jobs, s.limits.LiveJobsMax},
+		{"backlog_bytes_max", s.totals.liveBytes, bytes, s.limits.LiveBytesMax},
+		{"key_records_max", s.totals.keyRecords, keys, s.limits.KeyRecordsMax},
+		{"finished_cell_bytes_max", s.totals.inactiveBytes, finished, restingMax},
 	} {
 		if c.more > 0 && c.value+c.more > c.bound {
 			return &cell.LimitError{
@@ -199,9 +199,9 @@ func (s *State) freeKey(l *Lane, h keyHash) {
 
 // importJob creates or updates a job to match the source, and returns it.
 func (s *State) importJob(l *Lane, p *portable) *Job {
-	if n := max(p.job.Seq, p.job.place()); n > s.accepted {
-		s.passed += n - s.accepted
-		s.accepted = n
+	if n := max(p.job.Seq, p.job.place()); n > s.serials.accepted {
+		s.serials.skipped += n - s.serials.accepted
+		s.serials.accepted = n
 	}
 	j := s.Job(p.job.ID)
 	if j != nil && j.Seq != p.job.Seq { // the id was reused
@@ -217,7 +217,7 @@ func (s *State) importJob(l *Lane, p *portable) *Job {
 			j.finishSeq = s.number()
 			j.finishedList().push(j)
 		}
-		s.stub(j, &s.source)
+		s.stubPayload(j, &s.applying.source)
 		if s.shelve(j) {
 			s.enterKeys(j, false)
 			s.count(j, 1)
@@ -228,7 +228,7 @@ func (s *State) importJob(l *Lane, p *portable) *Job {
 		}
 	} else {
 		s.replaceJob(j, p.job)
-		s.stub(j, &s.source)
+		s.stubPayload(j, &s.applying.source)
 		j.Spec.Content = j.Spec.Content.clone()
 	}
 	s.importBounds(j, p.bounds)
@@ -295,7 +295,8 @@ func (s *State) importBounds(j *Job, bounds []int64) {
 	other := j.Lane.other()
 	for i, bound := range bounds {
 		c := j.Lane.Tenant.concurrency[j.Spec.Keys[i].Key]
-		if bound == 0 || c == nil || c.bound == bound || other.holds() && c.live[other.ID.Class.Index()] > 0 {
+		if bound == 0 || c == nil || c.bound == bound ||
+			other.countsLeases() && c.live[other.ID.Class.Index()] > 0 {
 			continue
 		}
 		s.touchConcurrency(c)

@@ -13,7 +13,7 @@ import (
 // or the changes of migrating lanes.
 type Inspection struct {
 	state  *State
-	number uint64 // see State.inspections
+	number uint64 // see State.inspections.started
 	lanes  int    // number of lanes started
 	lane   *Lane  // the current lane; nil between lanes
 	walk   Walk
@@ -26,9 +26,11 @@ type Inspection struct {
 
 // Inspect starts an inspection, replacing any in progress.
 func (s *State) Inspect() *Inspection {
-	s.inspections++
-	s.inspection = &Inspection{state: s, number: s.inspections, found: checker{state: s}}
-	return s.inspection
+	s.inspections.started++
+	s.inspections.current = &Inspection{
+		state: s, number: s.inspections.started, found: checker{state: s},
+	}
+	return s.inspections.current
 }
 
 // Step checks about the given number of records and calls look for each job among them. An error
@@ -40,8 +42,8 @@ func (n *Inspection) Step(records int, look func(*Job) error) (done bool) {
 			n.stepKey()
 		case n.lane != nil:
 			n.stepJob(look)
-		case n.lanes < len(n.state.lanes):
-			n.lane, n.sums = n.state.lanes[n.lanes], laneSums{}
+		case n.lanes < len(n.state.directory.lanes):
+			n.lane, n.sums = n.state.directory.lanes[n.lanes], laneSums{}
 			n.lanes++
 		default:
 			n.found.total(&n.total)
@@ -54,8 +56,8 @@ func (n *Inspection) Step(records int, look func(*Job) error) (done bool) {
 
 // Close ends the inspection, complete or not.
 func (n *Inspection) Close() {
-	if n.state.inspection == n {
-		n.state.inspection = nil
+	if n.state.inspections.current == n {
+		n.state.inspections.current = nil
 	}
 }
 
@@ -109,19 +111,20 @@ func (n *Inspection) stepKey() {
 // total compares the cell's counters with the sums over its lanes.
 func (c *checker) total(t *laneSums) {
 	s := c.state
-	if t.counts != s.counts || t.liveJobs != s.liveJobs || t.liveBytes != s.liveBytes ||
-		t.finishedBytes != s.finishedBytes+s.inactiveBytes {
+	if t.counts != s.totals.counts || t.liveJobs != s.totals.liveJobs ||
+		t.liveBytes != s.totals.liveBytes ||
+		t.finishedBytes != s.totals.finishedBytes+s.totals.inactiveBytes {
 		c.fault("the cell counts %v by state, %d live jobs of %d bytes and %d bytes of ended ones, "+
 			"its lanes come to %+v",
-			s.counts, s.liveJobs,
-			s.liveBytes, s.finishedBytes+s.inactiveBytes, *t)
+			s.totals.counts, s.totals.liveJobs,
+			s.totals.liveBytes, s.totals.finishedBytes+s.totals.inactiveBytes, *t)
 	}
-	if s.noMigration != (migrationState{}) || s.noContents.laneSums != (laneSums{}) ||
-		s.noContents.list.Len()+s.noContents.slabStore.Len() != 0 {
+	if s.empty.migration != (migrationState{}) || s.empty.contents.laneSums != (laneSums{}) ||
+		s.empty.contents.list.Len()+s.empty.contents.slabStore.Len() != 0 {
 		c.fault("a part that idle lanes share was written to")
 	}
-	if counted := t.liveJobs + t.finishedJobs; counted != int64(s.jobs.Len()) {
-		c.fault("%d jobs are counted, %d known by id", counted, s.jobs.Len())
+	if counted := t.liveJobs + t.finishedJobs; counted != int64(s.store.byID.Len()) {
+		c.fault("%d jobs are counted, %d known by id", counted, s.store.byID.Len())
 	}
 }
 
@@ -207,10 +210,10 @@ func (c *checker) place(l *Lane) {
 	if fault := l.contradicts(); fault != "" {
 		c.fault("lane %v %s", l.ID, fault)
 	}
-	if !placed(s.keepers, l, l.isOpen()) || !placed(s.byMemory, l, l.isOpen()) {
+	if !placed(s.retention.byBytes, l, l.isOpen()) || !placed(s.retention.byMemory, l, l.isOpen()) {
 		c.fault("lane %v is out of place among those that keep ended jobs", l.ID)
 	}
-	if !placed(s.timing, l, l.isOpen() && l.timers.first() != nil) {
+	if !placed(s.agenda.timers, l, l.isOpen() && l.timers.first() != nil) {
 		c.fault("lane %v is out of place among those with timers", l.ID)
 	}
 	for i := 0; l.keys != nil && i < len(l.keys.queues); i++ {

@@ -14,13 +14,13 @@ import (
 func TestInspectionFindsCorruption(t *testing.T) {
 	t.Parallel()
 	cases := map[string]func(s *State, j, ended *Job){
-		"the cell's live jobs": func(s *State, _, _ *Job) { s.liveJobs++ },
-		"the cell's bytes":     func(s *State, _, _ *Job) { s.finishedBytes++ },
-		"the cell's states":    func(s *State, _, _ *Job) { s.counts[Ready]-- },
+		"the cell's live jobs": func(s *State, _, _ *Job) { s.totals.liveJobs++ },
+		"the cell's bytes":     func(s *State, _, _ *Job) { s.totals.finishedBytes++ },
+		"the cell's states":    func(s *State, _, _ *Job) { s.totals.counts[Ready]-- },
 		"a lane's live jobs":   func(_ *State, j, _ *Job) { j.Lane.liveJobs++ },
 		"a lane's states":      func(_ *State, j, _ *Job) { j.Lane.counts[Leased]++ },
 		"a job missing from the index": func(s *State, j, _ *Job) {
-			s.jobs.Remove(tagOf(s.seed, j.ID), j.position)
+			s.store.byID.Remove(tagOf(s.store.seed, j.ID), j.position)
 		},
 		"a write to the shared part of idle lanes": func(_ *State, j, _ *Job) {
 			j.Lane.other().Change++
@@ -35,7 +35,7 @@ func TestInspectionFindsCorruption(t *testing.T) {
 		},
 		"ended jobs out of order": func(_ *State, _, ended *Job) { ended.newer = nil },
 		"a lane missing from the timer heap": func(s *State, j, _ *Job) {
-			s.timing[j.Lane.timed].timed = 99
+			s.agenda.timers[j.Lane.timed].timed = 99
 		},
 	}
 	for name, breakIt := range cases {

@@ -159,7 +159,7 @@ type Job struct {
 	WakeAt cell.Instant
 
 	timer       int32        // 1 + index in the lane's timers; 0 for none
-	position    int32        // index in State.all; negative in the copy of a shelved job
+	position    int32        // index in State.store.all; negative in the copy of a shelved job
 	changeEntry *changeEntry // set while the lane is tracked or has a digest
 }
 
@@ -203,13 +203,13 @@ func (s *State) shareProgress(j *Job) bool {
 	if !j.untried() || j.Dropped {
 		return false
 	}
-	j.Progress = &s.noProgress
+	j.Progress = &s.empty.progress
 	return true
 }
 
 // ownProgress must be called at a job's grant and end, before its Progress is written.
 func (s *State) ownProgress(j *Job) {
-	if j.Progress == &s.noProgress {
+	if j.Progress == &s.empty.progress {
 		j.Progress = &Progress{}
 	}
 }

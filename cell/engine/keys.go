@@ -18,7 +18,7 @@ type keyQueue struct {
 	seq     uint64
 	expires cell.Instant
 
-	index int32 // in its heap of State.keyed
+	index int32 // in its heap of State.agenda.keys
 }
 
 type keyHeap = cell.Heap[*keyQueue, lanesByKey]
@@ -33,7 +33,7 @@ func (lanesByKey) Before(a, b *keyQueue) bool {
 }
 
 // keyHeap returns the heap for the i-th of a lane's queues.
-func (s *State) keyHeap(l *Lane, i int) *keyHeap { return &s.keyed[2*i+int(min(l.Epoch, 1))] }
+func (s *State) keyHeap(l *Lane, i int) *keyHeap { return &s.agenda.keys[2*i+int(min(l.Epoch, 1))] }
 
 // rekey updates the lane's position in the key heaps, or removes it if open is false.
 func (s *State) rekey(l *Lane, open bool) {
@@ -55,13 +55,13 @@ func (s *State) rekey(l *Lane, open bool) {
 
 // addKey indexes a new idempotency key. The caller must ensure that ref resolves.
 func (s *State) addKey(l *Lane, h keyHash, ref keyRef) {
-	l.ownKeys().index.Add(tagOf(s.seed, h), ref)
+	l.ownKeys().index.Add(tagOf(s.store.seed, h), ref)
 	s.countKey(l, 1)
 }
 
 // dropKey undoes addKey.
 func (s *State) dropKey(l *Lane, h keyHash, ref keyRef) {
-	l.keys.index.Remove(tagOf(s.seed, h), ref)
+	l.keys.index.Remove(tagOf(s.store.seed, h), ref)
 	s.countKey(l, -1)
 	if l.keys.len() == 0 {
 		l.keys = nil
@@ -70,7 +70,7 @@ func (s *State) dropKey(l *Lane, h keyHash, ref keyRef) {
 
 // countKey adds n to the key counters of the cell and the lane's organization.
 func (s *State) countKey(l *Lane, n int64) {
-	s.keyRecords += n
+	s.totals.keyRecords += n
 	if o := l.Tenant.organization; o != nil {
 		o.keys += n
 	}
@@ -78,8 +78,9 @@ func (s *State) countKey(l *Lane, n int64) {
 
 // pushKey queues a finished job's key for expiry.
 func (s *State) pushKey(l *Lane, r *keyRecord) {
-	r.written = uint32(s.generation) // a snapshot in progress has it as a live key, or not at all
-	s.countFootprint(l, r.footprint(), 1)
+	// A snapshot in progress has it as a live key, or not at all.
+	r.written = uint32(s.snapshots.generation)
+	s.totals.addHeld(l, r.footprint(), 1)
 	l.keys.runsOf(r).put(r)
 	s.rekey(l, l.isOpen())
 }
@@ -88,7 +89,7 @@ func (s *State) pushKey(l *Lane, r *keyRecord) {
 func (s *State) pullKey(l *Lane, r *keyRecord) {
 	s.touchKey(l, r)
 	delete(l.keys.changeEntries, r.seq)
-	s.countFootprint(l, r.footprint(), -1)
+	s.totals.addHeld(l, r.footprint(), -1)
 	l.keys.runsOf(r).take(r.seq)
 	s.rekey(l, l.isOpen())
 }
@@ -151,8 +152,8 @@ func (s *State) keyOf(j *Job) keyTarget {
 // expireKeys forgets keys whose window is over.
 func (s *State) expireKeys() {
 	left := s.limits.TimersPerEntryMax
-	for i := range s.keyed {
-		for h := &s.keyed[i]; left > 0 && len(*h) > 0; left-- {
+	for i := range s.agenda.keys {
+		for h := &s.agenda.keys[i]; left > 0 && len(*h) > 0; left-- {
 			q := h.First()
 			if q.expires > s.time {
 				break
@@ -190,7 +191,7 @@ func (s *State) startWindow(j *Job) {
 		window = min(window, j.Spec.KeyWindow)
 	}
 	r.seq, r.expires = j.finishSeq, after(j.Finished, window)
-	j.Lane.keys.index.Change(tagOf(s.seed, r.hash), liveKey(j), endedKey(r.seq))
+	j.Lane.keys.index.Change(tagOf(s.store.seed, r.hash), liveKey(j), endedKey(r.seq))
 	s.pushKey(j.Lane, &r)
 }
 

@@ -33,8 +33,8 @@ type keyRecord struct {
 type keySet struct {
 	index       container.Index[keyRef]
 	long, brief keyRuns
-	// queues are the lane's entries in State.keyed: one for all finished jobs' keys and one for
-	// brief keys.
+	// queues are the lane's entries in State.agenda.keys: one for all finished jobs' keys and one
+	// for brief keys.
 	queues        [2]keyQueue
 	changeEntries map[uint64]*changeEntry // for keys that outlive their jobs, by seq
 }
@@ -78,7 +78,7 @@ func (s *State) key(l *Lane, h keyHash) (k keyTarget) {
 	if l.keys == nil {
 		return k
 	}
-	_, found := l.keys.index.Find(tagOf(s.seed, h), func(ref keyRef) bool {
+	_, found := l.keys.index.Find(tagOf(s.store.seed, h), func(ref keyRef) bool {
 		k = l.resolve(ref)
 		return k.stands() && k.record().hash == h
 	})

@@ -658,13 +658,13 @@ func (r *modelRun) compareTenants() {
 				r.t.Fatalf("after entry %d: %q has two estimates of %q", r.index, id, op)
 			}
 		}
-		if t.Account != m.tenantAccounts[id] || t.Held() != held ||
+		if t.Account != m.tenantAccounts[id] || t.Leased() != held ||
 			!slices.Equal(t.Starts(), m.starts[id]) ||
 			!slices.Equal(estimates, m.estimates[id]) {
 			r.t.Fatalf("after entry %d: %q has account %+v, %d leases, "+
 				"starts %v, estimates %v; want %+v, %d, %v, %v",
 				r.index, id, t.Account,
-				t.Held(), t.Starts(), estimates, m.tenantAccounts[id], held, m.starts[id],
+				t.Leased(), t.Starts(), estimates, m.tenantAccounts[id], held, m.starts[id],
 				m.estimates[id])
 		}
 		for _, key := range []string{"x", "y", "z"} {

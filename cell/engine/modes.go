@@ -98,16 +98,18 @@ func (s *State) applyMode(f *ModeFact, a *Applied) Result {
 		if l.tracker != nil {
 			l.Change++ // forces one more export, which carries the tenant's account
 		}
-		s.shares = append(s.shares, creditTransfer{lane: l, mode: f.Mode})
+		s.applying.transfers = append(s.applying.transfers, creditTransfer{lane: l, mode: f.Mode})
 	case cell.ModeStandby:
 		l.Cursor = Cursor{Seeded: SeededAll, Change: l.Change}
 		s.untrack(l)
-		s.shares = append(s.shares, creditTransfer{lane: l, mode: f.Mode, thousandths: f.Share})
+		s.applying.transfers = append(s.applying.transfers,
+			creditTransfer{lane: l, mode: f.Mode, thousandths: f.Share})
 	case cell.ModeTombstone:
 		l.Cursor, l.inherited, l.digest = Cursor{}, nil, nil
 		s.untrack(l)
 		if from == cell.ModeFenced {
-			s.shares = append(s.shares, creditTransfer{lane: l, mode: f.Mode, thousandths: f.Share})
+			s.applying.transfers = append(s.applying.transfers,
+				creditTransfer{lane: l, mode: f.Mode, thousandths: f.Share})
 		}
 	case cell.ModeStaged:
 		panic("engine: a lane is staged by a mode")
@@ -150,13 +152,9 @@ func (s *State) setMode(l *Lane, mode cell.Mode, epoch cell.Epoch, move cell.Mov
 	if !l.isOpen() {
 		return
 	}
-	s.finishedBytes += l.finishedBytes
-	s.inactiveBytes -= l.finishedBytes
-	s.evictable.Add(l.retained, 1)
-	s.inactive.Add(l.retained, -1)
-	s.copiesHeld.Add(l.Held(), -1)
-	s.keepers.Push(l)
-	s.byMemory.Push(l)
+	s.totals.countOpen(l, 1)
+	s.retention.byBytes.Push(l)
+	s.retention.byMemory.Push(l)
 	s.retime(l)
 	s.rekey(l, true)
 	s.placeDueQueues(l, true)
@@ -167,22 +165,18 @@ func (s *State) closeLane(l *Lane) {
 	if !l.isOpen() {
 		return
 	}
-	s.timing.Place(l, false)
+	s.agenda.timers.Place(l, false)
 	s.rekey(l, false)
 	s.placeDueQueues(l, false)
-	s.keepers.Remove(l)
-	s.byMemory.Remove(l)
-	s.evictable.Add(l.retained, -1)
-	s.inactive.Add(l.retained, 1)
-	s.copiesHeld.Add(l.Held(), 1)
-	s.finishedBytes -= l.finishedBytes
-	s.inactiveBytes += l.finishedBytes
+	s.retention.byBytes.Remove(l)
+	s.retention.byMemory.Remove(l)
+	s.totals.countOpen(l, -1)
 }
 
 // openLane completes a transition from another mode to open.
 func (s *State) openLane(l *Lane, from cell.Mode, thousandths int32) {
 	l.Fence = 0
-	s.shares = append(s.shares, creditTransfer{
+	s.applying.transfers = append(s.applying.transfers, creditTransfer{
 		lane: l, mode: l.Mode, thousandths: thousandths, inherited: l.inherited,
 	})
 	if from == cell.ModeFenced {
@@ -200,10 +194,10 @@ func (s *State) applyStage(f *StageFact, a *Applied) Result {
 	if f.Policy.Tenant != f.Lane.Tenant || !f.Lane.Class.Valid() {
 		return Result{Err: ErrTenantUnknown}
 	}
-	if o := f.Policy.Organization; o != "" && s.organizations[o] == nil {
+	if o := f.Policy.Organization; o != "" && s.directory.organizations[o] == nil {
 		return Result{Err: ErrOrganizationUnknown}
 	}
-	t := s.tenants[f.Lane.Tenant]
+	t := s.directory.tenants[f.Lane.Tenant]
 	if t != nil {
 		l := t.Lane(f.Lane.Class)
 		if l.Mode == cell.ModeStaged && l.Epoch == f.Epoch && l.Move == f.Move && !l.wiping {

@@ -240,7 +240,7 @@ func (s *State) putObject(l *Lane, kind ObjectKind, id string, due cell.Instant,
 func (s *State) setObject(as *Object) {
 	o := as.Lane.Object(as.Kind, as.ID)
 	if o == nil {
-		as.seq, as.written = s.number(), s.generation
+		as.seq, as.written = s.number(), s.snapshots.generation
 		s.insertObject(as)
 		s.touchObject(as)
 		return
@@ -280,18 +280,18 @@ func (s *State) deleteObject(o *Object) {
 // countObject adds n, 1 or -1, to every counter that the object is counted in.
 func (s *State) countObject(o *Object, n int) {
 	l, bytes := o.Lane, int64(n)*ObjectBytes(o.ID, o.Data)
-	s.countFootprint(l, l.objectsFootprint(), -1)
+	s.totals.addHeld(l, l.objectsFootprint(), -1)
 	l.objects.counts[o.Kind] += n
 	l.objects.bytes += bytes
-	s.countFootprint(l, l.objectsFootprint(), 1)
+	s.totals.addHeld(l, l.objectsFootprint(), 1)
 	s.ownContents(l)
 	l.liveBytes += bytes
-	s.liveBytes += bytes
+	s.totals.liveBytes += bytes
 	if parent := l.Tenant.organization; parent != nil {
 		parent.add(0, bytes, 0)
 	}
-	if s.inspection != nil && l.inspected == s.inspection.number {
-		s.inspection.total.liveBytes += bytes
+	if s.inspections.current != nil && l.inspected == s.inspections.current.number {
+		s.inspections.current.total.liveBytes += bytes
 	}
 }
 
@@ -325,7 +325,8 @@ func (c *checker) objects(l *Lane) {
 			counts, bytes)
 	}
 	for kind := range x.due {
-		if q := &x.due[kind]; !placed(c.state.due[kind], q, l.isOpen() && len(q.objects) > 0) {
+		q := &x.due[kind]
+		if !placed(c.state.agenda.objects[kind], q, l.isOpen() && len(q.objects) > 0) {
 			c.fault("lane %v is out of place among those with a %v that is due", l.ID, ObjectKind(kind))
 		}
 	}

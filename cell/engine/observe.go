@@ -6,8 +6,8 @@ type Observer func(Fact, *Job)
 
 // observed returns the job that a fact affected, or nil.
 func (s *State) observed(f Fact, r *Result, a *Applied) *Job {
-	if _, ok := f.(*SubmitFact); ok && s.submitted.inSlab() {
-		return &s.submitted
+	if _, ok := f.(*SubmitFact); ok && s.applying.submitted.inSlab() {
+		return &s.applying.submitted
 	}
 	if n := len(a.Ended); n > 0 && a.Ended[n-1].ID == r.JobID {
 		return a.Ended[n-1] // the job may already have been evicted

@@ -275,10 +275,10 @@ func (s *State) advanceSequence(finished *Job) {
 // rejoinSequence puts a job that is being retried at the tail of its sequence. Its place is a new
 // acceptance number, so that later submissions follow it.
 func (s *State) rejoinSequence(j *Job) {
-	s.accepted++
-	s.passed++
+	s.serials.accepted++
+	s.serials.skipped++
 	k := j.editLinks()
-	k.Place, k.Behind = s.accepted, j.Lane.Head(k.Sequence) != nil
+	k.Place, k.Behind = s.serials.accepted, j.Lane.Head(k.Sequence) != nil
 }
 
 // ordering checks a lane's index of sequences and unique keys against the expected one. In a lane
@@ -288,13 +288,13 @@ func (c *checker) ordering(l *Lane, got, want *orderIndex) {
 		!maps.EqualFunc(got.unique, want.unique, sameJobs) {
 		c.fault("the index of the sequences and unique keys of %v differs from its jobs", l.ID)
 	}
-	if !l.holds() {
+	if !l.countsLeases() {
 		return
 	}
 	for name, q := range want.sequences { // order-free: each is checked alone
 		for place, j := range q.All {
 			if behind := j != q.First(); j.Spec.Links.Behind != behind || behind && j.State != Delayed ||
-				place > c.state.accepted {
+				place > c.state.serials.accepted {
 				c.fault("%v is %v at place %d of sequence %q, whose head is %v",
 					j.ID, j.State, place, name, q.First().ID)
 			}

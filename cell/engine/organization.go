@@ -52,7 +52,7 @@ func (s *State) organizationOf(t *Tenant) *Organization {
 	if t.Policy.Organization == "" {
 		return nil
 	}
-	return s.organizations[t.Policy.Organization]
+	return s.directory.organizations[t.Policy.Organization]
 }
 
 func (o *Organization) add(jobs, bytes, keys int64) {
@@ -62,31 +62,33 @@ func (o *Organization) add(jobs, bytes, keys int64) {
 }
 
 // Organization returns the organization with this id, or nil.
-func (s *State) Organization(id cell.OrganizationID) *Organization { return s.organizations[id] }
+func (s *State) Organization(id cell.OrganizationID) *Organization {
+	return s.directory.organizations[id]
+}
 
 // OrganizationCount returns how many organizations there are.
-func (s *State) OrganizationCount() int { return len(s.organizationList) }
+func (s *State) OrganizationCount() int { return len(s.directory.organizationList) }
 
 // OrganizationAt returns the i-th organization in creation order, which a restore may change. i
 // must be below OrganizationCount.
-func (s *State) OrganizationAt(i int) *Organization { return s.organizationList[i] }
+func (s *State) OrganizationAt(i int) *Organization { return s.directory.organizationList[i] }
 
 // Organizations returns every organization, ordered by its id.
 func (s *State) Organizations() []*Organization {
-	ids := slices.Sorted(maps.Keys(s.organizations))
+	ids := slices.Sorted(maps.Keys(s.directory.organizations))
 	organizations := make([]*Organization, len(ids))
 	for i, id := range ids {
-		organizations[i] = s.organizations[id]
+		organizations[i] = s.directory.organizations[id]
 	}
 	return organizations
 }
 
 func (s *State) applyOrganization(f *OrganizationFact) Result {
-	o := s.organizations[f.Policy.Organization]
+	o := s.directory.organizations[f.Policy.Organization]
 	if o == nil {
-		o = &Organization{written: s.generation}
-		s.organizations[f.Policy.Organization] = o
-		s.organizationList = append(s.organizationList, o)
+		o = &Organization{written: s.snapshots.generation}
+		s.directory.organizations[f.Policy.Organization] = o
+		s.directory.organizationList = append(s.directory.organizationList, o)
 	}
 	if f.Policy.Epoch < o.Policy.Epoch {
 		return Result{Err: ErrPolicyStale}

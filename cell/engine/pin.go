@@ -67,7 +67,7 @@ func (s *State) tryPin(j *Job) bool {
 		return false
 	}
 	l, bytes := j.Lane, j.finishedBytes()
-	free := s.limits.LiveBytesMax - s.liveBytes - bytes
+	free := s.limits.LiveBytesMax - s.totals.liveBytes - bytes
 	limit := free
 	if reason == pinnedByBatch && !l.hasDependents(Dependency{Batch: j.Spec.Links.Batch}) {
 		_, backlog := l.Tenant.bounds(s.limits)

@@ -40,9 +40,9 @@ func RestoreWith(limits Limits, in io.Reader, o RestoreOptions) (*State, error) 
 	if err != nil {
 		return nil, err
 	}
-	s.payloadGeneration = o.Generation
+	s.payloads.generation = o.Generation
 	if o.Compact {
-		s.shelveFrom = 0
+		s.store.shelveFrom = 0
 	}
 	rs := restorer{state: s, parallel: o.Parallel, leavePayloads: o.LeavePayloads}
 	if rs.parallel == nil {
@@ -151,12 +151,13 @@ func (rs *restorer) evictions(r *evictionsRecord) {
 
 func (rs *restorer) header(h *headerRecord) {
 	s := rs.state
-	s.time, s.index, s.accepted, s.ended, s.limits = h.time, h.index, h.accepted, h.ended, h.limits
+	s.time, s.index, s.limits = h.time, h.index, h.limits
+	s.serials.accepted, s.serials.ended = h.accepted, h.ended
 	if err := s.limits.Validate(); err != nil {
 		rs.contradiction("the limits: %v", err)
 	}
-	if max(s.accepted, s.ended) >= keyPlaces {
-		rs.contradiction("%d jobs were accepted and %d ended", s.accepted, s.ended)
+	if max(s.serials.accepted, s.serials.ended) >= keyPlaces {
+		rs.contradiction("%d jobs were accepted and %d ended", s.serials.accepted, s.serials.ended)
 	}
 }
 
@@ -185,7 +186,7 @@ func (rs *restorer) move(m *moveRecord) {
 
 func (rs *restorer) lane(l *laneRecord) {
 	s := rs.state
-	if t := s.tenants[l.policy.Tenant]; t == nil {
+	if t := s.directory.tenants[l.policy.Tenant]; t == nil {
 		if r := s.applyPolicy(&PolicyFact{Policy: l.policy}, &Applied{}); r.Err != nil {
 			rs.contradiction("tenant %q: %v", l.policy.Tenant, r.Err)
 			return
@@ -198,7 +199,7 @@ func (rs *restorer) lane(l *laneRecord) {
 }
 
 func (rs *restorer) tenant(r *tenantRecord) {
-	t := rs.state.tenants[r.tenant]
+	t := rs.state.directory.tenants[r.tenant]
 	switch {
 	case t == nil:
 		rs.contradiction("tenant %q has accounts and no lanes", r.tenant)
@@ -225,12 +226,12 @@ func (rs *restorer) tenant(r *tenantRecord) {
 
 func (rs *restorer) organization(o *Organization) {
 	s := rs.state
-	if s.organizations[o.Policy.Organization] != nil {
+	if s.directory.organizations[o.Policy.Organization] != nil {
 		rs.contradiction("organization %q appears twice", o.Policy.Organization)
 		return
 	}
-	s.organizations[o.Policy.Organization] = o
-	s.organizationList = append(s.organizationList, o)
+	s.directory.organizations[o.Policy.Organization] = o
+	s.directory.organizationList = append(s.directory.organizationList, o)
 }
 
 func (rs *restorer) concurrency(c *concurrency) {

@@ -37,7 +37,7 @@ func (rs *restorer) build() {
 		})
 		rs.buildChanges()
 		s.freezeQueued()
-		s.cooling = nil // it had room for every job
+		s.store.cooling = nil // it had room for every job
 	}
 }
 
@@ -57,7 +57,8 @@ func (rs *restorer) buildShelves(slabs []readSlab, jobs []readJob) ([]readSlab, 
 		if last := b.lane.slabStore.Before(math.MaxUint64); last != nil {
 			end = last.lastSeq()
 		}
-		if b.firstSeq() > end && b.lastSeq() <= s.accepted && !b.lane.watched() && !s.slabs.Full() {
+		if b.firstSeq() > end && b.lastSeq() <= s.serials.accepted && !b.lane.watched() &&
+			!s.store.slabs.Full() {
 			s.addSlab(b.jobSlab)
 			kept = append(kept, b)
 			continue
@@ -72,7 +73,7 @@ func (rs *restorer) buildShelves(slabs []readSlab, jobs []readJob) ([]readSlab, 
 // buildLanes adds the jobs to their lanes' lists, counters and timers.
 func (rs *restorer) buildLanes(jobs []readJob, slabs []readSlab) {
 	s := rs.state
-	keys := len(s.concurrency)
+	keys := len(s.directory.concurrency)
 	var shelved Job
 	for _, b := range slabs {
 		for at := range b.jobs {
@@ -83,10 +84,11 @@ func (rs *restorer) buildLanes(jobs []readJob, slabs []readSlab) {
 	var ended []readJob
 	for _, r := range jobs {
 		j := r.job
-		if j.Seq == 0 || j.Lane.numbered(j.Seq) != nil || max(j.Seq, j.place()) > s.accepted ||
+		if j.Seq == 0 || j.Lane.numbered(j.Seq) != nil ||
+			max(j.Seq, j.place()) > s.serials.accepted ||
 			j.Lane.placeTaken(j) {
 			rs.contradiction("job %v, number %d of %d, appears twice or was never accepted",
-				j.ID, j.Seq, s.accepted)
+				j.ID, j.Seq, s.serials.accepted)
 			return
 		}
 		if j.State.Ended() != (j.finishSeq != 0) || j.Dropped && !j.State.Ended() ||
@@ -95,16 +97,16 @@ func (rs *restorer) buildLanes(jobs []readJob, slabs []readSlab) {
 				j.ID, j.State, j.finishSeq, j.Attempt)
 			return
 		}
-		s.admit(j, false)
+		s.register(j, false)
 		if j.State.Ended() {
 			ended = append(ended, readJob{job: j, seq: j.finishSeq})
 		}
 	}
-	if len(s.concurrency) != keys {
+	if len(s.directory.concurrency) != keys {
 		rs.contradiction("live jobs carry %d concurrency keys that have no record",
-			len(s.concurrency)-keys)
+			len(s.directory.concurrency)-keys)
 	}
-	for _, c := range s.concurrency {
+	for _, c := range s.directory.concurrency {
 		if c.live == [2]int64{} {
 			rs.contradiction("no live job carries concurrency key %q of tenant %q",
 				c.key, c.tenant.Policy.Tenant)
@@ -118,11 +120,11 @@ func (rs *restorer) buildFinished(ended []readJob) {
 	var seq uint64
 	for _, r := range ended {
 		j := r.job
-		if j.finishSeq <= seq || j.finishSeq > rs.state.ended ||
+		if j.finishSeq <= seq || j.finishSeq > rs.state.serials.ended ||
 			j.Dropped && j.Lane.Epoch == 0 && !rs.state.limits.TieredRetention &&
 				oldestIn(j.Lane.finished[:], false) != nil {
 			rs.contradiction("job %v ended as number %d of %d, after number %d",
-				j.ID, j.finishSeq, rs.state.ended, seq)
+				j.ID, j.finishSeq, rs.state.serials.ended, seq)
 			return
 		}
 		seq = j.finishSeq
@@ -132,19 +134,19 @@ func (rs *restorer) buildFinished(ended []readJob) {
 
 // indexJobs builds the id index and returns a duplicate id, if any.
 func (s *State) indexJobs(jobs []readJob, slabs []readSlab) (twice *cell.JobID) {
-	idAt := func(position int32) cell.JobID { // State.all is being filled meanwhile
+	idAt := func(position int32) cell.JobID { // State.store.all is being filled meanwhile
 		if position < 0 {
-			return s.idAt(position)
+			return s.store.idAt(position)
 		}
 		return jobs[position].job.ID
 	}
 	add := func(tag uint32, position int32) {
 		same := func(other int32) bool { return idAt(other) == idAt(position) }
-		if _, found := s.jobs.Find(tag, same); found {
+		if _, found := s.store.byID.Find(tag, same); found {
 			twice = new(idAt(position))
 			return
 		}
-		s.jobs.Add(tag, position)
+		s.store.byID.Add(tag, position)
 	}
 	for i, r := range jobs {
 		add(r.id, int32(i))
@@ -187,12 +189,13 @@ func indexKeys(jobs []readJob, slabs []readSlab) (doubted []*Job) {
 // key indexes a finished job's idempotency key. buildKeys counts it.
 func (rs *restorer) key(k *laneKey) {
 	s, l := rs.state, k.lane
-	if k.seq == 0 || k.seq > s.ended || l.keys.at(k.seq) != nil || s.key(l, k.hash).stands() {
+	if k.seq == 0 || k.seq > s.serials.ended || l.keys.at(k.seq) != nil ||
+		s.key(l, k.hash).stands() {
 		rs.contradiction("the key of %v, end number %d of %d, appears twice or never ended",
-			k.job, k.seq, s.ended)
+			k.job, k.seq, s.serials.ended)
 		return
 	}
-	l.ownKeys().index.Add(tagOf(s.seed, k.hash), endedKey(k.seq))
+	l.ownKeys().index.Add(tagOf(s.store.seed, k.hash), endedKey(k.seq))
 	l.keys.runsOf(&k.keyRecord).put(&k.keyRecord)
 }
 
@@ -202,13 +205,13 @@ func (rs *restorer) buildKeys(doubted []*Job) {
 	for _, j := range doubted {
 		l, h := j.Lane, hashKey(j.Spec.Key)
 		other := func(ref keyRef) bool { return ref != liveKey(j) && l.resolve(ref).record().hash == h }
-		if _, found := l.keys.index.Find(tagOf(s.seed, h), other); found {
+		if _, found := l.keys.index.Find(tagOf(s.store.seed, h), other); found {
 			rs.contradiction("the key of %v stands for another job", j.ID)
 		}
 	}
-	for _, l := range s.lanes {
+	for _, l := range s.directory.lanes {
 		s.countKey(l, l.Keys())
-		s.countFootprint(l, l.keysFootprint(), 1)
+		s.totals.addHeld(l, l.keysFootprint(), 1)
 		s.rekey(l, l.isOpen())
 	}
 }
@@ -217,7 +220,7 @@ func (rs *restorer) buildObjects() {
 	sort.Slice(rs.objects, func(a, b int) bool { return rs.objects[a].seq < rs.objects[b].seq })
 	var seq uint64
 	for _, o := range rs.objects {
-		if o.seq <= seq || o.seq > rs.state.ended || o.Lane.Object(o.Kind, o.ID) != nil {
+		if o.seq <= seq || o.seq > rs.state.serials.ended || o.Lane.Object(o.Kind, o.ID) != nil {
 			rs.contradiction("%v %q, number %d, appears twice or was never made",
 				o.Kind, o.ID, o.seq)
 			return

@@ -112,9 +112,9 @@ type notedJob struct {
 type tags struct{ id, key uint32 }
 
 func (s *State) tagsOf(j *Job) tags {
-	t := tags{id: tagOf(s.seed, j.ID)}
+	t := tags{id: tagOf(s.store.seed, j.ID)}
 	if j.Spec.Key != "" && !j.State.Ended() {
-		t.key = tagOf(s.seed, hashKey(j.Spec.Key))
+		t.key = tagOf(s.store.seed, hashKey(j.Spec.Key))
 	}
 	return t
 }
@@ -186,7 +186,7 @@ func (d *jobDecoder) decode(s *State, noted []notedJob) {
 			return
 		}
 		if d.leavePayloads {
-			s.stub(&j, &payloadSource{bytes: n.body, base: n.offset})
+			s.stubPayload(&j, &payloadSource{bytes: n.body, base: n.offset})
 		}
 		if s.shareProgress(&j) {
 			*progress = Progress{}

@@ -78,7 +78,7 @@ func (s *State) applyRetry(f *RetryFact) Result {
 		s.count(j, 1)
 	}
 	linked := s.retryLinks(j)
-	s.moveDisarmed(j, eventRetry, linked || j.WakeAt > s.time)
+	s.changeStateDisarmed(j, eventRetry, linked || j.WakeAt > s.time)
 	// The move uncounts the finished job by these fields, so they are cleared after it.
 	j.pin = unpinned
 	s.setError(j, "")
@@ -92,7 +92,7 @@ func (s *State) restoreConditions(j *Job, o RetryOverrides) {
 		s.count(j, -1) // a concurrency key counts towards the job's size
 		sp := j.Spec.Whole()
 		o.Apply(&sp)
-		j.Spec = s.shapes.keep(&sp)
+		j.Spec = s.store.shapes.keep(&sp)
 		s.count(j, 1)
 	}
 	j.WakeAt = max(s.time, j.Spec.NotBefore)

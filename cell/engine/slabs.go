@@ -53,17 +53,17 @@ type jobSlab struct {
 	shapes []*shape
 
 	lane     *Lane
-	progress *Progress // State.noProgress
+	progress *Progress // State.empty.progress
 	first    container.Ref
 	// The count, total size and first index of the jobs that are not taken.
 	live, liveBytes, head int
-	thinning              bool // it is in State.sparse
+	thinning              bool // it is in State.store.sparse
 }
 
 func (s *State) newSlab(l *Lane, jobs, bytes int) *jobSlab {
 	return &jobSlab{
 		jobs: slices.Grow([]shelved(nil), jobs), bytes: slices.Grow([]byte(nil), bytes),
-		lane: l, progress: &s.noProgress,
+		lane: l, progress: &s.empty.progress,
 	}
 }
 
@@ -103,7 +103,7 @@ func (b *jobSlab) put(j *Job) {
 	b.liveBytes += j.ownBytes()
 }
 
-// position returns the value that State.jobs stores for a record.
+// position returns the value that State.store.byID stores for a record.
 func (b *jobSlab) position(at int) int32 {
 	return ^(int32(b.first) + int32(at)) //nolint:gosec // a place
 }
@@ -128,12 +128,6 @@ func (b *jobSlab) from(seq uint64) int {
 type slabPos struct {
 	slab *jobSlab
 	at   int
-}
-
-// slabPosOf decodes a negative position.
-func (s *State) slabPosOf(position int32) slabPos {
-	b, at := s.slabs.At(container.Ref(^position))
-	return slabPos{b, at}
 }
 
 func (p slabPos) record() *shelved { return &p.slab.jobs[p.at] }
@@ -165,7 +159,7 @@ func (p slabPos) readWithoutKey(j *Job) *Job {
 // has a backlog. It leaves j as the job's copy.
 func (s *State) shelve(j *Job) bool {
 	l := j.Lane
-	if l.counts[Ready] < s.shelveFrom || !j.shelvable() || s.slabs.Full() {
+	if l.counts[Ready] < s.store.shelveFrom || !j.shelvable() || s.store.slabs.Full() {
 		return false
 	}
 	b := l.slabStore.Before(math.MaxUint64)
@@ -178,7 +172,7 @@ func (s *State) shelve(j *Job) bool {
 		s.compactLater(b)
 		b = nil
 	}
-	j.written = uint32(s.generation) //nolint:gosec // as in admit
+	j.written = uint32(s.snapshots.generation) //nolint:gosec // as in register
 	if b != nil {
 		b.put(j)
 		l.shelved++
@@ -190,7 +184,7 @@ func (s *State) shelve(j *Job) bool {
 		s.addSlab(b)
 	}
 	j.position = b.position(len(b.jobs) - 1)
-	s.jobs.Add(tagOf(s.seed, j.ID), j.position)
+	s.store.byID.Add(tagOf(s.store.seed, j.ID), j.position)
 	if l.digest.passed(j) {
 		l.digest.addCompact(s, j)
 	}
@@ -200,7 +194,7 @@ func (s *State) shelve(j *Job) bool {
 // addSlab adds a non-empty slab to its lane.
 func (s *State) addSlab(b *jobSlab) {
 	s.ownContents(b.lane)
-	b.first = s.slabs.Add(b)
+	b.first = s.store.slabs.Add(b)
 	b.lane.slabStore.Put(b.firstSeq(), b)
 	b.lane.shelved += b.live
 }
@@ -212,7 +206,7 @@ func (s *State) unshelve(j *Job) {
 		s.unfreeze(j)
 		return
 	}
-	was, p := j.position, s.slabPosOf(j.position)
+	was, p := j.position, s.store.slabPosOf(j.position)
 	b, l := p.slab, j.Lane
 	if b == nil || p.record().taken || p.record().id != j.ID {
 		panic("engine: changing an outdated copy of job " + j.ID.String())
@@ -220,7 +214,7 @@ func (s *State) unshelve(j *Job) {
 	p.record().taken = true
 	j.written, j.Spec.Content = p.record().written, j.Spec.Content.clone()
 	s.list(j)
-	s.jobs.Change(tagOf(s.seed, j.ID), was, j.position)
+	s.store.byID.Change(tagOf(s.store.seed, j.ID), was, j.position)
 	l.digest.adopt(s, j)
 
 	l.shelved--
@@ -228,7 +222,7 @@ func (s *State) unshelve(j *Job) {
 	b.live--
 	if b.live == 0 {
 		l.slabStore.Take(b.firstSeq())
-		s.slabs.Remove(b.first)
+		s.store.slabs.Remove(b.first)
 		return
 	}
 	for b.jobs[b.head].taken {
@@ -242,17 +236,17 @@ func (s *State) unshelve(j *Job) {
 func (s *State) compactLater(b *jobSlab) {
 	if !b.thinning && b.sparse() {
 		b.thinning = true
-		s.sparse = append(s.sparse, b)
+		s.store.sparse = append(s.store.sparse, b)
 	}
 }
 
 // compactSlabs empties some sparse slabs, so that a few old jobs do not retain the memory of many.
 // It runs at the end of Apply.
 func (s *State) compactSlabs() {
-	for moved := 0; moved < thinJobsMax && len(s.sparse) > 0; moved++ {
-		b := s.sparse[len(s.sparse)-1]
+	for moved := 0; moved < thinJobsMax && len(s.store.sparse) > 0; moved++ {
+		b := s.store.sparse[len(s.store.sparse)-1]
 		if b.live == 0 {
-			takeLast(&s.sparse)
+			takeLast(&s.store.sparse)
 			continue
 		}
 		s.unshelve(slabPos{b, b.head}.read(&Job{}))

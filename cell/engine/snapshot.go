@@ -86,24 +86,25 @@ type asideKey struct {
 // BeginSnapshot starts a snapshot in a time that is independent of the state's size. It returns an
 // error until the previous snapshot has been read to its end or closed.
 func (s *State) BeginSnapshot() (*Snapshot, error) {
-	if s.snapshot != nil {
+	if s.snapshots.current != nil {
 		return nil, errors.New("a snapshot is already in progress")
 	}
-	s.generation++
+	s.snapshots.generation++
 	header := s.header()
-	s.snapshot = &Snapshot{
-		state: s, header: &header, trackers: s.trackers(), organizationsEnd: len(s.organizationList),
-		lanesEnd: len(s.lanes), keysEnd: s.ended,
+	s.snapshots.current = &Snapshot{
+		state: s, header: &header, trackers: s.trackers(),
+		organizationsEnd: len(s.directory.organizationList),
+		lanesEnd:         len(s.directory.lanes), keysEnd: s.serials.ended,
 		chunkBytes: snapshotChunkBytes, chunkSteps: snapshotChunkSteps, budgets: s.budgets.record(),
-		acceptedEnd: s.accepted,
+		acceptedEnd: s.serials.accepted,
 	}
-	return s.snapshot, nil
+	return s.snapshots.current, nil
 }
 
 // trackers returns the trackers of all tracked lanes.
 func (s *State) trackers() []*tracker {
-	all := make([]*tracker, len(s.tracked))
-	for i, l := range s.tracked {
+	all := make([]*tracker, len(s.tracking.lanes))
+	for i, l := range s.tracking.lanes {
 		all[i] = l.tracker
 	}
 	return all
@@ -133,95 +134,96 @@ func (s *State) touch(j *Job) {
 
 // setAside copies the job for a snapshot in progress, if necessary.
 func (s *State) setAside(j *Job) {
-	if s.snapshot == nil || j.written == uint32(s.generation) {
+	if s.snapshots.current == nil || j.written == uint32(s.snapshots.generation) {
 		return
 	}
-	j.written = uint32(s.generation)
+	j.written = uint32(s.snapshots.generation)
 	was := *j
-	if j.Progress != &s.noProgress && !j.frozen() {
+	if j.Progress != &s.empty.progress && !j.frozen() {
 		was.Progress = new(*j.Progress)
 	}
-	s.snapshot.aside.jobs = append(s.snapshot.aside.jobs, asideJob{&was, s.snapshot.numberOf(j.changeEntry)})
+	n := s.snapshots.current
+	n.aside.jobs = append(n.aside.jobs, asideJob{&was, n.numberOf(j.changeEntry)})
 }
 
 // touchLane must be called before a lane's record, or its tenant's policy, changes.
 func (s *State) touchLane(l *Lane) {
-	if s.snapshot == nil || l.written == s.generation {
+	if s.snapshots.current == nil || l.written == s.snapshots.generation {
 		return
 	}
-	l.written = s.generation
-	s.snapshot.aside.lanes = append(s.snapshot.aside.lanes, l.record())
+	l.written = s.snapshots.generation
+	s.snapshots.current.aside.lanes = append(s.snapshots.current.aside.lanes, l.record())
 }
 
 // touchTenant must be called before tenant state other than its policy and lanes changes.
 func (s *State) touchTenant(t *Tenant) {
-	if s.snapshot == nil || t.written == s.generation {
+	if s.snapshots.current == nil || t.written == s.snapshots.generation {
 		return
 	}
-	t.written = s.generation
+	t.written = s.snapshots.generation
 	if r := t.record(); !r.empty() {
-		s.snapshot.aside.tenants = append(s.snapshot.aside.tenants, r)
+		s.snapshots.current.aside.tenants = append(s.snapshots.current.aside.tenants, r)
 	}
 }
 
 // touchOrganization must be called before an organization's record changes.
 func (s *State) touchOrganization(o *Organization) {
-	if s.snapshot == nil || o.written == s.generation {
+	if s.snapshots.current == nil || o.written == s.snapshots.generation {
 		return
 	}
-	o.written = s.generation
-	s.snapshot.aside.organizations = append(s.snapshot.aside.organizations, *o)
+	o.written = s.snapshots.generation
+	s.snapshots.current.aside.organizations = append(s.snapshots.current.aside.organizations, *o)
 }
 
 // touchConcurrency must be called before a concurrency key's bound changes, or its last live job
 // ends.
 func (s *State) touchConcurrency(c *concurrency) {
-	if s.snapshot == nil || c.written == s.generation {
+	if s.snapshots.current == nil || c.written == s.snapshots.generation {
 		return
 	}
-	c.written = s.generation
-	s.snapshot.aside.concurrency = append(s.snapshot.aside.concurrency, *c)
+	c.written = s.snapshots.generation
+	s.snapshots.current.aside.concurrency = append(s.snapshots.current.aside.concurrency, *c)
 }
 
 // touchKey must be called before a finished job's key is removed, or outlives its job in a tracked
 // lane.
 func (s *State) touchKey(l *Lane, r *keyRecord) {
-	n := s.snapshot
-	if n == nil || r.written == uint32(s.generation) {
+	n := s.snapshots.current
+	if n == nil || r.written == uint32(s.snapshots.generation) {
 		return
 	}
-	r.written = uint32(s.generation)
+	r.written = uint32(s.snapshots.generation)
 	n.aside.keys = append(n.aside.keys, asideKey{laneKey{*r, l}, n.numberOf(l.keys.changeEntry(r.seq))})
 }
 
 // setObjectAside copies the object for a snapshot in progress, if necessary.
 func (s *State) setObjectAside(o *Object) {
-	if n := s.snapshot; n != nil && o.written != s.generation {
-		o.written = s.generation
+	if n := s.snapshots.current; n != nil && o.written != s.snapshots.generation {
+		o.written = s.snapshots.generation
 		n.aside.objects = append(n.aside.objects, asideObject{*o, n.numberOf(o.changeEntry)})
 	}
 }
 
 // touchGone must be called before a tracked lane discards a deletion.
 func (s *State) touchGone(t *changeEntry) {
-	if s.snapshot == nil || t.written == s.generation {
+	if s.snapshots.current == nil || t.written == s.snapshots.generation {
 		return
 	}
-	t.written = s.generation
-	if s.snapshot.numberOf(t) != 0 {
-		s.snapshot.aside.changes = append(s.snapshot.aside.changes, t.record())
+	t.written = s.snapshots.generation
+	if s.snapshots.current.numberOf(t) != 0 {
+		s.snapshots.current.aside.changes = append(s.snapshots.current.aside.changes, t.record())
 	}
 }
 
-// moving must be called before the last job of state.all takes the place of another, which the walk
-// may have passed.
+// moving must be called before the last job of state.store.all takes the place of another, which
+// the walk may have passed.
 func (n *Snapshot) moving(last *Job, to int) {
 	if to < n.job && int(last.position) >= n.job {
 		n.state.setAside(last)
 	}
 }
 
-// movingConcurrency is moving for State.concurrency.
+// movingConcurrency is moving for State.directory.concurrency.
 func (n *Snapshot) movingConcurrency(last *concurrency, to int) {
 	if to < n.concurrency && last.position >= n.concurrency {
 		n.state.touchConcurrency(last)
@@ -302,19 +304,19 @@ func (n *Snapshot) stepParents(w *wire) bool {
 		o := takeLast(&n.aside.organizations)
 		n.put(w, recordOrganization, &o)
 	case n.organization < n.organizationsEnd:
-		o := s.organizationList[n.organization]
+		o := s.directory.organizationList[n.organization]
 		n.organization++
-		if o.written != s.generation {
-			o.written = s.generation
+		if o.written != s.snapshots.generation {
+			o.written = s.snapshots.generation
 			n.put(w, recordOrganization, o)
 		}
 	case len(n.aside.lanes) > 0:
 		n.writeLane(w, takeLast(&n.aside.lanes))
 	case n.lane < n.lanesEnd:
-		l := s.lanes[n.lane]
+		l := s.directory.lanes[n.lane]
 		n.lane++
-		if l.written != s.generation {
-			l.written = s.generation
+		if l.written != s.snapshots.generation {
+			l.written = s.snapshots.generation
 			n.writeLane(w, l.record())
 		}
 	default:
@@ -331,10 +333,10 @@ func (n *Snapshot) stepTenants(w *wire) bool {
 		t := takeLast(&n.aside.tenants)
 		n.put(w, recordTenant, &t)
 	case n.tenant < n.lanesEnd:
-		t := s.lanes[n.tenant].Tenant
+		t := s.directory.lanes[n.tenant].Tenant
 		n.tenant += classes
-		if t.written != s.generation {
-			t.written = s.generation
+		if t.written != s.snapshots.generation {
+			t.written = s.snapshots.generation
 			if r := t.record(); !r.empty() {
 				n.put(w, recordTenant, &r)
 			}
@@ -342,11 +344,11 @@ func (n *Snapshot) stepTenants(w *wire) bool {
 	case len(n.aside.concurrency) > 0:
 		c := takeLast(&n.aside.concurrency)
 		n.put(w, recordConcurrency, &c)
-	case n.concurrency < len(s.concurrency):
-		c := s.concurrency[n.concurrency]
+	case n.concurrency < len(s.directory.concurrency):
+		c := s.directory.concurrency[n.concurrency]
 		n.concurrency++
-		if c.written != s.generation {
-			c.written = s.generation
+		if c.written != s.snapshots.generation {
+			c.written = s.snapshots.generation
 			n.put(w, recordConcurrency, c)
 		}
 	default:
@@ -362,13 +364,13 @@ func (n *Snapshot) stepJobs(w *wire) bool {
 	case len(n.aside.jobs) > 0:
 		j := takeLast(&n.aside.jobs)
 		n.writeJob(w, j.job.thaw(), j.number)
-	case n.shelves < n.lanesEnd: // first, because an unshelved job joins State.all
+	case n.shelves < n.lanesEnd: // first, because an unshelved job joins State.store.all
 		n.stepSlabs(w)
-	case n.job < s.all.Len():
-		j := *s.all.At(n.job)
+	case n.job < s.store.all.Len():
+		j := *s.store.all.At(n.job)
 		n.job++
-		if j.written != uint32(s.generation) {
-			j.written = uint32(s.generation)
+		if j.written != uint32(s.snapshots.generation) {
+			j.written = uint32(s.snapshots.generation)
 			n.writeJob(w, j.thaw(), n.numberOf(j.changeEntry))
 		}
 	default:
@@ -380,17 +382,17 @@ func (n *Snapshot) stepJobs(w *wire) bool {
 // stepSlabs takes the next step among a lane's shelved jobs.
 func (n *Snapshot) stepSlabs(w *wire) {
 	s, walk := n.state, &n.slabs
-	p := s.lanes[n.shelves].shelvedAfter(walk.seq, walk.last)
+	p := s.directory.lanes[n.shelves].shelvedAfter(walk.seq, walk.last)
 	if p.slab == nil || p.record().seq > n.acceptedEnd {
 		n.shelves++
 		*walk = Walk{}
 		return
 	}
 	walk.seq, walk.last = p.record().seq, p
-	if p.record().written == uint32(s.generation) {
+	if p.record().written == uint32(s.snapshots.generation) {
 		return // it was imported after the mark, with the number that it had in its source
 	}
-	p.record().written = uint32(s.generation)
+	p.record().written = uint32(s.snapshots.generation)
 	n.writeJob(w, p.read(&walk.copy), 0)
 }
 
@@ -402,7 +404,7 @@ func (n *Snapshot) stepKeys(w *wire) bool {
 		k := takeLast(&n.aside.keys)
 		n.writeKey(w, &k.key, k.number)
 	case n.keys < n.lanesEnd:
-		l := s.lanes[n.keys]
+		l := s.directory.lanes[n.keys]
 		r := l.keys.after(n.key)
 		if r == nil || r.seq > n.keysEnd {
 			n.keys++
@@ -410,8 +412,8 @@ func (n *Snapshot) stepKeys(w *wire) bool {
 			break
 		}
 		n.key = r.seq
-		if r.written != uint32(s.generation) {
-			r.written = uint32(s.generation)
+		if r.written != uint32(s.snapshots.generation) {
+			r.written = uint32(s.snapshots.generation)
 			n.writeKey(w, &laneKey{*r, l}, n.numberOf(l.keys.changeEntry(r.seq)))
 		}
 	default:
@@ -428,15 +430,15 @@ func (n *Snapshot) stepObjects(w *wire) bool {
 		o := takeLast(&n.aside.objects)
 		n.writeObject(w, &o.object, o.number)
 	case n.objects < n.lanesEnd:
-		o := s.lanes[n.objects].objects.after(n.object)
+		o := s.directory.lanes[n.objects].objects.after(n.object)
 		if o == nil || o.seq > n.keysEnd {
 			n.objects++
 			n.object = 0
 			break
 		}
 		n.object = o.seq
-		if o.written != s.generation {
-			o.written = s.generation
+		if o.written != s.snapshots.generation {
+			o.written = s.snapshots.generation
 			n.writeObject(w, o, n.numberOf(o.changeEntry))
 		}
 	default:
@@ -459,8 +461,8 @@ func (n *Snapshot) stepGone(w *wire) bool {
 			break
 		}
 		// A deletion's entry is never reused, even by a later tracker
-		if t.gone() && t.written != n.state.generation {
-			t.written = n.state.generation
+		if t.gone() && t.written != n.state.snapshots.generation {
+			t.written = n.state.snapshots.generation
 			c := t.record()
 			n.put(w, recordChange, &c)
 		}
@@ -529,6 +531,6 @@ func (n *Snapshot) Close() {
 	if n.done {
 		return
 	}
-	n.state.snapshot = nil
+	n.state.snapshots.current = nil
 	*n = Snapshot{done: true} // release the copies
 }

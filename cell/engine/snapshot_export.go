@@ -32,7 +32,7 @@ func (x *SnapshotIndex) Export(
 		in: x.newReader(lookupReadBytes), keyIn: x.newReader(lookupReadBytes),
 		chunk: LaneChunk{Begin: from, End: from},
 	}
-	e.held = make([]bool, len(e.keys))
+	e.exported = make([]bool, len(e.keys))
 	for _, export := range []func() error{e.exportJobs, e.exportKeys, e.exportObjects} {
 		if err := export(); err != nil {
 			return err
@@ -53,7 +53,7 @@ type laneExport struct {
 	send      func(LaneChunk) error
 	in, keyIn *recordReader
 
-	held         []bool // by position in keys: the key was exported with its job
+	exported     []bool // by position in keys: the key was exported with its job
 	buckets      [Buckets]sum128
 	chunk        LaneChunk
 	out, scratch wire
@@ -103,14 +103,14 @@ func (e *laneExport) findKey(p *portable) error {
 	var k laneKey
 	err := e.keyIn.decode(e.keys[i].offset, &k)
 	if err == nil && k.job == p.job.ID {
-		p.holds, p.expires, e.held[i] = keyWindow, k.expires, true
+		p.holds, p.expires, e.exported[i] = keyWindow, k.expires, true
 	}
 	return err
 }
 
 func (e *laneExport) exportKeys() error {
 	for i, at := range e.keys {
-		if e.held[i] {
+		if e.exported[i] {
 			continue
 		}
 		var k laneKey

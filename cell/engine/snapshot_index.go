@@ -155,7 +155,7 @@ type SavedLane struct {
 // Lanes returns the lanes that the cell owned, which excludes the copies that migrations keep.
 func (x *SnapshotIndex) Lanes() []SavedLane {
 	var all []SavedLane
-	for _, l := range x.state.lanes {
+	for _, l := range x.state.directory.lanes {
 		if l.Mode != cell.ModeOpen && l.Mode != cell.ModeFenced {
 			continue
 		}

@@ -141,15 +141,15 @@ func (src *payloadSource) find(c Content) int {
 	return at
 }
 
-// stub replaces the large payload of a job that was just decoded from src. The body of a webhook
-// stays in memory, because Apply creates it and no entry has it.
-func (s *State) stub(j *Job, src *payloadSource) {
+// stubPayload replaces the large payload of a job that was just decoded from src. The body of a
+// webhook stays in memory, because Apply creates it and no entry has it.
+func (s *State) stubPayload(j *Job, src *payloadSource) {
 	rest := j.Spec.Content
-	if len(rest) < s.storeFrom || src.bytes == nil || j.IsPost() {
+	if len(rest) < s.payloads.storeFrom || src.bytes == nil || j.IsPost() {
 		return
 	}
 	kind, data, media := rest.takePayload()
-	if len(data) < s.storeFrom {
+	if len(data) < s.payloads.storeFrom {
 		return
 	}
 	at := src.find(j.Spec.Content)
@@ -157,11 +157,11 @@ func (s *State) stub(j *Job, src *payloadSource) {
 		return
 	}
 	ref := PayloadRef{
-		Generation: s.payloadGeneration, Entry: src.entry, Offset: src.base + int64(at),
+		Generation: s.payloads.generation, Entry: src.entry, Offset: src.base + int64(at),
 		Size: uint32(len(data)), Checksum: payloadChecksum(data),
 	}
 	if src.entry > 0 {
-		s.loggedPayloads = append(s.LoggedPayloads(src.entry), ref)
+		s.payloads.logged = append(s.LoggedPayloads(src.entry), ref)
 	}
 	stub := appendStub(make([]byte, 0, stubBytes), kind, ref)
 	j.Spec.Content = joinContent(Payload{payloadStub, string(media), stub}, rest)
@@ -173,8 +173,8 @@ func (s *State) stub(j *Job, src *payloadSource) {
 // LoggedPayloads returns the payloads that stay in the entry that was just applied, in order. The
 // result is valid until the next Apply.
 func (s *State) LoggedPayloads(entry uint64) []PayloadRef {
-	if len(s.loggedPayloads) > 0 && s.loggedPayloads[0].Entry == entry {
-		return s.loggedPayloads
+	if len(s.payloads.logged) > 0 && s.payloads.logged[0].Entry == entry {
+		return s.payloads.logged
 	}
-	return s.loggedPayloads[:0]
+	return s.payloads.logged[:0]
 }

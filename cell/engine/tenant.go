@@ -41,30 +41,30 @@ const tenantBlocksMax = 256
 // Lane returns the tenant's lane in a class.
 func (t *Tenant) Lane(c cell.Class) *Lane { return t.lanes[c.Index()] }
 
-// Held returns how many of the tenant's jobs are leased here, in both classes together.
-func (t *Tenant) Held() int64 {
-	var held int64
+// Leased returns how many of the tenant's jobs are leased here, in both classes together.
+func (t *Tenant) Leased() int64 {
+	var leased int64
 	for _, l := range t.lanes {
-		if l.holds() {
-			held += l.counts[Leased]
+		if l.countsLeases() {
+			leased += l.counts[Leased]
 		}
 	}
-	return held
+	return leased
 }
 
 // Concurrency returns a concurrency key's limit and number of leases. ok is false if no live job
 // has the key.
-func (t *Tenant) Concurrency(key string) (bound, held int64, ok bool) {
+func (t *Tenant) Concurrency(key string) (bound, leased int64, ok bool) {
 	c := t.concurrency[key]
 	if c == nil {
 		return 0, 0, false
 	}
 	for i, l := range t.lanes {
-		if l.holds() {
-			held += c.held[i]
+		if l.countsLeases() {
+			leased += c.leased[i]
 		}
 	}
-	return c.bound, held, true
+	return c.bound, leased, true
 }
 
 // Starts returns the tenant's recent start times, oldest first. They are kept only if its policy
@@ -88,8 +88,8 @@ func (t *Tenant) Estimates(yield func(cell.Operation, cell.Estimate) bool) {
 	}
 }
 
-// started records a job start if the tenant's policy limits the start rate.
-func (s *State) started(t *Tenant) {
+// recordStart records a job start if the tenant's policy limits the start rate.
+func (s *State) recordStart(t *Tenant) {
 	if t.Policy.Starts.Jobs > 0 {
 		s.touchTenant(t)
 		t.starts.add(s.time, startsKept(t))
@@ -108,10 +108,10 @@ func (s *State) learn(t *Tenant, op cell.Operation, cost cell.Cost) {
 
 // Tenants returns every tenant, ordered by its id.
 func (s *State) Tenants() []*Tenant {
-	ids := slices.Sorted(maps.Keys(s.tenants))
+	ids := slices.Sorted(maps.Keys(s.directory.tenants))
 	tenants := make([]*Tenant, len(ids))
 	for i, id := range ids {
-		tenants[i] = s.tenants[id]
+		tenants[i] = s.directory.tenants[id]
 	}
 	return tenants
 }

@@ -50,7 +50,7 @@ func TestPreemptKeepsPlaceAndAttempt(t *testing.T) {
 		}
 		x.mustReject(late, engine.ErrLeaseStale)
 	}
-	if held := x.s.Tenant("acme").Held(); held != 0 {
+	if held := x.s.Tenant("acme").Leased(); held != 0 {
 		t.Errorf("the tenant holds %d", held)
 	}
 	x.must(x.lease())

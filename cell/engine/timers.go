@@ -27,8 +27,8 @@ func (l *Lane) before(m *Lane) bool {
 	return l.ID.Class < m.ID.Class
 }
 
-// retime updates the lane's position in State.timing.
-func (s *State) retime(l *Lane) { s.timing.Place(l, l.isOpen() && l.timers.first() != nil) }
+// retime updates the lane's position in State.agenda.timers.
+func (s *State) retime(l *Lane) { s.agenda.timers.Place(l, l.isOpen() && l.timers.first() != nil) }
 
 // disarm removes the job from the timers and link indexes, which depend on its state. Every call
 // must be followed by arm or by the job's removal.
@@ -67,14 +67,14 @@ func (s *State) arm(j *Job) {
 func (s *State) fireTimers(a *Applied) {
 	left := s.limits.TimersPerEntryMax
 	if !s.limits.TimerTurns {
-		for ; left > 0 && s.timerDue(s.timing.First()); left-- {
-			s.fireTimer(s.timing[0].timers.first().job.thaw(), a)
+		for ; left > 0 && s.timerDue(s.agenda.timers.First()); left-- {
+			s.fireTimer(s.agenda.timers[0].timers.first().job.thaw(), a)
 		}
 		return
 	}
 	// Every lane has a turn before any has its second, so that one with a million jobs for the same
 	// moment holds up no other's delays and retries. Turns double, so that there are few rounds.
-	for turn := 1; left > 0 && s.timerDue(s.timing.First()); turn *= 2 {
+	for turn := 1; left > 0 && s.timerDue(s.agenda.timers.First()); turn *= 2 {
 		for _, l := range s.dueLanes(left) {
 			for n := min(turn, left); n > 0 && s.timerDue(l); n-- {
 				s.fireTimer(l.timers.first().job.thaw(), a)
@@ -93,12 +93,12 @@ func (s *State) timerDue(l *Lane) bool {
 // back, because the heap's layout differs between replicas and only its order is the same.
 func (s *State) dueLanes(n int) []*Lane {
 	var lanes []*Lane
-	for l := s.timing.First(); len(lanes) < n && s.timerDue(l); l = s.timing.First() {
-		s.timing.Remove(l)
+	for l := s.agenda.timers.First(); len(lanes) < n && s.timerDue(l); l = s.agenda.timers.First() {
+		s.agenda.timers.Remove(l)
 		lanes = append(lanes, l)
 	}
 	for _, l := range lanes {
-		s.timing.Push(l)
+		s.agenda.timers.Push(l)
 	}
 	return lanes
 }
@@ -119,7 +119,7 @@ func (s *State) fireTimer(j *Job, a *Applied) {
 		s.end(j, eventExpire, a)
 		a.Expired = append(a.Expired, j)
 	default:
-		s.move(j, eventWake, false)
+		s.changeState(j, eventWake, false)
 		a.Woken = append(a.Woken, j)
 	}
 }

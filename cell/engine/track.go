@@ -61,12 +61,12 @@ func (t *changeEntry) gone() bool { return t.walked == walked{} }
 // tracker holds a lane's changes since tracking began.
 type tracker struct {
 	lane   *Lane
-	number uint64    // identifies the tracker; see State.trackings
+	number uint64    // identifies the tracker; see State.tracking.trackers
 	move   cell.Move // the migration that reads the changes
 	// since is the change after which the tracker is complete. An earlier cursor has missed
 	// changes.
 	since uint64
-	// accepted is State.accepted when tracking began. Later jobs are exported as changes.
+	// accepted is State.serials.accepted when tracking began. Later jobs are exported as changes.
 	accepted uint64
 	changes  container.Sorted[changeEntry] // each record's last change
 	gone     int                           // number of deletions in changes
@@ -107,19 +107,19 @@ func (s *State) markDirty(t *changeEntry) {
 	}
 	if !t.dirty {
 		t.dirty = true
-		s.dirty = append(s.dirty, t)
+		s.tracking.dirty = append(s.tracking.dirty, t)
 	}
 }
 
 // flushChanges assigns change numbers and digests to dirty records. It runs at the end of every
 // Apply, and before tracking starts or stops.
 func (s *State) flushChanges() {
-	for i, t := range s.dirty {
-		s.dirty[i] = nil
+	for i, t := range s.tracking.dirty {
+		s.tracking.dirty[i] = nil
 		if j := t.job; j != nil && j.gone || t.key.lane != nil && t.key.record() == nil ||
 			t.object != nil && t.lane.objects.named(t.hash) != t.object {
 			t.walked = walked{}
-			t.written = s.generation // a snapshot in progress has the old record, or none
+			t.written = s.snapshots.generation // a snapshot in progress has the old record, or none
 		}
 		if t.changed && t.lane.tracker != nil {
 			s.renumber(t)
@@ -129,7 +129,7 @@ func (s *State) flushChanges() {
 			d.replace(s, t)
 		}
 	}
-	s.dirty = s.dirty[:0]
+	s.tracking.dirty = s.tracking.dirty[:0]
 }
 
 // renumber makes a change the lane's latest.
@@ -146,7 +146,7 @@ func (s *State) renumber(t *changeEntry) {
 		return
 	}
 	k.gone++
-	if k.gone > s.goneMax {
+	if k.gone > s.tracking.goneMax {
 		s.trimDeletions(k)
 	}
 }
@@ -154,7 +154,7 @@ func (s *State) renumber(t *changeEntry) {
 // trimDeletions discards the oldest changes until a tenth of the deletions are gone. It does so in
 // bulk, so that the copy does not restart for each deletion.
 func (s *State) trimDeletions(k *tracker) {
-	for k.gone > s.goneMax-s.goneMax/10 {
+	for k.gone > s.tracking.goneMax-s.tracking.goneMax/10 {
 		t := k.changes.First()
 		switch { // preserve it for a snapshot in progress
 		case t.job != nil:
@@ -178,16 +178,19 @@ func (s *State) trimDeletions(k *tracker) {
 // track starts tracking a lane's changes.
 func (s *State) track(l *Lane, move cell.Move) {
 	s.untrack(l)
-	s.tracked = append(s.tracked, l)
-	s.trackings++
-	l.tracker = &tracker{lane: l, number: s.trackings, move: move, since: l.Change, accepted: s.accepted}
+	s.tracking.lanes = append(s.tracking.lanes, l)
+	s.tracking.trackers++
+	l.tracker = &tracker{
+		lane: l, number: s.tracking.trackers, move: move, since: l.Change,
+		accepted: s.serials.accepted,
+	}
 	l.Tracked = true
 }
 
 // untrack stops tracking a lane's changes.
 func (s *State) untrack(l *Lane) {
 	l.tracker, l.Tracked = nil, false
-	s.tracked = slices.DeleteFunc(s.tracked, func(t *Lane) bool { return t == l })
+	s.tracking.lanes = slices.DeleteFunc(s.tracking.lanes, func(t *Lane) bool { return t == l })
 }
 
 func (s *State) applyTrack(f *TrackFact) Result {
@@ -205,7 +208,7 @@ func (s *State) applyTrack(f *TrackFact) Result {
 	case f.Off && k == nil, !f.Off && k != nil && k.move == f.Move:
 		r.Duplicate = true
 		return r
-	case !l.holds():
+	case !l.countsLeases():
 		return Result{Err: l.cannot("be tracked")}
 	}
 	s.flushChanges()

@@ -114,3 +114,45 @@ func nextLeased(e jobEvent, again JobState) (JobState, bool) {
 		return Leased, false
 	}
 }
+
+// changeState changes a job's state. The event must be valid in the current state. If the job
+// is to run again, waits makes it Delayed instead of Ready.
+func (s *State) changeState(j *Job, e jobEvent, waits bool) {
+	s.touch(j)
+	s.disarm(j)
+	s.changeStateDisarmed(j, e, waits)
+}
+
+// changeStateDisarmed is changeState for a job whose timer has already been removed.
+func (s *State) changeStateDisarmed(j *Job, e jobEvent, waits bool) {
+	to, ok := next(j.State, e, waits)
+	if !ok {
+		panic(fmt.Sprintf("engine: %v, which is %v, cannot %v", j.ID, j.State, e))
+	}
+
+	switch ended := j.State.Ended(); {
+	case ended == to.Ended(): // only the per-state counters change
+		s.countState(j, -1)
+		j.State = to
+		s.countState(j, 1)
+	case ended: // a finished job is retried
+		s.count(j, -1)
+		j.State = to
+		s.enterKeys(j, false)
+		s.count(j, 1)
+	default: // the job finishes
+		s.count(j, -1)
+		j.State = to
+		s.leaveKeys(j)
+		s.count(j, 1)
+	}
+	s.arm(j)
+}
+
+// end drops the references to the entry's memory. It reports whether any payload stays in the log.
+func (p *applying) end() (stored bool) {
+	stored = p.source.next > 0
+	p.submitted = Job{}
+	p.source = payloadSource{}
+	return stored
+}

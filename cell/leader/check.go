@@ -233,8 +233,9 @@ func (l *Leader) checkHeld(f *faults) {
 				f.add("jobs of %s of tenant %s are estimated at %+v, and the scheduler has %+v", op, id, e, known)
 			}
 		}
-		if t.Held() != live[id] {
-			f.add("tenant %s has %d leases in the state, and %d live ones", id, t.Held(), live[id])
+		if t.Leased() != live[id] {
+			f.add("tenant %s has %d leases in the state, and %d live ones",
+				id, t.Leased(), live[id])
 		}
 	}
 	for k, n := range keys { // order-free: faults of each

@@ -365,9 +365,9 @@ func (w *simulation) checkBounds(e *engine.Entry, a engine.Applied) {
 			w.tb.Fatalf("at %v: %s was granted to %+v, outside its shuffle shard %b",
 				w.since(w.now), j.ID, s, t.Policy.Groups)
 		}
-		if most := t.Policy.RunningMax; most > 0 && t.Held() > most {
+		if most := t.Policy.RunningMax; most > 0 && t.Leased() > most {
 			w.tb.Fatalf("at %v: tenant %s holds %d of %d",
-				w.since(w.now), t.Policy.Tenant, t.Held(), most)
+				w.since(w.now), t.Policy.Tenant, t.Leased(), most)
 		}
 		for _, k := range j.Spec.Keys {
 			if bound, held, _ := t.Concurrency(k.Key); held > bound {

@@ -28,14 +28,14 @@ func (l *Leader) allowanceOf(t *engine.Tenant) *allowance {
 	}
 	b := l.laneState(t.Lane(cell.ClassBatch).ID) // the batch lane holds it for both classes
 	a := b.allowance
-	if a != nil && a.seal == l.seals {
+	if a != nil && a.seal == l.turns.entry {
 		return a
 	}
 	if a == nil || !a.Follows(&t.Policy) {
 		a = &allowance{Allowance: admit.NewAllowance(&t.Policy, l.cfg.Zones)}
 		b.allowance = a
 	}
-	a.seal, a.fact, a.Ahead = l.seals, -1, l.clock.Ahead
+	a.seal, a.fact, a.Ahead = l.turns.entry, -1, l.clock.Ahead
 	a.Resume(l.draft.entry.Time, t.Usage, t.Apart())
 	return a
 }

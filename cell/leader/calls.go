@@ -30,13 +30,13 @@ const (
 // and the next caller waits for one entry only.
 func (l *Leader) sealCalls() {
 	d := &l.draft
-	if len(l.turns) > 0 {
+	if len(l.turns.last) > 0 {
 		slices.SortStableFunc(l.calls, func(a, b *Call) int {
-			return cmp.Compare(l.turns[a.tenant()], l.turns[b.tenant()])
+			return cmp.Compare(l.turns.last[a.tenant()], l.turns.last[b.tenant()])
 		})
 	}
-	l.seals++
-	beside := l.contentionDetector.note(l.calls, d.now)
+	l.turns.entry++
+	beside := l.turns.contention.note(l.calls, d.now)
 	mixed := beside &&
 		slices.ContainsFunc(l.calls, func(c *Call) bool { return c.tenant() != l.calls[0].tenant() })
 	waiting := l.calls
@@ -75,7 +75,7 @@ func (l *Leader) sealCalls() {
 			case sealed:
 			}
 			d.parts[tenant] += d.bytes - before
-			l.turns[tenant] = l.seals
+			l.turns.last[tenant] = l.turns.entry
 		}
 		waiting = left
 		if beside && d.bytes == filled && round >= tenantSharesMax {
@@ -83,7 +83,7 @@ func (l *Leader) sealCalls() {
 		}
 	}
 	if len(waiting) == 0 {
-		clear(l.turns)
+		clear(l.turns.last)
 	}
 	if len(deferrals)+len(waiting) == 0 {
 		clear(l.calls)
@@ -97,7 +97,7 @@ func (l *Leader) sealCalls() {
 // active tenant, reports are sealed one after another. With equal shares they would all complete at
 // the end, and the cell and its workers would alternate in waiting for each other.
 func (l *Leader) partOf(c *Call, round, part int) int {
-	if d := &l.draft; c.Report != nil && round > 0 && !l.contentionDetector.several(d.now) {
+	if d := &l.draft; c.Report != nil && round > 0 && !l.turns.contention.several(d.now) {
 		return max(1, (l.cfg.EntryBytesAloneMax-d.bytes-d.outcomes*factBytes)/2)
 	}
 	return min(part, l.cfg.CallBytesPerEntry)
@@ -113,9 +113,9 @@ func (l *Leader) mustYield(c *Call, round int) bool {
 		return false
 	}
 	if s.since == 0 {
-		s.since = l.seals
+		s.since = l.turns.entry
 	}
-	waited := l.seals - s.since
+	waited := l.turns.entry - s.since
 	return waited == 0 && s.next > 0 || round == 0 && waited < entriesMax
 }
 
@@ -159,7 +159,7 @@ func (c *contentionDetector) several(now cell.Instant) bool {
 // full reports whether calls have used all of their space in the entry.
 func (l *Leader) full() bool {
 	d := &l.draft
-	if l.contentionDetector.several(d.now) {
+	if l.turns.contention.several(d.now) {
 		return d.bytes >= l.cfg.EntryBytesMax
 	}
 	return d.bytes+d.outcomes*factBytes >= l.cfg.EntryBytesAloneMax // each may bring a grant

@@ -21,19 +21,19 @@ func (l *Leader) SetUsableDisk(bytes int64) {
 		return
 	}
 	stored := l.state.Footprint().Disk
-	if l.storedMax > 0 {
-		stored = min(stored, l.storedMax)
+	if l.disk.storedMax > 0 {
+		stored = min(stored, l.disk.storedMax)
 	}
-	l.storedMax = max(bytes/usableParts, stored, 1)
+	l.disk.storedMax = max(bytes/usableParts, stored, 1)
 }
 
 // finishedBytesMax returns the limit on finished jobs, which is the usual one while the disk can
 // hold the allowance.
 func (l *Leader) finishedBytesMax(usual *engine.Limits) int64 {
-	if l.storedMax == 0 || l.storedMax >= usual.DiskBytesMax {
+	if l.disk.storedMax == 0 || l.disk.storedMax >= usual.DiskBytesMax {
 		return usual.FinishedCellBytesMax
 	}
-	limit := max(l.storedMax-l.state.Held().Disk, finishedBytesMin)
+	limit := max(l.disk.storedMax-l.state.Held().Disk, finishedBytesMin)
 
 	// Each change takes a log entry, so the logged limit may be a little higher.
 	slack := limit / diskSlackParts

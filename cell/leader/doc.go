@@ -1,5 +1,5 @@
-// Package leader turns calls into log entries on a cell's leader. Start with [Leader.Seal] in
-// leader.go.
+// Package leader turns calls into log entries on a cell's leader. Start with [Leader] in leader.go
+// and [Leader.Seal] in seal.go.
 //
 // Seal checks the queued calls (submissions, reports, polls, cancellations and so on) against the
 // cell's state, runs the scheduler ahead of the commit, and returns one entry: submissions and
@@ -39,7 +39,8 @@
 //
 // # Files
 //
-//   - Sealing: leader.go, call.go, calls.go, draft.go, pipeline.go; load.go builds a new leader.
+//   - Sealing: leader.go, seal.go, applied.go, call.go, calls.go, item.go, draft.go, pipeline.go;
+//     load.go builds a new leader.
 //   - Admission control: capacity.go, allowance.go, sideline.go, overload.go, deadline.go.
 //   - Workers: session.go, poll.go, grant.go, report.go, lease.go, loss.go, resume.go, clock.go.
 //   - Long, hung and crashing handlers: checkpoint.go, timeout.go, stopping.go, trial.go.

@@ -32,7 +32,7 @@ const (
 )
 
 // SetDiskSize tells the leader how much space the replica with the smallest disk can use.
-func (l *Leader) SetDiskSize(bytes int64) { l.diskBytes = bytes }
+func (l *Leader) SetDiskSize(bytes int64) { l.disk.size = bytes }
 
 // wantedLimits returns the limits that the state should have. A feature that is in the log stays
 // on, even if this leader has not learned its level yet.
@@ -59,11 +59,11 @@ func (l *Leader) wantedLimits() engine.Limits {
 // diskAllowance returns the allowance for the smallest disk, or 0 if its size was never known.
 func (l *Leader) diskAllowance() int64 {
 	logged := l.state.Limits().DiskBytesMax
-	disk := min(max(l.diskBytes/diskParts, diskAllowanceMin), diskAllowanceMax)
+	disk := min(max(l.disk.size/diskParts, diskAllowanceMin), diskAllowanceMax)
 	// Neither an upgrade nor a replica that starts on a full disk may evict stored jobs.
 	stored := l.state.Footprint().Disk
 	disk = max(disk, min(cmp.Or(logged, engine.Unlimited), stored+stored/2))
-	if l.diskBytes == 0 || max(disk-logged, logged-disk) < disk/diskSlackParts {
+	if l.disk.size == 0 || max(disk-logged, logged-disk) < disk/diskSlackParts {
 		return logged
 	}
 	return disk

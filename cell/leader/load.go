@@ -44,7 +44,8 @@ func Begin(cfg Config, state *engine.State, now cell.Instant) (*Filling, error) 
 		tenantSessions: map[cell.TenantID]int{},
 		leases:         newLeaseTable(), laneStates: map[cell.Lane]*laneState{},
 		debts: debts{in: map[debtor]struct{}{}},
-		turns: map[cell.TenantID]uint64{}, moves: moves{away: map[cell.JobID]struct{}{}}, last: now,
+		turns: sealTurns{last: map[cell.TenantID]uint64{}},
+		moves: moves{away: map[cell.JobID]struct{}{}}, last: now,
 		shedder: shed.New(cfg.Shed),
 	}
 	if !cfg.Measure.Off {

@@ -194,7 +194,7 @@ func TestReportRefillsTheSlotsThatItFrees(t *testing.T) {
 				had = append(had, p.Leases...)
 			}
 			if tt.beside {
-				c.lead.contentionDetector.othersAt = c.now
+				c.lead.turns.contention.othersAt = c.now
 			}
 			r := c.report(1, 10, had...)
 			c.run(c.now)

@@ -99,6 +99,7 @@ format: ## Format the Go code and the schemas
 .PHONY: generate
 generate: ## Generate Go code from the schemas in proto, and docs/reference from the code
 	$(BUF) generate
+	go generate ./dataplane/internal/sdkrpc
 	go test ./cmd/fairlead -run TestReference -rewrite
 	go test ./e2e/reference ./cmd/fairlead/agent/metrics -run TestReference -rewrite
 

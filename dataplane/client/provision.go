@@ -3,8 +3,8 @@ package client
 import (
 	"context"
 
+	rpc "github.com/fairlead/fairlead/dataplane/internal/sdkrpc"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
-	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
 // Tenant describes a tenant to create. Only ID is required.

@@ -6,8 +6,8 @@ import (
 	"time"
 	"unicode/utf8"
 
+	rpc "github.com/fairlead/fairlead/dataplane/internal/sdkrpc"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
-	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
 // Schedule submits a job at set times. ID, Job.Operation and either Cron or At are required.

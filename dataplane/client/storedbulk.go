@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
+	rpc "github.com/fairlead/fairlead/dataplane/internal/sdkrpc"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
-	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
 // Bulk is an operation on all jobs that match a filter. The server stores and runs it.

@@ -16,8 +16,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/fairlead/fairlead/dataplane/internal/limit"
+	rpc "github.com/fairlead/fairlead/dataplane/internal/sdkrpc"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
-	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
 // A stream counts time in ticks, so that a pause of this process is not mistaken for a silent

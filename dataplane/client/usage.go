@@ -3,8 +3,8 @@ package client
 import (
 	"context"
 
+	rpc "github.com/fairlead/fairlead/dataplane/internal/sdkrpc"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
-	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
 // Usage returns the tenant's remaining rate limits, quotas and credit, its rejections, and when the

@@ -11,8 +11,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/fairlead/fairlead/dataplane/client"
+	rpc "github.com/fairlead/fairlead/dataplane/internal/sdkrpc"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
-	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
 const (

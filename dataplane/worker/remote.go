@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"github.com/fairlead/fairlead/dataplane/client"
+	rpc "github.com/fairlead/fairlead/dataplane/internal/sdkrpc"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
-	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
 // Connect returns the Service that a worker uses when [Config.Service] is nil. Leases and outcomes

@@ -365,13 +365,15 @@ var importTable = []Layer{
 		"cell", "dataplane/client", "proto/ordering", "proto/wire", pb,
 	}},
 
-	// The Go SDK.
+	// The Go SDK. It must not import rpc, which its users would then have to compile.
+	{Path: "dataplane/internal/sdkrpc", Kind: Wire, May: []string{pb}},
+	{Path: "dataplane/internal/sdkrpc/generate", Kind: Edge, May: []string{pb}},
 	{Path: "dataplane/client", Kind: Edge, May: []string{
 		"cell", "cell/text/textfile", "dataplane/internal/compression", "dataplane/internal/limit",
-		"proto/ordering", pb, rejection, rpc, tracing,
+		"dataplane/internal/sdkrpc", "proto/ordering", pb, rejection, tracing,
 	}},
 	{Path: "dataplane/worker", Kind: Edge, May: []string{
-		"cell", "dataplane/client", pb, rejection, rpc, tracing,
+		"cell", "dataplane/client", "dataplane/internal/sdkrpc", pb, rejection, tracing,
 	}},
 	{Path: "dataplane/worker/workertest", Kind: Wiring},
 

@@ -117,10 +117,19 @@ func (l *Leader) roomFor(c *Call) (slot, room bool) {
 	case c.Poll != nil:
 		return slot && int64(c.granted) < c.Poll.Turn.Free, room
 	case l.sched.Sharing().Contested():
-		return false, room && l.draft.now.Sub(s.turnAt) < turnLasts
+		return false, room && c.granted < l.refillMax(s, c.Report)
 	default:
 		return slot, room
 	}
+}
+
+// refillMax returns how many jobs a report may fetch. When a turn is over, the cell gives up the worker
+// gradually, so that it keeps busy if the next turn goes to this cell again.
+func (l *Leader) refillMax(s *session, r *Report) int {
+	if l.draft.now.Sub(s.turnAt) < turnLasts {
+		return r.Want
+	}
+	return r.Want / 2
 }
 
 // publishStatus gives the cell's status to this entry's turns, and to the watches that need it.

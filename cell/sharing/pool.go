@@ -81,6 +81,7 @@ type Need struct {
 type Turn struct {
 	Pool PoolID
 	// Jobs limits the jobs. The first Free of them get a slot at once, and the rest are prefetched.
+	// Only a turn without jobs comes with the worker's list of leases, which may be long.
 	Jobs, Free int64
 	// Away is the number of the worker's slots that other cells hold.
 	Away int64

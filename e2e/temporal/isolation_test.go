@@ -41,6 +41,9 @@ var systems = []struct {
 	{"temporal", startTemporal},
 	{"one-cell", fairleadWith("cell-a")},
 	{"two-cells", fairleadWith("cell-a", "cell-b")},
+	{"eight-cells", fairleadWith(
+		"cell-a", "cell-b", "cell-c", "cell-d", "cell-e", "cell-f", "cell-g", "cell-h",
+	)},
 }
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m, nil)) }

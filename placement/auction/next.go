@@ -8,9 +8,6 @@ import (
 	"github.com/fairlead/fairlead/cell/sharing"
 )
 
-// instantPortions is the number of portions in which a worker's prefetch is divided among bids.
-const instantPortions = 16
-
 // Next returns the turns to begin now. Call it after every change, and pass each turn's result to
 // [Board.Finish].
 func (b *Board) Next(now cell.Instant) []*Turn {
@@ -75,7 +72,7 @@ func (r *round) divide(p *pool, t *total) {
 		portion := int64(1)
 		_, room := w.capacity(r.now)
 		if prefetches && prefetching {
-			portion = min(jobs, room, max(1, w.Prefetch/instantPortions))
+			portion = min(jobs, room) // instant jobs need large batches, and the next turn is near
 		}
 		r.turn(w, best.source).offer(r.now, best, portion, length)
 		if portion == room {

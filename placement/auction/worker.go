@@ -169,7 +169,7 @@ func (w *worker) capacity(now cell.Instant) (free, room int64) {
 }
 
 // turnWith returns the worker's unfinished turn with a cell, or nil. There is at most one, because a
-// second would make the cell release the jobs of the first.
+// second could make the cell repeat or release the jobs of the first.
 func (w *worker) turnWith(s *source) *Turn {
 	for _, t := range w.turns {
 		if t.source == s {

@@ -560,6 +560,7 @@ type SessionInfo struct {
 	Running    int64 // held jobs that have started; the others are prefetched
 	Seen       cell.Instant
 	Gone       bool // it has no leases and has stopped polling
+	Shared     bool
 }
 
 // Sessions returns the live sessions, unordered. There may be thousands, so sort them with
@@ -570,7 +571,7 @@ func (l *Leader) Sessions() []SessionInfo {
 		infos = append(infos, SessionInfo{
 			ID: id, Worker: s.worker, Operations: s.operations, Slots: s.slots,
 			Prefetch: s.prefetch, Held: int64(len(s.held)),
-			Running: s.running(), Seen: s.seen, Gone: s.gone(l.last),
+			Running: s.running(), Seen: l.lastSeen(s), Gone: s.gone(l.last), Shared: s.shared(),
 		})
 	}
 	return infos

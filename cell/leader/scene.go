@@ -6,6 +6,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/history/scene"
+	"github.com/fairlead/fairlead/cell/sched"
 )
 
 // scenePiece limits the tenants, workers and leases read in one step under the cell's lock.
@@ -16,8 +17,9 @@ type SceneReader struct {
 	Scene scene.Scene
 
 	l             *Leader
-	sessions      []*session // not yet read
-	tenants       int        // number read
+	sessions      []*session             // not yet read
+	away          [sched.OffersMax]int64 // the slots that were left out so far
+	tenants       int                    // number read
 	organizations map[cell.OrganizationID]bool
 }
 
@@ -60,10 +62,16 @@ func (r *SceneReader) Step() bool {
 }
 
 func (r *SceneReader) worker(s *session) {
-	r.Scene.AddWorkers(scene.Workers{
-		Operations: slices.Clone(s.operations), Group: s.group, Classes: s.classes,
-		Count: 1, Slots: s.slots,
-	})
+	// A replay has only this cell's jobs, so it gets none of the slots that other cells hold.
+	away := max(0, min(r.l.awayIn(1<<s.offer)-r.away[s.offer], s.freeLeases(false)))
+	r.away[s.offer] += away
+	if away == 0 || away < s.slots {
+		r.Scene.AddWorkers(scene.Workers{
+			Operations: slices.Clone(s.operations), Group: s.group, Classes: s.classes,
+			Count: 1, Slots: s.slots - away,
+		})
+	}
+
 	for _, le := range s.held {
 		if j := r.l.state.Job(le.job); j != nil && le.began != 0 {
 			r.add(&r.Scene.Running, j.Lane.ID, j.Spec.Operation, 1, le.began)

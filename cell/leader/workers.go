@@ -15,7 +15,8 @@ import (
 type workerSummary struct {
 	workers        int
 	slots, running int64
-	otherClass     int // workers that match except for the class
+	away           int64 // the part of running that other cells hold
+	otherClass     int   // workers that match except for the class
 	// last is the matching worker that exited most recently, and seen is its last contact.
 	last string
 	seen cell.Instant
@@ -25,6 +26,7 @@ type workerSummary struct {
 // workers in its shuffle shard.
 func (l *Leader) workersFor(now cell.Instant, j *engine.Job) workerSummary {
 	var x workerSummary
+	var shared uint64
 	for _, s := range l.sessions { // order-free: sums, and the latest by time and name
 		switch serves, class := l.runs(s, j); {
 		case !serves:
@@ -38,8 +40,14 @@ func (l *Leader) workersFor(now cell.Instant, j *engine.Job) workerSummary {
 			x.workers++
 			x.slots += s.slots
 			x.running += min(s.running(), s.slots)
+			if s.shared() {
+				shared |= 1 << s.offer
+			}
 		}
 	}
+
+	x.away = min(l.awayIn(shared), x.slots-x.running)
+	x.running += x.away
 	return x
 }
 
@@ -53,6 +61,13 @@ func (l *Leader) runs(s *session, j *engine.Job) (serves, class bool) {
 
 // text says how many of the slots are free.
 func (x *workerSummary) text(op cell.Operation) string {
+	if x.away > 0 {
+		return fmt.Sprintf("%s (other cells' jobs hold %d)", x.freeText(op), x.away)
+	}
+	return x.freeText(op)
+}
+
+func (x *workerSummary) freeText(op cell.Operation) string {
 	free := x.slots - x.running
 	switch {
 	case x.slots == 1 && free <= 0:
@@ -66,8 +81,8 @@ func (x *workerSummary) text(op cell.Operation) string {
 	}
 }
 
-// CountSlots returns how many slots the cell's live workers have. It visits every session.
-func (l *Leader) CountSlots(now cell.Instant) int64 {
+// liveSlots returns how many slots the cell's live workers have.
+func (l *Leader) liveSlots(now cell.Instant) int64 {
 	n := l.slots
 	for _, s := range l.sessions { // order-free: a sum
 		if !s.private() && s.gone(now) {
@@ -148,8 +163,8 @@ func (l *Leader) serves(s *session, p *tenancy.TenantPolicy) bool {
 	return l.cfg.Sched.Policy == sched.PolicyFIFO || s.group.In(p.Groups)
 }
 
-// KnownSlots returns the slots of the cell's workers, including those that seem to have ended.
-func (l *Leader) KnownSlots() int64 { return l.slots }
+// KnownSlots is like OwnSlots, but includes the workers that seem to have ended.
+func (l *Leader) KnownSlots() int64 { return l.slots - l.SlotsElsewhere() }
 
 // AnnounceSlots makes the next Seal log the slot count. It needs cell.Level4.
 func (l *Leader) AnnounceSlots(count int64) { l.announced = &engine.SlotCount{Count: count} }

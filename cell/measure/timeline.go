@@ -185,7 +185,7 @@ func (r *Round) observeUse(a *activity, x *laneData, p *Party, bySLO Status) {
 // recordUse adds the round to the timelines. It must run before the summary takes the round's time.
 func (r *Round) recordUse() {
 	c, use := r.c, &r.seen.use
-	use.Slots = float64(r.cell.Slots)
+	use.Slots = float64(r.cell.Slots - r.cell.IdleElsewhere)
 	backlog := float64(r.classes[0].gauges.Ready + r.classes[1].gauges.Ready)
 	use.Held = max(0, min(use.Held, use.Slots-use.Used, backlog))
 	// A tenant may have been deleted during the round.

@@ -53,7 +53,7 @@ func (r *Replica) recordSlotsLocked(now cell.Instant) {
 		return
 	}
 	before := w.count
-	w.known, w.count, w.counted = r.lead.KnownSlots(), r.lead.CountSlots(now), now
+	w.known, w.count, w.counted = r.lead.KnownSlots(), r.lead.OwnSlots(now), now
 	if w.count == before && now.Sub(w.recorded) < flight.SlotsInterval {
 		return
 	}

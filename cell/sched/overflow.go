@@ -117,8 +117,8 @@ func (s *Scheduler) nextSidelined(ask Ask, admits length) (Grant, bool) {
 // them to finish. An idle pool always takes one sidelined job, because it may keep all other slots.
 func (s *Scheduler) lastSlot(ask Ask) bool {
 	c := s.workerPoolOf(ask.Offer, ask.Classes)
-	return s.headroomEnabled() && c != nil && c.slots >= spareFromSlots && c.held > 0 &&
-		c.slots-c.held <= 1+slices.Max(c.kept[:])
+	return s.headroomEnabled() && c != nil && c.slots >= spareFromSlots && c.taken() > 0 &&
+		c.slots-c.taken() <= 1+slices.Max(c.kept[:])
 }
 
 // searchOverflow returns the next sidelined job of the tenant that holds the fewest slots relative

@@ -65,6 +65,25 @@ func (x Sharing) Contested() bool { return x.s.shared.contested }
 // Away returns the number of slots that run other cells' jobs.
 func (x Sharing) Away() int64 { return x.s.bulkheads.away[0] + x.s.bulkheads.away[1] }
 
+// AwayIn is like Away for a bitmap of offer sets.
+func (x Sharing) AwayIn(sets uint64) (slots int64) {
+	for sets &= x.s.shared.sets; sets != 0; sets &= sets - 1 {
+		away := &x.s.offers.sets[first(sets)].shared.workers.away
+		slots += away.Leases[0] + away.Leases[1]
+	}
+	return slots
+}
+
+// CountedElsewhere returns the slots that other cells count as theirs; see [sharing.Use.Slots].
+func (x Sharing) CountedElsewhere() (slots int64) {
+	for _, pool := range x.s.sharedPools {
+		// Jobs may have started here since the gateway divided the idle slots.
+		c := pool.workers
+		slots += min(c.away.Slots, max(c.slots-c.held, c.taken()-c.held))
+	}
+	return slots
+}
+
 // Observe replaces the figures of the other cells.
 func (x Sharing) Observe(e *sharing.Elsewhere) {
 	s := x.s

@@ -44,7 +44,7 @@ func (ws *waitStats) countSlots(elapsed time.Duration) {
 	b, seconds := &s.bulkheads, elapsed.Seconds()
 	missed := min(elapsed, max(0, ws.outage.until.Sub(s.now)))
 	dead := float64(max(0, ws.outage.slots-b.slots)) * missed.Seconds()
-	ws.slotTime.Live += float64(b.slots)*seconds + dead
+	ws.slotTime.Live += float64(max(0, b.slots-s.Sharing().Away()))*seconds + dead
 	ws.slotTime.Lost += float64(s.unasked())*seconds + dead
 	// Prefetched leases use no slot.
 	running := min(1, float64(b.slots)/float64(max(1, b.used[0]+b.used[1])))

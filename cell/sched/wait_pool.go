@@ -98,12 +98,18 @@ func (ws *waitStats) classify(p *waitPool) {
 	switch {
 	case p.part == waitSlots && workers > 0 && workers < held[scopeCell].all && ws.workersFull(p):
 		p.scope = scopeWorkers
-	case b.used[p.class] < b.nominal[p.class]:
+	case b.taken(p.class) < b.nominal[p.class]:
 		p.scope = scopeCell
 	default:
 		p.scope = scopeClass
 	}
 	p.held = held[p.scope]
+
+	away := s.Sharing().AwayIn(p.sets)
+	if p.scope == scopeClass {
+		away = min(away, b.away[p.class])
+	}
+	p.held.all += int32(away)
 }
 
 func (ws *waitStats) partOf(p *waitPool) cell.WaitPart {
@@ -157,5 +163,5 @@ func (c *workerPool) free() int64 {
 	if c.admits() < long {
 		return 0
 	}
-	return max(0, c.slots-c.absent-c.held)
+	return max(0, c.slots-c.absent-c.taken())
 }

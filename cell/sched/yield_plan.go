@@ -45,7 +45,7 @@ type party struct {
 
 func (ys *Yields) newPlan() *yieldPlan {
 	s := ys.s
-	p := &yieldPlan{s: s, shares: map[shareID]*slotShare{}}
+	p := &yieldPlan{s: s, shares: map[shareID]*slotShare{}, classes: s.bulkheads.away}
 	holders := map[*slotShare]*yieldHolder{}
 	for _, le := range s.leases.all {
 		if le.private || le.ending {

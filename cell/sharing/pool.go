@@ -26,7 +26,8 @@ type Worker struct {
 // Use is the use of a pool by one cell or by several.
 type Use struct {
 	Pool PoolID
-	// Slots is the size of the pool. It is not a sum, because every cell sees the same workers.
+	// In a [Status], Slots is the size of the pool. In an [Elsewhere], it is the part that the other
+	// cells count as theirs: the slots that run their jobs, and their equal parts of the idle ones.
 	Slots int64
 	// Leases counts the leases by cell.Class.Index.
 	Leases [2]int64

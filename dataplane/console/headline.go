@@ -114,11 +114,13 @@ type stat struct {
 }
 
 func stats(o *pb.GetOverviewResponse, recent *pb.GetSeriesResponse) []stat {
-	var used, slots, workers, waiting int64
+	var used, slots, workers, shared, waiting int64
 	for _, c := range cellRows(o, nil) {
 		used, slots = used+c.Used, slots+c.GetSlots()
-		workers, waiting = workers+c.GetWorkers(), waiting+c.GetWaiting()
+		workers, waiting = workers+c.GetWorkers()-c.GetWorkersShared(), waiting+c.GetWaiting()
+		shared = max(shared, c.GetWorkersShared())
 	}
+	workers += shared
 	waiting = max(waiting, floodBacklog(o)) // the cells' figure omits the overflow queue
 	all := []stat{
 		floodStat(o), breachStat(o),

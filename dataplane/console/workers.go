@@ -11,18 +11,20 @@ import (
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 	"github.com/fairlead/fairlead/proto/problem"
+	"github.com/fairlead/fairlead/proto/wire"
 )
 
-// A cellWorkers holds one cell's workers.
+// A cellWorkers holds the workers that serve only one cell or, without a Cell, the shared ones.
 type cellWorkers struct {
 	Cell     string
 	Workers  []*pb.WorkerStatus
-	More     bool // than are listed
+	Shared   []*pb.WorkerStatus // as this cell sees them
+	More     bool               // than are listed
 	Failures []*pb.FailureCount
 
-	live, slots, running int64
-	wanted, unserved     int64
-	err                  error
+	live, slots, running     int64
+	wanted, usable, unserved int64
+	err                      error
 }
 
 func workersPage(ctx context.Context, v *visit) (*page, error) {
@@ -41,7 +43,7 @@ func workersPage(ctx context.Context, v *visit) (*page, error) {
 	p.Command = command("status", "cell", v.get("cell"))
 	var known []cellWorkers
 	var all cellWorkers
-	for _, c := range byCell {
+	for _, c := range append(sharedWorkers(v, byCell), byCell...) {
 		if connect.CodeOf(c.err) == connect.CodePermissionDenied {
 			return nil, c.err
 		}
@@ -52,9 +54,9 @@ func workersPage(ctx context.Context, v *visit) (*page, error) {
 		known = append(known, c)
 		all.live, all.slots, all.running = all.live+c.live, all.slots+c.slots, all.running+c.running
 		all.unserved += c.unserved
-		if c.wanted > c.slots {
+		if c.wanted > c.usable {
 			p.Lead += fmt.Sprintf("%s has %s and needs about %s to meet every SLO. ",
-				c.Cell, display.Count(c.slots, "slot", "slots"), display.Number(c.wanted))
+				c.Cell, display.Count(c.usable, "slot", "slots"), display.Number(c.wanted))
 		}
 	}
 	p.Data = known
@@ -102,12 +104,27 @@ func noteFault(p *page, o *pb.GetOverviewResponse) {
 	}
 }
 
-func workersOf(ctx context.Context, v *visit, name string) cellWorkers {
-	ctx, cancel := context.WithTimeout(forCell(ctx, name), partTimeout)
-	defer cancel()
-	status, err := api(v, rpc.NewStatusServiceClient).GetStatus(ctx,
-		&pb.GetStatusRequest{LanesMax: 1})
-	c := cellWorkers{Cell: name, Workers: status.GetWorkers(), Failures: status.GetFailures(), err: err}
+// sharedWorkers returns a section that lists each shared worker once, if there are any.
+func sharedWorkers(v *visit, byCell []cellWorkers) []cellWorkers {
+	var section cellWorkers
+	var shared wire.SharedWorkers
+	for _, c := range byCell {
+		for _, w := range c.Shared {
+			if sum, first := shared.Add(w); first {
+				section.Workers = append(section.Workers, sum)
+			}
+		}
+	}
+	if len(section.Workers) == 0 {
+		return nil
+	}
+
+	section.count(v)
+	return []cellWorkers{section}
+}
+
+// count sums up the workers, and then shortens their list.
+func (c *cellWorkers) count(v *visit) {
 	for _, w := range c.Workers {
 		if !w.GetGone() {
 			c.live, c.slots, c.running = c.live+1, c.slots+w.GetSlots(), c.running+w.GetRunning()
@@ -117,8 +134,29 @@ func workersOf(ctx context.Context, v *visit, name string) cellWorkers {
 	if c.More {
 		c.Workers = c.Workers[:pageRows]
 	}
+}
+
+func workersOf(ctx context.Context, v *visit, name string) cellWorkers {
+	ctx, cancel := context.WithTimeout(forCell(ctx, name), partTimeout)
+	defer cancel()
+	status, err := api(v, rpc.NewStatusServiceClient).GetStatus(ctx,
+		&pb.GetStatusRequest{LanesMax: 1})
+	c := cellWorkers{Cell: name, Failures: status.GetFailures(), err: err}
+	for _, w := range status.GetWorkers() {
+		if w.GetShared() {
+			c.Shared = append(c.Shared, w)
+		} else {
+			c.Workers = append(c.Workers, w)
+		}
+	}
+	c.count(v)
+
 	// Where nothing is measured, the page makes no claim about what is needed.
 	m, _ := api(v, rpc.NewMeasureServiceClient).GetCellMeasures(ctx, &pb.GetCellMeasuresRequest{})
+	c.usable = c.slots
+	if len(c.Shared) > 0 {
+		c.usable = m.GetSlots()
+	}
 	for _, class := range m.GetClasses() {
 		c.wanted += class.GetSlotsWanted()
 		if broken := class.GetTenantsBroken(); class.GetOverdue() > 0 {

@@ -264,5 +264,8 @@ func (e *analysis) planMove(ctx context.Context) {
 		target := e.Move.GetTarget()
 		c := s.situation(forCell(ctx, target), target, &pb.GetSituationRequest{}).GetCell()
 		e.MoveSlots = max(0, c.GetSlots()-c.GetUsedInteractive()-c.GetUsedBatch())
+		if c.GetWorkersShared() == c.GetWorkers() && c.GetWorkers() > 0 {
+			e.MoveSlots = 0 // the tenant can use those workers already
+		}
 	}
 }

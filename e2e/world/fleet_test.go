@@ -24,6 +24,7 @@ type fleetTest struct {
 	workers  []*sdkworker.Worker
 	finished sync.Map // from cell to *atomic.Int64
 	repeats  atomic.Int64
+	released bool // new workers behave like those of earlier releases
 }
 
 const fleetSlots = 4
@@ -49,9 +50,12 @@ func runFleetTest(t *testing.T, test func(*fleetTest)) {
 }
 
 func (f *fleetTest) connection(key string) sdk.Config {
+	var via http.RoundTripper = transport{net: f.net, alive: f.alive}
+	if f.released {
+		via = unshared{via}
+	}
 	return sdk.Config{
-		Addr: "https://" + gatewayName, Token: sdk.Token(key),
-		HTTPClient: &http.Client{Transport: transport{net: f.net, alive: f.alive}},
+		Addr: "https://" + gatewayName, Token: sdk.Token(key), HTTPClient: &http.Client{Transport: via},
 	}
 }
 
@@ -124,6 +128,7 @@ func (f *fleetTest) checkEveryLeaseWasKept() {
 func TestFleetFollowsDemand(t *testing.T) {
 	skipInSample(t)
 	runFleetTest(t, func(f *fleetTest) {
+		f.released = true
 		for range 24 {
 			f.start()
 			pause(f.alive, 200*time.Millisecond)
@@ -155,6 +160,7 @@ func TestFleetFollowsDemand(t *testing.T) {
 // next.
 func TestMovingWorkerKeepsItsLeases(t *testing.T) {
 	runFleetTest(t, func(f *fleetTest) {
+		f.released = true
 		f.submit(cellNames[0], 1, 70*time.Second)
 		f.start()
 		pause(f.alive, 5*fleetInterval)
@@ -187,6 +193,7 @@ func TestMovingWorkerKeepsItsLeases(t *testing.T) {
 func TestFleetOutlastsTheControlPlane(t *testing.T) {
 	skipInSample(t)
 	runFleetTest(t, func(f *fleetTest) {
+		f.released = true
 		for range cellNames {
 			f.start()
 		}
@@ -195,6 +202,7 @@ func TestFleetOutlastsTheControlPlane(t *testing.T) {
 		for minute := range 10 {
 			var added *sdkworker.Worker
 			if minute%4 == 1 {
+				f.released = minute < 9
 				added = f.start()
 			}
 			for _, name := range cellNames {

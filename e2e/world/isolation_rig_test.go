@@ -46,6 +46,7 @@ type workerSpec struct {
 	slots      int
 	operations []string
 	pinned     bool // to the second cell
+	released   bool // see unshared
 }
 
 func workersOf(n, slots int, operations ...string) []workerSpec {
@@ -139,6 +140,7 @@ func (r *isolationRig) startWorker(spec workerSpec) {
 	for _, op := range spec.operations {
 		must(0, registry.Add(op, r.handle))
 	}
+	r.released = spec.released
 	cfg := sdkworker.Config{
 		Client: r.connection(r.keys.worker), Slots: spec.slots, Logger: r.logger("worker"),
 		Name: fmt.Sprint("worker-", len(r.stops)), DrainTimeout: 2 * time.Minute,

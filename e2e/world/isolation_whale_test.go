@@ -56,7 +56,7 @@ func TestIsolationOfAMovingWhale(t *testing.T) {
 	for name, backlog := range map[string]jobKind{
 		"two-classes": long, "one-class": long.interactive(),
 	} {
-		eachIsolationRun(t, name, "12x4 100x1", func(t *testing.T, s scenario, fleet []workerSpec) {
+		eachIsolationRun(t, name, "released 12x4 100x1", func(t *testing.T, s scenario, fleet []workerSpec) {
 			runIsolation(t, s, 1, fleet, func(r *isolationRig) {
 				whale := r.startWhale()
 				r.steady("whale", whale, shortJobs, 0.1, whaleSceneMax)
@@ -78,13 +78,18 @@ func TestIsolationOfAMovingWhale(t *testing.T) {
 func TestIsolationUnderTheAutopilot(t *testing.T) {
 	skipInSample(t)
 	t.Parallel()
-	runIsolation(t, scenario{seed: 1, whales: true}, 1, workersOf(4, 4), func(r *isolationRig) {
-		const canaries = 60 // seconds, for both classes
-		whale := r.startWhale()
-		r.flood("flood", whale, longJobs(1, 2), 200)
-		cutover := r.awaitCutover(whale[0])
-		r.sleepUntil(cutover + 10)
-		// The whale must have three of the four workers, less a slot of headroom.
-		r.checkMove(cutover-canaries, 12, r.held("flood", cutover), 1.5)
-	})
+	for _, workers := range []int{1, 2} {
+		fleet := workersOf(workers, 16/workers)
+		runIsolation(t, scenario{seed: 1, whales: true}, 1, fleet, func(r *isolationRig) {
+			const canaries = 60 // seconds, for both classes
+			whale := r.startWhale()
+			r.flood("flood", whale, longJobs(1, 2), 200)
+			r.sleepUntil(25)
+			before := r.held("flood", 5)
+
+			cutover := r.awaitCutover(whale[0])
+			r.sleepUntil(cutover + 20)
+			r.checkMove(cutover-canaries, before, r.held("flood", cutover), before/20)
+		})
+	}
 }

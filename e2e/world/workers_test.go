@@ -59,7 +59,11 @@ func (w *world) startWorkers() {
 			if w.has(floatingWorkers) {
 				x.cell, x.floating = "", true
 			}
-			w.tasks.Go(x.work)
+			if x.floating && (i > 0 || w.seed%2 == 0) {
+				w.tasks.Go(x.workShared)
+			} else {
+				w.tasks.Go(x.work)
+			}
 		}
 	}
 	if w.has(ownWorkers) {
@@ -99,6 +103,31 @@ func (w worker) work() {
 		pause(w.alive, time.Duration(min(failures, 4))*time.Second)
 		for _, l := range leases {
 			w.run(l)
+		}
+	}
+}
+
+// workShared runs the jobs of all cells until the run ends.
+func (w worker) workShared() {
+	for sequence := int64(1); w.alive.Err() == nil; {
+		// The control plane only counts the worker, so a failure does not matter.
+		_, _ = w.call(&pb.AssignRequest{
+			Session: w.session, Operations: w.operations, Slots: 1, Shared: true,
+		})
+		resp, err := call[*pb.LeaseResponse](w.client, &pb.LeaseRequest{
+			Session: w.session, Operations: w.operations, Slots: 1, Shared: true, Sequence: sequence,
+			Wait: durationpb.New(fleetInterval), LeaseDuration: durationpb.New(leaseDuration),
+		})
+		if err != nil {
+			pause(w.alive, time.Second)
+			continue
+		}
+
+		sequence++
+		for _, l := range resp.GetLeases() {
+			inCell := w
+			inCell.cell = l.GetCell()
+			inCell.run(l)
 		}
 	}
 }

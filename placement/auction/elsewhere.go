@@ -13,12 +13,13 @@ import (
 type total struct {
 	sharing.Use
 	cells        int
+	tenanted     []cell.ID // those of the cells that have tenants, sorted
 	reservedIdle int64
 	bids         []*bid
 	turns        []*Turn // in flight
 }
 
-func (b *Board) addUses(status *sharing.Status) {
+func (b *Board) addUses(id cell.ID, status *sharing.Status) {
 	for _, use := range status.Uses {
 		t := b.totals[use.Pool]
 		if t == nil {
@@ -29,15 +30,21 @@ func (b *Board) addUses(status *sharing.Status) {
 		t.Slots = use.Slots
 		t.cells++
 		t.reservedIdle += status.ReservedIdle
+		if at, _ := slices.BinarySearch(t.tenanted, id); status.HasTenants {
+			t.tenanted = slices.Insert(t.tenanted, at, id)
+		}
 	}
 }
 
-func (b *Board) removeUses(status *sharing.Status) {
+func (b *Board) removeUses(id cell.ID, status *sharing.Status) {
 	for _, use := range status.Uses {
 		t := b.totals[use.Pool]
 		t.Use = t.Minus(use)
 		t.cells--
 		t.reservedIdle -= status.ReservedIdle
+		if at, _ := slices.BinarySearch(t.tenanted, id); status.HasTenants {
+			t.tenanted = slices.Delete(t.tenanted, at, at+1)
+		}
 		if t.cells == 0 {
 			delete(b.totals, use.Pool)
 		}
@@ -174,7 +181,7 @@ func (b *Board) Elsewhere(now cell.Instant, id cell.ID) *sharing.Elsewhere {
 	for _, own := range s.status.Uses {
 		t := b.totals[own.Pool]
 		e.ReservedIdle = max(e.ReservedIdle, t.reservedIdle-s.status.ReservedIdle)
-		if use := t.beside(now, s, own); use != (sharing.Use{Pool: own.Pool, Slots: t.Slots}) {
+		if use := t.beside(now, s, own); use != (sharing.Use{Pool: own.Pool}) {
 			e.Uses = append(e.Uses, use)
 		}
 	}
@@ -197,8 +204,24 @@ func (t *total) beside(now cell.Instant, s *source, own sharing.Use) sharing.Use
 		}
 	}
 
+	use.Slots = use.Leases[0] + use.Leases[1] + t.idleBeside(s)
 	use.Long += t.starting(now, s)
 	return use
+}
+
+// idleBeside divides the pool's idle slots among the cells that have tenants, and returns the parts of
+// all but one cell.
+func (t *total) idleBeside(s *source) int64 {
+	idle, cells := max(0, t.Slots-t.Leases[0]-t.Leases[1]), int64(len(t.tenanted))
+	rank, found := slices.BinarySearch(t.tenanted, s.ID)
+	switch {
+	case cells == 0:
+		return idle - idle/int64(t.cells)
+	case found:
+		return idle - (idle+int64(rank))/cells
+	default:
+		return idle
+	}
 }
 
 func (n *need) concerns(s *source) bool {

@@ -105,9 +105,9 @@ func (b *Board) expireStatus(now cell.Instant, s *source) {
 func (b *Board) replaceStatus(now cell.Instant, s *source, status *sharing.Status) {
 	old := s.status
 	s.status = status
-	b.addUses(status)
+	b.addUses(s.ID, status)
 	b.replaceBids(now, s)
-	b.removeUses(old)
+	b.removeUses(s.ID, old)
 	b.replaceDemands(now, old, status)
 	b.replaceSummons(s)
 }

@@ -101,12 +101,58 @@ func covers(pinned []Pinned, o Offer) bool {
 	return true
 }
 
-// slotsFor returns the slots of the pools that may serve a cell, and run w unless it is nil.
-func (f *Fleet) slotsFor(c *cellState, w *Work) (slots float64) {
+// sums caches a cell's totals over all pools, which every pool needs in turn.
+type sums struct {
+	known              bool
+	pools              []*pool // that may serve the cell
+	eligible, assigned float64 // slots
+	byWork             map[workKey]float64
+}
+
+type workKey struct {
+	operation cell.Operation
+	class     cell.Class
+}
+
+// forgetSums must be called before the sums are used, if any worker has come, gone or moved.
+func (f *Fleet) forgetSums() {
+	for _, c := range f.cells {
+		c.sums.known = false
+	}
+}
+
+func (f *Fleet) sumsOf(c *cellState) *sums {
+	if c.sums.known {
+		return &c.sums
+	}
+
+	c.sums = sums{known: true, byWork: map[workKey]float64{}, pools: c.sums.pools[:0]}
 	for _, p := range f.pools {
-		if (w == nil || p.runs(w)) && p.share(c.ID) != nil {
-			slots += p.slots
+		if s := p.share(c.ID); s != nil {
+			c.sums.eligible += p.slots
+			c.sums.assigned += s.slots
+			c.sums.pools = append(c.sums.pools, p)
 		}
+	}
+	return &c.sums
+}
+
+// slotsFor returns the slots of the pools that may serve a cell, and run w unless it is nil.
+func (f *Fleet) slotsFor(c *cellState, w *Work) float64 {
+	sums := f.sumsOf(c)
+	if w == nil {
+		return sums.eligible
+	}
+
+	key := workKey{w.Operation, w.Class}
+	slots, known := sums.byWork[key]
+	if !known {
+		for _, p := range sums.pools {
+			if p.runs(w) {
+				slots += p.slots
+			}
+		}
+		sums.byWork[key] = slots
 	}
 	return slots
 }

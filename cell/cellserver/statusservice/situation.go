@@ -29,12 +29,15 @@ func (h Situation) GetSituation(
 	s := h.service
 	var seen measure.Situation
 	var sum measure.Summary
-	var workers int64
+	var workers, shared int64
 	err := s.Measures().view(ctx, func(v replica.View) error {
 		if m := v.Measures(); m != nil {
 			seen, sum = m.Situation(), m.Summary()
 		}
-		workers = liveWorkers(v)
+		workers, shared = liveWorkers(v)
+		if shared > 0 && sum.Since != 0 {
+			sum.Slots = v.Leader.OwnSlots(s.replica.Now()) // the overview adds up the cells
+		}
 		return nil
 	})
 	if err != nil {
@@ -45,7 +48,8 @@ func (h Situation) GetSituation(
 		Cell: s.cfg.Cell, State: pb.VerdictState_VERDICT_STATE_KEPT, Slots: sum.Slots,
 		UsedInteractive: interactive.SlotsUsed, UsedBatch: batch.SlotsUsed,
 		Waiting: interactive.Ready + batch.Ready, Tenants: sum.Tenants,
-		Condition: sum.Condition.String(), KnownSince: wire.Time(sum.Since), Workers: workers,
+		Condition: sum.Condition.String(), KnownSince: wire.Time(sum.Since),
+		Workers: workers, WorkersShared: shared,
 	}}
 	surveyed := s.survey(ctx)
 	if req.GetList() == nil {
@@ -69,16 +73,20 @@ func (h Situation) GetSituation(
 	return resp, nil
 }
 
-func liveWorkers(v replica.View) (n int64) {
+func liveWorkers(v replica.View) (all, shared int64) {
 	if v.Leader == nil {
-		return 0
+		return 0, 0
 	}
 	for _, session := range v.Leader.Sessions() {
-		if !session.Gone {
-			n++
+		if session.Gone {
+			continue
+		}
+		all++
+		if session.Shared {
+			shared++
 		}
 	}
-	return n
+	return all, shared
 }
 
 // addParties adds the incidents and the lists of lanes to a response.

@@ -93,7 +93,7 @@ func (s *Service) overview(
 		Jobs:   n.jobs, BacklogBytes: bytes, Lanes: n.lanes(), CountersSince: timestamppb.New(stats.Started()),
 		AcceptedTotal: int64(accepted), FinishedTotal: int64(finished), // below 2^63
 		RejectedTotal: int64(rejected), // below 2^63
-		CostUnit:      v.Leader.CostUnit(),
+		CostUnit:      v.Leader.CostUnit(), SlotsElsewhere: v.Leader.SlotsElsewhere(),
 	}
 	for i, c := range cell.Classes() {
 		use, other := v.Leader.Use(c), v.Leader.Use(cell.Classes()[1-i])
@@ -232,7 +232,7 @@ func workerTo(w *leader.SessionInfo) *pb.WorkerStatus {
 	m := &pb.WorkerStatus{
 		Session: w.ID.Name, Worker: w.Worker, Slots: w.Slots, Prefetch: w.Prefetch, Held: w.Held,
 		LastSeen: wire.Time(w.Seen),
-		Running:  w.Running, Gone: w.Gone,
+		Running:  w.Running, Gone: w.Gone, Shared: w.Shared,
 	}
 	m.Operations = wire.Strings(w.Operations)
 	return m

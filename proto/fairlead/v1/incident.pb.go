@@ -1225,7 +1225,9 @@ type CellOverview struct {
 	// The kinds of the cell's problems in the health summary, worst first. Only GetOverview sets it.
 	Problems []ProblemKind `protobuf:"varint,140,rep,packed,name=problems,proto3,enum=fairlead.v1.ProblemKind" json:"problems,omitempty"`
 	// The connected workers.
-	Workers       int64 `protobuf:"varint,170,opt,name=workers,proto3" json:"workers,omitempty"`
+	Workers int64 `protobuf:"varint,170,opt,name=workers,proto3" json:"workers,omitempty"`
+	// How many of those serve other cells too.
+	WorkersShared int64 `protobuf:"varint,171,opt,name=workers_shared,json=workersShared,proto3" json:"workers_shared,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1354,6 +1356,13 @@ func (x *CellOverview) GetProblems() []ProblemKind {
 func (x *CellOverview) GetWorkers() int64 {
 	if x != nil {
 		return x.Workers
+	}
+	return 0
+}
+
+func (x *CellOverview) GetWorkersShared() int64 {
+	if x != nil {
+		return x.WorkersShared
 	}
 	return 0
 }
@@ -2338,7 +2347,7 @@ const file_fairlead_v1_incident_proto_rawDesc = "" +
 	"\rIncidentEvent\x12.\n" +
 	"\x04time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\x12\x12\n" +
-	"\x04late\x18\x03 \x01(\bR\x04late\"\xe2\x03\n" +
+	"\x04late\x18\x03 \x01(\bR\x04late\"\x8a\x04\n" +
 	"\fCellOverview\x12\x12\n" +
 	"\x04cell\x18\x01 \x01(\tR\x04cell\x12/\n" +
 	"\x05state\x18\x02 \x01(\x0e2\x19.fairlead.v1.VerdictStateR\x05state\x12\x18\n" +
@@ -2356,7 +2365,8 @@ const file_fairlead_v1_incident_proto_rawDesc = "" +
 	"knownSince\x12\x1a\n" +
 	"\boverload\x18\f \x01(\tR\boverload\x125\n" +
 	"\bproblems\x18\x8c\x01 \x03(\x0e2\x18.fairlead.v1.ProblemKindR\bproblems\x12\x19\n" +
-	"\aworkers\x18\xaa\x01 \x01(\x03R\aworkers\"\x84\x01\n" +
+	"\aworkers\x18\xaa\x01 \x01(\x03R\aworkers\x12&\n" +
+	"\x0eworkers_shared\x18\xab\x01 \x01(\x03R\rworkersShared\"\x84\x01\n" +
 	"\x12GetIncidentRequest\x12\x12\n" +
 	"\x04cell\x18\x01 \x01(\tR\x04cell\x12.\n" +
 	"\x04from\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04from\x12*\n" +

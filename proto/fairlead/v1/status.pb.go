@@ -84,8 +84,11 @@ type GetStatusResponse struct {
 	BacklogBytes int64           `protobuf:"varint,6,opt,name=backlog_bytes,json=backlogBytes,proto3" json:"backlog_bytes,omitempty"`
 	Classes      []*ClassStatus  `protobuf:"bytes,7,rep,name=classes,proto3" json:"classes,omitempty"`
 	Workers      []*WorkerStatus `protobuf:"bytes,8,rep,name=workers,proto3" json:"workers,omitempty"`
-	Lanes        []*LaneStatus   `protobuf:"bytes,9,rep,name=lanes,proto3" json:"lanes,omitempty"`
-	Log          *LogStatus      `protobuf:"bytes,10,opt,name=log,proto3" json:"log,omitempty"`
+	// How many of the workers' slots other cells count as theirs. A cell counts the slots of shared
+	// workers that run its jobs, and an equal part of the idle ones.
+	SlotsElsewhere int64         `protobuf:"varint,220,opt,name=slots_elsewhere,json=slotsElsewhere,proto3" json:"slots_elsewhere,omitempty"`
+	Lanes          []*LaneStatus `protobuf:"bytes,9,rep,name=lanes,proto3" json:"lanes,omitempty"`
+	Log            *LogStatus    `protobuf:"bytes,10,opt,name=log,proto3" json:"log,omitempty"`
 	// The start time of the counters below: accepted jobs, finished jobs, and submissions rejected
 	// for lack of capacity.
 	CountersSince *timestamppb.Timestamp `protobuf:"bytes,11,opt,name=counters_since,json=countersSince,proto3" json:"counters_since,omitempty"`
@@ -207,6 +210,13 @@ func (x *GetStatusResponse) GetWorkers() []*WorkerStatus {
 		return x.Workers
 	}
 	return nil
+}
+
+func (x *GetStatusResponse) GetSlotsElsewhere() int64 {
+	if x != nil {
+		return x.SlotsElsewhere
+	}
+	return 0
 }
 
 func (x *GetStatusResponse) GetLanes() []*LaneStatus {
@@ -1318,7 +1328,10 @@ type WorkerStatus struct {
 	Running int64 `protobuf:"varint,8,opt,name=running,proto3" json:"running,omitempty"`
 	// The worker holds no job and is not asking for one. It has exited or cannot reach the cell, and
 	// will soon be removed.
-	Gone          bool `protobuf:"varint,9,opt,name=gone,proto3" json:"gone,omitempty"`
+	Gone bool `protobuf:"varint,9,opt,name=gone,proto3" json:"gone,omitempty"`
+	// The worker serves other cells too, and each of them lists it under the same session with all of
+	// its slots. held and running count only this cell's jobs.
+	Shared        bool `protobuf:"varint,120,opt,name=shared,proto3" json:"shared,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1412,6 +1425,13 @@ func (x *WorkerStatus) GetRunning() int64 {
 func (x *WorkerStatus) GetGone() bool {
 	if x != nil {
 		return x.Gone
+	}
+	return false
+}
+
+func (x *WorkerStatus) GetShared() bool {
+	if x != nil {
+		return x.Shared
 	}
 	return false
 }
@@ -1908,7 +1928,7 @@ const file_fairlead_v1_status_proto_rawDesc = "" +
 	"\n" +
 	"\x18fairlead/v1/status.proto\x12\vfairlead.v1\x1a\x17fairlead/v1/admin.proto\x1a\x15fairlead/v1/job.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"/\n" +
 	"\x10GetStatusRequest\x12\x1b\n" +
-	"\tlanes_max\x18\x01 \x01(\x05R\blanesMax\"\xcc\t\n" +
+	"\tlanes_max\x18\x01 \x01(\x05R\blanesMax\"\xf6\t\n" +
 	"\x11GetStatusResponse\x12\x12\n" +
 	"\x04cell\x18\x01 \x01(\tR\x04cell\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x129\n" +
@@ -1918,7 +1938,8 @@ const file_fairlead_v1_status_proto_rawDesc = "" +
 	"\x04jobs\x18\x05 \x01(\v2\x16.fairlead.v1.JobCountsR\x04jobs\x12#\n" +
 	"\rbacklog_bytes\x18\x06 \x01(\x03R\fbacklogBytes\x122\n" +
 	"\aclasses\x18\a \x03(\v2\x18.fairlead.v1.ClassStatusR\aclasses\x123\n" +
-	"\aworkers\x18\b \x03(\v2\x19.fairlead.v1.WorkerStatusR\aworkers\x12-\n" +
+	"\aworkers\x18\b \x03(\v2\x19.fairlead.v1.WorkerStatusR\aworkers\x12(\n" +
+	"\x0fslots_elsewhere\x18\xdc\x01 \x01(\x03R\x0eslotsElsewhere\x12-\n" +
 	"\x05lanes\x18\t \x03(\v2\x17.fairlead.v1.LaneStatusR\x05lanes\x12(\n" +
 	"\x03log\x18\n" +
 	" \x01(\v2\x16.fairlead.v1.LogStatusR\x03log\x12A\n" +
@@ -2026,7 +2047,7 @@ const file_fairlead_v1_status_proto_rawDesc = "" +
 	"\theld_back\x18\b \x01(\x03R\bheldBack\x12B\n" +
 	"\x0fheld_back_until\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\rheldBackUntil\x12\x1a\n" +
 	"\breserved\x18\n" +
-	" \x01(\x01R\breserved\"\x8d\x02\n" +
+	" \x01(\x01R\breserved\"\xa5\x02\n" +
 	"\fWorkerStatus\x12\x18\n" +
 	"\asession\x18\x01 \x01(\tR\asession\x12\x16\n" +
 	"\x06worker\x18\x02 \x01(\tR\x06worker\x12\x1e\n" +
@@ -2038,7 +2059,8 @@ const file_fairlead_v1_status_proto_rawDesc = "" +
 	"\x04held\x18\x06 \x01(\x03R\x04held\x127\n" +
 	"\tlast_seen\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\blastSeen\x12\x18\n" +
 	"\arunning\x18\b \x01(\x03R\arunning\x12\x12\n" +
-	"\x04gone\x18\t \x01(\bR\x04gone\"\xea\x02\n" +
+	"\x04gone\x18\t \x01(\bR\x04gone\x12\x16\n" +
+	"\x06shared\x18x \x01(\bR\x06shared\"\xea\x02\n" +
 	"\n" +
 	"LaneStatus\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12(\n" +

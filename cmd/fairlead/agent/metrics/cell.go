@@ -83,7 +83,7 @@ func writeSummary(w writer, s *measure.Summary) {
 		w.with("condition", i.String()).flag("fairlead_cell_condition", s.Condition == i,
 			"1 for the cell's current condition.")
 	}
-	w.gauge("fairlead_slots", float64(s.Slots), "Slots of the cell's live workers.")
+	w.gauge("fairlead_slots", float64(s.Slots), "Slots of live workers that are idle or run the cell's jobs.")
 	w.gauge("fairlead_measures_start_timestamp_seconds", float64(s.Since.Time().Unix()),
 		"When this leader started collecting statistics.")
 	w.gauge("fairlead_measures_gap_seconds", s.Gap.Seconds(),

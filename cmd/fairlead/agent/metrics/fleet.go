@@ -22,6 +22,6 @@ func writeFleet(w writer, status *fleet.Status, moves int64) {
 	ids := slices.Sorted(maps.Keys(status.Cells))
 	for _, id := range ids[:min(len(ids), SeriesMax)] {
 		w.with("cell", string(id)).gauge("fairlead_fleet_slots", float64(status.Cells[id].Floating),
-			"Slots of the floating workers that are assigned to the cell.")
+			"The cell's part of the floating workers' slots. Each slot counts in one cell.")
 	}
 }

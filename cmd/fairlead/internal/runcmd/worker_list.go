@@ -11,6 +11,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/wire"
 )
 
 func workerListCommand(a *cli.App) *cobra.Command {
@@ -19,6 +20,9 @@ func workerListCommand(a *cli.App) *cobra.Command {
 		Long: `List the workers of every cell, with their slots and operations. A worker that has stopped
 is marked as gone until the cell forgets it. If a cell does not respond, the workers of the other
 cells are listed and the exit code is 3.
+
+A worker that serves several cells is listed once, as shared. With --cell, only its jobs from that
+cell count as running.
 
 Requires an API key with the operate scope.`,
 		Example: "  fairlead worker list\n  fairlead worker list --cell cell-a -o wide",
@@ -41,6 +45,7 @@ func listWorkers(ctx context.Context, s *cli.Session) error {
 		return err
 	}
 	var workers []*pb.WorkerStatus
+	var shared wire.SharedWorkers
 	var unreachable []string
 	statusOf := map[*pb.WorkerStatus]*pb.GetStatusResponse{}
 	for _, c := range cells {
@@ -48,7 +53,13 @@ func listWorkers(ctx context.Context, s *cli.Session) error {
 			unreachable, err = append(unreachable, c.Cell.GetName()), cmp.Or(err, c.Err)
 		}
 		for _, w := range c.Status.GetWorkers() {
-			workers, statusOf[w] = append(workers, w), c.Status
+			first := true
+			if w.GetShared() {
+				w, first = shared.Add(w)
+			}
+			if first {
+				workers, statusOf[w] = append(workers, w), c.Status
+			}
 		}
 	}
 	if err := output.WriteList(s.Out, workerView(s.App, statusOf), workers); err != nil {
@@ -70,8 +81,13 @@ func workerView(
 		if w.GetGone() {
 			seen += ", gone"
 		}
+		serves := statusOf[w].GetCell()
+		if w.GetShared() {
+			serves = "(shared)"
+		}
+
 		f.Column("WORKER", w.GetWorker())
-		f.Column("CELL", statusOf[w].GetCell())
+		f.Column("CELL", serves)
 		f.Column("RUNNING", cli.RunningJobs(statusOf[w], w))
 		f.Column("SLOTS", w.GetSlots())
 		f.Column("[PREFETCH]", w.GetPrefetch())

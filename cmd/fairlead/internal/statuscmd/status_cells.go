@@ -117,6 +117,9 @@ func cellRow(l cli.CellStatus) []any {
 			workers++
 		}
 	}
+	slots = max(0, slots-l.Status.GetSlotsElsewhere())
+	running = min(running, max(slots, running-l.Status.GetSlotsElsewhere()))
+
 	for _, f := range l.Status.GetFailures() {
 		failed += f.GetCount()
 	}

@@ -76,6 +76,9 @@ func runningText(st *pb.GetStatusResponse) string {
 	}
 	text := fmt.Sprintf("%d in %s of %s", running, display.Plural(slots, "slot"),
 		display.Plural(workers, "worker"))
+	if st.GetSlotsElsewhere() > 0 {
+		text += ", shared with other cells"
+	}
 	switch {
 	case waiting == 1:
 		text += "; 1 more is prefetched"

@@ -1,0 +1,36 @@
+package wire
+
+import (
+	"google.golang.org/protobuf/proto"
+
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+// SharedWorkers combines the cells' entries for each shared worker. The zero value has none.
+type SharedWorkers struct {
+	bySession map[string]*pb.WorkerStatus
+}
+
+// Add adds one cell's entry for a shared worker. It returns the combined entry, which later calls
+// update, and whether that is new.
+func (s *SharedWorkers) Add(w *pb.WorkerStatus) (sum *pb.WorkerStatus, first bool) {
+	sum = s.bySession[w.GetSession()]
+	if sum == nil {
+		if s.bySession == nil {
+			s.bySession = map[string]*pb.WorkerStatus{}
+		}
+		sum = proto.CloneOf(w)
+		s.bySession[w.GetSession()] = sum
+		return sum, true
+	}
+
+	// A cell cannot tell that its jobs wait on the worker behind another cell's.
+	sum.Slots, sum.Prefetch = max(sum.GetSlots(), w.GetSlots()), max(sum.GetPrefetch(), w.GetPrefetch())
+	sum.Held += w.GetHeld()
+	sum.Running = min(sum.GetSlots(), sum.GetRunning()+w.GetRunning())
+	sum.Gone = sum.GetGone() && w.GetGone()
+	if w.GetLastSeen().AsTime().After(sum.GetLastSeen().AsTime()) {
+		sum.LastSeen = w.GetLastSeen()
+	}
+	return sum, false
+}

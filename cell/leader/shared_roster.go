@@ -150,9 +150,7 @@ func (l *Leader) enlist(pool *sharing.Pool, w sharing.Worker) {
 		s.worker, s.operations = w.Name, pool.Operations
 		s.polled, s.floating = true, true
 	}
-	if !s.leaving {
-		s.listed = min(cmp.Or(s.listed, w.Slots), w.Slots)
-	}
+	s.listed, s.leaving = min(cmp.Or(s.listed, w.Slots), w.Slots), false
 }
 
 // setPool moves a session into a pool, or with 0 out of the shared workers. Call it while the session

@@ -42,7 +42,7 @@ func (ws *waitStats) selectSeries(until cell.Instant) {
 	}
 	ws.selections++
 	all := ws.s.leases.all
-	stride := (len(all) + candidatesMax - 1) / candidatesMax
+	stride := max(1, (len(all)+candidatesMax-1)/candidatesMax) // other cells may hold all slots
 	for i := ws.selections % stride; i < len(all); i += stride {
 		j := all[i].job
 		if c := ws.seriesFor(j.owner.node, until); c != nil && !all[i].private {

@@ -46,7 +46,7 @@ func TestCellsCountEachSlotOnce(t *testing.T) {
 		job := must(call[*pb.SubmitResponse](owner, &pb.SubmitRequest{
 			Job: &pb.JobSpec{Operation: "export", Class: pb.Class_CLASS_BATCH},
 		}))
-		why := must(call[*pb.ExplainJobResponse](owner, &pb.ExplainJobRequest{Id: job.GetId()}))
+		why := must(call[*pb.ExplainJobResponse](owner, &pb.ExplainJobRequest{JobId: job.GetJobId()}))
 		const want = "1 of 48 slots for export is free (other cells' jobs hold 7)"
 		if !strings.Contains(why.String(), want) {
 			r.Errorf("the explanation is %v, want %q", why, want)

@@ -83,6 +83,8 @@ export interface LeaseRef {
     token: string;
 }
 export interface Lease extends LeaseRef {
+    /** Set for a shared worker. */
+    cell?: string;
     tenant: string;
     operation: string;
     class: string;
@@ -141,6 +143,7 @@ export interface Assignment {
     cell?: string;
     group?: number;
     unassigned?: boolean;
+    mayShare?: boolean;
     reason?: string;
     interval?: string;
 }

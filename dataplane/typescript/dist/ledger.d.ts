@@ -2,8 +2,11 @@ import { type LeaseRef, type Outcome, type Payload } from "./api";
 import type { Progress } from "./job";
 import type { Tail } from "./log";
 import type { Granted } from "./messages";
+import type { Route, Visit } from "./visit";
+export declare const PREFETCH_FOR = 250;
 export interface Held {
     ref: LeaseRef;
+    route: Route;
     expires: number;
     /** Absent if the lease never went to the slots. */
     lease?: Granted;
@@ -27,6 +30,11 @@ export interface Held {
     /** When the server took it back. */
     cancelled?: number;
     ended?: boolean;
+    /** When it was first seen to wait for a slot, and to have ended. */
+    queuedAt?: number;
+    endedAt?: number;
+    /** Its cell is slow to take the outcome, so it has given up its slot. */
+    stalled?: boolean;
 }
 export interface Report {
     sequence: number;
@@ -36,6 +44,7 @@ export interface Report {
 export declare class Ledger {
     #private;
     capacity: number;
+    visit: Visit;
     /** A lease is held until the server has taken its outcome. */
     readonly held: Map<string, Held>;
     /** How many jobs run or wait for a slot. */
@@ -45,23 +54,39 @@ export declare class Ledger {
     blocked: boolean;
     /** A slot has a handler that is stuck or ignores its cancellation. */
     degraded: boolean;
-    constructor(capacity: number);
-    grant({ jobId, token }: LeaseRef, expires: number, lease?: Granted): void;
+    /** Counts the leases that have stopped taking up capacity. */
+    freed: number;
+    /** The value of `freed` at which a shared worker was refused jobs to prefetch. */
+    refusedAt?: number;
+    constructor(capacity: number, visit: Visit);
+    grant({ jobId, token }: LeaseRef, route: Route, expires: number, lease?: Granted): void;
     /** Ignores the outcome of a handler that was abandoned. */
     end(outcome: Outcome): void;
+    /** Takes the run time of the latest job. */
+    noteRunTime(now: number, runTime: string): void;
+    mayPrefetch(now: number): boolean;
+    /** Whether the route leads to the only cell that the worker leases from. */
+    isHome(route: Route): boolean;
+    /** Frees the slots of outcomes that a cell is slow to take, and returns their keys. */
+    markStalled(now: number): string[];
+    /** Returns the fields of a Lease that list the leases of a visit. */
+    describe(visit: Visit): {
+        held: LeaseRef[];
+        reportSequence: number;
+    };
+    get occupied(): number;
+    /** How many slots hold the jobs of earlier visits. */
+    get away(): number;
     get accepting(): boolean;
     get room(): number;
     /** The cell may believe that a cancelled handler's slot is free. */
     get leaseSize(): number;
     /** The leases that the server has not taken back. */
     get live(): Held[];
-    /** Under a backlog Reports fetch the jobs, and no Lease is needed. */
+    /** Under a backlog, one cell's Reports fetch the jobs, and no Lease is needed. */
     get wantsLease(): boolean;
-    get canReport(): boolean;
-    get reportIsFull(): boolean;
-    openReport(): Report;
-    closeReport(report: Report, granted: number): void;
-    overtaken(report: Report): boolean;
-    /** Every Report up to this one is answered, so `held` has all the jobs that they brought. */
-    get answeredSequence(): number;
+    /** Returns a route that may begin a Report, if that would be full or need not be. */
+    nextRoute(evenIfSmall: boolean): Route | undefined;
+    openReport(route: Route): Report;
+    closeReport(route: Route, report: Report, granted: number): void;
 }

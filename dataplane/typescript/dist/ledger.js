@@ -1,15 +1,26 @@
 "use strict";
 // The account of a worker's leases. It decides which call to make next, and does no I/O.
 Object.defineProperty(exports, "__esModule", { value: true });
-exports.Ledger = void 0;
+exports.Ledger = exports.PREFETCH_FOR = void 0;
 const api_1 = require("./api");
 /** While the server writes one Report to disk, the handlers fill the next. */
 const REPORTS_MAX = 2;
 /** A cell grants this many jobs at a time. Smaller Reports cost more than their overlap saves. */
 const REPORT_SIZE = 64;
 const ASK_MAX = 1000;
+/** How long an outcome keeps its slot, unless the worker leases only from that outcome's cell. */
+const STALL_AFTER = 250;
+/** Limits the memory for stalled outcomes. Further ones keep their slots. */
+const STALLED_MAX = 1000;
+/**
+ * A shared worker prefetches only for PREFETCH_FOR after a job shorter than SHORT_JOB_MAX, because
+ * no cell knows what its slots are running.
+ */
+const SHORT_JOB_MAX = 100;
+exports.PREFETCH_FOR = 250;
 class Ledger {
     capacity;
+    visit;
     /** A lease is held until the server has taken its outcome. */
     held = new Map();
     /** How many jobs run or wait for a slot. */
@@ -19,16 +30,21 @@ class Ledger {
     blocked = false;
     /** A slot has a handler that is stuck or ignores its cancellation. */
     degraded = false;
-    #ended = [];
-    #inFlight = new Set();
-    #sequence = 0;
+    /** Counts the leases that have stopped taking up capacity. */
+    freed = 0;
+    /** The value of `freed` at which a shared worker was refused jobs to prefetch. */
+    refusedAt;
+    #due = new Set();
+    #stalled = 0;
+    #prefetchUntil = 0;
     #starved = false; // the last Report brought no job
-    constructor(capacity) {
+    constructor(capacity, visit) {
         this.capacity = capacity;
+        this.visit = visit;
     }
-    grant({ jobId, token }, expires, lease) {
+    grant({ jobId, token }, route, expires, lease) {
         const ref = { jobId, token };
-        this.held.set((0, api_1.leaseKey)(ref), { ref, expires, lease });
+        this.held.set((0, api_1.leaseKey)(ref), { ref, route, expires, lease });
         this.active++;
     }
     /** Ignores the outcome of a handler that was abandoned. */
@@ -41,13 +57,55 @@ class Ledger {
         if (!outcome.success && held.lease?.acceptsProgress) {
             outcome = { ...outcome, progress: held.progress, stepped: held.stepped };
         }
-        this.#ended.push(held.log ? { ...outcome, ...held.log.fields } : outcome);
+        held.route.ended.push(held.log ? { ...outcome, ...held.log.fields } : outcome);
+        this.#due.add(held.route);
+    }
+    /** Takes the run time of the latest job. */
+    noteRunTime(now, runTime) {
+        this.#prefetchUntil = 1000 * parseFloat(runTime) < SHORT_JOB_MAX ? now + exports.PREFETCH_FOR : 0;
+    }
+    mayPrefetch(now) {
+        return !this.degraded && (!this.visit.shared || now < this.#prefetchUntil);
+    }
+    /** Whether the route leads to the only cell that the worker leases from. */
+    isHome(route) {
+        return route.visit === this.visit && !this.visit.shared;
+    }
+    /** Frees the slots of outcomes that a cell is slow to take, and returns their keys. */
+    markStalled(now) {
+        const keys = [];
+        for (const [key, held] of this.held) {
+            if (!held.ended || held.stalled || this.isHome(held.route))
+                continue;
+            if (now - (held.endedAt ??= now) < STALL_AFTER || this.#stalled >= STALLED_MAX)
+                continue;
+            held.stalled = true;
+            this.#stalled++;
+            this.freed++;
+            keys.push(key);
+        }
+        return keys;
+    }
+    /** Returns the fields of a Lease that list the leases of a visit. */
+    describe(visit) {
+        const held = [...this.held.values()]
+            .filter(({ route }) => route.visit === visit)
+            .map(({ ref, route: { cell }, stalled }) => (visit.shared ? { ...ref, cell, stalled } : ref));
+        return { held, reportSequence: visit.route().answeredSequence };
+    }
+    get occupied() {
+        return this.held.size - this.#stalled;
+    }
+    /** How many slots hold the jobs of earlier visits. */
+    get away() {
+        const all = [...this.held.values()];
+        return all.filter(({ route, stalled }) => route.visit !== this.visit && !stalled).length;
     }
     get accepting() {
         return !this.draining && !this.blocked;
     }
     get room() {
-        return Math.max(0, this.capacity - this.held.size);
+        return Math.max(0, this.capacity - this.occupied);
     }
     /** The cell may believe that a cancelled handler's slot is free. */
     get leaseSize() {
@@ -57,41 +115,55 @@ class Ledger {
     get live() {
         return [...this.held.values()].filter((held) => !held.cancelled);
     }
-    /** Under a backlog Reports fetch the jobs, and no Lease is needed. */
+    /** Under a backlog, one cell's Reports fetch the jobs, and no Lease is needed. */
     get wantsLease() {
-        return this.room > 0 && (this.#starved || this.active === this.held.size);
+        if (this.visit.shared)
+            return this.room > 0 && this.refusedAt !== this.freed;
+        return this.room > 0 && (this.#starved || this.active === this.occupied);
     }
-    get canReport() {
-        return this.#ended.length > 0 && this.#inFlight.size < REPORTS_MAX;
+    /** Returns a route that may begin a Report, if that would be full or need not be. */
+    nextRoute(evenIfSmall) {
+        for (const route of this.#due) {
+            const worthwhile = evenIfSmall || route.ended.length >= REPORT_SIZE || this.active === 0;
+            if (worthwhile && route.inFlight.size < REPORTS_MAX)
+                return route;
+        }
+        return undefined;
     }
-    get reportIsFull() {
-        return this.#ended.length >= REPORT_SIZE || this.active === 0;
-    }
-    openReport() {
+    openReport(route) {
         let [count, size] = [0, 0];
-        for (const outcome of this.#ended) {
+        for (const outcome of route.ended) {
             size += sizeOf(outcome);
             if (count === REPORT_SIZE || (count > 0 && size > api_1.BATCH_BYTES_MAX))
                 break;
             count++;
         }
-        this.#inFlight.add(++this.#sequence);
-        const free = Math.max(0, this.capacity - this.held.size + count);
-        const maxJobs = this.accepting ? Math.min(ASK_MAX, free) : 0;
-        return { sequence: this.#sequence, outcomes: this.#ended.splice(0, count), maxJobs };
+        const outcomes = route.ended.splice(0, count);
+        if (route.ended.length === 0)
+            this.#due.delete(route);
+        route.inFlight.add(++route.sequence);
+        return { sequence: route.sequence, outcomes, maxJobs: this.#refill(route, outcomes) };
     }
-    closeReport(report, granted) {
-        this.#inFlight.delete(report.sequence);
+    /** A shared worker refills only what a Report frees, because a Lease may fill the rest. */
+    #refill(route, outcomes) {
+        if (!this.accepting || route.visit !== this.visit)
+            return 0;
+        const freed = outcomes.filter((outcome) => !this.#isStalled(outcome)).length;
+        const free = this.capacity - this.occupied + freed;
+        return Math.max(0, Math.min(free, this.visit.shared ? freed : ASK_MAX));
+    }
+    #isStalled(ref) {
+        return this.#stalled > 0 && this.held.get((0, api_1.leaseKey)(ref))?.stalled === true;
+    }
+    closeReport(route, report, granted) {
+        route.inFlight.delete(report.sequence);
         this.#starved = granted === 0;
-        for (const outcome of report.outcomes)
+        this.freed += report.outcomes.length;
+        for (const outcome of report.outcomes) {
+            if (this.#isStalled(outcome))
+                this.#stalled--;
             this.held.delete((0, api_1.leaseKey)(outcome));
-    }
-    overtaken(report) {
-        return report.sequence < this.#sequence;
-    }
-    /** Every Report up to this one is answered, so `held` has all the jobs that they brought. */
-    get answeredSequence() {
-        return Math.min(this.#sequence + 1, ...this.#inFlight) - 1;
+        }
     }
 }
 exports.Ledger = Ledger;

@@ -71,6 +71,11 @@ export declare type ToSlots = {
     key: string;
     jobFailed: boolean;
     rejected: boolean;
+}
+/** The cells of these outcomes are slow to answer, so their slots must not wait for that. */
+ | {
+    type: "stalled";
+    keys: string[];
 } | {
     type: "log";
     level: "info" | "warn" | "error";

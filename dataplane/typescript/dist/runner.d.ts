@@ -26,6 +26,7 @@ export declare class Runner {
     abandon(task: Attempt, error: string): Promise<void>;
     /** A failure keeps its slot until its hooks have run, which limits how many run at once. */
     get slotsKept(): number;
+    freeSlot(key: string): void;
     /** Calls the hooks that wait for the server's answer to a failure, or that it surprises. */
     conclude(key: string, jobFailed: boolean, rejected?: boolean): Promise<void>;
     /** Waits for the last hooks, once no more answers can arrive. */

@@ -47,6 +47,9 @@ class Runner {
     get slotsKept() {
         return this.#keepingSlots.size;
     }
+    freeSlot(key) {
+        this.#keepingSlots.delete(key);
+    }
     /** Calls the hooks that wait for the server's answer to a failure, or that it surprises. */
     async conclude(key, jobFailed, rejected = false) {
         const failure = this.#unanswered.get(key);

@@ -18,6 +18,7 @@ const retry_1 = require("./retry");
 const signals_1 = require("./signals");
 const tickets_1 = require("./tickets");
 const transport_1 = require("./transport");
+const visit_1 = require("./visit");
 const watchdog_1 = require("./watchdog");
 const window_1 = require("./window");
 const wire_1 = require("./wire");
@@ -52,20 +53,19 @@ class Session {
     #window;
     #tickets;
     #watchdog;
-    #extendedAt = performance.now();
-    #extending = false;
     #floating;
     #stops = 0;
     /** Counted apart, because each also arrives as a stop unless the event loop is blocked. */
     #signals = 0;
     #leaseSequence = 0;
     #leasedAt = 0;
+    #announcedAway = 0;
     #polling;
     #lingering;
     constructor(settings) {
         this.settings = settings;
         this.#transport = new transport_1.Transport(settings.endpoint, settings.cell);
-        this.#ledger = new ledger_1.Ledger(settings.offer.slots + settings.offer.prefetch);
+        this.#ledger = new ledger_1.Ledger(settings.offer.slots + settings.offer.prefetch, new visit_1.Visit(this.#id));
         this.#window = new window_1.Window(settings.offer.slots, settings.offer.prefetch, settings.prefetchTime);
         this.#tickets = new tickets_1.Tickets(settings.tickets);
         this.#watchdog = new watchdog_1.Watchdog(settings, this.#ledger, this.#tickets, send);
@@ -74,7 +74,7 @@ class Session {
         const { worker, operations, classes, slots } = settings.offer;
         this.#floating = new floating_1.Floating(this.#transport, {
             request: { session: this.#id, worker, operations, classes, slots, labels: settings.labels },
-            held: () => [...this.#ledger.held.values()].map((held) => held.ref),
+            ledger: this.#ledger,
             announce: () => void (this.#ledger.draining || this.#poll()),
             warn,
         });
@@ -105,12 +105,16 @@ class Session {
     }
     handle(message) {
         switch (message.type) {
-            case "ended":
+            case "ended": {
+                const { runTime } = message.outcomes[message.outcomes.length - 1];
+                if (runTime)
+                    this.#ledger.noteRunTime(performance.now(), runTime);
                 for (const outcome of message.outcomes) {
                     this.#watchdog.returned(outcome);
                     this.#ledger.end(outcome);
                 }
                 return this.#advance();
+            }
             case "progress": {
                 const held = this.#ledger.held.get(message.key);
                 if (held)
@@ -148,7 +152,7 @@ class Session {
                     held.canYield = true;
                 else
                     held.checkpoint = message;
-                return void this.#extendLeases();
+                return void this.#extendLeases(held.route);
             }
             case "stop":
                 this.#stops++;
@@ -160,10 +164,10 @@ class Session {
         const ledger = this.#ledger;
         if (ledger.accepting)
             this.#followWindow();
-        while (ledger.canReport && (lingered || ledger.reportIsFull)) {
-            void this.#report(ledger.openReport());
+        for (let route; (route = ledger.nextRoute(lingered));) {
+            void this.#report(route, ledger.openReport(route));
         }
-        if (ledger.canReport) {
+        if (ledger.nextRoute(true)) {
             this.#lingering ??= setTimeout(() => this.#advance(true), LINGER);
         }
         else {
@@ -182,33 +186,43 @@ class Session {
             recall(active.slice(window.slots + window.minimum).map(([key]) => key));
         }
         const slots = window.slots - this.#watchdog.stuck;
-        const prefetch = ledger.degraded ? 0 : window.size;
+        const prefetch = ledger.mayPrefetch(now) ? window.size : 0;
         ledger.capacity = slots + prefetch;
+        // A shared worker's prefetch applies to one Lease and needs no announcement.
+        if (ledger.visit.shared)
+            offer.prefetch = prefetch;
         const changed = slots !== offer.slots || prefetch !== offer.prefetch;
         // The cell hears of a smaller size once the worker is within it: it would count the excess
         // against the room of other workers.
-        if (!changed || ledger.held.size > ledger.capacity)
+        if (!changed || ledger.occupied > ledger.capacity)
             return;
         if (this.#polling && now - this.#leasedAt < REPLACE_AFTER)
             return;
         Object.assign(offer, { slots, prefetch });
         void this.#poll();
     }
+    /** A gateway counts a shared worker's slots until it is told, even without an open Lease. */
+    #stopLeasing() {
+        if (this.#polling || this.#ledger.visit.shared)
+            void this.#poll();
+    }
     /** Replaces any open Lease. It lists what is held, so the server takes back what never came. */
     async #poll() {
         this.#polling?.abort();
         const { signal } = (this.#polling = new AbortController());
+        const [{ offer }, away] = [this.settings, (this.#announcedAway = this.#ledger.away)];
         const request = {
-            ...this.settings.offer,
+            ...offer,
+            ...this.#ledger.describe(this.#ledger.visit),
+            slots: offer.slots - away,
+            prefetch: away > 0 ? 0 : offer.prefetch,
             maxJobs: this.#ledger.leaseSize,
             sequence: ++this.#leaseSequence,
-            reportSequence: this.#ledger.answeredSequence,
-            held: [...this.#ledger.held.values()].map((held) => held.ref),
         };
         try {
             if (!this.#ledger.accepting) {
                 const last = { ...request, maxJobs: 1, wait: "0.001s" };
-                this.#receive(await this.#post("Lease", last, { signal, timeout: HURRIED_GRACE }));
+                this.#receive(await this.#postLease(last, { signal, timeout: HURRIED_GRACE }));
             }
             else {
                 await this.#lease(request, signal);
@@ -224,21 +238,31 @@ class Session {
         this.#polling = undefined;
         this.#advance();
     }
+    /** Reports bypass a shared worker's Lease, so it must not outlast what it offers. */
+    #waitMax() {
+        const [ledger, { offer }] = [this.#ledger, this.settings];
+        if (!ledger.visit.shared)
+            return ledger.room > 0 ? Infinity : 0;
+        if (ledger.occupied >= offer.slots)
+            return 0;
+        return offer.prefetch > 0 ? ledger_1.PREFETCH_FOR : Infinity;
+    }
     async #lease(request, signal) {
-        const waits = this.#ledger.room > 0;
+        const [waitMax, { freed }] = [this.#waitMax(), this.#ledger];
         for (let failures = 0;;) {
             const began = (this.#leasedAt = performance.now());
             // A long poll would delay the news that the worker is ready.
             const probing = this.settings.health && this.#contact.problem;
-            const wait = waits && !probing ? this.#pollLength.ms : 0;
+            const wait = probing ? 0 : Math.min(waitMax, this.#pollLength.ms);
             const timed = { ...request, wait: (0, wire_1.encodeDuration)("wait", wait) };
             try {
-                const answer = await this.#post("Lease", timed, { signal, timeout: wait + retry_1.TRY_TIMEOUT });
+                const answer = await this.#postLease(timed, { signal, timeout: wait + retry_1.TRY_TIMEOUT });
                 const took = performance.now() - began;
                 this.#pollLength.answered(took);
                 this.#receive(answer);
+                this.#ledger.refusedAt = !answer.leases && waitMax === 0 ? freed : undefined;
                 // The server did not wait, probably because it stops.
-                if (wait > 0 && !answer.leases && took < 1000)
+                if (!answer.leases && took < Math.min(1000, wait) / 2)
                     await (0, promises_1.setTimeout)(messages_1.TICK);
                 return;
             }
@@ -250,30 +274,46 @@ class Session {
             }
         }
     }
-    async #report(report) {
-        let answer;
-        let failures = 0;
-        for (;;) {
+    /** Repeats a Report until its cell answers. Also returns how often it failed. */
+    async #deliver(route, report) {
+        for (let failures = 0;;) {
             try {
-                answer = await this.#post("Report", report, {});
+                const answer = await this.#postReport(route, report, {});
                 if (answer.results?.length === report.outcomes.length)
-                    break;
+                    return [answer, failures];
                 throw (0, transport_1.foreign)("results are missing");
             }
-            catch (error) {
-                await this.#pause(++failures, (0, errors_1.failedCall)(error));
+            catch (thrown) {
+                const error = (0, errors_1.failedCall)(thrown);
+                if (this.#ledger.isHome(route)) {
+                    await this.#pause(++failures, error);
+                    continue;
+                }
+                // The worker goes on serving other cells, which may take these slots.
+                const { code, message } = error;
+                if (code === "not_found" && !message.includes(transport_1.FOREIGN)) {
+                    const deleted = { rejection: { code, message } };
+                    return [{ results: report.outcomes.map(() => deleted) }, failures];
+                }
+                if (++failures === 1)
+                    warn(`cannot report to cell ${route.cell}; trying again: ${message}`);
+                report.maxJobs = 0;
+                await (0, promises_1.setTimeout)((0, retry_1.backoff)(failures, error.retryAfter));
             }
         }
+    }
+    async #report(route, report) {
+        const [answer, failures] = await this.#deliver(route, report);
         for (const outcome of report.outcomes) {
             const ticket = this.#ledger.held.get((0, api_1.leaseKey)(outcome))?.lease?.ticket;
             if (ticket)
                 this.#tickets.discard(ticket);
         }
-        this.#ledger.closeReport(report, answer.leases?.length ?? 0);
-        answer.results.forEach(({ rejection, state }, i) => {
+        this.#ledger.closeReport(route, report, answer.leases?.length ?? 0);
+        answer.results?.forEach(({ rejection, state }, i) => {
             const outcome = report.outcomes[i];
             if (rejection)
-                this.#refused(outcome, rejection);
+                this.#refused(route, outcome, rejection);
             if (!outcome.failure)
                 return;
             const key = (0, api_1.leaseKey)(outcome);
@@ -282,13 +322,14 @@ class Session {
             const jobFailed = state === "JOB_STATE_FAILED";
             send({ type: "answered", key, jobFailed, rejected: !!rejection });
         });
-        this.#receive(answer);
+        this.#receive(answer, route);
         // The server repeats the jobs of its latest answer only.
-        if (failures > 0 && this.#ledger.overtaken(report))
+        const overtaken = report.sequence < route.sequence;
+        if (failures > 0 && overtaken && this.#ledger.isHome(route))
             void this.#poll();
         this.#advance();
     }
-    #refused(outcome, { reason, message, field }) {
+    #refused(route, outcome, { reason, message, field }) {
         const { jobId, token, release, runTime } = outcome;
         if (!release)
             warn(`the outcome of ${jobId} does not count: ${message}`);
@@ -298,11 +339,12 @@ class Session {
         // no run time, so it is not replaced in turn.
         const failure = { error: `the server rejected the result: ${message}`, fatal: true };
         send({ type: "log", level: "error", message: `${jobId} failed permanently: ${failure.error}` });
-        this.#ledger.grant({ jobId, token }, Infinity);
+        this.#ledger.grant({ jobId, token }, route, Infinity);
         const resources = field?.includes("resources") ? undefined : outcome.resources;
         this.#ledger.end({ jobId, token, failure, resources });
     }
-    #receive({ cancels = [], recalls = [], leases = [] }) {
+    /** `route` is that of a Report. The jobs of a Lease belong to the current visit. */
+    #receive({ cancels = [], recalls = [], leases = [] }, route) {
         const ledger = this.#ledger;
         for (const key of cancels.map(api_1.leaseKey)) {
             const held = ledger.held.get(key);
@@ -315,7 +357,7 @@ class Session {
         const expires = performance.now() + this.settings.leaseDuration;
         const granted = leases.map((lease) => Object.assign(lease, { ticket: this.#tickets.issue() }));
         for (const lease of granted) {
-            ledger.grant(lease, expires, lease);
+            ledger.grant(lease, route ?? ledger.visit.route(lease.cell), expires, lease);
             if (!ledger.accepting)
                 ledger.end({ jobId: lease.jobId, token: lease.token, release: {} });
         }
@@ -323,43 +365,44 @@ class Session {
             send({ type: "add", leases: granted });
     }
     /** Makes one call at a time, so that an older checkpoint does not overtake a newer one. */
-    async #extendLeases() {
-        if (this.#extending)
+    async #extendLeases(route) {
+        if (route.extending)
             return;
-        this.#extending = true;
-        for (let due = this.#dueForExtension(); due.length > 0; due = this.#dueForExtension()) {
-            await this.#extend(due);
+        route.extending = true;
+        for (let due; (due = this.#dueForExtension(route)).length > 0;) {
+            await this.#extend(route, due);
         }
-        this.#extending = false;
+        route.extending = false;
     }
-    /** Returns all leases when they are due, or else those with a newly awaited checkpoint. */
-    #dueForExtension() {
-        // Cancelled leases too: the cell holds their concurrency keys until they have stopped.
-        const all = [...this.#ledger.held.values()];
+    /** Cancelled leases too: the cell holds their concurrency keys until they have stopped. */
+    #extendable() {
+        return [...this.#ledger.held.values(), ...this.#watchdog.stillRunning];
+    }
+    /** Returns a cell's leases when they are due, or else those with a newly awaited checkpoint. */
+    #dueForExtension(route) {
+        const now = performance.now();
+        const all = this.#extendable().filter((held) => held.route === route);
         const usual = Math.min(EXTEND_EVERY_MAX, this.settings.leaseDuration / 3);
         const every = all.some((held) => held.checkpoint ?? held.canYield) ? CHECKPOINT_EVERY : usual;
-        if (performance.now() - this.#extendedAt < every) {
+        if (now - (route.extendedAt ??= now) < every) {
             return all.filter((held) => held.checkpoint?.awaited);
         }
-        this.#extendedAt = performance.now();
-        return [...all, ...this.#watchdog.stillRunning];
+        route.extendedAt = now;
+        return all;
     }
-    async #extend(all) {
+    async #extend(route, all) {
         const { leaseDuration } = this.settings;
         const timeout = Math.min(retry_1.TRY_TIMEOUT, leaseDuration / 3);
-        const cells = (this.#floating?.byCell(all) ?? [all]).filter((group) => group.length > 0);
-        while (cells.length > 0) {
-            const part = (0, extensions_1.takeChunk)(cells[0]);
-            if (cells[0].length === 0)
-                cells.shift();
+        while (all.length > 0) {
+            const part = (0, extensions_1.takeChunk)(all);
             const [sent, checkpoints] = [performance.now(), part.map((held) => held.checkpoint)];
             for (const checkpoint of checkpoints)
                 if (checkpoint)
                     checkpoint.awaited = false;
             try {
                 const extensions = part.map(extensions_1.extensionOf);
-                const answer = await this.#post("Report", { extensions }, { timeout });
-                this.#receive(answer);
+                const answer = await this.#postReport(route, { extensions }, { timeout });
+                this.#receive(answer, route);
                 for (const held of part)
                     held.expires = sent + leaseDuration;
                 (0, extensions_1.answerCheckpoints)(part, checkpoints, answer, send);
@@ -378,12 +421,25 @@ class Session {
         recall(keys, this.settings.stopAtLeaseEnd ? "lease_lost" : undefined);
         const wasBlocked = this.#ledger.blocked;
         this.#watchdog.check(performance.now());
-        if (this.#ledger.blocked && !wasBlocked && this.#polling)
-            void this.#poll();
+        if (this.#ledger.blocked && !wasBlocked)
+            this.#stopLeasing();
         if (this.#watchdog.failure)
             void this.#drain();
-        void this.#extendLeases();
+        for (const route of new Set(this.#extendable().map((held) => held.route))) {
+            void this.#extendLeases(route);
+        }
+        this.#watchCells();
         this.#advance();
+    }
+    /** Keeps one cell from tying up slots that others could use. */
+    #watchCells() {
+        const ledger = this.#ledger;
+        const keys = ledger.markStalled(performance.now());
+        if (keys.length > 0)
+            send({ type: "stalled", keys });
+        const returned = this.#announcedAway > 0 && this.#announcedAway !== ledger.away;
+        if (returned && !ledger.draining)
+            void this.#poll();
     }
     async #drain(refusal) {
         const ledger = this.#ledger;
@@ -394,8 +450,7 @@ class Session {
         ledger.draining = true;
         const deadline = performance.now() + drainTimeout + stopGrace;
         recall([...held.keys()]);
-        if (this.#polling)
-            void this.#poll();
+        this.#stopLeasing();
         const left = this.#floating?.leave();
         const idle = () => ledger.active === 0;
         await this.#until(idle, messages_1.TICK, 0);
@@ -411,9 +466,8 @@ class Session {
         }
         await this.#until(() => held.size === 0 && !this.#polling, retry_1.TRY_TIMEOUT, HURRIED_GRACE);
         await left;
-        const unreported = held.size + ((await this.#floating?.flush()) ?? 0);
-        if (unreported > 0)
-            warn(`${unreported} outcomes were not reported; those jobs run again`);
+        if (held.size > 0)
+            warn(`${held.size} outcomes were not reported; those jobs run again`);
         const stuck = this.#watchdog.failure;
         await this.#watchdog.finish();
         send({ type: "end", refusal: refusal && { ...refusal, message: refusal.message }, stuck });
@@ -435,10 +489,16 @@ class Session {
             await (0, promises_1.setTimeout)(messages_1.TICK / 10);
         }
     }
-    async #post(to, request, options) {
+    async #postLease(request, options) {
         const body = () => JSON.stringify({ session: this.#id, ...request });
-        const answer = await (this.#floating?.post(to, request, options) ??
-            this.#transport.post(`WorkerService/${to}`, body(), options));
+        const answer = await (this.#floating?.lease(request, options) ??
+            this.#transport.post("WorkerService/Lease", body(), options));
+        this.#contact.answered();
+        return answer;
+    }
+    async #postReport(route, request, options) {
+        const [body, { cell }] = [JSON.stringify({ session: route.visit.session, ...request }), route];
+        const answer = await this.#transport.post("WorkerService/Report", body, { ...options, cell });
         this.#contact.answered();
         return answer;
     }

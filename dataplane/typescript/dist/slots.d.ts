@@ -19,5 +19,7 @@ export declare class Slots {
     abandon(key: string, error: string): void;
     /** Takes the server's answer to a failure, whose hooks may have kept a slot. */
     conclude(key: string, jobFailed: boolean, rejected: boolean): void;
+    /** Reuses the slots of failures whose cells are slow to answer. */
+    freeUnanswered(keys: string[]): void;
     stopLate(now: number): void;
 }

@@ -65,6 +65,12 @@ class Slots {
     conclude(key, jobFailed, rejected) {
         void this.runner.conclude(key, jobFailed, rejected).then(() => this.#fill());
     }
+    /** Reuses the slots of failures whose cells are slow to answer. */
+    freeUnanswered(keys) {
+        for (const key of keys)
+            this.runner.freeSlot(key);
+        this.#fill();
+    }
     stopLate(now) {
         for (const attempt of this.#running.values()) {
             if (now - attempt.started > attempt.timeout)

@@ -14,6 +14,8 @@ const CHECKS_MISSED_MAX = 50;
 const STACK_TIMEOUT = 1000;
 /** How long jobs may wait for the slot of a cancelled handler before they go back. */
 const CANCEL_GRACE = 1000;
+/** How long a shared worker keeps a job that has no slot. */
+const QUEUED_MAX = 1000;
 class Watchdog {
     settings;
     ledger;
@@ -44,14 +46,14 @@ class Watchdog {
     /** Stuck handlers are still extended after their failures, so that their sequences wait. */
     get stillRunning() {
         const reported = [...this.#stuck].filter(([key]) => !this.ledger.held.has(key));
-        return reported.map(([, ref]) => ({ ref, expires: Infinity }));
+        return reported.map(([, held]) => held);
     }
     returned(outcome) {
-        const ref = this.#stuck.size > 0 && this.#stuck.get((0, api_1.leaseKey)(outcome));
-        if (!ref)
+        const held = this.#stuck.size > 0 && this.#stuck.get((0, api_1.leaseKey)(outcome));
+        if (!held)
             return;
-        this.#stuck.delete((0, api_1.leaseKey)(ref));
-        this.#returned.add(ref);
+        this.#stuck.delete((0, api_1.leaseKey)(outcome));
+        this.#returned.add(held);
     }
     /** Call it at regular intervals. */
     check(now) {
@@ -69,7 +71,7 @@ class Watchdog {
             if (tickets.hasStarted(lease.ticket)) {
                 this.#time(held, lease, now);
             }
-            else if (this.#isFull() && tickets.takeBack(lease.ticket)) {
+            else if ((this.#isFull() || this.#isOverdue(held, now)) && tickets.takeBack(lease.ticket)) {
                 ledger.end({ ...held.ref, release: {} });
             }
         }
@@ -90,11 +92,12 @@ class Watchdog {
         process.kill(process.pid, "SIGKILL");
     }
     #releaseReturned() {
-        for (const ref of this.#returned) {
+        for (const held of this.#returned) {
+            const { ref, route } = held;
             if (this.ledger.held.has((0, api_1.leaseKey)(ref)))
                 continue; // its failure must arrive first
-            this.#returned.delete(ref);
-            this.ledger.grant(ref, Infinity);
+            this.#returned.delete(held);
+            this.ledger.grant(ref, route, Infinity);
             this.ledger.end({ ...ref, release: {} });
         }
     }
@@ -117,6 +120,10 @@ class Watchdog {
         const { active, blocked, degraded } = this.ledger;
         return blocked || (degraded && active + this.stuck > this.#slots);
     }
+    /** A shared worker keeps no job waiting for long, because another may have a slot for it. */
+    #isOverdue(held, now) {
+        return this.ledger.visit.shared && now - (held.queuedAt ??= now) > QUEUED_MAX;
+    }
     #time(held, lease, now) {
         const timeout = parseFloat(lease.executionTimeout ?? "Infinity");
         if (now - (held.started ??= now) < 1000 * timeout + this.settings.timeoutGrace)
@@ -127,7 +134,7 @@ class Watchdog {
         const error = `execution time-out of ${timeout}s: the handler did not stop`;
         const failure = { error, timedOut: lease.logBytesMax ? true : undefined }; // as in attempt.ts
         this.ledger.end({ ...held.ref, failure, checkpoint: held.checkpoint?.state });
-        this.#stuck.set((0, api_1.leaseKey)(lease), held.ref);
+        this.#stuck.set((0, api_1.leaseKey)(lease), { ref: held.ref, route: held.route, expires: Infinity });
         this.send({ type: "stuck", key: (0, api_1.leaseKey)(lease), error });
         const job = `${lease.jobId} (${lease.operation}, tenant ${lease.tenant})`;
         const message = `the handler of ${job} is stuck; its slot is out of service`;

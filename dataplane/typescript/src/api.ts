@@ -88,6 +88,8 @@ export interface LeaseRef {
 }
 
 export interface Lease extends LeaseRef {
+  /** Set for a shared worker. */
+  cell?: string;
   tenant: string;
   operation: string;
   class: string;
@@ -132,6 +134,7 @@ export interface Assignment {
   cell?: string;
   group?: number;
   unassigned?: boolean;
+  mayShare?: boolean;
   reason?: string;
   interval?: string;
 }

@@ -4,15 +4,27 @@ import { BATCH_BYTES_MAX, leaseKey, type LeaseRef, type Outcome, type Payload } 
 import type { Progress } from "./job";
 import type { Tail } from "./log";
 import type { Granted } from "./messages";
+import type { Route, Visit } from "./visit";
 
 /** While the server writes one Report to disk, the handlers fill the next. */
 const REPORTS_MAX = 2;
 /** A cell grants this many jobs at a time. Smaller Reports cost more than their overlap saves. */
 const REPORT_SIZE = 64;
 const ASK_MAX = 1000;
+/** How long an outcome keeps its slot, unless the worker leases only from that outcome's cell. */
+const STALL_AFTER = 250;
+/** Limits the memory for stalled outcomes. Further ones keep their slots. */
+const STALLED_MAX = 1000;
+/**
+ * A shared worker prefetches only for PREFETCH_FOR after a job shorter than SHORT_JOB_MAX, because
+ * no cell knows what its slots are running.
+ */
+const SHORT_JOB_MAX = 100;
+export const PREFETCH_FOR = 250;
 
 export interface Held {
   ref: LeaseRef;
+  route: Route;
   expires: number;
   /** Absent if the lease never went to the slots. */
   lease?: Granted;
@@ -32,6 +44,11 @@ export interface Held {
   /** When the server took it back. */
   cancelled?: number;
   ended?: boolean;
+  /** When it was first seen to wait for a slot, and to have ended. */
+  queuedAt?: number;
+  endedAt?: number;
+  /** Its cell is slow to take the outcome, so it has given up its slot. */
+  stalled?: boolean;
 }
 
 export interface Report {
@@ -50,16 +67,20 @@ export class Ledger {
   blocked = false;
   /** A slot has a handler that is stuck or ignores its cancellation. */
   degraded = false;
-  readonly #ended: Outcome[] = [];
-  readonly #inFlight = new Set<number>();
-  #sequence = 0;
+  /** Counts the leases that have stopped taking up capacity. */
+  freed = 0;
+  /** The value of `freed` at which a shared worker was refused jobs to prefetch. */
+  refusedAt?: number;
+  readonly #due = new Set<Route>();
+  #stalled = 0;
+  #prefetchUntil = 0;
   #starved = false; // the last Report brought no job
 
-  constructor(public capacity: number) {}
+  constructor(public capacity: number, public visit: Visit) {}
 
-  grant({ jobId, token }: LeaseRef, expires: number, lease?: Granted): void {
+  grant({ jobId, token }: LeaseRef, route: Route, expires: number, lease?: Granted): void {
     const ref = { jobId, token };
-    this.held.set(leaseKey(ref), { ref, expires, lease });
+    this.held.set(leaseKey(ref), { ref, route, expires, lease });
     this.active++;
   }
 
@@ -72,7 +93,54 @@ export class Ledger {
     if (!outcome.success && held.lease?.acceptsProgress) {
       outcome = { ...outcome, progress: held.progress, stepped: held.stepped };
     }
-    this.#ended.push(held.log ? { ...outcome, ...held.log.fields } : outcome);
+    held.route.ended.push(held.log ? { ...outcome, ...held.log.fields } : outcome);
+    this.#due.add(held.route);
+  }
+
+  /** Takes the run time of the latest job. */
+  noteRunTime(now: number, runTime: string): void {
+    this.#prefetchUntil = 1000 * parseFloat(runTime) < SHORT_JOB_MAX ? now + PREFETCH_FOR : 0;
+  }
+
+  mayPrefetch(now: number): boolean {
+    return !this.degraded && (!this.visit.shared || now < this.#prefetchUntil);
+  }
+
+  /** Whether the route leads to the only cell that the worker leases from. */
+  isHome(route: Route): boolean {
+    return route.visit === this.visit && !this.visit.shared;
+  }
+
+  /** Frees the slots of outcomes that a cell is slow to take, and returns their keys. */
+  markStalled(now: number): string[] {
+    const keys = [];
+    for (const [key, held] of this.held) {
+      if (!held.ended || held.stalled || this.isHome(held.route)) continue;
+      if (now - (held.endedAt ??= now) < STALL_AFTER || this.#stalled >= STALLED_MAX) continue;
+      held.stalled = true;
+      this.#stalled++;
+      this.freed++;
+      keys.push(key);
+    }
+    return keys;
+  }
+
+  /** Returns the fields of a Lease that list the leases of a visit. */
+  describe(visit: Visit): { held: LeaseRef[]; reportSequence: number } {
+    const held = [...this.held.values()]
+      .filter(({ route }) => route.visit === visit)
+      .map(({ ref, route: { cell }, stalled }) => (visit.shared ? { ...ref, cell, stalled } : ref));
+    return { held, reportSequence: visit.route().answeredSequence };
+  }
+
+  get occupied(): number {
+    return this.held.size - this.#stalled;
+  }
+
+  /** How many slots hold the jobs of earlier visits. */
+  get away(): number {
+    const all = [...this.held.values()];
+    return all.filter(({ route, stalled }) => route.visit !== this.visit && !stalled).length;
   }
 
   get accepting(): boolean {
@@ -80,7 +148,7 @@ export class Ledger {
   }
 
   get room(): number {
-    return Math.max(0, this.capacity - this.held.size);
+    return Math.max(0, this.capacity - this.occupied);
   }
 
   /** The cell may believe that a cancelled handler's slot is free. */
@@ -93,45 +161,55 @@ export class Ledger {
     return [...this.held.values()].filter((held) => !held.cancelled);
   }
 
-  /** Under a backlog Reports fetch the jobs, and no Lease is needed. */
+  /** Under a backlog, one cell's Reports fetch the jobs, and no Lease is needed. */
   get wantsLease(): boolean {
-    return this.room > 0 && (this.#starved || this.active === this.held.size);
+    if (this.visit.shared) return this.room > 0 && this.refusedAt !== this.freed;
+    return this.room > 0 && (this.#starved || this.active === this.occupied);
   }
 
-  get canReport(): boolean {
-    return this.#ended.length > 0 && this.#inFlight.size < REPORTS_MAX;
+  /** Returns a route that may begin a Report, if that would be full or need not be. */
+  nextRoute(evenIfSmall: boolean): Route | undefined {
+    for (const route of this.#due) {
+      const worthwhile = evenIfSmall || route.ended.length >= REPORT_SIZE || this.active === 0;
+      if (worthwhile && route.inFlight.size < REPORTS_MAX) return route;
+    }
+    return undefined;
   }
 
-  get reportIsFull(): boolean {
-    return this.#ended.length >= REPORT_SIZE || this.active === 0;
-  }
-
-  openReport(): Report {
+  openReport(route: Route): Report {
     let [count, size] = [0, 0];
-    for (const outcome of this.#ended) {
+    for (const outcome of route.ended) {
       size += sizeOf(outcome);
       if (count === REPORT_SIZE || (count > 0 && size > BATCH_BYTES_MAX)) break;
       count++;
     }
-    this.#inFlight.add(++this.#sequence);
-    const free = Math.max(0, this.capacity - this.held.size + count);
-    const maxJobs = this.accepting ? Math.min(ASK_MAX, free) : 0;
-    return { sequence: this.#sequence, outcomes: this.#ended.splice(0, count), maxJobs };
+    const outcomes = route.ended.splice(0, count);
+    if (route.ended.length === 0) this.#due.delete(route);
+
+    route.inFlight.add(++route.sequence);
+    return { sequence: route.sequence, outcomes, maxJobs: this.#refill(route, outcomes) };
   }
 
-  closeReport(report: Report, granted: number): void {
-    this.#inFlight.delete(report.sequence);
+  /** A shared worker refills only what a Report frees, because a Lease may fill the rest. */
+  #refill(route: Route, outcomes: Outcome[]): number {
+    if (!this.accepting || route.visit !== this.visit) return 0;
+    const freed = outcomes.filter((outcome) => !this.#isStalled(outcome)).length;
+    const free = this.capacity - this.occupied + freed;
+    return Math.max(0, Math.min(free, this.visit.shared ? freed : ASK_MAX));
+  }
+
+  #isStalled(ref: LeaseRef): boolean {
+    return this.#stalled > 0 && this.held.get(leaseKey(ref))?.stalled === true;
+  }
+
+  closeReport(route: Route, report: Report, granted: number): void {
+    route.inFlight.delete(report.sequence);
     this.#starved = granted === 0;
-    for (const outcome of report.outcomes) this.held.delete(leaseKey(outcome));
-  }
-
-  overtaken(report: Report): boolean {
-    return report.sequence < this.#sequence;
-  }
-
-  /** Every Report up to this one is answered, so `held` has all the jobs that they brought. */
-  get answeredSequence(): number {
-    return Math.min(this.#sequence + 1, ...this.#inFlight) - 1;
+    this.freed += report.outcomes.length;
+    for (const outcome of report.outcomes) {
+      if (this.#isStalled(outcome)) this.#stalled--;
+      this.held.delete(leaseKey(outcome));
+    }
   }
 }
 

@@ -52,6 +52,8 @@ export type ToSlots =
   | { type: "stuck"; key: string; error: string }
   /** The server has answered a failure. It may have rejected the outcome, or failed the job. */
   | { type: "answered"; key: string; jobFailed: boolean; rejected: boolean }
+  /** The cells of these outcomes are slow to answer, so their slots must not wait for that. */
+  | { type: "stalled"; keys: string[] }
   | { type: "log"; level: "info" | "warn" | "error"; message: string }
   | { type: "end"; refusal?: { code: ErrorCode; message: string }; stuck?: string };
 

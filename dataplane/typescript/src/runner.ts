@@ -70,6 +70,10 @@ export class Runner {
     return this.#keepingSlots.size;
   }
 
+  freeSlot(key: string): void {
+    this.#keepingSlots.delete(key);
+  }
+
   /** Calls the hooks that wait for the server's answer to a failure, or that it surprises. */
   async conclude(key: string, jobFailed: boolean, rejected = false): Promise<void> {
     const failure = this.#unanswered.get(key);

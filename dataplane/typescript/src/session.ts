@@ -9,16 +9,17 @@ import type { Outcome, Rejection, WorkerAnswer } from "./api";
 import { Contact } from "./contact";
 import { failedCall, type FairleadError } from "./errors";
 import { answerCheckpoints, extensionOf, takeChunk } from "./extensions";
-import { Floating } from "./floating";
+import { Floating, type LeaseRequest } from "./floating";
 import { serveHealth } from "./health";
-import { type Held, Ledger, type Report } from "./ledger";
+import { type Held, Ledger, PREFETCH_FOR, type Report } from "./ledger";
 import { Tail } from "./log";
 import { type Settings, TICK, type ToSession, type ToSlots } from "./messages";
 import { backoff, PollLength, TRY_TIMEOUT } from "./retry";
 import { onStopSignalInThread } from "./signals";
 import type { StopReason } from "./task";
 import { Tickets } from "./tickets";
-import { foreign, Transport, type TryOptions } from "./transport";
+import { FOREIGN, foreign, Transport, type TryOptions } from "./transport";
+import { type Route, Visit } from "./visit";
 import { Watchdog } from "./watchdog";
 import { Window } from "./window";
 import { encodeDuration } from "./wire";
@@ -55,20 +56,19 @@ class Session {
   readonly #window: Window;
   readonly #tickets: Tickets;
   readonly #watchdog: Watchdog;
-  #extendedAt = performance.now();
-  #extending = false;
   readonly #floating?: Floating;
   #stops = 0;
   /** Counted apart, because each also arrives as a stop unless the event loop is blocked. */
   #signals = 0;
   #leaseSequence = 0;
   #leasedAt = 0;
+  #announcedAway = 0;
   #polling?: AbortController;
   #lingering?: NodeJS.Timeout;
 
   constructor(private readonly settings: Settings) {
     this.#transport = new Transport(settings.endpoint, settings.cell);
-    this.#ledger = new Ledger(settings.offer.slots + settings.offer.prefetch);
+    this.#ledger = new Ledger(settings.offer.slots + settings.offer.prefetch, new Visit(this.#id));
     this.#window = new Window(settings.offer.slots, settings.offer.prefetch, settings.prefetchTime);
     this.#tickets = new Tickets(settings.tickets);
     this.#watchdog = new Watchdog(settings, this.#ledger, this.#tickets, send);
@@ -76,7 +76,7 @@ class Session {
     const { worker, operations, classes, slots } = settings.offer;
     this.#floating = new Floating(this.#transport, {
       request: { session: this.#id, worker, operations, classes, slots, labels: settings.labels },
-      held: () => [...this.#ledger.held.values()].map((held) => held.ref),
+      ledger: this.#ledger,
       announce: () => void (this.#ledger.draining || this.#poll()),
       warn,
     });
@@ -108,12 +108,15 @@ class Session {
 
   handle(message: ToSession): void {
     switch (message.type) {
-      case "ended":
+      case "ended": {
+        const { runTime } = message.outcomes[message.outcomes.length - 1];
+        if (runTime) this.#ledger.noteRunTime(performance.now(), runTime);
         for (const outcome of message.outcomes) {
           this.#watchdog.returned(outcome);
           this.#ledger.end(outcome);
         }
         return this.#advance();
+      }
       case "progress": {
         const held = this.#ledger.held.get(message.key);
         if (held) held.progress = message.progress;
@@ -142,7 +145,7 @@ class Session {
         if (!held) return;
         if (message.type === "canYield") held.canYield = true;
         else held.checkpoint = message;
-        return void this.#extendLeases();
+        return void this.#extendLeases(held.route);
       }
       case "stop":
         this.#stops++;
@@ -154,10 +157,10 @@ class Session {
   #advance(lingered = false): void {
     const ledger = this.#ledger;
     if (ledger.accepting) this.#followWindow();
-    while (ledger.canReport && (lingered || ledger.reportIsFull)) {
-      void this.#report(ledger.openReport());
+    for (let route; (route = ledger.nextRoute(lingered)); ) {
+      void this.#report(route, ledger.openReport(route));
     }
-    if (ledger.canReport) {
+    if (ledger.nextRoute(true)) {
       this.#lingering ??= setTimeout(() => this.#advance(true), LINGER);
     } else {
       clearTimeout(this.#lingering);
@@ -175,32 +178,41 @@ class Session {
       recall(active.slice(window.slots + window.minimum).map(([key]) => key));
     }
     const slots = window.slots - this.#watchdog.stuck;
-    const prefetch = ledger.degraded ? 0 : window.size;
+    const prefetch = ledger.mayPrefetch(now) ? window.size : 0;
     ledger.capacity = slots + prefetch;
+    // A shared worker's prefetch applies to one Lease and needs no announcement.
+    if (ledger.visit.shared) offer.prefetch = prefetch;
     const changed = slots !== offer.slots || prefetch !== offer.prefetch;
     // The cell hears of a smaller size once the worker is within it: it would count the excess
     // against the room of other workers.
-    if (!changed || ledger.held.size > ledger.capacity) return;
+    if (!changed || ledger.occupied > ledger.capacity) return;
     if (this.#polling && now - this.#leasedAt < REPLACE_AFTER) return;
     Object.assign(offer, { slots, prefetch });
     void this.#poll();
+  }
+
+  /** A gateway counts a shared worker's slots until it is told, even without an open Lease. */
+  #stopLeasing(): void {
+    if (this.#polling || this.#ledger.visit.shared) void this.#poll();
   }
 
   /** Replaces any open Lease. It lists what is held, so the server takes back what never came. */
   async #poll(): Promise<void> {
     this.#polling?.abort();
     const { signal } = (this.#polling = new AbortController());
+    const [{ offer }, away] = [this.settings, (this.#announcedAway = this.#ledger.away)];
     const request = {
-      ...this.settings.offer,
+      ...offer,
+      ...this.#ledger.describe(this.#ledger.visit),
+      slots: offer.slots - away,
+      prefetch: away > 0 ? 0 : offer.prefetch,
       maxJobs: this.#ledger.leaseSize,
       sequence: ++this.#leaseSequence,
-      reportSequence: this.#ledger.answeredSequence,
-      held: [...this.#ledger.held.values()].map((held) => held.ref),
     };
     try {
       if (!this.#ledger.accepting) {
         const last = { ...request, maxJobs: 1, wait: "0.001s" };
-        this.#receive(await this.#post("Lease", last, { signal, timeout: HURRIED_GRACE }));
+        this.#receive(await this.#postLease(last, { signal, timeout: HURRIED_GRACE }));
       } else {
         await this.#lease(request, signal);
       }
@@ -213,21 +225,30 @@ class Session {
     this.#advance();
   }
 
-  async #lease(request: object, signal: AbortSignal): Promise<void> {
-    const waits = this.#ledger.room > 0;
+  /** Reports bypass a shared worker's Lease, so it must not outlast what it offers. */
+  #waitMax(): number {
+    const [ledger, { offer }] = [this.#ledger, this.settings];
+    if (!ledger.visit.shared) return ledger.room > 0 ? Infinity : 0;
+    if (ledger.occupied >= offer.slots) return 0;
+    return offer.prefetch > 0 ? PREFETCH_FOR : Infinity;
+  }
+
+  async #lease(request: LeaseRequest, signal: AbortSignal): Promise<void> {
+    const [waitMax, { freed }] = [this.#waitMax(), this.#ledger];
     for (let failures = 0; ; ) {
       const began = (this.#leasedAt = performance.now());
       // A long poll would delay the news that the worker is ready.
       const probing = this.settings.health && this.#contact.problem;
-      const wait = waits && !probing ? this.#pollLength.ms : 0;
+      const wait = probing ? 0 : Math.min(waitMax, this.#pollLength.ms);
       const timed = { ...request, wait: encodeDuration("wait", wait) };
       try {
-        const answer = await this.#post("Lease", timed, { signal, timeout: wait + TRY_TIMEOUT });
+        const answer = await this.#postLease(timed, { signal, timeout: wait + TRY_TIMEOUT });
         const took = performance.now() - began;
         this.#pollLength.answered(took);
         this.#receive(answer);
+        this.#ledger.refusedAt = !answer.leases && waitMax === 0 ? freed : undefined;
         // The server did not wait, probably because it stops.
-        if (wait > 0 && !answer.leases && took < 1000) await sleep(TICK);
+        if (!answer.leases && took < Math.min(1000, wait) / 2) await sleep(TICK);
         return;
       } catch (thrown) {
         const error = failedCall(thrown);
@@ -237,39 +258,57 @@ class Session {
     }
   }
 
-  async #report(report: Report): Promise<void> {
-    let answer: WorkerAnswer;
-    let failures = 0;
-    for (;;) {
+  /** Repeats a Report until its cell answers. Also returns how often it failed. */
+  async #deliver(route: Route, report: Report): Promise<[WorkerAnswer, number]> {
+    for (let failures = 0; ; ) {
       try {
-        answer = await this.#post("Report", report, {});
-        if (answer.results?.length === report.outcomes.length) break;
+        const answer = await this.#postReport(route, report, {});
+        if (answer.results?.length === report.outcomes.length) return [answer, failures];
         throw foreign("results are missing");
-      } catch (error) {
-        await this.#pause(++failures, failedCall(error));
+      } catch (thrown) {
+        const error = failedCall(thrown);
+        if (this.#ledger.isHome(route)) {
+          await this.#pause(++failures, error);
+          continue;
+        }
+
+        // The worker goes on serving other cells, which may take these slots.
+        const { code, message } = error;
+        if (code === "not_found" && !message.includes(FOREIGN)) {
+          const deleted = { rejection: { code, message } };
+          return [{ results: report.outcomes.map(() => deleted) }, failures];
+        }
+        if (++failures === 1) warn(`cannot report to cell ${route.cell}; trying again: ${message}`);
+        report.maxJobs = 0;
+        await sleep(backoff(failures, error.retryAfter));
       }
     }
+  }
+
+  async #report(route: Route, report: Report): Promise<void> {
+    const [answer, failures] = await this.#deliver(route, report);
     for (const outcome of report.outcomes) {
       const ticket = this.#ledger.held.get(leaseKey(outcome))?.lease?.ticket;
       if (ticket) this.#tickets.discard(ticket);
     }
-    this.#ledger.closeReport(report, answer.leases?.length ?? 0);
-    answer.results.forEach(({ rejection, state }, i) => {
+    this.#ledger.closeReport(route, report, answer.leases?.length ?? 0);
+    answer.results?.forEach(({ rejection, state }, i) => {
       const outcome = report.outcomes[i];
-      if (rejection) this.#refused(outcome, rejection);
+      if (rejection) this.#refused(route, outcome, rejection);
       if (!outcome.failure) return;
       const key = leaseKey(outcome);
       if (this.#ledger.held.has(key)) return; // its outcome was replaced
       const jobFailed = state === "JOB_STATE_FAILED";
       send({ type: "answered", key, jobFailed, rejected: !!rejection });
     });
-    this.#receive(answer);
+    this.#receive(answer, route);
     // The server repeats the jobs of its latest answer only.
-    if (failures > 0 && this.#ledger.overtaken(report)) void this.#poll();
+    const overtaken = report.sequence < route.sequence;
+    if (failures > 0 && overtaken && this.#ledger.isHome(route)) void this.#poll();
     this.#advance();
   }
 
-  #refused(outcome: Outcome, { reason, message, field }: Rejection): void {
+  #refused(route: Route, outcome: Outcome, { reason, message, field }: Rejection): void {
     const { jobId, token, release, runTime } = outcome;
     if (!release) warn(`the outcome of ${jobId} does not count: ${message}`);
     if (reason !== "BAD_FIELD" || !runTime) return;
@@ -277,12 +316,13 @@ class Session {
     // no run time, so it is not replaced in turn.
     const failure = { error: `the server rejected the result: ${message}`, fatal: true };
     send({ type: "log", level: "error", message: `${jobId} failed permanently: ${failure.error}` });
-    this.#ledger.grant({ jobId, token }, Infinity);
+    this.#ledger.grant({ jobId, token }, route, Infinity);
     const resources = field?.includes("resources") ? undefined : outcome.resources;
     this.#ledger.end({ jobId, token, failure, resources });
   }
 
-  #receive({ cancels = [], recalls = [], leases = [] }: WorkerAnswer): void {
+  /** `route` is that of a Report. The jobs of a Lease belong to the current visit. */
+  #receive({ cancels = [], recalls = [], leases = [] }: WorkerAnswer, route?: Route): void {
     const ledger = this.#ledger;
     for (const key of cancels.map(leaseKey)) {
       const held = ledger.held.get(key);
@@ -294,48 +334,51 @@ class Session {
     const expires = performance.now() + this.settings.leaseDuration;
     const granted = leases.map((lease) => Object.assign(lease, { ticket: this.#tickets.issue() }));
     for (const lease of granted) {
-      ledger.grant(lease, expires, lease);
+      ledger.grant(lease, route ?? ledger.visit.route(lease.cell), expires, lease);
       if (!ledger.accepting) ledger.end({ jobId: lease.jobId, token: lease.token, release: {} });
     }
     if (leases.length > 0 && ledger.accepting) send({ type: "add", leases: granted });
   }
 
   /** Makes one call at a time, so that an older checkpoint does not overtake a newer one. */
-  async #extendLeases(): Promise<void> {
-    if (this.#extending) return;
-    this.#extending = true;
-    for (let due = this.#dueForExtension(); due.length > 0; due = this.#dueForExtension()) {
-      await this.#extend(due);
+  async #extendLeases(route: Route): Promise<void> {
+    if (route.extending) return;
+    route.extending = true;
+    for (let due; (due = this.#dueForExtension(route)).length > 0; ) {
+      await this.#extend(route, due);
     }
-    this.#extending = false;
+    route.extending = false;
   }
 
-  /** Returns all leases when they are due, or else those with a newly awaited checkpoint. */
-  #dueForExtension(): Held[] {
-    // Cancelled leases too: the cell holds their concurrency keys until they have stopped.
-    const all = [...this.#ledger.held.values()];
+  /** Cancelled leases too: the cell holds their concurrency keys until they have stopped. */
+  #extendable(): Held[] {
+    return [...this.#ledger.held.values(), ...this.#watchdog.stillRunning];
+  }
+
+  /** Returns a cell's leases when they are due, or else those with a newly awaited checkpoint. */
+  #dueForExtension(route: Route): Held[] {
+    const now = performance.now();
+    const all = this.#extendable().filter((held) => held.route === route);
     const usual = Math.min(EXTEND_EVERY_MAX, this.settings.leaseDuration / 3);
     const every = all.some((held) => held.checkpoint ?? held.canYield) ? CHECKPOINT_EVERY : usual;
-    if (performance.now() - this.#extendedAt < every) {
+    if (now - (route.extendedAt ??= now) < every) {
       return all.filter((held) => held.checkpoint?.awaited);
     }
-    this.#extendedAt = performance.now();
-    return [...all, ...this.#watchdog.stillRunning];
+    route.extendedAt = now;
+    return all;
   }
 
-  async #extend(all: Held[]): Promise<void> {
+  async #extend(route: Route, all: Held[]): Promise<void> {
     const { leaseDuration } = this.settings;
     const timeout = Math.min(TRY_TIMEOUT, leaseDuration / 3);
-    const cells = (this.#floating?.byCell(all) ?? [all]).filter((group) => group.length > 0);
-    while (cells.length > 0) {
-      const part = takeChunk(cells[0]);
-      if (cells[0].length === 0) cells.shift();
+    while (all.length > 0) {
+      const part = takeChunk(all);
       const [sent, checkpoints] = [performance.now(), part.map((held) => held.checkpoint)];
       for (const checkpoint of checkpoints) if (checkpoint) checkpoint.awaited = false;
       try {
         const extensions = part.map(extensionOf);
-        const answer = await this.#post("Report", { extensions }, { timeout });
-        this.#receive(answer);
+        const answer = await this.#postReport(route, { extensions }, { timeout });
+        this.#receive(answer, route);
         for (const held of part) held.expires = sent + leaseDuration;
         answerCheckpoints(part, checkpoints, answer, send);
       } catch (error) {
@@ -352,10 +395,23 @@ class Session {
     recall(keys, this.settings.stopAtLeaseEnd ? "lease_lost" : undefined);
     const wasBlocked = this.#ledger.blocked;
     this.#watchdog.check(performance.now());
-    if (this.#ledger.blocked && !wasBlocked && this.#polling) void this.#poll();
+    if (this.#ledger.blocked && !wasBlocked) this.#stopLeasing();
     if (this.#watchdog.failure) void this.#drain();
-    void this.#extendLeases();
+    for (const route of new Set(this.#extendable().map((held) => held.route))) {
+      void this.#extendLeases(route);
+    }
+    this.#watchCells();
     this.#advance();
+  }
+
+  /** Keeps one cell from tying up slots that others could use. */
+  #watchCells(): void {
+    const ledger = this.#ledger;
+    const keys = ledger.markStalled(performance.now());
+    if (keys.length > 0) send({ type: "stalled", keys });
+
+    const returned = this.#announcedAway > 0 && this.#announcedAway !== ledger.away;
+    if (returned && !ledger.draining) void this.#poll();
   }
 
   async #drain(refusal?: FairleadError): Promise<void> {
@@ -366,7 +422,7 @@ class Session {
     ledger.draining = true;
     const deadline = performance.now() + drainTimeout + stopGrace;
     recall([...held.keys()]);
-    if (this.#polling) void this.#poll();
+    this.#stopLeasing();
 
     const left = this.#floating?.leave();
     const idle = () => ledger.active === 0;
@@ -381,8 +437,7 @@ class Session {
     }
     await this.#until(() => held.size === 0 && !this.#polling, TRY_TIMEOUT, HURRIED_GRACE);
     await left;
-    const unreported = held.size + ((await this.#floating?.flush()) ?? 0);
-    if (unreported > 0) warn(`${unreported} outcomes were not reported; those jobs run again`);
+    if (held.size > 0) warn(`${held.size} outcomes were not reported; those jobs run again`);
     const stuck = this.#watchdog.failure;
     await this.#watchdog.finish();
     send({ type: "end", refusal: refusal && { ...refusal, message: refusal.message }, stuck });
@@ -405,10 +460,17 @@ class Session {
     }
   }
 
-  async #post(to: "Lease" | "Report", request: object, options: TryOptions) {
+  async #postLease(request: LeaseRequest, options: TryOptions): Promise<WorkerAnswer> {
     const body = () => JSON.stringify({ session: this.#id, ...request });
-    const answer = await (this.#floating?.post(to, request, options) ??
-      this.#transport.post(`WorkerService/${to}`, body(), options));
+    const answer = await (this.#floating?.lease(request, options) ??
+      this.#transport.post("WorkerService/Lease", body(), options));
+    this.#contact.answered();
+    return answer;
+  }
+
+  async #postReport(route: Route, request: object, options: TryOptions): Promise<WorkerAnswer> {
+    const [body, { cell }] = [JSON.stringify({ session: route.visit.session, ...request }), route];
+    const answer = await this.#transport.post("WorkerService/Report", body, { ...options, cell });
     this.#contact.answered();
     return answer;
   }

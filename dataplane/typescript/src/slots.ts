@@ -65,6 +65,12 @@ export class Slots {
     void this.runner.conclude(key, jobFailed, rejected).then(() => this.#fill());
   }
 
+  /** Reuses the slots of failures whose cells are slow to answer. */
+  freeUnanswered(keys: string[]): void {
+    for (const key of keys) this.runner.freeSlot(key);
+    this.#fill();
+  }
+
   stopLate(now: number): void {
     for (const attempt of this.#running.values()) {
       if (now - attempt.started > attempt.timeout) attempt.stop("timed_out");

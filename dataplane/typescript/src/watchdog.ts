@@ -16,6 +16,8 @@ const CHECKS_MISSED_MAX = 50;
 const STACK_TIMEOUT = 1000;
 /** How long jobs may wait for the slot of a cancelled handler before they go back. */
 const CANCEL_GRACE = 1000;
+/** How long a shared worker keeps a job that has no slot. */
+const QUEUED_MAX = 1000;
 
 export class Watchdog {
   /** Why the worker must be restarted, if it must. */
@@ -23,9 +25,9 @@ export class Watchdog {
   /** Why the worker cannot start jobs now, although it may recover. */
   problem?: string;
   readonly #slots: number;
-  readonly #stuck = new Map<string, LeaseRef>();
+  readonly #stuck = new Map<string, Held>();
   /** Stuck handlers that have returned, until the server is told. */
-  readonly #returned = new Set<LeaseRef>();
+  readonly #returned = new Set<Held>();
   #beats = 0;
   #missed = 0;
   #logging: Promise<void> = Promise.resolve();
@@ -47,14 +49,14 @@ export class Watchdog {
   /** Stuck handlers are still extended after their failures, so that their sequences wait. */
   get stillRunning(): Held[] {
     const reported = [...this.#stuck].filter(([key]) => !this.ledger.held.has(key));
-    return reported.map(([, ref]) => ({ ref, expires: Infinity }));
+    return reported.map(([, held]) => held);
   }
 
   returned(outcome: LeaseRef): void {
-    const ref = this.#stuck.size > 0 && this.#stuck.get(leaseKey(outcome));
-    if (!ref) return;
-    this.#stuck.delete(leaseKey(ref));
-    this.#returned.add(ref);
+    const held = this.#stuck.size > 0 && this.#stuck.get(leaseKey(outcome));
+    if (!held) return;
+    this.#stuck.delete(leaseKey(outcome));
+    this.#returned.add(held);
   }
 
   /** Call it at regular intervals. */
@@ -71,7 +73,7 @@ export class Watchdog {
       if (!lease || held.ended) continue;
       if (tickets.hasStarted(lease.ticket)) {
         this.#time(held, lease, now);
-      } else if (this.#isFull() && tickets.takeBack(lease.ticket)) {
+      } else if ((this.#isFull() || this.#isOverdue(held, now)) && tickets.takeBack(lease.ticket)) {
         ledger.end({ ...held.ref, release: {} });
       }
     }
@@ -94,10 +96,11 @@ export class Watchdog {
   }
 
   #releaseReturned(): void {
-    for (const ref of this.#returned) {
+    for (const held of this.#returned) {
+      const { ref, route } = held;
       if (this.ledger.held.has(leaseKey(ref))) continue; // its failure must arrive first
-      this.#returned.delete(ref);
-      this.ledger.grant(ref, Infinity);
+      this.#returned.delete(held);
+      this.ledger.grant(ref, route, Infinity);
       this.ledger.end({ ...ref, release: {} });
     }
   }
@@ -123,6 +126,11 @@ export class Watchdog {
     return blocked || (degraded && active + this.stuck > this.#slots);
   }
 
+  /** A shared worker keeps no job waiting for long, because another may have a slot for it. */
+  #isOverdue(held: Held, now: number): boolean {
+    return this.ledger.visit.shared && now - (held.queuedAt ??= now) > QUEUED_MAX;
+  }
+
   #time(held: Held, lease: Granted, now: number): void {
     const timeout = parseFloat(lease.executionTimeout ?? "Infinity");
     if (now - (held.started ??= now) < 1000 * timeout + this.settings.timeoutGrace) return;
@@ -131,7 +139,7 @@ export class Watchdog {
     const error = `execution time-out of ${timeout}s: the handler did not stop`;
     const failure = { error, timedOut: lease.logBytesMax ? true : undefined }; // as in attempt.ts
     this.ledger.end({ ...held.ref, failure, checkpoint: held.checkpoint?.state });
-    this.#stuck.set(leaseKey(lease), held.ref);
+    this.#stuck.set(leaseKey(lease), { ref: held.ref, route: held.route, expires: Infinity });
     this.send({ type: "stuck", key: leaseKey(lease), error });
     const job = `${lease.jobId} (${lease.operation}, tenant ${lease.tenant})`;
     const message = `the handler of ${job} is stuck; its slot is out of service`;

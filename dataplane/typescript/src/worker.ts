@@ -320,6 +320,8 @@ function relay(thread: Thread, slots: Slots, log: Log): Promise<void> {
           return slots.attempt(message.key)?.checkpoints?.handle(message);
         case "stuck":
           return slots.abandon(message.key, message.error);
+        case "stalled":
+          return slots.freeUnanswered(message.keys);
         case "answered":
           return slots.conclude(message.key, message.jobFailed, message.rejected);
         case "log":

@@ -8,6 +8,7 @@ from typing import Any, NamedTuple
 
 from ._outcome import RELEASE
 from ._task import Task
+from ._visit import Route, Visit
 from ._wire import BATCH_BYTES_MAX, Message
 
 # While the server writes one Report to disk, the handlers fill the next.
@@ -15,9 +16,18 @@ REPORTS_MAX = 2
 # A cell grants this many jobs at a time. Smaller Reports cost more than their overlap saves.
 REPORT_SIZE = 64
 ASK_MAX = 1000
+# How long an outcome keeps its slot, unless the worker leases only from that outcome's cell.
+STALL_AFTER = 0.25
+# Limits the memory for stalled outcomes. Further ones keep their slots.
+STALLED_MAX = 1000
+# A shared worker prefetches only for PREFETCH_FOR after a job shorter than SHORT_JOB_MAX, because
+# no cell knows what its slots are running.
+SHORT_JOB_MAX = 0.1
+PREFETCH_FOR = 0.25
 
 
 class Report(NamedTuple):
+    route: Route
     sequence: int
     outcomes: list[tuple[Task[Any], str]]
     asks: int
@@ -26,7 +36,8 @@ class Report(NamedTuple):
 class Ledger:
     """Belongs to the network thread. Other threads only append to `ended` and read."""
 
-    def __init__(self, capacity: int) -> None:
+    def __init__(self, capacity: int, visit: Visit) -> None:
+        self.visit = visit
         self.held: dict[Task[Any], float] = {}
         """When each lease expires. It is held until the server has taken its outcome."""
         self.ended: deque[tuple[Task[Any], str]] = deque()
@@ -40,9 +51,16 @@ class Ledger:
         self.stuck: set[Task[Any]] = set()
         """Still extended after their failures, so that their sequences wait for the handlers."""
         self.capacity = capacity
-        self._sequence = 0
-        self._in_flight: set[int] = set()
-        self._reporting = 0
+        self.freed = 0
+        """Counts the leases that have stopped taking up capacity."""
+        self.refused_at: int | None = None
+        """The value of `freed` at which a shared worker was refused jobs to prefetch."""
+        self._routes: dict[Task[Any], Route] = {}
+        self._due: dict[Route, None] = {}
+        self._ended_at: dict[Task[Any], float] = {}
+        self._stalled: set[Task[Any]] = set()
+        self._unsent = 0
+        self._prefetch_until = 0.0
         self._starved = False  # the last Report brought no job
 
     @property
@@ -51,10 +69,43 @@ class Ledger:
 
     def active(self) -> int:
         """Count the tasks that run or wait for a slot."""
-        return len(self.held) - len(self.ended) - self._reporting
+        return len(self.held) - len(self.ended) - len(self._ended_at)
+
+    def occupied(self) -> int:
+        return len(self.held) - len(self._stalled)
+
+    def hold(self, tasks: list[Task[Any]], route: Route, expires: float) -> None:
+        self.held.update(dict.fromkeys(tasks, expires))
+        self._routes.update(dict.fromkeys(tasks, route))
+
+    def route_of(self, task: Task[Any]) -> Route:
+        return self._routes[task]
+
+    def is_home(self, route: Route) -> bool:
+        """Whether the route leads to the only cell that the worker leases from."""
+        return route.visit is self.visit and not self.visit.shared
+
+    def away(self) -> int:
+        """Count the slots that hold the jobs of earlier visits."""
+        earlier = [task for task in self.held if self._routes[task].visit is not self.visit]
+        return sum(task not in self._stalled for task in earlier)
+
+    def may_prefetch(self, now: float) -> bool:
+        return not self.degraded and (not self.visit.shared or now < self._prefetch_until)
+
+    def describe(self, visit: Visit) -> Message:
+        """Return the fields of a Lease that list the leases of a visit."""
+        held = []
+        for task in self.held:
+            route, ref = self._routes[task], {"jobId": task.id, "token": task._lease["token"]}
+            if visit.shared:
+                ref.update(cell=route.cell, stalled=task in self._stalled)
+            if route.visit is visit:
+                held.append(ref)
+        return {"held": held, "reportSequence": visit.route().answered_sequence()}
 
     def room(self) -> int:
-        return max(0, self.capacity - len(self.held))
+        return max(0, self.capacity - self.occupied())
 
     def lease_size(self) -> int:
         """The cell may believe that a cancelled handler's slot is free."""
@@ -68,43 +119,87 @@ class Ledger:
             self.ended.append((task, RELEASE))
 
     def wants_lease(self) -> bool:
-        """Under a backlog Reports fetch the jobs, and no Lease is needed."""
-        return self.room() > 0 and (self._starved or not (self._in_flight or self.ended))
+        """Under a backlog, one cell's Reports fetch the jobs, and no Lease is needed."""
+        if self.visit.shared:
+            return self.room() > 0 and self.refused_at != self.freed
+        home = self.visit.route()
+        fetching = home.in_flight or home.ended or self.ended
+        return self.room() > 0 and (self._starved or not fetching)
 
-    def can_report(self) -> bool:
-        return bool(self.ended) and len(self._in_flight) < REPORTS_MAX
+    def sort_ended(self, now: float) -> None:
+        """Move the handlers' outcomes to the routes of their cells."""
+        while self.ended:
+            task, _ = ended = self.ended[0]
+            route = self._routes[task]
+            route.ended.append(ended)
+            self._due[route], self._ended_at[task] = None, now
+            self._unsent += 1
+            self.ended.popleft()  # last, so that another thread never takes the task for active
+            if task._started:
+                short = now - task._started < SHORT_JOB_MAX
+                self._prefetch_until = now + PREFETCH_FOR if short else 0
+
+    def mark_stalled(self, now: float) -> list[Task[Any]]:
+        """Free the slots of outcomes that a cell is slow to take, and return their tasks."""
+        overdue = [task for task, at in self._ended_at.items() if now - at >= STALL_AFTER]
+        stalled = [t for t in overdue if not (t in self._stalled or self.is_home(self._routes[t]))]
+        del stalled[STALLED_MAX - len(self._stalled) :]
+        self._stalled.update(stalled)
+        self.freed += len(stalled)
+        return stalled
+
+    def can_report(self, task: Task[Any]) -> bool:
+        """Whether a task's cell could be sent another Report now. Any thread may call it."""
+        route = self._routes.get(task)
+        return route is not None and len(route.in_flight) < REPORTS_MAX
+
+    def next_route(self) -> Route | None:
+        """Return a route that has outcomes and may begin another Report."""
+        return next((route for route in self._due if len(route.in_flight) < REPORTS_MAX), None)
+
+    def unsent(self) -> int:
+        return len(self.ended) + self._unsent
 
     def report_is_full(self) -> bool:
-        return len(self.ended) >= REPORT_SIZE or self.active() <= 0
+        return self.unsent() >= REPORT_SIZE or self.active() <= 0
 
-    def open_report(self) -> Report:
-        outcomes = [self.ended.popleft()]
+    def open_report(self, route: Route) -> Report:
+        outcomes = [route.ended.popleft()]
         size = len(outcomes[0][1])
-        while self.ended and len(outcomes) < REPORT_SIZE:
-            size += len(self.ended[0][1])
+        while route.ended and len(outcomes) < REPORT_SIZE:
+            size += len(route.ended[0][1])
             if size > BATCH_BYTES_MAX:
                 break
-            outcomes.append(self.ended.popleft())
-        self._sequence += 1
-        self._in_flight.add(self._sequence)
-        self._reporting += len(outcomes)
-        free = self.capacity - len(self.held) + len(outcomes)
-        asks = min(ASK_MAX, max(0, free)) if self.accepting else 0
-        return Report(self._sequence, outcomes, asks)
+            outcomes.append(route.ended.popleft())
+        self._unsent -= len(outcomes)
+        if not route.ended:
+            del self._due[route]
+
+        route.sequence += 1
+        route.in_flight.add(route.sequence)
+        freed = sum(task not in self._stalled for task, _ in outcomes)
+        return Report(route, route.sequence, outcomes, self._refill(route, freed))
+
+    def _refill(self, route: Route, freed: int) -> int:
+        """A shared worker refills only what a Report frees, because a Lease may fill the rest."""
+        if not self.accepting or route.visit is not self.visit:
+            return 0
+        free = self.capacity - self.occupied() + freed
+        return max(0, min(free, freed if self.visit.shared else ASK_MAX))
 
     def close_report(self, report: Report, granted: int) -> None:
-        self._in_flight.remove(report.sequence)
-        self._reporting -= len(report.outcomes)
+        report.route.in_flight.remove(report.sequence)
         self._starved = granted == 0
+        self.freed += len(report.outcomes)
         for task, _ in report.outcomes:
-            del self.held[task]
+            del self.held[task], self._ended_at[task]
+            self._stalled.discard(task)
+            if task not in self.stuck:
+                del self._routes[task]
 
-    def overtaken(self, report: Report) -> bool:
-        return report.sequence < self._sequence
-
-    def answered_sequence(self) -> int:
-        """Every Report up to this one is answered, so `held` has all the jobs that they brought."""
-        return min(self._in_flight, default=self._sequence + 1) - 1
+    def discard_outcomes(self) -> None:
+        self.ended.clear()
+        self._due.clear()
 
     def find(self, refs: list[Message]) -> list[Task[Any]]:
         named = {(ref["jobId"], ref["token"]) for ref in refs}

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import math
 import threading
 import uuid
 from collections.abc import Callable, Coroutine
@@ -20,13 +21,14 @@ from ._errors import FairleadError, WorkerStuck
 from ._executor import Executor
 from ._floating import Floating
 from ._health import Status
-from ._ledger import Ledger, Report
+from ._ledger import PREFETCH_FOR, Ledger, Report
 from ._member import Member
 from ._retry import TRY_TIMEOUT, PollLength, backoff
 from ._runner import Runner
 from ._slots import HOOKS_TIMEOUT, PROBES_MISSED_MAX, Slots
 from ._task import Failure, Task
-from ._transport import Transport, foreign
+from ._transport import FOREIGN, Transport, foreign
+from ._visit import Route, Visit
 from ._window import Window
 from ._wire import BATCH_ITEMS_MAX, Message, dumps
 
@@ -55,6 +57,8 @@ HURRIED_GRACE = 1.0
 CANCEL_GRACE = 1.0
 # Liveness fails if the network thread is held up for this long, for example by a log handler.
 TICK_GAP_MAX = 30.0
+# How long a shared worker keeps a job that has no slot. Another worker may have one.
+QUEUED_MAX = 1.0
 # How many jobs one log record names.
 JOBS_LOGGED_MAX = 20
 
@@ -96,12 +100,12 @@ class Session:
         self._slots = Slots(
             self._offer["slots"], runner, self._finished, settings.timeout_grace, member
         )
-        self._ledger = Ledger(self._offer["slots"] + self._offer["prefetch"])
+        self._ledger = Ledger(self._offer["slots"] + self._offer["prefetch"], Visit(self._id))
         self._window = Window(self._offer["slots"], self._offer["prefetch"], settings.prefetch_time)
         self._contact, self._poll_length = Contact(), PollLength()
         self._tasks: set[asyncio.Task[None]] = set()
         self._failure: BaseException | None = None
-        self._lease_sequence = 0
+        self._lease_sequence = self._announced_away = 0
         self._leased_at = 0.0
         self._polling: asyncio.Task[None] | None = None
         self._lingering: asyncio.TimerHandle | None = None
@@ -112,7 +116,7 @@ class Session:
         self._floating: Floating | None = None
         if not transport.cell and not self._offer["group"]:
             self._floating = Floating(
-                transport, self._offer, settings.labels, lambda: self._ledger.held, self._announce
+                transport, self._offer, settings.labels, self._ledger, self._announce
             )
 
     async def run(self) -> None:
@@ -121,14 +125,13 @@ class Session:
         self._spawn(self._watch_clock())
         if self._floating:
             self._spawn(self._floating.follow_assignments())
-            self._spawn(self._floating.tend_former_cells())
         try:
             self._advance()
             while not self._ledger.draining:
                 await asyncio.sleep(TICK)
             await (self._floating.leave(self._drain()) if self._floating else self._drain())
         finally:
-            self._ledger.ended.clear()
+            self._ledger.discard_outcomes()
             for task in self._tasks:
                 task.cancel()
             self._transport.close()
@@ -176,7 +179,7 @@ class Session:
         ledger = self._ledger
         ledger.ended.append((task, outcome.with_log(task, fields) if task._log else fields))
         if not self._woken and (not self._lingering or ledger.report_is_full()):
-            if ledger.can_report():
+            if ledger.can_report(task):
                 self.wake()
 
     def _advance(self, lingered: bool = False) -> None:
@@ -187,21 +190,20 @@ class Session:
         if not self._slots.starts_left and not ledger.retiring:
             ledger.retiring = True
             self._slots.trim(0)
-            if self._polling:
-                self._poll_anew()
+            self._stop_leasing()
         retired = ledger.retiring and not ledger.active()
         if not ledger.draining and (self._failure or retired or self._stops()):
             ledger.draining = True
             for task in ledger.held:
                 task._draining = True
             self._slots.recall(list(ledger.held))
-            if self._polling:
-                self._poll_anew()
+            self._stop_leasing()
+        ledger.sort_ended(monotonic())
         if ledger.accepting:
             self._follow_window()
-        while ledger.can_report() and (lingered or ledger.report_is_full()):
-            self._spawn(self._report(ledger.open_report()))
-        if ledger.can_report():
+        while (route := ledger.next_route()) and (lingered or ledger.report_is_full()):
+            self._spawn(self._report(ledger.open_report(route)))
+        if route or ledger.ended:
             self._linger()
         if ledger.accepting and not self._polling:
             if ledger.wants_lease() or monotonic() - self._leased_at > ANNOUNCE_EVERY:
@@ -213,12 +215,14 @@ class Session:
         if window.is_due(now) and window.resize(now, self._slots.sample()):
             self._slots.trim(window.minimum)
         slots = self._settings.offer["slots"] - self._slots.stuck
-        prefetch = 0 if ledger.degraded else window.size
+        prefetch = window.size if ledger.may_prefetch(now) else 0
         ledger.capacity = slots + prefetch
+        if ledger.visit.shared:
+            self._offer["prefetch"] = prefetch  # it applies to one Lease and needs no announcement
         changed = slots != self._offer["slots"] or prefetch != self._offer["prefetch"]
         # The cell hears of a smaller size once the worker is within it: it would count the excess
         # against the room of other workers.
-        if changed and len(ledger.held) <= ledger.capacity:
+        if changed and ledger.occupied() <= ledger.capacity:
             if not self._polling or now - self._leased_at > REPLACE_AFTER:
                 self._offer.update(slots=slots, prefetch=prefetch)
                 self._poll_anew()
@@ -230,6 +234,11 @@ class Session:
         if not self._ledger.draining:
             self._poll_anew()
 
+    def _stop_leasing(self) -> None:
+        """A gateway counts a shared worker's slots until it is told, even without an open Lease."""
+        if self._polling or self._ledger.visit.shared:
+            self._poll_anew()
+
     def _poll_anew(self) -> None:
         """A new Lease lists what is held, so the server takes back what never arrived here."""
         if self._polling:
@@ -239,37 +248,55 @@ class Session:
     async def _poll(self) -> None:
         if not self._ledger.accepting:
             with suppress(FairleadError):  # those jobs then wait until their leases expire
-                request = dumps({**self._lease_request(1), "wait": "0.001s"})
-                self._receive(await self._post("Lease", request, HURRIED_GRACE))
+                request = {**self._lease_request(1), "wait": "0.001s"}
+                self._receive(await self._post_lease(request, HURRIED_GRACE))
         else:
-            waits = self._ledger.room() > 0
-            began = self._leased_at = monotonic()
-            answer = await self._lease(self._lease_request(self._ledger.lease_size()), waits)
-            self._receive(answer)
-            if waits and not answer.get("leases") and monotonic() - began < 1:
-                await asyncio.sleep(TICK)  # the server did not wait, probably because it stops
+            await self._poll_for_jobs()
         self._polling = None
         self._advance()
 
+    async def _poll_for_jobs(self) -> None:
+        ledger, freed, wait_max = self._ledger, self._ledger.freed, self._wait_max()
+        began = self._leased_at = monotonic()
+        answer = await self._lease(self._lease_request(ledger.lease_size()), wait_max)
+        self._receive(answer)
+
+        empty = not answer.get("leases")
+        ledger.refused_at = freed if empty and not wait_max else None
+        if empty and monotonic() - began < min(1, wait_max) / 2:
+            await asyncio.sleep(TICK)  # the server did not wait, probably because it stops
+
+    def _wait_max(self) -> float:
+        """Reports bypass a shared worker's Lease, so it must not outlast what it offers."""
+        ledger = self._ledger
+        if not ledger.visit.shared:
+            return math.inf if ledger.room() > 0 else 0
+        if ledger.occupied() >= self._offer["slots"]:
+            return 0
+        return PREFETCH_FOR if self._offer["prefetch"] else math.inf
+
     def _lease_request(self, jobs_max: int) -> Message:
+        """Offer the slots that earlier visits do not use."""
         self._lease_sequence += 1
+        away = self._announced_away = self._ledger.away()
         return {
             **self._offer,
+            **self._ledger.describe(self._ledger.visit),
+            "slots": self._offer["slots"] - away,
+            "prefetch": 0 if away else self._offer["prefetch"],
             "maxJobs": min(jobs_max, self._offer["slots"] + self._offer["prefetch"]),
             "sequence": self._lease_sequence,
-            "reportSequence": self._ledger.answered_sequence(),
-            "held": [_ref(task) for task in self._ledger.held],
         }
 
-    async def _lease(self, request: Message, waits: bool) -> Message:
+    async def _lease(self, request: Message, wait_max: float) -> Message:
         failures, probed = 0, self._member or self._settings.health
         while True:
             # The readiness probe should not have to wait for the end of a long poll.
-            long = waits and (self._contact.connected or not probed)
-            began, wait = monotonic(), self._poll_length.seconds if long else 0
+            long = self._contact.connected or not probed
+            began, wait = monotonic(), min(wait_max, self._poll_length.seconds) if long else 0
             try:
-                body = dumps({**request, "wait": f"{wait:.3f}s"})
-                answer = await self._post("Lease", body, wait + TRY_TIMEOUT)
+                timed = {**request, "wait": f"{wait:.3f}s"}
+                answer = await self._post_lease(timed, wait + TRY_TIMEOUT)
                 self._poll_length.answered(monotonic() - began)
                 return answer
             except FairleadError as error:
@@ -278,38 +305,55 @@ class Session:
                     await self._pause(failures, error)
 
     async def _report(self, report: Report) -> None:
-        outcomes = ",".join([f"{{{task._ref},{fields}}}" for task, fields in report.outcomes])
-        body = (
-            f'{{"session":"{self._id}","sequence":{report.sequence},'
-            f'"maxJobs":{report.asks},"outcomes":[{outcomes}]}}'
-        )
-        failures = 0
-        while True:
-            try:
-                answer = await self._post("Report", body, TRY_TIMEOUT)
-                if len(answer.get("results", ())) != len(report.outcomes):
-                    raise foreign("results are missing")
-                break
-            except FairleadError as error:
-                failures += 1
-                await self._pause(failures, error)
+        route = report.route
+        answer, failures = await self._deliver(report)
         self._ledger.close_report(report, len(answer.get("leases", ())))
         for (task, fields), result in zip(report.outcomes, answer["results"]):
             if "rejection" in result:
-                self._refused(task, fields, result["rejection"])
+                self._refused(task, route, fields, result["rejection"])
             if task._failure and task not in self._ledger.held:  # or its outcome was replaced
                 self._slots.conclude(task, _failed_its_job(task._failure, fields, result))
-        self._receive(answer)
-        if failures and self._ledger.overtaken(report):
+
+        self._receive(answer, route)
+        if failures and self._ledger.is_home(route) and report.sequence < route.sequence:
             self._poll_anew()  # the server repeats the jobs of its latest answer only
         self._advance()
 
-    def _refused(self, task: Task[Any], fields: str, rejection: Message) -> None:
+    async def _deliver(self, report: Report) -> tuple[Message, int]:
+        """Repeat a Report until its cell answers. Also return how often it failed."""
+        route, asks, failures = report.route, report.asks, 0
+        outcomes = ",".join([f"{{{task._ref},{fields}}}" for task, fields in report.outcomes])
+        while True:
+            body = (
+                f'{{"session":"{route.visit.session}","sequence":{report.sequence},'
+                f'"maxJobs":{asks},"outcomes":[{outcomes}]}}'
+            )
+            try:
+                answer = await self._post_report(route, body, TRY_TIMEOUT)
+                if len(answer.get("results", ())) != len(report.outcomes):
+                    raise foreign("results are missing")
+                return answer, failures
+            except FairleadError as error:
+                failures += 1
+                if self._ledger.is_home(route):
+                    await self._pause(failures, error)
+                    continue
+
+                # The worker goes on serving other cells, which may take these slots.
+                if error.code == "not_found" and FOREIGN not in str(error):  # it was deleted
+                    result = {"rejection": {"message": str(error)}}
+                    return {"results": [result] * len(report.outcomes)}, failures
+                if failures == 1:
+                    log.warning("cannot report to cell %s; trying again: %s", route.cell, error)
+                asks = 0
+                await asyncio.sleep(backoff(failures, error.retry_after))
+
+    def _refused(self, task: Task[Any], route: Route, fields: str, rejection: Message) -> None:
         why = rejection.get("message")
         if rejection.get("reason") == "BAD_FIELD" and '"runTime"' in fields:
             # Otherwise the lease would expire, and the job run again to the same end. The
             # replacement has no run time, so it is not replaced in turn.
-            self._ledger.held[task] = monotonic()
+            self._ledger.hold([task], route, monotonic())
             failure = outcome.unusable(task, f"the server rejected the result: {why}")
             if "resources" not in rejection.get("field", ""):
                 failure = outcome.with_resources(task, failure)
@@ -317,7 +361,8 @@ class Session:
         elif not task.stopped and fields != outcome.RELEASE:
             log.warning("the outcome of %s does not count: %s", task.id, why)
 
-    def _receive(self, answer: Message) -> None:
+    def _receive(self, answer: Message, route: Route | None = None) -> None:
+        """`route` is that of a Report. The jobs of a Lease belong to the current visit."""
         if "cancels" in answer:
             cancelled = self._ledger.find(answer["cancels"])
             for task in cancelled:
@@ -326,11 +371,18 @@ class Session:
         if "recalls" in answer:
             self._slots.recall(self._ledger.find(answer["recalls"]))
         tasks: list[Task[Any]] = [Task(x, self._flush) for x in answer.get("leases", ())]
-        self._ledger.held.update(dict.fromkeys(tasks, monotonic() + self._settings.lease_duration))
+        expires = monotonic() + self._settings.lease_duration
+        if route:
+            self._ledger.hold(tasks, route, expires)
+        else:
+            for task in tasks:
+                own = self._ledger.visit.route(task._lease.get("cell", ""))
+                self._ledger.hold([task], own, expires)
+
         if not self._ledger.accepting:
             self._ledger.ended.extend((task, outcome.RELEASE) for task in tasks)
         elif tasks:
-            if self._lingering and not self._ledger.ended:
+            if self._lingering and not self._ledger.unsent():
                 self._lingering.cancel()
                 self._lingering = None
             self._linger()  # in advance, so that the first of them to end need not wake this thread
@@ -341,7 +393,6 @@ class Session:
         self.loop.call_soon_threadsafe(self._checkpoint_awaited.set)
 
     async def _extend_leases(self) -> None:
-        """One call at a time, so that an older checkpoint does not overtake a newer one."""
         held, awaited, sent = self._ledger.held, self._checkpoint_awaited, monotonic()
         while True:
             with suppress(asyncio.TimeoutError):
@@ -355,24 +406,36 @@ class Session:
             if monotonic() - sent >= every:
                 sent = monotonic()
                 # Cancelled tasks too: the cell holds their concurrency keys until they stop.
-                await self._extend([*held, *self._ledger.stuck.difference(held)])
+                self._extend([*held, *self._ledger.stuck.difference(held)])
             elif flush:
-                await self._extend([task for task, c in using if c.awaited])
+                self._extend([task for task, c in using if c.awaited])
 
-    async def _extend(self, tasks: list[Task[Any]]) -> None:
-        for group in self._floating.by_cell(tasks) if self._floating else [tasks]:
-            await self._extend_in_cell(group)
+    def _extend(self, tasks: list[Task[Any]]) -> None:
+        for task in tasks:
+            route = self._ledger.route_of(task)
+            route.to_extend[task] = None
+            if not route.extending:
+                route.extending = True
+                self._spawn(self._extend_route(route))
 
-    async def _extend_in_cell(self, tasks: list[Task[Any]]) -> None:
+    async def _extend_route(self, route: Route) -> None:
+        """One call at a time, so that an older checkpoint does not overtake a newer one."""
+        held, stuck = self._ledger.held, self._ledger.stuck
+        while route.to_extend:
+            tasks, route.to_extend = [t for t in route.to_extend if t in held or t in stuck], {}
+            await self._send_extensions(route, tasks)
+        route.extending = False
+
+    async def _send_extensions(self, route: Route, tasks: list[Task[Any]]) -> None:
         held, duration = self._ledger.held, self._settings.lease_duration
         while tasks:
             size = CHECKPOINTS_MAX if any(t._checkpoints for t in tasks) else BATCH_ITEMS_MAX
             extensions, sent = _extensions(tasks[:size]), monotonic()
             part, tasks = tasks[: len(extensions)], tasks[len(extensions) :]
-            body = dumps({"session": self._id, "extensions": extensions})
+            body = dumps({"session": route.visit.session, "extensions": extensions})
             try:
-                answer = await self._post("Report", body, min(TRY_TIMEOUT, duration / 3))
-                self._receive(answer)
+                answer = await self._post_report(route, body, min(TRY_TIMEOUT, duration / 3))
+                self._receive(answer, route)
                 held.update((task, sent + duration) for task in part if task in held)
                 _answer_checkpoints(part, extensions, answer)
             except FairleadError:  # each lease has time for another try
@@ -390,6 +453,7 @@ class Session:
             self._slots.recall(overdue, "lease_lost" if self._settings.stop_at_lease_end else None)
             self._report_stall(now - self._ticked_at)
             self._ticked_at = now
+            self._watch_cells(now)
             self._slots.abandon_hooks()
             self._watch_handlers()
             self._watch_slots(now)
@@ -398,6 +462,15 @@ class Session:
             if self._member:
                 self._slots.publish(self._member)
                 self._member.status = self.status()
+
+    def _watch_cells(self, now: float) -> None:
+        """Keep one cell from tying up slots that others could use."""
+        ledger, slots = self._ledger, self._slots
+        slots.free_unanswered(ledger.mark_stalled(now))
+        if ledger.visit.shared:
+            slots.recall(slots.overdue(now - QUEUED_MAX))
+        if self._announced_away and self._announced_away != ledger.away():
+            self._announce()
 
     def _report_stall(self, gap: float) -> None:
         """Explain why leases were lost. Nothing can be logged until the stall is over."""
@@ -434,8 +507,7 @@ class Session:
             slots.recall_unstarted()
             if not was_blocked:
                 log.warning("a handler blocks the event loop; leasing no jobs until it runs again")
-                if self._polling:
-                    self._poll_anew()
+                self._stop_leasing()
         for task in [task for task in ledger.stuck if not slots.is_stuck(task)]:
             ledger.release_stuck(task)
         for task, stack in slots.fail_stuck(ledger.blocked):
@@ -491,11 +563,19 @@ class Session:
                 until = min(until, monotonic() + hurried)
             await asyncio.sleep(TICK / 10)
 
-    async def _post(self, method: str, body: str, timeout: float) -> Message:
+    async def _post_lease(self, request: Message, timeout: float) -> Message:
         if self._floating:
-            answer = await self._floating.post(method, body, timeout)
+            answer = await self._floating.lease(request, timeout)
         else:
-            answer = await self._transport.post(f"WorkerService/{method}", body, timeout=timeout)
+            body = dumps(request)
+            answer = await self._transport.post("WorkerService/Lease", body, timeout=timeout)
+        self._contact.answered()
+        return answer
+
+    async def _post_report(self, route: Route, body: str, timeout: float) -> Message:
+        answer = await self._transport.post(
+            "WorkerService/Report", body, timeout=timeout, cell=route.cell
+        )
         self._contact.answered()
         return answer
 

@@ -55,7 +55,7 @@ class Slots:
         """A handler was told to stop, and may have left work running."""
 
         self._lock = threading.Lock()
-        self._waiting: OrderedDict[Task[Any], None] = OrderedDict()
+        self._waiting: OrderedDict[Task[Any], float] = OrderedDict()
         self._running: set[Task[Any]] = set()
         self._stuck: set[Task[Any]] = set()
         self._in_hooks: dict[Task[Any], float] = {}
@@ -70,7 +70,7 @@ class Slots:
 
     def add(self, tasks: Iterable[Task[Any]]) -> None:
         with self._lock:
-            self._waiting.update(dict.fromkeys(tasks))
+            self._waiting.update(dict.fromkeys(tasks, monotonic()))
         self._fill()
 
     def recall(self, tasks: list[Task[Any]], reason: StopReason | None = None) -> None:
@@ -121,6 +121,17 @@ class Slots:
         with self._lock:
             self._concluding[task] = monotonic() + HOOKS_TIMEOUT
         self._runner.conclude(task, failure, job_failed).add_done_callback(free_slot)
+
+    def free_unanswered(self, tasks: list[Task[Any]]) -> None:
+        """Reuse the slots of failures whose cells are slow to answer."""
+        with self._lock:
+            for task in tasks:
+                self._concluding.pop(task, None)
+
+    def overdue(self, added_before: float) -> list[Task[Any]]:
+        """Return the tasks that still wait for a slot."""
+        with self._lock:
+            return [task for task, added in self._waiting.items() if added < added_before]
 
     def abandon_hooks(self) -> None:
         """Report the attempts that wait too long for their hooks, and reuse their slots."""

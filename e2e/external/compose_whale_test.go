@@ -40,11 +40,16 @@ func TestWhaleLoop(t *testing.T) {
 			resp.GetMigration().GetState() == pb.MigrationState_MIGRATION_STATE_CUT_OVER
 	})
 	cutover := time.Now()
-	c.eventually("the whale has all workers but one for each pooled cell", func() bool {
-		resp, err := cells.ListCells(c.ctx, &pb.ListCellsRequest{})
-		return err == nil && !slices.ContainsFunc(resp.GetCells(), func(x *pb.Cell) bool {
-			return x.GetName() != spare && x.GetWorkers().GetSlotsFloating() > 4
-		})
+	c.eventually("the whale has three quarters of the slots", func() bool {
+		resp, _ := cells.ListCells(c.ctx, &pb.ListCellsRequest{}) // empty after a failure
+		var own, all int64
+		for _, x := range resp.GetCells() {
+			all += x.GetWorkers().GetSlotsFloating()
+			if x.GetName() == spare {
+				own = x.GetWorkers().GetSlotsFloating()
+			}
+		}
+		return all > 0 && 4*own >= 3*all
 	})
 	t.Logf("the workers had followed %v after the cutover", time.Since(cutover).Round(time.Second))
 	harness.Eventually(t, returnTimeout, "the spare is free again", func() bool {

@@ -65,10 +65,6 @@ func (r *whaleReport) comparison() string {
 	if !r.Moved() || before == 0 {
 		return text
 	}
-	if after < before {
-		text = "A dedicated cell adds no workers, and the whale no longer borrows the idle slots of " +
-			"its neighbors' workers. " + text
-	}
 	return fmt.Sprintf("In the %v after its migration, the whale ran at %.0f%% of its rate in the "+
 		"pool. %s", afterTime, 100*after/before, text)
 }

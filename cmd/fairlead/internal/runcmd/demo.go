@@ -41,7 +41,7 @@ the leaders of the control plane and of a cell are killed and restarted. The rep
 accepted, completed and lost jobs and the duration of each failover.
 
 With --whale, three tenants submit steadily while a very large tenant (a whale) floods their cell.
-The autopilot detects the whale and migrates it live to a spare cell, and the workers follow. When
+The autopilot detects the whale and migrates it live to a spare cell with the same workers. When
 the whale shrinks, it returns and the spare is free again. The report shows all tenants' rates and
 waits before, during and after the first migration, how long each of the whale's classes was
 paused, and the number of lost, duplicated and rejected jobs. It takes about two minutes,

@@ -62,9 +62,8 @@ To report resource usage, write lines such as tokens=812 to the file named by FA
 or return them in the Fairlead-Usage header. A cell whose cost unit is that resource charges the
 reported amount.
 
-Without --cell or --group, a platform worker is floating: the control plane sends it to the cell
-that needs it, and moves it without interrupting its jobs. A cell with labels, such as
-residency=eu, gets only workers that have them; see --label.
+Without --cell or --group, a platform worker is floating: it serves all cells at once. A cell with
+labels, such as residency=eu, gets only workers that have them; see --label.
 
 While the server is unreachable, the worker keeps retrying and lets running jobs continue. The
 server later accepts their outcomes, unless it has given the job to another worker. If a job must

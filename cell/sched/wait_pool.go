@@ -105,7 +105,7 @@ func (ws *waitStats) classify(p *waitPool) {
 	}
 	p.held = held[p.scope]
 
-	away := s.Sharing().AwayIn(p.sets)
+	away := ws.s.Sharing().AwayIn(p.sets)
 	if p.scope == scopeClass {
 		away = min(away, b.away[p.class])
 	}

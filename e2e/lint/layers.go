@@ -347,7 +347,7 @@ var importTable = []Layer{
 	}},
 	{Path: "dataplane/console", Kind: Edge, May: []string{
 		"cell", "cell/cause", "cell/text/display", "dataplane/client", "dataplane/internal/limit",
-		"proto/problem", "proto/tenantpage", pb, rpc,
+		"proto/problem", "proto/tenantpage", "proto/wire", pb, rpc,
 	}},
 	{Path: "dataplane/incident", Kind: Edge, May: []string{
 		"cell", "cell/admit", "cell/cause", "cell/health", "cell/history/flight",

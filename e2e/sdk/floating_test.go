@@ -78,7 +78,7 @@ func TestHungCellDelaysNoOtherCell(t *testing.T) {
 		inB, finishB := c.hold(w, "b")
 
 		// The only free slot is that of the outcome that the hung cell does not take.
-		hung := c.Replicas("cell-a")[0]
+		hung := c.Replicas("cell-a")[0].Process
 		hung.Pause()
 		finishA()
 		c.succeed("b", c.submit("b", numbered(200)...))

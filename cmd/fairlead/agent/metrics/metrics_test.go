@@ -100,7 +100,7 @@ func (f fakeAgent) Summary() (measure.Summary, bool) {
 
 func everyProblem() *fairleadv1.Health {
 	h := &fairleadv1.Health{}
-	for kind := problem.CellDown; kind <= problem.StalledTenants; kind++ {
+	for kind := problem.CellDown; int(kind) < len(fairleadv1.ProblemKind_name); kind++ {
 		h.Problems = append(h.Problems,
 			&fairleadv1.Problem{Kind: kind, Severity: problem.Critical, Name: "x", Count: 50})
 	}

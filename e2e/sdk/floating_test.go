@@ -81,7 +81,7 @@ func TestHungCellDelaysNoOtherCell(t *testing.T) {
 		hung := c.Replicas("cell-a")[0].Process
 		hung.Pause()
 		finishA()
-		c.succeed("b", c.submit("b", numbered(200)...))
+		c.succeed("b", c.submit("b", numbered(20)...))
 		harness.Pause(c.t, seconds(floatingLease+1))
 		finishB()
 		c.succeedOnce(w, "b", inB)

@@ -154,6 +154,7 @@ func (r *cellsRig) hire(spec workerSpec) {
 		}
 	})
 	r.tasks.Go(func() {
+		defer kill()
 		<-alive.Done()
 		if pause(r.alive, restartDelay) {
 			r.crashes.Add(1)

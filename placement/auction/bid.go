@@ -109,14 +109,13 @@ func (x *bid) load() float64 {
 
 // compareBids puts first the bid that one scheduler would serve first.
 func compareBids(a, b *bid, firstClass cell.Class) int {
-	switch a.Class {
-	case b.Class:
+	if a.Class == b.Class {
 		return cmp.Or(cmp.Compare(a.Priority, b.Priority), cmp.Compare(a.load(), b.load()))
-	case firstClass:
-		return -1
-	default:
-		return 1
 	}
+	if a.Class == firstClass {
+		return -1
+	}
+	return 1
 }
 
 // firstClass returns the class that is further below its nominal share of the pool.

@@ -14,9 +14,10 @@ const (
 	// TickEvery is the time between calls of [Board.Tick].
 	TickEvery = 50 * time.Millisecond
 
-	// WorkersMax and PoolsMax limit one gateway's workers. The polls of further ones are rejected.
+	// WorkersMax limits one gateway's workers. The polls of further ones are rejected.
 	WorkersMax = 10_000
-	PoolsMax   = 256
+	// PoolsMax limits their different offers in the same way.
+	PoolsMax = 256
 )
 
 // Board matches one gateway's shared workers with the cells.

@@ -60,7 +60,8 @@ func TestLeaseInEveryEncoding(t *testing.T) {
 	}
 	whole := want.GetLeases()[0].ProtoReflect()
 	for i := range whole.Descriptor().Fields().Len() {
-		if f := whole.Descriptor().Fields().Get(i); !whole.Has(f) {
+		// Only a gateway sets the cell, so the responses below must not have it.
+		if f := whole.Descriptor().Fields().Get(i); !whole.Has(f) && f.Name() != "cell" {
 			t.Errorf("add %s to appendLease and to this test", f.Name())
 		}
 	}

@@ -59,6 +59,7 @@ func TestAgentEndpointMatrix(t *testing.T) {
 		"Register": {"control", "cell", "gateway"}, "WatchRoutes": {"control", "gateway"},
 		"FindTenant": {"control", "gateway"}, "RecordAccess": {"control", "gateway"},
 		"ShareSignOuts": {"control", "gateway"}, "Dump": {"control", "gateway"},
+		"WatchBids": {"control", "gateway"}, "TakeTurn": {"control", "gateway"},
 		"GetLedger": {"control"},
 		"OpenLog":   {"control"}, "GetLog": {"control"}, "ChangePeer": {"control"},
 		"Lead": {"control"}, "Save": {"control"},

@@ -60,7 +60,7 @@ type guard struct {
 }
 
 // entryCache caches the entries that were verified when the directory was opened. Raft reads them
-// twice more, for the membership and for replay, and each read from the log costs 64 KiB.
+// twice more, for the membership and for replay.
 type entryCache struct {
 	first   uint64
 	entries []raft.Log

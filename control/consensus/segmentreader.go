@@ -17,6 +17,7 @@ import (
 // data length as varints, followed by the data. A full segment ends with the offsets of its frames.
 const (
 	frameHeaderBytes = 8
+	frameSizeAt      = 4 // in the header, which begins with the frame's type
 	frameOffsetBytes = 4
 	entryHeadFields  = 4
 )
@@ -24,13 +25,16 @@ const (
 // segmentReaders reads parts of entries. The library reads only whole ones, which may be hundreds
 // of times larger than the part. It is safe for concurrent use.
 type segmentReaders struct {
+	buffers frameBuffers
+
 	mu       sync.Mutex
 	segments []*segmentReader // by ID, which is the order in which the library opens them
 }
 
 type segmentReader struct {
-	info types.SegmentInfo
-	file *os.File
+	info    types.SegmentInfo
+	file    *os.File
+	buffers *frameBuffers
 	// frames is nil for a segment that was opened with the offsets at its end.
 	frames frameIndex
 }
@@ -41,19 +45,21 @@ type frameIndex interface {
 }
 
 // add registers a segment that the library has opened.
-func (r *segmentReaders) add(path string, info types.SegmentInfo, opened types.SegmentReader) error {
+func (r *segmentReaders) add(
+	path string, info types.SegmentInfo, opened types.SegmentReader,
+) (*segmentReader, error) {
 	file, err := os.Open(path)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	s := &segmentReader{info: info, file: file}
+	s := &segmentReader{info: info, file: file, buffers: &r.buffers}
 	if frames, ok := opened.(frameIndex); ok {
 		s.frames = frames
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.segments = append(r.segments, s)
-	return nil
+	return s, nil
 }
 
 // remove closes a segment that is about to be deleted.

@@ -33,6 +33,7 @@ const segmentsDirName = "log"
 //     the rotation is completed before the library loads the metadata.
 //   - It rotates in the background, ignores errors, and mishandles a concurrent truncation. Here a
 //     write waits for the rotation that it triggered and returns its error.
+//   - It reads at least 64 KiB for any entry. Here only the entry is read: see framereader.go.
 type segmentLog struct {
 	*wal.WAL
 	dir      string
@@ -311,13 +312,21 @@ func (f *segmentFiler) RecoverTail(info types.SegmentInfo) (types.SegmentWriter,
 		return nil, fmt.Errorf("%w: the segment from entry %d is missing, entry %d was stored",
 			ErrCorrupt, info.BaseIndex, f.at.LastIndex)
 	}
-	if err == nil {
-		err = errors.Join(f.presence.follow(f.path(info)), f.readers.add(f.path(info), info, tail))
-	}
 	if err != nil {
 		return nil, err
 	}
-	return sealWatcher{SegmentWriter: tail, base: info.BaseIndex, rotation: f.rotation}, nil
+	return f.watchTail(info, tail)
+}
+
+// watchTail registers the segment that receives new entries.
+func (f *segmentFiler) watchTail(
+	info types.SegmentInfo, tail types.SegmentWriter,
+) (types.SegmentWriter, error) {
+	reader, err := f.readers.add(f.path(info), info, tail)
+	if err := errors.Join(err, f.presence.follow(f.path(info))); err != nil {
+		return nil, err
+	}
+	return sealWatcher{SegmentWriter: tail, reader: reader, rotation: f.rotation}, nil
 }
 
 func (f *segmentFiler) path(info types.SegmentInfo) string {
@@ -329,13 +338,10 @@ func (f *segmentFiler) Create(info types.SegmentInfo) (types.SegmentWriter, erro
 	defer f.reserve.claim(int64(info.SizeLimit) + voteStoreBytes).done()
 	tail, err := f.SegmentFiler.Create(info)
 	if err == nil {
-		err = errors.Join(f.presence.follow(f.path(info)), f.readers.add(f.path(info), info, tail))
+		tail, err = f.watchTail(info, tail)
 	}
 	f.rotation.end(err)
-	if err != nil {
-		return nil, err
-	}
-	return sealWatcher{SegmentWriter: tail, base: info.BaseIndex, rotation: f.rotation}, nil
+	return tail, err
 }
 
 // Open implements types.SegmentFiler.
@@ -349,7 +355,8 @@ func (f *segmentFiler) Open(info types.SegmentInfo) (opened types.SegmentReader,
 	if err != nil {
 		return nil, err
 	}
-	return opened, f.readers.add(f.path(info), info, opened)
+	reader, err := f.readers.add(f.path(info), info, opened)
+	return sealedSegment{SegmentReader: opened, reader: reader}, err
 }
 
 // Delete implements types.SegmentFiler. The file is deleted in the background.
@@ -369,14 +376,19 @@ func (f *segmentFiler) Delete(baseIndex, id uint64) error {
 // sealWatcher detects when the library finds the segment full and is about to rotate.
 type sealWatcher struct {
 	types.SegmentWriter
-	base     uint64 // its first entry
+	reader   *segmentReader
 	rotation *rotation
+}
+
+// GetLog implements types.SegmentReader.
+func (w sealWatcher) GetLog(index uint64) (*types.PooledBuffer, error) {
+	return w.reader.readFrame(index)
 }
 
 // Sealed implements types.SegmentWriter.
 func (w sealWatcher) Sealed() (bool, uint64, error) {
 	sealed, indexStart, err := w.SegmentWriter.Sealed()
-	if cut := w.rotation.cut.Load(); w.base <= cut && cut <= w.LastIndex() {
+	if cut := w.rotation.cut.Load(); w.reader.info.BaseIndex <= cut && cut <= w.LastIndex() {
 		sealed = true // unless full, it has no index, like a truncated segment
 	}
 	if sealed {

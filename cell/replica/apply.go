@@ -31,6 +31,7 @@ func (r *Replica) Apply(index uint64, data []byte) any {
 	*a = Applied{Applied: r.cfg.Recorder.Apply(r.state, index, entry), Entry: entry, Own: own}
 	r.payloads.salvage.noteApplied(r.state.LoggedPayloads(index))
 	a.Erased = r.erasedBy(entry, &a.Applied)
+	r.erasures.note(index, entry, a.Erased)
 	if !own || len(a.Erased) > 0 {
 		r.payloads.recent.clear() // a follower needs no payloads, and a deletion must leave none
 	} else if a.Stored {

@@ -28,6 +28,7 @@ type Replica struct {
 	applied   Applied // the argument of the Applied hooks, kept here to avoid an allocation
 	slotWatch slotWatch
 	position  logPosition // of the last entry applied
+	erasures  erasures
 	// accepted, ended and passed are the state's totals when this leadership began, so that the
 	// reported counters start at zero. passed counts sequence numbers that other cells assigned.
 	accepted, ended, passed uint64
@@ -70,6 +71,7 @@ func New(cfg Config) (*Replica, error) {
 		return nil, err
 	}
 	r := &Replica{cfg: cfg, start: time.Now(), state: state, wake: make(chan struct{}, 1)}
+	r.erasures = newErasures(state)
 	r.mu.yield = cfg.Yield
 	r.inbox.closed = ErrNotLeading
 	r.level.Store(int64(cfg.Leader.Level))

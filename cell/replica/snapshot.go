@@ -29,6 +29,7 @@ func (r *Replica) RestoreFile(snapshot io.Reader, file File) error {
 	r.payloads.switchTo(savedPayloads{logPosition: start, file: file, restored: true})
 	r.payloads.recent.clear()
 	r.cfg.Recorder.Restore(state)
+	erasures := newErasures(state)
 	var installs []func()
 	for _, h := range r.hooks {
 		if h.Restoring != nil {
@@ -37,6 +38,8 @@ func (r *Replica) RestoreFile(snapshot io.Reader, file File) error {
 	}
 	r.mu.Lock()
 	r.state, r.position = state, start
+	erasures.last = r.erasures.last // its files may still exist
+	r.erasures = erasures
 	for _, install := range installs {
 		install()
 	}

@@ -23,7 +23,8 @@
 //   - The log never takes the disk space that its next snapshot needs: see backpressure.go.
 //   - Snapshots are triggered by bytes, not entry counts, and are written concurrently with Apply.
 //   - A [Borrower] can read an applied entry until it has been given a snapshot that covers it.
-//   - [Group.Purge] deletes every file that has an entry or the state from before an index.
+//   - [Group.Purge] deletes every file that has an entry or the state from before an index. For an
+//     [Eraser], it keeps those that are known to have no erased data.
 //
 // # Stores
 //

@@ -33,6 +33,7 @@ type Group struct {
 	disks     diskSizes
 	changes   chan struct{} // capacity one: held during a membership change, transfer or restore
 	service   service
+	purges    purgeBatch
 
 	transferTerm uint64 // the term in which the last transfer ended; guarded by changes
 	mismatches   atomic.Uint64
@@ -127,6 +128,9 @@ func closeTransport(cfg Config) error {
 func (g *Group) start(sm StateMachine) error {
 	if err := g.files.identify(g.cfg.ID); err != nil {
 		return errors.Join(err, closeTransport(g.cfg))
+	}
+	if g.files.identified || !g.files.fresh {
+		raise(&g.files.guard.unseen, g.files.end+1) // a torn write may follow the last entry
 	}
 	g.snapshots.init(g.cfg, g.files.snapshots, g.files.replayBytes)
 	g.snapshots.sizes, g.snapshots.barrier = g.files.guard.sizes, g.barrier
@@ -245,6 +249,7 @@ func (g *Group) installed(err error) {
 		_ = g.files.guard.fail("restore snapshot", fmt.Errorf("%w: %w", ErrCorrupt, err))
 		return
 	}
+	raise(&g.files.guard.unseen, g.files.snapshots.lastEntry().index)
 	g.snapshots.restart(g.machine.applied.Load())
 	if n := g.files.guard.installs.Add(1); n >= installsAlarm {
 		g.logger.Error("replica keeps installing snapshots without applying entries; restart it, "+

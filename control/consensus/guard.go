@@ -26,6 +26,10 @@ type guard struct {
 	// floor hides the entries below it, which a snapshot holds: see
 	// snapshotter.forceSnapshotInstall.
 	floor atomic.Uint64
+	// unseen is the last index at which the files may hold something that the state machine has not
+	// applied since Open: an entry of an earlier run, an overruled one, or one that a snapshot has
+	// replaced. See [Eraser].
+	unseen atomic.Uint64
 
 	log      raft.LogStore
 	stable   raft.StableStore
@@ -309,6 +313,7 @@ func (g *guard) DeleteRange(low, high uint64) error {
 }
 
 func (g *guard) deleteSuffix(low, high uint64) error {
+	raise(&g.unseen, high)
 	return g.write("delete entries", func() error {
 		if err := g.moveMark(func(at *progress) { at.LastIndex = min(at.LastIndex, low-1) }); err != nil {
 			return err

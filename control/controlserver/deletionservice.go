@@ -84,6 +84,7 @@ func (s deletionService) deletionMessage(d state.Deletion) *pb.Deletion {
 		ApiKeys: int64(d.Keys), Migration: string(d.Migration), CellsWithout: int32(d.Absent),
 		Remains: []string{
 			"the tenant's id, in this receipt and in the cells that held the tenant",
+			"its settings, in the files of a cell that had no other data of it, until compaction",
 			"the audit log: changes and reads, with the settings and display name that were given",
 			"flight recorders, until they roll over: operations, concurrency keys, times and sizes",
 			"hourly sums of cost, the agents' own logs, and exported metrics and traces",

@@ -115,6 +115,7 @@ type cellMachine struct{ *cellnode.Node }
 var (
 	_ consensus.SnapshotChecker  = cellMachine{}
 	_ consensus.Borrower         = cellMachine{}
+	_ consensus.Eraser           = cellMachine{}
 	_ consensus.BorrowerSnapshot = (*replica.Snapshot)(nil)
 )
 

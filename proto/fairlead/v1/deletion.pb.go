@@ -960,7 +960,7 @@ func (x *PurgeLogRequest) GetIndex() uint64 {
 // PurgeLogResponse reports the replica's progress.
 type PurgeLogResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// No file of this replica has an entry up to the index, or the state from before it.
+	// No file of this replica has data that the entries up to the index have erased.
 	Purged bool `protobuf:"varint,1,opt,name=purged,proto3" json:"purged,omitempty"`
 	// The members of the Raft group. Only the leader returns them.
 	Members       []string `protobuf:"bytes,2,rep,name=members,proto3" json:"members,omitempty"`

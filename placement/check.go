@@ -70,10 +70,10 @@ func (s *Snapshot) checkCell(i int, found []Finding) []Finding {
 			continue
 		}
 		tenants++
-		if t.of != nil {
-			organizations[t.of]++
-			if classes[t.of] == nil || len(s.classes[t.class].open) > len(s.classes[classes[t.of].class].open) {
-				classes[t.of] = t
+		if t.org != nil {
+			organizations[t.org]++
+			if classes[t.org] == nil || len(t.class.open) > len(classes[t.org].class.open) {
+				classes[t.org] = t
 			}
 		}
 	}
@@ -83,8 +83,7 @@ func (s *Snapshot) checkCell(i int, found []Finding) []Finding {
 			"capacity, so nothing limits its load"})
 	}
 	if !within(c.settled.Peak(), c.capacity) {
-		text := c.overfull(c.settled, c.capacity)
-		text = strings.Replace(text, "would be", "is", 1)
+		text := c.overfull(c.settled, c.capacity, "is")
 		found = append(found, Finding{Kind: FindingCapacity, Cell: c.ID, Text: text})
 	}
 	if tenants > s.cfg.TenantsMax {
@@ -242,7 +241,7 @@ func (l *loss) backup(t *tenantState) int {
 	if t.backup != none && t.backup != l.lost && l.rejects(t, t.backup) == feasible {
 		return t.backup
 	}
-	open := l.s.classes[t.class].open
+	open := t.class.open
 	for n := range open {
 		b := int(open[(int(t.hash%uint64(len(open)))+n)%len(open)])
 		if b != l.lost && l.rejects(t, b) == feasible {
@@ -258,7 +257,7 @@ func (l *loss) fullest(t *tenantState) int  { return l.choose(t, -1) }
 // choose returns the feasible cell that would be emptiest, or fullest if sign is -1.
 func (l *loss) choose(t *tenantState, sign float64) int {
 	best, least := none, math.Inf(1)
-	for _, i := range l.s.classes[t.class].open {
+	for _, i := range t.class.open {
 		b := int(i)
 		if b == l.lost || l.rejects(t, b) != feasible {
 			continue
@@ -278,7 +277,7 @@ func (l *loss) search(from int) bool {
 		return true
 	}
 	t := &l.s.tenants[l.tenants[from]]
-	for _, i := range l.s.classes[t.class].open {
+	for _, i := range t.class.open {
 		b := int(i)
 		if b == l.lost {
 			continue
@@ -309,7 +308,7 @@ func (l *loss) finding(t *tenantState) Finding {
 		if b == l.lost || s.cells[b].Kind != KindPooled {
 			continue
 		}
-		why := s.classes[t.class].static[b]
+		why := t.class.static[b]
 		if why == feasible {
 			why = l.rejects(t, b)
 		}
@@ -336,7 +335,7 @@ func (l *loss) finding(t *tenantState) Finding {
 	case capacity:
 		c := &s.cells[where]
 		f.Text = fmt.Sprintf("no other cell has capacity for it: in %s %s",
-			c.ID, c.overfull(c.load.Add(*t.day).Add(l.extra[where].load), c.capacity))
+			c.ID, c.overfull(c.load.Add(*t.day).Add(l.extra[where].load), c.capacity, "would be"))
 	}
 	return f
 }

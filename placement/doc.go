@@ -2,11 +2,12 @@
 // arithmetic of shuffle sharding.
 //
 // All decisions are made on a [Snapshot], built once per pass. Start reading at [Snapshot.Place],
-// which filters the cells (filter.go) and scores the rest (score.go). [Snapshot.Rebalance] plans
-// worthwhile moves, [Snapshot.Evacuate] empties a cell, [Snapshot.Whales] finds tenants that are
-// too large for the pool, and [Snapshot.Check] verifies that any one cell can be lost. The package
-// has no side effects: callers supply the measurements and carry out the decisions, and the
-// assignment record is authoritative.
+// which filters the cells (filter.go), scores the rest (score.go) and returns the best (rank.go).
+// [Snapshot.Rebalance] plans worthwhile moves, [Snapshot.Evacuate] empties a cell,
+// [Snapshot.Whales] finds tenants that are too large for the pool, and [Snapshot.Check] verifies
+// that any one cell can be lost. None of them changes the snapshot: a plan of several decisions
+// works on a copy, called a draft (draft.go). Callers supply the measurements and carry out the
+// decisions, and the assignment record is authoritative.
 //
 // # Demand
 //
@@ -19,8 +20,7 @@
 // No cell is filled beyond its tested capacity, and the failure reserve leaves a way to place the
 // tenants of any one lost cell. Decisions are deterministic and independent of input order: ties
 // are broken by a hash of the names and then by the names, and amounts are integers. Only scores
-// are floating-point. Undoing a simulated change leaves no trace. A planned move must have a gain,
-// fit the budget and respect the cool-down.
+// are floating-point. A planned move must have a gain, fit the budget and respect the cool-down.
 //
 // # Shuffle sharding
 //

@@ -4,51 +4,58 @@ import "github.com/fairlead/fairlead/cell"
 
 // Evacuate plans a move for every tenant of a cell, largest first, ignoring the budget and the
 // cool-down. It preserves the failure reserve where it can. A tenant that fits nowhere gets a
-// decision without a target. The snapshot is unchanged. It returns a *[cell.FieldError] for an
-// unknown cell.
+// decision without a target. It returns a *[cell.FieldError] for an unknown cell.
 func (s *Snapshot) Evacuate(id cell.ID) (Plan, error) {
 	source := s.cell(id)
 	if source == none {
-		return Plan{}, cell.Invalidf("cell",
-			"give one of the cells in "+
-				"fairlead cell list",
+		return Plan{}, cell.Invalidf("cell", "give one of the cells in fairlead cell list",
 			"%.128q is not known", string(id))
 	}
+
+	draft := s.clone()
+	draft.closeCell(source)
+
 	plan := Plan{ImbalanceBefore: s.Imbalance()}
-	var done undoLog
-	s.closed = source
-	defer func() {
-		done.undo()
-		s.closed = none
-	}()
-	for i := range s.tenants { // the cell can no longer be a backup
-		if t := &s.tenants[i]; t.backup == source {
-			s.setBackup(int32(i), s.backupFor(t, t.seat()))
-			done = append(done, func() { s.setBackup(int32(i), source) })
-		}
-	}
-	for _, i := range s.bySize(func(t *tenantState) bool { return t.home == source || t.going == source }) {
+	inSource := func(t *tenantState) bool { return t.home == source || t.going == source }
+	for _, i := range s.bySize(inSource) {
 		switch t := &s.tenants[i]; {
 		case t.going == source:
 			plan.hold("%s is being migrated here: abort that migration or wait for it", t.ID)
-			continue
 		case t.going != none:
 			plan.hold("%s is already being migrated to %s", t.ID, s.cells[t.going].ID)
-			continue
+		default:
+			plan.Decisions = append(plan.Decisions, draft.moveOut(i, source))
 		}
-		a := s.leaving(source, 0)
-		a.spare = s.cells[source].ClaimedBy == s.tenants[i].ID
-		d, undo := s.move(i, ReasonEvacuate, a)
-		if d.Target == "" && s.cfg.FailureReserve {
-			a.reserve = false
-			if waived, again := s.move(i, ReasonEvacuate, a); waived.Target != "" {
-				d, undo = waived, again
-				d.Text = "without the failure reserve, for which no capacity is left"
-			}
-		}
-		done = append(done, undo)
-		plan.Decisions = append(plan.Decisions, d)
 	}
-	plan.ImbalanceAfter = s.Imbalance()
+
+	plan.ImbalanceAfter = draft.Imbalance()
 	return plan, nil
+}
+
+// closeCell stops a cell of a draft from taking tenants and from being their backup.
+func (s *Snapshot) closeCell(c int) {
+	s.closed = c
+	for i := range s.tenants {
+		if t := &s.tenants[i]; t.backup == c {
+			s.setBackup(t, s.backupFor(t, t.seat()))
+		}
+	}
+}
+
+// moveOut moves a tenant of a draft out of source, without the failure reserve if it must.
+func (s *Snapshot) moveOut(i int32, source int) Decision {
+	limits := s.leaving(source, 0)
+	limits.spare = s.cells[source].ClaimedBy == s.tenants[i].ID
+	decision := s.move(i, ReasonEvacuate, limits)
+	if decision.Target != "" || !s.cfg.FailureReserve {
+		return decision
+	}
+
+	limits.reserve = false
+	waived := s.move(i, ReasonEvacuate, limits)
+	if waived.Target == "" {
+		return decision
+	}
+	waived.Text = "without the failure reserve, for which no capacity is left"
+	return waived
 }

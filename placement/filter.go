@@ -36,21 +36,23 @@ func (f filter) String() string {
 
 // class caches the filter results shared by tenants with the same cell rules.
 type class struct {
+	key    string   // the rules in a canonical form
 	static []filter // by cell: the result of phase, fixed and labels; kind depends on the tenant
 	open   []int32  // the pooled cells that pass
 }
 
-// classFor returns the class of tenants with such rules.
-func (s *Snapshot) classFor(r Rules) int32 {
+// classFor returns the class of tenants with such rules, which is new if there are none.
+func (s *Snapshot) classFor(r Rules) *class {
 	var key strings.Builder
 	key.WriteString(string(r.Cell))
 	for _, l := range r.Require { // the lengths make the key unambiguous
 		fmt.Fprintf(&key, "\n%d %d %s%s", len(l.Key), len(l.Value), l.Key, l.Value)
 	}
-	if i, ok := s.classOf[key.String()]; ok {
-		return i
+	if known := s.classes[key.String()]; known != nil {
+		return known
 	}
-	k := class{static: make([]filter, len(s.cells))}
+
+	k := &class{key: key.String(), static: make([]filter, len(s.cells))}
 	for i := range s.cells {
 		c := &s.cells[i]
 		k.static[i] = static(r, c.Cell)
@@ -58,9 +60,7 @@ func (s *Snapshot) classFor(r Rules) int32 {
 			k.open = append(k.open, int32(i))
 		}
 	}
-	i := int32(len(s.classes))
-	s.classes, s.classOf[key.String()] = append(s.classes, k), i
-	return i
+	return k
 }
 
 // static applies the filters that depend only on the rules and the cell's record.
@@ -99,11 +99,11 @@ func (s *Snapshot) owns(t *tenantState, c *cellState) bool {
 	return true
 }
 
-// claims reports whether the cell is a free spare that the tenant may take. Spares that can get
+// claimable reports whether the cell is a free spare that a tenant may take. Spares that can get
 // workers come first.
-func (s *Snapshot) claims(t *tenantState, c *cellState) bool {
+func (s *Snapshot) claimable(c *cellState) bool {
 	staffed := func(c cellState) bool { return c.free() && !c.Unstaffed }
-	return t.ID == s.claimant && c.free() && (!c.Unstaffed || !slices.ContainsFunc(s.cells, staffed))
+	return c.free() && (!c.Unstaffed || !slices.ContainsFunc(s.cells, staffed))
 }
 
 // free reports whether the cell is a spare that no tenant is pinned to or planned for.
@@ -122,21 +122,21 @@ func named(t *tenantState, c *cellState) bool {
 
 // filter returns the filter that rejects a cell for a tenant, which must not be counted in any
 // cell. It does not check that the tenant would have a backup.
-func (s *Snapshot) filter(t *tenantState, i int, a constraints) filter {
-	if f := s.fits(t, i); f != feasible {
+func (s *Snapshot) filter(t *tenantState, i int, limits constraints) filter {
+	if f := s.fits(t, i, limits); f != feasible {
 		return f
 	}
 	c := &s.cells[i]
-	if c.Unstaffed && c.kind == KindPooled && !a.unstaffed {
+	if c.Unstaffed && c.kind == KindPooled && !limits.unstaffed {
 		return workers
 	}
 	if !within(t.top, c.space) && !c.holds(t.day) || s.storageShortage(t, c) != "" {
 		return capacity
 	}
-	if !a.reserve || !s.cfg.FailureReserve {
+	if !limits.reserve || !s.cfg.FailureReserve {
 		return feasible
 	}
-	if t.apart != 0 && !a.crowd && c.backsGroup(t.apart) != none {
+	if t.apart != 0 && !limits.crowd && c.backsGroup(t.apart) != none {
 		return failureReserve
 	}
 	if len(c.tenants)+c.worstTenants >= s.cfg.TenantsMax || !within(t.top, c.usable) && !c.spares(t.day) {
@@ -146,13 +146,13 @@ func (s *Snapshot) filter(t *tenantState, i int, a constraints) filter {
 }
 
 // fits applies the filters that do not depend on load.
-func (s *Snapshot) fits(t *tenantState, i int) filter {
+func (s *Snapshot) fits(t *tenantState, i int, limits constraints) filter {
 	c := &s.cells[i]
-	f := s.classes[t.class].static[i]
+	f := t.class.static[i]
 	switch {
 	case f == phase || i == s.closed:
 		return phase
-	case c.kind == KindDedicated && !s.owns(t, c) && !s.claims(t, c):
+	case c.kind == KindDedicated && !s.owns(t, c) && (!limits.spare || !s.claimable(c)):
 		return kind
 	case f != feasible:
 		return f
@@ -160,7 +160,7 @@ func (s *Snapshot) fits(t *tenantState, i int) filter {
 		return apart
 	case len(c.tenants) >= s.cfg.TenantsMax:
 		return blastRadius
-	case t.of != nil && int(c.members[t.of]) >= s.membersMax(t, c):
+	case t.org != nil && int(c.members[t.org]) >= s.membersMax(t, c):
 		return blastRadius
 	default:
 		return feasible
@@ -169,8 +169,8 @@ func (s *Snapshot) fits(t *tenantState, i int) filter {
 
 // membersMax returns how many tenants of its organization a cell may have.
 func (s *Snapshot) membersMax(t *tenantState, c *cellState) int {
-	n := t.of.tenants
-	if c.Kind == KindDedicated || n < s.cfg.OrganizationTenantsMin || len(s.classes[t.class].open) < 2 {
+	n := t.organizationSize()
+	if c.Kind == KindDedicated || n < s.cfg.OrganizationTenantsMin || len(t.class.open) < 2 {
 		return math.MaxInt
 	}
 	return int(math.Ceil(OrganizationShareMax * float64(n)))
@@ -226,14 +226,14 @@ func (s *Snapshot) because(t *tenantState, i int, f filter) string {
 				len(c.tenants), s.cfg.TenantsMax)
 		}
 		return fmt.Sprintf("has %d of the %d tenants of %s, but the limit is %d",
-			c.members[t.of], t.of.tenants, t.of.id, s.membersMax(t, c))
+			c.members[t.org], t.organizationSize(), t.org.id, s.membersMax(t, c))
 	case workers:
 		return "cannot get any: " + WorkersRemedy(c.Labels)
 	case capacity:
 		if shortage := s.storageShortage(t, c); shortage != "" {
 			return shortage
 		}
-		return c.overfull(c.load.Add(*t.day), c.bound)
+		return c.overfull(c.load.Add(*t.day), c.bound, "would be")
 	case failureReserve:
 		return s.unreserved(t, c)
 	case feasible, filters:
@@ -250,8 +250,9 @@ func (s *Snapshot) memberOf(c *cellState, group int32) cell.TenantID {
 	return ""
 }
 
-// overfull describes the hour and resource in which a load most exceeds bound.
-func (c *cellState) overfull(load Day, bound Load) string {
+// overfull describes the hour and resource in which a load most exceeds bound. The verb says
+// whether the load exists or is planned.
+func (c *cellState) overfull(load Day, bound Load, verb string) string {
 	hour, of, worst := 0, compute, -math.MaxFloat64
 	for h, l := range load {
 		for r := range resources {
@@ -261,8 +262,8 @@ func (c *cellState) overfull(load Day, bound Load) string {
 		}
 	}
 	l := load[hour]
-	return fmt.Sprintf("%s would be %s at %02d:00, above the limit of %s",
-		of, of.format(l.amount(of)), hour, of.format(bound.amount(of)))
+	return fmt.Sprintf("%s %s %s at %02d:00, above the limit of %s",
+		of, verb, of.format(l.amount(of)), hour, of.format(bound.amount(of)))
 }
 
 func (s *Snapshot) unreserved(t *tenantState, c *cellState) string {
@@ -272,7 +273,7 @@ func (s *Snapshot) unreserved(t *tenantState, c *cellState) string {
 			"is %d", len(c.tenants)+c.worstTenants+1, s.cfg.TenantsMax)
 	case !c.spares(t.day):
 		load := c.load.Add(*t.day).Add(c.worst)
-		return c.overfull(load, c.capacity) + " after the loss of another cell"
+		return c.overfull(load, c.capacity, "would be") + " after the loss of another cell"
 	case t.apart != 0 && c.backsGroup(t.apart) != none:
 		return fmt.Sprintf("another tenant of the group %s would move here if %s were lost",
 			t.Rules.Apart, s.cells[c.backsGroup(t.apart)].ID)

@@ -56,22 +56,23 @@ func (b *budget) spend(bytes int64) {
 // Rebalance plans worthwhile moves within the budget. It first moves tenants whose cell violates
 // their rules. It then moves whales to their dedicated cells and former whales back to the pool.
 // Finally it relieves the fullest cells, by highest gain per byte. Held lists the useful moves that
-// were left out. The snapshot is unchanged.
+// were left out.
 func (s *Snapshot) Rebalance() Plan {
 	plan := Plan{Whales: s.Whales(), ImbalanceBefore: s.Imbalance()}
-	var done undoLog
+
+	draft := s.clone()
 	left := s.budget
-	done = s.fixViolations(&plan, &left, done)
-	done = s.moveWhales(&plan, &left, done)
-	done = s.level(&plan, &left, done)
-	plan.ImbalanceAfter = s.Imbalance()
-	done.undo()
+	draft.fixViolations(&plan, &left)
+	draft.moveWhales(&plan, &left)
+	draft.level(&plan, &left)
+
+	plan.ImbalanceAfter = draft.Imbalance()
 	return plan
 }
 
 // fixViolations moves tenants out of cells that violate their rules. It ignores the cool-down,
 // because the rules changed after the tenants arrived.
-func (s *Snapshot) fixViolations(plan *Plan, left *budget, done undoLog) undoLog {
+func (s *Snapshot) fixViolations(plan *Plan, left *budget) {
 	for i := range s.tenants {
 		t := &s.tenants[i]
 		if t.home == none || t.going != none {
@@ -86,16 +87,15 @@ func (s *Snapshot) fixViolations(plan *Plan, left *budget, done undoLog) undoLog
 			plan.hold("%s: %s; %s", t.ID, why, s.overspent(left, t))
 			continue
 		}
-		d, undo := s.move(int32(i), ReasonRebalance, s.leaving(t.home, 0))
+		d := s.move(int32(i), ReasonRebalance, s.leaving(t.home, 0))
 		if d.Target == "" {
 			plan.hold("%s: %s; no other cell can take it", t.ID, why)
 			continue
 		}
 		d.Text = why
 		left.spend(t.Bytes)
-		plan.Decisions, done = append(plan.Decisions, d), append(done, undo)
+		plan.Decisions = append(plan.Decisions, d)
 	}
-	return done
 }
 
 // broken returns the rule that a tenant's cell violates. It ignores load, which rebalancing
@@ -150,7 +150,7 @@ func (s *Snapshot) coolDownEnd(t *tenantState) cell.Instant {
 
 // moveWhales moves whales to dedicated cells, and tenants that no longer need one to the pool. The
 // largest whales go first, because there may be too few spares.
-func (s *Snapshot) moveWhales(plan *Plan, left *budget, done undoLog) undoLog {
+func (s *Snapshot) moveWhales(plan *Plan, left *budget) {
 	var due []*Whale
 	for i := range plan.Whales {
 		if plan.Whales[i].Verdict != VerdictWatch {
@@ -170,7 +170,9 @@ func (s *Snapshot) moveWhales(plan *Plan, left *budget, done undoLog) undoLog {
 				continue // it is up to an operator, so the plan does not list it as deferred
 			}
 		}
-		d, undo := s.move(int32(i), why, a)
+
+		others, lifted := s.without(int32(i))
+		d, chosen := others.decideMove(lifted, why, a)
 		switch until := s.coolDownEnd(t); {
 		case until != 0 && until == s.deferred[t.ID]:
 			w.Held = "its last migration was undone, so it stays until " + clock(until)
@@ -183,15 +185,14 @@ func (s *Snapshot) moveWhales(plan *Plan, left *budget, done undoLog) undoLog {
 			w.Held = fmt.Sprintf("no %s cell can take it", a.only)
 		default:
 			d.Text = w.Text
+			s.relocate(int32(i), t.home, chosen.cell, chosen.backup)
 			left.spend(t.Bytes)
-			plan.Decisions, done = append(plan.Decisions, d), append(done, undo)
+			plan.Decisions = append(plan.Decisions, d)
 			continue
 		}
-		undo()
 		w.NoCell = a.spare && d.Target == ""
 		plan.hold("%s (%s): %s", t.ID, why, w.Held)
 	}
-	return done
 }
 
 // lacksCell explains why no dedicated cell is worth trying for a whale, or returns "". A whale that
@@ -230,12 +231,12 @@ type holdReasons struct {
 }
 
 // level moves tenants out of the cells that have more than their share.
-func (s *Snapshot) level(plan *Plan, left *budget, done undoLog) undoLog {
+func (s *Snapshot) level(plan *Plan, left *budget) {
 	stuck := make([]bool, len(s.cells))
 	for {
 		x := s.hottest(stuck)
 		if x == none {
-			return done
+			return
 		}
 		d, i, held := s.relieve(x, left)
 		if d.Target == "" {
@@ -244,9 +245,9 @@ func (s *Snapshot) level(plan *Plan, left *budget, done undoLog) undoLog {
 			continue
 		}
 		left.spend(d.Bytes)
-		again, undo := s.move(i, ReasonRebalance, s.leaving(x, KindPooled))
+		again := s.move(i, ReasonRebalance, s.leaving(x, KindPooled))
 		again.GainPerByte, again.Text = d.GainPerByte, d.Text
-		plan.Decisions, done = append(plan.Decisions, again), append(done, undo)
+		plan.Decisions = append(plan.Decisions, again)
 	}
 }
 
@@ -281,7 +282,7 @@ func (s *Snapshot) mean() float64 {
 // decision has no target and held gives the reasons.
 func (s *Snapshot) relieve(x int, left *budget) (best Decision, of int32, held holdReasons) {
 	bestGain := 0.0
-	for _, i := range slices.Clone(s.cells[x].tenants) {
+	for _, i := range s.cells[x].tenants {
 		t := &s.tenants[i]
 		if t.home != x || t.going != none {
 			held.moving++
@@ -337,16 +338,14 @@ func (s *Snapshot) mayMove(t *tenantState, left *budget, held *holdReasons) bool
 // tryMove returns a tenant's best target and the gain: the source's current share minus the higher
 // of the two cells' shares after the move.
 func (s *Snapshot) tryMove(i int32, x int) (target cell.ID, gain float64) {
-	before := s.cells[x].share
-	was := s.tenants[i]
-	s.relocate(i, none, none, none)
-	defer func() { s.relocate(i, was.home, was.going, was.backup) }()
-	ans := s.pick(&s.tenants[i], s.leaving(x, KindPooled))
-	if len(ans.best) == 0 {
+	others, t := s.without(i)
+	ranked := others.rank(t, s.leaving(x, KindPooled))
+	if len(ranked.best) == 0 {
 		return "", 0
 	}
-	c := &s.cells[ans.best[0].cell]
-	return c.ID, before - max(s.cells[x].share, c.after(&s.tenants[i]))
+
+	best := ranked.best[0]
+	return s.cells[best.cell].ID, s.cells[x].share - max(others.cells[x].share, best.after)
 }
 
 // explainHeld records why no more tenants leave an overloaded cell.

@@ -16,7 +16,7 @@ func (s *Snapshot) exempt(t *tenantState, c int) bool {
 // elsewhere reports whether an open pooled cell other than c could take the tenant, ignoring
 // capacity. If none could, no reserve is required.
 func (s *Snapshot) elsewhere(t *tenantState, c int) bool {
-	for _, b := range s.classes[t.class].open {
+	for _, b := range t.class.open {
 		if int(b) != c && int(b) != s.closed && (t.apart == 0 || s.cells[b].apart[t.apart] == 0) {
 			return true
 		}
@@ -36,7 +36,7 @@ func (c *cellState) backsGroup(group int32) int {
 // none or the tenant is exempt. The search starts at the tenant's hash, which spreads a lost cell's
 // tenants over many cells.
 func (s *Snapshot) backupFor(t *tenantState, lost int) int {
-	open := s.classes[t.class].open
+	open := t.class.open
 	if len(open) == 0 || s.exempt(t, lost) {
 		return none
 	}
@@ -106,8 +106,7 @@ func (c *cellState) takes(d, backed *Day) bool {
 }
 
 // setBackup sets the tenant's backup cell, which may be none.
-func (s *Snapshot) setBackup(i int32, backup int) {
-	t := &s.tenants[i]
+func (s *Snapshot) setBackup(t *tenantState, backup int) {
 	if t.backup == backup {
 		return
 	}

@@ -16,8 +16,9 @@ const none = -1
 // unbounded is an unlimited capacity that is safe from overflow.
 const unbounded = math.MaxInt64 / 2
 
-// Snapshot holds the cells, tenants and moves at one point in time. Only [Snapshot.Assume] and
-// [Snapshot.Add] change it. It is not safe for concurrent use.
+// Snapshot holds the cells, tenants and moves at one point in time. Only [Snapshot.Add],
+// [Snapshot.Assume], [Snapshot.Defer] and [Snapshot.Returned] change it. It is not safe for
+// concurrent use.
 type Snapshot struct {
 	cfg           Config
 	now           cell.Instant
@@ -28,20 +29,15 @@ type Snapshot struct {
 	profile       func(cell.TenantID) *Profile
 	days          days
 	noRules       Rules
-	classes       []class
-	classOf       map[string]int32
+	classes       map[string]*class // by class.key
 	apartOf       map[string]int32
 	organizations map[cell.OrganizationID]*organization
 	budget        budget
 	// reference is the unit of tenant sizes: the largest capacities of open pooled cells.
 	reference Load
-	// shares is a contiguous copy of the cells' shares, which each placement sums.
-	shares   []float64
-	closed   int                            // the cell being evacuated, which takes no tenants
-	claimant cell.TenantID                  // the tenant being moved, if it may claim a spare
-	deferred map[cell.TenantID]cell.Instant // see Defer
-	returned map[cell.TenantID]bool         // see Returned
-	scratch  []choice
+	closed    int                            // in a draft, the cell being evacuated
+	deferred  map[cell.TenantID]cell.Instant // see Defer
+	returned  map[cell.TenantID]bool         // see Returned
 }
 
 // cellState is a cell with its tenants and load.
@@ -55,8 +51,7 @@ type cellState struct {
 	tenants []int32    // assigned or migrating here
 
 	*Cell
-	shareAt  *float64 // its entry in Snapshot.shares
-	pinned   bool     // a tenant's rules name it
+	pinned   bool // a tenant's rules name it
 	hash     uint64
 	bound    Load // capacity times FillMax
 	capacity Load // the limit after another cell is lost
@@ -91,14 +86,16 @@ type tenantState struct {
 	day     *Day // shared
 	top     Load
 	topHour [3]uint8
-	unknown bool    // its cell is not in the snapshot
-	size    float64 // as a share of the reference
-	class   int32
-	apart   int32 // 0 for none
-	of      *organization
-	home    int
-	going   int // none while it is not moving
-	backup  int // the cell that takes it if its seat is lost, or none
+	unknown bool // its cell is not in the snapshot
+	// newMember says that org does not count the tenant, because it is only being evaluated.
+	newMember bool
+	size      float64 // as a share of the reference
+	class     *class
+	apart     int32 // 0 for none
+	org       *organization
+	home      int
+	going     int // none while it is not moving
+	backup    int // the cell that takes it if its seat is lost, or none
 }
 
 // seat returns the tenant's cell after any migration in progress.
@@ -107,6 +104,14 @@ func (t *tenantState) seat() int {
 		return t.going
 	}
 	return t.home
+}
+
+// organizationSize returns the number of tenants in the tenant's organization, including itself.
+func (t *tenantState) organizationSize() int {
+	if t.newMember {
+		return t.org.tenants + 1
+	}
+	return t.org.tenants
 }
 
 // organization counts tenants wherever they are.
@@ -130,15 +135,15 @@ func NewSnapshotOf(
 	s := &Snapshot{
 		cfg: cfg, now: now, closed: none, profile: tenants.Profile, days: days{},
 		added: map[cell.TenantID]int{}, cellOf: make(map[cell.ID]int, len(cells)),
-		cells: make([]cellState, len(cells)), shares: make([]float64, len(cells)),
+		cells:   make([]cellState, len(cells)),
 		tenants: make([]tenantState, 0, tenants.Len+tenants.Len/64), // with room for Add
-		classOf: map[string]int32{}, apartOf: map[string]int32{},
+		classes: map[string]*class{}, apartOf: map[string]int32{},
 		organizations: map[cell.OrganizationID]*organization{},
 		budget:        budgetOf(cfg, now, pending),
 	}
 	for i, c := range sortedBy(cells, func(c *Cell) cell.ID { return c.ID }) {
 		s.cells[i] = newCellState(c, len(cells))
-		s.cells[i].shareAt, s.cellOf[c.ID] = &s.shares[i], i
+		s.cellOf[c.ID] = i
 	}
 	for i := range s.cells {
 		if c := &s.cells[i]; c.Kind == KindPooled && c.Phase == PhaseOpen {
@@ -162,8 +167,9 @@ func NewSnapshotOf(
 		s.cells[i].measure()
 	}
 	if cfg.FailureReserve {
-		for _, t := range s.bySize(func(t *tenantState) bool { return t.seat() != none }) {
-			s.setBackup(t, s.backupFor(&s.tenants[t], s.tenants[t].seat()))
+		for _, i := range s.bySize(func(t *tenantState) bool { return t.seat() != none }) {
+			t := &s.tenants[i]
+			s.setBackup(t, s.backupFor(t, t.seat()))
 		}
 	}
 	return s
@@ -227,14 +233,15 @@ func bounding(capacity Load, fill float64) Load {
 	return bound
 }
 
-// newTenantState returns the state of a tenant that is not yet counted in any cell.
-func (s *Snapshot) newTenantState(t *Tenant) tenantState {
+// newTenantState returns the state of a tenant that is not yet counted in any cell. Its class, group
+// and organization may be new to the snapshot, which learns of them only in enroll.
+func (s *Snapshot) newTenantState(t *Tenant, days days) tenantState {
 	st := tenantState{
 		tenantFacts: s.factsOf(t), hash: hashOf(string(t.ID)), home: none, going: none, backup: none,
 	}
 	floor := s.cfg.DemandMin.Max(Load{Compute: max(t.Rules.ComputeMin, t.Reserved), Bytes: t.Bytes}.bounded())
 	day := t.Profile.Day(floor)
-	st.day = s.days.of(&day)
+	st.day = days.of(&day)
 	for h := range uint8(HoursPerDay) {
 		l := &st.day[h]
 		if h == 0 || l.Compute > st.top.Compute {
@@ -250,16 +257,13 @@ func (s *Snapshot) newTenantState(t *Tenant) tenantState {
 	st.size = st.top.Dominant(s.reference)
 	st.class = s.classFor(t.Rules)
 	if group := t.Rules.Apart; group != "" {
-		if s.apartOf[group] == 0 {
-			s.apartOf[group] = int32(len(s.apartOf) + 1)
-		}
-		st.apart = s.apartOf[group]
+		st.apart = cmp.Or(s.apartOf[group], int32(len(s.apartOf)+1))
 	}
 	if t.Organization != "" {
-		if s.organizations[t.Organization] == nil {
-			s.organizations[t.Organization] = &organization{id: t.Organization}
+		st.org = s.organizations[t.Organization]
+		if st.org == nil {
+			st.org = &organization{id: t.Organization}
 		}
-		st.of = s.organizations[t.Organization]
 	}
 	if t.Home != "" {
 		st.home = s.cell(t.Home)
@@ -340,8 +344,7 @@ func (s *Snapshot) addToCells(i int32) {
 }
 
 // removeFromCells is the inverse of addToCells.
-func (s *Snapshot) removeFromCells(i int32) {
-	t := &s.tenants[i]
+func (s *Snapshot) removeFromCells(t *tenantState, i int32) {
 	if t.home != none {
 		c := &s.cells[t.home]
 		c.exit(t, i)
@@ -356,26 +359,33 @@ func (s *Snapshot) removeFromCells(i int32) {
 	}
 }
 
-// measureOf measures the cells that a tenant is in.
-func (s *Snapshot) measureOf(i int32) {
-	for _, c := range [2]int{s.tenants[i].home, s.tenants[i].going} {
+// measureCellsOf measures the cells that a tenant is in.
+func (s *Snapshot) measureCellsOf(t *tenantState) {
+	for _, c := range [...]int{t.home, t.going} {
 		if c != none {
 			s.cells[c].measure()
 		}
 	}
 }
 
+// lift takes t, the tenant with index i, out of its cells and out of the failure reserve.
+func (s *Snapshot) lift(t *tenantState, i int32) {
+	s.setBackup(t, none)
+	s.removeFromCells(t, i)
+	s.measureCellsOf(t)
+	t.home, t.going = none, none
+}
+
 // relocate sets a tenant's cell, migration target and backup. Calling it with the previous values
 // undoes it exactly.
 func (s *Snapshot) relocate(i int32, home, going, backup int) {
 	t := &s.tenants[i]
-	s.setBackup(i, none)
-	s.removeFromCells(i)
-	s.measureOf(i)
+	s.lift(t, i)
+
 	t.home, t.going = home, going
 	s.addToCells(i)
-	s.measureOf(i)
-	s.setBackup(i, backup)
+	s.measureCellsOf(t)
+	s.setBackup(t, backup)
 }
 
 func (c *cellState) enter(t *tenantState, i int32) {
@@ -385,8 +395,8 @@ func (c *cellState) enter(t *tenantState, i int32) {
 	if t.apart != 0 {
 		c.apart[t.apart]++
 	}
-	if t.of != nil {
-		c.members[t.of]++
+	if t.org != nil {
+		c.members[t.org]++
 	}
 }
 
@@ -397,8 +407,8 @@ func (c *cellState) exit(t *tenantState, i int32) {
 	if t.apart != 0 {
 		c.apart[t.apart]--
 	}
-	if t.of != nil {
-		c.members[t.of]--
+	if t.org != nil {
+		c.members[t.org]--
 	}
 }
 
@@ -406,7 +416,6 @@ func (c *cellState) exit(t *tenantState, i int32) {
 func (c *cellState) measure() {
 	peak := c.settled.Peak()
 	c.share = c.dominant(peak)
-	*c.shareAt = c.share
 	c.space = Load{Compute: unbounded, Jobs: unbounded, Bytes: unbounded}
 	c.usable = c.space
 	for h := range c.load {

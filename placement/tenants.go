@@ -61,14 +61,21 @@ func (s *Snapshot) Add(t Tenant) {
 	}
 }
 
+// enroll adds a tenant, and its class, group and organization, without counting it in any cell.
 func (s *Snapshot) enroll(t *Tenant) {
-	st := s.newTenantState(t)
+	st := s.newTenantState(t, s.days)
+	s.tenants = append(s.tenants, st)
+
+	s.classes[st.class.key] = st.class
+	if st.apart != 0 {
+		s.apartOf[t.Rules.Apart] = st.apart
+	}
+	if st.org != nil {
+		s.organizations[st.org.id] = st.org
+		st.org.tenants++
+	}
 	if c := s.cell(t.Rules.Cell); c != none {
 		s.cells[c].pinned = true
-	}
-	s.tenants = append(s.tenants, st)
-	if st.of != nil {
-		st.of.tenants++
 	}
 }
 

@@ -5,7 +5,6 @@ import (
 	"math/rand/v2"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/e2e/testenv"
@@ -38,9 +37,9 @@ func mutableState(s *Snapshot) string {
 	}
 	for i := range s.tenants {
 		t := &s.tenants[i]
-		fmt.Fprintln(&b, t.ID, t.home, t.going, t.backup, t.class)
+		fmt.Fprintln(&b, t.ID, t.home, t.going, t.backup, t.class.key)
 	}
-	fmt.Fprintln(&b, len(s.classes), len(s.classOf), len(s.organizations), s.closed, s.budget)
+	fmt.Fprintln(&b, len(s.classes), len(s.apartOf), len(s.organizations), s.closed, s.budget)
 	return b.String()
 }
 
@@ -105,13 +104,13 @@ func TestUndoLeavesNoTrace(t *testing.T) {
 			})
 			s.Place(Tenant{
 				ID: "new", Organization: "o2",
-				Rules: Rules{Apart: "g1", Require: []Label{{Key: "zone", Value: "9"}}},
+				Rules: Rules{Apart: "g3", Require: []Label{{Key: "zone", Value: "9"}}},
 			})
 			if _, err := s.Evacuate(target); err != nil {
 				t.Fatal(err)
 			}
 			if now := mutableState(s); now != was {
-				t.Fatalf("seed %d: plans left\n%s\nof\n%s", seed, now, was)
+				t.Fatalf("seed %d: state after the plans:\n%s\nwant:\n%s", seed, now, was)
 			}
 			undo = append(undo, s.Assume(Decision{Tenant: tenant.ID, Target: target}))
 		}
@@ -119,7 +118,7 @@ func TestUndoLeavesNoTrace(t *testing.T) {
 			last := len(undo) - 1
 			undo[last]()
 			if now := mutableState(s); now != before[last] {
-				t.Fatalf("seed %d: undone to\n%s\nfrom\n%s", seed, now, before[last])
+				t.Fatalf("seed %d: state after the undo:\n%s\nwant:\n%s", seed, now, before[last])
 			}
 			undo = undo[:last]
 		}
@@ -178,24 +177,5 @@ func TestScoreStaysBelowItsBound(t *testing.T) {
 				}
 			}
 		}
-	}
-}
-
-// This covers undoing a move of a tenant that is already migrating.
-func TestMoveIsUndone(t *testing.T) {
-	s := small(rand.New(rand.NewPCG(1, 9)))
-	was := mutableState(s)
-	d, undo := s.move(0, ReasonRebalance, constraints{
-		except: none, reserve: true, keep: 4, stay: none,
-	})
-	undo()
-	if now := mutableState(s); now != was {
-		t.Errorf("%v left\n%s\nof\n%s", d, now, was)
-	}
-	if cell.FormatDuration(90*time.Minute) != "1h30m" ||
-		cell.FormatDuration(24*time.Hour) != "24h" ||
-		cell.FormatDuration(time.Minute) != "1m" ||
-		cell.FormatDuration(10*time.Second) != "10s" {
-		t.Error("durations are formatted incorrectly")
 	}
 }

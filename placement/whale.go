@@ -93,7 +93,7 @@ func (s *Snapshot) Spares() (ids []cell.ID) {
 // outgrows checks for the signals of a whale. A signal that warrants a proposal takes precedence
 // over one to watch.
 func (s *Snapshot) outgrows(t *tenantState, reservedByCell []int64, w *Whale) bool {
-	if len(s.classes[t.class].open) > 0 && !s.fitsReservation(t, reservedByCell) {
+	if len(t.class.open) > 0 && !s.fitsReservation(t, reservedByCell) {
 		w.Signal, w.Verdict = SignalReservation, VerdictPropose
 		w.Text = fmt.Sprintf("no pooled cell that it may use can reserve %s for it beside the "+
 			"other reservations", t.Reserved)
@@ -135,7 +135,7 @@ func (s *Snapshot) fitsReservation(t *tenantState, reservedByCell []int64) bool 
 	if t.Reserved <= 0 {
 		return true
 	}
-	for _, i := range s.classes[t.class].open {
+	for _, i := range t.class.open {
 		others := reservedByCell[i]
 		if t.home == int(i) {
 			others -= int64(t.Reserved)

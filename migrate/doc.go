@@ -1,9 +1,20 @@
 // Package migrate is the state machine that moves one tenant from one cell to another.
 //
-// Start reading at [Record] and the transition table in rules.go. [Record.Apply] validates and
-// applies an event, and the control plane's log stores the result. [Next] returns a driver's next
-// actions from the record and its observations of both cells. [Gates] evaluates the preconditions
-// of a step. Package mover performs the actions and owns calls, chunks, timeouts and backoff.
+// A migration has four steps, each in the file of that name. The first covers the whole tenant, and
+// switch.go then takes one class at a time through the other three.
+//
+//  1. Shadow: the target copies the tenant's lanes and follows their changes.
+//  2. Fence: the source stops accepting changes to a lane.
+//  3. Drain: the last changes reach the target, and both cells compare digests.
+//  4. Cut over: the control plane commits the new owner, which opens the lane.
+//
+// The source keeps its copy during the rollback window, and then deletes it (release.go). A
+// migration that cannot continue is held, for a reason that has a [HoldKind].
+//
+// [Next] returns a driver's next actions from the [Record] and its observations of both cells.
+// [Gates] evaluates the preconditions of a step. [Record.Apply] validates and applies an event by
+// the transition table in rules.go, and the control plane's log stores the result. Package mover
+// performs the actions and owns calls, chunks, timeouts and backoff.
 //
 // A migration can be aborted until its first class is committed, and reversed after that. A test
 // keeps the full diagram in testdata/machine.md up to date.

@@ -1,7 +1,6 @@
 package migrate
 
 import (
-	"strings"
 	"testing"
 	"time"
 
@@ -61,7 +60,10 @@ func TestHoldDespiteOtherFlappingGates(t *testing.T) {
 		w.round(&Plan{})
 	}
 	took := w.now.Sub(began)
-	if !strings.HasPrefix(w.r.Held, HeldGate) || took < 5*time.Minute || took > 6*time.Minute {
-		t.Errorf("after %v the hold is %q", took, w.r.Held)
+	if w.r.HoldKind() != HoldGate {
+		t.Errorf("hold = %q, want one for a gate", w.r.Held)
+	}
+	if took < 5*time.Minute || took > 6*time.Minute {
+		t.Errorf("held after %v, want 5 to 6 minutes", took)
 	}
 }

@@ -2,128 +2,100 @@ package migrate
 
 import (
 	"fmt"
-	"slices"
-	"strings"
+	"time"
 
 	"github.com/fairlead/fairlead/cell"
 )
 
-// The prefixes of the control plane's own hold reasons. The first two are self-healing: the
-// migration resumes when the cause is gone.
+// HoldKind says why a migration takes no forward step. Decisions depend on the kind, and the rest
+// of [Record.Held] is for people.
+type HoldKind uint8
+
+// The kinds of holds. HoldLag, HoldUnreachable and HoldGate end by themselves, and the others wait
+// for an operator.
 const (
-	HeldLag         = "lag: "
-	HeldUnreachable = "unreachable: "
-	HeldFences      = "pause: "
-	HeldAttempts    = "attempts: "
-	HeldDigest      = "digest: "
-	HeldBroken      = "copy: "
-	HeldPolicy      = "policy: "
-	// HeldGate also ends by itself, once its gates pass. It is not among the holds that heal
-	// because Apply treats those differently, and replicas of earlier releases must apply a resume
-	// alike.
-	HeldGate = "gate: "
+	HoldNone        HoldKind = iota // the migration is not held
+	HoldLag                         // a copy is too far behind
+	HoldUnreachable                 // a cell does not respond
+	HoldGate                        // a gate has failed for too long
+	HoldFences                      // the pause of a switch was too long too often
+	HoldAttempts                    // too many attempts were given up
+	HoldDigest                      // the cells' data differs
+	HoldBroken                      // the copy cannot continue
+	HoldPolicy                      // the receiving cell rejects the tenant's settings
+	HoldOperator                    // an operator paused the migration
+	HoldUnknown                     // a kind that this release does not know
 )
 
-// healing reports whether a hold ends by itself.
-func healing(held string) bool {
-	return strings.HasPrefix(held, HeldLag) || strings.HasPrefix(held, HeldUnreachable)
+// transient reports whether a hold ends once both cells respond and the copy is current. Resuming
+// after one keeps the counts of retries and fences. HoldGate is not transient, because replicas of
+// earlier releases reset those counts after it, and all replicas must agree.
+func (k HoldKind) transient() bool { return k == HoldLag || k == HoldUnreachable }
+
+// hold proposes a hold.
+func (d *planner) hold(kind HoldKind, why string) {
+	d.propose(Event{Kind: EventHold, Why: kind.Text(why)})
 }
 
-// Stall tracks since when a migration's gates have been failing. The record cannot tell: its gates
-// are rewritten whenever the set of failing ones changes. A new driver begins with the zero value.
-type Stall struct {
-	since cell.Instant
-	step  stallStep
-	// copying says that the seed advanced at since.
-	copying bool
-	// lag and digests are the least work that their gates had left, and advanced is when one of
-	// them last fell. That work grows with the tenant, so only a lack of progress is a stall.
-	lag, digests int64
-	advanced     cell.Instant
+// giveUp restarts a failed attempt. It holds the migration instead after too many attempts or once
+// a class is committed.
+func (d *planner) giveUp(kind HoldKind, why string) {
+	switch {
+	case d.r.committed():
+		d.hold(kind, why+"; reverse it, or fix the problem and resume it")
+	case d.r.Retries >= AttemptsMax:
+		d.hold(HoldAttempts, fmt.Sprintf("%d attempts were given up, the last because %s",
+			d.r.Retries, why))
+	default:
+		d.propose(Event{Kind: EventRestart, Why: kind.Text(why)})
+	}
 }
 
-// digestRestart is the rise in the digests' remaining thousandths which shows that a cell's new
-// leader has started again.
-const digestRestart = Whole / 10
-
-// noteWork restarts the time if the work behind a failing gate has reached a new low.
-func (s *Stall) noteWork(o *Observed, gates []Gate, now cell.Instant) {
-	var lag, digests int64
-	for _, c := range []*CellSeen{&o.Source, &o.Target} {
-		for i := range c.Lanes {
-			lag += c.Lanes[i].LagRecords
-			digests += int64(Whole - c.Lanes[i].DigestDone)
+// unreachable holds the migration if a cell has been unreachable for too long, and reports whether
+// it did.
+func (d *planner) unreachable() bool {
+	for _, id := range []cell.ID{d.r.Source, d.r.Target} {
+		s := d.o.Cell(d.r, id)
+		if !s.Reachable && s.Since != 0 && d.now.Sub(s.Since) >= d.cfg.UnreachableMax {
+			d.hold(HoldUnreachable, fmt.Sprintf("%s has not responded for %s",
+				id, d.now.Sub(s.Since).Truncate(time.Second)))
+			return true
 		}
 	}
-	if digests > s.digests+digestRestart {
-		s.digests = digests
-	}
-
-	catchingUp := (failed(gates, GateLag) || failed(gates, GateReverseLag)) && lower(&s.lag, lag)
-	computing := failed(gates, GateDigest) && lower(&s.digests, digests)
-	if catchingUp || computing {
-		s.since, s.advanced = now, now
-	}
-}
-
-// lower records a new minimum, and reports whether it replaced an earlier one. 0 means unknown.
-func lower(least *int64, value int64) bool {
-	before := *least
-	if value > 0 && (before == 0 || value < before) {
-		*least = value
-	}
-	return *least < before
-}
-
-// stallStep changes whenever a migration makes progress.
-type stallStep struct {
-	entered, resumed cell.Instant
-	phases           [2]Phase
-	seeded           [2]uint64
-}
-
-// NoteStall updates o.Stall. Waiting for a turn is no failure, and the time starts again with every
-// step, with every part of the seed or of a digest, and whenever the lag reaches a new low.
-func (o *Observed) NoteStall(r Record, now cell.Instant, cfg Config) {
-	step := stallStep{entered: r.Entered, resumed: r.Resumed}
-	for i := range r.Lanes {
-		step.phases[i], step.seeded[i] = r.Lanes[i].Phase, o.Target.Lanes[i].Cursor.Seeded
-	}
-	gates := Gates(r, *o, cfg)
-	_, fails := firstFailure(gates)
-	switch s := &o.Stall; {
-	case !fails || o.Target.At == 0 && o.Target.Since == 0: // the latter: nothing was asked yet
-		*s = Stall{}
-	case s.since == 0 || step != s.step:
-		*s = Stall{since: now, step: step, copying: s.since != 0 && step.seeded != s.step.seeded}
-	default:
-		s.noteWork(o, gates, now)
-	}
-}
-
-// isFailure reports whether a gate fails, and is not the wait for a turn.
-func isFailure(g Gate) bool { return g.Verdict == Fail && g.Name != GateTurn }
-
-func firstFailure(gates []Gate) (Gate, bool) {
-	i := slices.IndexFunc(gates, isFailure)
-	if i < 0 {
-		return Gate{}, false
-	}
-	return gates[i], true
-}
-
-// stalled reports whether gates have been failing for too long.
-func (d *planner) stalled() bool {
-	return d.o.Stall.since != 0 && d.now.Sub(d.o.Stall.since) >= d.cfg.GateTimeout
+	return false
 }
 
 // waitAtGates waits for gates that fail, and holds the migration once they have for too long.
 func (d *planner) waitAtGates(gates []Gate) {
 	if g, fails := firstFailure(gates); fails && d.stalled() && d.r.Held == "" {
 		why := fmt.Sprintf("%s has failed for %s: %s", g.Name, d.cfg.GateTimeout, g.Evidence)
-		d.propose(Event{Kind: EventHold, Why: HeldGate + why, Gates: gates})
+		d.propose(Event{Kind: EventHold, Why: HoldGate.Text(why), Gates: gates})
 	}
 	d.waitFor(0, failing(gates))
+}
+
+// held keeps copying during a hold, and resumes the migration if the cause is gone.
+func (d *planner) held() {
+	if d.r.State >= Seeding {
+		d.replicate()
+	}
+
+	switch kind := d.r.HoldKind(); {
+	case kind == HoldGate:
+		d.heldAtGate()
+	case kind.transient() && d.healed():
+		d.propose(Event{Kind: EventResume, Why: "the reason for the hold is gone"})
+	}
+
+	d.waitFor(0, "the hold to be lifted: "+d.r.Held)
+}
+
+func (d *planner) healed() bool {
+	if !d.o.Source.Reachable || !d.o.Target.Reachable {
+		return false
+	}
+	gates := d.gates()
+	return !failed(gates, GateLag) && !failed(gates, GateReverseLag)
 }
 
 // heldAtGate keeps making the calls that let the gates pass, and resumes in place of the next step.

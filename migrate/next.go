@@ -3,8 +3,6 @@ package migrate
 import (
 	"fmt"
 	"slices"
-	"strings"
-	"time"
 
 	"github.com/fairlead/fairlead/cell"
 )
@@ -171,107 +169,6 @@ func (d *planner) progress() {
 
 // restingProgress multiplies the checkpoint interval after the cutover.
 const restingProgress = 30
-
-// ensureOpen makes a class's owner serve it at the record's epoch. This is needed after an
-// abandoned switch, whose fence may have arrived, been lost or still be in flight. An unfenced lane
-// gets the new epoch too; otherwise a late fence could close it for good.
-func (d *planner) ensureOpen(c cell.Class) {
-	l := d.lane(c)
-	s := d.seen(l.Owner, c)
-	if !d.looked(l.Owner) || !s.Known || s.Epoch >= l.Epoch {
-		return
-	}
-	if s.Mode == cell.ModeFenced && d.ourMigration(s) || s.Mode == cell.ModeOpen && stale(l, s) {
-		d.do(SetMode{Cell: l.Owner, Class: c, Mode: cell.ModeOpen, Epoch: l.Epoch})
-	}
-}
-
-// stale reports whether an open lane needs the record's epoch. A lane that no migration has touched
-// serves at any epoch.
-func stale(l *Lane, s *LaneSeen) bool {
-	return s.Epoch < l.Epoch && (l.FencedAt != 0 || s.Epoch != 0)
-}
-
-// atHome reports whether nothing is left for ensureOpen to do.
-func (d *planner) atHome(c cell.Class) bool {
-	l := d.lane(c)
-	s := d.seen(l.Owner, c)
-	return d.looked(l.Owner) && s.Known && s.Mode == cell.ModeOpen && !stale(l, s)
-}
-
-// replicate copies each class from its owner to the other cell.
-func (d *planner) replicate() {
-	for _, c := range d.r.Order {
-		l := d.lane(c)
-		from := l.Owner
-		to := d.r.other(from)
-		src, dst := d.seen(from, c), d.seen(to, c)
-		if from == d.r.Source && d.r.State > Ramping {
-			continue // it stays there
-		}
-		if !d.fills(c, dst) || !src.Known || !src.Tracked || src.Broken {
-			continue
-		}
-		d.do(Copy{From: from, To: to, Class: c})
-		// Nothing was copied yet, so another attempt may own the tracking
-		if !src.LagKnown && d.atHome(c) {
-			d.do(Track{Cell: from, Class: c})
-		}
-	}
-}
-
-// held keeps copying during a hold, and resumes the migration if the cause is gone.
-func (d *planner) held() {
-	if d.r.State >= Seeding {
-		d.replicate()
-	}
-	if strings.HasPrefix(d.r.Held, HeldGate) {
-		d.heldAtGate()
-	}
-	if healing(d.r.Held) && d.healed() {
-		d.propose(Event{Kind: EventResume, Why: "the reason for the hold is gone"})
-	}
-	d.waitFor(0, "the hold to be lifted: "+d.r.Held)
-}
-
-func (d *planner) healed() bool {
-	if !d.o.Source.Reachable || !d.o.Target.Reachable {
-		return false
-	}
-	gates := d.gates()
-	return !failed(gates, GateLag) && !failed(gates, GateReverseLag)
-}
-
-// hold proposes a hold with one of the Held prefixes.
-func (d *planner) hold(prefix, why string) { d.propose(Event{Kind: EventHold, Why: prefix + why}) }
-
-// giveUp restarts a failed attempt. It holds the migration instead after too many attempts or once
-// a class is committed.
-func (d *planner) giveUp(prefix, why string) {
-	switch {
-	case d.r.committed():
-		d.hold(prefix, why+"; reverse it, or fix the problem and resume it")
-	case d.r.Retries >= AttemptsMax:
-		d.hold(HeldAttempts, fmt.Sprintf("%d attempts were given up, the last because %s",
-			d.r.Retries, why))
-	default:
-		d.propose(Event{Kind: EventRestart, Why: prefix + why})
-	}
-}
-
-// unreachable holds the migration if a cell has been unreachable for too long, and reports whether
-// it did.
-func (d *planner) unreachable() bool {
-	for _, id := range []cell.ID{d.r.Source, d.r.Target} {
-		s := d.o.Cell(d.r, id)
-		if !s.Reachable && s.Since != 0 && d.now.Sub(s.Since) >= d.cfg.UnreachableMax {
-			d.hold(HeldUnreachable, fmt.Sprintf("%s has not responded for %s",
-				id, d.now.Sub(s.Since).Truncate(time.Second)))
-			return true
-		}
-	}
-	return false
-}
 
 // pass proposes e if no gate fails, and otherwise records the failing gates.
 func (d *planner) pass(gates []Gate, e Event) {

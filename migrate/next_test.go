@@ -99,20 +99,20 @@ func TestNextProposes(t *testing.T) {
 			ready, func(w *simulator) { w.o.Target.Lanes[i].DigestDone = 999 }, EventGates, "",
 		},
 		"a hold after too many fences": {
-			ready, func(w *simulator) { w.r.Lanes[i].Fences = 3 }, EventHold, HeldFences,
+			ready, func(w *simulator) { w.r.Lanes[i].Fences = 3 }, EventHold, HoldFences.marker(),
 		},
 		"a restart when changes are lost": {
 			ready, func(w *simulator) { w.o.Source.Lanes[i].Broken = true },
-			EventRestart, HeldBroken,
+			EventRestart, HoldBroken.marker(),
 		},
 		"a hold after too many restarts": {ready, func(w *simulator) {
 			w.o.Source.Lanes[i].Broken, w.r.Retries = true, AttemptsMax
-		}, EventHold, HeldAttempts},
+		}, EventHold, HoldAttempts.marker()},
 		"a hold when a cell is down": {inState(Seeding), func(w *simulator) {
 			w.o.Target.Reachable, w.o.Target.Since = false, w.now.Add(-time.Minute)
-		}, EventHold, HeldUnreachable},
+		}, EventHold, HoldUnreachable.marker()},
 		"an end of that hold": {
-			inState(Seeding), func(w *simulator) { w.r.Held = HeldUnreachable + "b" },
+			inState(Seeding), func(w *simulator) { w.r.Held = HoldUnreachable.Text("b") },
 			EventResume, "",
 		},
 		"an operator's hold stays": {
@@ -120,11 +120,11 @@ func TestNextProposes(t *testing.T) {
 		},
 		"a hold when it never catches up": {inState(CatchingUp), func(w *simulator) {
 			w.o.Source.Lanes[i].LagTime, w.now = time.Minute, w.now.Add(time.Hour)
-		}, EventHold, HeldLag},
+		}, EventHold, HoldLag.marker()},
 		"a restart when digests differ": {inState(Shadowing), func(w *simulator) {
 			w.o.Source.Lanes[i].DigestDone, w.o.Target.Lanes[i].DigestDone = Whole, Whole
 			w.o.Target.Lanes[i].Digest[0]++
-		}, EventRestart, HeldDigest},
+		}, EventRestart, HoldDigest.marker()},
 		"an un-fence when it is held": {
 			inPhase(batch, Fencing), func(w *simulator) { w.r.Held = "operator" },
 			EventUnfence, "held",
@@ -145,15 +145,15 @@ func TestNextProposes(t *testing.T) {
 		"a restart when digests of a copy differ": {inState(Shadowing), func(w *simulator) {
 			w.o.Target.Lanes[i].Compared = Comparison{Known: true, Change: 7, From: [32]byte{1}}
 			w.o.Target.Lanes[i].Cursor.Change++ // there is no common change
-		}, EventRestart, HeldDigest},
+		}, EventRestart, HoldDigest.marker()},
 		"a hold at a loss": {inPhase(batch, Observing), func(w *simulator) {
 			w.o.Source.Lanes[i].Compared = Comparison{Known: true, Change: 7, From: [32]byte{1}}
 			w.o.Source.Lanes[i].Cursor.Change++
-		}, EventHold, HeldDigest},
+		}, EventHold, HoldDigest.marker()},
 		"a hold at a loss once cut over": {inState(CutOver), func(w *simulator) {
 			w.o.Source.Lanes[i].Compared = Comparison{Known: true, Change: 7, To: [32]byte{1}}
 			w.o.Source.Lanes[i].Cursor.Change++
-		}, EventHold, HeldDigest},
+		}, EventHold, HoldDigest.marker()},
 		"no hold while it is the same": {inState(CutOver), func(w *simulator) {
 			w.o.Source.Lanes[i].Compared = Comparison{
 				Known: true, Change: 7, From: [32]byte{1}, To: [32]byte{1},
@@ -186,8 +186,11 @@ func TestNextProposes(t *testing.T) {
 			if kind == 0 {
 				why = waits(w.next())
 			}
-			if kind != c.kind || !strings.Contains(why, c.why) {
-				t.Errorf("%s (%s), not %s (%s): %v", kind, why, c.kind, c.why, w.next())
+			if kind != c.kind {
+				t.Errorf("proposed %s, want %s; effects: %v", kind, c.kind, w.next())
+			}
+			if !strings.Contains(why, c.why) {
+				t.Errorf("reason = %q, want it to contain %q", why, c.why)
 			}
 			if kind == 0 {
 				return

@@ -131,7 +131,7 @@ type Record struct {
 	Options        Options
 
 	State   State
-	Held    string // why no forward step is taken; empty for none
+	Held    string // why no forward step is taken, or empty; see Record.HoldKind
 	Attempt uint32 // from 1 on
 	Retries uint32 // attempts that were given up since it was declared or resumed the last time
 	// Generation increases with every applied event. A proposal names the generation that it was

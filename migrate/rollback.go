@@ -28,7 +28,7 @@ func (d *planner) reversing() {
 		case !d.allReleased():
 			d.waitFor(0, "the target to release the lanes that moved back")
 		case d.seen(d.r.Target, c).Broken:
-			d.hold(HeldBroken, "the target no longer has changes that the source lacks: rollback "+
+			d.hold(HoldBroken, "the target no longer has changes that the source lacks: rollback "+
 				"is impossible")
 		default:
 			d.requestDigests(c)

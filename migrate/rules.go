@@ -352,7 +352,7 @@ func doPass(r *Record, _ *Lane, e *Event) {
 }
 
 func doResume(r *Record, _ *Lane, e *Event) {
-	if !healing(r.Held) {
+	if !r.HoldKind().transient() {
 		r.Retries = 0
 		for i := range r.Lanes {
 			r.Lanes[i].Fences = 0

@@ -33,8 +33,6 @@ const (
 	controlAttempts = 10
 	// timeLeftMax caps the estimate of the remaining time at a year, in seconds.
 	timeLeftMax = 365 * 24 * 3600.0
-	// heldByOperator begins the hold reason of a migration that an operator paused.
-	heldByOperator = "paused by the operator"
 )
 
 // migrationService implements MigrationService, which moves running tenants between cells.
@@ -330,7 +328,7 @@ func alreadyDone(r *migrate.Record, a pb.MigrationAction) bool {
 	case pb.MigrationAction_MIGRATION_ACTION_COMPLETE:
 		return r.State == migrate.Draining || r.State == migrate.Released
 	case pb.MigrationAction_MIGRATION_ACTION_PAUSE:
-		return strings.HasPrefix(r.Held, heldByOperator) && !r.Done()
+		return r.HoldKind() == migrate.HoldOperator && !r.Done()
 	case pb.MigrationAction_MIGRATION_ACTION_UNSPECIFIED,
 		pb.MigrationAction_MIGRATION_ACTION_THROTTLE,
 		pb.MigrationAction_MIGRATION_ACTION_SWITCH:
@@ -343,10 +341,7 @@ func eventOf(r *migrate.Record, req *pb.ControlMigrationRequest) (migrate.Event,
 	e := migrate.Event{Attempt: r.Attempt, Why: req.GetWhy()}
 	switch req.GetAction() {
 	case pb.MigrationAction_MIGRATION_ACTION_PAUSE:
-		e.Kind, e.Why = migrate.EventHold, heldByOperator
-		if req.GetWhy() != "" {
-			e.Why += ": " + req.GetWhy()
-		}
+		e.Kind, e.Why = migrate.EventHold, migrate.HoldOperator.Text(req.GetWhy())
 	case pb.MigrationAction_MIGRATION_ACTION_RESUME:
 		e.Kind = migrate.EventResume
 	case pb.MigrationAction_MIGRATION_ACTION_THROTTLE:

@@ -176,9 +176,9 @@ func (o operator) advanceMigrations() error {
 			o.deleteFinishedJobs(m.GetTenant())
 		}
 		switch held := m.GetHeld(); {
-		case strings.HasPrefix(held, migrate.HeldDigest):
+		case migrate.HoldKindOf(held) == migrate.HoldDigest:
 			o.fail("a migration's copy equals its source", "%s: %s", m.GetTenant(), held)
-		case strings.HasPrefix(held, migrate.HeldBroken):
+		case migrate.HoldKindOf(held) == migrate.HoldBroken:
 			act(pb.MigrationAction_MIGRATION_ACTION_ABORT)
 			act(pb.MigrationAction_MIGRATION_ACTION_COMPLETE)
 		case held != "":

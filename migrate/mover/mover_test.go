@@ -550,7 +550,7 @@ func TestDataLossHoldsTheMigration(t *testing.T) {
 				w.runUntil(t, 10*time.Minute, func(r migrate.Record) bool { return r.Held != "" })
 				r, _ := control.Record("m")
 				if took := time.Since(began); took > 3*time.Second || r.State != c.state ||
-					!strings.HasPrefix(r.Held, migrate.HeldDigest) {
+					r.HoldKind() != migrate.HoldDigest {
 					t.Errorf("after %v the migration is %s", took, control.state("m"))
 				}
 			})

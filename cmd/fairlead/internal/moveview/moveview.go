@@ -107,7 +107,7 @@ func Line(m *pb.Migration) string {
 // Gates returns the gates to display. They are not evaluated during a hold for an unreachable cell,
 // so those that passed before it are left out.
 func Gates(m *pb.Migration) []*pb.Gate {
-	outdated := strings.HasPrefix(m.GetHeld(), migrate.HeldUnreachable)
+	outdated := migrate.HoldKindOf(m.GetHeld()) == migrate.HoldUnreachable
 	return slices.DeleteFunc(slices.Clone(m.GetGates()), func(g *pb.Gate) bool {
 		return outdated && g.GetVerdict() == pb.GateVerdict_GATE_VERDICT_PASS
 	})

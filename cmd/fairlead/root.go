@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -180,14 +179,7 @@ func (a *app) execute(ctx context.Context, args []string) failure.Code {
 		p.Code = failure.Usage
 		p.Remedy = "see: fairlead --help"
 	}
-	// The flag's name is derived from an API field, which may be an argument of this command.
-	if flag, ok := strings.CutPrefix(p.Remedy, "change --"); ok &&
-		!strings.Contains(flag, " ") && cmd.Flags().Lookup(flag) == nil {
-		p.Remedy = ""
-		if singular := strings.TrimSuffix(flag, "s"); cmd.Flags().Lookup(singular) != nil {
-			p.Remedy = "change --" + singular // a repeated flag fills a list
-		}
-	}
+	p.FitFlag(func(flag string) bool { return cmd.Flags().Lookup(flag) != nil })
 	if cli.RejectionOf(err).GetReason() == rejection.ReasonTenantMissing &&
 		cmd.Flags().Lookup("all-tenants") != nil {
 		p.Remedy = "add --all-tenants, or " + p.Remedy

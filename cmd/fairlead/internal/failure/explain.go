@@ -6,7 +6,6 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"net/http"
 	"strings"
 	"time"
 
@@ -118,11 +117,11 @@ func explainFaults(e *setting.FaultsError) *Problem {
 
 func explainConnect(p *Problem, call *Call, ce *connect.Error) {
 	r := rejection.From(ce)
-	p.Why = cmp.Or(r.GetMessage(), ce.Message())
-	p.Why = strings.ReplaceAll(p.Why, "the header "+wire.HeaderTenant, tenantSource(call))
+	p.Why = inCommandTerms(cmp.Or(r.GetMessage(), ce.Message()), call)
 	switch ce.Code() {
 	case connect.CodeInvalidArgument, connect.CodeOutOfRange:
-		p.Code, p.Remedy = Usage, fieldRemedy(r)
+		p.Code = Usage
+		p.Remedy, p.flag = fieldRemedy(r)
 	case connect.CodeNotFound:
 		p.Code = NotFound
 	case connect.CodeUnauthenticated:
@@ -153,14 +152,6 @@ func explainConnect(p *Problem, call *Call, ce *connect.Error) {
 	}
 }
 
-// tenantSource says where the user named the tenant, which the server sees only as a header.
-func tenantSource(call *Call) string {
-	if strings.Contains(display.Command("", call.Flags), " --tenant") {
-		return "--tenant"
-	}
-	return "the command"
-}
-
 // explainUnavailable distinguishes the sources of an unavailable error: a failed connection,
 // another server such as a proxy, a server that has no leader or lost the outcome, and a server
 // that sheds load. Only the last is a rejection.
@@ -182,7 +173,9 @@ func explainUnavailable(p *Problem, call *Call, ce *connect.Error, r *pb.Rejecti
 	case r.GetReason() == rejection.ReasonNotApplied:
 		p.Code, p.Remedy = Unreachable, "nothing was changed; "+retryAdvice(r)
 	case r.GetReason() == "CELL_BEHIND": // the change is already committed
-		p.What = strings.Replace(p.What, "could not", "could not confirm the request to", 1)
+		if call.Doing != "" {
+			p.What = "could not confirm the request to " + call.Doing
+		}
 		p.Code, p.Remedy = Unreachable, "there is no need to repeat the command; the cell receives the "+
 			"change as soon as it responds"
 	case r != nil || connect.IsWireError(ce):
@@ -198,20 +191,6 @@ func explainUnavailable(p *Problem, call *Call, ce *connect.Error, r *pb.Rejecti
 		p.Remedy = "check that the server is running; start a local one with: fairlead dev, or " +
 			"select another with --addr or FAIRLEAD_ADDR"
 	}
-}
-
-// RightScheme returns "http" or "https" if err shows that the address has the other scheme.
-// Otherwise it returns "".
-func RightScheme(err error) string {
-	if errors.Is(err, http.ErrSchemeMismatch) {
-		return "http"
-	}
-	// Go's server and nginx both say so in the body of a 400.
-	foreign, ok := errors.AsType[*client.ForeignError](err)
-	if ok && foreign.Status == http.StatusBadRequest && strings.Contains(foreign.Text, "HTTPS") {
-		return "https"
-	}
-	return ""
 }
 
 // untrusted reports whether the server's certificate failed verification.
@@ -263,19 +242,41 @@ func fieldFlag(field string) string {
 	return cmp.Or(irregular[name], "--"+strings.ReplaceAll(name, "_", "-"))
 }
 
-func fieldRemedy(r *pb.Rejection) string {
+// fieldRemedy returns the remedy for a rejected field, and the flag whose name it guessed, if any.
+func fieldRemedy(r *pb.Rejection) (remedy, flag string) {
 	switch {
 	// No other value would help.
-	case r.GetField() == "", strings.Contains(r.GetMessage(), "fairlead cluster upgrade"):
-		return ""
+	case r.GetField() == "", needsUpgrade(r):
+		return "", ""
 	case r.GetField() == "reservations": // a sum over tenants, which no flag sets
-		return ""
+		return "", ""
 	case r.GetField() == "data": // the file is an argument, not a flag
-		return "specify another file"
+		return "specify another file", ""
 	case r.GetField() == wire.HeaderCell:
-		return "select a cell with --cell"
+		return "select a cell with --cell", ""
 	}
-	return "change " + fieldFlag(r.GetField())
+
+	input := fieldFlag(r.GetField())
+	if name, isFlag := strings.CutPrefix(input, "--"); isFlag {
+		return changeFlag(name), name
+	}
+	return "change " + input, ""
+}
+
+func changeFlag(name string) string { return "change --" + name }
+
+// FitFlag corrects a remedy that names a flag which the command does not have. The flag's name was
+// derived from an API field, which may be an argument of the command.
+func (p *Problem) FitFlag(exists func(flag string) bool) {
+	guessed := p.flag != "" && p.Remedy == changeFlag(p.flag) // a command may have set its own
+	if !guessed || exists(p.flag) {
+		return
+	}
+
+	p.Remedy = ""
+	if singular := strings.TrimSuffix(p.flag, "s"); exists(singular) {
+		p.Remedy = changeFlag(singular) // a repeated flag fills a list
+	}
 }
 
 func rejectedRemedy(call *Call, r *pb.Rejection) string {

@@ -19,6 +19,8 @@ type Problem struct {
 	Why    string // the cause, with the value and the limit
 	Remedy string // how to fix it
 	Err    error  // the underlying error; may be nil
+
+	flag string // the flag that Explain guessed for Remedy; see FitFlag
 }
 
 func (p *Problem) Error() string {

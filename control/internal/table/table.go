@@ -2,7 +2,8 @@
 //
 // The implementation is behind function values for the sake of build time. Go compiles the methods
 // of a generic type, even of an interface, again in every package that can reach the type. With
-// methods, the control plane's tables cost each importer of its state two more CPU seconds.
+// methods, the packages that reach the control plane's state take 59 CPU seconds to compile instead
+// of 36, which adds about 9% to a first build.
 package table
 
 import (

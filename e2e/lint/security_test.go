@@ -66,10 +66,7 @@ func TestSecurityNamesRealTests(t *testing.T) {
 			if test[1] != "" {
 				dir = test[1]
 			}
-			files, _ := fs.Glob(os.DirFS(root), dir+"/*_test.go") // the pattern is valid
-			if !slices.ContainsFunc(files, func(file string) bool {
-				return strings.Contains(readText(t, root, file), "\nfunc "+test[2]+"(")
-			}) {
+			if !hasTest(t, root, dir, test[2]) {
 				t.Errorf("e2e/lint/security.md names %s, which %q does not have", test[2], dir)
 			}
 		}
@@ -77,4 +74,13 @@ func TestSecurityNamesRealTests(t *testing.T) {
 	if rows == 0 {
 		t.Error("found no table with the column test")
 	}
+}
+
+// hasTest reports whether the package in dir has a test with that name.
+func hasTest(t *testing.T, root, dir, name string) bool {
+	t.Helper()
+	files, _ := fs.Glob(os.DirFS(root), dir+"/*_test.go") // the pattern is valid
+	return slices.ContainsFunc(files, func(file string) bool {
+		return strings.Contains(readText(t, root, file), "\nfunc "+name+"(")
+	})
 }

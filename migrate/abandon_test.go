@@ -185,8 +185,11 @@ func TestCopyIsKeptWhileItsOwnerIsSilent(t *testing.T) {
 			for _, e := range Next(r, o, late, explorerConfig()) {
 				mode, _ := e.(SetMode)
 				proposal, _ := e.(Propose)
-				if mode.Mode == cell.ModeTombstone || proposal.Event.Kind == EventComplete {
-					t.Errorf("%s destroys the only copy", describe(e))
+				if mode.Mode == cell.ModeTombstone {
+					t.Errorf("got %s, want no tombstone for the only copy", describe(e))
+				}
+				if proposal.Event.Kind == EventComplete {
+					t.Errorf("got %s, want the rollback window to stay open", describe(e))
 				}
 			}
 		})

@@ -160,8 +160,11 @@ func step(t *rapid.T, r *Record, e Event) {
 	before := *r
 	notes, gates := fmt.Sprint(r.Notes), fmt.Sprint(r.Gates)
 	next, err := r.Apply(e)
-	if fmt.Sprint(before.Notes) != notes || fmt.Sprint(before.Gates) != gates {
-		t.Fatal("Apply changed the record that it was given")
+	if got := fmt.Sprint(before.Notes); got != notes {
+		t.Fatalf("notes of the given record = %s, want them unchanged: %s", got, notes)
+	}
+	if got := fmt.Sprint(before.Gates); got != gates {
+		t.Fatalf("gates of the given record = %s, want them unchanged: %s", got, gates)
 	}
 	if err != nil {
 		if !reflect.DeepEqual(next, before) {
@@ -172,9 +175,11 @@ func step(t *rapid.T, r *Record, e Event) {
 	if err := next.Check(); err != nil {
 		t.Fatalf("after %s: %v", e.Kind, err)
 	}
-	if next.Generation != before.Generation+1 || len(next.Notes) > NotesMax {
-		t.Fatalf("generation %d after %d, %d notes",
-			next.Generation, before.Generation, len(next.Notes))
+	if next.Generation != before.Generation+1 {
+		t.Fatalf("generation = %v, want %v", next.Generation, before.Generation+1)
+	}
+	if len(next.Notes) > NotesMax {
+		t.Fatalf("got %d notes, want at most %d", len(next.Notes), NotesMax)
 	}
 	for i := range next.Lanes {
 		a, b := &before.Lanes[i], &next.Lanes[i]
@@ -247,8 +252,11 @@ func TestApplyRejects(t *testing.T) {
 			e := eventOf(&c.r, c.kind, cell.ClassBatch)
 			c.edit(&c.r, &e)
 			_, err := c.r.Apply(e)
-			if err == nil || !strings.Contains(err.Error(), c.want) {
-				t.Errorf("%v, not %q", err, c.want)
+			if err == nil {
+				t.Fatalf("got no error, want one with %q", c.want)
+			}
+			if !strings.Contains(err.Error(), c.want) {
+				t.Errorf("got %v, want an error with %q", err, c.want)
 			}
 		})
 	}
@@ -260,22 +268,36 @@ func TestApplyTurns(t *testing.T) {
 		r := at(t, Ramping, Fencing, AtSource)
 		next, err := r.Apply(eventOf(&r, k, 0))
 		l, was := next.Lanes[cell.ClassBatch.Index()], r.Lanes[cell.ClassBatch.Index()]
-		if err != nil || l.Phase != AtSource || l.Epoch != was.Epoch+1 {
-			t.Errorf("%s: %v, batch %s at %d after %d", k, err, l.Phase, l.Epoch, was.Epoch)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if l.Phase != AtSource {
+			t.Errorf("%s: phase = %v, want %v", k, l.Phase, AtSource)
+		}
+		if l.Epoch != was.Epoch+1 {
+			t.Errorf("%s: epoch = %v, want %v", k, l.Epoch, was.Epoch+1)
 		}
 	}
 	r := at(t, Admitted, AtSource, AtSource)
 	e := eventOf(&r, EventPass, 0)
 	e.Floor = [2]cell.Epoch{9, 0}
 	next, err := r.Apply(e)
-	if err != nil || next.Lanes[0].Staged != 10 || next.Lanes[1].Staged != 4 {
-		t.Errorf("%v: staged at %d and %d, not above what the cells have seen",
-			err, next.Lanes[0].Staged, next.Lanes[1].Staged)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if next.Lanes[0].Staged != 10 {
+		t.Errorf("first lane's staged epoch = %v, want 10", next.Lanes[0].Staged)
+	}
+	if next.Lanes[1].Staged != 4 {
+		t.Errorf("second lane's staged epoch = %v, want 4", next.Lanes[1].Staged)
 	}
 	next.State = Ramping
 	fenced, err := next.Apply(eventOf(&next, EventFence, cell.ClassBatch))
-	if err != nil || fenced.Lanes[1].Epoch != 4 {
-		t.Errorf("%v: fenced at %d", err, fenced.Lanes[1].Epoch)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if fenced.Lanes[1].Epoch != 4 {
+		t.Errorf("epoch of the fence = %v, want 4", fenced.Lanes[1].Epoch)
 	}
 }
 
@@ -302,8 +324,11 @@ func TestNew(t *testing.T) {
 			c.edit(&d)
 			_, err := New(d)
 			var fe *cell.FieldError
-			if !errors.As(err, &fe) || fe.Field != c.field {
-				t.Errorf("%v, not about %s", err, c.field)
+			if !errors.As(err, &fe) {
+				t.Fatalf("got %v, want an error about %s", err, c.field)
+			}
+			if fe.Field != c.field {
+				t.Errorf("field = %v, want %v", fe.Field, c.field)
 			}
 		})
 	}
@@ -311,8 +336,14 @@ func TestNew(t *testing.T) {
 		t.Errorf("%+v", o)
 	}
 	r, err := New(good)
-	if err != nil || r.Order != DefaultOrder() || r.Check() != nil {
-		t.Errorf("%v, %v, %+v", err, r.Check(), r)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if r.Order != DefaultOrder() {
+		t.Errorf("order = %v, want %v", r.Order, DefaultOrder())
+	}
+	if err := r.Check(); err != nil {
+		t.Errorf("Check() = %v, want nil", err)
 	}
 }
 
@@ -330,8 +361,17 @@ func TestSplit(t *testing.T) {
 		}
 		a, b, toSource, toTarget := r.Policies(p)
 		sums(t, p, a, b)
-		if !toSource || !toTarget || a.Reservation[1] != 0 || b.Reservation[0] != 0 {
-			t.Fatalf("%+v and %+v", a, b)
+		if !toSource {
+			t.Fatal("the source got no policy, want one")
+		}
+		if !toTarget {
+			t.Fatal("the target got no policy, want one")
+		}
+		if a.Reservation[1] != 0 {
+			t.Fatalf("source's reservation for the moved class = %v, want 0", a.Reservation[1])
+		}
+		if b.Reservation[0] != 0 {
+			t.Fatalf("target's reservation for the other class = %v, want 0", b.Reservation[0])
 		}
 	})
 }

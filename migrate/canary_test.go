@@ -63,9 +63,14 @@ func TestCanaryOutcome(t *testing.T) {
 			w.round(&Plan{})
 			held = held || w.r.Held != ""
 		}
-		if (w.r.State == Reversing) != c.reversed || held != c.held ||
-			int(took.Seconds()) != c.seconds {
-			t.Errorf("%s: %s after %v with held=%v, want %+v", name, w.r.State, took, held, c)
+		if (w.r.State == Reversing) != c.reversed {
+			t.Errorf("%s: state = %s, want reversing to be %t", name, w.r.State, c.reversed)
+		}
+		if held != c.held {
+			t.Errorf("%s: held = %v, want %v", name, held, c.held)
+		}
+		if int(took.Seconds()) != c.seconds {
+			t.Errorf("%s: took %v, want %d s", name, took, c.seconds)
 		}
 	}
 }

@@ -216,8 +216,11 @@ func TestHealthGates(t *testing.T) {
 			}
 			w := observed(t, class, c.edit)
 			for _, g := range Gates(w.r, w.o, w.cfg) {
-				if g.Name == c.gate && (g.Verdict != c.want || !strings.Contains(g.Evidence, c.text)) {
-					t.Errorf("%+v, not %d with %q", g, c.want, c.text)
+				if g.Name == c.gate && g.Verdict != c.want {
+					t.Errorf("verdict = %s (%s), want %s", g.Verdict, g.Evidence, c.want)
+				}
+				if g.Name == c.gate && !strings.Contains(g.Evidence, c.text) {
+					t.Errorf("evidence = %q, want it to contain %q", g.Evidence, c.text)
 				}
 				if g.Name != c.gate && g.Verdict == Fail {
 					t.Errorf("another fails: %+v", g)
@@ -264,8 +267,11 @@ func wantOutcome(t *testing.T, w *simulator, name string, v GateResult) {
 	}
 	w.now = w.now.Add(time.Millisecond)
 	kind, why = proposed(w.next())
-	if kind != EventReverse || !strings.Contains(why, name) {
-		t.Errorf("after a lasting breach: %s (%s)", kind, why)
+	if kind != EventReverse {
+		t.Errorf("event after a lasting breach = %v, want %v", kind, EventReverse)
+	}
+	if !strings.Contains(why, name) {
+		t.Errorf("reason = %q, want it to name %s", why, name)
 	}
 }
 
@@ -300,8 +306,11 @@ func TestBaselineIsWaitedFor(t *testing.T) {
 				want = 0
 			}
 			kind, why := proposed(w.next())
-			if kind != want || c.waits && !strings.Contains(waits(w.next()), "baseline statistics") {
-				t.Errorf("%s (%s), %v", kind, why, w.next())
+			if kind != want {
+				t.Errorf("proposed %s (%s), want %s", kind, why, want)
+			}
+			if got := waits(w.next()); c.waits && !strings.Contains(got, "baseline statistics") {
+				t.Errorf("waits for %q, want baseline statistics", got)
 			}
 		})
 	}
@@ -382,8 +391,11 @@ func TestHealthOfEquals(t *testing.T) {
 			w.Started += rapid.Int64Range(0, 1e6).Draw(t, "more")
 		})
 		for _, g := range []Gate{x.errors(), x.start(), x.rate()} {
-			if g.Verdict == Fail || len(g.Evidence) > EvidenceMax {
-				t.Fatalf("%+v of %+v", g, x)
+			if g.Verdict == Fail {
+				t.Fatalf("got %+v for %+v, want no failure", g, x)
+			}
+			if len(g.Evidence) > EvidenceMax {
+				t.Fatalf("evidence has %d bytes, want at most %d", len(g.Evidence), EvidenceMax)
 			}
 			if x.before.Known < HealthWindows && g.Verdict != Warn {
 				t.Fatalf("%+v is judged, of %d windows", g, x.before.Known)

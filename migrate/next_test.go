@@ -258,8 +258,17 @@ func TestNextClears(t *testing.T) {
 				t.Fatalf("the migration is %s, want Seeding: %v", w.r.State, w.next())
 			}
 			l := w.o.Target.Lanes[1]
-			if l.Epoch <= left.Epoch || l.Move != w.r.Move() || l.Records != 0 || l.Charged != 0 {
-				t.Errorf("%+v", l)
+			if l.Epoch <= left.Epoch {
+				t.Errorf("epoch = %d, want more than %d", l.Epoch, left.Epoch)
+			}
+			if l.Move != w.r.Move() {
+				t.Errorf("move = %v, want %v", l.Move, w.r.Move())
+			}
+			if l.Records != 0 {
+				t.Errorf("records = %v, want 0", l.Records)
+			}
+			if l.Charged != 0 {
+				t.Errorf("charged = %v, want 0", l.Charged)
 			}
 			if clears := left.leftover(); clears != (w.r.Attempt == 3) {
 				t.Errorf("attempt %d", w.r.Attempt)
@@ -275,8 +284,11 @@ func TestNextManual(t *testing.T) {
 	w := reach(t, o, inState(Ready))
 	w.now = w.now.Add(time.Hour)
 	w.o.Source.Lanes[0].DigestDone, w.o.Source.Lanes[1].DigestDone = Whole, Whole
-	if kind, _ := proposed(w.next()); kind != 0 || !strings.Contains(waits(w.next()), "operator") {
-		t.Errorf("%v", w.next())
+	if kind, _ := proposed(w.next()); kind != 0 {
+		t.Errorf("proposed %s, want nothing", kind)
+	}
+	if got := waits(w.next()); !strings.Contains(got, "operator") {
+		t.Errorf("waits for %q, want an operator", got)
 	}
 }
 
@@ -316,12 +328,18 @@ func TestNextUntracks(t *testing.T) {
 	}
 	off := Track{Cell: w.r.Source, Class: cell.ClassBatch, Off: true}
 	on := Track{Cell: w.r.Source, Class: cell.ClassBatch}
-	if e := w.next(); !has(e, off) || has(e, on) {
-		t.Errorf("at first: %v", e)
+	if e := w.next(); !has(e, off) {
+		t.Errorf("first effects = %v, want %v among them", e, off)
+	}
+	if e := w.next(); has(e, on) {
+		t.Errorf("first effects = %v, want no %v", e, on)
 	}
 	w.now = w.now.Add(time.Minute)
-	if e := w.next(); !has(e, off) || !has(e, on) {
-		t.Errorf("later: %v", e)
+	if e := w.next(); !has(e, off) {
+		t.Errorf("later effects = %v, want %v among them", e, off)
+	}
+	if e := w.next(); !has(e, on) {
+		t.Errorf("later effects = %v, want %v among them", e, on)
 	}
 }
 
@@ -348,9 +366,14 @@ func TestNextReverses(t *testing.T) {
 	}
 	for i := range w.r.Lanes {
 		a, b := w.o.Source.Lanes[i], w.o.Target.Lanes[i]
-		if a.Mode != cell.ModeOpen || b.Mode != cell.ModeTombstone || b.Records != 0 {
-			t.Errorf("%s at the source, %s with %d records at the target",
-				a.Mode, b.Mode, b.Records)
+		if a.Mode != cell.ModeOpen {
+			t.Errorf("source's mode = %v, want %v", a.Mode, cell.ModeOpen)
+		}
+		if b.Mode != cell.ModeTombstone {
+			t.Errorf("target's mode = %v, want %v", b.Mode, cell.ModeTombstone)
+		}
+		if b.Records != 0 {
+			t.Errorf("target's records = %v, want 0", b.Records)
 		}
 	}
 }
@@ -378,10 +401,14 @@ func TestNextAfterRestore(t *testing.T) {
 			}
 			for i := range w.r.Lanes {
 				l := w.o.Target.Lanes[i]
-				if w.r.State != Released || l.Mode != cell.ModeOpen ||
-					l.Epoch != w.r.Lanes[i].Epoch {
-					t.Fatalf("%s: %s at %d, not at %d: %v",
-						w.r.State, l.Mode, l.Epoch, w.r.Lanes[i].Epoch, w.next())
+				if w.r.State != Released {
+					t.Fatalf("state = %s, want %s; effects: %v", w.r.State, Released, w.next())
+				}
+				if l.Mode != cell.ModeOpen {
+					t.Fatalf("mode = %v, want %v", l.Mode, cell.ModeOpen)
+				}
+				if l.Epoch != w.r.Lanes[i].Epoch {
+					t.Fatalf("epoch = %v, want %v", l.Epoch, w.r.Lanes[i].Epoch)
 				}
 			}
 		})
@@ -404,8 +431,15 @@ func TestNextNeverSilent(t *testing.T) {
 						n++
 					}
 				}
-				if next, undo := Explain(&r); n > 1 || next == "" || undo == "" {
-					t.Errorf("%s: %d proposals, %q, %q", s, n, next, undo)
+				if n > 1 {
+					t.Errorf("%s: got %d proposals, want at most 1", s, n)
+				}
+				next, undo := Explain(&r)
+				if next == "" {
+					t.Errorf("%s: the next step is empty, want a description", s)
+				}
+				if undo == "" {
+					t.Errorf("%s: the way to undo is empty, want a description", s)
 				}
 			}
 		}

@@ -63,8 +63,11 @@ func TestShadow(t *testing.T) {
 				}
 				return v
 			}
-			if of(GateOrder) != c.order || of(GateWait) != c.wait {
-				t.Errorf("%v", gates)
+			if of(GateOrder) != c.order {
+				t.Errorf("order gate = %v, want %v", of(GateOrder), c.order)
+			}
+			if of(GateWait) != c.wait {
+				t.Errorf("wait gate = %v, want %v", of(GateWait), c.wait)
 			}
 			if slices.ContainsFunc(gates, func(g Gate) bool {
 				return g.Verdict == Fail && (g.Name == GateOrder || g.Name == GateWait)

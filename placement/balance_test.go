@@ -62,12 +62,20 @@ func TestBalanceOfSkewedDemand(t *testing.T) {
 		}
 		inTurn := s.Rebalance()
 		hashing += hashed / 4
-		if atOnce > 1.3 || math.Abs(plan.ImbalanceAfter-atOnce) > 1e-9 ||
-			inTurn.ImbalanceBefore > hashed || inTurn.ImbalanceAfter > inTurn.ImbalanceBefore*1.02 {
-			t.Errorf("seed %d: hashed %.2f, at once %.2f (%.2f), in turn %.2f, levelled %.2f by %d moves",
-				seed,
-				hashed, atOnce, plan.ImbalanceAfter, inTurn.ImbalanceBefore, inTurn.ImbalanceAfter,
-				len(inTurn.Decisions))
+		if atOnce > 1.3 {
+			t.Errorf("seed %d: imbalance when placed at once = %.2f, want at most 1.3",
+				seed, atOnce)
+		}
+		if math.Abs(plan.ImbalanceAfter-atOnce) > 1e-9 {
+			t.Errorf("seed %d: planned imbalance = %v, want %v", seed, plan.ImbalanceAfter, atOnce)
+		}
+		if got := inTurn.ImbalanceBefore; got > hashed {
+			t.Errorf("seed %d: imbalance when placed in turn = %.2f, want at most hashing's %.2f",
+				seed, got, hashed)
+		}
+		if got, most := inTurn.ImbalanceAfter, inTurn.ImbalanceBefore*1.02; got > most {
+			t.Errorf("seed %d: imbalance after rebalancing = %.2f, want at most %.2f",
+				seed, got, most)
 		}
 		if found := slices.DeleteFunc(s.Check(),
 			func(f placement.Finding) bool {
@@ -260,11 +268,14 @@ func (m *monthSimulation) rebalance() {
 		s.Assume(d)
 		gain := was - max(share(d.Source), share(d.Target))
 		weight := float64(max(d.Bytes, placement.BytesMin))
-		if gain < placement.GainMin-1e-9 || gain/weight*(1<<30) < placement.GainPerGiBMin-1e-9 {
-			m.t.Fatalf("%v gains %v", d, gain)
+		if gain < placement.GainMin-1e-9 {
+			m.t.Fatalf("%v gains %v, want at least %v", d, gain, placement.GainMin)
 		}
-		if diff := gain/weight - d.GainPerByte; diff > 1e-15 || diff < -1e-15 {
-			m.t.Fatalf("%v gains %v per byte, but reports %v", d, gain/weight, d.GainPerByte)
+		if got := gain / weight * (1 << 30); got < placement.GainPerGiBMin-1e-9 {
+			m.t.Fatalf("%v gains %v per GiB, want at least %v", d, got, placement.GainPerGiBMin)
+		}
+		if want := gain / weight; math.Abs(d.GainPerByte-want) > 1e-15 {
+			m.t.Fatalf("%v reports a gain of %v per byte, want %v", d, d.GainPerByte, want)
 		}
 		if last, ok := m.cool[t.ID]; ok && m.at.Sub(last) < m.cfg.CoolDown {
 			m.t.Fatalf("%v moves again after %v", d, m.at.Sub(last))
@@ -279,8 +290,12 @@ func (m *monthSimulation) rebalance() {
 		m.moves, m.began = append(m.moves, v), append(m.began, v)
 		m.moved++
 	}
-	if after := s.Imbalance(); after > before*1.02 || after != plan.ImbalanceAfter {
-		m.t.Fatalf("imbalance from %v to %v, planned %v", before, after, plan.ImbalanceAfter)
+	after := s.Imbalance()
+	if after > before*1.02 {
+		m.t.Fatalf("imbalance = %v, want at most %v", after, before*1.02)
+	}
+	if plan.ImbalanceAfter != after {
+		m.t.Fatalf("planned imbalance = %v, want %v", plan.ImbalanceAfter, after)
 	}
 	moves, bytes := 0, int64(0)
 	for _, v := range m.began {
@@ -288,7 +303,10 @@ func (m *monthSimulation) rebalance() {
 			moves, bytes = moves+1, bytes+v.Bytes
 		}
 	}
-	if moves > m.cfg.MovesMax || bytes > m.cfg.MoveBytesMax {
-		m.t.Fatalf("%d moves of %d bytes began within %v", moves, bytes, m.cfg.MovePeriod)
+	if moves > m.cfg.MovesMax {
+		m.t.Fatalf("%d moves began in one period, want at most %d", moves, m.cfg.MovesMax)
+	}
+	if bytes > m.cfg.MoveBytesMax {
+		m.t.Fatalf("%d bytes moved in one period, want at most %d", bytes, m.cfg.MoveBytesMax)
 	}
 }

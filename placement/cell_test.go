@@ -24,25 +24,43 @@ func TestStoredNumbersAreStable(t *testing.T) {
 		}
 	}
 	for _, k := range placement.Kinds() {
-		if got, err := placement.ParseKind("kind", k.String()); err != nil || got != k {
-			t.Errorf("%v: %v, %v", k, got, err)
+		got, err := placement.ParseKind("kind", k.String())
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got != k {
+			t.Errorf("parsed kind = %v, want %v", got, k)
 		}
 	}
 	for _, s := range []string{"", "Pooled", "open ", "kind(1)", strings.Repeat("x", 1<<20)} {
 		_, errKind := placement.ParseKind("kind", s)
 		fieldError(t, s, errKind, "kind")
 	}
-	if placement.Kind(9).String() != "kind(9)" || placement.Phase(9).String() != "phase(9)" {
-		t.Error("unknown values are formatted incorrectly")
+	if got, want := placement.Kind(9).String(), "kind(9)"; got != want {
+		t.Errorf("unknown kind = %q, want %q", got, want)
+	}
+	if got, want := placement.Phase(9).String(), "phase(9)"; got != want {
+		t.Errorf("unknown phase = %q, want %q", got, want)
 	}
 }
 
 func fieldError(t *testing.T, what string, err error, field string) {
 	t.Helper()
 	bad, ok := errors.AsType[*cell.FieldError](err)
-	if !ok || bad.Field != field || bad.Problem == "" || bad.Remedy == "" ||
-		len(err.Error()) > 500 {
-		t.Errorf("%.50q: got %v, want an error about %s", what, err, field)
+	if !ok {
+		t.Fatalf("%.50q: got %v, want an error about %s", what, err, field)
+	}
+	if bad.Field != field {
+		t.Errorf("%.50q: field = %v, want %v", what, bad.Field, field)
+	}
+	if bad.Problem == "" {
+		t.Errorf("%.50q: got %v, want an error with a problem", what, err)
+	}
+	if bad.Remedy == "" {
+		t.Errorf("%.50q: got %v, want an error with a remedy", what, err)
+	}
+	if n := len(err.Error()); n > 500 {
+		t.Errorf("%.50q: the error has %d bytes, want at most 500", what, n)
 	}
 }
 
@@ -155,8 +173,13 @@ func TestConfig(t *testing.T) {
 			}
 		}
 	}
-	if len(fields) < 7 || !slices.Contains(fields, "tenants_max") ||
-		!slices.Contains(fields, "return_days") {
-		t.Errorf("a zero configuration has errors only for %v", fields)
+	if len(fields) < 7 {
+		t.Errorf("a zero configuration has errors for %v, want at least 7", fields)
+	}
+	if !slices.Contains(fields, "tenants_max") {
+		t.Errorf("got errors for %v, want one for tenants_max", fields)
+	}
+	if !slices.Contains(fields, "return_days") {
+		t.Errorf("got errors for %v, want one for return_days", fields)
 	}
 }

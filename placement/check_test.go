@@ -102,8 +102,11 @@ func TestCheckMatchesBruteForce(t *testing.T) {
 			}
 		}
 	}
-	if can < 200 || cannot < 200 {
-		t.Errorf("%d losses survived and %d did not: too few of one kind", can, cannot)
+	if can < 200 {
+		t.Errorf("%d losses were survivable, want at least 200", can)
+	}
+	if cannot < 200 {
+		t.Errorf("%d losses were not survivable, want at least 200", cannot)
 	}
 }
 

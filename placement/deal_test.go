@@ -68,8 +68,11 @@ func TestDealIsUniform(t *testing.T) {
 		const deals = 40_000
 		for i := range deals {
 			set := placement.Deal(fmt.Sprintf("tenant-%d\ncell-1", i), c.groups, c.hand)
-			if bits.OnesCount64(set) != c.hand || bits.Len64(set) > c.groups {
-				t.Fatalf("%d of %d: %#x", c.hand, c.groups, set)
+			if got := bits.OnesCount64(set); got != c.hand {
+				t.Fatalf("shard %#x has %d groups, want %d", set, got, c.hand)
+			}
+			if got := bits.Len64(set); got > c.groups {
+				t.Fatalf("shard %#x has group %d, want at most %d", set, got, c.groups)
 			}
 			seen[set]++
 		}
@@ -78,9 +81,12 @@ func TestDealIsUniform(t *testing.T) {
 		for _, n := range seen {
 			sum += (float64(n) - want) * (float64(n) - want) / want
 		}
-		if len(seen) != c.hands || sum > chiSquaredMax(c.hands-1) {
-			t.Errorf("%d of %d: %d shards of %d, chi squared %.1f, want at most %.1f",
-				c.hand, c.groups, len(seen), c.hands, sum, chiSquaredMax(c.hands-1))
+		if len(seen) != c.hands {
+			t.Errorf("%d of %d: distinct shards = %v, want %v",
+				c.hand, c.groups, len(seen), c.hands)
+		}
+		if most := chiSquaredMax(c.hands - 1); sum > most {
+			t.Errorf("%d of %d: chi squared = %.1f, want at most %.1f", c.hand, c.groups, sum, most)
 		}
 	}
 }

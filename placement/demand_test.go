@@ -63,12 +63,21 @@ func TestProfileForgets(t *testing.T) {
 	p := placement.Profile{}.Record(hour, placement.Sample{Average: compute(8), P95: compute(16)})
 	// A quiet day: half of the average, and three quarters of the p95.
 	p = p.Record(hour+24, placement.Sample{})
-	if s := p.Hours[h]; s.Average != compute(4) || s.P95 != compute(12) || s.Hour != hour+24 {
-		t.Errorf("after a quiet day %+v", s)
+	if p.Hours[h].Average != compute(4) {
+		t.Errorf("average after a quiet day = %v, want %v", p.Hours[h].Average, compute(4))
+	}
+	if p.Hours[h].P95 != compute(12) {
+		t.Errorf("p95 after a quiet day = %v, want %v", p.Hours[h].P95, compute(12))
+	}
+	if p.Hours[h].Hour != hour+24 {
+		t.Errorf("hour after a quiet day = %v, want %v", p.Hours[h].Hour, hour+24)
 	}
 	p = p.Record(hour+3*24, placement.Sample{P95: compute(1)})
-	if s := p.Hours[h]; s.Average != compute(2) || s.P95 != compute(6.75) {
-		t.Errorf("after two more %+v", s)
+	if p.Hours[h].Average != compute(2) {
+		t.Errorf("average after two more days = %v, want %v", p.Hours[h].Average, compute(2))
+	}
+	if p.Hours[h].P95 != compute(6.75) {
+		t.Errorf("p95 after two more days = %v, want %v", p.Hours[h].P95, compute(6.75))
 	}
 	// An hour that was recorded before is not counted twice, and an older one changes nothing.
 	again := p.Record(hour+3*24, placement.Sample{P95: compute(1)})
@@ -87,8 +96,11 @@ func TestProfileForgets(t *testing.T) {
 	}
 	// After a long gap, an hour's history is reset.
 	p = p.Record(hour+60*24, placement.Sample{Average: compute(1), P95: compute(1)})
-	if s := p.Hours[h]; s.Average != compute(1) || s.P95 != compute(1) {
-		t.Errorf("after a pause %+v", s)
+	if p.Hours[h].Average != compute(1) {
+		t.Errorf("average after a pause = %v, want %v", p.Hours[h].Average, compute(1))
+	}
+	if p.Hours[h].P95 != compute(1) {
+		t.Errorf("p95 after a pause = %v, want %v", p.Hours[h].P95, compute(1))
 	}
 }
 
@@ -157,19 +169,31 @@ func TestMeter(t *testing.T) {
 		t.Fatalf("got %+v", got)
 	}
 	first, second := got[0], got[1]
-	if first.Hour != placement.HourMax.Of(now) || second.Hour != first.Hour+1 ||
-		first.Limited != 3 || second.Limited != 0 {
-		t.Errorf("got %+v", got)
+	if first.Hour != placement.HourMax.Of(now) {
+		t.Errorf("first hour = %v, want %v", first.Hour, placement.HourMax.Of(now))
+	}
+	if second.Hour != first.Hour+1 {
+		t.Errorf("second hour = %v, want %v", second.Hour, first.Hour+1)
+	}
+	if first.Limited != 3 {
+		t.Errorf("first hour's limit count = %v, want 3", first.Limited)
+	}
+	if second.Limited != 0 {
+		t.Errorf("second hour's limit count = %v, want 0", second.Limited)
 	}
 	// (55 x 2 + 5 x 10) / 60 slots; five of sixty minutes are more than a twentieth. The reading at
 	// the end of the busy minutes is in the next one too.
-	if first.Average.Compute != 2_666_666 || first.P95.Compute != 10*cell.Unit ||
-		first.P95.Jobs != 40 || first.P95.Bytes != 1000 {
-		t.Errorf("first %+v", first)
+	if first.Average.Compute != 2_666_666 {
+		t.Errorf("first hour's average compute = %v, want 2,666,666", first.Average.Compute)
 	}
-	if second.Average != (placement.Load{Compute: 2 * cell.Unit, Jobs: 4, Bytes: 100}) ||
-		second.P95 != second.Average {
-		t.Errorf("second %+v", second)
+	if want := (placement.Load{Compute: 10 * cell.Unit, Jobs: 40, Bytes: 1000}); first.P95 != want {
+		t.Errorf("first hour's p95 = %v, want %v", first.P95, want)
+	}
+	if want := (placement.Load{Compute: 2 * cell.Unit, Jobs: 4, Bytes: 100}); second.Average != want {
+		t.Errorf("second hour's average = %v, want %v", second.Average, want)
+	}
+	if second.P95 != second.Average {
+		t.Errorf("second hour's p95 = %v, want %v", second.P95, second.Average)
 	}
 }
 
@@ -211,9 +235,17 @@ func TestMeterHandlesResets(t *testing.T) {
 		got = append(got, m.Observe(now.Add(time.Duration(minute)*time.Minute),
 			placement.Reading{Charged: 5 + int64(minute-31)*60*cell.Unit, Limited: 3})...)
 	}
-	if len(got) != 1 || got[0].Average.Compute != cell.Unit || got[0].P95.Compute != cell.Unit ||
-		got[0].Limited != 1 {
-		t.Errorf("got %+v", got)
+	if len(got) != 1 {
+		t.Fatalf("got the hours %+v, want one", got)
+	}
+	if got[0].Average.Compute != cell.Unit {
+		t.Errorf("average compute = %v, want %v", got[0].Average.Compute, cell.Unit)
+	}
+	if got[0].P95.Compute != cell.Unit {
+		t.Errorf("p95 compute = %v, want %v", got[0].P95.Compute, cell.Unit)
+	}
+	if got[0].Limited != 1 {
+		t.Errorf("limit count = %v, want 1", got[0].Limited)
 	}
 	// A long gap is not counted, and an hour with too few readings gives no sample.
 	if got := m.Observe(now.Add(5*time.Hour),
@@ -224,10 +256,13 @@ func TestMeterHandlesResets(t *testing.T) {
 		placement.Reading{Charged: 1e13 + 600*cell.Unit, Limited: 4}); len(got) != 0 {
 		t.Errorf("the hour is not over: %+v", got)
 	}
-	if got := m.Observe(now.Add(7*time.Hour),
-		placement.Reading{Charged: 1e13 + 600*cell.Unit, Limited: 4}); len(got) != 1 ||
-		got[0].Average.Compute != cell.Unit {
-		t.Errorf("ten minutes of an hour: %+v", got)
+	partial := m.Observe(now.Add(7*time.Hour),
+		placement.Reading{Charged: 1e13 + 600*cell.Unit, Limited: 4})
+	if len(partial) != 1 {
+		t.Fatalf("got the hours %+v, want one", partial)
+	}
+	if partial[0].Average.Compute != cell.Unit {
+		t.Errorf("average of ten minutes = %v, want %v", partial[0].Average.Compute, cell.Unit)
 	}
 }
 
@@ -279,9 +314,20 @@ func TestLoadArithmetic(t *testing.T) {
 	}
 	for range 1000 {
 		a, b := load(), load()
-		if a.Add(b).Sub(b) != a || a.Add(b) != b.Add(a) || a.Max(b) != b.Max(a) ||
-			a.Scale(1) != a || a.Scale(0) != (placement.Load{}) {
-			t.Fatalf("%v and %v do not add up", a, b)
+		if a.Add(b).Sub(b) != a {
+			t.Fatalf("a + b - b = %v, want %v", a.Add(b).Sub(b), a)
+		}
+		if a.Add(b) != b.Add(a) {
+			t.Fatalf("a + b = %v, want %v", a.Add(b), b.Add(a))
+		}
+		if a.Max(b) != b.Max(a) {
+			t.Fatalf("max(a, b) = %v, want %v", a.Max(b), b.Max(a))
+		}
+		if a.Scale(1) != a {
+			t.Fatalf("a * 1 = %v, want %v", a.Scale(1), a)
+		}
+		if got := a.Scale(0); got != (placement.Load{}) {
+			t.Fatalf("a * 0 = %v, want zero", got)
 		}
 		if d := a.Dominant(a.Max(b)); d < 0 || d > 1 {
 			t.Fatalf("%v is %v of more", a, d)
@@ -290,15 +336,32 @@ func TestLoadArithmetic(t *testing.T) {
 		for h := range day {
 			day[h] = a
 		}
-		if day.Add(day).Sub(day) != day || day.Peak() != a {
-			t.Fatal("a day is not 24 hours")
+		if day.Add(day).Sub(day) != day {
+			t.Fatalf("day + day - day = %v, want %v", day.Add(day).Sub(day), day)
+		}
+		if day.Peak() != a {
+			t.Fatalf("peak = %v, want %v", day.Peak(), a)
 		}
 	}
 	most := placement.Load{Compute: 1<<63 - 1, Jobs: 1<<63 - 1, Bytes: 1<<63 - 1}
 	least := placement.Load{Compute: -1 << 63, Jobs: -1 << 63, Bytes: -1 << 63}
-	if most.Add(most) != most || least.Add(least) != least || least.Sub(most) != least ||
-		most.Sub(least) != most || most.Scale(2) != most || least.Scale(2) != least {
-		t.Error("sums do not saturate")
+	if most.Add(most) != most {
+		t.Errorf("most + most = %v, want %v", most.Add(most), most)
+	}
+	if least.Add(least) != least {
+		t.Errorf("least + least = %v, want %v", least.Add(least), least)
+	}
+	if least.Sub(most) != least {
+		t.Errorf("least - most = %v, want %v", least.Sub(most), least)
+	}
+	if most.Sub(least) != most {
+		t.Errorf("most - least = %v, want %v", most.Sub(least), most)
+	}
+	if most.Scale(2) != most {
+		t.Errorf("most * 2 = %v, want %v", most.Scale(2), most)
+	}
+	if least.Scale(2) != least {
+		t.Errorf("least * 2 = %v, want %v", least.Scale(2), least)
 	}
 	nothing := 0.0
 	if got := compute(1).Scale(nothing / nothing); got != (placement.Load{}) {

@@ -110,10 +110,14 @@ func TestMeterOfOddHours(t *testing.T) {
 			}
 			// within the rounding of the length
 			want := (r.Charged - begin) * 1000 / (length / int64(time.Millisecond))
-			if len(got) != 1 || got[0].Hour != n ||
-				max(int64(got[0].Average.Compute)-want,
-					want-int64(got[0].Average.Compute)) > 1+want/500 {
-				t.Fatalf("the hour %d of %v is %+v, want compute %d", n, hour.Length(), got, want)
+			if len(got) != 1 {
+				t.Fatalf("hour %d of %v: got the samples %+v, want one", n, hour.Length(), got)
+			}
+			if got[0].Hour != n {
+				t.Fatalf("hour %d of %v: number = %v, want %v", n, hour.Length(), got[0].Hour, n)
+			}
+			if c := int64(got[0].Average.Compute); max(c-want, want-c) > 1+want/500 {
+				t.Fatalf("hour %d of %v: compute = %d, want about %d", n, hour.Length(), c, want)
 			}
 		}
 	})

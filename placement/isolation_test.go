@@ -31,12 +31,22 @@ func TestShards(t *testing.T) {
 		"large by way of a large": {100_000, 4, 4_166_416_671_249_975_000},
 	} {
 		got, exact, err := placement.Shards(c.workers, c.hand)
-		if err != nil || !exact || got != c.want {
-			t.Errorf("%s: got %d, %t, %v, want %d", name, got, exact, err, c.want)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if !exact {
+			t.Errorf("%s: the count is inexact, want an exact one", name)
+		}
+		if got != c.want {
+			t.Errorf("%s: shards = %v, want %v", name, got, c.want)
 		}
 	}
-	if _, exact, err := placement.Shards(68, 34); exact || err != nil {
-		t.Errorf("68 choose 34 did not overflow 64 bits: %v", err)
+	_, fits, err := placement.Shards(68, 34)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if fits {
+		t.Error("68 choose 34 is exact, want it to overflow 64 bits")
 	}
 }
 
@@ -48,13 +58,22 @@ func TestShardsAreBinomials(t *testing.T) {
 		k := rapid.IntRange(1, min(n, placement.HandMax)).Draw(t, "hand")
 		want := new(big.Int).Binomial(int64(n), int64(k))
 		got, exact, err := placement.Shards(n, k)
-		if err != nil || exact != want.IsUint64() || exact && got != want.Uint64() {
-			t.Fatalf("%d choose %d: got %d, %t, %v, want %v", n, k, got, exact, err, want)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if exact != want.IsUint64() {
+			t.Fatalf("%d choose %d: exact = %v, want %v", n, k, exact, want.IsUint64())
+		}
+		if exact && got != want.Uint64() {
+			t.Fatalf("%d choose %d: got %d, want %v", n, k, got, want)
 		}
 		about, err := placement.ShardsAbout(n, k)
 		wantAbout, _ := new(big.Float).SetInt(want).Float64()
-		if err != nil || !near(about, wantAbout) {
-			t.Fatalf("%d choose %d: about %g, %v, want %g", n, k, about, err, wantAbout)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if !near(about, wantAbout) {
+			t.Fatalf("%d choose %d: got about %g, want %g", n, k, about, wantAbout)
 		}
 	})
 }
@@ -82,9 +101,14 @@ func TestOverlapOfFiveInAHundred(t *testing.T) {
 			t.Errorf("%d shared: %g, want %g", j, p[j], want)
 		}
 	}
-	if more := p[2] + p[3] + p[4] + p[5]; math.Round(p[0]*100) != 77 ||
-		math.Round(p[1]*100) != 21 || more >= 0.02 {
-		t.Errorf("none %g, one %g, two or more %g", p[0], p[1], more)
+	if math.Round(p[0]*100) != 77 {
+		t.Errorf("probability of no overlap = %g, want 0.77", p[0])
+	}
+	if math.Round(p[1]*100) != 21 {
+		t.Errorf("probability of an overlap of one = %g, want 0.21", p[1])
+	}
+	if more := p[2] + p[3] + p[4] + p[5]; more >= 0.02 {
+		t.Errorf("probability of a larger overlap = %g, want less than 0.02", more)
 	}
 }
 
@@ -93,8 +117,11 @@ func TestOverlapIsHypergeometric(t *testing.T) {
 		n := rapid.OneOf(rapid.IntRange(1, 40), rapid.IntRange(1, 3000)).Draw(t, "workers")
 		k := rapid.IntRange(1, min(n, 60)).Draw(t, "hand")
 		p, err := placement.Overlap(n, k)
-		if err != nil || len(p) != k+1 {
-			t.Fatal(err, len(p))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if len(p) != k+1 {
+			t.Fatalf("number of probabilities = %v, want %v", len(p), k+1)
 		}
 		sum := 0.0
 		for j := range p {
@@ -115,15 +142,22 @@ func TestOverlapIsHypergeometric(t *testing.T) {
 // times.
 func TestStuckBehindFour(t *testing.T) {
 	p, err := placement.Stuck(64, 8, 4)
-	if err != nil || math.Round(1/p/100) != 20 {
-		t.Errorf("stuck with %g, one in %.0f, %v", p, 1/p, err)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if math.Round(1/p/100) != 20 {
+		t.Errorf("one in %.0f is stuck, want about one in 2,000", 1/p)
 	}
 	if want := coverProbability(64, 8, 4); !near(p, want) {
 		t.Errorf("stuck with %g, want %g", p, want)
 	}
 	// One heavy flow covers a shard only if it has the same shard.
-	if p, err := placement.Stuck(64, 8, 1); err != nil || !near(p, 1/4_426_165_368.0) {
-		t.Errorf("behind one: %g, %v", p, err)
+	behindOne, err := placement.Stuck(64, 8, 1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if want := 1 / 4_426_165_368.0; !near(behindOne, want) {
+		t.Errorf("probability behind one heavy flow = %g, want %g", behindOne, want)
 	}
 }
 
@@ -153,12 +187,18 @@ func TestStuckIsInclusionAndExclusion(t *testing.T) {
 		k := rapid.IntRange(1, min(n, 12)).Draw(t, "hand")
 		heavy := rapid.IntRange(0, 20).Draw(t, "heavy")
 		p, err := placement.Stuck(n, k, heavy)
-		if want := coverProbability(n, k, heavy); err != nil || !near(p, want) && want > 1e-290 {
-			t.Fatalf("%d heavy flows, shards of %d in %d: %g, %v, want %g",
-				heavy, k, n, p, err, want)
+		if err != nil {
+			t.Fatal(err)
 		}
-		if more, err := placement.Stuck(n, k, heavy+1); err != nil || more < p*(1-1e-12) {
-			t.Fatalf("one more heavy flow gives %g after %g, %v", more, p, err)
+		if want := coverProbability(n, k, heavy); !near(p, want) && want > 1e-290 {
+			t.Fatalf("Stuck(%d, %d, %d) = %g, want %g", n, k, heavy, p, want)
+		}
+		more, err := placement.Stuck(n, k, heavy+1)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if more < p*(1-1e-12) {
+			t.Fatalf("one more heavy flow gives %g, want at least %g", more, p)
 		}
 	})
 }
@@ -166,12 +206,18 @@ func TestStuckIsInclusionAndExclusion(t *testing.T) {
 // The largest allowed inputs are computed quickly and give a valid probability.
 func TestLargestAreQuick(t *testing.T) {
 	p, err := placement.Stuck(placement.WorkersMax, placement.HandMax, placement.HeavyMax)
-	if err != nil || !(p >= 0 && p <= 1) {
-		t.Errorf("got %g, %v", p, err)
+	if err != nil {
+		t.Fatal(err)
 	}
-	if p, err := placement.Stuck(300, placement.HandMax, placement.HeavyMax); err != nil ||
-		!(p > 0.999 && p <= 1+1e-12) {
-		t.Errorf("got %g, %v", p, err)
+	if !(p >= 0 && p <= 1) {
+		t.Errorf("got %g, want a probability", p)
+	}
+	p, err = placement.Stuck(300, placement.HandMax, placement.HeavyMax)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !(p > 0.999 && p <= 1+1e-12) {
+		t.Errorf("got %g, want nearly 1", p)
 	}
 }
 
@@ -237,9 +283,15 @@ func TestRejections(t *testing.T) {
 		"too many to count": {5, 2, placement.HeavyMax + 1, "heavy"},
 	} {
 		_, err := placement.Stuck(c.workers, c.hand, c.heavy)
-		if bad, ok := errors.AsType[*cell.FieldError](err); !ok || bad.Field != c.field ||
-			bad.Remedy == "" {
-			t.Errorf("%s: got %v", name, err)
+		bad, ok := errors.AsType[*cell.FieldError](err)
+		if !ok {
+			t.Fatalf("%s: got %v, want an error about %s", name, err, c.field)
+		}
+		if bad.Field != c.field {
+			t.Errorf("%s: field = %v, want %v", name, bad.Field, c.field)
+		}
+		if bad.Remedy == "" {
+			t.Errorf("%s: got %v, want an error with a remedy", name, err)
 		}
 		if c.field == "heavy" {
 			continue

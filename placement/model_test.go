@@ -163,8 +163,17 @@ func TestLoadsAreSums(t *testing.T) {
 		for step := range 6 {
 			for i, l := range s.Loads() {
 				hours, settled, in := spec.naiveLoad(l.Cell, "")
-				if l.Hours != hours || l.Settled != settled || l.Tenants != len(in) {
-					t.Fatalf("seed %d, step %d: %s has\n%v\nwant\n%v", seed, step, l.Cell, l, hours)
+				if l.Hours != hours {
+					t.Fatalf("seed %d, step %d, %s: load = %v, want %v",
+						seed, step, l.Cell, l.Hours, hours)
+				}
+				if l.Settled != settled {
+					t.Fatalf("seed %d, step %d, %s: settled load = %v, want %v",
+						seed, step, l.Cell, l.Settled, settled)
+				}
+				if l.Tenants != len(in) {
+					t.Fatalf("seed %d, step %d, %s: tenants = %v, want %v",
+						seed, step, l.Cell, l.Tenants, len(in))
 				}
 				capacity := spec.cells[i].Capacity
 				if capacity == (placement.Load{}) {
@@ -348,19 +357,28 @@ func TestPlaceMatchesBruteForce(t *testing.T) {
 				for _, p := range c.Parts {
 					parts += p.Value
 				}
-				if math.Abs(c.Score-want.score) > 1e-6 || math.Abs(parts-c.Score) > 1e-6 {
-					t.Fatalf("seed %d: %s in %s has %v, of parts %v, want %v",
-						seed, tenant.ID, c.Cell, c.Score, c.Parts, want.score)
+				if math.Abs(c.Score-want.score) > 1e-6 {
+					t.Fatalf("seed %d, %s in %s: score = %v, want %v",
+						seed, tenant.ID, c.Cell, c.Score, want.score)
+				}
+				if math.Abs(parts-c.Score) > 1e-6 {
+					t.Fatalf("seed %d, %s in %s: sum of %v = %v, want %v",
+						seed, tenant.ID, c.Cell, c.Parts, parts, c.Score)
 				}
 				best = max(best, want.score)
 				if n == 0 {
 					score = want.score
 				}
 			}
-			if (d.Target == "") != math.IsInf(best, -1) ||
-				d.Target != "" && (d.Target != d.Candidates[0].Cell || score < best-1e-6) {
-				t.Fatalf("seed %d: %s goes to %q, with %v of %v\n%v",
-					seed, tenant.ID, d.Target, score, best, d)
+			if want := !math.IsInf(best, -1); (d.Target != "") != want {
+				t.Fatalf("seed %d: target = %q, want having one to be %t\n%v",
+					seed, d.Target, want, d)
+			}
+			if d.Target != "" && d.Target != d.Candidates[0].Cell {
+				t.Fatalf("seed %d: target = %s, want the first candidate\n%v", seed, d.Target, d)
+			}
+			if d.Target != "" && score < best-1e-6 {
+				t.Fatalf("seed %d: target's score = %v, want %v\n%v", seed, score, best, d)
 			}
 		}
 	}
@@ -396,14 +414,18 @@ func TestPruningKeepsTheBestCell(t *testing.T) {
 		for _, o := range d.Others {
 			others += o.Cells
 		}
-		if len(d.Candidates)+others != len(spec.cells) ||
-			len(d.Candidates) > placement.CandidatesMax {
-			t.Fatalf("%d candidates and %d others of %d cells",
-				len(d.Candidates), others, len(spec.cells))
+		if len(d.Candidates)+others != len(spec.cells) {
+			t.Fatalf("candidates and others = %v, want %v",
+				len(d.Candidates)+others, len(spec.cells))
 		}
-		if (d.Target == "") != math.IsInf(best, -1) ||
-			d.Target != "" && math.Abs(d.Candidates[0].Score-best) > 1e-6 {
-			t.Fatalf("%s has %v, the best is %v", tenant.ID, d.Candidates[0], best)
+		if n := len(d.Candidates); n > placement.CandidatesMax {
+			t.Fatalf("got %d candidates, want at most %d", n, placement.CandidatesMax)
+		}
+		if want := !math.IsInf(best, -1); (d.Target != "") != want {
+			t.Fatalf("%s: target = %q, want having one to be %t", tenant.ID, d.Target, want)
+		}
+		if d.Target != "" && math.Abs(d.Candidates[0].Score-best) > 1e-6 {
+			t.Fatalf("%s: best score = %v, want %v", tenant.ID, d.Candidates[0].Score, best)
 		}
 	}
 }
@@ -492,9 +514,13 @@ func TestPlansKeepTheRules(t *testing.T) {
 				if d.Target == "" {
 					continue
 				}
-				if d.Target == d.Source ||
-					d.Reason == placement.ReasonEvacuate && d.Target == evacuated {
-					t.Fatalf("seed %d: a tenant moves to its own cell\n%v", seed, d)
+				if d.Target == d.Source {
+					t.Fatalf("seed %d: target = %s, want another cell than the source\n%v",
+						seed, d.Target, d)
+				}
+				if d.Reason == placement.ReasonEvacuate && d.Target == evacuated {
+					t.Fatalf("seed %d: target = %s, want another cell than the evacuated one\n%v",
+						seed, d.Target, d)
 				}
 				j := slices.IndexFunc(spec.cells,
 					func(c placement.Cell) bool { return c.ID == d.Target })
@@ -526,8 +552,11 @@ func TestPlansKeepTheRules(t *testing.T) {
 			}
 		}
 	}
-	if placed < 100 || moved < 100 {
-		t.Errorf("%d placed and %d moved, too few for a meaningful test", placed, moved)
+	if placed < 100 {
+		t.Errorf("%d tenants were placed, want at least 100", placed)
+	}
+	if moved < 100 {
+		t.Errorf("%d tenants were moved, want at least 100", moved)
 	}
 }
 

@@ -80,7 +80,10 @@ func TestIdleMeterGivesTheSameSamples(t *testing.T) {
 			without++
 		}
 	}
-	if samples < 500 || without < 10_000 {
-		t.Errorf("%d samples, and no windows after %d readings", samples, without)
+	if samples < 500 {
+		t.Errorf("got %d samples, want at least 500", samples)
+	}
+	if without < 10_000 {
+		t.Errorf("%d readings left no windows, want at least 10,000", without)
 	}
 }

@@ -153,9 +153,13 @@ func TestReserveIsKept(t *testing.T) {
 					worst[h] = worst[h].Max(load[h])
 				}
 			}
-			if c := &s.cells[b]; c.worst != worst || c.worstTenants != most {
-				t.Fatalf("seed %d: %s keeps %v for %d, want %v for %d",
-					seed, c.ID, c.worst, c.worstTenants, worst, most)
+			c := &s.cells[b]
+			if c.worst != worst {
+				t.Fatalf("seed %d, %s: reserved load = %v, want %v", seed, c.ID, c.worst, worst)
+			}
+			if c.worstTenants != most {
+				t.Fatalf("seed %d, %s: reserved tenants = %v, want %v",
+					seed, c.ID, c.worstTenants, most)
 			}
 		}
 	}

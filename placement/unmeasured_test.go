@@ -66,7 +66,10 @@ func TestMeterDoesNotMixSlotTimeAndCharges(t *testing.T) {
 		}
 		hours = append(hours, m.Observe(cell.Instant(time.Hour+at), r)...)
 	}
-	if len(hours) != 1 || hours[0].Average.Compute != cell.Unit {
-		t.Errorf("one slot was measured as %+v", hours)
+	if len(hours) != 1 {
+		t.Fatalf("got the hours %+v, want one", hours)
+	}
+	if hours[0].Average.Compute != cell.Unit {
+		t.Errorf("compute of one slot = %v, want %v", hours[0].Average.Compute, cell.Unit)
 	}
 }

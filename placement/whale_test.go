@@ -70,9 +70,17 @@ func TestWhaleDoesNotFlap(t *testing.T) {
 			}
 		}
 	}
-	if len(changes) != 2 || changes[0].reason != placement.ReasonWhale ||
-		changes[1].reason != placement.ReasonReturn || changes[1].day < 35+spec.cfg.ReturnDays {
-		t.Errorf("changes %v", changes)
+	if len(changes) != 2 {
+		t.Fatalf("changes = %v, want two", changes)
+	}
+	if changes[0].reason != placement.ReasonWhale {
+		t.Errorf("first change = %v, want %v", changes[0].reason, placement.ReasonWhale)
+	}
+	if changes[1].reason != placement.ReasonReturn {
+		t.Errorf("second change = %v, want %v", changes[1].reason, placement.ReasonReturn)
+	}
+	if earliest := 35 + spec.cfg.ReturnDays; changes[1].day < earliest {
+		t.Errorf("returned on day %d, want day %d or later", changes[1].day, earliest)
 	}
 }
 

@@ -52,8 +52,11 @@ func TestTableIsAPersistentMap(t *testing.T) {
 	for i, rows := range tables {
 		want := slices.SortedFunc(maps.Values(models[i]),
 			func(a, b testRow) int { return cmp.Compare(a.id, b.id) })
-		if rows.Len() != len(want) || !slices.Equal(slices.Collect(rows.All()), want) {
-			t.Fatalf("copy %d has %d rows, which are not the %d wanted", i, rows.Len(), len(want))
+		if rows.Len() != len(want) {
+			t.Fatalf("copy %d: Len() = %v, want %v", i, rows.Len(), len(want))
+		}
+		if got := slices.Collect(rows.All()); !slices.Equal(got, want) {
+			t.Fatalf("copy %d: All() = %v, want %v", i, got, want)
 		}
 		for n := range ids {
 			id := fmt.Sprint(n)

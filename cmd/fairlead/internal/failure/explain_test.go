@@ -252,8 +252,12 @@ func TestExplain(t *testing.T) {
 // No Connect error code maps to success.
 func TestEveryCodeHasAnExit(t *testing.T) {
 	for code := connect.CodeCanceled; code <= connect.CodeUnauthenticated; code++ {
-		if p := failure.Explain(call(wire(code))); p.Code == failure.OK || p.Why == "" {
-			t.Errorf("%v ends as %+v", code, p)
+		p := failure.Explain(call(wire(code)))
+		if p.Code == failure.OK {
+			t.Errorf("%v: exit code = %d, want a failure", code, p.Code)
+		}
+		if p.Why == "" {
+			t.Errorf("%v: got %+v, want a problem with a cause", code, p)
 		}
 		got := failure.OfRejection(&fairleadv1.Rejection{Code: code.String(), Message: "m"})
 		want := failure.Explain(rejected(code, &fairleadv1.Rejection{Message: "m"})).Code
@@ -294,8 +298,11 @@ func TestResetIsNotAnInterrupt(t *testing.T) {
 		&client.Error{Code: connect.CodeCanceled, Message: "stream error: CANCEL"},
 	} {
 		p := failure.Explain(call(err))
-		if p.Code != failure.Unreachable || !strings.Contains(p.Why, "was reset") {
-			t.Errorf("%v: got code %d and %q, want a reset connection", err, p.Code, p)
+		if p.Code != failure.Unreachable {
+			t.Errorf("%v: exit code = %v, want %v", err, p.Code, failure.Unreachable)
+		}
+		if !strings.Contains(p.Why, "was reset") {
+			t.Errorf("%v: cause = %q, want a reset connection", err, p.Why)
 		}
 	}
 }
@@ -310,8 +317,11 @@ func TestUnknownTenantNamesTheFlag(t *testing.T) {
 			"--tenant": {display.Flag("tenant", "acne")}, "the command": nil,
 		} {
 			p := failure.Explain(&failure.Call{Doing: "list jobs", Flags: flags, Err: err})
-			if want := fmt.Sprintf(message, source); p.Code != failure.NotFound || p.Why != want {
-				t.Errorf("got code %d and %q, want %q", p.Code, p.Why, want)
+			if p.Code != failure.NotFound {
+				t.Errorf("exit code = %v, want %v", p.Code, failure.NotFound)
+			}
+			if want := fmt.Sprintf(message, source); p.Why != want {
+				t.Errorf("cause = %q, want %q", p.Why, want)
 			}
 		}
 	}

@@ -20,9 +20,13 @@ func (d *planner) commit(c cell.Class, src *LaneSeen) {
 		Gates: []Gate{
 			{
 				Name: GateApplied, Verdict: Pass,
-				Evidence: fmt.Sprintf("change %d, the last before the fence at %d, is applied", src.Change, src.Fence),
+				Evidence: fmt.Sprintf("change %d, the last before the fence at %d, is applied",
+					src.Change, src.Fence),
 			},
-			{Name: GateDigest, Verdict: Pass, Evidence: fmt.Sprintf("%x in both cells", src.Digest[:digestShown])},
+			{
+				Name: GateDigest, Verdict: Pass,
+				Evidence: fmt.Sprintf("%x in both cells", src.Digest[:digestShown]),
+			},
 		},
 	})
 }

@@ -28,7 +28,10 @@ func (d *planner) draining() {
 		switch {
 		case !src.Known:
 		case src.Mode != cell.ModeTombstone:
-			d.do(SetMode{Cell: d.r.Source, Class: c, Mode: cell.ModeTombstone, Epoch: l.Epoch, Share: d.share(c)})
+			d.do(SetMode{
+				Cell: d.r.Source, Class: c, Mode: cell.ModeTombstone, Epoch: l.Epoch,
+				Share: d.share(c),
+			})
 			done = false
 		case src.holds() && d.now >= wipeAt:
 			d.do(Wipe{Cell: d.r.Source, Class: c})

@@ -87,7 +87,8 @@ func (d *planner) catchingUp() {
 	gates := d.gates()
 	since := max(d.r.Entered, d.r.Resumed, d.o.Stall.advanced)
 	if failed(gates, GateLag) && d.now.Sub(since) >= d.cfg.GateTimeout && d.r.Held == "" {
-		d.hold(HoldLag, fmt.Sprintf("the copy has not caught up in %s: %s", d.cfg.GateTimeout, failing(gates)))
+		d.hold(HoldLag, fmt.Sprintf("the copy has not caught up in %s: %s",
+			d.cfg.GateTimeout, failing(gates)))
 		return
 	}
 	d.pass(gates, Event{Kind: EventPass})

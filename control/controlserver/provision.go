@@ -46,6 +46,10 @@ func checkProvisionUpdate(r *pb.UpdateTenantRequest) error {
 	if err := checkProvisionFields(r, "id", "plan"); err != nil {
 		return err
 	}
+	if r.Plan == nil {
+		return rejectf(connect.CodeInvalidArgument, rejection.ReasonBadField, "plan",
+			"plan is missing, and the scope provision changes nothing else: name the tenant's new plan")
+	}
 	if r.GetPlan() == "" {
 		return rejectf(connect.CodePermissionDenied, rejection.ReasonScopeMissing, "plan",
 			"plan is empty, and removing a plan needs the scope admin: name the tenant's new plan")

@@ -18,7 +18,8 @@ import (
 	"github.com/fairlead/fairlead/proto/wire/dispatchwire"
 )
 
-// bidsTimeout is the time without a status after which a cell counts as unreachable.
+// bidsTimeout is the time without a status after which a watch gives up its call and looks for the
+// cell's leader again. The board stops counting on a silent cell sooner.
 const bidsTimeout = 5 * sharing.WatchMax
 
 // bidWatch follows the bids of one cell. The dispatcher's mutex guards it.

@@ -9,9 +9,14 @@ import (
 	"github.com/fairlead/fairlead/cell/sharing"
 )
 
-// statusOutlives is how long the last status of an unreachable cell still counts. By then the other
-// cells have a roster without the slots of its jobs.
-const statusOutlives = time.Second
+const (
+	// silenceMax is the time without a status after which a cell counts as unreachable. A frozen cell
+	// closes no connection, and its last status would keep other cells out of slots that are free.
+	silenceMax = 2 * sharing.WatchMax
+	// statusOutlives is how long the last status of an unreachable cell still counts. By then the
+	// other cells have a roster without the slots of its jobs.
+	statusOutlives = time.Second
+)
 
 // Cell is a cell that shared workers may serve.
 type Cell struct {
@@ -23,6 +28,7 @@ type Cell struct {
 type source struct {
 	Cell
 	added     cell.Instant
+	heard     cell.Instant // when its last status arrived
 	downSince cell.Instant // 0 while it is reachable
 	status    *sharing.Status
 	bids      []*bid
@@ -37,7 +43,7 @@ func (b *Board) SetCells(now cell.Instant, cells []Cell) {
 		s := b.source(c.ID)
 		if s == nil {
 			s = &source{
-				added: now, status: &sharing.Status{HasTenants: true},
+				added: now, heard: now, status: &sharing.Status{HasTenants: true},
 				summoned: map[string]sharing.Reason{},
 			}
 		}
@@ -83,7 +89,7 @@ func (b *Board) Observe(now cell.Instant, id cell.ID, status *sharing.Status) {
 		return
 	}
 
-	s.downSince = 0
+	s.heard, s.downSince = now, 0
 	if status.Leader != s.status.Leader || status.Version > s.status.Version {
 		b.replaceStatus(now, s, status)
 	}
@@ -97,6 +103,9 @@ func (b *Board) Unreachable(now cell.Instant, id cell.ID) {
 }
 
 func (b *Board) expireStatus(now cell.Instant, s *source) {
+	if now.Sub(s.heard) >= silenceMax {
+		s.downSince = cmp.Or(s.downSince, now)
+	}
 	if s.downSince != 0 && s.status.Leader != 0 && now.Sub(s.downSince) >= statusOutlives {
 		b.replaceStatus(now, s, &sharing.Status{HasTenants: s.status.HasTenants})
 	}

@@ -4,8 +4,10 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/sharing"
 )
 
 func (r *rig) respond(session string) []*Turn {
@@ -98,5 +100,34 @@ func TestTooManyPoolsAreRejected(t *testing.T) {
 	}
 	if got := r.Workers(); got != PoolsMax {
 		t.Errorf("the board has %d workers, want %d", got, PoolsMax)
+	}
+}
+
+func TestFrozenCellStopsCountingAgainstOthers(t *testing.T) {
+	r := newRig(t, "frozen", "healthy")
+	last := r.status()
+	last.Uses[0].Leases[1], last.Uses[0].Long = 40, 40
+	r.show("frozen", last)
+	longAfter := func(d time.Duration) (slots int64) {
+		for range d / TickEvery {
+			r.show("healthy", r.status())
+			r.wait(TickEvery)
+		}
+		for _, use := range r.Elsewhere(r.now, "healthy").Uses {
+			slots += use.Long
+		}
+		return slots
+	}
+
+	if got := longAfter(sharing.WatchMax + Patience); got != 40 {
+		t.Errorf("while a status is only late, %d slots count as the cell's, want 40", got)
+	}
+	if got := longAfter(2 * time.Second); got != 0 {
+		t.Errorf("after three seconds of silence, %d slots count as the cell's, want 0", got)
+	}
+
+	r.show("frozen", last)
+	if got := longAfter(TickEvery); got != 40 {
+		t.Errorf("after the cell has responded, %d slots count as the cell's, want 40", got)
 	}
 }

@@ -29,6 +29,9 @@ type Summary struct {
 	Bytes     int64           // approximate memory of the statistics
 	Classes   [2]ClassSummary // by cell.Class.Index
 	Plans     []PlanSummary
+
+	// IdleElsewhere is the part of Slots that is idle and that other cells count as theirs.
+	IdleElsewhere int64
 }
 
 // ClassSummary is one class of a Summary.

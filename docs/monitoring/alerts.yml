@@ -37,7 +37,7 @@ groups:
       - alert: FairleadWorkersShort
         expr: |
           sum by (cell) (max by (cell, class) (fairlead_slots_wanted))
-            > 1.25 * max by (cell) (fairlead_slots)
+            > 1.25 * max by (cell) (fairlead_slots_available or fairlead_slots)
         for: 15m
         labels: {severity: warning}
         annotations:

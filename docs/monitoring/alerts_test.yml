@@ -274,6 +274,13 @@ tests:
         values: 6x29 6x60
       - series: fairlead_slots{cell="a"}
         values: 10x29 10x60
+      # Cell b counts few slots as its own, but it can use the idle ones of the whole fleet.
+      - series: fairlead_slots_wanted{cell="b",class="batch"}
+        values: 8x90
+      - series: fairlead_slots{cell="b"}
+        values: 2x90
+      - series: fairlead_slots_available{cell="b"}
+        values: 30x90
     alert_rule_test:
       - {alertname: FairleadWorkersShort, eval_time: 29m, exp_alerts: []}
       - alertname: FairleadWorkersShort

@@ -83,7 +83,10 @@ func writeSummary(w writer, s *measure.Summary) {
 		w.with("condition", i.String()).flag("fairlead_cell_condition", s.Condition == i,
 			"1 for the cell's current condition.")
 	}
-	w.gauge("fairlead_slots", float64(s.Slots), "Slots of live workers that are idle or run the cell's jobs.")
+	w.gauge("fairlead_slots", float64(s.Slots-s.IdleElsewhere),
+		"Slots of the cell's live workers. A slot that several cells share counts in one of them.")
+	w.gauge("fairlead_slots_available", float64(s.Slots),
+		"Slots that run the cell's jobs or are idle. An idle shared slot counts in every cell.")
 	w.gauge("fairlead_measures_start_timestamp_seconds", float64(s.Since.Time().Unix()),
 		"When this leader started collecting statistics.")
 	w.gauge("fairlead_measures_gap_seconds", s.Gap.Seconds(),

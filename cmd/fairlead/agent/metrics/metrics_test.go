@@ -92,7 +92,7 @@ func (f fakeAgent) Summary() (measure.Summary, bool) {
 	}
 	c.PeriodsMissed, c.WaitParts = c.TenantsBroken, []measure.Part{{Name: "no_worker"}}
 	c.OnTime[measure.Overload], c.Late[measure.Overload] = 7, 2
-	s := measure.Summary{Classes: [2]measure.ClassSummary{c, c}}
+	s := measure.Summary{Slots: 38, IdleElsewhere: 4, Classes: [2]measure.ClassSummary{c, c}}
 	s.Classes[cell.ClassBatch.Index()].SlotsWanted = 12
 	s.Plans = []measure.PlanSummary{{Name: "free", Rejected: 4}}
 	return s, f.leads
@@ -159,6 +159,7 @@ func TestValues(t *testing.T) {
 		`schedules{cell="cell-a",state="stalled"} 2`,
 		`budget_waiting_jobs{budget="sms",cell="cell-a"} 3`,
 		`plan_jobs_total{cell="cell-a",event="rejected",plan="free"} 4`,
+		`slots{cell="cell-a"} 34`, `slots_available{cell="cell-a"} 38`,
 		`slots_wanted{cell="cell-a",class="batch"} 12`,
 		`slots_wanted{cell="cell-a",class="interactive"} 0`,
 		`jobs_started_total{cell="cell-a",class="batch",condition="overload"} 9`,

@@ -38,7 +38,7 @@ func (s *State) ImportGrowth(f *ImportFact) (growth Size, ok bool) {
 	if l == nil || l.isOpen() || l.Move != f.Move || l.Cursor != f.Begin {
 		return Size{}, false
 	}
-	records, err := portables(f.Records, &s.store.shapes)
+	records, err := s.importRecords(l, f.Records)
 	if err != nil {
 		return Size{}, false
 	}

@@ -80,6 +80,12 @@ func (s *State) walk(l *Lane, from, last uint64, steps int, visit func(walked) b
 func (s *State) Export(
 	lane cell.Lane, from Cursor, bytesMax, steps int,
 ) (records Chunk, count int, next Cursor, err error) {
+	return s.export(lane, from, bytesMax, steps, nil)
+}
+
+func (s *State) export(
+	lane cell.Lane, from Cursor, bytesMax, steps int, sent *sentPayloads,
+) (records Chunk, count int, next Cursor, err error) {
 	l := s.Lane(lane)
 	if l == nil {
 		return Chunk{}, 0, from, ErrTenantUnknown
@@ -96,7 +102,7 @@ func (s *State) Export(
 		return Chunk{}, 0, from, nil
 	}
 	if from.Seeded != SeededAll && s.aboutToLose(k, from) {
-		records, count, next = s.exportOldestChanges(k, from, bytesMax, steps)
+		records, count, next = s.exportOldestChanges(k, from, bytesMax, steps, sent)
 		return records, count, next, nil
 	}
 
@@ -104,16 +110,20 @@ func (s *State) Export(
 	if from.Seeded != SeededAll { // the chunk is likely to be full
 		w.b = make([]byte, 0, bytesMax+bytesMax/4)
 	}
-	left := steps
+	left, began, jobs := steps, from.Seeded, int64(0)
 	from.Seeded = s.walk(l, from.Seeded, k.accepted, steps, func(r walked) bool {
 		if len(w.b) >= bytesMax {
 			return false
 		}
 		left--
-		w.putRecord(s, r)
+		w.putRecord(s, r, sent)
 		count++
+		if r.job != nil {
+			jobs++
+		}
 		return true
 	})
+	k.seeded(began, from.Seeded, jobs)
 	if from.Seeded != SeededAll {
 		return w.chunk(), count, from, nil
 	}
@@ -126,7 +136,7 @@ func (s *State) Export(
 			from.Change = l.Change
 			break
 		}
-		w.putChange(s, t)
+		w.putChange(s, t, sent)
 		count++
 		from.Change = t.number
 	}
@@ -150,7 +160,7 @@ func (s *State) aboutToLose(k *tracker, at Cursor) bool {
 // exportOldestChanges exports changes ahead of the rest of the seed. Every record carries its
 // current value, so the order does not affect the result.
 func (s *State) exportOldestChanges(
-	k *tracker, from Cursor, bytesMax, steps int,
+	k *tracker, from Cursor, bytesMax, steps int, sent *sentPayloads,
 ) (records Chunk, count int, next Cursor) {
 	var w wire
 	for ; count < steps && len(w.b) < bytesMax; count++ {
@@ -158,20 +168,8 @@ func (s *State) exportOldestChanges(
 		if t == nil {
 			break
 		}
-		w.putChange(s, t)
+		w.putChange(s, t, sent)
 		from.Change = t.number
 	}
 	return w.chunk(), count, from
-}
-
-// ExportLeft returns the number of jobs and changes that a copy at cur has yet to receive.
-func (s *State) ExportLeft(lane cell.Lane, cur Cursor) (jobs, changes int64) {
-	l := s.Lane(lane)
-	if l == nil || l.tracker == nil {
-		return 0, 0
-	}
-	if cur.Seeded < keyPlaces {
-		jobs = max(0, l.behind(cur.Seeded)-l.behind(l.tracker.accepted))
-	}
-	return jobs, l.tracker.changes.Behind(cur.Change)
 }

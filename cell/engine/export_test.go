@@ -35,6 +35,9 @@ func (s *State) LetGoBeyond(n int) { s.tracking.goneMax = n }
 // LetsGoEarly reports whether LetGoBeyond was called.
 func (s *State) LetsGoEarly() bool { return s.tracking.goneMax != trackedDeletionsMax }
 
+// SeedCountedAt returns the position for which ExportLeft need not count the lane's jobs.
+func (s *State) SeedCountedAt(lane cell.Lane) uint64 { return s.Lane(lane).tracker.seed.after }
+
 // InSnapshot reports whether a snapshot is in progress.
 func (s *State) InSnapshot() bool { return s.snapshots.current != nil }
 

@@ -263,6 +263,7 @@ func (s *State) remove(j *Job) {
 		s.leaveKeys(j)
 	}
 	j.gone = true
+	j.Lane.tracker.removed(j)
 	if d := j.Lane.digest; d != nil {
 		delete(d.prefixes, j.Seq)
 	}

@@ -23,7 +23,7 @@ func (s *State) applyImport(f *ImportFact, a *Applied) Result {
 	case f.Begin != l.Cursor, f.End.Seeded < f.Begin.Seeded, f.End.Change < f.Begin.Change:
 		return Result{Err: ErrCursor, Cursor: l.Cursor}
 	}
-	records, err := portables(f.Records, &s.store.shapes)
+	records, err := s.importRecords(l, f.Records)
 	if err == nil {
 		err = s.checkImport(l, records, s.restingBytesMax(f.Headroom))
 	}
@@ -226,6 +226,9 @@ func (s *State) importJob(l *Lane, p *portable) *Job {
 			s.insert(j, false)
 			s.mark(j)
 		}
+	} else if p.update {
+		p.job.Spec.Content = j.Spec.Content.clone() // an earlier record may have left a stub
+		s.replaceJob(j, p.job)
 	} else {
 		s.replaceJob(j, p.job)
 		s.stubPayload(j, &s.applying.source)

@@ -44,7 +44,7 @@ func TestMoves(t *testing.T) {
 		"refused moving", "refused moved", "refused behind", "job gone", "key gone", "key alone",
 		"dropped", "apart", "late outcome taken", "cursor lost",
 		"snapshot while fenced", "snapshot while tracked", "snapshot while filled", "credit split",
-		"fenced again", "open again", "object gone",
+		"fenced again", "open again", "object gone", "payload left out",
 	}
 	var missing []string
 	for _, w := range want {
@@ -600,7 +600,7 @@ func (r *moveRun) copyChunk(class int, d *randomSource) bool {
 	v := r.lanes[class]
 	source, target := r.cells[v.home], r.cells[1-v.home]
 	from := target.a.Lane(laneOf(class)).Cursor
-	chunk, count, next, err := source.b.Export(laneOf(class), from,
+	chunk, count, next, err := source.b.ExportOnce(laneOf(class), from,
 		1+int(d.n(3000)), 1+int(d.n(20)))
 	if err != nil {
 		r.t.Fatalf("export after %+v: %v", from, err)
@@ -612,7 +612,14 @@ func (r *moveRun) copyChunk(class int, d *randomSource) bool {
 		}
 		return true
 	}
+	// The other replica counts from scratch.
+	source.a.ExportLeft(laneOf(class), engine.Cursor{Seeded: next.Seeded - 1})
+	want, _ := source.a.ExportLeft(laneOf(class), next)
+	if got, _ := source.b.ExportLeft(laneOf(class), next); got != want {
+		r.t.Fatalf("jobs left to seed: got %d, want %d", got, want)
+	}
 	kinds := kindsOf(records)
+	r.seen["payload left out"] += kinds[10]
 	r.seen["job gone"] += kinds[3]
 	r.seen["key gone"] += kinds[4]
 	r.seen["object gone"] += kinds[8]

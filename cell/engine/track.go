@@ -70,6 +70,9 @@ type tracker struct {
 	accepted uint64
 	changes  container.Sorted[changeEntry] // each record's last change
 	gone     int                           // number of deletions in changes
+
+	seed seedCount
+	sent sentPayloads
 }
 
 // watched reports whether changes to the lane's records need a changeEntry.

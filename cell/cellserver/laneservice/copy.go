@@ -26,9 +26,14 @@ func (h Lanes) ExportLane(
 	}
 	resp := &fairleadv1.ExportLaneResponse{}
 	next := cursorOf(req.GetCursor())
+	export := (*engine.State).Export
+	if s.replica.Level() >= cell.Level8 {
+		export = (*engine.State).ExportOnce
+	}
+
 	var records engine.Chunk
 	err := s.replica.Scan(ctx, func(v replica.View) (bool, error) {
-		return exportPiece(v, m, &next, most, &records, resp)
+		return exportPiece(v, export, m, &next, most, &records, resp)
 	})
 	if err == nil {
 		err = s.replica.Fill(records)
@@ -42,11 +47,16 @@ func (h Lanes) ExportLane(
 	return resp, nil
 }
 
+// exporter is [engine.State.Export] or [engine.State.ExportOnce].
+type exporter func(
+	s *engine.State, lane cell.Lane, from engine.Cursor, bytesMax, steps int,
+) (engine.Chunk, int, engine.Cursor, error)
+
 // exportPiece adds one step's records after next to records, advances next and updates resp. It
 // reports whether more records remain and fit in the response.
 func exportPiece(
-	v replica.View, m laneRef, next *engine.Cursor, most int, records *engine.Chunk,
-	resp *fairleadv1.ExportLaneResponse,
+	v replica.View, export exporter, m laneRef, next *engine.Cursor, most int,
+	records *engine.Chunk, resp *fairleadv1.ExportLaneResponse,
 ) (more bool, err error) {
 	if v.Leader == nil {
 		return false, replica.ErrNotLeading
@@ -58,7 +68,8 @@ func exportPiece(
 	case l.Tracked && l.Tracking() != m.move:
 		return false, engine.ErrMoveStale
 	}
-	piece, count, after, err := v.State.Export(m.lane, *next, most-len(records.Bytes), laneSteps)
+	size := min(most-len(records.Bytes), exportStepBytes)
+	piece, count, after, err := export(v.State, m.lane, *next, size, laneSteps)
 	if err != nil {
 		return false, err
 	}

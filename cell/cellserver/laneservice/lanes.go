@@ -27,6 +27,9 @@ const (
 	shareMax                           = 1000 // thousandths
 	// laneSteps is the number of records visited per hold of the cell's lock.
 	laneSteps = 512
+	// exportStepBytes ends an export's hold of the lock early, so that a large response blocks the
+	// cell no longer at a time than a small one.
+	exportStepBytes = 32 << 10
 )
 
 // Lanes serves LaneService, which the mover calls on both cells of a migration. Rejections and

@@ -20,7 +20,7 @@ import (
 const (
 	// chunkBytes is the approximate size of a chunk, which is one entry in the target's log. A
 	// throttled copy reads pieces of pieceBytes, each of which blocks the source for a fraction of
-	// a millisecond.
+	// a millisecond. Both are larger for distant cells: see [throttle.sizes].
 	chunkBytes = 256 << 10
 	pieceBytes = 32 << 10
 	// chunkRecords ends a throttled chunk of small records early. The target applies a chunk in one
@@ -172,21 +172,27 @@ func (r *round) get(ctx context.Context, from *fairleadv1.LaneCursor) (chunk, er
 				return c, err
 			}
 		}
+
+		pieceMax, chunkMin := r.throttle.sizes()
+		size := int32(min(pieceMax, callBytesMax-len(c.GetRecords()))) //nolint:gosec // at most 1 MiB
 		seen, slowAfter := r.throttle.ask()
 		piece, err := r.export(ctx, from, &fairleadv1.ExportLaneRequest{
-			BytesMax: pieceBytes, AnswersSeen: seen, SlowAfter: durationpb.New(slowAfter),
+			BytesMax: size, AnswersSeen: seen, SlowAfter: durationpb.New(slowAfter),
 		})
 		if err != nil {
 			return c, err
 		}
+
 		now := time.Now()
+		r.throttle.exported(now.Sub(piece.asked))
 		r.throttle.observe(piece.GetAnswers(), piece.GetAnswersSlow(), now)
 		r.throttle.took(len(piece.GetRecords()), now)
+
 		stuck := proto.Equal(piece.GetNext(), from)
 		from = piece.GetNext()
 		c = c.with(piece)
 		full := len(c.GetRecords()) >= chunkBytes || c.GetCount() >= chunkRecords
-		if stuck || c.last() || full || r.over() {
+		if stuck || c.last() || full && len(c.GetRecords()) >= chunkMin || r.over() {
 			return c, nil
 		}
 	}
@@ -216,6 +222,7 @@ func (r *round) export(
 func (r *round) put(ctx context.Context, c *chunk) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, r.callMax)
 	defer cancel()
+	asked := time.Now()
 	m, err := r.to.ImportLane(ctx, &fairleadv1.ImportLaneRequest{
 		Move: r.move, Tenant: r.tenant, Class: r.class, Records: c.GetRecords(), Cursor: r.cursor,
 		Next: c.GetNext(),
@@ -223,6 +230,10 @@ func (r *round) put(ctx context.Context, c *chunk) (bool, error) {
 	if err != nil {
 		return false, err
 	}
+	if r.throttle != nil && m.GetApplied() {
+		r.throttle.imported(time.Since(asked))
+	}
+
 	r.cursor = cmp.Or(m.GetCursor(), &fairleadv1.LaneCursor{})
 	c.arrived = m.GetDigest()
 	return m.GetApplied(), nil

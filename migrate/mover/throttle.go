@@ -18,7 +18,8 @@ const (
 	// A copy starts at startShare of its limit. Each window multiplies the rate by rise or fall.
 	startShare = 1.0 / 4
 	rise, fall = 1.125, 0.75
-	// burstMax is the size of the token bucket, as time at the configured limit.
+	// burstMax is the size of the token bucket, as time at the configured limit. It also holds what
+	// accrues during an export's round trip, before the export is charged.
 	burstMax = 25 * time.Millisecond
 	// A window lasts at least windowMin, and then until it has windowAnswers responses or has
 	// lasted windowMax.
@@ -52,7 +53,9 @@ type throttle struct {
 	answers  uint64        // the source's count of responses, as last reported
 	window   window
 	paused   time.Time // the end of the latest control window
-	slowedAt time.Time // when the copy was last found to slow the source
+	slowedAt time.Time // the end of the latest wait that a rate below the limit imposed
+
+	source, target roundTrip
 }
 
 // window counts the source's responses since a time.
@@ -86,12 +89,12 @@ func (t *throttle) update(limit int64, mayPause bool, p99 time.Duration) {
 // floor returns the lowest rate.
 func (t *throttle) floor() float64 { return min(max(rateMin, t.limit*floorShare), t.limit) }
 
-// slowed reports whether the source's latency is holding the rate below its limit.
+// slowed reports whether the throttle has recently held the copy below its limit, which it does
+// while it raises the rate at the start and while the source is slow.
 func (t *throttle) slowed() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return !t.slowedAt.IsZero() && t.window.start.Sub(t.slowedAt) < floorControlEvery &&
-		t.rate < t.limit
+	return time.Since(t.slowedAt) < windowMin
 }
 
 // ask returns the arguments for the source: the responses counted so far and the threshold for a
@@ -131,7 +134,7 @@ func (t *throttle) observe(answers uint64, slow int64, now time.Time) {
 	case !w.control && t.mayPause && (t.rate > t.floor() || now.Sub(t.paused) >= floorControlEvery):
 		t.window.control, t.paused = true, now.Add(min(age, windowMax))
 	default:
-		t.rate, t.slowedAt = max(t.floor(), t.rate*fall), now
+		t.rate = max(t.floor(), t.rate*fall)
 	}
 }
 
@@ -142,8 +145,14 @@ func (t *throttle) owes(now time.Time) time.Duration { return t.took(0, now) }
 func (t *throttle) took(n int, now time.Time) time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.tokens = min(t.limit*burstMax.Seconds(), t.tokens+t.rate*now.Sub(t.filled).Seconds())
+	burst := burstMax + time.Duration(t.source)
+	t.tokens = min(t.limit*burst.Seconds(), t.tokens+t.rate*now.Sub(t.filled).Seconds())
 	t.filled = now
 	t.tokens -= float64(n)
-	return max(t.paused.Sub(now), time.Duration(max(0, -t.tokens)/t.rate*float64(time.Second)))
+
+	wait := max(t.paused.Sub(now), time.Duration(max(0, -t.tokens)/t.rate*float64(time.Second)))
+	if wait > 0 && (t.rate < t.limit || now.Before(t.paused)) {
+		t.slowedAt = now.Add(wait)
+	}
+	return wait
 }

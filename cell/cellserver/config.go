@@ -44,6 +44,9 @@ type Config struct {
 	// nil.
 	Refused func(context.Context) []*fairleadv1.RefusalCount
 
+	// AwaitCommit is called when a submission only has to wait for the log. It may be nil.
+	AwaitCommit func(context.Context)
+
 	// Clocks returns how far each other replica's clock is ahead, by replica name. It is nil if
 	// there are no other replicas.
 	Clocks func() map[string]time.Duration

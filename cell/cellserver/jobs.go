@@ -130,6 +130,9 @@ func (h Jobs) submit(
 	bytes := submittedBytes(call.Items)
 	s.replica.ReserveDisk(bytes)
 	defer s.replica.ReleaseDisk(bytes)
+	if s.cfg.AwaitCommit != nil {
+		s.cfg.AwaitCommit(ctx)
+	}
 	term := s.replica.Term()
 	if err := s.replica.Do(ctx, &leader.Call{Submit: call}); err != nil {
 		return nil, err

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"runtime"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
@@ -61,7 +62,8 @@ const (
 // disk are shared, and however fairly they are divided, a request that arrives while they are busy
 // must wait. While light tenants' submissions exceed their latency budget, the requests of tenants
 // above the light rate therefore run a few at a time, with pauses in which other tenants see an
-// idle cell. Otherwise only large requests queue, fairly, and a tenant that is alone never does.
+// idle cell. Otherwise only large requests queue, fairly and only for the CPU, and a tenant that is
+// alone never does.
 //
 // The budget is fixed, because a learned baseline drifts up to the latency that the heavy tenant
 // causes. A Pacer is safe for concurrent use.
@@ -238,6 +240,8 @@ type pacedCall struct {
 	// sampled is the start of a request whose latency counts against the budget, or else zero.
 	sampled time.Time
 
+	large atomic.Bool // it holds a slot for large requests
+
 	mu       sync.Mutex
 	leave    func() // releases the slots; nil while it holds none
 	since    time.Time
@@ -272,6 +276,12 @@ func (c *pacedCall) release(heldMin time.Duration) bool {
 	return true
 }
 
+func (c *pacedCall) releaseLarge() {
+	if c.large.Swap(false) {
+		c.pacer.large.Release(c.tenant, 1)
+	}
+}
+
 func (c *pacedCall) finish() {
 	c.mu.Lock()
 	first := !c.finished
@@ -295,6 +305,15 @@ func Yield(ctx context.Context, d time.Duration) {
 	if released {
 		// The request may have changed jobs already, so it continues even if the wait times out.
 		_ = call.enter(ctx, true)
+	}
+}
+
+// AwaitCommit tells the [Pacer] that a request has done its work and only waits for the log. The
+// next large request may then start and share the commit. A paused tenant keeps its slot, because
+// its pauses are meant to leave the log idle too.
+func AwaitCommit(ctx context.Context) {
+	if call, paced := ctx.Value(pacedCallKey{}).(*pacedCall); paced {
+		call.releaseLarge()
 	}
 }
 
@@ -352,8 +371,9 @@ func (p *Pacer) enter(
 	if denial := acquire(p.large, ctx, tenant, 1, 0); denial != nil {
 		return leave, denial
 	}
+	c.large.Store(true)
 	pause := leave
-	return func() { p.large.Release(tenant, 1); pause() }, nil
+	return func() { c.releaseLarge(); pause() }, nil
 }
 
 // charge counts a request. It reports whether other tenants are active, and whether this tenant is

@@ -9,9 +9,12 @@ const (
 	// feedbackExcessMax limits a sample's excess over the budget, as a multiple of the budget, so
 	// that a stalled disk does not count as much as many slow submissions.
 	feedbackExcessMax = 3
-	// A sample stands for the time since the previous one, so that the response does not depend on
-	// how often light tenants submit. It stands for at most feedbackWeightMax.
+	// A sample stands for the time since the previous one, so that frequent submissions do not
+	// speed up the response. It stands for at most feedbackWeightMax.
 	feedbackWeightMax = 40 * time.Millisecond
+	// feedbackDecay is how fast the pause factor falls, per second, during the rest of that time.
+	// It outweighs one slow submission a second, which is not worth most of a tenant's throughput.
+	feedbackDecay = 0.6
 	// feedbackCredit must be used up before pauses begin. One slow submission cannot do that.
 	feedbackCredit = 0.5
 	// feedbackExpiry ends the pauses when no light tenant has submitted for this long.
@@ -32,6 +35,8 @@ func (f *latencyFeedback) observe(now time.Time, took time.Duration) {
 	if gap > feedbackExpiry {
 		f.level = 0
 	}
+	f.level = max(0, f.level-feedbackDecay*max(0, gap-feedbackWeightMax).Seconds())
+
 	excess := min(float64(took-f.budget)/float64(f.budget), feedbackExcessMax)
 	step := feedbackGain * excess * min(gap, feedbackWeightMax).Seconds()
 	f.level, f.at = min(max(0, f.level+step), pacePause+feedbackCredit), now

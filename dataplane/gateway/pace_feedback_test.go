@@ -10,7 +10,7 @@ import (
 // without pausing much longer than necessary.
 func TestFeedbackFindsTheShortestPauses(t *testing.T) {
 	const budget = 4 * time.Millisecond
-	for _, every := range []time.Duration{time.Millisecond, 50 * time.Millisecond, time.Second} {
+	for _, every := range []time.Duration{time.Millisecond, 20 * time.Millisecond, feedbackWeightMax} {
 		for _, c := range []struct{ base, added, want float64 }{
 			{base: 1, added: 2, want: 0},
 			{base: 1, added: 6, want: 1},
@@ -26,6 +26,19 @@ func TestFeedbackFindsTheShortestPauses(t *testing.T) {
 			if got := f.pause(now); got < c.want-0.1 || got > c.want+0.1 {
 				t.Errorf("%+v with a sample every %v: the pause factor is %.2f", c, every, got)
 			}
+		}
+	}
+}
+
+func TestRareSubmissionsPauseLess(t *testing.T) {
+	for every, paused := range map[time.Duration]bool{time.Second / 5: true, time.Second: false} {
+		f, now := latencyFeedback{budget: LightLatencyDefault}, time.Unix(1e9, 0)
+		for range 100 {
+			now = now.Add(every)
+			f.observe(now, 3*LightLatencyDefault)
+		}
+		if got := f.pause(now) > 0; got != paused {
+			t.Errorf("a slow sample every %v: paused is %v, want %v", every, got, paused)
 		}
 	}
 }

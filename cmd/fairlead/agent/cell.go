@@ -63,6 +63,7 @@ func newCell(ctx context.Context, p *process, o cellOptions) (*cellRole, error) 
 		guard.Allow = append(guard.Allow, callback.Local()...)
 	}
 	sc.Caller, sc.Refused, sc.Yield = gateway.CallerFrom, gateway.RefusedFrom, gateway.Yield
+	sc.AwaitCommit = gateway.AwaitCommit
 	sc.Wall, sc.Memory = wallClock, p.memory.status
 	sc.NotApplied = func(err error) bool { return errors.Is(err, consensus.ErrNotApplied) }
 	sc.Interrupted = consensus.Interrupted

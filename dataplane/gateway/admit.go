@@ -62,7 +62,7 @@ func (g *Gateway) serve(ctx context.Context, w http.ResponseWriter, r *request, 
 func (g *Gateway) serveWithKey(
 	ctx context.Context, w http.ResponseWriter, r *request, from netip.Addr, next handlers,
 ) {
-	c, err := g.authenticate(r.origin, from)
+	c, err := g.authenticate(r, from)
 	if err == nil {
 		err = checkScope(r.proc, r.path, c)
 	}

@@ -20,6 +20,12 @@ const (
 	measureStep = 8 << 10
 	growth      = 8
 
+	// HTTP/2 buffers up to a window of a body that waits for memory. What exceeds unreadBytesFree
+	// counts against unreadBytesMax, which tenants share fairly. Beyond it, a request is rejected
+	// without waiting.
+	unreadBytesFree = 128 << 10
+	unreadBytesMax  = 128 << 20
+
 	flagCompressed = 1 // in an envelope's flags
 )
 
@@ -30,6 +36,9 @@ func (in *incoming) read(w http.ResponseWriter, r *http.Request, f framing) (_ [
 	}
 	clearDeadline := BodyDeadline(w)
 	defer func() { clearDeadline(err) }()
+	in.unread = unreadBytes(r)
+	defer func() { in.unread = 0 }()
+
 	var prefix []byte
 	want := r.ContentLength
 	if want < 0 && f.enveloped {
@@ -57,6 +66,28 @@ func (in *incoming) read(w http.ResponseWriter, r *http.Request, f framing) (_ [
 		return nil, RejectBody(err)
 	}
 	return data, nil
+}
+
+// unreadBytes returns what a request counts against unreadBytesMax while it waits.
+func unreadBytes(r *http.Request) int64 {
+	switch {
+	case !buffersBody(r):
+		return 0
+	case r.ContentLength < 0:
+		return streamWindowBytes - unreadBytesFree
+	default:
+		return max(0, min(r.ContentLength, streamWindowBytes)-unreadBytesFree)
+	}
+}
+
+// buffersBody reports whether the server receives r's body before the handler reads it.
+func buffersBody(r *http.Request) bool { return r.ProtoAtLeast(2, 0) && r.Body != nil }
+
+// discardBody frees the buffered body of a request whose rejection is about to be delayed.
+func discardBody(r *http.Request) {
+	if r != nil && buffersBody(r) {
+		_ = r.Body.Close() // it only drops the buffer
+	}
 }
 
 // errLonger reports a compressed body that is longer than the size in its gzip trailer.

@@ -61,6 +61,7 @@ type Decoder struct {
 	cfg      DecoderConfig
 	requests map[string]*shape // by procedure
 	bodies   *tenantQueue
+	unread   *tenantQueue // buffered parts of the bodies that wait; see unreadBytesMax
 	memory   *tenantQueue
 	work     *tenantQueue // one unit for each large body being decompressed or measured
 }
@@ -98,6 +99,7 @@ func NewDecoder(cfg DecoderConfig) (*Decoder, error) {
 	d := &Decoder{
 		cfg: cfg, requests: map[string]*shape{},
 		bodies: newTenantQueue(bodies, decodeWaitMax),
+		unread: newTenantQueue(unreadBytesMax, 0),
 		memory: newTenantQueue(cfg.BytesMax-bodies, decodeWaitMax),
 		work:   newTenantQueue(int64(max(1, runtime.GOMAXPROCS(0)/2)), decodeWaitMax),
 	}
@@ -167,6 +169,7 @@ type incoming struct {
 
 	json        bool
 	seen        int64 // bytes read and decompressed
+	unread      int64 // see unreadBytes; 0 once the body has been read
 	body        int64 // bytes reserved for the body
 	decodeBytes int64 // bytes reserved for decoding
 }
@@ -273,6 +276,17 @@ func (in *incoming) runLimited(size int64, do func() error) error {
 
 // reserve reserves n more bytes for the body.
 func (in *incoming) reserve(n int64) error {
+	if in.unread > 0 {
+		if in.d.bodies.TryAcquire(in.tenant, n, in.tenantMax) {
+			in.body += n
+			return nil
+		}
+		if denial := in.d.unread.Acquire(in.ctx, in.tenant, in.unread, 0); denial != nil {
+			return rejectDecoding(in.tenant, denial)
+		}
+		defer in.d.unread.Release(in.tenant, in.unread)
+	}
+
 	if denial := in.d.bodies.Acquire(in.ctx, in.tenant, n, in.tenantMax); denial != nil {
 		return rejectDecoding(in.tenant, denial)
 	}

@@ -122,7 +122,8 @@ func (g *Gateway) handle(ctx context.Context, w http.ResponseWriter, r *request,
 		"remote", r.origin.RemoteAddr, "duration", time.Since(start))
 }
 
-func (g *Gateway) authenticate(r *http.Request, from netip.Addr) (cell.Caller, error) {
+func (g *Gateway) authenticate(req *request, from netip.Addr) (cell.Caller, error) {
+	r := req.origin
 	if identify, ok := r.Context().Value(sessionKey{}).(func() (cell.Caller, error)); ok {
 		return identify()
 	}
@@ -133,6 +134,7 @@ func (g *Gateway) authenticate(r *http.Request, from netip.Addr) (cell.Caller, e
 	if c, ok, err := g.lookupKey(s.Hash()); ok || err != nil {
 		return c, err
 	}
+	discardBody(req.plain)
 	if !g.authLimiter.throttle(r.Context(), from) {
 		return cell.Caller{}, rejectBadKeys(g.authLimiter.rate)
 	}

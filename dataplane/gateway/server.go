@@ -32,11 +32,12 @@ const (
 	// streamsPerConnectionMax limits the concurrent requests on one HTTP/2 connection. Beyond it, a
 	// client opens another connection.
 	streamsPerConnectionMax = 250
-	// streamWindowBytes is how much of a body HTTP/2 buffers before the handler reads it. The
+	// streamWindowBytes is how much of a body HTTP/2 buffers before the handler reads it, and
+	// so how much a request can upload per round trip. See also [unreadBytesMax]. The
 	// connection's window covers all its streams: otherwise one tenant's requests, waiting unread
 	// for memory, would use it up and stall every other tenant on that connection. net/http accepts
 	// a window above the 4 MiB that it documents; a test fails if that changes.
-	streamWindowBytes     = 128 << 10
+	streamWindowBytes     = 1 << 20
 	connectionWindowBytes = streamsPerConnectionMax * streamWindowBytes
 	// pingAfter and pingTimeout detect dead HTTP/2 clients that hold long polls open.
 	pingAfter   = 30 * time.Second

@@ -47,7 +47,7 @@ func (g *Gateway) EnterPage(c cell.Caller) (leave func(), _ error) {
 // invalid key counts against r's address, as it does in the API.
 func (g *Gateway) Authenticate(r *http.Request) ([sha256.Size]byte, error) {
 	from, _ := g.cfg.Proxies.client(r)
-	if _, err := g.authenticate(r, from); err != nil {
+	if _, err := g.authenticate(plainRequest(r), from); err != nil {
 		return [sha256.Size]byte{}, err
 	}
 	secret, err := secretOf(r.Header.Get("Authorization"))

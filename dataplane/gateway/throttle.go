@@ -67,6 +67,7 @@ func (s *rejectionThrottle) delay(ctx context.Context, r *request, arrived time.
 		// A caller that timed out would not learn that nothing was done.
 		wait = min(wait, time.Until(arrived.Add(timeout/2)))
 	}
+	discardBody(r.plain)
 	limit.Sleep(ctx, wait)
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -1,6 +1,7 @@
 package limit
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -67,6 +68,17 @@ func (q *FairQueue[K]) Used() int64 {
 // necessary. It returns nil on success.
 func (q *FairQueue[K]) Acquire(ctx context.Context, key K, n, bound int64) *Denial {
 	return q.acquire(ctx, key, n, bound, false)
+}
+
+// TryAcquire is Acquire without waiting. It reports whether n was granted.
+func (q *FairQueue[K]) TryAcquire(key K, n, bound int64) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	fits := q.fitsLocked(key, n, cmp.Or(bound, q.capacity), q.leastLocked())
+	if fits {
+		q.held.Add(key, n)
+	}
+	return fits
 }
 
 // Reacquire is Acquire for a request that has yielded. The request goes to the front of its key's

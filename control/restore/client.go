@@ -32,7 +32,8 @@ type Client struct {
 	Retry func(ctx context.Context, doing string, attempt func(context.Context) error) error
 	// Progress receives the number of jobs copied since its last call, and the current step.
 	Progress func(jobs int64, step string)
-	// ChunkBytes is the approximate size of each entry in the target's log.
+	// ChunkBytes is the approximate size of each entry in the target's log. A distant target gets
+	// several such chunks in one entry.
 	ChunkBytes int
 
 	Tenant string
@@ -138,7 +139,6 @@ func (c Client) copyLane(
 		return &pb.LaneCursor{Seeded: c.Seeded, Change: c.Change}
 	}
 	sending, ctx := errgroup.WithContext(ctx)
-	sending.SetLimit(1)
 	send := func(chunk engine.LaneChunk) error {
 		req := &pb.ImportRestoreRequest{Cell: c.Cell, Chunk: &pb.ImportLaneRequest{
 			Move: move, Tenant: c.Tenant, Class: pb.Class(lane.ID.Class),
@@ -151,9 +151,10 @@ func (c Client) copyLane(
 		c.Progress(chunk.Jobs, "now "+c.Tenant)
 		return err
 	}
+	out := sender{calls: sending, send: send}
 	err = lane.snapshot.index.Export(lane.ID, from, c.ChunkBytes, func(chunk engine.LaneChunk) error {
 		digest = chunk.Digest
-		sending.Go(func() error { return send(chunk) })
+		out.add(chunk)
 		return context.Cause(ctx)
 	})
 	return digest, cmp.Or(sending.Wait(), err)

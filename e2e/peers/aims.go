@@ -42,6 +42,19 @@ func clusterRows() []row {
 	run(", 16 KiB", "cluster-16k", ratioAtLeast(0.8), ratioAtLeast(0.7))
 	run(", 16 KiB, compressed", "cluster-remote", aim{}, aim{})
 	run(", 4 KiB, slow syncs", "cluster-slow-sync", aim{}, aim{})
+	run(", 2 ms", "cluster-2ms", ratioAtLeast(1), ratioAtLeast(1))
+	run(", 2 ms, 4 KiB", "cluster-2ms-4k", ratioAtLeast(1), ratioAtLeast(1))
+	run(", 2 ms, 16 KiB", "cluster-2ms-16k", ratioAtLeast(1), ratioAtLeast(1))
+	run(", clients at 40 ms", "cluster-40ms", aim{}, aim{})
+	for _, kind := range []string{"large", "batches"} {
+		of := func(shape string) key {
+			return key{"cluster-neighbor", shape + " " + kind + " rate", sysCluster}
+		}
+		table = append(table, row{
+			name: "cluster: submit, 2 ms, " + kind + ", beside a neighbor against alone", unit: rate,
+			of: of(shapeBeside), against: []key{of(shapeAlone)}, aim: ratioAtLeast(0.8),
+		})
+	}
 	add("submit to start, p50", "cluster-run", "p50", "p50", ms, ratioAtMost(1))
 	add("submit to start, p99", "cluster-run", "p99", "p99", ms, ratioAtMost(1))
 	light := func(variant, workload string) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/fairlead/fairlead/cmd/fairlead/launch"
@@ -86,14 +87,39 @@ func launchAgents(ctx context.Context, o options, s *server, cells int) (*launch
 		return nil, err
 	}
 	for _, a := range c.Agents {
-		m := s.addMember(a.APIPort)
-		m.env = append(c.AgentEnv(a, c.Path(a.Name)), unlimitedRate("AGENT")...)
+		m, err := addAgent(ctx, s, a, c.AgentEnv(a, c.Path(a.Name)))
+		if err != nil {
+			return nil, err
+		}
+		m.env = append(m.env, unlimitedRate("AGENT")...)
 		m.env = append(m.env, o.env...)
 		if err := m.start(ctx, m.command(ctx, binary, "agent"), nil); err != nil {
 			return nil, err
 		}
 	}
 	return c, c.Bootstrap(ctx, setupTimeout)
+}
+
+// addAgent returns the server for an agent. If the network has a delay, relays take the addresses
+// that the agent advertises. Gossip is not delayed, because no job waits for it.
+func addAgent(ctx context.Context, s *server, a launch.Agent, env []string) (*server, error) {
+	roundTrip := s.network.servers
+	if a.Role == launch.RoleGateway {
+		roundTrip = s.network.clients
+	}
+	port, err := s.behindRelay(ctx, a.APIPort, roundTrip)
+	if err != nil {
+		return nil, err
+	}
+	m := s.addMember(port)
+	m.env = append(slices.Clip(env), "FAIRLEAD_AGENT_LISTEN="+m.addr())
+	if a.Role == launch.RoleGateway {
+		return m, nil
+	}
+
+	port, err = s.behindRelay(ctx, a.RaftPort, roundTrip)
+	m.env = append(m.env, "FAIRLEAD_AGENT_RAFT_LISTEN="+loopbackAt(port))
+	return m, err
 }
 
 func createCells(ctx context.Context, admin *client.Conn, cells int) error {

@@ -155,6 +155,39 @@ func lightTenant(ctx context.Context, o options, q queue) (figures, error) {
 	return got, nil
 }
 
+// besideNeighbor measures one tenant's large submissions and batches, first alone and then beside a
+// neighbor that submits a small job every second.
+func besideNeighbor(ctx context.Context, o options, q queue) (figures, error) {
+	large := o
+	large.documents = newDocuments(16 << 10)
+	steps := func(shape string) []step {
+		return []step{
+			{shape + " large", func() (figures, error) { return submissions(callers, 1)(ctx, large, q) }},
+			{shape + " batches", func() (figures, error) { return submissions(16, 100)(ctx, o, q) }},
+		}
+	}
+	got, err := runSteps(steps(shapeAlone)...)
+	if err != nil {
+		return nil, err
+	}
+
+	submit := func() error { return q.submit(ctx, sender{tenant: 1}, o.payload(0)) }
+	neighborErr := submit()
+	running, stop := context.WithCancel(ctx)
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		for neighborErr == nil && client.Pause(running, time.Second) == nil {
+			neighborErr = submit()
+		}
+	})
+	beside, err := runSteps(steps(shapeBeside)...)
+	stop()
+	wg.Wait()
+
+	maps.Copy(got, beside)
+	return got, errors.Join(err, neighborErr)
+}
+
 // submitLatencies submits for a light tenant at an even pace for d, and returns seconds.
 func submitLatencies(ctx context.Context, o options, q queue, d time.Duration) ([]float64, error) {
 	o.documents = newDocuments(lightPayloadBytes)

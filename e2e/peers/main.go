@@ -137,7 +137,7 @@ func measure(ctx context.Context, o options, w workload, system string) (_ figur
 	defer func() { err = errors.Join(err, s.close()) }()
 	o.documents = newDocuments(cmp.Or(w.payloadBytes, o.payloadBytes))
 	o.remote = w.remote
-	s.syncDelay = w.syncDelay
+	s.syncDelay, s.network = w.syncDelay, w.network
 	q, err := startSystem(ctx, o, s, system)
 	if err != nil {
 		return nil, err

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -32,13 +33,17 @@ func startNATS(ctx context.Context, s *server, synced bool) (queue, error) {
 
 // startNATSCluster starts three servers that sync every write. The client connects to the first.
 func startNATSCluster(ctx context.Context, s *server) (queue, error) {
-	members, routes := []*server{s}, make([]string, replicas)
+	members, routes, listens := []*server{s}, make([]string, replicas), make([]string, replicas)
 	for i := range routes {
 		port, err := launch.FreePort()
 		if err != nil {
 			return nil, err
 		}
-		routes[i] = fmt.Sprintf("%s:%d", loopback, port)
+		routes[i] = loopbackAt(port)
+		if port, err = s.behindRelay(ctx, port, s.network.servers); err != nil {
+			return nil, err
+		}
+		listens[i] = loopbackAt(port)
 		if port, err = launch.FreePort(); err != nil {
 			return nil, err
 		}
@@ -47,9 +52,16 @@ func startNATSCluster(ctx context.Context, s *server) (queue, error) {
 		}
 	}
 	for i, m := range members {
-		cluster := fmt.Sprintf(`cluster {name: bench, listen: %q, routes: ["nats://%s"]}`,
-			routes[i], strings.Join(routes, `", "nats://`))
+		cluster := fmt.Sprintf(
+			`cluster {name: bench, listen: %q, advertise: %q, routes: ["nats://%s"]}`,
+			listens[i], routes[i], strings.Join(routes, `", "nats://`))
 		if err := launchNATS(ctx, m, "always", cluster); err != nil {
+			return nil, err
+		}
+	}
+	if s.network.clients > 0 {
+		var err error
+		if s.clientAddr, err = s.relay(ctx, loopbackAt(0), s.addr(), s.network.clients); err != nil {
 			return nil, err
 		}
 	}
@@ -76,7 +88,7 @@ func launchNATS(ctx context.Context, s *server, syncInterval, cluster string) er
 func connectNATS(s *server, n int) (natsQueue, error) {
 	q := natsQueue{server: s}
 	for range n {
-		conn, err := nats.Connect(s.addr(), nats.NoReconnect())
+		conn, err := nats.Connect(cmp.Or(s.clientAddr, s.addr()), nats.NoReconnect())
 		if err != nil {
 			return q, err
 		}

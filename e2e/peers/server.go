@@ -29,6 +29,8 @@ type server struct {
 	user       *syscall.Credential // nil for this process's own
 	stopSignal syscall.Signal
 	syncDelay  time.Duration
+	network    network
+	clientAddr string    // of a relay for NATS clients, if there is one
 	closers    []func()  // of its clients
 	members    []*server // the other processes of a cluster
 

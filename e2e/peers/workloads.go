@@ -28,10 +28,13 @@ type workload struct {
 	payloadBytes int           // replaces -payload
 	remote       bool          // Fairlead's clients compress, as they do beyond loopback
 	syncDelay    time.Duration // added to each of the servers' syncs
+	network      network
 }
 
 func workloads() []workload {
 	clusters := func() []string { return []string{sysCluster, sysNATSCluster} }
+	zones := network{servers: 2 * time.Millisecond}
+	far := network{servers: zones.servers, clients: 40 * time.Millisecond}
 	return []workload{
 		{name: "submit", run: submissions(callers, 1), systems: []string{
 			sysEcho, sysCalls, sysClients, sysTenants, sysFairlead, sysAsynq, sysBeanstalkd,
@@ -59,6 +62,17 @@ func workloads() []workload {
 			name: "cluster-light-16k", run: lightTenant, systems: []string{sysCluster},
 			payloadBytes: 16 << 10,
 		},
+		{name: "cluster-2ms", run: clusterRates, systems: clusters(), network: zones},
+		{
+			name: "cluster-2ms-4k", run: clusterRates, systems: clusters(),
+			payloadBytes: 4 << 10, network: zones,
+		},
+		{
+			name: "cluster-2ms-16k", run: clusterRates, systems: clusters(),
+			payloadBytes: 16 << 10, network: zones,
+		},
+		{name: "cluster-40ms", run: clusterRates, systems: clusters(), network: far},
+		{name: "cluster-neighbor", run: besideNeighbor, systems: []string{sysCluster}, network: zones},
 		{name: "growth", run: growth, systems: []string{sysCluster, sysCells, sysCrowd}},
 		{name: "waiting", run: waitingJobs, systems: []string{sysFairlead}, once: true},
 		{name: "idle", run: idleTenants, systems: []string{sysFairlead}, once: true},

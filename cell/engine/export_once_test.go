@@ -44,7 +44,8 @@ func (x *testCell) submitLarge() cell.JobID {
 
 func (x *testCell) grant(id cell.JobID) {
 	x.t.Helper()
-	x.must(&engine.GrantFact{ID: id, Lease: engine.Lease{Token: engine.Token{Nonce: 1}, Session: "s"}})
+	lease := engine.Lease{Token: engine.Token{Nonce: 1}, Session: "s"}
+	x.must(&engine.GrantFact{ID: id, Lease: lease})
 }
 
 // exportOnce returns the next chunk after a cursor.

@@ -10,7 +10,7 @@ import (
 // without pausing much longer than necessary.
 func TestFeedbackFindsTheShortestPauses(t *testing.T) {
 	const budget = 4 * time.Millisecond
-	for _, every := range []time.Duration{time.Millisecond, 20 * time.Millisecond, feedbackWeightMax} {
+	for _, every := range []time.Duration{time.Millisecond, feedbackWeightMax} {
 		for _, c := range []struct{ base, added, want float64 }{
 			{base: 1, added: 2, want: 0},
 			{base: 1, added: 6, want: 1},

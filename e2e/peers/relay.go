@@ -27,7 +27,9 @@ func loopbackAt(port int) string { return fmt.Sprintf("%s:%d", loopback, port) }
 
 // behindRelay returns the port on which a process must listen, so that callers reach it at the
 // public port with the given round trip.
-func (s *server) behindRelay(ctx context.Context, public int, roundTrip time.Duration) (int, error) {
+func (s *server) behindRelay(
+	ctx context.Context, public int, roundTrip time.Duration,
+) (int, error) {
 	if roundTrip == 0 {
 		return public, nil
 	}
@@ -42,7 +44,9 @@ func (s *server) behindRelay(ctx context.Context, public int, roundTrip time.Dur
 
 // relay forwards connections from one address to another until s is closed, and returns the
 // address on which it listens.
-func (s *server) relay(ctx context.Context, from, to string, roundTrip time.Duration) (string, error) {
+func (s *server) relay(
+	ctx context.Context, from, to string, roundTrip time.Duration,
+) (string, error) {
 	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", from)
 	if err != nil {
 		return "", err

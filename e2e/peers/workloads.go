@@ -72,7 +72,10 @@ func workloads() []workload {
 			payloadBytes: 16 << 10, network: zones,
 		},
 		{name: "cluster-40ms", run: clusterRates, systems: clusters(), network: far},
-		{name: "cluster-neighbor", run: besideNeighbor, systems: []string{sysCluster}, network: zones},
+		{
+			name: "cluster-neighbor", run: besideNeighbor, systems: []string{sysCluster},
+			network: zones,
+		},
 		{name: "growth", run: growth, systems: []string{sysCluster, sysCells, sysCrowd}},
 		{name: "waiting", run: waitingJobs, systems: []string{sysFairlead}, once: true},
 		{name: "idle", run: idleTenants, systems: []string{sysFairlead}, once: true},

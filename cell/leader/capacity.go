@@ -218,7 +218,7 @@ func (l *Leader) checkShare(b *laneState, more growth) error {
 			parent = organization.Policy.Weight
 		}
 	}
-	held := l.held(lane, b, organization)
+	held := l.holdingsOf(lane, b, organization)
 	enforced := most != 0 && !policy.Terms.Observes(tenancy.LimitKeys)
 	keys := l.competingKeys(held.lane, more) + more.keys
 	if enforced && more.keys != 0 && keys > most {
@@ -338,7 +338,7 @@ type holdings struct {
 	parent                     bool // whether there is an organization
 }
 
-func (l *Leader) held(lane *engine.Lane, b *laneState, o *engine.Organization) holdings {
+func (l *Leader) holdingsOf(lane *engine.Lane, b *laneState, o *engine.Organization) holdings {
 	h := holdings{lane: holds(lane)}
 	h.lane.add(b.growth)
 	h.tenant = h.lane

@@ -146,7 +146,7 @@ func (c *backlogCell) checkHoldings(t testing.TB, lane cell.Lane) {
 	})
 	want.parent = organization != ""
 	c.lead.draft.reset(c.now, c.now, 0)
-	have := c.lead.held(l, c.lead.laneState(lane), c.state.Organization(organization))
+	have := c.lead.holdingsOf(l, c.lead.laneState(lane), c.state.Organization(organization))
 	if have != want {
 		t.Errorf("%v holds %+v, but its jobs add up to %+v", lane, have, want)
 	}

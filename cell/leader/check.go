@@ -99,7 +99,7 @@ func (l *Leader) checkSessions(f *faults) {
 	live := 0
 	for _, s := range l.sessions { // order-free: sums
 		revoked := 0
-		for i, le := range s.held {
+		for i, le := range s.leases {
 			if l.leases.get(le.job) != le || le.session != s || le.at != i {
 				f.add("session %q holds a lease of %v that is not its own", s.id.Name, le.job)
 			}
@@ -202,7 +202,7 @@ func (l *Leader) checkHeld(f *faults) {
 	tenants, keys := map[cell.TenantID]int64{}, map[key]int64{}
 	live := map[cell.TenantID]int64{}
 	for _, le := range l.leases.heap {
-		h, ok := l.sched.Query().Held(le.job)
+		h, ok := l.sched.Query().Lease(le.job)
 		lane := le.laneState.lane
 		switch {
 		case !ok:
@@ -225,7 +225,7 @@ func (l *Leader) checkHeld(f *faults) {
 	fifo := l.cfg.Sched.Policy == sched.PolicyFIFO // FIFO ignores concurrency keys
 	for _, t := range l.state.Tenants() {
 		id := t.Policy.Tenant
-		if n := l.sched.Query().HeldBy(id); n != tenants[id] {
+		if n := l.sched.Query().LeaseCount(id); n != tenants[id] {
 			f.add("the scheduler holds %d jobs of tenant %s, which has %d leases", n, id, tenants[id])
 		}
 		for op, e := range t.Estimates {

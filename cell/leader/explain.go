@@ -369,7 +369,7 @@ func keptMessage(w *sched.Why) string {
 func (l *Leader) silent() int {
 	n := 0
 	for _, s := range l.sessions { // order-free: a count
-		if !s.polled && !s.private() && len(s.held) > 0 {
+		if !s.polled && !s.private() && len(s.leases) > 0 {
 			n++
 		}
 	}
@@ -466,18 +466,18 @@ func (l *Leader) explainPrivate(x *Explanation, w *sched.Why, now cell.Instant) 
 		w.Reason, w.Value, w.Bound, w.Per, w.Next = sched.ReasonStartRate, s.Starts, s.Rate.Jobs,
 			s.Rate.Per, s.NextStart
 	}
-	if held := l.sched.Query().HeldBy(p.Tenant); p.RunningMax > 0 && held >= p.RunningMax {
+	if held := l.sched.Query().LeaseCount(p.Tenant); p.RunningMax > 0 && held >= p.RunningMax {
 		w.Reason, w.Value, w.Bound = sched.ReasonRunningCap, held, p.RunningMax
 	}
 	for _, k := range x.Job.Spec.Keys {
-		if held, bound := l.keyHeld(x.Job.Lane.Tenant, k.Key); held >= bound {
+		if held, bound := l.keyLeases(x.Job.Lane.Tenant, k.Key); held >= bound {
 			w.Reason, w.Key, w.Value, w.Bound = sched.ReasonConcurrencyKey, k.Key, held, bound
 		}
 	}
 }
 
-// keyHeld returns a concurrency key's number of leases and its limit.
-func (l *Leader) keyHeld(t *engine.Tenant, key string) (held, bound int64) {
+// keyLeases returns a concurrency key's number of leases and its limit.
+func (l *Leader) keyLeases(t *engine.Tenant, key string) (held, bound int64) {
 	bound, _, _ = t.Concurrency(key)
 	return l.sched.Query().KeyHeld(t.Policy.Tenant, key), bound
 }
@@ -570,7 +570,7 @@ func (l *Leader) Sessions() []SessionInfo {
 	for id, s := range l.sessions { // order-free: documented as unordered
 		infos = append(infos, SessionInfo{
 			ID: id, Worker: s.worker, Operations: s.operations, Slots: s.slots,
-			Prefetch: s.prefetch, Held: int64(len(s.held)),
+			Prefetch: s.prefetch, Held: int64(len(s.leases)),
 			Running: s.running(), Seen: l.lastSeen(s), Gone: s.gone(l.last), Shared: s.shared(),
 		})
 	}

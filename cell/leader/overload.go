@@ -22,7 +22,7 @@ func (l *Leader) screen(s *Submit, b *laneState, f *engine.SubmitFact) error {
 		return nil
 	}
 	lane := l.state.Lane(b.lane)
-	held, p := l.held(lane, b, nil), &lane.Tenant.Policy
+	held, p := l.holdingsOf(lane, b, nil), &lane.Tenant.Policy
 	j := shed.Job{
 		Tenant: f.Tenant, Weight: p.Weight, Class: f.Class, Rank: s.Ranks[f.ID],
 		Bytes: f.Spec.Bytes(), CriticalRate: p.Terms.Of(tenancy.TermCriticalRate),

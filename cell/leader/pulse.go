@@ -20,7 +20,7 @@ type pulse struct {
 // quiet returns how long a worker that holds jobs has been silent. It returns 0 for a worker that
 // does not number its calls, which is not an SDK and may stay silent until its job finishes.
 func (s *session) quiet(now cell.Instant) time.Duration {
-	if s.poll != nil || len(s.held) == 0 || !s.polled || s.pollSeq == 0 {
+	if s.poll != nil || len(s.leases) == 0 || !s.polled || s.pollSeq == 0 {
 		return 0
 	}
 	return now.Sub(s.seen)

@@ -14,7 +14,7 @@ func (l *Leader) sealReport(c *Call, r *Report, part int) sealResult {
 	d := &l.draft
 	if r.Results == nil {
 		r.Results = make([]engine.Result, len(r.Outcomes))
-		l.beginReport(r)
+		l.answerExtensions(r)
 	}
 
 	limit := d.bytes + part
@@ -31,7 +31,7 @@ func (l *Leader) sealReport(c *Call, r *Report, part int) sealResult {
 			return deferred // another fact in this entry affects the job
 		}
 		named := LeaseRef{JobID: o.JobID, Token: o.Token}
-		if o.Kind != engine.OutcomeRelease && l.resume(r.Session.Tenant, named, true) {
+		if o.Kind != engine.OutcomeRelease && l.resume(r.Session.Tenant, named, attemptEnded) {
 			return deferred // the resumed lease must commit first
 		}
 		l.sealOutcome(c, r, o)
@@ -83,8 +83,8 @@ func (l *Leader) requestJobs(c *Call, r *Report) bool {
 	return true
 }
 
-// beginReport answers the report's requests to extend leases.
-func (l *Leader) beginReport(r *Report) {
+// answerExtensions answers the report's requests to extend leases.
+func (l *Leader) answerExtensions(r *Report) {
 	s := l.sessions[r.Session]
 	if s != nil {
 		s.seen = l.draft.now
@@ -114,7 +114,7 @@ func (l *Leader) answerExtension(r *Report, s *session, x LeaseRef) {
 		}
 		r.Elsewhere = append(r.Elsewhere, x)
 
-	case l.resume(r.Session.Tenant, x, false):
+	case l.resume(r.Session.Tenant, x, attemptRunning):
 	// The worker gets its lease back.
 
 	default:
@@ -174,7 +174,7 @@ func (l *Leader) closeReport(c *Call) {
 		named[x] = struct{}{}
 	}
 
-	for _, le := range s.held {
+	for _, le := range s.leases {
 		x := LeaseRef{JobID: le.job, Token: le.token}
 		if _, ok := named[x]; le.revoked && !le.parted && !ok {
 			r.Cancels = append(r.Cancels, x)

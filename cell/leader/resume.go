@@ -5,18 +5,26 @@ import (
 	"github.com/fairlead/fairlead/cell/engine"
 )
 
+// attemptStage says what a worker reports about the attempt of an expired lease.
+type attemptStage int
+
+const (
+	attemptRunning attemptStage = iota
+	attemptEnded
+)
+
 // resume revives a lease that expired while its worker was unreachable, and reports whether it did.
 // The worker must still have the job, and the job must not have been granted since. Unless the
 // attempt has ended, the job must also fit within the tenant's concurrency limits, since another
 // job may have taken its place.
-func (l *Leader) resume(worker cell.TenantID, x LeaseRef, ended bool) bool {
+func (l *Leader) resume(worker cell.TenantID, x LeaseRef, stage attemptStage) bool {
 	if l.Level() < cell.Level3 || l.leases.get(x.JobID) != nil {
 		return false
 	}
 	j := l.state.Job(x.JobID)
 	// A retry resets Lost. The lost attempt is over for good then, and must not finish the job.
 	if j == nil || !j.Resumes(x.Token) || j.Lost == 0 || j.Lane.CheckLane(0) != nil ||
-		worker != ownerOf(j) || !ended && !l.fits(j) {
+		worker != ownerOf(j) || stage == attemptRunning && !l.fits(j) {
 		return false
 	}
 	d := &l.draft
@@ -41,11 +49,11 @@ func ownerOf(j *engine.Job) cell.TenantID {
 // fits reports whether the job's tenant, concurrency keys and budgets have capacity for it.
 func (l *Leader) fits(j *engine.Job) bool {
 	t := j.Lane.Tenant
-	if most := t.Policy.RunningMax; most > 0 && l.sched.Query().HeldBy(t.Policy.Tenant) >= most {
+	if most := t.Policy.RunningMax; most > 0 && l.sched.Query().LeaseCount(t.Policy.Tenant) >= most {
 		return false
 	}
 	for _, k := range j.Spec.Keys {
-		if held, bound := l.keyHeld(t, k.Key); held >= bound {
+		if held, bound := l.keyLeases(t, k.Key); held >= bound {
 			return false
 		}
 	}

@@ -48,7 +48,7 @@ func (r *SceneReader) Step() bool {
 	for work := 0; work < scenePiece; work++ {
 		switch {
 		case len(r.sessions) > 0:
-			work += len(r.sessions[0].held)
+			work += len(r.sessions[0].leases)
 			r.worker(r.sessions[0])
 			r.sessions = r.sessions[1:]
 		case r.tenants < r.l.state.TenantCount():
@@ -72,7 +72,7 @@ func (r *SceneReader) worker(s *session) {
 		})
 	}
 
-	for _, le := range s.held {
+	for _, le := range s.leases {
 		if j := r.l.state.Job(le.job); j != nil && le.began != 0 {
 			r.add(&r.Scene.Running, j.Lane.ID, j.Spec.Operation, 1, le.began)
 		}

@@ -121,7 +121,7 @@ func TestRedelivery(t *testing.T) {
 				t.Errorf("a lease that the worker does not hold is %v after call %d",
 					j.State, j.Lease.Sequence)
 			}
-			if n := len(c.lead.sessions[SessionID{Name: "s"}].held); n != 2 {
+			if n := len(c.lead.sessions[SessionID{Name: "s"}].leases); n != 2 {
 				t.Errorf("the session holds %d", n)
 			}
 		})

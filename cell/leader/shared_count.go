@@ -26,7 +26,7 @@ func (l *Leader) awayIn(sets uint64) int64 { return l.sched.Sharing().AwayIn(set
 
 // lastSeen returns when the cell last heard of a worker. Gateways speak for the workers in their rosters.
 func (l *Leader) lastSeen(s *session) cell.Instant {
-	if s.listed > 0 && len(s.held) == 0 {
+	if s.listed > 0 && len(s.leases) == 0 {
 		return max(s.seen, l.shared.called)
 	}
 	return s.seen

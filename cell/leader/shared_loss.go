@@ -27,7 +27,7 @@ func (l *Leader) reasonToSummon(s *session) sharing.Reason {
 		return sharing.OnTrial
 	case len(s.withheld) > 0:
 		return sharing.Emptying
-	case slices.ContainsFunc(s.held, unconfirmed):
+	case slices.ContainsFunc(s.leases, unconfirmed):
 		return sharing.Unconfirmed
 	case s.exposed:
 		return sharing.Exposed
@@ -85,7 +85,7 @@ func (l *Leader) noteLoss(le *lease, kind engine.OutcomeKind) {
 		return
 	case kind == engine.OutcomeCrash:
 		score = blameForOne
-	case s.seen.Sub(le.granted) < confirmWithin && 3*int64(len(s.held)) > s.size:
+	case s.seen.Sub(le.granted) < confirmWithin && 3*int64(len(s.leases)) > s.size:
 		score = blameForMany
 	default:
 		return
@@ -113,7 +113,7 @@ func (l *Leader) expose() {
 	crashing := x.blame.crashing(now)
 	others := map[sharing.PoolID][]*session{}
 	for _, s := range x.sessions {
-		inUse := len(s.held) > 0 || now.Sub(s.turnAt) < exposedAfterTurn
+		inUse := len(s.leases) > 0 || now.Sub(s.turnAt) < exposedAfterTurn
 		s.exposed = crashing && (s.exposed || inUse)
 		if crashing && !s.exposed && s.listed > 0 {
 			others[s.pool] = append(others[s.pool], s)

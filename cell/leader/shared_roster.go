@@ -116,7 +116,7 @@ func (l *Leader) wantedPools() []*sharing.Pool {
 	}
 
 	for _, s := range x.sessions {
-		if len(s.held) > 0 || now.Sub(s.turnAt) <= 2*rollCallEvery {
+		if len(s.leases) > 0 || now.Sub(s.turnAt) <= 2*rollCallEvery {
 			wanted[s.pool] = now
 		}
 	}
@@ -182,7 +182,7 @@ func (l *Leader) fit(s *session) {
 	extra := int64(0)
 	switch {
 	case s.listed == 0:
-		extra, s.offeredPrefetch = min(s.offeredSlots, int64(len(s.held))), 0
+		extra, s.offeredPrefetch = min(s.offeredSlots, int64(len(s.leases))), 0
 	case s.revoked > 0:
 		extra = s.slots - s.slotsHere()
 	}

@@ -503,7 +503,7 @@ func (w *simulation) free(j *engine.Job, x Explanation, s *session) bool {
 		return false
 	}
 	for _, k := range j.Spec.Keys {
-		if held, bound := w.lead.keyHeld(t, k.Key); held >= bound {
+		if held, bound := w.lead.keyLeases(t, k.Key); held >= bound {
 			return false
 		}
 	}

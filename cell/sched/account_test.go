@@ -164,7 +164,7 @@ func TestConcurrencyLimitSurvivesRevocation(t *testing.T) {
 	d.add(first)
 	d.grantUpTo(d.offer, 1)
 	d.add(Item{Lane: laneOf("a"), Scheduling: cell.Scheduling{Keys: key(3)}})
-	held, _ := d.Query().Held(id(1))
+	held, _ := d.Query().Lease(id(1))
 	first.ID, first.Seq, first.Operation = id(1), held.Seq, held.Operation
 	if added, err := d.Add(first); !added || err != nil {
 		t.Fatal(added, err)
@@ -230,7 +230,7 @@ func TestInvalidJobsAndLeasesAreRejected(t *testing.T) {
 	if added, err := d.Add(moved); added || !errors.As(err, &field) || field.Field != "job" {
 		t.Errorf("a job that is held in another lane: %v %v", added, err)
 	}
-	for name, h := range map[string]Held{
+	for name, h := range map[string]Lease{
 		"held twice":     {Job: id(1), Lane: laneOf("a")},
 		"unknown tenant": {Job: id(2), Lane: laneOf("unknown")},
 	} {
@@ -240,7 +240,7 @@ func TestInvalidJobsAndLeasesAreRejected(t *testing.T) {
 					t.Error("the call did not panic")
 				}
 			}()
-			d.Hold(h)
+			d.AddLease(h)
 		})
 	}
 	d.check()
@@ -371,25 +371,25 @@ func TestLeaseRecords(t *testing.T) {
 	d := newRig(t, nil)
 	d.add(Item{Lane: laneOf("a"), Cost: 70_000, Scheduling: cell.Scheduling{Preemptible: true}})
 	d.grantUpTo(d.offer, 1)
-	h, ok := d.Query().Held(id(1))
-	if want := (Held{
+	h, ok := d.Query().Lease(id(1))
+	if want := (Lease{
 		Job: id(1), Lane: laneOf("a"), Operation: "op", Seq: 1, Tier: tree.TierShared,
 		Offer: d.offer, Offered: true, Charged: 70_000, Granted: 1000 * second,
 		Scheduling: cell.Scheduling{Preemptible: true},
 	}); !ok || fmt.Sprint(h) != fmt.Sprint(want) {
 		t.Errorf("got %+v, want %+v", h, want)
 	}
-	d.Hold(Held{Job: id(9), Lane: laneOf("a"), Charged: -7})
-	if h, _ := d.Query().Held(id(9)); h.Offered || h.Tier != tree.TierShared || h.Charged != 0 {
+	d.AddLease(Lease{Job: id(9), Lane: laneOf("a"), Charged: -7})
+	if h, _ := d.Query().Lease(id(9)); h.Offered || h.Tier != tree.TierShared || h.Charged != 0 {
 		t.Errorf("unexpected lease: %+v", h)
 	}
 	d.Adopt(id(9), d.offer, [2]bool{true, true})
 	d.Adopt(id(8), d.offer, [2]bool{true, true})
-	if h, _ := d.Query().Held(id(9)); !h.Offered || h.Offer != d.offer {
+	if h, _ := d.Query().Lease(id(9)); !h.Offered || h.Offer != d.offer {
 		t.Errorf("unexpected lease: %+v", h)
 	}
-	if _, ok := d.Query().Held(id(8)); ok || d.Query().HeldBy("a") != 2 ||
-		d.Query().HeldBy("unknown") != 0 {
+	if _, ok := d.Query().Lease(id(8)); ok || d.Query().LeaseCount("a") != 2 ||
+		d.Query().LeaseCount("unknown") != 0 {
 		t.Error("an unknown tenant holds a lease")
 	}
 	d.check()

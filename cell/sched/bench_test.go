@@ -228,7 +228,7 @@ func BenchmarkBlocked(b *testing.B) {
 			for n := range blocked {
 				own := []cell.ConcurrencyKey{{Key: fmt.Sprint("own", n), Max: 1}}
 				m.seq++
-				m.Hold(Held{
+				m.AddLease(Lease{
 					Job: id(m.seq), Lane: laneOf("p"), Private: true, Granted: 1000 * second,
 					Scheduling: cell.Scheduling{Keys: own},
 				})
@@ -279,7 +279,7 @@ func BenchmarkNextWithHeadroom(b *testing.B) {
 			}
 			for range 999 {
 				m.seq++
-				m.Hold(Held{
+				m.AddLease(Lease{
 					Job: id(m.seq), Lane: laneOf("tenant1"), Operation: "long", Granted: m.ask.Now,
 				})
 				m.Adopt(id(m.seq), m.ask.Offer, m.ask.Classes)

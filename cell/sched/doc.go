@@ -13,7 +13,8 @@
 //
 // [Scheduler.Add] queues a job, and [Scheduler.Next] leases it at its estimated cost.
 // [Scheduler.Finish] accounts for the attempt, and [Scheduler.Drop] frees its slot. A new leader
-// loads the stored accounts with [Scheduler.Restore] and the running jobs with [Scheduler.Hold].
+// loads the stored accounts with [Scheduler.Restore] and the running jobs with
+// [Scheduler.AddLease].
 //
 // [Budgets], [Throttles], [Yields] and [Sharing] each add one feature to that path. [Query] answers
 // questions.

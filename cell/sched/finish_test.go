@@ -29,7 +29,7 @@ func TestFinishChargesAndLearnsButKeepsTheSlot(t *testing.T) {
 
 			d.Finish(Attempt{Job: job, Cost: cost, Ran: time.Second, Completed: c.completed})
 
-			le, leased := d.Query().Held(job)
+			le, leased := d.Query().Lease(job)
 			if !leased {
 				t.Fatal("the job has no lease, want one until Drop")
 			}

@@ -55,9 +55,9 @@ func (sim *simulation) restart() {
 	sim.weight("flood", cell.WeightDefault)
 
 	for n := range sim.seq {
-		if held, ok := old.Query().Held(id(n + 1)); ok {
+		if held, ok := old.Query().Lease(id(n + 1)); ok {
 			held.Offered = false
-			sim.Hold(held)
+			sim.AddLease(held)
 		} else if j := old.job(id(n + 1)); j != nil {
 			if _, err := sim.Add(j.item()); err != nil {
 				sim.tb.Fatal(err)

@@ -118,7 +118,7 @@ func TestFirstWorkerOfANewLeaderKeepsItsSlot(t *testing.T) {
 	sim.Remove(sim.submit(1, batchJob("quiet", "export"), ms)) // creates the tenant
 	sim.submit(100, batchJob("loud", "export"), 30*time.Second)
 	for n := range uint64(15) {
-		sim.Hold(Held{
+		sim.AddLease(Lease{
 			Job: id(1000 + n), Lane: laneOf("loud"), Operation: "export", Granted: sim.now,
 		})
 	}

@@ -88,7 +88,7 @@ func (p *modelRun) next(t *rapid.T, offer OfferID, classes [2]bool) {
 	if best, found := p.best(g.Item.Lane, p.offers[offer]); !found || best.ID != g.Item.ID {
 		t.Fatalf("granted %+v ahead of %+v", g.Item, best)
 	}
-	p.start(t, g, Held{Offer: offer, Offered: true, Tier: g.Tier, Charged: g.Cost})
+	p.start(t, g, Lease{Offer: offer, Offered: true, Tier: g.Tier, Charged: g.Cost})
 	p.recordReadiness()
 }
 
@@ -106,13 +106,13 @@ func (p *modelRun) private(t *rapid.T) {
 		t.Fatalf("private: %v %+v, want %v %+v", ok, g.Item, found, best)
 	}
 	if ok {
-		p.start(t, g, Held{Private: true})
+		p.start(t, g, Lease{Private: true})
 	}
 	p.recordReadiness()
 }
 
 // start moves a job from waiting to running.
-func (p *modelRun) start(t *rapid.T, g Grant, h Held) {
+func (p *modelRun) start(t *rapid.T, g Grant, h Lease) {
 	i := slices.IndexFunc(p.waiting, func(it Item) bool { return it.ID == g.Item.ID })
 	if i < 0 {
 		t.Fatalf("%v does not wait", g.Item.ID)
@@ -154,7 +154,7 @@ func (p *modelRun) drop(t *rapid.T) {
 }
 
 // requeue adds a job that is held, as after a revocation.
-func (p *modelRun) requeue(t *rapid.T, h Held) {
+func (p *modelRun) requeue(t *rapid.T, h Lease) {
 	if slices.ContainsFunc(p.waiting, func(it Item) bool { return it.ID == h.Job }) {
 		return
 	}
@@ -181,7 +181,7 @@ func (p *modelRun) remove(t *rapid.T) {
 }
 
 // anyHeld draws a lease, or returns nil if there is none.
-func (p *modelRun) anyHeld(t *rapid.T) *Held {
+func (p *modelRun) anyHeld(t *rapid.T) *Lease {
 	if len(p.held) == 0 {
 		return nil
 	}
@@ -236,13 +236,13 @@ func (p *modelRun) preempt(t *rapid.T) {
 	}
 	p.ending = append(p.ending, got...)
 	for _, id := range got {
-		p.requeue(t, p.held[slices.IndexFunc(p.held, func(h Held) bool { return h.Job == id })])
+		p.requeue(t, p.held[slices.IndexFunc(p.held, func(h Lease) bool { return h.Job == id })])
 	}
 }
 
 func (p *modelRun) overruns(t *rapid.T) {
 	for _, o := range p.s.Overruns(p.now, 2) {
-		i := slices.IndexFunc(p.held, func(h Held) bool { return h.Job == o.Job })
+		i := slices.IndexFunc(p.held, func(h Lease) bool { return h.Job == o.Job })
 		h := &p.held[i]
 		ran := cell.Cost(p.now.Sub(h.Granted).Microseconds())
 		if h.Private || p.stopped[h.Job] || p.suspended[h.Lane] || ran < h.Charged ||
@@ -363,15 +363,15 @@ func (p *modelRun) check(t *rapid.T) {
 		}
 	}
 	for _, h := range p.held {
-		got, ok := p.s.Query().Held(h.Job)
+		got, ok := p.s.Query().Lease(h.Job)
 		if !ok || got.Charged != h.Charged || got.Private != h.Private ||
 			got.Granted != h.Granted || got.Lane != h.Lane {
 			t.Fatalf("got %+v, want %+v", got, h)
 		}
 	}
 	for _, tenant := range tenantNames() {
-		if p.s.Query().HeldBy(tenant) != p.heldBy(tenant) {
-			t.Fatalf("%s holds %d, want %d", tenant, p.s.Query().HeldBy(tenant), p.heldBy(tenant))
+		if p.s.Query().LeaseCount(tenant) != p.heldBy(tenant) {
+			t.Fatalf("%s holds %d, want %d", tenant, p.s.Query().LeaseCount(tenant), p.heldBy(tenant))
 		}
 	}
 	for _, c := range cell.Classes() {
@@ -522,7 +522,7 @@ func (p *modelRun) restart(t *rapid.T) {
 	}
 	for i := range p.held {
 		h := &p.held[i]
-		s.Hold(*h)
+		s.AddLease(*h)
 		p.trackKeys(Item{Lane: h.Lane, Seq: h.Seq, Scheduling: cell.Scheduling{Keys: h.Keys}})
 	}
 	for old := range OfferID(OffersMax) {

@@ -17,7 +17,7 @@ type model struct {
 	now       cell.Instant
 	began     cell.Instant
 	waiting   []Item
-	held      []Held
+	held      []Lease
 	ending    []cell.JobID // preempted or stopped, but still leased
 	stopped   map[cell.JobID]bool
 	slots     int64
@@ -103,7 +103,7 @@ func (m *model) heldBy(tenant cell.TenantID) int64 {
 }
 
 func (m *model) holds(id cell.JobID) bool {
-	return slices.ContainsFunc(m.held, func(h Held) bool { return h.Job == id })
+	return slices.ContainsFunc(m.held, func(h Lease) bool { return h.Job == id })
 }
 
 // reason returns the job's own reason to wait, ignoring its class and other tenants, or 0.
@@ -364,7 +364,7 @@ func (m *model) claims(owner int) (int64, []cell.JobID) {
 	if after == 0 || m.short[owner] == 0 || m.now.Sub(m.short[owner]) < after {
 		return 0, nil
 	}
-	var may []Held
+	var may []Lease
 	outstanding := int64(0)
 	for _, h := range m.held {
 		if h.Lane.Class.Index() != 1-owner || h.Private {
@@ -380,7 +380,7 @@ func (m *model) claims(owner int) (int64, []cell.JobID) {
 			may = append(may, h)
 		}
 	}
-	slices.SortFunc(may, func(a, b Held) int {
+	slices.SortFunc(may, func(a, b Lease) int {
 		if a.Granted != b.Granted {
 			return int(b.Granted - a.Granted)
 		}
@@ -406,7 +406,7 @@ func (m *model) couldRun(class int) int64 {
 	n := int64(0)
 	for _, it := range m.waiting {
 		if it.Lane.Class.Index() == class && trial.reason(it, m.now) == 0 {
-			trial.held = append(trial.held, Held{
+			trial.held = append(trial.held, Lease{
 				Job: it.ID, Lane: it.Lane,
 				Scheduling: cell.Scheduling{Keys: it.Keys},
 			})

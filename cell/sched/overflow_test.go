@@ -60,7 +60,7 @@ func TestSidelineAgainstAModel(t *testing.T) {
 			id := it.Lane.Tenant
 			return it.Operation == "op" && (len(it.Keys) == 0 || x.Query().KeyHeld(id, "k") == 0) &&
 				(id == "free" && free.Pauses == "" ||
-					id == "capped" && !suspended && x.Query().HeldBy(id) < 2)
+					id == "capped" && !suspended && x.Query().LeaseCount(id) < 2)
 		}
 		t.Repeat(map[string]func(*rapid.T){
 			"": func(*rapid.T) { x.must(x.Check()) },
@@ -118,7 +118,7 @@ func TestSidelinedJobsShareByWeightAndOweNothing(t *testing.T) {
 	for range 40 {
 		x.Next(x.ask)
 	}
-	if a, b := x.Query().HeldBy("a"), x.Query().HeldBy("b"); a != 10 || b != 30 {
+	if a, b := x.Query().LeaseCount("a"), x.Query().LeaseCount("b"); a != 10 || b != 30 {
 		t.Errorf("weights 1 and 3 hold %d and %d", a, b)
 	}
 	if account := x.Query().LaneAccount(last.Lane); account != (cell.LaneAccount{}) {

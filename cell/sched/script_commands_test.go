@@ -119,7 +119,7 @@ func (s *script) requeue(w scriptArgs) string {
 func (s *script) hold(w scriptArgs) string {
 	it := s.item(w, w.at(1))
 	at := s.now.Add(-duration(w.text("ago", "0s")))
-	s.Hold(Held{
+	s.AddLease(Lease{
 		Job: it.ID, Lane: it.Lane, Operation: it.Operation, Seq: it.Seq, Granted: at,
 		Charged:    10_000,
 		Scheduling: cell.Scheduling{Keys: it.Keys, Preemptible: it.Preemptible},
@@ -285,7 +285,7 @@ func (s *script) work(w scriptArgs) string {
 	starts, slotTime := map[string]int{}, map[string]time.Duration{}
 	for {
 		for _, name := range slices.Sorted(maps.Keys(s.started)) {
-			if _, held := s.Query().Held(s.ids[name]); held &&
+			if _, held := s.Query().Lease(s.ids[name]); held &&
 				s.now.Sub(s.started[name]) >= runTime(name) {
 				s.end(scriptArgs{list: []string{name}})
 			}
@@ -295,7 +295,7 @@ func (s *script) work(w scriptArgs) string {
 		}
 		next := end
 		for name, at := range s.started {
-			if _, held := s.Query().Held(s.ids[name]); held {
+			if _, held := s.Query().Lease(s.ids[name]); held {
 				next = min(next, at.Add(runTime(name)))
 			}
 		}
@@ -303,7 +303,7 @@ func (s *script) work(w scriptArgs) string {
 			next = min(next, at)
 		}
 		for name := range s.started {
-			if h, held := s.Query().Held(s.ids[name]); held {
+			if h, held := s.Query().Lease(s.ids[name]); held {
 				slotTime[string(h.Lane.Tenant)] += next.Sub(s.now)
 			}
 		}

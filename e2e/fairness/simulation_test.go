@@ -439,7 +439,7 @@ func (w *simulation) held() error {
 		}
 	}
 	for id, a := range w.books { // order-free: each for itself
-		if n := w.s.Query().HeldBy(id); n != a.held {
+		if n := w.s.Query().LeaseCount(id); n != a.held {
 			return fmt.Errorf("%s holds %d, and %d run", id, n, a.held)
 		}
 		for key, held := range a.keys { // order-free: each for itself

@@ -183,7 +183,7 @@ func (t *trial) hold(q *queue, since cell.Instant, run time.Duration) *job {
 	}
 	j := t.newJob(q, replay.Batch{Stream: s, Jobs: 1, Run: run, Cost: s.Cost})
 	j.counted = true
-	t.sched.Hold(sched.Held{
+	t.sched.AddLease(sched.Lease{
 		Job: j.ID, Lane: j.Lane, Operation: j.Operation, Seq: j.Seq, Scheduling: j.Scheduling,
 		Charged: t.cost(j), Granted: since,
 	})

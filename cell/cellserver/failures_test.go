@@ -54,6 +54,16 @@ func TestAProblemNamesTheTenantsWhoseFailuresItCounts(t *testing.T) {
 	})
 }
 
+func TestOtherTenantsSuccessesDoNotDiluteATenantsFailures(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := startCell(t, atLevel6)
+		w.finishJobs(w.smallTenants(1)[0], 12, "")
+		w.finishJobs(w.acme, 6, "no")
+		<-time.After(time.Minute)
+		w.wantProblem(problem.FailingJobs, "for acme: 6 of 6 attempts failed")
+	})
+}
+
 func TestSlowlyAlternatingFailuresAreReportedToTheirTenant(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, atLevel6)

@@ -108,6 +108,9 @@ func (l *Leader) finishAttempt(
 		l.end(le)
 	}
 	l.measureEnd(j, le, outcomeOf(f.Kind), f.Ran)
+	if f.Throttled {
+		l.measureThrottle(j)
+	}
 
 	if decided.RunsAgain() && f.WakeAt <= l.draft.entry.Time {
 		l.queueAgain(j, decided)

@@ -55,11 +55,12 @@ const (
 	countExcess    // delivered and not entitled
 	countReserved
 	countReservedOwed
-	countOutcome                                    // plus an Outcome
-	countOnTime  = countOutcome + key(OutcomeCount) // plus a Condition
-	countLate    = countOnTime + key(ConditionCount)
-	countPart    = countLate + key(ConditionCount)     // plus a cell.WaitPart; milliseconds
-	countRefused = countPart + key(cell.WaitPartCount) // plus a reason's number
+	countOutcome                                      // plus an Outcome
+	countOnTime    = countOutcome + key(OutcomeCount) // plus a Condition
+	countLate      = countOnTime + key(ConditionCount)
+	countPart      = countLate + key(ConditionCount) // plus a cell.WaitPart; milliseconds
+	countThrottled = countPart + key(cell.WaitPartCount)
+	countRefused   = countThrottled + 1 // plus a reason's number
 )
 
 const (
@@ -248,6 +249,9 @@ func (c *Cell) Ended(j Job, x Attempt) {
 		follow(&mean.cost, float64(x.Cost))
 	}
 }
+
+// Throttled records that an attempt which ended as Failed was throttled by the job's destination.
+func (c *Cell) Throttled(j Job) { c.row(c.tenant(j.Lane.Tenant), j).add(countThrottled, 1) }
 
 func follow(mean *float64, value float64) {
 	if *mean == 0 {

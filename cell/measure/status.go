@@ -102,6 +102,8 @@ func (c *Cell) LoadOf(id cell.TenantID) (load Load, work int) {
 				succeeded += x.value
 			case k == countOutcome+key(Failed), k == countOutcome+key(Lost):
 				load.Failures += x.value
+			case k == countThrottled:
+				load.Failures -= x.value
 			}
 		}
 	}

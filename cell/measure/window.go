@@ -115,6 +115,7 @@ type Work struct {
 	Submitted           int64
 	Wait, Service       Sketch
 	Outcomes            [OutcomeCount]int64
+	Throttled           int64 // of the Failed outcomes
 	Refused             map[string]int64
 	Cost, EstimateError int64
 	OnTime, Late        [ConditionCount]int64
@@ -191,6 +192,8 @@ func (s *Snapshot) add(w *Work, x sum, level uint8) {
 			w.Refused = map[string]int64{}
 		}
 		w.Refused[s.reasons[k-countRefused]] += x.value
+	case k == countThrottled:
+		w.Throttled += x.value
 	case k >= countPart:
 		w.WaitSeconds[k-countPart] += float64(x.value) / 1e3
 	case k >= countLate:

@@ -103,7 +103,8 @@ func parseJobToken(token string, into *pb.ScanCellRequest) error {
 // groupSums adds up groups of jobs by id.
 type groupSums struct {
 	groups map[string]*groupSum
-	other  int64 // jobs in groups beyond groupsMax
+	other  int64           // jobs in groups beyond groupsMax
+	states map[int32]int64 // in a count, the jobs by state
 }
 
 type groupSum struct {
@@ -113,11 +114,21 @@ type groupSum struct {
 
 func (gs *groupSums) addPiece(_ string, resp *pb.ScanCellResponse) {
 	for _, part := range resp.GetGroups() {
+		gs.addStates(part.GetStates())
 		if len(gs.groups) < groupsMax || gs.groups[part.GetGroup().GetId()] != nil {
 			gs.add(part.GetGroup(), slices.Values(part.GetTenantHashes()))
 		} else {
 			gs.other += part.GetGroup().GetJobs()
 		}
+	}
+}
+
+func (gs *groupSums) addStates(states map[int32]int64) {
+	if gs.states == nil {
+		gs.states = map[int32]int64{}
+	}
+	for state, n := range states {
+		gs.states[state] += n
 	}
 }
 
@@ -138,15 +149,15 @@ func (gs *groupSums) add(part *pb.FailureGroup, tenants iter.Seq[uint64]) {
 	sum.group.Tenants = int64(len(sum.tenants))
 }
 
-// groups returns the cluster's groups, largest first, and the number of jobs in none of them.
+// groups returns the cluster's groups, largest first, and the sums that they come from.
 func (s *Service) groups(
 	ctx context.Context, scan *pb.ScanCellRequest,
-) (groups []*pb.FailureGroup, other int64, gaps []*pb.SearchGap, err error) {
+) (groups []*pb.FailureGroup, all groupSums, gaps []*pb.SearchGap, err error) {
 	scan.Limit = 1 // it is required, but does not apply to groups
 	cells, gaps, err := scanAll(ctx, s, scan, (*groupSums).addPiece)
-	var all groupSums
 	for _, c := range cells {
-		other += c.other
+		all.other += c.other
+		all.addStates(c.states)
 		for _, g := range c.groups {
 			all.add(g.group, maps.Keys(g.tenants))
 		}
@@ -154,21 +165,21 @@ func (s *Service) groups(
 	for _, g := range all.groups {
 		groups = append(groups, g.group)
 	}
-	return client.MergeFailures(groups), other, gaps, err
+	return client.MergeFailures(groups), all, gaps, err
 }
 
 // CountMatches counts the matching jobs and their tenants.
 func (s *Service) CountMatches(
 	ctx context.Context, req *pb.CountMatchesRequest,
 ) (*pb.CountMatchesResponse, error) {
-	groups, _, gaps, err := s.groups(ctx,
+	groups, sums, gaps, err := s.groups(ctx,
 		&pb.ScanCellRequest{
 			Kind: pb.ScanKind_SCAN_KIND_COUNT, Filter: req.GetFilter(), Action: req.GetAction(),
 		})
 	if err != nil {
 		return nil, err
 	}
-	resp := &pb.CountMatchesResponse{Gaps: gaps}
+	resp := &pb.CountMatchesResponse{Gaps: gaps, States: sums.states}
 	if len(groups) > 0 {
 		resp.Jobs, resp.Tenants = groups[0].GetJobs(), groups[0].GetTenants()
 	}
@@ -183,12 +194,12 @@ func (s *Service) SearchFailures(
 	if err != nil {
 		return nil, err
 	}
-	groups, other, gaps, err := s.groups(ctx,
+	groups, sums, gaps, err := s.groups(ctx,
 		&pb.ScanCellRequest{Kind: pb.ScanKind_SCAN_KIND_FAILURES, Filter: req.GetFilter()})
 	if err != nil {
 		return nil, err
 	}
-	shown := min(len(groups), int(limit))
+	shown, other := min(len(groups), int(limit)), sums.other
 	for _, g := range groups[shown:] {
 		other += g.GetJobs()
 	}

@@ -68,6 +68,7 @@ var importTable = []Layer{
 	{Path: rpc, Kind: Wire, May: []string{pb}},
 	{Path: tracing, Kind: Wire, May: []string{"cell", pb}},
 	{Path: "proto/costline", Kind: Wire, May: []string{pb}},
+	{Path: "proto/jobtable", Kind: Wire, May: []string{pb}},
 	{Path: "proto/problem", Kind: Wire, May: []string{"cell/text/display", pb}},
 	{Path: "proto/tenantpage", Kind: Wire, May: []string{"cell", "cell/admit", pb}},
 	{Path: "proto/wire", Kind: Wire, May: []string{"cell", pb, rpc}},
@@ -347,7 +348,7 @@ var importTable = []Layer{
 	}},
 	{Path: "dataplane/console", Kind: Edge, May: []string{
 		"cell", "cell/cause", "cell/text/display", "dataplane/client", "dataplane/internal/limit",
-		"proto/problem", "proto/tenantpage", "proto/wire", pb, rpc,
+		"proto/jobtable", "proto/problem", "proto/tenantpage", "proto/wire", pb, rpc,
 	}},
 	{Path: "dataplane/incident", Kind: Edge, May: []string{
 		"cell", "cell/admit", "cell/cause", "cell/health", "cell/history/flight",

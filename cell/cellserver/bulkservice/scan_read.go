@@ -205,23 +205,26 @@ func (n *newestJobs) add(j *engine.Job) bool {
 // count returns one group with all matching jobs.
 func (w *scan) count(ctx context.Context, f *filter) ([]*pb.ScanGroup, error) {
 	var g failureGroup
+	states := map[int32]int64{}
 	err := w.lanes(ctx, func(l *engine.Lane) bool {
 		if f.stranded != nil {
 			return w.countStranded(l, f, &g)
 		}
 		if !f.byStateAlone() || f.class != 0 {
-			return w.jobs(l, f, nil, func(*engine.Job) bool {
+			return w.jobs(l, f, nil, func(j *engine.Job) bool {
 				g.count(l.ID.Tenant, 1)
+				states[int32(convert.StateTo(j.State))]++
 				return true
 			})
 		}
 		for _, st := range f.states {
 			g.count(l.ID.Tenant, l.Count(st))
+			states[int32(convert.StateTo(st))] += l.Count(st)
 		}
 		return true
 	})
 	return []*pb.ScanGroup{
-		{Group: &pb.FailureGroup{Jobs: g.jobs}, TenantHashes: tenantHashes(g.tenants)},
+		{Group: &pb.FailureGroup{Jobs: g.jobs}, TenantHashes: tenantHashes(g.tenants), States: states},
 	}, err
 }
 

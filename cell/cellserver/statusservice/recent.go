@@ -36,6 +36,7 @@ type activityLog struct {
 	failed tally.Count  // all failed and lost attempts, over the same window as errors
 
 	attempts, posts health.Failures // by operation, and by a webhook's host
+	operations      health.Operations
 	series          health.Series
 	away            awayLanes
 	totals          Totals
@@ -124,14 +125,24 @@ func (x *activityLog) add(state *engine.State, f engine.Fact, r *engine.Result) 
 	}
 }
 
-// end counts the end of an attempt. A released or preempted attempt neither succeeded nor failed.
+// end counts the end of an attempt. A released, preempted or throttled attempt neither succeeded nor
+// failed.
 func (x *activityLog) end(state *engine.State, f *engine.OutcomeFact, r *engine.Result) {
+	if f.Throttled {
+		if j := state.Job(f.ID); j != nil {
+			x.operations.Add(state.Time(), string(j.Spec.Operation), health.Attempts{Throttled: 1})
+		}
+		return
+	}
+
 	text := f.Error
 	switch f.Kind {
 	case engine.OutcomeSuccess:
 		x.entry[didSucceed]++
 		if j := state.Tried(f.ID); j != nil {
 			x.attempts.Succeed(state.Time(), j.Lane.ID.Tenant, string(j.Spec.Operation))
+			x.operations.Add(state.Time(), string(j.Spec.Operation),
+				health.Attempts{Succeeded: 1, RunSeconds: f.Ran.Seconds()})
 		}
 		return
 	case engine.OutcomeFailure, engine.OutcomeFatal:
@@ -151,6 +162,7 @@ func (x *activityLog) end(state *engine.State, f *engine.OutcomeFact, r *engine.
 	if j := state.Job(f.ID); j != nil {
 		x.errors.Add(state.Time(), string(j.Spec.Operation), text, string(j.Lane.ID.Tenant))
 		x.failed.Add(state.Time(), 1)
+		x.operations.Add(state.Time(), string(j.Spec.Operation), health.Attempts{Failed: 1})
 		x.attempts.Fail(state.Time(), failureOf(j, string(j.Spec.Operation), retried))
 	}
 }
@@ -217,13 +229,15 @@ func (x *activityLog) endEntry(state *engine.State, a *engine.Applied) {
 	x.entry = activity{}
 }
 
+// start returns the time from which the activity is known, given the process's start time.
+func (x *activityLog) start(process cell.Instant) cell.Instant {
+	return min(process, cmp.Or(x.began, process))
+}
+
 // status returns the recent activity and the most frequent errors. start is the process's start
 // time.
 func (x *activityLog) status(now, start cell.Instant) (*pb.Activity, []*pb.FailureCount) {
-	if x.began != 0 {
-		start = min(start, x.began)
-	}
-	window := min(activityWindow, max(time.Second, now.Sub(start)))
+	window := min(activityWindow, max(time.Second, now.Sub(x.start(start))))
 	sum := func(i int) int64 { return x.counts[i].Sum(now) }
 	a := &pb.Activity{
 		Window: durationpb.New(window), Submitted: sum(didSubmit), Started: sum(didStart),

@@ -106,7 +106,7 @@ func planTo(name string, w *measure.Window) *pb.PlanMeasures {
 		m.Submitted += work.Submitted
 		m.Started += work.Wait.Count()
 		m.Succeeded += work.Outcomes[measure.Succeeded]
-		m.Failed += work.Outcomes[measure.Failed] + work.Outcomes[measure.Lost]
+		m.Failed += work.Outcomes[measure.Failed] + work.Outcomes[measure.Lost] - work.Throttled
 		m.Cost += work.Cost
 		for _, n := range work.Refused {
 			m.Rejected += n

@@ -8,6 +8,7 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -49,6 +50,10 @@ func (h Status) GetStatus(
 			cell.Invalidf("lanes_max", "use a value in that range", "is outside 0 to 500"))
 	}
 	n := census{lanesMax: lanes, now: s.replica.Now(), jobs: &pb.JobCounts{}}
+	var window time.Duration
+	if req.GetOperations() {
+		s.replica.View(func(v replica.View) { n.operations, window = s.recentOperations(v) })
+	}
 	if err := s.replica.Scan(ctx, n.step); err != nil {
 		return nil, s.server.Fail(ctx, err)
 	}
@@ -64,6 +69,7 @@ func (h Status) GetStatus(
 	resp.Memory, resp.Refusals = s.memoryStatus(), s.server.RecentRejections(ctx)
 	resp.Overload = s.overloadStatus()
 	resp.Observed = s.observedStatus()
+	resp.Operations, resp.OperationsWindow = n.operations.sorted(), wire.Duration(window)
 	leader.SortSessions(sessions)
 	for i := range sessions {
 		resp.Workers = append(resp.Workers, workerTo(&sessions[i]))
@@ -121,12 +127,13 @@ func headroomTo(h sched.Headroom) *pb.HeadroomStatus {
 // census counts jobs and finds the lanes with the oldest waiting jobs, a few tenants at a time. It
 // skips lanes that are elsewhere, since their own cell counts them.
 type census struct {
-	lanesMax int // the limit on oldest
-	now      cell.Instant
-	tenants  int // visited so far
-	jobs     *pb.JobCounts
-	ready    [2]int64 // by class
-	oldest   []waitingLane
+	lanesMax   int // the limit on oldest
+	now        cell.Instant
+	tenants    int // visited so far
+	jobs       *pb.JobCounts
+	ready      [2]int64 // by class
+	oldest     []waitingLane
+	operations operationRows // nil unless they were requested
 }
 
 // censusPiece is the number of tenants visited per hold of the cell's lock.
@@ -150,6 +157,9 @@ func (n *census) step(v replica.View) (more bool, err error) {
 			}
 			n.ready[i] += l.Count(engine.Ready)
 			n.count(l)
+			if n.operations != nil {
+				n.operations.addBacklog(v, l)
+			}
 			if live, _ := l.Live(); live > 0 && n.lanesMax > 0 {
 				n.keep(v, l)
 			}

@@ -97,6 +97,7 @@ func errorLine(j *engine.Job) string {
 // tenants for which they mostly fail.
 func (x *survey) finishFailures() {
 	for name, op := range x.failing {
+		own := op.Counts
 		succeeded, known := x.service.recent.attempts.Succeeded(x.now, name)
 		if x.only == "" {
 			op.Succeeded = max(op.Succeeded, succeeded)
@@ -116,8 +117,14 @@ func (x *survey) finishFailures() {
 			merged.Add(p)
 		}
 		x.objects = append(x.objects, op.tenants...)
+
+		// Failures that are specific to the named tenants are not diluted with the others' successes.
+		figures := op.Counts
+		if len(op.tenants) == 1 || len(op.mostly) == len(op.tenants) {
+			figures = own
+		}
 		for _, p := range merged.All() {
-			p.Count, p.Total, p.Retried = op.Failed, op.Total(), op.Retried
+			p.Count, p.Total, p.Retried = figures.Failed, figures.Total(), figures.Retried
 			x.found.Add(p)
 		}
 	}

@@ -398,10 +398,13 @@ func (x *CountMatchesRequest) GetAction() BulkAction {
 
 // CountMatchesResponse is the response of CrossTenantService.CountMatches.
 type CountMatchesResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Jobs          int64                  `protobuf:"varint,1,opt,name=jobs,proto3" json:"jobs,omitempty"`
-	Tenants       int64                  `protobuf:"varint,2,opt,name=tenants,proto3" json:"tenants,omitempty"`
-	Gaps          []*SearchGap           `protobuf:"bytes,3,rep,name=gaps,proto3" json:"gaps,omitempty"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Jobs    int64                  `protobuf:"varint,1,opt,name=jobs,proto3" json:"jobs,omitempty"`
+	Tenants int64                  `protobuf:"varint,2,opt,name=tenants,proto3" json:"tenants,omitempty"`
+	Gaps    []*SearchGap           `protobuf:"bytes,3,rep,name=gaps,proto3" json:"gaps,omitempty"`
+	// The jobs by the number of their JobState. It omits stranded jobs, and the jobs of cells that run
+	// an earlier release.
+	States        map[int32]int64 `protobuf:"bytes,4,rep,name=states,proto3" json:"states,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -453,6 +456,13 @@ func (x *CountMatchesResponse) GetTenants() int64 {
 func (x *CountMatchesResponse) GetGaps() []*SearchGap {
 	if x != nil {
 		return x.Gaps
+	}
+	return nil
+}
+
+func (x *CountMatchesResponse) GetStates() map[int32]int64 {
+	if x != nil {
+		return x.States
 	}
 	return nil
 }
@@ -1743,7 +1753,9 @@ type ScanGroup struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Group *FailureGroup          `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
 	// Hashes of its tenants' ids, so that a tenant in several pieces or cells is counted once.
-	TenantHashes  []uint64 `protobuf:"fixed64,2,rep,packed,name=tenant_hashes,json=tenantHashes,proto3" json:"tenant_hashes,omitempty"`
+	TenantHashes []uint64 `protobuf:"fixed64,2,rep,packed,name=tenant_hashes,json=tenantHashes,proto3" json:"tenant_hashes,omitempty"`
+	// In a count, the jobs by the number of their JobState.
+	States        map[int32]int64 `protobuf:"bytes,3,rep,name=states,proto3" json:"states,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1788,6 +1800,13 @@ func (x *ScanGroup) GetGroup() *FailureGroup {
 func (x *ScanGroup) GetTenantHashes() []uint64 {
 	if x != nil {
 		return x.TenantHashes
+	}
+	return nil
+}
+
+func (x *ScanGroup) GetStates() map[int32]int64 {
+	if x != nil {
+		return x.States
 	}
 	return nil
 }
@@ -1950,11 +1969,15 @@ const file_fairlead_v1_search_proto_rawDesc = "" +
 	"\x04gaps\x18\x03 \x03(\v2\x16.fairlead.v1.SearchGapR\x04gaps\"v\n" +
 	"\x13CountMatchesRequest\x12.\n" +
 	"\x06filter\x18\x01 \x01(\v2\x16.fairlead.v1.JobFilterR\x06filter\x12/\n" +
-	"\x06action\x18\x02 \x01(\x0e2\x17.fairlead.v1.BulkActionR\x06action\"p\n" +
+	"\x06action\x18\x02 \x01(\x0e2\x17.fairlead.v1.BulkActionR\x06action\"\xf2\x01\n" +
 	"\x14CountMatchesResponse\x12\x12\n" +
 	"\x04jobs\x18\x01 \x01(\x03R\x04jobs\x12\x18\n" +
 	"\atenants\x18\x02 \x01(\x03R\atenants\x12*\n" +
-	"\x04gaps\x18\x03 \x03(\v2\x16.fairlead.v1.SearchGapR\x04gaps\"]\n" +
+	"\x04gaps\x18\x03 \x03(\v2\x16.fairlead.v1.SearchGapR\x04gaps\x12E\n" +
+	"\x06states\x18\x04 \x03(\v2-.fairlead.v1.CountMatchesResponse.StatesEntryR\x06states\x1a9\n" +
+	"\vStatesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\x05R\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"]\n" +
 	"\x15SearchFailuresRequest\x12.\n" +
 	"\x06filter\x18\x01 \x01(\v2\x16.fairlead.v1.JobFilterR\x06filter\x12\x14\n" +
 	"\x05limit\x18\x02 \x01(\x05R\x05limit\"\x96\x01\n" +
@@ -2039,10 +2062,14 @@ const file_fairlead_v1_search_proto_rawDesc = "" +
 	"LaneSwitch\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12+\n" +
 	"\x03age\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x03age\x12\x16\n" +
-	"\x06fenced\x18\x03 \x01(\bR\x06fenced\"a\n" +
+	"\x06fenced\x18\x03 \x01(\bR\x06fenced\"\xd8\x01\n" +
 	"\tScanGroup\x12/\n" +
 	"\x05group\x18\x01 \x01(\v2\x19.fairlead.v1.FailureGroupR\x05group\x12#\n" +
-	"\rtenant_hashes\x18\x02 \x03(\x06R\ftenantHashes\"~\n" +
+	"\rtenant_hashes\x18\x02 \x03(\x06R\ftenantHashes\x12:\n" +
+	"\x06states\x18\x03 \x03(\v2\".fairlead.v1.ScanGroup.StatesEntryR\x06states\x1a9\n" +
+	"\vStatesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\x05R\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"~\n" +
 	"\x15ChangeCellBulkRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06resume\x18\x02 \x01(\fR\x06resume\x12)\n" +
@@ -2088,7 +2115,7 @@ func file_fairlead_v1_search_proto_rawDescGZIP() []byte {
 }
 
 var file_fairlead_v1_search_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_fairlead_v1_search_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
+var file_fairlead_v1_search_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
 var file_fairlead_v1_search_proto_goTypes = []any{
 	(ScanKind)(0),                    // 0: fairlead.v1.ScanKind
 	(*SearchGap)(nil),                // 1: fairlead.v1.SearchGap
@@ -2121,86 +2148,90 @@ var file_fairlead_v1_search_proto_goTypes = []any{
 	(*ScanGroup)(nil),                // 28: fairlead.v1.ScanGroup
 	(*ChangeCellBulkRequest)(nil),    // 29: fairlead.v1.ChangeCellBulkRequest
 	(*ChangeCellBulkResponse)(nil),   // 30: fairlead.v1.ChangeCellBulkResponse
-	(*Job)(nil),                      // 31: fairlead.v1.Job
-	(*JobFilter)(nil),                // 32: fairlead.v1.JobFilter
-	(BulkAction)(0),                  // 33: fairlead.v1.BulkAction
-	(*FailureGroup)(nil),             // 34: fairlead.v1.FailureGroup
-	(*Schedule)(nil),                 // 35: fairlead.v1.Schedule
-	(*Batch)(nil),                    // 36: fairlead.v1.Batch
-	(*Bulk)(nil),                     // 37: fairlead.v1.Bulk
-	(*BulkSpec)(nil),                 // 38: fairlead.v1.BulkSpec
-	(*timestamppb.Timestamp)(nil),    // 39: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),      // 40: google.protobuf.Duration
+	nil,                              // 31: fairlead.v1.CountMatchesResponse.StatesEntry
+	nil,                              // 32: fairlead.v1.ScanGroup.StatesEntry
+	(*Job)(nil),                      // 33: fairlead.v1.Job
+	(*JobFilter)(nil),                // 34: fairlead.v1.JobFilter
+	(BulkAction)(0),                  // 35: fairlead.v1.BulkAction
+	(*FailureGroup)(nil),             // 36: fairlead.v1.FailureGroup
+	(*Schedule)(nil),                 // 37: fairlead.v1.Schedule
+	(*Batch)(nil),                    // 38: fairlead.v1.Batch
+	(*Bulk)(nil),                     // 39: fairlead.v1.Bulk
+	(*BulkSpec)(nil),                 // 40: fairlead.v1.BulkSpec
+	(*timestamppb.Timestamp)(nil),    // 41: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),      // 42: google.protobuf.Duration
 }
 var file_fairlead_v1_search_proto_depIdxs = []int32{
-	31, // 0: fairlead.v1.TenantJob.job:type_name -> fairlead.v1.Job
-	32, // 1: fairlead.v1.SearchJobsRequest.filter:type_name -> fairlead.v1.JobFilter
+	33, // 0: fairlead.v1.TenantJob.job:type_name -> fairlead.v1.Job
+	34, // 1: fairlead.v1.SearchJobsRequest.filter:type_name -> fairlead.v1.JobFilter
 	2,  // 2: fairlead.v1.SearchJobsResponse.jobs:type_name -> fairlead.v1.TenantJob
 	1,  // 3: fairlead.v1.SearchJobsResponse.gaps:type_name -> fairlead.v1.SearchGap
-	32, // 4: fairlead.v1.CountMatchesRequest.filter:type_name -> fairlead.v1.JobFilter
-	33, // 5: fairlead.v1.CountMatchesRequest.action:type_name -> fairlead.v1.BulkAction
+	34, // 4: fairlead.v1.CountMatchesRequest.filter:type_name -> fairlead.v1.JobFilter
+	35, // 5: fairlead.v1.CountMatchesRequest.action:type_name -> fairlead.v1.BulkAction
 	1,  // 6: fairlead.v1.CountMatchesResponse.gaps:type_name -> fairlead.v1.SearchGap
-	32, // 7: fairlead.v1.SearchFailuresRequest.filter:type_name -> fairlead.v1.JobFilter
-	34, // 8: fairlead.v1.SearchFailuresResponse.groups:type_name -> fairlead.v1.FailureGroup
-	1,  // 9: fairlead.v1.SearchFailuresResponse.gaps:type_name -> fairlead.v1.SearchGap
-	11, // 10: fairlead.v1.SearchSchedulesResponse.tenants:type_name -> fairlead.v1.TenantSchedules
-	1,  // 11: fairlead.v1.SearchSchedulesResponse.gaps:type_name -> fairlead.v1.SearchGap
-	35, // 12: fairlead.v1.TenantSchedules.schedules:type_name -> fairlead.v1.Schedule
-	14, // 13: fairlead.v1.SearchBatchesResponse.tenants:type_name -> fairlead.v1.TenantBatches
-	1,  // 14: fairlead.v1.SearchBatchesResponse.gaps:type_name -> fairlead.v1.SearchGap
-	36, // 15: fairlead.v1.TenantBatches.batches:type_name -> fairlead.v1.Batch
-	37, // 16: fairlead.v1.ClusterBulk.bulk:type_name -> fairlead.v1.Bulk
-	15, // 17: fairlead.v1.SearchBulksResponse.bulks:type_name -> fairlead.v1.ClusterBulk
-	1,  // 18: fairlead.v1.SearchBulksResponse.gaps:type_name -> fairlead.v1.SearchGap
-	38, // 19: fairlead.v1.StartClusterBulkRequest.spec:type_name -> fairlead.v1.BulkSpec
-	15, // 20: fairlead.v1.StartClusterBulkResponse.bulk:type_name -> fairlead.v1.ClusterBulk
-	1,  // 21: fairlead.v1.StartClusterBulkResponse.gaps:type_name -> fairlead.v1.SearchGap
-	15, // 22: fairlead.v1.GetClusterBulkResponse.bulk:type_name -> fairlead.v1.ClusterBulk
-	1,  // 23: fairlead.v1.GetClusterBulkResponse.gaps:type_name -> fairlead.v1.SearchGap
-	15, // 24: fairlead.v1.StopClusterBulkResponse.bulk:type_name -> fairlead.v1.ClusterBulk
-	1,  // 25: fairlead.v1.StopClusterBulkResponse.gaps:type_name -> fairlead.v1.SearchGap
-	0,  // 26: fairlead.v1.ScanCellRequest.kind:type_name -> fairlead.v1.ScanKind
-	32, // 27: fairlead.v1.ScanCellRequest.filter:type_name -> fairlead.v1.JobFilter
-	33, // 28: fairlead.v1.ScanCellRequest.action:type_name -> fairlead.v1.BulkAction
-	39, // 29: fairlead.v1.ScanCellRequest.before_time:type_name -> google.protobuf.Timestamp
-	26, // 30: fairlead.v1.ScanCellResponse.progress:type_name -> fairlead.v1.ScanProgress
-	2,  // 31: fairlead.v1.ScanCellResponse.jobs:type_name -> fairlead.v1.TenantJob
-	28, // 32: fairlead.v1.ScanCellResponse.groups:type_name -> fairlead.v1.ScanGroup
-	15, // 33: fairlead.v1.ScanCellResponse.bulks:type_name -> fairlead.v1.ClusterBulk
-	27, // 34: fairlead.v1.ScanProgress.switches:type_name -> fairlead.v1.LaneSwitch
-	40, // 35: fairlead.v1.LaneSwitch.age:type_name -> google.protobuf.Duration
-	34, // 36: fairlead.v1.ScanGroup.group:type_name -> fairlead.v1.FailureGroup
-	38, // 37: fairlead.v1.ChangeCellBulkRequest.spec:type_name -> fairlead.v1.BulkSpec
-	26, // 38: fairlead.v1.ChangeCellBulkResponse.progress:type_name -> fairlead.v1.ScanProgress
-	15, // 39: fairlead.v1.ChangeCellBulkResponse.bulk:type_name -> fairlead.v1.ClusterBulk
-	1,  // 40: fairlead.v1.ChangeCellBulkResponse.gaps:type_name -> fairlead.v1.SearchGap
-	3,  // 41: fairlead.v1.CrossTenantService.SearchJobs:input_type -> fairlead.v1.SearchJobsRequest
-	5,  // 42: fairlead.v1.CrossTenantService.CountMatches:input_type -> fairlead.v1.CountMatchesRequest
-	7,  // 43: fairlead.v1.CrossTenantService.SearchFailures:input_type -> fairlead.v1.SearchFailuresRequest
-	9,  // 44: fairlead.v1.CrossTenantService.SearchSchedules:input_type -> fairlead.v1.SearchSchedulesRequest
-	12, // 45: fairlead.v1.CrossTenantService.SearchBatches:input_type -> fairlead.v1.SearchBatchesRequest
-	16, // 46: fairlead.v1.CrossTenantService.SearchBulks:input_type -> fairlead.v1.SearchBulksRequest
-	18, // 47: fairlead.v1.CrossTenantService.StartClusterBulk:input_type -> fairlead.v1.StartClusterBulkRequest
-	20, // 48: fairlead.v1.CrossTenantService.GetClusterBulk:input_type -> fairlead.v1.GetClusterBulkRequest
-	22, // 49: fairlead.v1.CrossTenantService.StopClusterBulk:input_type -> fairlead.v1.StopClusterBulkRequest
-	24, // 50: fairlead.v1.CellScanService.ScanCell:input_type -> fairlead.v1.ScanCellRequest
-	29, // 51: fairlead.v1.CellScanService.ChangeCellBulk:input_type -> fairlead.v1.ChangeCellBulkRequest
-	4,  // 52: fairlead.v1.CrossTenantService.SearchJobs:output_type -> fairlead.v1.SearchJobsResponse
-	6,  // 53: fairlead.v1.CrossTenantService.CountMatches:output_type -> fairlead.v1.CountMatchesResponse
-	8,  // 54: fairlead.v1.CrossTenantService.SearchFailures:output_type -> fairlead.v1.SearchFailuresResponse
-	10, // 55: fairlead.v1.CrossTenantService.SearchSchedules:output_type -> fairlead.v1.SearchSchedulesResponse
-	13, // 56: fairlead.v1.CrossTenantService.SearchBatches:output_type -> fairlead.v1.SearchBatchesResponse
-	17, // 57: fairlead.v1.CrossTenantService.SearchBulks:output_type -> fairlead.v1.SearchBulksResponse
-	19, // 58: fairlead.v1.CrossTenantService.StartClusterBulk:output_type -> fairlead.v1.StartClusterBulkResponse
-	21, // 59: fairlead.v1.CrossTenantService.GetClusterBulk:output_type -> fairlead.v1.GetClusterBulkResponse
-	23, // 60: fairlead.v1.CrossTenantService.StopClusterBulk:output_type -> fairlead.v1.StopClusterBulkResponse
-	25, // 61: fairlead.v1.CellScanService.ScanCell:output_type -> fairlead.v1.ScanCellResponse
-	30, // 62: fairlead.v1.CellScanService.ChangeCellBulk:output_type -> fairlead.v1.ChangeCellBulkResponse
-	52, // [52:63] is the sub-list for method output_type
-	41, // [41:52] is the sub-list for method input_type
-	41, // [41:41] is the sub-list for extension type_name
-	41, // [41:41] is the sub-list for extension extendee
-	0,  // [0:41] is the sub-list for field type_name
+	31, // 7: fairlead.v1.CountMatchesResponse.states:type_name -> fairlead.v1.CountMatchesResponse.StatesEntry
+	34, // 8: fairlead.v1.SearchFailuresRequest.filter:type_name -> fairlead.v1.JobFilter
+	36, // 9: fairlead.v1.SearchFailuresResponse.groups:type_name -> fairlead.v1.FailureGroup
+	1,  // 10: fairlead.v1.SearchFailuresResponse.gaps:type_name -> fairlead.v1.SearchGap
+	11, // 11: fairlead.v1.SearchSchedulesResponse.tenants:type_name -> fairlead.v1.TenantSchedules
+	1,  // 12: fairlead.v1.SearchSchedulesResponse.gaps:type_name -> fairlead.v1.SearchGap
+	37, // 13: fairlead.v1.TenantSchedules.schedules:type_name -> fairlead.v1.Schedule
+	14, // 14: fairlead.v1.SearchBatchesResponse.tenants:type_name -> fairlead.v1.TenantBatches
+	1,  // 15: fairlead.v1.SearchBatchesResponse.gaps:type_name -> fairlead.v1.SearchGap
+	38, // 16: fairlead.v1.TenantBatches.batches:type_name -> fairlead.v1.Batch
+	39, // 17: fairlead.v1.ClusterBulk.bulk:type_name -> fairlead.v1.Bulk
+	15, // 18: fairlead.v1.SearchBulksResponse.bulks:type_name -> fairlead.v1.ClusterBulk
+	1,  // 19: fairlead.v1.SearchBulksResponse.gaps:type_name -> fairlead.v1.SearchGap
+	40, // 20: fairlead.v1.StartClusterBulkRequest.spec:type_name -> fairlead.v1.BulkSpec
+	15, // 21: fairlead.v1.StartClusterBulkResponse.bulk:type_name -> fairlead.v1.ClusterBulk
+	1,  // 22: fairlead.v1.StartClusterBulkResponse.gaps:type_name -> fairlead.v1.SearchGap
+	15, // 23: fairlead.v1.GetClusterBulkResponse.bulk:type_name -> fairlead.v1.ClusterBulk
+	1,  // 24: fairlead.v1.GetClusterBulkResponse.gaps:type_name -> fairlead.v1.SearchGap
+	15, // 25: fairlead.v1.StopClusterBulkResponse.bulk:type_name -> fairlead.v1.ClusterBulk
+	1,  // 26: fairlead.v1.StopClusterBulkResponse.gaps:type_name -> fairlead.v1.SearchGap
+	0,  // 27: fairlead.v1.ScanCellRequest.kind:type_name -> fairlead.v1.ScanKind
+	34, // 28: fairlead.v1.ScanCellRequest.filter:type_name -> fairlead.v1.JobFilter
+	35, // 29: fairlead.v1.ScanCellRequest.action:type_name -> fairlead.v1.BulkAction
+	41, // 30: fairlead.v1.ScanCellRequest.before_time:type_name -> google.protobuf.Timestamp
+	26, // 31: fairlead.v1.ScanCellResponse.progress:type_name -> fairlead.v1.ScanProgress
+	2,  // 32: fairlead.v1.ScanCellResponse.jobs:type_name -> fairlead.v1.TenantJob
+	28, // 33: fairlead.v1.ScanCellResponse.groups:type_name -> fairlead.v1.ScanGroup
+	15, // 34: fairlead.v1.ScanCellResponse.bulks:type_name -> fairlead.v1.ClusterBulk
+	27, // 35: fairlead.v1.ScanProgress.switches:type_name -> fairlead.v1.LaneSwitch
+	42, // 36: fairlead.v1.LaneSwitch.age:type_name -> google.protobuf.Duration
+	36, // 37: fairlead.v1.ScanGroup.group:type_name -> fairlead.v1.FailureGroup
+	32, // 38: fairlead.v1.ScanGroup.states:type_name -> fairlead.v1.ScanGroup.StatesEntry
+	40, // 39: fairlead.v1.ChangeCellBulkRequest.spec:type_name -> fairlead.v1.BulkSpec
+	26, // 40: fairlead.v1.ChangeCellBulkResponse.progress:type_name -> fairlead.v1.ScanProgress
+	15, // 41: fairlead.v1.ChangeCellBulkResponse.bulk:type_name -> fairlead.v1.ClusterBulk
+	1,  // 42: fairlead.v1.ChangeCellBulkResponse.gaps:type_name -> fairlead.v1.SearchGap
+	3,  // 43: fairlead.v1.CrossTenantService.SearchJobs:input_type -> fairlead.v1.SearchJobsRequest
+	5,  // 44: fairlead.v1.CrossTenantService.CountMatches:input_type -> fairlead.v1.CountMatchesRequest
+	7,  // 45: fairlead.v1.CrossTenantService.SearchFailures:input_type -> fairlead.v1.SearchFailuresRequest
+	9,  // 46: fairlead.v1.CrossTenantService.SearchSchedules:input_type -> fairlead.v1.SearchSchedulesRequest
+	12, // 47: fairlead.v1.CrossTenantService.SearchBatches:input_type -> fairlead.v1.SearchBatchesRequest
+	16, // 48: fairlead.v1.CrossTenantService.SearchBulks:input_type -> fairlead.v1.SearchBulksRequest
+	18, // 49: fairlead.v1.CrossTenantService.StartClusterBulk:input_type -> fairlead.v1.StartClusterBulkRequest
+	20, // 50: fairlead.v1.CrossTenantService.GetClusterBulk:input_type -> fairlead.v1.GetClusterBulkRequest
+	22, // 51: fairlead.v1.CrossTenantService.StopClusterBulk:input_type -> fairlead.v1.StopClusterBulkRequest
+	24, // 52: fairlead.v1.CellScanService.ScanCell:input_type -> fairlead.v1.ScanCellRequest
+	29, // 53: fairlead.v1.CellScanService.ChangeCellBulk:input_type -> fairlead.v1.ChangeCellBulkRequest
+	4,  // 54: fairlead.v1.CrossTenantService.SearchJobs:output_type -> fairlead.v1.SearchJobsResponse
+	6,  // 55: fairlead.v1.CrossTenantService.CountMatches:output_type -> fairlead.v1.CountMatchesResponse
+	8,  // 56: fairlead.v1.CrossTenantService.SearchFailures:output_type -> fairlead.v1.SearchFailuresResponse
+	10, // 57: fairlead.v1.CrossTenantService.SearchSchedules:output_type -> fairlead.v1.SearchSchedulesResponse
+	13, // 58: fairlead.v1.CrossTenantService.SearchBatches:output_type -> fairlead.v1.SearchBatchesResponse
+	17, // 59: fairlead.v1.CrossTenantService.SearchBulks:output_type -> fairlead.v1.SearchBulksResponse
+	19, // 60: fairlead.v1.CrossTenantService.StartClusterBulk:output_type -> fairlead.v1.StartClusterBulkResponse
+	21, // 61: fairlead.v1.CrossTenantService.GetClusterBulk:output_type -> fairlead.v1.GetClusterBulkResponse
+	23, // 62: fairlead.v1.CrossTenantService.StopClusterBulk:output_type -> fairlead.v1.StopClusterBulkResponse
+	25, // 63: fairlead.v1.CellScanService.ScanCell:output_type -> fairlead.v1.ScanCellResponse
+	30, // 64: fairlead.v1.CellScanService.ChangeCellBulk:output_type -> fairlead.v1.ChangeCellBulkResponse
+	54, // [54:65] is the sub-list for method output_type
+	43, // [43:54] is the sub-list for method input_type
+	43, // [43:43] is the sub-list for extension type_name
+	43, // [43:43] is the sub-list for extension extendee
+	0,  // [0:43] is the sub-list for field type_name
 }
 
 func init() { file_fairlead_v1_search_proto_init() }
@@ -2218,7 +2249,7 @@ func file_fairlead_v1_search_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fairlead_v1_search_proto_rawDesc), len(file_fairlead_v1_search_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   30,
+			NumMessages:   32,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -28,7 +28,9 @@ type GetStatusRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The number of lanes to list, those with the oldest waiting job first: at most 500. The default
 	// is 20.
-	LanesMax      int32 `protobuf:"varint,1,opt,name=lanes_max,json=lanesMax,proto3" json:"lanes_max,omitempty"`
+	LanesMax int32 `protobuf:"varint,1,opt,name=lanes_max,json=lanesMax,proto3" json:"lanes_max,omitempty"`
+	// Also return the backlog and the activity of each operation.
+	Operations    bool `protobuf:"varint,2,opt,name=operations,proto3" json:"operations,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -68,6 +70,13 @@ func (x *GetStatusRequest) GetLanesMax() int32 {
 		return x.LanesMax
 	}
 	return 0
+}
+
+func (x *GetStatusRequest) GetOperations() bool {
+	if x != nil {
+		return x.Operations
+	}
+	return false
 }
 
 // GetStatusResponse is the response of StatusService.GetStatus.
@@ -121,9 +130,15 @@ type GetStatusResponse struct {
 	// Up to 20 tenants that observed limits would have rejected in the last 10 minutes, worst first.
 	Observed []*RefusalCount `protobuf:"bytes,36,rep,name=observed,proto3" json:"observed,omitempty"`
 	// One entry for each set of workers that holds slots back from backlogs.
-	Headroom      []*HeadroomStatus `protobuf:"bytes,45,rep,name=headroom,proto3" json:"headroom,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Headroom []*HeadroomStatus `protobuf:"bytes,45,rep,name=headroom,proto3" json:"headroom,omitempty"`
+	// If they were requested, the operations that have a backlog or recent attempts, ordered by name.
+	// Those beyond the first 1,024 are combined as "(other)".
+	Operations []*OperationStatus `protobuf:"bytes,46,rep,name=operations,proto3" json:"operations,omitempty"`
+	// The period in which their attempts are counted: five minutes, or less if the replica started
+	// more recently. Unset if they were not requested or the cell runs an earlier release.
+	OperationsWindow *durationpb.Duration `protobuf:"bytes,47,opt,name=operations_window,json=operationsWindow,proto3" json:"operations_window,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *GetStatusResponse) Reset() {
@@ -345,6 +360,144 @@ func (x *GetStatusResponse) GetHeadroom() []*HeadroomStatus {
 	return nil
 }
 
+func (x *GetStatusResponse) GetOperations() []*OperationStatus {
+	if x != nil {
+		return x.Operations
+	}
+	return nil
+}
+
+func (x *GetStatusResponse) GetOperationsWindow() *durationpb.Duration {
+	if x != nil {
+		return x.OperationsWindow
+	}
+	return nil
+}
+
+// OperationStatus is the backlog and the recent activity of one operation, for all tenants.
+type OperationStatus struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Operation string                 `protobuf:"bytes,1,opt,name=operation,proto3" json:"operation,omitempty"`
+	// The ready jobs, including paused ones.
+	Ready int64 `protobuf:"varint,2,opt,name=ready,proto3" json:"ready,omitempty"`
+	// The attempts that succeeded, that failed or were lost, and that the job's destination
+	// throttled. A throttled attempt is not a failure.
+	Succeeded int64 `protobuf:"varint,3,opt,name=succeeded,proto3" json:"succeeded,omitempty"`
+	Failed    int64 `protobuf:"varint,4,opt,name=failed,proto3" json:"failed,omitempty"`
+	Throttled int64 `protobuf:"varint,5,opt,name=throttled,proto3" json:"throttled,omitempty"`
+	// Jobs that succeeded per second.
+	Throughput float64 `protobuf:"fixed64,6,opt,name=throughput,proto3" json:"throughput,omitempty"`
+	// The mean run time of the attempts that succeeded. Unset if there were none.
+	RunTime *durationpb.Duration `protobuf:"bytes,7,opt,name=run_time,json=runTime,proto3" json:"run_time,omitempty"`
+	// The live workers that offer the operation, their slots, and when it was paused for all tenants.
+	// A cell leaves these unset; `fairlead operation list --all` fills them in.
+	Workers       int64                  `protobuf:"varint,8,opt,name=workers,proto3" json:"workers,omitempty"`
+	Slots         int64                  `protobuf:"varint,9,opt,name=slots,proto3" json:"slots,omitempty"`
+	PauseTime     *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=pause_time,json=pauseTime,proto3" json:"pause_time,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OperationStatus) Reset() {
+	*x = OperationStatus{}
+	mi := &file_fairlead_v1_status_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OperationStatus) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OperationStatus) ProtoMessage() {}
+
+func (x *OperationStatus) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_status_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OperationStatus.ProtoReflect.Descriptor instead.
+func (*OperationStatus) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_status_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *OperationStatus) GetOperation() string {
+	if x != nil {
+		return x.Operation
+	}
+	return ""
+}
+
+func (x *OperationStatus) GetReady() int64 {
+	if x != nil {
+		return x.Ready
+	}
+	return 0
+}
+
+func (x *OperationStatus) GetSucceeded() int64 {
+	if x != nil {
+		return x.Succeeded
+	}
+	return 0
+}
+
+func (x *OperationStatus) GetFailed() int64 {
+	if x != nil {
+		return x.Failed
+	}
+	return 0
+}
+
+func (x *OperationStatus) GetThrottled() int64 {
+	if x != nil {
+		return x.Throttled
+	}
+	return 0
+}
+
+func (x *OperationStatus) GetThroughput() float64 {
+	if x != nil {
+		return x.Throughput
+	}
+	return 0
+}
+
+func (x *OperationStatus) GetRunTime() *durationpb.Duration {
+	if x != nil {
+		return x.RunTime
+	}
+	return nil
+}
+
+func (x *OperationStatus) GetWorkers() int64 {
+	if x != nil {
+		return x.Workers
+	}
+	return 0
+}
+
+func (x *OperationStatus) GetSlots() int64 {
+	if x != nil {
+		return x.Slots
+	}
+	return 0
+}
+
+func (x *OperationStatus) GetPauseTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.PauseTime
+	}
+	return nil
+}
+
 // HeadroomStatus describes the slots that one set of workers holds back from backlogs.
 type HeadroomStatus struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -364,7 +517,7 @@ type HeadroomStatus struct {
 
 func (x *HeadroomStatus) Reset() {
 	*x = HeadroomStatus{}
-	mi := &file_fairlead_v1_status_proto_msgTypes[2]
+	mi := &file_fairlead_v1_status_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -376,7 +529,7 @@ func (x *HeadroomStatus) String() string {
 func (*HeadroomStatus) ProtoMessage() {}
 
 func (x *HeadroomStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_status_proto_msgTypes[2]
+	mi := &file_fairlead_v1_status_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -389,7 +542,7 @@ func (x *HeadroomStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeadroomStatus.ProtoReflect.Descriptor instead.
 func (*HeadroomStatus) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_status_proto_rawDescGZIP(), []int{2}
+	return file_fairlead_v1_status_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *HeadroomStatus) GetSlots() int64 {
@@ -444,7 +597,8 @@ type Activity struct {
 	Started   int64 `protobuf:"varint,3,opt,name=started,proto3" json:"started,omitempty"`
 	// Jobs that succeeded.
 	Succeeded int64 `protobuf:"varint,4,opt,name=succeeded,proto3" json:"succeeded,omitempty"`
-	// Attempts that failed in the handler, and attempts that were lost with their worker.
+	// Attempts that failed in the handler, and attempts that were lost with their worker. A throttled
+	// attempt is not a failure.
 	AttemptsFailed int64 `protobuf:"varint,5,opt,name=attempts_failed,json=attemptsFailed,proto3" json:"attempts_failed,omitempty"`
 	AttemptsLost   int64 `protobuf:"varint,6,opt,name=attempts_lost,json=attemptsLost,proto3" json:"attempts_lost,omitempty"`
 	// Failed and lost attempts whose job will run again. The other jobs have failed permanently.
@@ -455,7 +609,7 @@ type Activity struct {
 
 func (x *Activity) Reset() {
 	*x = Activity{}
-	mi := &file_fairlead_v1_status_proto_msgTypes[3]
+	mi := &file_fairlead_v1_status_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -467,7 +621,7 @@ func (x *Activity) String() string {
 func (*Activity) ProtoMessage() {}
 
 func (x *Activity) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_status_proto_msgTypes[3]
+	mi := &file_fairlead_v1_status_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -480,7 +634,7 @@ func (x *Activity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Activity.ProtoReflect.Descriptor instead.
 func (*Activity) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_status_proto_rawDescGZIP(), []int{3}
+	return file_fairlead_v1_status_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Activity) GetWindow() *durationpb.Duration {
@@ -550,7 +704,7 @@ type FailureCount struct {
 
 func (x *FailureCount) Reset() {
 	*x = FailureCount{}
-	mi := &file_fairlead_v1_status_proto_msgTypes[4]
+	mi := &file_fairlead_v1_status_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -562,7 +716,7 @@ func (x *FailureCount) String() string {
 func (*FailureCount) ProtoMessage() {}
 
 func (x *FailureCount) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_status_proto_msgTypes[4]
+	mi := &file_fairlead_v1_status_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -575,7 +729,7 @@ func (x *FailureCount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureCount.ProtoReflect.Descriptor instead.
 func (*FailureCount) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_status_proto_rawDescGZIP(), []int{4}
+	return file_fairlead_v1_status_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *FailureCount) GetOperation() string {
@@ -640,7 +794,7 @@ type RefusalCount struct {
 
 func (x *RefusalCount) Reset() {
 	*x = RefusalCount{}
-	mi := &file_fairlead_v1_status_proto_msgTypes[5]
+	mi := &file_fairlead_v1_status_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -652,7 +806,7 @@ func (x *RefusalCount) String() string {
 func (*RefusalCount) ProtoMessage() {}
 
 func (x *RefusalCount) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_status_proto_msgTypes[5]
+	mi := &file_fairlead_v1_status_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -665,7 +819,7 @@ func (x *RefusalCount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RefusalCount.ProtoReflect.Descriptor instead.
 func (*RefusalCount) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_status_proto_rawDescGZIP(), []int{5}
+	return file_fairlead_v1_status_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *RefusalCount) GetReason() string {
@@ -725,7 +879,7 @@ type MemoryStatus struct {
 
 func (x *MemoryStatus) Reset() {
 	*x = MemoryStatus{}
-	mi := &file_fairlead_v1_status_proto_msgTypes[6]
+	mi := &file_fairlead_v1_status_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -737,7 +891,7 @@ func (x *MemoryStatus) String() string {
 func (*MemoryStatus) ProtoMessage() {}
 
 func (x *MemoryStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_status_proto_msgTypes[6]
+	mi := &file_fairlead_v1_status_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -750,7 +904,7 @@ func (x *MemoryStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemoryStatus.ProtoReflect.Descriptor instead.
 func (*MemoryStatus) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_status_proto_rawDescGZIP(), []int{6}
+	return file_fairlead_v1_status_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *MemoryStatus) GetUsedBytes() int64 {
@@ -787,7 +941,7 @@ type LockHolder struct {
 
 func (x *LockHolder) Reset() {
 	*x = LockHolder{}
-	mi := &file_fairlead_v1_status_proto_msgTypes[7]
+	mi := &file_fairlead_v1_status_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -799,7 +953,7 @@ func (x *LockHolder) String() string {
 func (*LockHolder) ProtoMessage() {}
 
 func (x *LockHolder) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_status_proto_msgTypes[7]
+	mi := &file_fairlead_v1_status_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -812,7 +966,7 @@ func (x *LockHolder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockHolder.ProtoReflect.Descriptor instead.
 func (*LockHolder) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_status_proto_rawDescGZIP(), []int{7}
+	return file_fairlead_v1_status_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *LockHolder) GetName() string {
@@ -854,7 +1008,7 @@ type DiskStatus struct {
 
 func (x *DiskStatus) Reset() {
 	*x = DiskStatus{}
-	mi := &file_fairlead_v1_status_proto_msgTypes[8]
+	mi := &file_fairlead_v1_status_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -866,7 +1020,7 @@ func (x *DiskStatus) String() string {
 func (*DiskStatus) ProtoMessage() {}
 
 func (x *DiskStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_status_proto_msgTypes[8]
+	mi := &file_fairlead_v1_status_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -879,7 +1033,7 @@ func (x *DiskStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskStatus.ProtoReflect.Descriptor instead.
 func (*DiskStatus) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_status_proto_rawDescGZIP(), []int{8}
+	return file_fairlead_v1_status_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *DiskStatus) GetFreeBytes() int64 {
@@ -931,7 +1085,7 @@ type ClockStatus struct {
 
 func (x *ClockStatus) Reset() {
 	*x = ClockStatus{}
-	mi := &file_fairlead_v1_status_proto_msgTypes[9]
+	mi := &file_fairlead_v1_status_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -943,7 +1097,7 @@ func (x *ClockStatus) String() string {
 func (*ClockStatus) ProtoMessage() {}
 
 func (x *ClockStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_status_proto_msgTypes[9]
+	mi := &file_fairlead_v1_status_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -956,7 +1110,7 @@ func (x *ClockStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClockStatus.ProtoReflect.Descriptor instead.
 func (*ClockStatus) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_status_proto_rawDescGZIP(), []int{9}
+	return file_fairlead_v1_status_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ClockStatus) GetReplica() string {
@@ -1002,7 +1156,7 @@ type OverloadStatus struct {
 
 func (x *OverloadStatus) Reset() {
 	*x = OverloadStatus{}
-	mi := &file_fairlead_v1_status_proto_msgTypes[10]
+	mi := &file_fairlead_v1_status_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1014,7 +1168,7 @@ func (x *OverloadStatus) String() string {
 func (*OverloadStatus) ProtoMessage() {}
 
 func (x *OverloadStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_status_proto_msgTypes[10]
+	mi := &file_fairlead_v1_status_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1027,7 +1181,7 @@ func (x *OverloadStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OverloadStatus.ProtoReflect.Descriptor instead.
 func (*OverloadStatus) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_status_proto_rawDescGZIP(), []int{10}
+	return file_fairlead_v1_status_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *OverloadStatus) GetMode() string {
@@ -1098,7 +1252,7 @@ type JobCounts struct {
 
 func (x *JobCounts) Reset() {
 	*x = JobCounts{}
-	mi := &file_fairlead_v1_status_proto_msgTypes[11]
+	mi := &file_fairlead_v1_status_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1110,7 +1264,7 @@ func (x *JobCounts) String() string {
 func (*JobCounts) ProtoMessage() {}
 
 func (x *JobCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_status_proto_msgTypes[11]
+	mi := &file_fairlead_v1_status_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1123,7 +1277,7 @@ func (x *JobCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobCounts.ProtoReflect.Descriptor instead.
 func (*JobCounts) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_status_proto_rawDescGZIP(), []int{11}
+	return file_fairlead_v1_status_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *JobCounts) GetDelayed() int64 {
@@ -1215,7 +1369,7 @@ type ClassStatus struct {
 
 func (x *ClassStatus) Reset() {
 	*x = ClassStatus{}
-	mi := &file_fairlead_v1_status_proto_msgTypes[12]
+	mi := &file_fairlead_v1_status_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1227,7 +1381,7 @@ func (x *ClassStatus) String() string {
 func (*ClassStatus) ProtoMessage() {}
 
 func (x *ClassStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_status_proto_msgTypes[12]
+	mi := &file_fairlead_v1_status_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1240,7 +1394,7 @@ func (x *ClassStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClassStatus.ProtoReflect.Descriptor instead.
 func (*ClassStatus) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_status_proto_rawDescGZIP(), []int{12}
+	return file_fairlead_v1_status_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ClassStatus) GetClass() Class {
@@ -1338,7 +1492,7 @@ type WorkerStatus struct {
 
 func (x *WorkerStatus) Reset() {
 	*x = WorkerStatus{}
-	mi := &file_fairlead_v1_status_proto_msgTypes[13]
+	mi := &file_fairlead_v1_status_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1350,7 +1504,7 @@ func (x *WorkerStatus) String() string {
 func (*WorkerStatus) ProtoMessage() {}
 
 func (x *WorkerStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_status_proto_msgTypes[13]
+	mi := &file_fairlead_v1_status_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1363,7 +1517,7 @@ func (x *WorkerStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerStatus.ProtoReflect.Descriptor instead.
 func (*WorkerStatus) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_status_proto_rawDescGZIP(), []int{13}
+	return file_fairlead_v1_status_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *WorkerStatus) GetSession() string {
@@ -1459,7 +1613,7 @@ type LaneStatus struct {
 
 func (x *LaneStatus) Reset() {
 	*x = LaneStatus{}
-	mi := &file_fairlead_v1_status_proto_msgTypes[14]
+	mi := &file_fairlead_v1_status_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1471,7 +1625,7 @@ func (x *LaneStatus) String() string {
 func (*LaneStatus) ProtoMessage() {}
 
 func (x *LaneStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_status_proto_msgTypes[14]
+	mi := &file_fairlead_v1_status_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1484,7 +1638,7 @@ func (x *LaneStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LaneStatus.ProtoReflect.Descriptor instead.
 func (*LaneStatus) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_status_proto_rawDescGZIP(), []int{14}
+	return file_fairlead_v1_status_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *LaneStatus) GetTenant() string {
@@ -1569,7 +1723,7 @@ type LogStatus struct {
 
 func (x *LogStatus) Reset() {
 	*x = LogStatus{}
-	mi := &file_fairlead_v1_status_proto_msgTypes[15]
+	mi := &file_fairlead_v1_status_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1581,7 +1735,7 @@ func (x *LogStatus) String() string {
 func (*LogStatus) ProtoMessage() {}
 
 func (x *LogStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_status_proto_msgTypes[15]
+	mi := &file_fairlead_v1_status_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1594,7 +1748,7 @@ func (x *LogStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogStatus.ProtoReflect.Descriptor instead.
 func (*LogStatus) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_status_proto_rawDescGZIP(), []int{15}
+	return file_fairlead_v1_status_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *LogStatus) GetIndex() uint64 {
@@ -1634,7 +1788,7 @@ type CaptureTraceRequest struct {
 
 func (x *CaptureTraceRequest) Reset() {
 	*x = CaptureTraceRequest{}
-	mi := &file_fairlead_v1_status_proto_msgTypes[16]
+	mi := &file_fairlead_v1_status_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1646,7 +1800,7 @@ func (x *CaptureTraceRequest) String() string {
 func (*CaptureTraceRequest) ProtoMessage() {}
 
 func (x *CaptureTraceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_status_proto_msgTypes[16]
+	mi := &file_fairlead_v1_status_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1659,7 +1813,7 @@ func (x *CaptureTraceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CaptureTraceRequest.ProtoReflect.Descriptor instead.
 func (*CaptureTraceRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_status_proto_rawDescGZIP(), []int{16}
+	return file_fairlead_v1_status_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *CaptureTraceRequest) GetFrom() *timestamppb.Timestamp {
@@ -1703,7 +1857,7 @@ type CaptureTraceResponse struct {
 
 func (x *CaptureTraceResponse) Reset() {
 	*x = CaptureTraceResponse{}
-	mi := &file_fairlead_v1_status_proto_msgTypes[17]
+	mi := &file_fairlead_v1_status_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1715,7 +1869,7 @@ func (x *CaptureTraceResponse) String() string {
 func (*CaptureTraceResponse) ProtoMessage() {}
 
 func (x *CaptureTraceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_status_proto_msgTypes[17]
+	mi := &file_fairlead_v1_status_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1728,7 +1882,7 @@ func (x *CaptureTraceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CaptureTraceResponse.ProtoReflect.Descriptor instead.
 func (*CaptureTraceResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_status_proto_rawDescGZIP(), []int{17}
+	return file_fairlead_v1_status_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *CaptureTraceResponse) GetRecords() []*TraceRecord {
@@ -1775,7 +1929,7 @@ type TraceRecord struct {
 
 func (x *TraceRecord) Reset() {
 	*x = TraceRecord{}
-	mi := &file_fairlead_v1_status_proto_msgTypes[18]
+	mi := &file_fairlead_v1_status_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1787,7 +1941,7 @@ func (x *TraceRecord) String() string {
 func (*TraceRecord) ProtoMessage() {}
 
 func (x *TraceRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_status_proto_msgTypes[18]
+	mi := &file_fairlead_v1_status_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1800,7 +1954,7 @@ func (x *TraceRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceRecord.ProtoReflect.Descriptor instead.
 func (*TraceRecord) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_status_proto_rawDescGZIP(), []int{18}
+	return file_fairlead_v1_status_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *TraceRecord) GetJobId() string {
@@ -1926,9 +2080,13 @@ var File_fairlead_v1_status_proto protoreflect.FileDescriptor
 
 const file_fairlead_v1_status_proto_rawDesc = "" +
 	"\n" +
-	"\x18fairlead/v1/status.proto\x12\vfairlead.v1\x1a\x17fairlead/v1/admin.proto\x1a\x15fairlead/v1/job.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"/\n" +
+	"\x18fairlead/v1/status.proto\x12\vfairlead.v1\x1a\x17fairlead/v1/admin.proto\x1a\x15fairlead/v1/job.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"O\n" +
 	"\x10GetStatusRequest\x12\x1b\n" +
-	"\tlanes_max\x18\x01 \x01(\x05R\blanesMax\"\xf6\t\n" +
+	"\tlanes_max\x18\x01 \x01(\x05R\blanesMax\x12\x1e\n" +
+	"\n" +
+	"operations\x18\x02 \x01(\bR\n" +
+	"operations\"\xfc\n" +
+	"\n" +
 	"\x11GetStatusResponse\x12\x12\n" +
 	"\x04cell\x18\x01 \x01(\tR\x04cell\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x129\n" +
@@ -1958,7 +2116,26 @@ const file_fairlead_v1_status_proto_rawDesc = "" +
 	"\x06memory\x18\x1b \x01(\v2\x19.fairlead.v1.MemoryStatusR\x06memory\x127\n" +
 	"\boverload\x18# \x01(\v2\x1b.fairlead.v1.OverloadStatusR\boverload\x125\n" +
 	"\bobserved\x18$ \x03(\v2\x19.fairlead.v1.RefusalCountR\bobserved\x127\n" +
-	"\bheadroom\x18- \x03(\v2\x1b.fairlead.v1.HeadroomStatusR\bheadroom\"\xa8\x01\n" +
+	"\bheadroom\x18- \x03(\v2\x1b.fairlead.v1.HeadroomStatusR\bheadroom\x12<\n" +
+	"\n" +
+	"operations\x18. \x03(\v2\x1c.fairlead.v1.OperationStatusR\n" +
+	"operations\x12F\n" +
+	"\x11operations_window\x18/ \x01(\v2\x19.google.protobuf.DurationR\x10operationsWindow\"\xda\x02\n" +
+	"\x0fOperationStatus\x12\x1c\n" +
+	"\toperation\x18\x01 \x01(\tR\toperation\x12\x14\n" +
+	"\x05ready\x18\x02 \x01(\x03R\x05ready\x12\x1c\n" +
+	"\tsucceeded\x18\x03 \x01(\x03R\tsucceeded\x12\x16\n" +
+	"\x06failed\x18\x04 \x01(\x03R\x06failed\x12\x1c\n" +
+	"\tthrottled\x18\x05 \x01(\x03R\tthrottled\x12\x1e\n" +
+	"\n" +
+	"throughput\x18\x06 \x01(\x01R\n" +
+	"throughput\x124\n" +
+	"\brun_time\x18\a \x01(\v2\x19.google.protobuf.DurationR\arunTime\x12\x18\n" +
+	"\aworkers\x18\b \x01(\x03R\aworkers\x12\x14\n" +
+	"\x05slots\x18\t \x01(\x03R\x05slots\x129\n" +
+	"\n" +
+	"pause_time\x18\n" +
+	" \x01(\v2\x1a.google.protobuf.TimestampR\tpauseTime\"\xa8\x01\n" +
 	"\x0eHeadroomStatus\x12\x14\n" +
 	"\x05slots\x18\x01 \x01(\x03R\x05slots\x12\x1e\n" +
 	"\n" +
@@ -2123,89 +2300,94 @@ func file_fairlead_v1_status_proto_rawDescGZIP() []byte {
 	return file_fairlead_v1_status_proto_rawDescData
 }
 
-var file_fairlead_v1_status_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
+var file_fairlead_v1_status_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
 var file_fairlead_v1_status_proto_goTypes = []any{
 	(*GetStatusRequest)(nil),      // 0: fairlead.v1.GetStatusRequest
 	(*GetStatusResponse)(nil),     // 1: fairlead.v1.GetStatusResponse
-	(*HeadroomStatus)(nil),        // 2: fairlead.v1.HeadroomStatus
-	(*Activity)(nil),              // 3: fairlead.v1.Activity
-	(*FailureCount)(nil),          // 4: fairlead.v1.FailureCount
-	(*RefusalCount)(nil),          // 5: fairlead.v1.RefusalCount
-	(*MemoryStatus)(nil),          // 6: fairlead.v1.MemoryStatus
-	(*LockHolder)(nil),            // 7: fairlead.v1.LockHolder
-	(*DiskStatus)(nil),            // 8: fairlead.v1.DiskStatus
-	(*ClockStatus)(nil),           // 9: fairlead.v1.ClockStatus
-	(*OverloadStatus)(nil),        // 10: fairlead.v1.OverloadStatus
-	(*JobCounts)(nil),             // 11: fairlead.v1.JobCounts
-	(*ClassStatus)(nil),           // 12: fairlead.v1.ClassStatus
-	(*WorkerStatus)(nil),          // 13: fairlead.v1.WorkerStatus
-	(*LaneStatus)(nil),            // 14: fairlead.v1.LaneStatus
-	(*LogStatus)(nil),             // 15: fairlead.v1.LogStatus
-	(*CaptureTraceRequest)(nil),   // 16: fairlead.v1.CaptureTraceRequest
-	(*CaptureTraceResponse)(nil),  // 17: fairlead.v1.CaptureTraceResponse
-	(*TraceRecord)(nil),           // 18: fairlead.v1.TraceRecord
-	nil,                           // 19: fairlead.v1.OverloadStatus.PressuresEntry
-	nil,                           // 20: fairlead.v1.OverloadStatus.ShedJobsEntry
-	(*timestamppb.Timestamp)(nil), // 21: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),   // 22: google.protobuf.Duration
-	(Class)(0),                    // 23: fairlead.v1.Class
-	(*TenantPause)(nil),           // 24: fairlead.v1.TenantPause
-	(JobState)(0),                 // 25: fairlead.v1.JobState
-	(*ConcurrencyKey)(nil),        // 26: fairlead.v1.ConcurrencyKey
+	(*OperationStatus)(nil),       // 2: fairlead.v1.OperationStatus
+	(*HeadroomStatus)(nil),        // 3: fairlead.v1.HeadroomStatus
+	(*Activity)(nil),              // 4: fairlead.v1.Activity
+	(*FailureCount)(nil),          // 5: fairlead.v1.FailureCount
+	(*RefusalCount)(nil),          // 6: fairlead.v1.RefusalCount
+	(*MemoryStatus)(nil),          // 7: fairlead.v1.MemoryStatus
+	(*LockHolder)(nil),            // 8: fairlead.v1.LockHolder
+	(*DiskStatus)(nil),            // 9: fairlead.v1.DiskStatus
+	(*ClockStatus)(nil),           // 10: fairlead.v1.ClockStatus
+	(*OverloadStatus)(nil),        // 11: fairlead.v1.OverloadStatus
+	(*JobCounts)(nil),             // 12: fairlead.v1.JobCounts
+	(*ClassStatus)(nil),           // 13: fairlead.v1.ClassStatus
+	(*WorkerStatus)(nil),          // 14: fairlead.v1.WorkerStatus
+	(*LaneStatus)(nil),            // 15: fairlead.v1.LaneStatus
+	(*LogStatus)(nil),             // 16: fairlead.v1.LogStatus
+	(*CaptureTraceRequest)(nil),   // 17: fairlead.v1.CaptureTraceRequest
+	(*CaptureTraceResponse)(nil),  // 18: fairlead.v1.CaptureTraceResponse
+	(*TraceRecord)(nil),           // 19: fairlead.v1.TraceRecord
+	nil,                           // 20: fairlead.v1.OverloadStatus.PressuresEntry
+	nil,                           // 21: fairlead.v1.OverloadStatus.ShedJobsEntry
+	(*timestamppb.Timestamp)(nil), // 22: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),   // 23: google.protobuf.Duration
+	(Class)(0),                    // 24: fairlead.v1.Class
+	(*TenantPause)(nil),           // 25: fairlead.v1.TenantPause
+	(JobState)(0),                 // 26: fairlead.v1.JobState
+	(*ConcurrencyKey)(nil),        // 27: fairlead.v1.ConcurrencyKey
 }
 var file_fairlead_v1_status_proto_depIdxs = []int32{
-	21, // 0: fairlead.v1.GetStatusResponse.start_time:type_name -> google.protobuf.Timestamp
-	11, // 1: fairlead.v1.GetStatusResponse.jobs:type_name -> fairlead.v1.JobCounts
-	12, // 2: fairlead.v1.GetStatusResponse.classes:type_name -> fairlead.v1.ClassStatus
-	13, // 3: fairlead.v1.GetStatusResponse.workers:type_name -> fairlead.v1.WorkerStatus
-	14, // 4: fairlead.v1.GetStatusResponse.lanes:type_name -> fairlead.v1.LaneStatus
-	15, // 5: fairlead.v1.GetStatusResponse.log:type_name -> fairlead.v1.LogStatus
-	21, // 6: fairlead.v1.GetStatusResponse.counters_since:type_name -> google.protobuf.Timestamp
-	7,  // 7: fairlead.v1.GetStatusResponse.lock_holders:type_name -> fairlead.v1.LockHolder
-	8,  // 8: fairlead.v1.GetStatusResponse.disk:type_name -> fairlead.v1.DiskStatus
-	9,  // 9: fairlead.v1.GetStatusResponse.clocks:type_name -> fairlead.v1.ClockStatus
-	22, // 10: fairlead.v1.GetStatusResponse.log_ahead:type_name -> google.protobuf.Duration
-	3,  // 11: fairlead.v1.GetStatusResponse.activity:type_name -> fairlead.v1.Activity
-	4,  // 12: fairlead.v1.GetStatusResponse.failures:type_name -> fairlead.v1.FailureCount
-	5,  // 13: fairlead.v1.GetStatusResponse.refusals:type_name -> fairlead.v1.RefusalCount
-	6,  // 14: fairlead.v1.GetStatusResponse.memory:type_name -> fairlead.v1.MemoryStatus
-	10, // 15: fairlead.v1.GetStatusResponse.overload:type_name -> fairlead.v1.OverloadStatus
-	5,  // 16: fairlead.v1.GetStatusResponse.observed:type_name -> fairlead.v1.RefusalCount
-	2,  // 17: fairlead.v1.GetStatusResponse.headroom:type_name -> fairlead.v1.HeadroomStatus
-	22, // 18: fairlead.v1.Activity.window:type_name -> google.protobuf.Duration
-	21, // 19: fairlead.v1.FailureCount.last_time:type_name -> google.protobuf.Timestamp
-	21, // 20: fairlead.v1.RefusalCount.last_time:type_name -> google.protobuf.Timestamp
-	22, // 21: fairlead.v1.LockHolder.longest:type_name -> google.protobuf.Duration
-	22, // 22: fairlead.v1.ClockStatus.ahead:type_name -> google.protobuf.Duration
-	19, // 23: fairlead.v1.OverloadStatus.pressures:type_name -> fairlead.v1.OverloadStatus.PressuresEntry
-	21, // 24: fairlead.v1.OverloadStatus.since:type_name -> google.protobuf.Timestamp
-	20, // 25: fairlead.v1.OverloadStatus.shed_jobs:type_name -> fairlead.v1.OverloadStatus.ShedJobsEntry
-	23, // 26: fairlead.v1.ClassStatus.class:type_name -> fairlead.v1.Class
-	21, // 27: fairlead.v1.ClassStatus.held_back_until:type_name -> google.protobuf.Timestamp
-	21, // 28: fairlead.v1.WorkerStatus.last_seen:type_name -> google.protobuf.Timestamp
-	23, // 29: fairlead.v1.LaneStatus.class:type_name -> fairlead.v1.Class
-	22, // 30: fairlead.v1.LaneStatus.oldest_wait:type_name -> google.protobuf.Duration
-	24, // 31: fairlead.v1.LaneStatus.pauses:type_name -> fairlead.v1.TenantPause
-	21, // 32: fairlead.v1.CaptureTraceRequest.from:type_name -> google.protobuf.Timestamp
-	21, // 33: fairlead.v1.CaptureTraceRequest.to:type_name -> google.protobuf.Timestamp
-	18, // 34: fairlead.v1.CaptureTraceResponse.records:type_name -> fairlead.v1.TraceRecord
-	23, // 35: fairlead.v1.TraceRecord.class:type_name -> fairlead.v1.Class
-	21, // 36: fairlead.v1.TraceRecord.arrival:type_name -> google.protobuf.Timestamp
-	21, // 37: fairlead.v1.TraceRecord.start:type_name -> google.protobuf.Timestamp
-	21, // 38: fairlead.v1.TraceRecord.finish:type_name -> google.protobuf.Timestamp
-	22, // 39: fairlead.v1.TraceRecord.run:type_name -> google.protobuf.Duration
-	25, // 40: fairlead.v1.TraceRecord.state:type_name -> fairlead.v1.JobState
-	26, // 41: fairlead.v1.TraceRecord.concurrency_keys:type_name -> fairlead.v1.ConcurrencyKey
-	21, // 42: fairlead.v1.TraceRecord.deadline:type_name -> google.protobuf.Timestamp
-	0,  // 43: fairlead.v1.StatusService.GetStatus:input_type -> fairlead.v1.GetStatusRequest
-	16, // 44: fairlead.v1.StatusService.CaptureTrace:input_type -> fairlead.v1.CaptureTraceRequest
-	1,  // 45: fairlead.v1.StatusService.GetStatus:output_type -> fairlead.v1.GetStatusResponse
-	17, // 46: fairlead.v1.StatusService.CaptureTrace:output_type -> fairlead.v1.CaptureTraceResponse
-	45, // [45:47] is the sub-list for method output_type
-	43, // [43:45] is the sub-list for method input_type
-	43, // [43:43] is the sub-list for extension type_name
-	43, // [43:43] is the sub-list for extension extendee
-	0,  // [0:43] is the sub-list for field type_name
+	22, // 0: fairlead.v1.GetStatusResponse.start_time:type_name -> google.protobuf.Timestamp
+	12, // 1: fairlead.v1.GetStatusResponse.jobs:type_name -> fairlead.v1.JobCounts
+	13, // 2: fairlead.v1.GetStatusResponse.classes:type_name -> fairlead.v1.ClassStatus
+	14, // 3: fairlead.v1.GetStatusResponse.workers:type_name -> fairlead.v1.WorkerStatus
+	15, // 4: fairlead.v1.GetStatusResponse.lanes:type_name -> fairlead.v1.LaneStatus
+	16, // 5: fairlead.v1.GetStatusResponse.log:type_name -> fairlead.v1.LogStatus
+	22, // 6: fairlead.v1.GetStatusResponse.counters_since:type_name -> google.protobuf.Timestamp
+	8,  // 7: fairlead.v1.GetStatusResponse.lock_holders:type_name -> fairlead.v1.LockHolder
+	9,  // 8: fairlead.v1.GetStatusResponse.disk:type_name -> fairlead.v1.DiskStatus
+	10, // 9: fairlead.v1.GetStatusResponse.clocks:type_name -> fairlead.v1.ClockStatus
+	23, // 10: fairlead.v1.GetStatusResponse.log_ahead:type_name -> google.protobuf.Duration
+	4,  // 11: fairlead.v1.GetStatusResponse.activity:type_name -> fairlead.v1.Activity
+	5,  // 12: fairlead.v1.GetStatusResponse.failures:type_name -> fairlead.v1.FailureCount
+	6,  // 13: fairlead.v1.GetStatusResponse.refusals:type_name -> fairlead.v1.RefusalCount
+	7,  // 14: fairlead.v1.GetStatusResponse.memory:type_name -> fairlead.v1.MemoryStatus
+	11, // 15: fairlead.v1.GetStatusResponse.overload:type_name -> fairlead.v1.OverloadStatus
+	6,  // 16: fairlead.v1.GetStatusResponse.observed:type_name -> fairlead.v1.RefusalCount
+	3,  // 17: fairlead.v1.GetStatusResponse.headroom:type_name -> fairlead.v1.HeadroomStatus
+	2,  // 18: fairlead.v1.GetStatusResponse.operations:type_name -> fairlead.v1.OperationStatus
+	23, // 19: fairlead.v1.GetStatusResponse.operations_window:type_name -> google.protobuf.Duration
+	23, // 20: fairlead.v1.OperationStatus.run_time:type_name -> google.protobuf.Duration
+	22, // 21: fairlead.v1.OperationStatus.pause_time:type_name -> google.protobuf.Timestamp
+	23, // 22: fairlead.v1.Activity.window:type_name -> google.protobuf.Duration
+	22, // 23: fairlead.v1.FailureCount.last_time:type_name -> google.protobuf.Timestamp
+	22, // 24: fairlead.v1.RefusalCount.last_time:type_name -> google.protobuf.Timestamp
+	23, // 25: fairlead.v1.LockHolder.longest:type_name -> google.protobuf.Duration
+	23, // 26: fairlead.v1.ClockStatus.ahead:type_name -> google.protobuf.Duration
+	20, // 27: fairlead.v1.OverloadStatus.pressures:type_name -> fairlead.v1.OverloadStatus.PressuresEntry
+	22, // 28: fairlead.v1.OverloadStatus.since:type_name -> google.protobuf.Timestamp
+	21, // 29: fairlead.v1.OverloadStatus.shed_jobs:type_name -> fairlead.v1.OverloadStatus.ShedJobsEntry
+	24, // 30: fairlead.v1.ClassStatus.class:type_name -> fairlead.v1.Class
+	22, // 31: fairlead.v1.ClassStatus.held_back_until:type_name -> google.protobuf.Timestamp
+	22, // 32: fairlead.v1.WorkerStatus.last_seen:type_name -> google.protobuf.Timestamp
+	24, // 33: fairlead.v1.LaneStatus.class:type_name -> fairlead.v1.Class
+	23, // 34: fairlead.v1.LaneStatus.oldest_wait:type_name -> google.protobuf.Duration
+	25, // 35: fairlead.v1.LaneStatus.pauses:type_name -> fairlead.v1.TenantPause
+	22, // 36: fairlead.v1.CaptureTraceRequest.from:type_name -> google.protobuf.Timestamp
+	22, // 37: fairlead.v1.CaptureTraceRequest.to:type_name -> google.protobuf.Timestamp
+	19, // 38: fairlead.v1.CaptureTraceResponse.records:type_name -> fairlead.v1.TraceRecord
+	24, // 39: fairlead.v1.TraceRecord.class:type_name -> fairlead.v1.Class
+	22, // 40: fairlead.v1.TraceRecord.arrival:type_name -> google.protobuf.Timestamp
+	22, // 41: fairlead.v1.TraceRecord.start:type_name -> google.protobuf.Timestamp
+	22, // 42: fairlead.v1.TraceRecord.finish:type_name -> google.protobuf.Timestamp
+	23, // 43: fairlead.v1.TraceRecord.run:type_name -> google.protobuf.Duration
+	26, // 44: fairlead.v1.TraceRecord.state:type_name -> fairlead.v1.JobState
+	27, // 45: fairlead.v1.TraceRecord.concurrency_keys:type_name -> fairlead.v1.ConcurrencyKey
+	22, // 46: fairlead.v1.TraceRecord.deadline:type_name -> google.protobuf.Timestamp
+	0,  // 47: fairlead.v1.StatusService.GetStatus:input_type -> fairlead.v1.GetStatusRequest
+	17, // 48: fairlead.v1.StatusService.CaptureTrace:input_type -> fairlead.v1.CaptureTraceRequest
+	1,  // 49: fairlead.v1.StatusService.GetStatus:output_type -> fairlead.v1.GetStatusResponse
+	18, // 50: fairlead.v1.StatusService.CaptureTrace:output_type -> fairlead.v1.CaptureTraceResponse
+	49, // [49:51] is the sub-list for method output_type
+	47, // [47:49] is the sub-list for method input_type
+	47, // [47:47] is the sub-list for extension type_name
+	47, // [47:47] is the sub-list for extension extendee
+	0,  // [0:47] is the sub-list for field type_name
 }
 
 func init() { file_fairlead_v1_status_proto_init() }
@@ -2221,7 +2403,7 @@ func file_fairlead_v1_status_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fairlead_v1_status_proto_rawDesc), len(file_fairlead_v1_status_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   21,
+			NumMessages:   22,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

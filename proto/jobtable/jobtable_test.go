@@ -1,0 +1,69 @@
+package jobtable
+
+import (
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+func at(second int64) *timestamppb.Timestamp { return &timestamppb.Timestamp{Seconds: 1e9 + second} }
+
+func TestOperationsOfSeveralCells(t *testing.T) {
+	cell := func(succeeded int64, ran time.Duration) *pb.GetStatusResponse {
+		mail := []string{"mail"}
+		return &pb.GetStatusResponse{
+			Operations: []*pb.OperationStatus{
+				{Operation: "mail", Ready: 2, Succeeded: succeeded, RunTime: durationpb.New(ran)},
+			},
+			Workers: []*pb.WorkerStatus{
+				{Session: "shared", Shared: true, Slots: 8, Operations: mail},
+				{Session: "own", Slots: 1, Operations: mail},
+				{Session: "gone", Gone: true, Slots: 4, Operations: mail},
+			},
+		}
+	}
+
+	got := Operations([]*pb.GetStatusResponse{cell(3, time.Second), nil, cell(1, 5*time.Second)},
+		[]*pb.TenantPause{{Operation: "mail", PauseTime: at(0)}})
+	want := &pb.OperationStatus{
+		Operation: "mail", Ready: 4, Succeeded: 4, RunTime: durationpb.New(2 * time.Second),
+		Workers: 3, Slots: 10, PauseTime: at(0),
+	}
+	if len(got) != 1 || !proto.Equal(got[0], want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
+func TestTotalWait(t *testing.T) {
+	attempts := []*pb.Attempt{
+		{Number: 1, Duration: durationpb.New(2 * time.Second)},
+		{Number: 2, Duration: durationpb.New(3 * time.Second)},
+	}
+	for _, test := range []struct {
+		name     string
+		state    pb.JobState
+		attempts []*pb.Attempt
+		want     time.Duration
+		exact    bool
+	}{
+		{"running", pb.JobState_JOB_STATE_LEASED, attempts, 55 * time.Second, true},
+		{"in backoff", pb.JobState_JOB_STATE_DELAYED, attempts, 95 * time.Second, true},
+		{"in a list", pb.JobState_JOB_STATE_LEASED, nil, 57 * time.Second, false},
+	} {
+		j := &pb.Job{
+			State: test.state, Attempt: 2, Attempts: test.attempts, CreateTime: at(0), LeaseTime: at(57),
+		}
+		got, exact := TotalWait(j, at(100).AsTime())
+		if got != test.want {
+			t.Errorf("%s: got %v, want %v", test.name, got, test.want)
+		}
+		if exact != test.exact {
+			t.Errorf("%s: exact: got %v, want %v", test.name, exact, test.exact)
+		}
+	}
+}

@@ -100,7 +100,7 @@ func changeJob(name string) action {
 			},
 		}
 		if !a.appliesTo(j.GetState()) {
-			p.Blocked = "This action does not apply to a job that " + stateOf(j.GetState()).one + "."
+			p.Blocked = "This action does not apply to a job that " + stateOf(j.GetState()).verb + "."
 		}
 		p.needSubmit(v.Caller)
 		return p, nil

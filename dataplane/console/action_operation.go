@@ -35,11 +35,16 @@ func operationProposal(v *visit, verb, undo string) (*proposal, error) {
 	if operation == "" {
 		return nil, invalid("name the operation")
 	}
+
+	back := href("jobs", "operation", operation)
+	if v.get("back") == "table" {
+		back = href("operations")
+	}
 	return &proposal{
 		Question: verb + " " + operation + " for all tenants?", Button: verb + " the operation",
 		Commands: []string{command("operation "+words(verb), "", operation)},
 		Undo:     []string{command("operation "+undo, "", operation)},
-		Back:     href("jobs", "operation", operation),
+		Back:     back,
 	}, nil
 }
 

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// recentPeriod is the overview's default period, and the one over which failures are judged.
+	// recentPeriod is the overview's default period.
 	recentPeriod = 10 * time.Minute
 	day          = 24 * time.Hour
 	// stepSecondsMin is how old the step in progress must be for its rates to be charted.

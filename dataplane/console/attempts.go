@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/fairlead/fairlead/cell/text/display"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
@@ -80,19 +79,6 @@ func plainLog(text string) string {
 	return strings.ReplaceAll(colorCode.ReplaceAllString(text, ""), "\r\n", "\n")
 }
 
-// logsLabel describes a job's logs for the link that shows them. It is empty if there are none.
-func logsLabel(j *pb.Job) string {
-	var logs int
-	for _, a := range j.GetAttempts() {
-		if a.GetLogBytes() > 0 {
-			logs++
-		}
-	}
-	switch logs {
-	case 0:
-		return ""
-	case 1:
-		return "Show the log"
-	}
-	return "Show " + display.Number(int64(logs)) + " logs"
+func hasLogs(j *pb.Job) bool {
+	return slices.ContainsFunc(j.GetAttempts(), func(a *pb.Attempt) bool { return a.GetLogBytes() > 0 })
 }

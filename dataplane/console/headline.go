@@ -182,10 +182,13 @@ func breachStat(o *pb.GetOverviewResponse) stat {
 	return s
 }
 
-// throughputStat includes the previous minute, because the current one may have just begun.
+// ratePeriod is the period of the headline rates. It includes the previous minute, because the
+// current one may have just begun.
+const ratePeriod = 2 * time.Minute
+
 func throughputStat(recent *pb.GetSeriesResponse) stat {
 	var succeeded, seconds float64
-	for _, p := range lastPoints(recent.GetPoints(), recent.GetStep().AsDuration(), 2*time.Minute) {
+	for _, p := range lastPoints(recent.GetPoints(), recent.GetStep().AsDuration(), ratePeriod) {
 		succeeded, seconds = succeeded+float64(p.GetSucceeded()), seconds+p.GetSeconds()
 	}
 	s := stat{Name: "Throughput", Value: link{Text: "–"}, Note: "jobs per minute"}
@@ -195,20 +198,29 @@ func throughputStat(recent *pb.GetSeriesResponse) stat {
 	return s
 }
 
-// failureStat covers the same period as the problems of failing jobs.
+// failureStat covers the same period as throughputStat, because earlier successes would hide an
+// outage that has just begun. Without attempts in that period, it covers the whole series.
 func failureStat(recent *pb.GetSeriesResponse) stat {
-	var failed, all int64
-	for _, p := range recent.GetPoints() {
-		failed, all = failed+p.GetFailed(), all+p.GetFailed()+p.GetSucceeded()
-	}
 	s := stat{Name: "Failed attempts", Value: link{Text: "–"}}
-	if all == 0 {
-		return s
+	for _, period := range []time.Duration{ratePeriod, recentPeriod} {
+		var failed, all int64
+		for _, p := range lastPoints(recent.GetPoints(), recent.GetStep().AsDuration(), period) {
+			failed, all = failed+p.GetFailed(), all+p.GetFailed()+p.GetSucceeded()
+		}
+		if all > 0 {
+			s.Value = link{failedShare(failed, all), href("failures", "state", stateFailing)}
+			s.Note = display.Number(failed) + " of " + display.Number(all) + " in the last " +
+				display.Number(int64(period.Minutes())) + " min"
+			break
+		}
 	}
-	s.Value = link{percent(failed, all), href("failures", "state", stateFailing)}
-	if failed > 0 && 1000*failed < all {
-		s.Value.Text = "< 0.1 %"
-	}
-	s.Note = display.Number(failed) + " in the last 10 min"
 	return s
+}
+
+// failedShare never rounds failures down to none.
+func failedShare(failed, all int64) string {
+	if failed > 0 && 1000*failed < all {
+		return "< 0.1 %"
+	}
+	return percent(failed, all)
 }

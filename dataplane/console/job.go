@@ -8,7 +8,6 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/text/display"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
@@ -20,16 +19,16 @@ const (
 	scheduleLabel = "fairlead.schedule"
 )
 
-// jobView has no payload or result: only [payloadPage], which is audited, shows them.
 type jobView struct {
 	Why      *pb.ExplainJobResponse
 	Attempts []attemptRow
-	Logs     link // to this page with the logs
+	Content  jobContent
 	Life     []stage
 	Split    *split
 	Facts    facts
 	Error    string // the whole of an error that no attempt shows
-	Waited   string
+	Waited   string // before the last attempt
+	Retried  bool
 }
 
 // A stage is one period of a job's life.
@@ -51,6 +50,9 @@ func jobPage(ctx context.Context, v *visit, tenant string) (*page, error) {
 	}
 	withLogs := v.get("logs") != ""
 	j, err := getJob(ctx, v, withLogs)
+	if err == nil && !withLogs && j.GetFinishTime() != nil && hasLogs(j) {
+		j, err = getJob(ctx, v, true)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -69,14 +71,13 @@ func jobPage(ctx context.Context, v *visit, tenant string) (*page, error) {
 	p.Tenant = tenant
 	if withLogs {
 		p.Command = command("job logs", "", j.GetId(), "tenant", v.get("tenant"))
-		err := v.RecordView(ctx, cell.TenantID(tenant), "Logs", j.GetId())
-		p.missing("the logs", err)
-		withLogs = err == nil
 	}
-	view.Attempts = attemptRows(v.Caller, j, withLogs)
-	if text := logsLabel(j); text != "" && !withLogs {
-		view.Logs = link{text, href("job", "tenant", v.get("tenant"), "id", j.GetId(), "logs", "1")}
+	if p.Live {
+		view.Content = hiddenContent(v, j)
+	} else {
+		view.Content = p.auditedContent(ctx, v, tenant, j)
 	}
+	view.Attempts = attemptRows(v.Caller, j, view.Content.logs)
 	if !slices.ContainsFunc(view.Attempts, func(r attemptRow) bool { return r.ErrorLine != "" }) {
 		_, view.Error = splitError(v.Caller, j.GetError())
 	}
@@ -111,7 +112,8 @@ func jobViewOf(
 	}
 	view := &jobView{
 		Why: why, Life: life(v.now, j, waited, sloTarget), Split: splitWait(parts, neighbours),
-		Facts: jobFacts(j, tenant), Waited: display.Duration(waited),
+		Facts: jobFacts(v.now, j, tenant), Waited: display.Duration(waited),
+		Retried: j.GetAttempt() > 1 || j.GetAttempt() > 0 && j.GetState() == pb.JobState_JOB_STATE_READY,
 	}
 	if why.GetReason() == pb.WaitReason_WAIT_REASON_SEQUENCE && len(why.GetHolders()) > 0 {
 		view.Facts.job("Head of the sequence", tenant, why.GetHolders()[0])
@@ -142,14 +144,14 @@ func timeToStart(
 
 func jobSummary(j *pb.Job, why *pb.ExplainJobResponse, sloTarget time.Duration) summary {
 	operation, state := j.GetOperation(), stateOf(j.GetState())
-	v := summary{Headline: operation + " " + state.one + "."}
+	v := summary{Headline: operation + " " + state.verb + "."}
 	if j.GetState() != pb.JobState_JOB_STATE_SUCCEEDED {
 		v.Error = errorLine(j.GetError())
 	}
 	if j.GetFinishTime() != nil {
 		v.Tone, v.Mark = state.Tone(), "Job "+shortID(j.GetId())+", finished "+date(j.GetFinishTime())
 		if j.GetAttempt() > 1 {
-			v.Headline = fmt.Sprintf("%s %s after %d attempts.", operation, state.one, j.GetAttempt())
+			v.Headline = fmt.Sprintf("%s %s after %d attempts.", operation, state.verb, j.GetAttempt())
 		}
 		return v
 	}
@@ -191,8 +193,7 @@ func jobSummary(j *pb.Job, why *pb.ExplainJobResponse, sloTarget time.Duration) 
 	return v
 }
 
-// life divides the time since a job was accepted. A job keeps only its last wait, so everything
-// before that is one stage.
+// life divides the time since a job was accepted. waited is the wait before its last attempt.
 func life(now time.Time, j *pb.Job, waited, sloTarget time.Duration) (stages []stage) {
 	born, end := j.GetCreateTime().AsTime(), now
 	if j.GetFinishTime() != nil {
@@ -216,10 +217,23 @@ func life(now time.Time, j *pb.Job, waited, sloTarget time.Duration) (stages []s
 		started, earlier = j.GetLeaseTime().AsTime(), earlier-1
 	}
 	add("Delayed as requested", fillBand, j.GetNotBefore().AsTime(), 0)
+	var previous int32
+	for _, a := range j.GetAttempts() {
+		if a.GetNumber() > earlier {
+			break
+		}
+		start := a.GetStartTime().AsTime()
+		if a.GetNumber() == 1 {
+			add("Waiting to start", fillRest, start, 0)
+		} else {
+			add(betweenAttempts(previous, a.GetNumber(), "Backoff and wait"), fillBand, start, 0)
+		}
+		add(fmt.Sprintf("Attempt %d on %s", a.GetNumber(), a.GetWorker()), fillOwn,
+			start.Add(a.GetDuration().AsDuration()), 0)
+		previous = a.GetNumber()
+	}
 	if earlier > 0 {
-		what := display.Count(earlier, "earlier attempt", "earlier attempts") +
-			", including waits and backoff"
-		add(what, fillBand, started.Add(-waited), 0)
+		add(betweenAttempts(previous, earlier+1, "Backoff"), fillBand, started.Add(-waited), 0)
 	}
 	add("Waiting to start", fillRest, started, sloTarget)
 	attempt := fmt.Sprintf("Attempt %d on %s", j.GetAttempt(), j.GetWorker())
@@ -230,7 +244,16 @@ func life(now time.Time, j *pb.Job, waited, sloTarget time.Duration) (stages []s
 	return stages
 }
 
-func jobFacts(j *pb.Job, tenant string) (f facts) {
+// betweenAttempts names the stage between two attempts. It is usual unless the job has not kept the
+// attempts in between.
+func betweenAttempts(previous, next int32, usual string) string {
+	if omitted := next - previous - 1; omitted > 0 {
+		return display.Count(omitted, "attempt", "attempts") + ", including waits and backoff"
+	}
+	return usual
+}
+
+func jobFacts(now time.Time, j *pb.Job, tenant string) (f facts) {
 	f.link("Tenant", tenant, href("tenant", "tenant", tenant))
 	f.link("Operation", j.GetOperation(),
 		href("jobs", "tenant", tenant, "operation", j.GetOperation()))
@@ -252,6 +275,11 @@ func jobFacts(j *pb.Job, tenant string) (f facts) {
 		f.link("Runs after", "batch "+id, href("batch", "tenant", tenant, "id", id))
 	}
 	f.time("Accepted", j.GetCreateTime())
+	if j.GetAttempt() > 1 {
+		f.add("Wait", totalWait(now, j)+" over all attempts, including backoff")
+	} else if j.GetAttempt() == 1 {
+		f.add("Wait", totalWait(now, j))
+	}
 	f.add("Progress", j.GetProgress().GetText())
 	f.add("Attempts", fmt.Sprintf("%d failed of at most %d; %d lost with a worker",
 		j.GetFailedAttempts(), j.GetRetry().GetAttemptsMax(), j.GetLostAttempts()))
@@ -263,10 +291,6 @@ func jobFacts(j *pb.Job, tenant string) (f facts) {
 		if label := name + "=" + value; name != batchLabel && name != scheduleLabel {
 			f.link("Label", label, href("jobs", "tenant", tenant, "label", label))
 		}
-	}
-	if n := len(content(j.GetPayload())) + len(content(j.GetResult())); n > 0 {
-		f.link("Payload and result", "Show "+size(int64(n))+" (recorded in the audit log)",
-			href("payload", "tenant", tenant, "id", j.GetId()))
 	}
 	return f
 }

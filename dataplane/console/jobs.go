@@ -10,6 +10,7 @@ import (
 	"github.com/fairlead/fairlead/cell/text/display"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
+	"github.com/fairlead/fairlead/proto/jobtable"
 )
 
 const (
@@ -23,6 +24,7 @@ const (
 )
 
 type jobsView struct {
+	States   []stateCount
 	Form     filterForm
 	Paused   []*pb.TenantPause
 	Sections []*jobSection
@@ -31,7 +33,6 @@ type jobsView struct {
 // A jobSection is a list of jobs.
 type jobSection struct {
 	ID, Title string
-	count     string // for the headline
 	Note      string
 	Groups    []*jobGroup
 	Buttons   []link
@@ -55,7 +56,7 @@ type jobRow struct {
 	ErrorLine   string
 	Wait        *wait // of a job that waits for its first attempt
 	When        string
-	Waited, Ran string // before and in the last attempt; empty if unknown
+	Waited, Ran string // before all attempts, and in the last one; empty if unknown
 }
 
 func jobsPage(ctx context.Context, v *visit, tenant string) (*page, error) {
@@ -76,14 +77,22 @@ func jobsPage(ctx context.Context, v *visit, tenant string) (*page, error) {
 	if err := build(ctx, v, p, tenant, slos); err != nil {
 		return nil, err
 	}
+
+	v.counts.refresh(ctx, v, tenant, f)
+	view.States = v.counts.links(f)
+	p.Headline = p.Title
+	if v.Tenant != "" {
+		p.Headline = "Your jobs"
+	}
+
 	if len(view.Sections) == 0 {
-		p.Headline = "No job of " + tenantOrAny(tenant) + " matches."
+		p.Lead = "No job matches. "
 		if v.get("page") != "" {
-			p.Headline = "No older job matches."
+			p.Lead = "No older job matches. "
 		} else if f == (jobFilter{Tenant: f.Tenant}) && len(p.Gaps) == 0 {
-			p.Headline = v.listHeadline(tenant, 0, "job", "jobs", false)
+			p.Lead = v.listHeadline(tenant, 0, "job", "jobs", false) + " "
 		}
-		p.Lead = "Finished jobs are listed until their retention period ends."
+		p.Lead += "Finished jobs are listed until their retention period ends."
 	} else if first := view.Sections[0]; first.ID == "ready" && tenant != "" && first.Groups != nil {
 		p.addWaiting(first.Groups, slos)
 	}
@@ -109,26 +118,15 @@ func (view *jobsView) list(
 		return err
 	}
 	p.addGaps(list.GetGaps())
-	n, next := int64(len(list.GetJobs())), list.GetNextPageToken()
-	if n == 0 && next == "" {
+	next := list.GetNextPageToken()
+	if len(list.GetJobs()) == 0 && next == "" {
 		return nil
 	}
 	s := &jobSection{ID: "list", Title: "Jobs, newest first", Filter: f}
 	view.Sections = []*jobSection{s}
-	more := next != "" || v.get("page") != ""
-	if more && tenant != "" { // counting all tenants' jobs would double the cost of the page
-		var count *pb.CountMatchesResponse
-		if count, more, err = countJobs(ctx, v, tenant, filter); err != nil {
-			return err
-		}
-		n = count.GetJobs()
-	}
-	state := jobState{one: "matches", many: "match"}
 	if len(filter.GetStates()) == 1 {
-		state, s.ID = stateOf(filter.GetStates()[0]), f.State
+		s.ID = stateOf(filter.GetStates()[0]).Name()
 	}
-	p.Headline = fmt.Sprintf("Of %s jobs, %s%s.",
-		v.possessive(tenant), atLeast(more), display.Count(n, state.one, state.many))
 	if next != "" {
 		s.Buttons = []link{{"Show older jobs", href("jobs", f.pairs("page", next)...)}}
 	}
@@ -160,7 +158,6 @@ func (view *jobsView) list(
 func (view *jobsView) summarize(
 	ctx context.Context, v *visit, p *page, tenant string, slos classSLOs,
 ) error {
-	var counts []string
 	for _, state := range []pb.JobState{
 		pb.JobState_JOB_STATE_READY, pb.JobState_JOB_STATE_LEASED, pb.JobState_JOB_STATE_DELAYED,
 		pb.JobState_JOB_STATE_FAILED, pb.JobState_JOB_STATE_SUCCEEDED,
@@ -170,15 +167,13 @@ func (view *jobsView) summarize(
 			return err
 		}
 		if s != nil {
-			view.Sections, counts = append(view.Sections, s), append(counts, s.count)
+			view.Sections = append(view.Sections, s)
 		}
 	}
-	if len(counts) == 0 { // the tenant may have jobs in the other states
+	if len(view.Sections) == 0 { // the tenant may have jobs in the other states
 		return view.list(ctx, v, p, tenant, slos)
 	}
 	view.Form.States[0].Text = "summary"
-	p.Headline = fmt.Sprintf("Of %s jobs, %s.",
-		v.possessive(tenant), strings.Join(counts[:min(2, len(counts))], " and "))
 	return nil
 }
 
@@ -202,7 +197,7 @@ func previewJobs(
 	}
 	f := jobFilter{Tenant: v.get("tenant"), State: state.Name()}
 	s := &jobSection{
-		ID: f.State, count: atLeast(more) + display.Count(count.GetJobs(), state.one, state.many),
+		ID: f.State,
 		Title: fmt.Sprintf("%s jobs (%s%s)", strings.TrimSuffix(sentence(state.Label), "."),
 			atLeast(more), display.Number(count.GetJobs())),
 		Buttons: []link{{"Show all", href("jobs", f.pairs()...)}},
@@ -303,8 +298,8 @@ func jobRows(v *visit, list []*pb.TenantJob, slos classSLOs) []jobRow {
 	return rows
 }
 
-// lastAttemptTimes returns the wait and the duration of an attempt that is running or has finished
-// its job.
+// lastAttemptTimes returns the job's wait before, and the duration of, an attempt that is running or
+// has finished the job.
 func lastAttemptTimes(now time.Time, j *pb.Job) (waited, ran string) {
 	state, started := j.GetState(), j.GetLeaseTime().AsTime()
 	switch {
@@ -317,14 +312,26 @@ func lastAttemptTimes(now time.Time, j *pb.Job) (waited, ran string) {
 	default:
 		return "", ""
 	}
+	if j.GetAttempt() > 1 {
+		return totalWait(now, j), ran
+	}
 	if j.GetWait() != nil {
 		return duration(j.GetWait().GetTotal()), ran
 	}
 	// Short waits are not stored. The job's times give them, unless something else held it back.
-	if j.GetAttempt() == 1 && j.GetAfter() == nil && j.GetSequence() == "" {
+	if j.GetAfter() == nil && j.GetSequence() == "" {
 		waited = display.Duration(sinceDue(started, j))
 	}
 	return waited, ran
+}
+
+// totalWait describes the waits before all of a job's attempts.
+func totalWait(now time.Time, j *pb.Job) string {
+	total, exact := jobtable.TotalWait(j, now)
+	if !exact {
+		return "≤ " + display.Duration(total)
+	}
+	return display.Duration(total)
 }
 
 // sinceDue returns the time from a job's submission, or from the end of its delay, until t.

@@ -15,9 +15,9 @@ import (
 
 // A jobState holds the wording for a state.
 type jobState struct {
-	state     pb.JobState
-	Label     string
-	one, many string // the verb
+	state pb.JobState
+	Label string
+	verb  string
 }
 
 // Name is the state in URLs and commands.
@@ -35,14 +35,14 @@ func (s jobState) Tone() tone {
 
 func jobStates() []jobState {
 	return []jobState{
-		{pb.JobState_JOB_STATE_READY, "waiting", "waits", "wait"},
-		{pb.JobState_JOB_STATE_LEASED, "running", "runs", "run"},
-		{pb.JobState_JOB_STATE_DELAYED, "delayed", "is delayed", "are delayed"},
-		{pb.JobState_JOB_STATE_FAILED, "failed", "failed", "failed"},
-		{pb.JobState_JOB_STATE_QUARANTINED, "quarantined", "is quarantined", "are quarantined"},
-		{pb.JobState_JOB_STATE_EXPIRED, "expired", "expired", "expired"},
-		{pb.JobState_JOB_STATE_CANCELLED, "cancelled", "was cancelled", "were cancelled"},
-		{pb.JobState_JOB_STATE_SUCCEEDED, "succeeded", "succeeded", "succeeded"},
+		{pb.JobState_JOB_STATE_READY, "ready", "waits"},
+		{pb.JobState_JOB_STATE_LEASED, "running", "runs"},
+		{pb.JobState_JOB_STATE_DELAYED, "delayed", "is delayed"},
+		{pb.JobState_JOB_STATE_FAILED, "failed", "failed"},
+		{pb.JobState_JOB_STATE_QUARANTINED, "quarantined", "is quarantined"},
+		{pb.JobState_JOB_STATE_EXPIRED, "expired", "expired"},
+		{pb.JobState_JOB_STATE_CANCELLED, "cancelled", "was cancelled"},
+		{pb.JobState_JOB_STATE_SUCCEEDED, "succeeded", "succeeded"},
 	}
 }
 
@@ -52,7 +52,7 @@ func stateOf(state pb.JobState) jobState {
 			return s
 		}
 	}
-	return jobState{state, "finished", "has finished", "have finished"}
+	return jobState{state, "finished", "has finished"}
 }
 
 // The sets of states that the filter offers besides single states.

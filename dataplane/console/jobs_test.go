@@ -157,3 +157,37 @@ func TestSearchLeadsOnlyToACertainMatch(t *testing.T) {
 		}
 	}
 }
+
+func TestFinishedJobShowsItsContentOnceAudited(t *testing.T) {
+	const payload, log = "4711081542", "0815471142"
+	api := &fakeAPI{}
+	api.answer("GetJob", &pb.GetJobResponse{Job: &pb.Job{
+		Id: "job_1", FinishTime: timestamppb.Now(),
+		Payload:  &pb.Payload{Body: &pb.Payload_Json{Json: payload}},
+		Attempts: []*pb.Attempt{{Number: 1, Log: log, LogBytes: 10}},
+	}})
+
+	for _, test := range []struct {
+		rejected     string
+		payload, log bool
+	}{{"", true, true}, {"Logs", true, false}, {"Payload", false, false}} {
+		as := api.caller("acme", "read")
+		as.RecordView = func(_ context.Context, _ cell.TenantID, what, _ string) error {
+			if what == test.rejected {
+				return errors.New("the audit log is unavailable")
+			}
+			return nil
+		}
+
+		status, body := serve(New(Config{}), request(t, as, http.MethodGet, "job"))
+		if status != http.StatusOK {
+			t.Errorf("rejected %q: got status %d, want 200", test.rejected, status)
+		}
+		if got := strings.Contains(body, payload); got != test.payload {
+			t.Errorf("rejected %q: payload shown: got %v, want %v", test.rejected, got, test.payload)
+		}
+		if got := strings.Contains(body, log); got != test.log {
+			t.Errorf("rejected %q: log shown: got %v, want %v", test.rejected, got, test.log)
+		}
+	}
+}

@@ -121,3 +121,15 @@ func TestTheListByNameHasTenantsThatNoCellReports(t *testing.T) {
 		t.Error(text)
 	}
 }
+
+func TestEarlierSuccessesDoNotHideAnOutage(t *testing.T) {
+	series := &pb.GetSeriesResponse{Step: durationpb.New(time.Minute)}
+	for range 8 {
+		series.Points = append(series.Points, &pb.SeriesPoint{Succeeded: 145})
+	}
+	series.Points = append(series.Points, &pb.SeriesPoint{Failed: 15}, &pb.SeriesPoint{Failed: 5})
+
+	if got, want := failureStat(series).Value.Text, "100 %"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

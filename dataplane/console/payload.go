@@ -13,6 +13,8 @@ import (
 // dumpBytesMax is how much of a binary payload is shown. Nobody reads more in hexadecimal.
 const dumpBytesMax = 4096
 
+const noPayload = "None."
+
 type payloadView struct{ Name, About, Text string }
 
 func payloadPage(ctx context.Context, v *visit, tenant string) (*page, error) {
@@ -23,6 +25,18 @@ func payloadPage(ctx context.Context, v *visit, tenant string) (*page, error) {
 	if err := v.RecordView(ctx, cell.TenantID(tenant), "Payload", j.GetId()); err != nil {
 		return nil, err
 	}
+	p := &page{
+		template: "payload", Title: "Payload of " + shortID(j.GetId()),
+		Command: command("job get", "", j.GetId(), "tenant", v.get("tenant")),
+		Data:    payloadViews(j),
+	}
+	p.Mark = "This view is recorded in the audit log"
+	p.Headline = "Payload and result of job " + shortID(j.GetId()) + "."
+	p.offer("Back to the job", jobURL(tenant, j.GetId()))
+	return p, nil
+}
+
+func payloadViews(j *pb.Job) []payloadView {
 	payload := showPayload("Payload", j.GetPayload())
 	if j.GetPayloadExpired() {
 		payload.About = "The payload was dropped after the job succeeded."
@@ -35,15 +49,7 @@ func payloadPage(ctx context.Context, v *visit, tenant string) (*page, error) {
 		result.About = "The result was dropped because the tenant's results exceeded their size " +
 			"limit."
 	}
-	p := &page{
-		template: "payload", Title: "Payload of " + shortID(j.GetId()),
-		Command: command("job get", "", j.GetId(), "tenant", v.get("tenant")),
-		Data:    []payloadView{payload, result},
-	}
-	p.Mark = "This view is recorded in the audit log"
-	p.Headline = "Payload and result of job " + shortID(j.GetId()) + "."
-	p.offer("Back to the job", jobURL(tenant, j.GetId()))
-	return p, nil
+	return []payloadView{payload, result}
 }
 
 func content(p *pb.Payload) string { return cmp.Or(p.GetJson(), string(p.GetData())) }
@@ -53,7 +59,7 @@ func showPayload(name string, p *pb.Payload) payloadView {
 	about := size(int64(len(text))) + " of " + p.GetContentType()
 	switch {
 	case text == "":
-		return payloadView{name, "None.", ""}
+		return payloadView{name, noPayload, ""}
 	case utf8.ValidString(text):
 		return payloadView{name, about, text}
 	case len(text) > dumpBytesMax:

@@ -28,6 +28,7 @@ func routes() []route {
 		{path: "job", tab: jobs, sub: "jobs", build: ofTenantOrAll(jobPage)},
 		{path: "payload", tab: jobs, sub: "jobs", build: ofTenant(payloadPage)},
 		{path: "failures", tab: jobs, sub: "failures", build: ofTenantOrAll(failuresPage)},
+		{path: "operations", tab: jobs, sub: "operations", build: forOperators(operationsPage)},
 		{path: "schedules", tab: jobs, sub: "schedules", build: ofTenantOrAll(schedulesPage)},
 		{path: "schedule", tab: jobs, sub: "schedules", build: ofTenant(schedulePage)},
 		{path: "plan-schedule", tab: jobs, sub: "schedules", build: forOperators(planSchedulePage)},
@@ -81,6 +82,9 @@ func subtabs(c Caller, rt route, tenant string) (out []subtab) {
 	case rt.tab == "Jobs":
 		add("Jobs", "jobs", tenant)
 		add("Failures", "failures", tenant)
+		if c.Operator() {
+			add("Operations", "operations", "")
+		}
 		add("Schedules", "schedules", tenant)
 		add("Batches", "batches", tenant)
 		add("Bulk operations", "bulks", tenant)

@@ -26,6 +26,8 @@ type visit struct {
 	confirmed bool
 	// failures lets the updates of an open overview share one search.
 	failures recentFailures
+	// counts does the same for the counts above a list of jobs.
+	counts stateCounts
 }
 
 func newVisit(c Caller, u *url.URL) *visit {

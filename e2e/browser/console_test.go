@@ -191,7 +191,7 @@ func (n scenario) lookAtOddNames() {
 	}
 	n.press("tbody a", "…")
 	n.inspect("odd-job")
-	n.press("#facts a", "Show")
+	n.press("#content a", "Show payload")
 	n.await("#payload", "<img src=x")
 	n.inspect("payload")
 	for _, page := range []string{"Tenants", "Jobs", "Cells", "Placement", "Workers", "Audit"} {

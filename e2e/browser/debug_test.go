@@ -50,7 +50,7 @@ func TestBadDeploy(t *testing.T) {
 	n.cluster.CLI(nil, "cluster", "upgrade", "--yes")
 	n.signIn(n.cluster.ClientConfig("admin"))
 	for _, page := range []string{
-		"jobs", "failures", "schedules", "batches", "bulks", "plans", "budgets",
+		"jobs", "failures", "operations", "schedules", "batches", "bulks", "plans", "budgets",
 	} {
 		n.open(page)
 		n.inspect("empty-" + page)
@@ -58,6 +58,7 @@ func TestBadDeploy(t *testing.T) {
 	n.populate()
 	job := n.findTheLog()
 	n.search(job)
+	n.pauseFromTheTable()
 	n.lookAsAcme()
 	n.browseSchedules()
 	n.browsePlansAndBudgets()
@@ -76,7 +77,7 @@ func TestSingleServer(t *testing.T) {
 	tab.signIn(server.ClientConfig("admin"))
 	for _, page := range []string{
 		"", "jobs", "failures", "schedules", "batches", "bulks", "plans", "budgets", "cells",
-		"find?q=abcd", "find?q=ac",
+		"operations", "find?q=abcd", "find?q=ac",
 	} {
 		tab.open(page)
 		if top := tab.text("#summary"); strings.Contains(top, "!") {
@@ -143,7 +144,7 @@ func (n badDeploy) populate() {
 	n.inspect("failures")
 }
 
-// findTheLog goes from the overview to the log of a failed attempt in two clicks, and returns the
+// findTheLog goes from the overview to the log of a failed attempt in one click, and returns the
 // job's short ID.
 func (n badDeploy) findTheLog() string {
 	n.open("")
@@ -159,14 +160,13 @@ func (n badDeploy) findTheLog() string {
 	}
 	n.await("#facts", "Sequence account-")
 	n.inspect("failed-job")
-	n.press("#attempts a", "Show 2 logs")
+	n.await("#facts", "over all attempts")
 	log := eval[string](n.tab, `document.querySelector("#attempt-2 > pre").innerText`)
 	for _, want := range []string{"INFO loading <img src=x>\n\tpage 1", "\n  File \"/srv/billing"} {
 		if !strings.Contains(log, want) {
 			n.Errorf("the log lacks %q: %s", want, log)
 		}
 	}
-	n.inspect("logs")
 	job := strings.Fields(eval[string](n.tab, "document.title"))[1]
 	n.press("nav a", "Audit")
 	n.await("#records", "ViewLogs")
@@ -176,6 +176,22 @@ func (n badDeploy) findTheLog() string {
 	n.await("#health", "invoice.export")
 	n.inspect("problems")
 	return job
+}
+
+func (n badDeploy) pauseFromTheTable() {
+	n.open("operations")
+	n.await("#operations", "invoice.export 0 0 24 (100 %)")
+	n.press(`#operations a[href*="operation=echo"]`, "Pause…")
+	n.confirm("paused for all tenants")
+	n.as("globex", "job", "submit", "echo")
+	n.await("#operations", "paused since")
+	n.await(`#operations a[href*="operation=echo&state=ready"]`, "1")
+	n.inspect("operations")
+	n.press("#operations a", "Resume…")
+	n.confirm("resumed")
+	n.press("#operations a", "invoice.export")
+	n.press("#states a", "Failed")
+	n.await("#states [aria-current]", "Failed 12")
 }
 
 func (n badDeploy) find(text string) {
@@ -203,7 +219,6 @@ func (n badDeploy) lookAsAcme() {
 	n.await("h1", "invoice.export")
 	n.inspectAsAcme("failing")
 	n.press("#health a", "job …")
-	n.press("#attempts a", "logs")
 	n.await("#attempt-1 > pre", "page 1 of 2")
 	n.inspectAsAcme("logs")
 	for _, page := range []string{"Failures", "Schedules", "Batches", "Bulk operations"} {
@@ -275,7 +290,7 @@ func (n badDeploy) retryAfterFix() {
 	n.fill("[name=error]", "no lines")
 	n.fill("[name=from]", "1h")
 	n.press("button", "Show")
-	n.await("h1", "12 match")
+	n.await("#states", "Failed 12")
 	n.press("a", "Pause the operation")
 	n.inspect("confirm-pause")
 	n.confirm("paused for all tenants")
@@ -302,7 +317,7 @@ func (n badDeploy) retryAfterFix() {
 	n.press("#paused a", "Resume…")
 	n.confirm("resumed")
 	n.open("jobs?operation=invoice.export&state=succeeded")
-	n.reloadUntil("h1", "12 succeeded")
+	n.reloadUntil("#states [aria-current]", "Succeeded 12")
 }
 
 // pageAndCancel checks that "all matching jobs" reaches beyond the page that is shown.

@@ -1,0 +1,105 @@
+package console
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"github.com/fairlead/fairlead/cell/text/display"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+// A stateCount is a link that filters the job list by one state, or by none.
+type stateCount struct {
+	Label, Count, URL string
+	Current, Empty    bool
+}
+
+// stateCounts holds the numbers of the jobs that match a filter, apart from its state.
+type stateCounts struct {
+	time time.Time
+	jobs map[pb.JobState]int64 // nil if unknown
+	more bool                  // the numbers may be too low
+}
+
+// refresh counts the jobs. Cells know their counts by state, but any other condition needs a scan,
+// which the updates of an open page share.
+func (c *stateCounts) refresh(ctx context.Context, v *visit, tenant string, f jobFilter) {
+	f.State = ""
+	if f != (jobFilter{Tenant: f.Tenant}) && v.now.Sub(c.time) < scanRefresh {
+		return
+	}
+
+	*c = stateCounts{time: v.now}
+	filter, err := f.parse(v.now)
+	if err != nil {
+		return // the list reports it
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, partTimeout)
+	defer cancel()
+	if tenant == "" {
+		c.countAll(ctx, v, filter)
+	} else {
+		c.countTenant(ctx, v, tenant, filter)
+	}
+}
+
+func (c *stateCounts) countAll(ctx context.Context, v *visit, filter *pb.JobFilter) {
+	for _, s := range jobStates() {
+		filter.States = append(filter.States, s.state)
+	}
+	count, more, err := countJobs(ctx, v, "", filter)
+	if err != nil {
+		return
+	}
+
+	c.jobs = map[pb.JobState]int64{}
+	rest := count.GetJobs() // those of cells that run an earlier release
+	for state, n := range count.GetStates() {
+		c.jobs[pb.JobState(state)] = n
+		rest -= n
+	}
+	c.more = more || rest > 0
+}
+
+func (c *stateCounts) countTenant(
+	ctx context.Context, v *visit, tenant string, filter *pb.JobFilter,
+) {
+	jobs := map[pb.JobState]int64{}
+	for _, s := range jobStates() {
+		filter.States = []pb.JobState{s.state}
+		count, more, err := countJobs(ctx, v, tenant, filter)
+		if err != nil {
+			return
+		}
+		jobs[s.state], c.more = count.GetJobs(), c.more || more
+	}
+	c.jobs = jobs
+}
+
+// links returns a filter for each state. Without counts, the filters still work.
+func (c *stateCounts) links(f jobFilter) []stateCount {
+	chosen := f.State
+	count := func(label, state string, n int64) stateCount {
+		f.State = state
+		l := stateCount{Label: label, Count: "–", URL: href("jobs", f.pairs()...)}
+		l.Current = state == chosen
+		switch {
+		case c.more:
+			l.Count = display.Number(n) + "+"
+		case c.jobs != nil:
+			l.Count, l.Empty = display.Number(n), n == 0
+		}
+		return l
+	}
+
+	var total int64
+	var states []stateCount
+	for _, s := range jobStates() {
+		label := strings.TrimSuffix(sentence(s.Label), ".")
+		states = append(states, count(label, s.Name(), c.jobs[s.state]))
+		total += c.jobs[s.state]
+	}
+	return append([]stateCount{count("All", "", total)}, states...)
+}

@@ -1,0 +1,95 @@
+package console
+
+import (
+	"context"
+	"sync"
+
+	"github.com/fairlead/fairlead/cell/text/display"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
+	"github.com/fairlead/fairlead/proto/jobtable"
+	"github.com/fairlead/fairlead/proto/problem"
+)
+
+// operationRowsMax limits the table of operations. The page names the command that lists the rest.
+const operationRowsMax = 200
+
+type operationRow struct {
+	*pb.OperationStatus
+	Rate, FailedShare string
+	// The links are empty in the row that combines several operations.
+	JobsURL, BacklogURL, FailuresURL string
+	Action                           link
+}
+
+func operationsPage(ctx context.Context, v *visit) (*page, error) {
+	o, err := overview(ctx, v)
+	if err != nil {
+		return nil, err
+	}
+
+	var pauses []*pb.TenantPause
+	var errPauses error
+	statuses := make([]*pb.GetStatusResponse, len(o.GetCells()))
+	errs := make([]error, len(statuses))
+	var wg sync.WaitGroup
+	wg.Go(func() { pauses, errPauses = operationPauses(ctx, v) })
+	for i, c := range o.GetCells() {
+		wg.Go(func() { statuses[i], errs[i] = operationsOf(ctx, v, c.GetCell()) })
+	}
+	wg.Wait()
+
+	p := &page{
+		template: "operations", Title: "Operations", Command: "fairlead operation list --all", Live: true,
+	}
+	p.Headline = "Operations"
+	p.missing("paused operations", errPauses)
+	for i, c := range o.GetCells() {
+		p.missing("the operations of "+c.GetCell(), errs[i])
+		if errs[i] == nil && statuses[i].GetOperationsWindow() == nil {
+			p.Gaps = append(p.Gaps, c.GetCell()+" runs an earlier release, so its jobs are not counted.")
+		}
+	}
+
+	all := jobtable.Operations(statuses, pauses)
+	p.Lead = "The rate, failures and run time cover the last five minutes."
+	if len(all) == 0 {
+		p.Lead = "An operation is listed once it has a backlog, a recent attempt or a worker."
+	}
+	if len(all) > operationRowsMax {
+		p.Notes = []string{"The table has the first " + display.Number(operationRowsMax) + " of " +
+			display.Number(int64(len(all))) + " operations. The command below lists all."}
+	}
+	p.Data = operationRows(all)
+	p.showProblems(v, "", o.GetHealth(), problem.FailingJobs, problem.NoWorker, problem.Throttled)
+	return p, nil
+}
+
+func operationsOf(ctx context.Context, v *visit, cell string) (*pb.GetStatusResponse, error) {
+	ctx, cancel := context.WithTimeout(forCell(ctx, cell), partTimeout)
+	defer cancel()
+	return api(v, rpc.NewStatusServiceClient).GetStatus(ctx,
+		&pb.GetStatusRequest{LanesMax: 1, Operations: true})
+}
+
+// operationRows keeps the order by name, so that a row does not move under the pointer.
+func operationRows(all []*pb.OperationStatus) (rows []operationRow) {
+	for _, op := range all[:min(len(all), operationRowsMax)] {
+		r := operationRow{OperationStatus: op, Rate: amount(60 * op.GetThroughput())}
+		if op.GetFailed() > 0 {
+			r.FailedShare = failedShare(op.GetFailed(), op.GetFailed()+op.GetSucceeded())
+		}
+
+		if name := op.GetOperation(); name != jobtable.Other {
+			r.JobsURL = href("jobs", "operation", name)
+			r.BacklogURL = href("jobs", "operation", name, "state", "ready")
+			r.FailuresURL = href("failures", "operation", name, "state", stateFailing)
+			r.Action = link{"Pause…", href("do/pause-operation", "operation", name, "back", "table")}
+			if op.GetPauseTime() != nil {
+				r.Action = link{"Resume…", href("do/resume-operation", "operation", name, "back", "table")}
+			}
+		}
+		rows = append(rows, r)
+	}
+	return rows
+}

@@ -101,6 +101,13 @@ type CellStatus struct {
 
 // CellStatuses requests the status of all cells concurrently.
 func (s *Session) CellStatuses(ctx context.Context) ([]CellStatus, error) {
+	return s.CellStatusesFor(ctx, &pb.GetStatusRequest{LanesMax: 1})
+}
+
+// CellStatusesFor is [Session.CellStatuses] with a request of the caller's.
+func (s *Session) CellStatusesFor(
+	ctx context.Context, req *pb.GetStatusRequest,
+) ([]CellStatus, error) {
 	list, err := Call(ctx, s, "list cells", s.Cells.ListCells, &pb.ListCellsRequest{})
 	if err != nil {
 		return nil, err
@@ -117,7 +124,7 @@ func (s *Session) CellStatuses(ctx context.Context) ([]CellStatus, error) {
 			ctx, cancel := context.WithTimeout(ctx, CellTimeout)
 			defer cancel()
 			ctx = ForCell(ctx, c.GetName())
-			statuses[i].Status, statuses[i].Err = s.Status.GetStatus(ctx, &pb.GetStatusRequest{LanesMax: 1})
+			statuses[i].Status, statuses[i].Err = s.Status.GetStatus(ctx, req)
 			return nil
 		})
 	}

@@ -76,7 +76,9 @@ func (e *EnumList) GetSlice() []string { return e.Values }
 
 // Set implements [pflag.Value].
 func (e *EnumList) Set(s string) error {
-	synonyms := map[string]string{"leased": "running", "canceled": "cancelled"} // of job states
+	synonyms := map[string]string{ // of job states
+		"waiting": "ready", "leased": "running", "canceled": "cancelled",
+	}
 	for word := range strings.SplitSeq(s, ",") {
 		if name := synonyms[word]; slices.Contains(e.valid, name) {
 			word = name

@@ -49,12 +49,12 @@ func batchCreateCommand(a *cli.App) *cobra.Command {
 	cmd := a.TenantCommand(cli.Spec{
 		Use: "create BATCH", Short: "Create a job batch",
 		Long: `Create an open batch with an id of your choice. Repeating the command changes
-nothing. With --callback, that holds only if you also pass --callback-secret-file.
+nothing. With --webhook, that holds only if you also pass --webhook-secret-file.
 
 The id of a finished batch is rejected until that batch's retention ends. Give each run of a
 recurring batch its own id, such as nightly-2027-01-31.`,
 		Example: "  fairlead batch create import-7\n" +
-			"  fairlead batch create nightly-2027-01-31 --class batch --callback https://example.com/hooks/jobs",
+			"  fairlead batch create nightly-2027-01-31 --class batch --webhook https://example.com/hooks/jobs",
 		Args: batchArgument,
 		Run: func(ctx context.Context, s *cli.Session) (err error) {
 			req := &pb.CreateBatchRequest{BatchId: s.Arg, Class: cli.ClassOf(class.Value)}

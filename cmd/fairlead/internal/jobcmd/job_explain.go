@@ -55,7 +55,7 @@ func printExplanation(s *cli.Session, e *pb.ExplainJobResponse) error {
 		desc.Linef("Queue", "%d running, %d ready", e.GetLaneLeased(), e.GetLaneReady())
 		desc.Line("Workers", workers)
 		if s.Out.Wide() {
-			desc.Linef("Class usage", "%d held, %d allowed",
+			desc.Linef("Class usage", "%d running, %d allowed",
 				e.GetClassUsed(), max(e.GetClassSlots(), e.GetClassUsed()))
 			desc.Line("Tenants waiting", e.GetTenantsWaiting())
 		}

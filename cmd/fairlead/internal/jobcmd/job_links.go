@@ -85,13 +85,13 @@ func fillLinks(a *cli.App, cmd *cobra.Command, f *linkFlags, spec *pb.JobSpec) e
 type callbackFlags struct{ url, secretFile, secondSecretFile, authorizationFile string }
 
 func (f *callbackFlags) add(cmd *cobra.Command, when string) {
-	cmd.Flags().StringVar(&f.url, "callback", "",
+	cmd.Flags().StringVar(&f.url, "webhook", "",
 		"webhook `URL` that receives a signed POST when "+when)
-	cmd.Flags().StringVar(&f.secretFile, "callback-secret-file", "",
+	cmd.Flags().StringVar(&f.secretFile, "webhook-secret-file", "",
 		"`file` with the webhook's signing secret, 16 to 256 bytes (default: generate and print one)")
-	cmd.Flags().StringVar(&f.secondSecretFile, "callback-second-secret-file", "",
+	cmd.Flags().StringVar(&f.secondSecretFile, "webhook-second-secret-file", "",
 		"`file` with another secret that also signs the webhook, for rotation")
-	cmd.Flags().StringVar(&f.authorizationFile, "callback-authorization-file", "",
+	cmd.Flags().StringVar(&f.authorizationFile, "webhook-authorization-file", "",
 		"`file` with the value of the webhook's Authorization header, such as Bearer TOKEN")
 }
 
@@ -102,19 +102,19 @@ func readCallback(
 ) (*pb.Callback, error) {
 	given, c := cmd.Flags().Changed, &pb.Callback{Url: f.url}
 	files := slices.DeleteFunc([]credentialFile{
-		{"callback-secret-file", f.secretFile, "secret", &c.Secret},
-		{"callback-second-secret-file", f.secondSecretFile, "secret", &c.SecondSecret},
-		{"callback-authorization-file", f.authorizationFile, "authorization", &c.Authorization},
+		{"webhook-secret-file", f.secretFile, "secret", &c.Secret},
+		{"webhook-second-secret-file", f.secondSecretFile, "secret", &c.SecondSecret},
+		{"webhook-authorization-file", f.authorizationFile, "authorization", &c.Authorization},
 	}, func(file credentialFile) bool { return !given(file.flag) })
 	switch {
-	case !given("callback") && len(files) == 0:
+	case !given("webhook") && len(files) == 0:
 		return nil, nil
 	case f.url == "" || !utf8.ValidString(f.url):
 		return nil, failure.Usagef("use a URL such as https://example.com/hooks/jobs",
-			"--callback is missing, empty or not UTF-8")
-	case !given("callback-secret-file") && repeatable:
+			"--webhook is missing, empty or not UTF-8")
+	case !given("webhook-secret-file") && repeatable:
 		return nil, failure.Usagef("create one with: "+webhook.SecretCommand+" > webhook.secret",
-			"--callback requires --callback-secret-file when used with --idempotency-key or --batch-file")
+			"--webhook requires --webhook-secret-file when used with --idempotency-key or --batch-file")
 	}
 	for _, file := range files {
 		if err := file.read(); err != nil {
@@ -124,7 +124,7 @@ func readCallback(
 	if c.GetSecret() == "" {
 		c.Secret = webhook.NewSecret()
 		a.Notef("The webhook is signed with the secret %s. To use your own, pass "+
-			"--callback-secret-file.", c.GetSecret())
+			"--webhook-secret-file.", c.GetSecret())
 	}
 	return c, nil
 }

@@ -3,11 +3,13 @@ package jobcmd
 import (
 	"fmt"
 	"strings"
+	"time"
 	"unicode/utf8"
 
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/jobtable"
 )
 
 // payloadShown is how many runes of a payload job get shows. Wide and machine-readable formats show
@@ -62,6 +64,20 @@ func lastError(j *pb.Job) string {
 	return j.GetError()
 }
 
+// totalWaitText describes the waits before all attempts of a job that has had several.
+func totalWaitText(j *pb.Job, now time.Time) string {
+	if j.GetAttempt() < 2 {
+		return ""
+	}
+
+	total, exact := jobtable.TotalWait(j, now)
+	text := output.Duration(total) + " over all attempts, including backoff"
+	if !exact {
+		return "at most " + text
+	}
+	return text
+}
+
 func amountsText(amounts map[string]float64) string {
 	return output.Safe((&cli.AmountsValue{Amounts: amounts}).String())
 }
@@ -85,6 +101,7 @@ func printJob(s *cli.Session, j *pb.Job) error {
 	desc.Line("Deadline", s.TimeWithAge(j.GetDeadline()))
 	desc.Line("Started", s.TimeWithAge(j.GetLeaseTime()))
 	desc.Line("Waited", output.Text(jobWaitText(j.GetWait())))
+	desc.Line("Total wait", totalWaitText(j, s.Now()))
 	desc.Line("Finished", s.TimeWithAge(j.GetFinishTime()))
 	desc.Line("Worker", j.GetWorker())
 	desc.Line("Progress", progressText(j.GetProgress()))

@@ -222,6 +222,16 @@ func attainment(a *pb.Attainment) string {
 	}
 }
 
+// AddDiagnosis adds a line for each class that has late jobs, in the words of [Tenant], so that
+// commands name the same cause for a delay.
+func AddDiagnosis(desc *output.Fields, m *pb.GetTenantMeasuresResponse) {
+	for _, l := range m.GetLanes() {
+		if now := l.GetObjective().GetNow(); now.GetLate() > 0 {
+			desc.Line("SLO, "+output.Enum(l.GetClass(), "CLASS_"), attainment(now))
+		}
+	}
+}
+
 func cause(a *pb.Attainment) string {
 	return strings.TrimSpace(words(a.GetCause()) + " " + a.GetNeighbour())
 }

@@ -176,7 +176,7 @@ func addRejections(s *cli.Session, desc *output.Fields, st *pb.GetStatusResponse
 const several = "(several)"
 
 func addClasses(a *cli.App, desc *output.Fields, st *pb.GetStatusResponse) {
-	table := desc.Table("CLASS", "READY", "HELD", "OWN SLOTS", "BORROWED", "[MAY HOLD]",
+	table := desc.Table("CLASS", "READY", "RUNNING", "OWN SLOTS", "BORROWED", "[MAY RUN]",
 		"[LENDABLE]", "[LENT]", "[HELD BACK]")
 	for _, c := range st.GetClasses() {
 		held := cli.Decimal(c.GetHeldBack())
@@ -204,7 +204,7 @@ func addWorkers(a *cli.App, desc *output.Fields, st *pb.GetStatusResponse) {
 
 func addLanes(desc *output.Fields, st *pb.GetStatusResponse) {
 	columns := []string{
-		"TENANT", "CLASS", "OLDEST WAIT", "READY", "HELD", "DELAYED", "[BYTES]", "[CHARGED]",
+		"TENANT", "CLASS", "OLDEST WAIT", "READY", "RUNNING", "DELAYED", "[BYTES]", "[CHARGED]",
 	}
 	if slices.ContainsFunc(st.GetLanes(), func(l *pb.LaneStatus) bool { return len(l.GetPauses()) > 0 }) {
 		columns = append(columns, "PAUSED")

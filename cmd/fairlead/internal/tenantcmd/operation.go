@@ -123,17 +123,27 @@ that was told to wait still waits for its own delay.`,
 }
 
 func operationListCommand(a *cli.App) *cobra.Command {
-	return a.AdminCommand(cli.Spec{
-		Use: "list", Short: "List the operations that are paused for all tenants",
+	var all bool
+	cmd := a.AdminCommand(cli.Spec{
+		Use: "list", Short: "List paused operations, or all with their activity",
 		Long: `List the operations that are paused for all tenants. "fairlead tenant list" also
-shows the pauses of single tenants.`,
-		Example: "  fairlead operation list",
+shows the pauses of single tenants.
+
+With --all, list every operation that has a backlog, a recent attempt, a worker or a pause. BACKLOG
+counts its ready jobs. The rate, the failed and throttled attempts, and the mean run time of the
+successful ones cover the last five minutes. If a cell does not respond, the table lacks its jobs
+and the exit code is 3. --all requires an API key with the operate scope.`,
+		Example: "  fairlead operation list\n  fairlead operation list --all",
 		Run: func(ctx context.Context, s *cli.Session) error {
 			resp, err := cli.Call(ctx, s, "list the paused operations",
 				s.Tenants.ListOperationPauses, &pb.ListOperationPausesRequest{})
 			if err != nil {
 				return err
 			}
+			if all {
+				return listAllOperations(ctx, s, resp.GetPauses())
+			}
+
 			name := (*pb.TenantPause).GetOperation
 			view := output.NewView(name, func(p *pb.TenantPause, f *output.Fields) {
 				f.Column("OPERATION", p.GetOperation())
@@ -142,4 +152,6 @@ shows the pauses of single tenants.`,
 			return output.WriteList(s.Out, view, resp.GetPauses())
 		},
 	})
+	cmd.Flags().BoolVar(&all, "all", false, "list all operations, with their backlog and activity")
+	return cmd
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/fairlead/fairlead/cell/text/display"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
+	"github.com/fairlead/fairlead/cmd/fairlead/internal/measureview"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	"github.com/fairlead/fairlead/dataplane/client"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -30,7 +31,7 @@ func tenantExplainCommand(a *cli.App) *cobra.Command {
 		Use: "explain TENANT", Short: "Explain a tenant's share and why its jobs are waiting",
 		Long: `Show a tenant's settings, the average number of slots that it held during a short
 sample, how far it is ahead of or behind its reservation, and what the next job in each class is
-waiting for.
+waiting for. If jobs are late, it shows the same cause as "fairlead tenant metrics".
 
 Machine-readable formats return one sample without waiting. To compute a rate, compare two
 samples.
@@ -64,7 +65,7 @@ func explainTenant(ctx context.Context, s *cli.Session, id string, over time.Dur
 		return err
 	}
 	if over == 0 || !s.Out.Human() {
-		return s.Out.Result(id, first, describeShare(s.App, first, nil))
+		return s.Out.Result(id, first, describeShare(s.App, first, nil, diagnosis(ctx, s, id)))
 	}
 	if cause := client.Pause(ctx, over); cause != nil {
 		return cause
@@ -73,11 +74,25 @@ func explainTenant(ctx context.Context, s *cli.Session, id string, over time.Dur
 	if err != nil {
 		return err
 	}
-	return s.Out.Print(describeShare(s.App, second, first))
+	return s.Out.Print(describeShare(s.App, second, first, diagnosis(ctx, s, id)))
+}
+
+// diagnosis returns the cell's account of a tenant's late jobs, or nil if it has none.
+func diagnosis(ctx context.Context, s *cli.Session, id string) *pb.GetTenantMeasuresResponse {
+	if !s.Out.Human() {
+		return nil
+	}
+
+	ctx, cancel := context.WithTimeout(cli.ForTenant(ctx, cell.TenantID(id)), cli.CellTimeout)
+	defer cancel()
+	m, _ := s.Measures.GetTenantMeasures(ctx, &pb.GetTenantMeasuresRequest{})
+	return m
 }
 
 // describeShare describes x. before is an earlier sample of the same tenant, or nil.
-func describeShare(a *cli.App, x, before *pb.ExplainTenantResponse) output.Fields {
+func describeShare(
+	a *cli.App, x, before *pb.ExplainTenantResponse, m *pb.GetTenantMeasuresResponse,
+) output.Fields {
 	t := x.GetTenant()
 	unit := cli.UnitOf(x.GetCostUnit())
 	var desc output.Fields
@@ -118,6 +133,7 @@ func describeShare(a *cli.App, x, before *pb.ExplainTenantResponse) output.Field
 		}
 		desc.Line("Start rate max", startsText(s)+"; "+next)
 	}
+	measureview.AddDiagnosis(&desc, m)
 	addLaneShares(a, &desc, x, before)
 	for _, l := range x.GetLanes() {
 		if l.GetMessage() != "" {
@@ -138,7 +154,7 @@ func exhaustedText(a *cli.App, until *timestamppb.Timestamp) string {
 
 func addLaneShares(a *cli.App, desc *output.Fields, x, before *pb.ExplainTenantResponse) {
 	unit := cli.UnitOf(x.GetCostUnit())
-	table := desc.Table("CLASS", "READY", "HELD", "DELAYED", "OLDEST WAIT", "RESERVED", "GETS",
+	table := desc.Table("CLASS", "READY", "RUNNING", "DELAYED", "OLDEST WAIT", "RESERVED", "GETS",
 		"AHEAD", "WAITING FOR", "NEXT", "[CHARGED]", "[ROUNDS BEHIND]", "[DEFICIT]", "[ORG AHEAD]",
 		"[ORG ROUNDS BEHIND]", "[ORG DEFICIT]")
 	for _, l := range x.GetLanes() {

@@ -35,7 +35,8 @@ func TestOperationsBeyondTheLimitAreCombined(t *testing.T) {
 
 	now = now.Add(Window)
 	o.Add(now, "new", Attempts{Failed: 1})
-	if all, _ = o.Recent(now); all[0].Name != "new" {
+	all, _ = o.Recent(now)
+	if all[0].Name != "new" {
 		t.Errorf("after the others expired: got %q, want new", all[0].Name)
 	}
 }

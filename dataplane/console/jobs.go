@@ -94,7 +94,7 @@ func jobsPage(ctx context.Context, v *visit, tenant string) (*page, error) {
 		}
 		p.Lead += "Finished jobs are listed until their retention period ends."
 	} else if first := view.Sections[0]; first.ID == "ready" && tenant != "" && first.Groups != nil {
-		p.addWaiting(first.Groups, slos)
+		p.markLate(slos)
 	}
 	if tenant == "" {
 		p.refresh = scanRefresh
@@ -219,12 +219,8 @@ func previewJobs(
 	return s, nil
 }
 
-func (v *summary) addWaiting(groups []*jobGroup, slos classSLOs) {
-	var reasons []string
-	for _, g := range groups {
-		reasons = append(reasons, g.Reason)
-	}
-	v.Lead = "The jobs below are waiting " + strings.Join(reasons, ", or ") + "."
+// markLate says how many of the tenant's jobs are late.
+func (v *summary) markLate(slos classSLOs) {
 	var overdue int64
 	var oldest time.Duration
 	for _, o := range slos {

@@ -230,7 +230,7 @@ func fieldFlag(field string) string {
 		"time_zone":         "--timezone",
 		"attempts_max":      "--max-attempts",
 		"labels":            "--label",
-		"url":               "--callback",
+		"url":               "--webhook",
 		"scopes":            "--scope",
 		wire.HeaderTenant:   "--tenant",
 		"limit":             "the limit",

@@ -270,8 +270,12 @@ func jobRows(v *visit, list []*pb.TenantJob, slos classSLOs) []jobRow {
 		j := found.GetJob()
 		r := jobRow{
 			Job: j, Tenant: found.GetTenant(), URL: jobURL(found.GetTenant(), j.GetId()),
-			Status: stateOf(j.GetState()), ErrorLine: errorLine(j.GetError()),
+			Status: stateOf(j.GetState()),
 		}
+		if j.GetState() != pb.JobState_JOB_STATE_SUCCEEDED { // its earlier errors no longer matter
+			r.ErrorLine = errorLine(j.GetError())
+		}
+
 		switch {
 		case j == nil:
 			continue

@@ -159,7 +159,9 @@ func parseStates(text string) (states []pb.JobState, _ error) {
 		names = append(names, s.Name())
 	}
 	for name := range strings.SplitSeq(text, ",") {
-		i := slices.Index(names, name)
+		i := slices.IndexFunc(jobStates(), func(s jobState) bool {
+			return name == s.Name() || name == s.Label
+		})
 		if i < 0 {
 			return nil, invalid("the state must be one of " + strings.Join(names, ", "))
 		}

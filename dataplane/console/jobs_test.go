@@ -191,3 +191,27 @@ func TestFinishedJobShowsItsContentOnceAudited(t *testing.T) {
 		}
 	}
 }
+
+func TestListShowsNoErrorOfASucceededJob(t *testing.T) {
+	for state, want := range map[pb.JobState]string{
+		pb.JobState_JOB_STATE_DELAYED: "status 429", pb.JobState_JOB_STATE_SUCCEEDED: "",
+	} {
+		list := []*pb.TenantJob{{Job: &pb.Job{State: state, Error: "status 429"}}}
+		if got := jobRows(&visit{}, list, classSLOs{})[0].ErrorLine; got != want {
+			t.Errorf("%v: got the error %q, want %q", state, got, want)
+		}
+	}
+}
+
+func TestFilterInTheAddress(t *testing.T) {
+	c, api := New(Config{}), &fakeAPI{}
+	for query, want := range map[string]int{
+		"state=leased": http.StatusOK, "state=running": http.StatusOK,
+		"state=asleep": http.StatusBadRequest, "error=%ff": http.StatusBadRequest,
+	} {
+		got, _ := serve(c, request(t, api.caller("", "operate"), http.MethodGet, "jobs?"+query))
+		if got != want {
+			t.Errorf("%s: got status %d, want %d", query, got, want)
+		}
+	}
+}

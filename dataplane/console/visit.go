@@ -2,11 +2,13 @@ package console
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"net/http"
 	"net/url"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"connectrpc.com/connect"
 
@@ -32,6 +34,9 @@ type visit struct {
 
 func newVisit(c Caller, u *url.URL) *visit {
 	query, err := url.ParseQuery(u.RawQuery)
+	if text, _ := url.QueryUnescape(u.RawQuery); !utf8.ValidString(text) {
+		err = errors.New("the query is not UTF-8") // which the API cannot carry
+	}
 	return &visit{Caller: c, path: u.Path, query: query, queryErr: err}
 }
 

@@ -29,17 +29,17 @@ func clusterRows() []row {
 	}
 	throughput("submit", "cluster-submit", shapeAlone, shapeAlone, ratioAtLeast(1.6))
 	throughput("submit", "cluster-submit", shapeBeside, shapeAlone, ratioAtLeast(0.85))
-	throughput("submit", "cluster-submit", shapeTenants, shapeAlone, ratioAtLeast(0.9))
-	throughput("submit", "cluster-submit", shapeClients, shapeClients, aim{})
-	throughput("submit", "cluster-submit", shapeJSON, shapeClients, aim{})
+	throughput("submit", "cluster-submit", shapeTenants, shapeAlone, ratioAtLeast(1))
+	throughput("submit", "cluster-submit", shapeClients, shapeClients, ratioAtLeast(0.9))
+	throughput("submit", "cluster-submit", shapeJSON, shapeClients, ratioAtLeast(0.9))
 	throughput("submit", "cluster-submit", shapeCallers, shapeCallers, aim{})
 	run := func(variant, workload string, beside, tenants aim) {
 		throughput("submit and run"+variant, workload, shapeBeside, shapeBeside, beside)
 		throughput("submit and run"+variant, workload, shapeTenants, shapeBeside, tenants)
 	}
 	run("", "cluster-run", ratioAtLeast(1), ratioAtLeast(1.2))
-	run(", 4 KiB", "cluster-4k", ratioAtLeast(1.2), ratioAtLeast(1))
-	run(", 16 KiB", "cluster-16k", ratioAtLeast(0.8), ratioAtLeast(0.7))
+	run(", 4 KiB", "cluster-4k", ratioAtLeast(1.2), ratioAtLeast(1.16))
+	run(", 16 KiB", "cluster-16k", ratioAtLeast(1.1), ratioAtLeast(1.16))
 	run(", 16 KiB, compressed", "cluster-remote", aim{}, aim{})
 	run(", 4 KiB, slow syncs", "cluster-slow-sync", aim{}, aim{})
 	run(", 2 ms", "cluster-2ms", ratioAtLeast(1), ratioAtLeast(1))

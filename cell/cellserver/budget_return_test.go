@@ -158,6 +158,33 @@ func TestResetGivesASharedBudgetBack(t *testing.T) {
 	}
 }
 
+// Otherwise a change of leader could undo a reset that the operator has seen succeed.
+func TestResetIsConfirmedOnlyOnceCommitted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := startCell(t, withCarryover)
+		w.shareTokens("4000 tokens/day unpaced")
+		w.wantBrokenRuns(4, nil)
+
+		commit := w.log.hold()
+		defer commit()
+		confirmed := make(chan error, 1)
+		go func() {
+			req := &pb.ShareBudgetsRequest{ResumeBudget: "llm", ResetUsage: true}
+			_, err := w.Tenancy().ShareBudgets(t.Context(), req)
+			confirmed <- err
+		}()
+		synctest.Wait()
+		if len(confirmed) > 0 {
+			t.Error("got a response before the commit, want none")
+		}
+
+		commit()
+		if err := <-confirmed; err != nil {
+			t.Errorf("after the commit, got %v, want success", err)
+		}
+	})
+}
+
 // A runaway job raises its tenant's estimate to the whole limit, which would then allow one job.
 func TestResetForgetsARunawayEstimate(t *testing.T) {
 	for _, restore := range []bool{false, true} {

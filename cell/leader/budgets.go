@@ -31,14 +31,21 @@ type Budgets struct {
 // stopsReportedMax limits the stops in a budget's usage report.
 const stopsReportedMax = 10
 
-// endStops ends the pauses and debts that a call names, and logs the debts that it forgave.
-func (l *Leader) endStops(x *Budgets) {
+// forgivenItem marks the facts of a Budgets call that forgive usage or a debt.
+const forgivenItem = 1
+
+// endStops ends the pauses and debts that a call names, and logs the debts that it forgave. The call
+// waits for those facts, because a new leader would bring back a debt whose end was not committed.
+func (l *Leader) endStops(c *Call, x *Budgets) {
 	if x.ResumeBudget == "" && x.ResumeOperation == "" {
 		return
 	}
+
+	forgiven := ref{call: c, item: forgivenItem}
 	if x.ResetUsage && l.sched.Budgets().Reset(x.ResumeBudget) {
-		l.draft.add(&engine.BudgetStopFact{Budget: x.ResumeBudget, Forgiven: true}, factBytes, ref{})
+		l.draft.add(&engine.BudgetStopFact{Budget: x.ResumeBudget, Forgiven: true}, factBytes, forgiven)
 	}
+
 	for _, stop := range l.sched.Throttles().EndStops(x.ResumeBudget, x.ResumeOperation) {
 		x.Resumed = true
 		if stop.Reason != budget.StopDebt || l.Level() < cell.Level6 {
@@ -48,7 +55,7 @@ func (l *Leader) endStops(x *Budgets) {
 		if l.Level() >= cell.Level7 {
 			f.Forgiven, f.Tenant, f.Key = true, stop.Tenant, stop.Key
 		}
-		l.draft.add(f, factBytes+len(f.Key), ref{})
+		l.draft.add(f, factBytes+len(f.Key), forgiven)
 	}
 }
 
@@ -71,13 +78,15 @@ func (l *Leader) sealBudgets(c *Call, x *Budgets) sealResult {
 	if d.budgets {
 		return deferred
 	}
-	l.endStops(x)
+	l.endStops(c, x)
 	known, _ := l.state.Budgets()
 	if l.moves.departed.countDivision() {
 		l.setShares(l.moves.departed.shares)
 	}
 	if !x.Version.After(known) {
-		l.answerBudgets(c)
+		if c.pending == 0 {
+			l.answerBudgets(c)
+		}
 		return sealed
 	}
 	d.budgets = true

@@ -609,7 +609,12 @@ func (l *Leader) settleFact(f *flight, fact int, result *engine.Result) error {
 	case c.Link != nil:
 		unexpected = l.settleLink(c, r.item, result)
 	case c.Budgets != nil:
-		l.answerBudgets(c)
+		if r.item == forgivenItem {
+			unexpected = result.Err
+		}
+		if c.pending == 0 {
+			l.answerBudgets(c)
+		}
 	case c.Policy != nil:
 		c.Policy.Results[r.item] = *result
 		unexpected = result.Err

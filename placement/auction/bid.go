@@ -118,15 +118,19 @@ func compareBids(a, b *bid, firstClass cell.Class) int {
 	return 1
 }
 
-// firstClass returns the class that is further below its nominal share of the pool.
+// firstClass returns the class that is further below its nominal share of the pool. The shares are
+// whole slots, as in a cell's bulkheads. A cell chooses the class itself, so if it disagreed, it would
+// spend the slots that it wins for one class on the other, ahead of better bids.
 func (t *total) firstClass() cell.Class {
 	leases := t.Leases
 	for _, x := range t.bids {
 		leases[x.Class.Index()] += x.offered
 	}
 
-	batchShare := t.bids[0].source.status.BatchShare
-	if float64(leases[1])*(1-batchShare) < float64(leases[0])*batchShare {
+	share := 1 - t.bids[0].source.status.BatchShare
+	interactive := max(1, min(int64(math.Round(share*float64(t.Slots))), t.Slots-1))
+	batch := max(1, t.Slots-interactive)
+	if leases[1]*interactive < leases[0]*batch {
 		return cell.ClassBatch
 	}
 	return cell.ClassInteractive

@@ -121,3 +121,22 @@ func TestWorkerOnTrialServesNoOtherCell(t *testing.T) {
 	}
 	r.want(r.open(pollOf("w", 1, 4)), map[cell.ID]int64{"b": 0})
 }
+
+// Of 16 slots, a cell's bulkheads give the batch class 6 and not 6.4. If the board insisted on a
+// seventh, the whale's cell would win every slot and run its interactive backlog there.
+func TestClassWithItsWholeSlotsDoesNotGoFirst(t *testing.T) {
+	r := newRig(t, "pool", "whale")
+	interactive := func(b sharing.Bid) sharing.Bid {
+		b.Class = cell.ClassInteractive
+		return b
+	}
+
+	whale := r.status(backlog(1), interactive(backlog(1)))
+	whale.Uses[0].Slots, whale.Uses[0].Leases = 16, [2]int64{10, 6}
+	r.show("whale", whale)
+	pool := r.status(interactive(oneJob()))
+	pool.Uses[0].Slots = 16
+	r.show("pool", pool)
+
+	r.want(r.open(pollOf("w", 1, 1)), map[cell.ID]int64{"pool": 1})
+}

@@ -47,7 +47,9 @@ func TestRoutineOperationsAreQuiet(t *testing.T) {
 	c.CLI(nil, "schedule", "create", "tick", "quick", "--tenant", "globex", "--every", "1s")
 
 	stopOldWorker := startCellWorker(t, c, "cell-a")
-	startCellWorker(t, c, "cell-b")
+	defer stopOldWorker()
+	stopOtherWorker := startCellWorker(t, c, "cell-b")
+	defer stopOtherWorker()
 	submitSteadily(t, c.Client("acme"))
 	prometheus.await(`sum(fairlead_jobs_started_total) > 0`)
 
@@ -72,7 +74,8 @@ func TestRoutineOperationsAreQuiet(t *testing.T) {
 
 	t.Log("a deploy of workers")
 	stopOldWorker()
-	startCellWorker(t, c, "cell-a")
+	stopNewWorker := startCellWorker(t, c, "cell-a")
+	defer stopNewWorker()
 
 	t.Log("a migration and a deletion")
 	target := "cell-a"
@@ -105,7 +108,8 @@ func wantNoErrorLogged(t *testing.T, name string, p *harness.Process) {
 	}
 }
 
-// startCellWorker runs a worker for the operation quick until stop drains it or the test ends.
+// startCellWorker runs a worker for the operation quick until stop drains it. Call stop before the
+// test returns: the agents are killed then, and could not accept the last outcomes.
 func startCellWorker(t *testing.T, c *harness.Cluster, cellName string) (stop func()) {
 	t.Helper()
 	registry := worker.NewRegistry()
@@ -123,14 +127,12 @@ func startCellWorker(t *testing.T, c *harness.Cluster, cellName string) (stop fu
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error)
 	go func() { ended <- w.Run(ctx) }()
-	stop = sync.OnceFunc(func() {
+	return sync.OnceFunc(func() {
 		cancel()
 		if err := <-ended; err != nil {
 			t.Errorf("the worker of %s ended with %v, want no error", cellName, err)
 		}
 	})
-	t.Cleanup(stop)
-	return stop
 }
 
 // submitSteadily runs one job after another until the test ends, so that a change of leader finds

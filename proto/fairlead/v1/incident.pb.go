@@ -989,6 +989,8 @@ type Party struct {
 	Run *durationpb.Duration `protobuf:"bytes,14,opt,name=run,proto3" json:"run,omitempty"`
 	// An operation that it is waiting for and that no worker offers.
 	Unoffered string `protobuf:"bytes,15,opt,name=unoffered,proto3" json:"unoffered,omitempty"`
+	// The cause with its details. Unset if no job was late.
+	Delay *DelayAccount `protobuf:"bytes,16,opt,name=delay,proto3" json:"delay,omitempty"`
 	// The tenant's worst problem in this cell, other than late jobs. Unset if it has none, and in a
 	// past incident.
 	Problem       ProblemKind `protobuf:"varint,140,opt,name=problem,proto3,enum=fairlead.v1.ProblemKind" json:"problem,omitempty"`
@@ -1129,6 +1131,13 @@ func (x *Party) GetUnoffered() string {
 		return x.Unoffered
 	}
 	return ""
+}
+
+func (x *Party) GetDelay() *DelayAccount {
+	if x != nil {
+		return x.Delay
+	}
+	return nil
 }
 
 func (x *Party) GetProblem() ProblemKind {
@@ -2323,7 +2332,7 @@ const file_fairlead_v1_incident_proto_rawDesc = "" +
 	"\asummary\x18\f \x01(\tR\asummary\x12 \n" +
 	"\vexplanation\x18\r \x01(\tR\vexplanation\x122\n" +
 	"\x06events\x18\x0e \x03(\v2\x1a.fairlead.v1.IncidentEventR\x06events\x12%\n" +
-	"\x0eneighbour_cell\x18\x0f \x01(\tR\rneighbourCell\"\xd5\x04\n" +
+	"\x0eneighbour_cell\x18\x0f \x01(\tR\rneighbourCell\"\x86\x05\n" +
 	"\x05Party\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12(\n" +
 	"\x05class\x18\x02 \x01(\x0e2\x12.fairlead.v1.ClassR\x05class\x12\x12\n" +
@@ -2342,7 +2351,8 @@ const file_fairlead_v1_incident_proto_rawDesc = "" +
 	"\x04jobs\x18\f \x01(\x03R\x04jobs\x12\x14\n" +
 	"\x05cause\x18\r \x01(\tR\x05cause\x12+\n" +
 	"\x03run\x18\x0e \x01(\v2\x19.google.protobuf.DurationR\x03run\x12\x1c\n" +
-	"\tunoffered\x18\x0f \x01(\tR\tunoffered\x123\n" +
+	"\tunoffered\x18\x0f \x01(\tR\tunoffered\x12/\n" +
+	"\x05delay\x18\x10 \x01(\v2\x19.fairlead.v1.DelayAccountR\x05delay\x123\n" +
 	"\aproblem\x18\x8c\x01 \x01(\x0e2\x18.fairlead.v1.ProblemKindR\aproblem\"g\n" +
 	"\rIncidentEvent\x12.\n" +
 	"\x04time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x12\n" +
@@ -2513,17 +2523,18 @@ var file_fairlead_v1_incident_proto_goTypes = []any{
 	(ProblemKind)(0),                 // 26: fairlead.v1.ProblemKind
 	(*durationpb.Duration)(nil),      // 27: google.protobuf.Duration
 	(Class)(0),                       // 28: fairlead.v1.Class
-	(*UpdateTenantRequest)(nil),      // 29: fairlead.v1.UpdateTenantRequest
-	(*ListProblemsRequest)(nil),      // 30: fairlead.v1.ListProblemsRequest
-	(*GetSeriesRequest)(nil),         // 31: fairlead.v1.GetSeriesRequest
-	(*ListPlanMeasuresRequest)(nil),  // 32: fairlead.v1.ListPlanMeasuresRequest
-	(*GetCellSeriesRequest)(nil),     // 33: fairlead.v1.GetCellSeriesRequest
-	(*GetCellPlansRequest)(nil),      // 34: fairlead.v1.GetCellPlansRequest
-	(*ListProblemsResponse)(nil),     // 35: fairlead.v1.ListProblemsResponse
-	(*GetSeriesResponse)(nil),        // 36: fairlead.v1.GetSeriesResponse
-	(*ListPlanMeasuresResponse)(nil), // 37: fairlead.v1.ListPlanMeasuresResponse
-	(*GetCellSeriesResponse)(nil),    // 38: fairlead.v1.GetCellSeriesResponse
-	(*GetCellPlansResponse)(nil),     // 39: fairlead.v1.GetCellPlansResponse
+	(*DelayAccount)(nil),             // 29: fairlead.v1.DelayAccount
+	(*UpdateTenantRequest)(nil),      // 30: fairlead.v1.UpdateTenantRequest
+	(*ListProblemsRequest)(nil),      // 31: fairlead.v1.ListProblemsRequest
+	(*GetSeriesRequest)(nil),         // 32: fairlead.v1.GetSeriesRequest
+	(*ListPlanMeasuresRequest)(nil),  // 33: fairlead.v1.ListPlanMeasuresRequest
+	(*GetCellSeriesRequest)(nil),     // 34: fairlead.v1.GetCellSeriesRequest
+	(*GetCellPlansRequest)(nil),      // 35: fairlead.v1.GetCellPlansRequest
+	(*ListProblemsResponse)(nil),     // 36: fairlead.v1.ListProblemsResponse
+	(*GetSeriesResponse)(nil),        // 37: fairlead.v1.GetSeriesResponse
+	(*ListPlanMeasuresResponse)(nil), // 38: fairlead.v1.ListPlanMeasuresResponse
+	(*GetCellSeriesResponse)(nil),    // 39: fairlead.v1.GetCellSeriesResponse
+	(*GetCellPlansResponse)(nil),     // 40: fairlead.v1.GetCellPlansResponse
 }
 var file_fairlead_v1_incident_proto_depIdxs = []int32{
 	5,  // 0: fairlead.v1.GetOverviewRequest.tenants:type_name -> fairlead.v1.TenantQuery
@@ -2554,64 +2565,65 @@ var file_fairlead_v1_incident_proto_depIdxs = []int32{
 	27, // 25: fairlead.v1.Party.wait_longest:type_name -> google.protobuf.Duration
 	27, // 26: fairlead.v1.Party.promised:type_name -> google.protobuf.Duration
 	27, // 27: fairlead.v1.Party.run:type_name -> google.protobuf.Duration
-	26, // 28: fairlead.v1.Party.problem:type_name -> fairlead.v1.ProblemKind
-	24, // 29: fairlead.v1.IncidentEvent.time:type_name -> google.protobuf.Timestamp
-	1,  // 30: fairlead.v1.CellOverview.state:type_name -> fairlead.v1.VerdictState
-	24, // 31: fairlead.v1.CellOverview.known_since:type_name -> google.protobuf.Timestamp
-	26, // 32: fairlead.v1.CellOverview.problems:type_name -> fairlead.v1.ProblemKind
-	24, // 33: fairlead.v1.GetIncidentRequest.from:type_name -> google.protobuf.Timestamp
-	24, // 34: fairlead.v1.GetIncidentRequest.to:type_name -> google.protobuf.Timestamp
-	24, // 35: fairlead.v1.GetIncidentResponse.from:type_name -> google.protobuf.Timestamp
-	24, // 36: fairlead.v1.GetIncidentResponse.to:type_name -> google.protobuf.Timestamp
-	8,  // 37: fairlead.v1.GetIncidentResponse.verdict:type_name -> fairlead.v1.Verdict
-	9,  // 38: fairlead.v1.GetIncidentResponse.incident:type_name -> fairlead.v1.Incident
-	16, // 39: fairlead.v1.GetIncidentResponse.remedies:type_name -> fairlead.v1.Remedy
-	24, // 40: fairlead.v1.GetIncidentResponse.trial_from:type_name -> google.protobuf.Timestamp
-	24, // 41: fairlead.v1.GetIncidentResponse.trial_to:type_name -> google.protobuf.Timestamp
-	15, // 42: fairlead.v1.GetIncidentResponse.series:type_name -> fairlead.v1.SlotsHeld
-	24, // 43: fairlead.v1.SlotsHeld.start_time:type_name -> google.protobuf.Timestamp
-	29, // 44: fairlead.v1.Remedy.updates:type_name -> fairlead.v1.UpdateTenantRequest
-	17, // 45: fairlead.v1.Remedy.move:type_name -> fairlead.v1.RemedyMove
-	18, // 46: fairlead.v1.Remedy.workers:type_name -> fairlead.v1.RemedyWorkers
-	24, // 47: fairlead.v1.Remedy.kept_time:type_name -> google.protobuf.Timestamp
-	19, // 48: fairlead.v1.Remedy.spells:type_name -> fairlead.v1.LateSpell
-	27, // 49: fairlead.v1.Remedy.wait_longest:type_name -> google.protobuf.Duration
-	24, // 50: fairlead.v1.Remedy.cause_done_time:type_name -> google.protobuf.Timestamp
-	24, // 51: fairlead.v1.LateSpell.start_time:type_name -> google.protobuf.Timestamp
-	24, // 52: fairlead.v1.LateSpell.end_time:type_name -> google.protobuf.Timestamp
-	30, // 53: fairlead.v1.GetSituationRequest.list:type_name -> fairlead.v1.ListProblemsRequest
-	5,  // 54: fairlead.v1.GetSituationRequest.tenants:type_name -> fairlead.v1.TenantQuery
-	12, // 55: fairlead.v1.GetSituationResponse.cell:type_name -> fairlead.v1.CellOverview
-	9,  // 56: fairlead.v1.GetSituationResponse.incidents:type_name -> fairlead.v1.Incident
-	10, // 57: fairlead.v1.GetSituationResponse.nearest:type_name -> fairlead.v1.Party
-	10, // 58: fairlead.v1.GetSituationResponse.own_doing:type_name -> fairlead.v1.Party
-	25, // 59: fairlead.v1.GetSituationResponse.health:type_name -> fairlead.v1.Health
-	10, // 60: fairlead.v1.GetSituationResponse.floods:type_name -> fairlead.v1.Party
-	6,  // 61: fairlead.v1.GetSituationResponse.tenants:type_name -> fairlead.v1.TenantPage
-	24, // 62: fairlead.v1.ReadSceneRequest.incident_time:type_name -> google.protobuf.Timestamp
-	3,  // 63: fairlead.v1.IncidentService.GetOverview:input_type -> fairlead.v1.GetOverviewRequest
-	30, // 64: fairlead.v1.IncidentService.ListProblems:input_type -> fairlead.v1.ListProblemsRequest
-	13, // 65: fairlead.v1.IncidentService.GetIncident:input_type -> fairlead.v1.GetIncidentRequest
-	31, // 66: fairlead.v1.IncidentService.GetSeries:input_type -> fairlead.v1.GetSeriesRequest
-	32, // 67: fairlead.v1.IncidentService.ListPlanMeasures:input_type -> fairlead.v1.ListPlanMeasuresRequest
-	20, // 68: fairlead.v1.SituationService.GetSituation:input_type -> fairlead.v1.GetSituationRequest
-	22, // 69: fairlead.v1.SituationService.ReadScene:input_type -> fairlead.v1.ReadSceneRequest
-	33, // 70: fairlead.v1.SituationService.GetCellSeries:input_type -> fairlead.v1.GetCellSeriesRequest
-	34, // 71: fairlead.v1.SituationService.GetCellPlans:input_type -> fairlead.v1.GetCellPlansRequest
-	4,  // 72: fairlead.v1.IncidentService.GetOverview:output_type -> fairlead.v1.GetOverviewResponse
-	35, // 73: fairlead.v1.IncidentService.ListProblems:output_type -> fairlead.v1.ListProblemsResponse
-	14, // 74: fairlead.v1.IncidentService.GetIncident:output_type -> fairlead.v1.GetIncidentResponse
-	36, // 75: fairlead.v1.IncidentService.GetSeries:output_type -> fairlead.v1.GetSeriesResponse
-	37, // 76: fairlead.v1.IncidentService.ListPlanMeasures:output_type -> fairlead.v1.ListPlanMeasuresResponse
-	21, // 77: fairlead.v1.SituationService.GetSituation:output_type -> fairlead.v1.GetSituationResponse
-	23, // 78: fairlead.v1.SituationService.ReadScene:output_type -> fairlead.v1.ReadSceneResponse
-	38, // 79: fairlead.v1.SituationService.GetCellSeries:output_type -> fairlead.v1.GetCellSeriesResponse
-	39, // 80: fairlead.v1.SituationService.GetCellPlans:output_type -> fairlead.v1.GetCellPlansResponse
-	72, // [72:81] is the sub-list for method output_type
-	63, // [63:72] is the sub-list for method input_type
-	63, // [63:63] is the sub-list for extension type_name
-	63, // [63:63] is the sub-list for extension extendee
-	0,  // [0:63] is the sub-list for field type_name
+	29, // 28: fairlead.v1.Party.delay:type_name -> fairlead.v1.DelayAccount
+	26, // 29: fairlead.v1.Party.problem:type_name -> fairlead.v1.ProblemKind
+	24, // 30: fairlead.v1.IncidentEvent.time:type_name -> google.protobuf.Timestamp
+	1,  // 31: fairlead.v1.CellOverview.state:type_name -> fairlead.v1.VerdictState
+	24, // 32: fairlead.v1.CellOverview.known_since:type_name -> google.protobuf.Timestamp
+	26, // 33: fairlead.v1.CellOverview.problems:type_name -> fairlead.v1.ProblemKind
+	24, // 34: fairlead.v1.GetIncidentRequest.from:type_name -> google.protobuf.Timestamp
+	24, // 35: fairlead.v1.GetIncidentRequest.to:type_name -> google.protobuf.Timestamp
+	24, // 36: fairlead.v1.GetIncidentResponse.from:type_name -> google.protobuf.Timestamp
+	24, // 37: fairlead.v1.GetIncidentResponse.to:type_name -> google.protobuf.Timestamp
+	8,  // 38: fairlead.v1.GetIncidentResponse.verdict:type_name -> fairlead.v1.Verdict
+	9,  // 39: fairlead.v1.GetIncidentResponse.incident:type_name -> fairlead.v1.Incident
+	16, // 40: fairlead.v1.GetIncidentResponse.remedies:type_name -> fairlead.v1.Remedy
+	24, // 41: fairlead.v1.GetIncidentResponse.trial_from:type_name -> google.protobuf.Timestamp
+	24, // 42: fairlead.v1.GetIncidentResponse.trial_to:type_name -> google.protobuf.Timestamp
+	15, // 43: fairlead.v1.GetIncidentResponse.series:type_name -> fairlead.v1.SlotsHeld
+	24, // 44: fairlead.v1.SlotsHeld.start_time:type_name -> google.protobuf.Timestamp
+	30, // 45: fairlead.v1.Remedy.updates:type_name -> fairlead.v1.UpdateTenantRequest
+	17, // 46: fairlead.v1.Remedy.move:type_name -> fairlead.v1.RemedyMove
+	18, // 47: fairlead.v1.Remedy.workers:type_name -> fairlead.v1.RemedyWorkers
+	24, // 48: fairlead.v1.Remedy.kept_time:type_name -> google.protobuf.Timestamp
+	19, // 49: fairlead.v1.Remedy.spells:type_name -> fairlead.v1.LateSpell
+	27, // 50: fairlead.v1.Remedy.wait_longest:type_name -> google.protobuf.Duration
+	24, // 51: fairlead.v1.Remedy.cause_done_time:type_name -> google.protobuf.Timestamp
+	24, // 52: fairlead.v1.LateSpell.start_time:type_name -> google.protobuf.Timestamp
+	24, // 53: fairlead.v1.LateSpell.end_time:type_name -> google.protobuf.Timestamp
+	31, // 54: fairlead.v1.GetSituationRequest.list:type_name -> fairlead.v1.ListProblemsRequest
+	5,  // 55: fairlead.v1.GetSituationRequest.tenants:type_name -> fairlead.v1.TenantQuery
+	12, // 56: fairlead.v1.GetSituationResponse.cell:type_name -> fairlead.v1.CellOverview
+	9,  // 57: fairlead.v1.GetSituationResponse.incidents:type_name -> fairlead.v1.Incident
+	10, // 58: fairlead.v1.GetSituationResponse.nearest:type_name -> fairlead.v1.Party
+	10, // 59: fairlead.v1.GetSituationResponse.own_doing:type_name -> fairlead.v1.Party
+	25, // 60: fairlead.v1.GetSituationResponse.health:type_name -> fairlead.v1.Health
+	10, // 61: fairlead.v1.GetSituationResponse.floods:type_name -> fairlead.v1.Party
+	6,  // 62: fairlead.v1.GetSituationResponse.tenants:type_name -> fairlead.v1.TenantPage
+	24, // 63: fairlead.v1.ReadSceneRequest.incident_time:type_name -> google.protobuf.Timestamp
+	3,  // 64: fairlead.v1.IncidentService.GetOverview:input_type -> fairlead.v1.GetOverviewRequest
+	31, // 65: fairlead.v1.IncidentService.ListProblems:input_type -> fairlead.v1.ListProblemsRequest
+	13, // 66: fairlead.v1.IncidentService.GetIncident:input_type -> fairlead.v1.GetIncidentRequest
+	32, // 67: fairlead.v1.IncidentService.GetSeries:input_type -> fairlead.v1.GetSeriesRequest
+	33, // 68: fairlead.v1.IncidentService.ListPlanMeasures:input_type -> fairlead.v1.ListPlanMeasuresRequest
+	20, // 69: fairlead.v1.SituationService.GetSituation:input_type -> fairlead.v1.GetSituationRequest
+	22, // 70: fairlead.v1.SituationService.ReadScene:input_type -> fairlead.v1.ReadSceneRequest
+	34, // 71: fairlead.v1.SituationService.GetCellSeries:input_type -> fairlead.v1.GetCellSeriesRequest
+	35, // 72: fairlead.v1.SituationService.GetCellPlans:input_type -> fairlead.v1.GetCellPlansRequest
+	4,  // 73: fairlead.v1.IncidentService.GetOverview:output_type -> fairlead.v1.GetOverviewResponse
+	36, // 74: fairlead.v1.IncidentService.ListProblems:output_type -> fairlead.v1.ListProblemsResponse
+	14, // 75: fairlead.v1.IncidentService.GetIncident:output_type -> fairlead.v1.GetIncidentResponse
+	37, // 76: fairlead.v1.IncidentService.GetSeries:output_type -> fairlead.v1.GetSeriesResponse
+	38, // 77: fairlead.v1.IncidentService.ListPlanMeasures:output_type -> fairlead.v1.ListPlanMeasuresResponse
+	21, // 78: fairlead.v1.SituationService.GetSituation:output_type -> fairlead.v1.GetSituationResponse
+	23, // 79: fairlead.v1.SituationService.ReadScene:output_type -> fairlead.v1.ReadSceneResponse
+	39, // 80: fairlead.v1.SituationService.GetCellSeries:output_type -> fairlead.v1.GetCellSeriesResponse
+	40, // 81: fairlead.v1.SituationService.GetCellPlans:output_type -> fairlead.v1.GetCellPlansResponse
+	73, // [73:82] is the sub-list for method output_type
+	64, // [64:73] is the sub-list for method input_type
+	64, // [64:64] is the sub-list for extension type_name
+	64, // [64:64] is the sub-list for extension extendee
+	0,  // [0:64] is the sub-list for field type_name
 }
 
 func init() { file_fairlead_v1_incident_proto_init() }

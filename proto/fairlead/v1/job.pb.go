@@ -3921,6 +3921,8 @@ type ExplainJobResponse struct {
 	// The tenants that hold that budget's units in this cell, largest first. An operator sees up to
 	// 10 tenants. A tenant sees its own units and the total of all others.
 	BudgetHolders []*BudgetHolder `protobuf:"bytes,61,rep,name=budget_holders,json=budgetHolders,proto3" json:"budget_holders,omitempty"`
+	// Why the tenant's jobs of this class are late. Set only if this job is ready and late itself.
+	Delay         *DelayAccount `protobuf:"bytes,23,opt,name=delay,proto3" json:"delay,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4123,6 +4125,106 @@ func (x *ExplainJobResponse) GetBudgetHolders() []*BudgetHolder {
 	return nil
 }
 
+func (x *ExplainJobResponse) GetDelay() *DelayAccount {
+	if x != nil {
+		return x.Delay
+	}
+	return nil
+}
+
+// DelayAccount says why a tenant's jobs of one class are late. Every service reports the same one.
+type DelayAccount struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The cause of most late jobs, such as own_volume or neighbour.
+	Cause string `protobuf:"bytes,1,opt,name=cause,proto3" json:"cause,omitempty"`
+	// For the cause own_limit, the limit if it is known: running_cap, concurrency_key, start_rate,
+	// limit, organization_limit, paused, or operation_paused for a pause of all tenants.
+	Limit string `protobuf:"bytes,2,opt,name=limit,proto3" json:"limit,omitempty"`
+	// The operation that is paused, or that no worker offers.
+	Operation string `protobuf:"bytes,3,opt,name=operation,proto3" json:"operation,omitempty"`
+	// The labels that the cell requires, as key=value, if only workers without them offer the
+	// operation.
+	WorkerLabels []string `protobuf:"bytes,4,rep,name=worker_labels,json=workerLabels,proto3" json:"worker_labels,omitempty"`
+	// The tenant that caused the delay, if any. Only operators see it.
+	Neighbour string `protobuf:"bytes,5,opt,name=neighbour,proto3" json:"neighbour,omitempty"`
+	// The other cell whose backlog held the workers, if any. Only operators see it.
+	NeighbourCell string `protobuf:"bytes,6,opt,name=neighbour_cell,json=neighbourCell,proto3" json:"neighbour_cell,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DelayAccount) Reset() {
+	*x = DelayAccount{}
+	mi := &file_fairlead_v1_job_proto_msgTypes[40]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DelayAccount) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DelayAccount) ProtoMessage() {}
+
+func (x *DelayAccount) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_job_proto_msgTypes[40]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DelayAccount.ProtoReflect.Descriptor instead.
+func (*DelayAccount) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{40}
+}
+
+func (x *DelayAccount) GetCause() string {
+	if x != nil {
+		return x.Cause
+	}
+	return ""
+}
+
+func (x *DelayAccount) GetLimit() string {
+	if x != nil {
+		return x.Limit
+	}
+	return ""
+}
+
+func (x *DelayAccount) GetOperation() string {
+	if x != nil {
+		return x.Operation
+	}
+	return ""
+}
+
+func (x *DelayAccount) GetWorkerLabels() []string {
+	if x != nil {
+		return x.WorkerLabels
+	}
+	return nil
+}
+
+func (x *DelayAccount) GetNeighbour() string {
+	if x != nil {
+		return x.Neighbour
+	}
+	return ""
+}
+
+func (x *DelayAccount) GetNeighbourCell() string {
+	if x != nil {
+		return x.NeighbourCell
+	}
+	return ""
+}
+
 // BudgetHolder is one tenant's part of a budget.
 type BudgetHolder struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -4142,7 +4244,7 @@ type BudgetHolder struct {
 
 func (x *BudgetHolder) Reset() {
 	*x = BudgetHolder{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[40]
+	mi := &file_fairlead_v1_job_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4154,7 +4256,7 @@ func (x *BudgetHolder) String() string {
 func (*BudgetHolder) ProtoMessage() {}
 
 func (x *BudgetHolder) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[40]
+	mi := &file_fairlead_v1_job_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4167,7 +4269,7 @@ func (x *BudgetHolder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BudgetHolder.ProtoReflect.Descriptor instead.
 func (*BudgetHolder) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{40}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *BudgetHolder) GetTenant() string {
@@ -4219,7 +4321,7 @@ type SlotHolder struct {
 
 func (x *SlotHolder) Reset() {
 	*x = SlotHolder{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[41]
+	mi := &file_fairlead_v1_job_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4231,7 +4333,7 @@ func (x *SlotHolder) String() string {
 func (*SlotHolder) ProtoMessage() {}
 
 func (x *SlotHolder) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[41]
+	mi := &file_fairlead_v1_job_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4244,7 +4346,7 @@ func (x *SlotHolder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlotHolder.ProtoReflect.Descriptor instead.
 func (*SlotHolder) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{41}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *SlotHolder) GetTenant() string {
@@ -4596,7 +4698,7 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12,\n" +
 	"\x05value\x18\x02 \x01(\v2\x16.fairlead.v1.RejectionR\x05value:\x028\x01\"*\n" +
 	"\x11ExplainJobRequest\x12\x15\n" +
-	"\x06job_id\x18\x01 \x01(\tR\x05jobId\"\xe1\x06\n" +
+	"\x06job_id\x18\x01 \x01(\tR\x05jobId\"\x92\a\n" +
 	"\x12ExplainJobResponse\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12+\n" +
 	"\x05state\x18\x02 \x01(\x0e2\x15.fairlead.v1.JobStateR\x05state\x12/\n" +
@@ -4626,7 +4728,15 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\fslot_holders\x18\x15 \x03(\v2\x17.fairlead.v1.SlotHolderR\vslotHolders\x12(\n" +
 	"\x04wait\x18\x16 \x01(\v2\x14.fairlead.v1.JobWaitR\x04wait\x12\x16\n" +
 	"\x06budget\x18< \x01(\tR\x06budget\x12@\n" +
-	"\x0ebudget_holders\x18= \x03(\v2\x19.fairlead.v1.BudgetHolderR\rbudgetHolders\"\x93\x01\n" +
+	"\x0ebudget_holders\x18= \x03(\v2\x19.fairlead.v1.BudgetHolderR\rbudgetHolders\x12/\n" +
+	"\x05delay\x18\x17 \x01(\v2\x19.fairlead.v1.DelayAccountR\x05delay\"\xc2\x01\n" +
+	"\fDelayAccount\x12\x14\n" +
+	"\x05cause\x18\x01 \x01(\tR\x05cause\x12\x14\n" +
+	"\x05limit\x18\x02 \x01(\tR\x05limit\x12\x1c\n" +
+	"\toperation\x18\x03 \x01(\tR\toperation\x12#\n" +
+	"\rworker_labels\x18\x04 \x03(\tR\fworkerLabels\x12\x1c\n" +
+	"\tneighbour\x18\x05 \x01(\tR\tneighbour\x12%\n" +
+	"\x0eneighbour_cell\x18\x06 \x01(\tR\rneighbourCell\"\x93\x01\n" +
 	"\fBudgetHolder\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x14\n" +
 	"\x05units\x18\x02 \x01(\x03R\x05units\x12\x12\n" +
@@ -4735,7 +4845,7 @@ func file_fairlead_v1_job_proto_rawDescGZIP() []byte {
 }
 
 var file_fairlead_v1_job_proto_enumTypes = make([]protoimpl.EnumInfo, 6)
-var file_fairlead_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 52)
+var file_fairlead_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 53)
 var file_fairlead_v1_job_proto_goTypes = []any{
 	(Class)(0),                    // 0: fairlead.v1.Class
 	(Rank)(0),                     // 1: fairlead.v1.Rank
@@ -4783,152 +4893,154 @@ var file_fairlead_v1_job_proto_goTypes = []any{
 	(*WaitJobsResponse)(nil),      // 43: fairlead.v1.WaitJobsResponse
 	(*ExplainJobRequest)(nil),     // 44: fairlead.v1.ExplainJobRequest
 	(*ExplainJobResponse)(nil),    // 45: fairlead.v1.ExplainJobResponse
-	(*BudgetHolder)(nil),          // 46: fairlead.v1.BudgetHolder
-	(*SlotHolder)(nil),            // 47: fairlead.v1.SlotHolder
-	nil,                           // 48: fairlead.v1.JobSpec.LabelsEntry
-	nil,                           // 49: fairlead.v1.JobSpec.ResourcesEntry
-	nil,                           // 50: fairlead.v1.JobSpec.BudgetsEntry
-	nil,                           // 51: fairlead.v1.Job.LabelsEntry
-	nil,                           // 52: fairlead.v1.Job.ResourcesEntry
-	nil,                           // 53: fairlead.v1.Job.UsedResourcesEntry
-	nil,                           // 54: fairlead.v1.Job.BudgetsEntry
-	nil,                           // 55: fairlead.v1.ListJobsRequest.LabelsEntry
-	nil,                           // 56: fairlead.v1.JobFilter.LabelsEntry
-	nil,                           // 57: fairlead.v1.WaitJobsResponse.RejectionsEntry
-	(*durationpb.Duration)(nil),   // 58: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil), // 59: google.protobuf.Timestamp
+	(*DelayAccount)(nil),          // 46: fairlead.v1.DelayAccount
+	(*BudgetHolder)(nil),          // 47: fairlead.v1.BudgetHolder
+	(*SlotHolder)(nil),            // 48: fairlead.v1.SlotHolder
+	nil,                           // 49: fairlead.v1.JobSpec.LabelsEntry
+	nil,                           // 50: fairlead.v1.JobSpec.ResourcesEntry
+	nil,                           // 51: fairlead.v1.JobSpec.BudgetsEntry
+	nil,                           // 52: fairlead.v1.Job.LabelsEntry
+	nil,                           // 53: fairlead.v1.Job.ResourcesEntry
+	nil,                           // 54: fairlead.v1.Job.UsedResourcesEntry
+	nil,                           // 55: fairlead.v1.Job.BudgetsEntry
+	nil,                           // 56: fairlead.v1.ListJobsRequest.LabelsEntry
+	nil,                           // 57: fairlead.v1.JobFilter.LabelsEntry
+	nil,                           // 58: fairlead.v1.WaitJobsResponse.RejectionsEntry
+	(*durationpb.Duration)(nil),   // 59: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil), // 60: google.protobuf.Timestamp
 }
 var file_fairlead_v1_job_proto_depIdxs = []int32{
-	58,  // 0: fairlead.v1.RetryPolicy.delay_min:type_name -> google.protobuf.Duration
-	58,  // 1: fairlead.v1.RetryPolicy.delay_max:type_name -> google.protobuf.Duration
+	59,  // 0: fairlead.v1.RetryPolicy.delay_min:type_name -> google.protobuf.Duration
+	59,  // 1: fairlead.v1.RetryPolicy.delay_max:type_name -> google.protobuf.Duration
 	0,   // 2: fairlead.v1.JobSpec.class:type_name -> fairlead.v1.Class
 	6,   // 3: fairlead.v1.JobSpec.payload:type_name -> fairlead.v1.Payload
-	59,  // 4: fairlead.v1.JobSpec.not_before:type_name -> google.protobuf.Timestamp
-	58,  // 5: fairlead.v1.JobSpec.delay:type_name -> google.protobuf.Duration
-	59,  // 6: fairlead.v1.JobSpec.deadline:type_name -> google.protobuf.Timestamp
-	58,  // 7: fairlead.v1.JobSpec.execution_timeout:type_name -> google.protobuf.Duration
+	60,  // 4: fairlead.v1.JobSpec.not_before:type_name -> google.protobuf.Timestamp
+	59,  // 5: fairlead.v1.JobSpec.delay:type_name -> google.protobuf.Duration
+	60,  // 6: fairlead.v1.JobSpec.deadline:type_name -> google.protobuf.Timestamp
+	59,  // 7: fairlead.v1.JobSpec.execution_timeout:type_name -> google.protobuf.Duration
 	7,   // 8: fairlead.v1.JobSpec.retry:type_name -> fairlead.v1.RetryPolicy
-	48,  // 9: fairlead.v1.JobSpec.labels:type_name -> fairlead.v1.JobSpec.LabelsEntry
-	58,  // 10: fairlead.v1.JobSpec.retention:type_name -> google.protobuf.Duration
+	49,  // 9: fairlead.v1.JobSpec.labels:type_name -> fairlead.v1.JobSpec.LabelsEntry
+	59,  // 10: fairlead.v1.JobSpec.retention:type_name -> google.protobuf.Duration
 	11,  // 11: fairlead.v1.JobSpec.concurrency_keys:type_name -> fairlead.v1.ConcurrencyKey
-	49,  // 12: fairlead.v1.JobSpec.resources:type_name -> fairlead.v1.JobSpec.ResourcesEntry
-	58,  // 13: fairlead.v1.JobSpec.deadline_after:type_name -> google.protobuf.Duration
+	50,  // 12: fairlead.v1.JobSpec.resources:type_name -> fairlead.v1.JobSpec.ResourcesEntry
+	59,  // 13: fairlead.v1.JobSpec.deadline_after:type_name -> google.protobuf.Duration
 	1,   // 14: fairlead.v1.JobSpec.rank:type_name -> fairlead.v1.Rank
 	9,   // 15: fairlead.v1.JobSpec.after:type_name -> fairlead.v1.After
 	10,  // 16: fairlead.v1.JobSpec.callback:type_name -> fairlead.v1.Callback
-	50,  // 17: fairlead.v1.JobSpec.budgets:type_name -> fairlead.v1.JobSpec.BudgetsEntry
+	51,  // 17: fairlead.v1.JobSpec.budgets:type_name -> fairlead.v1.JobSpec.BudgetsEntry
 	3,   // 18: fairlead.v1.JobSpec.unique_policy:type_name -> fairlead.v1.UniquePolicy
-	58,  // 19: fairlead.v1.JobSpec.delay_max:type_name -> google.protobuf.Duration
+	59,  // 19: fairlead.v1.JobSpec.delay_max:type_name -> google.protobuf.Duration
 	0,   // 20: fairlead.v1.Job.class:type_name -> fairlead.v1.Class
 	2,   // 21: fairlead.v1.Job.state:type_name -> fairlead.v1.JobState
 	6,   // 22: fairlead.v1.Job.payload:type_name -> fairlead.v1.Payload
-	59,  // 23: fairlead.v1.Job.not_before:type_name -> google.protobuf.Timestamp
-	59,  // 24: fairlead.v1.Job.deadline:type_name -> google.protobuf.Timestamp
-	58,  // 25: fairlead.v1.Job.execution_timeout:type_name -> google.protobuf.Duration
+	60,  // 23: fairlead.v1.Job.not_before:type_name -> google.protobuf.Timestamp
+	60,  // 24: fairlead.v1.Job.deadline:type_name -> google.protobuf.Timestamp
+	59,  // 25: fairlead.v1.Job.execution_timeout:type_name -> google.protobuf.Duration
 	7,   // 26: fairlead.v1.Job.retry:type_name -> fairlead.v1.RetryPolicy
-	51,  // 27: fairlead.v1.Job.labels:type_name -> fairlead.v1.Job.LabelsEntry
-	58,  // 28: fairlead.v1.Job.retention:type_name -> google.protobuf.Duration
-	59,  // 29: fairlead.v1.Job.create_time:type_name -> google.protobuf.Timestamp
-	59,  // 30: fairlead.v1.Job.lease_time:type_name -> google.protobuf.Timestamp
-	59,  // 31: fairlead.v1.Job.finish_time:type_name -> google.protobuf.Timestamp
+	52,  // 27: fairlead.v1.Job.labels:type_name -> fairlead.v1.Job.LabelsEntry
+	59,  // 28: fairlead.v1.Job.retention:type_name -> google.protobuf.Duration
+	60,  // 29: fairlead.v1.Job.create_time:type_name -> google.protobuf.Timestamp
+	60,  // 30: fairlead.v1.Job.lease_time:type_name -> google.protobuf.Timestamp
+	60,  // 31: fairlead.v1.Job.finish_time:type_name -> google.protobuf.Timestamp
 	6,   // 32: fairlead.v1.Job.result:type_name -> fairlead.v1.Payload
 	11,  // 33: fairlead.v1.Job.concurrency_keys:type_name -> fairlead.v1.ConcurrencyKey
-	52,  // 34: fairlead.v1.Job.resources:type_name -> fairlead.v1.Job.ResourcesEntry
-	53,  // 35: fairlead.v1.Job.used_resources:type_name -> fairlead.v1.Job.UsedResourcesEntry
+	53,  // 34: fairlead.v1.Job.resources:type_name -> fairlead.v1.Job.ResourcesEntry
+	54,  // 35: fairlead.v1.Job.used_resources:type_name -> fairlead.v1.Job.UsedResourcesEntry
 	15,  // 36: fairlead.v1.Job.wait:type_name -> fairlead.v1.JobWait
 	14,  // 37: fairlead.v1.Job.progress:type_name -> fairlead.v1.Progress
 	6,   // 38: fairlead.v1.Job.checkpoint:type_name -> fairlead.v1.Payload
 	13,  // 39: fairlead.v1.Job.attempts:type_name -> fairlead.v1.Attempt
 	9,   // 40: fairlead.v1.Job.after:type_name -> fairlead.v1.After
-	54,  // 41: fairlead.v1.Job.budgets:type_name -> fairlead.v1.Job.BudgetsEntry
+	55,  // 41: fairlead.v1.Job.budgets:type_name -> fairlead.v1.Job.BudgetsEntry
 	3,   // 42: fairlead.v1.Job.unique_policy:type_name -> fairlead.v1.UniquePolicy
-	58,  // 43: fairlead.v1.Job.delay_max:type_name -> google.protobuf.Duration
-	59,  // 44: fairlead.v1.Attempt.start_time:type_name -> google.protobuf.Timestamp
-	58,  // 45: fairlead.v1.Attempt.duration:type_name -> google.protobuf.Duration
+	59,  // 43: fairlead.v1.Job.delay_max:type_name -> google.protobuf.Duration
+	60,  // 44: fairlead.v1.Attempt.start_time:type_name -> google.protobuf.Timestamp
+	59,  // 45: fairlead.v1.Attempt.duration:type_name -> google.protobuf.Duration
 	4,   // 46: fairlead.v1.Attempt.outcome:type_name -> fairlead.v1.AttemptOutcome
-	58,  // 47: fairlead.v1.JobWait.total:type_name -> google.protobuf.Duration
+	59,  // 47: fairlead.v1.JobWait.total:type_name -> google.protobuf.Duration
 	16,  // 48: fairlead.v1.JobWait.parts:type_name -> fairlead.v1.JobWaitPart
 	16,  // 49: fairlead.v1.JobWait.neighbours:type_name -> fairlead.v1.JobWaitPart
-	58,  // 50: fairlead.v1.JobWaitPart.time:type_name -> google.protobuf.Duration
+	59,  // 50: fairlead.v1.JobWaitPart.time:type_name -> google.protobuf.Duration
 	8,   // 51: fairlead.v1.SubmitRequest.job:type_name -> fairlead.v1.JobSpec
 	2,   // 52: fairlead.v1.SubmitResponse.state:type_name -> fairlead.v1.JobState
 	8,   // 53: fairlead.v1.SubmitBatchRequest.jobs:type_name -> fairlead.v1.JobSpec
 	21,  // 54: fairlead.v1.SubmitBatchResponse.results:type_name -> fairlead.v1.SubmitResult
 	2,   // 55: fairlead.v1.SubmitResult.state:type_name -> fairlead.v1.JobState
 	22,  // 56: fairlead.v1.SubmitResult.rejection:type_name -> fairlead.v1.Rejection
-	58,  // 57: fairlead.v1.Rejection.retry_after:type_name -> google.protobuf.Duration
+	59,  // 57: fairlead.v1.Rejection.retry_after:type_name -> google.protobuf.Duration
 	12,  // 58: fairlead.v1.GetJobResponse.job:type_name -> fairlead.v1.Job
 	2,   // 59: fairlead.v1.ListJobsRequest.states:type_name -> fairlead.v1.JobState
 	0,   // 60: fairlead.v1.ListJobsRequest.class:type_name -> fairlead.v1.Class
-	55,  // 61: fairlead.v1.ListJobsRequest.labels:type_name -> fairlead.v1.ListJobsRequest.LabelsEntry
-	58,  // 62: fairlead.v1.ListJobsRequest.older_than:type_name -> google.protobuf.Duration
-	58,  // 63: fairlead.v1.ListJobsRequest.newer_than:type_name -> google.protobuf.Duration
-	59,  // 64: fairlead.v1.ListJobsRequest.submitted_after:type_name -> google.protobuf.Timestamp
-	59,  // 65: fairlead.v1.ListJobsRequest.submitted_before:type_name -> google.protobuf.Timestamp
-	59,  // 66: fairlead.v1.ListJobsRequest.ended_after:type_name -> google.protobuf.Timestamp
-	59,  // 67: fairlead.v1.ListJobsRequest.ended_before:type_name -> google.protobuf.Timestamp
+	56,  // 61: fairlead.v1.ListJobsRequest.labels:type_name -> fairlead.v1.ListJobsRequest.LabelsEntry
+	59,  // 62: fairlead.v1.ListJobsRequest.older_than:type_name -> google.protobuf.Duration
+	59,  // 63: fairlead.v1.ListJobsRequest.newer_than:type_name -> google.protobuf.Duration
+	60,  // 64: fairlead.v1.ListJobsRequest.submitted_after:type_name -> google.protobuf.Timestamp
+	60,  // 65: fairlead.v1.ListJobsRequest.submitted_before:type_name -> google.protobuf.Timestamp
+	60,  // 66: fairlead.v1.ListJobsRequest.ended_after:type_name -> google.protobuf.Timestamp
+	60,  // 67: fairlead.v1.ListJobsRequest.ended_before:type_name -> google.protobuf.Timestamp
 	12,  // 68: fairlead.v1.ListJobsResponse.jobs:type_name -> fairlead.v1.Job
 	12,  // 69: fairlead.v1.CancelJobResponse.job:type_name -> fairlead.v1.Job
 	12,  // 70: fairlead.v1.RetryJobResponse.job:type_name -> fairlead.v1.Job
 	12,  // 71: fairlead.v1.RunJobNowResponse.job:type_name -> fairlead.v1.Job
 	2,   // 72: fairlead.v1.JobFilter.states:type_name -> fairlead.v1.JobState
 	0,   // 73: fairlead.v1.JobFilter.class:type_name -> fairlead.v1.Class
-	56,  // 74: fairlead.v1.JobFilter.labels:type_name -> fairlead.v1.JobFilter.LabelsEntry
-	58,  // 75: fairlead.v1.JobFilter.older_than:type_name -> google.protobuf.Duration
-	58,  // 76: fairlead.v1.JobFilter.newer_than:type_name -> google.protobuf.Duration
-	59,  // 77: fairlead.v1.JobFilter.submitted_after:type_name -> google.protobuf.Timestamp
-	59,  // 78: fairlead.v1.JobFilter.submitted_before:type_name -> google.protobuf.Timestamp
-	59,  // 79: fairlead.v1.JobFilter.ended_after:type_name -> google.protobuf.Timestamp
-	59,  // 80: fairlead.v1.JobFilter.ended_before:type_name -> google.protobuf.Timestamp
+	57,  // 74: fairlead.v1.JobFilter.labels:type_name -> fairlead.v1.JobFilter.LabelsEntry
+	59,  // 75: fairlead.v1.JobFilter.older_than:type_name -> google.protobuf.Duration
+	59,  // 76: fairlead.v1.JobFilter.newer_than:type_name -> google.protobuf.Duration
+	60,  // 77: fairlead.v1.JobFilter.submitted_after:type_name -> google.protobuf.Timestamp
+	60,  // 78: fairlead.v1.JobFilter.submitted_before:type_name -> google.protobuf.Timestamp
+	60,  // 79: fairlead.v1.JobFilter.ended_after:type_name -> google.protobuf.Timestamp
+	60,  // 80: fairlead.v1.JobFilter.ended_before:type_name -> google.protobuf.Timestamp
 	33,  // 81: fairlead.v1.CountJobsRequest.filter:type_name -> fairlead.v1.JobFilter
 	33,  // 82: fairlead.v1.CancelJobsRequest.filter:type_name -> fairlead.v1.JobFilter
 	33,  // 83: fairlead.v1.RetryJobsRequest.filter:type_name -> fairlead.v1.JobFilter
 	22,  // 84: fairlead.v1.RetryJobsResponse.rejection:type_name -> fairlead.v1.Rejection
-	58,  // 85: fairlead.v1.WaitJobRequest.timeout:type_name -> google.protobuf.Duration
+	59,  // 85: fairlead.v1.WaitJobRequest.timeout:type_name -> google.protobuf.Duration
 	12,  // 86: fairlead.v1.WaitJobResponse.job:type_name -> fairlead.v1.Job
-	58,  // 87: fairlead.v1.WaitJobsRequest.timeout:type_name -> google.protobuf.Duration
+	59,  // 87: fairlead.v1.WaitJobsRequest.timeout:type_name -> google.protobuf.Duration
 	12,  // 88: fairlead.v1.WaitJobsResponse.jobs:type_name -> fairlead.v1.Job
-	57,  // 89: fairlead.v1.WaitJobsResponse.rejections:type_name -> fairlead.v1.WaitJobsResponse.RejectionsEntry
+	58,  // 89: fairlead.v1.WaitJobsResponse.rejections:type_name -> fairlead.v1.WaitJobsResponse.RejectionsEntry
 	2,   // 90: fairlead.v1.ExplainJobResponse.state:type_name -> fairlead.v1.JobState
 	5,   // 91: fairlead.v1.ExplainJobResponse.reason:type_name -> fairlead.v1.WaitReason
-	59,  // 92: fairlead.v1.ExplainJobResponse.next_time:type_name -> google.protobuf.Timestamp
-	58,  // 93: fairlead.v1.ExplainJobResponse.period:type_name -> google.protobuf.Duration
-	47,  // 94: fairlead.v1.ExplainJobResponse.slot_holders:type_name -> fairlead.v1.SlotHolder
+	60,  // 92: fairlead.v1.ExplainJobResponse.next_time:type_name -> google.protobuf.Timestamp
+	59,  // 93: fairlead.v1.ExplainJobResponse.period:type_name -> google.protobuf.Duration
+	48,  // 94: fairlead.v1.ExplainJobResponse.slot_holders:type_name -> fairlead.v1.SlotHolder
 	15,  // 95: fairlead.v1.ExplainJobResponse.wait:type_name -> fairlead.v1.JobWait
-	46,  // 96: fairlead.v1.ExplainJobResponse.budget_holders:type_name -> fairlead.v1.BudgetHolder
-	0,   // 97: fairlead.v1.SlotHolder.class:type_name -> fairlead.v1.Class
-	22,  // 98: fairlead.v1.WaitJobsResponse.RejectionsEntry.value:type_name -> fairlead.v1.Rejection
-	17,  // 99: fairlead.v1.JobService.Submit:input_type -> fairlead.v1.SubmitRequest
-	19,  // 100: fairlead.v1.JobService.SubmitBatch:input_type -> fairlead.v1.SubmitBatchRequest
-	23,  // 101: fairlead.v1.JobService.GetJob:input_type -> fairlead.v1.GetJobRequest
-	25,  // 102: fairlead.v1.JobService.ListJobs:input_type -> fairlead.v1.ListJobsRequest
-	27,  // 103: fairlead.v1.JobService.CancelJob:input_type -> fairlead.v1.CancelJobRequest
-	29,  // 104: fairlead.v1.JobService.RetryJob:input_type -> fairlead.v1.RetryJobRequest
-	31,  // 105: fairlead.v1.JobService.RunJobNow:input_type -> fairlead.v1.RunJobNowRequest
-	34,  // 106: fairlead.v1.JobService.CountJobs:input_type -> fairlead.v1.CountJobsRequest
-	36,  // 107: fairlead.v1.JobService.CancelJobs:input_type -> fairlead.v1.CancelJobsRequest
-	38,  // 108: fairlead.v1.JobService.RetryJobs:input_type -> fairlead.v1.RetryJobsRequest
-	40,  // 109: fairlead.v1.JobService.WaitJob:input_type -> fairlead.v1.WaitJobRequest
-	42,  // 110: fairlead.v1.JobService.WaitJobs:input_type -> fairlead.v1.WaitJobsRequest
-	44,  // 111: fairlead.v1.JobService.ExplainJob:input_type -> fairlead.v1.ExplainJobRequest
-	18,  // 112: fairlead.v1.JobService.Submit:output_type -> fairlead.v1.SubmitResponse
-	20,  // 113: fairlead.v1.JobService.SubmitBatch:output_type -> fairlead.v1.SubmitBatchResponse
-	24,  // 114: fairlead.v1.JobService.GetJob:output_type -> fairlead.v1.GetJobResponse
-	26,  // 115: fairlead.v1.JobService.ListJobs:output_type -> fairlead.v1.ListJobsResponse
-	28,  // 116: fairlead.v1.JobService.CancelJob:output_type -> fairlead.v1.CancelJobResponse
-	30,  // 117: fairlead.v1.JobService.RetryJob:output_type -> fairlead.v1.RetryJobResponse
-	32,  // 118: fairlead.v1.JobService.RunJobNow:output_type -> fairlead.v1.RunJobNowResponse
-	35,  // 119: fairlead.v1.JobService.CountJobs:output_type -> fairlead.v1.CountJobsResponse
-	37,  // 120: fairlead.v1.JobService.CancelJobs:output_type -> fairlead.v1.CancelJobsResponse
-	39,  // 121: fairlead.v1.JobService.RetryJobs:output_type -> fairlead.v1.RetryJobsResponse
-	41,  // 122: fairlead.v1.JobService.WaitJob:output_type -> fairlead.v1.WaitJobResponse
-	43,  // 123: fairlead.v1.JobService.WaitJobs:output_type -> fairlead.v1.WaitJobsResponse
-	45,  // 124: fairlead.v1.JobService.ExplainJob:output_type -> fairlead.v1.ExplainJobResponse
-	112, // [112:125] is the sub-list for method output_type
-	99,  // [99:112] is the sub-list for method input_type
-	99,  // [99:99] is the sub-list for extension type_name
-	99,  // [99:99] is the sub-list for extension extendee
-	0,   // [0:99] is the sub-list for field type_name
+	47,  // 96: fairlead.v1.ExplainJobResponse.budget_holders:type_name -> fairlead.v1.BudgetHolder
+	46,  // 97: fairlead.v1.ExplainJobResponse.delay:type_name -> fairlead.v1.DelayAccount
+	0,   // 98: fairlead.v1.SlotHolder.class:type_name -> fairlead.v1.Class
+	22,  // 99: fairlead.v1.WaitJobsResponse.RejectionsEntry.value:type_name -> fairlead.v1.Rejection
+	17,  // 100: fairlead.v1.JobService.Submit:input_type -> fairlead.v1.SubmitRequest
+	19,  // 101: fairlead.v1.JobService.SubmitBatch:input_type -> fairlead.v1.SubmitBatchRequest
+	23,  // 102: fairlead.v1.JobService.GetJob:input_type -> fairlead.v1.GetJobRequest
+	25,  // 103: fairlead.v1.JobService.ListJobs:input_type -> fairlead.v1.ListJobsRequest
+	27,  // 104: fairlead.v1.JobService.CancelJob:input_type -> fairlead.v1.CancelJobRequest
+	29,  // 105: fairlead.v1.JobService.RetryJob:input_type -> fairlead.v1.RetryJobRequest
+	31,  // 106: fairlead.v1.JobService.RunJobNow:input_type -> fairlead.v1.RunJobNowRequest
+	34,  // 107: fairlead.v1.JobService.CountJobs:input_type -> fairlead.v1.CountJobsRequest
+	36,  // 108: fairlead.v1.JobService.CancelJobs:input_type -> fairlead.v1.CancelJobsRequest
+	38,  // 109: fairlead.v1.JobService.RetryJobs:input_type -> fairlead.v1.RetryJobsRequest
+	40,  // 110: fairlead.v1.JobService.WaitJob:input_type -> fairlead.v1.WaitJobRequest
+	42,  // 111: fairlead.v1.JobService.WaitJobs:input_type -> fairlead.v1.WaitJobsRequest
+	44,  // 112: fairlead.v1.JobService.ExplainJob:input_type -> fairlead.v1.ExplainJobRequest
+	18,  // 113: fairlead.v1.JobService.Submit:output_type -> fairlead.v1.SubmitResponse
+	20,  // 114: fairlead.v1.JobService.SubmitBatch:output_type -> fairlead.v1.SubmitBatchResponse
+	24,  // 115: fairlead.v1.JobService.GetJob:output_type -> fairlead.v1.GetJobResponse
+	26,  // 116: fairlead.v1.JobService.ListJobs:output_type -> fairlead.v1.ListJobsResponse
+	28,  // 117: fairlead.v1.JobService.CancelJob:output_type -> fairlead.v1.CancelJobResponse
+	30,  // 118: fairlead.v1.JobService.RetryJob:output_type -> fairlead.v1.RetryJobResponse
+	32,  // 119: fairlead.v1.JobService.RunJobNow:output_type -> fairlead.v1.RunJobNowResponse
+	35,  // 120: fairlead.v1.JobService.CountJobs:output_type -> fairlead.v1.CountJobsResponse
+	37,  // 121: fairlead.v1.JobService.CancelJobs:output_type -> fairlead.v1.CancelJobsResponse
+	39,  // 122: fairlead.v1.JobService.RetryJobs:output_type -> fairlead.v1.RetryJobsResponse
+	41,  // 123: fairlead.v1.JobService.WaitJob:output_type -> fairlead.v1.WaitJobResponse
+	43,  // 124: fairlead.v1.JobService.WaitJobs:output_type -> fairlead.v1.WaitJobsResponse
+	45,  // 125: fairlead.v1.JobService.ExplainJob:output_type -> fairlead.v1.ExplainJobResponse
+	113, // [113:126] is the sub-list for method output_type
+	100, // [100:113] is the sub-list for method input_type
+	100, // [100:100] is the sub-list for extension type_name
+	100, // [100:100] is the sub-list for extension extendee
+	0,   // [0:100] is the sub-list for field type_name
 }
 
 func init() { file_fairlead_v1_job_proto_init() }
@@ -4947,7 +5059,7 @@ func file_fairlead_v1_job_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fairlead_v1_job_proto_rawDesc), len(file_fairlead_v1_job_proto_rawDesc)),
 			NumEnums:      6,
-			NumMessages:   52,
+			NumMessages:   53,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

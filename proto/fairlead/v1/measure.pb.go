@@ -969,7 +969,9 @@ type ObjectiveStatus struct {
 	// The tenant's plan; empty for none.
 	Plan string `protobuf:"bytes,140,opt,name=plan,proto3" json:"plan,omitempty"`
 	// The tenant's worst problem in this cell, other than late jobs. Only ListObjectives sets it.
-	Problem       ProblemKind `protobuf:"varint,141,opt,name=problem,proto3,enum=fairlead.v1.ProblemKind" json:"problem,omitempty"`
+	Problem ProblemKind `protobuf:"varint,141,opt,name=problem,proto3,enum=fairlead.v1.ProblemKind" json:"problem,omitempty"`
+	// Why jobs were late in the period of now. Unset if none was.
+	Delay         *DelayAccount `protobuf:"bytes,17,opt,name=delay,proto3" json:"delay,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1128,6 +1130,13 @@ func (x *ObjectiveStatus) GetProblem() ProblemKind {
 		return x.Problem
 	}
 	return ProblemKind_PROBLEM_KIND_UNSPECIFIED
+}
+
+func (x *ObjectiveStatus) GetDelay() *DelayAccount {
+	if x != nil {
+		return x.Delay
+	}
+	return nil
 }
 
 // Attainment is the result of an SLO over a period.
@@ -1706,7 +1715,7 @@ const file_fairlead_v1_measure_proto_rawDesc = "" +
 	"jobsOnTime\x12\x1b\n" +
 	"\tjobs_late\x18\x02 \x01(\x03R\bjobsLate\x12!\n" +
 	"\ftenants_kept\x18\x03 \x01(\x03R\vtenantsKept\x12%\n" +
-	"\x0etenants_broken\x18\x04 \x01(\x03R\rtenantsBroken\"\xaa\x05\n" +
+	"\x0etenants_broken\x18\x04 \x01(\x03R\rtenantsBroken\"\xdb\x05\n" +
 	"\x0fObjectiveStatus\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12(\n" +
 	"\x05class\x18\x02 \x01(\x0e2\x12.fairlead.v1.ClassR\x05class\x12\x12\n" +
@@ -1728,7 +1737,8 @@ const file_fairlead_v1_measure_proto_rawDesc = "" +
 	"slots_used\x18\x0f \x01(\x01R\tslotsUsed\x12%\n" +
 	"\x0eslots_entitled\x18\x10 \x01(\x01R\rslotsEntitled\x12\x13\n" +
 	"\x04plan\x18\x8c\x01 \x01(\tR\x04plan\x123\n" +
-	"\aproblem\x18\x8d\x01 \x01(\x0e2\x18.fairlead.v1.ProblemKindR\aproblem\"\x95\x02\n" +
+	"\aproblem\x18\x8d\x01 \x01(\x0e2\x18.fairlead.v1.ProblemKindR\aproblem\x12/\n" +
+	"\x05delay\x18\x11 \x01(\v2\x19.fairlead.v1.DelayAccountR\x05delay\"\x95\x02\n" +
 	"\n" +
 	"Attainment\x129\n" +
 	"\n" +
@@ -1832,8 +1842,9 @@ var file_fairlead_v1_measure_proto_goTypes = []any{
 	(Class)(0),                        // 23: fairlead.v1.Class
 	(*timestamppb.Timestamp)(nil),     // 24: google.protobuf.Timestamp
 	(ProblemKind)(0),                  // 25: fairlead.v1.ProblemKind
-	(*GetTenantHealthRequest)(nil),    // 26: fairlead.v1.GetTenantHealthRequest
-	(*GetTenantHealthResponse)(nil),   // 27: fairlead.v1.GetTenantHealthResponse
+	(*DelayAccount)(nil),              // 26: fairlead.v1.DelayAccount
+	(*GetTenantHealthRequest)(nil),    // 27: fairlead.v1.GetTenantHealthRequest
+	(*GetTenantHealthResponse)(nil),   // 28: fairlead.v1.GetTenantHealthResponse
 }
 var file_fairlead_v1_measure_proto_depIdxs = []int32{
 	22, // 0: fairlead.v1.GetTenantMeasuresRequest.window:type_name -> google.protobuf.Duration
@@ -1875,36 +1886,37 @@ var file_fairlead_v1_measure_proto_depIdxs = []int32{
 	22, // 36: fairlead.v1.ObjectiveStatus.oldest_wait:type_name -> google.protobuf.Duration
 	22, // 37: fairlead.v1.ObjectiveStatus.longest_wait:type_name -> google.protobuf.Duration
 	25, // 38: fairlead.v1.ObjectiveStatus.problem:type_name -> fairlead.v1.ProblemKind
-	24, // 39: fairlead.v1.Attainment.start_time:type_name -> google.protobuf.Timestamp
-	24, // 40: fairlead.v1.Attainment.end_time:type_name -> google.protobuf.Timestamp
-	13, // 41: fairlead.v1.WorkMeasures.wait:type_name -> fairlead.v1.Quantiles
-	13, // 42: fairlead.v1.WorkMeasures.service:type_name -> fairlead.v1.Quantiles
-	17, // 43: fairlead.v1.WorkMeasures.outcomes:type_name -> fairlead.v1.WorkMeasures.OutcomesEntry
-	18, // 44: fairlead.v1.WorkMeasures.refused:type_name -> fairlead.v1.WorkMeasures.RefusedEntry
-	19, // 45: fairlead.v1.WorkMeasures.on_time:type_name -> fairlead.v1.WorkMeasures.OnTimeEntry
-	20, // 46: fairlead.v1.WorkMeasures.late:type_name -> fairlead.v1.WorkMeasures.LateEntry
-	21, // 47: fairlead.v1.WorkMeasures.wait_seconds:type_name -> fairlead.v1.WorkMeasures.WaitSecondsEntry
-	22, // 48: fairlead.v1.Quantiles.p50:type_name -> google.protobuf.Duration
-	22, // 49: fairlead.v1.Quantiles.p95:type_name -> google.protobuf.Duration
-	22, // 50: fairlead.v1.Quantiles.p99:type_name -> google.protobuf.Duration
-	22, // 51: fairlead.v1.Quantiles.max:type_name -> google.protobuf.Duration
-	24, // 52: fairlead.v1.MeasurePoint.start_time:type_name -> google.protobuf.Timestamp
-	24, // 53: fairlead.v1.MeasurePoint.end_time:type_name -> google.protobuf.Timestamp
-	13, // 54: fairlead.v1.MeasurePoint.wait:type_name -> fairlead.v1.Quantiles
-	14, // 55: fairlead.v1.MeasurePoint.share:type_name -> fairlead.v1.ShareMeasures
-	0,  // 56: fairlead.v1.MeasureService.GetTenantMeasures:input_type -> fairlead.v1.GetTenantMeasuresRequest
-	26, // 57: fairlead.v1.MeasureService.GetTenantHealth:input_type -> fairlead.v1.GetTenantHealthRequest
-	2,  // 58: fairlead.v1.MeasureService.GetCellMeasures:input_type -> fairlead.v1.GetCellMeasuresRequest
-	4,  // 59: fairlead.v1.MeasureService.ListObjectives:input_type -> fairlead.v1.ListObjectivesRequest
-	1,  // 60: fairlead.v1.MeasureService.GetTenantMeasures:output_type -> fairlead.v1.GetTenantMeasuresResponse
-	27, // 61: fairlead.v1.MeasureService.GetTenantHealth:output_type -> fairlead.v1.GetTenantHealthResponse
-	3,  // 62: fairlead.v1.MeasureService.GetCellMeasures:output_type -> fairlead.v1.GetCellMeasuresResponse
-	5,  // 63: fairlead.v1.MeasureService.ListObjectives:output_type -> fairlead.v1.ListObjectivesResponse
-	60, // [60:64] is the sub-list for method output_type
-	56, // [56:60] is the sub-list for method input_type
-	56, // [56:56] is the sub-list for extension type_name
-	56, // [56:56] is the sub-list for extension extendee
-	0,  // [0:56] is the sub-list for field type_name
+	26, // 39: fairlead.v1.ObjectiveStatus.delay:type_name -> fairlead.v1.DelayAccount
+	24, // 40: fairlead.v1.Attainment.start_time:type_name -> google.protobuf.Timestamp
+	24, // 41: fairlead.v1.Attainment.end_time:type_name -> google.protobuf.Timestamp
+	13, // 42: fairlead.v1.WorkMeasures.wait:type_name -> fairlead.v1.Quantiles
+	13, // 43: fairlead.v1.WorkMeasures.service:type_name -> fairlead.v1.Quantiles
+	17, // 44: fairlead.v1.WorkMeasures.outcomes:type_name -> fairlead.v1.WorkMeasures.OutcomesEntry
+	18, // 45: fairlead.v1.WorkMeasures.refused:type_name -> fairlead.v1.WorkMeasures.RefusedEntry
+	19, // 46: fairlead.v1.WorkMeasures.on_time:type_name -> fairlead.v1.WorkMeasures.OnTimeEntry
+	20, // 47: fairlead.v1.WorkMeasures.late:type_name -> fairlead.v1.WorkMeasures.LateEntry
+	21, // 48: fairlead.v1.WorkMeasures.wait_seconds:type_name -> fairlead.v1.WorkMeasures.WaitSecondsEntry
+	22, // 49: fairlead.v1.Quantiles.p50:type_name -> google.protobuf.Duration
+	22, // 50: fairlead.v1.Quantiles.p95:type_name -> google.protobuf.Duration
+	22, // 51: fairlead.v1.Quantiles.p99:type_name -> google.protobuf.Duration
+	22, // 52: fairlead.v1.Quantiles.max:type_name -> google.protobuf.Duration
+	24, // 53: fairlead.v1.MeasurePoint.start_time:type_name -> google.protobuf.Timestamp
+	24, // 54: fairlead.v1.MeasurePoint.end_time:type_name -> google.protobuf.Timestamp
+	13, // 55: fairlead.v1.MeasurePoint.wait:type_name -> fairlead.v1.Quantiles
+	14, // 56: fairlead.v1.MeasurePoint.share:type_name -> fairlead.v1.ShareMeasures
+	0,  // 57: fairlead.v1.MeasureService.GetTenantMeasures:input_type -> fairlead.v1.GetTenantMeasuresRequest
+	27, // 58: fairlead.v1.MeasureService.GetTenantHealth:input_type -> fairlead.v1.GetTenantHealthRequest
+	2,  // 59: fairlead.v1.MeasureService.GetCellMeasures:input_type -> fairlead.v1.GetCellMeasuresRequest
+	4,  // 60: fairlead.v1.MeasureService.ListObjectives:input_type -> fairlead.v1.ListObjectivesRequest
+	1,  // 61: fairlead.v1.MeasureService.GetTenantMeasures:output_type -> fairlead.v1.GetTenantMeasuresResponse
+	28, // 62: fairlead.v1.MeasureService.GetTenantHealth:output_type -> fairlead.v1.GetTenantHealthResponse
+	3,  // 63: fairlead.v1.MeasureService.GetCellMeasures:output_type -> fairlead.v1.GetCellMeasuresResponse
+	5,  // 64: fairlead.v1.MeasureService.ListObjectives:output_type -> fairlead.v1.ListObjectivesResponse
+	61, // [61:65] is the sub-list for method output_type
+	57, // [57:61] is the sub-list for method input_type
+	57, // [57:57] is the sub-list for extension type_name
+	57, // [57:57] is the sub-list for extension extendee
+	0,  // [0:57] is the sub-list for field type_name
 }
 
 func init() { file_fairlead_v1_measure_proto_init() }

@@ -25,7 +25,7 @@ var visibleFields = map[protoreflect.FullName][]protoreflect.Name{
 		"finish_time", "attempt", "failed_attempts", "lost_attempts", "result_expired",
 		"charged_cost", "preemptible", "wait", "payload_expired", "payload_damaged",
 		"sidelined", "unique_policy",
-		"delay_max", "replaced_by_job_id",
+		"delay_max", "replaced_by_job_id", "retry_time", "finished_duration",
 	},
 	"fairlead.v1.JobSpec": {
 		"operation", "class", "priority", "delay", "execution_timeout", "cost", "retry",

@@ -307,7 +307,9 @@ type Problem struct {
 	// When the problem began, if that is known.
 	StartTime *timestamppb.Timestamp `protobuf:"bytes,11,opt,name=start_time,json=startTime,proto3" json:"start_time,omitempty"`
 	// Up to five affected objects, worst first. The detail and the command refer to the first.
-	Subjects      []*ProblemSubject `protobuf:"bytes,12,rep,name=subjects,proto3" json:"subjects,omitempty"`
+	Subjects []*ProblemSubject `protobuf:"bytes,12,rep,name=subjects,proto3" json:"subjects,omitempty"`
+	// For failing jobs, the part of total that was throttled. See Activity.attempts_throttled.
+	Throttled     int64 `protobuf:"varint,13,opt,name=throttled,proto3" json:"throttled,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -424,6 +426,13 @@ func (x *Problem) GetSubjects() []*ProblemSubject {
 		return x.Subjects
 	}
 	return nil
+}
+
+func (x *Problem) GetThrottled() int64 {
+	if x != nil {
+		return x.Throttled
+	}
+	return 0
 }
 
 // ProblemSubject identifies an affected object. ProblemKind lists the fields that are set. A tenant
@@ -1172,8 +1181,11 @@ type SeriesPoint struct {
 	Backlog int64 `protobuf:"varint,7,opt,name=backlog,proto3" json:"backlog,omitempty"`
 	// Jobs that succeeded per second.
 	Throughput float64 `protobuf:"fixed64,8,opt,name=throughput,proto3" json:"throughput,omitempty"`
-	// failed divided by the sum of failed and succeeded, from 0 to 1. It is 0 without attempts.
-	FailureRate   float64 `protobuf:"fixed64,9,opt,name=failure_rate,json=failureRate,proto3" json:"failure_rate,omitempty"`
+	// failed divided by the sum of failed, throttled and succeeded, from 0 to 1. It is 0 without
+	// attempts.
+	FailureRate float64 `protobuf:"fixed64,9,opt,name=failure_rate,json=failureRate,proto3" json:"failure_rate,omitempty"`
+	// Throttled attempts, which failed omits. See Activity.attempts_throttled.
+	Throttled     int64 `protobuf:"varint,10,opt,name=throttled,proto3" json:"throttled,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1267,6 +1279,13 @@ func (x *SeriesPoint) GetThroughput() float64 {
 func (x *SeriesPoint) GetFailureRate() float64 {
 	if x != nil {
 		return x.FailureRate
+	}
+	return 0
+}
+
+func (x *SeriesPoint) GetThrottled() int64 {
+	if x != nil {
+		return x.Throttled
 	}
 	return 0
 }
@@ -2008,7 +2027,7 @@ const file_fairlead_v1_health_proto_rawDesc = "" +
 	"\x18fairlead/v1/health.proto\x12\vfairlead.v1\x1a\x15fairlead/v1/job.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"T\n" +
 	"\x06Health\x120\n" +
 	"\bproblems\x18\x01 \x03(\v2\x14.fairlead.v1.ProblemR\bproblems\x12\x18\n" +
-	"\aomitted\x18\x02 \x01(\x03R\aomitted\"\x9e\x03\n" +
+	"\aomitted\x18\x02 \x01(\x03R\aomitted\"\xbc\x03\n" +
 	"\aProblem\x12,\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x18.fairlead.v1.ProblemKindR\x04kind\x121\n" +
 	"\bseverity\x18\x02 \x01(\x0e2\x15.fairlead.v1.SeverityR\bseverity\x12\x18\n" +
@@ -2023,7 +2042,8 @@ const file_fairlead_v1_health_proto_rawDesc = "" +
 	" \x01(\x03R\atenants\x129\n" +
 	"\n" +
 	"start_time\x18\v \x01(\v2\x1a.google.protobuf.TimestampR\tstartTime\x127\n" +
-	"\bsubjects\x18\f \x03(\v2\x1b.fairlead.v1.ProblemSubjectR\bsubjects\"\x8f\x03\n" +
+	"\bsubjects\x18\f \x03(\v2\x1b.fairlead.v1.ProblemSubjectR\bsubjects\x12\x1c\n" +
+	"\tthrottled\x18\r \x01(\x03R\tthrottled\"\x8f\x03\n" +
 	"\x0eProblemSubject\x12\x12\n" +
 	"\x04cell\x18\x01 \x01(\tR\x04cell\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12(\n" +
@@ -2076,7 +2096,7 @@ const file_fairlead_v1_health_proto_rawDesc = "" +
 	"\x04step\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x04step\x120\n" +
 	"\x06points\x18\x02 \x03(\v2\x18.fairlead.v1.SeriesPointR\x06points\x12#\n" +
 	"\rmissing_cells\x18\x03 \x03(\tR\fmissingCells\x12-\n" +
-	"\x05slots\x18\x04 \x01(\v2\x17.fairlead.v1.SlotSeriesR\x05slots\"\xad\x02\n" +
+	"\x05slots\x18\x04 \x01(\v2\x17.fairlead.v1.SlotSeriesR\x05slots\"\xcb\x02\n" +
 	"\vSeriesPoint\x129\n" +
 	"\n" +
 	"start_time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\tstartTime\x12\x18\n" +
@@ -2089,7 +2109,9 @@ const file_fairlead_v1_health_proto_rawDesc = "" +
 	"\n" +
 	"throughput\x18\b \x01(\x01R\n" +
 	"throughput\x12!\n" +
-	"\ffailure_rate\x18\t \x01(\x01R\vfailureRate\"k\n" +
+	"\ffailure_rate\x18\t \x01(\x01R\vfailureRate\x12\x1c\n" +
+	"\tthrottled\x18\n" +
+	" \x01(\x03R\tthrottled\"k\n" +
 	"\n" +
 	"SlotSeries\x12-\n" +
 	"\x04step\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x04step\x12.\n" +

@@ -1259,8 +1259,12 @@ type Job struct {
 	// The job that replaced this one, which never starts again. If it is cancelled for that, it is
 	// kept for at most 3 minutes. The successor of a job that never started inherits create_time.
 	ReplacedByJobId string `protobuf:"bytes,114,opt,name=replaced_by_job_id,json=replacedByJobId,proto3" json:"replaced_by_job_id,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// When the job was last retried after it had finished, and the total time that it spent finished
+	// before such retries. They are unset for retries below feature level 8.
+	RetryTime        *timestamppb.Timestamp `protobuf:"bytes,115,opt,name=retry_time,json=retryTime,proto3" json:"retry_time,omitempty"`
+	FinishedDuration *durationpb.Duration   `protobuf:"bytes,116,opt,name=finished_duration,json=finishedDuration,proto3" json:"finished_duration,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Job) Reset() {
@@ -1613,6 +1617,20 @@ func (x *Job) GetReplacedByJobId() string {
 		return x.ReplacedByJobId
 	}
 	return ""
+}
+
+func (x *Job) GetRetryTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.RetryTime
+	}
+	return nil
+}
+
+func (x *Job) GetFinishedDuration() *durationpb.Duration {
+	if x != nil {
+		return x.FinishedDuration
+	}
+	return nil
 }
 
 // Attempt is one run of a job.
@@ -4445,7 +4463,7 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\rsecond_secret\x18\x83\x01 \x01(\tR\fsecondSecret\"4\n" +
 	"\x0eConcurrencyKey\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x10\n" +
-	"\x03max\x18\x02 \x01(\x03R\x03max\"\xf4\x11\n" +
+	"\x03max\x18\x02 \x01(\x03R\x03max\"\xf7\x12\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\toperation\x18\x02 \x01(\tR\toperation\x12(\n" +
@@ -4500,7 +4518,10 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"unique_key\x18o \x01(\tR\tuniqueKey\x12>\n" +
 	"\runique_policy\x18p \x01(\x0e2\x19.fairlead.v1.UniquePolicyR\funiquePolicy\x126\n" +
 	"\tdelay_max\x18q \x01(\v2\x19.google.protobuf.DurationR\bdelayMax\x12+\n" +
-	"\x12replaced_by_job_id\x18r \x01(\tR\x0freplacedByJobId\x1a9\n" +
+	"\x12replaced_by_job_id\x18r \x01(\tR\x0freplacedByJobId\x129\n" +
+	"\n" +
+	"retry_time\x18s \x01(\v2\x1a.google.protobuf.TimestampR\tretryTime\x12F\n" +
+	"\x11finished_duration\x18t \x01(\v2\x19.google.protobuf.DurationR\x10finishedDuration\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a<\n" +
@@ -4954,93 +4975,95 @@ var file_fairlead_v1_job_proto_depIdxs = []int32{
 	55,  // 41: fairlead.v1.Job.budgets:type_name -> fairlead.v1.Job.BudgetsEntry
 	3,   // 42: fairlead.v1.Job.unique_policy:type_name -> fairlead.v1.UniquePolicy
 	59,  // 43: fairlead.v1.Job.delay_max:type_name -> google.protobuf.Duration
-	60,  // 44: fairlead.v1.Attempt.start_time:type_name -> google.protobuf.Timestamp
-	59,  // 45: fairlead.v1.Attempt.duration:type_name -> google.protobuf.Duration
-	4,   // 46: fairlead.v1.Attempt.outcome:type_name -> fairlead.v1.AttemptOutcome
-	59,  // 47: fairlead.v1.JobWait.total:type_name -> google.protobuf.Duration
-	16,  // 48: fairlead.v1.JobWait.parts:type_name -> fairlead.v1.JobWaitPart
-	16,  // 49: fairlead.v1.JobWait.neighbours:type_name -> fairlead.v1.JobWaitPart
-	59,  // 50: fairlead.v1.JobWaitPart.time:type_name -> google.protobuf.Duration
-	8,   // 51: fairlead.v1.SubmitRequest.job:type_name -> fairlead.v1.JobSpec
-	2,   // 52: fairlead.v1.SubmitResponse.state:type_name -> fairlead.v1.JobState
-	8,   // 53: fairlead.v1.SubmitBatchRequest.jobs:type_name -> fairlead.v1.JobSpec
-	21,  // 54: fairlead.v1.SubmitBatchResponse.results:type_name -> fairlead.v1.SubmitResult
-	2,   // 55: fairlead.v1.SubmitResult.state:type_name -> fairlead.v1.JobState
-	22,  // 56: fairlead.v1.SubmitResult.rejection:type_name -> fairlead.v1.Rejection
-	59,  // 57: fairlead.v1.Rejection.retry_after:type_name -> google.protobuf.Duration
-	12,  // 58: fairlead.v1.GetJobResponse.job:type_name -> fairlead.v1.Job
-	2,   // 59: fairlead.v1.ListJobsRequest.states:type_name -> fairlead.v1.JobState
-	0,   // 60: fairlead.v1.ListJobsRequest.class:type_name -> fairlead.v1.Class
-	56,  // 61: fairlead.v1.ListJobsRequest.labels:type_name -> fairlead.v1.ListJobsRequest.LabelsEntry
-	59,  // 62: fairlead.v1.ListJobsRequest.older_than:type_name -> google.protobuf.Duration
-	59,  // 63: fairlead.v1.ListJobsRequest.newer_than:type_name -> google.protobuf.Duration
-	60,  // 64: fairlead.v1.ListJobsRequest.submitted_after:type_name -> google.protobuf.Timestamp
-	60,  // 65: fairlead.v1.ListJobsRequest.submitted_before:type_name -> google.protobuf.Timestamp
-	60,  // 66: fairlead.v1.ListJobsRequest.ended_after:type_name -> google.protobuf.Timestamp
-	60,  // 67: fairlead.v1.ListJobsRequest.ended_before:type_name -> google.protobuf.Timestamp
-	12,  // 68: fairlead.v1.ListJobsResponse.jobs:type_name -> fairlead.v1.Job
-	12,  // 69: fairlead.v1.CancelJobResponse.job:type_name -> fairlead.v1.Job
-	12,  // 70: fairlead.v1.RetryJobResponse.job:type_name -> fairlead.v1.Job
-	12,  // 71: fairlead.v1.RunJobNowResponse.job:type_name -> fairlead.v1.Job
-	2,   // 72: fairlead.v1.JobFilter.states:type_name -> fairlead.v1.JobState
-	0,   // 73: fairlead.v1.JobFilter.class:type_name -> fairlead.v1.Class
-	57,  // 74: fairlead.v1.JobFilter.labels:type_name -> fairlead.v1.JobFilter.LabelsEntry
-	59,  // 75: fairlead.v1.JobFilter.older_than:type_name -> google.protobuf.Duration
-	59,  // 76: fairlead.v1.JobFilter.newer_than:type_name -> google.protobuf.Duration
-	60,  // 77: fairlead.v1.JobFilter.submitted_after:type_name -> google.protobuf.Timestamp
-	60,  // 78: fairlead.v1.JobFilter.submitted_before:type_name -> google.protobuf.Timestamp
-	60,  // 79: fairlead.v1.JobFilter.ended_after:type_name -> google.protobuf.Timestamp
-	60,  // 80: fairlead.v1.JobFilter.ended_before:type_name -> google.protobuf.Timestamp
-	33,  // 81: fairlead.v1.CountJobsRequest.filter:type_name -> fairlead.v1.JobFilter
-	33,  // 82: fairlead.v1.CancelJobsRequest.filter:type_name -> fairlead.v1.JobFilter
-	33,  // 83: fairlead.v1.RetryJobsRequest.filter:type_name -> fairlead.v1.JobFilter
-	22,  // 84: fairlead.v1.RetryJobsResponse.rejection:type_name -> fairlead.v1.Rejection
-	59,  // 85: fairlead.v1.WaitJobRequest.timeout:type_name -> google.protobuf.Duration
-	12,  // 86: fairlead.v1.WaitJobResponse.job:type_name -> fairlead.v1.Job
-	59,  // 87: fairlead.v1.WaitJobsRequest.timeout:type_name -> google.protobuf.Duration
-	12,  // 88: fairlead.v1.WaitJobsResponse.jobs:type_name -> fairlead.v1.Job
-	58,  // 89: fairlead.v1.WaitJobsResponse.rejections:type_name -> fairlead.v1.WaitJobsResponse.RejectionsEntry
-	2,   // 90: fairlead.v1.ExplainJobResponse.state:type_name -> fairlead.v1.JobState
-	5,   // 91: fairlead.v1.ExplainJobResponse.reason:type_name -> fairlead.v1.WaitReason
-	60,  // 92: fairlead.v1.ExplainJobResponse.next_time:type_name -> google.protobuf.Timestamp
-	59,  // 93: fairlead.v1.ExplainJobResponse.period:type_name -> google.protobuf.Duration
-	48,  // 94: fairlead.v1.ExplainJobResponse.slot_holders:type_name -> fairlead.v1.SlotHolder
-	15,  // 95: fairlead.v1.ExplainJobResponse.wait:type_name -> fairlead.v1.JobWait
-	47,  // 96: fairlead.v1.ExplainJobResponse.budget_holders:type_name -> fairlead.v1.BudgetHolder
-	46,  // 97: fairlead.v1.ExplainJobResponse.delay:type_name -> fairlead.v1.DelayAccount
-	0,   // 98: fairlead.v1.SlotHolder.class:type_name -> fairlead.v1.Class
-	22,  // 99: fairlead.v1.WaitJobsResponse.RejectionsEntry.value:type_name -> fairlead.v1.Rejection
-	17,  // 100: fairlead.v1.JobService.Submit:input_type -> fairlead.v1.SubmitRequest
-	19,  // 101: fairlead.v1.JobService.SubmitBatch:input_type -> fairlead.v1.SubmitBatchRequest
-	23,  // 102: fairlead.v1.JobService.GetJob:input_type -> fairlead.v1.GetJobRequest
-	25,  // 103: fairlead.v1.JobService.ListJobs:input_type -> fairlead.v1.ListJobsRequest
-	27,  // 104: fairlead.v1.JobService.CancelJob:input_type -> fairlead.v1.CancelJobRequest
-	29,  // 105: fairlead.v1.JobService.RetryJob:input_type -> fairlead.v1.RetryJobRequest
-	31,  // 106: fairlead.v1.JobService.RunJobNow:input_type -> fairlead.v1.RunJobNowRequest
-	34,  // 107: fairlead.v1.JobService.CountJobs:input_type -> fairlead.v1.CountJobsRequest
-	36,  // 108: fairlead.v1.JobService.CancelJobs:input_type -> fairlead.v1.CancelJobsRequest
-	38,  // 109: fairlead.v1.JobService.RetryJobs:input_type -> fairlead.v1.RetryJobsRequest
-	40,  // 110: fairlead.v1.JobService.WaitJob:input_type -> fairlead.v1.WaitJobRequest
-	42,  // 111: fairlead.v1.JobService.WaitJobs:input_type -> fairlead.v1.WaitJobsRequest
-	44,  // 112: fairlead.v1.JobService.ExplainJob:input_type -> fairlead.v1.ExplainJobRequest
-	18,  // 113: fairlead.v1.JobService.Submit:output_type -> fairlead.v1.SubmitResponse
-	20,  // 114: fairlead.v1.JobService.SubmitBatch:output_type -> fairlead.v1.SubmitBatchResponse
-	24,  // 115: fairlead.v1.JobService.GetJob:output_type -> fairlead.v1.GetJobResponse
-	26,  // 116: fairlead.v1.JobService.ListJobs:output_type -> fairlead.v1.ListJobsResponse
-	28,  // 117: fairlead.v1.JobService.CancelJob:output_type -> fairlead.v1.CancelJobResponse
-	30,  // 118: fairlead.v1.JobService.RetryJob:output_type -> fairlead.v1.RetryJobResponse
-	32,  // 119: fairlead.v1.JobService.RunJobNow:output_type -> fairlead.v1.RunJobNowResponse
-	35,  // 120: fairlead.v1.JobService.CountJobs:output_type -> fairlead.v1.CountJobsResponse
-	37,  // 121: fairlead.v1.JobService.CancelJobs:output_type -> fairlead.v1.CancelJobsResponse
-	39,  // 122: fairlead.v1.JobService.RetryJobs:output_type -> fairlead.v1.RetryJobsResponse
-	41,  // 123: fairlead.v1.JobService.WaitJob:output_type -> fairlead.v1.WaitJobResponse
-	43,  // 124: fairlead.v1.JobService.WaitJobs:output_type -> fairlead.v1.WaitJobsResponse
-	45,  // 125: fairlead.v1.JobService.ExplainJob:output_type -> fairlead.v1.ExplainJobResponse
-	113, // [113:126] is the sub-list for method output_type
-	100, // [100:113] is the sub-list for method input_type
-	100, // [100:100] is the sub-list for extension type_name
-	100, // [100:100] is the sub-list for extension extendee
-	0,   // [0:100] is the sub-list for field type_name
+	60,  // 44: fairlead.v1.Job.retry_time:type_name -> google.protobuf.Timestamp
+	59,  // 45: fairlead.v1.Job.finished_duration:type_name -> google.protobuf.Duration
+	60,  // 46: fairlead.v1.Attempt.start_time:type_name -> google.protobuf.Timestamp
+	59,  // 47: fairlead.v1.Attempt.duration:type_name -> google.protobuf.Duration
+	4,   // 48: fairlead.v1.Attempt.outcome:type_name -> fairlead.v1.AttemptOutcome
+	59,  // 49: fairlead.v1.JobWait.total:type_name -> google.protobuf.Duration
+	16,  // 50: fairlead.v1.JobWait.parts:type_name -> fairlead.v1.JobWaitPart
+	16,  // 51: fairlead.v1.JobWait.neighbours:type_name -> fairlead.v1.JobWaitPart
+	59,  // 52: fairlead.v1.JobWaitPart.time:type_name -> google.protobuf.Duration
+	8,   // 53: fairlead.v1.SubmitRequest.job:type_name -> fairlead.v1.JobSpec
+	2,   // 54: fairlead.v1.SubmitResponse.state:type_name -> fairlead.v1.JobState
+	8,   // 55: fairlead.v1.SubmitBatchRequest.jobs:type_name -> fairlead.v1.JobSpec
+	21,  // 56: fairlead.v1.SubmitBatchResponse.results:type_name -> fairlead.v1.SubmitResult
+	2,   // 57: fairlead.v1.SubmitResult.state:type_name -> fairlead.v1.JobState
+	22,  // 58: fairlead.v1.SubmitResult.rejection:type_name -> fairlead.v1.Rejection
+	59,  // 59: fairlead.v1.Rejection.retry_after:type_name -> google.protobuf.Duration
+	12,  // 60: fairlead.v1.GetJobResponse.job:type_name -> fairlead.v1.Job
+	2,   // 61: fairlead.v1.ListJobsRequest.states:type_name -> fairlead.v1.JobState
+	0,   // 62: fairlead.v1.ListJobsRequest.class:type_name -> fairlead.v1.Class
+	56,  // 63: fairlead.v1.ListJobsRequest.labels:type_name -> fairlead.v1.ListJobsRequest.LabelsEntry
+	59,  // 64: fairlead.v1.ListJobsRequest.older_than:type_name -> google.protobuf.Duration
+	59,  // 65: fairlead.v1.ListJobsRequest.newer_than:type_name -> google.protobuf.Duration
+	60,  // 66: fairlead.v1.ListJobsRequest.submitted_after:type_name -> google.protobuf.Timestamp
+	60,  // 67: fairlead.v1.ListJobsRequest.submitted_before:type_name -> google.protobuf.Timestamp
+	60,  // 68: fairlead.v1.ListJobsRequest.ended_after:type_name -> google.protobuf.Timestamp
+	60,  // 69: fairlead.v1.ListJobsRequest.ended_before:type_name -> google.protobuf.Timestamp
+	12,  // 70: fairlead.v1.ListJobsResponse.jobs:type_name -> fairlead.v1.Job
+	12,  // 71: fairlead.v1.CancelJobResponse.job:type_name -> fairlead.v1.Job
+	12,  // 72: fairlead.v1.RetryJobResponse.job:type_name -> fairlead.v1.Job
+	12,  // 73: fairlead.v1.RunJobNowResponse.job:type_name -> fairlead.v1.Job
+	2,   // 74: fairlead.v1.JobFilter.states:type_name -> fairlead.v1.JobState
+	0,   // 75: fairlead.v1.JobFilter.class:type_name -> fairlead.v1.Class
+	57,  // 76: fairlead.v1.JobFilter.labels:type_name -> fairlead.v1.JobFilter.LabelsEntry
+	59,  // 77: fairlead.v1.JobFilter.older_than:type_name -> google.protobuf.Duration
+	59,  // 78: fairlead.v1.JobFilter.newer_than:type_name -> google.protobuf.Duration
+	60,  // 79: fairlead.v1.JobFilter.submitted_after:type_name -> google.protobuf.Timestamp
+	60,  // 80: fairlead.v1.JobFilter.submitted_before:type_name -> google.protobuf.Timestamp
+	60,  // 81: fairlead.v1.JobFilter.ended_after:type_name -> google.protobuf.Timestamp
+	60,  // 82: fairlead.v1.JobFilter.ended_before:type_name -> google.protobuf.Timestamp
+	33,  // 83: fairlead.v1.CountJobsRequest.filter:type_name -> fairlead.v1.JobFilter
+	33,  // 84: fairlead.v1.CancelJobsRequest.filter:type_name -> fairlead.v1.JobFilter
+	33,  // 85: fairlead.v1.RetryJobsRequest.filter:type_name -> fairlead.v1.JobFilter
+	22,  // 86: fairlead.v1.RetryJobsResponse.rejection:type_name -> fairlead.v1.Rejection
+	59,  // 87: fairlead.v1.WaitJobRequest.timeout:type_name -> google.protobuf.Duration
+	12,  // 88: fairlead.v1.WaitJobResponse.job:type_name -> fairlead.v1.Job
+	59,  // 89: fairlead.v1.WaitJobsRequest.timeout:type_name -> google.protobuf.Duration
+	12,  // 90: fairlead.v1.WaitJobsResponse.jobs:type_name -> fairlead.v1.Job
+	58,  // 91: fairlead.v1.WaitJobsResponse.rejections:type_name -> fairlead.v1.WaitJobsResponse.RejectionsEntry
+	2,   // 92: fairlead.v1.ExplainJobResponse.state:type_name -> fairlead.v1.JobState
+	5,   // 93: fairlead.v1.ExplainJobResponse.reason:type_name -> fairlead.v1.WaitReason
+	60,  // 94: fairlead.v1.ExplainJobResponse.next_time:type_name -> google.protobuf.Timestamp
+	59,  // 95: fairlead.v1.ExplainJobResponse.period:type_name -> google.protobuf.Duration
+	48,  // 96: fairlead.v1.ExplainJobResponse.slot_holders:type_name -> fairlead.v1.SlotHolder
+	15,  // 97: fairlead.v1.ExplainJobResponse.wait:type_name -> fairlead.v1.JobWait
+	47,  // 98: fairlead.v1.ExplainJobResponse.budget_holders:type_name -> fairlead.v1.BudgetHolder
+	46,  // 99: fairlead.v1.ExplainJobResponse.delay:type_name -> fairlead.v1.DelayAccount
+	0,   // 100: fairlead.v1.SlotHolder.class:type_name -> fairlead.v1.Class
+	22,  // 101: fairlead.v1.WaitJobsResponse.RejectionsEntry.value:type_name -> fairlead.v1.Rejection
+	17,  // 102: fairlead.v1.JobService.Submit:input_type -> fairlead.v1.SubmitRequest
+	19,  // 103: fairlead.v1.JobService.SubmitBatch:input_type -> fairlead.v1.SubmitBatchRequest
+	23,  // 104: fairlead.v1.JobService.GetJob:input_type -> fairlead.v1.GetJobRequest
+	25,  // 105: fairlead.v1.JobService.ListJobs:input_type -> fairlead.v1.ListJobsRequest
+	27,  // 106: fairlead.v1.JobService.CancelJob:input_type -> fairlead.v1.CancelJobRequest
+	29,  // 107: fairlead.v1.JobService.RetryJob:input_type -> fairlead.v1.RetryJobRequest
+	31,  // 108: fairlead.v1.JobService.RunJobNow:input_type -> fairlead.v1.RunJobNowRequest
+	34,  // 109: fairlead.v1.JobService.CountJobs:input_type -> fairlead.v1.CountJobsRequest
+	36,  // 110: fairlead.v1.JobService.CancelJobs:input_type -> fairlead.v1.CancelJobsRequest
+	38,  // 111: fairlead.v1.JobService.RetryJobs:input_type -> fairlead.v1.RetryJobsRequest
+	40,  // 112: fairlead.v1.JobService.WaitJob:input_type -> fairlead.v1.WaitJobRequest
+	42,  // 113: fairlead.v1.JobService.WaitJobs:input_type -> fairlead.v1.WaitJobsRequest
+	44,  // 114: fairlead.v1.JobService.ExplainJob:input_type -> fairlead.v1.ExplainJobRequest
+	18,  // 115: fairlead.v1.JobService.Submit:output_type -> fairlead.v1.SubmitResponse
+	20,  // 116: fairlead.v1.JobService.SubmitBatch:output_type -> fairlead.v1.SubmitBatchResponse
+	24,  // 117: fairlead.v1.JobService.GetJob:output_type -> fairlead.v1.GetJobResponse
+	26,  // 118: fairlead.v1.JobService.ListJobs:output_type -> fairlead.v1.ListJobsResponse
+	28,  // 119: fairlead.v1.JobService.CancelJob:output_type -> fairlead.v1.CancelJobResponse
+	30,  // 120: fairlead.v1.JobService.RetryJob:output_type -> fairlead.v1.RetryJobResponse
+	32,  // 121: fairlead.v1.JobService.RunJobNow:output_type -> fairlead.v1.RunJobNowResponse
+	35,  // 122: fairlead.v1.JobService.CountJobs:output_type -> fairlead.v1.CountJobsResponse
+	37,  // 123: fairlead.v1.JobService.CancelJobs:output_type -> fairlead.v1.CancelJobsResponse
+	39,  // 124: fairlead.v1.JobService.RetryJobs:output_type -> fairlead.v1.RetryJobsResponse
+	41,  // 125: fairlead.v1.JobService.WaitJob:output_type -> fairlead.v1.WaitJobResponse
+	43,  // 126: fairlead.v1.JobService.WaitJobs:output_type -> fairlead.v1.WaitJobsResponse
+	45,  // 127: fairlead.v1.JobService.ExplainJob:output_type -> fairlead.v1.ExplainJobResponse
+	115, // [115:128] is the sub-list for method output_type
+	102, // [102:115] is the sub-list for method input_type
+	102, // [102:102] is the sub-list for extension type_name
+	102, // [102:102] is the sub-list for extension extendee
+	0,   // [0:102] is the sub-list for field type_name
 }
 
 func init() { file_fairlead_v1_job_proto_init() }

@@ -1274,7 +1274,9 @@ type WorkMeasures struct {
 	// Waits that exceeded it, by condition.
 	Late map[string]int64 `protobuf:"bytes,10,rep,name=late,proto3" json:"late,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	// The total wait of the attempts that started, by component.
-	WaitSeconds   map[string]float64 `protobuf:"bytes,11,rep,name=wait_seconds,json=waitSeconds,proto3" json:"wait_seconds,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"fixed64,2,opt,name=value"`
+	WaitSeconds map[string]float64 `protobuf:"bytes,11,rep,name=wait_seconds,json=waitSeconds,proto3" json:"wait_seconds,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"fixed64,2,opt,name=value"`
+	// The failed outcomes that were throttled attempts. See Activity.attempts_throttled.
+	Throttled     int64 `protobuf:"varint,12,opt,name=throttled,proto3" json:"throttled,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1384,6 +1386,13 @@ func (x *WorkMeasures) GetWaitSeconds() map[string]float64 {
 		return x.WaitSeconds
 	}
 	return nil
+}
+
+func (x *WorkMeasures) GetThrottled() int64 {
+	if x != nil {
+		return x.Throttled
+	}
+	return 0
 }
 
 // Quantiles summarizes a set of durations. If the set is empty, only count is set.
@@ -1749,7 +1758,7 @@ const file_fairlead_v1_measure_proto_rawDesc = "" +
 	"\x06broken\x18\x05 \x01(\bR\x06broken\x12\x14\n" +
 	"\x05cause\x18\x06 \x01(\tR\x05cause\x12\x1c\n" +
 	"\tneighbour\x18\a \x01(\tR\tneighbour\x12\x1c\n" +
-	"\tcondition\x18\b \x01(\tR\tcondition\"\xdf\x06\n" +
+	"\tcondition\x18\b \x01(\tR\tcondition\"\xfd\x06\n" +
 	"\fWorkMeasures\x12\x1c\n" +
 	"\toperation\x18\x01 \x01(\tR\toperation\x12\x1c\n" +
 	"\tsubmitted\x18\x02 \x01(\x03R\tsubmitted\x12*\n" +
@@ -1762,7 +1771,8 @@ const file_fairlead_v1_measure_proto_rawDesc = "" +
 	"\aon_time\x18\t \x03(\v2%.fairlead.v1.WorkMeasures.OnTimeEntryR\x06onTime\x127\n" +
 	"\x04late\x18\n" +
 	" \x03(\v2#.fairlead.v1.WorkMeasures.LateEntryR\x04late\x12M\n" +
-	"\fwait_seconds\x18\v \x03(\v2*.fairlead.v1.WorkMeasures.WaitSecondsEntryR\vwaitSeconds\x1a;\n" +
+	"\fwait_seconds\x18\v \x03(\v2*.fairlead.v1.WorkMeasures.WaitSecondsEntryR\vwaitSeconds\x12\x1c\n" +
+	"\tthrottled\x18\f \x01(\x03R\tthrottled\x1a;\n" +
 	"\rOutcomesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\x1a:\n" +

@@ -131,8 +131,8 @@ type GetStatusResponse struct {
 	Observed []*RefusalCount `protobuf:"bytes,36,rep,name=observed,proto3" json:"observed,omitempty"`
 	// One entry for each set of workers that holds slots back from backlogs.
 	Headroom []*HeadroomStatus `protobuf:"bytes,45,rep,name=headroom,proto3" json:"headroom,omitempty"`
-	// If they were requested, the operations that have a backlog or recent attempts, ordered by name.
-	// Those beyond the first 1,024 are combined as "(other)".
+	// If they were requested, the operations that have unfinished jobs or recent attempts, ordered by
+	// name. Those beyond the first 1,024 are combined as "(other)". Webhooks are omitted.
 	Operations []*OperationStatus `protobuf:"bytes,46,rep,name=operations,proto3" json:"operations,omitempty"`
 	// The period in which their attempts are counted: five minutes, or less if the replica started
 	// more recently. Unset if they were not requested or the cell runs an earlier release.
@@ -380,8 +380,8 @@ type OperationStatus struct {
 	Operation string                 `protobuf:"bytes,1,opt,name=operation,proto3" json:"operation,omitempty"`
 	// The ready jobs, including paused ones.
 	Ready int64 `protobuf:"varint,2,opt,name=ready,proto3" json:"ready,omitempty"`
-	// The attempts that succeeded, that failed or were lost, and that the job's destination
-	// throttled. A throttled attempt is not a failure.
+	// The attempts that succeeded, that failed or were lost, and that were throttled. See
+	// Activity.attempts_throttled.
 	Succeeded int64 `protobuf:"varint,3,opt,name=succeeded,proto3" json:"succeeded,omitempty"`
 	Failed    int64 `protobuf:"varint,4,opt,name=failed,proto3" json:"failed,omitempty"`
 	Throttled int64 `protobuf:"varint,5,opt,name=throttled,proto3" json:"throttled,omitempty"`
@@ -391,9 +391,12 @@ type OperationStatus struct {
 	RunTime *durationpb.Duration `protobuf:"bytes,7,opt,name=run_time,json=runTime,proto3" json:"run_time,omitempty"`
 	// The live workers that offer the operation, their slots, and when it was paused for all tenants.
 	// A cell leaves these unset; `fairlead operation list --all` fills them in.
-	Workers       int64                  `protobuf:"varint,8,opt,name=workers,proto3" json:"workers,omitempty"`
-	Slots         int64                  `protobuf:"varint,9,opt,name=slots,proto3" json:"slots,omitempty"`
-	PauseTime     *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=pause_time,json=pauseTime,proto3" json:"pause_time,omitempty"`
+	Workers   int64                  `protobuf:"varint,8,opt,name=workers,proto3" json:"workers,omitempty"`
+	Slots     int64                  `protobuf:"varint,9,opt,name=slots,proto3" json:"slots,omitempty"`
+	PauseTime *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=pause_time,json=pauseTime,proto3" json:"pause_time,omitempty"`
+	// The delayed jobs, including those in backoff, and the running jobs.
+	Delayed       int64 `protobuf:"varint,11,opt,name=delayed,proto3" json:"delayed,omitempty"`
+	Leased        int64 `protobuf:"varint,12,opt,name=leased,proto3" json:"leased,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -496,6 +499,20 @@ func (x *OperationStatus) GetPauseTime() *timestamppb.Timestamp {
 		return x.PauseTime
 	}
 	return nil
+}
+
+func (x *OperationStatus) GetDelayed() int64 {
+	if x != nil {
+		return x.Delayed
+	}
+	return 0
+}
+
+func (x *OperationStatus) GetLeased() int64 {
+	if x != nil {
+		return x.Leased
+	}
+	return 0
 }
 
 // HeadroomStatus describes the slots that one set of workers holds back from backlogs.
@@ -602,9 +619,12 @@ type Activity struct {
 	AttemptsFailed int64 `protobuf:"varint,5,opt,name=attempts_failed,json=attemptsFailed,proto3" json:"attempts_failed,omitempty"`
 	AttemptsLost   int64 `protobuf:"varint,6,opt,name=attempts_lost,json=attemptsLost,proto3" json:"attempts_lost,omitempty"`
 	// Failed and lost attempts whose job will run again. The other jobs have failed permanently.
-	Retried       int64 `protobuf:"varint,7,opt,name=retried,proto3" json:"retried,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Retried int64 `protobuf:"varint,7,opt,name=retried,proto3" json:"retried,omitempty"`
+	// Attempts that ended with a Failure.retry_after and whose job will run again, whether or not they
+	// used one of its attempts. Below feature level 8, those that used one count as failed.
+	AttemptsThrottled int64 `protobuf:"varint,8,opt,name=attempts_throttled,json=attemptsThrottled,proto3" json:"attempts_throttled,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *Activity) Reset() {
@@ -682,6 +702,13 @@ func (x *Activity) GetAttemptsLost() int64 {
 func (x *Activity) GetRetried() int64 {
 	if x != nil {
 		return x.Retried
+	}
+	return 0
+}
+
+func (x *Activity) GetAttemptsThrottled() int64 {
+	if x != nil {
+		return x.AttemptsThrottled
 	}
 	return 0
 }
@@ -2120,7 +2147,7 @@ const file_fairlead_v1_status_proto_rawDesc = "" +
 	"\n" +
 	"operations\x18. \x03(\v2\x1c.fairlead.v1.OperationStatusR\n" +
 	"operations\x12F\n" +
-	"\x11operations_window\x18/ \x01(\v2\x19.google.protobuf.DurationR\x10operationsWindow\"\xda\x02\n" +
+	"\x11operations_window\x18/ \x01(\v2\x19.google.protobuf.DurationR\x10operationsWindow\"\x8c\x03\n" +
 	"\x0fOperationStatus\x12\x1c\n" +
 	"\toperation\x18\x01 \x01(\tR\toperation\x12\x14\n" +
 	"\x05ready\x18\x02 \x01(\x03R\x05ready\x12\x1c\n" +
@@ -2135,7 +2162,9 @@ const file_fairlead_v1_status_proto_rawDesc = "" +
 	"\x05slots\x18\t \x01(\x03R\x05slots\x129\n" +
 	"\n" +
 	"pause_time\x18\n" +
-	" \x01(\v2\x1a.google.protobuf.TimestampR\tpauseTime\"\xa8\x01\n" +
+	" \x01(\v2\x1a.google.protobuf.TimestampR\tpauseTime\x12\x18\n" +
+	"\adelayed\x18\v \x01(\x03R\adelayed\x12\x16\n" +
+	"\x06leased\x18\f \x01(\x03R\x06leased\"\xa8\x01\n" +
 	"\x0eHeadroomStatus\x12\x14\n" +
 	"\x05slots\x18\x01 \x01(\x03R\x05slots\x12\x1e\n" +
 	"\n" +
@@ -2144,7 +2173,7 @@ const file_fairlead_v1_status_proto_rawDesc = "" +
 	"\x05short\x18\x03 \x01(\x03R\x05short\x12\x14\n" +
 	"\x05quiet\x18\x04 \x01(\x03R\x05quiet\x12\x1a\n" +
 	"\breserved\x18\x05 \x01(\x03R\breserved\x12\x18\n" +
-	"\atenants\x18\x06 \x03(\tR\atenants\"\xfb\x01\n" +
+	"\atenants\x18\x06 \x03(\tR\atenants\"\xaa\x02\n" +
 	"\bActivity\x121\n" +
 	"\x06window\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x06window\x12\x1c\n" +
 	"\tsubmitted\x18\x02 \x01(\x03R\tsubmitted\x12\x18\n" +
@@ -2152,7 +2181,8 @@ const file_fairlead_v1_status_proto_rawDesc = "" +
 	"\tsucceeded\x18\x04 \x01(\x03R\tsucceeded\x12'\n" +
 	"\x0fattempts_failed\x18\x05 \x01(\x03R\x0eattemptsFailed\x12#\n" +
 	"\rattempts_lost\x18\x06 \x01(\x03R\fattemptsLost\x12\x18\n" +
-	"\aretried\x18\a \x01(\x03R\aretried\"\xc3\x01\n" +
+	"\aretried\x18\a \x01(\x03R\aretried\x12-\n" +
+	"\x12attempts_throttled\x18\b \x01(\x03R\x11attemptsThrottled\"\xc3\x01\n" +
 	"\fFailureCount\x12\x1c\n" +
 	"\toperation\x18\x01 \x01(\tR\toperation\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12\x14\n" +

@@ -123,6 +123,18 @@ func (l *Leader) roomFor(c *Call) (slot, room bool) {
 	}
 }
 
+// barred returns the classes that have used up their parts of a call's turn. A cell without rivals
+// chooses the class itself, because its choice can delay no other cell.
+func (l *Leader) barred(c *Call) (classes [2]bool) {
+	if c.Poll == nil || c.Poll.Turn == nil || !l.sched.Sharing().Contested() {
+		return classes
+	}
+	for i, won := range c.Poll.Turn.Won {
+		classes[i] = c.byClass[i] >= won
+	}
+	return classes
+}
+
 // refillMax returns how many jobs a report may fetch. When a turn is over, the cell gives up the worker
 // gradually, so that it keeps busy if the next turn goes to this cell again.
 func (l *Leader) refillMax(s *session, r *Report) int {

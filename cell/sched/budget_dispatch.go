@@ -221,7 +221,7 @@ func (bs *Budgets) nextFromWaitlist(
 ) (Grant, bool) {
 	other := 1 - class.Index()
 	slot := slot{class: class.Index(), set: drr.SetID(ask.Offer), admits: admits}
-	slot.either = idle && ask.Classes[other] && bs.s.mayTake(other, slot.set)
+	slot.either = idle && bs.s.openTo(other, ask)
 	for i := range bs.all {
 		at := (bs.from + i) % len(bs.all)
 		t, ok := bs.serve(bs.all[at], slot)

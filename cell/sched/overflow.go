@@ -94,7 +94,7 @@ func (s *Scheduler) nextSidelined(ask Ask, admits length) (Grant, bool) {
 	set := drr.SetID(ask.Offer)
 	for _, c := range s.bulkheads.order() {
 		i := c.Index()
-		if !ask.Classes[i] || !s.mayTake(i, set) {
+		if !s.openTo(i, ask) {
 			continue
 		}
 		if back, _ := s.heldBack(1-i, set); back && s.lending.ready[1-i]>>set&1 == 1 {

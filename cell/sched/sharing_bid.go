@@ -173,7 +173,7 @@ func (b *bidder) addUnseen() {
 		b.addGuess(sharing.Shared, admitted)
 	}
 	if s.sidelinedSets(class)>>b.set&1 == 1 {
-		b.addGuess(sharing.Leftover, long)
+		b.addGuess(sharing.Overflow, long)
 	}
 }
 

@@ -84,6 +84,9 @@ type Turn struct {
 	// Jobs limits the jobs. The first Free of them get a slot at once, and the rest are prefetched.
 	// Only a turn without jobs comes with the worker's list of leases, which may be long.
 	Jobs, Free int64
+	// Won divides Jobs among the classes whose bids won them, by cell.Class.Index. It binds a cell
+	// that has rivals, which could otherwise spend one class's slots on the other, ahead of better bids.
+	Won [2]int64
 	// Away is the number of the worker's slots that other cells hold.
 	Away int64
 	// Exclusive is set if no other cell is being offered the worker.

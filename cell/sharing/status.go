@@ -48,7 +48,8 @@ const (
 	Reserved Priority = iota // tenants or organizations below their reservations
 	Ahead                    // tenants that go ahead of floods
 	Shared                   // backlogs, which share by weight
-	Leftover                 // weight zero, and the overflow queue
+	Leftover                 // weight zero
+	Overflow                 // the overflow queue, which also comes after the other class
 	Priorities
 )
 

@@ -109,28 +109,26 @@ func (x *bid) load() float64 {
 
 // compareBids puts first the bid that one scheduler would serve first.
 func compareBids(a, b *bid, firstClass cell.Class) int {
-	if a.Class == b.Class {
+	switch {
+	case a.Class == b.Class || (a.Priority == sharing.Overflow) != (b.Priority == sharing.Overflow):
 		return cmp.Or(cmp.Compare(a.Priority, b.Priority), cmp.Compare(a.load(), b.load()))
-	}
-	if a.Class == firstClass {
+	case a.Class == firstClass:
 		return -1
+	default:
+		return 1
 	}
-	return 1
 }
 
-// firstClass returns the class that is further below its nominal share of the pool. The shares are
-// whole slots, as in a cell's bulkheads. A cell chooses the class itself, so if it disagreed, it would
-// spend the slots that it wins for one class on the other, ahead of better bids.
+// firstClass returns the class that is further below its nominal share of the pool. If the policies of
+// the cells with tenants differ, their mean applies.
 func (t *total) firstClass() cell.Class {
 	leases := t.Leases
 	for _, x := range t.bids {
 		leases[x.Class.Index()] += x.offered
 	}
 
-	share := 1 - t.bids[0].source.status.BatchShare
-	interactive := max(1, min(int64(math.Round(share*float64(t.Slots))), t.Slots-1))
-	batch := max(1, t.Slots-interactive)
-	if leases[1]*interactive < leases[0]*batch {
+	allParts := wholeShare * int64(len(t.tenanted))
+	if leases[1]*allParts < t.batchParts*(leases[0]+leases[1]) {
 		return cell.ClassBatch
 	}
 	return cell.ClassInteractive

@@ -14,9 +14,17 @@ type total struct {
 	sharing.Use
 	cells        int
 	tenanted     []cell.ID // those of the cells that have tenants, sorted
+	batchParts   int64     // the sum of batchParts over those
 	reservedIdle int64
 	bids         []*bid
 	turns        []*Turn // in flight
+}
+
+// wholeShare is a share of one in parts. Integers can be added and removed without drift.
+const wholeShare = 1_000_000
+
+func batchParts(status *sharing.Status) int64 {
+	return int64(math.Round(status.BatchShare * wholeShare))
 }
 
 func (b *Board) addUses(id cell.ID, status *sharing.Status) {
@@ -32,6 +40,7 @@ func (b *Board) addUses(id cell.ID, status *sharing.Status) {
 		t.reservedIdle += status.ReservedIdle
 		if at, _ := slices.BinarySearch(t.tenanted, id); status.HasTenants {
 			t.tenanted = slices.Insert(t.tenanted, at, id)
+			t.batchParts += batchParts(status)
 		}
 	}
 }
@@ -44,6 +53,7 @@ func (b *Board) removeUses(id cell.ID, status *sharing.Status) {
 		t.reservedIdle -= status.ReservedIdle
 		if at, _ := slices.BinarySearch(t.tenanted, id); status.HasTenants {
 			t.tenanted = slices.Delete(t.tenanted, at, at+1)
+			t.batchParts -= batchParts(status)
 		}
 		if t.cells == 0 {
 			delete(b.totals, use.Pool)

@@ -122,21 +122,36 @@ func TestWorkerOnTrialServesNoOtherCell(t *testing.T) {
 	r.want(r.open(pollOf("w", 1, 4)), map[cell.ID]int64{"b": 0})
 }
 
-// Of 16 slots, a cell's bulkheads give the batch class 6 and not 6.4. If the board insisted on a
-// seventh, the whale's cell would win every slot and run its interactive backlog there.
-func TestClassWithItsWholeSlotsDoesNotGoFirst(t *testing.T) {
+func interactive(b sharing.Bid) sharing.Bid {
+	b.Class = cell.ClassInteractive
+	return b
+}
+
+func TestTurnNamesTheClassesThatWonIt(t *testing.T) {
 	r := newRig(t, "pool", "whale")
-	interactive := func(b sharing.Bid) sharing.Bid {
-		b.Class = cell.ClassInteractive
-		return b
+	r.show("whale", r.status(backlog(1), interactive(backlog(1))))
+	r.show("pool", r.status(interactive(oneJob())))
+
+	want := map[cell.ID][2]int64{"pool": {1, 0}, "whale": {5, 4}}
+	for _, turn := range r.open(pollOf("w", 1, 10)) {
+		if turn.Won != want[turn.Cell] {
+			t.Errorf("cell %s has won %v, want %v", turn.Cell, turn.Won, want[turn.Cell])
+		}
 	}
+}
 
-	whale := r.status(backlog(1), interactive(backlog(1)))
-	whale.Uses[0].Slots, whale.Uses[0].Leases = 16, [2]int64{10, 6}
-	r.show("whale", whale)
-	pool := r.status(interactive(oneJob()))
-	pool.Uses[0].Slots = 16
-	r.show("pool", pool)
+func TestClassesShareByTheMeanOfThePolicies(t *testing.T) {
+	r := newRig(t, "batch", "interactive")
+	batch, other := r.status(backlog(1)), r.status(interactive(backlog(1)))
+	batch.BatchShare, other.BatchShare = 0.9, 0.5
+	r.show("batch", batch)
+	r.show("interactive", other)
+	r.want(r.open(pollOf("w", 1, 10)), map[cell.ID]int64{"batch": 7, "interactive": 3})
+}
 
-	r.want(r.open(pollOf("w", 1, 1)), map[cell.ID]int64{"pool": 1})
+func TestOverflowQueueComesAfterBothClasses(t *testing.T) {
+	r := newRig(t, "overflow", "backlog")
+	r.show("overflow", r.status(interactive(bidOf(sharing.Overflow, longest, 10, 1))))
+	r.show("backlog", r.status(backlog(1)))
+	r.want(r.open(pollOf("w", 1, 10)), map[cell.ID]int64{"backlog": 10})
 }

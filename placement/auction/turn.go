@@ -63,6 +63,7 @@ func (t *Turn) offer(now cell.Instant, x *bid, jobs int64, length int) {
 	free, _ := t.worker.capacity(now)
 	t.Free += min(jobs, max(0, free))
 	t.Jobs += jobs
+	t.Won[x.Class.Index()] += jobs
 	t.bids[x] += jobs
 	x.offered += jobs
 

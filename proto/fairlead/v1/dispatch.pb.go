@@ -169,13 +169,15 @@ func (x *WatchBidsResponse) GetRosterVersion() uint64 {
 type TakeTurnRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The worker's call, which the gateway has checked against its API key.
-	Lease         *LeaseRequest      `protobuf:"bytes,1,opt,name=lease,proto3" json:"lease,omitempty"`
-	Pool          uint64             `protobuf:"varint,2,opt,name=pool,proto3" json:"pool,omitempty"`
-	Jobs          int64              `protobuf:"varint,3,opt,name=jobs,proto3" json:"jobs,omitempty"`
-	Free          int64              `protobuf:"varint,4,opt,name=free,proto3" json:"free,omitempty"`
-	Away          int64              `protobuf:"varint,5,opt,name=away,proto3" json:"away,omitempty"`
-	Exclusive     bool               `protobuf:"varint,6,opt,name=exclusive,proto3" json:"exclusive,omitempty"`
-	Elsewhere     *DispatchElsewhere `protobuf:"bytes,7,opt,name=elsewhere,proto3" json:"elsewhere,omitempty"`
+	Lease     *LeaseRequest      `protobuf:"bytes,1,opt,name=lease,proto3" json:"lease,omitempty"`
+	Pool      uint64             `protobuf:"varint,2,opt,name=pool,proto3" json:"pool,omitempty"`
+	Jobs      int64              `protobuf:"varint,3,opt,name=jobs,proto3" json:"jobs,omitempty"`
+	Free      int64              `protobuf:"varint,4,opt,name=free,proto3" json:"free,omitempty"`
+	Away      int64              `protobuf:"varint,5,opt,name=away,proto3" json:"away,omitempty"`
+	Exclusive bool               `protobuf:"varint,6,opt,name=exclusive,proto3" json:"exclusive,omitempty"`
+	Elsewhere *DispatchElsewhere `protobuf:"bytes,7,opt,name=elsewhere,proto3" json:"elsewhere,omitempty"`
+	// By class.
+	Won           []int64 `protobuf:"varint,8,rep,packed,name=won,proto3" json:"won,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -255,6 +257,13 @@ func (x *TakeTurnRequest) GetExclusive() bool {
 func (x *TakeTurnRequest) GetElsewhere() *DispatchElsewhere {
 	if x != nil {
 		return x.Elsewhere
+	}
+	return nil
+}
+
+func (x *TakeTurnRequest) GetWon() []int64 {
+	if x != nil {
+		return x.Won
 	}
 	return nil
 }
@@ -1295,7 +1304,7 @@ const file_fairlead_v1_dispatch_proto_rawDesc = "" +
 	"\aversion\x18\x06 \x01(\x04R\aversion\"o\n" +
 	"\x11WatchBidsResponse\x123\n" +
 	"\x06status\x18\x01 \x01(\v2\x1b.fairlead.v1.DispatchStatusR\x06status\x12%\n" +
-	"\x0eroster_version\x18\x02 \x01(\x04R\rrosterVersion\"\xee\x01\n" +
+	"\x0eroster_version\x18\x02 \x01(\x04R\rrosterVersion\"\x80\x02\n" +
 	"\x0fTakeTurnRequest\x12/\n" +
 	"\x05lease\x18\x01 \x01(\v2\x19.fairlead.v1.LeaseRequestR\x05lease\x12\x12\n" +
 	"\x04pool\x18\x02 \x01(\x04R\x04pool\x12\x12\n" +
@@ -1303,7 +1312,8 @@ const file_fairlead_v1_dispatch_proto_rawDesc = "" +
 	"\x04free\x18\x04 \x01(\x03R\x04free\x12\x12\n" +
 	"\x04away\x18\x05 \x01(\x03R\x04away\x12\x1c\n" +
 	"\texclusive\x18\x06 \x01(\bR\texclusive\x12<\n" +
-	"\telsewhere\x18\a \x01(\v2\x1e.fairlead.v1.DispatchElsewhereR\telsewhere\"v\n" +
+	"\telsewhere\x18\a \x01(\v2\x1e.fairlead.v1.DispatchElsewhereR\telsewhere\x12\x10\n" +
+	"\x03won\x18\b \x03(\x03R\x03won\"v\n" +
 	"\x10TakeTurnResponse\x12-\n" +
 	"\x06leases\x18\x01 \x03(\v2\x15.fairlead.v1.JobLeaseR\x06leases\x123\n" +
 	"\x06status\x18\x02 \x01(\v2\x1b.fairlead.v1.DispatchStatusR\x06status\"A\n" +

@@ -41,16 +41,18 @@ func ParseRoster(m *pb.DispatchRoster) []sharing.Pool {
 func Turn(t sharing.Turn, lease *pb.LeaseRequest) *pb.TakeTurnRequest {
 	return &pb.TakeTurnRequest{
 		Lease: lease, Pool: uint64(t.Pool), Jobs: t.Jobs, Free: t.Free, Away: t.Away,
-		Exclusive: t.Exclusive, Elsewhere: Elsewhere(t.Elsewhere),
+		Won: t.Won[:], Exclusive: t.Exclusive, Elsewhere: Elsewhere(t.Elsewhere),
 	}
 }
 
 // ParseTurn undoes [Turn].
 func ParseTurn(m *pb.TakeTurnRequest) sharing.Turn {
-	return sharing.Turn{
+	t := sharing.Turn{
 		Pool: sharing.PoolID(m.GetPool()), Jobs: m.GetJobs(), Free: m.GetFree(), Away: m.GetAway(),
 		Exclusive: m.GetExclusive(), Elsewhere: ParseElsewhere(m.GetElsewhere()),
 	}
+	copy(t.Won[:], m.GetWon())
+	return t
 }
 
 // Elsewhere returns the message for e, or nil for nil.

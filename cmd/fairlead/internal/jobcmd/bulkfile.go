@@ -12,16 +12,13 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/cell/text/display"
 	"github.com/fairlead/fairlead/cmd/fairlead/config"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
-	"github.com/fairlead/fairlead/dataplane/client"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/ordering"
-	"github.com/fairlead/fairlead/proto/rejection"
 )
 
 const (
@@ -50,7 +47,10 @@ type fileSubmitter struct {
 
 	pending   []queued // not yet sent
 	bytes     int
+	calls     []*fileCall // sent but not yet finished, in the file's order
+	callers   sync.WaitGroup
 	responded bool // whether the server has responded
+	retried   bool // whether anything had to be sent again
 	caveats   caveats
 	// failed has the first rejected line of each sequence. If a line cannot be parsed, its sequence
 	// is unknown, and unparsed stops all of them.
@@ -128,16 +128,18 @@ func (b *fileSubmitter) summarize(dryRun bool) error {
 
 // submitAll submits lines as they arrive, and flushes whenever the input pauses.
 func (b *fileSubmitter) submitAll(ctx context.Context, from io.Reader) error {
-	reading, stop := context.WithCancel(ctx)
+	ctx, stop := context.WithCancel(ctx)
 	lines := make(chan fileLine)
 	var end error
 	var reader sync.WaitGroup
 	reader.Go(func() {
 		defer close(lines)
-		end = readLines(reading, cli.ContextReader(reading, from), lines)
+		end = readLines(ctx, cli.ContextReader(ctx, from), lines)
 	})
 	defer reader.Wait()
+	defer b.callers.Wait()
 	defer stop()
+
 	pause := time.NewTimer(batchPause)
 	defer pause.Stop()
 	for {
@@ -149,14 +151,19 @@ func (b *fileSubmitter) submitAll(ctx context.Context, from io.Reader) error {
 						failure.New(failure.Usage, "cannot read the rest of the bulk file").
 							Wrap(end))
 				}
-				return b.send(ctx)
+				return b.flush(ctx)
 			}
 			if err := b.enqueue(ctx, line); err != nil {
 				return err
 			}
 			pause.Reset(batchPause)
+		case <-b.oldestDone():
+			if err := b.finishOldest(ctx); err != nil {
+				return err
+			}
+			pause.Reset(batchPause)
 		case <-pause.C:
-			if err := b.send(ctx); err != nil {
+			if err := b.flush(ctx); err != nil {
 				return err
 			}
 		}
@@ -210,6 +217,9 @@ func (b *fileSubmitter) enqueue(ctx context.Context, line fileLine) error {
 		if err := b.send(ctx); err != nil {
 			return err
 		}
+	}
+	if err := b.finishRelated(ctx, spec); err != nil {
+		return err
 	}
 	if earlier := b.overtaken(spec); earlier != 0 {
 		b.reject(line.number, failure.Usage, fmt.Sprintf(
@@ -267,117 +277,6 @@ func (b *fileSubmitter) spec(line fileLine) (*pb.JobSpec, error) {
 	return spec, checkSpec(spec, lineFields)
 }
 
-// send submits the pending jobs. It retries those rejected for lack of capacity for as long as some
-// are accepted.
-func (b *fileSubmitter) send(ctx context.Context) error {
-	if b.session == nil {
-		return b.show()
-	}
-	backoff := client.Backoff{Min: cli.RetryDelayMin, Max: cli.RetryDelayMax}
-	for n, moved := 1, time.Now(); len(b.pending) > 0; n++ {
-		before := len(b.pending)
-		why, err := b.sendOnce(ctx)
-		if err != nil {
-			return err
-		}
-		if len(b.pending) < before {
-			n, moved = 1, time.Now()
-		}
-		if len(b.pending) == 0 {
-			break
-		}
-		if time.Since(moved) >= b.session.Timeout {
-			if len(b.pending) > 1 {
-				return b.stopped(ctx,
-					failure.Newf(failure.OfRejection(why),
-						"no capacity for line %d and the lines after it", b.pending[0].line).
-						Because(why.GetMessage()))
-			}
-			b.reject(b.pending[0].line, failure.OfRejection(why), why.GetMessage())
-			b.failed.Add(b.pending[0].spec, b.pending[0].line)
-			break
-		}
-		pause := backoff.Next(n, why.GetRetryAfter().AsDuration())
-		b.progress.UpdateBeforef(pause, "%s; line %d is waiting and will be resent in %s: %s", b.counts(),
-			b.pending[0].line,
-			output.Duration(pause.Round(time.Second)), output.Safe(why.GetMessage()))
-		if client.Pause(ctx, pause) != nil {
-			return b.stopped(ctx, &failure.Problem{})
-		}
-	}
-	b.pending, b.bytes = b.pending[:0], 0
-	return nil
-}
-
-// sendOnce makes one call. Jobs that may be accepted later stay pending, and it returns the
-// rejection of the first.
-func (b *fileSubmitter) sendOnce(ctx context.Context) (why *pb.Rejection, err error) {
-	req := &pb.SubmitBatchRequest{Jobs: make([]*pb.JobSpec, len(b.pending))}
-	for i, q := range b.pending {
-		req.Jobs[i] = q.spec
-	}
-	outageMax := b.session.Timeout
-	if b.responded {
-		outageMax = max(outageMax, batchOutageMax)
-	}
-	doing := fmt.Sprintf("submit lines %d to %d", b.pending[0].line, b.pending[len(b.pending)-1].line)
-	spans := b.a.StartSubmission(ctx, req.GetJobs()...)
-	resp, err := cli.CallWithRetry(ctx, b.session, outageMax, b.responded, doing,
-		b.session.Jobs.SubmitBatch, req)
-	cli.EndBatchSpans(spans, resp.GetResults(), err)
-	if r := rejection.From(err); r != nil && retryable(r) {
-		b.responded = true
-		return r, nil
-	}
-	if err != nil {
-		return nil, b.stopped(ctx, failure.Explain(err))
-	}
-	if len(resp.GetResults()) != len(b.pending) {
-		return nil, fmt.Errorf("the server returned %d results for %d jobs", len(resp.GetResults()),
-			len(b.pending))
-	}
-	b.responded = true
-	left := b.pending[:0]
-	var accepted []*pb.SubmitResult
-	for i, r := range resp.GetResults() {
-		q := b.pending[i]
-		switch rejected := r.GetRejection(); {
-		case rejected == nil:
-			accepted = append(accepted, r)
-			b.caveats.add(r)
-			if r.GetDuplicate() {
-				b.duplicates++
-			}
-		case retryable(rejected):
-			left = append(left, q)
-			if why == nil {
-				why = rejected
-			}
-			continue
-		default:
-			b.reject(q.line, failure.OfRejection(rejected), rejected.GetMessage())
-			b.failed.Add(q.spec, q.line)
-		}
-		b.lastSent = max(b.lastSent, q.line)
-	}
-	b.pending = left
-	b.accepted += len(accepted)
-	// On a terminal, the printed ids already show progress.
-	if !b.a.Interactive || !b.a.OutIsTerminal {
-		b.progress.Updatef("%s", b.counts())
-	}
-	return why, b.list.Add(accepted...)
-}
-
-// retryable reports whether a rejected job may be accepted later without a change.
-func retryable(r *pb.Rejection) bool {
-	if r.GetLimit() == tenancy.LimitQuota.String() {
-		return false // a quota may take hours to reset
-	}
-	return r.GetRetryAfter().AsDuration() > 0 || r.GetReason() == rejection.ReasonNotApplied ||
-		r.GetReason() == rejection.ReasonOutcomeUnknown
-}
-
 func (b *fileSubmitter) counts() string {
 	of := ""
 	if b.run.total > 0 {
@@ -392,10 +291,19 @@ func (b *fileSubmitter) stopped(ctx context.Context, why *failure.Problem) error
 	if ctx.Err() != nil {
 		why = &failure.Problem{Code: failure.Interrupted, What: "interrupted", Err: context.Cause(ctx)}
 	}
+
 	progress := fmt.Sprintf("%d jobs accepted", b.accepted)
 	if b.lastSent > 0 {
 		progress += fmt.Sprintf(", up to line %d", b.lastSent)
 	}
+	later, err := b.abandonCalls()
+	if err != nil {
+		return err
+	}
+	if later > 0 {
+		progress += fmt.Sprintf(", and %d from later lines", later)
+	}
+
 	if why.Why != "" {
 		progress = why.Why + "\n" + progress
 	}

@@ -55,6 +55,11 @@ func clusterRows() []row {
 			of: of(shapeBeside), against: []key{of(shapeAlone)}, aim: ratioAtLeast(0.8),
 		})
 	}
+	table = append(table, row{
+		name: "cluster: bulk file of 31 MiB at 40 ms against no delay", unit: unit{1, "%.2f s"},
+		of: key{"bulk-40ms", "time", sysCluster}, against: []key{{"bulk", "time", sysCluster}},
+		aim: ratioAtMost(1.25),
+	})
 	add("submit to start, p50", "cluster-run", "p50", "p50", ms, ratioAtMost(1))
 	add("submit to start, p99", "cluster-run", "p99", "p99", ms, ratioAtMost(1))
 	light := func(variant, workload string) {
@@ -106,6 +111,8 @@ func rows(o options) []row {
 		compare("batches of 100", ours("batch", "rate"), rate, ratioAtLeast(4), sysRiver),
 		compare(drained, ours("drain", "rate"), rate, ratioAtLeast(5), sysRiver),
 		compare(drained, ours("drain", "rate"), rate, ratioAtLeast(0.7), sysNATSNoSync),
+		compare(drained+" in Python", ours("python", "rate"), rate, aim{}),
+		compare(drained+" in TypeScript", ours("typescript", "rate"), rate, aim{}),
 		compare("submitted and run", ours("steady", "rate"), rate, ratioAtLeast(10), sysBeanstalkd),
 		compare("submitted and run", ours("steady", "rate"), rate, aim{}, sysAsynq),
 		compare("submit to start, p50", ours("start", "p50"), ms, ratioAtMost(1.1), quickest...),

@@ -35,6 +35,7 @@ func workloads() []workload {
 	clusters := func() []string { return []string{sysCluster, sysNATSCluster} }
 	zones := network{servers: 2 * time.Millisecond}
 	far := network{servers: zones.servers, clients: 40 * time.Millisecond}
+	remote := network{clients: far.clients}
 	return []workload{
 		{name: "submit", run: submissions(callers, 1), systems: []string{
 			sysEcho, sysCalls, sysClients, sysTenants, sysFairlead, sysAsynq, sysBeanstalkd,
@@ -76,6 +77,10 @@ func workloads() []workload {
 			name: "cluster-neighbor", run: besideNeighbor, systems: []string{sysCluster},
 			network: zones,
 		},
+		{name: "bulk", run: submitBulkFile, systems: []string{sysCluster}},
+		{name: "bulk-40ms", run: submitBulkFile, systems: []string{sysCluster}, network: remote},
+		{name: "python", run: drainBy("python3", "-B", drivers+"drain.py"), systems: []string{sysFairlead}},
+		{name: "typescript", run: drainBy("node", drivers+"drain.mjs"), systems: []string{sysFairlead}},
 		{name: "growth", run: growth, systems: []string{sysCluster, sysCells, sysCrowd}},
 		{name: "waiting", run: waitingJobs, systems: []string{sysFairlead}, once: true},
 		{name: "idle", run: idleTenants, systems: []string{sysFairlead}, once: true},

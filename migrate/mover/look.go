@@ -18,6 +18,7 @@ type copying struct {
 	complete              time.Time // when the copy was last up to date; zero if never
 	known                 bool      // seedLeft and changesLeft are valid
 	seedLeft, changesLeft int64
+	perJob, perChange     average // apart, because most changes carry no payload
 	compared              migrate.Comparison
 	broken                cell.ID // the cell that lost needed changes, if any
 	full                  bool    // the follower's cell has lacked capacity since it was last up to date
@@ -56,13 +57,25 @@ func (c *counters) rollTo(second int64) {
 	c.second = second
 }
 
-// perRecord returns the average size of a record.
-func (c *counters) perRecord() int64 {
-	if c.records == 0 {
-		return recordBytesGuess
+// average is the average size of the jobs or changes that were copied.
+type average struct{ bytes, count int64 }
+
+func (a *average) add(bytes, count int64) {
+	if count > 0 {
+		a.bytes, a.count = a.bytes+bytes, a.count+count
 	}
-	return max(1, c.bytes/c.records)
 }
+
+// times estimates the size of n more.
+func (a *average) times(n int64) int64 {
+	if a.count == 0 {
+		return n * recordBytesGuess
+	}
+	return n * max(1, a.bytes/a.count)
+}
+
+// changesBetween returns the number of changes after from, up to and including to.
+func changesBetween(from, to uint64) int64 { return int64(min(to-min(from, to), math.MaxInt64)) }
 
 // recordBytesGuess is the assumed size of a record until one is copied.
 const recordBytesGuess = 1 << 10
@@ -237,10 +250,17 @@ func (d *driver) copied(r *migrate.Record, e migrate.Copy, c chunk, at *fairlead
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	// The digest still refers to the change at which it was computed.
-	d.seen.Cell(r, e.To).Lanes[e.Class.Index()].Cursor = migrate.Cursor{
-		Seeded: at.GetSeeded(), Change: at.GetChange(),
+	cursor := &d.seen.Cell(r, e.To).Lanes[e.Class.Index()].Cursor
+	before := *cursor
+	*cursor = migrate.Cursor{Seeded: at.GetSeeded(), Change: at.GetChange()}
+
+	one, bytes := d.copyingLocked(r, e), int64(len(c.GetRecords()))
+	if before.Seeded == migrate.SeededAll { // one record can stand for several changes of a job
+		one.perChange.add(bytes, changesBetween(before.Change, cursor.Change))
+	} else {
+		one.perJob.add(bytes, c.GetCount())
 	}
-	one := d.copyingLocked(r, e)
+
 	one.full = one.full && !c.last() // until it has caught up
 	one.known, one.seedLeft, one.changesLeft = true, c.GetSeedLeft(), c.GetChangesLeft()
 	if c.last() {
@@ -249,7 +269,7 @@ func (d *driver) copied(r *migrate.Record, e migrate.Copy, c chunk, at *fairlead
 	if x := c.comparison(); x.Known {
 		one.compared = x
 	}
-	d.total.add(int64(len(c.GetRecords())), c.GetCount(), time.Now())
+	d.total.add(bytes, c.GetCount(), time.Now())
 }
 
 // copyingLocked returns the state of a copy, which starts afresh with each attempt and direction.
@@ -285,16 +305,17 @@ func (d *driver) observed(r *migrate.Record, now time.Time) migrate.Observed {
 		if one.from == r.Target {
 			to = r.Source
 		}
-		from, filled := &d.seen.Cell(r, one.from).Lanes[i], &d.seen.Cell(r, to).Lanes[i]
-		from.Broken, filled.Compared = one.broken == one.from, one.compared
-		from.Full, filled.Full = false, one.full
+		from, follower := &d.seen.Cell(r, one.from).Lanes[i], &d.seen.Cell(r, to).Lanes[i]
+		from.Broken, follower.Compared = one.broken == one.from, one.compared
+		from.Full, follower.Full = false, one.full
 		from.LagKnown, from.SeedLeft = one.known, one.seedLeft
 		from.ChangesLeft = one.changesLeft
-		if from.Change >= filled.Cursor.Change {
-			from.ChangesLeft = int64(min(from.Change-filled.Cursor.Change, math.MaxInt64))
+		// A lane has no cursor before its first chunk, and none once it is opened or wiped.
+		if at := follower.Cursor; filled(follower) && at != (migrate.Cursor{}) && from.Change >= at.Change {
+			from.ChangesLeft = changesBetween(at.Change, from.Change)
 		}
 		from.LagRecords = from.SeedLeft + from.ChangesLeft
-		from.LagBytes = from.LagRecords * d.total.perRecord()
+		from.LagBytes = one.perJob.times(from.SeedLeft) + one.perChange.times(from.ChangesLeft)
 		from.LagTime = 0
 		switch {
 		case from.LagRecords == 0:

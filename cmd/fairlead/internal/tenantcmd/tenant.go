@@ -162,6 +162,8 @@ Borrowing another tenant's idle capacity does not count against the borrower's o
 			resp, err := cli.Do(ctx, s, s.Tenants.CreateTenant, f.createRequest(s.Cmd, s.Arg))
 			if failed, ok := errors.AsType[*failure.Call](err); ok && unplaced(err) {
 				failed.Doing = "place the tenant " + s.Arg + " in a cell"
+				failed.Remedy = "do not create it again; see why no cell can take it with: " +
+					display.Command("placement explain", s.Arg, failed.Flags)
 			}
 			if err != nil {
 				return err

@@ -182,6 +182,20 @@ func (r *leadership) leaderOf(id cell.ID) (cellLeader, bool) {
 	return leaderIn(r.seen, r.machine.View(), id)
 }
 
+// firstHeartbeatMax is how long a new term waits to hear from an agent. Agents register every 2 s.
+const firstHeartbeatMax = 5 * time.Second
+
+// awaitLeaderOf is like leaderOf, but early in the term it waits for the cell's agents to register.
+func (r *leadership) awaitLeaderOf(ctx context.Context, id cell.ID) (cellLeader, bool) {
+	for {
+		leader, ok := r.leaderOf(id)
+		early := r.server.instant().Sub(r.began) < firstHeartbeatMax
+		if ok || !early || sleep.For(ctx, transferPoll) != nil {
+			return leader, ok
+		}
+	}
+}
+
 // leaderIn returns the cell's agent that claims leadership in the highest term.
 func leaderIn(
 	seen map[command.AgentName]reconcile.Seen, view state.View, id cell.ID,

@@ -431,6 +431,36 @@ func TestPeersOfControl(t *testing.T) {
 	})
 }
 
+// A new leader of the control plane learns a cell's leader only at the agent's next heartbeat.
+func TestNewLeaderWaitsToHearFromACell(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		c.openCell("east", 100, nil)
+		transfer := func() error {
+			_, err := c.Cluster().TransferLeadership(c.ctx,
+				&fairleadv1.TransferLeadershipRequest{Cell: "east"})
+			return err
+		}
+		elect := func() {
+			c.group.follow()
+			synctest.Wait()
+			c.group.lead()
+			synctest.Wait()
+		}
+
+		elect()
+		time.AfterFunc(2*time.Second, c.registerAll)
+		if err := transfer(); err != nil {
+			t.Errorf("with a heartbeat after 2 s: %v", err)
+		}
+		c.advance(3 * time.Second)
+
+		elect()
+		if err := transfer(); rejection.From(err).GetReason() != reasonCellUnreachable {
+			t.Errorf("without a heartbeat: %v", err)
+		}
+	})
+}
+
 // A cell's membership is changed through its current leader.
 func TestPeersOfCell(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {

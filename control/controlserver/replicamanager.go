@@ -71,12 +71,12 @@ func (s *Server) replicaOfLeader(
 	if err := s.topology.requireCluster(errNoGroup); err != nil {
 		return nil, err
 	}
-	view := s.machine.View()
-	if _, ok := view.Cell(id); !ok {
+	if _, ok := s.machine.View().Cell(id); !ok {
 		return nil, &state.NotFoundError{Kind: state.KindCell, ID: string(id)}
 	}
-	leader, ok := r.leaderOf(id)
-	a, known := view.Agent(leader.name)
+
+	leader, ok := r.awaitLeaderOf(ctx, id)
+	a, known := s.machine.View().Agent(leader.name)
 	if !ok || !known {
 		return nil, &unreachableError{id, errNoLeader}
 	}

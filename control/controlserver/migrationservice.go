@@ -460,6 +460,10 @@ func migrationMessage(r migrate.Record, events bool) *pb.Migration {
 		Progress:   progressMessage(r.Progress),
 		Generation: r.Generation, LostCell: string(r.Lost),
 	}
+	if r.HoldKind() == migrate.HoldOperator {
+		m.Gates = nil // the copy goes on during a pause, but the gates are not evaluated
+	}
+
 	m.NextStep, m.Undo = migrate.Explain(&r)
 	for _, c := range r.Order {
 		l := r.Lanes[c.Index()]

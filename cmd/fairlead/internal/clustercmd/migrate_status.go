@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -156,7 +157,7 @@ func migrationView(a *cli.App) output.View[*pb.Migration] {
 		f.Column("FROM", m.GetSource())
 		f.Column("TO", m.GetTarget())
 		f.Column("STATE", moveview.State(m.GetState()))
-		f.Column("DONE", percent(moveview.Done(moveview.Steps(a.Now(), m))))
+		f.Column("DONE", doneText(a.Now(), m))
 		f.Column("HELD", output.Cut(output.Safe(m.GetHeld()), heldWidth))
 		f.Column("AGE", a.Age(m.GetCreateTime()))
 		f.Column("[REASON]", m.GetReason())
@@ -164,6 +165,14 @@ func migrationView(a *cli.App) output.View[*pb.Migration] {
 		f.Column("[ATTEMPT]", m.GetAttempt())
 		f.Column("[CLASSES]", strings.Join(phases, ", "))
 	})
+}
+
+// doneText formats a migration's progress toward its target. One that was turned back has none.
+func doneText(now time.Time, m *pb.Migration) string {
+	if m.GetState() >= pb.MigrationState_MIGRATION_STATE_ABORTING {
+		return output.None
+	}
+	return percent(moveview.Done(moveview.Steps(now, m)))
 }
 
 // heldWidth is the width at which tables truncate the reason for a hold.

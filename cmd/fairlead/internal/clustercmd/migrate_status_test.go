@@ -1,0 +1,23 @@
+package clustercmd
+
+import (
+	"testing"
+	"time"
+
+	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+func TestOnlyAMigrationThatArrivedIsDone(t *testing.T) {
+	for state, want := range map[pb.MigrationState]string{
+		pb.MigrationState_MIGRATION_STATE_RELEASED:    percent(1),
+		pb.MigrationState_MIGRATION_STATE_ABORTING:    output.None,
+		pb.MigrationState_MIGRATION_STATE_ABORTED:     output.None,
+		pb.MigrationState_MIGRATION_STATE_REVERSING:   output.None,
+		pb.MigrationState_MIGRATION_STATE_ROLLED_BACK: output.None,
+	} {
+		if got := doneText(time.Time{}, &pb.Migration{State: state}); got != want {
+			t.Errorf("%s: got %q, want %q", state, got, want)
+		}
+	}
+}

@@ -20,7 +20,8 @@ func (s *Snapshot) Evacuate(id cell.ID) (Plan, error) {
 	for _, i := range s.bySize(inSource) {
 		switch t := &s.tenants[i]; {
 		case t.going == source:
-			plan.hold("%s is being migrated here: abort that migration or wait for it", t.ID)
+			plan.hold("%s is being migrated here: the evacuation aborts that migration, or, if a "+
+				"class has switched, moves the tenant again afterward", t.ID)
 		case t.going != none:
 			plan.hold("%s is already being migrated to %s", t.ID, s.cells[t.going].ID)
 		default:

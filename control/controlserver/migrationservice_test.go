@@ -572,3 +572,53 @@ func TestDifferences(t *testing.T) {
 		}
 	})
 }
+
+// A tenant must not stay split between two cells because its target was cordoned.
+func TestStartedSwitchFinishesInACordonedCell(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		m := c.moves()
+		_, err := c.CellService().CordonCell(c.ctx, &fairleadv1.CordonCellRequest{Name: "west"})
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		for owner, want := range map[cell.ID]migrate.GateResult{"east": migrate.Fail, "west": migrate.Warn} {
+			r := migrate.Record{Tenant: "ash", Source: "east", Target: "west"}
+			r.Lanes[0].Owner, r.Lanes[1].Owner = "east", owner
+			if got := m.Gates(c.ctx, r)[0]; got.Name != "open" || got.Verdict != want {
+				t.Errorf("with a class at %s: %+v, want %s", owner, got, want)
+			}
+		}
+	})
+}
+
+func TestEvacuationAbortsAMigrationIntoTheCell(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		m := c.moves()
+		for _, name := range []string{"east", "west"} {
+			_, err := c.CellService().EvacuateCell(c.ctx, &fairleadv1.EvacuateCellRequest{Name: name})
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+
+		c.advance(20 * time.Second)
+		if live := m.Live(); len(live) != 1 || live[0].State != migrate.Aborting {
+			t.Errorf("the migrations are %+v, want one that is aborting", live)
+		}
+	})
+}
+
+// Gates are not evaluated during a pause, while the copy goes on.
+func TestPausedMigrationShowsNoGates(t *testing.T) {
+	r := migrate.Record{
+		State: migrate.Seeding, Order: migrate.DefaultOrder(),
+		Gates: []migrate.Gate{{Name: migrate.GateSeed, Verdict: migrate.Fail}},
+	}
+	for kind, want := range map[migrate.HoldKind]int{migrate.HoldGate: 1, migrate.HoldOperator: 0} {
+		r.Held = kind.Text("why")
+		if got := migrationMessage(r, false).GetGates(); len(got) != want {
+			t.Errorf("%s: the gates are %v, want %d", r.Held, got, want)
+		}
+	}
+}

@@ -60,7 +60,7 @@ func (x *reconciler) forgetTried() {
 func (x *reconciler) proposeDecision(ctx context.Context, c command.Command) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	_, err := x.server.proposeAs(ctx, actorControl, c)
+	res, err := x.server.proposeAs(ctx, actorControl, c)
 	if err != nil {
 		x.server.cfg.Log.WarnContext(ctx, "decision not applied; deciding again",
 			"command", command.Name(c), "subject", command.Subject(c), "error", err)
@@ -71,6 +71,9 @@ func (x *reconciler) proposeDecision(ctx context.Context, c command.Command) err
 	if a, ok := c.(command.Assign); ok {
 		x.leadership.placer.snapshot = nil // the decision was made on another snapshot
 		x.leadership.link(a.Cell).sendSoon(policyRef{tenant: a.Tenant})
+	}
+	if a, ok := c.(command.AdvanceMigration); ok {
+		x.leadership.moves.notifyCells(&res.Migration.Record, a.Event)
 	}
 	return nil
 }

@@ -136,7 +136,8 @@ func evacuateCells(v state.View, o Observed, now cell.Instant, cfg Config) []Act
 	if !scanDue(now, evacuationsEvery) {
 		return nil
 	}
-	var actions []Action
+
+	actions := endInbound(v, o, now, cfg)
 	for c := range v.Cells("") {
 		if !c.Evacuating {
 			continue
@@ -150,7 +151,7 @@ func evacuateCells(v state.View, o Observed, now cell.Instant, cfg Config) []Act
 
 // Evacuations returns the migrations to start now to empty a cell, largest tenant first, up to the
 // limit including those in progress. It skips tenants that fit in no other cell and those whose
-// migration was recently aborted.
+// migration to an open cell was recently aborted.
 func Evacuations(v state.View, o Observed, now cell.Instant, cfg Config, id cell.ID) []command.StartMigration {
 	home, _ := v.Cell(id)
 	remaining := EvacuationsMax
@@ -174,7 +175,7 @@ func Evacuations(v state.View, o Observed, now cell.Instant, cfg Config, id cell
 		if len(starts) == remaining {
 			break
 		}
-		if d.Target == "" || !mayMoveAgain(v, d.Tenant, now, retryAfter) {
+		if d.Target == "" || !mayMoveAgain(v, d.Tenant, now, retryAfter) && !lostTarget(v, d.Tenant) {
 			continue
 		}
 		start := StartMigration(v, d, now)

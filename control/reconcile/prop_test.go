@@ -151,7 +151,7 @@ func allowed(t *rapid.T, c *cluster, a Action) {
 				c.seen.silent(c.view(), target.ID, c.now, c.cfg) {
 				t.Fatalf("%+v, from %+v to %+v", start, source, target)
 			}
-			if m, ok := c.view().MigrationOf(start.Tenant); ok &&
+			if m, ok := c.view().MigrationOf(start.Tenant); ok && !lostTarget(c.view(), m.Tenant) &&
 				(!m.Done() || m.State != migrate.Released && c.now.Sub(m.Ended) < retryAfter) {
 				t.Fatalf("%+v, after %+v", start, m)
 			}

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"sync"
 	"testing"
+	"time"
 
 	"connectrpc.com/connect"
 	"go.uber.org/goleak"
@@ -116,6 +117,8 @@ func (f *fakeLog) Propose(data []byte) replica.Proposal {
 }
 
 func (f *fakeLog) Position() (index, snapshot uint64, bytes int64) { return 7, 5, 300 }
+
+func (*fakeLog) RoundTrip() time.Duration { return 0 }
 
 // Verify confirms leadership, unless loseLeadership was called.
 func (f *fakeLog) Verify(context.Context) error {

@@ -39,14 +39,14 @@ func (l *Leader) sealCalls() {
 	beside := l.turns.contention.note(l.calls, d.now)
 	mixed := beside &&
 		slices.ContainsFunc(l.calls, func(c *Call) bool { return c.tenant() != l.calls[0].tenant() })
-	waiting := l.calls
+	waiting, sharesMax := l.calls, l.entryScale()*tenantSharesMax
 	var deferrals []*Call
 	for round := 0; len(waiting) > 0 && !l.full(); round++ {
 		allowed := l.cfg.CallBytesPerEntry // the bytes that a tenant may have in d.parts
 		if round == 0 {
 			allowed = tenantPartFirst
 		} else if beside {
-			allowed *= min(round, tenantSharesMax)
+			allowed *= min(round, sharesMax)
 		}
 		if !beside {
 			clear(d.parts)
@@ -78,7 +78,7 @@ func (l *Leader) sealCalls() {
 			l.turns.last[tenant] = l.turns.entry
 		}
 		waiting = left
-		if beside && d.bytes == filled && round >= tenantSharesMax {
+		if beside && d.bytes == filled && round >= sharesMax {
 			break // every tenant has had its share
 		}
 	}
@@ -124,7 +124,7 @@ func (l *Leader) mustYield(c *Call, round int) bool {
 const tenantPartFirst = 512
 
 // tenantSharesMax is how many shares of one entry a tenant gets while others are active. With the
-// defaults that is three quarters of the entry, or about 64 small jobs.
+// defaults that is three quarters of the entry, or about 64 small jobs. See also entryScale.
 const tenantSharesMax = 3
 
 // contentionDetector detects whether several tenants are using the cell.
@@ -160,7 +160,7 @@ func (c *contentionDetector) several(now cell.Instant) bool {
 func (l *Leader) full() bool {
 	d := &l.draft
 	if l.turns.contention.several(d.now) {
-		return d.bytes >= l.cfg.EntryBytesMax
+		return d.bytes >= l.entryScale()*l.cfg.EntryBytesMax
 	}
 	return d.bytes+d.outcomes*factBytes >= l.cfg.EntryBytesAloneMax // each may bring a grant
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
@@ -110,5 +111,49 @@ func TestLargeJobsYieldToSmallOnes(t *testing.T) {
 	}
 	if want := 2*large - 1; entries != want {
 		t.Errorf("%d large jobs took %d entries, want %d", large, entries, want)
+	}
+}
+
+// Beside a neighbor, a tenant's jobs per entry grow with the round trip until they equal those of a
+// tenant that is alone. The neighbor's call is in the next entry at any distance.
+func TestEntriesGrowWithTheRoundTrip(t *testing.T) {
+	c := newRoomCell(t, engine.DefaultLimits())
+	for _, id := range []cell.TenantID{"noisy", "quiet"} {
+		c.tenant(id, "", cell.WeightDefault)
+	}
+	noisy := cell.Lane{Tenant: "noisy", Class: cell.ClassBatch}
+	quiet := cell.Lane{Tenant: "quiet", Class: cell.ClassBatch}
+	share := int64(tenantSharesMax * c.lead.cfg.CallBytesPerEntry / factBytes)
+
+	for _, tt := range []struct {
+		roundTrip time.Duration
+		shares    int64
+	}{
+		{0, 1},
+		{300 * time.Microsecond, 1},
+		{time.Millisecond, 2},
+		{2 * time.Millisecond, 4},
+		{time.Second, 4},
+		{0, 1},
+	} {
+		c.lead.SetRoundTrip(tt.roundTrip)
+		batch := &Call{Submit: c.submission(noisy, 700, nil, false)}
+		one := &Call{Submit: c.submission(quiet, 1, nil, false)}
+		c.lead.Enqueue(batch)
+		c.lead.Enqueue(one)
+
+		before, _ := c.state.Live()
+		ended := c.entry()
+		after, _ := c.state.Live()
+		if !slices.Contains(ended, one) {
+			t.Errorf("at %v, the entry omits the neighbor's job", tt.roundTrip)
+		}
+		if got, want := after-before-1, tt.shares*share; got < want*9/10 || got > want*11/10 {
+			t.Errorf("at %v, the entry has %d jobs of the batch, want %d", tt.roundTrip, got, want)
+		}
+
+		for !slices.Contains(ended, batch) {
+			ended = c.entry()
+		}
 	}
 }

@@ -52,7 +52,7 @@ type Config struct {
 	// EntryBytesMax is the approximate size limit of an entry, so that bulk submissions do not
 	// delay later calls. Default 32 KiB: a small call waits for one or two entries, each taking a
 	// few milliseconds on a busy machine. In this limit and the next two, large payloads count a
-	// seventh of their size; see dataCost.
+	// seventh of their size; see dataCost. A slow network raises this limit; see entryScale.
 	EntryBytesMax int
 	// EntryBytesAloneMax replaces EntryBytesMax while only one tenant is active. It saves syncs,
 	// and delays only another tenant's first call. Default 96 KiB.

@@ -27,7 +27,7 @@ func (l *Leader) pushFlight() (*engine.Entry, []*Call) {
 	d, f := &l.draft, &l.flights[l.inFlight]
 	l.inFlight++
 	f.entry, f.ahead = d.entry, d.ahead
-	f.full = l.full() || d.grants >= l.cfg.GrantsPerEntryMax
+	f.full = l.full() || d.grants >= l.grantsPerEntry()
 	f.refs, d.refs = d.refs, f.refs
 	f.answer, d.answer = d.answer, f.answer
 	return d.entry, d.done

@@ -40,6 +40,9 @@ type Log interface {
 	// Verify returns nil if this replica still led at some time after the call began. Anything read
 	// before the call was then up to date.
 	Verify(ctx context.Context) error
+	// RoundTrip returns the network's round trip to a majority of the replicas, or 0 if it is
+	// unknown.
+	RoundTrip() time.Duration
 }
 
 // Memory describes a process's memory use, its budget, and the source of that budget.

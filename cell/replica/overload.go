@@ -6,7 +6,8 @@ import (
 	"github.com/fairlead/fairlead/cell/shed"
 )
 
-// sampleLoad reports the log's latency, the free disk space and the heap size to the leader.
+// sampleLoad reports the log's latency, the network's, the free disk space and the heap size to the
+// leader.
 func (r *Replica) sampleLoad() {
 	// Use the fastest write, as CoDel does: a burst slows some writes, but only overload slows all
 	// of them. A single slow write is forgotten before it causes any shedding.
@@ -20,9 +21,15 @@ func (r *Replica) sampleLoad() {
 		m := r.cfg.Memory()
 		x.Memory = float64(m.Live) / float64(max(1, m.Budget))
 	}
+	r.mu.RLock()
+	log := r.log
+	r.mu.RUnlock()
+	roundTrip := log.RoundTrip()
+
 	var was, is shed.Status
 	r.mu.Lock()
 	if r.lead != nil && r.stale == nil {
+		r.lead.SetRoundTrip(roundTrip)
 		r.lead.SetDiskSize(diskSize)
 		r.lead.SetUsableDisk(usable)
 		was = r.lead.Overload()

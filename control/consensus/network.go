@@ -50,11 +50,12 @@ type network struct {
 	caughtUp atomic.Bool   // this replica has matched a leader's log since it started
 	disputed atomic.Bool   // this replica's log hash is in doubt
 
-	mu       sync.Mutex
-	contacts map[raft.ServerID]contact
-	heard    chan struct{} // closed and replaced with every contact
-	closed   chan struct{}
-	once     sync.Once
+	mu         sync.Mutex
+	contacts   map[raft.ServerID]contact
+	roundTrips map[raft.ServerID]*roundTrips
+	heard      chan struct{} // closed and replaced with every contact
+	closed     chan struct{}
+	once       sync.Once
 }
 
 // contact is a follower's last response to this leader.
@@ -93,9 +94,10 @@ func newNetwork(cfg Config, answer func(net.Conn), incarnation string) *network 
 
 		electionTimeout: cfg.ElectionTimeout,
 
-		contacts: make(map[raft.ServerID]contact),
-		heard:    make(chan struct{}),
-		closed:   make(chan struct{}),
+		contacts:   make(map[raft.ServerID]contact),
+		roundTrips: make(map[raft.ServerID]*roundTrips),
+		heard:      make(chan struct{}),
+		closed:     make(chan struct{}),
 	}
 	n.NetworkTransport.SetHeartbeatHandler(n.receiveHeartbeat)
 	return n
@@ -125,9 +127,13 @@ func (n *network) AppendEntries(
 	if node := n.node.Load(); node != nil {
 		committed = node.CommitIndex()
 	}
+	sent := time.Now()
 	err := n.sendEntries(id, target, args, resp)
 	switch {
 	case err == nil:
+		if isHeartbeat(args) {
+			n.noteRoundTrip(id, time.Since(sent))
+		}
 		c := contact{at: time.Now(), lastIndex: resp.LastLog, committed: committed}
 		if resp.Term == args.Term {
 			c.term, c.round = args.Term, round
@@ -295,6 +301,7 @@ func (n *network) forget() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	clear(n.contacts)
+	clear(n.roundTrips)
 }
 
 // forgetPeer clears the contact of a former member, whose ID may return with an empty log.
@@ -302,6 +309,7 @@ func (n *network) forgetPeer(id raft.ServerID) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	delete(n.contacts, id)
+	delete(n.roundTrips, id)
 }
 
 // streams adapts a Transport to raft.StreamLayer and tracks its open connections.

@@ -119,7 +119,9 @@ func (l *memoryLog) Propose(data []byte) replica.Proposal {
 }
 
 func (l *memoryLog) Position() (index, snapshot uint64, size int64) { return l.index, 0, 0 }
-func (l *memoryLog) Verify(context.Context) error                   { return nil }
+
+func (*memoryLog) RoundTrip() time.Duration       { return 0 }
+func (l *memoryLog) Verify(context.Context) error { return nil }
 
 // noLog is the control plane's log for a read-only server.
 type noLog struct{}

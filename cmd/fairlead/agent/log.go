@@ -125,6 +125,9 @@ func (l *replicatedLog) Position() (index, snapshot uint64, bytes int64) {
 	return s.AppliedIndex, s.SnapshotIndex, s.LogBytes
 }
 
+// RoundTrip implements replica.Log.
+func (l *replicatedLog) RoundTrip() time.Duration { return l.current().RoundTrip() }
+
 // Verify implements replica.Log and controlserver.Group.
 func (l *replicatedLog) Verify(ctx context.Context) error { return l.current().Verify(ctx) }
 

@@ -99,6 +99,42 @@ func TestFollowerCatchesUpOverASlowLink(t *testing.T) {
 	})
 }
 
+// Each round trip carries more entries than a leader has in flight, so a follower gains on it.
+func TestCatchUpSendsManyEntriesPerRoundTrip(t *testing.T) {
+	const requests, delay = 8, 40 * time.Millisecond
+	catchUp := func(delay time.Duration) (took time.Duration) {
+		configure := func(cfg *Config) { cfg.SegmentBytes, cfg.SnapshotPause = 4<<20, time.Hour }
+		simulate(t, configure, func(s *sim) {
+			leader := s.settle()
+			follower := s.running(leader)[0]
+			s.stop(follower)
+			from := leader.group.Stats().LastIndex
+			s.commitSized(leader, requests*sentEntriesMax, 200)
+
+			s.net.set(link{delay: delay}, route{follower.id, leader.id})
+			follower = s.start(follower.id)
+			reach := func(index uint64) time.Time {
+				if !s.holdsWithin(5*time.Second, func() bool { return follower.group.Stats().LastIndex >= index }) {
+					s.t.Fatalf("the follower does not reach entry %d", index)
+				}
+				return time.Now()
+			}
+			began := reach(from + 1)
+			took = reach(leader.group.Stats().LastIndex).Sub(began)
+			if n := follower.group.machine.restores.Load(); n != 0 {
+				s.t.Fatalf("the follower installed %d snapshots instead", n)
+			}
+		})
+		return took
+	}
+
+	roundTrips := int((catchUp(delay) - catchUp(0)).Round(delay) / delay)
+	t.Logf("%d entries took %d round trips", requests*sentEntriesMax, roundTrips)
+	if roundTrips > requests+1 {
+		t.Errorf("want at most %d", requests+1)
+	}
+}
+
 func TestRetainedEntriesAreLimited(t *testing.T) {
 	const gib = 1 << 30
 	for name, c := range map[string]struct {

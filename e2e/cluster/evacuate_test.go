@@ -48,6 +48,40 @@ func TestEvacuation(t *testing.T) {
 	l.finish(t)
 }
 
+// The second evacuation closes the target of the first, whose tenant goes to a third cell instead.
+func TestTwoEvacuationsInARow(t *testing.T) {
+	harness.NeedCluster(t)
+	t.Parallel()
+	c := harness.StartCluster(t, harness.ClusterConfig{
+		Cells:   map[string]int{pool: 1, "cell-b": 1, "cell-c": 1},
+		Tenants: []string{"acme"}, Env: fastWipeEnv(),
+	})
+	conn := c.Conn("admin")
+	placements := fairleadv1connect.NewPlacementServiceClient(conn.HTTP, conn.URL, conn.Options...)
+	cells := fairleadv1connect.NewCellServiceClient(conn.HTTP, conn.URL, conn.Options...)
+	m := newMigrator(t, c, "acme")
+	evacuate := func(name string) (resp *fairleadv1.EvacuateCellResponse) {
+		m.retry("evacuate "+name, func(ctx context.Context) (err error) {
+			resp, err = cells.EvacuateCell(ctx, &fairleadv1.EvacuateCellRequest{Name: name})
+			return err
+		})
+		return resp
+	}
+
+	first := cellOf(t, placements, "acme")
+	decisions := evacuate(first).GetPlan().GetDecisions()
+	if len(decisions) != 1 {
+		t.Fatalf("the plan has the decisions %v, want one", decisions)
+	}
+	second := decisions[0].GetTarget()
+	evacuate(second)
+
+	harness.Eventually(t, moveTimeout, "acme is in the third cell", func() bool {
+		now := cellOf(t, placements, "acme")
+		return now != first && now != second
+	})
+}
+
 // cellOf returns the cell of a tenant's interactive lane.
 func cellOf(
 	t *testing.T, placements fairleadv1connect.PlacementServiceClient, tenant string,

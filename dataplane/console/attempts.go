@@ -1,10 +1,10 @@
 package console
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/fairlead/fairlead/cell/text/display"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
@@ -70,13 +70,10 @@ func outcomeText(o pb.AttemptOutcome) (string, tone) {
 	}
 }
 
-// colorCode matches the ANSI sequences with which programs color their output.
-var colorCode = regexp.MustCompile(`\x1b\[[\d;]*[mK]`)
-
 // plainLog removes colors and carriage returns. The templates make other control characters
 // visible.
 func plainLog(text string) string {
-	return strings.ReplaceAll(colorCode.ReplaceAllString(text, ""), "\r\n", "\n")
+	return strings.ReplaceAll(display.WithoutColors(text), "\r\n", "\n")
 }
 
 func hasLogs(j *pb.Job) bool {

@@ -4,13 +4,13 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/text/display"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
@@ -138,13 +138,10 @@ func printLog(s *cli.Session, x *pb.Attempt) error {
 	return s.Out.Text(strings.Join(lines, "\n"))
 }
 
-// styles matches the terminal sequences that set colors and erase a line.
-var styles = regexp.MustCompile("\x1b\\[[0-9;]*[mK]")
-
 // plainLog removes the decoration that would clutter a log once control characters are escaped. A
 // progress bar that redraws its line gets a line for each state.
 func plainLog(text string) string {
-	text = strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(styles.ReplaceAllString(text, ""))
+	text = strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(display.WithoutColors(text))
 	return strings.TrimSuffix(text, "\n")
 }
 

@@ -146,6 +146,9 @@ func jobTo(j *engine.Job, whole bool) *fairleadv1.Job {
 		Wait: jobWaitTo(j.Lease.Waited.Parts()), Sidelined: j.Spec.Sidelined,
 		Budgets: j.Spec.Budgets.Map(),
 	}
+	if r := j.Metering().Retries; r.Last != 0 {
+		m.RetryTime, m.FinishedDuration = wire.Time(r.Last), wire.Duration(r.Finished)
+	}
 	linksTo(m, j.Spec.Links)
 	if j.State == engine.Delayed {
 		m.NotBefore = wire.Time(j.WakeAt)

@@ -246,7 +246,7 @@ func TestFrozenJobKeepsEveryField(t *testing.T) {
 	n := reflect.TypeFor[engine.Progress]().NumField() +
 		reflect.TypeFor[engine.Metering]().NumField() +
 		reflect.TypeFor[engine.Lease]().NumField()
-	if n != 35 {
+	if n != 36 {
 		t.Errorf("there are %d fields: add the new one to frozenFields and to this test", n)
 	}
 	var snapshots [2][]byte
@@ -259,6 +259,8 @@ func TestFrozenJobKeepsEveryField(t *testing.T) {
 		f.Spec.Key, f.Spec.NotBefore, f.Spec.Deadline = "key", x.now, x.now+1000*second
 		f.Spec.Retry.AttemptsMax = 9
 		x.must(f)
+		x.must(&engine.CancelFact{ID: f.ID, Tenant: f.Tenant})
+		x.must(&engine.RetryFact{ID: f.ID, Tenant: f.Tenant, KeepConditions: true, Timed: true})
 		x.must(&engine.GrantFact{ID: f.ID, Units: "\x01a\x02", Lease: engine.Lease{
 			Session: "s", Worker: "w", Sequence: 3, Duration: 4, Charged: 5,
 			Channel: engine.ChannelReport, Tier: 2, Waited: "\x01\x02",

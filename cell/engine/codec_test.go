@@ -173,7 +173,11 @@ func goldenFacts() map[string]engine.Fact {
 			Error: "429", WakeAt: 6, Charged: 77,
 			Used: &cell.Resources{7, 6, 5, 4, 3, 2, 1}, Ran: 9, Epoch: 12, Throttled: true,
 			TimedOut: true, Brief: true, Progressed: true, Recovered: true,
-			Carryover: wholeCarryover(),
+			Carryover: wholeCarryover(), Rejected: true,
+		},
+		"retry-level8": &engine.RetryFact{
+			ID: id, Tenant: "acme", Epoch: 14, KeepConditions: true,
+			Overrides: engine.RetryOverrides{Now: true, DropDeadline: true}, Timed: true,
 		},
 
 		"limits-history-level6":    &engine.LimitsFact{Limits: historyLimits},

@@ -123,6 +123,15 @@ type OutcomeFact struct {
 	// backoff. Carryover, unless it is nil, replaces the job's. Both need cell.Level8.
 	Recovered bool
 	Carryover *Carryover
+	// Rejected marks a failure that spends an attempt although the destination only asked the job to
+	// wait. Only statistics depend on it. It needs cell.Level8.
+	Rejected bool
+}
+
+// CountsAsThrottled reports whether statistics count the attempt as throttled instead of failed,
+// given the job's next state. The rejection that uses a job's last attempt is a failure.
+func (f *OutcomeFact) CountsAsThrottled(next JobState) bool {
+	return f.Throttled || f.Rejected && next != Failed
 }
 
 // Teaches reports whether the attempt updates its operation's estimates. A throttled attempt says

@@ -145,6 +145,7 @@ func (j *Job) frozenFields(w *wire, sp *Spec) {
 	}
 	j.meteringEnd(w)
 	j.carryoverEnd(w)
+	j.retriesEnd(w)
 	w.partOf(string(m.history), &j.Error)
 }
 

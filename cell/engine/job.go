@@ -195,7 +195,9 @@ type Progress struct {
 }
 
 // untried reports whether the job has neither been granted nor finished.
-func (j *Job) untried() bool { return j.Attempt == 0 && !j.State.Ended() && j.finishSeq == 0 }
+func (j *Job) untried() bool {
+	return j.Attempt == 0 && !j.State.Ended() && j.finishSeq == 0 && j.Metering().Retries.Last == 0
+}
 
 // shareProgress switches a decoded job to the shared empty Progress if possible, and reports
 // whether it did.

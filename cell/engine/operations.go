@@ -2,36 +2,56 @@ package engine
 
 import "github.com/fairlead/fairlead/cell"
 
-// operations counts a lane's live jobs by operation. It is derived from the jobs and not stored.
-// Most lanes have one operation at a time and need no map.
-type operations struct {
-	first     cell.Operation
-	firstJobs int64 // 0 while first is free
-	others    map[cell.Operation]int64
+// LiveCounts counts unfinished jobs by state. It is small because every lane with jobs has one.
+type LiveCounts struct{ Delayed, Ready, Leased int32 }
+
+func (c LiveCounts) total() int64 { return int64(c.Delayed) + int64(c.Ready) + int64(c.Leased) }
+
+func (c *LiveCounts) add(st JobState, n int64) {
+	counter := &c.Ready
+	if st == Delayed {
+		counter = &c.Delayed
+	} else if st == Leased {
+		counter = &c.Leased
+	}
+	*counter += int32(n) //nolint:gosec // 1 or -1
 }
 
-func (o *operations) jobs(op cell.Operation) int64 {
-	if o.firstJobs != 0 && op == o.first {
+// operations counts a lane's live jobs by operation and state. It is derived from the jobs and not
+// stored. Most lanes have one operation at a time and need no map.
+type operations struct {
+	first     cell.Operation
+	firstJobs LiveCounts // zero while first is free
+	others    map[cell.Operation]LiveCounts
+}
+
+func (o *operations) hasFirst() bool { return o.firstJobs != LiveCounts{} }
+
+func (o *operations) jobs(op cell.Operation) LiveCounts {
+	if o.hasFirst() && op == o.first {
 		return o.firstJobs
 	}
 	return o.others[op]
 }
 
-func (o *operations) len() int { return int(min(1, o.firstJobs)) + len(o.others) }
+func (o *operations) len() int { return int(min(1, o.firstJobs.total())) + len(o.others) }
 
-// add adds n, which may be negative, to an operation's count.
-func (o *operations) add(op cell.Operation, n int64) {
-	if o.firstJobs != 0 && op == o.first {
-		o.firstJobs += n
+// add adds n, 1 or -1, to an operation's count of jobs in a state.
+func (o *operations) add(op cell.Operation, st JobState, n int64) {
+	if o.hasFirst() && op == o.first {
+		o.firstJobs.add(st, n)
 		return
 	}
-	switch was := o.others[op]; {
-	case was == 0 && o.firstJobs == 0:
-		o.first, o.firstJobs = op, n
-	case was+n != 0 && o.others == nil:
-		o.others = map[cell.Operation]int64{op: n}
-	case was+n != 0:
-		o.others[op] = was + n
+
+	counts, known := o.others[op]
+	counts.add(st, n)
+	switch remains := counts != (LiveCounts{}); {
+	case !known && !o.hasFirst():
+		o.first, o.firstJobs = op, counts
+	case remains && o.others == nil:
+		o.others = map[cell.Operation]LiveCounts{op: counts}
+	case remains:
+		o.others[op] = counts
 	case len(o.others) == 1:
 		o.others = nil // an empty map would keep its size
 	default:
@@ -39,12 +59,18 @@ func (o *operations) add(op cell.Operation, n int64) {
 	}
 }
 
+// move changes the state in which a job is counted. It adds first, so that the entry stays.
+func (o *operations) move(op cell.Operation, from, to JobState) {
+	o.add(op, to, 1)
+	o.add(op, from, -1)
+}
+
 // Operations returns how many different operations the lane's live jobs have.
 func (l *Lane) Operations() int { return l.operations.len() }
 
-// JobsByOperation yields the number of live jobs of each operation, in no particular order.
-func (l *Lane) JobsByOperation(yield func(cell.Operation, int64) bool) {
-	if o := &l.operations; o.firstJobs != 0 && !yield(o.first, o.firstJobs) {
+// StatesByOperation yields the live jobs of each operation, in no particular order.
+func (l *Lane) StatesByOperation(yield func(cell.Operation, LiveCounts) bool) {
+	if o := &l.operations; o.hasFirst() && !yield(o.first, o.firstJobs) {
 		return
 	}
 	for op, jobs := range l.operations.others { // order-free: the caller sorts them
@@ -54,15 +80,22 @@ func (l *Lane) JobsByOperation(yield func(cell.Operation, int64) bool) {
 	}
 }
 
+// JobsByOperation yields the number of live jobs of each operation, in no particular order.
+func (l *Lane) JobsByOperation(yield func(cell.Operation, int64) bool) {
+	l.StatesByOperation(func(op cell.Operation, c LiveCounts) bool { return yield(op, c.total()) })
+}
+
 // HasOperation reports whether one of the lane's live jobs has the operation.
-func (l *Lane) HasOperation(op cell.Operation) bool { return l.operations.jobs(op) != 0 }
+func (l *Lane) HasOperation(op cell.Operation) bool { return l.operations.jobs(op) != LiveCounts{} }
 
 // operations compares a lane's operation counts with its jobs.
 func (c *checker) operations(l *Lane) {
-	want := map[cell.Operation]int64{}
+	want := map[cell.Operation]LiveCounts{}
 	l.List(0, func(j *Job) bool {
 		if !j.State.Ended() {
-			want[j.Spec.Operation]++
+			counts := want[j.Spec.Operation]
+			counts.add(j.State, 1)
+			want[j.Spec.Operation] = counts
 		}
 		return true
 	})

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/fairlead/fairlead/cell"
 )
@@ -18,6 +19,26 @@ type RetryFact struct {
 	// earlier releases. Both fields need cell.Level6.
 	KeepConditions bool
 	Overrides      RetryOverrides
+	// Timed records the retry in the job's Retries. It needs cell.Level8.
+	Timed bool
+}
+
+// Retries describes the times that a job was retried after it had finished. It needs cell.Level8.
+type Retries struct {
+	// Last is the time of the last retry, or 0.
+	Last cell.Instant
+	// Finished is the total time that the job spent finished, which is no part of its wait.
+	Finished time.Duration
+}
+
+// retriesEnd encodes the Retries in a job's record.
+func (p *Progress) retriesEnd(w *wire) {
+	m := p.Metering()
+	signed(w, &m.Retries.Last)
+	signed(w, &m.Retries.Finished)
+	if w.reading {
+		p.setMetering(m)
+	}
 }
 
 // RetryOverrides are the conditions that the caller removes from a retried job.
@@ -60,14 +81,20 @@ func (s *State) applyRetry(f *RetryFact) Result {
 	if r := s.PrecheckRetry(f, Extra{}); r.Err != nil {
 		return r
 	}
+
 	j := s.Job(f.ID)
+	retries := j.Metering().Retries
+	if f.Timed {
+		retries = Retries{Last: s.time, Finished: retries.Finished + s.time.Sub(j.Finished)}
+	}
+
 	s.touch(j)
 	s.disarm(j)
 	j.finishedList().remove(j)
 	j.finishSeq, j.Finished = 0, 0
 	s.endWindow(j)
 	j.Failed, j.Lost, j.Crashes = 0, 0, 0
-	j.setMetering(Metering{Used: j.Metering().Used, history: j.history()})
+	j.setMetering(Metering{Used: j.Metering().Used, Retries: retries, history: j.history()})
 	j.WakeAt = s.time
 	switch {
 	case f.KeepConditions:

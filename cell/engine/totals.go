@@ -74,7 +74,7 @@ func (s *State) countLive(j *Job, n int64) {
 	l.backlog.Add(footprint, n)
 	s.totals.addHeld(l, footprint, n)
 
-	l.operations.add(j.Spec.Operation, n)
+	l.operations.add(j.Spec.Operation, j.State, n)
 	if o := l.Tenant.organization; o != nil {
 		o.add(n, bytes, 0)
 	}

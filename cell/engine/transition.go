@@ -133,6 +133,9 @@ func (s *State) changeStateDisarmed(j *Job, e jobEvent, waits bool) {
 	switch ended := j.State.Ended(); {
 	case ended == to.Ended(): // only the per-state counters change
 		s.countState(j, -1)
+		if !ended {
+			j.Lane.operations.move(j.Spec.Operation, j.State, to)
+		}
 		j.State = to
 		s.countState(j, 1)
 	case ended: // a finished job is retried

@@ -29,8 +29,9 @@ const (
 
 // Counts holds the results of attempts.
 type Counts struct {
-	// Failed includes lost attempts. Retried counts the failures that were followed by a retry.
-	Failed, Retried, Succeeded int64
+	// Failed includes lost attempts, but not throttled ones. Retried counts the failures that were
+	// followed by a retry.
+	Failed, Retried, Succeeded, Throttled int64
 }
 
 // Add adds other to c.
@@ -38,29 +39,33 @@ func (c *Counts) Add(other Counts) {
 	c.Failed += other.Failed
 	c.Retried += other.Retried
 	c.Succeeded += other.Succeeded
+	c.Throttled += other.Throttled
 }
 
 // Total returns the number of attempts.
-func (c Counts) Total() int64 { return c.Failed + c.Succeeded }
+func (c Counts) Total() int64 { return c.decided() + c.Throttled }
 
-// Often reports whether at least a fifth of the attempts failed. One or two failures count only if
-// nothing succeeded.
+// decided omits the throttled attempts, which must not hide that the others fail.
+func (c Counts) decided() int64 { return c.Failed + c.Succeeded }
+
+// Often reports whether at least a fifth of the decided attempts failed. One or two failures count
+// only if nothing succeeded.
 func (c Counts) Often() bool {
-	return c.Failed > 0 && 5*c.Failed >= c.Total() && (c.Failed >= 3 || c.Succeeded == 0)
+	return c.Failed > 0 && 5*c.Failed >= c.decided() && (c.Failed >= 3 || c.Succeeded == 0)
 }
 
-// Mostly reports whether at least half of the attempts failed, and too many to be a coincidence
-// among thousands of tenants.
-func (c Counts) Mostly() bool { return c.Failed >= 5 && 2*c.Failed >= c.Total() }
+// Mostly reports whether at least half of the decided attempts failed, and too many to be a
+// coincidence among thousands of tenants.
+func (c Counts) Mostly() bool { return c.Failed >= 5 && 2*c.Failed >= c.decided() }
 
-// window holds the Counts of the last Window. It is smaller than three tally.Counts, because there
+// window holds the Counts of the last Window. It is smaller than four tally.Counts, because there
 // can be one for every tenant.
 type window struct {
 	latest int64 // the number of the newest bucket, counted from the epoch
 	counts [buckets]bucket
 }
 
-type bucket struct{ failed, retried, succeeded uint32 }
+type bucket struct{ failed, retried, succeeded, throttled uint32 }
 
 func bucketOf(t cell.Instant) int64 { return int64(t) / int64(Window/buckets) }
 
@@ -76,7 +81,7 @@ func (w *window) at(now cell.Instant) *bucket {
 func (w *window) sum(now cell.Instant) (c Counts) {
 	for n := max(0, max(w.latest, bucketOf(now))-buckets+1); n <= w.latest; n++ {
 		b := w.counts[n%buckets]
-		c.Add(Counts{int64(b.failed), int64(b.retried), int64(b.succeeded)})
+		c.Add(Counts{int64(b.failed), int64(b.retried), int64(b.succeeded), int64(b.throttled)})
 	}
 	return c
 }
@@ -90,7 +95,8 @@ type Failures struct {
 	dropped cell.Instant       // see dropStale
 }
 
-// record holds the attempts of one name. A tenant's record begins with its first failure.
+// record holds the attempts of one name. A tenant's record begins with its first failed or
+// throttled attempt.
 type record struct {
 	window
 
@@ -194,6 +200,17 @@ func (f *Failures) Succeed(now cell.Instant, tenant cell.TenantID, name string) 
 	}
 }
 
+// Throttle counts a throttled attempt. It never replaces another name's record.
+func (f *Failures) Throttle(now cell.Instant, tenant cell.TenantID, name string) {
+	f.dropStale(now)
+	if t := f.total(now, name); t != nil {
+		t.at(now).throttled++
+	}
+	if records := f.tenants[tenant]; len(records) < TenantNamesMax || indexOf(records, name) >= 0 {
+		f.record(tenant, name).at(now).throttled++
+	}
+}
+
 // total returns a name's total, or nil if there are too many names.
 func (f *Failures) total(now cell.Instant, name string) *record {
 	t := f.totals[name]
@@ -230,13 +247,13 @@ func (f *Failures) keep(tenant cell.TenantID, records []*record) {
 // Forget drops a tenant's records.
 func (f *Failures) Forget(tenant cell.TenantID) { delete(f.tenants, tenant) }
 
-// Succeeded returns all tenants' successes of a name in the last Window. They are unknown if other
-// names have taken all the counters, which one tenant can cause.
-func (f *Failures) Succeeded(now cell.Instant, name string) (n int64, known bool) {
+// OfAll returns all tenants' attempts of a name in the last Window. They are unknown if other names
+// have taken all the counters, which one tenant can cause.
+func (f *Failures) OfAll(now cell.Instant, name string) (_ Counts, known bool) {
 	if t := f.totals[name]; t != nil {
-		return t.sum(now).Succeeded, true
+		return t.sum(now), true
 	}
-	return 0, len(f.totals) < totalsMax
+	return Counts{}, len(f.totals) < totalsMax
 }
 
 // Persists reports whether a name has yet to recover, judged by all tenants' attempts together.
@@ -268,13 +285,13 @@ func (f *Failures) Of(
 	}
 	f.keep(tenant, slices.DeleteFunc(records, func(r *record) bool {
 		counts := r.sum(now)
-		if counts.Failed == 0 && r.streak == 0 && unfinished(r.job) {
+		if counts.Failed == 0 && r.streak == 0 && r.last != 0 && unfinished(r.job) {
 			counts = r.sum(r.last)
 		}
 		if counts.Failed > 0 {
 			all = append(all, Failing{counts, r.name, r.first, r.job, r.recovered(now)})
 		}
-		return counts.Failed == 0
+		return counts.Failed+counts.Throttled == 0
 	}))
 	return all
 }

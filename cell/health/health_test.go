@@ -75,12 +75,12 @@ func TestOneTenantCannotCrowdOutAnother(t *testing.T) {
 	if len(own) != 1 || len(flood) != TenantNamesMax || len(f.totals) != totalsMax {
 		t.Errorf("%d and %d names, %d totals", len(own), len(flood), len(f.totals))
 	}
-	if _, known := f.Succeeded(start, "new"); known {
+	if _, known := f.OfAll(start, "new"); known {
 		t.Error("the successes of a name without a counter are known")
 	}
 	later := start.Add(2 * Window)
 	f.Succeed(later, "acme", "new")
-	if n, known := f.Succeeded(later, "new"); n != 1 || !known {
+	if n, known := f.OfAll(later, "new"); n.Succeeded != 1 || !known {
 		t.Error("expired totals were not replaced")
 	}
 	f.Fail(start.Add(48*time.Hour), Failure{Tenant: "acme", Name: "new"})

@@ -22,12 +22,13 @@ func Step(field string, window time.Duration) (time.Duration, error) {
 }
 
 // Activity counts the events of a period, and the unfinished jobs at its end.
-type Activity struct{ Submitted, Succeeded, Failed, Backlog int64 }
+type Activity struct{ Submitted, Succeeded, Failed, Throttled, Backlog int64 }
 
 func (a *Activity) follow(next Activity) {
 	a.Submitted += next.Submitted
 	a.Succeeded += next.Succeeded
 	a.Failed += next.Failed
+	a.Throttled += next.Throttled
 	a.Backlog = next.Backlog
 }
 

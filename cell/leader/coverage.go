@@ -50,11 +50,6 @@ func (l *Leader) Unserved(now cell.Instant, c *Coverage, id cell.Lane) iter.Seq[
 	}
 }
 
-// Backlogs reports a lane's waiting jobs by operation; see [sched.Query.Backlogs].
-func (l *Leader) Backlogs(id cell.Lane, add func(cell.Operation, int64)) (complete bool) {
-	return l.sched.Query().Backlogs(id, add)
-}
-
 // BudgetBacklog returns a budget's units in use and the jobs that wait for it.
 func (l *Leader) BudgetBacklog(id cell.BudgetID) (used, jobs int64) {
 	return l.sched.Budgets().Backlog(id)

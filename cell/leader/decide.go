@@ -48,7 +48,12 @@ func (l *Leader) decide(
 
 	f.Progressed = d.Clears && standing.Strikes != engine.Strikes{}
 	f.Throttled = d.Forgiven
-	if l.Level() < cell.Level8 || !d.RunsAgain() {
+	if l.Level() < cell.Level8 {
+		return d
+	}
+
+	f.Rejected = f.Kind == engine.OutcomeFailure && delay > 0 && !d.Forgiven
+	if !d.RunsAgain() {
 		return d
 	}
 

@@ -108,7 +108,7 @@ func (l *Leader) finishAttempt(
 		l.end(le)
 	}
 	l.measureEnd(j, le, outcomeOf(f.Kind), f.Ran)
-	if f.Throttled {
+	if f.CountsAsThrottled(decided.State) {
 		l.measureThrottle(j)
 	}
 

@@ -62,18 +62,6 @@ func (qy Query) Unserved(now cell.Instant, id cell.Lane, sets uint64) iter.Seq[U
 	}
 }
 
-// Backlogs calls add with the number of waiting jobs in each of a lane's queues, and reports whether
-// those were all of its jobs. They are not in a lane with very many queues, or under FIFO.
-func (qy Query) Backlogs(id cell.Lane, add func(cell.Operation, int64)) (complete bool) {
-	queues := qy.s.someQueues(id)
-	for _, q := range queues {
-		if q.size > 0 {
-			add(q.operation.name, int64(q.size))
-		}
-	}
-	return qy.s.cfg.Policy != PolicyFIFO && len(queues) < queuesSeen
-}
-
 // Backlog returns a budget's units in use and the jobs that wait for it. Unlike Use, it
 // changes nothing.
 func (bs *Budgets) Backlog(id cell.BudgetID) (used, jobs int64) {

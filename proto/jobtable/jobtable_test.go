@@ -18,7 +18,10 @@ func TestOperationsOfSeveralCells(t *testing.T) {
 		mail := []string{"mail"}
 		return &pb.GetStatusResponse{
 			Operations: []*pb.OperationStatus{
-				{Operation: "mail", Ready: 2, Succeeded: succeeded, RunTime: durationpb.New(ran)},
+				{
+					Operation: "mail", Ready: 2, Delayed: 3, Leased: 1, Succeeded: succeeded,
+					RunTime: durationpb.New(ran),
+				},
 			},
 			Workers: []*pb.WorkerStatus{
 				{Session: "shared", Shared: true, Slots: 8, Operations: mail},
@@ -32,7 +35,7 @@ func TestOperationsOfSeveralCells(t *testing.T) {
 		[]*pb.TenantPause{{Operation: "mail", PauseTime: at(0)}})
 	want := &pb.OperationStatus{
 		Operation: "mail", Ready: 4, Succeeded: 4, RunTime: durationpb.New(2 * time.Second),
-		Workers: 3, Slots: 10, PauseTime: at(0),
+		Delayed: 6, Leased: 2, Workers: 3, Slots: 10, PauseTime: at(0),
 	}
 	if len(got) != 1 || !proto.Equal(got[0], want) {
 		t.Errorf("got %v, want %v", got, want)
@@ -64,6 +67,34 @@ func TestTotalWait(t *testing.T) {
 		}
 		if exact != test.exact {
 			t.Errorf("%s: exact: got %v, want %v", test.name, exact, test.exact)
+		}
+	}
+}
+
+func TestTotalWaitOmitsTheTimeSpentFinished(t *testing.T) {
+	first := []*pb.Attempt{{Number: 1, StartTime: at(0), Duration: durationpb.New(2 * time.Second)}}
+	for name, test := range map[string]struct {
+		job  *pb.Job
+		want time.Duration
+	}{
+		"running again": {&pb.Job{
+			State: pb.JobState_JOB_STATE_LEASED, Attempt: 2, Attempts: first, LeaseTime: at(65),
+		}, 3 * time.Second},
+		"failed again without an attempt": {&pb.Job{
+			State: pb.JobState_JOB_STATE_FAILED, Attempt: 1, Attempts: first, LeaseTime: at(0),
+			FinishTime: at(70),
+		}, 8 * time.Second},
+		"retried before it was due": {&pb.Job{
+			State: pb.JobState_JOB_STATE_READY, NotBefore: at(90),
+		}, 10 * time.Second},
+		"in backoff": {&pb.Job{
+			State: pb.JobState_JOB_STATE_DELAYED, Attempt: 1, Attempts: first, NotBefore: at(500),
+		}, 38 * time.Second},
+	} {
+		j := test.job
+		j.CreateTime, j.RetryTime, j.FinishedDuration = at(0), at(62), durationpb.New(time.Minute)
+		if got, exact := TotalWait(j, at(100).AsTime()); got != test.want || !exact {
+			t.Errorf("%s: got %v (exact: %v), want exactly %v", name, got, exact, test.want)
 		}
 	}
 }

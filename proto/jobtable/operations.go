@@ -16,8 +16,8 @@ import (
 const Other = "(other)"
 
 // Operations merges the cells' statuses and the pauses for all tenants into one row for each
-// operation, ordered by name. An operation is listed if it has a backlog, recent attempts, a worker
-// or a pause.
+// operation, ordered by name. An operation is listed if it has unfinished jobs, recent attempts, a
+// worker or a pause.
 func Operations(cells []*pb.GetStatusResponse, pauses []*pb.TenantPause) []*pb.OperationStatus {
 	rows := map[string]*pb.OperationStatus{}
 	row := func(name string) *pb.OperationStatus {
@@ -65,6 +65,8 @@ func add(sum, part *pb.OperationStatus) {
 	}
 
 	sum.Ready += part.GetReady()
+	sum.Delayed += part.GetDelayed()
+	sum.Leased += part.GetLeased()
 	sum.Succeeded += part.GetSucceeded()
 	sum.Failed += part.GetFailed()
 	sum.Throttled += part.GetThrottled()

@@ -148,12 +148,16 @@ func attemptsText(p *pb.Problem) string {
 		display.Count(p.Total, "attempt", "attempts"))
 	switch p.Retried {
 	case 0:
-		return text
 	case p.Count:
-		return text + ", and retries continue"
+		text += ", and retries continue"
 	default:
-		return text + ", " + display.Number(p.Count-p.Retried) + " of them permanently"
+		text += ", " + display.Number(p.Count-p.Retried) + " of them permanently"
 	}
+
+	if p.Throttled > 0 {
+		text += "; " + display.Count(p.Throttled, "was", "were") + " throttled"
+	}
+	return text
 }
 
 func verb(n int64, one, many string) string {

@@ -75,7 +75,7 @@ func workTo(w *measure.Work) *pb.WorkMeasures {
 	return &pb.WorkMeasures{
 		Operation: w.Operation, Submitted: w.Submitted, Refused: w.Refused,
 		Wait: quantilesTo(w.Wait), Service: quantilesTo(w.Service),
-		Cost: w.Cost, EstimateError: w.EstimateError,
+		Cost: w.Cost, EstimateError: w.EstimateError, Throttled: w.Throttled,
 		Outcomes:    labelled(w.Outcomes[:], measure.Outcome.String),
 		OnTime:      labelled(w.OnTime[:], measure.Condition.String),
 		Late:        labelled(w.Late[:], measure.Condition.String),

@@ -28,19 +28,17 @@ func (rows operationRows) row(name string) *pb.OperationStatus {
 	return rows[name]
 }
 
-// addBacklog adds a lane's ready jobs.
-func (rows operationRows) addBacklog(v replica.View, l *engine.Lane) {
-	rest := l.Count(engine.Ready)
-	if rest == 0 {
-		return
-	}
+// addJobs adds a lane's unfinished jobs. It omits webhooks, which no worker runs.
+func (rows operationRows) addJobs(l *engine.Lane) {
+	for op, jobs := range l.StatesByOperation {
+		if op == engine.CallbackOperation {
+			continue
+		}
 
-	complete := v.Leader.Backlogs(l.ID, func(op cell.Operation, jobs int64) {
-		rows.row(string(op)).Ready += jobs
-		rest -= jobs
-	})
-	if !complete && rest > 0 {
-		rows.row(health.Other).Ready += rest
+		r := rows.row(string(op))
+		r.Delayed += int64(jobs.Delayed)
+		r.Ready += int64(jobs.Ready)
+		r.Leased += int64(jobs.Leased)
 	}
 }
 

@@ -88,7 +88,7 @@ func (a *awayLanes) count(state *engine.State) int64 {
 }
 
 // activity has one counter for each kind of event.
-type activity [6]int64
+type activity [7]int64
 
 // The indexes of an activity.
 const (
@@ -98,6 +98,7 @@ const (
 	didFail
 	didLose
 	didRetry
+	didThrottle
 )
 
 func newActivityLog() activityLog {
@@ -128,9 +129,11 @@ func (x *activityLog) add(state *engine.State, f engine.Fact, r *engine.Result) 
 // end counts the end of an attempt. A released, preempted or throttled attempt neither succeeded nor
 // failed.
 func (x *activityLog) end(state *engine.State, f *engine.OutcomeFact, r *engine.Result) {
-	if f.Throttled {
+	if f.CountsAsThrottled(r.State) {
+		x.entry[didThrottle]++
 		if j := state.Job(f.ID); j != nil {
-			x.operations.Add(state.Time(), string(j.Spec.Operation), health.Attempts{Throttled: 1})
+			x.attempts.Throttle(state.Time(), j.Lane.ID.Tenant, string(j.Spec.Operation))
+			x.addAttempt(state, j, health.Attempts{Throttled: 1})
 		}
 		return
 	}
@@ -141,8 +144,7 @@ func (x *activityLog) end(state *engine.State, f *engine.OutcomeFact, r *engine.
 		x.entry[didSucceed]++
 		if j := state.Tried(f.ID); j != nil {
 			x.attempts.Succeed(state.Time(), j.Lane.ID.Tenant, string(j.Spec.Operation))
-			x.operations.Add(state.Time(), string(j.Spec.Operation),
-				health.Attempts{Succeeded: 1, RunSeconds: f.Ran.Seconds()})
+			x.addAttempt(state, j, health.Attempts{Succeeded: 1, RunSeconds: f.Ran.Seconds()})
 		}
 		return
 	case engine.OutcomeFailure, engine.OutcomeFatal:
@@ -162,9 +164,17 @@ func (x *activityLog) end(state *engine.State, f *engine.OutcomeFact, r *engine.
 	if j := state.Job(f.ID); j != nil {
 		x.errors.Add(state.Time(), string(j.Spec.Operation), text, string(j.Lane.ID.Tenant))
 		x.failed.Add(state.Time(), 1)
-		x.operations.Add(state.Time(), string(j.Spec.Operation), health.Attempts{Failed: 1})
-		x.attempts.Fail(state.Time(), failureOf(j, string(j.Spec.Operation), retried))
+		x.addAttempt(state, j, health.Attempts{Failed: 1})
+
+		// The attempts that a rejected job spent earlier were probably counted as throttled.
+		failure := failureOf(j, string(j.Spec.Operation), retried)
+		failure.First = failure.First || f.Rejected
+		x.attempts.Fail(state.Time(), failure)
 	}
+}
+
+func (x *activityLog) addAttempt(state *engine.State, j *engine.Job, a health.Attempts) {
+	x.operations.Add(state.Time(), j.Lane.ID.Tenant, string(j.Spec.Operation), a)
 }
 
 func lossText(kind engine.OutcomeKind) string {
@@ -224,7 +234,8 @@ func (x *activityLog) endEntry(state *engine.State, a *engine.Applied) {
 	live, _ := state.Live()
 	x.series.Add(now, health.Activity{
 		Submitted: x.entry[didSubmit], Succeeded: x.entry[didSucceed],
-		Failed: x.entry[didFail] + x.entry[didLose], Backlog: max(0, live-x.away.count(state)),
+		Failed: x.entry[didFail] + x.entry[didLose], Throttled: x.entry[didThrottle],
+		Backlog: max(0, live-x.away.count(state)),
 	})
 	x.entry = activity{}
 }
@@ -243,6 +254,7 @@ func (x *activityLog) status(now, start cell.Instant) (*pb.Activity, []*pb.Failu
 		Window: durationpb.New(window), Submitted: sum(didSubmit), Started: sum(didStart),
 		Succeeded:      sum(didSucceed),
 		AttemptsFailed: sum(didFail), AttemptsLost: sum(didLose), Retried: sum(didRetry),
+		AttemptsThrottled: sum(didThrottle),
 	}
 	return a, x.failures(now)
 }

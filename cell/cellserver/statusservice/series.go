@@ -44,7 +44,7 @@ func (h Situation) GetCellSeries(
 	for _, p := range points {
 		resp.Points = append(resp.Points, &pb.SeriesPoint{
 			StartTime: wire.Time(p.Start), Seconds: p.Covered.Seconds(), Submitted: p.Submitted,
-			Succeeded: p.Succeeded, Failed: p.Failed, Backlog: p.Backlog,
+			Succeeded: p.Succeeded, Failed: p.Failed, Throttled: p.Throttled, Backlog: p.Backlog,
 		})
 	}
 	return resp, nil

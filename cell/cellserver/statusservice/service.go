@@ -59,6 +59,7 @@ func (s *Service) applied(v replica.View, a *replica.Applied) {
 		s.recent.errors.Forget(func(owner string) bool { return owner == string(id) })
 		s.recent.attempts.Forget(id)
 		s.recent.posts.Forget(id)
+		s.recent.operations.Forget(id)
 		s.surveys.last.Store(nil)
 	}
 }
@@ -74,7 +75,7 @@ func (s *Service) restoring(state *engine.State) (install func()) {
 		x := &s.recent
 		x.errors.Forget(func(string) bool { return true })
 		x.attempts, x.posts, x.series = health.Failures{}, health.Failures{}, health.Series{}
-		x.away = away
+		x.operations, x.away = health.Operations{}, away
 	}
 }
 

@@ -136,8 +136,12 @@ type census struct {
 	operations operationRows // nil unless they were requested
 }
 
-// censusPiece is the number of tenants visited per hold of the cell's lock.
-const censusPiece = 128
+const (
+	// censusPiece is the number of tenants visited per hold of the cell's lock.
+	censusPiece = 128
+	// censusOperations ends a hold early if its tenants have that many operations.
+	censusOperations = 4096
+)
 
 // waitingLane is a lane with live jobs.
 type waitingLane struct {
@@ -149,7 +153,9 @@ func (n *census) step(v replica.View) (more bool, err error) {
 	if v.Leader == nil {
 		return false, replica.ErrNotLeading
 	}
-	for end := min(v.State.TenantCount(), n.tenants+censusPiece); n.tenants < end; n.tenants++ {
+
+	end := min(v.State.TenantCount(), n.tenants+censusPiece)
+	for operations := 0; n.tenants < end && operations < censusOperations; n.tenants++ {
 		for i, c := range cell.Classes() {
 			l := v.State.TenantAt(n.tenants).Lane(c)
 			if cellserver.Elsewhere(l) {
@@ -158,7 +164,8 @@ func (n *census) step(v replica.View) (more bool, err error) {
 			n.ready[i] += l.Count(engine.Ready)
 			n.count(l)
 			if n.operations != nil {
-				n.operations.addBacklog(v, l)
+				n.operations.addJobs(l)
+				operations += l.Operations()
 			}
 			if live, _ := l.Live(); live > 0 && n.lanesMax > 0 {
 				n.keep(v, l)
@@ -202,7 +209,7 @@ func (n *census) keep(v replica.View, l *engine.Lane) {
 		Tenant: string(l.ID.Tenant), Class: wire.Class(l.ID.Class), Ready: l.Count(engine.Ready),
 		Delayed: l.Count(engine.Delayed),
 		Leased:  l.Count(engine.Leased), BacklogBytes: bytes, ChargedCost: int64(l.Charged),
-		Pauses: pausesTo(v.State.Tenant(l.ID.Tenant).Policy.Pauses, l.ID.Class),
+		Pauses: pausesTo(l),
 	}
 	_, m.Sidelined = l.Sidelined()
 	if waits {
@@ -214,11 +221,27 @@ func (n *census) keep(v replica.View, l *engine.Lane) {
 	n.oldest = slices.Insert(n.oldest, i, waitingLane{m, at})
 }
 
-// pausesTo returns the pauses that concern a class.
-func pausesTo(ps tenancy.Pauses, class cell.Class) []*pb.TenantPause {
+// concerns reports whether a pause is worth showing for a lane. Every tenant's policy has the pauses
+// of all tenants, but they matter only where the operation has jobs.
+func concerns(p tenancy.Pause, l *engine.Lane) bool {
+	return (p.Class == 0 || p.Class == l.ID.Class) && (!p.AllTenants || l.HasOperation(p.Operation))
+}
+
+// hasPause reports whether a pause concerns one of a tenant's lanes.
+func hasPause(t *engine.Tenant) bool {
+	for p := range t.Policy.Pauses.All() {
+		if concerns(p, t.Lane(cell.ClassInteractive)) || concerns(p, t.Lane(cell.ClassBatch)) {
+			return true
+		}
+	}
+	return false
+}
+
+// pausesTo returns the pauses that concern a lane.
+func pausesTo(l *engine.Lane) []*pb.TenantPause {
 	var all []*pb.TenantPause
-	for p := range ps.All() {
-		if p.Class == 0 || p.Class == class {
+	for p := range l.Tenant.Policy.Pauses.All() {
+		if concerns(p, l) {
 			all = append(all, wire.PauseMessage(p))
 		}
 	}

@@ -72,7 +72,7 @@ func (x *survey) failure(
 		s.Detail = errorLine(j)
 	}
 	p := x.warn(kind, "", f.Since, s)
-	p.Total, p.Retried = f.Total(), f.Retried
+	p.Total, p.Retried, p.Throttled = f.Total(), f.Retried, f.Throttled
 	if kind == problem.FailingJobs {
 		p.Name, s.Operation = f.Name, f.Name
 		return p
@@ -98,9 +98,10 @@ func errorLine(j *engine.Job) string {
 func (x *survey) finishFailures() {
 	for name, op := range x.failing {
 		own := op.Counts
-		succeeded, known := x.service.recent.attempts.Succeeded(x.now, name)
+		all, known := x.service.recent.attempts.OfAll(x.now, name)
 		if x.only == "" {
-			op.Succeeded = max(op.Succeeded, succeeded)
+			op.Succeeded = max(op.Succeeded, all.Succeeded)
+			op.Throttled = max(op.Throttled, all.Throttled)
 			// One success clears a small tenant's one failure, but says little about the operation.
 			op.unrecovered = op.unrecovered || x.service.recent.attempts.Persists(x.now, name)
 		}
@@ -124,7 +125,8 @@ func (x *survey) finishFailures() {
 			figures = own
 		}
 		for _, p := range merged.All() {
-			p.Count, p.Total, p.Retried = figures.Failed, figures.Total(), figures.Retried
+			p.Count, p.Total = figures.Failed, figures.Total()
+			p.Retried, p.Throttled = figures.Retried, figures.Throttled
 			x.found.Add(p)
 		}
 	}

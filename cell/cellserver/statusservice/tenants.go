@@ -102,7 +102,7 @@ func (x *tenantScan) describe(row *pb.TenantLoad, t *engine.Tenant, m *measure.C
 	id := string(t.Policy.Tenant)
 	*row = pb.TenantLoad{
 		Tenant: id, Plan: string(t.Policy.Plan), Cell: x.service.cfg.Cell,
-		Problem: x.surveyed.problemOf(id), Paused: len(t.Policy.Pauses) > 0,
+		Problem: x.surveyed.problemOf(id), Paused: hasPause(t),
 	}
 	for _, class := range cell.Classes() {
 		if l := t.Lane(class); !cellserver.Elsewhere(l) {

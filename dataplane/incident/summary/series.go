@@ -36,6 +36,7 @@ func Series(
 			to.Submitted += p.Submitted
 			to.Succeeded += p.Succeeded
 			to.Failed += p.Failed
+			to.Throttled += p.Throttled
 			to.Backlog += p.Backlog
 			// A step that has just begun is too short for a rate.
 			to.Throughput += float64(p.Succeeded) / max(1, p.Seconds)
@@ -43,7 +44,7 @@ func Series(
 	}
 	for i, p := range sum.Points {
 		p.Partial = reported[i] > 0 && reported[i] < len(cells)
-		p.FailureRate = share(p.Failed, p.Failed+p.Succeeded)
+		p.FailureRate = share(p.Failed, p.Failed+p.Throttled+p.Succeeded)
 	}
 	return sum
 }

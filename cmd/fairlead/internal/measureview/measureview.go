@@ -177,19 +177,20 @@ func workTable(rows [][]string) output.Block {
 	return output.NewTable(
 		"CLASS", "OPERATION", "STARTED", "WAIT P50", "P95", "P99", "RUN P50", "P99",
 		"SUCCEEDED", "FAILED", "[LOST]", "[EXPIRED]", "[SUBMITTED]", "[WAIT MAX]", "[COST]",
-		"[ESTIMATE ERROR]",
+		"[ESTIMATE ERROR]", "[THROTTLED]",
 	).AddRows(rows...)
 }
 
 func workRow(class pb.Class, w *pb.WorkMeasures) []string {
 	d, wait, run := output.ProtoDuration, w.GetWait(), w.GetService()
 	ended := func(o measure.Outcome) string { return number(w.GetOutcomes()[o.String()]) }
+	failed := w.GetOutcomes()[measure.Failed.String()] - w.GetThrottled()
 	return []string{
 		cell.Class(class).String(), cmp.Or(w.GetOperation(), "(all)"), number(wait.GetCount()),
 		d(wait.GetP50()), d(wait.GetP95()), d(wait.GetP99()), d(run.GetP50()), d(run.GetP99()),
-		ended(measure.Succeeded), ended(measure.Failed), ended(measure.Lost), ended(measure.Expired),
+		ended(measure.Succeeded), number(failed), ended(measure.Lost), ended(measure.Expired),
 		number(w.GetSubmitted()), d(wait.GetMax()), units(w.GetCost()),
-		percent(w.GetEstimateError(), w.GetCost()),
+		percent(w.GetEstimateError(), w.GetCost()), number(w.GetThrottled()),
 	}
 }
 

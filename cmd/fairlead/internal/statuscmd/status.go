@@ -21,8 +21,9 @@ the summary as JSON, use fairlead top -o json. For every affected object, use
 fairlead problem list.
 
 FAILED counts attempts whose handler failed, LOST counts attempts whose worker disappeared, and
-RETRIED counts how many of both will run again. Rejections are those of the cell and of the
-responding gateway only. A class borrows the other class's slots while they are idle.
+RETRIED counts how many of both will run again. An attempt whose destination asked the job to wait
+counts as THROTTLED instead, unless the job has no attempt left. Rejections are those of the cell
+and of the responding gateway only. A class borrows the other class's slots while they are idle.
 
 If there are several cells, the command prints one line per cell; use --cell for details. The exit
 code is 3 if a cell does not respond. Any whales, spare cells and proposed migrations come last.

@@ -143,13 +143,20 @@ func addActivity(desc *output.Fields, st *pb.GetStatusResponse) {
 		a.GetSubmitted(), a.GetStarted(), a.GetSucceeded(), a.GetAttemptsFailed(), a.GetAttemptsLost(),
 		a.GetRetried(),
 	}
+	header := []string{
+		"LAST " + strings.ToUpper(output.ProtoDuration(a.GetWindow())),
+		"SUBMITTED", "STARTED", "SUCCEEDED", "FAILED", "LOST", "RETRIED",
+	}
+	if n := a.GetAttemptsThrottled(); n > 0 {
+		header, counts = append(header, "THROTTLED"), append(counts, n)
+	}
+
 	all, rates := []any{"total"}, []any{"per second"}
 	for _, n := range counts {
 		all = append(all, n)
 		rates = append(rates, fmt.Sprintf("%.3g", float64(n)/max(1, a.GetWindow().AsDuration().Seconds())))
 	}
-	table := desc.Table("LAST "+strings.ToUpper(output.ProtoDuration(a.GetWindow())),
-		"SUBMITTED", "STARTED", "SUCCEEDED", "FAILED", "LOST", "RETRIED")
+	table := desc.Table(header...)
 	table.Add(all...)
 	table.Add(rates...)
 }

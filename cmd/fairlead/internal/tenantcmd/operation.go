@@ -129,10 +129,12 @@ func operationListCommand(a *cli.App) *cobra.Command {
 		Long: `List the operations that are paused for all tenants. "fairlead tenant list" also
 shows the pauses of single tenants.
 
-With --all, list every operation that has a backlog, a recent attempt, a worker or a pause. BACKLOG
-counts its ready jobs. The rate, the failed and throttled attempts, and the mean run time of the
-successful ones cover the last five minutes. If a cell does not respond, the table lacks its jobs
-and the exit code is 3. --all requires an API key with the operate scope.`,
+With --all, list every operation that has unfinished jobs, a recent attempt, a worker or a pause.
+READY, RUNNING and DELAYED count its jobs now; a job in backoff is delayed. The rate, the failed and
+throttled attempts, and the mean run time of the successful ones cover the last five minutes. An
+attempt is throttled if its destination asked the job to wait and the job will run again. If a cell
+does not respond, the table lacks its jobs and the exit code is 3. --all requires an API key with
+the operate scope.`,
 		Example: "  fairlead operation list\n  fairlead operation list --all",
 		Run: func(ctx context.Context, s *cli.Session) error {
 			resp, err := cli.Call(ctx, s, "list the paused operations",

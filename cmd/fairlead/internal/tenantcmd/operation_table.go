@@ -48,7 +48,9 @@ func operationView(s *cli.Session) output.View[*pb.OperationStatus] {
 	name := (*pb.OperationStatus).GetOperation
 	return output.NewView(name, func(op *pb.OperationStatus, f *output.Fields) {
 		f.Column("OPERATION", op.GetOperation())
-		f.Column("BACKLOG", op.GetReady())
+		f.Column("READY", op.GetReady())
+		f.Column("RUNNING", op.GetLeased())
+		f.Column("DELAYED", op.GetDelayed())
 		f.Column("SUCCEEDED/MIN", cli.NumberText(math.Round(600*op.GetThroughput())/10))
 		f.Column("[SUCCEEDED]", op.GetSucceeded())
 		f.Column("FAILED", op.GetFailed())

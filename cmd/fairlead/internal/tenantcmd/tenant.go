@@ -336,7 +336,7 @@ func tenantView(s *cli.Session) output.View[*pb.Tenant] {
 		f.Add("Cell", t.GetCell())
 		f.Add("[Placement]", rulesText(t.GetPlacement()))
 		f.Column("AGE", s.Age(t.GetCreateTime()))
-		f.Column("PAUSED", cli.PausedText(t.GetPauses()))
+		f.Column("PAUSED", cli.PausedText(ownPauses(t)))
 		f.Column("[UPDATED]", s.Age(t.GetUpdateTime()))
 		f.Column("PLAN", t.GetPlan())
 		f.Line("Created", s.TimeWithAge(t.GetCreateTime()))

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -155,4 +156,9 @@ func addPauses(a *cli.App, desc *output.Fields, ps []*pb.TenantPause) {
 		}
 		desc.Line("Paused", text)
 	}
+}
+
+// ownPauses omits the pauses of all tenants, which would be the same in every row of a list.
+func ownPauses(t *pb.Tenant) []*pb.TenantPause {
+	return slices.DeleteFunc(slices.Clone(t.GetPauses()), (*pb.TenantPause).GetAllTenants)
 }

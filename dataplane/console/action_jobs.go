@@ -30,7 +30,7 @@ func jobActions() []jobAction {
 			"The job's delay or backoff ends, and the job waits for its turn like any other.",
 			"It still waits for its dependencies, its sequence, its concurrency keys and any pause.",
 		}},
-		{"cancel", "Cancel", pb.BulkAction_BULK_ACTION_CANCEL, "delayed,ready,leased", []string{
+		{"cancel", "Cancel", pb.BulkAction_BULK_ACTION_CANCEL, stateUnfinished, []string{
 			"A waiting job will not start. For a running job, the worker is told to stop.",
 			"A cancelled job can be retried until its retention period ends.",
 		}},
@@ -188,6 +188,8 @@ func changeJobs(ctx context.Context, v *visit) (*proposal, error) {
 		Post: v.path + "?" + post.Encode(),
 	}
 	p.do = func(ctx context.Context) (string, error) {
+		// The list's address keeps relative times, so that it also shows newer jobs.
+		p.next = href("bulk", "tenant", tenant, "id", id, "list", "?"+filterOf(v).Values().Encode())
 		return p.startBulk(forTenant(ctx, tenant), v, tenant, id, spec)
 	}
 	p.needSubmit(v.Caller)
@@ -229,10 +231,12 @@ func (p *proposal) startBulk(
 	ctx context.Context, v *visit, tenant, id string, spec *pb.BulkSpec,
 ) (string, error) {
 	const started = "The bulk operation has started"
-	p.next = bulkURL(tenant, id)
 	if tenant != "" {
 		_, err := api(v, rpc.NewBulkServiceClient).StartBulk(ctx,
 			&pb.StartBulkRequest{Id: id, Spec: spec})
+		if err == nil {
+			awaitBulk(ctx, v, tenant, id)
+		}
 		return started + ".", err
 	}
 	got, err := api(v, rpc.NewCrossTenantServiceClient).StartClusterBulk(ctx,
@@ -246,5 +250,7 @@ func (p *proposal) startBulk(
 		p.next = p.Back
 		return "No job matched, so nothing was changed.", err
 	}
+
+	awaitBulk(ctx, v, tenant, id)
 	return started + ".", err
 }

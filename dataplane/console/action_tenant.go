@@ -205,7 +205,7 @@ func resumeTenant(ctx context.Context, v *visit) (*proposal, error) {
 	x, err := explainTenant(ctx, v, id)
 	return &proposal{
 		Question: "Resume " + id + "?", Button: "Resume the tenant", Back: href("tenant", "tenant", id),
-		Effects: append(pauseNotes(x.GetTenant()),
+		Effects: append(pauseNotes(forTenant(ctx, id), v, x.GetTenant()),
 			"The tenant's own pauses are lifted. Waiting jobs start in order, within its normal share."),
 		Commands: []string{command("tenant resume --all", "", id)},
 		do: func(ctx context.Context) (string, error) {

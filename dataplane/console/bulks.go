@@ -3,15 +3,22 @@ package console
 import (
 	"context"
 	"fmt"
+	"net/url"
 	"strings"
+	"time"
 
 	"github.com/fairlead/fairlead/cell/text/display"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
-// bulksShown limits the list of all tenants' bulk operations, which the API does not page.
-const bulksShown = 100
+const (
+	// bulksShown limits the list of all tenants' bulk operations, which the API does not page.
+	bulksShown = 100
+	// bulkWait is how long a confirmation waits for its operation to finish, and bulkPoll how often
+	// it asks.
+	bulkWait, bulkPoll = 1500 * time.Millisecond, 250 * time.Millisecond
+)
 
 type bulksView struct {
 	Rows       []bulkRow
@@ -97,6 +104,12 @@ func bulkRowOf(c *pb.ClusterBulk) bulkRow {
 	}
 	r.About = strings.Join(about, "; ")
 	r.Progress = display.Number(b.GetChanged()) + " of " + jobs(b.GetMatched()) + " changed"
+	if b.GetEndTime() == nil && b.GetChanged()+b.GetPassed()+b.GetRefused() == 0 {
+		r.Progress = "Starting"
+		if b.GetState() != pb.BulkState_BULK_STATE_COUNTING {
+			r.Progress += " on " + jobs(b.GetMatched())
+		}
+	}
 	if b.GetRefused() > 0 {
 		r.Progress += ", " + display.Number(b.GetRefused()) + " rejected"
 	}
@@ -131,6 +144,38 @@ func getBulk(
 	}
 	got, err := api(v, rpc.NewBulkServiceClient).GetBulk(ctx, &pb.GetBulkRequest{Id: id})
 	return &pb.GetClusterBulkResponse{Bulk: &pb.ClusterBulk{Bulk: got.GetBulk(), Tenant: tenant}}, err
+}
+
+// awaitBulk gives a new operation a moment, so that the page of a small one opens with its result.
+func awaitBulk(ctx context.Context, v *visit, tenant, id string) {
+	ctx, cancel := context.WithTimeout(ctx, bulkWait)
+	defer cancel()
+
+	poll := time.NewTicker(bulkPoll)
+	defer poll.Stop()
+	for {
+		got, _ := getBulk(ctx, v, tenant, id) // the page reports an error
+		state := got.GetBulk().GetBulk().GetState()
+		if state != pb.BulkState_BULK_STATE_COUNTING && state != pb.BulkState_BULK_STATE_RUNNING {
+			return
+		}
+
+		select {
+		case <-poll.C:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// listLink leads back to the list in which a bulk operation was started, or else to its jobs.
+func listLink(v *visit, b *pb.Bulk) link {
+	if text, ok := strings.CutPrefix(v.get("list"), "?"); ok {
+		query, _ := url.ParseQuery(text) // a part of the filter is harmless in a link to a list
+		return link{"Back to the jobs", href("jobs", filterOf(&visit{query: query}).pairs()...)}
+	}
+	return link{"Show jobs", href("jobs",
+		"tenant", v.get("tenant"), "operation", b.GetSpec().GetFilter().GetOperation())}
 }
 
 type bulkView struct {
@@ -181,8 +226,7 @@ func bulkPage(ctx context.Context, v *visit, tenant string) (*page, error) {
 	if unfinished && v.changesJobs() {
 		p.offer("Stop…", href("do/stop-bulk", "tenant", v.get("tenant"), "id", b.GetId()))
 	}
-	p.offer("Show jobs", href("jobs",
-		"tenant", v.get("tenant"), "operation", b.GetSpec().GetFilter().GetOperation()))
+	p.Buttons = append(p.Buttons, listLink(v, b))
 	return p, nil
 }
 

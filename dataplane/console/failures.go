@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/fairlead/fairlead/cell/text/display"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -11,6 +12,10 @@ import (
 
 // webhookOperation is the operation of the jobs that deliver webhooks.
 const webhookOperation = "fairlead.callback"
+
+// recoveredAge limits the search for jobs that succeeded after an error. It covers the periods in
+// which the tiles and tables count failed attempts.
+const recoveredAge = "10m"
 
 type failuresView struct {
 	Form   filterForm
@@ -47,15 +52,15 @@ func failuresPage(ctx context.Context, v *visit, tenant string) (*page, error) {
 		Command: f.command(v, "job failures"), refresh: scanRefresh,
 	}
 	p.addGaps(found.GetGaps())
-	total := found.GetOtherJobs()
-	for _, g := range found.GetGroups() {
-		total += g.GetJobs()
-	}
-	p.Headline = fmt.Sprintf("Of %s jobs, %s%s, with %s%s.", v.possessive(tenant), atLeast(more),
-		display.Count(total, "has failed", "have failed"), atLeast(found.GetOtherJobs() > 0),
-		display.Count(len(found.GetGroups()), "kind of error", "kinds of error"))
-	p.Lead = "Errors of one operation that differ only in numbers and ids form a group."
-	if total == 0 {
+	switch total := jobsInGroups(found); {
+	case total > 0:
+		p.Headline = fmt.Sprintf("Of %s jobs, %s%s, with %s%s.", v.possessive(tenant), atLeast(more),
+			failedJobsText(total, f.State), atLeast(found.GetOtherJobs() > 0),
+			display.Count(len(found.GetGroups()), "kind of error", "kinds of error"))
+		p.Lead = "Errors of one operation that differ only in numbers and ids form a group."
+	case f.State == stateFailing:
+		view.Table = p.showRecovered(ctx, v, tenant, f)
+	default:
 		p.Headline = "No failed job of " + tenantOrAny(tenant) + " matches."
 		p.Lead = "Failed jobs are listed until their retention period ends."
 	}
@@ -70,6 +75,44 @@ func failuresPage(ctx context.Context, v *visit, tenant string) (*page, error) {
 		view.Paused = p.offerPause(ctx, v, f.Operation)
 	}
 	return p, nil
+}
+
+func jobsInGroups(found *pb.SearchFailuresResponse) int64 {
+	total := found.GetOtherJobs()
+	for _, g := range found.GetGroups() {
+		total += g.GetJobs()
+	}
+	return total
+}
+
+// failedJobsText says that jobs have failed only if the states exclude those that merely had a
+// failed attempt.
+func failedJobsText(jobs int64, states string) string {
+	chosen, _ := parseStates(states) // the search has accepted them
+	if slices.ContainsFunc(chosen, func(s pb.JobState) bool { return stateOf(s).Tone() != toneBad }) {
+		return display.Count(jobs, "had an unsuccessful attempt", "had unsuccessful attempts")
+	}
+	return display.Count(jobs, "has failed", "have failed")
+}
+
+// showRecovered answers a count of failed attempts that leads to no failing job. It returns the
+// errors of the jobs that have recently succeeded on a later attempt.
+func (p *page) showRecovered(ctx context.Context, v *visit, tenant string, f jobFilter) failureTable {
+	f.State = "succeeded"
+	if f.From == "" && f.To == "" {
+		f.Time, f.From = "finished", recoveredAge
+	}
+	filter, _ := f.parse(v.now) // only valid values have changed
+	found, more, err := groupFailures(ctx, v, tenant, filter, pageRows)
+	p.missing("the jobs that have since succeeded", err)
+
+	p.Headline = "No matching job of " + tenantOrAny(tenant) + " is failing now."
+	p.Lead = "An attempt still counts as failed if it was lost with its worker, or if its job was " +
+		"later retried, cancelled or deleted."
+	if total := jobsInGroups(found); total > 0 {
+		p.Lead = sentence(atLeast(more) + jobs(total) + " recently succeeded after the errors below")
+	}
+	return failureTableOf(v, tenant, f, found)
 }
 
 // failureTableOf links each group to its jobs, within the filter that found it.

@@ -203,14 +203,19 @@ func throughputStat(recent *pb.GetSeriesResponse) stat {
 func failureStat(recent *pb.GetSeriesResponse) stat {
 	s := stat{Name: "Failed attempts", Value: link{Text: "–"}}
 	for _, period := range []time.Duration{ratePeriod, recentPeriod} {
-		var failed, all int64
+		var failed, throttled, all int64
 		for _, p := range lastPoints(recent.GetPoints(), recent.GetStep().AsDuration(), period) {
-			failed, all = failed+p.GetFailed(), all+p.GetFailed()+p.GetSucceeded()
+			failed += p.GetFailed()
+			throttled += p.GetThrottled()
+			all += p.GetFailed() + p.GetThrottled() + p.GetSucceeded()
 		}
 		if all > 0 {
 			s.Value = link{failedShare(failed, all), href("failures", "state", stateFailing)}
 			s.Note = display.Number(failed) + " of " + display.Number(all) + " in the last " +
 				display.Number(int64(period.Minutes())) + " min"
+			if throttled > 0 {
+				s.Note += "; " + display.Number(throttled) + " throttled"
+			}
 			break
 		}
 	}

@@ -31,13 +31,6 @@ type jobView struct {
 	Retried  bool
 }
 
-// A stage is one period of a job's life.
-type stage struct {
-	From time.Time
-	What string
-	Wait wait
-}
-
 func getJob(ctx context.Context, v *visit, withLogs bool) (*pb.Job, error) {
 	got, err := api(v, rpc.NewJobServiceClient).GetJob(ctx,
 		&pb.GetJobRequest{JobId: v.get("id"), IncludeLogs: withLogs})
@@ -193,66 +186,6 @@ func jobSummary(j *pb.Job, why *pb.ExplainJobResponse, sloTarget time.Duration) 
 	return v
 }
 
-// life divides the time since a job was accepted. waited is the wait before its last attempt.
-func life(now time.Time, j *pb.Job, waited, sloTarget time.Duration) (stages []stage) {
-	born, end := j.GetCreateTime().AsTime(), now
-	if j.GetFinishTime() != nil {
-		end = j.GetFinishTime().AsTime()
-	}
-	at, whole := time.Duration(0), end.Sub(born)
-	add := func(what, fill string, until time.Time, bound time.Duration) {
-		to := min(until.Sub(born), whole)
-		if to <= at {
-			return
-		}
-		w := wait{Text: display.Duration(to - at), Late: bound > 0 && to-at > bound}
-		w.Bar = bar{whole: whole.Seconds()}.fill(fill, at.Seconds(), to.Seconds())
-		if w.Late {
-			w.Bar = w.Bar.fill(fillOver, (at + bound).Seconds(), to.Seconds())
-		}
-		stages, at = append(stages, stage{born.Add(at), what, w}), to
-	}
-	started, earlier := end, j.GetAttempt()
-	if j.GetLeaseTime() != nil && j.GetState() != pb.JobState_JOB_STATE_READY {
-		started, earlier = j.GetLeaseTime().AsTime(), earlier-1
-	}
-	add("Delayed as requested", fillBand, j.GetNotBefore().AsTime(), 0)
-	var previous int32
-	for _, a := range j.GetAttempts() {
-		if a.GetNumber() > earlier {
-			break
-		}
-		start := a.GetStartTime().AsTime()
-		if a.GetNumber() == 1 {
-			add("Waiting to start", fillRest, start, 0)
-		} else {
-			add(betweenAttempts(previous, a.GetNumber(), "Backoff and wait"), fillBand, start, 0)
-		}
-		add(fmt.Sprintf("Attempt %d on %s", a.GetNumber(), a.GetWorker()), fillOwn,
-			start.Add(a.GetDuration().AsDuration()), 0)
-		previous = a.GetNumber()
-	}
-	if earlier > 0 {
-		add(betweenAttempts(previous, earlier+1, "Backoff"), fillBand, started.Add(-waited), 0)
-	}
-	add("Waiting to start", fillRest, started, sloTarget)
-	attempt := fmt.Sprintf("Attempt %d on %s", j.GetAttempt(), j.GetWorker())
-	if j.GetState() == pb.JobState_JOB_STATE_DELAYED {
-		attempt += ", and the backoff after it"
-	}
-	add(attempt, fillOwn, end, 0)
-	return stages
-}
-
-// betweenAttempts names the stage between two attempts. It is usual unless the job has not kept the
-// attempts in between.
-func betweenAttempts(previous, next int32, usual string) string {
-	if omitted := next - previous - 1; omitted > 0 {
-		return display.Count(omitted, "attempt", "attempts") + ", including waits and backoff"
-	}
-	return usual
-}
-
 func jobFacts(now time.Time, j *pb.Job, tenant string) (f facts) {
 	f.link("Tenant", tenant, href("tenant", "tenant", tenant))
 	f.link("Operation", j.GetOperation(),
@@ -275,14 +208,15 @@ func jobFacts(now time.Time, j *pb.Job, tenant string) (f facts) {
 		f.link("Runs after", "batch "+id, href("batch", "tenant", tenant, "id", id))
 	}
 	f.time("Accepted", j.GetCreateTime())
+	f.time("Last retried", j.GetRetryTime())
 	if j.GetAttempt() > 1 {
 		f.add("Wait", totalWait(now, j)+" over all attempts, including backoff")
 	} else if j.GetAttempt() == 1 {
 		f.add("Wait", totalWait(now, j))
 	}
 	f.add("Progress", j.GetProgress().GetText())
-	f.add("Attempts", fmt.Sprintf("%d failed of at most %d; %d lost with a worker",
-		j.GetFailedAttempts(), j.GetRetry().GetAttemptsMax(), j.GetLostAttempts()))
+	f.add("Attempts", attemptsMade(j))
+	f.add("Attempt limit", attemptsUsed(j))
 	f.time("Deadline", j.GetDeadline())
 	for _, k := range j.GetConcurrencyKeys() {
 		f.add("Concurrency key", fmt.Sprintf("%s, %d at a time", k.GetKey(), k.GetMax()))
@@ -293,4 +227,22 @@ func jobFacts(now time.Time, j *pb.Job, tenant string) (f facts) {
 		}
 	}
 	return f
+}
+
+func attemptsMade(j *pb.Job) string {
+	text := display.Number(int64(j.GetAttempt()))
+	if lost := j.GetLostAttempts(); lost > 0 {
+		text += fmt.Sprintf(", including %d lost with a worker", lost)
+	}
+	return text
+}
+
+// attemptsUsed does not say "failed", because a retry or a checkpoint resets the count while the
+// page still lists the failed attempts.
+func attemptsUsed(j *pb.Job) string {
+	text := fmt.Sprintf("%d of %d used by failures", j.GetFailedAttempts(), j.GetRetry().GetAttemptsMax())
+	if j.GetRetryTime() != nil {
+		text += " since it was retried"
+	}
+	return text
 }

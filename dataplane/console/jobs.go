@@ -312,7 +312,7 @@ func lastAttemptTimes(now time.Time, j *pb.Job) (waited, ran string) {
 	default:
 		return "", ""
 	}
-	if j.GetAttempt() > 1 {
+	if j.GetAttempt() > 1 || j.GetRetryTime() != nil {
 		return totalWait(now, j), ran
 	}
 	if j.GetWait() != nil {

@@ -58,8 +58,9 @@ func stateOf(state pb.JobState) jobState {
 // The sets of states that the filter offers besides single states.
 const (
 	stateUnsuccessful = "failed,quarantined,expired"
+	stateUnfinished   = "delayed,ready,leased"
 	// stateFailing adds the states of jobs that will be retried.
-	stateFailing = stateUnsuccessful + ",delayed,ready,leased"
+	stateFailing = stateUnsuccessful + "," + stateUnfinished
 )
 
 // A jobFilter is the filter in a URL.

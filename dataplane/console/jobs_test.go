@@ -215,3 +215,61 @@ func TestFilterInTheAddress(t *testing.T) {
 		}
 	}
 }
+
+func TestPagesSayWhetherTheyCountJobsOrAttempts(t *testing.T) {
+	group := &pb.SearchFailuresResponse{Groups: []*pb.FailureGroup{{Operation: "mail", Jobs: 3}}}
+	retried := &pb.GetJobResponse{Job: &pb.Job{
+		Attempt: 3, RetryTime: timestamppb.Now(), Retry: &pb.RetryPolicy{AttemptsMax: 3},
+	}}
+
+	for _, test := range []struct {
+		target, method string
+		answer         proto.Message
+		want, unwanted string
+	}{
+		{"job?tenant=acme", "GetJob", retried, "0 of 3 used by failures since", "0 failed"},
+		{"failures", "SearchFailures", group, "3 have failed", "unsuccessful attempts"},
+		{"failures?state=" + stateFailing, "SearchFailures", group, "3 had unsuccessful", "have failed"},
+		{"failures?state=" + stateFailing, "SearchFailures", &pb.SearchFailuresResponse{}, "is failing now", "No failed job"},
+	} {
+		api := &fakeAPI{}
+		api.answer(test.method, test.answer)
+		_, body := serve(New(Config{}), request(t, api.caller("", "operate"), http.MethodGet, test.target))
+		if !strings.Contains(body, test.want) || strings.Contains(body, test.unwanted) {
+			t.Errorf("%s: want %q and not %q:\n%s", test.target, test.want, test.unwanted, body)
+		}
+	}
+}
+
+func TestNewBulkOperationLeadsBackToItsList(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, api, w := New(Config{}), &fakeAPI{}, httptest.NewRecorder()
+		running := &pb.ClusterBulk{
+			Tenants: 1, Bulk: &pb.Bulk{State: pb.BulkState_BULK_STATE_RUNNING, Matched: 7},
+		}
+		api.answer("StartClusterBulk", &pb.StartClusterBulkResponse{Bulk: running})
+		api.answer("GetClusterBulk", &pb.GetClusterBulkResponse{Bulk: running})
+		as := api.caller("", "operate")
+
+		c.ServeHTTP(w, request(t, as, http.MethodPost,
+			"do/jobs?action=cancel&scope=selected&job=a&operation=mail&state=ready"))
+		_, body := serve(c, request(t, as, http.MethodGet, w.Header().Get("Location")))
+
+		back := html.EscapeString(href("jobs", "operation", "mail", "state", "ready"))
+		if !strings.Contains(body, back) || strings.Contains(body, "0 of 7") {
+			t.Errorf("want a link to %s, and no progress of 0:\n%s", back, body)
+		}
+	})
+}
+
+func TestTenantShowsAPauseOfAllTenantsOnlyWithJobs(t *testing.T) {
+	tenant := &pb.Tenant{Pauses: []*pb.TenantPause{{Operation: "mail", AllTenants: true}}}
+	for want, list := range []*pb.ListJobsResponse{{}, {Jobs: []*pb.Job{{}}}} {
+		api := &fakeAPI{}
+		api.answer("ListJobs", list)
+		got := pauseNotes(t.Context(), &visit{Caller: api.caller("", "operate")}, tenant)
+		if len(got) != want {
+			t.Errorf("with %d jobs: got %q", want, got)
+		}
+	}
+}

@@ -18,8 +18,9 @@ type operationRow struct {
 	*pb.OperationStatus
 	Rate, FailedShare string
 	// The links are empty in the row that combines several operations.
-	JobsURL, BacklogURL, FailuresURL string
-	Action                           link
+	JobsURL, FailuresURL string
+	Action               link
+	States               []stateCount
 }
 
 func operationsPage(ctx context.Context, v *visit) (*page, error) {
@@ -52,9 +53,10 @@ func operationsPage(ctx context.Context, v *visit) (*page, error) {
 	}
 
 	all := jobtable.Operations(statuses, pauses)
-	p.Lead = "The rate, failures and run time cover the last five minutes."
+	p.Lead = "Ready, running and delayed count jobs now. The rate, attempts and run time cover " +
+		"the last five minutes."
 	if len(all) == 0 {
-		p.Lead = "An operation is listed once it has a backlog, a recent attempt or a worker."
+		p.Lead = "An operation is listed once it has an unfinished job, a recent attempt or a worker."
 	}
 	if len(all) > operationRowsMax {
 		p.Notes = []string{"The table has the first " + display.Number(operationRowsMax) + " of " +
@@ -76,13 +78,17 @@ func operationsOf(ctx context.Context, v *visit, cell string) (*pb.GetStatusResp
 func operationRows(all []*pb.OperationStatus) (rows []operationRow) {
 	for _, op := range all[:min(len(all), operationRowsMax)] {
 		r := operationRow{OperationStatus: op, Rate: amount(60 * op.GetThroughput())}
+		r.States = []stateCount{
+			operationState(op, "Ready", "ready", op.GetReady()),
+			operationState(op, "Running", "leased", op.GetLeased()),
+			operationState(op, "Delayed", "delayed", op.GetDelayed()),
+		}
 		if op.GetFailed() > 0 {
-			r.FailedShare = failedShare(op.GetFailed(), op.GetFailed()+op.GetSucceeded())
+			r.FailedShare = failedShare(op.GetFailed(), op.GetFailed()+op.GetThrottled()+op.GetSucceeded())
 		}
 
 		if name := op.GetOperation(); name != jobtable.Other {
 			r.JobsURL = href("jobs", "operation", name)
-			r.BacklogURL = href("jobs", "operation", name, "state", "ready")
 			r.FailuresURL = href("failures", "operation", name, "state", stateFailing)
 			r.Action = link{"Pause…", href("do/pause-operation", "operation", name, "back", "table")}
 			if op.GetPauseTime() != nil {
@@ -92,4 +98,13 @@ func operationRows(all []*pb.OperationStatus) (rows []operationRow) {
 		rows = append(rows, r)
 	}
 	return rows
+}
+
+// operationState links the number of an operation's jobs in a state to their list.
+func operationState(op *pb.OperationStatus, label, state string, jobs int64) stateCount {
+	c := stateCount{Label: label, Count: display.Number(jobs)}
+	if name := op.GetOperation(); jobs > 0 && name != jobtable.Other {
+		c.URL = href("jobs", "operation", name, "state", state)
+	}
+	return c
 }

@@ -77,7 +77,7 @@ func tenantPage(ctx context.Context, v *visit, tenant string) (*page, error) {
 		p.missing("the tenant's policy", err)
 		if err == nil {
 			view.operated(v, x.GetTenant())
-			p.Notes = append(p.Notes, pauseNotes(x.GetTenant())...)
+			p.Notes = append(p.Notes, pauseNotes(ctx, v, x.GetTenant())...)
 		}
 	}
 	return p, nil
@@ -114,13 +114,14 @@ func allWaiting(u *pb.GetUsageResponse) (n int64) {
 }
 
 func (t *tenantView) countJobs(waiting int64) {
-	var ready, overdue, succeeded, failed int64
+	var ready, overdue, succeeded, failed, throttled int64
 	var held float64
 	rejected := map[string]int64{}
 	for _, l := range t.Lanes {
 		o, ended := l.GetObjective(), l.GetTotal().GetOutcomes()
 		ready, overdue, held = ready+o.GetReady(), overdue+o.GetOverdue(), held+o.GetSlotsUsed()
-		succeeded, failed = succeeded+ended["succeeded"], failed+ended["failed"]
+		succeeded, failed = succeeded+ended["succeeded"], failed+failedAttempts(l.GetTotal())
+		throttled += l.GetTotal().GetThrottled()
 		for why, n := range l.GetTotal().GetRefused() {
 			rejected[why] += n
 		}
@@ -135,9 +136,17 @@ func (t *tenantView) countJobs(waiting int64) {
 	t.Jobs.link("Succeeded in "+t.Window, jobs(succeeded), list("succeeded"))
 	t.Jobs.link("Failed in "+t.Window, display.Count(failed, "attempt", "attempts"),
 		href("failures", "tenant", t.Tenant, "state", stateFailing))
+	if throttled > 0 {
+		t.Jobs.add("Throttled in "+t.Window, display.Count(throttled, "attempt", "attempts"))
+	}
 	for _, why := range slices.Sorted(maps.Keys(rejected)) {
 		t.Jobs.add("Rejected in "+t.Window, jobs(rejected[why])+": "+words(why))
 	}
+}
+
+// failedAttempts counts as the other tables do: with lost attempts, and without throttled ones.
+func failedAttempts(w *pb.WorkMeasures) int64 {
+	return w.GetOutcomes()["failed"] + w.GetOutcomes()["lost"] - w.GetThrottled()
 }
 
 func (t *tenantView) operated(v *visit, tenant *pb.Tenant) {
@@ -160,8 +169,21 @@ func (t *tenantView) operated(v *visit, tenant *pb.Tenant) {
 	}
 }
 
-func pauseNotes(t *pb.Tenant) (notes []string) {
+// mayHaveJobs reports whether the context's tenant may have unfinished jobs of an operation.
+func mayHaveJobs(ctx context.Context, v *visit, operation string) bool {
+	states, _ := parseStates(stateUnfinished)
+	list, err := api(v, rpc.NewJobServiceClient).ListJobs(ctx,
+		&pb.ListJobsRequest{Operation: operation, States: states, PageSize: 1})
+	return err != nil || len(list.GetJobs()) > 0 || list.GetNextPageToken() != ""
+}
+
+// pauseNotes omits the pauses of all tenants that hold back none of this tenant's jobs.
+func pauseNotes(ctx context.Context, v *visit, t *pb.Tenant) (notes []string) {
 	for _, p := range t.GetPauses() {
+		if p.GetAllTenants() && !mayHaveJobs(ctx, v, p.GetOperation()) {
+			continue
+		}
+
 		what := cmp.Or(p.GetOperation(), "every operation")
 		if p.GetClass() != pb.Class_CLASS_UNSPECIFIED {
 			what += " in " + className(p.GetClass())

@@ -28,7 +28,7 @@ func functions() template.FuncMap {
 		"class": className, "short": shortID, "sentence": sentence, "join": strings.Join,
 		"cut": display.Cut, "money": money, "cause": causeText, "shown": display.Block,
 		"useBar": useBar, "loadBar": loadBar, "exactTime": exactTime, "label": asLabel,
-		"title": problem.Title, "titles": problem.Titles,
+		"title": problem.Title, "titles": problem.Titles, "failedAttempts": failedAttempts,
 		"failing": func() string { return stateFailing },
 		"link":    func(text, to string) link { return link{text, to} },
 	}

@@ -213,7 +213,7 @@ func (n scenario) actWithoutScript() {
 	n.press("a", "Cancel all")
 	n.confirm("has started")
 	n.reloadUntil("h1", "is done")
-	n.press("a", "Show jobs")
+	n.press("a", "Back to the jobs")
 	n.fill("[name=state]", "cancelled")
 	n.press("button", "Show")
 	n.press("tbody a", "…")

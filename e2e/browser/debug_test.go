@@ -180,7 +180,7 @@ func (n badDeploy) findTheLog() string {
 
 func (n badDeploy) pauseFromTheTable() {
 	n.open("operations")
-	n.await("#operations", "invoice.export 0 0 24 (100 %)")
+	n.await("#operations", "invoice.export 0 0 0 0 24 (100 %)")
 	n.press(`#operations a[href*="operation=echo"]`, "Pause…")
 	n.confirm("paused for all tenants")
 	n.as("globex", "job", "submit", "echo")

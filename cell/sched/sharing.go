@@ -114,6 +114,11 @@ func (x Sharing) Observe(e *sharing.Elsewhere) {
 
 func (p *sharedPool) matches(use sharing.Use) bool { return use.Pool == p.id }
 
+// auctioned reports whether a gateway has chosen the class for a request's slot.
+func (s *Scheduler) auctioned(ask Ask) bool {
+	return s.shared.contested && s.shared.sets>>ask.Offer&1 == 1 && !ask.Prefetch
+}
+
 // sharedPools yields the pools of shared workers with their offer sets.
 func (s *Scheduler) sharedPools(yield func(drr.SetID, *sharedPool) bool) {
 	for sets := s.shared.sets; sets != 0; sets &= sets - 1 {

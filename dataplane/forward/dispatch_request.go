@@ -17,12 +17,6 @@ import (
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
-// The limits of a shared worker's Lease, which are those of its Assign.
-const (
-	operationsMax = 2000
-	labelsMax     = 64
-)
-
 // mayShare reports whether a worker with the given labels should serve all of its cells at once. It
 // should not if one of them uses shuffle sharding, whose purpose is to keep workers apart.
 func mayShare(t *route.Table, labels []string) bool {
@@ -108,12 +102,12 @@ func parseSharedPoll(req *pb.LeaseRequest, caller cell.Caller) (*auction.Poll, e
 }
 
 func parseOffer(offer *auction.Offer, req *pb.LeaseRequest, caller cell.Caller) error {
-	if n := len(req.GetOperations()); n < 1 || n > operationsMax {
+	if n := len(req.GetOperations()); n < 1 || n > fleet.WorkerOperationsMax {
 		return cell.Invalidf("operations", "offer the operations that the worker has handlers for",
-			"has %d, outside 1 to %d", n, operationsMax)
+			"has %d, outside 1 to %d", n, fleet.WorkerOperationsMax)
 	}
-	if n := len(req.GetLabels()); n > labelsMax {
-		return cell.Invalidf("labels", "give fewer", "has %d, more than %d", n, labelsMax)
+	if n := len(req.GetLabels()); n > fleet.WorkerLabelsMax {
+		return cell.Invalidf("labels", "give fewer", "has %d, more than %d", n, fleet.WorkerLabelsMax)
 	}
 
 	for i, name := range req.GetOperations() {

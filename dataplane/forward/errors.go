@@ -83,6 +83,16 @@ func rejectWaiting(tenant cell.TenantID, limit string, value, bound int64) error
 			"nothing was done, try again", limit, owner, value, bound)
 }
 
+// rejectUnrouted rejects a call that has waited in vain for its route.
+func rejectUnrouted(c *call) error {
+	if c.caller.Tenant != "" || c.named == "" {
+		return rejectUnplaced(c.caller.Tenant)
+	}
+	return gateway.Unavailable(rejection.ReasonNotApplied,
+		"this gateway does not know cell %.128q, and its routes may be outdated: nothing was done; "+
+			"check the name, or wait for the control plane to respond", c.named)
+}
+
 func rejectUnplaced(tenant cell.TenantID) error {
 	return gateway.Unavailable(rejection.ReasonUnplaced,
 		"tenant %s has no cell: nothing was done; an operator can see why with: %s",

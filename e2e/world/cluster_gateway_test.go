@@ -31,6 +31,7 @@ func bootGateway(p *process) (http.Handler, error) {
 	}
 	rates, fc := newRates(watcher.Terms), forward.DefaultConfig()
 	fc.Routes, fc.Changed, fc.Rates, fc.Log = watcher.Table, watcher.Changed, rates, logger
+	fc.Heard = watcher.Heard
 	fc.ProbeEvery = fc.ProbeSilence // as rarely as possible, to save CPU time
 	fc.Transport = func(gateway.Peer) http.RoundTripper { return p.transport() }
 	fc.Dial = p.transport().dialStream

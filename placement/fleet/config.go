@@ -2,6 +2,12 @@ package fleet
 
 import "time"
 
+// The limits on what a floating worker offers, in an Assign or in a shared Lease.
+const (
+	WorkerOperationsMax = 2000
+	WorkerLabelsMax     = 64
+)
+
 // Config configures a [Fleet]. All fields must be positive.
 type Config struct {
 	// Interval is the time between a worker's calls. Every other duration is a multiple of it.

@@ -50,7 +50,7 @@ func (n *node) newRouter() (r *router, err error) {
 	fc := forward.DefaultConfig()
 	fc.Routes, fc.Changed, fc.Transport = r.watcher.Table, r.watcher.Changed, n.transports.to
 	fc.Dial, fc.Recheck = n.transports.dial, n.store.Recheck
-	fc.ParkMax, fc.Log = a.ParkMax, n.logger
+	fc.Heard, fc.ParkMax, fc.Log = r.watcher.Heard, a.ParkMax, n.logger
 	fc.Decoder, fc.Rates = n.admission.decoder, n.admission.rates
 	fc.Refusals = n.admission.rejections
 	a.Limits.ApplyToForwarder(&fc)

@@ -67,7 +67,7 @@ type sharedSession struct {
 	size   int64          // its slots in its last turn, which was at turnAt
 	turnAt cell.Instant
 
-	blamed, exposed bool // see noteLoss and expose
+	blamed, exposed bool // see blame and expose
 }
 
 func (s *session) shared() bool { return s.pool != 0 }

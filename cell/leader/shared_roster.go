@@ -87,6 +87,7 @@ func (l *Leader) callRoll() {
 		}
 	}
 
+	l.reviewBlame()
 	l.expose()
 
 	x.irregular = nil

@@ -24,6 +24,7 @@ type workload struct {
 
 	SameOperation, SameClass bool
 	Sets                     bool // some workers run only the floods' operation
+	BothClasses              bool // the first flood's tenant also floods the other class
 }
 
 func generateCells(seed uint64) (workload, layout) {
@@ -49,6 +50,14 @@ func generateCells(seed uint64) (workload, layout) {
 	}
 	if w.Sets {
 		copy(l.fleet, workersOf(w.Workers/3, w.Slots/w.Workers, "export"))
+	}
+
+	w.BothClasses = oneOf(0, 0, 1) == 1
+	if w.BothClasses && oneOf(0, 1) == 1 {
+		w.Tenants = max(w.Tenants, l.cells) // the policy of a cell without tenants does not count
+		for range l.cells {
+			l.batchShares = append(l.batchShares, int64(oneOf(100, 400, 400, 800)))
+		}
 	}
 	return w, l
 }
@@ -78,9 +87,16 @@ func (w *workload) run(r *cellsRig) figures {
 	r.sleepUntil(begin)
 	var groups []string
 	for i, weight := range w.Weights {
-		groups = append(groups, fmt.Sprint("flood", i))
-		tenant := r.tenants(groups[i], r.in(i), 1, func(t *pb.CreateTenantRequest) { t.Weight = &weight })
-		r.flood(groups[i], tenant, flood, since+lasts-begin)
+		group := fmt.Sprint("flood", i)
+		groups = append(groups, group)
+		tenant := r.tenants(group, r.in(i), 1, func(t *pb.CreateTenantRequest) { t.Weight = &weight })
+		r.flood(group, tenant, flood, since+lasts-begin)
+		if i == 0 && w.BothClasses {
+			other := flood
+			other.class = pb.Class_CLASS_INTERACTIVE + pb.Class_CLASS_BATCH - flood.class
+			groups = append(groups, "other-class")
+			r.flood("other-class", tenant, other, since+lasts-begin)
+		}
 	}
 	return r.figures(since, since+lasts, groups...)
 }
@@ -105,7 +121,8 @@ func TestCellsOnGeneratedScenes(t *testing.T) {
 		t.Logf("seed %d: got %v; one cell has %v", seed, many, one)
 		for _, shortfall := range shortfalls {
 			misses[shortfall]++
-			t.Logf("  %s: %d cells, %d gateways, spray %v, %+v", shortfall, l.cells, l.gateways, l.spray, w)
+			t.Logf("  %s: %d cells, %d gateways, spray %v, policies %v, %+v",
+				shortfall, l.cells, l.gateways, l.spray, l.batchShares, w)
 		}
 		if len(shortfalls) == 0 {
 			passed++

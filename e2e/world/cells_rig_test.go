@@ -23,9 +23,19 @@ type layout struct {
 	spray bool
 	fleet []workerSpec
 	seed  uint64
+	// batchShares gives each cell a policy of its own; see [scenario].
+	batchShares []int64
 }
 
+// inOneCell returns the layout to compare with. Its policy is the mean of the cells' policies.
 func (l layout) inOneCell() layout {
+	if l.batchShares != nil {
+		var sum int64
+		for _, share := range l.batchShares {
+			sum += share
+		}
+		l.batchShares = []int64{sum / int64(l.cells)}
+	}
 	l.cells = 1
 	return l
 }
@@ -36,6 +46,7 @@ type cellsRig struct {
 	layout layout
 
 	reruns, crashes atomic.Int64
+	frozen          atomic.Bool // see balancer
 }
 
 // killerTenant's jobs kill their workers, which restart after restartDelay.
@@ -46,7 +57,10 @@ const (
 
 func runCells(t *testing.T, l layout, scene func(*cellsRig)) {
 	t.Helper()
-	s := scenario{seed: l.seed, plain: true, empty: true, defaults: true, pooledCells: l.cells}
+	s := scenario{
+		seed: l.seed, plain: true, empty: true, defaults: true,
+		pooledCells: l.cells, batchShares: l.batchShares,
+	}
 	synctest.Test(t, func(t *testing.T) {
 		w := runInstalled(t.Context(), s, func(o operator) {
 			r := &cellsRig{layout: l, isolationRig: &isolationRig{
@@ -111,9 +125,16 @@ type balancer struct {
 	transport
 	layout layout
 	next   atomic.Int64
+	frozen *atomic.Bool // while it is set, calls hang
 }
 
 func (b *balancer) RoundTrip(req *http.Request) (*http.Response, error) {
+	for b.frozen.Load() {
+		if !pause(req.Context(), time.Second) {
+			return nil, errUnreachable
+		}
+	}
+
 	if b.layout.spray {
 		b.next.Add(1)
 	}
@@ -139,7 +160,9 @@ func (r *cellsRig) hire(spec workerSpec) {
 		must(0, registry.Add(op, r.handlerWith(kill)))
 	}
 
-	gateways := &balancer{transport: transport{net: r.net, alive: alive}, layout: r.layout}
+	gateways := &balancer{
+		transport: transport{net: r.net, alive: alive}, layout: r.layout, frozen: &r.frozen,
+	}
 	gateways.next.Store(int64(number))
 	cfg := sdkworker.Config{
 		Client: r.connection(r.keys.worker), Slots: spec.slots, Logger: r.logger("worker"),

@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"slices"
 
 	"connectrpc.com/connect"
 
@@ -70,6 +71,11 @@ func cellConfig(p *process) cellserver.Config {
 	cfg.Interrupted = consensus.Interrupted
 	cfg.Leader.Level, cfg.Leader.Limits = command.FeatureLevelMax(), w.cellLimits()
 	cfg.Leader.RetryHold = jobTimeMax
+	if w.batchShares != nil {
+		batch := w.batchShares[slices.Index(w.cellNames(), string(p.peer.Cell))]
+		classes := &cfg.Leader.Sched.Bulkheads
+		classes[0].NominalParts, classes[1].NominalParts = 1000-batch, batch
+	}
 	if w.has(tinyObjects) {
 		cfg.Leader.Links.BatchesMax, cfg.Leader.Links.CallbacksWaitingMax = 2, 3
 		cfg.Leader.SidelineJobsMax, cfg.Leader.GrantsPerEntryMax = 2, 1

@@ -10,8 +10,8 @@ import (
 )
 
 // A cell is blamed for a worker that fell silent just after it received many of the cell's jobs, or
-// that died while it ran one of them alone. The cell counts as crashing from blameMax, until blameLasts
-// passes without more. One job is quarantined before it gets that far.
+// that died while it ran one of them alone. The cell counts as crashing from blameMax, until
+// blameLasts passes without more. One job is quarantined before it gets that far.
 const (
 	blameForMany, blameForOne = 2, 1
 
@@ -57,8 +57,8 @@ func (b *blame) add(now cell.Instant, s *session, score int) {
 	s.blamed = true
 }
 
-// justLoaded reports whether a worker held many of the cell's jobs, and had just received this one, when
-// it was last heard.
+// justLoaded reports whether a worker held many of the cell's jobs, and had just received this one,
+// when it was last heard.
 func (s *session) justLoaded(le *lease) bool {
 	return s.seen.Sub(le.granted) < confirmWithin && 3*int64(len(s.leases)) > s.size
 }
@@ -79,9 +79,9 @@ func (l *Leader) noteLoss(le *lease, kind engine.OutcomeKind) {
 	x.called = 0 // the lost jobs must not reach other workers first
 }
 
-// reviewBlame does not wait for a silent worker's leases to expire, because the cell's other jobs would
-// by then have killed its replacement. It takes the blame back if the worker is heard again, as after
-// a gateway has hung.
+// reviewBlame does not wait for a silent worker's leases to expire, because the cell's other jobs
+// would by then have killed its replacement. It takes the blame back if the worker is heard again,
+// as after a gateway has hung.
 func (l *Leader) reviewBlame() {
 	b, now := &l.shared.blame, l.draft.now
 	b.casualties = slices.DeleteFunc(b.casualties, func(v casualty) bool {
@@ -101,8 +101,8 @@ func (l *Leader) reviewBlame() {
 	}
 }
 
-// A crashing cell keeps the workers that it has used within exposedAfterTurn. Once per exposeEvery it
-// also gets one in exposedShare of each pool's other workers, and at least one.
+// A crashing cell keeps the workers that it has used within exposedAfterTurn. Once per exposeEvery
+// it also gets one in exposedShare of each pool's other workers, and at least one.
 const (
 	exposedAfterTurn = 10 * time.Second
 	exposeEvery      = time.Minute

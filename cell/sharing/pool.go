@@ -85,7 +85,8 @@ type Turn struct {
 	// Only a turn without jobs comes with the worker's list of leases, which may be long.
 	Jobs, Free int64
 	// Won divides Jobs among the classes whose bids won them, by cell.Class.Index. It binds a cell
-	// that has rivals, which could otherwise spend one class's slots on the other, ahead of better bids.
+	// that has rivals, which could otherwise spend one class's slots on the other, ahead of better
+	// bids.
 	Won [2]int64
 	// Away is the number of the worker's slots that other cells hold.
 	Away int64

@@ -38,8 +38,8 @@ type Config struct {
 	// Changed returns a channel that is closed at the next change of the routes, as
 	// [Watcher.Changed] does. If it is nil, waiting requests poll.
 	Changed func() <-chan struct{}
-	// Heard returns when the control plane last confirmed the routes, as [Watcher.Heard] does. If it is
-	// nil, the routes always count as current.
+	// Heard returns when the control plane last confirmed the routes, as [Watcher.Heard] does. If
+	// it is nil, the routes always count as current.
 	Heard func() time.Time
 	// Transport returns a transport to one agent. The transport must reject other agents'
 	// certificates and must not share connections with other transports. It is called twice per

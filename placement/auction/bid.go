@@ -119,8 +119,8 @@ func compareBids(a, b *bid, firstClass cell.Class) int {
 	}
 }
 
-// firstClass returns the class that is further below its nominal share of the pool. If the policies of
-// the cells with tenants differ, their mean applies.
+// firstClass returns the class that is further below its nominal share of the pool. If the policies
+// of the cells with tenants differ, their mean applies.
 func (t *total) firstClass() cell.Class {
 	leases := t.Leases
 	for _, x := range t.bids {

@@ -98,6 +98,9 @@ func failedJobsText(jobs int64, states string) string {
 // showRecovered answers a count of failed attempts that leads to no failing job. It returns the
 // errors of the jobs that have recently succeeded on a later attempt.
 func (p *page) showRecovered(ctx context.Context, v *visit, tenant string, f jobFilter) failureTable {
+	f.State = ""
+	p.offer("Show the latest jobs", href("jobs", f.pairs()...))
+
 	f.State = "succeeded"
 	if f.From == "" && f.To == "" {
 		f.Time, f.From = "finished", recoveredAge
@@ -106,7 +109,7 @@ func (p *page) showRecovered(ctx context.Context, v *visit, tenant string, f job
 	found, more, err := groupFailures(ctx, v, tenant, filter, pageRows)
 	p.missing("the jobs that have since succeeded", err)
 
-	p.Headline = "No matching job of " + tenantOrAny(tenant) + " is failing now."
+	p.Headline = "No matching job is failing now."
 	p.Lead = "An attempt still counts as failed if it was lost with its worker, or if its job was " +
 		"later retried, cancelled or deleted."
 	if total := jobsInGroups(found); total > 0 {

@@ -106,7 +106,7 @@ func (t *timeline) pause(what, fill string, until time.Time, bound time.Duration
 	case from.Sub(finished) > reportTimeMax:
 		t.doubtBackoffs()
 	}
-	t.add(stageFinished, fillGap, retried, 0)
+	t.add(stageFinished, fillBand, retried, 0)
 
 	if what == stageBetween {
 		what, fill = stageWaiting, fillRest

@@ -13,6 +13,7 @@ import (
 
 // startProvider serves a handler that does what a job's payload names, until it is fixed.
 func startProvider(t *testing.T, fixed *atomic.Bool) string {
+	var stumbled atomic.Bool
 	provider := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
 		switch payload := string(body); {
@@ -22,6 +23,8 @@ func startProvider(t *testing.T, fixed *atomic.Bool) string {
 		case strings.Contains(payload, "throttle"):
 			w.Header().Set("Retry-After", "1")
 			http.Error(w, "too many requests", http.StatusTooManyRequests)
+		case strings.Contains(payload, "stumble") && !stumbled.Swap(true):
+			http.Error(w, "try again", http.StatusBadGateway)
 		case strings.Contains(payload, "break"):
 			http.Error(w, "template not found", http.StatusInternalServerError)
 		}
@@ -46,7 +49,7 @@ func TestOperations(t *testing.T) {
 		"--http", startProvider(t, &fixed))
 	submit := func(tenant, operation, payload string, flags ...string) string {
 		return n.as(tenant, append([]string{
-			"job", "submit", operation, "--payload", `"` + payload + `"`, "--max-attempts", "3",
+			"job", "submit", operation, "--payload", `"` + payload + `"`, "--max-attempts", "3", "-o", "name",
 		}, flags...)...)
 	}
 	var broken string
@@ -57,14 +60,15 @@ func TestOperations(t *testing.T) {
 		broken = submit("globex", "invoice.export", "break")
 	}
 	submit("globex", "report.build", "slow")
+	submit("globex", "invoice.export", "stumble")
 
 	n.signIn(n.cluster.ClientConfig("admin"))
-	n.await("#stats", "8 of 14")
+	n.await("#stats", "9 of 16")
 	n.await("#stats", "4 throttled")
 	n.inspect("throttled-overview")
 	n.open("operations")
 	n.await("#operations", "report.build 0 1 2")
-	n.await("#operations", "2 (25 %) 4 throttled")
+	n.await("#operations", "2 (25 %) plus 4 throttled")
 	n.inspect("throttled-operations")
 	n.open("tenant?tenant=acme")
 	n.await("#jobs", "4 attempts")
@@ -83,7 +87,8 @@ func TestOperations(t *testing.T) {
 	n.inspect("retried-job")
 
 	n.open("operations")
-	n.press("#operations [data-label='Failed attempts'] a", "6")
+	n.press("#operations [data-label='Failed attempts'] a", "7")
 	n.reloadUntil("h1", "is failing now")
+	n.await("#groups", "Bad Gateway")
 	n.inspect("recovered-jobs")
 }

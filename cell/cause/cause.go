@@ -2,7 +2,8 @@
 //
 // [Evidence] sums the wait breakdowns of the late jobs. That is often conclusive: a migration, a
 // missing worker, or one of the tenant's own limits. If the jobs waited for slots, a [Division]
-// compares the tenant's demand with its fair share and with the other tenants' demand.
+// compares the tenant's demand with its fair share and with the other tenants' demand. An
+// [Account] adds the details, who is responsible, the mitigation and the wording.
 //
 // Invariants: Evidence has a fixed size regardless of the number of jobs, and a [Diagnosis] takes
 // constant time once the class is divided. Only [Neighbour] and [Drained] name another tenant.
@@ -73,9 +74,14 @@ type Diagnosis struct {
 
 // Evidence is the sum of some late waits of one lane. The zero value is empty.
 type Evidence struct {
+	// Cap is the lane's running cap if it uses all of it while jobs wait, and otherwise 0. The waits
+	// may not show that yet, because they include their past.
+	Cap cell.Rate
+
 	// seconds is the wait time by cause. Until a Division examines it, waiting for slots counts as
 	// OwnVolume or Neighbour, depending on the slots' holder.
 	seconds  [Count]float32
+	parts    [cell.WaitPartCount]float32 // the same time by part
 	suspects suspects
 	drainer  cell.TenantID // of the latest wait for a drained budget
 }
@@ -85,6 +91,7 @@ func (e *Evidence) Add(w *cell.Wait, within time.Duration) {
 	var sums [Count]time.Duration
 	for p, d := range w.Parts {
 		sums[pointsTo(cell.WaitPart(p))] += d
+		e.parts[p] += float32(d.Seconds())
 	}
 	if sums[Unknown] > within { // it was late before it was copied here
 		sums[Unknown], sums[Move] = sums[Unknown]+sums[Move], 0
@@ -105,6 +112,21 @@ func (e *Evidence) Add(w *cell.Wait, within time.Duration) {
 		harm := min(1, float64(max(1, n.Run))/float64(max(1, within)))
 		e.suspects.add(n.Tenant, float32(n.Time.Seconds()*harm))
 	}
+}
+
+// Limit returns the limit that held the jobs back longest, or "" if none did.
+func (e *Evidence) Limit() (limit Limit) {
+	if _, direct := e.directCause(); e.Cap > 0 && !direct {
+		return RunningCap
+	}
+
+	var longest float32
+	for p, seconds := range e.parts {
+		if part := cell.WaitPart(p); pointsTo(part) == OwnLimit && seconds > longest {
+			limit, longest = Limit(part.String()), seconds
+		}
+	}
+	return limit
 }
 
 // IsDrained reports whether other tenants caused a job's wait for budgets: with the budgets to

@@ -130,3 +130,53 @@ func TestSlotsInOtherCellsAreNotTheTenantsFault(t *testing.T) {
 		}
 	}
 }
+
+func TestALaneAtItsRunningCapIsNotDelayedByAnotherCell(t *testing.T) {
+	d, err := cause.Divide(cause.Class{
+		Span: time.Second, Away: 20 * cell.Unit, Flooded: true,
+		Lanes: []cause.Lane{{
+			Claim: allocate.Claim{Name: "acme", Weight: cell.WeightDefault},
+			Used:  4 * cell.Unit, Backlog: 5 * cell.Unit,
+		}},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	e := cause.Evidence{Cap: 4 * cell.Unit}
+	parts := cell.WaitParts{cell.WaitNeighbours: time.Minute, cell.WaitKey: time.Second}
+	e.Add(&cell.Wait{Parts: parts}, time.Second)
+	if got := d.Diagnosis(0, &e).Cause; got != cause.OwnLimit || e.Limit() != cause.RunningCap ||
+		d.CatchingUp(0, &e, cause.Neighbour) {
+		t.Errorf("the cause is %v, at the limit %q", got, e.Limit())
+	}
+
+	e.Cap = 6 * cell.Unit
+	if !d.CatchingUp(0, &e, cause.Neighbour) {
+		t.Error("a lane that drains a neighbor's backlog at its cap is blamed for it")
+	}
+}
+
+func TestEveryAccountHasItsOwnWords(t *testing.T) {
+	var all []cause.Account
+	for c := range cause.Cause(cause.Count) {
+		all = append(all, cause.Account{Diagnosis: cause.Diagnosis{Cause: c}})
+	}
+	for p := range cell.WaitPartCount {
+		var w cell.Wait
+		var e cause.Evidence
+		w.Parts[p] = time.Minute
+		if e.Add(&w, time.Second); e.Limit() != "" {
+			d := cause.Details{Limit: e.Limit()}
+			all = append(all, d.Account(cause.Diagnosis{Cause: cause.OwnLimit}))
+		}
+	}
+
+	seen := map[string]bool{}
+	for _, a := range all {
+		if seen[a.Text()] || a.Mitigation("cell-a") == "" {
+			t.Errorf("%+v says %q and %q", a, a.Text(), a.Mitigation("cell-a"))
+		}
+		seen[a.Text()] = true
+	}
+}

@@ -118,6 +118,8 @@ func (d *Division) Diagnosis(lane int, e *Evidence) Diagnosis {
 		return Diagnosis{Cause: c, Neighbour: e.drainer}
 	case direct:
 		return Diagnosis{Cause: c}
+	case e.Cap > 0: // whoever holds the other slots, they would not help
+		return Diagnosis{Cause: OwnLimit}
 	case d.lost > lostMax:
 		return Diagnosis{Cause: Fault}
 	case d.Displaced(lane) && d.flooded:
@@ -147,6 +149,9 @@ func (d *Division) Displaced(lane int) bool { return d.away && d.modest(lane) }
 func (d *Division) CatchingUp(lane int, e *Evidence, was Cause) bool {
 	if _, plain := e.directCause(); plain || was == Unknown || d.lost > lostMax && !was.Own() {
 		return false
+	}
+	if e.Cap > 0 {
+		return !was.Own() && float64(e.Cap) > d.paces[lane].arrived
 	}
 	if was.Own() && d.Displaced(lane) {
 		return false // the control plane reports the missing slots a few seconds late

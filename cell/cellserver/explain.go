@@ -2,6 +2,7 @@ package cellserver
 
 import (
 	"context"
+	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/fairlead/fairlead/cell/leader"
 	"github.com/fairlead/fairlead/cell/replica"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/problem"
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
@@ -57,6 +59,7 @@ func (h Jobs) explain(
 		caller, _ := s.cfg.Caller(ctx)
 		wait := v.Leader.Waited(x.Job)
 		resp.Wait = explainedWaitTo(wait, caller)
+		resp.Delay = delayOf(v, x.Job, wait.Parts.Total(), caller)
 		if x.Reason.OfSlots() {
 			resp.SlotHolders = slotHoldersTo(v.Leader.SlotHolders(x.Job), n.tenant, caller)
 		}
@@ -78,6 +81,22 @@ func (h Jobs) explain(
 		}
 		return resp, nil
 	})
+}
+
+// delayOf returns the account of a job's lane if the job is one of its late ones, or else nil.
+func delayOf(
+	v replica.View, j *engine.Job, waited time.Duration, caller cell.Caller,
+) *fairleadv1.DelayAccount {
+	m := v.Measures()
+	if m == nil || j.State != engine.Ready {
+		return nil
+	}
+
+	s, ok := m.Standing(j.Lane.ID)
+	if !ok || s.Now.Late == 0 || waited <= s.Objective.Within {
+		return nil
+	}
+	return problem.DelayTo(s.Account(), caller.Operates())
 }
 
 // drainText ends the explanation of a wait for a budget. Only operators see another tenant's name.

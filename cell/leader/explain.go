@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/cause"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/sched"
 	"github.com/fairlead/fairlead/cell/tally"
@@ -403,6 +404,9 @@ func (l *Leader) noWorker(j *engine.Job, w *sched.Why, staff workerSummary, now 
 	case w.Elsewhere:
 		s += " to tenants without a shuffle shard; workers in groups do, but they only serve " +
 			"tenants assigned to those groups"
+	}
+	if labels := l.measures.MissingLabels(op); labels != nil {
+		s += "; the cluster's workers that offer it lack " + cause.LabelsText(labels)
 	}
 	if staff.last != "" {
 		s += fmt.Sprintf("; worker %q did, and was last seen %s ago",

@@ -1,6 +1,7 @@
 package measure
 
 import (
+	"slices"
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
@@ -11,6 +12,26 @@ type FleetShare struct {
 	Slots   int64   // of all workers that may serve the cell
 	Due     float64 // the slots that the cell's tenants are entitled to and could use
 	Flooded cell.ID // the other cell whose backlog has the most of those workers, if any
+	// Labels are required of the cell's workers. Barred lists, in order, the operations that only
+	// workers without them offer.
+	Labels, Barred []string
+}
+
+func (f *FleetShare) missingLabels(op cell.Operation) []string {
+	if _, barred := slices.BinarySearch(f.Barred, string(op)); barred {
+		return f.Labels
+	}
+	return nil
+}
+
+// MissingLabels returns the cell's labels if only workers without them offer an operation. c may be
+// nil.
+func (c *Cell) MissingLabels(op cell.Operation) []string {
+	if c == nil {
+		return nil
+	}
+	share := c.fleetShare()
+	return share.missingLabels(op)
 }
 
 // fleetShareAgeMax is how long the slots that are due count without word from the control plane.

@@ -165,9 +165,7 @@ func (r *Round) observeLane(l *lane, x *laneData, s *Standing) {
 		h.ended, h.overdue = h.ended+l.lateness.uncounted, h.overdue+s.Overdue
 		l.lateness.uncounted, seen.victims = 0, seen.victims || !p.ownBefore
 		h.tally.Add(s.Now.Diagnosis, s.Now.Late)
-		if x.displaced {
-			h.flooded = r.fleet.Flooded
-		}
+		h.flooded = cmp.Or(s.Account().NeighbourCell, h.flooded)
 	}
 	r.observeUse(l.activity, x, &p, status)
 }
@@ -273,7 +271,9 @@ func (r *Round) begin(class cell.Class, h *impact) Incident {
 
 func (x *Incident) follow(h *impact) {
 	x.Over, x.To, x.Diagnosis = false, h.last, h.tally.Diagnosis()
-	x.Flooded = cmp.Or(h.flooded, x.Flooded)
+	if x.Cause == cause.Neighbour {
+		x.Flooded = h.flooded
+	}
 	listed := x.addTotals(h.affected)
 	x.Lanes, x.Slots, x.Affected, x.Holders = h.lanes, h.slots, x.withTotals(h.affected), h.holders
 	x.named = cmp.Or(x.NoisyNeighbor(), x.named)

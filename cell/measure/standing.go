@@ -31,6 +31,8 @@ type Standing struct {
 	Oldest          time.Duration // the wait of the oldest ready job
 	Noisy           bool
 	Slots, Entitled float64 // slots in use, and the lane's fair share
+
+	details cause.Details
 }
 
 // Attainment is an SLO's result over a time range.
@@ -74,7 +76,7 @@ func (c *Cell) standing(l *lane, id cell.Lane) Standing {
 	s.Period = c.periodAttainment(l, s.Overdue, &s.Now)
 	s.Period.Broken = !s.Objective.Kept(s.Period.OnTime, s.Period.Late)
 	if l.lateness != nil {
-		s.PeriodsMissed = int64(l.lateness.periodsMissed)
+		s.PeriodsMissed, s.details = int64(l.lateness.periodsMissed), l.lateness.details
 	}
 	return s
 }

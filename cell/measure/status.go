@@ -14,7 +14,7 @@ type Status uint8
 const (
 	Idle Status = iota
 	OnTime
-	SelfDelayed // by its own backlog or limits
+	SelfDelayed // by its own backlog, a limit or a pause
 	Affected    // its SLO is breached for a reason outside its control
 	Flooding
 )
@@ -35,10 +35,12 @@ const (
 // its last jobs do not look like a victim's.
 func (a *activity) nextStatus(x *laneData, bySLO Status) Status {
 	ownFault := x.limited && !x.drained && x.ready > 0 || bySLO == SelfDelayed
+	// Paused jobs pile up however few the tenant submits.
+	piled := ownFault && x.slots > 0 && !x.paused
 	switch {
 	case bySLO == Affected:
 		return Affected
-	case x.ready >= floodJobsMin && (a.noisy || ownFault && x.slots > 0),
+	case x.ready >= floodJobsMin && (a.noisy || piled),
 		x.sidelined >= floodJobsMin && x.used > floodSlotsMin,
 		a.status == Flooding && x.oldest >= floodDrained && x.used > floodSlotsMin:
 		return Flooding

@@ -112,17 +112,17 @@ func (x *fleetManager) measure(ctx context.Context) {
 // shareOf returns a cell's part in the fleet. It returns nil until every worker has had time to
 // call this leader, so that the cell keeps the previous leader's figures.
 func (x *fleetManager) shareOf(id cell.ID, cells int) *pb.FleetShare {
-	if cells == 1 {
-		return &pb.FleetShare{}
-	}
 	s, measured := x.latest().Cells[id]
+	if cells == 1 {
+		return &pb.FleetShare{WorkerLabels: s.Labels, BarredOperations: s.Barred}
+	}
 	cfg := x.server.cfg.Fleet
 	if !measured || x.server.instant().Sub(x.leadership.began) < cfg.Interval+cfg.Tick() {
 		return nil
 	}
 	return &pb.FleetShare{
 		Slots: int64(s.Eligible), SlotsArriving: s.Arriving, SlotsDue: s.Due,
-		FloodedCell: string(s.Flooded),
+		FloodedCell: string(s.Flooded), WorkerLabels: s.Labels, BarredOperations: s.Barred,
 	}
 }
 

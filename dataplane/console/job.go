@@ -11,6 +11,7 @@ import (
 	"github.com/fairlead/fairlead/cell/text/display"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
+	"github.com/fairlead/fairlead/proto/problem"
 )
 
 // The labels that the cell gives to the jobs of a batch and of a schedule.
@@ -77,6 +78,9 @@ func jobPage(ctx context.Context, v *visit, tenant string) (*page, error) {
 	if left, ok := timeToStart(ctx, v, j, why); ok {
 		p.Notes = []string{"At the rate of the last minute, it will start in about " +
 			display.Duration(left) + "."}
+	}
+	if delay := why.GetDelay(); delay != nil {
+		p.Notes = append(p.Notes, "Why "+tenant+"'s jobs are late: "+problem.Delay(delay).Text()+".")
 	}
 	for _, a := range jobActions() {
 		if a.Name == "run-now" && why.GetNextTime() == nil { // it waits for other jobs, not for a time

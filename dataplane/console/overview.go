@@ -9,6 +9,7 @@ import (
 
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
+	"github.com/fairlead/fairlead/proto/problem"
 )
 
 // The numbers of error groups, tenants and migrations on the overview.
@@ -178,7 +179,7 @@ func partyRows(parties []*pb.Party, slots int64) []partyRow {
 		case pb.PartyRole_PARTY_ROLE_HARMED:
 			r.Is, fill = "affected", fillOwn
 		case pb.PartyRole_PARTY_ROLE_OWN_DOING:
-			r.Is, r.Own = "delayed by its own backlog or limits", true
+			r.Is, r.Own = "delayed: "+problem.DelayOfParty(p).Label(), true
 		case pb.PartyRole_PARTY_ROLE_UNSPECIFIED:
 		}
 		r.Share = shareBar(fill, p.GetSlotsHeld(), p.GetSlotsShare(), float64(slots))

@@ -66,11 +66,11 @@ func tenantSummary(c Caller, m *pb.GetTenantMeasuresResponse, waiting int64) sum
 			subject, duration(o.GetLongestWait()), sloTarget)
 	}
 	if now.GetBroken() {
-		v.Lead = fmt.Sprintf("%s of %s started late or are still waiting, because %s. ",
-			display.Number(now.GetLate()), jobs(all), namedCauseText(now))
+		delay := problem.DelayOfLane(o)
+		v.Lead = fmt.Sprintf("%s of %s started late or are still waiting: %s. ",
+			display.Number(now.GetLate()), jobs(all), delay.Text())
 		if !isAffected(now) {
-			v.Tone, v.Mark = "", "Late because of "+words(now.GetCause())+", which does not count as an "+
-				"SLO breach"
+			v.Tone, v.Mark = "", "Late ("+delay.Label()+"), which does not count as an SLO breach"
 		} else if c.Operator() {
 			v.offer("Compare mitigations", href("incident", "cell", o.GetCell()))
 		}
@@ -128,7 +128,7 @@ func (v *summary) addOtherLanes(
 		case l == worst:
 		case o.GetNow().GetBroken():
 			v.Notes = append(v.Notes,
-				subject+" are late too, because "+causeText(o.GetNow().GetCause())+".")
+				subject+" are late too: "+problem.DelayOfLane(o).Text()+".")
 		case o.GetNow().GetOnTime() > 0 && !exceedsTarget(o):
 			v.Unaffected = subject + " start within their target of " + duration(o.GetWithin()) + "."
 		}
@@ -144,8 +144,9 @@ func supportMessage(o *pb.ObjectiveStatus) string {
 	if !now.GetBroken() {
 		return ""
 	}
-	text := fmt.Sprintf("In the last few minutes your %s jobs waited up to %s to start, because %s. ",
-		className(o.GetClass()), duration(o.GetLongestWait()), causeText(now.GetCause()))
+	text := fmt.Sprintf("In the last few minutes your %s jobs waited up to %s to start: %s. ",
+		className(o.GetClass()), duration(o.GetLongestWait()),
+		problem.DelayOfLane(o).ForTenant().Text())
 	if o.GetOverdue() == 0 {
 		return text + "No job is late at the moment."
 	}

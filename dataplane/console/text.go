@@ -26,7 +26,7 @@ func functions() template.FuncMap {
 		"href": href, "text": typeset, "words": words, "date": date, "clock": clock,
 		"duration": duration, "number": display.Number, "amount": amount, "size": size,
 		"class": className, "short": shortID, "sentence": sentence, "join": strings.Join,
-		"cut": display.Cut, "money": money, "cause": causeText, "shown": display.Block,
+		"cut": display.Cut, "money": money, "shown": display.Block,
 		"useBar": useBar, "loadBar": loadBar, "exactTime": exactTime, "label": asLabel,
 		"title": problem.Title, "titles": problem.Titles, "failedAttempts": failedAttempts,
 		"failing": func() string { return stateFailing },

@@ -73,7 +73,8 @@ func splitWait(parts map[string]time.Duration, neighbours []string) *split {
 	take(fillCause, "other tenants", held, "neighbours")
 	take(fillOwn, "own jobs", "earlier jobs held the slots", "own_jobs")
 	take(fillOwn, "own limits", "",
-		"paused", "concurrency_key", "running_cap", "start_rate", "limit", "organization_limit")
+		"concurrency_key", "running_cap", "start_rate", "limit", "organization_limit")
+	take(fillRest, "a pause", "by an operator", "paused")
 	take(fillRest, "a budget", "shared by all tenants", "budget")
 	take(fillRest, "reserved slots", "for other tenants or the other class",
 		"reserved", "held_back")
@@ -91,34 +92,6 @@ func splitWait(parts map[string]time.Duration, neighbours []string) *split {
 
 // selfCaused reports whether the tenant itself is the cause, so that its late jobs breach no SLO.
 func selfCaused(name string) bool { return cause.Named(name).Own() }
-
-// causeText completes "because". It names no tenant, so anybody may read it.
-func causeText(name string) string {
-	return cmp.Or(map[string]string{
-		"neighbour":         "another customer's jobs held the shared slots",
-		"own_volume":        "more was submitted than a fair share of the slots can run",
-		"budget":            "a budget shared by all tenants was used up",
-		"budget_drained":    "other customers' jobs used up a shared budget",
-		"own_limit":         "a limit or a pause held them back",
-		"too_few_workers":   "there were too few workers for the total load",
-		"no_worker":         "no worker offered their operation",
-		"fault":             "workers failed or did not ask for jobs",
-		"move":              "they were being migrated to another cell",
-		"unknown_operation": "no worker knows their operation, which may be misspelled",
-	}[name], "of a cause that is not known yet")
-}
-
-// namedCauseText is causeText with the responsible tenant, whom the API names only to operators.
-func namedCauseText(a *pb.Attainment) string {
-	switch {
-	case a.GetNeighbour() == "":
-		return causeText(a.GetCause())
-	case cause.Named(a.GetCause()) == cause.Drained:
-		return a.GetNeighbour() + "'s jobs used up a shared budget"
-	default:
-		return a.GetNeighbour() + "'s jobs held the slots"
-	}
-}
 
 // waitsFor completes "it waits".
 func waitsFor(r pb.WaitReason, class pb.Class) string {

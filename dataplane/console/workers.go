@@ -86,8 +86,8 @@ func noteEnough(p *page, o *pb.GetOverviewResponse) {
 		p.Tone, p.Mark, p.Lead = toneBad, o.GetVerdict().GetMark(), all[0].GetSummary()
 		p.offer("Compare mitigations", incidentURL(all[0]))
 	} else if o.GetVerdict().GetState() == pb.VerdictState_VERDICT_STATE_KEPT {
-		p.Lead = "There are enough workers: no tenant is delayed except by its own backlog or " +
-			"limits."
+		p.Lead = "There are enough workers: no tenant is delayed except by its own backlog, " +
+			"a limit or a pause."
 	}
 }
 

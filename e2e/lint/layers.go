@@ -69,7 +69,7 @@ var importTable = []Layer{
 	{Path: tracing, Kind: Wire, May: []string{"cell", pb}},
 	{Path: "proto/costline", Kind: Wire, May: []string{pb}},
 	{Path: "proto/jobtable", Kind: Wire, May: []string{pb}},
-	{Path: "proto/problem", Kind: Wire, May: []string{"cell/text/display", pb}},
+	{Path: "proto/problem", Kind: Wire, May: []string{"cell", "cell/cause", "cell/text/display", pb}},
 	{Path: "proto/tenantpage", Kind: Wire, May: []string{"cell", "cell/admit", pb}},
 	{Path: "proto/wire", Kind: Wire, May: []string{"cell", pb, rpc}},
 	{Path: "proto/wire/dispatchwire", Kind: Wire, May: []string{
@@ -133,7 +133,7 @@ var importTable = []Layer{
 	}},
 	{Path: "cell/shed", Kind: Pure, May: []string{"cell"}},
 	{Path: "cell/allocate", Kind: Pure, May: []string{"cell", "cell/arith"}},
-	{Path: "cell/cause", Kind: Pure, May: []string{"cell", "cell/allocate"}},
+	{Path: "cell/cause", Kind: Pure, May: []string{"cell", "cell/allocate", "cell/text/display"}},
 	{
 		Path: "cell/policy", Kind: Pure,
 		May:  []string{"cell", "cell/sched", "cell/sched/drr", "cell/text/document"},
@@ -168,8 +168,8 @@ var importTable = []Layer{
 		Why: "a sketch is a function of the values that it was given",
 	},
 	{Path: "cell/leader", Kind: Pure, May: []string{
-		"cell", "cell/admit", "cell/budget", "cell/engine", "cell/history/scene", "cell/measure",
-		"cell/sched", "cell/sched/tree", "cell/sharing", "cell/shed", "cell/tally",
+		"cell", "cell/admit", "cell/budget", "cell/cause", "cell/engine", "cell/history/scene",
+		"cell/measure", "cell/sched", "cell/sched/tree", "cell/sharing", "cell/shed", "cell/tally",
 	}},
 	{
 		Path: "cell/history/scene", Kind: Pure, May: []string{"cell", "cell/budget", "cell/sched"},
@@ -211,7 +211,8 @@ var importTable = []Layer{
 		"cell", "cell/admit", "cell/callback", "cell/cellserver/internal/convert",
 		"cell/cellserver/internal/dispatch", "cell/cellserver/internal/keyring", "cell/crypt",
 		"cell/engine", "cell/leader", "cell/measure", "cell/replica", "cell/sched", "cell/shed",
-		"cell/tally", "cell/text/textfile", "proto/ordering", "proto/timezone", "proto/wire", pb,
+		"cell/tally", "cell/text/textfile", "proto/ordering", "proto/problem",
+		"proto/timezone", "proto/wire", pb,
 		"proto/wire/dispatchwire", rejection, rpc, tracing,
 	}},
 	{Path: "cell/cellserver/bulkservice", Kind: Edge, May: []string{
@@ -357,7 +358,8 @@ var importTable = []Layer{
 		"proto/wire", pb, rejection, rpc,
 	}},
 	{Path: "dataplane/incident/summary", Kind: Edge, May: []string{
-		"cell", "cell/measure", "cell/sim/remedy", "cell/sim/replay", "proto/problem", pb,
+		"cell", "cell/cause", "cell/measure", "cell/sim/remedy", "cell/sim/replay", "proto/problem",
+		pb,
 	}},
 	{Path: "dataplane/search", Kind: Edge, May: []string{
 		"cell", "dataplane/client", "proto/wire", pb, rejection, rpc,

@@ -23,6 +23,7 @@ func (s *Service) measureWorkers(req *pb.MeasureDemandRequest) (*pb.MeasureDeman
 		if f := req.GetFleet(); f != nil {
 			v.Leader.JoinFleet(now, measure.FleetShare{
 				Slots: f.GetSlots(), Due: f.GetSlotsDue(), Flooded: cell.ID(f.GetFloodedCell()),
+				Labels: f.GetWorkerLabels(), Barred: f.GetBarredOperations(),
 			}, f.GetSlotsArriving())
 		}
 		m = workerDemand(v, now)

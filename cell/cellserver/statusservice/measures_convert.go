@@ -6,6 +6,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/measure"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/problem"
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
@@ -26,13 +27,16 @@ func (h Measures) objectiveTo(s *measure.Standing, operator bool) *pb.ObjectiveS
 		OldestWait: wire.Duration(s.Oldest), LongestWait: durationpb.New(s.Longest),
 		Noisy: s.Noisy, SlotsUsed: s.Slots, SlotsEntitled: s.Entitled, Plan: string(s.Plan),
 	}
+	if s.Now.Late > 0 {
+		m.Delay = problem.DelayTo(s.Account(), operator)
+	}
 	if operator {
 		m.Cell = h.service.cfg.Cell
 	}
 	return m
 }
 
-// attainmentTo is the only place where a response about one tenant gets another tenant's name.
+// attainmentTo names another tenant only to an operator.
 func attainmentTo(a measure.Attainment, operator bool) *pb.Attainment {
 	m := &pb.Attainment{
 		StartTime: wire.Time(a.From), EndTime: wire.Time(a.To),

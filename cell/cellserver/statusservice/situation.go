@@ -10,6 +10,7 @@ import (
 	"github.com/fairlead/fairlead/cell/measure"
 	"github.com/fairlead/fairlead/cell/replica"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/problem"
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
@@ -165,7 +166,7 @@ func (h Situation) partyTo(p *measure.Party, role pb.PartyRole) *pb.Party {
 		Jobs: p.Now.OnTime + p.Now.Late, Run: wire.Duration(p.Run), Unoffered: string(p.Unoffered),
 	}
 	if p.Now.Late > 0 {
-		m.Cause = p.Now.Cause.String()
+		m.Cause, m.Delay = p.Now.Cause.String(), problem.DelayTo(p.Account(), true)
 	}
 	return m
 }

@@ -279,6 +279,9 @@ func (x *survey) unserved(v replica.View, l *engine.Lane) {
 		if u.Waited > min(unservedMin, target.Within) {
 			s := x.subject(l.ID.Tenant)
 			s.Operation, s.Class, s.Count = string(u.Operation), wire.Class(l.ID.Class), u.Jobs
+			if labels := v.Measures().MissingLabels(u.Operation); labels != nil {
+				s.Detail = "the workers that offer it lack " + cause.LabelsText(labels)
+			}
 			x.report(x.warn(problem.NoWorker, s.Operation, x.now.Add(-u.Waited), s))
 		}
 	}

@@ -125,13 +125,14 @@ func headline(h *pb.ContractHours) string {
 const ours, yours, unknown = "Ours", "Yours", "Unknown"
 
 func whose(c cause.Cause) string {
-	switch {
-	case c == cause.Unknown:
+	switch (cause.Account{Diagnosis: cause.Diagnosis{Cause: c}}).Responsible() {
+	case cause.Nobody:
 		return unknown
-	case c.Own():
+	case cause.Tenant:
 		return yours
+	default:
+		return ours
 	}
-	return ours
 }
 
 // settled returns an hour's late and total job counts for summing across hours. A job is overdue in
@@ -199,35 +200,13 @@ func (f *Facts) missed() (list []*pb.MissedHour) {
 			}
 			list = append(list, &pb.MissedHour{
 				StartTime: stamp(h.Start), Class: pb.Class(cell.Classes()[i]), Late: l.AllLate(),
-				Jobs: l.Jobs(), Cause: l.Cause.String(), Whose: whose(l.Cause), Text: because(l.Diagnosis),
+				Jobs: l.Jobs(), Cause: l.Cause.String(), Whose: whose(l.Cause),
+				Text:      cause.Account{Diagnosis: l.Diagnosis}.Sentence(),
 				Neighbour: string(l.Neighbour), LongestWait: durationpb.New(l.Longest),
 			})
 		}
 	}
 	return list
-}
-
-func because(v cause.Diagnosis) string {
-	if v.Neighbour != "" && v.Cause == cause.Drained {
-		return "Jobs of " + string(v.Neighbour) + " used up a budget that you share."
-	}
-	if v.Neighbour != "" {
-		return "Jobs of " + string(v.Neighbour) + " held the slots that you share."
-	}
-	return [cause.Count]string{
-		cause.Unknown:       "No cause was recorded.",
-		cause.OwnVolume:     "You submitted far more than your share could start in time.",
-		cause.OwnLimit:      "One of your limits, concurrency keys or pauses held the jobs back.",
-		cause.Neighbour:     "Another customer's jobs held the slots that you share.",
-		cause.TooFewWorkers: "There were too few workers for the total load.",
-		cause.NoWorker:      "No worker offered the jobs' operation.",
-		cause.Fault:         "Workers died or stopped asking for jobs.",
-		cause.Move:          "Your jobs were being migrated to another cell.",
-
-		cause.UnknownOperation: "The jobs named an operation that no worker knows.",
-		cause.Budget:           "The jobs waited for a budget that all customers share.",
-		cause.Drained:          "Other customers' jobs used up a budget that you share.",
-	}[v.Cause]
 }
 
 func (f *Facts) days() (days []*pb.ContractDay) {

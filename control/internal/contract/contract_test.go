@@ -114,8 +114,8 @@ func TestADrainedBudgetIsOurs(t *testing.T) {
 	miss(&f.Hours[5], hours.Waits{Late: 20}, cause.Diagnosis{Cause: cause.Drained, Neighbour: "hooli"})
 
 	for operator, want := range map[bool]string{
-		false: "Ours: Other customers' jobs used up a budget that you share.",
-		true:  "Ours: Jobs of hooli used up a budget that you share.",
+		false: "Ours: Other tenants' jobs used up a budget that tenants share.",
+		true:  "Ours: Jobs of hooli used up a budget that tenants share.",
 	} {
 		f.Operator = operator
 		missed := contract.Write(f).Missed[0]

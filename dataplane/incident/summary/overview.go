@@ -14,6 +14,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/fairlead/fairlead/cell/cause"
 	"github.com/fairlead/fairlead/cell/text/display"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/problem"
@@ -65,12 +66,13 @@ func Overview(
 	o.Health = problem.Summarize(parts...)
 	o.Incidents = highest(o.Incidents, len(o.Incidents), (*pb.Incident).GetLateJobs)
 	o.Past = highest(o.Past, pastMax, func(x *pb.Incident) int64 { return x.EndTime.Seconds })
-	o.OwnDoing = highest(o.OwnDoing, listedMax, (*pb.Party).GetLateJobs)
+	o.OwnDoing = highest(o.OwnDoing, len(o.OwnDoing), (*pb.Party).GetLateJobs)
 	o.Floods = highest(o.Floods, listedMax, (*pb.Party).GetWaiting)
 	o.Nearest = highest(o.Nearest, listedMax, func(p *pb.Party) float64 {
 		return float64(p.GetWaitNow().AsDuration()) / float64(p.GetPromised().AsDuration())
 	})
 	o.Verdict = overallStatus(now, o)
+	o.OwnDoing = o.OwnDoing[:min(len(o.OwnDoing), listedMax)] // the verdict counts them all
 	return o
 }
 
@@ -119,16 +121,37 @@ func breachedStatus(now time.Time, o *pb.GetOverviewResponse, sum *pb.CellOvervi
 				"within 30 s.")
 	}
 	for _, p := range o.OwnDoing {
-		if x.NeighbourCell != "" && p.Cell == x.NeighbourCell && p.Cause == "own_volume" {
+		if x.NeighbourCell != "" && p.Cell == x.NeighbourCell && cause.Named(p.Cause) == cause.OwnVolume {
 			v.Notes = append(v.Notes, fmt.Sprintf("%s has the largest backlog in %s.", p.Tenant, p.Cell))
 			break
 		}
 	}
-	if rest := sum.Tenants - affected - int64(min(1, len(x.Neighbour))); rest > 0 && all {
+	if rest := sum.Tenants - troubled(o); rest > 0 && all {
 		v.Kept = "SLOs are met for " + display.Count(rest, "other tenant", "other tenants") +
 			"."
 	}
 	return v
+}
+
+// troubled counts the tenants that cause an incident or have late jobs, whatever the cause. A
+// tenant counts once, even if both of its classes are late.
+func troubled(o *pb.GetOverviewResponse) int64 {
+	names, unlisted := map[string]bool{}, int64(0)
+	for _, p := range o.OwnDoing {
+		names[p.Tenant] = true
+	}
+
+	for _, x := range o.Incidents {
+		affected := withRole(x, Affected)
+		unlisted += max(0, x.TenantsHarmed-int64(len(affected)))
+		for _, p := range affected {
+			names[p.Tenant] = true
+		}
+		if x.Neighbour != "" {
+			names[x.Neighbour] = true
+		}
+	}
+	return unlisted + int64(len(names))
 }
 
 // Overdue reports whether a job of the lane is currently waiting longer than its SLO allows.
@@ -158,22 +181,12 @@ func healthyStatus(now time.Time, o *pb.GetOverviewResponse, sum *pb.CellOvervie
 	return v
 }
 
+// selfDelayedText gives the account of the first of the lanes that are late without an incident.
 func selfDelayedText(parties []*pb.Party) string {
-	p, why := parties[0], "by its own backlog"
-	switch p.Cause {
-	case "own_limit":
-		why = "by its own limits"
-	case "unknown_operation":
-		why = "by " + cmp.Or(p.Unoffered, "an operation") +
-			", which no worker offers or is known to have run: start a worker or correct the name"
-	}
-	text := fmt.Sprintf("%s is delayed %s.", p.Tenant, why)
-	if p.Cause == "budget" {
-		text = p.Tenant + " is waiting for a budget. Run fairlead budget list to see which one " +
-			"is used up."
-	}
-	if len(parties) > 1 {
-		text += " Other tenants are also delayed by their own backlog or limits."
+	p, a := parties[0], problem.DelayOfParty(parties[0])
+	text := fmt.Sprintf("%s is delayed: %s. %s", p.Tenant, a.Text(), a.Mitigation(p.Cell))
+	if slices.ContainsFunc(parties, func(other *pb.Party) bool { return other.Tenant != p.Tenant }) {
+		text += " Other tenants are also delayed by their own backlog, a limit or a pause."
 	}
 	return text
 }

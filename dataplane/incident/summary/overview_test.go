@@ -81,14 +81,42 @@ func TestOverview(t *testing.T) {
 	}
 }
 
+func TestOnlyTenantsWithoutLateJobsCountAsMet(t *testing.T) {
+	incident := func(class pb.Class) *pb.Incident {
+		return &pb.Incident{
+			Cell: "b", Class: class, Cause: "neighbour", NeighbourCell: "a", TenantsHarmed: 1,
+			Parties: []*pb.Party{{Tenant: "acme", Role: Affected}},
+		}
+	}
+	one := []*pb.Incident{incident(pb.Class_CLASS_INTERACTIVE)}
+	flood := []*pb.Party{{Tenant: "hooli", Cell: "a", Cause: "own_volume"}}
+
+	for name, c := range map[string]struct {
+		incidents []*pb.Incident
+		own       []*pb.Party
+		want      string
+	}{
+		"a flood in another cell": {one, flood, "8 other"},
+		"both classes":            {append(one, incident(pb.Class_CLASS_BATCH)), nil, "9 other"},
+	} {
+		v := Overview(time.Now(), []*pb.GetSituationResponse{{
+			Health: &pb.Health{}, Cell: &pb.CellOverview{Cell: "b", State: Late, Tenants: 10},
+			Incidents: c.incidents, OwnDoing: c.own,
+		}}, nil).GetVerdict()
+		if !strings.Contains(v.Kept, c.want) {
+			t.Errorf("%s: %q, want %s tenants", name, v.Kept, c.want)
+		}
+	}
+}
+
 func TestOneMissingOperationDoesNotStandForAll(t *testing.T) {
 	for other, want := range map[string]string{
 		"": "mail", "mail": "mail", "pdf": "mail and other operations",
 	} {
-		x := &pb.Incident{Parties: []*pb.Party{
+		x := &pb.Incident{Cell: "a", Cause: "no_worker", Parties: []*pb.Party{
 			{Role: Affected, Unoffered: "mail"}, {Role: Affected, Unoffered: other},
 		}}
-		if got := unoffered(x); got != want {
+		if got := headline(x); got != "No worker in a runs "+want {
 			t.Errorf("beside %q: %q, want %q", other, got, want)
 		}
 	}

@@ -12,10 +12,12 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/cause"
 	"github.com/fairlead/fairlead/cell/sim/remedy"
 	"github.com/fairlead/fairlead/cell/sim/replay"
 	"github.com/fairlead/fairlead/cell/text/display"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/problem"
 )
 
 // Findings holds the results of analyzing one period of one cell.
@@ -113,7 +115,7 @@ func NoIncident(o *pb.GetOverviewResponse, from, to cell.Instant) *pb.GetInciden
 	v := &pb.Verdict{
 		State: Kept, Headline: "No tenant was affected.",
 		Mark: fmt.Sprintf("No incident from %s to %s", Clock(now, from.Time()), Clock(now, to.Time())),
-		Lead: "No tenant missed its SLO, except because of its own backlog or limits.",
+		Lead: "No tenant missed its SLO, except because of its own backlog, a limit or a pause.",
 	}
 	if len(o.OwnDoing) > 0 {
 		v.Notes = append(v.Notes, "At the moment, "+selfDelayedText(o.OwnDoing))
@@ -169,7 +171,8 @@ func (f *Findings) Report(others ...*pb.Incident) *pb.GetIncidentResponse {
 	r.Method = fmt.Sprintf("The scheduler simulated each mitigation on the recorded jobs from %s "+
 		"to %s, %s.", f.clock(f.Work.From), f.clock(c.Until), how)
 	r.Verdict.Headline = f.recommend(r.Remedies[0].Title)
-	if x.EndTime == nil && (x.Cause == "fault" || x.Cause == "move") {
+	if a := problem.DelayOfIncident(x); x.EndTime == nil &&
+		(a.Cause == cause.Fault || a.Cause == cause.Move || len(a.Labels) > 0) {
 		r.Verdict.Notes = append(r.Verdict.Notes, advice(x))
 	}
 	return r
@@ -189,7 +192,7 @@ func (f *Findings) recommend(title string) string {
 		return "With today's policies and working workers, no job would have been late."
 	case !f.Work.Forecast:
 		return "None of the mitigations would have helped."
-	case f.Incident.Cause == "move":
+	case cause.Named(f.Incident.Cause) == cause.Move:
 		return advice(f.Incident)
 	case best.Helps && best.Kept != 0:
 		return title + ": SLOs are met again " + f.soon(best.Kept) + "."

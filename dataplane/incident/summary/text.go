@@ -1,19 +1,17 @@
 package summary
 
 import (
-	"cmp"
 	"fmt"
 	"math"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/fairlead/fairlead/cell/cause"
 	"github.com/fairlead/fairlead/cell/text/display"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/problem"
 )
-
-// budgetDrained is the cause of the incidents that have nothing to do with slots.
-const budgetDrained = "budget_drained"
 
 // Clock formats a time in UTC. It includes seconds if t is close to now, and the date if t is at
 // least 12 hours away.
@@ -88,7 +86,7 @@ func describe(x *pb.Incident) {
 	} else if x.TenantsHarmed < 2 {
 		effect = affectedText(x) + " misses its SLO"
 	}
-	x.Summary = because(x, tense) + "; " + effect + "."
+	x.Summary = headline(x) + "; " + effect + "."
 	x.Events = []*pb.IncidentEvent{
 		{Time: x.StartTime, Text: "The first job exceeds its SLO target.", Late: true},
 	}
@@ -97,7 +95,7 @@ func describe(x *pb.Incident) {
 			"recorded."})
 	}
 	causes := withRole(x, Cause)
-	if len(causes) == 0 || x.Cause == budgetDrained {
+	if len(causes) == 0 || cause.Named(x.Cause) == cause.Drained {
 		return
 	}
 	if run := causes[0].Run.AsDuration(); run > worst(x).GetPromised().AsDuration()/2 {
@@ -119,73 +117,22 @@ func recovering(x *pb.Incident) bool {
 	return held > float64(Held(x))
 }
 
-func because(x *pb.Incident, tense func(present, past string) string) string {
-	slots := display.Count(x.Slots, "slot", "slots")
-	switch {
-	case x.Cause == budgetDrained:
-		return cmp.Or(x.Neighbour, "Other tenants") + " used up a shared budget"
-	case x.NeighbourCell != "":
-		return fmt.Sprintf("A backlog in %s %s due to %s", x.NeighbourCell,
-			tense("holds slots that are", "held slots that were"), x.Cell)
-	case x.Neighbour != "" && Held(x) > 0 && !recovering(x):
-		return fmt.Sprintf("%s %s %d of %s in %s",
-			x.Neighbour, tense("holds", "held"), Held(x), slots, x.Cell)
-	case x.Cause == "neighbour", x.Neighbour != "":
-		return cmp.Or(x.Neighbour, "Other tenants") + " took the slots of " + x.Cell
-	case x.Cause == "too_few_workers":
-		return x.Cell + tense(" has", " had") + " more work than its " + slots + " can handle"
-	case x.Cause == "no_worker" && worst(x).GetUnoffered() != "":
-		return "No worker in " + x.Cell + tense(" runs ", " ran ") + unoffered(x)
-	case x.Cause == "no_worker":
-		return "Workers were missing in " + x.Cell
-	case x.Cause == "fault":
-		return "Workers of " + x.Cell + tense(" have died or are hung", " died or hung")
-	case x.Cause == "move":
-		return "A migration " + tense("holds", "held") + " up jobs in " + x.Cell
-	default:
-		return "The leader of " + x.Cell + " was just elected and has not found the cause yet"
+// headline says what causes an incident.
+func headline(x *pb.Incident) string {
+	a := problem.DelayOfIncident(x)
+	other := func(p *pb.Party) bool {
+		return p.GetUnoffered() != "" && p.GetUnoffered() != string(a.Operation)
 	}
-}
+	if a.Operation != "" && slices.ContainsFunc(withRole(x, Affected), other) {
+		a.Operation += " and other operations"
+	}
 
-// unoffered names the operation that the affected tenants wait for and that no worker offers.
-func unoffered(x *pb.Incident) string {
-	op := worst(x).GetUnoffered()
-	other := func(p *pb.Party) bool { return p.GetUnoffered() != "" && p.GetUnoffered() != op }
-	if slices.ContainsFunc(withRole(x, Affected), other) {
-		return op + " and other operations"
+	scope := cause.Scope{Cell: x.Cell, Slots: x.Slots, Over: x.EndTime != nil}
+	if !recovering(x) {
+		scope.Held = Held(x)
 	}
-	return op
+	return a.Headline(scope)
 }
 
 // advice returns the generic mitigation for an incident's cause, for use without a simulation.
-func advice(x *pb.Incident) string {
-	if x.NeighbourCell != "" {
-		return "Workers that move to " + x.Cell + " bring their slots as the jobs of " +
-			x.NeighbourCell + " finish. Only adding workers helps sooner."
-	}
-	if x.Cause == budgetDrained {
-		return "Reserve part of the budget for the affected tenants, add a budget per tenant, or " +
-			"raise the limit: see fairlead budget list. More workers do not help."
-	}
-	why := x.Cause
-	if x.Neighbour != "" {
-		why = "neighbour"
-	}
-	switch why {
-	case "neighbour":
-		return "Capping the running jobs of " + cmp.Or(x.Neighbour, "the largest tenants") +
-			" frees slots as jobs finish. " +
-			"Only adding workers helps sooner."
-	case "too_few_workers":
-		return "Add workers to " + x.Cell + " to end the incident."
-	case "no_worker":
-		return "Start a worker for these jobs in " + x.Cell + "."
-	case "fault":
-		return "Check the workers' logs and replace any that are gone. Their jobs run again when " +
-			"their leases expire."
-	case "move":
-		return "The incident ends when the migration does. Check whether the migration is held."
-	default:
-		return "The cause is usually known within a minute."
-	}
-}
+func advice(x *pb.Incident) string { return problem.DelayOfIncident(x).Mitigation(x.Cell) }

@@ -36,11 +36,13 @@ func (s Style) overview(o *pb.GetOverviewResponse) *page {
 				bar(t.GetWaitNow().AsDuration(), t.GetPromised().AsDuration()), duration(t.GetPromised()),
 			}
 		})
-	p.parties("Delayed by their own backlog or limits", "CLASS,CELL,SLOTS,WAITING,WAIT NOW,CAUSE",
+	p.parties("Delayed by their own backlog, a limit or a pause",
+		"CLASS,CELL,SLOTS,WAITING,WAIT NOW,CAUSE",
 		o.GetOwnDoing(), func(t *pb.Party) []string {
 			return []string{
 				class(t.GetClass()), display.Line(t.GetCell()), slots(t.GetSlotsHeld()),
-				display.Number(t.GetWaiting()), waitNow(t), display.Line(t.GetCause()),
+				display.Number(t.GetWaiting()), waitNow(t),
+				display.Line(problem.DelayOfParty(t).Label()),
 			}
 		})
 	var rows [][]string

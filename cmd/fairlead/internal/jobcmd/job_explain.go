@@ -12,6 +12,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	"github.com/fairlead/fairlead/dataplane/client"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/problem"
 )
 
 func jobExplainCommand(a *cli.App) *cobra.Command {
@@ -19,7 +20,8 @@ func jobExplainCommand(a *cli.App) *cobra.Command {
 		Use: "explain JOB", Short: "Explain why a job is waiting",
 		Long: `Show why a job is not running, its position in the queue, who holds the resource
 that it needs, and when it can run. The output also breaks down the job's wait time by cause,
-including for a job that has started.
+including for a job that has started. If the job is late, Cause says why its tenant's jobs are
+late, as "fairlead tenant explain" does.
 
 An operator sees which tenants hold the slots. A tenant sees only its own jobs and the total
 number of slots that others hold.`,
@@ -41,6 +43,9 @@ func printExplanation(s *cli.Session, e *pb.ExplainJobResponse) error {
 	desc.Line("State", stateText(e.GetState()))
 	desc.Line("Reason", output.Enum(e.GetReason(), "WAIT_REASON_"))
 	desc.Line("Because", e.GetMessage())
+	if delay := e.GetDelay(); delay != nil {
+		desc.Line("Cause", problem.Delay(delay).Text())
+	}
 	desc.Line("Waited", output.Text(jobWaitText(e.GetWait())))
 	desc.Line("Behind", waitedBehindText(e.GetWait()))
 	desc.Line("Limit", limitText(e))

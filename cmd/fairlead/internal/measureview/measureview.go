@@ -45,13 +45,16 @@ func laneLines(l *pb.LaneMeasures) (b output.Fields) {
 	if l.GetElsewhere() {
 		b.Line("Moving", "another cell serves this class now, so its statistics are not shown")
 	}
-	b.Line("Now", attainment(o.GetNow()))
-	b.Line("This period", attainment(o.GetPeriod()))
+	b.Line("Now", attainment(o, o.GetNow()))
+	if o.GetNow().GetLate() > 0 {
+		b.Line("Cause", problem.DelayOfLane(o).Text())
+	}
+	b.Line("This period", attainment(o, o.GetPeriod()))
 	if ended := o.GetPeriodsKept() + o.GetPeriodsMissed(); ended > 0 {
 		b.Linef("Periods met", "%d of %d", o.GetPeriodsKept(), ended)
 	}
 	for _, a := range l.GetMissed() {
-		b.Line("Missed", a.GetStartTime().AsTime().Format(time.RFC3339)+" "+attainment(a))
+		b.Line("Missed", a.GetStartTime().AsTime().Format(time.RFC3339)+" "+attainment(nil, a))
 	}
 	if o.GetReady() > 0 {
 		b.Linef("Waiting", "%d, %d of them late, the oldest for %s",
@@ -109,7 +112,7 @@ func Objectives() output.View[*pb.ObjectiveStatus] {
 		f.Column("PERIOD", complianceText(o.GetPeriod()))
 		f.Column("LATE", o.GetNow().GetLate())
 		f.Column("LONGEST WAIT", output.ProtoDuration(o.GetLongestWait()))
-		f.Column("CAUSE", cmp.Or(cause(o.GetNow()), cause(o.GetPeriod()), output.None))
+		f.Column("CAUSE", cmp.Or(cause(o, o.GetNow()), cause(o, o.GetPeriod()), output.None))
 		f.Column("PROBLEM", problem.Title(o.GetProblem()))
 		f.Column("[CELL]", o.GetCell())
 		f.Column("[WAITING]", o.GetReady())
@@ -211,11 +214,12 @@ func complianceText(a *pb.Attainment) string {
 	}
 }
 
-func attainment(a *pb.Attainment) string {
+// attainment describes a period. o supplies the details of a cause that persists, and may be nil.
+func attainment(o *pb.ObjectiveStatus, a *pb.Attainment) string {
 	text := fmt.Sprintf("%s: %d on time, %d late", complianceText(a), a.GetOnTime(), a.GetLate())
 	switch {
 	case a.GetLate() > 0:
-		return text + "; cause: " + cause(a) + "; condition: " + a.GetCondition()
+		return text + "; cause: " + cause(o, a) + "; condition: " + a.GetCondition()
 	case a.GetOnTime() > 0:
 		return text
 	default:
@@ -223,18 +227,27 @@ func attainment(a *pb.Attainment) string {
 	}
 }
 
-// AddDiagnosis adds a line for each class that has late jobs, in the words of [Tenant], so that
-// commands name the same cause for a delay.
+// AddDiagnosis adds the account of each class that has late jobs.
 func AddDiagnosis(desc *output.Fields, m *pb.GetTenantMeasuresResponse) {
 	for _, l := range m.GetLanes() {
-		if now := l.GetObjective().GetNow(); now.GetLate() > 0 {
-			desc.Line("SLO, "+output.Enum(l.GetClass(), "CLASS_"), attainment(now))
+		o := l.GetObjective()
+		if o.GetNow().GetLate() == 0 {
+			continue
 		}
+
+		delay := problem.DelayOfLane(o)
+		desc.Line("SLO, "+output.Enum(l.GetClass(), "CLASS_"), attainment(o, o.GetNow()))
+		desc.Line("Cause", delay.Text())
+		desc.Line("Responsible", string(delay.Responsible()))
+		desc.Line("Mitigation", delay.Mitigation(cmp.Or(o.GetCell(), "its cell")))
 	}
 }
 
-func cause(a *pb.Attainment) string {
-	return strings.TrimSpace(words(a.GetCause()) + " " + a.GetNeighbour())
+func cause(o *pb.ObjectiveStatus, a *pb.Attainment) string {
+	if a.GetCause() == "" {
+		return ""
+	}
+	return problem.DelayOfPeriod(o, a).Label()
 }
 
 func views(v *pb.ObjectiveViews) string {

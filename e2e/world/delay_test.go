@@ -1,0 +1,297 @@
+package world
+
+import (
+	"html"
+	"net/http"
+	"net/http/httptest"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/fairlead/fairlead/cell/cause"
+	"github.com/fairlead/fairlead/dataplane/console"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/problem"
+)
+
+// delayed is the tenant whose jobs each situation makes late. It is in the second cell.
+const delayed = "late0"
+
+// delaySituation makes the interactive jobs of one tenant late.
+type delaySituation struct {
+	name    string
+	fleet   []workerSpec // two floating workers by default
+	cap     int64
+	provoke func(*isolationRig)
+
+	text   string // of the account
+	who    cause.Party
+	status string // the headline, if the situation is an incident
+}
+
+var threeSeconds = longJobs(2.9, 3.1).interactive()
+
+func backlog(r *isolationRig) { r.enqueue(r.rand, "", delayed, threeSeconds, 200) }
+
+func trickle(r *isolationRig) {
+	r.steady("", []string{delayed}, threeSeconds, 0.2, r.now()+60)
+}
+
+func (r *isolationRig) floodFrom(in string) {
+	r.flood("", r.tenants("flood", in, 1), longJobs(400, 480), 300)
+	r.sleepUntil(70)
+}
+
+func ownDelays() []delaySituation {
+	return []delaySituation{{
+		name: "own backlog", provoke: backlog,
+		text: "more was submitted than a fair share of the slots can run", who: cause.Tenant,
+	}, {
+		name: "running cap", cap: 1, provoke: backlog,
+		text: "the running cap was reached", who: cause.Tenant,
+	}, {
+		name: "running cap beside a flood in another cell", cap: 1, fleet: workersOf(12, 4),
+		provoke: func(r *isolationRig) { r.floodFrom(r.a); trickle(r) },
+		text:    "the running cap was reached", who: cause.Tenant,
+	}, {
+		name: "concurrency key",
+		provoke: func(r *isolationRig) {
+			r.enqueue(r.rand, "", delayed, threeSeconds, 1)
+			job := &pb.JobSpec{
+				Operation: "export", Labels: map[string]string{"n": "0"},
+				ConcurrencyKeys: []*pb.ConcurrencyKey{{Key: "k", Max: 1}},
+			}
+			jobs := slices.Repeat([]*pb.JobSpec{job}, 50)
+			operator{r.forTenant(delayed)}.mustCall(&pb.SubmitBatchRequest{Jobs: jobs})
+		},
+		text: "a concurrency key was full", who: cause.Tenant,
+	}, {
+		name: "budget",
+		provoke: func(r *isolationRig) {
+			r.mustCall(&pb.CreateBudgetRequest{
+				Id: "llm", Limit: "6/m", Operations: map[string]int32{"export": 1},
+			})
+			pause(r.alive, 5*time.Second)
+			backlog(r)
+		},
+		text: "the jobs needed more than a budget allows", who: cause.Tenant,
+	}, {
+		name: "tenant pause",
+		provoke: func(r *isolationRig) {
+			r.mustCall(&pb.PauseTenantRequest{Id: delayed})
+			backlog(r)
+		},
+		text: "an operator paused the jobs", who: cause.Operator,
+	}, {
+		name: "operation pause",
+		provoke: func(r *isolationRig) {
+			r.mustCall(&pb.PauseOperationRequest{Operation: "export"})
+			backlog(r)
+			r.steady("", []string{delayed}, shortJobs, 0.2, 60)
+		},
+		text: "an operator paused export for all tenants", who: cause.Operator,
+	}, {
+		name: "misspelled operation", fleet: workersOf(2, 4, "notify"),
+		provoke: func(r *isolationRig) {
+			r.steady("", []string{"idle-b0"}, shortJobs, 0.2, 60)
+			trickle(r)
+		},
+		text: "no worker offered export, which may be misspelled", who: cause.Tenant,
+	}}
+}
+
+func incidents() []delaySituation {
+	return []delaySituation{{
+		name: "no worker", fleet: workersOf(2, 4, "notify"),
+		provoke: func(r *isolationRig) {
+			backlog(r)
+			r.enqueue(r.rand, "", "idle-b0", threeSeconds, 1)
+		},
+		text: "no worker offered export", who: cause.Platform,
+		status: "No worker in cell-b runs export",
+	}, {
+		name:  "missing labels",
+		fleet: []workerSpec{{slots: 4}, {slots: 4, operations: []string{"notify"}, pinned: true}},
+		provoke: func(r *isolationRig) {
+			r.mustCall(&pb.UpdateCellRequest{
+				Name: r.b, Labels: map[string]string{"residency": "eu"}, SetLabels: true,
+			})
+			pause(r.alive, 20*time.Second)
+			backlog(r)
+		},
+		text: "no worker with the label residency=eu offered export", who: cause.Platform,
+		status: "No worker with the label residency=eu in cell-b runs export",
+	}, {
+		name: "a neighbor's flood", fleet: workersOf(12, 4),
+		provoke: func(r *isolationRig) { r.floodFrom(r.b); trickle(r) },
+		text:    "jobs of flood0 held the slots", who: cause.OtherTenants, status: "flood0 holds",
+	}, {
+		name: "workers busy in another cell", fleet: workersOf(12, 4),
+		provoke: func(r *isolationRig) { r.floodFrom(r.a); trickle(r) },
+		text:    "a backlog in cell-a held the slots", who: cause.OtherTenants,
+		status: "A backlog in cell-a holds slots that are due to cell-b",
+	}}
+}
+
+// Every command and page that explains a delay prints an account from one of these responses.
+// delay.txtar in e2e/commands checks what the commands print.
+func TestEveryViewGivesTheSameAccountOfADelay(t *testing.T) {
+	t.Parallel()
+	for _, s := range slices.Concat(ownDelays(), incidents()) {
+		t.Run(s.name, func(t *testing.T) {
+			if s.fleet == nil {
+				s.fleet = workersOf(2, 4)
+			}
+			runIsolation(t, scenario{seed: 1}, 2, s.fleet, func(r *isolationRig) {
+				r.tenants("late", r.b, 1, func(req *pb.CreateTenantRequest) { req.RunningMax = s.cap })
+				s.provoke(r)
+				pause(r.alive, 40*time.Second)
+				s.check(r)
+			})
+		})
+	}
+}
+
+// The job waits in a cell without workers, while its copy in the target cell is suspended.
+func TestEveryViewGivesTheSameAccountOfAMigration(t *testing.T) {
+	t.Parallel()
+	fleet := []workerSpec{{slots: 8, pinned: true}}
+	runIsolation(t, scenario{seed: 1}, 2, fleet, func(r *isolationRig) {
+		r.tenants("late", r.a, 1)
+		r.mustCall(&pb.UpdateTenantRequest{Id: delayed, Placement: &pb.PlacementRules{}})
+		r.mustCall(&pb.StartMigrationRequest{
+			Tenant: delayed, Target: r.b,
+			Options: &pb.MigrationOptions{Manual: true, CanaryTime: durationpb.New(time.Second)},
+		})
+		switchOver := func(class pb.Class) {
+			r.retryCall("a class moves", &pb.ControlMigrationRequest{
+				Tenant: delayed, Action: pb.MigrationAction_MIGRATION_ACTION_SWITCH, Class: class,
+			})
+		}
+
+		switchOver(pb.Class_CLASS_BATCH)
+		r.enqueue(r.rand, "", delayed, threeSeconds, 1)
+		pause(r.alive, 10*time.Second)
+		switchOver(pb.Class_CLASS_INTERACTIVE)
+		pause(r.alive, 5*time.Second)
+
+		delaySituation{
+			text: "a migration to another cell held the jobs up", who: cause.Platform,
+			status: "A migration holds up jobs in cell-b",
+		}.check(r)
+	})
+}
+
+func (s delaySituation) check(r *isolationRig) {
+	same := func(view string, got cause.Account) {
+		if got.Text() != s.text || got.Responsible() != s.who {
+			r.Errorf("%s blames %s: %s", view, got.Responsible(), got.Text())
+		}
+	}
+	says := func(view, text, want string) {
+		if !strings.Contains(text, want) {
+			r.Errorf("%s does not say %q: %.600s", view, want, text)
+		}
+	}
+	admin := r.forTenant(delayed).withKey(r.keys.admin)
+
+	m := must(call[*pb.GetTenantMeasuresResponse](admin, &pb.GetTenantMeasuresRequest{}))
+	account := problem.DelayOfLane(m.GetLanes()[0].GetObjective())
+	same("tenant explain", account)
+	says("the tenant's page", r.consolePage("tenant?tenant="+delayed), s.text)
+
+	m = must(call[*pb.GetTenantMeasuresResponse](r.forTenant(delayed), &pb.GetTenantMeasuresRequest{}))
+	told := problem.DelayOfLane(m.GetLanes()[0].GetObjective()).Text()
+	if told != account.ForTenant().Text() {
+		r.Errorf("the tenant itself is told: %s", told)
+	}
+
+	list := must(call[*pb.ListObjectivesResponse](r.inCell(r.b),
+		&pb.ListObjectivesRequest{Broken: true}))
+	i := slices.IndexFunc(list.GetObjectives(), func(o *pb.ObjectiveStatus) bool {
+		return o.GetTenant() == delayed
+	})
+	same("slo list", problem.DelayOfLane(append(list.GetObjectives()[max(0, i):], nil)[0]))
+
+	if id := r.longestWaiting(); id != "" {
+		why := must(call[*pb.ExplainJobResponse](admin, &pb.ExplainJobRequest{JobId: id}))
+		same("job explain", problem.Delay(why.GetDelay()))
+
+		page := r.consolePage("job?tenant=" + delayed + "&id=" + id)
+		says("the job's page", page, s.text)
+		if s.who == cause.Operator && strings.Contains(page, "own limits") {
+			r.Error("the job's page counts a pause as the tenant's own limits")
+		}
+	} else if account.Cause != cause.Move {
+		r.Error("no job is waiting")
+	}
+
+	o := must(call[*pb.GetOverviewResponse](r.client, &pb.GetOverviewRequest{}))
+	same("top", problem.DelayOfParty(delayedParty(o)))
+	isDelayed := func(p *pb.Party) bool { return p.GetTenant() == delayed }
+	if s.who != cause.Tenant && slices.ContainsFunc(o.GetFloods(), isDelayed) {
+		r.Error("the overview calls the tenant a flood")
+	}
+
+	report := must(call[*pb.GetIncidentResponse](r.client, &pb.GetIncidentRequest{}))
+	if s.status != "" {
+		says("status", o.GetHealth().String(), s.status)
+		says("incident", report.GetIncident().GetSummary(), s.status)
+	} else if len(o.GetIncidents()) > 0 {
+		r.Errorf("status reports an incident: %s", o.GetIncidents()[0].GetSummary())
+	} else if o.GetOwnDoing()[0].GetTenant() == delayed && report.GetIncident() == nil {
+		says("incident", report.GetVerdict().String(), s.text)
+	}
+}
+
+func delayedParty(o *pb.GetOverviewResponse) *pb.Party {
+	parties := slices.Clone(o.GetOwnDoing())
+	for _, x := range o.GetIncidents() {
+		parties = append(parties, x.GetParties()...)
+	}
+
+	for _, p := range parties {
+		if p.GetTenant() == delayed {
+			return p
+		}
+	}
+	return nil
+}
+
+// longestWaiting returns the delayed tenant's oldest ready job, or "" if it has none.
+func (r *isolationRig) longestWaiting() string {
+	list := must(call[*pb.ListJobsResponse](r.forTenant(delayed), &pb.ListJobsRequest{
+		States: []pb.JobState{pb.JobState_JOB_STATE_READY}, Operation: "export", PageSize: 500,
+	}))
+	if len(list.GetJobs()) == 0 {
+		return ""
+	}
+
+	return slices.MinFunc(list.GetJobs(), func(a, b *pb.Job) int {
+		return a.GetCreateTime().AsTime().Compare(b.GetCreateTime().AsTime())
+	}).GetId()
+}
+
+// adminCalls sends the console's API calls with the admin's API key.
+type adminCalls struct{ *world }
+
+func (a adminCalls) Do(req *http.Request) (*http.Response, error) {
+	req.Header.Set("Authorization", "Bearer "+a.keys.admin)
+	return transport{net: a.net, alive: a.alive}.RoundTrip(req)
+}
+
+func (r *isolationRig) consolePage(path string) string {
+	ctx := console.WithCaller(r.alive, console.Caller{
+		Scopes: []string{"admin"}, HTTP: adminCalls{r.world}, URL: "https://" + gatewayName,
+	})
+
+	w := httptest.NewRecorder()
+	req := httptest.NewRequestWithContext(ctx, http.MethodGet, console.Prefix+path, nil)
+	console.New(console.Config{}).ServeHTTP(w, req)
+	_, body, _ := strings.Cut(w.Body.String(), "<main")
+	return html.UnescapeString(regexp.MustCompile(`<[^>]*>`).ReplaceAllString(body, ""))
+}

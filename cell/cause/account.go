@@ -8,7 +8,7 @@ type Account struct {
 	Diagnosis
 
 	// Limit refines OwnLimit. It is empty if the limit is not known.
-	Limit Limit
+	Limit Restraint
 	// Operation is the one that is paused, or that no worker offers.
 	Operation cell.Operation
 	// Labels are required by the cell, and lacking in all workers that offer Operation.
@@ -17,27 +17,27 @@ type Account struct {
 	NeighbourCell cell.ID
 }
 
-// Limit is the kind of limit or pause that held jobs back. The values are the API's.
-type Limit string
+// Restraint is the kind of limit or pause that held jobs back. The values are the API's.
+type Restraint string
 
-// The limits.
+// The restraints.
 const (
-	RunningCap        Limit = "running_cap"
-	ConcurrencyKey    Limit = "concurrency_key"
-	StartRate         Limit = "start_rate"
-	ComputeLimit      Limit = "limit"
-	OrganizationLimit Limit = "organization_limit"
-	Paused            Limit = "paused"           // the tenant, or a part of its work
-	OperationPaused   Limit = "operation_paused" // for all tenants
+	RunningCap        Restraint = "running_cap"
+	ConcurrencyKey    Restraint = "concurrency_key"
+	StartRate         Restraint = "start_rate"
+	ComputeLimit      Restraint = "limit"
+	OrganizationLimit Restraint = "organization_limit"
+	Paused            Restraint = "paused"           // the tenant, or a part of its work
+	OperationPaused   Restraint = "operation_paused" // for all tenants
 )
 
 // IsPause reports whether an operator stopped the jobs.
-func (l Limit) IsPause() bool { return l == Paused || l == OperationPaused }
+func (l Restraint) IsPause() bool { return l == Paused || l == OperationPaused }
 
 // Details holds the latest particulars of each cause that a lane has had. They outlast the
 // condition itself, because jobs count as late for minutes afterwards.
 type Details struct {
-	Limit             Limit
+	Limit             Restraint
 	Paused, Unoffered cell.Operation
 	Labels            []string
 	NeighbourCell     cell.ID

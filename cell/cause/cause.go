@@ -115,7 +115,7 @@ func (e *Evidence) Add(w *cell.Wait, within time.Duration) {
 }
 
 // Limit returns the limit that held the jobs back longest, or "" if none did.
-func (e *Evidence) Limit() (limit Limit) {
+func (e *Evidence) Limit() (limit Restraint) {
 	if _, direct := e.directCause(); e.Cap > 0 && !direct {
 		return RunningCap
 	}
@@ -123,7 +123,7 @@ func (e *Evidence) Limit() (limit Limit) {
 	var longest float32
 	for p, seconds := range e.parts {
 		if part := cell.WaitPart(p); pointsTo(part) == OwnLimit && seconds > longest {
-			limit, longest = Limit(part.String()), seconds
+			limit, longest = Restraint(part.String()), seconds
 		}
 	}
 	return limit

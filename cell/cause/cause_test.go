@@ -166,7 +166,8 @@ func TestEveryAccountHasItsOwnWords(t *testing.T) {
 		var w cell.Wait
 		var e cause.Evidence
 		w.Parts[p] = time.Minute
-		if e.Add(&w, time.Second); e.Limit() != "" {
+		e.Add(&w, time.Second)
+		if e.Limit() != "" {
 			d := cause.Details{Limit: e.Limit()}
 			all = append(all, d.Account(cause.Diagnosis{Cause: cause.OwnLimit}))
 		}

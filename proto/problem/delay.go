@@ -25,7 +25,7 @@ func DelayTo(a cause.Account, operator bool) *pb.DelayAccount {
 // Delay converts an account from the API.
 func Delay(m *pb.DelayAccount) cause.Account {
 	return cause.Account{
-		Diagnosis: diagnosis(m.GetCause(), m.GetNeighbour()), Limit: cause.Limit(m.GetLimit()),
+		Diagnosis: diagnosis(m.GetCause(), m.GetNeighbour()), Limit: cause.Restraint(m.GetLimit()),
 		Operation: cell.Operation(m.GetOperation()), Labels: m.GetWorkerLabels(),
 		NeighbourCell: cell.ID(m.GetNeighbourCell()),
 	}

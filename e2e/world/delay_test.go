@@ -147,7 +147,9 @@ func TestEveryViewGivesTheSameAccountOfADelay(t *testing.T) {
 				s.fleet = workersOf(2, 4)
 			}
 			runIsolation(t, scenario{seed: 1}, 2, s.fleet, func(r *isolationRig) {
-				r.tenants("late", r.b, 1, func(req *pb.CreateTenantRequest) { req.RunningMax = s.cap })
+				r.tenants("late", r.b, 1, func(req *pb.CreateTenantRequest) {
+					req.RunningMax = s.cap
+				})
 				s.provoke(r)
 				pause(r.alive, 40*time.Second)
 				s.check(r)
@@ -204,7 +206,8 @@ func (s delaySituation) check(r *isolationRig) {
 	same("tenant explain", account)
 	says("the tenant's page", r.consolePage("tenant?tenant="+delayed), s.text)
 
-	m = must(call[*pb.GetTenantMeasuresResponse](r.forTenant(delayed), &pb.GetTenantMeasuresRequest{}))
+	m = must(call[*pb.GetTenantMeasuresResponse](r.forTenant(delayed),
+		&pb.GetTenantMeasuresRequest{}))
 	told := problem.DelayOfLane(m.GetLanes()[0].GetObjective()).Text()
 	if told != account.ForTenant().Text() {
 		r.Errorf("the tenant itself is told: %s", told)

@@ -18,7 +18,8 @@ func DelayTo(a cause.Account, operator bool) *pb.DelayAccount {
 	}
 	return &pb.DelayAccount{
 		Cause: a.Cause.String(), Limit: string(a.Limit), Operation: string(a.Operation),
-		WorkerLabels: a.Labels, Neighbour: string(a.Neighbour), NeighbourCell: string(a.NeighbourCell),
+		WorkerLabels: a.Labels, Neighbour: string(a.Neighbour),
+		NeighbourCell: string(a.NeighbourCell),
 	}
 }
 
@@ -67,7 +68,8 @@ func DelayOfIncident(x *pb.Incident) cause.Account {
 	affected := func(p *pb.Party) bool { return p.GetRole() == pb.PartyRole_PARTY_ROLE_HARMED }
 	if i := slices.IndexFunc(x.GetParties(), affected); i >= 0 && a.Cause == cause.NoWorker {
 		worst := x.GetParties()[i]
-		a.Operation, a.Labels = cell.Operation(worst.GetUnoffered()), worst.GetDelay().GetWorkerLabels()
+		a.Operation = cell.Operation(worst.GetUnoffered())
+		a.Labels = worst.GetDelay().GetWorkerLabels()
 	}
 	return a
 }

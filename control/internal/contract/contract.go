@@ -130,9 +130,9 @@ func whose(c cause.Cause) string {
 		return unknown
 	case cause.Tenant:
 		return yours
-	default:
-		return ours
+	case cause.Operator, cause.OtherTenants, cause.Platform:
 	}
+	return ours
 }
 
 // settled returns an hour's late and total job counts for summing across hours. A job is overdue in

@@ -121,7 +121,8 @@ func breachedStatus(now time.Time, o *pb.GetOverviewResponse, sum *pb.CellOvervi
 				"within 30 s.")
 	}
 	for _, p := range o.OwnDoing {
-		if x.NeighbourCell != "" && p.Cell == x.NeighbourCell && cause.Named(p.Cause) == cause.OwnVolume {
+		if x.NeighbourCell != "" && p.Cell == x.NeighbourCell &&
+			cause.Named(p.Cause) == cause.OwnVolume {
 			v.Notes = append(v.Notes, fmt.Sprintf("%s has the largest backlog in %s.", p.Tenant, p.Cell))
 			break
 		}

@@ -8,13 +8,8 @@ type LiveCounts struct{ Delayed, Ready, Leased int32 }
 func (c LiveCounts) total() int64 { return int64(c.Delayed) + int64(c.Ready) + int64(c.Leased) }
 
 func (c *LiveCounts) add(st JobState, n int64) {
-	counter := &c.Ready
-	if st == Delayed {
-		counter = &c.Delayed
-	} else if st == Leased {
-		counter = &c.Leased
-	}
-	*counter += int32(n) //nolint:gosec // 1 or -1
+	counters := [...]*int32{Delayed: &c.Delayed, Ready: &c.Ready, Leased: &c.Leased}
+	*counters[st] += int32(n) //nolint:gosec // 1 or -1
 }
 
 // operations counts a lane's live jobs by operation and state. It is derived from the jobs and not

@@ -27,8 +27,8 @@ func WithoutColors(s string) string {
 
 // cutColor returns the text after the color sequence that s completes, or else s.
 func cutColor(s string) (rest string, found bool) {
-	if rest, found = strings.CutPrefix(s, "(B"); found { // part of terminfo's reset
-		return rest, true
+	if after, ok := strings.CutPrefix(s, "(B"); ok { // part of terminfo's reset
+		return after, true
 	}
 
 	rest, found = strings.CutPrefix(s, "[")

@@ -211,7 +211,7 @@ func failureStat(recent *pb.GetSeriesResponse) stat {
 		}
 		if all > 0 {
 			s.Value = link{failedShare(failed, all), href("failures", "state", stateFailing)}
-			s.Note = display.Number(failed) + " of " + display.Number(all) + " in the last " +
+			s.Note = display.Number(failed) + " of " + display.Number(all) + " in " +
 				display.Number(int64(period.Minutes())) + " min"
 			if throttled > 0 {
 				s.Note += "; " + display.Number(throttled) + " throttled"

@@ -3,7 +3,6 @@ package console
 import (
 	"slices"
 	"testing"
-	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -12,8 +11,10 @@ import (
 )
 
 func TestTimelineSeparatesTheTimeSpentFinished(t *testing.T) {
-	at := func(second int64) *timestamppb.Timestamp { return &timestamppb.Timestamp{Seconds: 1e9 + second} }
-	seconds := func(n time.Duration) *durationpb.Duration { return durationpb.New(n * time.Second) }
+	at := func(second int64) *timestamppb.Timestamp {
+		return &timestamppb.Timestamp{Seconds: 1e9 + second}
+	}
+	seconds := func(n int64) *durationpb.Duration { return &durationpb.Duration{Seconds: n} }
 	attempts := []*pb.Attempt{
 		{Number: 1, Worker: "w", StartTime: at(0), Duration: seconds(2)},
 		{Number: 2, Worker: "w", StartTime: at(10), Duration: seconds(2)},

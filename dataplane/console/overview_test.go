@@ -138,7 +138,7 @@ func TestFailureTileCountsThrottledAttemptsApart(t *testing.T) {
 	s := failureStat(&pb.GetSeriesResponse{
 		Step: durationpb.New(time.Minute), Points: []*pb.SeriesPoint{{Failed: 4, Throttled: 12}},
 	})
-	if want := "4 of 16 in the last 2 min; 12 throttled"; s.Note != want {
+	if want := "4 of 16 in 2 min; 12 throttled"; s.Note != want {
 		t.Errorf("got %q, want %q", s.Note, want)
 	}
 }

@@ -29,11 +29,10 @@ func (r *roundTrips) fastest() time.Duration {
 // RoundTrip returns the network's part of a commit: the round trip from this leader to the nearest
 // majority. It returns 0 for a sole voter, and while no majority responds.
 func (g *Group) RoundTrip() time.Duration {
-	node := g.network.node.Load()
-	if node == nil {
+	if g.network == nil {
 		return 0
 	}
-	return g.network.majorityRoundTrip(node.GetConfiguration().Configuration())
+	return g.network.majorityRoundTrip(g.network.node.Load().GetConfiguration().Configuration())
 }
 
 func (n *network) noteRoundTrip(id raft.ServerID, took time.Duration) {

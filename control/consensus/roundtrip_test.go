@@ -73,3 +73,12 @@ func TestOnlyALastingDelayRaisesTheRoundTrip(t *testing.T) {
 		t.Errorf("after the route changed, the round trip is %v, want 1s", got)
 	}
 }
+
+func TestAGroupWithoutANetworkHasNoRoundTrip(t *testing.T) {
+	g := openGroup(t, tempConfig(t), &fakeMachine{})
+	defer closeGroup(t, g)
+
+	if got := g.RoundTrip(); got != 0 {
+		t.Errorf("the round trip is %v, want 0", got)
+	}
+}

@@ -16,6 +16,9 @@ func (l *Leader) sealOutcome(c *Call, r *Report, o *Outcome) {
 	if le != nil && le.token != o.Token {
 		le = nil
 	}
+	if le != nil {
+		c.freed[le.laneState.lane.Class.Index()]++
+	}
 
 	j, result := l.checkOutcome(r, le, f)
 	if result.Err != nil || result.Duplicate {

@@ -66,6 +66,7 @@ type sharedSession struct {
 	extra  int64          // see [sched.Sharing.AddExtra]
 	size   int64          // its slots in its last turn, which was at turnAt
 	turnAt cell.Instant
+	wonAt  [2]cell.Instant // when each class last won a turn
 
 	blamed, exposed bool // see blame and expose
 }
@@ -100,6 +101,11 @@ func (l *Leader) openTurn(s *session, p *Poll) {
 	if p.Want > 0 {
 		s.size, s.turnAt = p.Slots, l.draft.now
 	}
+	for i, won := range p.Turn.Won {
+		if won > 0 {
+			s.wonAt[i] = l.draft.now
+		}
+	}
 	if e := p.Turn.Elsewhere; e != nil {
 		l.sched.Sharing().Observe(e)
 	}
@@ -117,31 +123,37 @@ func (l *Leader) roomFor(c *Call) (slot, room bool) {
 	case c.Poll != nil:
 		return slot && int64(c.granted) < c.Poll.Turn.Free, room
 	case l.sched.Sharing().Contested():
-		return false, room && c.granted < l.refillMax(s, c.Report)
+		return false, room
 	default:
 		return slot, room
 	}
 }
 
-// barred returns the classes that have used up their parts of a call's turn. A cell without rivals
-// chooses the class itself, because its choice can delay no other cell.
+// barred returns the classes that have used up their parts of a call. A cell without rivals chooses
+// the class itself, because its choice can delay no other cell.
 func (l *Leader) barred(c *Call) (classes [2]bool) {
-	if c.Poll == nil || c.Poll.Turn == nil || !l.sched.Sharing().Contested() {
+	if !c.session.shared() || !l.sched.Sharing().Contested() {
 		return classes
 	}
-	for i, won := range c.Poll.Turn.Won {
-		classes[i] = c.byClass[i] >= won
+
+	for i := range classes {
+		classes[i] = c.byClass[i] >= l.classJobsMax(c, i)
 	}
 	return classes
 }
 
-// refillMax returns how many jobs a report may fetch. When a turn is over, the cell gives up the worker
-// gradually, so that it keeps busy if the next turn goes to this cell again.
-func (l *Leader) refillMax(s *session, r *Report) int {
-	if l.draft.now.Sub(s.turnAt) < turnLasts {
-		return r.Want
+// classJobsMax returns how many jobs of class i a shared worker's call may get: those won in a
+// turn, or those that a report replaces. When the class's turn is over, the cell gives up its slots
+// gradually, so that the worker keeps busy if the next turn goes to this cell again.
+func (l *Leader) classJobsMax(c *Call, i int) int64 {
+	switch {
+	case c.Poll != nil:
+		return c.Poll.Turn.Won[i]
+	case l.draft.now.Sub(c.session.wonAt[i]) < turnLasts:
+		return c.freed[i]
+	default:
+		return c.freed[i] / 2
 	}
-	return r.Want / 2
 }
 
 // publishStatus gives the cell's status to this entry's turns, and to the watches that need it.

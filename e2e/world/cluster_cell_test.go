@@ -72,7 +72,7 @@ func cellConfig(p *process) cellserver.Config {
 	cfg.Leader.Level, cfg.Leader.Limits = command.FeatureLevelMax(), w.cellLimits()
 	cfg.Leader.RetryHold = jobTimeMax
 	if w.batchShares != nil {
-		batch := w.batchShares[slices.Index(w.cellNames(), string(p.peer.Cell))]
+		batch := w.batchShares[slices.Index(w.cellNames(), p.peer.Cell)]
 		classes := &cfg.Leader.Sched.Bulkheads
 		classes[0].NominalParts, classes[1].NominalParts = 1000-batch, batch
 	}

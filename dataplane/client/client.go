@@ -97,7 +97,7 @@ type Config struct {
 	// level. By default nothing is logged.
 	Log *slog.Logger
 	// BatchesInFlight limits a tenant's concurrent requests of coalesced Submit calls. The default
-	// is 1; higher values help only on high-latency links.
+	// is 1. Higher values help on high-latency links, and with payloads of 16 KiB or more.
 	BatchesInFlight int
 	// TenantBatchesInFlight limits those requests across all tenants. The default is 256. At the
 	// limit, tenants are served round-robin.

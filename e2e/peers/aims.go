@@ -69,6 +69,7 @@ func clusterRows() []row {
 	}
 	light("", "cluster-light")
 	light(" beside 16 KiB", "cluster-light-16k")
+	light(" at 2 ms", "cluster-light-2ms")
 	for _, system := range []string{sysCells, sysCrowd} {
 		table = append(table, row{
 			name: "growth: CPU per job, " + strings.TrimPrefix(system, sysFairlead+", "), unit: cpu,

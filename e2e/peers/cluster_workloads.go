@@ -158,11 +158,20 @@ func lightTenant(ctx context.Context, o options, q queue) (figures, error) {
 // besideNeighbor measures one tenant's large submissions and batches, first alone and then beside a
 // neighbor that submits a small job every second.
 func besideNeighbor(ctx context.Context, o options, q queue) (figures, error) {
+	f, ok := q.(*fairlead)
+	if !ok {
+		return nil, errors.ErrUnsupported
+	}
+	plain, err := f.dialJSON() // the SDK would combine the submissions
+	if err != nil {
+		return nil, err
+	}
+
 	large := o
 	large.documents = newDocuments(16 << 10)
 	steps := func(shape string) []step {
 		return []step{
-			{shape + " large", func() (figures, error) { return submissions(callers, 1)(ctx, large, q) }},
+			{shape + " large", func() (figures, error) { return submissions(callers, 1)(ctx, large, plain) }},
 			{shape + " batches", func() (figures, error) { return submissions(16, 100)(ctx, o, q) }},
 		}
 	}

@@ -63,6 +63,7 @@ func workloads() []workload {
 			name: "cluster-light-16k", run: lightTenant, systems: []string{sysCluster},
 			payloadBytes: 16 << 10,
 		},
+		{name: "cluster-light-2ms", run: lightTenant, systems: []string{sysCluster}, network: zones},
 		{name: "cluster-2ms", run: clusterRates, systems: clusters(), network: zones},
 		{
 			name: "cluster-2ms-4k", run: clusterRates, systems: clusters(),

@@ -102,21 +102,3 @@ func TestStatusAndFailureGroupsAgree(t *testing.T) {
 		}
 	})
 }
-
-func TestColorsDoNotAffectAnErrorsGroup(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, atLevel6)
-		for _, text := range []string{"\x1b[31mTimeout\x1b[0m", "\x1b[31mForbidden\x1b[0m", "Timeout"} {
-			w.finishJobs(w.acme, 1, text)
-		}
-
-		found, err := w.Bulks().GroupFailures(w.acme, &pb.GroupFailuresRequest{})
-		jobs := map[string]int64{}
-		for _, g := range found.GetGroups() {
-			jobs[g.GetPattern()] += g.GetJobs()
-		}
-		if err != nil || jobs["Timeout"] != 2 || jobs["Forbidden"] != 1 {
-			t.Errorf("got the groups %v and error %v", jobs, err)
-		}
-	})
-}

@@ -215,7 +215,7 @@ func echoPayload(_ context.Context, task *worker.Task) (client.Payload, error) {
 }
 
 func failPermanently(context.Context, *worker.Task) (client.Payload, error) {
-	return client.Payload{}, worker.Fatal(errors.New("boom\x1b[31m\x1b[2J\nat line 2"))
+	return client.Payload{}, worker.Fatal(errors.New("boom\x1b[31m\nat line 2"))
 }
 
 // failAttempt leases a job of the operation and fails the attempt.

@@ -16,7 +16,8 @@
 //     recovers a lost grant from the worker's next list of leases.
 //   - Gateways do not coordinate. A worker has one poll at a time, and every count of slots in use
 //     comes from the cells.
-//   - No poll waits for a cell longer than [Patience].
+//   - No poll waits for a cell longer than [Patience], and no job waits for a cell whose last turn
+//     was late.
 //   - A worker gets jobs only from cells whose labels it has.
 //
 // The package is pure and not safe for concurrent use.

@@ -30,6 +30,7 @@ type source struct {
 	added     cell.Instant
 	heard     cell.Instant // when its last status arrived
 	downSince cell.Instant // 0 while it is reachable
+	slow      bool         // its last turn was late
 	status    *sharing.Status
 	bids      []*bid
 	turns     []*Turn                   // in flight

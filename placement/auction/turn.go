@@ -88,6 +88,7 @@ func (t *Turn) reserves(now cell.Instant) bool {
 func (b *Board) Finish(now cell.Instant, t *Turn, result Result) {
 	w, s := t.worker, t.source
 	t.Result, t.finished = result, now
+	s.slow = t.late(now)
 	w.turns = without(w.turns, t)
 	s.turns = without(s.turns, t)
 	if t.total != nil {

@@ -97,7 +97,8 @@ func (b *Board) Open(now cell.Instant, p *Poll) (bool, error) {
 func (b *Board) Respond(now cell.Instant, session string) (turns []*Turn, again cell.Instant) {
 	w := b.workers[session]
 	for _, t := range w.turns {
-		if !t.late(now) {
+		// A cell that stays slow would delay the others' jobs by Patience in each of its turns.
+		if !t.late(now) && (!t.source.slow || len(w.inbox) == 0) {
 			return nil, t.began.Add(Patience)
 		}
 	}

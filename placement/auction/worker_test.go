@@ -39,6 +39,33 @@ func TestSlowCellsJobsGoWithTheNextPoll(t *testing.T) {
 	r.want(r.respond("w"), map[cell.ID]int64{"slow": 1})
 }
 
+func TestJobsDoNotWaitAgainForACellThatWasLate(t *testing.T) {
+	r, late := leaveSlowCellBehind(t)
+	r.open(pollOf("w", 2, 4))
+	r.grant(late)
+	r.respond("w")
+
+	// beginBoth returns the slow cell's turn, after the fast cell has granted a job.
+	beginBoth := func(sequence int64) *Turn {
+		r.show("slow", r.status(oneJob()))
+		slow := r.only(r.open(pollOf("w", sequence, 4)))
+		r.show("fast", r.status(oneJob()))
+		r.grant(r.only(r.Next(r.now)))
+		return slow
+	}
+	timely := beginBoth(3)
+	r.want(r.respond("w"), map[cell.ID]int64{"fast": 1})
+
+	r.open(pollOf("w", 4, 4))
+	r.grant(timely)
+	r.want(r.respond("w"), map[cell.ID]int64{"slow": 1})
+
+	beginBoth(5)
+	if _, again := r.Respond(r.now, "w"); again == 0 {
+		t.Error("the poll does not wait for a cell that has recovered")
+	}
+}
+
 func TestLateJobsAreReturnedAfterAPollElsewhere(t *testing.T) {
 	r, slow := leaveSlowCellBehind(t)
 	r.open(pollOf("w", 3, 4))

@@ -122,8 +122,8 @@ func (b *fileSubmitter) summarize(dryRun bool) error {
 	}
 	return failure.Newf(b.code, "%d of %d lines were rejected", b.rejected, b.rejected+b.accepted).
 		Fix("correct the lines listed above, and submit the whole file again with " +
-			"--idempotency-key " + display.ShellWord(b.run.key) + ", which creates no " +
-			"duplicate jobs")
+			"--idempotency-key " + display.ShellWord(b.run.key) + "; add and remove no lines, " +
+			"because earlier jobs are recognized by their position")
 }
 
 // submitAll submits lines as they arrive, and flushes whenever the input pauses.

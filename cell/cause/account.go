@@ -25,6 +25,7 @@ const (
 	RunningCap        Restraint = "running_cap"
 	ConcurrencyKey    Restraint = "concurrency_key"
 	StartRate         Restraint = "start_rate"
+	Throttled         Restraint = "throttled" // by the provider that the jobs call
 	ComputeLimit      Restraint = "limit"
 	OrganizationLimit Restraint = "organization_limit"
 	Paused            Restraint = "paused"           // the tenant, or a part of its work
@@ -73,6 +74,7 @@ const (
 	Nobody       Party = "unknown"
 	Tenant       Party = "the tenant"
 	Operator     Party = "an operator"
+	Provider     Party = "the provider that the jobs call"
 	OtherTenants Party = "other tenants"
 	Platform     Party = "the platform"
 )
@@ -84,6 +86,8 @@ func (a Account) Responsible() Party {
 		return Nobody
 	case a.Limit.IsPause():
 		return Operator
+	case a.Limit == Throttled:
+		return Provider
 	case a.Cause.Own():
 		return Tenant
 	case a.Cause.ByOthers():

@@ -10,7 +10,7 @@ import (
 // Label returns the account in a few words, for a table.
 func (a Account) Label() string {
 	name := a.Cause.String()
-	if a.Limit.IsPause() {
+	if a.Limit.IsPause() || a.Limit == Throttled {
 		name = string(a.Limit)
 	}
 
@@ -67,7 +67,9 @@ func (a Account) limitText() string {
 	case ConcurrencyKey:
 		return "a concurrency key was full"
 	case StartRate:
-		return "the jobs were throttled or at their start rate limit"
+		return "the start rate limit was reached"
+	case Throttled:
+		return "a provider throttled the jobs"
 	case ComputeLimit:
 		return "the compute limit was reached"
 	case OrganizationLimit:
@@ -155,6 +157,8 @@ func (a Account) Mitigation(in string) string {
 	case a.Cause == Neighbour, a.Neighbour != "":
 		return "Capping the running jobs of " + cmp.Or(string(a.Neighbour), "the largest tenants") +
 			" frees slots as jobs finish. Only adding workers helps sooner."
+	case a.Limit == Throttled:
+		return "The jobs speed up when the provider accepts them again. More workers do not help."
 	case a.Limit == OperationPaused:
 		return "The jobs start when the pause is lifted: see fairlead operation list."
 	case a.Limit == Paused:

@@ -35,8 +35,8 @@ const (
 // its last jobs do not look like a victim's.
 func (a *activity) nextStatus(x *laneData, bySLO Status) Status {
 	ownFault := x.limited && !x.drained && x.ready > 0 || bySLO == SelfDelayed
-	// Paused jobs pile up however few the tenant submits.
-	piled := ownFault && x.slots > 0 && !x.paused
+	// Paused or throttled jobs pile up however few the tenant submits.
+	piled := ownFault && x.slots > 0 && !x.paused && !x.throttled
 	switch {
 	case bySLO == Affected:
 		return Affected

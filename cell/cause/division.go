@@ -34,8 +34,10 @@ type Class struct {
 	Lent cell.Rate
 	// Away is the capacity that is due to the cell but serves other cells. It is divided too, for
 	// the same reason. Flooded is set if one of those cells has a backlog.
-	Away          cell.Rate
-	Flooded       bool
+	Away    cell.Rate
+	Flooded bool
+	// Light is set if the cell has so few jobs that none would wait if it had the fleet to itself.
+	Light         bool
 	Lanes         []Lane // all that ran or waited
 	Organizations []allocate.Organization
 }
@@ -69,6 +71,9 @@ type Division struct {
 	// away is set if other cells have more of the lanes' capacity than any local flood or the other
 	// class.
 	away, flooded bool
+	// crowdedOut is set if the lanes wait only because another cell is flooded. A share of a slot or
+	// two is too coarse to say that they ask for too much.
+	crowdedOut bool
 }
 
 // Divide prepares the diagnosis of a class in O(n log n) time. It returns the errors of
@@ -92,7 +97,7 @@ func Divide(c Class) (*Division, error) {
 		return nil, fmt.Errorf("dividing the class's usage: %w", err)
 	}
 	d.Shares = plan.Claims
-	d.away = c.Away > c.Lent
+	d.away, d.crowdedOut = c.Away > c.Lent, c.Light && c.Flooded
 	for i, s := range d.Shares {
 		d.away = d.away && (d.modest(i) || c.Lanes[i].Used < c.Away)
 		if d.Claims[i].Demand > 0 {
@@ -141,7 +146,7 @@ func (d *Division) modest(lane int) bool {
 }
 
 // Displaced reports whether a lane is within its share, but its slots serve other cells.
-func (d *Division) Displaced(lane int) bool { return d.away && d.modest(lane) }
+func (d *Division) Displaced(lane int) bool { return d.crowdedOut || d.away && d.modest(lane) }
 
 // CatchingUp reports whether an already late lane's earlier cause still applies, because the lane
 // is clearing its backlog faster than it arrived. If it were diagnosed again, every victim would be
@@ -165,7 +170,9 @@ func (d *Division) CatchingUp(lane int, e *Evidence, was Cause) bool {
 }
 
 // Noisy reports whether a lane asks for more than its share, and for much more than the others.
-func (d *Division) Noisy(lane int) bool { return d.exceeds(lane) && d.standsOut(lane) }
+func (d *Division) Noisy(lane int) bool {
+	return !d.crowdedOut && d.exceeds(lane) && d.standsOut(lane)
+}
 
 func (d *Division) exceeds(lane int) bool {
 	return float64(d.Shares[lane].Short) > shortMax*float64(d.Claims[lane].Demand)

@@ -35,7 +35,7 @@ func (r *Round) noteDetails(t *lateness, x *laneData) {
 	switch c := x.diagnosis.Cause; {
 	case x.evidence == nil, x.catchingUp: // the earlier cause still applies, with its details
 	case c == cause.OwnLimit:
-		noteLimit(d, x, t.pause)
+		t.noteLimit(x)
 	case (c == cause.NoWorker || c == cause.UnknownOperation) && x.unoffered != "":
 		d.Unoffered, d.Labels = x.unoffered, r.fleet.missingLabels(x.unoffered)
 	case c == cause.Neighbour && x.displaced:
@@ -45,11 +45,12 @@ func (r *Round) noteDetails(t *lateness, x *laneData) {
 	}
 }
 
-func noteLimit(d *cause.Details, x *laneData, pause *tenancy.Pause) {
+func (t *lateness) noteLimit(x *laneData) {
+	d, pause := &t.details, t.pause
 	switch limit := x.evidence.Limit(); {
 	case limit == cause.StartRate && x.throttled: // a wait's breakdown has one part for both
 		d.Limit = cause.Throttled
-	case limit == cause.StartRate && !x.paced && d.Limit != cause.StartRate:
+	case limit == cause.StartRate && !t.paced && d.Limit != cause.StartRate:
 		d.Limit = cause.Throttled // the provider has recovered, and the tenant has no start rate
 	case limit != cause.Paused:
 		d.Limit = limit

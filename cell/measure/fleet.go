@@ -57,6 +57,20 @@ func (r *Round) awaySlots(p *pool) float64 {
 	return away * float64(max(1, p.slots)) / float64(max(1, r.cell.Slots))
 }
 
+// isLight reports whether a pool has only small lanes, whose jobs the fleet could run all at once.
+func (r *Round) isLight(p *pool) bool {
+	var jobs int64
+	for _, lanes := range p.lanes {
+		for _, l := range lanes {
+			if !l.small && l.running+l.ready > 0 {
+				return false
+			}
+			jobs += l.running + l.ready
+		}
+	}
+	return jobs <= r.fleet.Slots
+}
+
 // ShortLoad is the average usage of a lane's short jobs, for which the scheduler holds slots.
 type ShortLoad struct {
 	Operation cell.Operation // of the latest one

@@ -99,6 +99,22 @@ func (x *Incident) NoisyNeighbor() cell.TenantID {
 
 func forSlots(c cause.Cause) bool { return c == cause.TooFewWorkers || c == cause.Neighbour }
 
+// contended reports whether jobs waited because other jobs had the slots or a budget.
+func contended(c cause.Cause) bool { return forSlots(c) || c == cause.Drained }
+
+func lacksWorker(c cause.Cause) bool { return c == cause.NoWorker || c == cause.UnknownOperation }
+
+// onlyContended reports whether jobs are late because of contention, and none because it
+// lacks a worker. An incident of missing workers then gives way to a new one.
+func (x *classRound) onlyContended() bool {
+	lateFor := func(is func(cause.Cause) bool) bool {
+		return slices.ContainsFunc(x.lanes, func(l *laneData) bool {
+			return l.late > 0 && is(l.diagnosis.Cause)
+		})
+	}
+	return lateFor(contended) && !lateFor(func(c cause.Cause) bool { return c == cause.NoWorker })
+}
+
 // relapses reports whether new lateness belongs to this incident.
 func (x *Incident) relapses(now cell.Instant, v cause.Diagnosis) bool {
 	same := x.Cause == v.Cause || forSlots(x.Cause) && forSlots(v.Cause)
@@ -179,6 +195,9 @@ func (r *Round) followLateness(t *lateness, x *laneData, p *Party) bool {
 	if x.late > 0 {
 		t.lastLate, t.uncounted = r.began, t.uncounted+max(0, x.late-p.Overdue)
 	}
+	if x.late == 0 && p.Now.Cause == cause.NoWorker && r.classes[p.Lane.Class.Index()].contentionOnly {
+		t.lastLate = 0 // its incident is over, and it has no part in the next one
+	}
 	if r.began.Sub(t.lastLate) > min(max(calmMin, calmSLOs*p.Objective.Within), calmMax) {
 		t.uncounted, t.own = 0, cause.Unknown
 		return false
@@ -232,6 +251,10 @@ func (r *Round) conclude() {
 		if h.lanes == 0 {
 			x.end()
 			continue
+		}
+		if x != nil && x.Cause == cause.NoWorker && r.classes[i].contentionOnly &&
+			contended(h.tally.Diagnosis().Cause) {
+			x.end()
 		}
 		offers := h.affected[0].offers
 		h.holders, h.slots = r.seen.holders.of(offers), r.cell.slotsOf(offers)

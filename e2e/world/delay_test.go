@@ -1,6 +1,8 @@
 package world
 
 import (
+	"cmp"
+	"errors"
 	"html"
 	"net/http"
 	"net/http/httptest"
@@ -14,6 +16,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell/cause"
 	"github.com/fairlead/fairlead/dataplane/console"
+	sdkworker "github.com/fairlead/fairlead/dataplane/worker"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/problem"
 )
@@ -25,8 +28,10 @@ const delayed = "late0"
 type delaySituation struct {
 	name    string
 	fleet   []workerSpec // two floating workers by default
+	cells   int          // that are pooled, if not the usual two
 	cap     int64
 	provoke func(*isolationRig)
+	after   time.Duration // until the check; 40 s by default
 
 	text   string // of the account
 	who    cause.Party
@@ -44,6 +49,48 @@ func trickle(r *isolationRig) {
 func (r *isolationRig) floodFrom(in string) {
 	r.flood("", r.tenants("flood", in, 1), longJobs(400, 480), 300)
 	r.sleepUntil(70)
+}
+
+// fewJobsBesideAFlood floods the first cell. Then tenants in cells of their own submit two jobs
+// each, some before the delayed tenant and some after it.
+func fewJobsBesideAFlood(before, after int) func(*isolationRig) {
+	return func(r *isolationRig) {
+		long := longJobs(39.9, 40.1).interactive()
+		var tenants []string
+		for _, in := range r.cellNames()[2:][:before+after] {
+			tenants = append(tenants, r.tenants("in-"+in, in, 1)...)
+		}
+
+		r.enqueue(r.rand, "", r.tenants("flood", r.a, 1)[0], long, 60)
+		pause(r.alive, 2*time.Second)
+		for _, id := range slices.Insert(tenants, before, delayed) {
+			r.enqueue(r.rand, "", id, long, 2)
+		}
+	}
+}
+
+// floodAfterStranding lets five jobs of each tenant wait for a worker in vain, and cancels them.
+// Then a flood of another operation begins.
+func floodAfterStranding(tenants ...string) func(*isolationRig) {
+	return func(r *isolationRig) {
+		flood := r.tenants("flood", r.b, 1)
+		for _, id := range tenants {
+			r.enqueue(r.rand, "", id, shortJobs, 5)
+		}
+		pause(r.alive, 25*time.Second)
+
+		for _, id := range tenants {
+			list := must(call[*pb.ListJobsResponse](r.forTenant(id), &pb.ListJobsRequest{}))
+			for _, j := range list.GetJobs() {
+				operator{r.forTenant(id)}.mustCall(&pb.CancelJobRequest{JobId: j.GetId()})
+			}
+		}
+
+		long := longJobs(400, 480).interactive()
+		r.enqueue(r.rand, "", flood[0], long, 100)
+		pause(r.alive, time.Second)
+		r.enqueue(r.rand, "", delayed, long, 3)
+	}
 }
 
 func ownDelays() []delaySituation {
@@ -79,6 +126,22 @@ func ownDelays() []delaySituation {
 			backlog(r)
 		},
 		text: "the jobs needed more than a budget allows", who: cause.Tenant,
+	}, {
+		name: "start rate",
+		provoke: func(r *isolationRig) {
+			starts := &pb.StartRate{Jobs: 6, Per: durationpb.New(time.Minute)}
+			r.mustCall(&pb.UpdateTenantRequest{Id: delayed, Starts: starts})
+			pause(r.alive, 5*time.Second)
+			backlog(r)
+		},
+		text: "the start rate limit was reached", who: cause.Tenant,
+	}, {
+		name: "a provider's throttling",
+		provoke: func(r *isolationRig) {
+			r.failure = sdkworker.RetryAfter(errors.New("HTTP 429"), 5*time.Second)
+			r.enqueue(r.rand, "", delayed, longJobs(0.1, 0.2).interactive(), 30)
+		},
+		text: "a provider throttled the jobs", who: cause.Provider,
 	}, {
 		name: "tenant pause",
 		provoke: func(r *isolationRig) {
@@ -134,6 +197,29 @@ func incidents() []delaySituation {
 		provoke: func(r *isolationRig) { r.floodFrom(r.a); trickle(r) },
 		text:    "a backlog in cell-a held the slots", who: cause.OtherTenants,
 		status: "A backlog in cell-a holds slots that are due to cell-b",
+	}, {
+		name: "one of two jobs starts beside a flood", cells: 8, fleet: workersOf(2, 2),
+		provoke: fewJobsBesideAFlood(0, 1), after: 25 * time.Second,
+		text: "a backlog in cell-0 held the slots", who: cause.OtherTenants,
+		status: "A backlog in cell-0 holds slots that are due to cell-1",
+	}, {
+		name: "neither of two jobs starts beside a flood", cells: 8, fleet: workersOf(2, 2),
+		provoke: fewJobsBesideAFlood(1, 0), after: 8 * time.Second,
+		text: "a backlog in cell-0 held the slots", who: cause.OtherTenants,
+		status: "A backlog in cell-0 holds slots that are due to cell-1",
+	}, {
+		name: "more cells than slots beside a flood", cells: 8, fleet: workersOf(2, 2),
+		provoke: fewJobsBesideAFlood(4, 0), after: 25 * time.Second,
+		text: "a backlog in cell-0 held the slots", who: cause.OtherTenants,
+		status: "A backlog in cell-0 holds slots that are due to cell-1",
+	}, {
+		name: "a flood after the tenant's jobs lacked a worker", fleet: workersOf(2, 4, "export"),
+		provoke: floodAfterStranding(delayed, "idle-b0"), after: 8 * time.Second,
+		text: "jobs of flood0 held the slots", who: cause.OtherTenants, status: "flood0 holds",
+	}, {
+		name: "a flood after others' jobs lacked a worker", fleet: workersOf(2, 4, "export"),
+		provoke: floodAfterStranding("idle-b0", "flood0"), after: 8 * time.Second,
+		text: "jobs of flood0 held the slots", who: cause.OtherTenants, status: "flood0 holds",
 	}}
 }
 
@@ -146,12 +232,12 @@ func TestEveryViewGivesTheSameAccountOfADelay(t *testing.T) {
 			if s.fleet == nil {
 				s.fleet = workersOf(2, 4)
 			}
-			runIsolation(t, scenario{seed: 1}, 2, s.fleet, func(r *isolationRig) {
+			runIsolation(t, scenario{seed: 1, pooledCells: s.cells}, 2, s.fleet, func(r *isolationRig) {
 				r.tenants("late", r.b, 1, func(req *pb.CreateTenantRequest) {
 					req.RunningMax = s.cap
 				})
 				s.provoke(r)
-				pause(r.alive, 40*time.Second)
+				pause(r.alive, cmp.Or(s.after, 40*time.Second))
 				s.check(r)
 			})
 		})
@@ -240,7 +326,7 @@ func (s delaySituation) check(r *isolationRig) {
 		r.Error("the overview calls the tenant a flood")
 	}
 
-	report := must(call[*pb.GetIncidentResponse](r.client, &pb.GetIncidentRequest{}))
+	report := must(call[*pb.GetIncidentResponse](r.client, &pb.GetIncidentRequest{Cell: r.b}))
 	if s.status != "" {
 		says("status", o.GetHealth().String(), s.status)
 		says("incident", report.GetIncident().GetSummary(), s.status)

@@ -30,6 +30,7 @@ type isolationRig struct {
 	stops []context.CancelFunc // by worker
 
 	payload   *pb.Payload // of every job
+	failure   error       // of every attempt, or nil
 	floodKind jobKind     // see floodFirstCell
 
 	mu   sync.Mutex
@@ -83,7 +84,8 @@ func runIsolation(
 		w := runInstalled(t.Context(), s, func(o operator) {
 			r := &isolationRig{
 				fleetTest: &fleetTest{T: t, operator: operator{o.quietly()}}, fleet: fleet,
-				a: cellNames[0], b: cellNames[cells-1], rand: rand.New(rand.NewPCG(s.seed, 0)),
+				a: s.cellNames()[0], b: s.cellNames()[cells-1],
+				rand: rand.New(rand.NewPCG(s.seed, 0)),
 			}
 			r.tenants("idle-a", r.a, 1)
 			r.tenants("idle-b", r.b, 1)
@@ -129,7 +131,7 @@ func (r *isolationRig) handle(_ context.Context, task *sdkworker.Task) (sdk.Payl
 	j.started = min(j.started, r.now())
 	r.mu.Unlock()
 	pause(r.alive, inSeconds(j.run))
-	return sdk.Payload{}, nil
+	return sdk.Payload{}, r.failure
 }
 
 func (r *isolationRig) startWorker(spec workerSpec) {

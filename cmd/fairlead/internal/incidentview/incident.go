@@ -125,8 +125,11 @@ func (r *report) ending(m *pb.Remedy) string {
 
 func (r *report) outcome(m *pb.Remedy) string {
 	text := display.Count(m.GetLateJobs(), "late job", "late jobs")
-	if r.GetForecast() {
-		text += " expected"
+	if r.GetForecast() { // it excludes the jobs that are late already
+		text = display.Count(m.GetLateJobs(), "more late job", "more late jobs") + " expected"
+		if m.GetLateJobs() == 0 && len(m.GetSpells()) > 0 {
+			text = "Only the jobs that are already overdue are late"
+		}
 	}
 	if n := m.GetLateJobsOthers(); n > 0 {
 		text += ", and " + display.Number(n) + " from other tenants"

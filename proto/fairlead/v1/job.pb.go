@@ -4156,7 +4156,7 @@ type DelayAccount struct {
 	// The cause of most late jobs, such as own_volume or neighbour.
 	Cause string `protobuf:"bytes,1,opt,name=cause,proto3" json:"cause,omitempty"`
 	// For the cause own_limit, the limit if it is known: running_cap, concurrency_key, start_rate,
-	// limit, organization_limit, paused, or operation_paused for a pause of all tenants.
+	// limit, organization_limit, throttled, paused, or operation_paused for a pause of all tenants.
 	Limit string `protobuf:"bytes,2,opt,name=limit,proto3" json:"limit,omitempty"`
 	// The operation that is paused, or that no worker offers.
 	Operation string `protobuf:"bytes,3,opt,name=operation,proto3" json:"operation,omitempty"`

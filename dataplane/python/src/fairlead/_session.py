@@ -307,6 +307,7 @@ class Session:
     async def _report(self, report: Report) -> None:
         route = report.route
         answer, failures = await self._deliver(report)
+        self._report_stall(monotonic())  # the next tick would no longer find these jobs
         self._ledger.close_report(report, len(answer.get("leases", ())))
         for (task, fields), result in zip(report.outcomes, answer["results"]):
             if "rejection" in result:
@@ -451,8 +452,7 @@ class Session:
             self._slots.recall(late, "timed_out")
             overdue = [task for task, expires in held.items() if expires < now + TICK]
             self._slots.recall(overdue, "lease_lost" if self._settings.stop_at_lease_end else None)
-            self._report_stall(now - self._ticked_at)
-            self._ticked_at = now
+            self._report_stall(now)
             self._watch_cells(now)
             self._slots.abandon_hooks()
             self._watch_handlers()
@@ -472,8 +472,9 @@ class Session:
         if self._announced_away and self._announced_away != ledger.away():
             self._announce()
 
-    def _report_stall(self, gap: float) -> None:
+    def _report_stall(self, now: float) -> None:
         """Explain why leases were lost. Nothing can be logged until the stall is over."""
+        gap, self._ticked_at = now - self._ticked_at, now
         lease = self._settings.lease_duration
         if gap < lease - min(EXTEND_EVERY_MAX, lease / 3):
             return

@@ -78,6 +78,9 @@ func (l *Leader) sealCalls() {
 			l.turns.last[tenant] = l.turns.entry
 		}
 		waiting = left
+		if round == 0 && l.turns.hurry(d.parts) {
+			sharesMax = tenantSharesMax
+		}
 		if beside && d.bytes == filled && round >= sharesMax {
 			break // every tenant has had its share
 		}

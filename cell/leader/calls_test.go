@@ -114,46 +114,36 @@ func TestLargeJobsYieldToSmallOnes(t *testing.T) {
 	}
 }
 
-// Beside a neighbor, a tenant's jobs per entry grow with the round trip until they equal those of a
-// tenant that is alone. The neighbor's call is in the next entry at any distance.
+// Beside a neighbor, a tenant's jobs per entry grow with the round trip. The neighbor's call is in
+// the next entry at any distance, and keeps every second entry small.
 func TestEntriesGrowWithTheRoundTrip(t *testing.T) {
-	c := newRoomCell(t, engine.DefaultLimits())
-	for _, id := range []cell.TenantID{"noisy", "quiet"} {
-		c.tenant(id, "", cell.WeightDefault)
-	}
 	noisy := cell.Lane{Tenant: "noisy", Class: cell.ClassBatch}
 	quiet := cell.Lane{Tenant: "quiet", Class: cell.ClassBatch}
-	share := int64(tenantSharesMax * c.lead.cfg.CallBytesPerEntry / factBytes)
 
-	for _, tt := range []struct {
-		roundTrip time.Duration
-		shares    int64
-	}{
-		{0, 1},
-		{300 * time.Microsecond, 1},
-		{time.Millisecond, 2},
-		{2 * time.Millisecond, 4},
-		{time.Second, 4},
-		{0, 1},
+	for roundTrip, scale := range map[time.Duration]int{
+		0: 1, 300 * time.Microsecond: 1, time.Millisecond: 3, 2 * time.Millisecond: 5, time.Second: 6,
 	} {
-		c.lead.SetRoundTrip(tt.roundTrip)
-		batch := &Call{Submit: c.submission(noisy, 700, nil, false)}
-		one := &Call{Submit: c.submission(quiet, 1, nil, false)}
-		c.lead.Enqueue(batch)
-		c.lead.Enqueue(one)
-
-		before, _ := c.state.Live()
-		ended := c.entry()
-		after, _ := c.state.Live()
-		if !slices.Contains(ended, one) {
-			t.Errorf("at %v, the entry omits the neighbor's job", tt.roundTrip)
-		}
-		if got, want := after-before-1, tt.shares*share; got < want*9/10 || got > want*11/10 {
-			t.Errorf("at %v, the entry has %d jobs of the batch, want %d", tt.roundTrip, got, want)
+		c := newRoomCell(t, engine.DefaultLimits())
+		c.tenant(noisy.Tenant, "", cell.WeightDefault)
+		c.tenant(quiet.Tenant, "", cell.WeightDefault)
+		c.lead.SetRoundTrip(roundTrip)
+		for range 3 {
+			c.lead.Enqueue(&Call{Submit: c.submission(noisy, 1000, nil, false)})
 		}
 
-		for !slices.Contains(ended, batch) {
-			ended = c.entry()
+		for i, factor := range []int{1, scale, 1, scale} {
+			one := &Call{Submit: c.submission(quiet, 1, nil, false)}
+			c.lead.Enqueue(one)
+			before, _ := c.state.Live()
+			if !slices.Contains(c.entry(), one) {
+				t.Errorf("at %v, entry %d omits the neighbor's job", roundTrip, i)
+			}
+
+			after, _ := c.state.Live()
+			want := int64(factor * tenantSharesMax * c.lead.cfg.CallBytesPerEntry / factBytes)
+			if got := after - before - 1; got < want*9/10 || got > want*11/10 {
+				t.Errorf("at %v, entry %d has %d large calls' jobs, want %d", roundTrip, i, got, want)
+			}
 		}
 	}
 }

@@ -1,6 +1,10 @@
 package leader
 
-import "time"
+import (
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+)
 
 // Entries are small while tenants compete, because each call waits for the entry ahead of it. But an
 // entry also takes a round trip to the followers, however small it is. Across zones, small entries
@@ -8,9 +12,9 @@ import "time"
 const (
 	// Each roundTripPerScale of the round trip adds the limits of an entry once more. A tenant's
 	// share of an entry takes about that long to process.
-	roundTripPerScale = 600 * time.Microsecond
-	// entryScaleMax makes a tenant's share as large as the entry of a tenant that is alone.
-	entryScaleMax = 4
+	roundTripPerScale = 500 * time.Microsecond
+	// entryScaleMax makes an entry as large as the two that a lone tenant has in flight.
+	entryScaleMax = 6
 )
 
 // SetRoundTrip tells the leader the network's round trip to a majority of the replicas, or 0 if it
@@ -24,3 +28,16 @@ func (l *Leader) entryScale() int {
 
 // grantsPerEntry returns the grants that fill an entry.
 func (l *Leader) grantsPerEntry() int { return l.entryScale() * l.cfg.GrantsPerEntryMax }
+
+// hurry reports whether to leave the entry's shares unscaled, given the tenants' bytes after the first
+// round. A tenant that needed less than that round would otherwise wait for a second large entry, its
+// own. Only every second entry is hurried, so that constant small calls do not undo the scaling.
+func (t *sealTurns) hurry(parts map[cell.TenantID]int) bool {
+	small := false
+	for tenant, bytes := range parts { // order-free: any tenant will do
+		small = small || tenant != "" && bytes < tenantPartFirst
+	}
+
+	t.hurried = small && !t.hurried
+	return t.hurried
+}

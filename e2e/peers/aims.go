@@ -54,6 +54,7 @@ func clusterRows() []row {
 			name: "cluster: submit, 2 ms, " + kind + ", beside a neighbor against alone", unit: rate,
 			of: of(shapeBeside), against: []key{of(shapeAlone)}, aim: ratioAtLeast(0.8),
 		})
+		add("  the neighbor's latency", "cluster-neighbor", shapeBeside+" "+kind+" neighbor", "", ms, aim{})
 	}
 	table = append(table, row{
 		name: "cluster: bulk file of 31 MiB at 40 ms against no delay", unit: unit{1, "%.2f s"},

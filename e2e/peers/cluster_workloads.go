@@ -169,32 +169,43 @@ func besideNeighbor(ctx context.Context, o options, q queue) (figures, error) {
 
 	large := o
 	large.documents = newDocuments(16 << 10)
-	steps := func(shape string) []step {
-		return []step{
-			{shape + " large", func() (figures, error) { return submissions(callers, 1)(ctx, large, plain) }},
-			{shape + " batches", func() (figures, error) { return submissions(16, 100)(ctx, o, q) }},
-		}
-	}
-	got, err := runSteps(steps(shapeAlone)...)
-	if err != nil {
-		return nil, err
-	}
+	submitLarge := func() (figures, error) { return submissions(callers, 1)(ctx, large, plain) }
+	submitBatches := func() (figures, error) { return submissions(16, 100)(ctx, o, q) }
+	return runSteps(
+		step{shapeAlone + " large", submitLarge},
+		step{shapeAlone + " batches", submitBatches},
+		step{shapeBeside + " large", withNeighbor(ctx, o, q, submitLarge)},
+		step{shapeBeside + " batches", withNeighbor(ctx, o, q, submitBatches)})
+}
 
-	submit := func() error { return q.submit(ctx, sender{tenant: 1}, o.payload(0)) }
-	neighborErr := submit()
-	running, stop := context.WithCancel(ctx)
-	var wg sync.WaitGroup
-	wg.Go(func() {
-		for neighborErr == nil && client.Pause(running, time.Second) == nil {
-			neighborErr = submit()
-		}
-	})
-	beside, err := runSteps(steps(shapeBeside)...)
-	stop()
-	wg.Wait()
+// withNeighbor runs a measurement while another tenant submits a job every second, and adds the
+// median latency of those submissions to its figures.
+func withNeighbor(
+	ctx context.Context, o options, q queue, run func() (figures, error),
+) func() (figures, error) {
+	return func() (figures, error) {
+		submit := func() error { return q.submit(ctx, sender{tenant: 1}, o.payload(0)) }
+		neighborErr := submit()
 
-	maps.Copy(got, beside)
-	return got, errors.Join(err, neighborErr)
+		var took []float64
+		var wg sync.WaitGroup
+		running, stop := context.WithCancel(ctx)
+		wg.Go(func() {
+			for neighborErr == nil && client.Pause(running, time.Second) == nil {
+				sent := time.Now()
+				neighborErr = submit()
+				took = append(took, time.Since(sent).Seconds())
+			}
+		})
+		got, err := run()
+		stop()
+		wg.Wait()
+
+		if err == nil && len(took) > 0 {
+			got["neighbor"] = percentile(took, 50)
+		}
+		return got, errors.Join(err, neighborErr)
+	}
 }
 
 // submitLatencies submits for a light tenant at an even pace for d, and returns seconds.

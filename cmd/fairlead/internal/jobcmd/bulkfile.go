@@ -44,6 +44,7 @@ type fileSubmitter struct {
 	printer  *output.Printer
 	run      fileRun
 	progress *cli.Progress
+	large    bool // several calls may be in flight; see isLarge
 
 	pending   []queued // not yet sent
 	bytes     int
@@ -91,7 +92,7 @@ func submitBulkFile(
 	if b.run, err = runOf(ctx, a, f.key, file, template); err != nil {
 		return err
 	}
-	b.progress = a.NewProgress()
+	b.progress, b.large = a.NewProgress(), isLarge(file)
 	err = b.submitAll(ctx, from)
 	b.progress.End()
 	// Keep machine-readable output well-formed after an error.

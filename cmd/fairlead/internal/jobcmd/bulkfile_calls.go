@@ -3,6 +3,7 @@ package jobcmd
 import (
 	"context"
 	"fmt"
+	"os"
 	"slices"
 	"time"
 
@@ -16,13 +17,24 @@ import (
 	"github.com/fairlead/fairlead/proto/tracing"
 )
 
-// A bulk file has several calls in flight, so that a distant server does not wait a round trip for
-// each. Only a call's first attempt runs concurrently. Its results and retries are handled in the
-// file's order.
+// A large bulk file has several calls in flight, so that it does not wait a round trip for each. Only
+// a call's first attempt runs concurrently. Its results and retries are handled in the file's order.
 const (
 	fileCallsMax      = 8
 	fileCallsBytesMax = 4 * batchBytesMax
+	// orderedBytesMax is the size of the largest file whose jobs are all accepted in its order.
+	orderedBytesMax = 4 << 20
 )
+
+// isLarge reports whether a file saves enough round trips to give up the order of its jobs. A pipe
+// and standard input (nil) have no size, and keep their order.
+func isLarge(file *os.File) bool {
+	if file == nil {
+		return false
+	}
+	info, err := file.Stat()
+	return err == nil && info.Mode().IsRegular() && info.Size() > orderedBytesMax
+}
 
 // fileCall is one call with consecutive jobs of a bulk file.
 type fileCall struct {
@@ -83,7 +95,7 @@ func (b *fileSubmitter) send(ctx context.Context) error {
 // alone, since the address or API key may be wrong. So does every call after a retry: the server or
 // the link is then the limit, and more calls would only compete with each other.
 func (b *fileSubmitter) mustWait() bool {
-	if !b.responded || b.retried {
+	if !b.large || !b.responded || b.retried {
 		return len(b.calls) > 0
 	}
 

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -31,6 +33,7 @@ const roundTrip = 40 * time.Millisecond
 type distantServer struct {
 	fairleadv1connect.JobServiceClient
 	reject func(line int) *pb.Rejection // may be nil
+	small  bool                         // the file counts as small
 
 	mu                  sync.Mutex
 	calls, bytes        int // in flight
@@ -81,7 +84,7 @@ func (s *distantServer) submit(ctx context.Context, from io.Reader) (ids []int, 
 	b := &fileSubmitter{
 		a: a, template: &pb.JobSpec{Operation: "x"}, printer: p, list: output.NewList(p, resultView()),
 		session: &cli.Session{App: a, Jobs: s, Timeout: 5 * time.Second},
-		run:     fileRun{key: "run"}, progress: a.NewProgress(),
+		run:     fileRun{key: "run"}, progress: a.NewProgress(), large: !s.small,
 	}
 	err = b.submitAll(ctx, from)
 
@@ -136,6 +139,39 @@ func TestBulkFileSharesRoundTrips(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+func TestSmallBulkFileIsAcceptedInOrder(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &distantServer{small: true}
+		_, err := s.submit(t.Context(), bulkFile(2500, ""))
+		if err != nil || len(s.accepted) != 2500 || !slices.IsSorted(s.accepted) {
+			t.Errorf("accepted %d jobs, in order: %t, error: %v",
+				len(s.accepted), slices.IsSorted(s.accepted), err)
+		}
+	})
+}
+
+func TestOnlyAFileOfKnownSizeIsLarge(t *testing.T) {
+	if isLarge(nil) {
+		t.Error("standard input is large")
+	}
+
+	file, err := os.Create(filepath.Join(t.TempDir(), "jobs.jsonl"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, size := range []int64{0, orderedBytesMax, orderedBytesMax + 1} {
+		if err := file.Truncate(size); err != nil {
+			t.Fatal(err)
+		}
+		if got, want := isLarge(file), size > orderedBytesMax; got != want {
+			t.Errorf("a file of %d bytes is large: %t, want %t", size, got, want)
+		}
+	}
+	if err := file.Close(); err != nil {
+		t.Error(err)
 	}
 }
 

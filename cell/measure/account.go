@@ -35,7 +35,7 @@ func (r *Round) noteDetails(t *lateness, x *laneData) {
 	switch c := x.diagnosis.Cause; {
 	case x.evidence == nil, x.catchingUp: // the earlier cause still applies, with its details
 	case c == cause.OwnLimit:
-		t.noteLimit(x)
+		noteLimit(t, x)
 	case (c == cause.NoWorker || c == cause.UnknownOperation) && x.unoffered != "":
 		d.Unoffered, d.Labels = x.unoffered, r.fleet.missingLabels(x.unoffered)
 	case c == cause.Neighbour && x.displaced:
@@ -45,7 +45,7 @@ func (r *Round) noteDetails(t *lateness, x *laneData) {
 	}
 }
 
-func (t *lateness) noteLimit(x *laneData) {
+func noteLimit(t *lateness, x *laneData) {
 	d, pause := &t.details, t.pause
 	switch limit := x.evidence.Limit(); {
 	case limit == cause.StartRate && x.throttled: // a wait's breakdown has one part for both

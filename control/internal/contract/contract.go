@@ -128,7 +128,7 @@ func whose(c cause.Cause) string {
 	switch (cause.Account{Diagnosis: cause.Diagnosis{Cause: c}}).Responsible() {
 	case cause.Nobody:
 		return unknown
-	case cause.Tenant:
+	case cause.Tenant, cause.Provider:
 		return yours
 	case cause.Operator, cause.OtherTenants, cause.Platform:
 	}

@@ -66,12 +66,12 @@ func (a Account) ForTenant() Account {
 	return a
 }
 
-// Party is who causes a delay.
+// Party identifies the originator of a delay.
 type Party string
 
 // The parties.
 const (
-	Nobody       Party = "unknown"
+	UnknownParty Party = "unknown"
 	Tenant       Party = "the tenant"
 	Operator     Party = "an operator"
 	Provider     Party = "the provider that the jobs call"
@@ -83,7 +83,7 @@ const (
 func (a Account) Responsible() Party {
 	switch {
 	case a.Cause == Unknown:
-		return Nobody
+		return UnknownParty
 	case a.Limit.IsPause():
 		return Operator
 	case a.Limit == Throttled:

@@ -123,7 +123,7 @@ func (d *Division) Diagnosis(lane int, e *Evidence) Diagnosis {
 		return Diagnosis{Cause: c, Neighbour: e.drainer}
 	case direct:
 		return Diagnosis{Cause: c}
-	case e.Cap > 0: // whoever holds the other slots, they would not help
+	case e.Cap > 0: // a lane at its running cap could not use more slots
 		return Diagnosis{Cause: OwnLimit}
 	case d.lost > lostMax:
 		return Diagnosis{Cause: Fault}

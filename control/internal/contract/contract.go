@@ -126,7 +126,7 @@ const ours, yours, unknown = "Ours", "Yours", "Unknown"
 
 func whose(c cause.Cause) string {
 	switch (cause.Account{Diagnosis: cause.Diagnosis{Cause: c}}).Responsible() {
-	case cause.Nobody:
+	case cause.UnknownParty:
 		return unknown
 	case cause.Tenant, cause.Provider:
 		return yours

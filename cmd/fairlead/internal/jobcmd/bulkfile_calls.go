@@ -29,11 +29,11 @@ const (
 // isLarge reports whether a file saves enough round trips to give up the order of its jobs. A pipe
 // and standard input (nil) have no size, and keep their order.
 func isLarge(file *os.File) bool {
-	if file == nil {
+	if !rereadable(file) {
 		return false
 	}
 	info, err := file.Stat()
-	return err == nil && info.Mode().IsRegular() && info.Size() > orderedBytesMax
+	return err == nil && info.Size() > orderedBytesMax
 }
 
 // fileCall is one call with consecutive jobs of a bulk file.

@@ -4,13 +4,16 @@ import (
 	"bytes"
 	"io"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"connectrpc.com/connect"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/cellserver"
+	"github.com/fairlead/fairlead/cell/damage"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/replica"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -49,6 +52,29 @@ func TestCellAcceptsWhatAMajorityCanStore(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A server may be killed as soon as it has accepted a job, so the payload must be recorded by then.
+func TestPayloadIsRecordedBeforeItsJobIsAccepted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := startCell(t, func(cfg *cellserver.Config) { cfg.Leader.Level = cell.Level8 })
+		synctest.Wait()
+		w.UseLog(func(index uint64) (io.ReaderAt, error) {
+			return bytes.NewReader(w.log.proposed()[index-1]), nil
+		}, func(err error) { t.Errorf("the replica stopped: %v", err) })
+
+		var recorded atomic.Int64
+		w.UseRecord(func(_ uint64, _ []byte, payloads []damage.Span) {
+			time.Sleep(time.Millisecond) // a caller that was answered already runs first
+			recorded.Add(int64(len(payloads)))
+		})
+
+		payload := jsonPayload(`"` + strings.Repeat("a", 8<<10) + `"`)
+		w.submit(w.acme, &pb.JobSpec{Operation: "op", Payload: payload})
+		if got := recorded.Load(); got != 1 {
+			t.Errorf("%d payloads were recorded when the job was accepted, want 1", got)
+		}
+	})
 }
 
 func TestDamagedPayloadFailsItsJobAndRaisesAProblem(t *testing.T) {

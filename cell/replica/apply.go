@@ -51,6 +51,9 @@ func (r *Replica) Apply(index uint64, data []byte) any {
 	for _, id := range erased {
 		r.Forget(id)
 	}
+	if s := &r.payloads.salvage; s.record != nil {
+		s.record(index, data, s.applied)
+	}
 	finish(done)
 	r.afterUnlock()
 	for _, l := range changes {

@@ -38,8 +38,11 @@ type Damage struct {
 
 // salvage holds what a sole voter needs to outlive a damaged payload. See package damage.
 type salvage struct {
-	permitted func() bool   // nil for never
-	applied   []damage.Span // owned by the goroutine that calls Apply
+	permitted func() bool // nil for never
+
+	// These belong to the goroutine that calls Apply.
+	record  func(index uint64, data []byte, payloads []damage.Span) // may be nil
+	applied []damage.Span
 
 	mu    sync.Mutex
 	found []Damage
@@ -70,9 +73,11 @@ func (r *Replica) UseSalvage(permitted func() bool, marked []damage.Span) {
 // KnowsMarkers reports whether no release can follow that would run a job with a marker.
 func (r *Replica) KnowsMarkers() bool { return r.Level() >= cell.Level8 }
 
-// AppliedPayloads returns the payloads that stay in the last entry, in order. Only the caller of
-// Apply may use it.
-func (r *Replica) AppliedPayloads() []damage.Span { return r.payloads.salvage.applied }
+// UseRecord makes Apply pass the payloads that stay in an entry to record, before the entry's calls
+// are answered. It must be called before the first Apply.
+func (r *Replica) UseRecord(record func(index uint64, data []byte, payloads []damage.Span)) {
+	r.payloads.salvage.record = record
+}
 
 // RestoredPayloads returns the payloads that stay in the snapshot, in order. It must be called
 // between RestoreFile and the next Apply.

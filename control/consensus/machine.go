@@ -72,7 +72,6 @@ func (m *machine) Apply(entry *raft.Log) any {
 	var result any
 	if !isCheckpoint {
 		result = m.sm.Apply(entry.Index, entry.Data)
-		m.sums.recordEntry(entry.Index, entry.Data)
 	}
 	if id, ok := decodeProposalID(entry.Extensions); ok {
 		m.proposals.finish(id, result, entry.Index, nil)

@@ -112,13 +112,9 @@ func (s *payloadSums) warn(err error) {
 	}
 }
 
-// recordEntry records the payloads of the entry that was just applied.
-func (s *payloadSums) recordEntry(index uint64, data []byte) {
-	if !s.active() {
-		return
-	}
-	payloads := s.state.AppliedPayloads()
-	if len(payloads) == 0 {
+// recordEntry records the payloads of the entry that is being applied.
+func (s *payloadSums) recordEntry(index uint64, data []byte, payloads []damage.Span) {
+	if !s.active() || len(payloads) == 0 {
 		return
 	}
 	stored, err := s.segments.openEntry(index, s.failRead)

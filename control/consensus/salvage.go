@@ -26,8 +26,10 @@ type Salvager interface {
 	UseSalvage(permitted func() bool, marked []damage.Span)
 	// KnowsMarkers reports whether every release that may read the state recognizes markers.
 	KnowsMarkers() bool
-	// AppliedPayloads returns the payloads in the entry that was just applied, in order.
-	AppliedPayloads() []damage.Span
+	// UseRecord is called before Apply, which must pass the entry's payloads to record, in order.
+	// Apply does so before it answers a caller, because the process may be killed at any time
+	// afterward, and only a recorded payload can be salvaged.
+	UseRecord(record func(index uint64, data []byte, payloads []damage.Span))
 	// RestoredPayloads returns the payloads in the snapshot that was just restored, in order.
 	RestoredPayloads() []damage.Span
 }
@@ -53,6 +55,7 @@ func (g *Group) prepareSalvage(state Salvager) {
 
 	g.machine.sums, g.files.snapshots.sums = sums, sums
 	state.UseSalvage(sums.active, g.files.marked)
+	state.UseRecord(sums.recordEntry)
 }
 
 // reviewSalvage permits salvage while this replica is the only voter.

@@ -140,10 +140,11 @@ type call struct {
 	forward   func() *answer
 }
 
-// decode reads the call's request or response.
+// decode reads the call's request or response. Like the SDKs, it ignores unknown fields, because
+// these tests also run against later servers.
 func (c call) decode(body []byte, into proto.Message) error {
 	if c.Header.Get("Content-Type") == "application/json" {
-		return protojson.Unmarshal(body, into)
+		return protojson.UnmarshalOptions{DiscardUnknown: true}.Unmarshal(body, into)
 	}
 	return proto.Unmarshal(body, into)
 }

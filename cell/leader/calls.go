@@ -376,7 +376,7 @@ func (l *Leader) refusal(s *Submit, b *laneState, r engine.Result) engine.Result
 			jobs, _ = lane.Live()
 			told.Remedy += l.untilKeyExpires(limit.Limit, lane) + pinnedRemedy(limit.Limit, lane)
 		}
-		told.RetryAfter = max(told.RetryAfter, l.drain.wait(jobs))
+		told.RetryAfter = max(told.RetryAfter, l.drain.wait(l.last, jobs))
 		r.Err = &told
 	}
 	return r

@@ -12,6 +12,10 @@ type drainRate struct {
 	at        cell.Instant
 	ended     uint64
 	perSecond float64
+
+	// fullSince is the first rejection of a series. The series has ended if no other rejection
+	// follows by retriesDue.
+	fullSince, retriesDue cell.Instant
 }
 
 // The range of the retry delay for a rejected submission.
@@ -34,11 +38,24 @@ func (r *drainRate) observe(now cell.Instant, ended uint64) {
 	r.at, r.ended = now, ended
 }
 
-// wait estimates the time until a twentieth of bound jobs have finished.
-func (r *drainRate) wait(bound int64) time.Duration {
-	if r.perSecond <= 0 {
-		return retryAfterMin
+// wait estimates the time until a twentieth of the given jobs have finished, for a submission that
+// is rejected now.
+//
+// The delay is never longer than the time for which the cell has been rejecting submissions. At the
+// start of a burst, the rate only shows how few jobs there were. A backlog that the workers clear
+// in two seconds would otherwise send its producer away for a minute.
+func (r *drainRate) wait(now cell.Instant, jobs int64) time.Duration {
+	if now > r.retriesDue {
+		r.fullSince = now
 	}
-	seconds := float64(bound) / 20 / r.perSecond
-	return max(retryAfterMin, min(retryAfterMax, time.Duration(seconds*float64(time.Second))))
+
+	delay := retryAfterMin
+	if r.perSecond > 0 {
+		longest := min(retryAfterMax, now.Sub(r.fullSince))
+		seconds := min(float64(jobs)/20/r.perSecond, longest.Seconds())
+		delay = max(delay, time.Duration(seconds*float64(time.Second)))
+	}
+
+	r.retriesDue = max(r.retriesDue, now.Add(2*delay+retryAfterMin)) // clients add jitter
+	return delay
 }

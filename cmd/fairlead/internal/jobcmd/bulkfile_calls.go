@@ -174,7 +174,7 @@ func (b *fileSubmitter) finishOldest(ctx context.Context) error {
 
 		pause := backoff.Next(n, why.GetRetryAfter().AsDuration())
 		b.progress.UpdateBeforef(pause, "%s; line %d is waiting and will be resent in %s: %s",
-			b.counts(), left[0].line, output.Duration(pause.Round(time.Second)),
+			b.counts(), left[0].line, output.Duration(max(pause.Round(time.Second), time.Second)),
 			output.Safe(why.GetMessage()))
 		if client.Pause(ctx, pause) != nil {
 			return b.stopped(ctx, &failure.Problem{})

@@ -389,7 +389,12 @@ func (c *fakeCluster) plan(reason string) *fairleadv1.PlacementPlan {
 				Tenant: "t1", Source: "cell-a", Target: "cell-b", Reason: reason,
 				Demand: &fairleadv1.Load{Compute: 2.5}, Bytes: 2048, NeedsMigration: true,
 			},
-			{Tenant: "t2", Source: "cell-a", Reason: reason},
+			{
+				Tenant: "t2", Source: "cell-a", Reason: reason,
+				Candidates: []*fairleadv1.Candidate{
+					{Cell: "cell-b", Rejected: "fixed cell: the tenant's rules name cell-a"},
+				},
+			},
 			{Tenant: "t3", Target: "cell-b", Reason: "place"},
 		},
 		Whales: []*fairleadv1.Whale{{

@@ -167,16 +167,26 @@ type MigrationExistsError struct {
 	ID     cell.MigrationID // the migration in progress
 	Source cell.ID
 	Target cell.ID
+	// Wiping is set if the migration is complete, and only its copy at the source remains.
+	Wiping bool
 }
 
 func (e *MigrationExistsError) Error() string {
+	if e.Wiping {
+		return fmt.Sprintf("tenant %s has moved to %s, but migration %s has not yet removed its "+
+			"copy from %s: try again after that, which is agent.wipe-delay after its completion",
+			e.Tenant, e.Target, e.ID, e.Source)
+	}
 	return fmt.Sprintf("tenant %s is already moving from %s to %s in migration %s: wait until it "+
 		"has finished, or abort, reverse or complete it",
 		e.Tenant, e.Source, e.Target, e.ID)
 }
 
 func existsError(m Migration) *MigrationExistsError {
-	return &MigrationExistsError{Tenant: m.Tenant, ID: m.ID, Source: m.Source, Target: m.Target}
+	return &MigrationExistsError{
+		Tenant: m.Tenant, ID: m.ID, Source: m.Source, Target: m.Target,
+		Wiping: m.State == migrate.Draining,
+	}
 }
 
 // started reports whether c is the command that declared m. It ignores options that an operator can

@@ -807,3 +807,14 @@ func TestEvacuationIsMarked(t *testing.T) {
 		}
 	}
 }
+
+// A completed migration cannot be aborted or reversed, so the error must not suggest that.
+func TestSecondMoveNamesTheWipeDelay(t *testing.T) {
+	s := migratingState(t)
+	run(t, s, "m1", migrate.Draining)
+
+	m, _ := s.View().MigrationOf("a")
+	if err := existsError(m); !strings.Contains(err.Error(), "agent.wipe-delay") {
+		t.Errorf("got the error %q, want one that names agent.wipe-delay", err)
+	}
+}

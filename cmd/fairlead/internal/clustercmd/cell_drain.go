@@ -135,6 +135,8 @@ func evacuate(ctx context.Context, s *cli.Session, f *waitFlags, name string) er
 	if err != nil {
 		return err
 	}
+	noteUnplaceable(s, resp.GetPlan())
+
 	if f.wait || f.watch {
 		how := display.Switch("wait")
 		if f.watch {
@@ -169,6 +171,42 @@ func evacuate(ctx context.Context, s *cli.Session, f *waitFlags, name string) er
 		s.HintCommand("placement show", display.Flag("cell", name))
 	}
 	return nil
+}
+
+// Limits on the explanation of a blocked evacuation. The JSON output has all tenants and cells.
+const unplaceableShown, rejectionsShown = 10, 3
+
+// noteUnplaceable says why no other cell can take some tenants. The evacuation cannot finish until
+// an operator acts, so the note precedes any wait.
+func noteUnplaceable(s *cli.Session, plan *pb.PlacementPlan) {
+	count := 0
+	for _, d := range plan.GetDecisions() {
+		if d.GetTarget() != "" {
+			continue
+		}
+		if count++; count <= unplaceableShown {
+			s.Notef("%s cannot leave %s%s.", output.Safe(d.GetTenant()), output.Safe(d.GetSource()),
+				output.Safe(rejectionsText(d)))
+		}
+	}
+
+	if count > unplaceableShown {
+		s.Notef("Neither can %s.", display.Count(count-unplaceableShown, "other tenant", "other tenants"))
+	}
+	if count > 0 {
+		s.Notef("The evacuation waits until you add capacity, or change a tenant's placement " +
+			"rules with fairlead tenant update.")
+	}
+}
+
+// rejectionsText lists the first cells that cannot take a tenant, each with its reason.
+func rejectionsText(d *pb.PlacementDecision) string {
+	text, separator := "", ": "
+	for _, c := range d.GetCandidates()[:min(rejectionsShown, len(d.GetCandidates()))] {
+		text += fmt.Sprintf("%s%s (%s)", separator, c.GetCell(), c.GetRejected())
+		separator = "; "
+	}
+	return text
 }
 
 // migrationsFrom returns the active migrations out of a cell.

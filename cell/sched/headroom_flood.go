@@ -2,6 +2,7 @@ package sched
 
 import (
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/sched/drr"
 	"github.com/fairlead/fairlead/cell/sched/headroom"
 )
 
@@ -97,11 +98,7 @@ func (s *Scheduler) countBacklog(l *lane) {
 	l.backlogPart = part
 
 	for sets := old.sets | part.sets; sets != 0; sets &= sets - 1 {
-		set := first(sets)
-		if k.waiting[set].Floods == 0 {
-			k.floodSlots[set] = headroom.Mean{}
-		}
-		k.floodSlots[set].Observe(s.now, k.waiting[set].Held)
+		s.noteFloodSlots(first(sets))
 	}
 
 	for sets := old.sets; sets != 0; sets &= sets - 1 {
@@ -113,6 +110,16 @@ func (s *Scheduler) countBacklog(l *lane) {
 		k.waiting[first(sets)] = k.waiting[first(sets)].Plus(part.inSets)
 	}
 	k.addUse(part.organization, 0, part.inOwn)
+}
+
+// noteFloodSlots extends the mean of the slots that all cells' floods hold in an offer set. Call it
+// before their number changes.
+func (s *Scheduler) noteFloodSlots(set drr.SetID) {
+	mean, waiting := &s.headroom.floodSlots[set], s.backlogsOf(set)
+	if waiting.Floods == 0 {
+		*mean = headroom.Mean{}
+	}
+	mean.Observe(s.now, waiting.Held)
 }
 
 func (s *Scheduler) backlogPartOf(l *lane) backlogPart {

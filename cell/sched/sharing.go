@@ -91,10 +91,13 @@ func (x Sharing) Observe(e *sharing.Elsewhere) {
 	s.headroom.stale = true
 
 	s.bulkheads.away = [2]int64{}
-	for _, pool := range s.sharedPools {
+	for set, pool := range s.sharedPools {
 		away := sharing.Use{}
 		if at := slices.IndexFunc(e.Uses, pool.matches); at >= 0 {
 			away = e.Uses[at]
+		}
+		if away.Backlogs != pool.workers.away.Backlogs {
+			s.noteFloodSlots(set)
 		}
 		pool.workers.away = away
 		s.bulkheads.away[0] += away.Leases[0]

@@ -189,5 +189,15 @@ func (s *Scheduler) backlogsOf(set drr.SetID) headroom.Backlogs {
 	return s.headroom.waiting[set].Plus(s.offers.sets[set].shared.workers.away.Backlogs)
 }
 
+// backlogsAway returns the number of other cells' backlogs. A backlog may wait for several pools, so
+// their counts are not added up.
+func (s *Scheduler) backlogsAway() (backlogs int64) {
+	for _, pool := range s.sharedPools {
+		away := &pool.workers.away.Backlogs
+		backlogs = max(backlogs, away.Bursts+away.Floods)
+	}
+	return backlogs
+}
+
 // taken returns the pool's leases from all cells.
 func (c *workerPool) taken() int64 { return c.held + c.away.Leases[0] + c.away.Leases[1] }

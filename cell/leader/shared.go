@@ -100,6 +100,7 @@ func (l *Leader) openTurn(s *session, p *Poll) {
 
 	if p.Want > 0 {
 		s.size, s.turnAt = p.Slots, l.draft.now
+		l.sched.Sharing().DivideWeights(p.Turn.Parts)
 	}
 	for i, won := range p.Turn.Won {
 		if won > 0 {

@@ -22,6 +22,7 @@ type sharedState struct {
 	sets         uint64 // the offer sets of shared workers
 	contested    bool   // other cells have tenants
 	reservedIdle int64
+	parts        []sharing.Part // see [Sharing.DivideWeights]
 }
 
 // sharedPool is the part of an offer set that only shared workers have. They all accept the same
@@ -108,11 +109,37 @@ func (x Sharing) Observe(e *sharing.Elsewhere) {
 		d.fleet = sharing.Need{}
 	}
 	if !e.HasTenants {
+		x.DivideWeights(nil)
 		return
 	}
 	for i := range e.Needs {
 		s.adoptNeed(&e.Needs[i])
 	}
+}
+
+// DivideWeights leaves the listed organizations only a part of their weights, and gives all others
+// their whole weights again. A weight applies to all workers, so it stays whole in a cell where most
+// slots are not shared.
+func (x Sharing) DivideWeights(parts []sharing.Part) {
+	s := x.s
+	var slots int64
+	for _, pool := range s.sharedPools {
+		slots += pool.workers.slots
+	}
+	if 2*slots < s.bulkheads.slots {
+		parts = nil
+	}
+	if slices.Equal(parts, s.shared.parts) {
+		return
+	}
+
+	for _, p := range s.shared.parts {
+		s.tree.ScaleWeight(p.Organization, p.Class, 1)
+	}
+	for _, p := range parts {
+		s.tree.ScaleWeight(p.Organization, p.Class, p.Fraction)
+	}
+	s.shared.parts = parts
 }
 
 func (p *sharedPool) matches(use sharing.Use) bool { return use.Pool == p.id }

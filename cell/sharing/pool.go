@@ -93,4 +93,14 @@ type Turn struct {
 	// Exclusive is set if no other cell is being offered the worker.
 	Exclusive bool
 	Elsewhere *Elsewhere
+	// Parts lists the organizations whose weight the cell shares with other cells.
+	Parts []Part
+}
+
+// Part is the fraction of an organization's weight that belongs to its backlogs in one cell. Without
+// it, each cell would give the organization a whole share of the slots that the cell wins.
+type Part struct {
+	Organization cell.OrganizationID
+	Class        cell.Class
+	Fraction     float64
 }

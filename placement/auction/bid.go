@@ -25,7 +25,10 @@ type bid struct {
 	source *source
 	total  *total
 
-	weight   float64 // see weigh
+	// These are set by weigh.
+	weight float64
+	parts  []sharing.Part
+
 	offered  int64   // jobs in turns that are in flight
 	average  float64 // of Leases, as of averaged
 	averaged cell.Instant
@@ -85,13 +88,19 @@ func weigh(bids []*bid) {
 
 	const weightMin = 1e-6 // so that bids of weight zero share equally
 	for _, x := range bids {
-		x.weight = weightMin
+		x.weight, x.parts = weightMin, x.parts[:0]
 		for _, w := range x.Weights {
 			if w.Organization == "" || w.OfTenants == 0 {
 				x.weight += w.OfTenants
 				continue
 			}
-			x.weight += w.OfOrganization * w.OfTenants / members[group{x.BidKey, w.Organization}]
+
+			fraction := w.OfTenants / members[group{x.BidKey, w.Organization}]
+			x.weight += w.OfOrganization * fraction
+			if fraction < 1 && x.Priority == sharing.Shared {
+				part := sharing.Part{Organization: w.Organization, Class: x.Class, Fraction: fraction}
+				x.parts = append(x.parts, part)
+			}
 		}
 	}
 }

@@ -58,6 +58,11 @@ func (t *Turn) offer(now cell.Instant, x *bid, jobs int64, length int) {
 	if t.total == nil {
 		t.total = x.total
 		t.total.turns = append(t.total.turns, t)
+		for _, own := range t.source.bids {
+			if own.total == t.total {
+				t.Parts = append(t.Parts, own.parts...)
+			}
+		}
 	}
 
 	free, _ := t.worker.capacity(now)

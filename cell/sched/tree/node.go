@@ -106,6 +106,7 @@ type branch[T any] struct {
 	ring         *drr.Ring[*Lane[T]] // the rotation of its tenants; nil until there is one
 	extra        extra[T]            // of node
 	bySet        bySet[branchSet[T]]
+	forgone      float64 // the fraction of the weight that does not count; see [Tree.ScaleWeight]
 }
 
 // branchSet holds an organization's runnable lanes in one class and offer set, ignoring the
@@ -162,10 +163,13 @@ func (l *Lane[T]) more() *extra[T] {
 }
 
 func (l *Lane[T]) weight() drr.Weight {
-	if l.tenant == nil {
-		return drr.Weight(l.extra.branch.organization.policy.Weight)
+	if l.tenant != nil {
+		return drr.Weight(l.tenant.weight)
 	}
-	return drr.Weight(l.tenant.weight)
+
+	b := l.extra.branch
+	whole := drr.Weight(b.organization.policy.Weight)
+	return max(min(1, whole), whole-drr.Weight(float64(whole)*b.forgone))
 }
 
 // idle reports whether no lane of the tenant's is active in any set.

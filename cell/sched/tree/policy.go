@@ -35,6 +35,22 @@ func (t *Tree[T]) SetOrganization(p tenancy.OrganizationPolicy) error {
 	return nil
 }
 
+// ScaleWeight makes an organization compete in a class with a fraction of its policy's weight, from
+// 0 to 1. A positive weight stays positive. An unknown organization is ignored.
+func (t *Tree[T]) ScaleWeight(id cell.OrganizationID, class cell.Class, fraction float64) {
+	o := t.organizations[id]
+	if o == nil {
+		return
+	}
+
+	b := &o.branches[class.Index()]
+	b.forgone = 0
+	if 0 <= fraction && fraction < 1 { // false for NaN
+		b.forgone = 1 - fraction
+	}
+	must(t.reweigh(&b.node))
+}
+
 func (t *Tree[T]) setOrganizationLimit(o *organization[T], limit int64) {
 	if o.meter == nil {
 		if limit == 0 {

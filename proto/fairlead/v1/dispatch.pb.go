@@ -177,7 +177,8 @@ type TakeTurnRequest struct {
 	Exclusive bool               `protobuf:"varint,6,opt,name=exclusive,proto3" json:"exclusive,omitempty"`
 	Elsewhere *DispatchElsewhere `protobuf:"bytes,7,opt,name=elsewhere,proto3" json:"elsewhere,omitempty"`
 	// By class.
-	Won           []int64 `protobuf:"varint,8,rep,packed,name=won,proto3" json:"won,omitempty"`
+	Won           []int64         `protobuf:"varint,8,rep,packed,name=won,proto3" json:"won,omitempty"`
+	Parts         []*DispatchPart `protobuf:"bytes,9,rep,name=parts,proto3" json:"parts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -268,6 +269,75 @@ func (x *TakeTurnRequest) GetWon() []int64 {
 	return nil
 }
 
+func (x *TakeTurnRequest) GetParts() []*DispatchPart {
+	if x != nil {
+		return x.Parts
+	}
+	return nil
+}
+
+// DispatchPart is a cell's part of the weight of an organization that has backlogs in several cells.
+type DispatchPart struct {
+	state        protoimpl.MessageState `protogen:"open.v1"`
+	Organization string                 `protobuf:"bytes,1,opt,name=organization,proto3" json:"organization,omitempty"`
+	Batch        bool                   `protobuf:"varint,2,opt,name=batch,proto3" json:"batch,omitempty"`
+	// From 0 to 1.
+	Fraction      float64 `protobuf:"fixed64,3,opt,name=fraction,proto3" json:"fraction,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DispatchPart) Reset() {
+	*x = DispatchPart{}
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DispatchPart) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DispatchPart) ProtoMessage() {}
+
+func (x *DispatchPart) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DispatchPart.ProtoReflect.Descriptor instead.
+func (*DispatchPart) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *DispatchPart) GetOrganization() string {
+	if x != nil {
+		return x.Organization
+	}
+	return ""
+}
+
+func (x *DispatchPart) GetBatch() bool {
+	if x != nil {
+		return x.Batch
+	}
+	return false
+}
+
+func (x *DispatchPart) GetFraction() float64 {
+	if x != nil {
+		return x.Fraction
+	}
+	return 0
+}
+
 // TakeTurnResponse is the response of DispatchService.TakeTurn.
 type TakeTurnResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -279,7 +349,7 @@ type TakeTurnResponse struct {
 
 func (x *TakeTurnResponse) Reset() {
 	*x = TakeTurnResponse{}
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[3]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -291,7 +361,7 @@ func (x *TakeTurnResponse) String() string {
 func (*TakeTurnResponse) ProtoMessage() {}
 
 func (x *TakeTurnResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[3]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -304,7 +374,7 @@ func (x *TakeTurnResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeTurnResponse.ProtoReflect.Descriptor instead.
 func (*TakeTurnResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{3}
+	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *TakeTurnResponse) GetLeases() []*JobLease {
@@ -331,7 +401,7 @@ type DispatchRoster struct {
 
 func (x *DispatchRoster) Reset() {
 	*x = DispatchRoster{}
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[4]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -343,7 +413,7 @@ func (x *DispatchRoster) String() string {
 func (*DispatchRoster) ProtoMessage() {}
 
 func (x *DispatchRoster) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[4]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -356,7 +426,7 @@ func (x *DispatchRoster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DispatchRoster.ProtoReflect.Descriptor instead.
 func (*DispatchRoster) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{4}
+	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *DispatchRoster) GetPools() []*DispatchPool {
@@ -380,7 +450,7 @@ type DispatchPool struct {
 
 func (x *DispatchPool) Reset() {
 	*x = DispatchPool{}
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[5]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -392,7 +462,7 @@ func (x *DispatchPool) String() string {
 func (*DispatchPool) ProtoMessage() {}
 
 func (x *DispatchPool) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[5]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -405,7 +475,7 @@ func (x *DispatchPool) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DispatchPool.ProtoReflect.Descriptor instead.
 func (*DispatchPool) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{5}
+	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *DispatchPool) GetId() uint64 {
@@ -455,7 +525,7 @@ type DispatchWorker struct {
 
 func (x *DispatchWorker) Reset() {
 	*x = DispatchWorker{}
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[6]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -467,7 +537,7 @@ func (x *DispatchWorker) String() string {
 func (*DispatchWorker) ProtoMessage() {}
 
 func (x *DispatchWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[6]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -480,7 +550,7 @@ func (x *DispatchWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DispatchWorker.ProtoReflect.Descriptor instead.
 func (*DispatchWorker) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{6}
+	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *DispatchWorker) GetSession() string {
@@ -525,7 +595,7 @@ type DispatchStatus struct {
 
 func (x *DispatchStatus) Reset() {
 	*x = DispatchStatus{}
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[7]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -537,7 +607,7 @@ func (x *DispatchStatus) String() string {
 func (*DispatchStatus) ProtoMessage() {}
 
 func (x *DispatchStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[7]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -550,7 +620,7 @@ func (x *DispatchStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DispatchStatus.ProtoReflect.Descriptor instead.
 func (*DispatchStatus) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{7}
+	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *DispatchStatus) GetLeader() uint64 {
@@ -658,7 +728,7 @@ type DispatchUse struct {
 
 func (x *DispatchUse) Reset() {
 	*x = DispatchUse{}
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[8]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -670,7 +740,7 @@ func (x *DispatchUse) String() string {
 func (*DispatchUse) ProtoMessage() {}
 
 func (x *DispatchUse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[8]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -683,7 +753,7 @@ func (x *DispatchUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DispatchUse.ProtoReflect.Descriptor instead.
 func (*DispatchUse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{8}
+	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *DispatchUse) GetPool() uint64 {
@@ -781,7 +851,7 @@ type DispatchBid struct {
 
 func (x *DispatchBid) Reset() {
 	*x = DispatchBid{}
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[9]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -793,7 +863,7 @@ func (x *DispatchBid) String() string {
 func (*DispatchBid) ProtoMessage() {}
 
 func (x *DispatchBid) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[9]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -806,7 +876,7 @@ func (x *DispatchBid) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DispatchBid.ProtoReflect.Descriptor instead.
 func (*DispatchBid) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{9}
+	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *DispatchBid) GetPool() uint64 {
@@ -877,7 +947,7 @@ type DispatchWeight struct {
 
 func (x *DispatchWeight) Reset() {
 	*x = DispatchWeight{}
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[10]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -889,7 +959,7 @@ func (x *DispatchWeight) String() string {
 func (*DispatchWeight) ProtoMessage() {}
 
 func (x *DispatchWeight) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[10]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -902,7 +972,7 @@ func (x *DispatchWeight) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DispatchWeight.ProtoReflect.Descriptor instead.
 func (*DispatchWeight) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{10}
+	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *DispatchWeight) GetOrganization() string {
@@ -942,7 +1012,7 @@ type DispatchDemand struct {
 
 func (x *DispatchDemand) Reset() {
 	*x = DispatchDemand{}
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[11]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -954,7 +1024,7 @@ func (x *DispatchDemand) String() string {
 func (*DispatchDemand) ProtoMessage() {}
 
 func (x *DispatchDemand) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[11]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -967,7 +1037,7 @@ func (x *DispatchDemand) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DispatchDemand.ProtoReflect.Descriptor instead.
 func (*DispatchDemand) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{11}
+	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *DispatchDemand) GetPools() []uint64 {
@@ -1020,7 +1090,7 @@ type DispatchTally struct {
 
 func (x *DispatchTally) Reset() {
 	*x = DispatchTally{}
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[12]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1032,7 +1102,7 @@ func (x *DispatchTally) String() string {
 func (*DispatchTally) ProtoMessage() {}
 
 func (x *DispatchTally) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[12]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1045,7 +1115,7 @@ func (x *DispatchTally) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DispatchTally.ProtoReflect.Descriptor instead.
 func (*DispatchTally) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{12}
+	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *DispatchTally) GetRecent() bool {
@@ -1101,7 +1171,7 @@ type DispatchSummons struct {
 
 func (x *DispatchSummons) Reset() {
 	*x = DispatchSummons{}
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[13]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1113,7 +1183,7 @@ func (x *DispatchSummons) String() string {
 func (*DispatchSummons) ProtoMessage() {}
 
 func (x *DispatchSummons) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[13]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1126,7 +1196,7 @@ func (x *DispatchSummons) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DispatchSummons.ProtoReflect.Descriptor instead.
 func (*DispatchSummons) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{13}
+	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *DispatchSummons) GetSession() string {
@@ -1156,7 +1226,7 @@ type DispatchElsewhere struct {
 
 func (x *DispatchElsewhere) Reset() {
 	*x = DispatchElsewhere{}
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[14]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1168,7 +1238,7 @@ func (x *DispatchElsewhere) String() string {
 func (*DispatchElsewhere) ProtoMessage() {}
 
 func (x *DispatchElsewhere) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[14]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1181,7 +1251,7 @@ func (x *DispatchElsewhere) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DispatchElsewhere.ProtoReflect.Descriptor instead.
 func (*DispatchElsewhere) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{14}
+	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *DispatchElsewhere) GetHasTenants() bool {
@@ -1227,7 +1297,7 @@ type DispatchNeed struct {
 
 func (x *DispatchNeed) Reset() {
 	*x = DispatchNeed{}
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[15]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1239,7 +1309,7 @@ func (x *DispatchNeed) String() string {
 func (*DispatchNeed) ProtoMessage() {}
 
 func (x *DispatchNeed) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[15]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1252,7 +1322,7 @@ func (x *DispatchNeed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DispatchNeed.ProtoReflect.Descriptor instead.
 func (*DispatchNeed) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{15}
+	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *DispatchNeed) GetPools() []uint64 {
@@ -1304,7 +1374,7 @@ const file_fairlead_v1_dispatch_proto_rawDesc = "" +
 	"\aversion\x18\x06 \x01(\x04R\aversion\"o\n" +
 	"\x11WatchBidsResponse\x123\n" +
 	"\x06status\x18\x01 \x01(\v2\x1b.fairlead.v1.DispatchStatusR\x06status\x12%\n" +
-	"\x0eroster_version\x18\x02 \x01(\x04R\rrosterVersion\"\x80\x02\n" +
+	"\x0eroster_version\x18\x02 \x01(\x04R\rrosterVersion\"\xb1\x02\n" +
 	"\x0fTakeTurnRequest\x12/\n" +
 	"\x05lease\x18\x01 \x01(\v2\x19.fairlead.v1.LeaseRequestR\x05lease\x12\x12\n" +
 	"\x04pool\x18\x02 \x01(\x04R\x04pool\x12\x12\n" +
@@ -1313,7 +1383,12 @@ const file_fairlead_v1_dispatch_proto_rawDesc = "" +
 	"\x04away\x18\x05 \x01(\x03R\x04away\x12\x1c\n" +
 	"\texclusive\x18\x06 \x01(\bR\texclusive\x12<\n" +
 	"\telsewhere\x18\a \x01(\v2\x1e.fairlead.v1.DispatchElsewhereR\telsewhere\x12\x10\n" +
-	"\x03won\x18\b \x03(\x03R\x03won\"v\n" +
+	"\x03won\x18\b \x03(\x03R\x03won\x12/\n" +
+	"\x05parts\x18\t \x03(\v2\x19.fairlead.v1.DispatchPartR\x05parts\"d\n" +
+	"\fDispatchPart\x12\"\n" +
+	"\forganization\x18\x01 \x01(\tR\forganization\x12\x14\n" +
+	"\x05batch\x18\x02 \x01(\bR\x05batch\x12\x1a\n" +
+	"\bfraction\x18\x03 \x01(\x01R\bfraction\"v\n" +
 	"\x10TakeTurnResponse\x12-\n" +
 	"\x06leases\x18\x01 \x03(\v2\x15.fairlead.v1.JobLeaseR\x06leases\x123\n" +
 	"\x06status\x18\x02 \x01(\v2\x1b.fairlead.v1.DispatchStatusR\x06status\"A\n" +
@@ -1419,54 +1494,56 @@ func file_fairlead_v1_dispatch_proto_rawDescGZIP() []byte {
 	return file_fairlead_v1_dispatch_proto_rawDescData
 }
 
-var file_fairlead_v1_dispatch_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
+var file_fairlead_v1_dispatch_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
 var file_fairlead_v1_dispatch_proto_goTypes = []any{
 	(*WatchBidsRequest)(nil),  // 0: fairlead.v1.WatchBidsRequest
 	(*WatchBidsResponse)(nil), // 1: fairlead.v1.WatchBidsResponse
 	(*TakeTurnRequest)(nil),   // 2: fairlead.v1.TakeTurnRequest
-	(*TakeTurnResponse)(nil),  // 3: fairlead.v1.TakeTurnResponse
-	(*DispatchRoster)(nil),    // 4: fairlead.v1.DispatchRoster
-	(*DispatchPool)(nil),      // 5: fairlead.v1.DispatchPool
-	(*DispatchWorker)(nil),    // 6: fairlead.v1.DispatchWorker
-	(*DispatchStatus)(nil),    // 7: fairlead.v1.DispatchStatus
-	(*DispatchUse)(nil),       // 8: fairlead.v1.DispatchUse
-	(*DispatchBid)(nil),       // 9: fairlead.v1.DispatchBid
-	(*DispatchWeight)(nil),    // 10: fairlead.v1.DispatchWeight
-	(*DispatchDemand)(nil),    // 11: fairlead.v1.DispatchDemand
-	(*DispatchTally)(nil),     // 12: fairlead.v1.DispatchTally
-	(*DispatchSummons)(nil),   // 13: fairlead.v1.DispatchSummons
-	(*DispatchElsewhere)(nil), // 14: fairlead.v1.DispatchElsewhere
-	(*DispatchNeed)(nil),      // 15: fairlead.v1.DispatchNeed
-	(*LeaseRequest)(nil),      // 16: fairlead.v1.LeaseRequest
-	(*JobLease)(nil),          // 17: fairlead.v1.JobLease
+	(*DispatchPart)(nil),      // 3: fairlead.v1.DispatchPart
+	(*TakeTurnResponse)(nil),  // 4: fairlead.v1.TakeTurnResponse
+	(*DispatchRoster)(nil),    // 5: fairlead.v1.DispatchRoster
+	(*DispatchPool)(nil),      // 6: fairlead.v1.DispatchPool
+	(*DispatchWorker)(nil),    // 7: fairlead.v1.DispatchWorker
+	(*DispatchStatus)(nil),    // 8: fairlead.v1.DispatchStatus
+	(*DispatchUse)(nil),       // 9: fairlead.v1.DispatchUse
+	(*DispatchBid)(nil),       // 10: fairlead.v1.DispatchBid
+	(*DispatchWeight)(nil),    // 11: fairlead.v1.DispatchWeight
+	(*DispatchDemand)(nil),    // 12: fairlead.v1.DispatchDemand
+	(*DispatchTally)(nil),     // 13: fairlead.v1.DispatchTally
+	(*DispatchSummons)(nil),   // 14: fairlead.v1.DispatchSummons
+	(*DispatchElsewhere)(nil), // 15: fairlead.v1.DispatchElsewhere
+	(*DispatchNeed)(nil),      // 16: fairlead.v1.DispatchNeed
+	(*LeaseRequest)(nil),      // 17: fairlead.v1.LeaseRequest
+	(*JobLease)(nil),          // 18: fairlead.v1.JobLease
 }
 var file_fairlead_v1_dispatch_proto_depIdxs = []int32{
-	4,  // 0: fairlead.v1.WatchBidsRequest.roster:type_name -> fairlead.v1.DispatchRoster
-	14, // 1: fairlead.v1.WatchBidsRequest.elsewhere:type_name -> fairlead.v1.DispatchElsewhere
-	7,  // 2: fairlead.v1.WatchBidsResponse.status:type_name -> fairlead.v1.DispatchStatus
-	16, // 3: fairlead.v1.TakeTurnRequest.lease:type_name -> fairlead.v1.LeaseRequest
-	14, // 4: fairlead.v1.TakeTurnRequest.elsewhere:type_name -> fairlead.v1.DispatchElsewhere
-	17, // 5: fairlead.v1.TakeTurnResponse.leases:type_name -> fairlead.v1.JobLease
-	7,  // 6: fairlead.v1.TakeTurnResponse.status:type_name -> fairlead.v1.DispatchStatus
-	5,  // 7: fairlead.v1.DispatchRoster.pools:type_name -> fairlead.v1.DispatchPool
-	6,  // 8: fairlead.v1.DispatchPool.workers:type_name -> fairlead.v1.DispatchWorker
-	8,  // 9: fairlead.v1.DispatchStatus.uses:type_name -> fairlead.v1.DispatchUse
-	9,  // 10: fairlead.v1.DispatchStatus.bids:type_name -> fairlead.v1.DispatchBid
-	11, // 11: fairlead.v1.DispatchStatus.demands:type_name -> fairlead.v1.DispatchDemand
-	13, // 12: fairlead.v1.DispatchStatus.summons:type_name -> fairlead.v1.DispatchSummons
-	10, // 13: fairlead.v1.DispatchBid.weights:type_name -> fairlead.v1.DispatchWeight
-	12, // 14: fairlead.v1.DispatchDemand.tallies:type_name -> fairlead.v1.DispatchTally
-	8,  // 15: fairlead.v1.DispatchElsewhere.uses:type_name -> fairlead.v1.DispatchUse
-	15, // 16: fairlead.v1.DispatchElsewhere.needs:type_name -> fairlead.v1.DispatchNeed
-	0,  // 17: fairlead.v1.DispatchService.WatchBids:input_type -> fairlead.v1.WatchBidsRequest
-	2,  // 18: fairlead.v1.DispatchService.TakeTurn:input_type -> fairlead.v1.TakeTurnRequest
-	1,  // 19: fairlead.v1.DispatchService.WatchBids:output_type -> fairlead.v1.WatchBidsResponse
-	3,  // 20: fairlead.v1.DispatchService.TakeTurn:output_type -> fairlead.v1.TakeTurnResponse
-	19, // [19:21] is the sub-list for method output_type
-	17, // [17:19] is the sub-list for method input_type
-	17, // [17:17] is the sub-list for extension type_name
-	17, // [17:17] is the sub-list for extension extendee
-	0,  // [0:17] is the sub-list for field type_name
+	5,  // 0: fairlead.v1.WatchBidsRequest.roster:type_name -> fairlead.v1.DispatchRoster
+	15, // 1: fairlead.v1.WatchBidsRequest.elsewhere:type_name -> fairlead.v1.DispatchElsewhere
+	8,  // 2: fairlead.v1.WatchBidsResponse.status:type_name -> fairlead.v1.DispatchStatus
+	17, // 3: fairlead.v1.TakeTurnRequest.lease:type_name -> fairlead.v1.LeaseRequest
+	15, // 4: fairlead.v1.TakeTurnRequest.elsewhere:type_name -> fairlead.v1.DispatchElsewhere
+	3,  // 5: fairlead.v1.TakeTurnRequest.parts:type_name -> fairlead.v1.DispatchPart
+	18, // 6: fairlead.v1.TakeTurnResponse.leases:type_name -> fairlead.v1.JobLease
+	8,  // 7: fairlead.v1.TakeTurnResponse.status:type_name -> fairlead.v1.DispatchStatus
+	6,  // 8: fairlead.v1.DispatchRoster.pools:type_name -> fairlead.v1.DispatchPool
+	7,  // 9: fairlead.v1.DispatchPool.workers:type_name -> fairlead.v1.DispatchWorker
+	9,  // 10: fairlead.v1.DispatchStatus.uses:type_name -> fairlead.v1.DispatchUse
+	10, // 11: fairlead.v1.DispatchStatus.bids:type_name -> fairlead.v1.DispatchBid
+	12, // 12: fairlead.v1.DispatchStatus.demands:type_name -> fairlead.v1.DispatchDemand
+	14, // 13: fairlead.v1.DispatchStatus.summons:type_name -> fairlead.v1.DispatchSummons
+	11, // 14: fairlead.v1.DispatchBid.weights:type_name -> fairlead.v1.DispatchWeight
+	13, // 15: fairlead.v1.DispatchDemand.tallies:type_name -> fairlead.v1.DispatchTally
+	9,  // 16: fairlead.v1.DispatchElsewhere.uses:type_name -> fairlead.v1.DispatchUse
+	16, // 17: fairlead.v1.DispatchElsewhere.needs:type_name -> fairlead.v1.DispatchNeed
+	0,  // 18: fairlead.v1.DispatchService.WatchBids:input_type -> fairlead.v1.WatchBidsRequest
+	2,  // 19: fairlead.v1.DispatchService.TakeTurn:input_type -> fairlead.v1.TakeTurnRequest
+	1,  // 20: fairlead.v1.DispatchService.WatchBids:output_type -> fairlead.v1.WatchBidsResponse
+	4,  // 21: fairlead.v1.DispatchService.TakeTurn:output_type -> fairlead.v1.TakeTurnResponse
+	20, // [20:22] is the sub-list for method output_type
+	18, // [18:20] is the sub-list for method input_type
+	18, // [18:18] is the sub-list for extension type_name
+	18, // [18:18] is the sub-list for extension extendee
+	0,  // [0:18] is the sub-list for field type_name
 }
 
 func init() { file_fairlead_v1_dispatch_proto_init() }
@@ -1481,7 +1558,7 @@ func file_fairlead_v1_dispatch_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fairlead_v1_dispatch_proto_rawDesc), len(file_fairlead_v1_dispatch_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   16,
+			NumMessages:   17,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -42,6 +42,12 @@ func Turn(t sharing.Turn, lease *pb.LeaseRequest) *pb.TakeTurnRequest {
 	return &pb.TakeTurnRequest{
 		Lease: lease, Pool: uint64(t.Pool), Jobs: t.Jobs, Free: t.Free, Away: t.Away,
 		Won: t.Won[:], Exclusive: t.Exclusive, Elsewhere: Elsewhere(t.Elsewhere),
+		Parts: each(t.Parts, func(p sharing.Part) *pb.DispatchPart {
+			return &pb.DispatchPart{
+				Organization: string(p.Organization), Batch: p.Class == cell.ClassBatch,
+				Fraction: p.Fraction,
+			}
+		}),
 	}
 }
 
@@ -50,9 +56,21 @@ func ParseTurn(m *pb.TakeTurnRequest) sharing.Turn {
 	t := sharing.Turn{
 		Pool: sharing.PoolID(m.GetPool()), Jobs: m.GetJobs(), Free: m.GetFree(), Away: m.GetAway(),
 		Exclusive: m.GetExclusive(), Elsewhere: ParseElsewhere(m.GetElsewhere()),
+		Parts: each(m.GetParts(), parsePart),
 	}
 	copy(t.Won[:], m.GetWon())
 	return t
+}
+
+func parsePart(m *pb.DispatchPart) sharing.Part {
+	p := sharing.Part{
+		Organization: cell.OrganizationID(m.GetOrganization()), Class: cell.ClassInteractive,
+		Fraction: m.GetFraction(),
+	}
+	if m.GetBatch() {
+		p.Class = cell.ClassBatch
+	}
+	return p
 }
 
 // Elsewhere returns the message for e, or nil for nil.

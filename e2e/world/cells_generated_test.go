@@ -27,12 +27,15 @@ type workload struct {
 	BothClasses              bool // the first flood's tenant also floods the other class
 }
 
-func generateCells(seed uint64) (workload, layout) {
+// generatedWorkload runs on any layout.
+type generatedWorkload interface{ run(r *cellsRig) figures }
+
+func generateCells(seed uint64) (generatedWorkload, layout) {
 	random := rand.New(rand.NewPCG(seed, 2))
 	between := func(low, high float64) float64 { return low * math.Pow(high/low, random.Float64()) }
 	oneOf := func(values ...int) int { return values[random.IntN(len(values))] }
 
-	w := workload{
+	w := &workload{
 		Slots: oneOf(24, 48, 48, 96), Workers: oneOf(1, 2, 2, 3, 6, 12, 24, 48),
 		Tenants: int(between(8, 64)), Load: between(0.05, 0.3),
 		Run: between(0.5, 15), FloodRun: between(5, 60), Burst: oneOf(1, 1, 3, 5, 10),
@@ -101,15 +104,18 @@ func (w *workload) run(r *cellsRig) figures {
 	return r.figures(since, since+lasts, groups...)
 }
 
-// Goroutines make no two runs alike, so this measures a rate and judges no single scene.
-func TestCellsOnGeneratedScenes(t *testing.T) {
+func TestCellsOnGeneratedScenes(t *testing.T) { scoreCells(t, generateCells) }
+
+// scoreCells measures a rate and judges no single scene, because goroutines make no two runs alike.
+func scoreCells(t *testing.T, generate func(seed uint64) (generatedWorkload, layout)) {
+	t.Helper()
 	if *cellsSeeds == "" {
 		t.Skip("set -cells.seeds to run it")
 	}
 
 	seeds, passed, misses := parseRanges(t, *cellsSeeds), 0, map[string]int{}
 	for _, seed := range seeds {
-		w, l := generateCells(uint64(seed))
+		w, l := generate(uint64(seed))
 		var one, many figures
 		runCells(t, l.inOneCell(), func(r *cellsRig) { one = w.run(r) })
 		runCells(t, l, func(r *cellsRig) {

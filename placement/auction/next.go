@@ -23,6 +23,7 @@ func (b *Board) Next(now cell.Instant) []*Turn {
 
 	for _, t := range r.begun {
 		t.Elsewhere = b.Elsewhere(now, t.Cell)
+		t.vacate()
 		t.sent = true
 	}
 	return r.begun

@@ -155,3 +155,22 @@ func TestOverflowQueueComesAfterBothClasses(t *testing.T) {
 	r.show("backlog", r.status(backlog(1)))
 	r.want(r.open(pollOf("w", 1, 10)), map[cell.ID]int64{"backlog": 10})
 }
+
+// A cell reports the end of short jobs late. If the next cell believed that, it would find the fleet
+// full, refuse its turn, and lose the slot to the flood.
+func TestTurnShowsItsSlotsAsFree(t *testing.T) {
+	r := newRig(t, "flood", "small")
+	full := r.status(backlog(1))
+	full.Uses[0].Leases, full.Uses[0].Long = [2]int64{8, 40}, 5
+	r.show("flood", full)
+	r.show("small", r.status(bidOf(sharing.Ahead, 0, 3, 1)))
+
+	for i, worker := range []string{"first", "second"} {
+		p := pollOf(worker, 1, 24)
+		p.Leases = map[cell.ID]int64{"flood": 23}
+		away := r.only(r.open(p)).Elsewhere.Uses[0].Leases
+		if want := [2]int64{8, 39 - int64(i)}; away != want {
+			t.Errorf("the %s turn shows the other cells with %v leases, want %v", worker, away, want)
+		}
+	}
+}

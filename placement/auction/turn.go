@@ -1,6 +1,8 @@
 package auction
 
 import (
+	"slices"
+
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/sharing"
 )
@@ -77,6 +79,31 @@ func (t *Turn) offer(now cell.Instant, x *bid, jobs int64, length int) {
 		t.long += jobs
 		if x.Priority <= sharing.Ahead {
 			t.small += jobs
+		}
+	}
+}
+
+// vacate removes the slots that are on offer to the turn's cell from the other cells' use. Cells
+// report the end of short jobs late, but the workers have said that these slots are free. The cell
+// would otherwise find the fleet full and refuse them.
+func (t *Turn) vacate() {
+	if t.total == nil || t.Elsewhere == nil {
+		return
+	}
+
+	all := t.total
+	excess := min(0, all.Leases[0]+all.Leases[1]-all.Slots)
+	for _, turn := range all.turns {
+		if turn.source == t.source {
+			excess += turn.Free
+		}
+	}
+
+	for i := range t.Elsewhere.Uses {
+		if use := &t.Elsewhere.Uses[i]; use.Pool == t.Pool && excess > 0 {
+			// The class of the finished jobs is not known, and the larger one is more likely.
+			leases := &use.Leases[slices.Index(use.Leases[:], slices.Max(use.Leases[:]))]
+			*leases = max(0, *leases-excess)
 		}
 	}
 }

@@ -371,12 +371,13 @@ func (l *Leader) refusal(s *Submit, b *laneState, r engine.Result) engine.Result
 	// Capacity returns as jobs finish. Rate limits and quotas set their own RetryAfter.
 	if limit := TemporaryLimit(r.Err); limit != nil && limit.Scope != cell.ScopeTenant {
 		jobs, _ := l.state.Live()
-		told := *limit
+		told, delay := *limit, l.drain.wait(jobs)
 		if lane := l.state.Lane(b.lane); lane != nil && limit.Scope == cell.ScopeLane {
 			jobs, _ = lane.Live()
+			delay = l.laneRetryDelay(b.lane, jobs)
 			told.Remedy += l.untilKeyExpires(limit.Limit, lane) + pinnedRemedy(limit.Limit, lane)
 		}
-		told.RetryAfter = max(told.RetryAfter, l.drain.wait(l.last, jobs))
+		told.RetryAfter = max(told.RetryAfter, delay)
 		r.Err = &told
 	}
 	return r

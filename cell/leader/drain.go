@@ -12,10 +12,15 @@ type drainRate struct {
 	at        cell.Instant
 	ended     uint64
 	perSecond float64
+	told      laneDelay
+}
 
-	// fullSince is the first rejection of a series. The series has ended if no other rejection
-	// follows by retriesDue.
-	fullSince, retriesDue cell.Instant
+// laneDelay is the last result of [Leader.laneRetryDelay]. It saves a search of the lane for each job
+// of a rejected batch.
+type laneDelay struct {
+	lane  cell.Lane
+	at    cell.Instant
+	delay time.Duration
 }
 
 // The range of the retry delay for a rejected submission.
@@ -38,24 +43,29 @@ func (r *drainRate) observe(now cell.Instant, ended uint64) {
 	r.at, r.ended = now, ended
 }
 
-// wait estimates the time until a twentieth of the given jobs have finished, for a submission that
-// is rejected now.
+// wait estimates the time until a twentieth of bound jobs have finished.
+func (r *drainRate) wait(bound int64) time.Duration {
+	if r.perSecond <= 0 {
+		return retryAfterMin
+	}
+	seconds := min(float64(bound)/20/r.perSecond, retryAfterMax.Seconds())
+	return max(retryAfterMin, time.Duration(seconds*float64(time.Second)))
+}
+
+// laneRetryDelay returns the retry delay for a lane that is full with the given number of jobs.
 //
-// The delay is never longer than the time for which the cell has been rejecting submissions. At the
-// start of a burst, the rate only shows how few jobs there were. A backlog that the workers clear
-// in two seconds would otherwise send its producer away for a minute.
-func (r *drainRate) wait(now cell.Instant, jobs int64) time.Duration {
-	if now > r.retriesDue {
-		r.fullSince = now
+// It is at most a quarter of the wait of the lane's oldest job. After a quiet period or a pause, the
+// rate only shows how few jobs could run. A backlog that the workers clear in two seconds would
+// otherwise send its producer away for a minute.
+func (l *Leader) laneRetryDelay(lane cell.Lane, jobs int64) time.Duration {
+	told := &l.drain.told
+	if told.lane == lane && told.at == l.last {
+		return told.delay
 	}
 
-	delay := retryAfterMin
-	if r.perSecond > 0 {
-		longest := min(retryAfterMax, now.Sub(r.fullSince))
-		seconds := min(float64(jobs)/20/r.perSecond, longest.Seconds())
-		delay = max(delay, time.Duration(seconds*float64(time.Second)))
+	*told = laneDelay{lane: lane, at: l.last, delay: retryAfterMin}
+	if oldest, waits := l.Oldest(lane); waits && oldest < l.last {
+		told.delay = max(retryAfterMin, min(l.drain.wait(jobs), l.last.Sub(oldest)/4))
 	}
-
-	r.retriesDue = max(r.retriesDue, now.Add(2*delay+retryAfterMin)) // clients add jitter
-	return delay
+	return told.delay
 }

@@ -386,7 +386,7 @@ func TestFullBacklogGivesARetryDelay(t *testing.T) {
 		w.worker("w", 4, 0).start()
 		j := job{plan: plan{tenant: "a", class: cell.ClassBatch, run: c.run}}
 		var refused *cell.LimitError
-		for range testenv.Size(10, 20) {
+		for range 20 {
 			for _, p := range w.submit(slices.Repeat([]job{j}, 900)...) {
 				w.run(w.now)
 				errors.As(p.result.Err, &refused)
@@ -396,6 +396,28 @@ func TestFullBacklogGivesARetryDelay(t *testing.T) {
 		if refused == nil || refused.RetryAfter < c.least || refused.RetryAfter > c.most {
 			t.Errorf("%s: %+v", name, refused)
 		}
+	}
+}
+
+// The rate before a burst says how few jobs there were, and not how fast the workers are.
+func TestBurstAfterAQuietPeriodGetsAShortRetryDelay(t *testing.T) {
+	w := newSimulation(t, testConfig(), engine.DefaultLimits(), 5)
+	w.tenant(tenancy.TenantPolicy{Tenant: "a", Weight: cell.WeightDefault, BacklogJobsMax: 600})
+	w.run(w.now)
+	w.worker("w", 4, 0).start()
+	j := job{plan: plan{tenant: "a", class: cell.ClassBatch, run: 10 * time.Millisecond}}
+	for range 10 {
+		w.submit(j)
+		w.runFor(10 * time.Second)
+	}
+
+	var refused *cell.LimitError
+	for _, p := range w.submit(slices.Repeat([]job{j}, 900)...) {
+		w.run(w.now)
+		errors.As(p.result.Err, &refused)
+	}
+	if refused == nil || refused.RetryAfter != retryAfterMin {
+		t.Errorf("got the rejection %+v, want one with a delay of %v", refused, retryAfterMin)
 	}
 }
 

@@ -99,7 +99,8 @@ func (r *Record) undo() string {
 	case r.State == Aborting || r.State == Reversing:
 		return "it is being rolled back"
 	case r.State == Draining:
-		return "it can no longer be undone: start a migration in the other direction"
+		return "it can no longer be undone: once the old copy is wiped, start a migration in the " +
+			"other direction"
 	case !r.committed() && r.State < Provisioned:
 		return "abort ends it: nothing has been done yet"
 	case !r.committed():

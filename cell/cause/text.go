@@ -130,7 +130,7 @@ func (a Account) Headline(s Scope) string {
 	case a.Cause == Neighbour, a.Neighbour != "":
 		return neighbour + " took the slots of " + s.Cell
 	case a.Cause == TooFewWorkers:
-		return s.Cell + tense(" has", " had") + " more work than its " + slots + " can handle"
+		return s.Cell + tense(" has", " had") + " more work than the " + slots + " open to it"
 	case a.Cause == NoWorker && a.Operation != "":
 		return "No worker" + a.withLabels() + " in " + s.Cell + tense(" runs ", " ran ") +
 			string(a.Operation)
@@ -152,7 +152,7 @@ func (a Account) Mitigation(in string) string {
 		return "Reserve part of the budget for the affected tenants, add a budget per tenant, or " +
 			"raise the limit: see fairlead budget list. More workers do not help."
 	case a.NeighbourCell != "":
-		return "Workers that move to " + in + " bring their slots as the jobs of " +
+		return "Slots pass to " + in + ", up to its share, as the jobs of " +
 			string(a.NeighbourCell) + " finish. Only adding workers helps sooner."
 	case a.Cause == Neighbour, a.Neighbour != "":
 		return "Capping the running jobs of " + cmp.Or(string(a.Neighbour), "the largest tenants") +

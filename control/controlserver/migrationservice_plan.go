@@ -52,7 +52,11 @@ func (s migrationService) PlanMigration(
 	})
 	out := planOf(&record, p)
 	if live, ok := view.MigrationOf(t.ID()); ok && !live.Done() {
-		out.Blockers = append(out.Blockers, "the tenant is already being moved by migration "+string(live.ID))
+		blocker := "the tenant is already being moved by migration " + string(live.ID)
+		if live.State == migrate.Draining {
+			blocker += ", which ends when its old copy is wiped, agent.wipe-delay after its completion"
+		}
+		out.Blockers = append(out.Blockers, blocker)
 	}
 	if to, ok := view.Cell(target); ok && !to.MayHold(t, reconcile.Hand(t.ID(), to)) {
 		out.Blockers = append(out.Blockers, "the tenant's placement rules exclude "+string(target)+

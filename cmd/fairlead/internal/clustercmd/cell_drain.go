@@ -194,17 +194,21 @@ func noteUnplaceable(s *cli.Session, plan *pb.PlacementPlan) {
 		s.Notef("Neither can %s.", display.Count(count-unplaceableShown, "other tenant", "other tenants"))
 	}
 	if count > 0 {
-		s.Notef("The evacuation waits until you add capacity, or change a tenant's placement " +
-			"rules with fairlead tenant update.")
+		s.Notef("The evacuation waits until a cell can take them. To change a tenant's pin or " +
+			"other placement rules, use fairlead tenant update.")
 	}
 }
 
-// rejectionsText lists the first cells that cannot take a tenant, each with its reason.
+// rejectionsText lists the different reasons why cells cannot take a tenant, each with its first cell.
 func rejectionsText(d *pb.PlacementDecision) string {
-	text, separator := "", ": "
-	for _, c := range d.GetCandidates()[:min(rejectionsShown, len(d.GetCandidates()))] {
-		text += fmt.Sprintf("%s%s (%s)", separator, c.GetCell(), c.GetRejected())
-		separator = "; "
+	var text string
+	var reasons []string
+	for _, c := range d.GetCandidates() {
+		if len(reasons) == rejectionsShown || slices.Contains(reasons, c.GetRejected()) {
+			continue
+		}
+		reasons = append(reasons, c.GetRejected())
+		text += fmt.Sprintf("; %s: %s", c.GetCell(), c.GetRejected())
 	}
 	return text
 }

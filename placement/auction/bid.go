@@ -32,6 +32,7 @@ type bid struct {
 	offered  int64   // jobs in turns that are in flight
 	average  float64 // of Leases, as of averaged
 	averaged cell.Instant
+	began    cell.Instant
 
 	refusalDelay time.Duration
 	notBefore    cell.Instant
@@ -50,7 +51,8 @@ func (b *Board) replaceBids(now cell.Instant, s *source) {
 		var x *bid
 		at := slices.IndexFunc(ended, func(old *bid) bool { return old.BidKey == latest.BidKey })
 		if at < 0 {
-			x = &bid{source: s, total: t, average: float64(latest.Leases), averaged: now}
+			x = &bid{source: s, total: t, average: float64(latest.Leases)}
+			x.began, x.averaged = now, now
 			t.bids = append(t.bids, x)
 		} else {
 			x = ended[at]
@@ -66,8 +68,11 @@ func (b *Board) replaceBids(now cell.Instant, s *source) {
 	}
 }
 
+// advance extends the average. That of a young bid covers only its own life. Otherwise it would be too
+// low for a minute, which favors the bids whose shares are a slot or two.
 func (x *bid) advance(now cell.Instant) {
-	step := 1 - math.Exp(-float64(now.Sub(x.averaged))/float64(averageWindow))
+	elapsed, age := float64(now.Sub(x.averaged)), float64(max(1, now.Sub(x.began)))
+	step := max(1-math.Exp(-elapsed/float64(averageWindow)), elapsed/age)
 	x.average += (float64(x.Leases) - x.average) * step
 	x.averaged = now
 }

@@ -184,14 +184,15 @@ func noteUnplaceable(s *cli.Session, plan *pb.PlacementPlan) {
 		if d.GetTarget() != "" {
 			continue
 		}
-		if count++; count <= unplaceableShown {
+		count++
+		if count <= unplaceableShown {
 			s.Notef("%s cannot leave %s%s.", output.Safe(d.GetTenant()), output.Safe(d.GetSource()),
 				output.Safe(rejectionsText(d)))
 		}
 	}
 
-	if count > unplaceableShown {
-		s.Notef("Neither can %s.", display.Count(count-unplaceableShown, "other tenant", "other tenants"))
+	if more := count - unplaceableShown; more > 0 {
+		s.Notef("Neither can %s.", display.Count(more, "other tenant", "other tenants"))
 	}
 	if count > 0 {
 		s.Notef("The evacuation waits until a cell can take them. To change a tenant's pin or " +
@@ -199,7 +200,8 @@ func noteUnplaceable(s *cli.Session, plan *pb.PlacementPlan) {
 	}
 }
 
-// rejectionsText lists the different reasons why cells cannot take a tenant, each with its first cell.
+// rejectionsText lists the different reasons why cells cannot take a tenant, each with its first
+// cell.
 func rejectionsText(d *pb.PlacementDecision) string {
 	var text string
 	var reasons []string

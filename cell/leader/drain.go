@@ -15,8 +15,8 @@ type drainRate struct {
 	told      laneDelay
 }
 
-// laneDelay is the last result of [Leader.laneRetryDelay]. It saves a search of the lane for each job
-// of a rejected batch.
+// laneDelay is the last result of [Leader.laneRetryDelay]. It saves a search of the lane for each
+// job of a rejected batch.
 type laneDelay struct {
 	lane  cell.Lane
 	at    cell.Instant
@@ -54,8 +54,8 @@ func (r *drainRate) wait(bound int64) time.Duration {
 
 // laneRetryDelay returns the retry delay for a lane that is full with the given number of jobs.
 //
-// It is at most a quarter of the wait of the lane's oldest job. After a quiet period or a pause, the
-// rate only shows how few jobs could run. A backlog that the workers clear in two seconds would
+// It is at most a quarter of the wait of the lane's oldest job. After a quiet period or a pause,
+// the rate only shows how few jobs could run. A backlog that the workers clear in two seconds would
 // otherwise send its producer away for a minute.
 func (l *Leader) laneRetryDelay(lane cell.Lane, jobs int64) time.Duration {
 	told := &l.drain.told

@@ -210,7 +210,7 @@ func (s *Scheduler) siblingsOf(l *lane) (floods headroom.Backlogs, taken int64) 
 		return floods, 0
 	}
 
-	use := s.headroom.organizations[id]
+	use := s.useOf(id)
 	floods = use.floods.Minus(l.backlogPart.inOwn)
 	return floods, use.held - floods.Held - l.held()
 }

@@ -23,6 +23,8 @@ type sharedState struct {
 	contested    bool   // other cells have tenants
 	reservedIdle int64
 	parts        []sharing.Part // see [Sharing.DivideWeights]
+
+	organizations []sharing.Organization
 }
 
 // sharedPool is the part of an offer set that only shared workers have. They all accept the same
@@ -89,6 +91,7 @@ func (x Sharing) CountedElsewhere() (slots int64) {
 func (x Sharing) Observe(e *sharing.Elsewhere) {
 	s := x.s
 	s.shared.contested, s.shared.reservedIdle = e.HasTenants, e.ReservedIdle
+	s.shared.organizations = e.Organizations
 	s.headroom.stale = true
 
 	s.bulkheads.away = [2]int64{}
@@ -118,8 +121,8 @@ func (x Sharing) Observe(e *sharing.Elsewhere) {
 }
 
 // DivideWeights leaves the listed organizations only a part of their weights, and gives all others
-// their whole weights again. A weight applies to all workers, so it stays whole in a cell where most
-// slots are not shared.
+// their whole weights again. A weight applies to all workers, so it stays whole in a cell where
+// most slots are not shared.
 func (x Sharing) DivideWeights(parts []sharing.Part) {
 	s := x.s
 	var slots int64
@@ -216,8 +219,19 @@ func (s *Scheduler) backlogsOf(set drr.SetID) headroom.Backlogs {
 	return s.headroom.waiting[set].Plus(s.offers.sets[set].shared.workers.away.Backlogs)
 }
 
-// backlogsAway returns the number of other cells' backlogs. A backlog may wait for several pools, so
-// their counts are not added up.
+// useOf returns an organization's use of slots in all cells.
+func (s *Scheduler) useOf(id cell.OrganizationID) organizationUse {
+	use := s.headroom.organizations[id]
+	for _, away := range s.shared.organizations {
+		if away.ID == id {
+			return organizationUse{use.held + away.Held, use.floods.Plus(away.Floods)}
+		}
+	}
+	return use
+}
+
+// backlogsAway returns the number of other cells' backlogs. A backlog may wait for several pools,
+// so their counts are not added up.
 func (s *Scheduler) backlogsAway() (backlogs int64) {
 	for _, pool := range s.sharedPools {
 		away := &pool.workers.away.Backlogs

@@ -1,6 +1,7 @@
 package sched
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/fairlead/fairlead/cell"
@@ -17,6 +18,7 @@ func (x Sharing) Status() *sharing.Status {
 		HasTenants: s.tree.Len() > 0, ReservedIdle: s.headroom.reservations.slots(),
 		BatchShare:  float64(batch) / float64(interactive+batch),
 		StartWithin: s.startWithin(), KeepFor: s.cfg.KeepFor,
+		Organizations: s.largestOrganizations(),
 	}
 
 	for set, pool := range s.sharedPools {
@@ -39,6 +41,18 @@ func (x Sharing) Status() *sharing.Status {
 		status.Demands = mergeDemand(status.Demands, s.exportDemand(d))
 	}
 	return status
+}
+
+// largestOrganizations returns the organizations that hold the most slots.
+func (s *Scheduler) largestOrganizations() (list []sharing.Organization) {
+	for id, use := range s.headroom.organizations { // order-free: the list is sorted
+		list = append(list, sharing.Organization{ID: id, Held: use.held, Floods: use.floods})
+	}
+
+	slices.SortFunc(list, func(a, b sharing.Organization) int {
+		return cmp.Or(cmp.Compare(b.Held, a.Held), cmp.Compare(a.ID, b.ID))
+	})
+	return list[:min(len(list), sharing.OrganizationsMax)]
 }
 
 // long returns the slots with long jobs that other cells should count.

@@ -64,7 +64,33 @@ type Elsewhere struct {
 	// Uses counts running jobs only, and no prefetched ones.
 	Uses  []Use
 	Needs []Need
+	// Organizations covers those that the cell's status names.
+	Organizations []Organization
 }
+
+// OrganizationsMax limits the organizations in a [Status] to those that hold the most slots. The
+// tenants of the others are compared only with their siblings in the same cell.
+const OrganizationsMax = 64
+
+// Organization is the use of slots by an organization's tenants, in one cell or in several.
+type Organization struct {
+	ID     cell.OrganizationID
+	Held   int64
+	Floods headroom.Backlogs
+}
+
+// Plus returns the combined use.
+func (o Organization) Plus(other Organization) Organization {
+	return Organization{ID: other.ID, Held: o.Held + other.Held, Floods: o.Floods.Plus(other.Floods)}
+}
+
+// Minus undoes Plus.
+func (o Organization) Minus(other Organization) Organization {
+	return Organization{ID: o.ID, Held: o.Held - other.Held, Floods: o.Floods.Minus(other.Floods)}
+}
+
+// Unused reports whether the organization holds no slot and has no flood.
+func (o Organization) Unused() bool { return o == Organization{ID: o.ID} }
 
 // Need is the need for free slots in a set of pools. Its arrays hold the values for short jobs and
 // for the other jobs of small tenants. They cover all cells, because the peak of the cells' sum is
@@ -97,8 +123,8 @@ type Turn struct {
 	Parts []Part
 }
 
-// Part is the fraction of an organization's weight that belongs to its backlogs in one cell. Without
-// it, each cell would give the organization a whole share of the slots that the cell wins.
+// Part is the fraction of an organization's weight that belongs to its backlogs in one cell.
+// Without it, each cell would give the organization a whole share of the slots that the cell wins.
 type Part struct {
 	Organization cell.OrganizationID
 	Class        cell.Class

@@ -38,6 +38,8 @@ type Status struct {
 	Bids    []Bid
 	Demands []Demand
 	Summons []Summons
+
+	Organizations []Organization
 }
 
 // Priority orders the bids of one class, as a scheduler orders its tenants.

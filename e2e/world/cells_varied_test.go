@@ -12,8 +12,8 @@ import (
 // variedJobsMax limits the jobs that a varied scene runs, because each costs real time.
 const variedJobsMax = 8000
 
-// variedWorkload has what [workload] leaves out: short jobs, small fleets, many floods, organizations,
-// caps and a reservation. Times are in seconds.
+// variedWorkload has what [workload] leaves out: short jobs, small fleets, many floods,
+// organizations, caps and a reservation. Times are in seconds.
 type variedWorkload struct {
 	Slots, Workers, Tenants int
 	Load                    float64 // the part of the slots that small tenants use
@@ -136,7 +136,8 @@ func (w *variedWorkload) flood(r *cellsRig, begin, until float64) (groups []stri
 	_, kind := w.kinds()
 	tenants := make([]string, w.Floods)
 	for i := range tenants {
-		tenants[i] = r.tenants(fmt.Sprint("flood", i, "-"), r.in(i), 1, func(t *pb.CreateTenantRequest) {
+		name := fmt.Sprint("flood", i, "-")
+		tenants[i] = r.tenants(name, r.in(i), 1, func(t *pb.CreateTenantRequest) {
 			switch {
 			case i == 0:
 				t.RunningMax = int64(w.Cap)

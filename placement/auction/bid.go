@@ -68,8 +68,8 @@ func (b *Board) replaceBids(now cell.Instant, s *source) {
 	}
 }
 
-// advance extends the average. That of a young bid covers only its own life. Otherwise it would be too
-// low for a minute, which favors the bids whose shares are a slot or two.
+// advance extends the average. That of a young bid covers only its own life. Otherwise it would be
+// too low for a minute, which favors the bids whose shares are a slot or two.
 func (x *bid) advance(now cell.Instant) {
 	elapsed, age := float64(now.Sub(x.averaged)), float64(max(1, now.Sub(x.began)))
 	step := max(1-math.Exp(-elapsed/float64(averageWindow)), elapsed/age)

@@ -33,6 +33,8 @@ type Board struct {
 	totals map[sharing.PoolID]*total
 	needs  []*need
 
+	organizations map[cell.OrganizationID]sharing.Organization // summed over all cells
+
 	rosterVersion uint64
 	rosterStale   bool
 	rosterAt      cell.Instant // when the version last changed
@@ -42,6 +44,7 @@ type Board struct {
 func New() *Board {
 	return &Board{
 		workers: map[string]*worker{}, totals: map[sharing.PoolID]*total{}, rosterVersion: 1,
+		organizations: map[cell.OrganizationID]sharing.Organization{},
 	}
 }
 

@@ -187,7 +187,7 @@ func (b *Board) Elsewhere(now cell.Instant, id cell.ID) *sharing.Elsewhere {
 		return nil
 	}
 
-	e := &sharing.Elsewhere{HasTenants: b.hasRivals(s)}
+	e := &sharing.Elsewhere{HasTenants: b.hasRivals(s), Organizations: b.organizationsBeside(s)}
 	for _, own := range s.status.Uses {
 		t := b.totals[own.Pool]
 		e.ReservedIdle = max(e.ReservedIdle, t.reservedIdle-s.status.ReservedIdle)

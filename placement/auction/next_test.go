@@ -5,6 +5,7 @@ import (
 	"maps"
 	"math"
 	"math/rand/v2"
+	"slices"
 	"testing"
 	"time"
 
@@ -157,8 +158,8 @@ func TestOverflowQueueComesAfterBothClasses(t *testing.T) {
 	r.want(r.open(pollOf("w", 1, 10)), map[cell.ID]int64{"backlog": 10})
 }
 
-// A cell reports the end of short jobs late. If the next cell believed that, it would find the fleet
-// full, refuse its turn, and lose the slot to the flood.
+// A cell reports the end of short jobs late. If the next cell believed that, it would find the
+// fleet full, refuse its turn, and lose the slot to the flood.
 func TestTurnShowsItsSlotsAsFree(t *testing.T) {
 	r := newRig(t, "flood", "small")
 	full := r.status(backlog(1))
@@ -188,5 +189,39 @@ func TestYoungBidHasAnUnbiasedAverage(t *testing.T) {
 
 	if got := r.source("a").bids[0].average; math.Abs(got-3) > 0.01 {
 		t.Errorf("a bid that has held 3 slots since it began has the average %.2f", got)
+	}
+}
+
+func TestCellLearnsWhatItsOrganizationsHoldElsewhere(t *testing.T) {
+	r := newRig(t, "a", "b", "c")
+	holds := func(id cell.ID, held ...sharing.Organization) {
+		waiting := oneJob()
+		waiting.Weights[0].Organization = "acme"
+		status := r.status(waiting)
+		status.Organizations = held
+		r.show(id, status)
+	}
+	want := func(id cell.ID, want ...sharing.Organization) {
+		t.Helper()
+		if got := r.Elsewhere(r.now, id).Organizations; !slices.Equal(got, want) {
+			t.Errorf("cell %s is told %v, want %v", id, got, want)
+		}
+	}
+	acme := func(held int64) sharing.Organization {
+		return sharing.Organization{ID: "acme", Held: held}
+	}
+
+	holds("a", acme(3), sharing.Organization{ID: "globex", Held: 9})
+	holds("b", acme(4))
+	holds("c")
+	want("a", acme(4))
+	want("b", acme(3))
+	want("c", acme(7))
+
+	holds("a")
+	want("b")
+	holds("b")
+	if len(r.organizations) > 0 {
+		t.Errorf("the board still has %v", r.organizations)
 	}
 }

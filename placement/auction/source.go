@@ -119,6 +119,7 @@ func (b *Board) replaceStatus(now cell.Instant, s *source, status *sharing.Statu
 	b.replaceBids(now, s)
 	b.removeUses(s.ID, old)
 	b.replaceDemands(now, old, status)
+	b.replaceOrganizations(old, status)
 	b.replaceSummons(s)
 }
 

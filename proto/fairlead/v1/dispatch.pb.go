@@ -576,19 +576,20 @@ func (x *DispatchWorker) GetSlots() int64 {
 
 // DispatchStatus is a cell's use of the shared workers, and its demand for more.
 type DispatchStatus struct {
-	state            protoimpl.MessageState `protogen:"open.v1"`
-	Leader           uint64                 `protobuf:"varint,1,opt,name=leader,proto3" json:"leader,omitempty"`
-	Version          uint64                 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
-	HasTenants       bool                   `protobuf:"varint,3,opt,name=has_tenants,json=hasTenants,proto3" json:"has_tenants,omitempty"`
-	ReservedIdle     int64                  `protobuf:"varint,4,opt,name=reserved_idle,json=reservedIdle,proto3" json:"reserved_idle,omitempty"`
-	BatchShare       float64                `protobuf:"fixed64,5,opt,name=batch_share,json=batchShare,proto3" json:"batch_share,omitempty"`
-	StartWithinNanos int64                  `protobuf:"varint,6,opt,name=start_within_nanos,json=startWithinNanos,proto3" json:"start_within_nanos,omitempty"`
-	KeepForNanos     int64                  `protobuf:"varint,7,opt,name=keep_for_nanos,json=keepForNanos,proto3" json:"keep_for_nanos,omitempty"`
-	Crashing         bool                   `protobuf:"varint,8,opt,name=crashing,proto3" json:"crashing,omitempty"`
-	Uses             []*DispatchUse         `protobuf:"bytes,9,rep,name=uses,proto3" json:"uses,omitempty"`
-	Bids             []*DispatchBid         `protobuf:"bytes,10,rep,name=bids,proto3" json:"bids,omitempty"`
-	Demands          []*DispatchDemand      `protobuf:"bytes,11,rep,name=demands,proto3" json:"demands,omitempty"`
-	Summons          []*DispatchSummons     `protobuf:"bytes,12,rep,name=summons,proto3" json:"summons,omitempty"`
+	state            protoimpl.MessageState  `protogen:"open.v1"`
+	Leader           uint64                  `protobuf:"varint,1,opt,name=leader,proto3" json:"leader,omitempty"`
+	Version          uint64                  `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
+	HasTenants       bool                    `protobuf:"varint,3,opt,name=has_tenants,json=hasTenants,proto3" json:"has_tenants,omitempty"`
+	ReservedIdle     int64                   `protobuf:"varint,4,opt,name=reserved_idle,json=reservedIdle,proto3" json:"reserved_idle,omitempty"`
+	BatchShare       float64                 `protobuf:"fixed64,5,opt,name=batch_share,json=batchShare,proto3" json:"batch_share,omitempty"`
+	StartWithinNanos int64                   `protobuf:"varint,6,opt,name=start_within_nanos,json=startWithinNanos,proto3" json:"start_within_nanos,omitempty"`
+	KeepForNanos     int64                   `protobuf:"varint,7,opt,name=keep_for_nanos,json=keepForNanos,proto3" json:"keep_for_nanos,omitempty"`
+	Crashing         bool                    `protobuf:"varint,8,opt,name=crashing,proto3" json:"crashing,omitempty"`
+	Uses             []*DispatchUse          `protobuf:"bytes,9,rep,name=uses,proto3" json:"uses,omitempty"`
+	Bids             []*DispatchBid          `protobuf:"bytes,10,rep,name=bids,proto3" json:"bids,omitempty"`
+	Demands          []*DispatchDemand       `protobuf:"bytes,11,rep,name=demands,proto3" json:"demands,omitempty"`
+	Summons          []*DispatchSummons      `protobuf:"bytes,12,rep,name=summons,proto3" json:"summons,omitempty"`
+	Organizations    []*DispatchOrganization `protobuf:"bytes,13,rep,name=organizations,proto3" json:"organizations,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -707,6 +708,75 @@ func (x *DispatchStatus) GetSummons() []*DispatchSummons {
 	return nil
 }
 
+func (x *DispatchStatus) GetOrganizations() []*DispatchOrganization {
+	if x != nil {
+		return x.Organizations
+	}
+	return nil
+}
+
+// DispatchOrganization is the use of slots by an organization's tenants.
+type DispatchOrganization struct {
+	state        protoimpl.MessageState `protogen:"open.v1"`
+	Organization string                 `protobuf:"bytes,1,opt,name=organization,proto3" json:"organization,omitempty"`
+	Held         int64                  `protobuf:"varint,2,opt,name=held,proto3" json:"held,omitempty"`
+	// Only the fields about floods are set.
+	Floods        *DispatchUse `protobuf:"bytes,3,opt,name=floods,proto3" json:"floods,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DispatchOrganization) Reset() {
+	*x = DispatchOrganization{}
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DispatchOrganization) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DispatchOrganization) ProtoMessage() {}
+
+func (x *DispatchOrganization) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DispatchOrganization.ProtoReflect.Descriptor instead.
+func (*DispatchOrganization) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *DispatchOrganization) GetOrganization() string {
+	if x != nil {
+		return x.Organization
+	}
+	return ""
+}
+
+func (x *DispatchOrganization) GetHeld() int64 {
+	if x != nil {
+		return x.Held
+	}
+	return 0
+}
+
+func (x *DispatchOrganization) GetFloods() *DispatchUse {
+	if x != nil {
+		return x.Floods
+	}
+	return nil
+}
+
 // DispatchUse is the use of one pool.
 type DispatchUse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -728,7 +798,7 @@ type DispatchUse struct {
 
 func (x *DispatchUse) Reset() {
 	*x = DispatchUse{}
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[9]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -740,7 +810,7 @@ func (x *DispatchUse) String() string {
 func (*DispatchUse) ProtoMessage() {}
 
 func (x *DispatchUse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[9]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -753,7 +823,7 @@ func (x *DispatchUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DispatchUse.ProtoReflect.Descriptor instead.
 func (*DispatchUse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{9}
+	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *DispatchUse) GetPool() uint64 {
@@ -851,7 +921,7 @@ type DispatchBid struct {
 
 func (x *DispatchBid) Reset() {
 	*x = DispatchBid{}
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[10]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -863,7 +933,7 @@ func (x *DispatchBid) String() string {
 func (*DispatchBid) ProtoMessage() {}
 
 func (x *DispatchBid) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[10]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -876,7 +946,7 @@ func (x *DispatchBid) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DispatchBid.ProtoReflect.Descriptor instead.
 func (*DispatchBid) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{10}
+	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *DispatchBid) GetPool() uint64 {
@@ -947,7 +1017,7 @@ type DispatchWeight struct {
 
 func (x *DispatchWeight) Reset() {
 	*x = DispatchWeight{}
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[11]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -959,7 +1029,7 @@ func (x *DispatchWeight) String() string {
 func (*DispatchWeight) ProtoMessage() {}
 
 func (x *DispatchWeight) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[11]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -972,7 +1042,7 @@ func (x *DispatchWeight) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DispatchWeight.ProtoReflect.Descriptor instead.
 func (*DispatchWeight) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{11}
+	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *DispatchWeight) GetOrganization() string {
@@ -1012,7 +1082,7 @@ type DispatchDemand struct {
 
 func (x *DispatchDemand) Reset() {
 	*x = DispatchDemand{}
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[12]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1024,7 +1094,7 @@ func (x *DispatchDemand) String() string {
 func (*DispatchDemand) ProtoMessage() {}
 
 func (x *DispatchDemand) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[12]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1037,7 +1107,7 @@ func (x *DispatchDemand) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DispatchDemand.ProtoReflect.Descriptor instead.
 func (*DispatchDemand) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{12}
+	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *DispatchDemand) GetPools() []uint64 {
@@ -1090,7 +1160,7 @@ type DispatchTally struct {
 
 func (x *DispatchTally) Reset() {
 	*x = DispatchTally{}
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[13]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1102,7 +1172,7 @@ func (x *DispatchTally) String() string {
 func (*DispatchTally) ProtoMessage() {}
 
 func (x *DispatchTally) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[13]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1115,7 +1185,7 @@ func (x *DispatchTally) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DispatchTally.ProtoReflect.Descriptor instead.
 func (*DispatchTally) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{13}
+	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *DispatchTally) GetRecent() bool {
@@ -1171,7 +1241,7 @@ type DispatchSummons struct {
 
 func (x *DispatchSummons) Reset() {
 	*x = DispatchSummons{}
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[14]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1183,7 +1253,7 @@ func (x *DispatchSummons) String() string {
 func (*DispatchSummons) ProtoMessage() {}
 
 func (x *DispatchSummons) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[14]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1196,7 +1266,7 @@ func (x *DispatchSummons) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DispatchSummons.ProtoReflect.Descriptor instead.
 func (*DispatchSummons) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{14}
+	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *DispatchSummons) GetSession() string {
@@ -1215,18 +1285,19 @@ func (x *DispatchSummons) GetReason() int32 {
 
 // DispatchElsewhere sums up the other cells.
 type DispatchElsewhere struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	HasTenants    bool                   `protobuf:"varint,1,opt,name=has_tenants,json=hasTenants,proto3" json:"has_tenants,omitempty"`
-	ReservedIdle  int64                  `protobuf:"varint,2,opt,name=reserved_idle,json=reservedIdle,proto3" json:"reserved_idle,omitempty"`
-	Uses          []*DispatchUse         `protobuf:"bytes,3,rep,name=uses,proto3" json:"uses,omitempty"`
-	Needs         []*DispatchNeed        `protobuf:"bytes,4,rep,name=needs,proto3" json:"needs,omitempty"`
+	state         protoimpl.MessageState  `protogen:"open.v1"`
+	HasTenants    bool                    `protobuf:"varint,1,opt,name=has_tenants,json=hasTenants,proto3" json:"has_tenants,omitempty"`
+	ReservedIdle  int64                   `protobuf:"varint,2,opt,name=reserved_idle,json=reservedIdle,proto3" json:"reserved_idle,omitempty"`
+	Uses          []*DispatchUse          `protobuf:"bytes,3,rep,name=uses,proto3" json:"uses,omitempty"`
+	Needs         []*DispatchNeed         `protobuf:"bytes,4,rep,name=needs,proto3" json:"needs,omitempty"`
+	Organizations []*DispatchOrganization `protobuf:"bytes,5,rep,name=organizations,proto3" json:"organizations,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DispatchElsewhere) Reset() {
 	*x = DispatchElsewhere{}
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[15]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1238,7 +1309,7 @@ func (x *DispatchElsewhere) String() string {
 func (*DispatchElsewhere) ProtoMessage() {}
 
 func (x *DispatchElsewhere) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[15]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1251,7 +1322,7 @@ func (x *DispatchElsewhere) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DispatchElsewhere.ProtoReflect.Descriptor instead.
 func (*DispatchElsewhere) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{15}
+	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *DispatchElsewhere) GetHasTenants() bool {
@@ -1282,6 +1353,13 @@ func (x *DispatchElsewhere) GetNeeds() []*DispatchNeed {
 	return nil
 }
 
+func (x *DispatchElsewhere) GetOrganizations() []*DispatchOrganization {
+	if x != nil {
+		return x.Organizations
+	}
+	return nil
+}
+
 // DispatchNeed is the need of all cells for free slots in a set of pools.
 type DispatchNeed struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1297,7 +1375,7 @@ type DispatchNeed struct {
 
 func (x *DispatchNeed) Reset() {
 	*x = DispatchNeed{}
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[16]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1309,7 +1387,7 @@ func (x *DispatchNeed) String() string {
 func (*DispatchNeed) ProtoMessage() {}
 
 func (x *DispatchNeed) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[16]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1322,7 +1400,7 @@ func (x *DispatchNeed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DispatchNeed.ProtoReflect.Descriptor instead.
 func (*DispatchNeed) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{16}
+	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *DispatchNeed) GetPools() []uint64 {
@@ -1405,7 +1483,7 @@ const file_fairlead_v1_dispatch_proto_rawDesc = "" +
 	"\x0eDispatchWorker\x12\x18\n" +
 	"\asession\x18\x01 \x01(\tR\asession\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
-	"\x05slots\x18\x03 \x01(\x03R\x05slots\"\xe4\x03\n" +
+	"\x05slots\x18\x03 \x01(\x03R\x05slots\"\xad\x04\n" +
 	"\x0eDispatchStatus\x12\x16\n" +
 	"\x06leader\x18\x01 \x01(\x04R\x06leader\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x12\x1f\n" +
@@ -1421,7 +1499,12 @@ const file_fairlead_v1_dispatch_proto_rawDesc = "" +
 	"\x04bids\x18\n" +
 	" \x03(\v2\x18.fairlead.v1.DispatchBidR\x04bids\x125\n" +
 	"\ademands\x18\v \x03(\v2\x1b.fairlead.v1.DispatchDemandR\ademands\x126\n" +
-	"\asummons\x18\f \x03(\v2\x1c.fairlead.v1.DispatchSummonsR\asummons\"\xbf\x02\n" +
+	"\asummons\x18\f \x03(\v2\x1c.fairlead.v1.DispatchSummonsR\asummons\x12G\n" +
+	"\rorganizations\x18\r \x03(\v2!.fairlead.v1.DispatchOrganizationR\rorganizations\"\x80\x01\n" +
+	"\x14DispatchOrganization\x12\"\n" +
+	"\forganization\x18\x01 \x01(\tR\forganization\x12\x12\n" +
+	"\x04held\x18\x02 \x01(\x03R\x04held\x120\n" +
+	"\x06floods\x18\x03 \x01(\v2\x18.fairlead.v1.DispatchUseR\x06floods\"\xbf\x02\n" +
 	"\vDispatchUse\x12\x12\n" +
 	"\x04pool\x18\x01 \x01(\x04R\x04pool\x12\x14\n" +
 	"\x05slots\x18\x02 \x01(\x03R\x05slots\x12\x16\n" +
@@ -1465,13 +1548,14 @@ const file_fairlead_v1_dispatch_proto_rawDesc = "" +
 	"\x04need\x18\x06 \x01(\x01R\x04need\"C\n" +
 	"\x0fDispatchSummons\x12\x18\n" +
 	"\asession\x18\x01 \x01(\tR\asession\x12\x16\n" +
-	"\x06reason\x18\x02 \x01(\x05R\x06reason\"\xb8\x01\n" +
+	"\x06reason\x18\x02 \x01(\x05R\x06reason\"\x81\x02\n" +
 	"\x11DispatchElsewhere\x12\x1f\n" +
 	"\vhas_tenants\x18\x01 \x01(\bR\n" +
 	"hasTenants\x12#\n" +
 	"\rreserved_idle\x18\x02 \x01(\x03R\freservedIdle\x12,\n" +
 	"\x04uses\x18\x03 \x03(\v2\x18.fairlead.v1.DispatchUseR\x04uses\x12/\n" +
-	"\x05needs\x18\x04 \x03(\v2\x19.fairlead.v1.DispatchNeedR\x05needs\"z\n" +
+	"\x05needs\x18\x04 \x03(\v2\x19.fairlead.v1.DispatchNeedR\x05needs\x12G\n" +
+	"\rorganizations\x18\x05 \x03(\v2!.fairlead.v1.DispatchOrganizationR\rorganizations\"z\n" +
 	"\fDispatchNeed\x12\x14\n" +
 	"\x05pools\x18\x01 \x03(\x04R\x05pools\x12\x12\n" +
 	"\x04load\x18\x02 \x01(\x01R\x04load\x12\x16\n" +
@@ -1494,56 +1578,60 @@ func file_fairlead_v1_dispatch_proto_rawDescGZIP() []byte {
 	return file_fairlead_v1_dispatch_proto_rawDescData
 }
 
-var file_fairlead_v1_dispatch_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
+var file_fairlead_v1_dispatch_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
 var file_fairlead_v1_dispatch_proto_goTypes = []any{
-	(*WatchBidsRequest)(nil),  // 0: fairlead.v1.WatchBidsRequest
-	(*WatchBidsResponse)(nil), // 1: fairlead.v1.WatchBidsResponse
-	(*TakeTurnRequest)(nil),   // 2: fairlead.v1.TakeTurnRequest
-	(*DispatchPart)(nil),      // 3: fairlead.v1.DispatchPart
-	(*TakeTurnResponse)(nil),  // 4: fairlead.v1.TakeTurnResponse
-	(*DispatchRoster)(nil),    // 5: fairlead.v1.DispatchRoster
-	(*DispatchPool)(nil),      // 6: fairlead.v1.DispatchPool
-	(*DispatchWorker)(nil),    // 7: fairlead.v1.DispatchWorker
-	(*DispatchStatus)(nil),    // 8: fairlead.v1.DispatchStatus
-	(*DispatchUse)(nil),       // 9: fairlead.v1.DispatchUse
-	(*DispatchBid)(nil),       // 10: fairlead.v1.DispatchBid
-	(*DispatchWeight)(nil),    // 11: fairlead.v1.DispatchWeight
-	(*DispatchDemand)(nil),    // 12: fairlead.v1.DispatchDemand
-	(*DispatchTally)(nil),     // 13: fairlead.v1.DispatchTally
-	(*DispatchSummons)(nil),   // 14: fairlead.v1.DispatchSummons
-	(*DispatchElsewhere)(nil), // 15: fairlead.v1.DispatchElsewhere
-	(*DispatchNeed)(nil),      // 16: fairlead.v1.DispatchNeed
-	(*LeaseRequest)(nil),      // 17: fairlead.v1.LeaseRequest
-	(*JobLease)(nil),          // 18: fairlead.v1.JobLease
+	(*WatchBidsRequest)(nil),     // 0: fairlead.v1.WatchBidsRequest
+	(*WatchBidsResponse)(nil),    // 1: fairlead.v1.WatchBidsResponse
+	(*TakeTurnRequest)(nil),      // 2: fairlead.v1.TakeTurnRequest
+	(*DispatchPart)(nil),         // 3: fairlead.v1.DispatchPart
+	(*TakeTurnResponse)(nil),     // 4: fairlead.v1.TakeTurnResponse
+	(*DispatchRoster)(nil),       // 5: fairlead.v1.DispatchRoster
+	(*DispatchPool)(nil),         // 6: fairlead.v1.DispatchPool
+	(*DispatchWorker)(nil),       // 7: fairlead.v1.DispatchWorker
+	(*DispatchStatus)(nil),       // 8: fairlead.v1.DispatchStatus
+	(*DispatchOrganization)(nil), // 9: fairlead.v1.DispatchOrganization
+	(*DispatchUse)(nil),          // 10: fairlead.v1.DispatchUse
+	(*DispatchBid)(nil),          // 11: fairlead.v1.DispatchBid
+	(*DispatchWeight)(nil),       // 12: fairlead.v1.DispatchWeight
+	(*DispatchDemand)(nil),       // 13: fairlead.v1.DispatchDemand
+	(*DispatchTally)(nil),        // 14: fairlead.v1.DispatchTally
+	(*DispatchSummons)(nil),      // 15: fairlead.v1.DispatchSummons
+	(*DispatchElsewhere)(nil),    // 16: fairlead.v1.DispatchElsewhere
+	(*DispatchNeed)(nil),         // 17: fairlead.v1.DispatchNeed
+	(*LeaseRequest)(nil),         // 18: fairlead.v1.LeaseRequest
+	(*JobLease)(nil),             // 19: fairlead.v1.JobLease
 }
 var file_fairlead_v1_dispatch_proto_depIdxs = []int32{
 	5,  // 0: fairlead.v1.WatchBidsRequest.roster:type_name -> fairlead.v1.DispatchRoster
-	15, // 1: fairlead.v1.WatchBidsRequest.elsewhere:type_name -> fairlead.v1.DispatchElsewhere
+	16, // 1: fairlead.v1.WatchBidsRequest.elsewhere:type_name -> fairlead.v1.DispatchElsewhere
 	8,  // 2: fairlead.v1.WatchBidsResponse.status:type_name -> fairlead.v1.DispatchStatus
-	17, // 3: fairlead.v1.TakeTurnRequest.lease:type_name -> fairlead.v1.LeaseRequest
-	15, // 4: fairlead.v1.TakeTurnRequest.elsewhere:type_name -> fairlead.v1.DispatchElsewhere
+	18, // 3: fairlead.v1.TakeTurnRequest.lease:type_name -> fairlead.v1.LeaseRequest
+	16, // 4: fairlead.v1.TakeTurnRequest.elsewhere:type_name -> fairlead.v1.DispatchElsewhere
 	3,  // 5: fairlead.v1.TakeTurnRequest.parts:type_name -> fairlead.v1.DispatchPart
-	18, // 6: fairlead.v1.TakeTurnResponse.leases:type_name -> fairlead.v1.JobLease
+	19, // 6: fairlead.v1.TakeTurnResponse.leases:type_name -> fairlead.v1.JobLease
 	8,  // 7: fairlead.v1.TakeTurnResponse.status:type_name -> fairlead.v1.DispatchStatus
 	6,  // 8: fairlead.v1.DispatchRoster.pools:type_name -> fairlead.v1.DispatchPool
 	7,  // 9: fairlead.v1.DispatchPool.workers:type_name -> fairlead.v1.DispatchWorker
-	9,  // 10: fairlead.v1.DispatchStatus.uses:type_name -> fairlead.v1.DispatchUse
-	10, // 11: fairlead.v1.DispatchStatus.bids:type_name -> fairlead.v1.DispatchBid
-	12, // 12: fairlead.v1.DispatchStatus.demands:type_name -> fairlead.v1.DispatchDemand
-	14, // 13: fairlead.v1.DispatchStatus.summons:type_name -> fairlead.v1.DispatchSummons
-	11, // 14: fairlead.v1.DispatchBid.weights:type_name -> fairlead.v1.DispatchWeight
-	13, // 15: fairlead.v1.DispatchDemand.tallies:type_name -> fairlead.v1.DispatchTally
-	9,  // 16: fairlead.v1.DispatchElsewhere.uses:type_name -> fairlead.v1.DispatchUse
-	16, // 17: fairlead.v1.DispatchElsewhere.needs:type_name -> fairlead.v1.DispatchNeed
-	0,  // 18: fairlead.v1.DispatchService.WatchBids:input_type -> fairlead.v1.WatchBidsRequest
-	2,  // 19: fairlead.v1.DispatchService.TakeTurn:input_type -> fairlead.v1.TakeTurnRequest
-	1,  // 20: fairlead.v1.DispatchService.WatchBids:output_type -> fairlead.v1.WatchBidsResponse
-	4,  // 21: fairlead.v1.DispatchService.TakeTurn:output_type -> fairlead.v1.TakeTurnResponse
-	20, // [20:22] is the sub-list for method output_type
-	18, // [18:20] is the sub-list for method input_type
-	18, // [18:18] is the sub-list for extension type_name
-	18, // [18:18] is the sub-list for extension extendee
-	0,  // [0:18] is the sub-list for field type_name
+	10, // 10: fairlead.v1.DispatchStatus.uses:type_name -> fairlead.v1.DispatchUse
+	11, // 11: fairlead.v1.DispatchStatus.bids:type_name -> fairlead.v1.DispatchBid
+	13, // 12: fairlead.v1.DispatchStatus.demands:type_name -> fairlead.v1.DispatchDemand
+	15, // 13: fairlead.v1.DispatchStatus.summons:type_name -> fairlead.v1.DispatchSummons
+	9,  // 14: fairlead.v1.DispatchStatus.organizations:type_name -> fairlead.v1.DispatchOrganization
+	10, // 15: fairlead.v1.DispatchOrganization.floods:type_name -> fairlead.v1.DispatchUse
+	12, // 16: fairlead.v1.DispatchBid.weights:type_name -> fairlead.v1.DispatchWeight
+	14, // 17: fairlead.v1.DispatchDemand.tallies:type_name -> fairlead.v1.DispatchTally
+	10, // 18: fairlead.v1.DispatchElsewhere.uses:type_name -> fairlead.v1.DispatchUse
+	17, // 19: fairlead.v1.DispatchElsewhere.needs:type_name -> fairlead.v1.DispatchNeed
+	9,  // 20: fairlead.v1.DispatchElsewhere.organizations:type_name -> fairlead.v1.DispatchOrganization
+	0,  // 21: fairlead.v1.DispatchService.WatchBids:input_type -> fairlead.v1.WatchBidsRequest
+	2,  // 22: fairlead.v1.DispatchService.TakeTurn:input_type -> fairlead.v1.TakeTurnRequest
+	1,  // 23: fairlead.v1.DispatchService.WatchBids:output_type -> fairlead.v1.WatchBidsResponse
+	4,  // 24: fairlead.v1.DispatchService.TakeTurn:output_type -> fairlead.v1.TakeTurnResponse
+	23, // [23:25] is the sub-list for method output_type
+	21, // [21:23] is the sub-list for method input_type
+	21, // [21:21] is the sub-list for extension type_name
+	21, // [21:21] is the sub-list for extension extendee
+	0,  // [0:21] is the sub-list for field type_name
 }
 
 func init() { file_fairlead_v1_dispatch_proto_init() }
@@ -1558,7 +1646,7 @@ func file_fairlead_v1_dispatch_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fairlead_v1_dispatch_proto_rawDesc), len(file_fairlead_v1_dispatch_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   17,
+			NumMessages:   18,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

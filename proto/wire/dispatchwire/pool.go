@@ -80,6 +80,7 @@ func Elsewhere(e *sharing.Elsewhere) *pb.DispatchElsewhere {
 	}
 	return &pb.DispatchElsewhere{
 		HasTenants: e.HasTenants, ReservedIdle: e.ReservedIdle, Uses: each(e.Uses, use),
+		Organizations: each(e.Organizations, organization),
 		Needs: each(e.Needs, func(n sharing.Need) *pb.DispatchNeed {
 			return &pb.DispatchNeed{
 				Pools: each(n.Pools, poolID), Load: n.Load,
@@ -97,6 +98,20 @@ func ParseElsewhere(m *pb.DispatchElsewhere) *sharing.Elsewhere {
 	return &sharing.Elsewhere{
 		HasTenants: m.GetHasTenants(), ReservedIdle: m.GetReservedIdle(),
 		Uses: each(m.GetUses(), parseUse), Needs: each(m.GetNeeds(), parseNeed),
+		Organizations: each(m.GetOrganizations(), parseOrganization),
+	}
+}
+
+func organization(o sharing.Organization) *pb.DispatchOrganization {
+	return &pb.DispatchOrganization{
+		Organization: string(o.ID), Held: o.Held, Floods: use(sharing.Use{Backlogs: o.Floods}),
+	}
+}
+
+func parseOrganization(m *pb.DispatchOrganization) sharing.Organization {
+	return sharing.Organization{
+		ID: cell.OrganizationID(m.GetOrganization()), Held: m.GetHeld(),
+		Floods: parseUse(m.GetFloods()).Backlogs,
 	}
 }
 

@@ -31,6 +31,7 @@ func Status(s *sharing.Status) *pb.DispatchStatus {
 		BatchShare:       s.BatchShare,
 		StartWithinNanos: int64(s.StartWithin), KeepForNanos: int64(s.KeepFor),
 		Uses: each(s.Uses, use), Bids: each(s.Bids, bid), Demands: each(s.Demands, demand),
+		Organizations: each(s.Organizations, organization),
 		Summons: each(s.Summons, func(x sharing.Summons) *pb.DispatchSummons {
 			return &pb.DispatchSummons{Session: x.Session, Reason: int32(x.Reason)}
 		}),
@@ -48,6 +49,8 @@ func ParseStatus(m *pb.DispatchStatus) *sharing.Status {
 		Uses:        each(m.GetUses(), parseUse),
 		Bids:        each(m.GetBids(), parseBid),
 		Demands:     each(m.GetDemands(), parseDemand),
+
+		Organizations: each(m.GetOrganizations(), parseOrganization),
 		Summons: each(m.GetSummons(), func(x *pb.DispatchSummons) sharing.Summons {
 			return sharing.Summons{Session: x.GetSession(), Reason: sharing.Reason(x.GetReason())}
 		}),

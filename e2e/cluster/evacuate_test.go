@@ -4,6 +4,8 @@ import (
 	"context"
 	"testing"
 
+	"connectrpc.com/connect"
+
 	"github.com/fairlead/fairlead/e2e/harness"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
@@ -82,14 +84,20 @@ func TestTwoEvacuationsInARow(t *testing.T) {
 	})
 }
 
-// cellOf returns the cell of a tenant's interactive lane.
+// cellOf returns the cell of a tenant's interactive lane. It waits through an election.
 func cellOf(
 	t *testing.T, placements fairleadv1connect.PlacementServiceClient, tenant string,
 ) string {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), callTimeout)
-	defer cancel()
-	resp, err := placements.ShowPlacement(ctx, &fairleadv1.ShowPlacementRequest{Tenant: tenant})
+	var resp *fairleadv1.ShowPlacementResponse
+	var err error
+	harness.Eventually(t, moveTimeout, "the control plane is available", func() bool {
+		ctx, cancel := context.WithTimeout(t.Context(), callTimeout)
+		defer cancel()
+		resp, err = placements.ShowPlacement(ctx, &fairleadv1.ShowPlacementRequest{Tenant: tenant})
+		return connect.CodeOf(err) != connect.CodeUnavailable
+	})
+
 	if err != nil || len(resp.GetAssignments()) == 0 {
 		t.Fatalf("looking up the cell of %s: %v, %v", tenant, resp, err)
 	}

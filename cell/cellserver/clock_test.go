@@ -1,6 +1,7 @@
 package cellserver_test
 
 import (
+	"log/slog"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -9,6 +10,8 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/cellnode"
 	"github.com/fairlead/fairlead/cell/cellserver"
 	"github.com/fairlead/fairlead/cell/engine"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -91,4 +94,31 @@ func TestClockSetWhileLeading(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A replica may start with a fast clock that is corrected while it follows.
+func TestCorrectedClockDoesNotReachTheLog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var off atomic.Int64
+		off.Store(int64(time.Hour))
+		cfg := cellserver.DefaultConfig("cell-1")
+		cfg.Caller, cfg.Logger = callerFrom, slog.New(slog.DiscardHandler)
+		cfg.Wall = func() time.Time { return time.Now().Add(time.Duration(off.Load())) }
+		s, err := cellnode.New(cfg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		log := newFakeLog(s.Apply)
+		defer log.close()
+		defer s.Close()
+
+		s.Now()
+		off.Store(0)
+		if err := s.Lead(log); err != nil {
+			t.Fatal(err)
+		}
+		if ahead := s.Now().Sub(cell.InstantOf(time.Now())); ahead != 0 {
+			t.Errorf("the cell's time is %v ahead of the corrected clock", ahead)
+		}
+	})
 }

@@ -5,8 +5,8 @@
 //
 // # Invariants
 //
-//   - A Clock never goes back and never stops. A wait of one hour takes at most 67 minutes,
-//     regardless of the machine's clock.
+//   - A Clock never stops, and goes back only in [Clock.Rewind]. A wait of one hour takes at most
+//     67 minutes, regardless of the machine's clock.
 //   - A Clock that is ahead of the machine's clock converges to it steadily. One that is behind
 //     jumps forward.
 //   - No member of a majority whose clocks agree is judged wrong.
@@ -72,6 +72,10 @@ func (c *Clock) Reach(log cell.Instant) {
 		c.at, c.ahead = log, c.ahead+d
 	}
 }
+
+// Rewind sets the clock back to the machine's. Call it after Now, and only if none of the clock's
+// timestamps is in use.
+func (c *Clock) Rewind() { c.at, c.ahead = c.at.Add(-c.ahead), 0 }
 
 // Ahead returns how far the time was ahead of the machine's clock when it was last read.
 func (c *Clock) Ahead() time.Duration { return c.ahead }

@@ -16,8 +16,8 @@ type logClock struct {
 	warned bool // the clock was logged as being ahead; owned by the run loop
 }
 
-// Now returns the cell's time, which never goes back. While the log is ahead of the machine's
-// clock, the cell's time runs slower until they meet.
+// Now returns the cell's time, which never goes back once the replica has led. While the log is ahead
+// of the machine's clock, the cell's time runs slower until they meet.
 func (r *Replica) Now() cell.Instant { return r.advanceClock(0) }
 
 // advanceClock advances the cell's time to at least log, and returns it.
@@ -25,6 +25,15 @@ func (r *Replica) advanceClock(log cell.Instant) cell.Instant {
 	r.time.Lock()
 	defer r.time.Unlock()
 	return r.advanceClockLocked(log)
+}
+
+// rewindClock forgets a fast machine clock that has since been corrected. It is for a replica that
+// has never led, whose time is therefore in no entry.
+func (r *Replica) rewindClock() {
+	r.time.Lock()
+	defer r.time.Unlock()
+	r.advanceClockLocked(0)
+	r.time.clock.Rewind()
 }
 
 // syncLeaderClock tells the leader how the cell's time has drifted, and returns that time. The

@@ -34,6 +34,10 @@ func (r *Replica) Lead(log Log) error {
 	if r.Leading() {
 		panic("cellserver: Lead while leading")
 	}
+	if r.Term() == 0 {
+		r.rewindClock()
+	}
+
 	//nolint:forbidigo // the loop outlives this call and ends with Follow
 	ctx, cancel := context.WithCancelCause(context.Background())
 	err := r.beforeLead(ctx)

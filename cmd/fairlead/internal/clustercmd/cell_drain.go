@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -203,16 +204,16 @@ func noteUnplaceable(s *cli.Session, plan *pb.PlacementPlan) {
 // rejectionsText lists the different reasons why cells cannot take a tenant, each with its first
 // cell.
 func rejectionsText(d *pb.PlacementDecision) string {
-	var text string
+	var text strings.Builder
 	var reasons []string
 	for _, c := range d.GetCandidates() {
 		if len(reasons) == rejectionsShown || slices.Contains(reasons, c.GetRejected()) {
 			continue
 		}
 		reasons = append(reasons, c.GetRejected())
-		text += fmt.Sprintf("; %s: %s", c.GetCell(), c.GetRejected())
+		fmt.Fprintf(&text, "; %s: %s", c.GetCell(), c.GetRejected())
 	}
-	return text
+	return text.String()
 }
 
 // migrationsFrom returns the active migrations out of a cell.

@@ -23,15 +23,22 @@ func clusterRows() []row {
 			against: []key{{workload, peerFigure, sysNATSCluster}},
 		})
 	}
+	compare := func(name, workload, figure, peerFigure string, u unit, a aim) {
+		add(name, workload, figure, peerFigure, u, a)
+		table = append(table, row{
+			name: "cluster:   the same", of: key{workload, figure, sysCluster}, unit: u,
+			against: []key{{workload, peerFigure, sysNATSSecure}},
+		})
+	}
 	throughput := func(verb, workload, shape, peerShape string, a aim) {
-		add(verb+", "+shape, workload, shape+" rate", peerShape+" rate", rate, a)
+		compare(verb+", "+shape, workload, shape+" rate", peerShape+" rate", rate, a)
 		add("  server CPU per job", workload, shape+" cpu", peerShape+" cpu", cpu, aim{})
 	}
 	throughput("submit", "cluster-submit", shapeAlone, shapeAlone, ratioAtLeast(1.6))
 	throughput("submit", "cluster-submit", shapeBeside, shapeAlone, ratioAtLeast(0.85))
 	throughput("submit", "cluster-submit", shapeTenants, shapeAlone, ratioAtLeast(1))
 	throughput("submit", "cluster-submit", shapeClients, shapeClients, ratioAtLeast(0.9))
-	throughput("submit", "cluster-submit", shapeJSON, shapeClients, ratioAtLeast(0.9))
+	throughput("submit", "cluster-submit", shapeJSON, shapeClients, ratioAtLeast(1))
 	throughput("submit", "cluster-submit", shapeCallers, shapeCallers, aim{})
 	run := func(variant, workload string, beside, tenants aim) {
 		throughput("submit and run"+variant, workload, shapeBeside, shapeBeside, beside)
@@ -61,8 +68,8 @@ func clusterRows() []row {
 		of: key{"bulk-40ms", "time", sysCluster}, against: []key{{"bulk", "time", sysCluster}},
 		aim: ratioAtMost(1.25),
 	})
-	add("submit to start, p50", "cluster-run", "p50", "p50", ms, ratioAtMost(1))
-	add("submit to start, p99", "cluster-run", "p99", "p99", ms, ratioAtMost(1))
+	compare("submit to start, p50", "cluster-run", "p50", "p50", ms, ratioAtMost(1))
+	compare("submit to start, p99", "cluster-run", "p99", "p99", ms, ratioAtMost(1))
 	light := func(variant, workload string) {
 		add("light tenant's added p50"+variant, workload, "added p50", "", ms, atMost(2.5e-3))
 		add("light tenant's added p99"+variant, workload, "added p99", "", ms, atMost(10e-3))

@@ -64,13 +64,17 @@ func clusterSubmissions(ctx context.Context, o options, q queue) (figures, error
 	s := serverOf(q)
 	alone := step{shapeAlone, submit(q, callers, 1, s)}
 	manyCallers := step{shapeCallers, submit(q, 4*callers, callers, s)}
-	f, ok := q.(*fairlead)
-	if !ok {
-		apart, err := connectNATS(s, callers)
+	if n, ok := q.(natsQueue); ok {
+		apart, err := connectNATS(s, callers, n.security)
 		if err != nil {
 			return nil, err
 		}
 		return runSteps(alone, manyCallers, step{shapeClients, submit(apart, callers, callers, s)})
+	}
+
+	f, ok := q.(*fairlead)
+	if !ok {
+		return nil, errors.ErrUnsupported
 	}
 	apart := *f
 	plain, err := f.dialJSON()

@@ -16,8 +16,9 @@ import (
 )
 
 type natsQueue struct {
-	conns  []jetstream.JetStream // shared by the tenants in turn
-	server *server
+	conns    []jetstream.JetStream // shared by the tenants in turn
+	server   *server
+	security natsSecurity
 }
 
 func startNATS(ctx context.Context, s *server, synced bool) (queue, error) {
@@ -28,11 +29,11 @@ func startNATS(ctx context.Context, s *server, synced bool) (queue, error) {
 	if err := launchNATS(ctx, s, interval, ""); err != nil {
 		return nil, err
 	}
-	return dialNATS(ctx, s, 1)
+	return dialNATS(ctx, s, 1, natsSecurity{})
 }
 
 // startNATSCluster starts three servers that sync every write. The client connects to the first.
-func startNATSCluster(ctx context.Context, s *server) (queue, error) {
+func startNATSCluster(ctx context.Context, s *server, security natsSecurity) (queue, error) {
 	members, routes, listens := []*server{s}, make([]string, replicas), make([]string, replicas)
 	for i := range routes {
 		port, err := launch.FreePort()
@@ -53,9 +54,9 @@ func startNATSCluster(ctx context.Context, s *server) (queue, error) {
 	}
 	for i, m := range members {
 		cluster := fmt.Sprintf(
-			`cluster {name: bench, listen: %q, advertise: %q, routes: ["nats://%s"]}`,
-			listens[i], routes[i], strings.Join(routes, `", "nats://`))
-		if err := launchNATS(ctx, m, "always", cluster); err != nil {
+			`cluster {name: bench, listen: %q, advertise: %q, routes: ["nats://%s"], %s}`,
+			listens[i], routes[i], strings.Join(routes, `", "nats://`), security.route)
+		if err := launchNATS(ctx, m, "always", cluster+"\n"+security.client); err != nil {
 			return nil, err
 		}
 	}
@@ -65,10 +66,10 @@ func startNATSCluster(ctx context.Context, s *server) (queue, error) {
 			return nil, err
 		}
 	}
-	return dialNATS(ctx, s, replicas)
+	return dialNATS(ctx, s, replicas, security)
 }
 
-func launchNATS(ctx context.Context, s *server, syncInterval, cluster string) error {
+func launchNATS(ctx context.Context, s *server, syncInterval, settings string) error {
 	// The server is a tool of this module, not an import, so that vet and lint need not compile it.
 	program, err := exec.CommandContext(ctx, "go", "tool", "-n", "nats-server").Output()
 	if err != nil {
@@ -77,7 +78,7 @@ func launchNATS(ctx context.Context, s *server, syncInterval, cluster string) er
 	name := filepath.Join(s.dir, "nats-"+s.port)
 	config := fmt.Appendf(nil,
 		"server_name: nats-%s\nlisten: %q\njetstream {store_dir: %q, sync_interval: %q}\n%s\n",
-		s.port, s.addr(), name, syncInterval, cluster)
+		s.port, s.addr(), name, syncInterval, settings)
 	if err := os.WriteFile(name+".conf", config, 0o600); err != nil {
 		return err
 	}
@@ -85,10 +86,11 @@ func launchNATS(ctx context.Context, s *server, syncInterval, cluster string) er
 }
 
 // connectNATS opens n connections.
-func connectNATS(s *server, n int) (natsQueue, error) {
-	q := natsQueue{server: s}
+func connectNATS(s *server, n int, security natsSecurity) (natsQueue, error) {
+	q := natsQueue{server: s, security: security}
+	options := append([]nats.Option{nats.NoReconnect()}, security.dial...)
 	for range n {
-		conn, err := nats.Connect(cmp.Or(s.clientAddr, s.addr()), nats.NoReconnect())
+		conn, err := nats.Connect(cmp.Or(s.clientAddr, s.addr()), options...)
 		if err != nil {
 			return q, err
 		}
@@ -102,8 +104,8 @@ func connectNATS(s *server, n int) (natsQueue, error) {
 	return q, nil
 }
 
-func dialNATS(ctx context.Context, s *server, replicas int) (queue, error) {
-	q, err := connectNATS(s, 1)
+func dialNATS(ctx context.Context, s *server, replicas int, security natsSecurity) (queue, error) {
+	q, err := connectNATS(s, 1, security)
 	if err != nil {
 		return nil, err
 	}

@@ -12,6 +12,7 @@ const (
 	sysCells       = "Fairlead, 4 cells"
 	sysCrowd       = "Fairlead, 10,000 tenants"
 	sysNATSCluster = "NATS cluster"
+	sysNATSSecure  = "NATS cluster with TLS"
 	sysEcho        = "Connect echo"
 	sysAsynq       = "Asynq"
 	sysBeanstalkd  = "beanstalkd"
@@ -47,7 +48,13 @@ func startSystem(ctx context.Context, o options, s *server, name string) (queue,
 	case sysNATS, sysNATSNoSync:
 		return startNATS(ctx, s, name == sysNATS)
 	case sysNATSCluster:
-		return startNATSCluster(ctx, s)
+		return startNATSCluster(ctx, s, natsSecurity{})
+	case sysNATSSecure:
+		security, err := newNATSSecurity(s.dir)
+		if err != nil {
+			return nil, err
+		}
+		return startNATSCluster(ctx, s, security)
 	case sysCluster:
 		return startCluster(ctx, o, s, 1, callers)
 	case sysCells:

@@ -32,7 +32,7 @@ type workload struct {
 }
 
 func workloads() []workload {
-	clusters := func() []string { return []string{sysCluster, sysNATSCluster} }
+	clusters := func() []string { return []string{sysCluster, sysNATSCluster, sysNATSSecure} }
 	zones := network{servers: 2 * time.Millisecond}
 	far := network{servers: zones.servers, clients: 40 * time.Millisecond}
 	remote := network{clients: far.clients}

@@ -41,6 +41,10 @@ const (
 	// After a paced request, its slot stays empty for up to pacePause times the request's duration.
 	// Other tenants then find the CPU, the log and the disk idle three quarters of the time.
 	pacePause = 3
+	// An upload is a request that costs at least paceUploadSize times as much as may run at a time.
+	// While light submissions are late, its pause factor is at least paceUploadPause.
+	paceUploadSize  = 2
+	paceUploadPause = 0.5
 	// paceSampleCostMax is the cost of the largest submission whose latency counts as a light
 	// tenant's. A larger one is slow because of its own size.
 	paceSampleCostMax = 4 * paceUnit
@@ -168,6 +172,25 @@ func (p *Pacer) Pause() float64 {
 	default:
 		return p.feedback.pause(now)
 	}
+}
+
+// pauseAfter returns the pause factor for a heavy tenant's request.
+//
+// The average latency in the cell is not enough for uploads. While one runs, a client can already
+// send the next, which delays light tenants in the gateway, where the pacer cannot see it. A fixed
+// pause leaves them the same gaps however many requests a client has in flight.
+func (p *Pacer) pauseAfter(cost int64) float64 {
+	factor := p.Pause()
+	if p.feedback == nil || cost < paceUploadSize*p.heavy.Capacity() {
+		return factor
+	}
+
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.feedback.late(time.Now()) {
+		return max(factor, paceUploadPause)
+	}
+	return factor
 }
 
 // observe records the latency of a light tenant's submission.
@@ -352,7 +375,7 @@ func (p *Pacer) enter(
 	leave = func() {}
 	factor := 0.0
 	if c.heavy {
-		factor = p.Pause()
+		factor = p.pauseAfter(cost)
 	}
 	if factor > 0 {
 		amount := min(cost, p.heavy.Capacity())

@@ -19,6 +19,9 @@ const (
 	feedbackCredit = 0.5
 	// feedbackExpiry ends the pauses when no light tenant has submitted for this long.
 	feedbackExpiry = 2 * time.Second
+	// feedbackLateWindow is how long one late submission counts, and also the longest gap before
+	// it. Rare submissions are not worth a third of a tenant's throughput.
+	feedbackLateWindow = 200 * time.Millisecond
 )
 
 // latencyFeedback is an integral controller that finds the shortest pauses for heavy tenants at
@@ -27,11 +30,16 @@ type latencyFeedback struct {
 	budget time.Duration
 	level  float64   // the pause factor plus feedbackCredit
 	at     time.Time // of the latest sample
+	lateAt time.Time // of the latest sample that exceeded the budget soon after another
 }
 
 // observe records how long a light tenant's submission took.
 func (f *latencyFeedback) observe(now time.Time, took time.Duration) {
 	gap := now.Sub(f.at)
+	if took > f.budget && gap < feedbackLateWindow {
+		f.lateAt = now
+	}
+
 	if gap > feedbackExpiry {
 		f.level = 0
 	}
@@ -40,6 +48,12 @@ func (f *latencyFeedback) observe(now time.Time, took time.Duration) {
 	excess := min(float64(took-f.budget)/float64(f.budget), feedbackExcessMax)
 	step := feedbackGain * excess * min(gap, feedbackWeightMax).Seconds()
 	f.level, f.at = min(max(0, f.level+step), pacePause+feedbackCredit), now
+}
+
+// late reports whether light tenants submit frequently and one submission has just exceeded the
+// budget.
+func (f *latencyFeedback) late(now time.Time) bool {
+	return now.Sub(f.lateAt) < feedbackLateWindow
 }
 
 // pause returns the pause factor, from 0 to pacePause.

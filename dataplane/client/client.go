@@ -99,7 +99,8 @@ type Config struct {
 	// level. By default nothing is logged.
 	Log *slog.Logger
 	// BatchesInFlight limits a tenant's concurrent requests of coalesced Submit calls. The default
-	// is 1. Higher values help on high-latency links, and with payloads of 16 KiB or more.
+	// is 1. Unless this limit or the next is set, a second request is sent while more jobs wait
+	// than fit in one. Higher values help on high-latency links.
 	BatchesInFlight int
 	// TenantBatchesInFlight limits those requests across all tenants. The default is 256. At the
 	// limit, tenants are served round-robin.
@@ -120,8 +121,6 @@ func (cfg Config) withDefaults() Config {
 	cfg.RetryRatio = cmp.Or(cfg.RetryRatio, RetryRatioDefault)
 	cfg.RetryFloor = cmp.Or(cfg.RetryFloor, RetryFloorDefault)
 	cfg.RetryBurst = cmp.Or(cfg.RetryBurst, RetryBurstDefault)
-	cfg.BatchesInFlight = cmp.Or(cfg.BatchesInFlight, BatchesInFlightDefault)
-	cfg.TenantBatchesInFlight = cmp.Or(cfg.TenantBatchesInFlight, TenantBatchesInFlightDefault)
 	return cfg
 }
 

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync"
@@ -25,6 +26,16 @@ const (
 	coalescedBytesMax = 320 << 10
 )
 
+// overflows reports whether jobs of the given total size need more than one request.
+func overflows(jobs, bytes int) bool {
+	return jobs > batchJobsMax || jobs > 1 && bytes > batchBytesMax ||
+		jobs > coalescedJobsMin && bytes > coalescedBytesMax
+}
+
+// fullBatchesInFlight limits a tenant's requests while a full batch is waiting. Such a batch
+// gains nothing by waiting, whereas an early request for a smaller one would add round trips.
+const fullBatchesInFlight = 2
+
 // wakeWaitMax limits how long the next batch waits for the previous batch's callers to be
 // scheduled.
 const wakeWaitMax = time.Millisecond
@@ -38,6 +49,7 @@ type sendFunc func(context.Context, *actingTenant, []*pb.JobSpec) ([]*pb.SubmitR
 type coalescer struct {
 	send         sendFunc
 	perTenantMax int
+	fullMax      int // replaces perTenantMax while a full batch is waiting
 	inFlightMax  int // of all tenants
 	flights      sync.WaitGroup
 
@@ -53,6 +65,7 @@ type coalescer struct {
 type queue struct {
 	as       *actingTenant
 	pending  []*submission // in order of arrival
+	bytes    int           // of pending
 	inFlight int
 	waits    bool // it is in coalescer.ready
 }
@@ -106,11 +119,19 @@ func (f *flight) gather() {
 	}
 }
 
+// newCoalescer returns a coalescer with the limits of [Config], in which 0 selects a default.
 func newCoalescer(perTenantMax, inFlightMax int, send sendFunc) *coalescer {
-	return &coalescer{
-		send: send, perTenantMax: perTenantMax, inFlightMax: max(perTenantMax, inFlightMax),
-		queues: make(map[string]*queue), running: make(map[*flight]struct{}),
+	c := &coalescer{
+		send: send, queues: make(map[string]*queue), running: make(map[*flight]struct{}),
 	}
+	c.perTenantMax = cmp.Or(perTenantMax, BatchesInFlightDefault)
+	c.inFlightMax = max(c.perTenantMax, cmp.Or(inFlightMax, TenantBatchesInFlightDefault))
+
+	c.fullMax = c.perTenantMax
+	if perTenantMax == 0 && inFlightMax == 0 {
+		c.fullMax = fullBatchesInFlight
+	}
+	return c
 }
 
 // submit returns the server's result for spec. If ctx ends first, it returns an *[Error] that says
@@ -146,6 +167,7 @@ func (c *coalescer) enqueue(ctx context.Context, as *actingTenant, s *submission
 		c.queues[as.tenant()] = q
 	}
 	q.pending = append(q.pending, s)
+	q.bytes += s.bytes
 	c.offerLocked(q)
 	if len(c.ready) > 0 && c.inFlight < c.inFlightMax {
 		c.inFlight++
@@ -161,12 +183,20 @@ func (c *coalescer) enqueue(ctx context.Context, as *actingTenant, s *submission
 func (c *coalescer) offerLocked(q *queue) {
 	switch {
 	case q.waits:
-	case len(q.pending) > 0 && q.inFlight < c.perTenantMax:
+	case len(q.pending) > 0 && q.inFlight < c.limitLocked(q):
 		q.waits = true
 		c.ready = append(c.ready, q)
 	case len(q.pending) == 0 && q.inFlight == 0:
 		delete(c.queues, q.as.tenant())
 	}
+}
+
+// limitLocked returns how many requests q may have in flight.
+func (c *coalescer) limitLocked(q *queue) int {
+	if overflows(len(q.pending), q.bytes) {
+		return c.fullMax
+	}
+	return c.perTenantMax
 }
 
 // abandon withdraws s and reports whether it was already sent.
@@ -240,14 +270,13 @@ func (q *queue) take() []*submission {
 	bytes, taken := 0, 0
 	for _, s := range q.pending {
 		if !s.abandoned {
-			full := len(batch) == batchJobsMax || bytes+s.bytes > batchBytesMax ||
-				len(batch) >= coalescedJobsMin && bytes+s.bytes > coalescedBytesMax
-			if full && len(batch) > 0 {
+			if overflows(len(batch)+1, bytes+s.bytes) {
 				break
 			}
 			batch = append(batch, s)
 			bytes += s.bytes
 		}
+		q.bytes -= s.bytes
 		taken++
 	}
 	q.pending = q.pending[taken:]

@@ -77,3 +77,79 @@ func TestLargerPayloadsMakeSmallerBatches(t *testing.T) {
 		}
 	}
 }
+
+// slowServer returns a server that takes a second for each batch.
+func slowServer() *fakeServer {
+	s := newFakeServer()
+	s.before = func(context.Context, int, []*fairleadv1.JobSpec) error {
+		time.Sleep(time.Second)
+		return nil
+	}
+	return s
+}
+
+// submitEach submits jobs of the given size, one goroutine for each and in that order.
+func submitEach(t *testing.T, all *sync.WaitGroup, c *Client, jobs, bytes int) {
+	t.Helper()
+	for range jobs {
+		all.Go(func() {
+			job := Job{Operation: "op", Payload: Bytes("", make([]byte, bytes))}
+			if _, err := c.Submit(t.Context(), job); err != nil {
+				t.Error(err)
+			}
+		})
+		synctest.Wait()
+	}
+}
+
+func TestOnlyAFullBatchIsSentEarly(t *testing.T) {
+	for name, tt := range map[string]struct {
+		cfg         Config
+		jobs, bytes int
+		want        int
+	}{
+		"small jobs":        {Config{}, 64, 200, 1},
+		"many small jobs":   {Config{}, 3 * batchJobsMax, 200, 2},
+		"large jobs":        {Config{}, 64, 16 << 10, 2},
+		"few large jobs":    {Config{}, 16, 16 << 10, 1},
+		"an explicit limit": {Config{BatchesInFlight: 1}, 64, 16 << 10, 1},
+		"an overall limit":  {Config{TenantBatchesInFlight: 2}, 64, 16 << 10, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := slowServer()
+				var all sync.WaitGroup
+				submitEach(t, &all, direct(t, s, tt.cfg), tt.jobs, tt.bytes)
+				all.Wait()
+
+				if s.most != tt.want || len(s.order) != tt.jobs {
+					t.Errorf("got %d requests at once and %d jobs, want %d and %d",
+						s.most, len(s.order), tt.want, tt.jobs)
+				}
+			})
+		})
+	}
+}
+
+// Whenever it arrives, a tenant's submission takes one round trip, however many batches another
+// tenant of the same client has waiting.
+func TestATenantDoesNotWaitBehindAnothersBatches(t *testing.T) {
+	for _, inFlight := range []int{0, 1, 2, 4} {
+		for arrives := time.Second / 2; arrives < 5*time.Second; arrives += time.Second {
+			synctest.Test(t, func(t *testing.T) {
+				c := direct(t, slowServer(), Config{BatchesInFlight: inFlight})
+				var all sync.WaitGroup
+				defer all.Wait()
+				submitEach(t, &all, c.ForTenant("busy"), 200, 16<<10)
+
+				time.Sleep(arrives)
+				began := time.Now()
+				_, err := c.ForTenant("quiet").Submit(t.Context(), Job{Operation: "op"})
+				if took := time.Since(began); err != nil || took != time.Second {
+					t.Errorf("%d in flight, after %v: took %v, error %v",
+						inFlight, arrives, took, err)
+				}
+			})
+		}
+	}
+}

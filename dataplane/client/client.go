@@ -99,8 +99,8 @@ type Config struct {
 	// level. By default nothing is logged.
 	Log *slog.Logger
 	// BatchesInFlight limits a tenant's concurrent requests of coalesced Submit calls. The default
-	// is 1. Unless this limit or the next is set, a second request is sent while more jobs wait
-	// than fit in one. Higher values help on high-latency links.
+	// is 1. Unless this limit, the next or AttemptsMax is set, a second request is sent while more
+	// jobs wait than fit in one. Higher values help on high-latency links.
 	BatchesInFlight int
 	// TenantBatchesInFlight limits those requests across all tenants. The default is 256. At the
 	// limit, tenants are served round-robin.
@@ -196,7 +196,7 @@ func New(cfg Config) (*Client, error) {
 		order:     &orderLocks{},
 		retryKeys: cfg.retryWindow() <= repeatMax, // longer retries need longer-lived keys
 	}
-	c.batches = newCoalescer(cfg.BatchesInFlight, cfg.TenantBatchesInFlight, c.sendBatch)
+	c.batches = newCoalescer(cfg, c.sendBatch)
 	return c, nil
 }
 
@@ -318,7 +318,7 @@ func submittedOf(spec *pb.JobSpec, r *pb.SubmitResult) Submitted {
 // sendBatch sends one batch with retries. The next batch fills in the meantime, so during an outage
 // all callers share one sequence of retries.
 func (c *Client) sendBatch(
-	ctx context.Context, as *actingTenant, specs []*pb.JobSpec,
+	ctx context.Context, as *actingTenant, specs []*pb.JobSpec, failed func(),
 ) ([]*pb.SubmitResult, error) {
 	if err := as.check(); err != nil {
 		return nil, err
@@ -327,7 +327,17 @@ func (c *Client) sendBatch(
 	if c.retryKeys {
 		most = repeatMax
 	}
-	answer, err := callWithRetries(as.context(ctx), c.retry, most, c.service.SubmitBatch,
+
+	attempt := func(
+		ctx context.Context, req *pb.SubmitBatchRequest,
+	) (*pb.SubmitBatchResponse, error) {
+		answer, err := c.service.SubmitBatch(ctx, req)
+		if err != nil {
+			failed()
+		}
+		return answer, err
+	}
+	answer, err := callWithRetries(as.context(ctx), c.retry, most, attempt,
 		&pb.SubmitBatchRequest{Jobs: specs})
 	if err != nil {
 		return nil, err
@@ -401,7 +411,7 @@ func (c *Client) sendInOrder(
 	if len(sent) == 0 {
 		return nil
 	}
-	answers, err := c.sendBatch(ctx, c.actingAs, sent)
+	answers, err := c.sendBatch(ctx, c.actingAs, sent, func() {})
 	for k, i := range at {
 		switch {
 		case err != nil:

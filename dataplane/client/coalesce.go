@@ -40,8 +40,10 @@ const fullBatchesInFlight = 2
 // scheduled.
 const wakeWaitMax = time.Millisecond
 
-// sendFunc submits one batch for a tenant.
-type sendFunc func(context.Context, *actingTenant, []*pb.JobSpec) ([]*pb.SubmitResult, error)
+// sendFunc submits one batch for a tenant. It calls failed after each attempt that fails.
+type sendFunc func(
+	ctx context.Context, as *actingTenant, specs []*pb.JobSpec, failed func(),
+) ([]*pb.SubmitResult, error)
 
 // coalescer merges a tenant's concurrent submissions into batches. A submission waits only while an
 // in-flight limit is reached. At the overall limit, tenants are served round-robin, one batch each.
@@ -68,6 +70,9 @@ type queue struct {
 	bytes    int           // of pending
 	inFlight int
 	waits    bool // it is in coalescer.ready
+
+	// failed is set by the first attempt that fails, and lasts until the queue is idle.
+	failed atomic.Bool
 }
 
 // submission is one caller's pending job.
@@ -119,16 +124,17 @@ func (f *flight) gather() {
 	}
 }
 
-// newCoalescer returns a coalescer with the limits of [Config], in which 0 selects a default.
-func newCoalescer(perTenantMax, inFlightMax int, send sendFunc) *coalescer {
+func newCoalescer(cfg Config, send sendFunc) *coalescer {
 	c := &coalescer{
 		send: send, queues: make(map[string]*queue), running: make(map[*flight]struct{}),
 	}
-	c.perTenantMax = cmp.Or(perTenantMax, BatchesInFlightDefault)
-	c.inFlightMax = max(c.perTenantMax, cmp.Or(inFlightMax, TenantBatchesInFlightDefault))
+	c.perTenantMax = cmp.Or(cfg.BatchesInFlight, BatchesInFlightDefault)
+	c.inFlightMax = max(c.perTenantMax,
+		cmp.Or(cfg.TenantBatchesInFlight, TenantBatchesInFlightDefault))
 
+	// A tenant's limits may reject the second request, so it must be free to try again.
 	c.fullMax = c.perTenantMax
-	if perTenantMax == 0 && inFlightMax == 0 {
+	if cfg.BatchesInFlight == 0 && cfg.TenantBatchesInFlight == 0 && cfg.AttemptsMax == 0 {
 		c.fullMax = fullBatchesInFlight
 	}
 	return c
@@ -191,9 +197,10 @@ func (c *coalescer) offerLocked(q *queue) {
 	}
 }
 
-// limitLocked returns how many requests q may have in flight.
+// limitLocked returns how many requests q may have in flight. After a failure, full batches wait
+// like others. They would otherwise keep taking the capacity that a rejected batch is waiting for.
 func (c *coalescer) limitLocked(q *queue) int {
-	if overflows(len(q.pending), q.bytes) {
+	if overflows(len(q.pending), q.bytes) && !q.failed.Load() {
 		return c.fullMax
 	}
 	return c.perTenantMax
@@ -291,7 +298,7 @@ func (c *coalescer) sendFlight(ctx context.Context, f *flight) {
 	for i, s := range f.submissions {
 		specs[i] = s.spec
 	}
-	results, err := c.send(ctx, f.queue.as, specs)
+	results, err := c.send(ctx, f.queue.as, specs, func() { f.queue.failed.Store(true) })
 	for i, s := range f.submissions {
 		if err != nil {
 			s.err = err

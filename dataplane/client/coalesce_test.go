@@ -3,11 +3,15 @@ package client
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"connectrpc.com/connect"
+
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/rejection"
 )
 
 // Callers that submit in a loop share one round trip. They do not split into alternating groups.
@@ -113,6 +117,7 @@ func TestOnlyAFullBatchIsSentEarly(t *testing.T) {
 		"large jobs":        {Config{}, 64, 16 << 10, 2},
 		"few large jobs":    {Config{}, 16, 16 << 10, 1},
 		"an explicit limit": {Config{BatchesInFlight: 1}, 64, 16 << 10, 1},
+		"limited attempts":  {Config{AttemptsMax: 1}, 64, 16 << 10, 1},
 		"an overall limit":  {Config{TenantBatchesInFlight: 2}, 64, 16 << 10, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -152,4 +157,30 @@ func TestATenantDoesNotWaitBehindAnothersBatches(t *testing.T) {
 			})
 		}
 	}
+}
+
+// If a tenant's limits reject a second request, later batches must not keep overtaking it.
+func TestARejectionEndsEarlyBatches(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var inFlight, rejected atomic.Int32
+		s := newFakeServer()
+		s.before = func(context.Context, int, []*fairleadv1.JobSpec) error {
+			defer inFlight.Add(-1)
+			if inFlight.Add(1) > 1 {
+				rejected.Add(1)
+				const code = connect.CodeResourceExhausted
+				return rejection.New(code, reject(code, "CALLS_IN_FLIGHT_MAX", time.Second))
+			}
+			time.Sleep(100 * time.Millisecond)
+			return nil
+		}
+
+		var all sync.WaitGroup
+		submitEach(t, &all, direct(t, s, Config{}), 1000, 16<<10)
+		all.Wait()
+
+		if got := rejected.Load(); got != 1 || len(s.order) != 1000 {
+			t.Errorf("got %d rejections and %d jobs, want 1 and 1000", got, len(s.order))
+		}
+	})
 }

@@ -5,8 +5,12 @@
 // # Batching
 //
 // Concurrent calls to [Client.Submit] share requests. A call is sent immediately if no request is
-// in flight, and otherwise joins the next one, up to 500 jobs or 1 MiB. Each call gets its own
-// result, and cancelling one does not affect the others.
+// in flight, and otherwise joins the next one, up to 500 jobs or 1 MiB. Beyond 16 jobs, a request
+// ends at 320 KiB. Each call gets its own result, and cancelling one does not affect the others.
+//
+// While more jobs wait than fit in a request, a second one is sent without waiting for the first.
+// After a failed attempt, the tenant returns to one request at a time until none of its calls is
+// waiting. See [Config.BatchesInFlight].
 //
 // Frequent submissions for all of a client's tenants share one stream (see [Streamed]). Calls never
 // wait for the stream to open, and it closes when idle.

@@ -64,18 +64,18 @@ func busyShare(t *testing.T, callers int, decoded int64, slow time.Duration) (sh
 
 // The light tenant meets its budget on average in every case, so the feedback pauses nobody.
 func TestUploadsLeaveGapsHoweverManyAreInFlight(t *testing.T) {
-	const upload, batch = 320 << 10, 100 << 10
+	const uploadBytes, batchBytes = 320 << 10, 100 << 10
 	const inTime, late = LightLatencyDefault, LightLatencyDefault + time.Millisecond
 
 	for _, callers := range []int{1, 2, 8, 64} {
 		t.Run(fmt.Sprint(callers, " in flight"), func(t *testing.T) {
-			if got := busyShare(t, callers, upload, late); got < 0.6 || got > 0.7 {
+			if got := busyShare(t, callers, uploadBytes, late); got < 0.6 || got > 0.7 {
 				t.Errorf("uploads beside late submissions: busy %.2f of the time, want 2/3", got)
 			}
-			if got := busyShare(t, callers, upload, inTime); got < 0.99 {
+			if got := busyShare(t, callers, uploadBytes, inTime); got < 0.99 {
 				t.Errorf("uploads beside timely submissions: busy %.2f of the time, want 1", got)
 			}
-			if got := busyShare(t, callers, batch, late); got < 0.99 {
+			if got := busyShare(t, callers, batchBytes, late); got < 0.99 {
 				t.Errorf("smaller requests: busy %.2f of the time, want 1", got)
 			}
 		})

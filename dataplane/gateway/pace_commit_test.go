@@ -13,16 +13,22 @@ import (
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
+// newTwoCorePacer returns the default pacer of a machine with two CPU cores.
+func newTwoCorePacer() *Pacer {
+	pacer := NewPacer(PacerConfig{Log: slog.New(slog.DiscardHandler)})
+	pacer.heavy = newTenantQueue(128<<10, paceWaitMax)
+	pacer.large = newTenantQueue(4, paceWaitMax)
+	pacer.rate, pacer.burst = 4<<20, 4<<20/8
+	return pacer
+}
+
 // committedBeside returns how many large submissions of 16 callers are committed in 30 seconds.
 // A neighbor, if there is one, submits a small job every second.
 func committedBeside(t *testing.T, neighbor bool, commit time.Duration, decoded int64) (n int64) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		var committed atomic.Int64
-		pacer := NewPacer(PacerConfig{Log: slog.New(slog.DiscardHandler)})
-		pacer.heavy = newTenantQueue(128<<10, paceWaitMax) // as on two cores
-		pacer.large = newTenantQueue(4, paceWaitMax)
-		pacer.rate, pacer.burst = 4<<20, 4<<20/8
+		pacer := newTwoCorePacer()
 		began := time.Now()
 		p := &pacedServer{
 			handler: pacer.Handler(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {

@@ -3,7 +3,6 @@ package gateway
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"net/http"
 	"sync"
 	"sync/atomic"
@@ -20,10 +19,7 @@ func busyShare(t *testing.T, callers int, decoded int64, slow time.Duration) (sh
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		var running, submitted atomic.Int64
-		pacer := NewPacer(PacerConfig{Log: slog.New(slog.DiscardHandler)})
-		pacer.heavy = newTenantQueue(128<<10, paceWaitMax) // as on two cores
-		pacer.large = newTenantQueue(4, paceWaitMax)
-		pacer.rate, pacer.burst = 4<<20, 4<<20/8
+		pacer := newTwoCorePacer()
 		serve := func(_ http.ResponseWriter, r *http.Request) {
 			AwaitCommit(r.Context())
 			switch caller, _ := CallerFrom(r.Context()); {
@@ -62,7 +58,8 @@ func busyShare(t *testing.T, callers int, decoded int64, slow time.Duration) (sh
 	return share
 }
 
-// The light tenant meets its budget on average in every case, so the feedback pauses nobody.
+// The light tenant meets its budget on average in every case, so only the pause for uploads
+// can apply.
 func TestUploadsLeaveGapsHoweverManyAreInFlight(t *testing.T) {
 	const uploadBytes, batchBytes = 320 << 10, 100 << 10
 	const inTime, late = LightLatencyDefault, LightLatencyDefault + time.Millisecond

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+
+	"github.com/fairlead/fairlead/cell/sharing"
 )
 
 var cellsSize = flag.String("cells.size", "",
@@ -26,26 +28,29 @@ func (r *cellsRig) trafficUntil(until float64) (calls, bytes float64) {
 	return float64(counted.calls.Load()) / lasts, float64(counted.bytes.Load()) / lasts
 }
 
-// Every gateway also watches every cell once a second, whether or not there are jobs.
+// Every gateway also watches every cell once a second, whether or not there are jobs. The number of
+// those watches is computed, because an idle period is a poor sample of it: a gateway stops watching
+// while it has no workers, and without sticky sessions that is a matter of chance.
 func TestCallsForAJobDoNotGrowWithTheGateways(t *testing.T) {
 	skipInSample(t)
 	t.Parallel()
-	const jobsPerSecond = 4
+	const jobsPerSecond, until = 4, 200
 	for _, spray := range []bool{false, true} {
 		var calls, bytes [2]float64
 		for i, gateways := range []int{1, 8} {
 			l := layout{cells: 2, gateways: gateways, spray: spray, fleet: workersOf(16, 4), seed: 1}
 			runCells(t, l, func(r *cellsRig) {
 				quiet := r.spread("quiet", 16)
-				r.steady("quiet", quiet, shortJobs, jobsPerSecond*shortJobs.mean()/r.slots, 80)
+				r.steady("quiet", quiet, shortJobs, jobsPerSecond*shortJobs.mean()/r.slots, until)
 				r.sleepUntil(20)
-				allCalls, allBytes := r.trafficUntil(80)
-				r.sleepUntil(85)
-				idleCalls, idleBytes := r.trafficUntil(95)
+				allCalls, allBytes := r.trafficUntil(until)
+				r.sleepUntil(until + 5)
+				idleCalls, idleBytes := r.trafficUntil(until + 15)
 
-				calls[i], bytes[i] = allCalls-idleCalls, allBytes-idleBytes
+				watches := float64(gateways*l.cells) / sharing.WatchMax.Seconds()
+				calls[i], bytes[i] = allCalls-watches, allBytes-watches*idleBytes/idleCalls
 				r.Logf("%d gateways, spray %v: %.1f calls and %.0f bytes for a job, of which %.1f and "+
-					"%.0f are not there when idle; p95 %.3f s", gateways, spray, allCalls/jobsPerSecond,
+					"%.0f are not regular watches; p95 %.3f s", gateways, spray, allCalls/jobsPerSecond,
 					allBytes/jobsPerSecond, calls[i]/jobsPerSecond, bytes[i]/jobsPerSecond,
 					r.p95("quiet", 20))
 			})

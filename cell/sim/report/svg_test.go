@@ -16,6 +16,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/lib/text/display"
 	"github.com/fairlead/fairlead/cell/sim"
 	"github.com/fairlead/fairlead/cell/sim/report"
 )
@@ -144,13 +145,14 @@ func checkSVG(drawing []byte) error {
 	return nil
 }
 
-// textInside checks a text's width, roughly: by the letters' usual one.
+// textInside checks a text's width, roughly: by the usual width of a column. An accent takes no
+// column of its own, and a CJK character takes two.
 func textInside(a map[string]string, text string, width float64) error {
 	each := 5.8
 	if a["class"] == "title" {
 		each = 9
 	}
-	long := each * float64(len([]rune(text)))
+	long := each * float64(display.Width(text))
 	from := float(a["x"])
 	switch a["text-anchor"] {
 	case "end":

@@ -29,8 +29,8 @@ func (r *cellsRig) trafficUntil(until float64) (calls, bytes float64) {
 }
 
 // Every gateway also watches every cell once a second, whether or not there are jobs. The number of
-// those watches is computed, because an idle period is a poor sample of it: a gateway stops watching
-// while it has no workers, and without sticky sessions that is a matter of chance.
+// those watches is computed, because an idle period is a poor sample of it. A gateway stops
+// watching while it has no workers, and without sticky sessions that is a matter of chance.
 func TestCallsForAJobDoNotGrowWithTheGateways(t *testing.T) {
 	skipInSample(t)
 	t.Parallel()

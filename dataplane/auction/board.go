@@ -66,4 +66,5 @@ func (b *Board) Tick(now cell.Instant) {
 	for _, s := range b.sources {
 		b.expireStatus(now, s)
 	}
+	b.forgetLoads(now)
 }

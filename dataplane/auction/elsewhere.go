@@ -108,6 +108,7 @@ type need struct {
 	// recent counts the cells with recent jobs, and short those with short ones.
 	recent, short int
 	load          float64
+	memories      []memory
 
 	learned headroom.Need
 	created cell.Instant
@@ -150,7 +151,7 @@ func (b *Board) replaceDemands(now cell.Instant, old, status *sharing.Status) {
 	for i := range old.Demands {
 		n := b.needOf(now, old.Demands[i].Pools)
 		n.count(&old.Demands[i], -1)
-		if n.cells == 0 {
+		if n.unused() {
 			b.needs = without(b.needs, n)
 		}
 	}
@@ -242,8 +243,9 @@ func (n *need) concerns(s *source) bool {
 
 // describe returns a need as one cell should see it.
 func (b *Board) describe(now cell.Instant, n *need, s *source) sharing.Need {
+	unreported, wasRecent := n.unreported()
 	out := sharing.Need{
-		Pools: n.pools, Load: max(0, n.load-demandOf(s.status, n.pools).Load),
+		Pools: n.pools, Load: max(0, n.load-demandOf(s.status, n.pools).Load) + unreported,
 		Short: n.short > 0, Inflow: n.learned.Inflow(),
 	}
 
@@ -252,7 +254,7 @@ func (b *Board) describe(now cell.Instant, n *need, s *source) sharing.Need {
 	if expires != 0 {
 		out.Slots = n.learned.Slots()
 	}
-	if n.recent > 0 {
+	if n.recent > 0 || wasRecent {
 		out.Free = free
 	}
 

@@ -60,6 +60,7 @@ func (b *Board) SetCells(now cell.Instant, cells []Cell) {
 	}
 	slices.SortFunc(sources, func(a, b *source) int { return cmp.Compare(a.ID, b.ID) })
 	b.sources = sources
+	b.forgetLoads(now)
 	b.regroup(now)
 }
 
@@ -138,6 +139,9 @@ func (b *Board) replaceStatus(now cell.Instant, s *source, status *sharing.Statu
 	b.addUses(s.ID, status)
 	b.replaceBids(now, s)
 	b.removeUses(s.ID, old)
+	if old.Leader != status.Leader {
+		b.rememberLoads(now, s, old)
+	}
 	b.replaceDemands(now, old, status)
 	b.replaceOrganizations(old, status)
 	b.replaceSummons(old, status)

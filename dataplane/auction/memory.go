@@ -1,0 +1,71 @@
+package auction
+
+import (
+	"slices"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/sharing"
+)
+
+// A silent cell reports no load, and its next leader must measure the load again. Floods in other
+// cells would take the floor meanwhile, and keep it for as long as their jobs run. The board
+// therefore remembers the last leader's load until the next one has served for its KeepFor.
+
+// silentLoadLasts is how long slots are held for a cell that does not return.
+const silentLoadLasts = 10 * time.Minute
+
+// memory is a cell's part of a need under an earlier leader.
+type memory struct {
+	source *source
+	load   float64
+	recent bool
+	until  cell.Instant
+}
+
+// rememberLoads must be called when a cell has fallen silent, has returned or has a new leader.
+func (b *Board) rememberLoads(now cell.Instant, s *source, old *sharing.Status) {
+	until := now.Add(s.status.KeepFor)
+	if s.status.Leader == 0 {
+		until = now.Add(silentLoadLasts)
+	}
+
+	for _, n := range b.needs {
+		d := demandOf(old, n.pools)
+		at := slices.IndexFunc(n.memories, func(m memory) bool { return m.source == s })
+		if at < 0 && d.Load == 0 && !d.Recent {
+			continue
+		}
+		if at < 0 {
+			at = len(n.memories)
+			n.memories = append(n.memories, memory{source: s})
+		}
+
+		m := &n.memories[at]
+		m.load = max(m.load, d.Load)
+		m.recent = m.recent || d.Recent
+		m.until = until
+	}
+}
+
+// forgetLoads drops the memories that have lapsed, and those of cells that were removed.
+func (b *Board) forgetLoads(now cell.Instant) {
+	b.needs = slices.DeleteFunc(b.needs, func(n *need) bool {
+		n.memories = slices.DeleteFunc(n.memories, func(m memory) bool {
+			return now >= m.until || b.source(m.source.ID) != m.source
+		})
+		return n.unused()
+	})
+}
+
+func (n *need) unused() bool { return n.cells == 0 && len(n.memories) == 0 }
+
+// unreported returns the remembered load that the cells' statuses lack, and whether any of the
+// remembered cells had recent jobs.
+func (n *need) unreported() (load float64, recent bool) {
+	for _, m := range n.memories {
+		load += max(0, m.load-demandOf(m.source.status, n.pools).Load)
+		recent = recent || m.recent
+	}
+	return load, recent
+}

@@ -60,6 +60,10 @@ type Gossip struct {
 	done chan struct{} // closed when run has ended
 	once sync.Once
 
+	// address is read once, because memberlist updates its LocalNode under a lock that callers
+	// cannot take.
+	address string
+
 	rotated chan struct{} // capacity 1: signals that wanted has changed
 
 	// Owned by run.
@@ -114,6 +118,7 @@ func Open(cfg Config) (*Gossip, error) {
 	if g.list, err = memberlist.Create(mc); err != nil {
 		return nil, fmt.Errorf("gossip on %s: %w", cfg.ListenAddress, err)
 	}
+	g.address = g.list.LocalNode().Address()
 	go g.run()
 	return g, nil
 }
@@ -187,8 +192,7 @@ func (g *Gossip) run() {
 // rejoin exchanges full state with every seed that is not seen alive. This reunites two halves of a
 // cluster that have declared each other dead.
 func (g *Gossip) rejoin() {
-	own := g.list.LocalNode().Address()
-	alive := map[string]bool{own: true}
+	alive := map[string]bool{g.address: true}
 	for _, m := range g.Members() {
 		if m.State == StateAlive {
 			alive[m.GossipAddress] = true
@@ -304,7 +308,7 @@ func (g *Gossip) RaftAddress(name string) string {
 }
 
 // Address returns the host and port by which others reach this agent's gossip.
-func (g *Gossip) Address() string { return g.list.LocalNode().Address() }
+func (g *Gossip) Address() string { return g.address }
 
 // SetLoad sets this agent's load in percent. Other agents see significant changes within seconds.
 func (g *Gossip) SetLoad(percent int) {

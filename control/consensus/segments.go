@@ -17,6 +17,8 @@ import (
 	walfs "github.com/hashicorp/raft-wal/fs"
 	"github.com/hashicorp/raft-wal/segment"
 	"github.com/hashicorp/raft-wal/types"
+
+	"github.com/fairlead/fairlead/cell/lib/atomicfile"
 )
 
 const segmentsDirName = "log"
@@ -33,6 +35,8 @@ const segmentsDirName = "log"
 //     the rotation is completed before the library loads the metadata.
 //   - It rotates in the background, ignores errors, and mishandles a concurrent truncation. Here a
 //     write waits for the rotation that it triggered and returns its error.
+//   - It syncs a new segment's directory at the first write of the process that created the file,
+//     and so never if that process exits first. Here every open syncs the directory.
 //   - It reads at least 64 KiB for any entry. Here only the entry is read: see framereader.go.
 type segmentLog struct {
 	*wal.WAL
@@ -70,9 +74,14 @@ func openSegments(
 		filer.readers.close()
 		return nil, segmentError(err)
 	}
-	return &segmentLog{
+
+	opened := &segmentLog{
 		WAL: log, dir: path, meta: meta, rotation: rotated, filer: filer, readers: &filer.readers,
-	}, nil
+	}
+	if err := atomicfile.SyncDir(path); err != nil {
+		return nil, errors.Join(err, opened.Close())
+	}
+	return opened, nil
 }
 
 // Close implements io.Closer.

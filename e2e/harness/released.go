@@ -7,7 +7,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/fairlead/fairlead/cmd/fairlead/launch"
@@ -15,7 +14,7 @@ import (
 
 // ReleasedCommit is the commit of the latest release. Its agents must interoperate with current
 // ones, and its data must open, like that of all earlier releases. e2e/compat has samples of each.
-const ReleasedCommit = "70e88e55"
+const ReleasedCommit = "2c9dd09d"
 
 // Released returns the path of the released fairlead, built from the repository's history once for
 // all tests of the process. It skips the test where the history is not there, as in a shallow
@@ -23,15 +22,25 @@ const ReleasedCommit = "70e88e55"
 func Released(tb testing.TB) string {
 	tb.Helper()
 	return build(tb, ReleasedCommit, "", func(module string) string {
-		git := exec.CommandContext(tb.Context(), "git", "-C", module, "archive", ReleasedCommit)
-		archive, err := launch.Output(git)
-		if err != nil {
-			tb.Skipf("no released binary: fetch the whole history: %v", err)
-		}
-		dir := tb.TempDir()
-		must(tb, Unpack(dir, strings.NewReader(archive)))
-		return dir
+		return releasedSource(tb, module)
 	})
+}
+
+// releasedSource returns a directory with the release's source and this tree's version of Raft.
+func releasedSource(tb testing.TB, module string) string {
+	tb.Helper()
+	git := exec.CommandContext(tb.Context(), "git", "-C", module, "cat-file", "-e", ReleasedCommit)
+	if _, err := launch.Output(git); err != nil {
+		tb.Skipf("no released binary: fetch the whole history: %v", err)
+	}
+	if _, err := exec.LookPath("bash"); err != nil {
+		tb.Skipf("no released binary: %v", err)
+	}
+
+	dir, script := tb.TempDir(), filepath.Join(module, ".ci", "unpack")
+	_, err := launch.Output(exec.CommandContext(tb.Context(), "bash", script, ReleasedCommit, dir))
+	must(tb, err)
+	return dir
 }
 
 // Unpack writes the files of a tar archive into dir.

@@ -1,6 +1,7 @@
 package leader
 
 import (
+	"slices"
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
@@ -8,9 +9,12 @@ import (
 )
 
 // Workers also die for reasons of their own, or of other jobs. A death counts against a tenant's
-// operation only if the tenant has a backlog and the worker had just received all of its jobs of
-// that operation, or if one of them was a probe or on trial. A worker that is heard again has not
-// died, as after a gateway has hung.
+// operation only if the tenant has a backlog and the worker was new or had just received all of its
+// jobs of that operation, or if one of them was a probe or a suspect.
+//
+// Even then the machine may be at fault. The death is therefore excused once an established worker
+// has survived a job of the operation. Such a job may be older than the ones that kill, so the
+// excuses are withdrawn if an established worker dies of a new one.
 
 // backlogMin is the number of ready and running jobs from which a lane has a backlog.
 const backlogMin = 16
@@ -18,40 +22,20 @@ const backlogMin = 16
 // casualty is the death of a worker, as evidence against one operation.
 type casualty struct {
 	session *session
-	at      cell.Instant  // when the worker was last heard
+	at      cell.Instant  // when the worker was last heard, or else was given its first job
 	jobs    []cell.JobID  // the operation's jobs on the worker
 	age     time.Duration // of the oldest of them
 	inLane  int64         // the ready and running jobs of their lane
 	// These say whether any of the jobs was a probe, and whether any was a suspect.
 	probe, suspect bool
+	// firm is set if the worker was established, and died of a new job, a probe or a trial.
+	firm bool
 }
 
 func (c casualty) returned() bool { return c.session.seen > c.at }
 
-// findSilentWorkers does not wait for a shared worker's leases to expire, because the backlog would
-// by then have killed its replacements. Other workers need not extend their leases so often.
-func (l *Leader) findSilentWorkers() {
-	for _, s := range l.shared.sessions {
-		if len(s.leases) == len(s.withheld) {
-			continue
-		}
-
-		if due := s.seen.Add(confirmWithin); due > l.draft.now {
-			l.probations.due = min(l.probations.due, due)
-		} else {
-			l.noteDeath(s)
-		}
-	}
-}
-
-// noteDeath records the evidence of a worker's death, once. Call it before its leases end. A worker
-// that is not an SDK may be silent while it works, so the time of its death is unknown.
-func (l *Leader) noteDeath(s *session) {
-	if s.mourned == s.seen || s.private() || s.pollSeq == 0 {
-		return
-	}
-	s.mourned = s.seen
-
+// addCasualties records a worker's death against the operations that may have caused it.
+func (l *Leader) addCasualties(s *session) {
 	type key struct {
 		tenant    cell.TenantID
 		operation cell.Operation
@@ -66,39 +50,71 @@ func (l *Leader) noteDeath(s *session) {
 
 		k := key{j.Lane.ID.Tenant, j.Spec.Operation}
 		if byKey[k] == nil {
-			byKey[k] = &casualty{session: s, at: s.seen}
+			byKey[k] = &casualty{session: s, at: s.silentSince()}
 			keys = append(keys, k)
 		}
 		byKey[k].add(le, j.Lane)
 	}
 
 	for _, k := range keys {
-		if c := byKey[k]; c.ofBacklog() && c.age < confirmWithin || c.probe || c.suspect {
+		c := byKey[k]
+		if p := l.probationOf(k.tenant, k.operation); p != nil && c.firm {
+			p.withdrawExcuses(c.at)
+			l.enforce(p)
+		}
+
+		sudden := c.age < confirmWithin || !s.established(c.at)
+		if c.ofBacklog() && sudden || c.probe || c.suspect {
 			l.addCasualty(k.tenant, k.operation, *c)
 		}
-	}
-
-	// The next probes need not wait until these leases expire.
-	for _, le := range s.leases {
-		l.endProbe(le)
 	}
 }
 
 // ofBacklog reports whether the jobs were part of a backlog. Even a small tenant has a job on every
-// worker that another tenant's backlog kills. A backlog fills a pinned worker at once, but a shared
-// one may die of the first job that it is given.
+// worker that another tenant's backlog kills.
 func (c casualty) ofBacklog() bool {
-	if c.session.shared() {
-		return c.inLane >= backlogMin
-	}
-	return 2*int64(len(c.jobs)) >= c.session.offeredSlots
+	// A shared worker's size says nothing, because its gateway shrinks it when it falls silent.
+	filled := !c.session.shared() && 2*int64(len(c.jobs)) >= c.session.offeredSlots
+	return c.inLane >= backlogMin || filled
 }
 
 // add lists a lease that the worker held when it died.
 func (c *casualty) add(le *lease, lane *engine.Lane) {
+	age := c.at.Sub(le.clock.from)
 	c.inLane = max(c.inLane, lane.Count(engine.Ready)+lane.Count(engine.Leased))
 	c.jobs = append(c.jobs, le.job)
-	c.age = max(c.age, c.at.Sub(le.clock.from))
+	c.age = max(c.age, age)
 	c.probe = c.probe || le.probation != nil
 	c.suspect = c.suspect || le.suspect
+
+	tested := age < confirmWithin || le.probation != nil || le.diedOnTrial()
+	c.firm = c.firm || tested && c.session.established(c.at)
 }
+
+// excuse sets aside the deaths that a job on another worker has outlived, and reports whether there
+// were any. returned is set if its handler has returned.
+func (p *probation) excuse(le *lease, now cell.Instant, returned bool) bool {
+	if !le.session.established(now) || le.clock.from < p.firmAt {
+		return false
+	}
+
+	before := len(p.casualties)
+	p.casualties = slices.DeleteFunc(p.casualties, func(c casualty) bool {
+		outlived := returned || now.Sub(le.clock.from) >= c.age+confirmWithin
+		if c.firm || !outlived {
+			return false
+		}
+		p.excused = latestCasualties(append(p.excused, c))
+		return true
+	})
+	return len(p.casualties) < before
+}
+
+// withdrawExcuses counts the excused deaths again, because an established worker has died too.
+func (p *probation) withdrawExcuses(at cell.Instant) {
+	p.casualties = latestCasualties(append(p.excused, p.casualties...))
+	p.excused = nil
+	p.firmAt = at
+}
+
+func latestCasualties(all []casualty) []casualty { return all[max(0, len(all)-casualtiesMax):] }

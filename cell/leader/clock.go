@@ -43,9 +43,12 @@ func (l *Leader) shiftTimers(d time.Duration) {
 			}
 		}
 	}
-	shift(&l.massLoss, &l.probations.due)
+	shift(&l.massLoss, &l.probations.due, &l.probations.tolerance.until)
 	for _, p := range l.probations.all {
-		shift(&p.renewed)
+		shift(&p.renewed, &p.firmAt)
+		for i := range p.excused {
+			shift(&p.excused[i].at)
+		}
 		for i := range p.casualties {
 			shift(&p.casualties[i].at)
 		}
@@ -54,7 +57,7 @@ func (l *Leader) shiftTimers(d time.Duration) {
 		shift(&le.granted, &le.adopted, &le.expires, &le.clock.from, &le.clock.failsAt)
 	}
 	for _, s := range l.sessions { // order-free: each is independent
-		shift(&s.seen, &s.trialBegan, &s.mourned)
+		shift(&s.seen, &s.trialBegan, &s.born, &s.asked, &s.mourned)
 		for i := range s.hung {
 			shift(&s.hung[i].seen)
 		}

@@ -49,7 +49,7 @@
 //     clock.go.
 //   - Workers that serve all cells: shared*.go.
 //   - Long, hung and crashing handlers: checkpoint.go, timeout.go, stopping.go, trial.go,
-//     probation.go, casualty.go.
+//     probation.go, casualty.go, death.go.
 //   - Other calls: cancel.go, policy.go, bulk.go, retry.go, change.go, links.go, ordering.go,
 //     budgets.go, move.go, erase.go.
 //   - Accounts and statistics: lanestate.go, measures.go, waits.go, scene.go.

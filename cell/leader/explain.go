@@ -126,6 +126,10 @@ func (l *Leader) heldMessage(j *engine.Job, now cell.Instant) string {
 		return fmt.Sprintf("worker %q has held it for %s, as attempt %d",
 			j.Lease.Worker, short(now.Sub(j.LeasedAt)), j.Attempt)
 	}
+	if le.withheld && l.tooNew(le.session) {
+		return fmt.Sprintf("%s, so it will run alone on worker %q, once that has been up for %v",
+			suspicionOf(j), j.Lease.Worker, establishedAfter)
+	}
 	if le.withheld {
 		return fmt.Sprintf("%s, so it will run alone on worker %q, which is "+
 			"finishing its other jobs first", suspicionOf(j), j.Lease.Worker)

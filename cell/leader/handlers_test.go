@@ -394,11 +394,11 @@ func TestInnocentSuspectBlocksItsWorkerBriefly(t *testing.T) {
 	w.sdkWorker("w", 8)
 	w.runFor(time.Second)
 	other := w.submitMany(1, plan{tenant: "B", run: time.Second}, engine.Spec{})[0]
-	w.runFor(20 * time.Second)
+	w.runFor(3 * time.Second)
 	if other.started != 0 || w.state.Job(long.id).State != engine.Leased {
 		t.Fatal("the suspect does not run alone")
 	}
-	w.runFor(15 * time.Second)
+	w.runFor(4 * time.Second)
 	if other.done != 1 {
 		t.Error("the worker is still blocked after the trial")
 	}

@@ -7,8 +7,9 @@ import (
 )
 
 // A worker that goes silent loses all of its leases. A loss counts as a crash, towards quarantine,
-// only if the job was on trial there (see trial.go) and the cell did not lose most of its other
-// leases at the same time. All other losses are attributed to the infrastructure.
+// only if the job was on trial there (see trial.go), the worker was not shutting down, and the cell
+// did not lose most of its other leases at the same time. All other losses are attributed to the
+// infrastructure.
 const (
 	// A suspect is requeued after a random delay, whose maximum doubles with each loss.
 	lossDelayMin = 2 * time.Second
@@ -23,11 +24,19 @@ func (l *Leader) lossOf(le *lease) engine.OutcomeKind {
 			l.massLoss = d.now
 		}
 	}
+
 	s := le.session
-	if s.trial == le && s.seen.Sub(s.trialBegan) < s.trialLimit && s.seen > l.massLoss {
+	excused := s.diedStopping && l.state.Job(le.job).Lost < engine.AttemptsKept
+	if le.diedOnTrial() && !excused && s.seen > l.massLoss {
 		return engine.OutcomeCrash
 	}
 	return engine.OutcomeLoss
+}
+
+// diedOnTrial reports whether a lease was on trial when its worker was last heard.
+func (le *lease) diedOnTrial() bool {
+	s := le.session
+	return s.trial == le && s.seen.Sub(s.trialBegan) < s.trialLimit
 }
 
 // lostTogether reports whether more than half of all leases, across several workers, are expired or
@@ -58,7 +67,7 @@ func (l *Leader) lostTogether() bool {
 // lossDelay returns the delay for a job whose lease the leader ends. It is never 0 for a suspect,
 // which is recognized only once the state has the outcome.
 func (l *Leader) lossDelay(j *engine.Job, kind engine.OutcomeKind) time.Duration {
-	n, lost := j.Lost-suspectAfter, kind != engine.OutcomeRelease
+	n, lost := suspiciousLosses(j)-suspectAfter, kind != engine.OutcomeRelease
 	switch {
 	case lost && n >= 0:
 		return time.Millisecond + l.draft.jitter(min(lossDelayMax, lossDelayMin<<min(n, 5)))

@@ -34,9 +34,10 @@ const (
 
 // probations holds the operations that have had casualties lately.
 type probations struct {
-	byTenant map[cell.TenantID][]*probation
-	all      []*probation // oldest first
-	due      cell.Instant // of the next review; 0 for at once
+	byTenant  map[cell.TenantID][]*probation
+	all       []*probation // oldest first
+	due       cell.Instant // of the next review; 0 for at once
+	tolerance tolerance
 }
 
 // probation is the record of one tenant's operation. Only an active one restricts it.
@@ -44,7 +45,9 @@ type probation struct {
 	tenant    cell.TenantID
 	operation cell.Operation
 
-	casualties []casualty // oldest first
+	casualties []casualty   // oldest first
+	excused    []casualty   // likewise
+	firmAt     cell.Instant // of the last firm casualty
 	renewed    cell.Instant
 	survivors  int // since the last casualty
 	active     bool
@@ -74,8 +77,10 @@ func (l *Leader) addCasualty(tenant cell.TenantID, op cell.Operation, c casualty
 		x.all = append(x.all, p)
 	}
 
-	p.casualties = append(p.casualties, c)
-	p.casualties = p.casualties[max(0, len(p.casualties)-casualtiesMax):]
+	p.casualties = latestCasualties(append(p.casualties, c))
+	if c.firm {
+		p.firmAt = c.at
+	}
 	p.renewed, p.survivors = l.draft.now, 0
 	l.enforce(p)
 }
@@ -139,7 +144,7 @@ func (l *Leader) enforce(p *probation) {
 
 // acquit clears an operation. The next review forgets its record.
 func (l *Leader) acquit(p *probation) {
-	p.casualties = nil
+	p.casualties, p.excused = nil, nil
 	l.enforce(p)
 }
 
@@ -168,11 +173,17 @@ func (l *Leader) endProbe(le *lease) {
 // noteAlive counts a job as a survivor if its handler has returned, or has run for long enough.
 func (l *Leader) noteAlive(le *lease, returned bool) {
 	tenant := le.laneState.lane.Tenant
-	if le.survived || len(l.probations.byTenant[tenant]) == 0 {
+	if len(l.probations.byTenant[tenant]) == 0 {
 		return
 	}
 	p := l.probationOf(tenant, l.state.Job(le.job).Spec.Operation)
-	if p == nil || !returned && l.draft.now.Sub(le.clock.from) < p.survivalAge() {
+	if p == nil {
+		return
+	}
+	if p.excuse(le, l.draft.now, returned) {
+		l.enforce(p)
+	}
+	if le.survived || !returned && l.draft.now.Sub(le.clock.from) < p.survivalAge() {
 		return
 	}
 
@@ -197,14 +208,15 @@ func (l *Leader) reviewProbations() {
 
 	x.all = slices.DeleteFunc(x.all, func(p *probation) bool {
 		p.casualties = slices.DeleteFunc(p.casualties, casualty.returned)
+		p.excused = slices.DeleteFunc(p.excused, casualty.returned)
 		if slices.ContainsFunc(p.probes, func(le *lease) bool { return le.withheld }) {
 			p.renewed = now // the evidence is still to come
 		}
 		if now.Sub(p.renewed) >= probationLapses || l.state.Tenant(p.tenant) == nil {
-			p.casualties = nil
+			p.casualties, p.excused = nil, nil
 		}
 		l.enforce(p)
-		if len(p.casualties) > 0 {
+		if len(p.casualties)+len(p.excused) > 0 {
 			return false
 		}
 

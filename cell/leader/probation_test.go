@@ -81,10 +81,7 @@ func (w *simulation) killAll(workers, slots int) {
 	}
 	w.runFor(time.Second)
 	for _, k := range doomed {
-		if k.poll != nil {
-			w.lead.Abandon(k.poll)
-		}
-		k.kill()
+		k.unplug()
 	}
 	w.runFor(35 * time.Second)
 }

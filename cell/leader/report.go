@@ -64,6 +64,9 @@ func (l *Leader) requestJobs(c *Call, r *Report) bool {
 
 	s.honorsLimit = s.honorsLimit || r.HonorsLimit
 	l.setAsking(s, r.Want > 0)
+	if r.Want > 0 {
+		s.asked = l.draft.now
+	}
 	if s.leaving {
 		l.shrink(s)
 		return true

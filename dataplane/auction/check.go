@@ -48,3 +48,13 @@ func (b *Board) noteDoubts(w *worker) {
 		b.doubters = append(b.doubters, w)
 	}
 }
+
+// announceDeparture passes a worker's last poll to the cells whose jobs it still runs. They would
+// otherwise suspect those jobs if it is killed before they finish.
+func (b *Board) announceDeparture(w *worker, last *Poll) {
+	for _, s := range b.sources {
+		if last.Leases[s.ID] > 0 {
+			w.doubt(s)
+		}
+	}
+}

@@ -88,6 +88,10 @@ func (b *Board) Open(now cell.Instant, p *Poll) (bool, error) {
 		w.discardGrants()
 	}
 
+	if p.Leaving {
+		b.announceDeparture(w, p)
+	}
+
 	w.Poll, w.open, w.opened = *p, true, now
 	w.senders, w.occupied = nil, 0
 	for _, leases := range p.Leases { // order-free: a sum

@@ -177,31 +177,7 @@ func (r *cellsRig) hire(spec workerSpec) {
 	r.kills = append(r.kills, kill)
 	r.mu.Unlock()
 
-	if spec.operations == nil {
-		spec.operations = []string{"notify", "export"}
-	}
-	registry := sdkworker.NewRegistry()
-	for _, op := range spec.operations {
-		must(0, registry.Add(op, r.handlerWith(kill)))
-	}
-
-	gateways := &balancer{
-		transport: transport{net: r.net, alive: alive}, layout: r.layout, frozen: &r.frozen,
-	}
-	gateways.next.Store(int64(number))
-	cfg := sdkworker.Config{
-		Client: r.connection(r.keys.worker), Slots: spec.slots, Logger: r.logger("worker"),
-		Name: fmt.Sprint("worker-", number), DrainTimeout: 2 * time.Minute,
-	}
-	cfg.Client.PlainCalls, cfg.Client.HTTPClient.Transport = true, gateways
-	if spec.pinned {
-		cfg.Client.Cell = r.a
-	}
-	if r.layout.hostLabels {
-		cfg.Labels = []string{"host=" + cfg.Name}
-	}
-	w := must(sdkworker.New(cfg, registry))
-
+	w := r.newWorker(alive, number, spec, r.handlerWith(kill), 2*time.Minute)
 	r.tasks.Go(func() {
 		if err := w.Run(running); running.Err() == nil {
 			r.fail("no worker stops", "%v", err)
@@ -218,6 +194,37 @@ func (r *cellsRig) hire(spec workerSpec) {
 			r.hire(spec)
 		}
 	})
+}
+
+// newWorker returns a worker whose connections break when alive ends.
+func (r *cellsRig) newWorker(
+	alive context.Context, number int, spec workerSpec, handle sdkworker.HandlerFunc,
+	drainTimeout time.Duration,
+) *sdkworker.Worker {
+	if spec.operations == nil {
+		spec.operations = []string{"notify", "export"}
+	}
+	registry := sdkworker.NewRegistry()
+	for _, op := range spec.operations {
+		must(0, registry.Add(op, handle))
+	}
+
+	gateways := &balancer{
+		transport: transport{net: r.net, alive: alive}, layout: r.layout, frozen: &r.frozen,
+	}
+	gateways.next.Store(int64(number))
+	cfg := sdkworker.Config{
+		Client: r.connection(r.keys.worker), Slots: spec.slots, Logger: r.logger("worker"),
+		Name: fmt.Sprint("worker-", number), DrainTimeout: drainTimeout,
+	}
+	cfg.Client.PlainCalls, cfg.Client.HTTPClient.Transport = true, gateways
+	if spec.pinned {
+		cfg.Client.Cell = r.a
+	}
+	if r.layout.hostLabels {
+		cfg.Labels = []string{"host=" + cfg.Name}
+	}
+	return must(sdkworker.New(cfg, registry))
 }
 
 func (r *cellsRig) handlerWith(kill func()) sdkworker.HandlerFunc {

@@ -1,0 +1,110 @@
+package world
+
+import (
+	"fmt"
+	"testing"
+
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+func TestChurnBadMachineRestrictsNoTenant(t *testing.T) {
+	skipInSample(t)
+	t.Parallel()
+	for _, c := range []struct{ run, lives, rests float64 }{
+		{60, 2, 5}, {60, 20, 10}, {300, 2, 5},
+	} {
+		runChurn(t, fmt.Sprint(c.run, "s-lives-", c.lives), "1:4x8 2:4x8", func(r *churnRig) {
+			const until = 500
+			busy := r.tenants("busy", r.in(1), 1)
+			r.flood("flood", busy, longJobs(c.run/1.5, c.run*1.5), until)
+			r.sleepUntil(20)
+			r.addBadMachine(c.lives, c.rests)
+
+			restricted := r.restrictedUntil("export", until)
+			got := r.tally("flood", 20)
+			r.Logf("got %v, restricted %d%% of the time", got, restricted)
+			if got.slots < 0.8*r.slots || restricted > 5 {
+				r.Error("want 80% of the slots, and restrictions for at most 5% of the time")
+			}
+			r.checkNoFailures(busy)
+		})
+	}
+}
+
+// The only worker is killed twice with three long jobs, with or without a SIGTERM before.
+func TestChurnTrialsLeaveTheOnlyWorkerInService(t *testing.T) {
+	skipInSample(t)
+	t.Parallel()
+	for name, waitMax := range map[string]float64{"announced": 0.5, "sudden": 10} {
+		runChurn(t, name, "1:1x8 2:1x8", func(r *churnRig) {
+			r.enqueue(r.rand, "long", r.tenants("long", r.in(1), 1)[0], longJobs(900, 901), 3)
+			m := r.machines[0]
+			for range 2 {
+				r.sleep(45)
+				if name == "announced" {
+					m.stop()
+				}
+				r.sleep(10)
+				m.kill()
+				m = r.launch()
+			}
+
+			since := r.now() + 15
+			r.sleepUntil(since)
+			r.steady("quiet", r.tenants("quiet", r.in(0), 4), shortJobs, 0.08, since+60)
+			r.sleep(60)
+
+			wait, running := r.p95("quiet", since), r.runningOn(m, "long")
+			r.Logf("got a p95 of %.1f s beside %d long jobs", wait, running)
+			if wait > waitMax || running != 3 {
+				r.Errorf("want at most %v s beside 3", waitMax)
+			}
+		})
+	}
+}
+
+// One tenant's jobs kill workers, beside small tenants and a harmless backlog in another cell.
+func TestChurnKillersAreContained(t *testing.T) {
+	skipInSample(t)
+	t.Parallel()
+	const until = 420
+	atOnce := longJobs(0.3, 0.31)
+	for name, c := range map[string]struct {
+		submit    func(r *churnRig, tenant string)
+		deathsMax int64
+	}{
+		"at-once": {func(r *churnRig, id string) { r.enqueue(r.rand, "killer", id, atOnce, 200) }, 24},
+		"after-10s": {func(r *churnRig, id string) {
+			r.enqueue(r.rand, "killer", id, longJobs(8, 12), 200)
+		}, 24},
+		// The harmless jobs that still run must not excuse the deaths.
+		"after-harmless-jobs": {func(r *churnRig, id string) {
+			r.enqueue(r.rand, "harmless", id, longJobs(900, 901), 8)
+			r.sleep(60)
+			r.enqueue(r.rand, "killer", id, atOnce, 200)
+		}, 24},
+		// The harmless jobs keep ending the probation, so each killer needs its own trials.
+		"one-in-30": {func(r *churnRig, id string) {
+			for range 100 {
+				r.enqueue(r.rand, "harmless", id, longJobs(1, 3), 29)
+				r.enqueue(r.rand, "killer", id, atOnce, 1)
+			}
+		}, 50},
+	} {
+		runChurn(t, name, "1:8x4 2:8x4", func(r *churnRig) {
+			quiet, busy := r.tenants("quiet", r.in(0), 6), r.tenants("busy", r.in(0), 1)
+			r.steady("quiet", quiet, everydayJobs, 0.05, until)
+			r.flood("flood", busy, jobKind{"notify", pb.Class_CLASS_BATCH, 40, 80}, until)
+			r.sleepUntil(20)
+			c.submit(r, r.tenants("bad", r.in(1), 1)[0])
+
+			restricted := r.restrictedUntil("notify", until)
+			r.Logf("got %d deaths; small tenants: %v, p95 %.1f s; the backlog: %v, restricted %d%%",
+				r.killed.Load(), r.tally("quiet", 20), r.p95("quiet", 20), r.tally("flood", 20), restricted)
+			if r.killed.Load() > c.deathsMax || restricted > 10 {
+				r.Errorf("want at most %d deaths, and 10%%", c.deathsMax)
+			}
+			r.checkNoFailures(append(quiet, busy...))
+		})
+	}
+}

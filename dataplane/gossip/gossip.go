@@ -115,7 +115,14 @@ func Open(cfg Config) (*Gossip, error) {
 	if err != nil {
 		return nil, err
 	}
+	if mc.Transport == nil {
+		if mc.Transport, err = listen(mc); err != nil {
+			return nil, fmt.Errorf("gossip on %s: %w", cfg.ListenAddress, err)
+		}
+	}
+	mc.Transport = newVersionGuard(mc.Transport, mc.Label)
 	if g.list, err = memberlist.Create(mc); err != nil {
+		_ = mc.Transport.Shutdown() // memberlist does so only after some errors
 		return nil, fmt.Errorf("gossip on %s: %w", cfg.ListenAddress, err)
 	}
 	g.address = g.list.LocalNode().Address()

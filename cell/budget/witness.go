@@ -22,11 +22,24 @@ type witnesses struct {
 type witness struct {
 	// accepted is the start of its last job that succeeded at the first attempt.
 	accepted cell.Instant
-	// A tenant's trouble is a series of rejections. It ends when a job has succeeded, and no other
-	// is rejected for throttleMemory.
+	// A tenant's trouble is a series of rejections. See troubleEnded.
 	troubleBegan        cell.Instant
 	rejected, succeeded cell.Instant // the last of each
-	jobs                int          // whose first attempt was rejected in this trouble
+	// jobs counts the rejected first attempts. It restarts when a job has succeeded, and no other is
+	// rejected for throttleMemory.
+	jobs int
+	// unresolved counts those of the jobs that have not succeeded since.
+	unresolved int
+}
+
+// troubleEnded reports whether a rejection would begin a new trouble. One success suffices after a
+// few rejections. After many, all of the rejected jobs must have succeeded too, because an
+// account at its limit also has successes.
+func (x *witness) troubleEnded() bool {
+	if x.jobs < rejectedJobsMin {
+		return x.succeeded > x.rejected
+	}
+	return x.accepted > x.rejected && x.unresolved == 0
 }
 
 type rejectedJob struct {
@@ -45,6 +58,8 @@ func (w *witnesses) succeed(now cell.Instant, tenant cell.TenantID, a Attempt) {
 	x.succeeded = now
 	if a.Retries == 0 {
 		x.accepted = max(x.accepted, a.Began)
+	} else {
+		x.unresolved = max(0, x.unresolved-1)
 	}
 }
 
@@ -52,12 +67,17 @@ func (w *witnesses) succeed(now cell.Instant, tenant cell.TenantID, a Attempt) {
 func (w *witnesses) reject(now cell.Instant, tenant cell.TenantID, a Attempt) witness {
 	x := w.open(now, tenant)
 	recovered := x.succeeded > x.rejected && now.Sub(x.rejected) > throttleMemory
-	if x.troubleBegan == 0 || recovered {
-		x.troubleBegan, x.jobs = now, 0
+	if recovered {
+		x.jobs, x.unresolved = 0, 0
 	}
+	if x.troubleBegan == 0 || x.troubleEnded() {
+		x.troubleBegan = now
+	}
+
 	x.rejected = now
 	if a.Retries == 0 {
 		x.jobs++
+		x.unresolved++
 	}
 
 	place := slices.IndexFunc(w.newest[:], func(j rejectedJob) bool { return j.id == a.Job })

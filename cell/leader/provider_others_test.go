@@ -91,3 +91,54 @@ func TestHealthyTenantsSurviveALaterOutage(t *testing.T) {
 		}
 	}
 }
+
+// rejectOnce returns a provider that rejects only its first call.
+func rejectOnce() func() time.Duration {
+	next := time.Second
+	return func() (delay time.Duration) {
+		delay, next = next, 0
+		return delay
+	}
+}
+
+func TestAnEarlierRejectionDoesNotHideAnOutage(t *testing.T) {
+	// In a history, each tenant in turn runs a job that is accepted (a), rejected once (r) or
+	// rejected at its only attempt (f).
+	for _, history := range []string{"ra", "ar", "r", "fa", "rar", "rrrrrra"} {
+		w, _ := providerSituation{tenants: 1}.start(t, cell.Level9)
+
+		var tenants []cell.TenantID
+		for i := range 8 {
+			tenant := cell.TenantID(fmt.Sprint("healthy", i))
+			tenants = append(tenants, tenant)
+			w.tenant(tenancy.TenantPolicy{Tenant: tenant, Weight: cell.WeightDefault})
+		}
+		for _, event := range history {
+			for _, tenant := range tenants {
+				jobs := providerCalls(1, tenant, rejectOnce())
+				switch event {
+				case 'a':
+					jobs[0].throttle = nil
+				case 'f':
+					jobs[0].spec.Retry.AttemptsMax = 1
+				}
+				w.submit(jobs...)
+				w.runFor(500 * time.Millisecond)
+			}
+		}
+		w.runFor(5 * time.Second)
+
+		var jobs []job
+		outage := w.outage(20*time.Second, time.Second)
+		for _, tenant := range tenants {
+			jobs = append(jobs, providerCalls(3, tenant, outage)...)
+		}
+		for i := range jobs {
+			jobs[i].spec.Retry.AttemptsMax = 3
+		}
+
+		if got := w.awaitResult(w.submit(jobs...), time.Hour); got.failed+got.unfinished > 0 {
+			t.Errorf("history %s: got %+v, want every job to succeed", history, got)
+		}
+	}
+}

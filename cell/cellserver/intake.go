@@ -6,6 +6,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/admit"
+	"github.com/fairlead/fairlead/cell/damage"
 	"github.com/fairlead/fairlead/cell/engine"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/wire"
@@ -82,7 +83,22 @@ func (s *Server) admit(
 	if err = limits.Spec(now, "", &in.job); err != nil {
 		return err
 	}
-	return s.keys.Encrypt(now, f.Tenant, &in.job.Payload)
+	if err = s.keys.Encrypt(now, f.Tenant, &in.job.Payload); err != nil {
+		return err
+	}
+	return s.escapeMarker(&in.job.Payload)
+}
+
+// escapeMarker escapes a payload that the replica would otherwise take for a damaged one.
+func (s *Server) escapeMarker(p *engine.Payload) error {
+	if len(p.Data) < engine.StoredPayloadBytesMin || !damage.Marked(p.Data) {
+		return nil
+	}
+	if err := s.RequireLevel(cell.Level10, "a payload that equals a damage marker"); err != nil {
+		return err
+	}
+	*p = p.Escaped()
+	return nil
 }
 
 // late reports whether admit rejected a job with an idempotency key because of its deadline. Such a

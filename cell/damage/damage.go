@@ -50,5 +50,12 @@ func Mark(payload []byte, checksum uint32) {
 	binary.LittleEndian.PutUint32(payload[end:], register^^Checksum(payload[:end]))
 }
 
-// Marked reports whether a payload is a marker.
-func Marked(payload []byte) bool { return bytes.HasPrefix(payload, []byte(markerPrefix)) }
+// Marked reports whether a payload is exactly what Mark writes. A caller's payload for which that
+// is true must be escaped before it is stored.
+func Marked(payload []byte) bool {
+	if len(payload) < MarkerBytesMin || !bytes.HasPrefix(payload, []byte(markerPrefix)) {
+		return false
+	}
+	filler := payload[len(markerPrefix) : len(payload)-crc32.Size]
+	return len(bytes.TrimLeft(filler, "\x00")) == 0
+}

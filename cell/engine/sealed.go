@@ -1,12 +1,38 @@
 package engine
 
-import "github.com/fairlead/fairlead/cell/tenancy"
+import (
+	"slices"
+	"strings"
+
+	"github.com/fairlead/fairlead/cell/tenancy"
+)
 
 // An encrypted payload is PayloadData whose content type is sealedMark, followed by the original
 // kind and content type. The gateway rejects control characters in content types, so callers cannot
 // forge one. The state treats it as opaque bytes: Apply, snapshots, migrations and digests need no
 // encryption key.
 const sealedMark = "\x00"
+
+// An escaped payload is sealed without encryption: its data follows as many zeros as encryption
+// would add. That keeps a caller's data apart from the markers of package damage. Storing one needs
+// cell.Level10.
+const escapedMark = sealedMark + "e"
+
+// Escaped returns the escaped form of a PayloadData.
+func (p *Payload) Escaped() Payload {
+	data := slices.Concat(make([]byte, tenancy.SealedOverheadBytes), p.Data)
+	return Payload{Kind: PayloadData, ContentType: escapedMark + p.ContentType, Data: data}
+}
+
+// Unescaped returns the original of an escaped payload, or false if p is not escaped.
+func (p *Payload) Unescaped() (Payload, bool) {
+	contentType, escaped := strings.CutPrefix(p.ContentType, escapedMark)
+	if !escaped || len(p.Data) < tenancy.SealedOverheadBytes {
+		return Payload{}, false
+	}
+	data := p.Data[tenancy.SealedOverheadBytes:]
+	return Payload{Kind: PayloadData, ContentType: contentType, Data: data}, true
+}
 
 // SealedType returns the content type that p has once it is encrypted.
 func (p *Payload) SealedType() string {
@@ -32,7 +58,7 @@ func sealed[T string | []byte](contentType T) bool {
 	return len(contentType) > 1 && contentType[0] == sealedMark[0]
 }
 
-// Sealed reports whether the payload is encrypted.
+// Sealed reports whether the payload is encrypted or escaped.
 func (c Content) Sealed() bool {
 	_, _, media := c.takePayload()
 	return sealed(media)

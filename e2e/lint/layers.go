@@ -215,6 +215,7 @@ var importTable = []Layer{
 		"cell", "cell/admit", "cell/callback", "cell/cause",
 		"cell/cellserver/internal/convert",
 		"cell/cellserver/internal/dispatch", "cell/cellserver/internal/keyring", "cell/crypt",
+		"cell/damage",
 		"cell/engine", "cell/leader", "cell/measure", "cell/replica", "cell/sched", "cell/shed",
 		"cell/tally", "cell/lib/text/textfile", "proto/ordering", "proto/problem",
 		"proto/timezone", "proto/wire", pb,

@@ -51,6 +51,10 @@ func (ring *Keyring) Blind(tenant cell.TenantID, hash [16]byte) [16]byte {
 
 // Decrypt returns a payload as it was sent.
 func (ring *Keyring) Decrypt(tenant cell.TenantID, p engine.Payload) (engine.Payload, error) {
+	if original, escaped := p.Unescaped(); escaped {
+		return original, nil
+	}
+
 	plain, sealed := engine.Unsealed(p.ContentType)
 	if !sealed {
 		return p, nil
@@ -136,7 +140,7 @@ func (ring *Keyring) decryptMessage(
 func (ring *Keyring) DecryptLeases(
 	ctx context.Context, session leader.SessionID, leases []leader.Leased,
 ) []leader.Leased {
-	if !ring.encrypts() && !anyStored(leases) {
+	if !ring.encrypts() && !anyStoredOrSealed(leases) {
 		return leases
 	}
 	// The leader may still read an abandoned poll's leases.
@@ -160,9 +164,10 @@ func (ring *Keyring) DecryptLeases(
 	return plain
 }
 
-func anyStored(leases []leader.Leased) bool {
+func anyStoredOrSealed(leases []leader.Leased) bool {
 	for i := range leases {
-		if _, stored := leases[i].Spec.Content.Stored(); stored {
+		content := leases[i].Spec.Content
+		if _, stored := content.Stored(); stored || content.Sealed() {
 			return true
 		}
 	}

@@ -48,7 +48,8 @@ type Protocol uint8
 // The protocols.
 const (
 	// ProtocolAuto negotiates the version for https. For unencrypted HTTP it uses h2c on loopback,
-	// falling back to HTTP/1.1 if the server requires it, and HTTP/1.1 elsewhere.
+	// falling back to HTTP/1.1 if the server requires it, and HTTP/1.1 elsewhere. Submissions of
+	// over 128 KiB prefer HTTP/1.1, which uploads them in fewer round trips.
 	ProtocolAuto Protocol = iota
 	// ProtocolHTTP1 always uses HTTP/1.1.
 	ProtocolHTTP1
@@ -144,6 +145,7 @@ func Dial(cfg Config) (*Conn, error) {
 		}
 	}
 	c := &Conn{URL: u.String(), idle: func() {}}
+	var uploads *uploader
 	hc := cfg.HTTPClient
 	if hc == nil {
 		config, err := cfg.tls()
@@ -152,6 +154,13 @@ func Dial(cfg Config) (*Conn, error) {
 		}
 		hc = newHTTPClient(u, cfg.Protocol, config, cfg.Dialer)
 		c.idle = hc.CloseIdleConnections
+		if cfg.Protocol == ProtocolAuto && (local || u.Scheme == "https") {
+			uploads = newUploader(u, config, cfg.Dialer)
+			c.idle = func() {
+				hc.CloseIdleConnections()
+				uploads.http.CloseIdleConnections()
+			}
+		}
 	}
 	var as *actingTenant
 	if cfg.Tenant != "" {
@@ -162,6 +171,7 @@ func Dial(cfg Config) (*Conn, error) {
 	}
 	b, compressMin := newBearer(hc, cfg.Token, cfg.Cell, as), max(0, cfg.CompressBytesMin)
 	b.closeIdle = c.idle
+	b.uploads = uploads
 	if cfg.CompressBytesMin == 0 && !local {
 		compressMin = compressBytesMin
 	}
@@ -341,6 +351,8 @@ type bearer struct {
 	as    *actingTenant // the default tenant, or nil
 	http2 atomic.Bool   // the last response used HTTP/2
 
+	uploads *uploader // nil if large submissions use next too
+
 	closeIdle func() // leaves the connections of a caller's own client open
 }
 
@@ -360,12 +372,22 @@ func (b *bearer) Do(req *http.Request) (*http.Response, error) {
 	if p := b.tenantOf(req.Context()); p != nil && p.header != nil {
 		req.Header[headerTenant] = p.header
 	}
+	resp, err := b.send(req)
+	if err != nil && errors.Is(req.Context().Err(), context.DeadlineExceeded) {
+		// A NAT or load balancer forgets all connections at once, and each would cost a timeout.
+		b.closeIdle()
+	}
+	return resp, err
+}
+
+func (b *bearer) send(req *http.Request) (*http.Response, error) {
+	if b.uploads != nil && b.uploads.acquire(req) {
+		return b.uploads.send(req)
+	}
+
 	resp, err := b.next.Do(req)
 	if err == nil {
 		b.http2.Store(resp.ProtoMajor == 2)
-	} else if errors.Is(req.Context().Err(), context.DeadlineExceeded) {
-		// A NAT or load balancer forgets all connections at once, and each would cost a timeout.
-		b.closeIdle()
 	}
 	return resp, err
 }

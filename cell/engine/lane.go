@@ -29,6 +29,8 @@ type Lane struct {
 	// wiping is set once a staged lane is partly wiped. It rejects imports until it is staged
 	// again.
 	wiping bool
+	// ranked is set while the lane is in State.retention.
+	ranked bool
 	// memoryRank is the lane's index in State.retention.byMemory.
 	memoryRank int32
 

@@ -66,6 +66,9 @@ type Limits struct {
 	// other finished jobs. Unless it is 0, they are also spared when memory is short, and copies
 	// displace results: see spare.go. The leader sets it from cell.Level9 on.
 	FailedBytesSpared int64
+	// EvictByTenant protects the finished jobs of small tenants: see evictshare.go. The leader sets
+	// it from cell.Level10 on.
+	EvictByTenant bool
 }
 
 // Unlimited is the value of a size limit that is left to the allowances.

@@ -6,6 +6,7 @@ package engine
 //
 // Failed jobs are spared only up to half of an allowance. Beyond that the largest lane pays, so
 // that a tenant whose jobs all fail cannot take the space of everyone's results.
+// Limits.EvictByTenant narrows this further: see evictshare.go.
 
 const (
 	// SparedParts is the inverse of the part of an allowance in which failed jobs are spared.
@@ -38,6 +39,9 @@ type victim struct {
 func (s *State) memoryVictim() victim {
 	spared := s.limits.FailedBytesSpared > 0 &&
 		s.totals.failed.Memory <= s.limits.MemoryBytesMax/SparedParts
+	if s.limits.EvictByTenant {
+		return s.fairMemoryVictim(spared)
+	}
 	if spared && s.results().Memory > s.totals.evictable.Memory/resultPartsMin {
 		return victim{s.retention.byResultMemory[0], tierAbandoned}
 	}
@@ -47,6 +51,9 @@ func (s *State) memoryVictim() victim {
 // diskVictim returns the lane that pays for a lack of disk space.
 func (s *State) diskVictim() victim {
 	spared := s.limits.FailedBytesSpared > 0 && s.totals.failed.Disk <= s.limits.FailedBytesSpared
+	if s.limits.EvictByTenant {
+		return s.fairDiskVictim(spared)
+	}
 	if spared && s.results().Disk > s.totals.evictable.Disk/resultPartsMin {
 		return victim{s.retention.byResultDisk[0], tierAbandoned}
 	}
@@ -59,9 +66,16 @@ func (s *State) displaceable() (memory, disk int64) {
 		return 0, 0
 	}
 
+	// While results take as much as failed jobs, the tenant with the most results has at least half
+	// of an equal share.
+	var kept Footprint
+	if s.limits.EvictByTenant {
+		kept = s.totals.failed
+	}
+
 	results := s.results()
-	memory = max(0, results.Memory-s.limits.MemoryBytesMax/retainedPartsMin)
-	disk = max(0, results.Disk-s.limits.DiskBytesMax/retainedPartsMin)
+	memory = max(0, results.Memory-max(kept.Memory, s.limits.MemoryBytesMax/retainedPartsMin))
+	disk = max(0, results.Disk-max(kept.Disk, s.limits.DiskBytesMax/retainedPartsMin))
 	return memory, disk
 }
 

@@ -57,6 +57,7 @@ type retention struct {
 	byMemory       cell.Heap[*Lane, lanesByMemory]
 	byResultDisk   cell.Heap[*Lane, lanesByResultDisk]
 	byResultMemory cell.Heap[*Lane, lanesByResultMemory]
+	keepers        cell.Heap[*Tenant, tenantsByMemory] // the tenants with evictable jobs
 	evictions      Evictions
 }
 
@@ -66,13 +67,17 @@ func (r *retention) place(l *Lane, open bool) {
 	r.byMemory.Place(l, open)
 	r.byResultDisk.Place(l, open)
 	r.byResultMemory.Place(l, open)
+
+	l.ranked = open
+	r.keepers.Place(l.Tenant, l.Tenant.keptMemory() > 0)
 }
 
 // inPlace reports whether a lane is ranked correctly.
 func (r *retention) inPlace(l *Lane) bool {
 	open := l.isOpen()
 	return placed(r.byBytes, l, open) && placed(r.byMemory, l, open) &&
-		placed(r.byResultDisk, l, open) && placed(r.byResultMemory, l, open)
+		placed(r.byResultDisk, l, open) && placed(r.byResultMemory, l, open) &&
+		l.ranked == open && placed(r.keepers, l.Tenant, l.Tenant.keptMemory() > 0)
 }
 
 // diskPayloads describes the payloads that stay on disk instead of in memory.

@@ -27,6 +27,8 @@ type Tenant struct {
 	spending *budget.Ledger[budget.Window] // nil until it uses a budget that is not shared
 
 	written uint64 // the last snapshot generation that has this tenant's record
+
+	memoryRank int32 // its index in State.retention.keepers
 }
 
 // tenantBlock holds a tenant and its lanes. Tenants are never freed, so they are allocated in bulk.

@@ -12,6 +12,16 @@ import (
 
 func atFeatureLevel(level int) func(*Config) { return func(c *Config) { c.Level = level } }
 
+// eachSparingCell runs a test for each scarcity, at each level that spares failed jobs.
+func eachSparingCell(t *testing.T, test func(t *testing.T, s scarcity, level int)) {
+	t.Helper()
+	for _, level := range []int{cell.Level9, cell.Level10} {
+		t.Run(fmt.Sprint("level ", level), func(t *testing.T) {
+			eachScarcity(t, func(t *testing.T, s scarcity) { test(t, s, level) })
+		})
+	}
+}
+
 func resultOfSize(bytes int) func(Leased) Outcome {
 	result := engine.Payload{Kind: engine.PayloadData, Data: make([]byte, bytes)}
 	return func(Leased) Outcome { return Outcome{Kind: engine.OutcomeSuccess, Result: result} }
@@ -62,7 +72,7 @@ func (c *sizedCell) workInSteps(between func(), outcome func(Leased) Outcome) {
 }
 
 func TestBacklogOnACrowdedDiskEvictsNoFailedJobs(t *testing.T) {
-	for _, level := range []int{cell.Level8, cell.Level9} {
+	for _, level := range []int{cell.Level8, cell.Level9, cell.Level10} {
 		t.Run(fmt.Sprint("level ", level), func(t *testing.T) {
 			c, checkDisk := crowdedDiskCell(t, level)
 			before := c.state.Footprint().Disk
@@ -77,7 +87,7 @@ func TestBacklogOnACrowdedDiskEvictsNoFailedJobs(t *testing.T) {
 }
 
 func TestResultsOnACrowdedDiskEvictNoFailedJobs(t *testing.T) {
-	c, checkDisk := crowdedDiskCell(t, cell.Level9)
+	c, checkDisk := crowdedDiskCell(t, cell.Level10)
 	before := c.state.Footprint().Disk
 
 	c.workInSteps(func() {
@@ -90,7 +100,7 @@ func TestResultsOnACrowdedDiskEvictNoFailedJobs(t *testing.T) {
 }
 
 func TestFailuresStopGrowingOnACrowdedDisk(t *testing.T) {
-	c, checkDisk := crowdedDiskCell(t, cell.Level9)
+	c, checkDisk := crowdedDiskCell(t, cell.Level10)
 	for range 5 {
 		c.workInSteps(checkDisk, distinctErrors(engine.OutcomeFatal, 10))
 		c.mustSubmit(100, sizedJob{tenant: residentTenant, payload: 60_000})
@@ -101,8 +111,8 @@ func TestFailuresStopGrowingOnACrowdedDisk(t *testing.T) {
 }
 
 func TestFloodsEvictNoFailedJobs(t *testing.T) {
-	eachScarcity(t, func(t *testing.T, s scarcity) {
-		c := newSizedCell(t, 16<<20, s.disk, atFeatureLevel(cell.Level9))
+	eachSparingCell(t, func(t *testing.T, s scarcity, level int) {
+		c := newSizedCell(t, 16<<20, s.disk, atFeatureLevel(level))
 		s.fail(c, smallTenant, 0.22)
 		s.succeed(c, moverTenant, 0.2)
 
@@ -116,8 +126,8 @@ func TestFloodsEvictNoFailedJobs(t *testing.T) {
 
 // The protection has a limit, so that a tenant whose jobs all fail cannot take the whole cell.
 func TestManyFailedJobsLeaveSpaceForOthers(t *testing.T) {
-	eachScarcity(t, func(t *testing.T, s scarcity) {
-		c := newSizedCell(t, 16<<20, s.disk, atFeatureLevel(cell.Level9))
+	eachSparingCell(t, func(t *testing.T, s scarcity, level int) {
+		c := newSizedCell(t, 16<<20, s.disk, atFeatureLevel(level))
 		s.fail(c, smallTenant, 0.9)
 
 		c.flood(sizedJob{tenant: residentTenant, payload: s.payload})
@@ -129,12 +139,16 @@ func TestManyFailedJobsLeaveSpaceForOthers(t *testing.T) {
 }
 
 func TestCopyDisplacesResultsButNoFailedJobs(t *testing.T) {
-	eachScarcity(t, func(t *testing.T, s scarcity) {
-		source, target := s.cellsAt(t, cell.Level9)
+	eachSparingCell(t, func(t *testing.T, s scarcity, level int) {
+		source, target := s.cellsAt(t, level)
 		s.fail(source, moverTenant, 0.6)
-		s.fail(target, smallTenant, 0.4)
+		failed, results := 0.4, 0.08
+		if level >= cell.Level10 { // the copy must leave each tenant half of an equal share
+			failed, results = 0.28, 0.1
+		}
+		s.fail(target, smallTenant, failed)
 		for tenant := 10; tenant < 16; tenant++ {
-			s.succeed(target, tenant, 0.08)
+			s.succeed(target, tenant, results)
 		}
 
 		l := source.lane(moverTenant)
@@ -151,8 +165,8 @@ func TestCopyDisplacesResultsButNoFailedJobs(t *testing.T) {
 }
 
 func TestCopyStopsWhenOnlyFailedJobsAreLeft(t *testing.T) {
-	eachScarcity(t, func(t *testing.T, s scarcity) {
-		source, target := s.cellsAt(t, cell.Level9)
+	eachSparingCell(t, func(t *testing.T, s scarcity, level int) {
+		source, target := s.cellsAt(t, level)
 		s.fail(source, moverTenant, 0.7)
 		s.fail(target, smallTenant, 0.7)
 		s.succeed(target, residentTenant, 0.12)

@@ -45,6 +45,7 @@ func (l *Leader) wantedLimits() engine.Limits {
 	limits.Supersede = level >= cell.Level7 || logged.Supersede
 	limits.KeepBudgetKeys = level >= cell.Level7 || logged.KeepBudgetKeys
 	limits.CopyOverdraft = level >= cell.Level8 || logged.CopyOverdraft
+	limits.EvictByTenant = level >= cell.Level10 || logged.EvictByTenant
 	switch c := &l.cfg.Capacity; {
 	case c.MemoryBytes == 0:
 	case level >= cell.Level7 || logged.HasAllowances():

@@ -40,6 +40,10 @@ func (h Dispatch) WatchBids(
 func (h Dispatch) TakeTurn(
 	ctx context.Context, req *fairleadv1.TakeTurnRequest,
 ) (*fairleadv1.TakeTurnResponse, error) {
+	if undelivered := req.GetUndelivered(); len(undelivered) > 0 {
+		return h.takeBack(ctx, undelivered)
+	}
+
 	s := h.server
 	platform := cell.Caller{Permissions: []cell.Permission{cell.PermissionWork}}
 	p, err := s.Workers().parsePoll(platform, req.GetLease())
@@ -58,4 +62,18 @@ func (h Dispatch) TakeTurn(
 		resp.Status = dispatchwire.Status(status)
 	}
 	return resp, addLeases(ctx, resp, s.keys.DecryptLeases(ctx, p.Session, p.Leases))
+}
+
+// takeBack requeues the jobs of an earlier turn that never reached their worker.
+func (h Dispatch) takeBack(
+	ctx context.Context, undelivered []*fairleadv1.LeaseRef,
+) (*fairleadv1.TakeTurnResponse, error) {
+	refs, err := refsOf("undelivered", undelivered)
+	if err == nil {
+		err = h.server.replica.Do(ctx, &leader.Call{Report: &leader.Report{Undelivered: refs}})
+	}
+	if err != nil {
+		return nil, h.server.Fail(ctx, err)
+	}
+	return &fairleadv1.TakeTurnResponse{}, nil
 }

@@ -39,6 +39,17 @@ func (w *testCell) extendOne(l *pb.JobLease, unstarted bool) {
 	}})
 }
 
+// giveBack tells the cell that a gateway has not delivered a lease.
+func (w *testCell) giveBack(l *pb.JobLease) {
+	_, err := w.Dispatch().TakeTurn(w.worker, &pb.TakeTurnRequest{
+		Undelivered: []*pb.LeaseRef{{JobId: l.GetJobId(), Token: l.GetToken()}},
+	})
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	synctest.Wait()
+}
+
 func (w *testCell) wantLost(id string) {
 	w.t.Helper()
 	j := w.wantState(w.acme, id, engine.Failed)
@@ -113,7 +124,8 @@ func TestAtMostOnceReturnsToTheQueue(t *testing.T) {
 			w.extendOne(l, true)
 			w.reportOne(released(l, &pb.Release{}))
 		},
-		"never received": func(w *testCell, _ *pb.JobLease) { w.pollAsSDK(2, "other") },
+		"never received":  func(w *testCell, _ *pb.JobLease) { w.pollAsSDK(2, "other") },
+		"never delivered": (*testCell).giveBack,
 		"snoozed": func(w *testCell, l *pb.JobLease) {
 			w.reportOne(afterRunning(released(l, &pb.Release{Delay: durationpb.New(0)})))
 		},
@@ -137,6 +149,25 @@ func TestAtMostOnceReturnsToTheQueue(t *testing.T) {
 				}
 				w.checkInvariants()
 			})
+		})
+	}
+}
+
+func TestGatewayCannotGiveBackWhatAnotherDelivered(t *testing.T) {
+	for _, election := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			w := startCell(t, withAtMostOnce)
+			id := w.submit(w.acme, onceJob())
+			stranded, delivered := w.pollAsSDK(1, "op")[0], w.pollAsSDK(1, "op")[0]
+			if election {
+				w.elect()
+			}
+
+			w.giveBack(stranded)
+
+			w.wantState(w.acme, id, engine.Leased)
+			w.reportOne(succeeded(delivered, "1"))
+			w.wantState(w.acme, id, engine.Succeeded)
 		})
 	}
 }

@@ -15,6 +15,7 @@ func (l *Leader) sealReport(c *Call, r *Report, part int) sealResult {
 	if r.Results == nil {
 		r.Results = make([]engine.Result, len(r.Outcomes))
 		l.noteInvalidOutcomes(r)
+		l.takeBack(r.Undelivered)
 		if r.ExitCause != "" {
 			l.noteExit(r.Session, r.ExitCause)
 		} else {

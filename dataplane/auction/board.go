@@ -35,6 +35,8 @@ type Board struct {
 	hosts    map[string]claim // the workers that are set aside for trials, by session
 	doubters []*worker        // see noteDoubts
 
+	undelivered []*Turn // see Undelivered
+
 	// These also cover the pools of other gateways.
 	totals map[sharing.PoolID]*total
 	needs  []*need

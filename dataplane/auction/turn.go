@@ -156,9 +156,12 @@ func (b *Board) Finish(now cell.Instant, t *Turn, result Result) {
 		b.Observe(now, s.ID, result.Status)
 	}
 	switch {
+	case result.Granted == 0 && result.Status == nil && t.Jobs > 0:
+		w.doubt(s) // a response with grants may have been lost
 	case result.Granted == 0:
 	case t.discarded:
 		w.doubt(s)
+		b.undelivered = append(b.undelivered, t)
 	default:
 		w.inbox = append(w.inbox, t)
 	}

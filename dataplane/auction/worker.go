@@ -16,6 +16,10 @@ const (
 	// roamingLasts is how long after coming from another gateway a worker is expected to move again.
 	roamingLasts = time.Minute
 
+	// leavingPatience is how long a last poll waits for its checks to begin. Some SDKs give that
+	// poll only a second.
+	leavingPatience = 700 * time.Millisecond
+
 	// recountEvery limits a poll while the board depends on the worker's own count of its leases.
 	recountEvery = time.Second
 	// responseBytesMax limits the jobs in a response, unless they all come from one turn.
@@ -83,9 +87,17 @@ func (b *Board) Open(now cell.Instant, p *Poll) (bool, error) {
 	if p.Sequence == w.Sequence || p.Leaving {
 		w.doubt(w.senders...)
 	}
+	if p.Leaving && w.roams(now) {
+		// Another gateway may have lost a grant of any cell.
+		for _, s := range b.sources {
+			if w.pool.serves(s) {
+				w.doubt(s)
+			}
+		}
+	}
 	if p.Sequence > w.Sequence+1 || p.Leaving {
 		// A poll at another gateway may have made the cells release the undelivered jobs.
-		w.discardGrants()
+		b.discardGrants(w)
 	}
 
 	if p.Leaving {
@@ -115,6 +127,9 @@ func (b *Board) Respond(now cell.Instant, session string) (turns []*Turn, again 
 			return nil, until
 		}
 	}
+	if until := w.opened.Add(leavingPatience); w.Leaving && len(w.doubted) > 0 && now < until {
+		return nil, min(until, now.Add(TickEvery))
+	}
 	if until := b.deadline(w); len(w.inbox) == 0 && now < until {
 		return nil, min(until, now.Add(recountEvery))
 	}
@@ -139,7 +154,7 @@ func (b *Board) Respond(now cell.Instant, session string) (turns []*Turn, again 
 // patienceWith returns how long the worker's poll waits for a turn with a cell.
 func (w *worker) patienceWith(now cell.Instant, s *source) time.Duration {
 	switch {
-	case w.roams(now) && s.took < roamingPatience:
+	case w.roams(now) && !w.Leaving && s.took < roamingPatience:
 		return roamingPatience
 	case s.slow() && len(w.inbox) > 0:
 		return 0 // the cell would delay the others' jobs in each of its turns
@@ -235,14 +250,23 @@ func (w *worker) doubt(sources ...*source) {
 }
 
 // discardGrants gives up the jobs that the worker has not received yet.
-func (w *worker) discardGrants() {
+func (b *Board) discardGrants(w *worker) {
 	for _, t := range w.turns {
 		t.discarded = true
 	}
 	for _, t := range w.inbox {
 		w.doubt(t.source)
 	}
+	b.undelivered = append(b.undelivered, w.inbox...)
 	w.inbox = nil
+}
+
+// Undelivered returns, once, the turns whose jobs no poll will deliver. Give their leases back to
+// the cells, because the worker may never poll again, and a lease that expires counts as started.
+func (b *Board) Undelivered() []*Turn {
+	turns := b.undelivered
+	b.undelivered = nil
+	return turns
 }
 
 // expire updates a worker that may have fallen silent, and reports whether it was forgotten.
@@ -253,11 +277,12 @@ func (b *Board) expire(now cell.Instant, w *worker) bool {
 	}
 
 	if len(w.inbox) > 0 && now.Sub(w.inbox[0].finished) > idleSilence {
-		w.discardGrants()
+		b.discardGrants(w)
 	}
 	if len(w.turns) > 0 || now.Sub(w.closed) < fullSilence {
 		return false
 	}
+	b.discardGrants(w)
 	delete(b.workers, w.Session)
 	return true
 }

@@ -186,8 +186,11 @@ type TakeTurnRequest struct {
 	Exclusive bool               `protobuf:"varint,6,opt,name=exclusive,proto3" json:"exclusive,omitempty"`
 	Elsewhere *DispatchElsewhere `protobuf:"bytes,7,opt,name=elsewhere,proto3" json:"elsewhere,omitempty"`
 	// By class.
-	Won           []int64         `protobuf:"varint,8,rep,packed,name=won,proto3" json:"won,omitempty"`
-	Parts         []*DispatchPart `protobuf:"bytes,9,rep,name=parts,proto3" json:"parts,omitempty"`
+	Won   []int64         `protobuf:"varint,8,rep,packed,name=won,proto3" json:"won,omitempty"`
+	Parts []*DispatchPart `protobuf:"bytes,9,rep,name=parts,proto3" json:"parts,omitempty"`
+	// Leases of an earlier turn that the gateway will never deliver. A request with these has no other
+	// field, and only gives them back. 0.10.0 rejects it.
+	Undelivered   []*LeaseRef `protobuf:"bytes,10,rep,name=undelivered,proto3" json:"undelivered,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -281,6 +284,13 @@ func (x *TakeTurnRequest) GetWon() []int64 {
 func (x *TakeTurnRequest) GetParts() []*DispatchPart {
 	if x != nil {
 		return x.Parts
+	}
+	return nil
+}
+
+func (x *TakeTurnRequest) GetUndelivered() []*LeaseRef {
+	if x != nil {
+		return x.Undelivered
 	}
 	return nil
 }
@@ -1565,7 +1575,7 @@ const file_fairlead_v1_dispatch_proto_rawDesc = "" +
 	"\x11WatchBidsResponse\x123\n" +
 	"\x06status\x18\x01 \x01(\v2\x1b.fairlead.v1.DispatchStatusR\x06status\x12%\n" +
 	"\x0eroster_version\x18\x02 \x01(\x04R\rrosterVersion\x12'\n" +
-	"\x0faccepts_changes\x18\x03 \x01(\bR\x0eacceptsChanges\"\xb1\x02\n" +
+	"\x0faccepts_changes\x18\x03 \x01(\bR\x0eacceptsChanges\"\xea\x02\n" +
 	"\x0fTakeTurnRequest\x12/\n" +
 	"\x05lease\x18\x01 \x01(\v2\x19.fairlead.v1.LeaseRequestR\x05lease\x12\x12\n" +
 	"\x04pool\x18\x02 \x01(\x04R\x04pool\x12\x12\n" +
@@ -1575,7 +1585,9 @@ const file_fairlead_v1_dispatch_proto_rawDesc = "" +
 	"\texclusive\x18\x06 \x01(\bR\texclusive\x12<\n" +
 	"\telsewhere\x18\a \x01(\v2\x1e.fairlead.v1.DispatchElsewhereR\telsewhere\x12\x10\n" +
 	"\x03won\x18\b \x03(\x03R\x03won\x12/\n" +
-	"\x05parts\x18\t \x03(\v2\x19.fairlead.v1.DispatchPartR\x05parts\"d\n" +
+	"\x05parts\x18\t \x03(\v2\x19.fairlead.v1.DispatchPartR\x05parts\x127\n" +
+	"\vundelivered\x18\n" +
+	" \x03(\v2\x15.fairlead.v1.LeaseRefR\vundelivered\"d\n" +
 	"\fDispatchPart\x12\"\n" +
 	"\forganization\x18\x01 \x01(\tR\forganization\x12\x14\n" +
 	"\x05batch\x18\x02 \x01(\bR\x05batch\x12\x1a\n" +
@@ -1727,7 +1739,8 @@ var file_fairlead_v1_dispatch_proto_goTypes = []any{
 	(*DispatchElsewhere)(nil),    // 16: fairlead.v1.DispatchElsewhere
 	(*DispatchNeed)(nil),         // 17: fairlead.v1.DispatchNeed
 	(*LeaseRequest)(nil),         // 18: fairlead.v1.LeaseRequest
-	(*JobLease)(nil),             // 19: fairlead.v1.JobLease
+	(*LeaseRef)(nil),             // 19: fairlead.v1.LeaseRef
+	(*JobLease)(nil),             // 20: fairlead.v1.JobLease
 }
 var file_fairlead_v1_dispatch_proto_depIdxs = []int32{
 	5,  // 0: fairlead.v1.WatchBidsRequest.roster:type_name -> fairlead.v1.DispatchRoster
@@ -1736,30 +1749,31 @@ var file_fairlead_v1_dispatch_proto_depIdxs = []int32{
 	18, // 3: fairlead.v1.TakeTurnRequest.lease:type_name -> fairlead.v1.LeaseRequest
 	16, // 4: fairlead.v1.TakeTurnRequest.elsewhere:type_name -> fairlead.v1.DispatchElsewhere
 	3,  // 5: fairlead.v1.TakeTurnRequest.parts:type_name -> fairlead.v1.DispatchPart
-	19, // 6: fairlead.v1.TakeTurnResponse.leases:type_name -> fairlead.v1.JobLease
-	8,  // 7: fairlead.v1.TakeTurnResponse.status:type_name -> fairlead.v1.DispatchStatus
-	6,  // 8: fairlead.v1.DispatchRoster.pools:type_name -> fairlead.v1.DispatchPool
-	7,  // 9: fairlead.v1.DispatchPool.workers:type_name -> fairlead.v1.DispatchWorker
-	10, // 10: fairlead.v1.DispatchStatus.uses:type_name -> fairlead.v1.DispatchUse
-	11, // 11: fairlead.v1.DispatchStatus.bids:type_name -> fairlead.v1.DispatchBid
-	13, // 12: fairlead.v1.DispatchStatus.demands:type_name -> fairlead.v1.DispatchDemand
-	15, // 13: fairlead.v1.DispatchStatus.summons:type_name -> fairlead.v1.DispatchSummons
-	9,  // 14: fairlead.v1.DispatchStatus.organizations:type_name -> fairlead.v1.DispatchOrganization
-	10, // 15: fairlead.v1.DispatchOrganization.floods:type_name -> fairlead.v1.DispatchUse
-	12, // 16: fairlead.v1.DispatchBid.weights:type_name -> fairlead.v1.DispatchWeight
-	14, // 17: fairlead.v1.DispatchDemand.tallies:type_name -> fairlead.v1.DispatchTally
-	10, // 18: fairlead.v1.DispatchElsewhere.uses:type_name -> fairlead.v1.DispatchUse
-	17, // 19: fairlead.v1.DispatchElsewhere.needs:type_name -> fairlead.v1.DispatchNeed
-	9,  // 20: fairlead.v1.DispatchElsewhere.organizations:type_name -> fairlead.v1.DispatchOrganization
-	0,  // 21: fairlead.v1.DispatchService.WatchBids:input_type -> fairlead.v1.WatchBidsRequest
-	2,  // 22: fairlead.v1.DispatchService.TakeTurn:input_type -> fairlead.v1.TakeTurnRequest
-	1,  // 23: fairlead.v1.DispatchService.WatchBids:output_type -> fairlead.v1.WatchBidsResponse
-	4,  // 24: fairlead.v1.DispatchService.TakeTurn:output_type -> fairlead.v1.TakeTurnResponse
-	23, // [23:25] is the sub-list for method output_type
-	21, // [21:23] is the sub-list for method input_type
-	21, // [21:21] is the sub-list for extension type_name
-	21, // [21:21] is the sub-list for extension extendee
-	0,  // [0:21] is the sub-list for field type_name
+	19, // 6: fairlead.v1.TakeTurnRequest.undelivered:type_name -> fairlead.v1.LeaseRef
+	20, // 7: fairlead.v1.TakeTurnResponse.leases:type_name -> fairlead.v1.JobLease
+	8,  // 8: fairlead.v1.TakeTurnResponse.status:type_name -> fairlead.v1.DispatchStatus
+	6,  // 9: fairlead.v1.DispatchRoster.pools:type_name -> fairlead.v1.DispatchPool
+	7,  // 10: fairlead.v1.DispatchPool.workers:type_name -> fairlead.v1.DispatchWorker
+	10, // 11: fairlead.v1.DispatchStatus.uses:type_name -> fairlead.v1.DispatchUse
+	11, // 12: fairlead.v1.DispatchStatus.bids:type_name -> fairlead.v1.DispatchBid
+	13, // 13: fairlead.v1.DispatchStatus.demands:type_name -> fairlead.v1.DispatchDemand
+	15, // 14: fairlead.v1.DispatchStatus.summons:type_name -> fairlead.v1.DispatchSummons
+	9,  // 15: fairlead.v1.DispatchStatus.organizations:type_name -> fairlead.v1.DispatchOrganization
+	10, // 16: fairlead.v1.DispatchOrganization.floods:type_name -> fairlead.v1.DispatchUse
+	12, // 17: fairlead.v1.DispatchBid.weights:type_name -> fairlead.v1.DispatchWeight
+	14, // 18: fairlead.v1.DispatchDemand.tallies:type_name -> fairlead.v1.DispatchTally
+	10, // 19: fairlead.v1.DispatchElsewhere.uses:type_name -> fairlead.v1.DispatchUse
+	17, // 20: fairlead.v1.DispatchElsewhere.needs:type_name -> fairlead.v1.DispatchNeed
+	9,  // 21: fairlead.v1.DispatchElsewhere.organizations:type_name -> fairlead.v1.DispatchOrganization
+	0,  // 22: fairlead.v1.DispatchService.WatchBids:input_type -> fairlead.v1.WatchBidsRequest
+	2,  // 23: fairlead.v1.DispatchService.TakeTurn:input_type -> fairlead.v1.TakeTurnRequest
+	1,  // 24: fairlead.v1.DispatchService.WatchBids:output_type -> fairlead.v1.WatchBidsResponse
+	4,  // 25: fairlead.v1.DispatchService.TakeTurn:output_type -> fairlead.v1.TakeTurnResponse
+	24, // [24:26] is the sub-list for method output_type
+	22, // [22:24] is the sub-list for method input_type
+	22, // [22:22] is the sub-list for extension type_name
+	22, // [22:22] is the sub-list for extension extendee
+	0,  // [0:22] is the sub-list for field type_name
 }
 
 func init() { file_fairlead_v1_dispatch_proto_init() }

@@ -59,8 +59,14 @@ func Snooze(d time.Duration) error {
 // Unable wraps err to report a problem with the worker instead of the job, such as a missing
 // program or a lack of file descriptors. The job is released to other workers, and the attempt does
 // not count. This worker stops leasing the operation for 1 s, backing off to 30 s, and logs the
-// start and end of the outage.
+// start and end of the outage. If it offers the operation through a prefix, it postpones that
+// operation's jobs by up to 30 s instead, and the prefix's other operations continue.
 func Unable(err error) error { return &outcomeError{err: err, unable: true} }
+
+// unableBecause is [Unable] for a cause that no job can influence.
+func unableBecause(cause outageCause, err error) error {
+	return &outcomeError{err: err, unable: true, cause: cause}
+}
 
 // unableMidway is [Unable] for a program that has started.
 func unableMidway(err error) error {
@@ -82,6 +88,7 @@ type outcomeError struct {
 	delay    time.Duration
 	// interrupted marks a release that the job did not ask for, after it may have done some work.
 	interrupted bool
+	cause       outageCause // if unable is set
 }
 
 // isOutcomeError reports whether err wraps a [outcomeError].

@@ -139,12 +139,12 @@ func (p *program) run(ctx context.Context, task *Task) (client.Payload, error) {
 	defer stopUsage()
 	path, err := exec.LookPath(p.argv[0])
 	if err != nil && !errors.Is(err, exec.ErrDot) {
-		return client.Payload{}, Unable(fmt.Errorf("start: %w", err))
+		return client.Payload{}, unableBecause(causeWorker, fmt.Errorf("start: %w", err))
 	}
 	before, _ := os.Stat(path) // starting the program reports any error
 	files, err := newCheckpointFiles(task)
 	if err != nil {
-		return client.Payload{}, Unable(err)
+		return client.Payload{}, unableBecause(causeWorker, err)
 	}
 	defer files.remove()
 	cmd := &exec.Cmd{
@@ -204,7 +204,7 @@ func startError(err error) error {
 	errno, ok := errors.AsType[syscall.Errno](err)
 	err = fmt.Errorf("start: %w", err)
 	if ok && errno != syscall.E2BIG {
-		return Unable(err)
+		return unableBecause(causeWorker, err)
 	}
 	return err
 }

@@ -37,8 +37,8 @@ func (s *session) serveHealth(ctx context.Context) (stop func(), err error) {
 	}, nil
 }
 
-// livenessProblem returns why the worker cannot start jobs, or "". An unreachable server is not a
-// reason, because a restart would not help.
+// livenessProblem returns why the worker cannot start jobs, or "". An unreachable server or HTTP
+// service is not a reason, because a restart would not help.
 func (s *session) livenessProblem(now time.Time) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -48,7 +48,7 @@ func (s *session) livenessProblem(now time.Time) string {
 		return fmt.Sprintf("%d of %d slots have handlers that do not stop", lost, s.cfg.Slots)
 	}
 	for operation := range s.handlers {
-		if l.running > 0 || !l.out(operation, now) {
+		if o := l.outages[operation]; l.running > 0 || !o.backsOff(now) || o.cause == causeService {
 			return ""
 		}
 	}

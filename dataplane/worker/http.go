@@ -13,7 +13,6 @@ import (
 	"net/http"
 	"net/netip"
 	"net/url"
-	"slices"
 	"strconv"
 	"syscall"
 	"time"
@@ -78,8 +77,8 @@ type HTTPConfig struct {
 // worker posts it again at once, or yields if it is asked to. See [Task.Checkpoint].
 //
 // The address is checked at connection time, after DNS resolution, so a host name cannot lead
-// outside the public internet. No proxy is used. A rejected address or a lack of file descriptors
-// or ports counts against the worker instead of the job: see [Unable].
+// outside the public internet. No proxy is used. A failure to connect, including a rejected address
+// or certificate, counts against the worker instead of the job: see [Unable].
 func HTTP(cfg HTTPConfig) (HandlerFunc, error) {
 	u, err := url.Parse(cfg.URL)
 	switch {
@@ -158,9 +157,9 @@ func (p *poster) post(ctx context.Context, task *Task, checkpoint *string) (clie
 		req.Header.Set(headerCheckpoint, *checkpoint)
 	}
 	began := time.Now()
-	resp, err := p.client.Do(req)
+	resp, err := p.send(ctx, task, req)
 	if err != nil {
-		return client.Payload{}, p.callError(ctx, task, err)
+		return client.Payload{}, err
 	}
 	_, _ = fmt.Fprintf(task.LogWriter(), "POST %s: %s after %v\n",
 		p.url.Host, resp.Status, time.Since(began).Round(time.Millisecond))
@@ -254,19 +253,7 @@ func (p *poster) callError(ctx context.Context, task *Task, err error) error {
 	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
 		return fmt.Errorf("post to %s: no response within %v", p.url.Host, p.timeout(task))
 	}
-	err = fmt.Errorf("post to %s: %w", p.url.Host, err)
-	if errors.Is(err, ErrAddressRefused) || exhausted(err) {
-		return Unable(err)
-	}
-	return err
-}
-
-// exhausted reports whether this machine lacks the resources for another connection.
-func exhausted(err error) bool {
-	errno, ok := errors.AsType[syscall.Errno](err)
-	return ok && slices.Contains([]syscall.Errno{
-		syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM, syscall.ENOBUFS, syscall.EADDRNOTAVAIL,
-	}, errno)
+	return fmt.Errorf("post to %s: %w", p.url.Host, err)
 }
 
 func (p *poster) statusError(resp *http.Response) error {

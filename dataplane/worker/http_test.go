@@ -247,7 +247,7 @@ func TestHTTPRequest(t *testing.T) {
 	}
 	s.Close()
 	got := post(t, cfg, postTask())
-	if got.Verdict != VerdictFailure || got.Fatal || strings.Contains(got.Error, "secret") {
+	if got.Unable == "" || strings.Contains(got.Unable, "secret") {
 		t.Errorf("without a server: %+v", got)
 	}
 }

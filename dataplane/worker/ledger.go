@@ -119,11 +119,14 @@ type ledger struct {
 	entries []string           // the operations and prefixes that have handlers, sorted
 	outages map[string]*outage // by entry
 	stale   bool               // the offered operations changed since the last Lease
+
+	partialOutages map[string]*outage // by operation, for those that a prefix offers
 }
 
 func newLedger(capacity int, first *visit) ledger {
 	l := ledger{capacity: capacity, held: make(map[leaseKey]*attempt, capacity)}
 	l.runningOf = map[string]int{}
+	l.outages, l.partialOutages = map[string]*outage{}, map[string]*outage{}
 	l.enter(first)
 	return l
 }
@@ -221,9 +224,9 @@ func (l *ledger) grant(
 		l.hold(a)
 		l.limited = l.limited || lease.GetTenantSlotsMax() > 0
 		full := l.degraded() && l.running+len(l.queue) >= l.capacity // the cell has not heard yet
-		if l.draining || full || l.out(a.entry, now) {
+		if l.draining || full {
 			l.release(a)
-		} else {
+		} else if !l.divert(a, now) {
 			l.queue = append(l.queue, a)
 		}
 	}
@@ -231,9 +234,13 @@ func (l *ledger) grant(
 }
 
 // release gives a job back, with the log of its handler if that has started.
-func (l *ledger) release(a *attempt) {
+func (l *ledger) release(a *attempt) { l.releaseFor(a, 0) }
+
+// releaseFor is release with a delay. A job that runs at most once may get one only if it has not
+// started, because the cell takes a delay as the handler's request to run again.
+func (l *ledger) releaseFor(a *attempt, delay time.Duration) {
 	a.phase = phaseEnded
-	out := Outcome{Verdict: VerdictRelease, Log: a.log.take(true)}
+	out := Outcome{Verdict: VerdictRelease, Delay: delay, Log: a.log.take(true)}
 	if a.lease.GetAtMostOnce() && !a.started.IsZero() {
 		out.RunTime = max(time.Since(a.started), 1) // tells the cell that the handler has started
 	}

@@ -40,16 +40,3 @@ func TestReleaseOfAnAtMostOnceJobShowsItsStart(t *testing.T) {
 		}
 	}
 }
-
-func TestOutageWithdrawsTheWholePrefix(t *testing.T) {
-	now := time.Now()
-	l := newLedger(2, newVisit(assignment{}, nil))
-	l.entries = []string{"mail.*", "sms"}
-	l.grant(l.home, []*pb.JobLease{{JobId: "a", Operation: "mail.send"}}, now, time.Minute)
-
-	l.unable(l.next(now), now)
-
-	if offer, _, _ := l.offers(l.entries, now); len(offer) != 1 || offer[0] != "sms" {
-		t.Errorf("the worker offers %v", offer)
-	}
-}

@@ -15,63 +15,66 @@ const (
 	ableAfter = 5 * time.Second
 )
 
-// outage is an operation that this worker cannot run for now; see [Unable]. An offer cannot
-// leave out a part of a prefix, so the outage of a prefix's handler covers all of its operations.
+// outageCause is the part that has failed in an outage.
+type outageCause uint8
+
+const (
+	causeOperation outageCause = iota // the handler's other operations may work
+	causeWorker                       // the handler cannot run at all
+	causeService                      // the same, but a restart of the worker would not help
+)
+
+// outage is an operation or a prefix that this worker cannot run for now; see [Unable].
 type outage struct {
 	tries    int       // consecutive failed rounds
 	since    time.Time // time of the first failed round
 	failed   time.Time // time of the last failed round
 	retry    time.Time // when to lease the operation again, as a probe
 	released int       // jobs released to other workers
+
+	cause     outageCause
+	withdrawn bool // it covers a whole entry, which the worker stops offering
 }
+
+// backsOff reports whether the outage, which may be nil, is waiting for its next probe.
+func (o *outage) backsOff(now time.Time) bool { return o != nil && now.Before(o.retry) }
 
 // unable records that an attempt could not run here and releases the operation's queued jobs. It
 // returns the outage and whether a new round began. Concurrent attempts count as one round.
-func (l *ledger) unable(a *attempt, now time.Time) (o *outage, round bool) {
-	op := a.entry
-	o = l.outages[op]
-	if o == nil {
-		o = &outage{since: now}
-		if l.outages == nil {
-			l.outages = make(map[string]*outage)
-		}
-		l.outages[op] = o
-	}
+func (l *ledger) unable(a *attempt, cause outageCause, now time.Time) (o *outage, round bool) {
+	o = l.outageFor(a, cause, now)
+	o.cause = cause
 	o.released++
 	if o.tries > 0 && !a.started.After(o.failed) {
 		return o, false
 	}
+
 	delay := min(unableDelayMin<<min(o.tries, 5), unableDelayMax)
 	o.tries++
 	o.failed, o.retry = now, now.Add(delay)
-	l.stale = true
+
+	l.stale = l.stale || o.withdrawn
 	l.queue = slices.DeleteFunc(l.queue, func(q *attempt) bool {
-		if q.revoked || q.entry != op {
-			return false
-		}
-		o.released++
-		l.release(q)
-		return true
+		return !q.revoked && l.divert(q, now)
 	})
 	return o, true
 }
 
-// able records that an attempt ran. It returns the outage that this ends, or nil.
-func (l *ledger) able(a *attempt) *outage {
-	op := a.entry
-	o := l.outages[op]
-	if o == nil || !a.started.After(o.failed) { // an attempt from before the failure proves nothing
-		return nil
+// able records that an attempt ran. It returns the outage that this ends, or nil. An attempt from
+// before the last failure proves nothing.
+func (l *ledger) able(a *attempt) (ended *outage) {
+	operation := a.lease.GetOperation()
+	if o := l.partialOutages[operation]; o != nil && a.started.After(o.failed) {
+		delete(l.partialOutages, operation)
+		ended = o
 	}
-	delete(l.outages, op)
-	l.stale = true
-	return o
-}
 
-// out reports whether the operation is backing off.
-func (l *ledger) out(operation string, now time.Time) bool {
-	o := l.outages[operation]
-	return o != nil && now.Before(o.retry)
+	if o := l.outages[a.entry]; o != nil && a.started.After(o.failed) {
+		delete(l.outages, a.entry)
+		l.stale = true
+		ended = o
+	}
+	return ended
 }
 
 // offers returns the operations to lease now, whether all of them are only being probed, and when
@@ -114,12 +117,14 @@ func (l *ledger) trying() bool {
 func (s *session) updateOutageLocked(a *attempt, out *Outcome) func() {
 	switch {
 	case out.Unable != "":
-		o, round := s.ledger.unable(a, time.Now())
+		o, round := s.ledger.unable(a, out.cause, time.Now())
 		if !round {
 			return nil
 		}
 		wait := time.Until(o.retry)
-		time.AfterFunc(wait, s.offerAgain)
+		if o.withdrawn {
+			time.AfterFunc(wait, s.offerAgain)
+		}
 		if o.tries > 1 {
 			return nil
 		}

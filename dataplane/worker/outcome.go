@@ -75,6 +75,7 @@ type Outcome struct {
 	// postponed is set if the handler of a job that runs at most once has asked for the release.
 	// The cell fails such a job after any other release, unless the handler never started.
 	postponed bool
+	cause     outageCause // of Unable
 }
 
 // Execute runs task as a [Worker] would: through middleware, of which the first is the outermost,
@@ -165,7 +166,9 @@ func outcomeOf(result client.Payload, err, cause error, task *Task) Outcome {
 		postponed := (v.unable || v.snooze) && task.AtMostOnce && !v.interrupted
 		switch {
 		case v.unable:
-			return Outcome{Verdict: VerdictRelease, Unable: clip(err.Error()), postponed: postponed}
+			return Outcome{
+				Verdict: VerdictRelease, Unable: clip(err.Error()), postponed: postponed, cause: v.cause,
+			}
 		case errors.Is(v, ErrYield) && !task.checkpoints.advanced() && !task.ShouldYield():
 			return Outcome{Verdict: VerdictRelease, Delay: unchangedPause}
 		case v.snooze:

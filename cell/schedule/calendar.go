@@ -44,6 +44,8 @@ type Calendar struct {
 	fields *cron.SpecSchedule
 	// cycle restricts fields to every few days or weeks.
 	cycle dayCycle
+	// largeSteps is set if the expression needs withoutLargeSteps.
+	largeSteps bool
 }
 
 // NewCalendar returns the calendar of t, or a *[cell.FieldError].
@@ -72,7 +74,7 @@ func NewCalendar(t Times) (Calendar, error) {
 	var err error
 	switch {
 	case len(words) == 0 || words[0] != "@every":
-		c.fields, err = parseFields(t.Cron, words)
+		c.fields, err = c.parseFields(t.Cron, words)
 	case slices.Contains(words, "at") || slices.Contains(words, "on"):
 		err = c.parseCycle(words[1:])
 	default:
@@ -91,7 +93,7 @@ func parseEvery(text string) (time.Duration, error) {
 	return d, nil
 }
 
-func parseFields(given string, words []string) (*cron.SpecSchedule, error) {
+func (c *Calendar) parseFields(given string, words []string) (*cron.SpecSchedule, error) {
 	text := strings.Join(words, " ")
 	if strings.Contains(text, "tz=") {
 		return nil, fault("cron", "names a time zone", "set time_zone instead")
@@ -103,7 +105,13 @@ func parseFields(given string, words []string) (*cron.SpecSchedule, error) {
 	if len(words) == 5 && words[2][0] != '*' && words[4][0] != '*' {
 		form |= cron.DowOrDom
 	}
-	parsed, err := cron.MustNewParser(form).WithMaxSearchYears(searchYears).Parse(text)
+
+	parser := cron.MustNewParser(form).WithMaxSearchYears(searchYears)
+	parsed, err := parser.Parse(text)
+	if err != nil {
+		c.largeSteps = true
+		parsed, err = parser.Parse(strings.Join(withoutLargeSteps(parser, words), " "))
+	}
 	fields, ok := parsed.(*cron.SpecSchedule)
 	if !ok {
 		return nil, fault("cron", fmt.Sprintf("is %.60q (%.200v)", given, err),

@@ -48,7 +48,7 @@ func (c *Calendar) parseCycle(words []string) (err error) {
 	case weekly && period%daysPerWeek != 0:
 		return wrong("names weekdays, but its interval is not in whole weeks")
 	}
-	c.fields, err = parseFields(c.times.Cron,
+	c.fields, err = c.parseFields(c.times.Cron,
 		[]string{strconv.Itoa(clock.Minute()), strconv.Itoa(clock.Hour()), "*", "*", weekdays})
 	if err != nil || weekly && (strings.Contains(weekdays, "#") || strings.HasSuffix(weekdays, "l")) {
 		return wrong("has no list of weekdays")
@@ -105,6 +105,9 @@ func (c Calendar) nextLocal(local int64) time.Time {
 
 // Level returns the feature level at which every replica can evaluate the calendar.
 func (c Calendar) Level() int {
+	if c.largeSteps {
+		return cell.Level10
+	}
 	if c.cycle.period != 0 {
 		return cell.Level6
 	}

@@ -143,6 +143,9 @@ func (e *planScheduleEdit) setSpec(ctx context.Context, spec *pb.ScheduleSpec) e
 	if bad, ok := errors.AsType[*cell.FieldError](err); ok {
 		return &cell.FieldError{Field: "spec." + bad.Field, Problem: bad.Problem, Remedy: bad.Remedy}
 	}
+	if err := e.server.needLevel(rule.Calendar.Level(), "this cron expression"); err != nil {
+		return err
+	}
 	if old == nil || !proto.Equal(old.GetJob(), spec.GetJob()) {
 		err = e.checkJob(ctx, spec.GetJob())
 	}

@@ -1,0 +1,49 @@
+package schedule
+
+import (
+	"testing"
+
+	"github.com/fairlead/fairlead/cell"
+)
+
+func TestStepBeyondItsRangeSelectsTheFirstValue(t *testing.T) {
+	for given, same := range map[string]string{
+		"*/60 * * * *":        "0 * * * *",
+		"*/90 * * * *":        "0 * * * *",
+		"0 */24 * * *":        "0 0 * * *",
+		"30/30 9-17/12 * * *": "30 9 * * *",
+		"5-10/6,*/20 * * * *": "0,5,20,40 * * * *",
+		"0 22-2/5 * * *":      "0 22 * * *",
+		"0 0 */31 */12 *":     "0 0 1 1 *",
+		"0 0 * * */7":         "0 0 * * sun",
+		"0 0 * * */8":         "0 0 * * sun",
+		"0 0 * * MON-FRI/5":   "0 0 * * mon",
+		"0 0 1-7 * */8":       "0 0 * * sun#1", // after an asterisk, both day fields must match
+		"0 0 1-31/31 * sun":   "0 0 1 * sun",
+	} {
+		t.Run(given, func(t *testing.T) {
+			got, want := calendar(t, given, "UTC"), calendar(t, same, "UTC")
+			for at, n := origin, 0; n < 20; at, n = want.Next(at), n+1 {
+				if got.Next(at) != want.Next(at) {
+					t.Fatalf("fire time %d is %v, want %v", n, got.Next(at), want.Next(at))
+				}
+			}
+		})
+	}
+}
+
+func TestLargeStepHidesNoMistake(t *testing.T) {
+	for _, minute := range []string{"*/0", "*/-60", "*/x", "0-99/100", "60/60", "/60", "*/60/60"} {
+		if _, err := NewCalendar(Times{Cron: minute + " * * * *"}); err == nil {
+			t.Errorf("the minute %s is accepted", minute)
+		}
+	}
+}
+
+func TestOnlyALargeStepNeedsLevel10(t *testing.T) {
+	for cron, want := range map[string]int{"*/59 * * * *": cell.Level4, "*/60 * * * *": cell.Level10} {
+		if got := calendar(t, cron, "UTC").Level(); got != want {
+			t.Errorf("%s needs level %d, want %d", cron, got, want)
+		}
+	}
+}

@@ -127,7 +127,8 @@ func (r *reader) number(name string, to *int64) key {
 		}
 		v, err := cell.ParseCount(s)
 		if err != nil {
-			r.Fault(n.Line, at, fmt.Sprintf("is %.40q, not a whole number", s), "give one, such as 1000")
+			r.Fault(n.Line, at, fmt.Sprintf("is %.40q, not a whole number", s),
+				"write only digits, without a unit")
 			return
 		}
 		*to = v

@@ -63,7 +63,7 @@ func (f Form) Parse(field, text string) (n int64, err error) {
 		wanted, remedy = "a whole number", "give one, such as 1000"
 	case FormBytes:
 		n, err = cell.ParseBytes(text)
-		wanted, remedy = "a size", "write it as 512MiB, 64KiB, 1GB or a number of bytes"
+		wanted, remedy = "a size", "write it as 64KiB, 1MiB, 1MB or a number of bytes"
 	case FormCost:
 		n, err = cell.ParseUnits(text)
 		wanted, remedy = "an amount of cost", "give units, such as 2.5, in steps of 0.000001"

@@ -62,7 +62,7 @@ func TestNumberFormats(t *testing.T) {
 		t.Errorf("read as %+v", got)
 	}
 	for text, want := range map[string]string{
-		"backlog-jobs-max: 2,000,000": "not a whole number such as 2000000 or 2_000_000",
+		"backlog-jobs-max: 2,000,000": "not a whole number (digits, which _ may group)",
 		"payload-bytes-max: 64K":      `is "64K", not a size: write it as 512MiB`,
 		"payload-byte-max: 64KiB":     "did you mean dev.limits.payload-bytes-max?",
 	} {

@@ -93,7 +93,7 @@ func Parse(t reflect.Type, s string) (value any, err error) {
 		return strings.TrimSpace(s), nil // a secret that was read from a file ends with a newline
 	case int, int64:
 		value, err = cell.ParseCount(s)
-		want = "a whole number such as 2000000 or 2_000_000"
+		want = "a whole number (digits, which _ may group)"
 	case float64:
 		value, err = cell.ParseDecimal(s)
 		want = "a number such as 0.25"

@@ -80,6 +80,9 @@ func (l raftLogger) log(at slog.Level, msg string, args ...any) {
 		return
 	}
 	for i, arg := range args {
+		if i%2 == 0 && arg == slog.TimeKey {
+			args[i] = "elapsed" // every line already has a time
+		}
 		if format, ok := arg.(hclog.Format); ok && len(format) > 0 {
 			layout, isString := format[0].(string)
 			if isString {

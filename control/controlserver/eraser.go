@@ -207,7 +207,7 @@ func (e eraser) purge(ctx context.Context, index uint64) reconcile.Purge {
 		resp, err := e.server.cfg.Dialer.Purge(a).PurgeLog(ctx, &pb.PurgeLogRequest{Index: index})
 		if err != nil {
 			e.server.cfg.Log.DebugContext(ctx, "replica not purged",
-				"agent", string(a.Name), "error", err)
+				"peer", string(a.Name), "error", err)
 			return reconcile.PurgeAnswer{Agent: a}, err
 		}
 		members := wire.Names[command.AgentName](resp.GetMembers())

@@ -152,7 +152,7 @@ func (g *groupHealer) step(ctx context.Context) (whole bool, err error) {
 	}
 	if health.Status != "" && health.Status != g.healthOf(g.id).Status {
 		s.cfg.Log.WarnContext(ctx, "healing a Raft group", "cell", string(g.id),
-			"agent", string(cure.Member.Name), "status", health.Status)
+			"peer", string(cure.Member.Name), "status", health.Status)
 	}
 	g.health.Store(g.id, health)
 	return cure.Kind == reconcile.CureNone, err

@@ -119,7 +119,7 @@ func (x replicaManager) openLog(ctx context.Context, a reconcile.OpenLog) error 
 	_, err := x.server.cfg.Dialer.Replica(a.Agent).OpenLog(ctx, req)
 	if err == nil {
 		x.server.cfg.Log.InfoContext(ctx, "an agent opened its log",
-			"cell", string(a.Cell), "agent", string(a.Agent.Name))
+			"cell", string(a.Cell), "peer", string(a.Agent.Name))
 	}
 	return err
 }

@@ -107,7 +107,7 @@ func (u *upstream) lost(ctx context.Context, r *replica, err error) error {
 		return rejectDeadline(u, true)
 	}
 	u.f.log.WarnContext(ctx, "outcome of a forwarded request is unknown",
-		"upstream", u.name(), "agent", r.Name, "error", err)
+		"upstream", u.name(), "peer", r.Name, "error", err)
 	return rejectUnknown(u, r.Name)
 }
 

@@ -35,7 +35,7 @@ func (d *agentEndpoint) serveStream(w http.ResponseWriter, r *http.Request, peer
 			}
 		})
 	if !errors.Is(err, io.EOF) {
-		slog.DebugContext(r.Context(), "a gateway's stream ended", "agent", peer.Name, "error", err)
+		slog.DebugContext(r.Context(), "a gateway's stream ended", "peer", peer.Name, "error", err)
 	}
 }
 

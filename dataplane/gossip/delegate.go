@@ -81,7 +81,7 @@ func (d delegate) NotifyAlive(n *memberlist.Node) error {
 // reclaimTime passed.
 func (d delegate) NotifyConflict(existing, other *memberlist.Node) {
 	d.g.log.Warn("two agents use one name, or an agent has a new address",
-		"agent", existing.Name, "known", existing.Address(), "other", other.Address())
+		"peer", existing.Name, "known", existing.Address(), "other", other.Address())
 }
 
 // NotifyJoin records that an agent is alive.

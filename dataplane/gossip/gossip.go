@@ -349,7 +349,7 @@ func (g *Gossip) Leave(timeout time.Duration) error {
 		to := memberlist.Address{Addr: m.GossipAddress, Name: m.Name}
 		if err := g.list.SendToAddress(to, text); err != nil {
 			g.log.Debug("could not tell an agent that this one is leaving",
-				"agent", m.Name, "error", err)
+				"peer", m.Name, "error", err)
 		}
 	}
 	return g.list.Leave(timeout)

@@ -48,6 +48,7 @@ func TestTree(t *testing.T) {
 	t.Run("sleeps", func(t *testing.T) { report(t, tree.CheckSleeps()) })
 	t.Run("function length", func(t *testing.T) { report(t, tree.CheckFunctionLength()) })
 	t.Run("headers", func(t *testing.T) { report(t, tree.CheckHeaders()) })
+	t.Run("log keys", func(t *testing.T) { report(t, tree.CheckLogKeys()) })
 	t.Run("purity", func(t *testing.T) {
 		var pure []string
 		for _, p := range tree.Packages {
@@ -674,6 +675,18 @@ func f() {
 	switch n++; n {}
 }`})
 	expect(t, tree.CheckHeaders(), "cell/a.go:5", "cell/a.go:6", "cell/a.go:7")
+}
+
+func TestCheckLogKeys(t *testing.T) {
+	tree := treeOf(t, map[string]string{"cell/a.go": `package cell
+func f() {
+	log.Info("level", "role", "agent")
+	log.Info("raised", "level", 9)
+	log.WarnContext(ctx, "lost", slog.Int("n", 1), "agent", name)
+	log.Log(ctx, level, "twice", "job", a, slog.Any("job", b))
+	args = append(args, "cell", id)
+}`})
+	expect(t, tree.CheckLogKeys(), "cell/a.go:4", "cell/a.go:5", "cell/a.go:6", "cell/a.go:7")
 }
 
 func TestCheckText(t *testing.T) {

@@ -58,9 +58,10 @@ func (h *cellHost) learnLevel(level int) {
 	}
 	path := filepath.Join(h.node.cfg.Agent.Dir, levelFile)
 	if err := identity.WritePublic(path, []byte(strconv.Itoa(level)+"\n")); err != nil {
-		h.node.logger.Error("cannot store the feature level; it stays unchanged", "level", level, "error", err)
+		h.node.logger.Error("cannot store the feature level; it stays unchanged",
+			"feature_level", level, "error", err)
 		return
 	}
 	h.server.RaiseLevel(level)
-	h.node.logger.Info("feature level raised", "level", level)
+	h.node.logger.Info("feature level raised", "feature_level", level)
 }

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"strings"
 	"testing"
 
 	"connectrpc.com/connect"
@@ -103,4 +104,30 @@ func cellOf(
 		t.Fatalf("looking up the cell of %s: %v, %v", tenant, resp, err)
 	}
 	return resp.GetAssignments()[0].GetCell()
+}
+
+// The cell has no tenants while the last class is still on trial, and may yet return to it.
+func TestEvacuationWaitsForEveryClass(t *testing.T) {
+	simulated.Run(t, testEvacuationWaitsForEveryClass)
+}
+
+func testEvacuationWaitsForEveryClass(t *testing.T) {
+	c := harness.StartCluster(t, harness.ClusterConfig{
+		Control: 1, Cells: map[string]int{pool: 1, "cell-b": 1}, Tenants: []string{"acme"},
+	})
+	conn := c.Conn("admin")
+	placements := fairleadv1connect.NewPlacementServiceClient(conn.HTTP, conn.URL, conn.Options...)
+	home := cellOf(t, placements, "acme")
+	admin := c.ClientConfig("admin")
+	env := []string{
+		"FAIRLEAD_ADDR=" + admin.Addr, "FAIRLEAD_TOKEN=" + string(admin.Token),
+		"FAIRLEAD_CA_FILE=" + c.CAFile(),
+	}
+
+	c.CLI(env, "cell", "evacuate", home, "--yes", "--wait", "--wait-timeout", "3m")
+
+	status := c.CLI(env, "migrate", "status", "acme", "-o", "json")
+	if !strings.Contains(status, "MIGRATION_STATE_CUT_OVER") {
+		t.Errorf("the wait has ended, but the migration is %s", status)
+	}
 }

@@ -108,8 +108,8 @@ func cellEvacuateCommand(a *cli.App) *cobra.Command {
 migration, a few at a time, in priority order. The command asks for confirmation; use --dry-run to
 see the plan first.
 
-With --wait, the command returns when the cell has no tenants. --watch also shows the migrations
-in progress.`,
+With --wait, the command returns when every class of every tenant has switched. --watch also shows
+the migrations in progress. Keep the cell running until it is deleted.`,
 		Example: "  fairlead cell evacuate cell-a --dry-run\n" +
 			"  fairlead cell evacuate cell-a --yes --watch",
 		Complete: a.CompleteOne(cli.CellNames),
@@ -125,7 +125,7 @@ in progress.`,
 		},
 		Run: func(ctx context.Context, s *cli.Session) error { return evacuate(ctx, s, &f, s.Arg) },
 	})
-	f.add(cmd, "the cell has no tenants")
+	f.add(cmd, "every tenant has switched")
 	cmd.Flags().BoolVar(&f.watch, "watch", false, "wait, and show the migrations in progress")
 	return cmd
 }
@@ -144,13 +144,17 @@ func evacuate(ctx context.Context, s *cli.Session, f *waitFlags, name string) er
 			how = display.Switch("watch")
 		}
 		resume := display.Command("cell evacuate", name, display.Switch("yes"), how)
-		var moving []*pb.Migration
 		resp.Cell, err = pollCell(ctx, s, f, name, resume, func(c *pb.Cell) cellProgress {
-			if f.watch {
-				// On error the last migrations stay, because the wait itself reports errors.
-				if latest, err := migrationsFrom(ctx, s, name); err == nil {
-					moving = latest
-				}
+			if !f.watch && c.GetTenants() > 0 {
+				return evacuationProgress(s.Now(), c, nil)
+			}
+
+			moving, err := migrationsFrom(ctx, s, name)
+			if err != nil && c.GetTenants() == 0 { // until then, the migrations are only shown
+				return cellProgress{err: err}
+			}
+			if !f.watch {
+				moving = slices.DeleteFunc(moving, moveview.Served)
 			}
 			return evacuationProgress(s.Now(), c, moving)
 		})
@@ -219,13 +223,27 @@ func rejectionsText(d *pb.PlacementDecision) string {
 // migrationsFrom returns the active migrations out of a cell.
 func migrationsFrom(ctx context.Context, s *cli.Session, name string) ([]*pb.Migration, error) {
 	req := &pb.ListMigrationsRequest{Live: true, Cell: name, PageSize: cli.PageSizeMax}
-	resp, err := cli.Call(ctx, s, "list the migrations of "+name, s.Migrations.ListMigrations, req)
-	inbound := func(m *pb.Migration) bool { return m.GetSource() != name }
-	return slices.DeleteFunc(resp.GetMigrations(), inbound), err
+	pages := cli.CallPages(ctx, s, "list the migrations of "+name, s.Migrations.ListMigrations, req)
+
+	var all []*pb.Migration
+	for page, err := range pages {
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, page.GetMigrations()...)
+	}
+	return slices.DeleteFunc(all, func(m *pb.Migration) bool { return m.GetSource() != name }), nil
+}
+
+// switching reports whether a migration still needs its source cell, although the tenant may no
+// longer count there. A class that has just switched returns if its first jobs fail.
+func switching(m *pb.Migration) bool {
+	return m.GetState() == pb.MigrationState_MIGRATION_STATE_RAMPING ||
+		m.GetState() == pb.MigrationState_MIGRATION_STATE_REVERSING
 }
 
 func evacuationProgress(now time.Time, c *pb.Cell, moving []*pb.Migration) cellProgress {
-	p := cellProgress{done: c.GetTenants() == 0}
+	p := cellProgress{done: c.GetTenants() == 0 && !slices.ContainsFunc(moving, switching)}
 	p.text = fmt.Sprintf("%s, %d tenants left", cli.PhaseText(c), c.GetTenants())
 	separator := "; migrating: "
 	for _, m := range moving {

@@ -41,6 +41,10 @@ func controlCommand(a *cli.App, spec cli.Spec, c *control) *cobra.Command {
 	spec.Yes = c.question != ""
 	spec.Flags = func(cmd *cobra.Command) {
 		cmd.Flags().StringVar(&why, "why", "", "`reason` to record in the migration's events")
+		if c.action == pb.MigrationAction_MIGRATION_ACTION_ABORT {
+			// Scripts pass it to every command that ends a migration.
+			cmd.Flags().Bool("yes", false, "has no effect, because an abort needs no confirmation")
+		}
 		if c.goal != nil {
 			w.addWith(cmd, c.until, migrationWaitDefault, migrationInterval)
 		}

@@ -103,6 +103,7 @@ type cellProgress struct {
 	done bool
 	text string
 	bars []string // shown below the text with --watch
+	err  error    // the progress could not be read
 }
 
 // pollCell polls a cell until the operation is done, and prints each change to standard error. An
@@ -123,6 +124,10 @@ func pollCell(
 		}
 		c = resp.GetCell()
 		p := progress(c)
+		if p.err != nil {
+			return false, p.err
+		}
+
 		line := output.Safe(name) + ": " + p.text
 		switch {
 		case f.watch && s.Interactive:

@@ -501,6 +501,10 @@ function withDefaults(options, defaults) {
   const all = { ...defaults };
   if (options.atMostOnce)
     delete all.attemptsMax;
+  if (options.webhook)
+    delete all.callback;
+  if (options.callback)
+    delete all.webhook;
   for (const [name, value] of Object.entries(options))
     if (value !== void 0)
       all[name] = value;
@@ -515,7 +519,7 @@ function encodeOptions(options) {
   checkOptions("a job", options, OPTIONS2);
   const { key, class: jobClass, rank, priority, delay, notBefore, deadline, ...rest2 } = options;
   const { attemptsMax, atMostOnce, backoff: backoff2, ...others } = rest2;
-  const { timeout, concurrency, retention, contentType, ...verbatim } = others;
+  const { timeout, concurrency, retention, contentType, webhook, ...verbatim } = others;
   if (typeof (key ?? "") !== "string")
     throw badField("key", `is ${key}: give a string`);
   if (backoff2)

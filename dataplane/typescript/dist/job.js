@@ -170,6 +170,10 @@ function withDefaults(options, defaults) {
     const all = { ...defaults };
     if (options.atMostOnce)
         delete all.attemptsMax;
+    if (options.webhook)
+        delete all.callback;
+    if (options.callback)
+        delete all.webhook;
     for (const [name, value] of Object.entries(options))
         if (value !== undefined)
             all[name] = value;
@@ -184,7 +188,7 @@ function encodeOptions(options) {
     (0, errors_1.checkOptions)("a job", options, OPTIONS);
     const { key, class: jobClass, rank, priority, delay, notBefore, deadline, ...rest } = options;
     const { attemptsMax, atMostOnce, backoff, ...others } = rest;
-    const { timeout, concurrency, retention, contentType, ...verbatim } = others;
+    const { timeout, concurrency, retention, contentType, webhook, ...verbatim } = others;
     if (typeof (key ?? "") !== "string")
         throw (0, errors_1.badField)("key", `is ${key}: give a string`);
     if (backoff)

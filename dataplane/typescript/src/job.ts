@@ -266,6 +266,8 @@ function withDefaults(options: JobOptions, defaults: JobOptions): JobOptions {
   checkOptions("a job", options, OPTIONS);
   const all: Record<string, unknown> = { ...defaults };
   if (options.atMostOnce) delete all.attemptsMax;
+  if (options.webhook) delete all.callback;
+  if (options.callback) delete all.webhook;
   for (const [name, value] of Object.entries(options)) if (value !== undefined) all[name] = value;
   for (const name of MERGED) {
     if (defaults[name] && options[name]) all[name] = { ...defaults[name], ...options[name] };
@@ -279,7 +281,7 @@ function encodeOptions(options: JobOptions): object {
   checkOptions("a job", options, OPTIONS);
   const { key, class: jobClass, rank, priority, delay, notBefore, deadline, ...rest } = options;
   const { attemptsMax, atMostOnce, backoff, ...others } = rest;
-  const { timeout, concurrency, retention, contentType, ...verbatim } = others;
+  const { timeout, concurrency, retention, contentType, webhook, ...verbatim } = others;
   if (typeof (key ?? "") !== "string") throw badField("key", `is ${key}: give a string`);
   if (backoff) checkOptions("backoff", backoff, { min: true, max: true });
   if (rest.after) {

@@ -53,6 +53,10 @@ func (r *round) turn(w *worker, s *source) *Turn {
 		Cell: s.ID, Session: w.Session, Slots: max(1, w.listed), Group: w.pool.groupIn(s),
 		worker: w, source: s, bids: map[*bid]int64{}, began: r.now,
 	}
+	if w.Leaving {
+		t.Slots = w.Slots // it has left the roster, but its jobs keep their slots
+	}
+
 	w.turns = append(w.turns, t)
 	s.turns = append(s.turns, t)
 	r.begun = append(r.begun, t)

@@ -213,3 +213,14 @@ func entries(pools []sharing.Pool) (list []string) {
 	slices.Sort(list)
 	return list
 }
+
+func TestDepartureReachesTheCellsWithLeases(t *testing.T) {
+	r := newRig(t, "a", "b")
+	r.open(pollOf("w", 1, 8))
+
+	last := pollOf("w", 2, 8)
+	last.Leaving, last.Leases = true, map[cell.ID]int64{"b": 5}
+	if turn := r.only(r.open(last)); turn.Cell != "b" || turn.Slots != 8 {
+		t.Errorf("cell %s hears of %d slots, want b and 8", turn.Cell, turn.Slots)
+	}
+}

@@ -55,6 +55,7 @@ type sharedSession struct {
 	size   int64          // its slots in its last turn, which was at turnAt
 	turnAt cell.Instant
 	wonAt  [2]cell.Instant // when each class last won a turn
+	leftAt cell.Instant    // see farewellLasts; 0 while it asks for jobs
 }
 
 func (s *session) shared() bool { return s.pool != 0 }
@@ -69,9 +70,9 @@ func (p *Poll) pool() sharing.PoolID {
 
 // openTurn applies a turn to a session that its poll has just updated.
 func (l *Leader) openTurn(s *session, p *Poll) {
-	s.listed = p.Slots
+	s.listed, s.leftAt = p.Slots, 0
 	if p.Leaving {
-		s.listed = 0
+		s.listed, s.leftAt = 0, l.draft.now
 	}
 	l.fit(s)
 

@@ -13,6 +13,9 @@ import (
 const (
 	// rosterLasts is how long a gateway's workers count after its last watch.
 	rosterLasts = 3 * sharing.WatchMax
+	// farewellLasts is how long a worker's own word that it is leaving overrides the rosters. A
+	// gateway that has missed its last poll lists it for up to twelve seconds more.
+	farewellLasts = 15 * time.Second
 	// rollCallEvery is the longest time between two comparisons of the sessions with the rosters.
 	rollCallEvery = time.Second
 	// A changed roster causes a roll call at once, but in a large fleet only after rollCallPause for
@@ -63,10 +66,22 @@ func (l *Leader) noteRoster(w *Watch) {
 	case w.Roster.Since > r.version:
 		r.version = 0 // the gateway must send all its workers
 	default:
+		l.noteReturns(w.Roster)
 		r.version, r.pools, x.changed = w.RosterVersion, w.Roster.Apply(r.pools), true
 		l.callRoll()
 	}
 	w.RosterVersion = r.version
+}
+
+// noteReturns finds the workers that ask for jobs again after they said that they were leaving.
+func (l *Leader) noteReturns(changes sharing.Roster) {
+	for _, pool := range changes.Pools {
+		for _, w := range pool.Workers {
+			if s := l.sessions[SessionID{Name: w.Session}]; s != nil && w.Slots > 0 {
+				s.leftAt = 0
+			}
+		}
+	}
 }
 
 // callRoll brings the sessions of shared workers up to date.
@@ -156,6 +171,9 @@ func (l *Leader) enlist(pool *sharing.Pool, w sharing.Worker) bool {
 	}
 	if s == nil {
 		s = &session{id: id, seen: l.draft.now}
+	}
+	if s.leftAt != 0 && l.draft.now.Sub(s.leftAt) < farewellLasts {
+		return true
 	}
 
 	if (s.pool != pool.ID || s.group != pool.Group) && s.poll == nil {

@@ -21,7 +21,8 @@ type total struct {
 	weighed      bool    // the weights of the bids are current
 	turns        []*Turn // in flight
 	// During a round, vacant counts the free slots of this gateway's polls that are not on offer.
-	vacant int64
+	vacant   int64
+	awaiting cell.Instant // see awaitsBetterWorker
 }
 
 // wholeShare is a share of one in parts. Integers can be added and removed without drift.

@@ -2,6 +2,7 @@ package auction
 
 import (
 	"cmp"
+	"math"
 	"slices"
 
 	"github.com/fairlead/fairlead/cell"
@@ -46,6 +47,8 @@ type round struct {
 func (r *round) divide(p *pool, t *total) {
 	workers, prefetching := r.available(p), true
 	t.vacant = r.vacant(workers)
+	awaiting := t.awaiting
+	t.awaiting = 0
 
 	// A job that waits on a worker would delay any long job that is due the worker's next slot.
 	allShort := !slices.ContainsFunc(t.bids, func(x *bid) bool { return !x.Short })
@@ -80,12 +83,19 @@ func (r *round) divide(p *pool, t *total) {
 		want := request{
 			source: best.source, slot: slots > 0, prefetch: prefetches && prefetching,
 			besideFloor: best.Instant && rank == headroom.Bulk && r.now >= best.besideFloor.notBefore,
+			spread:      r.spreadOf(best, rank),
 		}
 		w := r.choose(workers, want)
 		if w == nil {
 			// Workers that keep prefetching would never have a free slot for this bid.
 			needsFreeSlot := !prefetches || !want.slot && best.Priority <= sharing.Ahead
 			prefetching = prefetching && !needsFreeSlot
+			bids = without(bids, best)
+			continue
+		}
+
+		delay := want.spread.delay(r.intrusion(w, want.spread))
+		if delay > 0 && t.awaitsBetterWorker(r.now, awaiting, delay) {
 			bids = without(bids, best)
 			continue
 		}
@@ -144,6 +154,7 @@ type request struct {
 	prefetch bool // it may wait on a worker
 	// besideFloor is set if the cell can keep it out of the worker's free slots.
 	besideFloor bool
+	spread      spread
 }
 
 // fits reports whether a worker with so many free slots can take the job. Unless the headroom has a
@@ -165,7 +176,7 @@ func (r *round) choose(workers []*worker, want request) (best *worker) {
 	s := want.source
 	rivals := r.hasRivals(s)
 	var bestCost int
-	var bestFree int64
+	var bestIntrusion, bestFree int64
 	for _, w := range workers {
 		free, _ := w.capacity(r.now)
 		if t := w.turnWith(s); t != nil && t.sent || !want.fits(w, free) || w.mixesSpeeds(r.now, s) {
@@ -176,8 +187,12 @@ func (r *round) choose(workers []*worker, want request) (best *worker) {
 		if rivals {
 			cost = mixingCost(w, s, free)
 		}
-		if best == nil || cmp.Or(cmp.Compare(cost, bestCost), cmp.Compare(bestFree, free)) < 0 {
-			best, bestCost, bestFree = w, cost, free
+		intrusion := int64(math.Ceil(r.intrusion(w, want.spread)))
+		order := cmp.Or(
+			cmp.Compare(intrusion, bestIntrusion), cmp.Compare(cost, bestCost), cmp.Compare(bestFree, free),
+		)
+		if best == nil || order < 0 {
+			best, bestIntrusion, bestCost, bestFree = w, intrusion, cost, free
 		}
 	}
 	return best

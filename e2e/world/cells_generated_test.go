@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+"syscall" //X
 
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
@@ -117,6 +118,7 @@ func scoreCells(t *testing.T, generate func(seed uint64) (generatedWorkload, lay
 	for _, seed := range seeds {
 		w, l := generate(uint64(seed))
 		var one, many figures
+		c0:=cpu() //X
 		runCells(t, l.inOneCell(), func(r *cellsRig) { one = w.run(r) })
 		runCells(t, l, func(r *cellsRig) {
 			many = w.run(r)
@@ -125,6 +127,7 @@ func scoreCells(t *testing.T, generate func(seed uint64) (generatedWorkload, lay
 			}
 		})
 
+t.Logf("cpu %d %.1f g%d",seed,cpu()-c0,l.groups) //X
 		shortfalls := slices.Compact(many.shortfalls(one))
 		t.Logf("seed %d: got %v; one cell has %v", seed, many, one)
 		for _, shortfall := range shortfalls {
@@ -138,3 +141,4 @@ func scoreCells(t *testing.T, generate func(seed uint64) (generatedWorkload, lay
 	}
 	t.Logf("%d of %d scenes behave like one cell; the others: %v", passed, len(seeds), misses)
 }
+func cpu() float64 { var u syscall.Rusage; syscall.Getrusage(0,&u); return float64(u.Utime.Nano())/1e9 } //X

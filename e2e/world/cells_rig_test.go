@@ -10,8 +10,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/fairlead/fairlead/cell"
 	sdk "github.com/fairlead/fairlead/dataplane/client"
 	sdkworker "github.com/fairlead/fairlead/dataplane/worker"
+	"github.com/fairlead/fairlead/placement"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/wire"
 )
@@ -91,7 +93,7 @@ func (r *cellsRig) startFleet() {
 		r.nodes[workerGateway(n)].start()
 	}
 	if r.layout.groups > 0 {
-		r.shard(r.layout.groups, 2)
+		r.shard(r.layout.groups, shardSize)
 	}
 	pause(r.alive, 3*time.Second)
 
@@ -109,9 +111,30 @@ func (r *cellsRig) in(n int) string { return r.cellNames()[n%r.layout.cells] }
 // spread creates n tenants, each in the cell after that of the one before.
 func (r *cellsRig) spread(name string, n int) (ids []string) {
 	for i := range n {
-		ids = append(ids, r.tenants(fmt.Sprint(name, i, "-"), r.in(i), 1)...)
+		ids = append(ids, r.tenants(r.withSameShard(fmt.Sprint(name, i, "-"), r.in(i)), r.in(i), 1)...)
 	}
 	return ids
+}
+
+// shardSize is the number of worker groups in a tenant's shuffle shard.
+const shardSize = 2
+
+// withSameShard extends a name, so that its first tenant gets the same shuffle shard in any cell.
+// Each cell deals its own shards, and tenants would otherwise meet on other workers in each layout.
+func (r *cellsRig) withSameShard(name, in string) string {
+	groups := int(r.layout.groups)
+	if groups == 0 {
+		return name
+	}
+
+	want := placement.Deal(name, groups, shardSize)
+	for n := 0; ; n++ {
+		longer := fmt.Sprint(name, n, "-")
+		seed := placement.HandSeed(cell.TenantID(longer+"0"), cell.ID(in))
+		if placement.Deal(seed, groups, shardSize) == want {
+			return longer
+		}
+	}
 }
 
 // backlog floods the n-th cell with a new tenant, whose name is also its group's.

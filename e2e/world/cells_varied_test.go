@@ -134,10 +134,6 @@ func (w *variedWorkload) run(r *cellsRig) figures {
 
 	f := r.figures(since, until, groups...)
 	f.otherWaits = []float64{r.p95("short", since), r.p95("reserved", since)}
-	if r.layout.groups > 0 {
-		// Each cell deals its own shards, so the floods meet on other workers than in one cell.
-		f.shares, f.busySlack = nil, 100
-	}
 	return f
 }
 
@@ -159,7 +155,7 @@ func (w *variedWorkload) flood(r *cellsRig, begin, until float64) (groups []stri
 	_, kind := w.kinds()
 	tenants := make([]string, w.Floods)
 	for i := range tenants {
-		name := fmt.Sprint("flood", i, "-")
+		name := r.withSameShard(fmt.Sprint("flood", i, "-"), r.in(i))
 		tenants[i] = r.tenants(name, r.in(i), 1, func(t *pb.CreateTenantRequest) {
 			switch {
 			case i == 0:

@@ -36,7 +36,10 @@ type churnRig struct {
 }
 
 // machine sends SIGTERM or SIGKILL to a worker.
-type machine struct{ stop, kill context.CancelFunc }
+type machine struct {
+	number     int
+	stop, kill context.CancelFunc
+}
 
 type jobRun struct {
 	group      string
@@ -73,6 +76,9 @@ func (r *cellsRig) withChurn(workers, size int) *churnRig {
 		c.machines = append(c.machines, c.launch())
 	}
 	r.sleepUntil(2)
+	if *verbose {
+		r.tasks.Go(c.logWorkers)
+	}
 	return c
 }
 
@@ -80,7 +86,7 @@ func (r *cellsRig) withChurn(workers, size int) *churnRig {
 func (r *churnRig) launch() *machine {
 	alive, kill := context.WithCancel(r.alive)
 	running, stop := context.WithCancel(alive)
-	m := &machine{stop, kill}
+	m := &machine{int(r.launched.Add(1)), stop, kill}
 
 	handle := func(ctx context.Context, task *sdkworker.Task) (sdk.Payload, error) {
 		if alive.Err() != nil {
@@ -94,8 +100,8 @@ func (r *churnRig) launch() *machine {
 		return sdk.Payload{}, ctx.Err()
 	}
 
-	number := int(r.launched.Add(1))
-	w := r.newWorker(alive, number, workerSpec{slots: r.size}, handle, sdkworker.DrainTimeoutDefault)
+	spec := workerSpec{slots: r.size}
+	w := r.newWorker(alive, m.number, spec, handle, sdkworker.DrainTimeoutDefault)
 	r.tasks.Go(func() {
 		if err := w.Run(running); running.Err() == nil {
 			r.fail("no worker stops", "%v", err)
@@ -131,8 +137,12 @@ func (r *churnRig) runJob(ctx context.Context, m *machine, task *sdkworker.Task)
 
 func (r *churnRig) sleep(seconds float64) bool { return r.sleepUntil(r.now() + seconds) }
 
-// restartCell takes the n-th cell down for five seconds.
+// restartCell takes the n-th cell down for five seconds. Submissions wait meanwhile.
 func (r *churnRig) restartCell(n int) {
+	r.outage.Store(true)
+	defer r.outage.Store(false)
+	r.sleep(0.2)
+
 	r.nodes[r.in(n)].crash()
 	r.sleep(5)
 	r.nodes[r.in(n)].start()
@@ -216,4 +226,19 @@ func (r *churnRig) restrictedUntil(operation string, until float64) int {
 		}
 	}
 	return 100 * restricted / max(1, samples)
+}
+
+// logWorkers shows where the floods' jobs run.
+func (r *churnRig) logWorkers() {
+	for r.sleep(5) {
+		floods := map[int]int{}
+		r.mu.Lock()
+		for _, run := range r.runs {
+			if strings.HasPrefix(run.group, "flood") && run.end > r.now() {
+				floods[run.machine.number]++
+			}
+		}
+		r.mu.Unlock()
+		r.Logf("%3.0f s: p95 %.1f s, floods by worker %v", r.now(), r.p95("quiet", r.now()-5), floods)
+	}
 }

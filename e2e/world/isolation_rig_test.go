@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -32,6 +33,7 @@ type isolationRig struct {
 	payload   *pb.Payload // of every job
 	failure   error       // of every attempt, or nil
 	floodKind jobKind     // see floodFirstCell
+	outage    atomic.Bool // while it is set, submissions wait
 
 	mu   sync.Mutex
 	jobs []*timedJob
@@ -191,6 +193,12 @@ func (r *isolationRig) enqueue(random *rand.Rand, group, tenant string, k jobKin
 		r.jobs = append(r.jobs, &timedJob{group, run, r.now(), math.Inf(1)})
 	}
 	r.mu.Unlock()
+
+	for r.outage.Load() {
+		if !pause(r.alive, 100*time.Millisecond) {
+			return
+		}
+	}
 	operator{r.forTenant(tenant)}.mustCall(req)
 }
 

@@ -1,0 +1,107 @@
+package auction
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/sched/headroom"
+	"github.com/fairlead/fairlead/cell/sharing"
+)
+
+// If a flood of long jobs filled some workers, the whole floor would be on the others, and would be
+// gone when those stop. Each worker therefore keeps its part of the floor. This only chooses among
+// workers, and delays a job by a few seconds at most.
+
+// A flood's job waits for a better worker, which may be between two polls, at another gateway, or
+// dead and about to leave the sums. It waits for one step per slot of the floor that is at stake.
+const (
+	spreadStepsMax = 2
+	// A step is a small part of the flood's usual run time, or spreadStepMax if that is unknown.
+	spreadStepParts = 100
+	spreadStepMax   = 2 * time.Second
+)
+
+// spread says how a bid's next job is to be placed. The zero value allows any worker.
+type spread struct {
+	kept float64 // the fraction of each worker's slots that large tenants should leave to others
+	step time.Duration
+}
+
+func (b *Board) spreadOf(x *bid, rank headroom.Rank) (result spread) {
+	if rank != headroom.Bulk || x.Short {
+		return result
+	}
+
+	for i := range x.source.status.Demands {
+		d := &x.source.status.Demands[i]
+		if !slices.Contains(d.Pools, x.Pool) {
+			continue
+		}
+
+		var slots int64
+		var use headroom.Use
+		for _, id := range d.Pools {
+			if t := b.totals[id]; t != nil {
+				slots += t.Slots
+				use = use.Plus(t.Taken())
+			}
+		}
+
+		allowed := use.Large + d.Limits.Spare(use, rank)
+		result.kept = max(result.kept, 1-float64(allowed)/float64(max(1, slots)))
+		if floods := x.Priority >= sharing.Shared && x.Jobs[rank] >= slots; floods {
+			result.step = min(cmp.Or(d.FloodRun/spreadStepParts, spreadStepMax), spreadStepMax)
+		}
+	}
+	return result
+}
+
+// intrusion returns how many slots of a worker's part of the floor large tenants would hold with
+// one more job. The worker's counts are as old as its poll.
+func (b *Board) intrusion(w *worker, rule spread) float64 {
+	if rule.kept == 0 {
+		return 0
+	}
+
+	large := int64(1)
+	for _, t := range w.turns {
+		large += t.taking.Large
+	}
+	for id, leases := range w.Leases { // order-free: a sum
+		if s := b.source(id); s != nil {
+			large += s.largeAmong(w.pool.id, leases)
+		}
+	}
+
+	const precision = 1024 // so that a whole number of slots is exact
+	allowed := math.Round((1-rule.kept)*float64(w.Slots)*precision) / precision
+	return max(0, float64(large)-allowed)
+}
+
+// delay returns how long a job waits before it intrudes on a worker.
+func (s spread) delay(intrusion float64) time.Duration {
+	return s.step * time.Duration(min(intrusion, spreadStepsMax))
+}
+
+// largeAmong estimates how many of the cell's leases on one worker belong to large tenants.
+func (s *source) largeAmong(pool sharing.PoolID, leases int64) int64 {
+	for i := range s.status.Uses {
+		if use := &s.status.Uses[i]; use.Pool == pool && use.Busy > 0 {
+			return int64(math.Round(float64(leases*use.Large) / float64(use.Busy)))
+		}
+	}
+	return 0
+}
+
+// awaitsBetterWorker reports whether the pool's floods should leave a slot free for now, because it
+// is in its worker's part of the floor. since is when they began to wait, or 0.
+func (t *total) awaitsBetterWorker(now, since cell.Instant, delay time.Duration) bool {
+	t.awaiting = cmp.Or(since, now)
+
+	// A backlog of short jobs would take the slot meanwhile, beyond its share.
+	takesAnySlot := func(x *bid) bool { return x.Short && x.Priority >= sharing.Shared }
+	return now.Sub(t.awaiting) < delay && !slices.ContainsFunc(t.bids, takesAnySlot)
+}

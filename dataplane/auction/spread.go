@@ -22,6 +22,8 @@ const (
 	// A step is a small part of the flood's usual run time, or spreadStepMax if that is unknown.
 	spreadStepParts = 100
 	spreadStepMax   = 2 * time.Second
+	// Jobs that are known to be shorter than spreadRunMin do not wait. They return the slots soon.
+	spreadRunMin = time.Minute
 )
 
 // spread says how a bid's next job is to be placed. The zero value allows any worker.
@@ -52,11 +54,16 @@ func (b *Board) spreadOf(x *bid, rank headroom.Rank) (result spread) {
 
 		allowed := use.Large + d.Limits.Spare(use, rank)
 		result.kept = max(result.kept, 1-float64(allowed)/float64(max(1, slots)))
-		if floods := x.Priority >= sharing.Shared && x.Jobs[rank] >= slots; floods {
+		if x.floods() && (d.FloodRun == 0 || d.FloodRun >= spreadRunMin) {
 			result.step = min(cmp.Or(d.FloodRun/spreadStepParts, spreadStepMax), spreadStepMax)
 		}
 	}
 	return result
+}
+
+// floods reports whether a bid has enough long jobs to fill its pool.
+func (x *bid) floods() bool {
+	return x.Priority >= sharing.Shared && !x.Short && x.Jobs[headroom.Bulk] >= x.total.Slots
 }
 
 // intrusion returns how many slots of a worker's part of the floor large tenants would hold with
@@ -101,7 +108,7 @@ func (s *source) largeAmong(pool sharing.PoolID, leases int64) int64 {
 func (t *total) awaitsBetterWorker(now, since cell.Instant, delay time.Duration) bool {
 	t.awaiting = cmp.Or(since, now)
 
-	// A backlog of short jobs would take the slot meanwhile, beyond its share.
-	takesAnySlot := func(x *bid) bool { return x.Short && x.Priority >= sharing.Shared }
+	// Another kind of backlog would take the slot meanwhile, beyond its share.
+	takesAnySlot := func(x *bid) bool { return x.Priority >= sharing.Shared && !x.floods() }
 	return now.Sub(t.awaiting) < delay && !slices.ContainsFunc(t.bids, takesAnySlot)
 }

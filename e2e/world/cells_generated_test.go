@@ -7,7 +7,6 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
-"syscall" //X
 
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
@@ -105,20 +104,31 @@ func (w *workload) run(r *cellsRig) figures {
 	return r.figures(since, since+lasts, groups...)
 }
 
-func TestCellsOnGeneratedScenes(t *testing.T) { scoreCells(t, generateCells) }
+func TestCellsOnGeneratedScenes(t *testing.T) {
+	scoreCells(t, generateCells, passMark{seeds: "3,7,9,10,13,14,15", passesMin: 5})
+}
 
-// scoreCells measures a rate and judges no single scene, because goroutines make no two runs alike.
-func scoreCells(t *testing.T, generate func(seed uint64) (generatedWorkload, layout)) {
+// passMark says how many of some fixed scenes must behave like one cell. They are scenes that take
+// little CPU time and usually pass, so they guard against regressions but do not measure the rate.
+type passMark struct {
+	seeds     string
+	passesMin int
+}
+
+// scoreCells judges no single scene, because goroutines make no two runs alike. With -cells.seeds,
+// it only measures the rate.
+func scoreCells(t *testing.T, generate func(uint64) (generatedWorkload, layout), mark passMark) {
 	t.Helper()
-	if *cellsSeeds == "" {
-		t.Skip("set -cells.seeds to run it")
+	skipInSample(t)
+	t.Parallel()
+	if *cellsSeeds != "" {
+		mark = passMark{seeds: *cellsSeeds}
 	}
 
-	seeds, passed, misses := parseRanges(t, *cellsSeeds), 0, map[string]int{}
+	seeds, passed, misses := parseRanges(t, mark.seeds), 0, map[string]int{}
 	for _, seed := range seeds {
 		w, l := generate(uint64(seed))
 		var one, many figures
-		c0:=cpu() //X
 		runCells(t, l.inOneCell(), func(r *cellsRig) { one = w.run(r) })
 		runCells(t, l, func(r *cellsRig) {
 			many = w.run(r)
@@ -127,7 +137,6 @@ func scoreCells(t *testing.T, generate func(seed uint64) (generatedWorkload, lay
 			}
 		})
 
-t.Logf("cpu %d %.1f g%d",seed,cpu()-c0,l.groups) //X
 		shortfalls := slices.Compact(many.shortfalls(one))
 		t.Logf("seed %d: got %v; one cell has %v", seed, many, one)
 		for _, shortfall := range shortfalls {
@@ -140,5 +149,7 @@ t.Logf("cpu %d %.1f g%d",seed,cpu()-c0,l.groups) //X
 		}
 	}
 	t.Logf("%d of %d scenes behave like one cell; the others: %v", passed, len(seeds), misses)
+	if passed < mark.passesMin {
+		t.Errorf("want at least %d", mark.passesMin)
+	}
 }
-func cpu() float64 { var u syscall.Rusage; syscall.Getrusage(0,&u); return float64(u.Utime.Nano())/1e9 } //X

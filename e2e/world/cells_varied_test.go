@@ -184,4 +184,6 @@ func (w *variedWorkload) flood(r *cellsRig, begin, until float64) (groups []stri
 	return []string{"first", "others"}
 }
 
-func TestCellsOnVariedScenes(t *testing.T) { scoreCells(t, generateVariedCells) }
+func TestCellsOnVariedScenes(t *testing.T) {
+	scoreCells(t, generateVariedCells, passMark{seeds: "3,4,6,13,14,16", passesMin: 4})
+}

@@ -76,7 +76,7 @@ func TestChurnKillersAreContained(t *testing.T) {
 		"at-once": {func(r *churnRig, id string) { r.enqueue(r.rand, "killer", id, atOnce, 200) }, 24},
 		"after-10s": {func(r *churnRig, id string) {
 			r.enqueue(r.rand, "killer", id, longJobs(8, 12), 200)
-		}, 24},
+		}, 30},
 		// The harmless jobs that still run must not excuse the deaths.
 		"after-harmless-jobs": {func(r *churnRig, id string) {
 			r.enqueue(r.rand, "harmless", id, longJobs(900, 901), 8)

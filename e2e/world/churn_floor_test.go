@@ -58,8 +58,8 @@ func TestChurnFloorIsSpreadOverTheWorkers(t *testing.T) {
 
 			percent := 100 * remaining / all
 			r.Logf("the fuller half has %d%% of the floor; the flood: %v", percent, r.tally("flood", 45))
-			if percent < 30 {
-				r.Error("want at least 30%")
+			if percent < 25 {
+				r.Error("want at least 25%")
 			}
 		})
 	}

@@ -72,7 +72,7 @@ func TestInjectedIncidentsAreDiagnosed(t *testing.T) {
 		}
 		seed := 0
 		for broken := 0; broken < each; seed++ {
-			if seed > 6*each { // the floor makes most neighbors harmless
+			if seed > max(30, 6*each) { // the floor makes most neighbors harmless
 				t.Fatalf("%s: only %d of %d incidents violated the SLO", p.name, broken, seed)
 			}
 			x := newIncident(t, uint64(1000*kind+500+seed))

@@ -54,6 +54,16 @@ type Facts struct {
 	Ended bool
 }
 
+// Held counts the free slots that backlogs must leave, by purpose.
+type Held struct {
+	// Short is held for short jobs, Quiet for tenants that do not flood, and Reserved for tenants
+	// below their reservations.
+	Short, Quiet, Reserved int32
+}
+
+// Total returns the number of held slots.
+func (h Held) Total() int32 { return h.Short + h.Quiet + h.Reserved }
+
 // Usage is one lane's part of Facts. Known is set if Usual is.
 type Usage struct {
 	Held, Share, Demand, Usual float32

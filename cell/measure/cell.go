@@ -178,7 +178,9 @@ func (c *Cell) Refused(j Job, reason string, jobs int64) {
 // Ready records that a job has been ready since the given time. A ready job that was never reported
 // here counts as late.
 func (c *Cell) Ready(id cell.Lane, since cell.Instant) {
-	c.activity(c.tenant(id.Tenant), id).enter(c.now, since)
+	a := c.activity(c.tenant(id.Tenant), id)
+	a.enter(c.now, since)
+	a.steady.jobs++
 }
 
 // Started counts a job that was leased after a wait.

@@ -146,10 +146,12 @@ e2e: ## Run the end-to-end tests against real processes, uncached
 	FAIRLEAD_FULL=1 FAIRLEAD_CLUSTER=1 FAIRLEAD_PROCESSES=1 \
 		$(GO) test -vet=off -count=1 -p 1 -timeout 1h ./e2e/...
 
+DAYS ?= 1-3
+
 .PHONY: compare
 compare: ## Find tenants that fare worse than on the last release; needs an idle machine (SEEDS=1-24)
 	FAIRLEAD_CLUSTER=1 $(GO) test -vet=off -count=1 -timeout 0 -v -run '^TestNoTenantFaresWorse$$' \
-		./e2e/compare -compare.timed -compare.seeds $(SEEDS) $(ARGS)
+		./e2e/compare -compare.timed -compare.seeds=$(SEEDS) -compare.days=$(DAYS) $(ARGS)
 
 .PHONY: kubernetes
 kubernetes: ## Run the chart's pods in Docker, also through an upgrade and a restore

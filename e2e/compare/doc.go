@@ -4,6 +4,7 @@
 //
 //	make compare                        # the last release and this tree
 //	make compare SEEDS=1-24
+//	make compare SEEDS= DAYS=1-12       # only steady days with a dominant tenant
 //	make compare ARGS='-compare.old /path/a -compare.new /path/b'
 //
 // A tenant fares worse if clearly more of its jobs fail, its handlers are called clearly more

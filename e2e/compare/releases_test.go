@@ -21,6 +21,7 @@ var (
 	timed     = flag.Bool("compare.timed", false,
 		"also compare waits, and check promises about time")
 	seeds = users.Seeds{1, 3}
+	days  users.Seeds // none by default, because only their waits can differ
 )
 
 // stalledMax is the time for which a busy machine may stop the users. Beyond it, their jobs meet
@@ -33,6 +34,7 @@ const rounds = 3
 
 func TestMain(m *testing.M) {
 	flag.Var(&seeds, "compare.seeds", "the seeds to play, such as 3,10-20")
+	flag.Var(&days, "compare.days", "the seeds of the steady days to play")
 	harness.SetParallel(2) // seeds, each with three clusters that mostly wait
 	os.Exit(harness.Main(m, nil))
 }
@@ -50,23 +52,40 @@ func TestNoTenantFaresWorse(t *testing.T) {
 
 	for _, seed := range seeds {
 		t.Run(fmt.Sprint("seed-", seed), func(t *testing.T) {
-			t.Parallel()
-			t.Logf("to repeat: make compare SEEDS=%d\n%v", seed, users.Generate(seed))
-			found := round(t, seed, b)
-			for n := 1; n < rounds && len(found) > 0; n++ {
-				t.Log("playing the seed again, to tell these findings from chance:")
-				for _, f := range found {
-					t.Log(f.text)
-				}
-				again := round(t, seed, b)
-				found = slices.DeleteFunc(found, func(f finding) bool {
-					return !slices.ContainsFunc(again, f.same)
-				})
-			}
-			for _, f := range found {
-				t.Errorf("seed %d, in each of %d rounds: %s", seed, rounds, f.text)
-			}
+			t.Logf("to repeat: make compare SEEDS=%d DAYS=", seed)
+			comparePlan(t, func() *users.Plan { return users.Generate(seed) }, b)
 		})
+	}
+	for _, seed := range days {
+		t.Run(fmt.Sprint("day-", seed), func(t *testing.T) {
+			t.Logf("to repeat: make compare SEEDS= DAYS=%d", seed)
+			comparePlan(t, func() *users.Plan { return users.SteadyDay(seed) }, b)
+		})
+	}
+}
+
+// comparePlan reports the findings that recur in every round. Each cluster gets its own copy of the
+// plan from generate.
+func comparePlan(t *testing.T, generate func() *users.Plan, b testbed.Binaries) {
+	t.Parallel()
+	plan := generate()
+	t.Log(plan)
+	b.OldFirst = plan.Seed%2 == 0
+
+	found := round(t, generate, b)
+	for n := 1; n < rounds && len(found) > 0; n++ {
+		t.Log("playing the seed again, to tell these findings from chance:")
+		for _, f := range found {
+			t.Log(f.text)
+		}
+		again := round(t, generate, b)
+		found = slices.DeleteFunc(found, func(f finding) bool {
+			return !slices.ContainsFunc(again, f.same)
+		})
+	}
+
+	for _, f := range found {
+		t.Errorf("seed %d, in each of %d rounds: %s", plan.Seed, rounds, f.text)
 	}
 }
 
@@ -84,13 +103,12 @@ func (f finding) same(o finding) bool { return f.subject == o.subject }
 
 // round plays a seed on the three clusters, and returns the findings that are not intended. The
 // clusters run at the same time, so that a busy machine slows them alike.
-func round(t *testing.T, seed uint64, b testbed.Binaries) []finding {
-	b.OldFirst = seed%2 == 0
+func round(t *testing.T, generate func() *users.Plan, b testbed.Binaries) []finding {
 	var before, after, mixed outcome
 	var clusters sync.WaitGroup
-	clusters.Go(func() { before = play(t, "old", seed, testbed.Binaries{Old: b.Old}) })
-	clusters.Go(func() { after = play(t, "new", seed, testbed.Binaries{New: b.New}) })
-	clusters.Go(func() { mixed = play(t, "mixed", seed, b) })
+	clusters.Go(func() { before = play(t, "old", generate(), testbed.Binaries{Old: b.Old}) })
+	clusters.Go(func() { after = play(t, "new", generate(), testbed.Binaries{New: b.New}) })
+	clusters.Go(func() { mixed = play(t, "mixed", generate(), b) })
 	clusters.Wait()
 
 	findings, intended := slices.Concat(after.breaches, mixed.breaches), intentions(t)
@@ -125,9 +143,8 @@ type outcome struct {
 }
 
 // play plays a seed on one cluster and checks its promises.
-func play(t *testing.T, name string, seed uint64, b testbed.Binaries) (o outcome) {
+func play(t *testing.T, name string, plan *users.Plan, b testbed.Binaries) (o outcome) {
 	t.Run(name, func(t *testing.T) {
-		plan := users.Generate(seed)
 		history, err := users.Run(t.Context(), plan, testbed.Start(t, plan.Site, b), *timed)
 		if err != nil {
 			t.Fatal(err)

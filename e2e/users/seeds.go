@@ -14,6 +14,10 @@ func (s *Seeds) String() string { return fmt.Sprint([]uint64(*s)) }
 // Set implements [flag.Value].
 func (s *Seeds) Set(text string) error {
 	*s = nil
+	if text == "" {
+		return nil
+	}
+
 	for part := range strings.SplitSeq(text, ",") {
 		from, to, isRange := strings.Cut(part, "-")
 		if !isRange {

@@ -86,6 +86,24 @@ func TestPromisesAreKept(t *testing.T) {
 	}
 }
 
+func TestPromisesAreKeptOnASteadyDay(t *testing.T) {
+	if !testenv.Full() {
+		t.Skip("set FAIRLEAD_FULL=1 to play the plan that make compare uses")
+	}
+
+	simulated.Test(t, func(t *testing.T) {
+		plan := users.SteadyDay(1)
+		c := testbed.Start(t, plan.Site, testbed.Binaries{})
+		history, err := users.Run(t.Context(), plan, c, true)
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		judge(t, history)
+		t.Logf("the dominant tenant: %+v", ledger.Fares(history)[0])
+	})
+}
+
 func TestPromisesAreKeptOnErrands(t *testing.T) {
 	for _, u := range users.Upheavals() {
 		t.Run(string(u), func(t *testing.T) {

@@ -1,11 +1,22 @@
 package sched
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // A worker starts a prefetched job in its next free slot, which may belong to the floor. Without
 // prefetch, a large tenant's instant jobs would run one per slot and commit. Such a job is
 // therefore granted with a limit: the worker keeps it waiting until it can take over one of its
 // tenant's slots. If those jobs hang, the worker returns the waiting ones after a second.
+
+const (
+	// loneRunMax replaces prefetchedRunMax while a backlog has shared workers to itself. The SDKs'
+	// shared workers offer no prefetch for longer jobs.
+	loneRunMax = 250 * time.Millisecond
+	// loneLoadMax is the small tenants' load up to which that is the case, in slots.
+	loneLoadMax = 0.001
+)
 
 // workerTenant identifies a tenant's jobs on one worker.
 type workerTenant struct {
@@ -24,8 +35,24 @@ type limitedUse struct {
 func (s *Scheduler) mayWaitForOwnSlot(j *job, ask Ask, c *workerPool) bool {
 	use := c.limited[workerTenant{ask.Worker, j.owner}]
 	ran, _ := s.typical(j.owner, j.group.queue.operation)
-	return ask.HonorsLimit && use.slots > 0 && !s.runsLong(ask.Offer) && ran <= prefetchedRunMax &&
+	return ask.HonorsLimit && use.slots > 0 && !s.runsLong(ask.Offer) &&
+		s.briefEnough(ran, ask.Offer) &&
 		ran*time.Duration(use.waiting) <= prefetchedRunMax*time.Duration(use.slots)
+}
+
+// briefEnough reports whether jobs of a run time may be prefetched with a limit. That saves each a
+// round trip, but may delay another tenant's job by one run time.
+func (s *Scheduler) briefEnough(ran time.Duration, set OfferID) bool {
+	if ran <= prefetchedRunMax {
+		return true
+	}
+	if ran > loneRunMax || s.shared.sets>>set&1 == 0 || s.backlogsAway() > 0 {
+		return false
+	}
+
+	return !slices.ContainsFunc(s.headroom.demands, func(d *demand) bool {
+		return (d.who.both|d.who.one)>>set&1 == 1 && s.loadOn(d.who) > loneLoadMax
+	})
 }
 
 // beginLimit counts a lease that its pool and its tenant have counted, and returns the value of
@@ -58,7 +85,7 @@ func (s *Scheduler) beginLimit(le *lease, ask Ask) int64 {
 	switch {
 	case ask.limited:
 		return use.slots
-	case known && ran <= prefetchedRunMax:
+	case known && s.briefEnough(ran, ask.Offer):
 		// Its response may be overtaken by one whose jobs fill the tenant's slots. The tenant's
 		// uncounted leases may run on this worker too.
 		return use.slots + int64(t.held) - t.holder.limited

@@ -82,8 +82,9 @@ func (r *round) divide(p *pool, t *total) {
 		prefetches := streams(best) || best.goesAhead(r.now)
 		want := request{
 			source: best.source, slot: slots > 0, prefetch: prefetches && prefetching,
-			besideFloor: best.Instant && rank == headroom.Bulk && r.now >= best.besideFloor.notBefore,
-			spread:      r.spreadOf(best, rank),
+			besideFloor: best.waitsBesideFloor() && rank == headroom.Bulk &&
+				r.now >= best.besideFloor.notBefore,
+			spread: r.spreadOf(best, rank),
 		}
 		w := r.choose(workers, want)
 		if w == nil {
@@ -119,6 +120,9 @@ func (r *round) divide(p *pool, t *total) {
 		}
 	}
 }
+
+// waitsBesideFloor reports whether a bid's cell may prefetch its jobs beside free slots.
+func (x *bid) waitsBesideFloor() bool { return x.Instant || x.Short && len(x.total.bids) == 1 }
 
 // goesAhead reports whether a bid has short jobs that may wait on a worker beside any other bid.
 func (x *bid) goesAhead(now cell.Instant) bool {

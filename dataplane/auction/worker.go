@@ -190,11 +190,11 @@ func (b *Board) deadline(w *worker) cell.Instant {
 }
 
 // mayBeginPrefetch reports whether a worker offers no prefetch, but runs jobs of a cell that has
-// instant ones. Its next poll probably will.
+// a backlog of short ones. Its next poll may.
 func (b *Board) mayBeginPrefetch(w *worker) bool {
 	t := b.totals[w.pool.id]
 	return w.Prefetch == 0 && t != nil && slices.ContainsFunc(t.bids, func(x *bid) bool {
-		return x.Instant && w.Leases[x.source.ID] > 0
+		return x.waitsBesideFloor() && w.Leases[x.source.ID] > 0
 	})
 }
 

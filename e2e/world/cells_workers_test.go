@@ -89,3 +89,58 @@ func TestSharedWorkersServeTheShardsOfAllCells(t *testing.T) {
 		r.checkNoReruns()
 	})
 }
+
+// An idle tenant in another cell costs the flood one held slot, but no round trip for each job.
+func TestDistantWorkerPrefetchesBesideAHeldSlot(t *testing.T) {
+	skipInSample(t)
+	t.Parallel()
+	for _, run := range []float64{0.1, 0.2} {
+		var busy [2]float64
+		for i, pinned := range []bool{false, true} {
+			l := layout{cells: 2, gateways: 1, seed: 1, roundTrip: 60 * time.Millisecond}
+			l.fleet = []workerSpec{{slots: 8, pinned: pinned}}
+			runCells(t, l, func(r *cellsRig) {
+				other := r.tenants("elsewhere", r.in(1), 1)
+				r.flood("flood", r.tenants("flood", r.in(0), 1), longJobs(run*0.9, run*1.1), 50)
+				r.sleepUntil(3)
+				calls, _ := r.trafficUntil(13)
+				busy[i] = r.held("flood", 3)
+				r.Logf("jobs of %v s, pinned %v: %.1f busy slots, %.2f calls of the gateway for a job",
+					run, pinned, busy[i], calls*run/busy[i])
+				if pinned {
+					return
+				}
+
+				r.steady("quiet", other, jobKind{"notify", pb.Class_CLASS_INTERACTIVE, 0.1, 0.2}, 0.02, 45)
+				got := r.figures(13, 45, "flood")
+				r.Logf("beside a small tenant: %v", got)
+				if got.wait > 0.5 {
+					r.Error("want it to wait at most 0.5 s")
+				}
+			})
+		}
+
+		if want := 0.9 * busy[1] * 7 / 8; busy[0] < want {
+			t.Errorf("jobs of %v s keep %.1f shared slots busy, want %.1f", run, busy[0], want)
+		}
+	}
+}
+
+func TestPrefetchedJobsThatHangLeaveTheHeldSlot(t *testing.T) {
+	skipInSample(t)
+	t.Parallel()
+	for _, roundTrip := range []time.Duration{0, 60 * time.Millisecond} {
+		l := layout{cells: 2, gateways: 1, fleet: workersOf(2, 8), seed: 1, roundTrip: roundTrip}
+		runCells(t, l, func(r *cellsRig) {
+			quiet, flood := r.tenants("quiet", r.in(1), 1), r.tenants("flood", r.in(0), 1)
+			r.flood("flood", flood, longJobs(0.18, 0.22), 5)
+			r.flood("flood", flood, longJobs(900, 901), 5000)
+			r.sleepUntil(15)
+
+			r.enqueue(r.rand, "quiet", quiet[0], shortJobs, 1)
+			if got := r.figures(14, 20, "flood"); got.wait > 0.5 {
+				r.Errorf("round trip %v: got %v, want a wait of at most 0.5 s", roundTrip, got)
+			}
+		})
+	}
+}

@@ -20,7 +20,7 @@ import (
 var (
 	churnSeeds  = flag.String("churn.seeds", "1", "run the TestChurn scenes with these `seeds`")
 	churnShapes = flag.String("churn.shapes", "",
-		"run them on these `cells:workers`xslots[:gateways] instead of their own")
+		"run them on these `shapes` instead of their own; see runChurn")
 )
 
 // churnRig is a cluster whose fleet changes. Its workers have the default drain timeout, and their
@@ -51,6 +51,7 @@ type jobRun struct {
 var everydayJobs = jobKind{"notify", pb.Class_CLASS_INTERACTIVE, 1, 4}
 
 // runChurn runs a scene on each shape, such as 2:4x8 for two cells and four workers of eight slots.
+// A suffix such as :2 gives the number of gateways.
 func runChurn(t *testing.T, name, shapes string, scene func(*churnRig)) {
 	t.Helper()
 	for shape := range strings.FieldsSeq(cmp.Or(*churnShapes, shapes)) {

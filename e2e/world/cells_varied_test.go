@@ -185,5 +185,5 @@ func (w *variedWorkload) flood(r *cellsRig, begin, until float64) (groups []stri
 }
 
 func TestCellsOnVariedScenes(t *testing.T) {
-	scoreCells(t, generateVariedCells, passMark{seeds: "3,4,6,13,14,16", passesMin: 4})
+	scoreCells(t, generateVariedCells, passMark{seeds: "2-4,6,13,14,16", passesMin: 4})
 }

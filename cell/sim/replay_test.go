@@ -10,13 +10,10 @@ import (
 	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
-// shared is where the traces of others lie, relative to this package, if they do.
-const shared = "../../../shared/traces/"
-
 // replay returns the scenario of a trace of others, or skips the test.
 func replay(t testing.TB, name string, o trace.Options) *sim.Scenario {
 	t.Helper()
-	f, err := os.Open(shared + name)
+	f, err := os.Open(sim.RecordedTraces + name)
 	if err != nil {
 		t.Skipf("SKIPPED: the trace %s is not here: %v", name, err)
 	}

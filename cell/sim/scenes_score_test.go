@@ -14,7 +14,6 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/sched"
-	"github.com/fairlead/fairlead/cell/sim/trace"
 )
 
 var (
@@ -196,20 +195,16 @@ func eachScene(t *testing.T, do func(*scene)) {
 		eachSweepScene(do)
 	}
 	for _, file := range strings.FieldsFunc(*sceneTraces, func(r rune) bool { return r == ',' }) {
-		in, err := os.Open(file)
-		noError(t, err)
-		recorded, err := trace.Read(in, trace.Options{Seed: 1, Tenants: 50})
-		noError(t, err)
-		noError(t, in.Close())
+		jobs := readTrace(t, file)
 		if *sceneMix == mixBursts {
-			for _, load := range []float64{0.1, 0.3, 0.7, 0.85} {
-				do(wholeTraceScene(filepath.Base(file), recorded.Jobs, load))
+			for _, load := range traceLoads {
+				do(wholeTraceScene(filepath.Base(file), jobs, load))
 			}
 			continue
 		}
 		for _, slots := range []int{16, 64, 256} {
 			for _, factor := range []float64{1, 10} {
-				if s := traceScene(filepath.Base(file), recorded.Jobs, slots, factor); s != nil {
+				if s := traceScene(filepath.Base(file), jobs, slots, factor); s != nil {
 					do(s)
 				}
 			}

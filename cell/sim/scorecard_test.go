@@ -1,0 +1,198 @@
+package sim
+
+import (
+	"cmp"
+	"flag"
+	"fmt"
+	"iter"
+	"os"
+	"runtime"
+	"strings"
+	"testing"
+
+	"github.com/fairlead/fairlead/cell/sched"
+	"github.com/fairlead/fairlead/cell/sim/trace"
+	"github.com/fairlead/fairlead/e2e/testenv"
+)
+
+const (
+	scorecardPage = "../../docs/reference/scorecard.md"
+	// scorecardSeed is the first seed on that page. Tune the scheduler on others.
+	scorecardSeed = 9001
+	// smallPoolMax is the size up to which pools are also reported separately.
+	smallPoolMax = 16
+)
+
+var scorecardFirst = flag.Uint64("scorecard.first", scorecardSeed,
+	"the first `seed`; any but the default only prints the scores")
+
+// scoreSection is a kind of scene, and the rows that apply to it.
+type scoreSection struct {
+	name   string
+	scenes func(*testing.T) iter.Seq[*scene]
+	rows   []row
+}
+
+func scoreSections() []scoreSection {
+	waits := []row{largestLate, smallLate, largestDoubles, smallDoubles}
+	floods := []row{smallIsolated, smallDoubles, busySlots}
+	hangs := []row{smallKeepUp, smallStop}
+	bursts := []row{smallLate, bulkDoubles, pilesUp, busySlots}
+
+	return []scoreSection{
+		{"days", seeded(200, generateDay), append(waits, bulkDoubles, pilesUp, busySlots)},
+		{"steady", seeded(100, generateSteadyDay), append(waits, pilesUp)},
+		{"steady-budget", seeded(50, generateBudgetDay), append(waits, pilesUp)},
+		{"own-import", seeded(50, generateOwnImport), append(waits, busySlots)},
+		{"bursts", seeded(50, inMix(mixBursts)), bursts},
+		{"traces", recordedScenes, bursts[1:]},
+		{"floods", seeded(200, inMix(mixOriginal)), floods},
+		{"floods-budget", seeded(50, inMix(mixBudget)), floods},
+		{"calm-hang", seeded(100, generateCalmHang), hangs},
+		{"hang", seeded(200, inMix(mixHang)), hangs},
+		{"hang-budget", seeded(50, inMix(mixHangBudget)), hangs},
+		{"election", seeded(100, inMix(mixElection)), hangs},
+	}
+}
+
+// TestScorecard fails if any party fares better or worse than the manual says. -rewrite updates
+// the page, so that a change shows who gains and who pays.
+func TestScorecard(t *testing.T) {
+	testenv.NeedFull(t, "it simulates over a thousand scenes")
+	for _, section := range scoreSections() {
+		t.Run(section.name, func(t *testing.T) {
+			got := section.score(t)
+			t.Log("\n" + got)
+
+			// Other processors round differently, which changes the generated scenes.
+			if *scorecardFirst == scorecardSeed && *sceneCount == 0 && runtime.GOARCH == "amd64" {
+				section.compare(t, got)
+			}
+		})
+	}
+}
+
+func inMix(mix string) func(uint64) *scene {
+	return func(seed uint64) *scene { return generateScene(mix, seed) }
+}
+
+func seeded(count uint64, generate func(uint64) *scene) func(*testing.T) iter.Seq[*scene] {
+	return func(*testing.T) iter.Seq[*scene] {
+		return func(yield func(*scene) bool) {
+			for i := range cmp.Or(*sceneCount, count) {
+				if !yield(generate(*scorecardFirst + i)) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// RecordedTraces is the directory of the public traces, which are not part of the repository.
+const RecordedTraces = "../../../shared/traces/"
+
+// recordedScenes replays two public traces at four loads each.
+func recordedScenes(t *testing.T) iter.Seq[*scene] {
+	t.Helper()
+	files := []string{"NASA-iPSC-1993-3.1-cln.swf.gz", "AzureLLMInferenceTrace_conv.csv.gz"}
+	return func(yield func(*scene) bool) {
+		for _, file := range files {
+			if _, err := os.Stat(RecordedTraces + file); err != nil {
+				t.Skipf("the trace %s is absent", file)
+			}
+
+			jobs := readTrace(t, RecordedTraces+file)
+			for _, load := range traceLoads {
+				if !yield(wholeTraceScene(file, jobs, load)) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// traceLoads are the parts of the slots that a whole trace is given to fill.
+var traceLoads = []float64{0.1, 0.3, 0.7, 0.85}
+
+func readTrace(t *testing.T, path string) []Job {
+	t.Helper()
+	in, err := os.Open(path)
+	noError(t, err)
+	defer in.Close()
+
+	recorded, err := trace.Read(in, trace.Options{Seed: 1, Tenants: 50})
+	noError(t, err)
+	return recorded.Jobs
+}
+
+// score returns the section's lines of the table.
+func (x scoreSection) score(t *testing.T) string {
+	t.Helper()
+	var columns [4][]comparison // off and balanced, for all pools and for small ones
+	for s := range x.scenes(t) {
+		off := s.baseline(t)
+		balanced := off
+		balanced.result = s.result(t, sched.IsolationBalanced)
+		if *sceneRows {
+			t.Logf("%+v: %+v", s.shape, balanced)
+		}
+
+		for i, c := range []comparison{off, balanced} {
+			columns[i] = append(columns[i], c)
+			if s.Slots <= smallPoolMax {
+				columns[2+i] = append(columns[2+i], c)
+			}
+		}
+	}
+
+	var lines strings.Builder
+	for _, r := range x.rows {
+		fmt.Fprintf(&lines, "%s %s |", x.prefix(), r.name)
+		for _, column := range columns {
+			var percent float64
+			for _, c := range column {
+				percent += 100 * r.value(c) / float64(len(column))
+			}
+			fmt.Fprintf(&lines, " %.1f |", percent)
+		}
+		lines.WriteString("\n")
+	}
+	return lines.String()
+}
+
+// baseline compares isolation off with itself.
+func (s *scene) baseline(t *testing.T) comparison {
+	t.Helper()
+	off := s.result(t, sched.IsolationOff)
+	c := comparison{result: off, off: off, tolerance: s.tolerance()}
+	if s.Floods > 0 && s.Hang == "" {
+		c.alone = s.waitAlone(t)
+	}
+	return c
+}
+
+func (x scoreSection) prefix() string { return "| `" + x.name + "` |" }
+
+// compare checks the section's lines on the page, or rewrites them.
+func (x scoreSection) compare(t *testing.T, got string) {
+	t.Helper()
+	page, err := os.ReadFile(scorecardPage)
+	noError(t, err)
+
+	var want strings.Builder
+	for line := range strings.Lines(string(page)) {
+		if strings.HasPrefix(line, x.prefix()) {
+			want.WriteString(line)
+		}
+	}
+
+	switch {
+	case want.Len() == 0:
+		t.Errorf("add these lines to %s:\n%s", scorecardPage, got)
+	case testenv.Rewrite():
+		rewritten := strings.Replace(string(page), want.String(), got, 1)
+		noError(t, os.WriteFile(scorecardPage, []byte(rewritten), 0o600))
+	case got != want.String():
+		t.Errorf("the scores have changed; accept them with -rewrite. They were:\n%s", &want)
+	}
+}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/sched/headroom"
 	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/e2e/testenv"
 )
@@ -285,7 +286,7 @@ func BenchmarkNextWithHeadroom(b *testing.B) {
 				m.Adopt(id(m.seq), m.ask.Offer, m.ask.Classes)
 			}
 			m.turn()
-			if m.offers.sets[m.ask.Offer].pools[2].admits() == long {
+			if m.offers.sets[m.ask.Offer].pools[2].admits() == headroom.Bulk {
 				b.Fatal("the pool has no headroom")
 			}
 			b.ReportAllocs()

@@ -7,6 +7,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/budget"
 	"github.com/fairlead/fairlead/cell/sched/drr"
+	"github.com/fairlead/fairlead/cell/sched/headroom"
 	"github.com/fairlead/fairlead/cell/sched/tree"
 )
 
@@ -136,14 +137,14 @@ func widest(needs *needs) *localBudget {
 }
 
 // slotTurn returns a claim that records a pick from the slot order.
-func (bs *Budgets) slotTurn(j *job, pick tree.Pick[*tenant], admits length) claim {
+func (bs *Budgets) slotTurn(j *job, pick tree.Pick[*tenant], admits headroom.Rank) claim {
 	q := j.group.queue
-	return claim{sets: bs.s.offersOf(q), tier: pick.Tier, exempt: q.length > admits}
+	return claim{sets: bs.s.offersOf(q), tier: pick.Tier, exempt: q.rank > admits}
 }
 
 // divertAll diverts jobs in both classes before either gets the slot. Otherwise the first class
 // would take every unit as soon as it is freed. It returns false if the request must get no job.
-func (bs *Budgets) divertAll(ask Ask, admits length) bool {
+func (bs *Budgets) divertAll(ask Ask, admits headroom.Rank) bool {
 	set, ready := drr.SetID(ask.Offer), false
 	for i, class := range cell.Classes() {
 		if !ask.Classes[i] || !bs.s.mayTake(i, set) {
@@ -184,7 +185,7 @@ const (
 // apply decides between the job that has the class's slot turn, which may be nil, and the
 // waitlists.
 func (bs *Budgets) apply(
-	class cell.Class, ask Ask, admits length, pick tree.Pick[*tenant], j *job,
+	class cell.Class, ask Ask, admits headroom.Rank, pick tree.Pick[*tenant], j *job,
 ) (Grant, decision) {
 	stuck, free := false, true
 	if j != nil {
@@ -217,7 +218,7 @@ func (bs *Budgets) apply(
 // nextFromWaitlist grants a job from one of the waitlists, in round-robin order. idle is set if the
 // class has no other job for the slot.
 func (bs *Budgets) nextFromWaitlist(
-	class cell.Class, ask Ask, admits length, idle bool,
+	class cell.Class, ask Ask, admits headroom.Rank, idle bool,
 ) (Grant, bool) {
 	other := 1 - class.Index()
 	slot := slot{class: class.Index(), set: drr.SetID(ask.Offer), admits: admits}
@@ -241,7 +242,7 @@ func (bs *Budgets) nextFromWaitlist(
 type slot struct {
 	class  int
 	set    drr.SetID
-	admits length
+	admits headroom.Rank
 	// either is set if the other class gets the slot unless a waitlist takes it for this class.
 	either bool
 }
@@ -251,7 +252,7 @@ func (bs *Budgets) runs(c *claim, in slot) bool {
 	if c.class() != in.class || c.sets>>in.set&1 == 0 {
 		return false
 	}
-	return c.queue.length <= in.admits || c.exempt && c.tier != tree.TierShared
+	return c.queue.rank <= in.admits || c.exempt && c.tier != tree.TierShared
 }
 
 // serve returns the claim on b that can start in the slot now.
@@ -383,7 +384,7 @@ func (bs *Budgets) nextFor(
 		case !bs.move():
 			return waitlistTurn{}, budget.Never
 		case c == nil:
-			// Its jobs are too long for the slot or need too many units. It keeps its position in
+			// Its jobs may not take a held slot, or need too many units. It keeps its position in
 			// allMembers.
 			b.waitlist.tree.Deactivate(pick.Lane, set)
 			s.noteSkipped(b, pick.Lane.Value)
@@ -467,7 +468,7 @@ func (bs *Budgets) finishTurn(t waitlistTurn) {
 }
 
 // grantFromWaitlist gives a slot to the job that a waitlist has picked.
-func (bs *Budgets) grantFromWaitlist(t waitlistTurn, ask Ask, admits length) Grant {
+func (bs *Budgets) grantFromWaitlist(t waitlistTurn, ask Ask, admits headroom.Rank) Grant {
 	s := bs.s
 	j, q := t.job(), t.queue
 	class, set := q.lane.class, drr.SetID(ask.Offer)

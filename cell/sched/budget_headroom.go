@@ -109,7 +109,7 @@ func (s *Scheduler) unitsToLeave(b *localBudget, j *job, units int64) int64 {
 
 	held, _ := s.headroomBeside(b, j.owner)
 	peak := s.peakUnits(u, j, units)
-	if held == 0 || peak <= quietJobs*units {
+	if held == 0 || peak <= headroom.QuietJobs*units {
 		return 0
 	}
 

@@ -8,11 +8,11 @@ import (
 )
 
 // checkHeadroom verifies that the counts of leases match the live leases, that queues have the
-// right length, and that a lane is in a short-job rotation exactly when it has a runnable short
-// job.
+// right rank, and that a lane is in a rank rotation exactly when it has a runnable job of
+// such a rank.
 func (s *Scheduler) checkHeadroom(f *violations) {
 	held, occupied := map[*workerPool]int64{}, s.occupiedByPool()
-	shorts := map[*workerPool][2][tiers]int64{}
+	upToRank := map[*workerPool][2][heldRanks]int64{}
 	growing := 0
 	for _, le := range s.leases.all {
 		if !le.measured {
@@ -22,11 +22,11 @@ func (s *Scheduler) checkHeadroom(f *violations) {
 			growing++
 		}
 		s.checkMeasured(f, le)
-		brief := shorts[le.pool]
-		for l := int(le.length); l < tiers; l++ {
-			brief[le.class()][l]++
+		counts := upToRank[le.pool]
+		for l := int(le.rank); l < heldRanks; l++ {
+			counts[le.class()][l]++
 		}
-		shorts[le.pool] = brief
+		upToRank[le.pool] = counts
 		held[le.pool]++
 	}
 	if growing != len(s.leases.growing) {
@@ -49,14 +49,14 @@ func (s *Scheduler) checkHeadroom(f *violations) {
 			if c := &o.pools[k]; c.held != held[c] || c.occupied != occupied[c] {
 				f.add("workers of set %d hold %d leases, which occupy %v, and counts %d and %v",
 					i, held[c], occupied[c], c.held, c.occupied)
-			} else if c.shorts != shorts[c] {
-				f.add("workers of set %d hold %v short leases, and %v are counted", i, shorts[c], c.shorts)
+			} else if c.upToRank != upToRank[c] {
+				f.add("workers of set %d hold %v short leases, and %v are counted", i, upToRank[c], c.upToRank)
 			}
 		}
 	}
 	for _, lanes := range s.runnable.lanes {
 		for _, l := range lanes {
-			s.checkShort(f, l)
+			s.checkRanks(f, l)
 		}
 	}
 }
@@ -138,13 +138,13 @@ func (c *workerPool) waitingOn(w Worker) (waiting int64) {
 	return waiting
 }
 
-func (s *Scheduler) checkShort(f *violations, l *lane) {
+func (s *Scheduler) checkRanks(f *violations, l *lane) {
 	settled := s.headroom.classifying.len()+s.headroom.filling.len() == 0 && s.offers.opening == 0 &&
 		s.fifoTenant == nil
 	for _, q := range l.queues {
-		if want := s.classifyLength(q); q.length != want && settled {
-			f.add("%s's jobs of %s are of length %d, and taken for %d", l.owner.node.ID(), q.operation.name,
-				want, q.length)
+		if want := s.classifyQueue(q); q.rank != want && settled {
+			f.add("%s's jobs of %s are of rank %d, and taken for %d", l.owner.node.ID(), q.operation.name,
+				want, q.rank)
 		}
 	}
 	for sets := l.active; sets != 0; sets &= sets - 1 {
@@ -153,9 +153,9 @@ func (s *Scheduler) checkShort(f *violations, l *lane) {
 		if is := l.node().Active(aheadRotation(set)); is != (o.ahead && l.ahead) && settled {
 			f.add("%s waits ahead of the floods of set %d: %v", l.owner.node.ID(), set, is)
 		}
-		for i, open := range o.short {
-			has := open && l.best(set, o.operations, length(i)) != nil
-			if is := l.node().Active(rotation(set, length(i))); is != has && settled {
+		for i, open := range o.ranks {
+			has := open && l.best(set, o.operations, headroom.Rank(i)) != nil
+			if is := l.node().Active(rotation(set, headroom.Rank(i))); is != has && settled {
 				f.add("%s waits among the short of set %d: %v, not %v", l.owner.node.ID(), set, is, has)
 			}
 		}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/cause"
+	"github.com/fairlead/fairlead/cell/sched/headroom"
 )
 
 // Why explains why a ready job is not running. Apart from Place, fields that do not apply to the
@@ -157,7 +158,7 @@ func (qy Query) explainKept(w *Why, j *job) bool {
 	w.Reason, w.Value, w.Bound = cause.Kept, 0, 0
 	w.Headroom = s.headroomOf(sets)
 	w.Holders = s.holders(func(le *lease) bool {
-		return !le.private && le.offered && sets>>le.offer&1 == 1 && le.length > quick
+		return !le.private && le.offered && sets>>le.offer&1 == 1 && le.rank > headroom.Short
 	})
 	return true
 }

@@ -3,6 +3,7 @@ package sched
 import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/sched/drr"
+	"github.com/fairlead/fairlead/cell/sched/headroom"
 	"github.com/fairlead/fairlead/cell/sched/tree"
 )
 
@@ -19,7 +20,7 @@ func (s *Scheduler) grant(j *job, ask Ask, pick tree.Pick[*tenant], turns drr.Se
 	size, ofFlood, reserved := l.size(), l.large || l.overflow, l.belowReservation
 	passed := s.passes(j.group.queue)
 	if passed {
-		size, ofFlood = bursty, false
+		size, ofFlood = headroom.Burst, false
 	}
 
 	le := s.start(j)

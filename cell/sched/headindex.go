@@ -5,24 +5,25 @@ import (
 	"cmp"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/sched/headroom"
 )
 
 // headsScanned is the number of queue heads up to which a decision compares them all.
 const headsScanned = 64
 
 // headIndex orders the queues of a lane that has had more than headsScanned, so that a tenant with
-// thousands of queued operations does not slow down every decision. It has a heap for each length,
+// thousands of queued operations does not slow down every decision. It has a heap for each rank,
 // with the queues that have a top. A search visits only the queues that precede its result and that
 // the worker cannot run.
-type headIndex [long + 1]cell.Heap[*headEntry, entryOrder]
+type headIndex [headroom.Bulk + 1]cell.Heap[*headEntry, entryOrder]
 
 // headEntry is a queue's place in the index. It copies the sort key of the queue's next job,
 // because that job is removed before the index is updated.
 type headEntry struct {
-	queue  *queue
-	key    headKey
-	length length
-	at     int32
+	queue *queue
+	key   headKey
+	rank  headroom.Rank
+	at    int32
 }
 
 // headKey sorts like [job.before].
@@ -54,7 +55,7 @@ func (l *lane) indexHeads() {
 	}
 }
 
-// reindex updates the lane's index, if it has one, after the queue's next job or length changed.
+// reindex updates the lane's index, if it has one, after the queue's next job or rank changed.
 func (q *queue) reindex() {
 	if q.lane.index != nil {
 		q.lane.index.place(q, q.top != nil && q.top.len() > 0)
@@ -66,18 +67,18 @@ func (x *headIndex) place(q *queue, in bool) {
 		q.entry = &headEntry{queue: q}
 	}
 	e := q.entry
-	if e.length != q.length {
-		x[e.length].Place(e, false)
-		e.length = q.length
+	if e.rank != q.rank {
+		x[e.rank].Place(e, false)
+		e.rank = q.rank
 	}
 	if in {
 		e.key = headKeyOf(q.top.head())
 	}
-	x[e.length].Place(e, in)
+	x[e.rank].Place(e, in)
 }
 
-// best returns the first runnable job with length up to most among the offered queues, or nil.
-func (x *headIndex) best(most length, offered func(*queue) bool) *job {
+// best returns the first runnable job with rank up to most among the offered queues, or nil.
+func (x *headIndex) best(most headroom.Rank, offered func(*queue) bool) *job {
 	var best *headEntry
 	for _, heap := range x[:most+1] {
 		best = searchHeads(heap, 0, best, offered)
@@ -114,7 +115,7 @@ func (l *lane) checkHeads(f *violations) {
 			continue
 		}
 		stray--
-		if e := q.entry; e == nil || !l.index[q.length].Has(e) || e.key != headKeyOf(q.top.head()) {
+		if e := q.entry; e == nil || !l.index[q.rank].Has(e) || e.key != headKeyOf(q.top.head()) {
 			f.add("the queue of %s is out of date in its lane's index", q.operation.name)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/sched/headroom"
 )
 
 func numberedOperations(n int) (names []cell.Operation) {
@@ -15,7 +16,7 @@ func numberedOperations(n int) (names []cell.Operation) {
 	return names
 }
 
-// TestHeadIndexAgreesWithAScan changes a wide lane at random, with concurrency keys, job lengths
+// TestHeadIndexAgreesWithAScan changes a wide lane at random, with concurrency keys, ranks
 // and operations that no worker offers.
 func TestHeadIndexAgreesWithAScan(t *testing.T) {
 	all := numberedOperations(4 * headsScanned)
@@ -42,7 +43,7 @@ func TestHeadIndexAgreesWithAScan(t *testing.T) {
 		case 0:
 			add()
 		case 1:
-			d.setLength(l.queues[r.IntN(len(l.queues))], length(r.IntN(int(long)+1)))
+			d.setRank(l.queues[r.IntN(len(l.queues))], headroom.Rank(r.IntN(int(headroom.Bulk)+1)))
 		case 2:
 			if len(held) > 0 {
 				d.Drop(held[0])
@@ -62,9 +63,9 @@ func TestHeadIndexAgreesWithAScan(t *testing.T) {
 			t.Fatalf("step %d: %v", step, faults)
 		}
 		var want *job
-		for most := range long + 1 {
+		for most := range headroom.Bulk + 1 {
 			for _, q := range l.queues {
-				if q.length == most && q.operation.among(offered) {
+				if q.rank == most && q.operation.among(offered) {
 					want = q.better(want)
 				}
 			}

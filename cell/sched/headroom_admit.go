@@ -3,21 +3,22 @@ package sched
 import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/sched/drr"
+	"github.com/fairlead/fairlead/cell/sched/headroom"
 )
 
 // This file decides which jobs may start while slots are held.
 
-// admitted returns the longest job length of a class that any worker of an offer set receives.
-func (s *Scheduler) admitted(class int, set drr.SetID) length {
+// admitted returns the highest rank of a class that any worker of an offer set receives.
+func (s *Scheduler) admitted(class int, set drr.SetID) headroom.Rank {
 	o := s.offers.sets[set]
-	admits, staffed := quick, false
+	admits, staffed := headroom.Short, false
 	for i := range o.pools {
 		if c := &o.pools[i]; c.slots > 0 && c.takes(class) {
 			admits, staffed = max(admits, c.admits()), true
 		}
 	}
 	if !staffed {
-		return long
+		return headroom.Bulk
 	}
 	return admits
 }
@@ -28,55 +29,55 @@ func (s *Scheduler) anyFor(c cell.Class, set drr.SetID) bool {
 		return false
 	}
 	l := s.admitted(c.Index(), set)
-	if l == long || s.turns.Waiting(c, rotation(set, l)) > 0 {
+	if l == headroom.Bulk || s.turns.Waiting(c, rotation(set, l)) > 0 {
 		return true
 	}
 	_, ok := s.entitled(c, set)
 	return ok
 }
 
-// refuses reports whether no live worker currently receives a queue's jobs, because of their length
+// refuses reports whether no live worker currently receives a queue's jobs, because of their rank
 // or because none can run them.
 func (s *Scheduler) refuses(q *queue) bool {
 	for sets := s.offersOf(q) & s.offers.live; sets != 0; sets &= sets - 1 {
-		if q.length <= s.admitted(q.lane.class.Index(), first(sets)) {
+		if q.rank <= s.admitted(q.lane.class.Index(), first(sets)) {
 			return false
 		}
 	}
 	return true
 }
 
-// keptFrom reports whether a job's length currently excludes it from an offer set's workers.
+// keptFrom reports whether a job's rank currently excludes it from an offer set's workers.
 func (s *Scheduler) keptFrom(j *job, set drr.SetID) bool {
-	if j.group == nil || j.group.queue.length <= s.admitted(j.class.Index(), set) {
+	if j.group == nil || j.group.queue.rank <= s.admitted(j.class.Index(), set) {
 		return false
 	}
-	return s.refusesLong(j, set)
+	return s.refusesHeldSlot(j, set)
 }
 
-// refusesLong reports whether a long job may not use a kept slot.
-func (s *Scheduler) refusesLong(j *job, set drr.SetID) bool {
+// refusesHeldSlot reports whether a job has no reservation that admits it to a held slot.
+func (s *Scheduler) refusesHeldSlot(j *job, set drr.SetID) bool {
 	pick, ok := s.entitled(j.class, set)
 	return !ok || pick.Lane.Value != j.owner
 }
 
-// Keeps reports whether a waiting job is too long for the slots that are kept for short jobs on the
+// Keeps reports whether a waiting job has too high a rank for the slots that are held on the
 // offer set's workers that accept these classes.
 func (s *Scheduler) Keeps(id cell.JobID, offer OfferID, classes [2]bool) bool {
 	j, c := s.job(id), s.workerPoolOf(offer, classes)
-	if j == nil || j.group == nil || c == nil || j.group.queue.length <= c.admits() {
+	if j == nil || j.group == nil || c == nil || j.group.queue.rank <= c.admits() {
 		return false
 	}
-	return s.refusesLong(j, drr.SetID(offer))
+	return s.refusesHeldSlot(j, drr.SetID(offer))
 }
 
-// crowded returns a class whose nominal share is filled by long jobs while it has short jobs
-// waiting, and the longest length to grant it. Those short jobs may use the kept slots even though
-// the slots belong to the other class's share. Otherwise a steady flow of the other class's short
+// crowded returns a class whose nominal share is filled by backlogs while it has lower ranks
+// waiting, and the highest rank to grant it. Those jobs may use the kept slots even though
+// the slots belong to the other class's share. Otherwise a steady flow of the other class's
 // jobs would take them all. The classes alternate when they hold equally many.
-func (s *Scheduler) crowded(ask Ask) (cell.Class, length, bool) {
+func (s *Scheduler) crowded(ask Ask) (cell.Class, headroom.Rank, bool) {
 	c, set := s.workerPoolOf(ask.Offer, ask.Classes), drr.SetID(ask.Offer)
-	if c == nil || ask.Prefetch || ask.Classes != [2]bool{true, true} || c.kept == [tiers]int64{} {
+	if c == nil || ask.Prefetch || ask.Classes != [2]bool{true, true} || c.kept == [heldRanks]int64{} {
 		return 0, 0, false
 	}
 	for i, class := range cell.Classes() {
@@ -87,19 +88,19 @@ func (s *Scheduler) crowded(ask Ask) (cell.Class, length, bool) {
 		if !rival || !s.bulkheads.mayTake(i, true) {
 			continue // the slot is uncontested, or is never lent
 		}
-		for tier, kept := range c.kept {
-			own, others := c.shorts[i][tier], c.shorts[1-i][tier]
-			if s.displaced(class, set, length(tier), min(own, kept)) {
-				return class, long, true
+		for rank, kept := range c.kept {
+			own, others := c.upToRank[i][rank], c.upToRank[1-i][rank]
+			if s.displaced(class, set, headroom.Rank(rank), min(own, kept)) {
+				return class, headroom.Bulk, true
 			}
-			if length(tier) > quick && c.admits() == long {
+			if headroom.Rank(rank) > headroom.Short && c.admits() == headroom.Bulk {
 				continue // the free slot is not one of those kept for small tenants
 			}
 			if own >= kept || own > others || own == others && c.latest == i {
 				continue
 			}
-			l := length(tier)
-			s.openShort(set, l)
+			l := headroom.Rank(rank)
+			s.openRank(set, l)
 			if s.turns.Waiting(class, rotation(set, l)) > 0 {
 				return class, l, true
 			}
@@ -108,9 +109,9 @@ func (s *Scheduler) crowded(ask Ask) (cell.Class, length, bool) {
 	return 0, 0, false
 }
 
-// displaced reports whether a class's share is full only because inKept of its jobs of length up to
-// l run in kept slots, while a longer job waits for a slot that its tenant has reserved.
-func (s *Scheduler) displaced(c cell.Class, set drr.SetID, l length, inKept int64) bool {
+// displaced reports whether a class's share is full only because inKept of its jobs of rank up to
+// l run in kept slots, while a higher rank waits for a slot that its tenant has reserved.
+func (s *Scheduler) displaced(c cell.Class, set drr.SetID, l headroom.Rank, inKept int64) bool {
 	i := c.Index()
 	if s.bulkheads.used[i]-inKept >= s.bulkheads.nominal[i] {
 		return false
@@ -119,6 +120,6 @@ func (s *Scheduler) displaced(c cell.Class, set drr.SetID, l length, inKept int6
 	if !ok {
 		return false
 	}
-	j := pick.Lane.Value.lanes[i].best(set, s.offers.sets[set].operations, long)
-	return j != nil && j.group.queue.length > l
+	j := pick.Lane.Value.lanes[i].best(set, s.offers.sets[set].operations, headroom.Bulk)
+	return j != nil && j.group.queue.rank > l
 }

@@ -57,7 +57,7 @@ func (s *Scheduler) vacantFor(l *lane) int64 {
 	for sets := l.active & s.offers.live; sets != 0; sets &= sets - 1 {
 		pools := &s.offers.sets[first(sets)].pools
 		for _, c := range [...]*workerPool{&pools[l.class.Index()], &pools[2]} {
-			vacant += max(0, c.slots-c.absent-c.taken()-c.kept[bursty])
+			vacant += max(0, c.slots-c.absent-c.taken()-c.kept[headroom.Burst])
 		}
 	}
 	return vacant
@@ -215,9 +215,9 @@ func (s *Scheduler) siblingsOf(l *lane) (floods headroom.Backlogs, taken int64) 
 	return floods, use.held - floods.Held - l.held()
 }
 
-// standingOf returns the length of a lane's jobs by the lane's size alone, and whether the lane
+// standingOf returns the rank of a lane's jobs by the lane's size alone, and whether the lane
 // goes ahead of the floods.
-func (s *Scheduler) standingOf(l *lane) (rank length, ahead bool) {
+func (s *Scheduler) standingOf(l *lane) (rank headroom.Rank, ahead bool) {
 	standing := headroom.Behind
 	if !l.large {
 		use := headroom.Tenant{Peak: l.peak, Held: l.held(), Share: s.shareOf(l)}
@@ -231,11 +231,11 @@ func (s *Scheduler) standingOf(l *lane) (rank length, ahead bool) {
 	firstSlot := l.held() == 0 && s.headroom.crowding.admits(l.owner)
 	switch {
 	case !l.backlogged || firstSlot:
-		rank = quiet
+		rank = headroom.Quiet
 	case standing == headroom.Behind:
-		rank = long
+		rank = headroom.Bulk
 	default:
-		rank = bursty
+		rank = headroom.Burst
 	}
 	if l.owner.large {
 		rank = s.rankOfLarge(l, rank)

@@ -46,26 +46,26 @@ func (s *Scheduler) markLarge(h *holder) {
 	}
 
 	for _, le := range h.small {
-		s.countLength(le, -1)
+		s.countInPool(le, -1)
 		le.large = true
-		s.countLength(le, 1)
+		s.countInPool(le, 1)
 	}
 	clear(h.small)
 	h.small = h.small[:0]
 }
 
-// rankOfLarge returns the length of a large tenant's jobs in a lane that would otherwise have rank.
+// rankOfLarge returns the rank of a large tenant's jobs in a lane that would otherwise have rank.
 //
 // The lane may always run one job, or another tenant's hang would stop it. That job takes the last
 // slot only if no other is held, and the tenant has none yet.
-func (s *Scheduler) rankOfLarge(l *lane, rank length) length {
+func (s *Scheduler) rankOfLarge(l *lane, rank headroom.Rank) headroom.Rank {
 	switch {
-	case rank == long:
-		return long
+	case rank == headroom.Bulk:
+		return headroom.Bulk
 	case l.held() > 0 && s.aboveFloor(l.active) <= 0:
-		return long
+		return headroom.Bulk
 	case l.owner.taken() != [2]int32{} || s.keptFor(l) > 1:
-		return bursty
+		return headroom.Burst
 	}
 	return rank
 }

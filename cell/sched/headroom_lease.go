@@ -72,12 +72,12 @@ func (s *Scheduler) beginMeasuring(le *lease) {
 
 	t, op := le.job.owner, s.offers.latest(le.job.operation)
 	le.large = le.large || t.large
-	le.length = le.size
+	le.rank = le.size
 	if s.expectShort(t, op) {
 		le.grows = le.granted.Add(s.ShortMax() + 1)
 		s.leases.growing.Push(le)
-		if le.size == quiet {
-			le.length = quick
+		if le.size == headroom.Quiet {
+			le.rank = headroom.Short
 		}
 	}
 	if !op.tried {
@@ -86,7 +86,7 @@ func (s *Scheduler) beginMeasuring(le *lease) {
 	}
 
 	le.demand = s.demandOf(le)
-	if le.demand != nil && le.size != long {
+	if le.demand != nil && le.size != headroom.Bulk {
 		le.demand.need.Take(1)
 		le.inflow = le.demand.need.Inflow()
 	}
@@ -116,7 +116,7 @@ func (s *Scheduler) endMeasuring(le *lease) {
 		return
 	}
 	d.need.Release(1)
-	if le.size == long {
+	if le.size == headroom.Bulk {
 		d.need.FloodReleased(s.now, s.now.Sub(le.granted))
 		d.floodReleases++
 	}
@@ -129,7 +129,7 @@ func (s *Scheduler) endMeasuring(le *lease) {
 // large flood. The first jobs of a flood have started like a burst, and it may be paused by now.
 func (s *Scheduler) learnDemand(le *lease, ran time.Duration, short bool) {
 	d, t := le.demand, le.job.owner
-	flooding := le.size == long || t.lanes[le.class()].floods() && !le.passed ||
+	flooding := le.size == headroom.Bulk || t.lanes[le.class()].floods() && !le.passed ||
 		headroom.IsLargeFlood(s.queuedLike(le.job), s.bulkheads.slots)
 	if d == nil || flooding || !short && !s.holdsForQuiet() {
 		return
@@ -172,14 +172,14 @@ func (s *Scheduler) promoteLeases() {
 
 		s.leases.growing.Remove(le)
 		t := le.job.owner
-		s.countLength(le, -1)
+		s.countInPool(le, -1)
 		t.holder.count(le, -1)
-		le.grows, le.length = 0, max(quiet, le.length)
+		le.grows, le.rank = 0, max(headroom.Quiet, le.rank)
 		t.holder.count(le, 1)
-		s.countLength(le, 1)
+		s.countInPool(le, 1)
 
 		if t.large {
-			s.updateQuiet(t)
+			s.classifyTenant(t)
 			s.reviewPassing(le)
 		}
 	}

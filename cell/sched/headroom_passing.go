@@ -1,5 +1,7 @@
 package sched
 
+import "github.com/fairlead/fairlead/cell/sched/headroom"
+
 // A large tenant's short jobs pass its backlog of long ones, and count as a burst. Its
 // notifications would otherwise wait for all of its exports.
 
@@ -19,7 +21,7 @@ func (s *Scheduler) letsPass(l *lane) bool {
 // not, whatever its earlier jobs did.
 func (s *Scheduler) passes(q *queue) bool {
 	l := q.lane
-	return l.letsPass && l.rank == long && l.owner.countOf(q.operation.name).long == 0 &&
+	return l.letsPass && l.rank == headroom.Bulk && l.owner.countOf(q.operation.name).long == 0 &&
 		s.expectShort(l.owner, q.operation)
 }
 

@@ -5,6 +5,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/internal/container"
+	"github.com/fairlead/fairlead/cell/sched/headroom"
 )
 
 // keyGroup holds the jobs of one queue that carry the same concurrency keys, in dispatch order. Its
@@ -54,7 +55,7 @@ type queue struct {
 	laneAt    int        // in lane.queues
 	opAt      int        // in operation.queues
 	unsettled bool
-	length    length // of its jobs
+	rank      headroom.Rank // of its jobs
 
 	pace pace
 	// shared is its lane's accumulator, or nil if waits are not measured. own is a child of shared,

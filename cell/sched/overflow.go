@@ -6,6 +6,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/sched/drr"
+	"github.com/fairlead/fairlead/cell/sched/headroom"
 	"github.com/fairlead/fairlead/cell/sched/tree"
 )
 
@@ -87,8 +88,8 @@ func (s *Scheduler) sidelinedSets(class int) uint64 {
 
 // nextSidelined grants a sidelined job to a worker that has no other job. It never uses a slot kept
 // for short jobs, and never prefetches, which could delay other jobs.
-func (s *Scheduler) nextSidelined(ask Ask, admits length) (Grant, bool) {
-	if len(s.overflow.lanes) == 0 || ask.Prefetch || admits < long || s.lastSlot(ask) {
+func (s *Scheduler) nextSidelined(ask Ask, admits headroom.Rank) (Grant, bool) {
+	if len(s.overflow.lanes) == 0 || ask.Prefetch || admits < headroom.Bulk || s.lastSlot(ask) {
 		return Grant{}, false
 	}
 	set := drr.SetID(ask.Offer)
@@ -160,7 +161,7 @@ func (s *Scheduler) overflowJob(l *lane, set drr.SetID) *job {
 	if s.budgets.on() {
 		j = s.budgets.bestSidelined(l, func(op *operation) bool { return op.sets>>set&1 == 1 })
 	} else {
-		j = l.best(set, o.operations, long)
+		j = l.best(set, o.operations, headroom.Bulk)
 	}
 	if j == nil {
 		return nil

@@ -7,6 +7,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/sched/drr"
+	"github.com/fairlead/fairlead/cell/sched/headroom"
 	"github.com/fairlead/fairlead/cell/sharing"
 )
 
@@ -46,7 +47,7 @@ func (s *Scheduler) appendBids(list []sharing.Bid, set drr.SetID, class cell.Cla
 
 	for priority := range sharing.Priorities {
 		bid := &b.bids[priority]
-		if bid.Jobs == [sharing.Lengths]int64{} {
+		if bid.Jobs == [headroom.Ranks]int64{} {
 			continue
 		}
 		bid.Pool, bid.Class, bid.Priority = s.offers.sets[set].shared.id, class, priority
@@ -116,12 +117,12 @@ func (b *bidder) addQueue(bid *sharing.Bid, q *queue, jobs, jobsMax int64) int64
 	if !instant {
 		jobs = min(jobs, jobsMax)
 	}
-	if b.s.headroomEnabled() && q.length < q.lane.size() && !q.lane.belowReservation {
-		// Only the first job of a backlog or of an operation gets that length.
+	if b.s.headroomEnabled() && q.rank < q.lane.size() && !q.lane.belowReservation {
+		// Only the first job of a backlog or of an operation gets that rank.
 		bid.Jobs[q.lane.size()] += max(0, jobs-1)
-		bid.Jobs[q.length] += min(1, jobs)
+		bid.Jobs[q.rank] += min(1, jobs)
 	} else {
-		bid.Jobs[q.length] += jobs
+		bid.Jobs[q.rank] += jobs
 	}
 
 	bid.Short, bid.Instant = bid.Short && short, bid.Instant && instant
@@ -146,14 +147,14 @@ func (s *Scheduler) addWeight(weights []sharing.Weight, t *tenant) []sharing.Wei
 // addOwed bids for the turn of a reservation or a credit that is counted in cost instead of slots.
 func (b *bidder) addOwed() {
 	s := b.s
-	if b.bids[sharing.Reserved].Jobs != [sharing.Lengths]int64{} {
+	if b.bids[sharing.Reserved].Jobs != [headroom.Ranks]int64{} {
 		return
 	}
 
 	if _, ok := s.entitled(b.class, b.set); ok {
-		b.addGuess(sharing.Reserved, quick)
+		b.addGuess(sharing.Reserved, headroom.Short)
 	} else if s.turns.Owed(b.class, b.set) {
-		b.addGuess(sharing.Reserved, long)
+		b.addGuess(sharing.Reserved, headroom.Bulk)
 	}
 }
 
@@ -170,12 +171,12 @@ func (b *bidder) addUnseen() {
 		b.addGuess(sharing.Shared, admitted)
 	}
 	if s.sidelinedSets(class)>>b.set&1 == 1 {
-		b.addGuess(sharing.Overflow, long)
+		b.addGuess(sharing.Overflow, headroom.Bulk)
 	}
 }
 
 // addGuess bids for one job about whose tenant nothing is known.
-func (b *bidder) addGuess(priority sharing.Priority, l length) {
+func (b *bidder) addGuess(priority sharing.Priority, l headroom.Rank) {
 	bid := &b.bids[priority]
 	bid.Jobs[l]++
 	bid.Short = false

@@ -6,6 +6,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/sched/drr"
+	"github.com/fairlead/fairlead/cell/sched/headroom"
 )
 
 // waitPool represents the queues of a class that the same offer sets can run. Workers and bulkheads
@@ -160,7 +161,7 @@ func (ws *waitStats) presentSlots(set drr.SetID, class int) int64 {
 // waits despite them is waiting for a long job to finish. Absent slots do not count either: every
 // deploy leaves some behind, and they are no evidence that a worker has failed.
 func (c *workerPool) free() int64 {
-	if c.admits() < long {
+	if c.admits() < headroom.Bulk {
 		return 0
 	}
 	return max(0, c.slots-c.absent-c.taken())

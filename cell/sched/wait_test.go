@@ -10,6 +10,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/cause"
 	"github.com/fairlead/fairlead/cell/sched/drr"
+	"github.com/fairlead/fairlead/cell/sched/headroom"
 	"github.com/fairlead/fairlead/cell/sched/tree"
 	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/e2e/testenv"
@@ -261,7 +262,7 @@ func (d *waitModel) workersOf(it *Item) (all, free []*modelWorker) {
 		if inShard && w.ask.Classes[it.Lane.Class.Index()] &&
 			slices.Contains(w.operations, it.Operation) {
 			all = append(all, w)
-			if w.held < w.slots && d.workerPoolOf(w.ask.Offer, w.ask.Classes).admits() == long {
+			if w.held < w.slots && d.workerPoolOf(w.ask.Offer, w.ask.Classes).admits() == headroom.Bulk {
 				free = append(free, w)
 			}
 		}

@@ -3,6 +3,7 @@ package sched
 import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/sched/drr"
+	"github.com/fairlead/fairlead/cell/sched/headroom"
 )
 
 // workBudget counts the steps left at the current instant for work that grows with the number of
@@ -11,7 +12,7 @@ import (
 // the same instant and with the cell's lock held.
 type workBudget struct {
 	refiled    int // queues that enter or leave an offer set
-	classified int // queues reclassified after their operation's length changed
+	classified int // queues reclassified after their operation's rank changed
 	filled     int // lanes that join a rotation of short jobs
 	moved      int // key groups that earlier calls left to be woken or put to sleep
 	attributed int // queues updated after their budget became tight, relaxed or retired
@@ -78,13 +79,13 @@ func (s *Scheduler) refileQueues(op *operation) bool {
 
 // takeOver assigns a set ID to its new offer set, once every queue has left the old one.
 func (s *Scheduler) takeOver(set drr.SetID) {
-	for l := range long + 1 {
+	for l := range headroom.Bulk + 1 {
 		s.turns.CloseSet(rotation(set, l))
 	}
 	s.turns.CloseSet(aheadRotation(set))
 	must(s.turns.OpenSet(set))
 	s.offers.closing &^= 1 << set
-	s.headroom.stale = true // no short-job rotation could be opened in the meantime
+	s.headroom.stale = true // no rank rotation could be opened in the meantime
 	for _, op := range s.offers.sets[set].operations {
 		s.refileLater(op)
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/budget"
+	"github.com/fairlead/fairlead/cell/sched/headroom"
 	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/e2e/testenv"
 )
@@ -58,11 +59,11 @@ func (x *manyTenants) fillOfferSets() {
 func (x *manyTenants) states() []any {
 	type state struct {
 		sets, active uint64
-		length       length
+		rank         headroom.Rank
 		shared, own  *waitAccumulator
 		booked       int
 		claimed      bool
-		short        [tiers]bool
+		short        [heldRanks]bool
 	}
 	all := make([]any, len(x.ids))
 	for i, id := range x.ids {
@@ -72,13 +73,13 @@ func (x *manyTenants) states() []any {
 		}
 		q := j.group.queue
 		st := state{
-			sets: q.sets, active: q.lane.active, length: q.length, shared: q.shared, own: q.own,
+			sets: q.sets, active: q.lane.active, rank: q.rank, shared: q.shared, own: q.own,
 		}
 		st.claimed = q.claim != nil
 		if st.claimed {
 			st.booked = q.claim.attributed
 		}
-		for l := range long {
+		for l := range headroom.Bulk {
 			st.short[l] = q.lane.node().Active(rotation(1, l))
 		}
 		all[i] = st
@@ -109,14 +110,14 @@ func TestWorkOfAnInstantIsBounded(t *testing.T) {
 					})
 				}
 			},
-			cause: func(x *manyTenants) { x.openShort(1, quick) },
+			cause: func(x *manyTenants) { x.openRank(1, headroom.Short) },
 		},
 		"the first job of an operation ends": {
 			prepare: func(x *manyTenants) {
 				x.offer = x.openAll("many")
 				x.operation("many").tried = true
 				for _, q := range x.operation("many").queues {
-					x.setLength(q, quiet)
+					x.setRank(q, headroom.Quiet)
 				}
 			},
 			cause: func(x *manyTenants) {
@@ -217,7 +218,7 @@ func TestOpeningMissesNoQueue(t *testing.T) {
 					Tenant: lane().Tenant, Weight: 1000, Groups: rng.Uint64N(2),
 				})
 			case 2:
-				x.openShort(1+OffersMax-2, quiet)
+				x.openRank(1+OffersMax-2, headroom.Quiet)
 			case 3:
 				x.Suspend(lane())
 			case 4, 5:

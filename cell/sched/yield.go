@@ -7,6 +7,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/sched/drr"
+	"github.com/fairlead/fairlead/cell/sched/headroom"
 	"github.com/fairlead/fairlead/cell/sched/tree"
 )
 
@@ -108,7 +109,7 @@ func (ys *Yields) handedOver(c cell.Class, set drr.SetID) (tree.Pick[*tenant], *
 		}
 		l := t.lanes[c.Index()]
 		if l != nil && l.active>>set&1 == 1 && s.runnableIn(l, h.ofLarge) > 0 {
-			j := l.best(set, s.offers.sets[set].operations, long)
+			j := l.best(set, s.offers.sets[set].operations, headroom.Bulk)
 			return tree.Pick[*tenant]{Lane: s.nodeOf(j), Tier: tree.TierShared}, j
 		}
 	}
@@ -181,7 +182,7 @@ func (ys *Yields) claims() []*yieldClaim {
 			c := yieldClaim{id: cell.Lane{Tenant: l.owner.node.ID(), Class: l.class}, lane: l}
 			for sets := l.active & s.offers.live; sets != 0; sets &= sets - 1 {
 				set := first(sets)
-				j := l.best(set, s.offers.sets[set].operations, long)
+				j := l.best(set, s.offers.sets[set].operations, headroom.Bulk)
 				if j != nil && s.now.Sub(j.since()) >= s.cfg.YieldAfter {
 					c.sets, c.since = c.sets|1<<set, sooner(c.since, j.since())
 				}

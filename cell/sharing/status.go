@@ -8,10 +8,6 @@ import (
 	"github.com/fairlead/fairlead/cell/sched/headroom"
 )
 
-// Lengths is the number of job lengths that the scheduler distinguishes. Each needs more free slots
-// than the one before it, and a job of length 0 may take any slot.
-const Lengths = headroom.Ranks
-
 // WatchMax is the longest that a cell waits before it sends an unchanged status.
 const WatchMax = time.Second
 
@@ -61,8 +57,8 @@ type BidKey struct {
 // Bid asks for slots on behalf of some of a cell's tenants.
 type Bid struct {
 	BidKey
-	// Jobs estimates the runnable jobs of each length.
-	Jobs [Lengths]int64
+	// Jobs estimates the runnable jobs of each rank.
+	Jobs [headroom.Ranks]int64
 	// Short is set if the jobs are known to be short, and Instant if they are so short
 	// that they need prefetch.
 	Short, Instant bool
@@ -174,8 +170,8 @@ func (s *Status) AppendNewBids(keys []BidKey, old *Status) []BidKey {
 
 // sameKinds reports whether two bids differ only in their amounts.
 func sameKinds(a, b Bid) bool {
-	for length := range Lengths {
-		if (a.Jobs[length] > 0) != (b.Jobs[length] > 0) {
+	for rank := range headroom.Ranks {
+		if (a.Jobs[rank] > 0) != (b.Jobs[rank] > 0) {
 			return false
 		}
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/fairlead/fairlead/cell/sharing"
 )
 
-const longest = sharing.Lengths - 1
+const longest = len(sharing.Bid{}.Jobs) - 1
 
 var offer = Offer{Operations: []cell.Operation{"export"}, Classes: [2]bool{true, true}}
 

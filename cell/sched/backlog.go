@@ -7,11 +7,6 @@ import (
 	"github.com/fairlead/fairlead/cell/sched/headroom"
 )
 
-// quietJobs is how many jobs, waiting or running, a lane may have without being backlogged. A lane
-// that had more than this many waiting stays backlogged until its queue is empty, so that the last
-// jobs of many floods do not take the headroom.
-const quietJobs = headroom.QuietJobs
-
 // queuesSized is the number of a lane's queues that are checked for workers. Further ones count as
 // having some, so that dispatch takes constant time.
 const queuesSized = 16
@@ -26,7 +21,7 @@ func (s *Scheduler) noteArrival(q *queue) {
 		s.endBacklog(l) // its workers have left, which updates no lane
 	}
 	s.renewReservation(l.owner.node)
-	s.updateQuiet(l.owner)
+	s.classifyTenant(l.owner)
 }
 
 // eligibleJobs returns the number of a lane's waiting jobs that compete for slots: those that are not
@@ -49,7 +44,7 @@ func (s *Scheduler) eligibleJobs(l *lane) int64 {
 func (s *Scheduler) updateSize(l *lane) {
 	waiting := s.eligibleJobs(l)
 	jobs := waiting + l.held()
-	if waiting == 0 || !l.deep && jobs <= quietJobs {
+	if waiting == 0 || !l.deep && jobs <= headroom.QuietJobs {
 		s.endBacklog(l)
 		return
 	}
@@ -59,7 +54,7 @@ func (s *Scheduler) updateSize(l *lane) {
 		s.headroom.backlogs++
 	}
 	l.peak = max(l.peak, jobs)
-	l.deep = l.deep || waiting > quietJobs
+	l.deep = l.deep || waiting > headroom.QuietJobs
 }
 
 // endBacklog marks a lane as no longer backlogged.
@@ -71,29 +66,29 @@ func (s *Scheduler) endBacklog(l *lane) {
 	}
 }
 
-// size returns the length of the lane's next lease. It differs from the lane's rank
+// size returns the rank of the lane's next lease. It differs from the lane's rank
 // for a backlog's first job, which may start like a quiet one.
-func (l *lane) size() length {
+func (l *lane) size() headroom.Rank {
 	switch {
 	case l.overflow || l.large:
-		return long
+		return headroom.Bulk
 	case l.backlogged:
-		return max(bursty, l.rank)
+		return max(headroom.Burst, l.rank)
 	}
-	return quiet
+	return headroom.Quiet
 }
 
 // sizeOfHeld is like lane.size for a lease that an earlier leader granted.
-func sizeOfHeld(t *tenant, class int) length {
-	if l := t.lanes[class]; t.taken()[class] < quietJobs && (l == nil || !l.backlogged) {
-		return quiet
+func sizeOfHeld(t *tenant, class int) headroom.Rank {
+	if l := t.lanes[class]; t.taken()[class] < headroom.QuietJobs && (l == nil || !l.backlogged) {
+		return headroom.Quiet
 	}
-	return long
+	return headroom.Bulk
 }
 
-// updateQuiet reclassifies the queues of a tenant's lanes whose standing has changed, or that
+// classifyTenant reclassifies the queues of a tenant's lanes whose standing has changed, or that
 // have crossed their reservations.
-func (s *Scheduler) updateQuiet(t *tenant) {
+func (s *Scheduler) classifyTenant(t *tenant) {
 	for _, l := range t.lanes {
 		if l != nil && s.headroomEnabled() {
 			s.updateSize(l)
@@ -123,7 +118,7 @@ func (s *Scheduler) updateQuiet(t *tenant) {
 			t.large != wasLarge {
 			l.rank, l.belowReservation, l.letsPass = rank, below, letsPass
 			for _, q := range l.queues {
-				s.setLength(q, s.classifyLength(q))
+				s.setRank(q, s.classifyQueue(q))
 			}
 		}
 	}
@@ -135,7 +130,7 @@ func (s *Scheduler) heldChanged(t *tenant) {
 		return
 	}
 	s.countInOrganization(t)
-	s.updateQuiet(t)
+	s.classifyTenant(t)
 	s.updateReservation(t.node)
 }
 

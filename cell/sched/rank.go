@@ -4,40 +4,30 @@ import (
 	"github.com/fairlead/fairlead/cell/sched/headroom"
 )
 
-// length ranks a job by the free slots that it may take.
-type length = headroom.Rank
+// heldRanks is the number of ranks for which slots are held.
+const heldRanks = int(headroom.Bulk)
 
-const (
-	quick  = headroom.Short
-	quiet  = headroom.Quiet
-	bursty = headroom.Burst
-	long   = headroom.Bulk
-)
-
-// tiers is the number of lengths for which slots are held.
-const tiers = int(long)
-
-// classifyLength returns the length of a queue's jobs. It follows from the size of their tenant. A
+// classifyQueue returns the rank of a queue's jobs. It follows from the size of their tenant. A
 // run time only decides whether a small tenant may use the slot for short jobs.
-func (s *Scheduler) classifyLength(q *queue) length {
+func (s *Scheduler) classifyQueue(q *queue) headroom.Rank {
 	l := q.lane
 	switch {
 	case l.overflow || !s.headroomEnabled():
-		return quick // the length is unused in this case
+		return headroom.Short // the rank is unused in this case
 	case l.belowReservation:
-		return quick // other quiet jobs may not take reserved slots
+		return headroom.Short // other quiet jobs may not take reserved slots
 	case !l.owner.large && s.instant(l.owner, q.operation):
-		return quick // a few milliseconds' worth of them would otherwise pass for a burst
+		return headroom.Short // a few milliseconds' worth of them would otherwise pass for a burst
 	case s.passes(q):
-		return bursty
-	case l.rank > quiet || l.owner.large:
-		return max(quiet, l.rank)
+		return headroom.Burst
+	case l.rank > headroom.Quiet || l.owner.large:
+		return max(headroom.Quiet, l.rank)
 	case s.expectShort(l.owner, q.operation):
-		return quick
+		return headroom.Short
 	case !q.operation.tried:
-		return quick // otherwise a short operation could never show that it is short
+		return headroom.Short // otherwise a short operation could never show that it is short
 	}
-	return quiet
+	return headroom.Quiet
 }
 
 // reclassifyAll has later calls reclassify every queue of an operation.
@@ -58,34 +48,34 @@ func (s *Scheduler) catchUp() {
 		for op.unclassified = min(op.unclassified, len(op.queues)); op.unclassified > 0 && *n > 0; *n-- {
 			op.unclassified--
 			q := op.queues[op.unclassified]
-			s.updateQuiet(q.lane.owner)
-			s.setLength(q, s.classifyLength(q))
+			s.classifyTenant(q.lane.owner)
+			s.setRank(q, s.classifyQueue(q))
 		}
 		if op.unclassified == 0 {
 			k.classifying.pop()
 		}
 	}
-	s.fillShort()
+	s.fillRotations()
 }
 
-// reclassify recomputes the length of a tenant's queues of an operation, which may be nil.
+// reclassify recomputes the rank of a tenant's queues of an operation, which may be nil.
 func (s *Scheduler) reclassify(t *tenant, op *operation) {
 	for _, l := range t.lanes {
 		if l == nil || op == nil {
 			continue
 		}
 		for q := l.queue(op); q != nil; q = q.sibling {
-			s.setLength(q, s.classifyLength(q))
+			s.setRank(q, s.classifyQueue(q))
 		}
 	}
 }
 
-// setLength sets a queue's length and updates its lane's short-job rotations.
-func (s *Scheduler) setLength(q *queue, l length) {
-	if q.length == l {
+// setRank sets a queue's rank and updates its lane's rank rotations.
+func (s *Scheduler) setRank(q *queue, l headroom.Rank) {
+	if q.rank == l {
 		return
 	}
-	q.length = l
+	q.rank = l
 	q.reindex()
 	for sets := q.lane.active & q.sets; sets != 0; sets &= sets - 1 {
 		s.refresh(q.lane, first(sets))

@@ -17,8 +17,8 @@ func (s *Scheduler) grant(j *job, ask Ask, pick tree.Pick[*tenant], turns drr.Se
 	s.turns.ChargeTurn(pick, turns, cost, turn)
 
 	l := j.group.queue.lane
-	size, ofFlood, reserved := l.size(), l.large || l.overflow, l.belowReservation
-	passed := s.passes(j.group.queue)
+	size, ofFlood, reserved := l.rankOfRest(), l.floods() || l.overflow, l.access.Reserved
+	passed := l.access.LetsPass && l.access.Passes(s.describeQueue(j.group.queue))
 	if passed {
 		size, ofFlood = headroom.Burst, false
 	}

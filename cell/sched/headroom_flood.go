@@ -31,7 +31,7 @@ type organizationPart struct {
 }
 
 // floods reports whether a lane, which may be nil, is a large flood.
-func (l *lane) floods() bool { return l != nil && l.large }
+func (l *lane) floods() bool { return l != nil && l.size == headroom.LargeFlood }
 
 // held returns the shared slots that the lane's tenant holds in the lane's class.
 func (l *lane) held() int64 { return int64(l.owner.taken()[l.class.Index()]) }
@@ -63,8 +63,7 @@ func (s *Scheduler) vacantFor(l *lane) int64 {
 	return vacant
 }
 
-// weightless reports whether a tenant or its organization has weight zero. It has no share, so any
-// backlog of its jobs counts as a large flood.
+// weightless reports whether a tenant or its organization has weight zero.
 func (s *Scheduler) weightless(t *tenant) bool {
 	if id := t.node.Organization(); id != "" {
 		if policy, ok := s.tree.Organization(id); ok && policy.Weight == 0 {
@@ -72,20 +71,6 @@ func (s *Scheduler) weightless(t *tenant) bool {
 		}
 	}
 	return t.node.Weight() == 0
-}
-
-// updateFlood decides whether a lane floods, and updates the sums.
-func (s *Scheduler) updateFlood(l *lane) {
-	slots, was := s.slotsOf(l), l.flood
-	l.flood = headroom.IsFlood(l.peak, slots)
-	l.large = headroom.IsLargeFlood(l.peak, slots) || l.backlogged && s.weightless(l.owner)
-	if l.flood && !was {
-		// Its first jobs were taken for a burst.
-		for _, d := range s.headroom.demands {
-			d.need.Release(float64(l.held()))
-		}
-	}
-	s.countBacklog(l)
 }
 
 // countBacklog replaces a lane's contribution to the sums of backlogs.
@@ -123,10 +108,10 @@ func (s *Scheduler) noteFloodSlots(set drr.SetID) {
 }
 
 func (s *Scheduler) backlogPartOf(l *lane) backlogPart {
-	if !l.backlogged || l.active == 0 || l.owner.blocked() {
+	if !l.backlogged() || l.active == 0 || l.owner.blocked() {
 		return backlogPart{}
 	}
-	if !l.flood {
+	if l.size == headroom.SmallBurst {
 		return backlogPart{sets: l.active, inSets: headroom.Backlogs{Bursts: 1}}
 	}
 
@@ -215,30 +200,16 @@ func (s *Scheduler) siblingsOf(l *lane) (floods headroom.Backlogs, taken int64) 
 	return floods, use.held - floods.Held - l.held()
 }
 
-// standingOf returns the rank of a lane's jobs by the lane's size alone, and whether the lane
-// goes ahead of the floods.
-func (s *Scheduler) standingOf(l *lane) (rank headroom.Rank, ahead bool) {
-	standing := headroom.Behind
-	if !l.large {
-		use := headroom.Tenant{Peak: l.peak, Held: l.held(), Share: s.shareOf(l)}
-		_, use.Siblings = s.siblingsOf(l)
-		if h := l.owner.holder; h != nil {
-			use.Started = h.started
-		}
-		standing = s.slotPoolOf(l).Standing(use)
+// standingOf returns how a lane competes with the floods.
+func (s *Scheduler) standingOf(l *lane) headroom.Standing {
+	if l.floods() {
+		return headroom.Behind
 	}
 
-	firstSlot := l.held() == 0 && s.headroom.crowding.admits(l.owner)
-	switch {
-	case !l.backlogged || firstSlot:
-		rank = headroom.Quiet
-	case standing == headroom.Behind:
-		rank = headroom.Bulk
-	default:
-		rank = headroom.Burst
+	use := headroom.Tenant{Peak: l.backlog.Peak(), Held: l.held(), Share: s.shareOf(l)}
+	_, use.Siblings = s.siblingsOf(l)
+	if h := l.owner.holder; h != nil {
+		use.Started = h.started
 	}
-	if l.owner.large {
-		rank = s.rankOfLarge(l, rank)
-	}
-	return rank, standing == headroom.Ahead
+	return s.slotPoolOf(l).Standing(use)
 }

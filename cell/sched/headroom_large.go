@@ -15,7 +15,7 @@ func (s *Scheduler) updateLarge(t *tenant) {
 	for _, l := range t.lanes {
 		if l != nil {
 			slots = max(slots, s.slotsOf(l))
-			large = large || l.large
+			large = large || l.floods()
 		}
 	}
 
@@ -52,22 +52,6 @@ func (s *Scheduler) markLarge(h *holder) {
 	}
 	clear(h.small)
 	h.small = h.small[:0]
-}
-
-// rankOfLarge returns the rank of a large tenant's jobs in a lane that would otherwise have rank.
-//
-// The lane may always run one job, or another tenant's hang would stop it. That job takes the last
-// slot only if no other is held, and the tenant has none yet.
-func (s *Scheduler) rankOfLarge(l *lane, rank headroom.Rank) headroom.Rank {
-	switch {
-	case rank == headroom.Bulk:
-		return headroom.Bulk
-	case l.held() > 0 && s.aboveFloor(l.active) <= 0:
-		return headroom.Bulk
-	case l.owner.taken() != [2]int32{} || s.keptFor(l) > 1:
-		return headroom.Burst
-	}
-	return rank
 }
 
 // aboveFloor returns how many more slots of the offer sets' workers large tenants may take. It is

@@ -97,7 +97,7 @@ func (s *Scheduler) refresh(l *lane, set drr.SetID) {
 	o := s.offers.sets[set]
 	switch {
 	case !o.ahead:
-	case l.ahead && l.active>>set&1 == 1:
+	case l.access.Ahead && l.active>>set&1 == 1:
 		s.turns.Activate(l.node(), aheadRotation(set))
 	default:
 		s.turns.Deactivate(l.node(), aheadRotation(set))

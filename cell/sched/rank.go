@@ -7,27 +7,85 @@ import (
 // heldRanks is the number of ranks for which slots are held.
 const heldRanks = int(headroom.Bulk)
 
-// classifyQueue returns the rank of a queue's jobs. It follows from the size of their tenant. A
-// run time only decides whether a small tenant may use the slot for short jobs.
-func (s *Scheduler) classifyQueue(q *queue) headroom.Rank {
-	l := q.lane
-	switch {
-	case l.overflow || !s.headroomEnabled():
-		return headroom.Short // the rank is unused in this case
-	case l.belowReservation:
-		return headroom.Short // other quiet jobs may not take reserved slots
-	case !l.owner.large && s.instant(l.owner, q.operation):
-		return headroom.Short // a few milliseconds' worth of them would otherwise pass for a burst
-	case s.passes(q):
-		return headroom.Burst
-	case l.rank > headroom.Quiet || l.owner.large:
-		return max(headroom.Quiet, l.rank)
-	case s.expectShort(l.owner, q.operation):
-		return headroom.Short
-	case !q.operation.tried:
-		return headroom.Short // otherwise a short operation could never show that it is short
+// classifyTenant describes a tenant's lanes to package headroom, and applies the ranks that result.
+func (s *Scheduler) classifyTenant(t *tenant) {
+	if !s.headroomEnabled() {
+		s.classifyLanes(t)
+		return
 	}
-	return headroom.Quiet
+
+	for _, l := range t.lanes {
+		if l != nil {
+			l.backlog.Observe(s.eligibleJobs(l), l.held())
+			s.updateSize(l)
+		}
+	}
+	s.updateLarge(t)
+	s.classifyLanes(t)
+}
+
+func (s *Scheduler) classifyLanes(t *tenant) {
+	for _, l := range t.lanes {
+		if l != nil {
+			facts := s.describeLane(l)
+			s.setAccess(l, facts.Classify())
+		}
+	}
+}
+
+func (s *Scheduler) describeLane(l *lane) headroom.Lane {
+	t := l.owner
+	facts := headroom.Lane{
+		Size: l.size, Standing: s.standingOf(l), Crowding: s.headroom.crowding, Held: l.held(),
+		Reserved: s.unheld(t.node, l.class.Index()) > 0, Large: t.large,
+	}
+	if !t.large {
+		return facts
+	}
+
+	facts.AboveFloor = s.aboveFloor(l.active)
+	facts.Kept = s.keptFor(l)
+	facts.Queues = int64(len(l.queues))
+	if h := t.holder; h != nil {
+		facts.TenantHeld = int64(h.taken[0] + h.taken[1])
+		facts.Passed = h.passed
+		facts.Short = h.short
+	}
+	return facts
+}
+
+// setAccess moves a lane and its queues to the rotations that an access gives them.
+func (s *Scheduler) setAccess(l *lane, access headroom.Access) {
+	if l.access.Ahead != access.Ahead {
+		l.access.Ahead = access.Ahead
+		for sets := l.active; sets != 0; sets &= sets - 1 {
+			s.refresh(l, first(sets))
+		}
+	}
+
+	if l.access != access {
+		l.access = access
+		for _, q := range l.queues {
+			s.setRank(q, s.classifyQueue(q))
+		}
+	}
+}
+
+// classifyQueue returns the rank of a queue's jobs.
+func (s *Scheduler) classifyQueue(q *queue) headroom.Rank {
+	if q.lane.overflow || !s.headroomEnabled() {
+		return headroom.Short // the rank is unused in this case
+	}
+	return q.lane.access.RankOf(s.describeQueue(q))
+}
+
+func (s *Scheduler) describeQueue(q *queue) headroom.Queue {
+	ran, known := s.typical(q.lane.owner, q.operation)
+	return headroom.Queue{
+		Short: known && s.isShort(ran), Instant: known && ran <= instantMax,
+		Untried:  !q.operation.tried,
+		Everyday: known && s.isShort(ran) && q.lane.owner.countOf(q.operation.name).long == 0,
+	}
 }
 
 // reclassifyAll has later calls reclassify every queue of an operation.

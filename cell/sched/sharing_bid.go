@@ -92,11 +92,11 @@ func (b *bidder) addLane(l *lane) {
 // priorityOf returns a lane's priority, and for about how many jobs that holds.
 func (s *Scheduler) priorityOf(l *lane) (sharing.Priority, int64) {
 	switch {
-	case l.belowReservation:
+	case l.access.Reserved:
 		return sharing.Reserved, max(1, int64(s.unheld(l.owner.node, l.class.Index())/slotRate))
 	case s.weightless(l.owner):
 		return sharing.Leftover, math.MaxInt32
-	case l.ahead && s.headroomEnabled():
+	case l.access.Ahead && s.headroomEnabled():
 		share := min(s.shareOf(l), float64(s.slotsOf(l)))
 		return sharing.Ahead, max(1, int64(share)-l.held())
 	default:
@@ -117,9 +117,9 @@ func (b *bidder) addQueue(bid *sharing.Bid, q *queue, jobs, jobsMax int64) int64
 	if !instant {
 		jobs = min(jobs, jobsMax)
 	}
-	if b.s.headroomEnabled() && q.rank < q.lane.size() && !q.lane.belowReservation {
+	if b.s.headroomEnabled() && q.rank < q.lane.rankOfRest() && !q.lane.access.Reserved {
 		// Only the first job of a backlog or of an operation gets that rank.
-		bid.Jobs[q.lane.size()] += max(0, jobs-1)
+		bid.Jobs[q.lane.rankOfRest()] += max(0, jobs-1)
 		bid.Jobs[q.rank] += min(1, jobs)
 	} else {
 		bid.Jobs[q.rank] += jobs

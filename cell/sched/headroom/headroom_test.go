@@ -93,7 +93,7 @@ func TestNeedLearnsFromOneBurst(t *testing.T) {
 	for _, size := range []int{1, 5, 20, 100} {
 		var n Need
 		runBursts(&n, 1, size)
-		if got := Size(n.Slots(), 0); got < int64(size) {
+		if got := FreeFor(n.Slots(), 0); got < int64(size) {
 			t.Errorf("got %d slots after a burst of %d, want at least as many", got, size)
 		}
 	}
@@ -141,7 +141,7 @@ func TestWithin(t *testing.T) {
 func TestSizeCountsOnWholeReleasesOnly(t *testing.T) {
 	const need = 3.22 // just enough for a sixth slot
 	for released, want := range map[float64]int64{0: 6, 0.05: 6, 1: 4} {
-		if got := Size(need, released); got != want {
+		if got := FreeFor(need, released); got != want {
 			t.Errorf("got %d slots with %v about to be released, want %d", got, released, want)
 		}
 	}

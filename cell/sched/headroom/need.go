@@ -88,12 +88,12 @@ func (n *Need) Free(now cell.Instant, s Settings) (int64, cell.Instant) {
 	if run > 0 && run <= 2*s.StartWithin && gap <= s.StartWithin {
 		return 1, expires
 	}
-	return Size(n.slots, n.releases.Within(now, s.StartWithin)), expires
+	return FreeFor(n.slots, n.releases.Within(now, s.StartWithin)), expires
 }
 
-// Size returns the slots to leave free for a need, if floods are about to release some. It adds the
+// FreeFor returns the slots to leave free for a need, if floods are about to release some. It adds the
 // square root for uneven arrivals, and is at least one. A fraction of a release starts no job.
-func Size(need, released float64) int64 {
+func FreeFor(need, released float64) int64 {
 	need = max(0, need-math.Floor(released))
 	return max(1, int64(math.Ceil(need+math.Sqrt(need))))
 }

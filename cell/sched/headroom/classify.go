@@ -1,0 +1,138 @@
+package headroom
+
+// This file gives every waiting job its rank, in two steps. [Lane.Classify] looks at a tenant's
+// jobs in one class, and [Access.RankOf] adds what is known about one operation.
+
+// Crowding says whose first jobs may use held slots. Any backlog gets its first slot at once,
+// unless there are enough backlogs to fill the headroom that way.
+type Crowding uint8
+
+// The degrees of crowding.
+const (
+	Uncrowded Crowding = iota // there is at most one backlog for every two slots
+	Crowded                   // there are more, so they all wait for their turns
+	// Squeezed is like Crowded, but large tenants hold half of the slots. The others may be
+	// backlogged only because of that, and must not be kept out of the floor.
+	Squeezed
+)
+
+// CrowdingOf returns the crowding of some slots, of which large tenants hold some.
+func CrowdingOf(backlogs, large, slots int64) Crowding {
+	switch {
+	case 2*backlogs <= slots:
+		return Uncrowded
+	case 2*large >= slots:
+		return Squeezed
+	}
+	return Crowded
+}
+
+// Lane describes a tenant's waiting jobs in one class.
+type Lane struct {
+	Size     Size
+	Standing Standing
+	Crowding Crowding
+	// Held counts the tenant's slots in this class.
+	Held int64
+	// Reserved is set while the tenant holds fewer slots than it has reserved.
+	Reserved bool
+
+	// Large is set if the tenant is large. The remaining fields matter only then.
+	Large bool
+	// TenantHeld counts its slots in both classes, and Passed those whose jobs passed its flood.
+	TenantHeld, Passed int64
+	Short, Queues      int64
+	// AboveFloor is the result of [Limits.AboveFloor].
+	AboveFloor int64
+	// Kept is the number of unreserved slots that the workers hold back.
+	Kept int64
+}
+
+// Access says which slots a lane's jobs may take.
+type Access struct {
+	// Rank applies unless [Access.RankOf] knows better.
+	Rank Rank
+	// Ahead is set if the lane goes before the floods.
+	Ahead bool
+	// LetsPass is set if a further everyday job may pass the tenant's flood.
+	LetsPass bool
+	// Large and Reserved repeat those of the [Lane].
+	Large, Reserved bool
+}
+
+// Classify returns the lane's access.
+func (l *Lane) Classify() Access {
+	return Access{
+		Rank: l.rank(), Ahead: l.Standing == Ahead, LetsPass: l.letsPass(),
+		Large: l.Large, Reserved: l.Reserved,
+	}
+}
+
+func (l *Lane) rank() Rank {
+	firstSlot := l.Held == 0 && (l.Crowding == Uncrowded || l.Crowding == Squeezed && !l.Large)
+	rank := Burst
+	switch {
+	case l.Size == NoBacklog || firstSlot:
+		rank = Quiet
+	case l.Standing == Behind:
+		return Bulk
+	}
+
+	// A large tenant may always run one job in each class, or another tenant's hang would stop it.
+	// That job takes the last slot only if no other is held, and the tenant has none yet.
+	switch {
+	case !l.Large:
+		return rank
+	case l.Held > 0 && l.AboveFloor <= 0:
+		return Bulk
+	case l.TenantHeld > 0 || l.Kept > 1:
+		return Burst
+	}
+	return rank
+}
+
+func (l *Lane) letsPass() bool {
+	return l.Size == LargeFlood && l.Queues > 1 && 4*l.Short < l.Held &&
+		(l.Passed == 0 || l.AboveFloor > 0)
+}
+
+// Queue describes a lane's waiting jobs of one operation.
+type Queue struct {
+	// Short is set if the tenant's jobs of the operation have been short, and Instant if they have
+	// taken only a few milliseconds. Untried is set if no tenant has started one yet.
+	Short, Instant, Untried bool
+	// Everyday is set unless the operation is the tenant's bulk work.
+	Everyday bool
+}
+
+// Passes reports whether a queue's jobs pass their tenant's flood.
+func (a Access) Passes(q Queue) bool { return a.LetsPass && a.Rank == Bulk && q.Everyday }
+
+// RankOf returns the rank of a queue's jobs. It follows from the size of their tenant. A run time
+// only decides whether a small tenant may use the slot for short jobs.
+func (a Access) RankOf(q Queue) Rank {
+	switch {
+	case a.Reserved:
+		return Short // other quiet jobs may not take reserved slots
+	case q.Instant && !a.Large:
+		return Short // a few milliseconds' worth of them would otherwise pass for a burst
+	case a.Passes(q):
+		return Burst
+	case a.Rank > Quiet || a.Large:
+		return max(Quiet, a.Rank)
+	case q.Short || q.Untried:
+		return Short // an untried operation could otherwise never show that it is short
+	}
+	return Quiet
+}
+
+// RankOfRest returns the rank of a lane's jobs after the first, which may start like a quiet one.
+func (a Access) RankOfRest(size Size) Rank {
+	if size == LargeFlood {
+		return Bulk
+	}
+	if size == NoBacklog {
+		return Quiet
+	}
+	return max(Burst, a.Rank)
+}

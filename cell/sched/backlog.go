@@ -21,6 +21,10 @@ func (s *Scheduler) noteArrival(q *queue) {
 		s.endBacklog(l) // its workers have left, which updates no lane
 	}
 	s.renewReservation(l.owner.node)
+	if !q.bulk && headroom.IsFlood(l.waitingFor(q.operation), s.slotsOf(l)) {
+		q.bulk = true
+		s.setRank(q, s.classifyQueue(q))
+	}
 	s.classifyTenant(l.owner)
 }
 
@@ -38,6 +42,23 @@ func (s *Scheduler) eligibleJobs(l *lane) int64 {
 		}
 	}
 	return jobs
+}
+
+// besideOwnFlood reports whether a lane's tenant has a large flood, and the lane has only a few jobs
+// apart from it. A flood that is spread over many operations has no such jobs.
+func (s *Scheduler) besideOwnFlood(l *lane) bool {
+	t := l.owner
+	if !t.lanes[0].floods() && !t.lanes[1].floods() {
+		return false
+	}
+
+	var bulk int64
+	for _, q := range l.queues[:min(len(l.queues), queuesSized)] {
+		if q.bulk && !q.paused && q.sets&s.offers.live != 0 {
+			bulk += int64(q.size)
+		}
+	}
+	return (bulk > 0 || !l.floods()) && !headroom.IsFlood(s.eligibleJobs(l)-bulk, s.slotsOf(l))
 }
 
 // updateSize classifies a lane's backlog, and updates the sums.

@@ -295,7 +295,7 @@ func (bs *Budgets) freeAt(b *localBudget) cell.Instant {
 func (bs *Budgets) firstIn(b *localBudget, force bool) (t waitlistTurn, undecided bool) {
 	for l := &b.waitlist; l.queues > 0; {
 		pick, _ := l.tree.Next(bs.s.now, cell.ClassInteractive, allMembers)
-		c := pick.Lane.Value.best(func(*claim) bool { return true })
+		c := bs.s.nextClaim(pick.Lane.Value, func(*claim) bool { return true })
 		switch {
 		case c == nil && (!force || !bs.move()):
 			return t, true
@@ -375,7 +375,7 @@ func (bs *Budgets) nextFor(
 		if !ok {
 			return waitlistTurn{}, budget.Never
 		}
-		c := pick.Lane.Value.best(passes)
+		c := bs.s.nextClaim(pick.Lane.Value, passes)
 		switch {
 		case c != nil && bs.eligible(c):
 			return waitlistTurn{c, b, pick}, bs.capacityAt(b, nil, units+bs.unitsOf(c, b))

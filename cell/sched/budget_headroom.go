@@ -58,20 +58,24 @@ func (s *Scheduler) headroomBeside(b *localBudget, t *tenant) (int64, cell.Insta
 // idleFloorBeside returns the units of the floor that the tenants other than t and the floods do
 // not hold at the moment.
 func (s *Scheduler) idleFloorBeside(b *localBudget, t *tenant) int64 {
-	h, settings := &b.headroom, s.headroomSettings()
-	if h.load == nil {
-		return 0
-	}
-
-	beside := s.loadBeside(h.load, t)
-	load := beside.Slots(s.now, h.began, settings)
-	floor := min(h.floor.Slots(load), b.unreserved()/2, settings.FloorMax(b.unreserved(), load))
-
-	others := h.others
+	floor, _ := s.floorBeside(b, t)
+	others := b.headroom.others
 	if u := b.users[t.node.ID()]; u != nil {
 		others -= u.unflooded
 	}
 	return floor - others
+}
+
+// floorBeside returns the floor and the load of the tenants other than t.
+func (s *Scheduler) floorBeside(b *localBudget, t *tenant) (floor int64, load float64) {
+	h, settings := &b.headroom, s.headroomSettings()
+	if h.load == nil {
+		return 1, 0
+	}
+
+	beside := s.loadBeside(h.load, t)
+	load = beside.Slots(s.now, h.began, settings)
+	return min(h.floor.Slots(load), b.unreserved()/2, settings.FloorMax(b.unreserved(), load)), load
 }
 
 // learnedBeside is like headroomBeside for the need that this leader has seen, without any limit.
@@ -108,9 +112,19 @@ func (s *Scheduler) unitsToLeave(b *localBudget, j *job, units int64) int64 {
 	}
 
 	held, _ := s.headroomBeside(b, j.owner)
-	peak := s.peakUnits(u, j, units)
+	backlog := s.backlogOf(b, j, units, u.held)
+	peak := backlog.Peak()
 	if held == 0 || peak <= headroom.QuietJobs*units {
 		return 0
+	}
+
+	pressure := s.pressureOnBudget(b, u, j, units)
+	if s.headroomSettings().Lends && pressure.Calm(b.unreserved()) {
+		if !headroom.IsLarge(u.held, b.unreserved()) {
+			return 0
+		}
+		floor, load := s.floorBeside(b, j.owner)
+		return max(0, min(floor, pressure.Unlent(load))-(b.meter.Used()-u.held))
 	}
 
 	pool := headroom.Pool{Slots: b.unreserved(), Flooded: float64(b.headroom.flooded)}
@@ -143,10 +157,48 @@ func (s *Scheduler) queuedLike(j *job) int64 {
 	return l.waitingFor(s.offers.latest(j.operation))
 }
 
-// peakUnits returns the most units that a tenant has held and waited for during its backlog. It
-// assumes that the waiting jobs take as many units as j.
-func (s *Scheduler) peakUnits(u *budgetUser, j *job, units int64) int64 {
-	return max(u.peak, u.held+units*s.queuedLike(j))
+// backlogOf returns the backlog of a job's lane in a budget, of which its tenant holds some units.
+// It assumes that the waiting jobs take as many units as j.
+func (s *Scheduler) backlogOf(b *localBudget, j *job, units, held int64) headroom.Backlog {
+	l := j.owner.lanes[j.class.Index()]
+	if l == nil {
+		return headroom.Backlog{}
+	}
+
+	backlog := l.inBudgets[b.ID]
+	if waiting := s.queuedLike(j); waiting > 0 {
+		backlog.Observe(units*waiting, held)
+	}
+	return backlog
+}
+
+// storeBacklog keeps a result of backlogOf for as long as the job's lane exists.
+func (b *localBudget) storeBacklog(j *job, backlog headroom.Backlog) {
+	switch l := j.owner.lanes[j.class.Index()]; {
+	case l == nil:
+	case backlog.Peak() == 0:
+		delete(l.inBudgets, b.ID)
+	case l.inBudgets == nil:
+		l.inBudgets = map[cell.BudgetID]headroom.Backlog{b.ID: backlog}
+	default:
+		l.inBudgets[b.ID] = backlog
+	}
+}
+
+// pressureOnBudget returns the pressure that a waiting job meets. Only its own tenant's jobs can be
+// excused, so any other long queue ends the calm.
+func (s *Scheduler) pressureOnBudget(
+	b *localBudget, u *budgetUser, j *job, units int64,
+) headroom.Pressure {
+	backlog := s.backlogOf(b, j, units, u.held)
+	pressure := backlog.Pressure()
+	pressure.Waiting += max(0, b.jobs-s.queuedLike(j))
+
+	size := backlog.Size(b.unreserved(), s.weightless(j.owner))
+	if headroom.IsThreat(size, j.owner.stalled(), u.held+units-1, b.unreserved()) {
+		pressure.Threats++
+	}
+	return pressure
 }
 
 // budgetShare returns the weighted part of a budget that a waiting job's tenant has among the
@@ -178,9 +230,9 @@ func (s *Scheduler) beginBudgetNeed(j *job, hold *budgetHold) {
 		u.started = 0
 	}
 	u.started += hold.units
-	u.peak = max(u.peak, u.held+behind*hold.units)
+	backlog := s.backlogOf(b, j, hold.units, u.held-hold.units)
 
-	hold.flood = headroom.IsFlood(u.peak, b.unreserved()) || s.weightless(j.owner)
+	hold.flood = headroom.IsFlood(backlog.Peak(), b.unreserved()) || s.weightless(j.owner)
 	if hold.flood {
 		b.headroom.flooded += hold.units
 	} else {
@@ -191,8 +243,9 @@ func (s *Scheduler) beginBudgetNeed(j *job, hold *budgetHold) {
 		hold.inflow = b.headroom.need.Inflow()
 	}
 	if behind == 0 {
-		u.peak = 0
+		backlog = headroom.Backlog{}
 	}
+	b.storeBacklog(j, backlog)
 }
 
 // inheritUnits counts units that a flood took under the previous leader.
@@ -214,7 +267,14 @@ func (s *Scheduler) endBudgetNeed(le *lease, hold budgetHold) {
 
 	h := &b.headroom
 	h.need.Release(float64(hold.units))
-	floodsNow := headroom.IsFlood(s.peakUnits(b.users[id], j, hold.units), b.unreserved())
+	u := b.users[id]
+	backlog := s.backlogOf(b, j, hold.units, u.held)
+	if s.headroomSettings().Lends {
+		backlog.Finish(u.jobs, b.unreserved()-b.meter.Used())
+		b.storeBacklog(j, backlog)
+	}
+
+	floodsNow := headroom.IsFlood(backlog.Peak(), b.unreserved())
 	switch {
 	case hold.flood:
 		h.flooded -= hold.units
@@ -222,7 +282,7 @@ func (s *Scheduler) endBudgetNeed(le *lease, hold budgetHold) {
 		h.floor.Relax()
 	case hold.inflow > 0:
 		h.others -= hold.units
-		b.users[id].unflooded -= hold.units
+		u.unflooded -= hold.units
 		if !floodsNow && !j.owner.departed() {
 			h.need.Learn(s.now, hold.inflow)
 			s.learnBudgetLoad(h, le, hold.beyond)

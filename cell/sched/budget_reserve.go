@@ -22,9 +22,8 @@ type budgetUser struct {
 	// reserved is its whole reservation, local the part that applies in this cell, and kept the
 	// unused part of that.
 	reserved, local, kept int64
-	// peak and started are those of headroom.Tenant, in units.
-	peak, started int64
-	unflooded     int64 // the units that it took while it was no flood
+	started               int64 // that of headroom.Tenant, in units
+	unflooded             int64 // the units that it took while it was no flood
 }
 
 func (u *budgetUser) used() int64 { return u.held + u.window.Units() }

@@ -59,6 +59,12 @@ func (s *Scheduler) block(t *tenant, blocked bool) {
 		s.tree.Release(t.node)
 	}
 	s.stats.noteTenant(t)
+
+	for _, l := range t.lanes {
+		if l != nil {
+			s.countPressure(l)
+		}
+	}
 }
 
 // blocked reports whether the tenant's running cap or start rate is reached.

@@ -66,6 +66,10 @@ func (s *Scheduler) checkBacklogs(f *violations) {
 	want := headroomState{organizations: map[cell.OrganizationID]organizationUse{}}
 	for _, lanes := range s.runnable.lanes {
 		for _, l := range lanes {
+			for sets := l.pressure.sets & l.active; sets != 0; sets &= sets - 1 {
+				want.pressure[first(sets)].Add(l.pressure.Pressure, 1)
+			}
+
 			part := l.backlogPart
 			for sets := part.sets & l.active; sets != 0; sets &= sets - 1 {
 				want.waiting[first(sets)] = want.waiting[first(sets)].Plus(part.inSets)
@@ -79,7 +83,7 @@ func (s *Scheduler) checkBacklogs(f *violations) {
 		}
 	}
 
-	if want.waiting != s.headroom.waiting {
+	if want.waiting != s.headroom.waiting || want.pressure != s.headroom.pressure {
 		f.add("the sums of backlogs differ from the runnable lanes' parts")
 	}
 	if counted := s.headroom.organizations; !maps.Equal(want.organizations, counted) {

@@ -50,7 +50,7 @@ const (
 	// IsolationBalanced keeps the floor. It lends the headroom above it to jobs that are expected
 	// to give their slots back in time.
 	IsolationBalanced Isolation = iota
-	// IsolationStrict lends the headroom to no backlog, so one that turns long cannot take it.
+	// IsolationStrict never lends held slots, so a tenant whose jobs turn long cannot keep them.
 	// Backlogs are then not prefetched.
 	IsolationStrict
 	// IsolationOff holds no slots back.

@@ -26,7 +26,8 @@
 //   - Core: scheduler.go, next*.go, grant.go, finish.go, restore.go, parts.go, config.go,
 //     policy.go, tenant.go and account.go.
 //   - Waiting jobs: a lane (lane.go) has a queue per operation (siblings.go), which holds key
-//     groups (keygroup.go) of jobs (item.go, priority.go).
+//     groups (keygroup.go) of jobs (item.go, priority.go). Its operations take turns
+//     (operationturns.go).
 //   - Blocking: key.go and pending.go (concurrency keys), caps.go, pause.go, suspend.go and
 //     restriction.go.
 //   - Workers and leases: offer.go, workerpool.go, shuffleshard.go and lease.go.
@@ -86,7 +87,7 @@
 //
 // The cost of a decision does not grow with the number of tenants or their backlogs. A class with a
 // full bulkhead is skipped with one comparison. A tenant without a runnable job for an offer set is
-// not in that set's rotation. A tenant's next job is the earliest of its queue heads. They are
+// not in that set's rotation. A tenant's next job is one of its queue heads. They are
 // compared directly if the lane or the offer has few operations, and otherwise found through an
 // index (see headindex.go).
 //

@@ -32,7 +32,7 @@ func (qy Query) Backlog(id cell.Lane) cell.Cost {
 // contendersMax limits the lanes that Forecast samples.
 const contendersMax = 1024
 
-// Forecast estimates the wait of a job added to the lane now, assuming that the lane is open and
+// Forecast estimates the time until a lane's backlog has started, assuming that it is open and
 // that all active tenants stay active. It divides the lane's backlog by the tenant's rate, which is
 // its reservation plus its weighted share of the class's spare slots. Organizations are ignored. It
 // returns false if cost is not slot time, there are no slots, the tenant has neither a reservation

@@ -18,7 +18,8 @@ const (
 // workers offered every operation. It returns at most n and at most [FrontMax], and grants nothing.
 // It omits jobs past their deadline, and jobs that a concurrency key blocks now or would block once
 // the earlier ones run. If many jobs block each other, the result may be incomplete. Under FIFO it
-// returns only paused and suspended jobs.
+// returns only paused and suspended jobs. It ignores the turns of operations, which depend on the
+// running jobs, so that two cells with the same queue agree.
 func (qy Query) Front(id cell.Lane, n int) []cell.JobID {
 	l := qy.s.findLane(id)
 	if l == nil || n <= 0 {

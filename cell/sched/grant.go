@@ -23,6 +23,7 @@ func (s *Scheduler) grant(j *job, ask Ask, pick tree.Pick[*tenant], turns drr.Se
 		size, ofFlood = headroom.Burst, false
 	}
 
+	s.noteTurn(j, drr.SetID(ask.Offer))
 	le := s.start(j)
 	le.size, le.ofFlood, le.reserved, le.passed = size, ofFlood, reserved, passed
 	le.large = ofFlood || reserved

@@ -71,19 +71,21 @@ func TestHangLeavesTheLastSlot(t *testing.T) {
 	}
 }
 
-func TestOtherClassOfALargeTenantTakesOneSlotOfTheFloor(t *testing.T) {
+func TestOtherClassOfALargeTenantLeavesTheCore(t *testing.T) {
 	sim := newSimulation(t, nil)
 	sim.addWorker(48, "export", "report")
 	sim.steadily(16, 120)
 	sim.hang("flood", 200*ms)
 	sim.steadily(16, 30)
 
-	before := sim.heldBy("flood")
 	for range 10 {
 		sim.submit(1, asInteractive(batchJob("flood", "export")), forever)
 		sim.steadily(16, 1)
 	}
-	sim.wantHeld("flood", before+1)
+	sim.wantHeld("flood", 48-17)
+	if waiting := sim.steadily(16, 60); waiting > 0 {
+		t.Errorf("%d jobs wait beside a hang in both classes", waiting)
+	}
 }
 
 func TestBacklogRunsBesideAHang(t *testing.T) {
@@ -306,10 +308,10 @@ func TestShortJobsPassTheirTenantsBacklog(t *testing.T) {
 			sim.runFor(time.Second)
 		}
 
-		// If they hang, they take at most a quarter of the tenant's slots.
+		// If they hang, they take at most half of the tenant's slots.
 		sim.submit(10, batchJob("flood", "notify"), forever)
 		sim.runFor(time.Minute)
-		if got := sim.startCount("notify") - 6; got < 1 || got > slots/4 {
+		if got := sim.startCount("notify") - 6; got < 1 || got > slots/2 {
 			t.Errorf("%d jobs that hang have passed the backlog on %d slots", got, slots)
 		}
 		sim.wantStartsAtOnce("other", 1, 1)

@@ -11,11 +11,12 @@ import (
 // updateLarge decides whether a tenant is large. Its lanes must be up to date.
 func (s *Scheduler) updateLarge(t *tenant) {
 	var slots int64
-	large := false
+	large, backlogged := false, false
 	for _, l := range t.lanes {
 		if l != nil {
 			slots = max(slots, s.slotsOf(l))
 			large = large || l.floods()
+			backlogged = backlogged || l.backlogged()
 		}
 	}
 
@@ -23,7 +24,8 @@ func (s *Scheduler) updateLarge(t *tenant) {
 		if slots > 0 {
 			h.slots = slots
 		}
-		large = large || headroom.IsLarge(int64(h.taken[0]+h.taken[1]), h.slots)
+		large = large || headroom.IsLarge(t.slotsHeld(), h.slots) ||
+			backlogged && headroom.IsLargeBacklog(t.slotsHeld(), h.slots)
 	}
 	if large == t.large {
 		return
@@ -54,16 +56,18 @@ func (s *Scheduler) markLarge(h *holder) {
 	h.small = h.small[:0]
 }
 
-// aboveFloor returns how many more slots of the offer sets' workers large tenants may take. It is
-// negative while they hold slots of the floor.
-func (s *Scheduler) aboveFloor(sets uint64) int64 {
-	slots := int64(headroom.Unlimited)
+// aboveFloor returns how many more slots of the offer sets' workers large tenants may take before
+// they reach the floor, and its core. The numbers are negative while they hold such slots.
+func (s *Scheduler) aboveFloor(sets uint64) (floor, core int64) {
+	floor, core = headroom.Unlimited, headroom.Unlimited
 	for _, d := range s.headroom.demands {
 		if (d.who.both|d.who.one)&sets != 0 {
-			slots = min(slots, d.Limits.AboveFloor(s.useOfWorkers(d.who)))
+			above := d.Limits.AboveFloor(s.useOfWorkers(d.who))
+			floor = min(floor, above)
+			core = min(core, above+d.Margin)
 		}
 	}
-	return slots
+	return floor, core
 }
 
 // keptFor returns the most unreserved slots that any of a lane's workers hold back.

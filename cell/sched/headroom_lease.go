@@ -14,7 +14,6 @@ import (
 type operationCount struct {
 	name   cell.Operation
 	leases int64
-	long   int64 // those that were not expected to be short, or have run too long for that
 }
 
 // countOf returns how many of the tenant's jobs of an operation hold shared slots.
@@ -48,11 +47,6 @@ func (h *holder) count(le *lease, by int64) {
 	}
 
 	h.operations[at].leases += by
-	if le.grows == 0 {
-		h.operations[at].long += by
-	} else {
-		h.short += by
-	}
 	if le.passed {
 		h.passed += by
 	}
@@ -71,6 +65,7 @@ func (s *Scheduler) beginMeasuring(le *lease) {
 	le.measured = true
 
 	t, op := le.job.owner, s.offers.latest(le.job.operation)
+	s.beginLoan(le, op)
 	le.large = le.large || t.large
 	le.rank = le.size
 	if s.expectShort(t, op) {
@@ -101,11 +96,10 @@ func (s *Scheduler) endMeasuring(le *lease) {
 		s.leases.growing.Remove(le)
 	}
 
-	h := le.job.owner.holder
+	t := le.job.owner
+	h, l := t.holder, t.lanes[le.class()]
 	h.count(le, -1)
-	if le.grows == 0 {
-		s.reviewPassing(le)
-	}
+	s.endLoan(le)
 	if !le.large {
 		moved := swapRemove(&h.small, le.smallAt)
 		moved.smallAt = le.smallAt
@@ -115,6 +109,7 @@ func (s *Scheduler) endMeasuring(le *lease) {
 	if d == nil {
 		return
 	}
+	s.creditIdleSlots(l, d)
 	d.need.Release(1)
 	if le.size == headroom.Bulk {
 		d.need.FloodReleased(s.now, s.now.Sub(le.granted))
@@ -136,7 +131,13 @@ func (s *Scheduler) learnDemand(le *lease, ran time.Duration, short bool) {
 	}
 
 	s.headroom.stale = true
-	if !le.reserved {
+	switch {
+	case le.reserved:
+	case le.passed:
+		// A flood leaves slots for its own tenant's everyday jobs as for a small tenant's.
+		d.load.Finish(s.now, s.headroomSettings(), 1, ran)
+		d.passing.Finish(s.now, s.headroomSettings(), 1, ran)
+	default:
 		s.addLoad(&d.load, t, 1, ran)
 	}
 
@@ -171,16 +172,8 @@ func (s *Scheduler) promoteLeases() {
 		}
 
 		s.leases.growing.Remove(le)
-		t := le.job.owner
 		s.countInPool(le, -1)
-		t.holder.count(le, -1)
 		le.grows, le.rank = 0, max(headroom.Quiet, le.rank)
-		t.holder.count(le, 1)
 		s.countInPool(le, 1)
-
-		if t.large {
-			s.classifyTenant(t)
-			s.reviewPassing(le)
-		}
 	}
 }

@@ -52,7 +52,7 @@ func (s *Scheduler) turnAhead(c cell.Class, set drr.SetID, admits headroom.Rank)
 	if !ok {
 		return pick, nil
 	}
-	return pick, pick.Lane.Value.lanes[c.Index()].best(set, o.operations, admits)
+	return pick, s.nextOf(pick.Lane.Value.lanes[c.Index()], set, admits)
 }
 
 // openRotation opens one of an offer set's further rotations, and begins to fill it.

@@ -70,7 +70,7 @@ func (qy Query) Outlook(it Item) Outlook {
 	}
 	sets := op.sets & s.offers.live & s.offers.of(l.shuffleShard())
 	j := job{
-		ID: it.ID, Seq: it.Seq, Created: it.Created, Priority: it.Priority,
+		ID: it.ID, Seq: it.Seq, Created: it.Created, Priority: it.Priority, operation: op,
 		extras: &extras{deadline: it.Deadline},
 	}
 	var worst Outlook
@@ -78,6 +78,9 @@ func (qy Query) Outlook(it Item) Outlook {
 		rate := q.pace.rate(s.now)
 		if rate == 0 || q.paused || sets == 0 || sets&^q.operation.sets != 0 {
 			continue // a worker that does not run this queue lets the job pass it
+		}
+		if s.alternates(&j, op, q) {
+			continue
 		}
 		ahead := q.unkeyed.aheadOf(&j)
 		if len(it.Keys) == 1 {

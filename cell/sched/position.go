@@ -13,15 +13,40 @@ const (
 // ahead returns how many jobs of the lane would run before a job on the workers that offer its
 // operation, and whether that is an estimate.
 func (s *Scheduler) ahead(l *lane, j *job, op *operation) (jobs int64, estimated bool) {
-	p := position{scheduler: s, of: j, left: countedMax}
 	mine := s.offers.of(l.shuffleShard())
 	stride := 1 + len(l.queues)/countedMax
-	var queues []*queue
+	var inOrder, inTurns []*queue
 	for i := 0; i < len(l.queues); i += stride {
-		if q := l.queues[i]; q.rivals(op, mine) && !q.overtakenBy(j) {
-			queues = append(queues, q)
+		switch q := l.queues[i]; {
+		case !q.rivals(op, mine) || q.overtakenBy(j):
+		case s.alternates(j, op, q):
+			inTurns = append(inTurns, q)
+		default:
+			inOrder = append(inOrder, q)
 		}
 	}
+
+	// Another operation starts about one job for each of these. One of a lower priority does so
+	// only if it came first.
+	jobs, estimated = s.aheadInOrder(l, j, inOrder, stride)
+	rounds := jobs
+	for _, q := range inTurns {
+		turns := rounds
+		if head := q.top.head(); head.before(j) {
+			turns++
+		} else if head.Priority < j.Priority {
+			continue
+		}
+
+		jobs += min(turns, int64(q.size)) * int64(stride)
+		estimated = estimated || turns > 0
+	}
+	return jobs, estimated
+}
+
+// aheadInOrder counts the jobs that precede j in some queues, each of which stands for stride.
+func (s *Scheduler) aheadInOrder(l *lane, j *job, queues []*queue, stride int) (int64, bool) {
+	p := position{scheduler: s, of: j, left: countedMax}
 	if j.group != nil {
 		p.countGroup(j.group) // counted even if they are blocked
 	}

@@ -27,6 +27,7 @@ func (s *Scheduler) classifyTenant(t *tenant) {
 func (s *Scheduler) classifyLanes(t *tenant) {
 	for _, l := range t.lanes {
 		if l != nil {
+			s.countPressure(l)
 			facts := s.describeLane(l)
 			s.setAccess(l, facts.Classify())
 		}
@@ -39,17 +40,17 @@ func (s *Scheduler) describeLane(l *lane) headroom.Lane {
 		Size: l.size, Standing: s.standingOf(l), Crowding: s.headroom.crowding, Held: l.held(),
 		Reserved: s.unheld(t.node, l.class.Index()) > 0, Large: t.large,
 	}
-	if !t.large {
+	if !t.large && !l.backlogged() {
 		return facts
 	}
 
-	facts.AboveFloor = s.aboveFloor(l.active)
+	facts.AboveFloor, facts.AboveCore = s.aboveFloor(l.active)
+	facts.TenantHeld = t.slotsHeld()
+	facts.Stalled = t.stalled()
 	facts.Kept = s.keptFor(l)
-	facts.Queues = int64(len(l.queues))
+	facts.Floods = s.besideOwnFlood(l)
 	if h := t.holder; h != nil {
-		facts.TenantHeld = int64(h.taken[0] + h.taken[1])
 		facts.Passed = h.passed
-		facts.Short = h.short
 	}
 	return facts
 }
@@ -84,7 +85,7 @@ func (s *Scheduler) describeQueue(q *queue) headroom.Queue {
 	return headroom.Queue{
 		Short: known && s.isShort(ran), Instant: known && ran <= instantMax,
 		Untried:  !q.operation.tried,
-		Everyday: known && s.isShort(ran) && q.lane.owner.countOf(q.operation.name).long == 0,
+		Everyday: !q.bulk,
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/sched/headroom"
 	"github.com/fairlead/fairlead/cell/sched/tree"
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
@@ -20,6 +21,7 @@ type tenant struct {
 	jobs      int32           // waiting or leased
 	held      int32           // leases, the tenant's own workers' included
 	large     bool            // see updateLarge
+	loans     headroom.Loans
 	loads     *tenantLoad
 	holder    *holder // nil while it has no lease
 }

@@ -52,7 +52,8 @@ func (qy Query) Use(c cell.Class) ClassUse {
 // Place is a waiting job's position in its lane.
 type Place struct {
 	// Position starts at 1 for the next job. It counts the lane's jobs that run on the same workers
-	// and that no key blocks. Estimated is set if too many jobs are ahead to count exactly.
+	// and that no key blocks. Estimated is set if too many jobs are ahead to count exactly, or if
+	// other operations take turns with it.
 	Position  int64
 	Estimated bool
 	// Tenants counts the tenants waiting for the same operation in the same class, including this

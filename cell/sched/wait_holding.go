@@ -62,8 +62,8 @@ type holder struct {
 	counted    organizationPart
 	started    int64 // leases since the tenant last had none
 	limited    int64 // the leases in workerPool.limited
-	short      int64 // the leases whose jobs still count as short
-	passed     int64 // those whose jobs passed a backlog
+	overdue    int64 // see leases.markOverdue
+	passed     int64 // the leases whose jobs passed a backlog
 }
 
 func (t *tenant) taken() [2]int32 {

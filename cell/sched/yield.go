@@ -109,7 +109,7 @@ func (ys *Yields) handedOver(c cell.Class, set drr.SetID) (tree.Pick[*tenant], *
 		}
 		l := t.lanes[c.Index()]
 		if l != nil && l.active>>set&1 == 1 && s.runnableIn(l, h.ofLarge) > 0 {
-			j := l.best(set, s.offers.sets[set].operations, headroom.Bulk)
+			j := s.nextOf(l, set, headroom.Bulk)
 			return tree.Pick[*tenant]{Lane: s.nodeOf(j), Tier: tree.TierShared}, j
 		}
 	}

@@ -183,8 +183,8 @@ func (c *leaderCell) play() grants {
 	next := 0
 	for {
 		c.report()
+		c.ask() // at once, or its free slots would count as absent when the next job arrives
 		next = c.submit(next)
-		c.ask()
 		c.rest()
 		at := cell.Instant(0)
 		sooner := func(t cell.Instant) {

@@ -72,6 +72,28 @@ func generateCalmHang(seed uint64) *scene {
 	return s
 }
 
+// generatePartialHang is like generateCalmHang, but only some of the jobs stop finishing. They may
+// have an operation of their own.
+func generatePartialHang(seed uint64) *scene {
+	s := newSteadyDay(seed, 0.45, 0.85)
+	s.From = s.To / 2
+
+	traits, every := everyday(0, oneOf(s, "work", "send")), oneOf(s, 3, 10, 30)
+	for i := range s.jobs {
+		j := &s.jobs[i]
+		if j.Cohort != cohortLargest || !s.oneIn(every) {
+			continue
+		}
+
+		j.Traits = traits
+		if j.Arrival >= seconds(s.From) {
+			j.Service = seconds(2 * s.To)
+		}
+	}
+	s.addOthers()
+	return s
+}
+
 // generateOwnImport returns a quiet day on which the largest tenant begins an endless import of
 // longer jobs at noon, in either class.
 func generateOwnImport(seed uint64) *scene {

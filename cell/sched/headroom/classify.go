@@ -37,13 +37,17 @@ type Lane struct {
 	// Reserved is set while the tenant holds fewer slots than it has reserved.
 	Reserved bool
 
-	// Large is set if the tenant is large. The remaining fields matter only then.
+	// Large is set if the tenant is large. The remaining fields matter only then, or with a backlog.
 	Large bool
+	// Stalled is the result of [Loans.Stalled].
+	Stalled bool
 	// TenantHeld counts its slots in both classes, and Passed those whose jobs passed its flood.
 	TenantHeld, Passed int64
-	Short, Queues      int64
-	// AboveFloor is the result of [Limits.AboveFloor].
-	AboveFloor int64
+	// Floods is set if it has a large flood in either class, and this lane's everyday jobs are few.
+	Floods bool
+	// AboveFloor and AboveCore count the slots that large tenants may take before they reach the
+	// floor, and its [Core].
+	AboveFloor, AboveCore int64
 	// Kept is the number of unreserved slots that the workers hold back.
 	Kept int64
 }
@@ -69,31 +73,39 @@ func (l *Lane) Classify() Access {
 }
 
 func (l *Lane) rank() Rank {
-	firstSlot := l.Held == 0 && (l.Crowding == Uncrowded || l.Crowding == Squeezed && !l.Large)
-	rank := Burst
-	switch {
-	case l.Size == NoBacklog || firstSlot:
-		rank = Quiet
-	case l.Standing == Behind:
-		return Bulk
+	if l.Large {
+		return l.rankOfLarge()
 	}
 
-	// A large tenant may always run one job in each class, or another tenant's hang would stop it.
-	// That job takes the last slot only if no other is held, and the tenant has none yet.
+	// While large tenants hold all that they may, rank Bulk would keep the others out of their own
+	// floor. If only its core is left, they need the last slot too.
+	onlyCoreLeft := l.AboveFloor < 0 && l.AboveCore <= 0
 	switch {
-	case !l.Large:
-		return rank
-	case l.Held > 0 && l.AboveFloor <= 0:
+	case l.Size == NoBacklog, l.Held == 0 && l.Crowding != Crowded, onlyCoreLeft && !l.Stalled:
+		return Quiet
+	case l.Standing == Behind && (l.AboveFloor > 0 || l.Stalled):
 		return Bulk
-	case l.TenantHeld > 0 || l.Kept > 1:
-		return Burst
 	}
-	return rank
+	return Burst
 }
 
+// rankOfLarge lets a large tenant run one job in each class, or another tenant's hang would stop
+// it. That job takes the last slot only if no other is held, and the tenant has none yet.
+func (l *Lane) rankOfLarge() Rank {
+	quiet := l.Size == NoBacklog || l.Held == 0 && l.Crowding == Uncrowded
+	switch {
+	case !quiet && l.Standing == Behind, l.Held > 0 && l.AboveFloor <= 0:
+		return Bulk
+	case !quiet, l.TenantHeld > 0, l.Kept > 1:
+		return Burst
+	}
+	return Quiet
+}
+
+// letsPass limits passing jobs to half of their tenant's slots, so that the flood goes on. Only the
+// first of them may take a slot of the core.
 func (l *Lane) letsPass() bool {
-	return l.Size == LargeFlood && l.Queues > 1 && 4*l.Short < l.Held &&
-		(l.Passed == 0 || l.AboveFloor > 0)
+	return l.Floods && 2*l.Passed < l.TenantHeld && (l.Passed == 0 || l.AboveCore > 0)
 }
 
 // Queue describes a lane's waiting jobs of one operation.
@@ -106,7 +118,7 @@ type Queue struct {
 }
 
 // Passes reports whether a queue's jobs pass their tenant's flood.
-func (a Access) Passes(q Queue) bool { return a.LetsPass && a.Rank == Bulk && q.Everyday }
+func (a Access) Passes(q Queue) bool { return a.LetsPass && q.Everyday }
 
 // RankOf returns the rank of a queue's jobs. It follows from the size of their tenant. A run time
 // only decides whether a small tenant may use the slot for short jobs.

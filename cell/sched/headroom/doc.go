@@ -1,8 +1,8 @@
 // Package headroom is the rule that isolates tenants from each other without interrupting any job.
 //
-// Large tenants together never hold the slots that the other tenants normally use, and never the
-// last slot. Those slots are the floor. On top of it, backlogs leave free as many slots as the
-// other tenants have recently needed at once, up to a quarter. That is the headroom.
+// During a flood, large tenants leave the slots that the other tenants normally use. Those slots
+// are the floor. On top of it, backlogs leave free as many slots as the other tenants have recently
+// needed at once, up to a quarter. That is the headroom. While nobody floods, both are lent.
 //
 // A slot is any unit that a running job holds: a worker's slot, or a unit of a concurrency budget.
 //
@@ -12,6 +12,11 @@
 // # The floor
 //
 // [IsLarge] says which tenants are large. [Load] measures the others, and [Floor] adds a margin.
+//
+// # Lending
+//
+// A [Backlog] says whether a tenant floods, and [Loans] whether its jobs still finish. While the
+// [Pressure] of all tenants is calm, only the floor's [Core] is held. The last slot is never lent.
 //
 // # The headroom
 //
@@ -24,7 +29,8 @@
 //
 // [Pool.Standing] decides who may use the held slots, from a tenant's size and its fair share,
 // which is the number of slots that a flood of the same weight holds ([Backlogs.Share]). The number
-// of slots that a tenant may hold this way falls gradually as its backlog grows.
+// of slots that a tenant may hold this way falls gradually as its backlog grows. [Lane.Classify]
+// turns all of this into ranks.
 //
 // # Several cells
 //

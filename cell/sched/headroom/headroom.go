@@ -19,6 +19,8 @@ type Settings struct {
 	IdleMaxPercent int64
 	// ShortOnly holds slots only while there are short jobs.
 	ShortOnly bool
+	// Lends is set if held slots are lent while it is calm.
+	Lends bool
 }
 
 // IdleMax returns how many of the given slots may be held idle.
@@ -27,6 +29,14 @@ func (s Settings) IdleMax(slots int64) int64 { return slots * s.IdleMaxPercent /
 // FloorMax returns the largest floor that leaves no more slots idle than that, on average.
 func (s Settings) FloorMax(slots int64, load float64) int64 {
 	return s.IdleMax(slots) + int64(math.Ceil(load))
+}
+
+// core returns the part of the floor that large tenants' everyday jobs leave to the others.
+func (s Settings) core(load float64) int64 {
+	if s.Lends {
+		return Core(load)
+	}
+	return withMargin(load)
 }
 
 // Demand is what a set of slots has to be ready for.
@@ -42,6 +52,12 @@ type Demand struct {
 	Bursts int64
 	// FloorMin stands in for a load that has not been measured yet.
 	FloorMin int64
+	// Pressure is that of the waiting jobs.
+	Pressure Pressure
+	// Passing is the part of [Use.Load] that is the everyday work of large tenants, and Passed
+	// counts the slots that this work holds.
+	Passing float64
+	Passed  int64
 }
 
 // Held lists the free slots that backlogs leave, by purpose.
@@ -59,11 +75,13 @@ type Headroom struct {
 	Floor  Floor
 	Held   Held
 	Limits Limits
+	// Margin is the part of the floor beyond its [Core].
+	Margin int64
 }
 
 // Review decides how many slots are held, and which jobs may start.
 func (h *Headroom) Review(s Settings, d Demand, u Use) {
-	h.Held, h.Limits = Held{}, NoLimits()
+	*h = Headroom{Floor: h.Floor, Limits: NoLimits()}
 	fleet := max(d.Slots, d.Fleet)
 	idleMax := s.IdleMax(fleet)
 	if idleMax == 0 {
@@ -86,9 +104,23 @@ func (h *Headroom) Review(s Settings, d Demand, u Use) {
 		floor = min(h.sizeFloor(d, u.Load, s.FloorMax(fleet, u.Load)), unreservedMax)
 	}
 
-	// A single slot must serve every job, or a tenant that hangs would stop all long ones.
+	others := max(0, u.Load-d.Passing)
+	if s.Lends && d.Pressure.Calm(d.Slots) {
+		floor = min(floor, d.Pressure.Unlent(others))
+		free = 0
+		d.Short = false
+	}
+
+	// The everyday jobs of large tenants share the floor, apart from its core.
+	core := min(floor, s.core(others))
+	floor = max(core, floor-d.Passed)
+	h.Margin = floor - core
+
+	// A single slot must serve every job, or a tenant that hangs would stop all long ones. The same
+	// goes for the core, if large tenants have kept the rest of the floor.
 	left := min(max(free, floor), d.Slots-reserved-u.Large)
-	short := count(d.Short && (left > 1 || s.ShortOnly))
+	spare := left > 1 && (left >= floor || left > core)
+	short := count(d.Short && (spare || s.ShortOnly))
 	h.Held = Held{Short: short, Quiet: max(0, free-short), Reserved: reserved}
 	h.limit(d.Slots+u.Yielding, h.Held)
 

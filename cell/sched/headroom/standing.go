@@ -15,7 +15,8 @@ type Pool struct {
 
 // Tenant is one tenant's use of a pool, in slots.
 type Tenant struct {
-	// Peak is the most jobs, waiting or running, that it has had since its queue was last empty.
+	// Peak is the most jobs, waiting or running, that it has had since its queue was last empty,
+	// without those that its [Backlog] excuses.
 	Peak int64
 	Held int64
 	// Siblings is the number of slots that its organization's other tenants hold outside floods.
@@ -48,6 +49,10 @@ func IsLargeFlood(peak, slots int64) bool { return Pool{Slots: slots}.part(peak)
 // IsLarge reports whether a tenant that holds some of the slots is large even without being a large
 // flood. A flood that arrives one job at a time has no backlog until the slots are full.
 func IsLarge(held, slots int64) bool { return held > QuietJobs && slots > 0 && 2*held >= slots }
+
+// IsLargeBacklog is like IsLarge for a tenant that is not quiet. That makes a difference on four
+// slots, of which two jobs are half.
+func IsLargeBacklog(held, slots int64) bool { return slots >= 2*QuietJobs && 2*held >= slots }
 
 // Standing returns the standing of a tenant's next job.
 //

@@ -1,0 +1,123 @@
+package sched
+
+import (
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/sched/headroom"
+)
+
+// This file measures the pressure on each offer set, which decides whether its held slots are lent.
+
+// pressurePart is a lane's contribution to the pressure on some offer sets.
+type pressurePart struct {
+	headroom.Pressure
+
+	sets uint64
+}
+
+// countPressure replaces a lane's contribution. A lane that is paused or capped has none, because
+// it cannot take a lent slot.
+func (s *Scheduler) countPressure(l *lane) {
+	k, old, part := &s.headroom, l.pressure, pressurePart{}
+	if t := l.owner; l.active != 0 && !t.blocked() {
+		part = pressurePart{l.backlog.Pressure(), l.active}
+		if headroom.IsThreat(l.size, t.stalled(), t.slotsHeld(), s.slotsOf(l)) {
+			part.Threats = 1
+		}
+	}
+	l.pressure = part
+
+	// The size of a threat makes no difference, which spares a flood a review for each job.
+	k.stale = k.stale || part != old && part.Threats+old.Threats < 2
+
+	for sets := old.sets; sets != 0; sets &= sets - 1 {
+		k.pressure[first(sets)].Add(old.Pressure, -1)
+	}
+	for sets := part.sets; sets != 0; sets &= sets - 1 {
+		k.pressure[first(sets)].Add(part.Pressure, 1)
+	}
+}
+
+// pressureOn returns the pressure on some workers, from all cells. A lane may wait for several of
+// their offer sets, so jobs are not added up.
+func (s *Scheduler) pressureOn(who workers) (most headroom.Pressure) {
+	for sets := who.both | who.one; sets != 0; sets &= sets - 1 {
+		set := first(sets)
+		p := s.headroom.pressure[set]
+
+		// Other cells report only how many backlogs they have, so any flood of theirs counts.
+		away := s.backlogsOf(set).Minus(s.headroom.waiting[set])
+		most.Threats += p.Threats + away.Floods
+		most.Waiting = max(most.Waiting, p.Waiting+away.Bursts*(headroom.QuietJobs+1))
+		most.Delayed = max(most.Delayed, p.Delayed)
+	}
+	return most
+}
+
+// creditIdleSlots tells a backlog, which may be nil, how many more of its jobs the idle held slots
+// would have run during a job that has just ended.
+func (s *Scheduler) creditIdleSlots(l *lane, d *demand) {
+	if l == nil || !l.backlogged() || l.pressure.sets == 0 || !s.headroomSettings().Lends {
+		return
+	}
+	l.backlog.Finish(max(l.held(), d.lasting.backlogs), d.lasting.idle)
+}
+
+// heldUse counts the slots that backlogs use, and the held ones that are idle meanwhile.
+type heldUse struct{ backlogs, idle int64 }
+
+// settleHeldUse is called before time passes. Until then, a free slot may be about to be refilled.
+func (k *headroomState) settleHeldUse() {
+	for _, d := range k.demands {
+		d.lasting = d.reviewed
+	}
+}
+
+// slotsHeld returns the shared slots that a tenant holds in both classes.
+func (t *tenant) slotsHeld() int64 {
+	taken := t.taken()
+	return int64(taken[0] + taken[1])
+}
+
+// stalled reports whether a tenant may borrow no further slot.
+func (t *tenant) stalled() bool {
+	return t.holder != nil && t.loans.Stalled(t.slotsHeld(), t.holder.overdue)
+}
+
+// overdueRuns is the number of its typical run times after which a job is overdue.
+const overdueRuns = 3
+
+// overdueOrder orders leases by when they become overdue.
+type overdueOrder struct{}
+
+func (overdueOrder) Before(a, b *lease) bool { return a.overdue < b.overdue }
+func (overdueOrder) Index(le *lease) *int32  { return &le.overdueAt }
+
+// beginLoan counts a new lease against its tenant's loans.
+func (s *Scheduler) beginLoan(le *lease, op *operation) {
+	le.job.owner.loans.Start()
+
+	ran, _ := s.typical(le.job.owner, op)
+	le.overdue = le.granted.Add(max(s.ShortMax(), overdueRuns*min(ran, WaitMax)))
+	s.leases.onTime.Push(le)
+}
+
+// endLoan renews the loans of an ending lease's tenant.
+func (s *Scheduler) endLoan(le *lease) {
+	t := le.job.owner
+	t.loans.Finish(t.lanes[le.class()] != nil)
+	if le.overdue == 0 {
+		t.holder.overdue--
+	} else {
+		s.leases.onTime.Remove(le)
+	}
+}
+
+// markOverdue counts the leases that have become overdue. That takes effect when their tenant is
+// next classified.
+func (x *leases) markOverdue(now cell.Instant) {
+	for le := x.onTime.First(); le != nil && le.overdue <= now; le = x.onTime.First() {
+		x.onTime.Remove(le)
+		le.overdue = 0
+		le.job.owner.holder.overdue++
+	}
+}

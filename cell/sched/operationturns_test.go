@@ -1,0 +1,112 @@
+package sched
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+)
+
+func TestOperationsTakeTurns(t *testing.T) {
+	names, prefixes := []cell.Operation{"p:a", "p:b", "q:c"}, []cell.Operation{"p:*", "q:*"}
+	for name, c := range map[string]struct {
+		slots      int
+		offer      []cell.Operation
+		runningMax int64
+		budget     string
+		first      Item // the options of the jobs of p:a
+		want       string
+	}{
+		"two slots":            {slots: 2, offer: names, want: "abcabcabc"},
+		"one unit of a budget": {slots: 8, offer: names, budget: "1", want: "abcabcabc"},
+		"a cap of one":         {slots: 2, offer: names, runningMax: 1, want: "aaabbbccc"},
+		"one slot":             {slots: 1, offer: names, want: "aaabbbccc"},
+		"one slot, prefixes":   {slots: 1, offer: prefixes, want: "acacacbbb"},
+		"a higher priority": {
+			slots: 2, offer: names, first: Item{Scheduling: cell.Scheduling{Priority: 60}},
+			want: "aaabcbcbc",
+		},
+		"a lower priority": {
+			slots: 2, offer: names, first: Item{Scheduling: cell.Scheduling{Priority: -60}},
+			want: "bcbcbcaaa",
+		},
+		"a deadline": {slots: 2, offer: names, first: Item{Deadline: 1 << 62}, want: "aaabcbcbc"},
+	} {
+		sim := newSimulation(t, nil)
+		sim.checkEachStep = true
+		sim.addWorker(c.slots, c.offer...)
+		policy := reserving("acme", 0)
+		policy.RunningMax = c.runningMax
+		sim.policy(policy)
+		if c.budget != "" {
+			sim.setBudget("db", c.budget, parseUnits("p:a", "p:b", "q:c"))
+		}
+
+		c.first.Lane, c.first.Operation = laneOf("acme"), "p:a"
+		sim.submit(3, c.first, time.Second)
+		sim.submit(3, batchJob("acme", "p:b"), time.Second)
+		sim.submit(3, batchJob("acme", "q:c"), time.Second)
+		sim.runFor(time.Minute)
+
+		var got strings.Builder
+		for _, r := range sim.started {
+			got.WriteByte(r.Operation[2])
+		}
+		if got.String() != c.want {
+			t.Errorf("%s: the order is %s, want %s", name, &got, c.want)
+		}
+	}
+}
+
+func TestInvoicesDoNotWaitForTheirTenantsImport(t *testing.T) {
+	// Queues that no worker runs make the lane use its index.
+	for _, others := range []int{0, 2 * headsScanned} {
+		sim := newSimulation(t, nil)
+		sim.addWorker(8, "import", "invoice")
+		sim.weight("globex", cell.WeightDefault)
+		sim.submit(600, batchJob("acme", "import"), 5*time.Second)
+		for _, op := range numberedOperations(others) {
+			sim.submit(1, batchJob("acme", op), time.Second)
+		}
+		sim.runFor(21 * time.Second)
+
+		for i := range 3 {
+			invoice := batchJob("acme", "invoice")
+			invoice.Created, invoice.Deadline = sim.now, sim.now.Add(time.Minute)
+			if outlook := sim.Query().Outlook(invoice); outlook.Wait > 5*time.Second {
+				t.Errorf("an invoice is expected to wait %v", outlook.Wait)
+			}
+			if place, _ := sim.Query().Place(sim.submit(1, invoice, 3*time.Second)); place.Position > 2 {
+				t.Errorf("an invoice is at position %d", place.Position)
+			}
+
+			sim.runFor(5 * time.Second)
+			if got := sim.startCount("invoice"); got != i+1 {
+				t.Errorf("%d of %d invoices have started within 5 s", got, i+1)
+			}
+		}
+		sim.check()
+	}
+}
+
+func TestEverydayJobsKeepTheirSlotsBesideTheirTenantsFlood(t *testing.T) {
+	for _, invoice := range []Item{batchJob("acme", "invoice"), asInteractive(batchJob("acme", "invoice"))} {
+		sim := newSimulation(t, nil)
+		sim.addWorker(32, "import", "invoice", "report")
+		for second := range 240 {
+			if second == 60 {
+				sim.submit(1000, batchJob("acme", "import"), time.Minute)
+			}
+			sim.submit(1, invoice, 5*time.Second)
+			sim.steadily(2, 1)
+		}
+
+		for _, r := range sim.started {
+			if wait := r.at.Sub(r.Created); r.Operation == "invoice" && wait > time.Second {
+				t.Fatalf("an invoice in class %v has waited %v", invoice.Lane.Class, wait)
+			}
+		}
+		sim.wantStarts(map[string]int{"invoice": 240})
+	}
+}

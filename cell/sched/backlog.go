@@ -21,7 +21,7 @@ func (s *Scheduler) noteArrival(q *queue) {
 		s.endBacklog(l) // its workers have left, which updates no lane
 	}
 	s.renewReservation(l.owner.node)
-	if !q.bulk && headroom.IsFlood(l.waitingFor(q.operation), s.slotsOf(l)) {
+	if !q.bulk && s.isBulk(l, l.waitingFor(q.operation)) {
 		q.bulk = true
 		s.setRank(q, s.classifyQueue(q))
 	}
@@ -44,6 +44,11 @@ func (s *Scheduler) eligibleJobs(l *lane) int64 {
 	return jobs
 }
 
+// isBulk reports whether so many of a lane's waiting jobs are bulk work.
+func (s *Scheduler) isBulk(l *lane, jobs int64) bool {
+	return headroom.IsBulk(jobs, int64(l.owner.jobs-l.owner.held), s.scaleOf(l))
+}
+
 // besideOwnFlood reports whether a lane's tenant has a large flood, and the lane has only a few jobs
 // apart from it. A flood that is spread over many operations has no such jobs.
 func (s *Scheduler) besideOwnFlood(l *lane) bool {
@@ -58,13 +63,13 @@ func (s *Scheduler) besideOwnFlood(l *lane) bool {
 			bulk += int64(q.size)
 		}
 	}
-	return (bulk > 0 || !l.floods()) && !headroom.IsFlood(s.eligibleJobs(l)-bulk, s.slotsOf(l))
+	return (bulk > 0 || !l.floods()) && !s.isBulk(l, s.eligibleJobs(l)-bulk)
 }
 
 // updateSize classifies a lane's backlog, and updates the sums.
 func (s *Scheduler) updateSize(l *lane) {
 	k, old := &s.headroom, l.size
-	l.size = l.backlog.Size(s.slotsOf(l), s.weightless(l.owner))
+	l.size = l.backlog.Size(s.scaleOf(l), s.weightless(l.owner))
 
 	if old != headroom.NoBacklog {
 		k.backlogs--

@@ -39,6 +39,9 @@ func (s *Scheduler) grant(j *job, ask Ask, pick tree.Pick[*tenant], turns drr.Se
 	s.assignLease(le, pool)
 	if pool != nil {
 		pool.latest = le.class()
+		if ofFlood && le.demand != nil {
+			pool.floodReach = le.demand.slots
+		}
 		s.noteHeldSlotUse(pool, le)
 		s.noteSlowFlood(pool, le)
 	}

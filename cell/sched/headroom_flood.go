@@ -50,6 +50,10 @@ func (s *Scheduler) slotsOf(l *lane) int64 {
 	return slots
 }
 
+// scaleOf returns the slots that a lane's backlog is compared with. A cell with assigned workers
+// holds headroom for the whole fleet, so a burst must flood the fleet to be kept out of it.
+func (s *Scheduler) scaleOf(l *lane) int64 { return s.inFleet(s.slotsOf(l)) }
+
 // vacantFor returns the free slots beyond the headroom that a lane could use. There are many when
 // a flood's equal jobs have just finished together.
 func (s *Scheduler) vacantFor(l *lane) int64 {
@@ -158,7 +162,7 @@ func (k *headroomState) addUse(id cell.OrganizationID, held int64, floods headro
 // slotPoolOf describes a lane's workers. A backlog may wait in several of their offer sets, so counts
 // are not added up.
 func (s *Scheduler) slotPoolOf(l *lane) headroom.Pool {
-	k, pool := &s.headroom, headroom.Pool{Slots: s.slotsOf(l)}
+	k, pool := &s.headroom, headroom.Pool{Slots: s.scaleOf(l)}
 	for sets := l.active; sets != 0; sets &= sets - 1 {
 		set := first(sets)
 		waiting := s.backlogsOf(set)

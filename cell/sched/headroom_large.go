@@ -16,7 +16,9 @@ func (s *Scheduler) updateLarge(t *tenant) {
 		if l != nil {
 			slots = max(slots, s.slotsOf(l))
 			large = large || l.floods()
-			backlogged = backlogged || l.backlogged()
+
+			// Two leases of instant jobs often share a slot, because one is prefetched.
+			backlogged = backlogged || l.backlogged() && !s.instant(t, l.queues[0].operation)
 		}
 	}
 

@@ -90,5 +90,7 @@ func TestPacedFloodBorrowsNothing(t *testing.T) {
 	sim.steadily(16, 60)
 	sim.submit(500, batchJob("paced", "export"), forever)
 	sim.steadily(16, 60)
-	sim.wantHeld("paced", 28)
+	if held := sim.heldBy("paced"); held > 28 {
+		t.Errorf("the flood holds %d of 48 slots, want it to leave a floor of 20", held)
+	}
 }

@@ -56,7 +56,7 @@ type queue struct {
 	opAt      int        // in operation.queues
 	unsettled bool
 	rank      headroom.Rank // of its jobs
-	bulk      bool          // its operation has had more jobs waiting than there are slots
+	bulk      bool          // headroom.IsBulk has held for its operation
 
 	pace pace
 	// shared is its lane's accumulator, or nil if waits are not measured. own is a child of shared,

@@ -96,3 +96,9 @@ func (b *Backlog) Size(slots int64, weightless bool) Size {
 	}
 	return SmallBurst
 }
+
+// IsBulk reports whether some of a tenant's jobs are bulk work, which does not pass its flood. They
+// are if they flood the slots, unless they are a chance queue beside a larger backlog.
+func IsBulk(jobs, tenantJobs, slots int64) bool {
+	return IsFlood(jobs, slots) && (2*jobs > tenantJobs || jobs > slots+chanceJobs)
+}

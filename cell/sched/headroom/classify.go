@@ -102,10 +102,11 @@ func (l *Lane) rankOfLarge() Rank {
 	return Quiet
 }
 
-// letsPass limits passing jobs to half of their tenant's slots, so that the flood goes on. Only the
-// first of them may take a slot of the core.
+// letsPass limits passing jobs to the held slots or half of their tenant's, so that the flood goes
+// on. Only the first of them may take a slot of the core.
 func (l *Lane) letsPass() bool {
-	return l.Floods && 2*l.Passed < l.TenantHeld && (l.Passed == 0 || l.AboveCore > 0)
+	withinShare := l.TenantHeld > 0 && (l.Passed < l.Kept || 2*l.Passed < l.TenantHeld)
+	return l.Floods && withinShare && (l.Passed == 0 || l.AboveCore > 0)
 }
 
 // Queue describes a lane's waiting jobs of one operation.

@@ -44,6 +44,9 @@ type Demand struct {
 	// Slots is the size of the set. Fleet is larger if the set was lent by a fleet of that size, of
 	// which the limits are then fractions.
 	Slots, Fleet int64
+	// Reach is the number of slots that the floods can use, which may include those of other
+	// workers. The headroom is their loss, so it is limited to a part of those.
+	Reach int64
 	// Shared is set if there are several tenants, and Backlogged if one of them is not quiet.
 	Shared, Backlogged bool
 	// Short and Long are set if small tenants have lately run short jobs, and other jobs.
@@ -98,7 +101,8 @@ func (h *Headroom) Review(s Settings, d Demand, u Use) {
 	protects := d.Shared && (d.Short || !s.ShortOnly)
 	unreservedMax := max(heldMax-reserved, count(protects && reserved < d.Slots-1))
 
-	free := min(max(d.Bursts, count(d.Short || protects && d.Backlogged)), idleMax, unreservedMax)
+	free := max(d.Bursts, count(d.Short || protects && d.Backlogged))
+	free = min(free, s.IdleMax(max(fleet, d.Reach)), unreservedMax)
 	var floor int64
 	if protects {
 		floor = min(h.sizeFloor(d, u.Load, s.FloorMax(fleet, u.Load)), unreservedMax)
@@ -107,8 +111,15 @@ func (h *Headroom) Review(s Settings, d Demand, u Use) {
 	others := max(0, u.Load-d.Passing)
 	if s.Lends && d.Pressure.Calm(d.Slots) {
 		floor = min(floor, d.Pressure.Unlent(others))
-		free = 0
 		d.Short = false
+
+		// Full workers still tell ranks apart, because only the lower ones may be prefetched.
+		if free > 0 {
+			h.Limits.BusyMax[Bulk] = d.Slots + u.Yielding
+		}
+
+		// Beside reservations, a tenant could reach the last slot without being large.
+		free = min(free, count(reserved > 0))
 	}
 
 	// The everyday jobs of large tenants share the floor, apart from its core.

@@ -29,10 +29,10 @@ func (l *Loans) Finish(waiting bool) {
 // half of its running jobs are overdue, because those would keep every slot that they reach.
 func (l Loans) Stalled(running, overdue int64) bool { return l == 0 || 2*overdue >= max(1, running) }
 
-// IsThreat reports whether a waiting tenant ends the calm. It does with a large flood, or if it is
-// stalled and its next job would give it half of the slots.
+// IsThreat reports whether a waiting tenant ends the calm. A large flood always does. A stalled
+// tenant does with any flood, or if its next job would give it half of the slots.
 func IsThreat(size Size, stalled bool, held, slots int64) bool {
-	return size == LargeFlood || stalled && IsLarge(held+1, slots)
+	return size == LargeFlood || stalled && (size == SmallFlood || IsLarge(held+1, slots))
 }
 
 // Pressure sums up the jobs that wait for a set of slots. It decides whether held slots are lent.

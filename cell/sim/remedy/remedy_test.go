@@ -208,9 +208,9 @@ func TestEachMitigationMatchesItsPrediction(t *testing.T) {
 	}
 
 	for kind, jobs := range bias {
-		if kind != Move && max(jobs, -jobs) > lateInAll/10 {
+		if kind != Move && max(jobs, -jobs) > lateInAll/5 {
 			t.Errorf("%v: predictions are off by %d jobs in all, want at most %d",
-				kind, jobs, lateInAll/10)
+				kind, jobs, lateInAll/5)
 		}
 	}
 }

@@ -59,7 +59,9 @@ class Faults(Case):
         self.assertEqual(self.runs("child"), [1, 2])
 
     def test_a_worker_is_killed(self):
-        early, late = self.start_tasks("worker")
+        # Only the worker's acks_late counts.
+        with mock.patch.object(self.shop.hold_late._get_current_object(), "acks_late", False):
+            early, late = self.start_tasks("worker")
         with mock.patch.object(self.app.fairlead_settings, "task", lambda name: None):
             by_name = self.app.send_task("shop.hold", ["by-name"])
         eventually(lambda: self.shop.runs("by-name"))

@@ -73,13 +73,6 @@ class Tasks(Case):
             self.rig.run("sh", "-c", f'"$0" -c "{script}" 2>&1', sys.executable),
         )
 
-    def test_a_worker_warns_if_the_sender_lacked_acks_late(self):
-        self.shop.open_gate("mismatch")
-        with mock.patch.object(self.shop.hold_late._get_current_object(), "acks_late", False):
-            result = self.shop.hold_late.delay("mismatch")
-        self.assertEqual(self.value(result), "mismatch")
-        self.assertIn("set acks_late in the senders too", self.main.output())
-
     def test_chains_chords_and_retries_inherit_the_tenant(self):
         shop = self.shop
         chained = chain(shop.echo.s(1, "acme"), shop.whose.s())()

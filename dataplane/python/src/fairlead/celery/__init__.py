@@ -7,11 +7,12 @@ adapter offers the pool's slots and holds each lease until its task ends. The br
 control, events and the queues that have not moved, and the result backend stays.
 """
 
+from ._arguments import argument
 from ._install import install
 from ._pipeline import pipeline
 from ._queues import purge, queue_length, scheduled
 from ._submit import Rejected
-from ._tenants import argument, current_tenant, tenant
+from ._tenants import current_tenant, tenant
 
 __all__ = [
     "Rejected",

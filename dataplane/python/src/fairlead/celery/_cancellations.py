@@ -1,13 +1,15 @@
 """Tells the result backend about waiting jobs that were cancelled in Fairlead.
 
-No worker ever leases such a job, so workers search for them.
+No worker ever leases such a job, so workers search for them. They also cancel the waiting jobs of
+revoked tasks.
 """
 
 from __future__ import annotations
 
 import asyncio
 import random
-from collections.abc import Callable
+from collections import deque
+from collections.abc import Awaitable, Callable
 from concurrent.futures import Future
 from datetime import datetime, timedelta, timezone
 from typing import Any, TypeVar
@@ -24,10 +26,12 @@ from .._clock import monotonic
 from .._errors import FairleadError, NotFound
 from .._transport import Transport
 from . import _envelope as envelope
+from ._delivery import TRY_AGAIN_AFTER
 from ._log import log
 from ._mailbox import Mailbox
 from ._names import ID_LABEL
 from ._queues import SEARCH_TIMEOUT
+from ._revocations import cancel_waiting
 from ._settings import Settings
 
 
@@ -40,6 +44,9 @@ PAUSE_PER_SEARCH = 200
 SETTLE_TIME = 5.0
 # A starting worker looks this far back. Results expire after a day by default.
 LOOK_BACK = timedelta(hours=24)
+REVOKE_EVERY = 0.1
+# How many revocations wait during an outage. Celery remembers as many.
+REVOKED_MAX = 50_000
 REASON = "cancelled in Fairlead"
 
 
@@ -48,32 +55,56 @@ class Cancellations:
         self._settings, self._consumer, self._mailbox = settings, consumer, mailbox
         self._since = datetime.now(timezone.utc) - LOOK_BACK
         self._search_time = 0.0
+        self._revoked: deque[str] = deque(maxlen=REVOKED_MAX)
+        self._permitted = True
         # Neither can say whether a task has a result already.
-        self._needed = not isinstance(settings.app.backend, (DisabledBackend, RPCBackend))
+        self._has_results = not isinstance(settings.app.backend, (DisabledBackend, RPCBackend))
+
+    def note_revoked(self, task_ids: set[str]) -> None:
+        """Any thread may call it."""
+        if self._permitted:
+            self._revoked.extend(task_ids)
 
     async def run(self) -> None:
         """It runs in the network thread until it is cancelled."""
         transport = Transport(self._settings.operator.endpoint)
         try:
-            while self._needed:
-                await self._try_search(transport)
-                pause = max(SEARCH_EVERY, PAUSE_PER_SEARCH * self._search_time)
-                await asyncio.sleep(min(pause, 10 * SEARCH_EVERY) * random.uniform(0.75, 1))
+            search_at = monotonic()
+            while self._permitted:
+                if self._has_results and monotonic() >= search_at:
+                    await self._try(self._search(transport))
+                    pause = max(SEARCH_EVERY, PAUSE_PER_SEARCH * self._search_time)
+                    pause = min(pause, 10 * SEARCH_EVERY) * random.uniform(0.75, 1)
+                    search_at = monotonic() + pause
+
+                succeeded = await self._try(self._cancel_revoked(transport))
+                await asyncio.sleep(REVOKE_EVERY if succeeded else TRY_AGAIN_AFTER)
         finally:
             transport.close()
 
-    async def _try_search(self, transport: Transport) -> None:
+    async def _try(self, work: Awaitable[None]) -> bool:
         try:
-            await self._search(transport)
+            await work
+            return True
         except FairleadError as error:
             if error.code == "permission_denied":
-                self._needed = False
+                self._permitted = False
                 log.warning(
-                    "A waiting task that is cancelled in Fairlead stays PENDING, unless another "
-                    "worker records it: give one worker's API key the scope operate"
+                    "Give one worker's API key the scope operate. Otherwise a task that is "
+                    "cancelled in Fairlead stays PENDING, and a revoked one may run after a restart"
                 )
         except Exception as error:
             log.warning("Cannot record cancelled tasks; trying again later: %r", error)
+        return False
+
+    async def _cancel_revoked(self, transport: Transport) -> None:
+        task_ids = {self._revoked.popleft() for _ in range(len(self._revoked))}
+        try:
+            async for found in cancel_waiting(self._settings, transport, task_ids):
+                await self._announce(transport, found["tenant"], found["job"], first=True)
+        except Exception:
+            self._revoked.extend(task_ids)
+            raise
 
     async def _search(self, transport: Transport) -> None:
         before = datetime.now(timezone.utc) - timedelta(seconds=SETTLE_TIME)
@@ -102,28 +133,32 @@ class Cancellations:
         labels = job.get("labels", {})
         if self._settings.names.queue_label not in labels or ID_LABEL not in labels:
             return
-        task_id = labels[ID_LABEL]
-        if await self._in_consumer(lambda: self._has_result(task_id)):
-            return
+        if not await self._in_consumer(lambda: self._has_result(labels[ID_LABEL])):
+            await self._announce(transport, tenant, job, first=False)
 
+    async def _announce(
+        self, transport: Transport, tenant: str, job: wire.Message, first: bool
+    ) -> None:
+        """`first` says that this worker has cancelled the job, so no other has announced it."""
+        task_id = job["labels"][ID_LABEL]
         try:
             body = wire.dumps({"jobId": job["id"]})
             job = (await transport.post("JobService/GetJob", body, tenant))["job"]
         except NotFound:
             pass  # it was evicted, and its label still names the task
         if job["state"] == "JOB_STATE_CANCELLED":
-            await self._in_consumer(lambda: self._revoke(task_id, job.get("payload")))
+            await self._in_consumer(lambda: self._revoke(task_id, job.get("payload"), first))
 
     def _has_result(self, task_id: str) -> bool:
         return self._settings.app.backend.get_state(task_id) in states.READY_STATES
 
-    def _revoke(self, task_id: str, payload: wire.Message | None) -> None:
+    def _revoke(self, task_id: str, payload: wire.Message | None, first: bool) -> None:
         """Do what Celery does with a revoked task. This worker need not have its code."""
         app, context = self._settings.app, self._context(task_id, payload)
         task = self._settings.task(context.get("task", ""))
         ignored = context.ignore_result or task is not None and task.ignore_result
         stores = not ignored or task is not None and task.store_errors_even_if_ignored
-        if not stores and not context.chord:
+        if not (first or stores or context.chord):
             return  # nothing would tell the next worker that it has been announced
 
         backend = task.backend if task else app.backend
@@ -140,6 +175,8 @@ class Cancellations:
             message = envelope.Message(wire.decode_payload(payload), accept)
             args, kwargs, embedded = message.payload
             fields = {**message.headers, **embedded, "args": args, "kwargs": kwargs}
+            for name in "reply_to", "correlation_id":  # for the rpc backend
+                fields[name] = message.properties.get(name)
             return Context(fields, delivery_info=message.delivery_info)
         except Exception:  # the payload was evicted, or its serializer failed
             return Context(id=task_id)

@@ -1,4 +1,4 @@
-"""Makes Celery's `purge` and `inspect scheduled` include the tasks that wait in Fairlead."""
+"""Makes Celery's `purge`, `revoke` and `inspect scheduled` include the tasks in Fairlead."""
 
 from __future__ import annotations
 
@@ -7,8 +7,9 @@ import sys
 from collections.abc import Iterable
 from typing import Any
 
+from . import _revocations as revocations
 from ._queues import NODE, first_scheduled, purge
-from ._settings import ATTRIBUTE
+from ._settings import ATTRIBUTE, settings_of
 
 
 def with_purge(amqp_class: Any) -> Any:
@@ -54,10 +55,13 @@ def extend_purge_command() -> None:
     module.purge.callback = purge_both
 
 
-def with_scheduled(control_class: Any) -> Any:
+def with_waiting_tasks(control_class: Any) -> Any:
     class Inspecting(control_class):
         def broadcast(self, command: str, *args: Any, **options: Any) -> Any:
             replies = super().broadcast(command, *args, **options)
+            if command in revocations.COMMANDS:
+                arguments = (args[0] if args else options.get("arguments")) or {}
+                revocations.cancel_delayed(settings_of(self.app), arguments.get("task_id"))
             if command in ("scheduled", "dump_schedule") and options.get("reply"):
                 if entries := first_scheduled(self.app):
                     return _add_entries(replies or [], entries, options.get("callback"))

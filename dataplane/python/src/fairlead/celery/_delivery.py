@@ -18,11 +18,14 @@ from .._task import Task
 from ._envelope import Message
 from ._tenants import HEADER, OVERFLOW_TENANT, handling
 
+UNRECORDED = "Celery did not record the task's result: see the worker's log"
 SUCCESS = '"success":{}'
 # Without a delay, a job that runs at most once would count as interrupted, and fail.
 RELEASE = '"release":{"delay":"0s"}'
 # How long a job waits after an error outside its task, such as an unreachable result backend.
 TRY_AGAIN_AFTER = 5.0
+# The wait doubles with each run that ends unacknowledged, and the job fails after this many.
+UNACKNOWLEDGED_MAX = 10
 
 
 def failure(text: str) -> str:
@@ -32,6 +35,12 @@ def failure(text: str) -> str:
 
 def release(delay: float) -> str:
     return f'"release":{{"delay":"{delay:.3f}s"}}'
+
+
+def _rerun(delay: float, unacknowledged: int) -> str:
+    """Release a task that has run. The checkpoint tells it from one that never started."""
+    checkpoint = {"json": wire.dumps({"unacknowledged": unacknowledged})}
+    return f'{release(delay)},"checkpoint":{wire.dumps(checkpoint)}'
 
 
 class Delivery(Message):
@@ -45,6 +54,10 @@ class Delivery(Message):
         if job.tenant != OVERFLOW_TENANT or not self.headers.get(HEADER):
             self.headers[HEADER] = job.tenant
         self.tenant: str = self.headers[HEADER]
+
+        checkpoint = wire.decode_payload(job._lease.get("checkpoint"))
+        self._unacknowledged = int(checkpoint["unacknowledged"]) if checkpoint else 0
+        self.delivery_info["redelivered"] = bool(checkpoint)
 
         self.request: Any = None
         self.pool_result: Any = None
@@ -72,11 +85,11 @@ class Delivery(Message):
 
     def failed(self, text: str) -> None:
         """Fail the job, unless the broker would have delivered the message again."""
-        request = self.request
+        request, runs = self.request, self._unacknowledged + 1
         if self.requeued:
-            self.end(RELEASE)
-        elif request is not None and not request.acknowledged:
-            self.end(release(TRY_AGAIN_AFTER))
+            self.end(_rerun(0, self._unacknowledged))
+        elif request is not None and not request.acknowledged and runs < UNACKNOWLEDGED_MAX:
+            self.end(_rerun(TRY_AGAIN_AFTER * 2 ** (runs - 1), runs))
         else:
             self.end(failure(text))
 
@@ -116,7 +129,7 @@ def _subclass(base: Any) -> Any:
 
             if not delivery.ended:
                 delivery.pool_result = result
-                _watch_for_crash(delivery, result)
+                when_done(result, lambda: delivery.failed(UNRECORDED))
             return result
 
         def on_success(self, *args: Any, **options: Any) -> Any:
@@ -164,13 +177,9 @@ def _unwrap(error: Any) -> Any:
     return error.exc if type(error).__name__ == "ExceptionWithTraceback" else error
 
 
-def _watch_for_crash(delivery: Delivery, result: Any) -> None:
+def when_done(result: Any, call: Callable[[], object]) -> None:
     """The thread and gevent pools call nothing back if the result backend raises an error."""
-
-    def ended(_: object) -> None:
-        delivery.failed("Celery did not record the task's result: see the worker's log")
-
     if future := getattr(result, "f", None):
-        future.add_done_callback(ended)
+        future.add_done_callback(lambda _: call())
     elif hasattr(result, "link"):
-        result.link(lambda greenlet, *_: ended(greenlet))
+        result.link(lambda *_: call())

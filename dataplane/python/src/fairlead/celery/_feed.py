@@ -13,7 +13,9 @@ from .. import _background as background
 from .._errors import FairleadError
 from .._worker import SLOTS_MAX, Worker
 from . import _forks as forks
+from . import _revocations as revocations
 from ._cancellations import Cancellations
+from ._capacity import Capacity
 from ._delivery import Delivery
 from ._intake import Intake
 from ._log import log
@@ -25,6 +27,8 @@ from ._settings import NEEDS_SERVER, Settings
 
 # How soon the offer follows remote control, such as add_consumer and pool_grow.
 FOLLOW_EVERY = 0.5
+# The same while jobs wait for a process that the broker's tasks occupy.
+FOLLOW_TURN_EVERY = 0.02
 # The prefork pool may drop a task when the broker is lost. One that it kept starts within this
 # time after the reconnection.
 START_GRACE = 5.0
@@ -36,9 +40,9 @@ STOP_TIMEOUT = 15.0
 class Feed:
     """Its methods run in the consumer's thread."""
 
-    def __init__(self, settings: Settings, consumer: Any) -> None:
-        self._settings, self._consumer = settings, consumer
-        # A prefetched job that runs at most once would be lost with its worker, without starting.
+    def __init__(self, settings: Settings, consumer: Any, capacity: Capacity) -> None:
+        self._settings, self._consumer, self._capacity = settings, consumer, capacity
+        # A prefetched task without acks_late would be lost with its worker, without starting.
         worker = Worker(
             settings.addr,
             settings.token,
@@ -50,9 +54,11 @@ class Feed:
             drain_timeout=0,
         )
         self._mailbox = Mailbox(consumer)
-        self._intake = Intake(settings, consumer, self._mailbox)
+        self._intake = Intake(settings, consumer, self._mailbox, capacity, self._on_full)
         self._cancellations = Cancellations(settings, consumer, self._mailbox)
-        self._offered: tuple[list[str], int] = ([], 0)
+        self._offered: tuple[list[str], int, int] = ([], 0, 0)
+        self._logged = (0, "")
+        self._turn: Any = None
         self._maybe_dropped: list[Delivery] = []
         self._following: Any = None
 
@@ -62,6 +68,7 @@ class Feed:
         self._intake.slots = self._session.slots
         self._running = asyncio.run_coroutine_threadsafe(self._run(), self._loop)
         self._running.add_done_callback(_stop_worker_after_error)
+        self._stop_listening = revocations.listen(self._cancellations.note_revoked)
 
     async def _open(self, worker: Worker) -> PoolSession:
         if self._consumer.pool.uses_semaphore:  # only the prefork pool does
@@ -89,14 +96,17 @@ class Feed:
 
     def pause(self) -> None:
         """Lease no more jobs. The leases of running tasks are still extended."""
-        if self._following:
-            self._following.cancel()
-        self._following = None
-        self._offer([], 0)
+        for timer in self._following, self._turn:
+            if timer:
+                timer.cancel()
+        self._following = self._turn = None
+        self._capacity.reset()
+        self._offer([], 0, 0)
         self._maybe_dropped = self._intake.pause()
 
     def close(self) -> None:
         self.pause()
+        self._stop_listening()
         self._intake.close()
         self._loop.call_soon_threadsafe(self._session.stop)
         wait([self._running], STOP_TIMEOUT)
@@ -108,28 +118,32 @@ class Feed:
             return
         names = self._settings.names
         self._intake.queues = {names.prefix(queue.name): queue for queue in broker.queues}
-        self._offer([f"{prefix}*" for prefix in self._intake.queues], _slots(self._consumer))
+        operations = [f"{prefix}*" for prefix in self._intake.queues]
+        self._offer(operations, self._capacity.slots(), self._intake.count_parents())
+        self._capacity.note_load(self._intake.count_jobs())
 
-    def _offer(self, operations: list[str], slots: int) -> None:
-        if not slots:
-            operations = []
-        if (operations, slots) == self._offered:
-            return
+        fed = min(self._capacity.size(), SLOTS_MAX), ", ".join(q.name for q in broker.queues)
+        if operations and fed != self._logged:
+            self._logged = fed
+            log.info("Fairlead at %s feeds %d slots: %s", self._intake.reader.server, *fed)
 
-        self._offered = operations, slots
-        self._loop.call_soon_threadsafe(self._session.offer, operations, slots)
-        if operations:
-            queues = ", ".join(queue.name for queue in self._intake.queues.values())
-            log.info("Fairlead at %s feeds %d slots: %s", self._intake.reader.server, slots, queues)
+    def _on_full(self) -> None:
+        self._follow()
+        if not self._turn:
+            self._turn = self._consumer.timer.call_after(FOLLOW_TURN_EVERY, self._follow_turn)
 
+    def _follow_turn(self) -> None:
+        self._turn = None
+        if self._capacity.continue_turn(self._intake.count_jobs()):
+            self._on_full()
+        else:
+            self._capacity.unpark()
 
-def _slots(consumer: Any) -> int:
-    pool, autoscaler = consumer.pool, getattr(consumer.controller, "autoscaler", None)
-    if autoscaler:
-        size = autoscaler.max_concurrency
-    else:  # a green pool's num_processes counts its running tasks
-        size = pool.limit if pool.is_green else pool.num_processes
-    return min(int(size), SLOTS_MAX)
+    def _offer(self, operations: list[str], slots: int, parents: int) -> None:
+        offer = operations if slots else [], slots, parents
+        if offer != self._offered:
+            self._offered = offer
+            self._loop.call_soon_threadsafe(self._session.offer, *offer)
 
 
 def _stop_worker_after_error(running: Future[None]) -> None:

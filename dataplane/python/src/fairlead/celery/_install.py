@@ -7,12 +7,14 @@ import os
 from collections.abc import Iterable
 from typing import Any, TypeVar
 
+from celery import signals
 from celery.exceptions import ImproperlyConfigured
 from kombu.utils.imports import symbol_by_name
 
 from .._errors import checked_id
 from . import _commands as commands
 from . import _private as private
+from ._checks import check_published
 from ._names import Names
 from ._producer import Producer
 from ._settings import ATTRIBUTE, Rule, Settings
@@ -28,6 +30,7 @@ def install(
     *,
     default_tenant: str = "system",
     queues: Iterable[str] | None = None,
+    background: Iterable[str] = (),
     namespace: str = "celery",
     addr: str | None = None,
     token: str | None = None,
@@ -43,6 +46,8 @@ def install(
         default_tenant: The tenant of tasks that have no other.
         queues: The queues whose new tasks go to Fairlead; all by default. Workers always take
             their queues' tasks from both Fairlead and the broker.
+        background: The queues of work that nobody waits for, such as imports and nightly jobs.
+            Their tasks use the batch class, so the other queues' tasks pass them.
         namespace: Separates applications that share a Fairlead cluster and have queues of the
             same name.
         addr: The server's URL; FAIRLEAD_ADDR by default.
@@ -52,8 +57,9 @@ def install(
     private.check()
     if tenant is not None and not callable(tenant):
         raise TypeError(f"tenant is {tenant!r}: give a rule, such as argument({tenant!r})")
-    if isinstance(queues, str):
-        raise TypeError(f"queues is one string: give a list, such as [{queues!r}]")
+    for name, given in ("queues", queues), ("background", background):
+        if isinstance(given, str):
+            raise TypeError(f"{name} is one string: give a list, such as [{given!r}]")
     if hasattr(app, ATTRIBUTE):
         raise ImproperlyConfigured("Fairlead is already installed in this app: call install once")
 
@@ -62,6 +68,7 @@ def install(
         rule=tenant,
         default_tenant=checked_id("default_tenant", default_tenant),
         queues=None if queues is None else frozenset(queues),
+        background=frozenset(background),
         names=Names(namespace),
         addr=addr,
         token=token,
@@ -75,9 +82,10 @@ def _hook(app: Any, settings: Settings) -> None:
     setattr(app, ATTRIBUTE, settings)
     wrap = functools.partial(Producer, settings, Submitter(settings))
     app.amqp_cls = commands.with_purge(private.with_producer(symbol_by_name(app.amqp_cls), wrap))
-    app.control_cls = commands.with_scheduled(symbol_by_name(app.control_cls))
+    app.control_cls = commands.with_waiting_tasks(symbol_by_name(app.control_cls))
     app.steps["consumer"].add(Step)
     commands.extend_purge_command()
+    signals.after_task_publish.connect(check_published, weak=False)
 
     # The application may have used these already, and Celery creates each only once.
     if "amqp" in vars(app):

@@ -13,6 +13,8 @@ QUEUE_BYTES_MAX = 48
 LABEL_BYTES_MAX = 256
 DIGEST_BYTES = 12
 ID_LABEL = "celery.id"
+# Marks a task that has a rate limit and no eta. It is part of the backlog even while it is delayed.
+RATE_LIMITED = {"celery.rate_limited": "true"}
 
 
 class Names:
@@ -37,9 +39,13 @@ class Names:
 
     def labels(self, queue: str, task_id: str) -> dict[str, str]:
         labels = self.of_queue(queue)
-        if task_id.isprintable() and len(task_id.encode()) <= LABEL_BYTES_MAX:
+        if fits_label(task_id):
             labels[ID_LABEL] = task_id
         return labels
+
+
+def fits_label(value: str) -> bool:
+    return value.isprintable() and len(value.encode()) <= LABEL_BYTES_MAX
 
 
 def worker_name(node: str) -> str:

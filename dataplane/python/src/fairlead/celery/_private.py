@@ -25,6 +25,7 @@ def check() -> None:
     for owner, name in (
         (AMQP, "_create_task_sender"),
         (_state, "_task_stack"),
+        (_state, "_get_active_apps"),
         (result, "_cache"),
         (result, "_job"),
     ):
@@ -44,6 +45,11 @@ def with_producer(amqp_class: Any, wrap: Callable[[Any], Any]) -> Any:
             return lambda producer, *args, **options: send(wrap(producer), *args, **options)
 
     return Diverting
+
+
+def apps() -> list[Any]:
+    """Return every Celery object of this process."""
+    return list(_state._get_active_apps())
 
 
 def running_tasks() -> list[Any]:

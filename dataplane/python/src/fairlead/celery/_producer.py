@@ -9,21 +9,22 @@ from typing import Any
 
 from celery import Task
 
-from .._job import ATTEMPTS_ONCE
 from .._wire import Message, dumps
 from . import _envelope as envelope
 from . import _pipeline as pipelines
 from . import _routing as routing
 from . import _tenants as tenants
 from ._log import warn
+from ._names import RATE_LIMITED
+from ._parents import note_subtask
 from ._settings import Settings
 from ._submit import Outgoing, Submitter
 
 # Fairlead's longest attempt. Celery enforces its own time limits.
 EXECUTION_TIMEOUT = "86400s"
-AT_MOST_ONCE = {"atMostOnce": True, "attemptsMax": ATTEMPTS_ONCE}
-# A lost worker uses no attempt, and Celery retries a failure with a new job.
-AT_LEAST_ONCE = {"attemptsMax": 1}
+# A lost worker uses no attempt, and the next one decides by its own acks_late whether the task runs
+# again. Celery retries a failure with a new job. A server that is too old rejects the second field.
+RETRY = {"attemptsMax": 1, "atMostOnce": False}
 TO_BROKER = "stays on the broker, without fair scheduling"
 
 
@@ -56,7 +57,7 @@ class Producer:
         tenant = headers[tenants.HEADER] = tenants.choose(settings, task, headers, body)
 
         queues = routing.destinations(settings.app, options)
-        if not any(settings.is_fair(queue.name) for queue in queues):
+        if settings.inactive or not any(settings.is_fair(queue.name) for queue in queues):
             return False
         if not routing.is_own_broker(settings.app, self._producer.connection):
             warn(name, TO_BROKER, "its connection leads to another broker than the application's")
@@ -70,7 +71,9 @@ class Producer:
             warn(name, TO_BROKER, error)
             return False
 
-        outgoing = Outgoing(job, tenant, name, headers["id"], tenants.in_accepted_work())
+        note_subtask(settings.app, queue.name)
+        retry = bool(options.get("retry", True))
+        outgoing = Outgoing(job, tenant, name, headers["id"], tenants.in_accepted_work(), retry)
         if not (pipeline := pipelines.current()):
             return self._submitter.submit(outgoing)
         pipeline.add(
@@ -82,21 +85,23 @@ class Producer:
 
     def _job(self, task: Any, queue: Any, payload: bytes, options: Mapping[str, Any]) -> Message:
         headers, names = options["headers"], self._settings.names
-        # Only the worker knows whether a task that is sent by name may run twice.
-        at_most_once = task is not None and not task.acks_late
         job: Message = {
             "operation": names.operation(queue.name, headers["task"]),
             "payload": {"data": b64encode(payload).decode(), "contentType": envelope.CONTENT_TYPE},
             "labels": names.labels(queue.name, str(headers["id"])),
             "executionTimeout": EXECUTION_TIMEOUT,
-            "retry": AT_MOST_ONCE if at_most_once else AT_LEAST_ONCE,
+            "retry": RETRY,
             "idempotencyKey": secrets.token_hex(16),
             "retryKey": True,
         }
+        if queue.name in self._settings.background:
+            job["class"] = "CLASS_BATCH"
 
         # `expires` stays with Celery. A deadline would end the job without telling the backend.
         if eta := routing.eta(self._settings.app, headers):
             job["notBefore"] = eta.isoformat()
+        elif task is not None and task.rate_limit:
+            job["labels"].update(RATE_LIMITED)
         if priority := options.get("priority"):
             driver_type = self._producer.connection.transport.driver_type
             job["priority"] = routing.head_start(int(priority), queue, driver_type)

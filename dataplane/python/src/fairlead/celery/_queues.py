@@ -16,6 +16,7 @@ from .._clock import monotonic
 from .._errors import DeadlineExceeded, NotFound, PermissionDenied, Unavailable
 from .._wire import Message
 from . import _envelope as envelope
+from ._names import RATE_LIMITED
 from ._settings import Settings, settings_of
 
 READY, DELAYED = "JOB_STATE_READY", "JOB_STATE_DELAYED"
@@ -33,7 +34,7 @@ NODE = "fairlead"
 
 
 def queue_length(app: Any, queue: str | None = None, *, tenant: object = None) -> int:
-    """Count the tasks that are ready to run, in Fairlead and on the broker.
+    """Count the tasks that wait for a slot or a rate limit, in Fairlead and on the broker.
 
     Args:
         queue: The default queue by default.
@@ -41,21 +42,33 @@ def queue_length(app: Any, queue: str | None = None, *, tenant: object = None) -
             the scope `read` instead of `operate`.
     """
     settings, queue = settings_of(app), queue or app.conf.task_default_queue
-    ready = {"states": [READY], "labels": settings.names.of_queue(queue)}
+    labels = settings.names.of_queue(queue)
+    ready = {"states": [READY], "labels": labels}
+    postponed = {"states": [DELAYED], "labels": {**labels, **RATE_LIMITED}}
+    in_fairlead = _count(settings, ready, tenant) + _count(settings, postponed, tenant)
     if tenant is not None:
-        pages = _pages(settings, "JobService/CountJobs", {"filter": ready}, str(tenant))
-        try:
-            return sum(int(page.get("jobs", 0)) for page in pages)
-        except NotFound:  # its first task creates the tenant
-            return 0
+        return in_fairlead
 
-    counted = _call(settings, "CrossTenantService/CountMatches", {"filter": ready})
     with app.connection_for_read() as connection:
         try:
             on_broker = connection.default_channel.queue_declare(queue, passive=True).message_count
         except connection.channel_errors:  # an empty queue does not exist on Redis
             on_broker = 0
-    return int(counted.get("jobs", 0)) + int(on_broker)
+    return in_fairlead + int(on_broker)
+
+
+def _count(settings: Settings, selection: Message, tenant: object) -> int:
+    if settings.inactive:
+        return 0
+
+    request = {"filter": selection}
+    if tenant is None:
+        return int(_call(settings, "CrossTenantService/CountMatches", request).get("jobs", 0))
+    try:
+        pages = _pages(settings, "JobService/CountJobs", request, str(tenant))
+        return sum(int(page.get("jobs", 0)) for page in pages)
+    except NotFound:  # its first task creates the tenant
+        return 0
 
 
 def purge(app: Any, queue: str | None = None) -> int:
@@ -64,6 +77,9 @@ def purge(app: Any, queue: str | None = None) -> int:
     The API key needs the scope `operate`. `app.control.purge()` and `celery purge` call it.
     """
     settings, queue = settings_of(app), queue or app.conf.task_default_queue
+    if settings.inactive:
+        return 0
+
     waiting = {"states": [READY, DELAYED], "labels": settings.names.of_queue(queue)}
     named: Message = {"id": f"celery-purge-{uuid.uuid4().hex}"}
     request = {**named, "spec": {"action": "BULK_ACTION_CANCEL", "filter": waiting}}
@@ -87,6 +103,9 @@ def scheduled(app: Any) -> Iterator[dict[str, Any]]:
     The API key needs the scope `operate`.
     """
     settings = settings_of(app)
+    if settings.inactive:
+        return
+
     accept = prepare_accept_content(app.conf.accept_content)
     for tenant in _tenants_with_delayed_jobs(settings):
         request = {"states": [DELAYED], "whole": True, "pageSize": wire.BATCH_ITEMS_MAX}

@@ -12,7 +12,8 @@ from .._runner import Registry, Runner
 from .._session import LINGER, Session
 from .._slots import Slots
 from .._task import StopReason, Task
-from .._worker import Worker
+from .._wire import Message
+from .._worker import SLOTS_MAX, Worker
 from ._mailbox import Mailbox
 from ._pacing import PacedLedger
 
@@ -84,6 +85,7 @@ class PoolSession(Session):
 
     def __init__(self, worker: Worker, mailbox: Mailbox, receiver: Receiver) -> None:
         self._stop_requests = 0
+        self._parents = 0
         runner = Runner(Registry(), asyncio.get_running_loop())
         super().__init__(
             worker._connect(), worker._settings, runner, lambda: self._stop_requests, None, None
@@ -94,8 +96,9 @@ class PoolSession(Session):
         if self._floating:
             self._floating._ledger = self._ledger
 
-    def offer(self, operations: list[str], slots: int) -> None:
+    def offer(self, operations: list[str], slots: int, parents: int) -> None:
         """Lease these operations from now on. Without any, pause and keep the running jobs."""
+        self._parents = parents
         was_accepting = self._ledger.accepting
         self._ledger.blocked = not operations
         if not operations:
@@ -105,7 +108,7 @@ class PoolSession(Session):
             return
 
         self._offer["operations"], self._settings.offer["slots"] = operations, slots
-        if not self._lease_sequence:  # later changes wait until the running jobs fit
+        if self._ledger.occupied() <= slots:  # otherwise it waits until the running jobs fit
             self._offer["slots"] = slots
         if self._floating:
             self._floating._request.update(operations=operations, slots=slots)
@@ -116,6 +119,14 @@ class PoolSession(Session):
     def stop(self) -> None:
         self._stop_requests = 1
         self.wake()
+
+    def _lease_request(self, jobs_max: int) -> Message:
+        """Announce a slot for each waiting parent, but ask only for jobs that can start."""
+        request = super()._lease_request(jobs_max)
+        if self._parents and (room := self._ledger.room()):
+            request["slots"] = min(request["slots"] + self._parents, SLOTS_MAX)
+            request["maxJobs"] = min(request["maxJobs"], room)
+        return request
 
     def _advance(self, lingered: bool = False) -> None:
         super()._advance(lingered)

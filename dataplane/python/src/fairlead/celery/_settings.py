@@ -27,10 +27,16 @@ class Settings:
     rule: Rule | None
     default_tenant: str
     queues: frozenset[str] | None
+    background: frozenset[str]
     names: Names
     addr: str | None
     token: str | None = field(repr=False)
     ca_file: str | os.PathLike[str] | None
+
+    @property
+    def inactive(self) -> bool:
+        """An application's own tests use the memory broker, and have no server."""
+        return has_memory_broker(self.app)
 
     def is_fair(self, queue: str) -> bool:
         return self.queues is None or queue in self.queues
@@ -51,6 +57,10 @@ class Settings:
 
     def _connect(self, role: Literal["application", "admin"]) -> BlockingTransport:
         return BlockingTransport(resolve(role, self.addr, self.token, self.ca_file, None, None))
+
+
+def has_memory_broker(app: Any) -> bool:
+    return str(app.conf.broker_write_url or app.conf.broker_transport).startswith("memory")
 
 
 def settings_of(app: Any) -> Settings:

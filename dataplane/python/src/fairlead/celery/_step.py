@@ -6,9 +6,13 @@ from typing import Any
 
 from celery import bootsteps, signals
 
+from . import _checks as checks
+from . import _parents as parents
+from ._capacity import Capacity
 from ._delivery import Delivery
 from ._feed import Feed
-from ._settings import settings_of
+from ._log import log
+from ._settings import ATTRIBUTE, settings_of
 
 
 class Step(bootsteps.StartStopStep):
@@ -18,9 +22,24 @@ class Step(bootsteps.StartStopStep):
     requires = ("celery.worker.consumer.tasks:Tasks",)
     _feed: Feed | None = None
 
+    def include_if(self, consumer: Any) -> bool:
+        if inactive := settings_of(consumer.app).inactive:
+            log.info("Fairlead is not used, because the broker is memory://")
+        return not inactive
+
+    def create(self, consumer: Any) -> None:
+        """Celery calls it before the pool forks, and before the tasks' strategies exist."""
+        self._capacity = Capacity(consumer)
+        parents.reports()
+
     def start(self, consumer: Any) -> None:
-        signals.task_received.connect(_follow, weak=False)
-        self._feed = self._feed or Feed(settings_of(consumer.app), consumer)
+        if not self._feed:
+            settings = settings_of(consumer.app)
+            checks.list_tasks_without_tenant(settings)
+            signals.task_received.connect(_follow, weak=False)
+            self._capacity.steady_autoscaler()
+            self._feed = Feed(settings, consumer, self._capacity)
+
         if not consumer.hub:
             self._feed.resume(None)
 
@@ -39,7 +58,9 @@ class Step(bootsteps.StartStopStep):
             feed.close()
 
 
-def _follow(request: Any, **_: object) -> None:
+def _follow(sender: Any, request: Any, **_: object) -> None:
     message = getattr(request, "message", None)
     if isinstance(message, Delivery):
         message.follow(request)
+    elif message and (settings := getattr(sender.app, ATTRIBUTE, None)):
+        checks.check_received(settings, request)

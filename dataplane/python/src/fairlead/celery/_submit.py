@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from itertools import cycle
 from typing import NamedTuple
 
 from kombu.exceptions import OperationalError
@@ -19,6 +20,9 @@ from ._tenants import OVERFLOW_TENANT
 RETRY_FOR = 5.0
 # After the server did not answer, tasks go straight to the broker for this long.
 OUTAGE_PAUSE = 5.0
+# The timeouts of successive probes, as parts of RETRY_FOR. The last one lets a slow link recover.
+PROBE_TIMEOUTS = (0.05, 0.05, 0.05, 0.05, 0.05, 0.4)
+TO_BROKER = "goes to the broker, without fair scheduling"
 
 
 class Rejected(OperationalError):
@@ -38,16 +42,19 @@ class Outgoing(NamedTuple):
     task_id: str
     continues: bool
     """A running task sends it, as a retry, a callback or a subtask."""
+    retry: bool
+    """Celery's option of that name: whether the sender waits for an outage to end."""
 
 
 class Submitter:
     def __init__(self, settings: Settings) -> None:
         self._settings = settings
         self._unreachable_at: float | None = None
+        self._probe_timeouts = cycle(PROBE_TIMEOUTS)
 
     def submit_together(self, tasks: list[Outgoing], tenant: str) -> list[bool]:
         """Try once, and return which tasks were accepted. `submit` handles the others."""
-        if self._unreachable_at:
+        if not self._is_reachable(tasks[0]):
             return [False] * len(tasks)
 
         body = f'{{"jobs":[{",".join([task.job for task in tasks])}]}}'
@@ -64,14 +71,13 @@ class Submitter:
         A task that continues accepted work is not rejected at a limit, because that work could
         then never finish.
         """
-        if self._unreachable_at and monotonic() < self._unreachable_at + OUTAGE_PAUSE:
+        if not self._is_reachable(task):
             return False
 
-        job, tenant, name, task_id, continues = task
-        body = f'{{"job":{job}}}'
-        error = self._call(body, tenant, wait_at_limit=not continues)
+        tenant, name, continues = task.tenant, task.name, task.continues
+        error = self._call(task, tenant)
         if error and (_lacks_tenant(error) or continues and _is_limit(error)):
-            if not self._call(body, OVERFLOW_TENANT, wait_at_limit=not continues):
+            if not self._call(task, OVERFLOW_TENANT):
                 warn(name, f"runs as the tenant {OVERFLOW_TENANT}", f"{tenant!r}: {error}")
                 return True
         if not error:
@@ -79,20 +85,40 @@ class Submitter:
 
         # An operator who rejects a tenant's submissions means to stop its running work too.
         if _broker_may_carry(error) or continues and error.reason != "PAUSED":
-            warn(name, "goes to the broker, without fair scheduling", error)
+            warn(name, TO_BROKER, error)
             return False
 
         cause = NEEDS_SERVER if 'no field "atMostOnce"' in str(error) else error
         rejected = Rejected(f"Fairlead rejected {name} of the tenant {tenant!r}: {cause}")
-        rejected.task_ids = [task_id]
+        rejected.task_ids = [task.task_id]
         raise rejected from error
 
-    def _call(self, body: str, tenant: str, wait_at_limit: bool) -> FairleadError | None:
-        # A task that waited for its tenant's rate limit would hold a slot in the meantime.
+    def _is_reachable(self, task: Outgoing) -> bool:
+        """Probe with a read. A hung server could accept the task later, and it would run twice."""
+        if not (since := self._unreachable_at):
+            return True
+        if monotonic() < since + OUTAGE_PAUSE:
+            return False
+
+        self._unreachable_at = monotonic()  # other threads do not probe in the meantime
+        server, timeout = self._settings.application, RETRY_FOR * next(self._probe_timeouts)
+        try:
+            server.call("JobService/ListJobs", '{"pageSize":1}', task.tenant, 0, timeout)
+        except FairleadError as error:
+            if _is_outage(error):
+                warn(task.name, TO_BROKER, error)
+                return False
+
+        self._unreachable_at = None
+        return True
+
+    def _call(self, task: Outgoing, tenant: str) -> FairleadError | None:
+        body = f'{{"job":{task.job}}}'
         until = monotonic() + RETRY_FOR
         error = self._try(body, tenant, 0)
         if error and worth_retrying(error, until - monotonic()):
-            waits = not self._unreachable_at if _is_outage(error) else wait_at_limit
+            # A task that waited for its tenant's rate limit would hold a slot in the meantime.
+            waits = task.retry if _is_outage(error) else not task.continues
             if waits:
                 error = self._try(body, tenant, until - monotonic())
 

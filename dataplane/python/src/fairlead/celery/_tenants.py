@@ -3,16 +3,14 @@
 from __future__ import annotations
 
 import enum
-import functools
-import inspect
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from contextvars import ContextVar
 from typing import Any
 
 from . import _private as private
 from ._log import warn
-from ._settings import Rule, Settings
+from ._settings import Settings
 
 HEADER = "fairlead_tenant"
 # Runs the tasks that their own tenant cannot take, so that together they get one fair share.
@@ -31,30 +29,6 @@ def tenant(tenant_id: object) -> Iterator[None]:
         yield
     finally:
         _named.reset(token)
-
-
-def argument(*names: str) -> Rule:
-    """Return a rule that reads the tenant from the first of these arguments that a task has.
-
-    A positional argument is found only if the sending process has imported the task.
-    """
-    if not names or not all(isinstance(name, str) for name in names):
-        raise TypeError('name at least one argument, as in argument("tenant_id")')
-
-    def rule(task: Any, args: Sequence[Any], kwargs: Mapping[str, Any]) -> object:
-        positional = dict(zip(_parameters(task), args)) if task and args else {}
-        for name in names:
-            if (value := kwargs.get(name, positional.get(name))) is not None:
-                return value
-        return None
-
-    return rule
-
-
-@functools.cache
-def _parameters(task: Any) -> list[str]:
-    parameters = inspect.signature(task.run).parameters.values()
-    return [p.name for p in parameters if p.kind in (p.POSITIONAL_ONLY, p.POSITIONAL_OR_KEYWORD)]
 
 
 def current_tenant() -> str | None:
@@ -78,7 +52,11 @@ def choose(settings: Settings, task: Any, headers: Mapping[str, Any], body: Any)
     # The application's rule does not expect the arguments of Celery's own tasks.
     if not found and settings.rule and not name.startswith("celery."):
         found = _text(name, settings.rule(task, body[0], body[1]))
-    return found or _text(name, _named.get()) or current_tenant() or settings.default_tenant
+    return found or ambient_tenant(settings, name)
+
+
+def ambient_tenant(settings: Settings, task_name: str) -> str:
+    return _text(task_name, _named.get()) or current_tenant() or settings.default_tenant
 
 
 def _text(task_name: str, value: object) -> str:

@@ -1,0 +1,120 @@
+"""Finds a task's argument by name, even if a decorator has shifted the positions."""
+
+from __future__ import annotations
+
+import ast
+import functools
+import inspect
+import textwrap
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from ._log import warn
+from ._settings import Rule
+
+
+def argument(*names: str) -> Rule:
+    """Return a rule that reads the tenant from the first of these arguments that a task has.
+
+    A positional argument is found only if the sending process has imported the task.
+    """
+    if not names or not all(isinstance(name, str) for name in names):
+        raise TypeError('name at least one argument, as in argument("tenant_id")')
+    return ArgumentRule(names)
+
+
+class ArgumentRule:
+    def __init__(self, names: Sequence[str]) -> None:
+        self.names = names
+
+    def __call__(self, task: Any, args: Sequence[Any], kwargs: Mapping[str, Any]) -> object:
+        positions = _positions(task, len(args), kwargs) if task and args else []
+        positional = dict(zip(positions or (), args))
+        for name in self.names:
+            if (value := kwargs.get(name, positional.get(name))) is not None:
+                return value
+
+        if positions is None and self.applies_to(task):
+            remedy = f"pass {' or '.join(self.names)} by keyword"
+            warn(task.name, "has a decorator that hides which argument is the tenant", remedy)
+        return None
+
+    def applies_to(self, task: Any) -> bool:
+        return any(name in inspect.signature(task.run).parameters for name in self.names)
+
+
+def _positions(task: Any, count: int, kwargs: Mapping[str, Any]) -> list[str] | None:
+    """Return the names of a call's `count` positional arguments, or None if they are unknown."""
+    signature, traced = _parameters(task)
+    if traced is not None:
+        return traced
+
+    # A call that fills every parameter leaves none for a decorator to insert.
+    declared = _positional(signature)
+    complete = count <= len(declared) and all(name in kwargs for name in declared[count:])
+    return declared if complete and not _variadic(signature) else None
+
+
+@functools.cache
+def _parameters(task: Any) -> tuple[inspect.Signature, list[str] | None]:
+    signature = inspect.signature(task.run)
+    try:
+        return signature, _trace(task.run)
+    except (ValueError, TypeError, AttributeError, OSError, SyntaxError):
+        return signature, None
+
+
+def _trace(function: Any) -> list[str]:
+    """Return the positional parameters as a caller sees them.
+
+    `functools.wraps` reports the inner signature, whatever the wrapper passes to that function.
+    """
+    if inspect.ismethod(function):
+        return _trace(function.__func__)[1:]
+
+    signature = inspect.signature(function, follow_wrapped=False)
+    named = _positional(signature)
+    if not hasattr(function, "__wrapped__"):
+        return named
+
+    inner = _trace(function.__wrapped__)
+    if variadic := _variadic(signature):
+        leading = _leading_arguments(function, variadic)
+        renamed = dict(zip(leading, inner))
+        return [renamed.get(name, name) for name in named] + inner[len(leading) :]
+    if not set(named) <= set(inner):
+        raise ValueError("the wrapper renames its arguments")
+    return named
+
+
+def _leading_arguments(wrapper: Any, variadic: str) -> tuple[str, ...]:
+    """Return the expressions before `*args` in the wrapper's call of the inner function."""
+    source = textwrap.dedent(inspect.getsource(wrapper.__code__))
+    closure = inspect.getclosurevars(wrapper).nonlocals
+
+    calls = set()
+    for node in ast.walk(ast.parse(source)):
+        if isinstance(node, ast.Name) and node.id == variadic and isinstance(node.ctx, ast.Store):
+            raise ValueError("the wrapper replaces its arguments")
+        if isinstance(node, ast.Call) and _resolve(node.func, closure) == wrapper.__wrapped__:
+            passed = [ast.unparse(each) for each in node.args]
+            calls.add(tuple(passed[: passed.index(f"*{variadic}")]))
+
+    if len(calls) != 1 or any(each.startswith("*") for call in calls for each in call):
+        raise ValueError("the wrapper does not pass a fixed number of arguments")
+    return calls.pop()
+
+
+def _resolve(node: ast.expr, closure: Mapping[str, Any]) -> object:
+    if isinstance(node, ast.Attribute):
+        return inspect.getattr_static(_resolve(node.value, closure), node.attr, None)
+    return closure.get(node.id) if isinstance(node, ast.Name) else None
+
+
+def _positional(signature: inspect.Signature) -> list[str]:
+    parameters = signature.parameters.values()
+    return [p.name for p in parameters if p.kind in (p.POSITIONAL_ONLY, p.POSITIONAL_OR_KEYWORD)]
+
+
+def _variadic(signature: inspect.Signature) -> str | None:
+    return next((p.name for p in signature.parameters.values() if p.kind == p.VAR_POSITIONAL), None)

@@ -21,10 +21,13 @@ func TestCelery(t *testing.T) {
 		checkout(t, "dataplane/python/tests")
 
 	for _, suite := range []struct{ file, broker string }{
+		{"deploys", "redis"},
+		{"differential", "redis"},
 		{"faults", "rabbitmq"},
 		{"faults", "redis"},
 		{"pools", "redis"},
 		{"queues", "redis"},
+		{"setup", "redis"},
 		{"tasks", "redis"},
 	} {
 		t.Run(suite.file+"/"+suite.broker, func(t *testing.T) {

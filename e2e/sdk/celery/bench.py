@@ -95,6 +95,28 @@ def flood(rig, seconds):
     report(f"Quiet tenants' p95 wait beside {seconds} s tasks, s", *p95s, digits=3)
 
 
+def busy_slots(rig, slots, seconds=0.5, duration=30):
+    """Measure the slots that one tenant's backlog keeps busy, beside quiet tenants."""
+    queues = {system: f"{system}-{slots}-slots" for system in SYSTEMS}
+    workers = [start_worker(rig, system, queues[system], slots) for system in SYSTEMS]
+    paths = [rig.directory / f"{queue}.starts" for queue in queues.values()]
+    tasks = int(slots * duration / seconds)
+    producers = []
+    for (system, queue), path in zip(queues.items(), paths):
+        path.touch()
+        command = [sys.executable, "-m", "load", "backlog", queue, str(seconds), str(tasks), path]
+        producers.append(Process(rig, f"{queue}-producer", command, {"SYSTEM": system}).start())
+
+    def starts():
+        return [list(map(float, path.read_text().split())) for path in paths]
+
+    eventually(lambda: all(len(each) == tasks for each in starts()))
+    for process in workers + producers:
+        process.kill()
+    busy = (tasks * seconds / (max(each) - min(each) + seconds) for each in starts())
+    report(f"Slots that a busy tenant uses, of {slots}", *busy, digits=2)
+
+
 def report(name, redis, fairlead, digits):
     print(
         f"{name:52}{redis:10.{digits}f}{fairlead:10.{digits}f}{fairlead / redis:8.2f}", flush=True
@@ -103,7 +125,7 @@ def report(name, redis, fairlead, digits):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--only", choices=["empty", "floods"])
+    parser.add_argument("--only", choices=["empty", "floods", "slots"])
     parser.add_argument("--tasks", type=int, default=2000, help="empty tasks in each round")
     parser.add_argument("--rounds", type=int, default=3, help="of which the median counts")
     options = parser.parse_args()
@@ -112,12 +134,15 @@ def main():
     with rig.stack:
         redis, fairlead = rig.redis("BROKER"), rig.fairlead()
         print(f"{'':52}{'Redis':>10}{'Fairlead':>10}{'Ratio':>8}")
-        if options.only != "floods":
+        if options.only in (None, "empty"):
             servers = {"redis": [redis], "fairlead": [redis, fairlead]}
             empty_tasks(rig, servers, options.tasks, options.rounds)
-        if options.only != "empty":
+        if options.only in (None, "floods"):
             for seconds in 1, 15:
                 flood(rig, seconds)
+        if options.only in (None, "slots"):
+            for slots in 4, 8:
+                busy_slots(rig, slots)
 
 
 if __name__ == "__main__":

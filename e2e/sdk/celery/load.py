@@ -1,5 +1,6 @@
 """The benchmark's application. SYSTEM=redis leaves Fairlead out altogether."""
 
+import itertools
 import os
 import sys
 import time
@@ -56,5 +57,15 @@ def flood(queue, seconds, tasks, quiet_tasks, path):
         time.sleep(0.25)
 
 
+def backlog(queue, seconds, tasks, path):
+    """Send the same load as `flood` until it is killed, but note the busy tenant's starts."""
+    for n in itertools.count(-20):
+        if n == 0:
+            for _ in range(int(tasks)):
+                work.apply_async([f"{queue}-noisy", float(seconds), 0, path], queue=queue)
+        work.apply_async([f"{queue}-{n % 10}", 0.05], queue=queue)
+        time.sleep(0.25)
+
+
 if __name__ == "__main__":
-    {"produce": produce, "flood": flood}[sys.argv[1]](*sys.argv[2:])
+    {"produce": produce, "flood": flood, "backlog": backlog}[sys.argv[1]](*sys.argv[2:])

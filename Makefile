@@ -51,8 +51,7 @@ build: ## Build the static binary ./fairlead (VERSION=...)
 	$(BUILD) -o fairlead ./cmd/fairlead
 
 IMAGE ?= $(or $(FAIRLEAD_IMAGE),fairlead:dev)
-# The Dockerfile explains this name.
-IMAGE_FILES := bin/run-make-image-first
+IMAGE_FILES := bin/image
 COMPOSE ?= $(shell docker compose version >/dev/null 2>&1 && echo docker compose || echo docker-compose)
 
 .PHONY: image
@@ -61,7 +60,7 @@ image: ## Build the image fairlead:dev for the Docker daemon's platform (IMAGE=.
 	touch $(IMAGE_FILES)/volumes/{data,pki}/.keep
 	arch=$$(docker version --format '{{.Server.Arch}}') && GOOS=linux GOARCH=$$arch \
 		$(BUILD) -o $(IMAGE_FILES)/fairlead ./cmd/fairlead
-	docker build -q -t $(IMAGE) .
+	docker build -q -t $(IMAGE) -f .tools/prebuilt.Dockerfile $(IMAGE_FILES)
 
 .PHONY: version
 version: ## Set the version of the binary, the chart and both SDKs (NEXT=1.2.3)

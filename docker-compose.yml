@@ -1,6 +1,6 @@
 # A trial cluster on one machine: three control plane agents, a cell of three replicas, a cell of
-# one, a spare cell, a gateway and workers. `make up` builds the image and starts the cluster; see
-# docs/operate/compose.md.
+# one, a spare cell, a gateway and workers. `docker compose up -d` builds the image and starts the
+# cluster; see docs/operate/compose.md.
 #
 # Agents use mutual TLS with certificates created at the first start. Data survives `docker compose
 # down` unless you add --volumes. FAIRLEAD_IMAGE and FAIRLEAD_PORT set the image and the host port.
@@ -43,6 +43,10 @@ services:
   # Creates the cluster ID, the certificates and the first admin key, unless they exist.
   prepare:
     image: ${FAIRLEAD_IMAGE:-fairlead:dev}
+    # All services share this image, so only the first one builds it.
+    build:
+      context: .
+      args: [GO_IMAGE]
     command:
       - cluster
       - prepare

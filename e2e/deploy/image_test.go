@@ -27,9 +27,9 @@ func TestImageRunsAServer(t *testing.T) {
 		containers: map[string]string{},
 	}
 	t.Cleanup(k.clean)
-	must(t, os.MkdirAll(dir+"/bin/run-make-image-first/volumes/data", 0o755))
-	run(t, "cp", harness.Binary(t), dir+"/bin/run-make-image-first/fairlead")
-	run(t, "cp", "Dockerfile", dir)
+	must(t, os.MkdirAll(dir+"/volumes/data", 0o755))
+	run(t, "cp", harness.Binary(t), dir+"/fairlead")
+	run(t, "cp", ".tools/prebuilt.Dockerfile", dir+"/Dockerfile")
 	run(t, "docker", "build", "--quiet", "--tag", k.name, dir)
 	id := run(t, "docker", "run", "--detach", "--network=none", "--read-only",
 		"--volume=/data", k.name)

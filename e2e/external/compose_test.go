@@ -108,8 +108,7 @@ func (c *cluster) build() {
 		c.t.Skip("there is no go command to build fairlead with")
 	}
 	dir := c.t.TempDir()
-	const files = "bin/run-make-image-first"
-	for _, file := range []string{files + "/volumes/data/.keep", files + "/volumes/pki/.keep"} {
+	for _, file := range []string{"volumes/data/.keep", "volumes/pki/.keep"} {
 		if err := os.MkdirAll(filepath.Join(dir, filepath.Dir(file)), 0o755); err != nil {
 			c.t.Fatal(err)
 		}
@@ -118,7 +117,7 @@ func (c *cluster) build() {
 		}
 	}
 	cmd := exec.CommandContext(c.ctx, goCommand, "build", "-ldflags=-s -w",
-		"-o", filepath.Join(dir, files, "fairlead"), "./cmd/fairlead")
+		"-o", filepath.Join(dir, "fairlead"), "./cmd/fairlead")
 	cmd.Dir, cmd.Env = c.root, append(os.Environ(), "CGO_ENABLED=0", "GOOS=linux")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		if c.ctx.Err() != nil {
@@ -129,7 +128,7 @@ func (c *cluster) build() {
 	c.t.Cleanup(func() {
 		_, _ = c.output(context.WithoutCancel(c.ctx), "docker", "rmi", "-f", c.image)
 	})
-	c.run("docker", "build", "-q", "-t", c.image, "-f", filepath.Join(c.root, "Dockerfile"), dir)
+	c.run("docker", "build", "-q", "-t", c.image, "-f", ".tools/prebuilt.Dockerfile", dir)
 }
 
 // output runs a command and returns its standard output.

@@ -18,6 +18,7 @@ import (
 type cohort struct {
 	traits   Traits // without the tenant
 	tenants  []string
+	count    int64 // of tenants to name after the cohort, whose name may be read later
 	arrivals []pattern
 	service  value // nanoseconds
 	perUnit  time.Duration
@@ -80,6 +81,9 @@ func (c *cohort) complete(n node) {
 	if c.traits.Cohort == "" {
 		n.under("name").fault("name the cohort", "is missing")
 	}
+	if c.count > 0 {
+		c.tenants = numberedNames(c.traits.Cohort+"-", c.count)
+	}
 	if len(c.tenants) == 0 {
 		c.tenants = []string{c.traits.Cohort}
 	}
@@ -101,6 +105,10 @@ func (c *cohort) complete(n node) {
 }
 
 func (c *cohort) readTenants(n node) {
+	if n.Tag == "!!int" {
+		c.count = n.integer(1, TenantsMax)
+		return
+	}
 	if n.Kind != yaml.MappingNode {
 		c.tenants = listOf(n, node.owner)
 		return
@@ -114,10 +122,17 @@ func (c *cohort) readTenants(n node) {
 		n.fault("give both prefix and count, or a list of names", "have no prefix or no count")
 		return
 	}
+	c.tenants = numberedNames(prefix, count)
+}
+
+// numberedNames pads the numbers to one width, so that the names sort in their order.
+func numberedNames(prefix string, count int64) []string {
 	width := len(fmt.Sprint(count))
-	for i := range count {
-		c.tenants = append(c.tenants, fmt.Sprintf("%s%0*d", prefix, width, i+1))
+	names := make([]string, count)
+	for i := range names {
+		names[i] = fmt.Sprintf("%s%0*d", prefix, width, i+1)
 	}
+	return names
 }
 
 // budgets reads a list of budgets as "fairlead job submit --budget" takes them.

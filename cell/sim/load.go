@@ -20,52 +20,7 @@ type Opener func(file string) (io.ReadCloser, error)
 
 // LoadSeeded reads a scenario from YAML. name identifies the file in errors and is the default
 // scenario name. open may be nil if the scenario refers to no files. Invalid input yields a
-// *document.FaultsError that lists every problem.
-//
-//	scenario: quiet-and-bulk     # its name; default the file's
-//	summary: one line            # for lists
-//	seed: 1                      # for all random values
-//	workers:                     # slots; a trace has a rule of its own for how many
-//	  - slots: 8
-//	    operations: [mail]       # default all
-//	    group: 2                 # for the shuffle shards in policy.tenants; default none
-//	backlog_max: 200             # a tenant's limit of waiting jobs; default no limit
-//	until: 30s                   # ends the run early; default until all jobs finish
-//	unit: slot_seconds           # the unit of cost
-//	policy: {...}                # a policy file's content or name, for `fairlead` and `drr`
-//	cohorts:                     # the workload: see below
-//	trace: {file: day.csv, form: csv, seed: 1, tenants: 20}   # or a trace, of which only file must be given;
-//	                             # columns: [arrival=created_at, run=duration:ms] maps columns to fields
-//
-// A cohort is a set of tenants with the same workload:
-//
-//	name: quiet                  # under which reports count it
-//	tenants: [ash, elm]          # or {prefix: quiet-, count: 19}; default one named like the cohort
-//	organization: acme           # default none
-//	class: interactive           # default batch
-//	operation: mail              # default work
-//	priority: 0                  # seconds of head start
-//	preemptible: false
-//	keys: [{key: db, max: 1}]    # concurrency keys
-//	deadline: 5s                 # after the arrival; default none
-//	arrivals:                    # of each of its tenants; each pattern is one of these, jobs at a time (default 1)
-//	  - {at: [0s, 200ms], jobs: 400}
-//	  - {every: 100ms, from: 0s, until: 10s}       # from and until: default the start, and until must be given
-//	  - {rate: 1500, from: 0s, until: 800s}        # so many a second, evenly
-//	  - {poisson: 20, from: 0s, until: 10s}        # so many a second on average, at random
-//	  - {ramp: [10, 100], from: 0s, until: 60s}    # a rate that changes evenly from the one to the other
-//	service: 100ms               # how long a job runs: a value as below, or {per_unit: 20ms} of its actual cost
-//	actual: 1000000              # what it costs in micro-units: a value; default its service in microseconds
-//	cost: 500000                 # what it declares to cost: a value, or {part: 0.5} of its actual cost; default nothing
-//	budgets: [llm=2000]          # budgets of the policy that its jobs name
-//	used: 8000                   # its use of their resource: a value; default its actual cost
-//
-// A value is fixed, or drawn job by job:
-//
-//	100ms
-//	{uniform: [50ms, 150ms]}
-//	{lognormal: {median: 100ms, sigma: 1.5}}
-//	{mix: [{of: 9, value: 41ms}, {of: 1, value: 2s}]}    # exactly 9 of any 10 in a row, reshuffled each time
+// *document.FaultsError that lists every problem. docs/reference/scenarios.md has the format.
 //
 // Ids are given cohort by cohort, in a cohort by arrival and then tenant: at the same time jobs come in that order.
 //

@@ -462,6 +462,27 @@ func TestSimulateRejects(t *testing.T) {
 }
 
 // A policy whose tenant differs from the jobs' only in letter case is reported.
+func TestTenantsOfACohort(t *testing.T) {
+	for tenants, want := range map[string][]string{
+		`3`:                     {"shop-1", "shop-2", "shop-3"},
+		`{prefix: s, count: 2}`: {"s1", "s2"},
+		`"3"`:                   {"3"},
+		`[3]`:                   {"3"},
+		`acme`:                  {"acme"},
+	} {
+		s := load(t, "workers: [{slots: 1}]\n"+
+			"cohorts: [{tenants: "+tenants+", name: shop, arrivals: {at: 0s}, service: 1ms}]\n")
+
+		var got []string
+		for _, j := range s.Jobs {
+			got = append(got, j.Tenant)
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("tenants: %s gives %q, want %q", tenants, got, want)
+		}
+	}
+}
+
 func TestPolicyForUnknownTenant(t *testing.T) {
 	s := load(t, "workers: [{slots: 1}]\n"+
 		"cohorts: [{name: acme, arrivals: {at: 0s}, service: 1ms}]\n"+

@@ -11,9 +11,10 @@
 # The scheduling algorithm: fairlead, or fifo for comparison.
 policy: fairlead
 
-# The trade-off between quiet tenants' waits and slot use. balanced keeps large tenants out of the
-# slots that the others normally use, and holds a few more for bursts beside long jobs. strict holds
-# those beside short jobs too, which leaves more slots idle. off holds none.
+# The trade-off between quiet tenants' waits and slot use. During a flood, balanced holds the slots
+# that the others normally use, and a few more for bursts beside long jobs. While nobody floods, it
+# lends held slots to large tenants. strict never lends, and holds slots for bursts beside short jobs
+# too, which leaves more slots idle. off holds none, and a tenant's operations do not take turns.
 isolation: balanced
 
 # The cost that a tenant of weight 1 may spend in one turn, in millionths of a unit (here 10

@@ -68,10 +68,13 @@ func TestIsolationOfAMovingWhale(t *testing.T) {
 				cutover := r.awaitCutover(whale[0])
 				r.sleepUntil(cutover + 40)
 
-				// The whale's own short jobs get only the slots above the floor, which the new
-				// cell has yet to learn. Their p95 varies up to 1 s, and in the backlog's class up
-				// to 20 s. If they did not pass the backlog, it would be over 100 s.
-				ownMax := map[string]float64{"two-classes": 5, "one-class": 60}[name]
+				ownMax := 1.0
+				if name == "one-class" && fleet[0].released {
+					// The whole lane switches at once, and these workers follow only as their long
+					// jobs end. The p95 is then about 3 s.
+					ownMax = 10
+				}
+
 				// Each cell now holds slots of its own, in whole workers of four.
 				r.checkMove(150, before, r.held("flood", cutover+10), 2*4+r.slots/10, ownMax)
 			})

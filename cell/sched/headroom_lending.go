@@ -21,13 +21,14 @@ func (s *Scheduler) countPressure(l *lane) {
 	if t := l.owner; l.active != 0 && !t.blocked() {
 		part = pressurePart{l.backlog.Pressure(), l.active}
 		if headroom.IsThreat(l.size, t.stalled(), t.slotsHeld(), s.slotsOf(l)) {
-			part.Threats = 1
+			part.Pressure = headroom.Pressure{Threats: 1}
+			if t.hangs() {
+				part.Hangs = 1
+			}
 		}
 	}
 	l.pressure = part
-
-	// The size of a threat makes no difference, which spares a flood a review for each job.
-	k.stale = k.stale || part != old && part.Threats+old.Threats < 2
+	k.stale = k.stale || part != old
 
 	for sets := old.sets; sets != 0; sets &= sets - 1 {
 		k.pressure[first(sets)].Add(old.Pressure, -1)
@@ -47,6 +48,7 @@ func (s *Scheduler) pressureOn(who workers) (most headroom.Pressure) {
 		// Other cells report only how many backlogs they have, so any flood of theirs counts.
 		away := s.backlogsOf(set).Minus(s.headroom.waiting[set])
 		most.Threats += p.Threats + away.Floods
+		most.Hangs += p.Hangs
 		most.Waiting = max(most.Waiting, p.Waiting+away.Bursts*(headroom.QuietJobs+1))
 		most.Delayed = max(most.Delayed, p.Delayed)
 	}
@@ -80,11 +82,15 @@ func (t *tenant) slotsHeld() int64 {
 
 // stalled reports whether a tenant may borrow no further slot.
 func (t *tenant) stalled() bool {
-	return t.holder != nil && t.loans.Stalled(t.slotsHeld(), t.holder.overdue)
+	return t.holder != nil && t.loans.Stalled(t.hangs())
+}
+
+func (t *tenant) hangs() bool {
+	return t.holder != nil && headroom.Hangs(t.slotsHeld(), t.holder.overdue)
 }
 
 // overdueRuns is the number of its typical run times after which a job is overdue.
-const overdueRuns = 3
+const overdueRuns = 2
 
 // overdueOrder orders leases by when they become overdue.
 type overdueOrder struct{}

@@ -11,25 +11,26 @@ const (
 	LargeFlood             // more; its tenant is large, and no slots are held for it
 )
 
-// chanceJobs is the length that a queue often reaches by chance on busy slots, however few they
-// are. On four slots, two jobs per slot would otherwise be a flood several times a day.
-const chanceJobs = 24
-
-// excusesPerChange limits the excused jobs for each job by which a backlog has grown or shrunk.
-const excusesPerChange = 3
+const (
+	// On busy slots, a queue often reaches chanceJobs by chance, and sometimes chanceJobsMax,
+	// however few the slots are. On four slots, two jobs per slot would be a flood every day.
+	chanceJobs, chanceJobsMax = 24, 64
+	// excusesPerChange limits the excused jobs for each job by which a backlog has grown or shrunk.
+	excusesPerChange = 3
+)
 
 // Backlog follows a tenant's jobs in one class until its queue is empty. The zero value is no
 // backlog.
 //
 // Some of the jobs are excused, and do not count toward a flood: those that idle held slots would
-// have run, and up to chanceJobs more. Otherwise the held slots could lower a tenant's capacity
+// have run, and some that chance explains. Otherwise the held slots could lower a tenant's capacity
 // below its arrival rate, and its backlog would keep them held forever. Only finished jobs earn
 // excuses, so neither a sudden flood nor a hang has any.
 type Backlog struct {
 	waiting, running int64
 	// top is the most jobs that it has had, and unexcused the most beyond the excuses of the time.
 	top, unexcused int64
-	finished       int64   // up to chanceJobs
+	finished       int64   // up to chanceJobsMax
 	delayed        float64 // the jobs that idle held slots would have run
 	// deep is set once more than QuietJobs have waited. The backlog then lasts until the queue is
 	// empty, so that the last jobs of many floods do not take the headroom.
@@ -54,18 +55,23 @@ func (b *Backlog) Observe(waiting, running int64) {
 // Finish records that a job has ended in one of some busy slots, while some held slots were idle.
 func (b *Backlog) Finish(busy, idle int64) {
 	if b.top > 0 {
-		b.finished = min(chanceJobs, b.finished+1)
+		b.finished = min(chanceJobsMax, b.finished+1)
 		b.delayed = min(float64(b.top), b.delayed+float64(max(0, idle))/float64(max(1, busy)))
 	}
 }
 
 func (b *Backlog) excuses() int64 { return b.finished + int64(b.delayed) }
 
-// excused returns the excuses that apply. A backlog that neither grows nor shrinks is being
-// refilled as fast as it runs, so more slots would not end it.
+// excused returns the excuses that apply.
 func (b *Backlog) excused() int64 {
-	change := b.top - min(b.unexcused, b.waiting+b.running)
-	return min(b.excuses(), excusesPerChange*change)
+	// Chance explains little of a flood that arrived at once.
+	growth := b.top - b.unexcused
+	excused := min(b.excuses(), growth+chanceJobs+int64(b.delayed))
+
+	// A backlog that neither grows nor shrinks is being refilled as fast as it runs, so more slots
+	// would not end it.
+	change := max(growth, b.top-b.waiting-b.running)
+	return min(excused, excusesPerChange*change)
 }
 
 // Peak returns the value of [Tenant.Peak].

@@ -128,9 +128,10 @@ func (h *Headroom) Review(s Settings, d Demand, u Use) {
 	h.Margin = floor - core
 
 	// A single slot must serve every job, or a tenant that hangs would stop all long ones. The same
-	// goes for the core, if large tenants have kept the rest of the floor.
+	// goes for the core, if large tenants have kept the rest of the floor or do not free any slot.
 	left := min(max(free, floor), d.Slots-reserved-u.Large)
-	spare := left > 1 && (left >= floor || left > core)
+	needed := left < floor || d.Pressure.Hangs > 0
+	spare := left > 1 && (left > core || !needed)
 	short := count(d.Short && (spare || s.ShortOnly))
 	h.Held = Held{Short: short, Quiet: max(0, free-short), Reserved: reserved}
 	h.limit(d.Slots+u.Yielding, h.Held)

@@ -6,7 +6,7 @@ const (
 	// coreMargin is the part of a load that its [Core] has to spare, before rounding up.
 	coreMargin = 0.05
 	// delayedMax is the number of delayed jobs at which only the last slot stays held.
-	delayedMax = 16
+	delayedMax = 20
 )
 
 // Loans is the number of jobs that a large tenant may start in lent slots. Only finished jobs renew
@@ -25,9 +25,12 @@ func (l *Loans) Finish(waiting bool) {
 	*l = max(2, min(*l, math.MaxInt16-1)+1)
 }
 
-// Stalled reports whether a tenant may borrow no further slot. Jobs that finish prove nothing once
-// half of its running jobs are overdue, because those would keep every slot that they reach.
-func (l Loans) Stalled(running, overdue int64) bool { return l == 0 || 2*overdue >= max(1, running) }
+// Hangs reports whether half of a tenant's running jobs are overdue.
+func Hangs(running, overdue int64) bool { return 2*overdue >= max(1, running) }
+
+// Stalled reports whether a tenant may borrow no further slot. Jobs that finish prove nothing while
+// its others hang, because those would keep every slot that they reach.
+func (l Loans) Stalled(hangs bool) bool { return l == 0 || hangs }
 
 // IsThreat reports whether a waiting tenant ends the calm. A large flood always does. A stalled
 // tenant does with any flood, or if its next job would give it half of the slots.
@@ -40,8 +43,9 @@ type Pressure struct {
 	// Waiting counts the jobs that are not excused (see [Backlog]), and Delayed those that wait only
 	// because slots were held.
 	Waiting, Delayed int64
-	// Threats counts the tenants for which [IsThreat] holds.
-	Threats int64
+	// Threats counts the tenants for which [IsThreat] holds, and Hangs those of them for which
+	// [Hangs] does.
+	Threats, Hangs int64
 }
 
 // Add adds other, or subtracts it if times is -1.
@@ -49,6 +53,7 @@ func (p *Pressure) Add(other Pressure, times int64) {
 	p.Waiting += times * other.Waiting
 	p.Delayed += times * other.Delayed
 	p.Threats += times * other.Threats
+	p.Hangs += times * other.Hangs
 }
 
 // Calm reports whether nobody floods the slots, neither one tenant nor all of them together.

@@ -51,8 +51,22 @@ func (s *Scheduler) slotsOf(l *lane) int64 {
 }
 
 // scaleOf returns the slots that a lane's backlog is compared with. A cell with assigned workers
-// holds headroom for the whole fleet, so a burst must flood the fleet to be kept out of it.
-func (s *Scheduler) scaleOf(l *lane) int64 { return s.inFleet(s.slotsOf(l)) }
+// holds headroom for the whole fleet, so a burst of short jobs must flood the fleet to be kept out
+// of it. Long jobs would fill it before more workers arrive.
+func (s *Scheduler) scaleOf(l *lane) int64 {
+	slots := s.slotsOf(l)
+	fleet := s.inFleet(slots)
+	if fleet == slots {
+		return slots
+	}
+
+	for _, q := range l.queues[:min(len(l.queues), queuesSized)] {
+		if !s.expectShort(l.owner, q.operation) {
+			return slots
+		}
+	}
+	return fleet
+}
 
 // vacantFor returns the free slots beyond the headroom that a lane could use. There are many when
 // a flood's equal jobs have just finished together.

@@ -45,7 +45,8 @@ type Demand struct {
 	// which the limits are then fractions.
 	Slots, Fleet int64
 	// Reach is the number of slots that the floods can use, which may include those of other
-	// workers. The headroom is their loss, so it is limited to a part of those.
+	// workers. The headroom is their loss, so it may be a part of those, as long as they keep half
+	// of this set.
 	Reach int64
 	// Shared is set if there are several tenants, and Backlogged if one of them is not quiet.
 	Shared, Backlogged bool
@@ -102,7 +103,8 @@ func (h *Headroom) Review(s Settings, d Demand, u Use) {
 	unreservedMax := max(heldMax-reserved, count(protects && reserved < d.Slots-1))
 
 	free := max(d.Bursts, count(d.Short || protects && d.Backlogged))
-	free = min(free, s.IdleMax(max(fleet, d.Reach)), unreservedMax)
+	freeMax := max(idleMax, min(s.IdleMax(d.Reach), heldMax-int64(math.Ceil(u.Load))))
+	free = min(free, freeMax, unreservedMax)
 	var floor int64
 	if protects {
 		floor = min(h.sizeFloor(d, u.Load, s.FloorMax(fleet, u.Load)), unreservedMax)

@@ -11,6 +11,8 @@ import (
 // having some, so that dispatch takes constant time.
 const queuesSized = 16
 
+func (l *lane) sized() []*queue { return l.queues[:min(len(l.queues), queuesSized)] }
+
 // noteArrival updates a lane after a job has joined one of its queues.
 func (s *Scheduler) noteArrival(q *queue) {
 	l := q.lane
@@ -36,7 +38,7 @@ func (s *Scheduler) eligibleJobs(l *lane) int64 {
 		return jobs
 	}
 
-	for _, q := range l.queues[:min(len(l.queues), queuesSized)] {
+	for _, q := range l.sized() {
 		if !q.paused && q.sets&s.offers.live == 0 {
 			jobs -= int64(q.size)
 		}
@@ -58,7 +60,7 @@ func (s *Scheduler) besideOwnFlood(l *lane) bool {
 	}
 
 	var bulk int64
-	for _, q := range l.queues[:min(len(l.queues), queuesSized)] {
+	for _, q := range l.sized() {
 		if q.bulk && !q.paused && q.sets&s.offers.live != 0 {
 			bulk += int64(q.size)
 		}

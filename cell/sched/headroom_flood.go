@@ -60,7 +60,7 @@ func (s *Scheduler) scaleOf(l *lane) int64 {
 		return slots
 	}
 
-	for _, q := range l.queues[:min(len(l.queues), queuesSized)] {
+	for _, q := range l.sized() {
 		if !s.expectShort(l.owner, q.operation) {
 			return slots
 		}

@@ -47,6 +47,9 @@ func (h *holder) count(le *lease, by int64) {
 	}
 
 	h.operations[at].leases += by
+	if le.short {
+		h.short += by
+	}
 	if le.passed {
 		h.passed += by
 	}
@@ -68,7 +71,8 @@ func (s *Scheduler) beginMeasuring(le *lease) {
 	s.beginLoan(le, op)
 	le.large = le.large || t.large
 	le.rank = le.size
-	if s.expectShort(t, op) {
+	le.short = s.expectShort(t, op)
+	if le.short {
 		le.grows = le.granted.Add(s.ShortMax() + 1)
 		s.leases.growing.Push(le)
 		if le.size == headroom.Quiet {

@@ -57,6 +57,8 @@ type queue struct {
 	unsettled bool
 	rank      headroom.Rank // of its jobs
 	bulk      bool          // headroom.IsBulk has held for its operation
+	outranked bool          // see checkPriority
+	turn      int64         // lane.turns at its operation's last start
 
 	pace pace
 	// shared is its lane's accumulator, or nil if waits are not measured. own is a child of shared,

@@ -2,7 +2,6 @@ package sched
 
 import (
 	"cmp"
-	"slices"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/sched/drr"
@@ -15,11 +14,13 @@ import (
 // transitive. The first job in that order is chosen, and is then replaced by the first job that may
 // pass it, for as long as there is one.
 
-// turnsRemembered limits lane.served. Operations beyond it count as never served.
-const turnsRemembered = 8
+// newQueueLead is the number of turns that a new queue counts as having waited. It usually goes
+// first, but a stream of new operation names cannot starve the others.
+const newQueueLead = headsScanned
 
 // operationTurns compares the operations of a lane on the workers of an offer set.
 type operationTurns struct {
+	s    *Scheduler
 	lane *lane
 	// serial is set if those workers have a single slot. Their users rely on the order of
 	// submission, so only the prefixes, which stand for separate queues, take turns.
@@ -38,7 +39,7 @@ func (s *Scheduler) turnsOf(l *lane, sets uint64) (operationTurns, bool) {
 
 	o := s.offers.sets[first(sets)]
 	serial := o.pools[l.class.Index()].slots+o.pools[2].slots <= 1
-	return operationTurns{l, serial, o.prefixes}, !serial || len(o.prefixes) > 0
+	return operationTurns{s, l, serial, o.prefixes}, !serial || len(o.prefixes) > 0
 }
 
 // nextOf returns the lane's next job for an offer set with a rank up to admits, or nil.
@@ -89,11 +90,14 @@ func (s *Scheduler) noteTurn(j *job, set drr.SetID) {
 		return
 	}
 
-	name := turns.nameOf(j)
-	if at := slices.Index(l.served, name); at >= 0 || len(l.served) == turnsRemembered {
-		l.served = slices.Delete(l.served, max(0, at), max(0, at)+1)
+	l.turns++
+	l.queue(j.group.queue.operation).turn = l.turns
+	if turns.serial {
+		if l.prefixTurns == nil {
+			l.prefixTurns = map[cell.Operation]int64{}
+		}
+		l.prefixTurns[turns.nameOf(j)] = l.turns
 	}
-	l.served = append(l.served, name)
 }
 
 // nameOf returns the name under which a job takes its turn.
@@ -111,14 +115,29 @@ func (t operationTurns) nameOf(j *job) cell.Operation {
 
 // operationUse is how much an operation has been served.
 type operationUse struct {
-	slots   int64
-	recency int // higher for a later start, and 0 for none
+	deferred int // 1 if short jobs go before it
+	slots    int64
+	turn     int64 // its last one
 }
 
 func (t operationTurns) useOf(j *job) operationUse {
-	use := operationUse{recency: 1 + slices.Index(t.lane.served, t.nameOf(j))}
-	if !t.serial {
-		use.slots = j.owner.countOf(j.operation.name).leases
+	if t.serial {
+		return operationUse{turn: t.lane.prefixTurns[t.nameOf(j)]}
+	}
+
+	// A search of a wide lane's index stays short only if few operations fail to pass.
+	use := operationUse{slots: j.owner.countOf(j.operation.name).leases}
+	if len(t.lane.queues) > headsScanned {
+		return use
+	}
+	use.turn = t.lane.queue(j.group.queue.operation).turn
+
+	// Short jobs go first while they hold under half of the tenant's slots. Beside more operations
+	// than slots, they would otherwise start one job for each long one.
+	h := j.owner.holder
+	shortFirst := h != nil && 2*h.short < j.owner.slotsHeld()
+	if shortFirst && j.operation.tried && !t.s.expectShort(j.owner, j.operation) {
+		use.deferred = 1
 	}
 	return use
 }
@@ -127,8 +146,10 @@ func (t operationTurns) useOf(j *job) operationUse {
 // or as many and has waited longer for a turn.
 func (t operationTurns) passes(j, earlier *job) bool {
 	own, other := t.useOf(j), t.useOf(earlier)
-	return t.mayPass(j, earlier) &&
-		cmp.Or(cmp.Compare(own.slots, other.slots), cmp.Compare(own.recency, other.recency)) < 0
+	return t.mayPass(j, earlier) && cmp.Or(
+		cmp.Compare(own.deferred, other.deferred), cmp.Compare(own.slots, other.slots),
+		cmp.Compare(own.turn, other.turn),
+	) < 0
 }
 
 // mayPass reports whether turns can ever put j before an earlier job. They overrule neither a

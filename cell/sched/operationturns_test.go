@@ -110,3 +110,35 @@ func TestEverydayJobsKeepTheirSlotsBesideTheirTenantsFlood(t *testing.T) {
 		sim.wantStarts(map[string]int{"invoice": 240})
 	}
 }
+
+func TestShortJobsKeepUpBesideAnImportOfManyOperations(t *testing.T) {
+	imports := numberedOperations(20)
+	sim := newSimulation(t, nil)
+	sim.addWorker(8, append(imports, "send")...)
+	for _, op := range imports {
+		sim.submit(8, batchJob("acme", op), 20*time.Second)
+	}
+
+	for range 200 {
+		sim.submit(2, batchJob("acme", "send"), time.Second)
+		sim.runFor(time.Second)
+	}
+	if got := sim.startCount("send"); got < 350 {
+		t.Errorf("%d of 400 short jobs have started", got)
+	}
+}
+
+func TestLowerPriorityDoesNotPassAFlood(t *testing.T) {
+	sim := newSimulation(t, nil)
+	sim.addWorker(16, "import", "cleanup", "report")
+	sim.steadily(3, 30)
+	urgent := batchJob("acme", "import")
+	urgent.Priority = 3600
+	sim.submit(500, urgent, 5*time.Second)
+
+	for range 10 {
+		sim.submit(1, batchJob("acme", "cleanup"), 5*time.Second)
+		sim.steadily(3, 3)
+	}
+	sim.wantStarts(map[string]int{"cleanup": 0})
+}

@@ -1,6 +1,8 @@
 package sched
 
 import (
+	"slices"
+
 	"github.com/fairlead/fairlead/cell/sched/headroom"
 )
 
@@ -64,11 +66,28 @@ func (s *Scheduler) setAccess(l *lane, access headroom.Access) {
 		}
 	}
 
+	if access.LetsPass {
+		for _, q := range l.sized() {
+			s.checkPriority(q)
+		}
+	}
 	if l.access != access {
 		l.access = access
 		for _, q := range l.queues {
 			s.setRank(q, s.classifyQueue(q))
 		}
+	}
+}
+
+// checkPriority keeps a queue from passing bulk work that is ahead of it by its priority.
+func (s *Scheduler) checkPriority(q *queue) {
+	outranked := !q.bulk && q.top != nil && slices.ContainsFunc(q.lane.sized(), func(b *queue) bool {
+		own := q.top.head()
+		return b.bulk && b.offers() && b.top.head().Priority > own.Priority && b.top.head().before(own)
+	})
+	if outranked != q.outranked {
+		q.outranked = outranked
+		s.setRank(q, s.classifyQueue(q))
 	}
 }
 
@@ -85,7 +104,7 @@ func (s *Scheduler) describeQueue(q *queue) headroom.Queue {
 	return headroom.Queue{
 		Short: known && s.isShort(ran), Instant: known && ran <= instantMax,
 		Untried:  !q.operation.tried,
-		Everyday: !q.bulk,
+		Everyday: !q.bulk && !q.outranked,
 	}
 }
 

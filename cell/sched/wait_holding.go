@@ -63,6 +63,7 @@ type holder struct {
 	started    int64 // leases since the tenant last had none
 	limited    int64 // the leases in workerPool.limited
 	overdue    int64 // see leases.markOverdue
+	short      int64 // the leases whose jobs were expected to be short
 	passed     int64 // the leases whose jobs passed a backlog
 }
 

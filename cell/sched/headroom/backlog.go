@@ -1,5 +1,7 @@
 package headroom
 
+import "math"
+
 // Size says how a tenant's jobs in one class compare with the slots that can run them.
 type Size uint8
 
@@ -12,9 +14,11 @@ const (
 )
 
 const (
-	// On busy slots, a queue often reaches chanceJobs by chance, and sometimes chanceJobsMax,
-	// however few the slots are. On four slots, two jobs per slot would be a flood every day.
-	chanceJobs, chanceJobsMax = 24, 64
+	// On busy slots, a queue often reaches chanceJobs by chance, however few the slots are.
+	chanceJobs = 24
+	// Like a random walk, such a queue grows with the square root of the jobs that have finished.
+	// Up to chanceSpread times that root are excused. An overload grows faster.
+	chanceSpread = 3
 	// excusesPerChange limits the excused jobs for each job by which a backlog has grown or shrunk.
 	excusesPerChange = 3
 )
@@ -30,7 +34,7 @@ type Backlog struct {
 	waiting, running int64
 	// top is the most jobs that it has had, and unexcused the most beyond the excuses of the time.
 	top, unexcused int64
-	finished       int64   // up to chanceJobsMax
+	finished       int64
 	delayed        float64 // the jobs that idle held slots would have run
 	// deep is set once more than QuietJobs have waited. The backlog then lasts until the queue is
 	// empty, so that the last jobs of many floods do not take the headroom.
@@ -55,23 +59,21 @@ func (b *Backlog) Observe(waiting, running int64) {
 // Finish records that a job has ended in one of some busy slots, while some held slots were idle.
 func (b *Backlog) Finish(busy, idle int64) {
 	if b.top > 0 {
-		b.finished = min(chanceJobsMax, b.finished+1)
+		b.finished++
 		b.delayed = min(float64(b.top), b.delayed+float64(max(0, idle))/float64(max(1, busy)))
 	}
 }
 
-func (b *Backlog) excuses() int64 { return b.finished + int64(b.delayed) }
+func (b *Backlog) excuses() int64 {
+	finished := float64(b.finished)
+	return int64(b.delayed + min(finished, chanceSpread*math.Sqrt(finished)))
+}
 
-// excused returns the excuses that apply.
+// excused returns the excuses that apply. A backlog that neither grows nor shrinks is being
+// refilled as fast as it runs, so more slots would not end it.
 func (b *Backlog) excused() int64 {
-	// Chance explains little of a flood that arrived at once.
-	growth := b.top - b.unexcused
-	excused := min(b.excuses(), growth+chanceJobs+int64(b.delayed))
-
-	// A backlog that neither grows nor shrinks is being refilled as fast as it runs, so more slots
-	// would not end it.
-	change := max(growth, b.top-b.waiting-b.running)
-	return min(excused, excusesPerChange*change)
+	change := b.top - min(b.unexcused, b.waiting+b.running)
+	return min(b.excuses(), excusesPerChange*change)
 }
 
 // Peak returns the value of [Tenant.Peak].

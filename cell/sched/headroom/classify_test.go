@@ -59,7 +59,7 @@ func TestBacklogSizes(t *testing.T) {
 	}{
 		"a burst":                       {waiting: 2, want: SmallBurst},
 		"a sudden flood":                {waiting: 10, want: LargeFlood},
-		"a chance queue":                {waiting: 1, finished: 40, growth: 0.5, want: SmallBurst},
+		"a chance queue":                {waiting: 1, finished: 60, growth: 0.3, want: SmallBurst},
 		"an overload":                   {waiting: 1, finished: 500, idle: 2, growth: 0.5, want: LargeFlood},
 		"an effect of held slots":       {waiting: 1, finished: 500, idle: 2, growth: 0.2, want: SmallBurst},
 		"the same after a flood":        {waiting: 50, finished: 500, idle: 2, growth: 0.2, want: SmallBurst},

@@ -4706,7 +4706,9 @@ func (x *ApplyPlacementResponse) GetNeedMigration() int32 {
 
 // CheckPlacementRequest is the request for PlacementService.CheckPlacement.
 type CheckPlacementRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// If set, report only up to 100 tenants whose cells violate their rules, which is much cheaper.
+	RulesOnly     bool `protobuf:"varint,1,opt,name=rules_only,json=rulesOnly,proto3" json:"rules_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4739,6 +4741,13 @@ func (x *CheckPlacementRequest) ProtoReflect() protoreflect.Message {
 // Deprecated: Use CheckPlacementRequest.ProtoReflect.Descriptor instead.
 func (*CheckPlacementRequest) Descriptor() ([]byte, []int) {
 	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{67}
+}
+
+func (x *CheckPlacementRequest) GetRulesOnly() bool {
+	if x != nil {
+		return x.RulesOnly
+	}
+	return false
 }
 
 // CheckPlacementResponse is the response of PlacementService.CheckPlacement.
@@ -6005,8 +6014,10 @@ const file_fairlead_v1_cluster_proto_rawDesc = "" +
 	"\x16ApplyPlacementResponse\x12.\n" +
 	"\x04plan\x18\x01 \x01(\v2\x1a.fairlead.v1.PlacementPlanR\x04plan\x12\x18\n" +
 	"\aapplied\x18\x02 \x01(\x05R\aapplied\x12%\n" +
-	"\x0eneed_migration\x18\x03 \x01(\x05R\rneedMigration\"\x17\n" +
-	"\x15CheckPlacementRequest\"t\n" +
+	"\x0eneed_migration\x18\x03 \x01(\x05R\rneedMigration\"6\n" +
+	"\x15CheckPlacementRequest\x12\x1d\n" +
+	"\n" +
+	"rules_only\x18\x01 \x01(\bR\trulesOnly\"t\n" +
 	"\x16CheckPlacementResponse\x129\n" +
 	"\bfindings\x18\x01 \x03(\v2\x1d.fairlead.v1.PlacementFindingR\bfindings\x12\x1f\n" +
 	"\vcells_tried\x18\x02 \x01(\x05R\n" +

@@ -87,7 +87,8 @@ const (
 	ProblemKind_PROBLEM_KIND_CONTROL_DOWN ProblemKind = 2
 	// The late jobs of one ongoing Incident. Subjects: cell, tenant, class.
 	ProblemKind_PROBLEM_KIND_LATE_JOBS ProblemKind = 3
-	// The failed and lost attempts of one operation. Subjects: cell, tenant, operation, job_id.
+	// The failed attempts of one operation, including lost ones that ended their job or ran alone.
+	// Subjects: cell, tenant, operation, job_id.
 	ProblemKind_PROBLEM_KIND_FAILING_JOBS ProblemKind = 4
 	// The waiting jobs of one operation that no worker offers. Subjects: cell, tenant, operation.
 	ProblemKind_PROBLEM_KIND_NO_WORKER ProblemKind = 5
@@ -139,6 +140,9 @@ const (
 	// Raft groups that the loss of one machine would stop, because it runs several of their voters.
 	// Subjects: agent for one of those voters, and cell unless the group is the control plane.
 	ProblemKind_PROBLEM_KIND_SHARED_MACHINE ProblemKind = 24
+	// Workers that keep dying or falling silent while they hold jobs. It counts their deaths, and its
+	// total is the lost attempts. Subjects: cell.
+	ProblemKind_PROBLEM_KIND_LOST_WORKERS ProblemKind = 25
 )
 
 // Enum value maps for ProblemKind.
@@ -169,6 +173,7 @@ var (
 		22: "PROBLEM_KIND_STALLED_TENANTS",
 		23: "PROBLEM_KIND_DAMAGED_PAYLOADS",
 		24: "PROBLEM_KIND_SHARED_MACHINE",
+		25: "PROBLEM_KIND_LOST_WORKERS",
 	}
 	ProblemKind_value = map[string]int32{
 		"PROBLEM_KIND_UNSPECIFIED":       0,
@@ -196,6 +201,7 @@ var (
 		"PROBLEM_KIND_STALLED_TENANTS":   22,
 		"PROBLEM_KIND_DAMAGED_PAYLOADS":  23,
 		"PROBLEM_KIND_SHARED_MACHINE":    24,
+		"PROBLEM_KIND_LOST_WORKERS":      25,
 	}
 )
 
@@ -2181,7 +2187,7 @@ const file_fairlead_v1_health_proto_rawDesc = "" +
 	"\bSeverity\x12\x18\n" +
 	"\x14SEVERITY_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10SEVERITY_WARNING\x10\x01\x12\x15\n" +
-	"\x11SEVERITY_CRITICAL\x10\x02*\x9d\x06\n" +
+	"\x11SEVERITY_CRITICAL\x10\x02*\xbc\x06\n" +
 	"\vProblemKind\x12\x1c\n" +
 	"\x18PROBLEM_KIND_UNSPECIFIED\x10\x00\x12\x1a\n" +
 	"\x16PROBLEM_KIND_CELL_DOWN\x10\x01\x12\x1d\n" +
@@ -2208,7 +2214,8 @@ const file_fairlead_v1_health_proto_rawDesc = "" +
 	"\x1dPROBLEM_KIND_EVICTED_FAILURES\x10\x15\x12 \n" +
 	"\x1cPROBLEM_KIND_STALLED_TENANTS\x10\x16\x12!\n" +
 	"\x1dPROBLEM_KIND_DAMAGED_PAYLOADS\x10\x17\x12\x1f\n" +
-	"\x1bPROBLEM_KIND_SHARED_MACHINE\x10\x18B;Z9github.com/fairlead/fairlead/proto/fairlead/v1;fairleadv1b\x06proto3"
+	"\x1bPROBLEM_KIND_SHARED_MACHINE\x10\x18\x12\x1d\n" +
+	"\x19PROBLEM_KIND_LOST_WORKERS\x10\x19B;Z9github.com/fairlead/fairlead/proto/fairlead/v1;fairleadv1b\x06proto3"
 
 var (
 	file_fairlead_v1_health_proto_rawDescOnce sync.Once

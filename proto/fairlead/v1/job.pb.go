@@ -4171,7 +4171,7 @@ type DelayAccount struct {
 	// For the cause own_limit, the limit if it is known: running_cap, concurrency_key, start_rate,
 	// limit, organization_limit, throttled, paused, or operation_paused for a pause of all tenants.
 	Limit string `protobuf:"bytes,2,opt,name=limit,proto3" json:"limit,omitempty"`
-	// The operation that is paused, or that no worker offers.
+	// The operation that is paused or slow, or that no worker offers.
 	Operation string `protobuf:"bytes,3,opt,name=operation,proto3" json:"operation,omitempty"`
 	// The labels that the cell requires, as key=value, if only workers without them offer the
 	// operation.
@@ -4183,9 +4183,14 @@ type DelayAccount struct {
 	// The most specific name of the cause, such as running_cap or workers_lost. More may be added.
 	Reason string `protobuf:"bytes,7,opt,name=reason,proto3" json:"reason,omitempty"`
 	// The figures that support the cause, as sentences for people. They may change.
-	Evidence      []string `protobuf:"bytes,8,rep,name=evidence,proto3" json:"evidence,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Evidence []string `protobuf:"bytes,8,rep,name=evidence,proto3" json:"evidence,omitempty"`
+	// The slots to add or, for the reason slow_operation, to limit the operation to. It is 0 if there
+	// is no such advice. Only operators see it.
+	AdvisedSlots int64 `protobuf:"varint,9,opt,name=advised_slots,json=advisedSlots,proto3" json:"advised_slots,omitempty"`
+	// Set if the neighbour's running jobs seem to hang. Only operators see it.
+	NeighbourHangs bool `protobuf:"varint,10,opt,name=neighbour_hangs,json=neighbourHangs,proto3" json:"neighbour_hangs,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *DelayAccount) Reset() {
@@ -4272,6 +4277,20 @@ func (x *DelayAccount) GetEvidence() []string {
 		return x.Evidence
 	}
 	return nil
+}
+
+func (x *DelayAccount) GetAdvisedSlots() int64 {
+	if x != nil {
+		return x.AdvisedSlots
+	}
+	return 0
+}
+
+func (x *DelayAccount) GetNeighbourHangs() bool {
+	if x != nil {
+		return x.NeighbourHangs
+	}
+	return false
 }
 
 // BudgetHolder is one tenant's part of a budget.
@@ -4783,7 +4802,7 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\x04wait\x18\x16 \x01(\v2\x14.fairlead.v1.JobWaitR\x04wait\x12\x16\n" +
 	"\x06budget\x18< \x01(\tR\x06budget\x12@\n" +
 	"\x0ebudget_holders\x18= \x03(\v2\x19.fairlead.v1.BudgetHolderR\rbudgetHolders\x12/\n" +
-	"\x05delay\x18\x17 \x01(\v2\x19.fairlead.v1.DelayAccountR\x05delay\"\xf6\x01\n" +
+	"\x05delay\x18\x17 \x01(\v2\x19.fairlead.v1.DelayAccountR\x05delay\"\xc4\x02\n" +
 	"\fDelayAccount\x12\x14\n" +
 	"\x05cause\x18\x01 \x01(\tR\x05cause\x12\x14\n" +
 	"\x05limit\x18\x02 \x01(\tR\x05limit\x12\x1c\n" +
@@ -4792,7 +4811,10 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\tneighbour\x18\x05 \x01(\tR\tneighbour\x12%\n" +
 	"\x0eneighbour_cell\x18\x06 \x01(\tR\rneighbourCell\x12\x16\n" +
 	"\x06reason\x18\a \x01(\tR\x06reason\x12\x1a\n" +
-	"\bevidence\x18\b \x03(\tR\bevidence\"\x93\x01\n" +
+	"\bevidence\x18\b \x03(\tR\bevidence\x12#\n" +
+	"\radvised_slots\x18\t \x01(\x03R\fadvisedSlots\x12'\n" +
+	"\x0fneighbour_hangs\x18\n" +
+	" \x01(\bR\x0eneighbourHangs\"\x93\x01\n" +
 	"\fBudgetHolder\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x14\n" +
 	"\x05units\x18\x02 \x01(\x03R\x05units\x12\x12\n" +

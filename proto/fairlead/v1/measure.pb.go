@@ -694,7 +694,7 @@ type ClassMeasures struct {
 	SlotsLent int64 `protobuf:"varint,15,opt,name=slots_lent,json=slotsLent,proto3" json:"slots_lent,omitempty"`
 	// The other class's slots that it is using.
 	SlotsBorrowed int64 `protobuf:"varint,16,opt,name=slots_borrowed,json=slotsBorrowed,proto3" json:"slots_borrowed,omitempty"`
-	// The slots needed to meet every SLO. A flood does not raise this figure.
+	// The slots needed to meet every SLO, including held ones. A flood does not raise this figure.
 	SlotsWanted int64 `protobuf:"varint,17,opt,name=slots_wanted,json=slotsWanted,proto3" json:"slots_wanted,omitempty"`
 	// How long the class waited to get lent slots back, during the window.
 	Reclaim       *Quantiles `protobuf:"bytes,18,opt,name=reclaim,proto3" json:"reclaim,omitempty"`

@@ -380,8 +380,8 @@ type OperationStatus struct {
 	Operation string                 `protobuf:"bytes,1,opt,name=operation,proto3" json:"operation,omitempty"`
 	// The ready jobs, including paused ones.
 	Ready int64 `protobuf:"varint,2,opt,name=ready,proto3" json:"ready,omitempty"`
-	// The attempts that succeeded, that failed or were lost, and that were throttled. See
-	// Activity.attempts_throttled.
+	// The attempts that succeeded, that failed, and that were throttled. See
+	// Activity.attempts_throttled. A lost attempt has failed only if it ran alone or ended its job.
 	Succeeded int64 `protobuf:"varint,3,opt,name=succeeded,proto3" json:"succeeded,omitempty"`
 	Failed    int64 `protobuf:"varint,4,opt,name=failed,proto3" json:"failed,omitempty"`
 	Throttled int64 `protobuf:"varint,5,opt,name=throttled,proto3" json:"throttled,omitempty"`

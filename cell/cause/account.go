@@ -25,13 +25,17 @@ func (v *Diagnosis) Forget(id cell.TenantID) {
 type Account struct {
 	Diagnosis
 
-	// Operation is the one that is paused, or that no worker offers.
+	// Operation is the one that is paused or slow, or that no worker offers.
 	Operation cell.Operation
 	// Labels are required by the cell, and lacking in all workers that offer Operation.
 	Labels []string
 	// NeighbourCell is another cell whose backlog held the slots. Only operators may see it.
 	NeighbourCell cell.ID
-	Facts         Facts
+	// NeighbourHangs is set if the neighbor's jobs do not finish, so that a cap frees no slot.
+	NeighbourHangs bool
+	// Advised is the number of slots to add, or to limit a slow operation to. It may be 0.
+	Advised int64
+	Facts   Facts
 }
 
 // Facts holds the figures behind an account. Amounts are in slots, and 0 means unknown.
@@ -46,6 +50,13 @@ type Facts struct {
 	Own, Neighbour      Usage
 	// Running is the mean time of the lane's running jobs, and Ran that of its finished ones.
 	Running, Ran time.Duration
+
+	Held Held
+	// Slow is never modified. RunsSlow is set if the lane has jobs of that operation, and Arrivals is
+	// all tenants' submission rate as a multiple of the usual one.
+	Slow     *Slowdown
+	RunsSlow bool
+	Arrivals float32
 
 	// Stale is set if the figures are from the time at which the backlog built up, and Draining if
 	// it is shrinking now.
@@ -75,7 +86,11 @@ func (a Account) ForTenant() Account {
 	a.Neighbour, a.NeighbourCell = "", ""
 	f := &a.Facts
 	f.Slots, f.EarlierSlots, f.Demand, f.UsualDemand, f.Lost = 0, 0, 0, 0, 0
-	f.Neighbour = Usage{}
+	f.Neighbour, f.Arrivals = Usage{}, 0
+	a.NeighbourHangs, a.Advised = false, 0
+	if a.Cause.Slow() && !f.RunsSlow {
+		a.Operation, f.Slow = "", nil
+	}
 	return a
 }
 

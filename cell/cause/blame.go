@@ -9,8 +9,8 @@ import (
 
 // This file holds the rule for blame. A tenant causes a wait for slots only if it holds its share
 // or more, and its own demand rose while the others' did not. Demand is the submission rate times
-// the run time, so jobs that hang count too. If the slots fell instead, that is the cause. Otherwise
-// there are too few workers, and nobody is named.
+// the run time, so jobs that hang count too, unless other tenants' do as well (see shared.go). If the
+// slots fell instead, that is the cause. Otherwise there are too few workers, and nobody is named.
 
 const (
 	// lostMax is the part of the slot time that may go to dead workers and lost attempts.
@@ -48,7 +48,10 @@ type Pool struct {
 	// cell has so few jobs that none would wait if it had the workers to itself.
 	Flooded cell.ID
 	Light   bool
-	Lanes   []*Lane
+	Held    Held
+	// UsualLoad is that of the lanes' operations. It is needed only if one of them is slow.
+	UsualLoad float64
+	Lanes     []*Lane
 }
 
 // Lane is one lane of a Pool.
@@ -63,6 +66,9 @@ type Lane struct {
 	// pool's slots.
 	Offers uint64
 	Reach  float64
+	// Slow lists its slow operations. MayBeSlow is set if one is suspected.
+	Slow      []*Slowdown
+	MayBeSlow bool
 	// Was is the cause of its backlog so far, if it is late.
 	Was Diagnosis
 
@@ -80,6 +86,15 @@ func (l *Lane) hangs() bool {
 		l.Held > growthMin*l.Load.usualDemand()
 }
 
+// OnlySlow reports whether a lane's jobs take far longer than usual while it submits no more of
+// them. That includes jobs that end in timeouts, which no longer look hung.
+func (l *Lane) OnlySlow() bool {
+	usual := l.Load.usualDemand()
+	slower := usual > 0 && l.Run >= longRunMin &&
+		l.Run.Seconds()*float64(l.Load.usualRate.value) > steepRiseMin*usual
+	return (slower || l.hangs() || len(l.Slow) > 0) && !l.Load.Surged(0)
+}
+
 // exceedsShare reports whether a lane holds about its share or more. Slots change hands slowly, so
 // half of the share is enough for a lane that asks for more than all of it.
 func (l *Lane) exceedsShare() bool {
@@ -93,15 +108,18 @@ func (l *Lane) Draining() bool {
 
 // Verdict is the result of applying the rule to a pool.
 type Verdict struct {
+	sharedCauses
+
 	pool  *Pool
 	parts partReasons
 
 	earlierSlots float64
 	// all covers every lane, and ordinary those with a known past that are no obvious floods.
-	all, ordinary        growth
-	culprits             []*Lane // the largest holder first
-	innocentDemand, held float64
-	running, hanging     int // lanes
+	all, ordinary           growth
+	culprits                []*Lane // the largest holder first
+	innocentDemand, held    float64
+	arrivals, usualArrivals float64 // jobs a second
+	running, hanging        int     // lanes
 }
 
 // growth is the present and the usual demand of some lanes.
@@ -114,7 +132,7 @@ func (g *growth) add(l *Lane, sign float64) {
 
 // Judge finds the lanes that are to blame, in O(n log n) time.
 func Judge(p *Pool) *Verdict {
-	v := &Verdict{pool: p, parts: newPartReasons()}
+	v := &Verdict{pool: p, parts: newPartReasons(), sharedCauses: findSharedCauses(p)}
 	surges := make([]float64, 0, len(p.Lanes))
 	for _, l := range p.Lanes {
 		v.count(l)
@@ -134,6 +152,7 @@ func Judge(p *Pool) *Verdict {
 		if l.Was.Cause != Unknown && l.Draining() {
 			l.Blamed = l.Was.Cause.Category() == OwnVolume // the rest of a burst is no longer a rise
 		}
+		l.Blamed = l.Blamed && !v.excuses(l)
 
 		if l.Blamed {
 			v.culprits = append(v.culprits, l)
@@ -148,6 +167,10 @@ func Judge(p *Pool) *Verdict {
 func (v *Verdict) count(l *Lane) {
 	v.earlierSlots = max(v.earlierSlots, float64(l.Load.slots.value))
 	v.held += l.Held
+	v.arrivals += float64(l.Load.rate)
+	if l.Load.known() {
+		v.usualArrivals += float64(l.Load.usualRate.value)
+	}
 	if l.Held > 0 {
 		v.running++
 	}
@@ -233,9 +256,15 @@ func (v *Verdict) Calm() bool {
 func (v *Verdict) Account(l *Lane, e *Evidence) Account {
 	var a Account
 	a.Diagnosis, a.Facts.Waited = e.largest(&v.parts, true)
+	if slow, ok := v.accountOfSlowLane(l, e, a.Cause); ok && e.Blocked != Paused {
+		return slow
+	}
+
 	switch {
 	case e.Blocked == Paused && a.Cause != Paused:
 		return Account{Diagnosis: Diagnosis{Cause: Paused}}
+	case (a.Cause == Budget || a.Cause == Drained) && l.Was.Cause.Slow() && v.excuses(l):
+		return l.earlierAccount() // the backlog is left from the slowdown
 	case a.Cause == Drained && l.Was.Cause == Drained:
 		a.Neighbour = cmp.Or(a.Neighbour, l.Was.Neighbour) // its part falls as tenants take turns
 		return a
@@ -253,10 +282,17 @@ func (v *Verdict) Account(l *Lane, e *Evidence) Account {
 		}
 	}
 	if v.outlasts(l, a.Cause) {
-		return Account{Diagnosis: l.Was, Facts: Facts{Draining: l.Draining(), Stale: true}}
+		return l.earlierAccount()
 	}
 	return a
 }
+
+func (l *Lane) earlierAccount() Account {
+	return Account{Diagnosis: l.Was, Facts: Facts{Draining: l.Load.Shrinking(), Stale: true}}
+}
+
+// Recovered reports whether no operation is slow.
+func (v *Verdict) Recovered() bool { return v.slowest == nil }
 
 // Suffices reports whether a lane's workers now have clearly more slots than all tenants ask for,
 // and its backlog is shrinking.
@@ -274,7 +310,9 @@ func (v *Verdict) idle() bool { return v.held < usableSlots*usableSlots*v.pool.S
 func (v *Verdict) outlasts(l *Lane, found Reason) bool {
 	was := l.Was.Cause
 	switch {
-	case was == Unknown, was == found, found == Fault:
+	case was == Unknown, was == found, found == Fault, found.Slow():
+		return false
+	case found == HeldSlots && (was == OwnVolume || was == TooFewWorkers):
 		return false
 	case found == LongRuns && was == OwnVolume:
 		return false
@@ -298,8 +336,12 @@ func (v *Verdict) accountOfSlots(l *Lane) Account {
 		a.Cause, a.Facts.Lost = Fault, float32(p.Lost)
 	case l.Blamed && (l.hangs() || l.Was.Cause == LongRuns && l.overruns()):
 		a.Cause, a.Facts.Running, a.Facts.Ran = LongRuns, l.RunningFor, l.Ran
+	case l.Blamed && l.OnlySlow():
+		a.Cause = LongRuns
 	case l.Blamed || culprit != nil && culprit.Tenant == l.Tenant:
 		a.Cause = OwnVolume
+	case v.slowed() && (culprit == nil || v.slowHeld > culprit.held()):
+		return v.accountOfSlowdown(l, v.slowest)
 	case p.Installed < slotsLeftMax*v.earlierSlots &&
 		(culprit == nil || v.innocentDemand > usableSlots*p.Installed):
 		a.Cause = WorkersLost
@@ -308,9 +350,12 @@ func (v *Verdict) accountOfSlots(l *Lane) Account {
 		named := culprit.held() >= max(culprit.Share, namedMin*culprit.Reach*p.Slots)
 		if named || culprit.Tenant == l.Was.Neighbour {
 			a.Neighbour, a.Facts.Neighbour = culprit.Tenant, usageOf(culprit)
+			a.NeighbourHangs = culprit.hangs() && culprit.OnlySlow()
 		}
 	case p.Flooded != "" && (p.Light || !v.grew(l)):
 		a.Cause, a.NeighbourCell = Neighbour, p.Flooded
+	case v.withheld():
+		a.Cause, a.Facts.Held = HeldSlots, p.Held
 	default:
 		a.Cause = TooFewWorkers
 	}

@@ -2,7 +2,8 @@
 //
 // The scheduler finds the [Reason] that blocks one job now. For a tenant whose jobs are late,
 // [Evidence] sums what those jobs waited for. That is often conclusive: a pause, a limit or a
-// missing worker. If they waited for slots, [Judge] applies the one rule that assigns blame. The
+// missing worker. If they waited for slots, [Judge] looks for a cause that all tenants share, such
+// as an operation whose [RunTimes] have risen, and then applies the one rule that assigns blame. The
 // result is an [Account], which every command, page, report and alert repeats.
 //
 // Invariants: Evidence has a fixed size regardless of the number of jobs. Only [Neighbour] and

@@ -13,6 +13,8 @@ const (
 	knownAfter = 8 * time.Second
 	// longRunMin is the time after which running jobs are no passing spike.
 	longRunMin = 2 * time.Second
+	// surplusMin is the number of jobs from which submissions beyond the usual rate are no chance.
+	surplusMin = 20
 	// backlogAgeMin is the wait from which a queue is a backlog instead of chance.
 	backlogAgeMin = 2 * time.Second
 )
@@ -20,6 +22,8 @@ const (
 // Sample is a lane at one moment. Amounts are in slots.
 type Sample struct {
 	Held float64
+	// Ready counts the waiting jobs, and Submitted the new jobs since the last sample.
+	Ready, Submitted float64
 	// Throttled is the fraction of the recent attempts that a provider rejected.
 	Throttled float64
 	// Waiting is the run time of the ready jobs that more slots would start, in slot-seconds.
@@ -57,6 +61,15 @@ type Load struct {
 	average, demand float32 // now
 	usual, slots    mean    // the lane's demand and its workers' slots, in calm times
 
+	// The lane's submissions, in jobs a second, whatever their run time. surplus counts the waiting
+	// jobs that arrived beyond riseMin times the usual rate.
+	rate, surplus float32
+	served        float32 // the rate at which jobs left the queue since the last sample
+	usualRate     mean
+
+	backlog       backlog
+	ready, growth float32 // the waiting jobs, and their recent change in a second
+
 	// Inherited is set if the lane had jobs before its statistics began, so that its demand may not
 	// be new.
 	Inherited bool
@@ -65,7 +78,15 @@ type Load struct {
 // Observe updates the present demand.
 func (l *Load) Observe(elapsed time.Duration, s *Sample) {
 	now := float32(s.demand() * (1 - s.Throttled)) // those retries are not the tenant's doing
-	l.average += (now - l.average) * float32(1-math.Exp(-elapsed.Seconds()/demandSpan.Seconds()))
+	step := float32(1 - math.Exp(-elapsed.Seconds()/demandSpan.Seconds()))
+	l.average += (now - l.average) * step
+
+	passed, submitted, ready := float32(elapsed.Seconds()), float32(s.Submitted), float32(s.Ready)
+	l.rate += (submitted/passed - l.rate) * step
+	l.growth += ((ready-l.ready)/passed - l.growth) * step
+	l.served = max(0, submitted+l.ready-ready) / passed
+	l.ready = ready
+	l.surplus = min(ready, max(0, l.surplus+submitted-riseMin*l.usualRate.value*passed))
 
 	l.demand = l.average
 	if s.RunningFor >= longRunMin || !l.known() {
@@ -80,8 +101,23 @@ func (l *Load) Learn(elapsed time.Duration, s *Sample, slots float64) {
 	l.slots.add(elapsed, slots)
 	if !s.backlogged() && !s.overruns() {
 		l.usual.add(elapsed, s.Held)
+		l.usualRate.add(elapsed, float64(l.served)) // a flood is no backlog in its first seconds
 	}
 }
+
+// Withhold records the idle held slots that the lane could have used.
+func (l *Load) Withhold(elapsed time.Duration, s *Sample, slots float64) {
+	run := max(time.Microsecond, s.Run).Seconds()
+	l.backlog.observe(float32(s.Waiting/run), float32(slots*elapsed.Seconds()/run))
+}
+
+// Surged reports whether the lane has submitted far more jobs than usual, for a number of slots.
+func (l *Load) Surged(slots float64) bool {
+	return float64(l.surplus) >= max(surplusMin, 2*slots) && (l.known() || !l.Inherited)
+}
+
+// Shrinking reports whether the number of waiting jobs has been falling.
+func (l *Load) Shrinking() bool { return l.growth < 0 }
 
 // Rose reports whether a sample shows more demand than general growth would explain.
 func (l *Load) Rose(s *Sample) bool { return s.demand() > growthMax*l.usualDemand() }

@@ -47,6 +47,11 @@ const (
 	Probation
 	LongRuns
 
+	SlowOperation
+	SlowOperationLimited
+	SlowJobs
+	HeldSlots
+
 	end
 )
 
@@ -86,6 +91,7 @@ type Row struct {
 	Text    string // a clause that suits both operators and the tenant
 	Remedy  string
 	Command string // that applies the remedy or shows more, without "fairlead"
+	Then    string // a command that must follow it
 }
 
 // The texts that several rows share.
@@ -110,7 +116,7 @@ func (r Reason) Row() Row {
 			Party:   Tenant,
 			Wait:    "behind the tenant's own jobs",
 			Text:    "more was submitted than a fair share of the slots can run",
-			Remedy:  "A higher weight or more workers would drain the backlog sooner.",
+			Remedy:  "Only more workers would drain the backlog much sooner.",
 			Command: "tenant explain {tenant}",
 		},
 		LongRuns: {
@@ -118,6 +124,7 @@ func (r Reason) Row() Row {
 			Text:    "the tenant's running jobs took far longer than usual",
 			Remedy:  "Check whether the running jobs hang. If so, cancel them and fix the handler.",
 			Command: "job list --state running --tenant {tenant}",
+			Then:    "job cancel --all --state running --tenant {tenant}",
 		},
 		Neighbour: {
 			Name: "neighbour", Category: Neighbour, Part: cell.WaitNeighbours, Slots: true,
@@ -131,13 +138,45 @@ func (r Reason) Row() Row {
 		TooFewWorkers: {
 			Name: "too_few_workers", Category: TooFewWorkers, Slots: true, Party: Platform,
 			Text:    "there were too few workers for the total load",
-			Remedy:  "Add workers to {cell} to end the delay.",
+			Remedy:  "Add workers to {cell} to end the delay.{more}",
 			Command: "incident --cell {cell}",
 		},
 		WorkersLost: {
 			Name: "workers_lost", Category: TooFewWorkers, Slots: true, Party: Platform,
 			Text:    "workers stopped, and too few slots remained",
-			Remedy:  "Replace the workers of {cell} that stopped.",
+			Remedy:  "Replace the workers of {cell} that stopped.{more}",
+			Command: "status --cell {cell}",
+		},
+
+		// The causes that all tenants share.
+		SlowOperation: {
+			Name: "slow_operation", Category: TooFewWorkers, Slots: true, Party: Provider,
+			Text: "jobs of {slow} took far longer than usual for most tenants, and held the slots",
+			Remedy: "Limit {slow} with a concurrency budget, and cancel its running jobs if they " +
+				"hang. Retry them once the service that they call has recovered. More workers " +
+				"would fill up too.",
+			Command: "budget create {budget} --shared-limit {advised} --operation {operation}",
+			Then:    "job cancel --all-tenants --state running --operation {operation}",
+		},
+		SlowOperationLimited: {
+			Name: "slow_operation_limited", Category: Budget, Party: Provider,
+			Text: "jobs of {slow} took far longer than usual for most tenants, and filled their budget",
+			Remedy: "Keep the budget, which protects all other jobs, until the service that " +
+				"{slow} calls has recovered. Then cancel and retry any jobs that still hang.",
+			Command: "job list --all-tenants --state running --operation {operation}",
+		},
+		SlowJobs: {
+			Name: "slow_jobs", Category: TooFewWorkers, Slots: true, Party: Platform,
+			Text: "most tenants' jobs took far longer than usual",
+			Remedy: "Check what the jobs share, such as a database or the last deploy. More " +
+				"workers would add to the load of a slow database.",
+			Command: "operation list",
+		},
+		HeldSlots: {
+			Name: "held_slots", Category: TooFewWorkers, Slots: true, Party: Platform,
+			Text: "free slots were held for other jobs, and the rest were too few",
+			Remedy: "Add workers to {cell}.{more} Smaller reservations or a lower isolation " +
+				"setting would free held slots, but a higher weight would not.",
 			Command: "status --cell {cell}",
 		},
 
@@ -352,6 +391,18 @@ func (r Reason) Row() Row {
 	}[r]
 }
 
+// row returns the reason's row, with the remedy that suits the account.
+func (a Account) row() Row {
+	row := a.Cause.Row()
+	if a.NeighbourHangs && a.Neighbour != "" {
+		row.Remedy = "The jobs of {neighbour} seem to hang, so a cap alone frees no slot. Cap its " +
+			"running jobs, and then cancel them."
+		row.Command = "tenant update {neighbour} --running-max 1"
+		row.Then = "job cancel --all --state running --tenant {neighbour}"
+	}
+	return row
+}
+
 func (r Reason) String() string { return r.Row().Name }
 
 // Category returns the coarser reason that metrics and earlier releases report.
@@ -362,6 +413,21 @@ func (r Reason) Category() Reason { return r.Row().Category }
 func (r Reason) Own() bool {
 	c := r.Category()
 	return c == OwnVolume || c == OwnLimit || c == UnknownOperation || c == Budget
+}
+
+// Slow reports whether a delay lies with run times that have risen for most tenants.
+func (r Reason) Slow() bool { return r == SlowOperation || r == SlowOperationLimited || r == SlowJobs }
+
+// AtLevel returns the reason to store at a feature level: its category, if an agent of that level
+// does not know it.
+func (r Reason) AtLevel(level int) Reason {
+	switch {
+	case level < cell.Level10 && r == SlowOperationLimited:
+		return Throttled.AtLevel(level) // its category would blame the tenant
+	case level < cell.Level9, level < cell.Level10 && r > LongRuns:
+		return r.Category()
+	}
+	return r
 }
 
 // ByOthers reports whether a delay lies with other tenants, one of which may be named.

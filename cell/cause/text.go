@@ -31,6 +31,9 @@ func (a Account) Sentence() string {
 
 // Mitigation tells an operator what would end the delay in the given cell.
 func (a Account) Mitigation(in string) string {
+	if a.Facts.Ended && a.Cause == SlowOperationLimited {
+		return "That has ended. If the budget was meant for this incident, delete it now."
+	}
 	if a.Facts.Ended {
 		return "That has ended, and the remaining backlog needs no action."
 	}
@@ -38,7 +41,7 @@ func (a Account) Mitigation(in string) string {
 		return "Slots pass to " + in + ", up to its share, as the jobs of " +
 			string(a.NeighbourCell) + " finish. Only adding workers helps sooner."
 	}
-	return a.fill(a.Cause.Row().Remedy, in)
+	return a.fill(a.row().Remedy, in)
 }
 
 func (a Account) fill(text, in string) string {
@@ -49,7 +52,15 @@ func (a Account) fill(text, in string) string {
 		others = "a backlog in " + string(a.NeighbourCell)
 	}
 
+	more := ""
+	if a.Advised > 0 {
+		more = " It needs about " + display.Count(a.Advised, "more slot", "more slots") +
+			", counting those that are held."
+	}
+
 	return strings.NewReplacer(
+		"{more}", more,
+		"{slow}", cmp.Or(string(a.Operation), "one operation"),
 		"{others}", others,
 		"{neighbour}", cmp.Or(string(a.Neighbour), "the largest tenants"),
 		"{operation}", cmp.Or(string(a.Operation), "the jobs' operation"),
@@ -57,43 +68,6 @@ func (a Account) fill(text, in string) string {
 		"{labels}", a.withLabels(),
 		"{cell}", cmp.Or(in, "the cell"),
 	).Replace(text)
-}
-
-// Command returns the command that applies the mitigation or shows more, or "" if there is none. It
-// leaves out a flag whose value is not known.
-func (a Account) Command(tenant, in, job string) string {
-	values := map[string]string{
-		"{tenant}": tenant, "{cell}": in, "{job}": job, "{operation}": string(a.Operation),
-	}
-
-	// The subcommand ends at the first flag or placeholder.
-	command := a.Cause.Row().Command
-	split := strings.IndexAny(strings.ReplaceAll(command, " -", " {")+" {", "{") - 1
-	if command == "" || a.Facts.Ended {
-		return ""
-	}
-
-	var arguments []any
-	for words := strings.Fields(command[split:]); len(words) > 0; words = words[1:] {
-		flag, isFlag := strings.CutPrefix(words[0], "--")
-		if isFlag {
-			words = words[1:]
-		}
-		value, filled := values[words[0]]
-		if !filled {
-			value = words[0]
-		}
-
-		switch {
-		case isFlag:
-			arguments = append(arguments, display.Flag(flag, value))
-		case value == "":
-			return ""
-		default:
-			arguments = append(arguments, value)
-		}
-	}
-	return display.Command(command[:split], arguments...)
 }
 
 // Evidence returns the account's figures as sentences.
@@ -113,6 +87,12 @@ func (a Account) Evidence() (lines []string) {
 	if f.Running > 0 {
 		lines = append(lines, fmt.Sprintf("The running jobs have taken %s so far, instead of about %s.",
 			display.Duration(f.Running.Round(time.Second)), display.Duration(f.Ran)))
+	}
+	if f.Slow != nil {
+		lines = append(lines, f.slowEvidence()...)
+	}
+	if f.Held.Total() > 0 {
+		lines = append(lines, "Free slots were held: "+f.Held.Text()+".")
 	}
 	if f.Lost > 0 {
 		lines = append(lines, fmt.Sprintf(
@@ -148,6 +128,50 @@ func (a Account) Evidence() (lines []string) {
 		lines = append(lines, "The backlog is now shrinking.")
 	}
 	return lines
+}
+
+func (f *Facts) slowEvidence() []string {
+	const factorMax = 100 // beyond it, the jobs simply hang
+
+	s := f.Slow
+	runs := "usually take " + display.Duration(s.UsualRun)
+	if s.Run > s.UsualRun {
+		runs = "have taken " + display.Duration(s.Run) + " instead of " + display.Duration(s.UsualRun)
+	}
+	if s.Run > s.UsualRun && s.Run < factorMax*s.UsualRun {
+		runs += ", or " + amount(float32(s.Run)/float32(s.UsualRun)) + " times as long"
+	}
+	lines := []string{"Jobs of " + string(s.Operation) + " " + runs + "."}
+
+	if f.Slots > 0 {
+		text := fmt.Sprintf("They held %s of %s", amount(min(s.Held, f.Slots)), slotsText(f.Slots))
+		if s.UsualHeld > 0 {
+			text += ", and usually hold " + amount(s.UsualHeld)
+		}
+		lines = append(lines, text+".")
+	}
+
+	if f.Arrivals >= slowMin {
+		lines = append(lines, "Jobs also arrive at "+amount(f.Arrivals)+" times the usual rate.")
+	} else if f.Arrivals > 0 {
+		lines = append(lines, "Jobs arrive no faster than usual.")
+	}
+	return lines
+}
+
+// Text says for whom the slots are held, without naming a tenant.
+func (h Held) Text() string {
+	var parts []string
+	add := func(slots int32, whom string) {
+		if slots > 0 {
+			parts = append(parts, fmt.Sprintf("%d for %s", slots, whom))
+		}
+	}
+
+	add(h.Short, "short jobs")
+	add(h.Quiet, "quiet tenants")
+	add(h.Reserved, "tenants below their reservation")
+	return strings.Join(parts, ", ")
 }
 
 func (u Usage) text(who string) string {
@@ -222,6 +246,13 @@ func (a Account) Headline(s Scope) string {
 			" in " + s.Cell
 	case a.Cause == Neighbour, a.Neighbour != "":
 		return neighbour + " took the slots of " + s.Cell
+	case a.Cause == SlowOperation:
+		return "Slow jobs of " + cmp.Or(string(a.Operation), "one operation") +
+			tense(" hold", " held") + " the slots of " + s.Cell
+	case a.Cause == SlowJobs:
+		return "Most jobs in " + s.Cell + tense(" take", " took") + " far longer than usual"
+	case a.Cause == HeldSlots:
+		return s.Cell + tense(" has", " had") + " too few slots beside those that are held free"
 	case a.Cause == WorkersLost:
 		return s.Cell + " lost workers and" + tense(" is", " was") + " down to " + slots
 	case a.Cause == TooFewWorkers:

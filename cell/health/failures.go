@@ -29,8 +29,7 @@ const (
 
 // Counts holds the results of attempts.
 type Counts struct {
-	// Failed includes lost attempts, but not throttled ones. Retried counts the failures that were
-	// followed by a retry.
+	// Failed excludes throttled attempts. Retried counts the failures that were followed by a retry.
 	Failed, Retried, Succeeded, Throttled int64
 }
 

@@ -43,6 +43,9 @@ func injections() []injection {
 		{"pause", (*blameScene).pause},
 		{"sequence", (*blameScene).blockSequence},
 		{"missing worker", (*blameScene).removeOperation},
+		{"hung provider", (*blameScene).hangProvider},
+		{"slow database", (*blameScene).slowDatabase},
+		{"held slots", (*blameScene).holdSlots},
 	}
 }
 
@@ -52,9 +55,10 @@ type blameScene struct {
 
 	injected []string
 	// shared holds the reasons that may delay any tenant, and own those of single tenants.
-	shared []cause.Reason
-	own    map[cell.TenantID][]cause.Reason
-	guilty map[cell.TenantID]bool // the tenants that delay others
+	shared    []cause.Reason
+	own       map[cell.TenantID][]cause.Reason
+	guilty    map[cell.TenantID]bool // the tenants that delay others
+	onlyHangs bool                   // the guilty tenant submits too few jobs for a flood
 
 	first       string // the first cause that was named, if it was wrong
 	named       bool
@@ -147,10 +151,26 @@ func TestBlameSaysWhenItsCauseHasEnded(t *testing.T) {
 
 func runBlameScene(t *testing.T, seed uint64) *blameScene {
 	t.Helper()
+	s := newBlameScene(t, seed)
+	s.watchFor(100)
+	return s
+}
+
+func (s *blameScene) watchFor(seconds int) {
+	for range seconds {
+		s.pass(time.Second)
+		s.observe()
+	}
+}
+
+// newBlameScene returns a scene whose causes have just begun.
+func newBlameScene(t *testing.T, seed uint64) *blameScene {
+	t.Helper()
 	s := &blameScene{
 		incident: newCell(t, seed), own: map[cell.TenantID][]cause.Reason{},
 		guilty: map[cell.TenantID]bool{}, accounts: map[cell.TenantID][]cause.Diagnosis{},
 	}
+	s.slower = map[cell.Operation]float64{}
 	s.load = s.between(0.4, 0.65) // beyond that, the largest tenant often has a backlog already
 	s.addTenants(func() (cell.Weight, float64) {
 		return cell.WeightDefault * cell.Weight(1+s.rng.IntN(5)/4), math.Pow(30, s.rng.Float64())
@@ -164,8 +184,11 @@ func runBlameScene(t *testing.T, seed uint64) *blameScene {
 	}
 	targets := s.rng.Perm(len(s.streams))
 	for i, k := range chosen {
-		if name := all[k].name; name == "cap" || name == "provider" {
+		switch all[k].name {
+		case "cap", "provider":
 			s.enlarge(targets[i])
+		case "hung provider":
+			s.smsPart = s.between(0.1, 0.3)
 		}
 	}
 
@@ -174,11 +197,6 @@ func runBlameScene(t *testing.T, seed uint64) *blameScene {
 		target := s.streams[targets[i]]
 		s.injected = append(s.injected, all[k].name)
 		all[k].inject(s, target)
-	}
-
-	for range 100 {
-		s.pass(time.Second)
-		s.observe()
 	}
 	return s
 }
@@ -200,7 +218,7 @@ func (s *blameScene) observe() {
 
 	seen := m.Situation()
 	for _, p := range seen.Floods {
-		if id := p.Lane.Tenant; !s.guilty[id] {
+		if id := p.Lane.Tenant; !s.guilty[id] || len(s.injected) == 1 && s.onlyHangs {
 			s.accusations = append(s.accusations, "as a flood "+s.describe(id, p.Account()))
 		}
 	}
@@ -292,7 +310,9 @@ func (s *blameScene) hang(target *stream) {
 	s.accuse(target)
 	s.expect(target, cause.LongRuns)
 	target.run = time.Hour
-	s.sendJobs(target, s.slots*s.between(0, 1), target.run)
+	jobs := s.slots * s.between(0, 1)
+	s.sendJobs(target, jobs, target.run)
+	s.onlyHangs = jobs < 15
 }
 
 func (s *blameScene) loseWorkers(*stream) {
@@ -378,4 +398,25 @@ func (s *blameScene) removeOperation(target *stream) {
 	target.spec.Operation = "special"
 	s.sendJobs(target, 1, s.usual)
 	s.expect(target, cause.NoWorker)
+}
+
+// hangProvider makes a small operation hang for all tenants.
+func (s *blameScene) hangProvider(*stream) {
+	s.shared = append(s.shared, cause.SlowOperation)
+	s.slower["sms"] = 3000
+}
+
+func (s *blameScene) slowDatabase(*stream) {
+	s.shared = append(s.shared, cause.SlowJobs)
+	s.slower["op"] = s.between(3, 6)
+	s.slower["sms"] = max(s.slower["sms"], s.slower["op"])
+}
+
+// holdSlots reserves half of the slots for a tenant that hardly uses them.
+func (s *blameScene) holdSlots(*stream) {
+	s.shared = append(s.shared, cause.HeldSlots)
+	policy := tenancy.TenantPolicy{Tenant: "reserver", Weight: cell.WeightDefault}
+	policy.Reservation[s.lane.Class.Index()] = cell.Rate(s.slots / 2 * cell.Unit)
+	s.tenant(policy)
+	s.arrive(&stream{policy: policy, slots: 0.3})
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"sort"
-	"strings"
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
@@ -52,10 +51,34 @@ func (l *Leader) Explain(now cell.Instant, tenant cell.TenantID, id cell.JobID) 
 	if j == nil {
 		return Explanation{}, false
 	}
+
+	x := l.explainQueued(now, j)
+	x.Message += l.sharedCause(&x)
+	return x, true
+}
+
+// sharedCause ends the message about a job whose lane is late for a reason that the job's own turn
+// or limit would hide.
+func (l *Leader) sharedCause(x *Explanation) string {
+	if l.measures == nil || x.Job.State != engine.Ready {
+		return ""
+	}
+
+	s, _ := l.measures.Standing(x.Job.Lane.ID)
+	a := s.Account().ForTenant()
+	if s.Overdue > 0 && (a.Cause.Slow() || a.Cause == cause.HeldSlots || a.Cause == cause.LongRuns) {
+		return "; the tenant's jobs are late because " + a.Text()
+	}
+	return ""
+}
+
+// explainQueued is like explainJob, but also explains the head of the job's queue.
+func (l *Leader) explainQueued(now cell.Instant, j *engine.Job) Explanation {
 	x := l.explainJob(now, j)
 	if x.Reason != cause.OwnQueue {
-		return x, true
+		return x
 	}
+
 	// Say what the head of the queue waits for. This goes one level deep and no further: positions
 	// in a large lane are estimates, so the head may seem to wait behind other jobs too.
 	first, _ := l.sched.Query().First(j.Lane.ID)
@@ -64,7 +87,7 @@ func (l *Leader) Explain(now cell.Instant, tenant cell.TenantID, id cell.JobID) 
 			x.Message = queueMessage(&x) + ", and the first of them is waiting: " + of.Message
 		}
 	}
-	return x, true
+	return x
 }
 
 // explainJob says why a job waits, without looking at what other jobs wait for.
@@ -299,16 +322,7 @@ func other(c cell.Class) cell.Class { return cell.Classes()[1-c.Index()] }
 // keptMessage explains why free slots are held back. It names no other tenant, because the job's
 // owner can read it.
 func keptMessage(w *sched.Why) string {
-	var parts []string
-	add := func(slots int64, whom string) {
-		if slots > 0 {
-			parts = append(parts, fmt.Sprintf("%d for %s", slots, whom))
-		}
-	}
-	add(w.Headroom.Short, "short jobs")
-	add(w.Headroom.Quiet, "quiet tenants")
-	add(w.Headroom.Reserved, "tenants below their reservation")
-	text := "headroom is kept so that other jobs start promptly: " + strings.Join(parts, ", ")
+	text := "headroom is kept so that other jobs start promptly: " + heldOf(w.Headroom).Text()
 	if len(w.Holders) > 0 {
 		text += "; it starts when enough running long jobs have finished"
 	}

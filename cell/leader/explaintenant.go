@@ -47,9 +47,28 @@ func (l *Leader) ExplainTenant(now cell.Instant, id cell.TenantID) (TenantExplan
 	for i, c := range cell.Classes() {
 		if job, ok := l.sched.Query().First(cell.Lane{Tenant: id, Class: c}); ok {
 			x.Next[i], _ = l.Explain(now, id, job)
+		} else if j := blockedInSequence(t.Lane(c)); j != nil {
+			x.Next[i], _ = l.Explain(now, id, j.ID)
 		}
 	}
 	return x, true
+}
+
+// blockedInSequence returns the second job of the longest of a lane's oldest sequences, or nil.
+func blockedInSequence(lane *engine.Lane) *engine.Job {
+	const headsMax = 128
+
+	longest := lane.NextHead(0)
+	if longest == nil || lane.Mode != cell.ModeOpen {
+		return nil
+	}
+
+	for head, n := longest, 0; head != nil && n < headsMax; head, n = lane.NextHead(head.Seq), n+1 {
+		if head.SequenceLength() > longest.SequenceLength() {
+			longest = head
+		}
+	}
+	return longest.Successor()
 }
 
 // CostUnit returns the name of the unit that the cell's costs are in.

@@ -25,6 +25,11 @@ type incident struct {
 	usual   time.Duration // run time
 	lasts   time.Duration
 	streams []*stream // the victim's first
+
+	// smsPart of the jobs have the operation sms. slower has the factors by which the run times of
+	// new jobs have risen, by operation.
+	smsPart float64
+	slower  map[cell.Operation]float64
 }
 
 // stream is a tenant's jobs, which arrive at random.
@@ -124,6 +129,7 @@ func newCell(t *testing.T, seed uint64) *incident {
 	for n := range 4 + w.rng.IntN(3) {
 		k := w.worker(fmt.Sprint("w", n), slots, prefetch)
 		k.every = 3 * time.Second // as in the SDKs
+		k.offer, k.prompt = []cell.Operation{"op", "sms"}, true
 		k.start()
 		x.slots += float64(slots)
 	}
@@ -163,10 +169,16 @@ func (x *incident) arrive(s *stream) {
 
 func (x *incident) sendJobs(s *stream, n float64, run time.Duration) {
 	for range int(n) {
-		ran := time.Duration(float64(run) * x.between(0.5, 1.5))
+		spec := s.spec
+		if x.smsPart > 0 && spec.Operation == "" && x.rng.Float64() < x.smsPart {
+			spec.Operation = "sms"
+		}
+
+		factor := cmp.Or(x.slower[cmp.Or(spec.Operation, "op")], 1)
+		ran := time.Duration(float64(run) * factor * x.between(0.5, 1.5))
 		x.submit(job{
 			plan: plan{tenant: s.policy.Tenant, class: x.lane.Class, run: ran, throttle: s.throttle},
-			spec: s.spec,
+			spec: spec,
 		})
 	}
 }

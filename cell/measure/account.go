@@ -88,6 +88,7 @@ func (r *Round) sampleLoad(a *activity, x *laneData, s *LaneSample) cause.Sample
 		Held: x.slots, Limited: x.limited && s.Ready > 0, Ran: time.Duration(a.run * float64(time.Second)),
 		Throttled: min(1, float64(a.throttles/max(1, a.finishes))),
 		Oldest:    a.backlogAge, Newest: min(x.oldest, max(0, r.c.now.Sub(a.newest))),
+		Ready: float64(s.Ready), Submitted: float64(a.submitted),
 		// The jobs of a worker that has died only seem to be running.
 		RunningFor: max(0, s.RunningFor-r.cell.Quiet),
 	}
@@ -120,14 +121,19 @@ func (r *Round) judge(p *pool) {
 		Slots: float64(p.slots) + r.awaySlots(p), Installed: p.installed,
 		Lost:    max(r.lost, float64(p.silent)/float64(max(1, p.slots))),
 		Flooded: r.fleet.Flooded, Light: r.isLight(p),
+		Held: r.cell.Held, UsualLoad: r.usualLoad(p),
 		Lanes: make([]*cause.Lane, 0, len(p.lanes[0])+len(p.lanes[1])),
 	}
+	idle, waiting := float64(p.slots), idleSlots
 	for i, lanes := range p.lanes {
 		r.setShares(p, i, judged.Slots)
 		for _, x := range lanes {
 			judged.Lanes = append(judged.Lanes, &x.judged)
+			idle -= x.slots
+			waiting += x.judged.Waiting
 		}
 	}
+	p.withheld = max(0, min(idle, float64(r.cell.Held.Total()))) / waiting
 
 	verdict := cause.Judge(&judged)
 	p.calm = verdict.Calm()
@@ -181,7 +187,8 @@ func (r *Round) settle(x *laneData, verdict *cause.Verdict) {
 	// Among the causes of a shortage, only time tells a change from a fluctuation. Other causes come
 	// from the waits, which mix the two only within one backlog.
 	shortage := found.Cause.Row().Slots && q.Cause.Row().Slots
-	urgent := excused || found.Cause == cause.Fault || q.evidence.Blocked == cause.Paused
+	urgent := excused || found.Cause == cause.Fault || q.evidence.Blocked == cause.Paused ||
+		found.Cause.Slow() && !q.Cause.Slow()
 	q.Update(r.began, found.Diagnosis, urgent || !x.wasLate && !shortage)
 	if q.Diagnosis == found.Diagnosis {
 		found.Facts.Ended = x.hasEnded(found.Cause, verdict)
@@ -204,6 +211,8 @@ func (x *laneData) hasEnded(r cause.Reason, verdict *cause.Verdict) bool {
 		return !x.inquiry.capped
 	case r == cause.NoWorker, r == cause.UnknownOperation:
 		return x.unoffered == "" && x.slots > 0
+	case r.Slow():
+		return verdict.Recovered()
 	case r.Category() == cause.TooFewWorkers:
 		return verdict.Suffices(&x.judged)
 	}
@@ -213,6 +222,8 @@ func (x *laneData) hasEnded(r cause.Reason, verdict *cause.Verdict) bool {
 func (r *Round) addDetails(x *laneData, a *cause.Account) {
 	switch q := x.inquiry; {
 	case a.Facts.Stale:
+	case a.Cause == cause.TooFewWorkers, a.Cause == cause.WorkersLost, a.Cause == cause.HeldSlots:
+		a.Advised = max(0, r.wanted-r.cell.Slots)
 	case a.Cause == cause.Paused && q.pause != nil:
 		a.Operation = q.pause.Operation
 		if q.pause.AllTenants {

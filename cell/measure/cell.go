@@ -32,6 +32,7 @@ type Cell struct {
 	situation  Situation
 	timelines  timelines
 	runs       [2]runMean
+	runTimes   map[cell.Operation]*timedOperation
 	active     [2]int // lanes in the last round
 	plans      []*plan
 	rejected   *rejections
@@ -82,6 +83,7 @@ func New(cfg Config, source Source, now, previous cell.Instant) *Cell {
 	c := &Cell{
 		cfg: cfg, source: source, bins: bins, now: now, byID: map[cell.TenantID]*tenant{},
 		historyBytesMax: historyBytesMost, summary: Summary{Since: now, Sampled: now},
+		runTimes: map[cell.Operation]*timedOperation{},
 	}
 	c.all.at = stepOf(now)
 	if previous != 0 {
@@ -145,7 +147,7 @@ func (c *Cell) Arrived(id cell.Lane) {
 // Submitted counts a job that was accepted.
 func (c *Cell) Submitted(j Job) {
 	t := c.tenant(j.Lane.Tenant)
-	c.activity(t, j.Lane)
+	c.activity(t, j.Lane).submitted++
 	c.row(t, j).add(countSubmitted, 1)
 	c.class(j.Lane).Submitted++
 	t.plan.Submitted++
@@ -250,6 +252,9 @@ func (c *Cell) Ended(j Job, x Attempt) {
 		follow(&a.run, x.Ran.Seconds())
 		follow(&mean.seconds, x.Ran.Seconds())
 		follow(&mean.cost, float64(x.Cost))
+		if timed := c.timed(j.Operation); timed != nil {
+			timed.Finish(t.id, x.Ran, x.Outcome == Succeeded)
+		}
 	}
 }
 

@@ -22,6 +22,9 @@ func (c *Cell) Forget(id cell.TenantID) {
 			other.lanes[i].lateness.forget(id)
 		}
 	}
+	for _, op := range c.runTimes { // order-free: entries are independent
+		op.Forget(id)
+	}
 	s := &c.situation
 	s.Nearest, s.OwnDoing = without(s.Nearest, id), without(s.OwnDoing, id)
 	s.Floods = without(s.Floods, id)

@@ -20,8 +20,10 @@ type pool struct {
 	slots, silent int64
 	// installed includes the slots that serve other cells.
 	installed float64
-	calm      bool           // see cause.Verdict.Calm
-	lanes     [2][]*laneData // by cell.Class.Index, like the next four
+	// withheld is the number of idle held slots for each slot-second of backlog.
+	withheld float64
+	calm     bool           // see cause.Verdict.Calm
+	lanes    [2][]*laneData // by cell.Class.Index, like the next four
 	// lent is the part of a class's nominal slots that the other class uses.
 	nominal, used, ready, lent [2]int64
 }

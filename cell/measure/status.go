@@ -41,6 +41,8 @@ func (a *activity) nextStatus(x *laneData, bySLO Status) Status {
 	switch {
 	case bySLO == Affected:
 		return Affected
+	case x.ready > 0 && x.sidelined == 0 && (ownFault || a.noisy) && x.judged.OnlySlow():
+		return SelfDelayed
 	case x.ready >= floodJobsMin && (a.noisy || piled),
 		x.sidelined >= floodJobsMin && x.used > floodSlotsMin,
 		a.status == Flooding && x.oldest >= floodDrained && x.used > floodSlotsMin &&

@@ -79,7 +79,7 @@ func (e *analysis) run(ctx context.Context) (*summary.Findings, error) {
 	if !e.forecast && !whole {
 		e.Incident = e.Recorded()
 	}
-	if e.Cause == cause.Drained {
+	if e.Cause == cause.Drained || e.Cause.Slow() {
 		return &e.Findings, nil // the simulated mitigations only move slots
 	}
 	e.Held = max(e.Peak(e.Observed), summary.Held(e.Incident))

@@ -23,6 +23,7 @@ func DelayTo(a cause.Account, operator bool) *pb.DelayAccount {
 		Cause: a.Cause.Category().String(), Reason: a.Cause.String(), Evidence: a.Evidence(),
 		Operation: string(a.Operation), WorkerLabels: a.Labels,
 		Neighbour: string(a.Neighbour), NeighbourCell: string(a.NeighbourCell),
+		AdvisedSlots: a.Advised, NeighbourHangs: a.NeighbourHangs,
 	}
 	if a.Cause.Category() == cause.OwnLimit && a.Cause != cause.OwnLimit {
 		m.Limit = m.Reason
@@ -37,7 +38,8 @@ func Delay(m *pb.DelayAccount) cause.Account {
 		Diagnosis: cause.Diagnosis{Cause: reason, Neighbour: cell.TenantID(m.GetNeighbour())},
 		Operation: cell.Operation(m.GetOperation()), Labels: m.GetWorkerLabels(),
 		NeighbourCell: cell.ID(m.GetNeighbourCell()),
-		Facts:         cause.Facts{Ended: slices.Contains(m.GetEvidence(), cause.EndedText)},
+		Advised:       m.GetAdvisedSlots(), NeighbourHangs: m.GetNeighbourHangs(),
+		Facts: cause.Facts{Ended: slices.Contains(m.GetEvidence(), cause.EndedText)},
 	}
 }
 

@@ -21,6 +21,9 @@ func OfIncident(x *pb.Incident, leading time.Duration) *pb.Problem {
 		Count: x.GetLateJobs(), Tenants: x.GetTenantsHarmed(), StartTime: x.GetStartTime(),
 		Command: display.Command("incident", display.Flag("cell", x.GetCell())),
 	}
+	if a := DelayOfIncident(x); a.Cause.Slow() || a.NeighbourHangs {
+		p.Command = display.Command("explain") // no simulated mitigation frees these slots
+	}
 	if x.GetCause() == "unknown" && leading < causeWithin {
 		p.Severity = Warning
 	}

@@ -41,6 +41,7 @@ const (
 	StalledTenants   = pb.ProblemKind_PROBLEM_KIND_STALLED_TENANTS
 	DamagedPayloads  = pb.ProblemKind_PROBLEM_KIND_DAMAGED_PAYLOADS
 	SharedMachine    = pb.ProblemKind_PROBLEM_KIND_SHARED_MACHINE
+	LostWorkers      = pb.ProblemKind_PROBLEM_KIND_LOST_WORKERS
 
 	Warning  = pb.Severity_SEVERITY_WARNING
 	Critical = pb.Severity_SEVERITY_CRITICAL

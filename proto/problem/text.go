@@ -122,6 +122,11 @@ func clusterText(p *pb.Problem, s *pb.ProblemSubject) (summary, command string) 
 		return fmt.Sprintf("%s %s %s down.", verb(p.Count, "Agent", "Agents"),
 				names(p, (*pb.ProblemSubject).GetAgent), verb(p.Count, "is", "are")),
 			display.Command("cluster get")
+	case LostWorkers:
+		return fmt.Sprintf("Workers of %s died or stopped responding %s in the last ten minutes, "+
+				"and lost %s.", s.Cell, display.Count(p.Count, "time", "times"),
+				display.Count(p.Total, "attempt", "attempts")),
+			display.Command("status", display.Flag("cell", s.Cell))
 	case SharedMachine:
 		group := func(s *pb.ProblemSubject) string { return cmp.Or(s.Cell, "the control plane") }
 		return "Losing one machine would stop " + names(p, group) + ".", ListCommand(p)

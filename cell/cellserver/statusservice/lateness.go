@@ -69,11 +69,9 @@ func (s *Service) recordLateness(of *measure.Cell, round *measure.Round) {
 		s.late = lateLanes{of: of, lanes: map[cell.Lane]*lateLane{}}
 	}
 	if report := s.late.add(time.Now(), round.Late()); report != nil {
-		// An earlier release knows only the categories, and may have to read the records.
+		// An earlier release may have to read the records.
 		for i := range report {
-			if x := &report[i]; s.replica.Level() < cell.Level9 {
-				x.Cause = uint8(cause.Reason(x.Cause).Category())
-			}
+			report[i].Cause = uint8(cause.Reason(report[i].Cause).AtLevel(s.replica.Level()))
 		}
 		s.replica.RecordLateness(of, report)
 	}

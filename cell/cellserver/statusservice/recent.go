@@ -38,6 +38,7 @@ type activityLog struct {
 	attempts, posts health.Failures // by operation, and by a webhook's host
 	excused         health.Failures // the rejections that used no attempt and did not follow a step
 	operations      health.Operations
+	deaths          health.Deaths
 	series          health.Series
 	away            awayLanes
 	totals          Totals
@@ -164,9 +165,21 @@ func (x *activityLog) end(state *engine.State, f *engine.OutcomeFact, r *engine.
 	if retried {
 		x.entry[didRetry]++
 	}
-	if j := state.Job(f.ID); j != nil {
-		x.errors.Add(state.Time(), string(j.Spec.Operation), text, string(j.Lane.ID.Tenant))
-		x.failed.Add(state.Time(), 1)
+
+	j := state.Job(f.ID)
+	if j == nil {
+		return
+	}
+	x.errors.Add(state.Time(), string(j.Spec.Operation), text, string(j.Lane.ID.Tenant))
+	x.failed.Add(state.Time(), 1)
+
+	// A loss says nothing about its job, unless the job ran alone or will not run again. The deaths
+	// of a tenant's own workers are no problem of the cell, so only its failures show them.
+	lost := (f.Kind == engine.OutcomeLoss || f.Kind == engine.OutcomeCrash) && !j.Lease.Private
+	if lost {
+		x.deaths.Lose(state.Time(), j.Lease.Worker, j.Lease.Session)
+	}
+	if !lost || !retried || f.Kind == engine.OutcomeCrash {
 		x.addAttempt(state, j, health.Attempts{Failed: 1})
 
 		// The attempts that a rejected job spent earlier were probably counted as throttled.

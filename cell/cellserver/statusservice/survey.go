@@ -318,6 +318,8 @@ func (x *survey) finish(v replica.View) {
 	if x.only != "" {
 		return
 	}
+	x.deaths()
+
 	delayed := false // a budget that delays nobody beyond their SLO works as intended
 	if m := v.Measures(); m != nil {
 		delayed = m.Breached(cause.Budget)+m.Breached(cause.Drained) > 0

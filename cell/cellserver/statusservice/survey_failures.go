@@ -1,6 +1,7 @@
 package statusservice
 
 import (
+	"slices"
 	"strings"
 	"time"
 
@@ -135,4 +136,27 @@ func (x *survey) finishFailures() {
 			x.found.Add(p)
 		}
 	}
+}
+
+// deaths reports that the cell's workers keep dying, and names the latest ones.
+func (x *survey) deaths() {
+	const namedMax = 5
+
+	deaths := x.service.recent.deaths.Frequent(x.now)
+	if deaths == nil {
+		return
+	}
+
+	s := &pb.ProblemSubject{Cell: x.cell, Count: int64(len(deaths))}
+	p := x.warn(problem.LostWorkers, x.cell, deaths[0].At, s)
+	var names []string
+	for _, d := range slices.Backward(deaths) {
+		p.Total += d.Attempts
+		if len(names) < namedMax && !slices.Contains(names, d.Worker) {
+			names = append(names, d.Worker)
+		}
+	}
+
+	s.Detail = "check the logs of " + strings.Join(names, ", ")
+	x.report(p)
 }

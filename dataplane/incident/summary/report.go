@@ -174,7 +174,8 @@ func (f *Findings) Report(others ...*pb.Incident) *pb.GetIncidentResponse {
 		"to %s, %s.", f.clock(f.Work.From), f.clock(c.Until), how)
 	r.Verdict.Headline = f.recommend(r.Remedies[0].Title)
 	if a := problem.DelayOfIncident(x); x.EndTime == nil &&
-		(a.Cause.Category() == cause.Fault || a.Cause == cause.Move || len(a.Labels) > 0) {
+		(a.Cause.Category() == cause.Fault || a.Cause == cause.Move || len(a.Labels) > 0 ||
+			a.NeighbourHangs) {
 		r.Verdict.Notes = append(r.Verdict.Notes, advice(x))
 	}
 	return r

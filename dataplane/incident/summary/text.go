@@ -123,7 +123,7 @@ func headline(x *pb.Incident) string {
 	other := func(p *pb.Party) bool {
 		return p.GetUnoffered() != "" && p.GetUnoffered() != string(a.Operation)
 	}
-	if a.Operation != "" && slices.ContainsFunc(withRole(x, Affected), other) {
+	if a.Operation != "" && !a.Cause.Slow() && slices.ContainsFunc(withRole(x, Affected), other) {
 		a.Operation += " and other operations"
 	}
 

@@ -1,0 +1,153 @@
+package cause
+
+import (
+	"math"
+	"slices"
+
+	"github.com/fairlead/fairlead/cell"
+)
+
+// This file finds the causes that all tenants share: slow operations, and the slots that the
+// scheduler holds. They come before the rule for blame.
+
+const (
+	// A slowdown is general if its operations usually have generalMin of the load. A limit would then
+	// free slots for hardly any other job.
+	generalMin = 0.7
+	// slowPartMax is the part of the slots to which a slow operation should be limited.
+	slowPartMax = 0.25
+	// Held slots cause the backlogs if at most unavoidableMax of them would have built up without.
+	unavoidableMax = 0.6
+)
+
+// sharedCauses is the part of a Verdict that concerns no single tenant.
+type sharedCauses struct {
+	slowest *Slowdown // of the slow operations, the one with the most slots
+	// slowHeld and slowUsual are the present and the usual slots of all slow operations.
+	slowHeld, slowUsual float64
+	// backlog is the peak of the backlogs, and unavoidable the same if no slots had been held.
+	backlog, unavoidable float64
+}
+
+func findSharedCauses(p *Pool) (c sharedCauses) {
+	var counted []*Slowdown
+	for _, l := range p.Lanes {
+		c.backlog += float64(l.Load.backlog.peak) * l.Run.Seconds()
+		c.unavoidable += float64(l.Load.backlog.unavoidablePeak) * l.Run.Seconds()
+
+		for _, s := range l.Slow {
+			if !slices.Contains(counted, s) {
+				counted = append(counted, s)
+			}
+		}
+	}
+
+	for _, s := range counted {
+		c.slowHeld += float64(s.Held)
+		if 2*s.Held >= s.UsualHeld { // otherwise a slower operation has crowded it out
+			c.slowUsual += float64(s.UsualHeld)
+		}
+		if c.slowest == nil || s.Held > c.slowest.Held {
+			c.slowest = s
+		}
+	}
+	return c
+}
+
+// slowed reports whether slow operations take enough slots to explain a shortage.
+func (v *Verdict) slowed() bool { return v.slowest != nil && v.slowHeld >= slowPartMax*v.held }
+
+// withheld reports whether the backlogs exist mainly because slots are held.
+func (v *Verdict) withheld() bool {
+	return v.backlog > 0 && v.unavoidable <= unavoidableMax*v.backlog
+}
+
+// excuses reports whether a shared cause explains a lane's demand.
+func (v *Verdict) excuses(l *Lane) bool {
+	stuck := l.hangs() && l.Run > growthMax*l.Ran
+	switch {
+	case stuck && v.slowest != nil && l.Held > v.slowHeld+namedMin*v.pool.Installed:
+		return false // its other jobs hang too
+	case len(l.Slow) > 0 || l.Was.Cause.Slow():
+		return !l.Load.Surged(v.pool.Installed) || v.grewWithOthers(l)
+	case l.MayBeSlow && !l.Was.Cause.Own() && l.Load.known() && !l.Load.Surged(0):
+		return true
+	}
+	return v.withheld() && !l.hangs()
+}
+
+// grewWithOthers reports whether a lane's submissions have not risen far more than the others'. A
+// burst that was blamed when it arrived is no growth.
+func (v *Verdict) grewWithOthers(l *Lane) bool {
+	rate, usual := float64(l.Load.rate), float64(l.Load.usualRate.value)
+	if !l.Load.known() || v.usualArrivals <= usual || l.Was.Cause.Row().Party == Tenant {
+		return false
+	}
+
+	others := (v.arrivals - rate) / (v.usualArrivals - usual)
+	return rate <= steepRiseMin*max(growthMin, others)*usual
+}
+
+// accountOfSlowdown blames a slow operation, and proposes a limit for it unless it has one.
+func (v *Verdict) accountOfSlowdown(l *Lane, s *Slowdown) Account {
+	a := Account{Diagnosis: Diagnosis{Cause: SlowOperation}, Operation: s.Operation}
+	a.Facts.Slow, a.Facts.RunsSlow = s, slices.Contains(l.Slow, s)
+	a.Facts.Slots = float32(v.pool.Installed)
+	if v.usualArrivals > 0 {
+		a.Facts.Arrivals = float32(v.arrivals / v.usualArrivals)
+	}
+
+	switch {
+	case v.slowUsual > 0 && v.slowUsual >= generalMin*v.pool.UsualLoad:
+		a.Cause = SlowJobs
+	case !v.contains(s):
+		// Leave the other operations their usual slots, with a margin.
+		spare := usableSlots*v.pool.Installed - (v.pool.UsualLoad - v.slowUsual)
+		a.Advised = int64(max(1, math.Floor(min(spare, slowPartMax*l.Reach*v.pool.Installed))))
+	}
+	return a
+}
+
+// contains reports whether a budget limits a slow operation to few enough slots.
+func (v *Verdict) contains(s *Slowdown) bool {
+	return s.Limit > 0 && float64(s.Limit) <= max(1, slowPartMax*v.pool.Installed)
+}
+
+// accountOfSlowLane returns the account of a lane whose slow jobs fill a limit on running jobs, or
+// false if it is no such lane. The limit would be wrongly blamed, and raising it does harm.
+func (v *Verdict) accountOfSlowLane(l *Lane, e *Evidence, found Reason) (Account, bool) {
+	if len(l.Slow) == 0 || !v.excuses(l) {
+		return Account{}, false
+	}
+
+	for _, s := range l.Slow {
+		// A wait includes its past, so the budget need not be its largest part.
+		contained := v.contains(s) && s.Held <= float32(s.Limit) && e.seconds[cell.WaitBudget] > 0
+		if s.Limit > 0 && (found == Budget || found == Drained) || contained && found == TooFewWorkers {
+			a := v.accountOfSlowdown(l, s)
+			a.Cause, a.Advised = SlowOperationLimited, 0
+			return a, true
+		}
+	}
+
+	capped := found == RunningCap || found == ConcurrencyKey || found == ComputeLimit ||
+		found == OrganizationLimit || found == TooFewWorkers && e.Blocked == RunningCap
+	return v.accountOfSlowdown(l, l.Slow[0]), capped
+}
+
+// backlog compares a lane's queue with the one that it would have if no slots were held. Amounts are
+// in jobs, and the peaks last until the queue is empty.
+type backlog struct{ jobs, peak, unavoidable, unavoidablePeak float32 }
+
+// observe takes the queue's length, and the jobs that idle held slots would have run meanwhile.
+func (b *backlog) observe(jobs, forgone float32) {
+	if jobs == 0 {
+		*b = backlog{}
+		return
+	}
+
+	b.unavoidable = max(0, b.unavoidable+jobs-b.jobs-forgone)
+	b.jobs = jobs
+	b.peak = max(b.peak, jobs)
+	b.unavoidablePeak = max(b.unavoidablePeak, b.unavoidable)
+}

@@ -1,0 +1,129 @@
+package measure
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/cause"
+)
+
+// The run times of at most timedMax operations are compared. One without a job for timedFor makes
+// way for another.
+const timedMax, timedFor = 256, time.Hour
+
+// RunningJob is a job in one of the cell's slots.
+type RunningJob struct {
+	Tenant    cell.TenantID
+	Operation cell.Operation
+	// For ends when its worker was last heard from, so that a death does not look like a hang.
+	For time.Duration
+}
+
+// timedOperation holds the run times of an operation.
+type timedOperation struct {
+	cause.RunTimes
+
+	used cell.Instant
+}
+
+// timed returns an operation's run times, or nil if too many operations have some.
+func (c *Cell) timed(name cell.Operation) *timedOperation {
+	op := c.runTimes[name]
+	if op == nil {
+		if len(c.runTimes) == timedMax {
+			return nil
+		}
+		op = &timedOperation{}
+		c.runTimes[cell.Operation(strings.Clone(string(name)))] = op
+	}
+
+	op.used = c.now
+	return op
+}
+
+// Recall learns a usual run time from a job that has succeeded, and reports whether the job is older
+// than the statistics. A new leader would otherwise take a slowdown for normal.
+func (c *Cell) Recall(j Job, finished cell.Instant, ran time.Duration) bool {
+	if finished >= c.summary.Since {
+		return false
+	}
+
+	if op := c.timed(j.Operation); op != nil {
+		op.Recall(j.Lane.Tenant, ran)
+	}
+	return true
+}
+
+// reviewRunTimes finds the slow operations, and the usual load of all.
+func (r *Round) reviewRunTimes() {
+	c := r.c
+	for _, j := range r.cell.Running {
+		if op := c.timed(j.Operation); op != nil {
+			op.Running(j.Tenant, j.For)
+		}
+	}
+	queued := c.summary.Classes[0].Ready+c.summary.Classes[1].Ready > 0
+	unsampled := float32(max(1, r.cell.RunningTotal)) / float32(max(1, len(r.cell.Running)))
+
+	r.slow, r.usualLoads = map[cell.Operation]*cause.Slowdown{}, map[cell.Operation]float32{}
+	r.suspected = map[cell.Operation]bool{}
+	for name, op := range c.runTimes { // order-free: entries are independent
+		s, slow := op.Review(r.interval(), queued)
+		r.usualLoads[name] = s.UsualHeld
+		r.suspected[name] = s.Suspected
+		if slow {
+			s.Operation = name
+			s.Held *= unsampled
+			if r.cell.RunningMax != nil {
+				s.Limit = int32(r.cell.RunningMax(name))
+			}
+			r.slow[name] = new(s)
+		}
+
+		if c.now.Sub(op.used) > timedFor {
+			delete(c.runTimes, name)
+		}
+	}
+}
+
+// addSlowdowns notes which of a lane's operations are slow, or may be.
+func (r *Round) addSlowdowns(l *cause.Lane, operations []OperationJobs) {
+	for _, op := range operations {
+		l.MayBeSlow = l.MayBeSlow || r.suspected[op.Operation]
+		if s := r.slow[op.Operation]; s != nil {
+			l.Slow = append(l.Slow, s)
+		}
+	}
+}
+
+// usualLoad returns the slots that the operations of a pool's lanes usually keep busy. Only a
+// slowdown needs it.
+func (r *Round) usualLoad(p *pool) (slots float64) {
+	if len(r.slow) == 0 {
+		return 0
+	}
+
+	// A single pool also runs the operations that have no job at the moment.
+	if len(p.lanes[0])+len(p.lanes[1]) == len(r.classes[0].lanes)+len(r.classes[1].lanes) {
+		for _, load := range slices.Sorted(maps.Values(r.usualLoads)) {
+			slots += float64(load)
+		}
+		return slots
+	}
+
+	counted := map[cell.Operation]bool{}
+	for _, lanes := range p.lanes {
+		for _, l := range lanes {
+			for _, op := range l.operations {
+				if !counted[op.Operation] {
+					counted[op.Operation] = true
+					slots += float64(r.usualLoads[op.Operation])
+				}
+			}
+		}
+	}
+	return slots
+}

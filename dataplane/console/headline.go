@@ -6,8 +6,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/fairlead/fairlead/cell/cause"
 	"github.com/fairlead/fairlead/cell/lib/text/display"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/problem"
 )
 
 // This file words the top of the overview: who is flooding, and whether anyone is affected.
@@ -26,7 +28,9 @@ func (v *summary) nameFloods(o *pb.GetOverviewResponse, recent *pb.SlotSeries) {
 	waitsForBudget := func(p *pb.Party) bool {
 		return p.GetCause() == "budget" && !slices.Contains(names, p.GetTenant())
 	}
-	if slices.ContainsFunc(o.GetOwnDoing(), waitsForBudget) {
+	// The server's summary has the account of a tenant whose jobs hang.
+	hangs := func(p *pb.Party) bool { return problem.DelayOfParty(p).Cause == cause.LongRuns }
+	if slices.ContainsFunc(o.GetOwnDoing(), waitsForBudget) || slices.ContainsFunc(o.GetOwnDoing(), hangs) {
 		return
 	}
 

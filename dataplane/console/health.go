@@ -175,6 +175,7 @@ func problemURL(c Caller, tenant string, x *pb.Problem) string {
 	}
 	if c.Operator() {
 		pages[problem.LateJobs] = href("incident", "cell", first.GetCell())
+		pages[problem.LostWorkers] = href("workers")
 		pages[problem.DeadAgents] = href("cells") + "#agents"
 		for _, kind := range []pb.ProblemKind{
 			problem.CellDown, problem.Overload,

@@ -11,8 +11,8 @@ import (
 
 // A stateCount is a link that filters the job list by one state, or by none.
 type stateCount struct {
-	Label, Count, URL string
-	Current, Empty    bool
+	Label, Count, URL, Note string
+	Current, Empty          bool
 }
 
 // stateCounts holds the numbers of the jobs that match a filter, apart from its state.
@@ -20,6 +20,38 @@ type stateCounts struct {
 	time time.Time
 	jobs map[pb.JobState]int64 // nil if unknown
 	more bool                  // the numbers may be too low
+
+	retries retryCount
+}
+
+// retryCount is the number of delayed jobs that have had an error. It always needs a scan.
+type retryCount struct {
+	time  time.Time
+	jobs  int64
+	known bool
+}
+
+func (r *retryCount) refresh(ctx context.Context, v *visit, tenant string, filter *pb.JobFilter) {
+	if v.now.Sub(r.time) < scanRefresh {
+		return
+	}
+
+	filter.States = []pb.JobState{pb.JobState_JOB_STATE_DELAYED}
+	found, more, err := groupFailures(ctx, v, tenant, filter, 1)
+	*r = retryCount{time: v.now, jobs: found.GetOtherJobs(), known: err == nil && !more}
+	for _, g := range found.GetGroups() {
+		r.jobs += g.GetJobs()
+	}
+}
+
+// note divides the delayed jobs, or returns "" if it cannot.
+func (r *retryCount) note(delayed int64) string {
+	if !r.known || delayed == 0 {
+		return ""
+	}
+
+	retrying := min(r.jobs, delayed)
+	return display.Number(retrying) + " retrying, " + display.Number(delayed-retrying) + " scheduled"
 }
 
 // refresh counts the jobs. Cells know their counts by state, but any other condition needs a scan,
@@ -30,7 +62,7 @@ func (c *stateCounts) refresh(ctx context.Context, v *visit, tenant string, f jo
 		return
 	}
 
-	*c = stateCounts{time: v.now}
+	*c = stateCounts{time: v.now, retries: c.retries}
 	filter, err := f.parse(v.now)
 	if err != nil {
 		return // the list reports it
@@ -42,6 +74,10 @@ func (c *stateCounts) refresh(ctx context.Context, v *visit, tenant string, f jo
 		c.countAll(ctx, v, filter)
 	} else {
 		c.countTenant(ctx, v, tenant, filter)
+	}
+
+	if c.jobs[pb.JobState_JOB_STATE_DELAYED] > 0 {
+		c.retries.refresh(ctx, v, tenant, filter)
 	}
 }
 
@@ -98,7 +134,12 @@ func (c *stateCounts) links(f jobFilter) []stateCount {
 	var states []stateCount
 	for _, s := range jobStates() {
 		label := strings.TrimSuffix(sentence(s.Label), ".")
-		states = append(states, count(label, s.Name(), c.jobs[s.state]))
+		l := count(label, s.Name(), c.jobs[s.state])
+		if s.state == pb.JobState_JOB_STATE_DELAYED && !c.more {
+			l.Note = c.retries.note(c.jobs[s.state])
+		}
+
+		states = append(states, l)
 		total += c.jobs[s.state]
 	}
 	return append([]stateCount{count("All", "", total)}, states...)

@@ -276,3 +276,17 @@ func TestTenantShowsAPauseOfAllTenantsOnlyWithJobs(t *testing.T) {
 		}
 	}
 }
+
+func TestRetriesAreCountedApartFromScheduledJobs(t *testing.T) {
+	api := &fakeAPI{}
+	api.answer("CountMatches", &pb.CountMatchesResponse{
+		Jobs: 12, States: map[int32]int64{int32(pb.JobState_JOB_STATE_DELAYED): 12},
+	})
+	api.answer("SearchFailures",
+		&pb.SearchFailuresResponse{Groups: []*pb.FailureGroup{{Jobs: 3}}, OtherJobs: 2})
+
+	_, body := serve(New(Config{}), request(t, api.caller("", "operate"), http.MethodGet, "jobs"))
+	if !strings.Contains(body, "5 retrying, 7 scheduled") {
+		t.Error(body)
+	}
+}

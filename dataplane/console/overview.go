@@ -19,6 +19,7 @@ type overviewView struct {
 	Stats          []stat
 	Windows        []link
 	Slots, Waits   *chart // nil without data
+	Operations     []operationSlots
 	Cells          []cellRow
 	Migrations     []migrationProgress
 	MoreMigrations bool
@@ -56,6 +57,10 @@ func homePage(ctx context.Context, v *visit) (*page, error) {
 	wg.Go(func() { view.addMigrations(ctx, v) })
 	o, err := api(v, rpc.NewIncidentServiceClient).GetOverview(ctx,
 		&pb.GetOverviewRequest{Tenants: &pb.TenantQuery{PageSize: overviewTenants}})
+	if err == nil {
+		v.operations.refresh(ctx, v, o)
+		view.Operations = v.operations.rows
+	}
 	wg.Wait()
 	if err != nil {
 		return nil, err
@@ -78,7 +83,8 @@ func homePage(ctx context.Context, v *visit) (*page, error) {
 	if v.failures.err == nil {
 		view.Failures = new(failureTableOf(v, "", failed, v.failures.found))
 	}
-	missing := slices.Concat(charted.GetMissingCells(), o.GetTenants().GetMissingCells())
+	missing := slices.Concat(charted.GetMissingCells(), o.GetTenants().GetMissingCells(),
+		v.operations.missing)
 	for _, g := range v.failures.found.GetGaps() {
 		missing = append(missing, gapName(g))
 	}

@@ -142,3 +142,20 @@ func TestFailureTileCountsThrottledAttemptsApart(t *testing.T) {
 		t.Errorf("got %q, want %q", s.Note, want)
 	}
 }
+
+func TestOverviewShowsWhatHangs(t *testing.T) {
+	hung := []*pb.Party{{Tenant: "acme", Delay: &pb.DelayAccount{Reason: "long_runs"}}}
+	api := &fakeAPI{}
+	api.answer("GetOverview", &pb.GetOverviewResponse{
+		Cells: []*pb.CellOverview{{Cell: "east", Slots: 12}}, Floods: hung, OwnDoing: hung,
+	})
+	api.answer("GetStatus", &pb.GetStatusResponse{Operations: []*pb.OperationStatus{
+		{Operation: "mail", Ready: 40}, {Operation: "sms.send", Leased: 12},
+	}})
+
+	_, body := serve(New(Config{}), request(t, api.caller("", "operate"), http.MethodGet, ""))
+	_, afterBusiest, _ := strings.Cut(body, ">sms.send<")
+	if !strings.Contains(afterBusiest, ">mail<") || strings.Contains(body, "is flooding") {
+		t.Error(body)
+	}
+}

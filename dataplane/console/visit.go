@@ -27,7 +27,8 @@ type visit struct {
 	// confirmed is set when the user has confirmed an action, whose preview is then not needed.
 	confirmed bool
 	// failures lets the updates of an open overview share one search.
-	failures recentFailures
+	failures   recentFailures
+	operations busyOperations
 	// counts does the same for the counts above a list of jobs.
 	counts stateCounts
 }

@@ -76,7 +76,7 @@ func workersPage(ctx context.Context, v *visit) (*page, error) {
 		noteEnough(p, o)
 	}
 	noteFault(p, o)
-	p.showProblems(v, "", o.GetHealth(), problem.NoWorker)
+	p.showProblems(v, "", o.GetHealth(), problem.NoWorker, problem.LostWorkers)
 	return p, nil
 }
 

@@ -59,6 +59,16 @@ func (s *Snapshot) Check() []Finding {
 	return found
 }
 
+// Violations returns about limit findings of tenants whose cells violate their rules now.
+func (s *Snapshot) Violations(limit int) (found []Finding) {
+	for i := 0; i < len(s.tenants) && len(found) < limit; i++ {
+		if s.tenants[i].home != none {
+			found = s.checkTenant(int32(i), found)
+		}
+	}
+	return found
+}
+
 func (s *Snapshot) checkCell(i int, found []Finding) []Finding {
 	c := &s.cells[i]
 	tenants := 0

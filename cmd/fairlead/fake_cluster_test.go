@@ -481,8 +481,12 @@ func (c *fakeCluster) ApplyPlacement(
 
 // CheckPlacement reports no findings at first, and some on later calls.
 func (c *fakeCluster) CheckPlacement(
-	context.Context, *fairleadv1.CheckPlacementRequest,
+	_ context.Context, req *fairleadv1.CheckPlacementRequest,
 ) (*fairleadv1.CheckPlacementResponse, error) {
+	if req.GetRulesOnly() {
+		return &fairleadv1.CheckPlacementResponse{}, nil
+	}
+
 	c.f.mu.Lock()
 	defer c.f.mu.Unlock()
 	answer := &fairleadv1.CheckPlacementResponse{

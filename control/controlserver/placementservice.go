@@ -203,13 +203,18 @@ func (s placementService) ApplyPlacement(
 
 // CheckPlacement implements PlacementService.
 func (s placementService) CheckPlacement(
-	ctx context.Context, _ *pb.CheckPlacementRequest,
+	ctx context.Context, req *pb.CheckPlacementRequest,
 ) (_ *pb.CheckPlacementResponse, err error) {
 	defer s.convertError(ctx, &err)
 	r, err := s.leading()
 	if err != nil {
 		return nil, err
 	}
+	if req.GetRulesOnly() {
+		found, err := r.placer.violations(ctx)
+		return &pb.CheckPlacementResponse{Findings: findingMessages(found)}, cmp.Or(err, s.verify(ctx))
+	}
+
 	view := s.machine.View()
 	m := &pb.CheckPlacementResponse{}
 	for c := range view.Cells("") {
@@ -217,12 +222,18 @@ func (s placementService) CheckPlacement(
 			m.CellsTried++
 		}
 	}
-	for _, f := range append(s.downFindings(ctx, r, view), r.placer.freshSnapshot(view).Check()...) {
-		m.Findings = append(m.Findings, &pb.PlacementFinding{
+	m.Findings = findingMessages(
+		append(s.downFindings(ctx, r, view), r.placer.freshSnapshot(view).Check()...))
+	return m, s.verify(ctx)
+}
+
+func findingMessages(found []placement.Finding) (messages []*pb.PlacementFinding) {
+	for _, f := range found {
+		messages = append(messages, &pb.PlacementFinding{
 			Kind: string(f.Kind), Lost: string(f.Lost), Cell: string(f.Cell), Tenant: string(f.Tenant), Text: f.Text,
 		})
 	}
-	return m, s.verify(ctx)
+	return messages
 }
 
 // ExplainPlacement implements PlacementService.

@@ -170,6 +170,17 @@ func (p *placer) likelyHome(ctx context.Context, t state.Tenant) (cell.ID, error
 	return home, nil
 }
 
+// violations returns the first tenants whose cells violate their rules.
+func (p *placer) violations(ctx context.Context) ([]placement.Finding, error) {
+	const findingsMax = 100
+
+	if err := p.lock(ctx); err != nil {
+		return nil, err
+	}
+	defer p.unlock()
+	return p.cachedSnapshot().Violations(findingsMax), nil
+}
+
 // loads returns each cell's measured load.
 func (p *placer) loads(ctx context.Context) (map[cell.ID]placement.CellLoad, error) {
 	if err := p.lock(ctx); err != nil {

@@ -183,3 +183,21 @@ func testDiagnosisWithoutTheControlPlane(t *testing.T) {
 		}
 	}
 }
+
+func TestStatusMentionsPlacement(t *testing.T) { simulated.Run(t, testStatusMentionsPlacement) }
+
+func testStatusMentionsPlacement(t *testing.T) {
+	c := harness.StartCluster(t, harness.ClusterConfig{
+		Control: 1, Cells: map[string]int{"a": 1, "b": 1}, Tenants: []string{"acme", "globex"},
+		Placed: map[string]string{"globex": "a"},
+	})
+	c.CLI(nil, "migrate", "start", "acme", "--canary-time", "1s", "--canary-jobs", "0", "--wait")
+	c.CLI(nil, "tenant", "update", "globex", "--cell", "b")
+
+	got := c.CLI(nil, "status")
+	for _, want := range []string{"migrate complete: acme", "violates its rules: globex"} {
+		if !strings.Contains(got, want) {
+			t.Errorf("status lacks %q:\n%s", want, got)
+		}
+	}
+}

@@ -26,7 +26,8 @@ NAME is a job id, a tenant, a budget or an operation, which are tried in that or
 before a name that is ambiguous: job, tenant, budget or operation.
 
 A tenant is named as the cause only if it holds its share of the slots and its own demand or run
-time has risen. With a tenant's API key, the command covers that tenant and names no other.
+time has risen. If an operation is slow for most tenants, the operation is named instead. With a
+tenant's API key, the command covers that tenant and names no other.
 
 With -o name, it prints the first reason, or "none".`
 
@@ -191,6 +192,8 @@ type finding struct {
 	Evidence    []string `json:"evidence"`
 	Next        string   `json:"next"`
 	Command     string   `json:"command,omitempty"`
+	// Then is a command that follows the first.
+	Then string `json:"then,omitempty"`
 
 	budget string // that its example waits for
 }
@@ -229,7 +232,7 @@ func (e *explanation) print(s *cli.Session) error {
 		if i == 0 || s.Out.Wide() {
 			desc.Line("Evidence", wrapped(s, f.Evidence...))
 		}
-		desc.Line("Next", wrapped(s, f.Next)+commandLine(s, f.Command))
+		desc.Line("Next", wrapped(s, f.Next)+commandLine(s, f.Command)+commandLine(s, f.Then))
 
 		blocks, name = append(blocks, desc), e.Findings[0].Reason
 	}

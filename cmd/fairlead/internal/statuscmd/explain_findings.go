@@ -31,14 +31,15 @@ func findingOf(a cause.Account, tenant, in, job string) finding {
 	f := finding{
 		Reason: a.Cause.String(), Cause: a.Text(), Responsible: string(a.Responsible()),
 		Evidence: []string{}, Next: a.Mitigation(cmp.Or(in, "the tenant's cell")),
-		Command: a.Command(tenant, in, job),
 	}
 
 	// Only an operator learns the cell. A tenant can only run commands about its jobs.
-	if subcommand := strings.TrimPrefix(f.Command, "fairlead "); in == "" &&
-		!strings.HasPrefix(subcommand, "job ") && !strings.HasPrefix(subcommand, "explain ") {
-		f.Command = ""
-	}
+	commands := slices.DeleteFunc(a.Commands(tenant, in, job), func(command string) bool {
+		noun := strings.Fields(command)[1]
+		return in == "" && (noun != "job" && noun != "explain" || a.Cause.Slow())
+	})
+	commands = append(commands, "", "")
+	f.Command, f.Then = commands[0], commands[1]
 	return f
 }
 
@@ -61,7 +62,8 @@ func (x *explainer) lateFinding(
 		late.who, cli.ClassText(late.class), output.ProtoDuration(late.target))
 	if late.oldest.AsDuration() <= late.target.AsDuration() {
 		f.Jobs += "none is overdue now"
-		f.Next, f.Command = "No action is needed unless the delay returns.", ""
+		f.Next = "No action is needed unless the delay returns."
+		f.Command, f.Then = "", ""
 		return f
 	}
 	f.Jobs += "the oldest has waited " + output.ProtoDuration(late.oldest)

@@ -71,7 +71,8 @@ func (x *explainer) addProblems(h *pb.Health) {
 	covered := map[pb.ProblemKind][]cause.Reason{
 		problem.NoWorker:        {cause.NoWorker, cause.UnknownOperation},
 		problem.Throttled:       {cause.Throttled, cause.Probation},
-		problem.ExhaustedBudget: {cause.Budget, cause.Drained},
+		problem.ExhaustedBudget: {cause.Budget, cause.Drained, cause.SlowOperationLimited},
+		problem.StalledTenants:  {cause.SlowOperation, cause.SlowJobs},
 	}
 
 	for _, p := range h.GetProblems() {
@@ -114,13 +115,14 @@ func andOthers(tenant string, others int64) string {
 	return tenant + " and " + display.Count(others, "other tenant", "other tenants")
 }
 
-// groupParties puts together the late lanes of a class that one pause for all tenants holds back.
+// groupParties puts together the late lanes of a class that wait for the same paused or slow
+// operation.
 func groupParties(parties []*pb.Party) (groups [][]*pb.Party) {
 	for _, p := range parties {
 		a := problem.DelayOfParty(p)
 		i := slices.IndexFunc(groups, func(g []*pb.Party) bool {
 			first := problem.DelayOfParty(g[0])
-			return a.Cause == cause.OperationPaused && first.Cause == a.Cause &&
+			return (a.Cause == cause.OperationPaused || a.Cause.Slow()) && first.Cause == a.Cause &&
 				first.Operation == a.Operation && g[0].GetClass() == p.GetClass()
 		})
 

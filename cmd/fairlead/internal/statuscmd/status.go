@@ -86,6 +86,7 @@ func statusOfCell(ctx context.Context, s *cli.Session, lanes int, repeating bool
 	}
 
 	o, err := getOverview(ctx, s, s.Target.Cell)
+	notePlacement(ctx, s, o)
 	printSummary(s, o, err)
 	if !repeating && !controlDown(o) {
 		s.CheckCertificates(ctx)

@@ -19,6 +19,7 @@ import (
 // does not respond.
 func statusOfCells(ctx context.Context, s *cli.Session, repeating bool) error {
 	o, overviewErr := getOverview(ctx, s, "")
+	notePlacement(ctx, s, o)
 	statuses, err := cellStatuses(ctx, s, o)
 	if err != nil {
 		return err

@@ -1,6 +1,7 @@
 package tenantcmd
 
 import (
+	"cmp"
 	"context"
 	"strings"
 
@@ -125,25 +126,30 @@ that was told to wait still waits for its own delay.`,
 func operationListCommand(a *cli.App) *cobra.Command {
 	var all bool
 	cmd := a.AdminCommand(cli.Spec{
-		Use: "list", Short: "List paused operations, or all with their activity",
-		Long: `List the operations that are paused for all tenants. "fairlead tenant list" also
-shows the pauses of single tenants.
+		Use: "list", Short: "List the operations in use, with their activity",
+		Long: `List every operation that has unfinished jobs, a recent attempt, a worker or a pause
+for all tenants. "fairlead tenant list" also shows the pauses of single tenants.
 
-With --all, list every operation that has unfinished jobs, a recent attempt, a worker or a pause.
 READY, RUNNING and DELAYED count its jobs now; a job in backoff is delayed. The rate, the failed and
 throttled attempts, and the mean run time of the successful ones cover the last five minutes. An
 attempt is throttled if its destination asked the job to wait and the job will run again. If a cell
-does not respond, the table lacks its jobs and the exit code is 3. --all requires an API key with
-the operate scope.`,
-		Example: "  fairlead operation list\n  fairlead operation list --all",
+or the control plane does not respond, the table lacks its part and the exit code is 3.
+
+The formats json, yaml and name list only the paused operations, unless you add --all. So does an
+API key without the operate scope, which --all requires.`,
+		Example: "  fairlead operation list\n  fairlead operation list --all -o json",
 		Run: func(ctx context.Context, s *cli.Session) error {
 			resp, err := cli.Call(ctx, s, "list the paused operations",
 				s.Tenants.ListOperationPauses, &pb.ListOperationPausesRequest{})
+			inUse := all || s.Out.Human()
+			if inUse && (err == nil || failure.Explain(err).Code == failure.Unreachable) {
+				errCells := listAllOperations(ctx, s, resp.GetPauses(), err != nil)
+				if all || !cli.Unsupported(errCells) {
+					return cmp.Or(err, errCells)
+				}
+			}
 			if err != nil {
 				return err
-			}
-			if all {
-				return listAllOperations(ctx, s, resp.GetPauses())
 			}
 
 			name := (*pb.TenantPause).GetOperation
@@ -154,6 +160,6 @@ the operate scope.`,
 			return output.WriteList(s.Out, view, resp.GetPauses())
 		},
 	})
-	cmd.Flags().BoolVar(&all, "all", false, "list all operations, with their backlog and activity")
+	cmd.Flags().BoolVar(&all, "all", false, "list all operations in every output format")
 	return cmd
 }

@@ -14,11 +14,15 @@ import (
 )
 
 // listAllOperations prints the table of operations, and then fails if it lacks a cell.
-func listAllOperations(ctx context.Context, s *cli.Session, pauses []*pb.TenantPause) error {
+func listAllOperations(
+	ctx context.Context, s *cli.Session, pauses []*pb.TenantPause, controlDown bool,
+) error {
 	req := &pb.GetStatusRequest{LanesMax: 1, Operations: true}
 	status, err := cli.Call(ctx, s, "list the operations", s.Status.GetStatus, req)
 	cells := []cli.CellStatus{{Status: status}}
-	if cli.NeedsCell(err) {
+	if cli.NeedsCell(err) && controlDown {
+		cells, err = statusesWithoutControl(ctx, s, req)
+	} else if cli.NeedsCell(err) {
 		cells, err = s.CellStatusesFor(ctx, req)
 	}
 	if err != nil {
@@ -42,6 +46,22 @@ func listAllOperations(ctx context.Context, s *cli.Session, pauses []*pb.TenantP
 		"the table lacks the jobs of "+output.Safe(strings.Join(missing, ", "))).
 		Because("a cell does not respond or runs an earlier release").
 		Fix("check the cells with: fairlead cell list")
+}
+
+// statusesWithoutControl asks the cells that the gateway knows.
+func statusesWithoutControl(
+	ctx context.Context, s *cli.Session, req *pb.GetStatusRequest,
+) ([]cli.CellStatus, error) {
+	o, err := cli.Call(ctx, s, "get the overview", s.Incidents.GetOverview, &pb.GetOverviewRequest{})
+	if err != nil {
+		return nil, err
+	}
+
+	var cells []*pb.Cell
+	for _, c := range o.GetCells() {
+		cells = append(cells, &pb.Cell{Name: c.GetCell()})
+	}
+	return s.StatusesOf(ctx, cells, req)
 }
 
 func operationView(s *cli.Session) output.View[*pb.OperationStatus] {

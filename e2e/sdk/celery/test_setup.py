@@ -2,6 +2,7 @@
 
 import functools
 import heapq
+import types
 import unittest
 from unittest import mock
 
@@ -39,6 +40,38 @@ def opaque(function):
     return wrapper
 
 
+def call(function, *args, **kwargs):
+    return function(*args, **kwargs)
+
+
+def call_packed(function, args, kwargs):
+    return call(function, *args, **kwargs)
+
+
+def call_with_session(function, task, *args):
+    return function(task, "session", *args)
+
+
+def call_forever(function, *args):
+    return call_forever(function, *args)
+
+
+def through(helper, function):
+    @functools.wraps(function)
+    def wrapper(*args, **kwargs):
+        return helper(function, *args, **kwargs)
+
+    return wrapper
+
+
+def packing(function):
+    @functools.wraps(function)
+    def wrapper(*args, **kwargs):
+        return call_packed(function, args, kwargs)
+
+    return wrapper
+
+
 def refresh(self, session, name, namespace=None, user=None):
     return namespace
 
@@ -56,6 +89,26 @@ class Arguments(unittest.TestCase):
 
     def test_a_decorator_that_changes_nothing(self):
         self.assertEqual(self.tenant(transparent(refresh), "session", "repo", "acme"), "acme")
+
+    def test_a_decorator_that_calls_through_a_helper(self):
+        retrying = through(mock.Mock(), refresh)
+        retrying = types.FunctionType(
+            retrying.__code__, {"__name__": "tenacity"}, closure=retrying.__closure__
+        )
+        for function in (
+            through(call, refresh),
+            through(functools.partial, refresh),
+            packing(refresh),
+            functools.wraps(refresh)(retrying),
+        ):
+            self.assertEqual(self.tenant(function, "session", "repo", "acme"), "acme")
+            self.assertEqual(self.tenant(with_session(function), "repo", "acme", "ann"), "acme")
+
+    def test_a_helper_that_may_insert_an_argument_is_not_trusted(self):
+        for helper in call_with_session, call_forever, mock.Mock():
+            with mock.patch("fairlead.celery._arguments.warn") as warn:
+                self.assertIsNone(self.tenant(through(helper, refresh), "repo", "acme", "ann"))
+            warn.assert_called_once()
 
     def test_an_unreadable_decorator_warns(self):
         with self.assertLogs("fairlead.celery") as logs:

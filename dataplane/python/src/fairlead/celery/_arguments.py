@@ -12,6 +12,9 @@ from typing import Any
 from ._log import warn
 from ._settings import Rule
 
+# A decorator that reaches its function through more nested helpers counts as unreadable.
+HELPERS_MAX = 4
+
 
 def argument(*names: str) -> Rule:
     """Return a rule that reads the tenant from the first of these arguments that a task has.
@@ -78,8 +81,11 @@ def _trace(function: Any) -> list[str]:
         return named
 
     inner = _trace(function.__wrapped__)
+    if getattr(function, "__globals__", {}).get("__name__") == "tenacity":
+        return inner  # it forwards them through an object that exists only during the call
     if variadic := _variadic(signature):
-        leading = _leading_arguments(function, variadic)
+        closure = inspect.getclosurevars(function).nonlocals
+        leading = _leading_arguments(function, variadic, function.__wrapped__, closure)
         renamed = dict(zip(leading, inner))
         return [renamed.get(name, name) for name in named] + inner[len(leading) :]
     if not set(named) <= set(inner):
@@ -87,22 +93,57 @@ def _trace(function: Any) -> list[str]:
     return named
 
 
-def _leading_arguments(wrapper: Any, variadic: str) -> tuple[str, ...]:
+def _leading_arguments(
+    wrapper: Any, variadic: str, inner: object, known: Mapping[str, Any], depth: int = 0
+) -> tuple[str, ...]:
     """Return the expressions before `*args` in the wrapper's call of the inner function."""
     source = textwrap.dedent(inspect.getsource(wrapper.__code__))
-    closure = inspect.getclosurevars(wrapper).nonlocals
+    scope = {**wrapper.__globals__, **dict.fromkeys(wrapper.__code__.co_varnames), **known}
 
     calls = set()
     for node in ast.walk(ast.parse(source)):
         if isinstance(node, ast.Name) and node.id == variadic and isinstance(node.ctx, ast.Store):
             raise ValueError("the wrapper replaces its arguments")
-        if isinstance(node, ast.Call) and _resolve(node.func, closure) == wrapper.__wrapped__:
+        if not isinstance(node, ast.Call):
+            continue
+
+        if _resolve(node.func, scope) == inner:
             passed = [ast.unparse(each) for each in node.args]
             calls.add(tuple(passed[: passed.index(f"*{variadic}")]))
+        elif depth < HELPERS_MAX and _forwards(node, variadic, inner, scope, depth):
+            calls.add(())
 
     if len(calls) != 1 or any(each.startswith("*") for call in calls for each in call):
         raise ValueError("the wrapper does not pass a fixed number of arguments")
     return calls.pop()
+
+
+def _forwards(
+    call: ast.Call, variadic: str, inner: object, scope: Mapping[str, Any], depth: int
+) -> bool:
+    """Whether this is `helper(inner, *args)` or `helper(inner, args)`, and inserts no argument."""
+    if len(call.args) < 2 or _resolve(call.args[0], scope) is not inner:
+        return False
+
+    helper, passed = _resolve(call.func, scope), ast.unparse(call.args[1])
+    if helper is functools.partial:
+        return passed == f"*{variadic}"
+    if not inspect.isfunction(helper):
+        return False
+
+    signature = inspect.signature(helper, follow_wrapped=False)
+    named = _positional(signature)
+    if passed == variadic and len(named) > 1:
+        received = named[1]
+    elif passed == f"*{variadic}" and len(named) == 1 and (rest := _variadic(signature)):
+        received = rest
+    else:
+        return False
+
+    try:
+        return not _leading_arguments(helper, received, inner, {named[0]: inner}, depth + 1)
+    except (ValueError, OSError, SyntaxError):
+        return False  # it may only log the call
 
 
 def _resolve(node: ast.expr, closure: Mapping[str, Any]) -> object:

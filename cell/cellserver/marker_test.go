@@ -19,7 +19,7 @@ import (
 func markerJob(size int, suffix string) *pb.JobSpec {
 	data := make([]byte, size)
 	damage.Mark(data, 17)
-	body := &pb.Payload_Data{Data: append(data, suffix...)}
+	body := &pb.Payload_Data{Data: []byte(string(data) + suffix)}
 	return &pb.JobSpec{Operation: "op", Payload: &pb.Payload{Body: body, ContentType: "image/raw"}}
 }
 

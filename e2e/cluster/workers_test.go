@@ -90,10 +90,10 @@ func testCleanStopsBesideASlowCell(t *testing.T) {
 	var ids []string
 	for _, delay := range []time.Duration{150 * time.Millisecond, 400 * time.Millisecond} {
 		slow.Delay(delay)
-		for i := range time.Duration(12) {
+		for i := range 12 {
 			ids = append(ids, submitRepeated(t, globex, job, 4)...)
 			stop := startMailer(t, c, send)
-			<-time.After(i*delay/3 + time.Millisecond)
+			<-time.After(time.Duration(i)*delay/3 + time.Millisecond)
 			stop()
 		}
 	}

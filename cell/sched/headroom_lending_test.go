@@ -94,3 +94,19 @@ func TestPacedFloodBorrowsNothing(t *testing.T) {
 		t.Errorf("the flood holds %d of 48 slots, want it to leave a floor of 20", held)
 	}
 }
+
+func TestLastSlotIsNotLentToTheOtherClass(t *testing.T) {
+	sim := newSimulation(t, nil)
+	sim.addWorker(8, "export", "report")
+	sim.weight("newcomer", cell.WeightDefault)
+	for range 20 {
+		sim.submit(1, batchJob("large", "export"), 6500*ms)
+		sim.runFor(time.Second)
+	}
+
+	sim.submit(1, batchJob("large", "export"), forever)
+	sim.runFor(ms)
+	sim.submit(1, asInteractive(batchJob("large", "export")), forever)
+	sim.runFor(ms)
+	sim.wantHeld("large", 7)
+}

@@ -120,8 +120,9 @@ func (h *Headroom) Review(s Settings, d Demand, u Use) {
 			h.Limits.BusyMax[Bulk] = d.Slots + u.Yielding
 		}
 
-		// Beside reservations, a tenant could reach the last slot without being large.
-		free = min(free, count(reserved > 0))
+		// The floor alone would not keep the last slot from a large tenant's other class, nor from
+		// a tenant that reaches it beside reservations without being large.
+		free = min(free, count(reserved > 0 || u.Large >= d.Slots-1))
 	}
 
 	// The everyday jobs of large tenants share the floor, apart from its core.

@@ -107,8 +107,8 @@ func (l *lane) rankOfRest() headroom.Rank {
 	return l.access.RankOfRest(l.size)
 }
 
-// sizeOfHeld is like lane.rankOfRest for a lease that an earlier leader granted.
-func sizeOfHeld(t *tenant, class int) headroom.Rank {
+// rankOfHeld is like lane.rankOfRest for a lease that an earlier leader granted.
+func rankOfHeld(t *tenant, class int) headroom.Rank {
 	if l := t.lanes[class]; t.taken()[class] < headroom.QuietJobs && (l == nil || !l.backlogged()) {
 		return headroom.Quiet
 	}

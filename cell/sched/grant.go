@@ -17,15 +17,15 @@ func (s *Scheduler) grant(j *job, ask Ask, pick tree.Pick[*tenant], turns drr.Se
 	s.turns.ChargeTurn(pick, turns, cost, turn)
 
 	l := j.group.queue.lane
-	size, ofFlood, reserved := l.rankOfRest(), l.floods() || l.overflow, l.access.Reserved
+	rank, ofFlood, reserved := l.rankOfRest(), l.floods() || l.overflow, l.access.Reserved
 	passed := l.access.LetsPass && l.access.Passes(s.describeQueue(j.group.queue))
 	if passed {
-		size, ofFlood = headroom.Burst, false
+		rank, ofFlood = headroom.Burst, false
 	}
 
 	s.noteTurn(j, drr.SetID(ask.Offer))
 	le := s.start(j)
-	le.size, le.ofFlood, le.reserved, le.passed = size, ofFlood, reserved, passed
+	le.laneRank, le.ofFlood, le.reserved, le.passed = rank, ofFlood, reserved, passed
 	le.large = ofFlood || reserved
 	le.turn = turn
 

@@ -59,8 +59,8 @@ func (h *holder) count(le *lease, by int64) {
 	}
 }
 
-// beginMeasuring classifies a new lease of a shared slot, before it is counted. Its size must be
-// set.
+// beginMeasuring classifies a new lease of a shared slot, before it is counted. Its laneRank must
+// be set.
 func (s *Scheduler) beginMeasuring(le *lease) {
 	if !s.headroomEnabled() {
 		return
@@ -70,12 +70,12 @@ func (s *Scheduler) beginMeasuring(le *lease) {
 	t, op := le.job.owner, s.offers.latest(le.job.operation)
 	s.beginLoan(le, op)
 	le.large = le.large || t.large
-	le.rank = le.size
+	le.rank = le.laneRank
 	le.short = s.expectShort(t, op)
 	if le.short {
 		le.grows = le.granted.Add(s.ShortMax() + 1)
 		s.leases.growing.Push(le)
-		if le.size == headroom.Quiet {
+		if le.laneRank == headroom.Quiet {
 			le.rank = headroom.Short
 		}
 	}
@@ -85,7 +85,7 @@ func (s *Scheduler) beginMeasuring(le *lease) {
 	}
 
 	le.demand = s.demandOf(le)
-	if le.demand != nil && le.size != headroom.Bulk {
+	if le.demand != nil && le.laneRank != headroom.Bulk {
 		le.demand.need.Take(1)
 		le.inflow = le.demand.need.Inflow()
 	}
@@ -115,7 +115,7 @@ func (s *Scheduler) endMeasuring(le *lease) {
 	}
 	s.creditIdleSlots(l, d)
 	d.need.Release(1)
-	if le.size == headroom.Bulk {
+	if le.laneRank == headroom.Bulk {
 		d.need.FloodReleased(s.now, s.now.Sub(le.granted))
 		d.floodReleases++
 	}
@@ -128,7 +128,7 @@ func (s *Scheduler) endMeasuring(le *lease) {
 // large flood. The first jobs of a flood have started like a burst, and it may be paused by now.
 func (s *Scheduler) learnDemand(le *lease, ran time.Duration, short bool) {
 	d, t := le.demand, le.job.owner
-	flooding := le.size == headroom.Bulk || t.lanes[le.class()].floods() && !le.passed ||
+	flooding := le.laneRank == headroom.Bulk || t.lanes[le.class()].floods() && !le.passed ||
 		headroom.IsLargeFlood(s.queuedLike(le.job), s.bulkheads.slots)
 	if d == nil || flooding || !short && !s.holdsForQuiet() {
 		return

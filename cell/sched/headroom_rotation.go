@@ -37,7 +37,9 @@ func aheadRotation(set drr.SetID) drr.SetID { return set + OffersMax*drr.SetID(h
 //
 // The other rotations charge a job's whole run time at its start. The second job of a burst would
 // wait there until every flood had used as much, however far its tenant is below its share.
-func (s *Scheduler) turnAhead(c cell.Class, set drr.SetID, admits headroom.Rank) (tree.Pick[*tenant], *job) {
+func (s *Scheduler) turnAhead(
+	c cell.Class, set drr.SetID, admits headroom.Rank,
+) (tree.Pick[*tenant], *job) {
 	if s.headroom.waiting[set].Held == 0 || s.turns.Waiting(c, set) < 2 {
 		return tree.Pick[*tenant]{}, nil
 	}

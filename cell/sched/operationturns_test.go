@@ -91,7 +91,8 @@ func TestInvoicesDoNotWaitForTheirTenantsImport(t *testing.T) {
 }
 
 func TestEverydayJobsKeepTheirSlotsBesideTheirTenantsFlood(t *testing.T) {
-	for _, invoice := range []Item{batchJob("acme", "invoice"), asInteractive(batchJob("acme", "invoice"))} {
+	sameClass := batchJob("acme", "invoice")
+	for _, invoice := range []Item{sameClass, asInteractive(sameClass)} {
 		sim := newSimulation(t, nil)
 		sim.addWorker(32, "import", "invoice", "report")
 		for second := range 240 {

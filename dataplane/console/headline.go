@@ -30,7 +30,8 @@ func (v *summary) nameFloods(o *pb.GetOverviewResponse, recent *pb.SlotSeries) {
 	}
 	// The server's summary has the account of a tenant whose jobs hang.
 	hangs := func(p *pb.Party) bool { return problem.DelayOfParty(p).Cause == cause.LongRuns }
-	if slices.ContainsFunc(o.GetOwnDoing(), waitsForBudget) || slices.ContainsFunc(o.GetOwnDoing(), hangs) {
+	if slices.ContainsFunc(o.GetOwnDoing(), waitsForBudget) ||
+		slices.ContainsFunc(o.GetOwnDoing(), hangs) {
 		return
 	}
 

@@ -27,19 +27,29 @@ func TestRanks(t *testing.T) {
 		"its first job in a crowd": {
 			Lane{Size: SmallFlood, Crowding: Crowded, AboveFloor: 4}, Queue{}, Bulk,
 		},
-		"its first job beside large tenants": {Lane{Size: SmallFlood, Crowding: Squeezed}, Queue{}, Quiet},
-		"a backlog in the floor":             {with(behind, func(l *Lane) { l.AboveFloor = 0 }), Queue{}, Burst},
-		"a backlog in the core":              {Lane{Size: SmallFlood, Held: 2, AboveFloor: -1}, Queue{}, Quiet},
+		"its first job beside large tenants": {
+			Lane{Size: SmallFlood, Crowding: Squeezed}, Queue{}, Quiet,
+		},
+		"a backlog in the floor": {
+			with(behind, func(l *Lane) { l.AboveFloor = 0 }), Queue{}, Burst,
+		},
+		"a backlog in the core": {
+			Lane{Size: SmallFlood, Held: 2, AboveFloor: -1}, Queue{}, Quiet,
+		},
 		"a backlog that hangs in the core": {
 			Lane{Size: SmallFlood, Held: 2, AboveFloor: -1, Stalled: true}, Queue{}, Bulk,
 		},
-		"a flood":                        {flood, Queue{Short: true, Instant: true}, Bulk},
-		"its reserved slots":             {with(flood, func(l *Lane) { l.Reserved = true }), Queue{}, Short},
+		"a flood": {flood, Queue{Short: true, Instant: true}, Bulk},
+		"its reserved slots": {
+			with(flood, func(l *Lane) { l.Reserved = true }), Queue{}, Short,
+		},
 		"a flood's first job":            {Lane{Size: LargeFlood, Large: true, Kept: 1}, Queue{}, Quiet},
 		"that job beside two held slots": {Lane{Size: LargeFlood, Large: true, Kept: 2}, Queue{}, Burst},
 		"an everyday job":                {with(flood, func(l *Lane) { l.Passed = 3 }), everyday, Burst},
 		"too many of those":              {with(flood, func(l *Lane) { l.Passed = 4 }), everyday, Bulk},
-		"the first one in the core":      {with(flood, func(l *Lane) { l.AboveCore = 0 }), everyday, Burst},
+		"the first one in the core": {
+			with(flood, func(l *Lane) { l.AboveCore = 0 }), everyday, Burst,
+		},
 		"the second one in the core": {
 			with(flood, func(l *Lane) { l.Passed, l.AboveCore = 1, 0 }), everyday, Bulk,
 		},
@@ -57,15 +67,23 @@ func TestBacklogSizes(t *testing.T) {
 		growth                  float64
 		want                    Size
 	}{
-		"a burst":                       {waiting: 2, want: SmallBurst},
-		"a sudden flood":                {waiting: 10, want: LargeFlood},
-		"a chance queue":                {waiting: 1, finished: 60, growth: 0.3, want: SmallBurst},
-		"an overload":                   {waiting: 1, finished: 500, idle: 2, growth: 0.5, want: LargeFlood},
-		"an effect of held slots":       {waiting: 1, finished: 500, idle: 2, growth: 0.2, want: SmallBurst},
-		"the same after a flood":        {waiting: 50, finished: 500, idle: 2, growth: 0.2, want: SmallBurst},
-		"a flood that is refilled":      {waiting: 50, finished: 500, idle: 2, want: LargeFlood},
-		"the last jobs of a long flood": {waiting: 500, finished: 499, idle: 2, growth: -1, want: LargeFlood},
-		"an empty queue":                {waiting: 500, finished: 500, growth: -1, want: NoBacklog},
+		"a burst":        {waiting: 2, want: SmallBurst},
+		"a sudden flood": {waiting: 10, want: LargeFlood},
+		"a chance queue": {waiting: 1, finished: 60, growth: 0.3, want: SmallBurst},
+		"an overload": {
+			waiting: 1, finished: 500, idle: 2, growth: 0.5, want: LargeFlood,
+		},
+		"an effect of held slots": {
+			waiting: 1, finished: 500, idle: 2, growth: 0.2, want: SmallBurst,
+		},
+		"the same after a flood": {
+			waiting: 50, finished: 500, idle: 2, growth: 0.2, want: SmallBurst,
+		},
+		"a flood that is refilled": {waiting: 50, finished: 500, idle: 2, want: LargeFlood},
+		"the last jobs of a long flood": {
+			waiting: 500, finished: 499, idle: 2, growth: -1, want: LargeFlood,
+		},
+		"an empty queue": {waiting: 500, finished: 500, growth: -1, want: NoBacklog},
 	} {
 		var b Backlog
 		b.Observe(c.waiting, 6)

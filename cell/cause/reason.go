@@ -124,7 +124,7 @@ func (r Reason) Row() Row {
 			Text:    "the tenant's running jobs took far longer than usual",
 			Remedy:  "Check whether the running jobs hang. If so, cancel them and fix the handler.",
 			Command: "job list --state running --tenant {tenant}",
-			Then:    "job cancel --all --state running --tenant {tenant}",
+			Then:    "job cancel --all --state running --tenant {tenant} --operation OPERATION",
 		},
 		Neighbour: {
 			Name: "neighbour", Category: Neighbour, Part: cell.WaitNeighbours, Slots: true,
@@ -396,9 +396,9 @@ func (a Account) row() Row {
 	row := a.Cause.Row()
 	if a.NeighbourHangs && a.Neighbour != "" {
 		row.Remedy = "The jobs of {neighbour} seem to hang, so a cap alone frees no slot. Cap its " +
-			"running jobs, and then cancel them."
+			"running jobs, and then cancel those of the operation that hangs."
 		row.Command = "tenant update {neighbour} --running-max 1"
-		row.Then = "job cancel --all --state running --tenant {neighbour}"
+		row.Then = "job cancel --all --state running --tenant {neighbour} --operation OPERATION"
 	}
 	return row
 }

@@ -44,14 +44,23 @@ func findSharedCauses(p *Pool) (c sharedCauses) {
 
 	for _, s := range counted {
 		c.slowHeld += float64(s.Held)
-		if 2*s.Held >= s.UsualHeld { // otherwise a slower operation has crowded it out
-			c.slowUsual += float64(s.UsualHeld)
-		}
 		if c.slowest == nil || s.Held > c.slowest.Held {
 			c.slowest = s
 		}
 	}
+
+	for _, s := range counted {
+		crowdedOut := 2*s.Held < s.UsualHeld && c.slowest.factor() > 2*s.factor()
+		if !crowdedOut {
+			c.slowUsual += float64(s.UsualHeld)
+		}
+	}
 	return c
+}
+
+// factor returns how many times as long as usual the jobs take.
+func (s *Slowdown) factor() float64 {
+	return s.Run.Seconds() / max(usualRunMin, s.UsualRun.Seconds())
 }
 
 // slowed reports whether slow operations take enough slots to explain a shortage.

@@ -1,0 +1,23 @@
+package cause
+
+import (
+	"testing"
+	"time"
+)
+
+// On few slots, an operation often has no running job for a moment.
+func TestGeneralSlowdownSurvivesUnevenSlots(t *testing.T) {
+	for run, want := range map[time.Duration]Reason{
+		4 * time.Second: SlowJobs, time.Minute: SlowOperation,
+	} {
+		lane := &Lane{Slow: []*Slowdown{
+			{Operation: "hook", Run: run, UsualRun: time.Second, Held: 8, UsualHeld: 1},
+			{Operation: "report", Run: 4 * time.Second, UsualRun: time.Second, UsualHeld: 3},
+		}}
+		pool := &Pool{Lanes: []*Lane{lane}, Installed: 8, UsualLoad: 4}
+		v := Verdict{pool: pool, sharedCauses: findSharedCauses(pool)}
+		if got := v.accountOfSlowdown(lane, v.slowest).Cause; got != want {
+			t.Errorf("with hooks of %v, the cause is %v, want %v", run, got, want)
+		}
+	}
+}

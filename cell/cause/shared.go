@@ -14,6 +14,8 @@ const (
 	// A slowdown is general if its operations usually have generalMin of the load. A limit would then
 	// free slots for hardly any other job.
 	generalMin = 0.7
+	// Jobs that take hangFactor times as long as usual seem to hang.
+	hangFactor = 10
 	// slowPartMax is the part of the slots to which a slow operation should be limited.
 	slowPartMax = 0.25
 	// Held slots cause the backlogs if at most unavoidableMax of them would have built up without.
@@ -106,8 +108,10 @@ func (v *Verdict) accountOfSlowdown(l *Lane, s *Slowdown) Account {
 		a.Facts.Arrivals = float32(v.arrivals / v.usualArrivals)
 	}
 
+	// In a long slowdown, some operations pass for healthy again before the others.
+	stillGeneral := l.Was.Cause == SlowJobs && s.factor() < hangFactor
 	switch {
-	case v.slowUsual > 0 && v.slowUsual >= generalMin*v.pool.UsualLoad:
+	case stillGeneral, v.slowUsual > 0 && v.slowUsual >= generalMin*v.pool.UsualLoad:
 		a.Cause = SlowJobs
 	case !v.contains(s):
 		// Leave the other operations their usual slots, with a margin.

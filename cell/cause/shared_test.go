@@ -19,5 +19,11 @@ func TestGeneralSlowdownSurvivesUnevenSlots(t *testing.T) {
 		if got := v.accountOfSlowdown(lane, v.slowest).Cause; got != want {
 			t.Errorf("with hooks of %v, the cause is %v, want %v", run, got, want)
 		}
+
+		lane.Was.Cause, lane.Slow = SlowJobs, lane.Slow[:1]
+		v.sharedCauses = findSharedCauses(pool)
+		if got := v.accountOfSlowdown(lane, v.slowest).Cause; got != want {
+			t.Errorf("once only hooks of %v seem slow, the cause is %v, want %v", run, got, want)
+		}
 	}
 }

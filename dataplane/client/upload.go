@@ -51,6 +51,9 @@ func (u *uploader) acquire(req *http.Request) bool {
 	if req.ContentLength <= uploadBytesMin || !strings.Contains(req.URL.Path, ".JobService/Submit") {
 		return false
 	}
+	if strings.HasPrefix(req.Header.Get("Content-Type"), "application/grpc") {
+		return false // its status is a trailer, which HTTP/1.1 may lose
+	}
 	if failed := u.failedAt.Load(); failed != nil && time.Since(*failed) < uploadProbeEvery {
 		return false
 	}

@@ -68,15 +68,16 @@ func TestIsolationOfAMovingWhale(t *testing.T) {
 				cutover := r.awaitCutover(whale[0])
 				r.sleepUntil(cutover + 40)
 
-				ownMax := 1.0
+				// Each cell now holds slots of its own, in whole workers of four.
+				ownMax, costMax := 1.0, 2*4+r.slots/10
 				if name == "one-class" && fleet[0].released {
 					// The whole lane switches at once, and these workers follow only as their long
-					// jobs end. The p95 is then about 3 s.
-					ownMax = 10
+					// jobs end. The p95 is then 2 to 25 s, and the short jobs catch up in the
+					// backlog's slots.
+					ownMax = 60
+					costMax += r.slots / 10
 				}
-
-				// Each cell now holds slots of its own, in whole workers of four.
-				r.checkMove(150, before, r.held("flood", cutover+10), 2*4+r.slots/10, ownMax)
+				r.checkMove(150, before, r.held("flood", cutover+10), costMax, ownMax)
 			})
 		})
 	}

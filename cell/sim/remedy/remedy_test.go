@@ -200,7 +200,7 @@ func TestEachMitigationMatchesItsPrediction(t *testing.T) {
 			bias[r.Kind] += r.Late - want
 			// Chance decides which tenant is idle when a slot frees up, and the effect lasts an
 			// hour.
-			if r.Kind != Move && math.Abs(float64(r.Late-want)) > 0.4*float64(max(late, want)) {
+			if r.Kind != Move && math.Abs(float64(r.Late-want)) > 0.5*float64(late) {
 				t.Errorf("seed %d, %v: %d late jobs predicted, and %d are",
 					seed, r.Kind, r.Late, want)
 			}

@@ -39,12 +39,8 @@ help: ## Show this list
 .PHONY: all
 all: lint test build ## Lint, test and build
 
-# The tests of these packages drive real processes or external programs.
-PROCESS_TESTS := /e2e/(access|bench|commands|compat|crash|external|sdk|server)$$
-
 .PHONY: check
-check: build lint ## Build, lint, and run the unit tests and the simulated clusters
-	$(GO) test -vet=off $$(go list ./... | grep -vE '$(PROCESS_TESTS)')
+check: build lint test-full ## Build, lint, and run the tests at their full size
 
 .PHONY: build
 build: ## Build the static binary ./fairlead (VERSION=...)
@@ -80,12 +76,12 @@ up: image ## Start the local cluster of docker-compose.yml and wait until it is 
 	@echo 'For a link that opens the console, run: $(COMPOSE) run --rm cli console'
 
 .PHONY: test
-test: ## Run the tests; vet is left to lint (PKG=./...)
+test: ## Run a sample of the tests; vet is left to lint (PKG=./...)
 	$(GO) test -vet=off $(PKG)
 
 .PHONY: test-full
 test-full: ## Run the tests with the long ones at their full size (PKG=./...)
-	FAIRLEAD_FULL=1 $(GO) test -vet=off $(PKG)
+	FAIRLEAD_FULL=1 $(GO) test -vet=off -timeout 1h $(PKG)
 
 .PHONY: compat
 compat: ## Check that data and users of the last release go on with this tree

@@ -149,7 +149,7 @@ func startBackedUp(t *testing.T, replicas int) (*harness.Cluster, client.Config)
 	return c, admin
 }
 
-func TestRunbookLostCell(t *testing.T) { simulated.Run(t, testRunbookLostCell) }
+func TestRunbookLostCell(t *testing.T) { simulated.RunInSample(t, testRunbookLostCell) }
 
 func testRunbookLostCell(t *testing.T) {
 	c, admin := startBackedUp(t, 3)

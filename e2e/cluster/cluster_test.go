@@ -73,7 +73,7 @@ func createTenant(t *testing.T, c *harness.Cluster, name string) time.Duration {
 
 // Submitters and workers are unaffected while the control plane is down. A gateway that starts then
 // serves from its stored routes.
-func TestControlIsNotNeeded(t *testing.T) { simulated.Run(t, testControlIsNotNeeded) }
+func TestControlIsNotNeeded(t *testing.T) { simulated.RunInSample(t, testControlIsNotNeeded) }
 
 func testControlIsNotNeeded(t *testing.T) {
 	c := harness.StartCluster(t, harness.ClusterConfig{

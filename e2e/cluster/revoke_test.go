@@ -19,7 +19,7 @@ import (
 
 // Within 5 s every gateway rejects a revoked API key and closes its open calls. The key stays
 // revoked when the control plane is restored from an earlier backup.
-func TestRevokedKeysStopWorking(t *testing.T) { simulated.Run(t, testRevokedKeysStopWorking) }
+func TestRevokedKeysStopWorking(t *testing.T) { simulated.RunInSample(t, testRevokedKeysStopWorking) }
 
 func testRevokedKeysStopWorking(t *testing.T) {
 	c := harness.StartCluster(t, harness.ClusterConfig{

@@ -29,6 +29,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/launch"
 	"github.com/fairlead/fairlead/e2e/harness"
 	"github.com/fairlead/fairlead/e2e/memnet"
+	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
 // processesEnv makes [Run] use real processes.
@@ -44,8 +45,16 @@ const (
 )
 
 // Run runs a test in simulated time, in parallel with others. If FAIRLEAD_PROCESSES is set, it runs
-// the test alone on real processes instead.
+// the test alone on real processes instead. A cluster takes seconds of CPU time, so the test needs
+// FAIRLEAD_FULL or -run.
 func Run(t *testing.T, test func(*testing.T)) {
+	t.Helper()
+	testenv.NeedFull(t, "it simulates a cluster")
+	RunInSample(t, test)
+}
+
+// RunInSample is like [Run], for the few tests that a plain go test runs too.
+func RunInSample(t *testing.T, test func(*testing.T)) {
 	t.Helper()
 	if os.Getenv(processesEnv) != "" {
 		test(t)

@@ -22,7 +22,7 @@ func (l *Leader) cancel(x *Cancel, to ref) sealResult {
 
 	f := &engine.CancelFact{ID: x.JobID, Tenant: x.Tenant, Epoch: x.Epochs.of(j.Lane.ID.Class)}
 	log := l.RunningLog(x.JobID)
-	if le := l.leases.get(x.JobID); le != nil && !le.revoked {
+	if le := l.leases.get(x.JobID); le != nil && !le.revoked() {
 		f.Charged = l.settle(le, le.ran(d.now))
 		l.revoke(le)
 	}

@@ -44,7 +44,7 @@ func (l *Leader) addCasualties(s *session) {
 	byKey := map[key]*casualty{}
 	for _, le := range s.leases {
 		j := l.state.Job(le.job)
-		if j == nil || le.undelivered || le.revoked || le.adopted != 0 {
+		if j == nil || le.undelivered() || le.revoked() || le.adopted != 0 {
 			continue
 		}
 

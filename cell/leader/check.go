@@ -83,7 +83,7 @@ func (l *Leader) checkJob(f *faults, j *engine.Job) {
 		if le == nil || le.token != j.Lease.Token {
 			f.add("%v is leased, and the leader has no such lease", j.ID)
 		}
-	case le != nil && !le.revoked:
+	case le != nil && !le.revoked():
 		f.add("%v is %v in a lane that is %v, and the leader has a lease of it", j.ID, j.State, j.Lane.Mode)
 	case j.State == engine.Leased:
 		if _, known := l.moves.away[j.ID]; !known {
@@ -104,7 +104,7 @@ func (l *Leader) checkSessions(f *faults) {
 				f.add("session %q holds a lease of %v that is not its own", s.id.Name, le.job)
 			}
 			live++
-			if le.revoked {
+			if le.revoked() {
 				revoked++
 			}
 			if !le.private {
@@ -153,13 +153,12 @@ func (l *Leader) checkLanes(f *faults) {
 	}
 	for _, le := range l.leases.heap {
 		fenced := le.laneState.mode == cell.ModeFenced
-		if le.parted && (!le.revoked || le.laneState.mode == cell.ModeOpen) {
-			f.add("the lease of %v, revoked %v, is of a lane that is %v, and has left with it",
-				le.job, le.revoked, le.laneState.mode)
+		if le.parted() && le.laneState.mode == cell.ModeOpen {
+			f.add("the lease of %v has left with a lane that is open", le.job)
 		}
-		if le.frozen != (fenced && !le.revoked) || le.frozen != (le.expires == never) {
+		if le.frozen() != (fenced && !le.revoked()) || le.frozen() != (le.expires == never) {
 			f.add("the lease of %v, revoked %v, is frozen %v in a lane that is %v, and expires at %d",
-				le.job, le.revoked, le.frozen, le.laneState.mode, le.expires)
+				le.job, le.revoked(), le.frozen(), le.laneState.mode, le.expires)
 		}
 	}
 	for _, t := range l.state.Tenants() {
@@ -215,7 +214,7 @@ func (l *Leader) checkHeld(f *faults) {
 				h.Charged, lane, le.private, le.charged)
 		}
 		tenants[lane.Tenant]++
-		if !le.revoked {
+		if !le.revoked() {
 			live[lane.Tenant]++
 		}
 		for _, k := range h.Keys { // the gateway rejects duplicate keys

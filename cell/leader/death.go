@@ -83,7 +83,7 @@ func (s *session) lossError() string {
 func (s *session) silentSince() cell.Instant {
 	first := never
 	for _, le := range s.leases {
-		if le.undelivered {
+		if le.undelivered() {
 			continue
 		}
 		if le.clock.from <= s.seen {

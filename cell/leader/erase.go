@@ -29,7 +29,7 @@ func (l *Leader) refuseErased(c *Call) bool {
 // leases, so their workers are told to stop.
 func (l *Leader) eraseLane(lane *engine.Lane) {
 	for _, le := range l.leasesOf(l.laneState(lane.ID)) {
-		le.parted = false
+		le.stopIfParted()
 	}
 	b := l.laneState(lane.ID)
 	b.use.turnover = laneTurnover{}

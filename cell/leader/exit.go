@@ -13,7 +13,7 @@ func (l *Leader) noteExit(id SessionID, cause string) {
 		l.closePoll(s.poll)
 	}
 	for _, le := range s.leases {
-		if !le.frozen {
+		if !le.frozen() {
 			l.expireAfter(le, 0)
 		}
 	}

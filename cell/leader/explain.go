@@ -149,11 +149,11 @@ func (l *Leader) heldMessage(j *engine.Job, now cell.Instant) string {
 		return fmt.Sprintf("worker %q has held it for %s, as attempt %d",
 			j.Lease.Worker, short(now.Sub(j.LeasedAt)), j.Attempt)
 	}
-	if le.withheld && l.tooNew(le.session) {
+	if le.withheld() && l.tooNew(le.session) {
 		return fmt.Sprintf("%s, so it will run alone on worker %q, once that has been up for %v",
 			suspicionOf(j), j.Lease.Worker, establishedAfter)
 	}
-	if le.withheld {
+	if le.withheld() {
 		return fmt.Sprintf("%s, so it will run alone on worker %q, which is "+
 			"finishing its other jobs first", suspicionOf(j), j.Lease.Worker)
 	}
@@ -167,7 +167,7 @@ func (l *Leader) heldMessage(j *engine.Job, now cell.Instant) string {
 	if le.session.trial == le && l.onTrial(le.session) {
 		text += "; the worker gets no other job, because " + suspicionOf(j)
 	}
-	if silent := now.Sub(le.session.seen); le.session.poll == nil && silent > le.duration/2 && !le.frozen {
+	if silent := now.Sub(le.session.seen); le.session.poll == nil && silent > le.duration/2 && !le.frozen() {
 		text += fmt.Sprintf("; the worker was last seen %s ago, and unless it returns within %s "+
 			"another worker will run the job", short(silent),
 			short(max(0, le.expires.Sub(now))))

@@ -80,7 +80,7 @@ func (l *Leader) granted(r ref, result *engine.Result) error {
 		c.pending--
 	}
 	if result.Err != nil {
-		if le.void {
+		if le.state == leaseVoid {
 			return nil
 		}
 		return result.Err

@@ -59,7 +59,7 @@ func (l *Leader) liveLogShare() int {
 
 // RunningLog returns the log that the running attempt of a job last sent to this leader, or nil.
 func (l *Leader) RunningLog(id cell.JobID) *engine.Log {
-	if le := l.leases.get(id); le != nil && !le.revoked {
+	if le := l.leases.get(id); le != nil && !le.revoked() {
 		return le.log
 	}
 	return nil

@@ -51,7 +51,7 @@ func (l *Leader) lostTogether() bool {
 	stride := (1 + (l.leases.len()-1)/leasesSeen) | 1
 	for at := 0; at < l.leases.len(); at += stride {
 		le := l.leases.heap[at]
-		if le.revoked || le.undelivered || le.frozen || le.session.trial == le {
+		if le.revoked() || le.undelivered() || le.frozen() || le.session.trial == le {
 			continue
 		}
 		all++

@@ -22,7 +22,7 @@ func (l *Leader) spendRunning(le *lease, used *cell.Resources) {
 	le.metered = true
 	units, _ := l.sched.Budgets().Spend(le.job, used, sched.StageRunning)
 	j := l.state.Job(le.job)
-	if j == nil || le.revoked || le.frozen {
+	if j == nil || le.revoked() || le.frozen() {
 		return
 	}
 	for id, n := range units.All() {

@@ -294,7 +294,7 @@ func reserved(t *engine.Tenant) (p tenancy.TenantPolicy, left bool) {
 // not told to stop.
 func (l *Leader) handOverLeases(b *laneState, now cell.Instant) {
 	for _, le := range l.leasesOf(b) {
-		if le.revoked {
+		if le.revoked() {
 			continue
 		}
 		l.moves.away[le.job] = struct{}{}
@@ -302,9 +302,9 @@ func (l *Leader) handOverLeases(b *laneState, now cell.Instant) {
 			l.depart(j)
 		}
 		l.recalled = slices.DeleteFunc(l.recalled, func(id cell.JobID) bool { return id == le.job })
-		le.frozen, le.parted = false, true
 		l.grace(le, now)
 		l.revoke(le)
+		le.state = leaseParted
 	}
 	l.applyDeparted()
 	l.shared.called = 0 // see fit
@@ -324,8 +324,8 @@ func (l *Leader) inherit(lane *engine.Lane, now cell.Instant) {
 	slices.SortFunc(jobs, func(a, b *engine.Job) int { return cmp.Compare(a.Seq, b.Seq) })
 	for _, le := range l.leasesOf(l.laneState(lane.ID)) {
 		// A lease not adopted below ended in the other cell, so its worker must stop
-		le.parted = false
-		if le.lingering {
+		le.stopIfParted()
+		if le.lingering() {
 			l.extend(le)
 		}
 	}
@@ -353,8 +353,9 @@ func (l *Leader) leasesOf(b *laneState) []*lease {
 // freeze stops the clocks of the lane's leases. None may expire until the lane's owner is decided.
 func (l *Leader) freeze(b *laneState) {
 	for _, le := range l.leasesOf(b) {
-		if !le.revoked {
-			le.frozen, le.expires, le.clock.failsAt = true, never, 0
+		if !le.revoked() {
+			le.state = leaseFrozen
+			le.expires, le.clock.failsAt = never, 0
 			l.leases.fix(le)
 		}
 	}
@@ -363,10 +364,10 @@ func (l *Leader) freeze(b *laneState) {
 // thaw renews the lane's frozen leases.
 func (l *Leader) thaw(b *laneState, now cell.Instant) {
 	for _, le := range l.leasesOf(b) {
-		if !le.frozen {
+		if !le.frozen() {
 			continue
 		}
-		le.frozen = false
+		le.state = leaseActive
 		l.grace(le, now)
 	}
 }
@@ -374,7 +375,7 @@ func (l *Leader) thaw(b *laneState, now cell.Instant) {
 // grace renews a lease for its full duration, or for at most repeatGrace if it is undelivered.
 func (l *Leader) grace(le *lease, now cell.Instant) {
 	d := le.duration
-	if le.undelivered {
+	if le.undelivered() {
 		d = min(d, repeatGrace)
 	}
 	le.expires = now.Add(d)

@@ -51,7 +51,7 @@ func (l *Leader) noteInvalidOutcomes(r *Report) {
 // unlistedOutcome returns the outcome of a lease that its worker does not list. Usually the
 // response with the lease was lost. But a worker also forgets a lease whose outcome was rejected.
 func (l *Leader) unlistedOutcome(le *lease) engine.OutcomeKind {
-	if !le.undelivered && (le.mayHaveRun || le.clock.started) && l.runsOnce(le) {
+	if !le.undelivered() && (le.mayHaveRun || le.clock.started) && l.runsOnce(le) {
 		return engine.OutcomeLoss
 	}
 	return engine.OutcomeRelease
@@ -60,5 +60,5 @@ func (l *Leader) unlistedOutcome(le *lease) engine.OutcomeKind {
 // mayRedeliver reports whether a repeated call may get a lease again. After a migration, a call can
 // have the number of one that the source cell answered.
 func mayRedeliver(le *lease, j *engine.Job) bool {
-	return !j.Spec.Retry.AtMostOnce() || le.parted || le.token.Epoch >= j.Lane.Epoch
+	return !j.Spec.Retry.AtMostOnce() || le.parted() || le.token.Epoch >= j.Lane.Epoch
 }

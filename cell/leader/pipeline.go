@@ -171,6 +171,6 @@ func (l *Leader) withdraw(id cell.JobID) {
 	if le := l.leases.get(id); le != nil && le.token.Attempt == 0 {
 		l.setTotalCharge(le, 0)
 		l.end(le)
-		le.void = true
+		le.state = leaseVoid
 	}
 }

@@ -209,7 +209,7 @@ func (l *Leader) reviewProbations() {
 	x.all = slices.DeleteFunc(x.all, func(p *probation) bool {
 		p.casualties = slices.DeleteFunc(p.casualties, casualty.returned)
 		p.excused = slices.DeleteFunc(p.excused, casualty.returned)
-		if slices.ContainsFunc(p.probes, func(le *lease) bool { return le.withheld }) {
+		if slices.ContainsFunc(p.probes, func(le *lease) bool { return le.withheld() }) {
 			p.renewed = now // the evidence is still to come
 		}
 		if now.Sub(p.renewed) >= probationLapses || l.state.Tenant(p.tenant) == nil {

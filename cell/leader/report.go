@@ -115,11 +115,11 @@ func (l *Leader) answerExtension(r *Report, s *session, x LeaseRef) {
 	current := inSession && le.token == x.Token
 
 	switch {
-	case current && !le.revoked:
+	case current && !le.revoked():
 		l.extendRunning(r, le, x)
 
-	case current && le.parted, l.elsewhere(r.Session.Tenant, x):
-		if inSession && le.parted {
+	case current && le.parted(), l.elsewhere(r.Session.Tenant, x):
+		if inSession && le.parted() {
 			l.extend(le) // the job still occupies a slot here
 		}
 		r.Elsewhere = append(r.Elsewhere, x)
@@ -168,7 +168,7 @@ func (le *lease) noteProgress(progress *cell.Progress, stepped bool) {
 
 // Progress returns what the running attempt of a job last reported to this leader, or nil.
 func (l *Leader) Progress(id cell.JobID) *cell.Progress {
-	if le := l.leases.get(id); le != nil && !le.revoked {
+	if le := l.leases.get(id); le != nil && !le.revoked() {
 		return le.progress
 	}
 	return nil
@@ -189,7 +189,7 @@ func (l *Leader) closeReport(c *Call) {
 
 	for _, le := range s.leases {
 		x := LeaseRef{JobID: le.job, Token: le.token}
-		if _, ok := named[x]; le.revoked && !le.parted && !ok {
+		if _, ok := named[x]; le.revoked() && !le.parted() && !ok {
 			r.Cancels = append(r.Cancels, x)
 		}
 	}

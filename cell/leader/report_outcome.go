@@ -25,7 +25,7 @@ func (l *Leader) sealOutcome(c *Call, r *Report, o *Outcome) {
 	j, result := l.checkOutcome(r, le, f)
 	if result.Err != nil || result.Duplicate {
 		// The outcome does not count, but it may show that a revoked lease's handler has stopped.
-		awaited := le != nil && le.revoked && le.session.id.Tenant == r.Session.Tenant
+		awaited := le != nil && le.revoked() && le.session.id.Tenant == r.Session.Tenant
 		if awaited && !lingers(j, f) {
 			l.spendRunning(le, o.Used)
 			l.end(le)
@@ -82,7 +82,7 @@ func (l *Leader) checkOutcome(
 		result.Err = engine.ErrLeaseStale
 	}
 
-	laneWiped := le != nil && le.parted && errors.Is(result.Err, engine.ErrJobUnknown)
+	laneWiped := le != nil && le.parted() && errors.Is(result.Err, engine.ErrJobUnknown)
 	if laneWiped {
 		result.Err = l.state.Lane(le.laneState.lane).CheckLane(0)
 	}

@@ -15,7 +15,7 @@ const confirmWithin = 4 * time.Second
 // reasonToSummon returns why the cell needs a turn with a shared worker, or 0.
 func (l *Leader) reasonToSummon(s *session) sharing.Reason {
 	unconfirmed := func(le *lease) bool {
-		return le.channel == engine.ChannelLease && !le.clock.started && !le.revoked &&
+		return le.channel == engine.ChannelLease && !le.clock.started && !le.revoked() &&
 			l.draft.now.Sub(le.clock.from) > confirmWithin
 	}
 

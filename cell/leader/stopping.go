@@ -42,7 +42,8 @@ func timedOutRunning(j *engine.Job, t engine.Token) bool {
 // linger revokes the lease of an attempt that has timed out. Its worker can extend it up to limit.
 func (l *Leader) linger(le *lease, limit time.Duration) {
 	l.revoke(le)
-	le.lingering, le.clock.failsAt = true, l.draft.now.Add(limit)
+	le.state = leaseLingering
+	le.clock.failsAt = l.draft.now.Add(limit)
 	le.session.lingering++
 	l.extend(le)
 	l.resizeOffered(le.session)
@@ -51,7 +52,7 @@ func (l *Leader) linger(le *lease, limit time.Duration) {
 // stopping returns the job of a revoked lease whose handler may still be running under concurrency
 // keys, and nil for any other lease.
 func (l *Leader) stopping(le *lease) *engine.Job {
-	if !le.revoked || le.parted || le.undelivered {
+	if !le.revoked() || le.parted() || le.undelivered() {
 		return nil
 	}
 	if j := l.state.Job(le.job); j != nil && len(j.Spec.Keys) > 0 {
@@ -64,7 +65,7 @@ func (l *Leader) stopping(le *lease) *engine.Job {
 // execution timeout limits this, so that a hung handler does not hold them forever.
 func (l *Leader) extendStopping(le *lease) {
 	j := l.stopping(le)
-	if le.lingering ||
+	if le.lingering() ||
 		j != nil && le.began != 0 && l.draft.now.Sub(le.clock.from) < j.Spec.ExecutionTimeout {
 		l.extend(le)
 	}
@@ -92,7 +93,6 @@ func (l *Leader) adoptStopping(j *engine.Job, now cell.Instant) {
 	}
 	l.adopt(j, now)
 	le := l.leases.get(j.ID)
-	le.frozen = false
 	l.grace(le, now)
 	l.revoke(le)
 	if j.LastOutcome == engine.OutcomeFailure {

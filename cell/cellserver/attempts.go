@@ -59,7 +59,7 @@ func attemptsOf(v replica.View, now cell.Instant, j *engine.Job) []engine.Attemp
 	running := &all[len(all)-1]
 	running.Ran = max(0, now.Sub(running.Started))
 	if v.Leader != nil {
-		if log := v.Leader.RunningLog(j.ID); log != nil {
+		if log := v.Leader.Query().RunningLog(j.ID); log != nil {
 			running.Log = *log
 		}
 	}

@@ -91,7 +91,7 @@ func (h Batches) Describe(n BatchRef) (*pb.Batch, error) {
 			seconds := min(float64(b.Live())/m.JobsPerSecond, admit.DelayMax.Seconds())
 			m.TimeLeft = wire.Duration(time.Duration(seconds * float64(time.Second)))
 		} else if v.Leader != nil {
-			m.TimeLeft = wire.Duration(v.Leader.Predict(l.ID))
+			m.TimeLeft = wire.Duration(v.Leader.Query().Predict(l.ID))
 		}
 		return m, nil
 	})

@@ -43,7 +43,7 @@ func (h Jobs) explain(
 			_, err := s.keys.KeyOf(n.tenant)
 			return nil, err
 		}
-		x, ok := v.Leader.Explain(s.replica.Now(), n.tenant, n.id)
+		x, ok := v.Leader.Query().Explain(s.replica.Now(), n.tenant, n.id)
 		if !ok {
 			return nil, engine.ErrJobUnknown
 		}
@@ -58,16 +58,16 @@ func (h Jobs) explain(
 			Budget: string(x.Bound.Budget),
 		}
 		caller, _ := s.cfg.Caller(ctx)
-		wait := v.Leader.Waited(x.Job)
+		wait := v.Leader.Query().Waited(x.Job)
 		resp.Wait = explainedWaitTo(wait, caller)
 		resp.Delay = delayOf(v, x.Job, wait.Parts.Total(), caller)
 		if x.Reason.Row().Slots {
-			resp.SlotHolders = slotHoldersTo(v.Leader.SlotHolders(x.Job), n.tenant, caller)
+			resp.SlotHolders = slotHoldersTo(v.Leader.Query().SlotHolders(x.Job), n.tenant, caller)
 		}
 		if x.Reason == cause.Budget {
 			resp.Message += drainText(wait.Drain, caller.Operates())
-			resp.BudgetHolders = convert.BudgetHoldersTo(v.Leader.BudgetHolders(x.Bound.Budget, n.tenant),
-				func(holder cell.TenantID) bool { return holder == n.tenant || caller.Operates() })
+			holders := v.Leader.Query().BudgetHolders(x.Bound.Budget, n.tenant)
+			resp.BudgetHolders = convert.BudgetHoldersTo(holders, func(holder cell.TenantID) bool { return holder == n.tenant || caller.Operates() })
 		}
 		resp.Value, resp.Bound = float64(x.Bound.Value), float64(x.Bound.Most)
 		if x.Bound.Rate > 0 {
@@ -148,12 +148,12 @@ func (s *Server) ExplainTenant(
 			return nil, s.Fail(ctx, replica.ErrNotLeading)
 		}
 		now := s.replica.Now()
-		x, ok := v.Leader.ExplainTenant(now, tenant)
+		x, ok := v.Leader.Query().ExplainTenant(now, tenant)
 		if !ok {
 			return nil, s.Fail(ctx, engine.ErrTenantUnknown)
 		}
 		resp := &fairleadv1.ExplainTenantResponse{
-			Cell: s.cfg.Cell, Time: wire.Time(now), CostUnit: v.Leader.CostUnit(),
+			Cell: s.cfg.Cell, Time: wire.Time(now), CostUnit: v.Leader.Query().CostUnit(),
 			Running: x.Standing.Held, NextStartTime: wire.Time(x.Standing.NextStart),
 			Slots: x.Slots,
 		}
@@ -184,7 +184,8 @@ func (s *Server) laneStanding(
 		SlotsHeld: x.SlotsHeld[c.Index()], SlotTime: durationpb.New(x.SlotTime[c.Index()]),
 	}
 	if next.Reason == cause.Budget {
-		m.Message += drainText(v.Leader.Waited(next.Job).Drain, true) // only operators get here
+		// Only operators get here.
+		m.Message += drainText(v.Leader.Query().Waited(next.Job).Drain, true)
 	}
 	if st.Own.Reservation > 0 {
 		m.ReservationAhead = durationpb.New(st.Own.Ahead)
@@ -192,7 +193,7 @@ func (s *Server) laneStanding(
 	if st.Organization.Reservation > 0 {
 		m.OrganizationReservationAhead = durationpb.New(st.Organization.Ahead)
 	}
-	if at, ok := v.Leader.Oldest(lane.ID); ok {
+	if at, ok := v.Leader.Query().Oldest(lane.ID); ok {
 		m.OldestWait = durationpb.New(max(0, s.replica.Now().Sub(at)))
 	}
 	return m

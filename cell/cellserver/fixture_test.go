@@ -388,7 +388,7 @@ func (w *testCell) checkInvariants() {
 	w.Update(func(v replica.View) {
 		err := v.State.Check()
 		if !v.Leader.InFlight() {
-			err = errors.Join(err, v.Leader.Check())
+			err = errors.Join(err, v.Leader.Query().Check())
 		}
 		if err != nil {
 			w.t.Errorf("%s: %v", w.Config().Cell, err)

@@ -69,7 +69,7 @@ func (h Workers) parseProgress(id cell.JobID, m *fairleadv1.Progress) *cell.Prog
 func (s *Server) JobWithProgress(v replica.View, j *engine.Job, whole bool) *fairleadv1.Job {
 	var p *cell.Progress
 	if v.Leader != nil && j.State == engine.Leased {
-		p = v.Leader.Progress(j.ID)
+		p = v.Leader.Query().Progress(j.ID)
 	}
 	if stored := j.Carryover().Progress; p == nil && stored != (cell.Progress{}) {
 		p = &stored

@@ -71,7 +71,7 @@ func (c *autoscaledCell) follow(d time.Duration) {
 			c.scale(min(slots, slotsMax))
 		}
 
-		classes := c.lead.Measures(c.now).Summary().Classes
+		classes := c.lead.Query().Measures(c.now).Summary().Classes
 		c.wanted = append(c.wanted, int(classes[0].SlotsWanted+classes[1].SlotsWanted))
 	}
 }
@@ -80,7 +80,7 @@ func (c *autoscaledCell) checkSLOs(streams []*stream) {
 	c.t.Helper()
 	for _, s := range streams {
 		lane := cell.Lane{Tenant: s.policy.Tenant, Class: c.lane.Class}
-		if standing, _ := c.lead.Measures(c.now).Standing(lane); standing.Now.Broken {
+		if standing, _ := c.lead.Query().Measures(c.now).Standing(lane); standing.Now.Broken {
 			c.t.Errorf("%s has %d late jobs and %d on time, with the wanted slots %v",
 				lane.Tenant, standing.Now.Late, standing.Now.OnTime, c.wanted)
 		}

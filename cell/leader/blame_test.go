@@ -132,7 +132,7 @@ func TestBlameSaysWhenItsCauseHasEnded(t *testing.T) {
 		ended := func(seconds int) (said bool) {
 			for range seconds {
 				s.pass(time.Second)
-				standing, _ := s.lead.Measures(s.now).Standing(s.lane)
+				standing, _ := s.lead.Query().Measures(s.now).Standing(s.lane)
 				said = said || standing.Account().Facts.Ended
 			}
 			return said
@@ -203,7 +203,7 @@ func newBlameScene(t *testing.T, seed uint64) *blameScene {
 
 // observe compares the lanes, their SLO reports, the incidents and the floods with the truth.
 func (s *blameScene) observe() {
-	m := s.lead.Measures(s.now)
+	m := s.lead.Query().Measures(s.now)
 	for _, stream := range s.streams {
 		id := stream.policy.Tenant
 		standing, _ := m.Standing(cell.Lane{Tenant: id, Class: s.lane.Class})
@@ -382,7 +382,7 @@ func (s *blameScene) blockSequence(target *stream) {
 	behind := s.order[len(s.order)-1]
 
 	s.after(time.Minute, rankArrive, func() {
-		x, _ := s.lead.Explain(s.now, target.policy.Tenant, behind.id)
+		x, _ := s.lead.Query().Explain(s.now, target.policy.Tenant, behind.id)
 		s.expect(target, cause.Sequence)
 		s.note(target.policy.Tenant, cause.Account{Diagnosis: cause.Diagnosis{Cause: x.Reason}})
 	})

@@ -32,7 +32,7 @@ func TestFullKeyTableLiftsNoLimit(t *testing.T) {
 	if len(w.starts) != budget.KeysMax {
 		t.Fatalf("%d jobs started, want %d", len(w.starts), budget.KeysMax)
 	}
-	if x, _ := w.lead.Explain(w.now, "a", waiting.id); x.Reason != cause.Budget {
+	if x, _ := w.lead.Query().Explain(w.now, "a", waiting.id); x.Reason != cause.Budget {
 		t.Errorf("a job with a new key is explained as %+v", x)
 	}
 	w.runFor(45 * time.Second)

@@ -96,7 +96,7 @@ func TestLateSharesAreIgnored(t *testing.T) {
 	if late.Version.Changes != 3 || late.Uses[0].Used != 2 || len(w.starts) != 2 {
 		t.Errorf("%+v, and %d jobs run", late, len(w.starts))
 	}
-	x, _ := w.lead.Explain(w.now, "a", plans[8].id)
+	x, _ := w.lead.Query().Explain(w.now, "a", plans[8].id)
 	if x.Reason != cause.Budget || x.Bound.Budget != "sms" || len(x.Holders) != 2 ||
 		!strings.Contains(x.Message, "running jobs hold 2; it is behind 6 jobs") {
 		t.Errorf("%+v", x)

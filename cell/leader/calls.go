@@ -1,9 +1,25 @@
 package leader
 
-import "github.com/fairlead/fairlead/cell"
+import (
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/engine"
+)
 
-// Each kind of call has a step that seals it, which sealCall selects, and a step that delivers its
-// results, which settle.go selects. rounds.go decides how much of an entry each call gets.
+// Each kind of call has a step that seals it, which callSealer.seal selects, and a step that
+// delivers its results, which callSealer.settle selects. leader_rounds.go decides how much of an
+// entry each call gets.
+
+// callSealer turns one call into facts, and the results of those facts into its response. It passes
+// the calls of workers, budgets and migrations on to their parts.
+type callSealer struct {
+	core       *core
+	admission  *admission
+	workforce  *workforce
+	budgets    *budgetShares
+	migrations *migrations
+
+	wokenUnique map[cell.JobID]struct{} // see noteWoken
+}
 
 // sealResult is a call's progress in the entry being sealed.
 type sealResult uint8
@@ -14,81 +30,80 @@ const (
 	deferred                   // its next item conflicts with this entry and must wait
 )
 
-// sealCall adds a call to the entry, up to part bytes.
-func (l *Leader) sealCall(c *Call, part int) sealResult {
+// seal adds a call to the entry, up to part bytes.
+func (cs *callSealer) seal(c *Call, part int) sealResult {
 	switch {
 	case c.Submit != nil:
-		return l.sealSubmit(c, c.Submit, part)
+		return cs.sealSubmit(c, c.Submit, part)
 	case c.Report != nil:
-		return l.sealReport(c, c.Report, part)
+		return cs.workforce.sealReport(c, c.Report, part)
 	case c.Poll != nil:
-		l.openPoll(c, c.Poll)
+		cs.workforce.openPoll(c, c.Poll)
 		return sealed
 	case c.Watch != nil:
-		l.openWatch(c, c.Watch)
+		cs.workforce.shared.openWatch(c, c.Watch)
 		return sealed
 	case c.Cancel != nil:
-		return l.finishSealed(c, l.cancel(c.Cancel, ref{call: c}))
+		return cs.core.finishSealed(c, cs.cancel(c.Cancel, ref{call: c}))
 	case c.Retry != nil:
-		return l.finishSealed(c, l.retry(c.Retry, ref{call: c}))
+		return cs.core.finishSealed(c, cs.retry(c.Retry, ref{call: c}))
 	case c.Bulk != nil:
-		return l.sealBulk(c, c.Bulk, part)
+		return cs.sealBulk(c, c.Bulk, part)
 	case c.Change != nil:
-		return l.sealChange(c, c.Change)
+		return cs.sealChange(c, c.Change)
 	case c.Link != nil:
-		return l.sealLink(c, c.Link)
+		return cs.sealLink(c, c.Link)
 	case c.Budgets != nil:
-		return l.sealBudgets(c, c.Budgets)
+		return cs.budgets.seal(c, c.Budgets)
 	case c.Policy != nil:
-		return l.sealPolicy(c, c.Policy, part)
+		return cs.sealPolicy(c, c.Policy, part)
 	default:
 		panic("leader: a call that asks for nothing")
 	}
 }
 
-const (
-	// factBytes approximates the size of a fact in the log, excluding its payload.
-	factBytes = 160
-	// policyBytes is the size charged for a policy. Editing a plan produces one per tenant, and an
-	// entry holds about 170. Fewer would mean more disk syncs, and more would hold the lock longer.
-	policyBytes = 192
-	// refusalBytes is the size charged for a submission that is not logged, since it takes time
-	// too.
-	refusalBytes = 40
-)
-
-// finishIdle finishes the call unless it has facts in flight.
-func (l *Leader) finishIdle(c *Call) sealResult {
-	if c.pending == 0 {
-		l.finish(c)
+// settle delivers one fact's result to its call. It returns an error if the state rejected a
+// fact that the leader had checked, which means that the leader's view was wrong.
+func (cs *callSealer) settle(f *flight, fact int, result *engine.Result) error {
+	r := f.refs[fact]
+	if r.lease != nil {
+		return cs.workforce.granted(r, result)
 	}
-	return sealed
-}
-
-// finishSealed is finishIdle for a call of one item, unless that item was deferred.
-func (l *Leader) finishSealed(c *Call, item sealResult) sealResult {
-	if item == deferred {
-		return deferred
+	c := r.call
+	if c == nil {
+		return result.Err
 	}
-	return l.finishIdle(c)
-}
 
-// tenant returns the calling tenant, or "" for a platform call such as a worker's.
-func (c *Call) tenant() cell.TenantID {
+	c.pending--
 	switch {
-	case c.Submit != nil && len(c.Submit.Items) > 0:
-		return c.Submit.Items[0].Tenant
+	case c.Submit != nil:
+		return cs.settleSubmit(c, r.item, result, f.ahead > 0)
+	case c.Report != nil:
+		if r.item != checkpointItem {
+			c.Report.Results[r.item] = *result // finished with the entry's answers
+		}
+		return result.Err
 	case c.Cancel != nil:
-		return c.Cancel.Tenant
+		c.Cancel.Result = *result
+		cs.core.finish(c)
+		return nil
 	case c.Retry != nil:
-		return c.Retry.Tenant
+		c.Retry.Result = *result
+		cs.settleRetry(result)
+		cs.core.finish(c)
+		return nil
 	case c.Bulk != nil:
-		return c.Bulk.Tenant
+		cs.settleBulk(c, r.item, result)
+		return nil
 	case c.Change != nil:
-		return c.Change.Object.Lane.Tenant
+		return cs.settleChange(c, r.item, result)
 	case c.Link != nil:
-		return c.Link.Tenant
+		return cs.settleLink(c, r.item, result)
+	case c.Budgets != nil:
+		return cs.budgets.settle(c, r.item, result)
+	case c.Policy != nil:
+		return cs.settlePolicy(c, r.item, result)
 	default:
-		return ""
+		return cs.migrations.settle(c, result)
 	}
 }

@@ -78,8 +78,8 @@ func TestEntriesShrinkUnderContention(t *testing.T) {
 	beside := full()
 	c.now = c.now.Add(contentionWindow)
 	again := full()
-	whole := int64(2 * c.lead.cfg.EntryBytesMax / factBytes)
-	part := int64(tenantSharesMax * c.lead.cfg.CallBytesPerEntry / factBytes)
+	whole := int64(2 * c.lead.core.cfg.EntryBytesMax / factBytes)
+	part := int64(tenantSharesMax * c.lead.core.cfg.CallBytesPerEntry / factBytes)
 	if alone < whole || again < whole || beside < part*9/10 || beside > part+1 {
 		t.Errorf("jobs per entry: %d alone, %d with another tenant, %d later; want %d, %d, %d",
 			alone, beside, again, whole, part, whole)
@@ -140,7 +140,7 @@ func TestEntriesGrowWithTheRoundTrip(t *testing.T) {
 			}
 
 			after, _ := c.state.Live()
-			want := int64(factor * tenantSharesMax * c.lead.cfg.CallBytesPerEntry / factBytes)
+			want := int64(factor * tenantSharesMax * c.lead.core.cfg.CallBytesPerEntry / factBytes)
 			if got := after - before - 1; got < want*9/10 || got > want*11/10 {
 				t.Errorf("at %v, entry %d has %d large calls' jobs, want %d", roundTrip, i, got, want)
 			}

@@ -186,7 +186,7 @@ func (x *cellPair) settle() {
 		x.checkPlan(p)
 	}
 	for i, s := range x.sides {
-		if n := s.lead.leases.len() + len(s.lead.moves.away); n != 0 {
+		if n := s.lead.workforce.leases.len() + len(s.lead.migrations.away); n != 0 {
 			x.tb.Errorf("%d leases are left in %d", n, i)
 		}
 	}
@@ -194,7 +194,7 @@ func (x *cellPair) settle() {
 
 func (x *cellPair) idle() bool {
 	for _, s := range x.sides {
-		if live, _ := s.state.Live(); live > 0 || s.lead.leases.len() > 0 {
+		if live, _ := s.state.Live(); live > 0 || s.lead.workforce.leases.len() > 0 {
 			return false
 		}
 	}
@@ -218,7 +218,7 @@ func (x *cellPair) checkPlan(p *plan) {
 	case j == nil:
 		x.tb.Errorf("%s was accepted, and is gone", p.name)
 	case !j.State.Ended():
-		e, _ := x.sides[side].lead.Explain(x.sides[side].now, p.tenant, p.id)
+		e, _ := x.sides[side].lead.Query().Explain(x.sides[side].now, p.tenant, p.id)
 		x.tb.Errorf("%s is %v: %s", p.name, j.State, e.Message)
 	case int(j.Failed) > p.failed:
 		x.tb.Errorf("%s failed %d times, and %d attempts are counted as failed",

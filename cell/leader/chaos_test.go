@@ -350,7 +350,7 @@ func (c *chaosRun) settle() {
 	k.start()
 	for range 30 {
 		w.runFor(time.Minute)
-		if live, _ := w.state.Live(); live == 0 && w.lead.leases.len() == 0 {
+		if live, _ := w.state.Live(); live == 0 && w.lead.workforce.leases.len() == 0 {
 			break
 		}
 	}
@@ -369,7 +369,7 @@ func (c *chaosRun) settle() {
 			w.tb.Fatalf("%s was accepted, and is gone", p.name)
 		}
 		if !j.State.Ended() {
-			x, _ := w.lead.Explain(w.now, p.tenant, p.id)
+			x, _ := w.lead.Query().Explain(w.now, p.tenant, p.id)
 			w.tb.Errorf("%s is %v: %s", p.name, j.State, x.Message)
 		}
 		if int(j.Failed) > p.failed {
@@ -386,7 +386,7 @@ func (c *chaosRun) settle() {
 			w.tb.Errorf("%d successes of %s were accepted", p.done, p.name)
 		}
 	}
-	if n := w.lead.leases.len(); n != 0 {
+	if n := w.lead.workforce.leases.len(); n != 0 {
 		w.tb.Errorf("%d leases are left", n)
 	}
 }

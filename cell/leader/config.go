@@ -73,8 +73,8 @@ type Config struct {
 	// TenantSessionsMax limits the sessions of one tenant's own workers, so that no tenant can use
 	// them all. Default 200.
 	TenantSessionsMax int
-	// SessionLeasesMax limits the leases of one session. A poll that asks for more is capped. Default
-	// 10,000.
+	// SessionLeasesMax limits the leases of one session. A poll that asks for more is capped.
+	// Default 10,000.
 	SessionLeasesMax int64
 	// SessionGrace is how long a session with no poll and no leases stays live after its last call.
 	// Default 15 s.
@@ -118,7 +118,8 @@ func DefaultConfig() Config {
 		OperationsMax:    4096,
 		Limits:           engine.DefaultLimits(),
 		JobOverheadBytes: 1000,
-		EntryBytesMax:    32 << 10, CallBytesPerEntry: 8 << 10, GrantsPerEntryMax: 64, AnswerBytesMax: 2 << 20,
+		EntryBytesMax:    32 << 10, CallBytesPerEntry: 8 << 10, GrantsPerEntryMax: 64,
+		AnswerBytesMax:  2 << 20,
 		EntriesAheadMax: 15, EntryBytesAloneMax: 96 << 10,
 		SessionsMax: 10_000, TenantSessionsMax: 200, SessionLeasesMax: 10_000,
 		SessionGrace: 15 * time.Second, PauseMin: 5 * time.Second,
@@ -156,10 +157,12 @@ func (c Config) Validate() error {
 	positive("retry_key_window", int64(c.RetryKeyWindow))
 	positive("retry_hold", int64(c.RetryHold))
 	if c.JobOverheadBytes < 0 {
-		errs = append(errs, fmt.Errorf("job_overhead_bytes is %d: it must not be below 0", c.JobOverheadBytes))
+		errs = append(errs, fmt.Errorf("job_overhead_bytes is %d: it must not be below 0",
+			c.JobOverheadBytes))
 	}
 	if c.EntriesAheadMax < 0 {
-		errs = append(errs, fmt.Errorf("entries_ahead_max is %d: give 0 or more", c.EntriesAheadMax))
+		errs = append(errs, fmt.Errorf("entries_ahead_max is %d: give 0 or more",
+			c.EntriesAheadMax))
 	}
 	if c.RetryShare < 0 || c.RetryShare > 1 {
 		errs = append(errs, fmt.Errorf("retry_share is %v: give 0 to 1", c.RetryShare))
@@ -167,5 +170,6 @@ func (c Config) Validate() error {
 	positive("sideline_jobs_max", c.SidelineJobsMax)
 	positive("operations_max", c.OperationsMax)
 	errs = append(errs, c.Measure.Validate(), c.Shed.Validate())
-	return errors.Join(errors.Join(errs...), c.Sched.Validate(), c.Costing.Validate("cost"), c.Limits.Validate())
+	return errors.Join(errors.Join(errs...), c.Sched.Validate(), c.Costing.Validate("cost"),
+		c.Limits.Validate())
 }

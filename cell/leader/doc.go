@@ -1,5 +1,5 @@
 // Package leader turns calls into log entries on a cell's leader. Start with [Leader] in leader.go
-// and [Leader.Seal] in seal.go.
+// and [Leader.Seal] in leader_seal.go.
 //
 // Seal checks the queued calls (submissions, reports, polls, cancellations and so on) against the
 // cell's state, runs the scheduler ahead of the commit, and returns one entry: submissions and
@@ -37,21 +37,29 @@
 //   - A job is queued in the scheduler exactly when it is ready in the state, or will be after the
 //     entries in flight.
 //
-// # Files
+// # Parts
 //
-//   - Sealing: leader.go, seal.go, call.go, calls.go, item.go, draft.go, pipeline.go; load.go
-//     builds a new leader.
-//   - Sharing an entry among tenants: rounds.go, contention.go, distance.go.
-//   - Delivering results: applied.go, settle.go.
-//   - Submissions and admission control: submit*.go, capacity.go, allowance.go, sideline.go,
-//     overload.go, deadline.go.
-//   - Workers: session.go, poll.go, grant*.go, report.go, backoff.go, lease.go, loss.go, resume.go,
-//     clock.go.
-//   - Workers that serve all cells: shared*.go.
-//   - Long, hung and crashing handlers: checkpoint.go, timeout.go, stopping.go, trial.go,
-//     probation.go, casualty.go, death.go.
-//   - Other calls: cancel.go, policy.go, bulk.go, retry.go, change.go, links.go, ordering.go,
-//     budgets.go, move.go, erase.go.
-//   - Accounts and statistics: lanestate.go, measures.go, waits.go, scene.go.
-//   - Diagnosis: explain.go, explaintenant.go, workers.go, check.go.
+// A leader consists of parts that each own their data. A file's name begins with its part, and a
+// part can reach only the parts above it in this list:
+//
+//   - core has the configuration, the state, the scheduler and the draft of the next entry.
+//   - accounts logs the scheduler's accounts.
+//   - admission decides whether a job fits: capacity, quotas, the disk and load shedding.
+//   - workforce takes polls and reports, and grants jobs. Only its code changes a lease. The next
+//     job is picked in workforce_grant_pick.go.
+//   - budgets has the cell's shares of the budgets.
+//   - migrations logs the steps of a migration. A lane is fenced in migrations_follow.go.
+//   - calls turns each kind of call into facts. The calls themselves are defined in call.go.
+//   - [Query] explains and checks.
+//   - [Leader] queues the calls, divides each entry among them, and tracks the entries in flight.
+//
+// The workforce is divided by the same rules:
+//
+//   - sessions has the workers and their capacity.
+//   - probations restricts the operations whose jobs kill workers.
+//   - shared exchanges rosters and bids with the gateways, for workers that serve all cells.
+//   - leases has the leases and their clocks.
+//   - polls has the open polls.
+//   - trials runs a job alone if it may have killed its workers.
+//   - outcomes ends attempts.
 package leader

@@ -152,7 +152,7 @@ func TestCopyDisplacesResultsButNoFailedJobs(t *testing.T) {
 		}
 
 		l := source.lane(moverTenant)
-		target.must(target.lead.CheckArrival(&l.Tenant.Policy, 0, l.Size()))
+		target.must(target.lead.Query().CheckArrival(&l.Tenant.Policy, 0, l.Size()))
 		source.stageIn(target, moverTenant)
 		target.must(source.copyInto(target, moverTenant))
 
@@ -172,7 +172,8 @@ func TestCopyStopsWhenOnlyFailedJobsAreLeft(t *testing.T) {
 		s.succeed(target, residentTenant, 0.12)
 
 		l := source.lane(moverTenant)
-		wantTenantLimit(t, "the check", target.lead.CheckArrival(&l.Tenant.Policy, 0, l.Size()))
+		wantTenantLimit(t, "the check",
+			target.lead.Query().CheckArrival(&l.Tenant.Policy, 0, l.Size()))
 		source.stageIn(target, moverTenant)
 		wantTenantLimit(t, "the copy", source.copyInto(target, moverTenant))
 		wantFailedJobsKept(t, target)

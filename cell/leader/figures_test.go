@@ -311,14 +311,14 @@ func TestBackOff(t *testing.T) {
 		"none":       {engine.Retry{}, 3, 0},
 		"none first": {engine.Retry{DelayMax: time.Minute}, 0, 0},
 	} {
-		l.laneState(lane.ID).retries = retriesMax
+		l.core.laneState(lane.ID).retries = retriesMax
 		var least, most time.Duration = c.ceiling, 0
 		for range 50 {
 			j := &engine.Job{
 				Lane: lane, Spec: (&engine.Spec{Retry: c.retry}).Kept(),
 				Progress: &engine.Progress{Failed: c.failed},
 			}
-			d := l.backOff(j, retriesOf(j))
+			d := l.workforce.outcomes.backOff(j, retriesOf(j))
 			least, most = min(least, d), max(most, d)
 		}
 		if least < 0 || most > c.ceiling ||

@@ -61,9 +61,9 @@ func TestStepsAreSmall(t *testing.T) {
 				after.TotalAlloc-before.TotalAlloc, f.organizations, f.tenants, f.lanes)
 		}
 	}
-	if err != nil || f.organizations != each || f.leader.sched.Len() != 5*each {
+	if err != nil || f.organizations != each || f.leader.core.sched.Len() != 5*each {
 		t.Errorf("%d organizations are known, %d jobs wait: %v",
-			f.organizations, f.leader.sched.Len(), err)
+			f.organizations, f.leader.core.sched.Len(), err)
 	}
 }
 

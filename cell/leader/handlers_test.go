@@ -153,7 +153,7 @@ func TestNewcomersStartBesideIteratingJobs(t *testing.T) {
 				w.after(5*time.Second, rankArrive, func() {
 					longest = max(longest, p.started.Sub(p.at))
 					if p.started == 0 {
-						x, _ := w.lead.Explain(w.now, p.tenant, p.id)
+						x, _ := w.lead.Query().Explain(w.now, p.tenant, p.id)
 						t.Errorf("%s has not started after 5 s: %s", p.name, x.Message)
 					}
 				})

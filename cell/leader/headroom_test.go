@@ -19,12 +19,12 @@ func TestReopenedLaneLeavesTheHeldSlotFree(t *testing.T) {
 	}
 	m.worker("w", 8, 0).start()
 	m.runFor(time.Minute)
-	before := m.lead.Use(cell.ClassBatch).Used
+	before := m.lead.Query().Use(cell.ClassBatch).Used
 	for _, mode := range []cell.Mode{cell.ModeFenced, cell.ModeStandby, cell.ModeOpen} {
 		m.mode(mode)
 	}
 	m.runFor(time.Minute)
-	if after := m.lead.Use(cell.ClassBatch).Used; before != 7 || after != 7 {
+	if after := m.lead.Query().Use(cell.ClassBatch).Used; before != 7 || after != 7 {
 		t.Errorf("the flood holds %d of 8 slots and then %d, want 7", before, after)
 	}
 }
@@ -44,10 +44,10 @@ func TestNewLeaderKeepsTheHeadroom(t *testing.T) {
 	}
 	m.runFor(10 * time.Second)
 
-	before := m.lead.Use(cell.ClassBatch).Used
+	before := m.lead.Query().Use(cell.ClassBatch).Used
 	m.restart()
 	m.runFor(45 * time.Second)
-	if after := m.lead.Use(cell.ClassBatch).Used; before > 19 || after != before {
+	if after := m.lead.Query().Use(cell.ClassBatch).Used; before > 19 || after != before {
 		t.Errorf("the flood holds %d of 24 slots and then %d, want at most 19 throughout", before, after)
 	}
 }

@@ -187,7 +187,7 @@ func (x *incident) sendJobs(s *stream, n float64, run time.Duration) {
 func (x *incident) pass(d time.Duration) {
 	for range d / time.Second {
 		x.runFor(time.Second)
-		x.lead.Measures(x.now).Sample(x.now)
+		x.lead.Query().Measures(x.now).Sample(x.now)
 	}
 }
 
@@ -195,7 +195,7 @@ func (x *incident) pass(d time.Duration) {
 func (x *incident) period() measure.Attainment {
 	x.pass(90 * time.Second)
 	search := measure.Search{Size: 100}
-	for search.Step(x.lead.Measures(x.now)) {
+	for search.Step(x.lead.Query().Measures(x.now)) {
 	}
 	at := slices.IndexFunc(search.Found, func(s *measure.Standing) bool { return s.Lane == x.lane })
 	return search.Found[at].Period

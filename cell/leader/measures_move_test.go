@@ -25,7 +25,7 @@ func TestOnlyTheServingCellCountsATenant(t *testing.T) {
 			m.mode(step.mode)
 		}
 
-		stats, search := m.lead.Measures(m.now), measure.Search{Size: 10}
+		stats, search := m.lead.Query().Measures(m.now), measure.Search{Size: 10}
 		stats.Sample(m.now)
 		search.Step(stats)
 		if got := stats.Summary().Tenants; got != step.want || search.Total != step.want {

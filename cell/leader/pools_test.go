@@ -48,7 +48,7 @@ func TestIncidentIgnoresWorkersOfOtherOperations(t *testing.T) {
 			x.arrive(quiet)
 			x.pass(25 * time.Second)
 
-			seen := x.lead.Measures(x.now).Situation()
+			seen := x.lead.Query().Measures(x.now).Situation()
 			if len(seen.Incidents) != 1 {
 				t.Errorf("%v, %d mail jobs: want one incident in %+v", class, mailJobs, seen)
 				continue
@@ -78,7 +78,7 @@ func TestIncidentFiguresAddUp(t *testing.T) {
 	x := newIncident(t, 1)
 	check := func(over bool) {
 		t.Helper()
-		incidents := x.lead.Measures(x.now).Situation().Incidents
+		incidents := x.lead.Query().Measures(x.now).Situation().Incidents
 		if len(incidents) == 0 {
 			t.Fatal("there is no incident")
 		}

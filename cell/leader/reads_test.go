@@ -26,8 +26,8 @@ func (w *simulation) checkReads() {
 			w.readJob(j)
 			return true
 		})
-		x, _ := l.ExplainTenant(w.now, id)
-		l.Credit(w.now, id)
+		x, _ := l.Query().ExplainTenant(w.now, id)
+		l.Query().Credit(w.now, id)
 		for i, c := range cell.Classes() {
 			lane := t.Lane(c)
 			next := x.Next[i]
@@ -38,32 +38,32 @@ func (w *simulation) checkReads() {
 			live, _ := lane.Live()
 			finished, _ := lane.Finished()
 			listed -= live + finished
-			l.Oldest(lane.ID)
-			l.Predict(lane.ID)
-			l.Shadow(lane.ID, 5)
-			l.longestWait(lane.ID)
+			l.Query().Oldest(lane.ID)
+			l.Query().Predict(lane.ID)
+			l.Query().Shadow(lane.ID, 5)
+			l.Query().longestWait(lane.ID)
 		}
 		if listed != 0 {
 			w.tb.Fatalf("at %v: the list of %s is off by %d jobs", w.since(w.now), id, listed)
 		}
 	}
-	l.Sessions()
-	l.Overload()
-	l.Measures(w.now)
-	for r := l.ReadScene(w.now); r.Step(); {
+	l.Query().Sessions()
+	l.Query().Overload()
+	l.Query().Measures(w.now)
+	for r := l.Query().ReadScene(w.now); r.Step(); {
 	}
 }
 
 func (w *simulation) readJob(j *engine.Job) {
 	w.tb.Helper()
-	x, ok := w.lead.Explain(w.now, j.Lane.ID.Tenant, j.ID)
+	x, ok := w.lead.Query().Explain(w.now, j.Lane.ID.Tenant, j.ID)
 	if !ok || x.Message == "" || (x.Reason == cause.Ended) != j.State.Ended() ||
 		(x.Reason == cause.Running) != (j.State == engine.Leased) {
 		w.tb.Fatalf("at %v: %v is %v because of %v: %s",
 			w.since(w.now), j.ID, j.State, x.Reason, x.Message)
 	}
-	w.lead.Waited(j)
-	w.lead.Progress(j.ID)
+	w.lead.Query().Waited(j)
+	w.lead.Query().Progress(j.ID)
 }
 
 // shareNamed gives the cell a budget that only the jobs which name it use.
@@ -97,7 +97,7 @@ func TestExplainBehindJobsThatWaitForABudget(t *testing.T) {
 		reason   cause.Reason
 		position int64
 	}{2: {cause.Budget, 2}, 4: {cause.ClassSlots, 1}, 5: {cause.OwnQueue, 2}} {
-		x, _ := w.lead.Explain(w.now, "a", plans[i].id)
+		x, _ := w.lead.Query().Explain(w.now, "a", plans[i].id)
 		if x.Reason != want.reason || x.Position != want.position {
 			t.Errorf("job %d waits at position %d because of %v: %s",
 				i, x.Position, x.Reason, x.Message)

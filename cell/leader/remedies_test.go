@@ -74,7 +74,7 @@ func (s *blameScene) waited(since cell.Instant) (total time.Duration) {
 func (s *blameScene) lateAccounts(yield func(*stream, cause.Account) bool) {
 	for _, each := range s.streams {
 		lane := cell.Lane{Tenant: each.policy.Tenant, Class: s.lane.Class}
-		standing, _ := s.lead.Measures(s.now).Standing(lane)
+		standing, _ := s.lead.Query().Measures(s.now).Standing(lane)
 		if standing.Overdue > 0 && !yield(each, standing.Account()) {
 			return
 		}
@@ -296,7 +296,7 @@ func TestATenantIsToldOfItsBlockedSequence(t *testing.T) {
 	s.blockSequence(&stream{policy: tenancy.TenantPolicy{Tenant: culprit}})
 	s.pass(10 * time.Second)
 
-	x, _ := s.lead.ExplainTenant(s.now, culprit)
+	x, _ := s.lead.Query().ExplainTenant(s.now, culprit)
 	if next := x.Next[s.lane.Class.Index()]; next.Reason != cause.Sequence {
 		t.Errorf("the next job waits because of %v: %s", next.Reason, next.Message)
 	}

@@ -285,7 +285,7 @@ func (s *script) standing(a args) string {
 	switch a.word(0) {
 	case "estimate":
 		op := cell.Operation(a.word(2))
-		learned, scheduled := t.Estimate(op), w.lead.sched.Query().Estimate(id, op)
+		learned, scheduled := t.Estimate(op), w.lead.core.sched.Query().Estimate(id, op)
 		if learned != scheduled {
 			s.t.Errorf("the state has learned %+v, and the scheduler %+v", learned, scheduled)
 		}
@@ -298,7 +298,7 @@ func (s *script) standing(a args) string {
 		}
 		return strings.Join(sums, ", ")
 	}
-	x, ok := w.lead.ExplainTenant(w.now, id)
+	x, ok := w.lead.Query().ExplainTenant(w.now, id)
 	if !ok {
 		return "no such tenant"
 	}
@@ -466,7 +466,7 @@ func (s *script) started(how string, starts []start) string {
 func (s *script) use() string {
 	var out strings.Builder
 	for _, c := range cell.Classes() {
-		u := s.w.lead.Use(c)
+		u := s.w.lead.Query().Use(c)
 		fmt.Fprintf(&out, "%v holds %d of %d, its own %d\n", c, u.Used, u.Limit, u.Nominal)
 	}
 	return out.String()
@@ -532,13 +532,13 @@ func (s *script) job(a args) string {
 		w.run(w.now)
 		result = &r.Results[0]
 	case "explain":
-		x, ok := w.lead.Explain(w.now, tenant, p.id)
+		x, ok := w.lead.Query().Explain(w.now, tenant, p.id)
 		if !ok {
 			return "no such job"
 		}
 		return fmt.Sprintf("%v: %s", x.Reason, x.Message)
 	case "holders":
-		x, _ := w.lead.Explain(w.now, tenant, p.id)
+		x, _ := w.lead.Query().Explain(w.now, tenant, p.id)
 		var names []string
 		for _, id := range x.Holders {
 			names = append(names, s.nameOf(id))

@@ -231,10 +231,10 @@ func (w *simulation) pump() {
 		w.finish(done)
 		if entry == nil {
 			w.wakeAt = w.lead.Wake()
-			if w.wakeAt != 0 && w.wakeAt <= w.now || len(w.lead.calls) > 0 {
+			if w.wakeAt != 0 && w.wakeAt <= w.now || len(w.lead.queue) > 0 {
 				if w.wakeAt > w.now || w.wakeAt == 0 {
 					w.tb.Fatalf("%d calls wait, and the leader wants to be woken at %d",
-						len(w.lead.calls), w.wakeAt)
+						len(w.lead.queue), w.wakeAt)
 				}
 				continue
 			}
@@ -361,7 +361,7 @@ func (w *simulation) checkBounds(e *engine.Entry, a engine.Applied) {
 			continue
 		}
 		t := j.Lane.Tenant
-		s := w.lead.sessions[SessionID{Name: j.Lease.Session}]
+		s := w.lead.workforce.sessions.byID[SessionID{Name: j.Lease.Session}]
 		if !j.Lease.Private && (s == nil || !s.group.In(t.Policy.Groups)) {
 			w.tb.Fatalf("at %v: %s was granted to %+v, outside its shuffle shard %b",
 				w.since(w.now), j.ID, s, t.Policy.Groups)
@@ -422,9 +422,9 @@ func (w *simulation) check() {
 	if w.unchecked || w.lead.InFlight() || w.steps%interval != 0 {
 		return
 	}
-	check := w.lead.check
+	check := w.lead.Query().check
 	if w.steps%(16*checkInterval) == 0 {
-		check = w.lead.Check
+		check = w.lead.Query().Check
 	}
 	if err := errors.Join(check(), w.state.Check()); err != nil {
 		w.tb.Fatalf("at %v: %v", w.since(w.now), err)
@@ -438,9 +438,10 @@ func (w *simulation) checkIdle() {
 		return
 	}
 	var open []*Call
-	for _, polls := range []*pollList{&w.lead.polls, &w.lead.privatePolls} {
+	wf := w.lead.workforce
+	for _, polls := range []*pollList{&wf.polls.platform, &wf.polls.private} {
 		for c := polls.first; c != nil; c = c.next {
-			if c.left > 0 && c.session.freeLeases(true) > 0 && !w.lead.isolated(c) {
+			if c.left > 0 && c.session.freeLeases(true) > 0 && !wf.trials.isolated(c) {
 				open = append(open, c)
 			}
 		}
@@ -450,7 +451,7 @@ func (w *simulation) checkIdle() {
 			return true
 		}
 		lane := j.Lane.ID
-		x, ok := w.lead.Explain(w.now, lane.Tenant, j.ID)
+		x, ok := w.lead.Query().Explain(w.now, lane.Tenant, j.ID)
 		if !ok || x.Reason == 0 || x.Reason == cause.Ended || x.Message == "" ||
 			(x.Reason == cause.Running) != (j.State == engine.Leased) {
 			w.tb.Fatalf("%v is %v because of %v: %s", j.ID, j.State, x.Reason, x.Message)
@@ -494,17 +495,17 @@ func (w *simulation) free(j *engine.Job, x Explanation, s *session) bool {
 		return false // from some sets of operations, and this one may be one of them
 	}
 	if w.cfg.Sched.Policy == sched.PolicyFIFO {
-		place, waits := w.lead.sched.Query().Place(j.ID)
+		place, waits := w.lead.core.sched.Query().Place(j.ID)
 		return !private && waits && place.MayTake
 	}
 	t := j.Lane.Tenant
-	standing, _ := w.lead.sched.Query().ExplainTenant(w.now, t.Policy.Tenant)
+	standing, _ := w.lead.core.sched.Query().ExplainTenant(w.now, t.Policy.Tenant)
 	p := t.Policy
 	if p.RunningMax > 0 && standing.Held >= p.RunningMax || standing.NextStart > w.now {
 		return false
 	}
 	for _, k := range j.Spec.Keys {
-		if held, bound := w.lead.keyLeases(t, k.Key); held >= bound {
+		if held, bound := w.lead.core.keyLeases(t, k.Key); held >= bound {
 			return false
 		}
 	}
@@ -512,8 +513,8 @@ func (w *simulation) free(j *engine.Job, x Explanation, s *session) bool {
 		return true
 	}
 	st := standing.Lanes[j.Lane.ID.Class.Index()].Tree
-	place, _ := w.lead.sched.Query().Place(j.ID)
-	if w.lead.sched.Keeps(j.ID, s.offer, s.classes) {
+	place, _ := w.lead.core.sched.Query().Place(j.ID)
+	if w.lead.core.sched.Keeps(j.ID, s.offer, s.classes) {
 		return false
 	}
 	return place.MayTake && st.LimitedUntil <= w.now && st.OrganizationLimitedUntil <= w.now

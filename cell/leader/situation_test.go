@@ -11,7 +11,9 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-func (x *incident) situation() measure.Situation { return x.lead.Measures(x.now).Situation() }
+func (x *incident) situation() measure.Situation {
+	return x.lead.Query().Measures(x.now).Situation()
+}
 
 func (x *incident) wantOngoing(want cause.Diagnosis) {
 	x.t.Helper()
@@ -32,7 +34,7 @@ func TestAKilledWorkerIsAFaultBeforeItsLeasesEnd(t *testing.T) {
 		k.kill()
 	}
 	x.pass(20 * time.Second)
-	if int64(len(x.lead.leases.heap)) < x.lead.slots/2 {
+	if int64(len(x.lead.workforce.leases.heap)) < x.lead.workforce.sessions.slots/2 {
 		t.Fatal("the leases have already expired")
 	}
 	x.wantOngoing(cause.Diagnosis{Cause: cause.Fault})

@@ -68,7 +68,7 @@ func (c *sizedCell) wait(d time.Duration) {
 	c.now = c.now.Add(d)
 	for {
 		entry, _ := c.lead.Seal(c.now, c.state.Index())
-		if entry == nil && len(c.lead.calls) == 0 {
+		if entry == nil && len(c.lead.queue) == 0 {
 			return
 		}
 		if entry == nil {
@@ -109,7 +109,7 @@ func (c *sizedCell) submit(n int, job sizedJob) (accepted int, err error) {
 		f.Class = cell.ClassInteractive
 	}
 	if !job.ownKey {
-		f.Spec.KeyWindow = c.lead.cfg.RetryKeyWindow
+		f.Spec.KeyWindow = c.lead.core.cfg.RetryKeyWindow
 	}
 	if job.webhook {
 		f.Spec.Links = &engine.Links{

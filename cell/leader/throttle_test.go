@@ -58,7 +58,7 @@ func (w *simulation) wantSucceeded(jobs int64, within time.Duration) {
 		w.tb.Fatalf("%d jobs succeeded within %v, want %d", got, within, jobs)
 	}
 	w.tb.Logf("took %v", w.now.Sub(began))
-	if err := w.lead.sched.Check(); err != nil {
+	if err := w.lead.core.sched.Check(); err != nil {
 		w.tb.Fatal(err)
 	}
 }
@@ -236,11 +236,12 @@ func TestResumeEndsAPause(t *testing.T) {
 		if w.resumeStops("other", "other") {
 			t.Error("resuming another operation ended the pause")
 		}
-		if stops := w.lead.Stops(); len(stops) == 0 || stops[0].Reason != budget.StopPaused {
+		stops := w.lead.Query().Stops()
+		if len(stops) == 0 || stops[0].Reason != budget.StopPaused {
 			t.Fatalf("the stops are %+v", stops)
 		}
 		waiting := w.state.Count(engine.Ready)
-		if !w.resumeStops("", "op") || len(w.lead.Stops()) > 0 {
+		if !w.resumeStops("", "op") || len(w.lead.Query().Stops()) > 0 {
 			t.Error("the pause did not end")
 		}
 		w.wantSucceeded(waiting, 2*time.Second)

@@ -69,13 +69,13 @@ func (i *inspector) step() {
 	done := false
 	var err error
 	if !over {
-		done = i.walk.Step(inspectStep, r.lead.CheckJob)
+		done = i.walk.Step(inspectStep, r.lead.Query().CheckJob)
 		if done {
 			err = i.walk.Err()
 		}
 		if done && err == nil && small(r.state) {
 			if err = r.state.Check(); err == nil {
-				err = r.lead.Check()
+				err = r.lead.Query().Check()
 			}
 		}
 	}

@@ -32,9 +32,9 @@ func (r *Replica) sampleLoad() {
 		r.lead.SetRoundTrip(roundTrip)
 		r.lead.SetDiskSize(diskSize)
 		r.lead.SetUsableDisk(usable)
-		was = r.lead.Overload()
+		was = r.lead.Query().Overload()
 		r.lead.SampleLoad(r.Now(), x)
-		is = r.lead.Overload()
+		is = r.lead.Query().Overload()
 	}
 	r.mu.Unlock()
 	switch {
@@ -54,5 +54,5 @@ func (r *Replica) Overload() (shed.Status, bool) {
 	if r.lead == nil {
 		return shed.Status{}, false
 	}
-	return r.lead.Overload(), true
+	return r.lead.Query().Overload(), true
 }

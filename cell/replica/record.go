@@ -48,12 +48,13 @@ func (r *Replica) recordSlotsLocked(now cell.Instant) {
 		*w = slotWatch{leadership: r.leadership.id}
 	}
 	since := now.Sub(w.counted)
-	changed := w.known != r.lead.KnownSlots() && (w.count == 0 || since >= slotCountPauseMin)
+	changed := w.known != r.lead.Query().KnownSlots() &&
+		(w.count == 0 || since >= slotCountPauseMin)
 	if !changed && since < slotCountInterval {
 		return
 	}
 	before := w.count
-	w.known, w.count, w.counted = r.lead.KnownSlots(), r.lead.OwnSlots(now), now
+	w.known, w.count, w.counted = r.lead.Query().KnownSlots(), r.lead.Query().OwnSlots(now), now
 	if w.count == before && now.Sub(w.recorded) < flight.SlotsInterval {
 		return
 	}

@@ -159,7 +159,7 @@ func (r *Replica) rebuildLeader(ctx context.Context) {
 	finish(done)
 	err := r.makeLeader(ctx, func(*engine.Tenant) {}, func(lead *leader.Leader) {
 		if r.lead != nil { // otherwise another replica leads by now
-			r.rejected += r.lead.Rejected()
+			r.rejected += r.lead.Query().Rejected()
 			r.lead, r.stale = lead, nil
 		}
 	})

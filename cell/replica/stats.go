@@ -47,7 +47,7 @@ func (r *Replica) LoadPercent() int {
 	}
 	var used, slots int64
 	for _, c := range cell.Classes() {
-		use := r.lead.Use(c)
+		use := r.lead.Query().Use(c)
 		used, slots = used+use.Used, slots+use.Nominal
 	}
 	if slots == 0 {
@@ -82,7 +82,7 @@ func (x Stats) Started() time.Time { return x.r.start }
 func (x Stats) Jobs(v View) (accepted, finished, rejected uint64) {
 	accepted, finished = v.State.Totals()
 	accepted -= x.r.accepted + v.State.Passed() - x.r.passed
-	return accepted, finished - x.r.ended, x.r.rejected + v.Leader.Rejected()
+	return accepted, finished - x.r.ended, x.r.rejected + v.Leader.Query().Rejected()
 }
 
 // LogPosition returns the result of [Log.Position]. The view's Leader must not be nil.

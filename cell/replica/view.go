@@ -33,7 +33,7 @@ func (v View) Measures() *measure.Cell {
 	if !v.Current() {
 		return nil
 	}
-	return v.Leader.Measures(v.replica.Now())
+	return v.Leader.Query().Measures(v.replica.Now())
 }
 
 // View calls f with the lock held, at low priority: however many callers wait, at most one runs

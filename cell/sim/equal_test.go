@@ -310,7 +310,7 @@ func (c *leaderCell) rest() {
 		}
 		c.index++
 		done, err := c.lead.Applied(c.now, c.state.Apply(c.index, entry))
-		if err := errors.Join(err, c.lead.Check(), c.state.Check()); err != nil {
+		if err := errors.Join(err, c.lead.Query().Check(), c.state.Check()); err != nil {
 			c.t.Fatal(err)
 		}
 		c.finish(done)

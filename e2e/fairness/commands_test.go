@@ -338,7 +338,7 @@ func (s *script) job(a args) string {
 		p.ended = 0
 		return s.result(p, &leader.Call{Retry: x}, &x.Result)
 	case "why":
-		x, ok := r.lead.Explain(r.now, p.tenant, p.id)
+		x, ok := r.lead.Query().Explain(r.now, p.tenant, p.id)
 		if !ok {
 			return "no such job"
 		}
@@ -391,7 +391,7 @@ func (s *script) result(p *plan, c *leader.Call, result *engine.Result) string {
 func (s *script) use() string {
 	var out strings.Builder
 	for _, c := range cell.Classes() {
-		u := s.r.lead.Use(c)
+		u := s.r.lead.Query().Use(c)
 		fmt.Fprintf(&out, "%v holds %d, its own %d\n", c, u.Used, u.Nominal)
 	}
 	return out.String()

@@ -244,7 +244,7 @@ func (r *rig) checkInvariants(always bool) {
 	if r.flying || !always && len(r.order) > 200 && r.looks%(len(r.order)/8) != 0 {
 		return
 	}
-	if err := errors.Join(r.lead.Check(), r.state.Check(), r.bounds.check(r)); err != nil {
+	if err := errors.Join(r.lead.Query().Check(), r.state.Check(), r.bounds.check(r)); err != nil {
 		r.tb.Fatalf("at %v: %v", r.since(r.now), err)
 	}
 }

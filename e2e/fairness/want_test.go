@@ -63,7 +63,7 @@ func (s *script) measure(what, of string) float64 {
 		if err != nil {
 			s.t.Fatal(err)
 		}
-		return float64(r.lead.Use(class).Used)
+		return float64(r.lead.Query().Use(class).Used)
 	case "running":
 		return float64(r.running(match))
 	case "waits", "succeeded":

@@ -26,7 +26,8 @@ func shortageOf(l *leader.Leader, tenant cell.TenantID, a *pb.Arrival) string {
 	size := sizeOf(a.GetInteractive())
 	size.Add(sizeOf(a.GetBatch()), 1)
 
-	if err := l.CheckArrival(&policy, cell.Weight(a.GetOrganization().GetWeight()), size); err != nil {
+	parent := cell.Weight(a.GetOrganization().GetWeight())
+	if err := l.Query().CheckArrival(&policy, parent, size); err != nil {
 		return err.Error()
 	}
 	return ""

@@ -68,7 +68,7 @@ func (h Lanes) GetLanes(
 			}
 		}
 		for _, c := range cell.Classes() {
-			use := v.Leader.Use(c)
+			use := v.Leader.Query().Use(c)
 			resp.Slots, resp.SlotsUsed = resp.Slots+use.Nominal, resp.SlotsUsed+use.Used
 		}
 		resp.OperationsOffered, resp.OperationsNeeded = workerOperations(v, tenant, used)
@@ -94,7 +94,7 @@ func (h Lanes) GetLanes(
 // must not be nil.
 func workerOperations(v replica.View, tenant cell.TenantID, used []string) (offered, needed []string) {
 	all, byPlatform := map[string]bool{}, map[string]bool{}
-	for _, w := range v.Leader.Sessions() {
+	for _, w := range v.Leader.Query().Sessions() {
 		if w.ID.Tenant != "" && w.ID.Tenant != tenant {
 			continue
 		}
@@ -128,11 +128,11 @@ func (s *Service) describeLane(v replica.View, l *engine.Lane) *fairleadv1.LaneV
 		JobsLeased: l.Count(engine.Leased), JobsEnded: ended,
 		Keys: l.Keys(), Bytes: bytes + endedBytes, Charged: int64(l.Charged), Submitted: l.Submitted,
 		Granted: l.Granted, Size: sizeTo(l.Size()),
-		PredictedWait: wire.Duration(v.Leader.Predict(l.ID)), Health: s.Health(v, l.ID),
+		PredictedWait: wire.Duration(v.Leader.Query().Predict(l.ID)), Health: s.Health(v, l.ID),
 	}
 	if l.Mode == cell.ModeOpen {
 		now := max(s.replica.Now(), v.State.Time())
-		blocked, unserved := v.Leader.Obstructed(now, l.ID)
+		blocked, unserved := v.Leader.Query().Obstructed(now, l.ID)
 		s.health[l.ID].discount(now, blocked, unserved)
 		_, sidelined := l.Sidelined()
 		m.JobsBlocked, m.JobsUnserved = blocked+sidelined, unserved
@@ -140,11 +140,11 @@ func (s *Service) describeLane(v replica.View, l *engine.Lane) *fairleadv1.LaneV
 	if needsDigest(l) {
 		m.Digest = digestSum(v, l.ID)
 	}
-	if at, ok := v.Leader.Oldest(l.ID); ok {
+	if at, ok := v.Leader.Query().Oldest(l.ID); ok {
 		m.OldestWait = durationpb.New(max(0, s.replica.Now().Sub(at)))
 	}
 	if l.Tracked || l.Mode == cell.ModeStaged {
-		for _, id := range v.Leader.Shadow(l.ID, frontMax) {
+		for _, id := range v.Leader.Query().Shadow(l.ID, frontMax) {
 			m.Front = append(m.Front, id.String())
 		}
 	}

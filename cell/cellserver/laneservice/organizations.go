@@ -40,7 +40,7 @@ func organizationUse(v replica.View, id cell.OrganizationID, now cell.Instant) *
 	if o == nil {
 		return &pb.OrganizationUse{}
 	}
-	use := v.Leader.OrganizationUse(o, now)
+	use := v.Leader.Query().OrganizationUse(o, now)
 	jobs, _ := o.Live()
 	return &pb.OrganizationUse{
 		Epoch: uint64(o.Policy.Epoch), Jobs: jobs, Used: int64(use.Used), Overrun: int64(use.Overrun),

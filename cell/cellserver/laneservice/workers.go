@@ -51,7 +51,7 @@ func leavingLanes(statistics *measure.Cell, tenants []string) (lanes []*pb.Leavi
 }
 
 func workerDemand(v replica.View, now cell.Instant) *pb.WorkerDemand {
-	report := v.Leader.FleetReport(now)
+	report := v.Leader.Query().FleetReport(now)
 	m := &pb.WorkerDemand{SlotsReservedIdle: float64(report.ReservedIdle), BatchShare: report.BatchShare}
 	if v.Measures() != nil {
 		m.Slots = &report.Slots
@@ -71,7 +71,7 @@ func workerDemand(v replica.View, now cell.Instant) *pb.WorkerDemand {
 			})
 		}
 	}
-	for _, p := range v.Leader.PinnedSlots(now) {
+	for _, p := range v.Leader.Query().PinnedSlots(now) {
 		pinned := &pb.PinnedSlots{Interactive: p.Classes[0], Batch: p.Classes[1], Slots: p.Slots}
 		pinned.Operations = wire.Strings(p.Operations)
 		m.Pinned = append(m.Pinned, pinned)
@@ -85,10 +85,11 @@ func demandOf(v replica.View) (demand [2]measure.Demand) {
 	if m := v.Measures(); m != nil {
 		return m.Demand()
 	}
-	waiting := v.Leader.Waiting()
+	waiting := v.Leader.Query().Waiting()
 	for i, class := range cell.Classes() {
 		demand[i].Operations = []measure.OperationDemand{{
-			Needed: float64(v.Leader.Use(class).Used), Backlog: float64(waiting) / 2, Ready: waiting > 0,
+			Needed: float64(v.Leader.Query().Use(class).Used), Backlog: float64(waiting) / 2,
+			Ready: waiting > 0,
 		}}
 	}
 	return demand

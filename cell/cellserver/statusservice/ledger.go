@@ -49,7 +49,10 @@ func (s *Service) setup(v replica.View) (*pb.CellSetup, error) {
 		return nil, replica.ErrNotLeading
 	}
 	cfg := &s.cfg.Leader
-	m := &pb.CellSetup{Slots: v.Leader.CountSlots(s.replica.Now()), Fifo: cfg.Sched.Policy == sched.PolicyFIFO}
+	m := &pb.CellSetup{
+		Slots: v.Leader.Query().CountSlots(s.replica.Now()),
+		Fifo:  cfg.Sched.Policy == sched.PolicyFIFO,
+	}
 	if cfg.Costing.ByUnit {
 		m.CostUnit = cfg.Costing.UnitName()
 	}

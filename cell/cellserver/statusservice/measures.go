@@ -89,11 +89,11 @@ func (s *Service) measureRound(ctx context.Context) error {
 
 // heldSlots returns the slots that are held back from backlogs or from the other class.
 func heldSlots(l *leader.Leader) (slots int64) {
-	for _, h := range l.Headroom() {
+	for _, h := range l.Query().Headroom() {
 		slots += h.Total()
 	}
 	for _, class := range cell.Classes() {
-		slots += l.Use(class).HeldBack
+		slots += l.Query().Use(class).HeldBack
 	}
 	return slots
 }

@@ -76,7 +76,7 @@ func (h Measures) GetTenantMeasures(
 			lane := &pb.LaneMeasures{Class: wire.Class(c), Elsewhere: cellserver.Elsewhere(t.Lane(c))}
 			resp.Lanes = append(resp.Lanes, lane)
 		}
-		if credit, ok := v.Leader.Credit(s.replica.Now(), id); ok {
+		if credit, ok := v.Leader.Query().Credit(s.replica.Now(), id); ok {
 			resp.Credit = new(int64(credit))
 		}
 	})

@@ -42,7 +42,7 @@ func (h Situation) GetSituation(
 		}
 		workers, shared = liveWorkers(v)
 		if shared > 0 && sum.Since != 0 {
-			sum.Slots = v.Leader.OwnSlots(s.replica.Now()) // the overview adds up the cells
+			sum.Slots = v.Leader.Query().OwnSlots(s.replica.Now()) // the overview adds up the cells
 		}
 		return nil
 	})
@@ -83,7 +83,7 @@ func liveWorkers(v replica.View) (all, shared int64) {
 	if v.Leader == nil {
 		return 0, 0
 	}
-	for _, session := range v.Leader.Sessions() {
+	for _, session := range v.Leader.Query().Sessions() {
 		if session.Gone {
 			continue
 		}
@@ -180,7 +180,7 @@ func (h Situation) ReadScene(
 	began, err := wire.ParseTime("incident_time", req.GetIncidentTime())
 	if err == nil {
 		err = s.Measures().read(ctx, func(v replica.View, m *measure.Cell) {
-			of, seen, reader = m, m.Situation(), v.Leader.ReadScene(s.replica.Now())
+			of, seen, reader = m, m.Situation(), v.Leader.Query().ReadScene(s.replica.Now())
 		})
 	}
 	if err == nil {

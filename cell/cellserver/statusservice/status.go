@@ -95,14 +95,15 @@ func (s *Service) overview(
 	accepted, finished, rejected := stats.Jobs(v)
 	resp := &pb.GetStatusResponse{
 		Cell: s.cfg.Cell, Version: s.cfg.Version, StartTime: timestamppb.New(stats.Started()),
-		Policy: v.Leader.Policy().String(),
+		Policy: v.Leader.Query().Policy().String(),
 		Jobs:   n.jobs, BacklogBytes: bytes, Lanes: n.lanes(), CountersSince: timestamppb.New(stats.Started()),
 		AcceptedTotal: int64(accepted), FinishedTotal: int64(finished), // below 2^63
-		RejectedTotal: int64(rejected), // below 2^63
-		CostUnit:      v.Leader.CostUnit(), SlotsElsewhere: v.Leader.SlotsElsewhere(),
+		RejectedTotal:  int64(rejected), // below 2^63
+		CostUnit:       v.Leader.Query().CostUnit(),
+		SlotsElsewhere: v.Leader.Query().SlotsElsewhere(),
 	}
 	for i, c := range cell.Classes() {
-		use, other := v.Leader.Use(c), v.Leader.Use(cell.Classes()[1-i])
+		use, other := v.Leader.Query().Use(c), v.Leader.Query().Use(cell.Classes()[1-i])
 		resp.Classes = append(resp.Classes, &pb.ClassStatus{
 			Class: wire.Class(c), Nominal: use.Nominal, Lendable: use.Lendable, Used: use.Used,
 			Ready: n.ready[i], Limit: use.Limit, Lent: use.Lent, Reserved: use.Reserved.Float(),
@@ -110,11 +111,11 @@ func (s *Service) overview(
 			HeldBack: other.HeldBack, HeldBackUntil: wire.Time(other.Until),
 		})
 	}
-	resp.Headroom = wire.Each(v.Leader.Headroom(), headroomTo)
+	resp.Headroom = wire.Each(v.Leader.Query().Headroom(), headroomTo)
 	resp.Activity, resp.Failures = s.Activity(v)
 	index, snapshot, logged := stats.LogPosition(v)
 	resp.Log = &pb.LogStatus{Index: index, SnapshotIndex: snapshot, BytesSinceSnapshot: logged}
-	return resp, v.Leader.Sessions(), nil
+	return resp, v.Leader.Query().Sessions(), nil
 }
 
 func headroomTo(h sched.Headroom) *pb.HeadroomStatus {
@@ -191,7 +192,7 @@ func (n *census) count(l *engine.Lane) {
 
 // keep adds a lane to oldest if it is old enough.
 func (n *census) keep(v replica.View, l *engine.Lane) {
-	at, waits := v.Leader.Oldest(l.ID)
+	at, waits := v.Leader.Query().Oldest(l.ID)
 	if !waits {
 		at = math.MaxInt64
 	}

@@ -171,7 +171,7 @@ func (x *survey) step(v replica.View) (more bool, err error) {
 		return false, replica.ErrNotLeading
 	}
 	if x.coverage == nil {
-		x.coverage = v.Leader.Coverage(x.now)
+		x.coverage = v.Leader.Query().Coverage(x.now)
 	}
 	for x.work = 0; x.work < surveyPiece; x.work++ {
 		var t *engine.Tenant
@@ -275,7 +275,7 @@ func (x *survey) unserved(v replica.View, l *engine.Lane) {
 	}
 	x.work++
 	target := l.Tenant.Policy.Terms.Objective(l.ID.Class, x.service.cfg.Leader.Measure.Objectives)
-	for u := range v.Leader.Unserved(x.now, x.coverage, l.ID) {
+	for u := range v.Leader.Query().Unserved(x.now, x.coverage, l.ID) {
 		x.work++
 		if u.Waited > min(unservedMin, target.Within) {
 			s := x.subject(l.ID.Tenant)
@@ -326,7 +326,7 @@ func (x *survey) finish(v replica.View) {
 	}
 	_, shares := v.State.Budgets()
 	for _, share := range shares {
-		used, jobs := v.Leader.BudgetBacklog(share.ID)
+		used, jobs := v.Leader.Query().BudgetBacklog(share.ID)
 		x.Budgets = append(x.Budgets, BudgetBacklog{share.ID, share.Units, used, jobs})
 		if delayed && jobs > 0 {
 			s := &pb.ProblemSubject{Cell: x.cell, BudgetId: string(share.ID), Count: jobs}

@@ -21,7 +21,7 @@ func (x *survey) capacity(v replica.View, l *engine.Lane) {
 		s.Class, s.Count, s.Detail = wire.Class(l.ID.Class), count, detail
 		x.report(x.warn(kind, "", 0, s))
 	}
-	if v.Leader.KeysNearLimit(l) {
+	if v.Leader.Query().KeysNearLimit(l) {
 		warn(problem.KeyCapacity, l.Keys(), "at the limit, jobs with their own keys are rejected; "+
 			"add memory, shorten key-window, or raise any explicit limit on keys")
 	}

@@ -16,7 +16,7 @@ const stallWork = 16
 // stalledTenant reports a tenant whose running jobs do not finish while others wait behind them.
 // Such a wait is the tenant's own, so no incident would show it.
 func (x *survey) stalledTenant(v replica.View, t *engine.Tenant) {
-	stall, stalled := v.Leader.Stalled(x.now, t)
+	stall, stalled := v.Leader.Query().Stalled(x.now, t)
 	if !stalled {
 		return
 	}

@@ -24,7 +24,7 @@ func (x *survey) excuse(tenant cell.TenantID, f *health.Failing) {
 func (x *survey) stops(v replica.View) {
 	reported := map[[2]string]bool{}
 	stopped := map[[2]string]bool{} // by tenant and operation
-	for _, stop := range v.Leader.Stops() {
+	for _, stop := range v.Leader.Query().Stops() {
 		name := cmp.Or(string(stop.Budget), string(stop.Operation))
 		key := [2]string{string(stop.Tenant), name}
 		if reported[key] || x.only != "" && x.only != stop.Tenant {

@@ -69,10 +69,10 @@ func (h Usage) of(
 		return nil, engine.ErrTenantUnknown
 	}
 	p, ahead := &t.Policy, s.replica.Ahead()
-	credit, _ := v.Leader.Credit(now, id)
+	credit, _ := v.Leader.Query().Credit(now, id)
 	resp := &pb.GetUsageResponse{
 		Tenant: string(id), Time: wire.Time(now.Add(-ahead)),
-		CostUnit: v.Leader.CostUnit(), Moving: t.Apart(),
+		CostUnit: v.Leader.Query().CostUnit(), Moving: t.Apart(),
 		Weight: p.Weight.Float(), Limit: p.Limit.Float(), RunningMax: p.RunningMax,
 		CreditMax: float64(p.Credit.Max) / cell.Unit, CreditLeft: float64(credit) / cell.Unit,
 	}
@@ -92,7 +92,7 @@ func (h Usage) of(
 		addClassUsage(resp, t.Lane(c))
 		jobs, _ := t.Lane(c).Live()
 		next = admit.Sizes{Jobs: jobs + 1}.Check(next, p)
-		err := v.Leader.CheckCapacity(t.Lane(c).ID, &engine.Spec{Operation: op})
+		err := v.Leader.Query().CheckCapacity(t.Lane(c).ID, &engine.Spec{Operation: op})
 		if full, ok := errors.AsType[*cell.LimitError](err); ok {
 			full.RetryAfter = 0 // it is unknown when capacity will be free
 			next = append(next, admit.Hit{Action: admit.Refused, Err: full})

@@ -1,0 +1,86 @@
+package leader
+
+import (
+	"encoding/binary"
+	"fmt"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/engine"
+)
+
+// EarlierBatchError is returned when a job's idempotency key belongs to a job of an earlier batch
+// with the same id. Answering with that job would let the new batch succeed without the work.
+type EarlierBatchError struct {
+	Batch string
+	JobID cell.JobID
+}
+
+func (e *EarlierBatchError) Error() string {
+	return fmt.Sprintf("the idempotency key belongs to %v, a job of an earlier batch with the id "+
+		"%q: use a new idempotency key, for example one with the date in it", e.JobID, e.Batch)
+}
+
+// batchClockSkew is how much older than its batch a job's id may be, because another server's clock
+// may have generated the id.
+const batchClockSkew = time.Minute
+
+// checkBatchDuplicate returns an *EarlierBatchError if the job that a submission repeats is not in
+// the batch that now has the submission's batch id.
+func (ad *admission) checkBatchDuplicate(lane cell.Lane, k *engine.Links, id cell.JobID) error {
+	if k == nil || k.Batch == "" {
+		return nil
+	}
+	b, ok := ad.core.state.Lane(lane).Batch(k.Batch)
+	if !ok {
+		return nil
+	}
+	var earlier bool
+	if j := ad.core.state.Job(id); j != nil {
+		earlier = j.InBatch(b.ID) && j.Spec.Links.Newest < b.Created
+	} else {
+		// A forgotten job has finished, so its batch has counted it. Beyond that, only the time in
+		// its id is known. Entries are ahead of the clock after the clock was set back.
+		submitted := time.UnixMilli(int64(binary.BigEndian.Uint64(id[:8]) >> 16)) //nolint:gosec // 48 bits
+		skew := batchClockSkew + max(0, ad.core.draft.entry.Time.Sub(ad.core.draft.now))
+		earlier = b.Live() == b.Jobs || b.Created.Time().Sub(submitted) > skew
+	}
+	if earlier {
+		return &EarlierBatchError{Batch: b.ID, JobID: id}
+	}
+	return nil
+}
+
+// checkChildSequence rejects a child that would wait in its sequence behind a job that waits for
+// the child's batch. Any other new job follows only jobs that cannot be waiting for it.
+func (ad *admission) checkChildSequence(lane *engine.Lane, k *engine.Links) error {
+	if k.Parent == nil {
+		return nil
+	}
+	j := ad.core.state.WouldDeadlock(lane, cell.JobID{}, k)
+	if j == nil {
+		return nil
+	}
+	return cell.Invalidf("job.sequence",
+		"give the job another sequence or none, or the batch could never finish",
+		"is %q, where the job would wait behind %v, which waits for the "+
+			"batch %q", k.Sequence, j.ID, k.Batch)
+}
+
+// checkRetriedSequence rejects a retry that would put a job behind one that waits for it.
+func (ad *admission) checkRetriedSequence(j *engine.Job) error {
+	k := j.Spec.Links
+	if k == nil {
+		return nil
+	}
+	waiter := ad.core.state.WouldDeadlock(j.Lane, j.ID, k)
+	if waiter == nil {
+		return nil
+	}
+	return &ConditionError{
+		JobID: j.ID,
+		Problem: fmt.Sprintf("it would be behind %v in the sequence %q, and that job waits for it",
+			waiter.ID, k.Sequence),
+		Remedy: "retry it after that job has finished, or cancel that job first",
+	}
+}

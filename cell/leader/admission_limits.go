@@ -1,0 +1,101 @@
+package leader
+
+import (
+	"cmp"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/engine"
+)
+
+// Capacity is what the leader derives the cell's size limits from.
+type Capacity struct {
+	// MemoryBytes is the process's memory, less that for decoding requests. With 0 nothing is
+	// derived, and Config.Limits applies as it is.
+	MemoryBytes int64
+	// These are the operator's own values for the fields of engine.Limits, or 0.
+	LiveBytesMax, KeyRecordsMax                             int64
+	FinishedJobsMax, FinishedBytesMax, FinishedCellBytesMax int64
+}
+
+const (
+	// memoryPercent of Capacity.MemoryBytes is the memory allowance. The rest is for caches, for
+	// snapshots and for the garbage collector, which would otherwise run constantly.
+	memoryPercent = 58
+	// The disk allowance is 1/diskParts of the disk, because two snapshots, the log between them
+	// and the reserve take up to seven times the state.
+	diskParts = 8
+	// On a disk too small for diskAllowanceMin, the check of its free space applies first.
+	// Restarts and backups take time in proportion to diskAllowanceMax.
+	diskAllowanceMin, diskAllowanceMax = 256 << 20, 16 << 30
+	// A change of the disk allowance by less than 1/diskSlackParts is not logged.
+	diskSlackParts = 16
+)
+
+// wantedLimits returns the limits that the state should have. A feature that is in the log stays
+// on, even if this leader has not learned its level yet.
+func (ad *admission) wantedLimits() engine.Limits {
+	limits, logged, level := ad.core.cfg.Limits, ad.core.state.Limits(), ad.core.cfg.Level
+	limits.TimerTurns = level >= cell.Level4 || logged.TimerTurns
+	limits.TieredRetention = level >= cell.Level6 || logged.TieredRetention
+	limits.AttemptHistory = level >= cell.Level6 || logged.AttemptHistory
+	limits.KeepFailures = level >= cell.Level7 || logged.KeepFailures
+	limits.Supersede = level >= cell.Level7 || logged.Supersede
+	limits.KeepBudgetKeys = level >= cell.Level7 || logged.KeepBudgetKeys
+	limits.CopyOverdraft = level >= cell.Level8 || logged.CopyOverdraft
+	limits.EvictByTenant = level >= cell.Level10 || logged.EvictByTenant
+	switch c := &ad.core.cfg.Capacity; {
+	case c.MemoryBytes == 0:
+	case level >= cell.Level7 || logged.HasAllowances():
+		c.setAllowances(&limits, ad.diskAllowance())
+		if level >= cell.Level9 || logged.FailedBytesSpared > 0 {
+			space := min(limits.DiskBytesMax, limits.FinishedCellBytesMax)
+			limits.FailedBytesSpared = max(1, space/engine.SparedParts)
+		}
+		limits.FinishedCellBytesMax = ad.finishedBytesMax(&limits)
+	default:
+		c.setFixedShares(&limits)
+	}
+	return limits
+}
+
+// diskAllowance returns the allowance for the smallest disk, or 0 if its size was never known.
+func (ad *admission) diskAllowance() int64 {
+	logged := ad.core.state.Limits().DiskBytesMax
+	disk := min(max(ad.disk.size/diskParts, diskAllowanceMin), diskAllowanceMax)
+	// Neither an upgrade nor a replica that starts on a full disk may evict stored jobs.
+	stored := ad.core.state.Footprint().Disk
+	disk = max(disk, min(cmp.Or(logged, engine.Unlimited), stored+stored/2))
+	if ad.disk.size == 0 || max(disk-logged, logged-disk) < disk/diskSlackParts {
+		return logged
+	}
+	return disk
+}
+
+// Allowances returns the size limits from cell.Level7 on, for a disk of unknown size.
+func (c *Capacity) Allowances() (limits engine.Limits) {
+	c.setAllowances(&limits, 0)
+	return limits
+}
+
+// setAllowances lets everything share the memory and the disk.
+func (c *Capacity) setAllowances(limits *engine.Limits, disk int64) {
+	limits.LiveBytesMax = cmp.Or(c.LiveBytesMax, engine.Unlimited)
+	limits.KeyRecordsMax = cmp.Or(c.KeyRecordsMax, engine.Unlimited)
+	limits.FinishedJobsMax = cmp.Or(c.FinishedJobsMax, engine.Unlimited)
+	limits.FinishedBytesMax = cmp.Or(c.FinishedBytesMax, engine.Unlimited)
+	limits.FinishedCellBytesMax = cmp.Or(c.FinishedCellBytesMax, engine.Unlimited)
+	limits.MemoryBytesMax = c.MemoryBytes / 100 * memoryPercent
+	disk = cmp.Or(disk, limits.MemoryBytesMax)
+	limits.DiskBytesMax = max(disk, c.LiveBytesMax+c.FinishedCellBytesMax)
+}
+
+// setFixedShares divides the memory as release 0.7.0 does, whose replicas keep payloads in it.
+func (c *Capacity) setFixedShares(limits *engine.Limits) {
+	const backlogPercent, finishedPercent, keysPercent, keyBytes = 40, 10, 8, 128
+	percent := c.MemoryBytes / 100
+	limits.LiveBytesMax = cmp.Or(c.LiveBytesMax, percent*backlogPercent)
+	limits.KeyRecordsMax = cmp.Or(c.KeyRecordsMax, percent*keysPercent/keyBytes)
+	limits.FinishedJobsMax = cmp.Or(c.FinishedJobsMax, limits.FinishedJobsMax)
+	limits.FinishedBytesMax = cmp.Or(c.FinishedBytesMax, limits.FinishedBytesMax)
+	limits.FinishedCellBytesMax = cmp.Or(c.FinishedCellBytesMax, percent*finishedPercent)
+}

@@ -1,0 +1,72 @@
+package leader
+
+import (
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/measure"
+	"github.com/fairlead/fairlead/cell/sched"
+)
+
+// core is the data that all parts of a leader share.
+type core struct {
+	cfg   Config
+	state *engine.State
+	sched *sched.Scheduler
+
+	last  cell.Instant // the latest time passed in
+	clock ClockOffsets // see [Leader.SetClock]
+
+	draft draft // the entry being sealed
+	turns sealTurns
+	more  bool // there is work to seal even without new calls
+
+	laneStates    map[cell.Lane]*laneState
+	measures      *measure.Cell           // nil when measuring is off
+	operationJobs []measure.OperationJobs // the buffer of operationsOf
+}
+
+func newCore(cfg Config, state *engine.State, s *sched.Scheduler, now cell.Instant) *core {
+	co := &core{
+		cfg: cfg, state: state, sched: s, last: now,
+		turns:      sealTurns{last: map[cell.TenantID]uint64{}},
+		laneStates: map[cell.Lane]*laneState{},
+	}
+	co.draft.reset(now, now, 0)
+	return co
+}
+
+// level returns the feature level. See [Leader.Level].
+func (co *core) level() int { return co.cfg.Level }
+
+// finish hands a call back to its owner. A poll needs [pollTable.finish] instead.
+func (co *core) finish(c *Call) {
+	if c.done {
+		return
+	}
+	c.done = true
+	co.draft.done = append(co.draft.done, c)
+}
+
+// finishIdle finishes the call unless it has facts in flight.
+func (co *core) finishIdle(c *Call) sealResult {
+	if c.pending == 0 {
+		co.finish(c)
+	}
+	return sealed
+}
+
+// finishSealed is finishIdle for a call of one item, unless that item was deferred.
+func (co *core) finishSealed(c *Call, item sealResult) sealResult {
+	if item == deferred {
+		return deferred
+	}
+	return co.finishIdle(c)
+}
+
+// forgivesThrottle reports whether a throttled attempt of the job spends none of its attempts. A
+// deadline ends the job in any case.
+func (co *core) forgivesThrottle(j *engine.Job) bool {
+	since := j.Metering().ThrottledAt
+	return co.level() >= cell.Level6 && co.cfg.ThrottleMax > 0 &&
+		(j.Spec.Deadline != 0 || since == 0 || co.draft.entry.Time.Sub(since) < co.cfg.ThrottleMax)
+}

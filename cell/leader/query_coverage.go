@@ -1,0 +1,94 @@
+package leader
+
+import (
+	"cmp"
+	"iter"
+	"slices"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/measure"
+	"github.com/fairlead/fairlead/cell/sched"
+)
+
+// Coverage records which operations the live workers offer, at one moment.
+type Coverage struct {
+	sets [2]uint64 // the offer sets that have slots, by cell.Class.Index
+	own  map[cell.TenantID][]*session
+}
+
+// Coverage returns the current coverage, in a time that is proportional to the number of workers.
+func (q *Query) Coverage(now cell.Instant) *Coverage {
+	c := &Coverage{own: map[cell.TenantID][]*session{}}
+	for _, s := range q.sessions.byID { // order-free: sets
+		switch {
+		case s.gone(now):
+		case s.private():
+			c.own[s.id.Tenant] = append(c.own[s.id.Tenant], s)
+		case s.offered:
+			for i, takes := range s.classes {
+				if takes {
+					c.sets[i] |= 1 << s.offer
+				}
+			}
+		}
+	}
+	return c
+}
+
+// Unserved yields a lane's waiting jobs that no worker can run, by operation.
+func (q *Query) Unserved(now cell.Instant, c *Coverage, id cell.Lane) iter.Seq[sched.Unserved] {
+	return func(yield func(sched.Unserved) bool) {
+		for u := range q.core.sched.Query().Unserved(now, id, c.sets[id.Class.Index()]) {
+			offers := func(s *session) bool {
+				return cell.Offers(s.operations, u.Operation) && s.classes[id.Class.Index()]
+			}
+			if !slices.ContainsFunc(c.own[id.Tenant], offers) && !yield(u) {
+				return
+			}
+		}
+	}
+}
+
+// sampleOffers returns the slots of each set of operations, or nothing if there is only one set.
+func (q *Query) sampleOffers(now cell.Instant) []measure.Offer {
+	var byID [sched.OffersMax]measure.Offer
+	var open uint64
+	for _, s := range q.sessions.byID { // order-free: sums
+		if !s.offered || s.private() {
+			continue
+		}
+		o := &byID[s.offer]
+		o.Bit = 1 << s.offer
+		open |= o.Bit
+		if !s.gone(now) {
+			o.Slots += s.slots
+		}
+		if s.silent(now) {
+			o.Silent += s.slots
+		}
+	}
+	if open&(open-1) == 0 {
+		return nil
+	}
+	var offers []measure.Offer
+	for id, o := range byID {
+		if o.Bit != 0 {
+			o.Away = min(o.Slots, q.awayIn(o.Bit))
+			o.Slots -= o.Away
+			o.Overlaps = q.core.sched.Query().Overlaps(sched.OfferID(id)) & open
+			offers = append(offers, o)
+		}
+	}
+	return offers
+}
+
+// offersOf returns the offer sets of a lane's main operation. See [measure.LaneSample].
+func (q *Query) offersOf(id cell.Lane, operations []measure.OperationJobs) uint64 {
+	if sets, waits := q.core.sched.Query().WaitingSets(id); waits || len(operations) == 0 {
+		return sets
+	}
+	most := slices.MaxFunc(operations, func(a, b measure.OperationJobs) int {
+		return cmp.Compare(a.Jobs, b.Jobs)
+	})
+	return q.core.sched.Query().OfferSets(most.Operation)
+}

@@ -1,0 +1,153 @@
+package leader
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/engine"
+)
+
+// This file gathers the evidence for [engine.Decide], and writes the decision into the fact that
+// ends the attempt.
+
+const (
+	// steadyCheckpoints is the number of checkpoints in one attempt that prove an advance. It
+	// serves the handlers that neither report steps nor progress.
+	steadyCheckpoints = 30
+	// clearedDoublingsMax limits how often cleared failures double the backoff, so that a job with
+	// many isolated errors does not wait for an hour after each.
+	clearedDoublingsMax = 4
+)
+
+// decision is an [engine.Decision] with what the leader needs to carry it out.
+type decision struct {
+	engine.Decision
+
+	doublings int32 // of the job's backoff
+	advanced  bool  // the attempt changed the checkpoint
+}
+
+// decide completes the fact that ends a lease. delay is the one that the handler asked for, or 0.
+func (oc *outcomes) decide(
+	le *lease, j *engine.Job, f *engine.OutcomeFact, delay time.Duration,
+) decision {
+	standing := oc.core.state.Standing(j)
+	ending := engine.Ending{Kind: f.Kind, Advance: oc.advanceOf(le, j, f.Kind, delay)}
+	d := decision{Decision: engine.Decide(standing, ending), doublings: retriesOf(j)}
+	d.advanced = ending.Advance != engine.AdvanceNone
+	if d.Clears {
+		d.doublings -= j.Failed
+	}
+
+	// The destination is judged by the retries that remain after a checkpoint has cleared some.
+	if f.Kind == engine.OutcomeFailure && delay > 0 {
+		afterStep := ending.Advance == engine.AdvanceProven && completedStep(le, j)
+		if afterStep && oc.core.level() >= cell.Level9 {
+			// The destination has served the job, so this is no reason to pause it either.
+			ending.Throttling = engine.ThrottlingAfterStep
+		} else {
+			ending.Throttling = oc.noteRejection(j, d.doublings, delay)
+		}
+
+		// An older log cannot forgive the rejection and restart the backoff at once. The next step
+		// clears the failure instead.
+		if afterStep && oc.core.level() < cell.Level9 {
+			ending.Advance = engine.AdvanceUnlimited
+		}
+		d.Decision = engine.Decide(standing, ending)
+	}
+
+	f.Progressed = d.Clears && standing.Strikes != engine.Strikes{}
+	f.Throttled = d.Forgiven
+	if oc.core.level() < cell.Level8 {
+		return d
+	}
+
+	f.Rejected = f.Kind == engine.OutcomeFailure && delay > 0 && !d.Forgiven
+	if !d.RunsAgain() {
+		return d
+	}
+
+	switch {
+	case ending.Throttling == engine.ThrottlingAfterStep:
+		f.Recovered = true
+		d.doublings = 0
+	case d.Clears && !d.Forgiven:
+		f.Recovered = j.Metering().Throttles > 0
+		d.doublings = 0
+	}
+	if ending.Advance == engine.AdvanceUnproven {
+		d.doublings += min(d.Cleared.Failures, clearedDoublingsMax)
+	}
+	f.Carryover = carryoverAfter(j, d.Cleared, le.progress)
+	return d
+}
+
+// advanceOf returns the evidence that an attempt moved its job forward.
+func (oc *outcomes) advanceOf(
+	le *lease, j *engine.Job, kind engine.OutcomeKind, delay time.Duration,
+) engine.Advance {
+	if kind == engine.OutcomeSuccess || oc.core.level() < cell.Level7 || !oc.progressed(le, j) {
+		return engine.AdvanceNone
+	}
+	if oc.core.level() < cell.Level8 {
+		return engine.AdvanceUnlimited // the log cannot count the cleared failures yet
+	}
+
+	// A leader that adopted the lease has missed some checkpoints, which must not cost an attempt.
+	steady := le.adopted != 0 || le.checkpoints.stored >= steadyCheckpoints
+	interrupted := delay > 0 || kind == engine.OutcomeRelease || kind == engine.OutcomePreempt
+	if completedStep(le, j) || steady || interrupted {
+		return engine.AdvanceProven
+	}
+	return engine.AdvanceUnproven
+}
+
+// completedStep reports whether the handler has said that its attempt got further than all earlier
+// ones, through the iteration helper or its progress.
+func completedStep(le *lease, j *engine.Job) bool {
+	return le.stepped || le.progress != nil && le.progress.Fraction > j.Carryover().FractionMax
+}
+
+// noteRejection tells the scheduler that the job's destination asked it to wait, and returns the
+// evidence that the destination is throttled.
+func (oc *outcomes) noteRejection(
+	j *engine.Job, retries int32, delay time.Duration,
+) engine.Throttling {
+	evidence := oc.core.sched.Throttles().Rejected(j.ID, retries, delay)
+
+	switch {
+	case !oc.core.forgivesThrottle(j):
+		return engine.ThrottlingNone
+	case evidence.Own:
+		return engine.ThrottlingPaced
+	case evidence.Shared:
+		return engine.ThrottlingShared
+	case evidence.Pooled && oc.core.level() >= cell.Level8: // or more attempts would use tokens
+		return engine.ThrottlingPooled
+	default:
+		return engine.ThrottlingNone
+	}
+}
+
+// carryoverAfter returns the job's new carryover, or nil if it is unchanged. progress may be nil.
+func carryoverAfter(
+	j *engine.Job, cleared engine.Strikes, progress *cell.Progress,
+) *engine.Carryover {
+	c := j.Carryover()
+	c.Cleared = cleared
+	c.Progress = *cmp.Or(progress, &c.Progress)
+	c.FractionMax = max(c.FractionMax, c.Progress.Fraction)
+	if c == j.Carryover() {
+		return nil
+	}
+	return new(c)
+}
+
+// queueAgain returns a job to the scheduler before the state has the outcome of its attempt.
+func (oc *outcomes) queueAgain(j *engine.Job, d decision) {
+	it := oc.core.itemOf(j)
+	it.Retried = it.Retried && d.doublings > 0
+	oc.core.mustAdd(it)
+}

@@ -1,0 +1,120 @@
+package leader
+
+import (
+	"slices"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/engine"
+)
+
+// Workers also die for reasons of their own, or of other jobs. A death counts against a tenant's
+// operation only if the tenant has a backlog and the worker was new or had just received all of its
+// jobs of that operation, or if one of them was a probe or a suspect.
+//
+// Even then the machine may be at fault. The death is therefore excused once an established worker
+// has survived a job of the operation. Such a job may be older than the ones that kill, so the
+// excuses are withdrawn if an established worker dies of a new one.
+
+// backlogMin is the number of ready and running jobs from which a lane has a backlog.
+const backlogMin = 16
+
+// casualty is the death of a worker, as evidence against one operation.
+type casualty struct {
+	session *session
+	at      cell.Instant  // when the worker was last heard, or else was given its first job
+	jobs    []cell.JobID  // the operation's jobs on the worker
+	age     time.Duration // of the oldest of them
+	inLane  int64         // the ready and running jobs of their lane
+	// These say whether any of the jobs was a probe, and whether any was a suspect.
+	probe, suspect bool
+	// firm is set if the worker was established, and died of a new job, a probe or a trial.
+	firm bool
+}
+
+func (c casualty) returned() bool { return c.session.seen > c.at }
+
+// addCasualties records a worker's death against the operations that may have caused it.
+func (ps *probations) addCasualties(s *session) {
+	type key struct {
+		tenant    cell.TenantID
+		operation cell.Operation
+	}
+	var keys []key
+	byKey := map[key]*casualty{}
+	for _, le := range s.leases {
+		j := ps.core.state.Job(le.job)
+		if j == nil || le.undelivered() || le.revoked() || le.adopted != 0 {
+			continue
+		}
+
+		k := key{j.Lane.ID.Tenant, j.Spec.Operation}
+		if byKey[k] == nil {
+			byKey[k] = &casualty{session: s, at: s.silentSince()}
+			keys = append(keys, k)
+		}
+		byKey[k].add(le, j.Lane)
+	}
+
+	for _, k := range keys {
+		c := byKey[k]
+		if p := ps.of(k.tenant, k.operation); p != nil && c.firm {
+			p.withdrawExcuses(c.at)
+			ps.enforce(p)
+		}
+
+		sudden := c.age < confirmWithin || !s.established(c.at)
+		if c.ofBacklog() && sudden || c.probe || c.suspect {
+			ps.addCasualty(k.tenant, k.operation, *c)
+		}
+	}
+}
+
+// ofBacklog reports whether the jobs were part of a backlog. Even a small tenant has a job on every
+// worker that another tenant's backlog kills.
+func (c casualty) ofBacklog() bool {
+	// A shared worker's size says nothing, because its gateway shrinks it when it falls silent.
+	filled := !c.session.shared() && 2*int64(len(c.jobs)) >= c.session.offeredSlots
+	return c.inLane >= backlogMin || filled
+}
+
+// add lists a lease that the worker held when it died.
+func (c *casualty) add(le *lease, lane *engine.Lane) {
+	age := c.at.Sub(le.clock.from)
+	c.inLane = max(c.inLane, lane.Count(engine.Ready)+lane.Count(engine.Leased))
+	c.jobs = append(c.jobs, le.job)
+	c.age = max(c.age, age)
+	c.probe = c.probe || le.probation != nil
+	c.suspect = c.suspect || le.suspect
+
+	tested := age < confirmWithin || le.probation != nil || le.diedOnTrial()
+	c.firm = c.firm || tested && c.session.established(c.at)
+}
+
+// excuse sets aside the deaths that a job on another worker has outlived, and reports whether there
+// were any. returned is set if its handler has returned.
+func (p *probation) excuse(le *lease, now cell.Instant, returned bool) bool {
+	if !le.session.established(now) || le.clock.from < p.firmAt {
+		return false
+	}
+
+	before := len(p.casualties)
+	p.casualties = slices.DeleteFunc(p.casualties, func(c casualty) bool {
+		outlived := returned || now.Sub(le.clock.from) >= c.age+confirmWithin
+		if c.firm || !outlived {
+			return false
+		}
+		p.excused = latestCasualties(append(p.excused, c))
+		return true
+	})
+	return len(p.casualties) < before
+}
+
+// withdrawExcuses counts the excused deaths again, because an established worker has died too.
+func (p *probation) withdrawExcuses(at cell.Instant) {
+	p.casualties = latestCasualties(append(p.excused, p.casualties...))
+	p.excused = nil
+	p.firmAt = at
+}
+
+func latestCasualties(all []casualty) []casualty { return all[max(0, len(all)-casualtiesMax):] }

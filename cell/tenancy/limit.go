@@ -24,24 +24,67 @@ const (
 	LimitResultBytes
 	LimitRequestRate
 	LimitDeadline
-	limitsEnd
-
-	observeAll = 1<<limitsEnd - 1
+	limitsEnd // add new limits before this
 )
 
-// LimitNames returns the names used in rejections, ordered by limit number.
-func LimitNames() []string {
-	return []string{
-		"submit_rate", "submit_cost_rate", "calls_in_flight_max", "quota", "backlog_jobs_max",
-		"backlog_bytes_max", "keys_max", "payload_bytes_max", "result_bytes_max", "request_rate",
-		"deadline",
+const (
+	// observeAll is the stored value of "all". It must not grow with the limits: clients send it
+	// without knowing the feature level, and an earlier release rejects an unknown bit. It stands
+	// for later limits too.
+	observeAll = 1<<(LimitDeadline+1) - 1
+	// observeMax has the bit of every limit.
+	observeMax = 1<<limitsEnd - 1
+)
+
+// limitInfo is a row of the table of limits.
+type limitInfo struct {
+	name  string
+	level int // the feature level from which its bit may be stored
+}
+
+func allLimits() [limitsEnd]limitInfo {
+	return [...]limitInfo{
+		LimitSubmitRate:     {"submit_rate", cell.Level4},
+		LimitSubmitCostRate: {"submit_cost_rate", cell.Level4},
+		LimitCallsInFlight:  {"calls_in_flight_max", cell.Level4},
+		LimitQuota:          {"quota", cell.Level4},
+		LimitBacklogJobs:    {"backlog_jobs_max", cell.Level4},
+		LimitBacklogBytes:   {"backlog_bytes_max", cell.Level4},
+		LimitKeys:           {"keys_max", cell.Level4},
+		LimitPayloadBytes:   {"payload_bytes_max", cell.Level4},
+		LimitResultBytes:    {"result_bytes_max", cell.Level4},
+		LimitRequestRate:    {"request_rate", cell.Level4},
+		LimitDeadline:       {"deadline", cell.Level4},
 	}
 }
 
-func (l Limit) String() string { return LimitNames()[l] }
+// LimitNames returns the names used in rejections, ordered by limit number.
+func LimitNames() []string {
+	names := make([]string, limitsEnd)
+	for l, info := range allLimits() {
+		names[l] = info.name
+	}
+	return names
+}
+
+func (l Limit) String() string { return allLimits()[l].name }
 
 // Observes reports whether the limit only counts violations instead of rejecting them.
-func (ts Terms) Observes(l Limit) bool { return ts.Of(TermObserve)&(1<<l) != 0 }
+func (ts Terms) Observes(l Limit) bool {
+	set := ts.Of(TermObserve)
+	return set == observeAll || set&(1<<l) != 0
+}
+
+// observedLevel returns the feature level that a value of [TermObserve] needs.
+func observedLevel(set int64) int {
+	level := cell.Level1
+	for l, info := range allLimits() {
+		if set&(1<<l) != 0 {
+			level = max(level, info.level)
+		}
+	}
+	return level
+}
 
 func parseObserved(field, text string) (int64, error) {
 	switch text {

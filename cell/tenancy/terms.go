@@ -161,7 +161,7 @@ func submissionTerms() [termsEnd - TermSubmitRate]TermInfo {
 			"action for a job that is unlikely to meet its deadline: accept, warn or refuse",
 		},
 		{
-			TermObserve, "observe", observeAll, FormLimits, cell.Level4,
+			TermObserve, "observe", observeMax, FormLimits, cell.Level4,
 			"limits that only count violations instead of rejecting: all, none, or names such as " +
 				"quota",
 		},
@@ -300,6 +300,9 @@ func (ts Terms) Level() (level int, by TermInfo) {
 		return level, by
 	}
 	for _, info := range AllTerms() {
+		if info.Term == TermObserve {
+			info.Level = max(info.Level, observedLevel(ts.Of(TermObserve)))
+		}
 		if ts.Of(info.Term) != 0 && info.Level > level {
 			level, by = info.Level, info
 		}

@@ -52,6 +52,9 @@ func TestTermsAtTheirBounds(t *testing.T) {
 				t.Errorf("%s of %d: %v", info.Name, n, p.Check())
 			}
 			level, by := p.Terms.Level()
+			if info.Term == tenancy.TermObserve && n != 0 && n != 1 && level > info.Level {
+				continue // the bit of a later limit needs a later level
+			}
 			if n == 0 && level != cell.Level1 || n != 0 && (level != info.Level || by != info) {
 				t.Errorf("%s of %d needs level %d, by %s", info.Name, n, level, by.Name)
 			}

@@ -9,6 +9,7 @@
 //   - Edges in different folders meet only in cmd/fairlead, e2e and tests. The simulator imports no
 //     edge. Raft and memberlist have one importer each.
 //   - The ledger and the generated users import no package of the server, and can read no file.
+//   - A stored enumeration or bit set widens only with a feature level: see stored.txt.
 //   - Every package has a descriptive name and one package comment in the usual form.
 //   - Tests do not sleep outside synctest bubbles, and no committed file refers to the machine that
 //     it was written on.

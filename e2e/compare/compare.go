@@ -2,7 +2,7 @@ package compare
 
 import (
 	"fmt"
-	"strings"
+	"slices"
 	"time"
 
 	"github.com/fairlead/fairlead/e2e/ledger"
@@ -13,96 +13,137 @@ type Measure string
 
 // The measures, by their names in intended.txt.
 const (
-	Failures  Measure = "failures"
-	Calls     Measure = "calls"
-	Evictions Measure = "evictions"
-	Waits     Measure = "waits"
-	Reports   Measure = "reports"
+	Rejections      Measure = "rejections"
+	Failures        Measure = "failures"
+	EvictedFailures Measure = "evicted failures"
+	EvictedResults  Measure = "evicted results"
+	Calls           Measure = "calls"
+	Waits           Measure = "waits"
+	Reports         Measure = "reports"
 )
 
-func measures() []Measure { return []Measure{Failures, Calls, Evictions, Waits, Reports} }
+func measures() []Measure {
+	return []Measure{Rejections, Failures, EvictedFailures, EvictedResults, Calls, Waits, Reports}
+}
+
+// tally returns the jobs that the measure counts, or nil if it does not count jobs.
+func (m Measure) tally(f ledger.Fare) ledger.Tally {
+	return map[Measure]ledger.Tally{
+		Rejections: f.Rejected, Failures: f.Unsuccessful,
+		EvictedFailures: f.EvictedFailures, EvictedResults: f.EvictedResults,
+	}[m]
+}
+
+// count returns the value of any measure but Waits.
+func (m Measure) count(f ledger.Fare) int {
+	if m == Calls {
+		return f.Calls
+	}
+	if m == Reports {
+		return f.Reports
+	}
+	return m.tally(f).Total()
+}
 
 // The margins within which two runs differ by chance.
 const (
 	// A count must grow by this factor, and then by a further margin.
-	countFactor    = 1.5
-	failuresMargin = 3
-	callsMargin    = 10
-	waitFactor     = 2
-	waitMargin     = 5 * time.Second
+	countFactor = 1.5
+	jobsMargin  = 3
+	callsMargin = 10
+
+	// A wait must grow likewise. The percentile of manyWaits or more varies less.
+	waitFactor      = 2
+	waitMargin      = 5 * time.Second
+	manyWaits       = 100
+	manyWaitsMargin = 2 * time.Second
+
 	// reportsMin health summaries must have named a tenant for their absence to count.
 	reportsMin = 4
 )
 
-// A Difference is one way in which one tenant fared clearly worse.
+// A Difference is one way in which one party fared clearly worse.
 type Difference struct {
-	Measure  Measure
-	Old, New ledger.Fare
+	Measure Measure
+	// Old and New hold the same tenants in the same order.
+	Old, New Party
 }
+
+// Subject is the same whenever the difference recurs.
+func (d Difference) Subject() string { return fmt.Sprintf("%v fares worse in %s", d.New, d.Measure) }
 
 func (d Difference) String() string {
-	var change string
-	switch d.Measure {
-	case Failures:
-		change = fmt.Sprintf("%d of %d jobs failed instead of %d of %d",
-			d.New.Unsuccessful, d.New.Jobs, d.Old.Unsuccessful, d.Old.Jobs)
-	case Calls:
-		change = fmt.Sprintf("%d handler calls for %d jobs instead of %d for %d",
-			d.New.Calls, d.New.Jobs, d.Old.Calls, d.Old.Jobs)
-	case Evictions:
-		change = fmt.Sprintf("%d failed jobs were evicted instead of %d", d.New.Evicted,
-			d.Old.Evicted)
-	case Waits:
-		change = fmt.Sprintf("a wait of %v at p90 instead of %v", d.New.Wait, d.Old.Wait)
-	case Reports:
-		change = fmt.Sprintf("no health summary named its trouble, instead of %d", d.Old.Reports)
+	if d.Measure == Waits {
+		return fmt.Sprintf("%s: %v instead of %v", d.Subject(), d.New.waits(), d.Old.waits())
 	}
-	return fmt.Sprintf("%s (%s) has worse %s: %s",
-		d.New.Tenant, strings.Join(d.New.Traits, ", "), d.Measure, change)
+	return fmt.Sprintf("%s: %d with %d accepted jobs, instead of %d with %d", d.Subject(),
+		d.New.sum(d.Measure.count), d.New.jobs(), d.Old.sum(d.Measure.count), d.Old.jobs())
 }
 
-// Worse returns the ways in which tenants fared clearly worse in the second run than in the first.
-// Waits and reports depend on time, so they count only if timed is set.
-func Worse(before, after []ledger.Fare, timed bool) []Difference {
+// Worse returns the ways in which parties fared clearly worse in the second run than in the first.
+func Worse(before, after []ledger.Fare) []Difference {
+	old := parties(alsoIn(before, after))
+
 	var differences []Difference
-	for _, was := range before {
-		for _, is := range after {
-			if is.Tenant != was.Tenant {
-				continue
-			}
-			for _, m := range measures() {
-				if m.worse(was, is) && (timed || m != Waits && m != Reports) {
-					differences = append(differences, Difference{m, was, is})
-				}
+	for i, party := range parties(alsoIn(after, before)) {
+		for _, m := range measures() {
+			if d := (Difference{m, old[i], party}); d.exceedsChance(0) {
+				differences = append(differences, d)
 			}
 		}
 	}
 	return differences
 }
 
-func (m Measure) worse(was, is ledger.Fare) bool {
+// alsoIn returns the fares of the tenants that the other run has too.
+func alsoIn(fares, other []ledger.Fare) []ledger.Fare {
+	return slices.DeleteFunc(slices.Clone(fares), func(f ledger.Fare) bool {
+		return !slices.ContainsFunc(other, func(o ledger.Fare) bool { return o.Tenant == f.Tenant })
+	})
+}
+
+// exceedsChance reports whether the party fared worse by more than the margins, not counting the
+// given number of excused jobs.
+func (d Difference) exceedsChance(excused int) bool {
+	was, is := d.Old.sum(d.Measure.count), d.New.sum(d.Measure.count)-excused
+
 	// A tenant at a limit may get a different number of jobs accepted.
-	scale := max(1, float64(is.Jobs)/float64(was.Jobs))
+	scale := max(1, float64(d.New.jobs())/float64(max(1, d.Old.jobs())))
 	grew := func(was, is, margin int) bool {
 		return float64(is) > float64(was)*scale*countFactor+float64(margin)
 	}
+	// A tenant with a few jobs could never exceed the whole margin.
+	margin := min(jobsMargin, d.Old.jobs()/2)
 
-	switch m {
+	switch d.Measure {
+	case Rejections:
+		// If most jobs were already rejected, only the accepted ones can change by a factor.
+		return grew(was, is, margin) || is > was && grew(d.New.jobs()+excused, d.Old.jobs(), margin)
 	case Failures:
-		// A tenant with a few jobs can never exceed the margin.
-		allLost := was.Unsuccessful == 0 && is.Unsuccessful == is.Jobs && is.Jobs > 1
-		return allLost || grew(was.Unsuccessful, is.Unsuccessful, failuresMargin)
+		return grew(was, is, margin)
+	case EvictedFailures, EvictedResults:
+		return grew(was, is, 0)
 	case Calls:
 		// More calls are the price of a job that no longer fails.
-		return grew(was.Calls, is.Calls, callsMargin) && is.Unsuccessful >= was.Unsuccessful
-	case Evictions:
-		return grew(was.Evicted, is.Evicted, 0)
+		return grew(was, is, callsMargin) && d.New.sum(Failures.count) >= d.Old.sum(Failures.count)
 	case Waits:
-		return is.Wait > was.Wait*waitFactor+waitMargin
+		return waitsLonger(d.Old.waits(), d.New.waits())
 	case Reports:
-		troubled := is.Wasted > 0 && is.Wasted >= was.Wasted || is.Wait > waitMargin &&
-			is.Wait >= was.Wait
-		return was.Reports >= reportsMin && is.Reports == 0 && troubled
+		return was >= reportsMin*len(d.Old) && is == 0 && d.stillTroubled()
 	}
 	return false
+}
+
+func waitsLonger(was, is ledger.Waits) bool {
+	margin := waitMargin
+	if min(len(was), len(is)) >= manyWaits {
+		margin = manyWaitsMargin
+	}
+	return is.P90() > was.P90()*waitFactor+margin
+}
+
+// stillTroubled reports whether the new health summary had as much to report as the old one.
+func (d Difference) stillTroubled() bool {
+	wasted, wait := d.New.wasted(), d.New.waits().P90()
+	return wasted > 0 && wasted >= d.Old.wasted() || wait > waitMargin && wait >= d.Old.waits().P90()
 }

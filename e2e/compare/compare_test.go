@@ -1,81 +1,80 @@
 package compare
 
 import (
-	"os"
+	"fmt"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/fairlead/fairlead/e2e/ledger"
 )
 
+// alike returns tenants that have the same traits and fared the same.
+func alike(tenants int, f ledger.Fare) []ledger.Fare {
+	fares := make([]ledger.Fare, tenants)
+	for i := range fares {
+		fares[i] = f
+		fares[i].Tenant = fmt.Sprint("tenant-", i)
+		fares[i].Traits = []string{"few", "mail", "short"}
+	}
+	return fares
+}
+
 func TestWorse(t *testing.T) {
-	was := ledger.Fare{
-		Tenant: "acme", Jobs: 40, Unsuccessful: 4, Calls: 60, Wasted: 20, Wait: time.Second,
-		Reports: 6,
+	type fare = ledger.Fare
+	jobs := func(n int) ledger.Tally { return ledger.Tally{3: n} }
+	failed := func(n, of int) fare { return fare{Jobs: of, Unsuccessful: jobs(n)} }
+	rejected := func(n, of int) fare { return fare{Jobs: of - n, Rejected: jobs(n)} }
+	waited := func(n int, wait time.Duration) fare {
+		return fare{Jobs: n, Waits: slices.Repeat(ledger.Waits{wait}, n)}
 	}
-	for _, test := range []struct {
-		name   string
-		change func(*ledger.Fare)
-		want   []Measure
+
+	for name, test := range map[string]struct {
+		tenants int
+		was, is fare
+		want    Measure
 	}{
-		{
-			"chance", func(f *ledger.Fare) { f.Unsuccessful, f.Calls, f.Wait = 7, 80, 4*time.Second },
-			nil,
-		},
-		{"more jobs", func(f *ledger.Fare) { f.Jobs, f.Unsuccessful, f.Calls = 120, 12, 180 }, nil},
-		{"failures", func(f *ledger.Fare) { f.Unsuccessful = 12 }, []Measure{Failures}},
-		{"calls", func(f *ledger.Fare) { f.Calls = 120 }, []Measure{Calls}},
-		{"calls that save jobs", func(f *ledger.Fare) { f.Calls, f.Unsuccessful = 120, 0 }, nil},
-		{"evictions", func(f *ledger.Fare) { f.Evicted = 1 }, []Measure{Evictions}},
-		{"waits", func(f *ledger.Fare) { f.Wait = 9 * time.Second }, []Measure{Waits}},
-		{"silence", func(f *ledger.Fare) { f.Reports = 0 }, []Measure{Reports}},
-		{"nothing left to report", func(f *ledger.Fare) { f.Reports, f.Wasted = 0, 0 }, nil},
-		{"another tenant", func(f *ledger.Fare) { f.Tenant, f.Calls = "globex", 900 }, nil},
+		"failures":           {1, failed(4, 40), failed(12, 40), Failures},
+		"failures by chance": {1, failed(4, 40), failed(7, 40), ""},
+		"more jobs":          {1, failed(4, 40), failed(12, 120), ""},
+		"the only job":       {1, failed(0, 1), failed(1, 1), Failures},
+		"most of a few jobs": {1, failed(0, 3), failed(2, 3), Failures},
+		"one of a few jobs":  {1, failed(0, 3), failed(1, 3), ""},
+		"one job of each":    {8, failed(0, 3), failed(1, 3), Failures},
+
+		"rejections":           {1, rejected(0, 40), rejected(4, 40), Rejections},
+		"rejections by chance": {1, rejected(20, 40), rejected(24, 40), ""},
+		"nothing accepted":     {1, rejected(0, 2), rejected(2, 2), Rejections},
+		"even fewer accepted":  {1, rejected(80, 100), rejected(95, 100), Rejections},
+
+		"evicted failures": {1, fare{}, fare{EvictedFailures: jobs(1)}, EvictedFailures},
+		"evicted results":  {1, fare{}, fare{EvictedResults: jobs(1)}, EvictedResults},
+
+		"calls":                {1, fare{Calls: 60}, fare{Calls: 120}, Calls},
+		"calls by chance":      {1, fare{Calls: 60}, fare{Calls: 80}, ""},
+		"calls that save jobs": {1, fare{Calls: 60, Unsuccessful: jobs(4)}, fare{Calls: 120}, ""},
+
+		"waits":           {1, waited(20, time.Second), waited(20, 9*time.Second), Waits},
+		"waits by chance": {1, waited(20, time.Second), waited(20, 5*time.Second), ""},
+		"many waits":      {8, waited(20, time.Second), waited(20, 5*time.Second), Waits},
+
+		"silence":           {1, fare{Wasted: 9, Reports: 6}, fare{Wasted: 9}, Reports},
+		"nothing to report": {1, fare{Wasted: 9, Reports: 6}, fare{}, ""},
 	} {
-		is := was
-		test.change(&is)
-		var got []Measure
-		for _, d := range Worse([]ledger.Fare{was}, []ledger.Fare{is}, true) {
-			got = append(got, d.Measure)
+		var got Measure
+		for _, d := range Worse(alike(test.tenants, test.was), alike(test.tenants, test.is)) {
+			got += d.Measure
 		}
-		if !slices.Equal(got, test.want) {
-			t.Errorf("%s: got %v, want %v", test.name, got, test.want)
+		if got != test.want {
+			t.Errorf("%s: got %q, want %q", name, got, test.want)
 		}
 	}
 }
 
-func TestIntentionCoversOnlyItsTenantsAndMeasure(t *testing.T) {
-	list,
-		err := ParseIntentions("# a comment\n\nwaits | backlog, short | Backlogs leave a slot free.\n")
-	if err != nil || len(list) != 1 {
-		t.Fatalf("got %v, %v", list, err)
-	}
-	covers := func(m Measure, traits ...string) bool {
-		return list[0].Covers(Difference{Measure: m, New: ledger.Fare{Traits: traits}})
-	}
-	if !covers(Waits, "mail", "short", "backlog") || covers(Waits, "short") ||
-		covers(Calls, "short", "backlog") {
-		t.Errorf("%+v covers the wrong differences", list[0])
-	}
-
-	for _, bad := range []string{"waits | backlog", "speed | backlog | A reason.", "waits |  | "} {
-		if _, err := ParseIntentions(bad); err == nil {
-			t.Errorf("%q was accepted", bad)
-		}
-	}
-}
-
-func TestIntendedDifferencesAreInTheChangelog(t *testing.T) {
-	text, err := os.ReadFile("../../docs/reference/changelog.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	changelog := strings.Join(strings.Fields(string(text)), " ")
-	for _, in := range intentions(t) {
-		if !strings.Contains(changelog, in.Reason) {
-			t.Errorf("the changelog does not say: %s", in.Reason)
-		}
+func TestWorseComparesOnlyTheTenantsOfBothRuns(t *testing.T) {
+	after := alike(3, ledger.Fare{})
+	after[0].Calls = 900
+	if got := Worse(alike(3, ledger.Fare{})[1:], after); got != nil {
+		t.Errorf("got %v, want no difference", got)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -18,11 +19,15 @@ import (
 var (
 	oldBinary = flag.String("compare.old", "", "the old binary; the last release by default")
 	newBinary = flag.String("compare.new", "", "the new binary; this tree by default")
+	intended  = flag.String("compare.intended", "intended.txt", "the list of intended differences")
+	only      = flag.String("compare.only", "", "play only these plans, such as seed-3,outage-1")
 	timed     = flag.Bool("compare.timed", false,
-		"also compare waits, and check promises about time")
-	seeds = users.Seeds{1, 3}
-	days  users.Seeds // none by default, because only their waits can differ
+		"also compare health summaries, and check promises about time")
+	seeds, days users.Seeds
 )
+
+// samplePlans are played unless a flag selects others. They all run at once.
+const samplePlans = "seed-1,seed-3,steady-2,outage-1"
 
 // stalledMax is the time for which a busy machine may stop the users. Beyond it, their jobs meet
 // different troubles in each cluster.
@@ -34,8 +39,8 @@ const rounds = 3
 
 func TestMain(m *testing.M) {
 	flag.Var(&seeds, "compare.seeds", "the seeds to play, such as 3,10-20")
-	flag.Var(&days, "compare.days", "the seeds of the steady days to play")
-	harness.SetParallel(2) // seeds, each with three clusters that mostly wait
+	flag.Var(&days, "compare.days", "the seeds of the steady, outage and crowded days to play")
+	harness.SetParallel(4) // plans, whose clusters mostly wait
 	os.Exit(harness.Main(m, nil))
 }
 
@@ -50,46 +55,88 @@ func TestNoTenantFaresWorse(t *testing.T) {
 		b.New = harness.Binary(t)
 	}
 
-	for _, seed := range seeds {
-		t.Run(fmt.Sprint("seed-", seed), func(t *testing.T) {
-			t.Logf("to repeat: make compare SEEDS=%d DAYS=", seed)
-			comparePlan(t, func() *users.Plan { return users.Generate(seed) }, b)
-		})
-	}
-	for _, seed := range days {
-		t.Run(fmt.Sprint("day-", seed), func(t *testing.T) {
-			t.Logf("to repeat: make compare SEEDS= DAYS=%d", seed)
-			comparePlan(t, func() *users.Plan { return users.SteadyDay(seed) }, b)
+	// A machine can bear only two plans with many replicas or with a disk to fill.
+	heavy := make(chan struct{}, 2)
+	list := intentions(t)
+	for _, name := range selectedPlans(list) {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := comparison{name, b, list}
+			if site := c.plan(t).Site; replicated(site) || site.DiskBytes > 0 {
+				heavy <- struct{}{}
+				defer func() { <-heavy }()
+			}
+			c.run(t)
 		})
 	}
 }
 
-// comparePlan reports the findings that recur in every round. Each cluster gets its own copy of the
-// plan from generate.
-func comparePlan(t *testing.T, generate func() *users.Plan, b testbed.Binaries) {
-	t.Parallel()
-	plan := generate()
-	t.Log(plan)
-	b.OldFirst = plan.Seed%2 == 0
+func replicated(site users.Site) bool { return site.Cells[users.CellA] > 1 }
 
-	found := round(t, generate, b)
+// selectedPlans returns the names of the plans that the flags select.
+func selectedPlans(list []Intention) []string {
+	if *only != "" {
+		return strings.Split(*only, ",")
+	}
+	if len(seeds)+len(days) == 0 {
+		return strings.Split(samplePlans, ",")
+	}
+
+	var names []string
+	for _, seed := range seeds {
+		names = append(names, fmt.Sprint("seed-", seed))
+	}
+	for _, seed := range days {
+		for _, kind := range []string{"steady-", "outage-", "crowded-"} {
+			names = append(names, fmt.Sprint(kind, seed))
+		}
+	}
+	for _, in := range list {
+		if !slices.Contains(names, in.Example) {
+			names = append(names, in.Example)
+		}
+	}
+	return names
+}
+
+// A comparison plays one plan on two releases.
+type comparison struct {
+	name       string
+	binaries   testbed.Binaries
+	intentions []Intention
+}
+
+// plan returns a new copy, because clusters must not share one.
+func (c comparison) plan(t *testing.T) *users.Plan {
+	t.Helper()
+	plan, err := planNamed(c.name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return plan
+}
+
+// run reports the findings that recur in every round.
+func (c comparison) run(t *testing.T) {
+	t.Logf("to repeat: make compare ARGS=-compare.only=%s\n%v", c.name, c.plan(t))
+
+	found := c.round(t)
 	for n := 1; n < rounds && len(found) > 0; n++ {
-		t.Log("playing the seed again, to tell these findings from chance:")
+		t.Log("playing the plan again, to tell these findings from chance:")
 		for _, f := range found {
 			t.Log(f.text)
 		}
-		again := round(t, generate, b)
-		found = slices.DeleteFunc(found, func(f finding) bool {
-			return !slices.ContainsFunc(again, f.same)
+		found = slices.DeleteFunc(c.round(t), func(f finding) bool {
+			return !slices.ContainsFunc(found, f.same)
 		})
 	}
 
 	for _, f := range found {
-		t.Errorf("seed %d, in each of %d rounds: %s", plan.Seed, rounds, f.text)
+		t.Errorf("%s, in each of %d rounds: %s", c.name, rounds, f.text)
 	}
 }
 
-// A finding is a difference from the old cluster, or a broken promise.
+// A finding is a difference from the old cluster, a broken promise or an unused intention.
 type finding struct {
 	// subject is the same whenever the finding recurs.
 	subject, text string
@@ -101,36 +148,54 @@ func newFinding(cluster, subject string, details fmt.Stringer) finding {
 
 func (f finding) same(o finding) bool { return f.subject == o.subject }
 
-// round plays a seed on the three clusters, and returns the findings that are not intended. The
-// clusters run at the same time, so that a busy machine slows them alike.
-func round(t *testing.T, generate func() *users.Plan, b testbed.Binaries) []finding {
+// round plays the plan once, and returns the findings that are not intended. The clusters run at
+// the same time, so that a busy machine slows them alike.
+func (c comparison) round(t *testing.T) []finding {
 	var before, after, mixed outcome
 	var clusters sync.WaitGroup
-	clusters.Go(func() { before = play(t, "old", generate(), testbed.Binaries{Old: b.Old}) })
-	clusters.Go(func() { after = play(t, "new", generate(), testbed.Binaries{New: b.New}) })
-	clusters.Go(func() { mixed = play(t, "mixed", generate(), b) })
+	b := c.binaries
+	clusters.Go(func() { before = c.play(t, "old", testbed.Binaries{Old: b.Old}) })
+	clusters.Go(func() { after = c.play(t, "new", testbed.Binaries{New: b.New}) })
+	if plan := c.plan(t); replicated(plan.Site) {
+		both := testbed.Binaries{Old: b.Old, New: b.New, OldFirst: plan.Seed%2 == 0}
+		clusters.Go(func() { mixed = c.play(t, "mixed", both) })
+	}
 	clusters.Wait()
 
-	findings, intended := slices.Concat(after.breaches, mixed.breaches), intentions(t)
-	add := func(cluster string, d Difference) {
-		f := newFinding(cluster, d.New.Tenant+" "+string(d.Measure), d)
-		if i := slices.IndexFunc(intended, func(in Intention) bool { return in.Covers(d) }); i >= 0 {
-			t.Logf("intended: %s. %s", f.text, intended[i].Reason)
+	// A mixed cluster may behave like either release.
+	inNew, belowNew := Worse(before.fares, after.fares), Worse(after.fares, mixed.fares)
+	inMixed := slices.DeleteFunc(Worse(before.fares, mixed.fares), func(d Difference) bool {
+		return !slices.ContainsFunc(belowNew, func(o Difference) bool {
+			return o.Subject() == d.Subject()
+		})
+	})
+	findings := slices.Concat(after.breaches, mixed.breaches,
+		c.unintended(t, "new", inNew), c.unintended(t, "mixed", inMixed))
+
+	if before.fares == nil || after.fares == nil {
+		return findings // a cluster was skipped or stalled, so no line could excuse anything
+	}
+	for _, in := range Unused(c.intentions, c.name, slices.Concat(inNew, inMixed)) {
+		text := fmt.Sprintf("line %d of %s excuses nothing: correct or delete it", in.Line, *intended)
+		findings = append(findings, finding{text, text})
+	}
+	return findings
+}
+
+// unintended returns a finding for each difference that no intention covers.
+func (c comparison) unintended(t *testing.T, cluster string, differences []Difference) []finding {
+	var findings []finding
+	for _, d := range differences {
+		if d.Measure == Reports && !*timed {
+			continue // a busy machine has problems of its own to report
+		}
+
+		f := newFinding(cluster, d.Subject(), d)
+		i := slices.IndexFunc(c.intentions, func(in Intention) bool { return in.Covers(d) })
+		if i >= 0 {
+			t.Logf("intended: %s. %s", f.text, c.intentions[i].Reason)
 		} else {
 			findings = append(findings, f)
-		}
-	}
-	for _, d := range Worse(before.fares, after.fares, *timed) {
-		add("new", d)
-	}
-
-	// A mixed cluster may behave like either release.
-	belowNew := Worse(after.fares, mixed.fares, *timed)
-	for _, d := range Worse(before.fares, mixed.fares, *timed) {
-		if slices.ContainsFunc(belowNew, func(o Difference) bool {
-			return o.Measure == d.Measure && o.New.Tenant == d.New.Tenant
-		}) {
-			add("mixed", d)
 		}
 	}
 	return findings
@@ -142,15 +207,17 @@ type outcome struct {
 	breaches []finding
 }
 
-// play plays a seed on one cluster and checks its promises.
-func play(t *testing.T, name string, plan *users.Plan, b testbed.Binaries) (o outcome) {
+// play plays the plan on one cluster and checks its promises.
+func (c comparison) play(t *testing.T, name string, b testbed.Binaries) (o outcome) {
 	t.Run(name, func(t *testing.T) {
+		plan := c.plan(t)
 		history, err := users.Run(t.Context(), plan, testbed.Start(t, plan.Site, b), *timed)
 		if err != nil {
 			t.Fatal(err)
 		}
 		if history.Stalled <= stalledMax {
 			o.fares = ledger.Fares(history)
+			t.Log(summary(o.fares))
 		} else {
 			report := t.Logf
 			if *timed {
@@ -176,15 +243,29 @@ func play(t *testing.T, name string, plan *users.Plan, b testbed.Binaries) (o ou
 	return o
 }
 
+// summary describes each kind of tenant, to show the differences within the margins too.
+func summary(fares []ledger.Fare) string {
+	var s strings.Builder
+	for _, p := range groups(fares) {
+		fmt.Fprintf(&s, "\n%v: %d jobs wait %v", p, p.jobs(), p.waits())
+		for _, m := range measures() {
+			if n := p.sum(m.count); n > 0 {
+				fmt.Fprintf(&s, ", %d %s", n, m)
+			}
+		}
+	}
+	return s.String()
+}
+
 func intentions(t *testing.T) []Intention {
 	t.Helper()
-	text, err := os.ReadFile("intended.txt")
+	text, err := os.ReadFile(*intended)
 	if err != nil {
 		t.Fatal(err)
 	}
 	list, err := ParseIntentions(string(text))
 	if err != nil {
-		t.Fatalf("intended.txt: %v", err)
+		t.Fatalf("%s: %v", *intended, err)
 	}
 	return list
 }

@@ -291,8 +291,8 @@ func TestFares(t *testing.T) {
 	d.Reports = []Report{{Problems: []Problem{{Names: []string{"mail"}}}}, {}}
 
 	want := Fare{
-		Tenant: "acme", Jobs: 3, Unsuccessful: 2, Calls: 4, Wasted: 3, Evicted: 1, Wait: 6 * second,
-		Reports: 1,
+		Tenant: "acme", Jobs: 3, Unsuccessful: Tally{2: 2}, EvictedFailures: Tally{2: 1},
+		Calls: 4, Wasted: 3, Waits: Waits{6 * second}, Reports: 1,
 	}
 	if got := Fares(d.History); fmt.Sprint(got) != fmt.Sprint([]Fare{want}) {
 		t.Errorf("got %+v, want %+v", got, want)

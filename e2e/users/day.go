@@ -7,44 +7,49 @@ import (
 	"github.com/fairlead/fairlead/e2e/ledger"
 )
 
-// SteadyDay returns the plan of a day without a flood or a fault. Its tenants keep most slots busy,
-// and the first of them has over half of the work.
-func SteadyDay(seed uint64) *Plan {
-	g := &generator{dice: newDice(seed, 0), plan: &Plan{Seed: seed}}
-	g.plan.Site = Site{Cells: map[string]int{CellA: 3}}
-	g.slots = rotate(seed, 16, 8, 4)
-	g.plan.workers = []int{g.slots / 2, g.slots / 2}
+// A day is a plan in which tenants compete for one resource: slots, a provider or a disk. No machine
+// fails, so two runs of a day differ little, and a comparison of releases sees a small change.
 
-	load := float64(g.slots*g.count(75, 88)) / 100
-	dominant := load * float64(g.count(55, 80)) / 100
-	g.addSteadyTenant(1, "dominant", dominant)
-
-	others := g.count(4, 10)
-	for range others {
-		g.addSteadyTenant(2, "small", (load-dominant)/float64(others))
+// newDay returns the generator of a day on one replica.
+func newDay(seed uint64, slots int) *generator {
+	plan := &Plan{
+		Seed: seed, Site: Site{Cells: map[string]int{CellA: 1}},
+		workers: []int{slots / 2, slots / 2},
 	}
-	return g.plan
+	return &generator{dice: newDice(seed, 0), plan: plan, slots: slots}
 }
 
-// addSteadyTenant adds a tenant whose jobs arrive at random, and keep some slots busy on average.
-func (g *generator) addSteadyTenant(cohort int, size string, slots float64) {
-	const run = 0.4 // seconds, on average
-
+// addDayTenant adds a tenant that has no jobs yet.
+func (g *generator) addDayTenant(cohort int, cell string, traits ...string) *tenant {
 	t := &tenant{cohort: cohort}
 	t.Name = fmt.Sprintf("tenant-%02d", len(g.plan.tenants)+1)
-	t.Cell = CellA
+	t.Cell = cell
 	t.Weight = 1
-	t.Traits = []string{"steady day", size}
+	t.Traits = traits
 
-	for at := g.seconds(0, 2); at < Length; {
-		g.jobs++
-		o := &order{work: work{steps: 1, stepTime: g.seconds(run/2, 3*run/2)}}
-		o.Request = ledger.Request{
-			Name: fmt.Sprintf("job-%04d", g.jobs), Tenant: t.Name, Operation: ordinaryOperations()[0],
-			Attempts: 3, BackoffMax: time.Second,
-		}
-		t.waves = append(t.waves, wave{at: at, orders: []*order{o}})
-		at += time.Duration(g.ExpFloat64() * run / slots * float64(time.Second))
-	}
 	g.plan.tenants = append(g.plan.tenants, t)
+	return t
+}
+
+// dayOrder returns the model of a job that succeeds after the given time.
+func dayOrder(runTime time.Duration) order {
+	return order{
+		Request: ledger.Request{
+			Operation: ordinaryOperations()[0], Attempts: 3, BackoffMax: time.Second,
+		},
+		work: work{steps: 1, stepTime: runTime},
+	}
+}
+
+// addDayWave lets the tenant submit copies of the model in one call.
+func (g *generator) addDayWave(t *tenant, at time.Duration, copies int, model order) {
+	w := wave{at: at}
+	for range copies {
+		g.jobs++
+		o := model
+		o.Name = fmt.Sprintf("job-%04d", g.jobs)
+		o.Tenant = t.Name
+		w.orders = append(w.orders, &o)
+	}
+	t.waves = append(t.waves, w)
 }

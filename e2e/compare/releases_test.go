@@ -29,9 +29,13 @@ var (
 // samplePlans are played unless a flag selects others. They all run at once.
 const samplePlans = "seed-1,seed-3,steady-2,outage-1"
 
-// stalledMax is the time for which a busy machine may stop the users. Beyond it, their jobs meet
-// different troubles in each cluster.
-const stalledMax = 10 * time.Second
+const (
+	// stalledMax is the time for which a busy machine may stop the users. Beyond it, their jobs meet
+	// different troubles in each cluster.
+	stalledMax = 10 * time.Second
+	// waitsStalledMax is the same for waits, because a backlog outlasts the stall that caused it.
+	waitsStalledMax = 2 * time.Second
+)
 
 // rounds is how often in a row a finding must occur. Each further round is played only while some
 // finding has occurred in all earlier ones.
@@ -162,6 +166,13 @@ func (c comparison) round(t *testing.T) []finding {
 	}
 	clusters.Wait()
 
+	if before.fares == nil || after.fares == nil {
+		if breaches := slices.Concat(after.breaches, mixed.breaches); len(breaches) > 0 {
+			return breaches
+		}
+		t.Skip("the releases were not compared, because a cluster stalled or did not start")
+	}
+
 	// A mixed cluster may behave like either release.
 	inNew, belowNew := Worse(before.fares, after.fares), Worse(after.fares, mixed.fares)
 	inMixed := slices.DeleteFunc(Worse(before.fares, mixed.fares), func(d Difference) bool {
@@ -170,11 +181,8 @@ func (c comparison) round(t *testing.T) []finding {
 		})
 	})
 	findings := slices.Concat(after.breaches, mixed.breaches,
-		c.unintended(t, "new", inNew), c.unintended(t, "mixed", inMixed))
+		c.unintended(t, "new", after, inNew), c.unintended(t, "mixed", mixed, inMixed))
 
-	if before.fares == nil || after.fares == nil {
-		return findings // a cluster was skipped or stalled, so no line could excuse anything
-	}
 	for _, in := range Unused(c.intentions, c.name, slices.Concat(inNew, inMixed)) {
 		text := fmt.Sprintf("line %d of %s excuses nothing: correct or delete it", in.Line, *intended)
 		findings = append(findings, finding{text, text})
@@ -183,11 +191,14 @@ func (c comparison) round(t *testing.T) []finding {
 }
 
 // unintended returns a finding for each difference that no intention covers.
-func (c comparison) unintended(t *testing.T, cluster string, differences []Difference) []finding {
+func (c comparison) unintended(
+	t *testing.T, cluster string, o outcome, differences []Difference,
+) []finding {
 	var findings []finding
 	for _, d := range differences {
-		if d.Measure == Reports && !*timed {
-			continue // a busy machine has problems of its own to report
+		if !*timed && (d.Measure == Reports || d.Measure == Waits && o.stalled > waitsStalledMax) {
+			t.Logf("ignored, because the machine may be the cause: %v", d)
+			continue
 		}
 
 		f := newFinding(cluster, d.Subject(), d)
@@ -205,6 +216,7 @@ func (c comparison) unintended(t *testing.T, cluster string, differences []Diffe
 type outcome struct {
 	fares    []ledger.Fare
 	breaches []finding
+	stalled  time.Duration
 }
 
 // play plays the plan on one cluster and checks its promises.
@@ -215,6 +227,8 @@ func (c comparison) play(t *testing.T, name string, b testbed.Binaries) (o outco
 		if err != nil {
 			t.Fatal(err)
 		}
+
+		o.stalled = history.Stalled
 		if history.Stalled <= stalledMax {
 			o.fares = ledger.Fares(history)
 			t.Log(summary(o.fares))

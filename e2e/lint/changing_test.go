@@ -21,10 +21,10 @@ func TestEverydayChanges(t *testing.T) {
 	}
 	sources := handWritten(t, root)
 	sections := strings.Split(readText(t, root, "docs/internals/common-changes.md"), "\n## ")[1:]
-	if len(sections) != 3 {
-		t.Fatalf("%d sections, want 3", len(sections))
+	if len(sections) != 4 {
+		t.Fatalf("%d sections, want 4", len(sections))
 	}
-	heading := regexp.MustCompile("^(.*): (\\d+) files\n\nExample: `(\\w+)`")
+	heading := regexp.MustCompile("^(.*): (\\d+) files\n\nExample: `([\\w.]+)`")
 	row := regexp.MustCompile("(?m)^\\| `(.*?)` \\|")
 	for _, section := range sections {
 		head := heading.FindStringSubmatch(section)

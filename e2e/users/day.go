@@ -43,13 +43,18 @@ func dayOrder(runTime time.Duration) order {
 
 // addDayWave lets the tenant submit copies of the model in one call.
 func (g *generator) addDayWave(t *tenant, at time.Duration, copies int, model order) {
-	w := wave{at: at}
+	t.waves = append(t.waves, wave{at: at, orders: g.dayOrders(t, copies, model)})
+}
+
+// dayOrders returns copies of the model, each with its own name.
+func (g *generator) dayOrders(t *tenant, copies int, model order) []*order {
+	var orders []*order
 	for range copies {
 		g.jobs++
 		o := model
 		o.Name = fmt.Sprintf("job-%04d", g.jobs)
 		o.Tenant = t.Name
-		w.orders = append(w.orders, &o)
+		orders = append(orders, &o)
 	}
-	t.waves = append(t.waves, w)
+	return orders
 }

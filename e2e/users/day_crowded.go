@@ -11,8 +11,8 @@ const (
 )
 
 // CrowdedDay returns the plan of a day on which a cell's disk cannot hold everything. Small tenants
-// keep results, a neighbor's failed jobs take almost half of the allowance, and then backlogs grow
-// until the cell rejects them.
+// keep results, a neighbor's failed jobs take almost half of the allowance, and then its backlog
+// grows until the cell rejects it.
 func CrowdedDay(seed uint64) *Plan {
 	g := newDay(seed, 16)
 	g.plan.Site.Cells[CellB] = 1
@@ -23,29 +23,31 @@ func CrowdedDay(seed uint64) *Plan {
 	tenants := g.count(1, 3)
 	for range tenants {
 		t := g.addDayTenant(1, CellB, "crowded day", "keeps results")
-		for at := time.Second; at < Length; at += 3 * time.Second {
-			g.addDayWave(t, at, 24/tenants, small)
-		}
+		g.addDayWave(t, time.Second, 360/tenants, small)
 	}
 
-	failing := dayOrder(time.Millisecond)
-	failing.mishap = givesUp
-	failing.mishaps = always
-	g.addLargeJobs(g.addDayTenant(2, CellB, "crowded day", "keeps failed jobs"),
-		time.Second, g.count(114, 122), failing)
-
-	waiting := dayOrder(time.Millisecond)
-	waiting.Operation = opOrphan
-	for range 2 {
-		g.addLargeJobs(g.addDayTenant(3, CellB, "crowded day", "backlog"), Length/2, 84, waiting)
-	}
+	g.addCrowdingTenant()
 	return g.plan
 }
 
-// addLargeJobs lets the tenant submit about the given size of payloads, at 8 MiB per second.
-func (g *generator) addLargeJobs(t *tenant, begin time.Duration, mebibytes int, model order) {
-	model.PayloadBytes = largePayloadBytes
-	for i := range mebibytes / 2 {
-		g.addDayWave(t, begin+time.Duration(i)*time.Second/4, 2<<20/largePayloadBytes, model)
+// addCrowdingTenant adds the neighbor. It submits everything in one call and cancels its backlog
+// afterward, so that the disk fills however slow the machine is.
+func (g *generator) addCrowdingTenant() {
+	const jobsPerMiB = 1 << 20 / largePayloadBytes
+
+	t := g.addDayTenant(2, CellB, "crowded day", "keeps failed jobs")
+	t.Weight = 4 // for a larger backlog
+
+	job := dayOrder(time.Millisecond)
+	job.PayloadBytes = largePayloadBytes
+	job.mishap = givesUp
+	job.mishaps = always
+	failing := g.dayOrders(t, g.count(118, 122)*jobsPerMiB, job)
+
+	job.Delay = time.Hour
+	backlog := g.dayOrders(t, 170*jobsPerMiB, job)
+
+	t.waves = []wave{
+		{at: 10 * time.Second, orders: append(failing, backlog...), purgeAfter: 10 * time.Second},
 	}
 }

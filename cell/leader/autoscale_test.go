@@ -8,6 +8,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/tenancy"
+	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
 // autoscaledCell has workers of one slot, whose number follows the wanted slots.
@@ -88,6 +89,7 @@ func (c *autoscaledCell) checkSLOs(streams []*stream) {
 }
 
 func TestAutoscalerServesSteadyTenants(t *testing.T) {
+	testenv.NeedFull(t, "it plays six long scenes")
 	for name, day := range map[string]struct {
 		slots        int
 		large, small float64

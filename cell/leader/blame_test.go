@@ -67,6 +67,7 @@ type blameScene struct {
 }
 
 func TestBlameFollowsTheTruth(t *testing.T) {
+	testenv.NeedFull(t, "it plays many incidents")
 	var named, wrong, single, unsteady int
 	for seed := *blameSeed; seed < *blameSeed+*blameScenes; seed++ {
 		s := runBlameScene(t, seed)

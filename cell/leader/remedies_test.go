@@ -20,6 +20,7 @@ import (
 // TestRemediesShortenWaits plays each generated scene twice. In one of the runs, an operator does
 // what the accounts say, and knows nothing else about the scene.
 func TestRemediesShortenWaits(t *testing.T) {
+	testenv.NeedFull(t, "it plays many incidents")
 	const diagnosed, looks, between = 45 * time.Second, 4, 20 * time.Second
 
 	applied := map[cause.Reason]int{}

@@ -20,6 +20,7 @@ import (
 const firstUseTenantsMax = "_FIRST_USE_TENANTS_MAX=150"
 
 func TestFirstUseInDev(t *testing.T) {
+	testenv.NeedFull(t, "it starts a second server")
 	t.Parallel()
 	s := harness.NewServer(t, harness.Config{Env: []string{"FAIRLEAD_DEV" + firstUseTenantsMax}})
 	s.Start()

@@ -11,11 +11,13 @@ import (
 	"github.com/fairlead/fairlead/dataplane/worker"
 	"github.com/fairlead/fairlead/e2e/harness"
 	"github.com/fairlead/fairlead/e2e/simulated"
+	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
 // One tenant floods the workers, and 19 others submit a job now and then. The limits are on time,
 // so the test never uses the wall clock.
 func TestQuietTenantsHardlyWait(t *testing.T) {
+	testenv.NeedFull(t, "it floods two clusters")
 	t.Parallel()
 	const waitMax, betterMin = 50 * time.Millisecond, 5
 

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/fairlead/fairlead/e2e/harness"
+	"github.com/fairlead/fairlead/e2e/testenv"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
@@ -131,6 +132,7 @@ func (s *payloadServer) job(operation string) *pb.Job {
 
 // A single server finds damaged payloads in each of its files, while it runs and when it starts.
 func TestDamagedPayloadCostsOnlyItsJob(t *testing.T) {
+	testenv.NeedFull(t, "it restarts a server several times")
 	t.Parallel()
 	const size = 8 << 10
 	s := startPayloadServer(t, "")

@@ -10,12 +10,14 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/dataplane/client"
+	"github.com/fairlead/fairlead/e2e/testenv"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // A server accepts every option of a job, a job batch and a schedule. Each SDK's part reads the
 // declarations, so that a new option fails until it has a sample.
 func TestEveryOptionIsAccepted(t *testing.T) {
+	testenv.NeedFull(t, "it starts a server for each SDK")
 	t.Parallel()
 	inEachLanguage(t, func(t *testing.T, language string) {
 		receiver := httptest.NewServer(http.NotFoundHandler())

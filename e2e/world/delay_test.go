@@ -257,6 +257,7 @@ func incidents() []delaySituation {
 // Every command and page that explains a delay prints an account from one of these responses.
 // delay.txtar in e2e/commands checks what the commands print.
 func TestEveryViewGivesTheSameAccountOfADelay(t *testing.T) {
+	skipInSampleUnlessRace(t)
 	t.Parallel()
 	for _, s := range slices.Concat(ownDelays(), incidents()) {
 		t.Run(s.name, func(t *testing.T) {

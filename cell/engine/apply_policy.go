@@ -59,7 +59,7 @@ func (s *State) setPolicy(t *Tenant, p *tenancy.TenantPolicy) {
 	t.Policy = *p
 	t.Policy.PlanSchedules = s.directory.internPlanSchedules(p.PlanSchedules)
 	s.enroll(t)
-	if kept := startsKept(t); kept != len(t.starts.at) {
+	if kept := s.startsKept(t); kept != len(t.starts.at) {
 		t.starts.keep(kept)
 	}
 }
@@ -68,6 +68,16 @@ func (s *State) applyLimits(f *LimitsFact) Result {
 	if err := f.Limits.Validate(); err != nil {
 		return Result{Err: err}
 	}
+
+	resized := s.limits.KeepStarts != f.Limits.KeepStarts
 	s.limits = f.Limits
+	if resized {
+		for _, t := range s.directory.tenants { // order-free: tenants are independent
+			if len(t.starts.at) > 0 {
+				s.touchTenant(t)
+				t.starts.keep(s.startsKept(t))
+			}
+		}
+	}
 	return Result{}
 }

@@ -178,8 +178,10 @@ func (c *checker) tenants() {
 		if o := t.Policy.Organization; o != "" && s.directory.organizations[o] == nil {
 			c.fault("tenant %q is of organization %q, which has no record", id, o)
 		}
-		if n := len(t.starts.at); n > startsKept(t) || n < startsKept(t) && t.starts.first != 0 {
-			c.fault("tenant %q remembers %d starts from %d on, of at most %d", id, n, t.starts.first, startsKept(t))
+		n, kept := len(t.starts.at), s.startsKept(t)
+		if n > kept || n < kept && t.starts.first != 0 {
+			c.fault("tenant %q remembers %d starts from %d on, of at most %d",
+				id, n, t.starts.first, kept)
 		}
 		keys += len(t.concurrency)
 		c.estimates(t)

@@ -89,6 +89,8 @@ func goldenFacts() map[string]engine.Fact {
 	level9Limits.FailedBytesSpared = 14
 	level10Limits := level9Limits
 	level10Limits.EvictByTenant = true
+	startsLimits := level10Limits
+	startsLimits.KeepStarts = true
 	retained := withGoldenLinks(budgeted)
 	retained.Retry.FailedRetentionSeconds = 39
 	lease := engine.Lease{
@@ -189,6 +191,7 @@ func goldenFacts() map[string]engine.Fact {
 		"limits-level8":            &engine.LimitsFact{Limits: level8Limits},
 		"limits-level9":            &engine.LimitsFact{Limits: level9Limits},
 		"limits-level10":           &engine.LimitsFact{Limits: level10Limits},
+		"limits-level10-starts":    &engine.LimitsFact{Limits: startsLimits},
 		"post-level7": &engine.PostFact{
 			ID: id, Attempt: 36, Error: "e", WakeAt: 37, Throttled: true, Ran: 9, Brief: true,
 		},
@@ -397,7 +400,7 @@ func goldenLaneFacts(policy tenancy.TenantPolicy) map[string]engine.Fact {
 func goldenWholeOf(facts map[string]engine.Fact, name string) string {
 	kind, _, _ := strings.Cut(name, "-")
 	for _, suffix := range []string{
-		"-level10", "-level9", "-level8", "-allowances-level7",
+		"-level10-starts", "-level10", "-level9", "-level8", "-allowances-level7",
 		"-level7", "-plan-level6", "-history-level6", "-level6", "-budgeted",
 		"-linked", "-sidelined",
 		"-packed", "-encrypted", "-metered", "-paused", "-resumed", "-limited", "-brief", "-routed",

@@ -82,7 +82,7 @@ func (s *State) inherit(l *Lane, in *inherited, thousandths int32) {
 	t.Account = got
 	t.Usage = t.Usage.Merged(in.usage)
 	s.mergeSpending(t, in.spending)
-	if kept := startsKept(t); kept > 0 {
+	if kept := s.startsKept(t); kept > 0 {
 		t.starts = starts{at: union(t.starts.list(), in.starts)}
 		t.starts.keep(kept)
 	}

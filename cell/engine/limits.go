@@ -69,6 +69,9 @@ type Limits struct {
 	// EvictByTenant protects the finished jobs of small tenants: see evictshare.go. The leader sets
 	// it from cell.Level10 on.
 	EvictByTenant bool
+	// KeepStarts keeps the start times that a tenant's whole start rate needs while a migration
+	// halves it. The leader sets it from cell.Level10 on.
+	KeepStarts bool
 }
 
 // Unlimited is the value of a size limit that is left to the allowances.

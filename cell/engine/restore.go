@@ -207,8 +207,9 @@ func (rs *restorer) tenant(r *tenantRecord) {
 	case t.Account != cell.TenantAccount{} || len(t.starts.at) > 0 || len(t.estimates) > 0:
 		rs.contradiction("tenant %q has accounts twice", r.tenant)
 		return
-	case len(r.starts) > startsKept(t):
-		rs.contradiction("tenant %q has %d starts of at most %d", r.tenant, len(r.starts), startsKept(t))
+	case len(r.starts) > rs.state.startsKept(t):
+		rs.contradiction("tenant %q has %d starts of at most %d", r.tenant, len(r.starts),
+			rs.state.startsKept(t))
 		return
 	}
 	t.Account, t.starts.at, t.Usage = r.account, r.starts, r.usage

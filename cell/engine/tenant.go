@@ -94,7 +94,7 @@ func (t *Tenant) Estimates(yield func(cell.Operation, cell.Estimate) bool) {
 func (s *State) recordStart(t *Tenant) {
 	if t.Policy.Starts.Jobs > 0 {
 		s.touchTenant(t)
-		t.starts.add(s.time, startsKept(t))
+		t.starts.add(s.time, s.startsKept(t))
 	}
 }
 
@@ -119,7 +119,13 @@ func (s *State) Tenants() []*Tenant {
 }
 
 // startsKept returns the number of start times to keep for the tenant.
-func startsKept(t *Tenant) int { return int(min(max(0, t.Policy.Starts.Jobs), tenancy.StartsMax)) }
+func (s *State) startsKept(t *Tenant) int {
+	jobs := min(max(0, t.Policy.Starts.Jobs), tenancy.StartsMax)
+	if jobs > 0 && s.limits.KeepStarts {
+		jobs = 2*jobs + 1 // the policy may be the smaller half of an odd rate
+	}
+	return int(min(jobs, tenancy.StartsMax))
+}
 
 // starts holds a tenant's recent start times. It becomes a ring buffer once full.
 type starts struct {

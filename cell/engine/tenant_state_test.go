@@ -167,6 +167,20 @@ func TestStarts(t *testing.T) {
 	want(10, 11)
 	rate(0)
 	want()
+
+	// From level 10, a rate that a migration halves for a while loses no start. The level is raised
+	// when the ring has wrapped around.
+	rate(3)
+	run(100, 101, 102, 103)
+	limits := x.s.Limits()
+	limits.KeepStarts = true
+	x.must(&engine.LimitsFact{Limits: limits})
+	run(104)
+	want(101, 102, 103, 104)
+
+	rate(1)
+	rate(3)
+	want(102, 103, 104)
 }
 
 // Cost estimates learn only from handlers that finished. The least recently seen operation is

@@ -1,8 +1,11 @@
 package leader
 
 import (
+	"slices"
+
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/sched"
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
@@ -85,6 +88,12 @@ func (cs *callSealer) prepareTenantPolicy(
 	if err := cs.core.sched.SetTenant(*p); err != nil {
 		return nil, engine.Result{Err: err}, true
 	}
+
+	// The scheduler keeps only as many start times as the old rate needed.
+	if t := cs.core.state.Tenant(p.Tenant); t != nil && p.Starts.Jobs > t.Policy.Starts.Jobs {
+		cs.core.sched.Restore(sched.Saved{Tenant: p.Tenant, Starts: slices.Values(t.Starts())})
+	}
+
 	cs.budgets.prepareResets(p)
 	d.tenants[p.Tenant] = struct{}{}
 	return &engine.PolicyFact{Policy: *p}, engine.Result{}, true

@@ -123,15 +123,20 @@ func (a *audit) heard(r Run) bool {
 	if r.Ending == Killed || r.Overtaken {
 		return false
 	}
-	if j := a.byID[r.ID]; a.RealTime && j != nil {
-		if v := j.lastView(); v.Losses > 0 || !v.State.Final() || j.mayBeRetried() {
-			return false
-		}
+
+	// A job's count of lost leases is complete once it has finished for good.
+	j := a.byID[r.ID]
+	lossless := j != nil && j.lastView().Losses == 0 && j.lastView().State.Final() &&
+		!j.mayBeRetried()
+	if a.RealTime && j != nil && !lossless {
+		return false
 	}
 
+	// A fault that concerns every worker excuses only the jobs that it has cost a lease.
 	held := Span{r.Begin, a.arrival(r.End)}
 	return !slices.ContainsFunc(a.Disturbances, func(d Disturbance) bool {
-		return d.LosesLeases && (d.Worker == "" || d.Worker == r.Worker) && d.overlaps(held)
+		struck := d.Worker == r.Worker || d.Worker == "" && (!lossless || j.mayBeCancelled())
+		return d.LosesLeases && struck && d.overlaps(held)
 	})
 }
 

@@ -1,7 +1,6 @@
 package ledger
 
 import (
-	"cmp"
 	"slices"
 	"time"
 )
@@ -22,7 +21,7 @@ const (
 func (r Run) failed() bool { return r.Ending == Erred || r.Ending == TimedOut }
 
 func checkAttemptsLimited(a *audit) {
-	for _, j := range a.kept {
+	for _, j := range a.all {
 		if slices.ContainsFunc(j.Retries, func(c Call) bool { return c.Effect == Unknown }) {
 			continue // its lives cannot be told apart
 		}
@@ -64,10 +63,51 @@ func checkLife(a *audit, j *Job, life []Run) {
 	}
 }
 
+// checkAtMostOnce accepts no fault as an excuse.
+func checkAtMostOnce(a *audit) {
+	for _, j := range a.all {
+		if !j.AtMostOnce || len(j.Runs) == 0 {
+			continue
+		}
+
+		allowed := 1
+		for _, r := range j.Runs {
+			if r.Ending == Snoozed || r.Ending == Yielded {
+				allowed++
+			}
+		}
+		for _, retry := range j.Retries {
+			if retry.Effect != NotApplied {
+				allowed++
+			}
+		}
+		a.expect(len(j.Runs) <= allowed, j, "The job ran %d times.", len(j.Runs))
+	}
+}
+
+func checkLeasesKept(a *audit) {
+	for _, j := range a.kept {
+		v := j.lastView()
+		life := Span{j.submitted(), v.End}
+		if v.State == Succeeded {
+			life.End = j.lastEnd()
+		}
+
+		disturbed := slices.ContainsFunc(a.Disturbances, func(d Disturbance) bool {
+			return !d.Graceful && d.overlaps(life) && (d.Tenant == "" || d.Tenant == j.Tenant)
+		})
+		stopped := j.AtMostOnce && j.hasRun(Interrupted) // which the manual calls a lost worker
+		if !disturbed && !stopped {
+			a.expect(v.Losses == 0, j, "The job lost %d leases without a fault.", v.Losses)
+		}
+	}
+}
+
 // mayCount reports whether the cell may count the run as a failure.
 func mayCount(j *Job, r Run) bool {
 	overdue := j.Timeout > 0 && r.length() >= j.Timeout
-	return r.failed() || r.Ending == Fatal || r.Ending == Throttled || overdue
+	stopped := j.AtMostOnce && r.Ending == Interrupted
+	return r.failed() || r.Ending == Fatal || r.Ending == Throttled || overdue || stopped
 }
 
 func checkAttemptsGranted(a *audit) {
@@ -86,7 +126,9 @@ func checkAttemptsGranted(a *audit) {
 		lives := j.lives()
 		unsure := slices.ContainsFunc(j.Retries, func(c Call) bool { return c.Effect == Unknown })
 		if j.outcome() == Failed && !unsure {
-			a.expect(a.exhausted(j, lives[len(lives)-1]), j, "The job failed with attempts left.")
+			lost := j.AtMostOnce && j.lastView().Losses > 0
+			a.expect(lost || a.exhausted(j, lives[len(lives)-1]), j,
+				"The job failed with attempts left.")
 		}
 	}
 }
@@ -185,45 +227,6 @@ func (a *audit) healthy(jobs []*Job, rejected Run) bool {
 	return successes > rejections && a.calm(jobs[0].Tenant, Span{recent.Begin, rejected.End})
 }
 
-// outageRejections in a row, of enough different jobs, show beyond doubt that a tenant's
-// destination is throttling.
-const outageRejections = 16
-
-func checkOutageSurvived(a *audit) {
-	for _, jobs := range groups(a.kept, func(j *Job) string { return within(j, j.Operation) }) {
-		runs := startsOf(jobs)
-		slices.SortStableFunc(runs, func(x, y start) int { return cmp.Compare(x.End, y.End) })
-
-		var outage []start
-		for _, s := range runs {
-			if s.Ending != Throttled || s.advanced() ||
-				!a.calm(s.Tenant, Span{s.Begin, a.arrival(s.End)}) {
-				outage = nil
-				continue
-			}
-			outage = slices.DeleteFunc(outage, func(o start) bool {
-				return !a.calm(s.Tenant, Span{o.Begin, s.End})
-			})
-
-			// Only rejections that the cell had heard of are evidence.
-			known := slices.DeleteFunc(slices.Clone(outage), func(o start) bool {
-				return o.End > s.End-a.Grace/10
-			})
-			different := map[*Job]bool{}
-			for _, o := range known {
-				different[o.job] = true
-			}
-			if j := s.job; len(known) >= outageRejections && len(different) >= evidenceJobs &&
-				j.Deadline == 0 {
-				a.expect(s.End < j.lastEnd() || j.outcome() != Failed, j,
-					"Attempt %d failed the job after %d rejections of its tenant in a row.",
-					s.Attempt, len(known))
-			}
-			outage = append(outage, s)
-		}
-	}
-}
-
 func checkResumed(a *audit) {
 	for _, j := range a.kept {
 		for i, r := range j.Runs {
@@ -247,8 +250,8 @@ func checkResumed(a *audit) {
 // durableCursor returns the lowest cursor that can be stored at the given time, if that was least
 // before the run.
 func (a *audit) durableCursor(j *Job, r Run, at time.Duration, least int) int {
-	if a.TightDisk {
-		return 0 // a cell without space rejects checkpoints, and the handler goes on
+	if a.diskFull(j.Tenant, r.Span) {
+		return least // a cell without space rejects checkpoints, and the handler goes on
 	}
 	for _, c := range r.Checkpoints {
 		// A worker that has lost its lease is not told that its checkpoint was dropped. One that is

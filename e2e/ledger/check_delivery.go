@@ -17,13 +17,18 @@ func (a *audit) replaced(j *Job) bool {
 }
 
 // mayBeGone reports whether the cell may have dropped the job by the given time, provided that it
-// finished. Failed jobs are the subject of checkRetained.
+// finished. Whose jobs a full cell may evict is the subject of checkRetained.
 func (a *audit) mayBeGone(j *Job, at time.Duration) bool {
+	return a.outlived(j, at) || a.crowded(j.Tenant, at)
+}
+
+// outlived reports whether the job's retention may have ended by the given time.
+func (a *audit) outlived(j *Job, at time.Duration) bool {
 	finished := j.submitted()
 	if len(j.Runs) > 0 && !j.mayBeCancelled() {
 		finished = j.Runs[0].Begin
 	}
-	return a.TightDisk || a.replaced(j) || j.Retention > 0 && at+a.Skew >= finished+j.Retention
+	return a.replaced(j) || j.Retention > 0 && at+a.Skew >= finished+j.Retention
 }
 
 // mayEndUnrun reports whether the job has a reason to finish without a run.
@@ -221,35 +226,6 @@ func checkForgotten(a *audit) {
 		if j.Retention > 0 && finished < Forever && !j.mayBeCancelled() &&
 			v.Begin > a.arrival(a.arrival(finished)+j.Retention+a.Skew+sweepDelayMax) {
 			a.expect(!v.State.Final(), j, "The job has outlasted its retention.")
-		}
-	}
-}
-
-// failedBytesMax is a size of failed jobs that is far below the smallest allowance of a cell.
-const failedBytesMax = 24 << 20
-
-func checkRetained(a *audit) {
-	failed := slices.DeleteFunc(slices.Clone(a.kept), func(j *Job) bool {
-		return !a.endsInFailure(j)
-	})
-	bytes := 0
-	for _, j := range failed {
-		bytes += j.PayloadBytes
-	}
-	for _, j := range failed {
-		if bytes > failedBytesMax || j.Retention > 0 || j.UniqueKey != "" {
-			continue
-		}
-		v := j.lastView()
-		a.expect(v.State != Missing && v.Payload != "", j, "The failed job or its payload is gone.")
-	}
-	for _, j := range a.kept {
-		for i, retry := range j.Retries {
-			if i == 0 && retry.Effect == NotApplied && !retry.Limited &&
-				a.calm(j.Tenant, retry.Span) &&
-				!a.paused(j.Tenant, retry.Span) && !a.TightDisk {
-				a.expect(false, j, "The retry was rejected with %s.", retry.Reason)
-			}
 		}
 	}
 }

@@ -27,7 +27,7 @@ func (a *audit) unhindered(j *Job, during Span) bool {
 func (a *audit) slots(operation string, at time.Duration) int {
 	n := 0
 	for _, s := range a.Shifts {
-		if s.contains(at) && slices.Contains(s.Operations, operation) {
+		if s.contains(at) && s.offers(operation) {
 			n += s.Slots
 		}
 	}
@@ -52,7 +52,7 @@ const (
 	sampleEvery = 100 * time.Millisecond
 )
 
-func checkFloor(a *audit) {
+func checkLastSlot(a *audit) {
 	starts := startsOf(a.all)
 	for _, j := range a.kept {
 		if j.Background || len(j.Runs) == 0 || !a.free(j) {

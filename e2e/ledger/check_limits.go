@@ -37,7 +37,7 @@ func (a *audit) users(b Budget) [][]*Job {
 	})
 }
 
-// migrating reports whether the tenant's limits may have been divided between two cells.
+// migrating reports whether a migration of the tenant was under way during the period.
 func (a *audit) migrating(tenant string, during Span) bool {
 	return slices.ContainsFunc(a.Moves, func(m Move) bool {
 		return m.Tenant == tenant && m.overlaps(during)
@@ -68,12 +68,21 @@ func checkOverlap(a *audit, jobs []*Job, limit int, what string) {
 		// A job that was stopped gives up its place before its handler returns.
 		stopped := s.Ending == Interrupted || s.Ending == TimedOut ||
 			mayApply(s.job.Cancellations, Span{0, s.End})
-		if stopped || !a.heard(s.Run) || a.migrating(s.Tenant, s.Span) {
+		if stopped || !a.heard(s.Run) {
 			continue
 		}
 		running = append(slices.DeleteFunc(running, func(o start) bool { return o.End <= s.Begin }),
 			s)
-		a.expect(len(running) <= limit, s.job, "%d jobs ran at %s, but %s allows %d.",
+
+		// Running jobs move with their tenant, but their part of a shared budget stays behind. They
+		// do not count for another tenant's start.
+		carried := 0
+		for _, o := range running {
+			if o.Tenant != s.Tenant && a.migrating(o.Tenant, o.Span) {
+				carried++
+			}
+		}
+		a.expect(len(running)-carried <= limit, s.job, "%d jobs ran at %s, but %s allows %d.",
 			len(running), seconds(s.Begin), what, limit)
 	}
 }
@@ -204,26 +213,50 @@ func checkAdmitted(a *audit) {
 	for _, j := range a.all {
 		t := a.Tenants[j.Tenant]
 		for _, s := range j.Submissions {
-			if s.Altered || a.TightDisk || a.paused(j.Tenant, s.Span) || !a.cellCalm(t, s.Span) {
+			if s.Altered || a.paused(j.Tenant, s.Span) || !a.cellCalm(t, s.Span) {
 				continue
 			}
-			excused := s.Limited && a.mayBeLimited(t, s) || s.Reason == "EARLIER_JOB_REJECTED"
+			excused := s.Limited && a.mayBeLimited(t, s) || a.lacksSpace(j.Tenant, s.Call) ||
+				s.Reason == "EARLIER_JOB_REJECTED" && a.followsRejection(j, s)
 			a.expect(s.Effect == Applied || excused, j,
 				"The submission at %s failed.", seconds(s.Begin))
 		}
 	}
 }
 
-// mayBeLimited reports whether the tenant may have reached a limit of its own.
-func (a *audit) mayBeLimited(t *Tenant, s Submission) bool {
-	earlier := countFunc(a.byTenant[t.Name], func(j *Job) bool {
-		return j.mayExist() && j.submitted() <= s.End
+// followsRejection reports whether the same request had an earlier job of the sequence or
+// unique key that was rejected.
+func (a *audit) followsRejection(j *Job, s Submission) bool {
+	ordered := j.Sequence+j.UniqueKey != ""
+	return ordered && slices.ContainsFunc(a.byTenant[j.Tenant], func(o *Job) bool {
+		return o.Name < j.Name && o.Sequence == j.Sequence && o.UniqueKey == j.UniqueKey &&
+			slices.ContainsFunc(o.Submissions, func(earlier Submission) bool {
+				return earlier.Span == s.Span && earlier.Effect != Applied
+			})
 	})
-	if a.moved(t.Name, s.End) {
-		earlier = earlier*2 + t.Quota/2 // each class gets half of what is left
-	}
-	reached := func(limit int) bool { return limit > 0 && earlier >= limit }
-	return reached(t.Quota) || reached(t.BacklogMax) || reached(t.SubmitRate)
+}
+
+// mayBeLimited reports whether the tenant may have been at a limit of its own.
+func (a *audit) mayBeLimited(t *Tenant, s Submission) bool {
+	earlier := slices.DeleteFunc(slices.Clone(a.byTenant[t.Name]), func(j *Job) bool {
+		return !j.mayExist() || j.submitted() > s.End
+	})
+
+	// A webhook stays in the backlog after its job, and a job that did not succeed may have waited
+	// long after its last run.
+	backlog := countFunc(earlier, func(j *Job) bool {
+		return j.Webhook || j.outcome() != Succeeded || a.arrival(j.lastEnd()) >= s.Begin
+	})
+
+	// Since some job, the tenant has used its rate and half of its burst.
+	tooFast := t.SubmitRate > 0 && slices.ContainsFunc(earlier, func(first *Job) bool {
+		since := countFunc(earlier, func(j *Job) bool { return j.submitted() >= first.submitted() })
+		period := time.Second + s.Begin - first.acceptedBy()
+		return float64(since) >= float64(t.SubmitRate)*period.Seconds() ||
+			!a.cellCalm(t, Span{first.submitted(), s.Begin}) && since >= t.SubmitRate
+	})
+	return tooFast || t.Quota > 0 && len(earlier) >= t.Quota ||
+		t.BacklogMax > 0 && backlog >= t.BacklogMax
 }
 
 // cellCalm is calm, but ignores the faults of other cells and of workers.

@@ -112,7 +112,7 @@ func checkMoved(a *audit) {
 		if a.Tenants[m.Tenant].Deletion != nil {
 			continue
 		}
-		a.expect(m.Ended || a.TightDisk && m.Obstacle != "", nil,
+		a.expect(m.Ended, nil,
 			"The migration of %s to %s is still %s: %s", m.Tenant, m.Target, m.State, m.Obstacle)
 		a.expect(!m.Ended || m.Got == m.Want, nil,
 			"The migration of %s to %s is %s, but the tenant is in %q.",

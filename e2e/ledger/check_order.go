@@ -156,7 +156,7 @@ func checkScheduled(a *audit) {
 			a.expect(s.Deleted.Effect != Applied || f.FireTime <= s.Deleted.End+a.Skew, nil,
 				"Schedule %s fired at %s, after it was deleted.", s.Name, seconds(f.FireTime))
 		}
-		if s.Created.Effect != Applied || a.Tenants[s.Tenant].Deletion != nil || a.TightDisk {
+		if s.Created.Effect != Applied || a.Tenants[s.Tenant].Deletion != nil {
 			continue
 		}
 

@@ -22,8 +22,8 @@ type Conditions struct {
 	// RealTime is set if the cluster shares a machine's CPU with unknown programs, so that a lease
 	// can expire although the users broke nothing.
 	RealTime bool
-	// TightDisk is set if a cell may evict finished jobs for lack of space.
-	TightDisk bool
+	// SmallCell names the cell whose disk the users can fill, if there is one.
+	SmallCell string
 }
 
 // History is the record of one run.

@@ -26,7 +26,7 @@ type draft struct {
 func newDraft() draft {
 	d := draft{History: NewHistory(Conditions{Seed: 7, Grace: second, Timed: true})}
 	for _, name := range []string{"acme", "globex"} {
-		d.Tenants[name] = &Tenant{Name: name, Weight: 1}
+		d.Tenants[name] = &Tenant{Name: name, Cell: "cell", Weight: 1}
 	}
 	d.Shifts = []Shift{{Span: Span{0, Forever}, Slots: 8, Operations: []string{"mail"}}}
 	d.acme, d.job = d.Tenants["acme"], d.add("acme", 0.5, at(1, 2))
@@ -93,7 +93,7 @@ var breaches = map[string]func(draft){
 	},
 	"listed": func(d draft) { d.acme.Listed = []string{} },
 	"retained": func(d draft) {
-		d.TightDisk = true
+		d.fillDisk()
 		end(d.job, Missing, Fatal)
 	},
 	"forgotten": func(d draft) { d.job.Retention = time.Minute },
@@ -197,15 +197,26 @@ var breaches = map[string]func(draft){
 		}
 		d.readHealth(Problem{Kind: "throttled", Names: []string{"another"}})
 	},
-	"moved":   func(d draft) { d.Moves = []Move{{Tenant: "acme", State: "seeding"}} },
-	Durable:   probed(Durable),
-	Unchanged: probed(Unchanged),
-	Selective: probed(Selective),
-	BackedOff: probed(BackedOff),
-	Private:   probed(Private),
-	Discreet:  probed(Discreet),
-	Encrypted: probed(Encrypted),
-	Erased:    func(d draft) { d.acme.Deletion = new(applied(9)) },
+	"moved": func(d draft) { d.Moves = []Move{{Tenant: "acme", State: "seeding"}} },
+	"at-most-once": func(d draft) {
+		d.job.AtMostOnce = true
+		end(d.job, Succeeded, Killed, Returned)
+	},
+	"leases-kept": func(d draft) {
+		d.Disturbances = []Disturbance{{Span: at(1, 9), Graceful: true}}
+		d.job.Views[0].Losses = 1
+	},
+	Matched:    probed(Matched),
+	Configured: probed(Configured),
+	Accounted:  probed(Accounted),
+	Durable:    probed(Durable),
+	Unchanged:  probed(Unchanged),
+	Selective:  probed(Selective),
+	BackedOff:  probed(BackedOff),
+	Private:    probed(Private),
+	Discreet:   probed(Discreet),
+	Encrypted:  probed(Encrypted),
+	Erased:     func(d draft) { d.acme.Deletion = new(applied(9)) },
 }
 
 func TestBrokenPromisesAreFound(t *testing.T) {

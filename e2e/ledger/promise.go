@@ -18,14 +18,17 @@ type Promise struct {
 
 // The promises that only a [Probe] can test.
 const (
-	Durable   = "durable"
-	Unchanged = "unchanged"
-	Selective = "selective"
-	BackedOff = "backed-off"
-	Private   = "private"
-	Discreet  = "discreet"
-	Encrypted = "encrypted"
-	Erased    = "erased"
+	Durable    = "durable"
+	Unchanged  = "unchanged"
+	Selective  = "selective"
+	BackedOff  = "backed-off"
+	Private    = "private"
+	Discreet   = "discreet"
+	Encrypted  = "encrypted"
+	Erased     = "erased"
+	Matched    = "matched"
+	Configured = "configured"
+	Accounted  = "accounted"
 )
 
 const (
@@ -38,6 +41,7 @@ const (
 	offboard   = "tenants/offboarding.md"
 	rateLimits = "tenants/rate-limits.md"
 	priority   = "develop/priority.md"
+	workers    = "develop/workers.md"
 	runbooks   = "operate/troubleshooting.md"
 )
 
@@ -74,7 +78,7 @@ func Promises() []Promise {
 		},
 		{
 			Name: "retained", Page: failedJobs, check: checkRetained, Unreleased: true,
-			Text: "A failed job is kept with its payload, and can be retried.",
+			Text: "A full cell evicts from large tenants, and keeps failed jobs for a retry.",
 		},
 		{
 			Name: "forgotten", Page: failedJobs, check: checkForgotten, Timed: true,
@@ -95,6 +99,14 @@ func Promises() []Promise {
 		{
 			Name: "attempts-granted", Page: guarantees, check: checkAttemptsGranted,
 			Text: "Only a job's own failures use up its attempts.",
+		},
+		{
+			Name: "at-most-once", Page: retries, check: checkAtMostOnce,
+			Text: "An at-most-once job runs again only if its handler or a user asks for that.",
+		},
+		{
+			Name: "leases-kept", Page: workers, check: checkLeasesKept, Timed: true,
+			Text: "A healthy worker loses no lease, even when it shuts down.",
 		},
 		{
 			Name: "advancing", Page: longJobs, check: checkAdvancing, Unreleased: true,
@@ -178,7 +190,7 @@ func Promises() []Promise {
 		},
 		{
 			Name: "floor", Page: guarantees, check: checkFloor, Timed: true, Unreleased: true,
-			Text: "A small tenant waits neither for large tenants nor beside an idle slot.",
+			Text: "A flood leaves the others their usual slots, and a small tenant does not wait.",
 		},
 		{
 			Name: "prompt", Page: retries, check: checkPrompt, Timed: true,
@@ -207,7 +219,7 @@ func Promises() []Promise {
 		},
 		{
 			Name: Unchanged, Page: guarantees,
-			Text: "A failover, a restart or a migration changes nothing about a job.",
+			Text: "Failovers, restarts and moves keep the state, and a restore has the backup's.",
 		},
 		{
 			Name: Selective, Page: failedJobs,
@@ -216,6 +228,18 @@ func Promises() []Promise {
 		{
 			Name: BackedOff, Page: retries,
 			Text: "The backoff before a retry starts at its minimum and doubles up to its maximum.",
+		},
+		{
+			Name: Matched, Page: workers,
+			Text: "A worker gets the jobs that it offers to run, and no other.",
+		},
+		{
+			Name: Configured, Page: "tenants/plans.md",
+			Text: "A tenant has its overrides, or else its plan's settings, until they are changed.",
+		},
+		{
+			Name: Accounted, Page: "tenants/cost.md",
+			Text: "The cost report and the audit log say what tenants and operators did.",
 		},
 		{
 			Name: Private, Page: guarantees,

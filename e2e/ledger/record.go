@@ -1,6 +1,10 @@
 package ledger
 
-import "time"
+import (
+	"slices"
+	"strings"
+	"time"
+)
 
 // A Span is a period. All times in a ledger count from the start of the run, on the users' clock.
 type Span struct{ Begin, End time.Duration }
@@ -73,6 +77,8 @@ type View struct {
 	Losses   int     // attempts whose lease expired
 	Calls    float64 // the usage of that resource
 	Error    string
+	// Dropped is set if the response said that the payload or the result is no longer kept.
+	Dropped bool
 }
 
 // Ending is how a handler's run ended.
@@ -139,6 +145,7 @@ type Request struct {
 	PayloadBytes      int
 	Background        bool // the batch class
 	Attempts          int
+	AtMostOnce        bool
 	BackoffMax        time.Duration
 	Timeout           time.Duration // 0 for the default
 	Delay, Deadline   time.Duration // from the submission
@@ -248,6 +255,9 @@ type Move struct {
 	Want, Got              string // the cell in which the tenant should be at the end, and is
 	// Obstacle is the reason for which it was held, or the checks that it failed.
 	Obstacle string
+	// Shadowed is a period in which the copy was complete and no class had switched, if the operator
+	// waited there.
+	Shadowed Span
 }
 
 // A Disturbance is a fault or a change that the users made, until the cluster has had time to
@@ -261,6 +271,10 @@ type Disturbance struct {
 	Tenant string
 	// LosesLeases is set if a worker may have lost its jobs or their outcomes.
 	LosesLeases bool
+	// Graceful is set if a worker started or stopped in an orderly way.
+	Graceful bool
+	// FillsDisk is set if other files took the free space of Cell.
+	FillsDisk bool
 	// Outage is the period in which Cell could not serve at all, if there was one.
 	Outage Span
 }
@@ -293,5 +307,12 @@ type Shift struct {
 	Span
 	Worker     string
 	Slots      int
-	Operations []string
+	Operations []string // names, or prefixes that end with *
+}
+
+func (s Shift) offers(operation string) bool {
+	return slices.ContainsFunc(s.Operations, func(offer string) bool {
+		prefix, isPrefix := strings.CutSuffix(offer, "*")
+		return offer == operation || isPrefix && strings.HasPrefix(operation, prefix)
+	})
 }

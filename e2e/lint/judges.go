@@ -15,6 +15,8 @@ func judgeImports() map[string][]string {
 			"io",
 			"log/slog", "math/rand/v2", "net", "net/http", "runtime", "strconv", "sync/atomic",
 			"google.golang.org/protobuf/proto",
+			"google.golang.org/protobuf/reflect/protoreflect",
+			"google.golang.org/protobuf/reflect/protoregistry",
 			"google.golang.org/protobuf/types/known/durationpb",
 			module + "/cell", module + "/dataplane/client", module + "/dataplane/worker",
 			module + "/" + pb, module + "/" + rpc, module + "/proto/webhook",

@@ -17,6 +17,8 @@ type Cluster interface {
 	// Break chooses the machines for a fault, calls await, and then causes the fault. It returns
 	// nil if this cluster cannot have the fault.
 	Break(f Fault, await func()) (repair func())
+	// BackUp takes a backup. The function that it returns replaces the tenants' state with it.
+	BackUp() (restore func(tenants []string) error, err error)
 	// Search reports which of the texts occur among the bytes on the cells' disks.
 	Search(texts []string) map[string]bool
 	// SetClocks puts the clock of every agent ahead of the users'. It needs simulated time.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -58,7 +59,8 @@ func (r *run) hire(ctx context.Context) *crew {
 	}
 	for i, slots := range r.plan.workers {
 		c.supervisors.Go(func() {
-			supervise(i, slots, append(ordinaryOperations(), opPing, opTick))
+			supervise(i, slots, slices.Concat(ordinaryOperations(), []string{opPing, opTick},
+				r.plan.prefixes))
 		})
 	}
 	c.supervisors.Go(func() {
@@ -70,7 +72,7 @@ func (r *run) hire(ctx context.Context) *crew {
 	})
 
 	// The cells learn of the workers within a few seconds.
-	r.disturb(ledger.Disturbance{What: "the workers start"})(2 * time.Second)
+	r.disturb(ledger.Disturbance{What: "the workers start", Graceful: true})(2 * time.Second)
 	return c
 }
 
@@ -133,6 +135,26 @@ func (p *process) kill(recovery time.Duration) {
 	p.worker.Halt()
 	death := ledger.Disturbance{What: p.name + " dies", Worker: p.name, LosesLeases: true}
 	p.run.disturb(death)(recovery)
+}
+
+// deploy stops the worker in an orderly way, and its supervisor starts the next.
+func (p *process) deploy() {
+	d := ledger.Disturbance{What: p.name + " is replaced", Worker: p.name, Graceful: true}
+	p.run.disturb(d)(drainTimeout + machineRecovery)
+	p.drain()
+}
+
+// cutOff takes the worker's network away until wait returns. The worker goes on with its jobs,
+// while other workers get them too.
+func (p *process) cutOff(wait func()) {
+	d := ledger.Disturbance{What: p.name + " is cut off", Worker: p.name, LosesLeases: true}
+	defer p.run.disturb(d)(machineRecovery)
+
+	p.wire.cut()
+	wait()
+	if p.diedAt() == 0 {
+		p.wire.restore()
+	}
 }
 
 // diedAt returns 0 while the worker lives.

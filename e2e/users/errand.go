@@ -159,6 +159,36 @@ func (e *errand) with(key *pb.CreateKeyRequest) (_ *errand, created *pb.CreateKe
 	return &other, created
 }
 
+// dial returns a connection for the calls that the SDK lacks. The tenant may be empty.
+func (e *errand) dial(key client.Token, tenant string) *client.Conn {
+	cfg := e.config(key)
+	cfg.Tenant = tenant
+	return e.connect(cfg)
+}
+
+func (e *errand) connect(cfg client.Config) *client.Conn {
+	conn := got(client.Dial(cfg)).or(e)
+	e.roster.workers.Go(func() {
+		<-e.ctx.Done()
+		conn.Close()
+	})
+	return conn
+}
+
+// newKey creates an API key. The tenant is empty for a platform key.
+func (e *errand) newKey(tenant string, scopes ...pb.Scope) client.Token {
+	_, created := e.with(&pb.CreateKeyRequest{Tenant: tenant, Scopes: scopes})
+	return client.Token(created.GetSecret())
+}
+
+// subscribe gives the tenant a plan of the same name, with pairs of settings and values.
+func (e *errand) subscribe(settings ...string) *errand {
+	e.must(ensure(e.ctx, e.api.plans.CreatePlan,
+		&pb.CreatePlanRequest{Id: e.tenant, Settings: labels(settings...)}))
+	e.update(&pb.UpdateTenantRequest{Plan: &e.tenant})
+	return e
+}
+
 // update changes the tenant's settings, and waits until they apply.
 func (e *errand) update(settings *pb.UpdateTenantRequest) {
 	settings.Id = e.tenant

@@ -12,13 +12,43 @@ func HasErrand(promise string) bool {
 }
 
 // scripts returns every errand, with the promise that it checks.
-func scripts() []script {
+func scripts() []script { return append(lastingScripts(), briefScripts()...) }
+
+// lastingScripts returns the errands that wait for the upheaval.
+func lastingScripts() []script {
 	return []script{
-		{"describe", "intact", "", describeJobs},
 		{"preserve", ledger.Unchanged, resident, preserveJobs},
-		{"replicate", ledger.Durable, "", replicateWrites},
 		{"repeat", "idempotent", resident, repeatSubmissions},
 		{"retain", "retained", resident, retainJobs},
+		{"checkpoint", "resumed", resident, storeCheckpoints},
+		{"sequence", "in-sequence", resident, sequenceJobs},
+		{"exclude", "concurrency", resident, excludeJobs},
+		{"unique", "unique", resident, replaceJobs},
+		{"depend", "after", resident, dependOnJobs},
+		{"batch", "batched", resident, fillBatch},
+		{"catch-up", "scheduled", resident, catchUp},
+		{"allow", "paced", resident, spendAllowances},
+		{"cap", "concurrency", "", capRunningJobs},
+		{"ration", "quota", "", rationJobs},
+		{"pause", "paused", "", pauseJobs},
+
+		{"amend", ledger.Unchanged, resident, amendCopy},
+		{"divide", "moved", resident, useBothClasses},
+		{"outlast", "finished", resident, outlastUpheaval},
+		{"remind", "notified", resident, keepWebhooks},
+		{"continue", ledger.Selective, resident, continueBulk},
+		{"strand", "after", resident, retryStranded},
+		{"backfill", "scheduled", resident, backfillSchedule},
+		{"spend", "quota", "", spendRates},
+		{"subscribe", ledger.Configured, resident, changePlans},
+	}
+}
+
+// briefScripts returns the other errands.
+func briefScripts() []script {
+	return []script{
+		{"describe", "intact", "", describeJobs},
+		{"replicate", ledger.Durable, "", replicateWrites},
 		{"evict", "retained", "", evictJobs},
 		{"delay", "not-early", "", delayJobs},
 		{"expire", "stopped", "", expireJobs},
@@ -30,41 +60,40 @@ func scripts() []script {
 		{"postpone", "attempts-granted", "", postponeJobs},
 		{"back-off", ledger.BackedOff, "", backOff},
 		{"time-out", "timed-out", "", timeOut},
-		{"checkpoint", "resumed", resident, storeCheckpoints},
 		{"clear", "attempts-limited", "", clearFailures},
 		{"kill", "resumed", "", loseWorker},
 		{"fence", "one-outcome", "", fenceWorker},
 		{"drain", "attempts-granted", "", drainWorker},
+		{"once", "at-most-once", "", runOnce},
+		{"offer", ledger.Matched, "", offerOperations},
 
 		{"prioritize", "prioritized", "", prioritizeJobs},
-		{"sequence", "in-sequence", resident, sequenceJobs},
-		{"exclude", "concurrency", resident, excludeJobs},
-		{"unique", "unique", resident, replaceJobs},
-		{"depend", "after", resident, dependOnJobs},
-		{"batch", "batched", resident, fillBatch},
 		{"break-batch", "batched", "", breakBatches},
 		{"notify", "notified", "", deliverWebhooks},
 		{"schedule", "scheduled", "", manageSchedule},
 		{"overlap", "scheduled", "", overlapSchedules},
 		{"plan", "scheduled", "", followPlanSchedule},
-		{"catch-up", "scheduled", resident, catchUp},
 
 		{"pace", "paced", "", paceStarts},
 		{"connect", "concurrency", "", holdConnections},
-		{"allow", "paced", resident, spendAllowances},
 		{"meter", "metered", "", meterTokens},
-		{"cap", "concurrency", "", capRunningJobs},
-		{"ration", "quota", "", rationJobs},
 		{"admit", "quota", "", limitSubmissions},
-		{"pause", "paused", "", pauseJobs},
 		{"share", "shared", "", shareSlots},
 		{"reserve", "shared", "", reserveSlots},
 		{"yield", "shared", "", yieldSlot},
 		{"throttle", "outage-survived", "", surviveOutage},
 		{"flood", "floor", "", surviveFlood},
+		{"floor", "floor", "", keepFloor},
+		{"scatter", "outage-survived", "", surviveTogether},
+		{"turn", "prioritized", "", takeTurns},
+		{"restrict", "quota", "", restrictTenants},
+		{"apportion", "paced", "", shareBudget},
 
 		{"scope", ledger.Private, "", limitKeys},
 		{"snoop", ledger.Private, "", hideTenants},
+		{"survey", ledger.Private, "", surveyProcedures},
+		{"search", ledger.Selective, "", searchTenants},
+		{"account", ledger.Accounted, "", accountForWork},
 		{"offboard", ledger.Erased, "", eraseTenant},
 		{"encrypt", ledger.Encrypted, "", encryptData},
 		{"report", "reported", "", reportProblems},

@@ -74,6 +74,14 @@ func failJobs(e *errand) {
 	panicked.ends(ledger.Failed)
 	panicked.ran(2)
 
+	// A long history keeps its first and its last attempt.
+	policy := client.RetryPolicy{AttemptsMax: 12, DelayMin: pollEvery / 10, DelayMax: pollEvery / 10}
+	long := e.submit(client.Job{Retry: policy}, fail)
+	long.ends(ledger.Failed)
+	kept := long.history(slices.Repeat([]pb.AttemptOutcome{attemptFailed}, 10)...)
+	e.expect(strings.HasPrefix(kept[0].GetError(), "attempt 1:") &&
+		strings.HasPrefix(kept[9].GetError(), "attempt 12:"), "the history is %v", kept)
+
 	for _, keep := range []bool{false, true} {
 		j := e.submit(client.Job{KeepLog: keep}, leaveTraces(succeed))
 		j.ends(ledger.Succeeded)

@@ -109,19 +109,14 @@ func preserveJobs(e *errand) {
 	jobs[len(jobs)-1].cancel()
 	e.sleep(leaseDuration)
 
-	read := func(j *job) *pb.Job {
-		seen := j.get()
-		seen.Attempts = got(e.Attempts(e.ctx, j.ID)).or(e)
-		return seen
-	}
 	var before []*pb.Job
 	for _, j := range jobs {
-		before = append(before, read(j))
+		before = append(before, j.whole())
 	}
 
 	e.until(upheaval)
 	for i, j := range jobs {
-		after := read(j)
+		after := j.whole()
 		e.expect(proto.Equal(before[i], after), "a job changed from\n%.2000v\nto\n%.2000v",
 			before[i], after)
 	}

@@ -81,7 +81,7 @@ func holdConnections(e *errand) {
 
 // spendAllowances uses up budgets of a day, which outlast the upheaval and end by themselves.
 func spendAllowances(e *errand) {
-	e.staff("allow-tenant", "allow-reset")
+	e.staff("allow-tenant", "allow-reset", "allow-shared")
 	other := e.neighbor("other")
 	daily := e.budget("allow-tenant", "2/day per tenant unpaced", 1)
 	forgiven := e.budget("allow-reset", "2/day per tenant unpaced", 1)
@@ -94,8 +94,12 @@ func spendAllowances(e *errand) {
 	}
 	allSucceed(other.submitMany(2, daily)...)
 	waiting, reset := []*job{e.submit(daily), e.submit(shop("a"))}, e.submit(forgiven)
+	shared := e.submitMany(8, e.budget("allow-shared", "4/day unpaced", 1))
+	shared[0].visit(1)
+	e.sleep(2 * promptly)
 
 	e.until(upheaval)
+	between(e, "starts under a shared limit of 4", len(visitsOf(shared...)), 1, 4)
 	reset.waitsFor(pb.WaitReason_WAIT_REASON_BUDGET)
 	e.must(ensure(e.ctx, e.api.tenants.ResetQuota,
 		&pb.ResetQuotaRequest{Id: e.tenant, Budget: forgiven.Operation}))

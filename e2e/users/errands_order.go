@@ -3,11 +3,7 @@ package users
 import (
 	"context"
 	"errors"
-	"io"
 	"net/http"
-	"slices"
-	"strings"
-	"sync"
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
@@ -15,7 +11,7 @@ import (
 	"github.com/fairlead/fairlead/dataplane/worker"
 	"github.com/fairlead/fairlead/e2e/ledger"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
-	"github.com/fairlead/fairlead/proto/webhook"
+	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
 func prioritizeJobs(e *errand) {
@@ -127,11 +123,28 @@ func replaceJobs(e *errand) {
 	e.require(len(runs) == 1, "constant changes caused %d runs instead of one", len(runs))
 	e.onTime("the start during constant changes", runs[0].Begin, versions[0].sent+debounce.DelayMax)
 
+	// No earlier version starts after a replacement, whatever its state.
+	version := func(key string) client.Job {
+		return client.Job{UniqueKey: key, UniquePolicy: client.UniqueReplace}
+	}
+	release := make(chan struct{})
+	busy := e.submit(version("e"), func(ctx context.Context, task *worker.Task) error {
+		return errors.Join(holdUntil(release)(ctx, task), errFailure)
+	})
+	snoozed := e.submit(version("f"), returns(worker.Snooze(time.Hour)))
+	failed := e.submit(version("g"), giveUp)
+	e.sleep(pollEvery)
+	allSucceed(e.submit(version("e")), e.submit(version("f")), e.submit(version("g")))
+	close(release)
+	busy.ends(ledger.Cancelled)
+	snoozed.is(ledger.Cancelled)
+
 	keep := client.Job{UniqueKey: "d", Delay: time.Hour}
 	holder := e.submit(keep)
 	equal(e, "the job under the unique key", e.submit(keep).ID, holder.ID)
 	e.until(upheaval)
 	equal(e, "the job under the unique key", e.submit(keep).ID, holder.ID)
+	got(e.Retry(e.ctx, failed.ID)).rejected(e, client.ErrNotNow)
 	keep.Operation = second
 	e.expect(!e.submit(keep).Duplicate, "another operation cannot use the unique key")
 	holder.cancel()
@@ -178,6 +191,58 @@ func dependOnJobs(e *errand) {
 		j.ends(ledger.Cancelled)
 		j.ran(0)
 	}
+}
+
+// retryStranded recovers a chain of jobs after its first has failed.
+func retryStranded(e *errand) {
+	e.staff()
+	root := e.submit(client.Job{Delay: time.Second}, giveUp, take(time.Second))
+	child, unwanted := e.submit(after(root), take(time.Second)), e.submit(after(root))
+	grandchild := e.submit(after(child))
+	unwanted.cancel()
+	grandchild.ends(ledger.Cancelled)
+
+	// A result outlasts its retention while a job depends on it.
+	needed := e.submit(client.Job{Retention: time.Second}, take(time.Second))
+	reader := after(needed)
+	reader.Delay = 2 * day
+	e.submit(reader)
+	needed.ends(ledger.Succeeded)
+
+	e.until(upheaval)
+	e.expect(needed.is(ledger.Succeeded).GetResult() != nil, "a dependency's result is gone")
+	root.retry()
+	c := e.dial(e.keys[keyPlatform], e.tenant)
+	got(rpc.NewBulkServiceClient(c.HTTP, c.URL, c.Options...).StartBulk(e.ctx, &pb.StartBulkRequest{
+		Spec: &pb.BulkSpec{
+			Action: pb.BulkAction_BULK_ACTION_RETRY,
+			Filter: &pb.JobFilter{Stranded: true, Operation: e.name},
+		},
+	})).or(e)
+	grandchild.visit(1)
+	inOrder(root, child, grandchild)
+	unwanted.is(ledger.Cancelled)
+}
+
+// takeTurns submits jobs beside a backlog: everyday ones pass it, and an overflow job does not.
+func takeTurns(e *errand) {
+	const everyday = "turn-everyday"
+	e.work(worker.Config{Slots: 3, Prefetch: -1}, everyday)
+	greedy := e.neighbor("greedy")
+	greedy.update(quotas("jobs=1,per=day,overflow=sideline"))
+	allSucceed(greedy.submit(client.Job{}))
+	e.submitMany(60, client.Job{}, take(time.Second))[0].visit(1)
+	overflow := greedy.submit(client.Job{})
+
+	for _, spec := range []client.Job{{Operation: everyday}, {Class: cell.ClassBatch}} {
+		j := e.submit(spec)
+		e.onTime("the start beside the tenant's backlog", j.visit(1).Begin, j.sent)
+	}
+
+	e.sleep(promptly)
+	overflow.ran(0)
+	got(e.CancelAll(e.ctx, client.Filter{}, nil)).or(e)
+	overflow.ends(ledger.Succeeded)
 }
 
 // batchIs expects a batch's state, and its total, succeeded, failed and cancelled jobs.
@@ -229,6 +294,8 @@ func fillBatch(e *errand) {
 		e.onTime("the start after the batch", v.Begin, child.end(1))
 	}
 	onFailure.ends(ledger.Cancelled)
+	e.expect(e.try(parent.visit(1).task.Child(client.Job{})).err != nil,
+		"a child was accepted after its parent's attempt")
 	e.batchIs(id, pb.BatchState_BATCH_STATE_SUCCEEDED, [4]int64{4, 4, 0, 0})
 	hook.receives(1, `"batch.ended"`)
 	e.expect(got(e.CreateBatch(e.ctx, client.Batch{ID: id})).err != nil, "the batch reopened")
@@ -254,6 +321,13 @@ func breakBatches(e *errand) {
 	failed.retry()
 	failed.ends(ledger.Succeeded)
 	e.batchIs("failing", pb.BatchState_BATCH_STATE_SUCCEEDED, [4]int64{2, 2, 0, 0})
+	then.ran(1)
+
+	e.submit(create("awaited"), take(promptly))
+	got(e.CloseBatch(e.ctx, "awaited", client.Followers{})).or(e)
+	e.expect(e.DeleteBatch(e.ctx, "awaited") != nil, "an unfinished batch was deleted")
+	equal(e, "the state after a wait", got(e.WaitBatch(e.ctx, "awaited")).or(e).GetState(),
+		pb.BatchState_BATCH_STATE_SUCCEEDED)
 
 	member = create("unwanted")
 	member.Delay = time.Hour
@@ -269,71 +343,4 @@ func breakBatches(e *errand) {
 	unwanted[0].is(ledger.Missing)
 	outsider.is(ledger.Delayed)
 	slow.is(ledger.Succeeded)
-}
-
-// A hook is an errand's webhook receiver.
-type hook struct {
-	errand   *errand
-	callback client.Callback
-
-	mu     sync.Mutex
-	bodies []string
-	ids    map[string]bool
-}
-
-// receiver starts a receiver that responds with the statuses in turn, and then repeats the last.
-func (e *errand) receiver(statuses ...int) *hook {
-	const authorization = "Bearer of good news"
-	h := &hook{errand: e, ids: map[string]bool{}}
-	url := e.cluster.Serve(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		body, err := io.ReadAll(r.Body)
-		err = errors.Join(err, webhook.Verify(r.Header, webhookSecret, time.Now(), body))
-		e.expect(err == nil, "a webhook is not signed: %v", err)
-		equal(e, "the authorization", r.Header.Get("Authorization"), authorization)
-
-		h.mu.Lock()
-		defer h.mu.Unlock()
-		w.WriteHeader(statuses[min(len(h.bodies), len(statuses)-1)])
-		h.bodies, h.ids[r.Header.Get("Webhook-Id")] = append(h.bodies, string(body)), true
-	}))
-	h.callback = client.Callback{URL: url, Secret: webhookSecret, Authorization: authorization}
-	return h
-}
-
-func (h *hook) requests() []string {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return slices.Clone(h.bodies)
-}
-
-// receives waits for n deliveries of one event, which must contain the texts.
-func (h *hook) receives(n int, texts ...string) {
-	e := h.errand
-	e.within(patience, "the webhooks arrive", func() bool { return len(h.requests()) >= n })
-	for _, text := range texts {
-		e.expect(strings.Contains(h.requests()[0], text), "%s lacks %s", h.requests()[0], text)
-	}
-
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	equal(e, "deliveries and their IDs", [2]int{len(h.bodies), len(h.ids)}, [2]int{n, 1})
-}
-
-func deliverWebhooks(e *errand) {
-	flaky := e.receiver(http.StatusInternalServerError, http.StatusNotFound, http.StatusNoContent)
-	gone, onCancel := e.receiver(http.StatusGone), e.receiver(http.StatusOK)
-	onExpiry := e.receiver(http.StatusOK)
-	expiring := e.submit(client.Job{Callback: onExpiry.callback, DeadlineAfter: time.Second})
-	expiring.ends(ledger.Expired)
-	e.submit(client.Job{Callback: onCancel.callback}).cancel()
-
-	e.staff()
-	j := e.submit(client.Job{Callback: flaky.callback, Labels: labels("color", "red")},
-		fail, succeed)
-	e.submit(client.Job{Callback: gone.callback, Retry: tries(2)}, fail)
-	e.sleep(2 * leaseDuration)
-	flaky.receives(3, j.ID, `"succeeded"`, `"red"`, `"`+e.tenant+`"`)
-	gone.receives(1, `"failed"`, errFailure.Error())
-	onCancel.receives(1, `"cancelled"`)
-	onExpiry.receives(1, `"expired"`)
 }

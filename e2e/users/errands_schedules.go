@@ -67,6 +67,18 @@ func manageSchedule(e *errand) {
 	equal(e, "the schedule of an extra run",
 		extra.ends(ledger.Succeeded).GetLabels()[labelSchedule], "s")
 
+	// Berlin skips 02:30 on the first of these days, and has it twice on the second.
+	daily.Cron, daily.TimeZone = "30 2 * * *", "Europe/Berlin"
+	for date, want := range map[string]string{
+		"2040-03-25": "25 01:00, 26 00:30", "2040-10-28": "28 00:30, 29 01:30",
+	} {
+		daily.Start = got(time.Parse(time.DateOnly, date)).or(e)
+		next = got(e.UpdateSchedule(e.ctx, daily)).or(e).GetStatus().GetNextTimes()
+		e.require(len(next) > 1, "the next fire times are %v", next)
+		equal(e, "the fire times in UTC",
+			next[0].AsTime().Format("02 15:04, ")+next[1].AsTime().Format("02 15:04"), want)
+	}
+
 	e.must(e.DeleteSchedule(e.ctx, "s"))
 	got(e.GetSchedule(e.ctx, "s")).rejected(e, client.ErrNotFound)
 	single.ran(1)
@@ -92,6 +104,14 @@ func followPlanSchedule(e *errand) {
 
 	e.update(&pb.UpdateTenantRequest{Plan: &e.name})
 	equal(e, "the tenant of a plan's job", j.visit(2).task.Tenant, e.tenant)
+	e.expect(e.DeleteSchedule(e.ctx, "plan/s") != nil, "a tenant deleted its plan's schedule")
+
+	e.must(ensure(e.ctx, e.api.tenants.PauseTenant, &pb.PauseTenantRequest{Id: e.tenant}))
+	submitted := got(e.Count(e.ctx, client.Filter{})).or(e)
+	e.sleep(2 * promptly)
+	equal(e, "jobs of a paused tenant", got(e.Count(e.ctx, client.Filter{})).or(e), submitted)
+	e.must(ensure(e.ctx, e.api.tenants.ResumeTenant, &pb.ResumeTenantRequest{Id: e.tenant}))
+
 	e.update(&pb.UpdateTenantRequest{Plan: new("")})
 	runs := len(j.visits())
 	e.sleep(2 * promptly)
@@ -122,6 +142,37 @@ func overlapSchedules(e *errand) {
 	for s, err := range e.ListSchedules(e.ctx) {
 		e.must(e.DeleteSchedule(e.ctx, got(s, err).or(e).GetId()))
 	}
+}
+
+// backfillSchedule fills the gap of a pause after the upheaval, and no other fire time.
+func backfillSchedule(e *errand) {
+	e.staff()
+	const every, fireTimes = 2 * time.Second, 5
+	start := time.Now().Truncate(every).Add(every)
+	period := client.Backfill{Start: start, End: start.Add(fireTimes*every - time.Second)}
+	s := client.Schedule{
+		ID: e.name, Cron: "@every 2s", Start: period.Start, End: period.End,
+		Overlap: pb.Overlap_OVERLAP_ALLOW,
+	}
+	j := e.schedule(s)
+	j.visit(2)
+	got(e.PauseSchedule(e.ctx, s.ID)).or(e)
+
+	s.Job = j.spec
+	e.expect(got(e.DeclareSchedule(e.ctx, s)).or(e).GetPaused(), "a declaration ended the pause")
+	e.sleep(fireTimes * every)
+	got(e.ResumeSchedule(e.ctx, s.ID)).or(e)
+
+	e.until(upheaval)
+	j.ran(2)
+	got(e.BackfillSchedule(e.ctx, s.ID, period)).or(e)
+	e.sleep(promptly)
+	j.ran(fireTimes)
+	equal(e, "different fire times", len(slices.Compact(j.fireTimes())), fireTimes)
+
+	period.Again = true
+	got(e.BackfillSchedule(e.ctx, s.ID, period)).or(e)
+	j.visit(2 * fireTimes)
 }
 
 // catchUp misses 23 fire times, because the clocks jump.

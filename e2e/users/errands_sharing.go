@@ -3,11 +3,13 @@ package users
 import (
 	"context"
 	"slices"
+	"strconv"
 	"sync/atomic"
 	"time"
 
 	"github.com/fairlead/fairlead/dataplane/client"
 	"github.com/fairlead/fairlead/dataplane/worker"
+	"github.com/fairlead/fairlead/e2e/ledger"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
@@ -134,4 +136,75 @@ func surviveFlood(e *errand) {
 	ping(4)
 	between(e, "the slots of the backlog", peak(visitsOf(jobs...)), slots/2, slots-1)
 	got(e.CancelAll(e.ctx, client.Filter{}, nil)).or(e)
+}
+
+// keepFloor lets a flood hang while the other tenants, who normally use six slots, take a break.
+// The headroom alone would leave them four at most.
+func keepFloor(e *errand) {
+	const slots, load, run = 16, 6, 3 * time.Second
+	e.work(worker.Config{Slots: slots})
+	regulars := []*errand{e.neighbor("a"), e.neighbor("b"), e.neighbor("c")}
+	round := func() {
+		var jobs []*job
+		for _, r := range regulars {
+			jobs = append(jobs, r.submitMany(load/len(regulars), client.Job{}, take(run))...)
+		}
+		equal(e, "the other tenants' jobs at once", peak(allSucceed(jobs...)), load)
+	}
+	e.sleep(pollEvery)
+	for range 6 {
+		round()
+	}
+
+	flood := e.submitMany(4*slots, client.Job{}, hang)
+	e.sleep(promptly)
+	round()
+	between(e, "the slots of the flood", len(visitsOf(flood...)), slots/2-1, slots-load)
+	got(e.CancelAll(e.ctx, client.Filter{}, nil)).or(e)
+}
+
+// surviveTogether lets a provider reject five tenants with one job each.
+func surviveTogether(e *errand) {
+	e.staff()
+	var tenants []*errand
+	for i := range 5 {
+		tenants = append(tenants, e.neighbor(strconv.Itoa(i)))
+	}
+
+	rejection := returns(worker.RetryAfter(errFailure, promptly))
+	var jobs []*job
+	for _, t := range tenants {
+		jobs = append(jobs,
+			t.submit(client.Job{Retry: tries(2)}, rejection, rejection, rejection, succeed))
+	}
+	jobs[0].visit(2)
+
+	// Other tenants' rejections never repeat a job that has one attempt.
+	e.submit(client.Job{Retry: tries(1)}, rejection, succeed).ends(ledger.Failed)
+	allSucceed(jobs...)
+}
+
+// shareBudget lets two backlogs wait for a budget of which one has reserved half.
+func shareBudget(e *errand) {
+	const name, period = "apportion-sms", 10 * time.Second
+	e.staff(name)
+	other := e.neighbor("other")
+	e.must(ensure(e.ctx, e.api.budgets.CreateBudget, &pb.CreateBudgetRequest{
+		Id: name, Limit: "8/s", Operations: map[string]int32{name: 1},
+		Reservations: map[string]int32{e.tenant: 4},
+	}))
+	e.sleep(promptly)
+
+	spec := client.Job{Operation: name}
+	theirs, ours := other.submitMany(50, spec), e.submitMany(80, spec)
+	free := other.submit(client.Job{})
+	e.onTime("the start of a job that needs no budget", free.visit(1).Begin, free.sent)
+	e.sleep(period)
+	reserved, rest := len(visitsOf(ours...)), len(visitsOf(theirs...))
+	between(e, "the percentage with a reservation", 100*reserved/max(1, reserved+rest), 62, 88)
+
+	e.must(ensure(e.ctx, e.api.budgets.DeleteBudget, &pb.DeleteBudgetRequest{Id: name}))
+	deleted := e.Now()
+	runs := allSucceed(append(theirs, ours...)...)
+	between(e, "the last start without the budget", runs[len(runs)-1].Begin, 0, deleted+promptly)
 }

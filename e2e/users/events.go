@@ -26,7 +26,7 @@ func Events() []string {
 	}
 	for _, a := range []action{
 		killWorker, deploy, cutWorker, move, moveBack, moveAborted, evacuate, pause, reject, halt,
-		offboard,
+		offboard, rollOut,
 	} {
 		events = append(events, string(a))
 	}

@@ -30,7 +30,7 @@ func (r *run) signal(t *tenant, c cue) {
 
 func (r *run) breakMachine(ctx context.Context, in incident) {
 	f := in.fault
-	d := ledger.Disturbance{What: in.String(), Cell: f.Cell}
+	d := ledger.Disturbance{What: in.String(), Cell: f.Cell, FillsDisk: f.Harm == Fill}
 
 	// A cell renews every lease when it restarts or elects a leader, but not when it was cut off.
 	d.LosesLeases = f.Target == Gateway || f.Harm == Suspend
@@ -59,28 +59,12 @@ func (r *run) breakMachine(ctx context.Context, in incident) {
 	r.Count(f.String())
 }
 
-func (r *run) breakWorker(ctx context.Context, in incident) {
-	p := r.crew.current[in.worker].Load()
-	d := ledger.Disturbance{What: string(in.action) + ", " + p.name, Worker: p.name}
-	if in.action == killWorker {
-		p.kill(workerRecovery)
-		return
+// rollOut replaces every worker, one after another.
+func (r *run) rollOut(ctx context.Context) {
+	for i := range r.plan.workers {
+		r.crew.current[i].Load().deploy()
+		sleep(ctx, drainTimeout+pollEvery)
 	}
-	if in.action == deploy {
-		p.drain()
-		r.disturb(d)(drainTimeout + machineRecovery)
-		return
-	}
-
-	// The worker goes on with its jobs, while other workers get them too.
-	d.LosesLeases = true
-	end := r.disturb(d)
-	p.wire.cut()
-	sleep(ctx, leaseDuration+in.length)
-	if p.diedAt() == 0 {
-		p.wire.restore()
-	}
-	end(machineRecovery)
 }
 
 // watchMachine records the times at which a busy machine did not run this process.

@@ -78,6 +78,7 @@ func (r *run) get(ctx context.Context, o *order, id string) ledger.State {
 
 	// Before 0.10.0, a cell that dropped both the payload and the result named only the result.
 	dropped := job.GetPayloadExpired() || job.GetResultExpired() && !r.cluster.Simulated()
+	v.Dropped = job.GetPayloadExpired() || job.GetResultExpired()
 	if !dropped {
 		v.Payload = digest(client.PayloadOf(job.GetPayload()))
 	}

@@ -40,6 +40,10 @@ const (
 	poisoned   weather = "poisoned"
 )
 
+func weatherOf(seed uint64) weather {
+	return rotate(seed, evacuating, fair, stormy, moving, cramped, contended, stormy, poisoned)
+}
+
 type generator struct {
 	dice
 	plan    *Plan
@@ -51,7 +55,7 @@ type generator struct {
 // Generate returns the plan of a seed.
 func Generate(seed uint64) *Plan {
 	g := &generator{dice: newDice(seed, 0), plan: &Plan{Seed: seed}}
-	g.weather = rotate(seed, evacuating, fair, stormy, moving, cramped, contended, stormy, poisoned)
+	g.weather = weatherOf(seed)
 	g.site()
 	g.budgets()
 

@@ -179,10 +179,34 @@ func (a *attempt) suffer(ctx context.Context, m mishap, pause time.Duration) err
 		a.process.kill(poisonRecovery)
 	case sticks:
 		sleep(context.WithoutCancel(ctx), a.order.Timeout+stuckTime)
+	case strays:
+		return a.stray(ctx)
+	case lingers:
+		a.process.deploy()
 	case hangs:
 	}
 	<-ctx.Done()
 	return context.Cause(ctx)
+}
+
+// stray completes the job's first attempt without a network, once another worker has begun the
+// second. That one lasts until the first worker has had time to report.
+func (a *attempt) stray(ctx context.Context) error {
+	a.record.Reached = a.order.steps
+	if _, again := a.strayed.LoadOrStore(a.order.Name, false); again {
+		a.strayed.Store(a.order.Name, true)
+		sleep(ctx, machineRecovery)
+		return context.Cause(ctx)
+	}
+
+	a.process.cutOff(func() {
+		for end := a.Now() + patience; a.Now() < end && sleep(ctx, pollEvery/10); {
+			if a.strayed.CompareAndSwap(a.order.Name, true, false) {
+				return
+			}
+		}
+	})
+	return nil
 }
 
 func (a *attempt) checkpoint(ctx context.Context, at cursor) error {

@@ -2,6 +2,7 @@ package users
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -15,6 +16,13 @@ const (
 	// moveRecovery is how long gateways and workers may take to follow a tenant.
 	moveRecovery = 3 * time.Second
 )
+
+// stops are what the operator waits for during a manual migration.
+type stops struct {
+	// shadowing is called when the copy is complete, and divided when only the batch class has
+	// switched.
+	shadowing, divided func()
+}
 
 // migrate moves a tenant to the other cell, and reports whether the migration began.
 func (r *run) migrate(ctx context.Context, in incident) bool {
@@ -36,7 +44,8 @@ func (r *run) migrate(ctx context.Context, in incident) bool {
 		err = ensure(ctx, r.api.migrations.StartMigration, &pb.StartMigrationRequest{
 			Tenant: t.Name, Target: m.Target,
 			Options: &pb.MigrationOptions{
-				CanaryTime: durationpb.New(canaryTime), Manual: in.action == moveAborted,
+				CanaryTime: durationpb.New(canaryTime),
+				Manual:     in.action == moveAborted || in.stops != nil,
 			},
 		})
 	}
@@ -44,6 +53,9 @@ func (r *run) migrate(ctx context.Context, in incident) bool {
 		m.State = "not started: " + err.Error()
 	}
 
+	if err == nil && in.stops != nil {
+		r.switchByHand(ctx, *in.stops, &m)
+	}
 	for err == nil && !m.Ended && sleep(ctx, pollEvery/2) {
 		if got, err := ask(ctx, r.api.migrations.GetMigration,
 			&pb.GetMigrationRequest{Tenant: t.Name}); err == nil {
@@ -54,6 +66,46 @@ func (r *run) migrate(ctx context.Context, in incident) bool {
 	m.Got, m.End = got.GetTenant().GetCell(), r.Now()+moveRecovery
 	r.Update(func(h *ledger.History) { h.Moves = append(h.Moves, m) })
 	return err == nil
+}
+
+// switchByHand switches the classes of a manual migration. If it gets stuck, the ledger reports
+// that the migration has not ended.
+func (r *run) switchByHand(ctx context.Context, at stops, m *ledger.Move) {
+	await := func(reached func(*pb.Migration) bool) {
+		for end := r.Now() + patience; r.Now() < end && sleep(ctx, pollEvery/4); {
+			request := &pb.GetMigrationRequest{Tenant: m.Tenant}
+			got, _ := ask(ctx, r.api.migrations.GetMigration, request)
+			if reached(got.GetMigration()) {
+				return
+			}
+		}
+	}
+	switchClass := func(class pb.Class) {
+		await(func(seen *pb.Migration) bool {
+			if slices.ContainsFunc(seen.GetLanes(), func(l *pb.MigrationLane) bool {
+				return l.GetClass() == class && l.GetOwner() == m.Target
+			}) {
+				return true
+			}
+
+			// If it is too early for that, the next poll tries again.
+			_, _ = r.api.migrations.ControlMigration(ctx, &pb.ControlMigrationRequest{
+				Id: seen.GetId(), Action: pb.MigrationAction_MIGRATION_ACTION_SWITCH, Class: class,
+			})
+			return false
+		})
+	}
+
+	await(func(seen *pb.Migration) bool {
+		return seen.GetState() == pb.MigrationState_MIGRATION_STATE_READY
+	})
+	m.Shadowed.Begin = r.Now()
+	at.shadowing()
+	m.Shadowed.End = r.Now()
+
+	switchClass(pb.Class_CLASS_BATCH)
+	at.divided()
+	switchClass(pb.Class_CLASS_INTERACTIVE)
 }
 
 // steer notes a migration's state, and takes the operator's next step.

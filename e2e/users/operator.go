@@ -20,8 +20,14 @@ func (r *run) operate(ctx context.Context, in incident) {
 		return
 	}
 	switch in.action {
-	case killWorker, deploy, cutWorker:
-		r.breakWorker(ctx, in)
+	case killWorker:
+		r.crew.current[in.worker].Load().kill(workerRecovery)
+	case deploy:
+		r.crew.current[in.worker].Load().deploy()
+	case cutWorker:
+		r.crew.current[in.worker].Load().cutOff(func() { sleep(ctx, leaseDuration+in.length) })
+	case rollOut:
+		r.rollOut(ctx)
 	case move, moveBack, moveAborted, evacuate:
 		if !r.migrate(ctx, in) {
 			return

@@ -169,7 +169,7 @@ func (g *generator) order(t *tenant, h habit, w work) *order {
 		o.Timeout = (2*time.Duration(o.steps)*o.stepTime + 1500*time.Millisecond).Round(time.Second)
 	case crashes:
 		o.Poison = true
-	case fails, panics, givesUp, snoozes, rejected, unharmed:
+	case fails, panics, givesUp, snoozes, rejected, strays, lingers, unharmed:
 	}
 	o.followUp = g.followUp(h, o)
 	return o

@@ -33,7 +33,8 @@ type Plan struct {
 	Seed uint64
 	Site Site
 
-	workers   []int // slots
+	workers   []int    // slots
+	prefixes  []string // that the workers offer
 	budgets   []ledger.Budget
 	troubles  []trouble
 	tenants   []*tenant
@@ -120,6 +121,8 @@ const (
 	hangs    mishap = "hangs"
 	sticks   mishap = "ignores its timeout"
 	crashes  mishap = "kills its worker"
+	strays   mishap = "loses its network"
+	lingers  mishap = "outlasts a deploy"
 	unharmed mishap = ""
 )
 
@@ -148,6 +151,8 @@ type incident struct {
 	cue    cue
 	tenant *tenant
 	worker int
+	// stops, if set, makes a migration manual.
+	stops *stops
 }
 
 type action string
@@ -156,6 +161,7 @@ const (
 	breakMachine action = "break a machine"
 	killWorker   action = "kill a worker"
 	deploy       action = "replace a worker"
+	rollOut      action = "replace every worker"
 	cutWorker    action = "cut off a worker"
 	move         action = "move a tenant"
 	moveBack     action = "move a tenant and reverse"

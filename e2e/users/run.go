@@ -36,6 +36,10 @@ type run struct {
 	cues    map[cue]chan struct{}
 	hookURL string
 
+	// strayed holds the names of the jobs that have lost their network, and whether another attempt
+	// has just begun.
+	strayed sync.Map
+
 	crew *crew
 	// users are the goroutines that end by themselves.
 	users sync.WaitGroup
@@ -81,8 +85,11 @@ func Run(ctx context.Context, p *Plan, c Cluster, timed bool) (*ledger.History, 
 func (r *run) openLedger(timed bool) {
 	c := ledger.Conditions{
 		Seed: r.plan.Seed, Grace: realGrace, Skew: 2*r.plan.Site.Skew + clockPrecision,
-		Timed:     timed,
-		TightDisk: r.plan.Site.DiskBytes > 0, RealTime: !r.cluster.Simulated(),
+		Timed:    timed,
+		RealTime: !r.cluster.Simulated(),
+	}
+	if r.plan.Site.DiskBytes > 0 {
+		c.SmallCell = CellB
 	}
 	if r.cluster.Simulated() {
 		c.Grace = simulatedGrace

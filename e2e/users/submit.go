@@ -101,6 +101,7 @@ func (r *run) job(o *order, w wave) (client.Job, bool) {
 		Payload: content(o.Name, secret(inPayload, o.Tenant), o.PayloadBytes),
 		Retry: client.RetryPolicy{
 			AttemptsMax: o.Attempts, DelayMin: o.BackoffMax / 4, DelayMax: o.BackoffMax,
+			AtMostOnce: o.AtMostOnce,
 		},
 		ExecutionTimeout: o.Timeout, Delay: o.Delay, DeadlineAfter: o.Deadline,
 		Priority:  o.Priority,

@@ -14,30 +14,6 @@ import (
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-// An Upheaval is what happens to the tenants in the middle of a tour. Each rebuilds their state in
-// a different way, and users must not be able to tell.
-type Upheaval string
-
-// The upheavals.
-const (
-	Failover  Upheaval = "failover"
-	Reboot    Upheaval = "reboot" // of every replica, from a snapshot
-	Migration Upheaval = "migration"
-	Reversal  Upheaval = "reversal" // of a migration
-)
-
-// Upheavals returns every upheaval.
-func Upheavals() []Upheaval { return []Upheaval{Failover, Reboot, Migration, Reversal} }
-
-// Site returns the cluster that a tour with this upheaval needs.
-func (u Upheaval) Site() Site {
-	s := Site{Cells: map[string]int{CellA: 3}, Encrypted: u == Reboot || u == Migration}
-	if u == Migration || u == Reversal {
-		s.Cells[CellB] = 1
-	}
-	return s
-}
-
 // A stage is a change of the whole cluster that errands can wait for.
 type stage int
 
@@ -45,7 +21,12 @@ type stage int
 // retention periods.
 const (
 	lagging stage = iota // the followers of CellA are slow
-	upheaval
+	// copied is when a snapshot, a backup or a migration's copy of the resident tenant exists, which
+	// lacks all later changes.
+	copied
+	// divided is when the resident's classes are in different cells, or the control plane is down.
+	divided
+	upheaval // has ended
 	hour23
 	hour25
 	day13
@@ -61,6 +42,7 @@ const (
 
 // A tour takes errands through the stages together.
 type tour struct {
+	kind Upheaval
 	// expected counts the errands that are neither finished nor waiting for a stage or a later one.
 	expected [stages]sync.WaitGroup
 	reached  [stages]chan struct{}
@@ -97,7 +79,7 @@ func (e *errand) until(s stage) {
 	<-it.reached[s]
 }
 
-// Tour runs every errand on a cluster in simulated time that was started for the upheaval's site.
+// Tour runs the errands on a cluster in simulated time that was started for the upheaval's site.
 // It returns an error only if the cluster could not be taken through the stages.
 func Tour(ctx context.Context, u Upheaval, c Cluster) (*ledger.History, error) {
 	ctx, stop := context.WithTimeout(ctx, tourTimeout)
@@ -109,7 +91,7 @@ func Tour(ctx context.Context, u Upheaval, c Cluster) (*ledger.History, error) {
 	}
 	r.openLedger(true)
 
-	t, all := &tour{}, scripts()
+	t, all := &tour{kind: u, movers: []string{resident}}, u.scripts()
 	for s := range stages {
 		t.expected[s].Add(len(all))
 		t.reached[s] = make(chan struct{})
@@ -123,20 +105,21 @@ func Tour(ctx context.Context, u Upheaval, c Cluster) (*ledger.History, error) {
 		r.users.Go(func() { r.perform(ctx, s, &itinerary{tour: t}) })
 	}
 
-	errs = append(errs, r.guide(ctx, t, u))
+	errs = append(errs, r.guide(ctx, t))
 	r.users.Wait()
 	return r.Close(), errors.Join(errs...)
 }
 
 // guide brings about each stage once the errands wait for it.
-func (r *run) guide(ctx context.Context, t *tour, u Upheaval) error {
+func (r *run) guide(ctx context.Context, t *tour) error {
 	t.expected[lagging].Wait()
 	repair := r.cluster.Break(Fault{Lag, Followers, CellA}, func() {})
 	close(t.reached[lagging])
 
-	t.expected[upheaval].Wait()
+	t.expected[copied].Wait()
 	repair()
-	errs := []error{r.upheave(ctx, u, t.movers)}
+	err := r.upheave(ctx, t)
+	t.pass(copied, divided) // in case the upheaval failed before them
 	close(t.reached[upheaval])
 
 	for i, ahead := range []time.Duration{23 * time.Hour, 25 * time.Hour, 13 * day, 15 * day} {
@@ -146,45 +129,19 @@ func (r *run) guide(ctx context.Context, t *tour, u Upheaval) error {
 		sleep(ctx, machineRecovery)
 		close(t.reached[s])
 	}
-	return errors.Join(errs...)
+	return err
 }
 
-func (r *run) upheave(ctx context.Context, u Upheaval, movers []string) (err error) {
-	kill := func(machines Target) {
-		f := Fault{Kill, machines, CellA}
-		r.breakMachine(ctx, incident{action: breakMachine, fault: f, length: promptly})
-	}
-	migrateAll := func(a action) {
-		for _, name := range movers {
-			t := &tenant{Tenant: ledger.Tenant{Name: name, Cell: CellA}}
-			r.migrate(ctx, incident{action: a, tenant: t})
+// pass begins each of the stages unless it has begun, and waits until the errands are done with it.
+func (t *tour) pass(list ...stage) {
+	for _, s := range list {
+		select {
+		case <-t.reached[s]:
+		default:
+			close(t.reached[s])
 		}
+		t.expected[s+1].Wait()
 	}
-
-	switch u {
-	case Failover:
-		kill(Leader)
-	case Reboot:
-		err = r.causeSnapshot(ctx)
-		kill(WholeCell)
-	case Migration:
-		migrateAll(move)
-	case Reversal:
-		migrateAll(moveBack)
-	}
-	sleep(ctx, machineRecovery)
-	return err
-}
-
-// causeSnapshot deletes a tenant, because every replica then replaces its log with a snapshot.
-func (r *run) causeSnapshot(ctx context.Context) error {
-	t := &tenant{Tenant: ledger.Tenant{Name: "passer-by"}}
-	if err := r.enroll(ctx, t.Name); err != nil {
-		return err
-	}
-	_, err := r.clients[keyPlatform].ForTenant(t.Name).Submit(ctx, client.Job{Operation: opOrphan})
-	r.offboard(ctx, t)
-	return err
 }
 
 // enroll creates a tenant in CellA, and waits until the gateway serves it.

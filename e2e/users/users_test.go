@@ -4,6 +4,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"runtime/debug"
 	"sync"
 	"testing"
 	"time"
@@ -18,20 +19,21 @@ import (
 
 // The seeds of a sample and of a full run. Eight consecutive seeds have every kind of fault, and
 // the others add cases of the promises that seldom apply.
-const sampleSeeds, fullSeeds = "2,3", "1-9,13,24,33"
+const sampleSeeds, fullSeeds = "2", "1-9,13,24,33"
 
 var seeds users.Seeds
 
 func TestMain(m *testing.M) {
+	debug.SetGCPercent(400) // the clusters allocate heavily on a small live heap
 	flag.Var(&seeds, "users.seeds", "the seeds to play, such as 3,10-20")
 	os.Exit(harness.Main(m, nil))
 }
 
 // coverage adds up what the seeds exercised.
 type coverage struct {
-	mu            sync.Mutex
-	seeds         int
-	events, cases map[string]int
+	mu                     sync.Mutex
+	seeds                  int
+	events, moments, cases map[string]int
 }
 
 func (c *coverage) add(h *ledger.History, v ledger.Verdict) {
@@ -40,6 +42,9 @@ func (c *coverage) add(h *ledger.History, v ledger.Verdict) {
 	c.seeds++
 	for event, n := range h.Events {
 		c.events[event] += n
+	}
+	for moment, n := range ledger.Moments(h) {
+		c.moments[moment] += n
 	}
 	for promise, n := range v.Cases {
 		c.cases[promise] += n
@@ -53,6 +58,11 @@ func (c *coverage) check(t *testing.T, required bool) {
 			missing = append(missing, "the event "+event)
 		}
 	}
+	for moment, n := range c.moments {
+		if n == 0 {
+			missing = append(missing, "the moment when "+moment)
+		}
+	}
 	for _, p := range ledger.Promises() {
 		if c.cases[p.Name] == 0 && !users.HasErrand(p.Name) {
 			missing = append(missing, "a case of the promise "+p.Name)
@@ -63,7 +73,8 @@ func (c *coverage) check(t *testing.T, required bool) {
 	if required && len(missing) > 0 {
 		report = t.Errorf
 	}
-	report("events: %v\ncases: %v\nno seed had: %q", c.events, c.cases, missing)
+	report("events: %v\nmoments: %v\ncases: %v\nno seed had: %q",
+		c.events, c.moments, c.cases, missing)
 }
 
 func TestPromisesAreKept(t *testing.T) {
@@ -74,14 +85,18 @@ func TestPromisesAreKept(t *testing.T) {
 		}
 	}
 
-	covered := &coverage{events: map[string]int{}, cases: map[string]int{}}
+	covered := &coverage{
+		events: map[string]int{}, moments: map[string]int{}, cases: map[string]int{},
+	}
 	t.Cleanup(func() {
 		covered.check(t, seeds == nil && testenv.Full() && covered.seeds == len(played))
 	})
 	for _, seed := range played {
 		t.Run(fmt.Sprint("seed-", seed), func(t *testing.T) {
 			t.Parallel()
-			simulated.Test(t, func(t *testing.T) { play(t, users.Generate(seed), covered) })
+			simulated.Test(t, func(t *testing.T) {
+				play(t, users.Generate(seed).AddRarities(), covered)
+			})
 		})
 	}
 }
@@ -105,7 +120,8 @@ func TestPromisesAreKeptOnASteadyDay(t *testing.T) {
 }
 
 func TestPromisesAreKeptOnErrands(t *testing.T) {
-	for _, u := range users.Upheavals() {
+	sample := []users.Upheaval{users.Migration, users.Reboot} // these two have every errand
+	for _, u := range testenv.Size(sample, users.Upheavals()) {
 		t.Run(string(u), func(t *testing.T) {
 			t.Parallel()
 			simulated.Test(t, func(t *testing.T) {
@@ -124,10 +140,11 @@ func TestPromisesAreKeptOnErrands(t *testing.T) {
 // logFirstFailures names every line of an errand that failed. A verdict has only one for each
 // promise.
 func logFirstFailures(t *testing.T, probes []ledger.Probe) {
-	logged := map[string]bool{}
+	const failuresPerLine = 8
+	logged := map[string]int{}
 	for _, p := range probes {
-		if p.Wrong != "" && !logged[p.What] {
-			logged[p.What] = true
+		if p.Wrong != "" && logged[p.What] < failuresPerLine {
+			logged[p.What]++
 			t.Logf("at %v, %s: %s", p.At.Round(time.Millisecond), p.What, p.Wrong)
 		}
 	}

@@ -34,6 +34,10 @@ type wireDialer struct {
 }
 
 func (d wireDialer) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
+	if d.wire.isCut() {
+		return nil, errCut
+	}
+
 	conn, err := d.network.DialContext(ctx, network, address)
 	if err != nil {
 		return nil, err
@@ -42,6 +46,12 @@ func (d wireDialer) DialContext(ctx context.Context, network, address string) (n
 		return nil, errors.Join(errCut, conn.Close())
 	}
 	return conn, nil
+}
+
+func (w *wire) isCut() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.down
 }
 
 func (w *wire) add(conn net.Conn) bool {

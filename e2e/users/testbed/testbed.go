@@ -3,9 +3,6 @@
 package testbed
 
 import (
-	"bytes"
-	"errors"
-	"io/fs"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -112,28 +109,17 @@ func (c *Cluster) SetClocks(ahead time.Duration) {
 	}
 }
 
-// Search implements [users.Cluster].
-func (c *Cluster) Search(texts []string) map[string]bool {
-	c.tb.Helper()
-	found := map[string]bool{}
-	for _, a := range c.cluster.Agents(launch.RoleCell) {
-		disk := os.DirFS(c.cluster.Dir(a.Name))
-		err := fs.WalkDir(disk, ".", func(path string, entry fs.DirEntry, err error) error {
-			if err == nil && entry.Type().IsRegular() {
-				var data []byte
-				data, err = fs.ReadFile(disk, path)
-				for _, text := range texts {
-					found[text] = found[text] || bytes.Contains(data, []byte(text))
-				}
-			}
-			if errors.Is(err, fs.ErrNotExist) {
-				return nil // the agent is still running
-			}
-			return err
-		})
-		if err != nil {
-			c.tb.Errorf("searching the disk of %s: %v", a.Name, err)
+// BackUp implements [users.Cluster].
+func (c *Cluster) BackUp() (restore func(tenants []string) error, err error) {
+	target := c.tb.TempDir()
+	_, err = c.cluster.TryCLI(nil, "backup", "create", "--target", target)
+
+	return func(tenants []string) error {
+		args := []string{"backup", "restore", "--target", target, "--overwrite", "--yes"}
+		for _, tenant := range tenants {
+			args = append(args, "--tenant", tenant)
 		}
-	}
-	return found
+		_, err := c.cluster.TryCLI(nil, args...)
+		return err
+	}, err
 }

@@ -1,9 +1,11 @@
 package worker
 
 import (
+	"strconv"
 	"testing"
 	"time"
 
+	"github.com/fairlead/fairlead/dataplane/client"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
@@ -52,6 +54,33 @@ func TestWantsLease(t *testing.T) {
 				t.Errorf("wantsLease = %v", got)
 			}
 		})
+	}
+}
+
+func TestSharedReportsRefillASmallerWindowExactly(t *testing.T) {
+	const held, reportSize = 200, 50
+	for capacity := 1; capacity <= held; capacity++ {
+		l := newLedger(capacity, newVisit(assignment{shared: true}, nil))
+		l.visit.links = &links{gateway: &client.Conn{}}
+		cells := []*pipeline{l.visit.pipeline("a"), l.visit.pipeline("b")}
+		for i := range held {
+			leases := []*fairleadv1.JobLease{{JobId: strconv.Itoa(i)}}
+			l.grant(cells[i/reportSize%len(cells)], leases, time.Time{}, time.Minute)
+		}
+
+		requested := 0
+		for range held {
+			a := l.next(time.Time{})
+			l.end(a, reportOf(a.lease, Outcome{Verdict: VerdictSuccess}))
+			if p := a.pipeline; len(p.ended) == reportSize {
+				credit := l.refill(p, l.takeEnded(p, 1))
+				p.reports.open(reportSize, credit)
+				requested += credit
+			}
+		}
+		if requested != capacity {
+			t.Fatalf("the Reports request %d jobs for a capacity of %d", requested, capacity)
+		}
 	}
 }
 

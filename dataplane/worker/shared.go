@@ -42,8 +42,20 @@ func (l *ledger) refill(p *pipeline, batch []*attempt) int {
 			freed++
 		}
 	}
-	excess := max(0, l.counted()-l.capacity)
-	return max(0, freed-excess)
+	return max(0, freed-l.excess())
+}
+
+// excess returns by how much the worker will exceed its capacity once the Reports in flight are
+// answered. If each Report gave up the same excess again, a smaller window would empty the worker,
+// and only a Lease could refill it.
+func (l *ledger) excess() int {
+	excess := l.counted() - l.capacity
+	if excess > 0 && l.stalled == 0 { // a stalled outcome is in flight, but no longer counted
+		for _, p := range l.visit.pipelines {
+			excess -= p.reports.outcomes - p.reports.credit
+		}
+	}
+	return max(0, excess)
 }
 
 // markStalled frees the slots of overdue outcomes. It returns when to check again, or zero.

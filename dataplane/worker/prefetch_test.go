@@ -72,6 +72,26 @@ func TestPrefetchFollowsThePaceOfJobs(t *testing.T) {
 	}
 }
 
+func TestWindowOutlastsALateResponse(t *testing.T) {
+	for name, tt := range map[string]struct {
+		after         time.Duration
+		running, want int
+	}{
+		"the worker has waited for its cell": {30 * time.Millisecond, 0, 256},
+		"it has waited for too long":         {50 * time.Millisecond, 0, 2},
+		"its jobs have become slow":          {10 * time.Millisecond, 4, 2},
+	} {
+		began := time.Unix(0, 0)
+		w := newWindow(Config{Slots: 8, Prefetch: 2, PrefetchTime: 2 * time.Millisecond}, began)
+		w.size = 256
+
+		w.resize(began.Add(tt.after), tt.running)
+		if w.size != tt.want {
+			t.Errorf("%s: the size is %d, want %d", name, w.size, tt.want)
+		}
+	}
+}
+
 // Eight free slots would hold 32 of these jobs. One starts five of them in 2 ms.
 func TestSlotsWithLongJobsDoNotCountForPrefetch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -158,7 +158,7 @@ func (s *session) reported(
 		s.stats.Unreported += int64(len(batch))
 	} else {
 		notes = s.countLocked(batch, answer.GetResults())
-		s.window.resize(time.Now())
+		s.window.resize(time.Now(), s.ledger.running)
 		s.grantLocked(p, answer.GetLeases())
 		s.grantedLocked()
 		if req.GetMaxJobs() > 0 {

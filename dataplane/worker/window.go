@@ -11,6 +11,9 @@ const (
 	// horizonsPerPeriod is the length of one measurement, in units of Config.PrefetchTime. A job
 	// that has waited that long for a slot is overdue.
 	horizonsPerPeriod = 5
+	// shrinkPeriods is the length of a measurement that may shrink the window while most slots are
+	// free. Such a worker is waiting for its cells, so a single period may have few jobs or none.
+	shrinkPeriods = 5
 	// idlePeriods is how long a measurement stays valid when no Report is answered.
 	idlePeriods = 10
 	// stallPeriods is how long the window stays at its minimum after jobs were returned. Without
@@ -71,16 +74,27 @@ func (w *window) ended(run time.Duration) {
 	w.sample.run += run
 }
 
-// resize sets the size from the sample, once a period.
-func (w *window) resize(now time.Time) {
+// resize sets the size from the sample, at most once a period. running counts the busy slots.
+func (w *window) resize(now time.Time, running int) {
+	age := now.Sub(w.sample.since)
+	if w.min == w.max || age < w.period() {
+		return
+	}
+
+	size := w.measure(now)
+	if size < w.size && 2*running < w.slots && age < shrinkPeriods*w.period() {
+		return
+	}
+	w.size, w.sample = size, sample{since: now}
+}
+
+// measure returns the size that the sample supports.
+func (w *window) measure(now time.Time) int {
 	s := w.sample
-	if w.min == w.max || now.Sub(s.since) < w.period() {
-		return
-	}
-	w.reset(now)
 	if now.Before(w.growAfter) {
-		return
+		return w.min
 	}
+
 	// Run times alone overestimate throughput when long jobs occupy some slots or there are more
 	// slots than CPU cores. The queue's speed reflects both. While the queue is empty, the window's
 	// jobs are in transit to or from the cell and not waiting for a slot.
@@ -95,8 +109,9 @@ func (w *window) resize(now time.Time) {
 	}
 	if n := min(fits, 2*used); n > 0 {
 		// Powers of two make changes rare. Each costs a call to the cell.
-		w.size = max(w.min, int(min(int64(1)<<(bits.Len64(uint64(n))-1), int64(w.max))))
+		return max(w.min, int(min(int64(1)<<(bits.Len64(uint64(n))-1), int64(w.max))))
 	}
+	return w.min
 }
 
 // expire drops a size that no recent measurement supports.

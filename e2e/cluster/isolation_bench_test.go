@@ -28,6 +28,7 @@ func BenchmarkIsolation(b *testing.B) {
 	harness.NeedCluster(b)
 	scenes := []sceneSpec{
 		{play: (*fleetScene).pulse},
+		{play: (*fleetScene).reports},
 		{play: (*fleetScene).reserved},
 		{play: (*fleetScene).share},
 		{play: (*fleetScene).mixedWhale},
@@ -160,7 +161,7 @@ func (s *fleetScene) handle(_ context.Context, task *worker.Task) (client.Payloa
 }
 
 // submit adds jobs that run for mean seconds, give or take a half. Those of the group "short" are
-// interactive.
+// interactive, and those of "report" all take the same time.
 func (s *fleetScene) submit(group, tenant string, n int, mean float64) {
 	job := client.Job{Operation: "export", Class: cell.ClassBatch}
 	if group == "short" {
@@ -171,8 +172,11 @@ func (s *fleetScene) submit(group, tenant string, n int, mean float64) {
 	for range n {
 		job.Labels = map[string]string{"n": strconv.Itoa(len(s.jobs))}
 		jobs = append(jobs, job)
-		s.jobs = append(s.jobs,
-			&sceneJob{group, mean * (0.5 + rand.Float64()), s.now(), math.Inf(1)})
+		run := mean
+		if group != "report" {
+			run *= 0.5 + rand.Float64()
+		}
+		s.jobs = append(s.jobs, &sceneJob{group, run, s.now(), math.Inf(1)})
 	}
 	s.mu.Unlock()
 	for chunk := range slices.Chunk(jobs, 200) {
@@ -223,6 +227,23 @@ func (s *fleetScene) pulse() map[string]float64 {
 	wait, _ := s.measure("short", 60)
 	_, flood := s.measure("flood", 60)
 	return map[string]float64{"pulse-p95-s": wait, "pulse-flood-slots": flood}
+}
+
+// reports has ten tenants that each start a report every 55 s, beside a flood in the other cell.
+func (s *fleetScene) reports() map[string]float64 {
+	for _, tenant := range s.small[:10] {
+		s.tasks.Go(func() {
+			for t := 5.0; s.sleepUntil(t); t += 55 {
+				s.submit("report", tenant, 1, 5)
+			}
+		})
+	}
+
+	s.sleepUntil(20)
+	s.submit("flood", "whale", 400, 120)
+	s.sleepUntil(180)
+	wait, _ := s.measure("report", 20)
+	return map[string]float64{"reports-p95-s": wait}
 }
 
 func (s *fleetScene) reserved() map[string]float64 {

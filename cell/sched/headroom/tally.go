@@ -33,8 +33,15 @@ func (n *Need) Tally() Tally { return n.tally }
 func (n *Need) Replay(now cell.Instant, t Tally) {
 	n.Release(t.Released)
 	n.Take(t.Taken)
-	for range min(t.Lessons, memory) {
-		n.Learn(now, t.Learned/float64(t.Lessons))
+
+	// Only the mean of the inflows is known, but the need is their upper range. Jobs that finish
+	// together have mostly started together, and each of them met one more than the last.
+	lessons := min(t.Lessons, memory)
+	mean := t.Learned / float64(max(1, t.Lessons))
+	middle := float64(lessons-1) / 2
+	step := min(1, max(0, mean-1)/max(0.5, middle))
+	for i := range lessons {
+		n.Learn(now, mean+step*(float64(i)-middle))
 	}
 }
 

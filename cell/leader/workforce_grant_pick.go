@@ -15,6 +15,11 @@ func (wf *workforce) ask(c *Call, slot, beyond bool) sched.Ask {
 	if slot && beyond && wf.core.sched.Query().Limitable(ask) {
 		ask.Prefetch, ask.Vacant = true, true // its free slots are held for other tenants
 	}
+
+	// A report would put a flood's next job on the same worker. A gateway chooses the best one.
+	if s.shared() && c.Poll == nil {
+		ask.ShortOfFloor = wf.core.sched.Query().ShortOfFloor(s.offer, s.classes, ask.Worker)
+	}
 	return ask
 }
 
@@ -35,9 +40,9 @@ func (wf *workforce) pick(s *session, ask sched.Ask) (sched.Grant, bool) {
 		return sched.Grant{}, false // other workers may still prefetch
 	}
 
-	// A call that is barred from a class proves nothing about the jobs that are left for others.
+	// A call that is barred from some jobs proves nothing about those that are left for others.
 	g, ok := wf.core.sched.Next(ask)
-	if !ok && ask.Barred == [2]bool{} {
+	if !ok && ask.Barred == [2]bool{} && !ask.ShortOfFloor {
 		d.dry[s.offer] |= kind
 		d.open &= wf.core.sched.Query().Takeable()
 	}

@@ -121,6 +121,9 @@ func (x Sharing) Observe(e *sharing.Elsewhere) {
 		if away.Backlogs != pool.workers.away.Backlogs {
 			s.noteFloodSlots(set)
 		}
+		if away.Large < pool.workers.away.Large {
+			s.relaxFloors(set)
+		}
 		pool.workers.away = away
 		s.bulkheads.away[0] += away.Leases[0]
 		s.bulkheads.away[1] += away.Leases[1]
@@ -135,6 +138,16 @@ func (x Sharing) Observe(e *sharing.Elsewhere) {
 	}
 	for i := range e.Needs {
 		s.adoptNeed(&e.Needs[i])
+	}
+}
+
+// relaxFloors records that another cell's flood has finished a job. If only that cell's floor fell,
+// its flood would be admitted first to every slot, and this cell's would never get one.
+func (s *Scheduler) relaxFloors(set drr.SetID) {
+	for _, d := range s.headroom.demands {
+		if (d.who.both|d.who.one)>>set&1 == 1 {
+			d.Floor.Relax()
+		}
 	}
 }
 
@@ -203,7 +216,7 @@ func (s *Scheduler) adoptNeed(n *sharing.Need) {
 	d.fleet = sharing.Need{
 		Pools: n.Pools, Load: d.fleet.Load + n.Load, Short: d.fleet.Short || n.Short,
 		Inflow: max(d.fleet.Inflow, n.Inflow), Slots: max(d.fleet.Slots, n.Slots),
-		Free: max(d.fleet.Free, n.Free),
+		Free: max(d.fleet.Free, n.Free), FormerSlots: max(d.fleet.FormerSlots, n.FormerSlots),
 	}
 	d.need.SetInflow(d.fleet.Inflow)
 }

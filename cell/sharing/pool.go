@@ -98,6 +98,9 @@ type Need struct {
 	// of their sum is much lower than the sum of their peaks.
 	Inflow, Slots float64
 	Free          int64
+	// FormerSlots is the size that the pools had before a cell fell silent, or 0. The rosters leave
+	// out the slots of that cell's jobs, but the limits on held slots must not shrink with them.
+	FormerSlots int64
 }
 
 // Turn offers a cell some of one worker's capacity.

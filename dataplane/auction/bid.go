@@ -2,7 +2,6 @@ package auction
 
 import (
 	"cmp"
-	"math"
 	"slices"
 	"time"
 
@@ -12,9 +11,6 @@ import (
 )
 
 const (
-	// averageWindow is the time over which a bid's slots are averaged.
-	averageWindow = 30 * time.Second
-
 	// A bid whose turns bring no job is skipped for a time that doubles between these limits.
 	refusalDelayMin = time.Millisecond
 	refusalDelayMax = 250 * time.Millisecond
@@ -30,10 +26,11 @@ type bid struct {
 	weight float64
 	parts  []sharing.Part
 
-	offered  int64   // jobs in turns that are in flight
-	average  float64 // of Leases, as of averaged
-	averaged cell.Instant
-	began    cell.Instant
+	offered int64 // jobs in turns that are in flight
+
+	// These are set by advanceLeads.
+	share float64 // in slots
+	lead  float64 // in slot seconds
 
 	// A cell may refuse to prefetch and still take slots. It may also prefetch only for full workers.
 	forSlots, forPrefetch, besideFloor refusals
@@ -47,6 +44,10 @@ type refusals struct {
 
 // replaceBids follows a cell's new status. A bid that continues keeps its history and its position.
 func (b *Board) replaceBids(now cell.Instant, s *source) {
+	for _, x := range s.bids {
+		x.total.advanceLeads(now)
+	}
+
 	ended := s.bids
 	s.bids = nil
 	for _, latest := range s.status.Bids {
@@ -58,13 +59,12 @@ func (b *Board) replaceBids(now cell.Instant, s *source) {
 		var x *bid
 		at := slices.IndexFunc(ended, func(old *bid) bool { return old.BidKey == latest.BidKey })
 		if at < 0 {
-			x = &bid{source: s, total: t, average: float64(latest.Leases)}
-			x.began, x.averaged = now, now
+			t.advanceLeads(now)
+			x = &bid{source: s, total: t}
 			t.bids = append(t.bids, x)
 		} else {
 			x = ended[at]
 			ended = slices.Delete(ended, at, at+1)
-			x.advance(now)
 		}
 		x.Bid, t.weighed = latest, false
 		s.bids = append(s.bids, x)
@@ -73,15 +73,6 @@ func (b *Board) replaceBids(now cell.Instant, s *source) {
 	for _, x := range ended {
 		x.total.bids, x.total.weighed = without(x.total.bids, x), false
 	}
-}
-
-// advance extends the average. That of a young bid covers only its own life. Otherwise it would be
-// too low for a minute, which favors the bids whose shares are a slot or two.
-func (x *bid) advance(now cell.Instant) {
-	elapsed, age := float64(now.Sub(x.averaged)), float64(max(1, now.Sub(x.began)))
-	step := max(1-math.Exp(-elapsed/float64(averageWindow)), elapsed/age)
-	x.average += (float64(x.Leases) - x.average) * step
-	x.averaged = now
 }
 
 // weigh sets the weights of a pool's bids. An organization's weight is divided among its tenants in
@@ -123,16 +114,16 @@ func (t *total) weigh() {
 	}
 }
 
-// load returns a bid's slots per unit of weight. Its average moves that by up to one slot, so that a
-// share of less than a slot is met over time.
-func (x *bid) load() float64 {
-	leases := float64(x.Leases)
-	slots := leases + float64(x.offered) + min(1, max(-0.5, x.average-leases))
+// slots returns the slots that some leases of a bid hold. The rest of them are prefetched.
+func (x *bid) slots(leases int64) float64 {
 	if x.Instant {
-		slots *= x.total.running()
+		return float64(leases) * x.total.running()
 	}
-	return slots / x.weight
+	return float64(leases)
 }
+
+// load returns a bid's slots per unit of weight, including those that it owes to its rivals.
+func (x *bid) load() float64 { return (x.slots(x.Leases+x.offered) + x.repayment()) / x.weight }
 
 // compareBids puts first the bid that one scheduler would serve first.
 func compareBids(a, b *bid, firstClass cell.Class) int {

@@ -10,7 +10,7 @@
 // the cells, and elsewhere.go sums them up. roster.go lists the workers for the cells, and keep.go
 // lets cells refill slots. check.go recovers lost grants. contain.go and trial.go deal with jobs
 // that kill workers. memory.go keeps the load of a cell that has lost its leader. spread.go
-// spreads the floor over the workers.
+// spreads the floor over the workers, and lead.go evens out the backlogs' slot time.
 //
 // Invariants:
 //

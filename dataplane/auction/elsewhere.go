@@ -23,6 +23,7 @@ type total struct {
 	// During a round, vacant counts the free slots of this gateway's polls that are not on offer.
 	vacant   int64
 	awaiting cell.Instant // see awaitsBetterWorker
+	advanced cell.Instant // see advanceLeads
 }
 
 // wholeShare is a share of one in parts. Integers can be added and removed without drift.
@@ -247,7 +248,7 @@ func (b *Board) describe(now cell.Instant, n *need, s *source) sharing.Need {
 	unreported, wasRecent := n.unreported()
 	out := sharing.Need{
 		Pools: n.pools, Load: max(0, n.load-demandOf(s.status, n.pools).Load) + unreported,
-		Short: n.short > 0, Inflow: n.learned.Inflow(),
+		Short: n.short > 0, Inflow: n.learned.Inflow(), FormerSlots: n.formerSlots(),
 	}
 
 	settings := headroom.Settings{KeepFor: s.status.KeepFor, StartWithin: s.status.StartWithin}

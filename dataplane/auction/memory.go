@@ -20,6 +20,7 @@ type memory struct {
 	source *source
 	load   float64
 	recent bool
+	slots  int64 // of the need's pools
 	until  cell.Instant
 }
 
@@ -33,7 +34,7 @@ func (b *Board) rememberLoads(now cell.Instant, s *source, old *sharing.Status) 
 	for _, n := range b.needs {
 		d := demandOf(old, n.pools)
 		at := slices.IndexFunc(n.memories, func(m memory) bool { return m.source == s })
-		if at < 0 && d.Load == 0 && !d.Recent {
+		if at < 0 && d.Pools == nil {
 			continue
 		}
 		if at < 0 {
@@ -44,6 +45,7 @@ func (b *Board) rememberLoads(now cell.Instant, s *source, old *sharing.Status) 
 		m := &n.memories[at]
 		m.load = max(m.load, d.Load)
 		m.recent = m.recent || d.Recent
+		m.slots = n.slotsIn(old)
 		m.until = until
 	}
 }
@@ -68,4 +70,24 @@ func (n *need) unreported() (load float64, recent bool) {
 		recent = recent || m.recent
 	}
 	return load, recent
+}
+
+// slotsIn returns the size of the need's pools according to a status.
+func (n *need) slotsIn(status *sharing.Status) (slots int64) {
+	for _, use := range status.Uses {
+		if slices.Contains(n.pools, use.Pool) {
+			slots += use.Slots
+		}
+	}
+	return slots
+}
+
+// formerSlots returns the value of [sharing.Need.FormerSlots].
+func (n *need) formerSlots() (slots int64) {
+	for _, m := range n.memories {
+		if m.source.status.Leader == 0 {
+			slots = max(slots, m.slots)
+		}
+	}
+	return slots
 }

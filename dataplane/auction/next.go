@@ -61,7 +61,6 @@ func (r *round) divide(p *pool, t *total) {
 		jobs, slots, _ := r.startable(r.now, x)
 		wants := jobs > 0 && (slots > 0 || streams(x))
 		if wants && r.now >= x.forSlots.notBefore && x.source.responsive(r.now) && p.serves(x.source) {
-			x.advance(r.now)
 			bids = append(bids, x)
 		}
 	}
@@ -69,6 +68,7 @@ func (r *round) divide(p *pool, t *total) {
 		return
 	}
 	t.weigh()
+	t.advanceLeads(r.now)
 
 	for len(bids) > 0 && len(workers) > 0 {
 		class := t.firstClass()
@@ -96,8 +96,15 @@ func (r *round) divide(p *pool, t *total) {
 		}
 
 		delay := want.spread.delay(r.intrusion(w, want.spread))
+		if r.overtakes(p, best) {
+			delay = max(delay, want.spread.step)
+		}
 		if delay > 0 && t.awaitsBetterWorker(r.now, awaiting, delay) {
-			bids = without(bids, best)
+			// A rival with shorter jobs would otherwise take every slot that this flood waits out.
+			bids = slices.DeleteFunc(bids, func(x *bid) bool {
+				_, _, rank := r.startable(r.now, x)
+				return x.floods() && rank == headroom.Bulk
+			})
 			continue
 		}
 

@@ -7,7 +7,6 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/sched/headroom"
@@ -191,21 +190,6 @@ func TestTurnShowsItsSlotsAsFree(t *testing.T) {
 		if want := [2]int64{8, 39 - int64(i)}; away != want {
 			t.Errorf("the %s turn shows the other cells with %v leases, want %v", worker, away, want)
 		}
-	}
-}
-
-func TestYoungBidHasAnUnbiasedAverage(t *testing.T) {
-	r := newRig(t, "a")
-	r.show("a", r.status(backlog(1)))
-	running := backlog(1)
-	running.Leases = 3
-	for range 5 {
-		r.show("a", r.status(running))
-		r.wait(time.Second)
-	}
-
-	if got := r.source("a").bids[0].average; math.Abs(got-3) > 0.01 {
-		t.Errorf("a bid that has held 3 slots since it began has the average %.2f", got)
 	}
 }
 

@@ -33,6 +33,29 @@ func TestChurnFloorOutlastsARestart(t *testing.T) {
 	}
 }
 
+// The jobs of a silent cell seem to shrink the fleet, which must not shrink the floor.
+func TestChurnFloorOutlastsTheSilenceOfARivalFlood(t *testing.T) {
+	skipInSample(t)
+	t.Parallel()
+	runChurn(t, "restart", "2:4x8 2:4x8:3", func(r *churnRig) {
+		hang := longJobs(3000, 3001)
+		r.floodBesideFloor(hang, 80)
+		r.sleepUntil(50)
+		r.flood("rival", r.tenants("rival", r.in(0), 1), hang, 9000)
+
+		r.sleepUntil(60)
+		r.restartCell(1)
+		r.sleepUntil(80)
+
+		// The floor has about seven slots, and the second flood's first job may take one.
+		left := r.slots - r.tally("flood", 79).slots - r.tally("rival", 79).slots
+		r.Logf("the floods leave %.0f slots", left)
+		if left < 4.5 {
+			r.Error("want at least 5")
+		}
+	})
+}
+
 // The half of the workers with the fewest jobs of the flood could stop at any time.
 func TestChurnFloorIsSpreadOverTheWorkers(t *testing.T) {
 	skipInSample(t)

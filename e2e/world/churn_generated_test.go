@@ -78,7 +78,7 @@ func (w *churnWorkload) run(cells *cellsRig) figures {
 	w.change(r)
 	r.sleepUntil(until)
 
-	f := figures{wait: r.p95("quiet", changeAt)}
+	f := figures{wait: r.p95("quiet", changeAt), equalShares: true}
 	for _, group := range groups {
 		f.shares = append(f.shares, r.tally(group, changeAt).slots)
 	}

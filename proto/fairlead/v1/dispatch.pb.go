@@ -1483,7 +1483,9 @@ type DispatchNeed struct {
 	Slots  []float64 `protobuf:"fixed64,4,rep,packed,name=slots,proto3" json:"slots,omitempty"`
 	Free   []int64   `protobuf:"varint,5,rep,packed,name=free,proto3" json:"free,omitempty"`
 	// The sum of the other cells' floor_load.
-	FloorLoad     float64 `protobuf:"fixed64,6,opt,name=floor_load,json=floorLoad,proto3" json:"floor_load,omitempty"`
+	FloorLoad float64 `protobuf:"fixed64,6,opt,name=floor_load,json=floorLoad,proto3" json:"floor_load,omitempty"`
+	// While a cell is silent, the slots that the pools had before. Otherwise 0.
+	FormerSlots   int64 `protobuf:"varint,7,opt,name=former_slots,json=formerSlots,proto3" json:"former_slots,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1556,6 +1558,13 @@ func (x *DispatchNeed) GetFree() []int64 {
 func (x *DispatchNeed) GetFloorLoad() float64 {
 	if x != nil {
 		return x.FloorLoad
+	}
+	return 0
+}
+
+func (x *DispatchNeed) GetFormerSlots() int64 {
+	if x != nil {
+		return x.FormerSlots
 	}
 	return 0
 }
@@ -1693,7 +1702,7 @@ const file_fairlead_v1_dispatch_proto_rawDesc = "" +
 	"\rreserved_idle\x18\x02 \x01(\x03R\freservedIdle\x12,\n" +
 	"\x04uses\x18\x03 \x03(\v2\x18.fairlead.v1.DispatchUseR\x04uses\x12/\n" +
 	"\x05needs\x18\x04 \x03(\v2\x19.fairlead.v1.DispatchNeedR\x05needs\x12G\n" +
-	"\rorganizations\x18\x05 \x03(\v2!.fairlead.v1.DispatchOrganizationR\rorganizations\"\x99\x01\n" +
+	"\rorganizations\x18\x05 \x03(\v2!.fairlead.v1.DispatchOrganizationR\rorganizations\"\xbc\x01\n" +
 	"\fDispatchNeed\x12\x14\n" +
 	"\x05pools\x18\x01 \x03(\x04R\x05pools\x12\x12\n" +
 	"\x04load\x18\x02 \x01(\x01R\x04load\x12\x16\n" +
@@ -1701,7 +1710,8 @@ const file_fairlead_v1_dispatch_proto_rawDesc = "" +
 	"\x05slots\x18\x04 \x03(\x01R\x05slots\x12\x12\n" +
 	"\x04free\x18\x05 \x03(\x03R\x04free\x12\x1d\n" +
 	"\n" +
-	"floor_load\x18\x06 \x01(\x01R\tfloorLoad2\xaa\x01\n" +
+	"floor_load\x18\x06 \x01(\x01R\tfloorLoad\x12!\n" +
+	"\fformer_slots\x18\a \x01(\x03R\vformerSlots2\xaa\x01\n" +
 	"\x0fDispatchService\x12L\n" +
 	"\tWatchBids\x12\x1d.fairlead.v1.WatchBidsRequest\x1a\x1e.fairlead.v1.WatchBidsResponse\"\x00\x12I\n" +
 	"\bTakeTurn\x12\x1c.fairlead.v1.TakeTurnRequest\x1a\x1d.fairlead.v1.TakeTurnResponse\"\x00B;Z9github.com/fairlead/fairlead/proto/fairlead/v1;fairleadv1b\x06proto3"

@@ -132,7 +132,7 @@ func need(n sharing.Need) *pb.DispatchNeed {
 	return &pb.DispatchNeed{
 		Pools: each(n.Pools, poolID), FloorLoad: n.Load,
 		Inflow: []float64{0, n.Inflow}, Slots: []float64{float64(short), n.Slots},
-		Free: []int64{short, n.Free},
+		Free: []int64{short, n.Free}, FormerSlots: n.FormerSlots,
 	}
 }
 
@@ -140,7 +140,7 @@ func parseNeed(m *pb.DispatchNeed) sharing.Need {
 	free := pair(m.GetFree())
 	return sharing.Need{
 		Pools: each(m.GetPools(), parsePoolID), Load: m.GetLoad() + m.GetFloorLoad(),
-		Short: free[shortJobs] > 0, Free: free[allJobs],
+		Short: free[shortJobs] > 0, Free: free[allJobs], FormerSlots: m.GetFormerSlots(),
 		Inflow: pair(m.GetInflow())[allJobs], Slots: pair(m.GetSlots())[allJobs],
 	}
 }

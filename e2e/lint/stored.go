@@ -23,7 +23,6 @@ const (
 const (
 	unstoredLine = "unstored"
 	levelLine    = "level"
-	openLine     = "open"
 )
 
 // A declaration is one name in storedFile.
@@ -45,17 +44,15 @@ func parseDeclarations(text string) (list []declaration, out findings) {
 			}
 		case words[0] == levelLine && len(words) == 4:
 			list = append(list, declaration{levelLine, words[2], pos, words[1], words[3]})
-		case words[0] == openLine && len(words) == 3:
-			list = append(list, declaration{openLine, words[1], pos, "", words[2]})
 		default:
-			out.addf(pos, "write unstored PACKAGE NAME..., level NUMBER MEMBER TEST or open TYPE TEST")
+			out.addf(pos, "write unstored PACKAGE NAME..., or level NUMBER MEMBER TEST")
 		}
 	}
 	return list, out
 }
 
 func (d declaration) names(m Member) bool {
-	return d.name == m.Name || d.kind != levelLine && d.name == m.Set
+	return d.name == m.Name || d.kind == unstoredLine && d.name == m.Set
 }
 
 func (m Member) String() string { return m.Name + " = " + m.Value }
@@ -124,9 +121,7 @@ func (t *Tree) checkDeclaration(e *Enumerations, d declaration, nextLevel int) s
 		return "does not exist: delete it"
 	case d.kind == unstoredLine && e.Encoded[d.name] != "":
 		return "is declared as unstored, but is encoded at " + e.Encoded[d.name]
-	case d.kind == openLine && !t.testUses(d.test):
-		return "needs a test named " + d.test
-	case d.kind != levelLine:
+	case d.kind == unstoredLine:
 		return ""
 	case d.level != strconv.Itoa(nextLevel):
 		return fmt.Sprintf("needs the unreleased level %d; if it is released, delete the line",

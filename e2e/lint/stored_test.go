@@ -102,10 +102,6 @@ func TestCheckStored(t *testing.T) {
 		"another's test":   {shape, "level 3 cell.Round TestBlue", "needs a test"},
 		"renumbered":       {after("= iota", "; Blue"), "level 3 cell.Blue TestBlue", "cell.Green = 1"},
 
-		"open":                {blue, "open cell.Color TestBlue", ""},
-		"open without a test": {blue, "open cell.Color TestRed", "needs a test"},
-		"open and renumbered": {after("= iota", "; Blue"), "open cell.Color TestBlue", "Green = 1"},
-
 		"unstored":      {shape, "unstored cell Shape # a comment", ""},
 		"encoded":       {encoded, "unstored cell Shape", "is encoded at"},
 		"stored before": {blue, "unstored cell Color", "may have stored cell.Red"},

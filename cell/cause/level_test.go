@@ -1,0 +1,21 @@
+package cause_test
+
+import (
+	"testing"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/cause"
+)
+
+func TestNewReasonsAreStoredFromLevel10(t *testing.T) {
+	for _, r := range []cause.Reason{
+		cause.SlowOperation, cause.SlowOperationLimited, cause.SlowJobs, cause.HeldSlots,
+	} {
+		if got := r.AtLevel(cell.Level9); got > cause.LongRuns {
+			t.Errorf("level 9 stores %v as %v, which its release does not know", r, got)
+		}
+		if got := r.AtLevel(cell.Level10); got != r {
+			t.Errorf("level 10 stores %v as %v", r, got)
+		}
+	}
+}

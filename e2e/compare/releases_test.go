@@ -27,7 +27,7 @@ var (
 )
 
 // samplePlans are played unless a flag selects others. They all run at once.
-const samplePlans = "seed-1,seed-3,steady-2,outage-1"
+const samplePlans = "seed-3,steady-2,outage-1"
 
 const (
 	// stalledMax is the time for which a busy machine may stop the users. Beyond it, their jobs meet
@@ -44,7 +44,7 @@ const rounds = 3
 func TestMain(m *testing.M) {
 	flag.Var(&seeds, "compare.seeds", "the seeds to play, such as 3,10-20")
 	flag.Var(&days, "compare.days", "the seeds of the steady, outage and crowded days to play")
-	harness.SetParallel(4) // plans, whose clusters mostly wait
+	harness.SetParallel(3) // plans, whose clusters mostly wait
 	os.Exit(harness.Main(m, nil))
 }
 

@@ -152,6 +152,14 @@ func (q *Query) heldMessage(j *engine.Job, now cell.Instant) string {
 		return fmt.Sprintf("worker %q has held it for %s, as attempt %d",
 			j.Lease.Worker, short(now.Sub(j.LeasedAt)), j.Attempt)
 	}
+	if le.hold == holdForWorker {
+		return fmt.Sprintf("%s, so it is being sent to worker %q, which has been up for "+
+			"at least %v", suspicionOf(j), j.Lease.Worker, establishedAfter)
+	}
+	if le.hold == holdUntilIdle {
+		return fmt.Sprintf("%s, so it will run alone when worker %q has no other jobs; a second "+
+			"worker would let it start sooner", suspicionOf(j), j.Lease.Worker)
+	}
 	if le.withheld() && q.sessions.tooNew(le.session) {
 		return fmt.Sprintf("%s, so it will run alone on worker %q, once that has been up for %v",
 			suspicionOf(j), j.Lease.Worker, establishedAfter)

@@ -132,6 +132,7 @@ func (wf *workforce) shiftTimers(d time.Duration) {
 		}
 	}
 	shift(&wf.outcomes.massLoss, &wf.probations.due, &wf.probations.tolerance.until)
+	wf.probations.deaths.shift(d)
 	for _, p := range wf.probations.all {
 		shift(&p.renewed, &p.firmAt)
 		for i := range p.excused {

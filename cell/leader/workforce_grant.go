@@ -133,15 +133,16 @@ func (wf *workforce) grantOne(c *Call, beyond bool) bool {
 		return false
 	}
 
-	host := wf.trials.hostFor(s, &g.Item)
-	if host != nil && (host != s || !wf.trials.startsAtOnce(s)) {
-		wf.leaseWithheld(host, &g)
+	host, reason := wf.trials.place(s, &g.Item)
+	atOnce := reason == holdForTrial && host == s && wf.trials.startsAtOnce(s)
+	if reason != holdNone && !atOnce {
+		wf.leaseWithheld(host, &g, reason)
 		return true
 	}
 
 	le := wf.leaseToCall(c, &g)
 	s.trial = nil
-	if host != nil {
+	if reason == holdForTrial {
 		wf.trials.begin(le, 0)
 	}
 	return true

@@ -28,12 +28,12 @@ func (wf *workforce) leaseToCall(c *Call, g *sched.Grant) *lease {
 	return le
 }
 
-// leaseWithheld seals a grant for a trial that its host cannot start yet. The log has it under the
+// leaseWithheld seals a grant for a job that its host cannot start yet. The log has it under the
 // host's last poll, so a later leader takes it for a lost response and releases it.
-func (wf *workforce) leaseWithheld(host *session, g *sched.Grant) {
+func (wf *workforce) leaseWithheld(host *session, g *sched.Grant, reason holdReason) {
 	le := wf.newLease(host, g, engine.ChannelLease, host.pollSeq, nil)
 	le.sequence = 0
-	wf.trials.withhold(le)
+	wf.trials.withhold(le, reason)
 }
 
 // newLease seals a grant to a session. c is the call that delivers it, or nil.

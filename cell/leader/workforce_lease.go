@@ -44,6 +44,7 @@ type lease struct {
 	mayHaveRun  bool         // its outcome may have been rejected; see unlistedOutcome
 
 	// The evidence on whether its job kills workers.
+	hold      holdReason // why it is withheld, if it is
 	suspect   bool       // it was granted for a trial
 	survived  bool       // see noteAlive
 	probation *probation // set while it is a probe
@@ -85,7 +86,7 @@ type delivery uint8
 const (
 	deliverySent     delivery = iota
 	deliveryFailed            // the worker does not have it, but may repeat its call
-	deliveryWithheld          // it waits for its trial
+	deliveryWithheld          // it waits for its trial, or for an established worker
 )
 
 func (le *lease) undelivered() bool { return le.delivery != deliverySent }

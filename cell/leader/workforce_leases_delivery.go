@@ -92,7 +92,7 @@ func (lt *leaseTable) redelivered(s *session, channel engine.Channel, sequence i
 func (lt *leaseTable) unwithhold(le *lease) {
 	if le.withheld() {
 		s := le.session
-		le.delivery = deliveryFailed
+		le.delivery, le.hold = deliveryFailed, holdNone
 		s.withheld = slices.DeleteFunc(s.withheld, func(x *lease) bool { return x == le })
 		lt.sessions.fit(s)
 	}

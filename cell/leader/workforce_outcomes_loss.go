@@ -8,7 +8,7 @@ import (
 
 // A worker that goes silent loses all of its leases. A loss counts as a crash, towards quarantine,
 // only if the job was on trial there (see [trials]), the worker was not shutting down, and the cell
-// did not lose most of its other leases at the same time. All other losses are attributed to the
+// did not lose other workers at the same time. All other losses are attributed to the
 // infrastructure.
 const (
 	// A suspect is requeued after a random delay, whose maximum doubles with each loss.
@@ -26,11 +26,17 @@ func (oc *outcomes) lossOf(le *lease) engine.OutcomeKind {
 	}
 
 	s := le.session
-	excused := s.diedStopping && oc.core.state.Job(le.job).Lost < engine.AttemptsKept
-	if le.diedOnTrial() && !excused && s.seen > oc.massLoss {
-		return engine.OutcomeCrash
+	if !le.diedOnTrial() || s.seen <= oc.massLoss {
+		return engine.OutcomeLoss
 	}
-	return engine.OutcomeLoss
+
+	// The job may be the cause even of these, so they do not excuse it forever.
+	excused := s.diedStopping ||
+		!s.private() && oc.probations.deaths.outageAt(s.seen, len(oc.sessions.byID))
+	if excused && oc.core.state.Job(le.job).Lost < engine.AttemptsKept {
+		return engine.OutcomeLoss
+	}
+	return engine.OutcomeCrash
 }
 
 // diedOnTrial reports whether a lease was on trial when its worker was last heard.

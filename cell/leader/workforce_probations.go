@@ -39,6 +39,7 @@ type probations struct {
 	all       []*probation // oldest first
 	due       cell.Instant // of the next review; 0 for at once
 	tolerance tolerance
+	deaths    deathRecord
 }
 
 // probation is the record of one tenant's operation. Only an active one restricts it.
@@ -53,6 +54,8 @@ type probation struct {
 	survivors  int // since the last casualty
 	active     bool
 	probes     []*lease // those that have not survived yet
+
+	crossChecked bool // see [trials.checkMachine]
 }
 
 // of returns the record of a job's operation, or nil.
@@ -109,10 +112,14 @@ func (p *probation) pausedUntil() (until cell.Instant) {
 	return until
 }
 
+// unproven reports whether the operation is restricted, and no job has survived since its last
+// casualty. p may be nil.
+func (p *probation) unproven() bool { return p != nil && p.active && p.survivors == 0 }
+
 // needsTrial reports whether a probe has died and no job has survived since. p may be nil.
 func (p *probation) needsTrial() bool {
 	died := func(c casualty) bool { return c.probe }
-	return p != nil && p.active && p.survivors == 0 && slices.ContainsFunc(p.casualties, died)
+	return p.unproven() && slices.ContainsFunc(p.casualties, died)
 }
 
 // survivalAge returns how long a job must run to outlive those that died.

@@ -15,20 +15,32 @@ import (
 // Even then the machine may be at fault. The death is therefore excused once an established worker
 // has survived a job of the operation. Such a job may be older than the ones that kill, so the
 // excuses are withdrawn if an established worker dies of a new one.
+//
+// Where workers die often, a harmless backlog collects such evidence by coincidence. Until the
+// operation is on probation, a death is therefore forgotten after forgetAfter, if an established
+// worker has survived a job that started later. A backlog that kills does so more often than that.
 
-// backlogMin is the number of ready and running jobs from which a lane has a backlog.
-const backlogMin = 16
+const (
+	// backlogMin is the number of ready and running jobs from which a lane has a backlog.
+	backlogMin  = 16
+	forgetAfter = 30 * time.Second
+	// suspectFor is how long after its start a suspect is evidence against its operation, unless
+	// its trial lasts longer. A long job would otherwise answer for any later death of its worker.
+	suspectFor = 2 * time.Minute
+)
 
 // casualty is the death of a worker, as evidence against one operation.
 type casualty struct {
 	session *session
 	at      cell.Instant  // when the worker was last heard, or else was given its first job
 	jobs    []cell.JobID  // the operation's jobs on the worker
-	age     time.Duration // of the oldest of them
+	age     time.Duration // of the oldest of those that the death counts against
 	inLane  int64         // the ready and running jobs of their lane
 	// These say whether any of the jobs was a probe, and whether any was a suspect.
 	probe, suspect bool
-	// firm is set if the worker was established, and died of a new job, a probe or a trial.
+	suspectAge     time.Duration // of the oldest such job
+	// firm is set if the worker was established, and died of a new job, a probe or a job that
+	// was alone on trial.
 	firm bool
 }
 
@@ -58,13 +70,18 @@ func (ps *probations) addCasualties(s *session) {
 
 	for _, k := range keys {
 		c := byKey[k]
-		if p := ps.of(k.tenant, k.operation); p != nil && c.firm {
+		p := ps.of(k.tenant, k.operation)
+		if p != nil && c.firm {
 			p.withdrawExcuses(c.at)
 			ps.enforce(p)
 		}
 
 		sudden := c.age < confirmWithin || !s.established(c.at)
-		if c.ofBacklog() && sudden || c.probe || c.suspect {
+		switch {
+		case c.ofBacklog() && sudden:
+			ps.addCasualty(k.tenant, k.operation, *c)
+		case c.probe, c.suspect && (sudden || !p.diedAround(c.at)):
+			c.age = c.suspectAge
 			ps.addCasualty(k.tenant, k.operation, *c)
 		}
 	}
@@ -84,24 +101,48 @@ func (c *casualty) add(le *lease, lane *engine.Lane) {
 	c.inLane = max(c.inLane, lane.Count(engine.Ready)+lane.Count(engine.Leased))
 	c.jobs = append(c.jobs, le.job)
 	c.age = max(c.age, age)
-	c.probe = c.probe || le.probation != nil
-	c.suspect = c.suspect || le.suspect
 
-	tested := age < confirmWithin || le.probation != nil || le.diedOnTrial()
+	probe, suspect := le.probation != nil, le.suspect && age < suspectFor || le.diedOnTrial()
+	c.probe = c.probe || probe
+	c.suspect = c.suspect || suspect
+	if probe || suspect {
+		c.suspectAge = max(c.suspectAge, age)
+	}
+
+	alone := len(c.session.leases)-len(c.session.withheld) == 1
+	tested := age < confirmWithin || probe || le.diedOnTrial() && alone
 	c.firm = c.firm || tested && c.session.established(c.at)
+}
+
+// diedAround reports whether a death at about that time counts already. Machines that are lost
+// together, like spot instances, prove no more against older jobs than one does. p may be nil.
+func (p *probation) diedAround(at cell.Instant) bool {
+	same := func(c casualty) bool { return simultaneous(c.at, at) }
+	return p != nil && slices.ContainsFunc(p.casualties, same)
 }
 
 // excuse sets aside the deaths that a job on another worker has outlived, and reports whether there
 // were any. returned is set if its handler has returned.
 func (p *probation) excuse(le *lease, now cell.Instant, returned bool) bool {
-	if !le.session.established(now) || le.clock.from < p.firmAt {
+	if !le.session.established(now) {
 		return false
 	}
 
 	before := len(p.casualties)
+	outlived := func(c casualty) bool {
+		return returned || now.Sub(le.clock.from) >= c.age+confirmWithin
+	}
+
+	if !p.active {
+		refuted := func(c casualty) bool {
+			return outlived(c) && le.clock.from > c.at && now.Sub(c.at) >= forgetAfter
+		}
+		p.casualties = slices.DeleteFunc(p.casualties, refuted)
+		p.excused = slices.DeleteFunc(p.excused, refuted)
+	}
+
 	p.casualties = slices.DeleteFunc(p.casualties, func(c casualty) bool {
-		outlived := returned || now.Sub(le.clock.from) >= c.age+confirmWithin
-		if c.firm || !outlived {
+		if c.firm || le.clock.from < p.firmAt || !outlived(c) {
 			return false
 		}
 		p.excused = latestCasualties(append(p.excused, c))

@@ -159,6 +159,7 @@ func (ps *probations) noteDeath(s *session) {
 	s.mourned = s.seen
 	s.diedStopping = s.shuttingDown()
 	if !s.diedStopping && !s.private() {
+		ps.deaths.note(s, !s.established(s.seen) && ps.sessions.hasPeer(s, establishedAfter))
 		ps.addCasualties(s)
 	}
 

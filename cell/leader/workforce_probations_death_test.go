@@ -2,6 +2,7 @@ package leader
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -95,5 +96,128 @@ func TestWorkersThatExtendRarelyAreNotDead(t *testing.T) {
 		if stops := w.lead.Query().Stops(); len(stops) > 0 {
 			t.Fatalf("after %d s, the stops are %v", second, stops)
 		}
+	}
+}
+
+func TestProbePrefersAnEstablishedWorker(t *testing.T) {
+	w := handlersSimulation(t, 1, "A", "B")
+	w.sdkWorker("established", 8)
+	w.runFor(establishedAfter)
+	w.sdkWorker("new", 8)
+	w.runFor(time.Second)
+
+	// Whichever worker is next in turn, the probe goes to the established one.
+	other := w.submitMany(1, plan{tenant: "B", run: time.Hour}, engine.Spec{})[0]
+	w.runFor(time.Second)
+	operation := w.state.Job(other.id).Spec.Operation
+	for range 4 {
+		for range casualtiesMin {
+			w.lead.workforce.probations.addCasualty("A", operation, casualty{session: &session{}})
+		}
+		probe := w.submitMany(1, plan{tenant: "A", run: time.Second}, engine.Spec{})[0]
+		w.runFor(2 * time.Second)
+
+		if j := w.state.Job(probe.id); probe.done != 1 || j.Lease.Worker != "established" {
+			t.Fatalf("the probe is %v on worker %q", j.State, j.Lease.Worker)
+		}
+	}
+}
+
+func TestBadMachineSetsNoGoodWorkerAside(t *testing.T) {
+	w := handlersSimulation(t, 1, "A")
+	w.sdkWorker("good", 8)
+	w.submitMany(200, plan{tenant: "A", run: 45 * time.Second}, engine.Spec{})
+	w.runFor(time.Minute)
+
+	for i := range 30 {
+		k := w.sdkWorker(fmt.Sprint("bad", i), 8)
+		w.runFor(5 * time.Second)
+		k.unplug()
+		w.runFor(5 * time.Second)
+
+		for _, s := range w.lead.workforce.trials.tried {
+			if s.worker == "good" && s.setAside {
+				t.Fatalf("the good worker is set aside after %d deaths", i+1)
+			}
+		}
+	}
+}
+
+func TestDeathOnTrialInAnOutageIsNoCrash(t *testing.T) {
+	for others, want := range []int32{1, 0} {
+		w := handlersSimulation(t, 1, "A", "B")
+		suspect := w.submitMany(1, plan{tenant: "A", run: time.Hour}, engine.Spec{})[0]
+		w.killAll(1, 1)
+		second := w.sdkWorker("second", 1)
+		w.runFor(time.Second)
+
+		var busy []*worker
+		for i := range 4 {
+			busy = append(busy, w.sdkWorker(fmt.Sprint("busy", i), 1))
+		}
+		w.submitMany(2, plan{tenant: "B", run: time.Hour}, engine.Spec{})
+		second.unplug()
+		w.runFor(45 * time.Second)
+
+		host, lost := w.state.Job(suspect.id).Lease.Worker, 0
+		for i, k := range busy {
+			if fmt.Sprint("busy", i) == host {
+				k.unplug()
+			} else if len(k.held) > 0 && lost < others {
+				k.unplug()
+				lost++
+			}
+		}
+		w.runFor(35 * time.Second)
+
+		if j := w.state.Job(suspect.id); j.Lost != 3 || j.Crashes != want {
+			t.Errorf("with %d other deaths, got %d losses and %d crashes, want 3 and %d",
+				others, j.Lost, j.Crashes, want)
+		}
+	}
+}
+
+// Now and then, another tenant's job kills a worker that has just started one of the backlog's.
+func TestOccasionalDeathsRestrictNoBacklog(t *testing.T) {
+	w := handlersSimulation(t, 1, "A")
+	w.sdkWorker("good", 2)
+	first := w.submitMany(100, plan{tenant: "A", run: 20 * time.Second}, engine.Spec{})[0]
+	w.runFor(establishedAfter)
+
+	operation := w.state.Job(first.id).Spec.Operation
+	for i := range 2 * casualtiesMin {
+		death := casualty{session: &session{}, at: w.now, firm: true}
+		w.lead.workforce.probations.addCasualty("A", operation, death)
+		if stops := w.lead.Query().Stops(); len(stops) > 0 {
+			t.Fatalf("after %d deaths, the stops are %v", i+1, stops)
+		}
+		w.runFor(forgetAfter)
+	}
+}
+
+func TestLastTrialDoesNotWaitForeverForTheOnlyWorker(t *testing.T) {
+	w := handlersSimulation(t, 1, "A", "B")
+	w.unchecked = true
+	suspect := w.submitMany(1, plan{tenant: "A", run: time.Minute}, engine.Spec{})[0]
+	w.killAll(1, 8)
+	w.killAll(1, 8)
+	k := w.sdkWorker("third", 8)
+	w.runFor(time.Second)
+	k.unplug()
+	w.sdkWorker("only", 8)
+	w.submitMany(1, plan{tenant: "B", run: 2 * time.Hour}, engine.Spec{})
+	w.runFor(2 * time.Minute)
+
+	short := w.submitMany(1, plan{tenant: "B", run: time.Second}, engine.Spec{})[0]
+	w.runFor(2 * time.Second)
+	x, _ := w.lead.Query().Explain(w.now, "A", suspect.id)
+	if short.done != 1 || !strings.Contains(x.Message, "a second worker") {
+		t.Errorf("another job is %v, and the explanation is %q",
+			w.state.Job(short.id).State, x.Message)
+	}
+
+	w.runFor(idleWaitFactor * 4 * trialMin)
+	if suspect.done != 1 {
+		t.Errorf("the suspect is %v", w.state.Job(suspect.id).State)
 	}
 }

@@ -198,7 +198,7 @@ func (wf *workforce) noteYield(r *Report, le *lease, can bool) {
 
 	asked := wf.core.sched.Yields().CanYield(le.job, can)
 	s := le.session
-	if spent || asked || can && len(s.withheld) > 0 && s.setAside && le != s.trial {
+	if spent || asked || can && s.awaitsTrial() && s.setAside && le != s.trial {
 		r.Yields = append(r.Yields, LeaseRef{JobID: le.job, Token: le.token})
 	}
 }

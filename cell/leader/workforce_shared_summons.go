@@ -24,9 +24,9 @@ func (sw *sharedWorkers) reasonToSummon(s *session) sharing.Reason {
 		return 0
 	case s.onTrial(sw.core.draft.now):
 		return sharing.OnTrial
-	case len(s.withheld) > 0:
+	case s.awaitsTrial():
 		return sharing.Emptying
-	case slices.ContainsFunc(s.leases, unconfirmed):
+	case len(s.withheld) > 0, slices.ContainsFunc(s.leases, unconfirmed):
 		return sharing.Unconfirmed
 	default:
 		return 0

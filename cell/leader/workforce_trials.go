@@ -2,13 +2,11 @@ package leader
 
 import (
 	"fmt"
-	"math"
 	"slices"
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
-	"github.com/fairlead/fairlead/cell/sched"
 	"github.com/fairlead/fairlead/cell/sharing"
 )
 
@@ -22,8 +20,9 @@ import (
 // only they see the trials of all cells.
 //
 // Most suspects are innocent, and must not block a worker for the length of a long job. The wait
-// and the trial are each limited by trialLimit, which grows with every loss. Only the trial that
-// can quarantine the job has no limit, so no job is quarantined for a crash that it shared.
+// and the trial are each limited by trialLimit, which grows with every loss. Only the last trial,
+// which can quarantine the job, waits until its worker is empty, so no job is quarantined for a
+// crash that it shared. A worker without a peer stays in service for most of that wait.
 //
 // A new worker may be a bad machine, whose death would prove nothing. If there are established
 // workers, a trial therefore waits until its worker is one too.
@@ -36,6 +35,9 @@ const (
 	// lossesTolerated is the number of losses after which a checkpointed job's trials grow.
 	// Such a job is long and so is often lost innocently, and it resumes close to any crash.
 	lossesTolerated = 10
+	// A last trial waits idleWaitFactor times its limit for a worker without a peer to become idle.
+	// The job then runs without a trial, because it may be harmless.
+	idleWaitFactor = 16
 	// withheldCheck is how often a withheld lease checks that its worker is alive.
 	withheldCheck = 2 * time.Second
 )
@@ -66,10 +68,6 @@ func (ts *trials) trialLimit(j *engine.Job) time.Duration {
 	if j == nil || j.Spec.Retry.AtMostOnce() { // no trial can quarantine it
 		return trialMin
 	}
-	crash := engine.Ending{Kind: engine.OutcomeCrash}
-	if !engine.Decide(ts.core.state.Standing(j), crash).RunsAgain() {
-		return math.MaxInt64
-	}
 	losses := max(0, suspiciousLosses(j)-suspectAfter)
 	if j.Checkpoint().Kind != engine.PayloadNone {
 		losses = max(0, suspiciousLosses(j)-lossesTolerated)
@@ -77,18 +75,29 @@ func (ts *trials) trialLimit(j *engine.Job) time.Duration {
 	return trialMin << (2 * min(losses, 8))
 }
 
+// isLast reports whether a crash in its next trial would quarantine a job.
+func (ts *trials) isLast(j *engine.Job) bool {
+	crash := engine.Ending{Kind: engine.OutcomeCrash}
+	decided := engine.Decide(ts.core.state.Standing(j), crash)
+	return !decided.RunsAgain() && !j.Spec.Retry.AtMostOnce()
+}
+
 // blockLimit returns how long a suspect may keep other jobs from a worker.
 func (ts *trials) blockLimit(s *session, j *engine.Job) time.Duration {
 	limit := ts.trialLimit(j)
-	if j == nil || limit == math.MaxInt64 || s.private() || s.offeredSlots <= 1 && !s.shared() {
+	if j == nil || !ts.indispensable(s) {
 		return limit
 	}
-
-	probe := ts.probations.of(j.Lane.ID.Tenant, j.Spec.Operation).needsTrial()
-	if probe || ts.sessions.hasPeer(s, 0) {
+	if ts.probations.of(j.Lane.ID.Tenant, j.Spec.Operation).needsTrial() {
 		return limit
 	}
 	return limit / briefTrialParts
+}
+
+// indispensable reports whether a trial on a worker would leave other tenants without any.
+func (ts *trials) indispensable(s *session) bool {
+	runsOneJob := s.offeredSlots <= 1 && !s.shared()
+	return !s.private() && !runsOneJob && !ts.sessions.hasPeer(s, 0)
 }
 
 // suspicionOf says why a job needs a trial.
@@ -103,7 +112,7 @@ func suspicionOf(j *engine.Job) string {
 // worker that it is emptying.
 func (ts *trials) isolated(c *Call) bool {
 	s := c.session
-	emptying := len(s.withheld) > 0 && s.setAside && (!s.shared() || c.Poll == nil)
+	emptying := s.setAside && s.awaitsTrial() && (!s.shared() || c.Poll == nil)
 	return emptying || s.onTrial(ts.core.draft.now)
 }
 
@@ -127,34 +136,6 @@ func (ts *trials) begin(le *lease, others int64) {
 	ts.noteTried(s)
 }
 
-// hostFor returns the session for the trial of a job that was picked for s, or nil if the job
-// runs without one. It prefers an idle worker, and then one that is set aside anyway.
-func (ts *trials) hostFor(s *session, it *sched.Item) *session {
-	if !ts.suspect(it.ID) && !ts.probations.of(it.Lane.Tenant, it.Operation).needsTrial() {
-		return nil
-	}
-	if s.private() || ts.startsAtOnce(s) {
-		return s
-	}
-
-	mayTakeAnother := !s.shared() && ts.maySetAside(s)
-	hasSpace := func(o *session) bool {
-		return o.resembles(s) && ts.sessions.mayAsk(o) && o.freeLeases(false) > 0 &&
-			int64(len(o.withheld)) < o.offeredSlots
-	}
-	for c := ts.polls.platform.first; c != nil && mayTakeAnother; c = c.next {
-		if len(c.session.leases) == 0 && !c.gone() && hasSpace(c.session) {
-			return c.session
-		}
-	}
-	for _, o := range ts.tried {
-		if o.setAside && hasSpace(o) {
-			return o
-		}
-	}
-	return s
-}
-
 // startsAtOnce reports whether a suspect need not be withheld from a worker.
 func (ts *trials) startsAtOnce(s *session) bool {
 	return len(s.leases) == 0 && !s.shared() && ts.maySetAside(s) && !ts.sessions.tooNew(s)
@@ -175,7 +156,7 @@ func (ts *trials) maySetAside(s *session) bool {
 	var aside, peers int64
 	for _, o := range ts.tried {
 		if o.setAside && o.resembles(s) && ts.sessions.mayAsk(o) &&
-			(len(o.withheld) > 0 || o.onTrial(ts.core.draft.now)) {
+			(o.awaitsTrial() || o.onTrial(ts.core.draft.now)) {
 			aside++
 		}
 	}
@@ -196,81 +177,10 @@ func (ts *trials) noteTried(s *session) {
 		ts.tried = append(ts.tried, s)
 	}
 
-	s.setAside = s.setAside || ts.maySetAside(s)
+	needed := s.awaitsTrial() || s.onTrial(ts.core.draft.now)
+	s.setAside = needed && (s.setAside || ts.maySetAside(s))
 	ts.sessions.countAbsent(s)
 	ts.shared.noteSummons(s)
-}
-
-// withhold keeps a new lease from its worker until deliverWithheld hands it over.
-func (ts *trials) withhold(le *lease) {
-	s := le.session
-	le.delivery = deliveryWithheld
-	le.suspect = true
-	ts.leases.expireAfter(le, withheldCheck)
-	s.withheld = append(s.withheld, le)
-	ts.noteTried(s)
-	ts.sessions.fit(s)
-}
-
-// queued returns the number of suspects that wait behind the session's next one. Each gets a slot
-// of its own, because it would otherwise keep a real one idle.
-func (s *session) queued() int64 { return int64(max(0, len(s.withheld)-1)) }
-
-// deliverWithheld starts the trials whose workers are ready, and returns workers to service.
-func (ts *trials) deliverWithheld() {
-	before := len(ts.tried)
-	ts.tried = slices.DeleteFunc(ts.tried, func(s *session) bool {
-		if len(s.withheld) > 0 || s.onTrial(ts.core.draft.now) {
-			return false
-		}
-		s.setAside = false
-		ts.sessions.countAbsent(s)
-		return true
-	})
-
-	for _, s := range ts.tried {
-		if !s.setAside && len(ts.tried) < before {
-			ts.noteTried(s)
-		}
-		if len(s.withheld) > 0 && s.poll != nil && !s.poll.gone() && !s.onTrial(ts.core.draft.now) {
-			ts.deliver(s.withheld[0], s.poll)
-		}
-	}
-}
-
-// deliver hands a withheld lease to its worker's poll if the worker is empty, or the job has waited
-// for long enough. A job whose worker was never set aside then runs without a trial.
-func (ts *trials) deliver(le *lease, c *Call) {
-	s := le.session
-	if le.frozen() || le.token.Attempt == 0 || ts.sessions.tooNew(s) {
-		return
-	}
-
-	others, alone := int64(len(s.leases)-len(s.withheld)), s.setAside
-	if t := c.Poll.Turn; t != nil {
-		others, alone = others+t.Away, t.Exclusive
-	}
-	if others >= s.offeredSlots {
-		return
-	}
-	j := ts.core.state.Job(le.job)
-	waitMax := ts.blockLimit(s, j)
-	if (others > 0 || !alone) && le.elapsed(ts.core.draft.now) < waitMax {
-		return
-	}
-
-	ts.leases.unwithhold(le)
-	le.channel, le.sequence, le.clock.from = engine.ChannelLease, c.Poll.Sequence, ts.core.draft.now
-	ts.leases.extend(le)
-
-	// The only worker is not blocked again for each suspect that cannot have it to itself anyway.
-	spared := waitMax < ts.trialLimit(j) && ts.core.draft.now.Sub(s.trialBegan) < ts.trialLimit(j)
-	s.trial = nil
-	if alone && (others == 0 || !spared) {
-		ts.begin(le, others)
-	}
-	c.Poll.Leases = append(c.Poll.Leases, ts.leases.leasedOf(le, j))
-	ts.polls.close(c)
 }
 
 // sessionTrials is a session's part in the trials of suspects.

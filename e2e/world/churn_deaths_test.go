@@ -2,6 +2,7 @@ package world
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"testing"
 
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -27,6 +28,85 @@ func TestChurnBadMachineRestrictsNoTenant(t *testing.T) {
 				r.Error("want 80% of the slots, and restrictions for at most 5% of the time")
 			}
 			r.checkNoFailures(busy)
+		})
+	}
+}
+
+// loseSpotMachines kills up to the given number of established workers at random times, without
+// warning, and replaces them.
+func (r *churnRig) loseSpotMachines(togetherMax int) {
+	random := rand.New(rand.NewPCG(r.layout.seed, 7))
+	r.tasks.Go(func() {
+		for r.sleep(31 + 30*random.Float64()) {
+			lost := random.Perm(len(r.machines))[:1+random.IntN(togetherMax)]
+			for _, i := range lost {
+				r.machines[i].kill()
+			}
+
+			r.sleep(5)
+			for _, i := range lost {
+				r.machines[i] = r.launch()
+			}
+		}
+	})
+}
+
+func TestChurnLostSpotMachinesRestrictNoTenant(t *testing.T) {
+	skipInSample(t)
+	t.Parallel()
+
+	// Workers that die together with new jobs look like the first victims of a backlog that kills,
+	// so short jobs may be restricted for the few seconds that their survivors need.
+	for run, restrictedMax := range map[float64]int{5: 10, 60: 2, 300: 2} {
+		runChurn(t, fmt.Sprint(run, "s"), "1:8x4 2:8x4", func(r *churnRig) {
+			const until = 600
+			busy := r.tenants("busy", r.in(1), 1)
+			r.flood("flood", busy, longJobs(run/1.5, run*1.5), until)
+			r.loseSpotMachines(4)
+
+			restricted := r.restrictedUntil("export", until)
+			got := r.tally("flood", 20)
+			r.Logf("got %v, restricted %d%% of the time", got, restricted)
+			if got.slots < 0.75*r.slots || restricted > restrictedMax {
+				r.Errorf("want 75%% of the slots, and at most %d%% of the time", restrictedMax)
+			}
+			r.checkNoFailures(busy)
+		})
+	}
+}
+
+// A harmless long job loses the only worker three times, the last of them during its trial. The
+// next trial could quarantine it.
+func TestChurnLastTrialLeavesTheOnlyWorkerInService(t *testing.T) {
+	skipInSample(t)
+	t.Parallel()
+	for name, neighbors := range map[string]int{"alone": 0, "beside-a-long-job": 1} {
+		runChurn(t, name, "1:1x8 2:1x8", func(r *churnRig) {
+			long, quiet := r.tenants("long", r.in(1), 2), r.tenants("quiet", r.in(0), 4)
+			r.enqueue(r.rand, "suspect", long[0], longJobs(900, 901), 1)
+			m := r.machines[0]
+			for range 3 {
+				for r.runningOn(m, "suspect") == 0 && r.now() < 300 {
+					r.sleep(1)
+				}
+				m.kill()
+				m = r.launch()
+			}
+			for range neighbors {
+				r.enqueue(r.rand, "neighbor", long[1], longJobs(200, 201), 1)
+			}
+
+			// The lease takes 30 s to expire, and the trial may then block the worker for 20 s.
+			r.sleep(60)
+			since := r.now()
+			r.steady("quiet", quiet, shortJobs, 0.08, since+60)
+			r.sleep(180)
+
+			wait, running := r.p95("quiet", since), r.runningOn(m, "suspect")
+			r.Logf("got a p95 of %.1f s, and %d running suspects", wait, running)
+			if wait > 0.5 || running != 1 {
+				r.Error("want at most 0.5 s, and 1")
+			}
 		})
 	}
 }
@@ -77,6 +157,15 @@ func TestChurnKillersAreContained(t *testing.T) {
 		"after-10s": {func(r *churnRig, id string) {
 			r.enqueue(r.rand, "killer", id, longJobs(8, 12), 200)
 		}, 30},
+		"after-60s": {func(r *churnRig, id string) {
+			r.enqueue(r.rand, "killer", id, longJobs(55, 65), 200)
+		}, 45},
+		"one-in-3": {func(r *churnRig, id string) {
+			for range 100 {
+				r.enqueue(r.rand, "harmless", id, longJobs(1, 3), 2)
+				r.enqueue(r.rand, "killer", id, atOnce, 1)
+			}
+		}, 24},
 		// The harmless jobs that still run must not excuse the deaths.
 		"after-harmless-jobs": {func(r *churnRig, id string) {
 			r.enqueue(r.rand, "harmless", id, longJobs(900, 901), 8)
@@ -102,13 +191,8 @@ func TestChurnKillersAreContained(t *testing.T) {
 			r.Logf("got %d deaths; small tenants: %v, p95 %.1f s; the backlog: %v, restricted %d%%",
 				r.killed.Load(), r.tally("quiet", 20), r.p95("quiet", 20), r.tally("flood", 20), restricted)
 
-			// Deaths that go on for minutes sometimes make the harmless backlog a suspect too.
-			restrictedMax := 10
-			if name == "one-in-30" {
-				restrictedMax = 40
-			}
-			if r.killed.Load() > c.deathsMax || restricted > restrictedMax {
-				r.Errorf("want at most %d deaths, and %d%%", c.deathsMax, restrictedMax)
+			if r.killed.Load() > c.deathsMax || restricted > 10 {
+				r.Errorf("want at most %d deaths, and 10%%", c.deathsMax)
 			}
 			r.checkNoFailures(append(quiet, busy...))
 		})

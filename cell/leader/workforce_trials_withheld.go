@@ -12,9 +12,9 @@ type holdReason uint8
 const (
 	holdNone             holdReason = iota
 	holdForTrial                    // the worker is to be emptied for it
-	holdUntilIdle                   // it needs the worker to itself, but the worker must stay in service
+	holdUntilIdle                   // it must run alone, but the worker must stay in service
 	holdUntilEstablished            // it gets a trial if its new worker lives that long
-	holdForWorker                   // it was picked for another worker, and only waits for this one's poll
+	holdForWorker                   // it was picked for another worker, and waits for a poll
 )
 
 // awaitsTrial reports whether the worker should be emptied for one of its withheld leases.

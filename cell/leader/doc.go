@@ -3,8 +3,9 @@
 //
 // Seal checks the queued calls (submissions, reports, polls, cancellations and so on) against the
 // cell's state, runs the scheduler ahead of the commit, and returns one entry: submissions and
-// outcomes first, then the grants that they permit. The owner proposes the entry and reports the
-// result with [Leader.Applied] or [Leader.Failed]. A call gets no result from an uncommitted entry.
+// outcomes first, then the grants that they permit. The leader's owner, package replica, proposes
+// the entry and reports the result with [Leader.Applied] or [Leader.Failed].
+// A call gets no result from an uncommitted entry.
 //
 // Each entry is sealed against the state after the previous one, so ids, keys and limits are
 // checked exactly. After a full entry, [Leader.SealAhead] seals a second one against the state plus
@@ -43,21 +44,22 @@
 // part can reach only the parts above it in this list:
 //
 //   - core has the configuration, the state, the scheduler and the draft of the next entry.
-//   - accounts logs the scheduler's accounts.
+//   - accounts logs the credit and debt that the scheduler keeps for each tenant.
 //   - admission decides whether a job fits: capacity, quotas, the disk and load shedding.
-//   - workforce takes polls and reports, and grants jobs. Only its code changes a lease. The next
-//     job is picked in workforce_grant_pick.go.
+//   - workforce takes polls and reports, and grants jobs. Only its code changes a lease. It asks
+//     package sched for the next job in workforce_grant_pick.go.
 //   - budgets has the cell's shares of the budgets.
-//   - migrations logs the steps of a migration. A lane is fenced in migrations_follow.go.
-//   - calls turns each kind of call into facts. The calls themselves are defined in call.go.
-//   - [Query] explains and checks.
+//   - migrations logs the steps of a migration. Package engine fences a lane, and
+//     migrations_follow.go reacts to that.
+//   - calls turns each kind of call into facts, the records of an entry. call.go defines the calls.
+//   - [Query] reads all of those parts, to explain a wait or to check the invariants.
 //   - [Leader] queues the calls, divides each entry among them, and tracks the entries in flight.
 //
 // The workforce is divided by the same rules:
 //
 //   - sessions has the workers and their capacity.
 //   - probations restricts the operations whose jobs kill workers.
-//   - shared exchanges rosters and bids with the gateways, for workers that serve all cells.
+//   - shared learns from the gateways which workers serve all cells, and bids for their slots.
 //   - leases has the leases and their clocks.
 //   - polls has the open polls.
 //   - trials runs a job alone if it may have killed its workers.

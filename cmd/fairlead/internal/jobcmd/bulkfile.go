@@ -122,7 +122,7 @@ func (b *fileSubmitter) summarize(dryRun bool) error {
 		return nil
 	}
 	return failure.Newf(b.code, "%d of %d lines were rejected", b.rejected, b.rejected+b.accepted).
-		Fix("correct the lines listed above, and submit the whole file again with " +
+		Fix("resolve the errors listed above, and submit the whole file again with " +
 			"--idempotency-key " + display.ShellWord(b.run.key) + "; add and remove no lines, " +
 			"because earlier jobs are recognized by their position")
 }

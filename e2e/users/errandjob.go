@@ -231,8 +231,16 @@ func (j *job) ends(want ledger.State) *pb.Job {
 // waitsFor expects that the job has not run, and the reason that the API gives.
 func (j *job) waitsFor(reason pb.WaitReason) {
 	e := j.errand
+	var given pb.WaitReason
+
+	// A cell that has restarted knows no worker until one has polled again.
+	e.within(15*time.Second, "the cell knows a worker", func() bool {
+		given = got(e.Explain(e.ctx, j.ID)).or(e).GetReason()
+		return given == reason || given != pb.WaitReason_WAIT_REASON_NO_WORKER
+	})
+
 	j.ran(0)
-	equal(e, "the reason for the wait", got(e.Explain(e.ctx, j.ID)).or(e).GetReason(), reason)
+	equal(e, "the reason for the wait", given, reason)
 }
 
 // cancel reports whether the cancellation won.

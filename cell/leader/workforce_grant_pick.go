@@ -10,15 +10,10 @@ func (wf *workforce) ask(c *Call, slot, beyond bool) sched.Ask {
 		Now: wf.core.draft.entry.Time, Offer: s.offer, Classes: s.classes,
 		Barred: wf.shared.barred(c),
 		Worker: sched.Worker{Name: s.id.Name, Slots: s.slots}, Prefetch: !slot,
-		HonorsLimit: s.honorsLimit && s.prefetch > 0,
+		HonorsLimit: s.honorsLimit && s.prefetch > 0, NoLongBulk: s.doubtful,
 	}
 	if slot && beyond && wf.core.sched.Query().Limitable(ask) {
 		ask.Prefetch, ask.Vacant = true, true // its free slots are held for other tenants
-	}
-
-	// A report would put a flood's next job on the same worker. A gateway chooses the best one.
-	if s.shared() && c.Poll == nil {
-		ask.ShortOfFloor = wf.core.sched.Query().ShortOfFloor(s.offer, s.classes, ask.Worker)
 	}
 	return ask
 }
@@ -42,7 +37,7 @@ func (wf *workforce) pick(s *session, ask sched.Ask) (sched.Grant, bool) {
 
 	// A call that is barred from some jobs proves nothing about those that are left for others.
 	g, ok := wf.core.sched.Next(ask)
-	if !ok && ask.Barred == [2]bool{} && !ask.ShortOfFloor {
+	if !ok && ask.Barred == [2]bool{} && !ask.NoLongBulk {
 		d.dry[s.offer] |= kind
 		d.open &= wf.core.sched.Query().Takeable()
 	}

@@ -23,6 +23,7 @@ func (wf *workforce) openPoll(c *Call, p *Poll) {
 		wf.polls.finish(c)
 		return
 	}
+	wf.probations.judgeMachine(s)
 	c.session, c.left = s, p.Want
 	if old := s.poll; old != nil {
 		old.Err = ErrPollReplaced
@@ -61,6 +62,7 @@ func (wf *workforce) openSession(p *Poll) (*session, error) {
 		}
 		s = &session{id: p.Session}
 	}
+	s.doubtful = false
 	wf.sessions.setAsking(s, true) // first, because absent slots are counted under the old offer
 	if err := wf.sessions.offer(s, p); err != nil {
 		return nil, err

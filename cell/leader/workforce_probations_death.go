@@ -33,6 +33,8 @@ type vitals struct {
 	// farewell is set if its last poll said that it is leaving, and diedStopping if it was shutting
 	// down at the last noteDeath.
 	farewell, diedStopping bool
+
+	doubtful bool // see judgeMachine
 }
 
 func (s *session) established(at cell.Instant) bool { return at.Sub(s.born) >= establishedAfter }
@@ -128,6 +130,8 @@ func (ps *probations) findSilentWorkers() {
 		if s.private() || s.pollSeq == 0 || !s.polled {
 			continue
 		}
+
+		ps.judgeMachine(s)
 
 		before := s.silence
 		s.silence = now.Sub(min(now, s.silentSince()))

@@ -57,6 +57,16 @@ func (r *deathRecord) blamesMachine(now cell.Instant) bool {
 	return deaths >= casualtiesMin
 }
 
+// judgeMachine marks a new worker as doubtful while the deaths point to a machine. Its slots may
+// vanish at any moment, so they are no part of the floor and get no long job of a flood. The
+// gateways look after the floor of shared workers.
+func (ps *probations) judgeMachine(s *session) {
+	now := ps.core.draft.now
+	s.doubtful = !s.shared() && !s.established(now) && ps.deaths.blamesMachine(now) &&
+		ps.sessions.tooNew(s)
+	ps.sessions.countAbsent(s)
+}
+
 // outageAt reports whether enough established workers without a trial died at about that time to
 // explain one more death.
 func (r *deathRecord) outageAt(at cell.Instant, workers int) bool {

@@ -81,8 +81,19 @@ func (st *sessionTable) setPool(s *session, pool sharing.PoolID) {
 }
 
 func (st *sessionTable) setExtra(s *session, extra int64) {
-	if extra != s.extra {
-		st.core.sched.Sharing().AddExtra(s.offer, extra-s.extra)
-		s.extra = extra
+	if extra == s.extra {
+		return
 	}
+
+	pools := st.core.sched.Sharing()
+	var small int64
+	for _, le := range s.leases {
+		if pools.IsSmall(le.job) {
+			small++
+		}
+	}
+	large := extra - extra*small/int64(max(1, len(s.leases)))
+
+	pools.AddExtra(s.offer, extra-s.extra, large-s.extraLarge)
+	s.extra, s.extraLarge = extra, large
 }

@@ -54,11 +54,12 @@ type sharedWorkers struct {
 type sharedSession struct {
 	pool   sharing.PoolID // 0 unless the worker is shared
 	listed int64          // its slots by the gateways' rosters; 0 once it has left
-	extra  int64          // see [sched.Sharing.AddExtra]
 	size   int64          // its slots in its last turn, which was at turnAt
 	turnAt cell.Instant
 	wonAt  [2]cell.Instant // when each class last won a turn
 	leftAt cell.Instant    // see farewellLasts; 0 while it asks for jobs
+
+	extra, extraLarge int64 // see [sched.Sharing.AddExtra]
 }
 
 func (s *session) shared() bool { return s.pool != 0 }

@@ -37,12 +37,14 @@ func (l *lane) floods() bool { return l != nil && l.size == headroom.LargeFlood 
 func (l *lane) held() int64 { return int64(l.owner.taken()[l.class.Index()]) }
 
 // slotsOf returns the slots of the workers that can run a lane's jobs, or the cell's slots if those
-// workers are unknown.
+// workers are unknown. It leaves out absent slots, and those of shared workers that have left. A
+// machine that keeps restarting would multiply them, and a flood would pass for a burst.
 func (s *Scheduler) slotsOf(l *lane) int64 {
 	var slots int64
 	for sets := l.active & s.offers.live; sets != 0; sets &= sets - 1 {
-		pools := &s.offers.sets[first(sets)].pools
-		slots += pools[l.class.Index()].slots + pools[2].slots
+		o := s.offers.sets[first(sets)]
+		one, both := &o.pools[l.class.Index()], &o.pools[2]
+		slots += o.shared.listed(one.slots - one.absent + both.slots - both.absent)
 	}
 	if slots == 0 {
 		return s.bulkheads.slots

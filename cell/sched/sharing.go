@@ -32,7 +32,8 @@ type sharedState struct {
 type sharedPool struct {
 	id      sharing.PoolID
 	workers *workerPool
-	extra   int64 // see [Sharing.AddExtra]
+
+	extra, extraLarge int64 // see [Sharing.AddExtra]
 }
 
 // Open is like [Scheduler.Open] for a shared worker. Each pool has its own offer set.
@@ -51,8 +52,19 @@ func (x Sharing) Open(
 }
 
 // AddExtra adds to a pool's busy slots that other cells must not count, because their workers have
-// left or their jobs now belong to another cell. A negative value subtracts.
-func (x Sharing) AddExtra(set OfferID, slots int64) { x.s.offers.sets[set].shared.extra += slots }
+// left or their jobs now belong to another cell. large is the part of them that large tenants hold.
+// Negative values subtract.
+func (x Sharing) AddExtra(set OfferID, slots, large int64) {
+	pool := &x.s.offers.sets[set].shared
+	pool.extra += slots
+	pool.extraLarge += large
+}
+
+// IsSmall reports whether a job has a lease that counts toward the floor.
+func (x Sharing) IsSmall(id cell.JobID) bool {
+	le := x.s.leaseOf(id)
+	return le != nil && !le.large
+}
 
 // Wants reports whether jobs of any of the operations are waiting. They must be sorted.
 func (x Sharing) Wants(operations []cell.Operation) bool {

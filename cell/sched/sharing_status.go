@@ -30,7 +30,7 @@ func (x Sharing) Status() *sharing.Status {
 		}
 		status.Uses = append(status.Uses, sharing.Use{
 			Pool: pool.id, Slots: c.slots - pool.extra, Leases: pool.leases(),
-			Busy: pool.listed(c.occupied.busy), Large: pool.listed(c.occupied.large),
+			Busy: pool.listed(c.occupied.busy), Large: pool.listedLarge(),
 			Long: pool.listed(c.occupied.long), Backlogs: s.headroom.waiting[set],
 		})
 		for i, class := range cell.Classes() {
@@ -61,6 +61,12 @@ func (s *Scheduler) largestOrganizations() (list []sharing.Organization) {
 // listed returns how many of some occupied slots other cells should count.
 func (p *sharedPool) listed(slots int64) int64 { return max(0, slots-p.extra) }
 
+// listedLarge is like listed for the slots of large tenants.
+func (p *sharedPool) listedLarge() int64 {
+	occupied := &p.workers.occupied
+	return min(p.listed(occupied.busy), max(0, occupied.large-p.extraLarge))
+}
+
 // leases returns the leases that other cells should count. The classes of the extra ones are unknown.
 func (p *sharedPool) leases() [2]int64 {
 	c := p.workers
@@ -88,7 +94,7 @@ func (s *Scheduler) exportDemand(d *demand) sharing.Demand {
 			c := pool.workers
 			out.Pools = append(out.Pools, pool.id)
 			known.Busy += pool.listed(c.occupied.busy) + c.away.Busy
-			known.Large += pool.listed(c.occupied.large) + c.away.Large
+			known.Large += pool.listedLarge() + c.away.Large
 		}
 	}
 	slices.Sort(out.Pools)

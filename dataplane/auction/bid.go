@@ -72,6 +72,9 @@ func (b *Board) replaceBids(now cell.Instant, s *source) {
 
 	for _, x := range ended {
 		x.total.bids, x.total.weighed = without(x.total.bids, x), false
+		if len(x.total.bids) == 0 {
+			x.total.awaiting = 0 // no round will visit the pool
+		}
 	}
 }
 

@@ -24,6 +24,10 @@ type total struct {
 	vacant   int64
 	awaiting cell.Instant // see awaitsBetterWorker
 	advanced cell.Instant // see advanceLeads
+
+	// The pool last grew from grewFrom slots, and that counts until settles.
+	grewFrom int64
+	settles  cell.Instant
 }
 
 // wholeShare is a share of one in parts. Integers can be added and removed without drift.
@@ -33,15 +37,15 @@ func batchParts(status *sharing.Status) int64 {
 	return int64(math.Round(status.BatchShare * wholeShare))
 }
 
-func (b *Board) addUses(id cell.ID, status *sharing.Status) {
+func (b *Board) addUses(now cell.Instant, id cell.ID, status *sharing.Status) {
 	for _, use := range status.Uses {
 		t := b.totals[use.Pool]
 		if t == nil {
 			t = &total{Use: sharing.Use{Pool: use.Pool}}
 			b.totals[use.Pool] = t
 		}
+		t.resize(now, use.Slots)
 		t.Use = t.Plus(use)
-		t.Slots = use.Slots
 		t.cells++
 		t.reservedIdle += status.ReservedIdle
 		if at, _ := slices.BinarySearch(t.tenanted, id); status.HasTenants {

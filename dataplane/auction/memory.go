@@ -45,7 +45,7 @@ func (b *Board) rememberLoads(now cell.Instant, s *source, old *sharing.Status) 
 		m := &n.memories[at]
 		m.load = max(m.load, d.Load)
 		m.recent = m.recent || d.Recent
-		m.slots = n.slotsIn(old)
+		m.slots = slotsIn(old, n.pools)
 		m.until = until
 	}
 }
@@ -72,10 +72,10 @@ func (n *need) unreported() (load float64, recent bool) {
 	return load, recent
 }
 
-// slotsIn returns the size of the need's pools according to a status.
-func (n *need) slotsIn(status *sharing.Status) (slots int64) {
+// slotsIn returns the size of some pools according to a status.
+func slotsIn(status *sharing.Status, pools []sharing.PoolID) (slots int64) {
 	for _, use := range status.Uses {
-		if slices.Contains(n.pools, use.Pool) {
+		if slices.Contains(pools, use.Pool) {
 			slots += use.Slots
 		}
 	}

@@ -84,7 +84,7 @@ func (r *round) divide(p *pool, t *total) {
 			source: best.source, slot: slots > 0, prefetch: prefetches && prefetching,
 			besideFloor: best.waitsBesideFloor() && rank == headroom.Bulk &&
 				r.now >= best.besideFloor.notBefore,
-			spread: r.spreadOf(best, rank),
+			spread: r.spreadOf(r.now, best, rank),
 		}
 		w := r.choose(workers, want)
 		if w == nil {

@@ -136,7 +136,7 @@ func (b *Board) expireStatus(now cell.Instant, s *source) {
 func (b *Board) replaceStatus(now cell.Instant, s *source, status *sharing.Status) {
 	old := s.status
 	s.status = status
-	b.addUses(s.ID, status)
+	b.addUses(now, s.ID, status)
 	b.replaceBids(now, s)
 	b.removeUses(s.ID, old)
 	if old.Leader != status.Leader {

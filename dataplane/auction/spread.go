@@ -14,6 +14,9 @@ import (
 // If a flood of long jobs filled some workers, the whole floor would be on the others, and would be
 // gone when those stop. Each worker therefore keeps its part of the floor. This only chooses among
 // workers, and delays a job by a few seconds at most.
+//
+// A worker that has just joined may be a bad machine, whose free slots are about to vanish. For a
+// while after a pool has grown, each worker therefore keeps the part that it had before.
 
 // A flood's job waits for a better worker, which may be between two polls, at another gateway, or
 // dead and about to leave the sums. It waits for one step per slot of the floor that is at stake.
@@ -24,15 +27,24 @@ const (
 	spreadStepMax   = 2 * time.Second
 	// Jobs that are known to be shorter than spreadRunMin do not wait. They return the slots soon.
 	spreadRunMin = time.Minute
+
+	// For growthSettles after a pool has grown, jobs of growthRunMin or more wait up to that long.
+	growthSettles = 30 * time.Second
+	growthRunMin  = 10 * time.Second
+	// growthMin is the least factor that counts as growth.
+	growthMin = 1.05
+	// Growth raises a worker's part to growthKeptMax at most, so that new workers are used.
+	growthKeptMax = 0.25
 )
 
 // spread says how a bid's next job is to be placed. The zero value allows any worker.
 type spread struct {
 	kept float64 // the fraction of each worker's slots that large tenants should leave to others
 	step time.Duration
+	firm bool // the pool has grown lately
 }
 
-func (b *Board) spreadOf(x *bid, rank headroom.Rank) (result spread) {
+func (b *Board) spreadOf(now cell.Instant, x *bid, rank headroom.Rank) (result spread) {
 	if rank != headroom.Bulk || x.Short {
 		return result
 	}
@@ -43,11 +55,11 @@ func (b *Board) spreadOf(x *bid, rank headroom.Rank) (result spread) {
 			continue
 		}
 
-		var slots int64
+		// Other cells may have heard of a change of the fleet that these limits do not reflect.
+		slots := slotsIn(x.source.status, d.Pools)
 		var use headroom.Use
 		for _, id := range d.Pools {
 			if t := b.totals[id]; t != nil {
-				slots += t.Slots
 				use = use.Plus(t.Taken())
 			}
 		}
@@ -57,8 +69,26 @@ func (b *Board) spreadOf(x *bid, rank headroom.Rank) (result spread) {
 		if x.floods() && (d.FloodRun == 0 || d.FloodRun >= spreadRunMin) {
 			result.step = min(cmp.Or(d.FloodRun/spreadStepParts, spreadStepMax), spreadStepMax)
 		}
+		if x.floods() && (d.FloodRun == 0 || d.FloodRun >= growthRunMin) {
+			result.firm = now < x.total.settles
+		}
+	}
+
+	if result.firm {
+		slots := slotsIn(x.source.status, []sharing.PoolID{x.Pool})
+		growth := float64(slots) / float64(x.total.grewFrom)
+		result.kept = max(result.kept, min(result.kept*growth, growthKeptMax))
 	}
 	return result
+}
+
+// resize records the pool's size according to the latest status.
+func (t *total) resize(now cell.Instant, slots int64) {
+	if t.Slots > 0 && float64(slots) >= growthMin*float64(t.Slots) {
+		t.grewFrom = t.Slots
+		t.settles = now.Add(growthSettles)
+	}
+	t.Slots = slots
 }
 
 // floods reports whether a bid has enough long jobs to fill its pool.
@@ -90,6 +120,9 @@ func (b *Board) intrusion(w *worker, rule spread) float64 {
 
 // delay returns how long a job waits before it intrudes on a worker.
 func (s spread) delay(intrusion float64) time.Duration {
+	if s.firm && intrusion > 0.5 {
+		return growthSettles
+	}
 	return s.step * time.Duration(min(intrusion, spreadStepsMax))
 }
 

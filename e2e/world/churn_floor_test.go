@@ -56,6 +56,26 @@ func TestChurnFloorOutlastsTheSilenceOfARivalFlood(t *testing.T) {
 	})
 }
 
+// The free slots of a bad machine must not stand in for the floor.
+func TestChurnFloorStaysOnTheGoodWorkers(t *testing.T) {
+	skipInSample(t)
+	t.Parallel()
+	runChurn(t, "bad-machine", "1:2x24 2:2x24", func(r *churnRig) {
+		const until = 240
+		r.floodBesideFloor(longJobs(3000, 3001), until)
+		r.enqueue(r.rand, "flood", "flood0", longJobs(3000, 3001), 200) // many will await a retry
+		r.sleepUntil(60)
+		r.addBadMachine(4, 5)
+		r.sleepUntil(until)
+
+		left := 2*r.size - r.runningOn(r.machines[0], "flood") - r.runningOn(r.machines[1], "flood")
+		r.Logf("the flood leaves %d good slots; p95 %.1f s", left, r.p95("quiet", 60))
+		if left < 4 {
+			r.Error("want at least 4")
+		}
+	})
+}
+
 // The half of the workers with the fewest jobs of the flood could stop at any time.
 func TestChurnFloorIsSpreadOverTheWorkers(t *testing.T) {
 	skipInSample(t)

@@ -80,9 +80,9 @@ func (w *churnWorkload) run(cells *cellsRig) figures {
 
 	f := figures{wait: r.p95("quiet", changeAt), equalShares: true}
 	for _, group := range groups {
-		f.shares = append(f.shares, r.tally(group, changeAt).slots)
+		f.shares = append(f.shares, r.tally(group, changeAt).useful())
 	}
-	f.busy = 100 * (f.sharedSlots() + r.tally("quiet", changeAt).slots) / r.slots
+	f.busy = 100 * (f.sharedSlots() + r.tally("quiet", changeAt).useful()) / r.slots
 	return f
 }
 

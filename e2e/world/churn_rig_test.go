@@ -181,7 +181,10 @@ func (r *churnRig) addBadMachine(lives, rests float64) {
 type runTally struct {
 	finished, lost int
 	slots          float64 // the mean number that they held
+	wasted         float64 // the part of slots that the lost runs held
 }
+
+func (x runTally) useful() float64 { return x.slots - x.wasted }
 
 func (x runTally) String() string {
 	return fmt.Sprintf("%d runs finished and %d lost on %.1f slots", x.finished, x.lost, x.slots)
@@ -196,11 +199,13 @@ func (r *churnRig) tally(group string, since float64) (x runTally) {
 			continue
 		}
 
-		x.slots += (min(now, run.end) - max(since, run.start)) / (now - since)
+		slots := (min(now, run.end) - max(since, run.start)) / (now - since)
+		x.slots += slots
 		if run.finished {
 			x.finished++
 		} else if run.end <= now {
 			x.lost++
+			x.wasted += slots
 		}
 	}
 	return x

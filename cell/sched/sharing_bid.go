@@ -45,6 +45,12 @@ func (s *Scheduler) appendBids(list []sharing.Bid, set drr.SetID, class cell.Cla
 	}
 	b.addUnseen()
 
+	// The leases of workers that have left are no part of a flood's share of the others.
+	if pool := &s.offers.sets[set].shared; pool.extraLarge > 0 {
+		flood := &b.bids[sharing.Shared]
+		flood.Leases = flood.Leases * pool.listedLarge() / max(1, pool.workers.occupied.large)
+	}
+
 	for priority := range sharing.Priorities {
 		bid := &b.bids[priority]
 		if bid.Jobs == [headroom.Ranks]int64{} {

@@ -185,8 +185,13 @@ func (b *Board) spare(now cell.Instant, x *bid, rank headroom.Rank) int64 {
 			}
 		}
 
+		long := rank == headroom.Bulk && !x.Short
+		if long {
+			taken.Busy += b.silentLoad(d.Pools) // or those tenants would return to no headroom
+		}
+
 		left := d.Limits.Spare(taken, rank)
-		if rank == headroom.Bulk && !x.Short {
+		if long {
 			// Another gateway may be giving the same slots to another flood.
 			left -= max(0, d.Limits.Spare(reported, rank)) / 2
 		}

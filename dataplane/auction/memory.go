@@ -1,6 +1,7 @@
 package auction
 
 import (
+	"math"
 	"slices"
 	"time"
 
@@ -90,4 +91,17 @@ func (n *need) formerSlots() (slots int64) {
 		}
 	}
 	return slots
+}
+
+// silentLoad returns the slots that the small tenants of silent cells usually hold in some pools.
+func (b *Board) silentLoad(pools []sharing.PoolID) int64 {
+	var load float64
+	for _, n := range b.needs {
+		for _, m := range n.memories {
+			if m.source.status.Leader == 0 && slices.Equal(n.pools, pools) {
+				load += m.load
+			}
+		}
+	}
+	return int64(math.Round(load))
 }

@@ -123,7 +123,7 @@ func (s spread) delay(intrusion float64) time.Duration {
 	if s.firm && intrusion > 0.5 {
 		return growthSettles
 	}
-	return s.step * time.Duration(min(intrusion, spreadStepsMax))
+	return s.step * time.Duration(min(math.Round(intrusion), spreadStepsMax))
 }
 
 // largeAmong estimates how many of the cell's leases on one worker belong to large tenants.

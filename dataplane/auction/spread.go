@@ -145,3 +145,9 @@ func (t *total) awaitsBetterWorker(now, since cell.Instant, delay time.Duration)
 	takesAnySlot := func(x *bid) bool { return x.Priority >= sharing.Shared && !x.floods() }
 	return now.Sub(t.awaiting) < delay && !slices.ContainsFunc(t.bids, takesAnySlot)
 }
+
+// needsRecount reports whether a flood may be waiting only because a worker's counts are old. A new
+// poll can restart that wait, so a worker is asked only once, unless the pool has grown lately.
+func (t *total) needsRecount(w *worker) bool {
+	return t.awaiting != 0 && (w.opened < t.awaiting || w.opened < t.settles)
+}

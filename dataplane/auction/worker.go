@@ -184,7 +184,7 @@ func (b *Board) Close(now cell.Instant, session string) {
 // deadline returns when a poll ends without jobs.
 func (b *Board) deadline(w *worker) cell.Instant {
 	t := b.totals[w.pool.id]
-	spreading := t != nil && t.awaiting != 0
+	spreading := t != nil && t.needsRecount(w)
 	if b.hosts[w.Session].source != nil || b.stranded(w) > 0 || b.mayBeginPrefetch(w) || spreading {
 		return w.opened.Add(min(w.Wait, recountEvery))
 	}

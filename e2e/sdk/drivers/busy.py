@@ -8,12 +8,13 @@ from fairlead import Operation, Task, Worker
 
 RUN, WARM_UP, MEASURED = 0.2, 3, 10
 
+sleep: Operation[Any, None] = Operation("sleep")
 worker = Worker(slots=8)
 starts: list[float] = []
 began = time.monotonic() + WARM_UP
 
 
-@worker.on(Operation("sleep"))
+@worker.on(sleep)
 def run(task: Task[Any]) -> None:
     starts.append(time.monotonic())
     time.sleep(RUN)

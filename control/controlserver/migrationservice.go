@@ -388,28 +388,29 @@ func nextClass(r *migrate.Record) cell.Class {
 func actionText(r *migrate.Record, e *migrate.Event) string {
 	switch e.Kind { //nolint:exhaustive // operators cannot request the other events
 	case migrate.EventHold:
-		return "takes no further step until it is resumed; copying continues"
+		return "The migration takes no further step until it is resumed. Copying continues."
 	case migrate.EventResume:
-		return "continues from its current step"
+		return "The migration continues from its current step."
 	case migrate.EventThrottle:
-		return fmt.Sprintf("copies at most %d bytes per second", e.BytesPerSecond)
+		return fmt.Sprintf("The migration copies at most %d bytes per second.", e.BytesPerSecond)
 	case migrate.EventAllow:
-		if first := r.Order[0]; r.Options.Manual && first != e.Class && !r.Lanes[first.Index()].Allowed {
-			return fmt.Sprintf("switches %s only after %s, which is still waiting for: %s",
+		first := r.Order[0]
+		if r.Options.Manual && first != e.Class && !r.Lanes[first.Index()].Allowed {
+			return fmt.Sprintf("This switches %s only after %s, which is still waiting for: %s",
 				e.Class, first, display.Command("migrate switch", display.Flag("class", first)))
 		}
-		return fmt.Sprintf("switches %s to %s as soon as it is ready: the class pauses briefly, "+
-			"for at most %v", e.Class, r.Target, r.Options.PauseMax)
+		return fmt.Sprintf("This switches %s to %s as soon as it is ready: the class pauses "+
+			"briefly, for at most %v.", e.Class, r.Target, r.Options.PauseMax)
 	case migrate.EventAbort:
-		return fmt.Sprintf("ends it: tenant %s stays in %s, and the copy in %s is removed. No "+
-			"job is lost", r.Tenant, r.Source, r.Target)
+		return fmt.Sprintf("This ends the migration: tenant %s stays in %s, and the copy in %s is "+
+			"removed. No job is lost.", r.Tenant, r.Source, r.Target)
 	case migrate.EventReverse:
-		return fmt.Sprintf("moves every class of tenant %s back to %s, with everything that has "+
-			"changed in %s: each class pauses briefly, for at most %v. No job is lost",
+		return fmt.Sprintf("This moves every class of tenant %s back to %s, with everything that "+
+			"has changed in %s: each class pauses briefly, for at most %v. No job is lost.",
 			r.Tenant, r.Source, r.Target, r.Options.PauseMax)
 	case migrate.EventComplete:
-		return fmt.Sprintf("keeps tenant %s in %s permanently: it can no longer be reversed, and "+
-			"the remaining data in %s is removed. No job is lost",
+		return fmt.Sprintf("This keeps tenant %s in %s permanently: the migration can no longer "+
+			"be reversed, and the remaining data in %s is removed. No job is lost.",
 			r.Tenant, r.Target, r.Source)
 	default:
 		return ""

@@ -46,6 +46,8 @@ class Ledger {
     refusedAt;
     #due = new Set();
     #stalled = 0;
+    /** For each Report in flight, the leases that it ends and does not replace. */
+    #givenUp = new Map();
     #prefetchUntil = 0;
     #shortJobsOwed = 0;
     /** Set once a lease has had tenantSlotsMax. An older server would reject the confirmation. */
@@ -167,15 +169,25 @@ class Ledger {
         if (route.ended.length === 0)
             this.#due.delete(route);
         route.inFlight.add(++route.sequence);
-        const report = { sequence: route.sequence, outcomes, maxJobs: this.#refill(route, outcomes) };
-        return this.#limited ? { ...report, honorsTenantSlotsMax: true } : report;
+        const maxJobs = this.#refill(route, outcomes);
+        const report = { sequence: route.sequence, outcomes, maxJobs };
+        if (this.#limited)
+            report.honorsTenantSlotsMax = true;
+        this.#givenUp.set(report, Math.max(0, outcomes.length - maxJobs));
+        return report;
     }
     /** A shared worker refills only what a Report frees, because a Lease may fill the rest. */
     #refill(route, outcomes) {
         if (!this.accepting || route.visit !== this.visit)
             return 0;
         const freed = outcomes.filter((outcome) => !this.#isStalled(outcome)).length;
-        const free = this.capacity - this.occupied + freed;
+        let free = this.capacity - this.occupied + freed;
+        // If each Report gave up the same excess, a smaller window would empty the worker. Stalled
+        // outcomes would count twice here, because they no longer occupy anything.
+        if (this.visit.shared && this.#stalled === 0) {
+            for (const leases of this.#givenUp.values())
+                free += leases;
+        }
         return Math.max(0, Math.min(free, this.visit.shared ? freed : ASK_MAX));
     }
     #isStalled(ref) {
@@ -183,6 +195,7 @@ class Ledger {
     }
     closeReport(route, report, granted) {
         route.inFlight.delete(report.sequence);
+        this.#givenUp.delete(report);
         this.#starved = granted === 0;
         this.freed += report.outcomes.length;
         for (const outcome of report.outcomes) {

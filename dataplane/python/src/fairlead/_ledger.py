@@ -68,6 +68,7 @@ class Ledger:
         self._ended_at: dict[Task[Any], float] = {}
         self._stalled: set[Task[Any]] = set()
         self._unsent = self._short_jobs_owed = 0
+        self._given_up = 0  # leases that the Reports in flight end and do not replace
         self._prefetch_until = 0.0
         self._starved = False  # the last Report brought no job
 
@@ -200,17 +201,24 @@ class Ledger:
         route.sequence += 1
         route.in_flight.add(route.sequence)
         freed = sum(task not in self._stalled for task, _ in outcomes)
-        return Report(route, route.sequence, outcomes, self._refill(route, freed))
+        asks = self._refill(route, freed)
+        self._given_up += len(outcomes) - asks
+        return Report(route, route.sequence, outcomes, asks)
 
     def _refill(self, route: Route, freed: int) -> int:
         """A shared worker refills only what a Report frees, because a Lease may fill the rest."""
         if not self.accepting or route.visit is not self.visit:
             return 0
         free = self.capacity - self.occupied() + freed
+        # If each Report gave up the same excess, a smaller window would empty the worker. Stalled
+        # outcomes would count twice here, because they no longer occupy anything.
+        if self.visit.shared and not self._stalled:
+            free += max(0, self._given_up)
         return max(0, min(free, freed if self.visit.shared else ASK_MAX))
 
     def close_report(self, report: Report, granted: int) -> None:
         report.route.in_flight.remove(report.sequence)
+        self._given_up -= len(report.outcomes) - report.asks
         self._starved = granted == 0
         self.freed += len(report.outcomes)
         for task, _ in report.outcomes:

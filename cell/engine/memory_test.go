@@ -85,6 +85,7 @@ func runConcurrently(tasks ...func()) {
 
 // TestRestoreParallel restores a snapshot of many blocks, one of whose records is larger than any.
 func TestRestoreParallel(t *testing.T) {
+	testenv.NeedFull(t, "it needs a large state")
 	c := newLargeState(t, 20_000)
 	large := c.submission(c.size)
 	large.Spec.Content = engine.Parts{Traceparent: strings.Repeat("x", 9<<20)}.Pack()

@@ -67,7 +67,7 @@ func largeSnapshot(t testing.TB, jobs uint64) []byte {
 func TestIndexRejectsDamage(t *testing.T) {
 	snapshot := largeSnapshot(t, 2000)
 	checkSnapshotExport(t, snapshot)
-	for at := 0; at < len(snapshot); at += len(snapshot) / testenv.Size(10, 40) {
+	for at := 0; at < len(snapshot); at += len(snapshot) / testenv.Size(4, 40) {
 		flipped := slices.Clone(snapshot)
 		flipped[at] ^= 4
 		for _, damaged := range [][]byte{snapshot[:at], flipped} {

@@ -116,6 +116,7 @@ func TestAutoscalerServesSteadyTenants(t *testing.T) {
 }
 
 func TestAutoscalerIgnoresFloods(t *testing.T) {
+	testenv.NeedFull(t, "it simulates a long load")
 	for name, flood := range map[string]func(*autoscaledCell, *stream){
 		"at once":    func(c *autoscaledCell, s *stream) { c.sendJobs(s, 4000, c.usual) },
 		"one by one": func(c *autoscaledCell, s *stream) { c.arrive(&stream{policy: s.policy, slots: 45}) },

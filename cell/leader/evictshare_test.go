@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
 // The tests in this file check that a neighbor's failed jobs do not evict a small tenant's results.
@@ -18,6 +19,7 @@ func wantResultsKept(t *testing.T, c *sizedCell) {
 
 // Tenants with a single result lower the equal share, but must not end the protection.
 func TestNeighborsFailuresAndBacklogEvictNoSmallTenant(t *testing.T) {
+	testenv.NeedFull(t, "it fills a cell")
 	eachScarcity(t, func(t *testing.T, s scarcity) {
 		for _, bystanders := range []int{0, 12} {
 			for _, failed := range []float64{0.54, 0.85} {
@@ -40,6 +42,7 @@ func TestNeighborsFailuresAndBacklogEvictNoSmallTenant(t *testing.T) {
 }
 
 func TestManySmallTenantsKeepHalfOfAnEqualShare(t *testing.T) {
+	testenv.NeedFull(t, "it fills a cell")
 	eachScarcity(t, func(t *testing.T, s scarcity) {
 		c := newSizedCell(t, 64<<20, s.disk, atFeatureLevel(cell.Level10))
 		for _, tenant := range []int{smallTenant, 10, 11, 12, 13, 14, 15, 16} {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
 // The tests in this file check that other tenants' work does not evict a tenant's failed jobs.
@@ -139,6 +140,7 @@ func TestManyFailedJobsLeaveSpaceForOthers(t *testing.T) {
 }
 
 func TestCopyDisplacesResultsButNoFailedJobs(t *testing.T) {
+	testenv.NeedFull(t, "it fills a cell")
 	eachSparingCell(t, func(t *testing.T, s scarcity, level int) {
 		source, target := s.cellsAt(t, level)
 		s.fail(source, moverTenant, 0.6)
@@ -165,6 +167,7 @@ func TestCopyDisplacesResultsButNoFailedJobs(t *testing.T) {
 }
 
 func TestCopyStopsWhenOnlyFailedJobsAreLeft(t *testing.T) {
+	testenv.NeedFull(t, "it fills a cell")
 	eachSparingCell(t, func(t *testing.T, s scarcity, level int) {
 		source, target := s.cellsAt(t, level)
 		s.fail(source, moverTenant, 0.7)

@@ -273,6 +273,7 @@ func TestANewLeaderFindsAHungProvider(t *testing.T) {
 }
 
 func TestASteadyTenantBesideHeldSlotsIsNotBlamed(t *testing.T) {
+	testenv.NeedFull(t, "it simulates a long load")
 	c := newAutoscaledCell(t, 8, 4.8, 2.5)
 	c.runFor(time.Millisecond)
 	c.cfg.Sched.Isolation = sched.IsolationStrict

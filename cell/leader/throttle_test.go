@@ -9,6 +9,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/budget"
 	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
 // eachDestination runs a test with every kind of destination, on few and on many slots.
@@ -82,6 +83,7 @@ func TestRetryAfterOfOneJobDelaysOnlyThatJob(t *testing.T) {
 }
 
 func TestRetryAfterOfSomeJobsDoesNotSlowTheRest(t *testing.T) {
+	testenv.NeedFull(t, "it simulates a long load")
 	for _, c := range []struct {
 		rejected         int
 		delay, headStart time.Duration
@@ -163,6 +165,7 @@ func TestRetryAfterOfOneTenantSparesASharedBudget(t *testing.T) {
 
 // Each job has two attempts, because the first rejections come before the evidence.
 func TestThrottleFindsTheProvidersRate(t *testing.T) {
+	testenv.NeedFull(t, "it simulates a long load")
 	for _, limit := range []string{"", "100/s", "100/s per tenant"} {
 		for _, perSecond := range []int{1, 5, 50} {
 			w := meteredSimulation(t, limit)

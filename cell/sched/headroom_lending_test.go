@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
 // dominate has the tenant "large" keep some slots busy beside others that need 16. It returns how
@@ -20,6 +21,7 @@ func (sim *simulation) dominate(slots, seconds int, run time.Duration) (waiting 
 
 // The floor is 20 of 48 slots, so without lending the largest tenant would fall behind forever.
 func TestWorkThatFitsDoesNotPileUp(t *testing.T) {
+	testenv.NeedFull(t, "it simulates a long load")
 	for _, spike := range []int{0, 150} {
 		onSlotsAndBudget(t, func(t *testing.T, sim *simulation) {
 			sim.steadily(16, 30)

@@ -40,6 +40,7 @@ func TestMain(m *testing.M) {
 }
 
 func TestDev(t *testing.T) {
+	testenv.NeedFull(t, "it calls every procedure with every kind of API key")
 	t.Parallel()
 	s := harness.NewServer(t, harness.Config{
 		Tenants: []string{"globex", bystander}, Env: []string{"FAIRLEAD_DEV" + manyBadKeys},

@@ -92,7 +92,7 @@ func (w *healingCluster) replace(cellName, name string) {
 }
 
 // The runbook for one lost disk: the agent restarts empty, or a standby replaces it.
-func TestOneLostDiskHeals(t *testing.T) { simulated.RunInSample(t, testOneLostDiskHeals) }
+func TestOneLostDiskHeals(t *testing.T) { simulated.Run(t, testOneLostDiskHeals) }
 
 func testOneLostDiskHeals(t *testing.T) {
 	w := newHealingCluster(t, harness.ClusterConfig{

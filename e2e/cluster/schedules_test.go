@@ -29,7 +29,7 @@ func everySecond(id string, class cell.Class) client.Schedule {
 
 // Schedules fire every second while their cell's leader is killed and their tenant moves. With the
 // classes in two cells, every call finds its schedule.
-func TestSchedulesInACluster(t *testing.T) { simulated.RunInSample(t, testSchedulesInACluster) }
+func TestSchedulesInACluster(t *testing.T) { simulated.Run(t, testSchedulesInACluster) }
 
 func testSchedulesInACluster(t *testing.T) {
 	c := harness.StartCluster(t, harness.ClusterConfig{

@@ -9,6 +9,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/tenancy"
+	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
 // tolerance is how far a long-run share may be from the planner's, after the first four seconds.
@@ -93,6 +94,7 @@ func (l *workload) longest() time.Duration {
 // the fourth second on, each tenant is within half a percent of the plan: with the given demands,
 // with unlimited demands, and in an overcommitted cell.
 func TestFigureD(t *testing.T) {
+	testenv.NeedFull(t, "it simulates a long load")
 	tenants := func(endless bool) []*tenantLoad {
 		var out []*tenantLoad
 		for _, x := range []struct {

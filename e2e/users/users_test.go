@@ -120,8 +120,8 @@ func TestPromisesAreKeptOnASteadyDay(t *testing.T) {
 }
 
 func TestPromisesAreKeptOnErrands(t *testing.T) {
-	sample := []users.Upheaval{users.Migration, users.Reboot} // these two have every errand
-	for _, u := range testenv.Size(sample, users.Upheavals()) {
+	testenv.NeedFull(t, "it simulates a cluster for each upheaval")
+	for _, u := range users.Upheavals() {
 		t.Run(string(u), func(t *testing.T) {
 			t.Parallel()
 			simulated.Test(t, func(t *testing.T) {

@@ -17,13 +17,10 @@ if os.environ["SYSTEM"] == "fairlead":
 
 
 @app.task(name="empty")
-def empty(tenant_id):
-    pass
-
-
-@app.task(name="mark")
-def mark(tenant_id, path):
-    open(path, "w").close()
+def empty(tenant_id, mark=None):
+    """The last task creates the file `mark`. A task of another name would pass the backlog."""
+    if mark:
+        open(mark, "w").close()
 
 
 @app.task(name="work")
@@ -43,7 +40,7 @@ def produce(queue, count, path, manner):
         for _ in range(int(count)):
             empty.apply_async(["acme"], queue=queue)
     print(time.monotonic() - began, time.process_time() - cpu)
-    mark.apply_async(["acme", path], queue=queue)
+    empty.apply_async(["acme", path], queue=queue)
 
 
 def flood(queue, seconds, tasks, quiet_tasks, path):

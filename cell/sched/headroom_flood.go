@@ -131,12 +131,18 @@ func (s *Scheduler) backlogPartOf(l *lane) backlogPart {
 	if !l.backlogged() || l.active == 0 || l.owner.blocked() {
 		return backlogPart{}
 	}
-	if l.size == headroom.SmallBurst {
-		return backlogPart{sets: l.active, inSets: headroom.Backlogs{Bursts: 1}}
-	}
 
 	own := headroom.Flood(l.held(), l.owner.node.Weight())
 	id := l.owner.node.Organization()
+	if l.size == headroom.SmallBurst {
+		part := backlogPart{sets: l.active, inSets: headroom.Backlogs{Bursts: 1}}
+		// Excuses do not apply within an organization. Its other tenants take slots over only from
+		// floods, so an excused one would use up their share and keep them out of the headroom.
+		if id != "" && headroom.IsFlood(l.backlog.Top(), s.scaleOf(l)) {
+			part.organization, part.inOwn = id, own
+		}
+		return part
+	}
 	if id == "" {
 		return backlogPart{sets: l.active, inSets: own}
 	}

@@ -76,6 +76,9 @@ func (b *Backlog) excused() int64 {
 	return min(b.excuses(), excusesPerChange*change)
 }
 
+// Top returns the most jobs that the backlog has had, including the excused ones.
+func (b *Backlog) Top() int64 { return b.top }
+
 // Peak returns the value of [Tenant.Peak].
 func (b *Backlog) Peak() int64 { return max(min(b.top, QuietJobs+1), b.top-b.excused()) }
 

@@ -138,9 +138,7 @@ func (s *Scheduler) learnDemand(le *lease, ran time.Duration, short bool) {
 	switch {
 	case le.reserved:
 	case le.passed:
-		// A flood leaves slots for its own tenant's everyday jobs as for a small tenant's.
-		d.load.Finish(s.now, s.headroomSettings(), 1, ran)
-		d.passing.Finish(s.now, s.headroomSettings(), 1, ran)
+		s.addPassing(le, ran)
 	default:
 		s.addLoad(&d.load, t, 1, ran)
 	}

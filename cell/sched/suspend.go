@@ -32,6 +32,7 @@ func (s *Scheduler) suspend(id cell.Lane, suspended bool) bool {
 		s.beginCall()
 		s.budgets.sendAllBack(t)
 		s.withhold(t, i, suspended)
+		s.forgetPassing(t, i)
 		s.heldChanged(t) // its reservation stops or starts to count
 		s.stats.noteTenant(t)
 		s.budgets.localizeTenant(id.Tenant)

@@ -60,11 +60,12 @@ type holder struct {
 	small      []*lease // those that count toward the floor
 	slots      int64    // of the workers that its jobs last waited for
 	counted    organizationPart
-	started    int64 // leases since the tenant last had none
-	limited    int64 // the leases in workerPool.limited
-	overdue    int64 // see leases.markOverdue
-	short      int64 // the leases whose jobs were expected to be short
-	passed     int64 // the leases whose jobs passed a backlog
+	started    int64        // leases since the tenant last had none
+	limited    int64        // the leases in workerPool.limited
+	overdue    int64        // see leases.markOverdue
+	short      int64        // the leases whose jobs were expected to be short
+	passed     int64        // the leases whose jobs passed a backlog
+	passing    *passingLoad // nil until one of them has finished
 }
 
 func (t *tenant) taken() [2]int32 {

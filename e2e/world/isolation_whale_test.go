@@ -56,7 +56,7 @@ func TestIsolationOfAMovingWhale(t *testing.T) {
 	for name, backlog := range map[string]jobKind{
 		"two-classes": long, "one-class": long.interactive(),
 	} {
-		eachIsolationRun(t, name, "released 12x4 100x1", func(t *testing.T, s scenario, fleet []workerSpec) {
+		move := func(t *testing.T, s scenario, fleet []workerSpec) {
 			runIsolation(t, s, 1, fleet, func(r *isolationRig) {
 				whale := r.startWhale()
 				r.steady("whale", whale, shortJobs, 0.1, whaleSceneMax)
@@ -79,7 +79,9 @@ func TestIsolationOfAMovingWhale(t *testing.T) {
 				}
 				r.checkMove(150, before, r.held("flood", cutover+10), costMax, ownMax)
 			})
-		})
+		}
+		eachIsolationRun(t, name, "released 12x4", move)
+		eachIsolationRun(t, name, "100x1", move)
 	}
 }
 

@@ -91,11 +91,11 @@ func decode(t *testing.T, text []byte, v any) {
 	}
 }
 
+// TestDemo runs the README's first command, with its defaults.
 func TestDemo(t *testing.T) {
 	testenv.NeedFull(t, "it builds the binary and starts a demo")
 	t.Parallel()
-	d := startDemo(t, "-o", "json", "--bulk-jobs", "120", "--service", "50ms", "--slots", "4",
-		"--quiet-tenants", "6")
+	d := startDemo(t, "-o", "json")
 	d.awaitExit(t, 0)
 	var r demoReport
 	decode(t, d.out.Bytes(), &r)
@@ -103,7 +103,7 @@ func TestDemo(t *testing.T) {
 		r.Policies == nil {
 		t.Fatalf("fields are missing:\n%s", &d.out)
 	}
-	want := 2 * (120 + 6*4)
+	want := 2 * (400 + 19*4)
 	if *r.Jobs.Accepted != want || *r.Jobs.Completed != want || *r.Jobs.Lost != 0 {
 		t.Errorf("%d accepted, %d completed and %d lost, of %d",
 			*r.Jobs.Accepted, *r.Jobs.Completed, *r.Jobs.Lost, want)
@@ -121,9 +121,9 @@ func TestDemo(t *testing.T) {
 		if *q.P50 <= 0 || *q.P50 > *q.P95 || *q.P95 > *q.Max {
 			t.Errorf("%s: the quantiles are not in order:\n%s", name, &d.out)
 		}
-		// 120 jobs of at least 37.5 ms in 4 slots take more than a second, and no slot runs two
-		// jobs at once.
-		if *p.BulkFinishedMS < 1125 || *p.JobsPerSecond <= 0 || *p.JobsPerSecond > 4/0.0375 {
+		// 400 jobs of at least 75 ms in 8 slots take 3.75 s or more, and no slot runs two jobs at
+		// once.
+		if *p.BulkFinishedMS < 3750 || *p.JobsPerSecond <= 0 || *p.JobsPerSecond > 8/0.075 {
 			t.Errorf("%s: the bulk cannot have finished so soon:\n%s", name, &d.out)
 		}
 	}

@@ -499,3 +499,26 @@ func TestPolicyForUnknownTenant(t *testing.T) {
 		}
 	}
 }
+
+// The policy off is the scenario's own policy without isolation, and leaves that policy as it was.
+func TestPolicyOff(t *testing.T) {
+	const workload = "workers: [{slots: 8}]\ncohorts:\n" +
+		"- {name: acme, arrivals: {at: 0s, jobs: 80}, service: 10s}\n" +
+		"- {name: globex, arrivals: {at: 5s, jobs: 40}, service: 10s}\n"
+	starts := func(s *sim.Scenario, name string) (times []time.Duration) {
+		for _, r := range simulate(t, s, name).Records {
+			times = append(times, r.Start)
+		}
+		return times
+	}
+
+	s := load(t, workload+"policy: {tenants: [{id: globex, weight: 3}]}\n")
+	off := load(t, workload+"policy: {isolation: off, tenants: [{id: globex, weight: 3}]}\n")
+	want := starts(off, sim.PolicyFairlead)
+	if !slices.Equal(starts(s, sim.PolicyOff), want) {
+		t.Error("the policy off differs from isolation: off")
+	}
+	if slices.Equal(starts(s, sim.PolicyFairlead), want) {
+		t.Error("the scenario's own policy holds no slots")
+	}
+}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/policy"
+	"github.com/fairlead/fairlead/cell/sched"
 )
 
 // Policy is a named scheduling policy.
@@ -57,11 +58,13 @@ const (
 	PolicyDRR      = "drr" // deficit round robin by declared cost and weight, without settlement
 	// The production scheduler, with the scenario's policy or the defaults.
 	PolicyFairlead = "fairlead"
+	// The same with isolation off: tenants take turns, but no slots are held.
+	PolicyOff = "off"
 )
 
 // Policies lists the names that [PolicyNamed] knows.
 func Policies() []string {
-	return []string{PolicyFIFO, PolicyRR, PolicyCappedRR, PolicyDRR, PolicyFairlead}
+	return []string{PolicyFIFO, PolicyRR, PolicyCappedRR, PolicyDRR, PolicyFairlead, PolicyOff}
 }
 
 // cappedDefault is capped-rr's cap.
@@ -91,6 +94,10 @@ func PolicyNamed(name string) (Policy, error) {
 			return newDeficit(s)
 		case PolicyFairlead:
 			return newFairlead(s, s.policy())
+		case PolicyOff:
+			file := *s.policy() // a copy, because other policies run the same scenario
+			file.Sched.Isolation = sched.IsolationOff
+			return newFairlead(s, &file)
 		default:
 			return newRotation(s.Workers, s.tenants(), limit), nil
 		}

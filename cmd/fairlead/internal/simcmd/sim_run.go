@@ -55,6 +55,7 @@ A policy is a policy file or one of these names:
   capped-rr   rr with at most 2 running jobs per tenant (capped-rr:5 for 5)
   drr         deficit round robin
   fairlead    the scheduler that cells run, with the scenario's settings
+  off         the same with isolation: off, which holds no slots free
 
 -o csv prints one line per cohort. --per-tenant adds a line per tenant, and --jobs prints a line
 per job. -o svg draws the chart in --picture: timeline (who held each slot and who waited), waits

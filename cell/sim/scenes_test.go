@@ -56,6 +56,7 @@ type scene struct {
 	traits  map[string]*Traits
 	weights map[string]cell.Weight
 	jobs    []Job
+	sampled bool // see [sampleScene]
 }
 
 func newScene(seed uint64) *scene {

@@ -23,6 +23,8 @@ type result struct {
 	Started float64 // the part of the small tenants' jobs that start
 	Left    float64 // the part of all jobs that still wait at the end
 	Busy    float64 // the part of the slots
+
+	tenants tenantResults // only in the scenes of [sampleScene]
 }
 
 func (s *scene) result(t *testing.T, mode sched.Isolation) result {
@@ -40,6 +42,9 @@ func (s *scene) result(t *testing.T, mode sched.Isolation) result {
 		Largest: partyOf(s.waits(records, cohortLargest)), Started: score.Started, Busy: score.Busy,
 	}
 
+	if s.sampled {
+		x.tenants = s.scoreTenants(records)
+	}
 	for _, r := range records {
 		x.Left += oneIf(r.State == StateWaiting) / float64(len(records))
 	}
@@ -57,39 +62,50 @@ type comparison struct {
 
 func (c comparison) doubles(wait, than float64) float64 { return oneIf(wait > 2*than+c.tolerance) }
 
-// row is a value between 0 and 1, which the scorecard averages over scenes.
+// row is a line of the scorecard.
 type row struct {
-	name  string
-	value func(comparison) float64
+	name string
+	// score summarizes some scenes, of which there may be none.
+	score func([]comparison) float64
+}
+
+// percentRow returns a row that averages a value between 0 and 1 over the scenes.
+func percentRow(name string, value func(comparison) float64) row {
+	return row{name, func(scenes []comparison) (percent float64) {
+		for _, c := range scenes {
+			percent += 100 * value(c) / float64(len(scenes))
+		}
+		return percent
+	}}
 }
 
 var (
-	largestLate = row{"The largest tenant's late jobs", func(c comparison) float64 {
+	largestLate = percentRow("The largest tenant's late jobs", func(c comparison) float64 {
 		return c.Largest.Late
-	}}
-	smallLate = row{"The other tenants' late jobs", func(c comparison) float64 {
+	})
+	smallLate = percentRow("The other tenants' late jobs", func(c comparison) float64 {
 		return c.Small.Late
-	}}
-	largestDoubles = row{"The largest tenant's p95 wait doubles", func(c comparison) float64 {
+	})
+	largestDoubles = percentRow("The largest tenant's p95 wait doubles", func(c comparison) float64 {
 		return c.doubles(c.Largest.P95, c.off.Largest.P95)
-	}}
-	smallDoubles = row{"The other tenants' p95 wait doubles", func(c comparison) float64 {
+	})
+	smallDoubles = percentRow("The other tenants' p95 wait doubles", func(c comparison) float64 {
 		return c.doubles(c.Small.P95, c.off.Small.P95)
-	}}
-	bulkDoubles = row{"The bulk work's mean wait doubles", func(c comparison) float64 {
+	})
+	bulkDoubles = percentRow("The bulk work's mean wait doubles", func(c comparison) float64 {
 		return c.doubles(c.Bulk.Mean, c.off.Bulk.Mean)
-	}}
-	pilesUp = row{"Work piles up", func(c comparison) float64 {
+	})
+	pilesUp = percentRow("Work piles up", func(c comparison) float64 {
 		return oneIf(c.Left > c.off.Left+0.02)
-	}}
-	smallIsolated = row{"The other tenants are isolated", func(c comparison) float64 {
+	})
+	smallIsolated = percentRow("The other tenants are isolated", func(c comparison) float64 {
 		return oneIf(c.Small.P95 <= c.alone+c.tolerance)
-	}}
-	smallKeepUp = row{"The other tenants keep up", func(c comparison) float64 {
+	})
+	smallKeepUp = percentRow("The other tenants keep up", func(c comparison) float64 {
 		return oneIf(c.Started >= 0.95)
-	}}
-	smallStop = row{"Under half of their jobs start", func(c comparison) float64 {
+	})
+	smallStop = percentRow("Under half of their jobs start", func(c comparison) float64 {
 		return oneIf(c.Started < 0.5)
-	}}
-	busySlots = row{"Busy slots", func(c comparison) float64 { return c.Busy }}
+	})
+	busySlots = percentRow("Busy slots", func(c comparison) float64 { return c.Busy })
 )

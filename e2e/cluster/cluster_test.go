@@ -45,10 +45,10 @@ func awaitRecovery(t *testing.T, l *load, what string) time.Duration {
 	begin := time.Now()
 	const recoveryTimeout = 60 * time.Second
 	n := 0
-	harness.Eventually(t, recoveryTimeout, "a submission is accepted after "+what, func() bool {
+	harness.EventuallySucceeds(t, recoveryTimeout, "a submission after "+what, func() error {
 		n++
 		_, err := l.trySubmit(t.Context(), 1, fmt.Sprintf(probePrefix+"%d-%d", begin.UnixNano(), n))
-		return err == nil
+		return err
 	})
 	took := time.Since(begin)
 	t.Logf("%s: %v until a submission was accepted", what, took.Round(time.Millisecond))

@@ -45,9 +45,9 @@ func TestDiskOfALeader(t *testing.T) {
 		awaitRecovery(t, l, "a leader's disk failed: "+inject)
 		tracer.Kill()
 		leader.Launch()
-		harness.Eventually(t, failTimeout, "the agent whose disk failed is back", func() bool {
+		harness.EventuallySucceeds(t, failTimeout, "the failed agent is back", func() error {
 			_, err := c.TryCLI(nil, "health", "--addr", "https://"+leader.API())
-			return err == nil
+			return err
 		})
 	}
 	l.finish(t)

@@ -3,6 +3,7 @@ package harness
 import (
 	"context"
 	"errors"
+	"fmt"
 	"testing"
 	"time"
 
@@ -28,6 +29,18 @@ func Eventually(tb testing.TB, timeout time.Duration, what string, done func() b
 			return nil
 		}
 		return errors.New("still waiting for: " + what)
+	}))
+}
+
+// EventuallySucceeds repeats try until it returns nil. After timeout it fails the test with the
+// description what and the last error.
+func EventuallySucceeds(tb testing.TB, timeout time.Duration, what string, try func() error) {
+	tb.Helper()
+	must(tb, launch.Until(tb.Context(), timeout, pollInterval(tb), func(context.Context) error {
+		if err := try(); err != nil {
+			return fmt.Errorf("still waiting for: %s: the last attempt failed: %w", what, err)
+		}
+		return nil
 	}))
 }
 

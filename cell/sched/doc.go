@@ -27,7 +27,7 @@
 //     policy.go, tenant.go and account.go.
 //   - Waiting jobs: a lane (lane.go) has a queue per operation (siblings.go), which holds key
 //     groups (keygroup.go) of jobs (item.go, priority.go). Its operations take turns
-//     (operationturns.go).
+//     (operationturns.go), within the rules of precedence*.go.
 //   - Blocking: key.go and pending.go (concurrency keys), caps.go, pause.go, suspend.go and
 //     restriction.go.
 //   - Workers and leases: offer.go, workerpool.go, shuffleshard.go and lease.go.

@@ -12,18 +12,28 @@ import (
 const headsScanned = 64
 
 // headIndex orders the queues of a lane that has had more than headsScanned, so that a tenant with
-// thousands of queued operations does not slow down every decision. It has a heap for each rank,
-// with the queues that have a top. A search visits only the queues that precede its result and that
-// the worker cannot run.
-type headIndex [headroom.Bulk + 1]cell.Heap[*headEntry, entryOrder]
+// thousands of queued operations does not slow down every decision. Its heaps hold the queues that
+// have a top. A search visits only the queues that precede its result and that it cannot use.
+type headIndex struct {
+	// These have one heap for each rank.
+	byHead  [headroom.Bulk + 1]cell.Heap[*headEntry, entryOrder]
+	bySlots [headroom.Bulk + 1]cell.Heap[*headEntry, entrySlotsOrder]
 
-// headEntry is a queue's place in the index. It copies the sort key of the queue's next job,
-// because that job is removed before the index is updated.
+	byDeadline cell.Heap[*headEntry, entryDeadlineOrder]
+	byPriority cell.Heap[*headEntry, entryPriorityOrder]
+}
+
+// headEntry is a queue's place in the index. It copies the sort keys, because the queue's next job
+// is removed before the index is updated.
 type headEntry struct {
-	queue *queue
-	key   headKey
-	rank  headroom.Rank
-	at    int32
+	queue    *queue
+	key      headKey
+	slots    int64
+	soonest  cell.Instant
+	priority int32
+	rank     headroom.Rank
+
+	at, slotsAt, deadlineAt, priorityAt int32
 }
 
 // headKey sorts like [job.before].
@@ -39,10 +49,33 @@ type entryOrder struct{}
 
 func (entryOrder) Before(a, b *headEntry) bool {
 	x, y := &a.key, &b.key
-	c := cmp.Or(cmp.Compare(x.head, y.head), cmp.Compare(x.due, y.due), cmp.Compare(x.seq, y.seq))
+	if x.head != y.head {
+		return x.head < y.head
+	}
+	c := cmp.Or(cmp.Compare(x.due, y.due), cmp.Compare(x.seq, y.seq))
 	return c < 0 || c == 0 && bytes.Compare(x.id[:], y.id[:]) < 0
 }
 func (entryOrder) Index(e *headEntry) *int32 { return &e.at }
+
+// entrySlotsOrder puts the queue first whose operation holds the fewest slots.
+type entrySlotsOrder struct{}
+
+func (entrySlotsOrder) Before(a, b *headEntry) bool {
+	return a.slots < b.slots || a.slots == b.slots && entryOrder{}.Before(a, b)
+}
+func (entrySlotsOrder) Index(e *headEntry) *int32 { return &e.slotsAt }
+
+// entryDeadlineOrder puts the queue first that has the soonest deadline among all of its jobs.
+type entryDeadlineOrder struct{}
+
+func (entryDeadlineOrder) Before(a, b *headEntry) bool { return a.soonest < b.soonest }
+func (entryDeadlineOrder) Index(e *headEntry) *int32   { return &e.deadlineAt }
+
+// entryPriorityOrder puts the queue first whose next job has the highest priority.
+type entryPriorityOrder struct{}
+
+func (entryPriorityOrder) Before(a, b *headEntry) bool { return a.priority > b.priority }
+func (entryPriorityOrder) Index(e *headEntry) *int32   { return &e.priorityAt }
 
 // indexHeads creates the lane's index once the lane has enough queues.
 func (l *lane) indexHeads() {
@@ -55,10 +88,19 @@ func (l *lane) indexHeads() {
 	}
 }
 
-// reindex updates the lane's index, if it has one, after the queue's next job or rank changed.
+// reindex updates the lane's index, if it has one, after the queue's next job, rank or slots
+// have changed.
 func (q *queue) reindex() {
 	if q.lane.index != nil {
 		q.lane.index.place(q, q.top != nil && q.top.len() > 0)
+	}
+}
+
+// reindexDeadline is like reindex for a change of the queue's soonest deadline alone.
+func (q *queue) reindexDeadline() {
+	if x, e := q.lane.index, q.entry; x != nil && e != nil && x.byDeadline.Has(e) {
+		e.soonest = q.soonest()
+		x.byDeadline.Fix(e)
 	}
 }
 
@@ -68,19 +110,25 @@ func (x *headIndex) place(q *queue, in bool) {
 	}
 	e := q.entry
 	if e.rank != q.rank {
-		x[e.rank].Place(e, false)
+		x.byHead[e.rank].Place(e, false)
+		x.bySlots[e.rank].Place(e, false)
 		e.rank = q.rank
 	}
+
 	if in {
-		e.key = headKeyOf(q.top.head())
+		j := q.top.head()
+		e.key, e.slots, e.soonest, e.priority = headKeyOf(j), q.slots, q.soonest(), j.Priority
 	}
-	x[e.rank].Place(e, in)
+	x.byHead[e.rank].Place(e, in)
+	x.bySlots[e.rank].Place(e, in)
+	x.byDeadline.Place(e, in)
+	x.byPriority.Place(e, in)
 }
 
 // best returns the first runnable job with rank up to most among the offered queues, or nil.
 func (x *headIndex) best(most headroom.Rank, offered func(*queue) bool) *job {
 	var best *headEntry
-	for _, heap := range x[:most+1] {
+	for _, heap := range x.byHead[:most+1] {
 		best = searchHeads(heap, 0, best, offered)
 	}
 	if best == nil {
@@ -105,17 +153,25 @@ func (l *lane) checkHeads(f *violations) {
 	if l.index == nil {
 		return
 	}
-	stray := 0
-	for _, heap := range l.index {
-		f.err(checkHeap(heap, "queue heads"))
-		stray += len(heap)
+	x := l.index
+	f.err(checkHeap(x.byDeadline, "queues by deadline"))
+	f.err(checkHeap(x.byPriority, "queues by priority"))
+	stray := len(x.byDeadline) + len(x.byPriority)
+	for rank := range x.byHead {
+		f.err(checkHeap(x.byHead[rank], "queue heads"))
+		f.err(checkHeap(x.bySlots[rank], "queues by slots"))
+		stray += len(x.byHead[rank]) + len(x.bySlots[rank])
 	}
+
+	const heaps = 4
 	for _, q := range l.queues {
 		if q.top == nil {
 			continue
 		}
-		stray--
-		if e := q.entry; e == nil || !l.index[q.rank].Has(e) || e.key != headKeyOf(q.top.head()) {
+		stray -= heaps
+		e, j := q.entry, q.top.head()
+		if e == nil || !x.byHead[q.rank].Has(e) || e.key != headKeyOf(j) ||
+			e.slots != q.slots || e.soonest != q.soonest() || e.priority != j.Priority {
 			f.add("the queue of %s is out of date in its lane's index", q.operation.name)
 		}
 	}

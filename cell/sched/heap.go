@@ -2,6 +2,8 @@ package sched
 
 import (
 	"fmt"
+	"iter"
+	"math/bits"
 
 	"github.com/fairlead/fairlead/cell"
 )
@@ -18,6 +20,31 @@ func checkHeap[T comparable, O cell.HeapOrder[T]](h cell.Heap[T, O], name string
 		}
 	}
 	return nil
+}
+
+// heapPrefix yields the indexes of the elements of a heap of size n that are within some limit of
+// its order, each after its parent. It skips the subtree of an element that is not, so the limit
+// may tighten during the walk.
+func heapPrefix(n int, within func(int) bool) iter.Seq[int] {
+	return func(yield func(int) bool) {
+		// Counted from 1, the children of i are 2i and 2i+1.
+		for i := uint(1); ; {
+			if at := int(i - 1); at < n && within(at) {
+				if !yield(at) {
+					return
+				}
+				i *= 2
+				continue
+			}
+
+			// Climb to the nearest left child, and continue with its sibling.
+			i >>= bits.TrailingZeros(^i)
+			if i == 0 {
+				return
+			}
+			i++
+		}
+	}
 }
 
 // swapRemove deletes the element at index i of an unordered list by moving the last element there.

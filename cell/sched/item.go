@@ -68,6 +68,8 @@ type extras struct {
 	deadline  cell.Instant
 	cost      cell.Cost
 	resources *cell.Resources
+
+	deadlineAt int32 // index in its queue's deadlines
 }
 
 // describe fills in j from an item.
@@ -82,7 +84,10 @@ func (s *Scheduler) describe(j *job, it *Item, op *operation) {
 	rest.Priority, rest.Sidelined = 0, false
 	if it.Deadline != 0 || it.Cost != 0 || it.Resources != nil || !rest.Equal(&cell.Scheduling{}) {
 		j.extras = s.spareExtras.get()
-		*j.extras = extras{rest, it.Deadline, min(it.Cost, cell.CostMax), it.Resources}
+		*j.extras = extras{
+			Scheduling: rest, deadline: it.Deadline, cost: min(it.Cost, cell.CostMax),
+			resources: it.Resources,
+		}
 	}
 }
 

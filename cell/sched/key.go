@@ -19,6 +19,8 @@ type key struct {
 
 	tops  []*keyGroup // groups that carry it and are the top of their queue
 	waits []*keyWait  // groups asleep on it, one list per queue
+	// groups holds, by class, all groups that carry it; see precedence.go.
+	groups [2]container.Heap[*keyPlace, keyPlaceOrder]
 	// watched lists at most watchedMax groups that carry it.
 	watched []*keyGroup
 	// opening is set while the key is in pending.keys: it has capacity again, and waits up to index
@@ -153,7 +155,10 @@ func (s *Scheduler) unref(ks *keySet) {
 		}
 		delete(k.owner.keys, k.name)
 		s.gates.stopAlarm(&k.closed)
-		*k = key{tops: k.tops[:0], waits: k.waits[:0], watched: k.watched}
+		for i := range k.groups {
+			k.groups[i] = k.groups[i].Spare(spareCapMax)
+		}
+		*k = key{tops: k.tops[:0], waits: k.waits[:0], groups: k.groups, watched: k.watched}
 		s.spareKeys.put(k)
 	}
 }

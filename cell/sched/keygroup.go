@@ -21,6 +21,8 @@ type keyGroup struct {
 	at          int32            // index in queue.awake or asleep.groups
 	// topAt holds its index in each key's tops while it is the queue's top.
 	topAt [len(keySet{})]int32
+	// places has its place in each key's groups.
+	places []keyPlace
 }
 
 func (st *keyGroup) head() *job { return st.jobs.First() }
@@ -57,8 +59,13 @@ type queue struct {
 	unsettled bool
 	rank      headroom.Rank // of its jobs
 	bulk      bool          // headroom.IsBulk has held for its operation
-	outranked bool          // see checkPriority
-	turn      int64         // lane.turns at its operation's last start
+
+	// These fields serve the turns of operations; see operationturns.go and precedence.go.
+	turn       int64 // lane.turns at its operation's last start
+	slots      int64 // the shared slots that its tenant's jobs of the operation hold
+	deadlines  container.Heap[*job, deadlineOrder]
+	outranked  bool // see checkPriority
+	followsKey bool // see checkKeyOrder
 
 	pace pace
 	// shared is its lane's accumulator, or nil if waits are not measured. own is a child of shared,
@@ -108,6 +115,11 @@ func (s *Scheduler) push(st *keyGroup, j *job) {
 	q.grow(1)
 	j.group = st
 	st.jobs.Push(j)
+	q.addDeadline(j)
+	if st.head() == j {
+		st.placeInKeys()
+	}
+
 	switch {
 	case st.head() != j: // the group's position is unchanged
 		return
@@ -138,6 +150,11 @@ func (s *Scheduler) pull(j *job) {
 	s.refill(st)
 	j.group = nil
 	q.grow(-1)
+	q.removeDeadline(j)
+	if head {
+		st.placeInKeys()
+	}
+
 	empty := st.jobs.Len() == 0
 	switch {
 	case !head:
@@ -159,7 +176,7 @@ func (s *Scheduler) pull(j *job) {
 		s.stats.unwatchKeys(st)
 		s.unref(&st.keys)
 		st.jobs = st.jobs.Spare(spareCapMax)
-		*st = keyGroup{jobs: st.jobs}
+		*st = keyGroup{jobs: st.jobs, places: st.places[:0]}
 		s.spareKeyGroups.put(st)
 	}
 }

@@ -1,7 +1,7 @@
 package sched
 
 import (
-	"cmp"
+	"slices"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/sched/drr"
@@ -11,12 +11,16 @@ import (
 // A lane's operations take turns, so that a tenant's import does not delay its own invoices.
 //
 // Turns do not replace the lane's order (see [job.before]), because the two together would not be
-// transitive. The first job in that order is chosen, and is then replaced by the first job that may
-// pass it, for as long as there is one.
+// transitive. The first job in that order may always start, and another one only if the rules in
+// precedence.go let it pass the earlier ones. Among those, the least served operation goes first.
 
 // newQueueLead is the number of turns that a new queue counts as having waited. It usually goes
 // first, but a stream of new operation names cannot starve the others.
 const newQueueLead = headsScanned
+
+// rejectedMax limits the queues of a wide lane that one decision finds unable to pass. It then
+// settles for the best job so far.
+const rejectedMax = 32
 
 // operationTurns compares the operations of a lane on the workers of an offer set.
 type operationTurns struct {
@@ -42,6 +46,18 @@ func (s *Scheduler) turnsOf(l *lane, sets uint64) (operationTurns, bool) {
 	return operationTurns{s, l, serial, o.prefixes}, !serial || len(o.prefixes) > 0
 }
 
+// turnChoice is the best job so far in a decision, and the use of its operation.
+type turnChoice struct {
+	job   *job
+	use   operationUse
+	tries int // see groupsTried
+}
+
+// beatenBy reports whether a job goes before the choice, provided that it may pass.
+func (c *turnChoice) beatenBy(j *job, use operationUse) bool {
+	return use.less(c.use) || use == c.use && j.before(c.job)
+}
+
 // nextOf returns the lane's next job for an offer set with a rank up to admits, or nil.
 func (s *Scheduler) nextOf(l *lane, set drr.SetID, admits headroom.Rank) *job {
 	j := l.best(set, s.offers.sets[set].operations, admits)
@@ -49,37 +65,104 @@ func (s *Scheduler) nextOf(l *lane, set drr.SetID, admits headroom.Rank) *job {
 		return j
 	}
 
-	turns, ok := s.turnsOf(l, 1<<set)
-	for ok && turns.useOf(j) != (operationUse{}) {
-		next := l.bestAmong(admits, func(q *queue) bool {
-			return q.sets>>set&1 == 1 && turns.passes(q.top.head(), j)
-		})
-		if next == nil {
-			break
+	// Without a substitute, confirmPick corrects the queue's rank.
+	c := turnChoice{job: j, tries: groupsTried}
+	if q := j.group.queue; s.passesKeyByRank(q, admits) {
+		if c.job = s.substitute(q, &c.tries); c.job == nil {
+			return j
 		}
-		j = next
 	}
-	return j
+
+	turns, ok := s.turnsOf(l, 1<<set)
+	if !ok {
+		return c.job
+	}
+	c.use = turns.useOf(j.group.queue)
+
+	if len(l.queues) > headsScanned && !turns.serial {
+		turns.searchIndex(&c, set, admits)
+		return c.job
+	}
+	for _, q := range l.queues {
+		if q.rank <= admits && q.offersTo(set) {
+			turns.consider(&c, q, set)
+		}
+	}
+	return c.job
+}
+
+func (q *queue) offersTo(set drr.SetID) bool { return q.sets>>set&1 == 1 && q.offers() }
+
+// searchIndex considers those queues of a wide lane that could beat the choice.
+func (t operationTurns) searchIndex(c *turnChoice, set drr.SetID, admits headroom.Rank) {
+	rejected := 0
+	for _, entries := range t.lane.index.bySlots[:admits+1] {
+		promising := func(i int) bool {
+			q := entries[i].queue
+			return rejected < rejectedMax && c.beatenBy(q.top.head(), operationUse{slots: q.slots})
+		}
+		for i := range heapPrefix(len(entries), promising) {
+			if q := entries[i].queue; q.offersTo(set) && !t.consider(c, q, set) {
+				rejected++
+			}
+		}
+	}
+}
+
+// consider makes one of a queue's jobs the choice if it has the better turn and may pass. It
+// reports whether it did.
+func (t operationTurns) consider(c *turnChoice, q *queue, set drr.SetID) bool {
+	j, use := q.top.head(), t.useOf(q)
+	if !c.beatenBy(j, use) {
+		return false
+	}
+
+	// The job is rejected most often for the choice's own sake, which needs no search.
+	offered := func(other *queue) bool { return other.offersTo(set) }
+	if c.job.due() < j.due() && c.job.before(j) && !c.job.late(t.s.now) || !t.mayPass(j, offered) {
+		if p := t.s.precedenceOf(j); c.tries == 0 || !p.waitsForKey(offered) {
+			return false
+		}
+		if j = t.s.substitute(q, &c.tries); j == nil || !c.beatenBy(j, use) {
+			return false
+		}
+	}
+	c.job, c.use = j, use
+	return true
+}
+
+// mayPass is like Scheduler.mayPass, but also keeps the order within a prefix on a single slot.
+func (t operationTurns) mayPass(j *job, counts func(*queue) bool) bool {
+	samePrefix := func(q *queue) bool {
+		return counts(q) && q.top.head().before(j) && t.nameOf(q.operation) == t.nameOf(j.operation)
+	}
+	return (!t.serial || !slices.ContainsFunc(t.lane.queues, samePrefix)) && t.s.mayPass(j, counts)
 }
 
 // nextClaim is like nextOf for a tenant's queues in a budget's waitlist.
 func (s *Scheduler) nextClaim(m *member, fits func(*claim) bool) *claim {
-	c := m.best(fits)
-	if c == nil || len(m.claims) == 1 {
-		return c
+	best := m.best(fits)
+	if best == nil || len(m.claims) == 1 {
+		return best
 	}
 
-	turns, ok := s.turnsOf(c.queue.lane, c.sets)
-	for ok {
-		next := m.best(func(other *claim) bool {
-			return other.queue.lane == turns.lane && turns.passes(other.job(), c.job()) && fits(other)
-		})
-		if next == nil {
-			break
-		}
-		c = next
+	turns, ok := s.turnsOf(best.queue.lane, best.sets)
+	if !ok {
+		return best
 	}
-	return c
+
+	listed := func(q *queue) bool { return q.claim != nil && q.claim.member == m && fits(q.claim) }
+	c := turnChoice{job: best.job(), use: turns.useOf(best.queue)}
+	for _, other := range m.claims {
+		if other.queue.lane != turns.lane {
+			continue
+		}
+		j, use := other.job(), turns.useOf(other.queue)
+		if c.beatenBy(j, use) && fits(other) && turns.mayPass(j, listed) {
+			best, c.job, c.use = other, j, use
+		}
+	}
+	return best
 }
 
 // noteTurn records that a waiting job is about to start.
@@ -96,17 +179,34 @@ func (s *Scheduler) noteTurn(j *job, set drr.SetID) {
 		if l.prefixTurns == nil {
 			l.prefixTurns = map[cell.Operation]int64{}
 		}
-		l.prefixTurns[turns.nameOf(j)] = l.turns
+		l.prefixTurns[turns.nameOf(j.operation)] = l.turns
 	}
 }
 
-// nameOf returns the name under which a job takes its turn.
-func (t operationTurns) nameOf(j *job) cell.Operation {
+// setSlots records the number of slots that the tenant's jobs of an operation hold.
+func (l *lane) setSlots(op *operation, slots int64) {
+	for q := l.queue(op); q != nil; q = q.sibling {
+		q.slots = slots
+		q.reindex()
+	}
+}
+
+// checkSlots verifies what setSlots has recorded.
+func (l *lane) checkSlots(f *violations) {
+	for _, q := range l.queues {
+		if n := l.owner.countOf(q.operation.name).leases; q.slots != n && !l.overflow {
+			f.add("%s holds %d slots, and its queue counts %d", q.operation.name, n, q.slots)
+		}
+	}
+}
+
+// nameOf returns the name under which an operation takes its turn.
+func (t operationTurns) nameOf(op *operation) cell.Operation {
 	if !t.serial {
-		return j.operation.name
+		return op.name
 	}
 	for i, prefix := range t.prefixes {
-		if cell.Offers(t.prefixes[i:i+1], j.operation.name) {
+		if cell.Offers(t.prefixes[i:i+1], op.name) {
 			return prefix
 		}
 	}
@@ -115,55 +215,55 @@ func (t operationTurns) nameOf(j *job) cell.Operation {
 
 // operationUse is how much an operation has been served.
 type operationUse struct {
-	deferred int // 1 if short jobs go before it
+	deferred bool // short jobs go before it
 	slots    int64
 	turn     int64 // its last one
 }
 
-func (t operationTurns) useOf(j *job) operationUse {
+// less reports whether an operation goes before another. It does if it holds fewer slots, or as
+// many and has waited longer for a turn.
+func (u operationUse) less(other operationUse) bool {
+	switch {
+	case u.deferred != other.deferred:
+		return other.deferred
+	case u.slots != other.slots:
+		return u.slots < other.slots
+	}
+	return u.turn < other.turn
+}
+
+func (t operationTurns) useOf(q *queue) operationUse {
 	if t.serial {
-		return operationUse{turn: t.lane.prefixTurns[t.nameOf(j)]}
+		return operationUse{turn: t.lane.prefixTurns[t.nameOf(q.operation)]}
 	}
 
-	// A search of a wide lane's index stays short only if few operations fail to pass.
-	use := operationUse{slots: j.owner.countOf(j.operation.name).leases}
+	// A wide lane's index is ordered by slots alone.
+	use := operationUse{slots: q.slots}
 	if len(t.lane.queues) > headsScanned {
 		return use
 	}
-	use.turn = t.lane.queue(j.group.queue.operation).turn
+	use.turn = q.turn
+	if q.follows {
+		use.turn = t.lane.queue(q.operation).turn
+	}
 
 	// Short jobs go first while they hold under half of the tenant's slots. Beside more operations
 	// than slots, they would otherwise start one job for each long one.
-	h := j.owner.holder
-	shortFirst := h != nil && 2*h.short < j.owner.slotsHeld()
-	if shortFirst && j.operation.tried && !t.s.expectShort(j.owner, j.operation) {
-		use.deferred = 1
-	}
+	owner := t.lane.owner
+	shortFirst := owner.holder != nil && 2*owner.holder.short < owner.slotsHeld()
+	use.deferred = shortFirst && q.operation.tried && !t.s.expectShort(owner, q.operation)
 	return use
 }
 
-// passes reports whether j goes before an earlier job. It does if its operation holds fewer slots,
-// or as many and has waited longer for a turn.
-func (t operationTurns) passes(j, earlier *job) bool {
-	own, other := t.useOf(j), t.useOf(earlier)
-	return t.mayPass(j, earlier) && cmp.Or(
-		cmp.Compare(own.deferred, other.deferred), cmp.Compare(own.slots, other.slots),
-		cmp.Compare(own.turn, other.turn),
-	) < 0
-}
-
-// mayPass reports whether turns can ever put j before an earlier job. They overrule neither a
-// priority nor a deadline.
-func (t operationTurns) mayPass(j, earlier *job) bool {
-	laterDeadline := j.head() == earlier.head() && j.due() > earlier.due()
-	return j.Priority >= earlier.Priority && !laterDeadline && t.nameOf(j) != t.nameOf(earlier)
-}
-
-// alternates reports whether a job takes turns with a queue's jobs, and does not wait for them.
+// alternates reports whether a job takes turns with a queue's jobs, and does not wait for them. It
+// judges the queue by its next job.
 func (s *Scheduler) alternates(j *job, op *operation, q *queue) bool {
 	if op == nil || q.top == nil {
 		return false
 	}
+
 	turns, ok := s.turnsOf(q.lane, op.sets&q.sets)
-	return ok && turns.mayPass(j, q.top.head())
+	head := q.top.head()
+	return ok && j.Priority >= head.Priority && !inOrder(j, head) &&
+		turns.nameOf(j.operation) != turns.nameOf(q.operation)
 }

@@ -1,6 +1,9 @@
 package sched
 
 import (
+	"fmt"
+	"math/rand/v2"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -142,4 +145,61 @@ func TestLowerPriorityDoesNotPassAFlood(t *testing.T) {
 		sim.steadily(3, 3)
 	}
 	sim.wantStarts(map[string]int{"cleanup": 0})
+}
+
+// BenchmarkOperationTurns measures a job's cycle for one tenant whose operations fill 2,000 slots.
+// The cost must not grow with the number of operations, whether or not their jobs may pass.
+func BenchmarkOperationTurns(b *testing.B) {
+	for _, options := range []string{"none", "deadlines", "keys"} {
+		for _, operations := range []int{1, 5, 50, 500, OperationsMax} {
+			b.Run(fmt.Sprintf("options=%s/operations=%d", options, operations), func(b *testing.B) {
+				benchmarkOperationTurns(b, options, numberedOperations(operations))
+			})
+		}
+	}
+}
+
+func benchmarkOperationTurns(b *testing.B, options string, names []cell.Operation) {
+	const slots, backlog = 2000, 20_000
+	sim, r := newSimulation(b, nil), rand.New(rand.NewPCG(1, 2))
+	ask := sim.ask(sim.addWorker(slots, names...).offer)
+	add := func() {
+		it := batchJob("acme", names[r.IntN(len(names))])
+		switch options {
+		case "deadlines":
+			it = sim.withDeadline(it, 24*time.Hour)
+		case "keys":
+			it = withKeys(it, 1, strconv.Itoa(r.IntN(backlog/2)))
+		}
+		it.Created = sim.now
+		delete(sim.names, sim.add(it))
+	}
+
+	var running []cell.JobID
+	cycle := func() {
+		ask.Now = ask.Now.Add(ms)
+		if g, ok := sim.Next(ask); ok {
+			running = append(running, g.Item.ID)
+			add()
+		}
+		if len(running) > slots*9/10 {
+			at := r.IntN(len(running))
+			sim.Ran(running[at], 3*time.Second)
+			sim.Drop(running[at])
+			running[at] = running[len(running)-1]
+			running = running[:len(running)-1]
+		}
+	}
+
+	for range backlog {
+		add()
+	}
+	for range 2 * slots {
+		cycle()
+	}
+	before := sim.seq
+	for b.Loop() {
+		cycle()
+	}
+	b.ReportMetric(float64(sim.seq-before)/float64(b.N), "starts/op")
 }

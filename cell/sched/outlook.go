@@ -71,7 +71,7 @@ func (qy Query) Outlook(it Item) Outlook {
 	sets := op.sets & s.offers.live & s.offers.of(l.shuffleShard())
 	j := job{
 		ID: it.ID, Seq: it.Seq, Created: it.Created, Priority: it.Priority, operation: op,
-		extras: &extras{deadline: it.Deadline},
+		extras: &extras{Scheduling: it.Scheduling, deadline: it.Deadline},
 	}
 	var worst Outlook
 	for _, q := range l.queues[:min(len(l.queues), outlookQueues)] {

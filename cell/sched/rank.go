@@ -77,14 +77,21 @@ func (s *Scheduler) setAccess(l *lane, access headroom.Access) {
 			s.setRank(q, s.classifyQueue(q))
 		}
 	}
+	for _, q := range l.sized() {
+		if access.LetsPass || q.followsKey {
+			s.checkKeyOrder(q)
+		}
+	}
 }
 
-// checkPriority keeps a queue from passing bulk work that is ahead of it by its priority.
+// checkPriority keeps a queue from passing bulk work that is ahead of it by its priority or its
+// deadline.
 func (s *Scheduler) checkPriority(q *queue) {
 	outranked := !q.bulk && q.top != nil && slices.ContainsFunc(q.lane.sized(), func(b *queue) bool {
 		own := q.top.head()
 		return b.bulk && b.offers() && b.top.head().Priority > own.Priority && b.top.head().before(own)
 	})
+	outranked = outranked || !q.bulk && q.top != nil && s.passesDeadlineOfFlood(q)
 	if outranked != q.outranked {
 		q.outranked = outranked
 		s.setRank(q, s.classifyQueue(q))
@@ -100,6 +107,10 @@ func (s *Scheduler) classifyQueue(q *queue) headroom.Rank {
 }
 
 func (s *Scheduler) describeQueue(q *queue) headroom.Queue {
+	if q.followsKey {
+		return headroom.Queue{}
+	}
+
 	ran, known := s.typical(q.lane.owner, q.operation)
 	return headroom.Queue{
 		Short: known && s.isShort(ran), Instant: known && ran <= instantMax,

@@ -1,6 +1,10 @@
 package sched
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/fairlead/fairlead/cell"
+)
 
 // leaseCount is a number of leases, and how many of them were granted by a reservation.
 type leaseCount struct{ all, reserved int32 }
@@ -56,7 +60,7 @@ func (h holdings) in(p *waitPool) (n [scopes]leaseCount) {
 type holder struct {
 	taken      [2]int32 // by class, the leases that occupy a shared slot and are not ending
 	holdings   holdings
-	operations []operationCount
+	operations map[cell.Operation]operationCount
 	small      []*lease // those that count toward the floor
 	slots      int64    // of the workers that its jobs last waited for
 	counted    organizationPart

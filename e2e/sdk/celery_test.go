@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -17,8 +18,11 @@ func TestCelery(t *testing.T) {
 	t.Parallel()
 	command(t, "redis-server")
 	interpreter := interpreterWithCelery(t)
-	path := checkout(t, "dataplane/python/src") + string(os.PathListSeparator) +
-		checkout(t, "dataplane/python/tests")
+
+	// .ci/celery selects another version of Celery through the inherited path.
+	paths := []string{checkout(t, "dataplane/python/src"), checkout(t, "dataplane/python/tests")}
+	paths = append(paths, filepath.SplitList(os.Getenv("PYTHONPATH"))...)
+	path := strings.Join(paths, string(os.PathListSeparator))
 
 	for _, suite := range []struct{ file, broker string }{
 		{"deploys", "redis"},

@@ -13,6 +13,7 @@ import (
 	"github.com/fairlead/fairlead/control/identity"
 	"github.com/fairlead/fairlead/control/reconcile"
 	"github.com/fairlead/fairlead/control/state"
+	"github.com/fairlead/fairlead/placement"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 	"github.com/fairlead/fairlead/proto/rejection"
@@ -31,6 +32,10 @@ const (
 	// aliveMax is how long after its last registration an agent is presumed to be running.
 	aliveMax = 30 * time.Second
 )
+
+// BarredUntilCellExists is the reason why an agent that runs before its cell is created may not
+// vote. Unlike the other reasons, it is no fault.
+const BarredUntilCellExists = "the agent's cell has not been created"
 
 // registry implements RegistryService, which other agents call.
 type registry struct{ *Server }
@@ -116,12 +121,17 @@ func (s registry) register(
 		}
 	}
 	if !req.GetLogOpen() && a.RaftAddress != "" && a.Role != command.RoleStandby {
-		home, _ := s.machine.View().Cell(a.Cell) // read once, because the cell may be forming
+		home, exists := s.machine.View().Cell(a.Cell) // read once, because the cell may be forming
 		voters, err := s.votersOf(ctx, a, home)
 		if err != nil {
 			return nil, err
 		}
 		resp.RaftBarred = reconcile.RaftBarred(a, voters)
+		if a.Role == command.RoleCell && !exists {
+			// The agent will probably be an initial voter. It may not vote yet, because a restored
+			// control plane can lack the record of a cell that has a log.
+			home.Phase, resp.RaftBarred = placement.PhaseForming, BarredUntilCellExists
+		}
 		resp.Order = s.orderIncarnation(r, a, home, voters, req)
 	}
 	r.recordSeen(a, req, resp.GetOrder(), s.instant())

@@ -126,11 +126,12 @@ func (h healing) member(name command.AgentName) bool {
 func (h healing) dead(m Member) bool { return m.Down >= h.cfg.ReplaceAfter }
 
 // displaced reports whether a new replica runs under the name or at the address of a member that
-// does not respond. Raft cannot have both, and the member cannot return.
+// does not respond. Raft cannot have both, and the member cannot return. An agent that was told to
+// change its identity is about to drop the incarnation that it reported, which thus proves nothing.
 func (h healing) displaced(m Member) bool {
 	return m.Down > 0 && slices.ContainsFunc(h.agents, func(a state.Agent) bool {
 		seen := h.seen.Agents[a.Name]
-		if !h.fresh(a.Name) || seen.LogOpen || seen.Incarnation == "" {
+		if !h.fresh(a.Name) || seen.LogOpen || seen.Incarnation == "" || seen.Restarting {
 			return false
 		}
 		if a.Name == m.Name {

@@ -154,3 +154,17 @@ func TestStandbysHonorLabelsAndHosts(t *testing.T) {
 		}
 	}
 }
+
+// An initial voter may still have the incarnation under which it waited to join an earlier cell.
+func TestVoterThatTakesItsIdentityBackIsNotRemoved(t *testing.T) {
+	for restarting, want := range map[bool]CureKind{true: CureWait, false: CureRemove} {
+		w := newGroupModel()
+		slow := &w.group.Members[2]
+		slow.Down = 3 * time.Second
+		w.seen.Agents[slow.Name] = Seen{At: w.now, Incarnation: "earlier", Restarting: restarting}
+
+		if got := Heal(w.state.View(), w.seen, w.group, w.now, DefaultConfig()); got.Kind != want {
+			t.Errorf("restarting %v: got %+v, want the kind %d", restarting, got, want)
+		}
+	}
+}

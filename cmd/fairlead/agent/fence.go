@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell/lib/text/display"
+	"github.com/fairlead/fairlead/control/controlserver"
 	"github.com/fairlead/fairlead/control/identity"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
@@ -130,8 +131,11 @@ func (n *node) admit(log *replicatedLog, resp *pb.RegisterResponse) {
 		log.current().Admit()
 		return
 	}
-	// An agent that has just learned its incarnation is admitted by its next registration.
-	if log.current().Bar() && resp.GetCellIncarnation() == 0 && !log.barred.Swap(true) {
+
+	// An agent that has just learned its incarnation is admitted by its next registration, and one
+	// without a cell when that is created.
+	waits := resp.GetCellIncarnation() != 0 || why == controlserver.BarredUntilCellExists
+	if log.current().Bar() && !waits && !log.barred.Swap(true) {
 		n.logger.Error("replica has no log and may not vote; remove the old voter, then add this agent",
 			"reason", why,
 			"see", display.Command("cluster peers", display.Flag("cell", n.cfg.Agent.Cell)))

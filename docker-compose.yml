@@ -46,7 +46,8 @@ services:
     # All services share this image, so only the first one builds it.
     build:
       context: .
-      args: [GO_IMAGE]
+      # Compose 1.29 would pass an unset variable as empty, which overrides the Dockerfile's default.
+      args: ["GO_IMAGE=${GO_IMAGE:-golang:1.26}"]
     command:
       - cluster
       - prepare

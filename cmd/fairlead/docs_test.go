@@ -14,6 +14,7 @@ import (
 	"testing"
 	"unicode"
 
+	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"github.com/fairlead/fairlead/e2e/manual"
@@ -167,6 +168,29 @@ func TestDocsNameCommands(t *testing.T) {
 			}
 		}
 	}
+}
+
+// TestDocsCommandsHaveNoComments keeps the examples fit for pasting into zsh, whose prompt passes a
+// comment's words to the command.
+func TestDocsCommandsHaveNoComments(t *testing.T) {
+	t.Parallel()
+	check := func(at, text string) {
+		for _, comment := range manual.Comments(text) {
+			t.Errorf("%s: move the comment %q to the prose", at, comment)
+		}
+	}
+
+	for file, text := range checkoutFiles(t, `\.md$`) {
+		blocks, _ := manual.Examples(file, text)
+		for _, e := range blocks {
+			if e.IsShell() {
+				check(e.At, e.Text)
+			}
+		}
+	}
+	eachCommand(newApp().Command(), func(cmd *cobra.Command) {
+		check(cmd.CommandPath()+" --help", cmd.Example)
+	})
 }
 
 // TestDocsQuoteTheApplication keeps the guide's excerpts equal to the code that its commands run.

@@ -325,7 +325,7 @@ func (bs *Budgets) eligible(c *claim) bool {
 	j, l := c.job(), c.queue.lane
 	needs := bs.needs(j, s.now)
 	if needs.of(c.budget) == 0 || widest(&needs) != nil || l.owner.blocked() ||
-		s.throttles.sharedPause(j) {
+		s.throttles.sharedPause(j) || s.passesSlotOrder(c) {
 		return false
 	}
 	if c.asked != 0 {

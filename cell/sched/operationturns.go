@@ -141,6 +141,14 @@ func (t operationTurns) mayPass(j *job, counts func(*queue) bool) bool {
 
 // nextClaim is like nextOf for a tenant's queues in a budget's waitlist.
 func (s *Scheduler) nextClaim(m *member, fits func(*claim) bool) *claim {
+	// A queue's next job may have changed in the waitlist, where confirmPick does not see it.
+	for _, c := range m.claims {
+		if l := c.queue.lane; l.access.LetsPass && l.deadlines > 0 {
+			s.checkPriority(c.queue)
+		}
+		s.checkKeyOrder(c.queue)
+	}
+
 	best := m.best(fits)
 	if best == nil || len(m.claims) == 1 {
 		return best

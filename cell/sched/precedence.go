@@ -12,7 +12,7 @@ import (
 // pass a queue whose next job is earlier and has a higher priority.
 //
 // Only a job that could start in its place counts. A job that is paused, waits for another key or
-// needs other workers delays nobody, just as in the lane's own order.
+// needs other workers delays no other job, just as in the lane's own order.
 
 const (
 	// precedenceSteps limits the queues, jobs and key groups that are examined for one job. If they
@@ -117,9 +117,12 @@ func (s *Scheduler) mayPass(j *job, counts func(*queue) bool) bool {
 	return !p.waitsForKey(counts) && !p.waitsForDeadline(counts) && !p.waitsForPriority(counts)
 }
 
-// competes reports whether a queue offers a job to some live worker that also runs other.
+// competes reports whether a queue has a job for some live worker that also runs other. A job that
+// waits for a budget counts only if other uses that budget too.
 func (s *Scheduler) competes(q, other *queue) bool {
-	return q.offers() && q.sets&other.sets&s.offers.live != 0
+	sameBudget := q.claim != nil && q.claim.state == inWaitlist &&
+		other.claim != nil && other.claim.budget == q.claim.budget
+	return (q.offers() || sameBudget) && q.sets&other.sets&s.offers.live != 0
 }
 
 // substitute returns the queue's first job that may pass, for a queue whose next job waits for an
@@ -172,6 +175,24 @@ func (s *Scheduler) checkKeyOrder(q *queue) {
 	if q.followsKey != was {
 		s.setRank(q, s.classifyQueue(q))
 	}
+}
+
+// passesSlotOrder reports whether a job in a budget's waitlist would pass a job that still waits
+// for its slot turn. That happens when a freed key gives its queue another next job.
+//
+// The caller returns the queue to the slot order. The answer is therefore yes only if nextOf will
+// prefer the earlier job on every worker, or the queue would move back and forth without end.
+func (s *Scheduler) passesSlotOrder(c *claim) bool {
+	q := c.queue
+	if _, ok := s.turnsOf(q.lane, c.sets); !ok || len(q.lane.queues) == 1 {
+		return false
+	}
+
+	preferred := func(other *queue) bool {
+		return other.offers() && q.sets&^other.sets&s.offers.live == 0 && other.rank <= q.rank
+	}
+	p := s.precedenceOf(c.job())
+	return (p.waitsForKey(preferred) || p.waitsForDeadline(preferred)) && p.steps >= 0
 }
 
 // shortPassingPart is the reciprocal of the part of its tenant's slots that short jobs may hold

@@ -93,7 +93,7 @@ func (l *lane) checkPrecedence(f *violations) {
 			st.checkPlaces(f)
 		}
 	}
-	if deadlines != l.deadlines {
+	if deadlines != int(l.deadlines) {
 		f.add("a lane has %d deadlines, and %d are counted", deadlines, l.deadlines)
 	}
 }

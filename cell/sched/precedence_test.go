@@ -193,14 +193,27 @@ type precedenceRun struct {
 }
 
 func TestNoJobPassesASoonerDeadlineOrItsKey(t *testing.T) {
-	passes := 0
+	// In the first five, a queue's rank or next job changes between its turn and its start.
+	seeds := []uint64{258, 273, 297, 327, 376}
 	for seed := range uint64(60) {
+		seeds = append(seeds, seed)
+	}
+
+	passes := 0
+	for _, seed := range seeds {
 		r := rand.New(rand.NewPCG(seed, 1))
 		p := &precedenceRun{
 			simulation: newSimulation(t, nil), random: r, held: map[string]int64{},
 			operations: numberedOperations([]int{2, 3, 5, 8, 3 * headsScanned}[seed%5]),
 		}
 		p.addWorker(2+r.IntN(15), append(p.operations, "report")...)
+		if seed%3 == 0 && len(p.operations) < headsScanned {
+			units := map[string]int32{}
+			for _, op := range p.operations {
+				units[string(op)] = 1
+			}
+			p.setBudget("db", fmt.Sprint(1+r.IntN(6)), units)
+		}
 
 		deadlineEvery, keyEvery := 1+r.IntN(200), 1+r.IntN(6)
 		for step := range 150 {
@@ -257,7 +270,7 @@ func (p *precedenceRun) step(t *testing.T, seed uint64) {
 		return retry
 	}
 	p.running = slices.DeleteFunc(p.running, p.finish)
-	p.submit(1, batchJob("globex", "report"), time.Second)
+	p.submit(p.random.IntN(6), batchJob("globex", "report"), time.Second)
 
 	p.started = nil
 	p.dispatch()

@@ -165,6 +165,7 @@ func (s *Scheduler) setRank(q *queue, l headroom.Rank) {
 		return
 	}
 	q.rank = l
+	q.lane.reranked++
 	q.reindex()
 	for sets := q.lane.active & q.sets; sets != 0; sets &= sets - 1 {
 		s.refresh(q.lane, first(sets))

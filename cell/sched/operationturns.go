@@ -68,7 +68,8 @@ func (s *Scheduler) nextOf(l *lane, set drr.SetID, admits headroom.Rank) *job {
 	// Without a substitute, confirmPick corrects the queue's rank.
 	c := turnChoice{job: j, tries: groupsTried}
 	if q := j.group.queue; s.passesKeyByRank(q, admits) {
-		if c.job = s.substitute(q, &c.tries); c.job == nil {
+		c.job = s.substitute(q, &c.tries)
+		if c.job == nil {
 			return j
 		}
 	}
@@ -123,7 +124,8 @@ func (t operationTurns) consider(c *turnChoice, q *queue, set drr.SetID) bool {
 		if p := t.s.precedenceOf(j); c.tries == 0 || !p.waitsForKey(offered) {
 			return false
 		}
-		if j = t.s.substitute(q, &c.tries); j == nil || !c.beatenBy(j, use) {
+		j = t.s.substitute(q, &c.tries)
+		if j == nil || !c.beatenBy(j, use) {
 			return false
 		}
 	}

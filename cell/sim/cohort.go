@@ -6,6 +6,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"time"
 
 	"go.yaml.in/yaml/v3"
@@ -110,7 +111,7 @@ func (c *cohort) readTenants(n node) {
 		return
 	}
 	if n.Kind != yaml.MappingNode {
-		c.tenants = listOf(n, node.owner)
+		c.tenants = n.tenantNames()
 		return
 	}
 	prefix, count := "", int64(0)
@@ -123,6 +124,23 @@ func (c *cohort) readTenants(n node) {
 		return
 	}
 	c.tenants = numberedNames(prefix, count)
+}
+
+// tenantNames reads a list of names, or one name without brackets. It rejects a name that could
+// also be a count or a list, because either reading would silently simulate the wrong tenants.
+func (n node) tenantNames() []string {
+	_, isNumber := cell.PlainNumber(n.Value)
+	switch {
+	case isNumber:
+		n.fault("write a count as digits without quotes, such as 5, or a name in brackets, such as [5]",
+			"is %.40q, which could be a count or a tenant's name", n.Value)
+	case strings.Contains(n.Value, ","):
+		n.fault("write a count without commas, or names in brackets, such as [ash, elm]",
+			"is %.40q, which has a comma but is not a list", n.Value)
+	case n.Kind == yaml.SequenceNode && len(n.Content) == 0:
+		n.fault("name at least one tenant, or remove the key", "is an empty list")
+	}
+	return listOf(n, node.owner)
 }
 
 // numberedNames pads the numbers to one width, so that the names sort in their order.

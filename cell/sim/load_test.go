@@ -461,12 +461,11 @@ func TestSimulateRejects(t *testing.T) {
 	}
 }
 
-// A policy whose tenant differs from the jobs' only in letter case is reported.
 func TestTenantsOfACohort(t *testing.T) {
 	for tenants, want := range map[string][]string{
 		`3`:                     {"shop-1", "shop-2", "shop-3"},
 		`{prefix: s, count: 2}`: {"s1", "s2"},
-		`"3"`:                   {"3"},
+		`["3", "a, b"]`:         {"3", "a, b"},
 		`[3]`:                   {"3"},
 		`acme`:                  {"acme"},
 	} {
@@ -483,6 +482,24 @@ func TestTenantsOfACohort(t *testing.T) {
 	}
 }
 
+// Each of these could be read as one tenant, but probably means something else.
+func TestAmbiguousTenantsOfACohort(t *testing.T) {
+	for tenants, remedy := range map[string]string{
+		`"5"`: "[5]", `'5'`: "[5]", `5.0`: "[5]", `1e3`: "[5]", `08`: "[5]", `!!str 5`: "[5]",
+		`1,000`: "[ash, elm]", `ash, elm`: "[ash, elm]", `[]`: "at least one",
+	} {
+		_, err := sim.LoadSeeded("s.yaml", []byte("workers: [{slots: 1}]\ncohorts:\n"+
+			"- name: shop\n  tenants: "+tenants+"\n  arrivals: {at: 0s}\n  service: 1ms\n"), nil, nil)
+
+		message := fmt.Sprint(err)
+		if !strings.Contains(message, "s.yaml:4: cohorts[0].tenants") ||
+			!strings.Contains(message, remedy) {
+			t.Errorf("tenants: %s gives %v, want an error with %q", tenants, err, remedy)
+		}
+	}
+}
+
+// A policy whose tenant differs from the jobs' only in letter case is reported.
 func TestPolicyForUnknownTenant(t *testing.T) {
 	s := load(t, "workers: [{slots: 1}]\n"+
 		"cohorts: [{name: acme, arrivals: {at: 0s}, service: 1ms}]\n"+

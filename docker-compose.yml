@@ -46,7 +46,7 @@ services:
     # All services share this image, so only the first one builds it.
     build:
       context: .
-      # Compose 1.29 would pass an unset variable as empty, which overrides the Dockerfile's default.
+      # Compose 1.29 passes an unset variable as empty, which overrides the Dockerfile's default.
       args: ["GO_IMAGE=${GO_IMAGE:-golang:1.26}"]
     command:
       - cluster

@@ -46,6 +46,7 @@ type Calendar struct {
 	cycle dayCycle
 	// largeSteps is set if the expression needs withoutLargeSteps.
 	largeSteps bool
+	warning    string
 }
 
 // NewCalendar returns the calendar of t, or a *[cell.FieldError].
@@ -110,7 +111,8 @@ func (c *Calendar) parseFields(given string, words []string) (*cron.SpecSchedule
 	parsed, err := parser.Parse(text)
 	if err != nil {
 		c.largeSteps = true
-		parsed, err = parser.Parse(strings.Join(withoutLargeSteps(parser, words), " "))
+		words, c.warning = withoutLargeSteps(parser, words)
+		parsed, err = parser.Parse(strings.Join(words, " "))
 	}
 	fields, ok := parsed.(*cron.SpecSchedule)
 	if !ok {

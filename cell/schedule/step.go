@@ -1,26 +1,46 @@
 package schedule
 
 import (
+	"cmp"
+	"fmt"
 	"strconv"
 	"strings"
 
 	cron "github.com/netresearch/go-cron"
 )
 
+// cronField describes one of the five fields of an expression.
+type cronField struct {
+	lowest string
+	unit   string // of its values, in the plural
+	suffix string // of that unit in @every; empty if it has none
+	period string // after which its values start again
+	size   int    // the units in a period; 0 if that varies
+}
+
+var cronFields = [...]cronField{
+	{lowest: "0", unit: "minutes", suffix: "m", period: "hour", size: 60},
+	{lowest: "0", unit: "hours", suffix: "h", period: "day", size: 24},
+	{lowest: "1", unit: "days", suffix: "d", period: "month"},
+	{lowest: "1", unit: "months", period: "year", size: 12},
+	{lowest: "0", unit: "days", suffix: "d", period: "week", size: 7},
+}
+
 // withoutLargeSteps replaces each range whose step passes its end, such as */60, with its first
-// value. That is its meaning in a crontab, but the parser rejects it.
-func withoutLargeSteps(parser cron.Parser, fields []string) []string {
-	lowest := [...]string{"0", "0", "1", "1", "0"}
-	if len(fields) != len(lowest) {
-		return fields
+// value. That is its meaning in a crontab, but the parser rejects it. The warning is about the
+// first such step that differs from the real interval.
+func withoutLargeSteps(parser cron.Parser, fields []string) (rewritten []string, warning string) {
+	if len(fields) != len(cronFields) {
+		return fields, ""
 	}
 
-	rewritten := make([]string, len(fields))
+	rewritten = make([]string, len(fields))
 	for field, text := range fields {
 		items := strings.Split(text, ",")
 		for i, item := range items {
-			span, step, _ := strings.Cut(item, "/")
-			if n, err := strconv.Atoi(step); err != nil || n < 2 {
+			span, stepText, _ := strings.Cut(item, "/")
+			step, err := strconv.Atoi(stepText)
+			if err != nil || step < 2 {
 				continue
 			}
 
@@ -30,13 +50,32 @@ func withoutLargeSteps(parser cron.Parser, fields []string) []string {
 			}
 			items[i], _, _ = strings.Cut(span, "-")
 			if items[i] == "*" || items[i] == "?" {
-				items[i] = lowest[field]
+				items[i] = cronFields[field].lowest
 			}
+			warning = cmp.Or(warning, cronFields[field].stepWarning(item, step))
 		}
 		rewritten[field] = strings.Join(items, ",")
 	}
-	return rewritten
+	return rewritten, warning
 }
+
+// stepWarning describes an item whose step passes the end of its range. It is empty if the step
+// equals the field's period, as in */60, because the item then means what it says.
+func (f cronField) stepWarning(item string, step int) string {
+	if step == f.size {
+		return ""
+	}
+
+	text := fmt.Sprintf("the cron step %q selects only its first value, so it repeats every %s, "+
+		"not every %d %s", item, f.period, step, f.unit)
+	if f.suffix != "" {
+		text += fmt.Sprintf(`; for that interval, use "@every %d%s"`, step, f.suffix)
+	}
+	return text
+}
+
+// Warning describes a step of the expression that differs from the real interval, or is empty.
+func (c Calendar) Warning() string { return c.warning }
 
 // accepts reports whether an item is valid in the field with the given index.
 func accepts(parser cron.Parser, field int, item string) bool {

@@ -1,6 +1,7 @@
 package schedule
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/fairlead/fairlead/cell"
@@ -44,6 +45,34 @@ func TestOnlyALargeStepNeedsLevel10(t *testing.T) {
 	for cron, want := range map[string]int{"*/59 * * * *": cell.Level4, "*/60 * * * *": cell.Level10} {
 		if got := calendar(t, cron, "UTC").Level(); got != want {
 			t.Errorf("%s needs level %d, want %d", cron, got, want)
+		}
+	}
+}
+
+func TestStepBeyondItsRangeWarnsOfTheRealInterval(t *testing.T) {
+	for cron, want := range map[string]string{
+		"*/90 * * * *":      `every hour, not every 90 minutes; for that interval, use "@every 90m"`,
+		"*/60 */36 * * *":   `every day, not every 36 hours; for that interval, use "@every 36h"`,
+		"0 0 */45 * *":      `every month, not every 45 days; for that interval, use "@every 45d"`,
+		"0 0 1 */18 *":      "every year, not every 18 months",
+		"0 0 * * */14":      `every week, not every 14 days; for that interval, use "@every 14d"`,
+		"15,30/30 * * * *":  `"30/30" selects only its first value, so it repeats every hour`,
+		"0 9-17/12 * * *":   "every day, not every 12 hours",
+		"0 0 * * MON-FRI/5": "every week, not every 5 days",
+	} {
+		if got := calendar(t, cron, "UTC").Warning(); !strings.Contains(got, want) {
+			t.Errorf("%s has the warning %q, want %q", cron, got, want)
+		}
+	}
+}
+
+func TestStepThatMeansWhatItSaysHasNoWarning(t *testing.T) {
+	for _, cron := range []string{
+		"*/60 * * * *", "30/60 * * * *", "0 */24 * * *", "0 0 1 */12 *", "0 0 * * */7",
+		"*/15 9-17/2 */2 * *", "@daily", "@every 90m", "@every 45d at 09:00",
+	} {
+		if got := calendar(t, cron, "UTC").Warning(); got != "" {
+			t.Errorf("%s has the warning %q", cron, got)
 		}
 	}
 }

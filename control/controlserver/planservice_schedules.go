@@ -177,6 +177,7 @@ func (row planScheduleRow) message(
 		Generation: d.GetGeneration(), Tenants: int64(members[row.plan].Tenants),
 		CreateTime: wire.Time(cell.Instant(d.GetCreated())),
 		UpdateTime: wire.Time(cell.Instant(d.GetUpdated())),
+		Warning:    schedulespec.Warning(d.GetSpec()),
 	}
 	status.NextTimes = wire.Each(nextTimes(d, now, times), wire.Time)
 	return &pb.Schedule{

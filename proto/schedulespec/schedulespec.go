@@ -86,6 +86,16 @@ func FirstTimes(spec *pb.ScheduleSpec, now time.Time, n int) ([]time.Time, error
 	return times, nil
 }
 
+// Warning describes a cron expression that fires at another interval than it seems to. It is empty
+// for any other spec, and for an invalid one.
+func Warning(spec *pb.ScheduleSpec) string {
+	calendar, err := schedule.NewCalendar(schedule.Times{Cron: spec.GetCron()})
+	if err != nil {
+		return ""
+	}
+	return calendar.Warning()
+}
+
 // SameTimes reports whether two specs agree in the fields that fire times depend on.
 func SameTimes(a, b *pb.ScheduleSpec) bool {
 	times := func(spec *pb.ScheduleSpec) *pb.ScheduleSpec {

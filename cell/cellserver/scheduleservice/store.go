@@ -158,7 +158,7 @@ func (x *storedSchedule) message(times int) *fairleadv1.Schedule {
 	status := &fairleadv1.ScheduleStatus{
 		Generation: x.generation, CreateTime: wire.Time(x.created), UpdateTime: wire.Time(x.updated),
 		Offset: wire.Duration(x.Offset), Submitted: x.Submitted, Skipped: x.Skipped, Missed: x.Missed,
-		WaitTime: wire.Time(x.Waiting), Refusal: x.Refusal,
+		WaitTime: wire.Time(x.Waiting), Refusal: x.Refusal, Warning: x.Calendar.Warning(),
 	}
 	if x.fault != nil {
 		status.Refusal = rejectionText(x.fault)

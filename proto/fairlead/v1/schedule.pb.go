@@ -460,6 +460,8 @@ type ScheduleStatus struct {
 	Refusal string `protobuf:"bytes,11,opt,name=refusal,proto3" json:"refusal,omitempty"`
 	// The backfill in progress, or the last one.
 	Backfill *ScheduleBackfill `protobuf:"bytes,12,opt,name=backfill,proto3" json:"backfill,omitempty"`
+	// A human-readable warning that a step in cron is larger than its range, with the real interval.
+	Warning string `protobuf:"bytes,13,opt,name=warning,proto3" json:"warning,omitempty"`
 	// For a plan's definition, the number of tenants that have the plan.
 	Tenants       int64 `protobuf:"varint,120,opt,name=tenants,proto3" json:"tenants,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -578,6 +580,13 @@ func (x *ScheduleStatus) GetBackfill() *ScheduleBackfill {
 		return x.Backfill
 	}
 	return nil
+}
+
+func (x *ScheduleStatus) GetWarning() string {
+	if x != nil {
+		return x.Warning
+	}
+	return ""
 }
 
 func (x *ScheduleStatus) GetTenants() int64 {
@@ -2330,7 +2339,7 @@ const file_fairlead_v1_schedule_proto_rawDesc = "" +
 	"\x04spec\x18\x04 \x01(\v2\x19.fairlead.v1.ScheduleSpecR\x04spec\x12\x16\n" +
 	"\x06paused\x18\x05 \x01(\bR\x06paused\x123\n" +
 	"\x06status\x18\x06 \x01(\v2\x1b.fairlead.v1.ScheduleStatusR\x06status\x12\x12\n" +
-	"\x04plan\x18x \x01(\tR\x04plan\"\xbe\x04\n" +
+	"\x04plan\x18x \x01(\tR\x04plan\"\xd8\x04\n" +
 	"\x0eScheduleStatus\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x01 \x01(\x03R\n" +
@@ -2350,6 +2359,7 @@ const file_fairlead_v1_schedule_proto_rawDesc = "" +
 	" \x01(\v2\x1a.google.protobuf.TimestampR\bwaitTime\x12\x18\n" +
 	"\arefusal\x18\v \x01(\tR\arefusal\x129\n" +
 	"\bbackfill\x18\f \x01(\v2\x1d.fairlead.v1.ScheduleBackfillR\bbackfill\x12\x18\n" +
+	"\awarning\x18\r \x01(\tR\awarning\x12\x18\n" +
 	"\atenants\x18x \x01(\x03R\atenants\"\xca\x01\n" +
 	"\vScheduleRun\x127\n" +
 	"\tfire_time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\bfireTime\x12(\n" +

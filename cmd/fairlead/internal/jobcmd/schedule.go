@@ -124,7 +124,8 @@ func createSchedule(
 	if dryRun {
 		x := &pb.Schedule{
 			Kind: "Schedule", Tenant: a.Tenant.ID, Id: req.GetId(), Spec: req.GetSpec(),
-			Plan: planFlag(cmd), Paused: req.GetPaused(), Status: &pb.ScheduleStatus{},
+			Plan: planFlag(cmd), Paused: req.GetPaused(),
+			Status: &pb.ScheduleStatus{Warning: schedulespec.Warning(req.GetSpec())},
 		}
 		for _, t := range times {
 			x.Status.NextTimes = append(x.Status.NextTimes, timestamppb.New(t))

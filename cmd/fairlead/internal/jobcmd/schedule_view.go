@@ -158,6 +158,11 @@ func backfillText(b *pb.ScheduleBackfill, zone *time.Location) string {
 
 func describeSchedule(a *cli.App, p *output.Printer, x *pb.Schedule) error {
 	spec, status, zone := x.GetSpec(), x.GetStatus(), zoneOf(x.GetSpec())
+	// The status of an older server has no warning.
+	if warning := schedulespec.Warning(spec); warning != "" {
+		a.Notef("Warning: %s.", warning)
+	}
+
 	var next []string
 	for _, t := range status.GetNextTimes() {
 		next = append(next, fireTimeText(t, zone)+" ("+untilFiring(a, t, status)+")")

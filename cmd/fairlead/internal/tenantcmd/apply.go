@@ -92,6 +92,7 @@ func applyManifest(ctx context.Context, s *cli.Session, paths []string, prune bo
 		return err
 	}
 	schedules.addTo(resp)
+	resp.Warnings = append(resp.Warnings, schedules.warnings()...)
 	if prune {
 		resp.Warnings = append(resp.Warnings, unprunedSchedules(ctx, s, m)...)
 	}

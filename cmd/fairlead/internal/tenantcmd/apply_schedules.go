@@ -127,6 +127,27 @@ func (changes scheduleChanges) addTo(r *pb.ApplyManifestResponse) {
 	}
 }
 
+// warnings returns each distinct warning about the manifest's schedules once, because a manifest
+// may repeat a schedule for thousands of tenants.
+func (changes scheduleChanges) warnings() (all []string) {
+	names := map[string][]string{}
+	for _, c := range changes {
+		if warning := schedulespec.Warning(c.spec); warning != "" {
+			names[warning] = append(names[warning], c.name())
+		}
+	}
+
+	for warning, affected := range names {
+		subject := output.Safe(affected[0])
+		if len(affected) > 1 {
+			subject += fmt.Sprintf(" and %d more", len(affected)-1)
+		}
+		all = append(all, "schedule "+subject+": "+warning)
+	}
+	slices.Sort(all)
+	return all
+}
+
 // compareSchedules reads the manifest's schedules and has their cells validate the changed ones.
 // With prune, it also includes the other schedules of the tenants and plans that the manifest
 // names.

@@ -96,7 +96,7 @@ type Config struct {
 	// at most RetryBurst accumulate (default 100). Retrying a batch costs one retry.
 	RetryRatio, RetryFloor, RetryBurst float64
 	// Log receives the reason for each retry: a call's first at warning level, later ones at debug
-	// level. By default nothing is logged.
+	// level. It also receives the server's warning about a schedule. By default nothing is logged.
 	Log *slog.Logger
 	// BatchesInFlight limits a tenant's concurrent requests of coalesced Submit calls. The default
 	// is 1. Unless this limit, the next or AttemptsMax is set, a second request is sent while more

@@ -77,6 +77,7 @@ func (c *Client) createSchedule(
 	}
 	answer, err := call(ctx, c, c.schedules().CreateSchedule,
 		&pb.CreateScheduleRequest{Id: s.ID, Spec: spec, Paused: s.Paused, UpdateExisting: update})
+	c.logScheduleWarning(ctx, answer.GetSchedule())
 	return answer.GetSchedule(), err
 }
 
@@ -89,7 +90,15 @@ func (c *Client) UpdateSchedule(ctx context.Context, s Schedule) (*pb.Schedule, 
 	}
 	answer, err := call(ctx, c, c.schedules().UpdateSchedule,
 		&pb.UpdateScheduleRequest{Id: s.ID, Spec: spec})
+	c.logScheduleWarning(ctx, answer.GetSchedule())
 	return answer.GetSchedule(), err
+}
+
+func (c *Client) logScheduleWarning(ctx context.Context, s *pb.Schedule) {
+	if warning := s.GetStatus().GetWarning(); warning != "" && c.retry.log != nil {
+		c.retry.log.WarnContext(ctx, "schedule may not fire as intended",
+			"schedule", s.GetId(), "warning", warning)
+	}
 }
 
 // GetSchedule returns a schedule with its next fire times and its recent runs.

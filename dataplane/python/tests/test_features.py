@@ -254,6 +254,14 @@ class AgainstAServer(WithServer):
         client.delete_schedule("nightly")
         self.assertRaises(NotFound, client.get_schedule, "nightly")
 
+    def test_a_misleading_cron_step_is_logged(self) -> None:
+        client, job = self.server.client("globex"), Operation[int, None]("report")(1)
+        self.addCleanup(client.delete_schedule, "sync")
+        for cron, real in (("*/90 * * * *", "every hour"), ("0 */36 * * *", "every day")):
+            with self.assertLogs("fairlead", "WARNING") as logged:
+                client.set_schedule(Schedule("sync", job, cron=cron))
+            self.assertRegex(logged.output[0], f"schedule sync: .*{real}")
+
     def test_batches(self) -> None:
         worker, row = Worker(), Operation[int, int]("row")
         worker.on("row")(lambda task: task.payload)

@@ -176,6 +176,7 @@ export interface Schedule {
         skipped?: string;
         missed?: string;
         refusal?: string;
+        warning?: string;
     };
 }
 export interface Batch {

@@ -2095,17 +2095,20 @@ var Client = class {
   /** Creates a schedule, or replaces its job and times. It is safe to call at every start. */
   async setSchedule(id, job, times, options) {
     const [handle, channel, tenant] = [this.schedule(id), this.#channel, this.#tenant];
-    await channel.within(options, async (signal) => {
+    const { schedule } = await channel.within(options, async (signal) => {
       const request2 = { id, spec: await encodeSchedule(job, times) };
       try {
         const create = { ...request2, paused: times.paused };
-        await channel.call(tenant, "ScheduleService/CreateSchedule", create, { signal });
+        return await channel.call(tenant, "ScheduleService/CreateSchedule", create, { signal });
       } catch (error) {
         if (failedCall(error).code !== "already_exists")
           throw error;
-        await channel.call(tenant, "ScheduleService/UpdateSchedule", request2, { signal });
+        return await channel.call(tenant, "ScheduleService/UpdateSchedule", request2, { signal });
       }
     });
+    const warning = schedule?.status?.warning;
+    if (warning)
+      console.warn(`fairlead: schedule ${id}: ${warning}`);
     return handle;
   }
   /** Returns the handle of a schedule that was created earlier. */

@@ -97,18 +97,21 @@ class Client {
     /** Creates a schedule, or replaces its job and times. It is safe to call at every start. */
     async setSchedule(id, job, times, options) {
         const [handle, channel, tenant] = [this.schedule(id), this.#channel, this.#tenant];
-        await channel.within(options, async (signal) => {
+        const { schedule } = await channel.within(options, async (signal) => {
             const request = { id, spec: await (0, schedule_1.encodeSchedule)(job, times) };
             try {
                 const create = { ...request, paused: times.paused };
-                await channel.call(tenant, "ScheduleService/CreateSchedule", create, { signal });
+                return await channel.call(tenant, "ScheduleService/CreateSchedule", create, { signal });
             }
             catch (error) {
                 if ((0, errors_1.failedCall)(error).code !== "already_exists")
                     throw error;
-                await channel.call(tenant, "ScheduleService/UpdateSchedule", request, { signal });
+                return await channel.call(tenant, "ScheduleService/UpdateSchedule", request, { signal });
             }
         });
+        const warning = schedule?.status?.warning;
+        if (warning)
+            console.warn(`fairlead: schedule ${id}: ${warning}`);
         return handle;
     }
     /** Returns the handle of a schedule that was created earlier. */

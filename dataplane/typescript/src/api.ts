@@ -156,6 +156,7 @@ export interface Schedule {
     skipped?: string;
     missed?: string;
     refusal?: string;
+    warning?: string;
   };
 }
 

@@ -134,16 +134,19 @@ export class Client {
   /** Creates a schedule, or replaces its job and times. It is safe to call at every start. */
   async setSchedule(id: string, job: JobSpec, times: ScheduleOptions, options?: CallOptions) {
     const [handle, channel, tenant] = [this.schedule(id), this.#channel, this.#tenant];
-    await channel.within(options, async (signal) => {
+    const { schedule } = await channel.within(options, async (signal) => {
       const request = { id, spec: await encodeSchedule(job, times) };
       try {
         const create = { ...request, paused: times.paused };
-        await channel.call(tenant, "ScheduleService/CreateSchedule", create, { signal });
+        return await channel.call(tenant, "ScheduleService/CreateSchedule", create, { signal });
       } catch (error) {
         if (failedCall(error).code !== "already_exists") throw error;
-        await channel.call(tenant, "ScheduleService/UpdateSchedule", request, { signal });
+        return await channel.call(tenant, "ScheduleService/UpdateSchedule", request, { signal });
       }
     });
+
+    const warning = schedule?.status?.warning;
+    if (warning) console.warn(`fairlead: schedule ${id}: ${warning}`);
     return handle;
   }
 

@@ -41,6 +41,19 @@ test("a schedule is created, replaced, run and deleted", async () => {
   await assert.rejects(client.setSchedule("x", report(), { cron: "no" }), /cron/);
 });
 
+test("a misleading cron step is logged", async (t) => {
+  const warn = t.mock.method(console, "warn", () => {});
+  const set = (cron) => client.setSchedule("sync", operation("sync")(), { cron, paused: true });
+  await set("*/90 * * * *");
+  await set("0 */36 * * *");
+  await (await set("*/60 * * * *")).delete();
+
+  const lines = warn.mock.calls.map((call) => call.arguments[0]);
+  assert.equal(lines.length, 2);
+  assert.match(lines[0], /schedule sync: .*every hour/);
+  assert.match(lines[1], /schedule sync: .*every day/);
+});
+
 test("a batch runs its follow-up jobs", async () => {
   const [row, summary] = ["row", "summary"].map(operation);
   const batch = await client.createBatch("import", { class: "batch", retention: 3_600_000 });

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 import secrets
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -14,6 +15,8 @@ from ._channel import Call
 from ._errors import AlreadyExists, bad_field
 from ._job import JobSpec, to_message
 from ._wire import Duration, Message
+
+log = logging.getLogger("fairlead")
 
 Overlap = Literal["skip", "queue", "allow", "cancel"]
 CatchUp = Literal["none", "one", "all"]
@@ -139,6 +142,9 @@ async def put(call: Call, schedule: Schedule) -> ScheduleInfo:
         answer = await call("ScheduleService/CreateSchedule", request)
     except AlreadyExists:
         answer = await call("ScheduleService/UpdateSchedule", request)
+
+    if warning := answer["schedule"].get("status", {}).get("warning"):
+        log.warning("schedule %s: %s", schedule.id, warning)
     return _decode(answer["schedule"])
 
 

@@ -19,14 +19,16 @@ type key struct {
 
 	tops  []*keyGroup // groups that carry it and are the top of their queue
 	waits []*keyWait  // groups asleep on it, one list per queue
-	// groups holds, by class, all groups that carry it; see precedence.go.
-	groups [2]container.Heap[*keyPlace, keyPlaceOrder]
+	// groups holds all groups that carry it, from the moment that there are two. Most keys never
+	// have more than the one in lone. See precedence_index.go.
+	groups *keyGroups
+	lone   *keyGroup
 	// watched lists at most watchedMax groups that carry it.
 	watched []*keyGroup
 	// opening is set while the key is in pending.keys: it has capacity again, and waits up to index
 	// cursor have not been woken yet.
 	opening bool
-	cursor  int
+	cursor  int32
 	closed  *alarm // set while a budget that applies per key blocks it; see gate.go
 }
 
@@ -155,9 +157,7 @@ func (s *Scheduler) unref(ks *keySet) {
 		}
 		delete(k.owner.keys, k.name)
 		s.gates.stopAlarm(&k.closed)
-		for i := range k.groups {
-			k.groups[i] = k.groups[i].Spare(spareCapMax)
-		}
+		k.groups.trim()
 		*k = key{tops: k.tops[:0], waits: k.waits[:0], groups: k.groups, watched: k.watched}
 		s.spareKeys.put(k)
 	}
@@ -166,7 +166,7 @@ func (s *Scheduler) unref(ks *keySet) {
 // keyFreed wakes the first sleeping group in each queue that waits for k, which has capacity again.
 func (s *Scheduler) keyFreed(k *key) {
 	s.stats.noteKey(k)
-	k.opening, k.cursor = false, len(k.waits)-1
+	k.opening, k.cursor = false, int32(len(k.waits)-1)
 	s.continueOpening(k)
 }
 
@@ -174,7 +174,7 @@ func (s *Scheduler) keyFreed(k *key) {
 // a finished wait is replaced by the last one.
 func (s *Scheduler) continueOpening(k *key) {
 	for ; k.cursor >= 0 && k.hasCapacity(); k.cursor-- {
-		if k.cursor >= len(k.waits) {
+		if int(k.cursor) >= len(k.waits) {
 			continue
 		}
 		if s.pending.moves == 0 {

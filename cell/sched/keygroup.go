@@ -19,9 +19,7 @@ type keyGroup struct {
 	asleep      *keyWait         // nil while it is awake
 	accumulator *waitAccumulator // nil until one of its keys is full
 	at          int32            // index in queue.awake or asleep.groups
-	// topAt holds its index in each key's tops while it is the queue's top.
-	topAt [len(keySet{})]int32
-	// places has its place in each key's groups.
+	// places has its place in each key's groups. It is empty until one of those keys is shared.
 	places []keyPlace
 }
 
@@ -50,12 +48,13 @@ type queue struct {
 	awake     container.Heap[*keyGroup, headOrder]
 	asleep    []*keyWait // its sleeping groups, in no particular order
 	top       *keyGroup
-	entry     *headEntry // nil unless its lane has an index
-	sets      uint64     // equals offers.having, except while its operation is being refiled
-	size      int        // jobs
-	paused    bool       // it offers nothing, even if a job could run
-	laneAt    int        // in lane.queues
-	opAt      int        // in operation.queues
+	topAt     [len(keySet{})]int32 // the top's index in its keys' tops
+	entry     *headEntry           // nil unless its lane has an index
+	sets      uint64               // equals offers.having, except while its operation is being refiled
+	size      int                  // jobs
+	paused    bool                 // it offers nothing, even if a job could run
+	laneAt    int                  // in lane.queues
+	opAt      int                  // in operation.queues
 	unsettled bool
 	rank      headroom.Rank // of its jobs
 	bulk      bool          // headroom.IsBulk has held for its operation
@@ -116,8 +115,10 @@ func (s *Scheduler) push(st *keyGroup, j *job) {
 	j.group = st
 	st.jobs.Push(j)
 	q.addDeadline(j)
-	if st.head() == j {
-		st.placeInKeys()
+	if st.jobs.Len() == 1 {
+		st.joinKeys()
+	} else if st.head() == j {
+		st.moveInKeys()
 	}
 
 	switch {
@@ -152,7 +153,7 @@ func (s *Scheduler) pull(j *job) {
 	q.grow(-1)
 	q.removeDeadline(j)
 	if head {
-		st.placeInKeys()
+		st.moveInKeys()
 	}
 
 	empty := st.jobs.Len() == 0
@@ -237,7 +238,7 @@ func (s *Scheduler) setTop(q *queue, top *keyGroup) {
 	if top != nil {
 		s.stats.noteKeyGroup(top)
 		for i, k := range top.keys.all() {
-			top.topAt[i] = int32(len(k.tops))
+			q.topAt[i] = int32(len(k.tops))
 			k.tops = append(k.tops, top)
 		}
 	}
@@ -254,7 +255,8 @@ func (s *Scheduler) setTop(q *queue, top *keyGroup) {
 // removeFromTops removes the group from its keys' tops.
 func (st *keyGroup) removeFromTops() {
 	for i, k := range st.keys.all() {
-		moved := swapRemove(&k.tops, int(st.topAt[i]))
-		moved.topAt[slices.Index(moved.keys[:], k)] = st.topAt[i]
+		at := st.queue.topAt[i]
+		moved := swapRemove(&k.tops, int(at))
+		moved.queue.topAt[slices.Index(moved.keys[:], k)] = at
 	}
 }

@@ -42,6 +42,10 @@ func (p *precedence) exhausted() bool {
 func (p *precedence) waitsForKey(counts func(*queue) bool) bool {
 	j := p.job
 	for _, k := range j.group.keys.all() {
+		if k.groups == nil {
+			continue
+		}
+
 		places := &k.groups[j.class.Index()]
 		earlier := func(i int) bool { return places.At(i).group.head().before(j) }
 		for i := range heapPrefix(places.Len(), earlier) {

@@ -2,8 +2,10 @@ package sched
 
 import (
 	"math"
+	"slices"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/internal/container"
 )
 
 // This file keeps the heaps that precedence.go searches: a queue's jobs by deadline, and a
@@ -56,29 +58,62 @@ type keyPlaceOrder struct{}
 func (keyPlaceOrder) Before(a, b *keyPlace) bool { return a.group.head().before(b.group.head()) }
 func (keyPlaceOrder) Index(p *keyPlace) *int32   { return &p.at }
 
-// placeInKeys updates the heaps of a group's keys after its first job has changed. Sidelined jobs
-// are in no such heap, because they neither take turns nor delay their tenant's other jobs.
-func (st *keyGroup) placeInKeys() {
-	l, keys := st.queue.lane, st.keys.all()
-	if len(keys) == 0 || l.overflow {
-		return
-	}
+// keyGroups orders, by class, the groups that carry one key. It omits sidelined jobs, which neither
+// take turns nor delay their tenant's other jobs.
+type keyGroups [2]container.Heap[*keyPlace, keyPlaceOrder]
 
-	joins, leaves := len(st.places) == 0, st.jobs.Len() == 0
-	if joins {
-		for range keys {
+// add inserts a group with the key k.
+func (g *keyGroups) add(st *keyGroup, k *key) {
+	if len(st.places) == 0 {
+		for range st.keys.all() {
 			st.places = append(st.places, keyPlace{group: st})
 		}
 	}
+	g[st.queue.lane.class.Index()].Push(&st.places[slices.Index(st.keys[:], k)])
+}
 
-	for i, k := range keys {
-		switch groups := &k.groups[l.class.Index()]; {
-		case joins:
-			groups.Push(&st.places[i])
-		case leaves:
-			groups.Remove(&st.places[i])
-		default:
-			groups.Fix(&st.places[i])
+// trim prepares empty heaps, which may be nil, for reuse.
+func (g *keyGroups) trim() {
+	if g != nil {
+		g[0], g[1] = g[0].Spare(spareCapMax), g[1].Spare(spareCapMax)
+	}
+}
+
+// joinKeys registers a group with its keys, once it has its first job.
+func (st *keyGroup) joinKeys() {
+	if st.queue.lane.overflow {
+		return
+	}
+
+	for _, k := range st.keys.all() {
+		if k.groups == nil && k.lone == nil {
+			k.lone = st
+			continue
+		}
+		if k.groups == nil {
+			k.groups = &keyGroups{}
+			k.groups.add(k.lone, k)
+			k.lone = nil
+		}
+		k.groups.add(st, k)
+	}
+}
+
+// moveInKeys updates a group's keys after its first job has changed, or its last one has left.
+func (st *keyGroup) moveInKeys() {
+	l, empty := st.queue.lane, st.jobs.Len() == 0
+	if l.overflow {
+		return
+	}
+
+	for i, k := range st.keys.all() {
+		switch {
+		case k.groups != nil && empty:
+			k.groups[l.class.Index()].Remove(&st.places[i])
+		case k.groups != nil:
+			k.groups[l.class.Index()].Fix(&st.places[i])
+		case empty:
+			k.lone = nil
 		}
 	}
 }
@@ -112,16 +147,19 @@ func (st *keyGroup) checkPlaces(f *violations) {
 		return
 	}
 
-	keys := st.keys.all()
-	if len(keys) != len(st.places) {
-		f.add("a key group has %d keys, and a place in %d", len(keys), len(st.places))
-		return
-	}
-	for i, k := range keys {
-		groups, at := &k.groups[q.lane.class.Index()], int(st.places[i].at)
-		if at >= groups.Len() || groups.At(at) != &st.places[i] ||
-			st.head().before(groups.At(max(0, at-1)/2).group.head()) {
+	for i, k := range st.keys.all() {
+		if k.lone != st && !st.placedIn(k, i) {
 			f.add("a key group is out of place among those of key %s", k.name)
 		}
 	}
+}
+
+// placedIn reports whether the group is in order in the heap of k, which is its key number i.
+func (st *keyGroup) placedIn(k *key, i int) bool {
+	if k.groups == nil || i >= len(st.places) {
+		return false
+	}
+	groups, at := &k.groups[st.queue.lane.class.Index()], int(st.places[i].at)
+	return at < groups.Len() && groups.At(at) == &st.places[i] &&
+		!st.head().before(groups.At(max(0, at-1)/2).group.head())
 }

@@ -50,7 +50,7 @@ type queue struct {
 	top       *keyGroup
 	topAt     [len(keySet{})]int32 // the top's index in its keys' tops
 	entry     *headEntry           // nil unless its lane has an index
-	sets      uint64               // equals offers.having, except while its operation is being refiled
+	sets      uint64               // equals offers.having, unless its operation is being refiled
 	size      int                  // jobs
 	paused    bool                 // it offers nothing, even if a job could run
 	laneAt    int                  // in lane.queues

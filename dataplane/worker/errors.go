@@ -68,6 +68,11 @@ func unableBecause(cause outageCause, err error) error {
 	return &outcomeError{err: err, unable: true, cause: cause}
 }
 
+// unableToReach is [Unable] for a service that accepts no connection.
+func unableToReach(service endpoint, err error) error {
+	return &outcomeError{err: err, unable: true, cause: causeService, service: service}
+}
+
 // unableMidway is [Unable] for a program that has started.
 func unableMidway(err error) error {
 	return &outcomeError{err: err, unable: true, interrupted: true}
@@ -89,6 +94,7 @@ type outcomeError struct {
 	// interrupted marks a release that the job did not ask for, after it may have done some work.
 	interrupted bool
 	cause       outageCause // if unable is set
+	service     endpoint    // if the cause is causeService
 }
 
 // isOutcomeError reports whether err wraps a [outcomeError].

@@ -79,7 +79,16 @@ type HTTPConfig struct {
 // The address is checked at connection time, after DNS resolution, so a host name cannot lead
 // outside the public internet. No proxy is used. A failure to connect, including a rejected address
 // or certificate, counts against the worker instead of the job: see [Unable].
+// The worker then tries to connect every second, and resumes as soon as it can.
 func HTTP(cfg HTTPConfig) (HandlerFunc, error) {
+	p, err := newPoster(cfg)
+	if err != nil {
+		return nil, err
+	}
+	return p.run, nil
+}
+
+func newPoster(cfg HTTPConfig) (*poster, error) {
 	u, err := url.Parse(cfg.URL)
 	switch {
 	case err != nil || u.Host == "":
@@ -101,12 +110,17 @@ func HTTP(cfg HTTPConfig) (HandlerFunc, error) {
 			return nil, cell.Invalidf("url", "give a public address", "%v", err)
 		}
 	}
-	p := &poster{cfg: cfg, url: u, client: guardedClient(guard)}
-	return p.run, nil
+	transport := guardedTransport(guard)
+	return &poster{cfg: cfg, url: u, transport: transport, client: &http.Client{
+		Transport: transport,
+		CheckRedirect: func(*http.Request, []*http.Request) error {
+			return http.ErrUseLastResponse
+		},
+	}}, nil
 }
 
-// guardedClient returns a client that connects only to addresses that guard allows.
-func guardedClient(guard addressGuard) *http.Client {
+// guardedTransport returns a transport that connects only to addresses that guard allows.
+func guardedTransport(guard addressGuard) *http.Transport {
 	dialer := &net.Dialer{
 		Timeout: httpDialTimeout,
 		ControlContext: func(_ context.Context, _, address string, _ syscall.RawConn) error {
@@ -117,26 +131,22 @@ func guardedClient(guard addressGuard) *http.Client {
 			return guard.check(ap.Addr())
 		},
 	}
-	return &http.Client{
-		Transport: &http.Transport{
-			DialContext:            dialer.DialContext,
-			ForceAttemptHTTP2:      true,
-			TLSHandshakeTimeout:    httpDialTimeout,
-			MaxResponseHeaderBytes: headerBytesMax,
-			MaxIdleConnsPerHost:    64,
-			IdleConnTimeout:        90 * time.Second,
-		},
-		CheckRedirect: func(*http.Request, []*http.Request) error {
-			return http.ErrUseLastResponse
-		},
+	return &http.Transport{
+		DialContext:            dialer.DialContext,
+		ForceAttemptHTTP2:      true,
+		TLSHandshakeTimeout:    httpDialTimeout,
+		MaxResponseHeaderBytes: headerBytesMax,
+		MaxIdleConnsPerHost:    64,
+		IdleConnTimeout:        90 * time.Second,
 	}
 }
 
 // poster posts jobs to an endpoint.
 type poster struct {
-	cfg    HTTPConfig
-	url    *url.URL
-	client *http.Client
+	cfg       HTTPConfig
+	url       *url.URL
+	client    *http.Client
+	transport *http.Transport // the client's
 }
 
 // timeout returns the limit of one request. Ending it before the attempt would post the job again

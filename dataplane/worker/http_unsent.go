@@ -1,8 +1,10 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"net"
 	"net/http"
 	"net/http/httptrace"
 	"slices"
@@ -43,8 +45,20 @@ func (p *poster) send(ctx context.Context, task *Task, req *http.Request) (*http
 	case errors.Is(err, ErrAddressRefused) || exhausted(err):
 		return nil, unableBecause(causeWorker, err)
 	default:
-		return nil, unableBecause(causeService, err)
+		return nil, unableToReach(p, err)
 	}
+}
+
+// reachable implements [endpoint]. It connects as a job's request would, and then hangs up.
+func (p *poster) reachable(ctx context.Context) bool {
+	port := cmp.Or(p.url.Port(), p.url.Scheme) // a scheme is also the name of its default port
+	conn, err := p.transport.NewClientConn(ctx, p.url.Scheme, net.JoinHostPort(p.url.Hostname(), port))
+	if err != nil {
+		return false
+	}
+
+	_ = conn.Close() // nothing was sent
+	return true
 }
 
 // exhausted reports whether this machine lacks the resources for another connection.

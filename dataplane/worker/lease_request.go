@@ -33,6 +33,9 @@ func (s *session) nextLeaseLocked(operations []string) *pb.LeaseRequest {
 	if trial {
 		s.limitToProbeLocked(req)
 	}
+	if len(s.unreached) > 0 && !nextTrial.IsZero() {
+		nextTrial = earlier(nextTrial, now.Add(unreachedPollWait))
+	}
 	prefetchEnd := s.limitWaitForPrefetchLocked(req)
 	endWaitBy(req, now, earlier(nextTrial, prefetchEnd))
 	return req

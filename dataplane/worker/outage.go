@@ -33,7 +33,8 @@ type outage struct {
 	released int       // jobs released to other workers
 
 	cause     outageCause
-	withdrawn bool // it covers a whole entry, which the worker stops offering
+	service   endpoint // if the cause is causeService
+	withdrawn bool     // it covers a whole entry, which the worker stops offering
 }
 
 // backsOff reports whether the outage, which may be nil, is waiting for its next probe.
@@ -118,6 +119,10 @@ func (s *session) updateOutageLocked(a *attempt, out *Outcome) func() {
 	switch {
 	case out.Unable != "":
 		o, round := s.ledger.unable(a, out.cause, time.Now())
+		o.service = out.service
+		if o.service != nil {
+			s.watchServiceLocked(o.service)
+		}
 		if !round {
 			return nil
 		}
@@ -149,10 +154,14 @@ func (s *session) ableLocked(a *attempt) func() {
 		return nil
 	}
 	return func() {
-		s.log.Info("this worker can run the operation again", "operation", a.lease.GetOperation(),
-			"after", time.Since(o.since).Round(time.Millisecond), "handed_back", o.released)
+		s.logRecovery(a.lease.GetOperation(), o)
 		notify(s.leaseWake)
 	}
+}
+
+func (s *session) logRecovery(operation string, o *outage) {
+	s.log.Info("this worker can run the operation again", "operation", operation,
+		"after", time.Since(o.since).Round(time.Millisecond), "handed_back", o.released)
 }
 
 // watchTrialLocked ends an outage if its probe attempt is still running after ableAfter.

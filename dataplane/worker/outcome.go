@@ -76,6 +76,7 @@ type Outcome struct {
 	// The cell fails such a job after any other release, unless the handler never started.
 	postponed bool
 	cause     outageCause // of Unable
+	service   endpoint    // if the cause is causeService
 }
 
 // Execute runs task as a [Worker] would: through middleware, of which the first is the outermost,
@@ -167,7 +168,8 @@ func outcomeOf(result client.Payload, err, cause error, task *Task) Outcome {
 		switch {
 		case v.unable:
 			return Outcome{
-				Verdict: VerdictRelease, Unable: clip(err.Error()), postponed: postponed, cause: v.cause,
+				Verdict: VerdictRelease, Unable: clip(err.Error()), postponed: postponed,
+				cause: v.cause, service: v.service,
 			}
 		case errors.Is(v, ErrYield) && !task.checkpoints.advanced() && !task.ShouldYield():
 			return Outcome{Verdict: VerdictRelease, Delay: unchangedPause}

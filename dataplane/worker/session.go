@@ -71,6 +71,8 @@ type session struct {
 	moves         int       // since the first Lease
 	prefetchUntil time.Time // zero while a shared worker must not prefetch
 	sweeping      bool      // see startSweepLocked
+
+	unreached map[endpoint]bool // the services whose return is awaited
 	// spawnLocked adds a goroutine to calls. It does nothing once the drain has ended.
 	spawnLocked func(run func(context.Context))
 
@@ -95,7 +97,7 @@ func newSession(cfg Config, service Service, handlers map[string]HandlerFunc) *s
 		shutdown:  newShutdownSignals(),
 		leaseWake: make(chan struct{}, 1),
 		changed:   make(chan struct{}, 1), fatal: make(chan error, 1),
-		pollWait: cfg.PollWait, began: time.Now(),
+		pollWait: cfg.PollWait, began: time.Now(), unreached: map[endpoint]bool{},
 		extendEvery: min(cfg.LeaseDuration/3, extendEveryMax),
 	}
 	s.log = cfg.Logger.With("worker", cfg.Name, "session", s.id)

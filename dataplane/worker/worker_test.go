@@ -42,12 +42,22 @@ type running struct {
 
 func start(t *testing.T, service Service, cfg Config, h HandlerFunc) *running {
 	t.Helper()
+	cfg.Logger = slog.New(slog.DiscardHandler)
+	return startOffering(t, service, cfg, h, "op")
+}
+
+// startOffering is like start for any operations or prefixes, and keeps the logger of cfg.
+func startOffering(
+	t *testing.T, service Service, cfg Config, h HandlerFunc, entries ...string,
+) *running {
+	t.Helper()
 	reg := NewRegistry()
-	if err := reg.Add("op", h); err != nil {
-		t.Fatal(err)
+	for _, entry := range entries {
+		if err := reg.Add(entry, h); err != nil {
+			t.Fatal(err)
+		}
 	}
 	cfg.Service = service
-	cfg.Logger = slog.New(slog.DiscardHandler)
 	w, err := New(cfg, reg)
 	if err != nil {
 		t.Fatal(err)

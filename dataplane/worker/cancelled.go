@@ -2,8 +2,9 @@ package worker
 
 import "time"
 
-// A handler that ignores its cancellation keeps its slot until it returns or becomes stuck. That
-// does not end the run, or a tenant could interrupt other tenants' jobs by cancelling its own.
+// A handler that ignores its cancellation keeps its slot, and counts as stuck after
+// Config.TimeoutGrace. Unlike one that has timed out, it gets no outcome until it returns, because
+// the cell would then free its concurrency keys.
 
 // cancelGrace is how long jobs may wait for the slot of a cancelled handler before they go back.
 const cancelGrace = time.Second
@@ -15,15 +16,43 @@ func (a *attempt) stopping() bool { return a.revoked && a.phase == phaseRunning 
 // too long for a slot. Nothing is then prefetched.
 func (l *ledger) degraded() bool { return len(l.stuck)+l.lingering+l.shortJobsOwed > 0 }
 
-// lostSlots counts the handlers that are stuck, or have ignored their cancellation for grace.
-func (l *ledger) lostSlots(now time.Time, grace time.Duration) int {
-	n := len(l.stuck)
+// defiant counts the running handlers that are stuck after their cancellation.
+func (l *ledger) defiant() int {
+	if l.lingering == 0 {
+		return 0
+	}
+
+	n := 0
 	for _, a := range l.held {
-		if a.stopping() && a.lingers && now.Sub(a.revokedAt) >= grace {
+		if a.stopping() && a.defiant {
 			n++
 		}
 	}
 	return n
+}
+
+// markDefiant returns the handlers that have now ignored their cancellation for grace.
+func (l *ledger) markDefiant(now time.Time, grace time.Duration) (found []*attempt) {
+	for _, a := range l.held {
+		if a.stopping() && a.lingers && !a.defiant && now.Sub(a.revokedAt) >= grace {
+			a.defiant = true
+			found = append(found, a)
+		}
+	}
+	return found
+}
+
+// watchDefiant reports the cancelled handlers that have become stuck.
+func (s *session) watchDefiant() {
+	s.mu.Lock()
+	found := s.ledger.markDefiant(time.Now(), s.cfg.TimeoutGrace)
+	total := s.ledger.stuckSlots()
+	s.mu.Unlock()
+
+	if len(found) > 0 {
+		s.reportStuck("a handler is stuck after its cancellation; its slot is out of service",
+			found, total, allStacks())
+	}
 }
 
 // watchCancelled releases the jobs that wait behind handlers which ignore their cancellation.

@@ -22,6 +22,7 @@ func (s *session) runExtend(ctx context.Context, p *pipeline) {
 			s.expire(p)
 			s.watchStuck()
 			s.watchCancelled()
+			s.watchDefiant()
 			if s.dismissExtender(p) {
 				return
 			}

@@ -43,9 +43,8 @@ func (s *session) livenessProblem(now time.Time) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	l := &s.ledger
-	lost := l.lostSlots(now, s.cfg.TimeoutGrace)
-	if lost >= s.cfg.Slots || 2*len(l.stuck) >= s.cfg.Slots {
-		return fmt.Sprintf("%d of %d slots have handlers that do not stop", lost, s.cfg.Slots)
+	if stuck := l.stuckSlots(); 2*stuck >= s.cfg.Slots {
+		return fmt.Sprintf("%d of %d slots have handlers that do not stop", stuck, s.cfg.Slots)
 	}
 	for operation := range s.handlers {
 		if o := l.outages[operation]; l.running > 0 || !o.backsOff(now) || o.cause == causeService {

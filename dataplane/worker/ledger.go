@@ -68,6 +68,7 @@ type attempt struct {
 	stuck       bool      // it was reported as failed, but its handler has not returned
 	revokedAt   time.Time // set by watchCancelled if its handler is running
 	lingers     bool      // its handler has ignored the revocation for cancelGrace
+	defiant     bool      // and for Config.TimeoutGrace, so that it counts as stuck
 
 	endedAt time.Time // zero unless its outcome can stall
 	stalled bool      // its outcome is overdue, and it no longer takes a slot

@@ -11,6 +11,9 @@ import (
 // A handler is stuck if it has not returned Config.TimeoutGrace after its execution timeout. Go
 // cannot stop it, so its slot is out of service until it returns or the process is restarted.
 
+// stuckSlots counts the handlers that are stuck after a timeout or a cancellation.
+func (l *ledger) stuckSlots() int { return len(l.stuck) + l.defiant() }
+
 // stuckAt reports whether the attempt's handler is running and should have returned.
 func (a *attempt) stuckAt(now time.Time, grace time.Duration) bool {
 	timeout := a.lease.GetExecutionTimeout().AsDuration()
@@ -68,8 +71,7 @@ func (l *ledger) releaseStuck(a *attempt) {
 	}
 }
 
-// watchStuck reports the handlers that have become stuck, and ends the run if half of the slots
-// are.
+// watchStuck reports the handlers that have become stuck after their timeouts.
 func (s *session) watchStuck() {
 	s.mu.Lock()
 	now := time.Now()
@@ -82,18 +84,22 @@ func (s *session) watchStuck() {
 	stacks := allStacks() // without the lock, because it takes long
 	s.mu.Lock()
 	stuck := s.ledger.markStuck(now, s.cfg.TimeoutGrace, stacks)
-	total := len(s.ledger.stuck)
+	total := s.ledger.stuckSlots()
 	s.applyWindowLocked()
 	s.flushLocked()
 	s.mu.Unlock()
-	if len(stuck) == 0 {
-		return
+	if len(stuck) > 0 {
+		s.reportStuck("a handler is stuck past its execution timeout; its slot is out of service",
+			stuck, total, stacks)
 	}
+}
+
+// reportStuck logs handlers that have become stuck, and ends the run if half of the slots are.
+func (s *session) reportStuck(message string, stuck []*attempt, total int, stacks []byte) {
 	notify(s.changed)
 	for _, a := range stuck {
-		s.log.Error("a handler is stuck past its execution timeout; its slot is out of service",
-			append(a.logArgs(), "stuck", total, "slots", s.cfg.Slots,
-				"stack", stackOf(stacks, a.goroutine))...)
+		s.log.Error(message, append(a.logArgs(), "stuck", total, "slots", s.cfg.Slots,
+			"stack", stackOf(stacks, a.goroutine))...)
 	}
 	if 2*total >= s.cfg.Slots {
 		s.fail(fmt.Errorf("%w: %d of %d slots", ErrStuck, total, s.cfg.Slots))

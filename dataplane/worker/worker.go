@@ -20,7 +20,8 @@ var (
 	// Their goroutines keep running, and their jobs are released.
 	ErrAbandoned = errors.New("handlers did not return")
 	// ErrStuck is returned when half of the slots have handlers that outlasted their execution
-	// timeouts. Only a restart frees those slots, so the process should exit with an error.
+	// timeouts or ignore their cancellation. Only a restart frees those slots, so the process should
+	// exit with an error.
 	ErrStuck = errors.New("handlers are stuck")
 	// ErrUnreported is returned when outcomes could not be reported before the worker had to end.
 	// Their jobs will run again.
@@ -44,7 +45,7 @@ type Worker struct {
 type Stats struct {
 	Slots   int
 	Running int // handlers running now
-	Stuck   int // handlers that have not returned after their timeouts
+	Stuck   int // handlers that have not returned after their timeouts or cancellation
 	Queued  int // jobs held for a slot
 	Pending int // outcomes not reported yet
 
@@ -227,7 +228,7 @@ func (s *session) snapshot() Stats {
 	defer s.mu.Unlock()
 	st, now := s.stats, time.Now()
 	st.Slots, st.Running, st.Queued = s.cfg.Slots, s.ledger.running, len(s.ledger.queue)
-	st.Pending, st.Prefetch, st.Stuck = s.ledger.unreported(), s.window.size, len(s.ledger.stuck)
+	st.Pending, st.Prefetch, st.Stuck = s.ledger.unreported(), s.window.size, s.ledger.stuckSlots()
 	for _, a := range s.ledger.held {
 		if a.phase == phaseRunning {
 			st.BusyTime += now.Sub(a.started)
@@ -249,19 +250,19 @@ func (s *session) drain(stopLease context.CancelFunc) (abandoned int) {
 	s.log.Info("draining: leasing no more jobs and waiting for running jobs to finish",
 		"running", running, "within", s.cfg.DrainTimeout)
 
-	idle := func() bool { return s.ledger.running == 0 }
+	idle := func() bool { return s.ledger.running == s.ledger.defiant() }
 	if !s.await(idle, s.cfg.DrainTimeout, 0) {
 		s.mu.Lock()
 		list := s.ledger.stoppers()
 		s.mu.Unlock()
 		stop(list, ErrShutdown)
-		if !s.await(idle, s.cfg.StopGrace, haltGrace) {
-			s.mu.Lock()
-			abandoned = s.ledger.giveUp()
-			s.flushLocked()
-			s.mu.Unlock()
-		}
+		s.await(idle, s.cfg.StopGrace, haltGrace)
 	}
+
+	s.mu.Lock()
+	abandoned = s.ledger.giveUp()
+	s.flushLocked()
+	s.mu.Unlock()
 	s.await(s.ledger.drained, s.cfg.StopGrace, haltGrace)
 	return abandoned
 }

@@ -31,12 +31,11 @@ type faultyWorker struct {
 
 	r     *rig
 	slots int
-	// occupied has, for each cancelled handler that still runs, the function that lets it return.
-	occupied []func()
+	stuck int // cancelled handlers that still run
 }
 
 // workerWorksOrIsReplaced applies faults in a random order, and checks one rule after each: a
-// worker either runs another tenant's jobs, or fails its liveness probe and leaves them to others.
+// worker either runs another tenant's jobs, or exits and leaves them to its replacement.
 func workerWorksOrIsReplaced(r *rig) {
 	random := rand.New(rand.NewPCG(*faultSeed, uint64(len(r.language))))
 	w := startFaultyWorker(r, 1+random.IntN(3))
@@ -49,13 +48,14 @@ func workerWorksOrIsReplaced(r *rig) {
 		} else {
 			w.breakHooks(fault)
 		}
-		w.check()
-		if w.free() == 0 {
-			i := random.IntN(w.slots)
-			w.occupied[i]()
-			w.occupied = slices.Delete(w.occupied, i, i+1)
-			w.check()
+
+		if 2*w.stuck >= w.slots {
+			if code, err := w.Wait(patience); err != nil || code == 0 {
+				r.Fatalf("the worker exited with %d: %v", code, err)
+			}
+			w = startFaultyWorker(r, w.slots)
 		}
+		w.check()
 	}
 }
 
@@ -74,16 +74,16 @@ func startFaultyWorker(r *rig, slots int) *faultyWorker {
 	}
 }
 
-func (w *faultyWorker) free() int { return w.slots - len(w.occupied) }
+func (w *faultyWorker) free() int { return w.slots - w.stuck }
 
 // cancelIgnored occupies a slot with a handler that ignores its cancellation.
 func (w *faultyWorker) cancelIgnored() {
-	hanging, open := w.r.gated("hang")
+	hanging, _ := w.r.gated("hang")
 	id := w.r.submitDirectly(hanging)
 	w.await(id, "started")
 	_, _, err := w.r.witness.Cancel(w.r.Context(), id)
 	must(w.r, err)
-	w.occupied = append(w.occupied, open)
+	w.stuck++
 }
 
 // breakHooks runs enough jobs of a faulty operation to lose every free slot.
@@ -102,13 +102,7 @@ func (w *faultyWorker) check() {
 	r, other := w.r, w.r.server.Client("globex")
 	jobs, err := other.SubmitBatch(r.Context(), slices.Repeat([]client.Job{{Operation: "echo"}}, 8))
 	must(r, err)
-	if w.free() > 0 {
-		w.awaitProbe(r, "/-/health", http.StatusOK)
-	} else {
-		w.awaitProbe(r, "/-/health", http.StatusServiceUnavailable)
-		spare := r.work(request{})
-		defer spare.Terminate(patience)
-	}
+	w.awaitProbe(r, "/-/health", http.StatusOK)
 	for _, submitted := range jobs {
 		harness.Eventually(r, patience, "another tenant's job runs", func() bool {
 			j, err := other.Get(r.Context(), submitted.ID)

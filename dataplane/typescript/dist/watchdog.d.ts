@@ -15,6 +15,8 @@ export declare class Watchdog {
     constructor(settings: Settings, ledger: Ledger, tickets: Tickets, send: (message: ToSlots) => void);
     /** How many handlers have not returned, although their attempts were failed. */
     get stuck(): number;
+    /** How many running handlers have ignored their cancellation for the grace. */
+    get defiant(): number;
     /** Stuck handlers are still extended after their failures, so that their sequences wait. */
     get stillRunning(): Held[];
     returned(outcome: LeaseRef): void;

@@ -45,7 +45,8 @@ export interface WorkerOptions extends ConnectionOptions {
     stopGrace?: number;
     /**
      * How long a handler has to return after its timeout; 10,000 by default. Its attempt then fails,
-     * and its slot is out of service until it returns.
+     * and its slot is out of service until it returns. A handler that ignores its cancellation for
+     * this long counts as stuck too.
      */
     timeoutGrace?: number;
     /**

@@ -430,13 +430,13 @@ class Session {
     this.#stopLeasing();
 
     const left = this.#floating?.leave();
-    const idle = () => ledger.active === 0;
+    const idle = () => ledger.active === this.#watchdog.defiant;
     await this.#until(idle, TICK, 0);
     if (!idle()) warn(`stopping: ${ledger.active} running jobs have ${drainTimeout / 1000} s`);
     await this.#until(idle, drainTimeout, 0);
     this.#recall([...held.keys()], "shutdown");
     await this.#until(idle, stopGrace, HURRIED_GRACE);
-    if (!idle()) warn(`${ledger.active} handlers did not stop; releasing their jobs`);
+    if (ledger.active > 0) warn(`${ledger.active} handlers did not stop; releasing their jobs`);
     for (const { ref, checkpoint, lease, started = performance.now() } of held.values()) {
       // The run time tells the cell that the handler has started.
       const ran = Math.max(1, performance.now() - started);

@@ -28,6 +28,12 @@ export class Watchdog {
   readonly #stuck = new Map<string, Held>();
   /** Stuck handlers that have returned, until the server is told. */
   readonly #returned = new Set<Held>();
+  /**
+   * Running handlers that are stuck after their cancellation. They get no outcome until they
+   * return, because the cell would then free their concurrency keys.
+   */
+  readonly #defiant = new Set<Held>();
+  #excusedAt = 0;
   #beats = 0;
   #missed = 0;
   #logging: Promise<void> = Promise.resolve();
@@ -44,6 +50,12 @@ export class Watchdog {
   /** How many handlers have not returned, although their attempts were failed. */
   get stuck(): number {
     return this.#stuck.size;
+  }
+
+  /** How many running handlers have ignored their cancellation for the grace. */
+  get defiant(): number {
+    for (const held of this.#defiant) if (held.ended) this.#defiant.delete(held);
+    return this.#defiant.size;
   }
 
   /** Stuck handlers are still extended after their failures, so that their sequences wait. */
@@ -80,8 +92,10 @@ export class Watchdog {
     this.#releaseOverdue(now);
     this.#releaseReturned();
     this.#assess(now);
-    if (this.stuck > 0 && (ledger.blocked || 2 * this.stuck >= this.#slots)) {
-      this.failure ??= `${this.stuck} of ${this.#slots} slots are stuck: restart the worker`;
+
+    const stuck = this.stuck + this.defiant;
+    if (stuck > 0 && (ledger.blocked || 2 * stuck >= this.#slots)) {
+      this.failure ??= `${stuck} of ${this.#slots} slots are stuck: restart the worker`;
     }
   }
 
@@ -116,15 +130,27 @@ export class Watchdog {
   #assess(now: number): void {
     const { ledger } = this;
     const running = [...ledger.held.values()].filter((held) => held.started && !held.ended);
-    const lost = (grace: number) =>
-      this.stuck + running.filter(({ cancelled = Infinity }) => now - cancelled >= grace).length;
-    ledger.slotLost = lost(CANCEL_GRACE) > 0;
-    if (lost(this.settings.timeoutGrace) >= this.#slots) {
-      this.problem = "every slot has a handler that does not stop";
-    } else {
-      // A worker whose slots are all busy may block its event loop.
-      const wasted = ledger.blocked && running.length < this.#slots;
-      this.problem = wasted ? "the event loop is blocked" : undefined;
+    const lingers = ({ cancelled = Infinity }: Held) => now - cancelled >= CANCEL_GRACE;
+    ledger.slotLost = this.stuck > 0 || running.some(lingers);
+    this.#findDefiant(running, now);
+
+    // A worker whose slots are all busy may block its event loop.
+    const wasted = ledger.blocked && running.length < this.#slots;
+    this.problem = wasted ? "the event loop is blocked" : undefined;
+  }
+
+  #findDefiant(running: Held[], now: number): void {
+    const { blocked } = this.ledger;
+    if (this.#lags && !blocked) return; // first learn whether the loop is blocked
+    // Another job may keep the cancelled ones from stopping.
+    if (blocked && running.some((held) => !held.cancelled)) this.#excusedAt = now;
+
+    for (const held of running) {
+      const { lease, cancelled = Infinity } = held;
+      const ignoredFor = now - Math.max(cancelled, this.#excusedAt);
+      if (!lease || this.#defiant.has(held) || ignoredFor <= this.settings.timeoutGrace) continue;
+      this.#defiant.add(held);
+      this.#logStuck(lease, "is stuck after its cancellation");
     }
   }
 
@@ -161,8 +187,12 @@ export class Watchdog {
     this.ledger.end({ ...held.ref, failure, checkpoint: held.checkpoint?.state });
     this.#stuck.set(leaseKey(lease), { ref: held.ref, route: held.route, expires: Infinity });
     this.send({ type: "stuck", key: leaseKey(lease), error });
+    this.#logStuck(lease, "is stuck");
+  }
+
+  #logStuck(lease: Granted, problem: string): void {
     const job = `${lease.jobId} (${lease.operation}, tenant ${lease.tenant})`;
-    const message = `the handler of ${job} is stuck; its slot is out of service`;
+    const message = `the handler of ${job} ${problem}; its slot is out of service`;
     if (!this.ledger.blocked) {
       const why = "It awaits a promise, for which Node keeps no stack";
       return this.send({ type: "log", level: "warn", message: `${message}. ${why}` });

@@ -109,7 +109,7 @@ class Session:
         self._leased_at = 0.0
         self._polling: asyncio.Task[None] | None = None
         self._lingering: asyncio.TimerHandle | None = None
-        self._woken = self._no_slot_left = False
+        self._woken = False
         self._ticked_at = monotonic()
         self._abandoned = 0
         self._published: set[tuple[str, str]] = set()
@@ -167,7 +167,7 @@ class Session:
         """Any thread may call it."""
         if self._ledger.blocked or monotonic() - self._ticked_at > TICK_GAP_MAX:
             return Status.BLOCKED
-        if self._no_slot_left or isinstance(self._failure, WorkerStuck):
+        if isinstance(self._failure, WorkerStuck):
             return Status.STUCK
         if not self._ledger.accepting:
             return Status.DRAINING
@@ -543,8 +543,9 @@ class Session:
             ledger.release_stuck(task)
         for task, stack in slots.fail_stuck(ledger.blocked):
             ledger.stuck.add(task)
-            job = f"{task.id} ({task.operation}, tenant {task.tenant})"
-            log.error("the handler of %s is stuck; its slot is out of service:\n%s", job, stack)
+            _log_stuck(task, "is stuck", stack)
+        for task, stack in slots.find_defiant(ledger.blocked):
+            _log_stuck(task, "is stuck after its cancellation", stack)
 
     def _watch_queue(self, now: float) -> None:
         """Release all unstarted jobs once one is overdue, so that they keep their order."""
@@ -560,25 +561,27 @@ class Session:
     def _watch_slots(self, now: float) -> None:
         """Keep jobs from waiting for slots that may never be free, and fail without enough."""
         ledger, slots, size = self._ledger, self._slots, self._settings.offer["slots"]
-        lost = slots.lost(now - CANCEL_GRACE)
-        ledger.slot_lost = lost > 0
-        self._no_slot_left = lost >= size and slots.lost(now - self._settings.timeout_grace) >= size
+        ledger.slot_lost = slots.lost(now - CANCEL_GRACE) > 0
         if ledger.degraded:
             slots.trim(0)
+
+        stuck = slots.stuck + slots.defiant
         # A pool ends a stuck handler by replacing its process.
-        unusable = ledger.blocked or 2 * slots.stuck >= size or self._member
-        if not self._failure and (slots.stuck and unusable or self._member and self._no_slot_left):
-            self._fail(WorkerStuck(f"{lost} of {size} slots are stuck: restart the worker"))
+        unusable = ledger.blocked or 2 * stuck >= size or self._member
+        if not self._failure and stuck and unusable:
+            self._fail(WorkerStuck(f"{stuck} of {size} slots are stuck: restart the worker"))
 
     async def _drain(self) -> None:
         ledger, settings = self._ledger, self._settings
         if running := ledger.active():
             log.warning("stopping: %d running jobs have %g s", running, settings.drain_timeout)
-        await self._until(
-            lambda: not ledger.active() or self._no_slot_left, settings.drain_timeout, 0
-        )
+
+        def idle() -> bool:
+            return ledger.active() <= self._slots.defiant
+
+        await self._until(idle, settings.drain_timeout, 0)
         self._slots.recall(list(ledger.held), "shutdown")
-        await self._until(lambda: not ledger.active(), settings.stop_grace, HURRIED_GRACE)
+        await self._until(idle, settings.stop_grace, HURRIED_GRACE)
         self._abandoned = self._slots.close()
         if self._abandoned:
             log.warning("%d handlers did not stop; releasing their jobs", self._abandoned)
@@ -640,6 +643,11 @@ class Session:
         self._tasks.remove(task)
         if not task.cancelled() and (error := task.exception()):
             self._fail(error)
+
+
+def _log_stuck(task: Task[Any], problem: str, stack: str) -> None:
+    job = f"{task.id} ({task.operation}, tenant {task.tenant})"
+    log.error("the handler of %s %s; its slot is out of service:\n%s", job, problem, stack)
 
 
 def _failed_its_job(failure: Failure, fields: str, result: Message) -> bool:

@@ -64,6 +64,10 @@ class Slots:
         self._waiting: OrderedDict[Task[Any], None] = OrderedDict()
         self._running: set[Task[Any]] = set()
         self._stuck: set[Task[Any]] = set()
+        # Running handlers that are stuck after their cancellation. They get no outcome until they
+        # return, because the cell would then free their concurrency keys.
+        self._defiant: set[Task[Any]] = set()
+        self._excused_at = 0.0
         self._in_hooks: dict[Task[Any], float] = {}
         # Failures that keep their slots until the server has answered and their hooks have run,
         # with the time at which each stops waiting for its hooks.
@@ -105,6 +109,12 @@ class Slots:
     def stuck(self) -> int:
         """How many handlers have not returned, although their attempts were failed."""
         return len(self._stuck)
+
+    @property
+    def defiant(self) -> int:
+        """How many running handlers have ignored their cancellation for the grace."""
+        with self._lock:
+            return len(self._defiant & self._running)
 
     def is_stuck(self, task: Task[Any]) -> bool:
         return task in self._stuck
@@ -177,6 +187,29 @@ class Slots:
             self._finished(task, outcome.with_progress(task, outcome.stuck(task)))
             self._runner.notify_in_thread(task)
         return stacks
+
+    def find_defiant(self, blocked: bool) -> list[tuple[Task[Any], str]]:
+        """Return the cancelled handlers that have become stuck, with their stacks."""
+        if self.loop_lags and not blocked:  # first learn whether the loop is blocked
+            return []
+
+        now = monotonic()
+        with self._lock:
+            running = [task for task in self._running if task._started and not task._outcome]
+            if blocked and not all(task._cancelled_at for task in running):
+                self._excused_at = now  # another job may keep the cancelled ones from stopping
+
+            before = self._defiant
+            self._defiant = {
+                task
+                for task in running
+                if task._cancelled_at
+                and (
+                    task in before or now > max(task._cancelled_at, self._excused_at) + self._grace
+                )
+            }
+            found = self._defiant - before
+        return [(task, _stack(task, blocked)) for task in found]
 
     def _hard_limit(self, task: Task[Any]) -> float:
         return task._started + task.timeout + self._grace if task._started else math.inf

@@ -111,7 +111,8 @@ class Worker:
                 default.
             stop_grace: How long handlers then have to return.
             timeout_grace: How long a handler has to return after its timeout. Its attempt then
-                fails, and its slot is out of service until it returns.
+                fails, and its slot is out of service until it returns. A handler that ignores its
+                cancellation for this long counts as stuck too.
             stop_at_lease_end: Stop handlers whose leases could not be extended, for work that must
                 not overlap. By default they go on while the server is out of reach.
             health_listen: An address such as ":8081" for the probes /-/health and /-/ready;

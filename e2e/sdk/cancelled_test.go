@@ -1,0 +1,78 @@
+package sdk
+
+import (
+	"strings"
+	"sync/atomic"
+
+	"github.com/fairlead/fairlead/e2e/harness"
+	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+const stuckAfterCancellation = "is stuck after its cancellation"
+
+// startGated starts a job of a gated operation on the worker.
+func (r *rig) startGated(w *driver, operation string) (id string, open func()) {
+	gated, open := r.gated(operation)
+	id = r.submitDirectly(gated)
+	w.await(id, "started")
+	return id, open
+}
+
+func (r *rig) cancel(id string) {
+	_, _, err := r.witness.Cancel(r.Context(), id)
+	must(r, err)
+}
+
+func ignoredCancellationEndsTheWorker(operation string) func(*rig) {
+	return func(r *rig) {
+		w := r.work(request{Slots: 2, TimeoutGrace: 1})
+		id, _ := r.startGated(w, operation)
+		r.cancel(id)
+
+		if code, err := w.Wait(patience); err != nil || code == 0 {
+			r.Fatalf("the worker exited with %d: %v", code, err)
+		}
+		equal(r, "the log records", strings.Count(w.Output(), stuckAfterCancellation), 1)
+	}
+}
+
+// An outcome would free the job's concurrency keys while its handler still runs.
+func ignoredCancellationHasNoOutcomeUntilItEnds(r *rig) {
+	var extensions, outcomes atomic.Int32
+	addr := r.proxy(func(c call) *answer {
+		report := &fairleadv1.ReportRequest{}
+		if c.procedure == "Report" && c.decode(c.body, report) == nil {
+			extensions.Add(int32(len(report.GetExtensions())))
+			outcomes.Add(int32(len(report.GetOutcomes())))
+		}
+		return c.forward()
+	})
+	w := r.work(request{Addr: addr, TimeoutGrace: 0.1})
+	id, open := r.startGated(w, "hang")
+	r.cancel(id)
+
+	harness.Eventually(r, patience, "the worker logs the handler", func() bool {
+		return strings.Contains(w.Output(), stuckAfterCancellation)
+	})
+	extensions.Store(0)
+	harness.Eventually(r, patience, "another extension", func() bool { return extensions.Load() > 0 })
+	equal(r, "outcomes while the handler runs", outcomes.Load(), 0)
+
+	open()
+	harness.Eventually(r, patience, "an outcome", func() bool { return outcomes.Load() == 1 })
+	equal(r, "the exit code", w.Terminate(patience), 0)
+}
+
+// A handler cannot notice its cancellation while another job blocks the event loop.
+func cancellationBehindABlockingJobIsNotStuck(r *rig) {
+	w := r.work(request{TimeoutGrace: 3})
+	held, _ := r.startGated(w, "hold")
+	blocking, open := r.startGated(w, "block")
+	r.cancel(held)
+
+	harness.Pause(r, seconds(10)) // for an extension, the grace, and the blocked loop's detection
+	open()
+	equal(r, "attempts", r.reaches(blocking, "succeeded").GetAttempt(), 1)
+	w.await(held, "cancelled")
+	equal(r, "the exit code", w.Terminate(patience), 0)
+}

@@ -32,6 +32,8 @@ type LeaseRequest struct {
 	Worker string `protobuf:"bytes,2,opt,name=worker,proto3" json:"worker,omitempty"`
 	// The operations the worker has handlers for; 1 to 2,000. An entry that ends in *, such as
 	// mail.*, offers every operation with that prefix. A server before release 0.10.0 rejects it.
+	// An entry that starts with !, such as !mail.bounce, leaves that operation out of the prefixes.
+	// Send it only after JobLease.excludable.
 	Operations []string `protobuf:"bytes,3,rep,name=operations,proto3" json:"operations,omitempty"`
 	// The classes that it serves. If empty, both.
 	Classes []Class `protobuf:"varint,4,rep,packed,name=classes,proto3,enum=fairlead.v1.Class" json:"classes,omitempty"`
@@ -58,8 +60,10 @@ type LeaseRequest struct {
 	Group int32 `protobuf:"varint,13,opt,name=group,proto3" json:"group,omitempty"`
 	// The worker got its cell from FleetService.Assign. Other platform workers count as pinned.
 	Floating bool `protobuf:"varint,20,opt,name=floating,proto3" json:"floating,omitempty"`
-	// The worker has moved to another cell. The call returns at once without jobs, and the session
-	// keeps only the slots of the leases that it still holds.
+	// The worker is shutting down, or has moved to another cell. The call returns at once without
+	// jobs, and the session keeps only the slots of the leases that it still holds. If the worker
+	// then dies, its jobs are not suspected. Repeat the call every few seconds while they run,
+	// because a new leader does not know about it.
 	Leaving bool `protobuf:"varint,21,opt,name=leaving,proto3" json:"leaving,omitempty"`
 	// The worker takes the jobs of all cells that it may serve. Set it only after
 	// AssignResponse.may_share or shared_group, and name no cell. Such a worker must send a session
@@ -67,7 +71,10 @@ type LeaseRequest struct {
 	// free.
 	Shared bool `protobuf:"varint,120,opt,name=shared,proto3" json:"shared,omitempty"`
 	// A shared worker's labels, as in AssignRequest.
-	Labels        []string `protobuf:"bytes,121,rep,name=labels,proto3" json:"labels,omitempty"`
+	Labels []string `protobuf:"bytes,121,rep,name=labels,proto3" json:"labels,omitempty"`
+	// With leaving: the worker is not shutting down, but cannot start jobs now, as when its event
+	// loop is blocked. Its death counts like any other. Send it only after JobLease.accepts_busy.
+	Busy          bool `protobuf:"varint,160,opt,name=busy,proto3" json:"busy,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -219,6 +226,13 @@ func (x *LeaseRequest) GetLabels() []string {
 		return x.Labels
 	}
 	return nil
+}
+
+func (x *LeaseRequest) GetBusy() bool {
+	if x != nil {
+		return x.Busy
+	}
+	return false
 }
 
 // LeaseRef names one lease.
@@ -394,7 +408,13 @@ type JobLease struct {
 	// free. It is binding only after the worker has sent ReportRequest.honors_tenant_slots_max.
 	TenantSlotsMax int32 `protobuf:"varint,140,opt,name=tenant_slots_max,json=tenantSlotsMax,proto3" json:"tenant_slots_max,omitempty"`
 	// The job runs at most once. See Release for the outcomes that requeue it.
-	AtMostOnce    bool `protobuf:"varint,150,opt,name=at_most_once,json=atMostOnce,proto3" json:"at_most_once,omitempty"`
+	AtMostOnce bool `protobuf:"varint,150,opt,name=at_most_once,json=atMostOnce,proto3" json:"at_most_once,omitempty"`
+	// The cell accepts LeaseRequest.busy. It is false below feature level 11.
+	AcceptsBusy bool `protobuf:"varint,160,opt,name=accepts_busy,json=acceptsBusy,proto3" json:"accepts_busy,omitempty"`
+	// A worker that cannot run this job may leave its operation out of LeaseRequest.operations. It is
+	// false below feature level 11, and for a platform worker while the cell has not seen any of them
+	// run the operation, whose name may be misspelled.
+	Excludable    bool `protobuf:"varint,161,opt,name=excludable,proto3" json:"excludable,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -600,6 +620,20 @@ func (x *JobLease) GetTenantSlotsMax() int32 {
 func (x *JobLease) GetAtMostOnce() bool {
 	if x != nil {
 		return x.AtMostOnce
+	}
+	return false
+}
+
+func (x *JobLease) GetAcceptsBusy() bool {
+	if x != nil {
+		return x.AcceptsBusy
+	}
+	return false
+}
+
+func (x *JobLease) GetExcludable() bool {
+	if x != nil {
+		return x.Excludable
 	}
 	return false
 }
@@ -1425,7 +1459,7 @@ var File_fairlead_v1_worker_proto protoreflect.FileDescriptor
 
 const file_fairlead_v1_worker_proto_rawDesc = "" +
 	"\n" +
-	"\x18fairlead/v1/worker.proto\x12\vfairlead.v1\x1a\x15fairlead/v1/job.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xb8\x04\n" +
+	"\x18fairlead/v1/worker.proto\x12\vfairlead.v1\x1a\x15fairlead/v1/job.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xcd\x04\n" +
 	"\fLeaseRequest\x12\x18\n" +
 	"\asession\x18\x01 \x01(\tR\asession\x12\x16\n" +
 	"\x06worker\x18\x02 \x01(\tR\x06worker\x12\x1e\n" +
@@ -1446,7 +1480,8 @@ const file_fairlead_v1_worker_proto_rawDesc = "" +
 	"\bfloating\x18\x14 \x01(\bR\bfloating\x12\x18\n" +
 	"\aleaving\x18\x15 \x01(\bR\aleaving\x12\x16\n" +
 	"\x06shared\x18x \x01(\bR\x06shared\x12\x16\n" +
-	"\x06labels\x18y \x03(\tR\x06labels\"e\n" +
+	"\x06labels\x18y \x03(\tR\x06labels\x12\x13\n" +
+	"\x04busy\x18\xa0\x01 \x01(\bR\x04busy\"e\n" +
 	"\bLeaseRef\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\tR\x05token\x12\x12\n" +
@@ -1454,7 +1489,8 @@ const file_fairlead_v1_worker_proto_rawDesc = "" +
 	"\astalled\x18y \x01(\bR\astalled\"X\n" +
 	"\rLeaseResponse\x12-\n" +
 	"\x06leases\x18\x01 \x03(\v2\x15.fairlead.v1.JobLeaseR\x06leases\x12\x18\n" +
-	"\asession\x18\x02 \x01(\tR\asession\"\xd5\t\n" +
+	"\asession\x18\x02 \x01(\tR\asession\"\x9a\n" +
+	"\n" +
 	"\bJobLease\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\tR\x05token\x12\x16\n" +
@@ -1486,7 +1522,11 @@ const file_fairlead_v1_worker_proto_rawDesc = "" +
 	"\x12report_usage_every\x18\x82\x01 \x03(\v2+.fairlead.v1.JobLease.ReportUsageEveryEntryR\x10reportUsageEvery\x12)\n" +
 	"\x10tenant_slots_max\x18\x8c\x01 \x01(\x05R\x0etenantSlotsMax\x12!\n" +
 	"\fat_most_once\x18\x96\x01 \x01(\bR\n" +
-	"atMostOnce\x1a9\n" +
+	"atMostOnce\x12\"\n" +
+	"\faccepts_busy\x18\xa0\x01 \x01(\bR\vacceptsBusy\x12\x1f\n" +
+	"\n" +
+	"excludable\x18\xa1\x01 \x01(\bR\n" +
+	"excludable\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1aC\n" +

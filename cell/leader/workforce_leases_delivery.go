@@ -15,6 +15,7 @@ func (lt *leaseTable) leasedOf(le *lease, j *engine.Job) Leased {
 		Attempt: j.Attempt, Failed: j.Failed, Created: j.Created, Duration: le.duration,
 		Checkpoint: j.Checkpoint(), CanCheckpoint: lt.core.level() >= cell.Level6,
 		AcceptsProgress: lt.core.level() >= cell.Level8,
+		AcceptsBusy:     lt.core.level() >= cell.Level11,
 		LogBytesMax:     lt.logBytesMax(),
 
 		ReportUsageEvery: lt.core.sched.Budgets().ReportEvery(j.ID),

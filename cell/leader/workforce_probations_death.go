@@ -27,26 +27,19 @@ const (
 // vitals is what the leader knows about the life of a session's worker.
 type vitals struct {
 	born    cell.Instant
-	asked   cell.Instant  // when it was last asking for jobs
 	silence time.Duration // as of the last findSilentWorkers
 	mourned cell.Instant  // its seen at the last noteDeath
-	// farewell is set if its last poll said that it is leaving, and diedStopping if it was shutting
-	// down at the last noteDeath.
-	farewell, diedStopping bool
+
+	// farewell is set if its last poll said that it is leaving, and stopping if that was for good.
+	// Only the worker can tell: one whose event loop is blocked also extends its leases and asks
+	// for no jobs.
+	farewell, stopping bool
+	diedStopping       bool // stopping, as of the last noteDeath
 
 	doubtful bool // see judgeMachine
 }
 
 func (s *session) established(at cell.Instant) bool { return at.Sub(s.born) >= establishedAfter }
-
-// shuttingDown reports whether the worker had begun to stop when it was last heard. Only a worker
-// that floats says so. Any other goes on extending its leases, but leaves its capacity unused.
-func (s *session) shuttingDown() bool {
-	if s.farewell || s.shared() {
-		return s.farewell
-	}
-	return s.polled && s.poll == nil && s.freeLeases(true) > 0 && s.seen.Sub(s.asked) > goneAfter
-}
 
 // suspiciousLosses returns the number of a job's losses that it may have caused. The history is
 // limited, so even a job that makes its workers shut down gets a trial in the end.
@@ -161,7 +154,7 @@ func (ps *probations) noteDeath(s *session) {
 	}
 
 	s.mourned = s.seen
-	s.diedStopping = s.shuttingDown()
+	s.diedStopping = s.stopping
 	if !s.diedStopping && !s.private() {
 		ps.deaths.note(s, !s.established(s.seen) && ps.sessions.hasPeer(s, establishedAfter))
 		ps.addCasualties(s)

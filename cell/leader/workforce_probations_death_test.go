@@ -17,6 +17,55 @@ func (k *worker) unplug() {
 	k.kill()
 }
 
+// announce tells the cell that the worker is shutting down, or else that it is busy.
+func (k *worker) announce(busy bool) {
+	k.seq++
+	p := &Poll{
+		Session: k.id, Worker: k.id.Name, Operations: k.offer, Classes: k.classes,
+		Slots: int64(k.slots), Sequence: k.seq, ReportSequence: k.reportSeen, Want: 1,
+		Until: k.w.now, LeaseDuration: k.duration, Leaving: true, Busy: busy,
+	}
+	for _, a := range k.held {
+		p.Held = append(p.Held, a.ref())
+	}
+	k.w.call(&Call{Poll: p}, func() {})
+}
+
+// A worker whose event loop is blocked behaves like one that drains, except for what it says.
+func TestOnlyAnAnnouncedShutdownExcusesADeath(t *testing.T) {
+	for name, tt := range map[string]struct {
+		say     func(*worker)
+		suspect bool
+	}{
+		"silent":   {say: func(*worker) {}, suspect: true},
+		"busy":     {say: func(k *worker) { k.announce(true) }, suspect: true},
+		"stopping": {say: func(k *worker) { k.announce(false) }},
+		"stopping, to a new leader": {say: func(k *worker) {
+			k.w.restart()
+			k.w.runFor(time.Second)
+			k.announce(false)
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := handlersSimulation(t, 1, "A")
+			long := w.submitMany(1, plan{tenant: "A", run: time.Hour}, engine.Spec{})[0]
+			for i := range suspectAfter {
+				k := w.sdkWorker(fmt.Sprint("w", i), 8)
+				w.runFor(time.Second)
+				k.drain()
+				tt.say(k)
+				w.runFor(10 * time.Second)
+				k.unplug()
+				w.runFor(35 * time.Second)
+			}
+
+			if got := w.lead.workforce.trials.suspect(long.id); got != tt.suspect {
+				t.Errorf("the job is a suspect: %v, want %v", got, tt.suspect)
+			}
+		})
+	}
+}
+
 func TestDeathDuringShutdownIsNoEvidence(t *testing.T) {
 	w := handlersSimulation(t, 1, "A")
 	long := w.submitMany(1, plan{tenant: "A", run: time.Hour}, engine.Spec{})[0]
@@ -24,6 +73,7 @@ func TestDeathDuringShutdownIsNoEvidence(t *testing.T) {
 		k := w.sdkWorker(fmt.Sprint("w", losses), 8)
 		w.runFor(time.Second)
 		k.drain()
+		k.announce(false)
 		w.runFor(5 * time.Second)
 		k.unplug()
 		w.runFor(35 * time.Second)

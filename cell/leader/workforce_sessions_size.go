@@ -35,8 +35,8 @@ func (st *sessionTable) resizeOffered(s *session) {
 	}
 }
 
-// shrink gives up the free slots of a worker that has moved to another cell. The session keeps one
-// slot for each lease that is still running.
+// shrink gives up the free slots of a worker that is shutting down or has moved to another cell.
+// The session keeps one slot for each lease that is still running.
 func (st *sessionTable) shrink(s *session) {
 	s.offeredSlots, s.offeredPrefetch = min(s.offeredSlots, int64(len(s.leases))), 0
 	st.resizeOffered(s)

@@ -23,7 +23,7 @@ type session struct {
 	offered    bool
 	polled     bool // slots was reported by the worker
 	floating   bool
-	leaving    bool // the worker has moved to another cell
+	leaving    bool // the worker asks for no more jobs here
 	classes    [2]bool
 	slots      int64
 	prefetch   int64

@@ -145,6 +145,9 @@ func (c *fakeCell) Lease(
 		s.leaseSeq, s.leaseAnswer = req.GetSequence(), nil
 		c.reconcileLocked(s, req)
 	}
+	if req.GetLeaving() {
+		s.leaseAnswer = &fairleadv1.LeaseResponse{Session: s.id}
+	}
 	deadline := time.NewTimer(req.GetWait().AsDuration())
 	defer deadline.Stop()
 	for s.leaseAnswer == nil {

@@ -2,6 +2,7 @@ package worker
 
 import (
 	"context"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -51,6 +52,58 @@ func TestDrainReleasesUndeliveredLeases(t *testing.T) {
 				t.Errorf("%s: the drain took %v, left %d leases and returned %v",
 					name, took, leased, err)
 			}
+		})
+	}
+}
+
+// listeningCell counts the Leases that announce a shutdown, and loses the first few.
+type listeningCell struct {
+	Service
+	lost, heard atomic.Int32
+}
+
+func (c *listeningCell) Lease(
+	ctx context.Context, req *fairleadv1.LeaseRequest,
+) (*fairleadv1.LeaseResponse, error) {
+	if !req.GetLeaving() {
+		return c.Service.Lease(ctx, req)
+	}
+	if c.lost.Add(-1) >= 0 {
+		return nil, errLost()
+	}
+
+	c.heard.Add(1)
+	return &fairleadv1.LeaseResponse{}, nil
+}
+
+func TestDrainIsAnnouncedWhileJobsRun(t *testing.T) {
+	for name, tt := range map[string]struct {
+		slots int
+		lost  int32
+		after time.Duration
+	}{
+		"full worker": {slots: 1},
+		"open Lease":  {slots: 2},
+		"outage":      {slots: 2, lost: 3, after: 3 * extendEveryMax},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			fake := newFakeCell()
+			fake.add(1, nil)
+			c := &listeningCell{Service: fake}
+			c.lost.Store(tt.lost)
+			r := start(t, c, Config{Slots: tt.slots, Prefetch: -1},
+				func(ctx context.Context, _ *Task) (client.Payload, error) {
+					return client.Payload{}, client.Pause(ctx, 20*time.Second)
+				})
+			synctest.Wait()
+
+			r.cancel()
+			time.Sleep(tt.after)
+			synctest.Wait()
+			if c.heard.Load() == 0 {
+				t.Errorf("%s: the cell has not heard of the drain after %v", name, tt.after)
+			}
+			mustStop(t, r)
 		})
 	}
 }

@@ -15,7 +15,7 @@ import (
 //   - lease_request.go decides what to ask for, including prefetch and probes after an outage.
 //   - lease_mode.go has the differences between pinned, floating and shared workers.
 //   - lease_retry.go retries a Lease, and adapts its wait to proxies.
-//   - lease_drain.go makes the last Lease of a worker that shuts down.
+//   - lease_drain.go tells the server that the worker shuts down.
 
 // errInterrupted is returned when a drain or a move interrupts a Lease.
 var errInterrupted = errors.New("interrupted")
@@ -29,7 +29,7 @@ type leaseCall struct {
 
 // runLease keeps a Lease open while the ledger wants one, until ctx ends. base ends with the drain.
 func (s *session) runLease(ctx, base context.Context, operations []string) {
-	defer s.leaveShared(base, operations)
+	defer s.announceDrain(base, operations)
 	empty := client.Backoff{Min: emptyDelayMin, Max: emptyDelayMax}
 	caller := &caller{session: s, call: "lease"}
 	full := time.NewTicker(fullLeaseEvery)

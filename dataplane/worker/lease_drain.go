@@ -10,37 +10,58 @@ import (
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-// The limits of the one Lease that a drain may still make: see [session.lastLease].
+// The limits of the Leases that a drain still makes: see [session.lastLease].
 const (
 	lastLeaseTimeout = 3 * time.Second // outlasts a busy cell's write or an election
 	lastLeaseWait    = time.Millisecond
 )
 
-// leaveCell makes the last Lease of a pinned or floating worker, after the drain has interrupted an
-// open one. A shared worker makes its last Lease in leaveShared, whether or not one was open.
+// leaveCell makes the last Lease after the drain has interrupted an open one, unless announceDrain
+// makes it.
 func (s *session) leaveCell(base context.Context, v *visit, operations []string) *pb.LeaseResponse {
-	if v.shared {
+	s.mu.Lock()
+	announces := s.ledger.leaving
+	s.mu.Unlock()
+
+	if announces {
 		return nil
 	}
 	return s.lastLease(base, v, operations)
 }
 
-// leaveShared waits for the drain, and then tells the gateway to stop counting a shared worker's
-// slots.
-func (s *session) leaveShared(base context.Context, operations []string) {
+// announceDrain waits for the drain, and then tells the server. A gateway stops counting a shared
+// worker's slots, and a cell will not suspect the running jobs if the worker is killed.
+func (s *session) announceDrain(base context.Context, operations []string) {
 	<-s.shutdown.draining
 	s.mu.Lock()
-	v := s.ledger.visit
+	v, announces := s.ledger.visit, s.ledger.leaving
 	s.mu.Unlock()
-	if !v.shared {
+	if !announces {
 		return
 	}
 
 	s.leased(v, s.lastLease(base, v, operations))
 	s.mu.Lock()
 	s.ledger.leaving = false
+	every := s.extendEvery
 	s.mu.Unlock()
 	notify(s.changed)
+
+	// The call may have failed, and a new leader does not know about it.
+	for client.Pause(base, every) == nil {
+		s.mu.Lock()
+		if s.ledger.running == 0 {
+			s.mu.Unlock()
+			return
+		}
+		req := s.leaseRequestLocked(operations)
+		s.mu.Unlock()
+
+		req.Leaving, req.MaxJobs, req.Wait = true, 1, durationpb.New(0)
+		ctx, cancel := context.WithTimeout(base, lastLeaseTimeout)
+		_, _ = v.service.Lease(ctx, req) // it grants no job
+		cancel()
+	}
 }
 
 // lastLease follows a Lease that a drain interrupted. That Lease may have granted jobs, which would
@@ -53,11 +74,11 @@ func (s *session) lastLease(base context.Context, v *visit, operations []string)
 		s.mu.Unlock()
 		return nil
 	}
-	req := s.leaseRequestLocked(operations)
+	req, leaving := s.leaseRequestLocked(operations), s.ledger.leaving
 	s.mu.Unlock()
 
 	req.MaxJobs, req.Wait = 1, durationpb.New(lastLeaseWait)
-	if v.shared {
+	if leaving {
 		req.Leaving, req.Wait = true, durationpb.New(0)
 	}
 

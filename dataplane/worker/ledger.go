@@ -113,7 +113,7 @@ type ledger struct {
 	draining  bool
 	leasing   bool // a Lease is under way
 	parked    bool // a shared Lease had no free slot, and none has been freed since
-	leaving   bool // the drain waits for a shared visit's last Lease
+	leaving   bool // the drain waits for the Lease that announces it
 
 	shortJobsOwed int // before the worker prefetches again; see releaseOverdue
 
@@ -416,7 +416,7 @@ func (l *ledger) refs(v *visit) []*pb.LeaseRef {
 // drain stops new attempts from starting and releases the queued ones.
 func (l *ledger) drain() {
 	l.draining = true
-	l.leaving = l.visit.shared
+	l.leaving = l.visit.shared || l.running > 0
 	l.trim(0)
 }
 

@@ -313,7 +313,7 @@ func TestSharedWorkerRefillsNoJobsThatItCannotRun(t *testing.T) {
 	})
 }
 
-func TestSharedDrainSendsOneLastLease(t *testing.T) {
+func TestSharedDrainIsAnnounced(t *testing.T) {
 	for _, jobs := range []int{0, 1, 5} {
 		synctest.Test(t, func(t *testing.T) {
 			g := newFakeGateway(t)
@@ -324,7 +324,8 @@ func TestSharedDrainSendsOneLastLease(t *testing.T) {
 
 			calls := g.calls()
 			last := calls.lastLease()
-			if len(calls.leases) != int(before.LeaseCalls)+1 || !last.GetLeaving() ||
+			repeats := min(1, jobs) // the jobs run for another 4.5 s
+			if len(calls.leases) != int(before.LeaseCalls)+1+repeats || !last.GetLeaving() ||
 				last.GetWait().AsDuration() != 0 || len(last.GetHeld()) != before.Running {
 				t.Errorf("%d jobs: the Leases were %v", jobs, calls.leases)
 			}

@@ -29,6 +29,8 @@ func TestConformance(t *testing.T) {
 		"cancellation":   {run: cancellationReachesTheHandler},
 		"drain":          {run: drainFinishesAndReleases},
 		"drain time-out": {run: drainStopsHandlersInTheEnd},
+		"drain killed":   {run: deathInADrainIsExcused},
+		"blocked killed": {run: deathWhileBlockedIsNotExcused},
 		"at most once":   {run: atMostOnceIsNotRepeated},
 		"prefix":         {run: prefixIsOffered},
 		"lost answers":   {run: lostResponsesCostNoAttempt},

@@ -102,6 +102,7 @@ export interface Lease extends LeaseRef {
     checkpointBytesMax?: number;
     logBytesMax?: number;
     acceptsProgress?: boolean;
+    acceptsBusy?: boolean;
     /** It waits while this many jobs of its tenant run. */
     tenantSlotsMax?: number;
     reportUsageEvery?: Record<string, number>;

@@ -6,6 +6,7 @@ export interface LeaseRequest {
     prefetch: number;
     sequence: number;
     wait?: string;
+    leaving?: boolean;
 }
 /** What a floating worker needs of its session. */
 export interface Host {

@@ -27,14 +27,15 @@ class Floating {
     async lease(request, options) {
         if (this.#visits === 0)
             await this.#start(options.signal);
-        const { visit, accepting } = this.host.ledger;
+        const { visit, accepting, draining, acceptsBusy } = this.host.ledger;
         const { cell, group, unassigned } = visit.assignment;
         if (unassigned || request.slots < 1) {
             return (0, promises_1.setTimeout)(millisecondsOf(request.wait), {}, { signal: options.signal });
         }
         // An older server rejects these fields.
         const { labels } = this.host.request;
-        const sharing = visit.shared ? { shared: true, labels, leaving: !accepting } : {};
+        const busy = !accepting && !draining && acceptsBusy ? true : undefined;
+        const sharing = visit.shared ? { shared: true, labels, leaving: !accepting, busy } : {};
         const lease = { ...request, ...sharing, floating: cell ? true : undefined, group };
         this.#lastLease = lease;
         return this.#send(visit, lease, options);

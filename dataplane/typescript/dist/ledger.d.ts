@@ -59,6 +59,8 @@ export declare class Ledger {
     heldUp: boolean;
     /** A slot has a handler that is stuck or ignores its cancellation. */
     slotLost: boolean;
+    /** A lease has had acceptsBusy. An older server would reject the field busy. */
+    acceptsBusy: boolean;
     /** Counts the leases that have stopped taking up capacity. */
     freed: number;
     /** The value of `freed` at which a shared worker was refused jobs to prefetch. */
@@ -86,6 +88,8 @@ export declare class Ledger {
     /** Whether a job without a free slot could wait for long. */
     get degraded(): boolean;
     get accepting(): boolean;
+    /** Whether the cell must hear of the drain, so that a kill does not make jobs suspects. */
+    get announcesDrain(): boolean;
     get room(): number;
     /** The cell may believe that a cancelled handler's slot is free. */
     get leaseSize(): number;

@@ -40,6 +40,8 @@ class Ledger {
     heldUp = false;
     /** A slot has a handler that is stuck or ignores its cancellation. */
     slotLost = false;
+    /** A lease has had acceptsBusy. An older server would reject the field busy. */
+    acceptsBusy = false;
     /** Counts the leases that have stopped taking up capacity. */
     freed = 0;
     /** The value of `freed` at which a shared worker was refused jobs to prefetch. */
@@ -63,6 +65,8 @@ class Ledger {
         this.active++;
         if (lease?.tenantSlotsMax)
             this.#limited = true;
+        if (lease?.acceptsBusy)
+            this.acceptsBusy = true;
     }
     /** Ignores the outcome of a handler that was abandoned. */
     end(outcome) {
@@ -130,6 +134,10 @@ class Ledger {
     }
     get accepting() {
         return !this.draining && !this.blocked && !this.heldUp;
+    }
+    /** Whether the cell must hear of the drain, so that a kill does not make jobs suspects. */
+    get announcesDrain() {
+        return this.draining && this.active > 0;
     }
     get room() {
         return Math.max(0, this.capacity - this.occupied);

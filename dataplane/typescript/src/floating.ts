@@ -18,6 +18,7 @@ export interface LeaseRequest {
   prefetch: number;
   sequence: number;
   wait?: string;
+  leaving?: boolean;
 }
 
 /** What a floating worker needs of its session. */
@@ -44,7 +45,7 @@ export class Floating {
   async lease(request: LeaseRequest, options: TryOptions): Promise<WorkerAnswer> {
     if (this.#visits === 0) await this.#start(options.signal);
 
-    const { visit, accepting } = this.host.ledger;
+    const { visit, accepting, draining, acceptsBusy } = this.host.ledger;
     const { cell, group, unassigned } = visit.assignment;
     if (unassigned || request.slots < 1) {
       return sleep(millisecondsOf(request.wait), {}, { signal: options.signal });
@@ -52,7 +53,8 @@ export class Floating {
 
     // An older server rejects these fields.
     const { labels } = this.host.request;
-    const sharing = visit.shared ? { shared: true, labels, leaving: !accepting } : {};
+    const busy = !accepting && !draining && acceptsBusy ? true : undefined;
+    const sharing = visit.shared ? { shared: true, labels, leaving: !accepting, busy } : {};
     const lease = { ...request, ...sharing, floating: cell ? true : undefined, group };
     this.#lastLease = lease;
     return this.#send(visit, lease, options);

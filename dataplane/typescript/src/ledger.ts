@@ -78,6 +78,8 @@ export class Ledger {
   heldUp = false;
   /** A slot has a handler that is stuck or ignores its cancellation. */
   slotLost = false;
+  /** A lease has had acceptsBusy. An older server would reject the field busy. */
+  acceptsBusy = false;
   /** Counts the leases that have stopped taking up capacity. */
   freed = 0;
   /** The value of `freed` at which a shared worker was refused jobs to prefetch. */
@@ -99,6 +101,7 @@ export class Ledger {
     this.held.set(leaseKey(ref), { ref, route, expires, lease });
     this.active++;
     if (lease?.tenantSlotsMax) this.#limited = true;
+    if (lease?.acceptsBusy) this.acceptsBusy = true;
   }
 
   /** Ignores the outcome of a handler that was abandoned. */
@@ -174,6 +177,11 @@ export class Ledger {
 
   get accepting(): boolean {
     return !this.draining && !this.blocked && !this.heldUp;
+  }
+
+  /** Whether the cell must hear of the drain, so that a kill does not make jobs suspects. */
+  get announcesDrain(): boolean {
+    return this.draining && this.active > 0;
   }
 
   get room(): number {

@@ -171,8 +171,12 @@ class Session {
       clearTimeout(this.#lingering);
       this.#lingering = undefined;
     }
-    const announce = performance.now() - this.#leasedAt > ANNOUNCE_EVERY;
-    if (ledger.accepting && !this.#polling && (ledger.wantsLease || announce)) void this.#poll();
+    if (this.#polling) return;
+
+    const quiet = performance.now() - this.#leasedAt;
+    if (ledger.accepting && (ledger.wantsLease || quiet > ANNOUNCE_EVERY)) void this.#poll();
+    // The last call may have failed, and a new leader does not know about it.
+    if (ledger.announcesDrain && quiet > EXTEND_EVERY_MAX) void this.#poll();
   }
 
   #followWindow(): void {
@@ -198,7 +202,8 @@ class Session {
 
   /** A gateway counts a shared worker's slots until it is told, even without an open Lease. */
   #stopLeasing(): void {
-    if (this.#polling || this.#ledger.visit.shared) void this.#poll();
+    const ledger = this.#ledger;
+    if (this.#polling || ledger.visit.shared || ledger.announcesDrain) void this.#poll();
   }
 
   /** Replaces any open Lease. It lists what is held, so the server takes back what never came. */
@@ -216,7 +221,9 @@ class Session {
     };
     try {
       if (!this.#ledger.accepting) {
-        const last = { ...request, maxJobs: 1, wait: "0.001s" };
+        const leaving = this.#ledger.announcesDrain || undefined;
+        if (leaving) this.#leasedAt = performance.now();
+        const last = { ...request, maxJobs: 1, wait: "0.001s", leaving };
         this.#receive(await this.#postLease(last, { signal, timeout: HURRIED_GRACE }));
       } else {
         await this.#lease(request, signal);

@@ -58,6 +58,8 @@ class Ledger:
         """A slot has a handler that is stuck or ignores its cancellation."""
         self.stuck: set[Task[Any]] = set()
         """Still extended after their failures, so that their sequences wait for the handlers."""
+        self.accepts_busy = False
+        """A lease has had acceptsBusy. An older server would reject the field busy."""
         self.capacity = capacity
         self.freed = 0
         """Counts the leases that have stopped taking up capacity."""
@@ -77,6 +79,11 @@ class Ledger:
         return not (self.draining or self.retiring or self.blocked or self.held_up)
 
     @property
+    def announces_drain(self) -> bool:
+        """Whether the cell must hear of the drain, so that a kill does not make jobs suspects."""
+        return self.draining and self.active() > 0
+
+    @property
     def degraded(self) -> bool:
         """Whether a job without a free slot could wait for long."""
         return self.slot_lost or self._short_jobs_owed > 0
@@ -91,6 +98,8 @@ class Ledger:
     def hold(self, tasks: list[Task[Any]], route: Route, expires: float) -> None:
         self.held.update(dict.fromkeys(tasks, expires))
         self._routes.update(dict.fromkeys(tasks, route))
+        if tasks and "acceptsBusy" in tasks[0]._lease:
+            self.accepts_busy = True
 
     def route_of(self, task: Task[Any]) -> Route:
         return self._routes[task]

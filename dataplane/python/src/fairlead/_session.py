@@ -213,6 +213,10 @@ class Session:
         if ledger.accepting and not self._polling:
             if ledger.wants_lease() or monotonic() - self._leased_at > ANNOUNCE_EVERY:
                 self._poll_anew()
+        elif ledger.announces_drain and not self._polling:
+            # The last call may have failed, and a new leader does not know about it.
+            if monotonic() - self._leased_at > EXTEND_EVERY_MAX:
+                self._poll_anew()
 
     def _follow_window(self) -> None:
         ledger, window, now = self._ledger, self._window, monotonic()
@@ -241,7 +245,7 @@ class Session:
 
     def _stop_leasing(self) -> None:
         """A gateway counts a shared worker's slots until it is told, even without an open Lease."""
-        if self._polling or self._ledger.visit.shared:
+        if self._polling or self._ledger.visit.shared or self._ledger.announces_drain:
             self._poll_anew()
 
     def _poll_anew(self) -> None:
@@ -254,6 +258,8 @@ class Session:
         if not self._ledger.accepting:
             with suppress(FairleadError):  # those jobs then wait until their leases expire
                 request = {**self._lease_request(1), "wait": "0.001s"}
+                if self._ledger.announces_drain:
+                    request["leaving"], self._leased_at = True, monotonic()
                 self._receive(await self._post_lease(request, HURRIED_GRACE))
         else:
             await self._poll_for_jobs()

@@ -17,9 +17,17 @@ const some = (make) => Array.from({ length: randomInt(5) }, make);
 const piece = () => pick('"', "\\", "12345678901234567890", "\ud83e", "🦀", "$1");
 const text = () => some(piece).join("");
 
+// From Node 24, JSON.parse can mistake a key with an escape for a similar key that it has seen
+// before. Such keys therefore begin with a number that is used only once.
+let keys = 0;
+function key() {
+  const name = text();
+  return JSON.stringify(name).includes("\\") ? `${keys++}:${name}` : name;
+}
+
 function value(depth) {
   if (depth > 0) {
-    const members = some(() => [text(), value(randomInt(depth))]);
+    const members = some(() => [key(), value(randomInt(depth))]);
     return pick(members, Object.fromEntries(members));
   }
   const big = 2n ** BigInt(randomInt(53, 200)) + BigInt(randomInt(3));

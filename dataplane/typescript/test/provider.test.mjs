@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { AsyncLocalStorage } from "node:async_hooks";
-import { spawn } from "node:child_process";
+import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { createServer } from "node:http";
 import { after, test } from "node:test";
@@ -119,15 +119,17 @@ test("a final hook follows the server's answer in the job's context", async () =
   assert.deepEqual(seen, Array(5).fill([true, "acme", "failed"]));
 });
 
-test("SIGTERM ends a worker whose event loop is blocked", { timeout: PATIENCE }, async (t) => {
+/** Sends SIGTERM to a worker whose handler blocks, and returns the job once the worker is gone. */
+async function terminateBlocked(t, name, jobOptions, runOptions) {
   const program = `
     import { writeSync } from "node:fs";
     import { Worker } from "${new URL("../dist/index.js", import.meta.url)}";
-    await new Worker({ drainTimeout: 0, stopGrace: 0 }).on("block", () => {
+    process.on("SIGTERM", () => {});
+    await new Worker({ drainTimeout: 0, stopGrace: 0, timeoutGrace: 0 }).on("${name}", () => {
       writeSync(1, "blocking");
       Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0);
-    }).run();`;
-  const job = await client.submit(operation("block")());
+    }).run(${runOptions});`;
+  const job = await client.submit(operation(name, jobOptions)());
   const env = { FAIRLEAD_ADDR: server.addr, FAIRLEAD_TOKEN: server.keys.worker };
   const child = spawn(process.execPath, ["--input-type=module", "--eval", program], { env });
   t.after(() => child.kill("SIGKILL"));
@@ -135,7 +137,25 @@ test("SIGTERM ends a worker whose event loop is blocked", { timeout: PATIENCE },
   await once(child.stdout, "data");
   child.kill("SIGTERM");
   await once(child, "exit");
-  const { state, attempts } = await job.info();
+  return job.info();
+}
+
+/** Whether this Node lets a thread hear signals. Node 24 does not. */
+function hasSignalBinding() {
+  const probe = 'process.binding("signal_wrap").Signal.name';
+  return spawnSync(process.execPath, ["--eval", probe]).status === 0;
+}
+
+test("SIGTERM ends a worker whose event loop is blocked", { timeout: PATIENCE }, async (t) => {
+  if (!hasSignalBinding()) return t.skip("the next test covers a Node without the binding");
+
+  const { state, attempts } = await terminateBlocked(t, "block", {}, "");
   assert.equal(state, "ready");
   assert.equal(attempts.at(-1).outcome, "released");
+});
+
+test("a blocked worker that hears no signal ends at a timeout", { timeout: PATIENCE }, async (t) => {
+  const runOptions = hasSignalBinding() ? "{ signal: new AbortController().signal }" : "";
+  const { attempts } = await terminateBlocked(t, "deaf", { timeout: 1000 }, runOptions);
+  assert.equal(attempts[0].outcome, "timed_out");
 });

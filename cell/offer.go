@@ -21,6 +21,25 @@ func ParseOffered(field, s string) (Operation, error) {
 	return Operation(s), CheckID(field, name)
 }
 
+// exclusionMark begins an entry that leaves one operation out of the offer's prefixes. It sorts
+// before every character of a name, so exclusions come first in a sorted offer.
+const exclusionMark = "!"
+
+// ParseLeaseEntry is like [ParseOffered], but also accepts an exclusion such as "!mail.bounce". Only
+// a worker's request for jobs may have those.
+func ParseLeaseEntry(field, s string) (Operation, error) {
+	if name, excluded := strings.CutPrefix(s, exclusionMark); excluded {
+		return Operation(s), CheckID(field, name)
+	}
+	return ParseOffered(field, s)
+}
+
+// Exclusion returns the entry of an offer that leaves op out of its prefixes.
+func (op Operation) Exclusion() Operation { return exclusionMark + op }
+
+// IsExclusion reports whether op is an entry that leaves an operation out of an offer's prefixes.
+func (op Operation) IsExclusion() bool { return strings.HasPrefix(string(op), exclusionMark) }
+
 // IsPrefix reports whether op is an entry of an offer that stands for all names with a prefix.
 func (op Operation) IsPrefix() bool { return strings.HasSuffix(string(op), wildcard) }
 
@@ -55,8 +74,19 @@ func MatchOffer[S ~string](offer []S, op S) (entry S, found bool) {
 	return "", false
 }
 
-// Offers reports whether any of an offer's sorted entries covers op.
+// Offers reports whether an offer's sorted entries name op, or have its prefix and do not exclude
+// it.
 func Offers[S ~string](offer []S, op S) bool {
-	_, found := MatchOffer(offer, op)
+	entry, found := MatchOffer(offer, op)
+	return found && (entry == op || !Excludes(offer, op))
+}
+
+// Excludes reports whether an offer's sorted entries have the exclusion of op.
+func Excludes[S ~string](offer []S, op S) bool {
+	if len(offer) == 0 || !Operation(offer[0]).IsExclusion() {
+		return false
+	}
+
+	_, found := slices.BinarySearch(offer, exclusionMark+op)
 	return found
 }

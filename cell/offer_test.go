@@ -44,6 +44,30 @@ func TestMatchOfferFindsTheMostSpecificEntry(t *testing.T) {
 	})
 }
 
+func TestExclusionsApplyToPrefixes(t *testing.T) {
+	offer := []string{"!mail.bounce", "!sms", "mail.*", "sms"}
+	for op, want := range map[string]bool{
+		"mail.bounce": false, "mail.bounced": true, "mail.b": true, "sms": true, "fax": false,
+	} {
+		if got := cell.Offers(offer, op); got != want {
+			t.Errorf("%s is offered: %v, want %v", op, got, want)
+		}
+	}
+}
+
+func TestOnlyALeaseMayHaveExclusions(t *testing.T) {
+	for entry, valid := range map[string]bool{
+		"mail": true, "mail.*": true, "!mail": true, "!": false, "!!mail": false, "!mail.*": false,
+	} {
+		if _, err := cell.ParseLeaseEntry("operations", entry); (err == nil) != valid {
+			t.Errorf("%q: got %v", entry, err)
+		}
+	}
+	if _, err := cell.ParseOffered("operation", "!mail"); err == nil {
+		t.Error("a handler may be registered for an exclusion")
+	}
+}
+
 func TestCheckWorkerName(t *testing.T) {
 	for name, valid := range map[string]bool{
 		"host": true, "celery@host.example": true, "@host": false, "a b": false, "": false,

@@ -34,6 +34,7 @@ func TestLeaseInEveryEncoding(t *testing.T) {
 	}
 	le.LogBytesMax = 8 << 10
 	le.AcceptsProgress, le.TenantSlotsMax = true, 7
+	le.AcceptsBusy, le.Excludable = true, true
 	le.ReportUsageEvery = &cell.Resources{cell.ResourceCalls: 3 * cell.Unit}
 	le.Spec.Links = &engine.Links{Ordering: engine.Ordering{Sequence: "ledger"}}
 	var leases []leader.Leased
@@ -57,7 +58,7 @@ func TestLeaseInEveryEncoding(t *testing.T) {
 			ExecutionTimeout: durationpb.New(time.Hour), LeaseDuration: durationpb.New(le.Duration),
 			Checkpoint: convert.PayloadTo(&p), CheckpointBytesMax: 16 << 10, Sequence: "ledger",
 			AcceptsProgress: true, ReportUsageEvery: map[string]float64{"calls": 3},
-			TenantSlotsMax: 7,
+			TenantSlotsMax: 7, AcceptsBusy: true, Excludable: true,
 		})
 	}
 	leases[0].Spec.Retry.AttemptsMax = cell.AttemptsOnce

@@ -22,6 +22,8 @@ type leaseTable struct {
 	byJob        map[cell.JobID]*lease
 	heap         cell.Heap[*lease, byExpiry]
 	liveLogBytes int // of all running attempts; see holdLog
+
+	proven map[cell.Operation]bool // see noteProven
 }
 
 func (lt *leaseTable) len() int                 { return len(lt.heap) }

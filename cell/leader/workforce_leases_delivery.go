@@ -16,6 +16,7 @@ func (lt *leaseTable) leasedOf(le *lease, j *engine.Job) Leased {
 		Checkpoint: j.Checkpoint(), CanCheckpoint: lt.core.level() >= cell.Level6,
 		AcceptsProgress: lt.core.level() >= cell.Level8,
 		AcceptsBusy:     lt.core.level() >= cell.Level11,
+		Excludable:      lt.excludable(le, j),
 		LogBytesMax:     lt.logBytesMax(),
 
 		ReportUsageEvery: lt.core.sched.Budgets().ReportEvery(j.ID),

@@ -57,6 +57,7 @@ func (oc *outcomes) seal(c *Call, r *Report, o *Outcome) {
 	le.noteProgress(o.Progress, o.Stepped)
 	if o.Kind != engine.OutcomeRelease {
 		oc.probations.noteAlive(le, true)
+		oc.leases.noteProven(le, j)
 	}
 
 	decided := oc.decide(le, j, f, o.Delay)

@@ -145,6 +145,9 @@ func (wf *workforce) extendRunning(r *Report, le *lease, x LeaseRef) {
 	if !handler.Unstarted {
 		wf.probations.noteAlive(le, false)
 	}
+	if !handler.Unstarted && wf.core.draft.now.Sub(le.clock.from) >= provenAfter {
+		wf.leases.noteProven(le, wf.core.state.Job(le.job))
+	}
 
 	wf.outcomes.spendRunning(le, r.Used[x])
 	wf.noteYield(r, le, handler.CanYield)

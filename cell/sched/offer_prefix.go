@@ -15,10 +15,15 @@ import (
 // offer are forgotten. Tenants choose these names, so they must not accumulate.
 const operationsKept = 4 * OperationsMax
 
+// matches reports whether the set has a prefix of an operation, and does not exclude it.
+func (o *offer) matches(name cell.Operation) bool {
+	return cell.Offers(o.prefixes, name) && !cell.Excludes(o.exclusions, name)
+}
+
 // matching returns the offer sets that have a prefix of an operation.
 func (o *offers) matching(name cell.Operation) (matches uint64) {
 	for sets := o.prefixed; sets != 0; sets &= sets - 1 {
-		if cell.Offers(o.sets[first(sets)].prefixes, name) {
+		if o.sets[first(sets)].matches(name) {
 			matches |= 1 << first(sets)
 		}
 	}
@@ -36,7 +41,7 @@ func (o *offers) addMatch(set int, op *operation) {
 func (o *offers) matchKnown(set int) {
 	o.prefixed |= 1 << set
 	for _, name := range slices.Sorted(maps.Keys(o.operations)) {
-		if op := o.operations[name]; op.sets>>set&1 == 0 && cell.Offers(o.sets[set].prefixes, name) {
+		if op := o.operations[name]; op.sets>>set&1 == 0 && o.sets[set].matches(name) {
 			o.addMatch(set, op)
 		}
 	}

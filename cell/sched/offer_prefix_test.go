@@ -72,3 +72,20 @@ func TestOperationsOfAPrefixDoNotAccumulate(t *testing.T) {
 	}
 	d.check()
 }
+
+func TestExclusionLeavesJobsToOtherSets(t *testing.T) {
+	d := newRig(t, nil)
+	d.add(Item{Lane: laneOf("p"), Operation: "mail.early"})
+	partial := d.open("!mail.early", "!mail.late", "mail.*")
+	whole := d.open("mail.*")
+	d.add(Item{Lane: laneOf("p"), Operation: "mail.late"})
+	d.add(Item{Lane: laneOf("p"), Operation: "mail.later"})
+
+	if got := d.grantUpTo(partial, 9); got != "p3" {
+		t.Errorf("the set with exclusions got %q", got)
+	}
+	if got := d.grantUpTo(whole, 9); got != "p1 p2" {
+		t.Errorf("the other set got %q", got)
+	}
+	d.check()
+}

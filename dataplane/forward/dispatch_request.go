@@ -134,7 +134,7 @@ func parseOffer(offer *auction.Offer, req *pb.LeaseRequest, caller cell.Caller) 
 	}
 
 	for i, name := range req.GetOperations() {
-		op, err := cell.ParseOffered("operations", name)
+		op, err := cell.ParseLeaseEntry("operations", name)
 		if err != nil {
 			return err
 		}

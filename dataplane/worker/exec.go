@@ -79,7 +79,7 @@ type ExecConfig struct {
 // start because it is missing, is being replaced or the system lacks resources; its file was
 // replaced during a failed attempt; or it exits with 126 or 127, which programs must not use for
 // their own failures. Those two codes count against a job only if it gets one again on this worker
-// after the program has run other jobs.
+// after the program has run other jobs of the same operation.
 //
 // The program may report resource usage in the file named by FAIRLEAD_USAGE_FILE, one resource per
 // line, such as tokens=812 (see [Use]). Invalid lines are ignored and logged.
@@ -125,9 +125,10 @@ type program struct {
 	argv []string
 	env  []string
 
-	mu       sync.Mutex
-	ran      int64            // attempts that did not exit with 126 or 127
-	suspects map[string]int64 // jobs that did, with the value of ran at that time
+	mu sync.Mutex
+	// ran counts the attempts that did not exit with 126 or 127, for each operation that has had one
+	// that did. suspects has the jobs of those, with their operation's count at that time.
+	ran, suspects map[string]int64
 }
 
 func (p *program) run(ctx context.Context, task *Task) (client.Payload, error) {
@@ -182,7 +183,7 @@ func (p *program) run(ctx context.Context, task *Task) (client.Payload, error) {
 		stoppedBySignal(exit.ProcessState) && drains(ctx) {
 		return client.Payload{}, errStoppedWithWorker
 	}
-	out, err := p.result(task.ID, err, stdout, stderr)
+	out, err := p.result(task, err, stdout, stderr)
 	if err != nil && ctx.Err() == nil && !isOutcomeError(err) && replaced(path, before) {
 		err = fmt.Errorf("the program was replaced while it ran: %w", err)
 		return client.Payload{}, unableMidway(err)
@@ -232,35 +233,41 @@ func drains(ctx context.Context) bool {
 const suspectsMax = 1_000
 
 // missing reports whether an exit code means that the program could not be run. If the program runs
-// for other jobs, a repeated code is attributed to the job.
-func (p *program) missing(job string, code int) bool {
+// for other jobs of the operation, a repeated code is attributed to the job. Other operations prove
+// nothing, because a script may call a different program for each.
+func (p *program) missing(task *Task, code int) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
+	ran, counted := p.ran[task.Operation]
 	if code != ExitNotExecutable && code != ExitNotFound {
-		p.ran++
-		delete(p.suspects, job)
+		if counted {
+			p.ran[task.Operation]++
+		}
+		delete(p.suspects, task.ID)
 		return false
 	}
-	if before, again := p.suspects[job]; again && p.ran > before {
-		delete(p.suspects, job)
+	if before, again := p.suspects[task.ID]; again && ran > before {
+		delete(p.suspects, task.ID)
 		return false
 	}
-	if p.suspects == nil || len(p.suspects) >= suspectsMax {
-		p.suspects = make(map[string]int64)
+
+	if p.suspects == nil || max(len(p.suspects), len(p.ran)) >= suspectsMax {
+		p.ran, p.suspects = map[string]int64{}, map[string]int64{}
 	}
-	p.suspects[job] = p.ran
+	p.ran[task.Operation], p.suspects[task.ID] = ran, ran
 	return true
 }
 
 func (p *program) result(
-	job string, err error, stdout *headBuffer, stderr *tailBuffer,
+	task *Task, err error, stdout *headBuffer, stderr *tailBuffer,
 ) (client.Payload, error) {
 	exit, exited := errors.AsType[*exec.ExitError](err)
 	code := 0
 	if exited {
 		code = exit.ExitCode()
 	}
-	missing := p.missing(job, code)
+	missing := p.missing(task, code)
 	if exited {
 		failure := withStderr(errors.New(exit.String()), stderr)
 		if missing {

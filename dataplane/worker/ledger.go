@@ -122,6 +122,7 @@ type ledger struct {
 	stale   bool               // the offered operations changed since the last Lease
 
 	partialOutages map[string]*outage // by operation, for those that a prefix offers
+	excluded       []string           // those of them that the offer leaves out
 }
 
 func newLedger(capacity int, first *visit) ledger {

@@ -34,6 +34,7 @@ type outage struct {
 
 	cause     outageCause
 	service   endpoint // if the cause is causeService
+	excluded  bool     // the worker has left the operation out of its prefix
 	withdrawn bool     // it covers a whole entry, which the worker stops offering
 }
 
@@ -55,6 +56,9 @@ func (l *ledger) unable(a *attempt, cause outageCause, now time.Time) (o *outage
 	o.failed, o.retry = now, now.Add(delay)
 
 	l.stale = l.stale || o.withdrawn
+	if !o.withdrawn {
+		l.exclude(a, now)
+	}
 	l.queue = slices.DeleteFunc(l.queue, func(q *attempt) bool {
 		return !q.revoked && l.divert(q, now)
 	})
@@ -67,6 +71,7 @@ func (l *ledger) able(a *attempt) (ended *outage) {
 	operation := a.lease.GetOperation()
 	if o := l.partialOutages[operation]; o != nil && a.started.After(o.failed) {
 		delete(l.partialOutages, operation)
+		l.stale = l.stale || slices.Contains(l.excluded, operation)
 		ended = o
 	}
 
@@ -84,8 +89,10 @@ func (l *ledger) offers(
 	operations []string, now time.Time,
 ) (offer []string, trial bool, more time.Time) {
 	if len(l.outages) == 0 {
-		return operations, false, time.Time{}
+		offer, more = l.withExclusions(operations, now)
+		return offer, false, more
 	}
+
 	trial = true
 	for _, op := range operations {
 		switch o := l.outages[op]; {
@@ -99,7 +106,9 @@ func (l *ledger) offers(
 			offer = append(offer, op)
 		}
 	}
-	return offer, trial, more
+
+	offer, until := l.withExclusions(offer, now)
+	return offer, trial, earlier(more, until)
 }
 
 // trying reports whether an attempt is held that will show whether its operation runs here again.
@@ -129,6 +138,8 @@ func (s *session) updateOutageLocked(a *attempt, out *Outcome) func() {
 		wait := time.Until(o.retry)
 		if o.withdrawn {
 			time.AfterFunc(wait, s.offerAgain)
+		} else {
+			time.AfterFunc(wait, func() { s.endExclusion(o) })
 		}
 		if o.tries > 1 {
 			return nil
@@ -188,4 +199,15 @@ func (s *session) offerAgain() {
 	s.ledger.stale, s.ledger.parked = true, false
 	s.mu.Unlock()
 	notify(s.leaseWake)
+}
+
+// endExclusion offers an operation again after a backoff, if its prefix has left it out.
+func (s *session) endExclusion(o *outage) {
+	s.mu.Lock()
+	excluded := o.excluded
+	s.mu.Unlock()
+
+	if excluded {
+		s.offerAgain()
+	}
 }

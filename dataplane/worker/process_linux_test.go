@@ -304,6 +304,25 @@ func TestExecNotFoundCodes(t *testing.T) {
 	}
 }
 
+func TestExecBlamesNoJobForAProgramThatOnlyItsOperationNeeds(t *testing.T) {
+	h, err := Exec(ExecConfig{Shell: `[ $FAIRLEAD_OPERATION = video.probe ] || no-such-program`})
+	if err != nil {
+		t.Fatal(err)
+	}
+	reg := NewRegistry()
+	if err := reg.Add("video.*", h); err != nil {
+		t.Fatal(err)
+	}
+
+	for _, operation := range []string{"video.encode", "video.probe", "video.encode"} {
+		task := execTask(client.Payload{})
+		task.ID, task.Operation = operation, operation
+		if out := Execute(t.Context(), reg, task); out.Verdict == VerdictFailure {
+			t.Errorf("%s: %+v", operation, out)
+		}
+	}
+}
+
 // A service manager also signals the programs, possibly before the worker.
 func TestExecExitsWithItsWorker(t *testing.T) {
 	t.Parallel()

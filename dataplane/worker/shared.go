@@ -2,6 +2,7 @@ package worker
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/fairlead/fairlead/dataplane/client"
@@ -38,7 +39,8 @@ func (l *ledger) refill(p *pipeline, batch []*attempt) int {
 
 	freed := 0
 	for _, a := range batch {
-		if !a.stalled {
+		// The cell would refill the slot of an excluded job with the next one.
+		if !a.stalled && !slices.Contains(l.excluded, a.lease.GetOperation()) {
 			freed++
 		}
 	}

@@ -99,6 +99,9 @@ func workerOperations(v replica.View, tenant cell.TenantID, used []string) (offe
 			continue
 		}
 		for _, op := range w.Operations {
+			if op.IsExclusion() { // it lasts only while that worker is broken
+				continue
+			}
 			all[string(op)] = true
 			if w.ID.Tenant == "" {
 				byPlatform[string(op)] = true

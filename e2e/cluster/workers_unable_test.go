@@ -1,0 +1,85 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/fairlead/fairlead/dataplane/client"
+	"github.com/fairlead/fairlead/dataplane/worker"
+	"github.com/fairlead/fairlead/e2e/harness"
+	"github.com/fairlead/fairlead/e2e/simulated"
+)
+
+func TestBrokenWorkerLeavesJobsToAGoodOne(t *testing.T) {
+	t.Run("shared", func(t *testing.T) {
+		simulated.Run(t, func(t *testing.T) { testBrokenWorker(t, startTwoCells(t)) })
+	})
+	t.Run("one cell", func(t *testing.T) {
+		simulated.Run(t, func(t *testing.T) {
+			testBrokenWorker(t, harness.StartCluster(t, harness.ClusterConfig{
+				Control: 1, Cells: map[string]int{pool: 1}, Tenants: []string{"acme", "globex"},
+			}))
+		})
+	})
+}
+
+func testBrokenWorker(t *testing.T, c *harness.Cluster) {
+	c.MustLead(pool).Host.Delay(time.Millisecond) // also skips the test in real time
+	acme, globex := c.Client("acme"), c.Client("globex")
+
+	var repaired atomic.Bool
+	var sent, rendered atomic.Int32 // by the broken worker
+	defer startMailer(t, c, func(ctx context.Context, task *worker.Task) (client.Payload, error) {
+		switch {
+		case task.Operation == "mail.send":
+			sent.Add(1)
+		case task.Operation == "mail.render" && repaired.Load():
+			rendered.Add(1)
+		default:
+			return client.Payload{}, worker.Unable(errors.New("no such program"))
+		}
+		return client.Payload{}, client.Pause(ctx, time.Second)
+	})()
+	defer startMailer(t, c, func(ctx context.Context, task *worker.Task) (client.Payload, error) {
+		if task.Operation == "mail.rendre" {
+			return client.Payload{}, worker.Unable(errors.New("no such program"))
+		}
+		return client.Payload{}, client.Pause(ctx, 5*time.Second)
+	})()
+
+	// The good worker has eight slots, and may hold one of them for other tenants.
+	render := client.Job{Operation: "mail.render", Retry: client.RetryPolicy{AtMostOnce: true}}
+	began := time.Now()
+	ids := submitRepeated(t, acme, render, 56)
+	awaitSuccesses(t, acme, ids)
+	leases := int32(0)
+	for _, id := range ids {
+		j, _ := acme.Get(t.Context(), id)
+		leases += j.GetAttempt()
+	}
+	t.Logf("the backlog took %v and %d leases", time.Since(began), leases)
+	if took := time.Since(began); took > 42*time.Second || leases > 5*56 {
+		t.Errorf("eight rounds of five seconds took %v and %d leases", took, leases)
+	}
+
+	// The broken worker runs other operations, and a misspelled name changes no offer.
+	submitRepeated(t, acme, render, 200)
+	submitRepeated(t, acme, client.Job{Operation: "mail.rendre"}, 20)
+	awaitSuccesses(t, globex, submitRepeated(t, globex, client.Job{Operation: "mail.send"}, 40))
+	if sent.Load() < 30 {
+		t.Errorf("the broken worker ran %d of 40 jobs of another operation", sent.Load())
+	}
+	if list := c.CLI(nil, "worker", "list", "-o", "json"); strings.Contains(list, "!mail.rendre") {
+		t.Errorf("the workers are:\n%s", list)
+	}
+
+	repaired.Store(true)
+	<-time.After(35 * time.Second)
+	if rendered.Load() < 16 {
+		t.Errorf("the repaired worker has run %d jobs", rendered.Load())
+	}
+}

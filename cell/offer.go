@@ -25,8 +25,8 @@ func ParseOffered(field, s string) (Operation, error) {
 // before every character of a name, so exclusions come first in a sorted offer.
 const exclusionMark = "!"
 
-// ParseLeaseEntry is like [ParseOffered], but also accepts an exclusion such as "!mail.bounce". Only
-// a worker's request for jobs may have those.
+// ParseLeaseEntry is like [ParseOffered], but also accepts an exclusion such as "!mail.bounce".
+// Only a worker's request for jobs may have those.
 func ParseLeaseEntry(field, s string) (Operation, error) {
 	if name, excluded := strings.CutPrefix(s, exclusionMark); excluded {
 		return Operation(s), CheckID(field, name)

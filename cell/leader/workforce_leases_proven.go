@@ -8,8 +8,8 @@ import (
 	"github.com/fairlead/fairlead/cell/engine"
 )
 
-// A worker that cannot run an operation leaves it out of its prefix, so that the jobs stay ready for
-// the other workers. That moves the worker to another offer set, whose headroom must be learned
+// A worker that cannot run an operation leaves it out of its prefix, so that the jobs stay ready
+// for the other workers. That moves the worker to another offer set, whose headroom must be learned
 // again. A tenant must not cause this with a misspelled name, so only an operation that a platform
 // worker has run may be excluded. The workers postpone the jobs of any other.
 
@@ -34,8 +34,8 @@ func (lt *leaseTable) noteProven(le *lease, j *engine.Job) {
 	lt.proven[cell.Operation(strings.Clone(string(j.Spec.Operation)))] = true
 }
 
-// excludable reports whether a lease's worker may exclude the job's operation. A tenant's own worker
-// has no offer set, and must not learn which operations other tenants use.
+// excludable reports whether a lease's worker may exclude the job's operation. A tenant's own
+// worker has no offer set, and must not learn which operations other tenants use.
 func (lt *leaseTable) excludable(le *lease, j *engine.Job) bool {
 	return lt.core.level() >= cell.Level11 && (le.private || lt.proven[j.Spec.Operation])
 }

@@ -31,7 +31,7 @@ func (k *worker) announce(busy bool) {
 	k.w.call(&Call{Poll: p}, func() {})
 }
 
-// A worker whose event loop is blocked behaves like one that drains, except for what it says.
+// A worker whose event loop is blocked differs from a draining one only in its announcement.
 func TestOnlyAnAnnouncedShutdownExcusesADeath(t *testing.T) {
 	for name, tt := range map[string]struct {
 		say     func(*worker)

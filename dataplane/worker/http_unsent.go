@@ -52,7 +52,8 @@ func (p *poster) send(ctx context.Context, task *Task, req *http.Request) (*http
 // reachable implements [endpoint]. It connects as a job's request would, and then hangs up.
 func (p *poster) reachable(ctx context.Context) bool {
 	port := cmp.Or(p.url.Port(), p.url.Scheme) // a scheme is also the name of its default port
-	conn, err := p.transport.NewClientConn(ctx, p.url.Scheme, net.JoinHostPort(p.url.Hostname(), port))
+	address := net.JoinHostPort(p.url.Hostname(), port)
+	conn, err := p.transport.NewClientConn(ctx, p.url.Scheme, address)
 	if err != nil {
 		return false
 	}

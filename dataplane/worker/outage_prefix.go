@@ -53,7 +53,8 @@ func (l *ledger) exclude(a *attempt, now time.Time) bool {
 		return true
 	}
 
-	if !a.lease.GetExcludable() || len(l.excluded) >= min(exclusionsMax, OperationsMax-len(l.entries)) {
+	most := min(exclusionsMax, OperationsMax-len(l.entries))
+	if !a.lease.GetExcludable() || len(l.excluded) >= most {
 		return false
 	}
 	l.excluded, l.stale = append(l.excluded, operation), true

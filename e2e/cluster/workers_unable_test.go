@@ -45,7 +45,7 @@ func testBrokenWorker(t *testing.T, c *harness.Cluster) {
 		return client.Payload{}, client.Pause(ctx, time.Second)
 	})()
 	defer startMailer(t, c, func(ctx context.Context, task *worker.Task) (client.Payload, error) {
-		if task.Operation == "mail.rendre" {
+		if task.Operation == "mail.typo" {
 			return client.Payload{}, worker.Unable(errors.New("no such program"))
 		}
 		return client.Payload{}, client.Pause(ctx, 5*time.Second)
@@ -68,12 +68,12 @@ func testBrokenWorker(t *testing.T, c *harness.Cluster) {
 
 	// The broken worker runs other operations, and a misspelled name changes no offer.
 	submitRepeated(t, acme, render, 200)
-	submitRepeated(t, acme, client.Job{Operation: "mail.rendre"}, 20)
+	submitRepeated(t, acme, client.Job{Operation: "mail.typo"}, 20)
 	awaitSuccesses(t, globex, submitRepeated(t, globex, client.Job{Operation: "mail.send"}, 40))
 	if sent.Load() < 30 {
 		t.Errorf("the broken worker ran %d of 40 jobs of another operation", sent.Load())
 	}
-	if list := c.CLI(nil, "worker", "list", "-o", "json"); strings.Contains(list, "!mail.rendre") {
+	if list := c.CLI(nil, "worker", "list", "-o", "json"); strings.Contains(list, "!mail.typo") {
 		t.Errorf("the workers are:\n%s", list)
 	}
 

@@ -55,7 +55,7 @@ func ignoredCancellationHasNoOutcomeUntilItEnds(r *rig) {
 		return strings.Contains(w.Output(), stuckAfterCancellation)
 	})
 	extensions.Store(0)
-	harness.Eventually(r, patience, "another extension", func() bool { return extensions.Load() > 0 })
+	harness.Eventually(r, patience, "an extension", func() bool { return extensions.Load() > 0 })
 	equal(r, "outcomes while the handler runs", outcomes.Load(), 0)
 
 	open()

@@ -154,7 +154,7 @@ test("SIGTERM ends a worker whose event loop is blocked", { timeout: PATIENCE },
   assert.equal(attempts.at(-1).outcome, "released");
 });
 
-test("a blocked worker that hears no signal ends at a timeout", { timeout: PATIENCE }, async (t) => {
+test("without signals, a timeout ends a blocked worker", { timeout: PATIENCE }, async (t) => {
   const runOptions = hasSignalBinding() ? "{ signal: new AbortController().signal }" : "";
   const { attempts } = await terminateBlocked(t, "deaf", { timeout: 1000 }, runOptions);
   assert.equal(attempts[0].outcome, "timed_out");

@@ -257,7 +257,7 @@ class Session:
     async def _poll(self) -> None:
         if not self._ledger.accepting:
             with suppress(FairleadError):  # those jobs then wait until their leases expire
-                request = {**self._lease_request(1), "wait": "0.001s"}
+                request: Message = {**self._lease_request(1), "wait": "0.001s"}
                 if self._ledger.announces_drain:
                     request["leaving"], self._leased_at = True, monotonic()
                 self._receive(await self._post_lease(request, HURRIED_GRACE))

@@ -1,6 +1,7 @@
 """Each pool, and the forks of the prefork pool."""
 
 import importlib.util
+import json
 import sys
 
 from case import Case
@@ -31,6 +32,24 @@ class Pools(Case):
         for name, result in zip(names, held):
             self.assertEqual(self.finished_job(result, name).state, "succeeded")
             self.assertEqual(len(shop.runs(name)), 1)
+
+    def test_a_kill_during_a_warm_shutdown_is_excused(self):
+        worker = self.worker("killed", "-c", "2", FAIRLEAD_WORKER_LEASE="10s")
+        held = self.shop.hold_late.apply_async(["killed"], queue="killed")
+        eventually(lambda: self.shop.runs("killed"))
+
+        def slots():
+            workers = json.loads(self.rig.operate("worker", "list", "-o", "json"))["items"]
+            return [int(w["slots"]) for w in workers if "killed@rig" in w.values()]
+
+        # A cell that has heard of the shutdown counts only the busy slot.
+        worker.process.terminate()
+        eventually(lambda: slots() == [1])
+        worker.kill()
+
+        job = self.client.for_tenant("system").job(self.jobs(held)[0].id)
+        eventually(lambda: job.info().attempts[0].outcome == "lost")
+        self.assertEqual(job.info().attempts[0].error, "worker lost during its shutdown")
 
     def test_prefork(self):
         self.check("prefork")

@@ -57,7 +57,7 @@ class Floating:
         elif visit.shared:
             leaving = not self._ledger.accepting
             request.update(shared=True, labels=self._request["labels"], leaving=leaving)
-            if leaving and not self._ledger.draining and self._ledger.accepts_busy:
+            if leaving and not self._ledger.shutting_down and self._ledger.accepts_busy:
                 request["busy"] = True
         self._last_lease = request
         return await self._send(visit, request, timeout)

@@ -48,6 +48,8 @@ class Ledger:
         """When each lease expires. It is held until the server has taken its outcome."""
         self.ended: deque[tuple[Task[Any], str]] = deque()
         self.draining = False
+        self.stopping = False
+        """A host such as Celery is shutting down, and drains once the running jobs have ended."""
         self.retiring = False
         """The process has started its last job, and drains when the running ones have ended."""
         self.blocked = False
@@ -75,13 +77,17 @@ class Ledger:
         self._starved = False  # the last Report brought no job
 
     @property
+    def shutting_down(self) -> bool:
+        return self.draining or self.stopping
+
+    @property
     def accepting(self) -> bool:
-        return not (self.draining or self.retiring or self.blocked or self.held_up)
+        return not (self.shutting_down or self.retiring or self.blocked or self.held_up)
 
     @property
     def announces_drain(self) -> bool:
         """Whether the cell must hear of the drain, so that a kill does not make jobs suspects."""
-        return self.draining and self.active() > 0
+        return self.shutting_down and self.active() > 0
 
     @property
     def degraded(self) -> bool:

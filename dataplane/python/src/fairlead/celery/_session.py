@@ -6,6 +6,8 @@ import asyncio
 from collections.abc import Callable
 from typing import Any, Protocol
 
+from celery.worker import state
+
 from .._clock import monotonic
 from .._outcome import RELEASE
 from .._runner import Registry, Runner
@@ -138,4 +140,12 @@ class PoolSession(Session):
         self._lingering = self._lingering or self.loop.call_later(delay, self._advance, True)
 
     def _watch_handlers(self) -> None:
-        """No handler runs in this process's threads, so none can be stuck."""
+        """No handler runs in this process's threads, so none can be stuck.
+
+        Celery's signal handlers set these exit codes, even while a task occupies the main thread.
+        """
+        codes = state.should_stop, state.should_terminate
+        was_stopping = self._ledger.stopping
+        self._ledger.stopping = any(code is not None and code is not False for code in codes)
+        if self._ledger.stopping and not was_stopping:
+            self._stop_leasing()

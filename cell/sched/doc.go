@@ -33,6 +33,7 @@
 //   - Workers and leases: offer.go, workerpool.go, shuffleshard.go and lease.go.
 //   - Classes: bulkhead.go, nominal.go, lending.go, preempt.go and overflow.go.
 //   - Headroom: headroom*.go, rank.go, runtime.go, prefetch.go, presence.go and backlog.go.
+//   - Stalled operations: stall*.go.
 //   - Yielding at checkpoints: yield.go and yield_plan.go.
 //   - Budgets: budget*.go. The rules are in budget_dispatch.go. Budgets that are not shared are in
 //     gate*.go. Cells that charge for a resource use turncost.go.
@@ -70,9 +71,14 @@
 // # Headroom
 //
 // Large tenants leave the floor to the others, and backlogs leave some slots free for bursts.
-// Package headroom has the rule, and headroom.go applies it. Each offer set has up to five
-// rotations: one for each rank (see rank.go), and one for the lanes that go ahead of floods.
-// All but the main one are opened when they are first needed, and are filled incrementally.
+// Package headroom has the rule, and headroom.go applies it. Each offer set has up to six
+// rotations: one for each rank (see rank.go and stall.go), and one for the lanes that go ahead of
+// floods. All but the main one are opened when they are first needed, and are filled incrementally.
+//
+// # Stalled operations
+//
+// An operation that hangs or floods for many tenants leaves the slots that the other operations
+// normally use. Package stall has the rule, and stall.go applies it.
 //
 // # Budgets
 //

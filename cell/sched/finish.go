@@ -52,7 +52,7 @@ func (s *Scheduler) Finish(a Attempt) Receipt {
 	// A tenant's own worker says nothing about how its jobs run on shared ones.
 	if a.Completed && !le.private {
 		s.Observe(le.job.owner.node.ID(), le.job.operation.name, a.Cost)
-		s.Ran(a.Job, a.Ran)
+		s.learnRun(le, a.Ran, a.Succeeded)
 	}
 	return Receipt{Units: units, Learned: learned}
 }

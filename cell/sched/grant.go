@@ -23,6 +23,10 @@ func (s *Scheduler) grant(j *job, ask Ask, pick tree.Pick[*tenant], turns drr.Se
 		rank, ofFlood = headroom.Burst, false
 	}
 
+	if j.group.queue.rank == rankLimited {
+		rank = headroom.Bulk
+	}
+
 	s.noteTurn(j, drr.SetID(ask.Offer))
 	le := s.start(j)
 	le.laneRank, le.ofFlood, le.reserved, le.passed = rank, ofFlood, reserved, passed
@@ -47,6 +51,7 @@ func (s *Scheduler) grant(j *job, ask Ask, pick tree.Pick[*tenant], turns drr.Se
 	}
 
 	s.countLease(le)
+	s.watchLease(le, ask.Prefetch)
 	limit := s.beginLimit(le, ask)
 	s.blockFullKeys(&le.keys)
 	return Grant{

@@ -16,8 +16,8 @@ const headsScanned = 64
 // have a top. A search visits only the queues that precede its result and that it cannot use.
 type headIndex struct {
 	// These have one heap for each rank.
-	byHead  [headroom.Bulk + 1]cell.Heap[*headEntry, entryOrder]
-	bySlots [headroom.Bulk + 1]cell.Heap[*headEntry, entrySlotsOrder]
+	byHead  [rankLimited + 1]cell.Heap[*headEntry, entryOrder]
+	bySlots [rankLimited + 1]cell.Heap[*headEntry, entrySlotsOrder]
 
 	byDeadline cell.Heap[*headEntry, entryDeadlineOrder]
 	byPriority cell.Heap[*headEntry, entryPriorityOrder]

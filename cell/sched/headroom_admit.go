@@ -14,11 +14,11 @@ func (s *Scheduler) admitted(class int, set drr.SetID) headroom.Rank {
 	admits, staffed := headroom.Short, false
 	for i := range o.pools {
 		if c := &o.pools[i]; c.slots > 0 && c.takes(class) {
-			admits, staffed = max(admits, c.admits()), true
+			admits, staffed = max(admits, s.receives(c)), true
 		}
 	}
 	if !staffed {
-		return headroom.Bulk
+		return rankLimited
 	}
 	return admits
 }
@@ -29,7 +29,7 @@ func (s *Scheduler) anyFor(c cell.Class, set drr.SetID) bool {
 		return false
 	}
 	l := s.admitted(c.Index(), set)
-	if l == headroom.Bulk || s.turns.Waiting(c, rotation(set, l)) > 0 {
+	if l == rankLimited || s.turns.Waiting(c, rotation(set, l)) > 0 {
 		return true
 	}
 	_, ok := s.entitled(c, set)
@@ -65,7 +65,7 @@ func (s *Scheduler) refusesHeldSlot(j *job, set drr.SetID) bool {
 // offer set's workers that accept these classes.
 func (s *Scheduler) Keeps(id cell.JobID, offer OfferID, classes [2]bool) bool {
 	j, c := s.job(id), s.workerPoolOf(offer, classes)
-	if j == nil || j.group == nil || c == nil || j.group.queue.rank <= c.admits() {
+	if j == nil || j.group == nil || c == nil || j.group.queue.rank <= s.receives(c) {
 		return false
 	}
 	return s.refusesHeldSlot(j, drr.SetID(offer))
@@ -91,7 +91,7 @@ func (s *Scheduler) crowded(ask Ask) (cell.Class, headroom.Rank, bool) {
 		for rank, kept := range c.kept {
 			own, others := c.upToRank[i][rank], c.upToRank[1-i][rank]
 			if s.displaced(class, set, headroom.Rank(rank), min(own, kept)) {
-				return class, headroom.Bulk, true
+				return class, rankLimited, true
 			}
 			if headroom.Rank(rank) > headroom.Short && c.admits() == headroom.Bulk {
 				continue // the free slot is not one of those kept for small tenants

@@ -36,10 +36,10 @@ func (s *Scheduler) updateLarge(t *tenant) {
 	t.large = large
 	s.headroom.stale = true
 	if !large {
-		s.moveLoads(t, 1)
+		t.loads.move(s.now, s.headroomSettings(), 1)
 		return
 	}
-	s.moveLoads(t, -1)
+	t.loads.move(s.now, s.headroomSettings(), -1)
 	s.markLarge(t.holder)
 }
 
@@ -53,6 +53,7 @@ func (s *Scheduler) markLarge(h *holder) {
 		s.countInPool(le, -1)
 		le.large = true
 		s.countInPool(le, 1)
+		s.dismissLarge(le)
 	}
 	clear(h.small)
 	h.small = h.small[:0]
@@ -82,57 +83,20 @@ func (s *Scheduler) keptFor(l *lane) (kept int64) {
 	return kept
 }
 
-// tenantLoadsMax limits the sums in which a tenant's part is remembered. A forgotten part stays in
-// its sum and decays there.
-const tenantLoadsMax = 4
-
-// tenantLoad is a tenant's part of the load of some workers, or of a budget. The sum leaves it out
-// while the tenant is large, or the tenant would be held back for its own sake.
-type tenantLoad struct {
-	sum  *headroom.Load
-	own  headroom.Load
-	next *tenantLoad
-}
-
-// addLoad records a tenant's finished job in a sum.
+// addLoad records a tenant's finished job in a sum. The sum leaves out the tenant's part while it is
+// large, or the tenant would be held back for its own sake.
 func (s *Scheduler) addLoad(sum *headroom.Load, t *tenant, slots int64, ran time.Duration) {
 	settings := s.headroomSettings()
-	t.partOf(sum).Finish(s.now, settings, slots, ran)
+	t.loads.of(sum).Finish(s.now, settings, slots, ran)
 	if !t.large {
 		sum.Finish(s.now, settings, slots, ran)
-	}
-}
-
-// partOf returns the tenant's part of a sum, and moves it to the front of the list.
-func (t *tenant) partOf(sum *headroom.Load) *headroom.Load {
-	link := &t.loads
-	for n := 1; *link != nil && (*link).sum != sum && n < tenantLoadsMax; n++ {
-		link = &(*link).next
-	}
-
-	part := *link
-	if part == nil {
-		part = &tenantLoad{}
-	}
-	*link = part.next
-	if part.sum != sum {
-		*part = tenantLoad{sum: sum}
-	}
-	part.next, t.loads = t.loads, part
-	return &part.own
-}
-
-// moveLoads adds a tenant's parts to their sums, or subtracts them if times is -1.
-func (s *Scheduler) moveLoads(t *tenant, times float64) {
-	for part := t.loads; part != nil; part = part.next {
-		part.sum.Add(s.now, s.headroomSettings(), part.own, times)
 	}
 }
 
 // loadBeside returns a sum without a tenant's part.
 func (s *Scheduler) loadBeside(sum *headroom.Load, t *tenant) headroom.Load {
 	load := *sum
-	for part := t.loads; part != nil && !t.large; part = part.next {
+	for part := t.loads.first; part != nil && !t.large; part = part.next {
 		if part.sum == sum {
 			load.Add(s.now, s.headroomSettings(), part.own, -1)
 		}

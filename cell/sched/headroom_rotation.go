@@ -12,7 +12,7 @@ import (
 
 // rotation returns the ID of the rotation for an offer set's jobs of rank up to l.
 func rotation(set drr.SetID, l headroom.Rank) drr.SetID {
-	if l == headroom.Bulk {
+	if l == rankLimited {
 		return set
 	}
 	return set + OffersMax*drr.SetID(l+1)
@@ -30,7 +30,7 @@ func (s *Scheduler) openRank(set drr.SetID, l headroom.Rank) {
 }
 
 // aheadRotation returns the ID of the rotation for an offer set's lanes that go ahead of floods.
-func aheadRotation(set drr.SetID) drr.SetID { return set + OffersMax*drr.SetID(heldRanks+1) }
+func aheadRotation(set drr.SetID) drr.SetID { return set + OffersMax*drr.SetID(rankLimited+1) }
 
 // turnAhead picks a lane that goes ahead of the offer set's floods, and its job of rank up to
 // admits. The job is nil if there is none.
@@ -93,13 +93,17 @@ func (s *Scheduler) fillRotations() {
 	}
 }
 
+// goesAhead reports whether a lane belongs in the rotations that go ahead of floods. Limited jobs
+// do not, and would block the lanes behind them there.
+func (l *lane) goesAhead() bool { return l.access.Ahead && l.ready > l.limited }
+
 // refresh keeps a lane in an offer set's rank rotations exactly while it has a runnable job of
 // such a rank.
 func (s *Scheduler) refresh(l *lane, set drr.SetID) {
 	o := s.offers.sets[set]
 	switch {
 	case !o.ahead:
-	case l.access.Ahead && l.active>>set&1 == 1:
+	case l.goesAhead() && l.active>>set&1 == 1:
 		s.turns.Activate(l.node(), aheadRotation(set))
 	default:
 		s.turns.Deactivate(l.node(), aheadRotation(set))

@@ -65,6 +65,12 @@ type queue struct {
 	deadlines  container.Heap[*job, deadlineOrder]
 	outranked  bool // see checkPriority
 	followsKey bool // see checkKeyOrder
+	// followsLimited is set with followsKey if the earlier job waits for the bulkhead.
+	followsLimited bool
+
+	// These are its parts of operationStall.waiting and of lane.limited; see countStalled.
+	floodPart int64
+	limited   int
 
 	pace pace
 	// shared is its lane's accumulator, or nil if waits are not measured. own is a child of shared,
@@ -243,6 +249,7 @@ func (s *Scheduler) setTop(q *queue, top *keyGroup) {
 		}
 	}
 	q.top = top
+	s.countStalled(q)
 	q.reindex()
 	switch {
 	case top == nil && q.aside():

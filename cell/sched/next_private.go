@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/cell/sched/headroom"
 )
 
 // NextPrivate leases a tenant's next job to that tenant's own worker. The job occupies no shared
@@ -50,7 +49,7 @@ func (s *Scheduler) NextPrivate(
 // bestNamed returns the lane's first runnable job among operations that need not form an offer set.
 func (s *Scheduler) bestNamed(l *lane, operations []cell.Operation) *job {
 	if len(l.queues) > headsScanned && !fewNames(operations) {
-		return l.index.best(headroom.Bulk, func(q *queue) bool { return q.operation.among(operations) })
+		return l.index.best(rankLimited, func(q *queue) bool { return q.operation.among(operations) })
 	}
 	var best *job
 	for q := range s.namedQueues(l, operations) {

@@ -89,7 +89,7 @@ func (s *Scheduler) sidelinedSets(class int) uint64 {
 // nextSidelined grants a sidelined job to a worker that has no other job. It never uses a slot kept
 // for short jobs, and never prefetches, which could delay other jobs.
 func (s *Scheduler) nextSidelined(ask Ask, admits headroom.Rank) (Grant, bool) {
-	if len(s.overflow.lanes) == 0 || ask.Prefetch || admits < headroom.Bulk || s.lastSlot(ask) {
+	if len(s.overflow.lanes) == 0 || ask.Prefetch || admits < rankLimited || s.lastSlot(ask) {
 		return Grant{}, false
 	}
 	set := drr.SetID(ask.Offer)

@@ -156,7 +156,7 @@ func (s *Scheduler) substitute(q *queue, tries *int) (best *job) {
 // passesKeyByRank reports whether a held slot for jobs up to some rank would let a queue's next job
 // pass an earlier one of its key.
 func (s *Scheduler) passesKeyByRank(q *queue, rank headroom.Rank) bool {
-	if q.top == nil || q.top.keys[0] == nil || rank == headroom.Bulk || len(q.lane.queues) == 1 {
+	if q.top == nil || q.top.keys[0] == nil || rank == rankLimited || len(q.lane.queues) == 1 {
 		return false
 	}
 	p := s.precedenceOf(q.top.head())
@@ -166,17 +166,20 @@ func (s *Scheduler) passesKeyByRank(q *queue, rank headroom.Rank) bool {
 }
 
 // checkKeyOrder gives a queue its lane's ordinary rank while a lower one would let its next job
-// pass an earlier one of its key, unless another of its jobs can use the held slot.
+// pass an earlier one of its key, unless another of its jobs can use the held slot. Behind a limited
+// job, it waits for the same bulkhead.
 func (s *Scheduler) checkKeyOrder(q *queue) {
 	was := q.followsKey
 	if !was && (q.top == nil || q.top.keys[0] == nil) {
 		return
 	}
 
-	q.followsKey = false
+	wasLimited := q.followsLimited
+	q.followsKey, q.followsLimited = false, false
 	tries := groupsTried
 	q.followsKey = s.passesKeyByRank(q, s.classifyQueue(q)) && s.substitute(q, &tries) == nil
-	if q.followsKey != was {
+	q.followsLimited = q.followsKey && s.passesKeyByRank(q, headroom.Bulk)
+	if q.followsKey != was || q.followsLimited != wasLimited {
 		s.setRank(q, s.classifyQueue(q))
 	}
 }

@@ -103,6 +103,9 @@ func (s *Scheduler) classifyQueue(q *queue) headroom.Rank {
 	if q.lane.overflow || !s.headroomEnabled() {
 		return headroom.Short // the rank is unused in this case
 	}
+	if q.isLimited() {
+		return rankLimited
+	}
 	return q.lane.access.RankOf(s.describeQueue(q))
 }
 
@@ -137,6 +140,7 @@ func (s *Scheduler) catchUp() {
 		for op.unclassified = min(op.unclassified, len(op.queues)); op.unclassified > 0 && *n > 0; *n-- {
 			op.unclassified--
 			q := op.queues[op.unclassified]
+			s.countStalled(q)
 			s.classifyTenant(q.lane.owner)
 			s.setRank(q, s.classifyQueue(q))
 		}

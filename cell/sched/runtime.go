@@ -70,13 +70,16 @@ func (s *Scheduler) expectShort(t *tenant, op *operation) bool {
 	return known && s.isShort(ran)
 }
 
-// Ran records the run time of a leased job's attempt. Call it before Drop. It does nothing if the
-// job is not leased or the lease is private.
-func (s *Scheduler) Ran(id cell.JobID, ran time.Duration) {
-	le := s.leaseOf(id)
+// Ran records the run time of a leased job's successful attempt. Call it before Drop. It does
+// nothing if the job is not leased or the lease is private.
+func (s *Scheduler) Ran(id cell.JobID, ran time.Duration) { s.learnRun(s.leaseOf(id), ran, true) }
+
+// learnRun records an attempt whose handler has returned. le may be nil.
+func (s *Scheduler) learnRun(le *lease, ran time.Duration, succeeded bool) {
 	if le == nil || !le.measured {
 		return
 	}
+	s.learnOperation(le, ran, succeeded)
 
 	t, name := le.job.owner, le.job.operation.name
 	s.learn(t, name, t.estimate(name))

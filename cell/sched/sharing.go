@@ -25,6 +25,7 @@ type sharedState struct {
 	parts        []sharing.Part // see [Sharing.DivideWeights]
 
 	organizations []sharing.Organization
+	stalls        []sharing.Stall
 }
 
 // sharedPool is the part of an offer set that only shared workers have. They all accept the same
@@ -144,6 +145,7 @@ func (x Sharing) Observe(e *sharing.Elsewhere) {
 	for _, d := range s.headroom.demands {
 		d.fleet = sharing.Need{}
 	}
+	s.importStalls(e.Stalls)
 	if !e.HasTenants {
 		x.DivideWeights(nil)
 		return
@@ -227,7 +229,8 @@ func (s *Scheduler) adoptNeed(n *sharing.Need) {
 	d := s.demand(who)
 	d.fleet = sharing.Need{
 		Pools: n.Pools, Load: d.fleet.Load + n.Load, Short: d.fleet.Short || n.Short,
-		Inflow: max(d.fleet.Inflow, n.Inflow), Slots: max(d.fleet.Slots, n.Slots),
+		Healthy: d.fleet.Healthy + n.Healthy,
+		Inflow:  max(d.fleet.Inflow, n.Inflow), Slots: max(d.fleet.Slots, n.Slots),
 		Free: max(d.fleet.Free, n.Free), FormerSlots: max(d.fleet.FormerSlots, n.FormerSlots),
 	}
 	d.need.SetInflow(d.fleet.Inflow)

@@ -82,7 +82,7 @@ func (b *bidder) addLane(l *lane) {
 		} else {
 			leases += l.owner.countOf(q.operation.name).leases
 		}
-		if q.offers() {
+		if q.offers() && (q.rank < rankLimited || s.admitted(b.class.Index(), b.set) == rankLimited) {
 			left -= b.addQueue(bid, q, min(left, int64(q.size)), jobsMax)
 		}
 	}
@@ -128,7 +128,7 @@ func (b *bidder) addQueue(bid *sharing.Bid, q *queue, jobs, jobsMax int64) int64
 		bid.Jobs[q.lane.rankOfRest()] += max(0, jobs-1)
 		bid.Jobs[q.rank] += min(1, jobs)
 	} else {
-		bid.Jobs[q.rank] += jobs
+		bid.Jobs[min(q.rank, headroom.Bulk)] += jobs
 	}
 
 	bid.Short, bid.Instant = bid.Short && short, bid.Instant && instant
@@ -168,7 +168,7 @@ func (b *bidder) addOwed() {
 // waitlist and those in the overflow queue.
 func (b *bidder) addUnseen() {
 	s, class := b.s, b.class.Index()
-	admitted := s.admitted(class, b.set)
+	admitted := min(s.admitted(class, b.set), headroom.Bulk)
 	found := slices.ContainsFunc(b.bids[:], func(bid sharing.Bid) bool {
 		return slices.Max(bid.Jobs[:admitted+1]) > 0
 	})

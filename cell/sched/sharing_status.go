@@ -21,6 +21,7 @@ func (x Sharing) Status() *sharing.Status {
 		StartWithin:   min(s.startWithin(), s.headroomSettings().StartWithin),
 		KeepFor:       s.cfg.KeepFor,
 		Organizations: s.largestOrganizations(),
+		Stalls:        s.exportStalls(),
 	}
 
 	for set, pool := range s.sharedPools {
@@ -32,6 +33,7 @@ func (x Sharing) Status() *sharing.Status {
 			Pool: pool.id, Slots: c.slots - pool.extra, Leases: pool.leases(),
 			Busy: pool.listed(c.occupied.busy), Large: pool.listedLarge(),
 			Long: pool.listed(c.occupied.long), Backlogs: s.headroom.waiting[set],
+			Stalled: min(pool.listed(c.occupied.busy), c.occupied.stalled),
 		})
 		for i, class := range cell.Classes() {
 			if c.takes(i) && s.offers.opening>>set&1 == 0 {
@@ -79,7 +81,7 @@ func (p *sharedPool) leases() [2]int64 {
 func (s *Scheduler) exportDemand(d *demand) sharing.Demand {
 	lasts := s.holdTime(d.slots)
 	out := sharing.Demand{
-		Limits: d.Limits, Load: max(d.mean, s.inheritedLoad(d)),
+		Limits: d.Limits, Load: max(d.mean, s.inheritedLoad(d)), Healthy: d.healthyMean,
 		Short:  d.shortAt != 0 && s.now < d.shortAt.Add(lasts),
 		Recent: d.last() != 0 && s.now < d.last().Add(lasts),
 		Tally:  d.need.Tally(), Need: d.fleet.Slots,
@@ -117,6 +119,7 @@ func mergeDemand(list []sharing.Demand, d sharing.Demand) []sharing.Demand {
 
 	sum := &list[at]
 	sum.Load += d.Load
+	sum.Healthy += d.Healthy
 	sum.FloodReleases += d.FloodReleases
 	sum.Limits = sum.Limits.Tighten(d.Limits)
 	sum.Tally = sum.Tally.Plus(d.Tally)

@@ -16,5 +16,5 @@ func (qy Query) ShortOfFloor(offer OfferID, classes [2]bool, w Worker) bool {
 // isLongBulk reports whether a waiting job belongs to a flood, and would keep its slot for long.
 func (s *Scheduler) isLongBulk(j *job) bool {
 	q := j.group.queue
-	return q.rank == headroom.Bulk && !s.expectShort(j.owner, q.operation)
+	return q.rank >= headroom.Bulk && !s.expectShort(j.owner, q.operation)
 }

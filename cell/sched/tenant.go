@@ -22,7 +22,7 @@ type tenant struct {
 	held      int32           // leases, the tenant's own workers' included
 	large     bool            // see updateLarge
 	loans     headroom.Loans
-	loads     *tenantLoad
+	loads     loadParts
 	holder    *holder // nil while it has no lease
 }
 

@@ -3,7 +3,6 @@ package sched
 import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/sched/drr"
-	"github.com/fairlead/fairlead/cell/sched/headroom"
 )
 
 // workBudget counts the steps left at the current instant for work that grows with the number of
@@ -79,7 +78,7 @@ func (s *Scheduler) refileQueues(op *operation) bool {
 
 // takeOver assigns a set ID to its new offer set, once every queue has left the old one.
 func (s *Scheduler) takeOver(set drr.SetID) {
-	for l := range headroom.Bulk + 1 {
+	for l := range rankLimited + 1 {
 		s.turns.CloseSet(rotation(set, l))
 	}
 	s.turns.CloseSet(aheadRotation(set))

@@ -109,8 +109,9 @@ func (ys *Yields) handedOver(c cell.Class, set drr.SetID) (tree.Pick[*tenant], *
 		}
 		l := t.lanes[c.Index()]
 		if l != nil && l.active>>set&1 == 1 && s.runnableIn(l, h.ofLarge) > 0 {
-			j := s.nextOf(l, set, headroom.Bulk)
-			return tree.Pick[*tenant]{Lane: s.nodeOf(j), Tier: tree.TierShared}, j
+			if j := s.nextOf(l, set, headroom.Bulk); j != nil {
+				return tree.Pick[*tenant]{Lane: s.nodeOf(j), Tier: tree.TierShared}, j
+			}
 		}
 	}
 	return tree.Pick[*tenant]{}, nil

@@ -20,7 +20,9 @@ type Use struct {
 	// Busy and Large are those of [headroom.Use]. Long is the part of Busy whose jobs are not
 	// short.
 	Busy, Large, Long int64
-	Backlogs          headroom.Backlogs
+	// Stalled is the part of Busy that stalled operations hold.
+	Stalled  int64
+	Backlogs headroom.Backlogs
 	// Keep is set only in an [Elsewhere]. Up to this many leases of each class, the cell may refill
 	// the slots that reports free.
 	Keep [2]int64
@@ -36,6 +38,7 @@ func (u Use) Plus(other Use) Use {
 	u.Long += other.Long
 	u.Busy += other.Busy
 	u.Large += other.Large
+	u.Stalled += other.Stalled
 	u.Backlogs = u.Backlogs.Plus(other.Backlogs)
 	return u
 }
@@ -47,6 +50,7 @@ func (u Use) Minus(other Use) Use {
 	u.Long -= other.Long
 	u.Busy -= other.Busy
 	u.Large -= other.Large
+	u.Stalled -= other.Stalled
 	u.Backlogs = u.Backlogs.Minus(other.Backlogs)
 	return u
 }
@@ -61,6 +65,19 @@ type Elsewhere struct {
 	Needs []Need
 	// Organizations covers those that the cell's status names.
 	Organizations []Organization
+	// Stalls lists those of the other cells' statuses, sorted by operation.
+	Stalls []Stall
+}
+
+// StallsMax limits the stalls in a [Status]. Every cell finds further ones from its own jobs.
+const StallsMax = 16
+
+// Stall names an operation that must leave slots to the others. If each cell had to find that out,
+// the operation would first take a few slots in every one of them.
+type Stall struct {
+	Operation cell.Operation
+	// Hangs is set if its jobs have stopped finishing. Otherwise it floods the pool.
+	Hangs bool
 }
 
 // OrganizationsMax limits the organizations in a [Status] to those that hold the most slots. The
@@ -92,6 +109,8 @@ type Need struct {
 	Pools []PoolID // sorted
 	// Load is the sum of the other cells' [Demand.Load].
 	Load float64
+	// Healthy is the sum of the other cells' [Demand.Healthy].
+	Healthy float64
 	// Short is set if any cell has lately had short jobs.
 	Short bool
 	// Inflow, Slots and Free are those of a [headroom.Need]. It covers all cells, because the peak

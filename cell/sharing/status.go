@@ -32,6 +32,7 @@ type Status struct {
 	Rejected []PoolID
 
 	Organizations []Organization
+	Stalls        []Stall
 }
 
 // Priority orders the bids of one class, as a scheduler orders its tenants.
@@ -80,7 +81,9 @@ type Demand struct {
 	Limits headroom.Limits
 	// Load is the mean number of slots that the cell's small tenants keep busy.
 	Load float64
-	// Recent is set if they have lately run jobs, and Short if any of those were short.
+	// Healthy is the same for all tenants' everyday jobs, apart from those of stalled operations.
+	Healthy float64
+	// Recent is set if small tenants have lately run jobs, and Short if any of those were short.
 	Recent, Short bool
 
 	// Tally and FloodReleases count this leader's events, from which a gateway learns a [Need].
@@ -125,7 +128,8 @@ func (s *Status) Urgent(old *Status) bool {
 	// itself.
 	needsTurns := slices.ContainsFunc(s.Bids, func(b Bid) bool { return !b.Instant })
 	sameLong := func(a, b Use) bool {
-		return a.Pool == b.Pool && a.Long == b.Long && (!needsTurns || a.Taken() == b.Taken())
+		return a.Pool == b.Pool && a.Long == b.Long && a.Stalled == b.Stalled &&
+			(!needsTurns || a.Taken() == b.Taken())
 	}
 	sameLimit := func(a, b Demand) bool { return a.Limits == b.Limits }
 
@@ -139,7 +143,8 @@ func (s *Status) Urgent(old *Status) bool {
 func (s *Status) ConcernsAll(old *Status) bool {
 	samePool := func(a, b Use) bool { return a.Pool == b.Pool }
 	return s.ReservedIdle != old.ReservedIdle || !slices.Equal(s.Summons, old.Summons) ||
-		!slices.Equal(s.Rejected, old.Rejected) || !slices.EqualFunc(s.Uses, old.Uses, samePool)
+		!slices.Equal(s.Rejected, old.Rejected) || !slices.EqualFunc(s.Uses, old.Uses, samePool) ||
+		!slices.Equal(s.Stalls, old.Stalls)
 }
 
 // HasLargeTenants reports whether large tenants hold any slots.

@@ -113,7 +113,7 @@ type need struct {
 	cells int
 	// recent counts the cells with recent jobs, and short those with short ones.
 	recent, short int
-	load          float64
+	load, healthy float64
 	memories      []memory
 
 	learned headroom.Need
@@ -166,6 +166,7 @@ func (b *Board) replaceDemands(now cell.Instant, old, status *sharing.Status) {
 func (n *need) count(d *sharing.Demand, by int) {
 	n.cells += by
 	n.load += float64(by) * d.Load
+	n.healthy += float64(by) * d.Healthy
 	if d.Recent {
 		n.recent += by
 	}
@@ -189,6 +190,7 @@ func (b *Board) Elsewhere(now cell.Instant, id cell.ID) *sharing.Elsewhere {
 	}
 
 	e := &sharing.Elsewhere{HasTenants: b.hasRivals(s), Organizations: b.organizationsBeside(s)}
+	e.Stalls = b.stallsBeside(s)
 	for _, own := range s.status.Uses {
 		t := b.totals[own.Pool]
 		e.ReservedIdle = max(e.ReservedIdle, t.reservedIdle-s.status.ReservedIdle)
@@ -202,6 +204,20 @@ func (b *Board) Elsewhere(now cell.Instant, id cell.ID) *sharing.Elsewhere {
 		}
 	}
 	return e
+}
+
+// stallsBeside returns the stalls that all cells but one report.
+func (b *Board) stallsBeside(s *source) (stalls []sharing.Stall) {
+	for _, other := range b.sources {
+		if other != s {
+			stalls = append(stalls, other.status.Stalls...)
+		}
+	}
+
+	slices.SortStableFunc(stalls, func(a, b sharing.Stall) int {
+		return cmp.Compare(a.Operation, b.Operation)
+	})
+	return slices.Compact(stalls)
 }
 
 // beside returns the use of a pool by all cells but one. Turns in flight count as granted, or floods
@@ -219,6 +235,9 @@ func (t *total) beside(now cell.Instant, s *source, own sharing.Use) sharing.Use
 	starting := t.starting(now, s)
 	use.Busy += starting.Busy
 	use.Large += starting.Large
+	if len(s.status.Stalls) > 0 || use.Stalled > 0 {
+		use.Stalled += starting.Large // limited jobs bid like those of floods
+	}
 
 	for i, class := range cell.Classes() {
 		use.Keep[i] = t.keep(s, own, class)
@@ -253,6 +272,7 @@ func (b *Board) describe(now cell.Instant, n *need, s *source) sharing.Need {
 	out := sharing.Need{
 		Pools: n.pools, Load: max(0, n.load-demandOf(s.status, n.pools).Load) + unreported,
 		Short: n.short > 0, Inflow: n.learned.Inflow(), FormerSlots: n.formerSlots(),
+		Healthy: max(0, n.healthy-demandOf(s.status, n.pools).Healthy) + unreported,
 	}
 
 	settings := headroom.Settings{KeepFor: s.status.KeepFor, StartWithin: s.status.StartWithin}

@@ -16,7 +16,7 @@ const (
 	FlowsMax = 1 << 22
 	// MaxSets is the number of offer sets that a Ring can have, a multiple of 64. OpenSet rejects
 	// higher IDs.
-	MaxSets = 320
+	MaxSets = 384
 	// RoundsAheadMax is how far ahead of the current round a flow can be scheduled. Further debt is
 	// forgiven. This keeps the round number from overflowing, which would take 2^30 such debts in a
 	// row.

@@ -631,6 +631,8 @@ type DispatchStatus struct {
 	Organizations []*DispatchOrganization `protobuf:"bytes,13,rep,name=organizations,proto3" json:"organizations,omitempty"`
 	// The pools for which the cell has no space.
 	RejectedPools []uint64 `protobuf:"varint,14,rep,packed,name=rejected_pools,json=rejectedPools,proto3" json:"rejected_pools,omitempty"`
+	// The operations that the cell has found to be stalled.
+	Stalls        []*DispatchStall `protobuf:"bytes,15,rep,name=stalls,proto3" json:"stalls,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -763,6 +765,67 @@ func (x *DispatchStatus) GetRejectedPools() []uint64 {
 	return nil
 }
 
+func (x *DispatchStatus) GetStalls() []*DispatchStall {
+	if x != nil {
+		return x.Stalls
+	}
+	return nil
+}
+
+// DispatchStall names an operation that must leave slots to the others.
+type DispatchStall struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Operation string                 `protobuf:"bytes,1,opt,name=operation,proto3" json:"operation,omitempty"`
+	// Its jobs have stopped finishing. Otherwise it floods the pool.
+	Hangs         bool `protobuf:"varint,2,opt,name=hangs,proto3" json:"hangs,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DispatchStall) Reset() {
+	*x = DispatchStall{}
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DispatchStall) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DispatchStall) ProtoMessage() {}
+
+func (x *DispatchStall) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DispatchStall.ProtoReflect.Descriptor instead.
+func (*DispatchStall) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *DispatchStall) GetOperation() string {
+	if x != nil {
+		return x.Operation
+	}
+	return ""
+}
+
+func (x *DispatchStall) GetHangs() bool {
+	if x != nil {
+		return x.Hangs
+	}
+	return false
+}
+
 // DispatchOrganization is the use of slots by an organization's tenants.
 type DispatchOrganization struct {
 	state        protoimpl.MessageState `protogen:"open.v1"`
@@ -776,7 +839,7 @@ type DispatchOrganization struct {
 
 func (x *DispatchOrganization) Reset() {
 	*x = DispatchOrganization{}
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[9]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -788,7 +851,7 @@ func (x *DispatchOrganization) String() string {
 func (*DispatchOrganization) ProtoMessage() {}
 
 func (x *DispatchOrganization) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[9]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -801,7 +864,7 @@ func (x *DispatchOrganization) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DispatchOrganization.ProtoReflect.Descriptor instead.
 func (*DispatchOrganization) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{9}
+	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *DispatchOrganization) GetOrganization() string {
@@ -844,14 +907,16 @@ type DispatchUse struct {
 	// The slots that run a job. 0.9.0 leaves it unset.
 	Busy int64 `protobuf:"varint,12,opt,name=busy,proto3" json:"busy,omitempty"`
 	// By class, the leases that the receiving cell may keep by refilling its slots.
-	Keep          []int64 `protobuf:"varint,13,rep,packed,name=keep,proto3" json:"keep,omitempty"`
+	Keep []int64 `protobuf:"varint,13,rep,packed,name=keep,proto3" json:"keep,omitempty"`
+	// The slots that stalled operations hold.
+	Stalled       int64 `protobuf:"varint,14,opt,name=stalled,proto3" json:"stalled,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DispatchUse) Reset() {
 	*x = DispatchUse{}
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[10]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -863,7 +928,7 @@ func (x *DispatchUse) String() string {
 func (*DispatchUse) ProtoMessage() {}
 
 func (x *DispatchUse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[10]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -876,7 +941,7 @@ func (x *DispatchUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DispatchUse.ProtoReflect.Descriptor instead.
 func (*DispatchUse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{10}
+	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *DispatchUse) GetPool() uint64 {
@@ -970,6 +1035,13 @@ func (x *DispatchUse) GetKeep() []int64 {
 	return nil
 }
 
+func (x *DispatchUse) GetStalled() int64 {
+	if x != nil {
+		return x.Stalled
+	}
+	return 0
+}
+
 // DispatchBid asks for slots of one pool.
 type DispatchBid struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
@@ -988,7 +1060,7 @@ type DispatchBid struct {
 
 func (x *DispatchBid) Reset() {
 	*x = DispatchBid{}
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[11]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1000,7 +1072,7 @@ func (x *DispatchBid) String() string {
 func (*DispatchBid) ProtoMessage() {}
 
 func (x *DispatchBid) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[11]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1013,7 +1085,7 @@ func (x *DispatchBid) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DispatchBid.ProtoReflect.Descriptor instead.
 func (*DispatchBid) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{11}
+	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *DispatchBid) GetPool() uint64 {
@@ -1084,7 +1156,7 @@ type DispatchWeight struct {
 
 func (x *DispatchWeight) Reset() {
 	*x = DispatchWeight{}
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[12]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1096,7 +1168,7 @@ func (x *DispatchWeight) String() string {
 func (*DispatchWeight) ProtoMessage() {}
 
 func (x *DispatchWeight) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[12]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1109,7 +1181,7 @@ func (x *DispatchWeight) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DispatchWeight.ProtoReflect.Descriptor instead.
 func (*DispatchWeight) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{12}
+	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *DispatchWeight) GetOrganization() string {
@@ -1150,13 +1222,15 @@ type DispatchDemand struct {
 	FloorLoad float64 `protobuf:"fixed64,7,opt,name=floor_load,json=floorLoad,proto3" json:"floor_load,omitempty"`
 	// The usual run time of the floods' jobs, or 0 if it is unknown.
 	FloodRunNanos int64 `protobuf:"varint,8,opt,name=flood_run_nanos,json=floodRunNanos,proto3" json:"flood_run_nanos,omitempty"`
+	// The mean number of slots that the operations keep busy, apart from stalled ones.
+	HealthyLoad   float64 `protobuf:"fixed64,9,opt,name=healthy_load,json=healthyLoad,proto3" json:"healthy_load,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DispatchDemand) Reset() {
 	*x = DispatchDemand{}
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[13]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1168,7 +1242,7 @@ func (x *DispatchDemand) String() string {
 func (*DispatchDemand) ProtoMessage() {}
 
 func (x *DispatchDemand) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[13]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1181,7 +1255,7 @@ func (x *DispatchDemand) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DispatchDemand.ProtoReflect.Descriptor instead.
 func (*DispatchDemand) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{13}
+	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *DispatchDemand) GetPools() []uint64 {
@@ -1240,6 +1314,13 @@ func (x *DispatchDemand) GetFloodRunNanos() int64 {
 	return 0
 }
 
+func (x *DispatchDemand) GetHealthyLoad() float64 {
+	if x != nil {
+		return x.HealthyLoad
+	}
+	return 0
+}
+
 // DispatchTally counts the events from which the need for free slots is learned.
 type DispatchTally struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1255,7 +1336,7 @@ type DispatchTally struct {
 
 func (x *DispatchTally) Reset() {
 	*x = DispatchTally{}
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[14]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1267,7 +1348,7 @@ func (x *DispatchTally) String() string {
 func (*DispatchTally) ProtoMessage() {}
 
 func (x *DispatchTally) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[14]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1280,7 +1361,7 @@ func (x *DispatchTally) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DispatchTally.ProtoReflect.Descriptor instead.
 func (*DispatchTally) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{14}
+	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *DispatchTally) GetRecent() bool {
@@ -1339,7 +1420,7 @@ type DispatchSummons struct {
 
 func (x *DispatchSummons) Reset() {
 	*x = DispatchSummons{}
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[15]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1351,7 +1432,7 @@ func (x *DispatchSummons) String() string {
 func (*DispatchSummons) ProtoMessage() {}
 
 func (x *DispatchSummons) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[15]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1364,7 +1445,7 @@ func (x *DispatchSummons) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DispatchSummons.ProtoReflect.Descriptor instead.
 func (*DispatchSummons) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{15}
+	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *DispatchSummons) GetSession() string {
@@ -1403,13 +1484,14 @@ type DispatchElsewhere struct {
 	Uses          []*DispatchUse          `protobuf:"bytes,3,rep,name=uses,proto3" json:"uses,omitempty"`
 	Needs         []*DispatchNeed         `protobuf:"bytes,4,rep,name=needs,proto3" json:"needs,omitempty"`
 	Organizations []*DispatchOrganization `protobuf:"bytes,5,rep,name=organizations,proto3" json:"organizations,omitempty"`
+	Stalls        []*DispatchStall        `protobuf:"bytes,6,rep,name=stalls,proto3" json:"stalls,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DispatchElsewhere) Reset() {
 	*x = DispatchElsewhere{}
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[16]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1421,7 +1503,7 @@ func (x *DispatchElsewhere) String() string {
 func (*DispatchElsewhere) ProtoMessage() {}
 
 func (x *DispatchElsewhere) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[16]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1434,7 +1516,7 @@ func (x *DispatchElsewhere) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DispatchElsewhere.ProtoReflect.Descriptor instead.
 func (*DispatchElsewhere) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{16}
+	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *DispatchElsewhere) GetHasTenants() bool {
@@ -1472,6 +1554,13 @@ func (x *DispatchElsewhere) GetOrganizations() []*DispatchOrganization {
 	return nil
 }
 
+func (x *DispatchElsewhere) GetStalls() []*DispatchStall {
+	if x != nil {
+		return x.Stalls
+	}
+	return nil
+}
+
 // DispatchNeed is the need of all cells for free slots in a set of pools.
 type DispatchNeed struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1485,14 +1574,16 @@ type DispatchNeed struct {
 	// The sum of the other cells' floor_load.
 	FloorLoad float64 `protobuf:"fixed64,6,opt,name=floor_load,json=floorLoad,proto3" json:"floor_load,omitempty"`
 	// While a cell is silent, the slots that the pools had before. Otherwise 0.
-	FormerSlots   int64 `protobuf:"varint,7,opt,name=former_slots,json=formerSlots,proto3" json:"former_slots,omitempty"`
+	FormerSlots int64 `protobuf:"varint,7,opt,name=former_slots,json=formerSlots,proto3" json:"former_slots,omitempty"`
+	// The sum of the other cells' healthy_load.
+	HealthyLoad   float64 `protobuf:"fixed64,8,opt,name=healthy_load,json=healthyLoad,proto3" json:"healthy_load,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DispatchNeed) Reset() {
 	*x = DispatchNeed{}
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[17]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1504,7 +1595,7 @@ func (x *DispatchNeed) String() string {
 func (*DispatchNeed) ProtoMessage() {}
 
 func (x *DispatchNeed) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[17]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1517,7 +1608,7 @@ func (x *DispatchNeed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DispatchNeed.ProtoReflect.Descriptor instead.
 func (*DispatchNeed) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{17}
+	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *DispatchNeed) GetPools() []uint64 {
@@ -1565,6 +1656,13 @@ func (x *DispatchNeed) GetFloorLoad() float64 {
 func (x *DispatchNeed) GetFormerSlots() int64 {
 	if x != nil {
 		return x.FormerSlots
+	}
+	return 0
+}
+
+func (x *DispatchNeed) GetHealthyLoad() float64 {
+	if x != nil {
+		return x.HealthyLoad
 	}
 	return 0
 }
@@ -1619,7 +1717,7 @@ const file_fairlead_v1_dispatch_proto_rawDesc = "" +
 	"\x0eDispatchWorker\x12\x18\n" +
 	"\asession\x18\x01 \x01(\tR\asession\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
-	"\x05slots\x18\x03 \x01(\x03R\x05slots\"\xd4\x04\n" +
+	"\x05slots\x18\x03 \x01(\x03R\x05slots\"\x88\x05\n" +
 	"\x0eDispatchStatus\x12\x16\n" +
 	"\x06leader\x18\x01 \x01(\x04R\x06leader\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x12\x1f\n" +
@@ -1637,11 +1735,15 @@ const file_fairlead_v1_dispatch_proto_rawDesc = "" +
 	"\ademands\x18\v \x03(\v2\x1b.fairlead.v1.DispatchDemandR\ademands\x126\n" +
 	"\asummons\x18\f \x03(\v2\x1c.fairlead.v1.DispatchSummonsR\asummons\x12G\n" +
 	"\rorganizations\x18\r \x03(\v2!.fairlead.v1.DispatchOrganizationR\rorganizations\x12%\n" +
-	"\x0erejected_pools\x18\x0e \x03(\x04R\rrejectedPools\"\x80\x01\n" +
+	"\x0erejected_pools\x18\x0e \x03(\x04R\rrejectedPools\x122\n" +
+	"\x06stalls\x18\x0f \x03(\v2\x1a.fairlead.v1.DispatchStallR\x06stalls\"C\n" +
+	"\rDispatchStall\x12\x1c\n" +
+	"\toperation\x18\x01 \x01(\tR\toperation\x12\x14\n" +
+	"\x05hangs\x18\x02 \x01(\bR\x05hangs\"\x80\x01\n" +
 	"\x14DispatchOrganization\x12\"\n" +
 	"\forganization\x18\x01 \x01(\tR\forganization\x12\x12\n" +
 	"\x04held\x18\x02 \x01(\x03R\x04held\x120\n" +
-	"\x06floods\x18\x03 \x01(\v2\x18.fairlead.v1.DispatchUseR\x06floods\"\xe7\x02\n" +
+	"\x06floods\x18\x03 \x01(\v2\x18.fairlead.v1.DispatchUseR\x06floods\"\x81\x03\n" +
 	"\vDispatchUse\x12\x12\n" +
 	"\x04pool\x18\x01 \x01(\x04R\x04pool\x12\x14\n" +
 	"\x05slots\x18\x02 \x01(\x03R\x05slots\x12\x16\n" +
@@ -1657,7 +1759,8 @@ const file_fairlead_v1_dispatch_proto_rawDesc = "" +
 	" \x01(\x03R\rfloodWeighted\x12!\n" +
 	"\fflood_weight\x18\v \x01(\x03R\vfloodWeight\x12\x12\n" +
 	"\x04busy\x18\f \x01(\x03R\x04busy\x12\x12\n" +
-	"\x04keep\x18\r \x03(\x03R\x04keep\"\xe6\x01\n" +
+	"\x04keep\x18\r \x03(\x03R\x04keep\x12\x18\n" +
+	"\astalled\x18\x0e \x01(\x03R\astalled\"\xe6\x01\n" +
 	"\vDispatchBid\x12\x12\n" +
 	"\x04pool\x18\x01 \x01(\x04R\x04pool\x12\x14\n" +
 	"\x05batch\x18\x02 \x01(\bR\x05batch\x12\x1a\n" +
@@ -1671,7 +1774,7 @@ const file_fairlead_v1_dispatch_proto_rawDesc = "" +
 	"\forganization\x18\x01 \x01(\tR\forganization\x12'\n" +
 	"\x0fof_organization\x18\x02 \x01(\x01R\x0eofOrganization\x12\x1d\n" +
 	"\n" +
-	"of_tenants\x18\x03 \x01(\x01R\tofTenants\"\xa9\x02\n" +
+	"of_tenants\x18\x03 \x01(\x01R\tofTenants\"\xcc\x02\n" +
 	"\x0eDispatchDemand\x12\x14\n" +
 	"\x05pools\x18\x01 \x03(\x04R\x05pools\x12\x19\n" +
 	"\blong_max\x18\x02 \x03(\x03R\alongMax\x12\x12\n" +
@@ -1681,7 +1784,8 @@ const file_fairlead_v1_dispatch_proto_rawDesc = "" +
 	"\tlarge_max\x18\x06 \x01(\x03H\x00R\blargeMax\x88\x01\x01\x12\x1d\n" +
 	"\n" +
 	"floor_load\x18\a \x01(\x01R\tfloorLoad\x12&\n" +
-	"\x0fflood_run_nanos\x18\b \x01(\x03R\rfloodRunNanosB\f\n" +
+	"\x0fflood_run_nanos\x18\b \x01(\x03R\rfloodRunNanos\x12!\n" +
+	"\fhealthy_load\x18\t \x01(\x01R\vhealthyLoadB\f\n" +
 	"\n" +
 	"_large_max\"\xa1\x01\n" +
 	"\rDispatchTally\x12\x16\n" +
@@ -1695,14 +1799,15 @@ const file_fairlead_v1_dispatch_proto_rawDesc = "" +
 	"\asession\x18\x01 \x01(\tR\asession\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\x05R\x06reason\x12\x12\n" +
 	"\x04pool\x18\x03 \x01(\x04R\x04pool\x12\x14\n" +
-	"\x05peers\x18\x04 \x01(\x03R\x05peers\"\x81\x02\n" +
+	"\x05peers\x18\x04 \x01(\x03R\x05peers\"\xb5\x02\n" +
 	"\x11DispatchElsewhere\x12\x1f\n" +
 	"\vhas_tenants\x18\x01 \x01(\bR\n" +
 	"hasTenants\x12#\n" +
 	"\rreserved_idle\x18\x02 \x01(\x03R\freservedIdle\x12,\n" +
 	"\x04uses\x18\x03 \x03(\v2\x18.fairlead.v1.DispatchUseR\x04uses\x12/\n" +
 	"\x05needs\x18\x04 \x03(\v2\x19.fairlead.v1.DispatchNeedR\x05needs\x12G\n" +
-	"\rorganizations\x18\x05 \x03(\v2!.fairlead.v1.DispatchOrganizationR\rorganizations\"\xbc\x01\n" +
+	"\rorganizations\x18\x05 \x03(\v2!.fairlead.v1.DispatchOrganizationR\rorganizations\x122\n" +
+	"\x06stalls\x18\x06 \x03(\v2\x1a.fairlead.v1.DispatchStallR\x06stalls\"\xdf\x01\n" +
 	"\fDispatchNeed\x12\x14\n" +
 	"\x05pools\x18\x01 \x03(\x04R\x05pools\x12\x12\n" +
 	"\x04load\x18\x02 \x01(\x01R\x04load\x12\x16\n" +
@@ -1711,7 +1816,8 @@ const file_fairlead_v1_dispatch_proto_rawDesc = "" +
 	"\x04free\x18\x05 \x03(\x03R\x04free\x12\x1d\n" +
 	"\n" +
 	"floor_load\x18\x06 \x01(\x01R\tfloorLoad\x12!\n" +
-	"\fformer_slots\x18\a \x01(\x03R\vformerSlots2\xaa\x01\n" +
+	"\fformer_slots\x18\a \x01(\x03R\vformerSlots\x12!\n" +
+	"\fhealthy_load\x18\b \x01(\x01R\vhealthyLoad2\xaa\x01\n" +
 	"\x0fDispatchService\x12L\n" +
 	"\tWatchBids\x12\x1d.fairlead.v1.WatchBidsRequest\x1a\x1e.fairlead.v1.WatchBidsResponse\"\x00\x12I\n" +
 	"\bTakeTurn\x12\x1c.fairlead.v1.TakeTurnRequest\x1a\x1d.fairlead.v1.TakeTurnResponse\"\x00B;Z9github.com/fairlead/fairlead/proto/fairlead/v1;fairleadv1b\x06proto3"
@@ -1728,7 +1834,7 @@ func file_fairlead_v1_dispatch_proto_rawDescGZIP() []byte {
 	return file_fairlead_v1_dispatch_proto_rawDescData
 }
 
-var file_fairlead_v1_dispatch_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
+var file_fairlead_v1_dispatch_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
 var file_fairlead_v1_dispatch_proto_goTypes = []any{
 	(*WatchBidsRequest)(nil),     // 0: fairlead.v1.WatchBidsRequest
 	(*WatchBidsResponse)(nil),    // 1: fairlead.v1.WatchBidsResponse
@@ -1739,51 +1845,54 @@ var file_fairlead_v1_dispatch_proto_goTypes = []any{
 	(*DispatchPool)(nil),         // 6: fairlead.v1.DispatchPool
 	(*DispatchWorker)(nil),       // 7: fairlead.v1.DispatchWorker
 	(*DispatchStatus)(nil),       // 8: fairlead.v1.DispatchStatus
-	(*DispatchOrganization)(nil), // 9: fairlead.v1.DispatchOrganization
-	(*DispatchUse)(nil),          // 10: fairlead.v1.DispatchUse
-	(*DispatchBid)(nil),          // 11: fairlead.v1.DispatchBid
-	(*DispatchWeight)(nil),       // 12: fairlead.v1.DispatchWeight
-	(*DispatchDemand)(nil),       // 13: fairlead.v1.DispatchDemand
-	(*DispatchTally)(nil),        // 14: fairlead.v1.DispatchTally
-	(*DispatchSummons)(nil),      // 15: fairlead.v1.DispatchSummons
-	(*DispatchElsewhere)(nil),    // 16: fairlead.v1.DispatchElsewhere
-	(*DispatchNeed)(nil),         // 17: fairlead.v1.DispatchNeed
-	(*LeaseRequest)(nil),         // 18: fairlead.v1.LeaseRequest
-	(*LeaseRef)(nil),             // 19: fairlead.v1.LeaseRef
-	(*JobLease)(nil),             // 20: fairlead.v1.JobLease
+	(*DispatchStall)(nil),        // 9: fairlead.v1.DispatchStall
+	(*DispatchOrganization)(nil), // 10: fairlead.v1.DispatchOrganization
+	(*DispatchUse)(nil),          // 11: fairlead.v1.DispatchUse
+	(*DispatchBid)(nil),          // 12: fairlead.v1.DispatchBid
+	(*DispatchWeight)(nil),       // 13: fairlead.v1.DispatchWeight
+	(*DispatchDemand)(nil),       // 14: fairlead.v1.DispatchDemand
+	(*DispatchTally)(nil),        // 15: fairlead.v1.DispatchTally
+	(*DispatchSummons)(nil),      // 16: fairlead.v1.DispatchSummons
+	(*DispatchElsewhere)(nil),    // 17: fairlead.v1.DispatchElsewhere
+	(*DispatchNeed)(nil),         // 18: fairlead.v1.DispatchNeed
+	(*LeaseRequest)(nil),         // 19: fairlead.v1.LeaseRequest
+	(*LeaseRef)(nil),             // 20: fairlead.v1.LeaseRef
+	(*JobLease)(nil),             // 21: fairlead.v1.JobLease
 }
 var file_fairlead_v1_dispatch_proto_depIdxs = []int32{
 	5,  // 0: fairlead.v1.WatchBidsRequest.roster:type_name -> fairlead.v1.DispatchRoster
-	16, // 1: fairlead.v1.WatchBidsRequest.elsewhere:type_name -> fairlead.v1.DispatchElsewhere
+	17, // 1: fairlead.v1.WatchBidsRequest.elsewhere:type_name -> fairlead.v1.DispatchElsewhere
 	8,  // 2: fairlead.v1.WatchBidsResponse.status:type_name -> fairlead.v1.DispatchStatus
-	18, // 3: fairlead.v1.TakeTurnRequest.lease:type_name -> fairlead.v1.LeaseRequest
-	16, // 4: fairlead.v1.TakeTurnRequest.elsewhere:type_name -> fairlead.v1.DispatchElsewhere
+	19, // 3: fairlead.v1.TakeTurnRequest.lease:type_name -> fairlead.v1.LeaseRequest
+	17, // 4: fairlead.v1.TakeTurnRequest.elsewhere:type_name -> fairlead.v1.DispatchElsewhere
 	3,  // 5: fairlead.v1.TakeTurnRequest.parts:type_name -> fairlead.v1.DispatchPart
-	19, // 6: fairlead.v1.TakeTurnRequest.undelivered:type_name -> fairlead.v1.LeaseRef
-	20, // 7: fairlead.v1.TakeTurnResponse.leases:type_name -> fairlead.v1.JobLease
+	20, // 6: fairlead.v1.TakeTurnRequest.undelivered:type_name -> fairlead.v1.LeaseRef
+	21, // 7: fairlead.v1.TakeTurnResponse.leases:type_name -> fairlead.v1.JobLease
 	8,  // 8: fairlead.v1.TakeTurnResponse.status:type_name -> fairlead.v1.DispatchStatus
 	6,  // 9: fairlead.v1.DispatchRoster.pools:type_name -> fairlead.v1.DispatchPool
 	7,  // 10: fairlead.v1.DispatchPool.workers:type_name -> fairlead.v1.DispatchWorker
-	10, // 11: fairlead.v1.DispatchStatus.uses:type_name -> fairlead.v1.DispatchUse
-	11, // 12: fairlead.v1.DispatchStatus.bids:type_name -> fairlead.v1.DispatchBid
-	13, // 13: fairlead.v1.DispatchStatus.demands:type_name -> fairlead.v1.DispatchDemand
-	15, // 14: fairlead.v1.DispatchStatus.summons:type_name -> fairlead.v1.DispatchSummons
-	9,  // 15: fairlead.v1.DispatchStatus.organizations:type_name -> fairlead.v1.DispatchOrganization
-	10, // 16: fairlead.v1.DispatchOrganization.floods:type_name -> fairlead.v1.DispatchUse
-	12, // 17: fairlead.v1.DispatchBid.weights:type_name -> fairlead.v1.DispatchWeight
-	14, // 18: fairlead.v1.DispatchDemand.tallies:type_name -> fairlead.v1.DispatchTally
-	10, // 19: fairlead.v1.DispatchElsewhere.uses:type_name -> fairlead.v1.DispatchUse
-	17, // 20: fairlead.v1.DispatchElsewhere.needs:type_name -> fairlead.v1.DispatchNeed
-	9,  // 21: fairlead.v1.DispatchElsewhere.organizations:type_name -> fairlead.v1.DispatchOrganization
-	0,  // 22: fairlead.v1.DispatchService.WatchBids:input_type -> fairlead.v1.WatchBidsRequest
-	2,  // 23: fairlead.v1.DispatchService.TakeTurn:input_type -> fairlead.v1.TakeTurnRequest
-	1,  // 24: fairlead.v1.DispatchService.WatchBids:output_type -> fairlead.v1.WatchBidsResponse
-	4,  // 25: fairlead.v1.DispatchService.TakeTurn:output_type -> fairlead.v1.TakeTurnResponse
-	24, // [24:26] is the sub-list for method output_type
-	22, // [22:24] is the sub-list for method input_type
-	22, // [22:22] is the sub-list for extension type_name
-	22, // [22:22] is the sub-list for extension extendee
-	0,  // [0:22] is the sub-list for field type_name
+	11, // 11: fairlead.v1.DispatchStatus.uses:type_name -> fairlead.v1.DispatchUse
+	12, // 12: fairlead.v1.DispatchStatus.bids:type_name -> fairlead.v1.DispatchBid
+	14, // 13: fairlead.v1.DispatchStatus.demands:type_name -> fairlead.v1.DispatchDemand
+	16, // 14: fairlead.v1.DispatchStatus.summons:type_name -> fairlead.v1.DispatchSummons
+	10, // 15: fairlead.v1.DispatchStatus.organizations:type_name -> fairlead.v1.DispatchOrganization
+	9,  // 16: fairlead.v1.DispatchStatus.stalls:type_name -> fairlead.v1.DispatchStall
+	11, // 17: fairlead.v1.DispatchOrganization.floods:type_name -> fairlead.v1.DispatchUse
+	13, // 18: fairlead.v1.DispatchBid.weights:type_name -> fairlead.v1.DispatchWeight
+	15, // 19: fairlead.v1.DispatchDemand.tallies:type_name -> fairlead.v1.DispatchTally
+	11, // 20: fairlead.v1.DispatchElsewhere.uses:type_name -> fairlead.v1.DispatchUse
+	18, // 21: fairlead.v1.DispatchElsewhere.needs:type_name -> fairlead.v1.DispatchNeed
+	10, // 22: fairlead.v1.DispatchElsewhere.organizations:type_name -> fairlead.v1.DispatchOrganization
+	9,  // 23: fairlead.v1.DispatchElsewhere.stalls:type_name -> fairlead.v1.DispatchStall
+	0,  // 24: fairlead.v1.DispatchService.WatchBids:input_type -> fairlead.v1.WatchBidsRequest
+	2,  // 25: fairlead.v1.DispatchService.TakeTurn:input_type -> fairlead.v1.TakeTurnRequest
+	1,  // 26: fairlead.v1.DispatchService.WatchBids:output_type -> fairlead.v1.WatchBidsResponse
+	4,  // 27: fairlead.v1.DispatchService.TakeTurn:output_type -> fairlead.v1.TakeTurnResponse
+	26, // [26:28] is the sub-list for method output_type
+	24, // [24:26] is the sub-list for method input_type
+	24, // [24:24] is the sub-list for extension type_name
+	24, // [24:24] is the sub-list for extension extendee
+	0,  // [0:24] is the sub-list for field type_name
 }
 
 func init() { file_fairlead_v1_dispatch_proto_init() }
@@ -1792,14 +1901,14 @@ func file_fairlead_v1_dispatch_proto_init() {
 		return
 	}
 	file_fairlead_v1_worker_proto_init()
-	file_fairlead_v1_dispatch_proto_msgTypes[13].OneofWrappers = []any{}
+	file_fairlead_v1_dispatch_proto_msgTypes[14].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fairlead_v1_dispatch_proto_rawDesc), len(file_fairlead_v1_dispatch_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   18,
+			NumMessages:   19,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

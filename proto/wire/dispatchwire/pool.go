@@ -86,6 +86,7 @@ func Elsewhere(e *sharing.Elsewhere) *pb.DispatchElsewhere {
 		HasTenants: e.HasTenants, ReservedIdle: e.ReservedIdle, Uses: each(e.Uses, use),
 		Organizations: each(e.Organizations, organization),
 		Needs:         each(e.Needs, need),
+		Stalls:        each(e.Stalls, stall),
 	}
 }
 
@@ -98,7 +99,16 @@ func ParseElsewhere(m *pb.DispatchElsewhere) *sharing.Elsewhere {
 		HasTenants: m.GetHasTenants(), ReservedIdle: m.GetReservedIdle(),
 		Uses: each(m.GetUses(), parseUse), Needs: each(m.GetNeeds(), parseNeed),
 		Organizations: each(m.GetOrganizations(), parseOrganization),
+		Stalls:        each(m.GetStalls(), parseStall),
 	}
+}
+
+func stall(s sharing.Stall) *pb.DispatchStall {
+	return &pb.DispatchStall{Operation: string(s.Operation), Hangs: s.Hangs}
+}
+
+func parseStall(m *pb.DispatchStall) sharing.Stall {
+	return sharing.Stall{Operation: cell.Operation(m.GetOperation()), Hangs: m.GetHangs()}
 }
 
 func organization(o sharing.Organization) *pb.DispatchOrganization {
@@ -130,7 +140,7 @@ func need(n sharing.Need) *pb.DispatchNeed {
 		short = 1
 	}
 	return &pb.DispatchNeed{
-		Pools: each(n.Pools, poolID), FloorLoad: n.Load,
+		Pools: each(n.Pools, poolID), FloorLoad: n.Load, HealthyLoad: n.Healthy,
 		Inflow: []float64{0, n.Inflow}, Slots: []float64{float64(short), n.Slots},
 		Free: []int64{short, n.Free}, FormerSlots: n.FormerSlots,
 	}
@@ -142,6 +152,7 @@ func parseNeed(m *pb.DispatchNeed) sharing.Need {
 		Pools: each(m.GetPools(), parsePoolID), Load: m.GetLoad() + m.GetFloorLoad(),
 		Short: free[shortJobs] > 0, Free: free[allJobs], FormerSlots: m.GetFormerSlots(),
 		Inflow: pair(m.GetInflow())[allJobs], Slots: pair(m.GetSlots())[allJobs],
+		Healthy: m.GetHealthyLoad(),
 	}
 }
 
@@ -153,7 +164,7 @@ func use(u sharing.Use) *pb.DispatchUse {
 	}
 	return &pb.DispatchUse{
 		Pool: uint64(u.Pool), Slots: u.Slots, Leases: u.Leases[:], Keep: keep,
-		Busy: u.Busy, Long: u.Long, Flooding: u.Large,
+		Busy: u.Busy, Long: u.Long, Flooding: u.Large, Stalled: u.Stalled,
 		Bursts: b.Bursts, Floods: b.Floods, FloodSlots: b.Held, FloodSquares: b.Squares,
 		FloodWeighted: b.Weighted, FloodWeight: int64(b.Weight),
 	}
@@ -162,7 +173,7 @@ func use(u sharing.Use) *pb.DispatchUse {
 func parseUse(m *pb.DispatchUse) sharing.Use {
 	u := sharing.Use{
 		Pool: sharing.PoolID(m.GetPool()), Slots: m.GetSlots(),
-		Long: m.GetLong(), Large: m.GetFlooding(), Keep: pair(m.GetKeep()),
+		Long: m.GetLong(), Large: m.GetFlooding(), Keep: pair(m.GetKeep()), Stalled: m.GetStalled(),
 		Busy: cmp.Or(m.GetBusy(), max(m.GetLong(), m.GetFlooding())), // 0.9.0 sends none
 		Backlogs: headroom.Backlogs{
 			Bursts: m.GetBursts(), Floods: m.GetFloods(), Held: m.GetFloodSlots(),

@@ -32,6 +32,7 @@ func Status(s *sharing.Status) *pb.DispatchStatus {
 		StartWithinNanos: int64(s.StartWithin), KeepForNanos: int64(s.KeepFor),
 		Uses: each(s.Uses, use), Bids: each(s.Bids, bid), Demands: each(s.Demands, demand),
 		Organizations: each(s.Organizations, organization), RejectedPools: each(s.Rejected, poolID),
+		Stalls: each(s.Stalls, stall),
 		Summons: each(s.Summons, func(x sharing.Summons) *pb.DispatchSummons {
 			return &pb.DispatchSummons{
 				Session: x.Session, Reason: int32(x.Reason), Pool: uint64(x.Pool), Peers: x.Peers,
@@ -54,6 +55,7 @@ func ParseStatus(m *pb.DispatchStatus) *sharing.Status {
 
 		Organizations: each(m.GetOrganizations(), parseOrganization),
 		Rejected:      each(m.GetRejectedPools(), parsePoolID),
+		Stalls:        each(m.GetStalls(), parseStall),
 		Summons: each(m.GetSummons(), func(x *pb.DispatchSummons) sharing.Summons {
 			return sharing.Summons{
 				Session: x.GetSession(), Reason: sharing.Reason(x.GetReason()),
@@ -102,6 +104,7 @@ func demand(d sharing.Demand) *pb.DispatchDemand {
 	return &pb.DispatchDemand{
 		Pools: each(d.Pools, poolID), LongMax: d.Limits.BusyMax[:], LargeMax: &d.Limits.LargeMax,
 		FloorLoad: d.Load, FloodReleases: d.FloodReleases, FloodRunNanos: int64(d.FloodRun),
+		HealthyLoad: d.Healthy,
 		Tallies: []*pb.DispatchTally{
 			shortJobs: {Recent: d.Short},
 			allJobs: {
@@ -118,6 +121,7 @@ func parseDemand(m *pb.DispatchDemand) sharing.Demand {
 	d := sharing.Demand{
 		Pools: each(m.GetPools(), parsePoolID), Limits: headroom.NoLimits(),
 		Load:          m.GetLoad() + m.GetFloorLoad(),
+		Healthy:       m.GetHealthyLoad(),
 		FloodReleases: m.GetFloodReleases(), FloodRun: time.Duration(m.GetFloodRunNanos()),
 		Short: tallies[shortJobs].GetRecent(), Recent: t.GetRecent(), Need: t.GetNeed(),
 		Tally: headroom.Tally{

@@ -1,0 +1,41 @@
+package sched
+
+import "github.com/fairlead/fairlead/cell/sched/stall"
+
+// checkStalls verifies that the counts of stalled operations match their leases and queues.
+func (s *Scheduler) checkStalls(f *violations) {
+	for _, le := range s.leases.all {
+		op := le.stall.operation
+		if op != nil && (op.stall.leases[le.stall.at] != le || le.stall.state != op.stall.state) {
+			f.add("the lease of %v is out of date in its operation %s", le.job.ID, op.name)
+		}
+	}
+
+	limited := 0
+	for i, op := range s.stalls.operations {
+		if op.stall.at != i || op.stall.state == stall.Healthy {
+			f.add("%s is wrongly listed as stalled", op.name)
+		}
+		if op.stall.limited {
+			limited++
+		}
+	}
+	if limited != s.stalls.limited {
+		f.add("%d operations are limited, and %d are counted", limited, s.stalls.limited)
+	}
+
+	waiting := 0
+	for _, op := range s.offers.operations { // order-free: sums
+		var flood int64
+		for _, q := range op.queues {
+			flood += q.floodPart
+			waiting += q.limited
+		}
+		if flood != op.stall.waiting || op.stall.limited && len(op.queues) == 0 {
+			f.add("the stall of %s does not match its queues", op.name)
+		}
+	}
+	if waiting != s.stalls.waiting {
+		f.add("%d jobs are limited, and %d are counted", waiting, s.stalls.waiting)
+	}
+}

@@ -1,0 +1,206 @@
+package stall
+
+import (
+	"math"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+)
+
+// State says whether an operation is stalled, and why.
+type State uint8
+
+// The states.
+const (
+	Healthy State = iota
+	Floods        // many tenants have queued far more of its jobs than usual
+	Hangs         // its jobs have stopped finishing for several tenants
+)
+
+// Facts describes an operation and its workers.
+type Facts struct {
+	// Slots counts the workers' slots, and Away those that run other cells' jobs.
+	Slots, Away int64
+	// Load is the mean number of slots that the operation's everyday jobs keep busy.
+	Load float64
+	// Waiting is the sum of [FloodPart] over the operation's queues.
+	Waiting int64
+	// Elsewhere is the most serious state that another cell has found.
+	Elsewhere State
+}
+
+// Operation follows one operation's jobs. The zero value is healthy and has seen no job.
+type Operation struct {
+	witnesses witnesses
+
+	// These stand still while the operation is limited, or jobs that time out would teach it that
+	// hanging is usual.
+	runs runTimes
+	load float64
+
+	state State
+	since cell.Instant
+	// recovered is set if a job has finished on time since the last evidence of a hang. Without that,
+	// a hang would end whenever its jobs time out.
+	recovered bool
+	own       bool // this cell has evidence of the state
+	told      bool // another cell has found that it hangs
+	limited   bool
+	lifted    bool // by an operator
+}
+
+// State returns the result of the last review.
+func (o *Operation) State() State { return o.state }
+
+// Since returns when the operation last stalled.
+func (o *Operation) Since() cell.Instant { return o.since }
+
+// Reported returns the state to tell other cells. It leaves out what they have told this one, or
+// two cells would keep each other's stall going.
+func (o *Operation) Reported() State {
+	if !o.own {
+		return Healthy
+	}
+	return o.state
+}
+
+// UsualRun returns the mean run time, or 0 if no job has finished.
+func (o *Operation) UsualRun() time.Duration { return o.runs.mean }
+
+// Begin counts a job that has taken a slot, as evidence. Leave out the jobs that may be waiting on
+// their worker, and those of large tenants, which the floor already limits.
+func (o *Operation) Begin(now cell.Instant, j *Job) { o.witnesses.add(now, j) }
+
+// Dismiss stops counting a job. It does nothing if the job is not counted.
+func (o *Operation) Dismiss(now cell.Instant, j *Job) { o.witnesses.remove(now, j) }
+
+// Finish records a job whose handler has returned, whether it was counted or not.
+func (o *Operation) Finish(now cell.Instant, j *Job, succeeded bool) {
+	ran := now.Sub(j.Began)
+
+	// Without a usual run time, only a success shows that the job did not run into a timeout.
+	proves := succeeded && !o.runs.known()
+	if proves || ran <= o.runs.overdueAfter() {
+		o.witnesses.restart(now)
+		o.recovered = true
+	}
+	if proves || !o.limited {
+		o.runs.observe(ran)
+	}
+}
+
+// Review decides the operation's state. Call it before one of its jobs starts and after one has
+// ended. Nothing needs to be decided in between, because only a start can take another slot.
+func (o *Operation) Review(now cell.Instant, f Facts) State {
+	if !o.limited {
+		o.load = f.Load
+	}
+
+	state, own := o.judge(now, f)
+	if o.lifted {
+		o.lifted = state != Healthy || f.Waiting > 0
+		return Healthy
+	}
+
+	if o.state == Healthy && state != Healthy {
+		o.since = now
+	}
+	o.state, o.own = state, own
+	o.limited = o.limited && state != Healthy
+	return state
+}
+
+// judge returns the state that the evidence shows, and whether that evidence is this cell's.
+func (o *Operation) judge(now cell.Instant, f Facts) (_ State, own bool) {
+	w := &o.witnesses
+	w.advance(now, o.runs.overdueAfter())
+
+	if o.hangs() {
+		o.recovered = false
+		return Hangs, true
+	}
+
+	// Another cell's evidence counts until a job finishes on time here.
+	told := f.Elsewhere == Hangs
+	if told && !o.told {
+		o.recovered = false
+	}
+	o.told = told
+
+	switch {
+	case o.state == Hangs && o.own && !o.recovered:
+		return Hangs, true
+	case told && !o.recovered:
+		return Hangs, false
+	case o.floods(f):
+		return Floods, true
+	case f.Elsewhere == Floods:
+		return Floods, false
+	}
+	return Healthy, false
+}
+
+// hangs reports whether the running jobs show a hang.
+func (o *Operation) hangs() bool {
+	w := &o.witnesses
+
+	// One tenant's slow jobs are no evidence, because its inputs may be large. Nor is an operation
+	// that keeps to its usual slots. A limit may leave only a few jobs running, though.
+	grown := float64(w.running()) > o.load+math.Sqrt(o.load)
+	if (w.tenants() < 2 || !grown) && (!o.limited || !o.own) {
+		return false
+	}
+
+	// A hang ends later than it begins, or the state could change with every job.
+	part := int64(overduePart)
+	if o.state == Hangs {
+		part++
+	}
+	overdue := o.runs.known() && w.overdue > 1 && part*w.overdue >= w.running()
+	return overdue || w.unfinished > o.runs.silenceMax()
+}
+
+// overduePart is the reciprocal of the part of the jobs that are overdue when a hang begins.
+const overduePart = 2
+
+// floods reports whether many tenants together flood the slots with an operation that usually needs
+// few of them.
+func (o *Operation) floods(f Facts) bool {
+	switch {
+	case o.load >= float64(floodSlotsMin(f.Slots)), o.runs.instant():
+		return false
+	case o.state == Floods && o.own:
+		return f.Waiting > floodSlotsMin(f.Slots)
+	}
+
+	// The backlogs of a flood's victims look the same, except that they hold few slots.
+	holdsHalf := 2*o.witnesses.running() >= f.Slots-f.Away
+	return f.Waiting >= floodJobsPerSlot*f.Slots && (holdsHalf || o.limited)
+}
+
+// floodJobsPerSlot is the number of waiting jobs per slot from which an operation floods.
+const floodJobsPerSlot = 2
+
+// floodSlotsMin returns the slots that floods may always hold: a quarter. An operation that usually
+// needs more never counts as a flood, so its backlog can always drain.
+func floodSlotsMin(slots int64) int64 { return (slots + 3) / 4 }
+
+// FloodPart returns how many of one tenant's waiting jobs count toward a flood of their operation.
+// It takes about eight tenants to make one. Fewer are left to the rule for tenants' floods.
+func FloodPart(waiting, slots int64) int64 { return min(waiting, floodSlotsMin(slots)) }
+
+// Limited reports whether the operation's jobs wait for the [Bulkhead].
+func (o *Operation) Limited() bool { return o.limited }
+
+// Limit records that a stalled operation has a job to start and has reached its bulkhead.
+func (o *Operation) Limit() { o.limited = o.state != Healthy }
+
+// Drained records that none of the operation's jobs waits any longer. It learns run times again, so
+// an operation that has become slower for good does not stay stalled.
+func (o *Operation) Drained() { o.limited = false }
+
+// Lift makes the operation healthy until its evidence and its backlog are gone.
+func (o *Operation) Lift() {
+	o.state, o.own = Healthy, false
+	o.limited, o.lifted = false, true
+}

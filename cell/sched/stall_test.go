@@ -1,0 +1,371 @@
+package sched
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
+)
+
+// shop is a cell whose 20 tenants send invoices and text messages. Each kind of job takes a second.
+type shop struct {
+	*simulation
+
+	invoices, messages int // submitted every second
+	messageRuns        time.Duration
+	turn               int
+}
+
+// newShop returns a shop that has run for two minutes, with six invoices and one message a second.
+func newShop(t *testing.T, change func(*Config), staff func(*simulation)) *shop {
+	x := &shop{simulation: newSimulation(t, change), invoices: 6, messages: 1, messageRuns: time.Second}
+	if staff == nil {
+		x.addWorker(16, "invoice", "sms", "reindex", "new")
+	} else {
+		staff(x.simulation)
+	}
+
+	x.trade(120)
+	return x
+}
+
+func (x *shop) job(op cell.Operation) Item {
+	x.turn++
+	return asInteractive(batchJob(cell.TenantID(fmt.Sprint("t", x.turn%20)), op))
+}
+
+// trade runs the shop for some seconds, and returns the longest wait of its invoices in that time.
+func (x *shop) trade(seconds int) time.Duration {
+	from := len(x.started)
+	for range seconds {
+		for range x.invoices {
+			x.submit(1, x.job("invoice"), time.Second)
+		}
+		for range x.messages {
+			x.submit(1, x.job("sms"), x.messageRuns)
+		}
+		x.runFor(time.Second)
+	}
+	x.check()
+
+	var longest time.Duration
+	for _, r := range x.started[from:] {
+		if r.Operation == "invoice" {
+			longest = max(longest, r.at.Sub(r.Created))
+		}
+	}
+	if x.waitingOf("invoice") > 2*x.invoices {
+		return forever
+	}
+	return longest
+}
+
+func (x *shop) waitingOf(op cell.Operation) (jobs int) {
+	for _, q := range x.offers.known(op).queues {
+		jobs += q.size
+	}
+	return jobs
+}
+
+func (x *shop) runningOf(op cell.Operation) (jobs int) {
+	for _, r := range x.running {
+		if r.Operation == op {
+			jobs++
+		}
+	}
+	return jobs
+}
+
+func (x *shop) limited() string {
+	var names []cell.Operation
+	for _, op := range x.Query().LimitedOperations() {
+		names = append(names, op.Operation)
+	}
+	return fmt.Sprint(names)
+}
+
+// backfill submits some jobs for each of 200 further tenants.
+func (x *shop) backfill(each int, ran time.Duration, change func(Item) Item) {
+	for i := range 200 {
+		job := asInteractive(batchJob(cell.TenantID(fmt.Sprint("b", i)), "reindex"))
+		if change != nil {
+			job = change(job)
+		}
+		x.submit(each, job, ran)
+	}
+}
+
+func (x *shop) expectInvoicesOnTime(seconds int) {
+	x.tb.Helper()
+	if wait := x.trade(seconds); wait > time.Second {
+		x.tb.Errorf("an invoice waited %v, while %s was limited", wait, x.limited())
+	}
+}
+
+func (x *shop) expectLimited(want string) {
+	x.tb.Helper()
+	if got := x.limited(); got != want {
+		x.tb.Errorf("%s is limited, want %s", got, want)
+	}
+}
+
+func TestHungOperationLeavesTheSlotsOfTheOthers(t *testing.T) {
+	for name, hang := range map[string]time.Duration{"for ever": forever, "until a timeout": time.Minute} {
+		t.Run(name, func(t *testing.T) {
+			x := newShop(t, nil, nil)
+			x.messageRuns = hang
+			x.expectInvoicesOnTime(1800)
+			x.expectLimited("[sms]")
+		})
+	}
+}
+
+func TestIsolationOffLimitsNoOperation(t *testing.T) {
+	x := newShop(t, func(c *Config) { c.Isolation = IsolationOff }, nil)
+	x.messageRuns = forever
+	x.trade(60)
+	if n := x.runningOf("sms"); n != 16 {
+		t.Errorf("%d of 16 slots hang", n)
+	}
+}
+
+func TestNewOperationThatHangsIsLimited(t *testing.T) {
+	x := newShop(t, nil, nil)
+	for range 100 {
+		x.submit(1, x.job("new"), forever)
+		x.expectInvoicesOnTime(1)
+	}
+	x.expectLimited("[new]")
+}
+
+func TestOneTenantsSlowJobsLimitNoOperation(t *testing.T) {
+	x := newShop(t, nil, nil)
+	x.messages = 0
+	x.submit(12, asInteractive(batchJob("acme", "sms")), time.Hour)
+	x.trade(120)
+	x.expectLimited("[]")
+}
+
+func TestLimitEndsWhenTheProviderRecovers(t *testing.T) {
+	x := newShop(t, nil, nil)
+	x.messageRuns = time.Minute
+	x.trade(600)
+
+	for id := range x.runTimes {
+		x.runTimes[id] = time.Second
+	}
+	x.messageRuns = time.Second
+	x.expectInvoicesOnTime(180)
+	x.expectLimited("[]")
+	if n := x.waitingOf("sms"); n > 0 {
+		t.Errorf("%d messages still wait", n)
+	}
+}
+
+func TestOperationThatIsSlowerForGoodBecomesHealthy(t *testing.T) {
+	x := newShop(t, nil, nil)
+	x.messageRuns = 6 * time.Second
+	x.expectInvoicesOnTime(600)
+	if n := x.waitingOf("sms"); n > 0 || len(x.stalls.operations) > 0 {
+		t.Errorf("%d messages wait, and %d operations are stalled", n, len(x.stalls.operations))
+	}
+}
+
+func TestSlotsLeftToOthersOutlastADipAndLapseWithTheirLoad(t *testing.T) {
+	x := newShop(t, nil, nil)
+	x.messageRuns = forever
+	x.trade(120)
+	hung := x.runningOf("sms")
+
+	x.invoices = 4
+	x.trade(300)
+	if n := x.runningOf("sms"); n != hung {
+		t.Errorf("%d messages hang after a dip, and %d did before", n, hung)
+	}
+
+	// Only the last slot may stay free.
+	x.invoices, x.messages = 0, 0
+	x.runFor(time.Hour)
+	if n := x.runningOf("sms"); n < 15 {
+		t.Errorf("%d of 16 slots are busy an hour after the last invoice", n)
+	}
+}
+
+func TestBackfillLeavesTheSlotsOfEverydayJobs(t *testing.T) {
+	x := newShop(t, nil, nil)
+	x.backfill(2, 8*time.Second, nil)
+	x.expectInvoicesOnTime(120)
+	x.expectLimited("[reindex]")
+
+	x.trade(480)
+	x.expectLimited("[]")
+	if n := x.startCount("reindex"); n != 400 {
+		t.Errorf("%d of 400 jobs have started", n)
+	}
+}
+
+func TestNightlyRunUsesThePoolThatNobodyElseNeeds(t *testing.T) {
+	x := newShop(t, nil, nil)
+	x.runFor(2 * time.Hour)
+
+	x.backfill(2, 8*time.Second, nil)
+	x.runFor(time.Minute)
+	x.expectLimited("[]")
+	if n := x.runningOf("reindex"); n < 15 {
+		t.Errorf("%d of 16 slots are busy", n)
+	}
+}
+
+func TestBackfillWithDeadlinesIsNotLimited(t *testing.T) {
+	x := newShop(t, nil, nil)
+	x.backfill(2, time.Second, func(it Item) Item { return x.withDeadline(it, 35*time.Second) })
+	x.trade(40)
+	if n := x.startCount("reindex"); n != 400 {
+		t.Errorf("%d of 400 jobs have started before their deadline", n)
+	}
+}
+
+func TestInstantJobsOfManyOperationsAreNotLimited(t *testing.T) {
+	var operations []cell.Operation
+	for i := range 30 {
+		operations = append(operations, cell.Operation(fmt.Sprint("op", i)))
+	}
+	x := newShop(t, nil, func(sim *simulation) {
+		sim.addWorker(16, append(operations, "invoice", "sms", "reindex")...)
+	})
+
+	x.backfill(20, 2*ms, nil)
+	for i := range 3000 {
+		x.submit(1, x.job(operations[i%len(operations)]), 2*ms)
+	}
+	for x.Len() > 0 && !t.Failed() {
+		x.runFor(10 * ms)
+		x.expectLimited("[]")
+	}
+}
+
+func TestHangDoesNotStopAnotherLimitedOperation(t *testing.T) {
+	x := newShop(t, nil, nil)
+	x.messageRuns = forever
+	x.trade(60)
+	for range 40 {
+		x.submit(1, x.job("new"), 5*time.Second)
+	}
+
+	x.trade(240)
+	if n := x.startCount("new"); n != 40 {
+		t.Errorf("%d of 40 jobs have started", n)
+	}
+}
+
+func TestLimitSparesWorkersThatOnlyTheOperationUses(t *testing.T) {
+	var own *simWorker
+	x := newShop(t, nil, func(sim *simulation) {
+		sim.addWorker(16, "invoice", "sms")
+		own = sim.addWorker(10, "sms")
+	})
+
+	x.messageRuns = forever
+	x.expectInvoicesOnTime(120)
+	if own.held < own.slots-1 {
+		t.Errorf("%d of the operation's own %d slots are busy", own.held, own.slots)
+	}
+}
+
+func TestLimitSparesReservationsAndATenantsOwnWorkers(t *testing.T) {
+	x := newShop(t, nil, nil)
+	x.messageRuns = forever
+	x.trade(60)
+
+	x.addPrivateWorker("own", 2, "sms")
+	x.policy(tenancy.TenantPolicy{
+		Tenant: "gold", Weight: cell.WeightDefault, Reservation: [2]cell.Rate{2 * slotRate, 0},
+	})
+	before := x.runningOf("sms")
+	for _, tenant := range []cell.TenantID{"own", "gold"} {
+		x.submit(5, asInteractive(batchJob(tenant, "sms")), forever)
+	}
+
+	x.trade(10)
+	if n := x.runningOf("sms") - before; n != 4 {
+		t.Errorf("%d further messages have started, want two of each tenant", n)
+	}
+}
+
+func TestJobDoesNotPassALimitedJobOfItsKey(t *testing.T) {
+	x := newShop(t, nil, nil)
+	x.messageRuns = forever
+	x.trade(60)
+
+	x.submit(1, withKeys(asInteractive(batchJob("acme", "sms")), 1, "account"), time.Second)
+	later := x.submit(1, withKeys(asInteractive(batchJob("acme", "invoice")), 1, "account"), time.Second)
+	other := x.submit(1, withKeys(asInteractive(batchJob("acme", "invoice")), 1, "other"), time.Second)
+	x.expectInvoicesOnTime(10)
+	if !x.Query().Waits(later) || x.Query().Waits(other) {
+		t.Errorf("the invoice of the same key waits: %v; that of another key: %v",
+			x.Query().Waits(later), x.Query().Waits(other))
+	}
+}
+
+func TestLiftedLimitStaysLiftedUntilTheStallIsOver(t *testing.T) {
+	x := newShop(t, nil, nil)
+	x.messageRuns = time.Minute
+	x.trade(120)
+	if !x.LiftLimit("sms") || x.LiftLimit("invoice") {
+		t.Error("want only the limit of sms to be lifted")
+	}
+
+	x.trade(120)
+	x.expectLimited("[]")
+	if n := x.runningOf("sms"); n < 12 {
+		t.Errorf("%d of 16 slots run messages", n)
+	}
+}
+
+// The invariants hold, and every job starts in the end, whatever happens during a stall.
+func TestStallsUnderRandomEvents(t *testing.T) {
+	for seed := range uint64(12) {
+		random := rand.New(rand.NewPCG(seed, 0))
+		x := newShop(t, nil, nil)
+		extra := x.addWorker(0, "sms", "reindex")
+
+		for range 40 {
+			tenant := x.job("").Lane.Tenant
+			switch random.IntN(8) {
+			case 0:
+				x.messageRuns = []time.Duration{ms, time.Second, time.Minute}[random.IntN(3)]
+			case 1:
+				x.backfill(1, time.Duration(random.IntN(3000))*ms, nil)
+			case 2:
+				x.setSlots(extra, max(extra.held, random.IntN(8)))
+			case 3:
+				x.setBudget("provider", fmt.Sprint(1+random.IntN(20)), parseUnits("sms"))
+			case 4:
+				for range 30 {
+					op := []cell.Operation{"sms", "invoice", "new"}[random.IntN(3)]
+					x.submit(1, withKeys(x.job(op), 1, "account"), x.messageRuns)
+				}
+			case 5:
+				x.submit(60, batchJob(tenant, "sms"), x.messageRuns)
+			case 6:
+				for n := range x.seq {
+					if random.IntN(2) == 0 {
+						x.Remove(id(n))
+					}
+				}
+			case 7:
+				x.weight(tenant, cell.WeightDefault*cell.Weight(1+random.IntN(3)))
+			}
+			x.trade(1 + random.IntN(10))
+		}
+
+		x.runFor(24 * time.Hour)
+		x.check()
+		if x.Len() > 0 {
+			t.Errorf("seed %d: %d jobs never started, and %s is limited", seed, x.Len(), x.limited())
+		}
+	}
+}

@@ -154,7 +154,7 @@ func (s *Scheduler) checkRanks(f *violations, l *lane) {
 	for sets := l.active; sets != 0; sets &= sets - 1 {
 		set := first(sets)
 		o := s.offers.sets[set]
-		if is := l.node().Active(aheadRotation(set)); is != (o.ahead && l.goesAhead()) && settled {
+		if is := l.node().Active(aheadRotation(set)); is != (o.ahead && l.access.Ahead) && settled {
 			f.add("%s waits ahead of the floods of set %d: %v", l.owner.node.ID(), set, is)
 		}
 		for i, open := range o.ranks {

@@ -72,7 +72,7 @@
 //
 // Large tenants leave the floor to the others, and backlogs leave some slots free for bursts.
 // Package headroom has the rule, and headroom.go applies it. Each offer set has up to six
-// rotations: one for each rank (see rank.go and stall.go), and one for the lanes that go ahead of
+// rotations: one for each rank (see rank.go and stall_limit.go), and one for the lanes that go ahead of
 // floods. All but the main one are opened when they are first needed, and are filled incrementally.
 //
 // # Stalled operations

@@ -93,17 +93,13 @@ func (s *Scheduler) fillRotations() {
 	}
 }
 
-// goesAhead reports whether a lane belongs in the rotations that go ahead of floods. Limited jobs
-// do not, and would block the lanes behind them there.
-func (l *lane) goesAhead() bool { return l.access.Ahead && l.ready > l.limited }
-
 // refresh keeps a lane in an offer set's rank rotations exactly while it has a runnable job of
 // such a rank.
 func (s *Scheduler) refresh(l *lane, set drr.SetID) {
 	o := s.offers.sets[set]
 	switch {
 	case !o.ahead:
-	case l.goesAhead() && l.active>>set&1 == 1:
+	case l.access.Ahead && l.active>>set&1 == 1:
 		s.turns.Activate(l.node(), aheadRotation(set))
 	default:
 		s.turns.Deactivate(l.node(), aheadRotation(set))

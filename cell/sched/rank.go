@@ -31,7 +31,11 @@ func (s *Scheduler) classifyLanes(t *tenant) {
 		if l != nil {
 			s.countPressure(l)
 			facts := s.describeLane(l)
-			s.setAccess(l, facts.Classify())
+			access := facts.Classify()
+
+			// A lane with only limited jobs would block those behind it in that rotation.
+			access.Ahead = access.Ahead && (l.limited == 0 || l.limited < l.ready)
+			s.setAccess(l, access)
 		}
 	}
 }

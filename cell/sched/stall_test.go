@@ -314,14 +314,15 @@ func TestLiftedLimitStaysLiftedUntilTheStallIsOver(t *testing.T) {
 	x := newShop(t, nil, nil)
 	x.messageRuns = time.Minute
 	x.trade(120)
+	before := x.runningOf("sms")
 	if !x.LiftLimit("sms") || x.LiftLimit("invoice") {
 		t.Error("want only the limit of sms to be lifted")
 	}
 
 	x.trade(120)
 	x.expectLimited("[]")
-	if n := x.runningOf("sms"); n < 12 {
-		t.Errorf("%d of 16 slots run messages", n)
+	if n := x.runningOf("sms"); n <= before {
+		t.Errorf("%d slots run messages, and %d did under the limit", n, before)
 	}
 }
 

@@ -1,0 +1,168 @@
+package stall
+
+import (
+	"fmt"
+	"math"
+	"testing"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/sched/headroom"
+)
+
+// rig is an operation on 16 slots whose jobs have always taken a second.
+type rig struct {
+	Operation
+
+	t     *testing.T
+	now   cell.Instant
+	facts Facts
+}
+
+func newRig(t *testing.T) *rig {
+	r := &rig{t: t, facts: Facts{Slots: 16, Load: 1}}
+	for range 100 {
+		r.run(time.Second)
+	}
+	return r
+}
+
+// begin starts one job for each of some tenants.
+func (r *rig) begin(tenants ...int) (jobs []*Job) {
+	for _, n := range tenants {
+		j := &Job{Tenant: cell.TenantID(fmt.Sprint(n)), Began: r.now}
+		r.Begin(r.now, j)
+		jobs = append(jobs, j)
+	}
+	return jobs
+}
+
+func (r *rig) wait(d time.Duration) { r.now = r.now.Add(d) }
+
+func (r *rig) end(succeeded bool, jobs ...*Job) {
+	for _, j := range jobs {
+		r.Finish(r.now, j, succeeded)
+		r.Dismiss(r.now, j)
+	}
+}
+
+func (r *rig) run(d time.Duration) {
+	jobs := r.begin(0)
+	r.wait(d)
+	r.end(true, jobs...)
+}
+
+func (r *rig) expect(want State) {
+	r.t.Helper()
+	if got := r.Review(r.now, r.facts); got != want {
+		r.t.Errorf("the state is %d, want %d", got, want)
+	}
+}
+
+func TestHangNeedsEvidence(t *testing.T) {
+	for name, c := range map[string]struct {
+		tenants []int
+		load    float64
+		want    State
+	}{
+		"several tenants":        {[]int{1, 2, 3}, 1, Hangs},
+		"one tenant":             {[]int{1, 1, 1, 1, 1, 1}, 1, Healthy},
+		"within the usual slots": {[]int{1, 2, 3}, 4, Healthy},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRig(t)
+			r.facts.Load = c.load
+			r.begin(c.tenants...)
+			r.wait(time.Second)
+			r.expect(Healthy)
+			r.wait(time.Minute)
+			r.expect(c.want)
+		})
+	}
+}
+
+func TestTimeoutsNeitherEndAHangNorBecomeUsual(t *testing.T) {
+	r := newRig(t)
+	for range 1000 {
+		jobs := r.begin(1, 2, 3)
+		r.wait(time.Minute)
+		r.expect(Hangs)
+		r.Limit()
+		r.end(false, jobs...)
+		r.expect(Hangs)
+	}
+
+	r.run(time.Second)
+	r.expect(Healthy)
+	if r.Limited() || r.UsualRun() != time.Second {
+		t.Errorf("limited: %v; usual run time: %v", r.Limited(), r.UsualRun())
+	}
+}
+
+func TestOperationThatIsNotLimitedLearnsItsNewRunTime(t *testing.T) {
+	r := newRig(t)
+	for range 10 {
+		jobs := r.begin(1, 2, 3)
+		r.wait(time.Minute)
+		r.Review(r.now, r.facts)
+		r.end(true, jobs...)
+	}
+	r.expect(Healthy)
+}
+
+func TestAnotherCellsHangCountsUntilAJobFinishesHere(t *testing.T) {
+	r := newRig(t)
+	r.facts.Elsewhere = Hangs
+	r.expect(Hangs)
+	if r.Reported() != Healthy {
+		t.Error("the cell reports what it was told")
+	}
+
+	r.run(time.Second)
+	r.expect(Healthy)
+}
+
+func TestFloodNeedsHalfOfTheSlotsAndASmallUsualLoad(t *testing.T) {
+	for name, c := range map[string]struct {
+		running int
+		facts   Facts
+		want    State
+	}{
+		"a backfill":         {8, Facts{Slots: 16, Waiting: 32}, Floods},
+		"its part of a cell": {2, Facts{Slots: 16, Away: 12, Waiting: 32}, Floods},
+		"a victim":           {7, Facts{Slots: 16, Waiting: 32}, Healthy},
+		"a burst":            {8, Facts{Slots: 16, Waiting: 31}, Healthy},
+		"the main work":      {8, Facts{Slots: 16, Waiting: 32, Load: 4}, Healthy},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRig(t)
+			r.facts = c.facts
+			r.begin(make([]int, c.running)...)
+			r.expect(c.want)
+		})
+	}
+}
+
+func TestBulkhead(t *testing.T) {
+	const unlimited = math.MaxInt64
+	for name, c := range map[string]struct {
+		worst State
+		slots int64
+		load  float64
+		want  int64
+	}{
+		"the load and its margin": {Hangs, 16, 4, 10},
+		"a small load":            {Hangs, 16, 0.01, 15},
+		"no other load":           {Hangs, 16, 0, unlimited},
+		"a full pool":             {Hangs, 16, 14, 1},
+		"a flood on a full pool":  {Floods, 16, 14, 4},
+		"three slots":             {Hangs, 3, 1, unlimited},
+		"no stall":                {Healthy, 16, 4, unlimited},
+	} {
+		var b Bulkhead
+		got := b.SlotsMax(headroom.Settings{IdleMaxPercent: 25}, c.worst, c.slots, c.load)
+		if got != c.want {
+			t.Errorf("%s: got %d slots, want %d", name, got, c.want)
+		}
+	}
+}

@@ -25,6 +25,7 @@ func (s *State) Check() error {
 		c.lane(l)
 		c.links(l)
 		c.operations(l)
+		c.taskIndex(l)
 		total.plus(l.laneSums)
 		if l.isOpen() {
 			finished += l.finishedBytes

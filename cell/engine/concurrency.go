@@ -16,9 +16,11 @@ type concurrency struct {
 	written  uint64 // the last snapshot generation that has this record
 }
 
-// enterKeys counts an unfinished job under its concurrency keys. The job sets a key's limit if the
-// key is new or the job was just accepted.
+// enterKeys records an unfinished job under its task id and its concurrency keys. The job sets a
+// key's limit if the key is new or the job was just accepted.
 func (s *State) enterKeys(j *Job, accepted bool) {
+	s.indexTask(j)
+
 	t := j.Lane.Tenant
 	for _, k := range j.Spec.Keys {
 		c := t.concurrency[k.Key]
@@ -34,6 +36,8 @@ func (s *State) enterKeys(j *Job, accepted bool) {
 
 // leaveKeys undoes enterKeys.
 func (s *State) leaveKeys(j *Job) {
+	s.unindexTask(j)
+
 	t := j.Lane.Tenant
 	for _, k := range j.Spec.Keys {
 		c := t.concurrency[k.Key]

@@ -111,13 +111,19 @@ func (c Content) Traceparent() string {
 
 // HasLabel reports whether the job has the label, with that value.
 func (c Content) HasLabel(l Label) bool {
+	value, found := c.label(l.Name)
+	return found && string(value) == l.Value
+}
+
+// label returns the value of a label without copying it.
+func (c Content) label(wanted string) (value []byte, found bool) {
 	c.take(leasePayload)
 	for name, value, ok := c.takeLabel(); ok; name, value, ok = c.takeLabel() {
-		if string(name) == l.Name {
-			return string(value) == l.Value
+		if string(name) == wanted {
+			return value, true
 		}
 	}
-	return false
+	return nil, false
 }
 
 // AppendToLease appends the content to the bytes of a JobLease. It adds the payload's default

@@ -62,6 +62,7 @@ type contents struct {
 	evictions Evictions
 	timers    *timerHeap // nil until it has one
 	links     *laneLinks // nil while no live job has links
+	tasks     *taskIndex // nil while no live job has LabelTaskID
 }
 
 // migrationState is the part of a lane that is empty until the lane is tracked or changes mode.

@@ -306,7 +306,8 @@ func (r *modelRun) submit(d *randomSource) *engine.SubmitFact {
 			cell.Instant(2*time.Second)
 	}
 	if d.one(8) {
-		setLabels(&f.Spec, []engine.Label{{Name: "a", Value: "b"}, {Name: "c", Value: "dd"}})
+		task := engine.Label{Name: engine.LabelTaskID, Value: []string{"dd", "ee"}[r.index/2%2]}
+		setLabels(&f.Spec, []engine.Label{{Name: "a", Value: "b"}, task})
 	}
 	if d.one(3) {
 		f.Spec.Keys = append(f.Spec.Keys, cell.ConcurrencyKey{

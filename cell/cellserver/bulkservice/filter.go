@@ -126,6 +126,19 @@ func (f *filter) byStateAlone() bool {
 		len(f.errorText) == 0 && f.errorGroup == "" && !f.byName() && f.stranded == nil
 }
 
+// taskID returns the value of the indexed label, if the index has every job that can match.
+func (f *filter) taskID() (id string, indexed bool) {
+	if len(f.states) == 0 || slices.ContainsFunc(f.states, engine.JobState.Ended) {
+		return "", false
+	}
+	for _, l := range f.labels {
+		if l.Name == engine.LabelTaskID {
+			return l.Value, true
+		}
+	}
+	return "", false
+}
+
 func (f *filter) matchesLabels(j *engine.Job) bool {
 	for _, l := range f.labels {
 		if !j.Spec.Content.HasLabel(l) {

@@ -143,7 +143,7 @@ func (w *scan) jobs(
 		return true
 	}
 	finished = true
-	l.Scan(w.seq, f.key != "", func(j *engine.Job) bool {
+	visit := func(j *engine.Job) bool {
 		if enough != nil && enough(j) {
 			return false
 		}
@@ -154,7 +154,13 @@ func (w *scan) jobs(
 		}
 		w.seq, finished = j.Seq, w.spent < scanStepsPerHold
 		return finished
-	})
+	}
+
+	if id, indexed := f.taskID(); indexed {
+		w.state.TaskJobs(l, id).Scan(w.seq, visit)
+	} else {
+		l.Scan(w.seq, f.key != "", visit)
+	}
 	return finished
 }
 

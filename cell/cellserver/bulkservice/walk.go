@@ -110,8 +110,9 @@ func (w *walk) next(ctx context.Context, take func(*engine.Job) bool) error {
 			w.nextLane(t)
 			return false, nil
 		}
+		jobs := w.candidatesIn(l)
 		for w.spent = 0; w.spent < listPiece; {
-			j := w.peek(l)
+			j := w.peek(jobs)
 			if j == nil || j.Seq <= w.seq || j.Seq > w.last || !w.mayMatchLane(l) {
 				w.nextLane(t)
 				return false, nil
@@ -130,12 +131,25 @@ func (w *walk) next(ctx context.Context, take func(*engine.Job) bool) error {
 	})
 }
 
-// peek returns the lane's next job in the walk's direction, or nil.
-func (w *walk) peek(l *engine.Lane) *engine.Job {
-	if w.newestFirst {
-		return l.AtOrBefore(w.last)
+// candidates are the jobs of a lane that may match a filter, in the order of acceptance.
+type candidates interface {
+	After(seq uint64) *engine.Job
+	AtOrBefore(seq uint64) *engine.Job
+}
+
+func (w *walk) candidatesIn(l *engine.Lane) candidates {
+	if id, indexed := w.taskID(); indexed {
+		return w.state.TaskJobs(l, id)
 	}
-	return l.After(w.seq)
+	return l
+}
+
+// peek returns the next job in the walk's direction, or nil.
+func (w *walk) peek(jobs candidates) *engine.Job {
+	if w.newestFirst {
+		return jobs.AtOrBefore(w.last)
+	}
+	return jobs.After(w.seq)
 }
 
 // pass moves the walk beyond a job. It never lowers last to 0, which would mean the whole lane.

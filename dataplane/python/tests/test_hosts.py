@@ -1,12 +1,16 @@
 """The SDK inside web servers, green threads and error trackers."""
 
+import os
 import shutil
+import signal
+import subprocess
 import sys
 import unittest
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from typing import Any
 
-from support import PATIENCE, WithServer, eventually, fetch, free_port, python_with
+from support import PATIENCE, Program, WithServer, eventually, fetch, free_port, python_with
 
 from fairlead import Operation
 
@@ -24,6 +28,9 @@ DJANGO = """
             return cursor.execute("SELECT 7").fetchone()[0]
 """
 WEB = """
+    import faulthandler, signal
+    faulthandler.register(signal.SIGURG, file=2)
+
     from flask import Flask
     from database import query
     from fairlead import Client, Operation
@@ -39,6 +46,31 @@ PATCH = {
     "gevent": "from gevent import monkey; monkey.patch_all()",
     "eventlet": "import eventlet; eventlet.monkey_patch()",
 }
+# How long a process gets to print its stacks after a test has failed.
+STACK_WAIT = 2
+
+
+def describe(server: Program) -> str:
+    """Return the states, Python stacks and output of a web server's processes, and kill them.
+
+    A process ignores SIGURG until it has imported WEB. It then needs no interpreter lock to answer.
+    """
+    columns = "pid,ppid,stat,time,wchan"
+    head, *rows = subprocess.check_output(["ps", "-A", "-o", columns], text=True).splitlines()
+    rows = [row for row in rows if str(server.pid) in row.split()[:2]]
+
+    for row in rows:
+        pid = int(row.split()[0])
+        with suppress(ProcessLookupError):
+            os.kill(pid, signal.SIGURG)
+        with suppress(subprocess.TimeoutExpired):
+            server.wait(STACK_WAIT)  # one at a time, so that the stacks do not interleave
+    report = "\n".join([head, *rows, server.output()])
+
+    for row in rows:
+        with suppress(ProcessLookupError):
+            os.kill(int(row.split()[0]), signal.SIGKILL)
+    return report
 
 
 class Hosts(WithServer):
@@ -50,10 +82,20 @@ class Hosts(WithServer):
 
     def check_web_server(self, *command: str) -> None:
         server = self.start(*command)
-        eventually(lambda: server.poll() is not None or fetch(self.port, "/")[0])
-        with ThreadPoolExecutor(8) as threads:
-            answers = set(threads.map(lambda _: fetch(self.port, "/"), range(16)))
-        self.assertEqual(answers, {(200, "ready 7")}, server.output())
+        step = "start"
+        try:
+            eventually(lambda: server.poll() is not None or fetch(self.port, "/")[0])
+
+            step = "answer"
+            with ThreadPoolExecutor(8) as threads:
+                answers = set(threads.map(lambda _: fetch(self.port, "/"), range(16)))
+            self.assertEqual(answers, {(200, "ready 7")})
+
+            step = "stop"
+            server.terminate()
+            server.wait(PATIENCE)
+        except (AssertionError, subprocess.TimeoutExpired) as error:
+            self.fail(f"the web server did not {step}: {error}\n{describe(server)}")
 
     def check_gunicorn(self, kind: str, *args: str) -> None:
         python = python_with("gunicorn", "flask", "django", kind)

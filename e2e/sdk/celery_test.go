@@ -31,6 +31,7 @@ func TestCelery(t *testing.T) {
 		{"faults", "redis"},
 		{"pools", "redis"},
 		{"queues", "redis"},
+		{"senders", "redis"},
 		{"setup", "redis"},
 		{"tasks", "redis"},
 	} {

@@ -5,7 +5,7 @@ import os
 import time
 from pathlib import Path
 
-from celery import Celery, Task
+from celery import Celery, Task, signals
 from celery.exceptions import Reject
 from celery.worker.request import Request
 from kombu import Exchange, Queue, serialization
@@ -36,6 +36,8 @@ app.conf.update(
     broker_connection_timeout=90,
     broker_heartbeat=0,
 )
+if strategy := os.getenv("QUEUE_ORDER"):
+    app.conf.broker_transport_options = {"queue_order_strategy": strategy}
 
 
 def note(name):
@@ -47,6 +49,11 @@ def runs(name):
     """Return the process ID of each run."""
     path = DIRECTORY / f"{name}.runs"
     return [int(pid) for pid in path.read_text().split()] if path.exists() else []
+
+
+@signals.task_revoked.connect
+def note_revoked(request, **_):
+    note(f"revoked-{request.id}")
 
 
 def open_gate(name):

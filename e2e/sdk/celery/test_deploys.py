@@ -73,7 +73,8 @@ class Deploys(Case):
             monitor.control.revoke([result.id for result in (running, *sent)])
             for result in sent:
                 self.assertEqual(self.state(result), "REVOKED")
-                self.assertEqual(self.jobs(result, "acme")[0].state, "cancelled")
+                # Celery 5.6 stores the state before the adapter has cancelled the job.
+                eventually(lambda: self.jobs(result, "acme")[0].state == "cancelled")
 
         self.shop.open_gate("revoked")
         self.assertEqual(self.finished_job(running).state, "succeeded")

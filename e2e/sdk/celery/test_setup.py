@@ -1,18 +1,20 @@
 """Setups that could go wrong silently, and decisions that need no server."""
 
+import asyncio
 import functools
 import heapq
+import sys
 import types
 import unittest
 from unittest import mock
 
-from celery import Celery
+from celery import VERSION, Celery
 from celery.contrib.testing.worker import start_worker
 from celery.worker.autoscale import Autoscaler
 from support import PATIENCE
 
 import fairlead.celery as adapter
-from fairlead.celery import _capacity, _rate_limits
+from fairlead.celery import _capacity, _checks, _log, _rate_limits, _revocations
 
 
 def with_session(function):
@@ -72,6 +74,19 @@ def packing(function):
     return wrapper
 
 
+def to_sync(function):
+    """Like asgiref's `async_to_sync`, it returns an object that has no source to follow."""
+    return mock.Mock(side_effect=function)
+
+
+def synchronous(function):
+    @functools.wraps(function)
+    def wrapper(*args, **kwargs):
+        return to_sync(function)(*args, **kwargs)
+
+    return wrapper
+
+
 def refresh(self, session, name, namespace=None, user=None):
     return namespace
 
@@ -104,10 +119,10 @@ class Arguments(unittest.TestCase):
             self.assertEqual(self.tenant(function, "session", "repo", "acme"), "acme")
             self.assertEqual(self.tenant(with_session(function), "repo", "acme", "ann"), "acme")
 
-    def test_a_helper_that_may_insert_an_argument_is_not_trusted(self):
+    def test_a_helper_that_may_insert_an_argument_warns(self):
         for helper in call_with_session, call_forever, mock.Mock():
             with mock.patch("fairlead.celery._arguments.warn") as warn:
-                self.assertIsNone(self.tenant(through(helper, refresh), "repo", "acme", "ann"))
+                self.tenant(through(helper, refresh), "repo", "acme", "ann")
             warn.assert_called_once()
 
     def test_an_unreadable_decorator_warns(self):
@@ -118,6 +133,99 @@ class Arguments(unittest.TestCase):
     def test_a_complete_call_needs_no_source(self):
         with mock.patch("inspect.getsource", side_effect=OSError):
             self.assertEqual(self.tenant(transparent(refresh), 1, 2, "acme", 4), "acme")
+
+
+class Signatures(unittest.TestCase):
+    def setUp(self):
+        _log._warned_at.clear()
+        self.addCleanup(_log._warned_at.clear)
+
+    def rule(self, function, **options):
+        """Return a function of a call's arguments that returns its tenant."""
+        task = Celery(set_as_current=False).task(function, bind=True, shared=False, **options)
+        rule = adapter.argument("namespace")
+        return lambda *args, **kwargs: rule(task._get_current_object(), args, kwargs)
+
+    def test_the_signature_is_trusted_behind_an_unknown_wrapper(self):
+        for unknown in synchronous(refresh), through(mock.Mock(), refresh):
+            for options in {}, {"autoretry_for": [OSError]}:
+                with mock.patch("fairlead.celery._arguments.warn"):
+                    self.assertEqual(self.rule(unknown, **options)(1, "repo", "acme"), "acme")
+                    inserting = self.rule(with_session(unknown), **options)
+                    self.assertEqual(inserting("repo", "acme"), "acme")
+
+    @unittest.skipIf(VERSION < (5, 5), "pydantic=True needs Celery 5.5")
+    def test_the_signature_is_trusted_behind_pydantic(self):
+        with mock.patch.dict(sys.modules, pydantic=mock.Mock()), self.assertLogs("fairlead.celery"):
+            self.assertEqual(self.rule(refresh, pydantic=True)(1, "repo", "acme"), "acme")
+
+    def test_only_a_doubtful_call_warns_and_only_once(self):
+        tenant = self.rule(synchronous(refresh))
+        with mock.patch.object(_log, "log") as log, mock.patch.object(_log, "WARN_EVERY", -1):
+            self.assertEqual(tenant(1, "repo", "acme", "ann"), "acme")
+            self.assertEqual(tenant(1, "repo", namespace="acme"), "acme")
+            log.warning.assert_not_called()
+
+            self.assertEqual([tenant(1, "repo", "acme") for _ in range(2)], ["acme"] * 2)
+            log.warning.assert_called_once()
+
+    def test_a_call_that_contradicts_the_signature_has_no_tenant(self):
+        def sync(self, session, namespace, name, user=None):
+            pass
+
+        tenant = self.rule(synchronous(sync))
+        for args, kwargs in (
+            (["acme", "repo"], {}),
+            (["acme", "repo", "ann"], {"session": 1}),
+            ([1, 2, "acme", "repo", "ann"], {}),
+        ):
+            with mock.patch("fairlead.celery._arguments.warn") as warn:
+                self.assertIsNone(tenant(*args, **kwargs))
+            warn.assert_called_once()
+
+    @unittest.skipIf(sys.version_info < (3, 14), "annotations are lazy from Python 3.14")
+    def test_an_annotation_may_name_a_type_that_is_not_imported(self):
+        def export(order: Order, namespace, user=None) -> Order:  # noqa: F821
+            pass
+
+        rule = adapter.argument("namespace")
+        for function in export, transparent(export), through(call, export), synchronous(export):
+            task = mock.Mock(run=function)
+            self.assertTrue(rule.applies_to(task))
+            with mock.patch("fairlead.celery._arguments.warn"):
+                self.assertEqual(rule(task, [1, "acme"], {}), "acme")
+
+
+class QueueOrder(unittest.TestCase):
+    def test_only_an_order_that_is_lost_warns(self):
+        for strategy, moved, warns in (
+            ("priority", None, True),
+            ("sorted", ["low"], True),
+            ("priority", [], False),
+            ("round_robin", None, False),
+            (None, None, False),
+        ):
+            app = adapter.install(Celery(set_as_current=False), queues=moved)
+            app.conf.broker_transport_options = {"queue_order_strategy": strategy}
+            with mock.patch.object(_checks, "log") as log:
+                _checks.check_queue_order(app.fairlead_settings, ["high", "low"])
+            self.assertEqual(log.warning.called, warns, (strategy, moved))
+
+
+class Revocations(unittest.TestCase):
+    def test_a_worker_lists_no_backlog_that_is_much_longer_than_the_revocation(self):
+        async def search_all(transport, task_ids):
+            return [job async for job in _revocations.cancel_waiting(None, transport, task_ids)]
+
+        for revoked, backlog, lists in (1, 1, False), (30, 50_000, False), (30, 100, True):
+
+            def answer(method, *_):
+                return {"jobs": str(backlog)} if method.endswith("CountMatches") else {}
+
+            transport = mock.Mock(post=mock.AsyncMock(side_effect=answer))
+            asyncio.run(search_all(transport, {f"task-{n}" for n in range(revoked)}))
+            by_id = ["celery.id" in each.args[1] for each in transport.post.call_args_list]
+            self.assertEqual(sum(by_id), 0 if lists else revoked, (revoked, backlog))
 
 
 class MemoryBroker(unittest.TestCase):

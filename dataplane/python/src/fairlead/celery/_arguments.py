@@ -5,15 +5,27 @@ from __future__ import annotations
 import ast
 import functools
 import inspect
+import sys
 import textwrap
 from collections.abc import Mapping, Sequence
-from typing import Any
+from typing import Any, NamedTuple
 
 from ._log import warn
 from ._settings import Rule
 
 # A decorator that reaches its function through more nested helpers counts as unreadable.
 HELPERS_MAX = 4
+UNREADABLE = (ValueError, TypeError, AttributeError, OSError, SyntaxError)
+HIDDEN = "has a decorator that hides which argument is the tenant"
+PRESUMED = "gets its tenant by position, which is wrong if its decorator inserts an argument"
+
+if sys.version_info >= (3, 14):
+    from annotationlib import Format
+
+    # An annotation may name a type that is imported only for type checkers.
+    _signature = functools.partial(inspect.signature, annotation_format=Format.STRING)
+else:
+    _signature = inspect.signature
 
 
 def argument(*names: str) -> Rule:
@@ -31,65 +43,101 @@ class ArgumentRule:
         self.names = names
 
     def __call__(self, task: Any, args: Sequence[Any], kwargs: Mapping[str, Any]) -> object:
-        positions = _positions(task, len(args), kwargs) if task and args else []
-        positional = dict(zip(positions or (), args))
+        found = _positions(task, len(args), kwargs) if task and args else Positions([])
+        positional = dict(zip(found.names if found else (), args))
         for name in self.names:
             if (value := kwargs.get(name, positional.get(name))) is not None:
+                if found and not found.certain and name not in kwargs:
+                    warn(task.name, PRESUMED, f"to be sure, pass {name} by keyword", once=True)
                 return value
 
-        if positions is None and self.applies_to(task):
-            remedy = f"pass {' or '.join(self.names)} by keyword"
-            warn(task.name, "has a decorator that hides which argument is the tenant", remedy)
+        if found is None and self.applies_to(task):
+            warn(task.name, HIDDEN, f"pass {' or '.join(self.names)} by keyword")
         return None
 
     def applies_to(self, task: Any) -> bool:
-        return any(name in inspect.signature(task.run).parameters for name in self.names)
+        return any(name in _signature(task.run).parameters for name in self.names)
 
 
-def _positions(task: Any, count: int, kwargs: Mapping[str, Any]) -> list[str] | None:
-    """Return the names of a call's `count` positional arguments, or None if they are unknown."""
+class Positions(NamedTuple):
+    """The positional parameters as a caller sees them."""
+
+    names: list[str]
+    certain: bool = True
+    """False if a wrapper that could not be read is presumed to pass its arguments on."""
+
+
+class Rearranged(ValueError):
+    """A wrapper's source shows that the inner function's signature does not describe its calls."""
+
+
+def _positions(task: Any, count: int, kwargs: Mapping[str, Any]) -> Positions | None:
+    """Name a call's `count` positional arguments, or return None if that is impossible."""
     signature, traced = _parameters(task)
-    if traced is not None:
+    if traced and traced.certain:
         return traced
 
     # A call that fills every parameter leaves none for a decorator to insert.
     declared = _positional(signature)
     complete = count <= len(declared) and all(name in kwargs for name in declared[count:])
-    return declared if complete and not _variadic(signature) else None
+    if complete and not _variadic(signature):
+        return Positions(declared)
+    return traced if traced and _fits(signature, traced.names, count, kwargs) else None
+
+
+def _fits(
+    signature: inspect.Signature, names: list[str], count: int, kwargs: Mapping[str, Any]
+) -> bool:
+    """Whether a function with these positional parameters would accept the call."""
+    if count > len(names) and not _variadic(signature):
+        return False
+    if any(name in kwargs for name in names[:count]):
+        return False
+
+    omitted = [p for name, p in signature.parameters.items() if name in names[count:]]
+    return all(p.name in kwargs or p.default is not p.empty for p in omitted)
 
 
 @functools.cache
-def _parameters(task: Any) -> tuple[inspect.Signature, list[str] | None]:
-    signature = inspect.signature(task.run)
+def _parameters(task: Any) -> tuple[inspect.Signature, Positions | None]:
+    signature = _signature(task.run)
     try:
         return signature, _trace(task.run)
-    except (ValueError, TypeError, AttributeError, OSError, SyntaxError):
+    except UNREADABLE:
         return signature, None
 
 
-def _trace(function: Any) -> list[str]:
-    """Return the positional parameters as a caller sees them.
-
-    `functools.wraps` reports the inner signature, whatever the wrapper passes to that function.
-    """
+def _trace(function: Any) -> Positions:
+    """`functools.wraps` reports the inner signature, whatever the wrapper passes to it."""
     if inspect.ismethod(function):
-        return _trace(function.__func__)[1:]
-
-    signature = inspect.signature(function, follow_wrapped=False)
-    named = _positional(signature)
+        unbound = _trace(function.__func__)
+        return Positions(unbound.names[1:], unbound.certain)
     if not hasattr(function, "__wrapped__"):
-        return named
+        return Positions(_positional(_signature(function)))
 
     inner = _trace(function.__wrapped__)
-    if getattr(function, "__globals__", {}).get("__name__") == "tenacity":
+    try:
+        return Positions(_outside(function, inner.names), inner.certain)
+    except Rearranged:
+        raise
+    except UNREADABLE:
+        return Positions(inner.names, certain=False)
+
+
+def _outside(wrapper: Any, inner: list[str]) -> list[str]:
+    """Return a wrapper's positional parameters, given those of the function that it wraps."""
+    if getattr(wrapper, "__globals__", {}).get("__name__") == "tenacity":
         return inner  # it forwards them through an object that exists only during the call
+
+    signature = _signature(wrapper, follow_wrapped=False)
+    named = _positional(signature)
     if variadic := _variadic(signature):
-        closure = inspect.getclosurevars(function).nonlocals
-        leading = _leading_arguments(function, variadic, function.__wrapped__, closure)
+        closure = inspect.getclosurevars(wrapper).nonlocals
+        leading = _leading_arguments(wrapper, variadic, wrapper.__wrapped__, closure)
         renamed = dict(zip(leading, inner))
         return [renamed.get(name, name) for name in named] + inner[len(leading) :]
     if not set(named) <= set(inner):
-        raise ValueError("the wrapper renames its arguments")
+        raise Rearranged("the wrapper renames its arguments")
     return named
 
 
@@ -103,7 +151,7 @@ def _leading_arguments(
     calls = set()
     for node in ast.walk(ast.parse(source)):
         if isinstance(node, ast.Name) and node.id == variadic and isinstance(node.ctx, ast.Store):
-            raise ValueError("the wrapper replaces its arguments")
+            raise Rearranged("the wrapper replaces its arguments")
         if not isinstance(node, ast.Call):
             continue
 
@@ -113,8 +161,10 @@ def _leading_arguments(
         elif depth < HELPERS_MAX and _forwards(node, variadic, inner, scope, depth):
             calls.add(())
 
-    if len(calls) != 1 or any(each.startswith("*") for call in calls for each in call):
-        raise ValueError("the wrapper does not pass a fixed number of arguments")
+    if not calls:
+        raise ValueError("the wrapper does not call the function itself")
+    if len(calls) > 1 or any(each.startswith("*") for call in calls for each in call):
+        raise Rearranged("the wrapper does not pass a fixed number of arguments")
     return calls.pop()
 
 
@@ -131,7 +181,7 @@ def _forwards(
     if not inspect.isfunction(helper):
         return False
 
-    signature = inspect.signature(helper, follow_wrapped=False)
+    signature = _signature(helper, follow_wrapped=False)
     named = _positional(signature)
     if passed == variadic and len(named) > 1:
         received = named[1]

@@ -18,6 +18,7 @@ from celery import signals, states
 from celery.app.task import Context
 from celery.backends.base import DisabledBackend
 from celery.backends.rpc import RPCBackend
+from celery.utils.collections import LimitedSet
 from kombu.serialization import prepare_accept_content
 
 from .. import _wire as wire
@@ -48,6 +49,10 @@ REVOKE_EVERY = 0.1
 # How many revocations wait during an outage. Celery remembers as many.
 REVOKED_MAX = 50_000
 REASON = "cancelled in Fairlead"
+# From Celery 5.6, every worker flags a task as REVOKED as soon as it hears of the revocation. It
+# leaves the task's chord and the signal `task_revoked` to the worker that gets the task.
+FLAG_REASON = "revoked"
+FLAGGED = "FLAGGED"
 
 
 class Cancellations:
@@ -56,6 +61,8 @@ class Cancellations:
         self._since = datetime.now(timezone.utc) - LOOK_BACK
         self._search_time = 0.0
         self._revoked: deque[str] = deque(maxlen=REVOKED_MAX)
+        # A slower worker's flag can overwrite the result that says that a job was announced.
+        self._announced = LimitedSet(maxlen=REVOKED_MAX)
         self._permitted = True
         # Neither can say whether a task has a result already.
         self._has_results = not isinstance(settings.app.backend, (DisabledBackend, RPCBackend))
@@ -133,11 +140,20 @@ class Cancellations:
         labels = job.get("labels", {})
         if self._settings.names.queue_label not in labels or ID_LABEL not in labels:
             return
-        if not await self._in_consumer(lambda: self._has_result(labels[ID_LABEL])):
-            await self._announce(transport, tenant, job, first=False)
+
+        state = await self._in_consumer(lambda: self._stored_state(labels[ID_LABEL]))
+        flagged = state == FLAGGED
+        if state not in states.READY_STATES and not (flagged and job["id"] in self._announced):
+            await self._announce(transport, tenant, job, flagged=flagged)
 
     async def _announce(
-        self, transport: Transport, tenant: str, job: wire.Message, first: bool
+        self,
+        transport: Transport,
+        tenant: str,
+        job: wire.Message,
+        *,
+        first: bool = False,
+        flagged: bool = False,
     ) -> None:
         """`first` says that this worker has cancelled the job, so no other has announced it."""
         task_id = job["labels"][ID_LABEL]
@@ -146,11 +162,19 @@ class Cancellations:
             job = (await transport.post("JobService/GetJob", body, tenant))["job"]
         except NotFound:
             pass  # it was evicted, and its label still names the task
-        if job["state"] == "JOB_STATE_CANCELLED":
-            await self._in_consumer(lambda: self._revoke(task_id, job.get("payload"), first))
+        if job["state"] != "JOB_STATE_CANCELLED":
+            return
+        if flagged and _was_running(job):
+            return  # its worker has announced it, with the same reason as a flag has
 
-    def _has_result(self, task_id: str) -> bool:
-        return self._settings.app.backend.get_state(task_id) in states.READY_STATES
+        await self._in_consumer(lambda: self._revoke(task_id, job.get("payload"), first))
+        self._announced.add(job["id"])
+
+    def _stored_state(self, task_id: str) -> str:
+        """Return Celery's state of the task, or FLAGGED."""
+        stored = self._settings.app.backend.get_task_meta(task_id, cache=False)
+        flagged = stored["status"] == states.REVOKED and str(stored["result"]) == FLAG_REASON
+        return FLAGGED if flagged else str(stored["status"])
 
     def _revoke(self, task_id: str, payload: wire.Message | None, first: bool) -> None:
         """Do what Celery does with a revoked task. This worker need not have its code."""
@@ -158,6 +182,8 @@ class Cancellations:
         task = self._settings.task(context.get("task", ""))
         ignored = context.ignore_result or task is not None and task.ignore_result
         stores = not ignored or task is not None and task.store_errors_even_if_ignored
+        # Celery stores a flag even if the result is ignored, and the announcement replaces it.
+        stores = stores or self._has_results and self._stored_state(task_id) == FLAGGED
         if not (first or stores or context.chord):
             return  # nothing would tell the next worker that it has been announced
 
@@ -193,3 +219,11 @@ class Cancellations:
 
         self._mailbox.post(run)
         return await asyncio.wrap_future(done)
+
+
+def _was_running(job: wire.Message) -> bool:
+    """Whether a worker held the job when it was cancelled."""
+    return any(
+        attempt.get("outcome") == "ATTEMPT_OUTCOME_CANCELLED"
+        for attempt in job.get("attempts", [])[-1:]
+    )

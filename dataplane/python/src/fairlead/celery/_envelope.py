@@ -72,15 +72,18 @@ class Message(kombu.Message):
         except (ValueError, TypeError, LookupError, AttributeError, zlib.error) as error:
             raise ValueError(f"the payload is not a Celery message: {error!r}") from None
 
-    def send_to_broker(self, app: Any, queue: Any) -> None:
+    def send_to_broker(self, app: Any, queue: Any, route: tuple[str, str] | None = None) -> None:
+        """`route` has an exchange and a routing key. By default, it leads straight to the queue."""
+        exchange, routing_key = route or ("", queue.name)
+
         # The body is no longer compressed, and the header `expires` still applies.
         headers = {name: value for name, value in self.headers.items() if name != "compression"}
         properties = {name: v for name, v in self.properties.items() if name != "expiration"}
         with app.producer_or_acquire() as producer:
             producer.publish(
                 self.body,
-                exchange="",
-                routing_key=queue.name,
+                exchange=exchange,
+                routing_key=routing_key,
                 declare=[queue],
                 content_type=self.content_type,
                 content_encoding=self.content_encoding,

@@ -14,7 +14,7 @@ from kombu.utils.imports import symbol_by_name
 from .._errors import checked_id
 from . import _commands as commands
 from . import _private as private
-from ._checks import check_published
+from ._checks import TenantCheck, check_published
 from ._names import Names
 from ._producer import Producer
 from ._settings import ATTRIBUTE, Rule, Settings
@@ -80,12 +80,15 @@ def install(
 
 def _hook(app: Any, settings: Settings) -> None:
     setattr(app, ATTRIBUTE, settings)
-    wrap = functools.partial(Producer, settings, Submitter(settings))
+    tenant_check = TenantCheck(settings)
+    wrap = functools.partial(Producer, settings, Submitter(settings), tenant_check)
     app.amqp_cls = commands.with_purge(private.with_producer(symbol_by_name(app.amqp_cls), wrap))
     app.control_cls = commands.with_waiting_tasks(symbol_by_name(app.control_cls))
     app.steps["consumer"].add(Step)
     commands.extend_purge_command()
     signals.after_task_publish.connect(check_published, weak=False)
+    # Without its own ID, a second application's method would count as the same receiver.
+    signals.beat_init.connect(tenant_check.stop, dispatch_uid=id(tenant_check))
 
     # The application may have used these already, and Celery creates each only once.
     if "amqp" in vars(app):

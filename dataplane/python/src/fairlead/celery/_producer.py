@@ -14,6 +14,7 @@ from . import _envelope as envelope
 from . import _pipeline as pipelines
 from . import _routing as routing
 from . import _tenants as tenants
+from ._checks import TenantCheck
 from ._log import warn
 from ._names import RATE_LIMITED
 from ._parents import note_subtask
@@ -36,8 +37,11 @@ def has_own_strategy(task: Any) -> bool:
 class Producer:
     """Stands in for kombu's producer, and passes on whatever Fairlead does not take."""
 
-    def __init__(self, settings: Settings, submitter: Submitter, producer: Any) -> None:
+    def __init__(
+        self, settings: Settings, submitter: Submitter, tenant_check: TenantCheck, producer: Any
+    ) -> None:
         self._settings, self._submitter, self._producer = settings, submitter, producer
+        self._tenant_check = tenant_check
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self._producer, name)
@@ -53,8 +57,9 @@ class Producer:
     def _divert(self, body: Any, options: Mapping[str, Any]) -> bool:
         settings, headers = self._settings, options["headers"]
         name, task = headers["task"], settings.task(headers["task"])
+        found = tenants.find(settings, task, headers, body)
         # A task on the broker needs the header too, because its subtasks inherit the tenant.
-        tenant = headers[tenants.HEADER] = tenants.choose(settings, task, headers, body)
+        tenant = headers[tenants.HEADER] = found or settings.default_tenant
 
         queues = routing.destinations(settings.app, options)
         if settings.inactive or not any(settings.is_fair(queue.name) for queue in queues):
@@ -63,8 +68,11 @@ class Producer:
             warn(name, TO_BROKER, "its connection leads to another broker than the application's")
             return False
 
+        delayed_route = routing.delayed_route(options)
         try:
             queue = _only_queue(settings, task, queues)
+            if delayed_route:  # the task's retries must not inherit the broker's delay
+                options = {**options, "exchange": "", "routing_key": queue.name}
             payload = envelope.pack(body, options)
             job = dumps(self._job(task, queue, payload, options))
         except (ValueError, TypeError, OverflowError) as error:
@@ -74,12 +82,17 @@ class Producer:
         note_subtask(settings.app, queue.name)
         retry = bool(options.get("retry", True))
         outgoing = Outgoing(job, tenant, name, headers["id"], tenants.in_accepted_work(), retry)
+        if not outgoing.continues:
+            self._tenant_check.count(name, has_tenant=bool(found))
+
         if not (pipeline := pipelines.current()):
             return self._submitter.submit(outgoing)
         pipeline.add(
             self._submitter,
             outgoing,
-            lambda: envelope.Message(payload, None).send_to_broker(settings.app, queue),
+            lambda: envelope.Message(payload, None).send_to_broker(
+                settings.app, queue, delayed_route
+            ),
         )
         return True
 

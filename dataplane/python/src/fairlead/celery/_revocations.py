@@ -24,9 +24,12 @@ from ._settings import Settings
 from ._tenants import ambient_tenant
 
 COMMANDS = ("revoke", "terminate")
-# Each task takes a search. For more, the sender relies on the workers, which list all waiting jobs.
+# Each task takes a search. For more, the sender relies on the workers.
 SEARCHES_MAX = 20
+# Listing this many jobs costs about as much as one search.
+LISTED_PER_SEARCH = 25
 SEARCH, CANCEL = "CrossTenantService/SearchJobs", "JobService/CancelJobs"
+COUNT = "CrossTenantService/CountMatches"
 
 
 def _task_ids(given: object) -> set[str]:
@@ -53,7 +56,7 @@ def cancel_delayed(settings: Settings, given: object) -> None:
 
 def _cancel_anywhere(settings: Settings, selection: Message) -> None:
     with suppress(NotFound):  # the tenant has never sent a task
-        if _cancel(settings, selection, ambient_tenant(settings, "revoke")):
+        if _cancel(settings, selection, ambient_tenant("revoke") or settings.default_tenant):
             return
 
     page = settings.operator.call(SEARCH, dumps({"filter": selection}), "", 0, RETRY_FOR)
@@ -90,19 +93,28 @@ async def cancel_waiting(
     settings: Settings, transport: Transport, task_ids: set[str]
 ) -> AsyncIterator[Message]:
     """It runs in a worker, and yields the search results of the jobs that it has cancelled."""
-    waiting: Message = {"states": [READY, DELAYED]}
-    selections = [_waiting(task_id, READY, DELAYED) for task_id in task_ids]
-    for selection in selections if len(selections) <= SEARCHES_MAX else [waiting]:
+    for selection in await _selections(transport, task_ids):
         async for found in _search(transport, selection):
             labels = found["job"].get("labels", {})
             if settings.names.queue_label not in labels or labels.get(ID_LABEL) not in task_ids:
                 continue
 
             # The states spare a job that has started since the search.
+            waiting = _waiting(labels[ID_LABEL], READY, DELAYED)
             body = dumps({"filter": {**waiting, "jobIds": [found["job"]["id"]]}})
             if int((await transport.post(CANCEL, body, found["tenant"])).get("cancelled", 0)):
                 found["job"]["state"] = "JOB_STATE_CANCELLED"
                 yield found
+
+
+async def _selections(transport: Transport, task_ids: set[str]) -> list[Message]:
+    """Search for each task, unless the tasks are so much of the backlog that listing is cheaper."""
+    if len(task_ids) > SEARCHES_MAX:
+        waiting: Message = {"states": [READY, DELAYED]}
+        backlog = await transport.post(COUNT, dumps({"filter": waiting}), "", SEARCH_TIMEOUT)
+        if int(backlog.get("jobs", 0)) <= LISTED_PER_SEARCH * len(task_ids):
+            return [waiting]
+    return [_waiting(task_id, READY, DELAYED) for task_id in task_ids]
 
 
 async def _search(transport: Transport, selection: Message) -> AsyncIterator[Message]:

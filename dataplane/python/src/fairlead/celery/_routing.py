@@ -13,12 +13,17 @@ from kombu.common import Broadcast
 HEAD_START_MAX = 24 * 3600
 # The highest priority on Redis, and on RabbitMQ if the queue names no other.
 PRIORITY_MAX = 9
+# With quorum queues, Celery 5.5 sends a delayed task to this exchange, and puts the 28 bits of the
+# delay before its routing key. A retry may have several such prefixes.
+DELAY_EXCHANGE = "celery_delayed_27"
+DELAY_PREFIX = re.compile(r"^(([01]\.){28})+")
 
 
 def destinations(app: Any, options: Mapping[str, Any]) -> list[Any]:
     """Return the application's queues that a message would reach."""
-    exchange = getattr(options["exchange"], "name", options["exchange"])
-    key = options["routing_key"]
+    exchange, key = _route(options)
+    if exchange == DELAY_EXCHANGE:
+        return _destinations_after_delay(app, DELAY_PREFIX.sub("", key))
     if not exchange and (declared := options.get("declare")) and declared[0].name == key:
         return [declared[0]]
 
@@ -28,6 +33,30 @@ def destinations(app: Any, options: Mapping[str, Any]) -> list[Any]:
     if not exchange:
         return [queues[key]] if key in queues else []
     return [queue for queue in queues.values() if _is_bound(queue, exchange, key or "")]
+
+
+def delayed_route(options: Mapping[str, Any]) -> tuple[str, str] | None:
+    """Return the exchange and the routing key of a message that RabbitMQ itself would delay."""
+    route = _route(options)
+    return route if route[0] == DELAY_EXCHANGE else None
+
+
+def _route(options: Mapping[str, Any]) -> tuple[str, str]:
+    return getattr(options["exchange"], "name", options["exchange"]), options["routing_key"]
+
+
+def _destinations_after_delay(app: Any, key: str) -> list[Any]:
+    """The message has lost its own exchange, so RabbitMQ offers it to all but the direct ones."""
+    reached, kinds = {}, set()
+    for queue in app.amqp.queues.values():
+        for binding in (queue, *getattr(queue, "bindings", ())):
+            kind = binding.exchange.type if binding.exchange is not None else "direct"
+            if kind != "direct" and _topic_matches(binding.routing_key or "", key):
+                reached[queue.name] = queue
+                kinds.add(kind)
+
+    # Only the broker can serve a fanout exchange.
+    return list(reached.values()) if "topic" in kinds else []
 
 
 def is_own_broker(app: Any, connection: Any) -> bool:

@@ -36,6 +36,7 @@ class Step(bootsteps.StartStopStep):
         if not self._feed:
             settings = settings_of(consumer.app)
             checks.list_tasks_without_tenant(settings)
+            checks.check_queue_order(settings, consumer.app.amqp.queues.consume_from)
             signals.task_received.connect(_follow, weak=False)
             self._capacity.steady_autoscaler()
             self._feed = Feed(settings, consumer, self._capacity)

@@ -23,7 +23,11 @@ handling: ContextVar[str | None] = ContextVar("fairlead_handling", default=None)
 
 @contextmanager
 def tenant(tenant_id: object) -> Iterator[None]:
-    """Give the tenant to tasks that are sent in this block, unless the rule finds another."""
+    """Give the tenant to tasks that are sent in this block, unless the rule finds another.
+
+    `tenant_id` may be a function without arguments, which is called for each task. A middleware
+    needs that if the request is authenticated later, as in Django REST framework.
+    """
     token = _named.set(tenant_id)
     try:
         yield
@@ -45,18 +49,26 @@ def in_accepted_work() -> bool:
     return bool(handling.get()) or any(not (r.called_directly or r.is_eager) for r in requests)
 
 
-def choose(settings: Settings, task: Any, headers: Mapping[str, Any], body: Any) -> str:
-    """Prefer the header, then the rule, the `tenant` block, the running task and the default."""
+def find(settings: Settings, task: Any, headers: Mapping[str, Any], body: Any) -> str | None:
+    """Prefer the header, then the rule, the `tenant` block and the running task."""
     name = headers["task"]
     found = _text(name, headers.get(HEADER))
     # The application's rule does not expect the arguments of Celery's own tasks.
     if not found and settings.rule and not name.startswith("celery."):
         found = _text(name, settings.rule(task, body[0], body[1]))
-    return found or ambient_tenant(settings, name)
+    return found or ambient_tenant(name)
 
 
-def ambient_tenant(settings: Settings, task_name: str) -> str:
-    return _text(task_name, _named.get()) or current_tenant() or settings.default_tenant
+def ambient_tenant(task_name: str) -> str | None:
+    named = _named.get()
+    # A proxy for an ID, such as Flask's, is callable too.
+    if callable(named) and not _has_text(named):
+        named = named()
+    return _text(task_name, named) or current_tenant()
+
+
+def _has_text(value: object) -> bool:
+    return isinstance(value, int) or type(value).__str__ is not object.__str__
 
 
 def _text(task_name: str, value: object) -> str:
@@ -69,8 +81,8 @@ def _text(task_name: str, value: object) -> str:
         return value.decode(errors="replace")
 
     # The text of a list or of a plain object would make a new tenant of nearly every task.
-    kind = type(value)
-    if not isinstance(value, int) and kind.__str__ is object.__str__:
-        warn(task_name, f"got a {kind.__name__} as its tenant, which is ignored", "give an ID")
+    if not _has_text(value):
+        kind = type(value).__name__
+        warn(task_name, f"got a {kind} as its tenant, which is ignored", "give an ID")
         return ""
     return str(value)

@@ -132,7 +132,7 @@ func (n node) tenantNames() []string {
 	_, isNumber := cell.PlainNumber(n.Value)
 	switch {
 	case isNumber:
-		n.fault("write a count as digits without quotes, such as 5, or a name in brackets, such as [5]",
+		n.fault("write a count as unquoted digits, such as 5, or a name in brackets, such as [5]",
 			"is %.40q, which could be a count or a tenant's name", n.Value)
 	case strings.Contains(n.Value, ","):
 		n.fault("write a count without commas, or names in brackets, such as [ash, elm]",

@@ -489,7 +489,8 @@ func TestAmbiguousTenantsOfACohort(t *testing.T) {
 		`1,000`: "[ash, elm]", `ash, elm`: "[ash, elm]", `[]`: "at least one",
 	} {
 		_, err := sim.LoadSeeded("s.yaml", []byte("workers: [{slots: 1}]\ncohorts:\n"+
-			"- name: shop\n  tenants: "+tenants+"\n  arrivals: {at: 0s}\n  service: 1ms\n"), nil, nil)
+			"- name: shop\n  tenants: "+tenants+"\n  arrivals: {at: 0s}\n  service: 1ms\n"),
+			nil, nil)
 
 		message := fmt.Sprint(err)
 		if !strings.Contains(message, "s.yaml:4: cohorts[0].tenants") ||

@@ -22,7 +22,8 @@ func inHealingCluster(t *testing.T, test func(*testing.T, *cluster)) {
 // expectOrder registers east-a without a log, and checks the order that it receives.
 func (c *cluster) expectOrder(when, incarnation string, want pb.AgentOrder) *pb.RegisterResponse {
 	c.t.Helper()
-	resp := c.registerCell("east-a", "east", "east-a", &pb.RegisterRequest{Incarnation: &incarnation})
+	req := &pb.RegisterRequest{Incarnation: &incarnation}
+	resp := c.registerCell("east-a", "east", "east-a", req)
 	if resp.GetOrder() != want {
 		c.t.Errorf("%s: incarnation %q gets %v, want %v", when, incarnation, resp.GetOrder(), want)
 	}

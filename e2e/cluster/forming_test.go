@@ -52,8 +52,9 @@ func (w *healingCluster) createWithASlowVoter() {
 	harness.Pause(w.t, 8*time.Second) // the healer examines the cell several times
 
 	_, resp, err := launch.Leader(w.t.Context(), w.admin, pool, callTimeout)
-	if err != nil || len(resp.GetPeers()) != 3 || slices.ContainsFunc(resp.GetPeers(), rejoinedPeer) {
-		w.t.Fatalf("the cell has %v, want its three initial voters: %v", resp.GetPeers(), err)
+	peers := resp.GetPeers()
+	if err != nil || len(peers) != 3 || slices.ContainsFunc(peers, rejoinedPeer) {
+		w.t.Fatalf("the cell has %v, want its three initial voters: %v", peers, err)
 	}
 
 	slow.Process.Resume()

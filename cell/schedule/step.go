@@ -18,19 +18,22 @@ type cronField struct {
 	size   int    // the units in a period; 0 if that varies
 }
 
-var cronFields = [...]cronField{
-	{lowest: "0", unit: "minutes", suffix: "m", period: "hour", size: 60},
-	{lowest: "0", unit: "hours", suffix: "h", period: "day", size: 24},
-	{lowest: "1", unit: "days", suffix: "d", period: "month"},
-	{lowest: "1", unit: "months", period: "year", size: 12},
-	{lowest: "0", unit: "days", suffix: "d", period: "week", size: 7},
+func cronFields() [5]cronField {
+	return [...]cronField{
+		{lowest: "0", unit: "minutes", suffix: "m", period: "hour", size: 60},
+		{lowest: "0", unit: "hours", suffix: "h", period: "day", size: 24},
+		{lowest: "1", unit: "days", suffix: "d", period: "month"},
+		{lowest: "1", unit: "months", period: "year", size: 12},
+		{lowest: "0", unit: "days", suffix: "d", period: "week", size: 7},
+	}
 }
 
 // withoutLargeSteps replaces each range whose step passes its end, such as */60, with its first
 // value. That is its meaning in a crontab, but the parser rejects it. The warning is about the
 // first such step that differs from the real interval.
 func withoutLargeSteps(parser cron.Parser, fields []string) (rewritten []string, warning string) {
-	if len(fields) != len(cronFields) {
+	kinds := cronFields()
+	if len(fields) != len(kinds) {
 		return fields, ""
 	}
 
@@ -50,9 +53,9 @@ func withoutLargeSteps(parser cron.Parser, fields []string) (rewritten []string,
 			}
 			items[i], _, _ = strings.Cut(span, "-")
 			if items[i] == "*" || items[i] == "?" {
-				items[i] = cronFields[field].lowest
+				items[i] = kinds[field].lowest
 			}
-			warning = cmp.Or(warning, cronFields[field].stepWarning(item, step))
+			warning = cmp.Or(warning, kinds[field].stepWarning(item, step))
 		}
 		rewritten[field] = strings.Join(items, ",")
 	}

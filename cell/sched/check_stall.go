@@ -31,7 +31,7 @@ func (s *Scheduler) checkStalls(f *violations) {
 			flood += q.floodPart
 			waiting += q.limited
 		}
-		if flood != op.stall.waiting || op.stall.limited && len(op.queues) == 0 {
+		if flood != op.stall.waiting || op.stall.limited && op.stall.queued == 0 {
 			f.add("the stall of %s does not match its queues", op.name)
 		}
 	}

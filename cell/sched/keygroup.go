@@ -68,9 +68,9 @@ type queue struct {
 	// followsLimited is set with followsKey if the earlier job waits for the bulkhead.
 	followsLimited bool
 
-	// These are its parts of operationStall.waiting and of lane.limited; see countStalled.
-	floodPart int64
-	limited   int
+	// These are its parts of the counts in operationStall and of lane.limited; see countStalled.
+	floodPart       int64
+	queued, limited int
 
 	pace pace
 	// shared is its lane's accumulator, or nil if waits are not measured. own is a child of shared,

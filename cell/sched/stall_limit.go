@@ -41,7 +41,7 @@ func (s *Scheduler) reachesBulkhead(j *job, ask Ask) bool {
 // limitIfFull limits a stalled operation that has waiting jobs if a pool's bulkhead is full, and
 // reports whether that is so.
 func (s *Scheduler) limitIfFull(op *operation, c *workerPool) bool {
-	if op.stall.state == stall.Healthy || len(op.queues) == 0 || c == nil {
+	if op.stall.state == stall.Healthy || op.stall.queued == 0 || c == nil {
 		return false
 	}
 
@@ -99,9 +99,15 @@ func (s *Scheduler) countStalled(q *queue) {
 	q.operation.stall.waiting += part - q.floodPart
 	q.floodPart = part
 
-	limited := 0
-	if q.operation.stall.limited && !q.paused {
-		limited = q.size
+	var queued, limited int
+	if !q.paused {
+		queued = q.size
+	}
+	q.operation.stall.queued += queued - q.queued
+	q.queued = queued
+
+	if q.operation.stall.limited {
+		limited = queued
 	}
 	q.lane.limited += limited - q.limited
 	s.stalls.waiting += limited - q.limited
@@ -113,9 +119,6 @@ func (s *Scheduler) forgetStalled(q *queue) {
 	op := q.operation
 	if op.stall.first == q {
 		op.stall.first = nil
-	}
-	if len(op.queues) == 0 {
-		op.stall.Drained()
 	}
 	s.applyStall(op)
 }

@@ -36,11 +36,11 @@ func (qy Query) LimitedOperations() (list []LimitedOperation) {
 	return list
 }
 
-// LiftLimit lets a stalled operation use all slots until its stall and its backlog are over. It
-// reports whether the operation was stalled.
+// LiftLimit lets a limited operation use all slots until its stall and its backlog are over. It
+// reports whether the operation was limited.
 func (s *Scheduler) LiftLimit(name cell.Operation) bool {
 	op := s.offers.operations[name]
-	if op == nil || op.stall.state == stall.Healthy {
+	if op == nil || !op.stall.limited {
 		return false
 	}
 

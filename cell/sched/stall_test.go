@@ -370,3 +370,52 @@ func TestStallsUnderRandomEvents(t *testing.T) {
 		}
 	}
 }
+
+// Resuming a paused operation must not also lift a limit that nobody has seen.
+func TestPauseEndsTheLimitButNotTheStall(t *testing.T) {
+	x := newShop(t, nil, nil)
+	x.messageRuns = forever
+	x.trade(60)
+	setPauses := func(pauses tenancy.Pauses) {
+		for range 20 {
+			tenant := x.job("").Lane.Tenant
+			x.policy(tenancy.TenantPolicy{Tenant: tenant, Weight: cell.WeightDefault, Pauses: pauses})
+		}
+	}
+
+	paused, err := tenancy.NewPauses("pauses", []tenancy.Pause{{Operation: "sms", Since: x.now}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	setPauses(paused)
+	x.trade(10)
+	x.expectLimited("[]")
+	if x.LiftLimit("sms") {
+		t.Error("a paused operation had a limit to lift")
+	}
+
+	setPauses("")
+	x.expectInvoicesOnTime(60)
+	x.expectLimited("[sms]")
+}
+
+// Tenants choose the names of operations, so stalls must not accumulate.
+func TestStallEndsWithTheOperationsLastJob(t *testing.T) {
+	x := newShop(t, nil, nil)
+	for range 4 {
+		x.submit(1, x.job("new"), forever)
+	}
+	x.trade(10)
+	x.submit(1, x.job("new"), forever)
+	x.runFor(time.Minute)
+	if len(x.stalls.operations) != 1 {
+		t.Fatal("the operation has not stalled")
+	}
+
+	for _, r := range x.running {
+		x.Drop(r.ID)
+	}
+	if n := len(x.stalls.operations); n != 0 {
+		t.Errorf("%d operations are still stalled", n)
+	}
+}

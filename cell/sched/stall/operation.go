@@ -33,8 +33,7 @@ type Facts struct {
 type Operation struct {
 	witnesses witnesses
 
-	// These stand still while the operation is limited, or jobs that time out would teach it that
-	// hanging is usual.
+	// These stand still while the operation is limited.
 	runs runTimes
 	load float64
 
@@ -84,7 +83,9 @@ func (o *Operation) Finish(now cell.Instant, j *Job, succeeded bool) {
 		o.witnesses.restart(now)
 		o.recovered = true
 	}
-	if proves || !o.limited {
+
+	// Jobs that time out would teach it that hanging is usual.
+	if proves || !o.limited && (succeeded || o.state != Hangs) {
 		o.runs.observe(ran)
 	}
 }
@@ -195,9 +196,15 @@ func (o *Operation) Limited() bool { return o.limited }
 // Limit records that a stalled operation has a job to start and has reached its bulkhead.
 func (o *Operation) Limit() { o.limited = o.state != Healthy }
 
-// Drained records that none of the operation's jobs waits any longer. It learns run times again, so
+// Drained records that none of the operation's jobs waits for a slot. It learns run times again, so
 // an operation that has become slower for good does not stay stalled.
 func (o *Operation) Drained() { o.limited = false }
+
+// Idle records that the operation has no job at all, which ends its stall.
+func (o *Operation) Idle() {
+	o.state, o.own = Healthy, false
+	o.limited, o.lifted = false, false
+}
 
 // Lift makes the operation healthy until its evidence and its backlog are gone.
 func (o *Operation) Lift() {

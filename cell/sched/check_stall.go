@@ -6,7 +6,10 @@ import "github.com/fairlead/fairlead/cell/sched/stall"
 func (s *Scheduler) checkStalls(f *violations) {
 	for _, le := range s.leases.all {
 		op := le.stall.operation
-		if op != nil && (op.stall.leases[le.stall.at] != le || le.stall.state != op.stall.state) {
+		if op == nil {
+			continue
+		}
+		if op.stall.leases[le.stall.at] != le || le.stall.state != op.stall.state && !le.stall.ofLarge {
 			f.add("the lease of %v is out of date in its operation %s", le.job.ID, op.name)
 		}
 	}

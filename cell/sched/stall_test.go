@@ -419,3 +419,21 @@ func TestStallEndsWithTheOperationsLastJob(t *testing.T) {
 		t.Errorf("%d operations are still stalled", n)
 	}
 }
+
+func TestHungFloodDoesNotLimitItsOperationForOtherTenants(t *testing.T) {
+	x := newShop(t, nil, nil)
+	x.invoices = 2
+	x.trade(600)
+	x.submit(200, asInteractive(batchJob("acme", "sms")), forever)
+	x.trade(10)
+
+	// These look like a hang for a moment.
+	for range 3 {
+		x.submit(1, x.job("sms"), 5*time.Second)
+	}
+	before := x.startCount("sms")
+	x.trade(120)
+	if n := x.startCount("sms") - before; n < 120 {
+		t.Errorf("%d of the other tenants' 123 messages have started", n)
+	}
+}

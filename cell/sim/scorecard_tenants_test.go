@@ -112,12 +112,12 @@ var tenantRows = []row{
 	tenantRow("Large tenants whose p95 wait halves", true, comparison.betterOff),
 	tenantRow("Large tenants whose p95 wait doubles", true, comparison.worseOff),
 	percentRow("Jobs of tenants whose p95 wait doubles", func(c comparison) float64 {
-		var harmed, all float64
+		var affected, all float64
 		for i, tenant := range c.tenants {
-			harmed += oneIf(c.worseOff(i)) * float64(tenant.Jobs)
+			affected += oneIf(c.worseOff(i)) * float64(tenant.Jobs)
 			all += float64(tenant.Jobs)
 		}
-		return harmed / max(1, all)
+		return affected / max(1, all)
 	}),
 	percentRow("Late jobs", func(c comparison) float64 { return c.Small.Late }),
 	{"The longest gap of a scene, in minutes", func(scenes []comparison) (mean float64) {

@@ -96,3 +96,26 @@ func TestBacklogSizes(t *testing.T) {
 		}
 	}
 }
+
+func TestCrowdStarves(t *testing.T) {
+	for name, c := range map[string]struct {
+		crowd Crowd
+		want  bool
+	}{
+		"under half":          {Crowd{Backlogs: 9, Held: 7, Slots: 16, Was: Crowded}, true},
+		"half":                {Crowd{Backlogs: 9, Held: 8, Slots: 16}, false},
+		"beside the load":     {Crowd{Backlogs: 9, Held: 3, Slots: 16, Load: 12.5}, true},
+		"within the load":     {Crowd{Backlogs: 9, Held: 4, Slots: 16, Load: 12.5}, false},
+		"without any slot":    {Crowd{Backlogs: 9, Slots: 16, Load: 20}, true},
+		"many that fill up":   {Crowd{Backlogs: 100, Held: 7, Slots: 16}, true},
+		"many that had half":  {Crowd{Backlogs: 100, Held: 4, Slots: 16, Was: Crowded}, false},
+		"many that lost more": {Crowd{Backlogs: 100, Held: 3, Slots: 16, Was: Crowded}, true},
+		"several cells that had half": {
+			Crowd{Backlogs: 9, Held: 4, Slots: 16, Spread: true, Was: Crowded}, false,
+		},
+	} {
+		if got := c.crowd.Starves(); got != c.want {
+			t.Errorf("%s: got %t, want %t", name, got, c.want)
+		}
+	}
+}

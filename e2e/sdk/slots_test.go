@@ -35,7 +35,7 @@ type faultyWorker struct {
 }
 
 // workerWorksOrIsReplaced applies faults in a random order, and checks one rule after each: a
-// worker either runs another tenant's jobs, or exits and leaves them to its replacement.
+// worker either runs another tenant's jobs, or fails its liveness probe and leaves them to others.
 func workerWorksOrIsReplaced(r *rig) {
 	random := rand.New(rand.NewPCG(*faultSeed, uint64(len(r.language))))
 	w := startFaultyWorker(r, 1+random.IntN(3))
@@ -50,9 +50,7 @@ func workerWorksOrIsReplaced(r *rig) {
 		}
 
 		if 2*w.stuck >= w.slots {
-			if code, err := w.Wait(patience); err != nil || code == 0 {
-				r.Fatalf("the worker exited with %d: %v", code, err)
-			}
+			harness.Eventually(r, patience, "the worker asks to be replaced", w.down)
 			w = startFaultyWorker(r, w.slots)
 		}
 		w.check()
@@ -75,6 +73,21 @@ func startFaultyWorker(r *rig, slots int) *faultyWorker {
 }
 
 func (w *faultyWorker) free() int { return w.slots - w.stuck }
+
+// down reports whether the worker fails its liveness probe, or has exited. Its hung hooks may delay
+// the exit by the driver's long stop grace.
+func (w *faultyWorker) down() bool {
+	url := "http://" + w.health + "/-/health"
+	req, err := http.NewRequestWithContext(w.r.Context(), http.MethodGet, url, nil)
+	must(w.r, err)
+
+	resp, err := http.DefaultClient.Do(req)
+	if err != nil {
+		return true
+	}
+	defer resp.Body.Close()
+	return resp.StatusCode == http.StatusServiceUnavailable
+}
 
 // cancelIgnored occupies a slot with a handler that ignores its cancellation.
 func (w *faultyWorker) cancelIgnored() {

@@ -104,8 +104,6 @@ class Ledger:
     def hold(self, tasks: list[Task[Any]], route: Route, expires: float) -> None:
         self.held.update(dict.fromkeys(tasks, expires))
         self._routes.update(dict.fromkeys(tasks, route))
-        if tasks and "acceptsBusy" in tasks[0]._lease:
-            self.accepts_busy = True
 
     def route_of(self, task: Task[Any]) -> Route:
         return self._routes[task]

@@ -385,6 +385,8 @@ class Session:
             self._slots.recall(self._ledger.find(answer["recalls"]))
         tasks: list[Task[Any]] = [Task(x, self._flush) for x in answer.get("leases", ())]
         self._limited = self._limited or any("tenantSlotsMax" in task._lease for task in tasks)
+        if tasks and "acceptsBusy" in tasks[0]._lease:
+            self._ledger.accepts_busy = True
         expires = monotonic() + self._settings.lease_duration
         if route:
             self._ledger.hold(tasks, route, expires)

@@ -9,6 +9,7 @@ import time
 from pathlib import Path
 
 from celery import Celery, group
+from celery.backends.redis import ResultConsumer
 
 import fairlead.celery
 from fairlead.celery import _capacity, _delivery, _rate_limits, _submit
@@ -20,6 +21,10 @@ _submit.RETRY_FOR = 90
 _capacity.FIRST_JOB_WAIT = 10
 _rate_limits.RETURN_GRACE = 5
 _delivery.TRY_AGAIN_AFTER = 0.002
+
+# A result's finalizer unsubscribes. With redis-py 6.1, that deadlocks a waiting parent if the
+# garbage collector runs it while the subscription's lock is held.
+ResultConsumer.cancel_for = lambda consumer, task_id: None
 
 
 class Library:

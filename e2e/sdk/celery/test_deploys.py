@@ -128,4 +128,7 @@ class Deploys(Case):
         for _ in range(10):
             library.send("parents", "report", "parent", None, "get")
         self.library_worker("parents", "-Q", "celery", "-c", "4")
-        eventually(lambda: len(library.started("done-parent")) == 10)
+        try:
+            eventually(lambda: len(library.started("done-parent")) == 10)
+        except AssertionError:
+            self.fail(f"the parents did not finish; these tasks started: {library.started()}")

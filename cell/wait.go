@@ -20,7 +20,7 @@ const (
 	WaitLimit                             // its tenant was at its limit
 	WaitOrganizationLimit                 // its tenant's organization was at its limit
 	WaitBudget                            // one of its budgets was exhausted
-	WaitHeldBack                          // the other class did not lend its idle slots yet
+	WaitHeldBack                          // slots were not lent yet, or its operation was limited
 	WaitUnasked                           // a slot was free, but its worker did not poll
 	WaitOwnJobs                           // its own tenant's jobs held the slots
 	WaitReserved                          // other tenants held them by reservation

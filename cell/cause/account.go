@@ -25,7 +25,7 @@ func (v *Diagnosis) Forget(id cell.TenantID) {
 type Account struct {
 	Diagnosis
 
-	// Operation is the one that is paused or slow, or that no worker offers.
+	// Operation is the one that is paused, slow or limited, or that no worker offers.
 	Operation cell.Operation
 	// Labels are required by the cell, and lacking in all workers that offer Operation.
 	Labels []string

@@ -69,6 +69,8 @@ type Lane struct {
 	// Slow lists its slow operations. MayBeSlow is set if one is suspected.
 	Slow      []*Slowdown
 	MayBeSlow bool
+	// Bulkhead is its limited operation, if it has one.
+	Bulkhead Bulkhead
 	// Was is the cause of its backlog so far, if it is late.
 	Was Diagnosis
 
@@ -270,6 +272,8 @@ func (v *Verdict) Account(l *Lane, e *Evidence) Account {
 		return a
 	case a.Cause != TooFewWorkers:
 		return a
+	case l.Bulkhead.explains(e):
+		return l.Bulkhead.account()
 	case e.Blocked == RunningCap && (l.Was.Cause == Unknown || l.Was.Cause.Own() || !l.Draining()):
 		return Account{Diagnosis: Diagnosis{Cause: RunningCap}} // it could not use more slots
 	}

@@ -19,3 +19,19 @@ func TestNewReasonsAreStoredFromLevel10(t *testing.T) {
 		}
 	}
 }
+
+func TestLimitedOperationsAreStoredFromLevel11(t *testing.T) {
+	for _, r := range []cause.Reason{cause.OperationHangs, cause.OperationFloods} {
+		for level, newest := range map[int]cause.Reason{
+			cell.Level9: cause.LongRuns, cell.Level10: cause.HeldSlots,
+		} {
+			if got := r.AtLevel(level); got > newest || got.Row().Party == cause.Tenant {
+				t.Errorf("level %d stores %v as %v, which is unknown or blames the tenant",
+					level, r, got)
+			}
+		}
+		if got := r.AtLevel(cell.Level11); got != r {
+			t.Errorf("level 11 stores %v as %v", r, got)
+		}
+	}
+}

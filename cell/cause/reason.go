@@ -52,6 +52,9 @@ const (
 	SlowJobs
 	HeldSlots
 
+	OperationHangs
+	OperationFloods
+
 	end
 )
 
@@ -178,6 +181,27 @@ func (r Reason) Row() Row {
 			Remedy: "Add workers to {cell}.{more} Smaller reservations or a lower isolation " +
 				"setting would free held slots, but a higher weight would not.",
 			Command: "status --cell {cell}",
+		},
+
+		// The limit that keeps one operation from taking all slots.
+		OperationHangs: {
+			Name: "operation_hangs", Category: TooFewWorkers, Code: 20, Party: Provider,
+			Wait: "at the limit of an operation that hangs",
+			Text: "jobs of {slow} stopped finishing for several tenants, so the operation was limited",
+			Remedy: "Check the service that {slow} calls. Cancel the jobs that hang, and retry " +
+				"them once it has recovered. More workers do not help. If the jobs are merely " +
+				"slower than before, resume the operation to lift the limit.",
+			Command: "job list --all-tenants --state running --operation {operation}",
+			Then:    "job cancel --all-tenants --state running --operation {operation}",
+		},
+		OperationFloods: {
+			Name: "operation_floods", Category: TooFewWorkers, Code: 21, Party: Platform,
+			Wait: "at the limit of an operation that floods the workers",
+			Text: "jobs of {slow} arrived for many tenants at once, so the operation was limited",
+			Remedy: "Nothing is wrong: the backlog drains on the slots that other operations do " +
+				"not need. Submit such work in the batch class. To finish it sooner, add " +
+				"workers, or resume the operation to lift the limit.",
+			Command: "operation resume {operation}",
 		},
 
 		// Workers and cells.
@@ -415,13 +439,23 @@ func (r Reason) Own() bool {
 	return c == OwnVolume || c == OwnLimit || c == UnknownOperation || c == Budget
 }
 
-// Slow reports whether a delay lies with run times that have risen for most tenants.
-func (r Reason) Slow() bool { return r == SlowOperation || r == SlowOperationLimited || r == SlowJobs }
+// Slow reports whether a delay lies with operations instead of tenants: their run times have risen
+// for most tenants, or one of them is limited.
+func (r Reason) Slow() bool {
+	return r == SlowOperation || r == SlowOperationLimited || r == SlowJobs || r.LimitsOperation()
+}
+
+// LimitsOperation reports whether jobs wait so that other operations keep their slots.
+func (r Reason) LimitsOperation() bool { return r == OperationHangs || r == OperationFloods }
 
 // AtLevel returns the reason to store at a feature level: its category, if an agent of that level
 // does not know it.
 func (r Reason) AtLevel(level int) Reason {
 	switch {
+	case level < cell.Level11 && r == OperationHangs:
+		return SlowOperation.AtLevel(level) // its category would blame the platform
+	case level < cell.Level11 && r == OperationFloods:
+		return r.Category()
 	case level < cell.Level10 && r == SlowOperationLimited:
 		return Throttled.AtLevel(level) // its category would blame the tenant
 	case level < cell.Level9, level < cell.Level10 && r > LongRuns:

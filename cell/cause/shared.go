@@ -77,6 +77,8 @@ func (v *Verdict) withheld() bool {
 func (v *Verdict) excuses(l *Lane) bool {
 	stuck := l.hangs() && l.Run > growthMax*l.Ran
 	switch {
+	case l.Bulkhead.holdsMost(l.Ready):
+		return true
 	case stuck && v.slowest != nil && l.Held > v.slowHeld+namedMin*v.pool.Installed:
 		return false // its other jobs hang too
 	case len(l.Slow) > 0 || l.Was.Cause.Slow():

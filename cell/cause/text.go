@@ -249,6 +249,13 @@ func (a Account) Headline(s Scope) string {
 	case a.Cause == SlowOperation:
 		return "Slow jobs of " + cmp.Or(string(a.Operation), "one operation") +
 			tense(" hold", " held") + " the slots of " + s.Cell
+	case a.Cause == OperationHangs:
+		return cmp.Or(string(a.Operation), "An operation") +
+			tense(" hangs and is", " hung and was") + " limited in " + s.Cell
+	case a.Cause == OperationFloods:
+		return cmp.Or(string(a.Operation), "An operation") +
+			tense(" floods the workers and is", " flooded the workers and was") +
+			" limited in " + s.Cell
 	case a.Cause == SlowJobs:
 		return "Most jobs in " + s.Cell + tense(" take", " took") + " far longer than usual"
 	case a.Cause == HeldSlots:

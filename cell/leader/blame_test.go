@@ -261,7 +261,9 @@ func (s *blameScene) changes() string {
 	for _, stream := range s.streams {
 		all := s.accounts[stream.policy.Tenant]
 		for i := 1; i < len(all); i++ {
-			if all[i].Cause != all[i-1].Cause && all[i].Cause != cause.LongRuns || all[i-1].Neighbour != "" {
+			detail := all[i].Cause == cause.LongRuns ||
+				all[i].Cause == cause.OperationHangs && all[i-1].Cause == cause.SlowOperation
+			if all[i].Cause != all[i-1].Cause && !detail || all[i-1].Neighbour != "" {
 				return fmt.Sprintf("the account of %s changed: %v", stream.policy.Tenant, all)
 			}
 		}
@@ -403,7 +405,7 @@ func (s *blameScene) removeOperation(target *stream) {
 
 // hangProvider makes a small operation hang for all tenants.
 func (s *blameScene) hangProvider(*stream) {
-	s.shared = append(s.shared, cause.SlowOperation)
+	s.shared = append(s.shared, cause.SlowOperation, cause.OperationHangs)
 	s.slower["sms"] = 3000
 }
 

@@ -23,8 +23,8 @@ type Budgets struct {
 	engine.BudgetsFact
 	Uses []budget.Use // one for each share
 
-	// If ResumeBudget or ResumeOperation is set, the call also ends its pauses and debts. Resumed
-	// reports whether there were any.
+	// If ResumeBudget or ResumeOperation is set, the call also ends its pauses and debts, and lifts
+	// the operation's limit. Resumed reports whether there were any.
 	ResumeBudget    cell.BudgetID
 	ResumeOperation cell.Operation
 	Resumed         bool
@@ -53,6 +53,9 @@ func (bs *budgetShares) endStops(c *Call, x *Budgets) {
 	}
 
 	if bs.probations.end(x.ResumeOperation) {
+		x.Resumed = true
+	}
+	if bs.core.sched.LiftLimit(x.ResumeOperation) {
 		x.Resumed = true
 	}
 	for _, stop := range bs.core.sched.Throttles().EndStops(x.ResumeBudget, x.ResumeOperation) {

@@ -64,7 +64,7 @@ func (q *Query) sharedCause(x *Explanation) string {
 
 	s, _ := q.core.measures.Standing(x.Job.Lane.ID)
 	a := s.Account().ForTenant()
-	if s.Overdue > 0 &&
+	if s.Overdue > 0 && !a.Cause.LimitsOperation() &&
 		(a.Cause.Slow() || a.Cause == cause.HeldSlots || a.Cause == cause.LongRuns) {
 		return "; the tenant's jobs are late because " + a.Text()
 	}
@@ -236,6 +236,8 @@ func (q *Query) explainReady(x *Explanation, staff workerSummary, now cell.Insta
 	case w.Reason == cause.NoWorker, x.Workers == 0:
 		x.Reason, x.Holders = cause.NoWorker, nil
 		x.Message = q.noWorker(x.Job, &w, staff, now)
+	case w.Reason.LimitsOperation():
+		x.Reason, x.Message = w.Reason, limitedMessage(x.Job, w.Limited)
 	case x.Job.Spec.Sidelined && q.Policy() != sched.PolicyFIFO:
 		explainSidelined(x, staff)
 	default:

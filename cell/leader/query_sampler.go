@@ -65,6 +65,9 @@ func (s sampler) Lane(now cell.Instant, id cell.Lane) measure.LaneSample {
 	if x.Ready > 0 {
 		x.Oldest, _ = q.longestWait(id)
 	}
+	for _, o := range q.LimitedIn(id) {
+		x.Limited = append(x.Limited, measure.OperationJobs{Operation: o.Operation, Jobs: o.Jobs})
+	}
 	for _, o := range x.Operations {
 		if p := q.probations.of(id.Tenant, o.Operation); p != nil && p.active {
 			x.Probation = o.Operation
@@ -92,6 +95,7 @@ func (s sampler) Cell(now cell.Instant) measure.CellSample {
 	x.Silent, x.Quiet = q.sessions.silentSlots(now)
 	x.Running, x.RunningTotal = q.sampleRunning()
 	x.RunningMax = q.operationRunningMax
+	x.Limited = q.sampleLimited()
 	x.Away = q.liveSlots(now) - x.Slots
 	for i, c := range cell.Classes() {
 		x.Nominal[i] = q.core.sched.Query().Use(c).Nominal

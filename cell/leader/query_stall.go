@@ -72,6 +72,9 @@ func (q *Query) Stalled(now cell.Instant, t *engine.Tenant) (Stall, bool) {
 		return Stall{}, false
 	}
 	stall.Longest = q.longestRunning(t.Policy.Tenant)
+	if stall.Longest != nil && q.hangs(stall.Longest.Spec.Operation) {
+		return Stall{}, false // its jobs hang for other tenants too
+	}
 	return stall, true
 }
 
@@ -82,6 +85,9 @@ func (q *Query) waitBehindOwnJobs(lane *engine.Lane) time.Duration {
 		return 0
 	}
 	w, _ := q.longestWait(lane.ID)
+	if len(q.LimitedIn(lane.ID)) > 0 {
+		w.Parts[cell.WaitHeldBack] = 0 // the operation's own problem reports that wait
+	}
 	return w.Parts[cell.WaitRunningCap] + w.Parts[cell.WaitKey] + w.Parts[cell.WaitLimit] +
 		w.Parts[cell.WaitOwnJobs] + w.Parts[cell.WaitHeldBack]
 }

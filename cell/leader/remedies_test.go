@@ -162,6 +162,8 @@ func (s *blameScene) execute(words []string) bool {
 		s.cancelRunning(cell.TenantID(flag("tenant")), cell.Operation(flag("operation")))
 	case "worker --operation":
 		s.addWorker(int(s.slots), cell.Operation(flag("operation")))
+	case "operation resume":
+		return false // it only passes the wait to other operations
 	case "tenant resume":
 		s.changePolicy(words[2], func(p *tenancy.TenantPolicy) { p.Pauses = "" })
 	case "tenant update":
@@ -208,12 +210,18 @@ func (s *blameScene) cancelRunning(tenant cell.TenantID, op cell.Operation) {
 	}
 }
 
-// newHungProvider returns a scene in which the jobs of sms have filled the slots.
+// newHungProvider returns a scene in which the jobs of sms have filled the slots, because an
+// operator has lifted their limit.
 func newHungProvider(t *testing.T) *blameScene {
 	t.Helper()
 	seed := slices.IndexFunc(injections(), func(i injection) bool { return i.name == "hung provider" })
 	s := newBlameScene(t, uint64(seed))
-	s.pass(2 * time.Minute)
+	s.pass(20 * time.Second)
+	if !s.resume("sms") {
+		t.Fatal("sms was not limited")
+	}
+
+	s.pass(100 * time.Second)
 	return s
 }
 
@@ -230,6 +238,14 @@ func (s *blameScene) wantCause(want cause.Reason) (last cause.Account) {
 		s.t.Errorf("nobody is late because of %v", want)
 	}
 	return last
+}
+
+// resume does what the command of that name does, and reports whether it changed anything.
+func (s *blameScene) resume(op cell.Operation) bool {
+	x := &Budgets{ResumeOperation: op}
+	s.call(&Call{Budgets: x}, nil)
+	s.runFor(time.Millisecond)
+	return x.Resumed
 }
 
 func TestHungProviderFromStartToEnd(t *testing.T) {

@@ -211,6 +211,8 @@ func (x *laneData) hasEnded(r cause.Reason, verdict *cause.Verdict) bool {
 		return !x.inquiry.capped
 	case r == cause.NoWorker, r == cause.UnknownOperation:
 		return x.unoffered == "" && x.slots > 0
+	case r.LimitsOperation():
+		return x.judged.Bulkhead.Reason == cause.Unknown
 	case r.Slow():
 		return verdict.Recovered()
 	case r.Category() == cause.TooFewWorkers:

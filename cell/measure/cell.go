@@ -254,6 +254,9 @@ func (c *Cell) Ended(j Job, x Attempt) {
 		follow(&mean.cost, float64(x.Cost))
 		if timed := c.timed(j.Operation); timed != nil {
 			timed.Finish(t.id, x.Ran, x.Outcome == Succeeded)
+			if x.Outcome == Succeeded {
+				timed.succeeded = c.now
+			}
 		}
 	}
 }

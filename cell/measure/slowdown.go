@@ -26,7 +26,8 @@ type RunningJob struct {
 type timedOperation struct {
 	cause.RunTimes
 
-	used cell.Instant
+	used      cell.Instant
+	succeeded cell.Instant // when its last job did
 }
 
 // timed returns an operation's run times, or nil if too many operations have some.

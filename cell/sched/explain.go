@@ -17,6 +17,8 @@ type Why struct {
 	Place  Place
 	// Headroom describes the slots that are held back from the job.
 	Headroom Headroom
+	// Limited is the operation whose limit the job waits for.
+	Limited LimitedOperation
 	// Key is the concurrency key that is full.
 	Key string
 	// Budget is the exhausted budget. Value and Bound then hold its usage and the cell's share.
@@ -54,7 +56,8 @@ func (qy Query) Explain(now cell.Instant, id cell.JobID) (Why, bool) {
 		w.Reason, w.Holders = cause.Stopping, []cell.JobID{id}
 		return w, true
 	}
-	if !s.explainOwn(&w, j) && !s.budgets.explainBudget(&w, j) && !qy.explainClass(&w, j) {
+	if !s.explainOwn(&w, j) && !s.budgets.explainBudget(&w, j) && !qy.explainLimited(&w, j) &&
+		!qy.explainClass(&w, j) {
 		qy.explainTurn(&w, j)
 	}
 	return w, true

@@ -172,7 +172,12 @@ func (s *Scheduler) setRank(q *queue, l headroom.Rank) {
 	if q.rank == l {
 		return
 	}
+	wasLimited := q.rank == rankLimited
 	q.rank = l
+	if wasLimited || l == rankLimited {
+		s.stats.noteQueue(q)
+	}
+
 	q.lane.reranked++
 	q.reindex()
 	for sets := q.lane.active & q.sets; sets != 0; sets &= sets - 1 {

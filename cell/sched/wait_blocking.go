@@ -167,6 +167,8 @@ func (ws *waitStats) noteQueue(q *queue) {
 		ws.setGate(ws.ownAccumulator(q), q.closed)
 	case q.claim != nil && q.claim.attributed == 1 && q.shared != nil:
 		ws.setReason(ws.ownAccumulator(q), cell.WaitBudget)
+	case q.rank == rankLimited && q.shared != nil:
+		ws.setReason(ws.ownAccumulator(q), cell.WaitHeldBack)
 	case q.own != nil:
 		ws.setReason(q.own, unblocked)
 	}

@@ -287,6 +287,9 @@ func (d *waitModel) reasonFor(it *Item) cell.WaitPart {
 	if !blocked {
 		part = waitSlots
 	}
+	if j.group.queue.rank == rankLimited {
+		part = min(part, cell.WaitHeldBack)
+	}
 	all, free := d.workersOf(it)
 	if len(all) == 0 {
 		return min(part, cell.WaitNoWorker)

@@ -160,12 +160,14 @@ func severityTone(x *pb.Problem) tone {
 func problemURL(c Caller, tenant string, x *pb.Problem) string {
 	first := problem.Subject(x)
 	operation := first.GetOperation()
+	waiting := href("jobs", "tenant", tenant, "operation", operation, "state", "ready")
 	pages := map[pb.ProblemKind]string{
 		problem.LateJobs: href("jobs", "tenant", tenant, "state", "ready"),
 		problem.FailingJobs: href("failures",
 			"tenant", tenant, "operation", operation, "state", stateFailing),
-		problem.NoWorker: href("jobs",
-			"tenant", tenant, "operation", operation, "state", "ready"),
+		problem.NoWorker:        waiting,
+		problem.OperationHangs:  waiting,
+		problem.OperationFloods: waiting,
 		problem.FailingWebhooks: href("failures",
 			"tenant", tenant, "operation", webhookOperation, "state", stateFailing),
 		problem.StalledSchedules: href("schedules", "tenant", tenant),

@@ -63,7 +63,8 @@ func operationsPage(ctx context.Context, v *visit) (*page, error) {
 			display.Number(int64(len(all))) + " operations. The command below lists all."}
 	}
 	p.Data = operationRows(all)
-	p.showProblems(v, "", o.GetHealth(), problem.FailingJobs, problem.NoWorker, problem.Throttled)
+	p.showProblems(v, "", o.GetHealth(), problem.FailingJobs, problem.NoWorker, problem.Throttled,
+		problem.OperationHangs, problem.OperationFloods)
 	return p, nil
 }
 

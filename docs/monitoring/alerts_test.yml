@@ -184,6 +184,30 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: fairlead_health_problem{cell="a",kind="operation_hangs",severity="warning",name="sms.send"}
+        values: _x30 3x60
+      - series: fairlead_health_problem{cell="a",kind="operation_floods",severity="warning",name="reindex"}
+        values: _x30 900x90
+    alert_rule_test:
+      - {alertname: FairleadOperationHangs, eval_time: 32m, exp_alerts: []}
+      - alertname: FairleadOperationHangs
+        eval_time: 40m
+        exp_alerts:
+          - exp_labels: {cell: a, name: sms.send, severity: warning}
+            exp_annotations:
+              summary: sms.send hangs and is limited in a
+              runbook: docs/operate/troubleshooting.md#operation-limited
+      - {alertname: FairleadOperationFloods, eval_time: 80m, exp_alerts: []}
+      - alertname: FairleadOperationFloods
+        eval_time: 100m
+        exp_alerts:
+          - exp_labels: {cell: a, name: reindex, severity: warning}
+            exp_annotations:
+              summary: reindex floods the workers and is limited in a
+              runbook: docs/operate/troubleshooting.md#operation-limited
+
+  - interval: 1m
+    input_series:
       - series: fairlead_health_problem{cell="a",kind="evicted_failures",severity="warning",name=""}
         values: _x30 3x60
     alert_rule_test:

@@ -103,6 +103,8 @@ func (w *simulation) checkReason(j *job, why sched.Why) error {
 		return fmt.Errorf("it is alone in its lane")
 	case cause.ClassSlots, cause.Reservation, cause.Turn:
 		return fails(w.mayTake(j.Lane.Class.Index()) && w.free(j), "a slot is free for it")
+	case cause.OperationHangs, cause.OperationFloods:
+		return fails(why.Limited.Operation == "", "no operation is named")
 	// Nothing is preempted, idle slots are lent immediately, and no lane migrates or is paused.
 	case cause.Stopping, cause.HeldBack, cause.Kept, cause.Move,
 		cause.Paused,

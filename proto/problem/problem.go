@@ -42,6 +42,8 @@ const (
 	DamagedPayloads  = pb.ProblemKind_PROBLEM_KIND_DAMAGED_PAYLOADS
 	SharedMachine    = pb.ProblemKind_PROBLEM_KIND_SHARED_MACHINE
 	LostWorkers      = pb.ProblemKind_PROBLEM_KIND_LOST_WORKERS
+	OperationHangs   = pb.ProblemKind_PROBLEM_KIND_OPERATION_HANGS
+	OperationFloods  = pb.ProblemKind_PROBLEM_KIND_OPERATION_FLOODS
 
 	Warning  = pb.Severity_SEVERITY_WARNING
 	Critical = pb.Severity_SEVERITY_CRITICAL

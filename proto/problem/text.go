@@ -61,6 +61,14 @@ func jobText(p *pb.Problem, s *pb.ProblemSubject) (summary, command string) {
 		return fmt.Sprintf("%s %s stalled: %s waiting behind running jobs that do not finish.", whose,
 				verb(p.Tenants, "is", "are"), display.Count(p.Count, "job is", "jobs are")),
 			display.Command("job list --state running", tenant)
+	case OperationHangs:
+		return fmt.Sprintf("%s hangs and is limited; %s of %s %s waiting.", p.Name,
+				display.Count(p.Count, "job", "jobs"), whose, verb(p.Count, "is", "are")),
+			display.Command("explain operation", p.Name)
+	case OperationFloods:
+		return fmt.Sprintf("%s floods the workers and is limited; %s of %s %s waiting.", p.Name,
+				display.Count(p.Count, "job", "jobs"), whose, verb(p.Count, "is", "are")),
+			display.Command("explain operation", p.Name)
 	case Rejections:
 		summary = fmt.Sprintf("%s of %s were rejected in the last ten minutes",
 			display.Count(p.Count, "job", "jobs"), whose)

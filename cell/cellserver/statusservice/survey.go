@@ -218,6 +218,7 @@ func (x *survey) visit(v replica.View, t *engine.Tenant) bool {
 			here, x.Webhooks = true, x.Webhooks+l.Callbacks()
 			x.unserved(v, l)
 			x.capacity(v, l)
+			x.limitedOperations(v, l)
 		}
 	}
 	if here {

@@ -8,6 +8,7 @@ import (
 	"github.com/fairlead/fairlead/cell/lib/text/display"
 	"github.com/fairlead/fairlead/cell/replica"
 	"github.com/fairlead/fairlead/proto/problem"
+	"github.com/fairlead/fairlead/proto/wire"
 )
 
 // stallWork is the cost of finding a stalled tenant's longest job, charged to surveyPiece.
@@ -37,4 +38,23 @@ func (x *survey) stalledTenant(v replica.View, t *engine.Tenant) {
 		display.Count(stall.Running, "running job has", "running jobs have"),
 		display.Duration(stall.For.Round(time.Second)), usual)
 	x.report(x.warn(problem.StalledTenants, "", x.now.Add(-stall.For), s))
+}
+
+// limitedOperations reports a lane's jobs that wait so that other operations keep their slots.
+func (x *survey) limitedOperations(v replica.View, l *engine.Lane) {
+	for _, op := range v.Leader.Query().LimitedIn(l.ID) {
+		x.work++
+		s := x.subject(l.ID.Tenant)
+		s.Operation, s.Class, s.Count = string(op.Operation), wire.Class(l.ID.Class), op.Jobs
+
+		kind := problem.OperationFloods
+		s.Detail = "nothing is wrong, and other operations keep their slots; " +
+			"submit such work in the batch class"
+		if op.Hangs {
+			kind = problem.OperationHangs
+			s.Detail = "check the service that it calls, and cancel and retry the jobs that hang; " +
+				"more workers do not help"
+		}
+		x.report(x.warn(kind, s.Operation, op.Since, s))
+	}
 }

@@ -143,6 +143,12 @@ const (
 	// Workers that keep dying or falling silent while they hold jobs. It counts their deaths, and its
 	// total is the lost attempts. Subjects: cell.
 	ProblemKind_PROBLEM_KIND_LOST_WORKERS ProblemKind = 25
+	// The waiting jobs of an operation that is limited because its jobs have stopped finishing.
+	// Subjects: cell, tenant, class and operation.
+	ProblemKind_PROBLEM_KIND_OPERATION_HANGS ProblemKind = 26
+	// The waiting jobs of an operation that is limited because it floods the workers for many tenants.
+	// Subjects: cell, tenant, class and operation.
+	ProblemKind_PROBLEM_KIND_OPERATION_FLOODS ProblemKind = 27
 )
 
 // Enum value maps for ProblemKind.
@@ -174,6 +180,8 @@ var (
 		23: "PROBLEM_KIND_DAMAGED_PAYLOADS",
 		24: "PROBLEM_KIND_SHARED_MACHINE",
 		25: "PROBLEM_KIND_LOST_WORKERS",
+		26: "PROBLEM_KIND_OPERATION_HANGS",
+		27: "PROBLEM_KIND_OPERATION_FLOODS",
 	}
 	ProblemKind_value = map[string]int32{
 		"PROBLEM_KIND_UNSPECIFIED":       0,
@@ -202,6 +210,8 @@ var (
 		"PROBLEM_KIND_DAMAGED_PAYLOADS":  23,
 		"PROBLEM_KIND_SHARED_MACHINE":    24,
 		"PROBLEM_KIND_LOST_WORKERS":      25,
+		"PROBLEM_KIND_OPERATION_HANGS":   26,
+		"PROBLEM_KIND_OPERATION_FLOODS":  27,
 	}
 )
 
@@ -2187,7 +2197,7 @@ const file_fairlead_v1_health_proto_rawDesc = "" +
 	"\bSeverity\x12\x18\n" +
 	"\x14SEVERITY_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10SEVERITY_WARNING\x10\x01\x12\x15\n" +
-	"\x11SEVERITY_CRITICAL\x10\x02*\xbc\x06\n" +
+	"\x11SEVERITY_CRITICAL\x10\x02*\x81\a\n" +
 	"\vProblemKind\x12\x1c\n" +
 	"\x18PROBLEM_KIND_UNSPECIFIED\x10\x00\x12\x1a\n" +
 	"\x16PROBLEM_KIND_CELL_DOWN\x10\x01\x12\x1d\n" +
@@ -2215,7 +2225,9 @@ const file_fairlead_v1_health_proto_rawDesc = "" +
 	"\x1cPROBLEM_KIND_STALLED_TENANTS\x10\x16\x12!\n" +
 	"\x1dPROBLEM_KIND_DAMAGED_PAYLOADS\x10\x17\x12\x1f\n" +
 	"\x1bPROBLEM_KIND_SHARED_MACHINE\x10\x18\x12\x1d\n" +
-	"\x19PROBLEM_KIND_LOST_WORKERS\x10\x19B;Z9github.com/fairlead/fairlead/proto/fairlead/v1;fairleadv1b\x06proto3"
+	"\x19PROBLEM_KIND_LOST_WORKERS\x10\x19\x12 \n" +
+	"\x1cPROBLEM_KIND_OPERATION_HANGS\x10\x1a\x12!\n" +
+	"\x1dPROBLEM_KIND_OPERATION_FLOODS\x10\x1bB;Z9github.com/fairlead/fairlead/proto/fairlead/v1;fairleadv1b\x06proto3"
 
 var (
 	file_fairlead_v1_health_proto_rawDescOnce sync.Once

@@ -391,6 +391,10 @@ const (
 	WaitReason_WAIT_REASON_PAUSED WaitReason = 18
 	// It is in the overflow queue, waiting for a slot that no other job needs.
 	WaitReason_WAIT_REASON_SIDELINED WaitReason = 19
+	// Its operation is limited, because its jobs have stopped finishing for several tenants.
+	WaitReason_WAIT_REASON_OPERATION_HANGS WaitReason = 20
+	// Its operation is limited, because many tenants have submitted far more of its jobs than usual.
+	WaitReason_WAIT_REASON_OPERATION_FLOODS WaitReason = 21
 	// Jobs or job batches that it depends on have not finished.
 	WaitReason_WAIT_REASON_AFTER WaitReason = 50
 	// It is a webhook that is being delivered or is behind earlier deliveries.
@@ -425,6 +429,8 @@ var (
 		15:  "WAIT_REASON_RESERVATION",
 		18:  "WAIT_REASON_PAUSED",
 		19:  "WAIT_REASON_SIDELINED",
+		20:  "WAIT_REASON_OPERATION_HANGS",
+		21:  "WAIT_REASON_OPERATION_FLOODS",
 		50:  "WAIT_REASON_AFTER",
 		51:  "WAIT_REASON_RECEIVER",
 		60:  "WAIT_REASON_BUDGET",
@@ -450,6 +456,8 @@ var (
 		"WAIT_REASON_RESERVATION":        15,
 		"WAIT_REASON_PAUSED":             18,
 		"WAIT_REASON_SIDELINED":          19,
+		"WAIT_REASON_OPERATION_HANGS":    20,
+		"WAIT_REASON_OPERATION_FLOODS":   21,
 		"WAIT_REASON_AFTER":              50,
 		"WAIT_REASON_RECEIVER":           51,
 		"WAIT_REASON_BUDGET":             60,
@@ -4865,7 +4873,7 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\x17ATTEMPT_OUTCOME_CRASHED\x10\b\x12\x1d\n" +
 	"\x19ATTEMPT_OUTCOME_PREEMPTED\x10\t\x12\x1d\n" +
 	"\x19ATTEMPT_OUTCOME_CANCELLED\x10\n" +
-	"*\xf5\x04\n" +
+	"*\xb8\x05\n" +
 	"\n" +
 	"WaitReason\x12\x1b\n" +
 	"\x17WAIT_REASON_UNSPECIFIED\x10\x00\x12\x15\n" +
@@ -4886,7 +4894,9 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\x15WAIT_REASON_HELD_BACK\x10\x0e\x12\x1b\n" +
 	"\x17WAIT_REASON_RESERVATION\x10\x0f\x12\x16\n" +
 	"\x12WAIT_REASON_PAUSED\x10\x12\x12\x19\n" +
-	"\x15WAIT_REASON_SIDELINED\x10\x13\x12\x15\n" +
+	"\x15WAIT_REASON_SIDELINED\x10\x13\x12\x1f\n" +
+	"\x1bWAIT_REASON_OPERATION_HANGS\x10\x14\x12 \n" +
+	"\x1cWAIT_REASON_OPERATION_FLOODS\x10\x15\x12\x15\n" +
 	"\x11WAIT_REASON_AFTER\x102\x12\x18\n" +
 	"\x14WAIT_REASON_RECEIVER\x103\x12\x16\n" +
 	"\x12WAIT_REASON_BUDGET\x10<\x12\x19\n" +

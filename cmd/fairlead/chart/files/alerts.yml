@@ -117,6 +117,23 @@ groups:
           summary: 'Tenants in {{ $labels.cell }} are stalled'
           runbook: docs/operate/troubleshooting.md#tenant-stalled
 
+      - alert: FairleadOperationHangs
+        expr: max by (namespace, cell, name) (fairlead_health_problem{kind="operation_hangs"})
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.name }} hangs and is limited in {{ $labels.cell }}'
+          runbook: docs/operate/troubleshooting.md#operation-limited
+
+      # A short flood, such as a nightly run for all tenants, needs no operator.
+      - alert: FairleadOperationFloods
+        expr: max by (namespace, cell, name) (fairlead_health_problem{kind="operation_floods"})
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.name }} floods the workers and is limited in {{ $labels.cell }}'
+          runbook: docs/operate/troubleshooting.md#operation-limited
+
       - alert: FairleadKeysNearLimit
         expr: max by (namespace, cell) (fairlead_health_problem{kind="key_capacity"})
         for: 5m

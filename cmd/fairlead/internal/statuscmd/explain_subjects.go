@@ -73,6 +73,8 @@ func (x *explainer) addProblems(h *pb.Health) {
 		problem.Throttled:       {cause.Throttled, cause.Probation},
 		problem.ExhaustedBudget: {cause.Budget, cause.Drained, cause.SlowOperationLimited},
 		problem.StalledTenants:  {cause.SlowOperation, cause.SlowJobs},
+		problem.OperationHangs:  {cause.OperationHangs},
+		problem.OperationFloods: {cause.OperationFloods},
 	}
 
 	for _, p := range h.GetProblems() {

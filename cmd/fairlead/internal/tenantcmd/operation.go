@@ -99,7 +99,10 @@ func operationResumeCommand(a *cli.App) *cobra.Command {
 tenant's usual share. Pauses of single tenants stay in effect.
 
 The command also ends the automatic pauses and the debts of the operation and its budgets. A job
-that was told to wait still waits for its own delay.`,
+that was told to wait still waits for its own delay.
+
+If the operation is limited because it hangs or floods the workers, the command lifts that limit
+until the operation has recovered and its backlog is gone. It may then take every slot.`,
 		Example: "  fairlead operation resume invoice.export",
 		Check:   checkOperation,
 		Run: func(ctx context.Context, s *cli.Session) error {

@@ -8,9 +8,9 @@
 //	make compare ARGS='-compare.old /a -compare.new /b -compare.intended /dev/null'
 //
 // SEEDS selects generated plans, which combine many habits and faults. Each number in DAYS selects
-// three plans without a fault: a steady day with a dominant tenant, a provider's outage, and a
-// crowded disk. The disk is a tmpfs, so that day is skipped unless the test runs as root on Linux.
-// CI plays a generated plan, a steady day and an outage.
+// four plans without a fault: a steady day with a dominant tenant, a provider's outage, a provider
+// that hangs, and a crowded disk. The disk is a tmpfs, so that day is skipped unless the test runs
+// as root on Linux. CI plays a generated plan, a steady day and an outage.
 //
 // A tenant fares worse if clearly more of its jobs are rejected or fail, it loses results or failed
 // jobs, its handlers are called clearly more often, its jobs wait clearly longer, or its trouble is

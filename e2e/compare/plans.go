@@ -14,13 +14,15 @@ func planNamed(name string) (*users.Plan, error) {
 		"seed":    users.Generate,
 		"steady":  users.SteadyDay,
 		"outage":  users.OutageDay,
+		"hang":    users.HangDay,
 		"crowded": users.CrowdedDay,
 	}
 
 	kind, number, _ := strings.Cut(name, "-")
 	seed, err := strconv.ParseUint(number, 10, 32)
 	if err != nil || generators[kind] == nil {
-		return nil, fmt.Errorf("%q is not a plan: write seed-N, steady-N, outage-N or crowded-N", name)
+		return nil, fmt.Errorf(
+			"%q is not a plan: write seed-N, steady-N, outage-N, hang-N or crowded-N", name)
 	}
 	return generators[kind](seed), nil
 }

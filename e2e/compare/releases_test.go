@@ -43,7 +43,7 @@ const rounds = 3
 
 func TestMain(m *testing.M) {
 	flag.Var(&seeds, "compare.seeds", "the seeds to play, such as 3,10-20")
-	flag.Var(&days, "compare.days", "the seeds of the steady, outage and crowded days to play")
+	flag.Var(&days, "compare.days", "the seeds of the steady, outage, hang and crowded days to play")
 	harness.SetParallel(3) // plans, whose clusters mostly wait
 	os.Exit(harness.Main(m, nil))
 }
@@ -91,7 +91,7 @@ func selectedPlans(list []Intention) []string {
 		names = append(names, fmt.Sprint("seed-", seed))
 	}
 	for _, seed := range days {
-		for _, kind := range []string{"steady-", "outage-", "crowded-"} {
+		for _, kind := range []string{"steady-", "outage-", "hang-", "crowded-"} {
 			names = append(names, fmt.Sprint(kind, seed))
 		}
 	}

@@ -146,7 +146,7 @@ func (wf *workforce) shiftTimers(d time.Duration) {
 		shift(&le.granted, &le.adopted, &le.expires, &le.clock.from, &le.clock.failsAt)
 	}
 	for _, s := range wf.sessions.byID { // order-free: each is independent
-		shift(&s.seen, &s.trialBegan, &s.born, &s.mourned)
+		shift(&s.seen, &s.trialBegan, &s.born, &s.asked, &s.mourned)
 		for i := range s.hung {
 			shift(&s.hung[i].seen)
 		}

@@ -25,7 +25,7 @@ func (pt *pollTable) of(s *session) *pollList {
 // close ends a poll without jobs.
 func (pt *pollTable) close(c *Call) {
 	pt.of(c.session).remove(c)
-	c.session.poll = nil
+	c.session.poll, c.session.asked = nil, pt.core.draft.now
 	pt.sessions.setAsking(c.session, false)
 	pt.finish(c)
 }
@@ -56,7 +56,7 @@ func (pt *pollTable) closeDue(polls *pollList) {
 func (pt *pollTable) closeGranted() {
 	for _, c := range pt.core.draft.answer {
 		pt.of(c.session).remove(c)
-		c.session.poll = nil
+		c.session.poll, c.session.asked = nil, pt.core.draft.now
 	}
 }
 

@@ -27,6 +27,7 @@ const (
 // vitals is what the leader knows about the life of a session's worker.
 type vitals struct {
 	born    cell.Instant
+	asked   cell.Instant  // when it was last asking for jobs
 	silence time.Duration // as of the last findSilentWorkers
 	mourned cell.Instant  // its seen at the last noteDeath
 
@@ -34,12 +35,21 @@ type vitals struct {
 	// Only the worker can tell: one whose event loop is blocked also extends its leases and asks
 	// for no jobs.
 	farewell, stopping bool
-	diedStopping       bool // stopping, as of the last noteDeath
+	diedStopping       bool // shuttingDown, as of the last noteDeath
 
 	doubtful bool // see judgeMachine
 }
 
 func (s *session) established(at cell.Instant) bool { return at.Sub(s.born) >= establishedAfter }
+
+// shuttingDown reports whether the worker had begun to stop when it was last heard. Below level 11,
+// a worker of one cell may be too old to say so. It extends its leases, but leaves capacity unused.
+func (s *session) shuttingDown(level int) bool {
+	if level >= cell.Level11 || s.farewell || s.shared() {
+		return s.stopping
+	}
+	return s.polled && s.poll == nil && s.freeLeases(true) > 0 && s.seen.Sub(s.asked) > goneAfter
+}
 
 // suspiciousLosses returns the number of a job's losses that it may have caused. The history is
 // limited, so even a job that makes its workers shut down gets a trial in the end.
@@ -154,7 +164,7 @@ func (ps *probations) noteDeath(s *session) {
 	}
 
 	s.mourned = s.seen
-	s.diedStopping = s.stopping
+	s.diedStopping = s.shuttingDown(ps.core.level())
 	if !s.diedStopping && !s.private() {
 		ps.deaths.note(s, !s.established(s.seen) && ps.sessions.hasPeer(s, establishedAfter))
 		ps.addCasualties(s)

@@ -66,6 +66,9 @@ func (wf *workforce) requestJobs(c *Call, r *Report) bool {
 
 	s.honorsLimit = s.honorsLimit || r.HonorsLimit
 	wf.sessions.setAsking(s, r.Want > 0)
+	if r.Want > 0 {
+		s.asked = wf.core.draft.now
+	}
 	if s.leaving {
 		wf.sessions.shrink(s)
 		return true

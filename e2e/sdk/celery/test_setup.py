@@ -159,6 +159,15 @@ class Signatures(unittest.TestCase):
         with mock.patch.dict(sys.modules, pydantic=mock.Mock()), self.assertLogs("fairlead.celery"):
             self.assertEqual(self.rule(refresh, pydantic=True)(1, "repo", "acme"), "acme")
 
+    def test_a_guess_yields_to_the_block_and_the_running_task(self):
+        tenant = self.rule(through(call_with_session, refresh))
+        running = mock.patch("fairlead.celery._tenants.current_tenant", return_value="acme")
+        for ambient in adapter.tenant("acme"), running:
+            with ambient:
+                self.assertEqual(tenant("repo", "acme", "ann"), "acme")
+                self.assertEqual(tenant("repo", namespace="globex"), "globex")
+                self.assertEqual(self.rule(refresh)(1, "repo", "globex"), "globex")
+
     def test_only_a_doubtful_call_warns_and_only_once(self):
         tenant = self.rule(synchronous(refresh))
         with mock.patch.object(_log, "log") as log, mock.patch.object(_log, "WARN_EVERY", -1):

@@ -12,6 +12,7 @@ from typing import Any, NamedTuple
 
 from ._log import warn
 from ._settings import Rule
+from ._tenants import ambient_tenant
 
 # A decorator that reaches its function through more nested helpers counts as unreadable.
 HELPERS_MAX = 4
@@ -45,11 +46,18 @@ class ArgumentRule:
     def __call__(self, task: Any, args: Sequence[Any], kwargs: Mapping[str, Any]) -> object:
         found = _positions(task, len(args), kwargs) if task and args else Positions([])
         positional = dict(zip(found.names if found else (), args))
-        for name in self.names:
-            if (value := kwargs.get(name, positional.get(name))) is not None:
-                if found and not found.certain and name not in kwargs:
-                    warn(task.name, PRESUMED, f"to be sure, pass {name} by keyword", once=True)
-                return value
+        values = {name: kwargs.get(name, positional.get(name)) for name in self.names}
+        given = [name for name in self.names if values[name] is not None]
+        for name in given:
+            if name in kwargs or found and found.certain:
+                return values[name]
+
+        if given:
+            # The position is only a guess, so a `tenant` block or the running task knows better.
+            if known := ambient_tenant(task.name):
+                return known
+            warn(task.name, PRESUMED, f"to be sure, pass {given[0]} by keyword", once=True)
+            return values[given[0]]
 
         if found is None and self.applies_to(task):
             warn(task.name, HIDDEN, f"pass {' or '.join(self.names)} by keyword")

@@ -60,8 +60,8 @@ func Snooze(d time.Duration) error {
 // program or a lack of file descriptors. The job is released to other workers, and the attempt does
 // not count. This worker stops leasing the operation for 1 s, backing off to 30 s, and logs the
 // start and end of the outage. If it offers the operation through a prefix, the prefix's other
-// operations continue. Until the cell has seen a worker run the operation, this worker then keeps
-// leasing its jobs, and postpones them by up to 30 s.
+// operations continue. If the operation has run on this worker before, or on none, the worker then
+// keeps leasing its jobs, and postpones them by up to 30 s.
 func Unable(err error) error { return &outcomeError{err: err, unable: true} }
 
 // unableBecause is [Unable] for a cause that no job can influence.

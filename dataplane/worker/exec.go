@@ -79,7 +79,7 @@ type ExecConfig struct {
 // start because it is missing, is being replaced or the system lacks resources; its file was
 // replaced during a failed attempt; or it exits with 126 or 127, which programs must not use for
 // their own failures. Those two codes count against a job only if it gets one again on this worker
-// after the program has run other jobs of the same operation.
+// after the program has run other jobs. Under a prefix, those must be of the same operation.
 //
 // The program may report resource usage in the file named by FAIRLEAD_USAGE_FILE, one resource per
 // line, such as tokens=812 (see [Use]). Invalid lines are ignored and logged.
@@ -127,7 +127,7 @@ type program struct {
 
 	mu sync.Mutex
 	// ran counts the attempts that did not exit with 126 or 127, for each operation that has had one
-	// that did. suspects has the jobs of those, with their operation's count at that time.
+	// that did, and for anyOperation. suspects has the jobs that did, with their count at that time.
 	ran, suspects map[string]int64
 }
 
@@ -232,21 +232,31 @@ func drains(ctx context.Context) bool {
 // suspectsMax limits the jobs that are remembered for their exit code.
 const suspectsMax = 1_000
 
+// anyOperation is the key under which the attempts of all operations are counted.
+const anyOperation = ""
+
 // missing reports whether an exit code means that the program could not be run. If the program runs
-// for other jobs of the operation, a repeated code is attributed to the job. Other operations prove
+// for other jobs, a repeated code is attributed to the job. Under a prefix, other operations prove
 // nothing, because a script may call a different program for each.
 func (p *program) missing(task *Task, code int) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 
-	ran, counted := p.ran[task.Operation]
 	if code != ExitNotExecutable && code != ExitNotFound {
-		if counted {
-			p.ran[task.Operation]++
+		for _, scope := range []string{anyOperation, task.Operation} {
+			if _, counted := p.ran[scope]; counted {
+				p.ran[scope]++
+			}
 		}
 		delete(p.suspects, task.ID)
 		return false
 	}
+
+	scope := anyOperation
+	if task.viaPrefix {
+		scope = task.Operation
+	}
+	ran := p.ran[scope]
 	if before, again := p.suspects[task.ID]; again && ran > before {
 		delete(p.suspects, task.ID)
 		return false
@@ -255,7 +265,7 @@ func (p *program) missing(task *Task, code int) bool {
 	if p.suspects == nil || max(len(p.suspects), len(p.ran)) >= suspectsMax {
 		p.ran, p.suspects = map[string]int64{}, map[string]int64{}
 	}
-	p.ran[task.Operation], p.suspects[task.ID] = ran, ran
+	p.ran[scope], p.suspects[task.ID] = ran, ran
 	return true
 }
 

@@ -43,7 +43,8 @@ func (s *session) livenessProblem(now time.Time) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	l := &s.ledger
-	if stuck := l.stuckSlots(); 2*stuck >= s.cfg.Slots {
+	stuck := l.stuckSlots()
+	if l.defied || stuck >= s.cfg.Slots || 2*len(l.stuck) >= s.cfg.Slots {
 		return fmt.Sprintf("%d of %d slots have handlers that do not stop", stuck, s.cfg.Slots)
 	}
 	for operation := range s.handlers {

@@ -114,6 +114,7 @@ type ledger struct {
 	leasing   bool // a Lease is under way
 	parked    bool // a shared Lease had no free slot, and none has been freed since
 	leaving   bool // the drain waits for the Lease that announces it
+	defied    bool // the drain is due to handlers that ignore their cancellation
 
 	shortJobsOwed int // before the worker prefetches again; see releaseOverdue
 
@@ -123,12 +124,15 @@ type ledger struct {
 
 	partialOutages map[string]*outage // by operation, for those that a prefix offers
 	excluded       []string           // those of them that the offer leaves out
+	proven         map[string]bool    // the operations of prefixes that have run here
+	unableJobs     map[string]bool    // the jobs of prefixes that were unable to run here
 }
 
 func newLedger(capacity int, first *visit) ledger {
 	l := ledger{capacity: capacity, held: make(map[leaseKey]*attempt, capacity)}
 	l.runningOf = map[string]int{}
 	l.outages, l.partialOutages = map[string]*outage{}, map[string]*outage{}
+	l.proven, l.unableJobs = map[string]bool{}, map[string]bool{}
 	l.enter(first)
 	return l
 }

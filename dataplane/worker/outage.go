@@ -36,6 +36,9 @@ type outage struct {
 	service   endpoint // if the cause is causeService
 	excluded  bool     // the worker has left the operation out of its prefix
 	withdrawn bool     // it covers a whole entry, which the worker stops offering
+
+	job       string // the one that began the last round
+	unclaimed bool   // no other worker took that job, so an exclusion helps nobody
 }
 
 // backsOff reports whether the outage, which may be nil, is waiting for its next probe.
@@ -53,7 +56,7 @@ func (l *ledger) unable(a *attempt, cause outageCause, now time.Time) (o *outage
 
 	delay := min(unableDelayMin<<min(o.tries, 5), unableDelayMax)
 	o.tries++
-	o.failed, o.retry = now, now.Add(delay)
+	o.failed, o.retry, o.job = now, now.Add(delay), a.key.job
 
 	l.stale = l.stale || o.withdrawn
 	if !o.withdrawn {
@@ -69,6 +72,10 @@ func (l *ledger) unable(a *attempt, cause outageCause, now time.Time) (o *outage
 // before the last failure proves nothing.
 func (l *ledger) able(a *attempt) (ended *outage) {
 	operation := a.lease.GetOperation()
+	if operation != a.entry {
+		remember(l.proven, operation)
+	}
+
 	if o := l.partialOutages[operation]; o != nil && a.started.After(o.failed) {
 		delete(l.partialOutages, operation)
 		l.stale = l.stale || slices.Contains(l.excluded, operation)
@@ -126,7 +133,7 @@ func (l *ledger) trying() bool {
 // logging function to call after unlocking.
 func (s *session) updateOutageLocked(a *attempt, out *Outcome) func() {
 	switch {
-	case out.Unable != "":
+	case out.Unable != "" && !out.repeated:
 		o, round := s.ledger.unable(a, out.cause, time.Now())
 		o.service = out.service
 		if o.service != nil {

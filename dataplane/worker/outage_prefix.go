@@ -11,10 +11,15 @@ import (
 // Withdrawing a prefix would let one misspelled name stop every tenant's jobs. During the outage of
 // one of its operations, the worker therefore excludes only that operation from its offer. The cell
 // does not allow that for a name that no worker has run. The worker then keeps leasing those jobs,
-// and postpones them without starting them.
+// and postpones them without starting them. It does the same for an operation that has run here,
+// because a few bad jobs may be the cause, and an exclusion would keep them ahead of the good ones.
 
 // exclusionsMax limits the exclusions in an offer. The jobs of further operations are postponed.
 const exclusionsMax = 100
+
+// unclaimedAfter is the round from which an exclusion, then of 8 s, is long enough for other
+// workers to take the released job. If it comes back instead, the worker stops excluding.
+const unclaimedAfter = 4
 
 // partialOutagesMax limits those outages, because submitters choose the names. At the limit, the
 // worker forgets them, and their next jobs reach the handler again.
@@ -44,6 +49,35 @@ func (l *ledger) outageFor(a *attempt, cause outageCause, now time.Time) *outage
 	return outages[name]
 }
 
+// remember adds a name to a set that is limited like the outages, and reports whether it was there.
+func remember(names map[string]bool, name string) (known bool) {
+	if names[name] {
+		return true
+	}
+
+	if len(names) >= partialOutagesMax {
+		clear(names)
+	}
+	names[name] = true
+	return false
+}
+
+// postponeRepeat delays a job of a prefix that is unable to run here for a second time. The job
+// would otherwise be every probe. It does not prolong the outage, so the next job is tried at once.
+func (s *session) postponeRepeat(a *attempt, out *Outcome) {
+	mayRunAgain := out.postponed || !a.lease.GetAtMostOnce()
+	if out.Unable == "" || out.cause != causeOperation || !mayRunAgain {
+		return
+	}
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	known := a.lease.GetExcludable() || s.ledger.proven[a.lease.GetOperation()] // not misspelled
+	if known && a.lease.GetOperation() != a.entry && remember(s.ledger.unableJobs, a.key.job) {
+		out.repeated, out.Delay = true, postponement(int(a.lease.GetAttempt()))
+	}
+}
+
 // exclude leaves a job's operation out of the next offers if that is allowed, and reports whether
 // it is left out. The operation must have a partial outage that backs off.
 func (l *ledger) exclude(a *attempt, now time.Time) bool {
@@ -54,7 +88,8 @@ func (l *ledger) exclude(a *attempt, now time.Time) bool {
 	}
 
 	most := min(exclusionsMax, OperationsMax-len(l.entries))
-	if !a.lease.GetExcludable() || len(l.excluded) >= most {
+	useless := l.proven[operation] || l.partialOutages[operation].unclaimed
+	if !a.lease.GetExcludable() || useless || len(l.excluded) >= most {
 		return false
 	}
 	l.excluded, l.stale = append(l.excluded, operation), true
@@ -88,6 +123,10 @@ func (l *ledger) withExclusions(offer []string, now time.Time) (all []string, un
 // divert gives an unstarted job back if an outage covers it, and reports whether it did.
 func (l *ledger) divert(a *attempt, now time.Time) bool {
 	whole, partial := l.outages[a.entry], l.partialOutages[a.lease.GetOperation()]
+	if partial != nil && partial.tries >= unclaimedAfter && !partial.backsOff(now) {
+		partial.unclaimed = partial.unclaimed || partial.job == a.key.job
+	}
+
 	switch {
 	case whole.backsOff(now):
 		whole.released++

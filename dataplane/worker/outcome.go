@@ -77,6 +77,7 @@ type Outcome struct {
 	postponed bool
 	cause     outageCause // of Unable
 	service   endpoint    // if the cause is causeService
+	repeated  bool        // see [session.postponeRepeat]
 }
 
 // Execute runs task as a [Worker] would: through middleware, of which the first is the outermost,
@@ -89,6 +90,7 @@ func Execute(ctx context.Context, reg *Registry, task *Task, middleware ...Middl
 		return Outcome{Verdict: VerdictFailure, Error: "no handler for operation " + task.Operation}
 	}
 	task = new(*task)
+	task.viaPrefix = entry != task.Operation
 	task.checkpoints = &checkpoints{draining: shutdownSignalsOf(ctx).draining}
 	task.log = new(taskLog).begin(LogBytesDefault, task.Labels, nil)
 	done := make(chan Outcome, 1)

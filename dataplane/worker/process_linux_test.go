@@ -304,6 +304,27 @@ func TestExecNotFoundCodes(t *testing.T) {
 	}
 }
 
+func TestExecBlamesAJobOfANamedOperationAfterAnyOtherHasRun(t *testing.T) {
+	h, err := Exec(ExecConfig{Shell: `[ $FAIRLEAD_OPERATION = mail ] || no-such-program`})
+	if err != nil {
+		t.Fatal(err)
+	}
+	reg := NewRegistry()
+	if err := errors.Join(reg.Add("mail", h), reg.Add("report", h)); err != nil {
+		t.Fatal(err)
+	}
+
+	var out Outcome
+	for _, operation := range []string{"report", "mail", "report"} {
+		task := execTask(client.Payload{})
+		task.ID, task.Operation = operation, operation
+		out = Execute(t.Context(), reg, task)
+	}
+	if out.Verdict != VerdictFailure {
+		t.Errorf("the second attempt has the outcome %+v", out)
+	}
+}
+
 func TestExecBlamesNoJobForAProgramThatOnlyItsOperationNeeds(t *testing.T) {
 	h, err := Exec(ExecConfig{Shell: `[ $FAIRLEAD_OPERATION = video.probe ] || no-such-program`})
 	if err != nil {

@@ -214,7 +214,7 @@ func (s *session) runAttempt(ctx context.Context, a *attempt) {
 	if s.cfg.OnFailure != nil {
 		defer s.notifyFailure(ctx, task, &out)
 	}
-	task.usage = &a.usage
+	task.usage, task.viaPrefix = &a.usage, a.entry != task.Operation
 	execute(context.WithValue(ctx, progressKey{}, &a.progress), h, task, &out)
 	if out.UsageFault != "" {
 		s.log.Warn("cannot read the usage that an attempt reported",
@@ -223,6 +223,7 @@ func (s *session) runAttempt(ctx context.Context, a *attempt) {
 }
 
 func (s *session) ended(a *attempt, out Outcome, cause error) {
+	s.postponeRepeat(a, &out)
 	r := reportOf(a.lease, out)
 	r.cause = cause
 	a.addProgress(r.outcome)
@@ -231,6 +232,7 @@ func (s *session) ended(a *attempt, out Outcome, cause error) {
 	s.stats.BusyTime += out.RunTime
 	s.window.ended(out.RunTime)
 	wanted := s.ledger.end(a, r)
+	s.retireIfDefiedLocked()
 	if resumed := s.ledger.noteRunTime(out.RunTime); resumed || a.stuck || a.lingers {
 		s.applyWindowLocked()
 	}

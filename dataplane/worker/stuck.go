@@ -85,6 +85,9 @@ func (s *session) watchStuck() {
 	s.mu.Lock()
 	stuck := s.ledger.markStuck(now, s.cfg.TimeoutGrace, stacks)
 	total := s.ledger.stuckSlots()
+	if len(stuck) > 0 && 2*len(s.ledger.stuck) >= s.cfg.Slots {
+		s.failStuckLocked()
+	}
 	s.applyWindowLocked()
 	s.flushLocked()
 	s.mu.Unlock()
@@ -94,16 +97,18 @@ func (s *session) watchStuck() {
 	}
 }
 
-// reportStuck logs handlers that have become stuck, and ends the run if half of the slots are.
+// reportStuck logs handlers that have become stuck.
 func (s *session) reportStuck(message string, stuck []*attempt, total int, stacks []byte) {
 	notify(s.changed)
 	for _, a := range stuck {
 		s.log.Error(message, append(a.logArgs(), "stuck", total, "slots", s.cfg.Slots,
 			"stack", stackOf(stacks, a.goroutine))...)
 	}
-	if 2*total >= s.cfg.Slots {
-		s.fail(fmt.Errorf("%w: %d of %d slots", ErrStuck, total, s.cfg.Slots))
-	}
+}
+
+// failStuckLocked ends the run because too many handlers are stuck.
+func (s *session) failStuckLocked() {
+	s.fail(fmt.Errorf("%w: %d of %d slots", ErrStuck, s.ledger.stuckSlots(), s.cfg.Slots))
 }
 
 // offer is the capacity that the worker announces to the cell.

@@ -44,6 +44,7 @@ type Task struct {
 	checkpoints *checkpoints           // set while a handler runs
 	log         *taskLog               // likewise
 	usage       *atomic.Pointer[usage] // where lease extensions find the usage; may be nil
+	viaPrefix   bool                   // the handler is registered for a prefix
 }
 
 // Child returns job as a member of the task's own batch, which accepts it even after it was closed.

@@ -20,8 +20,8 @@ var (
 	// Their goroutines keep running, and their jobs are released.
 	ErrAbandoned = errors.New("handlers did not return")
 	// ErrStuck is returned when half of the slots have handlers that outlasted their execution
-	// timeouts or ignore their cancellation. Only a restart frees those slots, so the process should
-	// exit with an error.
+	// timeouts. Handlers that ignore their cancellation count too, but only while no other job is
+	// running. Only a restart frees those slots, so the process should exit with an error.
 	ErrStuck = errors.New("handlers are stuck")
 	// ErrUnreported is returned when outcomes could not be reported before the worker had to end.
 	// Their jobs will run again.
@@ -158,7 +158,7 @@ func (w *Worker) Run(ctx context.Context) error {
 	case cause = <-s.fatal:
 		s.log.Error("worker stopped", "error", cause)
 	}
-	abandoned := s.drain(stopLease)
+	abandoned := s.drain(stopLease, errors.Is(cause, ErrStuck))
 
 	s.mu.Lock() // no goroutine may be spawned during the wait
 	stopCalls()
@@ -238,8 +238,9 @@ func (s *session) snapshot() Stats {
 	return st
 }
 
-// drain shuts the session down and returns the number of abandoned handlers.
-func (s *session) drain(stopLease context.CancelFunc) (abandoned int) {
+// drain shuts the session down and returns the number of abandoned handlers. If stuck handlers
+// are the reason, it does not wait for those that ignore their cancellation.
+func (s *session) drain(stopLease context.CancelFunc, stuck bool) (abandoned int) {
 	s.mu.Lock()
 	s.ledger.drain()
 	s.flushLocked()
@@ -250,7 +251,9 @@ func (s *session) drain(stopLease context.CancelFunc) (abandoned int) {
 	s.log.Info("draining: leasing no more jobs and waiting for running jobs to finish",
 		"running", running, "within", s.cfg.DrainTimeout)
 
-	idle := func() bool { return s.ledger.running == s.ledger.defiant() }
+	idle := func() bool {
+		return s.ledger.running == 0 || stuck && s.ledger.running == s.ledger.defiant()
+	}
 	if !s.await(idle, s.cfg.DrainTimeout, 0) {
 		s.mu.Lock()
 		list := s.ledger.stoppers()

@@ -83,3 +83,47 @@ func testBrokenWorker(t *testing.T, c *harness.Cluster) {
 		t.Errorf("the repaired worker has run %d jobs", rendered.Load())
 	}
 }
+
+func TestBadJobsDoNotStallTheirOperation(t *testing.T) {
+	for name, restart := range map[string]bool{"established worker": false, "new worker": true} {
+		t.Run(name, func(t *testing.T) {
+			simulated.Run(t, func(t *testing.T) { testBadJobs(t, restart) })
+		})
+	}
+}
+
+func testBadJobs(t *testing.T, restart bool) {
+	c := harness.StartCluster(t, harness.ClusterConfig{
+		Control: 1, Cells: map[string]int{pool: 1}, Tenants: []string{"acme", "globex"},
+	})
+	c.MustLead(pool).Host.Delay(time.Millisecond) // also skips the test in real time
+	acme, good := c.Client("acme"), client.Job{Operation: "mail.render"}
+
+	var ran atomic.Int32
+	handler := func(ctx context.Context, task *worker.Task) (client.Payload, error) {
+		if task.Labels["bad"] != "" {
+			return client.Payload{}, worker.Unable(errors.New("no such program"))
+		}
+		ran.Add(1)
+		return client.Payload{}, client.Pause(ctx, 100*time.Millisecond)
+	}
+	stop := startMailer(t, c, handler)
+	awaitSuccesses(t, acme, submitRepeated(t, acme, good, 1))
+	if restart {
+		stop()
+		stop = startMailer(t, c, handler)
+	}
+	defer stop()
+
+	bad := client.Job{Operation: good.Operation, Labels: map[string]string{"bad": "yes"}}
+	submitRepeated(t, acme, bad, 8)
+	<-time.After(time.Second / 2)
+
+	// Postponements are random, so the last good job may be late. A stall lets none through.
+	submitRepeated(t, acme, good, 100)
+	<-time.After(100 * time.Second)
+	t.Logf("%d of 100 good jobs ran", ran.Load()-1)
+	if ran.Load()-1 < 50 {
+		t.Error("the bad jobs held up most of the good ones")
+	}
+}

@@ -51,9 +51,7 @@ func ignoredCancellationHasNoOutcomeUntilItEnds(r *rig) {
 	id, open := r.startGated(w, "hang")
 	r.cancel(id)
 
-	harness.Eventually(r, patience, "the worker logs the handler", func() bool {
-		return strings.Contains(w.Output(), stuckAfterCancellation)
-	})
+	r.awaitStuck(w, 1)
 	extensions.Store(0)
 	harness.Eventually(r, patience, "an extension", func() bool { return extensions.Load() > 0 })
 	equal(r, "outcomes while the handler runs", outcomes.Load(), 0)
@@ -75,4 +73,57 @@ func cancellationBehindABlockingJobIsNotStuck(r *rig) {
 	equal(r, "attempts", r.reaches(blocking, "succeeded").GetAttempt(), 1)
 	w.await(held, "cancelled")
 	equal(r, "the exit code", w.Terminate(patience), 0)
+}
+
+// awaitStuck waits until the worker has logged n handlers that ignore their cancellation.
+func (r *rig) awaitStuck(w *driver, n int) {
+	harness.Eventually(r, patience, "the worker logs the handlers", func() bool {
+		return strings.Count(w.Output(), stuckAfterCancellation) == n
+	})
+}
+
+func ignoredCancellationInterruptsNoOtherJob(r *rig) {
+	w := r.work(request{Slots: 2, TimeoutGrace: 0.1, Drain: 0.1})
+	healthy, finish := r.startGated(w, "hold")
+	id, open := r.startGated(w, "hang")
+	r.cancel(id)
+	r.awaitStuck(w, 1)
+	harness.Pause(r, seconds(1)) // longer than a drain would wait
+
+	open()
+	r.reaches(r.submitDirectly(job{Operation: "echo"}), "succeeded")
+	finish()
+	equal(r, "attempts", r.reaches(healthy, "succeeded").GetAttempt(), 1)
+	equal(r, "the exit code", w.Terminate(patience), 0)
+}
+
+func steadyTrafficDoesNotKeepAStuckWorker(r *rig) {
+	w := r.work(request{Slots: 2, TimeoutGrace: 2}) // prefetching has stopped by then
+	healthy, finish := r.startGated(w, "hold")
+	id, _ := r.startGated(w, "hang")
+	r.cancel(id)
+	r.awaitStuck(w, 1)
+
+	next, _ := r.gated("hold")
+	r.submitDirectly(next)
+	finish()
+	if code, err := w.Wait(patience); err != nil || code == 0 {
+		r.Fatalf("the worker exited with %d: %v", code, err)
+	}
+	equal(r, "attempts", r.reaches(healthy, "succeeded").GetAttempt(), 1)
+}
+
+func drainWaitsForACancelledHandler(r *rig) {
+	w := r.work(request{Slots: 4, TimeoutGrace: 0.1, Drain: 600})
+	id, open := r.startGated(w, "hang")
+	r.cancel(id)
+	r.awaitStuck(w, 1)
+
+	exited := make(chan int, 1)
+	go func() { exited <- w.Terminate(patience) }()
+	harness.Pause(r, seconds(2))
+	equal(r, "exits while the handler runs", len(exited), 0)
+
+	open()
+	equal(r, "the exit code", <-exited, 0)
 }

@@ -168,6 +168,9 @@ class Session {
     /** Starts the calls that the ledger wants now. */
     #advance(lingered = false) {
         const ledger = this.#ledger;
+        this.#watchdog.checkDefiant();
+        if (this.#watchdog.failure)
+            void this.#drain();
         if (ledger.accepting)
             this.#followWindow();
         for (let route; (route = ledger.nextRoute(lingered));) {
@@ -467,7 +470,8 @@ class Session {
         this.#recall([...held.keys()]);
         this.#stopLeasing();
         const left = this.#floating?.leave();
-        const idle = () => ledger.active === this.#watchdog.defiant;
+        const dueToStuck = this.#watchdog.failure !== undefined;
+        const idle = () => ledger.active === (dueToStuck ? this.#watchdog.defiant : 0);
         await this.#until(idle, messages_1.TICK, 0);
         if (!idle())
             warn(`stopping: ${ledger.active} running jobs have ${drainTimeout / 1000} s`);

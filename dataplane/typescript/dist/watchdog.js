@@ -92,8 +92,20 @@ class Watchdog {
         this.#releaseOverdue(now);
         this.#releaseReturned();
         this.#assess(now);
-        const stuck = this.stuck + this.defiant;
-        if (stuck > 0 && (ledger.blocked || 2 * stuck >= this.#slots)) {
+        this.#failIfUnusable(this.stuck);
+    }
+    /**
+     * Counts cancelled handlers only while no other job runs, so that none is interrupted. Call it
+     * before each Report, because under steady traffic a slot is idle only then.
+     */
+    checkDefiant() {
+        const { ledger, defiant } = this;
+        if (defiant === 0 || ledger.draining || ledger.active > defiant)
+            return;
+        this.#failIfUnusable(this.stuck + defiant);
+    }
+    #failIfUnusable(stuck) {
+        if (stuck > 0 && (this.ledger.blocked || 2 * stuck >= this.#slots)) {
             this.failure ??= `${stuck} of ${this.#slots} slots are stuck: restart the worker`;
         }
     }

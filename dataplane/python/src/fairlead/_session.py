@@ -196,6 +196,7 @@ class Session:
             ledger.retiring = True
             self._slots.trim(0)
             self._stop_leasing()
+        self._watch_defiant()
         retired = ledger.retiring and not ledger.active()
         if not ledger.draining and (self._failure or retired or self._stops()):
             ledger.draining = True
@@ -568,14 +569,27 @@ class Session:
 
     def _watch_slots(self, now: float) -> None:
         """Keep jobs from waiting for slots that may never be free, and fail without enough."""
-        ledger, slots, size = self._ledger, self._slots, self._settings.offer["slots"]
+        ledger, slots = self._ledger, self._slots
         ledger.slot_lost = slots.lost(now - CANCEL_GRACE) > 0
         if ledger.degraded:
             slots.trim(0)
 
-        stuck = slots.stuck + slots.defiant
+        self._fail_if_unusable(slots.stuck)
+
+    def _watch_defiant(self) -> None:
+        """Count cancelled handlers only while no other job runs, so that none is interrupted.
+
+        Call it before each Report, because under steady traffic a slot is idle only then.
+        """
+        ledger, slots = self._ledger, self._slots
+        if ledger.slot_lost and not (ledger.draining or self._stops()):
+            if 0 < ledger.active() <= slots.defiant:
+                self._fail_if_unusable(slots.stuck + slots.defiant)
+
+    def _fail_if_unusable(self, stuck: int) -> None:
+        size = self._settings.offer["slots"]
         # A pool ends a stuck handler by replacing its process.
-        unusable = ledger.blocked or 2 * stuck >= size or self._member
+        unusable = self._ledger.blocked or 2 * stuck >= size or self._member
         if not self._failure and stuck and unusable:
             self._fail(WorkerStuck(f"{stuck} of {size} slots are stuck: restart the worker"))
 
@@ -584,8 +598,10 @@ class Session:
         if running := ledger.active():
             log.warning("stopping: %d running jobs have %g s", running, settings.drain_timeout)
 
+        stuck = isinstance(self._failure, WorkerStuck)
+
         def idle() -> bool:
-            return ledger.active() <= self._slots.defiant
+            return ledger.active() <= (self._slots.defiant if stuck else 0)
 
         await self._until(idle, settings.drain_timeout, 0)
         self._slots.recall(list(ledger.held), "shutdown")

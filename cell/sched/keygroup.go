@@ -72,6 +72,8 @@ type queue struct {
 	floodPart       int64
 	queued, limited int
 
+	urgent bool // its next job had a deadline when a job last joined or left
+
 	pace pace
 	// shared is its lane's accumulator, or nil if waits are not measured. own is a child of shared,
 	// or nil.

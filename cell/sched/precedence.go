@@ -167,7 +167,8 @@ func (s *Scheduler) passesKeyByRank(q *queue, rank headroom.Rank) bool {
 
 // checkKeyOrder gives a queue its lane's ordinary rank while a lower one would let its next job
 // pass an earlier one of its key, unless another of its jobs can use the held slot. Behind a limited
-// job, it waits for the same bulkhead.
+// job, it waits for the same bulkhead if a key has a limit of one. A higher limit orders
+// no runs, and a key that covers a whole tenant would extend a hang to all of its operations.
 func (s *Scheduler) checkKeyOrder(q *queue) {
 	was := q.followsKey
 	if !was && (q.top == nil || q.top.keys[0] == nil) {
@@ -178,7 +179,7 @@ func (s *Scheduler) checkKeyOrder(q *queue) {
 	q.followsKey, q.followsLimited = false, false
 	tries := groupsTried
 	q.followsKey = s.passesKeyByRank(q, s.classifyQueue(q)) && s.substitute(q, &tries) == nil
-	q.followsLimited = q.followsKey && s.passesKeyByRank(q, headroom.Bulk)
+	q.followsLimited = q.followsKey && q.top.keys.serial() && s.passesKeyByRank(q, headroom.Bulk)
 	if q.followsKey != was || q.followsLimited != wasLimited {
 		s.setRank(q, s.classifyQueue(q))
 	}
@@ -200,6 +201,11 @@ func (s *Scheduler) passesSlotOrder(c *claim) bool {
 	}
 	p := s.precedenceOf(c.job())
 	return (p.waitsForKey(preferred) || p.waitsForDeadline(preferred)) && p.steps >= 0
+}
+
+// serial reports whether one of the keys lets only one job run at a time.
+func (ks *keySet) serial() bool {
+	return slices.ContainsFunc(ks.all(), func(k *key) bool { return k.max == 1 && !k.isGate() })
 }
 
 // shortPassingPart is the reciprocal of the part of its tenant's slots that short jobs may hold

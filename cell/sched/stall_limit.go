@@ -49,64 +49,105 @@ func (s *Scheduler) limitIfFull(op *operation, c *workerPool) bool {
 	if !c.bulkheadFull {
 		return false
 	}
-	op.stall.Limit()
+	op.stall.Limit(op.stall.arrivals.Slots(s.now, s.lending.began, s.headroomSettings()))
 	s.applyStall(op)
 	return true
 }
 
-// firstSought limits the queues that one search for an operation's first job visits.
-const firstSought = 16
+// probeSought limits the queues that one search for a probe visits.
+const probeSought = 16
 
-// chooseFirst lets a limited operation without a running job start one. Otherwise another
-// operation's hang would stop it, and it could never show that it has recovered. If the evidence
+// chooseProbe lets a limited operation start one job beyond the bulkhead. Otherwise its own hung jobs
+// or another operation's would stop it, and it could never show that it is healthy. If the evidence
 // is another cell's, that cell runs the job.
-func (s *Scheduler) chooseFirst(op *operation) {
+func (s *Scheduler) chooseProbe(op *operation) {
 	x := &op.stall
-	wanted := x.limited && len(x.leases) == 0 && x.Reported() != stall.Healthy
-	old := x.first
-	if !wanted && old == nil || wanted && old != nil && old.offers() {
+	wanted := x.limited && x.probing == nil && x.Reported() != stall.Healthy
+	if wanted && (len(x.leases) > 0 || s.stallElsewhere(op) != stall.Healthy) {
+		wanted = x.state == stall.Hangs && s.stalledOn(x.demand).HasProbeSlot()
+	}
+
+	old := x.probe
+	if !wanted && old == nil || wanted && old != nil && old.top != nil {
 		return
 	}
 
-	x.first = nil
-	for i := 0; wanted && x.first == nil && i < min(len(op.queues), firstSought); i++ {
-		x.firstAt = (x.firstAt + 1) % len(op.queues)
-		if q := op.queues[x.firstAt]; q.offers() && !q.lane.overflow && !q.lane.owner.blocked() {
-			x.first = q
+	x.probe = nil
+	for i := 0; wanted && x.probe == nil && i < min(len(op.queues), probeSought); i++ {
+		x.probeAt = (x.probeAt + 1) % len(op.queues)
+		if q := op.queues[x.probeAt]; q.top != nil && !q.lane.overflow && !q.lane.owner.blocked() {
+			x.probe = q
 		}
 	}
 
-	for _, q := range [...]*queue{old, x.first} {
+	for _, q := range [...]*queue{old, x.probe} {
 		if q != nil {
 			s.setRank(q, s.classifyQueue(q))
 		}
 	}
 }
 
-// isLimited reports whether a queue's jobs wait for the bulkhead. A reservation goes before it.
-func (q *queue) isLimited() bool {
-	x := &q.operation.stall
-	return (x.limited && x.first != q || q.followsLimited) && !q.lane.access.Reserved
+// noteFloodedClasses extends a flood's limit to the classes in which several tenants' jobs wait. A
+// digest in the batch class must not delay the same operation's interactive jobs.
+func (s *Scheduler) noteFloodedClasses(op *operation) {
+	x := &op.stall
+	if !x.limited {
+		x.flooded = [2]bool{}
+		return
+	}
+
+	for i, waiting := range x.waiting {
+		if !x.flooded[i] && stall.IsCrowd(waiting, s.bulkheads.slots) {
+			x.flooded[i] = true
+			s.reclassifyAll(op)
+		}
+	}
 }
 
-// countStalled updates a queue's parts of the counts after its jobs have changed.
+// underLimit reports whether its operation's limit covers a queue.
+func (q *queue) underLimit() bool {
+	x := &q.operation.stall
+	return x.limited && (x.stuck || x.flooded[q.lane.class.Index()] && !q.urgent)
+}
+
+// isLimited reports whether a queue's jobs wait for the bulkhead. A reservation goes before it.
+func (q *queue) isLimited() bool {
+	limited := q.underLimit() && q.operation.stall.probe != q
+	return (limited || q.followsLimited) && !q.lane.access.Reserved
+}
+
+// noteQueued updates a queue after a job has joined or left it. Jobs with a deadline are no part of
+// a flood, because a limit could make them expire.
+func (s *Scheduler) noteQueued(q *queue) {
+	was := q.urgent
+	if q.top != nil {
+		q.urgent = q.top.head().due() != math.MaxInt64
+	}
+
+	s.countStalled(q)
+	if q.urgent != was && q.operation.stall.limited {
+		s.setRank(q, s.classifyQueue(q))
+	}
+}
+
+// countStalled updates a queue's parts of the counts.
 func (s *Scheduler) countStalled(q *queue) {
-	// Jobs with a deadline make no flood, because a limit could make them expire.
+	x := &q.operation.stall
 	var part int64
-	if q.top != nil && q.size > 0 && !q.lane.overflow && q.top.head().due() == math.MaxInt64 {
+	if q.top != nil && !q.lane.overflow && !q.urgent {
 		part = stall.FloodPart(int64(q.size), s.bulkheads.slots)
 	}
-	q.operation.stall.waiting += part - q.floodPart
+	x.waiting[q.lane.class.Index()] += part - q.floodPart
 	q.floodPart = part
 
 	var queued, limited int
 	if !q.paused {
 		queued = q.size
 	}
-	q.operation.stall.queued += queued - q.queued
+	x.queued += queued - q.queued
 	q.queued = queued
 
-	if q.operation.stall.limited {
+	if q.underLimit() {
 		limited = queued
 	}
 	q.lane.limited += limited - q.limited
@@ -117,39 +158,44 @@ func (s *Scheduler) countStalled(q *queue) {
 // forgetStalled must be called when a queue has left its operation's list.
 func (s *Scheduler) forgetStalled(q *queue) {
 	op := q.operation
-	if op.stall.first == q {
-		op.stall.first = nil
+	if op.stall.probe == q {
+		op.stall.probe = nil
 	}
 	s.applyStall(op)
 }
 
 // reviewBulkhead decides whether a demand's workers have another slot for stalled operations.
 func (s *Scheduler) reviewBulkhead(d *demand) {
-	var slots, held int64
-	worst := stall.Healthy
-	if len(s.stalls.operations) > 0 {
-		worst = stall.Floods
-	}
-	s.eachWorkerPool(d.who, func(_ drr.SetID, c *workerPool) {
-		slots += c.slots - c.absent
-		held += c.occupied.stalled + c.away.Stalled
-		if c.occupied.hung > 0 || c.away.Stalled > 0 && s.hangsElsewhere() {
-			worst = stall.Hangs
-		}
-	})
-
-	var load float64
-	for _, other := range s.headroom.demands {
-		if worst != stall.Healthy && d.who.includes(other.who) {
-			load += other.healthyMean + other.fleet.Healthy
-		}
-	}
-	if held < d.bulkhead.SlotsMax(s.headroomSettings(), worst, slots, load) {
+	if len(s.stalls.operations) == 0 {
+		d.bulkhead = stall.Bulkhead{}
 		return
 	}
 
+	pool := s.stalledOn(d)
+	if pool.Held < d.bulkhead.SlotsMax(s.headroomSettings(), pool) {
+		return
+	}
 	s.headroom.falls = sooner(s.headroom.falls, s.nextFloorReview())
 	s.eachWorkerPool(d.who, func(_ drr.SetID, c *workerPool) { c.bulkheadFull = true })
+}
+
+// stalledOn describes a demand's workers while some operation is stalled.
+func (s *Scheduler) stalledOn(d *demand) stall.Pool {
+	pool := stall.Pool{Worst: stall.Floods, Need: s.stalls.need}
+	s.eachWorkerPool(d.who, func(_ drr.SetID, c *workerPool) {
+		pool.Slots += c.slots - c.absent
+		pool.Held += c.occupied.stalled + c.away.Stalled
+		if c.occupied.hung > 0 || c.away.Stalled > 0 && s.hangsElsewhere() {
+			pool.Worst = stall.Hangs
+		}
+	})
+
+	for _, other := range s.headroom.demands {
+		if d.who.includes(other.who) {
+			pool.Healthy += other.healthyMean + other.fleet.Healthy
+		}
+	}
+	return pool
 }
 
 // receives returns the highest rank that a pool's workers currently receive, up to rankLimited.

@@ -437,3 +437,73 @@ func TestHungFloodDoesNotLimitItsOperationForOtherTenants(t *testing.T) {
 		t.Errorf("%d of the other tenants' 123 messages have started", n)
 	}
 }
+
+func TestFewHungJobsDoNotStopTheirOperation(t *testing.T) {
+	x := newShop(t, nil, nil)
+	for range 7 {
+		x.submit(1, x.job("sms"), forever)
+	}
+
+	x.trade(300)
+	x.expectLimited("[]")
+	if n := x.waitingOf("sms"); n > 1 {
+		t.Errorf("%d messages wait", n)
+	}
+}
+
+func TestSlowerOperationGetsTheSlotsThatItNeedsIfTheyFit(t *testing.T) {
+	x := newShop(t, nil, func(sim *simulation) { sim.addWorker(48, "invoice", "sms") })
+	x.invoices, x.messages = 30, 3
+	x.trade(600)
+
+	x.messageRuns = 5 * time.Second
+	x.trade(900)
+	if n := x.waitingOf("sms"); n > 2*x.messages {
+		t.Errorf("%d messages wait", n)
+	}
+}
+
+// A digest for all tenants uses the same operation as their password resets, but takes longer.
+func TestFloodSparesItsOperationsUrgentJobs(t *testing.T) {
+	for name, c := range map[string]struct {
+		class    cell.Class
+		deadline time.Duration
+	}{
+		"another class": {class: cell.ClassBatch},
+		"a deadline":    {class: cell.ClassInteractive, deadline: time.Hour},
+	} {
+		x := newShop(t, nil, nil)
+		x.messages = 0
+		x.invoices = 8
+		x.trade(600)
+		x.backfill(4, 8*time.Second, func(it Item) Item {
+			it.Operation, it.Lane.Class = "sms", c.class
+			return it
+		})
+		x.trade(60)
+		x.expectLimited("[sms]")
+
+		urgent := x.job("sms")
+		if c.deadline > 0 {
+			urgent = x.withDeadline(urgent, c.deadline)
+		}
+		id := x.submit(1, urgent, time.Second)
+		x.trade(2)
+		if x.Query().Waits(id) {
+			t.Errorf("%s: the job waits for the flood", name)
+		}
+	}
+}
+
+func TestKeyOfAWholeTenantDoesNotExtendAHang(t *testing.T) {
+	x := newShop(t, nil, nil)
+	x.messageRuns = forever
+	x.trade(60)
+
+	x.submit(3, withKeys(asInteractive(batchJob("acme", "sms")), 10, "database"), forever)
+	id := x.submit(1, withKeys(asInteractive(batchJob("acme", "invoice")), 10, "database"), time.Second)
+	x.trade(10)
+	if x.Query().Waits(id) {
+		t.Error("the invoice waits for the messages")
+	}
+}

@@ -171,11 +171,11 @@ func (s *scene) checkStarvation(t *testing.T, records []Record) {
 	}
 }
 
-// A crowd that had half of the slots would leave too few for everyday jobs that need more. It
-// has many operations, so that the bulkhead of one does not decide the result.
+// A crowd that had half of the slots would leave too few for everyday jobs that need more. With
+// one operation, that operation's bulkhead applies too.
 func TestCrowdLeavesTheEverydayLoad(t *testing.T) {
 	for _, load := range []float64{0.4, 0.6, 0.8} {
-		for _, tenants := range []int{50, 700} {
+		for _, crowd := range []struct{ tenants, operations int }{{50, 50}, {700, 50}, {700, 1}} {
 			s := newScene(1)
 			s.shape = shape{
 				Slots: 64, Tenants: 3000, Load: load, Run: 10, Tail: "narrow", Burst: 1,
@@ -183,14 +183,14 @@ func TestCrowdLeavesTheEverydayLoad(t *testing.T) {
 			}
 			s.addSmall()
 			for i := range 3500 {
-				op := cell.Operation(fmt.Sprint("export", i%50))
-				s.add(cohortFlood, fmt.Sprint("crowd", i%tenants), op, s.From, s.runTime(s.Run))
+				op := cell.Operation(fmt.Sprint("export", i%crowd.operations))
+				s.add(cohortFlood, fmt.Sprint("crowd", i%crowd.tenants), op, s.From, s.runTime(s.Run))
 			}
 			s.addOthers()
 
 			if wait := s.result(t, sched.IsolationBalanced).Small.P95; wait > s.Run/2 {
 				t.Errorf("a load of %v waits %.1f s at p95 beside %d backlogs, want at most %v s",
-					load, wait, tenants, s.Run/2)
+					load, wait, crowd.tenants, s.Run/2)
 			}
 		}
 	}

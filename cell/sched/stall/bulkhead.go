@@ -16,19 +16,40 @@ type Bulkhead struct {
 	left headroom.Floor
 }
 
-// SlotsMax returns how many of the slots the stalled operations may hold together. worst is the most
-// serious of their states, and load is the mean load of the healthy operations.
-func (b *Bulkhead) SlotsMax(s headroom.Settings, worst State, slots int64, load float64) int64 {
-	if worst != Hangs {
+// Pool describes a set of workers and their operations.
+type Pool struct {
+	Slots int64
+	// Worst is the most serious state of any operation.
+	Worst State
+	// Healthy is the mean load of the healthy operations, and Need the sum of the others'
+	// [Operation.Need].
+	Healthy, Need float64
+	// Held counts the slots of the stalled operations.
+	Held int64
+}
+
+// HasProbeSlot reports whether one more stalled job would still leave the others their mean load
+// and half of its margin.
+func (p Pool) HasProbeSlot() bool {
+	return float64(p.Slots-p.Held-1) >= p.Healthy+math.Sqrt(p.Healthy)/2
+}
+
+// SlotsMax returns how many slots the stalled operations may hold together.
+func (b *Bulkhead) SlotsMax(s headroom.Settings, p Pool) int64 {
+	if p.Worst != Hangs {
 		*b = Bulkhead{}
 	}
-	if worst == Healthy || load < loadMin || s.IdleMax(slots) == 0 {
+	if p.Worst == Healthy || p.Healthy < loadMin || s.IdleMax(p.Slots) == 0 {
 		return math.MaxInt64
 	}
 
-	left := min(b.left.Follow(load), s.FloorMax(slots, load))
-	if worst == Floods {
-		return max(slots-left, floodSlotsMin(slots))
+	left := min(b.left.Follow(p.Healthy), s.FloorMax(p.Slots, p.Healthy))
+	if p.Worst == Hangs {
+		left++ // for the job that tests whether the hang is over
 	}
-	return max(slots-left, 1)
+	if p.Healthy+p.Need < float64(p.Slots) {
+		// Work that fits the pool must not pile up beside the idle part of those slots.
+		return max(p.Slots-left, int64(p.Need)+1)
+	}
+	return max(p.Slots-left, 1)
 }

@@ -36,6 +36,10 @@ type Operation struct {
 	// These stand still while the operation is limited.
 	runs runTimes
 	load float64
+	rate float64 // jobs a second
+	// lately describes the jobs that have succeeded under the limit.
+	lately        runTimes
+	lateSuccesses int
 
 	state State
 	since cell.Instant
@@ -66,6 +70,24 @@ func (o *Operation) Reported() State {
 // UsualRun returns the mean run time, or 0 if no job has finished.
 func (o *Operation) UsualRun() time.Duration { return o.runs.mean }
 
+// Stuck reports whether the operation hangs for good. If its jobs succeed late instead, they return
+// their slots as those of a flood do.
+func (o *Operation) Stuck() bool { return o.state == Hangs && o.lateSuccesses < 2 }
+
+// Need returns the mean number of slots that a limited operation's everyday jobs need, or 0 while it
+// is stuck. If they have become slower, they need more, which counts only if the spare slots suffice.
+func (o *Operation) Need(spare float64) float64 {
+	if !o.limited || o.Stuck() {
+		return 0
+	}
+
+	need := o.rate * o.lately.mean.Seconds()
+	if o.state == Hangs && o.load < need && need < spare {
+		return need
+	}
+	return o.load
+}
+
 // Begin counts a job that has taken a slot, as evidence. Leave out the jobs that may be waiting on
 // their worker, and those of large tenants, which the floor already limits.
 func (o *Operation) Begin(now cell.Instant, j *Job) { o.witnesses.add(now, j) }
@@ -79,7 +101,8 @@ func (o *Operation) Finish(now cell.Instant, j *Job, succeeded bool) {
 
 	// Without a usual run time, only a success shows that the job did not run into a timeout.
 	proves := succeeded && !o.runs.known()
-	if proves || ran <= o.runs.overdueAfter() {
+	onTime := proves || ran <= o.runs.overdueAfter()
+	if onTime {
 		o.witnesses.restart(now)
 		o.recovered = true
 	}
@@ -87,6 +110,12 @@ func (o *Operation) Finish(now cell.Instant, j *Job, succeeded bool) {
 	// Jobs that time out would teach it that hanging is usual.
 	if proves || !o.limited && (succeeded || o.state != Hangs) {
 		o.runs.observe(ran)
+	}
+	if o.limited && succeeded {
+		o.lately.observe(ran)
+		if !onTime {
+			o.lateSuccesses++
+		}
 	}
 }
 
@@ -153,25 +182,29 @@ func (o *Operation) hangs() bool {
 	}
 
 	// A hang ends later than it begins, or the state could change with every job.
-	part := int64(overduePart)
+	threshold := hangBegins()
 	if o.state == Hangs {
-		part++
+		threshold = hangLasts()
 	}
-	overdue := o.runs.known() && w.overdue > 1 && part*w.overdue >= w.running()
+	overdue := o.runs.known() && w.overdueBeyond(threshold)
 	return overdue || w.unfinished > o.runs.silenceMax()
 }
 
-// overduePart is the reciprocal of the part of the jobs that are overdue when a hang begins.
-const overduePart = 2
+// overdueParts are the overdue parts of the running jobs and of the recent ones that show a hang. A
+// few very long jobs can be most of the running ones, although nearly all jobs finish.
+type overdueParts struct{ running, recent float64 }
+
+func hangBegins() overdueParts { return overdueParts{running: 1.0 / 2, recent: 1.0 / 10} }
+func hangLasts() overdueParts  { return overdueParts{running: 1.0 / 3, recent: 1.0 / 50} }
 
 // floods reports whether many tenants together flood the slots with an operation that usually needs
 // few of them.
 func (o *Operation) floods(f Facts) bool {
 	switch {
-	case o.load >= float64(floodSlotsMin(f.Slots)), o.runs.instant():
+	case o.load >= float64(quarter(f.Slots)), o.runs.instant():
 		return false
 	case o.state == Floods && o.own:
-		return f.Waiting > floodSlotsMin(f.Slots)
+		return IsCrowd(f.Waiting, f.Slots)
 	}
 
 	// The backlogs of a flood's victims look the same, except that they hold few slots.
@@ -182,19 +215,28 @@ func (o *Operation) floods(f Facts) bool {
 // floodJobsPerSlot is the number of waiting jobs per slot from which an operation floods.
 const floodJobsPerSlot = 2
 
-// floodSlotsMin returns the slots that floods may always hold: a quarter. An operation that usually
-// needs more never counts as a flood, so its backlog can always drain.
-func floodSlotsMin(slots int64) int64 { return (slots + 3) / 4 }
+func quarter(slots int64) int64 { return (slots + 3) / 4 }
 
 // FloodPart returns how many of one tenant's waiting jobs count toward a flood of their operation.
 // It takes about eight tenants to make one. Fewer are left to the rule for tenants' floods.
-func FloodPart(waiting, slots int64) int64 { return min(waiting, floodSlotsMin(slots)) }
+func FloodPart(waiting, slots int64) int64 { return min(waiting, quarter(slots)) }
+
+// IsCrowd reports whether a sum of [FloodPart] is more than one tenant can have.
+func IsCrowd(waiting, slots int64) bool { return waiting > quarter(slots) }
 
 // Limited reports whether the operation's jobs wait for the [Bulkhead].
 func (o *Operation) Limited() bool { return o.limited }
 
-// Limit records that a stalled operation has a job to start and has reached its bulkhead.
-func (o *Operation) Limit() { o.limited = o.state != Healthy }
+// Limit records that a stalled operation has a job to start and has reached its bulkhead. rate is
+// the number of its jobs that have lately arrived in a second.
+func (o *Operation) Limit(rate float64) {
+	if o.limited || o.state == Healthy {
+		return
+	}
+
+	o.limited, o.rate = true, rate
+	o.lately, o.lateSuccesses = runTimes{}, 0
+}
 
 // Drained records that none of the operation's jobs waits for a slot. It learns run times again, so
 // an operation that has become slower for good does not stay stalled.

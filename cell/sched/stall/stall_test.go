@@ -87,7 +87,7 @@ func TestTimeoutsNeitherEndAHangNorBecomeUsual(t *testing.T) {
 		jobs := r.begin(1, 2, 3)
 		r.wait(time.Minute)
 		r.expect(Hangs)
-		r.Limit()
+		r.Limit(1)
 		r.end(false, jobs...)
 		r.expect(Hangs)
 	}
@@ -151,16 +151,18 @@ func TestBulkhead(t *testing.T) {
 		load  float64
 		want  int64
 	}{
-		"the load and its margin": {Hangs, 16, 4, 10},
-		"a small load":            {Hangs, 16, 0.01, 15},
+		"the load and its margin": {Hangs, 16, 4, 9},
+		"a small load":            {Hangs, 16, 0.01, 14},
 		"no other load":           {Hangs, 16, 0, unlimited},
 		"a full pool":             {Hangs, 16, 14, 1},
-		"a flood on a full pool":  {Floods, 16, 14, 4},
+		"a flood on a full pool":  {Floods, 16, 14, 1},
+		"work that fits":          {Floods, 16, 12, 3},
 		"three slots":             {Hangs, 3, 1, unlimited},
 		"no stall":                {Healthy, 16, 4, unlimited},
 	} {
 		var b Bulkhead
-		got := b.SlotsMax(headroom.Settings{IdleMaxPercent: 25}, c.worst, c.slots, c.load)
+		pool := Pool{Slots: c.slots, Worst: c.worst, Healthy: c.load, Need: 2.5}
+		got := b.SlotsMax(headroom.Settings{IdleMaxPercent: 25}, pool)
 		if got != c.want {
 			t.Errorf("%s: got %d slots, want %d", name, got, c.want)
 		}

@@ -20,10 +20,13 @@ type oldestFirst struct{}
 func (oldestFirst) Before(a, b *Job) bool { return a.Began < b.Began }
 func (oldestFirst) Index(j *Job) *int32   { return &j.at }
 
+const recentJobs = 16
+
 // witnesses holds the running jobs that count as evidence.
 type witnesses struct {
 	onTime   cell.Heap[*Job, oldestFirst]
 	overdue  int64
+	recent   float64 // the part of about the last recentJobs jobs that became overdue
 	byTenant map[cell.TenantID]int64
 
 	// unfinished is the slot time, in seconds, that jobs have used since one finished on time.
@@ -34,6 +37,11 @@ type witnesses struct {
 func (w *witnesses) running() int64 { return int64(len(w.onTime)) + w.overdue }
 
 func (w *witnesses) tenants() int { return len(w.byTenant) }
+
+// overdueBeyond reports whether several jobs are overdue, and at least the given parts.
+func (w *witnesses) overdueBeyond(p overdueParts) bool {
+	return w.overdue > 1 && float64(w.overdue) >= p.running*float64(w.running()) && w.recent >= p.recent
+}
 
 func (w *witnesses) add(now cell.Instant, j *Job) {
 	w.elapse(now)
@@ -77,6 +85,7 @@ func (w *witnesses) advance(now cell.Instant, overdueAfter time.Duration) {
 		w.onTime.Remove(j)
 		j.overdue = true
 		w.overdue++
+		w.recent += (1 - w.recent) / recentJobs
 	}
 }
 
@@ -87,6 +96,7 @@ func (w *witnesses) elapse(now cell.Instant) {
 
 // restart records that a job has finished on time.
 func (w *witnesses) restart(now cell.Instant) {
+	w.recent -= w.recent / recentJobs
 	w.unfinished = 0
 	w.until = now
 }

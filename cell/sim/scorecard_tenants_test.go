@@ -162,8 +162,12 @@ func TestTenantRows(t *testing.T) {
 		large         bool
 		off, balanced float64
 	}{
-		{20, false, 10, 4}, {20, false, 10, 5}, {20, false, 0, 1}, {30, false, 1, 4},
-		{10, false, -1, -1}, {100, true, 10, 22},
+		{20, false, 10, 4},
+		{20, false, 10, 5},
+		{20, false, 0, 1},
+		{30, false, 1, 4},
+		{10, false, -1, -1},
+		{100, true, 10, 22},
 	} {
 		tenant := tenantResult{Jobs: x.jobs, Large: x.large, P95: x.off}
 		c.off.tenants = append(c.off.tenants, tenant)

@@ -14,10 +14,10 @@ import (
 )
 
 // newQuietScene returns a cell that has run for a minute, with the given part of its jobs for sms.
-func newQuietScene(t *testing.T, smsPart float64) *blameScene {
+func newQuietScene(t *testing.T, load, smsPart float64) *blameScene {
 	t.Helper()
 	s := &blameScene{incident: newCell(t, 1), accounts: map[cell.TenantID][]cause.Diagnosis{}}
-	s.load = 0.4
+	s.load = load
 	s.smsPart = smsPart
 	s.slower = map[cell.Operation]float64{}
 	s.addTenants(func() (cell.Weight, float64) { return cell.WeightDefault, 1 })
@@ -65,7 +65,8 @@ func (s *blameScene) slotsWanted() float64 {
 }
 
 func TestAHungOperationIsNamedAndNoTenantIsBlamed(t *testing.T) {
-	s := newQuietScene(t, 0.15)
+	// The other jobs must fit the slots that are left, or they would justify more workers.
+	s := newQuietScene(t, 0.3, 0.2)
 	s.hangProvider(nil)
 	s.watchFor(300)
 	s.wantLimited(cause.OperationHangs)
@@ -90,7 +91,7 @@ func TestAHungOperationIsNamedAndNoTenantIsBlamed(t *testing.T) {
 }
 
 func TestABackfillIsNamedAndStillAsksForWorkers(t *testing.T) {
-	s := newQuietScene(t, 0)
+	s := newQuietScene(t, 0.4, 0)
 	for i := range 200 {
 		id := cell.TenantID(fmt.Sprint("backfill", i))
 		policy := tenancy.TenantPolicy{Tenant: id, Weight: cell.WeightDefault}

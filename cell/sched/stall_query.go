@@ -3,7 +3,6 @@ package sched
 import (
 	"cmp"
 	"slices"
-	"time"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/cause"
@@ -16,10 +15,6 @@ type LimitedOperation struct {
 	// Hangs is set if its jobs have stopped finishing. Otherwise it floods the pool.
 	Hangs bool
 	Since cell.Instant
-	// Running counts its leases in this cell.
-	Running int64
-	// UsualRun is 0 if none of its jobs has finished under this leader.
-	UsualRun time.Duration
 }
 
 // Reason returns why the operation's jobs wait.
@@ -32,10 +27,7 @@ func (o LimitedOperation) Reason() cause.Reason {
 
 func describeLimited(op *operation) LimitedOperation {
 	x := &op.stall
-	return LimitedOperation{
-		Operation: op.name, Hangs: x.state == stall.Hangs, Since: x.Since(),
-		Running: int64(len(x.leases)), UsualRun: x.UsualRun(),
-	}
+	return LimitedOperation{Operation: op.name, Hangs: x.state == stall.Hangs, Since: x.Since()}
 }
 
 // LimitedJobs counts one lane's waiting jobs of a limited operation.

@@ -2,7 +2,6 @@ package stall
 
 import (
 	"math"
-	"time"
 
 	"github.com/fairlead/fairlead/cell"
 )
@@ -66,9 +65,6 @@ func (o *Operation) Reported() State {
 	}
 	return o.state
 }
-
-// UsualRun returns the mean run time, or 0 if no job has finished.
-func (o *Operation) UsualRun() time.Duration { return o.runs.mean }
 
 // Stuck reports whether the operation hangs for good. If its jobs succeed late instead, they return
 // their slots as those of a flood do.

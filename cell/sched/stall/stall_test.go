@@ -94,8 +94,8 @@ func TestTimeoutsNeitherEndAHangNorBecomeUsual(t *testing.T) {
 
 	r.run(time.Second)
 	r.expect(Healthy)
-	if r.Limited() || r.UsualRun() != time.Second {
-		t.Errorf("limited: %v; usual run time: %v", r.Limited(), r.UsualRun())
+	if r.Limited() || r.runs.mean != time.Second {
+		t.Errorf("limited: %v; usual run time: %v", r.Limited(), r.runs.mean)
 	}
 }
 

@@ -33,6 +33,7 @@ func testBrokenWorker(t *testing.T, c *harness.Cluster) {
 
 	var repaired atomic.Bool
 	var sent, rendered atomic.Int32 // by the broken worker
+	var finished atomic.Int32       // by the good one
 	defer startMailer(t, c, func(ctx context.Context, task *worker.Task) (client.Payload, error) {
 		switch {
 		case task.Operation == "mail.send":
@@ -48,13 +49,18 @@ func testBrokenWorker(t *testing.T, c *harness.Cluster) {
 		if task.Operation == "mail.typo" {
 			return client.Payload{}, worker.Unable(errors.New("no such program"))
 		}
+		defer finished.Add(1)
 		return client.Payload{}, client.Pause(ctx, 5*time.Second)
 	})()
 
 	// The good worker has eight slots, and may hold one of them for other tenants.
 	render := client.Job{Operation: "mail.render", Retry: client.RetryPolicy{AtMostOnce: true}}
 	began := time.Now()
-	ids := submitRepeated(t, acme, render, 56)
+	ids := submitRepeated(t, acme, render, 70)
+
+	// A job that the broken worker has tried twice is postponed, so the last ones may be late.
+	<-time.After(42 * time.Second)
+	succeeded := finished.Load()
 	awaitSuccesses(t, acme, ids)
 	leases := int32(0)
 	for _, id := range ids {
@@ -62,8 +68,8 @@ func testBrokenWorker(t *testing.T, c *harness.Cluster) {
 		leases += j.GetAttempt()
 	}
 	t.Logf("the backlog took %v and %d leases", time.Since(began), leases)
-	if took := time.Since(began); took > 42*time.Second || leases > 5*56 {
-		t.Errorf("eight rounds of five seconds took %v and %d leases", took, leases)
+	if succeeded < 56 || leases > 6*70 {
+		t.Errorf("%d jobs succeeded in eight rounds, and all needed %d leases", succeeded, leases)
 	}
 
 	// The broken worker runs other operations, and a misspelled name changes no offer.

@@ -150,7 +150,7 @@ class Session:
             return
         slots = self._slots
         abandoned = bool(self._abandoned or slots.stuck or self._runner.notifying)
-        if self._ledger.blocked or abandoned and not await self._loop_responds():
+        if (self._ledger.blocked or abandoned) and not await self._loop_responds():
             _exit.force("a handler still blocks the event loop")
         calls_left = self._executor and self._executor.abandoned(monotonic())
         if abandoned or slots.interrupted or calls_left:

@@ -118,6 +118,23 @@ class Hosts(WithServer):
         options = "--master --processes=2 --die-on-term --need-app --module=web:app".split()
         self.check_web_server("uwsgi_python3", f"--http-socket=127.0.0.1:{self.port}", *options)
 
+    def test_no_thread_outlives_a_call_in_the_uwsgi_master(self) -> None:
+        """A worker deadlocks if it is forked while such a thread waits for the interpreter."""
+        source = """
+            import sys, threading, time, types
+            sys.modules["uwsgi"] = types.SimpleNamespace(worker_id=lambda: 0)
+            from fairlead import Client, Operation, _http
+
+            settle = _http.settle  # a busy machine may suspend a thread right after this call
+            _http.settle = lambda *args: (settle(*args), time.sleep(1))[0]
+            Client().submit(Operation("idle")("at import"))
+            print("threads:", threading.active_count())
+        """
+        self.write("master.py", source)
+        master = self.start(sys.executable, "master.py")
+        master.wait(PATIENCE)
+        self.assertIn("threads: 1", master.output())
+
     def check_green_worker(self, kind: str) -> None:
         source = f"""
             {PATCH[kind]}

@@ -63,22 +63,22 @@ def loop() -> asyncio.AbstractEventLoop:
 
 
 def waiting() -> AbstractContextManager[None]:
-    return _network().running() if _in_uwsgi_master() else nullcontext()
+    return _network().running() if in_uwsgi_master() else nullcontext()
 
 
 def _network() -> _Network:
     # The process ID is needed because uWSGI forks without running Python's hooks. There is no lock,
     # because one that was created before gevent's patches would block every greenlet.
-    key = (os.getpid(), green.patched(), _in_uwsgi_master())
+    key = (os.getpid(), green.patched(), in_uwsgi_master())
     if key not in _networks:
         if _networks.setdefault(key, made := _Network()) is not made:
             made.loop.close()
-        elif not _in_uwsgi_master():
+        elif not in_uwsgi_master():
             made.start()
     return _networks[key]
 
 
-def _in_uwsgi_master() -> bool:
+def in_uwsgi_master() -> bool:
     """uWSGI's workers can deadlock if they are forked while a thread waits for the interpreter."""
     worker_id = getattr(sys.modules.get("uwsgi"), "worker_id", None)
     return worker_id is not None and worker_id() == 0

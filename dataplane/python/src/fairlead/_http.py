@@ -9,7 +9,7 @@ import threading
 from concurrent.futures import Future
 from typing import NamedTuple, cast
 
-from ._background import settle
+from ._background import in_uwsgi_master, settle
 from ._proxy import Proxy
 
 # Several times the largest answer that a server gives.
@@ -89,7 +89,10 @@ async def connect(
             sock.close()
 
     try:
-        threading.Thread(target=dial, name="fairlead-dial", daemon=True).start()
+        if in_uwsgi_master():  # the thread could outlive the call, and still run at the fork
+            dial()
+        else:
+            threading.Thread(target=dial, name="fairlead-dial", daemon=True).start()
     except RuntimeError:  # no thread is left, or the interpreter is exiting
         dial()
     _, connection = await asyncio.get_running_loop().create_connection(

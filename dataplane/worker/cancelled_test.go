@@ -92,7 +92,10 @@ func TestCancellationsInterruptNoOtherJob(t *testing.T) {
 		}
 
 		time.Sleep(time.Minute)
-		if !r.runs() || !c.jobs["job-0002"].done {
+		c.mu.Lock()
+		done := c.jobs["job-0002"].done
+		c.mu.Unlock()
+		if !r.runs() || !done {
 			t.Errorf("the worker runs: %v, and the tally is %+v", r.runs(), c.tally())
 		}
 		mustStop(t, r)

@@ -63,8 +63,9 @@ const probeSought = 16
 func (s *Scheduler) chooseProbe(op *operation) {
 	x := &op.stall
 	wanted := x.limited && x.probing == nil && x.Reported() != stall.Healthy
-	if wanted && (len(x.leases) > 0 || s.stallElsewhere(op) != stall.Healthy) {
-		wanted = x.state == stall.Hangs && s.stalledOn(x.demand).HasProbeSlot()
+	severalCells := wanted && s.stallElsewhere(op) != stall.Healthy
+	if wanted && len(x.leases) > 0 || severalCells {
+		wanted = x.state == stall.Hangs && s.stalledOn(x.demand).HasProbeSlot(severalCells)
 	}
 
 	old := x.probe

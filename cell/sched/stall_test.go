@@ -440,7 +440,7 @@ func TestHungFloodDoesNotLimitItsOperationForOtherTenants(t *testing.T) {
 
 func TestFewHungJobsDoNotStopTheirOperation(t *testing.T) {
 	x := newShop(t, nil, nil)
-	for range 7 {
+	for range 9 {
 		x.submit(1, x.job("sms"), forever)
 	}
 

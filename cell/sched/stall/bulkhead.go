@@ -28,10 +28,14 @@ type Pool struct {
 	Held int64
 }
 
-// HasProbeSlot reports whether one more stalled job would still leave the others their mean load
-// and half of its margin.
-func (p Pool) HasProbeSlot() bool {
-	return float64(p.Slots-p.Held-1) >= p.Healthy+math.Sqrt(p.Healthy)/2
+// HasProbeSlot reports whether one more stalled job would still leave the others most of their mean
+// load. If several cells want such a job, it must leave them half of their margin too.
+func (p Pool) HasProbeSlot(severalCells bool) bool {
+	left := float64(p.Slots - p.Held - 1)
+	if severalCells {
+		return left >= p.Healthy+math.Sqrt(p.Healthy)/2
+	}
+	return left >= p.Healthy*3/4
 }
 
 // SlotsMax returns how many slots the stalled operations may hold together.

@@ -257,7 +257,7 @@ func TestHungProviderFromStartToEnd(t *testing.T) {
 	}
 
 	s.followAdvice()
-	s.pass(10 * time.Minute)
+	s.pass(15 * time.Minute)
 	s.wantCause(cause.SlowOperationLimited)
 	for _, p := range s.order {
 		if p.started == 0 && p.run < time.Minute && s.now.Sub(p.at) > 3*incidentWithin {

@@ -191,6 +191,8 @@ type Cell struct {
 	// Measured is the compute that the cell's workers provide, or 0 if unknown. Without a tested
 	// capacity it is used for scoring, but not as a limit, because workers can be added.
 	Measured cell.Rate
+	// PinnedWorkers is set if most of Measured comes from workers that serve only this cell.
+	PinnedWorkers bool
 	// Storage is nil until the cell has reported it.
 	Storage *Storage
 	// Unstaffed is set if the cell has no pinned workers and no floating worker may serve it.

@@ -33,6 +33,9 @@ const (
 	// BytesMin is the least size that a move counts as, because even a small one has a cost.
 	BytesMin = 64 << 20
 
+	// CellJobRate is the number of jobs a second that a cell is assumed to serve. It is not a limit.
+	CellJobRate = 1000
+
 	// WhaleHours is for how many consecutive hours of the last 24 a tenant must have whaleShare of
 	// its cell's load to be a whale. It must also use whaleFloor of the cell's capacity, so that
 	// the only tenant of an idle cell is not one.

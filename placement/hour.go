@@ -36,6 +36,9 @@ func (h HourLength) Of(now cell.Instant) int64 {
 	return hour
 }
 
+// PerSecond converts a count per hour, such as [Sample.Started], to a count per second.
+func (h HourLength) PerSecond(n int64) float64 { return float64(n) / h.Length().Seconds() }
+
 // instantOf returns when an hour begins.
 func (h HourLength) instantOf(hour int64) cell.Instant {
 	return cell.Instant(0).Add(time.Duration(hour) * h.Length())

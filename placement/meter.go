@@ -17,6 +17,10 @@ type Reading struct {
 	Limited int64 // rejections by its own limits; only rises
 	// Elapsed is true if Charged is elapsed slot time, which has another origin than the charges.
 	Elapsed bool
+	// Started is the number of attempts that have begun, and only rises. It is known only if Counted
+	// is set, because older cells do not report it.
+	Started int64
+	Counted bool
 }
 
 // How readings become samples.
@@ -34,6 +38,7 @@ const (
 // window holds the measurements of one minute.
 type window struct {
 	charged int64 // micro-units
+	started int64
 	covered int64 // nanoseconds of it between readings
 	jobs    int64 // the largest reading
 	bytes   int64
@@ -50,9 +55,12 @@ type Meter struct {
 	Hour HourLength
 
 	started bool
-	at      cell.Instant // of the last reading
-	last    Reading
-	hour    int64 // the hour that windows covers
+	// uncounted is set if a part of this hour was measured without a count of attempts.
+	uncounted bool
+
+	at   cell.Instant // of the last reading
+	last Reading
+	hour int64 // the hour that windows covers
 	// windows is nil while the tenant has used nothing from idleSince, which is in this hour, until
 	// at. Most tenants are idle, and windows take two kilobytes.
 	windows   *[MeterWindows]window
@@ -71,9 +79,10 @@ func (m *Meter) Observe(now cell.Instant, r Reading) (completed []HourSample) {
 		return nil
 	}
 	restarted := r.Charged < m.last.Charged || r.Limited < m.last.Limited ||
-		r.Elapsed != m.last.Elapsed
+		r.Elapsed != m.last.Elapsed || r.Started < m.last.Started || r.Counted != m.last.Counted
 	known := !restarted && now.Sub(m.at) <= m.Hour.Length()/MeterGaps
-	idle := known && r.Charged == m.last.Charged && r.Jobs|r.Bytes|m.last.Jobs|m.last.Bytes == 0
+	idle := known && r.Charged == m.last.Charged && r.Started == m.last.Started &&
+		r.Jobs|r.Bytes|m.last.Jobs|m.last.Bytes == 0
 	before, hour := m.hour, m.Hour.Of(now)
 	if m.windows == nil && (!idle || hour != before) {
 		m.openWindows()
@@ -97,6 +106,17 @@ func (m *Meter) Observe(now cell.Instant, r Reading) (completed []HourSample) {
 	return completed
 }
 
+// Current returns the sample of the unfinished hour, or false if none of it has been measured.
+func (m *Meter) Current() (HourSample, bool) {
+	if m.windows == nil {
+		idle := Sample{Limited: m.limited, Counted: m.last.Counted}
+		return HourSample{Hour: m.hour, Sample: idle}, m.at > m.idleSince
+	}
+
+	s, windows := m.sample(1)
+	return HourSample{Hour: m.hour, Sample: s}, windows > 0
+}
+
 // openWindows writes the time for which the tenant was idle into windows.
 func (m *Meter) openWindows() {
 	until := m.at
@@ -107,8 +127,13 @@ func (m *Meter) openWindows() {
 
 // spread distributes the usage since the last reading over the windows.
 func (m *Meter) spread(now cell.Instant, r Reading) (completed []HourSample) {
-	charged, whole := r.Charged-m.last.Charged, int64(now.Sub(m.at))
-	given := int64(0)
+	// Subtracting cumulative shares keeps rounding from losing any part of the total.
+	part := func(total int64, from, until cell.Instant) int64 {
+		whole := int64(now.Sub(m.at))
+		return arith.MulDiv(total, int64(until.Sub(m.at)), whole) -
+			arith.MulDiv(total, int64(from.Sub(m.at)), whole)
+	}
+
 	for from := m.at; from < now; {
 		if hour := m.Hour.Of(from); hour != m.hour {
 			completed = m.turn(hour, completed)
@@ -116,11 +141,11 @@ func (m *Meter) spread(now cell.Instant, r Reading) (completed []HourSample) {
 		start := m.Hour.instantOf(m.hour)
 		i := m.Hour.windowAt(from.Sub(start))
 		until := min(now, start.Add(m.Hour.windowBegins(i+1)))
-		// Subtracting from the cumulative share keeps rounding from losing any charge.
-		part := arith.MulDiv(charged, int64(until.Sub(m.at)), whole) - given
-		given += part
+		m.uncounted = m.uncounted || !r.Counted
+
 		w := &m.windows[i]
-		w.charged += part
+		w.charged += part(r.Charged-m.last.Charged, from, until)
+		w.started += part(r.Started-m.last.Started, from, until)
 		w.covered += int64(until.Sub(from))
 		w.jobs, w.bytes = max(w.jobs, m.last.Jobs), max(w.bytes, m.last.Bytes)
 		if until == now {
@@ -133,38 +158,45 @@ func (m *Meter) spread(now cell.Instant, r Reading) (completed []HourSample) {
 
 // turn ends the hour and begins another.
 func (m *Meter) turn(hour int64, completed []HourSample) []HourSample {
-	if s, ok := m.sample(); ok {
+	halfWindow := m.Hour.Length() / MeterWindows / 2
+	if s, windows := m.sample(halfWindow); windows >= MeterWindowsMin {
 		completed = append(completed, HourSample{Hour: m.hour, Sample: s})
 	}
-	m.hour, *m.windows, m.limited = hour, [MeterWindows]window{}, 0
+	m.hour, *m.windows, m.limited, m.uncounted = hour, [MeterWindows]window{}, 0, false
 	return completed
 }
 
-// sample returns the hour's sample; false when too little of it is known.
-func (m *Meter) sample() (Sample, bool) {
+// sample summarizes the windows that were measured for at least coveredMin, and counts them.
+func (m *Meter) sample(coveredMin time.Duration) (s Sample, windows int) {
 	var scratch [3][MeterWindows]int64
 	rates, jobs, bytes := scratch[0][:0], scratch[1][:0], scratch[2][:0]
-	var total, covered int64
+	var total, started, covered int64
 	for i := range m.windows {
 		w := &m.windows[i]
-		if w.covered < int64(m.Hour.Length())/MeterWindows/2 {
+		if w.covered < int64(coveredMin) {
 			continue
 		}
-		total, covered = total+w.charged, covered+w.covered
+		total, started, covered = total+w.charged, started+w.started, covered+w.covered
 		rates = append(rates, arith.MulDiv(w.charged, int64(time.Second), w.covered))
 		jobs = append(jobs, w.jobs)
 		bytes = append(bytes, w.bytes)
 	}
-	if len(rates) < MeterWindowsMin {
-		return Sample{}, false
+	if len(rates) == 0 {
+		return Sample{}, 0
 	}
-	return Sample{
+
+	s = Sample{
 		Average: Load{
 			Compute: cell.Rate(arith.MulDiv(total, int64(time.Second), covered)), Jobs: mean(jobs), Bytes: mean(bytes),
 		}.bounded(),
 		P95:     Load{Compute: cell.Rate(p95(rates)), Jobs: p95(jobs), Bytes: p95(bytes)}.bounded(),
 		Limited: m.limited,
-	}, true
+	}
+	if !m.uncounted {
+		s.Started = min(arith.MulDiv(started, int64(m.Hour.Length()), covered), AmountMax)
+		s.Counted = true
+	}
+	return s, len(rates)
 }
 
 func mean(of []int64) int64 {

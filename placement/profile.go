@@ -7,6 +7,31 @@ type Sample struct {
 	Average Load  // over the hour
 	P95     Load  // of the hour's minutes
 	Limited int64 // rejections by its own limits
+	// Started is the rate at which attempts began, per hour. It is known only if Counted is set.
+	Started int64
+	Counted bool
+}
+
+// Add returns the combined usage of two cells or tenants in one hour. Its p95 is an upper bound.
+func (s Sample) Add(other Sample) Sample {
+	sum := Sample{
+		Average: s.Average.Add(other.Average), P95: s.P95.Add(other.P95),
+		Limited: arith.Add(s.Limited, other.Limited),
+	}
+	if s.Counted && other.Counted {
+		sum.Started, sum.Counted = arith.Add(s.Started, other.Started), true
+	}
+	return sum
+}
+
+// bounded clamps every amount to its valid range.
+func (s Sample) bounded() Sample {
+	s.Average, s.P95, s.Limited = s.Average.bounded(), s.P95.bounded(), max(0, s.Limited)
+	s.Started = max(0, min(s.Started, AmountMax))
+	if !s.Counted {
+		s.Started = 0
+	}
+	return s
 }
 
 // HourSample is the sample of an hour.
@@ -20,6 +45,13 @@ type DaySample struct {
 	Day     int64 // days since the Unix epoch, above 0
 	Peak    Load  // the largest p95 of any of its hours
 	Limited int64 // rejections by the tenant's own limits
+
+	// The remaining fields cover only the hours whose attempts were counted.
+	Hours       int64 // the number of those hours
+	Started     int64 // attempts that began
+	StartedPeak int64 // attempts in the busiest hour
+	Compute     int64 // the sum of the hours' averages
+	Bytes       int64 // the sum of the hours' averages
 }
 
 // DaysKept is for how many days a profile remembers the peak.
@@ -44,15 +76,17 @@ type Profile struct {
 // an hour again keeps the larger values, so it is idempotent. A sample older than the stored one
 // for that time of day is ignored.
 func (p Profile) Record(hour int64, s Sample) Profile {
-	s.Average, s.P95, s.Limited = s.Average.bounded(), s.P95.bounded(), max(0, s.Limited)
+	s = s.bounded()
 	slot := &p.Hours[max(hour, 0)%HoursPerDay]
 	if hour <= 0 || hour < slot.Hour || hour < p.Latest().Hour-ProfileHoursMax {
 		return p
 	}
-	fresh := s.Limited
+
+	var recorded Sample // the part of this hour that the day already includes
 	switch days := (hour - slot.Hour) / HoursPerDay; {
 	case hour == slot.Hour:
-		fresh = max(0, s.Limited-slot.Limited)
+		recorded = slot.Sample
+		slot.Started, slot.Counted = max(slot.Started, s.Started), slot.Counted || s.Counted
 		slot.P95, slot.Limited = slot.P95.Max(s.P95), max(slot.Limited, s.Limited)
 	case slot.Hour == 0 || days > ProfileHoursMax/HoursPerDay:
 		*slot = HourSample{Hour: hour, Sample: s}
@@ -63,9 +97,11 @@ func (p Profile) Record(hour int64, s Sample) Profile {
 		}
 		sum := slot.Average.Add(s.Average)
 		average := Load{Compute: sum.Compute / 2, Jobs: sum.Jobs / 2, Bytes: sum.Bytes / 2}
-		*slot = HourSample{Hour: hour, Sample: Sample{Average: average, P95: faded.Max(s.P95), Limited: s.Limited}}
+		*slot = HourSample{Hour: hour, Sample: s}
+		slot.Average, slot.P95 = average, faded.Max(s.P95)
 	}
-	p.recordDay(hour/HoursPerDay, s.P95, fresh)
+	p.recordDay(hour/HoursPerDay, s, recorded)
+
 	oldest := p.Latest().Hour - ProfileHoursMax
 	for i := range p.Hours {
 		if p.Hours[i].Hour < oldest {
@@ -75,7 +111,7 @@ func (p Profile) Record(hour int64, s Sample) Profile {
 	return p
 }
 
-func (p *Profile) recordDay(day int64, peak Load, limited int64) {
+func (p *Profile) recordDay(day int64, s, recorded Sample) {
 	d := &p.Days[day%DaysKept]
 	if day < d.Day {
 		return
@@ -83,8 +119,16 @@ func (p *Profile) recordDay(day int64, peak Load, limited int64) {
 	if day > d.Day {
 		*d = DaySample{Day: day}
 	}
-	d.Peak = d.Peak.Max(peak)
-	d.Limited = arith.Add(d.Limited, limited)
+	d.Peak = d.Peak.Max(s.P95)
+	d.Limited = arith.Add(d.Limited, max(0, s.Limited-recorded.Limited))
+
+	d.Started += max(0, s.Started-recorded.Started)
+	d.StartedPeak = max(d.StartedPeak, s.Started)
+	if s.Counted && !recorded.Counted {
+		d.Hours++
+		d.Compute += int64(s.Average.Compute)
+		d.Bytes += s.Average.Bytes
+	}
 }
 
 // Latest returns the newest hour's sample, which is zero for an empty profile.

@@ -70,6 +70,9 @@ type sums struct {
 	load    Day // of all its tenants, including those arriving or leaving
 	settled Day // without those that are leaving
 	worst   Day // the largest that the loss of any one cell would bring
+
+	started   hourlyJobs // of the settled tenants
+	uncounted int        // settled tenants whose recent jobs were not all counted
 }
 
 // backed holds the tenants that would move to a cell if one particular cell were lost.
@@ -83,10 +86,13 @@ type backed struct {
 type tenantState struct {
 	tenantFacts
 	hash    uint64
-	day     *Day // shared
+	day     *Day        // shared
+	started *hourlyJobs // nil if it started none
 	top     Load
 	topHour [3]uint8
-	unknown bool // its cell is not in the snapshot
+	// uncounted is set if it was active in the last day during an hour without a count of jobs.
+	uncounted bool
+	unknown   bool // its cell is not in the snapshot
 	// newMember says that org does not count the tenant, because it is only being evaluated.
 	newMember bool
 	size      float64 // as a share of the reference
@@ -242,6 +248,7 @@ func (s *Snapshot) newTenantState(t *Tenant, days days) tenantState {
 	floor := s.cfg.DemandMin.Max(Load{Compute: max(t.Rules.ComputeMin, t.Reserved), Bytes: t.Bytes}.bounded())
 	day := t.Profile.Day(floor)
 	st.day = days.of(&day)
+	st.started, st.uncounted = t.Profile.recentJobs(s.cfg.Hour.Of(s.now))
 	for h := range uint8(HoursPerDay) {
 		l := &st.day[h]
 		if h == 0 || l.Compute > st.top.Compute {
@@ -333,13 +340,13 @@ func (s *Snapshot) addToCells(i int32) {
 		c := &s.cells[t.home]
 		c.enter(t, i)
 		if t.going == none {
-			c.settled.add(t.day)
+			c.settle(t)
 		}
 	}
 	if t.going != none {
 		c := &s.cells[t.going]
 		c.enter(t, i)
-		c.settled.add(t.day)
+		c.settle(t)
 	}
 }
 
@@ -349,13 +356,13 @@ func (s *Snapshot) removeFromCells(t *tenantState, i int32) {
 		c := &s.cells[t.home]
 		c.exit(t, i)
 		if t.going == none {
-			c.settled.sub(t.day)
+			c.unsettle(t)
 		}
 	}
 	if t.going != none {
 		c := &s.cells[t.going]
 		c.exit(t, i)
-		c.settled.sub(t.day)
+		c.unsettle(t)
 	}
 }
 
@@ -386,6 +393,24 @@ func (s *Snapshot) relocate(i int32, home, going, backup int) {
 	s.addToCells(i)
 	s.measureCellsOf(t)
 	s.setBackup(t, backup)
+}
+
+// settle counts a tenant that will be in the cell once the moves under way have ended.
+func (c *cellState) settle(t *tenantState) {
+	c.settled.add(t.day)
+	c.started.add(t.started, 1)
+	if t.uncounted {
+		c.uncounted++
+	}
+}
+
+// unsettle is the inverse of settle.
+func (c *cellState) unsettle(t *tenantState) {
+	c.settled.sub(t.day)
+	c.started.add(t.started, -1)
+	if t.uncounted {
+		c.uncounted--
+	}
 }
 
 func (c *cellState) enter(t *tenantState, i int32) {
@@ -457,25 +482,6 @@ func (d *Day) sub(m *Day) {
 		d[h].Jobs -= m[h].Jobs
 		d[h].Bytes -= m[h].Bytes
 	}
-}
-
-// CellLoad is a cell's load.
-type CellLoad struct {
-	Cell    cell.ID
-	Tenants int     // with those that are coming, and those that have not left yet
-	Hours   Day     // the load of those tenants
-	Settled Day     // once the moves under way have ended
-	Share   float64 // the dominant share of Settled in its largest hour
-}
-
-// Loads returns every cell's load in the order of their names.
-func (s *Snapshot) Loads() []CellLoad {
-	loads := make([]CellLoad, len(s.cells))
-	for i := range s.cells {
-		c := &s.cells[i]
-		loads[i] = CellLoad{Cell: c.ID, Tenants: len(c.tenants), Hours: c.load, Settled: c.settled, Share: c.share}
-	}
-	return loads
 }
 
 // DemandOf returns a tenant's hourly demand, or false if the tenant is unknown.

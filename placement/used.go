@@ -1,0 +1,81 @@
+package placement
+
+import "github.com/fairlead/fairlead/cell"
+
+// Burden names something that loads a cell.
+type Burden string
+
+// The burdens of a cell.
+const (
+	BurdenTenants Burden = "tenants" // against Config.TenantsMax
+	BurdenJobs    Burden = "jobs"    // jobs a second, against CellJobRate
+	BurdenStorage Burden = "storage" // unfinished jobs and their bytes
+	BurdenSlots   Burden = "slots"   // only in a cell that has its own workers
+)
+
+// CellLoad is a cell's load.
+type CellLoad struct {
+	Cell    cell.ID
+	Tenants int     // with those that are coming, and those that have not left yet
+	Hours   Day     // the load of those tenants
+	Settled Day     // once the moves under way have ended
+	Share   float64 // the dominant share of Settled in its largest hour, slot time included
+
+	// JobRate is the jobs a second in the busiest of the last 24 hours. Unless Counted is set, some
+	// counts are missing, and it is a lower bound.
+	JobRate float64
+	Counted bool
+	// Used is the share of the cell that its largest burden takes, and UsedBy names that burden.
+	Used   float64
+	UsedBy Burden
+
+	capacity Load // without compute if workers are shared
+}
+
+// Loads returns every cell's load in the order of their names.
+func (s *Snapshot) Loads() []CellLoad {
+	loads := make([]CellLoad, len(s.cells))
+	for i := range s.cells {
+		c := &s.cells[i]
+		peak := c.settled.Peak()
+		l := CellLoad{
+			Cell: c.ID, Tenants: len(c.tenants), Hours: c.load, Settled: c.settled,
+			Share: peak.Dominant(scored(c.Cell)), Counted: c.uncounted == 0,
+			Used: float64(len(c.tenants)) / float64(s.cfg.TenantsMax), UsedBy: BurdenTenants,
+			capacity: c.ownCapacity(),
+		}
+		loads[i] = l.Including(peak, s.cfg.Hour.PerSecond(c.started.peak()))
+	}
+	return loads
+}
+
+// Including returns l with JobRate and Used raised to cover another measurement of the whole cell,
+// such as that of the unfinished hour.
+func (l CellLoad) Including(load Load, jobRate float64) CellLoad {
+	raise := func(by Burden, share float64) {
+		if share > l.Used {
+			l.Used, l.UsedBy = share, by
+		}
+	}
+
+	l.JobRate = max(l.JobRate, jobRate)
+	raise(BurdenJobs, jobRate/CellJobRate)
+	raise(BurdenStorage, Load{Jobs: load.Jobs, Bytes: load.Bytes}.Dominant(l.capacity))
+	raise(BurdenSlots, Load{Compute: load.Compute}.Dominant(l.capacity))
+	return l
+}
+
+// ownsSlots reports whether the cell has its own workers, so that a tenant that leaves frees slots
+// for the others. While no workers are known, a declared compute capacity is taken to mean that.
+func (c *Cell) ownsSlots() bool {
+	return c.PinnedWorkers || c.Capacity.Compute > 0 && c.Measured == 0
+}
+
+// ownCapacity returns the part of the scored capacity that the cell does not share with others.
+func (c *Cell) ownCapacity() Load {
+	capacity := scored(c)
+	if !c.ownsSlots() {
+		capacity.Compute = 0
+	}
+	return capacity
+}

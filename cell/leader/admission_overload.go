@@ -81,7 +81,7 @@ func (s *served) note(now cell.Instant, id cell.TenantID) {
 	s.tenants[i], s.at[i] = id, now
 }
 
-// queueAge returns the lower median, over at least two tenants, of how long their oldest job has
+// queueAge returns the lower median, over at least two tenants, of how long their next job has
 // waited for slots that others held. A tenant's own backlog, limits and pauses do not count, nor do
 // missing workers.
 func (ad *admission) queueAge(now cell.Instant) time.Duration {
@@ -89,7 +89,7 @@ func (ad *admission) queueAge(now cell.Instant) time.Duration {
 	for i, id := range ad.served.tenants {
 		age := time.Duration(0)
 		for _, c := range cell.Classes() {
-			w, _ := ad.core.sched.Query().LongestWait(cell.Lane{Tenant: id, Class: c})
+			w, _ := ad.core.sched.Query().FrontWait(cell.Lane{Tenant: id, Class: c})
 			age = max(age, w.Parts[cell.WaitNeighbours]+w.Parts[cell.WaitReserved])
 		}
 		if id != "" && (age > 0 || now.Sub(ad.served.at[i]) < servedFor) {

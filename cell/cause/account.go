@@ -37,7 +37,7 @@ type Account struct {
 	Worker string
 	// Hangs is set if the jobs that hold the slots do not finish, so that more workers would fill up.
 	Hangs bool
-	// Advised is the number of slots to add, or to limit a slow operation to. It may be 0.
+	// Advised is the number of slots to limit a slow operation to. It may be 0.
 	Advised int64
 	Facts   Facts
 }

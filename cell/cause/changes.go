@@ -37,9 +37,6 @@ func (v *Verdict) large(slots float64) bool { return slots > 0 && slots >= slowP
 
 func (v *Verdict) hangs() bool { return v.large(v.pool.Changes.Hung) }
 
-// Hangs reports whether jobs that do not finish fill the pool, although no tenant is to blame.
-func (v *Verdict) Hangs() bool { return v.hangs() && len(v.culprits) == 0 }
-
 func (v *Verdict) runsAsUsual() bool {
 	c := &v.pool.Changes
 	return !v.large(c.Slower) && !c.Failing

@@ -108,6 +108,7 @@ const (
 	higherLimit  = "A higher limit would start the jobs sooner. More workers do not help."
 	checkHandler = "Check the handler of {slow}, its last deploy and the services that it calls. "
 	startsInTurn = "Nothing is wrong unless the jobs are late."
+	restartHung  = "Their workers may need a restart if the handler ignores cancellation."
 )
 
 // Row returns the reason's row of the table.
@@ -140,8 +141,9 @@ func (r Reason) Row() Row {
 		},
 		LongRuns: {
 			Name: "long_runs", Category: OwnVolume, Slots: true, Party: Tenant,
-			Text:    "the tenant's running jobs took far longer than usual",
-			Remedy:  "Check whether the running jobs hang. If so, cancel them and fix the handler.",
+			Text: "the tenant's running jobs took far longer than usual",
+			Remedy: "Check whether the running jobs hang. If so, cancel them and fix the " +
+				"handler. " + restartHung,
 			Command: "job list --state running --tenant {tenant}",
 			Then:    "job cancel --all --state running --tenant {tenant} --operation OPERATION",
 		},
@@ -157,13 +159,13 @@ func (r Reason) Row() Row {
 		TooFewWorkers: {
 			Name: "too_few_workers", Category: TooFewWorkers, Slots: true, Party: Platform,
 			Text:    "there were too few workers for the total load",
-			Remedy:  "Add workers to {cell} to end the delay.{more}",
+			Remedy:  "Add workers to {cell} to end the delay.",
 			Command: "incident --cell {cell}",
 		},
 		WorkersLost: {
 			Name: "workers_lost", Category: TooFewWorkers, Slots: true, Party: Platform,
 			Text:    "workers stopped, and too few slots remained",
-			Remedy:  "Replace the workers of {cell} that stopped.{more}",
+			Remedy:  "Replace the workers of {cell} that stopped.",
 			Command: "status --cell {cell}",
 		},
 
@@ -172,7 +174,7 @@ func (r Reason) Row() Row {
 			Name: "slow_operation", Category: TooFewWorkers, Slots: true, Party: Handler,
 			Text: "jobs of {slow} took far longer than usual for most tenants, and held the slots",
 			Remedy: "Limit {slow} with a concurrency budget, and cancel its running jobs if they " +
-				"hang. Retry them once the operation has recovered. {workers}",
+				"hang. Retry them once the operation has recovered. " + restartHung + " {workers}",
 			Command: "budget create {budget} --shared-limit {advised} --operation {operation}",
 			Then:    "job cancel --all-tenants --state running --operation {operation}",
 		},
@@ -180,7 +182,7 @@ func (r Reason) Row() Row {
 			Name: "slow_operation_limited", Category: Budget, Party: Handler,
 			Text: "jobs of {slow} took far longer than usual for most tenants, and filled their budget",
 			Remedy: "Keep the budget, which protects all other jobs, until {slow} has " +
-				"recovered. Then cancel and retry any jobs that still hang.",
+				"recovered. Then cancel and retry any jobs that still hang. " + restartHung,
 			Command: "job list --all-tenants --state running --operation {operation}",
 		},
 		SlowJobs: {
@@ -204,7 +206,7 @@ func (r Reason) Row() Row {
 		HeldSlots: {
 			Name: "held_slots", Category: TooFewWorkers, Slots: true, Party: Platform,
 			Text: "free slots were held for other jobs, and the rest were too few",
-			Remedy: "Add workers to {cell}.{more} Smaller reservations or a lower isolation " +
+			Remedy: "Add workers to {cell}. Smaller reservations or a lower isolation " +
 				"setting would free held slots, but a higher weight would not.",
 			Command: "status --cell {cell}",
 		},
@@ -300,9 +302,9 @@ func (r Reason) Row() Row {
 		Probation: { // workers also die for other reasons, so the tenant is only suspected
 			Name: "probation", Category: OwnLimit, Code: 61, Party: UnknownParty,
 			Text: "workers died while running {operation}, so it was put on probation",
-			Remedy: "Look for crashes in the workers' logs. Fix the handler or cancel the jobs, " +
-				"and then resume the operation.",
-			Command: "operation resume {operation}",
+			Remedy: "Look for crashes in the workers' logs, and fix the handler or cancel the " +
+				"jobs. Probation protects the other jobs, and ends when workers stop dying.",
+			Command: "job list --operation {operation} --tenant {tenant}",
 		},
 
 		// Limits and pauses. Earlier releases report all of them as OwnLimit.
@@ -459,14 +461,14 @@ func (a Account) row() Row {
 	switch {
 	case a.Cause == OperationHangs && a.Hangs:
 		row.Remedy = checkHandler + "Cancel the jobs that hang, and retry them once the cause " +
-			"is fixed. More workers do not help those jobs."
+			"is fixed. " + restartHung + " More workers do not help those jobs."
 		row.Then = "job cancel --all-tenants --state running --operation {operation}"
 	case a.Cause == SlowOperation && a.Facts.Succeeds:
 		row.Remedy = checkHandler + "Meanwhile, limit it with a concurrency budget. {workers}"
 		row.Then = ""
 	case a.NeighbourHangs && a.Neighbour != "":
 		row.Remedy = "The jobs of {neighbour} seem to hang, so a cap alone frees no slot. Cap its " +
-			"running jobs, and then cancel those of the operation that hangs."
+			"running jobs, and then cancel those of the operation that hangs. " + restartHung
 		row.Command = "tenant update {neighbour} --running-max 1"
 		row.Then = "job cancel --all --state running --tenant {neighbour} --operation OPERATION"
 	}

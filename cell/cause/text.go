@@ -58,12 +58,6 @@ func (a Account) fill(text, in string) string {
 		others = "a backlog in " + string(a.NeighbourCell)
 	}
 
-	more := ""
-	if a.Advised > 0 {
-		more = " It needs about " + display.Count(a.Advised, "more slot", "more slots") +
-			", counting those that are held."
-	}
-
 	workers := "More workers help only if the services that the jobs call can take more load."
 	if a.Hangs {
 		workers = "More workers would fill up too."
@@ -81,7 +75,6 @@ func (a Account) fill(text, in string) string {
 		"{backfill}", backfill,
 		"{workers}", workers,
 		"{worker}", worker,
-		"{more}", more,
 		"{slow}", cmp.Or(string(a.Operation), "one operation"),
 		"{others}", others,
 		"{neighbour}", cmp.Or(string(a.Neighbour), "the largest tenants"),

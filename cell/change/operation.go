@@ -47,9 +47,9 @@ type operationSums struct {
 // Symptoms says what is unusual about an operation.
 type Symptoms struct {
 	Operation cell.Operation
-	// Slots are those that it holds now, and Load those that its arrivals need if they finish.
-	Slots, Load float64
-	Waiting     float64
+	// Slots are those that it holds now.
+	Slots   float64
+	Waiting float64
 	// Slower is set if its jobs take longer than usual or, if that is not known, than those that have
 	// ended. Hangs is set if they take far longer than any that has succeeded.
 	Slower, Hangs bool
@@ -118,7 +118,6 @@ func (o *operation) followSurge(c, total *Comparison) {
 func (o *operation) symptoms(name cell.Operation, c *Comparison) Symptoms {
 	s := Symptoms{
 		Operation: name, Slots: o.sums.running, Waiting: o.sums.waiting,
-		Load:   float64(c.Now[Arrivals] * max(0, o.finishedRun())),
 		Busier: c.rose(Arrivals),
 		Fails:  c.rose(Failed), Surges: o.surges, Untimed: c.Usual[Run] == Unknown, New: o.appeared,
 	}

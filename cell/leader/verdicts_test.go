@@ -10,6 +10,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/cause"
+	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/sched"
 	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/e2e/testenv"
@@ -83,15 +84,6 @@ func (s *blameScene) wantNobodyBlamed() {
 	}
 }
 
-// mostWanted returns the highest demand for slots in the next seconds.
-func (s *blameScene) mostWanted(seconds int) (most float64) {
-	for range seconds {
-		s.pass(time.Second)
-		most = max(most, s.slotsWanted())
-	}
-	return most
-}
-
 func TestANewOperationThatHangsIsNotTooFewWorkers(t *testing.T) {
 	eachIsolation(t, 0.5, func(t *testing.T, s *blameScene) {
 		s.pass(time.Minute)
@@ -109,17 +101,30 @@ func TestANewOperationThatHangsIsNotTooFewWorkers(t *testing.T) {
 	})
 }
 
-func TestAHungProviderAsksForNoWorkersThatWouldFillUp(t *testing.T) {
+// New workers may fill up with hung jobs too, but without them no healthy job runs at all.
+func TestAPoolFullOfHungJobsAsksForWorkers(t *testing.T) {
 	s := newHungProvider(t)
 	if a := s.wantCause(cause.SlowOperation); !strings.Contains(a.Mitigation(""), "would fill up") {
 		t.Errorf("the advice is: %s", a.Mitigation(""))
 	}
-	if wanted := s.mostWanted(60); wanted > s.slots {
-		t.Errorf("the cell has %v slots, and asks for %v", s.slots, wanted)
-	}
+	s.wantGrowth(60)
 }
 
-// This is the mirror image. Jobs that succeed late do finish sooner on more workers.
+func TestHealthyJobsBehindHungOnesAskForWorkers(t *testing.T) {
+	eachIsolation(t, 0.3, func(t *testing.T, s *blameScene) {
+		s.smsPart = 0.3
+		s.pass(time.Minute)
+
+		s.smsPart = 0
+		for n := range int(2.25 * s.slots) {
+			policy := s.streams[n%len(s.streams)].policy
+			s.sendJobs(&stream{policy: policy, spec: engine.Spec{Operation: "sms"}}, 1, time.Hour)
+		}
+		s.pass(2 * time.Minute)
+		s.wantGrowth(30)
+	})
+}
+
 func TestSlowerJobsStillAskForWorkers(t *testing.T) {
 	eachSeed(t, func(t *testing.T, seed uint64) {
 		s := newEvenScene(t, seed, 0.6, defaultIsolation())
@@ -288,4 +293,77 @@ func TestAnElectionDoesNotExcuseAFloodAtItsCap(t *testing.T) {
 	s.restart()
 	s.pass(30 * time.Second)
 	s.wantCause(cause.RunningCap)
+}
+
+// The demand for slots covers the whole backlog at once, which is far more than ends an incident.
+func TestAShortageNamesNoNumberOfSlots(t *testing.T) {
+	s := newEvenScene(t, 1, 0.6, defaultIsolation())
+	s.pass(time.Minute)
+	for _, k := range s.workers[1:] {
+		k.drain()
+	}
+	s.pass(time.Minute)
+
+	a := s.wantCause(cause.WorkersLost)
+	if a.Advised != 0 || strings.ContainsAny(a.Mitigation(""), "0123456789") {
+		t.Errorf("%d slots are advised: %s", a.Advised, a.Mitigation(""))
+	}
+}
+
+// startLoop submits a job that submits itself again whenever it has succeeded.
+func (s *blameScene) startLoop(each *stream) {
+	s.sendJobs(each, 1, s.usual)
+	p := s.order[len(s.order)-1]
+
+	var watch func()
+	watch = func() {
+		if p.done > 0 {
+			s.startLoop(each)
+		} else {
+			s.after(s.usual/4, rankArrive, watch)
+		}
+	}
+	watch()
+}
+
+// Such a backlog grows so slowly that the held slots seem to be enough for it.
+func TestJobsThatEnqueueThemselvesPageNobody(t *testing.T) {
+	eachSeed(t, func(t *testing.T, seed uint64) {
+		s := newEvenScene(t, seed, 0.1, defaultIsolation())
+		s.lane.Class = cell.ClassInteractive
+		s.pass(5 * time.Minute)
+
+		loops := 2 * s.slots * incidentWithin.Seconds() / s.usual.Seconds()
+		for n := range int(loops) {
+			s.after(time.Duration(2*n)*s.usual, rankArrive, func() { s.startLoop(s.streams[0]) })
+		}
+		if seen := s.wantReasons(int(2*loops*s.usual.Seconds()), "own_volume"); seen == nil {
+			t.Error("no job was late")
+		}
+	})
+}
+
+func TestRetriesDoNotHideTheAgeOfABacklog(t *testing.T) {
+	s := newEvenScene(t, 1, 0.5, defaultIsolation())
+	s.pass(time.Minute)
+	for _, each := range s.streams {
+		each.failures = 100
+	}
+	s.pass(2 * time.Minute)
+
+	for range 20 {
+		s.pass(time.Second)
+
+		var oldest time.Duration
+		for _, p := range s.order {
+			if p.tenant == victim && p.started == 0 {
+				oldest = max(oldest, s.now.Sub(p.at))
+			}
+		}
+
+		standing, _ := s.lead.Query().Measures(s.now).Standing(s.lane)
+		if oldest <= incidentWithin || standing.Oldest < oldest-time.Second {
+			t.Fatalf("a job has waited %v, but the oldest wait is %v", oldest, standing.Oldest)
+		}
+	}
 }

@@ -142,7 +142,7 @@ func (r *Round) changesIn(p *pool) cause.Changes {
 	runs := r.operationsOf(p)
 	for _, op := range r.changes.Operations {
 		if runs == nil || runs[op.Operation] {
-			r.addSymptoms(p, &c, &op)
+			r.addSymptoms(&c, &op)
 		}
 	}
 
@@ -160,7 +160,7 @@ func (r *Round) changesIn(p *pool) cause.Changes {
 	return c
 }
 
-func (r *Round) addSymptoms(p *pool, c *cause.Changes, op *change.Symptoms) {
+func (r *Round) addSymptoms(c *cause.Changes, op *change.Symptoms) {
 	switch {
 	case op.Slower || op.Fails:
 		c.Slower += op.Slots
@@ -173,8 +173,6 @@ func (r *Round) addSymptoms(p *pool, c *cause.Changes, op *change.Symptoms) {
 	limit := r.limited(op.Operation)
 	if op.Hangs && op.Waiting > 0 && (op.Stopped || limit.Reason == cause.OperationHangs) {
 		c.Hung += op.Slots
-	} else if limit.Reason != cause.OperationHangs {
-		p.healthy += op.Load
 	}
 
 	if limit.Reason != cause.Unknown && op.Slots >= c.LimitedHeld {

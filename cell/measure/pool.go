@@ -25,10 +25,8 @@ type pool struct {
 	// withheld is the number of idle held slots for each slot-second of backlog.
 	withheld float64
 	changes  cause.Changes
-	// healthy is the load of the operations that do not hang, in slots.
-	healthy float64
-	calm    bool           // see cause.Verdict.Calm
-	lanes   [2][]*laneData // by cell.Class.Index, like the next four
+	calm     bool           // see cause.Verdict.Calm
+	lanes    [2][]*laneData // by cell.Class.Index, like the next four
 	// lent is the part of a class's nominal slots that the other class uses.
 	nominal, used, ready, lent [2]int64
 }

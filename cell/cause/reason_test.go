@@ -1,0 +1,31 @@
+package cause
+
+import (
+	"strings"
+	"testing"
+)
+
+// A cancellation frees no slot if the handler ignores it, and it never ends the worker.
+func TestAdviceToCancelHungJobsMentionsARestart(t *testing.T) {
+	for r := range end {
+		for _, a := range []Account{
+			{Diagnosis: Diagnosis{Cause: r}},
+			{Diagnosis: Diagnosis{Cause: r}, Hangs: true},
+			{Diagnosis: Diagnosis{Cause: r, Neighbour: "acme"}, NeighbourHangs: r == Neighbour},
+		} {
+			advice := strings.ToLower(a.Mitigation(""))
+			cancels := strings.Contains(advice, "cancel") && strings.Contains(advice, " hang")
+			if cancels != strings.Contains(advice, "may need a restart") {
+				t.Errorf("%v: %s", r, advice)
+			}
+		}
+	}
+}
+
+func TestProbationIsNotOfferedForRemoval(t *testing.T) {
+	a := Account{Diagnosis: Diagnosis{Cause: Probation}, Operation: "pdf"}
+	advice := a.Mitigation("") + strings.Join(a.Commands("acme", "cell-a", ""), " ")
+	if strings.Contains(advice, "resume") {
+		t.Errorf("the advice is: %s", advice)
+	}
+}

@@ -166,5 +166,5 @@ func (d *planner) cutOver() {
 		return
 	}
 	d.keepGates(d.gates())
-	d.waitFor(until, "an operator to complete or reverse it, or the end of the rollback window")
+	d.waitFor(until, "the end of the rollback window")
 }

@@ -42,7 +42,7 @@ func (r *Record) nextStep() string {
 	case Ramping:
 		return r.nextSwitch()
 	case CutOver:
-		return fmt.Sprintf("wait for an operator to complete or reverse it, or until %s has passed",
+		return fmt.Sprintf("complete by itself when the rollback window of %s has passed",
 			r.Options.RollbackWindow)
 	case Draining:
 		return fmt.Sprintf("remove the old data from %s", r.Source)

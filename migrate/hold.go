@@ -118,3 +118,6 @@ func (r *Record) Queued() bool {
 	interrupted := r.Held != "" || r.Resumed != 0 && r.Resumed >= r.Entered
 	return r.State == Declared || r.State < Seeding && interrupted
 }
+
+// AwaitsTurn reports whether the recorded gates show the migration queued behind others.
+func (r *Record) AwaitsTurn() bool { return r.Queued() && failed(r.Gates, GateTurn) }

@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
@@ -96,6 +97,13 @@ type Options struct {
 	RollbackWindow time.Duration // from cut over until it is completed; default 24 h
 	BytesPerSecond int64         // of copying, at most; default 16 MiB
 	Priority       int32         // of two migrations queued for a cell, the higher goes first
+	// WipeDelayMax limits Config.WipeDelay for this migration, unless it is 0. It needs Level12.
+	WipeDelayMax time.Duration
+}
+
+// WipeDelay returns how long the source's data is kept after completion, given the usual delay.
+func (o Options) WipeDelay(usual time.Duration) time.Duration {
+	return min(usual, cmp.Or(o.WipeDelayMax, usual))
 }
 
 // Progress is a checkpoint of the copy, used for display and for a new driver's first estimate. The
@@ -156,12 +164,24 @@ type Record struct {
 
 // Bounds of a record.
 const (
-	NotesMax     = 100
-	GatesMax     = 24
-	EvidenceMax  = 512 // bytes of a gate's evidence, a note's why, and Held
-	AttemptsMax  = 20  // after which it is held until an operator resumes it
-	ActiveMax    = 4   // limit on migrations copying at once in a fleet
-	ActiveByCell = 1   // the same for one cell
+	NotesMax    = 100
+	GatesMax    = 24
+	EvidenceMax = 512 // bytes of a gate's evidence, a note's why, and Held
+	AttemptsMax = 20  // after which it is held until an operator resumes it
+)
+
+// Limits on concurrent migrations. A large tenant's copy loads its cells, so such tenants take
+// turns. A small tenant's move is nearly all waiting, so many run together.
+const (
+	ActiveMax    = 4 // large tenants that move at once in a cluster
+	ActiveByCell = 1 // the same from or to one cell
+
+	SmallBytesMax    = 4 << 20  // the most data that a small tenant has, including finished jobs
+	SmallMax         = 128      // small tenants that move at once in a cluster
+	SmallByCell      = 64       // the same from or to one cell
+	SmallBytesByCell = 16 << 20 // their total size at which no further one starts
+
+	SwitchesMax = 8 // lanes that are paused at once on their way from one cell to another
 )
 
 // Move returns the identifier that calls to cells carry.
@@ -174,6 +194,11 @@ func (r *Record) Done() bool {
 
 // Owner returns the cell that owns a class.
 func (r *Record) Owner(c cell.Class) cell.ID { return r.Lanes[c.Index()].Owner }
+
+// HasLeft reports whether the target owns both classes.
+func (r *Record) HasLeft() bool {
+	return r.Lanes[0].Owner == r.Target && r.Lanes[1].Owner == r.Target
+}
 
 // Kind is the type of an event. The numbers are stored.
 type Kind uint8

@@ -11,7 +11,7 @@ import (
 
 // draining removes the source's data after a delay.
 func (d *planner) draining() {
-	wipeAt := d.r.Entered.Add(d.cfg.WipeDelay)
+	wipeAt := d.r.Entered.Add(d.r.Options.WipeDelay(d.cfg.WipeDelay))
 	if !d.lookedSince(d.r.Target) { // if the target is lost, the source's copy is all that is left
 		d.waitFor(0, fmt.Sprintf("%s to respond before the source's data is removed", d.r.Target))
 		return

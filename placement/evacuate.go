@@ -1,6 +1,10 @@
 package placement
 
-import "github.com/fairlead/fairlead/cell"
+import (
+	"iter"
+
+	"github.com/fairlead/fairlead/cell"
+)
 
 // Evacuate plans a move for every tenant of a cell, largest first, ignoring the budget and the
 // cool-down. It preserves the failure reserve where it can. A tenant that fits nowhere gets a
@@ -29,8 +33,42 @@ func (s *Snapshot) Evacuate(id cell.ID) (Plan, error) {
 		}
 	}
 
+	for i := range s.cells {
+		c := &s.cells[i]
+		if c.Unstaffed && !s.cells[source].Unstaffed && len(draft.cells[i].tenants) > len(c.tenants) {
+			plan.hold("%s cannot get workers, so the moves of tenants that need them will be held: %s",
+				c.ID, WorkersRemedy(c.Labels))
+		}
+	}
+
 	plan.ImbalanceAfter = draft.Imbalance()
 	return plan, nil
+}
+
+// Departures yields the decisions of [Snapshot.Evacuate], and computes only those that are read.
+func (s *Snapshot) Departures(id cell.ID) iter.Seq[Decision] {
+	return func(yield func(Decision) bool) {
+		source := s.cell(id)
+		if source == none {
+			return
+		}
+
+		draft := s.clone()
+		draft.closeCell(source)
+
+		staying := func(t *tenantState) bool { return t.home == source && t.going == none }
+		for _, i := range s.bySize(staying) {
+			if !yield(draft.moveOut(i, source)) {
+				return
+			}
+		}
+	}
+}
+
+// Counts reports whether a cell's load includes the tenant, because it is there or is moving there.
+func (s *Snapshot) Counts(tenant cell.TenantID, id cell.ID) bool {
+	i, c := s.tenant(tenant), s.cell(id)
+	return i != none && c != none && (s.tenants[i].home == c || s.tenants[i].going == c)
 }
 
 // closeCell stops a cell of a draft from taking tenants and from being their backup.

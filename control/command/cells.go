@@ -5,9 +5,11 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/internal/codec"
+	"github.com/fairlead/fairlead/migrate"
 	"github.com/fairlead/fairlead/placement"
 )
 
@@ -147,6 +149,9 @@ type SetCellPhase struct {
 	// Evacuate marks the cell's tenants to be moved off, and requires a phase other than open. The
 	// mark stays until the cell is reopened.
 	Evacuate bool
+	// RollbackWindow, unless it is 0, becomes the rollback window of the evacuation's moves, and
+	// limits the delay before their wipe. It requires Evacuate and Level12.
+	RollbackWindow time.Duration
 }
 
 func (c SetCellPhase) at() cell.Instant { return c.Time }
@@ -156,6 +161,14 @@ func (c *SetCellPhase) fields(w *codec.Wire) {
 	codec.Number(w, 2, &c.Phase)
 	codec.Number(w, 3, &c.Time)
 	codec.Flag(w, 4, &c.Evacuate)
+	codec.Number(w, 5, &c.RollbackWindow)
+}
+
+func (c SetCellPhase) level() (int, string) {
+	if c.RollbackWindow != 0 {
+		return cell.Level12, "rollback_window"
+	}
+	return 0, ""
 }
 
 func (c SetCellPhase) check() error {
@@ -166,6 +179,12 @@ func (c SetCellPhase) check() error {
 	case !open && c.Phase != placement.PhaseCordoned && c.Phase != placement.PhaseDraining:
 		return cell.Invalidf("phase", "use open, cordoned or draining",
 			"is %v, which cannot be set directly", c.Phase)
+	case c.RollbackWindow == 0:
+	case !c.Evacuate:
+		return cell.Invalidf("rollback_window", "leave it out", "is set, but only an evacuation has one")
+	case c.RollbackWindow < time.Second || c.RollbackWindow > migrate.RollbackWindowMax:
+		return cell.Invalidf("rollback_window", "use 1s to "+migrate.RollbackWindowMax.String(),
+			"is %v", c.RollbackWindow)
 	}
 	return cmp.Or(cell.CheckID("name", string(c.Cell)), checkTime(c.Time))
 }
@@ -173,6 +192,7 @@ func (c SetCellPhase) check() error {
 func (c SetCellPhase) audit() (string, []string) {
 	return string(c.Cell), []string{
 		word("phase", c.Phase.String()), yes("evacuate", c.Evacuate),
+		duration("rollback_window", c.RollbackWindow),
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 	"unicode/utf8"
 
 	"pgregory.net/rapid"
@@ -155,7 +156,7 @@ func anyClusterCommand(t *rapid.T) Command {
 	case TypeOf(SetCellPhase{}):
 		return SetCellPhase{
 			id, placement.Phase(rapid.Uint8().Draw(t, "phase")), at,
-			rapid.Bool().Draw(t, "evacuate"),
+			rapid.Bool().Draw(t, "evacuate"), time.Duration(rapid.Int64().Draw(t, "window")),
 		}
 	case TypeOf(SetCellVoters{}):
 		c := SetCellVoters{Cell: id, Generation: unsigned.Draw(t, "generation"), Time: at}

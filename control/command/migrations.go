@@ -57,6 +57,9 @@ func (c *StartMigration) fields(w *codec.Wire) {
 }
 
 func (c StartMigration) level() (int, string) {
+	if c.Options.WipeDelayMax != 0 {
+		return cell.Level12, "rollback_window"
+	}
 	if c.Claim {
 		return cell.Level6, "a spare cell"
 	}
@@ -215,6 +218,7 @@ func checkOptions(o migrate.Options) error {
 		{"options.canary_jobs", o.CanaryJobs, 0},
 		{"options.canary_time", int64(o.CanaryTime), 0},
 		{"options.rollback_window", int64(o.RollbackWindow), 0},
+		{"options.wipe_delay_max", int64(o.WipeDelayMax), 0},
 	} {
 		if n.value < n.least {
 			return cell.Invalidf(n.field, "fill in its default",

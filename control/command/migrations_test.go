@@ -285,7 +285,7 @@ func TestUnknownMigrationFieldsAreRejected(t *testing.T) {
 		body []byte
 	}{
 		"later class":  {TypeOf(StartMigration{}), appendVarint(nil, 8, 3)},
-		"later option": {TypeOf(StartMigration{}), appendBytes(nil, 7, appendVarint(nil, 8, 1))},
+		"later option": {TypeOf(StartMigration{}), appendBytes(nil, 7, appendVarint(nil, 9, 1))},
 		"huge priority": {
 			TypeOf(StartMigration{}), appendBytes(nil, 7, appendVarint(nil, 7, 1<<40)),
 		},

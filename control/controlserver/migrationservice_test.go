@@ -427,7 +427,7 @@ func TestDriveEndsWithLeadership(t *testing.T) {
 		if err == nil {
 			t.Error("a proposal from an earlier term was accepted")
 		}
-		_, err = (&Moves{c.Server, c.leadership.Load()}).Propose(c.ctx, r.ID,
+		_, err = (&Moves{server: c.Server, leadership: c.leadership.Load()}).Propose(c.ctx, r.ID,
 			r.Generation, migrate.Event{
 				Kind: migrate.EventPass, Attempt: 1, Gates: passed(),
 			})

@@ -10,6 +10,7 @@ import (
 )
 
 // These percentages limit the target's load, including the tenant, relative to its tested capacity.
+// They apply to an operator's own move: see [capacityRule].
 const (
 	// demandPercent scales the tenant's 95th percentile of demand, to allow for unmeasured
 	// demand.
@@ -41,6 +42,28 @@ func UnknownCapacityResult(m *migrate.Record) migrate.GateResult {
 	return migrate.Fail
 }
 
+// capacityRule returns the factor for the tenant's demand, and the percentage of the target that may
+// be filled. A move that placement planned has placement's own limit, because a stricter gate would
+// hold what the plan has promised.
+func capacityRule(m *migrate.Record, target state.Cell) (factor float64, percent int) {
+	planned := m.Reason != "" && m.Reason != migrate.ReasonOperator
+	switch {
+	case planned && observing(m):
+		return 1, 100
+	case planned:
+		return 1, int(100 * placement.FillMax)
+	case observing(m):
+		factor, percent = demandPercentObserved/100.0, fillPercentObserved
+	default:
+		factor, percent = demandPercent/100.0, fillPercent
+	}
+
+	if len(target.Voters) < target.Replicas {
+		percent = fillPercentSmall
+	}
+	return factor, percent
+}
+
 // CapacityGate checks that the target can carry its own load plus the tenant's, with a margin for
 // what measurements miss, in every hour and every resource with a declared capacity. There is no
 // margin while a class is observed. A tenant that is alone on the target is then not moved back
@@ -56,23 +79,16 @@ func CapacityGate(v state.View, snapshot *placement.Snapshot, m *migrate.Record)
 			Evidence: "the tenant or the cell does not exist",
 		}
 	}
-	counts, percent := float64(demandPercent)/100, fillPercent
-	if observing(m) {
-		counts, percent = float64(demandPercentObserved)/100, fillPercentObserved
-	}
-	if len(home.Voters) < home.Replicas {
-		percent = fillPercentSmall
-	}
+
+	counts, percent := capacityRule(m, home)
 	var resident placement.Day
 	for _, l := range snapshot.Loads() {
 		if l.Cell == target {
 			resident = l.Hours
 		}
 	}
-	latest, migrated := v.MigrationOf(tenant)
-	counted := migrated && !latest.Done() && latest.Target == target
-	homes := v.Homes(tenant)
-	counted = counted || homes[0].Cell == target || homes[1].Cell == target
+	counted := snapshot.Counts(tenant, target)
+
 	worst, text, alone := 0.0, "", false
 	for hour := range placement.HoursPerDay {
 		need, beside := demand[hour], resident[hour]

@@ -13,19 +13,14 @@ import (
 	"github.com/fairlead/fairlead/placement"
 )
 
-// Limits on the migrations that the control plane starts automatically.
-const (
-	// EvacuationsMax limits an evacuating cell's migrations that have not cut over. The cell copies
-	// one at a time while the others queue. The limit delays choosing a tenant's target until its
-	// turn is near.
-	EvacuationsMax = 8
-	// retryAfter is the delay before automatically moving a tenant whose migration was aborted. The
-	// migration's record has the reason.
-	retryAfter = 10 * time.Minute
-	// The scan for evacuations reads every tenant, so it is infrequent. Steps are stateless, so it
-	// runs during the first seconds of each interval. Steps are at most a second apart.
-	evacuationsEvery, scanWindow = 10 * time.Second, 3 * time.Second
-)
+// AutomaticMovesMax is the number of live migrations at which the control plane starts no further
+// one by itself. The rest of [state.MigrationsLiveMax] is kept for an operator's own moves.
+const AutomaticMovesMax = state.MigrationsLiveMax - 100
+
+// AutomaticMovesLeft returns how many more migrations the control plane may start by itself.
+func AutomaticMovesLeft(v state.View) int {
+	return max(0, AutomaticMovesMax-v.LiveMigrationsCount())
+}
 
 // Whales configures the handling of tenants that are too large for a pool.
 type Whales struct {
@@ -40,23 +35,17 @@ type Whales struct {
 
 // WithHour returns the configuration for another length of demand hour. Shorter hours also shorten
 // the waits: the cooldown after a move is WhaleHours such hours instead of a day, a whale's
-// canary is as short as an evacuated tenant's, and its rollback window is 24 such hours.
+// canary is as short as an evacuated tenant's, and its rollback window is 24 such hours. The budget
+// for moves applies to each such hour.
 func (c Config) WithHour(hour placement.HourLength) Config {
 	c.Placement.Hour = hour
 	if hour.Length() < placement.HourMax.Length() {
 		c.Placement.CoolDown = min(c.Placement.CoolDown, placement.WhaleHours*hour.Length())
+		c.Placement.MovePeriod = min(c.Placement.MovePeriod, hour.Length())
 		c.Whales.Options.CanaryJobs, c.Whales.Options.CanaryTime = c.Evacuation.CanaryJobs, c.Evacuation.CanaryTime
 		c.Whales.Options.RollbackWindow = placement.HoursPerDay * hour.Length()
 	}
 	return c
-}
-
-// evacuationOptions returns the defaults with a shorter canary and rollback window, because tenants
-// move one at a time and the cell should empty quickly.
-func evacuationOptions() migrate.Options {
-	o := migrate.DefaultOptions()
-	o.CanaryJobs, o.CanaryTime, o.RollbackWindow = 10, 2*time.Second, time.Hour
-	return o
 }
 
 // Pending returns the moves that placement must count: all unfinished migrations and those that
@@ -129,58 +118,4 @@ func scanDue(now cell.Instant, every time.Duration) bool {
 func mayMoveAgain(v state.View, tenant cell.TenantID, now cell.Instant, rest time.Duration) bool {
 	m, ok := v.MigrationOf(tenant)
 	return !ok || m.Done() && (m.State == migrate.Released || now.Sub(m.Ended) >= rest)
-}
-
-// evacuateCells starts moving tenants out of the cells marked for evacuation.
-func evacuateCells(v state.View, o Observed, now cell.Instant, cfg Config) []Action {
-	if !scanDue(now, evacuationsEvery) {
-		return nil
-	}
-
-	actions := endInbound(v, o, now, cfg)
-	for c := range v.Cells("") {
-		if !c.Evacuating {
-			continue
-		}
-		for _, start := range Evacuations(v, o, now, cfg, c.ID) {
-			actions = append(actions, Propose{start})
-		}
-	}
-	return actions
-}
-
-// Evacuations returns the migrations to start now to empty a cell, largest tenant first, up to the
-// limit including those in progress. It skips tenants that fit in no other cell and those whose
-// migration to an open cell was recently aborted.
-func Evacuations(v state.View, o Observed, now cell.Instant, cfg Config, id cell.ID) []command.StartMigration {
-	home, _ := v.Cell(id)
-	remaining := EvacuationsMax
-	for m := range v.LiveMigrations() {
-		// A migration that is held before its copy must not keep the other tenants in the cell.
-		stuck := m.Held != "" && m.State < migrate.Seeding
-		if m.Source == id && !cutOver(m) && !stuck {
-			remaining--
-		}
-	}
-	remaining = min(remaining, state.MigrationsLiveMax-v.LiveMigrationsCount())
-	if remaining <= 0 || home.Tenants == 0 {
-		return nil
-	}
-	plan, err := Snapshot(v, o, now, cfg).Evacuate(id)
-	if err != nil { // there is no such cell
-		return nil
-	}
-	var starts []command.StartMigration
-	for _, d := range plan.Decisions {
-		if len(starts) == remaining {
-			break
-		}
-		if d.Target == "" || !mayMoveAgain(v, d.Tenant, now, retryAfter) && !lostTarget(v, d.Tenant) {
-			continue
-		}
-		start := StartMigration(v, d, now)
-		start.Options = cfg.Evacuation
-		starts = append(starts, start)
-	}
-	return starts
 }

@@ -45,6 +45,8 @@ type Config struct {
 	// Evacuation configures migrations out of an evacuating cell. The default is
 	// [migrate.DefaultOptions] with a canary of 10 jobs in 2 s and a rollback window of an hour.
 	Evacuation migrate.Options
+	// WipeDelay is the migration driver's setting of that name. Only estimates use it.
+	WipeDelay time.Duration
 }
 
 // DefaultConfig returns the defaults documented on each field.
@@ -53,7 +55,7 @@ func DefaultConfig() Config {
 		SeenMax: 10 * time.Second, LostAfter: time.Minute,
 		RetryAfter: 30 * time.Second, ReplaceAfter: 10 * time.Minute,
 		Placement: placement.DefaultConfig(), Whales: Whales{Options: migrate.DefaultOptions()},
-		Evacuation: evacuationOptions(),
+		Evacuation: evacuationOptions(), WipeDelay: migrate.DefaultConfig().WipeDelay,
 	}
 }
 

@@ -51,6 +51,7 @@ func (s *State) abandonCell(index uint64, c command.AbandonCell) Result {
 	}
 	serving := row.Serves()
 	row.Phase, row.Evacuating, row.KeepsTenants = placement.PhaseAbandoned, false, c.KeepTenants
+	row.Evacuation = Evacuation{}
 	s.changeCell(row)
 	if serving {
 		// The time must rise even if the log's clock stands still: agents compare it.

@@ -33,6 +33,7 @@ type Cell struct {
 	Updated    cell.Instant
 	// Evacuating is true if the cell's tenants are to be moved off.
 	Evacuating bool
+	Evacuation Evacuation
 	// KeepsTenants says that the tenants of an abandoned cell wait to be restored from a backup.
 	KeepsTenants bool
 	// ClaimedBy is the tenant that has claimed this former spare. See [View.IsSpare].
@@ -60,6 +61,9 @@ func (c *Cell) fields(w *codec.Wire) {
 	codec.Flag(w, 17, &c.KeepsTenants)
 	codec.Text(w, 60, &c.ClaimedBy)
 	codec.Number(w, 25, &c.Recoveries)
+	codec.Number(w, 61, &c.Evacuation.Since)
+	codec.Number(w, 62, &c.Evacuation.Moved)
+	codec.Number(w, 63, &c.Evacuation.RollbackWindow)
 }
 
 // Cell returns the cell, if there is one.
@@ -163,7 +167,7 @@ func (s *State) setCellPhase(c command.SetCellPhase) Result {
 	switch {
 	case !ok:
 		return notFound(KindCell, c.Cell)
-	case row.Phase == c.Phase && (row.Evacuating || !c.Evacuate):
+	case row.Phase == c.Phase && (row.Evacuating || !c.Evacuate) && c.RollbackWindow == 0:
 		return Result{Cell: row, Repeated: true}
 	case row.Phase == placement.PhaseForming:
 		return wrongPhase(row, "wait until its agents have registered and it is open")
@@ -172,8 +176,13 @@ func (s *State) setCellPhase(c command.SetCellPhase) Result {
 	case row.Phase == placement.PhaseDraining && c.Phase == placement.PhaseOpen:
 		return wrongPhase(row, "end the drain first, which leaves the cell cordoned")
 	}
+
 	row.Phase = c.Phase
-	row.Evacuating = c.Phase != placement.PhaseOpen && (row.Evacuating || c.Evacuate)
+	if c.Phase == placement.PhaseOpen {
+		row.Evacuating, row.Evacuation = false, Evacuation{}
+	} else if c.Evacuate {
+		s.evacuate(&row, c.RollbackWindow)
+	}
 	return s.changeCell(row)
 }
 

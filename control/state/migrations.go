@@ -295,6 +295,7 @@ func (s *State) advanceMigration(index uint64, c command.AdvanceMigration) Resul
 	was := m.Record
 	m.Record = next
 	t := s.syncAssignments(index, was, m)
+	s.countEvacuated(&was, &m.Record)
 	if m.Done() {
 		m.EndNumber = index
 	}

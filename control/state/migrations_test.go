@@ -680,7 +680,7 @@ func TestRestoreRejectsWithMigrations(t *testing.T) {
 		}),
 		"later class":       with(ended, func(m *Migration) { fresh(m); m.Order[0] = 3 }),
 		"later field":       number(with(ended, fresh), 99, 1),
-		"later in options":  of(7, number(nil, 8, 1)),
+		"later in options":  of(7, number(nil, 9, 1)),
 		"priority":          of(7, number(nil, 7, 1<<40)),
 		"later in lane":     of(14, number(nil, 16, 1)),
 		"short digest":      of(15, text(nil, 6, "x")),

@@ -10,26 +10,46 @@ import (
 	"github.com/fairlead/fairlead/migrate"
 )
 
-// concurrencyLimit limits concurrent migrations and decides which queued one starts next.
+// concurrencyLimit limits concurrent migrations and decides which queued one starts next. Small and
+// large tenants have separate limits and queues, so neither kind waits for the other.
 type concurrencyLimit struct {
-	most, byCell int
+	most, byCell int // of large tenants
 
-	mu       sync.Mutex
-	ready    map[cell.MigrationID]bool // blocked only by the limit
-	admitted map[cell.MigrationID]bool // admitted, but the record does not show it yet
+	mu        sync.Mutex
+	ready     map[cell.MigrationID]bool       // blocked only by the limit
+	admitted  map[cell.MigrationID]bool       // admitted, but the record does not show it yet
+	small     map[cell.MigrationID]int64      // the sizes of the tenants known to be small
+	switching map[cell.MigrationID][2]cell.ID // the source and target of those with a paused lane
 }
 
 func newConcurrencyLimit(most, byCell int) *concurrencyLimit {
 	return &concurrencyLimit{
 		most: most, byCell: byCell,
 		ready: make(map[cell.MigrationID]bool), admitted: make(map[cell.MigrationID]bool),
+		small: make(map[cell.MigrationID]int64), switching: make(map[cell.MigrationID][2]cell.ID),
 	}
 }
 
 // active reports whether a migration counts against the limit because it is copying or rolling
-// back. After the cutover it does not, since its reverse stream is small and may last a day.
+// back. After the cutover it does not, since its reverse stream is small and may last a day. A hold
+// may last as long, so a held migration counts only while its seed is still being copied.
 func active(r *migrate.Record) bool {
+	if r.Held != "" {
+		p := &r.Progress
+		return r.State == migrate.Seeding && p.JobsCopied < p.JobsTotal && p.BytesPerSecond > 0
+	}
 	return !r.Queued() && !r.Done() && r.State != migrate.CutOver && r.State != migrate.Draining
+}
+
+// setSize records a tenant's current size. A tenant of unknown size counts as large.
+func (t *concurrencyLimit) setSize(id cell.MigrationID, bytes int64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if bytes <= migrate.SmallBytesMax {
+		t.small[id] = bytes
+	} else {
+		delete(t.small, id)
+	}
 }
 
 // gate reports whether the queued migration r may start. ready means that its other gates pass;
@@ -39,59 +59,89 @@ func (t *concurrencyLimit) gate(r *migrate.Record, live []migrate.Record, ready 
 	defer t.mu.Unlock()
 	delete(t.admitted, r.ID)
 	t.ready[r.ID] = ready
-	all, in, declared := t.countLocked(r, live)
+
+	used, queue := t.countLocked(r, live)
 	no := func(why string) migrate.Gate {
 		return migrate.Gate{Name: migrate.GateTurn, Verdict: migrate.Fail, Evidence: why}
 	}
-	if why := t.full(r, all, in); why != "" {
+	if why := used.full(r); why != "" {
 		return no(why)
 	}
-	under := all
-	for _, o := range declared {
+
+	under := used.all
+	for _, o := range queue {
 		if before(o, r) > 0 {
 			break
 		}
-		if t.full(o, all, in) != "" {
+		if used.full(o) != "" {
 			continue
 		}
-		all++
-		in[o.Source]++
-		in[o.Target]++
-		if t.full(r, all, in) != "" {
+		used.add(o, t.small[o.ID])
+		if used.full(r) != "" {
 			return no(fmt.Sprintf("migration %s of tenant %s goes first", o.ID, o.Tenant))
 		}
 	}
+
 	if ready {
 		t.admitted[r.ID] = true
 	}
 	return migrate.Gate{Name: migrate.GateTurn, Verdict: migrate.Pass, Evidence: fmt.Sprintf(
-		"%d of at most %d are in progress", under, t.most)}
+		"%d of at most %d are in progress", under, used.most)}
 }
 
-// countLocked counts the active migrations other than r, in total and by cell, and returns the
-// ready queued ones in start order.
+// countLocked counts the other active migrations that share a limit with r, and returns the ready
+// queued ones in start order.
 func (t *concurrencyLimit) countLocked(
 	r *migrate.Record, live []migrate.Record,
-) (all int, in map[cell.ID]int, declared []*migrate.Record) {
-	in = make(map[cell.ID]int)
+) (used *turnsUsed, queue []*migrate.Record) {
+	used = &turnsUsed{
+		most: t.most, byCell: t.byCell, in: make(map[cell.ID]int), bytes: make(map[cell.ID]int64),
+	}
+	_, small := t.small[r.ID]
+	if small {
+		used.most, used.byCell = migrate.SmallMax, migrate.SmallByCell
+	}
+
 	for i := range live {
 		o := &live[i]
 		waits := o.Queued() && o.Held == ""
-		if !waits {
-			delete(t.admitted, o.ID)
-		}
-		switch {
-		case o.ID == r.ID:
-		case active(o) || t.admitted[o.ID]:
-			all++
-			in[o.Source]++
-			in[o.Target]++
+
+		switch size, alsoSmall := t.small[o.ID]; {
+		case o.ID == r.ID || alsoSmall != small:
+		case active(o) || waits && t.admitted[o.ID]:
+			used.add(o, size)
 		case waits && t.ready[o.ID]:
-			declared = append(declared, o)
+			queue = append(queue, o)
 		}
 	}
-	slices.SortFunc(declared, before)
-	return all, in, declared
+	slices.SortFunc(queue, before)
+	return used, queue
+}
+
+// beginSwitch reports whether a migration may fence a lane now. Switches slow each other down, and
+// a tenant that waits before its fence is still being served.
+func (t *concurrencyLimit) beginSwitch(r *migrate.Record) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+
+	cells, others := [2]cell.ID{r.Source, r.Target}, 0
+	for _, between := range t.switching {
+		if between == cells {
+			others++
+		}
+	}
+	if others >= migrate.SwitchesMax {
+		return false
+	}
+	t.switching[r.ID] = cells
+	return true
+}
+
+// endSwitch records that no lane of the migration is paused.
+func (t *concurrencyLimit) endSwitch(id cell.MigrationID) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	delete(t.switching, id)
 }
 
 // leave forgets a migration whose driver has ended.
@@ -100,17 +150,41 @@ func (t *concurrencyLimit) leave(id cell.MigrationID) {
 	defer t.mu.Unlock()
 	delete(t.admitted, id)
 	delete(t.ready, id)
+	delete(t.small, id)
+	delete(t.switching, id)
 }
 
-// full describes the limit that blocks r, or returns "".
-func (t *concurrencyLimit) full(r *migrate.Record, all int, in map[cell.ID]int) string {
-	if all >= t.most {
-		return fmt.Sprintf("%d migrations are in progress, and the limit is %d", all, t.most)
+// turnsUsed counts the migrations of either small or large tenants against their limits.
+type turnsUsed struct {
+	most, byCell int
+
+	all   int
+	in    map[cell.ID]int
+	bytes map[cell.ID]int64 // of small tenants
+}
+
+func (u *turnsUsed) add(r *migrate.Record, bytes int64) {
+	u.all++
+	for _, id := range []cell.ID{r.Source, r.Target} {
+		u.in[id]++
+		u.bytes[id] += bytes
+	}
+}
+
+// full describes the limit that blocks r, or returns "". It ignores r's own size, so that smaller
+// tenants cannot keep passing a larger one.
+func (u *turnsUsed) full(r *migrate.Record) string {
+	if u.all >= u.most {
+		return fmt.Sprintf("%d migrations are in progress, and the limit is %d", u.all, u.most)
 	}
 	for _, id := range []cell.ID{r.Source, r.Target} {
-		if in[id] >= t.byCell {
+		if u.in[id] >= u.byCell {
 			return fmt.Sprintf("%d migrations from or to %s are in progress, and the limit is %d",
-				in[id], id, t.byCell)
+				u.in[id], id, u.byCell)
+		}
+		if u.bytes[id] >= migrate.SmallBytesByCell {
+			return fmt.Sprintf("%d MiB of small tenants are moving from or to %s, and the limit is %d MiB",
+				u.bytes[id]>>20, id, migrate.SmallBytesByCell>>20)
 		}
 	}
 	return ""

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -35,6 +36,8 @@ const (
 	spinPause = 50 * time.Millisecond
 	// gatesEvery is the maximum age of the control plane's gates.
 	gatesEvery = time.Second
+	// switchPoll is the interval at which a migration asks for its turn to fence a lane.
+	switchPoll = 100 * time.Millisecond
 )
 
 // driver drives one migration. Its goroutine owns the fields that mu does not guard.
@@ -44,6 +47,10 @@ type driver struct {
 	id    cell.MigrationID
 	log   *slog.Logger
 	done  atomic.Bool
+	// wake holds a token when the record may have changed. If every driver watched the control plane
+	// itself, each step of one migration would wake all the others.
+	wake    chan struct{}
+	noticed uint64 // the generation of the last wake-up; only Mover.Run uses it
 
 	failures map[effectKey]failure
 	urgent   bool // a lane is paused
@@ -59,6 +66,7 @@ type driver struct {
 	lanes    [2]copying              // by Class.Index
 	sizes    [2]*fairleadv1.LaneSize // at the source, by Class.Index
 	total    counters
+	changed  time.Time // when the record or the tenant's data last changed
 	// bytesBefore is the number of bytes that earlier drivers copied.
 	bytesBefore int64
 	throttles   map[cell.ID]*throttle
@@ -69,6 +77,7 @@ func newDriver(cfg Config, turns *concurrencyLimit, id cell.MigrationID) *driver
 		cfg: cfg, turns: turns, id: id, log: cfg.Log.With("migration", string(id)),
 		failures: make(map[effectKey]failure), throttles: make(map[cell.ID]*throttle),
 		lastLook: make(map[cell.ID]uint64), jobs: make(map[laneIn]int64),
+		wake: make(chan struct{}, 1),
 	}
 }
 
@@ -81,7 +90,6 @@ func (d *driver) run(ctx context.Context) {
 	defer d.turns.leave(d.id)
 	spins, generation := 0, uint64(0)
 	for ctx.Err() == nil {
-		changed := d.cfg.Control.Changed()
 		r, ok := d.cfg.Control.Record(d.id)
 		if !ok || r.Done() {
 			return
@@ -97,6 +105,7 @@ func (d *driver) run(ctx context.Context) {
 		spins++
 		if r.Generation != generation {
 			spins, generation = 0, r.Generation
+			d.recordChanged()
 		}
 		until, err := d.step(ctx, r)
 		switch {
@@ -105,7 +114,7 @@ func (d *driver) run(ctx context.Context) {
 			return
 		case !until.IsZero():
 			spins = 0
-			d.await(ctx, r.Generation, changed, until)
+			d.await(ctx, r.Generation, until)
 		case spins > spinsMax:
 			_ = pause(ctx, spinPause) // the loop checks ctx
 		}
@@ -119,11 +128,15 @@ func (d *driver) step(ctx context.Context, r migrate.Record) (time.Time, error) 
 		clear(d.failures)
 	}
 	if !d.urgent {
+		d.turns.endSwitch(d.id)
 		d.refreshGates(ctx, &r)
 	}
-	now := time.Now()
-	effects := migrate.Next(r, d.observed(&r, now), cell.InstantOf(now), d.cfg.Migrate)
-	until := now.Add(d.cfg.Migrate.LookEvery)
+
+	now, cfg := time.Now(), d.cfg.Migrate
+	cfg.LookEvery = d.pollEvery(&r, now)
+	effects := migrate.Next(r, d.observed(&r, now), cell.InstantOf(now), cfg)
+
+	until := now.Add(cfg.LookEvery)
 	var calls []migrate.Effect
 	for _, e := range effects {
 		if wait, ok := e.(migrate.Wait); ok {
@@ -139,6 +152,8 @@ func (d *driver) step(ctx context.Context, r migrate.Record) (time.Time, error) 
 		proposal, ok := e.(migrate.Propose)
 		if !ok {
 			calls = append(calls, e)
+		} else if proposal.Event.Kind == migrate.EventFence && !d.turns.beginSwitch(&r) {
+			until = earlier(until, now.Add(switchPoll))
 		} else if err := d.propose(ctx, r, proposal); err == nil || errors.Is(err, errKilled) {
 			return time.Time{}, err // the record changed, so the other effects are stale
 		}
@@ -156,9 +171,40 @@ func earlier(a, b time.Time) time.Time {
 	return a
 }
 
-// await returns at until or when the record's generation changes. The caller must obtain changed
-// before reading the record.
-func (d *driver) await(ctx context.Context, generation uint64, changed <-chan struct{}, until time.Time) {
+// pollEvery returns the current interval between observations of the cells.
+func (d *driver) pollEvery(r *migrate.Record, now time.Time) time.Duration {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return migrate.PollEvery(r, cell.InstantOf(d.changed), cell.InstantOf(now), d.cfg.Migrate)
+}
+
+// recordChanged ends a quiet period, and with it the long pauses between polls.
+func (d *driver) recordChanged() {
+	now := time.Now()
+	maps.DeleteFunc(d.failures, func(_ effectKey, f failure) bool {
+		return f.times == 0 && f.due.Sub(now) > idleStream
+	})
+
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.changed = now
+}
+
+// notice wakes the driver if its record has another generation than at the last call.
+func (d *driver) notice(generation uint64) {
+	if generation == d.noticed {
+		return
+	}
+	d.noticed = generation
+
+	select {
+	case d.wake <- struct{}{}:
+	default:
+	}
+}
+
+// await returns at until or when the record's generation changes.
+func (d *driver) await(ctx context.Context, generation uint64, until time.Time) {
 	timer := time.NewTimer(time.Until(until))
 	defer timer.Stop()
 	for {
@@ -166,8 +212,7 @@ func (d *driver) await(ctx context.Context, generation uint64, changed <-chan st
 			return
 		}
 		select {
-		case <-changed:
-			changed = d.cfg.Control.Changed()
+		case <-d.wake:
 		case <-timer.C:
 			return
 		case <-ctx.Done():
@@ -228,7 +273,7 @@ func (d *driver) carryOut(ctx context.Context, r migrate.Record, calls []migrate
 	ctx, stop := context.WithCancel(ctx)
 	var watcher, all sync.WaitGroup
 	watcher.Go(func() {
-		d.await(ctx, r.Generation, d.cfg.Control.Changed(), time.Now().Add(time.Hour))
+		d.await(ctx, r.Generation, time.Now().Add(time.Hour))
 		stop()
 	})
 	defer watcher.Wait()

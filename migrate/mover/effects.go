@@ -18,7 +18,7 @@ const (
 	// fill a chunk, because every chunk costs the target a disk sync that affects other tenants.
 	roundMax = time.Second
 	// idleCopy is the polling interval when there are no changes. idleStream replaces it after the
-	// cutover, which may last a day.
+	// cutover, which may last a day, and for a small tenant's lane that has not changed yet.
 	idleCopy   = 100 * time.Millisecond
 	idleStream = time.Second
 	// digestDelay is the polling interval for a digest that is incomplete or at a different change
@@ -235,9 +235,23 @@ func (d *driver) copyLane(ctx context.Context, r *migrate.Record, e migrate.Copy
 		return 0, d.fetchDigest(ctx, r, e.To, e.Class)
 	case moved > 0:
 		return 0, nil
-	case r.State >= migrate.CutOver:
-		return idleStream, nil
 	default:
-		return idleCopy, nil
+		return d.idleDelay(r, e), nil
 	}
+}
+
+// idleDelay returns how long to wait after a lane had no changes to copy.
+func (d *driver) idleDelay(r *migrate.Record, e migrate.Copy) time.Duration {
+	if every := d.pollEvery(r, time.Now()); every > d.cfg.Migrate.LookEvery {
+		return max(every, idleStream)
+	}
+
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	size, known := d.sizeLocked()
+	unused := known && size <= migrate.SmallBytesMax && d.copyingLocked(r, e).perChange.count == 0
+	if r.State >= migrate.CutOver || r.State >= migrate.Ready && unused {
+		return idleStream
+	}
+	return idleCopy
 }

@@ -70,6 +70,7 @@ type fakeLaneService struct {
 	chunkRecords int                    // records in a chunk
 	health       *fairleadv1.LaneHealth // of every lane
 	jobsMax      int64                  // if set, the cell reports sizes, and an arriving lane may have this many jobs
+	laneBytes    int64                  // the size that it then reports for each lane
 	digestLeft   int32                  // the thousandths of every digest that are not computed
 }
 
@@ -267,7 +268,7 @@ func (c *fakeLaneService) GetLanes(
 			v := l.view(class)
 			v.Health = c.health
 			if c.jobsMax > 0 {
-				v.Size = &fairleadv1.LaneSize{Jobs: int64(len(l.jobs))}
+				v.Size = &fairleadv1.LaneSize{Jobs: int64(len(l.jobs)), FinishedDisk: c.laneBytes}
 			}
 			if c.digestLeft > 0 {
 				v.Digest = nil

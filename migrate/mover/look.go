@@ -149,6 +149,9 @@ func (d *driver) readLanes(ctx context.Context, r *migrate.Record, id cell.ID) e
 			}
 		}
 	}
+	if size, known := d.sizeLocked(); known {
+		d.turns.setSize(d.id, size)
+	}
 
 	before := *c
 	*c = CellSeen(m)
@@ -160,6 +163,18 @@ func (d *driver) readLanes(ctx context.Context, r *migrate.Record, id cell.ID) e
 		}
 	}
 	return nil
+}
+
+// sizeLocked returns the size of the tenant's data at the source, if the source has reported it.
+func (d *driver) sizeLocked() (bytes int64, known bool) {
+	for _, s := range d.sizes {
+		if s == nil {
+			return 0, false
+		}
+		bytes += max(s.GetBytes(), s.GetDisk()+s.GetFinishedDisk(),
+			s.GetMemory()+s.GetKeysMemory()+s.GetFinishedMemory())
+	}
+	return bytes, true
 }
 
 // CellSeen converts a cell's response. The caller sets the time and the fields that only it knows.
@@ -253,6 +268,10 @@ func (d *driver) copied(r *migrate.Record, e migrate.Copy, c chunk, at *fairlead
 	cursor := &d.seen.Cell(r, e.To).Lanes[e.Class.Index()].Cursor
 	before := *cursor
 	*cursor = migrate.Cursor{Seeded: at.GetSeeded(), Change: at.GetChange()}
+
+	if *cursor != before {
+		d.changed = time.Now()
+	}
 
 	one, bytes := d.copyingLocked(r, e), int64(len(c.GetRecords()))
 	if before.Seeded == migrate.SeededAll { // one record can stand for several changes of a job

@@ -74,8 +74,9 @@ func New(cfg Config) (*Mover, error) {
 	return &Mover{cfg: cfg}, nil
 }
 
-// gatherDelay is the delay between a change to the records and the scan for new migrations.
-const gatherDelay = 20 * time.Millisecond
+// gatherDelay is the delay between a change to the records and the scan that starts and wakes the
+// drivers. Each live migration adds gatherEach, which keeps the cost of scanning constant.
+const gatherDelay, gatherEach = 20 * time.Millisecond, 200 * time.Microsecond
 
 // Run drives all live migrations until ctx ends, which must happen when the process loses
 // leadership. It waits for the drivers and returns ctx's cause. It may be called again, but not
@@ -90,17 +91,25 @@ func (m *Mover) Run(ctx context.Context) error {
 	for {
 		changed := m.cfg.Control.Changed()
 		maps.DeleteFunc(running, func(_ cell.MigrationID, d *driver) bool { return d.done.Load() })
+
+		gone := maps.Clone(running)
 		for _, r := range m.cfg.Control.Live() {
-			if running[r.ID] != nil {
+			if d := running[r.ID]; d != nil {
+				d.notice(r.Generation)
+				delete(gone, r.ID)
 				continue
 			}
 			d := newDriver(m.cfg, turns, r.ID)
 			running[r.ID] = d
 			drivers.Go(func() { d.run(ctx) })
 		}
+		for _, d := range gone {
+			d.notice(0)
+		}
+
 		select {
 		case <-changed:
-			if err := pause(ctx, gatherDelay); err != nil {
+			if err := pause(ctx, gatherDelay+time.Duration(len(running))*gatherEach); err != nil {
 				return err
 			}
 		case <-ctx.Done():

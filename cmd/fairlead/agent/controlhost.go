@@ -64,6 +64,8 @@ func (n *node) controlConfig() controlserver.Config {
 	if a.DemandHour < placement.HourMax.Length() { // a demo must not wait for a spare to be freed
 		migrations.WipeDelay = min(a.WipeDelay, a.DemandHour)
 	}
+	loop.WipeDelay = migrations.WipeDelay
+
 	cfg := controlserver.Config{
 		ClusterID: n.id.ClusterID, Peer: peerFrom, Replicas: max(1, len(a.ControlAddresses())),
 		Dialer: newClusterDialer(n.transports), GossipKeys: n.store.GossipKeys, Members: n.members,

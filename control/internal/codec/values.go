@@ -68,6 +68,7 @@ func Options(w *Wire, num int, o *migrate.Options) {
 		Number(w, 5, &o.RollbackWindow)
 		Number(w, 6, &o.BytesPerSecond)
 		Number(w, 7, &o.Priority)
+		Number(w, 8, &o.WipeDelayMax)
 	})
 }
 

@@ -166,6 +166,12 @@ func live(message map[string]any, name string) bool {
 		[]string{"leader", "lastSeen", "gates", "generation", "progress", "workers"}, name)
 }
 
+// reworded maps sentences that a server composes for people to their present wording.
+var reworded = map[any]string{
+	"wait for an operator to complete or reverse it, or until 24h0m0s has passed": "" +
+		"complete by itself when the rollback window of 24h0m0s has passed",
+}
+
 // differences lists the values of want that got lacks. New fields in got are allowed.
 func differences(at string, want, got any) []string {
 	switch want := want.(type) {
@@ -194,6 +200,9 @@ func differences(at string, want, got any) []string {
 		}
 		return all
 	default:
+		if text, ok := reworded[want]; ok {
+			want = text
+		}
 		if want != got {
 			return []string{at + " is " + short(got) + ", was " + short(want)}
 		}

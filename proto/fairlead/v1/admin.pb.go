@@ -1359,8 +1359,10 @@ func (x *UpdateTenantRequest) GetTimeZone() string {
 
 // UpdateTenantResponse is the response of TenantService.UpdateTenant.
 type UpdateTenantResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Tenant        *Tenant                `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Tenant *Tenant                `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// Human-readable warnings, for example that the workers cannot keep a reservation.
+	Warnings      []string `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1398,6 +1400,13 @@ func (*UpdateTenantResponse) Descriptor() ([]byte, []int) {
 func (x *UpdateTenantResponse) GetTenant() *Tenant {
 	if x != nil {
 		return x.Tenant
+	}
+	return nil
+}
+
+func (x *UpdateTenantResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
 	}
 	return nil
 }
@@ -2767,8 +2776,10 @@ func (x *CreateOrganizationRequest) GetTenantPrefix() string {
 
 // CreateOrganizationResponse is the response of OrganizationService.CreateOrganization.
 type CreateOrganizationResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Organization  *Organization          `protobuf:"bytes,1,opt,name=organization,proto3" json:"organization,omitempty"`
+	state        protoimpl.MessageState `protogen:"open.v1"`
+	Organization *Organization          `protobuf:"bytes,1,opt,name=organization,proto3" json:"organization,omitempty"`
+	// Human-readable warnings, for example that the workers cannot keep a reservation.
+	Warnings      []string `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2806,6 +2817,13 @@ func (*CreateOrganizationResponse) Descriptor() ([]byte, []int) {
 func (x *CreateOrganizationResponse) GetOrganization() *Organization {
 	if x != nil {
 		return x.Organization
+	}
+	return nil
+}
+
+func (x *CreateOrganizationResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
 	}
 	return nil
 }
@@ -3248,8 +3266,10 @@ func (x *UpdateOrganizationRequest) GetTenantPrefix() string {
 
 // UpdateOrganizationResponse is the response of OrganizationService.UpdateOrganization.
 type UpdateOrganizationResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Organization  *Organization          `protobuf:"bytes,1,opt,name=organization,proto3" json:"organization,omitempty"`
+	state        protoimpl.MessageState `protogen:"open.v1"`
+	Organization *Organization          `protobuf:"bytes,1,opt,name=organization,proto3" json:"organization,omitempty"`
+	// Human-readable warnings, for example that the workers cannot keep a reservation.
+	Warnings      []string `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3287,6 +3307,13 @@ func (*UpdateOrganizationResponse) Descriptor() ([]byte, []int) {
 func (x *UpdateOrganizationResponse) GetOrganization() *Organization {
 	if x != nil {
 		return x.Organization
+	}
+	return nil
+}
+
+func (x *UpdateOrganizationResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
 	}
 	return nil
 }
@@ -4003,9 +4030,10 @@ const file_fairlead_v1_admin_proto_rawDesc = "" +
 	"\n" +
 	"\b_budgetsB\f\n" +
 	"\n" +
-	"_time_zone\"C\n" +
+	"_time_zone\"_\n" +
 	"\x14UpdateTenantResponse\x12+\n" +
-	"\x06tenant\x18\x01 \x01(\v2\x13.fairlead.v1.TenantR\x06tenant\"5\n" +
+	"\x06tenant\x18\x01 \x01(\v2\x13.fairlead.v1.TenantR\x06tenant\x12\x1a\n" +
+	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"5\n" +
 	"\x15PauseOperationRequest\x12\x1c\n" +
 	"\toperation\x18\x01 \x01(\tR\toperation\"\x87\x01\n" +
 	"\x16PauseOperationResponse\x12.\n" +
@@ -4126,9 +4154,10 @@ const file_fairlead_v1_admin_proto_rawDesc = "" +
 	"\x04plan\x18\a \x01(\tR\x04plan\x12\x1c\n" +
 	"\toverrides\x18\b \x03(\tR\toverrides\x12#\n" +
 	"\rtenant_prefix\x18\t \x01(\tR\ftenantPrefixB\t\n" +
-	"\a_weight\"[\n" +
+	"\a_weight\"w\n" +
 	"\x1aCreateOrganizationResponse\x12=\n" +
-	"\forganization\x18\x01 \x01(\v2\x19.fairlead.v1.OrganizationR\forganization\"(\n" +
+	"\forganization\x18\x01 \x01(\v2\x19.fairlead.v1.OrganizationR\forganization\x12\x1a\n" +
+	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"(\n" +
 	"\x16GetOrganizationRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"\xc2\x01\n" +
 	"\x17GetOrganizationResponse\x12=\n" +
@@ -4167,9 +4196,10 @@ const file_fairlead_v1_admin_proto_rawDesc = "" +
 	"\x12_reservation_batchB\b\n" +
 	"\x06_limitB\a\n" +
 	"\x05_planB\x10\n" +
-	"\x0e_tenant_prefix\"[\n" +
+	"\x0e_tenant_prefix\"w\n" +
 	"\x1aUpdateOrganizationResponse\x12=\n" +
-	"\forganization\x18\x01 \x01(\v2\x19.fairlead.v1.OrganizationR\forganization\"D\n" +
+	"\forganization\x18\x01 \x01(\v2\x19.fairlead.v1.OrganizationR\forganization\x12\x1a\n" +
+	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"D\n" +
 	"\x19DeleteOrganizationRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x17\n" +
 	"\adry_run\x18\x02 \x01(\bR\x06dryRun\"\x1c\n" +

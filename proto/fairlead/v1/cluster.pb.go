@@ -2522,6 +2522,79 @@ func (x *Load) GetBytes() float64 {
 	return 0
 }
 
+// Traffic is the work that one tenant, or all of them, gives a cell. Every attempt counts as a job.
+type Traffic struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The jobs started per second in the last minute. Unset if the cell has not reported them.
+	JobsPerSecond *float64 `protobuf:"fixed64,1,opt,name=jobs_per_second,json=jobsPerSecond,proto3,oneof" json:"jobs_per_second,omitempty"`
+	// The same in the busiest of the last 24 hours, including the current one. Unset if no hour was
+	// counted. Below feature level 12, only the current hour is.
+	JobsPerSecondPeak *float64 `protobuf:"fixed64,2,opt,name=jobs_per_second_peak,json=jobsPerSecondPeak,proto3,oneof" json:"jobs_per_second_peak,omitempty"`
+	// The number and the size of the unfinished jobs. Unset if the cell has not reported them.
+	BacklogJobs   *int64 `protobuf:"varint,3,opt,name=backlog_jobs,json=backlogJobs,proto3,oneof" json:"backlog_jobs,omitempty"`
+	BacklogBytes  *int64 `protobuf:"varint,4,opt,name=backlog_bytes,json=backlogBytes,proto3,oneof" json:"backlog_bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Traffic) Reset() {
+	*x = Traffic{}
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[35]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Traffic) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Traffic) ProtoMessage() {}
+
+func (x *Traffic) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[35]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Traffic.ProtoReflect.Descriptor instead.
+func (*Traffic) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{35}
+}
+
+func (x *Traffic) GetJobsPerSecond() float64 {
+	if x != nil && x.JobsPerSecond != nil {
+		return *x.JobsPerSecond
+	}
+	return 0
+}
+
+func (x *Traffic) GetJobsPerSecondPeak() float64 {
+	if x != nil && x.JobsPerSecondPeak != nil {
+		return *x.JobsPerSecondPeak
+	}
+	return 0
+}
+
+func (x *Traffic) GetBacklogJobs() int64 {
+	if x != nil && x.BacklogJobs != nil {
+		return *x.BacklogJobs
+	}
+	return 0
+}
+
+func (x *Traffic) GetBacklogBytes() int64 {
+	if x != nil && x.BacklogBytes != nil {
+		return *x.BacklogBytes
+	}
+	return 0
+}
+
 // Cell is a bounded, complete copy of the serving stack.
 type Cell struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2532,15 +2605,20 @@ type Cell struct {
 	Replicas int32 `protobuf:"varint,4,opt,name=replicas,proto3" json:"replicas,omitempty"`
 	// Labels that tenants can require, such as zone or residency.
 	Labels map[string]string `protobuf:"bytes,5,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// The tested capacity. Placement never exceeds it.
+	// The tested capacity. Placement moves no tenant to a cell that would exceed it.
 	Capacity *Load `protobuf:"bytes,6,opt,name=capacity,proto3" json:"capacity,omitempty"`
 	// The cell's voters and its leader. The leader is empty if the control plane has not heard from
 	// one recently.
 	Voters  []string `protobuf:"bytes,7,rep,name=voters,proto3" json:"voters,omitempty"`
 	Leader  string   `protobuf:"bytes,8,opt,name=leader,proto3" json:"leader,omitempty"`
 	Tenants int64    `protobuf:"varint,9,opt,name=tenants,proto3" json:"tenants,omitempty"`
-	// The measured load, plus the load that is about to arrive.
-	Load       *Load                  `protobuf:"bytes,10,opt,name=load,proto3" json:"load,omitempty"`
+	// The load of the busiest hour, including the current one, plus the load that is about to arrive.
+	Load    *Load    `protobuf:"bytes,10,opt,name=load,proto3" json:"load,omitempty"`
+	Traffic *Traffic `protobuf:"bytes,60,opt,name=traffic,proto3" json:"traffic,omitempty"`
+	// The fraction of the cell that its largest burden takes in the busiest hour, and that burden: one
+	// of tenants, jobs, storage and slots. Slots count only if the cell has its own workers.
+	Used       float64                `protobuf:"fixed64,61,opt,name=used,proto3" json:"used,omitempty"`
+	UsedBy     string                 `protobuf:"bytes,62,opt,name=used_by,json=usedBy,proto3" json:"used_by,omitempty"`
 	CreateTime *timestamppb.Timestamp `protobuf:"bytes,11,opt,name=create_time,json=createTime,proto3" json:"create_time,omitempty"`
 	// When the control plane last heard from the cell.
 	LastSeen *timestamppb.Timestamp `protobuf:"bytes,12,opt,name=last_seen,json=lastSeen,proto3" json:"last_seen,omitempty"`
@@ -2560,14 +2638,18 @@ type Cell struct {
 	// The tenant that has claimed this former spare.
 	ClaimedBy string `protobuf:"bytes,31,opt,name=claimed_by,json=claimedBy,proto3" json:"claimed_by,omitempty"`
 	// The cell's platform workers. Unset until the control plane has measured them.
-	Workers       *CellWorkers `protobuf:"bytes,20,opt,name=workers,proto3" json:"workers,omitempty"`
+	Workers *CellWorkers `protobuf:"bytes,20,opt,name=workers,proto3" json:"workers,omitempty"`
+	// The progress of the cell's evacuation. Unset unless the cell is being evacuated.
+	Evacuation *Evacuation `protobuf:"bytes,50,opt,name=evacuation,proto3" json:"evacuation,omitempty"`
+	// The most replicas that a pooled cell has. It is 0 unless this cell has fewer.
+	PoolReplicas  int32 `protobuf:"varint,51,opt,name=pool_replicas,json=poolReplicas,proto3" json:"pool_replicas,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Cell) Reset() {
 	*x = Cell{}
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[35]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2579,7 +2661,7 @@ func (x *Cell) String() string {
 func (*Cell) ProtoMessage() {}
 
 func (x *Cell) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[35]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2592,7 +2674,7 @@ func (x *Cell) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cell.ProtoReflect.Descriptor instead.
 func (*Cell) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{35}
+	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Cell) GetName() string {
@@ -2665,6 +2747,27 @@ func (x *Cell) GetLoad() *Load {
 	return nil
 }
 
+func (x *Cell) GetTraffic() *Traffic {
+	if x != nil {
+		return x.Traffic
+	}
+	return nil
+}
+
+func (x *Cell) GetUsed() float64 {
+	if x != nil {
+		return x.Used
+	}
+	return 0
+}
+
+func (x *Cell) GetUsedBy() string {
+	if x != nil {
+		return x.UsedBy
+	}
+	return ""
+}
+
 func (x *Cell) GetCreateTime() *timestamppb.Timestamp {
 	if x != nil {
 		return x.CreateTime
@@ -2735,6 +2838,230 @@ func (x *Cell) GetWorkers() *CellWorkers {
 	return nil
 }
 
+func (x *Cell) GetEvacuation() *Evacuation {
+	if x != nil {
+		return x.Evacuation
+	}
+	return nil
+}
+
+func (x *Cell) GetPoolReplicas() int32 {
+	if x != nil {
+		return x.PoolReplicas
+	}
+	return 0
+}
+
+// Evacuation is the progress of moving every tenant out of a cell.
+type Evacuation struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The tenants that other cells now serve.
+	TenantsMoved int64 `protobuf:"varint,1,opt,name=tenants_moved,json=tenantsMoved,proto3" json:"tenants_moved,omitempty"`
+	// The tenants that the cell still serves, or is about to. They include the next three counts.
+	TenantsLeft int64 `protobuf:"varint,2,opt,name=tenants_left,json=tenantsLeft,proto3" json:"tenants_left,omitempty"`
+	// The tenants whose migrations are in progress.
+	TenantsMoving int64 `protobuf:"varint,3,opt,name=tenants_moving,json=tenantsMoving,proto3" json:"tenants_moving,omitempty"`
+	// The tenants whose migrations are held or paused.
+	TenantsHeld int64 `protobuf:"varint,4,opt,name=tenants_held,json=tenantsHeld,proto3" json:"tenants_held,omitempty"`
+	// The tenants that no other cell can take.
+	TenantsUnplaceable int64 `protobuf:"varint,5,opt,name=tenants_unplaceable,json=tenantsUnplaceable,proto3" json:"tenants_unplaceable,omitempty"`
+	// Up to five tenants that are held or that no other cell can take.
+	Obstacles []*EvacuationObstacle `protobuf:"bytes,6,rep,name=obstacles,proto3" json:"obstacles,omitempty"`
+	// Unset if the evacuation began below feature level 12.
+	StartTime *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=start_time,json=startTime,proto3" json:"start_time,omitempty"`
+	// An estimate of the time until no tenant is left, if the obstacles are removed now.
+	TimeLeft *durationpb.Duration `protobuf:"bytes,8,opt,name=time_left,json=timeLeft,proto3" json:"time_left,omitempty"`
+	// An estimate of when the last rollback copy is wiped, after which the cell can be deleted.
+	DeleteTime *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=delete_time,json=deleteTime,proto3" json:"delete_time,omitempty"`
+	// The rollback window of the migrations that start from now on.
+	RollbackWindow *durationpb.Duration `protobuf:"bytes,10,opt,name=rollback_window,json=rollbackWindow,proto3" json:"rollback_window,omitempty"`
+	// True if a shorter rollback window would shorten time_left. A migration counts against the
+	// cluster's limit until its rollback copy is wiped.
+	LimitedByWindow bool `protobuf:"varint,11,opt,name=limited_by_window,json=limitedByWindow,proto3" json:"limited_by_window,omitempty"`
+	// The unfinished migrations from or to the cell, including those that only keep a rollback copy.
+	Migrations    int64 `protobuf:"varint,12,opt,name=migrations,proto3" json:"migrations,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Evacuation) Reset() {
+	*x = Evacuation{}
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[37]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Evacuation) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Evacuation) ProtoMessage() {}
+
+func (x *Evacuation) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[37]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Evacuation.ProtoReflect.Descriptor instead.
+func (*Evacuation) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{37}
+}
+
+func (x *Evacuation) GetTenantsMoved() int64 {
+	if x != nil {
+		return x.TenantsMoved
+	}
+	return 0
+}
+
+func (x *Evacuation) GetTenantsLeft() int64 {
+	if x != nil {
+		return x.TenantsLeft
+	}
+	return 0
+}
+
+func (x *Evacuation) GetTenantsMoving() int64 {
+	if x != nil {
+		return x.TenantsMoving
+	}
+	return 0
+}
+
+func (x *Evacuation) GetTenantsHeld() int64 {
+	if x != nil {
+		return x.TenantsHeld
+	}
+	return 0
+}
+
+func (x *Evacuation) GetTenantsUnplaceable() int64 {
+	if x != nil {
+		return x.TenantsUnplaceable
+	}
+	return 0
+}
+
+func (x *Evacuation) GetObstacles() []*EvacuationObstacle {
+	if x != nil {
+		return x.Obstacles
+	}
+	return nil
+}
+
+func (x *Evacuation) GetStartTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.StartTime
+	}
+	return nil
+}
+
+func (x *Evacuation) GetTimeLeft() *durationpb.Duration {
+	if x != nil {
+		return x.TimeLeft
+	}
+	return nil
+}
+
+func (x *Evacuation) GetDeleteTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.DeleteTime
+	}
+	return nil
+}
+
+func (x *Evacuation) GetRollbackWindow() *durationpb.Duration {
+	if x != nil {
+		return x.RollbackWindow
+	}
+	return nil
+}
+
+func (x *Evacuation) GetLimitedByWindow() bool {
+	if x != nil {
+		return x.LimitedByWindow
+	}
+	return false
+}
+
+func (x *Evacuation) GetMigrations() int64 {
+	if x != nil {
+		return x.Migrations
+	}
+	return 0
+}
+
+// EvacuationObstacle is a tenant that keeps an evacuation from finishing.
+type EvacuationObstacle struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Tenant string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// One of: "held" (repeating the evacuation resumes the migration), "paused" (by an operator) and
+	// "unplaceable". More may be added.
+	Kind string `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`
+	// The reason, as human-readable text.
+	Text          string `protobuf:"bytes,3,opt,name=text,proto3" json:"text,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EvacuationObstacle) Reset() {
+	*x = EvacuationObstacle{}
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[38]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EvacuationObstacle) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EvacuationObstacle) ProtoMessage() {}
+
+func (x *EvacuationObstacle) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[38]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EvacuationObstacle.ProtoReflect.Descriptor instead.
+func (*EvacuationObstacle) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{38}
+}
+
+func (x *EvacuationObstacle) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+func (x *EvacuationObstacle) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *EvacuationObstacle) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
 // CellWorkers describes the platform workers of a cell.
 type CellWorkers struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2749,7 +3076,7 @@ type CellWorkers struct {
 
 func (x *CellWorkers) Reset() {
 	*x = CellWorkers{}
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[36]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2761,7 +3088,7 @@ func (x *CellWorkers) String() string {
 func (*CellWorkers) ProtoMessage() {}
 
 func (x *CellWorkers) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[36]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2774,7 +3101,7 @@ func (x *CellWorkers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CellWorkers.ProtoReflect.Descriptor instead.
 func (*CellWorkers) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{36}
+	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *CellWorkers) GetSlotsFloating() int64 {
@@ -2818,7 +3145,7 @@ type CreateCellRequest struct {
 
 func (x *CreateCellRequest) Reset() {
 	*x = CreateCellRequest{}
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[37]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2830,7 +3157,7 @@ func (x *CreateCellRequest) String() string {
 func (*CreateCellRequest) ProtoMessage() {}
 
 func (x *CreateCellRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[37]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2843,7 +3170,7 @@ func (x *CreateCellRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateCellRequest.ProtoReflect.Descriptor instead.
 func (*CreateCellRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{37}
+	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *CreateCellRequest) GetName() string {
@@ -2912,7 +3239,7 @@ type CreateCellResponse struct {
 
 func (x *CreateCellResponse) Reset() {
 	*x = CreateCellResponse{}
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[38]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2924,7 +3251,7 @@ func (x *CreateCellResponse) String() string {
 func (*CreateCellResponse) ProtoMessage() {}
 
 func (x *CreateCellResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[38]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2937,7 +3264,7 @@ func (x *CreateCellResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateCellResponse.ProtoReflect.Descriptor instead.
 func (*CreateCellResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{38}
+	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *CreateCellResponse) GetCell() *Cell {
@@ -2963,7 +3290,7 @@ type UpdateCellRequest struct {
 
 func (x *UpdateCellRequest) Reset() {
 	*x = UpdateCellRequest{}
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[39]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2975,7 +3302,7 @@ func (x *UpdateCellRequest) String() string {
 func (*UpdateCellRequest) ProtoMessage() {}
 
 func (x *UpdateCellRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[39]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2988,7 +3315,7 @@ func (x *UpdateCellRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateCellRequest.ProtoReflect.Descriptor instead.
 func (*UpdateCellRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{39}
+	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *UpdateCellRequest) GetName() string {
@@ -3043,7 +3370,7 @@ type UpdateCellResponse struct {
 
 func (x *UpdateCellResponse) Reset() {
 	*x = UpdateCellResponse{}
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[40]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3055,7 +3382,7 @@ func (x *UpdateCellResponse) String() string {
 func (*UpdateCellResponse) ProtoMessage() {}
 
 func (x *UpdateCellResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[40]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3068,7 +3395,7 @@ func (x *UpdateCellResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateCellResponse.ProtoReflect.Descriptor instead.
 func (*UpdateCellResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{40}
+	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *UpdateCellResponse) GetCell() *Cell {
@@ -3088,7 +3415,7 @@ type GetCellRequest struct {
 
 func (x *GetCellRequest) Reset() {
 	*x = GetCellRequest{}
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[41]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3100,7 +3427,7 @@ func (x *GetCellRequest) String() string {
 func (*GetCellRequest) ProtoMessage() {}
 
 func (x *GetCellRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[41]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3113,7 +3440,7 @@ func (x *GetCellRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetCellRequest.ProtoReflect.Descriptor instead.
 func (*GetCellRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{41}
+	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *GetCellRequest) GetName() string {
@@ -3133,7 +3460,7 @@ type GetCellResponse struct {
 
 func (x *GetCellResponse) Reset() {
 	*x = GetCellResponse{}
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[42]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3145,7 +3472,7 @@ func (x *GetCellResponse) String() string {
 func (*GetCellResponse) ProtoMessage() {}
 
 func (x *GetCellResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[42]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3158,7 +3485,7 @@ func (x *GetCellResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetCellResponse.ProtoReflect.Descriptor instead.
 func (*GetCellResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{42}
+	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *GetCellResponse) GetCell() *Cell {
@@ -3177,7 +3504,7 @@ type ListCellsRequest struct {
 
 func (x *ListCellsRequest) Reset() {
 	*x = ListCellsRequest{}
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[43]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3189,7 +3516,7 @@ func (x *ListCellsRequest) String() string {
 func (*ListCellsRequest) ProtoMessage() {}
 
 func (x *ListCellsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[43]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3202,7 +3529,7 @@ func (x *ListCellsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListCellsRequest.ProtoReflect.Descriptor instead.
 func (*ListCellsRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{43}
+	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{46}
 }
 
 // ListCellsResponse is the response of CellService.ListCells.
@@ -3215,7 +3542,7 @@ type ListCellsResponse struct {
 
 func (x *ListCellsResponse) Reset() {
 	*x = ListCellsResponse{}
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[44]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3227,7 +3554,7 @@ func (x *ListCellsResponse) String() string {
 func (*ListCellsResponse) ProtoMessage() {}
 
 func (x *ListCellsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[44]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3240,7 +3567,7 @@ func (x *ListCellsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListCellsResponse.ProtoReflect.Descriptor instead.
 func (*ListCellsResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{44}
+	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ListCellsResponse) GetCells() []*Cell {
@@ -3262,7 +3589,7 @@ type CordonCellRequest struct {
 
 func (x *CordonCellRequest) Reset() {
 	*x = CordonCellRequest{}
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[45]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3274,7 +3601,7 @@ func (x *CordonCellRequest) String() string {
 func (*CordonCellRequest) ProtoMessage() {}
 
 func (x *CordonCellRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[45]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3287,7 +3614,7 @@ func (x *CordonCellRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CordonCellRequest.ProtoReflect.Descriptor instead.
 func (*CordonCellRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{45}
+	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *CordonCellRequest) GetName() string {
@@ -3314,7 +3641,7 @@ type CordonCellResponse struct {
 
 func (x *CordonCellResponse) Reset() {
 	*x = CordonCellResponse{}
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[46]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3326,7 +3653,7 @@ func (x *CordonCellResponse) String() string {
 func (*CordonCellResponse) ProtoMessage() {}
 
 func (x *CordonCellResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[46]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3339,7 +3666,7 @@ func (x *CordonCellResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CordonCellResponse.ProtoReflect.Descriptor instead.
 func (*CordonCellResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{46}
+	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *CordonCellResponse) GetCell() *Cell {
@@ -3361,7 +3688,7 @@ type DrainCellRequest struct {
 
 func (x *DrainCellRequest) Reset() {
 	*x = DrainCellRequest{}
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[47]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3373,7 +3700,7 @@ func (x *DrainCellRequest) String() string {
 func (*DrainCellRequest) ProtoMessage() {}
 
 func (x *DrainCellRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[47]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3386,7 +3713,7 @@ func (x *DrainCellRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainCellRequest.ProtoReflect.Descriptor instead.
 func (*DrainCellRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{47}
+	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *DrainCellRequest) GetName() string {
@@ -3413,7 +3740,7 @@ type DrainCellResponse struct {
 
 func (x *DrainCellResponse) Reset() {
 	*x = DrainCellResponse{}
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[48]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3425,7 +3752,7 @@ func (x *DrainCellResponse) String() string {
 func (*DrainCellResponse) ProtoMessage() {}
 
 func (x *DrainCellResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[48]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3438,7 +3765,7 @@ func (x *DrainCellResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainCellResponse.ProtoReflect.Descriptor instead.
 func (*DrainCellResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{48}
+	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *DrainCellResponse) GetCell() *Cell {
@@ -3453,14 +3780,18 @@ type EvacuateCellRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// Return the plan without changing anything.
-	DryRun        bool `protobuf:"varint,2,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	DryRun bool `protobuf:"varint,2,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	// How long the cell keeps each moved tenant for a rollback. It also limits the delay before that
+	// copy is wiped. If unset, an evacuation in progress keeps its window, and a new one has 1 h. It
+	// needs feature level 12.
+	RollbackWindow *durationpb.Duration `protobuf:"bytes,3,opt,name=rollback_window,json=rollbackWindow,proto3" json:"rollback_window,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *EvacuateCellRequest) Reset() {
 	*x = EvacuateCellRequest{}
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[49]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3472,7 +3803,7 @@ func (x *EvacuateCellRequest) String() string {
 func (*EvacuateCellRequest) ProtoMessage() {}
 
 func (x *EvacuateCellRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[49]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3485,7 +3816,7 @@ func (x *EvacuateCellRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EvacuateCellRequest.ProtoReflect.Descriptor instead.
 func (*EvacuateCellRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{49}
+	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *EvacuateCellRequest) GetName() string {
@@ -3502,18 +3833,29 @@ func (x *EvacuateCellRequest) GetDryRun() bool {
 	return false
 }
 
+func (x *EvacuateCellRequest) GetRollbackWindow() *durationpb.Duration {
+	if x != nil {
+		return x.RollbackWindow
+	}
+	return nil
+}
+
 // EvacuateCellResponse is the response of CellService.EvacuateCell.
 type EvacuateCellResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Plan          *PlacementPlan         `protobuf:"bytes,1,opt,name=plan,proto3" json:"plan,omitempty"`
-	Cell          *Cell                  `protobuf:"bytes,2,opt,name=cell,proto3" json:"cell,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Plan  *PlacementPlan         `protobuf:"bytes,1,opt,name=plan,proto3" json:"plan,omitempty"`
+	Cell  *Cell                  `protobuf:"bytes,2,opt,name=cell,proto3" json:"cell,omitempty"`
+	// The progress and the estimates. In a dry run, they assume that the call is made now.
+	Evacuation *Evacuation `protobuf:"bytes,3,opt,name=evacuation,proto3" json:"evacuation,omitempty"`
+	// The number of held migrations that the call resumed, or would resume.
+	Resumed       int64 `protobuf:"varint,4,opt,name=resumed,proto3" json:"resumed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *EvacuateCellResponse) Reset() {
 	*x = EvacuateCellResponse{}
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[50]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3525,7 +3867,7 @@ func (x *EvacuateCellResponse) String() string {
 func (*EvacuateCellResponse) ProtoMessage() {}
 
 func (x *EvacuateCellResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[50]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3538,7 +3880,7 @@ func (x *EvacuateCellResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EvacuateCellResponse.ProtoReflect.Descriptor instead.
 func (*EvacuateCellResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{50}
+	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *EvacuateCellResponse) GetPlan() *PlacementPlan {
@@ -3555,6 +3897,20 @@ func (x *EvacuateCellResponse) GetCell() *Cell {
 	return nil
 }
 
+func (x *EvacuateCellResponse) GetEvacuation() *Evacuation {
+	if x != nil {
+		return x.Evacuation
+	}
+	return nil
+}
+
+func (x *EvacuateCellResponse) GetResumed() int64 {
+	if x != nil {
+		return x.Resumed
+	}
+	return 0
+}
+
 // DeleteCellRequest is the request for CellService.DeleteCell.
 type DeleteCellRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3565,7 +3921,7 @@ type DeleteCellRequest struct {
 
 func (x *DeleteCellRequest) Reset() {
 	*x = DeleteCellRequest{}
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[51]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3577,7 +3933,7 @@ func (x *DeleteCellRequest) String() string {
 func (*DeleteCellRequest) ProtoMessage() {}
 
 func (x *DeleteCellRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[51]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3590,7 +3946,7 @@ func (x *DeleteCellRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteCellRequest.ProtoReflect.Descriptor instead.
 func (*DeleteCellRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{51}
+	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *DeleteCellRequest) GetName() string {
@@ -3609,7 +3965,7 @@ type DeleteCellResponse struct {
 
 func (x *DeleteCellResponse) Reset() {
 	*x = DeleteCellResponse{}
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[52]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3621,7 +3977,7 @@ func (x *DeleteCellResponse) String() string {
 func (*DeleteCellResponse) ProtoMessage() {}
 
 func (x *DeleteCellResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[52]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3634,7 +3990,7 @@ func (x *DeleteCellResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteCellResponse.ProtoReflect.Descriptor instead.
 func (*DeleteCellResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{52}
+	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{55}
 }
 
 // AbandonCellRequest is the request of CellService.AbandonCell.
@@ -3654,7 +4010,7 @@ type AbandonCellRequest struct {
 
 func (x *AbandonCellRequest) Reset() {
 	*x = AbandonCellRequest{}
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[53]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3666,7 +4022,7 @@ func (x *AbandonCellRequest) String() string {
 func (*AbandonCellRequest) ProtoMessage() {}
 
 func (x *AbandonCellRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[53]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3679,7 +4035,7 @@ func (x *AbandonCellRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AbandonCellRequest.ProtoReflect.Descriptor instead.
 func (*AbandonCellRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{53}
+	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *AbandonCellRequest) GetName() string {
@@ -3729,7 +4085,7 @@ type AbandonCellResponse struct {
 
 func (x *AbandonCellResponse) Reset() {
 	*x = AbandonCellResponse{}
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[54]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3741,7 +4097,7 @@ func (x *AbandonCellResponse) String() string {
 func (*AbandonCellResponse) ProtoMessage() {}
 
 func (x *AbandonCellResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[54]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3754,7 +4110,7 @@ func (x *AbandonCellResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AbandonCellResponse.ProtoReflect.Descriptor instead.
 func (*AbandonCellResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{54}
+	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *AbandonCellResponse) GetCell() *Cell {
@@ -3817,7 +4173,7 @@ type AbandonedMigration struct {
 
 func (x *AbandonedMigration) Reset() {
 	*x = AbandonedMigration{}
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[55]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3829,7 +4185,7 @@ func (x *AbandonedMigration) String() string {
 func (*AbandonedMigration) ProtoMessage() {}
 
 func (x *AbandonedMigration) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[55]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3842,7 +4198,7 @@ func (x *AbandonedMigration) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AbandonedMigration.ProtoReflect.Descriptor instead.
 func (*AbandonedMigration) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{55}
+	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *AbandonedMigration) GetId() string {
@@ -3889,8 +4245,10 @@ type Assignment struct {
 	// Increases with every change of the assignment.
 	Epoch uint64                 `protobuf:"varint,4,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	Since *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=since,proto3" json:"since,omitempty"`
-	// The demand that placement counts for the tenant.
+	// The tenant's demand in its busiest hour, including the current one.
 	Demand *Load `protobuf:"bytes,6,opt,name=demand,proto3" json:"demand,omitempty"`
+	// The tenant's traffic in both classes.
+	Traffic *Traffic `protobuf:"bytes,8,opt,name=traffic,proto3" json:"traffic,omitempty"`
 	// The worker groups in the tenant's shuffle shard; empty for all.
 	Hand          []int32 `protobuf:"varint,7,rep,packed,name=hand,proto3" json:"hand,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -3899,7 +4257,7 @@ type Assignment struct {
 
 func (x *Assignment) Reset() {
 	*x = Assignment{}
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[56]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3911,7 +4269,7 @@ func (x *Assignment) String() string {
 func (*Assignment) ProtoMessage() {}
 
 func (x *Assignment) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[56]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3924,7 +4282,7 @@ func (x *Assignment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assignment.ProtoReflect.Descriptor instead.
 func (*Assignment) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{56}
+	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *Assignment) GetTenant() string {
@@ -3969,6 +4327,13 @@ func (x *Assignment) GetDemand() *Load {
 	return nil
 }
 
+func (x *Assignment) GetTraffic() *Traffic {
+	if x != nil {
+		return x.Traffic
+	}
+	return nil
+}
+
 func (x *Assignment) GetHand() []int32 {
 	if x != nil {
 		return x.Hand
@@ -3986,14 +4351,17 @@ type ShowPlacementRequest struct {
 	PageSize  int32  `protobuf:"varint,3,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	PageToken string `protobuf:"bytes,4,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	// Only the tenants whose ids start with this text. It is ignored if cell or tenant is set.
-	TenantPrefix  string `protobuf:"bytes,160,opt,name=tenant_prefix,json=tenantPrefix,proto3" json:"tenant_prefix,omitempty"`
+	TenantPrefix string `protobuf:"bytes,160,opt,name=tenant_prefix,json=tenantPrefix,proto3" json:"tenant_prefix,omitempty"`
+	// Return only the page_size tenants with the highest Traffic.jobs_per_second_peak, and then the
+	// highest demand, in that order. There is no next page.
+	Busiest       bool `protobuf:"varint,5,opt,name=busiest,proto3" json:"busiest,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ShowPlacementRequest) Reset() {
 	*x = ShowPlacementRequest{}
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[57]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4005,7 +4373,7 @@ func (x *ShowPlacementRequest) String() string {
 func (*ShowPlacementRequest) ProtoMessage() {}
 
 func (x *ShowPlacementRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[57]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4018,7 +4386,7 @@ func (x *ShowPlacementRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowPlacementRequest.ProtoReflect.Descriptor instead.
 func (*ShowPlacementRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{57}
+	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *ShowPlacementRequest) GetCell() string {
@@ -4056,6 +4424,13 @@ func (x *ShowPlacementRequest) GetTenantPrefix() string {
 	return ""
 }
 
+func (x *ShowPlacementRequest) GetBusiest() bool {
+	if x != nil {
+		return x.Busiest
+	}
+	return false
+}
+
 // ShowPlacementResponse is the response of PlacementService.ShowPlacement.
 type ShowPlacementResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -4070,7 +4445,7 @@ type ShowPlacementResponse struct {
 
 func (x *ShowPlacementResponse) Reset() {
 	*x = ShowPlacementResponse{}
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[58]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4082,7 +4457,7 @@ func (x *ShowPlacementResponse) String() string {
 func (*ShowPlacementResponse) ProtoMessage() {}
 
 func (x *ShowPlacementResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[58]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4095,7 +4470,7 @@ func (x *ShowPlacementResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowPlacementResponse.ProtoReflect.Descriptor instead.
 func (*ShowPlacementResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{58}
+	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *ShowPlacementResponse) GetCells() []*Cell {
@@ -4136,7 +4511,7 @@ type PlacementPlan struct {
 	Whales []*Whale `protobuf:"bytes,3,rep,name=whales,proto3" json:"whales,omitempty"`
 	// The reasons that beneficial migrations were left out of the plan.
 	Held []string `protobuf:"bytes,4,rep,name=held,proto3" json:"held,omitempty"`
-	// The largest dominant share of any cell divided by the average, before and after the plan.
+	// The load of the fullest pooled cell divided by the average, before and after the plan.
 	ImbalanceBefore float64 `protobuf:"fixed64,5,opt,name=imbalance_before,json=imbalanceBefore,proto3" json:"imbalance_before,omitempty"`
 	ImbalanceAfter  float64 `protobuf:"fixed64,6,opt,name=imbalance_after,json=imbalanceAfter,proto3" json:"imbalance_after,omitempty"`
 	unknownFields   protoimpl.UnknownFields
@@ -4145,7 +4520,7 @@ type PlacementPlan struct {
 
 func (x *PlacementPlan) Reset() {
 	*x = PlacementPlan{}
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[59]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4157,7 +4532,7 @@ func (x *PlacementPlan) String() string {
 func (*PlacementPlan) ProtoMessage() {}
 
 func (x *PlacementPlan) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[59]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4170,7 +4545,7 @@ func (x *PlacementPlan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacementPlan.ProtoReflect.Descriptor instead.
 func (*PlacementPlan) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{59}
+	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *PlacementPlan) GetDecisions() []*PlacementDecision {
@@ -4232,13 +4607,15 @@ type PlacementDecision struct {
 	Candidates  []*Candidate `protobuf:"bytes,8,rep,name=candidates,proto3" json:"candidates,omitempty"`
 	// Set when the tenant moves from one cell to another, which always takes a migration.
 	NeedsMigration bool `protobuf:"varint,9,opt,name=needs_migration,json=needsMigration,proto3" json:"needs_migration,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The tenant's jobs per second in the busiest of the last 24 hours; 0 if they were not counted.
+	JobsPerSecondPeak float64 `protobuf:"fixed64,10,opt,name=jobs_per_second_peak,json=jobsPerSecondPeak,proto3" json:"jobs_per_second_peak,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *PlacementDecision) Reset() {
 	*x = PlacementDecision{}
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[60]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4250,7 +4627,7 @@ func (x *PlacementDecision) String() string {
 func (*PlacementDecision) ProtoMessage() {}
 
 func (x *PlacementDecision) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[60]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4263,7 +4640,7 @@ func (x *PlacementDecision) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacementDecision.ProtoReflect.Descriptor instead.
 func (*PlacementDecision) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{60}
+	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *PlacementDecision) GetTenant() string {
@@ -4329,6 +4706,13 @@ func (x *PlacementDecision) GetNeedsMigration() bool {
 	return false
 }
 
+func (x *PlacementDecision) GetJobsPerSecondPeak() float64 {
+	if x != nil {
+		return x.JobsPerSecondPeak
+	}
+	return 0
+}
+
 // Candidate is one cell of a decision's score table.
 type Candidate struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -4344,7 +4728,7 @@ type Candidate struct {
 
 func (x *Candidate) Reset() {
 	*x = Candidate{}
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[61]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4356,7 +4740,7 @@ func (x *Candidate) String() string {
 func (*Candidate) ProtoMessage() {}
 
 func (x *Candidate) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[61]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4369,7 +4753,7 @@ func (x *Candidate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Candidate.ProtoReflect.Descriptor instead.
 func (*Candidate) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{61}
+	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *Candidate) GetCell() string {
@@ -4419,7 +4803,7 @@ type Whale struct {
 
 func (x *Whale) Reset() {
 	*x = Whale{}
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[62]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4431,7 +4815,7 @@ func (x *Whale) String() string {
 func (*Whale) ProtoMessage() {}
 
 func (x *Whale) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[62]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4444,7 +4828,7 @@ func (x *Whale) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Whale.ProtoReflect.Descriptor instead.
 func (*Whale) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{62}
+	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *Whale) GetTenant() string {
@@ -4507,7 +4891,7 @@ type PlanPlacementRequest struct {
 
 func (x *PlanPlacementRequest) Reset() {
 	*x = PlanPlacementRequest{}
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[63]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4519,7 +4903,7 @@ func (x *PlanPlacementRequest) String() string {
 func (*PlanPlacementRequest) ProtoMessage() {}
 
 func (x *PlanPlacementRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[63]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4532,7 +4916,7 @@ func (x *PlanPlacementRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanPlacementRequest.ProtoReflect.Descriptor instead.
 func (*PlanPlacementRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{63}
+	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *PlanPlacementRequest) GetPlaceOnly() bool {
@@ -4552,7 +4936,7 @@ type PlanPlacementResponse struct {
 
 func (x *PlanPlacementResponse) Reset() {
 	*x = PlanPlacementResponse{}
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[64]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4564,7 +4948,7 @@ func (x *PlanPlacementResponse) String() string {
 func (*PlanPlacementResponse) ProtoMessage() {}
 
 func (x *PlanPlacementResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[64]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4577,7 +4961,7 @@ func (x *PlanPlacementResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanPlacementResponse.ProtoReflect.Descriptor instead.
 func (*PlanPlacementResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{64}
+	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *PlanPlacementResponse) GetPlan() *PlacementPlan {
@@ -4600,7 +4984,7 @@ type ApplyPlacementRequest struct {
 
 func (x *ApplyPlacementRequest) Reset() {
 	*x = ApplyPlacementRequest{}
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[65]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4612,7 +4996,7 @@ func (x *ApplyPlacementRequest) String() string {
 func (*ApplyPlacementRequest) ProtoMessage() {}
 
 func (x *ApplyPlacementRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[65]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4625,7 +5009,7 @@ func (x *ApplyPlacementRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyPlacementRequest.ProtoReflect.Descriptor instead.
 func (*ApplyPlacementRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{65}
+	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *ApplyPlacementRequest) GetIndex() uint64 {
@@ -4655,7 +5039,7 @@ type ApplyPlacementResponse struct {
 
 func (x *ApplyPlacementResponse) Reset() {
 	*x = ApplyPlacementResponse{}
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[66]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4667,7 +5051,7 @@ func (x *ApplyPlacementResponse) String() string {
 func (*ApplyPlacementResponse) ProtoMessage() {}
 
 func (x *ApplyPlacementResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[66]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4680,7 +5064,7 @@ func (x *ApplyPlacementResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyPlacementResponse.ProtoReflect.Descriptor instead.
 func (*ApplyPlacementResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{66}
+	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *ApplyPlacementResponse) GetPlan() *PlacementPlan {
@@ -4708,14 +5092,18 @@ func (x *ApplyPlacementResponse) GetNeedMigration() int32 {
 type CheckPlacementRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// If set, report only up to 100 tenants whose cells violate their rules, which is much cheaper.
-	RulesOnly     bool `protobuf:"varint,1,opt,name=rules_only,json=rulesOnly,proto3" json:"rules_only,omitempty"`
+	RulesOnly bool `protobuf:"varint,1,opt,name=rules_only,json=rulesOnly,proto3" json:"rules_only,omitempty"`
+	// If set, simulate only the loss of this cell, and return the division of its tenants.
+	LostCell string `protobuf:"bytes,2,opt,name=lost_cell,json=lostCell,proto3" json:"lost_cell,omitempty"`
+	// With lost_cell, the open cells that may take its tenants. At least one is required.
+	Targets       []string `protobuf:"bytes,3,rep,name=targets,proto3" json:"targets,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CheckPlacementRequest) Reset() {
 	*x = CheckPlacementRequest{}
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[67]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4727,7 +5115,7 @@ func (x *CheckPlacementRequest) String() string {
 func (*CheckPlacementRequest) ProtoMessage() {}
 
 func (x *CheckPlacementRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[67]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4740,7 +5128,7 @@ func (x *CheckPlacementRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckPlacementRequest.ProtoReflect.Descriptor instead.
 func (*CheckPlacementRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{67}
+	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *CheckPlacementRequest) GetRulesOnly() bool {
@@ -4750,19 +5138,36 @@ func (x *CheckPlacementRequest) GetRulesOnly() bool {
 	return false
 }
 
+func (x *CheckPlacementRequest) GetLostCell() string {
+	if x != nil {
+		return x.LostCell
+	}
+	return ""
+}
+
+func (x *CheckPlacementRequest) GetTargets() []string {
+	if x != nil {
+		return x.Targets
+	}
+	return nil
+}
+
 // CheckPlacementResponse is the response of PlacementService.CheckPlacement.
 type CheckPlacementResponse struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Findings []*PlacementFinding    `protobuf:"bytes,1,rep,name=findings,proto3" json:"findings,omitempty"`
 	// The number of cells whose loss was simulated.
-	CellsTried    int32 `protobuf:"varint,2,opt,name=cells_tried,json=cellsTried,proto3" json:"cells_tried,omitempty"`
+	CellsTried int32 `protobuf:"varint,2,opt,name=cells_tried,json=cellsTried,proto3" json:"cells_tried,omitempty"`
+	// With lost_cell, the tenants that each target would take. A tenant that fits in no target has a
+	// finding. It goes to the emptiest target that its rules allow, if there is one.
+	Shares        []*TargetShare `protobuf:"bytes,3,rep,name=shares,proto3" json:"shares,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CheckPlacementResponse) Reset() {
 	*x = CheckPlacementResponse{}
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[68]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4774,7 +5179,7 @@ func (x *CheckPlacementResponse) String() string {
 func (*CheckPlacementResponse) ProtoMessage() {}
 
 func (x *CheckPlacementResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[68]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4787,7 +5192,7 @@ func (x *CheckPlacementResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckPlacementResponse.ProtoReflect.Descriptor instead.
 func (*CheckPlacementResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{68}
+	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *CheckPlacementResponse) GetFindings() []*PlacementFinding {
@@ -4800,6 +5205,75 @@ func (x *CheckPlacementResponse) GetFindings() []*PlacementFinding {
 func (x *CheckPlacementResponse) GetCellsTried() int32 {
 	if x != nil {
 		return x.CellsTried
+	}
+	return 0
+}
+
+func (x *CheckPlacementResponse) GetShares() []*TargetShare {
+	if x != nil {
+		return x.Shares
+	}
+	return nil
+}
+
+// TargetShare is the part of a lost cell that one other cell would take.
+type TargetShare struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Cell    string                 `protobuf:"bytes,1,opt,name=cell,proto3" json:"cell,omitempty"`
+	Tenants []string               `protobuf:"bytes,2,rep,name=tenants,proto3" json:"tenants,omitempty"`
+	// The fraction of its most used resource that the cell would then use; 0 if it has no limits.
+	Used          float64 `protobuf:"fixed64,3,opt,name=used,proto3" json:"used,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TargetShare) Reset() {
+	*x = TargetShare{}
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[72]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TargetShare) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TargetShare) ProtoMessage() {}
+
+func (x *TargetShare) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[72]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TargetShare.ProtoReflect.Descriptor instead.
+func (*TargetShare) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{72}
+}
+
+func (x *TargetShare) GetCell() string {
+	if x != nil {
+		return x.Cell
+	}
+	return ""
+}
+
+func (x *TargetShare) GetTenants() []string {
+	if x != nil {
+		return x.Tenants
+	}
+	return nil
+}
+
+func (x *TargetShare) GetUsed() float64 {
+	if x != nil {
+		return x.Used
 	}
 	return 0
 }
@@ -4821,7 +5295,7 @@ type PlacementFinding struct {
 
 func (x *PlacementFinding) Reset() {
 	*x = PlacementFinding{}
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[69]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4833,7 +5307,7 @@ func (x *PlacementFinding) String() string {
 func (*PlacementFinding) ProtoMessage() {}
 
 func (x *PlacementFinding) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[69]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4846,7 +5320,7 @@ func (x *PlacementFinding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacementFinding.ProtoReflect.Descriptor instead.
 func (*PlacementFinding) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{69}
+	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *PlacementFinding) GetKind() string {
@@ -4896,7 +5370,7 @@ type ExplainPlacementRequest struct {
 
 func (x *ExplainPlacementRequest) Reset() {
 	*x = ExplainPlacementRequest{}
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[70]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4908,7 +5382,7 @@ func (x *ExplainPlacementRequest) String() string {
 func (*ExplainPlacementRequest) ProtoMessage() {}
 
 func (x *ExplainPlacementRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[70]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4921,7 +5395,7 @@ func (x *ExplainPlacementRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainPlacementRequest.ProtoReflect.Descriptor instead.
 func (*ExplainPlacementRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{70}
+	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *ExplainPlacementRequest) GetTenant() string {
@@ -4952,7 +5426,7 @@ type ExplainPlacementResponse struct {
 
 func (x *ExplainPlacementResponse) Reset() {
 	*x = ExplainPlacementResponse{}
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[71]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4964,7 +5438,7 @@ func (x *ExplainPlacementResponse) String() string {
 func (*ExplainPlacementResponse) ProtoMessage() {}
 
 func (x *ExplainPlacementResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[71]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4977,7 +5451,7 @@ func (x *ExplainPlacementResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainPlacementResponse.ProtoReflect.Descriptor instead.
 func (*ExplainPlacementResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{71}
+	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *ExplainPlacementResponse) GetDecision() *PlacementDecision {
@@ -5023,7 +5497,7 @@ type ListAuditRequest struct {
 
 func (x *ListAuditRequest) Reset() {
 	*x = ListAuditRequest{}
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[72]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5035,7 +5509,7 @@ func (x *ListAuditRequest) String() string {
 func (*ListAuditRequest) ProtoMessage() {}
 
 func (x *ListAuditRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[72]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5048,7 +5522,7 @@ func (x *ListAuditRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditRequest.ProtoReflect.Descriptor instead.
 func (*ListAuditRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{72}
+	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *ListAuditRequest) GetPageSize() int32 {
@@ -5087,7 +5561,7 @@ type ListAuditResponse struct {
 
 func (x *ListAuditResponse) Reset() {
 	*x = ListAuditResponse{}
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[73]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5099,7 +5573,7 @@ func (x *ListAuditResponse) String() string {
 func (*ListAuditResponse) ProtoMessage() {}
 
 func (x *ListAuditResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[73]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5112,7 +5586,7 @@ func (x *ListAuditResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditResponse.ProtoReflect.Descriptor instead.
 func (*ListAuditResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{73}
+	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *ListAuditResponse) GetRecords() []*AuditRecord {
@@ -5173,7 +5647,7 @@ type AuditRecord struct {
 
 func (x *AuditRecord) Reset() {
 	*x = AuditRecord{}
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[74]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5185,7 +5659,7 @@ func (x *AuditRecord) String() string {
 func (*AuditRecord) ProtoMessage() {}
 
 func (x *AuditRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[74]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5198,7 +5672,7 @@ func (x *AuditRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditRecord.ProtoReflect.Descriptor instead.
 func (*AuditRecord) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{74}
+	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *AuditRecord) GetSequence() uint64 {
@@ -5282,7 +5756,7 @@ type Autopilot struct {
 
 func (x *Autopilot) Reset() {
 	*x = Autopilot{}
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[75]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5294,7 +5768,7 @@ func (x *Autopilot) String() string {
 func (*Autopilot) ProtoMessage() {}
 
 func (x *Autopilot) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[75]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5307,7 +5781,7 @@ func (x *Autopilot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Autopilot.ProtoReflect.Descriptor instead.
 func (*Autopilot) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{75}
+	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *Autopilot) GetMode() AutopilotMode {
@@ -5360,7 +5834,7 @@ type AutopilotWhale struct {
 
 func (x *AutopilotWhale) Reset() {
 	*x = AutopilotWhale{}
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[76]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5372,7 +5846,7 @@ func (x *AutopilotWhale) String() string {
 func (*AutopilotWhale) ProtoMessage() {}
 
 func (x *AutopilotWhale) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[76]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5385,7 +5859,7 @@ func (x *AutopilotWhale) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AutopilotWhale.ProtoReflect.Descriptor instead.
 func (*AutopilotWhale) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{76}
+	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *AutopilotWhale) GetTenant() string {
@@ -5434,7 +5908,7 @@ type AutopilotProposal struct {
 
 func (x *AutopilotProposal) Reset() {
 	*x = AutopilotProposal{}
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[77]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5446,7 +5920,7 @@ func (x *AutopilotProposal) String() string {
 func (*AutopilotProposal) ProtoMessage() {}
 
 func (x *AutopilotProposal) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[77]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5459,7 +5933,7 @@ func (x *AutopilotProposal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AutopilotProposal.ProtoReflect.Descriptor instead.
 func (*AutopilotProposal) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{77}
+	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *AutopilotProposal) GetTenant() string {
@@ -5513,7 +5987,7 @@ type GetAutopilotRequest struct {
 
 func (x *GetAutopilotRequest) Reset() {
 	*x = GetAutopilotRequest{}
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[78]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5525,7 +5999,7 @@ func (x *GetAutopilotRequest) String() string {
 func (*GetAutopilotRequest) ProtoMessage() {}
 
 func (x *GetAutopilotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[78]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5538,7 +6012,7 @@ func (x *GetAutopilotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetAutopilotRequest.ProtoReflect.Descriptor instead.
 func (*GetAutopilotRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{78}
+	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{82}
 }
 
 // GetAutopilotResponse is the response of PlacementService.GetAutopilot.
@@ -5551,7 +6025,7 @@ type GetAutopilotResponse struct {
 
 func (x *GetAutopilotResponse) Reset() {
 	*x = GetAutopilotResponse{}
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[79]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5563,7 +6037,7 @@ func (x *GetAutopilotResponse) String() string {
 func (*GetAutopilotResponse) ProtoMessage() {}
 
 func (x *GetAutopilotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[79]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5576,7 +6050,7 @@ func (x *GetAutopilotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetAutopilotResponse.ProtoReflect.Descriptor instead.
 func (*GetAutopilotResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{79}
+	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *GetAutopilotResponse) GetAutopilot() *Autopilot {
@@ -5596,7 +6070,7 @@ type SetAutopilotRequest struct {
 
 func (x *SetAutopilotRequest) Reset() {
 	*x = SetAutopilotRequest{}
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[80]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5608,7 +6082,7 @@ func (x *SetAutopilotRequest) String() string {
 func (*SetAutopilotRequest) ProtoMessage() {}
 
 func (x *SetAutopilotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[80]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5621,7 +6095,7 @@ func (x *SetAutopilotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAutopilotRequest.ProtoReflect.Descriptor instead.
 func (*SetAutopilotRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{80}
+	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *SetAutopilotRequest) GetMode() AutopilotMode {
@@ -5641,7 +6115,7 @@ type SetAutopilotResponse struct {
 
 func (x *SetAutopilotResponse) Reset() {
 	*x = SetAutopilotResponse{}
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[81]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5653,7 +6127,7 @@ func (x *SetAutopilotResponse) String() string {
 func (*SetAutopilotResponse) ProtoMessage() {}
 
 func (x *SetAutopilotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[81]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5666,7 +6140,7 @@ func (x *SetAutopilotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAutopilotResponse.ProtoReflect.Descriptor instead.
 func (*SetAutopilotResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{81}
+	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *SetAutopilotResponse) GetAutopilot() *Autopilot {
@@ -5836,7 +6310,16 @@ const file_fairlead_v1_cluster_proto_rawDesc = "" +
 	"\x04Load\x12\x18\n" +
 	"\acompute\x18\x01 \x01(\x01R\acompute\x12\x12\n" +
 	"\x04jobs\x18\x02 \x01(\x01R\x04jobs\x12\x14\n" +
-	"\x05bytes\x18\x03 \x01(\x01R\x05bytes\"\xbd\x06\n" +
+	"\x05bytes\x18\x03 \x01(\x01R\x05bytes\"\x8e\x02\n" +
+	"\aTraffic\x12+\n" +
+	"\x0fjobs_per_second\x18\x01 \x01(\x01H\x00R\rjobsPerSecond\x88\x01\x01\x124\n" +
+	"\x14jobs_per_second_peak\x18\x02 \x01(\x01H\x01R\x11jobsPerSecondPeak\x88\x01\x01\x12&\n" +
+	"\fbacklog_jobs\x18\x03 \x01(\x03H\x02R\vbacklogJobs\x88\x01\x01\x12(\n" +
+	"\rbacklog_bytes\x18\x04 \x01(\x03H\x03R\fbacklogBytes\x88\x01\x01B\x12\n" +
+	"\x10_jobs_per_secondB\x17\n" +
+	"\x15_jobs_per_second_peakB\x0f\n" +
+	"\r_backlog_jobsB\x10\n" +
+	"\x0e_backlog_bytes\"\xf8\a\n" +
 	"\x04Cell\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12)\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x15.fairlead.v1.CellKindR\x04kind\x12,\n" +
@@ -5848,7 +6331,10 @@ const file_fairlead_v1_cluster_proto_rawDesc = "" +
 	"\x06leader\x18\b \x01(\tR\x06leader\x12\x18\n" +
 	"\atenants\x18\t \x01(\x03R\atenants\x12%\n" +
 	"\x04load\x18\n" +
-	" \x01(\v2\x11.fairlead.v1.LoadR\x04load\x12;\n" +
+	" \x01(\v2\x11.fairlead.v1.LoadR\x04load\x12.\n" +
+	"\atraffic\x18< \x01(\v2\x14.fairlead.v1.TrafficR\atraffic\x12\x12\n" +
+	"\x04used\x18= \x01(\x01R\x04used\x12\x17\n" +
+	"\aused_by\x18> \x01(\tR\x06usedBy\x12;\n" +
 	"\vcreate_time\x18\v \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"createTime\x127\n" +
 	"\tlast_seen\x18\f \x01(\v2\x1a.google.protobuf.TimestampR\blastSeen\x12#\n" +
@@ -5862,10 +6348,37 @@ const file_fairlead_v1_cluster_proto_rawDesc = "" +
 	"\x05spare\x18\x1e \x01(\bR\x05spare\x12\x1d\n" +
 	"\n" +
 	"claimed_by\x18\x1f \x01(\tR\tclaimedBy\x122\n" +
-	"\aworkers\x18\x14 \x01(\v2\x18.fairlead.v1.CellWorkersR\aworkers\x1a9\n" +
+	"\aworkers\x18\x14 \x01(\v2\x18.fairlead.v1.CellWorkersR\aworkers\x127\n" +
+	"\n" +
+	"evacuation\x182 \x01(\v2\x17.fairlead.v1.EvacuationR\n" +
+	"evacuation\x12#\n" +
+	"\rpool_replicas\x183 \x01(\x05R\fpoolReplicas\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x84\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xce\x04\n" +
+	"\n" +
+	"Evacuation\x12#\n" +
+	"\rtenants_moved\x18\x01 \x01(\x03R\ftenantsMoved\x12!\n" +
+	"\ftenants_left\x18\x02 \x01(\x03R\vtenantsLeft\x12%\n" +
+	"\x0etenants_moving\x18\x03 \x01(\x03R\rtenantsMoving\x12!\n" +
+	"\ftenants_held\x18\x04 \x01(\x03R\vtenantsHeld\x12/\n" +
+	"\x13tenants_unplaceable\x18\x05 \x01(\x03R\x12tenantsUnplaceable\x12=\n" +
+	"\tobstacles\x18\x06 \x03(\v2\x1f.fairlead.v1.EvacuationObstacleR\tobstacles\x129\n" +
+	"\n" +
+	"start_time\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\tstartTime\x126\n" +
+	"\ttime_left\x18\b \x01(\v2\x19.google.protobuf.DurationR\btimeLeft\x12;\n" +
+	"\vdelete_time\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\n" +
+	"deleteTime\x12B\n" +
+	"\x0frollback_window\x18\n" +
+	" \x01(\v2\x19.google.protobuf.DurationR\x0erollbackWindow\x12*\n" +
+	"\x11limited_by_window\x18\v \x01(\bR\x0flimitedByWindow\x12\x1e\n" +
+	"\n" +
+	"migrations\x18\f \x01(\x03R\n" +
+	"migrations\"T\n" +
+	"\x12EvacuationObstacle\x12\x16\n" +
+	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x12\n" +
+	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x12\n" +
+	"\x04text\x18\x03 \x01(\tR\x04text\"\x84\x01\n" +
 	"\vCellWorkers\x12%\n" +
 	"\x0eslots_floating\x18\x01 \x01(\x03R\rslotsFloating\x12!\n" +
 	"\fslots_pinned\x18\x02 \x01(\x03R\vslotsPinned\x12+\n" +
@@ -5915,13 +6428,18 @@ const file_fairlead_v1_cluster_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04undo\x18\x02 \x01(\bR\x04undo\":\n" +
 	"\x11DrainCellResponse\x12%\n" +
-	"\x04cell\x18\x01 \x01(\v2\x11.fairlead.v1.CellR\x04cell\"B\n" +
+	"\x04cell\x18\x01 \x01(\v2\x11.fairlead.v1.CellR\x04cell\"\x86\x01\n" +
 	"\x13EvacuateCellRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x17\n" +
-	"\adry_run\x18\x02 \x01(\bR\x06dryRun\"m\n" +
+	"\adry_run\x18\x02 \x01(\bR\x06dryRun\x12B\n" +
+	"\x0frollback_window\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\x0erollbackWindow\"\xc0\x01\n" +
 	"\x14EvacuateCellResponse\x12.\n" +
 	"\x04plan\x18\x01 \x01(\v2\x1a.fairlead.v1.PlacementPlanR\x04plan\x12%\n" +
-	"\x04cell\x18\x02 \x01(\v2\x11.fairlead.v1.CellR\x04cell\"'\n" +
+	"\x04cell\x18\x02 \x01(\v2\x11.fairlead.v1.CellR\x04cell\x127\n" +
+	"\n" +
+	"evacuation\x18\x03 \x01(\v2\x17.fairlead.v1.EvacuationR\n" +
+	"evacuation\x12\x18\n" +
+	"\aresumed\x18\x04 \x01(\x03R\aresumed\"'\n" +
 	"\x11DeleteCellRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"\x14\n" +
 	"\x12DeleteCellResponse\"\x8b\x01\n" +
@@ -5944,7 +6462,7 @@ const file_fairlead_v1_cluster_proto_rawDesc = "" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x1a\n" +
 	"\bsurvivor\x18\x03 \x01(\tR\bsurvivor\x12\x18\n" +
 	"\aoutcome\x18\x04 \x01(\tR\aoutcome\x127\n" +
-	"\tcopy_time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\bcopyTime\"\xe9\x01\n" +
+	"\tcopy_time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\bcopyTime\"\x99\x02\n" +
 	"\n" +
 	"Assignment\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12(\n" +
@@ -5952,15 +6470,17 @@ const file_fairlead_v1_cluster_proto_rawDesc = "" +
 	"\x04cell\x18\x03 \x01(\tR\x04cell\x12\x14\n" +
 	"\x05epoch\x18\x04 \x01(\x04R\x05epoch\x120\n" +
 	"\x05since\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12)\n" +
-	"\x06demand\x18\x06 \x01(\v2\x11.fairlead.v1.LoadR\x06demand\x12\x12\n" +
-	"\x04hand\x18\a \x03(\x05R\x04hand\"\xa4\x01\n" +
+	"\x06demand\x18\x06 \x01(\v2\x11.fairlead.v1.LoadR\x06demand\x12.\n" +
+	"\atraffic\x18\b \x01(\v2\x14.fairlead.v1.TrafficR\atraffic\x12\x12\n" +
+	"\x04hand\x18\a \x03(\x05R\x04hand\"\xbe\x01\n" +
 	"\x14ShowPlacementRequest\x12\x12\n" +
 	"\x04cell\x18\x01 \x01(\tR\x04cell\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x1b\n" +
 	"\tpage_size\x18\x03 \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
 	"page_token\x18\x04 \x01(\tR\tpageToken\x12$\n" +
-	"\rtenant_prefix\x18\xa0\x01 \x01(\tR\ftenantPrefix\"\xbf\x01\n" +
+	"\rtenant_prefix\x18\xa0\x01 \x01(\tR\ftenantPrefix\x12\x18\n" +
+	"\abusiest\x18\x05 \x01(\bR\abusiest\"\xbf\x01\n" +
 	"\x15ShowPlacementResponse\x12'\n" +
 	"\x05cells\x18\x01 \x03(\v2\x11.fairlead.v1.CellR\x05cells\x129\n" +
 	"\vassignments\x18\x02 \x03(\v2\x17.fairlead.v1.AssignmentR\vassignments\x12&\n" +
@@ -5972,7 +6492,7 @@ const file_fairlead_v1_cluster_proto_rawDesc = "" +
 	"\x06whales\x18\x03 \x03(\v2\x12.fairlead.v1.WhaleR\x06whales\x12\x12\n" +
 	"\x04held\x18\x04 \x03(\tR\x04held\x12)\n" +
 	"\x10imbalance_before\x18\x05 \x01(\x01R\x0fimbalanceBefore\x12'\n" +
-	"\x0fimbalance_after\x18\x06 \x01(\x01R\x0eimbalanceAfter\"\xb9\x02\n" +
+	"\x0fimbalance_after\x18\x06 \x01(\x01R\x0eimbalanceAfter\"\xea\x02\n" +
 	"\x11PlacementDecision\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
 	"\x06source\x18\x02 \x01(\tR\x06source\x12\x16\n" +
@@ -5984,7 +6504,9 @@ const file_fairlead_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"candidates\x18\b \x03(\v2\x16.fairlead.v1.CandidateR\n" +
 	"candidates\x12'\n" +
-	"\x0fneeds_migration\x18\t \x01(\bR\x0eneedsMigration\"\xc4\x01\n" +
+	"\x0fneeds_migration\x18\t \x01(\bR\x0eneedsMigration\x12/\n" +
+	"\x14jobs_per_second_peak\x18\n" +
+	" \x01(\x01R\x11jobsPerSecondPeak\"\xc4\x01\n" +
 	"\tCandidate\x12\x12\n" +
 	"\x04cell\x18\x01 \x01(\tR\x04cell\x12\x1a\n" +
 	"\brejected\x18\x02 \x01(\tR\brejected\x12\x14\n" +
@@ -6014,14 +6536,21 @@ const file_fairlead_v1_cluster_proto_rawDesc = "" +
 	"\x16ApplyPlacementResponse\x12.\n" +
 	"\x04plan\x18\x01 \x01(\v2\x1a.fairlead.v1.PlacementPlanR\x04plan\x12\x18\n" +
 	"\aapplied\x18\x02 \x01(\x05R\aapplied\x12%\n" +
-	"\x0eneed_migration\x18\x03 \x01(\x05R\rneedMigration\"6\n" +
+	"\x0eneed_migration\x18\x03 \x01(\x05R\rneedMigration\"m\n" +
 	"\x15CheckPlacementRequest\x12\x1d\n" +
 	"\n" +
-	"rules_only\x18\x01 \x01(\bR\trulesOnly\"t\n" +
+	"rules_only\x18\x01 \x01(\bR\trulesOnly\x12\x1b\n" +
+	"\tlost_cell\x18\x02 \x01(\tR\blostCell\x12\x18\n" +
+	"\atargets\x18\x03 \x03(\tR\atargets\"\xa6\x01\n" +
 	"\x16CheckPlacementResponse\x129\n" +
 	"\bfindings\x18\x01 \x03(\v2\x1d.fairlead.v1.PlacementFindingR\bfindings\x12\x1f\n" +
 	"\vcells_tried\x18\x02 \x01(\x05R\n" +
-	"cellsTried\"z\n" +
+	"cellsTried\x120\n" +
+	"\x06shares\x18\x03 \x03(\v2\x18.fairlead.v1.TargetShareR\x06shares\"O\n" +
+	"\vTargetShare\x12\x12\n" +
+	"\x04cell\x18\x01 \x01(\tR\x04cell\x12\x18\n" +
+	"\atenants\x18\x02 \x03(\tR\atenants\x12\x12\n" +
+	"\x04used\x18\x03 \x01(\x01R\x04used\"z\n" +
 	"\x10PlacementFinding\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x12\n" +
 	"\x04lost\x18\x02 \x01(\tR\x04lost\x12\x12\n" +
@@ -6170,7 +6699,7 @@ func file_fairlead_v1_cluster_proto_rawDescGZIP() []byte {
 }
 
 var file_fairlead_v1_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_fairlead_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 86)
+var file_fairlead_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 90)
 var file_fairlead_v1_cluster_proto_goTypes = []any{
 	(AgentRole)(0),                     // 0: fairlead.v1.AgentRole
 	(HoldReason)(0),                    // 1: fairlead.v1.HoldReason
@@ -6212,211 +6741,226 @@ var file_fairlead_v1_cluster_proto_goTypes = []any{
 	(*CreateJoinTokenRequest)(nil),     // 37: fairlead.v1.CreateJoinTokenRequest
 	(*CreateJoinTokenResponse)(nil),    // 38: fairlead.v1.CreateJoinTokenResponse
 	(*Load)(nil),                       // 39: fairlead.v1.Load
-	(*Cell)(nil),                       // 40: fairlead.v1.Cell
-	(*CellWorkers)(nil),                // 41: fairlead.v1.CellWorkers
-	(*CreateCellRequest)(nil),          // 42: fairlead.v1.CreateCellRequest
-	(*CreateCellResponse)(nil),         // 43: fairlead.v1.CreateCellResponse
-	(*UpdateCellRequest)(nil),          // 44: fairlead.v1.UpdateCellRequest
-	(*UpdateCellResponse)(nil),         // 45: fairlead.v1.UpdateCellResponse
-	(*GetCellRequest)(nil),             // 46: fairlead.v1.GetCellRequest
-	(*GetCellResponse)(nil),            // 47: fairlead.v1.GetCellResponse
-	(*ListCellsRequest)(nil),           // 48: fairlead.v1.ListCellsRequest
-	(*ListCellsResponse)(nil),          // 49: fairlead.v1.ListCellsResponse
-	(*CordonCellRequest)(nil),          // 50: fairlead.v1.CordonCellRequest
-	(*CordonCellResponse)(nil),         // 51: fairlead.v1.CordonCellResponse
-	(*DrainCellRequest)(nil),           // 52: fairlead.v1.DrainCellRequest
-	(*DrainCellResponse)(nil),          // 53: fairlead.v1.DrainCellResponse
-	(*EvacuateCellRequest)(nil),        // 54: fairlead.v1.EvacuateCellRequest
-	(*EvacuateCellResponse)(nil),       // 55: fairlead.v1.EvacuateCellResponse
-	(*DeleteCellRequest)(nil),          // 56: fairlead.v1.DeleteCellRequest
-	(*DeleteCellResponse)(nil),         // 57: fairlead.v1.DeleteCellResponse
-	(*AbandonCellRequest)(nil),         // 58: fairlead.v1.AbandonCellRequest
-	(*AbandonCellResponse)(nil),        // 59: fairlead.v1.AbandonCellResponse
-	(*AbandonedMigration)(nil),         // 60: fairlead.v1.AbandonedMigration
-	(*Assignment)(nil),                 // 61: fairlead.v1.Assignment
-	(*ShowPlacementRequest)(nil),       // 62: fairlead.v1.ShowPlacementRequest
-	(*ShowPlacementResponse)(nil),      // 63: fairlead.v1.ShowPlacementResponse
-	(*PlacementPlan)(nil),              // 64: fairlead.v1.PlacementPlan
-	(*PlacementDecision)(nil),          // 65: fairlead.v1.PlacementDecision
-	(*Candidate)(nil),                  // 66: fairlead.v1.Candidate
-	(*Whale)(nil),                      // 67: fairlead.v1.Whale
-	(*PlanPlacementRequest)(nil),       // 68: fairlead.v1.PlanPlacementRequest
-	(*PlanPlacementResponse)(nil),      // 69: fairlead.v1.PlanPlacementResponse
-	(*ApplyPlacementRequest)(nil),      // 70: fairlead.v1.ApplyPlacementRequest
-	(*ApplyPlacementResponse)(nil),     // 71: fairlead.v1.ApplyPlacementResponse
-	(*CheckPlacementRequest)(nil),      // 72: fairlead.v1.CheckPlacementRequest
-	(*CheckPlacementResponse)(nil),     // 73: fairlead.v1.CheckPlacementResponse
-	(*PlacementFinding)(nil),           // 74: fairlead.v1.PlacementFinding
-	(*ExplainPlacementRequest)(nil),    // 75: fairlead.v1.ExplainPlacementRequest
-	(*ExplainPlacementResponse)(nil),   // 76: fairlead.v1.ExplainPlacementResponse
-	(*ListAuditRequest)(nil),           // 77: fairlead.v1.ListAuditRequest
-	(*ListAuditResponse)(nil),          // 78: fairlead.v1.ListAuditResponse
-	(*AuditRecord)(nil),                // 79: fairlead.v1.AuditRecord
-	(*Autopilot)(nil),                  // 80: fairlead.v1.Autopilot
-	(*AutopilotWhale)(nil),             // 81: fairlead.v1.AutopilotWhale
-	(*AutopilotProposal)(nil),          // 82: fairlead.v1.AutopilotProposal
-	(*GetAutopilotRequest)(nil),        // 83: fairlead.v1.GetAutopilotRequest
-	(*GetAutopilotResponse)(nil),       // 84: fairlead.v1.GetAutopilotResponse
-	(*SetAutopilotRequest)(nil),        // 85: fairlead.v1.SetAutopilotRequest
-	(*SetAutopilotResponse)(nil),       // 86: fairlead.v1.SetAutopilotResponse
-	nil,                                // 87: fairlead.v1.Cell.LabelsEntry
-	nil,                                // 88: fairlead.v1.CreateCellRequest.LabelsEntry
-	nil,                                // 89: fairlead.v1.UpdateCellRequest.LabelsEntry
-	nil,                                // 90: fairlead.v1.Candidate.PartsEntry
-	(*timestamppb.Timestamp)(nil),      // 91: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),        // 92: google.protobuf.Duration
-	(Class)(0),                         // 93: fairlead.v1.Class
-	(*GetClusterHealthRequest)(nil),    // 94: fairlead.v1.GetClusterHealthRequest
-	(*ReportOutboxRequest)(nil),        // 95: fairlead.v1.ReportOutboxRequest
-	(*GetClusterHealthResponse)(nil),   // 96: fairlead.v1.GetClusterHealthResponse
-	(*ReportOutboxResponse)(nil),       // 97: fairlead.v1.ReportOutboxResponse
+	(*Traffic)(nil),                    // 40: fairlead.v1.Traffic
+	(*Cell)(nil),                       // 41: fairlead.v1.Cell
+	(*Evacuation)(nil),                 // 42: fairlead.v1.Evacuation
+	(*EvacuationObstacle)(nil),         // 43: fairlead.v1.EvacuationObstacle
+	(*CellWorkers)(nil),                // 44: fairlead.v1.CellWorkers
+	(*CreateCellRequest)(nil),          // 45: fairlead.v1.CreateCellRequest
+	(*CreateCellResponse)(nil),         // 46: fairlead.v1.CreateCellResponse
+	(*UpdateCellRequest)(nil),          // 47: fairlead.v1.UpdateCellRequest
+	(*UpdateCellResponse)(nil),         // 48: fairlead.v1.UpdateCellResponse
+	(*GetCellRequest)(nil),             // 49: fairlead.v1.GetCellRequest
+	(*GetCellResponse)(nil),            // 50: fairlead.v1.GetCellResponse
+	(*ListCellsRequest)(nil),           // 51: fairlead.v1.ListCellsRequest
+	(*ListCellsResponse)(nil),          // 52: fairlead.v1.ListCellsResponse
+	(*CordonCellRequest)(nil),          // 53: fairlead.v1.CordonCellRequest
+	(*CordonCellResponse)(nil),         // 54: fairlead.v1.CordonCellResponse
+	(*DrainCellRequest)(nil),           // 55: fairlead.v1.DrainCellRequest
+	(*DrainCellResponse)(nil),          // 56: fairlead.v1.DrainCellResponse
+	(*EvacuateCellRequest)(nil),        // 57: fairlead.v1.EvacuateCellRequest
+	(*EvacuateCellResponse)(nil),       // 58: fairlead.v1.EvacuateCellResponse
+	(*DeleteCellRequest)(nil),          // 59: fairlead.v1.DeleteCellRequest
+	(*DeleteCellResponse)(nil),         // 60: fairlead.v1.DeleteCellResponse
+	(*AbandonCellRequest)(nil),         // 61: fairlead.v1.AbandonCellRequest
+	(*AbandonCellResponse)(nil),        // 62: fairlead.v1.AbandonCellResponse
+	(*AbandonedMigration)(nil),         // 63: fairlead.v1.AbandonedMigration
+	(*Assignment)(nil),                 // 64: fairlead.v1.Assignment
+	(*ShowPlacementRequest)(nil),       // 65: fairlead.v1.ShowPlacementRequest
+	(*ShowPlacementResponse)(nil),      // 66: fairlead.v1.ShowPlacementResponse
+	(*PlacementPlan)(nil),              // 67: fairlead.v1.PlacementPlan
+	(*PlacementDecision)(nil),          // 68: fairlead.v1.PlacementDecision
+	(*Candidate)(nil),                  // 69: fairlead.v1.Candidate
+	(*Whale)(nil),                      // 70: fairlead.v1.Whale
+	(*PlanPlacementRequest)(nil),       // 71: fairlead.v1.PlanPlacementRequest
+	(*PlanPlacementResponse)(nil),      // 72: fairlead.v1.PlanPlacementResponse
+	(*ApplyPlacementRequest)(nil),      // 73: fairlead.v1.ApplyPlacementRequest
+	(*ApplyPlacementResponse)(nil),     // 74: fairlead.v1.ApplyPlacementResponse
+	(*CheckPlacementRequest)(nil),      // 75: fairlead.v1.CheckPlacementRequest
+	(*CheckPlacementResponse)(nil),     // 76: fairlead.v1.CheckPlacementResponse
+	(*TargetShare)(nil),                // 77: fairlead.v1.TargetShare
+	(*PlacementFinding)(nil),           // 78: fairlead.v1.PlacementFinding
+	(*ExplainPlacementRequest)(nil),    // 79: fairlead.v1.ExplainPlacementRequest
+	(*ExplainPlacementResponse)(nil),   // 80: fairlead.v1.ExplainPlacementResponse
+	(*ListAuditRequest)(nil),           // 81: fairlead.v1.ListAuditRequest
+	(*ListAuditResponse)(nil),          // 82: fairlead.v1.ListAuditResponse
+	(*AuditRecord)(nil),                // 83: fairlead.v1.AuditRecord
+	(*Autopilot)(nil),                  // 84: fairlead.v1.Autopilot
+	(*AutopilotWhale)(nil),             // 85: fairlead.v1.AutopilotWhale
+	(*AutopilotProposal)(nil),          // 86: fairlead.v1.AutopilotProposal
+	(*GetAutopilotRequest)(nil),        // 87: fairlead.v1.GetAutopilotRequest
+	(*GetAutopilotResponse)(nil),       // 88: fairlead.v1.GetAutopilotResponse
+	(*SetAutopilotRequest)(nil),        // 89: fairlead.v1.SetAutopilotRequest
+	(*SetAutopilotResponse)(nil),       // 90: fairlead.v1.SetAutopilotResponse
+	nil,                                // 91: fairlead.v1.Cell.LabelsEntry
+	nil,                                // 92: fairlead.v1.CreateCellRequest.LabelsEntry
+	nil,                                // 93: fairlead.v1.UpdateCellRequest.LabelsEntry
+	nil,                                // 94: fairlead.v1.Candidate.PartsEntry
+	(*timestamppb.Timestamp)(nil),      // 95: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),        // 96: google.protobuf.Duration
+	(Class)(0),                         // 97: fairlead.v1.Class
+	(*GetClusterHealthRequest)(nil),    // 98: fairlead.v1.GetClusterHealthRequest
+	(*ReportOutboxRequest)(nil),        // 99: fairlead.v1.ReportOutboxRequest
+	(*GetClusterHealthResponse)(nil),   // 100: fairlead.v1.GetClusterHealthResponse
+	(*ReportOutboxResponse)(nil),       // 101: fairlead.v1.ReportOutboxResponse
 }
 var file_fairlead_v1_cluster_proto_depIdxs = []int32{
 	0,   // 0: fairlead.v1.Agent.role:type_name -> fairlead.v1.AgentRole
-	91,  // 1: fairlead.v1.Agent.last_seen:type_name -> google.protobuf.Timestamp
-	91,  // 2: fairlead.v1.GetClusterResponse.create_time:type_name -> google.protobuf.Timestamp
+	95,  // 1: fairlead.v1.Agent.last_seen:type_name -> google.protobuf.Timestamp
+	95,  // 2: fairlead.v1.GetClusterResponse.create_time:type_name -> google.protobuf.Timestamp
 	5,   // 3: fairlead.v1.GetClusterResponse.agents:type_name -> fairlead.v1.Agent
-	91,  // 4: fairlead.v1.GetClusterResponse.restore_time:type_name -> google.protobuf.Timestamp
+	95,  // 4: fairlead.v1.GetClusterResponse.restore_time:type_name -> google.protobuf.Timestamp
 	10,  // 5: fairlead.v1.ListMembersResponse.members:type_name -> fairlead.v1.Member
 	0,   // 6: fairlead.v1.Member.role:type_name -> fairlead.v1.AgentRole
-	91,  // 7: fairlead.v1.Member.certificate_expire_time:type_name -> google.protobuf.Timestamp
+	95,  // 7: fairlead.v1.Member.certificate_expire_time:type_name -> google.protobuf.Timestamp
 	13,  // 8: fairlead.v1.ListPeersResponse.peers:type_name -> fairlead.v1.Peer
-	92,  // 9: fairlead.v1.Peer.last_contact:type_name -> google.protobuf.Duration
+	96,  // 9: fairlead.v1.Peer.last_contact:type_name -> google.protobuf.Duration
 	13,  // 10: fairlead.v1.AddPeerResponse.peer:type_name -> fairlead.v1.Peer
 	22,  // 11: fairlead.v1.RecoverCellResponse.plan:type_name -> fairlead.v1.QuorumRecovery
-	92,  // 12: fairlead.v1.QuorumRecovery.last_contact:type_name -> google.protobuf.Duration
-	91,  // 13: fairlead.v1.RestoreSnapshotResponse.saved_time:type_name -> google.protobuf.Timestamp
+	96,  // 12: fairlead.v1.QuorumRecovery.last_contact:type_name -> google.protobuf.Duration
+	95,  // 13: fairlead.v1.RestoreSnapshotResponse.saved_time:type_name -> google.protobuf.Timestamp
 	27,  // 14: fairlead.v1.RestoreSnapshotResponse.recovery:type_name -> fairlead.v1.Recovery
 	1,   // 15: fairlead.v1.HeldTenant.reason:type_name -> fairlead.v1.HoldReason
-	91,  // 16: fairlead.v1.HeldTenant.hold_time:type_name -> google.protobuf.Timestamp
+	95,  // 16: fairlead.v1.HeldTenant.hold_time:type_name -> google.protobuf.Timestamp
 	27,  // 17: fairlead.v1.GetRecoveryResponse.recovery:type_name -> fairlead.v1.Recovery
 	28,  // 18: fairlead.v1.GetRecoveryResponse.tenants:type_name -> fairlead.v1.HeldTenant
 	28,  // 19: fairlead.v1.AdoptTenantResponse.tenant:type_name -> fairlead.v1.HeldTenant
 	28,  // 20: fairlead.v1.DeleteHeldTenantResponse.tenant:type_name -> fairlead.v1.HeldTenant
 	0,   // 21: fairlead.v1.CreateJoinTokenRequest.role:type_name -> fairlead.v1.AgentRole
-	92,  // 22: fairlead.v1.CreateJoinTokenRequest.lifetime:type_name -> google.protobuf.Duration
-	91,  // 23: fairlead.v1.CreateJoinTokenResponse.expire_time:type_name -> google.protobuf.Timestamp
+	96,  // 22: fairlead.v1.CreateJoinTokenRequest.lifetime:type_name -> google.protobuf.Duration
+	95,  // 23: fairlead.v1.CreateJoinTokenResponse.expire_time:type_name -> google.protobuf.Timestamp
 	2,   // 24: fairlead.v1.Cell.kind:type_name -> fairlead.v1.CellKind
 	3,   // 25: fairlead.v1.Cell.phase:type_name -> fairlead.v1.CellPhase
-	87,  // 26: fairlead.v1.Cell.labels:type_name -> fairlead.v1.Cell.LabelsEntry
+	91,  // 26: fairlead.v1.Cell.labels:type_name -> fairlead.v1.Cell.LabelsEntry
 	39,  // 27: fairlead.v1.Cell.capacity:type_name -> fairlead.v1.Load
 	39,  // 28: fairlead.v1.Cell.load:type_name -> fairlead.v1.Load
-	91,  // 29: fairlead.v1.Cell.create_time:type_name -> google.protobuf.Timestamp
-	91,  // 30: fairlead.v1.Cell.last_seen:type_name -> google.protobuf.Timestamp
-	91,  // 31: fairlead.v1.Cell.abandon_time:type_name -> google.protobuf.Timestamp
-	41,  // 32: fairlead.v1.Cell.workers:type_name -> fairlead.v1.CellWorkers
-	2,   // 33: fairlead.v1.CreateCellRequest.kind:type_name -> fairlead.v1.CellKind
-	88,  // 34: fairlead.v1.CreateCellRequest.labels:type_name -> fairlead.v1.CreateCellRequest.LabelsEntry
-	39,  // 35: fairlead.v1.CreateCellRequest.capacity:type_name -> fairlead.v1.Load
-	40,  // 36: fairlead.v1.CreateCellResponse.cell:type_name -> fairlead.v1.Cell
-	89,  // 37: fairlead.v1.UpdateCellRequest.labels:type_name -> fairlead.v1.UpdateCellRequest.LabelsEntry
-	39,  // 38: fairlead.v1.UpdateCellRequest.capacity:type_name -> fairlead.v1.Load
-	40,  // 39: fairlead.v1.UpdateCellResponse.cell:type_name -> fairlead.v1.Cell
-	40,  // 40: fairlead.v1.GetCellResponse.cell:type_name -> fairlead.v1.Cell
-	40,  // 41: fairlead.v1.ListCellsResponse.cells:type_name -> fairlead.v1.Cell
-	40,  // 42: fairlead.v1.CordonCellResponse.cell:type_name -> fairlead.v1.Cell
-	40,  // 43: fairlead.v1.DrainCellResponse.cell:type_name -> fairlead.v1.Cell
-	64,  // 44: fairlead.v1.EvacuateCellResponse.plan:type_name -> fairlead.v1.PlacementPlan
-	40,  // 45: fairlead.v1.EvacuateCellResponse.cell:type_name -> fairlead.v1.Cell
-	40,  // 46: fairlead.v1.AbandonCellResponse.cell:type_name -> fairlead.v1.Cell
-	60,  // 47: fairlead.v1.AbandonCellResponse.migrations:type_name -> fairlead.v1.AbandonedMigration
-	91,  // 48: fairlead.v1.AbandonedMigration.copy_time:type_name -> google.protobuf.Timestamp
-	93,  // 49: fairlead.v1.Assignment.class:type_name -> fairlead.v1.Class
-	91,  // 50: fairlead.v1.Assignment.since:type_name -> google.protobuf.Timestamp
-	39,  // 51: fairlead.v1.Assignment.demand:type_name -> fairlead.v1.Load
-	40,  // 52: fairlead.v1.ShowPlacementResponse.cells:type_name -> fairlead.v1.Cell
-	61,  // 53: fairlead.v1.ShowPlacementResponse.assignments:type_name -> fairlead.v1.Assignment
-	65,  // 54: fairlead.v1.PlacementPlan.decisions:type_name -> fairlead.v1.PlacementDecision
-	67,  // 55: fairlead.v1.PlacementPlan.whales:type_name -> fairlead.v1.Whale
-	39,  // 56: fairlead.v1.PlacementDecision.demand:type_name -> fairlead.v1.Load
-	66,  // 57: fairlead.v1.PlacementDecision.candidates:type_name -> fairlead.v1.Candidate
-	90,  // 58: fairlead.v1.Candidate.parts:type_name -> fairlead.v1.Candidate.PartsEntry
-	91,  // 59: fairlead.v1.Whale.since:type_name -> google.protobuf.Timestamp
-	64,  // 60: fairlead.v1.PlanPlacementResponse.plan:type_name -> fairlead.v1.PlacementPlan
-	64,  // 61: fairlead.v1.ApplyPlacementResponse.plan:type_name -> fairlead.v1.PlacementPlan
-	74,  // 62: fairlead.v1.CheckPlacementResponse.findings:type_name -> fairlead.v1.PlacementFinding
-	65,  // 63: fairlead.v1.ExplainPlacementResponse.decision:type_name -> fairlead.v1.PlacementDecision
-	91,  // 64: fairlead.v1.ExplainPlacementResponse.time:type_name -> google.protobuf.Timestamp
-	61,  // 65: fairlead.v1.ExplainPlacementResponse.assignment:type_name -> fairlead.v1.Assignment
-	79,  // 66: fairlead.v1.ListAuditResponse.records:type_name -> fairlead.v1.AuditRecord
-	91,  // 67: fairlead.v1.AuditRecord.time:type_name -> google.protobuf.Timestamp
-	4,   // 68: fairlead.v1.Autopilot.mode:type_name -> fairlead.v1.AutopilotMode
-	81,  // 69: fairlead.v1.Autopilot.whales:type_name -> fairlead.v1.AutopilotWhale
-	82,  // 70: fairlead.v1.Autopilot.proposals:type_name -> fairlead.v1.AutopilotProposal
-	80,  // 71: fairlead.v1.GetAutopilotResponse.autopilot:type_name -> fairlead.v1.Autopilot
-	4,   // 72: fairlead.v1.SetAutopilotRequest.mode:type_name -> fairlead.v1.AutopilotMode
-	80,  // 73: fairlead.v1.SetAutopilotResponse.autopilot:type_name -> fairlead.v1.Autopilot
-	6,   // 74: fairlead.v1.ClusterService.GetCluster:input_type -> fairlead.v1.GetClusterRequest
-	94,  // 75: fairlead.v1.ClusterService.GetClusterHealth:input_type -> fairlead.v1.GetClusterHealthRequest
-	95,  // 76: fairlead.v1.ClusterService.ReportOutbox:input_type -> fairlead.v1.ReportOutboxRequest
-	8,   // 77: fairlead.v1.ClusterService.ListMembers:input_type -> fairlead.v1.ListMembersRequest
-	11,  // 78: fairlead.v1.ClusterService.ListPeers:input_type -> fairlead.v1.ListPeersRequest
-	14,  // 79: fairlead.v1.ClusterService.AddPeer:input_type -> fairlead.v1.AddPeerRequest
-	16,  // 80: fairlead.v1.ClusterService.RemovePeer:input_type -> fairlead.v1.RemovePeerRequest
-	18,  // 81: fairlead.v1.ClusterService.TransferLeadership:input_type -> fairlead.v1.TransferLeadershipRequest
-	20,  // 82: fairlead.v1.ClusterService.RecoverCell:input_type -> fairlead.v1.RecoverCellRequest
-	23,  // 83: fairlead.v1.ClusterService.SaveSnapshot:input_type -> fairlead.v1.SaveSnapshotRequest
-	25,  // 84: fairlead.v1.ClusterService.RestoreSnapshot:input_type -> fairlead.v1.RestoreSnapshotRequest
-	29,  // 85: fairlead.v1.ClusterService.GetRecovery:input_type -> fairlead.v1.GetRecoveryRequest
-	31,  // 86: fairlead.v1.ClusterService.AdoptTenant:input_type -> fairlead.v1.AdoptTenantRequest
-	33,  // 87: fairlead.v1.ClusterService.DeleteHeldTenant:input_type -> fairlead.v1.DeleteHeldTenantRequest
-	35,  // 88: fairlead.v1.ClusterService.SetFeatureLevel:input_type -> fairlead.v1.SetFeatureLevelRequest
-	37,  // 89: fairlead.v1.ClusterService.CreateJoinToken:input_type -> fairlead.v1.CreateJoinTokenRequest
-	42,  // 90: fairlead.v1.CellService.CreateCell:input_type -> fairlead.v1.CreateCellRequest
-	44,  // 91: fairlead.v1.CellService.UpdateCell:input_type -> fairlead.v1.UpdateCellRequest
-	46,  // 92: fairlead.v1.CellService.GetCell:input_type -> fairlead.v1.GetCellRequest
-	48,  // 93: fairlead.v1.CellService.ListCells:input_type -> fairlead.v1.ListCellsRequest
-	50,  // 94: fairlead.v1.CellService.CordonCell:input_type -> fairlead.v1.CordonCellRequest
-	52,  // 95: fairlead.v1.CellService.DrainCell:input_type -> fairlead.v1.DrainCellRequest
-	54,  // 96: fairlead.v1.CellService.EvacuateCell:input_type -> fairlead.v1.EvacuateCellRequest
-	56,  // 97: fairlead.v1.CellService.DeleteCell:input_type -> fairlead.v1.DeleteCellRequest
-	58,  // 98: fairlead.v1.CellService.AbandonCell:input_type -> fairlead.v1.AbandonCellRequest
-	62,  // 99: fairlead.v1.PlacementService.ShowPlacement:input_type -> fairlead.v1.ShowPlacementRequest
-	68,  // 100: fairlead.v1.PlacementService.PlanPlacement:input_type -> fairlead.v1.PlanPlacementRequest
-	70,  // 101: fairlead.v1.PlacementService.ApplyPlacement:input_type -> fairlead.v1.ApplyPlacementRequest
-	72,  // 102: fairlead.v1.PlacementService.CheckPlacement:input_type -> fairlead.v1.CheckPlacementRequest
-	75,  // 103: fairlead.v1.PlacementService.ExplainPlacement:input_type -> fairlead.v1.ExplainPlacementRequest
-	83,  // 104: fairlead.v1.PlacementService.GetAutopilot:input_type -> fairlead.v1.GetAutopilotRequest
-	85,  // 105: fairlead.v1.PlacementService.SetAutopilot:input_type -> fairlead.v1.SetAutopilotRequest
-	77,  // 106: fairlead.v1.AuditService.ListAudit:input_type -> fairlead.v1.ListAuditRequest
-	7,   // 107: fairlead.v1.ClusterService.GetCluster:output_type -> fairlead.v1.GetClusterResponse
-	96,  // 108: fairlead.v1.ClusterService.GetClusterHealth:output_type -> fairlead.v1.GetClusterHealthResponse
-	97,  // 109: fairlead.v1.ClusterService.ReportOutbox:output_type -> fairlead.v1.ReportOutboxResponse
-	9,   // 110: fairlead.v1.ClusterService.ListMembers:output_type -> fairlead.v1.ListMembersResponse
-	12,  // 111: fairlead.v1.ClusterService.ListPeers:output_type -> fairlead.v1.ListPeersResponse
-	15,  // 112: fairlead.v1.ClusterService.AddPeer:output_type -> fairlead.v1.AddPeerResponse
-	17,  // 113: fairlead.v1.ClusterService.RemovePeer:output_type -> fairlead.v1.RemovePeerResponse
-	19,  // 114: fairlead.v1.ClusterService.TransferLeadership:output_type -> fairlead.v1.TransferLeadershipResponse
-	21,  // 115: fairlead.v1.ClusterService.RecoverCell:output_type -> fairlead.v1.RecoverCellResponse
-	24,  // 116: fairlead.v1.ClusterService.SaveSnapshot:output_type -> fairlead.v1.SaveSnapshotResponse
-	26,  // 117: fairlead.v1.ClusterService.RestoreSnapshot:output_type -> fairlead.v1.RestoreSnapshotResponse
-	30,  // 118: fairlead.v1.ClusterService.GetRecovery:output_type -> fairlead.v1.GetRecoveryResponse
-	32,  // 119: fairlead.v1.ClusterService.AdoptTenant:output_type -> fairlead.v1.AdoptTenantResponse
-	34,  // 120: fairlead.v1.ClusterService.DeleteHeldTenant:output_type -> fairlead.v1.DeleteHeldTenantResponse
-	36,  // 121: fairlead.v1.ClusterService.SetFeatureLevel:output_type -> fairlead.v1.SetFeatureLevelResponse
-	38,  // 122: fairlead.v1.ClusterService.CreateJoinToken:output_type -> fairlead.v1.CreateJoinTokenResponse
-	43,  // 123: fairlead.v1.CellService.CreateCell:output_type -> fairlead.v1.CreateCellResponse
-	45,  // 124: fairlead.v1.CellService.UpdateCell:output_type -> fairlead.v1.UpdateCellResponse
-	47,  // 125: fairlead.v1.CellService.GetCell:output_type -> fairlead.v1.GetCellResponse
-	49,  // 126: fairlead.v1.CellService.ListCells:output_type -> fairlead.v1.ListCellsResponse
-	51,  // 127: fairlead.v1.CellService.CordonCell:output_type -> fairlead.v1.CordonCellResponse
-	53,  // 128: fairlead.v1.CellService.DrainCell:output_type -> fairlead.v1.DrainCellResponse
-	55,  // 129: fairlead.v1.CellService.EvacuateCell:output_type -> fairlead.v1.EvacuateCellResponse
-	57,  // 130: fairlead.v1.CellService.DeleteCell:output_type -> fairlead.v1.DeleteCellResponse
-	59,  // 131: fairlead.v1.CellService.AbandonCell:output_type -> fairlead.v1.AbandonCellResponse
-	63,  // 132: fairlead.v1.PlacementService.ShowPlacement:output_type -> fairlead.v1.ShowPlacementResponse
-	69,  // 133: fairlead.v1.PlacementService.PlanPlacement:output_type -> fairlead.v1.PlanPlacementResponse
-	71,  // 134: fairlead.v1.PlacementService.ApplyPlacement:output_type -> fairlead.v1.ApplyPlacementResponse
-	73,  // 135: fairlead.v1.PlacementService.CheckPlacement:output_type -> fairlead.v1.CheckPlacementResponse
-	76,  // 136: fairlead.v1.PlacementService.ExplainPlacement:output_type -> fairlead.v1.ExplainPlacementResponse
-	84,  // 137: fairlead.v1.PlacementService.GetAutopilot:output_type -> fairlead.v1.GetAutopilotResponse
-	86,  // 138: fairlead.v1.PlacementService.SetAutopilot:output_type -> fairlead.v1.SetAutopilotResponse
-	78,  // 139: fairlead.v1.AuditService.ListAudit:output_type -> fairlead.v1.ListAuditResponse
-	107, // [107:140] is the sub-list for method output_type
-	74,  // [74:107] is the sub-list for method input_type
-	74,  // [74:74] is the sub-list for extension type_name
-	74,  // [74:74] is the sub-list for extension extendee
-	0,   // [0:74] is the sub-list for field type_name
+	40,  // 29: fairlead.v1.Cell.traffic:type_name -> fairlead.v1.Traffic
+	95,  // 30: fairlead.v1.Cell.create_time:type_name -> google.protobuf.Timestamp
+	95,  // 31: fairlead.v1.Cell.last_seen:type_name -> google.protobuf.Timestamp
+	95,  // 32: fairlead.v1.Cell.abandon_time:type_name -> google.protobuf.Timestamp
+	44,  // 33: fairlead.v1.Cell.workers:type_name -> fairlead.v1.CellWorkers
+	42,  // 34: fairlead.v1.Cell.evacuation:type_name -> fairlead.v1.Evacuation
+	43,  // 35: fairlead.v1.Evacuation.obstacles:type_name -> fairlead.v1.EvacuationObstacle
+	95,  // 36: fairlead.v1.Evacuation.start_time:type_name -> google.protobuf.Timestamp
+	96,  // 37: fairlead.v1.Evacuation.time_left:type_name -> google.protobuf.Duration
+	95,  // 38: fairlead.v1.Evacuation.delete_time:type_name -> google.protobuf.Timestamp
+	96,  // 39: fairlead.v1.Evacuation.rollback_window:type_name -> google.protobuf.Duration
+	2,   // 40: fairlead.v1.CreateCellRequest.kind:type_name -> fairlead.v1.CellKind
+	92,  // 41: fairlead.v1.CreateCellRequest.labels:type_name -> fairlead.v1.CreateCellRequest.LabelsEntry
+	39,  // 42: fairlead.v1.CreateCellRequest.capacity:type_name -> fairlead.v1.Load
+	41,  // 43: fairlead.v1.CreateCellResponse.cell:type_name -> fairlead.v1.Cell
+	93,  // 44: fairlead.v1.UpdateCellRequest.labels:type_name -> fairlead.v1.UpdateCellRequest.LabelsEntry
+	39,  // 45: fairlead.v1.UpdateCellRequest.capacity:type_name -> fairlead.v1.Load
+	41,  // 46: fairlead.v1.UpdateCellResponse.cell:type_name -> fairlead.v1.Cell
+	41,  // 47: fairlead.v1.GetCellResponse.cell:type_name -> fairlead.v1.Cell
+	41,  // 48: fairlead.v1.ListCellsResponse.cells:type_name -> fairlead.v1.Cell
+	41,  // 49: fairlead.v1.CordonCellResponse.cell:type_name -> fairlead.v1.Cell
+	41,  // 50: fairlead.v1.DrainCellResponse.cell:type_name -> fairlead.v1.Cell
+	96,  // 51: fairlead.v1.EvacuateCellRequest.rollback_window:type_name -> google.protobuf.Duration
+	67,  // 52: fairlead.v1.EvacuateCellResponse.plan:type_name -> fairlead.v1.PlacementPlan
+	41,  // 53: fairlead.v1.EvacuateCellResponse.cell:type_name -> fairlead.v1.Cell
+	42,  // 54: fairlead.v1.EvacuateCellResponse.evacuation:type_name -> fairlead.v1.Evacuation
+	41,  // 55: fairlead.v1.AbandonCellResponse.cell:type_name -> fairlead.v1.Cell
+	63,  // 56: fairlead.v1.AbandonCellResponse.migrations:type_name -> fairlead.v1.AbandonedMigration
+	95,  // 57: fairlead.v1.AbandonedMigration.copy_time:type_name -> google.protobuf.Timestamp
+	97,  // 58: fairlead.v1.Assignment.class:type_name -> fairlead.v1.Class
+	95,  // 59: fairlead.v1.Assignment.since:type_name -> google.protobuf.Timestamp
+	39,  // 60: fairlead.v1.Assignment.demand:type_name -> fairlead.v1.Load
+	40,  // 61: fairlead.v1.Assignment.traffic:type_name -> fairlead.v1.Traffic
+	41,  // 62: fairlead.v1.ShowPlacementResponse.cells:type_name -> fairlead.v1.Cell
+	64,  // 63: fairlead.v1.ShowPlacementResponse.assignments:type_name -> fairlead.v1.Assignment
+	68,  // 64: fairlead.v1.PlacementPlan.decisions:type_name -> fairlead.v1.PlacementDecision
+	70,  // 65: fairlead.v1.PlacementPlan.whales:type_name -> fairlead.v1.Whale
+	39,  // 66: fairlead.v1.PlacementDecision.demand:type_name -> fairlead.v1.Load
+	69,  // 67: fairlead.v1.PlacementDecision.candidates:type_name -> fairlead.v1.Candidate
+	94,  // 68: fairlead.v1.Candidate.parts:type_name -> fairlead.v1.Candidate.PartsEntry
+	95,  // 69: fairlead.v1.Whale.since:type_name -> google.protobuf.Timestamp
+	67,  // 70: fairlead.v1.PlanPlacementResponse.plan:type_name -> fairlead.v1.PlacementPlan
+	67,  // 71: fairlead.v1.ApplyPlacementResponse.plan:type_name -> fairlead.v1.PlacementPlan
+	78,  // 72: fairlead.v1.CheckPlacementResponse.findings:type_name -> fairlead.v1.PlacementFinding
+	77,  // 73: fairlead.v1.CheckPlacementResponse.shares:type_name -> fairlead.v1.TargetShare
+	68,  // 74: fairlead.v1.ExplainPlacementResponse.decision:type_name -> fairlead.v1.PlacementDecision
+	95,  // 75: fairlead.v1.ExplainPlacementResponse.time:type_name -> google.protobuf.Timestamp
+	64,  // 76: fairlead.v1.ExplainPlacementResponse.assignment:type_name -> fairlead.v1.Assignment
+	83,  // 77: fairlead.v1.ListAuditResponse.records:type_name -> fairlead.v1.AuditRecord
+	95,  // 78: fairlead.v1.AuditRecord.time:type_name -> google.protobuf.Timestamp
+	4,   // 79: fairlead.v1.Autopilot.mode:type_name -> fairlead.v1.AutopilotMode
+	85,  // 80: fairlead.v1.Autopilot.whales:type_name -> fairlead.v1.AutopilotWhale
+	86,  // 81: fairlead.v1.Autopilot.proposals:type_name -> fairlead.v1.AutopilotProposal
+	84,  // 82: fairlead.v1.GetAutopilotResponse.autopilot:type_name -> fairlead.v1.Autopilot
+	4,   // 83: fairlead.v1.SetAutopilotRequest.mode:type_name -> fairlead.v1.AutopilotMode
+	84,  // 84: fairlead.v1.SetAutopilotResponse.autopilot:type_name -> fairlead.v1.Autopilot
+	6,   // 85: fairlead.v1.ClusterService.GetCluster:input_type -> fairlead.v1.GetClusterRequest
+	98,  // 86: fairlead.v1.ClusterService.GetClusterHealth:input_type -> fairlead.v1.GetClusterHealthRequest
+	99,  // 87: fairlead.v1.ClusterService.ReportOutbox:input_type -> fairlead.v1.ReportOutboxRequest
+	8,   // 88: fairlead.v1.ClusterService.ListMembers:input_type -> fairlead.v1.ListMembersRequest
+	11,  // 89: fairlead.v1.ClusterService.ListPeers:input_type -> fairlead.v1.ListPeersRequest
+	14,  // 90: fairlead.v1.ClusterService.AddPeer:input_type -> fairlead.v1.AddPeerRequest
+	16,  // 91: fairlead.v1.ClusterService.RemovePeer:input_type -> fairlead.v1.RemovePeerRequest
+	18,  // 92: fairlead.v1.ClusterService.TransferLeadership:input_type -> fairlead.v1.TransferLeadershipRequest
+	20,  // 93: fairlead.v1.ClusterService.RecoverCell:input_type -> fairlead.v1.RecoverCellRequest
+	23,  // 94: fairlead.v1.ClusterService.SaveSnapshot:input_type -> fairlead.v1.SaveSnapshotRequest
+	25,  // 95: fairlead.v1.ClusterService.RestoreSnapshot:input_type -> fairlead.v1.RestoreSnapshotRequest
+	29,  // 96: fairlead.v1.ClusterService.GetRecovery:input_type -> fairlead.v1.GetRecoveryRequest
+	31,  // 97: fairlead.v1.ClusterService.AdoptTenant:input_type -> fairlead.v1.AdoptTenantRequest
+	33,  // 98: fairlead.v1.ClusterService.DeleteHeldTenant:input_type -> fairlead.v1.DeleteHeldTenantRequest
+	35,  // 99: fairlead.v1.ClusterService.SetFeatureLevel:input_type -> fairlead.v1.SetFeatureLevelRequest
+	37,  // 100: fairlead.v1.ClusterService.CreateJoinToken:input_type -> fairlead.v1.CreateJoinTokenRequest
+	45,  // 101: fairlead.v1.CellService.CreateCell:input_type -> fairlead.v1.CreateCellRequest
+	47,  // 102: fairlead.v1.CellService.UpdateCell:input_type -> fairlead.v1.UpdateCellRequest
+	49,  // 103: fairlead.v1.CellService.GetCell:input_type -> fairlead.v1.GetCellRequest
+	51,  // 104: fairlead.v1.CellService.ListCells:input_type -> fairlead.v1.ListCellsRequest
+	53,  // 105: fairlead.v1.CellService.CordonCell:input_type -> fairlead.v1.CordonCellRequest
+	55,  // 106: fairlead.v1.CellService.DrainCell:input_type -> fairlead.v1.DrainCellRequest
+	57,  // 107: fairlead.v1.CellService.EvacuateCell:input_type -> fairlead.v1.EvacuateCellRequest
+	59,  // 108: fairlead.v1.CellService.DeleteCell:input_type -> fairlead.v1.DeleteCellRequest
+	61,  // 109: fairlead.v1.CellService.AbandonCell:input_type -> fairlead.v1.AbandonCellRequest
+	65,  // 110: fairlead.v1.PlacementService.ShowPlacement:input_type -> fairlead.v1.ShowPlacementRequest
+	71,  // 111: fairlead.v1.PlacementService.PlanPlacement:input_type -> fairlead.v1.PlanPlacementRequest
+	73,  // 112: fairlead.v1.PlacementService.ApplyPlacement:input_type -> fairlead.v1.ApplyPlacementRequest
+	75,  // 113: fairlead.v1.PlacementService.CheckPlacement:input_type -> fairlead.v1.CheckPlacementRequest
+	79,  // 114: fairlead.v1.PlacementService.ExplainPlacement:input_type -> fairlead.v1.ExplainPlacementRequest
+	87,  // 115: fairlead.v1.PlacementService.GetAutopilot:input_type -> fairlead.v1.GetAutopilotRequest
+	89,  // 116: fairlead.v1.PlacementService.SetAutopilot:input_type -> fairlead.v1.SetAutopilotRequest
+	81,  // 117: fairlead.v1.AuditService.ListAudit:input_type -> fairlead.v1.ListAuditRequest
+	7,   // 118: fairlead.v1.ClusterService.GetCluster:output_type -> fairlead.v1.GetClusterResponse
+	100, // 119: fairlead.v1.ClusterService.GetClusterHealth:output_type -> fairlead.v1.GetClusterHealthResponse
+	101, // 120: fairlead.v1.ClusterService.ReportOutbox:output_type -> fairlead.v1.ReportOutboxResponse
+	9,   // 121: fairlead.v1.ClusterService.ListMembers:output_type -> fairlead.v1.ListMembersResponse
+	12,  // 122: fairlead.v1.ClusterService.ListPeers:output_type -> fairlead.v1.ListPeersResponse
+	15,  // 123: fairlead.v1.ClusterService.AddPeer:output_type -> fairlead.v1.AddPeerResponse
+	17,  // 124: fairlead.v1.ClusterService.RemovePeer:output_type -> fairlead.v1.RemovePeerResponse
+	19,  // 125: fairlead.v1.ClusterService.TransferLeadership:output_type -> fairlead.v1.TransferLeadershipResponse
+	21,  // 126: fairlead.v1.ClusterService.RecoverCell:output_type -> fairlead.v1.RecoverCellResponse
+	24,  // 127: fairlead.v1.ClusterService.SaveSnapshot:output_type -> fairlead.v1.SaveSnapshotResponse
+	26,  // 128: fairlead.v1.ClusterService.RestoreSnapshot:output_type -> fairlead.v1.RestoreSnapshotResponse
+	30,  // 129: fairlead.v1.ClusterService.GetRecovery:output_type -> fairlead.v1.GetRecoveryResponse
+	32,  // 130: fairlead.v1.ClusterService.AdoptTenant:output_type -> fairlead.v1.AdoptTenantResponse
+	34,  // 131: fairlead.v1.ClusterService.DeleteHeldTenant:output_type -> fairlead.v1.DeleteHeldTenantResponse
+	36,  // 132: fairlead.v1.ClusterService.SetFeatureLevel:output_type -> fairlead.v1.SetFeatureLevelResponse
+	38,  // 133: fairlead.v1.ClusterService.CreateJoinToken:output_type -> fairlead.v1.CreateJoinTokenResponse
+	46,  // 134: fairlead.v1.CellService.CreateCell:output_type -> fairlead.v1.CreateCellResponse
+	48,  // 135: fairlead.v1.CellService.UpdateCell:output_type -> fairlead.v1.UpdateCellResponse
+	50,  // 136: fairlead.v1.CellService.GetCell:output_type -> fairlead.v1.GetCellResponse
+	52,  // 137: fairlead.v1.CellService.ListCells:output_type -> fairlead.v1.ListCellsResponse
+	54,  // 138: fairlead.v1.CellService.CordonCell:output_type -> fairlead.v1.CordonCellResponse
+	56,  // 139: fairlead.v1.CellService.DrainCell:output_type -> fairlead.v1.DrainCellResponse
+	58,  // 140: fairlead.v1.CellService.EvacuateCell:output_type -> fairlead.v1.EvacuateCellResponse
+	60,  // 141: fairlead.v1.CellService.DeleteCell:output_type -> fairlead.v1.DeleteCellResponse
+	62,  // 142: fairlead.v1.CellService.AbandonCell:output_type -> fairlead.v1.AbandonCellResponse
+	66,  // 143: fairlead.v1.PlacementService.ShowPlacement:output_type -> fairlead.v1.ShowPlacementResponse
+	72,  // 144: fairlead.v1.PlacementService.PlanPlacement:output_type -> fairlead.v1.PlanPlacementResponse
+	74,  // 145: fairlead.v1.PlacementService.ApplyPlacement:output_type -> fairlead.v1.ApplyPlacementResponse
+	76,  // 146: fairlead.v1.PlacementService.CheckPlacement:output_type -> fairlead.v1.CheckPlacementResponse
+	80,  // 147: fairlead.v1.PlacementService.ExplainPlacement:output_type -> fairlead.v1.ExplainPlacementResponse
+	88,  // 148: fairlead.v1.PlacementService.GetAutopilot:output_type -> fairlead.v1.GetAutopilotResponse
+	90,  // 149: fairlead.v1.PlacementService.SetAutopilot:output_type -> fairlead.v1.SetAutopilotResponse
+	82,  // 150: fairlead.v1.AuditService.ListAudit:output_type -> fairlead.v1.ListAuditResponse
+	118, // [118:151] is the sub-list for method output_type
+	85,  // [85:118] is the sub-list for method input_type
+	85,  // [85:85] is the sub-list for extension type_name
+	85,  // [85:85] is the sub-list for extension extendee
+	0,   // [0:85] is the sub-list for field type_name
 }
 
 func init() { file_fairlead_v1_cluster_proto_init() }
@@ -6426,14 +6970,15 @@ func file_fairlead_v1_cluster_proto_init() {
 	}
 	file_fairlead_v1_health_proto_init()
 	file_fairlead_v1_job_proto_init()
-	file_fairlead_v1_cluster_proto_msgTypes[39].OneofWrappers = []any{}
+	file_fairlead_v1_cluster_proto_msgTypes[35].OneofWrappers = []any{}
+	file_fairlead_v1_cluster_proto_msgTypes[42].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fairlead_v1_cluster_proto_rawDesc), len(file_fairlead_v1_cluster_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   86,
+			NumMessages:   90,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

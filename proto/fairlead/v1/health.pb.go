@@ -152,6 +152,9 @@ const (
 	// A worker that fails, is slow or finishes nothing, unlike the others that run the same jobs. It
 	// counts the worker's sessions, and comes right before failing jobs. Subjects: cell and worker.
 	ProblemKind_PROBLEM_KIND_FAULTY_WORKER ProblemKind = 28
+	// Cordons or limits keep new tenants out of every pooled cell. With the name "unplaced", it counts
+	// the tenants that no cell can take instead. Subjects: tenant, for that name.
+	ProblemKind_PROBLEM_KIND_TENANTS_REJECTED ProblemKind = 29
 )
 
 // Enum value maps for ProblemKind.
@@ -186,6 +189,7 @@ var (
 		26: "PROBLEM_KIND_OPERATION_HANGS",
 		27: "PROBLEM_KIND_OPERATION_FLOODS",
 		28: "PROBLEM_KIND_FAULTY_WORKER",
+		29: "PROBLEM_KIND_TENANTS_REJECTED",
 	}
 	ProblemKind_value = map[string]int32{
 		"PROBLEM_KIND_UNSPECIFIED":       0,
@@ -217,6 +221,7 @@ var (
 		"PROBLEM_KIND_OPERATION_HANGS":   26,
 		"PROBLEM_KIND_OPERATION_FLOODS":  27,
 		"PROBLEM_KIND_FAULTY_WORKER":     28,
+		"PROBLEM_KIND_TENANTS_REJECTED":  29,
 	}
 )
 
@@ -2500,7 +2505,7 @@ const file_fairlead_v1_health_proto_rawDesc = "" +
 	"\bSeverity\x12\x18\n" +
 	"\x14SEVERITY_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10SEVERITY_WARNING\x10\x01\x12\x15\n" +
-	"\x11SEVERITY_CRITICAL\x10\x02*\xa1\a\n" +
+	"\x11SEVERITY_CRITICAL\x10\x02*\xc4\a\n" +
 	"\vProblemKind\x12\x1c\n" +
 	"\x18PROBLEM_KIND_UNSPECIFIED\x10\x00\x12\x1a\n" +
 	"\x16PROBLEM_KIND_CELL_DOWN\x10\x01\x12\x1d\n" +
@@ -2531,7 +2536,8 @@ const file_fairlead_v1_health_proto_rawDesc = "" +
 	"\x19PROBLEM_KIND_LOST_WORKERS\x10\x19\x12 \n" +
 	"\x1cPROBLEM_KIND_OPERATION_HANGS\x10\x1a\x12!\n" +
 	"\x1dPROBLEM_KIND_OPERATION_FLOODS\x10\x1b\x12\x1e\n" +
-	"\x1aPROBLEM_KIND_FAULTY_WORKER\x10\x1cB;Z9github.com/fairlead/fairlead/proto/fairlead/v1;fairleadv1b\x06proto3"
+	"\x1aPROBLEM_KIND_FAULTY_WORKER\x10\x1c\x12!\n" +
+	"\x1dPROBLEM_KIND_TENANTS_REJECTED\x10\x1dB;Z9github.com/fairlead/fairlead/proto/fairlead/v1;fairleadv1b\x06proto3"
 
 var (
 	file_fairlead_v1_health_proto_rawDescOnce sync.Once

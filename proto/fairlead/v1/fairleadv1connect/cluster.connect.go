@@ -728,7 +728,8 @@ type CellServiceClient interface {
 	// DrainCell cordons a cell and stops it from accepting new jobs, or undoes that. Its existing
 	// jobs keep running.
 	DrainCell(context.Context, *v1.DrainCellRequest) (*v1.DrainCellResponse, error)
-	// EvacuateCell cordons a cell and migrates each of its tenants to another cell.
+	// EvacuateCell cordons a cell and migrates each of its tenants to another cell. Repeating the call
+	// resumes the held migrations, except those that an operator paused.
 	EvacuateCell(context.Context, *v1.EvacuateCellRequest) (*v1.EvacuateCellResponse, error)
 	// DeleteCell removes the record of a cell without tenants.
 	DeleteCell(context.Context, *v1.DeleteCellRequest) (*v1.DeleteCellResponse, error)
@@ -919,7 +920,8 @@ type CellServiceHandler interface {
 	// DrainCell cordons a cell and stops it from accepting new jobs, or undoes that. Its existing
 	// jobs keep running.
 	DrainCell(context.Context, *v1.DrainCellRequest) (*v1.DrainCellResponse, error)
-	// EvacuateCell cordons a cell and migrates each of its tenants to another cell.
+	// EvacuateCell cordons a cell and migrates each of its tenants to another cell. Repeating the call
+	// resumes the held migrations, except those that an operator paused.
 	EvacuateCell(context.Context, *v1.EvacuateCellRequest) (*v1.EvacuateCellResponse, error)
 	// DeleteCell removes the record of a cell without tenants.
 	DeleteCell(context.Context, *v1.DeleteCellRequest) (*v1.DeleteCellResponse, error)

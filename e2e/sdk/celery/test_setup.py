@@ -103,13 +103,50 @@ def inserting_indirectly(function):
     def sliced(*args):
         return function(args[0], "session", *args[1:])
 
+    def added(self, *args):
+        return function(*((self, "session") + args))
+
+    def bound(self, *args):
+        return functools.partial(function, self, "session")(*args)
+
+    def inserted(*args):
+        values = list(args)
+        values.insert(1, "session")
+        return function(*values)
+
     class Decorator:
         def __call__(self, task, *args):
             return function(task, "session", *args)
 
     wraps = functools.wraps(function)
-    wrappers = [wraps(each) for each in (converted, partial, listed, sliced)]
+    wrappers = [
+        wraps(each) for each in (converted, partial, listed, sliced, added, bound, inserted)
+    ]
     return [*wrappers, transparent(wraps(Decorator())), through(call_with_session, function)]
+
+
+def removing(function):
+    """Return wrappers that keep the caller's first argument to themselves."""
+
+    def named(self, actor, *args):
+        return to_sync(function)(self, *args)
+
+    def fixed(self, actor, session, name, namespace):
+        return function(self, session, name, namespace)
+
+    def sliced(self, *args):
+        return function(self, *args[1:])
+
+    def unpacked(self, *args):
+        _, *rest = args
+        return function(self, *rest)
+
+    def popped(self, *args):
+        values = list(args)
+        values.pop(0)
+        return function(self, *values)
+
+    return [functools.wraps(function)(each) for each in (named, fixed, sliced, unpacked, popped)]
 
 
 def refresh(self, session, name, namespace=None, user=None):
@@ -171,54 +208,45 @@ class Signatures(unittest.TestCase):
         rule = adapter.argument("namespace")
         return lambda *args, **kwargs: rule(task._get_current_object(), args, kwargs)
 
-    def test_the_signature_is_trusted_behind_an_unknown_wrapper(self):
-        for unknown in synchronous(refresh), through(mock.Mock(), refresh):
+    def assert_no_tenant(self, wrappers, *args):
+        for wrapper in wrappers:
             for options in {}, {"autoretry_for": [OSError]}:
-                with mock.patch("fairlead.celery._arguments.warn"):
-                    self.assertEqual(self.rule(unknown, **options)(1, "repo", "acme"), "acme")
-                    inserting = self.rule(with_session(unknown), **options)
-                    self.assertEqual(inserting("repo", "acme"), "acme")
+                with self.subTest(wrapper.__code__.co_name, **options):
+                    with mock.patch("fairlead.celery._arguments.warn") as warn:
+                        self.assertIsNone(self.rule(wrapper, **options)(*args))
+                    warn.assert_called_once()
+
+    def test_nothing_is_guessed_behind_an_insertion(self):
+        self.assert_no_tenant(inserting_indirectly(refresh), "repo", "acme", "ann")
+
+    def test_nothing_is_guessed_behind_a_removal(self):
+        self.assert_no_tenant(removing(refresh), "ann", 1, "repo", "acme")
+
+    def test_an_unknown_wrapper_needs_a_keyword_or_a_complete_call(self):
+        @functools.wraps(refresh)
+        def renaming_self(task, *args):
+            return to_sync(refresh)(task, *args)
+
+        wrappers = synchronous(refresh), through(mock.Mock(), refresh), renaming_self
+        self.assert_no_tenant(wrappers, 1, "repo", "acme")
+        for wrapper in wrappers:
+            for options in {}, {"autoretry_for": [OSError]}:
+                tenant = self.rule(wrapper, **options)
+                self.assertEqual(tenant(1, "repo", "acme", "ann"), "acme")
+                self.assertEqual(tenant(1, "repo", namespace="acme"), "acme")
 
     @unittest.skipIf(VERSION < (5, 5), "pydantic=True needs Celery 5.5")
-    def test_the_signature_is_trusted_behind_pydantic(self):
-        with mock.patch.dict(sys.modules, pydantic=mock.Mock()), self.assertLogs("fairlead.celery"):
-            self.assertEqual(self.rule(refresh, pydantic=True)(1, "repo", "acme"), "acme")
+    def test_a_complete_call_is_read_behind_pydantic(self):
+        with mock.patch.dict(sys.modules, pydantic=mock.Mock()):
+            self.assertEqual(self.rule(refresh, pydantic=True)(1, "repo", "acme", "ann"), "acme")
 
-    def test_nothing_is_guessed_behind_a_visible_insertion(self):
-        for wrapper in inserting_indirectly(refresh):
-            with self.subTest(wrapper.__code__.co_name):
-                with mock.patch("fairlead.celery._arguments.warn") as warn:
-                    self.assertIsNone(self.rule(wrapper)("repo", "acme", "ann"))
-                warn.assert_called_once()
-
-    def test_passing_on_the_task_is_no_insertion(self):
-        function = refresh
-
-        @functools.wraps(function)
-        def wrapper(self, *args):
-            return to_sync(function)(self, *args)
-
-        with mock.patch("fairlead.celery._arguments.warn"):
-            self.assertEqual(self.rule(wrapper)(1, "repo", "acme"), "acme")
-
-    def test_a_guess_yields_to_the_block_and_the_running_task(self):
-        tenant = self.rule(through(mock.Mock(side_effect=call_with_session), refresh))
+    def test_a_doubtful_call_warns_in_a_block_and_in_a_running_task(self):
+        tenant = self.rule(synchronous(refresh))
         running = mock.patch("fairlead.celery._tenants.current_tenant", return_value="acme")
         for ambient in adapter.tenant("acme"), running:
-            with ambient:
-                self.assertEqual(tenant("repo", "acme", "ann"), "acme")
-                self.assertEqual(tenant("repo", namespace="globex"), "globex")
-                self.assertEqual(self.rule(refresh)(1, "repo", "globex"), "globex")
-
-    def test_only_a_doubtful_call_warns_and_only_once(self):
-        tenant = self.rule(synchronous(refresh))
-        with mock.patch.object(_log, "log") as log, mock.patch.object(_log, "WARN_EVERY", -1):
-            self.assertEqual(tenant(1, "repo", "acme", "ann"), "acme")
-            self.assertEqual(tenant(1, "repo", namespace="acme"), "acme")
-            log.warning.assert_not_called()
-
-            self.assertEqual([tenant(1, "repo", "acme") for _ in range(2)], ["acme"] * 2)
-            log.warning.assert_called_once()
+            _log._warned_at.clear()
+            with ambient, self.assertLogs("fairlead.celery"):
+                self.assertIsNone(tenant(1, "repo", "globex"))
 
     def test_a_call_that_contradicts_the_signature_has_no_tenant(self):
         def sync(self, session, namespace, name, user=None):
@@ -243,8 +271,7 @@ class Signatures(unittest.TestCase):
         for function in export, transparent(export), through(call, export), synchronous(export):
             task = mock.Mock(run=function)
             self.assertTrue(rule.applies_to(task))
-            with mock.patch("fairlead.celery._arguments.warn"):
-                self.assertEqual(rule(task, [1, "acme"], {}), "acme")
+            self.assertEqual(rule(task, [1, "acme", "ann"], {}), "acme")
 
 
 class QueueOrder(unittest.TestCase):

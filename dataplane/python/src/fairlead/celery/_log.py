@@ -14,9 +14,9 @@ WARN_EVERY = 60.0
 _warned_at: dict[tuple[str, str], float] = {}
 
 
-def warn(task_name: str, effect: str, cause: object, *, once: bool = False) -> None:
-    """Log each effect at most once a minute for each task, or only `once` in this process."""
+def warn(task_name: str, effect: str, cause: object) -> None:
+    """Log each effect at most once a minute for each task."""
     now, key = monotonic(), (task_name, effect)
-    if key not in _warned_at or not once and now - _warned_at[key] > WARN_EVERY:
+    if key not in _warned_at or now - _warned_at[key] > WARN_EVERY:
         _warned_at[key] = now
         log.warning("Task %s %s: %s", task_name, effect, cause)

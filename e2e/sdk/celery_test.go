@@ -27,6 +27,7 @@ func TestCelery(t *testing.T) {
 	for _, suite := range []struct{ file, broker string }{
 		{"deploys", "redis"},
 		{"differential", "redis"},
+		{"django", "redis"},
 		{"faults", "rabbitmq"},
 		{"faults", "redis"},
 		{"pauses", "redis"},

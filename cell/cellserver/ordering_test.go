@@ -307,3 +307,26 @@ func TestOrderingFieldsAreChecked(t *testing.T) {
 		wantRejection(t, "level 5", err, connect.CodeFailedPrecondition, "FEATURE_LEVEL", "")
 	})
 }
+
+func TestNegativeDelayCountsAsNone(t *testing.T) {
+	const century = 100 * 365 * 24 * time.Hour
+	for _, delay := range []time.Duration{-1, -5 * time.Millisecond, -century} {
+		synctest.Test(t, func(t *testing.T) {
+			w := startCell(t, keepingConditions)
+			reminder := func(delay time.Duration) *pb.JobSpec {
+				return &pb.JobSpec{
+					Operation: "op", UniqueKey: "u", UniquePolicy: replace,
+					Delay: durationpb.New(delay),
+				}
+			}
+			w.submitList(reminder(time.Hour))
+
+			plain := &pb.JobSpec{Operation: "op", Delay: durationpb.New(delay)}
+			for _, r := range w.submitList(plain, reminder(delay)) {
+				if r.GetState() != pb.JobState_JOB_STATE_READY {
+					t.Errorf("a delay of %v: got %v, want a ready job", delay, r)
+				}
+			}
+		})
+	}
+}

@@ -25,7 +25,7 @@ type Job struct {
 	// Head start in the tenant's queue, in whole seconds; may be negative
 	Priority  time.Duration
 	NotBefore time.Time     // earliest start; cannot be combined with Delay
-	Delay     time.Duration // earliest start, relative to now
+	Delay     time.Duration // earliest start, relative to now; none when negative
 	// The job expires if it is still waiting then; excludes DeadlineAfter
 	Deadline         time.Time
 	DeadlineAfter    time.Duration     // like Deadline, but relative to now on the server's clock
@@ -130,7 +130,7 @@ func (j *Job) spec() (*pb.JobSpec, error) {
 		IdempotencyKey:   j.IdempotencyKey,
 		Priority:         clampInt32(int64(j.Priority / time.Second)),
 		NotBefore:        timeProto(j.NotBefore),
-		Delay:            durationProto(j.Delay),
+		Delay:            durationProto(max(j.Delay, 0)),
 		Deadline:         timeProto(deadline),
 		DeadlineAfter:    durationProto(j.DeadlineAfter),
 		ExecutionTimeout: durationProto(j.ExecutionTimeout),

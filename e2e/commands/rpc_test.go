@@ -161,8 +161,6 @@ func badJobs() map[string]fault {
 			"not_before"),
 		"delay, a year and a day": submitWith("delay",
 			func(s *spec) { s.Delay = durationpb.New(366 * day) }, "365 days"),
-		"delay, negative": submitWith("delay",
-			func(s *spec) { s.Delay = durationpb.New(-1) }, "negative"),
 		"not before, too far": submitWith("not_before",
 			func(s *spec) { s.NotBefore = in(366 * day) }, "365 days"),
 		"not before, 1960": submitWith("not_before",

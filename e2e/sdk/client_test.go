@@ -171,3 +171,12 @@ func wrongKeyIsFinal(r *rig) {
 	events = r.work(request{Token: r.key("acme")}).finish()
 	equal(r, "the worker's error", events[0].Reason, "SCOPE_MISSING")
 }
+
+func negativeDelayRunsAtOnce(r *rig) {
+	for _, id := range r.submit(
+		job{Operation: "echo", Delay: -0.005},
+		job{Operation: "echo", Delay: -86400, UniqueKey: "reminder", UniquePolicy: "replace"},
+	) {
+		equal(r, "the state", stateOf(r.get(id)), "ready")
+	}
+}

@@ -202,8 +202,6 @@ class AgainstAServer(unittest.TestCase):
     def test_whatever_a_handler_does_only_its_own_job_fails(self) -> None:
         handlers: list[Callable[[Task[int]], object]] = [
             lambda task: sys.exit("\ud83e" * 100_000),
-            lambda task: object(),
-            lambda task: math.inf,
             lambda task: task.use(tokens=math.nan),
         ]
         worker, odd = Worker(), Operation[int, object]("odd")

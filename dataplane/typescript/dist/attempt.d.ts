@@ -1,6 +1,5 @@
 import { type Lease, type Outcome } from "./api";
 import { Checkpoints } from "./checkpoints";
-import { type Change } from "./intact";
 import { type JobClass, type JobSpec } from "./job";
 import { type Logger } from "./log";
 import { type ToSession } from "./messages";
@@ -24,8 +23,8 @@ export declare class Attempt implements Task {
     payload: unknown;
     /** Why the attempt failed, once it has. */
     error: unknown;
-    /** How JSON changed the result, if it did. */
-    resultChange?: Change;
+    /** Why the result was changed or left out, if it was. */
+    resultWarning?: string;
     /** The session has already failed the attempt, because its handler was stuck. */
     abandoned: boolean;
     draining: boolean;

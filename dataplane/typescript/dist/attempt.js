@@ -62,8 +62,8 @@ class Attempt {
     payload;
     /** Why the attempt failed, once it has. */
     error;
-    /** How JSON changed the result, if it did. */
-    resultChange;
+    /** Why the result was changed or left out, if it was. */
+    resultWarning;
     /** The session has already failed the attempt, because its handler was stuck. */
     abandoned = false;
     draining = false;
@@ -266,14 +266,8 @@ class Attempt {
         return this.#stopped ? { release: {} } : failure((0, causes_1.describe)(error));
     }
     #returned(value) {
-        // The work is done, and handlers often return a library's object that nobody reads. So only the
-        // loss of a whole collection or a pending promise fails the job.
-        const judge = (change, json) => {
-            this.resultChange = change;
-            return (0, intact_1.isLoss)(change) ? (0, intact_1.findLoss)(value, json) : undefined;
-        };
         try {
-            const result = wire.encodePayload("result", value, undefined, judge);
+            const result = this.#encodeResult(value);
             const size = Buffer.byteLength(value instanceof Uint8Array ? value : result?.json ?? "");
             if (size <= RESULT_BYTES_MAX)
                 return { success: { result } };
@@ -282,6 +276,27 @@ class Attempt {
         catch (error) {
             this.error = error;
             return failure(error.message, { fatal: true }); // a retry would end the same
+        }
+    }
+    /** Handlers often return a library's object that nobody reads, which must not fail the job. */
+    #encodeResult(value) {
+        let unfinished = false;
+        const judge = (change) => {
+            this.resultWarning = (0, intact_1.explain)(change);
+            unfinished = change.what === "Promise";
+            return (0, intact_1.isLoss)(change) ? change : undefined;
+        };
+        try {
+            return wire.encodePayload("result", value, undefined, judge);
+        }
+        catch (error) {
+            if (unfinished)
+                throw error; // nobody knows whether that work succeeds
+            const { message } = error;
+            this.resultWarning = `is left out: ${message}`;
+            this.logger.warn(`the job succeeds without a result: ${message}`);
+            this.keepLog();
+            return undefined;
         }
     }
 }

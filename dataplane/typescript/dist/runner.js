@@ -4,7 +4,6 @@ Object.defineProperty(exports, "__esModule", { value: true });
 exports.Runner = exports.findHandler = exports.isLikelyFinal = void 0;
 const node_async_hooks_1 = require("node:async_hooks");
 const causes_1 = require("./causes");
-const intact_1 = require("./intact");
 const schema_1 = require("./schema");
 const task_1 = require("./task");
 const timers_1 = require("./timers");
@@ -87,9 +86,9 @@ class Runner {
             if (!task.abandoned)
                 await this.#failed(task, task.error, outcome.failure);
         }
-        else if (task.resultChange && !this.#changed.has(operation)) {
+        else if (task.resultWarning && !this.#changed.has(operation)) {
             this.#changed.add(operation);
-            this.log.warn(`the result of ${operation} ${(0, intact_1.explain)(task.resultChange)}`);
+            this.log.warn(`the result of ${operation} ${task.resultWarning}`);
         }
         return outcome;
     }

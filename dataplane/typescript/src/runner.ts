@@ -4,7 +4,6 @@ import { AsyncResource } from "node:async_hooks";
 import type { Outcome } from "./api";
 import type { Attempt } from "./attempt";
 import { describe } from "./causes";
-import { explain } from "./intact";
 import { type StandardSchema, validate } from "./schema";
 import { Fatal, type FailureHook, type Handler, type Middleware } from "./task";
 import { startTimeout } from "./timers";
@@ -110,9 +109,9 @@ export class Runner {
     const outcome = await task.run(handler);
     if (outcome.failure) {
       if (!task.abandoned) await this.#failed(task, task.error, outcome.failure);
-    } else if (task.resultChange && !this.#changed.has(operation)) {
+    } else if (task.resultWarning && !this.#changed.has(operation)) {
       this.#changed.add(operation);
-      this.log.warn(`the result of ${operation} ${explain(task.resultChange)}`);
+      this.log.warn(`the result of ${operation} ${task.resultWarning}`);
     }
     return outcome;
   }

@@ -131,8 +131,6 @@ test("whatever a handler does, only its own job fails", async () => {
     () => Promise.reject(undefined),
     () => Promise.reject(new Error("\ud83e".repeat(100_000))),
     () => Promise.reject(Object.assign(new Error("no"), { token: "a secret" })),
-    () => Symbol(),
-    () => globalThis,
     (task) => task.use({ tokens: NaN }),
   ];
   const odd = operation("odd");

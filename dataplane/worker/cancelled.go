@@ -4,8 +4,8 @@ import "time"
 
 // A handler that ignores its cancellation keeps its slot, and counts as stuck after
 // Config.TimeoutGrace. Unlike one that has timed out, it gets no outcome until it returns, because
-// the cell would then free its concurrency keys. It ends the run only while no other job is
-// running, or a tenant could interrupt other tenants' jobs by cancelling its own.
+// the cell would then free its concurrency keys. It does not end the run before its execution
+// timeout, or a tenant could end the process by cancelling its jobs.
 
 // cancelGrace is how long jobs may wait for the slot of a cancelled handler before they go back.
 const cancelGrace = time.Second
@@ -48,26 +48,12 @@ func (s *session) watchDefiant() {
 	s.mu.Lock()
 	found := s.ledger.markDefiant(time.Now(), s.cfg.TimeoutGrace)
 	total := s.ledger.stuckSlots()
-	s.retireIfDefiedLocked()
 	s.mu.Unlock()
 
 	if len(found) > 0 {
 		s.reportStuck("a handler is stuck after its cancellation; its slot is out of service",
 			found, total, allStacks())
 	}
-}
-
-// retireIfDefiedLocked ends the run if half of the slots are stuck and the others are idle. Call it
-// also when a handler returns, because under steady traffic a slot is idle only at that moment.
-func (s *session) retireIfDefiedLocked() {
-	l := &s.ledger
-	if l.draining || l.running == 0 || l.running > l.defiant() || 2*l.stuckSlots() < s.cfg.Slots {
-		return
-	}
-
-	l.defied = true
-	l.drain() // at once, so that no job starts that the drain could interrupt
-	s.failStuckLocked()
 }
 
 // watchCancelled releases the jobs that wait behind handlers which ignore their cancellation.

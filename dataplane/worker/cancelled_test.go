@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -49,19 +48,16 @@ func TestIgnoredCancellationCountsAsStuck(t *testing.T) {
 			t.Errorf("%d handlers are stuck, and the log is:\n%s", n, log.lines.String())
 		}
 
-		// The worker waits for the healthy job, but not for the stuck ones.
 		cancel(2)
-		close(gates["job-0003"])
-		synctest.Wait()
-		if r.runs() {
-			t.Error("the worker still runs with half of its slots stuck")
+		cancel(3)
+		if !r.runs() || r.worker.session.livenessProblem(time.Now()) != "" {
+			t.Error("the worker has given up with one slot left")
 		}
 
-		close(gates["job-0001"])
-		close(gates["job-0002"])
-		if err := r.stop(); !errors.Is(err, ErrStuck) || !c.jobs["job-0003"].done {
-			t.Errorf("Run returned %v, and the tally is %+v", err, c.tally())
+		for _, id := range []string{"job-0001", "job-0002", "job-0003"} {
+			close(gates[id])
 		}
+		mustStop(t, r)
 	})
 }
 
@@ -102,22 +98,21 @@ func TestCancellationsInterruptNoOtherJob(t *testing.T) {
 	})
 }
 
-func TestSteadyTrafficDoesNotKeepAStuckWorker(t *testing.T) {
+func TestCancelledHandlerEndsTheRunOnlyAfterItsTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		hung := slices.Repeat([]time.Duration{time.Minute}, 7)
-		c, r := startDeaf(t, 8, append(hung, slices.Repeat([]time.Duration{7 * time.Second}, 20)...)...)
-		for i := range hung {
-			c.cancel(fmt.Sprintf("job-%04d", i))
+		c, r := startDeaf(t, 1, 2*time.Hour)
+		c.cancel("job-0000")
+
+		time.Sleep(59 * time.Minute)
+		if !r.runs() || r.worker.session.livenessProblem(time.Now()) == "" {
+			t.Error("before the timeout, the worker must run and fail its probe")
 		}
 
-		time.Sleep(30 * time.Second)
-		if r.runs() {
-			t.Error("the worker still runs with seven of eight slots stuck")
-		}
+		time.Sleep(5 * time.Minute)
 		if err := r.stop(); !errors.Is(err, ErrStuck) {
 			t.Errorf("Run returned %v", err)
 		}
-		time.Sleep(time.Minute) // for the handlers
+		time.Sleep(time.Hour) // for the handler
 	})
 }
 

@@ -96,7 +96,8 @@ type Config struct {
 	StopGrace time.Duration
 	// TimeoutGrace is how long a handler may take to return after its execution timeout. Its
 	// attempt then fails, and its slot is out of service until it returns. A handler that ignores
-	// its cancellation for this long counts as stuck too. The default is 10 s.
+	// its cancellation for this long is logged as stuck, but does not end the run.
+	// The default is 10 s.
 	TimeoutGrace time.Duration
 	// StopAtLeaseEnd cancels a handler's context if its lease cannot be extended in time. Set it
 	// for work that must never run twice at once. By default the handler continues during a server

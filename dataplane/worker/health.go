@@ -44,7 +44,7 @@ func (s *session) livenessProblem(now time.Time) string {
 	defer s.mu.Unlock()
 	l := &s.ledger
 	stuck := l.stuckSlots()
-	if l.defied || stuck >= s.cfg.Slots || 2*len(l.stuck) >= s.cfg.Slots {
+	if stuck >= s.cfg.Slots || 2*len(l.stuck) >= s.cfg.Slots {
 		return fmt.Sprintf("%d of %d slots have handlers that do not stop", stuck, s.cfg.Slots)
 	}
 	for operation := range s.handlers {

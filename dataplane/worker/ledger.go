@@ -114,7 +114,6 @@ type ledger struct {
 	leasing   bool // a Lease is under way
 	parked    bool // a shared Lease had no free slot, and none has been freed since
 	leaving   bool // the drain waits for the Lease that announces it
-	defied    bool // the drain is due to handlers that ignore their cancellation
 
 	shortJobsOwed int // before the worker prefetches again; see releaseOverdue
 

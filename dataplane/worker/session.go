@@ -233,7 +233,6 @@ func (s *session) ended(a *attempt, out Outcome, cause error) {
 	s.stats.BusyTime += out.RunTime
 	s.window.ended(out.RunTime)
 	wanted := s.ledger.end(a, r)
-	s.retireIfDefiedLocked()
 	if resumed := s.ledger.noteRunTime(out.RunTime); resumed || a.stuck || a.lingers {
 		s.applyWindowLocked()
 	}

@@ -86,7 +86,7 @@ func (s *session) watchStuck() {
 	stuck := s.ledger.markStuck(now, s.cfg.TimeoutGrace, stacks)
 	total := s.ledger.stuckSlots()
 	if len(stuck) > 0 && 2*len(s.ledger.stuck) >= s.cfg.Slots {
-		s.failStuckLocked()
+		s.fail(fmt.Errorf("%w: %d of %d slots", ErrStuck, total, s.cfg.Slots))
 	}
 	s.applyWindowLocked()
 	s.flushLocked()
@@ -104,11 +104,6 @@ func (s *session) reportStuck(message string, stuck []*attempt, total int, stack
 		s.log.Error(message, append(a.logArgs(), "stuck", total, "slots", s.cfg.Slots,
 			"stack", stackOf(stacks, a.goroutine))...)
 	}
-}
-
-// failStuckLocked ends the run because too many handlers are stuck.
-func (s *session) failStuckLocked() {
-	s.fail(fmt.Errorf("%w: %d of %d slots", ErrStuck, s.ledger.stuckSlots(), s.cfg.Slots))
 }
 
 // offer is the capacity that the worker announces to the cell.

@@ -20,8 +20,7 @@ var (
 	// Their goroutines keep running, and their jobs are released.
 	ErrAbandoned = errors.New("handlers did not return")
 	// ErrStuck is returned when half of the slots have handlers that outlasted their execution
-	// timeouts. Handlers that ignore their cancellation count too, but only while no other job is
-	// running. Only a restart frees those slots, so the process should exit with an error.
+	// timeouts. Only a restart frees those slots, so the process should exit with an error.
 	ErrStuck = errors.New("handlers are stuck")
 	// ErrUnreported is returned when outcomes could not be reported before the worker had to end.
 	// Their jobs will run again.
@@ -114,8 +113,8 @@ func New(cfg Config, reg *Registry) (*Worker, error) {
 // Run returns [ErrAbandoned] or [ErrUnreported] if it cannot finish within [Config.StopGrace]. If
 // the server rejects the worker permanently, Run drains and returns a *[client.Error]; a previously
 // accepted API key must be rejected for 60 s first. All other errors, such as a proxy's, are
-// retried. Run also drains, and returns [ErrStuck], when half of the slots are stuck. It may be
-// called again after it returns.
+// retried. Run also drains, and returns [ErrStuck], when half of the slots are stuck past their
+// timeouts. It may be called again after it returns.
 func (w *Worker) Run(ctx context.Context) error {
 	if ctx.Err() != nil {
 		return nil

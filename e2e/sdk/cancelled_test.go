@@ -1,6 +1,7 @@
 package sdk
 
 import (
+	"net/http"
 	"strings"
 	"sync/atomic"
 
@@ -23,17 +24,41 @@ func (r *rig) cancel(id string) {
 	must(r, err)
 }
 
-func ignoredCancellationEndsTheWorker(operation string) func(*rig) {
+func ignoredCancellationFailsOnlyTheProbe(operation string) func(*rig) {
 	return func(r *rig) {
-		w := r.work(request{Slots: 2, TimeoutGrace: 1})
-		id, _ := r.startGated(w, operation)
+		w := startFaultyWorker(r, 1)
+		id, open := r.startGated(w.driver, operation)
 		r.cancel(id)
+		r.awaitStuck(w.driver, 1)
+		w.awaitProbe(r, "/-/health", http.StatusServiceUnavailable)
 
-		if code, err := w.Wait(patience); err != nil || code == 0 {
-			r.Fatalf("the worker exited with %d: %v", code, err)
-		}
-		equal(r, "the log records", strings.Count(w.Output(), stuckAfterCancellation), 1)
+		open()
+		w.check()
+		equal(r, "the exit code", w.Terminate(patience), 0)
 	}
+}
+
+func lostLeaseKeepsTheWorker(r *rig) {
+	var cut atomic.Bool
+	addr := r.proxy(func(c call) *answer {
+		if cut.Load() {
+			return page(http.StatusBadGateway)
+		}
+		return c.forward()
+	})
+	w := r.work(request{Addr: addr, Slots: 1, Lease: shortLease, TimeoutGrace: 2})
+	id, open := r.startGated(w, "hang")
+
+	cut.Store(true)
+	successor := r.work(request{})
+	successor.await(id, "started")
+	cut.Store(false)
+	r.awaitStuck(w, 1)
+
+	open()
+	equal(r, "the successor's exit code", successor.Terminate(patience), 0)
+	r.reaches(r.submitDirectly(job{Operation: "echo"}), "succeeded")
+	equal(r, "the exit code", w.Terminate(patience), 0)
 }
 
 // An outcome would free the job's concurrency keys while its handler still runs.
@@ -97,20 +122,11 @@ func ignoredCancellationInterruptsNoOtherJob(r *rig) {
 	equal(r, "the exit code", w.Terminate(patience), 0)
 }
 
-func steadyTrafficDoesNotKeepAStuckWorker(r *rig) {
-	w := r.work(request{Slots: 2, TimeoutGrace: 2}) // prefetching has stopped by then
-	healthy, finish := r.startGated(w, "hold")
-	id, _ := r.startGated(w, "hang")
-	r.cancel(id)
-	r.awaitStuck(w, 1)
-
-	next, _ := r.gated("hold")
-	r.submitDirectly(next)
-	finish()
-	if code, err := w.Wait(patience); err != nil || code == 0 {
-		r.Fatalf("the worker exited with %d: %v", code, err)
-	}
-	equal(r, "attempts", r.reaches(healthy, "succeeded").GetAttempt(), 1)
+func slotBesideAnIgnoredCancellationWorks(r *rig) {
+	w := startFaultyWorker(r, 2)
+	w.cancelIgnored()
+	r.awaitStuck(w.driver, 1)
+	w.check()
 }
 
 func drainWaitsForACancelledHandler(r *rig) {

@@ -49,8 +49,8 @@ func workerWorksOrIsReplaced(r *rig) {
 			w.breakHooks(fault)
 		}
 
-		if 2*w.stuck >= w.slots {
-			harness.Eventually(r, patience, "the worker asks to be replaced", w.down)
+		if w.free() == 0 {
+			w.awaitProbe(r, "/-/health", http.StatusServiceUnavailable)
 			w = startFaultyWorker(r, w.slots)
 		}
 		w.check()
@@ -73,21 +73,6 @@ func startFaultyWorker(r *rig, slots int) *faultyWorker {
 }
 
 func (w *faultyWorker) free() int { return w.slots - w.stuck }
-
-// down reports whether the worker fails its liveness probe, or has exited. Its hung hooks may delay
-// the exit by the driver's long stop grace.
-func (w *faultyWorker) down() bool {
-	url := "http://" + w.health + "/-/health"
-	req, err := http.NewRequestWithContext(w.r.Context(), http.MethodGet, url, nil)
-	must(w.r, err)
-
-	resp, err := http.DefaultClient.Do(req)
-	if err != nil {
-		return true
-	}
-	defer resp.Body.Close()
-	return resp.StatusCode == http.StatusServiceUnavailable
-}
 
 // cancelIgnored occupies a slot with a handler that ignores its cancellation.
 func (w *faultyWorker) cancelIgnored() {

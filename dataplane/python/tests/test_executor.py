@@ -7,7 +7,7 @@ from contextlib import suppress
 from typing import Any
 from unittest import mock
 
-from support import PATIENCE, WithServer, eventually
+from support import PATIENCE, WithServer, eventually, fetch, free_port
 
 from fairlead import Operation, Stopped, Task, Worker, _executor
 
@@ -83,3 +83,29 @@ class Workers(WithServer):
             following = self.client.submit(Operation[None, None]("next")(None))
             self.assertEqual(following.wait(PATIENCE).state, "succeeded")
             gate.set()
+
+    @mock.patch.multiple(_executor, STUCK_CALLS_MAX=1, SPARE_THREADS=0)
+    def test_the_calls_of_a_cancelled_job_fail_only_the_probe(self) -> None:
+        port, gate = free_port(), threading.Event()
+        worker = Worker(timeout_grace=0, health_listen=f"127.0.0.1:{port}")
+        begun: list[str] = []
+        self.addCleanup(gate.set)
+
+        def call(task: Task[None]) -> None:
+            begun.append(task.id)
+            gate.wait(PATIENCE)
+
+        @worker.on("export")
+        async def handler(task: Task[None]) -> None:
+            await asyncio.gather(*[asyncio.to_thread(call, task) for _ in range(THREADS)])
+
+        export = Operation[None, None]("export")
+        with self.assertLogs("fairlead", "ERROR"), self.server.working(worker):
+            job = self.client.submit(export(None))
+            eventually(lambda: len(begun) == THREADS)
+            job.cancel()
+            eventually(lambda: fetch(port, "/-/health")[0] != 200)
+
+            gate.set()
+            eventually(lambda: fetch(port, "/-/health")[0] == 200)
+            self.assertEqual(self.client.submit(export(None)).wait(PATIENCE).state, "succeeded")

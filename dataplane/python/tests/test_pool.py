@@ -62,6 +62,18 @@ class Pool(WithServer):
             job.cancel()
         self.assertIn("hard time limit", pool.output())
 
+    def test_an_ignored_cancellation_fails_the_probe_and_keeps_the_process(self) -> None:
+        port = free_port()
+        pool = self.pool("app", "--slots=1", f"--health-listen=127.0.0.1:{port}")
+        pid, job = self.submit("pid").result(PATIENCE), self.submit("gated")
+        eventually(lambda: "\nstarted" in pool.output())
+        job.cancel()
+        eventually(lambda: fetch(port, "/-/health") == (503, "stuck\n"))
+
+        (self.directory / "gate").touch()
+        self.assertEqual(self.submit("pid").result(PATIENCE), pid)
+        eventually(lambda: fetch(port, "/-/health")[0] == 200)
+
     def test_the_job_of_a_killed_process_runs_again_before_its_lease_ends(self) -> None:
         self.worker_env["FAIRLEAD_WORKER_LEASE"] = "1h"
         pool = self.pool("app")

@@ -168,7 +168,6 @@ class Session {
     /** Starts the calls that the ledger wants now. */
     #advance(lingered = false) {
         const ledger = this.#ledger;
-        this.#watchdog.checkDefiant();
         if (this.#watchdog.failure)
             void this.#drain();
         if (ledger.accepting)

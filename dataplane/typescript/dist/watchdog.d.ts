@@ -22,11 +22,6 @@ export declare class Watchdog {
     returned(outcome: LeaseRef): void;
     /** Call it at regular intervals. */
     check(now: number): void;
-    /**
-     * Counts cancelled handlers only while no other job runs, so that none is interrupted. Call it
-     * before each Report, because under steady traffic a slot is idle only then.
-     */
-    checkDefiant(): void;
     /** Releases a job without the event loop's help. Returns false if it has started or ended. */
     takeBack({ ref, lease, ended }: Held): boolean;
     /** Ends the process if the worker has failed and the application's thread cannot learn of it. */

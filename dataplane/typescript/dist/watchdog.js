@@ -92,19 +92,11 @@ class Watchdog {
         this.#releaseOverdue(now);
         this.#releaseReturned();
         this.#assess(now);
-        this.#failIfUnusable(this.stuck);
+        this.#failIfUnusable();
     }
-    /**
-     * Counts cancelled handlers only while no other job runs, so that none is interrupted. Call it
-     * before each Report, because under steady traffic a slot is idle only then.
-     */
-    checkDefiant() {
-        const { ledger, defiant } = this;
-        if (defiant === 0 || ledger.draining || ledger.active > defiant)
-            return;
-        this.#failIfUnusable(this.stuck + defiant);
-    }
-    #failIfUnusable(stuck) {
+    /** Only timeouts count, or a tenant could end the process by cancelling its jobs. */
+    #failIfUnusable() {
+        const { stuck } = this;
         if (stuck > 0 && (this.ledger.blocked || 2 * stuck >= this.#slots)) {
             this.failure ??= `${stuck} of ${this.#slots} slots are stuck: restart the worker`;
         }
@@ -144,7 +136,10 @@ class Watchdog {
         this.#findDefiant(running, now);
         // A worker whose slots are all busy may block its event loop.
         const wasted = ledger.blocked && running.length < this.#slots;
-        this.problem = wasted ? "the event loop is blocked" : undefined;
+        if (this.stuck + this.defiant >= this.#slots)
+            this.problem = "all slots are stuck";
+        else
+            this.problem = wasted ? "the event loop is blocked" : undefined;
     }
     #findDefiant(running, now) {
         const { blocked } = this.ledger;

@@ -46,7 +46,7 @@ export interface WorkerOptions extends ConnectionOptions {
     /**
      * How long a handler has to return after its timeout; 10,000 by default. Its attempt then fails,
      * and its slot is out of service until it returns. A handler that ignores its cancellation for
-     * this long counts as stuck too.
+     * this long is logged as stuck, but does not end the worker.
      */
     timeoutGrace?: number;
     /**
@@ -90,8 +90,9 @@ export declare class Worker {
     /**
      * Works until `stop` is called. Ctrl-C and SIGTERM call it, unless you pass a signal of your own.
      * Rejects with a FairleadError if the server refuses this worker for good, and with WorkerStuck
-     * if half of the slots are stuck. If a stuck handler blocks the event loop, the worker kills the
-     * process instead. It also does so if the loop is still blocked at the end of a signal's drain.
+     * if half of the slots are stuck past their timeouts. If such a handler blocks the event loop,
+     * the worker kills the process instead. It also does so if the loop is still blocked at the end
+     * of a signal's drain.
      */
     run({ signal }?: {
         signal?: AbortSignal;

@@ -134,8 +134,9 @@ class Worker {
     /**
      * Works until `stop` is called. Ctrl-C and SIGTERM call it, unless you pass a signal of your own.
      * Rejects with a FairleadError if the server refuses this worker for good, and with WorkerStuck
-     * if half of the slots are stuck. If a stuck handler blocks the event loop, the worker kills the
-     * process instead. It also does so if the loop is still blocked at the end of a signal's drain.
+     * if half of the slots are stuck past their timeouts. If such a handler blocks the event loop,
+     * the worker kills the process instead. It also does so if the loop is still blocked at the end
+     * of a signal's drain.
      */
     async run({ signal } = {}) {
         if (this.#stop)

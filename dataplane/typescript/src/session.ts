@@ -161,7 +161,6 @@ class Session {
   /** Starts the calls that the ledger wants now. */
   #advance(lingered = false): void {
     const ledger = this.#ledger;
-    this.#watchdog.checkDefiant();
     if (this.#watchdog.failure) void this.#drain();
     if (ledger.accepting) this.#followWindow();
     for (let route; (route = ledger.nextRoute(lingered)); ) {

@@ -92,20 +92,12 @@ export class Watchdog {
     this.#releaseOverdue(now);
     this.#releaseReturned();
     this.#assess(now);
-    this.#failIfUnusable(this.stuck);
+    this.#failIfUnusable();
   }
 
-  /**
-   * Counts cancelled handlers only while no other job runs, so that none is interrupted. Call it
-   * before each Report, because under steady traffic a slot is idle only then.
-   */
-  checkDefiant(): void {
-    const { ledger, defiant } = this;
-    if (defiant === 0 || ledger.draining || ledger.active > defiant) return;
-    this.#failIfUnusable(this.stuck + defiant);
-  }
-
-  #failIfUnusable(stuck: number): void {
+  /** Only timeouts count, or a tenant could end the process by cancelling its jobs. */
+  #failIfUnusable(): void {
+    const { stuck } = this;
     if (stuck > 0 && (this.ledger.blocked || 2 * stuck >= this.#slots)) {
       this.failure ??= `${stuck} of ${this.#slots} slots are stuck: restart the worker`;
     }
@@ -148,7 +140,8 @@ export class Watchdog {
 
     // A worker whose slots are all busy may block its event loop.
     const wasted = ledger.blocked && running.length < this.#slots;
-    this.problem = wasted ? "the event loop is blocked" : undefined;
+    if (this.stuck + this.defiant >= this.#slots) this.problem = "all slots are stuck";
+    else this.problem = wasted ? "the event loop is blocked" : undefined;
   }
 
   #findDefiant(running: Held[], now: number): void {

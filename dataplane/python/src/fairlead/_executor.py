@@ -13,11 +13,13 @@ from collections import deque
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import contextmanager, suppress
+from contextvars import ContextVar
 from functools import partial
 from typing import Any
 
 from ._background import settle
 from ._clock import monotonic
+from ._task import Task
 
 # As many calls run at once as in asyncio's own executor.
 CALLS_MAX = min(32, (os.cpu_count() or 1) + 4)
@@ -29,11 +31,23 @@ STUCK_CALLS_MAX = 32
 # each task or group of tasks on the way.
 CANCEL_TURNS = 32
 
+calling_job: ContextVar[Task[Any] | None] = ContextVar("fairlead_job", default=None)
+"""The job whose coroutine runs in this context."""
+
 
 class _Call(Future[Any]):
     def __init__(self, work: Callable[[], Any], abandon: Callable[[_Call], None]) -> None:
         super().__init__()
         self.work, self._abandon = work, abandon
+        self._job = calling_job.get()
+
+    @property
+    def excused_until(self) -> float:
+        """A job's cancellation must not end the process, so its calls have until its timeout."""
+        job = self._job
+        if job and job._started and job.stopped in ("cancelled", "lease_lost"):
+            return job._started + job.timeout
+        return 0.0
 
     def cancel(self) -> bool:
         cancelled = super().cancel()
@@ -53,6 +67,7 @@ class Executor(ThreadPoolExecutor):
     ) -> None:
         super().__init__(size)
         self._loop, self._pool, self._size, self.stuck_max = loop, pool, size, stuck_max
+        self.threads: int = getattr(pool, "_max_workers")
         self.after_call: Callable[[], None] = lambda: None
         # Reentrant, because the garbage collector can cancel a call from any line.
         self._calls_lock = threading.RLock()
@@ -76,6 +91,12 @@ class Executor(ThreadPoolExecutor):
         """Count the calls that still run, although their callers gave up before that time."""
         with self._calls_lock:
             return sum(since <= before for since in list(self._abandoned.values()))
+
+    def overdue(self, before: float) -> int:
+        """Like `abandoned`, but leave out the calls that were still excused at that time."""
+        with self._calls_lock:
+            calls = list(self._abandoned.items())
+        return sum(max(since, call.excused_until) <= before for call, since in calls)
 
     @contextmanager
     def cancelling(self) -> Iterator[None]:

@@ -114,8 +114,11 @@ class Pool:
             if any(member.status == status for member in members):
                 return status
         # A process whose slots are all busy may block its event loop.
-        if members and all(m.status == Status.BLOCKED and m.load < 1 for m in members):
-            return Status.BLOCKED
+        blocked = sum(m.status == Status.BLOCKED and m.load < 1 for m in members)
+        # Cancelled handlers fill these. A process with a timed-out one is about to be replaced.
+        stuck = sum(m.status == Status.STUCK and m.load >= 1 for m in members)
+        if members and blocked + stuck == len(members):
+            return Status.STUCK if stuck else Status.BLOCKED
         return Status.STUCK if self._failed_starts >= FAILED_STARTS_MAX else Status.STARTING
 
     def _note_exit(self, child: Child) -> None:

@@ -20,6 +20,7 @@ from . import _typed as typed
 from . import _wire as wire
 from ._background import settle
 from ._clock import use_real_time
+from ._executor import calling_job
 from ._job import Operation
 from ._log import capture_records, capturing
 from ._observers import Observer, Observing, log_error, sentry_scope
@@ -148,6 +149,7 @@ class Runner:
         with Observing(self._observers, task) if self._observers else _UNOBSERVED:
             operation, handler = self.routes[self.entry_of(task.operation)]
             task._coroutine, loop = asyncio.current_task(), asyncio.get_running_loop()
+            calling_job.set(task)
             if self._captures:
                 capturing.set(task._add_record)
             try:
@@ -268,6 +270,7 @@ async def _captured(work: Awaitable[Any], task: Task[Any] | None) -> tuple[Any, 
     try:
         if task:
             task._coroutine = asyncio.current_task()
+            calling_job.set(task)
             task.check()
         return await work, None
     except BaseException as error:

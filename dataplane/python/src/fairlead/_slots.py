@@ -116,6 +116,10 @@ class Slots:
         with self._lock:
             return len(self._defiant & self._running)
 
+    @property
+    def all_stuck(self) -> bool:
+        return self.stuck + self.defiant >= self._size
+
     def is_stuck(self, task: Task[Any]) -> bool:
         return task in self._stuck
 

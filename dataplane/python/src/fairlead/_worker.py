@@ -112,7 +112,7 @@ class Worker:
             stop_grace: How long handlers then have to return.
             timeout_grace: How long a handler has to return after its timeout. Its attempt then
                 fails, and its slot is out of service until it returns. A handler that ignores its
-                cancellation for this long counts as stuck too.
+                cancellation for this long is logged as stuck, but does not end the worker.
             stop_at_lease_end: Stop handlers whose leases could not be extended, for work that must
                 not overlap. By default they go on while the server is out of reach.
             health_listen: An address such as ":8081" for the probes /-/health and /-/ready;
@@ -232,8 +232,10 @@ class Worker:
         """Work until `stop` is called. In the main thread, Ctrl-C and SIGTERM call it.
 
         Raises FairleadError if the server refuses this worker for good, and WorkerStuck if half of
-        the slots are stuck. If a handler blocks the event loop so that this method cannot return,
-        or leaves work running that holds up Python's exit, the process ends with status 1.
+        the slots are stuck past their timeouts.
+
+        If a handler blocks the event loop so that this method cannot return, or leaves work running
+        that holds up Python's exit, the process ends with status 1.
         """
         if in_event_loop():
             raise RuntimeError("an event loop is running: use `await worker.serve()`")

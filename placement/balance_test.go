@@ -6,6 +6,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -62,6 +63,8 @@ func TestBalanceOfSkewedDemand(t *testing.T) {
 		}
 		inTurn := s.Rebalance()
 		hashing += hashed / 4
+		t.Logf("seed %d: %.2f hashed, %.2f at once, %.2f in turn, %.2f after %d moves",
+			seed, hashed, atOnce, inTurn.ImbalanceBefore, inTurn.ImbalanceAfter, len(inTurn.Decisions))
 		if atOnce > 1.3 {
 			t.Errorf("seed %d: imbalance when placed at once = %.2f, want at most 1.3",
 				seed, atOnce)
@@ -252,6 +255,28 @@ func (m *monthSimulation) place() {
 	}
 }
 
+// checkGain checks by how much a move lowers the peak of the fuller of its cells. A leveling move
+// has other gains, and only must not raise it.
+func (m *monthSimulation) checkGain(d placement.Decision, gain float64) {
+	if strings.HasPrefix(d.Text, "evens out") {
+		if gain < -1e-9 {
+			m.t.Fatalf("%v raises the peak by %v", d, -gain)
+		}
+		return
+	}
+
+	weight := float64(max(d.Bytes, placement.BytesMin))
+	if gain < placement.GainMin-1e-9 {
+		m.t.Fatalf("%v gains %v, want at least %v", d, gain, placement.GainMin)
+	}
+	if got := gain / weight * (1 << 30); got < placement.GainPerGiBMin-1e-9 {
+		m.t.Fatalf("%v gains %v per GiB, want at least %v", d, got, placement.GainPerGiBMin)
+	}
+	if want := gain / weight; math.Abs(d.GainPerByte-want) > 1e-15 {
+		m.t.Fatalf("%v reports a gain of %v per byte, want %v", d, d.GainPerByte, want)
+	}
+}
+
 func (m *monthSimulation) rebalance() {
 	s := placement.NewSnapshot(m.cfg, m.at, m.cells, m.tenants, m.moves)
 	plan := s.Rebalance()
@@ -267,16 +292,7 @@ func (m *monthSimulation) rebalance() {
 		was := max(share(d.Source), share(d.Target))
 		s.Assume(d)
 		gain := was - max(share(d.Source), share(d.Target))
-		weight := float64(max(d.Bytes, placement.BytesMin))
-		if gain < placement.GainMin-1e-9 {
-			m.t.Fatalf("%v gains %v, want at least %v", d, gain, placement.GainMin)
-		}
-		if got := gain / weight * (1 << 30); got < placement.GainPerGiBMin-1e-9 {
-			m.t.Fatalf("%v gains %v per GiB, want at least %v", d, got, placement.GainPerGiBMin)
-		}
-		if want := gain / weight; math.Abs(d.GainPerByte-want) > 1e-15 {
-			m.t.Fatalf("%v reports a gain of %v per byte, want %v", d, d.GainPerByte, want)
-		}
+		m.checkGain(d, gain)
 		if last, ok := m.cool[t.ID]; ok && m.at.Sub(last) < m.cfg.CoolDown {
 			m.t.Fatalf("%v moves again after %v", d, m.at.Sub(last))
 		}

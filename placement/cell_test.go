@@ -142,6 +142,7 @@ func TestConfig(t *testing.T) {
 	for field, change := range map[string]func(*placement.Config){
 		"organization_tenants_min": func(c *placement.Config) { c.OrganizationTenantsMin = 0 },
 		"tenants_max":              func(c *placement.Config) { c.TenantsMax = 0 },
+		"small_moves_max":          func(c *placement.Config) { c.SmallMovesMax = 0 },
 		"moves_max":                func(c *placement.Config) { c.MovesMax = -1 },
 		"move_bytes_max":           func(c *placement.Config) { c.MoveBytesMax = 0 },
 		"move_period":              func(c *placement.Config) { c.MovePeriod = 0 },

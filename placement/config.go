@@ -23,6 +23,14 @@ const (
 	// Tolerance is how far above the average a cell's share may be before that counts against it.
 	Tolerance float64 = 0.1
 
+	// levelGap is the difference between two cells, as a share of their mean, that is worth a move.
+	levelGap = 0.15
+	// tenantsWeight is how much more the number of tenants counts in leveling than each other
+	// measure. It is exact, whereas the others only suggest tomorrow's load.
+	tenantsWeight = 2
+	// busyShare is the share from which a cell is under pressure.
+	busyShare = 0.5
+
 	// rebalanceOver is the multiple of the average share above which tenants are moved out of a
 	// cell. It must be at least 1 + Tolerance.
 	rebalanceOver float64 = 1.2
@@ -33,6 +41,14 @@ const (
 	// BytesMin is the least size that a move counts as, because even a small one has a cost.
 	BytesMin = 64 << 20
 
+	// A small tenant has at most smallBytesMax to copy, and takes under smallBurdenMax of its cell.
+	smallBytesMax  = 4 << 20
+	smallBurdenMax = 0.01
+
+	// unfinishedMax is the number of unfinished migrations at which small tenants stop moving. The
+	// control plane keeps a limited number, and evacuations need some of them.
+	unfinishedMax = 500
+
 	// CellJobRate is the number of jobs a second that a cell is assumed to serve. It is not a limit.
 	CellJobRate = 1000
 
@@ -41,6 +57,9 @@ const (
 	// the only tenant of an idle cell is not one.
 	WhaleHours                     = 6
 	whaleShare, whaleFloor float64 = 0.2, 0.1
+	// whaleJobRateMin is the jobs a second from which slot time on shared workers can make a whale.
+	// A few long jobs hardly load a cell, and would hold the same workers in any other.
+	whaleJobRateMin = 1
 	// whaleLimitedDays is the number of consecutive days at its limits that makes a tenant a whale.
 	whaleLimitedDays = 3
 	// returnShare is the share of the smallest pooled cell below which a whale may return. It is
@@ -79,6 +98,9 @@ type Config struct {
 	MovesMax     int
 	MoveBytesMax int64
 	MovePeriod   time.Duration
+	// SmallMovesMax takes the place of MovesMax for small tenants: see [Snapshot.Small]. With the
+	// default, half of a full cell moves in a day.
+	SmallMovesMax int
 	// CoolDown is how long a tenant stays in a new cell, unless the cell is evacuated.
 	CoolDown time.Duration
 
@@ -96,7 +118,7 @@ func DefaultConfig() Config {
 		FailureReserve: true, DemandMin: Load{Compute: 100},
 		TenantsMax: 10_000, OrganizationTenantsMin: 10,
 		MovesMax: 20, MoveBytesMax: 16 << 30, MovePeriod: time.Hour, CoolDown: 24 * time.Hour,
-		Hour: HourMax, ReturnDays: 7,
+		SmallMovesMax: 240, Hour: HourMax, ReturnDays: 7,
 	}
 }
 
@@ -115,6 +137,7 @@ func (c Config) Validate() error {
 	count("tenants_max", int64(c.TenantsMax), 1_000_000)
 	count("organization_tenants_min", int64(c.OrganizationTenantsMin), 1_000_000)
 	count("moves_max", int64(c.MovesMax), 1_000_000)
+	count("small_moves_max", int64(c.SmallMovesMax), 1_000_000)
 	count("move_bytes_max", c.MoveBytesMax, AmountMax)
 	count("move_period", int64(c.MovePeriod), int64(365*24*time.Hour))
 	count("cool_down", int64(c.CoolDown), int64(365*24*time.Hour))

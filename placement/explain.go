@@ -28,9 +28,10 @@ type Decision struct {
 	Reason      Reason
 	Text        string      // an optional remark
 	Demand      Load        // the peak of each resource
+	JobRate     float64     // jobs a second in the busiest of the last 24 hours
 	Candidates  []Candidate // the score table: best first, then those that cannot have it
 	Others      []Count     // counts of the cells omitted from the table, by reason
-	GainPerByte float64     // for a rebalance: the drop in the fuller cell's share per byte moved
+	GainPerByte float64     // for a rebalance: the gain in balance per byte moved
 	Bytes       int64       // the data to copy
 	Generation  uint64      // of the target's record
 	// The tenant's shuffle shard in the target: bit i for group i+1; 0 for none
@@ -64,8 +65,7 @@ type Plan struct {
 	Decisions []Decision
 	Whales    []Whale
 	Held      []string // reasons why useful moves were left out
-	// The highest cell share divided by the average share, before and after the plan. It is 0 if
-	// nothing is placed.
+	// The [Snapshot.Imbalance] before and after the plan.
 	ImbalanceBefore float64
 	ImbalanceAfter  float64
 }
@@ -90,6 +90,9 @@ func (d Decision) String() string {
 		b.WriteString("  " + d.Text + "\n")
 	}
 	b.WriteString("  demand " + d.Demand.String())
+	if d.JobRate > 0 {
+		b.WriteString("; " + strconv.FormatFloat(d.JobRate, 'f', 2, 64) + " jobs a second")
+	}
 	if moves {
 		b.WriteString("; " + formatInt(d.Bytes) + " bytes to copy")
 	}

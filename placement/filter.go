@@ -130,7 +130,8 @@ func (s *Snapshot) filter(t *tenantState, i int, limits constraints) filter {
 	if c.Unstaffed && c.kind == KindPooled && !limits.unstaffed {
 		return workers
 	}
-	if !within(t.top, c.space) && !c.holds(t.day) || s.storageShortage(t, c) != "" {
+	overfull := !limits.weightless && !within(t.top, c.space) && !c.holds(t.day)
+	if overfull || s.storageShortage(t, c) != "" {
 		return capacity
 	}
 	if !limits.reserve || !s.cfg.FailureReserve {
@@ -139,7 +140,8 @@ func (s *Snapshot) filter(t *tenantState, i int, limits constraints) filter {
 	if t.apart != 0 && !limits.crowd && c.backsGroup(t.apart) != none {
 		return failureReserve
 	}
-	if len(c.tenants)+c.worstTenants >= s.cfg.TenantsMax || !within(t.top, c.usable) && !c.spares(t.day) {
+	if len(c.tenants)+c.worstTenants >= s.cfg.TenantsMax ||
+		!limits.weightless && !within(t.top, c.usable) && !c.spares(t.day) {
 		return failureReserve
 	}
 	return feasible

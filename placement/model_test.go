@@ -60,7 +60,7 @@ func anyClusterSpec(random *rand.Rand) *clusterSpec {
 				{Key: placement.LabelOrganization, Value: pick(random, "o1", "o2")},
 			}
 		case 3:
-			c.Capacity = placement.Load{}
+			c.Capacity, c.PinnedWorkers = placement.Load{}, true
 		}
 		spec.cells = append(spec.cells, c)
 	}

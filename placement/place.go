@@ -4,6 +4,7 @@ package placement
 // were removed, which shows whether it would be placed in the same cell again.
 func (s *Snapshot) Place(t Tenant) Decision {
 	tenant := s.newTenantState(&t, days{})
+	s.prorate(&tenant)
 	limits := constraints{except: none, reserve: true, keep: s.keep(), stay: tenant.home}
 	tenant.home = none
 	tenant.newMember = true
@@ -14,7 +15,7 @@ func (s *Snapshot) Place(t Tenant) Decision {
 		tenant.newMember = s.tenants[i].org != tenant.org
 	}
 
-	decision, _ := others.decide(&tenant, ReasonPlace, limits)
+	decision, _ := others.decidePlace(&tenant, limits)
 	return decision
 }
 
@@ -29,7 +30,7 @@ func (s *Snapshot) PlaceAll() Plan {
 	draft := s.clone()
 	decisions := make([]Decision, 0, len(unplaced))
 	for _, i := range unplaced {
-		decision, chosen := draft.decide(&draft.tenants[i], ReasonPlace, limits)
+		decision, chosen := draft.decidePlace(&draft.tenants[i], limits)
 		if chosen.cell != none {
 			draft.relocate(i, chosen.cell, none, chosen.backup)
 		}
@@ -47,6 +48,7 @@ func (s *Snapshot) decide(t *tenantState, why Reason, limits constraints) (Decis
 	ranked := s.rankRelaxing(t, limits)
 
 	d := Decision{Tenant: t.ID, Reason: why, Demand: t.top, Bytes: s.bytesToCopy(t)}
+	d.JobRate = s.cfg.Hour.PerSecond(t.started.peak())
 	if !t.unknown {
 		d.Source = t.Home
 	}

@@ -1,6 +1,10 @@
 package placement
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/fairlead/fairlead/cell"
+)
 
 // constraints holds the constraints of one placement.
 type constraints struct {
@@ -12,6 +16,9 @@ type constraints struct {
 	unstaffed bool // whether to allow cells that cannot get workers
 	keep      int  // how many feasible cells are kept
 	stay      int  // the tenant's current cell, or none
+
+	target     cell.ID // the only cell to consider; empty for all
+	weightless bool    // whether to ignore the cells' demand, because the tenant adds none
 }
 
 // leaving returns the constraints of a move out of a cell, to a cell of one kind or, for 0, of any.
@@ -21,7 +28,8 @@ func (s *Snapshot) leaving(source int, only Kind) constraints {
 
 // considers reports whether a cell takes part in the placement at all.
 func (s *Snapshot) considers(i int, limits constraints) bool {
-	return i != limits.except && (limits.only == 0 || s.cells[i].kind == limits.only)
+	return i != limits.except && (limits.only == 0 || s.cells[i].kind == limits.only) &&
+		(limits.target == "" || s.cells[i].ID == limits.target)
 }
 
 // ranking holds the results of filtering and scoring the cells.
@@ -56,7 +64,7 @@ func (s *Snapshot) rank(t *tenantState, limits constraints) ranking {
 		// The search for a backup is the most expensive filter, so only contenders get it.
 		if limits.reserve && s.cfg.FailureReserve && !s.exempt(t, i) {
 			candidate.backup = s.backupFor(t, i)
-			if candidate.backup == none && s.elsewhere(t, i) {
+			if candidate.backup == none && !limits.weightless && s.elsewhere(t, i) {
 				r.reject(i, failureReserve)
 				continue
 			}

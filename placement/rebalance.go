@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/cell/lib/arith"
 )
 
 // HeldMax limits the entries in Plan.Held.
@@ -27,36 +26,10 @@ func (p *Plan) hold(format string, args ...any) {
 	}
 }
 
-// budget is the remaining allowance for new moves.
-type budget struct {
-	moves int
-	bytes int64
-}
-
-// budgetOf subtracts from the allowance the moves that have not cut over and those begun in the
-// current period.
-func budgetOf(cfg Config, now cell.Instant, pending []Move) budget {
-	b := budget{moves: cfg.MovesMax, bytes: cfg.MoveBytesMax}
-	for _, m := range pending {
-		if m.Ended == 0 && !m.CutOver || now.Sub(m.Since) < cfg.MovePeriod {
-			b.moves--
-			b.bytes = arith.Sub(b.bytes, max(0, m.Bytes))
-		}
-	}
-	return b
-}
-
-func (b budget) covers(bytes int64) bool { return b.moves > 0 && (bytes <= 0 || bytes <= b.bytes) }
-
-func (b *budget) spend(bytes int64) {
-	b.moves--
-	b.bytes -= bytes
-}
-
 // Rebalance plans worthwhile moves within the budget. It first moves tenants whose cell violates
 // their rules. It then moves whales to their dedicated cells and former whales back to the pool.
-// Finally it relieves the fullest cells, by highest gain per byte. Held lists the useful moves that
-// were left out.
+// Finally it relieves the cells with the highest peaks, and levels the usual load. Held lists the
+// useful moves that were left out.
 func (s *Snapshot) Rebalance() Plan {
 	plan := Plan{Whales: s.Whales(), ImbalanceBefore: s.Imbalance()}
 
@@ -64,7 +37,8 @@ func (s *Snapshot) Rebalance() Plan {
 	left := s.budget
 	draft.fixViolations(&plan, &left)
 	draft.moveWhales(&plan, &left)
-	draft.level(&plan, &left)
+	explained := draft.relievePeaks(&plan, &left)
+	draft.level(&plan, &left, explained)
 
 	plan.ImbalanceAfter = draft.Imbalance()
 	return plan
@@ -83,7 +57,7 @@ func (s *Snapshot) fixViolations(plan *Plan, left *budget) {
 			continue
 		}
 		why := fmt.Sprintf("%s cannot take it: %s", s.cells[t.home].ID, s.rejected(t, t.home, f))
-		if !left.covers(t.Bytes) {
+		if !left.covers(s.costOf(t)) {
 			plan.hold("%s: %s; %s", t.ID, why, s.overspent(left, t))
 			continue
 		}
@@ -93,7 +67,7 @@ func (s *Snapshot) fixViolations(plan *Plan, left *budget) {
 			continue
 		}
 		d.Text = why
-		left.spend(t.Bytes)
+		left.spend(s.costOf(t))
 		plan.Decisions = append(plan.Decisions, d)
 	}
 }
@@ -126,16 +100,6 @@ func (s *Snapshot) crowds(i int32) bool {
 	})
 }
 
-// overspent says why the budget does not cover a tenant's move.
-func (s *Snapshot) overspent(left *budget, t *tenantState) string {
-	if left.moves <= 0 {
-		return fmt.Sprintf("the budget of %d migrations in %s is used up",
-			s.cfg.MovesMax, cell.FormatDuration(s.cfg.MovePeriod))
-	}
-	return fmt.Sprintf("its %d bytes exceed the %d that remain of the budget of %d in %s",
-		t.Bytes, max(0, left.bytes), s.cfg.MoveBytesMax, cell.FormatDuration(s.cfg.MovePeriod))
-}
-
 // coolDownEnd returns the end of a tenant's cool-down, or 0 if it may move.
 func (s *Snapshot) coolDownEnd(t *tenantState) cell.Instant {
 	until := s.deferred[t.ID]
@@ -157,8 +121,11 @@ func (s *Snapshot) moveWhales(plan *Plan, left *budget) {
 			due = append(due, &plan.Whales[i])
 		}
 	}
-	size := func(w *Whale) float64 { return s.tenants[s.tenant(w.Tenant)].size }
-	slices.SortStableFunc(due, func(a, b *Whale) int { return cmp.Compare(size(b), size(a)) })
+	slices.SortStableFunc(due, func(a, b *Whale) int {
+		x, y := &s.tenants[s.tenant(a.Tenant)], &s.tenants[s.tenant(b.Tenant)]
+		return cmp.Or(cmp.Compare(s.burden(y), s.burden(x)), cmp.Compare(y.size, x.size))
+	})
+
 	for _, w := range due {
 		i := s.tenant(w.Tenant)
 		t := &s.tenants[i]
@@ -179,14 +146,14 @@ func (s *Snapshot) moveWhales(plan *Plan, left *budget) {
 		case until != 0:
 			w.Held = fmt.Sprintf("it arrived less than %s ago and stays until %s",
 				cell.FormatDuration(s.cfg.CoolDown), clock(until))
-		case !left.covers(t.Bytes):
+		case !left.covers(s.costOf(t)):
 			w.Held = s.overspent(left, t)
 		case d.Target == "":
 			w.Held = fmt.Sprintf("no %s cell can take it", a.only)
 		default:
 			d.Text = w.Text
 			s.relocate(int32(i), t.home, chosen.cell, chosen.backup)
-			left.spend(t.Bytes)
+			left.spend(s.costOf(t))
 			plan.Decisions = append(plan.Decisions, d)
 			continue
 		}
@@ -230,91 +197,6 @@ type holdReasons struct {
 	spent string
 }
 
-// level moves tenants out of the cells that have more than their share.
-func (s *Snapshot) level(plan *Plan, left *budget) {
-	stuck := make([]bool, len(s.cells))
-	for {
-		x := s.hottest(stuck)
-		if x == none {
-			return
-		}
-		d, i, held := s.relieve(x, left)
-		if d.Target == "" {
-			stuck[x] = true
-			s.explainHeld(plan, x, held)
-			continue
-		}
-		left.spend(d.Bytes)
-		again := s.move(i, ReasonRebalance, s.leaving(x, KindPooled))
-		again.GainPerByte, again.Text = d.GainPerByte, d.Text
-		plan.Decisions = append(plan.Decisions, again)
-	}
-}
-
-// hottest returns the most overloaded pooled cell that is not stuck, or none.
-func (s *Snapshot) hottest(stuck []bool) int {
-	mean := s.mean()
-	x := none
-	for i := range s.cells {
-		c := &s.cells[i]
-		if c.Kind != KindPooled || stuck[i] || c.share <= mean*rebalanceOver || c.share < GainMin {
-			continue
-		}
-		if x == none || c.share > s.cells[x].share {
-			x = i
-		}
-	}
-	return x
-}
-
-// mean returns the average share of the open pooled cells.
-func (s *Snapshot) mean() float64 {
-	n, total := 0, 0.0
-	for i := range s.cells {
-		if c := &s.cells[i]; c.Kind == KindPooled && c.Phase == PhaseOpen && i != s.closed {
-			n, total = n+1, total+c.share
-		}
-	}
-	return total / float64(max(1, n))
-}
-
-// relieve finds the cell's tenant whose move gains the most per byte. If there is none, the
-// decision has no target and held gives the reasons.
-func (s *Snapshot) relieve(x int, left *budget) (best Decision, of int32, held holdReasons) {
-	bestGain := 0.0
-	for _, i := range s.cells[x].tenants {
-		t := &s.tenants[i]
-		if t.home != x || t.going != none {
-			held.moving++
-			continue
-		}
-		if s.cells[x].dominant(t.top) < GainMin {
-			held.gain++
-			continue
-		}
-		if !s.mayMove(t, left, &held) {
-			continue
-		}
-		target, gain := s.tryMove(i, x)
-		perByte := gain / float64(max(t.Bytes, BytesMin))
-		switch {
-		case target == "":
-			held.nowhere++
-		case gain < GainMin:
-			held.gain++
-			held.best = max(held.best, gain)
-		case perByte*gib < GainPerGiBMin:
-			held.weight++
-		case best.Target == "" || cmp.Or(cmp.Compare(perByte, best.GainPerByte), cmp.Compare(gain, bestGain)) > 0:
-			bestGain, of = gain, i
-			best = Decision{Tenant: t.ID, Target: target, Bytes: t.Bytes, GainPerByte: perByte, Text: fmt.Sprintf(
-				"relieves %s of %.4f of its capacity, %.4f per GiB",
-				s.cells[x].ID, gain, perByte*gib)}
-		}
-	}
-	return best, of, held
-}
-
 // mayMove reports whether a tenant's rules, its cool-down and the budget allow a move.
 func (s *Snapshot) mayMove(t *tenantState, left *budget, held *holdReasons) bool {
 	until := s.coolDownEnd(t)
@@ -326,30 +208,19 @@ func (s *Snapshot) mayMove(t *tenantState, left *budget, held *holdReasons) bool
 		if held.until == 0 || until < held.until {
 			held.until = until
 		}
-	case !left.covers(t.Bytes):
+	case !left.covers(s.costOf(t)):
 		held.budget++
-		held.spent = s.overspent(left, t)
+		if held.spent == "" {
+			held.spent = s.overspent(left, t)
+		}
 	default:
 		return true
 	}
 	return false
 }
 
-// tryMove returns a tenant's best target and the gain: the source's current share minus the higher
-// of the two cells' shares after the move.
-func (s *Snapshot) tryMove(i int32, x int) (target cell.ID, gain float64) {
-	others, t := s.without(i)
-	ranked := others.rank(t, s.leaving(x, KindPooled))
-	if len(ranked.best) == 0 {
-		return "", 0
-	}
-
-	best := ranked.best[0]
-	return s.cells[best.cell].ID, s.cells[x].share - max(others.cells[x].share, best.after)
-}
-
-// explainHeld records why no more tenants leave an overloaded cell.
-func (s *Snapshot) explainHeld(plan *Plan, x int, h holdReasons) {
+// whyHeld says why no more tenants leave an overloaded cell.
+func (s *Snapshot) whyHeld(h holdReasons) string {
 	var why []string
 	addNote := func(n int, format string, args ...any) {
 		if n > 0 {
@@ -364,9 +235,7 @@ func (s *Snapshot) explainHeld(plan *Plan, x int, h holdReasons) {
 	addNote(h.nowhere, "that no other cell can take")
 	addNote(h.weight, "that gain less than %v per GiB", GainPerGiBMin)
 	addNote(h.gain, "that gain less than %v, %.4f at most", GainMin, h.best)
-	c := &s.cells[x]
-	plan.hold("%s is at %.4f of its capacity, %.2f times the average; tenants that stay: %s",
-		c.ID, c.share, c.share/max(s.mean(), 1e-9), strings.Join(why, "; "))
+	return strings.Join(why, "; ")
 }
 
 // clock formats an instant as RFC 3339.

@@ -24,6 +24,23 @@ func (s *Snapshot) elsewhere(t *tenantState, c int) bool {
 	return false
 }
 
+// reserveExhausted reports whether a tenant lacks the backup that it needs, or is in a cell that has
+// all the tenants that it may.
+func (s *Snapshot) reserveExhausted() bool {
+	for i := range s.tenants {
+		t := &s.tenants[i]
+		seat := t.seat()
+		if seat == none || s.exempt(t, seat) || !s.elsewhere(t, seat) {
+			continue
+		}
+
+		if t.backup == none || len(s.cells[seat].tenants) >= s.cfg.TenantsMax {
+			return true
+		}
+	}
+	return false
+}
+
 // backsGroup returns a cell whose loss would bring a tenant of the group here, or none.
 func (c *cellState) backsGroup(group int32) int {
 	return slices.IndexFunc(c.backing, func(b *backed) bool {

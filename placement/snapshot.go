@@ -33,6 +33,7 @@ type Snapshot struct {
 	apartOf       map[string]int32
 	organizations map[cell.OrganizationID]*organization
 	budget        budget
+	coverage      coverage // the largest of any tenant
 	// reference is the unit of tenant sizes: the largest capacities of open pooled cells.
 	reference Load
 	closed    int                            // in a draft, the cell being evacuated
@@ -45,10 +46,14 @@ type cellState struct {
 	// The fields read for every tenant come first, for cache locality.
 	kind    Kind
 	share   float64    // the dominant share of settled in its largest hour
-	inverse [3]float64 // one over the capacity that it is scored by
+	inverse [3]float64 // one over the capacity that it is scored by; see limiting
 	space   Load       // free capacity in the busiest hour
 	usable  Load       // the same, after the failure reserve
 	tenants []int32    // assigned or migrating here
+
+	usual     usualLoad         // of the settled tenants
+	weight    [measures]float64 // its size relative to the average cell
+	uncounted int               // settled tenants whose recent jobs were not all counted
 
 	*Cell
 	pinned   bool // a tenant's rules name it
@@ -71,8 +76,7 @@ type sums struct {
 	settled Day // without those that are leaving
 	worst   Day // the largest that the loss of any one cell would bring
 
-	started   hourlyJobs // of the settled tenants
-	uncounted int        // settled tenants whose recent jobs were not all counted
+	started hourlyJobs // of the settled tenants
 }
 
 // backed holds the tenants that would move to a cell if one particular cell were lost.
@@ -85,11 +89,13 @@ type backed struct {
 // tenantState is a tenant with its demand and location.
 type tenantState struct {
 	tenantFacts
-	hash    uint64
-	day     *Day        // shared
-	started *hourlyJobs // nil if it started none
-	top     Load
-	topHour [3]uint8
+	hash     uint64
+	day      *Day        // shared
+	started  *hourlyJobs // nil if it started none
+	usual    usualLoad
+	coverage coverage
+	top      Load
+	topHour  [3]uint8
 	// uncounted is set if it was active in the last day during an hour without a count of jobs.
 	uncounted bool
 	unknown   bool // its cell is not in the snapshot
@@ -145,7 +151,6 @@ func NewSnapshotOf(
 		tenants: make([]tenantState, 0, tenants.Len+tenants.Len/64), // with room for Add
 		classes: map[string]*class{}, apartOf: map[string]int32{},
 		organizations: map[cell.OrganizationID]*organization{},
-		budget:        budgetOf(cfg, now, pending),
 	}
 	for i, c := range sortedBy(cells, func(c *Cell) cell.ID { return c.ID }) {
 		s.cells[i] = newCellState(c, len(cells))
@@ -157,9 +162,12 @@ func NewSnapshotOf(
 		}
 	}
 	s.reference = cmp.Or(s.reference, AssumedCapacity())
+	s.weighCells()
+
 	for t := range tenants.All {
 		s.enroll(t)
 	}
+	s.budget = s.budgetAfter(pending)
 	for _, m := range pending {
 		if t, target := s.tenant(m.Tenant), s.cell(m.Target); t != none && target != none &&
 			m.Ended == 0 && target != s.tenants[t].home {
@@ -167,6 +175,7 @@ func NewSnapshotOf(
 		}
 	}
 	for i := range s.tenants {
+		s.prorate(&s.tenants[i])
 		s.addToCells(int32(i))
 	}
 	for i := range s.cells {
@@ -196,7 +205,7 @@ func newCellState(c *Cell, cells int) cellState {
 	return cellState{
 		kind: c.Kind, Cell: c, hash: hashOf(string(c.ID)), bound: bounding(capacity, FillMax),
 		capacity: bounding(capacity, 1),
-		inverse:  inverse(scored(c)),
+		inverse:  inverse(c.limiting()),
 		sums:     &sums{}, apart: map[int32]int32{}, members: map[*organization]int32{},
 		backing: make([]*backed, cells),
 	}
@@ -245,9 +254,10 @@ func (s *Snapshot) newTenantState(t *Tenant, days days) tenantState {
 	st := tenantState{
 		tenantFacts: s.factsOf(t), hash: hashOf(string(t.ID)), home: none, going: none, backup: none,
 	}
-	floor := s.cfg.DemandMin.Max(Load{Compute: max(t.Rules.ComputeMin, t.Reserved), Bytes: t.Bytes}.bounded())
+	floor := s.cfg.DemandMin.Max(Load{Compute: st.committed(), Bytes: t.Bytes}.bounded())
 	day := t.Profile.Day(floor)
 	st.day = days.of(&day)
+	st.usual, st.coverage = t.Profile.average(s.cfg.Hour.Of(s.now))
 	st.started, st.uncounted = t.Profile.recentJobs(s.cfg.Hour.Of(s.now))
 	for h := range uint8(HoursPerDay) {
 		l := &st.day[h]
@@ -261,7 +271,7 @@ func (s *Snapshot) newTenantState(t *Tenant, days days) tenantState {
 			st.top.Bytes, st.topHour[bytes] = l.Bytes, h
 		}
 	}
-	st.size = st.top.Dominant(s.reference)
+	st.size = max(st.top.Dominant(s.reference), s.jobShare(st.started.peak()))
 	st.class = s.classFor(t.Rules)
 	if group := t.Rules.Apart; group != "" {
 		st.apart = cmp.Or(s.apartOf[group], int32(len(s.apartOf)+1))
@@ -398,6 +408,7 @@ func (s *Snapshot) relocate(i int32, home, going, backup int) {
 // settle counts a tenant that will be in the cell once the moves under way have ended.
 func (c *cellState) settle(t *tenantState) {
 	c.settled.add(t.day)
+	c.usual.add(&t.usual, 1)
 	c.started.add(t.started, 1)
 	if t.uncounted {
 		c.uncounted++
@@ -407,6 +418,7 @@ func (c *cellState) settle(t *tenantState) {
 // unsettle is the inverse of settle.
 func (c *cellState) unsettle(t *tenantState) {
 	c.settled.sub(t.day)
+	c.usual.add(&t.usual, -1)
 	c.started.add(t.started, -1)
 	if t.uncounted {
 		c.uncounted--
@@ -491,19 +503,4 @@ func (s *Snapshot) DemandOf(id cell.TenantID) (Day, bool) {
 		return Day{}, false
 	}
 	return *s.tenants[i].day, true
-}
-
-// Imbalance returns the largest share of an open pooled cell over their average, once the moves
-// under way have ended; 0 while they have no load.
-func (s *Snapshot) Imbalance() float64 {
-	n, total, most := 0, 0.0, 0.0
-	for i := range s.cells {
-		if c := &s.cells[i]; c.Kind == KindPooled && c.Phase == PhaseOpen && i != s.closed {
-			n, total, most = n+1, total+c.share, max(most, c.share)
-		}
-	}
-	if total == 0 {
-		return 0
-	}
-	return most * float64(n) / total
 }

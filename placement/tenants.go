@@ -58,6 +58,7 @@ func (s *Snapshot) Add(t Tenant) {
 	if s.tenant(t.ID) == none {
 		t.Home, s.added[t.ID] = "", len(s.tenants)
 		s.enroll(&t)
+		s.prorate(&s.tenants[len(s.tenants)-1])
 	}
 }
 
@@ -65,6 +66,8 @@ func (s *Snapshot) Add(t Tenant) {
 func (s *Snapshot) enroll(t *Tenant) {
 	st := s.newTenantState(t, s.days)
 	s.tenants = append(s.tenants, st)
+	s.coverage.counted = max(s.coverage.counted, st.coverage.counted)
+	s.coverage.age = max(s.coverage.age, st.coverage.age)
 
 	s.classes[st.class.key] = st.class
 	if st.apart != 0 {

@@ -1,6 +1,10 @@
 package placement
 
-import "github.com/fairlead/fairlead/cell"
+import (
+	"cmp"
+
+	"github.com/fairlead/fairlead/cell"
+)
 
 // Burden names something that loads a cell.
 type Burden string
@@ -71,11 +75,34 @@ func (c *Cell) ownsSlots() bool {
 	return c.PinnedWorkers || c.Capacity.Compute > 0 && c.Measured == 0
 }
 
-// ownCapacity returns the part of the scored capacity that the cell does not share with others.
+// ownCapacity returns the capacity that the cell does not share with others.
 func (c *Cell) ownCapacity() Load {
-	capacity := scored(c)
-	if !c.ownsSlots() {
-		capacity.Compute = 0
+	capacity, assumed := scored(c), AssumedCapacity()
+	if c.ownsSlots() {
+		return capacity
 	}
-	return capacity
+	return Load{Jobs: cmp.Or(capacity.Jobs, assumed.Jobs), Bytes: cmp.Or(capacity.Bytes, assumed.Bytes)}
+}
+
+// limiting returns the capacity against which peaks are judged. It includes the compute of shared
+// workers only if the operator has declared it.
+func (c *Cell) limiting() Load {
+	if c.Capacity.Compute > 0 {
+		return scored(c)
+	}
+	return c.ownCapacity()
+}
+
+// burden returns the share of its cell's own capacity that a tenant takes in its busiest hour. Slot
+// time stands in for jobs that were not counted.
+func (s *Snapshot) burden(t *tenantState) float64 {
+	if t.home == none || t.uncounted {
+		return t.size
+	}
+	return max(t.top.Dominant(s.cells[t.home].ownCapacity()), s.jobShare(t.started.peak()))
+}
+
+// jobShare returns the share of a cell that a number of attempts in one hour takes.
+func (s *Snapshot) jobShare(started int64) float64 {
+	return s.cfg.Hour.PerSecond(started) / CellJobRate
 }

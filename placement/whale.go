@@ -2,7 +2,6 @@ package placement
 
 import (
 	"fmt"
-	"math"
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
@@ -154,6 +153,11 @@ func (s *Snapshot) sharing(t *tenantState) (share float64, hours int, since cell
 		return 0, 0, 0
 	}
 	c := &s.cells[t.home]
+	capacity := s.whaleCapacity(c, 0, false)
+	if max(t.top.Dominant(capacity), s.jobShare(t.started.peak())) < whaleFloor {
+		return 0, 0, 0 // most tenants need no look at their profile
+	}
+
 	now := s.cfg.Hour.Of(s.now)
 	run, profile := 0, s.profile(t.ID)
 	for hour := max(1, now-HoursPerDay); hour < now; hour++ {
@@ -168,7 +172,7 @@ func (s *Snapshot) sharing(t *tenantState) (share float64, hours int, since cell
 			if day := &profile.Days[hour/HoursPerDay%DaysKept]; day.Day == hour/HoursPerDay {
 				used = used.Min(day.Peak)
 			}
-			of = c.shareOf(used, int(hour%HoursPerDay))
+			of = s.shareOf(c, used, slot)
 		}
 		share = max(share, of)
 		if of < whaleShare {
@@ -183,13 +187,35 @@ func (s *Snapshot) sharing(t *tenantState) (share float64, hours int, since cell
 	return share, hours, since
 }
 
-// shareOf returns the largest share that l is of the cell's load in an hour, over the resources of
-// which it is at least whaleFloor of the capacity.
-func (c *cellState) shareOf(l Load, hour int) float64 {
-	share := 0.0
+// whaleCapacity returns the capacity against which both the promotion and the return of a whale are
+// judged, beside CellJobRate. It depends on the attempts that the tenant started in an hour. If they
+// were not counted, slot time stands in for them.
+func (s *Snapshot) whaleCapacity(c *cellState, started int64, counted bool) Load {
+	capacity := c.ownCapacity()
+	if !counted || s.cfg.Hour.PerSecond(started) >= whaleJobRateMin {
+		capacity.Compute = scored(c.Cell).Compute
+	}
+	return capacity
+}
+
+// shareOf returns a tenant's largest share of its cell's jobs or load in an hour, over the resources
+// of which it used at least whaleFloor of the capacity.
+func (s *Snapshot) shareOf(c *cellState, used Load, sample *HourSample) (share float64) {
+	hour := sample.Hour % HoursPerDay
+	ofJobs := float64(sample.Started) / float64(max(1, c.started[hour]))
+	if s.jobShare(sample.Started) >= whaleFloor {
+		share = ofJobs
+	}
+
+	started := sample.Started
+	if ofJobs < whaleShare {
+		started = 0 // the cell is busy with the jobs of others
+	}
+
+	per := inverse(s.whaleCapacity(c, started, sample.Counted))
 	for r := range resources {
-		n, all := float64(l.amount(r)), float64(c.settled[hour].amount(r))
-		if n > 0 && all > 0 && n*c.inverse[r] >= whaleFloor {
+		n, all := float64(used.amount(r)), float64(c.settled[hour].amount(r))
+		if n > 0 && all > 0 && n*per[r] >= whaleFloor {
 			share = max(share, min(1, n/all))
 		}
 	}
@@ -221,26 +247,29 @@ func (s *Snapshot) limited(t *tenantState) (days int, first cell.Instant) {
 // returns reports whether a tenant with a dedicated cell has been small long enough to return to
 // the pool.
 func (s *Snapshot) returns(t *tenantState, reservedByCell []int64, w *Whale) bool {
-	pool, profile := s.smallest(t), s.profile(t.ID)
-	since := s.cfg.Hour.Of(s.now)/HoursPerDay - int64(s.cfg.ReturnDays)
+	profile, today := s.profile(t.ID), s.cfg.Hour.Of(s.now)/HoursPerDay
+	since := today - int64(s.cfg.ReturnDays)
 	long := time.Duration(s.cfg.ReturnDays) * HoursPerDay * s.cfg.Hour.Length()
-	if pool == (Load{}) || t.Since.Add(long) > s.now || since <= 0 || !s.fitsReservation(t, reservedByCell) {
+	if t.Since.Add(long) > s.now || since <= 0 || !s.fitsReservation(t, reservedByCell) {
 		return false
 	}
-	for day := since; day < since+int64(s.cfg.ReturnDays); day++ { // whole days: today is not over
+
+	for day := since; day <= today; day++ {
 		d := &profile.Days[day%DaysKept]
-		if d.Day != day || d.Limited > 0 {
+		if day < today && (d.Day != day || d.Limited > 0) {
 			return false
 		}
-		w.Share = max(w.Share, d.Peak.Dominant(pool))
+		if d.Day != day { // today may have no sample yet
+			continue
+		}
+
+		share, ok := s.poolShare(t, d)
+		if !ok || share >= returnShare {
+			return false
+		}
+		w.Share = max(w.Share, share)
 	}
-	today := &profile.Days[(since+int64(s.cfg.ReturnDays))%DaysKept]
-	if today.Day == since+int64(s.cfg.ReturnDays) {
-		w.Share = max(w.Share, today.Peak.Dominant(pool))
-	}
-	if w.Share >= returnShare || float64(t.Reserved) >= returnShare*float64(pool.Compute) {
-		return false
-	}
+
 	w.Signal, w.Verdict, w.Since = SignalShare, VerdictReturn, s.cfg.Hour.instantOf(since*HoursPerDay)
 	days := "days"
 	if s.cfg.ReturnDays == 1 {
@@ -254,21 +283,13 @@ func (s *Snapshot) returns(t *tenantState, reservedByCell []int64, w *Whale) boo
 	return true
 }
 
-// smallest returns the least capacity, resource by resource, of the open pooled cells that have the
-// labels that a tenant requires, whatever cell its rules name; 0 when there is none.
-func (s *Snapshot) smallest(t *tenantState) Load {
-	least := Load{Compute: math.MaxInt64, Jobs: math.MaxInt64, Bytes: math.MaxInt64}
-	found := false
-	for i := range s.cells {
-		c := s.cells[i].Cell
-		if c.Kind != KindPooled || static(Rules{Require: t.Rules.Require}, c) != feasible {
-			continue
-		}
-		found = true
-		least = least.Min(scored(c))
+// poolShare returns the largest share that a day's peak would take of an open pooled cell with the
+// labels that a tenant requires, whatever cell its rules name. It is false if there is no such cell.
+func (s *Snapshot) poolShare(t *tenantState, d *DaySample) (share float64, ok bool) {
+	peak := d.Peak.Max(Load{Compute: t.Reserved})
+	for _, i := range s.classFor(Rules{Require: t.Rules.Require}).open {
+		capacity := s.whaleCapacity(&s.cells[i], d.StartedPeak, d.Hours > 0)
+		share, ok = max(share, peak.Dominant(capacity), s.jobShare(d.StartedPeak)), true
 	}
-	if !found {
-		return Load{}
-	}
-	return least
+	return share, ok
 }

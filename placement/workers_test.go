@@ -17,7 +17,8 @@ func TestNewTenantsAvoidCellsWithoutWorkers(t *testing.T) {
 		"another cell has workers": {want: "staffed"},
 		"the tenant is pinned":     {rules: placement.Rules{Cell: "empty"}, want: "empty"},
 		"the other cell is full": {
-			staffed: placement.Cell{Capacity: placement.Load{Compute: 1}}, want: "empty",
+			staffed: placement.Cell{Capacity: placement.Load{Compute: 1}},
+			rules:   placement.Rules{ComputeMin: cell.Unit}, want: "empty",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -77,11 +77,15 @@ func (a *autopilot) run(ctx context.Context) {
 			return
 		}
 		a.leadership.survey.Store(&survey)
-		if c := survey.Start; c != nil && c.ID != started {
+		if len(survey.Starts) == 0 || survey.Starts[0].ID == started {
+			continue
+		}
+
+		started = survey.Starts[0].ID
+		for _, c := range survey.Starts {
 			entry, cancel := context.WithTimeout(ctx, callTimeout)
-			a.leadership.moves.startOrLog(entry, actorControl, *c)
+			a.leadership.moves.startOrLog(entry, actorControl, c)
 			cancel()
-			started = c.ID
 		}
 	}
 }

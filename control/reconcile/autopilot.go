@@ -17,6 +17,10 @@ import (
 // the tenant. An operator who changes a pin or a label is often about to migrate it.
 const settleTime = 10 * time.Minute
 
+// smallMovesMax limits the small tenants that the autopilot rebalances at once. Other tenants move
+// one at a time.
+const smallMovesMax = 16
+
 // Survey is the autopilot's view of the cluster. It is immutable.
 type Survey struct {
 	Mode command.Autopilot
@@ -25,8 +29,8 @@ type Survey struct {
 	Whales     []Whale // ordered by tenant
 	Spares     []cell.ID
 	Proposals  []Proposal
-	// Start is the migration to start now, or nil. It is the first proposal that need not wait.
-	Start *command.StartMigration
+	// Starts holds the migrations to start now, which are the proposals that need not wait.
+	Starts []command.StartMigration
 }
 
 // WhaleState is the stage that a whale has reached.
@@ -72,14 +76,19 @@ type surveyor struct {
 	now      cell.Instant
 	cfg      Config
 	snapshot *placement.Snapshot
-	underway []state.Migration
+
+	// The migrations that have not cut over are divided into small rebalancing moves, which are only
+	// counted, and the others.
+	smallMoves int
+	underway   []state.Migration
+	starting   cell.TenantID // the tenant in Starts that moves alone, if any
 }
 
 // Autopilot finds the whales, the spare cells and the migrations that placement proposes, and
-// chooses the one to start now. It reads every tenant unless the mode is off.
+// chooses those to start now. It reads every tenant unless the mode is off.
 func Autopilot(v state.View, o Observed, now cell.Instant, cfg Config) Survey {
 	cluster, _ := v.Cluster()
-	s := surveyor{view: v, seen: o, now: now, cfg: cfg, underway: Underway(v)}
+	s := surveyor{view: v, seen: o, now: now, cfg: cfg}
 	s.Mode = cmp.Or(cluster.Autopilot, command.AutopilotPropose)
 	s.WhalesAuto = cluster.Autopilot == 0 && cfg.Whales.Auto
 	if s.Mode == command.AutopilotOff {
@@ -94,6 +103,15 @@ func Autopilot(v state.View, o Observed, now cell.Instant, cfg Config) Survey {
 			s.snapshot.Defer(m.Tenant, m.Ended.Add(cfg.Placement.CoolDown))
 		}
 	}
+
+	for _, m := range Underway(v) {
+		if s.movesTogether(m.Tenant, placement.Reason(m.Reason)) {
+			s.smallMoves++
+		} else {
+			s.underway = append(s.underway, m)
+		}
+	}
+
 	plan := s.snapshot.Rebalance()
 	s.Spares = s.snapshot.Spares()
 	for _, d := range plan.Decisions {
@@ -114,26 +132,39 @@ func Underway(v state.View) (underway []state.Migration) {
 	return underway
 }
 
+// movesTogether reports whether a migration may run beside others with the same reason.
+func (s *surveyor) movesTogether(tenant cell.TenantID, why placement.Reason) bool {
+	return why == placement.ReasonRebalance && s.snapshot.Small(tenant)
+}
+
 func (s *surveyor) propose(d placement.Decision) {
-	p := Proposal{Decision: d, Wait: cmp.Or(s.unfit(d), s.forbidden(d), s.premature(d))}
+	p := Proposal{Decision: d, Wait: cmp.Or(s.unfit(d), s.forbidden(d), s.premature(d), s.queued(d))}
 	if p.Wait == "" {
 		start := StartMigration(s.view, d, s.now)
 		start.Options = s.cfg.Whales.Options
 		if d.Reason != placement.ReasonWhale {
 			start.Options.RollbackWindow = min(start.Options.RollbackWindow, s.cfg.Placement.Hour.Length())
 		}
-		s.Start = &start
+		s.Starts = append(s.Starts, start)
+
+		if s.movesTogether(d.Tenant, d.Reason) {
+			s.smallMoves++
+		} else {
+			s.starting = d.Tenant
+		}
 	}
 	s.Proposals = append(s.Proposals, p)
 }
 
-// unfit says why the migration would be held at its gates, which are stricter than placement.
+// unfit says why the migration would be held at its gates.
 func (s *surveyor) unfit(d placement.Decision) string {
 	if s.seen.Workers != nil && s.seen.Workers[d.Target] == 0 {
 		target, _ := s.view.Cell(d.Target)
 		return string(d.Target) + " cannot get workers: " + placement.WorkersRemedy(target.Labels)
 	}
-	gate := CapacityGate(s.view, s.snapshot, &migrate.Record{Tenant: d.Tenant, Target: d.Target})
+
+	move := &migrate.Record{Tenant: d.Tenant, Target: d.Target, Reason: string(d.Reason)}
+	gate := CapacityGate(s.view, s.snapshot, move)
 	if gate.Verdict == migrate.Fail {
 		return gate.Evidence
 	}
@@ -175,9 +206,6 @@ func (s *surveyor) premature(d placement.Decision) string {
 	tenant, _ := s.view.Tenant(d.Tenant)
 	source, _ := s.view.Cell(d.Source)
 	changed := max(tenant.Updated, source.Updated, s.view.Homes(d.Tenant)[0].Since)
-	before := slices.IndexFunc(s.underway, func(m state.Migration) bool {
-		return m.Reason == string(d.Reason)
-	})
 	switch {
 	case s.view.Recovery().Active || s.view.Suspended(d.Tenant):
 		return "the control plane is recovering from a restore"
@@ -188,10 +216,29 @@ func (s *surveyor) premature(d placement.Decision) string {
 	case d.Reason == placement.ReasonRebalance &&
 		s.now.Sub(changed) < min(settleTime, s.cfg.Placement.CoolDown):
 		return "the tenant or its cell was changed recently"
+	default:
+		return ""
+	}
+}
+
+// queued says which other migrations the migration waits for.
+func (s *surveyor) queued(d placement.Decision) string {
+	together := s.movesTogether(d.Tenant, d.Reason)
+	before := slices.IndexFunc(s.underway, func(m state.Migration) bool {
+		return m.Reason == string(d.Reason)
+	})
+
+	switch {
+	case d.Reason == placement.ReasonRebalance && AutomaticMovesLeft(s.view) <= len(s.Starts):
+		return "too many migrations are unfinished"
+	case together && s.smallMoves >= smallMovesMax:
+		return fmt.Sprintf("%d small tenants move first", s.smallMoves)
+	case together:
+		return ""
 	case before >= 0:
 		return fmt.Sprintf("%s must cut over first", s.underway[before].Tenant)
-	case s.Start != nil:
-		return fmt.Sprintf("%s starts first", s.Start.Tenant)
+	case s.starting != "":
+		return fmt.Sprintf("%s starts first", s.starting)
 	default:
 		return ""
 	}

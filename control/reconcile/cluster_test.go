@@ -115,8 +115,8 @@ func (c *cluster) step() []Action {
 	if !c.piloted {
 		return actions
 	}
-	if start := Autopilot(c.view(), c.seen, c.now, c.cfg).Start; start != nil {
-		actions = append(actions, Propose{*start})
+	for _, start := range Autopilot(c.view(), c.seen, c.now, c.cfg).Starts {
+		actions = append(actions, Propose{start})
 	}
 	return actions
 }

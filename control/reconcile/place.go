@@ -106,6 +106,7 @@ func cellsOf(v state.View, o Observed, now cell.Instant, cfg Config) (cells []pl
 		p := CellOf(c)
 		p.Spare = v.IsSpare(c)
 		p.Measured, p.Storage = o.Workers[c.ID], o.Storage[c.ID]
+		p.PinnedWorkers = o.Pinned[c.ID]
 		p.Unstaffed = o.Workers != nil && p.Measured == 0
 		p.UnassignedWorkers = o.UnassignedWorkers > 0
 		if p.Phase == placement.PhaseOpen && o.silent(v, c.ID, now, cfg) {
@@ -114,7 +115,8 @@ func cellsOf(v state.View, o Observed, now cell.Instant, cfg Config) (cells []pl
 		cells = append(cells, p)
 		if p.Phase == placement.PhaseOpen {
 			// Writing to a hash never fails.
-			_, _ = h.Write(fmt.Appendln(nil, c.ID, c.Generation, int64(p.Measured), p.Unstaffed))
+			_, _ = h.Write(fmt.Appendln(nil, c.ID, c.Generation, int64(p.Measured), p.Unstaffed,
+				p.PinnedWorkers))
 		}
 	}
 	return cells, h.Sum64()

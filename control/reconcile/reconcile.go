@@ -110,6 +110,8 @@ type Observed struct {
 	Placing map[cell.TenantID]bool
 	// Workers holds the compute that each cell's workers provide. It is nil until it is measured.
 	Workers map[cell.ID]cell.Rate
+	// Pinned holds the cells that get most of that compute from workers of their own.
+	Pinned map[cell.ID]bool
 	// Storage holds the latest report of each cell that has sent one.
 	Storage map[cell.ID]*placement.Storage
 	// UnassignedWorkers is the number of floating workers that may serve no cell.

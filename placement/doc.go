@@ -15,12 +15,17 @@
 // floor, for each resource and hour of the day. A cell's load is the hourly sum of its tenants'
 // demand. Its peak hour counts, so tenants that peak together are kept apart.
 //
+// Peaks decide what fits. Balance rests on the usual load (usual.go): the number of tenants, and the
+// average of their jobs a second and bytes. Slot time joins them where cells have their own workers.
+//
 // # Invariants
 //
-// No cell is filled beyond its tested capacity, and the failure reserve leaves a way to place the
-// tenants of any one lost cell. Decisions are deterministic and independent of input order: ties
-// are broken by a hash of the names and then by the names, and amounts are integers. Only scores
-// are floating-point. A planned move must have a gain, fit the budget and respect the cool-down.
+// No move fills a cell beyond its tested capacity, and the failure reserve leaves a way to place
+// the tenants of any one lost cell. Past demand never keeps out a new tenant (newcomer.go).
+//
+// Decisions are deterministic and independent of input order: ties are broken by a hash of the
+// names and then by the names, and amounts are integers. Only scores are floating-point. A planned
+// move must have a gain, fit the budget and respect the cool-down.
 //
 // # Shuffle sharding
 //

@@ -69,6 +69,8 @@ func (a *autopilot) current(ctx context.Context) (reconcile.Survey, error) {
 
 // run starts the migrations that surveys call for, until ctx ends.
 func (a *autopilot) run(ctx context.Context) {
+	a.leadership.fleet.await(ctx) // plans depend on which cells share their workers
+
 	every := min(surveyInterval, a.server.cfg.Reconcile.Placement.Hour.Length())
 	var started cell.MigrationID
 	for sleep.For(ctx, every) == nil {

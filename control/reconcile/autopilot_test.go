@@ -19,11 +19,11 @@ func TestAutopilotMovesSmallTenantsTogether(t *testing.T) {
 		}
 	}
 
-	run("autopilot on", "cell one", "agents a of=one", "do")
+	run("autopilot on", "cell one compute=1000", "agents a of=one", "do")
 	for i := range 60 {
 		run(fmt.Sprintf("tenant t%02d", i), "do")
 	}
-	run("cell two", "agents b of=two", "do", "do", "time 25h")
+	run("cell two compute=1000", "agents b of=two", "do", "do", "time 25h")
 	check("beside a new cell", smallMovesMax)
 
 	run("do")

@@ -349,6 +349,7 @@ func TestConfigWithHour(t *testing.T) {
 	got, want := DefaultConfig().WithHour(placement.HourLength(2*time.Second)), DefaultConfig()
 	want.Placement.Hour = placement.HourLength(2 * time.Second)
 	want.Placement.CoolDown = 12 * time.Second
+	want.Placement.MovePeriod = 2 * time.Second
 	want.Whales.Options.RollbackWindow = 48 * time.Second
 	want.Whales.Options.CanaryJobs, want.Whales.Options.CanaryTime = 10, 2*time.Second
 	if !reflect.DeepEqual(got, want) || got.Validate() != nil {

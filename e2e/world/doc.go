@@ -17,7 +17,7 @@
 //
 // Liveness is checked when the steps are over. The operator (operator_test.go) follows the manual
 // to recover the cluster, evacuates a cell, rotates the master key, and expects every migration,
-// deletion and job to finish.
+// deletion and job to finish. TestEvacuationUnderFaults retires a cell during the faults instead.
 //
 // Each log lives in memory (log_test.go). In most seeds it has two followers (replica_test.go), which
 // lag, install snapshots, must have the leader's state hash, and take over after a crash or a cell's

@@ -156,6 +156,13 @@ kubernetes: ## Run the chart's pods in Docker, also through an upgrade and a res
 soak: ## Run a cluster under faults (SOAKTIME=1h); needs Linux, Python, Node and Prometheus
 	$(GO) test -vet=off -count=1 -timeout 0 -v -run '^TestSoak$$' ./e2e/cluster -soak.time $(SOAKTIME)
 
+TENANTS ?= 1200
+
+.PHONY: evacuation
+evacuation: ## Measure the evacuation of a cell while leaders are killed (TENANTS=1200)
+	FAIRLEAD_CLUSTER=1 $(GO) test -vet=off -timeout 0 -v -run '^$$' -bench '^BenchmarkEvacuation$$' \
+		-benchtime 1x ./e2e/cluster -evacuation.tenants $(TENANTS) $(ARGS)
+
 .PHONY: fuzz
 fuzz: ## Fuzz every target in turn (FUZZTIME=30s, PKG=./...)
 	@for package in $$(go list $(PKG)); do \

@@ -146,33 +146,28 @@ type loss struct {
 	s       *Snapshot
 	lost    int
 	tenants []int32 // the largest first
+	homes   []int   // the cell chosen for each of them
 	extra   []taken // by cell
 	steps   int
 }
 
+func (s *Snapshot) newLoss(lost int, tenants []int32) *loss {
+	return &loss{
+		s: s, lost: lost, tenants: tenants, homes: make([]int, len(tenants)),
+		extra: make([]taken, len(s.cells)),
+	}
+}
+
 // lose reports the tenants that fit nowhere when a cell is lost.
 func (s *Snapshot) lose(x int, found []Finding) []Finding {
-	l := &loss{s: s, lost: x, extra: make([]taken, len(s.cells)), tenants: s.bySizeIn(x,
-		func(t *tenantState) bool {
-			return t.home == x && t.going == none && !s.exempt(t, x)
-		})}
-	if len(l.tenants) == 0 {
+	l := s.newLoss(x, s.bySizeIn(x, func(t *tenantState) bool {
+		return t.home == x && t.going == none && !s.exempt(t, x)
+	}))
+	fewest := l.solve(l.backup, l.emptiest, l.fullest)
+	if len(fewest) == 0 {
 		return found
 	}
-	var fewest []int32
-	for n, choose := range []func(*tenantState) int{l.backup, l.emptiest, l.fullest} {
-		left := l.greedy(choose)
-		if len(left) == 0 {
-			return found
-		}
-		if n == 0 || len(left) < len(fewest) {
-			fewest = left
-		}
-	}
-	clear(l.extra)
-	if l.search(0) {
-		return found
-	}
+
 	// Place the problem tenants last, so that their findings name what actually blocks them.
 	trouble := func(i int32) bool { return slices.Contains(fewest, i) }
 	l.tenants = append(slices.DeleteFunc(slices.Clone(l.tenants), trouble), fewest...)
@@ -180,6 +175,26 @@ func (s *Snapshot) lose(x int, found []Finding) []Finding {
 		found = append(found, l.finding(&s.tenants[i]))
 	}
 	return found
+}
+
+// solve tries each heuristic and then a search, until every tenant has a home. If all fail, it
+// returns the tenants that the best heuristic left over.
+func (l *loss) solve(heuristics ...func(*tenantState) int) (fewest []int32) {
+	for n, choose := range heuristics {
+		left := l.greedy(choose)
+		if len(left) == 0 {
+			return nil
+		}
+		if n == 0 || len(left) < len(fewest) {
+			fewest = left
+		}
+	}
+
+	clear(l.extra)
+	if l.search(0) {
+		return nil
+	}
+	return fewest
 }
 
 // bySizeIn is bySize of the tenants of one cell.
@@ -219,10 +234,11 @@ func (b *taken) drop(t *tenantState) {
 // greedy places one tenant after the other and returns those that find no place.
 func (l *loss) greedy(choose func(*tenantState) int) (left []int32) {
 	clear(l.extra)
-	for _, i := range l.tenants {
+	for n, i := range l.tenants {
 		t := &l.s.tenants[i]
 		if b := choose(t); b != none {
 			l.extra[b].add(t)
+			l.homes[n] = b
 		} else {
 			left = append(left, i)
 		}
@@ -248,7 +264,8 @@ func (l *loss) rejects(t *tenantState, b int) filter {
 // backup returns the tenant's backup cell, or else the first feasible cell from a position given by
 // the tenant's hash.
 func (l *loss) backup(t *tenantState) int {
-	if t.backup != none && t.backup != l.lost && l.rejects(t, t.backup) == feasible {
+	if t.backup != none && t.backup != l.lost && t.class.static[t.backup] == feasible &&
+		l.rejects(t, t.backup) == feasible {
 		return t.backup
 	}
 	open := t.class.open
@@ -300,6 +317,7 @@ func (l *loss) search(from int) bool {
 			continue
 		}
 		l.extra[b].add(t)
+		l.homes[from] = b
 		if l.search(from + 1) {
 			return true
 		}
@@ -312,7 +330,6 @@ func (l *loss) search(from int) bool {
 // any cell.
 func (l *loss) finding(t *tenantState) Finding {
 	s := l.s
-	f := Finding{Kind: FindingFailureReserve, Lost: s.cells[l.lost].ID, Cell: s.cells[l.lost].ID, Tenant: t.ID}
 	last, where := feasible, none
 	for b := range s.cells {
 		if b == l.lost || s.cells[b].Kind != KindPooled {
@@ -326,6 +343,13 @@ func (l *loss) finding(t *tenantState) Finding {
 			last, where = why, b
 		}
 	}
+	return l.findingIn(t, where, last)
+}
+
+// findingIn describes a tenant whose most promising cell rejects it because of the filter last.
+func (l *loss) findingIn(t *tenantState, where int, last filter) Finding {
+	s := l.s
+	f := Finding{Kind: FindingFailureReserve, Lost: s.cells[l.lost].ID, Cell: s.cells[l.lost].ID, Tenant: t.ID}
 	switch last {
 	case feasible, kind, workers, failureReserve, filters:
 		f.Text = "there is no other pooled cell"

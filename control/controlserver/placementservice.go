@@ -210,6 +210,9 @@ func (s placementService) CheckPlacement(
 	if err != nil {
 		return nil, err
 	}
+	if req.GetLostCell() != "" || len(req.GetTargets()) > 0 {
+		return s.divide(ctx, r, req)
+	}
 	if req.GetRulesOnly() {
 		found, err := r.placer.violations(ctx)
 		return &pb.CheckPlacementResponse{Findings: findingMessages(found)}, cmp.Or(err, s.verify(ctx))

@@ -9,6 +9,7 @@ import (
 	"github.com/fairlead/fairlead/cell/lib/text/display"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
+	"github.com/fairlead/fairlead/proto/problem"
 )
 
 type placementView struct {
@@ -55,9 +56,9 @@ func placementPage(ctx context.Context, v *visit) (*page, error) {
 		}
 		p.Command = "fairlead placement check"
 		p.Headline = "Every tenant fits in the remaining cells if any one cell is lost."
-		if found := checked.GetFindings(); len(found) > 0 {
+		if found := problem.MergeFindings(checked.GetFindings()); len(found) > 0 {
 			p.Headline = "The check found " + display.Count(len(found), "problem", "problems") + "."
-			view.Findings = firstFew(found, (*pb.PlacementFinding).GetText)
+			view.Findings = firstFew(found, findingText)
 		}
 	default:
 		p.Command, p.summary = "fairlead placement show", placementSummary(shown)
@@ -66,6 +67,17 @@ func placementPage(ctx context.Context, v *visit) (*page, error) {
 			func(t string) string { return t + " has no cell." })
 	}
 	return p, nil
+}
+
+func findingText(f *pb.PlacementFinding) string {
+	subject := f.GetTenant()
+	if subject == "" {
+		subject = f.GetCell()
+	}
+	if f.GetLost() != "" {
+		subject += ", without " + f.GetLost()
+	}
+	return subject + ": " + f.GetText()
 }
 
 func placementSummary(shown *pb.ShowPlacementResponse) summary {

@@ -15,6 +15,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/problem"
 )
 
 // PlacementCommand returns fairlead placement.
@@ -229,7 +230,7 @@ func placementCheckCommand(a *cli.App) *cobra.Command {
 		Use: "check", Short: "Check whether the cluster can survive the loss of any cell",
 		Long: `Check the current placement, and simulate the loss of each cell. The command
 reports cells that are down, and violations of capacity, required labels (such as residency) and
-anti-affinity groups.
+anti-affinity groups. Many tenants with the same problem share one row; -o wide lists them all.
 
 The exit code is 1 if it finds a problem.`,
 		Example: "  fairlead placement check\n  fairlead placement check -o json",
@@ -242,18 +243,25 @@ The exit code is 1 if it finds a problem.`,
 			if err := printFindings(s.Out, resp); err != nil {
 				return err
 			}
-			if n := len(resp.GetFindings()); n > 0 {
-				remedy := "see the proposed moves with: fairlead placement plan"
-				if f := resp.GetFindings()[0]; f.GetKind() == "cell_down" {
-					remedy = "start with cell " + output.Safe(f.GetCell()) + ", which is down"
-				}
+			if n := len(problem.MergeFindings(resp.GetFindings())); n > 0 {
 				return failure.New(failure.Failed,
 					"the placement check found "+display.Plural(n, "problem")).
-					Fix(remedy)
+					Fix(findingRemedy(resp.GetFindings()[0]))
 			}
 			return nil
 		},
 	})
+}
+
+func findingRemedy(f *pb.PlacementFinding) string {
+	switch {
+	case f.GetKind() == "cell_down":
+		return "start with cell " + output.Safe(f.GetCell()) + ", which is down"
+	case f.GetLost() != "":
+		return "add a cell or capacity that could take the tenants of " + output.Safe(f.GetLost())
+	default:
+		return "see the proposed moves with: fairlead placement plan"
+	}
 }
 
 func printFindings(p *output.Printer, resp *pb.CheckPlacementResponse) error {
@@ -262,8 +270,13 @@ func printFindings(p *output.Printer, resp *pb.CheckPlacementResponse) error {
 		desc.Textf("Simulated the loss of each of %d cells and found no problems.",
 			resp.GetCellsTried())
 	}
+
+	shown := resp.GetFindings()
+	if !p.Wide() {
+		shown = problem.MergeFindings(shown)
+	}
 	table := desc.Table("FAULT", "WHEN", "CELL", "TENANT", "WHY")
-	for _, f := range resp.GetFindings() {
+	for _, f := range shown {
 		when := "now"
 		if f.GetLost() != "" {
 			when = "without " + output.Safe(f.GetLost())

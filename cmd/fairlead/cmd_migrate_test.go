@@ -35,8 +35,8 @@ func TestMigrationIsDrawn(t *testing.T) {
 		"  switch batch       ██████░░░░░░░░░░░░░░░░░░  25 %  fenced\n",
 		"  switch interactive ████████████████████████ 100 %  served by cell-b, paused for 38ms\n",
 		"  release            ░░░░░░░░░░░░░░░░░░░░░░░░   0 %  can be reversed",
-		"Next: fairlead migrate complete --tenant acme --dry-run, or fairlead migrate reverse "+
-			"--tenant acme",
+		"Next: the migration completes by itself; until then, you can undo it with: "+
+			"fairlead migrate reverse --tenant acme",
 	)
 }
 

@@ -331,13 +331,24 @@ func (c *fakeCluster) GetCell(
 		return nil, err
 	}
 	answer := proto.CloneOf(one)
-	if one.GetPhase() == fairleadv1.CellPhase_CELL_PHASE_DRAINING {
-		one.Load.Jobs = max(0, one.GetLoad().GetJobs()-1)
-	}
 	if c.leaving == one.GetName() {
 		one.Tenants = max(0, one.GetTenants()-1)
 	}
 	return &fairleadv1.GetCellResponse{Cell: answer}, nil
+}
+
+// drainingJobs returns the jobs of the draining cell, or nil if there is none, and finishes one.
+func (c *fakeCluster) drainingJobs() *fairleadv1.JobCounts {
+	c.f.mu.Lock()
+	defer c.f.mu.Unlock()
+	for _, one := range c.cells {
+		if one.GetPhase() == fairleadv1.CellPhase_CELL_PHASE_DRAINING {
+			jobs := one.GetLoad().GetJobs()
+			one.Load.Jobs = max(0, jobs-1)
+			return &fairleadv1.JobCounts{Ready: int64(jobs)}
+		}
+	}
+	return nil
 }
 
 func (c *fakeCluster) ListCells(

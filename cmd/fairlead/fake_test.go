@@ -230,6 +230,10 @@ func (f *fakeServer) ListKeys(
 func (f *fakeServer) GetStatus(
 	ctx context.Context, req *fairleadv1.GetStatusRequest,
 ) (*fairleadv1.GetStatusResponse, error) {
+	if jobs := f.cluster.drainingJobs(); jobs != nil {
+		return &fairleadv1.GetStatusResponse{Jobs: jobs}, nil
+	}
+
 	st := &fairleadv1.GetStatusResponse{
 		Cell: "dev", Version: "v0.0.0", Policy: "fairlead", StartTime: timestamppb.New(fakeTime),
 		CountersSince: timestamppb.New(fakeTime),

@@ -53,7 +53,7 @@ func (s *Server) abandon(
 			return nil, err
 		}
 	}
-	resp.Cell = s.cellMessage(r, lost, nil)
+	resp.Cell = s.cellMessage(ctx, r, lost, nil)
 	return resp, s.verify(ctx)
 }
 

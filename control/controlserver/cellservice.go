@@ -116,7 +116,7 @@ func (s *Server) cellMessages(ctx context.Context, r *leadership) ([]*pb.Cell, e
 	}
 	var cells []*pb.Cell
 	for home := range s.machine.View().Cells("") {
-		cells = append(cells, s.cellMessage(r, home, loads))
+		cells = append(cells, s.cellMessage(ctx, r, home, loads))
 	}
 	return cells, nil
 }
@@ -185,52 +185,6 @@ func (s cellService) setPhase(
 	return m, r.link(home.ID).configure(ctx, policyRef{})
 }
 
-// EvacuateCell implements CellService. It starts the first migrations, and the leader's loop starts
-// the others until the cell is empty or is opened again.
-func (s cellService) EvacuateCell(
-	ctx context.Context, req *pb.EvacuateCellRequest,
-) (_ *pb.EvacuateCellResponse, err error) {
-	defer s.convertError(ctx, &err)
-	r, home, err := s.leadingCell(req.GetName())
-	if err != nil {
-		return nil, err
-	}
-	if home.Phase == placement.PhaseAbandoned {
-		return nil, &state.PhaseError{Cell: home.ID, Phase: home.Phase, Remedy: abandonedRemedy(home.ID)}
-	}
-	if err := s.needCells(ctx, "an evacuation", home.ID); err != nil {
-		return nil, err
-	}
-	if !req.GetDryRun() && !home.Evacuating {
-		c := command.SetCellPhase{Cell: home.ID, Phase: home.Phase, Evacuate: true, Time: s.instant()}
-		if c.Phase == placement.PhaseOpen {
-			c.Phase = placement.PhaseCordoned
-		}
-		if _, err := s.propose(ctx, c); err != nil {
-			return nil, err
-		}
-	}
-	view := s.machine.View()
-	plan, err := r.placer.freshSnapshot(view).Evacuate(home.ID)
-	if err != nil {
-		return nil, err
-	}
-	m := &pb.EvacuateCellResponse{Plan: planMessage(plan, view.Index())}
-	if !req.GetDryRun() {
-		actor := s.actor(ctx)
-		for _, c := range reconcile.Evacuations(s.machine.View(), r.observed(), s.instant(),
-			*s.cfg.Reconcile, home.ID) {
-			c.Actor = actor
-			r.moves.startOrLog(ctx, actor, c)
-		}
-	}
-	if home, err = s.cellNamed(req.GetName()); err != nil {
-		return nil, err
-	}
-	m.Cell, err = s.cellWithLoad(ctx, r, home)
-	return m, cmp.Or(err, s.verify(ctx))
-}
-
 // DeleteCell implements CellService.
 func (s cellService) DeleteCell(
 	ctx context.Context, req *pb.DeleteCellRequest,
@@ -264,7 +218,7 @@ func (s cellService) changeCell(ctx context.Context, c command.Command) (*pb.Cel
 
 func (s *Server) cellWithLoad(ctx context.Context, r *leadership, c state.Cell) (*pb.Cell, error) {
 	loads, err := r.placer.loads(ctx)
-	return s.cellMessage(r, c, loads), err
+	return s.cellMessage(ctx, r, c, loads), err
 }
 
 // leadingCell returns the current leadership and the cell that a request names.
@@ -288,7 +242,7 @@ func (s *Server) cellNamed(name string) (state.Cell, error) {
 }
 
 func (s *Server) cellMessage(
-	r *leadership, c state.Cell, loads map[cell.ID]placement.CellLoad,
+	ctx context.Context, r *leadership, c state.Cell, loads map[cell.ID]placement.CellLoad,
 ) *pb.Cell {
 	m := &pb.Cell{
 		Name: string(c.ID), Kind: pb.CellKind(c.Kind), Phase: pb.CellPhase(c.Phase),
@@ -321,7 +275,22 @@ func (s *Server) cellMessage(
 	if at, ok := r.cellSeen(c.ID); ok {
 		m.LastSeen = wire.Time(at)
 	}
+
+	m.Evacuation = s.evacuationProgress(ctx, r, c)
+	if most := poolReplicas(s.machine.View()); c.Replicas < most {
+		m.PoolReplicas = int32(most)
+	}
 	return m
+}
+
+// poolReplicas returns the most replicas that a serving pooled cell has.
+func poolReplicas(v state.View) (most int) {
+	for c := range v.Cells("") {
+		if c.Kind == placement.KindPooled && c.Serves() {
+			most = max(most, c.Replicas)
+		}
+	}
+	return most
 }
 
 // kindOf converts the API's enum. The default is pooled, and an unknown value becomes a kind that

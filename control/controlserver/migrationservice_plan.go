@@ -8,7 +8,9 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/lib/text/display"
 	"github.com/fairlead/fairlead/control/reconcile"
+	"github.com/fairlead/fairlead/control/state"
 	"github.com/fairlead/fairlead/migrate"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/wire"
@@ -50,6 +52,7 @@ func (s migrationService) PlanMigration(
 	p := migrate.MakePlan(migrate.PlanInput{
 		Record: record, Observed: r.moves.observe(ctx, &record), Config: s.cfg.Migrate, Now: s.instant(),
 	})
+	p.Gates = append(p.Gates, replicasWarning(view, &record)...)
 	out := planOf(&record, p)
 	if live, ok := view.MigrationOf(t.ID()); ok && !live.Done() {
 		blocker := "the tenant is already being moved by migration " + string(live.ID)
@@ -63,6 +66,23 @@ func (s migrationService) PlanMigration(
 			": choose another cell, or change them with fairlead tenant update")
 	}
 	return out, s.verify(ctx)
+}
+
+// replicasWarning returns a warning if the target has fewer replicas than the source or the pool.
+func replicasWarning(v state.View, r *migrate.Record) []migrate.Gate {
+	source, _ := v.Cell(r.Source)
+	target, _ := v.Cell(r.Target)
+	where, most := string(source.ID), source.Replicas
+	if pool := poolReplicas(v); pool > most {
+		where, most = "the pool", pool
+	}
+
+	if target.Replicas >= most {
+		return nil
+	}
+	return []migrate.Gate{gatef("replicas", migrate.Warn,
+		"%s has %s, but %s has %d, so the tenant would have fewer copies of its jobs",
+		target.ID, display.Plural(target.Replicas, "replica"), where, most)}
 }
 
 func planOf(r *migrate.Record, p migrate.Plan) *pb.PlanMigrationResponse {

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/fairlead/fairlead/cell/lib/text/display"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
@@ -74,14 +75,19 @@ func cordonCell(undo bool) action {
 	}
 	return func(ctx context.Context, v *visit) (*proposal, error) {
 		client, name := api(v, rpc.NewCellServiceClient), v.get("cell")
-		_, err := client.GetCell(ctx, &pb.GetCellRequest{Name: name})
+		got, err := client.GetCell(ctx, &pb.GetCellRequest{Name: name})
+		outcome := name + effect
+		if undo && got.GetCell().GetEvacuation() != nil {
+			outcome += " Its evacuation ends, but the moves under way continue."
+		}
+
 		return &proposal{
-			Question: verb + " " + name + "?", Effects: []string{name + effect},
+			Question: verb + " " + name + "?", Effects: []string{outcome},
 			Commands: []string{command("cell "+words(verb), "", name)},
 			Button:   verb + " the cell", Back: href("cells"),
 			do: func(ctx context.Context) (string, error) {
 				_, err := client.CordonCell(ctx, &pb.CordonCellRequest{Name: name, Undo: undo})
-				return name + effect, err
+				return outcome, err
 			},
 		}, err
 	}
@@ -92,8 +98,7 @@ func evacuateCell(ctx context.Context, v *visit) (*proposal, error) {
 	tried, err := client.EvacuateCell(ctx, &pb.EvacuateCellRequest{Name: name, DryRun: true})
 	return &proposal{
 		Question: "Move every tenant off " + name + "?",
-		Effects: append([]string{name + " will accept no new tenants."},
-			planEffects(tried.GetPlan())...),
+		Effects:  append(evacuationEffects(name, tried), planEffects(tried.GetPlan())...),
 		Commands: []string{command("cell evacuate", "", name)},
 		Button:   "Evacuate the cell", Back: href("cells"),
 		do: func(ctx context.Context) (string, error) {
@@ -101,6 +106,28 @@ func evacuateCell(ctx context.Context, v *visit) (*proposal, error) {
 			return "The evacuation of " + name + " has started.", err
 		},
 	}, err
+}
+
+func evacuationEffects(name string, tried *pb.EvacuateCellResponse) []string {
+	effects := []string{name + " will accept no new tenants."}
+	if n := tried.GetResumed(); n > 0 {
+		effects = append(effects, display.Plural(n, "held move")+" will be resumed.")
+	}
+
+	e := tried.GetEvacuation()
+	if n := e.GetTenantsUnplaceable(); n > 0 {
+		return append(effects, "The evacuation cannot finish until another cell can take "+
+			display.Plural(n, "tenant")+".")
+	}
+	if e.GetTenantsLeft() > 0 {
+		effects = append(effects, fmt.Sprintf("Moving %s takes about %s.",
+			display.Plural(e.GetTenantsLeft(), "tenant"), duration(e.GetTimeLeft())))
+	}
+	if e.GetLimitedByWindow() {
+		effects = append(effects, "To finish sooner, run the command with a --rollback-window below "+
+			duration(e.GetRollbackWindow())+".")
+	}
+	return effects
 }
 
 func rebalance(ctx context.Context, v *visit) (*proposal, error) {

@@ -87,7 +87,8 @@ func migrationSummary(m *pb.Migration) summary {
 		v.Mark = "Held: " + m.GetHeld()
 		offer("Resume")
 	case s == pb.MigrationState_MIGRATION_STATE_CUT_OVER:
-		offer("Complete")
+		v.Lead = "The migration completes by itself when its rollback window ends."
+		v.offer("End the rollback window early…", href("do/complete-move", "id", m.GetId()))
 	case s >= pb.MigrationState_MIGRATION_STATE_READY && m.GetOptions().GetManual():
 		offer("Switch")
 	default:

@@ -200,7 +200,7 @@ func testStatusMentionsPlacement(t *testing.T) {
 	c.CLI(nil, "tenant", "update", "globex", "--cell", "b")
 
 	got := c.CLI(nil, "status")
-	for _, want := range []string{"migrate complete: acme", "violates its rules: globex"} {
+	for _, want := range []string{"rollback window ends: acme", "violates its rules: globex"} {
 		if !strings.Contains(got, want) {
 			t.Errorf("status lacks %q:\n%s", want, got)
 		}

@@ -119,6 +119,7 @@ be renamed.`,
 				return err
 			}
 			noteWorkerLabels(a, resp.GetCell())
+			warnFewerReplicas(a, resp.GetCell())
 			if f.fromStandby {
 				s.Hintf("the cell opens in a few seconds: %s", display.Command("cell get", s.Arg))
 			} else {

@@ -1,6 +1,7 @@
 package clustercmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,8 +29,9 @@ func cellDeleteCommand(a *cli.App) *cobra.Command {
 stopped. The command asks for confirmation.
 
 After an evacuation, the cell keeps a copy of each tenant until that tenant's migration has
-finished, which takes about 70 minutes by default. With --wait, the command waits for these
-migrations and then deletes the cell. Interrupting the wait leaves the cell in place.`,
+finished, which takes about 70 minutes by default. With --wait, the command waits for the
+evacuation and these migrations, and then deletes the cell. Interrupting the wait leaves the cell in
+place.`,
 		Example: "  fairlead cell delete cell-a\n  fairlead cell delete cell-a --yes --wait",
 		Yes:     true,
 		Check: func(cmd *cobra.Command, args []string) error {
@@ -64,32 +66,52 @@ func deleteCell(ctx context.Context, s *cli.Session, f *waitFlags) error {
 	return s.Out.Resultf(s.Arg, resp, "Deleted cell %s.", s.Arg)
 }
 
-// awaitMigrations waits until no migration is from or to the cell.
+// awaitMigrations waits until the cell's evacuation is over, and no migration is from or to the cell.
 func awaitMigrations(ctx context.Context, s *cli.Session, f *waitFlags, again string) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, f.timeout.Value, cli.ErrWaitTimeout)
-	defer cancel()
-
-	status := &statusArea{app: s.App}
-	req := &pb.ListMigrationsRequest{Live: true, Cell: s.Arg, PageSize: 1}
-	err := cli.Poll{Interval: f.interval.Value}.Until(ctx, func() (bool, error) {
-		resp, err := cli.Call(ctx, s, "list the migrations of "+s.Arg, s.Migrations.ListMigrations, req)
-		if err != nil || len(resp.GetMigrations()) == 0 {
-			return true, err
+	_, err := pollCell(ctx, s, f, s.Arg, again, func(c *pb.Cell) cellProgress {
+		if e := c.GetEvacuation(); e != nil {
+			return retirementProgress(e)
 		}
-
-		newest := resp.GetMigrations()[0]
-		line := fmt.Sprintf("%s: waiting for the migration of %s: %s", s.Arg,
-			output.Safe(newest.GetTenant()), moveview.State(newest.GetState()))
-		if held := newest.GetHeld(); held != "" {
-			line += ", held: " + output.Safe(held)
-		}
-		status.note(line, line)
-		return false, nil
+		return newestMigration(ctx, s)
 	})
 
-	if errors.Is(err, cli.ErrWaitTimeout) {
-		return failure.Newf(failure.TimedOut, "timed out after %v; %s was not deleted", f.timeout, s.Arg).
-			Because(status.change).Fix("keep waiting with: " + again)
+	if p, ok := errors.AsType[*failure.Problem](err); ok && p.Code == failure.TimedOut {
+		p.What = fmt.Sprintf("timed out after %v; %s was not deleted", f.timeout, s.Arg)
 	}
 	return err
+}
+
+// retirementProgress describes an evacuation up to the wipe of its last rollback copy.
+func retirementProgress(e *pb.Evacuation) cellProgress {
+	left, migrations := e.GetTenantsLeft(), e.GetMigrations()
+	if left > 0 {
+		p := evacuationProgress(e)
+		p.done = migrations == 0 && left == e.GetTenantsUnplaceable() // waiting would not help
+		return p
+	}
+	if migrations == 0 {
+		return cellProgress{done: true}
+	}
+
+	until := cmp.Or(obstacleText(e), ", until about "+cli.UTCText(e.GetDeleteTime().AsTime()))
+	return cellProgress{
+		text: "waiting for " + display.Plural(migrations, "migration") + until, milestone: "migrations",
+	}
+}
+
+// newestMigration describes the latest unfinished migration from or to the cell.
+func newestMigration(ctx context.Context, s *cli.Session) cellProgress {
+	resp, err := cli.CallWithRetry(ctx, s, FollowOutageMax, true, "list the migrations of "+s.Arg,
+		s.Migrations.ListMigrations, &pb.ListMigrationsRequest{Live: true, Cell: s.Arg, PageSize: 1})
+	if err != nil || len(resp.GetMigrations()) == 0 {
+		return cellProgress{done: true, err: err}
+	}
+
+	newest := resp.GetMigrations()[0]
+	text := fmt.Sprintf("waiting for the migration of %s: %s",
+		output.Safe(newest.GetTenant()), moveview.State(newest.GetState()))
+	if held := newest.GetHeld(); held != "" {
+		text += ", held: " + output.Safe(held)
+	}
+	return cellProgress{text: text}
 }

@@ -4,15 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
-	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/fairlead/fairlead/cell/lib/text/display"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
-	"github.com/fairlead/fairlead/cmd/fairlead/internal/moveview"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
@@ -29,17 +25,32 @@ affected.`,
 	if undo {
 		doing = "uncordon"
 		spec.Use, spec.Short = "uncordon CELL...", "Resume placing new tenants in cells"
-		spec.Long, spec.Example = "Remove the cordon from the named cells, so that new tenants "+
-			"can be placed in them.", "  fairlead cell uncordon cell-a"
+		spec.Long = `Remove the cordon from the named cells, so that new tenants can be placed in them.
+This also ends an evacuation: no further tenant leaves, but the moves under way continue.`
+		spec.Example = "  fairlead cell uncordon cell-a"
 	}
 	spec.Run = func(ctx context.Context, s *cli.Session) error {
 		return cli.ForEach(s, cellView(a), func(name string) (*pb.Cell, error) {
 			resp, err := cli.Call(ctx, s, doing+" "+name, s.Cells.CordonCell,
 				&pb.CordonCellRequest{Name: name, Undo: undo})
+			if err == nil && undo {
+				noteContinuingMoves(ctx, s, name)
+			}
 			return resp.GetCell(), err
 		})
 	}
 	return a.AdminCommand(spec)
+}
+
+// noteContinuingMoves mentions the tenants that still leave a cell that has been opened. It ignores
+// errors, because the command has succeeded.
+func noteContinuingMoves(ctx context.Context, s *cli.Session, name string) {
+	if moving, _ := departuresFrom(ctx, s, name); len(moving) > 0 {
+		s.Notef("%s is open, but %s. To see what you could abort or reverse, run: %s",
+			output.Safe(name),
+			display.Count(len(moving), "move under way continues", "moves under way continue"),
+			display.Command("migrate list", display.Switch("live"), display.Flag("cell", name)))
+	}
 }
 
 func cellDrainCommand(a *cli.App) *cobra.Command {
@@ -47,6 +58,9 @@ func cellDrainCommand(a *cli.App) *cobra.Command {
 	cmd := a.AdminCommand(cli.Spec{
 		Use: "drain CELL", Short: "Reject new jobs in a cell and let existing jobs finish",
 		Long: `Cordon a cell and reject new jobs in it. Workers keep running its existing jobs.
+
+A drain is an outage for the cell's tenants: it rejects their submissions and moves nobody. To
+empty a cell while its tenants keep working, use "fairlead cell evacuate".
 
 With --wait, the command returns when all of the cell's jobs have finished. Interrupting the wait
 does not stop the drain.`,
@@ -60,25 +74,38 @@ does not stop the drain.`,
 			if err != nil {
 				return err
 			}
+			s.Notef("%s now rejects its tenants' submissions, and a drain moves nobody. To move them "+
+				"while they keep working, run %s, and then %s.", output.Safe(s.Arg),
+				display.Command("cell undrain", s.Arg), display.Command("cell evacuate", s.Arg))
+
 			c := resp.GetCell()
 			if f.wait {
 				resume := display.Command("cell drain", s.Arg, display.Switch("wait"))
 				c, err = pollCell(ctx, s, &f, s.Arg, resume, func(c *pb.Cell) cellProgress {
-					jobs := c.GetLoad().GetJobs()
-					text := fmt.Sprintf("%s, %.0f jobs left", cli.PhaseText(c), jobs)
-					return cellProgress{done: jobs == 0, text: text}
+					return drainProgress(ctx, s, c)
 				})
 				if err != nil {
 					return err
 				}
 			}
-			s.Hintf("%s, or %s", display.Command("cell evacuate", s.Arg, display.Switch("dry-run")),
-				display.Command("cell undrain", s.Arg))
 			return cellView(a).Print(s.Out, c)
 		},
 	})
 	f.add(cmd, "all of the cell's jobs have finished")
 	return cmd
+}
+
+// drainProgress asks the cell for its unfinished jobs. Its load would not do, because that is the
+// peak of a day.
+func drainProgress(ctx context.Context, s *cli.Session, c *pb.Cell) cellProgress {
+	status, err := cli.CallWithRetry(cli.ForCell(ctx, c.GetName()), s, FollowOutageMax, true,
+		"count the jobs of "+c.GetName(), s.Status.GetStatus, &pb.GetStatusRequest{LanesMax: 1})
+
+	jobs := status.GetJobs()
+	left := jobs.GetDelayed() + jobs.GetReady() + jobs.GetLeased()
+	return cellProgress{
+		done: left == 0, text: fmt.Sprintf("%s, %d jobs left", cli.PhaseText(c), left), err: err,
+	}
 }
 
 func cellUndrainCommand(a *cli.App) *cobra.Command {
@@ -98,165 +125,4 @@ stays cordoned until you run "fairlead cell uncordon".`,
 			return cellView(a).Print(s.Out, resp.GetCell())
 		},
 	})
-}
-
-func cellEvacuateCommand(a *cli.App) *cobra.Command {
-	var f waitFlags
-	cmd := a.AdminCommand(cli.Spec{
-		Use: "evacuate CELL", Short: "Move all tenants out of a cell",
-		Long: `Cordon a cell and move each of its tenants to another cell. Tenants move by
-migration, a few at a time, in priority order. The command asks for confirmation; use --dry-run to
-see the plan first.
-
-With --wait, the command returns when every class of every tenant has switched. --watch also shows
-the migrations in progress. Keep the cell running until it is deleted.`,
-		Example: "  fairlead cell evacuate cell-a --dry-run\n" +
-			"  fairlead cell evacuate cell-a --yes --watch",
-		Complete: a.CompleteOne(cli.CellNames),
-		DryRun:   "show the plan without changing anything", Yes: true,
-		Check: func(cmd *cobra.Command, args []string) error {
-			err := errors.Join(cellArguments(cmd, args), f.check(),
-				cli.Exclusive(cmd, "dry-run", "wait"), cli.Exclusive(cmd, "dry-run", "watch"))
-			if err != nil {
-				return err
-			}
-			return a.Confirm(cmd.Context(), a.Yes || a.DryRun,
-				"Move all tenants out of "+args[0]+"?")
-		},
-		Run: func(ctx context.Context, s *cli.Session) error { return evacuate(ctx, s, &f, s.Arg) },
-	})
-	f.add(cmd, "every tenant has switched")
-	cmd.Flags().BoolVar(&f.watch, "watch", false, "wait, and show the migrations in progress")
-	return cmd
-}
-
-func evacuate(ctx context.Context, s *cli.Session, f *waitFlags, name string) error {
-	resp, err := cli.Call(ctx, s, "evacuate the cell "+name, s.Cells.EvacuateCell,
-		&pb.EvacuateCellRequest{Name: name, DryRun: s.DryRun})
-	if err != nil {
-		return err
-	}
-	noteUnplaceable(s, resp.GetPlan())
-
-	if f.wait || f.watch {
-		how := display.Switch("wait")
-		if f.watch {
-			how = display.Switch("watch")
-		}
-		resume := display.Command("cell evacuate", name, display.Switch("yes"), how)
-		resp.Cell, err = pollCell(ctx, s, f, name, resume, func(c *pb.Cell) cellProgress {
-			if !f.watch && c.GetTenants() > 0 {
-				return evacuationProgress(s.Now(), c, nil)
-			}
-
-			moving, err := migrationsFrom(ctx, s, name)
-			if err != nil && c.GetTenants() == 0 { // until then, the migrations are only shown
-				return cellProgress{err: err}
-			}
-			if !f.watch {
-				moving = slices.DeleteFunc(moving, moveview.Served)
-			}
-			return evacuationProgress(s.Now(), c, moving)
-		})
-		if err != nil {
-			return err
-		}
-	}
-	if !s.Out.Human() {
-		return s.Out.Object(name, resp)
-	}
-	if err := printPlan(s, resp.GetPlan()); err != nil {
-		return err
-	}
-	if s.DryRun {
-		s.Notef("Dry run: nothing was changed.")
-	} else {
-		s.Notef("%s is %s and has %d tenants.", output.Safe(name), cli.PhaseText(resp.GetCell()),
-			resp.GetCell().GetTenants())
-		s.HintCommand("placement show", display.Flag("cell", name))
-	}
-	return nil
-}
-
-// Limits on the explanation of a blocked evacuation. The JSON output has all tenants and cells.
-const unplaceableShown, rejectionsShown = 10, 3
-
-// noteUnplaceable says why no other cell can take some tenants. The evacuation cannot finish until
-// an operator acts, so the note precedes any wait.
-func noteUnplaceable(s *cli.Session, plan *pb.PlacementPlan) {
-	count := 0
-	for _, d := range plan.GetDecisions() {
-		if d.GetTarget() != "" {
-			continue
-		}
-		count++
-		if count <= unplaceableShown {
-			s.Notef("%s cannot leave %s%s.", output.Safe(d.GetTenant()), output.Safe(d.GetSource()),
-				output.Safe(rejectionsText(d)))
-		}
-	}
-
-	if more := count - unplaceableShown; more > 0 {
-		s.Notef("Neither can %s.", display.Count(more, "other tenant", "other tenants"))
-	}
-	if count > 0 {
-		s.Notef("The evacuation waits until a cell can take them. To change a tenant's pin or " +
-			"other placement rules, use fairlead tenant update.")
-	}
-}
-
-// rejectionsText lists the different reasons why cells cannot take a tenant, each with its first
-// cell.
-func rejectionsText(d *pb.PlacementDecision) string {
-	var text strings.Builder
-	var reasons []string
-	for _, c := range d.GetCandidates() {
-		if len(reasons) == rejectionsShown || slices.Contains(reasons, c.GetRejected()) {
-			continue
-		}
-		reasons = append(reasons, c.GetRejected())
-		fmt.Fprintf(&text, "; %s: %s", c.GetCell(), c.GetRejected())
-	}
-	return text.String()
-}
-
-// migrationsFrom returns the active migrations out of a cell.
-func migrationsFrom(ctx context.Context, s *cli.Session, name string) ([]*pb.Migration, error) {
-	req := &pb.ListMigrationsRequest{Live: true, Cell: name, PageSize: cli.PageSizeMax}
-	pages := cli.CallPages(ctx, s, "list the migrations of "+name, s.Migrations.ListMigrations, req)
-
-	var all []*pb.Migration
-	for page, err := range pages {
-		if err != nil {
-			return nil, err
-		}
-		all = append(all, page.GetMigrations()...)
-	}
-	return slices.DeleteFunc(all, func(m *pb.Migration) bool { return m.GetSource() != name }), nil
-}
-
-// switching reports whether a migration still needs its source cell, although the tenant may no
-// longer count there. A class that has just switched returns if its first jobs fail.
-func switching(m *pb.Migration) bool {
-	return m.GetState() == pb.MigrationState_MIGRATION_STATE_RAMPING ||
-		m.GetState() == pb.MigrationState_MIGRATION_STATE_REVERSING
-}
-
-func evacuationProgress(now time.Time, c *pb.Cell, moving []*pb.Migration) cellProgress {
-	p := cellProgress{done: c.GetTenants() == 0 && !slices.ContainsFunc(moving, switching)}
-	p.text = fmt.Sprintf("%s, %d tenants left", cli.PhaseText(c), c.GetTenants())
-	separator := "; migrating: "
-	for _, m := range moving {
-		tenant := output.Safe(m.GetTenant())
-		p.text += separator + tenant + " " + moveview.State(m.GetState())
-		separator = "; "
-		if m.GetHeld() != "" {
-			p.text += ", held: " + output.Safe(m.GetHeld())
-		}
-		p.bars = append(p.bars, fmt.Sprintf("  %-*s %s  to %s, %s",
-			moveview.NameWidth, output.Cut(tenant, moveview.NameWidth),
-			moveview.Bar(moveview.Done(moveview.Steps(now, m))),
-			output.Safe(m.GetTarget()), moveview.Line(m)))
-	}
-	return p
 }

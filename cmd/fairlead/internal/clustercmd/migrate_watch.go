@@ -136,7 +136,7 @@ func (g goal) problem(m *pb.Migration) error {
 func hintNextStep(a *cli.App, m *pb.Migration) {
 	switch m.GetState() { //nolint:exhaustive // the other states need no action
 	case pb.MigrationState_MIGRATION_STATE_CUT_OVER:
-		a.Hintf("%s, or %s", suggestMigrate("complete", m, display.Switch("dry-run")),
+		a.Hintf("the migration completes by itself; until then, you can undo it with: %s",
 			suggestMigrate("reverse", m))
 	case pb.MigrationState_MIGRATION_STATE_READY:
 		if m.GetOptions().GetManual() {

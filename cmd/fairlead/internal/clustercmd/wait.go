@@ -1,6 +1,7 @@
 package clustercmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -98,12 +99,18 @@ func (f *waitFlags) check() error {
 		cli.CheckInterval(f.interval, "2s"))
 }
 
+// cellLogInterval keeps the log of an operation that takes hours short.
+const cellLogInterval = 30 * time.Second
+
 // cellProgress is the state of an operation on a cell.
 type cellProgress struct {
 	done bool
 	text string
-	bars []string // shown below the text with --watch
-	err  error    // the progress could not be read
+	// milestone, if set, limits the lines of a log. While it stays the same, a new text is printed
+	// only once in cellLogInterval.
+	milestone string
+	bars      []string // shown below the text with --watch
+	err       error    // the progress could not be read
 }
 
 // pollCell polls a cell until the operation is done, and prints each change to standard error. An
@@ -114,11 +121,11 @@ func pollCell(
 ) (*pb.Cell, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, f.timeout.Value, cli.ErrWaitTimeout)
 	defer cancel()
-	last, b := "", &statusArea{app: s.App}
+	last, logged, b := "", "", &statusArea{app: s.App}
 	var c *pb.Cell
 	err := cli.Poll{Interval: f.interval.Value}.Until(ctx, func() (bool, error) {
-		resp, err := cli.Call(ctx, s, "get the cell "+name, s.Cells.GetCell,
-			&pb.GetCellRequest{Name: name})
+		resp, err := cli.CallWithRetry(ctx, s, FollowOutageMax, c != nil, "get the cell "+name,
+			s.Cells.GetCell, &pb.GetCellRequest{Name: name})
 		if err != nil {
 			return false, err
 		}
@@ -128,12 +135,14 @@ func pollCell(
 			return false, p.err
 		}
 
-		line := output.Safe(name) + ": " + p.text
+		line, change := output.Safe(name)+": "+p.text, cmp.Or(p.milestone, p.text)
 		switch {
 		case f.watch && s.Interactive:
 			b.show(p.text, line, append([]string{line}, p.bars...))
-		case p.text != last:
-			b.print(p.text, line)
+		case p.text == logged || p.text == "":
+		case p.done || change != b.change || s.Now().Sub(b.printed) >= cellLogInterval:
+			b.print(change, line)
+			logged = p.text
 		}
 		last = p.text
 		return p.done, nil

@@ -6,12 +6,14 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/fairlead/fairlead/cell/lib/text/display"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-// notePlacement adds the migrations that await completion, and the tenants whose cells violate their
-// rules, to a human-readable overview. Like notePauses, it ignores errors.
+// notePlacement adds the migrations that can be reversed, the tenants whose cells violate their
+// rules, and the cells with too few replicas, to a human-readable overview. Like notePauses, it
+// ignores errors.
 func notePlacement(ctx context.Context, s *cli.Session, o *pb.GetOverviewResponse) {
 	if o.GetVerdict() == nil || !s.Out.Human() || controlDown(o) {
 		return
@@ -19,10 +21,11 @@ func notePlacement(ctx context.Context, s *cli.Session, o *pb.GetOverviewRespons
 	ctx, cancel := context.WithTimeout(ctx, autopilotTimeout)
 	defer cancel()
 
-	var moved, misplaced []string
+	var moved, misplaced, warnings []string
 	var calls sync.WaitGroup
 	calls.Go(func() { moved = movedTenants(ctx, s) })
 	calls.Go(func() { misplaced = misplacedTenants(ctx, s) })
+	calls.Go(func() { warnings = replicaWarnings(ctx, s) })
 	calls.Wait()
 
 	note := func(format string, tenants []string) {
@@ -31,17 +34,44 @@ func notePlacement(ctx context.Context, s *cli.Session, o *pb.GetOverviewRespons
 			o.Verdict.Notes = append(o.Verdict.Notes, fmt.Sprintf(format, who))
 		}
 	}
-	note("Migrated, and awaiting fairlead migrate complete: %s (see fairlead migrate list).", moved)
+	note("Migrated, and reversible until the rollback window ends: %s (see fairlead migrate list).",
+		moved)
 	note("In a cell that violates its rules: %s (see fairlead placement check).", misplaced)
+	o.Verdict.Notes = append(o.Verdict.Notes, warnings...)
 }
 
+// replicaWarnings describes the first few cells in which tenants have, or would have, fewer copies
+// than in the pool.
+func replicaWarnings(ctx context.Context, s *cli.Session) (warnings []string) {
+	const shownMax = 3
+
+	list, _ := s.Cells.ListCells(ctx, &pb.ListCellsRequest{})
+	for _, c := range list.GetCells() {
+		who := "a tenant that moves there would have"
+		switch {
+		case c.GetPoolReplicas() == 0 || len(warnings) == shownMax:
+			continue
+		case c.GetTenants() > 0:
+			who = "its " + display.Count(c.GetTenants(), "tenant has", "tenants have")
+		case c.GetPhase() != pb.CellPhase_CELL_PHASE_OPEN:
+			continue
+		}
+
+		warnings = append(warnings, fmt.Sprintf(
+			"Warning: %s has %s, but the pool has %d, so %s fewer copies (see fairlead cell list).",
+			c.GetName(), display.Plural(c.GetReplicas(), "replica"), c.GetPoolReplicas(), who))
+	}
+	return warnings
+}
+
+// movedTenants omits evacuated tenants, which their cell's progress counts.
 func movedTenants(ctx context.Context, s *cli.Session) (tenants []string) {
 	const listedMax = 500
 
 	list, _ := s.Migrations.ListMigrations(ctx,
 		&pb.ListMigrationsRequest{Live: true, PageSize: listedMax})
 	for _, m := range list.GetMigrations() {
-		if m.GetState() == pb.MigrationState_MIGRATION_STATE_CUT_OVER {
+		if m.GetState() == pb.MigrationState_MIGRATION_STATE_CUT_OVER && m.GetReason() != "evacuate" {
 			tenants = append(tenants, m.GetTenant())
 		}
 	}

@@ -49,7 +49,7 @@ func (x *clusterRestore) run(ctx context.Context) error {
 	switch {
 	case len(x.tenants) > 0:
 		return x.restoreTenants(ctx)
-	case x.into != "":
+	case len(x.into) > 0:
 		return x.restoreInto(ctx)
 	default:
 		return x.restoreCells(ctx)
@@ -216,35 +216,6 @@ func (x *clusterRestore) restoreTenants(ctx context.Context) error {
 					output.Safe(tenant)).Fix("name another backup; fairlead backup list shows them")
 		}
 		r.addRows(row)
-	}
-	return r.execute(ctx)
-}
-
-// restoreInto restores the tenants of a lost cell into another one.
-func (x *clusterRestore) restoreInto(ctx context.Context) error {
-	r := x.newRestore()
-	r.target, r.lost = x.into, x.cell
-	placed, err := r.tenantsIn(ctx, x.cell)
-	if err != nil {
-		return err
-	}
-	found, err := x.gather(ctx, x.cell, placed)
-	if err != nil {
-		return err
-	}
-	if err := x.checkSaved(x.cell, found); err != nil {
-		return err
-	}
-	// Once the cell has released its tenants, only the backup knows which they were.
-	r.addRows(planRows(found)...)
-	if len(placed) > 0 {
-		r.rows = nil
-		for _, tenant := range placed {
-			r.addRows(planRow(found, tenant))
-		}
-	}
-	if err := x.awaitMissed(ctx, r); err != nil {
-		return err
 	}
 	return r.execute(ctx)
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -22,8 +23,8 @@ import (
 
 // backupRestoreFlags are the flags of fairlead backup restore.
 type backupRestoreFlags struct {
-	location, dir, cell, into        string
-	tenants                          []string
+	location, dir, cell              string
+	tenants, into                    []string
 	all, control, overwrite, foreign bool
 }
 
@@ -36,9 +37,11 @@ func backupRestoreCommand(a *cli.App) *cobra.Command {
   --dir      A single server, into an empty directory. No server needs to run.
   --all      Whatever a cluster has lost: a rebuilt control plane, and every
              cell whose agents run with empty state directories.
-  --cell     One lost cell, onto its emptied agents or --into another cell.
+  --cell     One lost cell, onto its emptied agents or --into other cells.
   --tenant   Tenants, in their current cells.
   --control  Only the control plane, even if it is intact.
+
+With several --into cells, placement divides the tenants among them by their load and rules.
 
 Every file is downloaded and verified before anything changes. Downloads go to TMPDIR, or to --dir.
 Changes made after the backup are lost, and jobs that were waiting or running then run again. A
@@ -51,7 +54,7 @@ If a restore is interrupted, repeat the command to resume it.`,
 		Example: `  fairlead backup restore --target /mnt/backups --dir /var/lib/fairlead/server
   fairlead backup restore --all
   fairlead backup restore --cell cell-a --dry-run
-  fairlead backup restore --cell cell-a --into cell-b
+  fairlead backup restore --cell cell-a --into cell-b --into cell-c
   fairlead backup restore 20260301T120000.000Z-5d41402abc4b --tenant acme --overwrite`,
 		DryRun: "verify the backup and show the plan without changing anything", Yes: true,
 		Check: func(cmd *cobra.Command, _ []string) error { return f.check(cmd) },
@@ -87,8 +90,8 @@ func (f *backupRestoreFlags) add(cmd *cobra.Command) {
 	flags.BoolVar(&f.all, "all", false, "restore the lost control plane and every lost cell")
 	flags.BoolVar(&f.control, "control", false, "restore only the control plane")
 	cli.CellFlag(cmd, &f.cell, "restore this lost `cell`")
-	flags.StringVar(&f.into, "into", "",
-		"with --cell, the `cell` that takes over its tenants; the lost cell is then deleted")
+	flags.StringSliceVar(&f.into, "into", nil,
+		"with --cell, a `cell` that takes over tenants before the lost cell is deleted; repeatable")
 	flags.StringArrayVar(&f.tenants, "tenant", nil, "restore this `tenant`; repeatable")
 	flags.BoolVar(&f.overwrite, "overwrite", false,
 		"delete the tenants' current jobs and schedules instead of rejecting those tenants")
@@ -98,7 +101,9 @@ func (f *backupRestoreFlags) add(cmd *cobra.Command) {
 }
 
 func (f *backupRestoreFlags) check(cmd *cobra.Command) error {
+	f.into = slices.Compact(slices.Sorted(slices.Values(f.into)))
 	err := cmp.Or(cli.CheckGiven(cmd, "cell", cli.CheckCellName),
+		cli.CheckEach("--into", f.into, cli.CheckCellName),
 		cli.Exclusive(cmd, "dir", "all", "control", "cell", "tenant"),
 		cli.Exclusive(cmd, "overwrite", "dir", "control", "into"),
 		cli.Exclusive(cmd, "allow-foreign", "dir", "cell", "tenant"))
@@ -112,7 +117,8 @@ func (f *backupRestoreFlags) check(cmd *cobra.Command) error {
 	case f.dir == "" && f.cell == "" && len(f.tenants) == 0 && !f.all && !f.control:
 		return failure.Usagef("add --dir for a single server, or --all, --cell, --tenant or --control",
 			"nothing to restore was specified")
-	case cmd.Flags().Changed("into") && (f.cell == "" || f.into == f.cell || f.into == ""):
+	case cmd.Flags().Changed("into") &&
+		(f.cell == "" || len(f.into) == 0 || slices.Contains(f.into, f.cell)):
 		return failure.Usagef("specify the lost cell with --cell, and another with --into",
 			"--into needs two different cells")
 	case f.dir != "" && !cmd.Flags().Changed("target"):

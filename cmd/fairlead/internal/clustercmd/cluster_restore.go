@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -114,6 +115,9 @@ type restoreRow struct {
 	Cell string `json:"cell,omitempty"`
 
 	saved restore.Tenant
+	// optional is set if the tenant is only checked for an unfinished restore. A rejection then means
+	// that it has its data from elsewhere.
+	optional bool
 }
 
 // cellRestore holds the state of one restore into a cell.
@@ -122,6 +126,7 @@ type cellRestore struct {
 	session *cli.Session
 	saved   time.Time // of the oldest snapshot
 	target  string    // empty if each row has its cell
+	targets []string  // the cells that share the lost cell's tenants, if there are several
 	rows    []*restoreRow
 	// overwrite allows deleting the tenants' current data. rebuilt is true if this command has
 	// rebuilt the cells, and so has already shown the plan.
@@ -171,10 +176,15 @@ func (r *cellRestore) execute(ctx context.Context) error {
 	if err := r.checkRows(ctx); err != nil {
 		return err
 	}
+	r.rows = slices.DeleteFunc(r.rows, func(row *restoreRow) bool {
+		return row.optional && row.Outcome == restoreRejected
+	})
+
 	// A tenant without jobs moves without a migration, and so remains in its old cell's state.
-	if r.target != "" && len(r.tenants) == 0 && r.count(restoreRejected) < len(r.rows) {
+	if r.targetsText() != "" && len(r.tenants) == 0 && r.count(restoreRejected) < len(r.rows) {
 		r.rows = slices.DeleteFunc(r.rows, func(row *restoreRow) bool {
-			return row.saved[0].Empty && row.saved[1].Empty && row.Outcome == restoreRejected
+			hasTarget := cmp.Or(row.Cell, r.target) != ""
+			return hasTarget && row.saved[0].Empty && row.saved[1].Empty && row.Outcome == restoreRejected
 		})
 	}
 	if r.session.DryRun {
@@ -245,7 +255,13 @@ func (r *cellRestore) addRows(rows ...*restoreRow) {
 
 // tenantsIn returns the tenants that are placed in a cell, or none if it was deleted.
 func (r *cellRestore) tenantsIn(ctx context.Context, name string) ([]string, error) {
-	var all []string
+	all, err := r.assignmentsIn(ctx, name)
+	return slices.Compact(cli.TextsOf(all, (*pb.Assignment).GetTenant)), err
+}
+
+// assignmentsIn returns the assignments of those tenants' lanes.
+func (r *cellRestore) assignmentsIn(ctx context.Context, name string) ([]*pb.Assignment, error) {
+	var all []*pb.Assignment
 	req := &pb.ShowPlacementRequest{Cell: name, PageSize: cli.PageSizeMax}
 	fetch := func() (*pb.ShowPlacementResponse, error) {
 		return restoreCall(ctx, r.session, "list the tenants of "+name,
@@ -255,11 +271,9 @@ func (r *cellRestore) tenantsIn(ctx context.Context, name string) ([]string, err
 		if err != nil {
 			return nil, ignoreNotFound(err)
 		}
-		for _, a := range resp.GetAssignments() {
-			all = append(all, a.GetTenant())
-		}
+		all = append(all, resp.GetAssignments()...)
 	}
-	return slices.Compact(all), nil
+	return all, nil
 }
 
 func ignoreNotFound(err error) error {
@@ -354,6 +368,9 @@ func (r *cellRestore) count(outcome string) (n int) {
 	return n
 }
 
+// targetsText names the cells that the operator chose, if any.
+func (r *cellRestore) targetsText() string { return cmp.Or(r.target, strings.Join(r.targets, ", ")) }
+
 // plan describes what the restore would do.
 func (r *cellRestore) plan() string {
 	var runs int64
@@ -364,7 +381,7 @@ func (r *cellRestore) plan() string {
 	}
 	text := fmt.Sprintf("The snapshot was saved at %s. Tenants to restore into %s: %d, with %s "+
 		"jobs that will run even if they have run since.",
-		r.session.TimeWithAge(timestamppb.New(r.saved)), cmp.Or(r.target, "their cells"),
+		r.session.TimeWithAge(timestamppb.New(r.saved)), cmp.Or(r.targetsText(), "their cells"),
 		r.count(restorePlanned), display.Number(runs))
 	if r.overwrite {
 		text += " Their current jobs, schedules and idempotency keys will be deleted."
@@ -419,6 +436,10 @@ func (r *cellRestore) run(ctx context.Context) error {
 }
 
 func (r *cellRestore) restoreOne(ctx context.Context, row *restoreRow) error {
+	if err := r.dropStrayCopies(ctx, row); err != nil {
+		return err
+	}
+
 	needed, err := r.client(row).Run(ctx)
 	switch {
 	case err != nil:
@@ -443,14 +464,15 @@ func (r *cellRestore) abortOne(ctx context.Context, row *restoreRow) error {
 
 // report prints every tenant's outcome, and returns an error if any was rejected.
 func (r *cellRestore) report() error {
-	table := output.NewTable("TENANT", "WAITING", "RUNNING", "FINISHED", "OUTCOME")
+	table := output.NewTable("TENANT", "WAITING", "RUNNING", "FINISHED",
+		output.WideIf(len(r.targets) == 0, "CELL"), "OUTCOME")
 	for _, row := range r.rows {
 		outcome := row.Outcome
 		if row.Why != "" {
 			outcome += ": " + row.Why
 		}
 		table.Add(row.Tenant, display.Number(row.Waiting), display.Number(row.Running),
-			display.Number(row.Ended), outcome)
+			display.Number(row.Ended), cmp.Or(row.Cell, r.target), outcome)
 	}
 	err := r.session.Out.Result(cmp.Or(r.target, "restore"), struct {
 		Cell    string        `json:"cell"`

@@ -1,6 +1,7 @@
 package clustercmd
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -76,7 +77,7 @@ func (r *cellRestore) followReleased(ctx context.Context) error {
 		resp, err := restoreCall(ctx, r.session, "find "+row.Tenant,
 			r.session.Placement.ShowPlacement, &pb.ShowPlacementRequest{Tenant: row.Tenant})
 		for _, a := range resp.GetAssignments() {
-			if a.GetCell() != r.lost && a.GetCell() != r.target &&
+			if a.GetCell() != r.lost && a.GetCell() != cmp.Or(row.Cell, r.target) &&
 				!a.GetSince().AsTime().Before(abandoned.AsTime()) {
 				row.Cell, row.Why = a.GetCell(), "in its new cell "+a.GetCell()
 			}

@@ -1,0 +1,173 @@
+package clustercmd
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/fairlead/fairlead/cell/lib/text/display"
+	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
+	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/problem"
+)
+
+// restoreInto restores the tenants of a lost cell into other cells.
+func (x *clusterRestore) restoreInto(ctx context.Context) error {
+	r := x.newRestore()
+	r.lost = x.cell
+	if len(x.into) == 1 {
+		r.target = x.into[0]
+	} else {
+		r.targets = x.into
+	}
+
+	placed, err := r.tenantsIn(ctx, x.cell)
+	if err != nil {
+		return err
+	}
+	found, err := x.gather(ctx, x.cell, placed)
+	if err != nil {
+		return err
+	}
+	if err := x.checkSaved(x.cell, found); err != nil {
+		return err
+	}
+	if err := x.awaitMissed(ctx, r); err != nil {
+		return err
+	}
+
+	for _, tenant := range placed {
+		r.addRows(planRow(found, tenant))
+	}
+	if err := x.divide(ctx, r); err != nil {
+		return err
+	}
+	if err := x.addDeparted(ctx, r, planRows(found)); err != nil {
+		return err
+	}
+
+	warnAboutTargets(ctx, x.session, x.into)
+	return r.execute(ctx)
+}
+
+// divide has the control plane choose a target for each row, and shows the result.
+func (x *clusterRestore) divide(ctx context.Context, r *cellRestore) error {
+	if len(r.rows) == 0 {
+		return nil
+	}
+
+	s := x.session
+	division, err := restoreCall(ctx, s, "divide the tenants of "+x.cell, s.Placement.CheckPlacement,
+		&pb.CheckPlacementRequest{LostCell: x.cell, Targets: x.into})
+	for _, share := range division.GetShares() {
+		if share.GetUsed() > 1 {
+			s.Notef("Warning: %s will be at %s of its capacity. Add --into for further cells.",
+				output.Safe(share.GetCell()), percent(share.GetUsed()))
+		}
+	}
+	switch {
+	case r.target != "": // there is no choice, and the restore has its own checks
+		return context.Cause(ctx)
+	case err != nil:
+		return err
+	case len(division.GetShares()) == 0:
+		return failure.New(failure.Refused, "the control plane cannot divide a cell among several").
+			Because("it runs an earlier release").Fix("upgrade it, or give --into once")
+	}
+
+	targetOf, whyNot := map[string]string{}, map[string]string{}
+	for _, share := range division.GetShares() {
+		s.Notef("%s", shareText(share))
+		for _, tenant := range share.GetTenants() {
+			targetOf[tenant] = share.GetCell()
+		}
+	}
+	for _, f := range division.GetFindings() {
+		whyNot[f.GetTenant()] = f.GetText()
+	}
+	for _, f := range problem.MergeFindings(division.GetFindings()) {
+		s.Notef("Warning: %s: %s.", output.Safe(f.GetTenant()), output.Safe(f.GetText()))
+	}
+
+	for _, row := range r.rows {
+		if row.Cell = targetOf[row.Tenant]; row.Cell == "" {
+			row.Outcome = restoreRejected
+			row.Why = cmp.Or(whyNot[row.Tenant], "it has just left "+x.cell+": repeat the command")
+		}
+	}
+	return nil
+}
+
+func shareText(share *pb.TargetShare) string {
+	text := output.Safe(share.GetCell()) + " takes " + display.Plural(len(share.GetTenants()), "tenant")
+	if share.GetUsed() > 0 {
+		text += ", and will be at " + percent(share.GetUsed()) + " of its capacity"
+	}
+	return text + "."
+}
+
+// addDeparted adds rows for the backup's tenants that are no longer assigned to the lost cell. Once
+// the cell has released all its tenants, only the backup knows which they were. Until then, it adds
+// those that an interrupted restore has assigned to a target, whose lanes may still be closed.
+func (x *clusterRestore) addDeparted(ctx context.Context, r *cellRestore, saved []*restoreRow) error {
+	lost, err := restoreCall(ctx, x.session, "get the cell "+x.cell, x.session.Cells.GetCell,
+		&pb.GetCellRequest{Name: x.cell})
+	if ignoreNotFound(err) != nil {
+		return err
+	}
+	abandoned, released := lost.GetCell().GetAbandonTime(), len(r.rows) == 0
+	if abandoned == nil && !released {
+		return nil
+	}
+
+	homes := map[string]string{}
+	for _, target := range x.into {
+		assignments, err := r.assignmentsIn(ctx, target)
+		if err != nil {
+			return err
+		}
+		for _, a := range assignments {
+			if released || !a.GetSince().AsTime().Before(abandoned.AsTime()) {
+				homes[a.GetTenant()] = target
+			}
+		}
+	}
+	for _, row := range r.rows {
+		delete(homes, row.Tenant)
+	}
+
+	for _, row := range saved {
+		home, arrived := homes[row.Tenant]
+		if r.target == "" {
+			row.Cell = cmp.Or(home, x.into[0]) // any target can say why it rejects the tenant
+		}
+		row.optional = !released
+		if arrived || released {
+			r.addRows(row)
+		}
+	}
+	slices.SortFunc(r.rows, func(a, b *restoreRow) int { return cmp.Compare(a.Tenant, b.Tenant) })
+	return nil
+}
+
+// dropStrayCopies removes a tenant's partial copies from the targets that do not get it. The
+// division follows the cells' load, so an interrupted restore may have chosen another target.
+func (r *cellRestore) dropStrayCopies(ctx context.Context, row *restoreRow) error {
+	if r.abandons() { // no earlier restore has got as far as a copy
+		return nil
+	}
+
+	other := r.client(row)
+	for _, target := range r.targets {
+		if target == row.Cell {
+			continue
+		}
+
+		other.Cell = target
+		if _, err := other.Abort(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}

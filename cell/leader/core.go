@@ -13,6 +13,7 @@ type core struct {
 	state *engine.State
 	sched *sched.Scheduler
 
+	began cell.Instant // when this leader took over
 	last  cell.Instant // the latest time passed in
 	clock ClockOffsets // see [Leader.SetClock]
 
@@ -27,7 +28,7 @@ type core struct {
 
 func newCore(cfg Config, state *engine.State, s *sched.Scheduler, now cell.Instant) *core {
 	co := &core{
-		cfg: cfg, state: state, sched: s, last: now,
+		cfg: cfg, state: state, sched: s, began: now, last: now,
 		turns:      sealTurns{last: map[cell.TenantID]uint64{}},
 		laneStates: map[cell.Lane]*laneState{},
 	}

@@ -14,6 +14,7 @@ type laneState struct {
 	// slotTime is how long the lane's finished jobs occupied the cell's slots under this leader.
 	slotTime time.Duration
 	use      slotUse
+	started  int64 // attempts that this leader has granted
 
 	allowance         *allowance // see allowanceOf
 	withheld          bool       // see Leader.Withhold

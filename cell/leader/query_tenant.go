@@ -97,3 +97,18 @@ func (q *Query) SlotTime(now cell.Instant, id cell.TenantID) (held time.Duration
 	}
 	return held, !q.core.cfg.Costing.ByUnit && q.core.cfg.Costing.Whole == 0
 }
+
+// Started returns how many of a tenant's attempts this leader has granted. Attempts on the tenant's
+// own workers count, because they cost the cell as much. Those that were already running when the
+// leader took over, or when the tenant arrived, do not.
+func (q *Query) Started(id cell.TenantID) (attempts int64) {
+	for _, class := range cell.Classes() {
+		if b := q.core.laneStates[cell.Lane{Tenant: id, Class: class}]; b != nil {
+			attempts += b.started
+		}
+	}
+	return attempts
+}
+
+// Began returns when this leader took over.
+func (q *Query) Began() cell.Instant { return q.core.began }

@@ -51,6 +51,7 @@ func (wf *workforce) newLease(
 	if d.grants == 1 {
 		wf.admission.served.note(d.now, g.Item.Lane.Tenant)
 	}
+	le.laneState.started++
 	wf.leases.hold(le)
 	wf.probations.noteProbe(le, g.Item.Operation)
 	wf.measureGrant(le, g)

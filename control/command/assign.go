@@ -73,6 +73,8 @@ func sampleField(w *codec.Wire, num int, s *TenantSample) {
 		loadField(w, 2, &s.Sample.Average)
 		loadField(w, 3, &s.Sample.P95)
 		codec.Number(w, 4, &s.Sample.Limited)
+		codec.Number(w, 5, &s.Sample.Started)
+		codec.Flag(w, 6, &s.Sample.Counted)
 	})
 }
 
@@ -91,6 +93,15 @@ func (c *RecordDemand) fields(w *codec.Wire) {
 	codec.Number(w, 2, &c.Hour)
 	codec.List(w, 3, &c.Samples, sampleField)
 	codec.Number(w, 4, &c.Time)
+}
+
+func (c RecordDemand) level() (int, string) {
+	for _, s := range c.Samples {
+		if s.Sample.Counted || s.Sample.Started != 0 {
+			return cell.Level12, "samples.started"
+		}
+	}
+	return 0, ""
 }
 
 func (c RecordDemand) check() error {
@@ -113,6 +124,10 @@ func (c RecordDemand) check() error {
 		if s.Sample.Limited < 0 {
 			return cell.Invalidf(field+".limited", "give a count",
 				"is %d, below 0", s.Sample.Limited)
+		}
+		if s.Sample.Started < 0 {
+			return cell.Invalidf(field+".started", "give a count",
+				"is %d, below 0", s.Sample.Started)
 		}
 		if i > 0 && s.Tenant <= c.Samples[i-1].Tenant {
 			return cell.Invalidf(field, "sort them by tenant",

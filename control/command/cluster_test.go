@@ -200,6 +200,7 @@ func anyClusterCommand(t *rapid.T) Command {
 				placement.Sample{
 					Average: load.Draw(t, "average"), P95: load.Draw(t, "p95"),
 					Limited: num.Draw(t, "limited"),
+					Started: num.Draw(t, "started"), Counted: rapid.Bool().Draw(t, "counted"),
 				},
 			})
 		}

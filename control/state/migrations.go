@@ -378,10 +378,8 @@ func (s *State) forgetMigration(c command.ForgetMigration) Result {
 func (s *State) addMigrationSample(m Migration, side int, h placement.HourSample) placement.Sample {
 	m.used[side] = h
 	s.migrations.Put(m)
-	all, other := h.Sample, m.used[1-side]
-	if other.Hour == h.Hour {
-		all.Average, all.P95 = all.Average.Add(other.Average), all.P95.Add(other.P95)
-		all.Limited += other.Limited
+	if other := m.used[1-side]; other.Hour == h.Hour {
+		return h.Add(other.Sample)
 	}
-	return all
+	return h.Sample
 }

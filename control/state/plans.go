@@ -78,6 +78,9 @@ func (v View) Members() map[tenancy.PlanID]Members {
 // Reserved returns the total reservation of organizations and tenants across both classes.
 func (v View) Reserved() cell.Rate { return v.head.reserved[0] + v.head.reserved[1] }
 
+// ReservedByClass is like [View.Reserved], by Class.Index.
+func (v View) ReservedByClass() [2]cell.Rate { return v.head.reserved }
+
 // enroll changes a member's plan and overrides, and inherits all other settings from the plan.
 // given names the settings that were just set in values.
 func (s *State) enroll(

@@ -212,9 +212,11 @@ func (s *Server) abortRestores(ctx context.Context, r *leadership, lost cell.ID)
 			continue
 		}
 		var known []string
-		err := r.link(id).client.measure(ctx, func(_ cell.Instant, use *pb.TenantUse) {
-			if _, ok := slices.BinarySearch(waiting, cell.TenantID(use.GetTenant())); ok {
-				known = append(known, use.GetTenant())
+		err := r.link(id).client.measure(ctx, func(page *pb.MeasureDemandResponse) {
+			for _, use := range page.GetTenants() {
+				if _, ok := slices.BinarySearch(waiting, cell.TenantID(use.GetTenant())); ok {
+					known = append(known, use.GetTenant())
+				}
 			}
 		})
 		if err != nil {

@@ -86,6 +86,9 @@ func (s *Server) decide(
 	if err == nil && a.digest != "" && len(outcome.Changes) > 0 && a.digest != outcome.Digest() {
 		return none, errDifferenceChanged
 	}
+	if err == nil && len(outcome.Changes) > 0 {
+		outcome.Warnings = append(outcome.Warnings, s.addedShortages(w.View, outcome.After)...)
+	}
 	return outcome, err
 }
 

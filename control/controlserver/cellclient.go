@@ -84,8 +84,8 @@ func (c cellClient) explainTenant(
 	return x, nil
 }
 
-// measure reads the usage of every tenant, and records the cell's storage for placement.
-func (c cellClient) measure(ctx context.Context, each func(cell.Instant, *pb.TenantUse)) error {
+// measure reads the usage of every tenant, page by page, and records the cell's storage.
+func (c cellClient) measure(ctx context.Context, each func(*pb.MeasureDemandResponse)) error {
 	after, client := "", c.tenancy()
 	storage := &placement.Storage{}
 	for {
@@ -97,17 +97,16 @@ func (c cellClient) measure(ctx context.Context, each func(cell.Instant, *pb.Ten
 		if err != nil {
 			return err
 		}
-		at := cell.InstantOf(page.GetTime().AsTime())
 		for _, use := range page.GetTenants() {
 			if use.GetTenant() <= after { // without progress, the loop would never end
 				return errors.New("the cell measured its tenants out of order")
 			}
 			after = use.GetTenant()
-			each(at, use)
 			backlog := placement.Space{Memory: use.GetMemory(), Disk: use.GetDisk()}
 			storage.SetBacklog(cell.TenantID(after), backlog)
 			storage.SetJobBytes(cell.TenantID(after), use.GetBytes())
 		}
+		each(page)
 		if !page.GetMore() || len(page.GetTenants()) == 0 {
 			c.recordStorage(storage, page)
 			return nil

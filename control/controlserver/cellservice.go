@@ -248,10 +248,11 @@ func (s *Server) cellMessage(
 		Name: string(c.ID), Kind: pb.CellKind(c.Kind), Phase: pb.CellPhase(c.Phase),
 		Replicas: int32(c.Replicas), Labels: labelsMessage(c.Labels),
 		Capacity: loadMessage(c.Capacity), Tenants: int64(c.Tenants),
-		Load: loadMessage(loads[c.ID].Hours.Peak()), CreateTime: wire.Time(c.Created),
+		CreateTime:   wire.Time(c.Created),
 		WorkerGroups: int32(c.Groups), Hand: int32(c.Hand), Generation: c.Generation,
 		Spare: s.machine.View().IsSpare(c), ClaimedBy: string(c.ClaimedBy),
 	}
+	r.describeLoad(m, loads[c.ID])
 	if c.Phase == placement.PhaseAbandoned {
 		m.AbandonTime = wire.Time(s.machine.View().Abandoned(c.ID))
 		return m

@@ -220,6 +220,7 @@ type fakeAgents struct {
 	hang          bool  // calls end only with their contexts
 	fail          error // returned by every call
 	onMeasure     func()
+	countTime     *timestamppb.Timestamp // nil for a release that counts no attempts
 	latency       time.Duration
 	lagging       bool // a new replica does not catch up
 	requests      []string
@@ -291,7 +292,7 @@ func (f *fakeAgents) MeasureDemand(
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	m := &pb.MeasureDemandResponse{Time: timestamppb.Now()}
+	m := &pb.MeasureDemandResponse{Time: timestamppb.Now(), CountTime: f.countTime}
 	for _, id := range slices.Sorted(maps.Keys(f.tenants)) {
 		if string(id) <= r.GetAfter() {
 			continue

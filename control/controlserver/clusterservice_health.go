@@ -60,6 +60,7 @@ func (s *Server) problems(r *leadership) []*pb.Problem {
 	view := s.machine.View()
 	all := append(s.deadAgents(r, view), r.outboxes.stuck(s.instant(), view)...)
 	all = append(all, sharedMachines(r, view)...)
+	all = append(all, r.placer.problems(view)...)
 	for m := range view.LiveMigrations() {
 		if m.Held != "" {
 			all = append(all, problem.Of(problem.HeldMigrations, problem.Warning, &pb.ProblemSubject{

@@ -8,6 +8,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/command"
+	"github.com/fairlead/fairlead/control/state"
 	"github.com/fairlead/fairlead/placement"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
@@ -38,49 +39,109 @@ func (x demandMeter) measure(ctx context.Context, l *cellLink) {
 	if !x.server.topology.hasAgents() || !serves(x.server.machine.View(), l.cell) {
 		return
 	}
-	completed := make(map[int64][]command.TenantSample)
-	seen := make(map[cell.TenantID]*placement.Meter, len(l.meters))
+
 	view := x.server.machine.View()
-	hosted := view.TenantsIn(l.cell) // one scan is cheaper than a lookup per tenant
-	var busy []cell.TenantID
-	err := l.client.measure(ctx, func(at cell.Instant, use *pb.TenantUse) {
-		i, ok := slices.BinarySearch(hosted, cell.TenantID(use.GetTenant()))
-		if !ok {
-			return
-		}
-		id := hosted[i] // shares the state's string with the map of meters
-		m := l.meters[id]
-		if d, deleted := view.Deletion(id); m == nil || deleted && d.Finished >= l.metered {
-			m = &placement.Meter{Hour: x.server.cfg.Reconcile.Placement.Hour}
-		}
-		seen[id] = m
-		if use.GetJobs() > 0 {
-			busy = append(busy, id)
-		}
-		for _, h := range m.Observe(at, readingOf(use)) {
-			completed[h.Hour] = append(completed[h.Hour], command.TenantSample{Tenant: id, Sample: h.Sample})
-		}
-	})
+	m := &measurement{
+		link: l, view: view, now: x.server.instant(), hour: x.server.cfg.Reconcile.Placement.Hour,
+		hosted: view.TenantsIn(l.cell), round: newTrafficRound(),
+		meters:    make(map[cell.TenantID]*placement.Meter, len(l.meters)),
+		completed: make(map[int64][]command.TenantSample),
+	}
+	err := l.client.measure(ctx, m.addPage)
 	switch {
 	case ctx.Err() != nil:
 		return
 	case err != nil:
 		l.log.WarnContext(ctx, "cannot read tenant usage from the cell", "error", err)
 	default:
-		l.meters, l.metered = seen, view.Clock()+1 // drops the tenants that have left
-		l.busy = busy
+		l.meters, l.metered = m.meters, view.Clock()+1 // drops the tenants that have left
+		l.busy = m.busy
+
+		latest := l.rounds.finish(m.round, m.hour)
+		latest.measured = x.server.instant()
+		l.traffic.Store(latest)
 	}
-	for _, hour := range slices.Sorted(maps.Keys(completed)) {
-		x.recordHour(ctx, l, hour, completed[hour])
+
+	for _, hour := range slices.Sorted(maps.Keys(m.completed)) {
+		x.recordHour(ctx, l, hour, m.completed[hour])
 	}
+}
+
+// measurement is one pass over a cell's tenants.
+type measurement struct {
+	link   *cellLink
+	view   state.View
+	now    cell.Instant
+	hour   placement.HourLength
+	hosted []cell.TenantID // one scan is cheaper than a lookup per tenant
+
+	meters    map[cell.TenantID]*placement.Meter
+	busy      []cell.TenantID
+	completed map[int64][]command.TenantSample // by hour
+	round     *trafficRound
+}
+
+func (m *measurement) addPage(page *pb.MeasureDemandResponse) {
+	m.round.at, m.round.origin = cell.InstantOf(page.GetTime().AsTime()), 0
+	if page.GetCountTime() != nil {
+		m.round.origin = cell.InstantOf(page.GetCountTime().AsTime())
+	}
+
+	for _, use := range page.GetTenants() {
+		if i, ok := slices.BinarySearch(m.hosted, cell.TenantID(use.GetTenant())); ok {
+			// The id shares the state's string with the map of meters.
+			m.addTenant(m.hosted[i], readingOf(use, m.round.origin != 0))
+		}
+	}
+}
+
+func (m *measurement) addTenant(id cell.TenantID, r placement.Reading) {
+	meter, before := m.meterOf(id, r)
+	m.meters[id] = meter
+	if r.Jobs > 0 {
+		m.busy = append(m.busy, id)
+	}
+
+	for _, h := range meter.Observe(m.round.at, r) {
+		sample := command.TenantSample{Tenant: id, Sample: h.Sample}
+		m.completed[h.Hour] = append(m.completed[h.Hour], sample)
+	}
+	m.round.add(id, meter, before, r)
+}
+
+// meterOf returns a tenant's meter and the reading that preceded r, or r itself if that is unknown.
+func (m *measurement) meterOf(
+	id cell.TenantID, r placement.Reading,
+) (*placement.Meter, placement.Reading) {
+	deletion, deleted := m.view.Deletion(id)
+	if meter := m.link.meters[id]; meter != nil && (!deleted || deletion.Finished < m.link.metered) {
+		return meter, m.link.rounds.previous(id, r, m.round.origin)
+	}
+
+	meter := &placement.Meter{Hour: m.hour}
+	if r.Started == 0 {
+		return meter, r
+	}
+
+	// A tenant that has just signed up may finish an import before it is first measured. Any other
+	// tenant's totals may be days old.
+	t, _ := m.view.Tenant(id)
+	age, interval := m.now.Sub(t.Created), measureInterval(m.hour)
+	if deleted || age > 2*interval {
+		m.round.partial = true
+		return meter, r
+	}
+	first := firstReading(r)
+	meter.Observe(m.round.at.Add(-max(age, interval)), first)
+	return meter, first
 }
 
 // readingOf prefers slot time to charges. A job is charged its whole estimate when it starts, which
 // makes one long job look like a burst of many slots.
-func readingOf(use *pb.TenantUse) placement.Reading {
+func readingOf(use *pb.TenantUse, counted bool) placement.Reading {
 	r := placement.Reading{
 		Charged: use.GetChargedInteractive() + use.GetChargedBatch(), Jobs: use.GetJobs(),
-		Bytes: use.GetBytes(), Limited: use.GetLimited(),
+		Bytes: use.GetBytes(), Limited: use.GetLimited(), Started: use.GetStarted(), Counted: counted,
 	}
 	if use.SlotTime != nil {
 		r.Charged, r.Elapsed = use.GetSlotTime(), true
@@ -91,6 +152,12 @@ func readingOf(use *pb.TenantUse) placement.Reading {
 // recordHour commits samples, which are sorted by tenant because the cell reports them in that
 // order. If an hour is lost, the same hour of the next day replaces it.
 func (x demandMeter) recordHour(ctx context.Context, l *cellLink, hour int64, samples []command.TenantSample) {
+	if x.server.topology.featureLevel() < cell.Level12 { // older replicas cannot read the counts
+		for i := range samples {
+			samples[i].Sample.Started, samples[i].Sample.Counted = 0, false
+		}
+	}
+
 	for chunk := range slices.Chunk(samples, command.SamplesMax) {
 		_, err := x.server.proposeInternal(ctx, command.RecordDemand{
 			Cell: l.cell, Hour: hour, Samples: chunk, Time: x.server.instant(),

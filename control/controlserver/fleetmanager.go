@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -36,8 +37,9 @@ type fleetManager struct {
 	slotCosts map[cell.ID]float64
 	handovers reconcile.Handovers
 
-	mu    sync.Mutex
-	fleet *fleet.Fleet
+	mu             sync.Mutex
+	fleet          *fleet.Fleet
+	costIsSlotTime bool // in every cell
 }
 
 func newFleetManager(s *Server, r *leadership) *fleetManager {
@@ -97,6 +99,9 @@ func (x *fleetManager) measure(ctx context.Context) {
 	cells := x.cells(x.server.machine.View(), demands)
 
 	x.mu.Lock()
+	x.costIsSlotTime = !slices.ContainsFunc(ids, func(id cell.ID) bool {
+		return slotCosts[id] != slotCostDefault
+	})
 	x.fleet.Update(x.server.instant(), cells)
 	status := x.fleet.Status()
 	x.mu.Unlock()

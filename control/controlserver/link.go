@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/semaphore"
@@ -63,6 +64,9 @@ type cellLink struct {
 	meters  map[cell.TenantID]*placement.Meter // used only by the cell's goroutine
 	metered cell.Instant                       // the state's clock when meters was built
 	busy    []cell.TenantID                    // the tenants that had jobs then, sorted
+	rounds  trafficMeter
+
+	traffic atomic.Pointer[cellTraffic] // nil until the cell has been measured
 
 	mu      sync.Mutex
 	pending map[policyRef]bool // committed, and not yet sent successfully

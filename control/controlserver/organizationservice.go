@@ -45,7 +45,11 @@ func (s organizationService) CreateOrganization(
 		return nil, in.err
 	}
 	o, err := s.changeOrganization(ctx, c)
-	return &pb.CreateOrganizationResponse{Organization: o}, err
+	if err != nil {
+		return nil, err
+	}
+	warnings := s.organizationShortages(c.Organization)
+	return &pb.CreateOrganizationResponse{Organization: o, Warnings: warnings}, nil
 }
 
 // UpdateOrganization implements OrganizationService.
@@ -68,7 +72,15 @@ func (s organizationService) UpdateOrganization(
 		return nil, in.err
 	}
 	o, err := s.changeOrganization(ctx, c)
-	return &pb.UpdateOrganizationResponse{Organization: o}, err
+	if err != nil {
+		return nil, err
+	}
+
+	m := &pb.UpdateOrganizationResponse{Organization: o}
+	if setsReservation(r.ReservationInteractive, r.ReservationBatch, r.Plan, r.GetInherit()) {
+		m.Warnings = s.organizationShortages(c.Organization)
+	}
+	return m, nil
 }
 
 // changeOrganization commits c and sends the result to the cells that have the organization's

@@ -67,11 +67,16 @@ func (s placementService) ShowPlacement(
 	if m.Cells, err = s.cellMessages(ctx, r); err != nil {
 		return nil, err
 	}
+
+	rows = tenantsOf(rows)
+	if req.GetBusiest() {
+		rows = r.busiest(view, rows, size)
+	}
 	var lanes [][]*pb.Assignment
-	lanes, m.NextPageToken = page(list, size, tenantsOf(rows), func(a state.Assignment) string {
+	lanes, m.NextPageToken = page(list, size, rows, func(a state.Assignment) string {
 		return string(a.Lane.Tenant)
 	},
-		func(a state.Assignment) []*pb.Assignment { return s.assignmentMessages(view, a) })
+		func(a state.Assignment) []*pb.Assignment { return r.assignmentMessages(view, a) })
 	m.Assignments = slices.Concat(lanes...)
 	for t := range view.Unplaced("") {
 		if len(m.Unplaced) == unplacedShown {
@@ -114,9 +119,9 @@ func assignmentsWithPrefix(view state.View, prefix, after string) iter.Seq[state
 }
 
 // assignmentMessages returns both lanes of the assignment's tenant, wherever they are.
-func (s placementService) assignmentMessages(v state.View, a state.Assignment) []*pb.Assignment {
+func (r *leadership) assignmentMessages(v state.View, a state.Assignment) []*pb.Assignment {
 	var out []*pb.Assignment
-	demand := loadMessage(demandOf(v, a.Lane.Tenant))
+	demand := r.demandOf(v, a.Lane.Tenant, new(v.Profile(a.Lane.Tenant)))
 	for _, of := range v.Homes(a.Lane.Tenant) {
 		if of.Cell == "" {
 			continue
@@ -124,17 +129,10 @@ func (s placementService) assignmentMessages(v state.View, a state.Assignment) [
 		out = append(out, &pb.Assignment{
 			Tenant: string(of.Lane.Tenant), Class: pb.Class(of.Lane.Class), Cell: string(of.Cell),
 			Epoch: uint64(of.Epoch), Since: wire.Time(of.Since),
-			Demand: demand, Hand: handMessage(of.Groups),
+			Demand: loadMessage(demand.load), Traffic: demand.message(), Hand: handMessage(of.Groups),
 		})
 	}
 	return out
-}
-
-// demandOf returns the demand that placement assumes for a tenant in its peak hour.
-func demandOf(v state.View, id cell.TenantID) placement.Load {
-	t, _ := v.Tenant(id) // an unknown tenant has no demand
-	floor := max(t.Rules.ComputeMin, t.Policy.Reservation[0]+t.Policy.Reservation[1])
-	return v.Profile(id).Day(placement.Load{Compute: floor}).Peak()
 }
 
 // handMessage returns the worker groups in a shuffle shard, numbered from 1.
@@ -253,7 +251,7 @@ func (s placementService) ExplainPlacement(
 	m := &pb.ExplainPlacementResponse{}
 	a, placed := view.AssignmentOf(laneOf(t.ID()))
 	if placed {
-		m.Assignment = s.assignmentMessages(view, a)[0]
+		m.Assignment = r.assignmentMessages(view, a)[0]
 	}
 	text, at, err := view.Decision(t.ID())
 	if err != nil {
@@ -295,7 +293,7 @@ func decisionMessage(d placement.Decision, migrate bool) *pb.PlacementDecision {
 	m := &pb.PlacementDecision{
 		Tenant: string(d.Tenant), Source: string(d.Source), Target: string(d.Target),
 		Reason: string(d.Reason), Demand: loadMessage(d.Demand),
-		Bytes: d.Bytes, GainPerByte: d.GainPerByte, NeedsMigration: migrate,
+		Bytes: d.Bytes, GainPerByte: d.GainPerByte, NeedsMigration: migrate, JobsPerSecondPeak: d.JobRate,
 	}
 	for _, c := range d.Candidates {
 		candidate := &pb.Candidate{

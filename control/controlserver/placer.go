@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/semaphore"
@@ -56,6 +57,9 @@ type placer struct {
 	server     *Server
 	leadership *leadership
 
+	// signUps says why no cell accepts new tenants. It is nil while one does.
+	signUps atomic.Pointer[string]
+
 	// held is a lock. Placements take it so that each sees the result of the last. It
 	// guards the fields below.
 	held      *semaphore.Weighted
@@ -99,6 +103,7 @@ func (p *placer) place(ctx context.Context, id cell.TenantID) error {
 		newcomer := reconcile.TenantOf(view, t)
 		d := snapshot.Place(newcomer)
 		if d.Target == "" {
+			p.checkSignUps(view)
 			return &unplacedError{d}
 		}
 		if err = p.assign(ctx, view, d); err == nil {
@@ -147,6 +152,7 @@ func (p *placer) cachedSnapshot() *placement.Snapshot {
 	}
 	p.version, p.checked, p.cellsMark = latest.placementVersion, now, cells
 	p.staffing = staffing
+	p.checkSignUps(latest.view)
 	return p.snapshot
 }
 

@@ -35,7 +35,7 @@ func (s *Service) ListProblems(
 	// The filter would hide that the control plane is down, and an empty list means all is well.
 	fromControl := []pb.ProblemKind{
 		problem.DeadAgents, problem.StuckOutbox, problem.HeldMigrations, problem.StaleBackup,
-		problem.SharedMachine,
+		problem.SharedMachine, problem.TenantsRejected,
 	}
 	for _, p := range control.GetProblems() {
 		if p.GetKind() == problem.ControlDown && slices.Contains(fromControl, req.GetKind()) {

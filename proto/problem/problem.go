@@ -45,6 +45,7 @@ const (
 	OperationHangs   = pb.ProblemKind_PROBLEM_KIND_OPERATION_HANGS
 	OperationFloods  = pb.ProblemKind_PROBLEM_KIND_OPERATION_FLOODS
 	FaultyWorker     = pb.ProblemKind_PROBLEM_KIND_FAULTY_WORKER
+	TenantsRejected  = pb.ProblemKind_PROBLEM_KIND_TENANTS_REJECTED
 
 	Warning  = pb.Severity_SEVERITY_WARNING
 	Critical = pb.Severity_SEVERITY_CRITICAL
@@ -53,6 +54,9 @@ const (
 // FullReplicas is the name of the Overload problem of cells that still accept jobs, because only a
 // minority of their replicas has a full disk.
 const FullReplicas = "disk"
+
+// Unplaced is the name of the TenantsRejected problem of tenants that exist but have no cell.
+const Unplaced = "unplaced"
 
 const (
 	// SubjectsMax limits the subjects of a problem.

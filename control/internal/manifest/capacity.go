@@ -47,9 +47,16 @@ func (d *decision) checkCapacity() error {
 			return err
 		}
 	}
-	if pool.capacity == 0 && d.Capacity == [2]cell.Rate{} && pool.reserved > poolBefore.reserved {
-		d.warnf("reservations add up to %v, which is not checked until every pooled cell has a "+
-			"capacity.compute", pool.reserved)
+
+	// The server compares reservations with the workers' slots, if it knows of any.
+	declared := pool.capacity > 0 || d.Capacity != [2]cell.Rate{}
+	staffed := false
+	for c := range d.After.Cells("") {
+		staffed = staffed || d.Observed.Workers[c.ID] > 0
+	}
+	if !declared && !staffed && pool.reserved > poolBefore.reserved {
+		d.warnf("reservations add up to %v, which is not checked: make sure that your workers "+
+			"have that many slots", pool.reserved)
 	}
 	return nil
 }

@@ -53,15 +53,17 @@ func cellsPage(ctx context.Context, v *visit) (*page, error) {
 		template: "cells", summary: cellsSummary(o), Title: "Cells", Command: "fairlead cell list",
 		Live: true, Data: view,
 	}
-	id := v.get("move")
+	id, evacuating := v.get("move"), evacuationsOf(records.GetCells())
 	for _, m := range list.GetMigrations() {
 		view.Migrations = append(view.Migrations, migrationRow{m, migrationStatus(m)})
-		if id == "" && m.GetEndTime() == nil &&
+		if id == "" && !evacuating.underWay() && !evacuating.include(m) && m.GetEndTime() == nil &&
 			m.GetState() != pb.MigrationState_MIGRATION_STATE_CUT_OVER {
 			id = m.GetId()
 		}
 	}
-	if id != "" {
+
+	switch {
+	case id != "":
 		got, err := migrations.GetMigration(ctx, &pb.GetMigrationRequest{Id: id})
 		if err != nil {
 			return nil, err
@@ -69,11 +71,13 @@ func cellsPage(ctx context.Context, v *visit) (*page, error) {
 		m := got.GetMigration()
 		p.summary, view.Migration = migrationSummary(m), &migrationView{m, migrationSteps(m)}
 		p.Command = command("migrate status --watch", "id", id)
-	} else if errMigrations == nil && v.get("page") == "" && view.Next == "" {
+	case len(evacuating) > 0:
+		p.summary, p.Command = evacuating.summary(), command("cell get", "", evacuating[0].GetName())
+	case errMigrations == nil && v.get("page") == "" && view.Next == "":
 		p.Lead = "No migration is in progress."
 	}
 	p.showProblems(v, "", o.GetHealth(), problem.CellDown, problem.ControlDown, problem.Overload,
-		problem.DeadAgents, problem.HeldMigrations)
+		problem.DeadAgents, problem.HeldMigrations, problem.TenantsRejected)
 	view.Agents, err = agentRows(ctx, v, o.GetHealth())
 	p.missing("the agents", err)
 	p.missing("the cells' replicas", errCells)
@@ -118,7 +122,7 @@ func cellRows(o *pb.GetOverviewResponse, records []*pb.Cell) (rows []cellRow) {
 			forming := &pb.CellOverview{Cell: name, Problem: "the cell is not serving yet"}
 			i, rows = len(rows), append(rows, cellRow{CellOverview: forming})
 		}
-		rows[i].About = enum(c.GetKind(), "CELL_KIND_") + ", " + enum(c.GetPhase(), "CELL_PHASE_")
+		rows[i].About = enum(c.GetKind(), "CELL_KIND_") + ", " + problem.PhaseText(c)
 		if voters := len(c.GetVoters()); voters > 0 {
 			rows[i].About += fmt.Sprintf(", %d of %s",
 				voters-len(c.GetSilentVoters()), display.Count(c.GetReplicas(), "replica", "replicas"))

@@ -182,7 +182,7 @@ func problemURL(c Caller, tenant string, x *pb.Problem) string {
 		pages[problem.DeadAgents] = href("cells") + "#agents"
 		for _, kind := range []pb.ProblemKind{
 			problem.CellDown, problem.Overload,
-			problem.HeldMigrations, problem.NoData,
+			problem.HeldMigrations, problem.NoData, problem.TenantsRejected,
 		} {
 			pages[kind] = href("cells")
 		}

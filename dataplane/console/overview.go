@@ -115,16 +115,23 @@ func (v *summary) offerMitigations(a cause.Account, to string) {
 	}
 }
 
-// addMigrations adds the migrations that have not cut over yet.
+// addMigrations adds the evacuations, and the other migrations that have not cut over yet.
 func (view *overviewView) addMigrations(ctx context.Context, v *visit) {
 	const listedMax = 500 // migrations stay in the list for their whole rollback window
 	ctx, cancel := context.WithTimeout(ctx, partTimeout)
 	defer cancel()
 	list, _ := api(v, rpc.NewMigrationServiceClient).ListMigrations(ctx,
 		&pb.ListMigrationsRequest{Live: true, PageSize: listedMax})
+	if len(list.GetMigrations()) == 0 {
+		return
+	}
+
+	cells, _ := api(v, rpc.NewCellServiceClient).ListCells(ctx, &pb.ListCellsRequest{})
+	evacuating := evacuationsOf(cells.GetCells())
+	view.Migrations = evacuating.progress()
 	for _, m := range list.GetMigrations() {
 		switch {
-		case m.GetState() == pb.MigrationState_MIGRATION_STATE_CUT_OVER:
+		case m.GetState() == pb.MigrationState_MIGRATION_STATE_CUT_OVER, evacuating.include(m):
 		case len(view.Migrations) < overviewMigrations:
 			view.Migrations = append(view.Migrations, progressOf(m))
 		default:

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -16,6 +17,7 @@ type placementView struct {
 	Cells     []*pb.Cell
 	Homes     []*pb.Assignment
 	Next      string
+	All       string // the list of all tenants, if Homes has only the busiest
 	Findings  []string
 	Decision  *pb.PlacementDecision
 	Home      string // of the decision's tenant
@@ -25,8 +27,10 @@ type placementView struct {
 // placementPage checks and plans only when asked to, because both look at every tenant.
 func placementPage(ctx context.Context, v *visit) (*page, error) {
 	client := api(v, rpc.NewPlacementServiceClient)
+	busiest := v.get("order") == "" && v.get("page") == ""
 	shown, err := client.ShowPlacement(ctx, &pb.ShowPlacementRequest{
 		Cell: v.get("cell"), Tenant: v.get("tenant"), PageSize: pageRows, PageToken: v.get("page"),
+		Busiest: busiest,
 	})
 	if err != nil {
 		return nil, err
@@ -34,6 +38,10 @@ func placementPage(ctx context.Context, v *visit) (*page, error) {
 	view := &placementView{
 		Cells: shown.GetCells(), Homes: homes(shown), Next: v.with("page", shown.GetNextPageToken()),
 	}
+	if busiest && len(view.Homes) >= pageRows && view.Next == "" {
+		view.All = v.with("order", "id")
+	}
+
 	p := &page{template: "placement", Title: "Placement", Data: view}
 	switch tenant := v.get("tenant"); {
 	case tenant != "":
@@ -89,10 +97,10 @@ func placementSummary(shown *pb.ShowPlacementResponse) summary {
 	var fullest float64
 	for _, c := range shown.GetCells() {
 		tenants += c.GetTenants()
-		if full := scaled(c.GetLoad().GetCompute(), c.GetCapacity().GetCompute()); full > fullest {
-			fullest = full
-			v.Lead = fmt.Sprintf("The busiest cell is %s, at %s %% of its capacity.",
-				c.GetName(), amount(full))
+		if c.GetUsed() > fullest {
+			fullest = c.GetUsed()
+			v.Lead = fmt.Sprintf("The fullest cell is %s, at %s of its capacity for %s.",
+				c.GetName(), usedText(c), c.GetUsedBy())
 		}
 	}
 	v.Headline = fmt.Sprintf("%s in %s.", display.Count(tenants, "tenant is", "tenants are"),
@@ -100,6 +108,22 @@ func placementSummary(shown *pb.ShowPlacementResponse) summary {
 	v.offer("Check the loss of a cell", href("placement", "check", "loss"))
 	v.offer("Rebalance…", href("do/rebalance"))
 	return v
+}
+
+func usedText(c *pb.Cell) string { return amount(100*c.GetUsed()) + " %" }
+
+// trafficView holds the figures of a cell or a tenant. An unknown figure is a dash.
+type trafficView struct{ Now, Peak, Storage string }
+
+func trafficOf(t *pb.Traffic) trafficView {
+	const unknown = "–"
+
+	now, peak := problem.JobRates(t)
+	view := trafficView{cmp.Or(now, unknown), cmp.Or(peak, unknown), unknown}
+	if t != nil && t.BacklogBytes != nil {
+		view.Storage = size(t.GetBacklogBytes())
+	}
+	return view
 }
 
 // homes lists a tenant once, unless its classes are in different cells.

@@ -28,6 +28,7 @@ func functions() template.FuncMap {
 		"class": className, "short": shortID, "sentence": sentence, "join": strings.Join,
 		"cut": display.Cut, "money": money, "shown": display.Block,
 		"useBar": useBar, "loadBar": loadBar, "exactTime": exactTime, "label": asLabel,
+		"traffic": trafficOf, "used": usedText,
 		"title": problem.Title, "titles": problem.Titles, "failedAttempts": failedAttempts,
 		"attempts": func(w *pb.WorkerStatus) int64 { return w.GetSucceeded() + w.GetFailed() },
 		"failing":  func() string { return stateFailing },

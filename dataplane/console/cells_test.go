@@ -1,0 +1,58 @@
+package console
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+func TestAnEvacuationIsOneOperation(t *testing.T) {
+	queued := &pb.Migration{
+		Id: "m", Tenant: "acme", Source: "cell-a", Target: "cell-b",
+		Gates: []*pb.Gate{{Verdict: pb.GateVerdict_GATE_VERDICT_FAIL, Evidence: "others go first"}},
+	}
+	api := &fakeAPI{}
+	api.answer("ListMigrations", &pb.ListMigrationsResponse{Migrations: []*pb.Migration{queued}})
+	api.answer("GetMigration", &pb.GetMigrationResponse{Migration: queued})
+	api.answer("ListCells", &pb.ListCellsResponse{Cells: []*pb.Cell{{
+		Name: "cell-a", Phase: pb.CellPhase_CELL_PHASE_CORDONED,
+		Evacuation: &pb.Evacuation{
+			TenantsMoved: 1200, TenantsHeld: 2, TenantsLeft: 300, TimeLeft: durationpb.New(time.Minute),
+		},
+	}}})
+
+	got := textOf(t, api, "cells")
+	for text, want := range map[string]bool{
+		"evacuating": true, "1,200 tenants moved, 2 held, 300 left; about": true,
+		"cordoned": false, "Blocked": false,
+	} {
+		if strings.Contains(got, text) != want {
+			t.Errorf("the presence of %q is not %t in %q", text, want, got)
+		}
+	}
+
+	if got := textOf(t, api, "cells?move=m"); !strings.Contains(got, "Blocked") {
+		t.Errorf("the migration's own page lacks its gate: %q", got)
+	}
+}
+
+func TestPlacementTellsIdleFromUnknown(t *testing.T) {
+	api := &fakeAPI{}
+	api.answer("ShowPlacement", &pb.ShowPlacementResponse{Cells: []*pb.Cell{
+		{Name: "silent", Tenants: 7},
+		{Name: "idle", Tenants: 9, Used: 0.15, UsedBy: "jobs", Traffic: &pb.Traffic{
+			JobsPerSecond: new(0.0), JobsPerSecondPeak: new(150.0), BacklogBytes: new(int64(2048)),
+		}},
+	}})
+
+	got := textOf(t, api, "placement")
+	for _, want := range []string{"silent – – – – 7", "idle 15 % jobs 0 150 2 KiB 9"} {
+		if !strings.Contains(got, want) {
+			t.Errorf("got %q, want it to contain %q", got, want)
+		}
+	}
+}

@@ -33,7 +33,18 @@ func ForCell(ctx context.Context, name string) context.Context {
 }
 
 // PhaseText formats a cell's phase.
-func PhaseText(c *pb.Cell) string { return output.Enum(c.GetPhase(), "CELL_PHASE_") }
+func PhaseText(c *pb.Cell) string { return problem.PhaseText(c) }
+
+// EvacuationLines returns a sentence for each of the cells that is being evacuated.
+func EvacuationLines(cells []*pb.Cell) (lines []string) {
+	for _, c := range cells {
+		if e := c.GetEvacuation(); e != nil {
+			lines = append(lines,
+				"Evacuation of "+output.Safe(c.GetName())+": "+problem.EvacuationText(e)+".")
+		}
+	}
+	return lines
+}
 
 // CheckResponseCell returns an error if the response came from a cell other than --cell. The
 // development server responds to any cell name.

@@ -25,8 +25,8 @@ func CapacityFlagNames() []string {
 func (f *CapacityFlags) Add(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.Float64Var(&f.compute, "capacity-compute", 0,
-		"tested compute capacity, in cost `units` per second; placement never exceeds it")
-	flags.Int64Var(&f.jobs, "capacity-jobs", 0, "tested capacity in `jobs`")
+		"compute of the cell's pinned workers, in cost `units` per second; omit it for shared workers")
+	flags.Int64Var(&f.jobs, "capacity-jobs", 0, "tested capacity in unfinished `jobs`")
 	flags.Var(&f.bytes, "capacity-bytes", "tested capacity in bytes, such as 64GiB")
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	"github.com/fairlead/fairlead/placement"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/problem"
 )
 
 // CellCommand returns fairlead cell.
@@ -28,7 +29,7 @@ tenants. It keeps running them if the rest of the cluster fails.
 
 Reading, cordoning, draining and evacuating require an API key with the operate scope. The other
 commands require the admin scope.`,
-		"  fairlead cell create cell-b --replicas 3 --label zone=b --capacity-compute 100 --capacity-jobs 100000\n"+
+		"  fairlead cell create cell-b --replicas 3 --label zone=b\n"+
 			"  fairlead cell list\n"+
 			"  fairlead cell drain cell-b --wait",
 		cellCreateCommand(a), cellListCommand(a), cellGetCommand(a), cellUpdateCommand(a),
@@ -98,8 +99,8 @@ registered. The control plane then starts the cell's log and places tenants in i
 be renamed.`,
 		Example: `  fairlead cell create cell-b
   fairlead cell create cell-c --from-standby
-  fairlead cell create cell-eu-1 --replicas 3 --label residency=eu --label zone=a --capacity-compute 100 --capacity-jobs 100000
-  fairlead cell create whale-1 --kind dedicated --capacity-compute 400 --worker-groups 8 --hand 2`,
+  fairlead cell create cell-eu-1 --replicas 3 --label residency=eu --label zone=a
+  fairlead cell create whale-1 --kind dedicated --worker-groups 8 --hand 2`,
 		Check: f.check,
 		Run: func(ctx context.Context, s *cli.Session) error {
 			req := &pb.CreateCellRequest{
@@ -145,7 +146,7 @@ func cellUpdateCommand(a *cli.App) *cobra.Command {
 		Long: `Change the specified settings of a cell. --label replaces all labels, and
 --no-labels removes them. The change affects future placement decisions and does not move any
 tenant.`,
-		Example: "  fairlead cell update cell-b --capacity-compute 200\n" +
+		Example: "  fairlead cell update cell-b --capacity-jobs 500000\n" +
 			"  fairlead cell update cell-b --label zone=b --label residency=eu\n" +
 			"  fairlead cell update cell-b --worker-groups 0 --hand 0",
 		Check: func(cmd *cobra.Command, args []string) error {
@@ -194,14 +195,25 @@ func cellListCommand(a *cli.App) *cobra.Command {
 		Use: "list", Short: "List cells with their load",
 		Long: `List every cell with its phase, leader, number of tenants and load. REPLICAS
 compares the replicas that the control plane has heard from in the last 10 seconds with the
-configured number. A cell without a leader neither accepts nor starts jobs.`,
+configured number. A cell without a leader neither accepts nor starts jobs.
+
+JOBS/S counts the attempts that started in the last minute, and BUSIEST HOUR is that rate in the
+busiest of the last 24 hours, including the current one. STORAGE is the size of the unfinished jobs.
+USED is the share of the cell that its largest burden takes in the busiest hour: jobs, storage,
+tenants, or slots if the cell has its own workers. A dash means that a figure is not known.`,
 		Example: "  fairlead cell list\n  fairlead cell list -o wide\n  fairlead cell list -o name",
 		Run: func(ctx context.Context, s *cli.Session) error {
 			resp, err := cli.Call(ctx, s, "list cells", s.Cells.ListCells, &pb.ListCellsRequest{})
 			if err != nil {
 				return err
 			}
-			return output.WriteList(s.Out, cellView(a), resp.GetCells())
+			if err := output.WriteList(s.Out, cellView(a), resp.GetCells()); err != nil {
+				return err
+			}
+			if lines := cli.EvacuationLines(resp.GetCells()); len(lines) > 0 && s.Out.Human() {
+				s.Notef("%s", strings.Join(lines, "\n"))
+			}
+			return nil
 		},
 	})
 }
@@ -225,6 +237,7 @@ func cellView(a *cli.App) output.View[*pb.Cell] {
 		f.Add("Cell", c.GetName())
 		f.Add("Kind", kindText(c))
 		f.Add("Phase", cli.PhaseText(c))
+		addEvacuation(a, f, c.GetEvacuation())
 		f.Column("REPLICAS", fmt.Sprintf("%d/%d", len(voters)-len(silent), c.GetReplicas()))
 		f.Linef("Replicas", "%d of %d: %s", len(voters), c.GetReplicas(),
 			output.Safe(cli.CommaList(voters)))
@@ -232,10 +245,11 @@ func cellView(a *cli.App) output.View[*pb.Cell] {
 		f.Add("Leader", c.GetLeader())
 		f.Line("Labels", labels)
 		f.Add("Tenants", c.GetTenants())
+		addTraffic(f, c.GetTraffic())
 		f.Line("Slots", slotsText(c.GetWorkers()))
 		f.Line("Capacity", capacityText(c))
 		f.Line("Load", cli.LoadText(c.GetLoad()))
-		f.Add("Used", usedText(c.GetLoad(), capacityOf(c)))
+		f.Add("Used", usedText(c))
 		f.Column("[LOAD]", cli.LoadText(c.GetLoad()))
 		f.Column("[CAPACITY]", capacityText(c))
 		f.Column("LABELS", labels)
@@ -248,6 +262,40 @@ func cellView(a *cli.App) output.View[*pb.Cell] {
 		f.Line("Seen", a.TimeWithAge(c.GetLastSeen()))
 		f.Line("Generation", c.GetGeneration())
 	})
+}
+
+// addEvacuation adds the progress of an evacuation, which may be nil.
+func addEvacuation(a *cli.App, f *output.Fields, e *pb.Evacuation) {
+	f.Line("Evacuation", problem.EvacuationText(e))
+	for _, o := range e.GetObstacles() {
+		f.Line(cli.Capitalize(output.Safe(o.GetKind())), o.GetTenant()+": "+o.GetText())
+	}
+	if e.GetMigrations() > 0 && len(e.GetObstacles()) == 0 {
+		f.Line("Deletable", a.TimeWithAge(e.GetDeleteTime()))
+	}
+}
+
+func addTraffic(f *output.Fields, t *pb.Traffic) {
+	now, peak := problem.JobRates(t)
+	storage := storageText(t)
+	f.Column("JOBS/S", now)
+	f.Column("BUSIEST HOUR", peak)
+	f.Column("STORAGE", storage)
+
+	if peak != "" {
+		f.Linef("Jobs a second", "%s now, %s in the busiest hour", cmp.Or(now, "unknown"), peak)
+	}
+	if storage != "" {
+		f.Linef("Storage", "%s in %s", storage, display.Plural(t.GetBacklogJobs(), "unfinished job"))
+	}
+}
+
+// storageText formats the size of the unfinished jobs. It is empty if that is unknown.
+func storageText(t *pb.Traffic) string {
+	if t == nil || t.BacklogBytes == nil {
+		return ""
+	}
+	return output.Bytes(t.GetBacklogBytes())
 }
 
 // capacityOf returns a cell's capacity, with the measured compute if it declares none.
@@ -274,7 +322,13 @@ func slotsText(w *pb.CellWorkers) string {
 }
 
 // usedText formats the utilization of the most heavily used resource.
-func usedText(load, capacity *pb.Load) string {
+func usedText(c *pb.Cell) string {
+	if by := c.GetUsedBy(); by != "" {
+		return percent(c.GetUsed()) + " (" + output.Safe(by) + ")"
+	}
+
+	// The server runs an earlier release.
+	load, capacity := c.GetLoad(), capacityOf(c)
 	share, known := 0.0, false
 	for _, r := range [][2]float64{
 		{load.GetCompute(), capacity.GetCompute()},

@@ -2,7 +2,6 @@ package clustercmd
 
 import (
 	"context"
-	"math"
 	"slices"
 
 	"github.com/spf13/cobra"
@@ -48,7 +47,7 @@ Requires an API key with the operate scope.`,
 			if s.Out.Human() && len(m.GetProposals()) > 0 && !automatic {
 				s.Hintf("fairlead placement apply")
 			}
-			return s.Out.Result(cli.AutopilotMode(m), m, cli.AutopilotFields(m, math.MaxInt))
+			return s.Out.Result(cli.AutopilotMode(m), m, cli.AutopilotFields(m, rowsMax(s)))
 		},
 	})
 }

@@ -1,9 +1,11 @@
 package clustercmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -17,6 +19,17 @@ import (
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/problem"
 )
+
+// tableRowsMax limits the tenants in a table, so that a large cluster fits on a screen.
+const tableRowsMax = 20
+
+// rowsMax returns how many tenants a table lists. Only the default format omits any.
+func rowsMax(s *cli.Session) int {
+	if s.Out.Format == output.FormatTable {
+		return tableRowsMax
+	}
+	return math.MaxInt
+}
 
 // PlacementCommand returns fairlead placement.
 func PlacementCommand(a *cli.App) *cobra.Command {
@@ -38,8 +51,9 @@ func placementShowCommand(a *cli.App) *cobra.Command {
 	var tenant string
 	cmd := a.AdminCommand(cli.Spec{
 		Use: "show", Short: "Show each cell's load and each tenant's cell",
-		Long: `List every cell with its load, the cell of each tenant's lanes, and any tenants
-that could not be placed.`,
+		Long: `List every cell with its load, the 20 busiest tenants with their cells, and any
+tenants that could not be placed. With --limit or another output format, such as -o wide, the
+command lists all tenants by id. "fairlead cell list --help" explains the columns.`,
 		Example: "  fairlead placement show\n" +
 			"  fairlead placement show --cell cell-a -o wide\n" +
 			"  fairlead placement show --tenant acme -o json",
@@ -54,6 +68,9 @@ that could not be placed.`,
 			all := &pb.ShowPlacementResponse{}
 			req := &pb.ShowPlacementRequest{
 				Cell: a.Cell, Tenant: tenant, PageSize: cli.PageSizeMax,
+			}
+			if s.Out.Format == output.FormatTable && !s.Given("limit") {
+				req.Busiest, req.PageSize = true, tableRowsMax
 			}
 			pages := cli.CallPages(ctx, s, "show the placement", s.Placement.ShowPlacement, req)
 			for page, err := range pages {
@@ -79,17 +96,41 @@ that could not be placed.`,
 func printPlacement(s *cli.Session, r *pb.ShowPlacementResponse) error {
 	var desc output.Fields
 	desc.Append(output.TableOf(cellView(s.App), r.GetCells()))
-	table := desc.Table("TENANT", "CLASS", "CELL", "[EPOCH]", "DEMAND", "[SHARD]", "SINCE")
-	for _, as := range r.GetAssignments() {
-		table.Add(as.GetTenant(), output.Enum(as.GetClass(), "CLASS_"), as.GetCell(), as.GetEpoch(),
-			cli.LoadText(as.GetDemand()), shardText(as.GetHand()), s.Age(as.GetSince()))
-	}
+	addAssignments(s, &desc, r.GetAssignments())
 	if unplaced := r.GetUnplaced(); len(unplaced) > 0 && s.Out.Human() {
 		defer s.HintCommand("placement explain", unplaced[0], display.Switch("now"))
+		if len(unplaced) > rowsMax(s) {
+			unplaced = append(unplaced[:tableRowsMax:tableRowsMax], "and more")
+		}
 		desc.Textf("Unplaced tenants: %s", output.Safe(cli.CommaList(unplaced)))
 	}
+
 	names := slices.Compact(cli.TextsOf(r.GetAssignments(), (*pb.Assignment).GetTenant))
+	if len(names) == rowsMax(s) && !s.Given("limit") {
+		desc.Textf("These are the %d busiest tenants. Use -o wide to list all.", len(names))
+	}
 	return s.Out.Result(strings.Join(names, "\n"), r, desc)
+}
+
+// addAssignments adds a table of lanes. Unless it is wide, a tenant's lanes in one cell share a row.
+func addAssignments(s *cli.Session, desc *output.Fields, lanes []*pb.Assignment) {
+	table := desc.Table("TENANT", "CLASS", "CELL", "[EPOCH]", "JOBS/S", "BUSIEST HOUR", "STORAGE",
+		"DEMAND", "[SHARD]", "SINCE")
+	for len(lanes) > 0 {
+		as := lanes[0]
+		lanes = lanes[1:]
+
+		class := output.Enum(as.GetClass(), "CLASS_")
+		if !s.Out.Wide() && len(lanes) > 0 &&
+			lanes[0].GetTenant() == as.GetTenant() && lanes[0].GetCell() == as.GetCell() {
+			class, lanes = "both", lanes[1:]
+		}
+
+		now, peak := problem.JobRates(as.GetTraffic())
+		table.Add(as.GetTenant(), class, as.GetCell(), as.GetEpoch(), now, peak,
+			storageText(as.GetTraffic()), cli.LoadText(as.GetDemand()), shardText(as.GetHand()),
+			s.Age(as.GetSince()))
+	}
 }
 
 func shardText(groups []int32) string {
@@ -132,7 +173,7 @@ func tenantsOf(plan *pb.PlacementPlan) string {
 
 func printPlan(s *cli.Session, plan *pb.PlacementPlan) error {
 	var desc output.Fields
-	addDecisions(&desc, plan.GetDecisions())
+	addDecisions(&desc, plan.GetDecisions(), rowsMax(s))
 	table := desc.Table("WHALE", "CELL", "SHARE", "SIGNAL", "SINCE", "RESULT", "[WHY]")
 	for _, w := range plan.GetWhales() {
 		table.Add(w.GetTenant(), w.GetCell(), percent(w.GetShare()), w.GetSignal(),
@@ -146,7 +187,7 @@ func printPlan(s *cli.Session, plan *pb.PlacementPlan) error {
 	return s.Out.Result(tenantsOf(plan), plan, desc)
 }
 
-func addDecisions(desc *output.Fields, decisions []*pb.PlacementDecision) {
+func addDecisions(desc *output.Fields, decisions []*pb.PlacementDecision, rows int) {
 	if len(decisions) == 0 {
 		desc.Textf("Nothing to place or move.")
 	}
@@ -161,9 +202,42 @@ func addDecisions(desc *output.Fields, decisions []*pb.PlacementDecision) {
 			how = "by migration"
 		}
 		table.Add(d.GetTenant(), d.GetSource(), d.GetTarget(), d.GetReason(),
-			cli.LoadText(d.GetDemand()), output.Bytes(d.GetBytes()),
+			demandText(d), output.Bytes(d.GetBytes()),
 			strconv.FormatFloat(d.GetGainPerByte(), 'g', 3, 64), how)
 	}
+
+	if len(decisions) > rows {
+		table.Truncate(rows)
+		addRoutes(desc, decisions)
+		desc.Textf("Use -o wide to list all %s decisions.", display.Number(int64(len(decisions))))
+	}
+}
+
+// addRoutes adds a table that counts the decisions with the same source, target and reason.
+func addRoutes(desc *output.Fields, decisions []*pb.PlacementDecision) {
+	type route struct{ source, target, reason string }
+	var routes []route
+	tenants, bytes := map[route]int64{}, map[route]int64{}
+	for _, d := range decisions {
+		r := route{d.GetSource(), cmp.Or(d.GetTarget(), "no cell"), d.GetReason()}
+		if tenants[r] == 0 {
+			routes = append(routes, r)
+		}
+		tenants[r]++
+		bytes[r] += d.GetBytes()
+	}
+
+	table := desc.Table("FROM", "TO", "REASON", "TENANTS", "BYTES")
+	for _, r := range routes {
+		table.Add(r.source, r.target, r.reason, tenants[r], output.Bytes(bytes[r]))
+	}
+}
+
+func demandText(d *pb.PlacementDecision) string {
+	if rate := d.GetJobsPerSecondPeak(); rate > 0 {
+		return problem.JobRate(&rate) + " jobs/s, " + cli.LoadText(d.GetDemand())
+	}
+	return cli.LoadText(d.GetDemand())
 }
 
 func placementApplyCommand(a *cli.App) *cobra.Command {

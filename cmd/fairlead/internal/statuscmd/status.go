@@ -87,11 +87,22 @@ func statusOfCell(ctx context.Context, s *cli.Session, lanes int, repeating bool
 
 	o, err := getOverview(ctx, s, s.Target.Cell)
 	notePlacement(ctx, s, o)
+	if s.Target.Cell != "" && !controlDown(o) {
+		noteEvacuations(o, []cli.CellStatus{{Cell: cellRecord(ctx, s)}})
+	}
 	printSummary(s, o, err)
 	if !repeating && !controlDown(o) {
 		s.CheckCertificates(ctx)
 	}
 	return cmp.Or(printStatus(s, st), printAutopilot(ctx, s, o))
+}
+
+// cellRecord returns the record of the selected cell, or nil if the control plane does not respond.
+func cellRecord(ctx context.Context, s *cli.Session) *pb.Cell {
+	ctx, cancel := context.WithTimeout(ctx, autopilotTimeout)
+	defer cancel()
+	resp, _ := s.Cells.GetCell(ctx, &pb.GetCellRequest{Name: s.Target.Cell})
+	return resp.GetCell()
 }
 
 // printObject prints m in a machine-readable format, on one line if more will follow.

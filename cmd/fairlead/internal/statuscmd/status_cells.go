@@ -28,6 +28,7 @@ func statusOfCells(ctx context.Context, s *cli.Session, repeating bool) error {
 	if err := printRefreshHeader(s, repeating); err != nil {
 		return err
 	}
+	noteEvacuations(o, statuses)
 	printSummary(s, o, overviewErr)
 	addProblems(statuses, o)
 	err = cmp.Or(printCellStatuses(s.Out, statuses, repeating), printAutopilot(ctx, s, o))
@@ -60,6 +61,19 @@ func controlDown(o *pb.GetOverviewResponse) bool {
 	return slices.ContainsFunc(o.GetHealth().GetProblems(), func(p *pb.Problem) bool {
 		return p.GetKind() == problem.ControlDown
 	})
+}
+
+// noteEvacuations adds the progress of each evacuation to an overview, which may be nil.
+func noteEvacuations(o *pb.GetOverviewResponse, statuses []cli.CellStatus) {
+	if o.GetVerdict() == nil {
+		return
+	}
+
+	cells := make([]*pb.Cell, len(statuses))
+	for i, status := range statuses {
+		cells[i] = status.Cell
+	}
+	o.Verdict.Notes = append(cli.EvacuationLines(cells), o.Verdict.Notes...)
 }
 
 // addProblems copies each cell's problems from the overview, which may be nil.

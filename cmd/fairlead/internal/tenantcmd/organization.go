@@ -64,6 +64,8 @@ of its tenants' reservations.`,
 			if err != nil {
 				return err
 			}
+			noteWarnings(a, resp.GetWarnings())
+			warnOfReservation(a, resp.GetOrganization(), "", resp.GetWarnings())
 			if err := organizationView(a).Print(s.Out, resp.GetOrganization()); err != nil {
 				return err
 			}
@@ -110,6 +112,10 @@ waiting jobs.`,
 			resp, err := cli.Do(ctx, s, s.Organizations.UpdateOrganization, req)
 			if err != nil {
 				return err
+			}
+			noteWarnings(a, resp.GetWarnings())
+			if s.Given("reservation") || s.Given("plan") {
+				warnOfReservation(a, resp.GetOrganization(), "", resp.GetWarnings())
 			}
 			return organizationView(a).Print(s.Out, resp.GetOrganization())
 		},

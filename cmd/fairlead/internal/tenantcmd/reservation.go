@@ -2,22 +2,35 @@ package tenantcmd
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
+	"github.com/fairlead/fairlead/placement/fleet"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-// warnOfReservation warns if the workers of the tenant's cell cannot keep its reservation. This is
-// not an error, because more workers may be about to start.
-func warnOfReservation(a *cli.App, t *pb.Tenant) {
-	if t.GetReservationInteractive()+t.GetReservationBatch() > 0 {
-		noteWarnings(a, reservationWarnings(t, a.CellStatus(t.GetCell())))
+// reserver is a tenant or an organization.
+type reserver interface {
+	GetReservationInteractive() float64
+	GetReservationBatch() float64
+}
+
+// warnOfReservation warns if the workers of a cell cannot keep a reservation, unless the server's
+// warnings say so. A development server and earlier releases do not check. The empty name means the
+// only cell.
+func warnOfReservation(a *cli.App, t reserver, cellName string, warnings []string) {
+	warned := slices.ContainsFunc(warnings, func(w string) bool {
+		return strings.HasPrefix(w, fleet.ShortagePrefix)
+	})
+	if !warned && t.GetReservationInteractive()+t.GetReservationBatch() > 0 {
+		noteWarnings(a, reservationWarnings(t, a.CellStatus(cellName)))
 	}
 }
 
-// reservationWarnings compares the reservations in each class that the tenant has reserved with the
+// reservationWarnings compares the reservations in each class that t has reserved with the
 // class's own slots. It cannot do so if the cell has no workers or cost is not slot time.
-func reservationWarnings(t *pb.Tenant, st *pb.GetStatusResponse) (all []string) {
+func reservationWarnings(t reserver, st *pb.GetStatusResponse) (all []string) {
 	unit, slots := cli.UnitOf(st.GetCostUnit()), int64(0)
 	for _, c := range st.GetClasses() {
 		slots += c.GetNominal()

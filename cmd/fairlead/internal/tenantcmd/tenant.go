@@ -169,7 +169,7 @@ Borrowing another tenant's idle capacity does not count against the borrower's o
 				return err
 			}
 			noteWarnings(a, resp.GetWarnings())
-			warnOfReservation(a, resp.GetTenant())
+			warnOfReservation(a, resp.GetTenant(), resp.GetTenant().GetCell(), resp.GetWarnings())
 			if err := printChangedTenant(s, resp.GetTenant()); err != nil {
 				return err
 			}
@@ -238,8 +238,9 @@ jobs. New placement rules affect future placement decisions and do not move the 
 				s.Notef("The quotas of plan %s no longer apply to this tenant. Use --inherit "+
 					"quotas to restore them.", output.Safe(plan))
 			}
+			noteWarnings(a, resp.GetWarnings())
 			if s.Given("reservation") || s.Given("plan") {
-				warnOfReservation(a, resp.GetTenant())
+				warnOfReservation(a, resp.GetTenant(), resp.GetTenant().GetCell(), resp.GetWarnings())
 			}
 			return printChangedTenant(s, resp.GetTenant())
 		},

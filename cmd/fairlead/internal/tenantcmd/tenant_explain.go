@@ -169,7 +169,7 @@ func addLaneShares(a *cli.App, desc *output.Fields, x, before *pb.ExplainTenantR
 	}
 }
 
-func reservationOf(t *pb.Tenant, c pb.Class) float64 {
+func reservationOf(t reserver, c pb.Class) float64 {
 	if c == pb.Class_CLASS_BATCH {
 		return t.GetReservationBatch()
 	}

@@ -59,6 +59,9 @@ func (f *demandFigures) include(of *cellTraffic, t traffic, hour placement.HourL
 		f.counted = true
 		f.rate += float64(t.started) / of.span.Seconds()
 		f.peak = max(f.peak, hour.PerSecond(t.hour.Started))
+		if !t.hour.Counted { // the cell was upgraded in this hour
+			f.peak = max(f.peak, f.rate)
+		}
 	}
 }
 

@@ -687,7 +687,7 @@ func TestRestoreRejectsWithMigrations(t *testing.T) {
 		"later in gate":     of(16, number(nil, 4, 1)),
 		"later in progress": of(17, number(nil, 10, 1)),
 		"later in note":     of(21, number(nil, 7, 1)),
-		"later in usage":    of(26, number(nil, 9, 1)),
+		"later in usage":    of(26, number(nil, 11, 1)),
 	} {
 		again, err := Restore(bytes.NewReader(data))
 		if err != nil {

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/fairlead/fairlead/cmd/fairlead/launch"
 	"github.com/fairlead/fairlead/dataplane/client"
 	"github.com/fairlead/fairlead/dataplane/worker"
 	"github.com/fairlead/fairlead/e2e/harness"
@@ -31,7 +32,11 @@ func testPopulation(t *testing.T) {
 	p := startPopulation(t, harness.ClusterConfig{
 		Cells: map[string]int{"cell-a": 1, "cell-b": 1, "spare": 1}, Dedicated: []string{"spare"},
 		Standbys: 1, Tenants: []string{"importer", "renderer"},
-		Env: []string{"FAIRLEAD_AGENT_DEMAND_HOUR=5s"},
+		Each: func(a *harness.Agent) {
+			if a.Role == launch.RoleControl {
+				a.Env = append(a.Env, "FAIRLEAD_AGENT_DEMAND_HOUR=5s")
+			}
+		},
 	})
 	p.run("cluster", "autopilot", "on")
 	p.startWorker(64)

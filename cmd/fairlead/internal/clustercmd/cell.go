@@ -200,7 +200,8 @@ configured number. A cell without a leader neither accepts nor starts jobs.
 JOBS/S counts the attempts that started in the last minute, and BUSIEST HOUR is that rate in the
 busiest of the last 24 hours, including the current one. STORAGE is the size of the unfinished jobs.
 USED is the share of the cell that its largest burden takes in the busiest hour: jobs, storage,
-tenants, or slots if the cell has its own workers. A dash means that a figure is not known.`,
+tenants, or slots if the cell has its own workers. A dash means that a figure is not known. In a
+load, a capacity or a demand, "2/s" is compute: two busy slots, unless cost has another unit.`,
 		Example: "  fairlead cell list\n  fairlead cell list -o wide\n  fairlead cell list -o name",
 		Run: func(ctx context.Context, s *cli.Session) error {
 			resp, err := cli.Call(ctx, s, "list cells", s.Cells.ListCells, &pb.ListCellsRequest{})

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/migrate"
@@ -19,14 +20,32 @@ type concurrencyLimit struct {
 	ready     map[cell.MigrationID]bool       // blocked only by the limit
 	admitted  map[cell.MigrationID]bool       // admitted, but the record does not show it yet
 	small     map[cell.MigrationID]int64      // the sizes of the tenants known to be small
-	switching map[cell.MigrationID][2]cell.ID // the source and target of those with a paused lane
+	switching map[cell.MigrationID]switchTurn // those with a paused lane
+	paces     paces
+}
+
+// route is the source and the target of a migration.
+type route [2]cell.ID
+
+func routeOf(r *migrate.Record) route { return route{r.Source, r.Target} }
+
+type paces map[route]migrate.Pace
+
+func (p paces) of(r *migrate.Record) migrate.Pace { return cmp.Or(p[routeOf(r)], migrate.PaceFirst) }
+
+// switchTurn is a migration's permission to pause a lane.
+type switchTurn struct {
+	route route
+	began time.Time
+	lanes [2]migrate.Lane // before the fence
 }
 
 func newConcurrencyLimit(most, byCell int) *concurrencyLimit {
 	return &concurrencyLimit{
 		most: most, byCell: byCell,
 		ready: make(map[cell.MigrationID]bool), admitted: make(map[cell.MigrationID]bool),
-		small: make(map[cell.MigrationID]int64), switching: make(map[cell.MigrationID][2]cell.ID),
+		small: make(map[cell.MigrationID]int64), switching: make(map[cell.MigrationID]switchTurn),
+		paces: make(paces),
 	}
 }
 
@@ -96,6 +115,7 @@ func (t *concurrencyLimit) countLocked(
 ) (used *turnsUsed, queue []*migrate.Record) {
 	used = &turnsUsed{
 		most: t.most, byCell: t.byCell, in: make(map[cell.ID]int), bytes: make(map[cell.ID]int64),
+		on: make(map[route]int), paces: t.paces,
 	}
 	_, small := t.small[r.ID]
 	if small {
@@ -124,24 +144,32 @@ func (t *concurrencyLimit) beginSwitch(r *migrate.Record) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 
-	cells, others := [2]cell.ID{r.Source, r.Target}, 0
-	for _, between := range t.switching {
-		if between == cells {
+	others := 0
+	for _, s := range t.switching {
+		// A lane that its new owner does not open must not stop all other switches.
+		if s.route == routeOf(r) && time.Since(s.began) < migrate.PauseMaxMax {
 			others++
 		}
 	}
-	if others >= migrate.SwitchesMax {
+	if others >= t.paces.of(r).Switches() {
 		return false
 	}
-	t.switching[r.ID] = cells
+	t.switching[r.ID] = switchTurn{routeOf(r), time.Now(), r.Lanes}
 	return true
 }
 
-// endSwitch records that no lane of the migration is paused.
-func (t *concurrencyLimit) endSwitch(id cell.MigrationID) {
+// endSwitch records that no lane of the migration is paused, and adapts the pace if one was.
+func (t *concurrencyLimit) endSwitch(r *migrate.Record) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	delete(t.switching, id)
+
+	turn, ok := t.switching[r.ID]
+	delete(t.switching, r.ID)
+	for i, l := range r.Lanes {
+		if ok && l.Epoch != turn.lanes[i].Epoch {
+			t.paces[turn.route] = t.paces.of(r).After(l.Pause, r.Options)
+		}
+	}
 }
 
 // leave forgets a migration whose driver has ended.
@@ -157,14 +185,17 @@ func (t *concurrencyLimit) leave(id cell.MigrationID) {
 // turnsUsed counts the migrations of either small or large tenants against their limits.
 type turnsUsed struct {
 	most, byCell int
+	paces        paces
 
 	all   int
 	in    map[cell.ID]int
+	on    map[route]int
 	bytes map[cell.ID]int64 // of small tenants
 }
 
 func (u *turnsUsed) add(r *migrate.Record, bytes int64) {
 	u.all++
+	u.on[routeOf(r)]++
 	for _, id := range []cell.ID{r.Source, r.Target} {
 		u.in[id]++
 		u.bytes[id] += bytes
@@ -186,6 +217,10 @@ func (u *turnsUsed) full(r *migrate.Record) string {
 			return fmt.Sprintf("%d MiB of small tenants are moving from or to %s, and the limit is %d MiB",
 				u.bytes[id]>>20, id, migrate.SmallBytesByCell>>20)
 		}
+	}
+	if n, pace := u.on[routeOf(r)], int(u.paces.of(r)); n >= pace {
+		return fmt.Sprintf("%d migrations from %s to %s are in progress, and the limit is %d "+
+			"until their switches prove quick", n, r.Source, r.Target, pace)
 	}
 	return ""
 }

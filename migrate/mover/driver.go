@@ -128,7 +128,7 @@ func (d *driver) step(ctx context.Context, r migrate.Record) (time.Time, error) 
 		clear(d.failures)
 	}
 	if !d.urgent {
-		d.turns.endSwitch(d.id)
+		d.turns.endSwitch(&r)
 		d.refreshGates(ctx, &r)
 	}
 

@@ -51,8 +51,8 @@ func TestSizeDecidesHowManyMoveTogether(t *testing.T) {
 		size              int64
 		tenants, together int
 	}{
-		{size: 1 << 10, tenants: 80, together: 64},
-		{size: 1 << 20, tenants: 20, together: 16},
+		{size: 1 << 10, tenants: 130, together: 64},
+		{size: 1 << 20, tenants: 30, together: 16},
 		{size: 4 << 20, tenants: 6, together: 4},
 		{size: 5 << 20, tenants: 3, together: 1},
 	} {
@@ -61,7 +61,7 @@ func TestSizeDecidesHowManyMoveTogether(t *testing.T) {
 			defer start(t, c.mover(t, nil))()
 
 			together, paused := 0, 0
-			for range 400 {
+			for range 600 {
 				time.Sleep(50 * time.Millisecond)
 				together, paused = max(together, c.count(active)), max(paused, c.count(urgent))
 			}
@@ -73,6 +73,28 @@ func TestSizeDecidesHowManyMoveTogether(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Cells that slow down with every concurrent move still let all of them finish.
+func TestMovesBackOffFromBusyCells(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const tenants = 24
+		c := crowd(t, tenants, 1<<10, nil)
+		defer start(t, c.mover(t, nil))()
+
+		for range 600 {
+			latency := time.Duration(c.count(active)) * 40 * time.Millisecond
+			for _, f := range c.cells {
+				f.set(func() { f.latency = latency })
+			}
+			time.Sleep(200 * time.Millisecond)
+		}
+
+		if moved := c.count((*migrate.Record).HasLeft); moved != tenants {
+			t.Errorf("%d of %d tenants have moved", moved, tenants)
+		}
+	})
 }
 
 func TestHeldMoveStopsNoOther(t *testing.T) {

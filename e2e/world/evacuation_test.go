@@ -9,6 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"google.golang.org/protobuf/types/known/durationpb"
+
 	"github.com/fairlead/fairlead/e2e/testenv"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
@@ -57,7 +59,7 @@ func (o operator) retireCellUnderFaults() {
 		})
 	}
 
-	o.mustCall(&pb.EvacuateCellRequest{Name: source})
+	o.mustCall(&pb.EvacuateCellRequest{Name: source, RollbackWindow: durationpb.New(time.Second)})
 	temporary := faultGenerators()[:4]
 	for number := 1; number <= 5; number++ {
 		s := newStep(o.world, number)

@@ -71,7 +71,9 @@ func cellGenerators() []*generator {
 			return &pb.DrainCellRequest{Name: s.cell, Undo: s.chance(60)}
 		}),
 		request(evacuations, 3, func(s *step) *pb.EvacuateCellRequest {
-			return &pb.EvacuateCellRequest{Name: s.cell, DryRun: s.chance(20)}
+			return &pb.EvacuateCellRequest{
+				Name: s.cell, DryRun: s.chance(20), RollbackWindow: pick(s, nil, s.seconds(5)),
+			}
 		}),
 		request(always, 1, func(s *step) *pb.GetCellRequest {
 			return &pb.GetCellRequest{Name: s.cell}

@@ -117,11 +117,11 @@ func evacuationEffects(name string, tried *pb.EvacuateCellResponse) []string {
 	e := tried.GetEvacuation()
 	if n := e.GetTenantsUnplaceable(); n > 0 {
 		return append(effects, "The evacuation cannot finish until another cell can take "+
-			display.Plural(n, "tenant")+".")
+			display.Count(n, "tenant", "tenants")+".")
 	}
 	if e.GetTenantsLeft() > 0 {
 		effects = append(effects, fmt.Sprintf("Moving %s takes about %s.",
-			display.Plural(e.GetTenantsLeft(), "tenant"), duration(e.GetTimeLeft())))
+			display.Count(e.GetTenantsLeft(), "tenant", "tenants"), duration(e.GetTimeLeft())))
 	}
 	if e.GetLimitedByWindow() {
 		effects = append(effects, "To finish sooner, run the command with a --rollback-window below "+

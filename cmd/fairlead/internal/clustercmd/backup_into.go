@@ -91,7 +91,8 @@ func (x *clusterRestore) divide(ctx context.Context, r *cellRestore) error {
 	}
 
 	for _, row := range r.rows {
-		if row.Cell = targetOf[row.Tenant]; row.Cell == "" {
+		row.Cell = targetOf[row.Tenant]
+		if row.Cell == "" {
 			row.Outcome = restoreRejected
 			row.Why = cmp.Or(whyNot[row.Tenant], "it has just left "+x.cell+": repeat the command")
 		}
@@ -100,7 +101,8 @@ func (x *clusterRestore) divide(ctx context.Context, r *cellRestore) error {
 }
 
 func shareText(share *pb.TargetShare) string {
-	text := output.Safe(share.GetCell()) + " takes " + display.Plural(len(share.GetTenants()), "tenant")
+	text := output.Safe(share.GetCell()) + " takes " +
+		display.Count(len(share.GetTenants()), "tenant", "tenants")
 	if share.GetUsed() > 0 {
 		text += ", and will be at " + percent(share.GetUsed()) + " of its capacity"
 	}

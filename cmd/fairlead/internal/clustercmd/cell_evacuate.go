@@ -92,7 +92,9 @@ func evacuate(ctx context.Context, s *cli.Session, f *evacuateFlags, name string
 			return err
 		}
 	}
-	warnAboutTargets(ctx, s, cli.TextsOf(resp.GetPlan().GetDecisions(), (*pb.PlacementDecision).GetTarget))
+
+	targets := cli.TextsOf(resp.GetPlan().GetDecisions(), (*pb.PlacementDecision).GetTarget)
+	warnAboutTargets(ctx, s, targets)
 	noteUnplaceable(s, resp.GetPlan())
 	noteForecast(s, resp)
 
@@ -144,7 +146,7 @@ func noteForecast(s *cli.Session, resp *pb.EvacuateCellResponse) {
 	window := output.ProtoDuration(e.GetRollbackWindow())
 	if movable := e.GetTenantsLeft() - e.GetTenantsUnplaceable(); movable > 0 {
 		s.Notef("Moving %s takes about %s. Each move can be reversed for %s.",
-			display.Plural(movable, "tenant"), timeLeftText(e), window)
+			display.Count(movable, "tenant", "tenants"), timeLeftText(e), window)
 	}
 	if e.GetLimitedByWindow() {
 		s.Notef("Later moves wait for the rollback windows of earlier ones. To finish sooner, "+
@@ -167,7 +169,7 @@ func noteEvacuationSummary(s *cli.Session, c *pb.Cell, e *pb.Evacuation) {
 		s.HintCommand("cell get", c.GetName())
 	default:
 		s.Notef("%s is evacuated: %s moved. %s", name,
-			display.Plural(e.GetTenantsMoved(), "tenant"), deletionText(s, e))
+			display.Count(e.GetTenantsMoved(), "tenant", "tenants"), deletionText(s, e))
 		s.HintCommand("cell delete", c.GetName(), display.Switch("wait"))
 	}
 }

@@ -119,7 +119,7 @@ func countsText(e *pb.Evacuation) string {
 	add(e.GetTenantsUnplaceable(), "without a target")
 
 	text := fmt.Sprintf("%s moved, %s left",
-		display.Plural(e.GetTenantsMoved(), "tenant"), display.Number(e.GetTenantsLeft()))
+		display.Count(e.GetTenantsMoved(), "tenant", "tenants"), display.Number(e.GetTenantsLeft()))
 	if len(parts) > 0 {
 		text += " (" + strings.Join(parts, ", ") + ")"
 	}

@@ -320,19 +320,21 @@ The exit code is 1 if it finds a problem.`,
 			if n := len(problem.MergeFindings(resp.GetFindings())); n > 0 {
 				return failure.New(failure.Failed,
 					"the placement check found "+display.Plural(n, "problem")).
-					Fix(findingRemedy(resp.GetFindings()[0]))
+					Fix(findingsRemedy(resp.GetFindings()))
 			}
 			return nil
 		},
 	})
 }
 
-func findingRemedy(f *pb.PlacementFinding) string {
-	switch {
-	case f.GetKind() == "cell_down":
-		return "start with cell " + output.Safe(f.GetCell()) + ", which is down"
-	case f.GetLost() != "":
-		return "add a cell or capacity that could take the tenants of " + output.Safe(f.GetLost())
+// findingsRemedy relies on the order of findings: cells that are down, other current problems, and
+// then simulated losses.
+func findingsRemedy(found []*pb.PlacementFinding) string {
+	switch first, last := found[0], found[len(found)-1]; {
+	case first.GetKind() == "cell_down":
+		return "start with cell " + output.Safe(first.GetCell()) + ", which is down"
+	case last.GetLost() != "":
+		return "add a cell or capacity that could take the tenants of " + output.Safe(last.GetLost())
 	default:
 		return "see the proposed moves with: fairlead placement plan"
 	}

@@ -134,3 +134,38 @@ func TestADrainedBudgetIsOurs(t *testing.T) {
 		}
 	}
 }
+
+func TestAHungOperationIsNeitherSides(t *testing.T) {
+	for _, r := range []cause.Reason{
+		cause.OperationHangs, cause.SlowOperation, cause.SlowOperationLimited,
+	} {
+		f := month()
+		miss(&f.Hours[5], hours.Waits{Late: 20}, cause.Diagnosis{Cause: r})
+
+		c := contract.Write(f)
+		if c.Missed[0].Whose != "Neither" || !strings.Contains(c.Lead, "by a slow operation") {
+			t.Errorf("for %v, the report says %q and %q", r, c.Missed[0].Whose, c.Lead)
+		}
+	}
+}
+
+func TestATenantAloneInItsCellStillSharesWorkers(t *testing.T) {
+	dedicated := month()
+	dedicated.Cell.Kind = placement.KindDedicated
+
+	for _, f := range []*contract.Facts{dedicated, month()} {
+		c := contract.Write(f)
+		facts := map[string]string{}
+		for _, fact := range c.Isolation {
+			facts[fact.Name] = fact.Text
+		}
+
+		if !strings.HasPrefix(facts["Log and disks"], "not shared") ||
+			!strings.Contains(facts["Workers"], "other customers' jobs") {
+			t.Errorf("the report says %q", facts)
+		}
+		if !strings.Contains(strings.Join(c.NotEnforced, " "), "same worker share its memory") {
+			t.Errorf("the report admits only %q", c.NotEnforced)
+		}
+	}
+}

@@ -167,10 +167,23 @@ func timeFields() []field {
 	}
 }
 
+// plainSpaces replaces a name's no-break spaces, and trims those without width. Text that was
+// copied from a web page has them, and would become a second tenant that looks like the first.
+func plainSpaces(name string) string {
+	name = strings.Map(func(r rune) rune {
+		if r == '\u00a0' || r == '\u2007' || r == '\u202f' {
+			return ' '
+		}
+		return r
+	}, name)
+	return strings.Trim(name, " \u200b\u2060\ufeff")
+}
+
 func textFields() []field {
 	id := func(name string, to func(*row) *string, get func(*Job) string) field {
 		return field{name, name, func(r *row, _ *timeColumn, s string) error {
-			id, err := cell.ParseTenantID(name, s) // as organizations' ids are, and cohorts are named after tenants
+			// Organizations' ids follow the same rule, and cohorts are named after tenants.
+			id, err := cell.ParseTenantID(name, plainSpaces(s))
 			*to(r) = string(id)
 			return err
 		}, func(b []byte, j *Job) []byte { return append(b, get(j)...) }}

@@ -301,3 +301,23 @@ func TestOtherFiles(t *testing.T) {
 		}
 	}
 }
+
+func TestNoBreakSpacesMakeNoSecondTenant(t *testing.T) {
+	for _, name := range []string{
+		"Acme Corp\u00a0", "Acme\u00a0Corp", "Acme\u202fCorp", "Acme\u2007Corp",
+		"Acme Corp\ufeff", "\u2060Acme Corp", "Acme Corp \u200b",
+	} {
+		for _, format := range []string{
+			"arrival_ms,tenant,organization,service_ms\n0,%s,%[1]s,5\n",
+			`{"arrival_ms": 0, "tenant": "%s", "organization": "%[1]s", "service_ms": 5}`,
+		} {
+			text := fmt.Sprintf(format, name)
+			tr, err := trace.Read(strings.NewReader(text), trace.Options{})
+			if err != nil {
+				t.Errorf("%q: %v", text, err)
+			} else if j := tr.Jobs[0]; j.Tenant != "Acme Corp" || j.Organization != "Acme Corp" {
+				t.Errorf("%q has the tenant %q of %q", text, j.Tenant, j.Organization)
+			}
+		}
+	}
+}

@@ -152,7 +152,7 @@ func (v *TimeValue) String() string {
 
 // Set implements [pflag.Value].
 func (v *TimeValue) Set(s string) error {
-	if t, err := time.Parse(time.RFC3339Nano, s); err == nil {
+	if t, ok := ParseTimestamp(s); ok {
 		*v = TimeValue{Time: t, Given: true}
 		return nil
 	}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 	"unicode/utf8"
 
 	"google.golang.org/protobuf/encoding/protojson"
@@ -21,7 +22,7 @@ import (
 
 // ParseSpec parses a job in the API's JSON form, with three extensions: payload.json may be the
 // document itself, whose text is preserved; a class, a rank or a unique policy may use its short
-// name; and durations may use the command line's syntax.
+// name; and times and durations may use the command line's syntax.
 func ParseSpec(line []byte) (*pb.JobSpec, error) {
 	if !utf8.Valid(line) {
 		return nil, errors.New("the text is not valid UTF-8")
@@ -52,7 +53,7 @@ func ParseSpec(line []byte) (*pb.JobSpec, error) {
 			fields[name] = fmt.Appendf(nil, "%d", policy)
 		}
 	}
-	normalizeDurations(fields)
+	normalizeTimes(fields)
 	rest, err := json.Marshal(fields)
 	if err != nil {
 		return nil, fmt.Errorf("not a valid job: %w", err)
@@ -96,16 +97,25 @@ func ParseObject(text []byte) (map[string]json.RawMessage, error) {
 	return fields, nil
 }
 
-// normalizeDurations rewrites durations in the API's form, such as 10m to 600s.
-func normalizeDurations(fields map[string]json.RawMessage) {
+// normalizeTimes rewrites times and durations in the API's form, such as 10m to 600s.
+func normalizeTimes(fields map[string]json.RawMessage) {
 	for name, raw := range fields { // order-free: the fields are independent
 		var text string
-		if d := specField(name); d == nil || MessageName(d) != DurationMessage ||
-			json.Unmarshal(raw, &text) != nil {
+		field := specField(name)
+		if field == nil || field.Message() == nil || json.Unmarshal(raw, &text) != nil {
 			continue
 		}
-		if d, err := cell.ParseDuration(text); err == nil {
-			fields[name] = json.RawMessage(strconv.Quote(strconv.FormatFloat(d.Seconds(), 'f', -1, 64) + "s"))
+
+		switch MessageName(field) {
+		case DurationMessage:
+			if d, err := cell.ParseDuration(text); err == nil {
+				seconds := strconv.FormatFloat(d.Seconds(), 'f', -1, 64)
+				fields[name] = strconv.AppendQuote(nil, seconds+"s")
+			}
+		case timeMessage:
+			if t, ok := ParseTimestamp(text); ok {
+				fields[name] = strconv.AppendQuote(nil, t.Format(time.RFC3339Nano))
+			}
 		}
 	}
 }
@@ -188,7 +198,7 @@ func expectedValue(d protoreflect.FieldDescriptor) string {
 	case MessageName(d) == DurationMessage:
 		return `a duration, such as "90s" or "10m"`
 	case MessageName(d) == timeMessage:
-		return `a time, such as "2027-01-31T08:00:00Z"`
+		return `a time, such as "2027-01-31T08:00:00Z", that ends in Z or a UTC offset`
 	case d.Message() != nil:
 		return `an object, such as {"attemptsMax": 3}`
 	case d.Kind() == protoreflect.StringKind:

@@ -107,10 +107,10 @@ func parseScheduleTime(
 	if date, err := time.Parse(time.DateOnly, text); err == nil {
 		return timestamppb.New(schedule.DayStart(date, zone)), nil
 	}
-	dateTime := strings.Replace(text, " ", "T", 1)
-	if t, err := time.Parse(time.RFC3339Nano, dateTime); err == nil {
+	if t, ok := cli.ParseTimestamp(text); ok {
 		return timestamppb.New(t), nil
 	}
+	dateTime := strings.Replace(text, " ", "T", 1)
 	for _, layout := range []string{"2006-01-02T15:04:05", "2006-01-02T15:04"} {
 		if t, err := time.Parse(layout, dateTime); err == nil {
 			return timestamppb.New(schedule.LocalTime(t, zone)), nil

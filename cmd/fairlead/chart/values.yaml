@@ -112,7 +112,8 @@ workerDefaults:
     kind: none
     minReplicas: 2
     maxReplicas: 50
-    # The metric that says how many slots are needed.
+    # The metric that says how many slots are needed. The server mode replaces the fleet's metrics
+    # with fairlead_slots_wanted.
     metric: fairlead_fleet_slots_wanted
     # For KEDA: the address of Prometheus, and optionally a query to use instead of the metric.
     prometheus: http://prometheus.monitoring.svc:9090

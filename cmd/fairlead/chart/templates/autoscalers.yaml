@@ -4,6 +4,11 @@
 {{- if gt $scaling.minReplicas $scaling.maxReplicas }}
   {{- fail (printf "workers.%s.autoscaling.minReplicas is above maxReplicas: lower it" $key) }}
 {{- end }}
+{{- $metric := $scaling.metric }}
+{{- /* A single server has no fleet, and exports only its cell's metric. */}}
+{{- if and (eq $.Values.mode "server") (hasPrefix "fairlead_fleet_slots_wanted" $metric) }}
+  {{- $metric = "fairlead_slots_wanted" }}
+{{- end }}
 {{- if eq $scaling.kind "hpa" }}
 ---
 # This needs prometheus-adapter with the rule in docs/monitoring/hpa-adapter.yml.
@@ -19,7 +24,7 @@ spec:
   metrics:
     - type: External
       external:
-        metric: {name: {{ quote $scaling.metric }}}
+        metric: {name: {{ quote $metric }}}
         target: {type: AverageValue, averageValue: {{ int $worker.slots | quote }}}
 {{- else if eq $scaling.kind "keda" }}
 ---
@@ -38,7 +43,10 @@ spec:
       metadata:
         serverAddress: {{ quote $scaling.prometheus }}
         # The two maxima bridge a change of leader, and count the old and the new leader once.
-        {{- $query := printf "max(max_over_time(%s[2m]))" $scaling.metric }}
+        {{- $query := printf "max(max_over_time(%s[2m]))" $metric }}
+        {{- if eq $metric "fairlead_slots_wanted" }}
+          {{- $query = printf "max(max_over_time((sum without (class) (%s))[2m:5s]))" $metric }}
+        {{- end }}
         {{- $query = include "fairlead.scoped" (dict "root" $ "text" $query) }}
         query: {{ $scaling.query | default $query | quote }}
         threshold: {{ int $worker.slots | quote }}

@@ -41,7 +41,10 @@ func TestPagesOfferOnlyWhatTheDiagnosisAdvises(t *testing.T) {
 				t.Errorf("%s on the page %q: %s", reason, page, text)
 			}
 		}
-		if text := textOf(t, api, "workers"); strings.Contains(text, "needs about 243") != advised {
+
+		// Only the simulated mitigations say how many slots to add.
+		text := textOf(t, api, "workers")
+		if strings.Contains(text, "and needs more") != advised || strings.Contains(text, "243") {
 			t.Errorf("%s: %s", reason, text)
 		}
 	}

@@ -61,8 +61,8 @@ func workersPage(ctx context.Context, v *visit) (*page, error) {
 
 		all.unserved += c.unserved
 		if c.wanted > c.usable {
-			p.Lead += fmt.Sprintf("%s has %s and needs about %s to meet every SLO. ",
-				c.Cell, display.Count(c.usable, "slot", "slots"), display.Number(c.wanted))
+			p.Lead += fmt.Sprintf("%s has %s and needs more to meet every SLO. ",
+				c.Cell, display.Count(c.usable, "slot", "slots"))
 		}
 	}
 	p.Data = known

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/cause"
@@ -91,3 +92,7 @@ func DelayOfIncident(x *pb.Incident) cause.Account {
 	}
 	return Delay(m)
 }
+
+// Overdue reports whether a lane's oldest wait is past its SLO's target. A cell reports the target
+// itself if it counts overdue jobs, but its sample of a large backlog has missed them.
+func Overdue(oldest, target time.Duration) bool { return oldest > 0 && oldest >= target }

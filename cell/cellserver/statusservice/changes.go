@@ -126,15 +126,16 @@ func runTime(f *change.Figures) time.Duration {
 
 // faultyWorkers reports the workers that differ from the others on the same jobs.
 func (x *survey) faultyWorkers(v replica.View) {
-	m := v.Measures()
-	if m == nil {
-		return
+	if m := v.Measures(); m != nil {
+		x.reportFaults(m.Changes().Workers)
 	}
+}
 
-	faults := m.Changes().Workers
+// reportFaults leaves out stuck workers, because a healthy one that holds hung jobs looks the same.
+func (x *survey) reportFaults(faults []change.WorkerFault) {
 	for i := range faults {
 		w := &faults[i]
-		if w.Fault == change.Healthy {
+		if w.Fault != change.Failing && w.Fault != change.Slow {
 			continue
 		}
 
@@ -150,16 +151,10 @@ func (x *survey) faultyWorkers(v replica.View) {
 }
 
 func faultText(w *change.WorkerFault) string {
-	now, peers := display.Duration(runTime(&w.Now)), display.Duration(runTime(&w.Usual))
-	switch w.Fault { //nolint:exhaustive // a healthy worker is no problem
-	case change.Failing:
+	if w.Fault == change.Failing {
 		return fmt.Sprintf("Worker %s fails %.0f%% of its attempts, while other workers fail %.0f%% of "+
 			"the same jobs.", w.ID.Name, 100*w.Now[change.Failed], 100*w.Usual[change.Failed])
-	case change.Slow:
-		return fmt.Sprintf("Worker %s takes %s for jobs that other workers run in %s.",
-			w.ID.Name, now, peers)
-	default:
-		return fmt.Sprintf("Worker %s has held its jobs for %s and finishes none, while other workers "+
-			"run such jobs in %s.", w.ID.Name, now, peers)
 	}
+	return fmt.Sprintf("Worker %s takes %s for jobs that other workers run in %s.",
+		w.ID.Name, display.Duration(runTime(&w.Now)), display.Duration(runTime(&w.Usual)))
 }

@@ -4,8 +4,11 @@ import (
 	"cmp"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/budget"
 	"github.com/fairlead/fairlead/cell/health"
+	"github.com/fairlead/fairlead/cell/lib/text/display"
 	"github.com/fairlead/fairlead/cell/replica"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/problem"
 )
 
@@ -32,11 +35,7 @@ func (x *survey) stops(v replica.View) {
 		}
 		reported[key] = true
 		stopped[[2]string{string(stop.Tenant), string(stop.Operation)}] = true
-
-		s := x.subject(stop.Tenant)
-		s.BudgetId, s.Operation = string(stop.Budget), string(stop.Operation)
-		s.Detail = stop.Reason.String()
-		x.report(x.warn(problem.Throttled, name, 0, s))
+		x.report(x.stopProblem(name, stop))
 	}
 
 	for _, p := range x.excused {
@@ -44,4 +43,18 @@ func (x *survey) stops(v replica.View) {
 			x.report(p)
 		}
 	}
+}
+
+func (x *survey) stopProblem(name string, stop budget.Stop) *pb.Problem {
+	s := x.subject(stop.Tenant)
+	s.BudgetId, s.Operation = string(stop.Budget), string(stop.Operation)
+	s.Detail = stop.Reason.String()
+
+	p := x.warn(problem.Throttled, name, 0, s)
+	if stop.Reason == budget.StopProbation {
+		// The usual command resumes the operation, whose jobs would then kill more workers.
+		p.Command = display.Command("job list",
+			display.Flag("operation", s.Operation), display.Flag("tenant", s.Tenant))
+	}
+	return p
 }

@@ -157,7 +157,9 @@ func troubled(o *pb.GetOverviewResponse) int64 {
 }
 
 // Overdue reports whether a job of the lane is currently waiting longer than its SLO allows.
-func Overdue(p *pb.Party) bool { return p.GetWaitNow().AsDuration() > p.GetPromised().AsDuration() }
+func Overdue(p *pb.Party) bool {
+	return problem.Overdue(p.GetWaitNow().AsDuration(), p.GetPromised().AsDuration())
+}
 
 func healthyStatus(now time.Time, o *pb.GetOverviewResponse, sum *pb.CellOverview) *pb.Verdict {
 	v := &pb.Verdict{State: Kept, Lead: "No tenant waits longer than its SLO allows."}

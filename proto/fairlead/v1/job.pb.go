@@ -4201,7 +4201,7 @@ type DelayAccount struct {
 	Reason string `protobuf:"bytes,7,opt,name=reason,proto3" json:"reason,omitempty"`
 	// The figures that support the cause, as sentences for people. They may change.
 	Evidence []string `protobuf:"bytes,8,rep,name=evidence,proto3" json:"evidence,omitempty"`
-	// The slots to add or, for the reason slow_operation, to limit the operation to. It is 0 if there
+	// For the reason slow_operation, the slots to limit the operation to. It is 0 if there
 	// is no such advice. Only operators see it.
 	AdvisedSlots int64 `protobuf:"varint,9,opt,name=advised_slots,json=advisedSlots,proto3" json:"advised_slots,omitempty"`
 	// Set if the neighbour's running jobs seem to hang. Only operators see it.

@@ -22,7 +22,8 @@ is marked as gone until the cell forgets it. If a cell does not respond, the wor
 cells are listed and the exit code is 3.
 
 The attempts and their mean run time cover five minutes. A worker has a fault if it is failing,
-slow or stuck, unlike the other workers that run the same jobs. Stop such a worker.
+slow or stuck, unlike the other workers that run the same jobs. Stop such a worker, unless it is
+stuck on jobs that also hang elsewhere.
 
 A worker that serves several cells is listed once, as shared. With --cell, only its jobs from that
 cell count as running.

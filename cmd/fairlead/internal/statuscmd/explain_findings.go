@@ -60,7 +60,7 @@ func (x *explainer) lateFinding(
 	f.Evidence = append(f.Evidence, m.GetEvidence()...)
 	f.Jobs = fmt.Sprintf("%s of %s missed the %s target of %s; ", display.Plural(late.count, "job"),
 		late.who, cli.ClassText(late.class), output.ProtoDuration(late.target))
-	if late.oldest.AsDuration() <= late.target.AsDuration() {
+	if !problem.Overdue(late.oldest.AsDuration(), late.target.AsDuration()) {
 		f.Jobs += "none is overdue now"
 		f.Next = "No action is needed unless the delay returns."
 		f.Command, f.Then = "", ""

@@ -116,7 +116,7 @@ func (x *explainer) addProblems(h *pb.Health) {
 		case p.GetKind() == problem.LateJobs:
 		case i < 0:
 			x.addProblem(p)
-		case p.GetKind() == problem.Throttled && x.Findings[i].Command != "":
+		case cause.Named(x.Findings[i].Reason) == cause.Throttled && x.Findings[i].Command != "":
 			// Only the problem knows whether the operation was paused.
 			x.Findings[i].Command = cmp.Or(p.GetCommand(), x.Findings[i].Command)
 		}

@@ -1,8 +1,13 @@
 package statuscmd
 
 import (
+	"strings"
 	"testing"
+	"time"
 
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/fairlead/fairlead/cell/cause"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/problem"
 )
@@ -52,6 +57,35 @@ func TestWaitingJobsAreNotSaidToBeOnTime(t *testing.T) {
 		o := &pb.GetOverviewResponse{Cells: []*pb.CellOverview{{Waiting: waiting}, {}}}
 		if got := waitingText(o); got != want {
 			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
+// Another tenant's pause of the operation, or a cell of an earlier release, has that command.
+func TestProbationDoesNotTakeTheCommandToResume(t *testing.T) {
+	const want = "fairlead job list"
+
+	var x explainer
+	x.add(finding{Reason: "probation", Cause: "workers died while running pdf", Command: want})
+	x.addProblems(&pb.Health{Problems: []*pb.Problem{
+		{Kind: problem.Throttled, Name: "pdf", Command: "fairlead operation resume pdf"},
+	}})
+	if got := x.Findings[0].Command; got != want || len(x.Problems) > 0 {
+		t.Errorf("got %q and the problems %v, want only %q", got, x.Problems, want)
+	}
+}
+
+func TestOverdueJobsNeedAction(t *testing.T) {
+	const target = 5 * time.Second
+	a := cause.Account{Diagnosis: cause.Diagnosis{Cause: cause.TooFewWorkers}}
+
+	for oldest, overdue := range map[time.Duration]bool{
+		0: false, target - 1: false, target: true, time.Minute: true,
+	} {
+		late := lateJobs{count: 270, oldest: durationpb.New(oldest), target: durationpb.New(target)}
+		f := new(explainer).lateFinding(t.Context(), late, a, nil)
+		if strings.HasPrefix(f.Next, "No action") == overdue {
+			t.Errorf("after %v, the advice is: %s", oldest, f.Next)
 		}
 	}
 }

@@ -301,6 +301,7 @@ func TestASteadyTenantBesideHeldSlotsIsNotBlamed(t *testing.T) {
 	c.pass(5 * time.Minute)
 
 	s := &blameScene{incident: c.incident}
+	s.slots = float64(len(c.live))
 	s.streams = s.streams[:1]
 	a := s.wantCause(cause.HeldSlots)
 	t.Log(a.Sentence(), a.Evidence(), a.Mitigation("cell-a"))

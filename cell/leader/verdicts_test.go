@@ -326,9 +326,10 @@ func (s *blameScene) startLoop(each *stream) {
 	watch()
 }
 
-// Such a backlog grows so slowly that the held slots seem to be enough for it.
+// Such a backlog grows so slowly that the held slots seem to be enough for it. In these cells, the
+// demand triples before it is learned as usual. A slower rise still counts as ordinary growth.
 func TestJobsThatEnqueueThemselvesPageNobody(t *testing.T) {
-	eachSeed(t, func(t *testing.T, seed uint64) {
+	for seed := range testenv.Size[uint64](2, 4) {
 		s := newEvenScene(t, seed, 0.1, defaultIsolation())
 		s.lane.Class = cell.ClassInteractive
 		s.pass(5 * time.Minute)
@@ -340,7 +341,7 @@ func TestJobsThatEnqueueThemselvesPageNobody(t *testing.T) {
 		if seen := s.wantReasons(int(2*loops*s.usual.Seconds()), "own_volume"); seen == nil {
 			t.Error("no job was late")
 		}
-	})
+	}
 }
 
 func TestRetriesDoNotHideTheAgeOfABacklog(t *testing.T) {

@@ -81,7 +81,6 @@ func writeAlerts(p *page) {
 		Groups []struct {
 			Rules []struct {
 				Alert       string            `yaml:"alert"`
-				Expr        string            `yaml:"expr"`
 				For         string            `yaml:"for"`
 				Labels      map[string]string `yaml:"labels"`
 				Annotations map[string]string `yaml:"annotations"`
@@ -102,7 +101,6 @@ func writeAlerts(p *page) {
 			runbook := "../" + strings.TrimPrefix(rule.Annotations["runbook"], "docs/")
 			p.block("Severity: " + rule.Labels["severity"] + ". Fires " + when +
 				". [Runbook](" + runbook + ").")
-			p.block("```promql\n" + strings.TrimSpace(rule.Expr) + "\n```")
 		}
 	}
 }

@@ -258,7 +258,7 @@ var stableRunbooks = strings.Fields(`slo-breached too-few-workers jobs-wait jobs
 	tenant-at-its-limit stop-a-tenant outcome-unknown tenant-unplaced tenant-too-large migration-held
 	cell-overloaded cell-down control-plane-down agent-down leader-changes-often replica-stuck
 	agent-too-old calls-slow disk-full storage-failed data-corrupt clock-wrong errors-in-the-log
-	certificate-expired key-leaked report-a-bug`)
+	certificate-expired key-leaked report-a-bug operation-limited provider-hangs`)
 
 // TestDocsLink follows every link in a Markdown file, and every path into docs/ that an alert, an
 // error message, a help text or a comment names.

@@ -153,7 +153,8 @@ func (l *leveler) options(i int32) []option {
 	l.scratch = l.scratch[:0]
 	for _, target := range t.class.open {
 		if gain, chiefly := n.gain(t, &l.cells[t.home], &l.cells[target]); gain > gainMin {
-			l.scratch = append(l.scratch, option{i, target, gain / float64(max(size, BytesMin)), chiefly})
+			perByte := gain / float64(max(size, BytesMin))
+			l.scratch = append(l.scratch, option{i, target, perByte, chiefly})
 		}
 	}
 	return l.scratch

@@ -83,7 +83,8 @@ func generatePopulation(tenants, days int) population {
 			jobs := math.Ceil(1e6 / float64(rank+1) * today * cycle)
 			slots := jobs * seconds / 3600
 			mean := placement.Load{
-				Compute: cell.Rate(slots * cell.Unit), Jobs: int64(slots), Bytes: int64(slots * jobBytes),
+				Compute: cell.Rate(slots * cell.Unit), Jobs: int64(slots),
+				Bytes: int64(slots * jobBytes),
 			}
 			p.hours[h] = append(p.hours[h], activity{tenant, placement.Sample{
 				Average: mean, P95: mean.Scale(1 + 1.64/math.Sqrt(jobs/60)),

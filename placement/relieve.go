@@ -101,11 +101,12 @@ func (s *Snapshot) relieve(x int, left *budget) (best Decision, of int32, held h
 			held.best = max(held.best, gain)
 		case perByte*gib < GainPerGiBMin:
 			held.weight++
-		case best.Target == "" || cmp.Or(cmp.Compare(perByte, best.GainPerByte), cmp.Compare(gain, bestGain)) > 0:
+		case best.Target == "" ||
+			cmp.Or(cmp.Compare(perByte, best.GainPerByte), cmp.Compare(gain, bestGain)) > 0:
 			bestGain, of = gain, i
-			best = Decision{Tenant: t.ID, Target: target, Bytes: t.Bytes, GainPerByte: perByte, Text: fmt.Sprintf(
-				"relieves %s of %.4f of its capacity, %.4f per GiB",
-				s.cells[x].ID, gain, perByte*gib)}
+			best = Decision{Tenant: t.ID, Target: target, Bytes: t.Bytes, GainPerByte: perByte}
+			best.Text = fmt.Sprintf("relieves %s of %.4f of its capacity, %.4f per GiB",
+				s.cells[x].ID, gain, perByte*gib)
 		}
 	}
 	return best, of, held

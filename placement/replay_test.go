@@ -31,7 +31,7 @@ func TestReplay(t *testing.T) {
 	}
 
 	t.Run("generated", func(t *testing.T) {
-		// Its largest tenant is half of a cell, and varies by 40% a day, which only the oracle foresees.
+		// Its largest tenant is half of a cell, and varies by 40% a day unpredictably.
 		checkReplay(t, generatePopulation(10_000, 6), 1.25, 4)
 	})
 	for _, trace := range []struct {

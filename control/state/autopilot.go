@@ -27,6 +27,17 @@ func (v View) ClaimEnded(c Cell) bool {
 	return c.ClaimedBy != "" && !present
 }
 
+// explainsDedication reports whether a migration's record is the one that says who moved the only
+// tenant of a dedicated cell there. The autopilot needs it to respect an operator's decision, and
+// filling one new cell ends enough migrations to displace it. Below Level12 it is always false.
+func (v View) explainsDedication(m Migration) bool {
+	target, _ := v.Cell(m.Target)
+	latest, _ := v.MigrationOf(m.Tenant)
+	return v.head.cluster.FeatureLevel >= cell.Level12 && latest.ID == m.ID &&
+		target.Kind == placement.KindDedicated && target.Tenants == 1 &&
+		v.Homes(m.Tenant)[0].Cell == target.ID
+}
+
 // claimSpare gives the cell to the tenant, if it is a spare.
 func claimSpare(s *State, id cell.ID, tenant cell.TenantID) {
 	if c, _ := s.View().Cell(id); s.View().IsSpare(c) {

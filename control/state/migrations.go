@@ -350,10 +350,17 @@ func (s *State) syncAssignments(index uint64, was migrate.Record, m Migration) T
 	return t
 }
 
-// forgetMigrations drops the oldest finished migrations beyond MigrationsEndedMax.
+// forgetMigrations drops the oldest finished migrations beyond MigrationsEndedMax. Those that the
+// autopilot depends on go last.
 func (s *State) forgetMigrations() {
 	for s.migrations.LenBy(byEnd) > s.endedMax {
 		oldest, _ := firstOf(s.migrations.AllBy(byEnd))
+		for m := range s.migrations.AllBy(byEnd) {
+			if !s.View().explainsDedication(m) {
+				oldest = m
+				break
+			}
+		}
 		s.migrations.Drop(oldest)
 	}
 }

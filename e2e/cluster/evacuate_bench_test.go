@@ -166,7 +166,7 @@ func (e *retirement) killLeader(log string) {
 }
 
 // readMoves collects the pauses of the moves before their records are dropped, and describes the
-// unfinished ones.
+// unfinished ones. It repeats the evacuation if all of those are held.
 func (e *retirement) readMoves() string {
 	live, held, why := 0, 0, ""
 	req := &pb.ListMigrationsRequest{}
@@ -189,6 +189,11 @@ func (e *retirement) readMoves() string {
 				e.measure(m)
 			}
 		}
+	}
+
+	if held > 0 && held == live { // the run has failed, but its other results are still of use
+		_, err := e.cluster.TryCLI(nil, "cell", "evacuate", pool, "--yes")
+		e.b.Errorf("%d held moves needed a second command, which returned %v", held, err)
 	}
 	return fmt.Sprintf("%d live moves, %d held%s", live, held, why)
 }

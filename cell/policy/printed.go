@@ -73,7 +73,8 @@ func isStatus(kind, name string) bool {
 	case "tenants", "organizations":
 		return kind == KindPlan || kind == KindCell
 	case "phase", "voters", "silent_voters", "leader", "load", "last_seen", "generation",
-		"workers", "spare", "claimed_by", "abandon_time":
+		"workers", "spare", "claimed_by", "abandon_time", "traffic", "used", "used_by", "evacuation",
+		"pool_replicas":
 		return kind == KindCell
 	}
 	return false

@@ -109,7 +109,7 @@ func (m *measurement) addTenant(id cell.TenantID, r placement.Reading) {
 	m.round.add(id, meter, before, r)
 }
 
-// meterOf returns a tenant's meter and the reading that preceded r, or r itself if that is unknown.
+// meterOf returns a tenant's meter and the reading that preceded r. Unknown totals are those of r.
 func (m *measurement) meterOf(
 	id cell.TenantID, r placement.Reading,
 ) (*placement.Meter, placement.Reading) {
@@ -118,22 +118,43 @@ func (m *measurement) meterOf(
 		return meter, m.link.rounds.previous(id, r, m.round.origin)
 	}
 
-	meter := &placement.Meter{Hour: m.hour}
-	if r.Started == 0 {
+	meter, rounds := &placement.Meter{Hour: m.hour}, &m.link.rounds
+	if !r.Counted {
 		return meter, r
 	}
 
 	// A tenant that has just signed up may finish an import before it is first measured. Any other
 	// tenant's totals may be days old.
 	t, _ := m.view.Tenant(id)
-	age, interval := m.now.Sub(t.Created), measureInterval(m.hour)
-	if deleted || age > 2*interval {
-		m.round.partial = true
-		return meter, r
+	interval := measureInterval(m.hour)
+	isNew := !deleted && m.now.Sub(t.Created) <= 2*interval
+	before := r
+	before.Jobs, before.Bytes = 0, 0
+	if isNew {
+		before = firstReading(r)
 	}
-	first := firstReading(r)
-	meter.Observe(m.round.at.Add(-max(age, interval)), first)
-	return meter, first
+
+	switch {
+	case rounds.last.at != 0:
+		observeIdle(meter, rounds.since, rounds.last.at, before)
+	case isNew:
+		meter.Observe(m.round.at.Add(-interval), before)
+	case r.Started > 0:
+		m.round.partial = true
+	}
+	return meter, before
+}
+
+// observeIdle tells a new meter that its tenant used nothing in the cell before it arrived. The
+// meter would otherwise extrapolate its first minutes to the whole hour, and a migrating tenant
+// would count in full in both cells.
+func observeIdle(meter *placement.Meter, from, until cell.Instant, r placement.Reading) {
+	length := meter.Hour.Length()
+	hourStart := cell.Instant(0).Add(time.Duration(meter.Hour.Of(until)) * length)
+	for at := max(from, hourStart); at < until; at = at.Add(length / placement.MeterGaps) {
+		meter.Observe(at, r)
+	}
+	meter.Observe(until, r)
 }
 
 // readingOf prefers slot time to charges. A job is charged its whole estimate when it starts, which

@@ -100,6 +100,26 @@ func TestImportBeforeTheFirstMeasurement(t *testing.T) {
 	})
 }
 
+func TestLateArrivalIsNotExtrapolated(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		const hour = 100 * time.Second
+		c.cfg.Reconcile.Placement.Hour = placement.HourLength(hour)
+		east := c.openCell("east", 0, nil)
+		req := &pb.SetFeatureLevelRequest{Level: cell.Level12}
+		if _, err := c.Cluster().SetFeatureLevel(c.ctx, req); err != nil {
+			t.Fatal(err)
+		}
+
+		c.advance(time.Until(time.Now().Truncate(hour).Add(2*hour - 20*time.Second)))
+		c.tenantIn("acme", nil)
+		east.startJobs("acme", 0, 50)
+		c.advance(25 * time.Second)
+		if got := new(c.machine.View().Profile("acme")).Latest(); got.Started != 20*50 {
+			t.Errorf("got %+v, want the attempts of 20 seconds", got)
+		}
+	})
+}
+
 func TestJobCountsAreStoredFromLevel12(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
 		c.cfg.Reconcile.Placement.Hour = placement.HourLength(10 * time.Second)

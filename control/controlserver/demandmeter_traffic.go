@@ -1,6 +1,7 @@
 package controlserver
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
@@ -72,6 +73,7 @@ func (x *trafficRound) add(id cell.TenantID, m *placement.Meter, before, r place
 
 // trafficMeter turns the rounds of one cell into its traffic. The zero value is ready to use.
 type trafficMeter struct {
+	since  cell.Instant // when the measurements began
 	last   trafficRound
 	recent []startCounts
 
@@ -127,6 +129,7 @@ func (m *trafficMeter) finish(x *trafficRound, hour placement.HourLength) *cellT
 	} else {
 		m.recent = nil
 	}
+	m.since = cmp.Or(m.since, m.last.at, x.at)
 	m.last = *x
 
 	all := &cellTraffic{total: traffic{jobs: x.sum.Jobs, bytes: x.sum.Bytes}, tenants: x.tenants}

@@ -119,6 +119,9 @@ func testPlacementViews(t *testing.T) {
 	for _, command := range []string{"status", "cell list", "cell get cell-a"} {
 		p.wantOutput(command, "evacuating", " moved, 0 held, ", " remaining")
 	}
+
+	// None of the printed figures is a setting.
+	p.run("apply", "-f", manifestFile(t, p.CLI(nil, "cell", "list", "-o", "yaml")), "--dry-run")
 }
 
 // population is a cluster whose cells share their workers.

@@ -67,9 +67,11 @@ const (
 	verifyPoll = 500 * time.Millisecond
 )
 
-// cellJobs is the number of unfinished jobs that each cell declares as its capacity. It is so low
-// that the flood's backlog burdens the cell.
-const cellJobs = 5 * floodBacklog
+// cellCapacity is each cell's declared capacity. It exceeds what the fleet can do, for two reasons.
+// With such short hours, the p95 covers windows shorter than a job, so jobs that start together
+// look like many more. And while a tenant's classes are in two cells, it is counted with its peak
+// in each.
+const cellCapacity = 6 * fleetWorkers * fleetSlots
 
 // demandHour shortens an hour of measured demand, so that the demo does not take a real day.
 const demandHour = time.Second
@@ -113,7 +115,7 @@ func (w *whaleDemo) prepareCells(ctx context.Context) error {
 	}
 	for _, name := range []string{poolCell, whaleCell} {
 		req := &fairleadv1.UpdateCellRequest{
-			Name: name, Capacity: &fairleadv1.Load{Jobs: cellJobs, Bytes: 1 << 30},
+			Name: name, Capacity: &fairleadv1.Load{Compute: cellCapacity, Jobs: 100_000, Bytes: 1 << 30},
 		}
 		if _, err := call(ctx, w.cells.UpdateCell, req); err != nil {
 			return fmt.Errorf("setting the capacity of %s: %w", name, err)

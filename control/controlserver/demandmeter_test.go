@@ -6,6 +6,7 @@ import (
 	"math"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -74,7 +75,7 @@ func TestJobRateIsShownAtOnce(t *testing.T) {
 
 		c.group.follow()
 		c.group.lead()
-		time.Sleep(time.Second)
+		synctest.Wait()
 		c.advance(25 * time.Second)
 		wantRate("after the control plane's election", 50)
 

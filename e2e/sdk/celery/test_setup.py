@@ -3,12 +3,13 @@
 import asyncio
 import functools
 import heapq
+import inspect
 import sys
 import types
 import unittest
 from unittest import mock
 
-from celery import VERSION, Celery
+from celery import VERSION, Celery, Task
 from celery.contrib.testing.worker import start_worker
 from celery.worker.autoscale import Autoscaler
 from support import PATIENCE
@@ -114,14 +115,17 @@ def inserting_indirectly(function):
         values.insert(1, "session")
         return function(*values)
 
+    def sometimes(self, *args, **kwargs):
+        if "session" in kwargs:
+            return function(self, *args, **kwargs)
+        return functools.partial(function, self, "session")(*args)
+
     class Decorator:
         def __call__(self, task, *args):
             return function(task, "session", *args)
 
     wraps = functools.wraps(function)
-    wrappers = [
-        wraps(each) for each in (converted, partial, listed, sliced, added, bound, inserted)
-    ]
+    wrappers = map(wraps, (converted, partial, listed, sliced, added, bound, inserted, sometimes))
     return [*wrappers, transparent(wraps(Decorator())), through(call_with_session, function)]
 
 
@@ -146,7 +150,51 @@ def removing(function):
         values.pop(0)
         return function(self, *values)
 
-    return [functools.wraps(function)(each) for each in (named, fixed, sliced, unpacked, popped)]
+    def call_without_actor(function, task, actor, *args):
+        return function(task, *args)
+
+    class Decorator:
+        def __call__(self, *args):
+            return function(args[0], *args[2:])
+
+    wraps = functools.wraps(function)
+    wrappers = [wraps(each) for each in (named, fixed, sliced, unpacked, popped)]
+    return [*wrappers, transparent(wraps(Decorator())), through(call_without_actor, function)]
+
+
+def rearranging(function):
+    """Return wrappers that keep the number of arguments, but not their meaning."""
+
+    def swapped(self, *args):
+        return function(self, args[0], args[2], args[1], args[3])
+
+    def backwards(self, *args):
+        return function(self, *reversed(args))
+
+    def replaced(self, *args):
+        args = reversed(args)
+        return function(self, *args)
+
+    def looked_up(self, session, name, key, *args):
+        key = {"repo": "acme"}[key]
+        return function(self, session, name, key, *args)
+
+    return [functools.wraps(function)(each) for each in (swapped, backwards, replaced, looked_up)]
+
+
+class InsertingProxy:
+    """Like wrapt's wrappers, it passes for the function that it wraps."""
+
+    __class__ = types.FunctionType
+
+    def __init__(self, function):
+        self.__wrapped__ = function
+
+    def __getattr__(self, name):
+        return getattr(self.__wrapped__, name)
+
+    def __call__(self, *args):
+        return call_with_session(self.__wrapped__, *args)
 
 
 def refresh(self, session, name, namespace=None, user=None):
@@ -221,6 +269,39 @@ class Signatures(unittest.TestCase):
 
     def test_nothing_is_guessed_behind_a_removal(self):
         self.assert_no_tenant(removing(refresh), "ann", 1, "repo", "acme")
+
+    def test_nothing_is_guessed_behind_a_rearrangement(self):
+        self.assert_no_tenant(rearranging(refresh), 1, "acme", "repo", "ann")
+
+    def test_a_copied_signature_proves_nothing(self):
+        copying = opaque(refresh)
+        copying.__signature__ = inspect.signature(refresh)
+        wrappers = copying, transparent(InsertingProxy(refresh))
+        self.assert_no_tenant(wrappers, "repo", "acme", "ann")
+
+    def test_a_wrapper_may_declare_its_own_signature(self):
+        declaring = opaque(refresh)
+        declaring.__signature__ = inspect.signature(lambda self, name, namespace, user=None: None)
+        for wrapper in declaring, transparent(declaring):
+            self.assertEqual(self.rule(wrapper)("repo", "acme"), "acme")
+
+    def test_a_base_class_counts_as_a_decorator(self):
+        class Forwarding(Task):
+            def __call__(self, *args, **kwargs):
+                return self.run(*args, **kwargs)
+
+        class Inserting(Task):
+            def __call__(self, *args, **kwargs):
+                return super().__call__("session", *args, **kwargs)
+
+        class Removing(Task):
+            def __call__(self, actor, *args, **kwargs):
+                return super().__call__(*args, **kwargs)
+
+        self.assertEqual(self.rule(refresh, base=Forwarding)(1, "repo", "acme"), "acme")
+        with self.assertLogs("fairlead.celery"):
+            self.assertIsNone(self.rule(refresh, base=Inserting)("repo", "acme", "ann"))
+            self.assertIsNone(self.rule(refresh, base=Removing)("ann", 1, "repo", "acme"))
 
     def test_an_unknown_wrapper_needs_a_keyword_or_a_complete_call(self):
         @functools.wraps(refresh)

@@ -193,6 +193,8 @@ type Cell struct {
 	Measured cell.Rate
 	// PinnedWorkers is set if most of Measured comes from workers that serve only this cell.
 	PinnedWorkers bool
+	// SeparateWorkers is set if most of it comes from workers that some pooled cell cannot use.
+	SeparateWorkers bool
 	// Storage is nil until the cell has reported it.
 	Storage *Storage
 	// Unstaffed is set if the cell has no pinned workers and no floating worker may serve it.

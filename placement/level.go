@@ -20,6 +20,14 @@ func (n *norm) gain(t *tenantState, from, to *cellState) (gain float64, chiefly 
 	for m := range measures {
 		amount := float64(t.usual[m])
 		gap := (from.carries(m, -amount/2) - to.carries(m, amount/2)) * n.inverse[m]
+		if n.ownSlots && gap > levelGap {
+			// A cell with more slots may carry more. Workers come and go, so their number can only
+			// remove a reason to move.
+			here, there := float64(from.usual[m])-amount/2, float64(to.usual[m])+amount/2
+			perSlot := (here/from.weight[bySlots] - there/to.weight[bySlots]) * n.inverse[m]
+			gap = min(gap, max(perSlot, levelGap))
+		}
+
 		part := amount * n.inverse[m] * (gap - levelGap)
 		if m == byTenants {
 			part *= tenantsWeight
@@ -172,7 +180,8 @@ func (l *leveler) try(i int32) {
 	for _, o := range options {
 		switch {
 		case l.worsensPeak(t, &l.cells[o.target]):
-		case l.filter(t, int(o.target), constraints{}) != feasible:
+		case l.overloaded(&l.cells[o.target], l.norms[t.class]),
+			l.filter(t, int(o.target), constraints{}) != feasible:
 			rejected = true
 		case len(l.queue) > 0 && o.gainPerByte < nearlyAsGood*l.queue[0].gainPerByte:
 			heap.Push(&l.queue, o)

@@ -10,15 +10,15 @@ import (
 // harmlessShare returns the share up to which a cell's busiest hour is no reason to move tenants.
 // Jobs queue for a cell's own slots long before an hour's demand fills them.
 func (c *cellState) harmlessShare() float64 {
-	if c.ownsSlots() {
+	if c.slotLimited {
 		return GainMin
 	}
 	return busyShare
 }
 
-// shortOfSlots reports whether a cell's own workers are busy on average, and not only in one peak.
+// shortOfSlots reports whether slots limit a cell and are busy on average, not only in one peak.
 func (c *cellState) shortOfSlots() bool {
-	return c.ownsSlots() && c.dominant(Load{Compute: cell.Rate(c.usual[bySlots])}) > busyShare
+	return c.slotLimited && c.dominant(Load{Compute: cell.Rate(c.usual[bySlots])}) > busyShare
 }
 
 // relievePeaks moves tenants out of the cells whose busiest hour is well above the average. It

@@ -46,7 +46,7 @@ type cellState struct {
 	// The fields read for every tenant come first, for cache locality.
 	kind    Kind
 	share   float64    // the dominant share of settled in its largest hour
-	inverse [3]float64 // one over the capacity that it is scored by; see limiting
+	inverse [3]float64 // one over the capacity that it is scored by; see scaleCells
 	space   Load       // free capacity in the busiest hour
 	usable  Load       // the same, after the failure reserve
 	tenants []int32    // assigned or migrating here
@@ -54,6 +54,8 @@ type cellState struct {
 	usual     usualLoad         // of the settled tenants
 	weight    [measures]float64 // its size relative to the average cell
 	uncounted int               // settled tenants whose recent jobs were not all counted
+	// slotLimited is set unless the cell shares one fleet with all pooled cells.
+	slotLimited bool
 
 	*Cell
 	pinned   bool // a tenant's rules name it
@@ -162,6 +164,7 @@ func NewSnapshotOf(
 		}
 	}
 	s.reference = cmp.Or(s.reference, AssumedCapacity())
+	s.scaleCells()
 	s.weighCells()
 
 	for t := range tenants.All {
@@ -205,7 +208,6 @@ func newCellState(c *Cell, cells int) cellState {
 	return cellState{
 		kind: c.Kind, Cell: c, hash: hashOf(string(c.ID)), bound: bounding(capacity, FillMax),
 		capacity: bounding(capacity, 1),
-		inverse:  inverse(c.limiting()),
 		sums:     &sums{}, apart: map[int32]int32{}, members: map[*organization]int32{},
 		backing: make([]*backed, cells),
 	}

@@ -23,6 +23,12 @@ type Storage struct {
 	jobBytes map[cell.TenantID]int64
 }
 
+// NearlyFull reports whether the cell has space for only the smallest backlogs. It is false for nil.
+func (st *Storage) NearlyFull() bool {
+	const memoryMin, diskMin = 8 << 20, 64 << 20
+	return st != nil && (st.ArrivalMax.Memory < memoryMin || st.ArrivalMax.Disk < diskMin)
+}
+
 // SetBacklog records the size of a tenant's backlog in the cell.
 func (st *Storage) SetBacklog(tenant cell.TenantID, size Space) {
 	if max(size.Memory, size.Disk) < backlogBytesMin {

@@ -2,6 +2,7 @@ package placement
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/fairlead/fairlead/cell"
 )
@@ -84,13 +85,29 @@ func (c *Cell) ownCapacity() Load {
 	return Load{Jobs: cmp.Or(capacity.Jobs, assumed.Jobs), Bytes: cmp.Or(capacity.Bytes, assumed.Bytes)}
 }
 
-// limiting returns the capacity against which peaks are judged. It includes the compute of shared
-// workers only if the operator has declared it.
-func (c *Cell) limiting() Load {
-	if c.Capacity.Compute > 0 {
-		return scored(c)
+// dividesFleet reports whether a tenant that enters or leaves the cell gets other workers.
+func (c *Cell) dividesFleet() bool { return c.ownsSlots() || c.SeparateWorkers }
+
+// scaleCells sets the capacities against which peaks are judged. Compute counts in all cells or in
+// none, because a cell without it would look empty beside the others. On one shared fleet it counts
+// only if it is declared, and a cell that declares none is an average one.
+func (s *Snapshot) scaleCells() {
+	divided := slices.ContainsFunc(s.cells, func(c cellState) bool {
+		return c.Kind == KindPooled && c.dividesFleet()
+	})
+	declared := s.meanSize(func(c *cellState) int64 { return int64(c.Capacity.bounded().Compute) })
+
+	for i := range s.cells {
+		c := &s.cells[i]
+		c.slotLimited = divided || c.ownsSlots()
+
+		capacity := scored(c.Cell)
+		if !c.slotLimited && c.Capacity.Compute <= 0 {
+			capacity = c.ownCapacity()
+			capacity.Compute = cell.Rate(declared)
+		}
+		c.inverse = inverse(capacity)
 	}
-	return c.ownCapacity()
 }
 
 // burden returns the share of its cell's own capacity that a tenant takes in its busiest hour. Slot

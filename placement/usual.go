@@ -95,12 +95,12 @@ func (s *Snapshot) prorate(t *tenantState) {
 
 // statedSize returns the capacity that sets a cell's part of a measure, or 0 if it has none. Shared
 // workers do not count, because they follow the tenants.
-func (c *Cell) statedSize(m measure) int64 {
+func (c *cellState) statedSize(m measure) int64 {
 	switch capacity := c.Capacity.bounded(); {
 	case m == byBytes:
 		return capacity.Bytes
-	case m == bySlots && c.PinnedWorkers:
-		return int64(scored(c).Compute)
+	case m == bySlots && c.slotLimited:
+		return int64(scored(c.Cell).Compute)
 	default:
 		return int64(capacity.Compute)
 	}
@@ -110,18 +110,26 @@ func (c *Cell) statedSize(m measure) int64 {
 // is an average one.
 func (s *Snapshot) weighCells() {
 	for m := range measures {
-		var total, stated float64
-		for i := range s.cells {
-			if c := &s.cells[i]; c.Kind == KindPooled && c.statedSize(m) > 0 {
-				total, stated = total+float64(c.statedSize(m)), stated+1
-			}
-		}
-
+		mean := s.meanSize(func(c *cellState) int64 { return c.statedSize(m) })
 		for i := range s.cells {
 			c := &s.cells[i]
-			c.weight[m] = cmp.Or(float64(c.statedSize(m))*stated/max(1, total), 1)
+			c.weight[m] = 1
+			if size := c.statedSize(m); size > 0 && mean > 0 {
+				c.weight[m] = float64(size) / mean
+			}
 		}
 	}
+}
+
+// meanSize returns the mean size of the pooled cells that have one, or 0 if none has.
+func (s *Snapshot) meanSize(size func(*cellState) int64) float64 {
+	var total, cells float64
+	for i := range s.cells {
+		if c := &s.cells[i]; c.Kind == KindPooled && size(c) > 0 {
+			total, cells = total+float64(size(c)), cells+1
+		}
+	}
+	return total / max(1, cells)
 }
 
 // carries returns a cell's usual load plus an amount, scaled to a cell of average size.
@@ -145,7 +153,7 @@ func (s *Snapshot) normOf(cells []int32) norm {
 	for _, i := range cells {
 		if c := &s.cells[i]; int(i) != s.closed {
 			missing = missing || c.uncounted > 0
-			n.ownSlots = n.ownSlots || c.ownsSlots()
+			n.ownSlots = n.ownSlots || c.dividesFleet()
 			for m := range measures {
 				total[m], weight[m] = total[m]+float64(c.usual[m]), weight[m]+c.weight[m]
 			}
@@ -166,6 +174,16 @@ func (s *Snapshot) normOf(cells []int32) norm {
 		n.inverse[bySlots] = 0
 	}
 	return n
+}
+
+// overloaded reports whether a cell should get no more tenants, however few it has. Either its
+// storage is nearly full now, or its usual load fills it and is well above the average.
+func (s *Snapshot) overloaded(c *cellState, n *norm) bool {
+	exceeds := func(m measure, share float64) bool {
+		return share > FillMax && c.carries(m, 0)*n.inverse[m] > rebalanceOver
+	}
+	return c.Storage.NearlyFull() || exceeds(byJobs, s.jobShare(c.usual[byJobs]/jobParts)) ||
+		exceeds(byBytes, c.dominant(Load{Bytes: c.usual[byBytes]}))
 }
 
 // crowding returns how loaded a cell is in the measures that a tenant would add to. An average cell

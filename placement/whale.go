@@ -263,7 +263,9 @@ func (s *Snapshot) returns(t *tenantState, reservedByCell []int64, w *Whale) boo
 			continue
 		}
 
-		share, ok := s.poolShare(t, d)
+		// The hours without a count may have been the busy ones.
+		counted := d.Hours >= HoursPerDay || day == today && d.Hours > 0
+		share, ok := s.poolShare(t, d, counted)
 		if !ok || share >= returnShare {
 			return false
 		}
@@ -285,10 +287,10 @@ func (s *Snapshot) returns(t *tenantState, reservedByCell []int64, w *Whale) boo
 
 // poolShare returns the largest share that a day's peak would take of an open pooled cell with the
 // labels that a tenant requires, whatever cell its rules name. It is false if there is no such cell.
-func (s *Snapshot) poolShare(t *tenantState, d *DaySample) (share float64, ok bool) {
+func (s *Snapshot) poolShare(t *tenantState, d *DaySample, counted bool) (share float64, ok bool) {
 	peak := d.Peak.Max(Load{Compute: t.Reserved})
 	for _, i := range s.classFor(Rules{Require: t.Rules.Require}).open {
-		capacity := s.whaleCapacity(&s.cells[i], d.StartedPeak, d.Hours > 0)
+		capacity := s.whaleCapacity(&s.cells[i], d.StartedPeak, counted)
 		share, ok = max(share, peak.Dominant(capacity), s.jobShare(d.StartedPeak)), true
 	}
 	return share, ok

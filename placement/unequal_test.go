@@ -1,0 +1,93 @@
+package placement_test
+
+import (
+	"testing"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/placement"
+)
+
+// Each cell has tenants in proportion to its slots, and uses 80% or 40% of them.
+func TestEquallyBusyCellsStayAsTheyAre(t *testing.T) {
+	shared := placement.Cell{Measured: 8 * cell.Unit}
+	pinned := func(slots cell.Rate) placement.Cell {
+		return placement.Cell{Measured: slots * cell.Unit, PinnedWorkers: true}
+	}
+	zoned := placement.Cell{Measured: 32 * cell.Unit, SeparateWorkers: true}
+
+	for name, cells := range map[string][]placement.Cell{
+		"one has pinned workers": {pinned(8), shared},
+		"a large pinned cell":    {pinned(64), shared, shared},
+		"unequal pinned cells":   {pinned(64), pinned(8)},
+		"a fleet for each zone":  {zoned, zoned, shared, shared},
+		"one declares compute":   {{Measured: shared.Measured, Capacity: compute(8)}, shared},
+	} {
+		for _, sample := range []placement.Sample{working(1, 0.4), uncounted(working(1, 0.2))} {
+			spec := sharedCluster(len(cells))
+			for i, c := range cells {
+				c.ID, c.Kind, c.Phase = spec.cells[i].ID, placement.KindPooled, placement.PhaseOpen
+				spec.cells[i] = c
+
+				slots := int(c.Measured / cell.Unit)
+				spec.populate(2*slots, placement.Tenant{Home: c.ID, Profile: lasting(24, sample)})
+				spec.populate(5*slots, placement.Tenant{Home: c.ID})
+			}
+
+			if plan := spec.snapshot().Rebalance(); len(plan.Decisions) > 0 || plan.ImbalanceBefore > 1.01 {
+				t.Errorf("%s (counted: %t): %d moves at an imbalance of %.2f, want none at 1",
+					name, sample.Counted, len(plan.Decisions), plan.ImbalanceBefore)
+			}
+		}
+	}
+}
+
+func TestOverloadedCellAttractsNoTenants(t *testing.T) {
+	stored := working(1, 0.1)
+	stored.Average.Bytes = 1000 << 20
+
+	for name, c := range map[string]struct {
+		resident placement.Sample
+		storage  *placement.Storage
+	}{
+		"jobs":    {resident: working(1500, 1)},
+		"backlog": {resident: stored},
+		"disk":    {storage: &placement.Storage{ArrivalMax: placement.Space{Memory: 1 << 30}}},
+		"memory":  {storage: &placement.Storage{ArrivalMax: placement.Space{Disk: 1 << 30}}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			spec := sharedCluster(2)
+			spec.cells[1].Storage = c.storage
+			spec.populate(100, placement.Tenant{Home: "c0", Profile: lasting(48, working(0, 0))})
+			spec.populate(1, placement.Tenant{Home: "c1", Profile: lasting(48, c.resident)})
+
+			if moves := spec.converge(t); moves > 0 {
+				t.Errorf("%d tenants moved, want none", moves)
+			}
+			if d := spec.snapshot().Place(placement.Tenant{ID: "new"}); d.Target != "c0" {
+				t.Errorf("a newcomer goes to %q, want c0", d.Target)
+			}
+
+			spec.cells[0].Phase = placement.PhaseCordoned
+			if d := spec.snapshot().Place(placement.Tenant{ID: "new"}); d.Target != "c1" {
+				t.Errorf("with no other cell open, a newcomer goes to %q, want c1", d.Target)
+			}
+		})
+	}
+}
+
+// The whale was busy yesterday, and the count of jobs began in the quiet of the evening.
+func TestWhaleDoesNotReturnOnAPartlyCountedDay(t *testing.T) {
+	spec := sharedCluster(2)
+	spec.cfg.ReturnDays = 1
+	spec.cells[1].Kind = placement.KindDedicated
+
+	midnight := placement.HourMax.Of(now) / placement.HoursPerDay * placement.HoursPerDay
+	profile := placement.Profile{}.
+		Record(midnight-12, uncounted(working(150, 8))).
+		Record(midnight-1, working(0, 0))
+	spec.populate(1, placement.Tenant{Home: "c1", Profile: profile})
+
+	if got := spec.snapshot().Whales(); len(got) > 0 {
+		t.Errorf("want no proposal, got %v", got)
+	}
+}

@@ -199,17 +199,6 @@ func (x *fleetManager) capacities() map[cell.ID]cell.Rate {
 	return capacities
 }
 
-// pinnedCells returns the cells whose pinned slots exceed an equal part of the floating ones.
-func (x *fleetManager) pinnedCells() map[cell.ID]bool {
-	pinned, cells := map[cell.ID]bool{}, x.latest().Cells
-	for id, s := range cells {
-		if floating := s.Eligible - s.Pinned; s.Pinned > floating/len(cells) {
-			pinned[id] = true
-		}
-	}
-	return pinned
-}
-
 // FleetStatus describes the floating workers, and counts their moves in this term. It returns nil
 // unless this replica leads a cluster and has heard from the workers. An autoscaler would take the
 // incomplete figures of a new leader for a drop in demand.

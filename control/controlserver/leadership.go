@@ -260,7 +260,7 @@ func (r *leadership) observed() reconcile.Observed {
 	return reconcile.Observed{
 		Since: r.began, Agents: maps.Clone(r.seen), Storage: maps.Clone(r.storage),
 		Workers: r.fleet.capacities(), UnassignedWorkers: r.fleet.latest().Unassigned,
-		Pinned: r.fleet.pinnedCells(),
+		Staffing: r.fleet.latest().Cells,
 	}
 }
 

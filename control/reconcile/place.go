@@ -106,7 +106,7 @@ func cellsOf(v state.View, o Observed, now cell.Instant, cfg Config) (cells []pl
 		p := CellOf(c)
 		p.Spare = v.IsSpare(c)
 		p.Measured, p.Storage = o.Workers[c.ID], o.Storage[c.ID]
-		p.PinnedWorkers = o.Pinned[c.ID]
+		p.PinnedWorkers, p.SeparateWorkers = o.Staffing[c.ID].Exclusive, o.Staffing[c.ID].Separate
 		p.Unstaffed = o.Workers != nil && p.Measured == 0
 		p.UnassignedWorkers = o.UnassignedWorkers > 0
 		if p.Phase == placement.PhaseOpen && o.silent(v, c.ID, now, cfg) {
@@ -116,7 +116,7 @@ func cellsOf(v state.View, o Observed, now cell.Instant, cfg Config) (cells []pl
 		if p.Phase == placement.PhaseOpen {
 			// Writing to a hash never fails.
 			_, _ = h.Write(fmt.Appendln(nil, c.ID, c.Generation, int64(p.Measured), p.Unstaffed,
-				p.PinnedWorkers))
+				p.PinnedWorkers, p.SeparateWorkers, p.Storage.NearlyFull()))
 		}
 	}
 	return cells, h.Sum64()

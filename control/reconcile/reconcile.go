@@ -10,6 +10,7 @@ import (
 	"github.com/fairlead/fairlead/control/state"
 	"github.com/fairlead/fairlead/migrate"
 	"github.com/fairlead/fairlead/placement"
+	"github.com/fairlead/fairlead/placement/fleet"
 )
 
 // ActionsMax limits a step to about a second of work. Later steps return the remaining actions.
@@ -110,8 +111,8 @@ type Observed struct {
 	Placing map[cell.TenantID]bool
 	// Workers holds the compute that each cell's workers provide. It is nil until it is measured.
 	Workers map[cell.ID]cell.Rate
-	// Pinned holds the cells that get most of that compute from workers of their own.
-	Pinned map[cell.ID]bool
+	// Staffing says which cells share those workers.
+	Staffing map[cell.ID]fleet.Staffing
 	// Storage holds the latest report of each cell that has sent one.
 	Storage map[cell.ID]*placement.Storage
 	// UnassignedWorkers is the number of floating workers that may serve no cell.

@@ -289,7 +289,7 @@ var importTable = []Layer{
 			"restored from the caller's reader",
 	},
 	{Path: "control/reconcile", Kind: Pure, May: []string{
-		"cell", "control/command", "control/state", "migrate", "placement",
+		"cell", "control/command", "control/state", "migrate", "placement", "placement/fleet",
 	}},
 	{Path: "control/internal/quote", Kind: Pure, May: []string{
 		"cell", "cell/allocate", "control/reconcile", "control/state", "placement",

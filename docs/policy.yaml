@@ -17,6 +17,11 @@ policy: fairlead
 # too, which leaves more slots idle. off holds none, and a tenant's operations do not take turns.
 isolation: balanced
 
+# Operations that are never limited when they seem to hang or flood for many tenants: up to 2,000
+# names or prefixes, or "*" in quotes for all. Tenants stay isolated from each other. Give every cell
+# the same list. The default is none.
+exempt_operations: [report.yearly, export.*]
+
 # The cost that a tenant of weight 1 may spend in one turn, in millionths of a unit (here 10
 # cpu_ms). About a tenth of a typical job's cost works best.
 quantum: 10_000_000

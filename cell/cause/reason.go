@@ -109,6 +109,8 @@ const (
 	checkHandler = "Check the handler of {slow}, its last deploy and the services that it calls. "
 	startsInTurn = "Nothing is wrong unless the jobs are late."
 	restartHung  = "Their workers may need a restart if the handler ignores cancellation."
+
+	exemptOperation = "To never limit it, list it under exempt_operations in the cell's policy."
 )
 
 // Row returns the reason's row of the table.
@@ -218,7 +220,7 @@ func (r Reason) Row() Row {
 			Text: "jobs of {slow} ran far longer than usual for several tenants, so the operation " +
 				"was limited",
 			Remedy: checkHandler + "If the jobs have become slower for good, resume the " +
-				"operation to lift the limit.",
+				"operation to lift the limit. " + exemptOperation,
 			Command: "job list --all-tenants --state running --operation {operation}",
 		},
 		OperationFloods: {
@@ -227,7 +229,7 @@ func (r Reason) Row() Row {
 			Text: "jobs of {slow} arrived for many tenants at once, so the operation was limited",
 			Remedy: "Nothing is wrong: the backlog drains on the slots that other operations do " +
 				"not need. {backfill}To finish it sooner, add workers, or resume the operation " +
-				"to lift the limit.",
+				"to lift the limit. " + exemptOperation,
 			Command: "operation resume {operation}",
 		},
 

@@ -43,6 +43,7 @@ func limitedMessage(j *engine.Job, op sched.LimitedOperation) string {
 
 	text := fmt.Sprintf("operation %s is limited to the slots that the others do not need, because %s",
 		op.Operation, why)
+	text += "; an operator can list it under exempt_operations in the cell's policy"
 	if op.Operation != j.Spec.Operation {
 		return "it shares a concurrency key with an earlier job, and " + text
 	}

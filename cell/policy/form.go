@@ -33,6 +33,7 @@ func (r *reader) scheduling(f *File) []key {
 				f.Sched.Isolation = mode
 			}
 		}},
+		r.exempt(&f.Sched.Exempt),
 		r.number("quantum", &f.Sched.Quantum),
 		{"cost", func(n *yaml.Node, at string) { r.cost(n, at, f) }},
 		r.group("classes",
@@ -41,6 +42,28 @@ func (r *reader) scheduling(f *File) []key {
 			r.number("kept_max_percent", &f.Sched.KeptMaxPercent),
 			r.duration("keep_for", &f.Sched.KeepFor)),
 	}
+}
+
+// exempt reads the operations that are never limited. A single entry needs no list.
+func (r *reader) exempt(to *[]cell.Operation) key {
+	entry := func(n *yaml.Node, at string) {
+		if s, ok := r.Scalar(n, at); ok {
+			op, err := sched.ParseExempt(at, s)
+			r.faultsOf(n.Line, "", err)
+			*to = append(*to, op)
+		}
+	}
+
+	return key{"exempt_operations", func(n *yaml.Node, at string) {
+		switch value := document.Resolved(n); {
+		case value.Kind == yaml.MappingNode:
+			r.Fault(n.Line, at, "is not a list", "write it as [report, export.*]")
+		case value.Kind == yaml.ScalarNode && value.Tag != "!!null":
+			entry(n, at)
+		default:
+			r.Each(n, at, entry)
+		}
+	}}
 }
 
 func (r *reader) cost(n *yaml.Node, at string, f *File) {

@@ -29,6 +29,7 @@ func TestExample(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := Default()
+	want.Sched.Exempt = []cell.Operation{"report.yearly", "export.*"}
 	want.Sched.Quantum, want.Sched.CostDefault, want.Sched.OverrunMin = 10_000_000, 50_000_000, 0
 	want.Sched.Bulkheads[0].PreemptAfter, want.Sched.Bulkheads[0].Burst = 2*time.Second, time.Second
 	want.Sched.Bulkheads[0].Capacity = 3_000_000_000

@@ -3,6 +3,7 @@ package sched
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
@@ -68,7 +69,16 @@ func ParseIsolation(field, s string) (Isolation, error) {
 		"%.40q is not an isolation mode", s)
 }
 
-// OperationsMax limits the operations of one offer set.
+// ParseExempt returns s as an entry of [Config.Exempt]: an operation, a prefix such as "report.*",
+// or "*" for all operations. It returns a *cell.FieldError for anything else.
+func ParseExempt(field, s string) (cell.Operation, error) {
+	if s == "*" {
+		return cell.Operation(s), nil
+	}
+	return cell.ParseOffered(field, s)
+}
+
+// OperationsMax limits the operations of one offer set, and the entries of [Config.Exempt].
 const OperationsMax = 2000
 
 // Bulkhead configures one class's share of the slots.
@@ -117,6 +127,9 @@ type Config struct {
 	Policy    Policy
 	Isolation Isolation
 	Bulkheads [2]Bulkhead // by cell.Class.Index
+	// Exempt lists the operations that are never limited, even if they hang or flood. See
+	// [ParseExempt] for its entries.
+	Exempt []cell.Operation `json:",omitempty"`
 	// Quantum is the cost that a tenant of weight 1 may spend per round, in micro-units. Default
 	// 10,000: 10 ms of a slot.
 	Quantum int64
@@ -175,6 +188,11 @@ func (c Config) Validate() error {
 		errs = append(errs, cell.Invalidf("policy", "use fairlead or fifo",
 			"%d is not a policy", c.Policy))
 	}
+	if len(c.Exempt) > OperationsMax {
+		errs = append(errs, cell.Invalidf("exempt_operations", "use prefixes, such as report.*",
+			"has %d entries, but the limit is %d", len(c.Exempt), OperationsMax))
+	}
+
 	within := rangeOf("")
 	errs = append(
 		errs,
@@ -214,6 +232,11 @@ func rangeOf(prefix string) func(field string, n, least, most int64, remedy stri
 		}
 		return cell.Invalidf(prefix+field, remedy, "is %d, outside %d to %d", n, least, most)
 	}
+}
+
+// exempts reports whether an operation is never limited.
+func (c Config) exempts(op cell.Operation) bool {
+	return slices.ContainsFunc(c.Exempt, func(x cell.Operation) bool { return x.Covers(op) })
 }
 
 func (c Config) tree() tree.Config {

@@ -294,7 +294,7 @@ func IsPolicy(path string) bool {
 	found := false
 	for i := 0; i < len(root.Content); i += 2 { // keys and values alternate
 		switch name := root.Content[i].Value; name {
-		case "policy", "isolation", "quantum", "cost", "classes", "short_jobs",
+		case "policy", "isolation", "exempt_operations", "quantum", "cost", "classes", "short_jobs",
 			"organizations", "tenants":
 			found = true
 		default:

@@ -183,8 +183,7 @@ func (r *Reader) syntax(err error, text []byte) {
 			remedy = fmt.Sprintf("line %d is indented with a tab: use spaces", i+1)
 		case bytes.ContainsRune(l, '\u00a0'):
 			remedy = fmt.Sprintf("line %d has a no-break space: use a normal space", i+1)
-		case bytes.Contains(l, []byte(": @")) || bytes.Contains(l, []byte(": */")) ||
-			bytes.Contains(l, []byte(": * ")):
+		case needsQuotes(string(l)):
 			remedy = fmt.Sprintf("line %d has a value that begins with * or @: put it in quotes",
 				i+1)
 		case bytes.HasPrefix(l, []byte("```")):
@@ -192,6 +191,14 @@ func (r *Reader) syntax(err error, text []byte) {
 		}
 	}
 	r.Fault(line, "", problem, remedy)
+}
+
+// needsQuotes reports whether a line has a value that begins with a character that YAML reserves,
+// such as a cron expression or a wildcard.
+func needsQuotes(line string) bool {
+	line = strings.TrimSpace(line) + " "
+	starts := []string{": @", ": */", ": * ", "- * ", "[*]", "[*,", ", *]"}
+	return slices.ContainsFunc(starts, func(s string) bool { return strings.Contains(line, s) })
 }
 
 // Mapping reads a mapping with the given keys, and returns false if n is not a mapping. at is its

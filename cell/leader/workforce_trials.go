@@ -36,7 +36,8 @@ const (
 	// Such a job is long and so is often lost innocently, and it resumes close to any crash.
 	lossesTolerated = 10
 	// A last trial waits idleWaitFactor times its limit for a worker without a peer to become idle.
-	// The job then runs without a trial, because it may be harmless.
+	// The job then runs without a trial, because it may be harmless. At first, that is 32 minutes, of
+	// which the worker takes no new jobs for 20 seconds.
 	idleWaitFactor = 16
 	// withheldCheck is how often a withheld lease checks that its worker is alive.
 	withheldCheck = 2 * time.Second

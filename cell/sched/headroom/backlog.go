@@ -17,7 +17,8 @@ const (
 	// On busy slots, a queue often reaches chanceJobs by chance, however few the slots are.
 	chanceJobs = 24
 	// Like a random walk, such a queue grows with the square root of the jobs that have finished.
-	// Up to chanceSpread times that root are excused. An overload grows faster.
+	// Up to chanceSpread times that root are excused. An overload grows faster. If a backlog grows
+	// to 40 while 100 jobs finish, only 10 count toward a flood.
 	chanceSpread = 3
 	// excusesPerChange limits the excused jobs for each job by which a backlog has grown or shrunk.
 	excusesPerChange = 3

@@ -9,7 +9,8 @@ import (
 
 const (
 	// A load is averaged over several windows. The first lasts [Settings.KeepFor], and each further
-	// one is four times as long.
+	// one is four times as long. By default, that is 2 minutes for jobs of up to 15 s, and 8, 32 or
+	// 128 minutes for longer ones.
 	windows = 4
 	// runsPerWindow is the number of times that a job's window should outlast it. A fixed window
 	// would either hold too few long jobs for a mean, or remember short ones for hours.

@@ -83,6 +83,7 @@ func (p Pool) part(peak int64) float64 {
 	}
 
 	// Many bursts at once amount to a flood, so each counts as larger. The largest lose first.
+	// Beside four other bursts, ten jobs count as 20.
 	jobs := float64(peak) * max(1, float64(p.Bursts)/2)
 	return min(1, max(0, 2-jobs/float64(max(1, p.Slots))))
 }

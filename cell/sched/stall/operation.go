@@ -161,7 +161,15 @@ func (o *Operation) judge(now cell.Instant, f Facts) (_ State, own bool) {
 	return Healthy, false
 }
 
-// hangs reports whether the running jobs show a hang.
+// hangs reports whether the running jobs show a hang. The operation must run for several tenants,
+// hold more than its mean load plus the square root, and show one of these signs:
+//
+//   - Its jobs have together run for silentRuns mean run times, and none has finished on time.
+//   - Half of its running jobs are overdue, and so were a tenth of its recent ones.
+//   - Half of its running jobs are overdue, and several hung tenants have two each on average.
+//
+// A tenant is hung from its first overdue job until one finishes on time or none is running. Its
+// further jobs count only toward the last sign, or a few dead endpoints would look like an outage.
 func (o *Operation) hangs() bool {
 	w := &o.witnesses
 
@@ -193,7 +201,8 @@ func hangBegins() overdueParts { return overdueParts{running: 1.0 / 2, recent: 1
 func hangLasts() overdueParts  { return overdueParts{running: 1.0 / 3, recent: 1.0 / 50} }
 
 // floods reports whether many tenants together flood the slots with an operation that usually needs
-// few of them.
+// few of them: under a quarter. It must hold half of them, and have floodJobsPerSlot waiting jobs
+// for each.
 func (o *Operation) floods(f Facts) bool {
 	switch {
 	case o.load >= float64(quarter(f.Slots)), o.runs.instant():

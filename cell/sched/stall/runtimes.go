@@ -10,6 +10,7 @@ const (
 	// overdueRuns is the number of typical run times after which a job is overdue.
 	overdueRuns = 2
 	// silentRuns is the number of mean run times that the jobs may use together before one finishes.
+	// For a new operation, that is 0.4 s. A job counts only until it is overdue.
 	silentRuns = 8
 	// instantMax is the mean run time up to which jobs return their slots before anyone misses them.
 	// Run times below it vary with the network, so they count as that long.

@@ -21,6 +21,7 @@ type oldestFirst struct{}
 func (oldestFirst) Before(a, b *Job) bool { return a.Began < b.Began }
 func (oldestFirst) Index(j *Job) *int32   { return &j.at }
 
+// recentJobs is about how many jobs count toward the overdue part of the recent ones.
 const recentJobs = 16
 
 // witnesses holds the running jobs that count as evidence.

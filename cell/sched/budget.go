@@ -7,34 +7,24 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/budget"
-	"github.com/fairlead/fairlead/cell/cause"
 	"github.com/fairlead/fairlead/cell/sched/tree"
 )
 
-// Budgets holds the cell's shares of the downstream resources that all tenants share. A job waits
-// for its slot turn first and for its budget second. See budget_dispatch.go for the rules and
-// budget_waitlist.go for the waitlists.
-type Budgets struct {
-	s *Scheduler
+// budgetMeters holds the budgets, and tells what a job needs of them and whether that fits.
+type budgetMeters struct {
+	*core
+	headroom *headroomState
 
-	all   []*localBudget // indexed as in table
-	table budget.Table
-	// retired holds changed or deleted budgets. Each call returns some of their queues to the slot
-	// order.
-	retired []*localBudget
-	scoped  bool // some budget applies per tenant or per key
-	fixed   bool // see FixUnits
-
-	ready [2]uint64    // by class, the offer sets in which a waitlisted job could start
-	wake  cell.Instant // when ready may next change on its own; 0 for never
-	moves int          // queues that this call may still move into or out of waitlists
-	again cell.Instant // when to resume work that ran out of moves
-
-	turn waitlistTurn // set while a job is being granted from a waitlist
-
-	from   int // index of the budget whose waitlist is tried first
-	streak int // consecutive grants from waitlists
+	all    []*localBudget // indexed as in table
+	table  budget.Table
+	scoped bool // some budget applies per tenant or per key
+	fixed  bool // see FixUnits
 }
+
+// Budgets applies the cell's shares of the downstream resources that all tenants share. A job waits
+// for its slot turn first and for its budget second. See waitlist_turn.go for the rules and
+// waitlist.go for the waitlists.
+type Budgets struct{ s *Scheduler }
 
 // localBudget is the state of one budget in this cell.
 type localBudget struct {
@@ -112,17 +102,19 @@ func (x *needs) of(b *localBudget) int64 {
 	return 0
 }
 
-func (bs *Budgets) on() bool { return len(bs.all) > 0 }
+func (bm *budgetMeters) on() bool { return len(bm.all) > 0 }
 
 // takes returns all units that a job takes when it starts.
-func (bs *Budgets) takes(j *job) needs { return bs.needsOf(j.operation.name, j.extra().Budgets, j) }
+func (bm *budgetMeters) takes(j *job) needs {
+	return bm.needsOf(j.operation.name, j.extra().Budgets, j)
+}
 
 // needsOf estimates the units of budgets that are settled by use, unless j is nil.
-func (bs *Budgets) needsOf(op cell.Operation, named cell.Units, j *job) (out needs) {
+func (bm *budgetMeters) needsOf(op cell.Operation, named cell.Units, j *job) (out needs) {
 	var buf [budget.NeedsMax]budget.Need
-	for _, n := range bs.table.Needs(&buf, op, named) {
-		b := bs.all[n.Index]
-		if b.settled && j != nil && !bs.fixed {
+	for _, n := range bm.table.Needs(&buf, op, named) {
+		b := bm.all[n.Index]
+		if b.settled && j != nil && !bm.fixed {
 			n.Units = b.estimate(j, n)
 		}
 		if out.n < len(out.list) { // the control plane and admission control reject more
@@ -136,14 +128,14 @@ func (bs *Budgets) needsOf(op cell.Operation, named cell.Units, j *job) (out nee
 // Set replaces the budgets and the cell's shares of them. Past usage still counts, and
 // running jobs immediately hold their units of a new budget. Changing anything but the share
 // returns the budget's waitlist to the slot order.
-func (bs *Budgets) Set(shares []budget.Share) {
+func (bs Budgets) Set(shares []budget.Share) {
 	s := bs.s
 	all := make([]*localBudget, len(shares))
 	var fresh []*localBudget
 	for i, share := range shares {
-		b := bs.find(share.ID)
+		b := s.budgets.find(share.ID)
 		if b == nil || b.Budget != share.Budget {
-			b = bs.newLocalBudget(share.Budget, b)
+			b = s.budgets.newLocalBudget(share.Budget, b)
 			fresh = append(fresh, b)
 		}
 		if !b.shared() {
@@ -153,54 +145,55 @@ func (bs *Budgets) Set(shares []budget.Share) {
 		b.meter.Set(share.Limit, share.Units)
 		all[i] = b
 	}
-	for _, b := range bs.all {
+	for _, b := range s.budgets.all {
 		if !slices.Contains(all, b) {
-			bs.retired = append(bs.retired, b)
+			s.waitlists.retired = append(s.waitlists.retired, b)
 		}
 	}
 	regate := false
-	if !slices.Equal(all, bs.all) {
+	if !slices.Equal(all, s.budgets.all) {
 		scoped := slices.ContainsFunc(all, func(b *localBudget) bool { return !b.shared() })
 		regate = true
-		bs.all, bs.table, bs.scoped = all, budget.NewTable(shares), scoped
+		s.budgets.all, s.budgets.table, s.budgets.scoped = all, budget.NewTable(shares), scoped
 	}
 	if slices.ContainsFunc(fresh, func(b *localBudget) bool { return b.Limit.Per == 0 }) {
 		for _, le := range s.leases.all {
-			bs.holdUnits(le, fresh)
+			s.budgets.holdUnits(le, fresh)
 		}
 	}
-	bs.ready, bs.wake = [2]uint64{}, 0
-	s.beginCall()
+	s.waitlists.ready, s.waitlists.wake = [2]uint64{}, 0
+	s.upkeep.beginCall()
 	if regate {
 		s.gates.expireSweeps()
-		s.gates.reopenAllGates()
+		s.queues.reopenAllGates()
 	}
 }
 
-func (bs *Budgets) find(id cell.BudgetID) *localBudget {
-	if i, ok := bs.table.Index(string(id)); ok {
-		return bs.all[i]
+func (bm *budgetMeters) find(id cell.BudgetID) *localBudget {
+	if i, ok := bm.table.Index(string(id)); ok {
+		return bm.all[i]
 	}
 	return nil
 }
 
 // Restore restores the starts of a rate budget's last period, and the time until which it is
 // stopped, during a rebuild.
-func (bs *Budgets) Restore(id cell.BudgetID, starts []budget.Start, stop cell.Instant) {
-	if b := bs.find(id); b != nil {
+func (bs Budgets) Restore(id cell.BudgetID, starts []budget.Start, stop cell.Instant) {
+	if b := bs.s.budgets.find(id); b != nil {
 		b.meter.Restore(starts, stop)
 	}
 }
 
 // Use returns a budget's usage and demand, and starts the next reporting interval.
-func (bs *Budgets) Use(now cell.Instant, id cell.BudgetID) budget.Use {
-	bs.s.Advance(now)
-	b := bs.find(id)
+func (bs Budgets) Use(now cell.Instant, id cell.BudgetID) budget.Use {
+	s := bs.s
+	s.Advance(now)
+	b := s.budgets.find(id)
 	if b == nil {
 		return budget.Use{}
 	}
 	use := b.peak
-	use.Holders, use.PacePercent = bs.Holders(id, ""), bs.s.throttles.slowestPace(b)
+	use.Holders, use.PacePercent = bs.Holders(id, ""), s.gates.slowestPace(b)
 	use.Used, use.Kept = b.meter.Used()+b.meter.Kept(), b.meter.Kept()
 	if b.keeps() { // kept reservations count even when their tenants are idle
 		use.Reserved = 0
@@ -230,17 +223,17 @@ func (b *localBudget) noteDemand(units int64) {
 }
 
 // HaveCapacity reports whether a job's concurrency budgets have capacity for it.
-func (bs *Budgets) HaveCapacity(op cell.Operation, named cell.Units) bool {
-	needs := bs.needsOf(op, named, nil)
+func (bs Budgets) HaveCapacity(op cell.Operation, named cell.Units) bool {
+	needs := bs.s.budgets.needsOf(op, named, nil)
 	return !slices.ContainsFunc(needs.all(), func(n need) bool {
 		return n.budget.Limit.Per == 0 && n.budget.meter.Room(n.units) > bs.s.now
 	})
 }
 
 // HeldUnits yields the units that a job holds while it runs, by budget.
-func (bs *Budgets) HeldUnits(op cell.Operation, named cell.Units) iter.Seq2[cell.BudgetID, int64] {
+func (bs Budgets) HeldUnits(op cell.Operation, named cell.Units) iter.Seq2[cell.BudgetID, int64] {
 	return func(yield func(cell.BudgetID, int64) bool) {
-		needs := bs.needsOf(op, named, nil)
+		needs := bs.s.budgets.needsOf(op, named, nil)
 		for _, n := range needs.all() {
 			if n.budget.Limit.Per == 0 && !yield(n.budget.ID, n.units) {
 				return
@@ -264,8 +257,8 @@ type budgetHold struct {
 
 // holdUnits counts a lease against those of the given budgets that it uses. It is for leases that
 // were not granted under these budgets.
-func (bs *Budgets) holdUnits(le *lease, of []*localBudget) {
-	needs := bs.takes(le.job)
+func (bm *budgetMeters) holdUnits(le *lease, of []*localBudget) {
+	needs := bm.takes(le.job)
 	for _, n := range needs.all() {
 		if n.budget.Limit.Per == 0 && slices.Contains(of, n.budget) {
 			n.budget.hold(le.job.owner.node.ID(), n.units, 1)
@@ -275,11 +268,11 @@ func (bs *Budgets) holdUnits(le *lease, of []*localBudget) {
 }
 
 // heldOf returns the units of a budget that leases hold.
-func (bs *Budgets) heldOf(b *localBudget) (units int64) {
+func (bm *budgetMeters) heldOf(b *localBudget) (units int64) {
 	if b.Limit.Per > 0 {
 		return 0
 	}
-	for _, le := range bs.s.leases.all {
+	for _, le := range bm.leases.all {
 		for _, t := range le.budgetHolds {
 			if t.budget == b {
 				units += t.units
@@ -289,36 +282,15 @@ func (bs *Budgets) heldOf(b *localBudget) (units int64) {
 	return units
 }
 
-// spend takes a starting job's units from all its budgets.
-func (bs *Budgets) spend(le *lease) {
-	s := bs.s
-	j, from := le.job, bs.turn
-	bs.turn, bs.streak = waitlistTurn{}, 0
-	takes, needs := bs.takes(j), bs.needs(j, s.now)
-	for _, n := range takes.all() {
-		b, t := n.budget, budgetHold{need: n, beyond: needs.of(n.budget)}
-		b.start(s.now, j.owner.node.ID(), n.units)
-		s.stats.noteBudgetStart(j, n)
-		s.beginBudgetNeed(j, &t)
-		if b == from.budget || b.tight(s.now) && t.beyond > 0 {
-			t.charged = b.cost(t.beyond, bs.runOf(j))
-			t.member, t.tier = bs.chargeWaitlist(b, j, from, t.charged)
-		}
-		if b.Limit.Per == 0 || b.settled && !bs.fixed {
-			le.budgetHolds = append(le.budgetHolds, t)
-		}
-	}
-}
-
 // runOf returns how long a job is expected to run.
-func (bs *Budgets) runOf(j *job) time.Duration {
+func (bm *budgetMeters) runOf(j *job) time.Duration {
 	if e := j.owner.find(j.operation.name); e != nil && e.runs.sum > 0 {
 		return e.runs.typical()
 	}
-	if bs.s.cfg.CostByUnit {
+	if bm.cfg.CostByUnit {
 		return turnRunMin
 	}
-	return time.Duration(bs.s.cfg.CostDefault) * time.Microsecond
+	return time.Duration(bm.cfg.CostDefault) * time.Microsecond
 }
 
 // cost returns the waitlist's charge for units. A rate budget charges the units. A concurrency
@@ -333,57 +305,6 @@ func (b *localBudget) cost(units int64, run time.Duration) cell.Cost {
 // scale returns how many units of a rate the waitlist counts as one, so that the largest job stays
 // below cell.CostMax.
 func (b *localBudget) scale() int64 { return 1 + (b.Limit.Units-1)/(int64(cell.CostMax)/cell.Unit) }
-
-// refund releases the units of an ending lease, and settles its charges by its actual run time.
-func (bs *Budgets) refund(le *lease) {
-	for _, t := range le.budgetHolds {
-		if t.budget.Limit.Per > 0 {
-			continue
-		}
-		bs.s.endBudgetNeed(le, t)
-		t.budget.hold(le.job.owner.node.ID(), t.units, -1)
-		bs.s.stats.noteBudgetRelease(le, t.need)
-		if t.member != nil {
-			delta := t.budget.cost(t.beyond, bs.s.now.Sub(le.granted)) - t.charged
-			t.budget.waitlist.tree.Settle(t.member.node, allMembers, t.tier, delta)
-		}
-	}
-}
-
-// explainBudget reports whether a job waits for a budget.
-func (bs *Budgets) explainBudget(w *Why, j *job) bool {
-	s := bs.s
-	if !bs.on() || j.group == nil {
-		return false
-	}
-	takes, needs := bs.takes(j), bs.needs(j, s.now)
-	at := slices.IndexFunc(needs.all(), func(n need) bool {
-		return n.wide || n.budget.meter.Room(n.units) > s.now || s.intrudes(n.budget, j, n.units)
-	})
-	if at < 0 {
-		at = slices.IndexFunc(needs.all(), func(n need) bool { return n.budget.tight(s.now) })
-	}
-	if at < 0 {
-		return false
-	}
-	b, units := needs.list[at].budget, needs.list[at].units
-	w.Reason, w.Value, w.Bound = cause.Budget, b.meter.Used(), b.meter.Share()
-	w.Budget = BudgetWait{
-		ID: b.ID, Limit: b.Limit, Units: takes.of(b), Tenants: b.waitlist.tenants,
-		TooWide: needs.list[at].wide, Kept: b.meter.Kept(),
-		PacePercent: b.throttle.pacePercent(s.now, b), Headroom: s.unitsToLeave(b, j, units),
-	}
-	if u := b.users[j.owner.node.ID()]; u != nil {
-		w.Budget.Kept -= u.kept
-	}
-	if next := max(b.meter.Room(units), b.due()); next > s.now && next != budget.Never {
-		w.Next = next
-	}
-	if b.Limit.Per == 0 {
-		w.Holders = s.holders(func(le *lease) bool { return le.holds(b) })
-	}
-	return true
-}
 
 // BudgetWait describes the budget that a job waits for.
 type BudgetWait struct {
@@ -401,8 +322,9 @@ type BudgetWait struct {
 
 // Explain sets a budget as the reason in w if the job waits for one. It is for jobs that run
 // only on their tenant's own workers, for which Explain only reports that no worker offers them.
-func (bs *Budgets) Explain(id cell.JobID, w *Why) {
-	if j := bs.s.job(id); j != nil && j.group != nil && !bs.s.gates.explainGate(w, j) {
-		bs.explainBudget(w, j)
+func (bs Budgets) Explain(id cell.JobID, w *Why) {
+	s := bs.s
+	if j := s.store.job(id); j != nil && j.group != nil && !s.gates.explainGate(w, j) {
+		s.Query().explainBudget(w, j)
 	}
 }

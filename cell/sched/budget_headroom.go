@@ -35,8 +35,8 @@ type budgetHeadroom struct {
 func (h *budgetHeadroom) unused() bool { return h.lastAt == 0 && h.inherited.until == 0 }
 
 // hasHeadroom reports whether the rule applies to a budget.
-func (s *Scheduler) hasHeadroom(b *localBudget) bool {
-	return b.Limit.Per == 0 && b.shared() && b.keeps() && s.headroomEnabled()
+func (bm *budgetMeters) hasHeadroom(b *localBudget) bool {
+	return b.Limit.Per == 0 && b.shared() && b.keeps() && bm.headroomEnabled()
 }
 
 // unreserved returns the cell's units, without those that are kept for reservations.
@@ -44,21 +44,21 @@ func (b *localBudget) unreserved() int64 { return max(0, b.meter.Share()-b.meter
 
 // headroomBeside returns the units that are held for tenants other than t, and when that number
 // falls unless another of their jobs finishes.
-func (s *Scheduler) headroomBeside(b *localBudget, t *tenant) (int64, cell.Instant) {
-	learned, falls := s.learnedBeside(b, t)
-	inherited, lapses := b.headroom.inherited.spared(s.now, b.unreserved())
-	held := min(s.headroomSettings().IdleMax(b.unreserved()), max(learned, inherited))
+func (bm *budgetMeters) headroomBeside(b *localBudget, t *tenant) (int64, cell.Instant) {
+	learned, falls := bm.learnedBeside(b, t)
+	inherited, lapses := b.headroom.inherited.spared(bm.now, b.unreserved())
+	held := min(bm.headroomSettings().IdleMax(b.unreserved()), max(learned, inherited))
 
-	if idle := s.idleFloorBeside(b, t); held > 0 && idle > held {
-		return idle, s.nextFloorReview()
+	if idle := bm.idleFloorBeside(b, t); held > 0 && idle > held {
+		return idle, bm.nextFloorReview()
 	}
 	return held, sooner(falls, lapses)
 }
 
 // idleFloorBeside returns the units of the floor that the tenants other than t and the floods do
 // not hold at the moment.
-func (s *Scheduler) idleFloorBeside(b *localBudget, t *tenant) int64 {
-	floor, _ := s.floorBeside(b, t)
+func (bm *budgetMeters) idleFloorBeside(b *localBudget, t *tenant) int64 {
+	floor, _ := bm.floorBeside(b, t)
 	others := b.headroom.others
 	if u := b.users[t.node.ID()]; u != nil {
 		others -= u.unflooded
@@ -67,31 +67,31 @@ func (s *Scheduler) idleFloorBeside(b *localBudget, t *tenant) int64 {
 }
 
 // floorBeside returns the floor and the load of the tenants other than t.
-func (s *Scheduler) floorBeside(b *localBudget, t *tenant) (floor int64, load float64) {
-	h, settings := &b.headroom, s.headroomSettings()
+func (bm *budgetMeters) floorBeside(b *localBudget, t *tenant) (floor int64, load float64) {
+	h, settings := &b.headroom, bm.headroomSettings()
 	if h.load == nil {
 		return 1, 0
 	}
 
-	beside := s.loadBeside(h.load, t)
-	load = beside.Slots(s.now, h.began, settings)
+	beside := bm.headroom.loadBeside(h.load, t)
+	load = beside.Slots(bm.now, h.began, settings)
 	return min(h.floor.Slots(load), b.unreserved()/2, settings.FloorMax(b.unreserved(), load)), load
 }
 
 // learnedBeside is like headroomBeside for the need that this leader has seen, without any limit.
-func (s *Scheduler) learnedBeside(b *localBudget, t *tenant) (int64, cell.Instant) {
+func (bm *budgetMeters) learnedBeside(b *localBudget, t *tenant) (int64, cell.Instant) {
 	h := &b.headroom
 	usedAt := h.lastAt
 	if h.lastUser == t.node.ID() {
 		usedAt = h.otherAt
 	}
 
-	end := usedAt.Add(s.holdTime(b.unreserved()))
-	if usedAt == 0 || end <= s.now {
+	end := usedAt.Add(bm.holdTime(b.unreserved()))
+	if usedAt == 0 || end <= bm.now {
 		return 0, 0
 	}
 
-	free, expires := h.need.Free(s.now, s.headroomSettings())
+	free, expires := h.need.Free(bm.now, bm.headroomSettings())
 	if expires == 0 {
 		return free, end
 	}
@@ -102,8 +102,8 @@ func (s *Scheduler) learnedBeside(b *localBudget, t *tenant) (int64, cell.Instan
 
 // unitsToLeave returns the units that must remain free when a job takes the given ones. A tenant's
 // first job leaves none, so no job is too large to start.
-func (s *Scheduler) unitsToLeave(b *localBudget, j *job, units int64) int64 {
-	if b.headroom.unused() || !s.hasHeadroom(b) {
+func (bm *budgetMeters) unitsToLeave(b *localBudget, j *job, units int64) int64 {
+	if b.headroom.unused() || !bm.hasHeadroom(b) {
 		return 0
 	}
 	u := b.users[j.owner.node.ID()]
@@ -111,62 +111,53 @@ func (s *Scheduler) unitsToLeave(b *localBudget, j *job, units int64) int64 {
 		return 0
 	}
 
-	held, _ := s.headroomBeside(b, j.owner)
-	backlog := s.backlogOf(b, j, units, u.held)
+	held, _ := bm.headroomBeside(b, j.owner)
+	backlog := bm.backlogOf(b, j, units, u.held)
 	peak := backlog.Peak()
 	if held == 0 || peak <= headroom.QuietJobs*units {
 		return 0
 	}
 
-	pressure := s.pressureOnBudget(b, u, j, units)
-	if s.headroomSettings().Lends && pressure.Calm(b.unreserved()) {
+	pressure := bm.pressureOnBudget(b, u, j, units)
+	if bm.headroomSettings().Lends && pressure.Calm(b.unreserved()) {
 		if !headroom.IsLarge(u.held, b.unreserved()) {
 			return 0
 		}
-		floor, load := s.floorBeside(b, j.owner)
+		floor, load := bm.floorBeside(b, j.owner)
 		return max(0, min(floor, pressure.Unlent(load))-(b.meter.Used()-u.held))
 	}
 
 	pool := headroom.Pool{Slots: b.unreserved(), Flooded: float64(b.headroom.flooded)}
 	use := headroom.Tenant{
-		Peak: peak, Held: u.held, Started: u.started, Share: s.budgetShare(b, j),
+		Peak: peak, Held: u.held, Started: u.started, Share: bm.budgetShare(b, j),
 	}
-	if s.weightless(j.owner) || pool.Standing(use) == headroom.Behind {
+	if bm.weightless(j.owner) || pool.Standing(use) == headroom.Behind {
 		return held
 	}
 	return 1
 }
 
 // intrudes reports whether a job would take units of the headroom that it may not use.
-func (s *Scheduler) intrudes(b *localBudget, j *job, units int64) bool {
-	leave := s.unitsToLeave(b, j, units)
-	return leave > 0 && b.meter.Room(units+leave+s.budgets.gathered(b, nil)) > s.now
+func (bm *budgetMeters) intrudes(b *localBudget, j *job, units int64) bool {
+	leave := bm.unitsToLeave(b, j, units)
+	return leave > 0 && b.meter.Room(units+leave+bm.gathered(b, nil)) > bm.now
 }
 
 // claimIntrudes is like intrudes for the next job in a waitlist.
-func (s *Scheduler) claimIntrudes(b *localBudget, c *claim) bool {
-	return !b.headroom.unused() && s.intrudes(b, c.job(), s.budgets.unitsOf(c, b))
-}
-
-// queuedLike returns the number of waiting jobs with the lane and the operation of j.
-func (s *Scheduler) queuedLike(j *job) int64 {
-	l := j.owner.lanes[j.class.Index()]
-	if l == nil {
-		return 0
-	}
-	return l.waitingFor(s.offers.latest(j.operation))
+func (bm *budgetMeters) claimIntrudes(b *localBudget, c *claim) bool {
+	return !b.headroom.unused() && bm.intrudes(b, c.job(), bm.unitsOf(c, b))
 }
 
 // backlogOf returns the backlog of a job's lane in a budget, of which its tenant holds some units.
 // It assumes that the waiting jobs take as many units as j.
-func (s *Scheduler) backlogOf(b *localBudget, j *job, units, held int64) headroom.Backlog {
+func (bm *budgetMeters) backlogOf(b *localBudget, j *job, units, held int64) headroom.Backlog {
 	l := j.owner.lanes[j.class.Index()]
 	if l == nil {
 		return headroom.Backlog{}
 	}
 
 	backlog := l.inBudgets[b.ID]
-	if waiting := s.queuedLike(j); waiting > 0 {
+	if waiting := bm.queuedLike(j); waiting > 0 {
 		backlog.Observe(units*waiting, held)
 	}
 	return backlog
@@ -187,14 +178,14 @@ func (b *localBudget) storeBacklog(j *job, backlog headroom.Backlog) {
 
 // pressureOnBudget returns the pressure that a waiting job meets. Only its own tenant's jobs can be
 // excused, so any other long queue ends the calm.
-func (s *Scheduler) pressureOnBudget(
+func (bm *budgetMeters) pressureOnBudget(
 	b *localBudget, u *budgetUser, j *job, units int64,
 ) headroom.Pressure {
-	backlog := s.backlogOf(b, j, units, u.held)
+	backlog := bm.backlogOf(b, j, units, u.held)
 	pressure := backlog.Pressure()
-	pressure.Waiting += max(0, b.jobs-s.queuedLike(j))
+	pressure.Waiting += max(0, b.jobs-bm.queuedLike(j))
 
-	size := backlog.Size(b.unreserved(), s.weightless(j.owner))
+	size := backlog.Size(b.unreserved(), bm.weightless(j.owner))
 	if headroom.IsThreat(size, j.owner.stalled(), u.held+units-1, b.unreserved()) {
 		pressure.Threats++
 	}
@@ -203,10 +194,10 @@ func (s *Scheduler) pressureOnBudget(
 
 // budgetShare returns the weighted part of a budget that a waiting job's tenant has among the
 // tenants in the waitlist. The tenants of an organization divide its part equally.
-func (s *Scheduler) budgetShare(b *localBudget, j *job) float64 {
+func (bm *budgetMeters) budgetShare(b *localBudget, j *job) float64 {
 	weight, tenants := j.owner.node.Weight(), 1
 	counted := j.group.queue.aside()
-	if o, ok := s.tree.Organization(j.owner.node.Organization()); ok {
+	if o, ok := bm.tree.Organization(j.owner.node.Organization()); ok {
 		waiting := b.waitlist.parents[o.Organization].tenants
 		weight, tenants, counted = o.Weight, max(1, waiting), waiting > 0
 	}
@@ -219,20 +210,20 @@ func (s *Scheduler) budgetShare(b *localBudget, j *job) float64 {
 }
 
 // beginBudgetNeed counts a job that has just taken its units and is still in its queue.
-func (s *Scheduler) beginBudgetNeed(j *job, hold *budgetHold) {
+func (bm *budgetMeters) beginBudgetNeed(j *job, hold *budgetHold) {
 	b := hold.budget
-	if !s.hasHeadroom(b) || hold.beyond == 0 {
+	if !bm.hasHeadroom(b) || hold.beyond == 0 {
 		return
 	}
 
-	u, behind := b.users[j.owner.node.ID()], max(0, s.queuedLike(j)-1)
+	u, behind := b.users[j.owner.node.ID()], max(0, bm.queuedLike(j)-1)
 	if u.jobs == 1 {
 		u.started = 0
 	}
 	u.started += hold.units
-	backlog := s.backlogOf(b, j, hold.units, u.held-hold.units)
+	backlog := bm.backlogOf(b, j, hold.units, u.held-hold.units)
 
-	hold.flood = headroom.IsFlood(backlog.Peak(), b.unreserved()) || s.weightless(j.owner)
+	hold.flood = headroom.IsFlood(backlog.Peak(), b.unreserved()) || bm.weightless(j.owner)
 	if hold.flood {
 		b.headroom.flooded += hold.units
 	} else {
@@ -249,8 +240,8 @@ func (s *Scheduler) beginBudgetNeed(j *job, hold *budgetHold) {
 }
 
 // inheritUnits counts units that a flood took under the previous leader.
-func (s *Scheduler) inheritUnits(hold *budgetHold, until cell.Instant) {
-	if b := hold.budget; s.hasHeadroom(b) {
+func (bm *budgetMeters) inheritUnits(hold *budgetHold, until cell.Instant) {
+	if b := hold.budget; bm.hasHeadroom(b) {
 		hold.flood = true
 		b.headroom.flooded += hold.units
 		b.headroom.inherited.add(hold.units, until)
@@ -258,18 +249,18 @@ func (s *Scheduler) inheritUnits(hold *budgetHold, until cell.Instant) {
 }
 
 // endBudgetNeed learns from a job that is about to release its units.
-func (s *Scheduler) endBudgetNeed(le *lease, hold budgetHold) {
+func (bm *budgetMeters) endBudgetNeed(le *lease, hold budgetHold) {
 	j := le.job
 	b, id := hold.budget, j.owner.node.ID()
-	if !s.hasHeadroom(b) {
+	if !bm.hasHeadroom(b) {
 		return
 	}
 
 	h := &b.headroom
 	h.need.Release(float64(hold.units))
 	u := b.users[id]
-	backlog := s.backlogOf(b, j, hold.units, u.held)
-	if s.headroomSettings().Lends {
+	backlog := bm.backlogOf(b, j, hold.units, u.held)
+	if bm.headroomSettings().Lends {
 		backlog.Finish(u.jobs, b.unreserved()-b.meter.Used())
 		b.storeBacklog(j, backlog)
 	}
@@ -278,14 +269,14 @@ func (s *Scheduler) endBudgetNeed(le *lease, hold budgetHold) {
 	switch {
 	case hold.flood:
 		h.flooded -= hold.units
-		h.need.FloodReleased(s.now, s.now.Sub(le.granted))
+		h.need.FloodReleased(bm.now, bm.now.Sub(le.granted))
 		h.floor.Relax()
 	case hold.inflow > 0:
 		h.others -= hold.units
 		u.unflooded -= hold.units
 		if !floodsNow && !j.owner.departed() {
-			h.need.Learn(s.now, hold.inflow)
-			s.learnBudgetLoad(h, le, hold.beyond)
+			h.need.Learn(bm.now, hold.inflow)
+			bm.learnBudgetLoad(h, le, hold.beyond)
 		}
 	}
 
@@ -293,24 +284,24 @@ func (s *Scheduler) endBudgetNeed(le *lease, hold budgetHold) {
 		if id != h.lastUser {
 			h.lastUser, h.otherAt = id, h.lastAt
 		}
-		h.lastAt = s.now
+		h.lastAt = bm.now
 	}
 	b.reconsider(id)
 }
 
 // learnBudgetLoad adds an ending lease to the load of a budget.
-func (s *Scheduler) learnBudgetLoad(h *budgetHeadroom, le *lease, units int64) {
+func (bm *budgetMeters) learnBudgetLoad(h *budgetHeadroom, le *lease, units int64) {
 	if h.load == nil {
 		h.load, h.began = &headroom.Load{}, le.granted
 	}
-	s.addLoad(h.load, le.job.owner, units, s.now.Sub(le.granted))
-	h.floor.Follow(h.load.Slots(s.now, h.began, s.headroomSettings()))
+	bm.headroom.addLoad(h.load, le.job.owner, units, bm.now.Sub(le.granted))
+	h.floor.Follow(h.load.Slots(bm.now, h.began, bm.headroomSettings()))
 }
 
 // noteSkipped remembers a member that lost its turn because only the last unit was free.
-func (s *Scheduler) noteSkipped(b *localBudget, m *member) {
+func (bm *budgetMeters) noteSkipped(b *localBudget, m *member) {
 	leavesLast := func(c *claim) bool {
-		return s.unitsToLeave(b, c.job(), s.budgets.unitsOf(c, b)) == 1
+		return bm.unitsToLeave(b, c.job(), bm.unitsOf(c, b)) == 1
 	}
 	if !m.skipped && slices.ContainsFunc(m.claims, leavesLast) {
 		m.skipped = true

@@ -91,7 +91,7 @@ func TestBudgetsOnlyHolderBlamesNobodyElse(t *testing.T) {
 		sim.runFor(10 * time.Second)
 
 		var wait cell.Wait
-		sim.stats.waited(sim.job(id(sim.seq)), &wait)
+		sim.stats.waited(sim.store.job(id(sim.seq)), &wait)
 		if wait.Parts[cell.WaitBudget] == 0 || wait.Drain.ByOthers {
 			t.Errorf("isolation %v: got %+v, want a wait for its own use of the budget", isolation, wait)
 		}

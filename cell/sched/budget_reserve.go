@@ -35,7 +35,7 @@ const displaySteps = 8
 
 // newLocalBudget returns a budget that inherits the usage of old, which may be nil. The caller must
 // still count the running jobs.
-func (bs *Budgets) newLocalBudget(spec cell.Budget, old *localBudget) *localBudget {
+func (bm *budgetMeters) newLocalBudget(spec cell.Budget, old *localBudget) *localBudget {
 	b := &localBudget{Budget: spec}
 	b.resource, b.settled = spec.Limit.Resource()
 	if old != nil && old.shared() == b.shared() {
@@ -48,10 +48,10 @@ func (bs *Budgets) newLocalBudget(spec cell.Budget, old *localBudget) *localBudg
 		if b.Limit.Per > 0 {
 			b.throttle = old.throttle
 		}
-		b.meter.Hold(-bs.heldOf(old))
+		b.meter.Hold(-bm.heldOf(old))
 		b.meter.Keep(-b.meter.Kept())
 	}
-	if !spec.Limit.KeepsReservations() || bs.s.fifoTenant != nil {
+	if !spec.Limit.KeepsReservations() || bm.fifoTenant != nil {
 		return b
 	}
 	b.users = map[cell.TenantID]*budgetUser{}
@@ -63,7 +63,7 @@ func (bs *Budgets) newLocalBudget(spec cell.Budget, old *localBudget) *localBudg
 	for id, units := range spec.Reservations.All() {
 		u := b.user(cell.TenantID(id))
 		u.reserved, b.reserved, b.reservers = units, b.reserved+units, append(b.reservers, u)
-		bs.localize(b, u)
+		bm.localize(b, u)
 	}
 	return b
 }
@@ -128,11 +128,11 @@ func (b *localBudget) addUsage(now cell.Instant, id cell.TenantID, units int64) 
 
 // localize computes how much of a reservation applies in this cell. While a tenant's classes are in
 // two cells, each cell keeps half.
-func (bs *Budgets) localize(b *localBudget, u *budgetUser) {
+func (bm *budgetMeters) localize(b *localBudget, u *budgetUser) {
 	u.local = 0
 	open := 0
 	for i, part := range [2]int64{u.reserved - u.reserved/2, u.reserved / 2} {
-		if t := bs.s.tenantOf(u.tenant); bs.s.tree.Tenant(u.tenant) != nil &&
+		if t := bm.tenantOf(u.tenant); bm.tree.Tenant(u.tenant) != nil &&
 			(t == nil || !t.suspended(i)) {
 			u.local, open = u.local+part, open+1
 		}
@@ -145,19 +145,19 @@ func (bs *Budgets) localize(b *localBudget, u *budgetUser) {
 
 // localizeTenant updates the reservations of a tenant that is new to the cell, or whose lane was
 // suspended or resumed.
-func (bs *Budgets) localizeTenant(id cell.TenantID) {
-	for _, b := range bs.all {
-		bs.s.stats.forgetBudgetUse(b, id)
+func (bm *budgetMeters) localizeTenant(id cell.TenantID) {
+	for _, b := range bm.all {
+		bm.forgetBudgetUse(b, id)
 		if u := b.users[id]; u != nil {
-			bs.localize(b, u)
+			bm.localize(b, u)
 		}
 	}
 }
 
 // needs returns the free units that a waiting job requires: its units minus those kept for its
 // tenant. It omits a budget whose kept units cover the job, and one that is not shared.
-func (bs *Budgets) needs(j *job, now cell.Instant) needs {
-	all, out := bs.takes(j), needs{}
+func (bm *budgetMeters) needs(j *job, now cell.Instant) needs {
+	all, out := bm.takes(j), needs{}
 	for _, n := range all.all() {
 		b, most := n.budget, n.budget.Limit.Units-n.budget.reserved
 		units := n.units
@@ -175,35 +175,11 @@ func (bs *Budgets) needs(j *job, now cell.Instant) needs {
 	return out
 }
 
-// reviewReservations frees rate units whose period has ended, and removes from the waitlist the
-// queues that their tenant's reservation now covers.
-func (bs *Budgets) reviewReservations(b *localBudget) {
-	for _, u := range b.reservers {
-		if per := b.Limit.Per; per > 0 {
-			u.window.Expire(bs.s.now, per)
-			b.refresh(u)
-		}
-		if b.waitlist.queues == 0 || b.waitlist.tree.Tenant(u.tenant) == nil {
-			continue
-		}
-		st := b.waitlist.tree.Tenant(u.tenant).Lane(cell.ClassInteractive).Value
-		for _, c := range slices.Backward(st.claims) { // sendBack removes c
-			if takes := bs.takes(c.job()); bs.unitsOf(c, b) > 0 {
-				bs.wakeAt(b.meter.ReservedRoom(takes.of(b)))
-			} else if bs.move() {
-				bs.sendBack(c.queue)
-			}
-		}
-		if starts := u.window.Starts(); len(starts) > 0 && len(st.claims) > 0 {
-			bs.wakeAt(starts[0].At.Add(b.Limit.Per))
-		}
-	}
-}
-
 // Holders returns the tenants that use a budget or have units kept, largest first: at most
 // HoldersMax and the tenant named by also, and then the total of the rest.
-func (bs *Budgets) Holders(id cell.BudgetID, also cell.TenantID) []budget.Holder {
-	b := bs.find(id)
+func (bs Budgets) Holders(id cell.BudgetID, also cell.TenantID) []budget.Holder {
+	s := bs.s
+	b := s.budgets.find(id)
 	if b == nil {
 		return nil
 	}
@@ -212,7 +188,7 @@ func (bs *Budgets) Holders(id cell.BudgetID, also cell.TenantID) []budget.Holder
 	}
 	var top, own []budget.Holder
 	rest := budget.Holder{Units: b.meter.Used(), Kept: b.meter.Kept()}
-	for _, h := range bs.allHolders(b) {
+	for _, h := range s.budgets.allHolders(b) {
 		rest.Jobs += h.Jobs
 		switch {
 		case h.Units+h.Kept == 0:
@@ -226,7 +202,7 @@ func (bs *Budgets) Holders(id cell.BudgetID, also cell.TenantID) []budget.Holder
 	}
 	top = append(top, own...)
 	slices.SortFunc(top, larger)
-	bs.nameOldest(b, top)
+	s.budgets.nameOldest(b, top)
 	for _, h := range top {
 		rest.Units, rest.Jobs, rest.Kept = rest.Units-h.Units, rest.Jobs-h.Jobs, rest.Kept-h.Kept
 	}
@@ -237,9 +213,9 @@ func (bs *Budgets) Holders(id cell.BudgetID, also cell.TenantID) []budget.Holder
 }
 
 // allHolders returns a budget's users, in no particular order.
-func (bs *Budgets) allHolders(b *localBudget) (all []budget.Holder) {
+func (bm *budgetMeters) allHolders(b *localBudget) (all []budget.Holder) {
 	for _, u := range b.users { // order-free: documented as unordered
-		u.window.Expire(bs.s.now, b.Limit.Per)
+		u.window.Expire(bm.now, b.Limit.Per)
 		b.refresh(u)
 		all = append(all, budget.Holder{Tenant: u.tenant, Units: u.used(), Jobs: u.jobs, Kept: u.kept})
 	}
@@ -247,8 +223,8 @@ func (bs *Budgets) allHolders(b *localBudget) (all []budget.Holder) {
 		return all
 	}
 
-	// A rate with a short period has no window for each tenant, so the period's units are divided as
-	// the recent usage was.
+	// A rate with a short period has no window for each tenant, so the period's units are divided
+	// as the recent usage was.
 	for _, id := range b.contention.Users() {
 		units := float64(b.meter.Used()) * b.contention.Used(id) / b.contention.Total()
 		all = append(all, budget.Holder{Tenant: id, Units: int64(units + 0.5)})
@@ -257,12 +233,12 @@ func (bs *Budgets) allHolders(b *localBudget) (all []budget.Holder) {
 }
 
 // nameOldest fills in each holder's longest-running job, among the first leasesSeen leases.
-func (bs *Budgets) nameOldest(b *localBudget, holders []budget.Holder) {
+func (bm *budgetMeters) nameOldest(b *localBudget, holders []budget.Holder) {
 	if b.Limit.Per > 0 || b.meter.Used() == 0 {
 		return
 	}
 	oldest := make([]*lease, len(holders))
-	for _, le := range bs.s.leases.all[:min(len(bs.s.leases.all), leasesSeen)] {
+	for _, le := range bm.leases.all[:min(len(bm.leases.all), leasesSeen)] {
 		if !le.holds(b) {
 			continue
 		}
@@ -280,4 +256,18 @@ func (bs *Budgets) nameOldest(b *localBudget, holders []budget.Holder) {
 
 func (le *lease) holds(b *localBudget) bool {
 	return slices.ContainsFunc(le.budgetHolds, func(t budgetHold) bool { return t.budget == b })
+}
+
+// forgetBudgetUse removes the name of a tenant that has left or was deleted.
+func (bm *budgetMeters) forgetBudgetUse(b *localBudget, id cell.TenantID) {
+	if t := bm.tenantOf(id); t == nil || !t.departed() {
+		return
+	}
+	b.contention.Forget(id)
+	if b.headroom.lastUser == id {
+		b.headroom.lastUser = ""
+	}
+	if b.largestUser == id {
+		b.largestUser = ""
+	}
 }

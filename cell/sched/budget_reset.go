@@ -8,9 +8,9 @@ import (
 )
 
 // ResetSpending sets a tenant's usage of a budget that is not shared to zero, for all of its keys.
-func (bs *Budgets) ResetSpending(tenant cell.TenantID, id cell.BudgetID) {
+func (bs Budgets) ResetSpending(tenant cell.TenantID, id cell.BudgetID) {
 	s := bs.s
-	t, b := s.tenantOf(tenant), bs.find(id)
+	t, b := s.tenantOf(tenant), s.budgets.find(id)
 	if t == nil || b == nil || b.shared() {
 		return
 	}
@@ -19,7 +19,7 @@ func (bs *Budgets) ResetSpending(tenant cell.TenantID, id cell.BudgetID) {
 	t.estimates = slices.DeleteFunc(t.estimates, func(e estimate) bool {
 		return b.settled && budget.IsMeanName(e.operation, b.resource)
 	})
-	bs.markHoldsReset(id, t)
+	s.budgets.markHoldsReset(id, t)
 	if t.gates() == nil {
 		return
 	}
@@ -39,20 +39,21 @@ func (bs *Budgets) ResetSpending(tenant cell.TenantID, id cell.BudgetID) {
 	}
 
 	t.gates().sweepAt = 0 // the emptied keys make way for new ones
-	s.beginCall()
-	s.gates.reopenGates(t)
+	s.upkeep.beginCall()
+	s.queues.reopenGates(t)
 }
 
 // Reset sets the usage of a shared rate to zero, and reports whether there is such a budget.
-func (bs *Budgets) Reset(id cell.BudgetID) bool {
-	b := bs.find(id)
+func (bs Budgets) Reset(id cell.BudgetID) bool {
+	s := bs.s
+	b := s.budgets.find(id)
 	if b == nil || !b.shared() || b.Limit.Per == 0 {
 		return false
 	}
 
-	b.meter.Advance(bs.s.now)
+	b.meter.Advance(s.now)
 	b.meter.Forgive()
-	bs.markHoldsReset(id, nil)
+	s.budgets.markHoldsReset(id, nil)
 	for _, u := range b.users { // order-free: entries are independent
 		b.resetUser(u)
 	}
@@ -61,8 +62,8 @@ func (bs *Budgets) Reset(id cell.BudgetID) bool {
 
 // markHoldsReset records that a reset has returned the units of running jobs: those of one tenant,
 // or of all if t is nil.
-func (bs *Budgets) markHoldsReset(id cell.BudgetID, t *tenant) {
-	for _, le := range bs.s.leases.all {
+func (bm *budgetMeters) markHoldsReset(id cell.BudgetID, t *tenant) {
+	for _, le := range bm.leases.all {
 		if t != nil && le.job.owner != t {
 			continue
 		}

@@ -13,7 +13,7 @@ import (
 // that the worker reports replaces it in the window, the pace and the tenant's waitlist turn.
 
 // FixUnits turns settling off or on. It is off while the cell's log cannot store the results.
-func (bs *Budgets) FixUnits(fixed bool) { bs.fixed = fixed }
+func (bs Budgets) FixUnits(fixed bool) { bs.s.budgets.fixed = fixed }
 
 // estimate returns the units that a job takes at its start: those that it declares, or else its
 // tenant's mean, or else those of its operation. A single unit is no declaration, since a job that
@@ -49,9 +49,9 @@ func (le *lease) taken() (units cell.Units) {
 }
 
 // holdTaken is the reverse of taken, for a lease that an earlier leader granted.
-func (bs *Budgets) holdTaken(le *lease, taken cell.Units) {
+func (bm *budgetMeters) holdTaken(le *lease, taken cell.Units) {
 	for id, units := range taken.All() {
-		if b := bs.find(cell.BudgetID(id)); b != nil && b.settled {
+		if b := bm.find(cell.BudgetID(id)); b != nil && b.settled {
 			le.budgetHolds = append(le.budgetHolds, budgetHold{need: need{budget: b, units: units}})
 		}
 	}
@@ -74,18 +74,19 @@ const (
 // An attempt that finishes without reporting a resource counts at least its operation's units, so
 // that a submitter cannot undercut them. The report of a tenant's own worker can only add units, up
 // to the limit that its job could have declared.
-func (bs *Budgets) Spend(
+func (bs Budgets) Spend(
 	id cell.JobID, used *cell.Resources, stage Stage, unused ...cell.Resource,
 ) (units cell.Units, learned *cell.Resources) {
-	le := bs.s.leaseOf(id)
+	s := bs.s
+	le := s.store.leaseOf(id)
 	if le == nil || len(le.budgetHolds) == 0 {
 		return "", nil
 	}
-	bs.s.beginCall()
+	s.upkeep.beginCall()
 	j := le.job
 	for i := range le.budgetHolds {
 		t := &le.budgetHolds[i]
-		b := bs.find(t.budget.ID) // the budget may have changed since the grant
+		b := s.budgets.find(t.budget.ID) // the budget may have changed since the grant
 		if !t.budget.settled || b == nil || !b.settled || b.resource != t.budget.resource {
 			continue
 		}
@@ -108,69 +109,28 @@ func (bs *Budgets) Spend(
 			total = max(total, t.units) // a refund would cancel the usage of later jobs
 		}
 		if total != t.units {
-			bs.correct(le, t, b, total-t.units)
+			s.leasing.correctUnits(le, t, b, total-t.units)
 			t.units = total
 		}
 	}
 	for _, r := range cell.AllResources() {
 		if n := budget.UnitsOf(learned, r); n > 0 {
 			name := budget.MeanName(j.operation.name, r)
-			bs.s.Observe(j.owner.node.ID(), name, cell.Cost(n*budget.MeanScale))
+			s.Observe(j.owner.node.ID(), name, cell.Cost(n*budget.MeanScale))
 		}
 	}
 	return le.taken(), learned
 }
 
-// correct adds units to what a lease has taken from b, or returns them if the number is negative.
-func (bs *Budgets) correct(le *lease, t *budgetHold, b *localBudget, units int64) {
-	s := bs.s
-	j := le.job
-	id := j.owner.node.ID()
-	b.meter.Correct(le.granted, units)
-	s.stats.noteBudgetCorrection(b, j.owner, units)
-	if u := b.users[id]; u != nil && units < 0 {
-		u.window.Return(s.now, le.granted, b.Limit.Per, -units)
-		b.refresh(u)
-	} else if b.keeps() && units > 0 {
-		b.addUsage(s.now, id, units)
-	}
-	if !b.shared() {
-		if m := s.gates.openAccount(j, b); m != nil {
-			m.Correct(le.granted, units)
-			if m.DebtUntil() != 0 {
-				s.throttles.noteStop(j.owner, accountOf(j, b), j.operation.name)
-			}
-			s.gates.openKeys(&le.keys)
-			s.gates.updateGates(j.owner)
-		}
-		return
-	}
-	if b.meter.DebtUntil() != 0 {
-		b.throttle.operation = j.operation.name // so that resuming the operation ends the debt
-	}
-	cost := b.cost(max(units, -units), 0)
-	if units < 0 {
-		cost = -min(cost, t.charged)
-	}
-	switch {
-	case t.member != nil && t.budget == b:
-		b.waitlist.tree.Settle(t.member.node, allMembers, t.tier, cost)
-		t.charged += cost
-	case units > 0 && (b.tight(s.now) || bs.capacityAt(b, nil, 1) > s.now):
-		t.member, t.tier = bs.chargeWaitlist(b, j, waitlistTurn{}, cost)
-		t.budget, t.charged = b, cost
-	}
-}
-
 // Stops yields the shared rate budgets of a leased job, each with the result of
 // [budget.Meter.StoppedUntil].
-func (bs *Budgets) Stops(id cell.JobID) iter.Seq2[cell.BudgetID, cell.Instant] {
+func (bs Budgets) Stops(id cell.JobID) iter.Seq2[cell.BudgetID, cell.Instant] {
 	return func(yield func(cell.BudgetID, cell.Instant) bool) {
-		le := bs.s.leaseOf(id)
+		le := bs.s.store.leaseOf(id)
 		if le == nil {
 			return
 		}
-		takes := bs.takes(le.job)
+		takes := bs.s.budgets.takes(le.job)
 		for _, n := range takes.all() {
 			if b := n.budget; b.shared() && b.Limit.Per > 0 && !yield(b.ID, b.meter.StoppedUntil()) {
 				return

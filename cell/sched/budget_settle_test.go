@@ -45,14 +45,14 @@ func (c tokenLoad) run(t *testing.T, seed uint64) (least, most, ratio float64) {
 		}
 	}
 	sim.onFinish = func(r attempt) bool {
-		sim.budgets.Spend(r.ID, tokens(uses[r.ID]), StageFinished)
+		sim.Budgets().Spend(r.ID, tokens(uses[r.ID]), StageFinished)
 		return false
 	}
 	began, seen, shares := sim.now, make([]float64, 6*periods), map[cell.TenantID]float64{}
 	for range 20 * periods { // as lease extensions do
 		sim.runFor(3 * time.Second)
 		for _, r := range sim.running {
-			sim.budgets.Spend(r.ID,
+			sim.Budgets().Spend(r.ID,
 				tokens(uses[r.ID]*float64(sim.now-r.at)/float64(r.until-r.at)), StageRunning)
 		}
 	}
@@ -118,7 +118,7 @@ func TestGrantTakesDeclaredThenMeanThenDefault(t *testing.T) {
 		if !ok || g.Units != c.want {
 			t.Fatalf("%+v took %q, want %q", c.item, g.Units, c.want)
 		}
-		sim.budgets.Spend(g.Item.ID, tokens(c.used), StageFinished)
+		sim.Budgets().Spend(g.Item.ID, tokens(c.used), StageFinished)
 		sim.Drop(g.Item.ID)
 	}
 }
@@ -129,12 +129,12 @@ func TestDebtSurvivesNewShares(t *testing.T) {
 	sim.setBudget("llm", "1000 tokens/s", parseUnits("agent=10"))
 	sim.submit(9, batchJob("a", "agent", "llm=10"), 10*ms)
 	sim.onFinish = func(r attempt) bool {
-		sim.budgets.Spend(r.ID, tokens(5000), StageFinished)
+		sim.Budgets().Spend(r.ID, tokens(5000), StageFinished)
 		return false
 	}
 	for range 48 {
 		sim.runFor(100 * ms)
-		sim.budgets.Set(sim.shares)
+		sim.Budgets().Set(sim.shares)
 	}
 	sim.wantStarts(map[string]int{"a": 1})
 	sim.runFor(time.Second)
@@ -177,7 +177,7 @@ func TestBudgetPerTenantAndKey(t *testing.T) {
 		t.Errorf("unexpected explanation: %+v", w)
 	}
 	sim.shares = nil
-	sim.budgets.Set(nil)
+	sim.Budgets().Set(nil)
 	sim.runFor(time.Second)
 	if sim.Len() != 0 {
 		t.Errorf("%d jobs wait for budgets that were deleted", sim.Len())

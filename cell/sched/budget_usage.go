@@ -2,7 +2,6 @@ package sched
 
 import (
 	"cmp"
-	"time"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/budget"
@@ -19,11 +18,11 @@ func (b *localBudget) reportEvery() int64 { return max(1, b.Limit.Units/reportsP
 
 // ReportEvery returns how much of each resource a leased job may use before it should report its
 // usage. It returns nil if the job has no budget that is settled by use.
-func (bs *Budgets) ReportEvery(id cell.JobID) (amounts *cell.Resources) {
-	if !bs.on() {
+func (bs Budgets) ReportEvery(id cell.JobID) (amounts *cell.Resources) {
+	if !bs.s.budgets.on() {
 		return nil
 	}
-	le := bs.s.leaseOf(id)
+	le := bs.s.store.leaseOf(id)
 	if le == nil {
 		return nil
 	}
@@ -40,37 +39,21 @@ func (bs *Budgets) ReportEvery(id cell.JobID) (amounts *cell.Resources) {
 
 // Spent reports whether a running job has used all that it took from a budget that has nothing
 // more for it now. Call it after [Budgets.Spend], with the same usage.
-func (bs *Budgets) Spent(now cell.Instant, id cell.JobID, used *cell.Resources) bool {
-	le := bs.s.leaseOf(id)
+func (bs Budgets) Spent(now cell.Instant, id cell.JobID, used *cell.Resources) bool {
+	s := bs.s
+	le := s.store.leaseOf(id)
 	if le == nil {
 		return false
 	}
 
 	for _, t := range le.budgetHolds {
-		b := bs.find(t.budget.ID) // the budget may have changed since the grant
+		b := s.budgets.find(t.budget.ID) // the budget may have changed since the grant
 		if b == nil || !b.settled || budget.UnitsOf(used, b.resource) < t.units {
 			continue
 		}
-		if bs.continuesAt(le.job, b) > now {
+		if s.gates.continuesAt(le.job, b) > now {
 			return true
 		}
 	}
 	return false
-}
-
-// continuesAt returns when a budget has another unit for a running job. The time may be past.
-func (bs *Budgets) continuesAt(j *job, b *localBudget) cell.Instant {
-	m := &b.meter
-	if !b.shared() {
-		m = bs.s.gates.openAccount(j, b)
-		if m == nil {
-			return 0
-		}
-	} else if u := b.users[j.owner.node.ID()]; u != nil && u.kept > 0 {
-		return m.ReservedRoom(1)
-	}
-
-	// Usage counts when it is reported, which puts even a slow job one report ahead of the pace.
-	ahead := float64(b.Limit.Per) * float64(b.reportEvery()) / float64(b.Limit.Units)
-	return max(m.Room(1), m.Due().Add(-time.Duration(ahead)))
 }

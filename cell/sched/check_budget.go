@@ -4,8 +4,8 @@ import "slices"
 
 // checkBudgets verifies that the held units match the leases, and that every queue outside the slot
 // order is reachable from its budget.
-func (s *Scheduler) checkBudgets(f *violations) {
-	for _, b := range slices.Concat(s.budgets.all, s.budgets.retired) {
+func (s checker) checkBudgets(f *violations) {
+	for _, b := range slices.Concat(s.budgets.all, s.waitlists.retired) {
 		if b.Limit.Per == 0 && slices.Contains(s.budgets.all, b) &&
 			s.budgets.heldOf(b) != b.meter.Used() {
 			f.add("leases hold %d of budget %s, and %d are counted",
@@ -41,7 +41,7 @@ func (s *Scheduler) checkBudgets(f *violations) {
 	}
 }
 
-func (s *Scheduler) checkUsers(f *violations, b *localBudget) {
+func (s checker) checkUsers(f *violations, b *localBudget) {
 	var held, kept int64
 	for _, u := range b.users { // order-free: sums
 		held, kept = held+u.held, kept+max(0, u.local-u.used())
@@ -52,7 +52,7 @@ func (s *Scheduler) checkUsers(f *violations, b *localBudget) {
 	}
 }
 
-func (s *Scheduler) checkClaim(f *violations, b *localBudget, c *claim) {
+func (s checker) checkClaim(f *violations, b *localBudget, c *claim) {
 	q := c.queue
 	switch {
 	case q.claim != c || c.budget != b || b.claims[c.attributed][c.at] != c:

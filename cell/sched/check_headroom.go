@@ -10,7 +10,7 @@ import (
 // checkHeadroom verifies that the counts of leases match the live leases, that queues have the
 // right rank, and that a lane is in a rank rotation exactly when it has a runnable job of
 // such a rank.
-func (s *Scheduler) checkHeadroom(f *violations) {
+func (s checker) checkHeadroom(f *violations) {
 	held, occupied := map[*workerPool]int64{}, s.occupiedByPool()
 	upToRank := map[*workerPool][2][heldRanks]int64{}
 	growing := 0
@@ -62,7 +62,7 @@ func (s *Scheduler) checkHeadroom(f *violations) {
 }
 
 // checkBacklogs verifies the sums of backlogs, and the organizations' use.
-func (s *Scheduler) checkBacklogs(f *violations) {
+func (s checker) checkBacklogs(f *violations) {
 	want := headroomState{organizations: map[cell.OrganizationID]organizationUse{}}
 	for _, lanes := range s.runnable.lanes {
 		for _, l := range lanes {
@@ -72,7 +72,7 @@ func (s *Scheduler) checkBacklogs(f *violations) {
 
 			part := l.backlogPart
 			for sets := part.sets & l.active; sets != 0; sets &= sets - 1 {
-				want.waiting[first(sets)] = want.waiting[first(sets)].Plus(part.inSets)
+				want.backlogsBySet[first(sets)] = want.backlogsBySet[first(sets)].Plus(part.inSets)
 			}
 			want.addUse(part.organization, 0, part.inOwn)
 		}
@@ -83,7 +83,7 @@ func (s *Scheduler) checkBacklogs(f *violations) {
 		}
 	}
 
-	if want.waiting != s.headroom.waiting || want.pressure != s.headroom.pressure {
+	if want.backlogsBySet != s.headroom.backlogsBySet || want.pressure != s.headroom.pressure {
 		f.add("the sums of backlogs differ from the runnable lanes' parts")
 	}
 	if counted := s.headroom.organizations; !maps.Equal(want.organizations, counted) {
@@ -93,7 +93,7 @@ func (s *Scheduler) checkBacklogs(f *violations) {
 
 // checkMeasured verifies that a lease's tenant has counted it, and not toward the floor if it is
 // large.
-func (s *Scheduler) checkMeasured(f *violations, le *lease) {
+func (s checker) checkMeasured(f *violations, le *lease) {
 	t := le.job.owner
 	listed := le.smallAt < len(t.holder.small) && t.holder.small[le.smallAt] == le
 	if listed == le.large || listed && t.large {
@@ -106,7 +106,7 @@ func (s *Scheduler) checkMeasured(f *violations, le *lease) {
 }
 
 // occupiedByPool returns the expected values of workerPool.occupied.
-func (s *Scheduler) occupiedByPool() map[*workerPool]leaseCounts {
+func (s checker) occupiedByPool() map[*workerPool]leaseCounts {
 	type place struct {
 		pool   *workerPool
 		worker Worker
@@ -142,11 +142,11 @@ func (c *workerPool) waitingOn(w Worker) (waiting int64) {
 	return waiting
 }
 
-func (s *Scheduler) checkRanks(f *violations, l *lane) {
-	settled := s.headroom.classifying.len()+s.headroom.filling.len() == 0 && s.offers.opening == 0 &&
+func (s checker) checkRanks(f *violations, l *lane) {
+	settled := s.ranks.classifying.len()+s.rotations.filling.len() == 0 && s.offers.opening == 0 &&
 		s.fifoTenant == nil
 	for _, q := range l.queues {
-		if want := s.classifyQueue(q); q.rank != want && settled {
+		if want := s.ranks.classifyQueue(q); q.rank != want && settled {
 			f.add("%s's jobs of %s are of rank %d, and taken for %d", l.owner.node.ID(), q.operation.name,
 				want, q.rank)
 		}

@@ -3,7 +3,7 @@ package sched
 import "github.com/fairlead/fairlead/cell/sched/stall"
 
 // checkStalls verifies that the counts of stalled operations match their leases and queues.
-func (s *Scheduler) checkStalls(f *violations) {
+func (s checker) checkStalls(f *violations) {
 	for _, le := range s.leases.all {
 		op := le.stall.operation
 		if op == nil {

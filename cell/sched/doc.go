@@ -19,30 +19,33 @@
 // [Budgets], [Throttles], [Yields] and [Sharing] each add one feature to that path. [Query] answers
 // questions.
 //
-// # Files
+// # Parts
 //
-// Start with [Scheduler.Add] in scheduler.go and [Scheduler.Next] in next.go.
+// A scheduler consists of parts, which parts.go connects. A file's name begins with its part, and a
+// part can reach only those above it in this list:
 //
-//   - Core: scheduler.go, next*.go, grant.go, finish.go, restore.go, parts.go, config.go,
-//     policy.go, tenant.go and account.go.
-//   - Waiting jobs: a lane (lane.go) has a queue per operation (siblings.go), which holds key
-//     groups (keygroup.go) of jobs (item.go, priority.go). Its operations take turns
-//     (operationturns.go), within the rules of precedence*.go.
-//   - Blocking: key.go and pending.go (concurrency keys), caps.go, pause.go, suspend.go and
-//     restriction.go.
-//   - Workers and leases: offer.go, workerpool.go, shuffleshard.go and lease.go.
-//   - Classes: bulkhead.go, nominal.go, lending.go, preempt.go and overflow.go.
-//   - Headroom: headroom*.go, rank.go, runtime.go, prefetch.go, presence.go and backlog.go.
-//   - Stalled operations: stall*.go.
-//   - Yielding at checkpoints: yield.go and yield_plan.go.
-//   - Budgets: budget*.go. The rules are in budget_dispatch.go. Budgets that are not shared are in
-//     gate*.go. Cells that charge for a resource use turncost.go.
-//   - Providers that reject jobs: throttle.go. Listing and ending automatic pauses: stop.go.
-//   - Measurement: wait*.go and slottime.go. The method is in wait_accumulator.go.
-//   - Queries: explain.go, status.go, use.go, position.go, front.go, queues.go, obstructed.go,
-//     forecast.go and outlook.go.
-//   - Data structures: index.go, headindex.go, heap.go, slabstore.go and workbudget.go.
-//   - Invariant checks: check*.go.
+//   - core has the clock, the tenants, the workers and the bulkheads. Every part embeds it.
+//   - store finds a job by its ID.
+//   - rotation keeps a rotation for each rank.
+//   - headroom measures demand and backlogs, and decides how many slots are held.
+//   - budget tells what a job needs of its budgets, and whether that fits.
+//   - gate finds the throttle or the tenant's own budget that blocks a job.
+//   - wait measures waits and slot time. The method is in wait_accumulator.go.
+//   - order picks a job within a lane, whose operations take turns.
+//   - rank ranks the queues, and puts their lanes into the rotations.
+//   - stall limits the operations that are stalled.
+//   - waitlist orders the queues that wait for a budget. The rules are in waitlist_turn.go.
+//   - queue holds the waiting jobs: a lane has a queue per operation, which holds key groups.
+//   - upkeep recomputes what is stale, and continues deferred work.
+//   - yield hands over the slots of jobs that stop at a checkpoint.
+//   - lease grants, charges and measures a running job.
+//   - dispatch picks a class, a tenant and a job.
+//   - preempt picks the leases to revoke.
+//   - bid describes the runnable jobs to the gateways.
+//
+// The exported methods and the invariant checks (check*.go) may use every part, and no part calls
+// them. Other files hold only such methods, or plain data structures. Start with [Scheduler.Add] in
+// scheduler.go and [Scheduler.Next] in dispatch.go.
 //
 // # Offer sets and shuffle shards
 //
@@ -66,14 +69,15 @@
 // # Sidelined jobs
 //
 // Sidelined jobs wait in their tenant's overflow lane, and get only the slots that no other job
-// wants. See overflow.go.
+// wants. See dispatch_overflow.go.
 //
 // # Headroom
 //
 // Large tenants leave the floor to the others, and backlogs leave some slots free for bursts.
 // Package headroom has the rule, and headroom.go applies it. Each offer set has up to six
-// rotations: one for each rank (see rank.go and stall_limit.go), and one for the lanes that go ahead of
-// floods. All but the main one are opened when they are first needed, and are filled incrementally.
+// rotations: one for each rank (see rank.go and stall_limit.go), and one for the lanes that go
+// ahead of floods. All but the main one are opened when they are first needed, and are filled
+// incrementally.
 //
 // # Stalled operations
 //
@@ -95,17 +99,17 @@
 // full bulkhead is skipped with one comparison. A tenant without a runnable job for an offer set is
 // not in that set's rotation. A tenant's next job is one of its queue heads. They are
 // compared directly if the lane or the offer has few operations, and otherwise found through an
-// index (see headindex.go).
+// index (see order_headindex.go).
 //
 // Within a queue, jobs with the same concurrency keys form a key group, which is blocked and woken
 // as a unit. When a key has capacity again, only the first sleeping group of each operation is
 // woken. A grant or release therefore costs O(log n) per operation that shares the key, regardless
 // of how many jobs are blocked. Jobs with several keys can form chains, which one call follows only
-// up to a limit (see pending.go).
+// up to a limit (see queue_pending.go).
 //
 // Work that affects every tenant, such as opening an offer set, is spread over time (see
-// workbudget.go). In a steady state, a job causes no allocation. A job in a long backlog takes
-// about 75 bytes (see slabstore.go) and any other about 150. No call copies a backlog.
+// upkeep_work.go). In a steady state, a job causes no allocation. A job in a long backlog takes
+// about 75 bytes (see store_slab.go) and any other about 150. No call copies a backlog.
 //
 // # Invariants
 //

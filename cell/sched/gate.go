@@ -6,17 +6,26 @@ import (
 )
 
 // A gate is a rate that only one tenant's jobs use: a budget that applies per tenant or per key, or
-// a throttle (see throttle.go). No turns are needed, so a gate has no waitlist. It closes until a
-// known time, and blocks a whole queue until then. Gates do not apply under FIFO.
+// a throttle (see gate_throttle.go). No turns are needed, so a gate has no waitlist. It closes
+// until a known time, and blocks a whole queue until then. Gates do not apply under FIFO.
 //
-// This file finds the gate that blocks a job. gate_alarm.go closes and opens gates, gate_account.go
-// keeps the budgets' meters, and gate_extrakey.go lets a gate block only one budget key.
+// This file finds the gate that blocks a job. queue_alarm.go closes and opens gates,
+// gate_account.go keeps the budgets' meters, and gate_extrakey.go lets a gate block only one budget
+// key.
 
-// gatekeeper closes the gates of all tenants, and opens them when they are due.
+// gatekeeper finds the throttle or the tenant's own budget that blocks a job.
 type gatekeeper struct {
-	s *Scheduler
+	*core
+	store   *jobStore
+	budgets *budgetMeters
 
 	alarms cell.Heap[*alarm, alarmOrder] // one for each closed gate
+
+	sharedActive bool                       // the throttle of some shared budget is not idle
+	rejections   budget.Ledger[budget.Pool] // see gate_throttle_pool.go
+
+	stops       map[stopID]cell.Operation // see gate_stop.go
+	stopsPruned int                       // their number after the last pruning
 }
 
 // gates holds a tenant's gates.
@@ -24,7 +33,7 @@ type gates struct {
 	accounts  budget.Ledger[budget.Meter]
 	throttles budget.Ledger[throttle]
 	sweepAt   cell.Instant             // see gate_keys.go
-	starts    map[cell.Operation]int64 // see restriction.go
+	starts    map[cell.Operation]int64 // see gate_restriction.go
 }
 
 // gates returns the tenant's gates, or nil if it has never needed any.
@@ -79,20 +88,19 @@ func (g *closedGate) outranks(other *closedGate) bool {
 
 // gateOf returns the gate that blocks a job, preferring one that blocks its whole queue.
 func (gk *gatekeeper) gateOf(j *job) closedGate {
-	s := gk.s
 	if j.owner.gates().restricts(j.operation.name) {
-		return closedGate{until: s.now.Add(restrictionRecheck)}
+		return closedGate{until: gk.now.Add(restrictionRecheck)}
 	}
 
-	closed := s.throttles.throttleGate(j)
-	if j.owner.gates() == nil || !s.budgets.scoped {
+	closed := gk.throttleGate(j)
+	if j.owner.gates() == nil || !gk.budgets.scoped {
 		return closed
 	}
 
-	takes := s.budgets.takes(j)
+	takes := gk.budgets.takes(j)
 	for _, n := range takes.all() {
 		g := gk.accountGate(j, n)
-		if g.until > s.now && g.outranks(&closed) {
+		if g.until > gk.now && g.outranks(&closed) {
 			closed = g
 		}
 	}
@@ -101,14 +109,13 @@ func (gk *gatekeeper) gateOf(j *job) closedGate {
 
 // passGates counts a starting job in its gates, and reports whether it has any.
 func (gk *gatekeeper) passGates(j *job) (gated bool) {
-	s := gk.s
 	restricted := j.owner.gates().passRestriction(j.operation.name)
-	gated = s.throttles.passThrottles(j) || restricted
-	if !s.budgets.scoped || s.fifoTenant != nil {
+	gated = gk.passThrottles(j) || restricted
+	if !gk.budgets.scoped || gk.fifoTenant != nil {
 		return gated
 	}
 
-	takes := s.budgets.takes(j)
+	takes := gk.budgets.takes(j)
 	for _, n := range takes.all() {
 		if !n.budget.shared() {
 			gk.openAccount(j, n.budget).Start(n.units)
@@ -116,4 +123,19 @@ func (gk *gatekeeper) passGates(j *job) (gated bool) {
 		}
 	}
 	return gated
+}
+
+// stopAlarm removes the alarm of a queue or key, if it has one.
+func (gk *gatekeeper) stopAlarm(a **alarm) {
+	if *a != nil {
+		gk.alarms.Remove(*a)
+		*a = nil
+	}
+}
+
+// mayStart reports whether the next job of q, which must have a top, can start without going
+// through a waitlist.
+func (gk *gatekeeper) mayStart(q *queue) bool {
+	needs := gk.budgets.needs(q.top.head(), gk.now)
+	return gk.budgets.obstacle(&needs, q.top.head()) == nil && !gk.sharedPause(q.top.head())
 }

@@ -1,7 +1,7 @@
 package sched
 
 import (
-	"iter"
+	"time"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/budget"
@@ -24,13 +24,13 @@ func (gk *gatekeeper) syncMeter(t *tenant, b *localBudget, m *budget.Meter) {
 	if t.suspended(0) || t.suspended(1) {
 		share = max(1, share/2)
 	}
-	m.Advance(gk.s.now)
+	m.Advance(gk.now)
 	m.Set(b.Limit, share)
 }
 
 // openAccount returns the meter of a job's account, creating it if needed, or nil under FIFO.
 func (gk *gatekeeper) openAccount(j *job, b *localBudget) *budget.Meter {
-	if gk.s.fifoTenant != nil {
+	if gk.fifoTenant != nil {
 		return nil
 	}
 
@@ -56,34 +56,13 @@ func (gk *gatekeeper) accountGate(j *job, n need) closedGate {
 	return closedGate{until: until, need: n, meter: m, keyed: a.Key != ""}
 }
 
-// restoreSpending replaces a tenant's usage of the budgets that are not shared, and forgets its
-// throttles. It is for a rebuild, a migration and a deletion.
-func (gk *gatekeeper) restoreSpending(
-	id cell.TenantID, accounts iter.Seq2[budget.Account, *budget.Window],
-) {
-	s := gk.s
-	if t := s.tenantOf(id); t != nil && t.gates() != nil {
-		*t.gates() = gates{starts: t.gates().starts}
-	}
-
-	for a, w := range accounts {
-		gk.restoreAccount(id, a, w)
-	}
-
-	if t := s.tenantOf(id); t != nil {
-		s.beginCall()
-		gk.reopenGates(t)
-	}
-}
-
 // restoreAccount restores one account's meter, unless its budget or its tenant is unknown.
 func (gk *gatekeeper) restoreAccount(id cell.TenantID, a budget.Account, w *budget.Window) {
-	s := gk.s
-	b := s.budgets.find(a.Budget)
-	if b == nil || s.fifoTenant != nil {
+	b := gk.budgets.find(a.Budget)
+	if b == nil || gk.fifoTenant != nil {
 		return
 	}
-	t := s.tenant(id)
+	t := gk.tenant(id)
 	if t == nil {
 		return
 	}
@@ -92,6 +71,23 @@ func (gk *gatekeeper) restoreAccount(id cell.TenantID, a budget.Account, w *budg
 	gk.syncMeter(t, b, m)
 	m.Restore(w.Starts(), 0)
 	if m.DebtUntil() != 0 {
-		s.throttles.noteStop(t, a, "")
+		gk.noteStop(t, a, "")
 	}
+}
+
+// continuesAt returns when a budget has another unit for a running job. The time may be past.
+func (gk *gatekeeper) continuesAt(j *job, b *localBudget) cell.Instant {
+	m := &b.meter
+	if !b.shared() {
+		m = gk.openAccount(j, b)
+		if m == nil {
+			return 0
+		}
+	} else if u := b.users[j.owner.node.ID()]; u != nil && u.kept > 0 {
+		return m.ReservedRoom(1)
+	}
+
+	// Usage counts when it is reported, which puts even a slow job one report ahead of the pace.
+	ahead := float64(b.Limit.Per) * float64(b.reportEvery()) / float64(b.Limit.Units)
+	return max(m.Room(1), m.Due().Add(-time.Duration(ahead)))
 }

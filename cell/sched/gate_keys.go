@@ -10,12 +10,13 @@ import (
 // A tenant's budget keys are never dropped while their usage counts. When its table is full, jobs
 // with further keys wait until a sweep has found idle ones.
 
-// A full table is swept sweepsPerPeriod times in its shortest period, at most every sweepIntervalMin.
+// A full table is swept sweepsPerPeriod times in its shortest period, at most every
+// sweepIntervalMin.
 const sweepsPerPeriod, sweepIntervalMin = 16, time.Second
 
 // accountIdle reports whether none of an account's usage still counts.
 func (gk *gatekeeper) accountIdle(t *tenant, a budget.Account, m *budget.Meter) bool {
-	b := gk.s.budgets.find(a.Budget)
+	b := gk.budgets.find(a.Budget)
 	if b == nil || b.shared() {
 		return true
 	}
@@ -25,36 +26,35 @@ func (gk *gatekeeper) accountIdle(t *tenant, a budget.Account, m *budget.Meter) 
 
 // keyGate returns the gate that blocks a job whose key has no account yet.
 func (gk *gatekeeper) keyGate(t *tenant, n need) closedGate {
-	s := gk.s
 	g := t.gates()
-	if g.accounts.Full() && g.sweepAt <= s.now {
+	if g.accounts.Full() && g.sweepAt <= gk.now {
 		period := cell.BudgetPeriodMax
 		g.accounts.Sweep(g.accounts.Len(), func(a budget.Account, m *budget.Meter) bool {
-			if b := s.budgets.find(a.Budget); b != nil {
+			if b := gk.budgets.find(a.Budget); b != nil {
 				period = min(period, b.Limit.Per)
 			}
 			return gk.accountIdle(t, a, m)
 		})
-		g.sweepAt = s.now.Add(max(sweepIntervalMin, period/sweepsPerPeriod))
+		g.sweepAt = gk.now.Add(max(sweepIntervalMin, period/sweepsPerPeriod))
 	}
 	if !g.accounts.Full() {
 		return closedGate{}
 	}
-	s.throttles.noteStop(t, budget.Account{Budget: n.budget.ID}, "")
+	gk.noteStop(t, budget.Account{Budget: n.budget.ID}, "")
 	return closedGate{until: g.sweepAt, need: n, keyed: true}
 }
 
 // lacksKeys reports whether a tenant's new keys of a budget are waiting for a sweep.
 func (gk *gatekeeper) lacksKeys(t *tenant, id cell.BudgetID) bool {
-	b, g := gk.s.budgets.find(id), t.gates()
+	b, g := gk.budgets.find(id), t.gates()
 	return b != nil && b.Limit.Scope == cell.BudgetPerKey &&
-		g != nil && g.accounts.Full() && g.sweepAt > gk.s.now
+		g != nil && g.accounts.Full() && g.sweepAt > gk.now
 }
 
 // expireSweeps makes every full table due for a sweep, after the budgets changed.
 func (gk *gatekeeper) expireSweeps() {
-	for x := range gk.s.throttles.stops { // order-free: entries are independent
-		if t := gk.s.tenantOf(x.tenant); t != nil && t.gates() != nil {
+	for x := range gk.stops { // order-free: entries are independent
+		if t := gk.tenantOf(x.tenant); t != nil && t.gates() != nil {
 			t.gates().sweepAt = 0
 		}
 	}

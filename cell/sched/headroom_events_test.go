@@ -50,7 +50,7 @@ func (sim *simulation) restart() {
 	if sim.Scheduler, err = New(old.cfg, old.now); err != nil {
 		sim.tb.Fatal(err)
 	}
-	sim.budgets.Set(sim.shares)
+	sim.Budgets().Set(sim.shares)
 	sim.weight("small", cell.WeightDefault)
 	sim.weight("flood", cell.WeightDefault)
 	for _, r := range sim.running {
@@ -61,7 +61,7 @@ func (sim *simulation) restart() {
 		if held, ok := old.Query().Lease(id(n + 1)); ok {
 			held.Offered = false
 			sim.AddLease(held)
-		} else if j := old.job(id(n + 1)); j != nil {
+		} else if j := old.store.job(id(n + 1)); j != nil {
 			if _, err := sim.Add(j.item()); err != nil {
 				sim.tb.Fatal(err)
 			}

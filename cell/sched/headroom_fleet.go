@@ -32,33 +32,33 @@ func (s *Scheduler) JoinFleet(now cell.Instant, slots int64, arriving float64) {
 	f.slots = slots
 	if arriving > 0 {
 		f.arriving, f.announced = arriving, s.now
-	} else if float64(s.now.Sub(f.announced)) > arrivalWindows*s.arrivalWindow() {
+	} else if float64(s.now.Sub(f.announced)) > arrivalWindows*s.headroom.arrivalWindow() {
 		f.arriving = 0
 	}
 	s.headroom.stale = true
 }
 
-func (s *Scheduler) arrivalWindow() float64 { return arrivalDecay * float64(s.startWithin()) }
+func (hs *headroomState) arrivalWindow() float64 { return arrivalDecay * float64(hs.startWithin()) }
 
 // arrivingLoad returns the announced load. It decays after the switch, when the jobs are measured.
-func (s *Scheduler) arrivingLoad() float64 {
-	f := &s.headroom.fleet
-	return f.arriving * math.Exp(-float64(s.now.Sub(f.announced))/s.arrivalWindow())
+func (hs *headroomState) arrivingLoad() float64 {
+	f := &hs.fleet
+	return f.arriving * math.Exp(-float64(hs.now.Sub(f.announced))/hs.arrivalWindow())
 }
 
 // inFleet scales a part of the cell's slots to the same part of the fleet.
-func (s *Scheduler) inFleet(slots int64) int64 {
-	if s.shared.sets&s.offers.live != 0 {
+func (hs *headroomState) inFleet(slots int64) int64 {
+	if hs.shared.sets&hs.offers.live != 0 {
 		return slots // the cell sees the fleet already
 	}
-	return max(slots, slots*s.headroom.fleet.slots/max(1, s.bulkheads.slots))
+	return max(slots, slots*hs.fleet.slots/max(1, hs.bulkheads.slots))
 }
 
 // ReservedIdle returns the slots that recently active tenants have reserved and do not hold.
 func (s *Scheduler) ReservedIdle() int64 {
 	x := &s.headroom.reservations
 	before := x.slots()
-	s.expireReservations()
+	s.headroom.expireReservations()
 	s.headroom.stale = s.headroom.stale || x.slots() != before
 	return x.slots()
 }

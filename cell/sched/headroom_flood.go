@@ -36,34 +36,18 @@ func (l *lane) floods() bool { return l != nil && l.size == headroom.LargeFlood 
 // held returns the shared slots that the lane's tenant holds in the lane's class.
 func (l *lane) held() int64 { return int64(l.owner.taken()[l.class.Index()]) }
 
-// slotsOf returns the slots of the workers that can run a lane's jobs, or the cell's slots if those
-// workers are unknown. It leaves out absent slots, and those of shared workers that have left. A
-// machine that keeps restarting would multiply them, and a flood would pass for a burst.
-func (s *Scheduler) slotsOf(l *lane) int64 {
-	var slots int64
-	for sets := l.active & s.offers.live; sets != 0; sets &= sets - 1 {
-		o := s.offers.sets[first(sets)]
-		one, both := &o.pools[l.class.Index()], &o.pools[2]
-		slots += o.shared.listed(one.slots - one.absent + both.slots - both.absent)
-	}
-	if slots == 0 {
-		return s.bulkheads.slots
-	}
-	return slots
-}
-
 // scaleOf returns the slots that a lane's backlog is compared with. A cell with assigned workers
 // holds headroom for the whole fleet, so a burst of short jobs must flood the fleet to be kept out
 // of it. Long jobs would fill it before more workers arrive.
-func (s *Scheduler) scaleOf(l *lane) int64 {
-	slots := s.slotsOf(l)
-	fleet := s.inFleet(slots)
+func (hs *headroomState) scaleOf(l *lane) int64 {
+	slots := hs.slotsOf(l)
+	fleet := hs.inFleet(slots)
 	if fleet == slots {
 		return slots
 	}
 
 	for _, q := range l.sized() {
-		if !s.expectShort(l.owner, q.operation) {
+		if !hs.expectShort(l.owner, q.operation) {
 			return slots
 		}
 	}
@@ -72,10 +56,10 @@ func (s *Scheduler) scaleOf(l *lane) int64 {
 
 // vacantFor returns the free slots beyond the headroom that a lane could use. There are many when
 // a flood's equal jobs have just finished together.
-func (s *Scheduler) vacantFor(l *lane) int64 {
+func (hs *headroomState) vacantFor(l *lane) int64 {
 	var vacant int64
-	for sets := l.active & s.offers.live; sets != 0; sets &= sets - 1 {
-		pools := &s.offers.sets[first(sets)].pools
+	for sets := l.active & hs.offers.live; sets != 0; sets &= sets - 1 {
+		pools := &hs.offers.sets[first(sets)].pools
 		for _, c := range [...]*workerPool{&pools[l.class.Index()], &pools[2]} {
 			vacant += max(0, c.slots-c.absent-c.taken()-c.kept[headroom.Burst])
 		}
@@ -83,51 +67,40 @@ func (s *Scheduler) vacantFor(l *lane) int64 {
 	return vacant
 }
 
-// weightless reports whether a tenant or its organization has weight zero.
-func (s *Scheduler) weightless(t *tenant) bool {
-	if id := t.node.Organization(); id != "" {
-		if policy, ok := s.tree.Organization(id); ok && policy.Weight == 0 {
-			return true
-		}
-	}
-	return t.node.Weight() == 0
-}
-
 // countBacklog replaces a lane's contribution to the sums of backlogs.
-func (s *Scheduler) countBacklog(l *lane) {
-	k := &s.headroom
-	old, part := l.backlogPart, s.backlogPartOf(l)
+func (hs *headroomState) countBacklog(l *lane) {
+	old, part := l.backlogPart, hs.backlogPartOf(l)
 	if part == old {
 		return
 	}
 	l.backlogPart = part
 
 	for sets := old.sets | part.sets; sets != 0; sets &= sets - 1 {
-		s.noteFloodSlots(first(sets))
+		hs.noteFloodSlots(first(sets))
 	}
 
 	for sets := old.sets; sets != 0; sets &= sets - 1 {
-		k.waiting[first(sets)] = k.waiting[first(sets)].Minus(old.inSets)
+		hs.backlogsBySet[first(sets)] = hs.backlogsBySet[first(sets)].Minus(old.inSets)
 	}
-	k.addUse(old.organization, 0, headroom.Backlogs{}.Minus(old.inOwn))
+	hs.addUse(old.organization, 0, headroom.Backlogs{}.Minus(old.inOwn))
 
 	for sets := part.sets; sets != 0; sets &= sets - 1 {
-		k.waiting[first(sets)] = k.waiting[first(sets)].Plus(part.inSets)
+		hs.backlogsBySet[first(sets)] = hs.backlogsBySet[first(sets)].Plus(part.inSets)
 	}
-	k.addUse(part.organization, 0, part.inOwn)
+	hs.addUse(part.organization, 0, part.inOwn)
 }
 
 // noteFloodSlots extends the mean of the slots that all cells' floods hold in an offer set. Call it
 // before their number changes.
-func (s *Scheduler) noteFloodSlots(set drr.SetID) {
-	mean, waiting := &s.headroom.floodSlots[set], s.backlogsOf(set)
+func (hs *headroomState) noteFloodSlots(set drr.SetID) {
+	mean, waiting := &hs.floodSlots[set], hs.backlogsOf(set)
 	if waiting.Floods == 0 {
 		*mean = headroom.Mean{}
 	}
-	mean.Observe(s.now, waiting.Held)
+	mean.Observe(hs.now, waiting.Held)
 }
 
-func (s *Scheduler) backlogPartOf(l *lane) backlogPart {
+func (hs *headroomState) backlogPartOf(l *lane) backlogPart {
 	if !l.backlogged() || l.active == 0 || l.owner.blocked() {
 		return backlogPart{}
 	}
@@ -138,7 +111,7 @@ func (s *Scheduler) backlogPartOf(l *lane) backlogPart {
 		part := backlogPart{sets: l.active, inSets: headroom.Backlogs{Bursts: 1}}
 		// Excuses do not apply within an organization. Its other tenants take slots over only from
 		// floods, so an excused one would use up their share and keep them out of the headroom.
-		if id != "" && headroom.IsFlood(l.backlog.Top(), s.scaleOf(l)) {
+		if id != "" && headroom.IsFlood(l.backlog.Top(), hs.scaleOf(l)) {
 			part.organization, part.inOwn = id, own
 		}
 		return part
@@ -147,14 +120,14 @@ func (s *Scheduler) backlogPartOf(l *lane) backlogPart {
 		return backlogPart{sets: l.active, inSets: own}
 	}
 
-	policy, _ := s.tree.Organization(id)
-	whole := headroom.Flood(s.headroom.organizations[id].held, policy.Weight)
+	policy, _ := hs.tree.Organization(id)
+	whole := headroom.Flood(hs.organizations[id].held, policy.Weight)
 	whole.Held = own.Held
 	return backlogPart{sets: l.active, inSets: whole, organization: id, inOwn: own}
 }
 
 // countInOrganization updates the slots that a tenant's organization holds.
-func (s *Scheduler) countInOrganization(t *tenant) {
+func (hs *headroomState) countInOrganization(t *tenant) {
 	h := t.holder
 	if h == nil {
 		return
@@ -162,80 +135,80 @@ func (s *Scheduler) countInOrganization(t *tenant) {
 
 	old := h.counted
 	h.counted = organizationPart{t.node.Organization(), int64(h.taken[0] + h.taken[1])}
-	s.headroom.addUse(h.counted.id, h.counted.held, headroom.Backlogs{})
-	s.headroom.addUse(old.id, -old.held, headroom.Backlogs{})
+	hs.addUse(h.counted.id, h.counted.held, headroom.Backlogs{})
+	hs.addUse(old.id, -old.held, headroom.Backlogs{})
 }
 
 // addUse adds to an organization's use, and forgets an organization that has none left.
-func (k *headroomState) addUse(id cell.OrganizationID, held int64, floods headroom.Backlogs) {
+func (hs *headroomState) addUse(id cell.OrganizationID, held int64, floods headroom.Backlogs) {
 	if id == "" {
 		return
 	}
 
-	use := k.organizations[id]
+	use := hs.organizations[id]
 	use = organizationUse{use.held + held, use.floods.Plus(floods)}
 	if use == (organizationUse{}) {
-		delete(k.organizations, id)
+		delete(hs.organizations, id)
 		return
 	}
-	k.organizations[id] = use
+	hs.organizations[id] = use
 }
 
-// slotPoolOf describes a lane's workers. A backlog may wait in several of their offer sets, so counts
-// are not added up.
-func (s *Scheduler) slotPoolOf(l *lane) headroom.Pool {
-	k, pool := &s.headroom, headroom.Pool{Slots: s.scaleOf(l)}
+// slotPoolOf describes a lane's workers. A backlog may wait in several of their offer sets, so
+// counts are not added up.
+func (hs *headroomState) slotPoolOf(l *lane) headroom.Pool {
+	pool := headroom.Pool{Slots: hs.scaleOf(l)}
 	for sets := l.active; sets != 0; sets &= sets - 1 {
 		set := first(sets)
-		waiting := s.backlogsOf(set)
+		waiting := hs.backlogsOf(set)
 		pool.Bursts = max(pool.Bursts, waiting.Bursts-l.backlogPart.inSets.Bursts)
-		pool.Flooded = max(pool.Flooded, float64(waiting.Held), k.floodSlots[set].Slots())
+		pool.Flooded = max(pool.Flooded, float64(waiting.Held), hs.floodSlots[set].Slots())
 	}
 	return pool
 }
 
 // shareOf returns a lane's fair share, in slots, beside the other floods that wait for its workers.
-func (s *Scheduler) shareOf(l *lane) float64 {
+func (hs *headroomState) shareOf(l *lane) float64 {
 	var others headroom.Backlogs
 	for sets := l.active; sets != 0; sets &= sets - 1 {
-		others = others.Plus(s.backlogsOf(first(sets))).Minus(l.backlogPart.inSets)
+		others = others.Plus(hs.backlogsOf(first(sets))).Minus(l.backlogPart.inSets)
 	}
 
-	vacant := s.vacantFor(l)
+	vacant := hs.vacantFor(l)
 	weight, id := l.owner.node.Weight(), l.owner.node.Organization()
 	if id == "" {
 		return others.Share(weight, vacant)
 	}
 
 	// The lane can take slots over from its organization's floods, but not from its other tenants.
-	policy, _ := s.tree.Organization(id)
-	floods, taken := s.siblingsOf(l)
+	policy, _ := hs.tree.Organization(id)
+	floods, taken := hs.siblingsOf(l)
 	return min(floods.Share(weight, vacant), others.Share(policy.Weight, vacant)-float64(taken))
 }
 
 // siblingsOf returns the other floods of a lane's organization, and the slots that the rest of the
 // organization holds.
-func (s *Scheduler) siblingsOf(l *lane) (floods headroom.Backlogs, taken int64) {
+func (hs *headroomState) siblingsOf(l *lane) (floods headroom.Backlogs, taken int64) {
 	id := l.owner.node.Organization()
 	if id == "" {
 		return floods, 0
 	}
 
-	use := s.useOf(id)
+	use := hs.useOf(id)
 	floods = use.floods.Minus(l.backlogPart.inOwn)
 	return floods, use.held - floods.Held - l.held()
 }
 
 // standingOf returns how a lane competes with the floods.
-func (s *Scheduler) standingOf(l *lane) headroom.Standing {
+func (hs *headroomState) standingOf(l *lane) headroom.Standing {
 	if l.floods() {
 		return headroom.Behind
 	}
 
-	use := headroom.Tenant{Peak: l.backlog.Peak(), Held: l.held(), Share: s.shareOf(l)}
-	_, use.Siblings = s.siblingsOf(l)
+	use := headroom.Tenant{Peak: l.backlog.Peak(), Held: l.held(), Share: hs.shareOf(l)}
+	_, use.Siblings = hs.siblingsOf(l)
 	if h := l.owner.holder; h != nil {
 		use.Started = h.started
 	}
-	return s.slotPoolOf(l).Standing(use)
+	return hs.slotPoolOf(l).Standing(use)
 }

@@ -32,7 +32,7 @@ func (s *Scheduler) InheritHeadroom() {
 	if !s.headroomEnabled() {
 		return
 	}
-	s.inheritLoad()
+	s.headroom.inheritLoad()
 	if s.tree.Len() < 2 {
 		return
 	}
@@ -47,43 +47,43 @@ func (s *Scheduler) InheritHeadroom() {
 			s.headroom.inherited.add(1, until)
 		}
 		for i := range le.budgetHolds {
-			s.inheritUnits(&le.budgetHolds[i], until)
+			s.budgets.inheritUnits(&le.budgetHolds[i], until)
 		}
 	}
 	s.headroom.stale = true
 }
 
 // inheritLoad marks the leases of the tenants without a backlog as a sample of the load.
-func (s *Scheduler) inheritLoad() {
+func (hs *headroomState) inheritLoad() {
 	var ages, leases time.Duration
-	for _, le := range s.leases.all {
-		if le.measured && s.queuedLike(le.job) <= headroom.QuietJobs {
+	for _, le := range hs.leases.all {
+		if le.measured && hs.queuedLike(le.job) <= headroom.QuietJobs {
 			le.sampled = true
 			leases++
-			ages += min(inheritedMax, s.now.Sub(le.granted))
+			ages += min(inheritedMax, hs.now.Sub(le.granted))
 		}
 	}
 
 	// A running job is halfway done on average.
 	run := 2 * ages / max(1, leases)
-	lasts := max(s.cfg.KeepFor, min(inheritedRuns*run, inheritedMax))
-	s.headroom.inherited.sampleUntil = s.now.Add(lasts)
+	lasts := max(hs.cfg.KeepFor, min(inheritedRuns*run, inheritedMax))
+	hs.inherited.sampleUntil = hs.now.Add(lasts)
 }
 
 // adoptDemand gives a lease of the previous leader its demand, once its workers are known.
-func (s *Scheduler) adoptDemand(le *lease) {
+func (hs *headroomState) adoptDemand(le *lease) {
 	if !le.measured {
 		return
 	}
 
-	le.demand = cmp.Or(s.demandOf(le), le.demand)
+	le.demand = cmp.Or(hs.demandOf(le), le.demand)
 	if !le.sampled || le.demand == nil {
 		return
 	}
 
 	le.sampled = false
 	t := le.job.owner
-	if !headroom.IsLarge(int64(t.held), s.bulkheads.slots) {
+	if !headroom.IsLarge(int64(t.held), hs.bulkheads.slots) {
 		le.demand.sample++
 	}
 }
@@ -102,27 +102,26 @@ func (x *inheritance) spared(now cell.Instant, slots int64) (int64, cell.Instant
 }
 
 // inheritedLoad returns a demand's part of the load that the leases showed.
-func (s *Scheduler) inheritedLoad(d *demand) float64 {
-	if s.headroom.inherited.sampleUntil <= s.now || !s.holdsForQuiet() {
+func (hs *headroomState) inheritedLoad(d *demand) float64 {
+	if hs.inherited.sampleUntil <= hs.now || !hs.holdsForQuiet() {
 		return 0
 	}
 	return float64(d.sample)
 }
 
 // inherit keeps the floods at the size that they had under the previous leader.
-func (s *Scheduler) inherit(want *headroom.Demand) {
-	k := &s.headroom
-	spared, until := k.inherited.spared(s.now, s.bulkheads.slots-k.reservations.slots())
-	if spared == 0 || !s.holdsForQuiet() {
+func (hs *headroomState) inherit(want *headroom.Demand) {
+	spared, until := hs.inherited.spared(hs.now, hs.bulkheads.slots-hs.reservations.slots())
+	if spared == 0 || !hs.holdsForQuiet() {
 		return
 	}
-	k.falls = sooner(k.falls, until)
+	hs.falls = sooner(hs.falls, until)
 
 	// The limit is not scaled to the fleet, or every slot that the fleet adds would be held too.
-	want.Bursts = max(want.Bursts, min(spared, s.headroomSettings().IdleMax(want.Slots)))
+	want.Bursts = max(want.Bursts, min(spared, hs.headroomSettings().IdleMax(want.Slots)))
 
 	// A smaller backlog has not reached the floor, and so says nothing about it.
-	if k.inherited.flooded >= spared {
-		want.FloorMin = spared * want.Slots / s.bulkheads.slots
+	if hs.inherited.flooded >= spared {
+		want.FloorMin = spared * want.Slots / hs.bulkheads.slots
 	}
 }

@@ -4,21 +4,22 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell/sched/headroom"
+	"github.com/fairlead/fairlead/cell/sched/stall"
 )
 
 // This file tells large tenants from the others, whose slots and load make up the floor.
 
 // updateLarge decides whether a tenant is large. Its lanes must be up to date.
-func (s *Scheduler) updateLarge(t *tenant) {
+func (hs *headroomState) updateLarge(t *tenant) {
 	var slots int64
 	large, backlogged := false, false
 	for _, l := range t.lanes {
 		if l != nil {
-			slots = max(slots, s.slotsOf(l))
+			slots = max(slots, hs.slotsOf(l))
 			large = large || l.floods()
 
 			// Two leases of instant jobs often share a slot, because one is prefetched.
-			backlogged = backlogged || l.backlogged() && !s.instant(t, l.queues[0].operation)
+			backlogged = backlogged || l.backlogged() && !hs.instant(t, l.queues[0].operation)
 		}
 	}
 
@@ -34,26 +35,26 @@ func (s *Scheduler) updateLarge(t *tenant) {
 	}
 
 	t.large = large
-	s.headroom.stale = true
+	hs.stale = true
 	if !large {
-		t.loads.move(s.now, s.headroomSettings(), 1)
+		t.loads.move(hs.now, hs.headroomSettings(), 1)
 		return
 	}
-	t.loads.move(s.now, s.headroomSettings(), -1)
-	s.markLarge(t.holder)
+	t.loads.move(hs.now, hs.headroomSettings(), -1)
+	hs.markLarge(t.holder)
 }
 
 // markLarge stops a tenant's leases from counting toward the floor. h may be nil.
-func (s *Scheduler) markLarge(h *holder) {
+func (hs *headroomState) markLarge(h *holder) {
 	if h == nil {
 		return
 	}
 
 	for _, le := range h.small {
-		s.countInPool(le, -1)
+		hs.countInPool(le, -1)
 		le.large = true
-		s.countInPool(le, 1)
-		s.dismissLarge(le)
+		hs.countInPool(le, 1)
+		hs.dismissLarge(le)
 	}
 	clear(h.small)
 	h.small = h.small[:0]
@@ -61,11 +62,11 @@ func (s *Scheduler) markLarge(h *holder) {
 
 // aboveFloor returns how many more slots of the offer sets' workers large tenants may take before
 // they reach the floor, and its core. The numbers are negative while they hold such slots.
-func (s *Scheduler) aboveFloor(sets uint64) (floor, core int64) {
+func (hs *headroomState) aboveFloor(sets uint64) (floor, core int64) {
 	floor, core = headroom.Unlimited, headroom.Unlimited
-	for _, d := range s.headroom.demands {
+	for _, d := range hs.demands {
 		if (d.who.both|d.who.one)&sets != 0 {
-			above := d.Limits.AboveFloor(s.useOfWorkers(d.who))
+			above := d.Limits.AboveFloor(hs.useOfWorkers(d.who))
 			floor = min(floor, above)
 			core = min(core, above+d.Margin)
 		}
@@ -74,8 +75,8 @@ func (s *Scheduler) aboveFloor(sets uint64) (floor, core int64) {
 }
 
 // keptFor returns the most unreserved slots that any of a lane's workers hold back.
-func (s *Scheduler) keptFor(l *lane) (kept int64) {
-	for _, d := range s.headroom.demands {
+func (hs *headroomState) keptFor(l *lane) (kept int64) {
+	for _, d := range hs.demands {
 		if (d.who.both|d.who.one)&l.active != 0 {
 			kept = max(kept, d.Held.Short+d.Held.Quiet)
 		}
@@ -83,23 +84,40 @@ func (s *Scheduler) keptFor(l *lane) (kept int64) {
 	return kept
 }
 
-// addLoad records a tenant's finished job in a sum. The sum leaves out the tenant's part while it is
-// large, or the tenant would be held back for its own sake.
-func (s *Scheduler) addLoad(sum *headroom.Load, t *tenant, slots int64, ran time.Duration) {
-	settings := s.headroomSettings()
-	t.loads.of(sum).Finish(s.now, settings, slots, ran)
+// addLoad records a tenant's finished job in a sum. The sum leaves out the tenant's part while it
+// is large, or the tenant would be held back for its own sake.
+func (hs *headroomState) addLoad(sum *headroom.Load, t *tenant, slots int64, ran time.Duration) {
+	settings := hs.headroomSettings()
+	t.loads.of(sum).Finish(hs.now, settings, slots, ran)
 	if !t.large {
-		sum.Finish(s.now, settings, slots, ran)
+		sum.Finish(hs.now, settings, slots, ran)
 	}
 }
 
 // loadBeside returns a sum without a tenant's part.
-func (s *Scheduler) loadBeside(sum *headroom.Load, t *tenant) headroom.Load {
+func (hs *headroomState) loadBeside(sum *headroom.Load, t *tenant) headroom.Load {
 	load := *sum
 	for part := t.loads.first; part != nil && !t.large; part = part.next {
 		if part.sum == sum {
-			load.Add(s.now, s.headroomSettings(), part.own, -1)
+			load.Add(hs.now, hs.headroomSettings(), part.own, -1)
 		}
 	}
 	return load
+}
+
+// dismissLarge must be called when a lease's tenant has become large.
+func (hs *headroomState) dismissLarge(le *lease) {
+	if op := le.stall.operation; op != nil && leftToFloor(le) {
+		op.stall.Dismiss(hs.now, &le.stall.Job)
+		hs.setLeaseState(le, stall.Healthy)
+		le.stall.ofLarge = true
+	}
+}
+
+func (hs *headroomState) setLeaseState(le *lease, state stall.State) {
+	if le.stall.state != state && !le.stall.ofLarge {
+		hs.countInPool(le, -1)
+		le.stall.state = state
+		hs.countInPool(le, 1)
+	}
 }

@@ -16,11 +16,11 @@ type pressurePart struct {
 
 // countPressure replaces a lane's contribution. A lane that is paused or capped has none, because
 // it cannot take a lent slot.
-func (s *Scheduler) countPressure(l *lane) {
-	k, old, part := &s.headroom, l.pressure, pressurePart{}
+func (hs *headroomState) countPressure(l *lane) {
+	old, part := l.pressure, pressurePart{}
 	if t := l.owner; l.active != 0 && !t.blocked() {
 		part = pressurePart{l.backlog.Pressure(), l.active}
-		if headroom.IsThreat(l.size, t.stalled(), t.slotsHeld(), s.slotsOf(l)) {
+		if headroom.IsThreat(l.size, t.stalled(), t.slotsHeld(), hs.slotsOf(l)) {
 			part.Pressure = headroom.Pressure{Threats: 1}
 			if t.hangs() {
 				part.Hangs = 1
@@ -28,25 +28,25 @@ func (s *Scheduler) countPressure(l *lane) {
 		}
 	}
 	l.pressure = part
-	k.stale = k.stale || part != old
+	hs.stale = hs.stale || part != old
 
 	for sets := old.sets; sets != 0; sets &= sets - 1 {
-		k.pressure[first(sets)].Add(old.Pressure, -1)
+		hs.pressure[first(sets)].Add(old.Pressure, -1)
 	}
 	for sets := part.sets; sets != 0; sets &= sets - 1 {
-		k.pressure[first(sets)].Add(part.Pressure, 1)
+		hs.pressure[first(sets)].Add(part.Pressure, 1)
 	}
 }
 
 // pressureOn returns the pressure on some workers, from all cells. A lane may wait for several of
 // their offer sets, so jobs are not added up.
-func (s *Scheduler) pressureOn(who workers) (most headroom.Pressure) {
+func (hs *headroomState) pressureOn(who workers) (most headroom.Pressure) {
 	for sets := who.both | who.one; sets != 0; sets &= sets - 1 {
 		set := first(sets)
-		p := s.headroom.pressure[set]
+		p := hs.pressure[set]
 
 		// Other cells report only how many backlogs they have, so any flood of theirs counts.
-		away := s.backlogsOf(set).Minus(s.headroom.waiting[set])
+		away := hs.backlogsOf(set).Minus(hs.backlogsBySet[set])
 		most.Threats += p.Threats + away.Floods
 		most.Hangs += p.Hangs
 		most.Waiting = max(most.Waiting, p.Waiting+away.Bursts*(headroom.QuietJobs+1))
@@ -57,8 +57,8 @@ func (s *Scheduler) pressureOn(who workers) (most headroom.Pressure) {
 
 // creditIdleSlots tells a backlog, which may be nil, how many more of its jobs the idle held slots
 // would have run during a job that has just ended.
-func (s *Scheduler) creditIdleSlots(l *lane, d *demand) {
-	if l == nil || !l.backlogged() || l.pressure.sets == 0 || !s.headroomSettings().Lends {
+func (hs *headroomState) creditIdleSlots(l *lane, d *demand) {
+	if l == nil || !l.backlogged() || l.pressure.sets == 0 || !hs.headroomSettings().Lends {
 		return
 	}
 	l.backlog.Finish(max(l.held(), d.lasting.backlogs), d.lasting.idle)
@@ -68,8 +68,8 @@ func (s *Scheduler) creditIdleSlots(l *lane, d *demand) {
 type heldUse struct{ backlogs, idle int64 }
 
 // settleHeldUse is called before time passes. Until then, a free slot may be about to be refilled.
-func (k *headroomState) settleHeldUse() {
-	for _, d := range k.demands {
+func (hs *headroomState) settleHeldUse() {
+	for _, d := range hs.demands {
 		d.lasting = d.reviewed
 	}
 }
@@ -97,26 +97,6 @@ type overdueOrder struct{}
 
 func (overdueOrder) Before(a, b *lease) bool { return a.overdue < b.overdue }
 func (overdueOrder) Index(le *lease) *int32  { return &le.overdueAt }
-
-// beginLoan counts a new lease against its tenant's loans.
-func (s *Scheduler) beginLoan(le *lease, op *operation) {
-	le.job.owner.loans.Start()
-
-	ran, _ := s.typical(le.job.owner, op)
-	le.overdue = le.granted.Add(max(s.ShortMax(), overdueRuns*min(ran, WaitMax)))
-	s.leases.onTime.Push(le)
-}
-
-// endLoan renews the loans of an ending lease's tenant.
-func (s *Scheduler) endLoan(le *lease) {
-	t := le.job.owner
-	t.loans.Finish(t.lanes[le.class()] != nil)
-	if le.overdue == 0 {
-		t.holder.overdue--
-	} else {
-		s.leases.onTime.Remove(le)
-	}
-}
 
 // markOverdue counts the leases that have become overdue. That takes effect when their tenant is
 // next classified.

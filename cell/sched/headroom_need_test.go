@@ -110,7 +110,7 @@ func TestBurstGoesAheadOfAFloodOfShortJobs(t *testing.T) {
 
 func TestMigratingFloodHasNoClaim(t *testing.T) {
 	sim := newFloodedPool(t, time.Hour)
-	floods := &sim.headroom.waiting[sim.workers[0].offer].Floods
+	floods := &sim.headroom.backlogsBySet[sim.workers[0].offer].Floods
 	sim.Suspend(laneOf("flood"))
 	if *floods != 0 {
 		t.Errorf("got %d floods while the lane is suspended, want 0", *floods)

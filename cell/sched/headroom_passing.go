@@ -14,10 +14,10 @@ type passingLoad struct {
 
 // addPassing records a finished job that has passed its tenant's flood. The flood leaves slots for
 // such jobs as for a small tenant's.
-func (s *Scheduler) addPassing(le *lease, ran time.Duration) {
-	d, settings := le.demand, s.headroomSettings()
-	d.load.Finish(s.now, settings, 1, ran)
-	d.passing.Finish(s.now, settings, 1, ran)
+func (hs *headroomState) addPassing(le *lease, ran time.Duration) {
+	d, settings := le.demand, hs.headroomSettings()
+	d.load.Finish(hs.now, settings, 1, ran)
+	d.passing.Finish(hs.now, settings, 1, ran)
 
 	h := le.job.owner.holder
 	if h == nil {
@@ -26,20 +26,20 @@ func (s *Scheduler) addPassing(le *lease, ran time.Duration) {
 	if h.passing == nil || h.passing.demand != d {
 		h.passing = &passingLoad{demand: d}
 	}
-	h.passing.byClass[le.class()].Finish(s.now, settings, 1, ran)
+	h.passing.byClass[le.class()].Finish(hs.now, settings, 1, ran)
 }
 
 // forgetPassing removes the load of a suspended lane. After a migration, the new cell would take
 // that load for other tenants', and keep the lane's everyday jobs out of the slots held for them.
-func (s *Scheduler) forgetPassing(t *tenant, class int) {
+func (hs *headroomState) forgetPassing(t *tenant, class int) {
 	if t.holder == nil || t.holder.passing == nil {
 		return
 	}
 
-	p, settings := t.holder.passing, s.headroomSettings()
+	p, settings := t.holder.passing, hs.headroomSettings()
 	own := &p.byClass[class]
-	p.demand.load.Add(s.now, settings, *own, -1)
-	p.demand.passing.Add(s.now, settings, *own, -1)
+	p.demand.load.Add(hs.now, settings, *own, -1)
+	p.demand.passing.Add(hs.now, settings, *own, -1)
 	*own = headroom.Load{}
-	s.headroom.stale = true
+	hs.stale = true
 }

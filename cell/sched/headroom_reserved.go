@@ -30,70 +30,53 @@ func (expiryOrder) Index(r *activeReservation) *int32   { return &r.at }
 // slots returns the sum in whole slots.
 func (x *activeReservations) slots() int64 { return int64((x.unheld + slotRate - 1) / slotRate) }
 
-// unheld returns the part of a tenant's reservation that it does not hold. It is 0 if cost is not
-// slot time, because a reservation is then not a number of slots. It is also 0 for a suspended
-// lane, such as the copy that a migration leaves in the source for a day.
-func (s *Scheduler) unheld(n *tree.Tenant[*tenant], class int) cell.Rate {
-	if s.cfg.OverrunMin == 0 {
-		return 0
-	}
-	r := n.Reservation()[class]
-	if t := n.Lane(cell.ClassInteractive).Value; t != nil {
-		if t.suspended(class) {
-			return 0
-		}
-		r -= cell.Rate(t.taken()[class]) * slotRate
-	}
-	return max(0, r)
-}
-
 // renewReservation records that a tenant has submitted a job or received a new reservation.
-func (s *Scheduler) renewReservation(n *tree.Tenant[*tenant]) {
-	if n.Reservation() == [2]cell.Rate{} || !s.headroomEnabled() {
+func (hs *headroomState) renewReservation(n *tree.Tenant[*tenant]) {
+	if n.Reservation() == [2]cell.Rate{} || !hs.headroomEnabled() {
 		return
 	}
-	x := &s.headroom.reservations
+	x := &hs.reservations
 	r := x.byTenant[n]
 	if r == nil {
-		r = &activeReservation{node: n, filed: s.now}
-		x.byTenant[n], s.headroom.stale = r, true
+		r = &activeReservation{node: n, filed: hs.now}
+		x.byTenant[n], hs.stale = r, true
 		x.expiry.Push(r)
-		s.recount(r)
+		hs.recount(r)
 	}
-	r.active = s.now
+	r.active = hs.now
 }
 
 // updateReservation records that a tenant has taken or freed a slot.
-func (s *Scheduler) updateReservation(n *tree.Tenant[*tenant]) {
+func (hs *headroomState) updateReservation(n *tree.Tenant[*tenant]) {
 	if n.Reservation() != [2]cell.Rate{} {
-		s.renewReservation(n)
-		s.recount(s.headroom.reservations.byTenant[n])
+		hs.renewReservation(n)
+		hs.recount(hs.reservations.byTenant[n])
 	}
 }
 
 // recount updates the sum for one tenant. It does nothing if r is nil.
-func (s *Scheduler) recount(r *activeReservation) {
+func (hs *headroomState) recount(r *activeReservation) {
 	if r == nil {
 		return
 	}
-	x := &s.headroom.reservations
-	before, unheld := x.slots(), s.unheld(r.node, 0)+s.unheld(r.node, 1)
+	x := &hs.reservations
+	before, unheld := x.slots(), hs.unheld(r.node, 0)+hs.unheld(r.node, 1)
 	x.unheld += unheld - r.unheld
 	r.unheld = unheld
-	s.headroom.stale = s.headroom.stale || x.slots() != before
+	hs.stale = hs.stale || x.slots() != before
 }
 
 // expireReservations forgets the tenants that have been inactive for too long.
-func (s *Scheduler) expireReservations() {
-	x, lasts := &s.headroom.reservations, s.holdTime(s.inFleet(s.bulkheads.slots))
+func (hs *headroomState) expireReservations() {
+	x, lasts := &hs.reservations, hs.holdTime(hs.inFleet(hs.bulkheads.slots))
 	for r := x.expiry.First(); r != nil && lasts > 0; r = x.expiry.First() {
-		if end := r.filed.Add(lasts); end > s.now {
-			s.headroom.falls = sooner(s.headroom.falls, end)
+		if end := r.filed.Add(lasts); end > hs.now {
+			hs.falls = sooner(hs.falls, end)
 			return
 		}
 		// Waiting jobs are no sign of activity, because they may never be able to run.
 		if t := r.node.Lane(cell.ClassInteractive).Value; t != nil && t.held > 0 {
-			r.active = s.now
+			r.active = hs.now
 		}
 		if r.active > r.filed {
 			r.filed = r.active

@@ -68,7 +68,7 @@ func (p *modelRun) next(t *rapid.T, offer OfferID, classes [2]bool) {
 		}
 	}
 	g, ok := p.s.Next(Ask{Now: p.now, Offer: offer, Classes: classes})
-	for !ok && !p.s.pending.empty() { // expired jobs are still being discarded
+	for !ok && !p.s.queues.pending.empty() { // expired jobs are still being discarded
 		g, ok = p.s.Next(Ask{Now: p.now, Offer: offer, Classes: classes})
 	}
 	p.pruneExpired()
@@ -498,7 +498,7 @@ func (p *modelRun) restart(t *rapid.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.slabIndex.heapJobs = 2
+	s.store.slabIndex.heapJobs = 2
 	offers, groups, workers := p.offers, p.groups, p.workers
 	p.groups = map[OfferID]cell.WorkerGroup{}
 	p.s, p.began, p.ending, p.stopped = s, p.now, nil, map[cell.JobID]bool{}

@@ -31,7 +31,7 @@ type modelRun struct {
 
 // settle calls the scheduler until it has no deferred work.
 func (p *modelRun) settle() {
-	for !p.s.pending.empty() {
+	for !p.s.queues.pending.empty() {
 		p.s.Advance(p.now)
 	}
 }
@@ -120,9 +120,9 @@ func runModel(t *rapid.T, policy Policy, draws modelRun) {
 	}
 	p.s = s
 	if p.moves > 0 {
-		s.pending.most = p.moves
+		s.queues.pending.most = p.moves
 	}
-	s.slabIndex.heapJobs = 1 // so that these short queues have slabs
+	s.store.slabIndex.heapJobs = 1 // so that these short queues have slabs
 	for _, tenant := range tenantNames() {
 		p.set(t, tenancy.TenantPolicy{
 			Tenant: tenant, Weight: cell.WeightDefault, Groups: p.anyShard(t),

@@ -1,23 +1,66 @@
 package sched
 
-// attachParts gives each part its scheduler. A part keeps its own state, but works on the
-// scheduler's jobs, leases and clock.
-func (s *Scheduler) attachParts() {
-	s.budgets.s = s
-	s.throttles.s = s
-	s.yields.s = s
-	s.stats.s = s
-	s.gates.s = s
+// assemble connects the parts of an empty scheduler. Each can reach only those built before it.
+func assemble(co *core) *Scheduler {
+	s := &Scheduler{core: co}
+
+	s.store = &jobStore{core: co}
+	s.rotations = &rotations{core: co}
+	s.headroom = &headroomState{core: co, rotations: s.rotations}
+	s.budgets = &budgetMeters{core: co, headroom: s.headroom}
+	s.gates = &gatekeeper{core: co, store: s.store, budgets: s.budgets}
+	s.stats = &waitStats{core: co, budgets: s.budgets}
+	s.order = &jobOrder{
+		core: co, rotations: s.rotations, budgets: s.budgets, gates: s.gates,
+	}
+	s.ranks = &ranker{
+		core: co, rotations: s.rotations, headroom: s.headroom, stats: s.stats, order: s.order,
+	}
+	s.limiter = &limiter{
+		core: co, rotations: s.rotations, headroom: s.headroom, ranks: s.ranks,
+	}
+	s.waitlists = &waitlists{
+		core: co, rotations: s.rotations, budgets: s.budgets, gates: s.gates, stats: s.stats,
+		order: s.order, ranks: s.ranks,
+	}
+	s.queues = &jobQueues{
+		core: co, store: s.store, headroom: s.headroom, budgets: s.budgets, gates: s.gates,
+		stats: s.stats, ranks: s.ranks, limiter: s.limiter, waitlists: s.waitlists,
+	}
+	s.upkeep = &upkeep{
+		core: co, rotations: s.rotations, headroom: s.headroom, budgets: s.budgets,
+		stats: s.stats, ranks: s.ranks, limiter: s.limiter, waitlists: s.waitlists,
+		queues: s.queues,
+	}
+	s.yields = &yieldState{core: co, headroom: s.headroom, order: s.order}
+	s.leasing = &leasing{
+		core: co, headroom: s.headroom, budgets: s.budgets, gates: s.gates, stats: s.stats,
+		order: s.order, ranks: s.ranks, limiter: s.limiter, waitlists: s.waitlists,
+		queues: s.queues, upkeep: s.upkeep, yields: s.yields,
+	}
+	s.dispatcher = &dispatcher{
+		core: co, rotations: s.rotations, headroom: s.headroom, budgets: s.budgets,
+		gates: s.gates, stats: s.stats, order: s.order, ranks: s.ranks, limiter: s.limiter,
+		waitlists: s.waitlists, queues: s.queues, upkeep: s.upkeep, yields: s.yields,
+		leasing: s.leasing,
+	}
+	s.preemption = &preemption{
+		core: co, order: s.order, waitlists: s.waitlists, leasing: s.leasing,
+	}
+	s.bidding = &bidding{
+		core: co, rotations: s.rotations, headroom: s.headroom, waitlists: s.waitlists,
+	}
+	return s
 }
 
-// Budgets returns the part that enforces budgets.
-func (s *Scheduler) Budgets() *Budgets { return &s.budgets }
+// Budgets returns the interface that enforces budgets.
+func (s *Scheduler) Budgets() Budgets { return Budgets{s} }
 
-// Throttles returns the part that reacts to rejections by the jobs' destinations.
-func (s *Scheduler) Throttles() *Throttles { return &s.throttles }
+// Throttles returns the interface that reacts to rejections by the jobs' destinations.
+func (s *Scheduler) Throttles() Throttles { return Throttles{s} }
 
-// Yields returns the part that asks running jobs for their slots.
-func (s *Scheduler) Yields() *Yields { return &s.yields }
+// Yields returns the interface that asks running jobs for their slots.
+func (s *Scheduler) Yields() Yields { return Yields{s} }
 
 // Query answers questions about a scheduler's jobs, leases and accounts. No query grants or charges
 // a job, but some advance the clock or refresh caches, so they are not safe for concurrent use.
@@ -25,3 +68,8 @@ type Query struct{ s *Scheduler }
 
 // Query returns the scheduler's queries.
 func (s *Scheduler) Query() Query { return Query{s} }
+
+// checker verifies the invariants of all parts.
+type checker struct{ *Scheduler }
+
+func (s *Scheduler) checker() checker { return checker{s} }

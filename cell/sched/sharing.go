@@ -4,14 +4,12 @@ import (
 	"slices"
 
 	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/cell/sched/drr"
-	"github.com/fairlead/fairlead/cell/sched/headroom"
 	"github.com/fairlead/fairlead/cell/sharing"
 )
 
-// Sharing is the scheduler's interface for workers that also serve other cells. The scheduler counts
-// all of their slots as its own, and adds the other cells' use to its sums. Bulkheads and headroom
-// therefore apply to the whole fleet, by the same code as in one cell.
+// Sharing is the scheduler's interface for workers that also serve other cells. The scheduler
+// counts all of their slots as its own, and adds the other cells' use to its sums. Bulkheads and
+// headroom therefore apply to the whole fleet, by the same code as in one cell.
 type Sharing struct{ s *Scheduler }
 
 // Sharing returns the interface for shared workers.
@@ -66,7 +64,7 @@ func (x Sharing) AddExtra(set OfferID, slots, large int64) {
 
 // IsSmall reports whether a job has a lease that counts toward the floor.
 func (x Sharing) IsSmall(id cell.JobID) bool {
-	le := x.s.leaseOf(id)
+	le := x.s.store.leaseOf(id)
 	return le != nil && !le.large
 }
 
@@ -100,16 +98,10 @@ func (x Sharing) MayRefill(set OfferID, class int) bool {
 func (x Sharing) BacklogsAway() int64 { return x.s.backlogsAway() }
 
 // Away returns the number of slots that run other cells' jobs.
-func (x Sharing) Away() int64 { return x.s.bulkheads.away[0] + x.s.bulkheads.away[1] }
+func (x Sharing) Away() int64 { return x.s.slotsAway() }
 
 // AwayIn is like Away for a bitmap of offer sets.
-func (x Sharing) AwayIn(sets uint64) (slots int64) {
-	for sets &= x.s.shared.sets; sets != 0; sets &= sets - 1 {
-		away := &x.s.offers.sets[first(sets)].shared.workers.away
-		slots += away.Leases[0] + away.Leases[1]
-	}
-	return slots
-}
+func (x Sharing) AwayIn(sets uint64) (slots int64) { return x.s.slotsAwayIn(sets) }
 
 // CountedElsewhere returns the slots that other cells count as theirs; see [sharing.Use.Slots].
 func (x Sharing) CountedElsewhere() (slots int64) {
@@ -135,10 +127,10 @@ func (x Sharing) Observe(e *sharing.Elsewhere) {
 			away = e.Uses[at]
 		}
 		if away.Backlogs != pool.workers.away.Backlogs {
-			s.noteFloodSlots(set)
+			s.headroom.noteFloodSlots(set)
 		}
 		if away.Large < pool.workers.away.Large {
-			s.relaxFloors(set)
+			s.headroom.relaxFloors(set)
 		}
 		pool.workers.away = away
 		s.bulkheads.away[0] += away.Leases[0]
@@ -150,25 +142,15 @@ func (x Sharing) Observe(e *sharing.Elsewhere) {
 	}
 	if e.HasTenants {
 		for i := range e.Needs {
-			s.adoptNeed(&e.Needs[i])
+			s.headroom.adoptNeed(&e.Needs[i])
 		}
 	} else {
 		x.DivideWeights(nil)
 	}
 
 	// These review operations, which takes the other cells' load.
-	s.importSuspects(e.Suspects)
-	s.importStalls(e.Stalls)
-}
-
-// relaxFloors records that another cell's flood has finished a job. If only that cell's floor fell,
-// its flood would be admitted first to every slot, and this cell's would never get one.
-func (s *Scheduler) relaxFloors(set drr.SetID) {
-	for _, d := range s.headroom.demands {
-		if (d.who.both|d.who.one)>>set&1 == 1 {
-			d.Floor.Relax()
-		}
-	}
+	s.limiter.importSuspects(e.Suspects)
+	s.limiter.importStalls(e.Stalls)
 }
 
 // DivideWeights leaves the listed organizations only a part of their weights, and gives all others
@@ -197,79 +179,6 @@ func (x Sharing) DivideWeights(parts []sharing.Part) {
 }
 
 func (p *sharedPool) matches(use sharing.Use) bool { return use.Pool == p.id }
-
-// auctioned reports whether a gateway has chosen the class for a request's slot.
-func (s *Scheduler) auctioned(ask Ask) bool {
-	return s.shared.contested && s.shared.sets>>ask.Offer&1 == 1 && !ask.Prefetch
-}
-
-// sharedPools yields the pools of shared workers with their offer sets.
-func (s *Scheduler) sharedPools(yield func(drr.SetID, *sharedPool) bool) {
-	for sets := s.shared.sets; sets != 0; sets &= sets - 1 {
-		if !yield(first(sets), &s.offers.sets[first(sets)].shared) {
-			return
-		}
-	}
-}
-
-// adoptNeed has those of the need's pools that serve this cell keep slots free for it.
-func (s *Scheduler) adoptNeed(n *sharing.Need) {
-	var who workers
-	for set, pool := range s.sharedPools {
-		switch c := pool.workers; {
-		case c.slots == 0 || !slices.Contains(n.Pools, pool.id):
-		case c.takes(0) && c.takes(1):
-			who.both |= 1 << set
-		case c.takes(0):
-			who.one |= 1 << set
-		default:
-			who.one |= 1 << set
-			who.class = 1
-		}
-	}
-	if who == (workers{}) {
-		return
-	}
-
-	// Several needs may come down to the same workers, as after a release with a new operation.
-	d := s.demand(who)
-	d.fleet = sharing.Need{
-		Pools: n.Pools, Load: d.fleet.Load + n.Load, Short: d.fleet.Short || n.Short,
-		Healthy: d.fleet.Healthy + n.Healthy,
-		Inflow:  max(d.fleet.Inflow, n.Inflow), Slots: max(d.fleet.Slots, n.Slots),
-		Free: max(d.fleet.Free, n.Free), FormerSlots: max(d.fleet.FormerSlots, n.FormerSlots),
-	}
-	d.need.SetInflow(d.fleet.Inflow)
-}
-
-// backlogsOf sums the backlogs that wait for an offer set's workers, in all cells.
-func (s *Scheduler) backlogsOf(set drr.SetID) headroom.Backlogs {
-	if s.shared.sets>>set&1 == 0 {
-		return s.headroom.waiting[set]
-	}
-	return s.headroom.waiting[set].Plus(s.offers.sets[set].shared.workers.away.Backlogs)
-}
-
-// useOf returns an organization's use of slots in all cells.
-func (s *Scheduler) useOf(id cell.OrganizationID) organizationUse {
-	use := s.headroom.organizations[id]
-	for _, away := range s.shared.organizations {
-		if away.ID == id {
-			return organizationUse{use.held + away.Held, use.floods.Plus(away.Floods)}
-		}
-	}
-	return use
-}
-
-// backlogsAway returns the number of other cells' backlogs. A backlog may wait for several pools,
-// so their counts are not added up.
-func (s *Scheduler) backlogsAway() (backlogs int64) {
-	for _, pool := range s.sharedPools {
-		away := &pool.workers.away.Backlogs
-		backlogs = max(backlogs, away.Bursts+away.Floods)
-	}
-	return backlogs
-}
 
 // taken returns the pool's leases from all cells.
 func (c *workerPool) taken() int64 { return c.held + c.away.Leases[0] + c.away.Leases[1] }

@@ -90,7 +90,7 @@ func (sim *simulation) setBudget(
 	}
 	sim.removeBudget(id)
 	sim.shares = append(sim.shares, budget.Share{Budget: b, Units: b.Limit.Units})
-	sim.budgets.Set(sim.shares)
+	sim.Budgets().Set(sim.shares)
 }
 
 func (sim *simulation) removeBudget(id string) {

@@ -44,7 +44,7 @@ func TestExemptOperationIgnoresOtherCells(t *testing.T) {
 	x.messageRuns = forever
 	x.trade(2)
 
-	x.importStalls([]sharing.Stall{{Operation: "sms", Hangs: true}})
+	x.limiter.importStalls([]sharing.Stall{{Operation: "sms", Hangs: true}})
 	x.trade(60)
 	x.expectLimited("[]")
 

@@ -18,7 +18,8 @@ const (
 	floodGroups
 )
 
-// nextFloodGroup returns the group that a queue belongs to now. A backlog stays one to its last job.
+// nextFloodGroup returns the group that a queue belongs to now. A backlog stays one to its last
+// job.
 func (q *queue) nextFloodGroup() floodGroup {
 	group := q.floodGroup & groupBacklog
 	if q.size > headroom.QuietJobs {
@@ -39,7 +40,7 @@ func (x *operationStall) floodWaiting() (jobs int64) {
 }
 
 // noteFloodedGroups extends a flood's limit to the classes in which several tenants' jobs wait.
-func (s *Scheduler) noteFloodedGroups(op *operation) {
+func (lm *limiter) noteFloodedGroups(op *operation) {
 	x := &op.stall
 	if !x.limited {
 		x.flooded = [floodGroups]bool{}
@@ -47,9 +48,9 @@ func (s *Scheduler) noteFloodedGroups(op *operation) {
 	}
 
 	for group := range floodGroups {
-		if flooded := x.floods(group, s.bulkheads.slots); flooded != x.flooded[group] {
+		if flooded := x.floods(group, lm.bulkheads.slots); flooded != x.flooded[group] {
 			x.flooded[group] = flooded
-			s.reclassifyAll(op)
+			lm.ranks.reclassifyAll(op)
 		}
 	}
 }

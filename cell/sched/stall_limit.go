@@ -17,42 +17,6 @@ import (
 // rankLimited is the rank of a limited operation's jobs. No job has a higher one.
 const rankLimited = headroom.Bulk + 1
 
-// reachesBulkhead reports whether a picked job must wait, because its operation is stalled and the
-// worker's pool has no further slot for those. The operation is limited from then on.
-func (s *Scheduler) reachesBulkhead(j *job, ask Ask) bool {
-	q, c := j.group.queue, s.workerPoolOf(ask.Offer, ask.Classes)
-	op := q.operation
-	if c == nil || !s.headroomEnabled() {
-		return false
-	}
-
-	if w := s.workersFor(j.owner, j.class.Index(), op); w != (workers{}) {
-		s.reviewStall(op, s.demand(w))
-	}
-	if !s.limitIfFull(op, c) {
-		return false
-	}
-
-	s.reviewQueue(q)
-	return q.rank == rankLimited
-}
-
-// limitIfFull limits a stalled operation that has waiting jobs if a pool's bulkhead is full, and
-// reports whether that is so.
-func (s *Scheduler) limitIfFull(op *operation, c *workerPool) bool {
-	if op.stall.state == stall.Healthy || op.stall.queued == 0 || c == nil {
-		return false
-	}
-
-	s.review()
-	if !c.bulkheadFull {
-		return false
-	}
-	op.stall.Limit(s.now)
-	s.applyStall(op)
-	return true
-}
-
 // underLimit reports whether its operation's limit covers a queue.
 func (q *queue) underLimit() bool {
 	x := &q.operation.stall
@@ -70,7 +34,7 @@ func (q *queue) underLimit() bool {
 
 // reviewTenant updates a tenant's queues of a stalled operation after one of its jobs has ended,
 // which may have ended its hang. A hang that begins shows when the tenant's next job is picked.
-func (s *Scheduler) reviewTenant(t *tenant, op *operation) {
+func (lm *limiter) reviewTenant(t *tenant, op *operation) {
 	if op.stall.state == stall.Healthy {
 		return
 	}
@@ -80,16 +44,16 @@ func (s *Scheduler) reviewTenant(t *tenant, op *operation) {
 			continue
 		}
 		for q := l.queue(op); q != nil; q = q.sibling {
-			s.reviewQueue(q)
+			lm.reviewQueue(q)
 		}
 	}
 }
 
 // reviewQueue finds out whether a queue's tenant is hung, and updates its counts and its rank.
-func (s *Scheduler) reviewQueue(q *queue) {
+func (lm *limiter) reviewQueue(q *queue) {
 	q.hung = q.operation.stall.HangsFor(q.lane.owner.node.ID())
-	s.countStalled(q)
-	s.setRank(q, s.classifyQueue(q))
+	lm.countStalled(q)
+	lm.ranks.setRank(q, lm.ranks.classifyQueue(q))
 }
 
 // isLimited reports whether a queue's jobs wait for the bulkhead. A reservation goes before it.
@@ -100,26 +64,26 @@ func (q *queue) isLimited() bool {
 
 // noteQueued updates a queue after a job has joined or left it. Jobs with a deadline are no part of
 // a flood, because a limit could make them expire.
-func (s *Scheduler) noteQueued(q *queue) {
+func (lm *limiter) noteQueued(q *queue) {
 	was := q.underLimit()
 	if q.top != nil {
 		q.urgent = q.top.head().due() != math.MaxInt64
 	}
 
-	s.countStalled(q)
+	lm.countStalled(q)
 	if q.underLimit() != was {
-		s.setRank(q, s.classifyQueue(q))
+		lm.ranks.setRank(q, lm.ranks.classifyQueue(q))
 	}
 }
 
 // countStalled updates a queue's parts of the counts.
-func (s *Scheduler) countStalled(q *queue) {
+func (lm *limiter) countStalled(q *queue) {
 	x := &q.operation.stall
 
 	// The floor already limits a tenant's large flood, and it spares the operation's other tenants.
 	var part int64
 	if q.top != nil && !q.lane.overflow && !q.urgent && !q.lane.floods() {
-		part = stall.FloodPart(int64(q.size), s.bulkheads.slots)
+		part = stall.FloodPart(int64(q.size), lm.bulkheads.slots)
 	}
 	x.waiting[q.floodGroup] -= q.floodPart
 	q.floodPart, q.floodGroup = part, q.nextFloodGroup()
@@ -136,46 +100,46 @@ func (s *Scheduler) countStalled(q *queue) {
 		limited = queued
 	}
 	q.lane.limited += limited - q.limited
-	s.stalls.waiting += limited - q.limited
+	lm.stalls.waiting += limited - q.limited
 	q.limited = limited
 }
 
 // forgetStalled must be called when a queue has left its operation's list.
-func (s *Scheduler) forgetStalled(q *queue) {
+func (lm *limiter) forgetStalled(q *queue) {
 	op := q.operation
 	if op.stall.probe == q {
 		op.stall.probe = nil
 	}
-	s.applyStall(op)
+	lm.applyStall(op)
 }
 
 // reviewBulkhead decides whether a demand's workers have another slot for stalled operations.
-func (s *Scheduler) reviewBulkhead(d *demand) {
-	if len(s.stalls.operations) == 0 {
+func (lm *limiter) reviewBulkhead(d *demand) {
+	if len(lm.stalls.operations) == 0 {
 		d.bulkhead = stall.Bulkhead{}
 		return
 	}
 
-	pool := s.stalledOn(d)
-	if pool.Held < d.bulkhead.SlotsMax(s.headroomSettings(), pool) {
+	pool := lm.stalledOn(d)
+	if pool.Held < d.bulkhead.SlotsMax(lm.headroomSettings(), pool) {
 		return
 	}
-	s.headroom.falls = sooner(s.headroom.falls, s.nextFloorReview())
-	s.eachWorkerPool(d.who, func(_ drr.SetID, c *workerPool) { c.bulkheadFull = true })
+	lm.headroom.falls = sooner(lm.headroom.falls, lm.nextFloorReview())
+	lm.eachWorkerPool(d.who, func(_ drr.SetID, c *workerPool) { c.bulkheadFull = true })
 }
 
 // stalledOn describes a demand's workers while some operation is stalled.
-func (s *Scheduler) stalledOn(d *demand) stall.Pool {
+func (lm *limiter) stalledOn(d *demand) stall.Pool {
 	pool := stall.Pool{Worst: stall.Floods}
-	s.eachWorkerPool(d.who, func(_ drr.SetID, c *workerPool) {
+	lm.eachWorkerPool(d.who, func(_ drr.SetID, c *workerPool) {
 		pool.Slots += c.slots - c.absent
 		pool.Held += c.occupied.stalled + c.away.Stalled
-		if c.occupied.hung > 0 || c.away.Stalled > 0 && s.hangsElsewhere() {
+		if c.occupied.hung > 0 || c.away.Stalled > 0 && lm.hangsElsewhere() {
 			pool.Worst = stall.Hangs
 		}
 	})
 
-	for _, other := range s.headroom.demands {
+	for _, other := range lm.headroom.demands {
 		if d.who.includes(other.who) {
 			pool.Healthy += other.protected()
 		}
@@ -190,24 +154,16 @@ func (s *Scheduler) stalledOn(d *demand) stall.Pool {
 func (d *demand) protected() float64 { return d.healthyMean + d.sound + d.fleet.Healthy }
 
 // protectedLoad returns that load on all workers, because an operation may run on several kinds.
-func (s *Scheduler) protectedLoad() (load float64) {
-	for _, d := range s.headroom.demands {
+func (lm *limiter) protectedLoad() (load float64) {
+	for _, d := range lm.headroom.demands {
 		load += d.protected()
 	}
 	return load
 }
 
-// receives returns the highest rank that a pool's workers currently receive, up to rankLimited.
-func (s *Scheduler) receives(c *workerPool) headroom.Rank {
-	if c.admits() < headroom.Bulk || c.bulkheadFull && s.stalls.limited > 0 {
-		return c.admits()
-	}
-	return rankLimited
-}
-
 // openUnlimited opens the rotations that leave out the limited operations, if there are any.
-func (s *Scheduler) openUnlimited() {
-	for sets := s.offers.live; sets != 0 && s.stalls.limited > 0; sets &= sets - 1 {
-		s.openRank(first(sets), headroom.Bulk)
+func (lm *limiter) openUnlimited() {
+	for sets := lm.offers.live; sets != 0 && lm.stalls.limited > 0; sets &= sets - 1 {
+		lm.rotations.openRank(first(sets), headroom.Bulk)
 	}
 }

@@ -8,13 +8,13 @@ import "github.com/fairlead/fairlead/cell/sched/stall"
 const (
 	// probeSought limits the queues that one search for a probe visits.
 	probeSought = 16
-	// probePatience is the number of arrivals for which the probe is kept from the tenants whose jobs
-	// hang. If only their endpoints are dead, it would hang too, and stop every other tenant.
+	// probePatience is the number of arrivals for which the probe is kept from the tenants whose
+	// jobs hang. If only their endpoints are dead, it would hang too, and stop every other tenant.
 	probePatience = 16
 )
 
 // noteLimitedArrival must be called when a job has joined a queue.
-func (s *Scheduler) noteLimitedArrival(q *queue) {
+func (lm *limiter) noteLimitedArrival(q *queue) {
 	op := q.operation
 	if !op.stall.limited {
 		return
@@ -22,8 +22,8 @@ func (s *Scheduler) noteLimitedArrival(q *queue) {
 
 	op.stall.Arrive()
 	op.stall.sinceProbe++
-	if op.stall.probe == nil && s.wantsProbe(op) && q.mayProbe() {
-		s.setProbe(op, q)
+	if op.stall.probe == nil && lm.wantsProbe(op) && q.mayProbe() {
+		lm.setProbe(op, q)
 	}
 }
 
@@ -37,10 +37,10 @@ func (x *operationStall) noteProbe(le *lease) {
 }
 
 // chooseProbe decides which of an operation's queues may start the probe, if any.
-func (s *Scheduler) chooseProbe(op *operation) {
+func (lm *limiter) chooseProbe(op *operation) {
 	x := &op.stall
-	if !s.wantsProbe(op) {
-		s.setProbe(op, nil)
+	if !lm.wantsProbe(op) {
+		lm.setProbe(op, nil)
 		return
 	}
 	if x.probe != nil && x.probe.top != nil {
@@ -50,26 +50,26 @@ func (s *Scheduler) chooseProbe(op *operation) {
 	for range min(len(op.queues), probeSought) {
 		x.probeAt = (x.probeAt + 1) % len(op.queues)
 		if q := op.queues[x.probeAt]; q.mayProbe() {
-			s.setProbe(op, q)
+			lm.setProbe(op, q)
 			return
 		}
 	}
-	s.setProbe(op, nil)
+	lm.setProbe(op, nil)
 }
 
-// wantsProbe reports whether an operation may start a probe. If the evidence is another cell's, that
-// cell runs the job.
-func (s *Scheduler) wantsProbe(op *operation) bool {
+// wantsProbe reports whether an operation may start a probe. If the evidence is another cell's,
+// that cell runs the job.
+func (lm *limiter) wantsProbe(op *operation) bool {
 	x := &op.stall
 	if !x.limited || x.probing != nil || !x.HasEvidence() {
 		return false
 	}
 
-	severalCells := s.stallElsewhere(op) != stall.Healthy
+	severalCells := lm.stallElsewhere(op) != stall.Healthy
 	if len(x.leases) == 0 && !severalCells {
 		return true
 	}
-	return x.state == stall.Hangs && s.stalledOn(x.demand).HasProbeSlot(severalCells)
+	return x.state == stall.Hangs && lm.stalledOn(x.demand).HasProbeSlot(severalCells)
 }
 
 func (q *queue) mayProbe() bool {
@@ -84,13 +84,13 @@ func (q *queue) mayProbe() bool {
 }
 
 // setProbe replaces an operation's probe. The queue may be nil.
-func (s *Scheduler) setProbe(op *operation, q *queue) {
+func (lm *limiter) setProbe(op *operation, q *queue) {
 	old := op.stall.probe
 	op.stall.probe = q
 
 	for _, changed := range [...]*queue{old, q} {
 		if changed != nil {
-			s.setRank(changed, s.classifyQueue(changed))
+			lm.ranks.setRank(changed, lm.ranks.classifyQueue(changed))
 		}
 	}
 }

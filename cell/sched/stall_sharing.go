@@ -12,8 +12,8 @@ import (
 // This file exchanges stalls with the cells that use the same workers.
 
 // exportStalls lists the operations that hold slots and that this cell has found to be stalled.
-func (s *Scheduler) exportStalls() (list []sharing.Stall) {
-	for _, op := range s.stalls.operations {
+func (lm *limiter) exportStalls() (list []sharing.Stall) {
+	for _, op := range lm.stalls.operations {
 		state := op.stall.Reported()
 		if state != stall.Healthy && len(op.stall.leases) > 0 && len(list) < sharing.StallsMax {
 			list = append(list, sharing.Stall{Operation: op.name, Hangs: state == stall.Hangs})
@@ -26,24 +26,24 @@ func (s *Scheduler) exportStalls() (list []sharing.Stall) {
 
 // importStalls replaces the other cells' stalls, and reviews the operations that they concern. A
 // limited one may have no job that starts or ends here.
-func (s *Scheduler) importStalls(list []sharing.Stall) {
-	old := s.shared.stalls
+func (lm *limiter) importStalls(list []sharing.Stall) {
+	old := lm.shared.stalls
 	if slices.Equal(old, list) {
 		return
 	}
 
-	s.shared.stalls = list
+	lm.shared.stalls = list
 	for _, x := range slices.Concat(old, list) {
-		if op := s.offers.operations[x.Operation]; op != nil && op.stall.demand != nil {
-			s.reviewStall(op, op.stall.demand)
+		if op := lm.offers.operations[x.Operation]; op != nil && op.stall.demand != nil {
+			lm.reviewStall(op, op.stall.demand)
 		}
 	}
 }
 
 // stallElsewhere returns the most serious state of an operation in the other cells.
-func (s *Scheduler) stallElsewhere(op *operation) stall.State {
+func (lm *limiter) stallElsewhere(op *operation) stall.State {
 	state := stall.Healthy
-	for _, x := range s.shared.stalls {
+	for _, x := range lm.shared.stalls {
 		switch {
 		case x.Operation != op.name:
 		case x.Hangs:
@@ -55,41 +55,46 @@ func (s *Scheduler) stallElsewhere(op *operation) stall.State {
 	return state
 }
 
-func (s *Scheduler) hangsElsewhere() bool {
-	return slices.ContainsFunc(s.shared.stalls, func(x sharing.Stall) bool { return x.Hangs })
+func (lm *limiter) hangsElsewhere() bool {
+	return slices.ContainsFunc(lm.shared.stalls, func(x sharing.Stall) bool { return x.Hangs })
 }
 
 // exportSuspects describes the operations that have overdue jobs, here or in another cell.
-func (s *Scheduler) exportSuspects() (list []sharing.Suspect) {
-	if !s.shared.contested {
+func (lm *limiter) exportSuspects() (list []sharing.Suspect) {
+	if !lm.shared.contested {
 		return nil
 	}
 
-	for _, op := range s.stalls.running {
-		if e := op.stall.Evidence(s.now); e.Overdue > 0 && s.shared.evidence(op.name).Overdue == 0 {
+	for _, op := range lm.stalls.running {
+		e := op.stall.Evidence(lm.now)
+		if e.Overdue > 0 && lm.shared.evidence(op.name).Overdue == 0 {
 			list = append(list, sharing.Suspect{Operation: op.name, Evidence: e})
 		}
 	}
-	for _, x := range s.shared.suspects {
-		if op := s.offers.operations[x.Operation]; op != nil {
-			list = append(list, sharing.Suspect{Operation: op.name, Evidence: op.stall.Evidence(s.now)})
+	for _, x := range lm.shared.suspects {
+		if op := lm.offers.operations[x.Operation]; op != nil {
+			e := op.stall.Evidence(lm.now)
+			list = append(list, sharing.Suspect{Operation: op.name, Evidence: e})
 		}
 	}
 
-	overdue := func(x sharing.Suspect) int64 { return x.Overdue + s.shared.evidence(x.Operation).Overdue }
+	overdue := func(x sharing.Suspect) int64 {
+		return x.Overdue + lm.shared.evidence(x.Operation).Overdue
+	}
 	slices.SortFunc(list, func(a, b sharing.Suspect) int {
 		return cmp.Or(cmp.Compare(overdue(b), overdue(a)), cmp.Compare(a.Operation, b.Operation))
 	})
 	return list[:min(len(list), sharing.SuspectsMax)]
 }
 
-// importSuspects replaces the other cells' evidence, and reviews the operations that have jobs here.
-// Their slots count toward the bulkhead only once they are stalled, whichever cell starts the next job.
-func (s *Scheduler) importSuspects(list []sharing.Suspect) {
-	s.shared.suspects = list
+// importSuspects replaces the other cells' evidence, and reviews the operations that have jobs
+// here. Their slots count toward the bulkhead only once they are stalled, whichever cell starts the
+// next job.
+func (lm *limiter) importSuspects(list []sharing.Suspect) {
+	lm.shared.suspects = list
 	for _, x := range list {
-		if op := s.offers.operations[x.Operation]; op != nil && len(op.stall.leases) > 0 {
-			s.reviewStall(op, op.stall.demand)
+		if op := lm.offers.operations[x.Operation]; op != nil && len(op.stall.leases) > 0 {
+			lm.reviewStall(op, op.stall.demand)
 		}
 	}
 }

@@ -104,7 +104,7 @@ type checkpoint struct {
 func (ws *waitStats) read(g *waitAccumulator, x *waitSums) {
 	if g.parent == nil {
 		*x = g.base
-		x.at = ws.s.now
+		x.at = ws.now
 		return
 	}
 	ws.read(g.parent, x)
@@ -155,7 +155,7 @@ func (ws *waitStats) setBlocker(g *waitAccumulator, reason cell.WaitPart, gated 
 // newAccumulator returns an unblocked accumulator with the same sums as its parent, so that
 // checkpoints of the parent remain valid for it.
 func (ws *waitStats) newAccumulator(parent *waitAccumulator) *waitAccumulator {
-	g := ws.s.spareAccumulators.get()
+	g := ws.spareAccumulators.get()
 	g.parent, g.pool = parent, parent.pool
 	return g
 }
@@ -163,7 +163,7 @@ func (ws *waitStats) newAccumulator(parent *waitAccumulator) *waitAccumulator {
 func (ws *waitStats) freeAccumulator(g *waitAccumulator) {
 	if g != nil {
 		*g = waitAccumulator{}
-		ws.s.spareAccumulators.put(g)
+		ws.spareAccumulators.put(g)
 	}
 }
 
@@ -179,11 +179,11 @@ const (
 // checkpointAt returns a checkpoint of g for a new job that waits behind the given number of jobs.
 func (ws *waitStats) checkpointAt(g *waitAccumulator, behind int) *checkpoint {
 	m := g.latest
-	shared := m != nil && m.accumulator == g && (m.sums.at == ws.s.now ||
+	shared := m != nil && m.accumulator == g && (m.sums.at == ws.now ||
 		behind >= checkpointQueueMin && int(m.jobs) < behind/checkpointPart &&
-			ws.s.now.Sub(m.sums.at) <= checkpointAgeMax)
+			ws.now.Sub(m.sums.at) <= checkpointAgeMax)
 	if !shared {
-		m = ws.s.spareCheckpoints.get()
+		m = ws.spareCheckpoints.get()
 		ws.read(g, &m.sums)
 		m.accumulator, g.latest = g, m
 	}
@@ -201,6 +201,6 @@ func (ws *waitStats) releaseCheckpoint(j *job) {
 	m.jobs--
 	if m.jobs == 0 {
 		m.accumulator = nil
-		ws.s.spareCheckpoints.put(m)
+		ws.spareCheckpoints.put(m)
 	}
 }

@@ -16,7 +16,7 @@ const watchedMax = 16
 
 // attach gives a new queue its accumulator.
 func (ws *waitStats) attach(q *queue) {
-	if !ws.s.cfg.WaitsOff && !q.lane.overflow {
+	if !ws.cfg.WaitsOff && !q.lane.overflow {
 		q.shared = ws.laneAccumulator(q)
 		ws.noteQueue(q)
 	}
@@ -56,7 +56,7 @@ func (ws *waitStats) laneAccumulator(q *queue) *waitAccumulator {
 	l := q.lane
 	p := ws.waitPoolOf(l.class.Index(), q.sets)
 	parent := &p.accumulator
-	if id := l.owner.node.Organization(); id != "" && ws.s.fifoTenant == nil {
+	if id := l.owner.node.Organization(); id != "" && ws.fifoTenant == nil {
 		parent = p.organizations[id]
 		if parent == nil {
 			parent = ws.newAccumulator(&p.accumulator)
@@ -139,12 +139,12 @@ func (ws *waitStats) noteLimit(n *tree.Tenant[*tenant]) {
 func (ws *waitStats) notePolicy(t *tenant, old *tenancy.TenantPolicy) {
 	ws.noteTenant(t)
 	if old.Groups != t.node.Groups() || old.Organization != t.node.Organization() {
-		ws.s.eachQueue(t, ws.reattach)
+		ws.eachQueue(t, ws.reattach)
 	}
 }
 
 func (ws *waitStats) organizationReason(id cell.OrganizationID) cell.WaitPart {
-	if ws.s.tree.OrganizationLimited(id) {
+	if ws.tree.OrganizationLimited(id) {
 		return cell.WaitOrganizationLimit
 	}
 	return unblocked
@@ -201,7 +201,7 @@ func (ws *waitStats) noteKey(k *key) {
 // watchKeys subscribes a new key group to changes of its keys.
 func (ws *waitStats) watchKeys(st *keyGroup) {
 	for _, k := range st.keys.all() {
-		if len(k.watched) < watchedMax && !ws.s.cfg.WaitsOff {
+		if len(k.watched) < watchedMax && !ws.cfg.WaitsOff {
 			k.watched = append(k.watched, st)
 		}
 	}

@@ -27,7 +27,7 @@ const (
 // tracksUse reports whether a tenant's usage of a budget is remembered. A tenant that has left or
 // was deleted may still have leases, which must not bring its name back.
 func (ws *waitStats) tracksUse(b *localBudget, t *tenant) bool {
-	return b.shared() && !ws.s.cfg.WaitsOff && !t.departed()
+	return b.shared() && !ws.cfg.WaitsOff && !t.departed()
 }
 
 func (t *tenant) departed() bool { return t.suspended(0) && t.suspended(1) }
@@ -39,10 +39,10 @@ func (ws *waitStats) noteBudgetStart(j *job, n need) {
 		return
 	}
 
-	run := ws.s.budgets.runOf(j)
+	run := ws.budgets.runOf(j)
 	load := budget.Load(b.Limit, n.units, run)
-	ready := ws.s.now.Add(-ws.granted.Parts.Total())
-	b.contention.Start(ws.s.now, ready, b.Limit.Per, id, load)
+	ready := ws.now.Add(-ws.granted.Parts.Total())
+	b.contention.Start(ws.now, ready, b.Limit.Per, id, load)
 	if b.Limit.Per > 0 {
 		b.contention.Use(id, load)
 	}
@@ -52,7 +52,7 @@ func (ws *waitStats) noteBudgetStart(j *job, n need) {
 // noteBudgetRelease records for how long an ending lease has held units.
 func (ws *waitStats) noteBudgetRelease(le *lease, n need) {
 	if b, t := n.budget, le.job.owner; ws.tracksUse(b, t) {
-		ran := ws.s.now.Sub(le.granted)
+		ran := ws.now.Sub(le.granted)
 		b.contention.Release(t.node.ID(), budget.Load(b.Limit, n.units, ran), ran)
 		b.rankUser(t.node.ID(), ran)
 	}
@@ -63,20 +63,6 @@ func (ws *waitStats) noteBudgetCorrection(b *localBudget, t *tenant, units int64
 	if ws.tracksUse(b, t) {
 		b.contention.Correct(t.node.ID(), budget.Load(b.Limit, units, 0))
 		b.rankUser(t.node.ID(), 0)
-	}
-}
-
-// forgetBudgetUse removes the name of a tenant that has left or was deleted.
-func (ws *waitStats) forgetBudgetUse(b *localBudget, id cell.TenantID) {
-	if t := ws.s.tenantOf(id); t == nil || !t.departed() {
-		return
-	}
-	b.contention.Forget(id)
-	if b.headroom.lastUser == id {
-		b.headroom.lastUser = ""
-	}
-	if b.largestUser == id {
-		b.largestUser = ""
 	}
 }
 
@@ -123,7 +109,7 @@ func (ws *waitStats) drainOf(j *job, parts *cell.WaitParts, gated time.Duration)
 
 	alone := gated
 	var scarcest *localBudget
-	needs := ws.s.budgets.needs(j, ws.s.now)
+	needs := ws.budgets.needs(j, ws.now)
 	for _, n := range needs.all() {
 		if n.wide {
 			return cell.Drain{} // it would not start in an idle budget either
@@ -137,7 +123,7 @@ func (ws *waitStats) drainOf(j *job, parts *cell.WaitParts, gated time.Duration)
 		}
 	}
 
-	run := ws.s.budgets.runOf(j)
+	run := ws.budgets.runOf(j)
 	if scarcest == nil {
 		return cell.Drain{}
 	}
@@ -155,33 +141,33 @@ func (ws *waitStats) drainOf(j *job, parts *cell.WaitParts, gated time.Duration)
 	return drain
 }
 
-// blocksItself reports whether a job does not fit a concurrency budget in which its own tenant holds
-// most of the units in use. Past usage cannot explain that wait, because those units were returned.
+// blocksItself reports whether a job does not fit a concurrency budget in which its own tenant
+// holds most of the units in use. Past usage cannot explain that wait, because those units were
+// returned.
 func (ws *waitStats) blocksItself(j *job, n need) bool {
 	b := n.budget
 	inUse := b.meter.Used() + b.Limit.Units - b.meter.Share()
 	if b.Limit.Per > 0 || float64(b.heldBy(j.owner.node.ID())) <= ownUseMin*float64(inUse) {
 		return false
 	}
-	return b.meter.Room(n.units) > ws.s.now || ws.s.intrudes(b, j, n.units)
+	return b.meter.Room(n.units) > ws.now || ws.budgets.intrudes(b, j, n.units)
 }
 
 // waitAlone estimates how long the jobs of j's queue would wait if their tenant had the whole
 // budget. It considers j and the last job, so that a flood's first jobs do not pass for victims.
 func (ws *waitStats) waitAlone(j *job, n need, waited time.Duration) time.Duration {
-	s := ws.s
 	b, id := n.budget, j.owner.node.ID()
 	solo := b.contention.Solo(id)
 
 	// The usual run time is learned only while slots are held back for short jobs.
-	run := cmp.Or(s.Query().UsualRun(id, j.operation.name), solo.Ran, s.budgets.runOf(j))
+	run := cmp.Or(ws.usualRun(id, j.operation.name), solo.Ran, ws.budgets.runOf(j))
 	if b.heldBy(id) > 0 && solo.Started != 0 {
-		run = max(run, s.now.Sub(solo.Started)) // it may not have finished any job yet
+		run = max(run, ws.now.Sub(solo.Started)) // it may not have finished any job yet
 	}
 
 	// The last job may have arrived only now, when part of the queue would have been served.
 	queued := float64(j.group.queue.size-1) * budget.Load(b.Limit, n.units, run)
-	ahead := solo.Ahead(s.now.Add(-waited)) + max(0, queued-waited.Seconds())
+	ahead := solo.Ahead(ws.now.Add(-waited)) + max(0, queued-waited.Seconds())
 
 	seconds := ahead - budget.Burst(b.Limit, n.units, run)
 	return time.Duration(min(max(0, seconds), aloneMax.Seconds()) * float64(time.Second))

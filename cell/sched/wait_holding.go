@@ -88,7 +88,7 @@ func (t *tenant) holdings() holdings {
 
 // countHolding adds a lease to the holdings, or removes it if by is -1.
 func (ws *waitStats) countHolding(le *lease, by int32) {
-	if ws.s.cfg.WaitsOff || le.private {
+	if ws.cfg.WaitsOff || le.private {
 		return
 	}
 	ws.holdings.count(le, by)

@@ -39,7 +39,7 @@ func (ws *waitStats) waitPoolOf(class int, sets uint64) *waitPool {
 	if len(ws.pools) >= poolsMax && sets != 0 && sets != anySets {
 		return ws.waitPoolOf(class, anySets)
 	}
-	p := ws.s.sparePools.get()
+	p := ws.sparePools.get()
 	p.class, p.sets, p.accumulator.pool = class, sets, p
 	if p.organizations == nil {
 		p.organizations = map[cell.OrganizationID]*waitAccumulator{}
@@ -52,15 +52,15 @@ func (ws *waitStats) waitPoolOf(class int, sets uint64) *waitPool {
 func (ws *waitStats) dropPool(p *waitPool) {
 	at := slices.Index(ws.pools, p)
 	ws.pools = slices.Delete(ws.pools, at, at+1)
-	ws.s.sparePools.put(p)
+	ws.sparePools.put(p)
 }
 
 // elapse attributes the time from now to until to the scheduler's current state.
 func (ws *waitStats) elapse(until cell.Instant) {
-	if ws.s.cfg.WaitsOff {
+	if ws.cfg.WaitsOff {
 		return
 	}
-	elapsed := until.Sub(ws.s.now)
+	elapsed := until.Sub(ws.now)
 	ws.stopping.base.time[cell.WaitStopping] += elapsed
 	ws.countSlots(elapsed)
 	contended := false
@@ -73,7 +73,7 @@ func (ws *waitStats) elapse(until cell.Instant) {
 		return
 	}
 	ws.selectSeries(until)
-	micros := int64(until/1000 - ws.s.now/1000)
+	micros := int64(until/1000 - ws.now/1000)
 	for _, p := range ws.pools {
 		if p.held.all == 0 {
 			continue
@@ -94,7 +94,7 @@ func (ws *waitStats) classify(p *waitPool) {
 	if p.part != waitSlots && p.part != cell.WaitHeldBack {
 		return
 	}
-	b, held := &ws.s.bulkheads, ws.holdings.in(p)
+	b, held := &ws.bulkheads, ws.holdings.in(p)
 	workers := held[scopeWorkers].all
 	switch {
 	case p.part == waitSlots && workers > 0 && workers < held[scopeCell].all && ws.workersFull(p):
@@ -106,7 +106,7 @@ func (ws *waitStats) classify(p *waitPool) {
 	}
 	p.held = held[p.scope]
 
-	away := ws.s.Sharing().AwayIn(p.sets)
+	away := ws.slotsAwayIn(p.sets)
 	if p.scope == scopeClass {
 		away = min(away, b.away[p.class])
 	}
@@ -115,7 +115,7 @@ func (ws *waitStats) classify(p *waitPool) {
 
 func (ws *waitStats) partOf(p *waitPool) cell.WaitPart {
 	part := cell.WaitNoWorker
-	for sets := p.sets & ws.s.offers.live; sets != 0; sets &= sets - 1 {
+	for sets := p.sets & ws.offers.live; sets != 0; sets &= sets - 1 {
 		set := first(sets)
 		_, free := ws.staffing(set, p.class)
 		if ws.presentSlots(set, p.class) > 0 && part == cell.WaitNoWorker {
@@ -124,10 +124,10 @@ func (ws *waitStats) partOf(p *waitPool) cell.WaitPart {
 		if !free || p.sets == anySets {
 			continue
 		}
-		if ws.s.mayTake(p.class, set) {
+		if ws.mayTake(p.class, set) {
 			return cell.WaitUnasked
 		}
-		if back, _ := ws.s.heldBack(p.class, set); back {
+		if back, _ := ws.heldBack(p.class, set); back {
 			part = cell.WaitHeldBack
 		}
 	}
@@ -135,7 +135,7 @@ func (ws *waitStats) partOf(p *waitPool) cell.WaitPart {
 }
 
 func (ws *waitStats) workersFull(p *waitPool) bool {
-	for sets := p.sets & ws.s.offers.live; sets != 0; sets &= sets - 1 {
+	for sets := p.sets & ws.offers.live; sets != 0; sets &= sets - 1 {
 		if _, free := ws.staffing(first(sets), p.class); free {
 			return false
 		}
@@ -143,16 +143,9 @@ func (ws *waitStats) workersFull(p *waitPool) bool {
 	return true
 }
 
-// staffing reports whether an offer set has workers for a class, and whether they have a free slot.
-func (ws *waitStats) staffing(set drr.SetID, class int) (staffed, free bool) {
-	pools := &ws.s.offers.sets[set].pools
-	one, both := &pools[class], &pools[2]
-	return one.slots+both.slots > 0, one.free()+both.free() > 0
-}
-
 // presentSlots returns an offer set's slots for a class that run a job or ask for one.
 func (ws *waitStats) presentSlots(set drr.SetID, class int) int64 {
-	pools := &ws.s.offers.sets[set].pools
+	pools := &ws.offers.sets[set].pools
 	one, both := &pools[class], &pools[2]
 	return one.slots - one.absent + both.slots - both.absent
 }

@@ -41,12 +41,12 @@ func (ws *waitStats) selectSeries(until cell.Instant) {
 		c.weight = max(c.weight*fade, ws.weightOf(c.node))
 	}
 	ws.selections++
-	all := ws.s.leases.all
+	all := ws.leases.all
 	stride := max(1, (len(all)+candidatesMax-1)/candidatesMax) // other cells may hold all slots
 	for i := ws.selections % stride; i < len(all); i += stride {
 		j := all[i].job
 		if c := ws.seriesFor(j.owner.node, until); c != nil && !all[i].private {
-			typical, _ := ws.s.typical(j.owner, ws.s.offers.latest(j.operation))
+			typical, _ := ws.typical(j.owner, ws.offers.latest(j.operation))
 			c.run = max(typical, until.Sub(all[i].granted), c.run-c.run/candidatesMax)
 		}
 	}

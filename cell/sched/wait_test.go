@@ -99,7 +99,7 @@ func (d *waitModel) begin() {
 	cfg.Bulkheads[1].LendablePercent = oneOf[int64](d.rng, 0, 100)
 	s, err := New(cfg, 1000*second)
 	d.must(err)
-	s.slabIndex.heapJobs = 1
+	s.store.slabIndex.heapJobs = 1
 	d.Scheduler, d.records = s, map[cell.JobID]*waitRecord{}
 	d.setOrganization()
 	for n := range modelTenants {
@@ -272,12 +272,12 @@ func (d *waitModel) workersOf(it *Item) (all, free []*modelWorker) {
 
 // reasonFor derives a reason from Explain's inputs, without the wait accumulators.
 func (d *waitModel) reasonFor(it *Item) cell.WaitPart {
-	j := d.job(it.ID)
+	j := d.store.job(it.ID)
 	if j.parked {
 		return cell.WaitStopping
 	}
 	var why Why
-	d.explainOwn(&why, j)
+	d.Query().explainOwn(&why, j)
 	part, blocked := map[cause.Reason]cell.WaitPart{
 		cause.Move: cell.WaitSuspended, cause.Paused: cell.WaitPaused,
 		cause.ConcurrencyKey: cell.WaitKey, cause.RunningCap: cell.WaitRunningCap,

@@ -31,14 +31,19 @@ const (
 	yieldLanesSeen = 256
 )
 
-// Yields decides which jobs are asked to yield, and hands their slots over.
-type Yields struct {
-	s *Scheduler
+// yieldState tracks the jobs that can yield, and the slots that they hand over.
+type yieldState struct {
+	*core
+	headroom *headroomState
+	order    *jobOrder
 
 	able      int64 // leases that can yield
 	reviewed  cell.Instant
 	handovers []handover
 }
+
+// Yields decides which jobs are asked to yield, and hands their slots over.
+type Yields struct{ s *Scheduler }
 
 // yielding is a lease's state for yielding.
 type yielding struct {
@@ -58,19 +63,19 @@ type handover struct {
 // CanYield records whether a leased job yields its slot on request, and reports whether it is asked
 // to. It does nothing if the job is not leased or its worker pool is unknown, as that of a
 // tenant's own worker is.
-func (ys *Yields) CanYield(id cell.JobID, can bool) bool {
+func (ys Yields) CanYield(id cell.JobID, can bool) bool {
 	s := ys.s
-	le := s.leaseOf(id)
+	le := s.store.leaseOf(id)
 	if le == nil || le.pool == nil || s.cfg.YieldAfter == 0 || s.fifoTenant != nil {
 		return false
 	}
 	y := &le.yielding
 	y.ignored = y.ignored || y.asked != 0 && s.now.Sub(y.asked) > yieldIgnoredAfter
-	ys.setAbleToYield(le, can && !y.ignored)
+	s.yields.setAbleToYield(le, can && !y.ignored)
 	return y.asked != 0
 }
 
-func (ys *Yields) setAbleToYield(le *lease, able bool) {
+func (ys *yieldState) setAbleToYield(le *lease, able bool) {
 	y := &le.yielding
 	if y.able == able {
 		return
@@ -82,35 +87,34 @@ func (ys *Yields) setAbleToYield(le *lease, able bool) {
 	}
 	ys.able += by
 	le.pool.yieldable += by
-	ys.s.headroom.stale = true
+	ys.headroom.stale = true
 }
 
 // handOver keeps the slot of a lease that is being dropped for the lane that asked for it.
-func (ys *Yields) handOver(le *lease) {
+func (ys *yieldState) handOver(le *lease) {
 	if y := &le.yielding; y.asked != 0 {
-		ys.handovers = append(ys.handovers, handover{y.to, drr.SetID(le.offer), ys.s.now, le.large})
+		ys.handovers = append(ys.handovers, handover{y.to, drr.SetID(le.offer), ys.now, le.large})
 	}
 }
 
 // handedOver returns the job that takes a slot that was yielded in the offer set, or nil.
-func (ys *Yields) handedOver(c cell.Class, set drr.SetID) (tree.Pick[*tenant], *job) {
-	s := ys.s
+func (ys *yieldState) handedOver(c cell.Class, set drr.SetID) (tree.Pick[*tenant], *job) {
 	all := &ys.handovers
 	for i := 0; i < len(*all); {
 		h := (*all)[i]
-		if s.now.Sub(h.at) <= askedWithin && (h.set != set || h.lane.Class != c) {
+		if ys.now.Sub(h.at) <= askedWithin && (h.set != set || h.lane.Class != c) {
 			i++
 			continue
 		}
 		*all = slices.Delete(*all, i, i+1)
-		t := s.tenantOf(h.lane.Tenant)
-		if s.now.Sub(h.at) > askedWithin || t == nil {
+		t := ys.tenantOf(h.lane.Tenant)
+		if ys.now.Sub(h.at) > askedWithin || t == nil {
 			continue
 		}
 		l := t.lanes[c.Index()]
-		if l != nil && l.active>>set&1 == 1 && s.runnableIn(l, h.ofLarge) > 0 {
-			if j := s.nextOf(l, set, headroom.Bulk); j != nil {
-				return tree.Pick[*tenant]{Lane: s.nodeOf(j), Tier: tree.TierShared}, j
+		if l != nil && l.active>>set&1 == 1 && ys.order.runnableIn(l, h.ofLarge) > 0 {
+			if j := ys.order.nextOf(l, set, headroom.Bulk); j != nil {
+				return tree.Pick[*tenant]{Lane: ys.nodeOf(j), Tier: tree.TierShared}, j
 			}
 		}
 	}
@@ -119,18 +123,19 @@ func (ys *Yields) handedOver(c cell.Class, set drr.SetID) (tree.Pick[*tenant], *
 
 // Review decides which jobs are asked to yield. Call it after the grants, before the workers'
 // extensions are answered by CanYield. It does nothing if it ran recently.
-func (ys *Yields) Review(now cell.Instant) {
-	if ys.able == 0 || now.Sub(ys.reviewed) < yieldEvery {
+func (ys Yields) Review(now cell.Instant) {
+	s := ys.s
+	if s.yields.able == 0 || now.Sub(s.yields.reviewed) < yieldEvery {
 		return
 	}
-	ys.s.Advance(now)
-	ys.reviewed = now
-	ys.handovers = slices.DeleteFunc(ys.handovers, func(h handover) bool {
+	s.Advance(now)
+	s.yields.reviewed = now
+	s.yields.handovers = slices.DeleteFunc(s.yields.handovers, func(h handover) bool {
 		return now.Sub(h.at) > askedWithin
 	})
 	asked, claimed := map[*lease]cell.Lane{}, map[cell.Lane]bool{}
-	if claims := ys.claims(); len(claims) > 0 {
-		p := ys.newPlan()
+	if claims := s.yields.claims(); len(claims) > 0 {
+		p := s.yields.newPlan()
 		for len(claims) > 0 && len(asked) < yieldsMax {
 			c := slices.MinFunc(claims, p.compareNeed)
 			le := p.take(c)
@@ -143,26 +148,26 @@ func (ys *Yields) Review(now cell.Instant) {
 			}
 		}
 	}
-	for _, le := range ys.s.leases.all {
+	for _, le := range s.leases.all {
 		y := &le.yielding
 		if to, ok := asked[le]; ok {
 			y.asked, y.to = cmp.Or(y.asked, now), to
-		} else if y.asked != 0 && (!claimed[y.to] || !ys.slowToYield(le)) {
+		} else if y.asked != 0 && (!claimed[y.to] || !s.yields.slowToYield(le)) {
 			y.asked = 0
 		}
 	}
 }
 
 // wake returns when Review should run next, or 0.
-func (ys *Yields) wake() cell.Instant {
-	if ys.able == 0 || ys.s.waiting == 0 {
+func (ys *yieldState) wake() cell.Instant {
+	if ys.able == 0 || ys.waiting == 0 {
 		return 0
 	}
 	return ys.reviewed.Add(yieldEvery)
 }
 
-func (ys *Yields) slowToYield(le *lease) bool {
-	return le.yielding.asked != 0 && ys.s.now.Sub(le.yielding.asked) > yieldPatience
+func (ys *yieldState) slowToYield(le *lease) bool {
+	return le.yielding.asked != 0 && ys.now.Sub(le.yielding.asked) > yieldPatience
 }
 
 // yieldClaim is a lane that has waited for a slot for at least Config.YieldAfter.
@@ -175,25 +180,24 @@ type yieldClaim struct {
 	ofLarge bool         // it may not use held slots, so it claims only those of large tenants
 }
 
-func (ys *Yields) claims() []*yieldClaim {
-	s := ys.s
+func (ys *yieldState) claims() []*yieldClaim {
 	var claims []*yieldClaim
-	for _, lanes := range s.runnable.lanes {
+	for _, lanes := range ys.runnable.lanes {
 		for _, l := range lanes[max(0, len(lanes)-yieldLanesSeen):] {
 			c := yieldClaim{id: cell.Lane{Tenant: l.owner.node.ID(), Class: l.class}, lane: l}
-			for sets := l.active & s.offers.live; sets != 0; sets &= sets - 1 {
+			for sets := l.active & ys.offers.live; sets != 0; sets &= sets - 1 {
 				set := first(sets)
-				j := l.best(set, s.offers.sets[set].operations, headroom.Bulk)
-				if j != nil && s.now.Sub(j.since()) >= s.cfg.YieldAfter {
+				j := l.best(set, ys.offers.sets[set].operations, headroom.Bulk)
+				if j != nil && ys.now.Sub(j.since()) >= ys.cfg.YieldAfter {
 					c.sets, c.since = c.sets|1<<set, sooner(c.since, j.since())
 				}
 			}
 			if c.sets == 0 {
 				continue
 			}
-			c.jobs = s.runnableOf(l)
+			c.jobs = ys.order.runnableOf(l)
 			if c.jobs == 0 {
-				c.jobs, c.ofLarge = s.runnableIn(l, true), true
+				c.jobs, c.ofLarge = ys.order.runnableIn(l, true), true
 			}
 			if c.jobs > 0 {
 				claims = append(claims, new(c))

@@ -9,7 +9,7 @@ import (
 
 // yieldPlan tracks the slots that everyone would hold once the jobs asked so far have yielded.
 type yieldPlan struct {
-	s       *Scheduler
+	yields  *yieldState
 	shares  map[shareID]*slotShare
 	classes [2]int64 // slots held
 	holders []*yieldHolder
@@ -43,18 +43,17 @@ type party struct {
 	class    int
 }
 
-func (ys *Yields) newPlan() *yieldPlan {
-	s := ys.s
-	p := &yieldPlan{s: s, shares: map[shareID]*slotShare{}, classes: s.bulkheads.away}
+func (ys *yieldState) newPlan() *yieldPlan {
+	p := &yieldPlan{yields: ys, shares: map[shareID]*slotShare{}, classes: ys.bulkheads.away}
 	holders := map[*slotShare]*yieldHolder{}
-	for _, le := range s.leases.all {
+	for _, le := range ys.leases.all {
 		if le.private || le.ending {
 			continue
 		}
 		x := p.partyOf(le.job.owner, le.job.class)
 		p.add(x, 1)
 		if !le.yielding.able || le.suspended() ||
-			s.now.Sub(le.granted) < 2*s.cfg.YieldAfter {
+			ys.now.Sub(le.granted) < 2*ys.cfg.YieldAfter {
 			continue
 		}
 		h := holders[x.own]
@@ -84,12 +83,12 @@ func (p *yieldPlan) share(id shareID, t *tenant) *slotShare {
 	policy := t.node.Policy()
 	weight, reserved := policy.Weight, policy.Reservation
 	if id.organization != "" {
-		o, _ := p.s.tree.Organization(id.organization)
+		o, _ := p.yields.tree.Organization(id.organization)
 		weight, reserved = o.Weight, o.Reservation
 	}
 	const weightMin = 1e-6 // so that weight 0 is behind every other, without a division by zero
 	x = &slotShare{weight: max(weightMin, float64(weight))}
-	if p.s.cfg.OverrunMin > 0 { // otherwise a reservation is not in slots
+	if p.yields.cfg.OverrunMin > 0 { // otherwise a reservation is not in slots
 		x.reserved = float64(reserved[id.class.Index()]) / float64(slotRate)
 	}
 	p.shares[id] = x
@@ -153,7 +152,7 @@ func (p *yieldPlan) take(c *yieldClaim) *lease {
 // readiness is lowest for a lease whose request is on its way, and highest for one that is slow.
 func (p *yieldPlan) readiness(le *lease) int {
 	switch {
-	case p.s.yields.slowToYield(le):
+	case p.yields.slowToYield(le):
 		return 2
 	case le.yielding.asked == 0:
 		return 1
@@ -172,7 +171,7 @@ func (p *yieldPlan) owes(from, to party) (owes, ifOlder bool) {
 		return false, false // it would fall below its reservation
 	}
 	if from.class != to.class {
-		nominal := p.s.bulkheads.nominal
+		nominal := p.yields.bulkheads.nominal
 		lacks := p.classes[to.class] < nominal[to.class]
 		return lacks && p.classes[from.class] > nominal[from.class], false
 	}

@@ -1,0 +1,91 @@
+package sched
+
+import (
+	"iter"
+	"slices"
+
+	"github.com/fairlead/fairlead/cell"
+)
+
+// NextPrivate leases a tenant's next job to that tenant's own worker. The job occupies no shared
+// slot and is not charged, so bulkheads and limits do not apply. Caps, concurrency keys and budgets
+// do. Under FIFO it returns nothing, because tenants have no queues of their own. The operations
+// must be sorted.
+func (s *Scheduler) NextPrivate(
+	now cell.Instant, id cell.TenantID, operations []cell.Operation, classes [2]bool,
+) (Grant, bool) {
+	s.Advance(now)
+	t := s.tenantOf(id)
+	if t == nil || t.blocked() || s.fifoTenant != nil {
+		return Grant{}, false
+	}
+	for i, l := range s.lanesOf(t) {
+		for ; l != nil && classes[l.class.Index()] && !l.suspended(); l = s.lanesOf(t)[i] {
+			best := s.dispatcher.bestNamed
+			if s.budgets.on() {
+				best = s.dispatcher.bestPrivate
+			}
+			j := best(l, operations)
+			if j == nil {
+				break
+			}
+			if j.late(s.now) {
+				s.queues.removeWaiting(j)
+				continue
+			}
+			j = s.gates.probeFor(j)
+			g := Grant{Item: j.item(), Wait: &s.stats.granted}
+			le := s.leasing.start(j)
+			le.private, g.Units = true, le.taken()
+			g.Wait.OnOwnWorkers()
+			s.leasing.countLease(le)
+			s.queues.blockFullKeys(&le.keys)
+			return g, true
+		}
+	}
+	return Grant{}, false
+}
+
+// bestNamed returns the lane's first runnable job among operations that need not form an offer set.
+func (dp *dispatcher) bestNamed(l *lane, operations []cell.Operation) *job {
+	if len(l.queues) > headsScanned && !fewNames(operations) {
+		return l.index.best(rankLimited, func(q *queue) bool { return q.operation.among(operations) })
+	}
+	var best *job
+	for q := range dp.namedQueues(l, operations) {
+		best = q.better(best)
+	}
+	return best
+}
+
+// namedQueues yields the lane's queues of the sorted operations.
+func (dp *dispatcher) namedQueues(l *lane, operations []cell.Operation) iter.Seq[*queue] {
+	return func(yield func(*queue) bool) {
+		if !fewNames(operations) {
+			for _, q := range l.queues {
+				if q.operation.among(operations) && !yield(q) {
+					return
+				}
+			}
+			return
+		}
+		for _, name := range operations {
+			for q := l.queue(dp.offers.operations[name]); q != nil; q = q.sibling {
+				if !yield(q) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// fewNames reports whether the queues of an offer can be looked up one by one.
+func fewNames(operations []cell.Operation) bool {
+	return len(operations) <= headsScanned &&
+		!slices.ContainsFunc(operations, cell.Operation.IsPrefix)
+}
+
+// among reports whether the sorted operations and prefixes cover op.
+func (op *operation) among(operations []cell.Operation) bool {
+	return cell.Offers(operations, op.name)
+}

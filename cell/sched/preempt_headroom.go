@@ -1,0 +1,83 @@
+package sched
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/sched/drr"
+	"github.com/fairlead/fairlead/cell/sched/headroom"
+)
+
+// headroomVictim returns the lease to revoke so that a waiting short or quiet job gets a slot, and
+// when. It returns nil if there is none. Leases are revoked one at a time.
+func (pr *preemption) headroomVictim() (victim *lease, at cell.Instant) {
+	cfg := &pr.bulkheads.cfg
+	if cfg[0].PreemptAfter == 0 && cfg[1].PreemptAfter == 0 || pr.leases.ending != [2]int64{} {
+		return nil, 0
+	}
+	for c := range pr.livePools {
+		set := drr.SetID(c.offer)
+		after := pr.starves(c, set)
+		if after == 0 {
+			c.starved = 0
+			continue
+		}
+		c.starved = cmp.Or(c.starved, pr.now)
+		if due := c.starved.Add(after); victim == nil || due < at {
+			if le := pr.floodLease(c, set); le != nil {
+				victim, at = le, due
+			}
+		}
+	}
+	return victim, at
+}
+
+// starves returns the PreemptAfter of a class whose short or quiet jobs wait for a full pool in
+// which backlogs hold the headroom and over half of the slots. It returns 0 if there is none.
+func (pr *preemption) starves(c *workerPool, set drr.SetID) time.Duration {
+	if c.refuses == 0 || c.taken() < c.slots || c.kept[headroom.Burst] == 0 ||
+		2*c.backlogLeases() <= c.slots {
+		return 0
+	}
+	for i, class := range cell.Classes() {
+		after := pr.bulkheads.cfg[i].PreemptAfter
+		if after > 0 && c.takes(i) && pr.anyQuiet(class, set) {
+			return after
+		}
+	}
+	return 0
+}
+
+// anyQuiet reports whether a short or quiet job of the class could start in a free slot. It prefers
+// to miss one, because a needless preemption wastes a job's work.
+func (pr *preemption) anyQuiet(class cell.Class, set drr.SetID) bool {
+	lanes := pr.runnable.lanes[class.Index()]
+	for _, l := range lanes[max(0, len(lanes)-lanesCounted):] {
+		if !l.backlogged() || pr.unheld(l.owner.node, class.Index()) > 0 {
+			if l.active>>set&1 == 1 && pr.order.runnableOf(l) > 0 {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// floodLease returns the youngest preemptible backlog lease of the tenant that holds the most, or
+// nil.
+func (pr *preemption) floodLease(c *workerPool, set drr.SetID) *lease {
+	var best *lease
+	for class := range pr.leases.victims {
+		for _, le := range pr.leases.victims[class][set] {
+			held := le.job.owner.held
+			if le.pool != c || le.rank < headroom.Burst || held <= headroom.QuietJobs ||
+				pr.protected(le) {
+				continue
+			}
+			if best == nil || cmp.Or(cmp.Compare(best.job.owner.held, held), compareYoung(le, best)) < 0 {
+				best = le
+			}
+		}
+	}
+	return best
+}

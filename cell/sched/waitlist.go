@@ -1,0 +1,431 @@
+package sched
+
+import (
+	"slices"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/sched/drr"
+	"github.com/fairlead/fairlead/cell/sched/tree"
+	"github.com/fairlead/fairlead/cell/tenancy"
+)
+
+// waitlists orders the queues that wait for a shared budget.
+type waitlists struct {
+	*core
+	rotations *rotations
+	budgets   *budgetMeters
+	gates     *gatekeeper
+	stats     *waitStats
+	order     *jobOrder
+	ranks     *ranker
+
+	// retired holds changed or deleted budgets. Each call returns some of their queues to the slot
+	// order.
+	retired []*localBudget
+
+	ready [2]uint64    // by class, the offer sets in which a waitlisted job could start
+	wake  cell.Instant // when ready may next change on its own; 0 for never
+	moves int          // queues that this call may still move into or out of waitlists
+	again cell.Instant // when to resume work that ran out of moves
+
+	turn waitlistTurn // set while a job is being granted from a waitlist
+
+	from   int // index of the budget whose waitlist is tried first
+	streak int // consecutive grants from waitlists
+}
+
+// waitlist holds the tenants whose slot turn came while a budget was exhausted. It has its own
+// tree, built from the tenants' weights and organizations and the budget's reservations. Both
+// classes of a tenant share one member.
+type waitlist struct {
+	tree *tree.Tree[*member] // nil until the first tenant joins
+	open drr.Sets
+	// queues counts the waitlisted queues. runnable counts, by class, those that each offer set can
+	// run.
+	queues   int
+	runnable [2][OffersMax]int32
+	sets     [2]uint64
+
+	// Totals over the waitlisted tenants, for the control plane.
+	tenants, reserved int64
+	weight            cell.Weight
+	parents           map[cell.OrganizationID]parent
+}
+
+// parent counts an organization's tenants in a waitlist, and remembers the weight that was added to
+// the total.
+type parent struct {
+	tenants int
+	weight  cell.Weight
+}
+
+// allMembers is the rotation of the whole waitlist. Each other rotation (see waitlistSet) holds the
+// members that one offer set can run in one class.
+const allMembers drr.SetID = 2 * OffersMax
+
+func waitlistSet(class int, set drr.SetID) drr.SetID { return drr.SetID(class)*OffersMax + set }
+
+// member is a tenant in a waitlist.
+type member struct {
+	node   *tree.Lane[*member]
+	claims []*claim // its waitlisted queues
+	// lead is how many more units its interactive jobs have recently received than its batch jobs.
+	lead int64
+	// skipped is set while it is in budgetHeadroom.skipped.
+	skipped bool
+	// The member's contribution to the waitlist's totals.
+	parent   cell.OrganizationID
+	weight   cell.Weight
+	reserved int64
+}
+
+// queueState is the state of a queue that uses a budget.
+type queueState uint8
+
+const (
+	inSlotOrder queueState = iota // waiting for a slot turn
+	inWaitlist                    // waiting for its budget
+	gathering                     // all its budgets keep its units free
+	tooWide                       // its next job takes more than a budget's whole limit
+)
+
+// claim is the budget state of one queue.
+type claim struct {
+	queue      *queue
+	budget     *localBudget
+	attributed int // 1 while its wait is attributed to the budget; indexes claims
+	at         int // index in that list
+	state      queueState
+
+	// The remaining fields apply only while the queue is out of the slot order.
+	member *member
+	sets   uint64    // offer sets whose workers may start it
+	tier   tree.Tier // the tier of its slot turn
+	// exempt is set if it got that turn although slots were kept from jobs of its rank.
+	exempt bool
+	// asked is when the tenant's own worker last polled for it, or 0 if the cell's workers did.
+	asked cell.Instant
+	// passed lists the budgets in whose waitlists it has already had its turn.
+	passed []*localBudget
+	// overtaken is set if other jobs used up the pace while it waited for a slot. It need not wait
+	// for the pace again.
+	overtaken bool
+}
+
+// aside reports whether the queue has left the slot order to wait for a budget.
+func (q *queue) aside() bool { return q.claim != nil && q.claim.state != inSlotOrder }
+
+func (c *claim) class() int { return c.queue.lane.class.Index() }
+func (c *claim) job() *job  { return c.queue.top.head() }
+
+// registerClaim registers a queue with b and removes it from any other budget. The queue must not
+// be in a waitlist.
+func (wl *waitlists) registerClaim(q *queue, b *localBudget) *claim {
+	if q.claim == nil {
+		q.claim = &claim{queue: q}
+	}
+	c := q.claim
+	if c.budget != b {
+		c.unlist()
+		c.list(b, b.tight(wl.now))
+		wl.stats.noteQueue(q)
+	}
+	return c
+}
+
+func (c *claim) list(b *localBudget, attributed bool) {
+	c.budget, c.attributed = b, 0
+	if attributed {
+		c.attributed = 1
+	}
+	c.at = len(b.claims[c.attributed])
+	b.claims[c.attributed] = append(b.claims[c.attributed], c)
+	b.jobs += int64(c.queue.size)
+}
+
+func (c *claim) unlist() {
+	if c.budget == nil {
+		return
+	}
+	moved := swapRemove(&c.budget.claims[c.attributed], c.at)
+	moved.at = c.at
+	c.budget.jobs -= int64(c.queue.size)
+	c.budget = nil
+}
+
+// dropClaim ends a queue's use of a budget.
+func (wl *waitlists) dropClaim(q *queue) {
+	wl.sendBack(q)
+	q.claim.unlist()
+	q.claim = nil
+	wl.stats.noteQueue(q)
+}
+
+// setAside takes a queue with a runnable top out of the slot order, or out of another waitlist.
+func (wl *waitlists) setAside(q *queue, b *localBudget, to queueState) *claim {
+	offered := !q.aside()
+	if !offered {
+		wl.leave(q.claim, false)
+	}
+	c := wl.registerClaim(q, b)
+	c.state = to
+	if offered {
+		wl.ranks.offer(q, false)
+	}
+	if to == inWaitlist {
+		wl.joinWaitlist(c)
+	}
+	return c
+}
+
+// sendBack returns a queue to the slot order, unless it is already there.
+func (wl *waitlists) sendBack(q *queue) {
+	if q.aside() {
+		wl.reset(q.claim, false)
+		wl.ranks.offer(q, true)
+	}
+}
+
+// sendAllBack calls sendBack for all of a tenant's queues. It must precede any change in which
+// workers may run them.
+func (wl *waitlists) sendAllBack(t *tenant) {
+	if t == nil || !wl.budgets.on() && len(wl.retired) == 0 {
+		return
+	}
+	wl.eachQueue(t, wl.sendBack)
+}
+
+// reset forgets a queue's slot turn. The caller offers the queue again if it has a top.
+func (wl *waitlists) reset(c *claim, keepPlace bool) {
+	wl.leave(c, keepPlace)
+	*c = claim{queue: c.queue, budget: c.budget, attributed: c.attributed, at: c.at, passed: c.passed[:0]}
+}
+
+// leave ends a claim's current state. With keepPlace, its tenant stays in the waitlist's rotation,
+// so that it does not lose its weighted rounds while it gets its next slot turn.
+func (wl *waitlists) leave(c *claim, keepPlace bool) {
+	switch c.state {
+	case inWaitlist:
+		c.budget.waitlist.remove(c, keepPlace)
+		if c.budget.first == c {
+			c.budget.first, c.budget.firstUnits = nil, 0
+		}
+	case gathering:
+		for _, b := range c.passed {
+			if b.gatherer == c {
+				b.gatherer = nil
+			}
+		}
+	case inSlotOrder, tooWide:
+	}
+	c.state = inSlotOrder
+}
+
+// joinWaitlist adds a claim to its budget's waitlist.
+func (wl *waitlists) joinWaitlist(c *claim) {
+	l := &c.budget.waitlist
+	st := wl.memberOf(c.budget, c.queue.lane.owner)
+	c.member, st.claims = st, append(st.claims, c)
+	if len(st.claims) == 1 {
+		l.count(st, 1)
+	}
+	l.queues++
+	l.activate(st, allMembers)
+	for sets := c.sets; sets != 0; sets &= sets - 1 {
+		set := first(sets)
+		l.runnable[c.class()][set]++
+		l.sets[c.class()] |= 1 << set
+		l.activate(st, waitlistSet(c.class(), set))
+	}
+}
+
+func (l *waitlist) activate(st *member, set drr.SetID) {
+	if !l.open.Has(set) {
+		l.open.Add(set)
+		must(l.tree.OpenSet(set))
+	}
+	l.tree.Activate(st.node, set)
+}
+
+// remove undoes joinWaitlist.
+func (l *waitlist) remove(c *claim, keepPlace bool) {
+	st, class := c.member, c.class()
+	at := slices.Index(st.claims, c)
+	c.member, st.claims = nil, slices.Delete(st.claims, at, at+1)
+	l.queues--
+	still := uint64(0)
+	for _, o := range st.claims {
+		if o.class() == class {
+			still |= o.sets
+		}
+	}
+	for sets := c.sets; sets != 0; sets &= sets - 1 {
+		set := first(sets)
+		l.runnable[class][set]--
+		if l.runnable[class][set] == 0 {
+			l.sets[class] &^= 1 << set
+		}
+		if still>>set&1 == 0 {
+			l.tree.Deactivate(st.node, waitlistSet(class, set))
+		}
+	}
+	if len(st.claims) == 0 {
+		l.count(st, -1)
+		if !keepPlace {
+			l.tree.Deactivate(st.node, allMembers)
+		}
+	}
+}
+
+// count adds a member to the waitlist's totals, or removes it if by is -1.
+func (l *waitlist) count(st *member, by int) {
+	l.tenants += int64(by)
+	l.reserved += int64(by) * st.reserved
+	if st.parent == "" {
+		l.weight += cell.Weight(by) * st.weight
+		return
+	}
+	p := l.parents[st.parent]
+	l.weight -= p.weight
+	p = (parent{p.tenants + by, st.weight})
+	if p.tenants == 0 {
+		delete(l.parents, st.parent)
+		return
+	}
+	l.parents[st.parent] = p
+	l.weight += p.weight
+}
+
+// memberOf returns a tenant's waitlist member. It refreshes the member's policy unless the member
+// has claims, which is safe because a policy change first sends the tenant's queues back.
+func (wl *waitlists) memberOf(b *localBudget, t *tenant) *member {
+	l := &b.waitlist
+	if l.tree == nil {
+		cfg := wl.cfg.tree()
+		cfg.Rounds, cfg.Burst[0] = drr.RoundsMin, min(max(time.Second, b.Limit.Per/10), tree.BurstMax)
+		var err error
+		l.tree, err = tree.New[*member](cfg)
+		must(err)
+		l.parents = map[cell.OrganizationID]parent{}
+		l.open.Add(allMembers)
+		must(l.tree.OpenSet(allMembers))
+	}
+	l.tree.Advance(wl.now)
+	n := l.tree.Tenant(t.node.ID())
+	if n != nil && len(n.Lane(cell.ClassInteractive).Value.claims) > 0 {
+		return n.Lane(cell.ClassInteractive).Value
+	}
+	p := tenancy.TenantPolicy{
+		Tenant: t.node.ID(), Organization: t.node.Organization(), Weight: t.node.Weight(), Epoch: 1,
+	}
+	reserved := b.Reservations.Of(string(p.Tenant))
+	if reserved > 0 && !b.keeps() { // kept units bypass the waitlist
+		p.Reservation[0] = b.rate(reserved)
+	}
+	weight := p.Weight
+	if o, ok := wl.tree.Organization(p.Organization); ok {
+		weight = o.Weight
+		l.setParent(o)
+	}
+	if n == nil || n.Policy() != p {
+		var err error
+		n, err = l.tree.SetTenant(p, func(cell.Class) *member { return nil })
+		must(err)
+	}
+	node := n.Lane(cell.ClassInteractive)
+	if node.Value == nil {
+		node.Value = &member{node: node}
+	}
+	st := node.Value
+	st.parent, st.weight, st.reserved = p.Organization, weight, reserved
+	return st
+}
+
+// setParent copies an organization's weight to the waitlist. Its reservations are not copied,
+// because they are in slots and not in units.
+func (l *waitlist) setParent(o tenancy.OrganizationPolicy) {
+	p := tenancy.OrganizationPolicy{Organization: o.Organization, Weight: o.Weight, Epoch: 1}
+	if old, ok := l.tree.Organization(p.Organization); !ok || old != p {
+		must(l.tree.SetOrganization(p))
+	}
+}
+
+// rate converts units of the limit to the waitlist's cost per second.
+func (b *localBudget) rate(units int64) cell.Rate {
+	perSecond := float64(units) * cell.Unit
+	if b.Limit.Per > 0 {
+		perSecond /= b.Limit.Per.Seconds() * float64(b.scale())
+	}
+	return cell.Rate(max(1, min(perSecond, float64(cell.RateMax)/cell.BudgetEntriesMax)))
+}
+
+// best returns the member's next claim among those that fit, or nil. The two classes alternate by
+// units, and the lane's order applies within a class.
+func (st *member) best(fits func(*claim) bool) *claim {
+	var of [2]*claim
+	for _, c := range st.claims {
+		if i := c.class(); fits(c) && (of[i] == nil || c.job().before(of[i].job())) {
+			of[i] = c
+		}
+	}
+	if of[0] == nil || of[1] != nil && st.lead > 0 {
+		return of[1]
+	}
+	return of[0]
+}
+
+// served counts units for one of the member's classes. A class saves up at most one job's units.
+func (st *member) served(class int, units int64) {
+	if class == 0 {
+		st.lead = min(st.lead+units, units)
+	} else {
+		st.lead = max(st.lead-units, -units)
+	}
+}
+
+// chargeWaitlist charges a job's tenant in a budget's waitlist.
+func (wl *waitlists) chargeWaitlist(
+	b *localBudget, j *job, from waitlistTurn, cost cell.Cost,
+) (*member, tree.Tier) {
+	if b == from.budget {
+		b.waitlist.tree.Charge(from.pick, allMembers, cost)
+		return from.pick.Lane.Value, from.pick.Tier
+	}
+	owner := j.owner
+	if wl.fifoTenant != nil {
+		owner = wl.fifoTenant
+	}
+	st := wl.memberOf(b, owner)
+	b.waitlist.tree.Settle(st.node, allMembers, tree.TierShared, cost)
+	return st, tree.TierShared
+}
+
+// drain sends back some of the queues that use retired budgets.
+func (wl *waitlists) drain() {
+	for ; wl.work.attributed > 0 && len(wl.retired) > 0; wl.work.attributed-- {
+		switch b := wl.retired[0]; {
+		case len(b.claims[0]) > 0:
+			wl.dropClaim(b.claims[0][0].queue)
+		case len(b.claims[1]) > 0:
+			wl.dropClaim(b.claims[1][0].queue)
+		default:
+			wl.retired = slices.Delete(wl.retired, 0, 1)
+		}
+	}
+}
+
+// attributeWaits updates some of a budget's queues, so that their wait is attributed to the budget
+// while it is tight and to the slots otherwise.
+func (wl *waitlists) attributeWaits(b *localBudget) {
+	tight, wrong := b.tight(wl.now), 1
+	if tight {
+		wrong = 0
+	}
+	for ; wl.work.attributed > 0 && len(b.claims[wrong]) > 0; wl.work.attributed-- {
+		c := b.claims[wrong][0]
+		c.unlist()
+		c.list(b, tight)
+		wl.stats.noteQueue(c.queue)
+	}
+}

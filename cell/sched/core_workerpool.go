@@ -137,7 +137,7 @@ func (s *Scheduler) Staff(id OfferID, classes [2]bool, slots, room int64) {
 	if c := s.workerPoolOf(id, classes); c != nil {
 		c.slots += slots
 		c.capacity += room
-		s.headroom.stale = true
+		s.headroom.invalidate()
 	}
 }
 
@@ -146,7 +146,7 @@ func (s *Scheduler) Staff(id OfferID, classes [2]bool, slots, room int64) {
 func (s *Scheduler) AddAbsent(id OfferID, classes [2]bool, slots int64) {
 	if c := s.workerPoolOf(id, classes); c != nil {
 		c.absent += slots
-		s.headroom.stale = true
+		s.headroom.invalidate()
 	}
 }
 

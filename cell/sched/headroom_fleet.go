@@ -35,7 +35,7 @@ func (s *Scheduler) JoinFleet(now cell.Instant, slots int64, arriving float64) {
 	} else if float64(s.now.Sub(f.announced)) > arrivalWindows*s.headroom.arrivalWindow() {
 		f.arriving = 0
 	}
-	s.headroom.stale = true
+	s.headroom.invalidate()
 }
 
 func (hs *headroomState) arrivalWindow() float64 { return arrivalDecay * float64(hs.startWithin()) }
@@ -59,6 +59,8 @@ func (s *Scheduler) ReservedIdle() int64 {
 	x := &s.headroom.reservations
 	before := x.slots()
 	s.headroom.expireReservations()
-	s.headroom.stale = s.headroom.stale || x.slots() != before
+	if x.slots() != before {
+		s.headroom.invalidate()
+	}
 	return x.slots()
 }

@@ -50,7 +50,7 @@ func (s *Scheduler) InheritHeadroom() {
 			s.budgets.inheritUnits(&le.budgetHolds[i], until)
 		}
 	}
-	s.headroom.stale = true
+	s.headroom.invalidate()
 }
 
 // inheritLoad marks the leases of the tenants without a backlog as a sample of the load.
@@ -115,7 +115,7 @@ func (hs *headroomState) inherit(want *headroom.Demand) {
 	if spared == 0 || !hs.holdsForQuiet() {
 		return
 	}
-	hs.falls = sooner(hs.falls, until)
+	hs.reviewAt(until)
 
 	// The limit is not scaled to the fleet, or every slot that the fleet adds would be held too.
 	want.Bursts = max(want.Bursts, min(spared, hs.headroomSettings().IdleMax(want.Slots)))

@@ -35,7 +35,7 @@ func (hs *headroomState) updateLarge(t *tenant) {
 	}
 
 	t.large = large
-	hs.stale = true
+	hs.invalidate()
 	if !large {
 		t.loads.move(hs.now, hs.headroomSettings(), 1)
 		return

@@ -28,7 +28,9 @@ func (hs *headroomState) countPressure(l *lane) {
 		}
 	}
 	l.pressure = part
-	hs.stale = hs.stale || part != old
+	if part != old {
+		hs.invalidate()
+	}
 
 	for sets := old.sets; sets != 0; sets &= sets - 1 {
 		hs.pressure[first(sets)].Add(old.Pressure, -1)

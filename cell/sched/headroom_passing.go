@@ -41,5 +41,5 @@ func (hs *headroomState) forgetPassing(t *tenant, class int) {
 	p.demand.load.Add(hs.now, settings, *own, -1)
 	p.demand.passing.Add(hs.now, settings, *own, -1)
 	*own = headroom.Load{}
-	hs.stale = true
+	hs.invalidate()
 }

@@ -23,7 +23,7 @@ func (hs *headroomState) updatePresence(t *tenant, was bool) {
 	default:
 		hs.present--
 	}
-	hs.stale = true
+	hs.invalidate()
 }
 
 // countPaused updates the paused count for jobs that entered or left q, if q is paused.

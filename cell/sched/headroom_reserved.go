@@ -39,7 +39,8 @@ func (hs *headroomState) renewReservation(n *tree.Tenant[*tenant]) {
 	r := x.byTenant[n]
 	if r == nil {
 		r = &activeReservation{node: n, filed: hs.now}
-		x.byTenant[n], hs.stale = r, true
+		x.byTenant[n] = r
+		hs.invalidate()
 		x.expiry.Push(r)
 		hs.recount(r)
 	}
@@ -63,7 +64,9 @@ func (hs *headroomState) recount(r *activeReservation) {
 	before, unheld := x.slots(), hs.unheld(r.node, 0)+hs.unheld(r.node, 1)
 	x.unheld += unheld - r.unheld
 	r.unheld = unheld
-	hs.stale = hs.stale || x.slots() != before
+	if x.slots() != before {
+		hs.invalidate()
+	}
 }
 
 // expireReservations forgets the tenants that have been inactive for too long.
@@ -71,7 +74,7 @@ func (hs *headroomState) expireReservations() {
 	x, lasts := &hs.reservations, hs.holdTime(hs.inFleet(hs.bulkheads.slots))
 	for r := x.expiry.First(); r != nil && lasts > 0; r = x.expiry.First() {
 		if end := r.filed.Add(lasts); end > hs.now {
-			hs.falls = sooner(hs.falls, end)
+			hs.reviewAt(end)
 			return
 		}
 		// Waiting jobs are no sign of activity, because they may never be able to run.

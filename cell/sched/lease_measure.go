@@ -134,7 +134,7 @@ func (ls *leasing) learnDemand(le *lease, ran time.Duration, short bool) {
 		return
 	}
 
-	ls.headroom.stale = true
+	ls.headroom.invalidate()
 	switch {
 	case le.reserved:
 	case le.passed:

@@ -73,7 +73,7 @@ func (s *Scheduler) SetTenant(p tenancy.TenantPolicy) error {
 		s.headroom.renewReservation(node)
 		s.headroom.recount(s.headroom.reservations.byTenant[node])
 	}
-	s.headroom.stale = true
+	s.headroom.invalidate()
 	s.budgets.localizeTenant(p.Tenant)
 	if t := s.tenantOf(p.Tenant); t != nil {
 		s.ranks.reshard(t, old.Groups)

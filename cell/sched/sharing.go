@@ -118,7 +118,7 @@ func (x Sharing) Observe(e *sharing.Elsewhere) {
 	s := x.s
 	s.shared.contested, s.shared.reservedIdle = e.HasTenants, e.ReservedIdle
 	s.shared.organizations = e.Organizations
-	s.headroom.stale = true
+	s.headroom.invalidate()
 
 	s.bulkheads.away = [2]int64{}
 	for set, pool := range s.sharedPools {

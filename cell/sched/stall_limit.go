@@ -124,7 +124,7 @@ func (lm *limiter) reviewBulkhead(d *demand) {
 	if pool.Held < d.bulkhead.SlotsMax(lm.headroomSettings(), pool) {
 		return
 	}
-	lm.headroom.falls = sooner(lm.headroom.falls, lm.nextFloorReview())
+	lm.headroom.reviewAt(lm.nextFloorReview())
 	lm.eachWorkerPool(d.who, func(_ drr.SetID, c *workerPool) { c.bulkheadFull = true })
 }
 

@@ -10,37 +10,24 @@ import (
 
 // review recomputes the ranks that each worker pool receives, if anything has changed.
 func (up *upkeep) review() {
-	k := up.headroom
 	up.updateCrowding()
-	several := up.tree.Len() > 1 || up.shared.contested
-	flooded := several && int64(up.waiting-k.paused-up.stalls.waiting) > up.bulkheads.slots
-	if several != k.several || flooded != k.flooded {
-		k.several, k.flooded, k.stale = several, flooded, true
-	}
-	if !k.stale && (k.falls == 0 || up.now < k.falls) || !up.headroomEnabled() {
+	up.headroom.noteContention()
+	if !up.headroom.reviewDue() {
 		return
 	}
-	k.stale, k.falls = false, 0
+
+	up.headroom.beginReview()
 	up.headroom.expireReservations()
-	free, unclaimed := int64(0), up.bulkheads.used[0]+up.bulkheads.used[1]
-	for c := range up.livePools {
-		c.refuses, c.kept = 0, [heldRanks]int64{}
-		c.bulkheadFull = false
-		free += c.slots - c.absent - c.occupied.busy
-		unclaimed -= c.held
-	}
-	for _, d := range k.demands {
-		d.mean = d.load.Slots(up.now, d.began, up.headroomSettings())
-		d.healthyMean = d.healthy.Slots(up.now, d.began, up.headroomSettings())
-	}
-	for _, d := range k.demands {
+	up.headroom.measureLoads()
+
+	// Each demand closes its workers to the ranks that would take the slots that it needs.
+	for _, d := range up.headroom.demands {
 		up.headroom.reviewDemand(d)
 		up.limiter.reviewBulkhead(d)
 	}
 	up.limiter.openUnlimited()
-	if unclaimed > 0 && free == 1 && several {
-		up.headroom.holdAfterElection()
-	}
+	up.headroom.holdAfterElection()
+
 	up.updateCrowding() // again, because it depends on the new limits
 }
 

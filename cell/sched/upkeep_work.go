@@ -73,7 +73,7 @@ func (up *upkeep) takeOver(set drr.SetID) {
 	up.turns.CloseSet(aheadRotation(set))
 	must(up.turns.OpenSet(set))
 	up.offers.closing &^= 1 << set
-	up.headroom.stale = true // no rank rotation could be opened in the meantime
+	up.headroom.invalidate() // no rank rotation could be opened in the meantime
 	for _, op := range up.offers.sets[set].operations {
 		up.refileLater(op)
 	}

@@ -87,7 +87,7 @@ func (ys *yieldState) setAbleToYield(le *lease, able bool) {
 	}
 	ys.able += by
 	le.pool.yieldable += by
-	ys.headroom.stale = true
+	ys.headroom.invalidate()
 }
 
 // handOver keeps the slot of a lease that is being dropped for the lane that asked for it.

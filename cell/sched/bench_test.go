@@ -91,7 +91,7 @@ func (m *benchScheduler) turn() {
 		m.t.Fatal("no job was granted")
 	}
 	m.Settle(g.Item.ID, g.Cost+1000)
-	m.Ran(g.Item.ID, time.Millisecond)
+	m.succeed(g.Item.ID, time.Millisecond)
 	if !m.Drop(g.Item.ID) {
 		m.t.Fatal("nothing was held")
 	}

@@ -72,12 +72,6 @@ func (co *core) expectShort(t *tenant, op *operation) bool {
 	return known && co.isShort(ran)
 }
 
-// Ran records the run time of a leased job's successful attempt. Call it before Drop. It does
-// nothing if the job is not leased or the lease is private.
-func (s *Scheduler) Ran(id cell.JobID, ran time.Duration) {
-	s.leasing.learnRun(s.store.leaseOf(id), ran, true)
-}
-
 // classifyRuns reports whether run times are known, short and instant.
 func (co *core) classifyRuns(r runs) [3]bool {
 	if r.sum == 0 {

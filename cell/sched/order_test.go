@@ -184,7 +184,7 @@ func benchmarkOperationTurns(b *testing.B, options string, names []cell.Operatio
 		}
 		if len(running) > slots*9/10 {
 			at := r.IntN(len(running))
-			sim.Ran(running[at], 3*time.Second)
+			sim.succeed(running[at], 3*time.Second)
 			sim.Drop(running[at])
 			running[at] = running[len(running)-1]
 			running = running[:len(running)-1]

@@ -61,16 +61,6 @@ func (ro *rotations) refusesHeldSlot(j *job, set drr.SetID) bool {
 	return !ok || pick.Lane.Value != j.owner
 }
 
-// Keeps reports whether a waiting job has too high a rank for the slots that are held on the
-// offer set's workers that accept these classes.
-func (s *Scheduler) Keeps(id cell.JobID, offer OfferID, classes [2]bool) bool {
-	j, c := s.store.job(id), s.workerPoolOf(offer, classes)
-	if j == nil || j.group == nil || c == nil || j.group.queue.rank <= s.rotations.receives(c) {
-		return false
-	}
-	return s.rotations.refusesHeldSlot(j, drr.SetID(offer))
-}
-
 // crowded returns a class whose nominal share is filled by backlogs while it has lower ranks
 // waiting, and the highest rank to grant it. Those jobs may use the kept slots even though
 // the slots belong to the other class's share. Otherwise a steady flow of the other class's

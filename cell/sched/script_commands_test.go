@@ -64,7 +64,7 @@ func (s *script) end(w scriptArgs) string {
 		if ran > 0 {
 			s.Observe(s.items[name].Lane.Tenant, s.items[name].Operation,
 				cell.Cost(ran.Microseconds()))
-			s.Ran(s.ids[name], ran)
+			s.succeed(s.ids[name], ran)
 		}
 		if !s.Drop(s.ids[name]) {
 			return name + " is not held"

@@ -155,7 +155,7 @@ func (sim *simulation) finish(r attempt) bool {
 	ran := sim.now.Sub(r.at)
 	sim.Settle(r.ID, cell.Cost(ran.Microseconds()))
 	sim.Observe(r.Lane.Tenant, r.Operation, cell.Cost(ran.Microseconds()))
-	sim.Ran(r.ID, ran)
+	sim.succeed(r.ID, ran)
 	if sim.onFinish != nil && sim.onFinish(r) {
 		_, _ = sim.Add(r.Item)
 	}

@@ -122,7 +122,7 @@ func TestWorkOfAnInstantIsBounded(t *testing.T) {
 			},
 			cause: func(x *manyTenants) {
 				g, _ := x.Next(x.ask(x.offer))
-				x.Ran(g.Item.ID, time.Millisecond)
+				x.succeed(g.Item.ID, time.Millisecond)
 			},
 		},
 		"a budget is deleted": {
@@ -225,7 +225,7 @@ func TestOpeningMissesNoQueue(t *testing.T) {
 				x.Resume(lane())
 			case 6, 7:
 				if g, ok := x.Next(x.ask(offer)); ok {
-					x.Ran(g.Item.ID, time.Millisecond)
+					x.succeed(g.Item.ID, time.Millisecond)
 					x.Drop(g.Item.ID)
 				}
 			case 8, 9, 10, 11:

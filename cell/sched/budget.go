@@ -1,7 +1,6 @@
 package sched
 
 import (
-	"iter"
 	"slices"
 	"time"
 
@@ -20,11 +19,6 @@ type budgetMeters struct {
 	scoped bool // some budget applies per tenant or per key
 	fixed  bool // see FixUnits
 }
-
-// Budgets applies the cell's shares of the downstream resources that all tenants share. A job waits
-// for its slot turn first and for its budget second. See waitlist_turn.go for the rules and
-// waitlist.go for the waitlists.
-type Budgets struct{ s *Scheduler }
 
 // localBudget is the state of one budget in this cell.
 type localBudget struct {
@@ -125,87 +119,11 @@ func (bm *budgetMeters) needsOf(op cell.Operation, named cell.Units, j *job) (ou
 	return out
 }
 
-// Set replaces the budgets and the cell's shares of them. Past usage still counts, and
-// running jobs immediately hold their units of a new budget. Changing anything but the share
-// returns the budget's waitlist to the slot order.
-func (bs Budgets) Set(shares []budget.Share) {
-	s := bs.s
-	all := make([]*localBudget, len(shares))
-	var fresh []*localBudget
-	for i, share := range shares {
-		b := s.budgets.find(share.ID)
-		if b == nil || b.Budget != share.Budget {
-			b = s.budgets.newLocalBudget(share.Budget, b)
-			fresh = append(fresh, b)
-		}
-		if !b.shared() {
-			share.Units = share.Limit.Units
-		}
-		b.meter.Advance(s.now)
-		b.meter.Set(share.Limit, share.Units)
-		all[i] = b
-	}
-	for _, b := range s.budgets.all {
-		if !slices.Contains(all, b) {
-			s.waitlists.retired = append(s.waitlists.retired, b)
-		}
-	}
-	regate := false
-	if !slices.Equal(all, s.budgets.all) {
-		scoped := slices.ContainsFunc(all, func(b *localBudget) bool { return !b.shared() })
-		regate = true
-		s.budgets.all, s.budgets.table, s.budgets.scoped = all, budget.NewTable(shares), scoped
-	}
-	if slices.ContainsFunc(fresh, func(b *localBudget) bool { return b.Limit.Per == 0 }) {
-		for _, le := range s.leases.all {
-			s.budgets.holdUnits(le, fresh)
-		}
-	}
-	s.waitlists.ready, s.waitlists.wake = [2]uint64{}, 0
-	s.upkeep.beginCall()
-	if regate {
-		s.gates.expireSweeps()
-		s.queues.reopenAllGates()
-	}
-}
-
 func (bm *budgetMeters) find(id cell.BudgetID) *localBudget {
 	if i, ok := bm.table.Index(string(id)); ok {
 		return bm.all[i]
 	}
 	return nil
-}
-
-// Restore restores the starts of a rate budget's last period, and the time until which it is
-// stopped, during a rebuild.
-func (bs Budgets) Restore(id cell.BudgetID, starts []budget.Start, stop cell.Instant) {
-	if b := bs.s.budgets.find(id); b != nil {
-		b.meter.Restore(starts, stop)
-	}
-}
-
-// Use returns a budget's usage and demand, and starts the next reporting interval.
-func (bs Budgets) Use(now cell.Instant, id cell.BudgetID) budget.Use {
-	s := bs.s
-	s.Advance(now)
-	b := s.budgets.find(id)
-	if b == nil {
-		return budget.Use{}
-	}
-	use := b.peak
-	use.Holders, use.PacePercent = bs.Holders(id, ""), s.gates.slowestPace(b)
-	use.Used, use.Kept = b.meter.Used()+b.meter.Kept(), b.meter.Kept()
-	if b.keeps() { // kept reservations count even when their tenants are idle
-		use.Reserved = 0
-		for _, u := range b.reservers {
-			use.Reserved += u.local
-		}
-	}
-	if !b.shared() {
-		use.Jobs = b.jobs
-	}
-	b.peak = budget.Use{}
-	return use
 }
 
 // noteExhausted records that a job of the given size did not fit.
@@ -220,26 +138,6 @@ func (b *localBudget) noteDemand(units int64) {
 	p.NextUnits, p.Jobs = max(p.NextUnits, units), max(p.Jobs, b.jobs, 1)
 	p.Tenants, p.Weight = max(p.Tenants, l.tenants), max(p.Weight, l.weight)
 	p.Reserved = max(p.Reserved, l.reserved)
-}
-
-// HaveCapacity reports whether a job's concurrency budgets have capacity for it.
-func (bs Budgets) HaveCapacity(op cell.Operation, named cell.Units) bool {
-	needs := bs.s.budgets.needsOf(op, named, nil)
-	return !slices.ContainsFunc(needs.all(), func(n need) bool {
-		return n.budget.Limit.Per == 0 && n.budget.meter.Room(n.units) > bs.s.now
-	})
-}
-
-// HeldUnits yields the units that a job holds while it runs, by budget.
-func (bs Budgets) HeldUnits(op cell.Operation, named cell.Units) iter.Seq2[cell.BudgetID, int64] {
-	return func(yield func(cell.BudgetID, int64) bool) {
-		needs := bs.s.budgets.needsOf(op, named, nil)
-		for _, n := range needs.all() {
-			if n.budget.Limit.Per == 0 && !yield(n.budget.ID, n.units) {
-				return
-			}
-		}
-	}
 }
 
 // budgetHold records the units that a lease holds and the waitlist's charge for them.
@@ -318,13 +216,4 @@ type BudgetWait struct {
 	TooWide     bool  // the job takes more than its tenant can ever have
 	// Stop is set if a throttle or a full table of keys blocks the job.
 	Stop budget.StopReason
-}
-
-// Explain sets a budget as the reason in w if the job waits for one. It is for jobs that run
-// only on their tenant's own workers, for which Explain only reports that no worker offers them.
-func (bs Budgets) Explain(id cell.JobID, w *Why) {
-	s := bs.s
-	if j := s.store.job(id); j != nil && j.group != nil && !s.gates.explainGate(w, j) {
-		s.Query().explainBudget(w, j)
-	}
 }

@@ -1,7 +1,6 @@
 package sched
 
 import (
-	"cmp"
 	"slices"
 	"time"
 
@@ -173,43 +172,6 @@ func (bm *budgetMeters) needs(j *job, now cell.Instant) needs {
 		out.n++
 	}
 	return out
-}
-
-// Holders returns the tenants that use a budget or have units kept, largest first: at most
-// HoldersMax and the tenant named by also, and then the total of the rest.
-func (bs Budgets) Holders(id cell.BudgetID, also cell.TenantID) []budget.Holder {
-	s := bs.s
-	b := s.budgets.find(id)
-	if b == nil {
-		return nil
-	}
-	larger := func(x, y budget.Holder) int {
-		return cmp.Or(cmp.Compare(y.Units, x.Units), cmp.Compare(y.Kept, x.Kept), cmp.Compare(x.Tenant, y.Tenant))
-	}
-	var top, own []budget.Holder
-	rest := budget.Holder{Units: b.meter.Used(), Kept: b.meter.Kept()}
-	for _, h := range s.budgets.allHolders(b) {
-		rest.Jobs += h.Jobs
-		switch {
-		case h.Units+h.Kept == 0:
-		case h.Tenant == also:
-			own = append(own, h)
-		default:
-			at, _ := slices.BinarySearchFunc(top, h, larger)
-			top = slices.Insert(top, at, h)
-			top = top[:min(len(top), HoldersMax)]
-		}
-	}
-	top = append(top, own...)
-	slices.SortFunc(top, larger)
-	s.budgets.nameOldest(b, top)
-	for _, h := range top {
-		rest.Units, rest.Jobs, rest.Kept = rest.Units-h.Units, rest.Jobs-h.Jobs, rest.Kept-h.Kept
-	}
-	if rest.Units > 0 || rest.Kept > 0 {
-		top = append(top, rest)
-	}
-	return top
 }
 
 // allHolders returns a budget's users, in no particular order.

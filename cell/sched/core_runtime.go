@@ -23,9 +23,6 @@ func (co *core) headroomEnabled() bool { return co.startWithin() > 0 }
 // isShort reports whether a run time is short.
 func (co *core) isShort(ran time.Duration) bool { return ran <= co.shortMax() }
 
-// ShortMax returns the longest run time of a short job, or 0 if no slots are held.
-func (s *Scheduler) ShortMax() time.Duration { return s.shortMax() }
-
 func (co *core) shortMax() time.Duration { return 2 * co.startWithin() }
 
 // runs summarizes recent run times as decaying sums over about runsMemory jobs, in seconds.

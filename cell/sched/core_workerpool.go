@@ -130,26 +130,6 @@ func (co *core) workerPoolOf(id OfferID, classes [2]bool) *workerPool {
 	return c
 }
 
-// Staff adds slots and capacity (room: slots plus prefetch) to the workers of an offer set that
-// accept these classes. Negative values subtract. [Scheduler.Resize] sets the totals, which also
-// include workers that have not yet announced an offer.
-func (s *Scheduler) Staff(id OfferID, classes [2]bool, slots, room int64) {
-	if c := s.workerPoolOf(id, classes); c != nil {
-		c.slots += slots
-		c.capacity += room
-		s.headroom.invalidate()
-	}
-}
-
-// AddAbsent adds to the free slots whose workers have stopped asking for jobs. They do not count as
-// headroom. A negative value subtracts.
-func (s *Scheduler) AddAbsent(id OfferID, classes [2]bool, slots int64) {
-	if c := s.workerPoolOf(id, classes); c != nil {
-		c.absent += slots
-		s.headroom.invalidate()
-	}
-}
-
 // admits returns the highest rank that the workers currently receive.
 func (c *workerPool) admits() headroom.Rank { return headroom.Bulk - headroom.Rank(c.refuses) }
 
@@ -249,3 +229,6 @@ func (co *core) staffing(set drr.SetID, class int) (staffed, free bool) {
 	one, both := &pools[class], &pools[2]
 	return one.slots+both.slots > 0, one.free()+both.free() > 0
 }
+
+// taken returns the pool's leases from all cells.
+func (c *workerPool) taken() int64 { return c.held + c.away.Leases[0] + c.away.Leases[1] }

@@ -73,26 +73,23 @@ type Grant struct {
 	TenantSlotsMax int64
 }
 
-// Next leases and charges the next job for a worker, or returns false if none can run. It picks a
-// class by bulkhead, then a tenant by reservation and deficit round robin, then that tenant's first
-// job. It discards the expired jobs that it encounters; the state machine finishes them.
-func (s *Scheduler) Next(ask Ask) (Grant, bool) {
-	s.Advance(ask.Now)
-	admits, ok := s.dispatcher.prepare(ask)
+// next offers a worker's slot to each class in turn, and then to the overflow queues.
+func (dp *dispatcher) next(ask Ask) (Grant, bool) {
+	admits, ok := dp.prepare(ask)
 	if !ok {
 		return Grant{}, false
 	}
 
-	for slot := range s.dispatcher.classesByBulkhead(ask, admits) {
-		if g, ok := s.dispatcher.nextInClass(slot); ok {
+	for slot := range dp.classesByBulkhead(ask, admits) {
+		if g, ok := dp.nextInClass(slot); ok {
 			return g, true
 		}
 	}
 
 	// The overflow queues get only the slots that no other job wants.
-	g, ok := s.dispatcher.nextSidelined(ask, admits)
+	g, ok := dp.nextSidelined(ask, admits)
 	if !ok {
-		s.waitlists.retryIfMoved(s.now)
+		dp.waitlists.retryIfMoved(dp.now)
 	}
 	return g, ok
 }
@@ -322,4 +319,10 @@ func (dp *dispatcher) reachesBulkhead(j *job, ask Ask) bool {
 
 	dp.limiter.reviewQueue(q)
 	return q.rank == rankLimited
+}
+
+// isLongBulk reports whether a waiting job belongs to a flood, and would keep its slot for long.
+func (dp *dispatcher) isLongBulk(j *job) bool {
+	q := j.group.queue
+	return q.rank >= headroom.Bulk && !dp.expectShort(j.owner, q.operation)
 }

@@ -35,9 +35,6 @@ func (dp *dispatcher) prefetchable() headroom.Rank {
 	return rankLimited
 }
 
-// FullOfLongJobs reports whether long jobs occupy all slots of the asking worker.
-func (qy Query) FullOfLongJobs(ask Ask) bool { return qy.s.fullOfLongJobs(ask) }
-
 // mayPrefetch reports whether a job that was picked from a rotation may wait on a worker, and
 // whether it needs a limit there.
 func (dp *dispatcher) mayPrefetch(j *job, ask Ask, from drr.SetID) (may, limited bool) {

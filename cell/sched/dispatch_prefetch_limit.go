@@ -37,12 +37,6 @@ func (dp *dispatcher) mayWaitForOwnSlot(j *job, ask Ask, c *workerPool) bool {
 		ran*time.Duration(use.waiting) <= prefetchedRunMax*time.Duration(use.slots)
 }
 
-// Limitable reports whether a worker may receive a job with a limit.
-func (qy Query) Limitable(ask Ask) bool {
-	c := qy.s.workerPoolOf(ask.Offer, ask.Classes)
-	return ask.HonorsLimit && c != nil && c.byWorker[ask.Worker].large > 0
-}
-
 // limitable returns the offer sets whose workers may receive a job with a limit, although no job
 // may have a free slot.
 func (dp *dispatcher) limitable() (sets uint64) {

@@ -7,39 +7,37 @@ import (
 	"github.com/fairlead/fairlead/cell"
 )
 
-// NextPrivate leases a tenant's next job to that tenant's own worker. The job occupies no shared
-// slot and is not charged, so bulkheads and limits do not apply. Caps, concurrency keys and budgets
-// do. Under FIFO it returns nothing, because tenants have no queues of their own. The operations
-// must be sorted.
-func (s *Scheduler) NextPrivate(
-	now cell.Instant, id cell.TenantID, operations []cell.Operation, classes [2]bool,
+// nextPrivate leases a tenant's next job to its own worker.
+func (dp *dispatcher) nextPrivate(
+	id cell.TenantID, operations []cell.Operation, classes [2]bool,
 ) (Grant, bool) {
-	s.Advance(now)
-	t := s.tenantOf(id)
-	if t == nil || t.blocked() || s.fifoTenant != nil {
+	t := dp.tenantOf(id)
+	if t == nil || t.blocked() || dp.fifoTenant != nil {
 		return Grant{}, false
 	}
-	for i, l := range s.lanesOf(t) {
-		for ; l != nil && classes[l.class.Index()] && !l.suspended(); l = s.lanesOf(t)[i] {
-			best := s.dispatcher.bestNamed
-			if s.budgets.on() {
-				best = s.dispatcher.bestPrivate
+
+	for i, l := range dp.lanesOf(t) {
+		for ; l != nil && classes[l.class.Index()] && !l.suspended(); l = dp.lanesOf(t)[i] {
+			best := dp.bestNamed
+			if dp.budgets.on() {
+				best = dp.bestPrivate
 			}
 			j := best(l, operations)
 			if j == nil {
 				break
 			}
-			if j.late(s.now) {
-				s.queues.removeWaiting(j)
+			if j.late(dp.now) {
+				dp.queues.removeWaiting(j)
 				continue
 			}
-			j = s.gates.probeFor(j)
-			g := Grant{Item: j.item(), Wait: &s.stats.granted}
-			le := s.leasing.start(j)
+
+			j = dp.gates.probeFor(j)
+			g := Grant{Item: j.item(), Wait: &dp.stats.granted}
+			le := dp.leasing.start(j)
 			le.private, g.Units = true, le.taken()
 			g.Wait.OnOwnWorkers()
-			s.leasing.countLease(le)
-			s.queues.blockFullKeys(&le.keys)
+			dp.leasing.countLease(le)
+			dp.queues.blockFullKeys(&le.keys)
 			return g, true
 		}
 	}

@@ -21,31 +21,57 @@
 //
 // # Parts
 //
-// A scheduler consists of parts, which parts.go connects. A file's name begins with its part, and a
-// part can reach only those above it in this list:
+// A scheduler consists of parts, which parts.go connects. A part can call only those above it in
+// this list, and the name of each file begins with its part.
 //
-//   - core has the clock, the tenants, the workers and the bulkheads. Every part embeds it.
-//   - store finds a job by its ID.
-//   - rotation keeps a rotation for each rank.
-//   - headroom measures demand and backlogs, and decides how many slots are held.
-//   - budget tells what a job needs of its budgets, and whether that fits.
-//   - gate finds the throttle or the tenant's own budget that blocks a job.
-//   - wait measures waits and slot time. The method is in wait_accumulator.go.
-//   - order picks a job within a lane, whose operations take turns.
-//   - rank ranks the queues, and puts their lanes into the rotations.
-//   - stall limits the operations that are stalled.
-//   - waitlist orders the queues that wait for a budget. The rules are in waitlist_turn.go.
-//   - queue holds the waiting jobs: a lane has a queue per operation, which holds key groups.
-//   - upkeep recomputes what is stale, and continues deferred work.
-//   - yield hands over the slots of jobs that stop at a checkpoint.
-//   - lease grants, charges and measures a running job.
-//   - dispatch picks a class, a tenant and a job.
+//   - core owns the clock, the configuration, the tenants, the workers, the classes' bulkheads and
+//     the run times. Every part embeds it.
+//   - store owns the jobs by their IDs, and packs long backlogs into slabs.
+//   - rotation owns the further rotations of each offer set, one for each rank.
+//   - headroom owns the measured demand and the backlogs, and decides how many slots are held.
+//   - budget owns the budgets' meters, and tells whether a job fits.
+//   - gate owns the throttles and the tenants' own budgets, and finds the one that blocks a job.
+//   - wait owns the accounts of waits and slot time. The method is in wait_accumulator.go.
+//   - order owns the turns of a lane's operations, and picks the lane's next job.
+//   - rank owns the queues' ranks and the tenants' caps, and puts lanes into the rotations.
+//   - stall owns the limit on operations that hang or flood.
+//   - waitlist owns the turns for shared budgets. The rules are in waitlist_turn.go.
+//   - queue owns the waiting jobs, their concurrency keys and their pauses.
+//   - upkeep owns the reviews of held slots, and the work that earlier calls deferred.
+//   - yield owns the requests to yield at a checkpoint, and hands the freed slots over.
+//   - lease owns the running jobs, which it grants, charges and measures.
+//   - dispatch picks a class, a tenant and a job for a slot.
 //   - preempt picks the leases to revoke.
-//   - bid describes the runnable jobs to the gateways.
+//   - bid describes the runnable jobs to the gateways' auction.
 //
-// The exported methods and the invariant checks (check*.go) may use every part, and no part calls
-// them. Other files hold only such methods, or plain data structures. Start with [Scheduler.Add] in
-// scheduler.go and [Scheduler.Next] in dispatch.go.
+// The exported methods are in scheduler*.go, sharing*.go, query*.go and check*.go. They may call
+// every part, and no part calls them. All parts share the plain records: a tenant has a lane for
+// each class, a lane has a queue for each operation, and a queue holds key groups of jobs.
+//
+// # Why a job does not get a slot
+//
+// Workers with the same operations form an offer set. Its rotation is the order in which the lanes
+// with a runnable job take turns. A job starts only if it passes all of the following steps. The
+// first three are decided in advance, so that a poll never visits a blocked job.
+//
+//  1. Its queue must offer it. A pause, a full concurrency key or a closed gate prevents that; see
+//     updateTop in queue_keygroup.go, and gateOf in gate.go.
+//  2. Its lane must be in the worker's rotation. It is not while it is suspended, or if the worker
+//     lacks the operation or is outside the shuffle shard; see offersOf in core_shuffleshard.go.
+//  3. Its tenant must be below its running cap and its start rate; see updateCaps in rank_caps.go.
+//  4. Its class must be allowed another slot; see classesByBulkhead in dispatch.go.
+//  5. The worker must admit its rank, which says which held slots a job may take. A queue gets its
+//     rank from classifyQueue in rank.go. The highest rank that a worker admits comes from review
+//     in upkeep_review.go. This is how both floods and limited operations are held back.
+//  6. Its tenant must have the turn, by reservation, credit and weight, and be below its limit; see
+//     turn in dispatch.go, and package tree.
+//  7. It must be its lane's next job; see nextOf in order.go.
+//  8. Its shared budgets must have capacity; see applyBudgets in dispatch_budget.go.
+//  9. It must suit this worker. A job that would be prefetched must be short, and a flood's long
+//     jobs are spread over the workers; see nextInClass in dispatch.go.
+//
+// [Query.Explain] tests these conditions for one job. To trace a reason that "fairlead job explain"
+// has given, start where query_explain.go sets it.
 //
 // # Offer sets and shuffle shards
 //

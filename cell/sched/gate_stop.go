@@ -88,16 +88,6 @@ func (gk *gatekeeper) stopIDs() (ids []stopID) {
 	return ids
 }
 
-// Stops returns the current stops, ordered by tenant and budget. It changes nothing.
-func (ts Throttles) Stops() (stops []budget.Stop) {
-	for _, x := range ts.s.gates.stopIDs() {
-		if stop := ts.s.gates.stopOf(x); stop.Reason != 0 {
-			stops = append(stops, stop)
-		}
-	}
-	return stops
-}
-
 // slowestPace returns the lowest percentage of a budget's rate that one of its throttles allows.
 func (gk *gatekeeper) slowestPace(b *localBudget) int {
 	percent := b.throttle.pacePercent(gk.now, b)
@@ -110,31 +100,4 @@ func (gk *gatekeeper) slowestPace(b *localBudget) int {
 		}
 	}
 	return percent
-}
-
-// EndStops ends the pauses, ramps and debts of a budget, or of an operation and its budgets. Either
-// may be empty. It returns what it ended.
-func (ts Throttles) EndStops(id cell.BudgetID, op cell.Operation) (ended []budget.Stop) {
-	s := ts.s
-	for _, x := range s.gates.stopIDs() {
-		t, m := s.gates.stateOf(x)
-		b, stop := s.budgets.find(x.account.Budget), s.gates.stopOf(x)
-		ofBudget := b != nil && (b.ID == id || b.Operations.Of(string(op)) > 0)
-		ofOperation := op != "" && (stop.Operation == op || t != nil && t.operation == op)
-		throttled := t != nil && t.Throttled(s.now)
-		if !ofBudget && !ofOperation || !throttled && stop.Reason != budget.StopDebt {
-			continue
-		}
-		if throttled {
-			*t = throttle{}
-		}
-		if stop.Reason == budget.StopDebt {
-			m.Advance(s.now)
-			m.Forgive()
-		}
-		ended = append(ended, stop)
-	}
-	s.upkeep.beginCall()
-	s.queues.reopenAllGates()
-	return ended
 }

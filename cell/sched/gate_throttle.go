@@ -13,9 +13,6 @@ import (
 //
 // A pause closes a gate. New and retried jobs probe separately, so they wait in separate queues.
 
-// Throttles slows or pauses the jobs whose destinations reject them.
-type Throttles struct{ s *Scheduler }
-
 // destination is a provider as one tenant sees it.
 type destination struct {
 	need                   // without a budget for an operation
@@ -52,12 +49,6 @@ func (gk *gatekeeper) destinationsOf(buf []destination, j *job) []destination {
 	return buf
 }
 
-// MayThrottle reports whether any throttle could apply to a tenant. Only then do its retried jobs
-// need queues of their own.
-func (ts Throttles) MayThrottle(id cell.TenantID) bool {
-	return ts.s.gates.mayThrottle(ts.s.tenantOf(id))
-}
-
 func (gk *gatekeeper) mayThrottle(t *tenant) bool {
 	return gk.sharedActive || t != nil && t.gates() != nil && t.gates().throttles.Len() > 0
 }
@@ -87,69 +78,6 @@ type Evidence struct {
 	Pooled bool
 }
 
-// Rejected records that a leased job's destination asked it to wait for delay. retries counts the
-// job's earlier failures and rejections. Call it before Drop.
-func (ts Throttles) Rejected(id cell.JobID, retries int32, delay time.Duration) (e Evidence) {
-	s := ts.s
-	le := s.store.leaseOf(id)
-	if le == nil {
-		return e
-	}
-
-	s.upkeep.beginCall()
-	j, a := le.job, budget.Attempt{Job: id, Began: le.granted, Retries: retries}
-	for _, d := range s.gates.destinationsOf(nil, j) {
-		pool := s.gates.poolRejection(le, d, a, delay)
-		e.Pooled = e.Pooled || pool.Excused
-
-		// A tenant's own worker is not trusted with a throttle that affects all tenants.
-		if b := d.budget; b != nil && b.shared() && !le.private {
-			ts.rejectShared(j, d, a, delay)
-			if b.throttle.Throttled(s.now) {
-				e.Shared = true
-				e.Own = e.Own || pool.Own
-				continue
-			}
-			// Other tenants' jobs may have shown that jobs poll, which a new throttle would not
-			// know.
-			if a.Retries > 0 && b.throttle.Expects(s.now, a) && j.owner.gates().throttle(d.account) == nil {
-				continue
-			}
-		}
-		if s.gates.rejectOwn(j, d, a, delay) {
-			e.Own = true
-		}
-	}
-
-	s.queues.updateGates(j.owner)
-	return e
-}
-
-func (ts Throttles) rejectShared(j *job, d destination, a budget.Attempt, delay time.Duration) {
-	s := ts.s
-	t, id := &d.budget.throttle, j.owner.node.ID()
-	if a.Retries == 0 || t.Throttled(s.now) { // a job that is always rejected is no second witness
-		if t.tenant != id && !t.Idle(s.now) {
-			t.mixedAt = s.now
-		}
-		t.tenant = id
-	}
-	t.operation, t.units = j.operation.name, d.units
-	wasPaused := t.Paused(s.now)
-	t.Reject(s.now, a, delay, s.now < t.mixedAt.Add(mixedFor) || s.fifoTenant != nil)
-	s.gates.sharedActive = true
-	if wasPaused || !t.Paused(s.now) {
-		return
-	}
-	// The tenants' own pauses would otherwise each need their own probes afterwards.
-	for x := range s.gates.stops { // order-free: entries are independent
-		if own, _ := s.gates.stateOf(x); x.account == d.account && own != nil {
-			*own = throttle{}
-		}
-	}
-	s.queues.reopenAllGates()
-}
-
 // rejectOwn reports whether the destination is throttled for the job's tenant.
 func (gk *gatekeeper) rejectOwn(j *job, d destination, a budget.Attempt, delay time.Duration) bool {
 	if gk.fifoTenant != nil {
@@ -168,29 +96,6 @@ func (gk *gatekeeper) rejectOwn(j *job, d destination, a budget.Attempt, delay t
 		gk.noteStop(j.owner, d.account, j.operation.name)
 	}
 	return t.Throttled(gk.now)
-}
-
-// succeeded records that a leased job succeeded, which ends the pause of its destinations if the
-// job was a probe.
-func (ts Throttles) succeeded(le *lease, retries int32) {
-	s := ts.s
-	a := budget.Attempt{Job: le.job.ID, Began: le.granted, Retries: retries}
-	s.gates.poolSuccess(le, a)
-	s.gates.eachThrottle(le.job, func(t *throttle, _ destination, shared bool) {
-		if shared && le.private {
-			return
-		}
-		resumed := t.Succeed(s.now, a)
-		if !resumed {
-			return
-		}
-		s.upkeep.beginCall()
-		if shared {
-			s.queues.reopenAllGates()
-		} else {
-			s.queues.reopenGates(le.job.owner)
-		}
-	})
 }
 
 // throttleGate returns the gate that a throttle closes for a queued job. The ramp of a shared

@@ -19,25 +19,6 @@ const arrivalDecay = 60
 // arrivalWindows is the number of those times after which an announced load is forgotten.
 const arrivalWindows = 5
 
-// JoinFleet tells the scheduler that its workers are part of a fleet that has the given slots and
-// serves several cells. The limits on headroom are then fractions of the fleet, because the cell
-// was given its slots in order to hold them. arriving is the load of short jobs, in slots, that a
-// migration is about to bring.
-func (s *Scheduler) JoinFleet(now cell.Instant, slots int64, arriving float64) {
-	if !s.headroomEnabled() {
-		return
-	}
-	s.Advance(now)
-	f := &s.headroom.fleet
-	f.slots = slots
-	if arriving > 0 {
-		f.arriving, f.announced = arriving, s.now
-	} else if float64(s.now.Sub(f.announced)) > arrivalWindows*s.headroom.arrivalWindow() {
-		f.arriving = 0
-	}
-	s.headroom.invalidate()
-}
-
 func (hs *headroomState) arrivalWindow() float64 { return arrivalDecay * float64(hs.startWithin()) }
 
 // arrivingLoad returns the announced load. It decays after the switch, when the jobs are measured.
@@ -52,15 +33,4 @@ func (hs *headroomState) inFleet(slots int64) int64 {
 		return slots // the cell sees the fleet already
 	}
 	return max(slots, slots*hs.fleet.slots/max(1, hs.bulkheads.slots))
-}
-
-// ReservedIdle returns the slots that recently active tenants have reserved and do not hold.
-func (s *Scheduler) ReservedIdle() int64 {
-	x := &s.headroom.reservations
-	before := x.slots()
-	s.headroom.expireReservations()
-	if x.slots() != before {
-		s.headroom.invalidate()
-	}
-	return x.slots()
 }

@@ -27,32 +27,6 @@ const inheritedRuns = 8
 // inheritedMax limits that time.
 const inheritedMax = time.Hour
 
-// InheritHeadroom infers the previous leader's headroom. Call it once at the end of a rebuild.
-func (s *Scheduler) InheritHeadroom() {
-	if !s.headroomEnabled() {
-		return
-	}
-	s.headroom.inheritLoad()
-	if s.tree.Len() < 2 {
-		return
-	}
-
-	until := s.now.Add(s.cfg.KeepFor)
-	for _, le := range s.leases.all {
-		// No worker has polled yet, so a flood cannot be told by the number of slots.
-		if s.queuedLike(le.job) <= headroom.QuietJobs {
-			continue
-		}
-		if !le.private {
-			s.headroom.inherited.add(1, until)
-		}
-		for i := range le.budgetHolds {
-			s.budgets.inheritUnits(&le.budgetHolds[i], until)
-		}
-	}
-	s.headroom.invalidate()
-}
-
 // inheritLoad marks the leases of the tenants without a backlog as a sample of the load.
 func (hs *headroomState) inheritLoad() {
 	var ages, leases time.Duration

@@ -52,24 +52,3 @@ func assemble(co *core) *Scheduler {
 	}
 	return s
 }
-
-// Budgets returns the interface that enforces budgets.
-func (s *Scheduler) Budgets() Budgets { return Budgets{s} }
-
-// Throttles returns the interface that reacts to rejections by the jobs' destinations.
-func (s *Scheduler) Throttles() Throttles { return Throttles{s} }
-
-// Yields returns the interface that asks running jobs for their slots.
-func (s *Scheduler) Yields() Yields { return Yields{s} }
-
-// Query answers questions about a scheduler's jobs, leases and accounts. No query grants or charges
-// a job, but some advance the clock or refresh caches, so they are not safe for concurrent use.
-type Query struct{ s *Scheduler }
-
-// Query returns the scheduler's queries.
-func (s *Scheduler) Query() Query { return Query{s} }
-
-// checker verifies the invariants of all parts.
-type checker struct{ *Scheduler }
-
-func (s *Scheduler) checker() checker { return checker{s} }

@@ -56,13 +56,3 @@ func (qy Query) Estimate(id cell.TenantID, op cell.Operation) cell.Estimate {
 	}
 	return cell.Estimate{}
 }
-
-// Observe records the actual cost of a tenant's job. It returns false if the tenant is unknown.
-func (s *Scheduler) Observe(id cell.TenantID, op cell.Operation, cost cell.Cost) bool {
-	t := s.tenant(id)
-	if t == nil {
-		return false
-	}
-	s.learn(t, op, t.estimate(op).Observe(cost))
-	return true
-}

@@ -61,16 +61,3 @@ func (qy Query) Unserved(now cell.Instant, id cell.Lane, sets uint64) iter.Seq[U
 		}
 	}
 }
-
-// Backlog returns a budget's units in use and the jobs that wait for it. Unlike Use, it
-// changes nothing.
-func (bs Budgets) Backlog(id cell.BudgetID) (used, jobs int64) {
-	b := bs.s.budgets.find(id)
-	if b == nil {
-		return 0, 0
-	}
-	if b.exhausted || b.tight(bs.s.now) || !b.shared() {
-		jobs = b.jobs
-	}
-	return b.meter.Used(), jobs
-}

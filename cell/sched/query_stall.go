@@ -93,17 +93,3 @@ func (qy Query) LimitedOperations() (list []LimitedOperation) {
 	slices.SortFunc(list, func(a, b LimitedOperation) int { return cmp.Compare(a.Operation, b.Operation) })
 	return list
 }
-
-// LiftLimit lets a limited operation use all slots until its stall and its backlog are over. It
-// reports whether the operation was limited.
-func (s *Scheduler) LiftLimit(name cell.Operation) bool {
-	op := s.offers.operations[name]
-	if op == nil || !op.stall.limited {
-		return false
-	}
-
-	s.upkeep.beginCall()
-	op.stall.Lift()
-	s.limiter.applyStall(op)
-	return true
-}

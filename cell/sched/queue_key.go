@@ -245,42 +245,6 @@ func (qs *jobQueues) unsleep(st *keyGroup) {
 	qs.spareWaits.put(w)
 }
 
-// Rebound sets a concurrency key's limit regardless of which job set it. It is for jobs accepted in
-// another cell, whose sequence numbers are not comparable. It does nothing if no job carries the
-// key.
-func (s *Scheduler) Rebound(id cell.TenantID, name string, most int64) {
-	if t := s.tenantOf(id); t != nil && t.keys[name] != nil {
-		s.upkeep.beginCall()
-		k := t.keys[name]
-		s.queues.setKeyLimit(k, most, k.seq)
-	}
-}
-
-// Bounds calls yield with the name and limit of each concurrency key that the tenant's waiting or
-// leased jobs carry, in no particular order, until yield returns false.
-func (qy Query) Bounds(id cell.TenantID, yield func(name string, most int64) bool) {
-	t := qy.s.tenantOf(id)
-	if t == nil {
-		return
-	}
-	for _, k := range t.keys { // order-free: as documented
-		if !k.isGate() && !yield(k.name, k.max) {
-			return
-		}
-	}
-}
-
-// Bound applies the concurrency key limit of a newly accepted job that is not ready yet. seq is the
-// job's order of acceptance.
-func (s *Scheduler) Bound(id cell.TenantID, ck cell.ConcurrencyKey, seq uint64) {
-	t := s.tenantOf(id)
-	if t == nil || t.keys[ck.Key] == nil {
-		return // the first job to carry the key brings the current limit
-	}
-	s.upkeep.beginCall()
-	s.queues.setKeyLimit(t.keys[ck.Key], ck.Max, seq)
-}
-
 // keysFor returns the concurrency keys that apply to a job. None apply under FIFO.
 func (qs *jobQueues) keysFor(t *tenant, keys []cell.ConcurrencyKey, seq uint64) keySet {
 	if len(keys) == 0 || qs.cfg.Policy == PolicyFIFO {

@@ -1,54 +1,5 @@
 package sched
 
-import "github.com/fairlead/fairlead/cell"
-
-// Suspend stops all grants from a lane until Resume. Waiting and newly added jobs keep their
-// positions, but the lane is in no rotation and does not count as demand. Existing leases remain,
-// but are neither charged for overruns nor preempted. Suspend returns false if the tenant is
-// unknown, and does nothing if the lane is already suspended.
-//
-// The cost of Suspend and Resume grows with the lane's operations and the cell's leases, but not
-// with the backlog. Under FIFO it does grow with the class's backlog, because the lane's jobs must
-// move out of the shared queues.
-func (s *Scheduler) Suspend(id cell.Lane) bool { return s.suspend(id, true) }
-
-// Resume undoes Suspend. It returns false if the tenant is unknown, and does nothing if the lane is
-// not suspended.
-func (s *Scheduler) Resume(id cell.Lane) bool { return s.suspend(id, false) }
-
-// Suspended reports whether a lane is suspended.
-func (qy Query) Suspended(id cell.Lane) bool {
-	t := qy.s.tenantOf(id.Tenant)
-	return t != nil && t.suspended(id.Class.Index())
-}
-
-func (s *Scheduler) suspend(id cell.Lane, suspended bool) bool {
-	t := s.tenant(id.Tenant)
-	if t == nil {
-		return false
-	}
-	i := id.Class.Index()
-	if t.suspended(i) != suspended {
-		s.upkeep.beginCall()
-		s.waitlists.sendAllBack(t)
-		s.queues.withhold(t, i, suspended)
-		s.headroom.forgetPassing(t, i)
-		s.ranks.heldChanged(t) // its reservation stops or starts to count
-		s.stats.noteTenant(t)
-		s.budgets.localizeTenant(id.Tenant)
-		s.queues.reopenGates(t)
-		for _, le := range s.leases.all {
-			if le.job.owner == t && le.class() == i && !le.private {
-				s.leasing.scheduleOverrun(le)
-				s.leasing.updateRevocable(le)
-			}
-		}
-		s.lending.retry[1-i] = 0 // more leases may be revocable now
-	}
-	s.forgetTenant(t)
-	return true
-}
-
 // withhold removes a lane from the rotations, or puts it back.
 func (qs *jobQueues) withhold(t *tenant, class int, suspended bool) {
 	if qs.fifoTenant != nil {

@@ -15,29 +15,6 @@ type Sharing struct{ s *Scheduler }
 // Sharing returns the interface for shared workers.
 func (s *Scheduler) Sharing() Sharing { return Sharing{s} }
 
-// sharedState is what the scheduler knows about the other cells.
-type sharedState struct {
-	sets         uint64 // the offer sets of shared workers
-	contested    bool   // other cells have tenants
-	reservedIdle int64
-	parts        []sharing.Part // see [Sharing.DivideWeights]
-
-	organizations []sharing.Organization
-	stalls        []sharing.Stall
-	suspects      []sharing.Suspect
-
-	speedChanges uint64 // counts the changes of any operation's speed; see speedBasis
-}
-
-// sharedPool is the part of an offer set that only shared workers have. They all accept the same
-// classes, and so form one workerPool.
-type sharedPool struct {
-	id      sharing.PoolID
-	workers *workerPool
-
-	extra, extraLarge int64 // see [Sharing.AddExtra]
-}
-
 // Open is like [Scheduler.Open] for a shared worker. Each pool has its own offer set.
 func (x Sharing) Open(
 	id sharing.PoolID, operations []cell.Operation, classes [2]bool, group cell.WorkerGroup,
@@ -177,8 +154,3 @@ func (x Sharing) DivideWeights(parts []sharing.Part) {
 	}
 	s.shared.parts = parts
 }
-
-func (p *sharedPool) matches(use sharing.Use) bool { return use.Pool == p.id }
-
-// taken returns the pool's leases from all cells.
-func (c *workerPool) taken() int64 { return c.held + c.away.Leases[0] + c.away.Leases[1] }

@@ -47,24 +47,6 @@ func (x Sharing) Status() *sharing.Status {
 	return status
 }
 
-// listed returns how many of some occupied slots other cells should count.
-func (p *sharedPool) listed(slots int64) int64 { return max(0, slots-p.extra) }
-
-// listedLarge is like listed for the slots of large tenants.
-func (p *sharedPool) listedLarge() int64 {
-	occupied := &p.workers.occupied
-	return min(p.listed(occupied.busy), max(0, occupied.large-p.extraLarge))
-}
-
-// leases returns the leases that other cells should count. The classes of the extra ones are
-// unknown.
-func (p *sharedPool) leases() [2]int64 {
-	c := p.workers
-	counted := max(0, c.held-p.extra)
-	interactive := c.byClass[0] * counted / max(1, c.held)
-	return [2]int64{interactive, counted - interactive}
-}
-
 // mergeDemand adds a demand to a list. Demands that differ only in workers that are not shared
 // count as one.
 func mergeDemand(list []sharing.Demand, d sharing.Demand) []sharing.Demand {

@@ -249,3 +249,9 @@ func parseUnits(names ...string) map[string]int32 {
 	}
 	return units
 }
+
+// succeed records the run time of a leased job's successful attempt. Call it before Drop. It does
+// nothing if the job is not leased or the lease is private.
+func (s *Scheduler) succeed(id cell.JobID, ran time.Duration) {
+	s.leasing.learnRun(s.store.leaseOf(id), ran, true)
+}

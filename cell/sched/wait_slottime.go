@@ -21,23 +21,6 @@ type outage struct {
 	slots int64 // the cell's slots before the loss
 }
 
-// SlotTime returns how the slots were used, up to the scheduler's current time.
-func (qy Query) SlotTime() cell.SlotTime { return qy.s.stats.slotTime }
-
-// Lose reports that a job's worker has died or stopped responding. Call it before Drop. It does
-// nothing if the job is not leased or the lease is private.
-func (s *Scheduler) Lose(id cell.JobID) {
-	le := s.store.leaseOf(id)
-	if le == nil || le.private || s.cfg.WaitsOff {
-		return
-	}
-	w := s.stats
-	w.slotTime.Lost += min(max(0, s.now.Sub(le.granted)), lostAttemptMax).Seconds()
-	if w.outage.until <= s.now {
-		w.outage = outage{until: s.now.Add(missedFor), slots: s.bulkheads.slots}
-	}
-}
-
 // countSlots adds one clock step to the slot time.
 func (ws *waitStats) countSlots(elapsed time.Duration) {
 	b, seconds := &ws.bulkheads, elapsed.Seconds()

@@ -42,9 +42,6 @@ type yieldState struct {
 	handovers []handover
 }
 
-// Yields decides which jobs are asked to yield, and hands their slots over.
-type Yields struct{ s *Scheduler }
-
 // yielding is a lease's state for yielding.
 type yielding struct {
 	able, ignored bool
@@ -60,21 +57,6 @@ type handover struct {
 	ofLarge bool // a large tenant has yielded the slot
 }
 
-// CanYield records whether a leased job yields its slot on request, and reports whether it is asked
-// to. It does nothing if the job is not leased or its worker pool is unknown, as that of a
-// tenant's own worker is.
-func (ys Yields) CanYield(id cell.JobID, can bool) bool {
-	s := ys.s
-	le := s.store.leaseOf(id)
-	if le == nil || le.pool == nil || s.cfg.YieldAfter == 0 || s.fifoTenant != nil {
-		return false
-	}
-	y := &le.yielding
-	y.ignored = y.ignored || y.asked != 0 && s.now.Sub(y.asked) > yieldIgnoredAfter
-	s.yields.setAbleToYield(le, can && !y.ignored)
-	return y.asked != 0
-}
-
 func (ys *yieldState) setAbleToYield(le *lease, able bool) {
 	y := &le.yielding
 	if y.able == able {
@@ -88,6 +70,39 @@ func (ys *yieldState) setAbleToYield(le *lease, able bool) {
 	ys.able += by
 	le.pool.yieldable += by
 	ys.headroom.invalidate()
+}
+
+// review recomputes the requests to yield.
+func (ys *yieldState) review(now cell.Instant) {
+	ys.reviewed = now
+	ys.handovers = slices.DeleteFunc(ys.handovers, func(h handover) bool {
+		return now.Sub(h.at) > askedWithin
+	})
+
+	asked, claimed := map[*lease]cell.Lane{}, map[cell.Lane]bool{}
+	if claims := ys.claims(); len(claims) > 0 {
+		p := ys.newPlan()
+		for len(claims) > 0 && len(asked) < yieldsMax {
+			c := slices.MinFunc(claims, p.compareNeed)
+			le := p.take(c)
+			if le != nil {
+				asked[le], claimed[c.id] = c.id, true
+			}
+			c.jobs--
+			if le == nil || c.jobs == 0 {
+				claims = slices.DeleteFunc(claims, func(x *yieldClaim) bool { return x == c })
+			}
+		}
+	}
+
+	for _, le := range ys.leases.all {
+		y := &le.yielding
+		if to, ok := asked[le]; ok {
+			y.asked, y.to = cmp.Or(y.asked, now), to
+		} else if y.asked != 0 && (!claimed[y.to] || !ys.slowToYield(le)) {
+			y.asked = 0
+		}
+	}
 }
 
 // handOver keeps the slot of a lease that is being dropped for the lane that asked for it.
@@ -119,43 +134,6 @@ func (ys *yieldState) handedOver(c cell.Class, set drr.SetID) (tree.Pick[*tenant
 		}
 	}
 	return tree.Pick[*tenant]{}, nil
-}
-
-// Review decides which jobs are asked to yield. Call it after the grants, before the workers'
-// extensions are answered by CanYield. It does nothing if it ran recently.
-func (ys Yields) Review(now cell.Instant) {
-	s := ys.s
-	if s.yields.able == 0 || now.Sub(s.yields.reviewed) < yieldEvery {
-		return
-	}
-	s.Advance(now)
-	s.yields.reviewed = now
-	s.yields.handovers = slices.DeleteFunc(s.yields.handovers, func(h handover) bool {
-		return now.Sub(h.at) > askedWithin
-	})
-	asked, claimed := map[*lease]cell.Lane{}, map[cell.Lane]bool{}
-	if claims := s.yields.claims(); len(claims) > 0 {
-		p := s.yields.newPlan()
-		for len(claims) > 0 && len(asked) < yieldsMax {
-			c := slices.MinFunc(claims, p.compareNeed)
-			le := p.take(c)
-			if le != nil {
-				asked[le], claimed[c.id] = c.id, true
-			}
-			c.jobs--
-			if le == nil || c.jobs == 0 {
-				claims = slices.DeleteFunc(claims, func(x *yieldClaim) bool { return x == c })
-			}
-		}
-	}
-	for _, le := range s.leases.all {
-		y := &le.yielding
-		if to, ok := asked[le]; ok {
-			y.asked, y.to = cmp.Or(y.asked, now), to
-		} else if y.asked != 0 && (!claimed[y.to] || !s.yields.slowToYield(le)) {
-			y.asked = 0
-		}
-	}
 }
 
 // wake returns when Review should run next, or 0.

@@ -37,7 +37,8 @@ func (s *blameScene) wantLimited(want cause.Reason) {
 
 		waiting++
 		if x, _ := q.Explain(s.now, p.tenant, p.id); x.Reason != want ||
-			!strings.HasPrefix(x.Message, "operation sms is limited") {
+			!strings.HasPrefix(x.Message, "operation sms is limited") ||
+			!strings.Contains(x.Message, "exempt_operations") {
 			s.t.Fatalf("%s waits because of %v: %s", p.name, x.Reason, x.Message)
 		}
 		if _, stalled := q.Stalled(s.now, j.Lane.Tenant); stalled {

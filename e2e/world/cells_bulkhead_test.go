@@ -110,6 +110,31 @@ func TestInvoicesStartWhileAProviderHangs(t *testing.T) {
 	})
 }
 
+func TestExemptOperationIsLimitedInNoCell(t *testing.T) {
+	skipInSample(t)
+	t.Parallel()
+	l := twoCellsLayout
+	l.exempt = "export"
+
+	runCells(t, l, func(r *cellsRig) {
+		tenants := r.spread("tenant", 24)
+		r.steady("invoices", tenants, invoices, 0.35, troubleEnds)
+		r.hangProvider(tenants)
+		r.sleepUntil(troubleBegins + 60)
+
+		// The limit would stop it at half of the slots.
+		if held := r.held("hung", r.now()-1); held < 0.7*r.slots {
+			r.Errorf("the operation holds %.0f of %.0f slots", held, r.slots)
+		}
+		o := must(call[*pb.GetOverviewResponse](r.client, &pb.GetOverviewRequest{}))
+		for _, p := range o.GetHealth().GetProblems() {
+			if p.GetKind() == problem.OperationHangs {
+				r.Errorf("the overview says: %s", p.GetSummary())
+			}
+		}
+	})
+}
+
 func TestInvoicesStartDuringABackfill(t *testing.T) {
 	t.Parallel()
 	eachBulkheadLayout(t, func(r *cellsRig, tenants []string) {

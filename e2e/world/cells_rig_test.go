@@ -27,6 +27,7 @@ type layout struct {
 	seed  uint64
 	// batchShares gives each cell a policy of its own; see [scenario].
 	batchShares []int64
+	exempt      string // see [scenario]
 
 	roundTrip  time.Duration // is added to each call of a worker
 	hostLabels bool          // each worker has a label of its own
@@ -67,7 +68,7 @@ func runCells(t *testing.T, l layout, scene func(*cellsRig)) {
 	t.Helper()
 	s := scenario{
 		seed: l.seed, plain: true, empty: true, defaults: true,
-		pooledCells: l.cells, batchShares: l.batchShares,
+		pooledCells: l.cells, batchShares: l.batchShares, exempt: l.exempt,
 	}
 	synctest.Test(t, func(t *testing.T) {
 		w := runInstalled(t.Context(), s, func(o operator) {

@@ -13,6 +13,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/cellnode"
 	"github.com/fairlead/fairlead/cell/cellserver"
 	"github.com/fairlead/fairlead/cell/engine"
@@ -71,6 +72,9 @@ func cellConfig(p *process) cellserver.Config {
 	cfg.Interrupted = consensus.Interrupted
 	cfg.Leader.Level, cfg.Leader.Limits = command.FeatureLevelMax(), w.cellLimits()
 	cfg.Leader.RetryHold = jobTimeMax
+	if w.exempt != "" {
+		cfg.Leader.Sched.Exempt = []cell.Operation{cell.Operation(w.exempt)}
+	}
 	if w.batchShares != nil {
 		batch := w.batchShares[slices.Index(w.cellNames(), p.peer.Cell)]
 		classes := &cfg.Leader.Sched.Bulkheads

@@ -91,3 +91,29 @@ func TestWhaleDoesNotReturnOnAPartlyCountedDay(t *testing.T) {
 		t.Errorf("want no proposal, got %v", got)
 	}
 }
+
+// The new cell is at first the backup of most tenants, so the failure reserve slows its filling.
+// Beside cells above FillMax it can take over two days, because the reserve leaves almost no space.
+func TestNewCellFillsBesideNearlyFullCells(t *testing.T) {
+	for full := 1; full <= 5; full++ {
+		for _, percent := range []float64{70, 85} {
+			spec := sharedCluster(full + 1)
+			for i := range spec.cells {
+				spec.cells[i].Capacity = compute(16)
+			}
+			profile := lasting(48, working(0.1, 16*percent/100/120))
+			for _, c := range spec.cells[:full] {
+				spec.populate(120, placement.Tenant{Home: c.ID, Profile: profile})
+			}
+
+			for range 2 * placement.HoursPerDay {
+				spec.carryOut(spec.snapshot().Rebalance())
+			}
+			got, mean := spec.snapshot().Loads()[full].Tenants, 120*full/(full+1)
+			if got < mean*80/100 {
+				t.Errorf("beside %d cells at %v%%, the new cell has %d tenants, want 80%% of %d; held: %q",
+					full, percent, got, mean, spec.snapshot().Rebalance().Held)
+			}
+		}
+	}
+}

@@ -16,26 +16,29 @@ type changeTable struct {
 type changeRow struct {
 	Subject        link
 	About, Summary string
-	Changed        bool
 	Figures        []problem.Figure
 }
 
-// changeTableOf returns nil if there are no rows.
+// changeTableOf leaves out the rows without a known change, and returns nil if none remains.
 func changeTableOf(changes *pb.Changes) *changeTable {
-	if len(changes.GetRows()) == 0 {
-		return nil
-	}
-
 	t := &changeTable{Headings: problem.FigureHeadings(), Note: problem.ChangesNote(changes)}
 	for _, c := range changes.GetRows() {
 		row := changeRow{
 			Subject: changeLink(c), About: c.GetKind(), Summary: problem.ChangeText(c),
-			Changed: len(c.GetChanged()) > 0 || c.GetState() != "", Figures: problem.Figures(c),
+			Figures: problem.Figures(c),
 		}
+		if len(c.GetChanged()) == 0 && c.GetState() == "" || row.Summary == "none" {
+			continue
+		}
+
 		if problem.SeveralCells(changes) {
 			row.About += " in " + c.GetCell()
 		}
 		t.Rows = append(t.Rows, row)
+	}
+
+	if len(t.Rows) == 0 {
+		return nil
 	}
 	return t
 }

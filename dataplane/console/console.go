@@ -34,6 +34,8 @@ const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src
 type Config struct {
 	// Name is shown at the top of every page, such as "production".
 	Name string
+	// SingleServer leaves the pages about cells and placement out of the menu.
+	SingleServer bool
 	// Refresh is the least time between two updates of an open page.
 	Refresh time.Duration
 	// StreamsMax limits live pages. It applies once to operators and once to all other users, and

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync"
 
 	"github.com/fairlead/fairlead/cell/lib/text/display"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -18,9 +19,11 @@ const webhookOperation = "fairlead.callback"
 const recoveredAge = "10m"
 
 type failuresView struct {
-	Form   filterForm
-	Paused []*pb.TenantPause
-	Table  failureTable
+	Form    filterForm
+	Paused  []*pb.TenantPause
+	Table   failureTable
+	Retries failureTable
+	Title   string // of Table
 }
 
 type failureTable struct {
@@ -41,35 +44,53 @@ func failuresPage(ctx context.Context, v *visit, tenant string) (*page, error) {
 	if err != nil {
 		return nil, err
 	}
+
+	var retries retryGroups
+	var wg sync.WaitGroup
+	if f.State == "" {
+		wg.Go(func() { retries = groupRetries(ctx, v, tenant, f) })
+	}
 	found, more, err := groupFailures(ctx, v, tenant, filter, pageRows)
+	wg.Wait()
 	if err != nil {
 		return nil, err
 	}
-	view := &failuresView{Form: f.form(v, "unsuccessful"), Table: failureTableOf(v, tenant, f, found)}
-	view.Form.States = append(view.Form.States[:1], view.Form.States[2:]...)
+
+	view := &failuresView{
+		Form: f.form(v, "failed or retrying"), Title: "Error groups, largest first",
+		Table:   failureTableOf(v, tenant, f, found),
+		Retries: failureTableOf(v, tenant, retries.filter, retries.found),
+	}
+	if f.State == "" {
+		view.Title = "Failed jobs"
+	}
 	p := &page{
 		template: "failures", Title: "Failures of " + tenantOrAll(tenant), Live: true, Data: view,
 		Command: f.command(v, "job failures"), refresh: scanRefresh,
 	}
 	p.addGaps(found.GetGaps())
-	switch total := jobsInGroups(found); {
+	retries.addGaps(p)
+
+	p.Lead = "Errors of one operation that differ only in numbers and ids form a group."
+	switch total, retrying := jobsInGroups(found), jobsInGroups(retries.found); {
+	case total > 0 && retrying > 0:
+		p.Headline = fmt.Sprintf("Of %s jobs, %s%s and %s.", v.possessive(tenant), atLeast(more),
+			failedJobsText(total, f.State), retries.text())
+	case retrying > 0:
+		p.Headline = fmt.Sprintf("Of %s jobs, %s after an error.", v.possessive(tenant), retries.text())
 	case total > 0:
 		p.Headline = fmt.Sprintf("Of %s jobs, %s%s, with %s%s.", v.possessive(tenant), atLeast(more),
 			failedJobsText(total, f.State), atLeast(found.GetOtherJobs() > 0),
 			display.Count(len(found.GetGroups()), "kind of error", "kinds of error"))
-		p.Lead = "Errors of one operation that differ only in numbers and ids form a group."
 	case f.State == stateFailing:
 		view.Table = p.showRecovered(ctx, v, tenant, f)
 	default:
 		p.Headline = "No failed job of " + tenantOrAny(tenant) + " matches."
 		p.Lead = "Failed jobs are listed until their retention period ends."
 	}
-	if more && tenant != "" {
+
+	if (more || retries.more) && tenant != "" {
 		p.Gaps = append(p.Gaps, "There are too many jobs to examine at once, so some are not counted.")
-	}
-	if f.State == "" {
-		f.State = stateFailing
-		p.offer("Include jobs that will be retried", href("failures", f.pairs()...))
 	}
 	if tenant == "" {
 		view.Paused = p.offerPause(ctx, v, f.Operation)
@@ -125,7 +146,7 @@ func failureTableOf(
 	t := failureTable{Others: found.GetOtherJobs(), AllTenants: tenant == ""}
 	f.State = cmp.Or(f.State, stateUnsuccessful)
 	states, _ := parseStates(f.State) // the search has accepted them
-	retry := jobActionNamed("retry")
+	retry, runNow := jobActionNamed("retry"), jobActionNamed("run-now")
 	for _, g := range found.GetGroups() {
 		f.Operation, f.Group = g.GetOperation(), g.GetId()
 		r := failureRow{FailureGroup: g, Line: errorLine(g.GetPattern()), URL: href("jobs", f.pairs()...)}
@@ -135,6 +156,8 @@ func failureTableOf(
 		r.Links = []link{{"Latest job", jobURL(g.GetExampleTenant(), g.GetExampleJobId())}}
 		if v.changesJobs() && len(retry.among(states)) > 0 {
 			r.Links = append(r.Links, link{"Retry all…", retry.allURL(f)})
+		} else if v.changesJobs() && len(runNow.among(states)) > 0 {
+			r.Links = append(r.Links, link{"Run all now…", runNow.allURL(f)})
 		}
 		t.Rows = append(t.Rows, r)
 	}

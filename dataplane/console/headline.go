@@ -118,7 +118,7 @@ type stat struct {
 	Tone       tone
 }
 
-func stats(o *pb.GetOverviewResponse, recent *pb.GetSeriesResponse) []stat {
+func stats(o *pb.GetOverviewResponse, recent *pb.GetSeriesResponse, largestBacklog stat) []stat {
 	var used, slots, workers, shared, waiting int64
 	for _, c := range cellRows(o, nil) {
 		used, slots = used+c.Used, slots+c.GetSlots()
@@ -126,9 +126,15 @@ func stats(o *pb.GetOverviewResponse, recent *pb.GetSeriesResponse) []stat {
 		shared = max(shared, c.GetWorkersShared())
 	}
 	workers += shared
-	waiting = max(waiting, floodBacklog(o)) // the cells' figure omits the overflow queue
+
+	var listed int64
+	for _, row := range o.GetTenants().GetRows() {
+		listed += row.GetBacklog()
+	}
+	waiting = max(waiting, listed, floodBacklog(o)) // the cells' figure omits the overflow queue
+
 	all := []stat{
-		floodStat(o), breachStat(o),
+		largestBacklog, breachStat(o),
 		{
 			Name: "Slots in use", Note: "on " + display.Count(workers, "worker", "workers"),
 			Value: link{display.Number(used) + " of " + display.Number(slots), href("workers")},
@@ -147,23 +153,6 @@ func stats(o *pb.GetOverviewResponse, recent *pb.GetSeriesResponse) []stat {
 		}
 	}
 	return append(all, throughputStat(recent), failureStat(recent))
-}
-
-func floodStat(o *pb.GetOverviewResponse) stat {
-	s, names := stat{Name: "Flooding tenant", Value: link{Text: "None"}}, floodingTenants(o)
-	if len(names) == 0 {
-		return s
-	}
-	var slots float64
-	for _, p := range o.GetFloods() {
-		slots += p.GetSlotsHeld()
-	}
-	s.Value = link{display.Cut(names[0], nameWidth), href("tenant", "tenant", names[0])}
-	s.Tone, s.Note = toneWarn, "uses "+display.Count(int64(slots+0.5), "slot", "slots")
-	if len(names) > 1 {
-		s.Name, s.Note = "Flooding tenants", "also "+someOf(names[1:])
-	}
-	return s
 }
 
 func breachStat(o *pb.GetOverviewResponse) stat {

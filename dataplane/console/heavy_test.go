@@ -83,3 +83,44 @@ func TestRunningJobsAreFoundBehindABacklog(t *testing.T) {
 		}
 	})
 }
+
+func TestALargeBacklogIsSearchedForRetriesOnlyOnRequest(t *testing.T) {
+	for ready, want := range map[int64]string{
+		retryBacklogMax: "and 3 are being retried", retryBacklogMax + 1: "at least 3 are being retried",
+	} {
+		api := &fakeAPI{}
+		api.answer("CountMatches", &pb.CountMatchesResponse{Jobs: ready})
+		api.answer("SearchFailures", &pb.SearchFailuresResponse{Groups: []*pb.FailureGroup{{Jobs: 3}}})
+
+		text := textOf(t, api, "failures")
+		offered := strings.Contains(text, "Search the backlog")
+		if !strings.Contains(text, want) || offered != (ready > retryBacklogMax) {
+			t.Errorf("with %d ready jobs: %s", ready, text)
+		}
+	}
+}
+
+func TestUpdatesOfAnOverviewShareItsSearches(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		api := &fakeAPI{}
+		api.answer("SearchJobs", &pb.SearchJobsResponse{NextPageToken: "older"})
+		v := &visit{Caller: api.caller("", "operate")}
+		update := func() {
+			v.now = time.Now()
+			v.recent.refresh(t.Context(), v, "")
+			v.backlogs.refresh(t.Context(), v)
+		}
+		update()
+
+		// From here on, an error shows that a call was made.
+		api.answer("SearchJobs", nil)
+		api.answer("GetOverview", nil)
+		for _, want := range []bool{false, true} {
+			time.Sleep(scanRefresh / 2)
+			update()
+			if (v.recent.err != nil) != want || (v.backlogs.err != nil) != want {
+				t.Errorf("want new searches: %v, got %v and %v", want, v.recent.err, v.backlogs.err)
+			}
+		}
+	})
+}

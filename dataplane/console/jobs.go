@@ -34,6 +34,7 @@ type jobsView struct {
 // A jobSection is a list of jobs.
 type jobSection struct {
 	ID, Title string
+	Alone     bool // it is the only list, so only screen readers need its title
 	Note      string
 	Groups    []*jobGroup
 	Buttons   []link
@@ -136,7 +137,7 @@ func (view *jobsView) list(
 	if len(list.GetJobs()) == 0 && next == "" {
 		return nil
 	}
-	s := &jobSection{ID: "list", Title: "Jobs, newest first", Filter: f}
+	s := &jobSection{ID: "list", Title: "Jobs, newest first", Alone: true, Filter: f}
 	view.Sections = []*jobSection{s}
 	if len(filter.GetStates()) == 1 {
 		s.ID = stateOf(filter.GetStates()[0]).Name()

@@ -17,6 +17,8 @@ import (
 const overviewGroups, overviewTenants, overviewMigrations = 5, 6, 3
 
 type overviewView struct {
+	FirstSteps     []firstStep  // nil once a job has run
+	Recent         *recentTable // nil without jobs
 	Stats          []stat
 	Windows        []link
 	Slots, Waits   *chart       // nil without data
@@ -49,11 +51,14 @@ func homePage(ctx context.Context, v *visit) (*page, error) {
 	window, choices := v.window(recentPeriod, time.Hour, day)
 	view := &overviewView{Windows: choices, Window: windowName(max(window, time.Hour))}
 	failed := jobFilter{Time: "finished", From: fmt.Sprint(max(1, window.Hours()), "h")}
+
 	var recent, charted *pb.GetSeriesResponse
 	var errSeries error
 	var wg sync.WaitGroup
 	wg.Go(func() { recent, charted, errSeries = series(ctx, v, window) })
 	wg.Go(func() { v.failures.refresh(ctx, v, failed) })
+	wg.Go(func() { v.recent.refresh(ctx, v, "") })
+	wg.Go(func() { v.backlogs.refresh(ctx, v) })
 	// The health summary reports a control plane that is down.
 	wg.Go(func() { view.Paused, _ = operationPauses(ctx, v) })
 	wg.Go(func() { view.addMigrations(ctx, v) })
@@ -67,6 +72,7 @@ func homePage(ctx context.Context, v *visit) (*page, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	p := &page{
 		template: "overview", summary: overviewSummary(o), Title: o.GetVerdict().GetMark(),
 		Command: "fairlead top", Live: true, Data: view,
@@ -75,20 +81,33 @@ func homePage(ctx context.Context, v *visit) (*page, error) {
 	p.setHealth(v, "", o.GetHealth())
 	view.addIncidents(p, o)
 	view.Changes = changeTableOf(o.GetChanges())
-	view.Stats, view.Tenants = stats(o, recent), tenantTableOf(o.GetTenants(), "")
+	view.Stats = stats(o, recent, v.backlogs.stat(o))
+	view.Recent, view.Tenants = v.recent.table(v, ""), tenantTableOf(o.GetTenants(), "")
 	view.Slots, view.Waits = fairnessCharts(charted.GetSlots(), floodingTenants(o))
 	view.Charts, view.FailuresURL = activityCharts(charted), href("failures", failed.pairs()...)
 	if len(o.GetCells()) > 1 {
 		view.Cells = cellRows(o, nil)
 	}
-	p.missing("slot use, throughput and failure rate", errSeries)
-	p.missing("failed jobs", v.failures.err)
 	if v.failures.err == nil {
 		view.Failures = new(failureTableOf(v, "", failed, v.failures.found))
 	}
+
+	if noJobHasRun(ctx, v, o, recent) {
+		view.showFirstSteps(p, o)
+	}
+	p.missing("slot use, throughput and failure rate", errSeries)
+	p.addOverviewGaps(v, o, charted)
+	return p, nil
+}
+
+// addOverviewGaps names the searches that failed and the cells that did not answer.
+func (p *page) addOverviewGaps(v *visit, o *pb.GetOverviewResponse, charted *pb.GetSeriesResponse) {
+	p.missing("failed jobs", v.failures.err)
+	p.missing("recent jobs", v.recent.err)
+
 	missing := slices.Concat(charted.GetMissingCells(), o.GetTenants().GetMissingCells(),
-		v.operations.missing)
-	for _, g := range v.failures.found.GetGaps() {
+		v.operations.missing, v.backlogs.tenants.GetMissingCells())
+	for _, g := range slices.Concat(v.failures.found.GetGaps(), v.recent.found.GetGaps()) {
 		missing = append(missing, gapName(g))
 	}
 	for _, name := range missing {
@@ -96,7 +115,6 @@ func homePage(ctx context.Context, v *visit) (*page, error) {
 			p.unanswered(name, "")
 		}
 	}
-	return p, nil
 }
 
 func (view *overviewView) addIncidents(p *page, o *pb.GetOverviewResponse) {

@@ -48,10 +48,11 @@ func TestAFloodIsCalledContainedOnlyIfThatIsKnown(t *testing.T) {
 	} {
 		api := &fakeAPI{}
 		c.overview.Floods = []*pb.Party{{Tenant: "hooli", Waiting: 1500}}
+		c.overview.Tenants = &pb.TenantPage{Rows: []*pb.TenantLoad{{Tenant: "hooli", Backlog: 1500}}}
 		api.answer("GetOverview", c.overview)
 		text := textOf(t, api, "")
 		if strings.Contains(text, "hooli is flooding; no other tenant is affected.") != c.contained ||
-			!strings.Contains(text, "Flooding tenant hooli") {
+			!strings.Contains(text, "Largest backlog hooli") {
 			t.Errorf("%s: %s", name, text)
 		}
 	}
@@ -157,5 +158,35 @@ func TestOverviewShowsWhatHangs(t *testing.T) {
 	_, afterBusiest, _ := strings.Cut(body, ">sms.send<")
 	if !strings.Contains(afterBusiest, ">mail<") || strings.Contains(body, "is flooding") {
 		t.Error(body)
+	}
+}
+
+func TestLargestBacklogsNeedNoFlood(t *testing.T) {
+	ranked := largestBacklogs{tenants: &pb.TenantPage{Rows: []*pb.TenantLoad{
+		{Tenant: "drained", Backlog: 900},
+		{Tenant: "acme", Backlog: 569},
+		{Tenant: "migrating", Cell: "east", Backlog: 400},
+		{Tenant: "migrating", Cell: "west", Backlog: 300},
+	}}}
+	newer := &pb.TenantPage{Rows: []*pb.TenantLoad{{Tenant: "drained"}}}
+
+	s := ranked.stat(&pb.GetOverviewResponse{Tenants: newer})
+	if got, want := s.Value.Text+": "+s.Note, "migrating: 700 jobs; acme has 569"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestUnchangedRowsAreLeftOut(t *testing.T) {
+	figures := &pb.ChangeFigures{Slots: new(2.0)}
+	changes := &pb.Changes{Rows: []*pb.Change{
+		{Name: "steady", Now: figures, Usual: figures}, {Name: "without history", Now: figures},
+	}}
+	if got := changeTableOf(changes); got != nil {
+		t.Errorf("got %+v, want no table", got)
+	}
+
+	changes.Rows = append(changes.Rows, &pb.Change{Name: "host-1", State: "gone"})
+	if got := changeTableOf(changes).Rows; len(got) != 1 || got[0].Summary != "gone" {
+		t.Errorf("got %+v, want only the row that changed", got)
 	}
 }

@@ -139,7 +139,8 @@ func (c *Console) handle(rt route) http.HandlerFunc {
 			http.Redirect(w, r, p.redirect, http.StatusSeeOther)
 			return
 		}
-		f := frame{page: p, Caller: &caller, Tabs: tabs(caller), Tab: rt.tab, Now: v.now}
+		f := frame{page: p, Caller: &caller, Tab: rt.tab, Now: v.now}
+		f.Tabs = tabs(caller, c.cfg.SingleServer)
 		if caller.Tenant != "" {
 			f.Tab = cmp.Or(rt.ownTab, rt.tab)
 		} else {

@@ -46,19 +46,15 @@ func routes() []route {
 }
 
 // tabs returns the navigation for a caller.
-func tabs(c Caller) []link {
+func tabs(c Caller, singleServer bool) []link {
 	switch {
 	case c.Operator():
-		return []link{
-			{"Overview", Prefix},
-			{"Tenants", href("tenants")},
-			{"Jobs", href("jobs")},
-			{"Cells", href("cells")},
-			{"Placement", href("placement")},
-			{"Workers", href("workers")},
-			{"Incident", href("incident")},
-			{"Audit", href("audit")},
+		all := []link{{"Overview", Prefix}, {"Tenants", href("tenants")}, {"Jobs", href("jobs")}}
+		if !singleServer {
+			all = append(all, link{"Cells", href("cells")}, link{"Placement", href("placement")})
 		}
+		return append(all, link{"Workers", href("workers")}, link{"Incident", href("incident")},
+			link{"Audit", href("audit")})
 	case c.Tenant != "":
 		return []link{{"Overview", Prefix}, {"Jobs", href("jobs")}, {"SLO report", href("contract")}}
 	default:

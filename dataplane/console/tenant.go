@@ -18,6 +18,8 @@ import (
 
 type tenantView struct {
 	Tenant     string
+	Unused     bool         // the page explains how to submit a job
+	Recent     *recentTable // nil without jobs
 	Lanes      []*pb.LaneMeasures
 	Lane       *pb.LaneMeasures // the lane that the charts show
 	Window     string
@@ -66,7 +68,16 @@ func tenantPage(ctx context.Context, v *visit, tenant string) (*page, error) {
 	default:
 		return nil, err
 	}
+
+	v.recent.refresh(ctx, v, tenant)
+	view.Recent = v.recent.table(v, tenant)
+	if v.Tenant != "" && tenantIsUnused(ctx, v, usage) {
+		view.Unused, view.Lane = true, nil
+		p.summary = summary{Headline: "You have no recent jobs."}
+	}
+
 	p.addTenantHealth(ctx, v, tenant)
+	p.missing("recent jobs", v.recent.err)
 	p.missing("the tenant's usage", errUsage)
 	view.Limits, view.Hits = limitRows(usage), limitHits(usage)
 	p.Notes = append(p.Notes, rejectionNotes(usage)...)

@@ -26,9 +26,11 @@ type visit struct {
 	queryErr error
 	// confirmed is set when the user has confirmed an action, whose preview is then not needed.
 	confirmed bool
-	// failures lets the updates of an open overview share one search.
+	// These fields let the updates of an open overview share its searches.
 	failures   recentFailures
 	operations busyOperations
+	recent     recentJobs
+	backlogs   largestBacklogs
 	// counts does the same for the counts above a list of jobs.
 	counts stateCounts
 }

@@ -28,7 +28,7 @@ type site struct {
 }
 
 // newSite builds the console and its sign-in server. It completes cfg from settings.
-func newSite(settings agentconfig.Console, cfg signin.Config) (*site, error) {
+func newSite(settings agentconfig.Console, cfg signin.Config, singleServer bool) (*site, error) {
 	var faults []setting.Fault
 	cfg.OIDC, faults = settings.OIDC.Read("")
 	if len(faults) > 0 {
@@ -36,7 +36,7 @@ func newSite(settings agentconfig.Console, cfg signin.Config) (*site, error) {
 	}
 	pages := console.New(console.Config{
 		Name: settings.Name, Refresh: settings.Refresh, StreamsMax: settings.StreamsMax,
-		TenantPagesMax: settings.TenantPagesMax, Logger: cfg.Logger,
+		TenantPagesMax: settings.TenantPagesMax, SingleServer: singleServer, Logger: cfg.Logger,
 	})
 	cfg.Pages, cfg.URL = pages, cmp.Or(settings.URL, cfg.URL)
 	cfg.Lifetime, cfg.LooksPerHour = settings.SessionLifetime, settings.LooksPerHour

@@ -74,7 +74,7 @@ func newGateway(ctx context.Context, p *process, o gatewayOptions) (_ *gatewayRo
 	sc := o.signIn
 	sc.Gateway, sc.API, sc.Audit, sc.Logger = r.server, r.api, o.audit, p.logger
 	sc.File = filepath.Join(p.dir, signOutsFile)
-	if r.site, err = newSite(p.settings.Console, sc); err != nil {
+	if r.site, err = newSite(p.settings.Console, sc, o.router == nil); err != nil {
 		return nil, err
 	}
 	r.auditing.start(ctx, gc.Accesses.Run)

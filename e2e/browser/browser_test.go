@@ -179,7 +179,7 @@ var subcommand = regexp.MustCompile(`^fairlead( [a-z][a-z-]*){1,2}`)
 func (t *tab) checkCommands() {
 	t.Helper()
 	for _, line := range eval[[]string](t, `[...document.querySelectorAll(
-		"footer code, :is(#summary, #health, #commands, #undo) .cmd")].map((e) => e.textContent)`) {
+		"footer code, :is(#summary, #health, #start, #commands, #undo) .cmd")].map((e) => e.textContent)`) {
 		args := strings.Fields(subcommand.FindString(line))
 		if len(args) == 0 || t.commands[line] {
 			continue

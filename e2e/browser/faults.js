@@ -23,6 +23,7 @@
     const ratio = luminance(getComputedStyle(e).color) / ground(e);
     return Math.max(ratio, 1 / ratio) < 4.5;
   });
+  check("#changes td", "lists no change", (e) => e.textContent === "none");
   check("img", "a name became markup");
   check("main", "has not exactly one headline", (e) => e.querySelectorAll("h1").length !== 1);
   check("a, button, h1, h2", "has no text", (e) => !e.textContent.trim());

@@ -95,9 +95,10 @@ func TestContainedFlood(t *testing.T) {
 	}
 	l.trickle(quiet)
 	l.signIn(server.ClientConfig("admin"))
-	l.await("#stats", "Flooding tenant None")
+	l.await("#stats", "Largest backlog None")
 	l.flood()
 	l.await("h1", "hooli is flooding; no other tenant is affected.")
+	l.await("#stats", "Largest backlog hooli")
 	l.await("#slots .key", "hooli")
 	l.await("#waits .key", "other tenants")
 	l.await("#tenants tbody tr", "flooding")
@@ -145,8 +146,9 @@ func TestPicture(t *testing.T) {
 		startEchoWorker(t, cluster.ClientConfig("worker"), "--name", fmt.Sprint("host-", i+1))
 	}
 	l.signIn(cluster.ClientConfig("admin"))
-	l.await("#stats", "on 3 workers")
+	l.await("#start", "A worker is connected")
 	l.trickle([]string{"acme", "globex", "acme", "initech", "acme", "globex", "umbrella"})
+	l.await("#stats", "on 3 workers")
 	harness.Pause(t, 40*time.Second)
 	l.flood()
 	harness.Pause(t, 40*time.Second)

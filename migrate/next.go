@@ -145,7 +145,12 @@ func (d *planner) look() {
 }
 
 func (d *planner) lookAt(id cell.ID) {
-	if s := d.o.Cell(d.r, id); s.At == 0 || !s.Reachable || d.now.Sub(s.At) >= d.cfg.LookEvery {
+	every := d.cfg.LookEvery
+	if d.o.Quiet && d.r.ownedBy(id) == 0 {
+		every = QuietEvery
+	}
+
+	if s := d.o.Cell(d.r, id); s.At == 0 || !s.Reachable || d.now.Sub(s.At) >= every {
 		d.do(Look{Cell: id})
 	}
 }

@@ -170,6 +170,8 @@ type Observed struct {
 	FailingStep string
 	// Stall is kept by [Observed.NoteStall], which a driver calls before [Next].
 	Stall Stall
+	// Quiet is the result of [Record.Quiet].
+	Quiet bool
 }
 
 // Cell returns what is known of one of the two cells of r.

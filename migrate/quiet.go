@@ -1,38 +1,25 @@
 package migrate
 
-import (
-	"time"
+import "time"
 
-	"github.com/fairlead/fairlead/cell"
-)
-
-// Hundreds of migrations can rest in their rollback windows at once. One whose tenant has been idle
-// for quietAfter polls its cells quietFactor times less often.
+// Hundreds of migrations can rest in their rollback windows at once. One whose record and data have
+// not changed for quietAfter is quiet, and makes most of its calls only once in QuietEvery. It keeps
+// watching the cell that serves the tenant, because a new job would be lost with that cell until it
+// has been copied.
 const (
-	quietAfter  = 10 * time.Second
-	quietFactor = 5
+	quietAfter = 10 * time.Second
+	QuietEvery = 10 * time.Second
 )
 
-// PollEvery returns the interval at which a driver polls the cells, given the time of the last
-// change to the record or to the tenant's data. The usual interval returns ahead of a deadline, so
-// that no copy is given up on an old observation.
-func PollEvery(r *Record, changed, now cell.Instant, cfg Config) time.Duration {
-	slow := quietFactor * cfg.LookEvery
-	soon := now.Add(2 * slow)
-
-	var resting bool
+// Quiet reports whether a migration may poll less, given the time since the last change to its
+// record or to the tenant's data.
+func (r *Record) Quiet(unchanged time.Duration) bool {
 	switch kind := r.HoldKind(); {
-	case r.Lost != "" || now.Sub(changed) < quietAfter:
+	case r.Lost != "" || unchanged < quietAfter:
+		return false
 	case kind != HoldNone:
-		resting = !kind.transient() && kind != HoldGate // those holds end on an observation
-	case r.State == CutOver:
-		resting = soon < r.Entered.Add(r.Options.RollbackWindow)
-	case r.State == Draining:
-		resting = soon < r.Entered.Add(r.Options.WipeDelay(cfg.WipeDelay))
+		return !kind.transient() && kind != HoldGate // those holds end on an observation
+	default:
+		return r.State == CutOver || r.State == Draining
 	}
-
-	if resting {
-		return slow
-	}
-	return cfg.LookEvery
 }

@@ -132,11 +132,14 @@ func (d *driver) step(ctx context.Context, r migrate.Record) (time.Time, error) 
 		d.refreshGates(ctx, &r)
 	}
 
-	now, cfg := time.Now(), d.cfg.Migrate
-	cfg.LookEvery = d.pollEvery(&r, now)
-	effects := migrate.Next(r, d.observed(&r, now), cell.InstantOf(now), cfg)
+	now := time.Now()
+	observed := d.observed(&r, now)
+	if !observed.Quiet {
+		maps.DeleteFunc(d.failures, func(_ effectKey, f failure) bool { return f.quiet })
+	}
+	effects := migrate.Next(r, observed, cell.InstantOf(now), d.cfg.Migrate)
 
-	until := now.Add(cfg.LookEvery)
+	until := d.nextLook(&observed, now)
 	var calls []migrate.Effect
 	for _, e := range effects {
 		if wait, ok := e.(migrate.Wait); ok {
@@ -171,23 +174,22 @@ func earlier(a, b time.Time) time.Time {
 	return a
 }
 
-// pollEvery returns the current interval between observations of the cells.
-func (d *driver) pollEvery(r *migrate.Record, now time.Time) time.Duration {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return migrate.PollEvery(r, cell.InstantOf(d.changed), cell.InstantOf(now), d.cfg.Migrate)
+// nextLook returns when the next observation of a cell may be due.
+func (d *driver) nextLook(o *migrate.Observed, now time.Time) time.Time {
+	next := now.Add(d.cfg.Migrate.LookEvery)
+	for _, at := range []cell.Instant{o.Source.At, o.Target.At} {
+		if due := at.Add(d.cfg.Migrate.LookEvery).Time(); o.Quiet && due.After(now) {
+			next = earlier(next, due)
+		}
+	}
+	return next
 }
 
-// recordChanged ends a quiet period, and with it the long pauses between polls.
+// recordChanged ends a quiet period.
 func (d *driver) recordChanged() {
-	now := time.Now()
-	maps.DeleteFunc(d.failures, func(_ effectKey, f failure) bool {
-		return f.times == 0 && f.due.Sub(now) > idleStream
-	})
-
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.changed = now
+	d.changed = time.Now()
 }
 
 // notice wakes the driver if its record has another generation than at the last call.
@@ -294,7 +296,7 @@ func (d *driver) carryOut(ctx context.Context, r migrate.Record, calls []migrate
 		case errors.Is(o.err, errKilled):
 			return o.err
 		case o.err == nil && o.again > 0:
-			d.failures[key] = failure{due: time.Now().Add(o.again)}
+			d.failures[key] = failure{due: time.Now().Add(o.again), quiet: o.again == migrate.QuietEvery}
 		case o.err == nil:
 			delete(d.failures, key)
 		case !canceled:
@@ -379,6 +381,7 @@ type failure struct {
 	times int
 	due   time.Time
 	err   error // the latest
+	quiet bool  // the delay lasts only while the migration is quiet
 }
 
 // failingStep describes an effect that keeps failing and is still being retried, or returns "".

@@ -242,12 +242,12 @@ func (d *driver) copyLane(ctx context.Context, r *migrate.Record, e migrate.Copy
 
 // idleDelay returns how long to wait after a lane had no changes to copy.
 func (d *driver) idleDelay(r *migrate.Record, e migrate.Copy) time.Duration {
-	if every := d.pollEvery(r, time.Now()); every > d.cfg.Migrate.LookEvery {
-		return max(every, idleStream)
-	}
-
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	if d.seen.Quiet {
+		return migrate.QuietEvery
+	}
+
 	size, known := d.sizeLocked()
 	unused := known && size <= migrate.SmallBytesMax && d.copyingLocked(r, e).perChange.count == 0
 	if r.State >= migrate.CutOver || r.State >= migrate.Ready && unused {

@@ -157,6 +157,10 @@ func (d *driver) readLanes(ctx context.Context, r *migrate.Record, id cell.ID) e
 	*c = CellSeen(m)
 	c.At, c.Proved, c.Baseline = now, before.Proved, cmp.Or(before.Baseline, c.AnswerP99)
 	for i := range c.Lanes {
+		if c.Lanes[i].Change != before.Lanes[i].Change {
+			d.changed = time.Now()
+		}
+
 		// Only DigestLane reports the progress of an incomplete digest.
 		if done := before.Lanes[i].DigestDone; done < migrate.Whole && c.Lanes[i].DigestDone == 0 {
 			c.Lanes[i].DigestDone = done
@@ -345,6 +349,7 @@ func (d *driver) observed(r *migrate.Record, now time.Time) migrate.Observed {
 		}
 	}
 	d.seen.Progress = d.progressLocked(r, now)
+	d.seen.Quiet = r.Quiet(now.Sub(d.changed))
 	d.seen.FailingStep = d.failingStep(now)
 	if !d.urgent {
 		d.seen.NoteStall(*r, cell.InstantOf(now), d.cfg.Migrate)

@@ -100,7 +100,7 @@ func (m *Mover) Run(ctx context.Context) error {
 				continue
 			}
 			d := newDriver(m.cfg, turns, r.ID)
-			running[r.ID] = d
+			d.noticed, running[r.ID] = r.Generation, d
 			drivers.Go(func() { d.run(ctx) })
 		}
 		for _, d := range gone {

@@ -129,27 +129,44 @@ func TestQuietMigrationPollsLess(t *testing.T) {
 
 		before := c.callsToCells()
 		time.Sleep(time.Minute)
-		if calls := c.callsToCells() - before; calls > 60 {
+		if calls := c.callsToCells() - before; calls > 80 {
 			t.Errorf("an idle tenant's migration made %d calls in a minute", calls)
 		}
 
-		// The first change ends the quiet, so the second is copied sooner.
-		for i, within := range []time.Duration{5500 * time.Millisecond, 1500 * time.Millisecond} {
-			id := fmt.Sprint("late-", i)
-			if err := c.cells["b"].submit("t0", batch, id); err != nil {
-				t.Fatal(err)
-			}
-			time.Sleep(within)
-			if _, jobs := c.cells["a"].jobsOf("t0", batch); jobs[id] == "" {
-				t.Errorf("the source lacks %s after %v", id, within)
-			}
-		}
-
-		time.Sleep(2 * time.Minute)
 		c.operatorAction(t, "m0", migrate.Event{Kind: migrate.EventReverse})
 		time.Sleep(2 * time.Second)
 		c.wantState(t, "m0", "rolled_back")
 	})
+}
+
+// If the owner's cell is lost, the jobs that its copy lacks are lost too.
+func TestQuietMigrationCopiesANewJobAtOnce(t *testing.T) {
+	t.Parallel()
+	for owner, follower := range map[cell.ID]cell.ID{"a": "b", "b": "a"} {
+		synctest.Test(t, func(t *testing.T) {
+			paused := owner == "a"
+			c := crowd(t, 1, 1<<10, func(o *migrate.Options) { o.Manual = paused })
+			defer start(t, c.mover(t, nil))()
+			time.Sleep(time.Minute)
+			if paused {
+				c.operatorAction(t, "m0",
+					migrate.Event{Kind: migrate.EventHold, Why: migrate.HoldOperator.Text("test")})
+			}
+
+			for i := range 10 {
+				time.Sleep(time.Minute + time.Duration(i)*1100*time.Millisecond)
+				id := fmt.Sprint("late-", i)
+				if err := c.cells[owner].submit("t0", batch, id); err != nil {
+					t.Fatal(err)
+				}
+
+				time.Sleep(1200 * time.Millisecond)
+				if _, jobs := c.cells[follower].jobsOf("t0", batch); jobs[id] == "" {
+					t.Errorf("cell %s lacks %s after more than a second", follower, id)
+				}
+			}
+		})
+	}
 }
 
 // Polling less must not close the window on an old sign of life from the target.

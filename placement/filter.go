@@ -172,10 +172,19 @@ func (s *Snapshot) fits(t *tenantState, i int, limits constraints) filter {
 // membersMax returns how many tenants of its organization a cell may have.
 func (s *Snapshot) membersMax(t *tenantState, c *cellState) int {
 	n := t.organizationSize()
-	if c.Kind == KindDedicated || n < s.cfg.OrganizationTenantsMin || len(t.class.open) < 2 {
+	if c.Kind == KindDedicated || n < s.cfg.OrganizationTenantsMin || s.choices(t) < 2 {
 		return math.MaxInt
 	}
 	return int(math.Ceil(OrganizationShareMax * float64(n)))
+}
+
+// choices counts the pooled cells that a tenant's rules allow, without the one being evacuated.
+func (s *Snapshot) choices(t *tenantState) int {
+	n := len(t.class.open)
+	if c := s.closed; c != none && t.class.static[c] == feasible && s.cells[c].Kind == KindPooled {
+		n--
+	}
+	return n
 }
 
 // holds reports whether the cell can take a load within FillMax.

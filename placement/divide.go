@@ -46,7 +46,8 @@ type division struct {
 	lost    int
 	targets []int
 	tenants []int32 // the largest first
-	// undecided omits the tenants that were migrating from or to a target. They stay there.
+	// undecided omits the tenants that were migrating from or to a target that their rules allow.
+	// They stay there.
 	undecided []int32
 }
 
@@ -73,18 +74,19 @@ func (s *Snapshot) newDivision(lost cell.ID, targets []cell.ID) (*division, erro
 	narrowed := map[*class]*class{}
 	for _, i := range d.tenants {
 		t := &d.base.tenants[i]
+		if narrowed[t.class] == nil {
+			narrowed[t.class] = d.classOf(t)
+		}
+
 		other := t.going
 		if other == d.lost {
 			other = t.home
 		}
-		if slices.Contains(d.targets, other) {
+		if other != none && narrowed[t.class].static[other] == feasible {
 			d.base.relocate(i, other, none, none)
 			continue
 		}
 
-		if narrowed[t.class] == nil {
-			narrowed[t.class] = d.classOf(t)
-		}
 		t.class = narrowed[t.class]
 		d.undecided = append(d.undecided, i)
 	}

@@ -151,3 +151,17 @@ func TestDivideRejectsBadTargets(t *testing.T) {
 		}
 	}
 }
+
+// A tenant that was moving because of its rules cannot be restored into the cell that it left.
+func TestDivideAppliesRulesToAMigratingTenant(t *testing.T) {
+	eu := []placement.Label{{Key: "region", Value: "eu"}}
+	spec := sharedCluster(3)
+	spec.cells[1].Labels, spec.cells[2].Labels = eu, eu
+	tenant := spec.populate(1, placement.Tenant{Home: "c0", Rules: placement.Rules{Require: eu}})
+	spec.moves = append(spec.moves, placement.Move{Tenant: tenant, Source: "c0", Target: "c1", Since: now})
+
+	shares, found, err := spec.snapshot().Divide("c1", []cell.ID{"c0", "c2"})
+	if err != nil || len(found) > 0 || !slices.Contains(shares[1].Tenants, tenant) {
+		t.Errorf("got %v, %v, %v; want the tenant in c2", shares, found, err)
+	}
+}

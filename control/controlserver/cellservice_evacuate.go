@@ -185,7 +185,30 @@ func (s *Server) evacuationMessage(
 			addUnplaceable(m, d)
 		}
 	}
+	addEarlierMove(m, view, id)
 	return m
+}
+
+// addEarlierMove names one tenant that cannot leave a cell until its migration into it has ended.
+// It prefers one whose rollback window is open, because an operator can shorten that wait.
+func addEarlierMove(m *pb.Evacuation, view state.View, id cell.ID) {
+	var tenant cell.TenantID
+	until := "its previous copy is wiped"
+	for of := range view.LiveMigrations() {
+		if of.Target != id || of.Held != "" || !of.HasLeft() {
+			continue
+		}
+
+		tenant = of.Tenant
+		if of.State == migrate.CutOver && !of.Evacuates(of.Source) {
+			until = "that move's rollback window ends, which fairlead migrate complete can bring forward"
+			break
+		}
+	}
+
+	if tenant != "" {
+		addObstacle(m, tenant, "waiting", "it moved here recently, and stays until "+until)
+	}
 }
 
 // countDeparture counts a live migration out of the evacuating cell.

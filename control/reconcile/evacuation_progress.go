@@ -16,11 +16,6 @@ import (
 type Evacuation struct {
 	// Moved counts the tenants that have left the cell, and Left those that are still in it.
 	Moved, Left int
-	// Moving counts the tenants of Left whose move is advancing. Held counts the held moves out of
-	// the cell, and Paused those of them that an operator paused.
-	Moving, Held, Paused int
-	// HeldExample is the oldest held move.
-	HeldExample cell.MigrationID
 	// Since is when the evacuation began, or 0 if that is unknown.
 	Since          cell.Instant
 	RollbackWindow time.Duration
@@ -30,9 +25,8 @@ type Evacuation struct {
 	// WindowLimited is set if tenants must wait for the rollback windows of earlier moves to end,
 	// because of [AutomaticMovesMax].
 	WindowLimited bool
-	// DeletableAt is when the last copy will have been removed, and Deletable is set once it has.
+	// DeletableAt is when the last copy will have been removed.
 	DeletableAt cell.Instant
-	Deletable   bool
 }
 
 const (
@@ -62,13 +56,14 @@ func EvacuationOf(
 	}
 	f.Evacuation = Evacuation{
 		Moved: movedFrom(v, home), Left: home.Tenants, Since: home.Evacuation.Since,
-		RollbackWindow: f.options.RollbackWindow, DeletableAt: now, Deletable: home.Tenants == 0,
+		RollbackWindow: f.options.RollbackWindow, DeletableAt: now,
 	}
 
 	for m := range v.LiveMigrations() {
 		f.addLive(m)
 	}
 	f.addUnstarted()
+	f.addArrivals()
 	return f.Evacuation
 }
 
@@ -99,6 +94,13 @@ type evacuationForecast struct {
 	started  map[cell.TenantID]bool
 	ends     []time.Duration // of the cluster's live migrations, sorted
 	turnFree time.Duration   // when the next large tenant can begin
+	arrivals []arrival
+}
+
+// arrival is a tenant that cannot leave until its migration into the cell has ended.
+type arrival struct {
+	tenant cell.TenantID
+	end    time.Duration
 }
 
 func (f *evacuationForecast) size(tenant cell.TenantID) int64 {
@@ -113,26 +115,37 @@ func (f *evacuationForecast) addLive(m state.Migration) {
 	if m.Evacuates(f.home.ID) {
 		m.Options = f.home.Evacuation.Options(m.Options)
 	}
-	leaving := m.Source == f.home.ID && !m.HasLeft()
+	inbound := m.Target == f.home.ID
+	if inbound && m.Evacuates(m.Source) {
+		m.Options.RollbackWindow = 0 // see inboundEnd
+	}
 
 	end := f.kept(m.Options)
-	switch {
+	switch age := f.now.Sub(m.Entered); {
 	case m.State == migrate.Draining:
-		end = m.Options.WipeDelay(f.cfg.WipeDelay) - f.now.Sub(m.Entered)
+		end = max(0, m.Options.WipeDelay(f.cfg.WipeDelay)-age)
 	case m.State == migrate.CutOver:
-		end -= f.now.Sub(m.Entered)
-	case leaving:
+		end -= min(age, m.Options.RollbackWindow)
+	case m.Source == f.home.ID && !m.HasLeft():
 		f.started[m.Tenant] = true
-		f.Moving += oneIf(m.Held == "")
 		left := max(m.Progress.LagBytes, f.size(m.Tenant)-m.Progress.BytesCopied)
 		end += f.move(0, left, m.Options)
 	}
-	f.addEnd(end, m.Names(f.home.ID))
 
-	if m.Source == f.home.ID && m.Held != "" {
-		f.Held++
-		f.Paused += oneIf(m.HoldKind() == migrate.HoldOperator)
-		f.HeldExample = cmp.Or(f.HeldExample, m.ID)
+	if inbound && m.Owner(m.Order[0]) == m.Target && m.State != migrate.Reversing {
+		f.started[m.Tenant] = true
+		f.arrivals = append(f.arrivals, arrival{m.Tenant, end})
+	} else if inbound {
+		end = 0 // it will be aborted, or is being reversed
+	}
+	f.addEnd(end, m.Names(f.home.ID))
+}
+
+// addArrivals moves each tenant on once its migration into the cell has ended.
+func (f *evacuationForecast) addArrivals() {
+	slices.SortFunc(f.arrivals, func(a, b arrival) int { return cmp.Compare(a.end, b.end) })
+	for _, a := range f.arrivals {
+		f.addEnd(f.move(a.end, f.size(a.tenant), f.options)+f.kept(f.options), true)
 	}
 }
 
@@ -182,7 +195,7 @@ func (f *evacuationForecast) addEnd(end time.Duration, usesCell bool) {
 	at, _ := slices.BinarySearch(f.ends, end)
 	f.ends = slices.Insert(f.ends, at, end)
 	if usesCell {
-		f.Deletable, f.DeletableAt = false, max(f.DeletableAt, f.now.Add(end))
+		f.DeletableAt = max(f.DeletableAt, f.now.Add(end))
 	}
 }
 

@@ -63,7 +63,7 @@ func TestEvacuationMeetsItsEstimate(t *testing.T) {
 		if (took-promised).Abs() > took/5 || estimate.WindowLimited != test.limited {
 			t.Errorf("%+v: took %v instead of %v: %+v", test, took, promised, estimate)
 		}
-		if p := c.progress(); p.Moved != test.tenants || p.Left != 0 || !p.Deletable {
+		if p := c.progress(); p.Moved != test.tenants || p.Left != 0 || p.DeletableAt != c.now {
 			t.Errorf("%+v: the evacuation ends with %+v", test, p)
 		}
 		c.command(t, "delete x")
@@ -91,7 +91,7 @@ func TestProgressAndResumingBelowLevel12(t *testing.T) {
 	c.hold("t0002", migrate.HoldOperator)
 	c.hold("t0003", migrate.HoldDigest)
 
-	if p := c.progress(); p.Moved != 1 || p.Left != 4 || p.Moving != 1 || p.Held != 3 || p.Paused != 1 {
+	if p := c.progress(); p.Moved != 1 || p.Left != 4 {
 		t.Errorf("the progress is %+v", p)
 	}
 	if held := Resumable(c.view(), "x"); len(held) != 1 || held[0].Tenant != "t0001" {
@@ -146,6 +146,26 @@ func TestWindowNeedsLevel12(t *testing.T) {
 	} {
 		if level, _ := command.Level(c); level != cell.Level12 {
 			t.Errorf("%s needs level %d", command.Name(c), level)
+		}
+	}
+}
+
+// A tenant cannot leave until the migration that brought it has ended.
+func TestEstimateWaitsForMovesIntoTheCell(t *testing.T) {
+	for reached, want := range map[string]time.Duration{
+		"ready":    0, // the evacuation aborts it
+		"cut_over": 24*time.Hour + 10*time.Minute,
+		"draining": 10 * time.Minute,
+	} {
+		c := twoCells(t, 1, 1, 0)
+		c.command(t, "migrate t0001 to=x")
+		c.advance("t0001", reached)
+
+		e := c.progress()
+		kept := e.DeletableAt.Sub(c.now) - e.Remaining
+		if e.Remaining.Truncate(time.Minute) != want || kept != 70*time.Minute {
+			t.Errorf("%s: the moves take %v instead of %v, and are kept for %v",
+				reached, e.Remaining, want, kept)
 		}
 	}
 }

@@ -92,6 +92,21 @@ func testEvacuationNamesItsObstacles(t *testing.T) {
 		"cell evacuate "+pool, "2 jobs left", "timed out")
 }
 
+func TestEvacuationNamesAnEarlierMove(t *testing.T) {
+	simulated.Run(t, testEvacuationNamesAnEarlierMove)
+}
+
+func testEvacuationNamesAnEarlierMove(t *testing.T) {
+	c := startFilledPool(t, harness.ClusterConfig{
+		Control: 1, Cells: map[string]int{pool: 1, "cell-b": 1},
+	}, 1)
+	admin := c.ClientConfig("admin")
+	c.CLI(nil, "migrate", "start", "t00", "--to", "cell-b", "--canary-time", "1s", "--wait")
+
+	runAdmin(t, admin, "cell evacuate cell-b --dry-run", "takes about 1d", "t00: it moved here")
+	runAdmin(t, admin, "cell evacuate cell-b --yes --wait --wait-timeout 3s", "to go; t00: it moved here")
+}
+
 func TestFewerReplicasAreReported(t *testing.T) { simulated.Run(t, testFewerReplicasAreReported) }
 
 func testFewerReplicasAreReported(t *testing.T) {

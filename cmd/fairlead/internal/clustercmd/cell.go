@@ -100,7 +100,7 @@ be renamed.`,
 		Example: `  fairlead cell create cell-b
   fairlead cell create cell-c --from-standby
   fairlead cell create cell-eu-1 --replicas 3 --label residency=eu --label zone=a
-  fairlead cell create whale-1 --kind dedicated --worker-groups 8 --hand 2`,
+  fairlead cell create whale-1 --kind dedicated --replicas 3 --worker-groups 8 --hand 2`,
 		Check: f.check,
 		Run: func(ctx context.Context, s *cli.Session) error {
 			req := &pb.CreateCellRequest{

@@ -18,8 +18,8 @@ import (
 	"github.com/fairlead/fairlead/proto/rejection"
 )
 
-// deleteWaitDefault covers the rollback window and the wipe delay that follow an evacuation.
-const deleteWaitDefault = 2 * time.Hour
+// retireWaitDefault covers the evacuation of a full cell with the default rollback window.
+const retireWaitDefault = 24 * time.Hour
 
 func cellDeleteCommand(a *cli.App) *cobra.Command {
 	var f waitFlags
@@ -43,7 +43,7 @@ place.`,
 		},
 		Run: func(ctx context.Context, s *cli.Session) error { return deleteCell(ctx, s, &f) },
 	})
-	f.addWith(cmd, "the cell's migrations have finished", deleteWaitDefault, cellWaitInterval)
+	f.addWith(cmd, "the cell's migrations have finished", retireWaitDefault, cellWaitInterval)
 	return cmd
 }
 

@@ -35,7 +35,7 @@ tenants move one at a time, and small ones together. The command asks for confir
 The cell keeps a copy of each tenant for the rollback window. Only a limited number of migrations
 can be open, so a shorter --rollback-window speeds up the evacuation of many tenants.
 
-Repeat the command to change the window, also for the moves under way, or to resume held moves. It
+Repeat the command to change the window, also for its moves under way, or to resume held moves. It
 does not resume a move that an operator paused, or one whose copies differ.
 
 With --wait, the command returns when every tenant has switched, and says when the cell can be
@@ -57,7 +57,7 @@ deleted. --watch also shows some of the moves. Keep the cell running until it is
 		Run: func(ctx context.Context, s *cli.Session) error { return evacuate(ctx, s, &f, s.Arg) },
 	})
 
-	f.add(cmd, "every tenant has switched")
+	f.addWith(cmd, "every tenant has switched", retireWaitDefault, cellWaitInterval)
 	cmd.Flags().BoolVar(&f.watch, "watch", false, "wait, and show the migrations in progress")
 	cmd.Flags().Var(f.window, "rollback-window",
 		"how long each move can be reversed; also limits the delay before its old copy is wiped "+
@@ -134,10 +134,13 @@ func noteForecast(s *cli.Session, resp *pb.EvacuateCellResponse) {
 	e := resp.GetEvacuation()
 	for _, o := range e.GetObstacles() {
 		tenant := display.Flag("tenant", o.GetTenant())
-		if o.GetKind() == "paused" {
+		switch kind := o.GetKind(); {
+		case kind == "waiting":
+			s.Notef("%s: %s.", output.Safe(o.GetTenant()), output.Safe(o.GetText()))
+		case kind == "paused":
 			s.Notef("The move of %s stays paused. To continue it, run: %s",
 				output.Safe(o.GetTenant()), display.Command("migrate resume", tenant))
-		} else if o.GetKind() == "held" && !s.DryRun {
+		case kind == "held" && !s.DryRun:
 			s.Notef("The move of %s stays held (%s). For details, run: %s", output.Safe(o.GetTenant()),
 				output.Safe(o.GetText()), display.Command("migrate status", tenant))
 		}
@@ -180,7 +183,7 @@ func deletionText(s *cli.Session, e *pb.Evacuation) string {
 		return "The cell can be deleted now."
 	case e.GetTenantsUnplaceable() > 0:
 		return "The cell cannot be deleted until every tenant has a target."
-	case len(e.GetObstacles()) > 0:
+	case len(e.GetObstacles()) > 0 && e.GetObstacles()[0].GetKind() != "waiting":
 		first := e.GetObstacles()[0]
 		return fmt.Sprintf("The cell cannot be deleted until the %s move of %s has finished.",
 			output.Safe(first.GetKind()), output.Safe(first.GetTenant()))

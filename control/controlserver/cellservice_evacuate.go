@@ -24,6 +24,9 @@ const (
 	// scoreTablesMax limits the decisions with a target, and those without, whose candidates an
 	// evacuation returns. The tables of a full cell would not fit in a response.
 	scoreTablesMax = 500
+	// unreadyAfter is how long a target may lack something before that is an obstacle. Floating
+	// workers need a few seconds to arrive.
+	unreadyAfter = 10 * time.Second
 )
 
 // EvacuateCell implements CellService. It starts the first migrations, and the leader's loop starts
@@ -185,8 +188,28 @@ func (s *Server) evacuationMessage(
 			addUnplaceable(m, d)
 		}
 	}
+	addUnreadyTarget(m, view, id, s.instant())
 	addEarlierMove(m, view, id)
 	return m
+}
+
+// addUnreadyTarget names one tenant whose target lacks workers or capacity. Its migration is held
+// only minutes later, and counts as moving until then.
+func addUnreadyTarget(m *pb.Evacuation, view state.View, id cell.ID, now cell.Instant) {
+	needs := []string{migrate.GateWorkers, migrate.GateCapacity, migrate.GateRoom}
+	for of := range view.LiveMigrations() {
+		if of.Source != id || of.Held != "" || of.State > migrate.Ramping ||
+			now.Sub(of.GatesAt) < unreadyAfter {
+			continue
+		}
+
+		for _, g := range of.Gates {
+			if g.Verdict == migrate.Fail && slices.Contains(needs, g.Name) {
+				addObstacle(m, of.Tenant, "waiting", g.Evidence)
+				return
+			}
+		}
+	}
 }
 
 // addEarlierMove names one tenant that cannot leave a cell until its migration into it has ended.

@@ -107,6 +107,21 @@ func testEvacuationNamesAnEarlierMove(t *testing.T) {
 	runAdmin(t, admin, "cell evacuate cell-b --yes --wait --wait-timeout 3s", "to go; t00: it moved here")
 }
 
+func TestEvacuationNamesAFullTarget(t *testing.T) { simulated.Run(t, testEvacuationNamesAFullTarget) }
+
+func testEvacuationNamesAFullTarget(t *testing.T) {
+	c := startFilledPool(t, harness.ClusterConfig{
+		Control: 1, Cells: map[string]int{pool: 1, "cell-b": 1},
+	}, 1)
+	admin, evacuate := c.ClientConfig("admin"), "cell evacuate --yes "+pool
+	runAdmin(t, admin, evacuate, succeeded)
+	c.CLI(nil, "cell", "update", "cell-b", "--capacity-compute", "1")
+	runAdmin(t, admin, evacuate+" --wait --wait-timeout 25s", "t00: cell-b would be filled to 100 %")
+
+	c.CLI(nil, "cell", "update", "cell-b", "--capacity-compute", "2")
+	runAdmin(t, admin, evacuate+" --wait --wait-timeout 1m", "is evacuated", succeeded)
+}
+
 func TestFewerReplicasAreReported(t *testing.T) { simulated.Run(t, testFewerReplicasAreReported) }
 
 func testFewerReplicasAreReported(t *testing.T) {

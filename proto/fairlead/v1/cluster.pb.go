@@ -3003,7 +3003,7 @@ type EvacuationObstacle struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Tenant string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	// One of: "held" (repeating the evacuation resumes the migration), "paused" (by an operator),
-	// "unplaceable" and "waiting" (for its move into the cell to end). More may be added.
+	// "unplaceable" and "waiting" (for its target, or for an earlier move). More may be added.
 	Kind string `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`
 	// The reason, as human-readable text.
 	Text          string `protobuf:"bytes,3,opt,name=text,proto3" json:"text,omitempty"`

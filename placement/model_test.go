@@ -504,9 +504,14 @@ func TestPlansKeepTheRules(t *testing.T) {
 		}
 		for _, plan := range []placement.Plan{s.PlaceAll(), s.Rebalance(), evacuation} {
 			during := &clusterSpec{
-				cfg: spec.cfg, cells: spec.cells, tenants: slices.Clone(spec.tenants),
+				cfg: spec.cfg, cells: slices.Clone(spec.cells), tenants: slices.Clone(spec.tenants),
 				moves: slices.Clone(spec.moves),
 			}
+			// An evacuation cordons its cell before anybody moves.
+			if len(plan.Decisions) > 0 && plan.Decisions[0].Reason == placement.ReasonEvacuate {
+				during.cells[int(seed)%len(spec.cells)].Phase = placement.PhaseCordoned
+			}
+
 			moves, bytes := 0, int64(0)
 			for _, d := range plan.Decisions {
 				i := slices.IndexFunc(during.tenants,

@@ -48,7 +48,7 @@ func TestExemptOperationIgnoresOtherCells(t *testing.T) {
 	x.trade(60)
 	x.expectLimited("[]")
 
-	if e := x.offers.known("sms").stall.Evidence(x.Scheduler.now); e.Overdue > 0 {
+	if e := x.offers.known("sms").stall.Evidence(x.now); e.Overdue > 0 {
 		t.Errorf("other cells would be told %+v", e)
 	}
 }

@@ -18,7 +18,7 @@ const (
 	// fill a chunk, because every chunk costs the target a disk sync that affects other tenants.
 	roundMax = time.Second
 	// idleCopy is the polling interval when there are no changes. idleStream replaces it after the
-	// cutover, which may last a day, and for a small tenant's lane that has not changed yet.
+	// cutover, which may last a day.
 	idleCopy   = 100 * time.Millisecond
 	idleStream = time.Second
 	// digestDelay is the polling interval for a digest that is incomplete or at a different change
@@ -236,22 +236,21 @@ func (d *driver) copyLane(ctx context.Context, r *migrate.Record, e migrate.Copy
 	case moved > 0:
 		return 0, nil
 	default:
-		return d.idleDelay(r, e), nil
+		return d.idleDelay(r), nil
 	}
 }
 
 // idleDelay returns how long to wait after a lane had no changes to copy.
-func (d *driver) idleDelay(r *migrate.Record, e migrate.Copy) time.Duration {
+func (d *driver) idleDelay(r *migrate.Record) time.Duration {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.seen.Quiet {
-		return migrate.QuietEvery
-	}
 
-	size, known := d.sizeLocked()
-	unused := known && size <= migrate.SmallBytesMax && d.copyingLocked(r, e).perChange.count == 0
-	if r.State >= migrate.CutOver || r.State >= migrate.Ready && unused {
+	switch {
+	case d.seen.Quiet:
+		return migrate.QuietEvery
+	case r.State >= migrate.CutOver:
 		return idleStream
+	default:
+		return idleCopy
 	}
-	return idleCopy
 }

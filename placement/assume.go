@@ -41,3 +41,8 @@ func (s *Snapshot) Returned(id cell.TenantID) {
 	}
 	s.returned[id] = true
 }
+
+// SetMainUsers names the tenants that use most of a shared rate budget. Leveling moves others
+// instead, because past usage stays in the source cell, and the target would blame other tenants
+// for it. The snapshot keeps the map, and does not change it.
+func (s *Snapshot) SetMainUsers(tenants map[cell.TenantID]bool) { s.mainUsers = tenants }

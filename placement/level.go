@@ -132,7 +132,11 @@ func (l *leveler) pass() {
 			continue
 		}
 
-		if options := l.options(int32(i)); len(options) > 0 && l.mayMove(t, l.left, &l.held[t.home]) {
+		switch options := l.options(int32(i)); {
+		case len(options) == 0:
+		case l.mainUsers[t.ID]:
+			l.held[t.home].mainUsers++
+		case l.mayMove(t, l.left, &l.held[t.home]):
 			l.queue = append(l.queue, slices.MinFunc(options, bestFirst))
 		}
 	}

@@ -39,6 +39,7 @@ type Snapshot struct {
 	closed    int                            // in a draft, the cell being evacuated
 	deferred  map[cell.TenantID]cell.Instant // see Defer
 	returned  map[cell.TenantID]bool         // see Returned
+	mainUsers map[cell.TenantID]bool         // see SetMainUsers
 }
 
 // cellState is a cell with its tenants and load.

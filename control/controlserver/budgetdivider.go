@@ -32,12 +32,41 @@ const (
 // budgetReports holds the usage that cells have reported, by budget and cell.
 type budgetReports map[cell.BudgetID]map[cell.ID]*pb.BudgetUse
 
+// mainUsers returns the tenants that have over half of a shared rate's usage in all cells. It
+// leaves out concurrency limits, whose units move with the running jobs.
+func (r budgetReports) mainUsers(view state.View) map[cell.TenantID]bool {
+	users := map[cell.TenantID]bool{}
+	for b := range view.Budgets("") {
+		if b.Limit.Scope != cell.BudgetShared || b.Limit.Per == 0 {
+			continue
+		}
+
+		var total int64
+		used := map[cell.TenantID]int64{}
+		for _, use := range r[b.ID] {
+			for _, h := range use.GetHolders() {
+				used[cell.TenantID(h.GetTenant())] += h.GetUnits()
+				total += h.GetUnits()
+			}
+		}
+
+		for tenant, units := range used {
+			if tenant != "" && 2*units > total { // the holder without a name sums up the rest
+				users[tenant] = true
+			}
+		}
+	}
+	return users
+}
+
 // budgetDivider divides each budget among the cells during one term of leadership.
 type budgetDivider struct {
 	server     *Server
 	leadership *leadership
 
-	uses atomic.Pointer[budgetReports] // from the last division
+	// These are from the last division.
+	uses      atomic.Pointer[budgetReports]
+	mainUsers atomic.Pointer[map[cell.TenantID]bool]
 
 	// dividing is a lock, held for a whole division. It is a semaphore because the
 	// holder waits for cells, and waiting for a mutex would stop the clock of a synctest bubble.
@@ -49,6 +78,13 @@ type budgetDivider struct {
 func (x *budgetDivider) latest() budgetReports {
 	if uses := x.uses.Load(); uses != nil {
 		return *uses
+	}
+	return nil
+}
+
+func (x *budgetDivider) latestMainUsers() map[cell.TenantID]bool {
+	if users := x.mainUsers.Load(); users != nil {
+		return *users
 	}
 	return nil
 }
@@ -71,6 +107,7 @@ func (x *budgetDivider) divide(ctx context.Context) {
 	}
 	uses := x.sendShares(ctx, view, nil)
 	x.uses.Store(&uses)
+	x.mainUsers.Store(new(uses.mainUsers(view)))
 	c := x.divideLocked(view, uses)
 	if len(c.Divisions) == 0 {
 		return

@@ -260,7 +260,7 @@ func (r *leadership) observed() reconcile.Observed {
 	return reconcile.Observed{
 		Since: r.began, Agents: maps.Clone(r.seen), Storage: maps.Clone(r.storage),
 		Workers: r.fleet.capacities(), UnassignedWorkers: r.fleet.latest().Unassigned,
-		Staffing: r.fleet.latest().Cells,
+		Staffing: r.fleet.latest().Cells, MainUsers: r.budgets.latestMainUsers(),
 	}
 }
 

@@ -67,6 +67,8 @@ func dueTenants(v state.View, o Observed, now cell.Instant, cfg Config, mark uin
 func Snapshot(v state.View, o Observed, now cell.Instant, cfg Config) *placement.Snapshot {
 	cells, _ := cellsOf(v, o, now, cfg)
 	s := placement.NewSnapshotOf(cfg.Placement, now, cells, tenantsOf(v, nil), Pending(v, now, cfg))
+	s.SetMainUsers(o.MainUsers)
+
 	remembered := placement.DaysKept * placement.HoursPerDay * cfg.Placement.Hour.Length()
 	for m := range v.Migrations(0) {
 		if m.Reason == string(placement.ReasonReturn) && now.Sub(m.Created) < remembered {

@@ -117,6 +117,8 @@ type Observed struct {
 	Storage map[cell.ID]*placement.Storage
 	// UnassignedWorkers is the number of floating workers that may serve no cell.
 	UnassignedWorkers int
+	// MainUsers holds the tenants that have over half of a shared rate budget's current usage.
+	MainUsers map[cell.TenantID]bool
 }
 
 // Tried records a placement attempt that found no cell.

@@ -1,0 +1,45 @@
+package cluster
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/fairlead/fairlead/cmd/fairlead/launch"
+	"github.com/fairlead/fairlead/e2e/harness"
+	"github.com/fairlead/fairlead/e2e/simulated"
+)
+
+// The usage of a rate stays in the cell that a tenant leaves, and its new cell takes that usage for
+// other tenants'. So others fill an empty cell, and the budget's only user blames none of them.
+func TestLevelingLeavesABudgetsMainUser(t *testing.T) {
+	simulated.Run(t, testLevelingLeavesABudgetsMainUser)
+}
+
+func testLevelingLeavesABudgetsMainUser(t *testing.T) {
+	p := startPopulation(t, harness.ClusterConfig{
+		Cells: map[string]int{"cell-a": 1}, Standbys: 1, Tenants: []string{"acme", "globex"},
+		Each: func(a *harness.Agent) {
+			if a.Role == launch.RoleControl {
+				a.Env = append(a.Env, "FAIRLEAD_AGENT_DEMAND_HOUR=5s")
+			}
+		},
+	})
+	p.run("cluster", "autopilot", "on")
+	p.run("budget", "create", "sms", "--limit", "4/1h unpaced", "--operation", "long")
+	p.signUp(6)
+	p.startWorker(16)
+	p.submit("acme", "long", 4)
+	p.keepSubmitting("globex", 1)
+	harness.Pause(t, 3*time.Minute) // over a day of demand
+
+	p.run("cell", "create", "cell-b", "--from-standby", "--replicas", "1")
+	p.await("the new cell has filled", func() bool { return p.cell("cell-b").GetTenants() >= 3 })
+
+	p.submit("acme", "long", 1)
+	harness.Pause(t, 20*time.Second)
+	p.wantOutput("explain acme", "budget")
+	if top := p.run("top"); strings.Contains(top, "used up a shared budget") {
+		t.Errorf("other tenants are blamed for a budget that only acme uses:\n%s", top)
+	}
+}

@@ -3,6 +3,7 @@
 import asyncio
 import functools
 import heapq
+import importlib.util
 import inspect
 import sys
 import types
@@ -303,6 +304,70 @@ class Signatures(unittest.TestCase):
             self.assertIsNone(self.rule(refresh, base=Inserting)("repo", "acme", "ann"))
             self.assertIsNone(self.rule(refresh, base=Removing)("ann", 1, "repo", "acme"))
 
+    def test_a_base_class_may_read_the_arguments_that_it_passes_on(self):
+        class Saving(Task):
+            def __call__(self, *args, **kwargs):
+                self.arguments = args
+                self.lock = (self.name, *args[:2])
+                return Task.__call__(self, *args, **kwargs)
+
+        class Naming(Task):
+            def __call__(self, first, *args, **kwargs):
+                return self.run(first, *args, **kwargs)
+
+        for base in Saving, Naming:
+            self.assertEqual(self.rule(refresh, base=base)(1, "repo", "acme"), "acme")
+            unknown = self.rule(synchronous(refresh), base=base)
+            self.assertEqual(unknown(1, "repo", "acme", "ann"), "acme")
+
+    def library(self, name):
+        if not importlib.util.find_spec(name):
+            self.skipTest(f"{name} is not installed")
+        return importlib.import_module(name)
+
+    def test_wrapt_is_read_if_it_passes_the_arguments_on(self):
+        def forward(wrapped, instance, args, kwargs):
+            return wrapped(*args, **kwargs)
+
+        def insert(wrapped, instance, args, kwargs):
+            return wrapped("session", *args, **kwargs)
+
+        def remove(wrapped, instance, args, kwargs):
+            return (lambda actor, *args: wrapped(*args))(*args)
+
+        decorator = self.library("wrapt").decorator
+        for options in {}, {"autoretry_for": [OSError]}:
+            tenant = self.rule(decorator(forward)(refresh), **options)
+            self.assertEqual(tenant(1, "repo", "acme"), "acme")
+        self.assert_no_tenant([decorator(each)(refresh) for each in (insert, remove)], 1, 2, 3)
+
+    def test_the_decorator_package_is_read_if_it_passes_the_arguments_on(self):
+        def replace(function, task, *args):
+            return function(task, "session", *args[:-1])
+
+        decorate = self.library("decorator").decorate
+        self.assertEqual(self.rule(decorate(refresh, call))(1, "repo", "acme"), "acme")
+        wrappers = decorate(refresh, replace), decorate(refresh, call_with_session, kwsyntax=True)
+        self.assert_no_tenant(wrappers, "repo", "acme", "ann")
+
+    def test_a_doubtful_call_inherits_only_a_tenant_that_it_could_mean(self):
+        app = Celery(broker="memory://", set_as_current=False)
+        adapter.install(app, tenant=adapter.argument("namespace"))
+        task = app.task(synchronous(refresh), bind=True, shared=False)
+
+        def tenant(*args):
+            task.apply_async(args, queue="doubtful")
+            with app.connection() as connection:
+                message = connection.default_channel.basic_get("doubtful", no_ack=True)
+            return message.headers["fairlead_tenant"]
+
+        running = mock.patch("fairlead.celery._tenants.current_tenant", return_value="7")
+        for ambient in adapter.tenant(7), running:
+            with ambient, mock.patch("fairlead.celery._arguments.warn"):
+                self.assertEqual(tenant(1, "repo", 12), "system")
+                for args in (1, "repo", 7), ("repo", 7, "ann"), (1, "repo"), (1, "repo", None):
+                    self.assertEqual(tenant(*args), "7")
+
     def test_an_unknown_wrapper_needs_a_keyword_or_a_complete_call(self):
         @functools.wraps(refresh)
         def renaming_self(task, *args):
@@ -317,9 +382,9 @@ class Signatures(unittest.TestCase):
                 self.assertEqual(tenant(1, "repo", namespace="acme"), "acme")
 
     @unittest.skipIf(VERSION < (5, 5), "pydantic=True needs Celery 5.5")
-    def test_a_complete_call_is_read_behind_pydantic(self):
+    def test_the_signature_is_trusted_behind_pydantic(self):
         with mock.patch.dict(sys.modules, pydantic=mock.Mock()):
-            self.assertEqual(self.rule(refresh, pydantic=True)(1, "repo", "acme", "ann"), "acme")
+            self.assertEqual(self.rule(refresh, pydantic=True)(1, "repo", "acme"), "acme")
 
     def test_a_doubtful_call_warns_in_a_block_and_in_a_running_task(self):
         tenant = self.rule(synchronous(refresh))

@@ -11,6 +11,7 @@ from contextvars import ContextVar, copy_context
 from typing import Any
 
 from . import _private as private
+from ._arguments import ArgumentRule
 from ._log import warn
 from ._settings import Settings
 
@@ -58,7 +59,15 @@ def find(settings: Settings, task: Any, headers: Mapping[str, Any], body: Any) -
     # The application's rule does not expect the arguments of Celery's own tasks.
     if not found and settings.rule and not name.startswith("celery."):
         found = _text(name, settings.rule(task, body[0], body[1]))
-    return found or ambient_tenant(name)
+    if found:
+        return found
+
+    # A sender may act for another tenant, whose task its own tenant must not be able to read.
+    ambient, rule = ambient_tenant(name), settings.rule
+    if ambient and isinstance(rule, ArgumentRule) and rule.may_have_missed(task, *body[:2]):
+        if not any(_has_text(value) and _text(name, value) == ambient for value in body[0]):
+            return None
+    return ambient
 
 
 def ambient_tenant(task_name: str) -> str | None:

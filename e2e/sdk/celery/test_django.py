@@ -96,6 +96,7 @@ class Middleware(unittest.TestCase):
 
     def test_every_kind_of_view_sends_for_its_tenant(self) -> None:
         from django.contrib.auth.models import User
+        from django.core.exceptions import SynchronousOnlyOperation
         from django.test import AsyncClient, Client
 
         for user in "acme", "globex", None:
@@ -104,8 +105,12 @@ class Middleware(unittest.TestCase):
                 wsgi.force_login(User.objects.create(username=user))
                 asgi.cookies = wsgi.cookies
 
-            for view in "/sync_view", "/async_view", "/querying_view", "/token_view":
+            for view in "/sync_view", "/async_view", "/token_view":
                 expected = "hooli" if view == "/token_view" else user or "system"
                 with self.subTest(view, user=user):
                     self.assertEqual(wsgi.get(view).content.decode(), expected)
                     self.assertEqual(asyncio.run(asgi.get(view)).content.decode(), expected)
+
+        # On another thread, the query could reach another tenant's schema or database.
+        with self.assertLogs("django.request"), self.assertRaises(SynchronousOnlyOperation):
+            wsgi.get("/querying_view")

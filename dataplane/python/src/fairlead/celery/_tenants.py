@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 import enum
-import sys
 from collections.abc import Iterator, Mapping
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
-from contextvars import ContextVar, copy_context
+from contextvars import ContextVar
 from typing import Any
 
 from . import _private as private
@@ -71,37 +69,11 @@ def find(settings: Settings, task: Any, headers: Mapping[str, Any], body: Any) -
 
 
 def ambient_tenant(task_name: str) -> str | None:
-    return _block_tenant(task_name) or current_tenant()
-
-
-def _block_tenant(task_name: str) -> str:
-    try:
-        return _evaluate_block(task_name)
-    except Exception as error:
-        django = sys.modules.get("django.core.exceptions")
-        if not isinstance(error, getattr(django, "SynchronousOnlyOperation", ())):
-            raise
-
-    # Django allows no query on an event loop's thread, which sending a task blocks anyway.
-    context = copy_context()
-    with ThreadPoolExecutor(1, "fairlead-tenant") as thread:
-        return thread.submit(lambda: context.run(_evaluate_and_disconnect, task_name)).result()
-
-
-def _evaluate_and_disconnect(task_name: str) -> str:
-    """Django leaves a thread's database connections open when the thread ends."""
-    try:
-        return _evaluate_block(task_name)
-    finally:
-        sys.modules["django.db"].connections.close_all()
-
-
-def _evaluate_block(task_name: str) -> str:
     named = _named.get()
     # A proxy for an ID, such as Flask's, is callable too.
     if callable(named) and not _has_text(named):
         named = named()
-    return _text(task_name, named)
+    return _text(task_name, named) or current_tenant()
 
 
 def _has_text(value: object) -> bool:

@@ -6,6 +6,7 @@ import asyncio
 import io
 import math
 import os
+from itertools import starmap
 from typing import Any
 
 from support import PATIENCE, WithServer
@@ -39,7 +40,9 @@ class Results(WithServer):
         unawaited = asyncio.sleep(0)
         self.addCleanup(unawaited.close)
 
-        for value in [unawaited], (n for n in [1]), map(print, [1]):
+        lazy = (n for n in [1]), map(print, [1]), filter(print, [1]), starmap(print, [[1]])
+        hidden = {"response": object(), "sent": [unawaited]}, [math.nan, unawaited], {unawaited}
+        for value in [unawaited], *lazy, *hidden:
             with self.assertLogs("fairlead"):
                 self.assertEqual(testing.run(returning([value]), send(0)).state, "failed")
 

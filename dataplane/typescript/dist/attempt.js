@@ -290,8 +290,8 @@ class Attempt {
             return wire.encodePayload("result", value, undefined, judge);
         }
         catch (error) {
-            if (unfinished)
-                throw error; // nobody knows whether that work succeeds
+            if (unfinished || (0, intact_1.holdsPromise)(value))
+                throw error; // that work may yet fail
             const { message } = error;
             this.resultWarning = `is left out: ${message}`;
             this.logger.warn(`the job succeeds without a result: ${message}`);

@@ -1,7 +1,7 @@
 "use strict";
 // Finds the values that JSON.stringify changes without an error.
 Object.defineProperty(exports, "__esModule", { value: true });
-exports.explain = exports.findLoss = exports.isLoss = exports.findChange = void 0;
+exports.explain = exports.holdsPromise = exports.findLoss = exports.isLoss = exports.findChange = void 0;
 const change = (what, remedy) => ({ path: "", what, remedy });
 const { hasOwnProperty } = Object.prototype;
 const LOST_KINDS = /^(Map|Set|Promise|ArrayBuffer|Blob)$/;
@@ -85,6 +85,22 @@ function findLoss(value, json) {
     return loss;
 }
 exports.findLoss = findLoss;
+/** Searches arrays and plain objects, even with cycles, but not a library's own objects. */
+function holdsPromise(result) {
+    const values = new Set([result]);
+    for (const value of values) {
+        if (tagOf(value) === "Promise")
+            return true;
+        const plain = tagOf(value) === "Object" && value.constructor === Object;
+        if (!plain && !Array.isArray(value))
+            continue;
+        for (const member of Object.values(Object.getOwnPropertyDescriptors(value))) {
+            values.add(member.value); // without calling a getter
+        }
+    }
+    return false;
+}
+exports.holdsPromise = holdsPromise;
 const tagOf = (value) => Object.prototype.toString.call(value).slice("[object ".length, -1);
 function explain({ path, what, remedy }) {
     const place = path && ` in "${path.replace(/^\./, "")}"`;

@@ -82,6 +82,21 @@ export function findLoss(value: unknown, json: string): Change | undefined {
   return loss;
 }
 
+/** Searches arrays and plain objects, even with cycles, but not a library's own objects. */
+export function holdsPromise(result: unknown): boolean {
+  const values = new Set<any>([result]);
+  for (const value of values) {
+    if (tagOf(value) === "Promise") return true;
+
+    const plain = tagOf(value) === "Object" && value.constructor === Object;
+    if (!plain && !Array.isArray(value)) continue;
+    for (const member of Object.values(Object.getOwnPropertyDescriptors(value))) {
+      values.add(member.value); // without calling a getter
+    }
+  }
+  return false;
+}
+
 const tagOf = (value: object) => Object.prototype.toString.call(value).slice("[object ".length, -1);
 
 export function explain({ path, what, remedy }: Change): string {

@@ -35,3 +35,13 @@ test("work that was not awaited fails", async () => {
   assert.equal(outcome, "failed");
   assert.match(error.message, /await it/);
 });
+
+test("a value without a JSON form does not hide work that was not awaited", async () => {
+  const circle = {};
+  circle.self = circle;
+
+  for (const first of [new Set(), circle]) {
+    const worker = new Worker().on(send, () => ({ first, sent: [Promise.resolve()] }));
+    assert.equal((await testing.run(worker, send())).outcome, "failed");
+  }
+});

@@ -195,6 +195,9 @@ type Cell struct {
 	PinnedWorkers bool
 	// SeparateWorkers is set if most of it comes from workers that some pooled cell cannot use.
 	SeparateWorkers bool
+	// Uncovered lists the cells that have no worker for some operation or class that this one runs.
+	Uncovered []cell.ID
+	Replicas  int
 	// Storage is nil until the cell has reported it.
 	Storage *Storage
 	// Unstaffed is set if the cell has no pinned workers and no floating worker may serve it.

@@ -180,9 +180,11 @@ func (l *leveler) try(i int32) {
 	t, options := &l.tenants[i], l.options(i)
 	slices.SortFunc(options, bestFirst)
 
-	rejected := false
+	rejected, inferior := false, false
 	for _, o := range options {
 		switch {
+		case !l.cells[o.target].replaces(l.cells[t.home].Cell):
+			inferior = true
 		case l.worsensPeak(t, &l.cells[o.target]):
 		case l.overloaded(&l.cells[o.target], l.norms[t.class]),
 			l.filter(t, int(o.target), constraints{}) != feasible:
@@ -199,7 +201,17 @@ func (l *leveler) try(i int32) {
 
 	if rejected {
 		l.held[t.home].nowhere++
+	} else if inferior {
+		l.held[t.home].inferior++
 	}
+}
+
+// replaces reports whether the cell gives a tenant the workers and replicas that it has at home. A
+// migration checks only the operations of the jobs that are still stored, and most of the tenants
+// that leveling moves have none.
+func (c *Cell) replaces(home *Cell) bool {
+	return c.Replicas >= home.Replicas && c.Groups == home.Groups &&
+		!slices.Contains(home.Uncovered, c.ID)
 }
 
 // worsensPeak reports whether a move would trade a cell's busiest hour for an even average. Such a

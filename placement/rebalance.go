@@ -190,7 +190,7 @@ func (s *Snapshot) hasOwn(t *tenantState) bool {
 
 // holdReasons counts the reasons why an overloaded cell's tenants stay.
 type holdReasons struct {
-	moving, cooling, nowhere, gain, weight, budget, fixed, mainUsers int
+	moving, cooling, nowhere, gain, weight, budget, fixed, mainUsers, inferior int
 
 	until cell.Instant // the earliest end of a cool-down
 	best  float64      // the largest gain that is too small
@@ -233,6 +233,7 @@ func (s *Snapshot) whyHeld(h holdReasons) string {
 	addNote(h.cooling, "that arrived less than %s ago (the first may move at %s)",
 		cell.FormatDuration(s.cfg.CoolDown), clock(h.until))
 	addNote(h.budget, "over the budget: %s", h.spent)
+	addNote(h.inferior, "that would lose workers or replicas in an emptier cell")
 	addNote(h.nowhere, "that no other cell can take")
 	addNote(h.weight, "that gain less than %v per GiB", GainPerGiBMin)
 	addNote(h.gain, "that gain less than %v, %.4f at most", GainMin, h.best)

@@ -1,6 +1,7 @@
 package placement_test
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/fairlead/fairlead/cell"
@@ -115,5 +116,31 @@ func TestNewCellFillsBesideNearlyFullCells(t *testing.T) {
 					full, percent, got, mean, spec.snapshot().Rebalance().Held)
 			}
 		}
+	}
+}
+
+func TestLevelingKeepsWorkersAndReplicas(t *testing.T) {
+	for name, change := range map[string]func([]placement.Cell){
+		"workers":  func(cells []placement.Cell) { cells[0].Uncovered = []cell.ID{"c1"} },
+		"replicas": func(cells []placement.Cell) { cells[1].Replicas = 1 },
+		"groups":   func(cells []placement.Cell) { cells[1].Groups, cells[1].Hand = 8, 1 },
+	} {
+		t.Run(name, func(t *testing.T) {
+			spec := sharedCluster(3)
+			for i := range spec.cells {
+				spec.cells[i].Replicas = 3
+			}
+			change(spec.cells)
+			spec.cells[2].Uncovered = spec.cells[0].Uncovered
+			spec.populate(120, placement.Tenant{Home: "c0"})
+
+			spec.converge(t)
+			spec.checkTenants(t, 60, 0, 60)
+
+			held := spec.snapshot().Rebalance().Held
+			if !strings.Contains(strings.Join(held, "\n"), "would lose workers or replicas") {
+				t.Errorf("held = %q, want it to say why c1 stays empty", held)
+			}
+		})
 	}
 }

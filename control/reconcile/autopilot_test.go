@@ -3,32 +3,63 @@ package reconcile
 import (
 	"fmt"
 	"testing"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/control/command"
+	"github.com/fairlead/fairlead/placement/fleet"
 )
 
-func TestAutopilotMovesSmallTenantsTogether(t *testing.T) {
-	c := newCluster(t)
-	run := func(lines ...string) {
-		for _, line := range lines {
-			c.command(t, line)
-		}
-	}
-	check := func(when string, want int) {
-		t.Helper()
-		if got := len(Autopilot(c.view(), c.seen, c.now, c.cfg).Starts); got != want {
-			t.Fatalf("%s: %d migrations start, want %d\n%s", when, got, want, c.survey())
-		}
-	}
+// unevenCluster has 60 small tenants in the cell one, and none in the cell two.
+type unevenCluster struct {
+	*cluster
 
-	run("autopilot on", "cell one compute=1000", "agents a of=one", "do")
+	test *testing.T
+}
+
+func newUnevenCluster(t *testing.T, level int) unevenCluster {
+	c := unevenCluster{newCluster(t), t}
+	c.run("autopilot on")
+	c.apply(command.SetFeatureLevel{Level: level, Time: c.now})
+
+	c.run("cell one compute=1000", "agents a of=one", "do")
 	for i := range 60 {
-		run(fmt.Sprintf("tenant t%02d", i), "do")
+		c.run(fmt.Sprintf("tenant t%02d", i), "do")
 	}
-	run("cell two compute=1000", "agents b of=two", "do", "do", "time 25h")
-	check("beside a new cell", smallMovesMax)
+	c.run("cell two compute=1000", "agents b of=two", "do", "do", "time 25h")
+	return c
+}
 
-	run("do")
-	check("while those are under way", 0)
+func (c unevenCluster) run(lines ...string) {
+	for _, line := range lines {
+		c.command(c.test, line)
+	}
+}
 
-	run("advance t00 to=cut_over")
-	check("after one has cut over", 1)
+func (c unevenCluster) wantStarts(when string, want int) {
+	c.test.Helper()
+	if got := len(Autopilot(c.view(), c.seen, c.now, c.cfg).Starts); got != want {
+		c.test.Fatalf("%s: %d migrations start, want %d\n%s", when, got, want, c.survey())
+	}
+}
+
+func TestAutopilotMovesSmallTenantsTogether(t *testing.T) {
+	c := newUnevenCluster(t, cell.Level12)
+	c.wantStarts("beside a new cell", smallMovesMax)
+
+	c.run("do")
+	c.wantStarts("while those are under way", 0)
+
+	c.run("advance t00 to=cut_over")
+	c.wantStarts("after one has cut over", 1)
+}
+
+func TestLevelingWaitsForWorkers(t *testing.T) {
+	c := newUnevenCluster(t, cell.Level12)
+	before := CellsMark(c.view(), c.seen, c.now, c.cfg)
+
+	c.seen.Staffing = map[cell.ID]fleet.Staffing{"one": {Uncovered: []cell.ID{"two"}}}
+	c.wantStarts("while the new cell lacks workers", 0)
+	if CellsMark(c.view(), c.seen, c.now, c.cfg) == before {
+		t.Error("the fingerprint is unchanged, so an outdated survey would be used")
+	}
 }

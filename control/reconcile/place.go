@@ -109,6 +109,7 @@ func cellsOf(v state.View, o Observed, now cell.Instant, cfg Config) (cells []pl
 		p.Spare = v.IsSpare(c)
 		p.Measured, p.Storage = o.Workers[c.ID], o.Storage[c.ID]
 		p.PinnedWorkers, p.SeparateWorkers = o.Staffing[c.ID].Exclusive, o.Staffing[c.ID].Separate
+		p.Uncovered = o.Staffing[c.ID].Uncovered
 		p.Unstaffed = o.Workers != nil && p.Measured == 0
 		p.UnassignedWorkers = o.UnassignedWorkers > 0
 		if p.Phase == placement.PhaseOpen && o.silent(v, c.ID, now, cfg) {
@@ -118,7 +119,7 @@ func cellsOf(v state.View, o Observed, now cell.Instant, cfg Config) (cells []pl
 		if p.Phase == placement.PhaseOpen {
 			// Writing to a hash never fails.
 			_, _ = h.Write(fmt.Appendln(nil, c.ID, c.Generation, int64(p.Measured), p.Unstaffed,
-				p.PinnedWorkers, p.SeparateWorkers, p.Storage.NearlyFull()))
+				p.PinnedWorkers, p.SeparateWorkers, p.Uncovered, p.Storage.NearlyFull()))
 		}
 	}
 	return cells, h.Sum64()
@@ -129,6 +130,7 @@ func CellOf(c state.Cell) placement.Cell {
 	return placement.Cell{
 		ID: c.ID, Kind: c.Kind, Phase: c.Phase, Labels: c.Labels, Capacity: c.Capacity,
 		Groups: c.Groups, Hand: c.Hand, Generation: c.Generation, ClaimedBy: c.ClaimedBy,
+		Replicas: c.Replicas,
 	}
 }
 

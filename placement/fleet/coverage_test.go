@@ -1,0 +1,71 @@
+package fleet_test
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/placement/fleet"
+)
+
+func offerOf(operations ...cell.Operation) fleet.Offer {
+	return fleet.Offer{Operations: operations, Classes: [2]bool{true, true}}
+}
+
+func withPinned(id cell.ID, o fleet.Offer) fleet.Cell {
+	c := active(id, 0, 0)
+	c.Usage.Pinned = []fleet.Pinned{{Offer: o, Slots: workerSlots}}
+	return c
+}
+
+func (r *rig) wantUncovered(of cell.ID, want ...cell.ID) {
+	r.Helper()
+	r.fleet.Update(r.now, r.cells)
+	if got := r.fleet.Status().Cells[of].Uncovered; !slices.Equal(got, want) {
+		r.Errorf("the cells that lack workers of %s are %q, want %q", of, got, want)
+	}
+}
+
+func TestCoverageOfPinnedWorkers(t *testing.T) {
+	oneClass := offerOf("pdf.render")
+	oneClass.Classes[0] = false
+	r := newRig(t, withPinned("a", offerOf("pdf.render")), withPinned("b", oneClass),
+		withPinned("c", offerOf("!pdf.sign", "pdf.*")), active("d", 0, 0))
+	r.add(1, fleet.Worker{Shared: true})
+
+	r.wantUncovered("a", "b", "d")
+	r.wantUncovered("b", "d")
+	r.wantUncovered("c", "a", "b", "d")
+	r.wantUncovered("d")
+
+	r.add(1, fleet.Worker{Shared: true, Offer: offerOf("pdf.*")})
+	r.wantUncovered("a")
+	r.wantUncovered("c")
+}
+
+func TestCoverageOfLabeledWorkers(t *testing.T) {
+	east := active("east", 0, 0)
+	east.Labels = []string{"zone=east"}
+	r := newRig(t, active("a", 0, 0), active("b", 0, 0), east)
+	r.add(1, fleet.Worker{Shared: true, Labels: east.Labels})
+	r.wantUncovered("a", "east") // other workers may not have called yet
+
+	r.run(time.Minute)
+	r.wantUncovered("a")
+
+	r.add(1, fleet.Worker{Shared: true, Offer: offerOf("pdf.render")})
+	r.wantUncovered("a", "east")
+	r.wantUncovered("east")
+}
+
+func TestCoverageOutlastsStoppedWorkers(t *testing.T) {
+	r := newRig(t, withPinned("a", offerOf("pdf.render")), active("b", 0, 0))
+	r.cells[0] = active("a", 0, 0)
+
+	r.now = r.now.Add(3 * 24 * time.Hour)
+	r.wantUncovered("a", "b")
+
+	r.now = r.now.Add(5 * 24 * time.Hour)
+	r.wantUncovered("a")
+}

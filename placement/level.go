@@ -185,7 +185,7 @@ func (l *leveler) try(i int32) {
 		switch {
 		case !l.cells[o.target].replaces(l.cells[t.home].Cell):
 			inferior = true
-		case l.worsensPeak(t, &l.cells[o.target]):
+		case l.worsensPeak(t, &l.cells[o.target]), l.cells[o.target].hasItsPart(&l.cells[t.home]):
 		case l.overloaded(&l.cells[o.target], l.norms[t.class]),
 			l.filter(t, int(o.target), constraints{}) != feasible:
 			rejected = true
@@ -212,6 +212,17 @@ func (l *leveler) try(i int32) {
 func (c *Cell) replaces(home *Cell) bool {
 	return c.Replicas >= home.Replicas && c.Groups == home.Groups &&
 		!slices.Contains(home.Uncovered, c.ID)
+}
+
+// hasItsPart reports whether the cell declares clearly less storage than another, and already has as
+// many tenants for its size.
+func (c *cellState) hasItsPart(other *cellState) bool {
+	filled := func(size, otherSize int64) bool {
+		ratio := float64(size) / float64(max(1, otherSize))
+		return size > 0 && ratio < 1-levelGap &&
+			float64(c.usual[byTenants]) >= ratio*float64(other.usual[byTenants])
+	}
+	return filled(c.Capacity.Jobs, other.Capacity.Jobs) || filled(c.Capacity.Bytes, other.Capacity.Bytes)
 }
 
 // worsensPeak reports whether a move would trade a cell's busiest hour for an even average. Such a

@@ -144,3 +144,19 @@ func TestLevelingKeepsWorkersAndReplicas(t *testing.T) {
 		})
 	}
 }
+
+func TestLevelingRespectsDeclaredStorage(t *testing.T) {
+	for name, sizes := range map[string][2]placement.Load{
+		"bytes": {{Bytes: 64 << 30}, {Bytes: 8 << 30}},
+		"jobs":  {{Jobs: 800_000}, {Jobs: 100_000}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			spec := sharedCluster(2)
+			spec.cells[0].Capacity, spec.cells[1].Capacity = sizes[0], sizes[1]
+			spec.populate(180, placement.Tenant{Home: "c0"})
+
+			spec.converge(t)
+			spec.checkTenants(t, 160, 20)
+		})
+	}
+}

@@ -100,9 +100,10 @@ func TestSpareGoesToTheTenantThatBurdensItsCell(t *testing.T) {
 }
 
 // A steady tenant belongs either in the pool or in its own cell, and never moves in both directions.
+// One with only long jobs stays where it is: see TestWhaleThatNeedsManySlotsKeepsItsCell.
 func TestPromotionAndReturnAgree(t *testing.T) {
 	samples := []placement.Sample{
-		working(1, 0.1), working(99, 0.1), working(101, 0.1), working(0.01, 30),
+		working(1, 0.1), working(99, 0.1), working(101, 0.1),
 		working(10, 15), uncounted(working(0, 30)),
 		{P95: placement.Load{Jobs: 20_000}, Counted: true},
 	}

@@ -160,3 +160,19 @@ func TestLevelingRespectsDeclaredStorage(t *testing.T) {
 		})
 	}
 }
+
+// The dedicated cell may have pinned workers, which would not follow the whale to the pool.
+func TestWhaleThatNeedsManySlotsKeepsItsCell(t *testing.T) {
+	for name, whale := range map[string]placement.Tenant{
+		"long jobs":     {Profile: lasting(10*24, working(0.01, 30))},
+		"a reservation": {Profile: lasting(10*24, working(0, 0)), Reserved: 30 * cell.Unit},
+	} {
+		spec := sharedCluster(2)
+		spec.cells[1].Kind, whale.Home = placement.KindDedicated, "c1"
+		spec.populate(1, whale)
+
+		if got := spec.snapshot().Whales(); len(got) > 0 {
+			t.Errorf("%s: want no proposal, got %v", name, got)
+		}
+	}
+}

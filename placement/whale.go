@@ -187,9 +187,9 @@ func (s *Snapshot) sharing(t *tenantState) (share float64, hours int, since cell
 	return share, hours, since
 }
 
-// whaleCapacity returns the capacity against which both the promotion and the return of a whale are
-// judged, beside CellJobRate. It depends on the attempts that the tenant started in an hour. If they
-// were not counted, slot time stands in for them.
+// whaleCapacity returns the capacity against which a whale is judged, beside CellJobRate. It depends
+// on the attempts that the tenant started in an hour. If they were not counted, slot time stands in
+// for them.
 func (s *Snapshot) whaleCapacity(c *cellState, started int64, counted bool) Load {
 	capacity := c.ownCapacity()
 	if !counted || s.cfg.Hour.PerSecond(started) >= whaleJobRateMin {
@@ -263,9 +263,7 @@ func (s *Snapshot) returns(t *tenantState, reservedByCell []int64, w *Whale) boo
 			continue
 		}
 
-		// The hours without a count may have been the busy ones.
-		counted := d.Hours >= HoursPerDay || day == today && d.Hours > 0
-		share, ok := s.poolShare(t, d, counted)
+		share, ok := s.poolShare(t, d)
 		if !ok || share >= returnShare {
 			return false
 		}
@@ -287,10 +285,11 @@ func (s *Snapshot) returns(t *tenantState, reservedByCell []int64, w *Whale) boo
 
 // poolShare returns the largest share that a day's peak would take of an open pooled cell with the
 // labels that a tenant requires, whatever cell its rules name. It is false if there is no such cell.
-func (s *Snapshot) poolShare(t *tenantState, d *DaySample, counted bool) (share float64, ok bool) {
+// Slot time always counts, because workers that are pinned to a dedicated cell stay behind.
+func (s *Snapshot) poolShare(t *tenantState, d *DaySample) (share float64, ok bool) {
 	peak := d.Peak.Max(Load{Compute: t.Reserved})
 	for _, i := range s.classFor(Rules{Require: t.Rules.Require}).open {
-		capacity := s.whaleCapacity(&s.cells[i], d.StartedPeak, counted)
+		capacity := s.whaleCapacity(&s.cells[i], 0, false)
 		share, ok = max(share, peak.Dominant(capacity), s.jobShare(d.StartedPeak)), true
 	}
 	return share, ok

@@ -46,3 +46,6 @@ func (s *Snapshot) Returned(id cell.TenantID) {
 // instead, because past usage stays in the source cell, and the target would blame other tenants
 // for it. The snapshot keeps the map, and does not change it.
 func (s *Snapshot) SetMainUsers(tenants map[cell.TenantID]bool) { s.mainUsers = tenants }
+
+// SkipLeveling limits [Snapshot.Rebalance] to violations, whales and peaks.
+func (s *Snapshot) SkipLeveling() { s.unleveled = true }

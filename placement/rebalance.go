@@ -38,7 +38,9 @@ func (s *Snapshot) Rebalance() Plan {
 	draft.fixViolations(&plan, &left)
 	draft.moveWhales(&plan, &left)
 	explained := draft.relievePeaks(&plan, &left)
-	draft.level(&plan, &left, explained)
+	if !s.unleveled {
+		draft.level(&plan, &left, explained)
+	}
 
 	plan.ImbalanceAfter = draft.Imbalance()
 	return plan

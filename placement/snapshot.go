@@ -40,6 +40,7 @@ type Snapshot struct {
 	deferred  map[cell.TenantID]cell.Instant // see Defer
 	returned  map[cell.TenantID]bool         // see Returned
 	mainUsers map[cell.TenantID]bool         // see SetMainUsers
+	unleveled bool                           // see SkipLeveling
 }
 
 // cellState is a cell with its tenants and load.

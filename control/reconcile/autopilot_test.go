@@ -63,3 +63,7 @@ func TestLevelingWaitsForWorkers(t *testing.T) {
 		t.Error("the fingerprint is unchanged, so an outdated survey would be used")
 	}
 }
+
+func TestLevelingWaitsForTheUpgrade(t *testing.T) {
+	newUnevenCluster(t, cell.Level11).wantStarts("before cluster upgrade", 0)
+}

@@ -49,3 +49,11 @@ func (s *Snapshot) SetMainUsers(tenants map[cell.TenantID]bool) { s.mainUsers = 
 
 // SkipLeveling limits [Snapshot.Rebalance] to violations, whales and peaks.
 func (s *Snapshot) SkipLeveling() { s.unleveled = true }
+
+// MovedByOperator notes that an operator chose a tenant's cell. Leveling moves others instead.
+func (s *Snapshot) MovedByOperator(id cell.TenantID) {
+	if s.chosen == nil {
+		s.chosen = map[cell.TenantID]bool{}
+	}
+	s.chosen[id] = true
+}

@@ -134,6 +134,8 @@ func (l *leveler) pass() {
 
 		switch options := l.options(int32(i)); {
 		case len(options) == 0:
+		case l.chosen[t.ID]:
+			l.held[t.home].chosen++
 		case l.mainUsers[t.ID]:
 			l.held[t.home].mainUsers++
 		case l.mayMove(t, l.left, &l.held[t.home]):

@@ -192,7 +192,7 @@ func (s *Snapshot) hasOwn(t *tenantState) bool {
 
 // holdReasons counts the reasons why an overloaded cell's tenants stay.
 type holdReasons struct {
-	moving, cooling, nowhere, gain, weight, budget, fixed, mainUsers, inferior int
+	moving, cooling, nowhere, gain, weight, budget, fixed, mainUsers, inferior, chosen int
 
 	until cell.Instant // the earliest end of a cool-down
 	best  float64      // the largest gain that is too small
@@ -231,6 +231,7 @@ func (s *Snapshot) whyHeld(h holdReasons) string {
 	}
 	addNote(h.moving, "being migrated")
 	addNote(h.fixed, "pinned to it by their rules")
+	addNote(h.chosen, "that an operator moved there")
 	addNote(h.mainUsers, "using most of a shared budget")
 	addNote(h.cooling, "that arrived less than %s ago (the first may move at %s)",
 		cell.FormatDuration(s.cfg.CoolDown), clock(h.until))

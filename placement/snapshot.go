@@ -40,6 +40,7 @@ type Snapshot struct {
 	deferred  map[cell.TenantID]cell.Instant // see Defer
 	returned  map[cell.TenantID]bool         // see Returned
 	mainUsers map[cell.TenantID]bool         // see SetMainUsers
+	chosen    map[cell.TenantID]bool         // see MovedByOperator
 	unleveled bool                           // see SkipLeveling
 }
 

@@ -67,3 +67,13 @@ func TestLevelingWaitsForWorkers(t *testing.T) {
 func TestLevelingWaitsForTheUpgrade(t *testing.T) {
 	newUnevenCluster(t, cell.Level11).wantStarts("before cluster upgrade", 0)
 }
+
+func TestLevelingKeepsAnOperatorsMoves(t *testing.T) {
+	c := newUnevenCluster(t, cell.Level12)
+	for i := range 50 {
+		c.run(fmt.Sprintf("migrate t%02d to=two", i), fmt.Sprintf("advance t%02d to=released", i))
+	}
+
+	c.run("time 25h")
+	c.wantStarts("a day after the moves", 0)
+}

@@ -9,6 +9,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/state"
+	"github.com/fairlead/fairlead/migrate"
 	"github.com/fairlead/fairlead/placement"
 )
 
@@ -76,6 +77,9 @@ func Snapshot(v state.View, o Observed, now cell.Instant, cfg Config) *placement
 	for m := range v.Migrations(0) {
 		if m.Reason == string(placement.ReasonReturn) && now.Sub(m.Created) < remembered {
 			s.Returned(m.Tenant)
+		}
+		if m.Reason == migrate.ReasonOperator && v.Homes(m.Tenant)[0].Cell == m.Target {
+			s.MovedByOperator(m.Tenant)
 		}
 	}
 	return s

@@ -22,11 +22,11 @@ type recentTable struct {
 	AllURL string
 }
 
-// refresh lists the jobs. The updates of an open page share a search of all tenants, except while
-// there are so few jobs that a new user is watching each of them.
+// refresh lists the jobs. The updates of an open page share the list, which searches all tenants or
+// counts against one's request rate limit, unless it is so short that a new user watches each job.
 func (r *recentJobs) refresh(ctx context.Context, v *visit, tenant string) {
 	few := r.err == nil && r.found.GetNextPageToken() == ""
-	if tenant == "" && !few && v.now.Sub(r.time) < scanRefresh {
+	if !few && v.now.Sub(r.time) < scanRefresh {
 		return
 	}
 

@@ -69,14 +69,17 @@ func tenantPage(ctx context.Context, v *visit, tenant string) (*page, error) {
 		return nil, err
 	}
 
+	// The problems come first, because a low request rate limit rejects the later calls.
+	p.addTenantHealth(ctx, v, tenant)
 	v.recent.refresh(ctx, v, tenant)
 	view.Recent = v.recent.table(v, tenant)
 	if v.Tenant != "" && tenantIsUnused(ctx, v, usage) {
 		view.Unused, view.Lane = true, nil
-		p.summary = summary{Headline: "You have no recent jobs."}
+	}
+	if view.Unused && p.health.Headlined == nil {
+		p.summary = summary{Headline: "You have no stored jobs.", Gaps: p.Gaps}
 	}
 
-	p.addTenantHealth(ctx, v, tenant)
 	p.missing("recent jobs", v.recent.err)
 	p.missing("the tenant's usage", errUsage)
 	view.Limits, view.Hits = limitRows(usage), limitHits(usage)

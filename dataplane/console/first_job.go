@@ -13,7 +13,7 @@ import (
 
 // Until a job has run, an overview explains how to run one instead of showing empty charts. Nothing
 // records the first job forever, so the evidence is the stored jobs and a day of statistics. If any
-// of it is missing, the page stays as usual.
+// of it is missing, or the installation is older than that day, an operator's page stays as usual.
 
 // stateStarted lists the states that only a job with an attempt can have.
 const stateStarted = "leased,succeeded,failed,quarantined"
@@ -40,6 +40,10 @@ func noJobHasRun(
 
 	ctx, cancel := context.WithTimeout(ctx, partTimeout)
 	defer cancel()
+	if !installationIsNew(ctx, v) {
+		return false
+	}
+
 	states, _ := parseStates(stateStarted)
 	count, more, err := countJobs(ctx, v, "", &pb.JobFilter{States: states})
 	if err != nil || more || count.GetJobs() > 0 {
@@ -49,6 +53,14 @@ func noJobHasRun(
 	lastDay, err := api(v, rpc.NewIncidentServiceClient).GetSeries(ctx,
 		&pb.GetSeriesRequest{Window: durationpb.New(day)})
 	return err == nil && !mayHaveAttempts(lastDay)
+}
+
+// installationIsNew reports whether every cell was created in the last day.
+func installationIsNew(ctx context.Context, v *visit) bool {
+	list, err := api(v, rpc.NewCellServiceClient).ListCells(ctx, &pb.ListCellsRequest{})
+	return err == nil && !slices.ContainsFunc(list.GetCells(), func(c *pb.Cell) bool {
+		return v.now.Sub(c.GetCreateTime().AsTime()) > day
+	})
 }
 
 func mayHaveAttempts(s *pb.GetSeriesResponse) bool {

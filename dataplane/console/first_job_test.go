@@ -4,8 +4,10 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
@@ -13,6 +15,10 @@ import (
 func TestFirstStepsAppearOnlyIfNoJobHasRun(t *testing.T) {
 	jobWith := func(attempt int32) proto.Message {
 		return &pb.SearchJobsResponse{Jobs: []*pb.TenantJob{{Job: &pb.Job{Attempt: attempt}}}}
+	}
+	cellAged := func(age time.Duration) proto.Message {
+		created := timestamppb.New(time.Now().Add(-age))
+		return &pb.ListCellsResponse{Cells: []*pb.Cell{{CreateTime: created}}}
 	}
 	down := &pb.GetOverviewResponse{Cells: []*pb.CellOverview{{}, {Problem: "down"}}}
 
@@ -29,6 +35,9 @@ func TestFirstStepsAppearOnlyIfNoJobHasRun(t *testing.T) {
 			"GetSeries", &pb.GetSeriesResponse{Points: []*pb.SeriesPoint{{Succeeded: 1}}}, false,
 		},
 		"a dead cell":   {"GetOverview", down, false},
+		"a new cell":    {"ListCells", cellAged(time.Hour), true},
+		"an old cell":   {"ListCells", cellAged(2 * day), false},
+		"no cells":      {"ListCells", nil, false},
 		"no list":       {"SearchJobs", nil, false},
 		"no counts":     {"CountMatches", nil, false},
 		"no statistics": {"GetSeries", nil, false},

@@ -422,7 +422,7 @@ type MissedHour struct {
 	// The cause as in MeasureService, such as own_volume or neighbour.
 	Cause string `protobuf:"bytes,5,opt,name=cause,proto3" json:"cause,omitempty"`
 	// The responsible party, from the tenant's point of view: Ours, Yours, Unknown, or Neither for a
-	// provider that the jobs call.
+	// provider that the jobs call, or for an operation that hung or was slow.
 	Whose string `protobuf:"bytes,6,opt,name=whose,proto3" json:"whose,omitempty"`
 	// The cause as a sentence.
 	Text string `protobuf:"bytes,7,opt,name=text,proto3" json:"text,omitempty"`

@@ -11,7 +11,7 @@ import (
 func TestExemptOperations(t *testing.T) {
 	for value, want := range map[string]string{
 		``: "[]", `[]`: "[]", `"*"`: "[*]", `["*"]`: "[*]", `report`: "[report]",
-		`[sms, export.*]`: "[sms export.*]",
+		`[sms, export.*]`: "[sms export.*]", `"true"`: "[true]",
 	} {
 		f, err := Parse("p", []byte("exempt_operations: "+value))
 		if got := fmt.Sprint(f.Sched.Exempt); err != nil || got != want {
@@ -28,6 +28,8 @@ func TestInvalidExemptOperations(t *testing.T) {
 		`[""]`:          "exempt_operations[0]",
 		`a, b`:          "exempt_operations",
 		`{a: true}`:     "is not a list",
+		`true`:          "is not a list",
+		`False`:         "is not a list",
 		`[*]`:           "quote",
 		`*`:             "quote",
 		"\n- *":         "quote",

@@ -56,8 +56,8 @@ func (r *reader) exempt(to *[]cell.Operation) key {
 
 	return key{"exempt_operations", func(n *yaml.Node, at string) {
 		switch value := document.Resolved(n); {
-		case value.Kind == yaml.MappingNode:
-			r.Fault(n.Line, at, "is not a list", "write it as [report, export.*]")
+		case value.Kind == yaml.MappingNode, value.Tag == "!!bool":
+			r.Fault(n.Line, at, "is not a list", `write it as [report, export.*], or "*" for all`)
 		case value.Kind == yaml.ScalarNode && value.Tag != "!!null":
 			entry(n, at)
 		default:

@@ -377,3 +377,17 @@ func TestRetriesDoNotHideTheAgeOfABacklog(t *testing.T) {
 		}
 	}
 }
+
+// The tenant would be on time if the platform did not keep half of the slots idle for another.
+func TestARiseBesideAnIdleReservationIsNoTenantsFault(t *testing.T) {
+	eachSeed(t, func(t *testing.T, seed uint64) {
+		s := newEvenScene(t, seed, 0.1, defaultIsolation())
+		s.holdSlots(nil)
+		s.pass(150 * time.Second)
+
+		s.arrive(&stream{policy: s.streams[0].policy, slots: 0.5 * s.slots})
+		s.pass(150 * time.Second)
+		s.wantCause(cause.HeldSlots)
+		s.wantNobodyBlamed()
+	})
+}

@@ -64,7 +64,9 @@ func (s sampler) Lane(now cell.Instant, id cell.Lane) measure.LaneSample {
 	x.Operations = q.core.operationsOf(lane)
 	x.Offers = q.offersOf(id, x.Operations)
 	if x.Ready > 0 {
-		x.Oldest, _ = q.longestWait(id)
+		x.Oldest, _ = q.frontWait(id)
+		longest, _ := q.core.sched.Query().LongestWait(id)
+		x.Longest = longest.Parts.Total()
 	}
 	for _, o := range q.LimitedIn(id) {
 		x.Limited = append(x.Limited, measure.OperationJobs{Operation: o.Operation, Jobs: o.Jobs})

@@ -93,7 +93,7 @@ func (r *SceneReader) tenant(t *engine.Tenant) {
 		if !ownsLeases(lane.Mode) || ready == 0 {
 			continue
 		}
-		oldest, _ := r.query.longestWait(lane.ID)
+		oldest, _ := r.query.frontWait(lane.ID)
 		since, listed := r.Scene.Time.Add(-oldest.Parts.Total()), false
 		for op, n := range r.query.core.sched.Query().Queues(lane.ID) {
 			r.add(&r.Scene.Queues, lane.ID, op, n, since)

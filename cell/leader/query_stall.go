@@ -78,13 +78,13 @@ func (q *Query) Stalled(now cell.Instant, t *engine.Tenant) (Stall, bool) {
 	return stall, true
 }
 
-// waitBehindOwnJobs returns how long a lane's oldest job has waited for something that its tenant's
+// waitBehindOwnJobs returns how long a lane's next job has waited for something that its tenant's
 // running jobs hold. Pauses, rates, missing workers and other tenants are reported elsewhere.
 func (q *Query) waitBehindOwnJobs(lane *engine.Lane) time.Duration {
 	if lane.Mode != cell.ModeOpen || lane.Count(engine.Ready) == 0 {
 		return 0
 	}
-	w, _ := q.longestWait(lane.ID)
+	w, _ := q.frontWait(lane.ID)
 	if len(q.LimitedIn(lane.ID)) > 0 {
 		w.Parts[cell.WaitHeldBack] = 0 // the operation's own problem reports that wait
 	}

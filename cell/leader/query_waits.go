@@ -18,9 +18,9 @@ func (q *Query) Waited(j *engine.Job) cell.Wait {
 	return w
 }
 
-// longestWait returns the wait so far of a lane's oldest job; false when none waits.
-func (q *Query) longestWait(lane cell.Lane) (cell.Wait, bool) {
-	w, ok := q.core.sched.Query().LongestWait(lane)
+// frontWait returns the longest wait so far among a lane's next jobs; false when none waits.
+func (q *Query) frontWait(lane cell.Lane) (cell.Wait, bool) {
+	w, ok := q.core.sched.Query().FrontWait(lane)
 	if q.sessions.perTenant[lane.Tenant] > 0 {
 		w.OnOwnWorkers()
 	}

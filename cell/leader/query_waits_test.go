@@ -73,7 +73,7 @@ func TestWaitSoFar(t *testing.T) {
 		},
 	}
 	e, _ := x.w.lead.Query().Explain(x.w.now, "A", x.w.names["A2"].id)
-	longest, _ := x.w.lead.Query().longestWait(e.Job.Lane.ID)
+	longest, _ := x.w.lead.Query().frontWait(e.Job.Lane.ID)
 	if got := x.w.lead.Query().Waited(e.Job); got != want || longest != want {
 		t.Errorf("waited %v, the longest %v, want %v", got, longest, want)
 	}

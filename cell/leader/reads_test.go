@@ -41,7 +41,7 @@ func (w *simulation) checkReads() {
 			l.Query().Oldest(lane.ID)
 			l.Query().Predict(lane.ID)
 			l.Query().Shadow(lane.ID, 5)
-			l.Query().longestWait(lane.ID)
+			l.Query().frontWait(lane.ID)
 		}
 		if listed != 0 {
 			w.tb.Fatalf("at %v: the list of %s is off by %d jobs", w.since(w.now), id, listed)

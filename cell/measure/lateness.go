@@ -32,7 +32,7 @@ func (r *Round) Late() iter.Seq[Late] {
 				due := min(float64(x.claim.Reservation)/r.classes[i].slotCost, x.demand)
 				if !yield(Late{
 					Lane: cell.Lane{Tenant: x.tenant.id, Class: class}, Diagnosis: x.inquiry.Diagnosis,
-					Jobs: x.late, Overdue: x.overdue, PPM: x.ppm, Oldest: x.oldest,
+					Jobs: x.late, Overdue: x.overdue, PPM: x.ppm, Oldest: x.longest,
 					Short: !x.limited && max(x.used, x.slots) < enough*due,
 				}) {
 					return

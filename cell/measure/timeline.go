@@ -167,7 +167,7 @@ func (r *Round) observeUse(a *activity, x *laneData, p *Party, bySLO Status) {
 		use.Used += x.slots
 		use.Users = withUser(use.Users, p.Lane.Tenant, x.slots)
 	}
-	waited := max(x.oldest, time.Duration(float64(a.longest)*float64(time.Second)))
+	waited := max(x.longest, time.Duration(float64(a.longest)*float64(time.Second)))
 	a.longest = 0
 	status := a.status
 	if status == OnTime { // the waits that just ended belong to the previous status

@@ -368,6 +368,33 @@ class Signatures(unittest.TestCase):
                 for args in (1, "repo", 7), ("repo", 7, "ann"), (1, "repo"), (1, "repo", None):
                     self.assertEqual(tenant(*args), "7")
 
+    def test_a_hidden_tenant_is_not_replaced_by_another(self):
+        class Copying(Task):
+            def __call__(self, *args, **kwargs):
+                args = list(args)
+                return self.run(*args, **kwargs)
+
+        def tenant(function, *args, **kwargs):
+            app = Celery(broker="memory://", set_as_current=False)
+            adapter.install(app, tenant=adapter.argument("namespace", "user"))
+            task = app.task(function, bind=True, shared=False, base=Copying)
+            _log._warned_at.clear()
+            with adapter.tenant(7), self.assertLogs("fairlead.celery"):
+                task.apply_async(args, kwargs, queue="hidden")
+
+            with app.connection() as connection:
+                message = connection.default_channel.basic_get("hidden", no_ack=True)
+            return message.headers["fairlead_tenant"]
+
+        with self.subTest("another argument equals the sender's ID"):
+            self.assertEqual(tenant(refresh, 1, 7, 12), "system")
+            self.assertEqual(tenant(synchronous(refresh), 1, 7, 12, "ann"), "system")
+        with self.subTest("a decorator shifts the tenant"):
+            self.assertEqual(tenant(with_session(refresh), "repo", 12), "system")
+            self.assertEqual(tenant(with_session(refresh), "repo", 7, "ann"), "7")
+        with self.subTest("the second name is a keyword"):
+            self.assertEqual(tenant(refresh, 1, "repo", 12, user="ann"), "system")
+
     def test_an_unknown_wrapper_needs_a_keyword_or_a_complete_call(self):
         @functools.wraps(refresh)
         def renaming_self(task, *args):

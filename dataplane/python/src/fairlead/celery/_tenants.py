@@ -53,19 +53,21 @@ def in_accepted_work() -> bool:
 def find(settings: Settings, task: Any, headers: Mapping[str, Any], body: Any) -> str | None:
     """Prefer the header, then the rule, the `tenant` block and the running task."""
     name = headers["task"]
-    found = _text(name, headers.get(HEADER))
+    if named := _text(name, headers.get(HEADER)):
+        return named
+
     # The application's rule does not expect the arguments of Celery's own tasks.
-    if not found and settings.rule and not name.startswith("celery."):
-        found = _text(name, settings.rule(task, body[0], body[1]))
-    if found:
-        return found
+    rule = settings.rule
+    if not rule or name.startswith("celery."):
+        return ambient_tenant(name)
 
     # A sender may act for another tenant, whose task its own tenant must not be able to read.
-    ambient, rule = ambient_tenant(name), settings.rule
-    if ambient and isinstance(rule, ArgumentRule) and rule.may_have_missed(task, *body[:2]):
-        if not any(_has_text(value) and _text(name, value) == ambient for value in body[0]):
+    found = _text(name, rule(task, body[0], body[1])) or ambient_tenant(name)
+    if found and isinstance(rule, ArgumentRule) and (missed := rule.missed(task, body[0], body[1])):
+        if not any(_has_text(value) and _text(name, value) == found for value in missed):
+            rule.warn_hidden(task)
             return None
-    return ambient
+    return found
 
 
 def ambient_tenant(task_name: str) -> str | None:

@@ -203,6 +203,8 @@ function holdsPromise(result) {
   for (const value of values) {
     if (tagOf(value) === "Promise")
       return true;
+    if (value instanceof Set || value instanceof Map)
+      values.add([...value]);
     const plain = tagOf(value) === "Object" && value.constructor === Object;
     if (!plain && !Array.isArray(value))
       continue;

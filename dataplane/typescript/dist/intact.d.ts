@@ -10,6 +10,6 @@ export declare function findChange(value: any): Change | undefined;
 export declare const isLoss: ({ what }: Change) => boolean;
 /** Finds such a loss even behind other changes. `json` is the value's encoding. */
 export declare function findLoss(value: unknown, json: string): Change | undefined;
-/** Searches arrays and plain objects, even with cycles, but not a library's own objects. */
+/** Searches collections and plain objects, even with cycles, but not a library's own objects. */
 export declare function holdsPromise(result: unknown): boolean;
 export declare function explain({ path, what, remedy }: Change): string;

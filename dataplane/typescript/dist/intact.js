@@ -85,12 +85,14 @@ function findLoss(value, json) {
     return loss;
 }
 exports.findLoss = findLoss;
-/** Searches arrays and plain objects, even with cycles, but not a library's own objects. */
+/** Searches collections and plain objects, even with cycles, but not a library's own objects. */
 function holdsPromise(result) {
     const values = new Set([result]);
     for (const value of values) {
         if (tagOf(value) === "Promise")
             return true;
+        if (value instanceof Set || value instanceof Map)
+            values.add([...value]);
         const plain = tagOf(value) === "Object" && value.constructor === Object;
         if (!plain && !Array.isArray(value))
             continue;

@@ -82,11 +82,12 @@ export function findLoss(value: unknown, json: string): Change | undefined {
   return loss;
 }
 
-/** Searches arrays and plain objects, even with cycles, but not a library's own objects. */
+/** Searches collections and plain objects, even with cycles, but not a library's own objects. */
 export function holdsPromise(result: unknown): boolean {
   const values = new Set<any>([result]);
   for (const value of values) {
     if (tagOf(value) === "Promise") return true;
+    if (value instanceof Set || value instanceof Map) values.add([...value]);
 
     const plain = tagOf(value) === "Object" && value.constructor === Object;
     if (!plain && !Array.isArray(value)) continue;

@@ -45,3 +45,10 @@ test("a value without a JSON form does not hide work that was not awaited", asyn
     assert.equal((await testing.run(worker, send())).outcome, "failed");
   }
 });
+
+test("a Set or a Map does not hide work that was not awaited", async () => {
+  for (const sent of [new Set([Promise.resolve()]), new Map([[1, Promise.resolve()]])]) {
+    const worker = new Worker().on(send, () => sent);
+    assert.equal((await testing.run(worker, send())).outcome, "failed");
+  }
+});

@@ -7,6 +7,7 @@ import io
 import math
 import os
 from collections import deque
+from dataclasses import make_dataclass
 from itertools import starmap
 from typing import Any
 
@@ -44,7 +45,8 @@ class Results(WithServer):
         lazy = (n for n in [1]), map(print, [1]), filter(print, [1]), starmap(print, [[1]])
         hidden = {"response": object(), "sent": [unawaited]}, [math.nan, unawaited], {unawaited}
         held = {unawaited: 1}, {1: unawaited}.values(), deque([unawaited])
-        for value in [unawaited], *lazy, *hidden, *held:
+        receipt = make_dataclass("Receipt", ["sent"])(unawaited)
+        for value in [unawaited], receipt, *lazy, *hidden, *held:
             with self.assertLogs("fairlead"):
                 self.assertEqual(testing.run(returning([value]), send(0)).state, "failed")
 

@@ -97,7 +97,8 @@ type leveler struct {
 }
 
 // level evens out the measures of the usual load, by highest gain per byte. It says why tenants
-// stay, except in the cells that the plan has already explained.
+// stay, except in the cells that the plan has already explained. Missing workers or replicas are
+// always reported, because only an operator can add them.
 func (s *Snapshot) level(plan *Plan, left *budget, explained []bool) {
 	l := leveler{
 		Snapshot: s, plan: plan, left: left, keepReserve: !s.reserveExhausted(),
@@ -116,7 +117,7 @@ func (s *Snapshot) level(plan *Plan, left *budget, explained []bool) {
 	}
 
 	for i, held := range l.held {
-		if c := &s.cells[i]; held != (holdReasons{}) && !explained[i] {
+		if c := &s.cells[i]; held != (holdReasons{}) && !explained[i] || held.inferior > 0 {
 			plan.hold("%s carries more than other cells; tenants that stay: %s", c.ID, s.whyHeld(held))
 		}
 	}
@@ -224,7 +225,8 @@ func (c *cellState) hasItsPart(other *cellState) bool {
 		return size > 0 && ratio < 1-levelGap &&
 			float64(c.usual[byTenants]) >= ratio*float64(other.usual[byTenants])
 	}
-	return filled(c.Capacity.Jobs, other.Capacity.Jobs) || filled(c.Capacity.Bytes, other.Capacity.Bytes)
+	return filled(c.Capacity.Jobs, other.Capacity.Jobs) ||
+		filled(c.Capacity.Bytes, other.Capacity.Bytes)
 }
 
 // worsensPeak reports whether a move would trade a cell's busiest hour for an even average. Such a

@@ -145,6 +145,17 @@ func TestLevelingKeepsWorkersAndReplicas(t *testing.T) {
 	}
 }
 
+func TestPlanNamesMissingWorkersBesideAPeak(t *testing.T) {
+	spec := sharedCluster(2)
+	spec.cells[0].PinnedWorkers, spec.cells[0].Uncovered = true, []cell.ID{"c1"}
+	spec.populate(100, placement.Tenant{Home: "c0", Profile: lasting(48, working(0.1, 0.1))})
+
+	held := spec.snapshot().Rebalance().Held
+	if !strings.Contains(strings.Join(held, "\n"), "100 that would lose workers") {
+		t.Errorf("held = %q, want it to say why c1 stays empty", held)
+	}
+}
+
 func TestLevelingRespectsDeclaredStorage(t *testing.T) {
 	for name, sizes := range map[string][2]placement.Load{
 		"bytes": {{Bytes: 64 << 30}, {Bytes: 8 << 30}},

@@ -52,8 +52,11 @@ func newConcurrencyLimit(most, byCell int) *concurrencyLimit {
 // active reports whether a migration counts against the limit because it is copying or rolling
 // back. After the cutover it does not, since its reverse stream is small and may last a day. A hold
 // may last as long, so a held migration counts only while its seed is still being copied.
+//
+// Two holds keep their turn: a lagging copy still runs at full speed, and an operator who pauses a
+// move does not ask for another in its place.
 func active(r *migrate.Record) bool {
-	if r.Held != "" {
+	if kind := r.HoldKind(); r.Held != "" && kind != migrate.HoldLag && kind != migrate.HoldOperator {
 		p := &r.Progress
 		return r.State == migrate.Seeding && p.JobsCopied < p.JobsTotal && p.BytesPerSecond > 0
 	}

@@ -155,7 +155,7 @@ func (d *driver) step(ctx context.Context, r migrate.Record) (time.Time, error) 
 		proposal, ok := e.(migrate.Propose)
 		if !ok {
 			calls = append(calls, e)
-		} else if proposal.Event.Kind == migrate.EventFence && !d.turns.beginSwitch(&r) {
+		} else if fences(proposal.Event.Kind) && !d.turns.beginSwitch(&r) {
 			until = earlier(until, now.Add(switchPoll))
 		} else if err := d.propose(ctx, r, proposal); err == nil || errors.Is(err, errKilled) {
 			return time.Time{}, err // the record changed, so the other effects are stale
@@ -427,6 +427,8 @@ func urgent(r *migrate.Record) bool {
 }
 
 func fenced(p migrate.Phase) bool { return p == migrate.Fencing || p == migrate.ReverseFencing }
+
+func fences(k migrate.Kind) bool { return k == migrate.EventFence || k == migrate.EventReverseFence }
 
 // callMax returns the timeout for a call. It is shorter while a lane is fenced, so that the lane
 // can be reopened in time.

@@ -97,9 +97,34 @@ func TestMovesBackOffFromBusyCells(t *testing.T) {
 	})
 }
 
-func TestHeldMoveStopsNoOther(t *testing.T) {
+// A target that loses its workers sends back every tenant that it is observing, all at once.
+func TestRollbacksTakeTurnsToSwitch(t *testing.T) {
 	t.Parallel()
-	for _, kind := range []migrate.HoldKind{migrate.HoldFences, migrate.HoldOperator} {
+	synctest.Test(t, func(t *testing.T) {
+		c := crowd(t, 16, 1<<10, nil)
+		defer start(t, c.mover(t, nil))()
+		time.Sleep(20 * time.Second)
+
+		for _, r := range c.Live() {
+			c.operatorAction(t, r.ID, migrate.Event{Kind: migrate.EventReverse})
+		}
+		paused := 0
+		for range 1000 {
+			time.Sleep(10 * time.Millisecond)
+			paused = max(paused, c.count(urgent))
+		}
+
+		if left := len(c.Live()); left > 0 || paused > migrate.SwitchesMax {
+			t.Errorf("%d tenants have not returned, and %d were paused at once", left, paused)
+		}
+	})
+}
+
+func TestHeldMoveStopsNoOtherUnlessPaused(t *testing.T) {
+	t.Parallel()
+	for kind, other := range map[migrate.HoldKind]string{
+		migrate.HoldFences: "cut_over", migrate.HoldOperator: "declared",
+	} {
 		synctest.Test(t, func(t *testing.T) {
 			c := crowd(t, 2, 1<<30, nil)
 			defer start(t, c.mover(t, nil))()
@@ -111,12 +136,26 @@ func TestHeldMoveStopsNoOther(t *testing.T) {
 			}
 			c.operatorAction(t, first, migrate.Event{Kind: migrate.EventHold, Why: kind.Text("test")})
 			time.Sleep(time.Minute)
-			c.wantState(t, second, "cut_over")
+			c.wantState(t, second, other)
 
 			c.operatorAction(t, first, migrate.Event{Kind: migrate.EventResume})
 			time.Sleep(5 * time.Second)
 			c.wantState(t, first, "cut_over")
 		})
+	}
+}
+
+// A copy that has fallen behind runs at full speed, and a second one would slow it further.
+func TestLaggingMoveKeepsItsTurn(t *testing.T) {
+	t.Parallel()
+	live := []migrate.Record{
+		{ID: "m0", Source: "a", Target: "b", State: migrate.CatchingUp, Held: migrate.HoldLag.Text("test")},
+		{ID: "m1", Source: "a", Target: "b", State: migrate.Declared},
+	}
+
+	turns := newConcurrencyLimit(migrate.ActiveMax, migrate.ActiveByCell)
+	if g := turns.gate(&live[1], live, true); g.Verdict != migrate.Fail {
+		t.Errorf("a second large tenant may start: %s", g.Evidence)
 	}
 }
 

@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// EvacuationsMax limits an evacuating cell's migrations that are advancing toward their cutover.
+	// EvacuationsMax limits an evacuating cell's migrations that have not cut over.
 	// It leaves some of the cell's turns for small tenants to an operator's own moves.
 	EvacuationsMax = migrate.SmallByCell - 8
 	// queuedMax stops further migrations while this many await a turn, as large tenants do. That
@@ -82,7 +82,7 @@ func Evacuations(
 	v state.View, o Observed, now cell.Instant, cfg Config, id cell.ID,
 ) []command.StartMigration {
 	home, _ := v.Cell(id)
-	unstarted, advancing, queued := home.Tenants, 0, 0
+	unstarted, underway, queued := home.Tenants, 0, 0
 	for m := range v.LiveMigrations() {
 		if m.Source != id || cutOver(m) {
 			continue
@@ -90,13 +90,16 @@ func Evacuations(
 		if !m.HasLeft() {
 			unstarted--
 		}
-		if m.Held == "" { // a held migration must not keep the other tenants in the cell
-			advancing++
+
+		// A migration that is held before its copy must not keep the other tenants in the cell. A later
+		// hold can leave its tenant in two cells, so a bad target must not collect those without limit.
+		if m.Held == "" || m.State >= migrate.Seeding {
+			underway++
 			queued += oneIf(m.AwaitsTurn())
 		}
 	}
 
-	most := min(unstarted, EvacuationsMax-advancing, AutomaticMovesLeft(v), movesMax)
+	most := min(unstarted, EvacuationsMax-underway, AutomaticMovesLeft(v), movesMax)
 	if most <= 0 || queued >= queuedMax {
 		return nil
 	}

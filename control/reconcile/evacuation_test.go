@@ -78,19 +78,22 @@ func TestPlannedMovesPassTheCapacityGate(t *testing.T) {
 	}
 }
 
-func TestHeldMovesDoNotStopAnEvacuation(t *testing.T) {
+// A move that is held midway can leave its tenant in two cells, with half of its limits in each.
+func TestHeldMovesCountOnceTheyHaveCopied(t *testing.T) {
 	const tenants = 2 * EvacuationsMax
-	c := twoCells(t, tenants, 0, 0)
-	c.command(t, "evacuate x")
-	for range 30 {
-		c.second()
-		for _, m := range Underway(c.view()) {
-			c.advance(m.Tenant, "ramping")
-			c.hold(m.Tenant, migrate.HoldFences)
+	for reached, want := range map[string]int{"admitted": tenants, "ramping": EvacuationsMax} {
+		c := twoCells(t, tenants, 0, 0)
+		c.command(t, "evacuate x")
+		for range 30 {
+			c.second()
+			for _, m := range Underway(c.view()) {
+				c.advance(m.Tenant, reached)
+				c.hold(m.Tenant, migrate.HoldGate)
+			}
 		}
-	}
 
-	if n := c.view().LiveMigrationsCount(); n != tenants {
-		t.Errorf("%d of %d moves have started", n, tenants)
+		if n := c.view().LiveMigrationsCount(); n != want {
+			t.Errorf("held while %s: %d moves have started, want %d", reached, n, want)
+		}
 	}
 }

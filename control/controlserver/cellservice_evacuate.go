@@ -163,6 +163,7 @@ func (s *Server) evacuationMessage(
 	e := reconcile.EvacuationOf(view, s.instant(), *s.cfg.Reconcile, id, window, planned...)
 	m := &pb.Evacuation{
 		TenantsMoved: int64(e.Moved), TenantsLeft: int64(e.Left), StartTime: wire.Time(e.Since),
+		TenantsMoving: int64(e.Moving), TenantsHeld: int64(e.Held),
 		TimeLeft: wire.Duration(e.Remaining), DeleteTime: wire.Time(e.DeletableAt),
 		RollbackWindow: wire.Duration(e.RollbackWindow), LimitedByWindow: e.WindowLimited,
 	}
@@ -173,9 +174,6 @@ func (s *Server) evacuationMessage(
 		}
 
 		m.Migrations++
-		if of.Source == id {
-			countDeparture(m, &of.Record)
-		}
 		if of.HoldKind() == migrate.HoldOperator {
 			addObstacle(m, of.Tenant, "paused", of.Held)
 		} else if of.Held != "" {
@@ -231,25 +229,6 @@ func addEarlierMove(m *pb.Evacuation, view state.View, id cell.ID) {
 
 	if tenant != "" {
 		addObstacle(m, tenant, "waiting", "it moved here recently, and stays until "+until)
-	}
-}
-
-// countDeparture counts a live migration out of the evacuating cell.
-func countDeparture(m *pb.Evacuation, r *migrate.Record) {
-	if r.State == migrate.CutOver || r.State == migrate.Draining {
-		return
-	}
-
-	// Until the cutover, a class that has switched returns if its first jobs fail.
-	if r.HasLeft() {
-		m.TenantsMoved = max(0, m.GetTenantsMoved()-1)
-		m.TenantsLeft++
-	}
-
-	if r.Held == "" {
-		m.TenantsMoving++
-	} else {
-		m.TenantsHeld++
 	}
 }
 

@@ -14,8 +14,10 @@ import (
 // Evacuation is the progress of emptying a cell. Its times are estimates, which assume that every
 // hold ends now and that every tenant fits in another cell.
 type Evacuation struct {
-	// Moved counts the tenants that have left the cell, and Left those that are still in it.
+	// Moved counts the tenants that have cut over, and Left those that still need the cell.
 	Moved, Left int
+	// Moving and Held count the tenants in Left that have a migration.
+	Moving, Held int
 	// Since is when the evacuation began, or 0 if that is unknown.
 	Since          cell.Instant
 	RollbackWindow time.Duration
@@ -60,11 +62,29 @@ func EvacuationOf(
 	}
 
 	for m := range v.LiveMigrations() {
+		if m.Source == id && !cutOver(m) {
+			f.countDeparture(m)
+		}
 		f.addLive(m)
 	}
 	f.addUnstarted()
 	f.addArrivals()
 	return f.Evacuation
+}
+
+// countDeparture counts a migration out of the cell that has not cut over.
+func (e *Evacuation) countDeparture(m state.Migration) {
+	// Until the cutover, a class that has switched returns if its first jobs fail.
+	if m.HasLeft() {
+		e.Moved = max(0, e.Moved-1)
+		e.Left++
+	}
+
+	if m.Held == "" {
+		e.Moving++
+	} else {
+		e.Held++
+	}
 }
 
 // movedFrom returns the number of evacuated tenants. Without a stored count, it counts the records
@@ -97,7 +117,8 @@ type evacuationForecast struct {
 	arrivals []arrival
 }
 
-// arrival is a tenant that cannot leave until its migration into the cell has ended.
+// arrival is a tenant that cannot leave until its migration into the cell has ended, or until
+// it has rested after a failed move.
 type arrival struct {
 	tenant cell.TenantID
 	end    time.Duration
@@ -141,7 +162,7 @@ func (f *evacuationForecast) addLive(m state.Migration) {
 	f.addEnd(end, m.Names(f.home.ID))
 }
 
-// addArrivals moves each tenant on once its migration into the cell has ended.
+// addArrivals moves each tenant on once it may leave.
 func (f *evacuationForecast) addArrivals() {
 	slices.SortFunc(f.arrivals, func(a, b arrival) int { return cmp.Compare(a.end, b.end) })
 	for _, a := range f.arrivals {
@@ -159,6 +180,10 @@ func (f *evacuationForecast) addUnstarted() {
 			continue
 		}
 		f.started[tenant] = true
+		if rest := f.rest(tenant); rest > 0 {
+			f.arrivals = append(f.arrivals, arrival{tenant, rest})
+			continue
+		}
 
 		size := f.size(tenant)
 		shareOfBudget := float64(min(size, migrate.SmallBytesMax)) / migrate.SmallBytesByCell
@@ -170,6 +195,15 @@ func (f *evacuationForecast) addUnstarted() {
 		f.addEnd(f.move(start, size, f.options)+f.kept(f.options), true)
 	}
 	f.WindowLimited = waited > f.Remaining/10 // a smaller delay is not worth a shorter window
+}
+
+// rest returns how long a tenant must stay because its last move was aborted or reversed.
+func (f *evacuationForecast) rest(tenant cell.TenantID) time.Duration {
+	if mayMoveAgain(f.view, tenant, f.now, retryAfter) || lostTarget(f.view, tenant) {
+		return 0
+	}
+	m, _ := f.view.MigrationOf(tenant)
+	return retryAfter - f.now.Sub(cmp.Or(m.Ended, f.now))
 }
 
 // move returns when a tenant will have left, if its move starts at the given time.

@@ -91,7 +91,7 @@ func TestProgressAndResumingBelowLevel12(t *testing.T) {
 	c.hold("t0002", migrate.HoldOperator)
 	c.hold("t0003", migrate.HoldDigest)
 
-	if p := c.progress(); p.Moved != 1 || p.Left != 4 {
+	if p := c.progress(); p.Moved != 1 || p.Left != 4 || p.Moving != 1 || p.Held != 3 {
 		t.Errorf("the progress is %+v", p)
 	}
 	if held := Resumable(c.view(), "x"); len(held) != 1 || held[0].Tenant != "t0001" {
@@ -167,5 +167,17 @@ func TestEstimateWaitsForMovesIntoTheCell(t *testing.T) {
 			t.Errorf("%s: the moves take %v instead of %v, and are kept for %v",
 				reached, e.Remaining, want, kept)
 		}
+	}
+}
+
+func TestEstimateWaitsAfterAnAbortedMove(t *testing.T) {
+	c := twoCells(t, 1, 0, 0)
+	c.command(t, "evacuate x")
+	c.second()
+	c.advance("t0000", "aborted")
+	c.advanceTime(time.Minute)
+
+	if e := c.progress(); e.Remaining.Truncate(time.Minute) != retryAfter-time.Minute {
+		t.Errorf("the move takes %v, but is repeated only after %v", e.Remaining, retryAfter)
 	}
 }

@@ -87,6 +87,9 @@ func Evacuations(
 		if m.Source != id || cutOver(m) {
 			continue
 		}
+		if m.HoldKind() == migrate.HoldOperator && m.State >= migrate.Seeding {
+			return nil // new moves would start faster than an operator can pause them
+		}
 		if !m.HasLeft() {
 			unstarted--
 		}

@@ -97,3 +97,15 @@ func TestHeldMovesCountOnceTheyHaveCopied(t *testing.T) {
 		}
 	}
 }
+
+func TestPausedMoveStopsAnEvacuation(t *testing.T) {
+	c := twoCells(t, EvacuationsMax, 0, 0)
+	c.command(t, "evacuate x")
+	c.second()
+	c.advance("t0000", "ramping")
+	c.hold("t0000", migrate.HoldOperator)
+
+	if starts := Evacuations(c.view(), c.seen, c.now, c.cfg, "x"); len(starts) > 0 {
+		t.Errorf("%d further moves start", len(starts))
+	}
+}

@@ -428,7 +428,9 @@ func urgent(r *migrate.Record) bool {
 
 func fenced(p migrate.Phase) bool { return p == migrate.Fencing || p == migrate.ReverseFencing }
 
-func fences(k migrate.Kind) bool { return k == migrate.EventFence || k == migrate.EventReverseFence }
+func fences(k migrate.Kind) bool {
+	return k == migrate.EventFence || k == migrate.EventReverseFence
+}
 
 // callMax returns the timeout for a call. It is shorter while a lane is fenced, so that the lane
 // can be reopened in time.

@@ -148,8 +148,9 @@ func TestHeldMoveStopsNoOtherUnlessPaused(t *testing.T) {
 // A copy that has fallen behind runs at full speed, and a second one would slow it further.
 func TestLaggingMoveKeepsItsTurn(t *testing.T) {
 	t.Parallel()
+	lag := migrate.HoldLag.Text("test")
 	live := []migrate.Record{
-		{ID: "m0", Source: "a", Target: "b", State: migrate.CatchingUp, Held: migrate.HoldLag.Text("test")},
+		{ID: "m0", Source: "a", Target: "b", State: migrate.CatchingUp, Held: lag},
 		{ID: "m1", Source: "a", Target: "b", State: migrate.Declared},
 	}
 

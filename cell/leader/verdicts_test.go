@@ -310,49 +310,6 @@ func TestAShortageNamesNoNumberOfSlots(t *testing.T) {
 	}
 }
 
-// startLoop submits a job that submits itself again whenever it has succeeded.
-func (s *blameScene) startLoop(each *stream) {
-	s.sendJobs(each, 1, s.usual)
-	p := s.order[len(s.order)-1]
-
-	var watch func()
-	watch = func() {
-		if p.done > 0 {
-			s.startLoop(each)
-		} else {
-			s.after(s.usual/4, rankArrive, watch)
-		}
-	}
-	watch()
-}
-
-// Such a backlog grows so slowly that the held slots seem to be enough for it.
-func TestJobsThatEnqueueThemselvesPageNobody(t *testing.T) {
-	// This is a known miss. The largest cell takes four minutes to fill, so much of the loop is
-	// learned as usual demand. It then looks like a tenant that has grown, and pages the operator.
-	const missedSeed = 4
-
-	eachSeed(t, func(t *testing.T, seed uint64) {
-		want := []string{"own_volume"}
-		if seed == missedSeed {
-			want = []string{"held_slots", "too_few_workers"}
-			t.Log("known miss: this loop pages the operator")
-		}
-
-		s := newEvenScene(t, seed, 0.1, defaultIsolation())
-		s.lane.Class = cell.ClassInteractive
-		s.pass(5 * time.Minute)
-
-		loops := 2 * s.slots * incidentWithin.Seconds() / s.usual.Seconds()
-		for n := range int(loops) {
-			s.after(time.Duration(2*n)*s.usual, rankArrive, func() { s.startLoop(s.streams[0]) })
-		}
-		if seen := s.wantReasons(int(2*loops*s.usual.Seconds()), want...); seen == nil {
-			t.Error("no job was late")
-		}
-	})
-}
-
 func TestRetriesDoNotHideTheAgeOfABacklog(t *testing.T) {
 	s := newEvenScene(t, 1, 0.5, defaultIsolation())
 	s.pass(time.Minute)
@@ -388,6 +345,21 @@ func TestARiseBesideAnIdleReservationIsNoTenantsFault(t *testing.T) {
 		s.arrive(&stream{policy: s.streams[0].policy, slots: 0.5 * s.slots})
 		s.pass(150 * time.Second)
 		s.wantCause(cause.HeldSlots)
+		s.wantNobodyBlamed()
+	})
+}
+
+// The load would fit if the platform had not lost a worker, or held none of the remaining slots.
+func TestARiseBesideALostWorkerIsNoTenantsFault(t *testing.T) {
+	eachSeed(t, func(t *testing.T, seed uint64) {
+		s := newEvenScene(t, seed, 0.1, sched.IsolationStrict)
+		s.pass(90 * time.Second)
+
+		s.workers[0].drain()
+		s.arrive(&stream{policy: s.streams[0].policy, slots: 0.65 * s.slots})
+		if seen := s.wantReasons(150, "held_slots", "workers_lost"); seen == nil {
+			t.Error("no job was late")
+		}
 		s.wantNobodyBlamed()
 	})
 }

@@ -25,6 +25,7 @@ import (
 func TestTarget(t *testing.T) {
 	const lease = fairleadv1connect.WorkerServiceLeaseProcedure
 	const status = fairleadv1connect.StatusServiceGetStatusProcedure
+	const report = fairleadv1connect.UsageServiceGetUsageProcedure
 	synctest.Test(t, func(t *testing.T) {
 		tc := newTestCluster(t, map[cell.ID]int{"a": 1, "b": 1}, nil)
 		defer tc.close()
@@ -38,7 +39,8 @@ func TestTarget(t *testing.T) {
 			"job, named elsewhere":     {"t-a", submit, "b", "a-1"},
 			"lease of a tenant":        {"t-b", lease, "", "b-1"},
 			"lease of a tenant, named": {"t-b", lease, "b", "b-1"},
-			"lease of a stranger":      {"t-b", lease, "a", "NOT_ALLOWED"},
+			"lease of a moved tenant":  {"t-b", lease, "a", "b-1"},
+			"report of a stranger":     {"t-b", report, "a", "NOT_ALLOWED"},
 			"lease of the platform":    {"platform", lease, "b", "b-1"},
 			"lease nowhere":            {"platform", lease, "", "a-1"},
 			"status nowhere":           {"platform", status, "", "BAD_FIELD"},

@@ -79,10 +79,10 @@ func locate(t *route.Table, c *call) (cell.ID, error) {
 }
 
 // locateForTenant returns a tenant's home for a call that may name a cell. A tenant may name only
-// the homes of its own lanes.
+// the homes of its own lanes. Its workers may name any cell, because the tenant may have moved.
 func locateForTenant(t *route.Table, c *call) (cell.ID, error) {
 	id, err := home(t, c.caller.Tenant)
-	if err != nil || c.named == "" || c.named == id {
+	if err != nil || c.named == "" || c.named == id || c.service == rpc.WorkerServiceName {
 		return id, err
 	}
 

@@ -198,6 +198,8 @@ type Cell struct {
 	// Uncovered lists the cells that have no worker for some operation or class that this one runs.
 	Uncovered []cell.ID
 	Replicas  int
+	// LimitsDigest is equal for cells with the same limits on jobs, webhooks and schedules.
+	LimitsDigest string
 	// Storage is nil until the cell has reported it.
 	Storage *Storage
 	// Unstaffed is set if the cell has no pinned workers and no floating worker may serve it.

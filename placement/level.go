@@ -209,12 +209,12 @@ func (l *leveler) try(i int32) {
 	}
 }
 
-// replaces reports whether the cell gives a tenant the workers and replicas that it has at home. A
-// migration checks only the operations of the jobs that are still stored, and most of the tenants
-// that leveling moves have none.
+// replaces reports whether the cell gives a tenant the workers, replicas and limits that it has at
+// home. A migration checks only the operations of the jobs that are still stored, and most of the
+// tenants that leveling moves have none.
 func (c *Cell) replaces(home *Cell) bool {
 	return c.Replicas >= home.Replicas && c.Groups == home.Groups &&
-		!slices.Contains(home.Uncovered, c.ID)
+		c.LimitsDigest == home.LimitsDigest && !slices.Contains(home.Uncovered, c.ID)
 }
 
 // hasItsPart reports whether the cell declares clearly less storage than another, and already has as

@@ -150,7 +150,7 @@ func (r *leadership) recordSeen(
 		Incarnation: req.GetIncarnation(),
 		Restarting:  order != pb.AgentOrder_AGENT_ORDER_UNSPECIFIED,
 		Standby:     a.Role == command.RoleStandby, Labels: strings.Join(req.GetLabels(), " "),
-		Machine: req.GetMachine(),
+		Machine: req.GetMachine(), LimitsDigest: req.GetLimitsDigest(),
 	}
 	r.mu.Lock()
 	old, known := r.seen[a.Name]

@@ -116,7 +116,7 @@ func cellsOf(v state.View, o Observed, now cell.Instant, cfg Config) (cells []pl
 		p.Spare = v.IsSpare(c)
 		p.Measured, p.Storage = o.Workers[c.ID], o.Storage[c.ID]
 		p.PinnedWorkers, p.SeparateWorkers = o.Staffing[c.ID].Exclusive, o.Staffing[c.ID].Separate
-		p.Uncovered = o.Staffing[c.ID].Uncovered
+		p.Uncovered, p.LimitsDigest = o.Staffing[c.ID].Uncovered, o.limitsDigest(v, c.ID)
 		p.Unstaffed = o.Workers != nil && p.Measured == 0
 		p.UnassignedWorkers = o.UnassignedWorkers > 0
 		if p.Phase == placement.PhaseOpen && o.silent(v, c.ID, now, cfg) {
@@ -126,10 +126,22 @@ func cellsOf(v state.View, o Observed, now cell.Instant, cfg Config) (cells []pl
 		if p.Phase == placement.PhaseOpen {
 			// Writing to a hash never fails.
 			_, _ = h.Write(fmt.Appendln(nil, c.ID, c.Generation, int64(p.Measured), p.Unstaffed,
-				p.PinnedWorkers, p.SeparateWorkers, p.Uncovered, p.Storage.NearlyFull()))
+				p.PinnedWorkers, p.SeparateWorkers, p.Uncovered, p.LimitsDigest,
+				p.Storage.NearlyFull()))
 		}
 	}
 	return cells, h.Sum64()
+}
+
+// limitsDigest combines the distinct digests of a cell's agents, because any of them may lead it.
+func (o Observed) limitsDigest(v state.View, id cell.ID) string {
+	var digests []string
+	for _, a := range agentsOf(v, id) {
+		digests = append(digests, o.Agents[a.Name].LimitsDigest)
+	}
+
+	slices.Sort(digests)
+	return strings.Join(slices.Compact(digests), "")
 }
 
 // CellOf returns the cell as placement sees it.

@@ -97,6 +97,8 @@ type Seen struct {
 	Standby     bool   // it runs as a standby, even if it has been assigned a role
 	Labels      string // a standby's, as name=value separated by spaces
 	Machine     string // empty if it is unknown
+
+	LimitsDigest string // of its limits on jobs, webhooks and schedules
 }
 
 // Observed holds the current leader's observations. They are not replicated.

@@ -317,6 +317,7 @@ func (n *node) registration() *pb.RegisterRequest {
 	if a.HasLog() {
 		req.Agent.RaftAddress = a.RaftAddress()
 		req.Machine = machineOf(a)
+		req.LimitsDigest = a.Limits.Digest()
 	}
 	req.Standby = n.store.Provisioned().Role == identity.RoleStandby
 	n.host.describe(req)

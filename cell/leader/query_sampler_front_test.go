@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell/cause"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // The age of a job that others pass says nothing about how fast those others arrive.
@@ -34,5 +35,28 @@ func TestPassedJobsDoNotHideATenantsDemand(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+// A new cause needs no confirmation while the front of the queue is on time.
+func TestPassedJobsDoNotProlongALiftedCap(t *testing.T) {
+	s := newEvenScene(t, 100, 0.3, defaultIsolation())
+	tenant := s.streams[0]
+	large := &stream{policy: tenant.policy, slots: 0.4 * s.slots}
+	s.pass(90 * time.Second)
+	s.arrive(large)
+	s.pass(time.Minute)
+
+	s.update(tenant, func(p *tenancy.TenantPolicy) { p.RunningMax = 1 })
+	s.pass(3 * time.Minute)
+
+	tenant.policy.Epoch, tenant.policy.RunningMax = 3, 0
+	s.tenant(tenant.policy)
+	large.slots, large.spec.Priority = 2*large.slots, 3600
+	s.pass(13 * time.Second)
+
+	standing, _ := s.lead.Query().Measures(s.now).Standing(s.lane)
+	if got := standing.Now.Cause; got != cause.OwnVolume {
+		t.Errorf("the cause is %v, want own_volume", got)
 	}
 }

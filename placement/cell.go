@@ -195,7 +195,7 @@ type Cell struct {
 	PinnedWorkers bool
 	// SeparateWorkers is set if most of it comes from workers that some pooled cell cannot use.
 	SeparateWorkers bool
-	// Uncovered lists the cells that have no worker for some operation or class that this one runs.
+	// Uncovered lists the cells that may lack some of this one's workers.
 	Uncovered []cell.ID
 	Replicas  int
 	// LimitsDigest is equal for cells with the same limits on jobs, webhooks and schedules.

@@ -236,7 +236,8 @@ func (s *Snapshot) whyHeld(h holdReasons) string {
 	addNote(h.cooling, "that arrived less than %s ago (the first may move at %s)",
 		cell.FormatDuration(s.cfg.CoolDown), clock(h.until))
 	addNote(h.budget, "over the budget: %s", h.spent)
-	addNote(h.inferior, "that would lose workers or replicas, or get other limits, in an emptier cell")
+	addNote(h.inferior, "that could lose workers or replicas, or get other limits, in an emptier "+
+		"cell (check for pinned workers and labels)")
 	addNote(h.nowhere, "that no other cell can take")
 	addNote(h.weight, "that gain less than %v per GiB", GainPerGiBMin)
 	addNote(h.gain, "that gain less than %v, %.4f at most", GainMin, h.best)

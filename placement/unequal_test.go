@@ -138,7 +138,7 @@ func TestLevelingKeepsWorkersAndReplicas(t *testing.T) {
 			spec.checkTenants(t, 60, 0, 60)
 
 			held := spec.snapshot().Rebalance().Held
-			if !strings.Contains(strings.Join(held, "\n"), "would lose workers or replicas") {
+			if !strings.Contains(strings.Join(held, "\n"), "could lose workers or replicas") {
 				t.Errorf("held = %q, want it to say why c1 stays empty", held)
 			}
 		})
@@ -151,7 +151,7 @@ func TestPlanNamesMissingWorkersBesideAPeak(t *testing.T) {
 	spec.populate(100, placement.Tenant{Home: "c0", Profile: lasting(48, working(0.1, 0.1))})
 
 	held := spec.snapshot().Rebalance().Held
-	if !strings.Contains(strings.Join(held, "\n"), "100 that would lose workers") {
+	if !strings.Contains(strings.Join(held, "\n"), "100 that could lose workers") {
 		t.Errorf("held = %q, want it to say why c1 stays empty", held)
 	}
 }

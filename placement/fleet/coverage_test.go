@@ -27,34 +27,24 @@ func (r *rig) wantUncovered(of cell.ID, want ...cell.ID) {
 	}
 }
 
+// Equal offers prove nothing: b may staff only some groups, or a's other workers may be stopped.
 func TestCoverageOfPinnedWorkers(t *testing.T) {
-	oneClass := offerOf("pdf.render")
-	oneClass.Classes[0] = false
-	r := newRig(t, withPinned("a", offerOf("pdf.render")), withPinned("b", oneClass),
-		withPinned("c", offerOf("!pdf.sign", "pdf.*")), active("d", 0, 0))
+	r := newRig(t, withPinned("a", offerOf("pdf.*")), withPinned("b", offerOf("pdf.*")),
+		withPinned("c", offerOf("!pdf.sign", "pdf.*")), active("d", 0, 0), active("e", 0, 0))
 	r.add(1, fleet.Worker{Shared: true})
 
-	r.wantUncovered("a", "b", "d")
-	r.wantUncovered("b", "d")
-	r.wantUncovered("c", "a", "b", "d")
-	r.wantUncovered("d")
-
-	r.add(1, fleet.Worker{Shared: true, Offer: offerOf("pdf.*")})
-	r.wantUncovered("a")
-	r.wantUncovered("c")
+	r.wantUncovered("a", "b", "c", "d", "e")
+	r.wantUncovered("d", "a", "b", "c")
 }
 
+// Workers without the label may exist, although this leader has never heard from them.
 func TestCoverageOfLabeledWorkers(t *testing.T) {
 	east := active("east", 0, 0)
 	east.Labels = []string{"zone=east"}
 	r := newRig(t, active("a", 0, 0), active("b", 0, 0), east)
 	r.add(1, fleet.Worker{Shared: true, Labels: east.Labels})
-	r.wantUncovered("a", "east") // other workers may not have called yet
-
 	r.run(time.Minute)
-	r.wantUncovered("a")
 
-	r.add(1, fleet.Worker{Shared: true, Offer: offerOf("pdf.render")})
 	r.wantUncovered("a", "east")
 	r.wantUncovered("east")
 }

@@ -50,6 +50,10 @@ func (s *Snapshot) SetMainUsers(tenants map[cell.TenantID]bool) { s.mainUsers = 
 // SkipLeveling limits [Snapshot.Rebalance] to violations, whales and peaks.
 func (s *Snapshot) SkipLeveling() { s.unleveled = true }
 
+// DelayLeveling holds leveling for a cool-down after the control plane's leader was elected. Until
+// then, it may not have seen the pinned workers that run for only part of the day.
+func (s *Snapshot) DelayLeveling(elected cell.Instant) { s.levelFrom = elected.Add(s.cfg.CoolDown) }
+
 // MovedByOperator notes that an operator chose a tenant's cell. Leveling moves others instead.
 func (s *Snapshot) MovedByOperator(id cell.TenantID) {
 	if s.chosen == nil {

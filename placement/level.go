@@ -97,8 +97,8 @@ type leveler struct {
 }
 
 // level evens out the measures of the usual load, by highest gain per byte. It says why tenants
-// stay, except in the cells that the plan has already explained. Missing workers or replicas are
-// always reported, because only an operator can add them.
+// stay, except in the cells that the plan has already explained. Unequal cells and a new leader are
+// always reported, because the explanation of a peak does not mention them.
 func (s *Snapshot) level(plan *Plan, left *budget, explained []bool) {
 	l := leveler{
 		Snapshot: s, plan: plan, left: left, keepReserve: !s.reserveExhausted(),
@@ -117,7 +117,8 @@ func (s *Snapshot) level(plan *Plan, left *budget, explained []bool) {
 	}
 
 	for i, held := range l.held {
-		if c := &s.cells[i]; held != (holdReasons{}) && !explained[i] || held.inferior > 0 {
+		always := held.inferior > 0 || held.early > 0
+		if c := &s.cells[i]; held != (holdReasons{}) && !explained[i] || always {
 			plan.hold("%s carries more than other cells; tenants that stay: %s", c.ID, s.whyHeld(held))
 		}
 	}
@@ -139,7 +140,10 @@ func (l *leveler) pass() {
 			l.held[t.home].chosen++
 		case l.mainUsers[t.ID]:
 			l.held[t.home].mainUsers++
-		case l.mayMove(t, l.left, &l.held[t.home]):
+		case !l.mayMove(t, l.left, &l.held[t.home]):
+		case l.now < l.levelFrom:
+			l.held[t.home].early++
+		default:
 			l.queue = append(l.queue, slices.MinFunc(options, bestFirst))
 		}
 	}

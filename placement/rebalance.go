@@ -192,7 +192,7 @@ func (s *Snapshot) hasOwn(t *tenantState) bool {
 
 // holdReasons counts the reasons why an overloaded cell's tenants stay.
 type holdReasons struct {
-	moving, cooling, nowhere, gain, weight, budget, fixed, mainUsers, inferior, chosen int
+	moving, cooling, nowhere, gain, weight, budget, fixed, mainUsers, inferior, chosen, early int
 
 	until cell.Instant // the earliest end of a cool-down
 	best  float64      // the largest gain that is too small
@@ -235,6 +235,7 @@ func (s *Snapshot) whyHeld(h holdReasons) string {
 	addNote(h.mainUsers, "with most of a shared budget's usage")
 	addNote(h.cooling, "that arrived less than %s ago (the first may move at %s)",
 		cell.FormatDuration(s.cfg.CoolDown), clock(h.until))
+	addNote(h.early, "until %s, because the control plane has a new leader", clock(s.levelFrom))
 	addNote(h.budget, "over the budget: %s", h.spent)
 	addNote(h.inferior, "that could lose workers or replicas, or get other limits, in an emptier "+
 		"cell (check for pinned workers and labels)")

@@ -42,6 +42,7 @@ type Snapshot struct {
 	mainUsers map[cell.TenantID]bool         // see SetMainUsers
 	chosen    map[cell.TenantID]bool         // see MovedByOperator
 	unleveled bool                           // see SkipLeveling
+	levelFrom cell.Instant                   // see DelayLeveling
 }
 
 // cellState is a cell with its tenants and load.

@@ -2,6 +2,7 @@ package reconcile
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/fairlead/fairlead/cell"
@@ -62,6 +63,22 @@ func TestLevelingWaitsForWorkers(t *testing.T) {
 	if CellsMark(c.view(), c.seen, c.now, c.cfg) == before {
 		t.Error("the fingerprint is unchanged, so an outdated survey would be used")
 	}
+}
+
+// A new leader knows nothing of pinned workers that run only at night.
+func TestLevelingWaitsADayAfterAnElection(t *testing.T) {
+	c := newUnevenCluster(t, cell.Level12)
+	c.seen.Since = c.now
+
+	c.run("time 23h")
+	c.wantStarts("on the leader's first day", 0)
+	held := Snapshot(c.view(), c.seen, c.now, c.cfg).Rebalance().Held
+	if !strings.Contains(strings.Join(held, "\n"), "new leader") {
+		t.Errorf("held = %q, want it to say why the tenants stay", held)
+	}
+
+	c.run("time 2h")
+	c.wantStarts("on its second day", smallMovesMax)
 }
 
 func TestLevelingWaitsForTheUpgrade(t *testing.T) {

@@ -69,6 +69,7 @@ func Snapshot(v state.View, o Observed, now cell.Instant, cfg Config) *placement
 	cells, _ := cellsOf(v, o, now, cfg)
 	s := placement.NewSnapshotOf(cfg.Placement, now, cells, tenantsOf(v, nil), Pending(v, now, cfg))
 	s.SetMainUsers(o.MainUsers)
+	s.DelayLeveling(o.Since)
 	if cluster, _ := v.Cluster(); cluster.FeatureLevel < cell.Level12 {
 		s.SkipLeveling() // agents are still being restarted, and the upgrade may be rolled back
 	}

@@ -22,6 +22,8 @@ func testLevelingLeavesABudgetsMainUser(t *testing.T) {
 		Each: func(a *harness.Agent) {
 			if a.Role == launch.RoleControl {
 				a.Env = append(a.Env, "FAIRLEAD_AGENT_DEMAND_HOUR=5s")
+			} else if a.Role != launch.RoleGateway { // the standby needs the cell's limits
+				a.Env = append(a.Env, "FAIRLEAD_AGENT_LIMITS_PAYLOAD_BYTES_MAX=1KiB")
 			}
 		},
 	})

@@ -132,9 +132,10 @@ func (l Limits) validate(section string) []setting.Fault {
 	return c.Faults
 }
 
-// checkLimitRoles rejects each limit that is set but unused by the agent's role.
+// checkLimitRoles rejects each limit that is set but unused by the agent's role. A standby may
+// join a cell or the control plane, which together use every limit.
 func (a Agent) checkLimitRoles(c *setting.Checker) {
-	if !slices.Contains(AgentRoles(), a.Role) {
+	if a.Role == roleStandby || !slices.Contains(AgentRoles(), a.Role) {
 		return
 	}
 	was, is := reflect.ValueOf(DefaultAgent()), reflect.ValueOf(a)

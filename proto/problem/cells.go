@@ -1,6 +1,7 @@
 package problem
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/fairlead/fairlead/cell/lib/text/display"
@@ -46,11 +47,19 @@ func EvacuationText(e *pb.Evacuation) string {
 		return text + "; rollback copies remain"
 	case left <= e.GetTenantsHeld()+e.GetTenantsUnplaceable():
 		return text + "; waiting for an operator"
-	case e.GetTimeLeft().AsDuration() > 0:
+	case e.GetTimeLeft().AsDuration() > 0 && !HasPausedMove(e):
 		return text + "; about " + display.Duration(e.GetTimeLeft().AsDuration()) + " remaining"
 	default:
 		return text
 	}
+}
+
+// HasPausedMove reports whether a paused move is among an evacuation's obstacles. The time left
+// then depends on the operator.
+func HasPausedMove(e *pb.Evacuation) bool {
+	return slices.ContainsFunc(e.GetObstacles(), func(o *pb.EvacuationObstacle) bool {
+		return o.GetKind() == "paused"
+	})
 }
 
 // JobRates formats the jobs a second, now and in the busiest hour. An unknown rate is empty.

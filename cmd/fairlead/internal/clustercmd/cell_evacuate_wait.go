@@ -14,6 +14,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	"github.com/fairlead/fairlead/migrate"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/problem"
 )
 
 const (
@@ -91,7 +92,7 @@ func evacuationProgress(e *pb.Evacuation) cellProgress {
 	p := cellProgress{done: left == 0, text: "evacuating, " + countsText(e)}
 	p.milestone = fmt.Sprint(evacuationMilestones*moved/max(1, moved+left), stuck > 0, stuck == left)
 
-	if left > stuck {
+	if left > stuck && !problem.HasPausedMove(e) {
 		p.text += ", about " + timeLeftText(e) + " to go"
 	}
 	if e.GetLimitedByWindow() && e.GetTenantsMoving() == 0 {

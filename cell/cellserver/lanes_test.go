@@ -10,6 +10,7 @@ import (
 
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/fairlead/fairlead/cell/cellserver"
 	"github.com/fairlead/fairlead/cell/cellserver/laneservice"
@@ -273,6 +274,32 @@ func TestLaneRecords(t *testing.T) {
 		}
 		if !slices.Equal(needed, []string{"q", "y"}) {
 			t.Errorf("needed after a while: %v", needed)
+		}
+	})
+}
+
+// An evacuation can switch dozens of tenants before a dead worker's session expires.
+func TestExitedPinnedWorkerOffersNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := startCell(t, nil)
+		for _, name := range []string{"pinned", "floating"} {
+			w.lease(w.worker, &fairleadv1.LeaseRequest{
+				Session: name, Operations: []string{name}, Slots: 1, Floating: name == "floating",
+				Wait: durationpb.New(time.Millisecond),
+			})
+		}
+		time.Sleep(3 * time.Second)
+		w.submit(w.acme, &fairleadv1.JobSpec{Operation: "pinned"})
+
+		resp, err := w.Lanes().GetLanes(t.Context(), &fairleadv1.GetLanesRequest{Tenant: "acme"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := resp.GetOperationsOffered(); !slices.Equal(got, []string{"floating"}) {
+			t.Errorf("offered: %v", got)
+		}
+		if got := resp.GetOperationsNeeded(); !slices.Equal(got, []string{"pinned"}) {
+			t.Errorf("needed: %v", got)
 		}
 	})
 }

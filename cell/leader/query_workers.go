@@ -23,6 +23,7 @@ type SessionInfo struct {
 	Running    int64 // held jobs that have started; the others are prefetched
 	Seen       cell.Instant
 	Gone       bool // it has no leases and has stopped polling
+	Floating   bool
 	Shared     bool
 	Activity   change.Activity
 }
@@ -36,7 +37,8 @@ func (q *Query) Sessions() []SessionInfo {
 			ID: id, Worker: s.worker, Operations: s.operations, Slots: s.slots,
 			Prefetch: s.prefetch, Held: int64(len(s.leases)),
 			Running: s.running(), Seen: q.lastSeen(s), Gone: s.gone(q.core.last),
-			Shared: s.shared(), Activity: q.core.measures.WorkerActivity(s.workerID()),
+			Floating: s.floating, Shared: s.shared(),
+			Activity: q.core.measures.WorkerActivity(s.workerID()),
 		})
 	}
 	return infos

@@ -102,7 +102,9 @@ func workerOperations(v replica.View, tenant cell.TenantID, used []string) (offe
 			if op.IsExclusion() { // it lasts only while that worker is broken
 				continue
 			}
-			all[string(op)] = true
+			if !w.Gone || w.Floating { // a floating worker may only be busy in another cell
+				all[string(op)] = true
+			}
 			if w.ID.Tenant == "" {
 				byPlatform[string(op)] = true
 			}

@@ -49,6 +49,16 @@ func (q *Query) Unserved(now cell.Instant, c *Coverage, id cell.Lane) iter.Seq[s
 	}
 }
 
+// HasUnserved reports whether a tenant has waiting jobs that no worker can run.
+func (q *Query) HasUnserved(now cell.Instant, c *Coverage, tenant cell.TenantID) bool {
+	for _, class := range cell.Classes() {
+		for range q.Unserved(now, c, cell.Lane{Tenant: tenant, Class: class}) {
+			return true
+		}
+	}
+	return false
+}
+
 // sampleOffers returns the slots of each set of operations, or nothing if there is only one set.
 func (q *Query) sampleOffers(now cell.Instant) []measure.Offer {
 	var byID [sched.OffersMax]measure.Offer

@@ -34,6 +34,10 @@ func (q *Query) PinnedSlots(now cell.Instant) []PinnedSlots {
 	})
 }
 
+// LastPinnedPoll returns when a pinned worker last polled this leader, or 0 if none has. Unlike
+// [Query.PinnedSlots], it reveals a worker that came and went between two measurements.
+func (q *Query) LastPinnedPoll() cell.Instant { return q.sessions.pinnedPoll }
+
 // FleetReport is the part of a cell's demand for workers that needs no statistics.
 type FleetReport struct {
 	Slots        int64   // that the cell's live platform workers have for its own jobs

@@ -81,6 +81,10 @@ func (wf *workforce) openSession(p *Poll) (*session, error) {
 		wf.shared.openTurn(s, p)
 	}
 	wf.sessions.resizeOffered(s)
+
+	if !s.floating && !s.private() {
+		wf.sessions.pinnedPoll = wf.core.draft.now
+	}
 	return s, nil
 }
 

@@ -16,6 +16,7 @@ type sessionTable struct {
 	shared      []*session            // those of shared workers
 	slots, room int64                 // slots, and slots plus prefetch, of the cell's own workers
 	swept       cell.Instant          // when sessions were last swept
+	pinnedPoll  cell.Instant          // when a pinned worker last polled; 0 for never
 }
 
 // checkLimits returns a *cell.LimitError if a session limit has been reached.

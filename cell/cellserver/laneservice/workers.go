@@ -71,6 +71,8 @@ func workerDemand(v replica.View, now cell.Instant) *pb.WorkerDemand {
 			})
 		}
 	}
+
+	m.PinnedTime = wire.Time(v.Leader.Query().LastPinnedPoll())
 	for _, p := range v.Leader.Query().PinnedSlots(now) {
 		pinned := &pb.PinnedSlots{Interactive: p.Classes[0], Batch: p.Classes[1], Slots: p.Slots}
 		pinned.Operations = wire.Strings(p.Operations)

@@ -47,12 +47,9 @@ func (s *Snapshot) Returned(id cell.TenantID) {
 // for it. The snapshot keeps the map, and does not change it.
 func (s *Snapshot) SetMainUsers(tenants map[cell.TenantID]bool) { s.mainUsers = tenants }
 
-// SkipLeveling limits [Snapshot.Rebalance] to violations, whales and peaks.
-func (s *Snapshot) SkipLeveling() { s.unleveled = true }
-
-// DelayLeveling holds leveling for a cool-down after the control plane's leader was elected. Until
-// then, it may not have seen the pinned workers that run for only part of the day.
-func (s *Snapshot) DelayLeveling(elected cell.Instant) { s.levelFrom = elected.Add(s.cfg.CoolDown) }
+// DelayLeveling holds leveling until a new leader of the control plane has had time to hear from the
+// cells about their workers, limits and budgets.
+func (s *Snapshot) DelayLeveling(until cell.Instant) { s.levelFrom = until }
 
 // MovedByOperator notes that an operator chose a tenant's cell. Leveling moves others instead.
 func (s *Snapshot) MovedByOperator(id cell.TenantID) {

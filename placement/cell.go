@@ -195,7 +195,9 @@ type Cell struct {
 	PinnedWorkers bool
 	// SeparateWorkers is set if most of it comes from workers that some pooled cell cannot use.
 	SeparateWorkers bool
-	// Uncovered lists the cells that may lack some of this one's workers.
+	// MayBePinned is set if the cell may have any pinned worker, even one that is not running.
+	MayBePinned bool
+	// Uncovered lists the cells that may lack some of this one's floating workers.
 	Uncovered []cell.ID
 	Replicas  int
 	// LimitsDigest is equal for cells with the same limits on jobs, webhooks and schedules.

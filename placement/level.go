@@ -97,8 +97,8 @@ type leveler struct {
 }
 
 // level evens out the measures of the usual load, by highest gain per byte. It says why tenants
-// stay, except in the cells that the plan has already explained. Unequal cells and a new leader are
-// always reported, because the explanation of a peak does not mention them.
+// stay, except in the cells that the plan has already explained. Workers, unequal cells and a new
+// leader are always reported, because the explanation of a peak does not mention them.
 func (s *Snapshot) level(plan *Plan, left *budget, explained []bool) {
 	l := leveler{
 		Snapshot: s, plan: plan, left: left, keepReserve: !s.reserveExhausted(),
@@ -117,7 +117,7 @@ func (s *Snapshot) level(plan *Plan, left *budget, explained []bool) {
 	}
 
 	for i, held := range l.held {
-		always := held.inferior > 0 || held.early > 0
+		always := held.inferior+held.early+held.pinned+held.unserved > 0
 		if c := &s.cells[i]; held != (holdReasons{}) && !explained[i] || always {
 			plan.hold("%s carries more than other cells; tenants that stay: %s", c.ID, s.whyHeld(held))
 		}
@@ -136,6 +136,11 @@ func (l *leveler) pass() {
 
 		switch options := l.options(int32(i)); {
 		case len(options) == 0:
+		case l.cells[t.home].MayBePinned:
+			l.held[t.home].pinned++
+			l.held[t.home].pinnedCell = l.cells[t.home].ID
+		case l.cells[t.home].Storage.isUnserved(t.ID):
+			l.held[t.home].unserved++
 		case l.chosen[t.ID]:
 			l.held[t.home].chosen++
 		case l.mainUsers[t.ID]:
@@ -187,11 +192,13 @@ func (l *leveler) try(i int32) {
 	t, options := &l.tenants[i], l.options(i)
 	slices.SortFunc(options, bestFirst)
 
-	rejected, inferior := false, false
+	rejected, inferior, pinned := false, false, cell.ID("")
 	for _, o := range options {
 		switch {
 		case !l.cells[o.target].replaces(l.cells[t.home].Cell):
 			inferior = true
+		case l.cells[o.target].MayBePinned:
+			pinned = l.cells[o.target].ID
 		case l.worsensPeak(t, &l.cells[o.target]), l.cells[o.target].hasItsPart(&l.cells[t.home]):
 		case l.overloaded(&l.cells[o.target], l.norms[t.class]),
 			l.filter(t, int(o.target), constraints{}) != feasible:
@@ -206,10 +213,14 @@ func (l *leveler) try(i int32) {
 		}
 	}
 
-	if rejected {
-		l.held[t.home].nowhere++
-	} else if inferior {
-		l.held[t.home].inferior++
+	switch held := &l.held[t.home]; {
+	case pinned != "":
+		held.pinned++
+		held.pinnedCell = pinned
+	case rejected:
+		held.nowhere++
+	case inferior:
+		held.inferior++
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/lib/text/display"
 )
 
 // HeldMax limits the entries in Plan.Held.
@@ -38,9 +39,7 @@ func (s *Snapshot) Rebalance() Plan {
 	draft.fixViolations(&plan, &left)
 	draft.moveWhales(&plan, &left)
 	explained := draft.relievePeaks(&plan, &left)
-	if !s.unleveled {
-		draft.level(&plan, &left, explained)
-	}
+	draft.level(&plan, &left, explained)
 
 	plan.ImbalanceAfter = draft.Imbalance()
 	return plan
@@ -192,11 +191,14 @@ func (s *Snapshot) hasOwn(t *tenantState) bool {
 
 // holdReasons counts the reasons why an overloaded cell's tenants stay.
 type holdReasons struct {
-	moving, cooling, nowhere, gain, weight, budget, fixed, mainUsers, inferior, chosen, early int
+	moving, cooling, nowhere, gain, weight, budget, fixed int
+	mainUsers, inferior, chosen, early, unserved, pinned  int // only for leveling
 
 	until cell.Instant // the earliest end of a cool-down
 	best  float64      // the largest gain that is too small
 	spent string
+
+	pinnedCell cell.ID // one of the cells whose pinned workers prevent a move
 }
 
 // mayMove reports whether a tenant's rules, its cool-down and the budget allow a move.
@@ -238,7 +240,10 @@ func (s *Snapshot) whyHeld(h holdReasons) string {
 	addNote(h.early, "until %s, because the control plane has a new leader", clock(s.levelFrom))
 	addNote(h.budget, "over the budget: %s", h.spent)
 	addNote(h.inferior, "that could lose workers or replicas, or get other limits, in an emptier "+
-		"cell (check for pinned workers and labels)")
+		"cell (check its labels and settings)")
+	addNote(h.unserved, "with jobs that no running worker offers")
+	addNote(h.pinned, "because %s may have pinned workers (if it has none, run %s)", h.pinnedCell,
+		display.Command("cell update --pinned-workers=false", string(h.pinnedCell)))
 	addNote(h.nowhere, "that no other cell can take")
 	addNote(h.weight, "that gain less than %v per GiB", GainPerGiBMin)
 	addNote(h.gain, "that gain less than %v, %.4f at most", GainMin, h.best)

@@ -41,7 +41,6 @@ type Snapshot struct {
 	returned  map[cell.TenantID]bool         // see Returned
 	mainUsers map[cell.TenantID]bool         // see SetMainUsers
 	chosen    map[cell.TenantID]bool         // see MovedByOperator
-	unleveled bool                           // see SkipLeveling
 	levelFrom cell.Instant                   // see DelayLeveling
 }
 

@@ -14,13 +14,15 @@ type Space struct{ Memory, Disk int64 }
 // for small tenants.
 const backlogBytesMin = 1 << 20
 
-// Storage is a cell's latest report on its allowances. Unlike a tested capacity, they always apply.
+// Storage is a cell's latest report on its backlogs and allowances. Unlike a tested capacity, the
+// allowances always apply.
 type Storage struct {
 	// ArrivalMax is the largest backlog that a tenant may bring to the cell.
 	ArrivalMax Space
 
 	backlogs map[cell.TenantID]Space
 	jobBytes map[cell.TenantID]int64
+	unserved map[cell.TenantID]bool
 }
 
 // NearlyFull reports whether the cell has space for only the smallest backlogs. It is false for nil.
@@ -50,6 +52,17 @@ func (st *Storage) SetJobBytes(tenant cell.TenantID, size int64) {
 	}
 	st.jobBytes[tenant] = size
 }
+
+// SetUnserved records that no live worker can run some of a tenant's jobs. Leveling moves others
+// instead, because the worker that those jobs wait for may be pinned to the cell.
+func (st *Storage) SetUnserved(tenant cell.TenantID) {
+	if st.unserved == nil {
+		st.unserved = map[cell.TenantID]bool{}
+	}
+	st.unserved[tenant] = true
+}
+
+func (st *Storage) isUnserved(tenant cell.TenantID) bool { return st != nil && st.unserved[tenant] }
 
 // bytesToCopy returns the size of a tenant's move. It prefers the cell's latest report to the
 // tenant's profile, which covers only whole hours.

@@ -74,7 +74,7 @@ func isStatus(kind, name string) bool {
 		return kind == KindPlan || kind == KindCell
 	case "phase", "voters", "silent_voters", "leader", "load", "last_seen", "generation",
 		"workers", "spare", "claimed_by", "abandon_time", "traffic", "used", "used_by", "evacuation",
-		"pool_replicas":
+		"pool_replicas", "pinned_workers":
 		return kind == KindCell
 	}
 	return false

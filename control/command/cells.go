@@ -95,6 +95,8 @@ type UpdateCell struct {
 	Hand     *int
 	Time     cell.Instant
 	Replicas *int // needs Level6
+	// PinnedWorkers says whether the cell may have pinned workers. It needs Level12.
+	PinnedWorkers *bool
 }
 
 func (c UpdateCell) at() cell.Instant { return c.Time }
@@ -107,9 +109,13 @@ func (c *UpdateCell) fields(w *codec.Wire) {
 	codec.Optional(w, 5, &c.Hand, codec.Number)
 	codec.Number(w, 6, &c.Time)
 	codec.Optional(w, 7, &c.Replicas, codec.Number)
+	codec.Optional(w, 8, &c.PinnedWorkers, codec.Flag)
 }
 
 func (c UpdateCell) level() (int, string) {
+	if c.PinnedWorkers != nil {
+		return cell.Level12, "pinned_workers"
+	}
 	if c.Replicas != nil {
 		return cell.Level6, "replicas"
 	}
@@ -119,7 +125,8 @@ func (c UpdateCell) level() (int, string) {
 func (c UpdateCell) check() error {
 	if c == (UpdateCell{Cell: c.Cell, Time: c.Time}) {
 		return cmp.Or(cell.CheckID("name", string(c.Cell)), cell.Invalidf("request",
-			"set at least one of labels, capacity, worker_groups and hand", "changes nothing"))
+			"set at least one of labels, capacity, worker_groups, hand and pinned_workers",
+			"changes nothing"))
 	}
 	return cmp.Or(
 		cell.CheckID("name", string(c.Cell)),
@@ -138,6 +145,7 @@ func (c UpdateCell) audit() (string, []string) {
 		ifSet("labels", c.Labels, labels), ifSet("capacity", c.Capacity, load),
 		ifSet("worker_groups", c.Groups, strconv.Itoa), ifSet("hand", c.Hand, strconv.Itoa),
 		ifSet("replicas", c.Replicas, strconv.Itoa),
+		ifSet("pinned_workers", c.PinnedWorkers, strconv.FormatBool),
 	}
 }
 

@@ -46,8 +46,9 @@ func clusterCorpus() map[string]Command {
 			Cell: "eu-1", Labels: new([]placement.Label), Capacity: &placement.Load{},
 			Groups: new(0), Hand: new(0), Time: 5,
 		},
-		"update-cell-one": UpdateCell{Cell: "eu-1", Hand: new(3), Time: 5},
-		"set-cell-phase":  SetCellPhase{Cell: "eu-1", Phase: placement.PhaseDraining, Time: 6},
+		"update-cell-unpinned": UpdateCell{Cell: "eu-1", PinnedWorkers: new(false), Time: 5},
+		"update-cell-one":      UpdateCell{Cell: "eu-1", Hand: new(3), Time: 5},
+		"set-cell-phase":       SetCellPhase{Cell: "eu-1", Phase: placement.PhaseDraining, Time: 6},
 		"set-cell-voters": SetCellVoters{
 			Cell: "eu-1", Voters: []Replica{
 				{"a", "a.example:7001"}, {"b", "[::1]:7001"}, {"c", ""},
@@ -151,7 +152,7 @@ func anyClusterCommand(t *rapid.T) Command {
 		return UpdateCell{
 			id, maybe(t, rapid.Just(labels)), maybe(t, load), maybe(t, rapid.Just(count("groups"))),
 			maybe(t, rapid.Just(count("hand"))), at,
-			maybe(t, rapid.Just(count("replicas"))),
+			maybe(t, rapid.Just(count("replicas"))), maybe(t, rapid.Bool()),
 		}
 	case TypeOf(SetCellPhase{}):
 		return SetCellPhase{

@@ -105,6 +105,9 @@ func (c cellClient) measure(ctx context.Context, each func(*pb.MeasureDemandResp
 			backlog := placement.Space{Memory: use.GetMemory(), Disk: use.GetDisk()}
 			storage.SetBacklog(cell.TenantID(after), backlog)
 			storage.SetJobBytes(cell.TenantID(after), use.GetBytes())
+			if use.GetUnserved() {
+				storage.SetUnserved(cell.TenantID(after))
+			}
 		}
 		each(page)
 		if !page.GetMore() || len(page.GetTenants()) == 0 {

@@ -75,8 +75,36 @@ func (s cellService) UpdateCell(
 	if req.Hand != nil {
 		update.Hand = new(int(req.GetHand()))
 	}
+	if req.PinnedWorkers != nil {
+		if err := s.checkPinnedWorkers(req); err != nil {
+			return nil, err
+		}
+		update.PinnedWorkers = new(req.GetPinnedWorkers())
+	}
+
 	m, err := s.changeCell(ctx, update)
 	return &pb.UpdateCellResponse{Cell: m}, err
+}
+
+// checkPinnedWorkers rejects a statement about pinned workers that would have no lasting effect.
+func (s cellService) checkPinnedWorkers(req *pb.UpdateCellRequest) error {
+	const field = "pinned_workers"
+
+	r, c, err := s.leadingCell(req.GetName())
+	if err := cmp.Or(err, s.needLevel(cell.Level12, field)); err != nil {
+		return err
+	}
+
+	switch {
+	case !s.topology.hasAgents() || c.Kind != placement.KindPooled:
+		return cell.Invalidf(field, "leave it out",
+			"is set, but only the pooled cells of a cluster are leveled")
+	case !req.GetPinnedWorkers() && r.fleet.latest().Cells[c.ID].Pinned > 0:
+		return preconditionf(reasonInUse, field, "cell %s still has pinned workers: restart them "+
+			"without --cell and --group, and try again in a minute", c.ID)
+	default:
+		return nil
+	}
 }
 
 // GetCell implements CellService.
@@ -264,6 +292,7 @@ func (s *Server) cellMessage(
 		}
 	}
 	observed, now := r.observed(), s.instant()
+	m.PinnedWorkers = s.topology.hasAgents() && observed.MayBePinned(c)
 	for _, v := range c.Voters {
 		m.Voters = append(m.Voters, string(v.Name))
 		if s.topology.isSilent(observed, v.Name, now) {

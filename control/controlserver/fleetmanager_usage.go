@@ -70,6 +70,10 @@ func usageOf(m *pb.WorkerDemand, reserved float64) *fleet.Usage {
 	if m.Slots == nil {
 		estimateClaims(u, m, reserved)
 	}
+
+	if polled := m.GetPinnedTime(); polled != nil {
+		u.PinnedPoll = cell.InstantOf(polled.AsTime())
+	}
 	for _, p := range m.GetPinned() {
 		offer := fleet.Offer{Classes: [2]bool{p.GetInteractive(), p.GetBatch()}}
 		offer.Operations = wire.Names[cell.Operation](p.GetOperations())

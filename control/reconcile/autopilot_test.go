@@ -65,24 +65,60 @@ func TestLevelingWaitsForWorkers(t *testing.T) {
 	}
 }
 
-// A new leader knows nothing of pinned workers that run only at night.
-func TestLevelingWaitsADayAfterAnElection(t *testing.T) {
+// A new leader has not yet heard about workers, limits and budgets.
+func TestLevelingWaitsAfterAnElection(t *testing.T) {
 	c := newUnevenCluster(t, cell.Level12)
 	c.seen.Since = c.now
 
-	c.run("time 23h")
-	c.wantStarts("on the leader's first day", 0)
+	c.run("time 9m")
+	c.wantStarts("just after the election", 0)
 	held := Snapshot(c.view(), c.seen, c.now, c.cfg).Rebalance().Held
 	if !strings.Contains(strings.Join(held, "\n"), "new leader") {
 		t.Errorf("held = %q, want it to say why the tenants stay", held)
 	}
 
-	c.run("time 2h")
-	c.wantStarts("on its second day", smallMovesMax)
+	c.run("time 2m")
+	c.wantStarts("once the leader has settled", smallMovesMax)
 }
 
-func TestLevelingWaitsForTheUpgrade(t *testing.T) {
-	newUnevenCluster(t, cell.Level11).wantStarts("before cluster upgrade", 0)
+// Earlier releases kept no record of pinned workers, which may run only once a month.
+func TestLevelingWaitsForTheOperatorAfterAnUpgrade(t *testing.T) {
+	c := newUnevenCluster(t, cell.Level11)
+	c.wantStarts("before cluster upgrade", 0)
+
+	c.apply(command.SetFeatureLevel{Level: cell.Level12, Time: c.now})
+	c.run("time 1000h")
+	c.wantStarts("long after the upgrade", 0)
+
+	c.apply(command.UpdateCell{Cell: "one", PinnedWorkers: new(false), Time: c.now})
+	c.wantStarts("once the cell with tenants is known to have none", smallMovesMax)
+}
+
+func TestLevelingAvoidsCellsThatHadPinnedWorkers(t *testing.T) {
+	for _, id := range []cell.ID{"one", "two"} {
+		c := newUnevenCluster(t, cell.Level12)
+		before, _ := c.view().Cell(id)
+		sighting := map[cell.ID]fleet.Staffing{id: {PinnedSeen: c.now}}
+
+		c.seen.Staffing = sighting
+		c.wantStarts("before the worker is recorded", 0)
+		c.run("do")
+		if after, _ := c.view().Cell(id); after.Generation != before.Generation {
+			t.Errorf("%s has a new generation, which rejects a concurrent migration", id)
+		}
+
+		c.seen.Staffing = nil
+		c.run("time 1000h")
+		c.wantStarts("under a leader that never saw the worker", 0)
+		held := Snapshot(c.view(), c.seen, c.now, c.cfg).Rebalance().Held
+		if !strings.Contains(strings.Join(held, "\n"), "--pinned-workers=false "+string(id)) {
+			t.Errorf("held = %q, want the command for %s", held, id)
+		}
+
+		c.seen.Staffing = sighting
+		c.apply(command.UpdateCell{Cell: id, PinnedWorkers: new(false), Time: c.now})
+		c.wantStarts("once the operator has retired the worker", smallMovesMax)
+	}
 }
 
 func TestLevelingKeepsAnOperatorsMoves(t *testing.T) {

@@ -69,10 +69,7 @@ func Snapshot(v state.View, o Observed, now cell.Instant, cfg Config) *placement
 	cells, _ := cellsOf(v, o, now, cfg)
 	s := placement.NewSnapshotOf(cfg.Placement, now, cells, tenantsOf(v, nil), Pending(v, now, cfg))
 	s.SetMainUsers(o.MainUsers)
-	s.DelayLeveling(o.Since)
-	if cluster, _ := v.Cluster(); cluster.FeatureLevel < cell.Level12 {
-		s.SkipLeveling() // agents are still being restarted, and the upgrade may be rolled back
-	}
+	s.DelayLeveling(o.Since.Add(min(settleTime, cfg.Placement.CoolDown)))
 
 	remembered := placement.DaysKept * placement.HoursPerDay * cfg.Placement.Hour.Length()
 	for m := range v.Migrations(0) {
@@ -118,6 +115,7 @@ func cellsOf(v state.View, o Observed, now cell.Instant, cfg Config) (cells []pl
 		p.Measured, p.Storage = o.Workers[c.ID], o.Storage[c.ID]
 		p.PinnedWorkers, p.SeparateWorkers = o.Staffing[c.ID].Exclusive, o.Staffing[c.ID].Separate
 		p.Uncovered, p.LimitsDigest = o.Staffing[c.ID].Uncovered, o.limitsDigest(v, c.ID)
+		p.MayBePinned = o.MayBePinned(c)
 		p.Unstaffed = o.Workers != nil && p.Measured == 0
 		p.UnassignedWorkers = o.UnassignedWorkers > 0
 		if p.Phase == placement.PhaseOpen && o.silent(v, c.ID, now, cfg) {
@@ -127,7 +125,7 @@ func cellsOf(v state.View, o Observed, now cell.Instant, cfg Config) (cells []pl
 		if p.Phase == placement.PhaseOpen {
 			// Writing to a hash never fails.
 			_, _ = h.Write(fmt.Appendln(nil, c.ID, c.Generation, int64(p.Measured), p.Unstaffed,
-				p.PinnedWorkers, p.SeparateWorkers, p.Uncovered, p.LimitsDigest,
+				p.PinnedWorkers, p.SeparateWorkers, p.MayBePinned, p.Uncovered, p.LimitsDigest,
 				p.Storage.NearlyFull()))
 		}
 	}

@@ -18,7 +18,7 @@ const ActionsMax = 200
 
 // ActionsMax is divided by kind, so that no kind starves another.
 const (
-	formsMax   = 40 // cells that get their first voters
+	formsMax   = 40 // cells that get their first voters or pinned workers
 	logsMax    = 60 // logs that are opened, and replicas that are added
 	placesMax  = 60 // tenants that are placed, or cannot be
 	movesMax   = 20 // migrations that are declared

@@ -30,7 +30,7 @@ func Step(v state.View, o Observed, now cell.Instant, cfg Config) []Action {
 		return slices.Concat(window(forms, formsMax, now), window(logs, logsMax, now))
 	}
 	return slices.Concat(
-		window(forms, formsMax, now),
+		window(slices.Concat(forms, recordPinnedWorkers(v, o, now)), formsMax, now),
 		window(logs, logsMax, now),
 		placeTenants(v, o, now, cfg),
 		window(slices.Concat(releaseSpares(v, now), evacuateCells(v, o, now, cfg)), movesMax, now),

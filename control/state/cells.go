@@ -27,7 +27,8 @@ type Cell struct {
 	Reformed bool
 	// Recoveries counts how often the cell was rebuilt from one replica.
 	Recoveries uint64
-	// Generation rises with every change to the record, but not when tenants come or go.
+	// Generation rises with every change to the record, but not when tenants or pinned workers come
+	// or go.
 	Generation uint64
 	Created    cell.Instant
 	Updated    cell.Instant
@@ -38,6 +39,9 @@ type Cell struct {
 	KeepsTenants bool
 	// ClaimedBy is the tenant that has claimed this former spare. See [View.IsSpare].
 	ClaimedBy cell.TenantID
+	// UnpinnedSince is the time from which the cell is known to have had no pinned workers. It is 0 if
+	// the cell may have some, and always below [cell.Level12].
+	UnpinnedSince cell.Instant
 	// Tenants counts the tenants with a lane assigned here. It is maintained incrementally to avoid
 	// scans and is not stored in snapshots.
 	Tenants int
@@ -64,6 +68,7 @@ func (c *Cell) fields(w *codec.Wire) {
 	codec.Number(w, 61, &c.Evacuation.Since)
 	codec.Number(w, 62, &c.Evacuation.Moved)
 	codec.Number(w, 63, &c.Evacuation.RollbackWindow)
+	codec.Number(w, 64, &c.UnpinnedSince)
 }
 
 // Cell returns the cell, if there is one.
@@ -134,6 +139,10 @@ func (s *State) createCell(c command.CreateCell) Result {
 	if s.cells.Len() >= CellsMax {
 		return full(limitCells, s.cells.Len(), CellsMax, "run a second cluster for more cells")
 	}
+
+	if s.head.cluster.FeatureLevel >= cell.Level12 {
+		row.UnpinnedSince = s.head.clock
+	}
 	s.cells.Put(row)
 	return Result{Cell: row}
 }
@@ -143,6 +152,19 @@ func (s *State) updateCell(c command.UpdateCell) Result {
 	if !ok {
 		return notFound(KindCell, c.Cell)
 	}
+
+	if c.PinnedWorkers != nil {
+		row.UnpinnedSince = s.head.clock
+		if *c.PinnedWorkers {
+			row.UnpinnedSince = 0
+		}
+	}
+	if c == (command.UpdateCell{Cell: c.Cell, PinnedWorkers: c.PinnedWorkers, Time: c.Time}) {
+		// A new generation would reject a migration that starts just after its target's workers.
+		s.cells.Put(row)
+		return Result{Cell: row}
+	}
+
 	groups := row.Groups
 	set(&row.Labels, c.Labels)
 	set(&row.Capacity, c.Capacity)
@@ -160,6 +182,17 @@ func (s *State) updateCell(c command.UpdateCell) Result {
 				"tenants and of incoming tenants use", row.Groups, groups, row.Tenants)}
 	}
 	return s.changeCell(row)
+}
+
+// unpinEmptyCells begins the record of pinned workers. Only an operator knows whether the tenants of
+// the other cells depend on a worker that runs once a month.
+func (s *State) unpinEmptyCells() {
+	for _, row := range slices.Collect(s.View().Cells("")) {
+		if row.Tenants == 0 && !s.View().moves(row.ID) {
+			row.UnpinnedSince = s.head.clock
+			s.cells.Put(row)
+		}
+	}
 }
 
 func (s *State) setCellPhase(c command.SetCellPhase) Result {

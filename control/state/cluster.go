@@ -66,6 +66,9 @@ func (s *State) setFeatureLevel(c command.SetFeatureLevel) Result {
 	if c.Autopilot && was < cell.Level6 && c.Level >= cell.Level6 {
 		s.head.cluster.Autopilot = command.AutopilotOn
 	}
+	if was < cell.Level12 && c.Level >= cell.Level12 {
+		s.unpinEmptyCells()
+	}
 	return Result{Cluster: s.head.cluster, Repeated: c.Level == was}
 }
 

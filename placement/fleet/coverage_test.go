@@ -27,16 +27,6 @@ func (r *rig) wantUncovered(of cell.ID, want ...cell.ID) {
 	}
 }
 
-// Equal offers prove nothing: b may staff only some groups, or a's other workers may be stopped.
-func TestCoverageOfPinnedWorkers(t *testing.T) {
-	r := newRig(t, withPinned("a", offerOf("pdf.*")), withPinned("b", offerOf("pdf.*")),
-		withPinned("c", offerOf("!pdf.sign", "pdf.*")), active("d", 0, 0), active("e", 0, 0))
-	r.add(1, fleet.Worker{Shared: true})
-
-	r.wantUncovered("a", "b", "c", "d", "e")
-	r.wantUncovered("d", "a", "b", "c")
-}
-
 // Workers without the label may exist, although this leader has never heard from them.
 func TestCoverageOfLabeledWorkers(t *testing.T) {
 	east := active("east", 0, 0)
@@ -49,13 +39,19 @@ func TestCoverageOfLabeledWorkers(t *testing.T) {
 	r.wantUncovered("east")
 }
 
-func TestCoverageOutlastsStoppedWorkers(t *testing.T) {
-	r := newRig(t, withPinned("a", offerOf("pdf.render")), active("b", 0, 0))
+func TestPinnedWorkersAreSeenAfterTheyStop(t *testing.T) {
+	r := newRig(t, withPinned("a", offerOf("pdf.render")), active("b", 0, 0), active("c", 0, 0))
+	r.fleet.Update(r.now, r.cells)
+	want := map[cell.ID]cell.Instant{"a": r.now, "b": r.now.Add(time.Second), "c": 0}
+
+	// The worker of b ran only between two measurements.
 	r.cells[0] = active("a", 0, 0)
+	r.cells[1].Usage.PinnedPoll = want["b"]
+	r.fleet.Update(r.now.Add(time.Minute), r.cells)
 
-	r.now = r.now.Add(3 * 24 * time.Hour)
-	r.wantUncovered("a", "b")
-
-	r.now = r.now.Add(5 * 24 * time.Hour)
-	r.wantUncovered("a")
+	for id, staffing := range r.fleet.Status().Cells {
+		if staffing.PinnedSeen != want[id] {
+			t.Errorf("%s last had pinned workers at %v, want %v", id, staffing.PinnedSeen, want[id])
+		}
+	}
 }

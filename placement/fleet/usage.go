@@ -10,6 +10,8 @@ import (
 type Usage struct {
 	Work   []Work
 	Pinned []Pinned
+	// PinnedPoll is when a pinned worker last polled the cell, or 0.
+	PinnedPoll cell.Instant
 	// Slots is the number that workers offer the cell now. A worker that has moved there offers a
 	// slot only when its former cell's job in that slot ends. It is infinite if unknown.
 	Slots        float64

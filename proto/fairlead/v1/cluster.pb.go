@@ -2642,7 +2642,10 @@ type Cell struct {
 	// The progress of the cell's evacuation. Unset unless the cell is being evacuated.
 	Evacuation *Evacuation `protobuf:"bytes,50,opt,name=evacuation,proto3" json:"evacuation,omitempty"`
 	// The most replicas that a pooled cell has. It is 0 unless this cell has fewer.
-	PoolReplicas  int32 `protobuf:"varint,51,opt,name=pool_replicas,json=poolReplicas,proto3" json:"pool_replicas,omitempty"`
+	PoolReplicas int32 `protobuf:"varint,51,opt,name=pool_replicas,json=poolReplicas,proto3" json:"pool_replicas,omitempty"`
+	// The pooled cell may have pinned workers, even if none is running, so it is not leveled. It is set
+	// when such a worker connects, and for a cell that had tenants before feature level 12.
+	PinnedWorkers bool `protobuf:"varint,52,opt,name=pinned_workers,json=pinnedWorkers,proto3" json:"pinned_workers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2850,6 +2853,13 @@ func (x *Cell) GetPoolReplicas() int32 {
 		return x.PoolReplicas
 	}
 	return 0
+}
+
+func (x *Cell) GetPinnedWorkers() bool {
+	if x != nil {
+		return x.PinnedWorkers
+	}
+	return false
 }
 
 // Evacuation is the progress of moving every tenant out of a cell.
@@ -3279,11 +3289,14 @@ type UpdateCellRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// Replaces all labels.
-	Labels        map[string]string `protobuf:"bytes,2,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	SetLabels     bool              `protobuf:"varint,3,opt,name=set_labels,json=setLabels,proto3" json:"set_labels,omitempty"`
-	Capacity      *Load             `protobuf:"bytes,4,opt,name=capacity,proto3" json:"capacity,omitempty"`
-	WorkerGroups  *int32            `protobuf:"varint,5,opt,name=worker_groups,json=workerGroups,proto3,oneof" json:"worker_groups,omitempty"`
-	Hand          *int32            `protobuf:"varint,6,opt,name=hand,proto3,oneof" json:"hand,omitempty"`
+	Labels       map[string]string `protobuf:"bytes,2,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	SetLabels    bool              `protobuf:"varint,3,opt,name=set_labels,json=setLabels,proto3" json:"set_labels,omitempty"`
+	Capacity     *Load             `protobuf:"bytes,4,opt,name=capacity,proto3" json:"capacity,omitempty"`
+	WorkerGroups *int32            `protobuf:"varint,5,opt,name=worker_groups,json=workerGroups,proto3,oneof" json:"worker_groups,omitempty"`
+	Hand         *int32            `protobuf:"varint,6,opt,name=hand,proto3,oneof" json:"hand,omitempty"`
+	// Sets Cell.pinned_workers. False is rejected while pinned workers are connected. It needs feature
+	// level 12.
+	PinnedWorkers *bool `protobuf:"varint,7,opt,name=pinned_workers,json=pinnedWorkers,proto3,oneof" json:"pinned_workers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3358,6 +3371,13 @@ func (x *UpdateCellRequest) GetHand() int32 {
 		return *x.Hand
 	}
 	return 0
+}
+
+func (x *UpdateCellRequest) GetPinnedWorkers() bool {
+	if x != nil && x.PinnedWorkers != nil {
+		return *x.PinnedWorkers
+	}
+	return false
 }
 
 // UpdateCellResponse is the response of CellService.UpdateCell.
@@ -6319,7 +6339,7 @@ const file_fairlead_v1_cluster_proto_rawDesc = "" +
 	"\x10_jobs_per_secondB\x17\n" +
 	"\x15_jobs_per_second_peakB\x0f\n" +
 	"\r_backlog_jobsB\x10\n" +
-	"\x0e_backlog_bytes\"\xf8\a\n" +
+	"\x0e_backlog_bytes\"\x9f\b\n" +
 	"\x04Cell\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12)\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x15.fairlead.v1.CellKindR\x04kind\x12,\n" +
@@ -6352,7 +6372,8 @@ const file_fairlead_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"evacuation\x182 \x01(\v2\x17.fairlead.v1.EvacuationR\n" +
 	"evacuation\x12#\n" +
-	"\rpool_replicas\x183 \x01(\x05R\fpoolReplicas\x1a9\n" +
+	"\rpool_replicas\x183 \x01(\x05R\fpoolReplicas\x12%\n" +
+	"\x0epinned_workers\x184 \x01(\bR\rpinnedWorkers\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xce\x04\n" +
@@ -6396,7 +6417,7 @@ const file_fairlead_v1_cluster_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\";\n" +
 	"\x12CreateCellResponse\x12%\n" +
-	"\x04cell\x18\x01 \x01(\v2\x11.fairlead.v1.CellR\x04cell\"\xd2\x02\n" +
+	"\x04cell\x18\x01 \x01(\v2\x11.fairlead.v1.CellR\x04cell\"\x91\x03\n" +
 	"\x11UpdateCellRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12B\n" +
 	"\x06labels\x18\x02 \x03(\v2*.fairlead.v1.UpdateCellRequest.LabelsEntryR\x06labels\x12\x1d\n" +
@@ -6404,12 +6425,14 @@ const file_fairlead_v1_cluster_proto_rawDesc = "" +
 	"set_labels\x18\x03 \x01(\bR\tsetLabels\x12-\n" +
 	"\bcapacity\x18\x04 \x01(\v2\x11.fairlead.v1.LoadR\bcapacity\x12(\n" +
 	"\rworker_groups\x18\x05 \x01(\x05H\x00R\fworkerGroups\x88\x01\x01\x12\x17\n" +
-	"\x04hand\x18\x06 \x01(\x05H\x01R\x04hand\x88\x01\x01\x1a9\n" +
+	"\x04hand\x18\x06 \x01(\x05H\x01R\x04hand\x88\x01\x01\x12*\n" +
+	"\x0epinned_workers\x18\a \x01(\bH\x02R\rpinnedWorkers\x88\x01\x01\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x10\n" +
 	"\x0e_worker_groupsB\a\n" +
-	"\x05_hand\";\n" +
+	"\x05_handB\x11\n" +
+	"\x0f_pinned_workers\";\n" +
 	"\x12UpdateCellResponse\x12%\n" +
 	"\x04cell\x18\x01 \x01(\v2\x11.fairlead.v1.CellR\x04cell\"$\n" +
 	"\x0eGetCellRequest\x12\x12\n" +

@@ -47,6 +47,7 @@ type cellFlags struct {
 	labels      cli.LabelsValue
 	noLabels    bool
 	fromStandby bool
+	pinned      bool
 	capacity    cli.CapacityFlags
 	groups      int32
 	shardSize   int32
@@ -145,26 +146,33 @@ func cellUpdateCommand(a *cli.App) *cobra.Command {
 		Use: "update CELL", Short: "Update a cell's capacity, labels or worker groups",
 		Long: `Change the specified settings of a cell. --label replaces all labels, and
 --no-labels removes them. The change affects future placement decisions and does not move any
-tenant.`,
+tenant.
+
+The autopilot does not level a cell that has ever had pinned workers, or that had tenants before
+feature level 12, because a moved tenant would lose those workers. If no worker uses --cell or
+--group for it, not even one that runs rarely, say so with --pinned-workers=false.`,
 		Example: "  fairlead cell update cell-b --capacity-jobs 500000\n" +
 			"  fairlead cell update cell-b --label zone=b --label residency=eu\n" +
-			"  fairlead cell update cell-b --worker-groups 0 --hand 0",
+			"  fairlead cell update cell-b --worker-groups 0 --hand 0\n" +
+			"  fairlead cell update cell-b --pinned-workers=false",
 		Check: func(cmd *cobra.Command, args []string) error {
 			if err := f.check(cmd, args); err != nil {
 				return err
 			}
 			if !slices.ContainsFunc(append(cli.CapacityFlagNames(),
-				"label", "no-labels", "worker-groups", "hand"), cmd.Flags().Changed) {
+				"label", "no-labels", "worker-groups", "hand", "pinned-workers"), cmd.Flags().Changed) {
 				return failure.Usagef("specify one of --label, --no-labels, --capacity-compute, "+
-					"--capacity-jobs, --capacity-bytes, --worker-groups, --hand", "no changes specified")
+					"--capacity-jobs, --capacity-bytes, --worker-groups, --hand, --pinned-workers",
+					"no changes specified")
 			}
 			return nil
 		},
 		Run: func(ctx context.Context, s *cli.Session) error {
 			req := &pb.UpdateCellRequest{
 				Name: s.Arg, Labels: f.labels.Labels, SetLabels: s.Given("label") || f.noLabels,
-				WorkerGroups: cli.IfSet(s.Cmd, "worker-groups", f.groups),
-				Hand:         cli.IfSet(s.Cmd, "hand", f.shardSize),
+				WorkerGroups:  cli.IfSet(s.Cmd, "worker-groups", f.groups),
+				Hand:          cli.IfSet(s.Cmd, "hand", f.shardSize),
+				PinnedWorkers: cli.IfSet(s.Cmd, "pinned-workers", f.pinned),
 			}
 			if f.capacity.Given(s.Cmd) {
 				was, err := cli.Call(ctx, s, "get the cell "+s.Arg, s.Cells.GetCell,
@@ -187,6 +195,8 @@ tenant.`,
 	})
 	f.add(cmd)
 	cmd.Flags().BoolVar(&f.noLabels, "no-labels", false, "remove all labels")
+	cmd.Flags().BoolVar(&f.pinned, "pinned-workers", false,
+		"whether the cell may have pinned workers, which excludes it from leveling")
 	return cmd
 }
 
@@ -248,6 +258,9 @@ func cellView(a *cli.App) output.View[*pb.Cell] {
 		f.Add("Tenants", c.GetTenants())
 		addTraffic(f, c.GetTraffic())
 		f.Line("Slots", slotsText(c.GetWorkers()))
+		if c.GetPinnedWorkers() {
+			f.Line("Leveling", "off, because the cell may have pinned workers")
+		}
 		f.Line("Capacity", capacityText(c))
 		f.Line("Load", cli.LoadText(c.GetLoad()))
 		f.Add("Used", usedText(c))

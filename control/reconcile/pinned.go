@@ -1,0 +1,26 @@
+package reconcile
+
+import (
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/control/command"
+	"github.com/fairlead/fairlead/control/state"
+	"github.com/fairlead/fairlead/placement"
+)
+
+// MayBePinned reports whether a pooled cell may have pinned workers, even if none is running.
+func (o Observed) MayBePinned(c state.Cell) bool {
+	return c.Kind == placement.KindPooled &&
+		(c.UnpinnedSince == 0 || o.Staffing[c.ID].PinnedSeen > c.UnpinnedSince)
+}
+
+// recordPinnedWorkers stores which cells have had pinned workers, so that later leaders know too.
+// Only an operator clears that record, because a worker may be absent for any length of time.
+func recordPinnedWorkers(v state.View, o Observed, now cell.Instant) (actions []Action) {
+	for c := range v.Cells("") {
+		if c.UnpinnedSince != 0 && o.MayBePinned(c) {
+			update := command.UpdateCell{Cell: c.ID, PinnedWorkers: new(true), Time: now}
+			actions = append(actions, Propose{update})
+		}
+	}
+	return actions
+}

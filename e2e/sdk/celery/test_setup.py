@@ -286,6 +286,24 @@ class Signatures(unittest.TestCase):
         for wrapper in declaring, transparent(declaring):
             self.assertEqual(self.rule(wrapper)("repo", "acme"), "acme")
 
+    def test_a_decorator_class_may_name_its_parameters(self):
+        class WithSession:
+            def __call__(self, name, namespace):
+                return export("session", name, namespace)
+
+        def export(session, name, namespace):
+            pass
+
+        app = Celery(broker="memory://", set_as_current=False)
+        adapter.install(app, tenant=adapter.argument("namespace"))
+        task = app.task(transparent(functools.wraps(export)(WithSession())), shared=False)
+        with adapter.tenant("globex"):
+            task.apply_async(("repo", "acme"), queue="named")
+
+        with app.connection() as connection:
+            message = connection.default_channel.basic_get("named", no_ack=True)
+        self.assertEqual(message.headers["fairlead_tenant"], "acme")
+
     def test_a_base_class_counts_as_a_decorator(self):
         class Forwarding(Task):
             def __call__(self, *args, **kwargs):

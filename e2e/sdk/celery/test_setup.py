@@ -368,6 +368,25 @@ class Signatures(unittest.TestCase):
         wrappers = decorate(refresh, replace), decorate(refresh, call_with_session, kwsyntax=True)
         self.assert_no_tenant(wrappers, "repo", "acme", "ann")
 
+    def test_async_to_sync_keeps_the_positions(self):
+        self.library("asgiref")
+        from asgiref.sync import async_to_sync
+
+        @functools.wraps(refresh)
+        def forward(*args, **kwargs):
+            return async_to_sync(refresh)(*args, **kwargs)
+
+        @functools.wraps(refresh)
+        def insert(self, *args):
+            return async_to_sync(refresh)(self, "session", *args)
+
+        self.assertEqual(self.rule(forward)(1, "repo", "acme"), "acme")
+        self.assertEqual(self.rule(insert)("repo", "acme", "ann"), "acme")
+
+    def test_retrying_keeps_the_positions(self):
+        retry = self.library("retrying").retry
+        self.assertEqual(self.rule(retry(refresh))(1, "repo", "acme"), "acme")
+
     def test_a_doubtful_call_inherits_only_a_tenant_that_it_could_mean(self):
         app = Celery(broker="memory://", set_as_current=False)
         adapter.install(app, tenant=adapter.argument("namespace"))

@@ -432,6 +432,17 @@ class Signatures(unittest.TestCase):
         with self.subTest("the second name is a keyword"):
             self.assertEqual(tenant(refresh, 1, "repo", 12, user="ann"), "system")
 
+    def test_a_hidden_tenant_that_only_a_wrapper_names_warns(self):
+        @synchronous
+        def export(self, name):
+            pass
+
+        @functools.wraps(export)
+        def activating(self, namespace, *args):
+            return export(self, *args)
+
+        self.assert_no_tenant([activating], "acme", "repo")
+
     def test_an_unknown_wrapper_needs_a_keyword_or_a_complete_call(self):
         @functools.wraps(refresh)
         def renaming_self(task, *args):

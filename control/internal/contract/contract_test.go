@@ -149,6 +149,17 @@ func TestAHungOperationIsNeitherSides(t *testing.T) {
 	}
 }
 
+func TestAnHourWithAHangIsNotTheTenants(t *testing.T) {
+	f := month()
+	h := &f.Hours[5]
+	miss(h, hours.Waits{Late: 2000}, cause.Diagnosis{Cause: cause.OperationHangs})
+	h.Outcomes[0], h.Lanes[0].Late, h.Lanes[0].Cause = hours.Missed, 2, cause.OwnVolume
+
+	if lead := contract.Write(f).Lead; !strings.Contains(lead, "by a slow operation") {
+		t.Errorf("the report says %q", lead)
+	}
+}
+
 func TestATenantAloneInItsCellStillSharesWorkers(t *testing.T) {
 	dedicated := month()
 	dedicated.Cell.Kind = placement.KindDedicated

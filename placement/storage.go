@@ -19,6 +19,9 @@ const backlogBytesMin = 1 << 20
 type Storage struct {
 	// ArrivalMax is the largest backlog that a tenant may bring to the cell.
 	ArrivalMax Space
+	// PinnedPoll is when a pinned worker last polled the cell, or 0. The report in which jobs stop
+	// being unserved must also reveal the worker that ran them.
+	PinnedPoll cell.Instant
 
 	backlogs map[cell.TenantID]Space
 	jobBytes map[cell.TenantID]int64

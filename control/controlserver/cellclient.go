@@ -128,6 +128,9 @@ func (c cellClient) recordStorage(storage *placement.Storage, last *pb.MeasureDe
 
 	storage.ArrivalMax.Memory = last.GetArrivalMemoryMax()
 	storage.ArrivalMax.Disk = last.GetArrivalDiskMax()
+	if polled := last.GetPinnedTime(); polled != nil {
+		storage.PinnedPoll = cell.InstantOf(polled.AsTime())
+	}
 	r.storage[c.id] = storage
 }
 

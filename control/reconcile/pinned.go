@@ -9,8 +9,11 @@ import (
 
 // MayBePinned reports whether a pooled cell may have pinned workers, even if none is running.
 func (o Observed) MayBePinned(c state.Cell) bool {
-	return c.Kind == placement.KindPooled &&
-		(c.UnpinnedSince == 0 || o.Staffing[c.ID].PinnedSeen > c.UnpinnedSince)
+	seen := o.Staffing[c.ID].PinnedSeen
+	if storage := o.Storage[c.ID]; storage != nil {
+		seen = max(seen, storage.PinnedPoll)
+	}
+	return c.Kind == placement.KindPooled && (c.UnpinnedSince == 0 || seen > c.UnpinnedSince)
 }
 
 // recordPinnedWorkers stores which cells have had pinned workers, so that later leaders know too.

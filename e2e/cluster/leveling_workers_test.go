@@ -19,14 +19,14 @@ import (
 const shortDay = 24 * 2 * time.Second
 
 // startReportCluster starts eight tenants in cell-a, whose shared worker cannot run reports.
-func startReportCluster(t *testing.T) *population {
+func startReportCluster(t *testing.T, env ...string) *population {
 	var tenants []string
 	for i := range 8 {
 		tenants = append(tenants, fmt.Sprint("shop-", i))
 	}
 
 	p := startPopulation(t, harness.ClusterConfig{
-		Cells: map[string]int{"cell-a": 1}, Standbys: 1, Tenants: tenants,
+		Cells: map[string]int{"cell-a": 1}, Standbys: 1, Tenants: tenants, Env: env,
 		Each: func(a *harness.Agent) {
 			if a.Role == launch.RoleControl {
 				a.Env = append(a.Env, fmt.Sprint("FAIRLEAD_AGENT_DEMAND_HOUR=", shortDay/24))
@@ -132,4 +132,24 @@ func testLevelingLeavesJobsThatAwaitAWorker(t *testing.T) {
 
 	p.wantOutput("placement plan", "6 with jobs that no running worker offers")
 	p.runReports(6)
+}
+
+// A cell can report that the jobs have run before the control plane next asks about its workers.
+func TestLevelingWaitsForNewsOfAPinnedWorker(t *testing.T) {
+	simulated.Run(t, testLevelingWaitsForNewsOfAPinnedWorker)
+}
+
+func testLevelingWaitsForNewsOfAPinnedWorker(t *testing.T) {
+	p := startReportCluster(t, "FAIRLEAD_AGENT_FLEET_INTERVAL=1m")
+	for i := range 8 {
+		p.submit(fmt.Sprint("shop-", i), "report", 1)
+	}
+	p.run("cell", "create", "cell-b", "--from-standby", "--replicas", "1")
+	harness.Pause(t, 2*shortDay)
+
+	p.runReports(8)()
+	harness.Pause(t, 2*shortDay)
+	if n := p.cell("cell-b").GetTenants(); n != 0 {
+		t.Errorf("%d tenants left their pinned worker", n)
+	}
 }

@@ -203,7 +203,9 @@ func (s *Snapshot) whaleCapacity(c *cellState, started int64, counted bool) Load
 func (s *Snapshot) shareOf(c *cellState, used Load, sample *HourSample) (share float64) {
 	hour := sample.Hour % HoursPerDay
 	ofJobs := float64(sample.Started) / float64(max(1, c.started[hour]))
-	if s.jobShare(sample.Started) >= whaleFloor {
+
+	// A high job rate is no reason to take a tenant away from its pinned workers.
+	if s.jobShare(sample.Started) >= whaleFloor && !c.MayBePinned {
 		share = ofJobs
 	}
 

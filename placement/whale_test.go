@@ -123,3 +123,15 @@ func TestSmallTenantIsNoWhale(t *testing.T) {
 		}
 	}
 }
+
+// Many short jobs are no reason to take a tenant away from its pinned workers.
+func TestJobRateMakesNoWhaleBesidePinnedWorkers(t *testing.T) {
+	for pinned, want := range map[bool]int{false: 1, true: 0} {
+		spec := sharedCluster(1)
+		spec.cells[0].MayBePinned = pinned
+		spec.populate(1, placement.Tenant{Home: "c0", Profile: lasting(48, working(150, 1))})
+		if got := spec.snapshot().Whales(); len(got) != want {
+			t.Errorf("pinned workers %v: whales = %v, want %d", pinned, got, want)
+		}
+	}
+}

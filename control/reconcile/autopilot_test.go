@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/command"
@@ -119,6 +120,15 @@ func TestLevelingAvoidsCellsThatHadPinnedWorkers(t *testing.T) {
 		c.apply(command.UpdateCell{Cell: id, PinnedWorkers: new(false), Time: c.now})
 		c.wantStarts("once the operator has retired the worker", smallMovesMax)
 	}
+}
+
+// The log's clock never goes back, so one leader with a wrong clock leaves it in the future.
+func TestRunningPinnedWorkersCountWhateverTheClock(t *testing.T) {
+	c := newUnevenCluster(t, cell.Level12)
+	c.apply(command.UpdateCell{Cell: "one", PinnedWorkers: new(false), Time: c.now.Add(time.Hour)})
+
+	c.seen.Staffing = map[cell.ID]fleet.Staffing{"one": {Pinned: 4, PinnedSeen: c.now}}
+	c.wantStarts("beside a pinned worker", 0)
 }
 
 func TestLevelingKeepsAnOperatorsMoves(t *testing.T) {

@@ -13,7 +13,9 @@ func (o Observed) MayBePinned(c state.Cell) bool {
 	if storage := o.Storage[c.ID]; storage != nil {
 		seen = max(seen, storage.PinnedPoll)
 	}
-	return c.Kind == placement.KindPooled && (c.UnpinnedSince == 0 || seen > c.UnpinnedSince)
+
+	return c.Kind == placement.KindPooled &&
+		(c.UnpinnedSince == 0 || seen > c.UnpinnedSince || o.Staffing[c.ID].Pinned > 0)
 }
 
 // recordPinnedWorkers stores which cells have had pinned workers, so that later leaders know too.

@@ -32,6 +32,7 @@ type Group struct {
 	clocks    *clocks
 	disks     diskSizes
 	changes   chan struct{} // capacity one: held during a membership change, transfer or restore
+	transfers chan struct{} // capacity one: held while Raft has a transfer, and after endTransfers
 	service   service
 	purges    purgeBatch
 
@@ -111,6 +112,7 @@ func newGroup(cfg Config) *Group {
 		proposals: newProposalSet(cfg.ProposalsMax),
 		collect:   make(chan *Proposal, cfg.ProposalsMax),
 		changes:   make(chan struct{}, 1),
+		transfers: make(chan struct{}, 1),
 		failed:    make(chan struct{}),
 		stop:      make(chan struct{}),
 		ended:     make(chan struct{}),
@@ -545,6 +547,8 @@ func (g *Group) close() error {
 // shutdown stops Raft. It closes connections first, because Raft waits for sends in progress. The
 // store is unused once it returns.
 func (g *Group) shutdown() error {
+	g.endTransfers()
+
 	stopped := g.raft.Shutdown()
 	if g.network != nil {
 		_ = g.network.Close()

@@ -68,9 +68,27 @@ func (g *Group) transfer(next raft.Server) error {
 				"network, or name another voter", ErrNotApplied, ErrSuccessor, nameOf(next.ID))
 		}
 	}
+
+	select {
+	case g.transfers <- struct{}{}:
+		defer func() { <-g.transfers }()
+	default:
+		return fmt.Errorf("%w: %w", ErrNotApplied, ErrClosed)
+	}
+
 	err := g.raft.LeadershipTransferToServer(next.ID, next.Address).Error()
 	g.transferTerm = g.raft.CurrentTerm()
 	return err
+}
+
+// endTransfers waits for the current transfer, and rejects later ones. Raft never answers a transfer
+// that is still queued when it stops, as happens behind a slow write.
+func (g *Group) endTransfers() {
+	select {
+	case g.transfers <- struct{}{}:
+	case <-g.failed:
+	case <-time.After(g.cfg.WriteDeadline + transferTimeouts*g.cfg.ElectionTimeout):
+	}
 }
 
 // checkSuccessor returns an error if the voter cannot take over.

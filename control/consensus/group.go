@@ -511,9 +511,10 @@ func (g *Group) fatal(err error) {
 	g.cfg.OnFatal(err)
 }
 
-// Close rejects new proposals, waits for those in flight, transfers leadership if it can within
-// ElectionTimeout, stops Raft and closes the directory. After a store failure it returns that
-// failure immediately, because a hung store would block it and the process is about to exit.
+// Close rejects new proposals, waits for those in flight, tries to transfer leadership, waits a
+// limited time for any pending transfer, stops Raft and closes the directory. After a store failure
+// it returns that failure immediately, because a hung store would block it and the process is about
+// to exit.
 func (g *Group) Close() error {
 	g.closeOnce.Do(func() { g.closeErr = g.close() })
 	return g.closeErr

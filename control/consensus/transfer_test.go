@@ -8,7 +8,7 @@ import (
 )
 
 // Raft never answers a transfer that is still queued when it stops. It chooses at random between
-// the two, so the test repeats.
+// the transfer and the shutdown, so the test repeats.
 func TestCloseLeavesNoTransferWaiting(t *testing.T) {
 	for range 12 {
 		simulate(t, nil, func(s *sim) {

@@ -40,7 +40,7 @@ type Cell struct {
 	// ClaimedBy is the tenant that has claimed this former spare. See [View.IsSpare].
 	ClaimedBy cell.TenantID
 	// UnpinnedSince is the time from which the cell is known to have had no pinned workers. It is 0 if
-	// the cell may have some, and always below [cell.Level12].
+	// the cell may have some, which is true of every cell below [cell.Level12].
 	UnpinnedSince cell.Instant
 	// Tenants counts the tenants with a lane assigned here. It is maintained incrementally to avoid
 	// scans and is not stored in snapshots.
@@ -160,7 +160,8 @@ func (s *State) updateCell(c command.UpdateCell) Result {
 		}
 	}
 	if c == (command.UpdateCell{Cell: c.Cell, PinnedWorkers: c.PinnedWorkers, Time: c.Time}) {
-		// A new generation would reject a migration that starts just after its target's workers.
+		// Operators often start a target's pinned workers just before a migration. A new generation
+		// would reject that migration as stale.
 		s.cells.Put(row)
 		return Result{Cell: row}
 	}
@@ -184,8 +185,8 @@ func (s *State) updateCell(c command.UpdateCell) Result {
 	return s.changeCell(row)
 }
 
-// unpinEmptyCells begins the record of pinned workers. Only an operator knows whether the tenants of
-// the other cells depend on a worker that runs once a month.
+// unpinEmptyCells marks the cells without tenants as having no pinned workers. Only an operator
+// knows whether the tenants of the other cells depend on a worker that runs once a month.
 func (s *State) unpinEmptyCells() {
 	for _, row := range slices.Collect(s.View().Cells("")) {
 		if row.Tenants == 0 && !s.View().moves(row.ID) {

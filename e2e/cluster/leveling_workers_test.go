@@ -38,7 +38,7 @@ func startReportCluster(t *testing.T, env ...string) *population {
 	return p
 }
 
-// runReports starts a worker that is pinned to cell-a, and waits until it has run so many reports.
+// runReports starts a worker that is pinned to cell-a, and waits until it has run want reports.
 func (p *population) runReports(want int) (stop func()) {
 	p.t.Helper()
 	ran, handlers := make(chan struct{}, want), worker.NewRegistry()
@@ -115,7 +115,8 @@ func testLevelingRemembersAPinnedWorker(t *testing.T) {
 	p.await("the new cell has filled", func() bool { return p.cell("cell-b").GetTenants() >= 3 })
 }
 
-// Nobody knows where a worker that has never connected will run, so other tenants fill the new cell.
+// A worker that has not connected yet may be pinned. Tenants whose jobs need it therefore stay, and
+// other tenants fill the new cell.
 func TestLevelingLeavesJobsThatAwaitAWorker(t *testing.T) {
 	simulated.Run(t, testLevelingLeavesJobsThatAwaitAWorker)
 }

@@ -6,8 +6,10 @@ import heapq
 import importlib.util
 import inspect
 import sys
+import tempfile
 import types
 import unittest
+from pathlib import Path
 from unittest import mock
 
 from celery import VERSION, Celery, Task
@@ -183,6 +185,100 @@ def rearranging(function):
     return [functools.wraps(function)(each) for each in (swapped, backwards, replaced, looked_up)]
 
 
+def inserting_on_one_path(function, db):
+    """Return wrappers that call either the function, or a database that inserts a session."""
+
+    def guard(*args):
+        if db.atomic:
+            return db.run_in_transaction(function, *args)
+        return function(*args)
+
+    def tail(*args):
+        if not db.atomic:
+            function(*args)
+            return
+        db.run_in_transaction(function, *args)
+
+    def assigned(*args):
+        if db.atomic:
+            result = db.run_in_transaction(function, args)
+        else:
+            result = function(*args)
+        return result
+
+    def expression(*args):
+        return db.run("label", function, *args) if db.atomic else function(*args)
+
+    def fallback(*args):
+        try:
+            db.run_in_transaction(work=function, arguments=args)
+        except OSError:
+            function(*args)
+
+    def decorated(*args):
+        if db.atomic:
+            return db.transactional(function)(*args)
+        return function(*args)
+
+    def helper(*args):
+        if db.atomic:
+            return call_with_session(function, *args)
+        return call(function, *args)
+
+    wrappers = guard, tail, assigned, expression, fallback, decorated, helper
+    return [functools.wraps(function)(each) for each in wrappers]
+
+
+def observing(function, observer):
+    """Return wrappers that show the call to somebody else, and make it themselves."""
+
+    def before(*args):
+        observer.key = inspect.getcallargs(function, *args)
+        if observer.debug:
+            observer.note(function, args)
+        return function(*args)
+
+    def around(*args):
+        with observer.lock(function, *args):
+            return function(*args)
+
+    def after(*args):
+        result = function(*args)
+        observer.note(function, *args)
+        return result
+
+    def skipping(*args):
+        if observer.seen(function, args):
+            return observer.note(function.__name__, args)
+        return function(*args)
+
+    def failing(*args):
+        try:
+            return function(*args)
+        except OSError:
+            observer.note("%s failed with %s", function, args)
+            raise
+        finally:
+            observer.note(function, args)
+
+    def both(*args):
+        return call(function, *args) if observer.debug else function(*args)
+
+    wrappers = before, around, after, skipping, failing, both
+    return [functools.wraps(function)(each) for each in wrappers]
+
+
+DEPLOYED_WRAPPER = """
+import functools
+
+def decorate(function):
+    @functools.wraps(function)
+    def wrapper(self, *args):
+        return function(self, {}*args)
+    return wrapper
+"""
+
+
 class InsertingProxy:
     """Like wrapt's wrappers, it passes for the function that it wraps."""
 
@@ -273,6 +369,39 @@ class Signatures(unittest.TestCase):
 
     def test_nothing_is_guessed_behind_a_rearrangement(self):
         self.assert_no_tenant(rearranging(refresh), 1, "acme", "repo", "ann")
+
+    def test_nothing_is_guessed_behind_a_second_path(self):
+        wrappers = inserting_on_one_path(refresh, mock.Mock())
+        self.assert_no_tenant(wrappers, "repo", "acme", "ann")
+        for wrapper in wrappers:
+            self.assertEqual(self.rule(wrapper)(1, "repo", "acme", "ann"), "acme")
+
+    def test_a_wrapper_may_show_the_call_to_others(self):
+        for wrapper in observing(refresh, mock.Mock()):
+            with self.subTest(wrapper.__code__.co_name):
+                self.assertEqual(self.rule(wrapper)(1, "repo", "acme"), "acme")
+
+    def test_a_file_is_read_only_if_it_holds_the_running_wrapper(self):
+        def wrapper(running, deployed):
+            directory = tempfile.TemporaryDirectory()
+            self.addCleanup(directory.cleanup)
+            path, scope = Path(directory.name, "wrappers.py"), {}
+            exec(compile(running, str(path), "exec"), scope)
+            path.write_text(deployed)
+            return scope["decorate"](refresh)
+
+        inserting, plain = DEPLOYED_WRAPPER.format('"session", '), DEPLOYED_WRAPPER.format("")
+        rewritten = [
+            wrapper(inserting, plain),
+            wrapper(plain, inserting),
+            wrapper(plain, inserting + "def half_written("),
+            wrapper(plain, plain.replace("*args)\n", '*args, """')),
+            wrapper(plain, ""),
+        ]
+        self.assert_no_tenant(rewritten, "repo", "acme", "ann")
+
+        extended = wrapper(inserting, inserting + "VERSION = 2\n")
+        self.assertEqual(self.rule(extended)("repo", "acme", "ann"), "acme")
 
     def test_a_copied_signature_proves_nothing(self):
         copying = opaque(refresh)

@@ -21,7 +21,7 @@ urlpatterns: list[Any] = []
 
 
 def guide_middleware(get_response: Any) -> Any:
-    (source,) = re.findall(r"(?s)def tenant_middleware.*?(?=```)", GUIDE.read_text())
+    (source,) = re.findall(r"(?s)from asgiref[^`]*?def tenant_middleware.*?(?=```)", GUIDE.read_text())
     scope: dict[str, Any] = {"fairlead": fairlead}
     exec(source, scope)
     return scope["tenant_middleware"](get_response)
@@ -57,6 +57,12 @@ async def token_view(request: Any) -> Any:
     return sync_view(request)
 
 
+def public_view(request: Any) -> Any:
+    from django.http import HttpResponse
+
+    return HttpResponse("Welcome")
+
+
 def set_up_site(database: Path) -> None:
     import django
     from django.conf import settings
@@ -80,7 +86,7 @@ def set_up_site(database: Path) -> None:
     call_command("migrate", verbosity=0)
 
     get_user_model().organization_id = property(lambda user: user.username)
-    for view in sync_view, async_view, querying_view, token_view:
+    for view in sync_view, async_view, querying_view, token_view, public_view:
         urlpatterns.append(path(view.__name__, view))
 
 
@@ -110,6 +116,10 @@ class Middleware(unittest.TestCase):
                 with self.subTest(view, user=user):
                     self.assertEqual(wsgi.get(view).content.decode(), expected)
                     self.assertEqual(asyncio.run(asgi.get(view)).content.decode(), expected)
+
+            with self.subTest("a public page can be cached", user=user):
+                self.assertNotIn("Vary", wsgi.get("/public_view"))
+                self.assertNotIn("Vary", asyncio.run(asgi.get("/public_view")))
 
         # On another thread, the query could reach another tenant's schema or database.
         with self.assertLogs("django.request"), self.assertRaises(SynchronousOnlyOperation):

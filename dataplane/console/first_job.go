@@ -116,8 +116,8 @@ func firstSteps(o *pb.GetOverviewResponse) []firstStep {
 
 // tenantIsUnused reports whether the caller's tenant has no jobs, and has had none started or
 // rejected for a day.
-func tenantIsUnused(ctx context.Context, v *visit, usage *pb.GetUsageResponse) bool {
-	if !v.recent.known() || len(v.recent.found.GetJobs()) > 0 || allWaiting(usage) > 0 {
+func tenantIsUnused(ctx context.Context, v *visit) bool {
+	if !v.recent.known() || len(v.recent.found.GetJobs()) > 0 {
 		return false
 	}
 
@@ -125,7 +125,12 @@ func tenantIsUnused(ctx context.Context, v *visit, usage *pb.GetUsageResponse) b
 	defer cancel()
 	lastDay, err := api(v, rpc.NewMeasureServiceClient).GetTenantMeasures(ctx,
 		&pb.GetTenantMeasuresRequest{Window: durationpb.New(day)})
-	return err == nil && !slices.ContainsFunc(lastDay.GetLanes(), func(l *pb.LaneMeasures) bool {
+	return err == nil && !mayHaveActivity(lastDay)
+}
+
+// mayHaveActivity reports whether a job was started or rejected, or a lane is in another cell.
+func mayHaveActivity(m *pb.GetTenantMeasuresResponse) bool {
+	return slices.ContainsFunc(m.GetLanes(), func(l *pb.LaneMeasures) bool {
 		total := l.GetTotal()
 		return l.GetElsewhere() || total.GetWait().GetCount() > 0 || len(total.GetRefused()) > 0
 	})

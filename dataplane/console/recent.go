@@ -15,6 +15,8 @@ type recentJobs struct {
 	time  time.Time
 	found *pb.SearchJobsResponse
 	err   error
+	// unused is set if the caller's own tenant had no jobs at that time.
+	unused bool
 }
 
 type recentTable struct {
@@ -22,11 +24,17 @@ type recentTable struct {
 	AllURL string
 }
 
-// refresh lists the jobs. The updates of an open page share the list, which searches all tenants or
-// counts against one's request rate limit, unless it is so short that a new user watches each job.
+// due reports whether the list is too old. The updates of an open page share it, because it
+// searches all tenants or counts against one's request rate limit.
+func (r *recentJobs) due(now time.Time, tenant string) bool {
+	// A search of a few jobs is cheap and counts against no limit, and a new user watches each job.
+	few := tenant == "" && r.err == nil && r.found.GetNextPageToken() == ""
+	return few || now.Sub(r.time) >= scanRefresh
+}
+
+// refresh lists the jobs if that is due.
 func (r *recentJobs) refresh(ctx context.Context, v *visit, tenant string) {
-	few := r.err == nil && r.found.GetNextPageToken() == ""
-	if !few && v.now.Sub(r.time) < scanRefresh {
+	if !r.due(v.now, tenant) {
 		return
 	}
 
@@ -34,6 +42,7 @@ func (r *recentJobs) refresh(ctx context.Context, v *visit, tenant string) {
 	defer cancel()
 	r.found, r.err = listJobs(ctx, v, tenant, &pb.SearchJobsRequest{PageSize: recentRows}, 0)
 	r.time = time.Now()
+	r.unused = v.Tenant != "" && tenantIsUnused(ctx, v)
 }
 
 // known reports whether every cell has answered.

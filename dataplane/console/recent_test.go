@@ -1,7 +1,9 @@
 package console
 
 import (
+	"maps"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -9,17 +11,16 @@ import (
 
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
+	"github.com/fairlead/fairlead/proto/wire"
 )
 
 // limitedAPI is the API of a tenant whose request rate limit is used up by one list of jobs.
 type limitedAPI struct {
 	fakeAPI
-	lists int
 }
 
 func (a *limitedAPI) Do(r *http.Request) (*http.Response, error) {
 	if r.URL.Path == rpc.JobServiceListJobsProcedure {
-		a.lists++
 		a.answer("GetTenantHealth", nil)
 	}
 	return a.fakeAPI.Do(r)
@@ -31,21 +32,51 @@ func (a *limitedAPI) tenant() Caller {
 	return as
 }
 
-func TestUpdatesOfATenantsOverviewShareItsList(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		api := &limitedAPI{}
-		api.answer("ListJobs", &pb.ListJobsResponse{NextPageToken: "older"})
-		v := &visit{Caller: api.tenant()}
+// meteredAPI adds up the request units that a tenant is charged at each instant.
+type meteredAPI struct {
+	fakeAPI
+	lists int
+	units map[time.Time]int
+}
 
-		for range 10 {
-			v.now = time.Now()
-			v.recent.refresh(t.Context(), v, "acme")
-			time.Sleep(scanRefresh / 5)
-		}
-		if api.lists != 2 {
-			t.Errorf("got %d lists, want 2", api.lists)
-		}
-	})
+func (a *meteredAPI) Do(r *http.Request) (*http.Response, error) {
+	if r.URL.Path == rpc.JobServiceListJobsProcedure {
+		a.lists++
+	}
+	procedure, _ := wire.Lookup(r.URL.Path)
+	a.units[time.Now()] += max(1, procedure.Units)
+	return a.fakeAPI.Do(r)
+}
+
+func TestRecentJobsMakeNoUpdateMoreExpensive(t *testing.T) {
+	const statisticsUnits = 120 // the usage, the statistics and the problems
+	for name, list := range map[string]*pb.ListJobsResponse{
+		"no jobs": {},
+		"a few":   {Jobs: []*pb.Job{{Operation: "mail.send"}}},
+		"many":    {Jobs: []*pb.Job{{Operation: "mail.send"}}, NextPageToken: "older"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				api := &meteredAPI{units: map[time.Time]int{}}
+				api.answer("ListJobs", list)
+				as := api.caller("acme", "read")
+				as.HTTP = api
+				r := request(t, as, http.MethodGet, "")
+				r.Header.Set("Accept", eventStream)
+
+				_, events := serve(New(Config{}), r)
+				if shown := strings.Contains(events, "mail.send"); shown != (len(list.GetJobs()) > 0) {
+					t.Errorf("the updates are %s", events)
+				}
+				if want := int(streamLife / scanRefresh); api.lists != want {
+					t.Errorf("got %d lists, want %d", api.lists, want)
+				}
+				if most := slices.Max(slices.Collect(maps.Values(api.units))); most > statisticsUnits {
+					t.Errorf("an update took %d units, want at most %d", most, statisticsUnits)
+				}
+			})
+		})
+	}
 }
 
 func TestRecentJobsDoNotDisplaceATenantsProblems(t *testing.T) {

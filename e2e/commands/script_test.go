@@ -243,6 +243,11 @@ func target(ts *testscript.TestScript, args []string) error {
 	mux.HandleFunc("POST /break", func(w http.ResponseWriter, _ *http.Request) {
 		http.Error(w, "broken", http.StatusInternalServerError)
 	})
+	mux.HandleFunc("POST /guarded", func(w http.ResponseWriter, r *http.Request) {
+		if r.Header.Get("Authorization") != "Bearer s3cret" {
+			http.Error(w, "no credential", http.StatusUnauthorized)
+		}
+	})
 	s := httptest.NewServer(mux)
 	ts.Defer(s.Close)
 	ts.Setenv(args[0], s.URL)

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -303,6 +304,7 @@ func (r *cellRestore) each(
 	r.shown = r.session.NewProgress()
 	defer r.shown.End()
 	var workers sync.WaitGroup
+	var finished atomic.Int64
 	for first := range restoreConcurrency {
 		workers.Go(func() {
 			for i := first; i < len(rows) && ctx.Err() == nil; i += restoreConcurrency {
@@ -312,7 +314,7 @@ func (r *cellRestore) each(
 				} else if err != nil {
 					stop(err)
 				}
-				r.show(0, fmt.Sprintf("tenant %s of %s %s", display.Number(int64(i+1)),
+				r.show(0, fmt.Sprintf("%s of %s tenants %s", display.Number(finished.Add(1)),
 					display.Number(int64(len(rows))), done))
 			}
 		})
@@ -460,29 +462,4 @@ func (r *cellRestore) abortOne(ctx context.Context, row *restoreRow) error {
 		row.Outcome = restoreAborted
 	}
 	return err
-}
-
-// report prints every tenant's outcome, and returns an error if any was rejected.
-func (r *cellRestore) report() error {
-	table := output.NewTable("TENANT", "WAITING", "RUNNING", "FINISHED",
-		output.WideIf(len(r.targets) == 0, "CELL"), "OUTCOME")
-	for _, row := range r.rows {
-		outcome := row.Outcome
-		if row.Why != "" {
-			outcome += ": " + row.Why
-		}
-		table.Add(row.Tenant, display.Number(row.Waiting), display.Number(row.Running),
-			display.Number(row.Ended), cmp.Or(row.Cell, r.target), outcome)
-	}
-	err := r.session.Out.Result(cmp.Or(r.target, "restore"), struct {
-		Cell    string        `json:"cell"`
-		Saved   time.Time     `json:"savedTime"`
-		Tenants []*restoreRow `json:"tenants"`
-	}{r.target, r.saved, append([]*restoreRow{}, r.rows...)}, table)
-	first := slices.IndexFunc(r.rows, func(row *restoreRow) bool { return row.Outcome == restoreRejected })
-	if err != nil || first < 0 {
-		return err
-	}
-	return failure.Newf(failure.Refused, "%d of %d tenants were rejected", r.count(restoreRejected),
-		len(r.rows)).Because(output.Safe(r.rows[first].Tenant + ": " + r.rows[first].Why))
 }

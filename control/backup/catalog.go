@@ -26,12 +26,13 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/fairlead/fairlead/cell"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 const (
 	manifestFile     = "manifest.json"
-	manifestFormat   = 1
+	formatPlain      = 1
 	manifestBytesMax = 16 << 20
 	// manifestReadsMax limits the manifests that are read at a time.
 	manifestReadsMax = 8
@@ -61,7 +62,7 @@ type Catalog struct{ Store Store }
 
 // storedManifest is the content of a manifest file.
 type storedManifest struct {
-	Format int             `json:"format"`
+	Format uint32          `json:"format"`
 	SHA256 string          `json:"sha256"` // of Backup without white space
 	Backup json.RawMessage `json:"backup"`
 }
@@ -103,7 +104,7 @@ func (c Catalog) Commit(ctx context.Context, b *pb.Backup) error {
 	if err != nil {
 		return err
 	}
-	m := storedManifest{Format: manifestFormat, Backup: body}
+	m := storedManifest{Format: max(formatPlain, b.GetFormat()), Backup: body}
 	m.SHA256 = m.sum()
 	return c.Put(ctx, b.GetId(), manifestFile, func(w io.Writer) error {
 		out := json.NewEncoder(w)
@@ -152,6 +153,24 @@ func (c Catalog) Open(ctx context.Context, id, name string) (io.ReadCloser, erro
 		return nil, err
 	}
 	return c.Store.Open(ctx, id+"/"+name)
+}
+
+// CheckFormat returns a *[cell.FieldError] if a backup's format is above formatMax. A reader that
+// does not know the format would restore the backup only in part, and not notice.
+func (c Catalog) CheckFormat(ctx context.Context, id string, formatMax uint32) error {
+	if formatMax >= FormatMax {
+		return nil
+	}
+
+	b := c.read(ctx, id)
+	if strings.HasPrefix(b.GetDamage(), damageUnreadable) {
+		return errors.New(b.GetDamage())
+	}
+	if b.GetFormat() > max(formatPlain, formatMax) {
+		return cell.Invalidf("format_max", "use the fairlead command of the server's release",
+			"is below %d, the format of backup %s, during which tenants migrated", b.GetFormat(), id)
+	}
+	return nil
 }
 
 // List returns the finished backups, newest first.
@@ -235,8 +254,8 @@ func decodeManifest(id string, text []byte) *pb.Backup {
 	switch {
 	case json.Unmarshal(text, &m) != nil:
 		damage = "is truncated or is not JSON"
-	case m.Format != manifestFormat:
-		damage = fmt.Sprintf("has format %d, and this release reads %d", m.Format, manifestFormat)
+	case m.Format < formatPlain || m.Format > FormatMax:
+		damage = fmt.Sprintf("has format %d, and this release reads up to %d", m.Format, FormatMax)
 	case m.sum() != m.SHA256:
 		damage = "does not match its checksum"
 	case protojson.UnmarshalOptions{DiscardUnknown: true}.Unmarshal(m.Backup, b) != nil,

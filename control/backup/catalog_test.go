@@ -126,7 +126,7 @@ func TestManifestIsVerified(t *testing.T) {
 			"":          text,
 			"truncated": text[:len(text)/2],
 			"checksum":  bytes.Replace(text, []byte("prod"), []byte("test"), 1),
-			"format 2":  bytes.Replace(text, []byte(`"format": 1`), []byte(`"format": 2`), 1),
+			"format 3":  bytes.Replace(text, []byte(`"format": 1`), []byte(`"format": 3`), 1),
 		} {
 			put(t, c, b.GetId(), "manifest.json", stored)
 			all, err := c.List(t.Context())

@@ -42,6 +42,9 @@ func assignmentsDigest(v state.View, id cell.ID, start time.Time) string {
 		if t, _ := v.Tenant(a.Lane.Tenant); !t.Created.Time().After(start) {
 			_, _ = fmt.Fprintln(sum, a.Lane, a.Epoch) // a hash never fails
 		}
+		if isOpening(v, a.Lane) {
+			_, _ = fmt.Fprintln(sum, "opening")
+		}
 	}
 	return hex.EncodeToString(sum.Sum(nil))
 }
@@ -101,7 +104,7 @@ func (x *run) resume(ctx context.Context, from *checkpoint) error {
 		if !sameCell || !slices.Contains(stored, m.GetId()+"/"+f.GetName()) {
 			continue
 		}
-		if now := x.savedIn(view, id); now.assignments == from.Assignments[id] {
+		if now := x.savedBetween(view, view, id); now.assignments == from.Assignments[id] {
 			x.saved[id] = now
 			kept = append(kept, f)
 		}

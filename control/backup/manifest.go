@@ -15,6 +15,15 @@ import (
 // ControlFile is the name of the control plane's snapshot.
 const ControlFile = "control.snap"
 
+// The formats of a backup after the first, which is the only one that release 0.13.0 reads.
+const (
+	// FormatSearch needs a restore that looks for a tenant in every cell's snapshot. Any other would
+	// start the tenant without its jobs.
+	FormatSearch = 2
+	// FormatMax is the highest format that this release reads and writes.
+	FormatMax = FormatSearch
+)
+
 // idTimeLayout sorts by time and has no character that a file system or a shell treats specially.
 const idTimeLayout = "20060102T150405.000Z"
 

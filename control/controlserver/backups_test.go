@@ -52,7 +52,7 @@ func TestSlowBackupsDoNotOverlap(t *testing.T) {
 		var schedule sync.WaitGroup
 		schedule.Go(func() { x.Run(ctx) })
 		first := <-starts
-		download, err := x.Download(ctx, func(string, string, int64, []byte) error { return nil })
+		download, err := x.Download(ctx, backup.FormatMax, func(string, string, int64, []byte) error { return nil })
 		if err != nil {
 			t.Error(err)
 		}

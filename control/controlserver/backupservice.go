@@ -75,7 +75,9 @@ func (h backupService) CreateBackup(
 	}
 	take := r.backups.Create
 	if req.GetDownload() {
-		take = r.backups.Download
+		take = func(ctx context.Context, progress backup.Progress) (*pb.Backup, error) {
+			return r.backups.Download(ctx, req.GetFormatMax(), progress)
+		}
 	} else if h.server.cfg.Backup.Store == nil {
 		return h.fail(ctx, errNoBackupTarget)
 	}
@@ -123,7 +125,12 @@ func (h backupService) ReadBackup(
 			"read the directory or bucket directly, with --target",
 			"names a backup of another cluster"))
 	}
-	r, err := backup.Catalog{Store: h.server.cfg.Backup.Store}.Open(ctx, req.GetId(), req.GetFile())
+
+	catalog := backup.Catalog{Store: h.server.cfg.Backup.Store}
+	if err := catalog.CheckFormat(ctx, req.GetId(), req.GetFormatMax()); err != nil {
+		return h.fail(ctx, err)
+	}
+	r, err := catalog.Open(ctx, req.GetId(), req.GetFile())
 	if errors.Is(err, fs.ErrNotExist) {
 		return reject(connect.CodeNotFound, rejection.ReasonNotFound, "file",
 			errors.New("the target has no such file"))

@@ -73,7 +73,7 @@ func (c client) downloadBackup() (*pb.Backup, error) {
 	b := list.GetBackups()[0]
 	for _, f := range b.GetFiles() {
 		resp, err := call[*pb.ReadBackupResponse](c.quietly(),
-			&pb.ReadBackupRequest{Id: b.GetId(), File: f.GetName()})
+			&pb.ReadBackupRequest{Id: b.GetId(), File: f.GetName(), FormatMax: backup.FormatMax})
 		if err != nil {
 			return nil, err
 		}

@@ -47,7 +47,10 @@ type Backup struct {
 	// cluster_create_time and restore_time form one history. Unset if it was never restored.
 	RestoreTime *timestamppb.Timestamp `protobuf:"bytes,11,opt,name=restore_time,json=restoreTime,proto3" json:"restore_time,omitempty"`
 	// True if the schedule took the backup. All others are kept as long as the daily ones.
-	Scheduled     bool `protobuf:"varint,12,opt,name=scheduled,proto3" json:"scheduled,omitempty"`
+	Scheduled bool `protobuf:"varint,12,opt,name=scheduled,proto3" json:"scheduled,omitempty"`
+	// 2 if a tenant migrated during the backup, and may be only in the snapshot of the cell that it
+	// left. A restore must then search the other cells' snapshots. Unset for format 1.
+	Format        uint32 `protobuf:"varint,13,opt,name=format,proto3" json:"format,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -164,6 +167,13 @@ func (x *Backup) GetScheduled() bool {
 		return x.Scheduled
 	}
 	return false
+}
+
+func (x *Backup) GetFormat() uint32 {
+	if x != nil {
+		return x.Format
+	}
+	return 0
 }
 
 // BackupFile is one file of a backup.
@@ -320,7 +330,9 @@ func (x *BackupGap) GetReason() string {
 type CreateBackupRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Send the files to the caller instead of the configured target.
-	Download      bool `protobuf:"varint,1,opt,name=download,proto3" json:"download,omitempty"`
+	Download bool `protobuf:"varint,1,opt,name=download,proto3" json:"download,omitempty"`
+	// With download, the highest Backup.format that the caller can store. Unset means 1.
+	FormatMax     uint32 `protobuf:"varint,2,opt,name=format_max,json=formatMax,proto3" json:"format_max,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -360,6 +372,13 @@ func (x *CreateBackupRequest) GetDownload() bool {
 		return x.Download
 	}
 	return false
+}
+
+func (x *CreateBackupRequest) GetFormatMax() uint32 {
+	if x != nil {
+		return x.FormatMax
+	}
+	return 0
 }
 
 // CreateBackupResponse is one message of the stream of BackupService.CreateBackup.
@@ -538,9 +557,12 @@ func (x *ListBackupsResponse) GetUnfinished() []*Backup {
 
 // ReadBackupRequest names a file of a backup.
 type ReadBackupRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	File          string                 `protobuf:"bytes,2,opt,name=file,proto3" json:"file,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	File  string                 `protobuf:"bytes,2,opt,name=file,proto3" json:"file,omitempty"`
+	// The highest Backup.format that the caller can restore. Unset means 1. A backup of a later format
+	// is rejected.
+	FormatMax     uint32 `protobuf:"varint,3,opt,name=format_max,json=formatMax,proto3" json:"format_max,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -587,6 +609,13 @@ func (x *ReadBackupRequest) GetFile() string {
 		return x.File
 	}
 	return ""
+}
+
+func (x *ReadBackupRequest) GetFormatMax() uint32 {
+	if x != nil {
+		return x.FormatMax
+	}
+	return 0
 }
 
 // ReadBackupResponse is the next part of the file.
@@ -782,7 +811,7 @@ var File_fairlead_v1_backup_proto protoreflect.FileDescriptor
 
 const file_fairlead_v1_backup_proto_rawDesc = "" +
 	"\n" +
-	"\x18fairlead/v1/backup.proto\x12\vfairlead.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xad\x04\n" +
+	"\x18fairlead/v1/backup.proto\x12\vfairlead.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xc5\x04\n" +
 	"\x06Backup\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1d\n" +
 	"\n" +
@@ -800,7 +829,8 @@ const file_fairlead_v1_backup_proto_rawDesc = "" +
 	"\x06damage\x18\n" +
 	" \x01(\tR\x06damage\x12=\n" +
 	"\frestore_time\x18\v \x01(\v2\x1a.google.protobuf.TimestampR\vrestoreTime\x12\x1c\n" +
-	"\tscheduled\x18\f \x01(\bR\tscheduled\"\xe0\x01\n" +
+	"\tscheduled\x18\f \x01(\bR\tscheduled\x12\x16\n" +
+	"\x06format\x18\r \x01(\rR\x06format\"\xe0\x01\n" +
 	"\n" +
 	"BackupFile\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
@@ -812,9 +842,11 @@ const file_fairlead_v1_backup_proto_rawDesc = "" +
 	"\blog_term\x18\a \x01(\x04R\alogTerm\"7\n" +
 	"\tBackupGap\x12\x12\n" +
 	"\x04cell\x18\x01 \x01(\tR\x04cell\x12\x16\n" +
-	"\x06reason\x18\x02 \x01(\tR\x06reason\"1\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\"P\n" +
 	"\x13CreateBackupRequest\x12\x1a\n" +
-	"\bdownload\x18\x01 \x01(\bR\bdownload\"\x93\x01\n" +
+	"\bdownload\x18\x01 \x01(\bR\bdownload\x12\x1d\n" +
+	"\n" +
+	"format_max\x18\x02 \x01(\rR\tformatMax\"\x93\x01\n" +
 	"\x14CreateBackupResponse\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04file\x18\x02 \x01(\tR\x04file\x12\x16\n" +
@@ -826,10 +858,12 @@ const file_fairlead_v1_backup_proto_rawDesc = "" +
 	"\abackups\x18\x01 \x03(\v2\x13.fairlead.v1.BackupR\abackups\x123\n" +
 	"\n" +
 	"unfinished\x18\x02 \x03(\v2\x13.fairlead.v1.BackupR\n" +
-	"unfinished\"7\n" +
+	"unfinished\"V\n" +
 	"\x11ReadBackupRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
-	"\x04file\x18\x02 \x01(\tR\x04file\"(\n" +
+	"\x04file\x18\x02 \x01(\tR\x04file\x12\x1d\n" +
+	"\n" +
+	"format_max\x18\x03 \x01(\rR\tformatMax\"(\n" +
 	"\x12ReadBackupResponse\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\fR\x04data\"\x18\n" +
 	"\x16GetBackupStatusRequest\"\xe8\x02\n" +

@@ -91,7 +91,7 @@ type backupReceiver struct {
 
 // take makes one attempt.
 func (r *backupReceiver) take(ctx context.Context, into backup.Catalog) (_ *pb.Backup, err error) {
-	req := &pb.CreateBackupRequest{Download: into.Store != nil}
+	req := &pb.CreateBackupRequest{Download: into.Store != nil, FormatMax: backup.FormatMax}
 	if r.stream, err = r.session.Backups.CreateBackup(ctx, req); err != nil {
 		return nil, r.session.CallError("take a backup", cli.InterruptOr(ctx, err))
 	}

@@ -217,7 +217,8 @@ func (x *backupSource) open(ctx context.Context, id, name string) (io.ReadCloser
 	if x.session == nil {
 		return x.catalog.Open(ctx, id, name)
 	}
-	stream, err := x.session.Backups.ReadBackup(ctx, &pb.ReadBackupRequest{Id: id, File: name})
+	req := &pb.ReadBackupRequest{Id: id, File: name, FormatMax: backup.FormatMax}
+	stream, err := x.session.Backups.ReadBackup(ctx, req)
 	return &backupReader{ServerStreamForClient: stream}, err
 }
 

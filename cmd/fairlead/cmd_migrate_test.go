@@ -20,7 +20,7 @@ func migrating(t *testing.T) *fakeServer {
 	return f
 }
 
-// On a terminal, each step has a bar that is redrawn in place, even across an election.
+// On a terminal, the steps are redrawn in place, even across an election.
 func TestMigrationIsDrawn(t *testing.T) {
 	f := migrating(t)
 	f.mu.Lock()
@@ -29,12 +29,14 @@ func TestMigrationIsDrawn(t *testing.T) {
 	got := runInTerminal(t, "", "migrate", "status", "acme", "--watch", "--interval", "10ms")
 	got.wantStdout("cut-over").want(failure.OK,
 		"acme: cell-a -> cell-b, seeding\n",
-		"  copy               ████████████░░░░░░░░░░░░  50 %  10000 of 20000 jobs, 17MiB, "+
-			"8MiB/s, 4.0s left\n",
-		"\x1b[9A\r\x1b[J",
-		"  switch batch       ██████░░░░░░░░░░░░░░░░░░  25 %  fenced\n",
-		"  switch interactive ████████████████████████ 100 %  served by cell-b, paused for 38ms\n",
-		"  release            ░░░░░░░░░░░░░░░░░░░░░░░░   0 %  can be reversed",
+		"  ✓ 1. Check the capacity and workers of cell-b\n",
+		"  ● 2. Copy the jobs: 10000 of 20000 jobs, 17MiB, 8MiB/s, 4.0s left\n"+
+			"       ████████████░░░░░░░░░░░░  50 %\n",
+		"  ○ 3. Compare both copies\n",
+		"\x1b[8A\r\x1b[J",
+		"  ● 4. Switch the batch jobs and monitor them: fenced\n",
+		"  ✓ 5. Switch the interactive jobs and monitor them: served by cell-b, paused for 38ms\n",
+		"  ● 6. Keep a copy in cell-a for rollback: can be reversed",
 		"Next: the migration completes by itself; until then, you can undo it with: "+
 			"fairlead migrate reverse --tenant acme",
 	)
@@ -47,7 +49,7 @@ func TestEvacuationIsDrawn(t *testing.T) {
 		"10ms")
 	got.wantStdout("by migration").want(failure.OK,
 		"\r\x1b[Jcell-a: cordoned, 3 tenants left; migrating: acme declared\n",
-		"  acme               ░░░░░░░░░░░░░░░░░░░░░░░░   3 %  to cell-b, declared\n", "\x1b[2A",
+		"  acme               ░░░░░░░░░░░░░░░░░░░░░░░░   0 %  to cell-b, declared\n", "\x1b[2A",
 	)
 }
 

@@ -501,7 +501,7 @@ func (c *fakeCluster) CheckPlacement(
 	c.f.mu.Lock()
 	defer c.f.mu.Unlock()
 	answer := &fairleadv1.CheckPlacementResponse{
-		Findings: c.findings, CellsTried: int32(len(c.cells)),
+		Findings: append(c.findings, c.f.moves.strangersLocked()...), CellsTried: int32(len(c.cells)),
 	}
 	c.findings = []*fairleadv1.PlacementFinding{{
 		Kind: "failure_reserve", Lost: "cell-a", Cell: "cell-b", Text: "it would carry 120 of 100",

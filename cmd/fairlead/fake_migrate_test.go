@@ -22,7 +22,7 @@ import (
 
 // fakeMigrations is an in-memory migration service in which each poll advances a migration. The
 // tenant selects the outcome: unlucky is rolled back when ready, crowded is blocked, odd has
-// differences, and all others succeed.
+// differences, stranger gets a warning, and all others succeed.
 type fakeMigrations struct {
 	f               *fakeServer
 	all             []*fairleadv1.Migration // the oldest first
@@ -84,6 +84,7 @@ func (c *fakeMigrations) PlanMigration(
 			},
 		},
 	}
+	r.Gates = append(r.Gates, strangerGates(req.GetTenant())...)
 	if req.GetTenant() == "crowded" {
 		r.Gates[0].Verdict = fairleadv1.GateVerdict_GATE_VERDICT_FAIL
 		r.Gates[0].Evidence = "compute 92/s of 100/s: 92 %, of at most 70 %"
@@ -112,6 +113,7 @@ func (c *fakeMigrations) StartMigration(
 		CreateTime: timestamppb.New(fakeTime), EnterTime: timestamppb.New(fakeTime),
 		Options: req.GetOptions(), Generation: 1, Progress: &fairleadv1.MigrationProgress{},
 		NextStep: "capacity is proved", Undo: "abort: nothing is lost",
+		Gates: strangerGates(req.GetTenant()),
 	}
 	for _, class := range []fairleadv1.Class{
 		fairleadv1.Class_CLASS_BATCH, fairleadv1.Class_CLASS_INTERACTIVE,
@@ -124,6 +126,28 @@ func (c *fakeMigrations) StartMigration(
 	c.noteLocked(m, "key_1", "declared", "")
 	c.all = append(c.all, m)
 	return &fairleadv1.StartMigrationResponse{Migration: proto.CloneOf(m), Created: true}, nil
+}
+
+func strangerGates(tenant string) []*fairleadv1.Gate {
+	if tenant != "stranger" {
+		return nil
+	}
+	return []*fairleadv1.Gate{{
+		Name: "stranger", Verdict: fairleadv1.GateVerdict_GATE_VERDICT_WARN,
+		Evidence: "cell-b is dedicated to acme",
+	}}
+}
+
+// strangersLocked returns the placement findings of the migrations.
+func (c *fakeMigrations) strangersLocked() (found []*fairleadv1.PlacementFinding) {
+	for _, m := range c.all {
+		for _, g := range strangerGates(m.GetTenant()) {
+			found = append(found, &fairleadv1.PlacementFinding{
+				Kind: g.GetName(), Cell: m.GetTarget(), Tenant: m.GetTenant(), Text: g.GetEvidence(),
+			})
+		}
+	}
+	return found
 }
 
 func (c *fakeMigrations) noteLocked(m *fairleadv1.Migration, actor, what, why string) {

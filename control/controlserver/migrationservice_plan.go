@@ -53,6 +53,7 @@ func (s migrationService) PlanMigration(
 		Record: record, Observed: r.moves.observe(ctx, &record), Config: s.cfg.Migrate, Now: s.instant(),
 	})
 	p.Gates = append(p.Gates, replicasWarning(view, &record)...)
+	p.Gates = append(p.Gates, strangerWarning(view, &record)...)
 	out := planOf(&record, p)
 	if live, ok := view.MigrationOf(t.ID()); ok && !live.Done() {
 		blocker := "the tenant is already being moved by migration " + string(live.ID)
@@ -83,6 +84,15 @@ func replicasWarning(v state.View, r *migrate.Record) []migrate.Gate {
 	return []migrate.Gate{gatef("replicas", migrate.Warn,
 		"%s has %s, but %s has %d, so the tenant would have fewer copies of its jobs",
 		target.ID, display.Plural(target.Replicas, "replica"), where, most)}
+}
+
+// strangerWarning returns a warning if the target is dedicated to somebody else.
+func strangerWarning(v state.View, r *migrate.Record) []migrate.Gate {
+	text := reconcile.Stranger(v, r.Tenant, r.Target)
+	if text == "" {
+		return nil
+	}
+	return []migrate.Gate{gatef(string(reconcile.FindingStranger), migrate.Warn, "%s", text)}
 }
 
 func planOf(r *migrate.Record, p migrate.Plan) *pb.PlanMigrationResponse {

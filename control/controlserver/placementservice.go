@@ -213,6 +213,7 @@ func (s placementService) CheckPlacement(
 	}
 	if req.GetRulesOnly() {
 		found, err := r.placer.violations(ctx)
+		found = append(found, reconcile.Strangers(s.machine.View())...)
 		return &pb.CheckPlacementResponse{Findings: findingMessages(found)}, cmp.Or(err, s.verify(ctx))
 	}
 
@@ -223,8 +224,8 @@ func (s placementService) CheckPlacement(
 			m.CellsTried++
 		}
 	}
-	m.Findings = findingMessages(
-		append(s.downFindings(ctx, r, view), r.placer.freshSnapshot(view).Check()...))
+	m.Findings = findingMessages(slices.Concat(
+		s.downFindings(ctx, r, view), r.placer.freshSnapshot(view).Check(), reconcile.Strangers(view)))
 	return m, s.verify(ctx)
 }
 

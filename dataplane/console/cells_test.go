@@ -56,3 +56,29 @@ func TestPlacementTellsIdleFromUnknown(t *testing.T) {
 		}
 	}
 }
+
+func TestAPendingCheckIsNoProblem(t *testing.T) {
+	const warn, fail = pb.GateVerdict_GATE_VERDICT_WARN, pb.GateVerdict_GATE_VERDICT_FAIL
+	for label, gates := range map[string][]*pb.Gate{
+		"Pending:": {
+			{Name: "errors", Verdict: warn, Evidence: "too few windows of batch to judge"},
+			{Name: "seed", Verdict: fail, Evidence: "jobs of batch are still to be copied"},
+		},
+		"Warning:":              {{Name: "wait", Verdict: warn, Evidence: "batch would wait 2m"}},
+		"Blocks the migration:": {{Name: "workers", Verdict: fail, Evidence: "no live worker"}},
+	} {
+		api := &fakeAPI{}
+		api.answer("ListCells", &pb.ListCellsResponse{})
+		api.answer("GetMigration", &pb.GetMigrationResponse{Migration: &pb.Migration{Id: "m", Gates: gates}})
+
+		got := textOf(t, api, "cells?move=m")
+		for _, g := range gates {
+			if want := g.GetName() + " " + label + " " + g.GetEvidence(); !strings.Contains(got, want) {
+				t.Errorf("got %q, want it to contain %q", got, want)
+			}
+		}
+		if strings.Contains(got, "Blocked") != (label == "Blocks the migration:") {
+			t.Errorf("%s the summary is wrong in %q", label, got)
+		}
+	}
+}

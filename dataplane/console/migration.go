@@ -6,12 +6,28 @@ import (
 
 	"github.com/fairlead/fairlead/cell/lib/text/display"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/movestep"
 )
 
 type migrationView struct {
 	*pb.Migration
 	Steps []migrationStep
 }
+
+// Alarm returns the words that mark a check as a problem, if it is one.
+func (v *migrationView) Alarm(g *pb.Gate) string {
+	switch {
+	case movestep.Failing(v.Migration, g):
+		return "Blocks the migration:"
+	case g.GetVerdict() == pb.GateVerdict_GATE_VERDICT_WARN && !v.Pending(g):
+		return "Warning:"
+	default:
+		return ""
+	}
+}
+
+// Pending reports whether a check awaits traffic or the migration's own work.
+func (v *migrationView) Pending(g *pb.Gate) bool { return movestep.Pending(v.Migration, g) }
 
 type migrationStep struct {
 	Text, Note    string
@@ -73,7 +89,7 @@ func migrationSummary(m *pb.Migration) summary {
 		m.GetNextStep() + "."
 	v.Notes = []string{sentence(m.GetUndo())}
 	for _, g := range m.GetGates() {
-		if g.GetVerdict() == pb.GateVerdict_GATE_VERDICT_FAIL {
+		if movestep.Failing(m, g) {
 			v.Gaps = append(v.Gaps, "Blocked: "+g.GetEvidence()+".")
 		}
 	}
@@ -105,50 +121,33 @@ func migrationSummary(m *pb.Migration) summary {
 }
 
 // migrationSteps returns nil for a rollback, whose events show how far it got.
-func migrationSteps(m *pb.Migration) []migrationStep {
-	s, g := m.GetState(), m.GetProgress()
-	if s >= pb.MigrationState_MIGRATION_STATE_ABORTING {
-		return nil
-	}
-	copying := migrationStep{
-		Text: "Copy the jobs", Done: s >= pb.MigrationState_MIGRATION_STATE_SHADOWING,
-	}
-	if !copying.Done && g.GetJobsTotal() > 0 {
-		copying.Bar = new(useBar(g.GetJobsCopied(), g.GetJobsTotal()))
-		copying.Note = fmt.Sprintf("%s of %s, at %s/s", display.Number(g.GetJobsCopied()),
-			display.Number(g.GetJobsTotal()), size(g.GetBytesPerSecond()))
-		if g.GetTimeLeft() != nil {
-			copying.Note += ", about " + duration(g.GetTimeLeft()) + " left"
-		}
-		if g.GetThrottled() {
-			copying.Note += ", throttled to protect " + m.GetSource()
-		}
-	}
-	steps := []migrationStep{
-		{
-			Text: "Check the capacity and workers of " + m.GetTarget(),
-			Done: s >= pb.MigrationState_MIGRATION_STATE_SEEDING,
-		},
-		copying,
-		{Text: "Compare both copies", Done: s >= pb.MigrationState_MIGRATION_STATE_READY},
-	}
-	for _, l := range m.GetLanes() {
-		step := migrationStep{
-			Text: "Switch the " + className(l.GetClass()) + " jobs and monitor them",
-			Done: l.GetPhase() == pb.LanePhase_LANE_PHASE_MOVED,
-		}
-		if l.GetPause().AsDuration() > 0 {
-			step.Note = "new jobs were held back for " + duration(l.GetPause())
+func migrationSteps(m *pb.Migration) (steps []migrationStep) {
+	g := m.GetProgress()
+	for _, s := range movestep.Steps(m) {
+		step := migrationStep{Text: s.Text, Done: s.Done, Current: s.Current}
+		switch {
+		case s.Kind == movestep.Copy && !s.Done && g.GetJobsTotal() > 0:
+			step.Bar = new(useBar(g.GetJobsCopied(), g.GetJobsTotal()))
+			step.Note = copyNote(m)
+		case s.Kind == movestep.Switch && s.Lane.GetPause().AsDuration() > 0:
+			step.Note = "new jobs were held back for " + duration(s.Lane.GetPause())
+		case s.Kind == movestep.Keep:
+			step.Text += " for " + duration(m.GetOptions().GetRollbackWindow())
 		}
 		steps = append(steps, step)
 	}
-	steps = append(steps, migrationStep{
-		Text: m.GetSource() + " keeps a copy for rollback for " +
-			duration(m.GetOptions().GetRollbackWindow()),
-		Done: s > pb.MigrationState_MIGRATION_STATE_CUT_OVER,
-	})
-	if i := slices.IndexFunc(steps, func(s migrationStep) bool { return !s.Done }); i >= 0 {
-		steps[i].Current = true
-	}
 	return steps
+}
+
+func copyNote(m *pb.Migration) string {
+	g := m.GetProgress()
+	note := fmt.Sprintf("%s of %s, at %s/s", display.Number(g.GetJobsCopied()),
+		display.Number(g.GetJobsTotal()), size(g.GetBytesPerSecond()))
+	if g.GetTimeLeft() != nil {
+		note += ", about " + duration(g.GetTimeLeft()) + " left"
+	}
+	if g.GetThrottled() {
+		note += ", throttled to protect " + m.GetSource()
+	}
+	return note
 }

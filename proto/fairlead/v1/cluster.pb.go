@@ -5301,8 +5301,8 @@ func (x *TargetShare) GetUsed() float64 {
 // PlacementFinding is one placement problem.
 type PlacementFinding struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// capacity, failure_reserve, residency, anti_affinity, blast_radius, unplaced, unknown_cell
-	// or cell_down.
+	// capacity, failure_reserve, residency, anti_affinity, blast_radius, unplaced, unknown_cell,
+	// workers, cell_down, or stranger, which is only a warning.
 	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
 	// The cell whose loss would cause the problem; empty if the problem exists now.
 	Lost          string `protobuf:"bytes,2,opt,name=lost,proto3" json:"lost,omitempty"`

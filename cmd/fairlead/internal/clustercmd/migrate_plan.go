@@ -14,6 +14,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/moveview"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/problem"
 )
 
 func migratePlanCommand(a *cli.App) *cobra.Command {
@@ -55,6 +56,7 @@ func planMigration(ctx context.Context, s *cli.Session, req *pb.PlanMigrationReq
 	if err := printMigrationPlan(s.Out, plan, req.GetOptions()); err != nil {
 		return err
 	}
+	warnOfStranger(s, plan.GetGates())
 	if n := len(plan.GetBlockers()); n > 0 {
 		return failure.Newf(failure.Unreachable, "%s cannot be moved now: %s", plan.GetTenant(),
 			display.Plural(n, "blocker")).
@@ -89,7 +91,7 @@ func printMigrationPlan(
 		desc.Linef("Pause", "%s for each class in turn; a switch is rolled back after %s",
 			about(output.ProtoDuration(plan.GetPause())), pauseMax)
 	}
-	addGates(&desc, plan.GetGates())
+	addGates(&desc, plan.GetGates(), gateResult)
 	if len(plan.GetBlockers()) == 0 || p.Wide() { // the steps would scroll blockers off the screen
 		desc.Append(stepsText(plan), output.Text(planSummary(plan)))
 	}
@@ -188,11 +190,24 @@ func lastAbort(plan *pb.PlanMigrationResponse) int {
 	return 0
 }
 
-func addGates(f *output.Fields, gates []*pb.Gate) {
+func addGates(f *output.Fields, gates []*pb.Gate, result func(*pb.Gate) string) {
 	table := f.Table("GATE", "RESULT", "EVIDENCE")
 	for _, g := range gates {
-		result := strings.ToUpper(output.Enum(g.GetVerdict(), "GATE_VERDICT_"))
-		table.Add(g.GetName(), result, g.GetEvidence())
+		table.Add(g.GetName(), result(g), g.GetEvidence())
+	}
+}
+
+func gateResult(g *pb.Gate) string {
+	return strings.ToUpper(output.Enum(g.GetVerdict(), "GATE_VERDICT_"))
+}
+
+// warnOfStranger warns if the target is another tenant's dedicated cell. In a table of gates, that
+// is easy to miss.
+func warnOfStranger(s *cli.Session, gates []*pb.Gate) {
+	for _, g := range gates {
+		if g.GetName() == problem.Stranger {
+			s.Notef("Warning: %s", output.Safe(g.GetEvidence()))
+		}
 	}
 }
 

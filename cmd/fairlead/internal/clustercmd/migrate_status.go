@@ -14,6 +14,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/moveview"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/movestep"
 )
 
 func migrateStatusCommand(a *cli.App) *cobra.Command {
@@ -23,7 +24,7 @@ func migrateStatusCommand(a *cli.App) *cobra.Command {
 		Use: "status --tenant TENANT", Short: "Show a migration's status",
 		Long: `Show a migration's state and attempt, the owner and epoch of each class, the copy's
 progress and lag, the latest gate results, the next step, and what "abort" or "reverse" would do
-now.
+now. A PENDING gate awaits traffic or the migration's own work, and needs no action.
 
 --watch shows each step's progress, updated in place on a terminal and otherwise as one line per
 change. With -o json, it prints one object per line. The exit code is 0 once the target cell
@@ -99,7 +100,12 @@ func printMigration(s *cli.Session, m *pb.Migration) error {
 			l.GetEpoch(), output.ProtoDuration(l.GetPause()), l.GetPosition(),
 			s.Age(l.GetFenceTime()), s.Age(l.GetCommitTime()), s.Age(l.GetActivateTime()))
 	}
-	addGates(&desc, moveview.Gates(m))
+	addGates(&desc, moveview.Gates(m), func(g *pb.Gate) string {
+		if movestep.Pending(m, g) {
+			return "PENDING"
+		}
+		return gateResult(g)
+	})
 	return s.Out.Result(m.GetId(), m, desc)
 }
 

@@ -25,10 +25,12 @@ func followMigration(
 ) (*pb.Migration, error) {
 	b := &statusArea{app: s.App}
 	if onChange == nil {
+		shown := m
 		onChange = func(m *pb.Migration) error {
-			_, failing := moveview.Blocked(m)
-			b.show(moveview.Change(m)+failing, output.Safe(m.GetTenant())+": "+moveview.Waiting(m),
-				moveview.Lines(s.Now(), m))
+			for _, e := range moveview.Log(s.Now(), shown, m) {
+				b.show(e.Change, output.Safe(m.GetTenant())+": "+e.Line, moveview.Lines(s.Now(), m))
+			}
+			shown = m
 			return nil
 		}
 	}

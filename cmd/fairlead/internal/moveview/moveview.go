@@ -1,5 +1,5 @@
-// Package moveview formats a migration's status, as one line or as a progress bar for each step.
-// Start with [Line] and [Lines].
+// Package moveview formats a migration's status, as one line or step by step. Start with [Line],
+// [Lines] and [Log].
 //
 // fairlead migrate, fairlead cell evacuate and fairlead demo share it. It has no state and does no
 // I/O or coloring, and it escapes all text from the server.
@@ -15,6 +15,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	"github.com/fairlead/fairlead/migrate"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/movestep"
 )
 
 // State names a migration's state.
@@ -114,11 +115,11 @@ func Gates(m *pb.Migration) []*pb.Gate {
 }
 
 // Blocked returns the failing gates with their evidence, and separately only their names, which
-// callers use to detect a change. Both are empty if no gate fails.
+// callers use to detect a change. Gates that are merely pending do not count.
 func Blocked(m *pb.Migration) (text, names string) {
 	var all, of []string
 	for _, g := range m.GetGates() {
-		if g.GetVerdict() == pb.GateVerdict_GATE_VERDICT_FAIL {
+		if movestep.Failing(m, g) {
 			all, of = append(all, output.Safe(g.GetName()+": "+g.GetEvidence())), append(of, g.GetName())
 		}
 	}
@@ -133,8 +134,16 @@ func Waiting(m *pb.Migration) string {
 	return Line(m)
 }
 
-// waitReason returns the failing gates, or else the step that is taking time. It is empty for a
-// held migration, which already has its reason.
+// delay returns the reason for a hold, or else what the migration is waiting for.
+func delay(m *pb.Migration) string {
+	if m.GetHeld() != "" {
+		return "held: " + output.Safe(m.GetHeld())
+	}
+	return waitReason(m)
+}
+
+// waitReason returns the failing gates, or else the work or the observation that is taking time. It
+// is empty for a held migration, which already has its reason.
 func waitReason(m *pb.Migration) string {
 	if Ended(m) || m.GetHeld() != "" {
 		return ""
@@ -142,20 +151,35 @@ func waitReason(m *pb.Migration) string {
 	if text, _ := Blocked(m); text != "" {
 		return "failing check " + text
 	}
-	timed := m.GetState() == pb.MigrationState_MIGRATION_STATE_READY ||
-		slices.ContainsFunc(m.GetLanes(), func(l *pb.MigrationLane) bool {
-			return l.GetPhase() == pb.LanePhase_LANE_PHASE_OBSERVING
-		})
-	if !timed || m.GetNextStep() == "" {
-		return ""
+
+	timed := m.GetState() == pb.MigrationState_MIGRATION_STATE_READY || observing(m)
+	var reasons []string
+	if (timed || awaitsOperator(m)) && m.GetNextStep() != "" {
+		reasons = append(reasons, m.GetNextStep())
 	}
-	reason := []string{"step: " + m.GetNextStep()}
 	for _, g := range m.GetGates() {
-		if g.GetName() == migrate.GateGrants {
-			reason = append(reason, g.GetEvidence())
+		// The copy has its own progress.
+		pending := g.GetVerdict() == pb.GateVerdict_GATE_VERDICT_FAIL && g.GetName() != migrate.GateSeed
+		if pending || (timed && g.GetName() == migrate.GateGrants) {
+			reasons = append(reasons, g.GetEvidence())
 		}
 	}
-	return output.Safe(strings.Join(reason, "; "))
+	if len(reasons) == 0 {
+		return ""
+	}
+	return output.Safe(strings.Join(reasons, "; "))
+}
+
+// observing reports whether a class is being monitored at the target.
+func observing(m *pb.Migration) bool {
+	return slices.ContainsFunc(m.GetLanes(), func(l *pb.MigrationLane) bool {
+		return l.GetPhase() == pb.LanePhase_LANE_PHASE_OBSERVING
+	})
+}
+
+// awaitsOperator reports whether an operator decides when the next class switches.
+func awaitsOperator(m *pb.Migration) bool {
+	return m.GetOptions().GetManual() && m.GetState() == pb.MigrationState_MIGRATION_STATE_RAMPING
 }
 
 // Change returns a key that changes whenever a migration should be reported immediately. Without a

@@ -2,134 +2,131 @@ package moveview
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/movestep"
 )
 
-// Step is one step of a migration as it is drawn.
+// Step is one step of a migration as it is drawn. Its texts are escaped.
 type Step struct {
 	Name  string
 	Share float64 // 0 to 1
-	Note  string  // human-readable and escaped
+	Note  string
 }
 
-// Steps returns the steps of a migration with their progress at now.
-func Steps(now time.Time, m *pb.Migration) []Step {
-	at := m.GetState()
-	switch at { //nolint:exhaustive // the other states move toward the target
-	case pb.MigrationState_MIGRATION_STATE_ABORTING, pb.MigrationState_MIGRATION_STATE_ABORTED:
-		return []Step{{"abort", reached(at, pb.MigrationState_MIGRATION_STATE_ABORTED), ""}}
-	case pb.MigrationState_MIGRATION_STATE_REVERSING,
-		pb.MigrationState_MIGRATION_STATE_ROLLED_BACK:
-		return append(laneSteps(m, true), Step{
-			"clean up", reached(at, pb.MigrationState_MIGRATION_STATE_ROLLED_BACK), "",
-		})
+// Steps returns the steps of a migration with their progress at now. Toward the target, they are the
+// same as in the console.
+func Steps(now time.Time, m *pb.Migration) (steps []Step) {
+	forward := movestep.Steps(m)
+	if forward == nil {
+		return rollbackSteps(m)
 	}
-	steps := []Step{
-		{"prepare", reached(at, pb.MigrationState_MIGRATION_STATE_SEEDING), ""},
-		{"copy", reached(at, pb.MigrationState_MIGRATION_STATE_CATCHING_UP), ""},
-		{"catch up", reached(at, pb.MigrationState_MIGRATION_STATE_SHADOWING), ""},
-		{"compare", reached(at, pb.MigrationState_MIGRATION_STATE_READY), ""},
-		{"wait", reached(at, pb.MigrationState_MIGRATION_STATE_RAMPING), ""},
-	}
-	for i := range steps {
-		if steps[i].Share < 1 {
-			running(&steps[i], m)
-			break
+
+	for _, s := range forward {
+		step := Step{Name: output.Safe(s.Text)}
+		switch {
+		case s.Kind == movestep.Switch:
+			step.Share, step.Note = switchProgress(s.Lane)
+		case s.Done:
+			step.Share = 1
+		case s.Current && s.Kind == movestep.Copy:
+			step.Share, step.Note = copyProgress(m)
+		case s.Current && s.Kind == movestep.Keep:
+			step.Note = windowNote(now, m)
 		}
+		steps = append(steps, step)
 	}
-	return append(append(steps, laneSteps(m, false)...), lastStep(now, m))
+	return steps
 }
 
-// reached returns 1 if a migration has reached a state, and 0 otherwise.
-func reached(at, goal pb.MigrationState) float64 {
-	if at >= goal {
-		return 1
-	}
-	return 0
-}
+// copyProgress leaves the end of the step for the changes that were made during the copy.
+func copyProgress(m *pb.Migration) (progress float64, note string) {
+	const seeded = 0.9
 
-// running fills in the progress of the current step.
-func running(s *Step, m *pb.Migration) {
 	g := m.GetProgress()
-	switch m.GetState() { //nolint:exhaustive // the other states have steps of their own
-	case pb.MigrationState_MIGRATION_STATE_DECLARED,
-		pb.MigrationState_MIGRATION_STATE_ADMITTED, pb.MigrationState_MIGRATION_STATE_PROVISIONED:
-		s.Share = float64(m.GetState()) / float64(pb.MigrationState_MIGRATION_STATE_SEEDING)
-		s.Note = State(m.GetState())
-	case pb.MigrationState_MIGRATION_STATE_SEEDING:
-		if total := g.GetJobsTotal(); total > 0 {
-			s.Share = share(float64(g.GetJobsCopied()) / float64(total))
-		}
-		s.Note = Copied(g)
-	case pb.MigrationState_MIGRATION_STATE_CATCHING_UP:
-		if total := g.GetJobsTotal(); total > 0 {
-			s.Share = share(1 - float64(g.GetLagRecords())/float64(total))
-		}
-		s.Note = Lag(m)
+	if m.GetState() == pb.MigrationState_MIGRATION_STATE_CATCHING_UP {
+		return seeded, "catching up"
 	}
+
+	if total := g.GetJobsTotal(); total > 0 {
+		progress = min(seeded, share(float64(g.GetJobsCopied())/float64(total)))
+	}
+	if copied := Copied(g); copied != output.None {
+		note = copied
+	}
+	return progress, note
 }
 
 // share clamps x to the range 0 to 1.
 func share(x float64) float64 { return min(1, max(0, x)) }
 
-// laneSteps returns one step per class, in order: its switch, or its rollback if back is set.
-func laneSteps(m *pb.Migration, back bool) []Step {
+// switchProgress describes the switch of one class, in either direction.
+func switchProgress(l *pb.MigrationLane) (progress float64, note string) {
 	const fencing, committed, observing = 0.25, 0.5, 0.75
-	verb := "switch "
-	if back {
-		verb = "roll back "
+
+	owner := output.Safe(l.GetOwner())
+	switch l.GetPhase() {
+	case pb.LanePhase_LANE_PHASE_FENCING, pb.LanePhase_LANE_PHASE_REVERSE_FENCING:
+		progress, note = fencing, "fenced"
+	case pb.LanePhase_LANE_PHASE_COMMITTED, pb.LanePhase_LANE_PHASE_REVERSE_COMMITTED:
+		progress, note = committed, "assigned to "+owner
+	case pb.LanePhase_LANE_PHASE_OBSERVING:
+		progress, note = observing, "served by "+owner
+	case pb.LanePhase_LANE_PHASE_MOVED, pb.LanePhase_LANE_PHASE_RETURNED:
+		progress, note = 1, "served by "+owner
+	case pb.LanePhase_LANE_PHASE_AT_SOURCE, pb.LanePhase_LANE_PHASE_UNSPECIFIED:
 	}
-	steps := make([]Step, 0, len(m.GetLanes()))
-	for _, l := range m.GetLanes() {
-		s := Step{Name: verb + Class(l.GetClass())}
-		switch l.GetPhase() {
-		case pb.LanePhase_LANE_PHASE_FENCING, pb.LanePhase_LANE_PHASE_REVERSE_FENCING:
-			s.Share, s.Note = fencing, "fenced"
-		case pb.LanePhase_LANE_PHASE_COMMITTED, pb.LanePhase_LANE_PHASE_REVERSE_COMMITTED:
-			s.Share, s.Note = committed, "assigned to "+output.Safe(l.GetOwner())
-		case pb.LanePhase_LANE_PHASE_OBSERVING:
-			s.Share, s.Note = observing, "served by "+output.Safe(l.GetOwner())+", monitoring"
-		case pb.LanePhase_LANE_PHASE_MOVED, pb.LanePhase_LANE_PHASE_RETURNED:
-			s.Share, s.Note = 1, "served by "+output.Safe(l.GetOwner())
-		case pb.LanePhase_LANE_PHASE_AT_SOURCE, pb.LanePhase_LANE_PHASE_UNSPECIFIED:
-		}
-		if back { // a class that was never switched needs no rollback
-			switch l.GetPhase() { //nolint:exhaustive // every other phase is as above
-			case pb.LanePhase_LANE_PHASE_MOVED, pb.LanePhase_LANE_PHASE_OBSERVING,
-				pb.LanePhase_LANE_PHASE_COMMITTED:
-				s.Share = 0
-			case pb.LanePhase_LANE_PHASE_AT_SOURCE:
-				s.Share, s.Note = 1, "was not switched"
-			}
-		}
-		if d := l.GetPause().AsDuration(); d > 0 {
-			s.Note += ", paused for " + output.Duration(d)
-		}
-		steps = append(steps, s)
+
+	if pause := l.GetPause().AsDuration(); pause > 0 && note != "" {
+		note += ", paused for " + output.Duration(pause)
 	}
-	return steps
+	return progress, note
 }
 
-// lastStep returns the step for the rollback window and the migration's end.
-func lastStep(now time.Time, m *pb.Migration) Step {
-	const draining = 0.5
-	s := Step{Name: "release"}
-	switch m.GetState() { //nolint:exhaustive // the step has not begun in the other states
-	case pb.MigrationState_MIGRATION_STATE_CUT_OVER:
-		s.Note = "can be reversed"
-		if w := m.GetOptions().GetRollbackWindow().AsDuration(); w > 0 && m.GetEnterTime() != nil {
-			s.Note += " for " + output.Duration(max(0, w-now.Sub(m.GetEnterTime().AsTime())))
-		}
-	case pb.MigrationState_MIGRATION_STATE_DRAINING:
-		s.Share, s.Note = draining, output.Safe(m.GetSource())+" is wiped"
-	case pb.MigrationState_MIGRATION_STATE_RELEASED:
-		s.Share = 1
+// windowNote says how much is left of the rollback window.
+func windowNote(now time.Time, m *pb.Migration) string {
+	note := "can be reversed"
+	began := m.GetState() == pb.MigrationState_MIGRATION_STATE_CUT_OVER && m.GetEnterTime() != nil
+	if w := m.GetOptions().GetRollbackWindow().AsDuration(); w > 0 && began {
+		note += " for " + output.Duration(max(0, w-now.Sub(m.GetEnterTime().AsTime())))
 	}
-	return s
+	return note
+}
+
+// rollbackSteps returns the steps of an abort or a reversal.
+func rollbackSteps(m *pb.Migration) (steps []Step) {
+	cleanUp := Step{Name: "Remove the copy from " + output.Safe(m.GetTarget())}
+	if Ended(m) {
+		cleanUp.Share = 1
+	}
+	if m.GetState() < pb.MigrationState_MIGRATION_STATE_REVERSING {
+		return []Step{cleanUp}
+	}
+
+	// The classes return in the opposite order.
+	for _, l := range slices.Backward(m.GetLanes()) {
+		step := Step{Name: "Switch the " + Class(l.GetClass()) + " jobs back"}
+		step.Share, step.Note = switchProgress(l)
+
+		switch l.GetPhase() { //nolint:exhaustive // the other phases belong to the way back
+		case pb.LanePhase_LANE_PHASE_MOVED, pb.LanePhase_LANE_PHASE_OBSERVING,
+			pb.LanePhase_LANE_PHASE_COMMITTED:
+			step.Share = 0
+		case pb.LanePhase_LANE_PHASE_AT_SOURCE:
+			step.Share, step.Note = 1, "was not switched"
+		}
+		steps = append(steps, step)
+	}
+	return append(steps, cleanUp)
+}
+
+// current returns the index of the first unfinished step, or -1.
+func current(steps []Step) int {
+	return slices.IndexFunc(steps, func(s Step) bool { return s.Share < 1 })
 }
 
 // Done returns the overall progress of the steps, from 0 to 1.
@@ -161,18 +158,35 @@ func Lines(now time.Time, m *pb.Migration) []string {
 	if m.GetAttempt() > 1 {
 		head += fmt.Sprintf(", attempt %d", m.GetAttempt())
 	}
+
 	lines := []string{head}
-	for _, s := range Steps(now, m) {
-		line := fmt.Sprintf("  %-*s %s", NameWidth, s.Name, Bar(s.Share))
-		if s.Note != "" && s.Note != output.None {
-			line += "  " + s.Note
+	steps := Steps(now, m)
+	for i, s := range steps {
+		mark := "○"
+		switch {
+		case s.Share == 1:
+			mark = "✓"
+		case i == current(steps):
+			mark = "●"
 		}
-		lines = append(lines, line)
+		lines = append(lines, fmt.Sprintf("  %s %d. %s", mark, i+1, withNotes(s.Name, s.Note)))
+
+		if mark == "●" && m.GetState() == pb.MigrationState_MIGRATION_STATE_SEEDING {
+			lines = append(lines, "       "+Bar(s.Share))
+		}
 	}
-	if m.GetHeld() != "" {
-		lines = append(lines, "  held: "+output.Safe(m.GetHeld()))
-	} else if text := waitReason(m); text != "" {
+
+	if text := delay(m); text != "" {
 		lines = append(lines, "  "+text)
 	}
 	return lines
+}
+
+// withNotes appends the notes that are not empty to a step's name.
+func withNotes(name string, notes ...string) string {
+	notes = slices.DeleteFunc(notes, func(note string) bool { return note == "" })
+	if len(notes) == 0 {
+		return name
+	}
+	return name + ": " + strings.Join(notes, "; ")
 }

@@ -13,7 +13,7 @@ import (
 )
 
 // TestWhaleLoop floods a tenant, as the manual does, and then only watches. The autopilot must move
-// the tenant to the spare, the workers must follow, and the spare must be free again in the end.
+// the tenant to the spare, which has workers of its own, and the spare must be free again in the end.
 func TestWhaleLoop(t *testing.T) {
 	if os.Getenv("FAIRLEAD_WHALE_LOOP") == "" {
 		t.Skip("the loop takes up to a quarter of an hour: set FAIRLEAD_WHALE_LOOP=1")
@@ -40,18 +40,12 @@ func TestWhaleLoop(t *testing.T) {
 			resp.GetMigration().GetState() == pb.MigrationState_MIGRATION_STATE_CUT_OVER
 	})
 	cutover := time.Now()
-	c.eventually("the whale has three quarters of the slots", func() bool {
-		resp, _ := cells.ListCells(c.ctx, &pb.ListCellsRequest{}) // empty after a failure
-		var own, all int64
-		for _, x := range resp.GetCells() {
-			all += x.GetWorkers().GetSlotsFloating()
-			if x.GetName() == spare {
-				own = x.GetWorkers().GetSlotsFloating()
-			}
-		}
-		return all > 0 && 4*own >= 3*all
+	c.eventually("the spare has pinned workers beside the shared ones", func() bool {
+		resp, _ := cells.GetCell(c.ctx, &pb.GetCellRequest{Name: spare}) // empty after a failure
+		workers := resp.GetCell().GetWorkers()
+		return workers.GetSlotsPinned() > 0 && workers.GetSlotsFloating() > 0
 	})
-	t.Logf("the workers had followed %v after the cutover", time.Since(cutover).Round(time.Second))
+
 	harness.Eventually(t, returnTimeout, "the spare is free again", func() bool {
 		resp, err := placement.GetAutopilot(c.ctx, &pb.GetAutopilotRequest{})
 		return err == nil && slices.Contains(resp.GetAutopilot().GetSpares(), spare)

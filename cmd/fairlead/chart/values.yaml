@@ -89,6 +89,8 @@ server: {}
 
 # The worker Deployments by name. Each accepts the keys of workerDefaults.
 # Write "default: {enabled: false}" to install without that one.
+# They serve all cells. To give the dedicated cell spare-1 workers of its own, add an entry with
+# "env: [{name: FAIRLEAD_WORKER_CELL, value: spare-1}]".
 workers:
   default: {}
 

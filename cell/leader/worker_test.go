@@ -32,6 +32,8 @@ type worker struct {
 	slowness float64       // multiplies the run times of new attempts, unless it is 0
 	broken   bool          // fails every attempt
 
+	omitsStopped bool // its polls leave out the cancelled jobs that still run
+
 	alive, draining bool
 	seq, reportSeq  int64
 	reportSeen      int64
@@ -132,7 +134,9 @@ func (k *worker) sendPoll(want int) {
 		LeaseDuration: k.duration,
 	}
 	for _, a := range k.held {
-		p.Held = append(p.Held, a.ref())
+		if !a.stopped || !k.omitsStopped {
+			p.Held = append(p.Held, a.ref())
+		}
 	}
 	c := &Call{Poll: p}
 	k.poll = c

@@ -160,6 +160,10 @@ func (lt *leaseTable) end(le *lease) {
 		s.lingering--
 		lt.sessions.resizeOffered(s)
 	}
+	if le.overstaying() {
+		s.overstaying--
+		lt.sessions.resizeOffered(s)
+	}
 	s.start(lt.core.draft.now)
 	lt.sessions.setAsking(s, !s.stoppedAsking && lt.core.draft.now.Sub(s.seen) <= goneAfter)
 	if !lt.core.sched.Drop(le.job) {
@@ -187,6 +191,7 @@ func (lt *leaseTable) revoke(le *lease) {
 	if !le.revoked() {
 		le.state = leaseStopping
 		le.clock.failsAt = 0
+		lt.startStopClock(le)
 		lt.unwithhold(le)
 		le.session.revoked++
 		lt.core.sched.Stop(le.job)

@@ -132,6 +132,8 @@ func (wf *workforce) answerExtension(r *Report, s *session, x LeaseRef) {
 	default:
 		if current {
 			wf.leases.extendStopping(le)
+		} else {
+			wf.leases.adoptCancelled(r.Session, x)
 		}
 		if s != nil {
 			wf.leases.noteHung(s, x)
@@ -158,7 +160,7 @@ func (wf *workforce) extendRunning(r *Report, le *lease, x LeaseRef) {
 	le.noteProgress(handler.Progress, handler.Stepped)
 	wf.leases.holdLog(le, cmp.Or(handler.Log, le.log))
 
-	behindHungHandler := le.began == 0 && le.session.hungSlots() > 0
+	behindHungHandler := le.began == 0 && le.session.hasStuckHandler()
 	superseded := handler.Unstarted && wf.core.state.Job(le.job).Superseded()
 	if wf.paused(le) || behindHungHandler || superseded {
 		r.Recalls = append(r.Recalls, x)

@@ -28,6 +28,9 @@ func (s *session) hungSlots() (n int64) {
 	return n
 }
 
+// hasStuckHandler reports whether a prefetched job could wait for a handler that never returns.
+func (s *session) hasStuckHandler() bool { return s.overstaying > 0 || s.hungSlots() > 0 }
+
 // forgetHung restores the slots of the hung handlers that the report has outcomes for, or that are
 // no longer extended.
 func (st *sessionTable) forgetHung(s *session, outcomes []Outcome) {

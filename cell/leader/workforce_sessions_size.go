@@ -26,8 +26,8 @@ func (st *sessionTable) resizeOffered(s *session) {
 		return
 	}
 	slots, prefetch := s.offeredSlots, s.offeredPrefetch
-	if hung := s.hungSlots(); hung > 0 {
-		slots, prefetch = max(0, slots-hung), 0
+	if s.hasStuckHandler() {
+		slots, prefetch = max(0, slots-s.hungSlots()), 0
 	}
 	slots += s.lingering + s.queued()
 	if s.slots != slots || s.prefetch != prefetch {

@@ -41,6 +41,7 @@ type session struct {
 	offeredSlots, offeredPrefetch int64
 	hung                          []hungHandler
 	lingering                     int64 // number of lingering leases in held
+	overstaying                   int64 // number of overstaying leases in held
 	// honorsLimit is set once the worker has said that it obeys [Leased.TenantSlotsMax].
 	honorsLimit bool
 	// stoppedAsking and absent are explained in workforce_sessions_absence.go.

@@ -78,7 +78,7 @@ func (s checker) checkBacklogs(f *violations) {
 		}
 	}
 	for _, le := range s.leases.all {
-		if le.measured && !le.ending {
+		if le.measured && !le.handedOver {
 			want.addUse(le.job.owner.node.Organization(), 1, headroom.Backlogs{})
 		}
 	}

@@ -107,6 +107,11 @@ func (s *Scheduler) Overruns(now cell.Instant, most int) []Overrun {
 			s.leasing.scheduleOverrun(le)
 			continue
 		}
+		if le.overstays {
+			s.leasing.settleOverstay(le, 2*s.now.Sub(le.granted))
+			s.leasing.scheduleOverrun(le)
+			continue
+		}
 		for total <= ran && total < cell.CostMax {
 			total = min(2*total, cell.CostMax)
 		}

@@ -69,7 +69,12 @@ func (lm *limiter) wantsProbe(op *operation) bool {
 	if len(x.leases) == 0 && !severalCells {
 		return true
 	}
-	return x.state == stall.Hangs && lm.stalledOn(x.demand).HasProbeSlot(severalCells)
+	if x.state != stall.Hangs {
+		return false
+	}
+
+	pool := lm.stalledOn(x.demand)
+	return pool.HasProbeSlot(severalCells) || (x.allDismissed() && pool.HasLastProbeSlot())
 }
 
 func (q *queue) mayProbe() bool {

@@ -31,6 +31,13 @@ func (t *Tree[T]) SettleTurn(l *Lane[T], set drr.SetID, tier Tier, delta, turn c
 	}
 }
 
+// SettleUnbilled corrects the lane's accounts and limits by delta, but not [Tree.Charged].
+func (t *Tree[T]) SettleUnbilled(l *Lane[T], set drr.SetID, tier Tier, delta cell.Cost) {
+	charged := l.charged
+	t.SettleTurn(l, set, tier, delta, delta)
+	l.charged = charged
+}
+
 // account charges the tier's accounts, and always the limits. Borrowed work does not spend a
 // reservation, and reserved work does not spend a turn.
 func (t *Tree[T]) account(l *Lane[T], set drr.SetID, tier Tier, cost, turn int64, granted bool) {

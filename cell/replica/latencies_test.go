@@ -79,3 +79,28 @@ func TestSlowCommitOfAQuietCellExpires(t *testing.T) {
 		t.Errorf("the p99 is %v", p99)
 	}
 }
+
+func TestFastestCommit(t *testing.T) {
+	var r Replica
+	want := func(when string, want time.Duration) {
+		t.Helper()
+		if got := r.FastestCommit(); got != want {
+			t.Errorf("%s: got %v, want %v", when, got, want)
+		}
+	}
+	now := time.Unix(1000, 0)
+	want("before the first commit", 0)
+
+	r.commits.add(now, 9*time.Millisecond)
+	r.commits.add(now, 5*time.Millisecond)
+	for range 2 * latencySamples {
+		now = now.Add(time.Second)
+		r.commits.add(now, 40*time.Millisecond)
+	}
+	want("after a long load", 5*time.Millisecond)
+
+	r.commits.reset()
+	want("after an election", 0)
+	r.commits.add(now, 15*time.Millisecond)
+	want("in the next leadership", 15*time.Millisecond)
+}

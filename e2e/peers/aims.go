@@ -78,6 +78,9 @@ func clusterRows() []row {
 	light("", "cluster-light")
 	light(" beside 16 KiB", "cluster-light-16k")
 	light(" at 2 ms", "cluster-light-2ms")
+	for _, syncMs := range []string{"5", "15"} {
+		table = append(table, slowDiskRows(syncMs)...)
+	}
 	for _, system := range []string{sysCells, sysCrowd} {
 		table = append(table, row{
 			name: "growth: CPU per job, " + strings.TrimPrefix(system, sysFairlead+", "), unit: cpu,
@@ -86,6 +89,22 @@ func clusterRows() []row {
 		})
 	}
 	return table
+}
+
+// slowDiskRows compares a cluster on slow disks with one that never pauses its busy tenant.
+func slowDiskRows(syncMs string) []row {
+	compare := func(name, figure string, u unit, a aim) row {
+		workload := "cluster-light-sync-" + syncMs + "ms"
+		return row{
+			name: name, unit: u, aim: a,
+			of: key{workload, figure, sysCluster}, against: []key{{workload, figure, sysUnpaced}},
+		}
+	}
+	return []row{
+		compare("cluster: submit 16 KiB beside a light tenant, syncs of "+syncMs+" ms", "rate",
+			unit{1, "%.0f/s"}, ratioAtLeast(0.5)),
+		compare("  the light tenant's added p50", "added p50", unit{1e3, "%.2f ms"}, aim{}),
+	}
 }
 
 // rows returns the table: what is compared with what, and the project's aim for it.

@@ -1,6 +1,9 @@
 package main
 
-import "context"
+import (
+	"context"
+	"slices"
+)
 
 // The systems, as the table names them.
 const (
@@ -9,6 +12,7 @@ const (
 	sysTenants     = "Fairlead, 64 tenants"
 	sysClients     = "Fairlead, 64 clients"
 	sysCluster     = "Fairlead cluster"
+	sysUnpaced     = "Fairlead cluster, unpaced"
 	sysCells       = "Fairlead, 4 cells"
 	sysCrowd       = "Fairlead, 10,000 tenants"
 	sysNATSCluster = "NATS cluster"
@@ -56,6 +60,9 @@ func startSystem(ctx context.Context, o options, s *server, name string) (queue,
 		}
 		return startNATSCluster(ctx, s, security)
 	case sysCluster:
+		return startCluster(ctx, o, s, 1, callers)
+	case sysUnpaced:
+		o.env = append(slices.Clone(o.env), "FAIRLEAD_AGENT_LIMITS_LIGHT_LATENCY=1m")
 		return startCluster(ctx, o, s, 1, callers)
 	case sysCells:
 		return startCluster(ctx, o, s, growthCells, growthCells*callers)

@@ -64,6 +64,14 @@ func workloads() []workload {
 			payloadBytes: 16 << 10,
 		},
 		{name: "cluster-light-2ms", run: lightTenant, systems: []string{sysCluster}, network: zones},
+		{
+			name: "cluster-light-sync-5ms", run: lightTenant, systems: []string{sysCluster, sysUnpaced},
+			payloadBytes: 16 << 10, syncDelay: 5 * time.Millisecond,
+		},
+		{
+			name: "cluster-light-sync-15ms", run: lightTenant, systems: []string{sysCluster, sysUnpaced},
+			payloadBytes: 16 << 10, syncDelay: 15 * time.Millisecond,
+		},
 		{name: "cluster-2ms", run: clusterRates, systems: clusters(), network: zones},
 		{
 			name: "cluster-2ms-4k", run: clusterRates, systems: clusters(),

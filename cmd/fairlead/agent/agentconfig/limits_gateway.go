@@ -27,8 +27,8 @@ type GatewayLimits struct {
 	// delay.
 	RefusalRate int64 `mapstructure:"refusal-rate" role:"control,gateway" gateway:"RefusalRate"`
 	// LightLatency is the average time that a cell may take for light tenants' submissions. While
-	// they take longer, the requests of tenants above light-rate are paused. Set it above the cell's
-	// usual commit latency.
+	// they take longer, the requests of tenants above light-rate are paused. The cell allows at
+	// least twice its fastest commit.
 	LightLatency time.Duration `mapstructure:"light-latency" role:"cell" range:"100us..1m"`
 	// LightRate is the decoding memory per second above which a tenant's requests can be paused. A
 	// small submission takes about 5 KiB, and a small job in a group 1 KiB. A request that waits

@@ -10,7 +10,9 @@ import (
 // The rig's handlers ignore their cancellation.
 func TestCancelledJobsLeaveSharedSlotsToOtherCells(t *testing.T) {
 	t.Parallel()
-	runCells(t, layout{cells: 2, gateways: 1, fleet: workersOf(2, 4), seed: 1}, func(r *cellsRig) {
+	worker := workerSpec{slots: 4, timeoutGrace: 10 * time.Minute} // so that it logs no error
+	fleet := []workerSpec{worker, worker}
+	runCells(t, layout{cells: 2, gateways: 1, fleet: fleet, seed: 1}, func(r *cellsRig) {
 		tenants := r.spread("tenant", 2)
 		exporter := operator{r.forTenant(tenants[0])}
 		r.enqueue(r.rand, "before", tenants[1], shortJobs, 1)
@@ -18,7 +20,11 @@ func TestCancelledJobsLeaveSharedSlotsToOtherCells(t *testing.T) {
 		for range 10 {
 			r.enqueue(r.rand, "exports", tenants[0], longJobs(600, 601).interactive(), 1)
 			pause(r.alive, time.Second)
-			list := must(call[*pb.ListJobsResponse](exporter.client, &pb.ListJobsRequest{}))
+			list, err := call[*pb.ListJobsResponse](exporter.client, &pb.ListJobsRequest{})
+			if err != nil {
+				r.Errorf("list the exports: %v", err)
+				return
+			}
 			for _, j := range list.GetJobs() {
 				exporter.mustCall(&pb.CancelJobRequest{JobId: j.GetId()})
 			}

@@ -240,6 +240,7 @@ func (r *cellsRig) newWorker(
 	cfg := sdkworker.Config{
 		Client: r.connection(r.keys.worker), Slots: spec.slots, Logger: r.logger("worker"),
 		Name: fmt.Sprint("worker-", number), DrainTimeout: drainTimeout,
+		TimeoutGrace: spec.timeoutGrace,
 	}
 	cfg.Client.PlainCalls, cfg.Client.HTTPClient.Transport = true, gateways
 	if spec.pinned {

@@ -50,6 +50,8 @@ type workerSpec struct {
 	operations []string
 	pinned     bool // to the second cell, or in a [layout] to the first
 	released   bool // see unshared
+
+	timeoutGrace time.Duration // in a [layout]; 0 for the default
 }
 
 func workersOf(n, slots int, operations ...string) []workerSpec {

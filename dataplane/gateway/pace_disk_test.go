@@ -21,14 +21,14 @@ type groupLog struct {
 	last time.Time // when the latest entry's sync begins
 }
 
-func (l *groupLog) commit() {
+// add returns when a submission that arrives now will be committed.
+func (l *groupLog) add() time.Time {
 	l.mu.Lock()
+	defer l.mu.Unlock()
 	if now := time.Now(); now.After(l.last) {
 		l.last = now.Add(max(0, l.last.Add(l.sync).Sub(now)))
 	}
-	done := l.last.Add(l.sync)
-	l.mu.Unlock()
-	time.Sleep(time.Until(done))
+	return l.last.Add(l.sync)
 }
 
 // slowDisk is a cell in which 16 callers of one tenant submit jobs of 16 KiB.
@@ -51,10 +51,10 @@ func (d slowDisk) rate(t *testing.T, lightLatency time.Duration) (perSecond floa
 		p := &pacedServer{
 			handler: pacer.Handler(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 				AwaitCommit(r.Context())
-				log.commit()
+				time.Sleep(time.Until(log.add()))
 				if caller, _ := CallerFrom(r.Context()); caller.Tenant == "busy" {
 					committed.Add(1)
-					time.Sleep(100 * time.Microsecond) // so that it misses the next entry
+					time.Sleep(100 * time.Microsecond) // for the response
 				} else {
 					time.Sleep(d.lightDelay)
 				}

@@ -109,3 +109,39 @@ class Workers(WithServer):
             gate.set()
             eventually(lambda: fetch(port, "/-/health")[0] == 200)
             self.assertEqual(self.client.submit(export(None)).wait(PATIENCE).state, "succeeded")
+
+    @mock.patch.object(_executor, "SPARE_THREADS", 0)
+    def test_a_worker_without_a_free_thread_leases_nothing(self) -> None:
+        worker, gate = Worker(slots=1, timeout_grace=PATIENCE), threading.Event()
+        self.addCleanup(gate.set)
+        begun: list[str] = []
+
+        def call(task: Task[None]) -> None:
+            begun.append(task.id)
+            gate.wait()
+
+        @worker.on("hang")
+        async def hang(task: Task[None]) -> None:
+            await asyncio.gather(*[asyncio.to_thread(call, task) for _ in range(THREADS)])
+
+        @worker.on("mail")
+        async def mail(task: Task[None]) -> str:
+            return await asyncio.to_thread(lambda: "exhausted")
+
+        healthy = Worker()
+        healthy.on("mail")(lambda _: "healthy")
+        send = Operation[None, str]("mail")
+
+        with self.server.working(worker):
+            with self.assertLogs("fairlead", "WARNING") as logs:
+                job = self.client.submit(Operation[None, None]("hang")(None))
+                eventually(lambda: len(begun) == THREADS)
+                jobs = self.server.client("globex").submit_batch([send(None)] * 4)
+                job.cancel()
+                eventually(lambda: any("hold all threads" in line for line in logs.output))
+
+            with self.server.working(healthy):
+                self.assertEqual({job.result(PATIENCE) for job in jobs}, {"healthy"})
+
+            gate.set()
+            self.assertEqual(self.client.submit(send(None)).result(PATIENCE), "exhausted")

@@ -87,6 +87,11 @@ class Executor(ThreadPoolExecutor):
             self._start(call)
         self._pool.shutdown(wait, cancel_futures=cancel_futures)
 
+    @property
+    def exhausted(self) -> bool:
+        """Whether abandoned calls hold every thread, so that a new call could wait forever."""
+        return len(self._abandoned) >= self.threads
+
     def abandoned(self, before: float) -> int:
         """Count the calls that still run, although their callers gave up before that time."""
         with self._calls_lock:

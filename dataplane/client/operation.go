@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"time"
 
+	"connectrpc.com/connect"
+
 	"github.com/fairlead/fairlead/cell"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
@@ -32,7 +34,8 @@ func (o Operation[P, R]) Job(payload P) Job {
 }
 
 // Result decodes the result of a job that [Client.Wait] or [Client.Get] returned. It returns an
-// error with the job's state and last error if the job has not succeeded.
+// error with the job's state and last error if the job has not succeeded, and an *[Error] that
+// is [ErrNotFound] if its result was not stored or is no longer kept.
 func (o Operation[P, R]) Result(job *pb.Job) (result R, err error) {
 	switch {
 	case job.GetOperation() != o.Name:
@@ -42,5 +45,35 @@ func (o Operation[P, R]) Result(job *pb.Job) (result R, err error) {
 		return result, fmt.Errorf("job %s has no result in %v (last error: %q)",
 			job.GetId(), job.GetState(), job.GetError())
 	}
+
+	if err := missingResult(job); err != nil {
+		return result, err
+	}
 	return Decode[R](PayloadOf(job.GetResult()))
+}
+
+// resultErrorType marks the reason that a worker reported in place of a result. Servers before 0.14
+// pass it on as the result.
+const resultErrorType = "application/vnd.fairlead.result-error"
+
+// missingResult tells a lost result from an empty one, for which it returns nil.
+func missingResult(job *pb.Job) error {
+	why := job.GetResultError()
+	if job.GetResult().GetContentType() == resultErrorType {
+		why = string(job.GetResult().GetData())
+	}
+
+	var reason, problem string
+	switch {
+	case job.GetResultExpired():
+		reason, problem = "RESULT_EXPIRED", "is no longer kept"
+	case why != "":
+		reason, problem = "RESULT_NOT_STORED", "was not stored: "+why
+	default:
+		return nil
+	}
+	return &Error{
+		Code: connect.CodeNotFound, Reason: reason,
+		Message: job.GetId() + " succeeded, but its result " + problem,
+	}
 }

@@ -94,6 +94,25 @@ func TestPayloadIsShownOnlyOnceAudited(t *testing.T) {
 	}
 }
 
+func TestMissingResultIsExplained(t *testing.T) {
+	const reason = "convert the Decimal"
+	c, api := New(Config{}), &fakeAPI{}
+	job := &pb.Job{State: pb.JobState_JOB_STATE_SUCCEEDED, ResultError: reason}
+	api.answer("GetJob", &pb.GetJobResponse{Job: job})
+	as := api.caller("acme", "read")
+
+	// The reason may quote the result, so its view is audited too.
+	for _, audit := range []error{nil, errors.New("the audit is away")} {
+		as.RecordView = func(context.Context, cell.TenantID, string, string) error { return audit }
+		for _, path := range []string{"payload", "job?logs=1"} {
+			_, body := serve(c, request(t, as, http.MethodGet, path))
+			if shown := strings.Contains(body, reason); shown != (audit == nil) {
+				t.Errorf("%s, audit's error %v: shown is %v", path, audit, shown)
+			}
+		}
+	}
+}
+
 func TestMitigationIsAppliedExactly(t *testing.T) {
 	updates := []*pb.UpdateTenantRequest{
 		{Id: "a&b=c", RunningMax: new(int64(3))},

@@ -19,7 +19,10 @@ type jobContent struct {
 	logs     bool   // the attempts may show their logs
 }
 
-func hasPayload(j *pb.Job) bool { return content(j.GetPayload())+content(j.GetResult()) != "" }
+// hasPayload counts the reason for a missing result too, because it may quote the result.
+func hasPayload(j *pb.Job) bool {
+	return content(j.GetPayload())+content(j.GetResult())+j.GetResultError() != ""
+}
 
 // hiddenContent offers a job's payload and logs, if it has any.
 func hiddenContent(v *visit, j *pb.Job) (c jobContent) {

@@ -49,6 +49,9 @@ func payloadViews(j *pb.Job) []payloadView {
 		result.About = "The result was dropped because the tenant's results exceeded their size " +
 			"limit."
 	}
+	if why := j.GetResultError(); why != "" {
+		result.About, result.Text = "The job succeeded, but its result was not stored.", why
+	}
 	return []payloadView{payload, result}
 }
 

@@ -1234,6 +1234,8 @@ type Job struct {
 	Result       *Payload `protobuf:"bytes,22,opt,name=result,proto3" json:"result,omitempty"`
 	// The result was dropped because the tenant's results exceeded their size limit.
 	ResultExpired bool `protobuf:"varint,23,opt,name=result_expired,json=resultExpired,proto3" json:"result_expired,omitempty"`
+	// Why a succeeded job has no result although its handler returned one. See Success.result.
+	ResultError string `protobuf:"bytes,35,opt,name=result_error,json=resultError,proto3" json:"result_error,omitempty"`
 	// The job has finished, and its payload was dropped to save space.
 	PayloadExpired bool `protobuf:"varint,33,opt,name=payload_expired,json=payloadExpired,proto3" json:"payload_expired,omitempty"`
 	// The payload is absent because its only copy was damaged on disk. It is set only in responses
@@ -1477,6 +1479,13 @@ func (x *Job) GetResultExpired() bool {
 		return x.ResultExpired
 	}
 	return false
+}
+
+func (x *Job) GetResultError() string {
+	if x != nil {
+		return x.ResultError
+	}
+	return ""
 }
 
 func (x *Job) GetPayloadExpired() bool {
@@ -4550,7 +4559,7 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\rsecond_secret\x18\x83\x01 \x01(\tR\fsecondSecret\"4\n" +
 	"\x0eConcurrencyKey\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x10\n" +
-	"\x03max\x18\x02 \x01(\x03R\x03max\"\xf7\x12\n" +
+	"\x03max\x18\x02 \x01(\x03R\x03max\"\x9a\x13\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\toperation\x18\x02 \x01(\tR\toperation\x12(\n" +
@@ -4579,7 +4588,8 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\x0ffailed_attempts\x18\x14 \x01(\x05R\x0efailedAttempts\x12#\n" +
 	"\rlost_attempts\x18\x15 \x01(\x05R\flostAttempts\x12,\n" +
 	"\x06result\x18\x16 \x01(\v2\x14.fairlead.v1.PayloadR\x06result\x12%\n" +
-	"\x0eresult_expired\x18\x17 \x01(\bR\rresultExpired\x12'\n" +
+	"\x0eresult_expired\x18\x17 \x01(\bR\rresultExpired\x12!\n" +
+	"\fresult_error\x18# \x01(\tR\vresultError\x12'\n" +
 	"\x0fpayload_expired\x18! \x01(\bR\x0epayloadExpired\x12'\n" +
 	"\x0fpayload_damaged\x18\" \x01(\bR\x0epayloadDamaged\x12\x14\n" +
 	"\x05error\x18\x18 \x01(\tR\x05error\x12\x16\n" +

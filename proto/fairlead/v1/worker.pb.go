@@ -932,7 +932,9 @@ func (*Outcome_Release) isOutcome_Result() {}
 // Success finishes the job.
 type Success struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// At most 64 KiB.
+	// At most 64 KiB. If the handler's result cannot be encoded, send up to 512 bytes of text that say
+	// why, as data of the type application/vnd.fairlead.result-error. Readers of the job then get that
+	// text as Job.result_error, and no result.
 	Result        *Payload `protobuf:"bytes,1,opt,name=result,proto3" json:"result,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

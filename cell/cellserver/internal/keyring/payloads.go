@@ -115,6 +115,7 @@ func (ring *Keyring) DecryptJobs(tenant cell.TenantID, jobs ...*fairleadv1.Job) 
 		if j.Result, err = ring.decryptMessage(tenant, j.GetResult()); err != nil {
 			return err
 		}
+		convert.SplitResultError(j)
 	}
 	return nil
 }

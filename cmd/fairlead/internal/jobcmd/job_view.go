@@ -126,6 +126,9 @@ func printJob(s *cli.Session, j *pb.Job) error {
 	if j.GetResultExpired() {
 		result = "(dropped: the tenant's results exceeded their size limit)"
 	}
+	if why := j.GetResultError(); why != "" {
+		result = "(not stored: " + why + ")"
+	}
 	desc.Line("Result", output.Text(result))
 	addAttempts(s, &desc, j)
 	return s.Out.Result(j.GetId(), j, desc)

@@ -24,6 +24,7 @@ func TestConformance(t *testing.T) {
 		"limits":         {run: ratesAreWaitedOutAndQuotasAreNot},
 		"wrong key":      {run: wrongKeyIsFinal},
 		"failures":       {run: failuresAreReported},
+		"results":        {run: outcomesOfResultsAreTrue},
 		"last throttle":  {run: throttledLastAttemptIsFinal},
 		"forgiven":       {run: forgivenFailureIsNotFinal},
 		"extension":      {run: blockedHandlerKeepsItsLease},

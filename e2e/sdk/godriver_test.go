@@ -99,6 +99,12 @@ func goApplication(ctx context.Context, cfg client.Config, req request) (err err
 		return emitAttempts(ctx, c, req.IDs[0])
 	case "wait":
 		emit(described(c.Wait(ctx, req.IDs[0])))
+	case "result":
+		j, err := c.Wait(ctx, req.IDs[0])
+		if err == nil {
+			_, err = returning.Result(j)
+		}
+		emit(submitted(client.Submitted{}, err))
 	case "wait_all":
 		jobs, err := c.WaitAll(ctx, req.IDs)
 		if err != nil {
@@ -316,6 +322,7 @@ func handlers(req request) *worker.Registry {
 	worker.HandleResult(r, "fill", func(_ context.Context, j *worker.Job[int]) (any, error) {
 		return strings.Repeat("x", j.Args), nil
 	})
+	worker.HandleOperation(r, returning, returnValue)
 	worker.Handle(r, "fail_once", failOnce)
 	for _, operation := range tracerFaults {
 		worker.Handle(r, operation, func(context.Context, *worker.Job[any]) error { return nil })

@@ -34,8 +34,8 @@ func TestMain(m *testing.M) {
 
 // request is a command for a driver. Durations are in seconds.
 type request struct {
-	// Do is submit (concurrently), batch, stream, get, list, cancel, wait, wait_all, work, or one
-	// of those in goFeature.
+	// Do is submit (concurrently), batch, stream, get, list, cancel, wait, wait_all, result, work,
+	// or one of those in goFeature.
 	Do       string  `json:"do"`
 	Addr     string  `json:"addr"`
 	Token    string  `json:"token"`

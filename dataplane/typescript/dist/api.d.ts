@@ -51,6 +51,7 @@ export interface Job {
     payload?: Payload;
     result?: Payload;
     resultExpired?: boolean;
+    resultError?: string;
     error?: string;
     progress?: {
         fraction?: number;

@@ -35,6 +35,7 @@ const log_1 = require("./log");
 const messages_1 = require("./messages");
 const task_1 = require("./task");
 const timers_1 = require("./timers");
+const unfinished_1 = require("./unfinished");
 const wire = __importStar(require("./wire"));
 /** How many milliseconds of usage share one message to the thread that extends leases. */
 const USAGE_DELAY = 200;
@@ -280,24 +281,28 @@ class Attempt {
     }
     /** Handlers often return a library's object that nobody reads, which must not fail the job. */
     #encodeResult(value) {
-        let unfinished = false;
-        const judge = (change) => {
+        let encoded = false;
+        const judge = (change, json) => {
+            encoded = true;
             this.resultWarning = (0, intact_1.explain)(change);
-            unfinished = change.what === "Promise";
-            return (0, intact_1.isLoss)(change) ? change : undefined;
+            return (0, intact_1.findResultLoss)(value, json, change);
         };
+        let result;
         try {
-            return wire.encodePayload("result", value, undefined, judge);
+            result = wire.encodePayload("result", value, undefined, judge);
         }
         catch (error) {
-            if (unfinished || (0, intact_1.holdsPromise)(value))
-                throw error; // that work may yet fail
-            const { message } = error;
-            this.resultWarning = `is left out: ${message}`;
-            this.logger.warn(`the job succeeds without a result: ${message}`);
-            this.keepLog();
-            return undefined;
+            (0, unfinished_1.requireFinished)(value, encoded);
+            return this.#withoutResult(String(error?.message ?? error));
         }
+        (0, unfinished_1.requireFinished)(value, true);
+        return result;
+    }
+    #withoutResult(why) {
+        this.resultWarning = `is left out: ${why}`;
+        this.logger.warn(`the job succeeds without a result: ${why}`);
+        this.keepLog();
+        return wire.encodeResultError(why);
     }
 }
 exports.Attempt = Attempt;

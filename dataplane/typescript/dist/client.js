@@ -199,6 +199,10 @@ class Job {
         const job = await this.wait(options);
         if (job.state !== "succeeded")
             throw new JobFailed(job);
+        if (job.resultError) {
+            const message = `${job.id} succeeded, but its result was not stored: ${job.resultError}`;
+            throw new errors_1.FairleadError("not_found", message, { reason: "RESULT_NOT_STORED" });
+        }
         if (!job.resultExpired)
             return job.result;
         const message = `${job.id} succeeded, but its result is no longer kept`;

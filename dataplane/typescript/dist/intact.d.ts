@@ -10,6 +10,7 @@ export declare function findChange(value: any): Change | undefined;
 export declare const isLoss: ({ what }: Change) => boolean;
 /** Finds such a loss even behind other changes. `json` is the value's encoding. */
 export declare function findLoss(value: unknown, json: string): Change | undefined;
-/** Searches collections and plain objects, even with cycles, but not a library's own objects. */
-export declare function holdsPromise(result: unknown): boolean;
+export declare const tagOf: (value: object) => string;
+/** In a result, the iterator of a collection is lost in the same way as the collection. */
+export declare function findResultLoss(value: unknown, json: string, first: Change): Change | undefined;
 export declare function explain({ path, what, remedy }: Change): string;

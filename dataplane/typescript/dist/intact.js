@@ -1,7 +1,7 @@
 "use strict";
 // Finds the values that JSON.stringify changes without an error.
 Object.defineProperty(exports, "__esModule", { value: true });
-exports.explain = exports.holdsPromise = exports.findLoss = exports.isLoss = exports.findChange = void 0;
+exports.explain = exports.findResultLoss = exports.tagOf = exports.findLoss = exports.isLoss = exports.findChange = void 0;
 const change = (what, remedy) => ({ path: "", what, remedy });
 const { hasOwnProperty } = Object.prototype;
 const LOST_KINDS = /^(Map|Set|Promise|ArrayBuffer|Blob)$/;
@@ -18,7 +18,7 @@ function findChange(value) {
             if (value === null)
                 return undefined;
             if (ArrayBuffer.isView(value)) {
-                const kind = Buffer.isBuffer(value) ? "Buffer" : tagOf(value);
+                const kind = Buffer.isBuffer(value) ? "Buffer" : (0, exports.tagOf)(value);
                 return change(kind, "encode it in base64, or send a Uint8Array as the whole value");
             }
             if (typeof value.toJSON !== "function")
@@ -30,7 +30,7 @@ function findChange(value) {
 }
 exports.findChange = findChange;
 function inOwnForm(value, form) {
-    if (form === null && tagOf(value) === "Date")
+    if (form === null && (0, exports.tagOf)(value) === "Date")
         return change("invalid Date", "give a valid one");
     return form === value ? inMembers(value) : findChange(form);
 }
@@ -46,8 +46,9 @@ function inMembers(value) {
         }
         return undefined;
     }
-    if (value.constructor !== Object) {
-        const kind = tagOf(value);
+    // Before Node 22, the constructor of an iterator is Object too.
+    if (value.constructor !== Object || typeof value.next === "function") {
+        const kind = (0, exports.tagOf)(value);
         const empty = kind !== "Object" && Object.keys(value).length === 0;
         if (empty || /^(Error|Map|Set|Promise)$/.test(kind)) {
             return change(kind, kind === "Promise" ? "await it" : PLAIN);
@@ -78,32 +79,22 @@ function findLoss(value, json) {
     JSON.stringify(value, (key, member) => {
         if (typeof member !== "object")
             return null;
-        if (LOST_KINDS.test(tagOf(member)))
-            loss ??= { ...change(tagOf(member), PLAIN), path: key };
+        if (LOST_KINDS.test((0, exports.tagOf)(member)))
+            loss ??= { ...change((0, exports.tagOf)(member), PLAIN), path: key };
         return member;
     });
     return loss;
 }
 exports.findLoss = findLoss;
-/** Searches collections and plain objects, even with cycles, but not a library's own objects. */
-function holdsPromise(result) {
-    const values = new Set([result]);
-    for (const value of values) {
-        if (tagOf(value) === "Promise")
-            return true;
-        if (value instanceof Set || value instanceof Map)
-            values.add([...value]);
-        const plain = tagOf(value) === "Object" && value.constructor === Object;
-        if (!plain && !Array.isArray(value))
-            continue;
-        for (const member of Object.values(Object.getOwnPropertyDescriptors(value))) {
-            values.add(member.value); // without calling a getter
-        }
-    }
-    return false;
-}
-exports.holdsPromise = holdsPromise;
 const tagOf = (value) => Object.prototype.toString.call(value).slice("[object ".length, -1);
+exports.tagOf = tagOf;
+/** In a result, the iterator of a collection is lost in the same way as the collection. */
+function findResultLoss(value, json, first) {
+    if ((0, exports.isLoss)(first) || first.what.endsWith(" Iterator"))
+        return first;
+    return findLoss(value, json);
+}
+exports.findResultLoss = findResultLoss;
 function explain({ path, what, remedy }) {
     const place = path && ` in "${path.replace(/^\./, "")}"`;
     return `would not arrive intact, because JSON changes the ${what}${place}: ${remedy}`;

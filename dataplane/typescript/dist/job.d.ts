@@ -142,6 +142,8 @@ export interface JobInfo<R = unknown> {
     result: R | undefined;
     /** The result was dropped because the tenant's results outgrew their limit. */
     resultExpired: boolean;
+    /** Why the job has no result, although it succeeded and its handler returned one. */
+    resultError: string;
     /** The last failure. */
     error: string;
     progress: Progress | undefined;

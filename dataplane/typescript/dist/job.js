@@ -264,7 +264,7 @@ function decodeJob(job) {
         key: job.idempotencyKey ?? "",
         labels: job.labels ?? {},
         payload: wire.decodePayload(job.payload),
-        result: wire.decodePayload(job.result),
+        ...wire.decodeResult(job),
         resultExpired: job.resultExpired ?? false,
         error: job.error ?? "",
         progress: job.progress && { fraction: 0, text: "", ...job.progress },

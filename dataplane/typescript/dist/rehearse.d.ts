@@ -18,6 +18,8 @@ export interface RunResult<R = unknown> {
     outcome: "succeeded" | "failed" | "retry" | "released";
     /** The result as the submitter would receive it. */
     result: R | undefined;
+    /** Why the handler's return value would not be stored, although the job succeeds. */
+    resultError: string;
     /** What the handler threw. */
     error: unknown;
     /** The milliseconds that a RetryAfter or Snooze asked for. */

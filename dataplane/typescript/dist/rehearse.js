@@ -65,7 +65,7 @@ async function run(target, job, options = {}) {
     const delay = failure?.retryAfter ?? release?.delay;
     return {
         outcome: success ? "succeeded" : release ? "released" : failed,
-        result: (0, wire_1.decodePayload)(success?.result),
+        ...(0, wire_1.decodeResult)(success),
         error: task.error,
         delay: delay ? Math.round(1000 * parseFloat(delay)) : undefined,
         progress,

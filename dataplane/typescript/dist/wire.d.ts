@@ -3,6 +3,15 @@ import { type Change } from "./intact";
 /** Rejects a value that JSON would change. `judge` may return another change to reject, or none. */
 export declare function encodePayload(field: string, value: unknown, type?: string, judge?: (change: Change, _json: string) => Change | undefined): Payload | undefined;
 export declare function decodePayload(payload?: Payload): unknown;
+export declare function encodeResultError(why: string): Payload;
+/** Reads a job or a success. Servers before 0.14 pass a result's error on as the result. */
+export declare function decodeResult<R>(from?: {
+    result?: Payload;
+    resultError?: string;
+}): {
+    result: R | undefined;
+    resultError: string;
+};
 export declare function milliseconds(field: string, value: number): number;
 export declare function encodeDuration(field: string, value?: number): string | undefined;
 export declare function encodeTime(field: string, value?: Date): string | undefined;

@@ -1,12 +1,15 @@
 "use strict";
 // Values in the API's JSON form. An absent value stays absent.
 Object.defineProperty(exports, "__esModule", { value: true });
-exports.checkedId = exports.clip = exports.decodeEnum = exports.encodeEnum = exports.decodeTime = exports.encodeTime = exports.encodeDuration = exports.milliseconds = exports.decodePayload = exports.encodePayload = void 0;
+exports.checkedId = exports.clip = exports.decodeEnum = exports.encodeEnum = exports.decodeTime = exports.encodeTime = exports.encodeDuration = exports.milliseconds = exports.decodeResult = exports.encodeResultError = exports.decodePayload = exports.encodePayload = void 0;
 const errors_1 = require("./errors");
 const intact_1 = require("./intact");
 const json_1 = require("./json");
 /** A duration above this, some 30 years, is a timestamp that was given by mistake. */
 const MILLISECONDS_MAX = 1e12;
+/** A worker sends text of this type and size in place of a result that it cannot encode. */
+const RESULT_ERROR_TYPE = "application/vnd.fairlead.result-error";
+const RESULT_ERROR_BYTES_MAX = 512;
 /** Rejects a value that JSON would change. `judge` may return another change to reject, or none. */
 function encodePayload(field, value, type, judge = (change, _json) => change) {
     if (value === undefined)
@@ -38,6 +41,21 @@ function decodePayload(payload) {
     return payload?.data === undefined ? undefined : Buffer.from(payload.data, "base64");
 }
 exports.decodePayload = decodePayload;
+function encodeResultError(why) {
+    const text = Buffer.alloc(RESULT_ERROR_BYTES_MAX);
+    const length = text.write(why); // it writes no partial character
+    return { data: text.toString("base64", 0, length), contentType: RESULT_ERROR_TYPE };
+}
+exports.encodeResultError = encodeResultError;
+/** Reads a job or a success. Servers before 0.14 pass a result's error on as the result. */
+function decodeResult(from) {
+    const value = decodePayload(from?.result);
+    if (from?.result?.contentType === RESULT_ERROR_TYPE) {
+        return { result: undefined, resultError: String(value) };
+    }
+    return { result: value, resultError: from?.resultError ?? "" };
+}
+exports.decodeResult = decodeResult;
 function milliseconds(field, value) {
     if (!Number.isFinite(value))
         throw (0, errors_1.badField)(field, `is ${value}: give milliseconds`);

@@ -9,7 +9,7 @@ import type { ToSession } from "./messages";
 import { findHandler, isLikelyFinal, Runner } from "./runner";
 import type { Handler } from "./task";
 import { startTimeout } from "./timers";
-import { decodePayload, encodePayload } from "./wire";
+import { decodePayload, decodeResult, encodePayload } from "./wire";
 import { Worker } from "./worker";
 
 export interface RunOptions {
@@ -38,6 +38,8 @@ export interface RunResult<R = unknown> {
   outcome: "succeeded" | "failed" | "retry" | "released";
   /** The result as the submitter would receive it. */
   result: R | undefined;
+  /** Why the handler's return value would not be stored, although the job succeeds. */
+  resultError: string;
   /** What the handler threw. */
   error: unknown;
   /** The milliseconds that a RetryAfter or Snooze asked for. */
@@ -100,7 +102,7 @@ export async function run<R>(
   const delay = failure?.retryAfter ?? release?.delay;
   return {
     outcome: success ? "succeeded" : release ? "released" : failed,
-    result: decodePayload(success?.result) as R | undefined,
+    ...decodeResult<R>(success),
     error: task.error,
     delay: delay ? Math.round(1000 * parseFloat(delay)) : undefined,
     progress,

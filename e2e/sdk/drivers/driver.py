@@ -14,6 +14,7 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from datetime import date
+from decimal import Decimal
 from functools import partial
 from pathlib import Path
 from types import SimpleNamespace
@@ -98,6 +99,9 @@ async def application(do: str) -> None:
             emit(state=a.outcome, message=a.error, text=a.log, truncated=a.log_truncated)
     elif do == "wait":
         show(await call(jobs[0].wait))
+    elif do == "result":
+        await call(jobs[0].result)
+        emit()
     elif do == "wait_all":
         show(*await call(client.wait_all, jobs))
     else:
@@ -194,6 +198,15 @@ def install_broken_tracer() -> None:
 def whose(task: Task[None]) -> object:
     task.use(tokens=812)
     return [task.tenant, task.labels]
+
+
+def returning(task: Task[str]) -> object:
+    return {
+        "error": {"mails": [None, OSError("not sent")]},
+        "work": lambda: None,
+        "unstorable": {"total": Decimal("9.90")},
+        "empty": None,
+    }[task.payload]
 
 
 def chatty(task: Task[str]) -> None:
@@ -358,6 +371,7 @@ def work() -> None:
     on("attempt", lambda task: task.attempt)
     on("whose", whose)
     on("fill", lambda task: "x" * task.payload)
+    on("returning", returning)
     on("fail_once", fail_once)
     for operation in "span_start", "span_end":
         on(operation, lambda _: None)

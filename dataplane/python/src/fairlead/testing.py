@@ -61,6 +61,8 @@ class Outcome(Generic[R]):
     progress: Progress | None
     log: str = ""
     """The end of what the handler logged, whatever the outcome."""
+    result_error: str = ""
+    """Why the handler's return value would not be stored, although the job succeeds."""
 
 
 def run(
@@ -152,13 +154,15 @@ def _outcome(job: JobSpec[R], task: Task[Any], fields: str) -> Outcome[R]:
         if task._failure.likely_final:
             state = "failed"
             log_failure(task, task._failure.text, True, error)
-    if "result" in report:
+    result_error = wire.result_error(report)
+    if "result" in report and not result_error:
         result = typed.load(job._operation._result, wire.decode_payload(report["result"]), "result")
     delay = report.get("delay") or report.get("retryAfter")
     checkpoint = wire.decode_payload(task._own_checkpoints()._latest)
     progress = Progress(**task._progress) if task._progress else None
     log = task._log.fields()["log"] if task._log else ""
-    return Outcome(state, result, error, delay and float(delay[:-1]), checkpoint, progress, log)
+    seconds = delay and float(delay[:-1])
+    return Outcome(state, result, error, seconds, checkpoint, progress, log, result_error)
 
 
 @dataclass(frozen=True)

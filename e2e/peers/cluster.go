@@ -93,6 +93,9 @@ func launchAgents(ctx context.Context, o options, s *server, cells int) (*launch
 		}
 		m.env = append(m.env, unlimitedRate("AGENT")...)
 		m.env = append(m.env, o.env...)
+		if a.Role == launch.RoleCell {
+			m.env = append(m.env, o.cellEnv...)
+		}
 		if err := m.start(ctx, m.command(ctx, binary, "agent"), nil); err != nil {
 			return nil, err
 		}

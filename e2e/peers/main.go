@@ -29,6 +29,7 @@ type options struct {
 	// These depend on the workload.
 	documents [][]byte
 	remote    bool
+	cellEnv   []string // for a cluster's cell agents only
 }
 
 func main() {

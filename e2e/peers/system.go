@@ -1,9 +1,6 @@
 package main
 
-import (
-	"context"
-	"slices"
-)
+import "context"
 
 // The systems, as the table names them.
 const (
@@ -62,7 +59,7 @@ func startSystem(ctx context.Context, o options, s *server, name string) (queue,
 	case sysCluster:
 		return startCluster(ctx, o, s, 1, callers)
 	case sysUnpaced:
-		o.env = append(slices.Clone(o.env), "FAIRLEAD_AGENT_LIMITS_LIGHT_LATENCY=1m")
+		o.cellEnv = []string{"FAIRLEAD_AGENT_LIMITS_LIGHT_LATENCY=1m"}
 		return startCluster(ctx, o, s, 1, callers)
 	case sysCells:
 		return startCluster(ctx, o, s, growthCells, growthCells*callers)

@@ -86,6 +86,7 @@ func (e *analysis) run(ctx context.Context) (*summary.Findings, error) {
 	if e.Neighbour != "" {
 		e.planMove(ctx)
 	}
+	e.OwnWorkers = e.hasOwnWorkers(ctx)
 	e.rested = time.Now()
 	if e.Comparison, err = remedy.Compare(&e.Case); err != nil {
 		e.Comparison = nil
@@ -216,6 +217,18 @@ func (e *analysis) witness() remedy.Witness {
 	}
 	w.All = e.forecast && listed == e.seen.GetTenantsHarmed()
 	return w
+}
+
+// hasOwnWorkers returns Findings.OwnWorkers, or false if the cell does not respond.
+func (e *analysis) hasOwnWorkers(ctx context.Context) bool {
+	if len(e.service.cfg.Cells()) < 2 {
+		return false
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	c := e.service.situation(forCell(ctx, e.cell), e.cell, &pb.GetSituationRequest{}).GetCell()
+	return c.GetWorkers() > 0 && c.GetWorkersShared() == 0
 }
 
 // planMove asks the control plane which cell the noisy neighbor could migrate to.

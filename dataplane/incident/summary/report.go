@@ -32,8 +32,10 @@ type Findings struct {
 	NoMove     string             // the reason that Move is nil
 	// WorkerCommand is the operator's command for starting workers, with placeholders.
 	WorkerCommand string
-	RecorderOff   bool
-	Caveats       []string
+	// OwnWorkers is set if the cell is one of several, and shares none of its workers with them.
+	OwnWorkers  bool
+	RecorderOff bool
+	Caveats     []string
 }
 
 func stamp(t cell.Instant) *timestamppb.Timestamp {

@@ -1,0 +1,26 @@
+package summary
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/fairlead/fairlead/cell/sim/remedy"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+// One pinned worker ends the leveling of a cell, so a shared fleet must not be told to start one.
+func TestWorkersArePinnedOnlyWhereAllAre(t *testing.T) {
+	for _, own := range []bool{false, true} {
+		f := Findings{
+			Cell: "cell-a", OwnWorkers: own,
+			Comparison: &remedy.Comparison{Operation: "mail", SlotsEach: 4},
+		}
+		m := &pb.Remedy{}
+		f.addWorkers(m, 1)
+
+		pins, warns := strings.Contains(m.Commands[0], "--cell"), strings.Contains(m.Detail, "leveled")
+		if pins != own || warns != own {
+			t.Errorf("own workers %t: got %v", own, m)
+		}
+	}
+}

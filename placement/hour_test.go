@@ -2,6 +2,7 @@ package placement_test
 
 import (
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -186,7 +187,7 @@ func TestWhalesOfShorterHours(t *testing.T) {
 				fmt.Sprintf(" (hours of %v each)", hour.Length()), "", 1)
 			got[i].Since *= cell.Instant(times)
 		}
-		if !slices.Equal(got, want) {
+		if !reflect.DeepEqual(got, want) {
 			t.Fatalf("hours of %v:\n%+v\nstretched to an hour:\n%+v", hour.Length(), got, want)
 		}
 	})

@@ -103,9 +103,10 @@ func TestSpareGoesToTheTenantThatBurdensItsCell(t *testing.T) {
 // One with only long jobs stays where it is: see TestWhaleThatNeedsManySlotsKeepsItsCell.
 func TestPromotionAndReturnAgree(t *testing.T) {
 	samples := []placement.Sample{
-		working(1, 0.1), working(99, 0.1), working(101, 0.1),
+		working(0.4, 0.1), working(1, 0.1), working(99, 0.1), working(101, 0.1),
 		working(10, 15), uncounted(working(0, 30)),
 		{P95: placement.Load{Jobs: 20_000}, Counted: true},
+		{P95: placement.Load{Bytes: 1 << 28}, Counted: true},
 	}
 	for name, change := range map[string]func(*placement.Cell){
 		"shared":   func(*placement.Cell) {},

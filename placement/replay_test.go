@@ -26,31 +26,33 @@ func TestReplay(t *testing.T) {
 	t.Parallel()
 	if *replayTrace != "" {
 		p := tracedPopulation(readTrace(t, *replayTrace), *replaySkip, *replayDays)
-		checkReplay(t, p, math.Inf(1), 3, 5, 7)
+		checkReplay(t, p, math.Inf(1), 0, 3, 5, 7)
 		return
 	}
 
 	t.Run("generated", func(t *testing.T) {
 		// Its largest tenant is half of a cell, and varies by 40% a day unpredictably.
-		checkReplay(t, generatePopulation(10_000, 6), 1.25, 4)
+		checkReplay(t, generatePopulation(10_000, 6), 1.25, 3, 4)
 	})
 	for _, trace := range []struct {
 		file       string
 		skip, days int
+		whalesMin  int
 	}{
-		{"AzureFunctions2019-background.csv.gz", 0, 10},
-		{"LCG.swf.gz", 0, 11},
-		{"LPC-EGEE-2004.csv.gz", 60, 60},
+		{"AzureFunctions2019-background.csv.gz", 0, 10, 3},
+		{"LCG.swf.gz", 0, 11, 0},
+		{"LPC-EGEE-2004.csv.gz", 60, 60, 3},
 	} {
 		t.Run(trace.file, func(t *testing.T) {
 			jobs := readTrace(t, "../../shared/traces/"+trace.file)
-			checkReplay(t, tracedPopulation(jobs, trace.skip, trace.days), 1.2, 3, 5, 7)
+			checkReplay(t, tracedPopulation(jobs, trace.skip, trace.days), 1.2,
+				trace.whalesMin, 3, 5, 7)
 		})
 	}
 }
 
 // checkReplay replays a population on clusters of several sizes, and checks the mean results.
-func checkReplay(t *testing.T, p population, overOracleMax float64, sizes ...int) {
+func checkReplay(t *testing.T, p population, overOracleMax float64, whalesMin int, sizes ...int) {
 	t.Helper()
 	const hashSeeds = 20
 
@@ -74,6 +76,9 @@ func checkReplay(t *testing.T, p population, overOracleMax float64, sizes ...int
 		placed.tenants, hashed.tenants, placed.filled, len(sizes), movesPerTenant, undone, moves,
 		smallWhales, whales)
 
+	if whales < whalesMin {
+		t.Errorf("whales = %d, want at least %d", whales, whalesMin)
+	}
 	for _, figure := range []struct {
 		name      string
 		got, most float64

@@ -68,6 +68,9 @@ func (s *Snapshot) enroll(t *Tenant) {
 	s.tenants = append(s.tenants, st)
 	s.coverage.counted = max(s.coverage.counted, st.coverage.counted)
 	s.coverage.age = max(s.coverage.age, st.coverage.age)
+	if st.home != none {
+		s.daily[st.home].add(&t.Profile, s.today())
+	}
 
 	s.classes[st.class.key] = st.class
 	if st.apart != 0 {

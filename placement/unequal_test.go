@@ -187,3 +187,55 @@ func TestWhaleThatNeedsManySlotsKeepsItsCell(t *testing.T) {
 		}
 	}
 }
+
+func TestPlanNamesWhatKeepsANewCellEmpty(t *testing.T) {
+	for name, c := range map[string]struct {
+		old           placement.Cell
+		text, command string
+	}{
+		"upgraded": {
+			placement.Cell{MayBePinned: true},
+			"c0 may have pinned workers", "fairlead cell update --pinned-workers=false c0",
+		},
+		"labels":   {placement.Cell{Uncovered: []cell.ID{"c1"}}, "another label", "fairlead cell get c1"},
+		"replicas": {placement.Cell{Replicas: 3}, "fewer replicas", "fairlead cell get c1"},
+
+		"runs on pinned workers": {old: placement.Cell{MayBePinned: true, PinnedWorkers: true}},
+		"nothing":                {},
+	} {
+		spec := sharedCluster(2)
+		c.old.ID, c.old.Kind, c.old.Phase = "c0", placement.KindPooled, placement.PhaseOpen
+		spec.cells[0] = c.old
+		spec.populate(20, placement.Tenant{Home: "c0"})
+
+		got := spec.snapshot().Rebalance().Obstacles
+		named := len(got) == 1 && strings.Contains(got[0].Text, c.text) && got[0].Command == c.command
+		if (c.text == "" && len(got) > 0) || (c.text != "" && !named) {
+			t.Errorf("%s: obstacles = %q, want %q with %q", name, got, c.text, c.command)
+		}
+	}
+}
+
+// The workers have the labels of both zones, but the labels rule out leveling.
+func TestPeaksAreRelievedBetweenZones(t *testing.T) {
+	spec := sharedCluster(2)
+	spec.cells[0].Uncovered, spec.cells[1].Uncovered = []cell.ID{"c1"}, []cell.ID{"c0"}
+	spec.populate(8, placement.Tenant{Home: "c0", Profile: lasting(48, working(0.5, 1))})
+
+	spec.converge(t)
+	if got := spec.snapshot().Loads()[1].Tenants; got < 3 {
+		t.Errorf("the new cell has %d of 8 busy tenants, want at least 3", got)
+	}
+}
+
+func TestLabelOfADedicatedCellDoesNotDivideThePool(t *testing.T) {
+	spec := sharedCluster(3)
+	spec.cells[2].Kind = placement.KindDedicated
+	spec.cells[0].Uncovered, spec.cells[1].Uncovered = []cell.ID{"c2"}, []cell.ID{"c2"}
+	spec.populate(8, placement.Tenant{Home: "c0", Profile: lasting(48, working(0.5, 1))})
+	spec.populate(8, placement.Tenant{Home: "c1", Profile: lasting(48, working(0.5, 0.1))})
+
+	if moves := spec.converge(t); moves > 0 {
+		t.Errorf("%d tenants moved for slot time on shared workers", moves)
+	}
+}

@@ -39,13 +39,18 @@ func (s *Snapshot) Forecasts(now cell.Instant) map[cell.ID]Forecast {
 	return forecasts
 }
 
-// WorkersRemedy says how to get workers for a cell with the given labels.
-func WorkersRemedy(labels []Label) string {
+// WorkersRemedy says how to get workers for a cell.
+func WorkersRemedy(kind Kind, labels []Label) string {
 	remedy := "start floating workers"
 	if required := WorkerLabels(labels); len(required) > 0 {
 		remedy += " with the labels " + strings.Join(required, ", ")
 	}
-	return remedy + ", or workers that are pinned to it"
+
+	remedy += ", or workers that are pinned to it"
+	if kind == KindPooled {
+		remedy += ", which ends its leveling"
+	}
+	return remedy
 }
 
 // checkWorkers reports a cell that cannot get workers although the cluster has some, and a cell
@@ -57,7 +62,8 @@ func (s *Snapshot) checkWorkers(c *cellState, tenants int, found []Finding) []Fi
 		(c.UnassignedWorkers ||
 			slices.ContainsFunc(s.cells, func(o cellState) bool { return o.Measured > 0 })):
 		return append(found, Finding{Kind: FindingWorkers, Cell: c.ID, Text: fmt.Sprintf(
-			"cannot get workers (tenants affected: %d): %s", tenants, WorkersRemedy(c.Labels))})
+			"cannot get workers (tenants affected: %d): %s",
+			tenants, WorkersRemedy(c.Kind, c.Labels))})
 	case c.Capacity.Compute <= 0 && c.Measured > 0 && demand > c.Measured:
 		return append(found, Finding{Kind: FindingCapacity, Cell: c.ID, Text: fmt.Sprintf(
 			"compute is %s in its busiest hour, above the measured capacity of %s: add workers",

@@ -172,7 +172,6 @@ func (s placementService) plan(r *leadership, placeOnly bool) (placement.Plan, u
 		moves := snapshot.Rebalance()
 		moves.Decisions = append(plan.Decisions, moves.Decisions...)
 		moves.Held = append(plan.Held, moves.Held...)
-		moves.Whales = snapshot.Whales()
 		plan = moves
 	}
 	return plan, view.Index()
@@ -284,7 +283,7 @@ func planMessage(p placement.Plan, index uint64) *pb.PlacementPlan {
 		m.Whales = append(m.Whales, &pb.Whale{
 			Tenant: string(w.Tenant), Cell: string(w.Cell), Share: w.Share, Signal: string(w.Signal),
 			Since:   wire.Time(w.Since),
-			Verdict: string(w.Verdict), Text: w.Text,
+			Verdict: string(w.Verdict), Text: w.Text, Held: w.Held, Commands: w.Commands,
 		})
 	}
 	return m

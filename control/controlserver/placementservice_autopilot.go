@@ -53,7 +53,11 @@ func (s placementService) autopilotMessage(ctx context.Context) (*pb.Autopilot, 
 	for _, w := range survey.Whales {
 		m.Whales = append(m.Whales, &pb.AutopilotWhale{
 			Tenant: string(w.Tenant), Cell: string(w.Cell), State: string(w.State), Text: w.Text,
+			Commands: w.Commands,
 		})
+	}
+	for _, o := range survey.Obstacles {
+		m.Obstacles = append(m.Obstacles, &pb.AutopilotObstacle{Text: o.Text, Command: o.Command})
 	}
 	for _, p := range survey.Proposals {
 		m.Proposals = append(m.Proposals, &pb.AutopilotProposal{

@@ -1,6 +1,7 @@
 package reconcile
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -129,10 +130,16 @@ func (c *cluster) survey() string {
 		text, _, _ := strings.Cut(w.Text, "has had")
 		lines = append(lines, strings.TrimSpace(fmt.Sprintf("%s in %s is %s %s",
 			w.Tenant, w.Cell, w.State, text)))
+		for _, command := range w.Commands {
+			lines = append(lines, "  "+command)
+		}
 	}
 	for _, p := range s.Proposals {
 		lines = append(lines, fmt.Sprintf("%s %s to %s, waits: %q",
 			p.Reason, p.Tenant, p.Target, p.Wait))
+	}
+	for _, o := range s.Obstacles {
+		lines = append(lines, "obstacle: "+o.Command)
 	}
 	return strings.Join(lines, "\n")
 }
@@ -236,6 +243,8 @@ func (c *cluster) command(t *testing.T, line string) string {
 			Capacity: &placement.Load{Compute: cell.Rate(number("compute", 100) * cell.Unit)},
 			Time:     c.now,
 		})
+	case "unpin":
+		c.apply(command.UpdateCell{Cell: cell.ID(names[0]), PinnedWorkers: new(false), Time: c.now})
 	case "delete":
 		c.apply(command.DeleteCell{Cell: cell.ID(names[0]), Time: c.now})
 	case "phase":
@@ -345,13 +354,17 @@ func (c *cluster) demand(id cell.ID, hours int, of []string) {
 	var samples []command.TenantSample
 	for _, one := range of {
 		name, slots, _ := strings.Cut(one, ":")
+		slots, rate, counted := strings.Cut(slots, "@") // jobs a second
 		n, err := strconv.Atoi(slots)
-		if err != nil {
+		jobs, rateErr := strconv.ParseInt(cmp.Or(rate, "0"), 10, 64)
+		if err = cmp.Or(err, rateErr); err != nil {
 			c.t.Fatalf("%s: %v", one, err)
 		}
 		load := placement.Load{Compute: cell.Rate(n) * cell.Rate(cell.Unit)}
 		samples = append(samples, command.TenantSample{
-			Tenant: cell.TenantID(name), Sample: placement.Sample{Average: load, P95: load},
+			Tenant: cell.TenantID(name), Sample: placement.Sample{
+				Average: load, P95: load, Started: jobs * 3600, Counted: counted,
+			},
 		})
 	}
 	last := c.cfg.Placement.Hour.Of(c.now)

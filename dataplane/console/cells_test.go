@@ -82,3 +82,37 @@ func TestAPendingCheckIsNoProblem(t *testing.T) {
 		}
 	}
 }
+
+func TestPagesSayWhyNothingMoves(t *testing.T) {
+	const unpin = "fairlead cell update --pinned-workers=false a"
+	const create = "fairlead cell create spare-1"
+
+	api := &fakeAPI{}
+	api.answer("GetAutopilot", &pb.GetAutopilotResponse{Autopilot: &pb.Autopilot{
+		Obstacles: []*pb.AutopilotObstacle{{Text: "a may have pinned workers.", Command: unpin}},
+		Whales:    []*pb.AutopilotWhale{{Tenant: "acme", State: "waiting", Commands: []string{create}}},
+	}})
+	for _, page := range []string{"cells", "placement"} {
+		got := textOf(t, api, page)
+		for _, want := range []string{"a may have pinned workers.", unpin, create} {
+			if !strings.Contains(got, want) {
+				t.Errorf("%s lacks %q: %q", page, want, got)
+			}
+		}
+	}
+
+	for want, plan := range map[string]*pb.PlacementPlan{
+		"The cells are balanced": {},
+		unpin:                    {Held: []string{unpin}},
+		create: {
+			Whales: []*pb.Whale{{Tenant: "acme", Held: "no spare", Commands: []string{create}}},
+		},
+	} {
+		api.answer("PlanPlacement", &pb.PlanPlacementResponse{Plan: plan})
+		got := textOf(t, api, "do/rebalance")
+		if !strings.Contains(got, want) ||
+			strings.Contains(got, "are balanced") != strings.Contains(want, "are balanced") {
+			t.Errorf("for %v, got %q, want %q", plan, got, want)
+		}
+	}
+}

@@ -100,7 +100,9 @@ func testLevelingRemembersAPinnedWorker(t *testing.T) {
 	stop := p.runReports(8)
 
 	const remedy = "cell update --pinned-workers=false cell-a"
-	p.wantOutput("placement plan", remedy)
+	for _, command := range []string{"placement plan", "status", "cluster autopilot"} {
+		p.wantOutput(command, remedy)
+	}
 	p.wantOutput("cell get cell-a", "may have pinned workers")
 
 	harness.Pause(t, 10*time.Second)

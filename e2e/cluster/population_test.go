@@ -223,13 +223,18 @@ func sameJobs(operation string, n int) []client.Job {
 
 // keepSubmitting submits short jobs every second, until it is stopped.
 func (p *population) keepSubmitting(tenant string, jobs int) (stop func()) {
+	return p.repeat(tenant, sameJobs("short", jobs), time.Second)
+}
+
+// repeat submits the same jobs at an interval, until it is stopped.
+func (p *population) repeat(tenant string, jobs []client.Job, every time.Duration) (stop func()) {
 	ctx, cancel := context.WithCancel(p.t.Context())
 	submitter := p.Client(tenant)
 
 	var running sync.WaitGroup
 	running.Go(func() {
-		for next := time.Now(); client.Pause(ctx, time.Until(next)) == nil; next = next.Add(time.Second) {
-			_, err := submitter.SubmitBatch(ctx, sameJobs("short", jobs))
+		for next := time.Now(); client.Pause(ctx, time.Until(next)) == nil; next = next.Add(every) {
+			_, err := submitter.SubmitBatch(ctx, jobs)
 			if err != nil && ctx.Err() == nil {
 				p.t.Errorf("%s cannot submit: %v", tenant, err)
 			}

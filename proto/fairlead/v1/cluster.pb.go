@@ -4811,12 +4811,16 @@ type Whale struct {
 	Cell   string                 `protobuf:"bytes,2,opt,name=cell,proto3" json:"cell,omitempty"`
 	// Its share of the cell's load.
 	Share float64 `protobuf:"fixed64,3,opt,name=share,proto3" json:"share,omitempty"`
-	// share, limits or reservation.
+	// share, jobs, workers, limits or reservation.
 	Signal string                 `protobuf:"bytes,4,opt,name=signal,proto3" json:"signal,omitempty"`
 	Since  *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=since,proto3" json:"since,omitempty"`
 	// watch, propose or return.
-	Verdict       string `protobuf:"bytes,6,opt,name=verdict,proto3" json:"verdict,omitempty"`
-	Text          string `protobuf:"bytes,7,opt,name=text,proto3" json:"text,omitempty"`
+	Verdict string `protobuf:"bytes,6,opt,name=verdict,proto3" json:"verdict,omitempty"`
+	Text    string `protobuf:"bytes,7,opt,name=text,proto3" json:"text,omitempty"`
+	// Why the plan does not move it; empty if it does, or if the verdict is watch.
+	Held string `protobuf:"bytes,8,opt,name=held,proto3" json:"held,omitempty"`
+	// The commands that an operator can run next, in order.
+	Commands      []string `protobuf:"bytes,9,rep,name=commands,proto3" json:"commands,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4898,6 +4902,20 @@ func (x *Whale) GetText() string {
 		return x.Text
 	}
 	return ""
+}
+
+func (x *Whale) GetHeld() string {
+	if x != nil {
+		return x.Held
+	}
+	return ""
+}
+
+func (x *Whale) GetCommands() []string {
+	if x != nil {
+		return x.Commands
+	}
+	return nil
 }
 
 // PlanPlacementRequest is the request for PlacementService.PlanPlacement.
@@ -5769,7 +5787,9 @@ type Autopilot struct {
 	// The spare cells that can take a whale now.
 	Spares []string `protobuf:"bytes,4,rep,name=spares,proto3" json:"spares,omitempty"`
 	// The migrations that are worthwhile and have not started.
-	Proposals     []*AutopilotProposal `protobuf:"bytes,5,rep,name=proposals,proto3" json:"proposals,omitempty"`
+	Proposals []*AutopilotProposal `protobuf:"bytes,5,rep,name=proposals,proto3" json:"proposals,omitempty"`
+	// What keeps the cells uneven until an operator acts.
+	Obstacles     []*AutopilotObstacle `protobuf:"bytes,6,rep,name=obstacles,proto3" json:"obstacles,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5839,6 +5859,68 @@ func (x *Autopilot) GetProposals() []*AutopilotProposal {
 	return nil
 }
 
+func (x *Autopilot) GetObstacles() []*AutopilotObstacle {
+	if x != nil {
+		return x.Obstacles
+	}
+	return nil
+}
+
+// AutopilotObstacle is a reason why tenants do not move, which only an operator can remove.
+type AutopilotObstacle struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The reason, in full sentences.
+	Text string `protobuf:"bytes,1,opt,name=text,proto3" json:"text,omitempty"`
+	// The command to run next.
+	Command       string `protobuf:"bytes,2,opt,name=command,proto3" json:"command,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AutopilotObstacle) Reset() {
+	*x = AutopilotObstacle{}
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[80]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AutopilotObstacle) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AutopilotObstacle) ProtoMessage() {}
+
+func (x *AutopilotObstacle) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[80]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AutopilotObstacle.ProtoReflect.Descriptor instead.
+func (*AutopilotObstacle) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{80}
+}
+
+func (x *AutopilotObstacle) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
+func (x *AutopilotObstacle) GetCommand() string {
+	if x != nil {
+		return x.Command
+	}
+	return ""
+}
+
 // AutopilotWhale is a tenant that is too large for a pooled cell, or has left one for that reason.
 type AutopilotWhale struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -5847,14 +5929,16 @@ type AutopilotWhale struct {
 	// growing, waiting, no_cell, moving, dedicated or returning.
 	State string `protobuf:"bytes,3,opt,name=state,proto3" json:"state,omitempty"`
 	// The explanation of the state.
-	Text          string `protobuf:"bytes,4,opt,name=text,proto3" json:"text,omitempty"`
+	Text string `protobuf:"bytes,4,opt,name=text,proto3" json:"text,omitempty"`
+	// The commands that an operator can run next, in order. Empty once the state is dedicated.
+	Commands      []string `protobuf:"bytes,5,rep,name=commands,proto3" json:"commands,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *AutopilotWhale) Reset() {
 	*x = AutopilotWhale{}
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[80]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5866,7 +5950,7 @@ func (x *AutopilotWhale) String() string {
 func (*AutopilotWhale) ProtoMessage() {}
 
 func (x *AutopilotWhale) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[80]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5879,7 +5963,7 @@ func (x *AutopilotWhale) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AutopilotWhale.ProtoReflect.Descriptor instead.
 func (*AutopilotWhale) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{80}
+	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *AutopilotWhale) GetTenant() string {
@@ -5910,6 +5994,13 @@ func (x *AutopilotWhale) GetText() string {
 	return ""
 }
 
+func (x *AutopilotWhale) GetCommands() []string {
+	if x != nil {
+		return x.Commands
+	}
+	return nil
+}
+
 // AutopilotProposal is a migration that has not started.
 type AutopilotProposal struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -5928,7 +6019,7 @@ type AutopilotProposal struct {
 
 func (x *AutopilotProposal) Reset() {
 	*x = AutopilotProposal{}
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[81]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5940,7 +6031,7 @@ func (x *AutopilotProposal) String() string {
 func (*AutopilotProposal) ProtoMessage() {}
 
 func (x *AutopilotProposal) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[81]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5953,7 +6044,7 @@ func (x *AutopilotProposal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AutopilotProposal.ProtoReflect.Descriptor instead.
 func (*AutopilotProposal) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{81}
+	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *AutopilotProposal) GetTenant() string {
@@ -6007,7 +6098,7 @@ type GetAutopilotRequest struct {
 
 func (x *GetAutopilotRequest) Reset() {
 	*x = GetAutopilotRequest{}
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[82]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6019,7 +6110,7 @@ func (x *GetAutopilotRequest) String() string {
 func (*GetAutopilotRequest) ProtoMessage() {}
 
 func (x *GetAutopilotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[82]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6032,7 +6123,7 @@ func (x *GetAutopilotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetAutopilotRequest.ProtoReflect.Descriptor instead.
 func (*GetAutopilotRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{82}
+	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{83}
 }
 
 // GetAutopilotResponse is the response of PlacementService.GetAutopilot.
@@ -6045,7 +6136,7 @@ type GetAutopilotResponse struct {
 
 func (x *GetAutopilotResponse) Reset() {
 	*x = GetAutopilotResponse{}
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[83]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6057,7 +6148,7 @@ func (x *GetAutopilotResponse) String() string {
 func (*GetAutopilotResponse) ProtoMessage() {}
 
 func (x *GetAutopilotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[83]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6070,7 +6161,7 @@ func (x *GetAutopilotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetAutopilotResponse.ProtoReflect.Descriptor instead.
 func (*GetAutopilotResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{83}
+	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *GetAutopilotResponse) GetAutopilot() *Autopilot {
@@ -6090,7 +6181,7 @@ type SetAutopilotRequest struct {
 
 func (x *SetAutopilotRequest) Reset() {
 	*x = SetAutopilotRequest{}
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[84]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6102,7 +6193,7 @@ func (x *SetAutopilotRequest) String() string {
 func (*SetAutopilotRequest) ProtoMessage() {}
 
 func (x *SetAutopilotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[84]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6115,7 +6206,7 @@ func (x *SetAutopilotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAutopilotRequest.ProtoReflect.Descriptor instead.
 func (*SetAutopilotRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{84}
+	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *SetAutopilotRequest) GetMode() AutopilotMode {
@@ -6135,7 +6226,7 @@ type SetAutopilotResponse struct {
 
 func (x *SetAutopilotResponse) Reset() {
 	*x = SetAutopilotResponse{}
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[85]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6147,7 +6238,7 @@ func (x *SetAutopilotResponse) String() string {
 func (*SetAutopilotResponse) ProtoMessage() {}
 
 func (x *SetAutopilotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_cluster_proto_msgTypes[85]
+	mi := &file_fairlead_v1_cluster_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6160,7 +6251,7 @@ func (x *SetAutopilotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAutopilotResponse.ProtoReflect.Descriptor instead.
 func (*SetAutopilotResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{85}
+	return file_fairlead_v1_cluster_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *SetAutopilotResponse) GetAutopilot() *Autopilot {
@@ -6538,7 +6629,7 @@ const file_fairlead_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"PartsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\"\xc1\x01\n" +
+	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\"\xf1\x01\n" +
 	"\x05Whale\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x12\n" +
 	"\x04cell\x18\x02 \x01(\tR\x04cell\x12\x14\n" +
@@ -6546,7 +6637,9 @@ const file_fairlead_v1_cluster_proto_rawDesc = "" +
 	"\x06signal\x18\x04 \x01(\tR\x06signal\x120\n" +
 	"\x05since\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12\x18\n" +
 	"\averdict\x18\x06 \x01(\tR\averdict\x12\x12\n" +
-	"\x04text\x18\a \x01(\tR\x04text\"5\n" +
+	"\x04text\x18\a \x01(\tR\x04text\x12\x12\n" +
+	"\x04held\x18\b \x01(\tR\x04held\x12\x1a\n" +
+	"\bcommands\x18\t \x03(\tR\bcommands\"5\n" +
 	"\x14PlanPlacementRequest\x12\x1d\n" +
 	"\n" +
 	"place_only\x18\x01 \x01(\bR\tplaceOnly\"G\n" +
@@ -6610,19 +6703,24 @@ const file_fairlead_v1_cluster_proto_rawDesc = "" +
 	"\x06detail\x18\x06 \x01(\tR\x06detail\x12\x12\n" +
 	"\x04hash\x18\a \x01(\fR\x04hash\x12\x14\n" +
 	"\x05index\x18\b \x01(\x04R\x05index\x12#\n" +
-	"\rprevious_hash\x18\t \x01(\fR\fpreviousHash\"\xe7\x01\n" +
+	"\rprevious_hash\x18\t \x01(\fR\fpreviousHash\"\xa5\x02\n" +
 	"\tAutopilot\x12.\n" +
 	"\x04mode\x18\x01 \x01(\x0e2\x1a.fairlead.v1.AutopilotModeR\x04mode\x12\x1f\n" +
 	"\vwhales_auto\x18\x02 \x01(\bR\n" +
 	"whalesAuto\x123\n" +
 	"\x06whales\x18\x03 \x03(\v2\x1b.fairlead.v1.AutopilotWhaleR\x06whales\x12\x16\n" +
 	"\x06spares\x18\x04 \x03(\tR\x06spares\x12<\n" +
-	"\tproposals\x18\x05 \x03(\v2\x1e.fairlead.v1.AutopilotProposalR\tproposals\"f\n" +
+	"\tproposals\x18\x05 \x03(\v2\x1e.fairlead.v1.AutopilotProposalR\tproposals\x12<\n" +
+	"\tobstacles\x18\x06 \x03(\v2\x1e.fairlead.v1.AutopilotObstacleR\tobstacles\"A\n" +
+	"\x11AutopilotObstacle\x12\x12\n" +
+	"\x04text\x18\x01 \x01(\tR\x04text\x12\x18\n" +
+	"\acommand\x18\x02 \x01(\tR\acommand\"\x82\x01\n" +
 	"\x0eAutopilotWhale\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x12\n" +
 	"\x04cell\x18\x02 \x01(\tR\x04cell\x12\x14\n" +
 	"\x05state\x18\x03 \x01(\tR\x05state\x12\x12\n" +
-	"\x04text\x18\x04 \x01(\tR\x04text\"\x9b\x01\n" +
+	"\x04text\x18\x04 \x01(\tR\x04text\x12\x1a\n" +
+	"\bcommands\x18\x05 \x03(\tR\bcommands\"\x9b\x01\n" +
 	"\x11AutopilotProposal\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
 	"\x06source\x18\x02 \x01(\tR\x06source\x12\x16\n" +
@@ -6722,7 +6820,7 @@ func file_fairlead_v1_cluster_proto_rawDescGZIP() []byte {
 }
 
 var file_fairlead_v1_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_fairlead_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 90)
+var file_fairlead_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 91)
 var file_fairlead_v1_cluster_proto_goTypes = []any{
 	(AgentRole)(0),                     // 0: fairlead.v1.AgentRole
 	(HoldReason)(0),                    // 1: fairlead.v1.HoldReason
@@ -6809,85 +6907,86 @@ var file_fairlead_v1_cluster_proto_goTypes = []any{
 	(*ListAuditResponse)(nil),          // 82: fairlead.v1.ListAuditResponse
 	(*AuditRecord)(nil),                // 83: fairlead.v1.AuditRecord
 	(*Autopilot)(nil),                  // 84: fairlead.v1.Autopilot
-	(*AutopilotWhale)(nil),             // 85: fairlead.v1.AutopilotWhale
-	(*AutopilotProposal)(nil),          // 86: fairlead.v1.AutopilotProposal
-	(*GetAutopilotRequest)(nil),        // 87: fairlead.v1.GetAutopilotRequest
-	(*GetAutopilotResponse)(nil),       // 88: fairlead.v1.GetAutopilotResponse
-	(*SetAutopilotRequest)(nil),        // 89: fairlead.v1.SetAutopilotRequest
-	(*SetAutopilotResponse)(nil),       // 90: fairlead.v1.SetAutopilotResponse
-	nil,                                // 91: fairlead.v1.Cell.LabelsEntry
-	nil,                                // 92: fairlead.v1.CreateCellRequest.LabelsEntry
-	nil,                                // 93: fairlead.v1.UpdateCellRequest.LabelsEntry
-	nil,                                // 94: fairlead.v1.Candidate.PartsEntry
-	(*timestamppb.Timestamp)(nil),      // 95: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),        // 96: google.protobuf.Duration
-	(Class)(0),                         // 97: fairlead.v1.Class
-	(*GetClusterHealthRequest)(nil),    // 98: fairlead.v1.GetClusterHealthRequest
-	(*ReportOutboxRequest)(nil),        // 99: fairlead.v1.ReportOutboxRequest
-	(*GetClusterHealthResponse)(nil),   // 100: fairlead.v1.GetClusterHealthResponse
-	(*ReportOutboxResponse)(nil),       // 101: fairlead.v1.ReportOutboxResponse
+	(*AutopilotObstacle)(nil),          // 85: fairlead.v1.AutopilotObstacle
+	(*AutopilotWhale)(nil),             // 86: fairlead.v1.AutopilotWhale
+	(*AutopilotProposal)(nil),          // 87: fairlead.v1.AutopilotProposal
+	(*GetAutopilotRequest)(nil),        // 88: fairlead.v1.GetAutopilotRequest
+	(*GetAutopilotResponse)(nil),       // 89: fairlead.v1.GetAutopilotResponse
+	(*SetAutopilotRequest)(nil),        // 90: fairlead.v1.SetAutopilotRequest
+	(*SetAutopilotResponse)(nil),       // 91: fairlead.v1.SetAutopilotResponse
+	nil,                                // 92: fairlead.v1.Cell.LabelsEntry
+	nil,                                // 93: fairlead.v1.CreateCellRequest.LabelsEntry
+	nil,                                // 94: fairlead.v1.UpdateCellRequest.LabelsEntry
+	nil,                                // 95: fairlead.v1.Candidate.PartsEntry
+	(*timestamppb.Timestamp)(nil),      // 96: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),        // 97: google.protobuf.Duration
+	(Class)(0),                         // 98: fairlead.v1.Class
+	(*GetClusterHealthRequest)(nil),    // 99: fairlead.v1.GetClusterHealthRequest
+	(*ReportOutboxRequest)(nil),        // 100: fairlead.v1.ReportOutboxRequest
+	(*GetClusterHealthResponse)(nil),   // 101: fairlead.v1.GetClusterHealthResponse
+	(*ReportOutboxResponse)(nil),       // 102: fairlead.v1.ReportOutboxResponse
 }
 var file_fairlead_v1_cluster_proto_depIdxs = []int32{
 	0,   // 0: fairlead.v1.Agent.role:type_name -> fairlead.v1.AgentRole
-	95,  // 1: fairlead.v1.Agent.last_seen:type_name -> google.protobuf.Timestamp
-	95,  // 2: fairlead.v1.GetClusterResponse.create_time:type_name -> google.protobuf.Timestamp
+	96,  // 1: fairlead.v1.Agent.last_seen:type_name -> google.protobuf.Timestamp
+	96,  // 2: fairlead.v1.GetClusterResponse.create_time:type_name -> google.protobuf.Timestamp
 	5,   // 3: fairlead.v1.GetClusterResponse.agents:type_name -> fairlead.v1.Agent
-	95,  // 4: fairlead.v1.GetClusterResponse.restore_time:type_name -> google.protobuf.Timestamp
+	96,  // 4: fairlead.v1.GetClusterResponse.restore_time:type_name -> google.protobuf.Timestamp
 	10,  // 5: fairlead.v1.ListMembersResponse.members:type_name -> fairlead.v1.Member
 	0,   // 6: fairlead.v1.Member.role:type_name -> fairlead.v1.AgentRole
-	95,  // 7: fairlead.v1.Member.certificate_expire_time:type_name -> google.protobuf.Timestamp
+	96,  // 7: fairlead.v1.Member.certificate_expire_time:type_name -> google.protobuf.Timestamp
 	13,  // 8: fairlead.v1.ListPeersResponse.peers:type_name -> fairlead.v1.Peer
-	96,  // 9: fairlead.v1.Peer.last_contact:type_name -> google.protobuf.Duration
+	97,  // 9: fairlead.v1.Peer.last_contact:type_name -> google.protobuf.Duration
 	13,  // 10: fairlead.v1.AddPeerResponse.peer:type_name -> fairlead.v1.Peer
 	22,  // 11: fairlead.v1.RecoverCellResponse.plan:type_name -> fairlead.v1.QuorumRecovery
-	96,  // 12: fairlead.v1.QuorumRecovery.last_contact:type_name -> google.protobuf.Duration
-	95,  // 13: fairlead.v1.RestoreSnapshotResponse.saved_time:type_name -> google.protobuf.Timestamp
+	97,  // 12: fairlead.v1.QuorumRecovery.last_contact:type_name -> google.protobuf.Duration
+	96,  // 13: fairlead.v1.RestoreSnapshotResponse.saved_time:type_name -> google.protobuf.Timestamp
 	27,  // 14: fairlead.v1.RestoreSnapshotResponse.recovery:type_name -> fairlead.v1.Recovery
 	1,   // 15: fairlead.v1.HeldTenant.reason:type_name -> fairlead.v1.HoldReason
-	95,  // 16: fairlead.v1.HeldTenant.hold_time:type_name -> google.protobuf.Timestamp
+	96,  // 16: fairlead.v1.HeldTenant.hold_time:type_name -> google.protobuf.Timestamp
 	27,  // 17: fairlead.v1.GetRecoveryResponse.recovery:type_name -> fairlead.v1.Recovery
 	28,  // 18: fairlead.v1.GetRecoveryResponse.tenants:type_name -> fairlead.v1.HeldTenant
 	28,  // 19: fairlead.v1.AdoptTenantResponse.tenant:type_name -> fairlead.v1.HeldTenant
 	28,  // 20: fairlead.v1.DeleteHeldTenantResponse.tenant:type_name -> fairlead.v1.HeldTenant
 	0,   // 21: fairlead.v1.CreateJoinTokenRequest.role:type_name -> fairlead.v1.AgentRole
-	96,  // 22: fairlead.v1.CreateJoinTokenRequest.lifetime:type_name -> google.protobuf.Duration
-	95,  // 23: fairlead.v1.CreateJoinTokenResponse.expire_time:type_name -> google.protobuf.Timestamp
+	97,  // 22: fairlead.v1.CreateJoinTokenRequest.lifetime:type_name -> google.protobuf.Duration
+	96,  // 23: fairlead.v1.CreateJoinTokenResponse.expire_time:type_name -> google.protobuf.Timestamp
 	2,   // 24: fairlead.v1.Cell.kind:type_name -> fairlead.v1.CellKind
 	3,   // 25: fairlead.v1.Cell.phase:type_name -> fairlead.v1.CellPhase
-	91,  // 26: fairlead.v1.Cell.labels:type_name -> fairlead.v1.Cell.LabelsEntry
+	92,  // 26: fairlead.v1.Cell.labels:type_name -> fairlead.v1.Cell.LabelsEntry
 	39,  // 27: fairlead.v1.Cell.capacity:type_name -> fairlead.v1.Load
 	39,  // 28: fairlead.v1.Cell.load:type_name -> fairlead.v1.Load
 	40,  // 29: fairlead.v1.Cell.traffic:type_name -> fairlead.v1.Traffic
-	95,  // 30: fairlead.v1.Cell.create_time:type_name -> google.protobuf.Timestamp
-	95,  // 31: fairlead.v1.Cell.last_seen:type_name -> google.protobuf.Timestamp
-	95,  // 32: fairlead.v1.Cell.abandon_time:type_name -> google.protobuf.Timestamp
+	96,  // 30: fairlead.v1.Cell.create_time:type_name -> google.protobuf.Timestamp
+	96,  // 31: fairlead.v1.Cell.last_seen:type_name -> google.protobuf.Timestamp
+	96,  // 32: fairlead.v1.Cell.abandon_time:type_name -> google.protobuf.Timestamp
 	44,  // 33: fairlead.v1.Cell.workers:type_name -> fairlead.v1.CellWorkers
 	42,  // 34: fairlead.v1.Cell.evacuation:type_name -> fairlead.v1.Evacuation
 	43,  // 35: fairlead.v1.Evacuation.obstacles:type_name -> fairlead.v1.EvacuationObstacle
-	95,  // 36: fairlead.v1.Evacuation.start_time:type_name -> google.protobuf.Timestamp
-	96,  // 37: fairlead.v1.Evacuation.time_left:type_name -> google.protobuf.Duration
-	95,  // 38: fairlead.v1.Evacuation.delete_time:type_name -> google.protobuf.Timestamp
-	96,  // 39: fairlead.v1.Evacuation.rollback_window:type_name -> google.protobuf.Duration
+	96,  // 36: fairlead.v1.Evacuation.start_time:type_name -> google.protobuf.Timestamp
+	97,  // 37: fairlead.v1.Evacuation.time_left:type_name -> google.protobuf.Duration
+	96,  // 38: fairlead.v1.Evacuation.delete_time:type_name -> google.protobuf.Timestamp
+	97,  // 39: fairlead.v1.Evacuation.rollback_window:type_name -> google.protobuf.Duration
 	2,   // 40: fairlead.v1.CreateCellRequest.kind:type_name -> fairlead.v1.CellKind
-	92,  // 41: fairlead.v1.CreateCellRequest.labels:type_name -> fairlead.v1.CreateCellRequest.LabelsEntry
+	93,  // 41: fairlead.v1.CreateCellRequest.labels:type_name -> fairlead.v1.CreateCellRequest.LabelsEntry
 	39,  // 42: fairlead.v1.CreateCellRequest.capacity:type_name -> fairlead.v1.Load
 	41,  // 43: fairlead.v1.CreateCellResponse.cell:type_name -> fairlead.v1.Cell
-	93,  // 44: fairlead.v1.UpdateCellRequest.labels:type_name -> fairlead.v1.UpdateCellRequest.LabelsEntry
+	94,  // 44: fairlead.v1.UpdateCellRequest.labels:type_name -> fairlead.v1.UpdateCellRequest.LabelsEntry
 	39,  // 45: fairlead.v1.UpdateCellRequest.capacity:type_name -> fairlead.v1.Load
 	41,  // 46: fairlead.v1.UpdateCellResponse.cell:type_name -> fairlead.v1.Cell
 	41,  // 47: fairlead.v1.GetCellResponse.cell:type_name -> fairlead.v1.Cell
 	41,  // 48: fairlead.v1.ListCellsResponse.cells:type_name -> fairlead.v1.Cell
 	41,  // 49: fairlead.v1.CordonCellResponse.cell:type_name -> fairlead.v1.Cell
 	41,  // 50: fairlead.v1.DrainCellResponse.cell:type_name -> fairlead.v1.Cell
-	96,  // 51: fairlead.v1.EvacuateCellRequest.rollback_window:type_name -> google.protobuf.Duration
+	97,  // 51: fairlead.v1.EvacuateCellRequest.rollback_window:type_name -> google.protobuf.Duration
 	67,  // 52: fairlead.v1.EvacuateCellResponse.plan:type_name -> fairlead.v1.PlacementPlan
 	41,  // 53: fairlead.v1.EvacuateCellResponse.cell:type_name -> fairlead.v1.Cell
 	42,  // 54: fairlead.v1.EvacuateCellResponse.evacuation:type_name -> fairlead.v1.Evacuation
 	41,  // 55: fairlead.v1.AbandonCellResponse.cell:type_name -> fairlead.v1.Cell
 	63,  // 56: fairlead.v1.AbandonCellResponse.migrations:type_name -> fairlead.v1.AbandonedMigration
-	95,  // 57: fairlead.v1.AbandonedMigration.copy_time:type_name -> google.protobuf.Timestamp
-	97,  // 58: fairlead.v1.Assignment.class:type_name -> fairlead.v1.Class
-	95,  // 59: fairlead.v1.Assignment.since:type_name -> google.protobuf.Timestamp
+	96,  // 57: fairlead.v1.AbandonedMigration.copy_time:type_name -> google.protobuf.Timestamp
+	98,  // 58: fairlead.v1.Assignment.class:type_name -> fairlead.v1.Class
+	96,  // 59: fairlead.v1.Assignment.since:type_name -> google.protobuf.Timestamp
 	39,  // 60: fairlead.v1.Assignment.demand:type_name -> fairlead.v1.Load
 	40,  // 61: fairlead.v1.Assignment.traffic:type_name -> fairlead.v1.Traffic
 	41,  // 62: fairlead.v1.ShowPlacementResponse.cells:type_name -> fairlead.v1.Cell
@@ -6896,94 +6995,95 @@ var file_fairlead_v1_cluster_proto_depIdxs = []int32{
 	70,  // 65: fairlead.v1.PlacementPlan.whales:type_name -> fairlead.v1.Whale
 	39,  // 66: fairlead.v1.PlacementDecision.demand:type_name -> fairlead.v1.Load
 	69,  // 67: fairlead.v1.PlacementDecision.candidates:type_name -> fairlead.v1.Candidate
-	94,  // 68: fairlead.v1.Candidate.parts:type_name -> fairlead.v1.Candidate.PartsEntry
-	95,  // 69: fairlead.v1.Whale.since:type_name -> google.protobuf.Timestamp
+	95,  // 68: fairlead.v1.Candidate.parts:type_name -> fairlead.v1.Candidate.PartsEntry
+	96,  // 69: fairlead.v1.Whale.since:type_name -> google.protobuf.Timestamp
 	67,  // 70: fairlead.v1.PlanPlacementResponse.plan:type_name -> fairlead.v1.PlacementPlan
 	67,  // 71: fairlead.v1.ApplyPlacementResponse.plan:type_name -> fairlead.v1.PlacementPlan
 	78,  // 72: fairlead.v1.CheckPlacementResponse.findings:type_name -> fairlead.v1.PlacementFinding
 	77,  // 73: fairlead.v1.CheckPlacementResponse.shares:type_name -> fairlead.v1.TargetShare
 	68,  // 74: fairlead.v1.ExplainPlacementResponse.decision:type_name -> fairlead.v1.PlacementDecision
-	95,  // 75: fairlead.v1.ExplainPlacementResponse.time:type_name -> google.protobuf.Timestamp
+	96,  // 75: fairlead.v1.ExplainPlacementResponse.time:type_name -> google.protobuf.Timestamp
 	64,  // 76: fairlead.v1.ExplainPlacementResponse.assignment:type_name -> fairlead.v1.Assignment
 	83,  // 77: fairlead.v1.ListAuditResponse.records:type_name -> fairlead.v1.AuditRecord
-	95,  // 78: fairlead.v1.AuditRecord.time:type_name -> google.protobuf.Timestamp
+	96,  // 78: fairlead.v1.AuditRecord.time:type_name -> google.protobuf.Timestamp
 	4,   // 79: fairlead.v1.Autopilot.mode:type_name -> fairlead.v1.AutopilotMode
-	85,  // 80: fairlead.v1.Autopilot.whales:type_name -> fairlead.v1.AutopilotWhale
-	86,  // 81: fairlead.v1.Autopilot.proposals:type_name -> fairlead.v1.AutopilotProposal
-	84,  // 82: fairlead.v1.GetAutopilotResponse.autopilot:type_name -> fairlead.v1.Autopilot
-	4,   // 83: fairlead.v1.SetAutopilotRequest.mode:type_name -> fairlead.v1.AutopilotMode
-	84,  // 84: fairlead.v1.SetAutopilotResponse.autopilot:type_name -> fairlead.v1.Autopilot
-	6,   // 85: fairlead.v1.ClusterService.GetCluster:input_type -> fairlead.v1.GetClusterRequest
-	98,  // 86: fairlead.v1.ClusterService.GetClusterHealth:input_type -> fairlead.v1.GetClusterHealthRequest
-	99,  // 87: fairlead.v1.ClusterService.ReportOutbox:input_type -> fairlead.v1.ReportOutboxRequest
-	8,   // 88: fairlead.v1.ClusterService.ListMembers:input_type -> fairlead.v1.ListMembersRequest
-	11,  // 89: fairlead.v1.ClusterService.ListPeers:input_type -> fairlead.v1.ListPeersRequest
-	14,  // 90: fairlead.v1.ClusterService.AddPeer:input_type -> fairlead.v1.AddPeerRequest
-	16,  // 91: fairlead.v1.ClusterService.RemovePeer:input_type -> fairlead.v1.RemovePeerRequest
-	18,  // 92: fairlead.v1.ClusterService.TransferLeadership:input_type -> fairlead.v1.TransferLeadershipRequest
-	20,  // 93: fairlead.v1.ClusterService.RecoverCell:input_type -> fairlead.v1.RecoverCellRequest
-	23,  // 94: fairlead.v1.ClusterService.SaveSnapshot:input_type -> fairlead.v1.SaveSnapshotRequest
-	25,  // 95: fairlead.v1.ClusterService.RestoreSnapshot:input_type -> fairlead.v1.RestoreSnapshotRequest
-	29,  // 96: fairlead.v1.ClusterService.GetRecovery:input_type -> fairlead.v1.GetRecoveryRequest
-	31,  // 97: fairlead.v1.ClusterService.AdoptTenant:input_type -> fairlead.v1.AdoptTenantRequest
-	33,  // 98: fairlead.v1.ClusterService.DeleteHeldTenant:input_type -> fairlead.v1.DeleteHeldTenantRequest
-	35,  // 99: fairlead.v1.ClusterService.SetFeatureLevel:input_type -> fairlead.v1.SetFeatureLevelRequest
-	37,  // 100: fairlead.v1.ClusterService.CreateJoinToken:input_type -> fairlead.v1.CreateJoinTokenRequest
-	45,  // 101: fairlead.v1.CellService.CreateCell:input_type -> fairlead.v1.CreateCellRequest
-	47,  // 102: fairlead.v1.CellService.UpdateCell:input_type -> fairlead.v1.UpdateCellRequest
-	49,  // 103: fairlead.v1.CellService.GetCell:input_type -> fairlead.v1.GetCellRequest
-	51,  // 104: fairlead.v1.CellService.ListCells:input_type -> fairlead.v1.ListCellsRequest
-	53,  // 105: fairlead.v1.CellService.CordonCell:input_type -> fairlead.v1.CordonCellRequest
-	55,  // 106: fairlead.v1.CellService.DrainCell:input_type -> fairlead.v1.DrainCellRequest
-	57,  // 107: fairlead.v1.CellService.EvacuateCell:input_type -> fairlead.v1.EvacuateCellRequest
-	59,  // 108: fairlead.v1.CellService.DeleteCell:input_type -> fairlead.v1.DeleteCellRequest
-	61,  // 109: fairlead.v1.CellService.AbandonCell:input_type -> fairlead.v1.AbandonCellRequest
-	65,  // 110: fairlead.v1.PlacementService.ShowPlacement:input_type -> fairlead.v1.ShowPlacementRequest
-	71,  // 111: fairlead.v1.PlacementService.PlanPlacement:input_type -> fairlead.v1.PlanPlacementRequest
-	73,  // 112: fairlead.v1.PlacementService.ApplyPlacement:input_type -> fairlead.v1.ApplyPlacementRequest
-	75,  // 113: fairlead.v1.PlacementService.CheckPlacement:input_type -> fairlead.v1.CheckPlacementRequest
-	79,  // 114: fairlead.v1.PlacementService.ExplainPlacement:input_type -> fairlead.v1.ExplainPlacementRequest
-	87,  // 115: fairlead.v1.PlacementService.GetAutopilot:input_type -> fairlead.v1.GetAutopilotRequest
-	89,  // 116: fairlead.v1.PlacementService.SetAutopilot:input_type -> fairlead.v1.SetAutopilotRequest
-	81,  // 117: fairlead.v1.AuditService.ListAudit:input_type -> fairlead.v1.ListAuditRequest
-	7,   // 118: fairlead.v1.ClusterService.GetCluster:output_type -> fairlead.v1.GetClusterResponse
-	100, // 119: fairlead.v1.ClusterService.GetClusterHealth:output_type -> fairlead.v1.GetClusterHealthResponse
-	101, // 120: fairlead.v1.ClusterService.ReportOutbox:output_type -> fairlead.v1.ReportOutboxResponse
-	9,   // 121: fairlead.v1.ClusterService.ListMembers:output_type -> fairlead.v1.ListMembersResponse
-	12,  // 122: fairlead.v1.ClusterService.ListPeers:output_type -> fairlead.v1.ListPeersResponse
-	15,  // 123: fairlead.v1.ClusterService.AddPeer:output_type -> fairlead.v1.AddPeerResponse
-	17,  // 124: fairlead.v1.ClusterService.RemovePeer:output_type -> fairlead.v1.RemovePeerResponse
-	19,  // 125: fairlead.v1.ClusterService.TransferLeadership:output_type -> fairlead.v1.TransferLeadershipResponse
-	21,  // 126: fairlead.v1.ClusterService.RecoverCell:output_type -> fairlead.v1.RecoverCellResponse
-	24,  // 127: fairlead.v1.ClusterService.SaveSnapshot:output_type -> fairlead.v1.SaveSnapshotResponse
-	26,  // 128: fairlead.v1.ClusterService.RestoreSnapshot:output_type -> fairlead.v1.RestoreSnapshotResponse
-	30,  // 129: fairlead.v1.ClusterService.GetRecovery:output_type -> fairlead.v1.GetRecoveryResponse
-	32,  // 130: fairlead.v1.ClusterService.AdoptTenant:output_type -> fairlead.v1.AdoptTenantResponse
-	34,  // 131: fairlead.v1.ClusterService.DeleteHeldTenant:output_type -> fairlead.v1.DeleteHeldTenantResponse
-	36,  // 132: fairlead.v1.ClusterService.SetFeatureLevel:output_type -> fairlead.v1.SetFeatureLevelResponse
-	38,  // 133: fairlead.v1.ClusterService.CreateJoinToken:output_type -> fairlead.v1.CreateJoinTokenResponse
-	46,  // 134: fairlead.v1.CellService.CreateCell:output_type -> fairlead.v1.CreateCellResponse
-	48,  // 135: fairlead.v1.CellService.UpdateCell:output_type -> fairlead.v1.UpdateCellResponse
-	50,  // 136: fairlead.v1.CellService.GetCell:output_type -> fairlead.v1.GetCellResponse
-	52,  // 137: fairlead.v1.CellService.ListCells:output_type -> fairlead.v1.ListCellsResponse
-	54,  // 138: fairlead.v1.CellService.CordonCell:output_type -> fairlead.v1.CordonCellResponse
-	56,  // 139: fairlead.v1.CellService.DrainCell:output_type -> fairlead.v1.DrainCellResponse
-	58,  // 140: fairlead.v1.CellService.EvacuateCell:output_type -> fairlead.v1.EvacuateCellResponse
-	60,  // 141: fairlead.v1.CellService.DeleteCell:output_type -> fairlead.v1.DeleteCellResponse
-	62,  // 142: fairlead.v1.CellService.AbandonCell:output_type -> fairlead.v1.AbandonCellResponse
-	66,  // 143: fairlead.v1.PlacementService.ShowPlacement:output_type -> fairlead.v1.ShowPlacementResponse
-	72,  // 144: fairlead.v1.PlacementService.PlanPlacement:output_type -> fairlead.v1.PlanPlacementResponse
-	74,  // 145: fairlead.v1.PlacementService.ApplyPlacement:output_type -> fairlead.v1.ApplyPlacementResponse
-	76,  // 146: fairlead.v1.PlacementService.CheckPlacement:output_type -> fairlead.v1.CheckPlacementResponse
-	80,  // 147: fairlead.v1.PlacementService.ExplainPlacement:output_type -> fairlead.v1.ExplainPlacementResponse
-	88,  // 148: fairlead.v1.PlacementService.GetAutopilot:output_type -> fairlead.v1.GetAutopilotResponse
-	90,  // 149: fairlead.v1.PlacementService.SetAutopilot:output_type -> fairlead.v1.SetAutopilotResponse
-	82,  // 150: fairlead.v1.AuditService.ListAudit:output_type -> fairlead.v1.ListAuditResponse
-	118, // [118:151] is the sub-list for method output_type
-	85,  // [85:118] is the sub-list for method input_type
-	85,  // [85:85] is the sub-list for extension type_name
-	85,  // [85:85] is the sub-list for extension extendee
-	0,   // [0:85] is the sub-list for field type_name
+	86,  // 80: fairlead.v1.Autopilot.whales:type_name -> fairlead.v1.AutopilotWhale
+	87,  // 81: fairlead.v1.Autopilot.proposals:type_name -> fairlead.v1.AutopilotProposal
+	85,  // 82: fairlead.v1.Autopilot.obstacles:type_name -> fairlead.v1.AutopilotObstacle
+	84,  // 83: fairlead.v1.GetAutopilotResponse.autopilot:type_name -> fairlead.v1.Autopilot
+	4,   // 84: fairlead.v1.SetAutopilotRequest.mode:type_name -> fairlead.v1.AutopilotMode
+	84,  // 85: fairlead.v1.SetAutopilotResponse.autopilot:type_name -> fairlead.v1.Autopilot
+	6,   // 86: fairlead.v1.ClusterService.GetCluster:input_type -> fairlead.v1.GetClusterRequest
+	99,  // 87: fairlead.v1.ClusterService.GetClusterHealth:input_type -> fairlead.v1.GetClusterHealthRequest
+	100, // 88: fairlead.v1.ClusterService.ReportOutbox:input_type -> fairlead.v1.ReportOutboxRequest
+	8,   // 89: fairlead.v1.ClusterService.ListMembers:input_type -> fairlead.v1.ListMembersRequest
+	11,  // 90: fairlead.v1.ClusterService.ListPeers:input_type -> fairlead.v1.ListPeersRequest
+	14,  // 91: fairlead.v1.ClusterService.AddPeer:input_type -> fairlead.v1.AddPeerRequest
+	16,  // 92: fairlead.v1.ClusterService.RemovePeer:input_type -> fairlead.v1.RemovePeerRequest
+	18,  // 93: fairlead.v1.ClusterService.TransferLeadership:input_type -> fairlead.v1.TransferLeadershipRequest
+	20,  // 94: fairlead.v1.ClusterService.RecoverCell:input_type -> fairlead.v1.RecoverCellRequest
+	23,  // 95: fairlead.v1.ClusterService.SaveSnapshot:input_type -> fairlead.v1.SaveSnapshotRequest
+	25,  // 96: fairlead.v1.ClusterService.RestoreSnapshot:input_type -> fairlead.v1.RestoreSnapshotRequest
+	29,  // 97: fairlead.v1.ClusterService.GetRecovery:input_type -> fairlead.v1.GetRecoveryRequest
+	31,  // 98: fairlead.v1.ClusterService.AdoptTenant:input_type -> fairlead.v1.AdoptTenantRequest
+	33,  // 99: fairlead.v1.ClusterService.DeleteHeldTenant:input_type -> fairlead.v1.DeleteHeldTenantRequest
+	35,  // 100: fairlead.v1.ClusterService.SetFeatureLevel:input_type -> fairlead.v1.SetFeatureLevelRequest
+	37,  // 101: fairlead.v1.ClusterService.CreateJoinToken:input_type -> fairlead.v1.CreateJoinTokenRequest
+	45,  // 102: fairlead.v1.CellService.CreateCell:input_type -> fairlead.v1.CreateCellRequest
+	47,  // 103: fairlead.v1.CellService.UpdateCell:input_type -> fairlead.v1.UpdateCellRequest
+	49,  // 104: fairlead.v1.CellService.GetCell:input_type -> fairlead.v1.GetCellRequest
+	51,  // 105: fairlead.v1.CellService.ListCells:input_type -> fairlead.v1.ListCellsRequest
+	53,  // 106: fairlead.v1.CellService.CordonCell:input_type -> fairlead.v1.CordonCellRequest
+	55,  // 107: fairlead.v1.CellService.DrainCell:input_type -> fairlead.v1.DrainCellRequest
+	57,  // 108: fairlead.v1.CellService.EvacuateCell:input_type -> fairlead.v1.EvacuateCellRequest
+	59,  // 109: fairlead.v1.CellService.DeleteCell:input_type -> fairlead.v1.DeleteCellRequest
+	61,  // 110: fairlead.v1.CellService.AbandonCell:input_type -> fairlead.v1.AbandonCellRequest
+	65,  // 111: fairlead.v1.PlacementService.ShowPlacement:input_type -> fairlead.v1.ShowPlacementRequest
+	71,  // 112: fairlead.v1.PlacementService.PlanPlacement:input_type -> fairlead.v1.PlanPlacementRequest
+	73,  // 113: fairlead.v1.PlacementService.ApplyPlacement:input_type -> fairlead.v1.ApplyPlacementRequest
+	75,  // 114: fairlead.v1.PlacementService.CheckPlacement:input_type -> fairlead.v1.CheckPlacementRequest
+	79,  // 115: fairlead.v1.PlacementService.ExplainPlacement:input_type -> fairlead.v1.ExplainPlacementRequest
+	88,  // 116: fairlead.v1.PlacementService.GetAutopilot:input_type -> fairlead.v1.GetAutopilotRequest
+	90,  // 117: fairlead.v1.PlacementService.SetAutopilot:input_type -> fairlead.v1.SetAutopilotRequest
+	81,  // 118: fairlead.v1.AuditService.ListAudit:input_type -> fairlead.v1.ListAuditRequest
+	7,   // 119: fairlead.v1.ClusterService.GetCluster:output_type -> fairlead.v1.GetClusterResponse
+	101, // 120: fairlead.v1.ClusterService.GetClusterHealth:output_type -> fairlead.v1.GetClusterHealthResponse
+	102, // 121: fairlead.v1.ClusterService.ReportOutbox:output_type -> fairlead.v1.ReportOutboxResponse
+	9,   // 122: fairlead.v1.ClusterService.ListMembers:output_type -> fairlead.v1.ListMembersResponse
+	12,  // 123: fairlead.v1.ClusterService.ListPeers:output_type -> fairlead.v1.ListPeersResponse
+	15,  // 124: fairlead.v1.ClusterService.AddPeer:output_type -> fairlead.v1.AddPeerResponse
+	17,  // 125: fairlead.v1.ClusterService.RemovePeer:output_type -> fairlead.v1.RemovePeerResponse
+	19,  // 126: fairlead.v1.ClusterService.TransferLeadership:output_type -> fairlead.v1.TransferLeadershipResponse
+	21,  // 127: fairlead.v1.ClusterService.RecoverCell:output_type -> fairlead.v1.RecoverCellResponse
+	24,  // 128: fairlead.v1.ClusterService.SaveSnapshot:output_type -> fairlead.v1.SaveSnapshotResponse
+	26,  // 129: fairlead.v1.ClusterService.RestoreSnapshot:output_type -> fairlead.v1.RestoreSnapshotResponse
+	30,  // 130: fairlead.v1.ClusterService.GetRecovery:output_type -> fairlead.v1.GetRecoveryResponse
+	32,  // 131: fairlead.v1.ClusterService.AdoptTenant:output_type -> fairlead.v1.AdoptTenantResponse
+	34,  // 132: fairlead.v1.ClusterService.DeleteHeldTenant:output_type -> fairlead.v1.DeleteHeldTenantResponse
+	36,  // 133: fairlead.v1.ClusterService.SetFeatureLevel:output_type -> fairlead.v1.SetFeatureLevelResponse
+	38,  // 134: fairlead.v1.ClusterService.CreateJoinToken:output_type -> fairlead.v1.CreateJoinTokenResponse
+	46,  // 135: fairlead.v1.CellService.CreateCell:output_type -> fairlead.v1.CreateCellResponse
+	48,  // 136: fairlead.v1.CellService.UpdateCell:output_type -> fairlead.v1.UpdateCellResponse
+	50,  // 137: fairlead.v1.CellService.GetCell:output_type -> fairlead.v1.GetCellResponse
+	52,  // 138: fairlead.v1.CellService.ListCells:output_type -> fairlead.v1.ListCellsResponse
+	54,  // 139: fairlead.v1.CellService.CordonCell:output_type -> fairlead.v1.CordonCellResponse
+	56,  // 140: fairlead.v1.CellService.DrainCell:output_type -> fairlead.v1.DrainCellResponse
+	58,  // 141: fairlead.v1.CellService.EvacuateCell:output_type -> fairlead.v1.EvacuateCellResponse
+	60,  // 142: fairlead.v1.CellService.DeleteCell:output_type -> fairlead.v1.DeleteCellResponse
+	62,  // 143: fairlead.v1.CellService.AbandonCell:output_type -> fairlead.v1.AbandonCellResponse
+	66,  // 144: fairlead.v1.PlacementService.ShowPlacement:output_type -> fairlead.v1.ShowPlacementResponse
+	72,  // 145: fairlead.v1.PlacementService.PlanPlacement:output_type -> fairlead.v1.PlanPlacementResponse
+	74,  // 146: fairlead.v1.PlacementService.ApplyPlacement:output_type -> fairlead.v1.ApplyPlacementResponse
+	76,  // 147: fairlead.v1.PlacementService.CheckPlacement:output_type -> fairlead.v1.CheckPlacementResponse
+	80,  // 148: fairlead.v1.PlacementService.ExplainPlacement:output_type -> fairlead.v1.ExplainPlacementResponse
+	89,  // 149: fairlead.v1.PlacementService.GetAutopilot:output_type -> fairlead.v1.GetAutopilotResponse
+	91,  // 150: fairlead.v1.PlacementService.SetAutopilot:output_type -> fairlead.v1.SetAutopilotResponse
+	82,  // 151: fairlead.v1.AuditService.ListAudit:output_type -> fairlead.v1.ListAuditResponse
+	119, // [119:152] is the sub-list for method output_type
+	86,  // [86:119] is the sub-list for method input_type
+	86,  // [86:86] is the sub-list for extension type_name
+	86,  // [86:86] is the sub-list for extension extendee
+	0,   // [0:86] is the sub-list for field type_name
 }
 
 func init() { file_fairlead_v1_cluster_proto_init() }
@@ -7001,7 +7101,7 @@ func file_fairlead_v1_cluster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fairlead_v1_cluster_proto_rawDesc), len(file_fairlead_v1_cluster_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   90,
+			NumMessages:   91,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

@@ -18,7 +18,8 @@ func clusterAutopilotCommand(a *cli.App) *cobra.Command {
 	return a.AdminCommand(cli.Spec{
 		Use: "autopilot [off|propose|on]", Short: "Show or set how tenants are moved automatically",
 		Long: `Show the autopilot's mode, the whales, the spare cells and the proposed migrations.
-With an argument, set the mode first:
+If a whale or an uneven cell needs you, show the reason and the next command. With an argument,
+set the mode first:
 
   off      do not look for whales or unbalanced cells
   propose  report them; "fairlead placement apply" starts the migrations

@@ -37,8 +37,12 @@ func whaleBlueprint() blueprint {
 		},
 		cells: map[string]int{poolCell: 1, whaleCell: 1}, dedicated: whaleCell,
 		attempts: 1, // so that every error is seen
-		tenants:  []Tenant{{Name: whaleName}, {Name: "acme"}, {Name: "globex"}, {Name: "initech"}},
-		script:   (*clusterDemo).moveWhale,
+		// With five neighbors or fewer, each would have a fifth of the jobs, and be the next whale.
+		tenants: []Tenant{
+			{Name: whaleName}, {Name: "acme"}, {Name: "globex"}, {Name: "initech"}, {Name: "hooli"},
+			{Name: "umbrella"}, {Name: "wonka"},
+		},
+		script: (*clusterDemo).moveWhale,
 	}
 }
 
@@ -47,8 +51,9 @@ const (
 	whaleService  = 200 * time.Millisecond // the duration of each job
 	fleetWorkers  = 8
 	fleetSlots    = 2                      // of each worker
-	neighbourPace = 250 * time.Millisecond // between a neighbor's jobs
+	neighbourPace = 500 * time.Millisecond // between a neighbor's jobs
 	whalePace     = 250 * time.Millisecond // between the whale's jobs, which alternate classes
+	shrunkPace    = time.Second            // after the flood: under a tenth of the pool's jobs
 	readPace      = 250 * time.Millisecond // between the whale's reads of its own jobs
 	floodBacklog  = 300                    // the unfinished jobs that the whale's flood maintains
 	floodStep     = 50                     // the jobs that it adds at a time, in each class
@@ -198,7 +203,7 @@ func (w *whaleDemo) floodAndMove(
 	for _, a := range w.tenants[1:] {
 		load.Go(func() { a.steadily(ctx, pace, neighbourPace, cell.ClassInteractive) })
 	}
-	w.logf("three neighbors in %s each submit %d jobs per second",
+	w.logf("six neighbors in %s each submit %d jobs per second",
 		poolCell, time.Second/neighbourPace)
 	if err := client.Pause(ctx, quietTime); err != nil {
 		return err
@@ -208,7 +213,9 @@ func (w *whaleDemo) floodAndMove(
 	flooding, shrink := context.WithCancel(pace)
 	defer shrink()
 	load.Go(func() { whale.keepFlooding(ctx, flooding) })
-	load.Go(func() { whale.steadily(ctx, pace, whalePace, cell.ClassInteractive, cell.ClassBatch) })
+	load.Go(func() {
+		whale.steadily(ctx, flooding, whalePace, cell.ClassInteractive, cell.ClassBatch)
+	})
 	load.Go(func() { whale.read(ctx, pace) })
 	w.logf("this demo shortens an hour of measured demand to %v, so that the whale is "+
 		"detected while you watch", demandHour)
@@ -225,8 +232,9 @@ func (w *whaleDemo) floodAndMove(
 	if !r.Moved() {
 		return nil
 	}
-	w.logf("the whale shrinks to %d jobs per second; it returns after a whole quiet day, "+
-		"which lasts %v here", time.Second/whalePace, placement.HoursPerDay*demandHour)
+	load.Go(func() { whale.steadily(ctx, pace, shrunkPace, cell.ClassInteractive, cell.ClassBatch) })
+	w.logf("the whale shrinks to one job per second; it returns after a whole quiet day, "+
+		"which lasts %v here", placement.HoursPerDay*demandHour)
 	return w.awaitReturn(ctx, r)
 }
 

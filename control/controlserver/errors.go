@@ -29,6 +29,7 @@ const (
 
 	reasonLastAdmin  = "LAST_ADMIN"
 	reasonCellBehind = "CELL_BEHIND"
+	reasonRecords    = "RECORDS_NOT_COPIED"
 	reasonStale      = "STALE"
 	reasonPhase      = "CELL_PHASE"
 	reasonInUse      = "IN_USE"

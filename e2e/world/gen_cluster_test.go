@@ -156,6 +156,9 @@ func monitoringGenerators() []*generator {
 		fixed(always, &pb.ListAuditRequest{}),
 		fixed(always, &pb.ReadRecorderRequest{}),
 		fixed(always, &pb.GetCostReportRequest{SlotHourMicros: 50_000}),
+		fixed(always, &pb.GetClusterCostRequest{
+			Report: &pb.GetCostReportRequest{SlotHourMicros: 50_000},
+		}),
 		request(always, 1, func(s *step) *pb.GetIncidentRequest {
 			return &pb.GetIncidentRequest{Cell: s.cell}
 		}),

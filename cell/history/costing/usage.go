@@ -6,6 +6,7 @@ package costing
 
 import (
 	"cmp"
+	"strings"
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
@@ -110,6 +111,9 @@ func (p *Period) account(payer Payer) *account {
 			p.accounts = map[Payer]*account{}
 		}
 		a = &account{}
+		// The names may be parts of a large string, which the period must not keep alive.
+		payer.Tenant = cell.TenantID(strings.Clone(string(payer.Tenant)))
+		payer.Organization = cell.OrganizationID(strings.Clone(string(payer.Organization)))
 		p.accounts[payer] = a
 	}
 	return a

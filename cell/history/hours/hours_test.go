@@ -91,3 +91,36 @@ func TestAtTheBounds(t *testing.T) {
 		}
 	}
 }
+
+// Before the move, these hours are idle because the cell is the tenant's home.
+func TestIdleHoursStayKnownAfterAMove(t *testing.T) {
+	busy := &hours.Lane{Waits: hours.Waits{OnTime: 1}}
+	arrived := &hours.Lane{Waits: hours.Waits{WasAway: true}}
+	for name, c := range map[string]struct {
+		lost int // an hour of the first cell, or -1
+		want []hours.Outcome
+	}{
+		"all records": {-1, []hours.Outcome{hours.Idle, hours.Idle, hours.Idle, hours.Kept}},
+		"a gap":       {1, []hours.Outcome{hours.Unknown, hours.Unknown, hours.Idle, hours.Kept}},
+	} {
+		ledgers := make([]hours.Ledger, 2)
+		for h := range 5 {
+			r := hours.Record{Start: at(h), Recorded: time.Hour}
+			ledgers[1].Records = append(ledgers[1].Records, r)
+			if h == 3 {
+				r.Lanes[0] = busy // the other class never leaves a trace
+			}
+			if h != c.lost {
+				ledgers[0].Records = append(ledgers[0].Records, r)
+			}
+		}
+		ledgers[1].Records[4].Lanes = [2]*hours.Lane{arrived, arrived}
+		ledgers[1].Since = [2]cell.Instant{at(4) + 1, at(4) + 1}
+
+		for n, h := range hours.Judge(at(5)-1, at(0), ledgers)[:4] {
+			if h.Outcome() != c.want[n] {
+				t.Errorf("%s: hour %d is %v, want %v", name, n, h.Outcome(), c.want[n])
+			}
+		}
+	}
+}

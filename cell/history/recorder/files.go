@@ -22,6 +22,7 @@ const (
 type file struct {
 	begins cell.Instant
 	bytes  int64
+	info   fs.FileInfo
 }
 
 func pathOf(dir string, begins cell.Instant, suffix string) string {
@@ -39,7 +40,7 @@ func list(dir, suffix string) ([]file, error) {
 			continue
 		}
 		if info, err := e.Info(); err == nil { // or it has just been deleted
-			files = append(files, file{cell.InstantOf(begins), info.Size()})
+			files = append(files, file{cell.InstantOf(begins), info.Size(), info})
 		}
 	}
 	return files, unless(err, fs.ErrNotExist)

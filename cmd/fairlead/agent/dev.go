@@ -130,6 +130,7 @@ func (a *Agent) leadCell(ctx context.Context) error {
 func (a *Agent) openControl(ctx context.Context, keys *crypt.Ring) (err error) {
 	cfg := controlserver.Config{OnlyCell: cellName, Dialer: localDialer{a.process}}
 	cfg.SaveLocal, cfg.Backup.Files = a.saveLog, a.readIdentity
+	cfg.LocalHours = a.cell
 	if a.role == ServerName {
 		cfg.ClusterID = identity.NewClusterID() // used only if the log has none yet
 	}

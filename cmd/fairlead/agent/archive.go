@@ -1,0 +1,61 @@
+package agent
+
+import (
+	"context"
+	"path/filepath"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/history/copies"
+	"github.com/fairlead/fairlead/cell/history/recorder"
+)
+
+const (
+	// archiveDir is below the control plane's log, so the log's lock covers the copies, and they move
+	// with the log when a server grows into a cluster.
+	archiveDir = "hours"
+	// archiveFreeMin is the disk space that the copies leave to the logs, beyond disk-free-min.
+	archiveFreeMin = 512 << 20
+)
+
+// openArchive returns the control plane's copies of the cells' hourly records.
+func openArchive(p *process, logDir string) *recorder.Archive {
+	limits := &p.settings.Limits
+	return recorder.OpenArchive(recorder.ArchiveConfig{
+		Dir:      filepath.Join(logDir, archiveDir),
+		BytesMax: int64(limits.Recorder.CostCopiesBytesMax),
+		Free:     func() (int64, error) { return p.settings.system().FreeBytes(logDir) },
+		FreeMin:  int64(limits.Disk.DiskFreeMin) + archiveFreeMin,
+	})
+}
+
+// OfflineArchive returns the archive of a stopped single server, for a restore to import into. The
+// directory of the control plane's log must exist by then.
+func OfflineArchive(stateDir string) *recorder.Archive {
+	return recorder.OpenArchive(recorder.ArchiveConfig{
+		Dir: filepath.Join(stateDir, controlLogDir, archiveDir),
+	})
+}
+
+// ListHours implements controlserver.HourSource.
+func (r *cellRole) ListHours(ctx context.Context, upToNow bool) (copies.Listing, error) {
+	if upToNow {
+		_, _ = r.server.RecordUpToNow() // fails on a follower, which has nothing to add
+	}
+	return r.recorder.Listing(ctx, cell.ID(r.name))
+}
+
+// ReadHour implements controlserver.HourSource.
+func (r *cellRole) ReadHour(_ context.Context, c copies.Copy) ([]byte, error) {
+	return r.recorder.ReadCopy(c)
+}
+
+// ListHours implements controlserver.HourSource.
+func (r *controlRole) ListHours(context.Context, bool) (copies.Listing, error) {
+	held, err := r.archive.Copies()
+	return copies.Listing{Copies: held}, err
+}
+
+// ReadHour implements controlserver.HourSource.
+func (r *controlRole) ReadHour(_ context.Context, c copies.Copy) ([]byte, error) {
+	return r.archive.ReadCopy(c)
+}

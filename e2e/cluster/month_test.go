@@ -328,6 +328,59 @@ func testLostHoursAreNamed(t *testing.T) {
 	m.run("cost report --price slot_hour=1 --since "+m.to.Format(time.RFC3339), succeeded)
 }
 
+func TestLaterChangesLeaveThePastAlone(t *testing.T) {
+	simulated.Run(t, testLaterChangesLeaveThePastAlone)
+}
+
+func testLaterChangesLeaveThePastAlone(t *testing.T) {
+	m := plantDays(t, harness.ClusterConfig{
+		Control: 1, Cells: map[string]int{pool: 1, "cell-b": 1},
+		Tenants: []string{"acme", "globex", "hooli"},
+		Placed:  map[string]string{"acme": pool, "globex": pool, "hooli": "cell-b"},
+	}, 1)
+	m.launchAll()
+	m.want = m.reports()
+
+	m.survivesRoutine("the arrival of pinned workers", func() {
+		m.run("cell update cell-b --pinned-workers", succeeded)
+	})
+	m.run("cost report --price slot_hour=1", "cell-b divides its own idle time")
+
+	const late = `"longestWait"`
+	m.run("tenant contract hooli -o json", late)
+	m.run("tenant delete hooli --yes", succeeded)
+	m.run("tenant create hooli --cell cell-b", succeeded)
+	if got := m.run("tenant contract hooli -o json", succeeded); strings.Contains(got, late) {
+		t.Errorf("a new tenant sees the hours of a deleted one:\n%s", got)
+	}
+}
+
+func TestCostReportDuringAnUpgrade(t *testing.T) {
+	harness.NeedCluster(t)
+	t.Parallel()
+	released := harness.Released(t)
+	c := harness.StartCluster(t, harness.ClusterConfig{
+		Control: 1, Cells: map[string]int{pool: 1, "cell-b": 1},
+		Binaries:       map[string]string{"cell-b-1": released, "gateway-1": released},
+		BootstrapFlags: []string{"--upgrade=false"},
+	})
+	u, admin := &upgrade{t, c}, c.ClientConfig("admin")
+	const report, byCell = "cost report --price slot_hour=1", "Until all agents are upgraded"
+
+	runAdmin(t, admin, report, byCell, succeeded)
+	u.run("", "gateway-1")
+	runAdmin(t, admin, report, byCell, succeeded)
+	runAdmin(t, admin, "cell delete cell-b --yes", "upgrade them first")
+
+	u.run("", "cell-b-1")
+	runAdmin(t, admin, "cell delete cell-b --yes", succeeded)
+	runAdmin(t, admin, report, "cell-b has been deleted", succeeded)
+
+	// After a rollback, asking each cell would silently omit the deleted one.
+	u.run(released, pool+"-1")
+	runAdmin(t, admin, report, "cell-b has been deleted", "too old", "exit status 3")
+}
+
 func TestDeletionWaitsForCopies(t *testing.T) { simulated.Run(t, testDeletionWaitsForCopies) }
 
 func testDeletionWaitsForCopies(t *testing.T) {

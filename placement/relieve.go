@@ -74,9 +74,23 @@ func (s *Snapshot) mean() float64 {
 	return total / float64(max(1, n))
 }
 
+// relievesToLevel reports whether a cell's peak is harmless, and is relieved only because labels
+// rule out leveling. Such moves are optional, so the other exceptions of leveling apply.
+func (s *Snapshot) relievesToLevel(c *cellState) bool {
+	capacity := c.ownCapacity()
+	capacity.Compute = c.Capacity.bounded().Compute // shared slots count only if declared
+	return s.onlyLabelsDivide && c.settled.Peak().Dominant(capacity) < busyShare
+}
+
 // relieve finds the cell's tenant whose move gains the most per byte. If there is none, the
 // decision has no target and held gives the reasons.
 func (s *Snapshot) relieve(x int, left *budget) (best Decision, of int32, held holdReasons) {
+	home := &s.cells[x]
+	optional, mayMove := s.relievesToLevel(home), s.mayMove
+	if optional {
+		mayMove = s.mayLevel
+	}
+
 	bestGain := 0.0
 	for _, i := range s.cells[x].tenants {
 		t := &s.tenants[i]
@@ -84,11 +98,11 @@ func (s *Snapshot) relieve(x int, left *budget) (best Decision, of int32, held h
 			held.moving++
 			continue
 		}
-		if s.cells[x].dominant(t.top) < GainMin {
+		if home.dominant(t.top) < GainMin {
 			held.gain++
 			continue
 		}
-		if !s.mayMove(t, left, &held) {
+		if !mayMove(t, left, &held) {
 			continue
 		}
 		target, gain := s.tryMove(i, x)
@@ -96,6 +110,11 @@ func (s *Snapshot) relieve(x int, left *budget) (best Decision, of int32, held h
 		switch {
 		case target == "":
 			held.nowhere++
+		case optional && s.cells[s.cell(target)].MayBePinned:
+			held.pinned++
+			held.pinnedCell = target
+		case optional && s.cells[s.cell(target)].shortfallBesideLabels(home.Cell) != "":
+			held.inferior++
 		case gain < GainMin:
 			held.gain++
 			held.best = max(held.best, gain)

@@ -239,3 +239,48 @@ func TestLabelOfADedicatedCellDoesNotDivideThePool(t *testing.T) {
 		t.Errorf("%d tenants moved for slot time on shared workers", moves)
 	}
 }
+
+// Between zones, the relief of a harmless peak stands in for leveling, with the same exceptions.
+func TestLabelsDoNotLiftTheExceptionsOfLeveling(t *testing.T) {
+	for name, c := range map[string]struct {
+		change func(home, target *placement.Cell)
+		chosen bool
+	}{
+		"pinned workers at home":   {change: func(home, _ *placement.Cell) { home.MayBePinned = true }},
+		"pinned workers elsewhere": {change: func(_, to *placement.Cell) { to.MayBePinned = true }},
+		"fewer replicas":           {change: func(home, _ *placement.Cell) { home.Replicas = 3 }},
+		"other worker groups":      {change: func(_, to *placement.Cell) { to.Groups = 8 }},
+		"an operator's choice":     {chosen: true},
+	} {
+		spec := sharedCluster(2)
+		spec.cells[0].Uncovered, spec.cells[1].Uncovered = []cell.ID{"c1"}, []cell.ID{"c0"}
+		spec.populate(8, placement.Tenant{Home: "c0", Profile: lasting(48, working(0.5, 1))})
+		if c.change != nil {
+			c.change(&spec.cells[0], &spec.cells[1])
+		}
+
+		s := spec.snapshot()
+		if c.chosen {
+			for i := range spec.tenants {
+				s.MovedByOperator(spec.tenants[i].ID)
+			}
+		}
+		if plan := s.Rebalance(); len(plan.Decisions) > 0 || len(plan.Held) == 0 {
+			t.Errorf("%s: %d tenants move, and the plan holds %q", name, len(plan.Decisions), plan.Held)
+		}
+	}
+}
+
+func TestPeakReliefBetweenZonesKeepsResidency(t *testing.T) {
+	eu := []placement.Label{{Key: "residency", Value: "eu"}}
+	spec := sharedCluster(2)
+	spec.cells[0].Labels = eu
+	spec.cells[0].Uncovered, spec.cells[1].Uncovered = []cell.ID{"c1"}, []cell.ID{"c0"}
+	spec.populate(8, placement.Tenant{
+		Home: "c0", Rules: placement.Rules{Require: eu}, Profile: lasting(48, working(0.5, 1)),
+	})
+
+	if moves := spec.converge(t); moves > 0 {
+		t.Errorf("%d tenants left their region", moves)
+	}
+}

@@ -13,13 +13,29 @@ const steadyDays = whaleDays + 1
 
 // dailyLoad is the total of a cell's tenants on each of the last DaysKept days, by day modulo
 // DaysKept. A tenant's whole history counts in its present home.
-type dailyLoad [DaysKept]struct{ started, compute float64 }
+type dailyLoad [DaysKept]struct{ started, compute usage }
+
+// usage is the total of one measure over the tenants that used any.
+type usage struct{ total, users float64 }
+
+func (u *usage) add(amount int64) {
+	if amount > 0 {
+		u.total += float64(amount)
+		u.users++
+	}
+}
+
+// exceedsOthers reports whether an amount that is part of the total is at least factor times the
+// average of the other users.
+func (u usage) exceedsOthers(amount int64, factor float64) bool {
+	return float64(amount)*(u.users-1) >= factor*(u.total-float64(amount))
+}
 
 func (l *dailyLoad) add(p *Profile, today int64) {
 	for i := range p.Days {
 		if d := &p.Days[i]; d.Day > today-DaysKept && d.Day <= today {
-			l[i].started += float64(d.Started)
-			l[i].compute += float64(d.Compute)
+			l[i].started.add(d.Started)
+			l[i].compute.add(d.Compute)
 		}
 	}
 }
@@ -61,15 +77,17 @@ func (s *Snapshot) jobRate(d *DaySample) float64 {
 }
 
 // sendsMostJobs finds the usual whale, which has whaleShare of its cell's jobs and whaleJobRateMin
-// every day.
+// every day. A tenant without neighbors already has a cell to itself.
 func (s *Snapshot) sendsMostJobs(t *tenantState) (w Whale, found bool) {
-	if t.home == none || t.usual[byJobs] == 0 {
+	if t.home == none || t.usual[byJobs] == 0 || len(s.cells[t.home].tenants) == 1 {
 		return Whale{}, false
 	}
 
 	run := s.streakOf(t, func(d *DaySample) bool {
-		share := float64(d.Started) / max(1, s.daily[t.home][d.Day%DaysKept].started)
-		large := share >= whaleShare && s.jobRate(d) >= whaleJobRateMin
+		all := s.daily[t.home][d.Day%DaysKept].started
+		share := float64(d.Started) / max(1, all.total)
+		large := share >= whaleShare && s.jobRate(d) >= whaleJobRateMin &&
+			all.exceedsOthers(d.Started, whaleLead)
 		if large {
 			w.Share = max(w.Share, share)
 		}
@@ -89,8 +107,12 @@ func (s *Snapshot) sendsMostJobs(t *tenantState) (w Whale, found bool) {
 // wouldSendMostJobs is the measure of sendsMostJobs for a tenant in a dedicated cell: it reports
 // whether its jobs of a day would have come near the thresholds in a pooled cell.
 func (s *Snapshot) wouldSendMostJobs(d *DaySample, pooled int32) bool {
-	all := s.daily[pooled][d.Day%DaysKept].started + float64(d.Started)
-	return s.jobRate(d) >= returnJobRate && float64(d.Started) >= returnShare*all
+	all := s.daily[pooled][d.Day%DaysKept].started
+	all.add(d.Started)
+
+	hasNeighbors := len(s.cells[pooled].tenants) > 0
+	return hasNeighbors && s.jobRate(d) >= returnJobRate &&
+		float64(d.Started) >= returnShare*all.total && all.exceedsOthers(d.Started, returnLead)
 }
 
 // poolSlots returns the slots that can run the jobs of pooled cells. Floating workers are measured
@@ -108,13 +130,15 @@ func (s *Snapshot) poolSlots() (slots float64) {
 }
 
 // poolSlotTime returns the slot time of all pooled cells on a day, in the unit of DaySample.Compute.
-func (s *Snapshot) poolSlotTime(day int64) (total float64) {
+func (s *Snapshot) poolSlotTime(day int64) (pool usage) {
 	for i := range s.cells {
 		if s.cells[i].Kind == KindPooled {
-			total += s.daily[i][day%DaysKept].compute
+			part := s.daily[i][day%DaysKept].compute
+			pool.total += part.total
+			pool.users += part.users
 		}
 	}
-	return total
+	return pool
 }
 
 // holdsWorkers finds a tenant that has whaleShare of the pool's slot time and whaleFloor of its
@@ -122,7 +146,8 @@ func (s *Snapshot) poolSlotTime(day int64) (total float64) {
 // has prepared.
 func (s *Snapshot) holdsWorkers(t *tenantState, poolSlots float64) (w Whale, found bool) {
 	slotsMin := whaleFloor * poolSlots
-	if t.home == none || poolSlots == 0 || float64(t.top.Compute) < slotsMin {
+	alone := len(s.tenants) == 1
+	if t.home == none || alone || poolSlots == 0 || float64(t.top.Compute) < slotsMin {
 		return Whale{}, false
 	}
 
@@ -131,9 +156,10 @@ func (s *Snapshot) holdsWorkers(t *tenantState, poolSlots float64) (w Whale, fou
 			return false
 		}
 
-		share := float64(d.Compute) / s.poolSlotTime(d.Day)
+		all := s.poolSlotTime(d.Day)
+		share := float64(d.Compute) / all.total
 		w.Share = max(w.Share, share)
-		return share >= whaleShare
+		return share >= whaleShare && all.exceedsOthers(d.Compute, whaleLead)
 	})
 	if run.days < steadyDays {
 		return Whale{}, false

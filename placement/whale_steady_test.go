@@ -164,6 +164,7 @@ func TestUrgentWhaleGetsTheLastSpare(t *testing.T) {
 	spec := clusterWithSpare()
 	spec.populate(1, placement.Tenant{Home: "c0", Profile: lasting(96, usual)})
 	urgent := spec.populate(1, placement.Tenant{Home: "c0", Profile: lasting(96, working(150, 1))})
+	spec.populate(6, placement.Tenant{Home: "c0", Profile: lasting(96, working(1, 0.1))})
 
 	plan := spec.snapshot().Rebalance()
 	if len(plan.Whales) != 2 || len(plan.Decisions) != 1 || plan.Decisions[0].Tenant != urgent {
@@ -209,6 +210,7 @@ func TestEveryWhaleHasItsNextCommand(t *testing.T) {
 		spec := clusterWithSpare()
 		spec.cells[0].Replicas, spec.cells[0].Labels = 3, eu
 		spec.populate(1, placement.Tenant{Home: "c0", Profile: c.profile})
+		spec.populate(1, placement.Tenant{Home: "c0"})
 		if c.change != nil {
 			c.change(&spec.cells[1], &spec.tenants[0])
 		}
@@ -216,6 +218,54 @@ func TestEveryWhaleHasItsNextCommand(t *testing.T) {
 		got := spec.snapshot().Rebalance().Whales
 		if len(got) != 1 || strings.Join(got[0].Commands, "; ") != c.want {
 			t.Errorf("%s: got %+v, want %q", name, got, c.want)
+		}
+	}
+}
+
+// In a cell of five tenants or fewer, a fifth of the load is merely a tenant's part.
+func TestEqualTenantsAreNoWhales(t *testing.T) {
+	for name, sample := range map[string]placement.Sample{
+		"jobs": working(2, 0.1), "slot time": working(0.01, 5),
+	} {
+		for tenants := 1; tenants <= 5; tenants++ {
+			spec := clusterWithSpare()
+			spec.populate(tenants, placement.Tenant{Home: "c0", Profile: lasting(96, sample)})
+			if tenants > 1 {
+				spec.populate(3, placement.Tenant{Home: "c0", Profile: lasting(96, working(0, 0))})
+			}
+
+			if got := spec.snapshot().Whales(); len(got) > 0 {
+				t.Errorf("%s: %d of %d equal tenants are whales", name, len(got), tenants)
+			}
+		}
+	}
+}
+
+func TestLargestOfFewTenantsIsAWhale(t *testing.T) {
+	for _, neighborRate := range []float64{0, 6} {
+		spec := clusterWithSpare()
+		whale := spec.populate(1, placement.Tenant{Home: "c0", Profile: lasting(96, working(9, 1))})
+		spec.populate(1, placement.Tenant{Home: "c0", Profile: lasting(96, working(neighborRate, 1))})
+
+		if got := spec.snapshot().Whales(); len(got) != 1 || got[0].Tenant != whale {
+			t.Errorf("beside %v jobs a second: got %+v, want only %s", neighborRate, got, whale)
+		}
+	}
+}
+
+// Each of its two neighbors starts two jobs a second.
+func TestFormerWhaleReturnsToItsEquals(t *testing.T) {
+	for rate, returns := range map[float64]bool{2: true, 2.7: false, 9: false} {
+		spec := clusterWithSpare()
+		spec.cells[1].ClaimedBy = "t000000"
+		spec.populate(1, placement.Tenant{Home: "c1", Profile: lasting(9*24, working(rate, 0.1))})
+		spec.populate(2, placement.Tenant{Home: "c0", Profile: lasting(9*24, working(2, 0.1))})
+
+		got := slices.ContainsFunc(spec.snapshot().Whales(), func(w placement.Whale) bool {
+			return w.Verdict == placement.VerdictReturn
+		})
+		if got != returns {
+			t.Errorf("at %v jobs a second: returns = %t, want %t", rate, got, returns)
 		}
 	}
 }

@@ -1,5 +1,10 @@
 package cell
 
+import (
+	"strings"
+	"time"
+)
+
 // ConcurrencyKey limits how many of a tenant's jobs with the same key are leased at once, in both
 // classes together. If jobs give different limits for one key, that of the last accepted job
 // applies to all.
@@ -13,3 +18,21 @@ const (
 	ConcurrencyKeysMax = 4       // keys per job
 	ConcurrencyMax     = 100_000 // maximum of ConcurrencyKey.Max
 )
+
+// The prefixes of the concurrency keys that Fairlead adds to the jobs of a sequence, and of a
+// schedule that forbids overlap.
+const (
+	SequenceKeyPrefix = "fairlead.sequence/"
+	OverlapKeyPrefix  = "fairlead.schedule/"
+)
+
+// KeySpansClasses reports whether jobs of both classes may have the concurrency key. A sequence
+// and a schedule each belong to one class.
+func KeySpansClasses(key string) bool {
+	return !strings.HasPrefix(key, SequenceKeyPrefix) && !strings.HasPrefix(key, OverlapKeyPrefix)
+}
+
+// SplitKeyWaitMax is how long jobs with a concurrency key wait for a migration to bring their
+// tenant's classes together. After that, each cell enforces the key on its own, because a manual or
+// held migration may last for hours.
+const SplitKeyWaitMax = 5 * time.Minute

@@ -78,6 +78,9 @@ type migrationState struct {
 	// Submitted and Granted count jobs since the lane opened here. Only migrated lanes count them.
 	Submitted, Granted int64
 
+	// splitAt is when the tenant's classes came to be in two cells; see [Tenant.SplitSince].
+	splitAt cell.Instant
+
 	opened    uint64             // log index of the last mode change
 	inherited *inherited         // imported tenant state, until the lane opens
 	atFence   cell.TenantAccount // the tenant's account at the fence, while fenced

@@ -81,8 +81,11 @@ func (s *State) applyMode(f *ModeFact, a *Applied) Result {
 	}
 	s.flushChanges()
 	s.touchLane(l)
-	from := l.Mode
+	from, wasSplit := l.Mode, l.Tenant.Split()
 	s.setMode(l, f.Mode, f.Epoch, f.Move)
+	if f.TimeSplit && !wasSplit {
+		s.beginSplit(l.Tenant)
+	}
 	a.Lanes = append(a.Lanes, l.ID)
 	if from == f.Mode {
 		if from == cell.ModeFenced {
@@ -146,6 +149,7 @@ func (s *State) setMode(l *Lane, mode cell.Mode, epoch cell.Epoch, move cell.Mov
 	s.closeLane(l)
 	s.ownMigration(l)
 	l.Mode, l.Epoch, l.Move, l.opened = mode, epoch, move, s.index
+	s.endSplit(l.Tenant)
 	if mode == cell.ModeTombstone {
 		l.evictions = Evictions{} // a later tenant may have the same id
 	}

@@ -50,6 +50,9 @@ type ModeFact struct {
 	// Share is the part of the tenant's credit that moves with the lane, in thousandths. The
 	// destination gains it and the source loses it.
 	Share int32
+	// TimeSplit records the time if the fact splits the tenant between two cells. It needs
+	// cell.Level13.
+	TimeSplit bool
 }
 
 // ImportFact applies the output of Export to a staged or standby lane. It is rejected with

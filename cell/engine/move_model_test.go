@@ -643,7 +643,7 @@ func (r *moveRun) copyChunk(class int, d *randomSource) bool {
 func (r *moveRun) mode(c, class int, m cell.Mode, epoch cell.Epoch) engine.Result {
 	v := r.lanes[class]
 	f := &engine.ModeFact{
-		Lane: laneOf(class), Mode: m, Epoch: epoch, Move: v.move(), Share: v.share,
+		Lane: laneOf(class), Mode: m, Epoch: epoch, Move: v.move(), Share: v.share, TimeSplit: true,
 	}
 	res := r.do(c, f)
 	if res.Err != nil {

@@ -58,7 +58,7 @@ const (
 // while the worker of a cancelled or timed-out head is still running. The name is hashed to fit.
 func SequenceKey(class cell.Class, sequence string) cell.ConcurrencyKey {
 	sum := sha256.Sum256(append([]byte{byte(class)}, sequence...))
-	return cell.ConcurrencyKey{Key: "fairlead.sequence/" + hex.EncodeToString(sum[:10]), Max: 1}
+	return cell.ConcurrencyKey{Key: cell.SequenceKeyPrefix + hex.EncodeToString(sum[:10]), Max: 1}
 }
 
 // Ordered reports whether the job has a sequence or a unique key.

@@ -49,17 +49,16 @@ type RetryOverrides struct {
 	DropDeadline bool
 }
 
-// overlapKeyPrefix starts the name of every key that OverlapKey returns.
-const overlapKeyPrefix = "fairlead.schedule/"
-
 // OverlapKey returns the concurrency key of the jobs of a schedule that forbids overlap. The
 // schedule applies its policy only when it fires; the key also covers jobs that are retried.
 func OverlapKey(schedule string) cell.ConcurrencyKey {
-	return cell.ConcurrencyKey{Key: overlapKeyPrefix + schedule, Max: 1}
+	return cell.ConcurrencyKey{Key: cell.OverlapKeyPrefix + schedule, Max: 1}
 }
 
 // IsOverlapKey reports whether k is the OverlapKey of some schedule.
-func IsOverlapKey(k cell.ConcurrencyKey) bool { return strings.HasPrefix(k.Key, overlapKeyPrefix) }
+func IsOverlapKey(k cell.ConcurrencyKey) bool {
+	return strings.HasPrefix(k.Key, cell.OverlapKeyPrefix)
+}
 
 // Apply removes the overridden conditions from a copy of a job's spec. It does not write to
 // anything that the copy shares with the job.

@@ -86,25 +86,83 @@ func (s *Selection) Add(row *pb.TenantLoad, activity int64) {
 	s.page.Rows = slices.Insert(rows[:min(len(rows), s.size)], i, row)
 }
 
+// AddSplit counts and keeps the row of a tenant whose other class is in another cell. Only
+// [Selection.Merge] can tell on which page it belongs.
+func (s *Selection) AddSplit(row *pb.TenantLoad) {
+	s.page.TotalSize++
+	s.page.SplitRows = append(s.page.SplitRows, proto.CloneOf(row))
+}
+
 // Part returns the selected rows.
 func (s *Selection) Part() *pb.TenantPage { return &s.page }
 
-// Merge joins the cells' parts into one page.
+// Merge joins the cells' parts into one page, with one row for each tenant.
 func (s *Selection) Merge(cells []*pb.GetSituationResponse) *pb.TenantPage {
 	page := &pb.TenantPage{}
+	var split []*pb.TenantLoad
 	for _, c := range cells {
 		if c.GetTenants() == nil {
 			page.MissingCells = append(page.MissingCells, c.GetCell().GetCell())
 		}
 		page.Rows = append(page.Rows, c.GetTenants().GetRows()...)
 		page.TotalSize += c.GetTenants().GetTotalSize()
+		split = append(split, c.GetTenants().GetSplitRows()...)
 	}
+
+	for _, row := range joinTenants(split) {
+		row.PageToken = hex.EncodeToString(appendPosition(nil, s.order, row, 0))
+		if row.PageToken > s.after {
+			page.Rows = append(page.Rows, row)
+		}
+	}
+
 	slices.SortFunc(page.Rows, compare)
 	if len(page.Rows) > s.size {
 		page.Rows = page.Rows[:s.size]
 		page.NextPageToken = page.Rows[s.size-1].PageToken
 	}
+
+	// A tenant may have switched between two cells' answers, or a cell may run an earlier release.
+	page.Rows = joinTenants(page.Rows)
 	return page
+}
+
+// joinTenants adds each tenant's later rows to its first one.
+func joinTenants(rows []*pb.TenantLoad) (joined []*pb.TenantLoad) {
+	positions := make(map[string]int, len(rows))
+	for _, row := range rows {
+		if i, ok := positions[row.Tenant]; ok {
+			joined[i] = join(joined[i], row)
+			continue
+		}
+		positions[row.Tenant] = len(joined)
+		joined = append(joined, row)
+	}
+	return joined
+}
+
+// join returns the sum of two cells' rows for one tenant.
+func join(a, b *pb.TenantLoad) *pb.TenantLoad {
+	sum := proto.CloneOf(a)
+	if b.Running+b.Backlog > a.Running+a.Backlog {
+		sum.Cell = b.Cell
+	}
+
+	sum.Running += b.Running
+	sum.Backlog += b.Backlog
+	sum.Throughput += b.Throughput
+	sum.Failures += b.Failures
+
+	sum.Status = max(a.Status, b.Status)
+	sum.Problem = cmp.Or(a.Problem, b.Problem)
+	sum.Paused = a.Paused || b.Paused
+	if a.WaitP95 == nil || b.WaitP95.AsDuration() > a.WaitP95.AsDuration() {
+		sum.WaitP95 = b.WaitP95
+	}
+	if a.QuotaUsed == nil || b.GetQuotaUsed() > a.GetQuotaUsed() {
+		sum.QuotaUsed = b.QuotaUsed
+	}
+	return sum
 }
 
 func compare(a, b *pb.TenantLoad) int { return strings.Compare(a.PageToken, b.PageToken) }

@@ -81,3 +81,36 @@ func TestBadQueriesNameTheField(t *testing.T) {
 		}
 	}
 }
+
+// A tenant has one class in each cell, and the two rows would be on different pages.
+func TestSplitTenantIsListedOnce(t *testing.T) {
+	q := &pb.TenantQuery{Order: ByBacklog, PageSize: 1}
+	var listed []string
+	for more := true; more; more = q.PageToken != "" {
+		a, _ := Select(q)
+		a.Add(&pb.TenantLoad{Tenant: "globex", Cell: "a", Backlog: 50}, 0)
+		a.Add(&pb.TenantLoad{Tenant: "initech", Cell: "a", Backlog: 20}, 0)
+		a.AddSplit(&pb.TenantLoad{Tenant: "acme", Cell: "a", Backlog: 10})
+		b, _ := Select(q)
+		b.AddSplit(&pb.TenantLoad{Tenant: "acme", Cell: "b", Backlog: 30})
+
+		page := a.Merge([]*pb.GetSituationResponse{{Tenants: a.Part()}, {Tenants: b.Part()}})
+		for _, row := range page.Rows {
+			listed = append(listed, fmt.Sprint(row.Tenant, " ", row.Cell, " ", row.Backlog))
+		}
+		q.PageToken = page.NextPageToken
+	}
+
+	if want := []string{"globex a 50", "acme b 40", "initech a 20"}; !slices.Equal(listed, want) {
+		t.Errorf("got %q, want %q", listed, want)
+	}
+}
+
+func TestRowsFromEarlierReleasesAreJoined(t *testing.T) {
+	s, _ := Select(&pb.TenantQuery{})
+	part := &pb.TenantPage{Rows: []*pb.TenantLoad{{Tenant: "acme", Running: 2}}}
+	page := s.Merge([]*pb.GetSituationResponse{{Tenants: part}, {Tenants: part}})
+	if len(page.Rows) != 1 || page.Rows[0].Running != 4 {
+		t.Errorf("got %v, want one row with 4 running jobs", page)
+	}
+}

@@ -67,7 +67,7 @@ func (h Situation) GetSituation(
 		return nil, s.server.Fail(ctx, err)
 	}
 	if req.GetTenants() != nil {
-		resp.Tenants, err = s.tenantsPart(ctx, req.GetTenants(), surveyed)
+		resp.Tenants, err = s.tenantsPart(ctx, req, surveyed)
 		if err != nil {
 			return nil, s.server.Fail(ctx, err)
 		}

@@ -2,6 +2,7 @@ package statusservice
 
 import (
 	"context"
+	"slices"
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
@@ -24,20 +25,25 @@ type tenantScan struct {
 	ids       map[string]bool
 	surveyed  *surveyResult
 	selection *tenantpage.Selection
+	// separatesSplit is set if the gateway can join the two rows of a split tenant.
+	separatesSplit bool
 
-	ranked, completed int // the tenants and the selected rows that are done
+	ranked   int              // the tenants that are done
+	selected []*pb.TenantLoad // the rows that still lack the costly figures
 }
 
 // tenantsPart returns the cell's part of a page of tenants. surveyed may be nil.
 func (s *Service) tenantsPart(
-	ctx context.Context, q *pb.TenantQuery, surveyed *surveyResult,
+	ctx context.Context, req *pb.GetSituationRequest, surveyed *surveyResult,
 ) (*pb.TenantPage, error) {
+	q := req.GetTenants()
 	selection, err := tenantpage.Select(q)
 	if err != nil {
 		return nil, err
 	}
 	x := tenantScan{
 		service: s, query: q, ids: map[string]bool{}, surveyed: surveyed, selection: selection,
+		separatesSplit: req.GetSeparateSplitTenants(),
 	}
 	for _, id := range q.GetIds() {
 		x.ids[id] = true
@@ -45,7 +51,10 @@ func (s *Service) tenantsPart(
 	if err := s.replica.Scan(ctx, x.rank); err != nil {
 		return nil, err
 	}
-	return selection.Part(), s.replica.Scan(ctx, x.complete)
+
+	part := selection.Part()
+	x.selected = slices.Concat(part.GetRows(), part.GetSplitRows())
+	return part, s.replica.Scan(ctx, x.complete)
 }
 
 func (x *tenantScan) rank(v replica.View) (more bool, err error) {
@@ -66,7 +75,11 @@ func (x *tenantScan) rank(v replica.View) (more bool, err error) {
 		case tenantpage.ByQuota:
 			work += x.addQuota(row, t)
 		}
-		x.selection.Add(row, activity)
+		if x.separatesSplit && t.Split() {
+			x.selection.AddSplit(row)
+		} else {
+			x.selection.Add(row, activity)
+		}
 		if cellserver.Elsewhere(t.Lane(cell.ClassInteractive)) {
 			x.selection.Part().TotalSize-- // the other cell of a migration counts the tenant
 		}
@@ -76,16 +89,15 @@ func (x *tenantScan) rank(v replica.View) (more bool, err error) {
 
 // complete adds the costly figures to the selected rows.
 func (x *tenantScan) complete(v replica.View) (more bool, err error) {
-	rows := x.selection.Part().GetRows()
-	for work := 0; work < censusPiece && x.completed < len(rows); work++ {
-		row := rows[x.completed]
-		x.completed++
+	for work := 0; work < censusPiece && len(x.selected) > 0; work++ {
+		row := x.selected[0]
+		x.selected = x.selected[1:]
 		if t := v.State.Tenant(cell.TenantID(row.Tenant)); t != nil {
 			work += addLoad(row, v.Measures())
 			work += x.addQuota(row, t)
 		}
 	}
-	return x.completed < len(rows), nil
+	return len(x.selected) > 0, nil
 }
 
 func (x *tenantScan) matches(t *engine.Tenant) bool {

@@ -480,14 +480,17 @@ func (x *TenantQuery) GetPageToken() string {
 // TenantPage is the result of a TenantQuery.
 type TenantPage struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// A tenant whose classes are in two cells during a migration has a row for each cell.
+	// A tenant whose classes are in two cells during a migration has one row with the figures of
+	// both. It names the cell that has more of its jobs.
 	Rows []*TenantLoad `protobuf:"bytes,1,rep,name=rows,proto3" json:"rows,omitempty"`
 	// Empty on the last page.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	// The tenants on all pages. A migrating tenant counts in the cell of its interactive class.
 	TotalSize int64 `protobuf:"varint,3,opt,name=total_size,json=totalSize,proto3" json:"total_size,omitempty"`
 	// The cells that did not respond or run an earlier release. Their tenants are missing.
-	MissingCells  []string `protobuf:"bytes,4,rep,name=missing_cells,json=missingCells,proto3" json:"missing_cells,omitempty"`
+	MissingCells []string `protobuf:"bytes,4,rep,name=missing_cells,json=missingCells,proto3" json:"missing_cells,omitempty"`
+	// Only in a cell's part of a page; see GetSituationRequest.separate_split_tenants.
+	SplitRows     []*TenantLoad `protobuf:"bytes,5,rep,name=split_rows,json=splitRows,proto3" json:"split_rows,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -546,6 +549,13 @@ func (x *TenantPage) GetTotalSize() int64 {
 func (x *TenantPage) GetMissingCells() []string {
 	if x != nil {
 		return x.MissingCells
+	}
+	return nil
+}
+
+func (x *TenantPage) GetSplitRows() []*TenantLoad {
+	if x != nil {
+		return x.SplitRows
 	}
 	return nil
 }
@@ -2032,9 +2042,12 @@ type GetSituationRequest struct {
 	// if there is another page. Health.omitted is then positive only if the part is incomplete.
 	List *ListProblemsRequest `protobuf:"bytes,140,opt,name=list,proto3" json:"list,omitempty"`
 	// See GetOverviewRequest.
-	Tenants       *TenantQuery `protobuf:"bytes,170,opt,name=tenants,proto3" json:"tenants,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Tenants *TenantQuery `protobuf:"bytes,170,opt,name=tenants,proto3" json:"tenants,omitempty"`
+	// Puts all matching tenants of which the cell has only one class in TenantPage.split_rows,
+	// instead of in rows. Their place in the list depends on the other cell's figures too.
+	SeparateSplitTenants bool `protobuf:"varint,171,opt,name=separate_split_tenants,json=separateSplitTenants,proto3" json:"separate_split_tenants,omitempty"`
+	unknownFields        protoimpl.UnknownFields
+	sizeCache            protoimpl.SizeCache
 }
 
 func (x *GetSituationRequest) Reset() {
@@ -2079,6 +2092,13 @@ func (x *GetSituationRequest) GetTenants() *TenantQuery {
 		return x.Tenants
 	}
 	return nil
+}
+
+func (x *GetSituationRequest) GetSeparateSplitTenants() bool {
+	if x != nil {
+		return x.SeparateSplitTenants
+	}
+	return false
 }
 
 // GetSituationResponse is the response of SituationService.GetSituation. It has no text for people.
@@ -2332,14 +2352,16 @@ const file_fairlead_v1_incident_proto_rawDesc = "" +
 	"\x03ids\x18\x03 \x03(\tR\x03ids\x12\x1b\n" +
 	"\tpage_size\x18\x04 \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\x05 \x01(\tR\tpageToken\"\xa5\x01\n" +
+	"page_token\x18\x05 \x01(\tR\tpageToken\"\xdd\x01\n" +
 	"\n" +
 	"TenantPage\x12+\n" +
 	"\x04rows\x18\x01 \x03(\v2\x17.fairlead.v1.TenantLoadR\x04rows\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12\x1d\n" +
 	"\n" +
 	"total_size\x18\x03 \x01(\x03R\ttotalSize\x12#\n" +
-	"\rmissing_cells\x18\x04 \x03(\tR\fmissingCells\"\xc3\x03\n" +
+	"\rmissing_cells\x18\x04 \x03(\tR\fmissingCells\x126\n" +
+	"\n" +
+	"split_rows\x18\x05 \x03(\v2\x17.fairlead.v1.TenantLoadR\tsplitRows\"\xc3\x03\n" +
 	"\n" +
 	"TenantLoad\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x12\n" +
@@ -2489,10 +2511,11 @@ const file_fairlead_v1_incident_proto_rawDesc = "" +
 	"\tLateSpell\x129\n" +
 	"\n" +
 	"start_time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\tstartTime\x125\n" +
-	"\bend_time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\aendTime\"\x81\x01\n" +
+	"\bend_time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\aendTime\"\xb8\x01\n" +
 	"\x13GetSituationRequest\x125\n" +
 	"\x04list\x18\x8c\x01 \x01(\v2 .fairlead.v1.ListProblemsRequestR\x04list\x123\n" +
-	"\atenants\x18\xaa\x01 \x01(\v2\x18.fairlead.v1.TenantQueryR\atenants\"\x99\x03\n" +
+	"\atenants\x18\xaa\x01 \x01(\v2\x18.fairlead.v1.TenantQueryR\atenants\x125\n" +
+	"\x16separate_split_tenants\x18\xab\x01 \x01(\bR\x14separateSplitTenants\"\x99\x03\n" +
 	"\x14GetSituationResponse\x12-\n" +
 	"\x04cell\x18\x01 \x01(\v2\x19.fairlead.v1.CellOverviewR\x04cell\x123\n" +
 	"\tincidents\x18\x02 \x03(\v2\x15.fairlead.v1.IncidentR\tincidents\x12,\n" +
@@ -2611,86 +2634,87 @@ var file_fairlead_v1_incident_proto_depIdxs = []int32{
 	6,  // 10: fairlead.v1.GetOverviewResponse.tenants:type_name -> fairlead.v1.TenantPage
 	26, // 11: fairlead.v1.GetOverviewResponse.changes:type_name -> fairlead.v1.Changes
 	7,  // 12: fairlead.v1.TenantPage.rows:type_name -> fairlead.v1.TenantLoad
-	0,  // 13: fairlead.v1.TenantLoad.status:type_name -> fairlead.v1.TenantStatus
-	27, // 14: fairlead.v1.TenantLoad.problem:type_name -> fairlead.v1.ProblemKind
-	28, // 15: fairlead.v1.TenantLoad.wait_p95:type_name -> google.protobuf.Duration
-	1,  // 16: fairlead.v1.Verdict.state:type_name -> fairlead.v1.VerdictState
-	29, // 17: fairlead.v1.Incident.class:type_name -> fairlead.v1.Class
-	24, // 18: fairlead.v1.Incident.start_time:type_name -> google.protobuf.Timestamp
-	24, // 19: fairlead.v1.Incident.end_time:type_name -> google.protobuf.Timestamp
-	24, // 20: fairlead.v1.Incident.onset_time:type_name -> google.protobuf.Timestamp
-	10, // 21: fairlead.v1.Incident.parties:type_name -> fairlead.v1.Party
-	11, // 22: fairlead.v1.Incident.events:type_name -> fairlead.v1.IncidentEvent
-	30, // 23: fairlead.v1.Incident.delay:type_name -> fairlead.v1.DelayAccount
-	29, // 24: fairlead.v1.Party.class:type_name -> fairlead.v1.Class
-	2,  // 25: fairlead.v1.Party.role:type_name -> fairlead.v1.PartyRole
-	28, // 26: fairlead.v1.Party.wait_now:type_name -> google.protobuf.Duration
-	28, // 27: fairlead.v1.Party.wait_longest:type_name -> google.protobuf.Duration
-	28, // 28: fairlead.v1.Party.promised:type_name -> google.protobuf.Duration
-	28, // 29: fairlead.v1.Party.run:type_name -> google.protobuf.Duration
-	30, // 30: fairlead.v1.Party.delay:type_name -> fairlead.v1.DelayAccount
-	27, // 31: fairlead.v1.Party.problem:type_name -> fairlead.v1.ProblemKind
-	24, // 32: fairlead.v1.IncidentEvent.time:type_name -> google.protobuf.Timestamp
-	1,  // 33: fairlead.v1.CellOverview.state:type_name -> fairlead.v1.VerdictState
-	24, // 34: fairlead.v1.CellOverview.known_since:type_name -> google.protobuf.Timestamp
-	27, // 35: fairlead.v1.CellOverview.problems:type_name -> fairlead.v1.ProblemKind
-	24, // 36: fairlead.v1.GetIncidentRequest.from:type_name -> google.protobuf.Timestamp
-	24, // 37: fairlead.v1.GetIncidentRequest.to:type_name -> google.protobuf.Timestamp
-	24, // 38: fairlead.v1.GetIncidentResponse.from:type_name -> google.protobuf.Timestamp
-	24, // 39: fairlead.v1.GetIncidentResponse.to:type_name -> google.protobuf.Timestamp
-	8,  // 40: fairlead.v1.GetIncidentResponse.verdict:type_name -> fairlead.v1.Verdict
-	9,  // 41: fairlead.v1.GetIncidentResponse.incident:type_name -> fairlead.v1.Incident
-	16, // 42: fairlead.v1.GetIncidentResponse.remedies:type_name -> fairlead.v1.Remedy
-	24, // 43: fairlead.v1.GetIncidentResponse.trial_from:type_name -> google.protobuf.Timestamp
-	24, // 44: fairlead.v1.GetIncidentResponse.trial_to:type_name -> google.protobuf.Timestamp
-	15, // 45: fairlead.v1.GetIncidentResponse.series:type_name -> fairlead.v1.SlotsHeld
-	24, // 46: fairlead.v1.SlotsHeld.start_time:type_name -> google.protobuf.Timestamp
-	31, // 47: fairlead.v1.Remedy.updates:type_name -> fairlead.v1.UpdateTenantRequest
-	17, // 48: fairlead.v1.Remedy.move:type_name -> fairlead.v1.RemedyMove
-	18, // 49: fairlead.v1.Remedy.workers:type_name -> fairlead.v1.RemedyWorkers
-	24, // 50: fairlead.v1.Remedy.kept_time:type_name -> google.protobuf.Timestamp
-	19, // 51: fairlead.v1.Remedy.spells:type_name -> fairlead.v1.LateSpell
-	28, // 52: fairlead.v1.Remedy.wait_longest:type_name -> google.protobuf.Duration
-	24, // 53: fairlead.v1.Remedy.cause_done_time:type_name -> google.protobuf.Timestamp
-	24, // 54: fairlead.v1.LateSpell.start_time:type_name -> google.protobuf.Timestamp
-	24, // 55: fairlead.v1.LateSpell.end_time:type_name -> google.protobuf.Timestamp
-	32, // 56: fairlead.v1.GetSituationRequest.list:type_name -> fairlead.v1.ListProblemsRequest
-	5,  // 57: fairlead.v1.GetSituationRequest.tenants:type_name -> fairlead.v1.TenantQuery
-	12, // 58: fairlead.v1.GetSituationResponse.cell:type_name -> fairlead.v1.CellOverview
-	9,  // 59: fairlead.v1.GetSituationResponse.incidents:type_name -> fairlead.v1.Incident
-	10, // 60: fairlead.v1.GetSituationResponse.nearest:type_name -> fairlead.v1.Party
-	10, // 61: fairlead.v1.GetSituationResponse.own_doing:type_name -> fairlead.v1.Party
-	25, // 62: fairlead.v1.GetSituationResponse.health:type_name -> fairlead.v1.Health
-	10, // 63: fairlead.v1.GetSituationResponse.floods:type_name -> fairlead.v1.Party
-	6,  // 64: fairlead.v1.GetSituationResponse.tenants:type_name -> fairlead.v1.TenantPage
-	26, // 65: fairlead.v1.GetSituationResponse.changes:type_name -> fairlead.v1.Changes
-	24, // 66: fairlead.v1.ReadSceneRequest.incident_time:type_name -> google.protobuf.Timestamp
-	24, // 67: fairlead.v1.ReadSceneRequest.from:type_name -> google.protobuf.Timestamp
-	24, // 68: fairlead.v1.ReadSceneRequest.to:type_name -> google.protobuf.Timestamp
-	10, // 69: fairlead.v1.ReadSceneResponse.late:type_name -> fairlead.v1.Party
-	3,  // 70: fairlead.v1.IncidentService.GetOverview:input_type -> fairlead.v1.GetOverviewRequest
-	32, // 71: fairlead.v1.IncidentService.ListProblems:input_type -> fairlead.v1.ListProblemsRequest
-	13, // 72: fairlead.v1.IncidentService.GetIncident:input_type -> fairlead.v1.GetIncidentRequest
-	33, // 73: fairlead.v1.IncidentService.GetSeries:input_type -> fairlead.v1.GetSeriesRequest
-	34, // 74: fairlead.v1.IncidentService.ListPlanMeasures:input_type -> fairlead.v1.ListPlanMeasuresRequest
-	20, // 75: fairlead.v1.SituationService.GetSituation:input_type -> fairlead.v1.GetSituationRequest
-	22, // 76: fairlead.v1.SituationService.ReadScene:input_type -> fairlead.v1.ReadSceneRequest
-	35, // 77: fairlead.v1.SituationService.GetCellSeries:input_type -> fairlead.v1.GetCellSeriesRequest
-	36, // 78: fairlead.v1.SituationService.GetCellPlans:input_type -> fairlead.v1.GetCellPlansRequest
-	4,  // 79: fairlead.v1.IncidentService.GetOverview:output_type -> fairlead.v1.GetOverviewResponse
-	37, // 80: fairlead.v1.IncidentService.ListProblems:output_type -> fairlead.v1.ListProblemsResponse
-	14, // 81: fairlead.v1.IncidentService.GetIncident:output_type -> fairlead.v1.GetIncidentResponse
-	38, // 82: fairlead.v1.IncidentService.GetSeries:output_type -> fairlead.v1.GetSeriesResponse
-	39, // 83: fairlead.v1.IncidentService.ListPlanMeasures:output_type -> fairlead.v1.ListPlanMeasuresResponse
-	21, // 84: fairlead.v1.SituationService.GetSituation:output_type -> fairlead.v1.GetSituationResponse
-	23, // 85: fairlead.v1.SituationService.ReadScene:output_type -> fairlead.v1.ReadSceneResponse
-	40, // 86: fairlead.v1.SituationService.GetCellSeries:output_type -> fairlead.v1.GetCellSeriesResponse
-	41, // 87: fairlead.v1.SituationService.GetCellPlans:output_type -> fairlead.v1.GetCellPlansResponse
-	79, // [79:88] is the sub-list for method output_type
-	70, // [70:79] is the sub-list for method input_type
-	70, // [70:70] is the sub-list for extension type_name
-	70, // [70:70] is the sub-list for extension extendee
-	0,  // [0:70] is the sub-list for field type_name
+	7,  // 13: fairlead.v1.TenantPage.split_rows:type_name -> fairlead.v1.TenantLoad
+	0,  // 14: fairlead.v1.TenantLoad.status:type_name -> fairlead.v1.TenantStatus
+	27, // 15: fairlead.v1.TenantLoad.problem:type_name -> fairlead.v1.ProblemKind
+	28, // 16: fairlead.v1.TenantLoad.wait_p95:type_name -> google.protobuf.Duration
+	1,  // 17: fairlead.v1.Verdict.state:type_name -> fairlead.v1.VerdictState
+	29, // 18: fairlead.v1.Incident.class:type_name -> fairlead.v1.Class
+	24, // 19: fairlead.v1.Incident.start_time:type_name -> google.protobuf.Timestamp
+	24, // 20: fairlead.v1.Incident.end_time:type_name -> google.protobuf.Timestamp
+	24, // 21: fairlead.v1.Incident.onset_time:type_name -> google.protobuf.Timestamp
+	10, // 22: fairlead.v1.Incident.parties:type_name -> fairlead.v1.Party
+	11, // 23: fairlead.v1.Incident.events:type_name -> fairlead.v1.IncidentEvent
+	30, // 24: fairlead.v1.Incident.delay:type_name -> fairlead.v1.DelayAccount
+	29, // 25: fairlead.v1.Party.class:type_name -> fairlead.v1.Class
+	2,  // 26: fairlead.v1.Party.role:type_name -> fairlead.v1.PartyRole
+	28, // 27: fairlead.v1.Party.wait_now:type_name -> google.protobuf.Duration
+	28, // 28: fairlead.v1.Party.wait_longest:type_name -> google.protobuf.Duration
+	28, // 29: fairlead.v1.Party.promised:type_name -> google.protobuf.Duration
+	28, // 30: fairlead.v1.Party.run:type_name -> google.protobuf.Duration
+	30, // 31: fairlead.v1.Party.delay:type_name -> fairlead.v1.DelayAccount
+	27, // 32: fairlead.v1.Party.problem:type_name -> fairlead.v1.ProblemKind
+	24, // 33: fairlead.v1.IncidentEvent.time:type_name -> google.protobuf.Timestamp
+	1,  // 34: fairlead.v1.CellOverview.state:type_name -> fairlead.v1.VerdictState
+	24, // 35: fairlead.v1.CellOverview.known_since:type_name -> google.protobuf.Timestamp
+	27, // 36: fairlead.v1.CellOverview.problems:type_name -> fairlead.v1.ProblemKind
+	24, // 37: fairlead.v1.GetIncidentRequest.from:type_name -> google.protobuf.Timestamp
+	24, // 38: fairlead.v1.GetIncidentRequest.to:type_name -> google.protobuf.Timestamp
+	24, // 39: fairlead.v1.GetIncidentResponse.from:type_name -> google.protobuf.Timestamp
+	24, // 40: fairlead.v1.GetIncidentResponse.to:type_name -> google.protobuf.Timestamp
+	8,  // 41: fairlead.v1.GetIncidentResponse.verdict:type_name -> fairlead.v1.Verdict
+	9,  // 42: fairlead.v1.GetIncidentResponse.incident:type_name -> fairlead.v1.Incident
+	16, // 43: fairlead.v1.GetIncidentResponse.remedies:type_name -> fairlead.v1.Remedy
+	24, // 44: fairlead.v1.GetIncidentResponse.trial_from:type_name -> google.protobuf.Timestamp
+	24, // 45: fairlead.v1.GetIncidentResponse.trial_to:type_name -> google.protobuf.Timestamp
+	15, // 46: fairlead.v1.GetIncidentResponse.series:type_name -> fairlead.v1.SlotsHeld
+	24, // 47: fairlead.v1.SlotsHeld.start_time:type_name -> google.protobuf.Timestamp
+	31, // 48: fairlead.v1.Remedy.updates:type_name -> fairlead.v1.UpdateTenantRequest
+	17, // 49: fairlead.v1.Remedy.move:type_name -> fairlead.v1.RemedyMove
+	18, // 50: fairlead.v1.Remedy.workers:type_name -> fairlead.v1.RemedyWorkers
+	24, // 51: fairlead.v1.Remedy.kept_time:type_name -> google.protobuf.Timestamp
+	19, // 52: fairlead.v1.Remedy.spells:type_name -> fairlead.v1.LateSpell
+	28, // 53: fairlead.v1.Remedy.wait_longest:type_name -> google.protobuf.Duration
+	24, // 54: fairlead.v1.Remedy.cause_done_time:type_name -> google.protobuf.Timestamp
+	24, // 55: fairlead.v1.LateSpell.start_time:type_name -> google.protobuf.Timestamp
+	24, // 56: fairlead.v1.LateSpell.end_time:type_name -> google.protobuf.Timestamp
+	32, // 57: fairlead.v1.GetSituationRequest.list:type_name -> fairlead.v1.ListProblemsRequest
+	5,  // 58: fairlead.v1.GetSituationRequest.tenants:type_name -> fairlead.v1.TenantQuery
+	12, // 59: fairlead.v1.GetSituationResponse.cell:type_name -> fairlead.v1.CellOverview
+	9,  // 60: fairlead.v1.GetSituationResponse.incidents:type_name -> fairlead.v1.Incident
+	10, // 61: fairlead.v1.GetSituationResponse.nearest:type_name -> fairlead.v1.Party
+	10, // 62: fairlead.v1.GetSituationResponse.own_doing:type_name -> fairlead.v1.Party
+	25, // 63: fairlead.v1.GetSituationResponse.health:type_name -> fairlead.v1.Health
+	10, // 64: fairlead.v1.GetSituationResponse.floods:type_name -> fairlead.v1.Party
+	6,  // 65: fairlead.v1.GetSituationResponse.tenants:type_name -> fairlead.v1.TenantPage
+	26, // 66: fairlead.v1.GetSituationResponse.changes:type_name -> fairlead.v1.Changes
+	24, // 67: fairlead.v1.ReadSceneRequest.incident_time:type_name -> google.protobuf.Timestamp
+	24, // 68: fairlead.v1.ReadSceneRequest.from:type_name -> google.protobuf.Timestamp
+	24, // 69: fairlead.v1.ReadSceneRequest.to:type_name -> google.protobuf.Timestamp
+	10, // 70: fairlead.v1.ReadSceneResponse.late:type_name -> fairlead.v1.Party
+	3,  // 71: fairlead.v1.IncidentService.GetOverview:input_type -> fairlead.v1.GetOverviewRequest
+	32, // 72: fairlead.v1.IncidentService.ListProblems:input_type -> fairlead.v1.ListProblemsRequest
+	13, // 73: fairlead.v1.IncidentService.GetIncident:input_type -> fairlead.v1.GetIncidentRequest
+	33, // 74: fairlead.v1.IncidentService.GetSeries:input_type -> fairlead.v1.GetSeriesRequest
+	34, // 75: fairlead.v1.IncidentService.ListPlanMeasures:input_type -> fairlead.v1.ListPlanMeasuresRequest
+	20, // 76: fairlead.v1.SituationService.GetSituation:input_type -> fairlead.v1.GetSituationRequest
+	22, // 77: fairlead.v1.SituationService.ReadScene:input_type -> fairlead.v1.ReadSceneRequest
+	35, // 78: fairlead.v1.SituationService.GetCellSeries:input_type -> fairlead.v1.GetCellSeriesRequest
+	36, // 79: fairlead.v1.SituationService.GetCellPlans:input_type -> fairlead.v1.GetCellPlansRequest
+	4,  // 80: fairlead.v1.IncidentService.GetOverview:output_type -> fairlead.v1.GetOverviewResponse
+	37, // 81: fairlead.v1.IncidentService.ListProblems:output_type -> fairlead.v1.ListProblemsResponse
+	14, // 82: fairlead.v1.IncidentService.GetIncident:output_type -> fairlead.v1.GetIncidentResponse
+	38, // 83: fairlead.v1.IncidentService.GetSeries:output_type -> fairlead.v1.GetSeriesResponse
+	39, // 84: fairlead.v1.IncidentService.ListPlanMeasures:output_type -> fairlead.v1.ListPlanMeasuresResponse
+	21, // 85: fairlead.v1.SituationService.GetSituation:output_type -> fairlead.v1.GetSituationResponse
+	23, // 86: fairlead.v1.SituationService.ReadScene:output_type -> fairlead.v1.ReadSceneResponse
+	40, // 87: fairlead.v1.SituationService.GetCellSeries:output_type -> fairlead.v1.GetCellSeriesResponse
+	41, // 88: fairlead.v1.SituationService.GetCellPlans:output_type -> fairlead.v1.GetCellPlansResponse
+	80, // [80:89] is the sub-list for method output_type
+	71, // [71:80] is the sub-list for method input_type
+	71, // [71:71] is the sub-list for extension type_name
+	71, // [71:71] is the sub-list for extension extendee
+	0,  // [0:71] is the sub-list for field type_name
 }
 
 func init() { file_fairlead_v1_incident_proto_init() }

@@ -24,8 +24,11 @@ func Slots(cells []*pb.GetCellSeriesResponse) *pb.SlotSeries {
 	for _, c := range cells {
 		step = max(step, c.GetSlots().GetStep().AsDuration())
 	}
+
 	sums, reported := map[int64]*pb.SlotPoint{}, map[int64]int{}
-	for _, c := range cells {
+	parts := make([]cellSlots, len(cells))
+	for i, c := range cells {
+		parts[i] = cellSlots{}
 		byStep := map[int64][]*pb.SlotPoint{}
 		for _, p := range c.GetSlots().GetPoints() {
 			start := p.GetStartTime().AsTime().Truncate(step).Unix()
@@ -40,9 +43,12 @@ func Slots(cells []*pb.GetCellSeriesResponse) *pb.SlotSeries {
 			reported[start]++
 			for _, p := range points {
 				addSlots(sums[start], p, 1/float64(len(points)))
+				parts[i][start] += p.Slots / float64(len(points))
 			}
 		}
 	}
+	trimHandovers(sums, parts, step)
+
 	series, end := &pb.SlotSeries{Step: durationpb.New(step)}, commonEnd(cells)
 	for _, start := range slices.Sorted(maps.Keys(sums)) {
 		if start <= end {

@@ -2,6 +2,7 @@ package summary
 
 import (
 	"math"
+	"slices"
 	"testing"
 	"time"
 
@@ -35,6 +36,39 @@ func TestSlotsAddUpCellsWithDifferentSteps(t *testing.T) {
 		off := math.Abs(p.Slots-16) + math.Abs(p.Used-6) + math.Abs(p.Tenants["acme"]-4)
 		if p.Partial || off > 1e-9 || p.Batch.Wait.Seconds != 2 {
 			t.Error(p)
+		}
+	}
+}
+
+func TestSlotsCountAHandoverOnce(t *testing.T) {
+	cellWith := func(slots []float64) *pb.GetCellSeriesResponse {
+		s := &pb.SlotSeries{Step: durationpb.New(time.Second)}
+		for i, n := range slots {
+			s.Points = append(s.Points, &pb.SlotPoint{
+				StartTime: &timestamppb.Timestamp{Seconds: 1000 + int64(i)}, Slots: n, Used: n,
+				Tenants: map[string]float64{"acme": n},
+			})
+		}
+		return &pb.GetCellSeriesResponse{Slots: s}
+	}
+
+	for name, c := range map[string]struct{ first, second, want []float64 }{
+		"the workers change cells": {
+			[]float64{16, 16, 16, 16, 0, 0}, []float64{0, 0, 16, 16, 16, 16}, []float64{16, 16, 16, 16, 16, 16},
+		},
+		"workers come and go": {
+			[]float64{8, 8, 16, 8, 8, 8}, []float64{8, 8, 8, 8, 8, 8}, []float64{16, 16, 24, 16, 16, 16},
+		},
+	} {
+		var got []float64
+		for _, p := range Slots([]*pb.GetCellSeriesResponse{cellWith(c.first), cellWith(c.second)}).Points {
+			got = append(got, p.Slots)
+			if p.Used != p.Slots || p.Tenants["acme"] != p.Slots {
+				t.Errorf("%s: %v", name, p)
+			}
+		}
+		if !slices.Equal(got, c.want) {
+			t.Errorf("%s: got %v, want %v", name, got, c.want)
 		}
 	}
 }

@@ -2,6 +2,7 @@ package admit_test
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -82,6 +83,20 @@ func TestRatePerMinuteIsNotRounded(t *testing.T) {
 	const burst = 4
 	if accepted != 6000+burst {
 		t.Errorf("100/m admitted %d jobs in an hour, want %d", accepted, 6000+burst)
+	}
+}
+
+func TestOnlyAHalvedRateNamesTheMigration(t *testing.T) {
+	var p tenancy.TenantPolicy
+	p.Terms.Set(tenancy.TermSubmitRate, 1)
+	for _, apart := range []bool{false, true} {
+		a := admit.NewAllowance(&p, nil)
+		a.Resume(newYear, nil, apart)
+		offer(a, oneJob)
+		offer(a, oneJob)
+		if err := offer(a, oneJob).Err; strings.Contains(err.Remedy, "migration") != apart {
+			t.Errorf("apart is %v, and the rejection says %q", apart, err.Remedy)
+		}
 	}
 }
 

@@ -58,6 +58,7 @@ func (s sampler) Lane(now cell.Instant, id cell.Lane) measure.LaneSample {
 	if o := q.core.state.Organization(x.Policy.Organization); o != nil {
 		x.Organization = &o.Policy
 	}
+	x.KeysWithheld = q.migrations.keysWithheldUntil(id.Tenant) != 0
 	_, x.Sidelined = lane.Sidelined()
 	x.Ready = max(0, lane.Count(engine.Ready)-x.Sidelined-int64(b.use.granting))
 	x.Delayed, x.Leased = lane.Count(engine.Delayed), lane.Count(engine.Leased)

@@ -153,9 +153,8 @@ func (lt *leaseTable) end(le *lease) {
 	}
 	if le.began == 0 {
 		s.waiting = slices.DeleteFunc(s.waiting, func(w *lease) bool { return w == le })
-	} else if !le.private {
-		le.laneState.free(le.began, lt.core.draft.now)
 	}
+	le.leaveSlot(lt.core.draft.now)
 	if le.lingering() {
 		s.lingering--
 		lt.sessions.resizeOffered(s)

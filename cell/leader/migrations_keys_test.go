@@ -1,0 +1,139 @@
+package leader
+
+import (
+	"testing"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/cause"
+	"github.com/fairlead/fairlead/cell/engine"
+)
+
+// newReceivingCell returns a cell that has had neither class of tenant a, and has just received
+// the batch class.
+func newReceivingCell(t *testing.T, level int) *manualMigration {
+	t.Helper()
+	m := newManualMigration(t)
+	m.cfg.Level = level
+	m.restart()
+
+	for _, class := range cell.Classes() {
+		m.lane.Class = class
+		m.mode(cell.ModeFenced)
+		m.mode(cell.ModeStandby)
+	}
+	m.mode(cell.ModeOpen)
+	m.worker("w", 4, 0).start()
+	return m
+}
+
+func (m *manualMigration) withKey(key cell.ConcurrencyKey) *plan {
+	spec := engine.Spec{Operation: "op"}
+	spec.Keys = []cell.ConcurrencyKey{key}
+	p := m.submit(job{
+		plan: plan{tenant: "a", class: m.lane.Class, run: time.Second},
+		spec: spec,
+	})[0]
+	m.runFor(time.Second)
+	return p
+}
+
+func accountKey() cell.ConcurrencyKey { return cell.ConcurrencyKey{Key: "account", Max: 1} }
+
+func TestKeysWaitForTheOtherClass(t *testing.T) {
+	m := newReceivingCell(t, cell.Level13)
+	keyed, plain := m.withKey(accountKey()), m.one(time.Second)
+	scheduled := m.withKey(engine.OverlapKey("report"))
+	if keyed.started != 0 || plain.started == 0 || scheduled.started == 0 {
+		t.Fatalf("the jobs started at %v, %v and %v, want all but the first",
+			keyed.started, plain.started, scheduled.started)
+	}
+	if x, _ := m.lead.Query().Explain(m.now, "a", keyed.id); x.Reason != cause.Move {
+		t.Errorf("the wait reason is %v: %s", x.Reason, x.Message)
+	}
+
+	// A switch back that is given up changes nothing.
+	m.mode(cell.ModeFenced)
+	m.mode(cell.ModeOpen)
+	m.runFor(time.Second)
+	if keyed.started != 0 {
+		t.Fatal("the job started after a fence was removed")
+	}
+
+	m.lane.Class = cell.ClassInteractive
+	m.mode(cell.ModeOpen)
+	m.runFor(time.Second)
+	if keyed.started == 0 || m.state.Tenant("a").SplitSince() != 0 {
+		t.Error("the job still waits, or the tenant counts as split, with both classes here")
+	}
+}
+
+func TestKeysWaitForAtMostFiveMinutes(t *testing.T) {
+	for name, c := range map[string]struct {
+		level int
+		want  time.Duration
+	}{
+		"the log has the time":    {cell.Level13, cell.SplitKeyWaitMax},
+		"a new leader must guess": {cell.Level12, time.Minute + cell.SplitKeyWaitMax},
+	} {
+		t.Run(name, func(t *testing.T) {
+			m := newReceivingCell(t, c.level)
+			began := m.now
+			keyed := m.withKey(accountKey())
+			m.run(began.Add(time.Minute))
+			m.restart()
+			m.runFor(time.Hour)
+
+			if waited := keyed.started.Sub(began); waited != c.want {
+				t.Errorf("the job waited for %v, want %v", waited, c.want)
+			}
+		})
+	}
+}
+
+func TestNewLeaderDoesNotRepeatAFinishedKeyWait(t *testing.T) {
+	m := newReceivingCell(t, cell.Level13)
+	m.runFor(time.Hour)
+	m.restart()
+	m.runFor(time.Minute)
+	if m.withKey(accountKey()).started == 0 {
+		t.Error("a job waits an hour after the split")
+	}
+}
+
+// The cell that a class has left counts that class's leases, so its other class need not wait.
+func TestKeysDoNotWaitInTheSource(t *testing.T) {
+	m := newManualMigration(t)
+	m.worker("w", 4, 0).start()
+	m.mode(cell.ModeFenced)
+	m.mode(cell.ModeStandby)
+
+	m.lane.Class = cell.ClassInteractive
+	if m.withKey(accountKey()).started == 0 {
+		t.Error("the job waits")
+	}
+}
+
+func TestSourceStopsCountingTheSlotsOfMovedJobs(t *testing.T) {
+	m := newManualMigration(t)
+	m.one(time.Hour)
+	m.one(time.Hour)
+	finishes := m.hold()
+	m.do(&Call{Report: &Report{Session: SessionID{Name: "by hand"}, Sequence: 1, Want: 1}})
+	want := func(when string, running, occupied int64) {
+		t.Helper()
+		sample := sampler{m.lead.query}.Lane(m.now, m.lane)
+		if used := m.lead.Query().Use(cell.ClassBatch).Used; sample.Running != running || used != occupied {
+			t.Errorf("%s, %d jobs count and %d slots are occupied, want %d and %d",
+				when, sample.Running, used, running, occupied)
+		}
+	}
+
+	m.mode(cell.ModeFenced)
+	want("at the fence", 2, 2)
+	m.report(finishes, Epochs{}, true)
+	want("after a rejected outcome", 1, 2)
+	m.mode(cell.ModeStandby)
+	m.runFor(time.Millisecond)
+	want("after the move", 0, 1)
+}

@@ -3,7 +3,8 @@
 //
 // A backup is a directory that is named after its id. It holds snapshots in the format of "fairlead
 // cluster snapshot save", and a manifest with their checksums. The manifest is written last and
-// deleted first, so a backup that has one is whole. Several clusters may share a target.
+// deleted first, so a backup that has one is whole. Several clusters may share a target. The cost and
+// SLO records are beside the backups, which share them.
 package backup
 
 import (
@@ -117,7 +118,7 @@ func (c Catalog) Commit(ctx context.Context, b *pb.Backup) error {
 // deleteUnlisted deletes the files that a manifest does not list, except for the checkpoint.
 func (c Catalog) deleteUnlisted(ctx context.Context, b *pb.Backup) error {
 	return c.deleteFiles(ctx, b.GetId(), func(name string) bool {
-		return File(b, name) == nil && name != checkpointFile
+		return File(b, name) == nil && name != b.GetHoursIndex().GetName() && name != checkpointFile
 	})
 }
 
@@ -152,7 +153,7 @@ func (c Catalog) Open(ctx context.Context, id, name string) (io.ReadCloser, erro
 	if err := CheckName(id, name); err != nil {
 		return nil, err
 	}
-	return c.Store.Open(ctx, id+"/"+name)
+	return c.Store.Open(ctx, pathOf(id, name))
 }
 
 // CheckFormat returns a *[cell.FieldError] if a backup's format is above formatMax. A reader that

@@ -57,6 +57,8 @@ type Source struct {
 	View func() state.View
 	// SaveLog writes a snapshot of a cell, or of the control plane if id is empty.
 	SaveLog func(ctx context.Context, id cell.ID, w io.Writer) error
+	// Hours has the cost and SLO records. It may be nil.
+	Hours Hours
 	// Confirm returns an error unless this replica still leads the control plane.
 	Confirm      func(ctx context.Context) error
 	SingleServer bool
@@ -202,10 +204,16 @@ func (x *Scheduler) create(ctx context.Context, r *run) error {
 	x.mu.Lock()
 	x.known, x.own, x.lastError = slices.Concat(added, x.known), slices.Concat(added, x.own), nil
 	x.mu.Unlock()
-	if Complete(b) {
-		x.source.Log.InfoContext(ctx, "backup finished", "backup", b.GetId())
-	} else {
+
+	switch {
+	case !Complete(b):
 		x.report(ctx, fmt.Errorf("backup %s is partial: %s", b.GetId(), DescribeGaps(b)))
+	case b.GetHoursError() != "":
+		x.report(ctx, fmt.Errorf("backup %s lacks cost and SLO records: %s", b.GetId(), b.GetHoursError()))
+	case r.pruneError != nil:
+		x.report(ctx, fmt.Errorf("deleting expired cost and SLO records: %w", r.pruneError))
+	default:
+		x.source.Log.InfoContext(ctx, "backup finished", "backup", b.GetId())
 	}
 	_ = x.prune(ctx) // it reports its own failure, and the backup is stored
 	return nil

@@ -177,7 +177,7 @@ func (s *Server) newBackupScheduler() *backup.Scheduler {
 	}
 	x = backup.NewScheduler(s.cfg.Backup, backup.Source{
 		View: s.machine.View, SaveLog: s.saveLog, SingleServer: !s.topology.hasAgents(),
-		Confirm: confirm, Now: s.cfg.Now, Log: s.cfg.Log,
+		Hours: archivedHours{s}, Confirm: confirm, Now: s.cfg.Now, Log: s.cfg.Log,
 	})
 	return x
 }

@@ -3,7 +3,6 @@ package cluster
 import (
 	"fmt"
 	"net/http"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -11,7 +10,6 @@ import (
 	"github.com/johannesboyne/gofakes3"
 	"github.com/johannesboyne/gofakes3/backend/s3mem"
 
-	"github.com/fairlead/fairlead/cmd/fairlead/launch"
 	"github.com/fairlead/fairlead/control/backup"
 	"github.com/fairlead/fairlead/dataplane/client"
 	"github.com/fairlead/fairlead/e2e/harness"
@@ -57,11 +55,7 @@ func backUpEvacuation(t *testing.T, into string) evacuationBackup {
 	e := evacuationBackup{bucket: startSlowBucket(t, into)}
 	e.Cluster = startFilledPool(t, harness.ClusterConfig{
 		Control: 1, Cells: map[string]int{pool: 1, into: 1, "unused": 1},
-		Each: func(a *harness.Agent) {
-			if a.Role == launch.RoleControl {
-				a.Env = append(slices.Clone(bucketEnv), "FAIRLEAD_AGENT_BACKUP_TARGET="+e.bucket)
-			}
-		},
+		Each: backUpTo(e.bucket),
 	}, movingTenants)
 	e.admin = e.ClientConfig("admin")
 	for i := range movingTenants {

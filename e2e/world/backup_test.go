@@ -44,6 +44,20 @@ func (c client) keepBackup(name string, file []byte) {
 	c.history.addf(c.name, "saved backup %d of %q", len(b.files[name]), name)
 }
 
+// copyHourRecord reads a cost and SLO record and restores it, which must not count it twice.
+func (s *step) copyHourRecord() {
+	list, _ := call[*pb.ListHourRecordsResponse](s.quietly(), &pb.ListHourRecordsRequest{})
+	if len(list.GetNames()) == 0 {
+		return
+	}
+
+	name := list.GetNames()[s.IntN(len(list.GetNames()))]
+	record, err := call[*pb.ReadHourRecordResponse](s.quietly(), &pb.ReadHourRecordRequest{Name: name})
+	if err == nil {
+		s.quietly().try(&pb.RestoreHourRecordsRequest{Name: name, Data: record.GetData()})
+	}
+}
+
 func backupGenerators() []*generator {
 	restoreTenant := func(s *step) { _ = s.restoreTenant(s.cell) } // the operator retries later
 	return []*generator{
@@ -57,6 +71,9 @@ func backupGenerators() []*generator {
 		fixed(controlRestore, &pb.GetRecoveryRequest{}),
 		fixed(always, &pb.CreateBackupRequest{Download: true}),
 		fixed(always, &pb.GetBackupStatusRequest{}),
+		fixed(always, &pb.ListHourRecordsRequest{}),
+		script[*pb.ReadHourRecordRequest](always, 2, func(s *step) { s.copyHourRecord() }),
+		script[*pb.RestoreHourRecordsRequest](always, 2, func(s *step) { s.copyHourRecord() }),
 		fixed(backupTarget, &pb.CreateBackupRequest{}),
 		fixed(backupTarget, &pb.ListBackupsRequest{}),
 		script[*pb.ReadBackupRequest](backupTarget, 8, func(s *step) { _, _ = s.downloadBackup() }),

@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"log/slog"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/history/copies"
 	"github.com/fairlead/fairlead/cell/lib/atomicfile"
 	"github.com/fairlead/fairlead/cmd/fairlead/agent/agentconfig"
 	"github.com/fairlead/fairlead/control/backup"
@@ -75,6 +77,8 @@ type Backup struct {
 	Control               *state.State
 	Cell                  io.Reader
 	Files                 map[string][]byte // by name in the backup
+	// Hours calls add for each cost and SLO record.
+	Hours func(add func(name string, data []byte) error) error
 }
 
 // CheckRestorable returns an error if a restore would overwrite a server's state in dir.
@@ -94,7 +98,7 @@ func CheckRestorable(dir string) error {
 
 // Restore creates a single server's state in dir. If it is interrupted, no server starts on the
 // directory until it has been repeated.
-func Restore(dir string, b Backup) error {
+func Restore(ctx context.Context, dir string, b Backup) error {
 	marker := filepath.Join(dir, restoringFile)
 	if err := errors.Join(CheckRestorable(dir), atomicfile.MakeDir(dir)); err != nil {
 		return err
@@ -124,6 +128,9 @@ func Restore(dir string, b Backup) error {
 	if err := seed(cellName, localCellID, b.CellInfo, copyCell); err != nil {
 		return err
 	}
+	if err := restoreHours(ctx, dir, b); err != nil {
+		return err
+	}
 	if err := writeIdentity(dir, b.Files); err != nil {
 		return err
 	}
@@ -131,6 +138,17 @@ func Restore(dir string, b Backup) error {
 		return err
 	}
 	return atomicfile.MakeDir(filepath.Join(dir, cellName)) // which syncs the marker's removal
+}
+
+func restoreHours(ctx context.Context, dir string, b Backup) error {
+	archive := OfflineArchive(dir)
+	return b.Hours(func(name string, data []byte) error {
+		c, ok := copies.Parse(name)
+		if !ok {
+			return fmt.Errorf("this release cannot read the cost and SLO record %q", name)
+		}
+		return archive.Import(ctx, c, data)
+	})
 }
 
 func writeIdentity(dir string, files map[string][]byte) error {

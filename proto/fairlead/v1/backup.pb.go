@@ -50,7 +50,13 @@ type Backup struct {
 	Scheduled bool `protobuf:"varint,12,opt,name=scheduled,proto3" json:"scheduled,omitempty"`
 	// 2 if a tenant migrated during the backup, and may be only in the snapshot of the cell that it
 	// left. A restore must then search the other cells' snapshots. Unset for format 1.
-	Format        uint32 `protobuf:"varint,13,opt,name=format,proto3" json:"format,omitempty"`
+	Format uint32 `protobuf:"varint,13,opt,name=format,proto3" json:"format,omitempty"`
+	// The file that lists the backup's cost and SLO records, and their number. The records are stored
+	// beside the backups, which share them. Unset if the backup has none.
+	HoursIndex *BackupFile `protobuf:"bytes,14,opt,name=hours_index,json=hoursIndex,proto3" json:"hours_index,omitempty"`
+	Hours      int64       `protobuf:"varint,15,opt,name=hours,proto3" json:"hours,omitempty"`
+	// Why the backup lacks some of those records. Its jobs can still be restored.
+	HoursError    string `protobuf:"bytes,16,opt,name=hours_error,json=hoursError,proto3" json:"hours_error,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -174,6 +180,27 @@ func (x *Backup) GetFormat() uint32 {
 		return x.Format
 	}
 	return 0
+}
+
+func (x *Backup) GetHoursIndex() *BackupFile {
+	if x != nil {
+		return x.HoursIndex
+	}
+	return nil
+}
+
+func (x *Backup) GetHours() int64 {
+	if x != nil {
+		return x.Hours
+	}
+	return 0
+}
+
+func (x *Backup) GetHoursError() string {
+	if x != nil {
+		return x.HoursError
+	}
+	return ""
 }
 
 // BackupFile is one file of a backup.
@@ -807,11 +834,276 @@ func (x *GetBackupStatusResponse) GetLastErrorTime() *timestamppb.Timestamp {
 	return nil
 }
 
+// ListHourRecordsRequest is the request for BackupService.ListHourRecords.
+type ListHourRecordsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListHourRecordsRequest) Reset() {
+	*x = ListHourRecordsRequest{}
+	mi := &file_fairlead_v1_backup_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListHourRecordsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListHourRecordsRequest) ProtoMessage() {}
+
+func (x *ListHourRecordsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_backup_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListHourRecordsRequest.ProtoReflect.Descriptor instead.
+func (*ListHourRecordsRequest) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_backup_proto_rawDescGZIP(), []int{11}
+}
+
+// ListHourRecordsResponse is the next part of the list.
+type ListHourRecordsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Each names one cell's record of an hour. Records with the same name are interchangeable.
+	Names         []string `protobuf:"bytes,1,rep,name=names,proto3" json:"names,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListHourRecordsResponse) Reset() {
+	*x = ListHourRecordsResponse{}
+	mi := &file_fairlead_v1_backup_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListHourRecordsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListHourRecordsResponse) ProtoMessage() {}
+
+func (x *ListHourRecordsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_backup_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListHourRecordsResponse.ProtoReflect.Descriptor instead.
+func (*ListHourRecordsResponse) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_backup_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *ListHourRecordsResponse) GetNames() []string {
+	if x != nil {
+		return x.Names
+	}
+	return nil
+}
+
+// ReadHourRecordRequest is the request for BackupService.ReadHourRecord.
+type ReadHourRecordRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A name from ListHourRecords.
+	Name          string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReadHourRecordRequest) Reset() {
+	*x = ReadHourRecordRequest{}
+	mi := &file_fairlead_v1_backup_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReadHourRecordRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReadHourRecordRequest) ProtoMessage() {}
+
+func (x *ReadHourRecordRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_backup_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReadHourRecordRequest.ProtoReflect.Descriptor instead.
+func (*ReadHourRecordRequest) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_backup_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *ReadHourRecordRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+// ReadHourRecordResponse is the next part of the record.
+type ReadHourRecordResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Data          []byte                 `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReadHourRecordResponse) Reset() {
+	*x = ReadHourRecordResponse{}
+	mi := &file_fairlead_v1_backup_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReadHourRecordResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReadHourRecordResponse) ProtoMessage() {}
+
+func (x *ReadHourRecordResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_backup_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReadHourRecordResponse.ProtoReflect.Descriptor instead.
+func (*ReadHourRecordResponse) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_backup_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *ReadHourRecordResponse) GetData() []byte {
+	if x != nil {
+		return x.Data
+	}
+	return nil
+}
+
+// RestoreHourRecordsRequest is the next part of a record, which has at most 64 MiB.
+type RestoreHourRecordsRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Data  []byte                 `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
+	// The record's name. It is set in the record's last part, and only there.
+	Name          string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RestoreHourRecordsRequest) Reset() {
+	*x = RestoreHourRecordsRequest{}
+	mi := &file_fairlead_v1_backup_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RestoreHourRecordsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RestoreHourRecordsRequest) ProtoMessage() {}
+
+func (x *RestoreHourRecordsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_backup_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RestoreHourRecordsRequest.ProtoReflect.Descriptor instead.
+func (*RestoreHourRecordsRequest) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_backup_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *RestoreHourRecordsRequest) GetData() []byte {
+	if x != nil {
+		return x.Data
+	}
+	return nil
+}
+
+func (x *RestoreHourRecordsRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+// RestoreHourRecordsResponse is the response of BackupService.RestoreHourRecords.
+type RestoreHourRecordsResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RestoreHourRecordsResponse) Reset() {
+	*x = RestoreHourRecordsResponse{}
+	mi := &file_fairlead_v1_backup_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RestoreHourRecordsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RestoreHourRecordsResponse) ProtoMessage() {}
+
+func (x *RestoreHourRecordsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_backup_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RestoreHourRecordsResponse.ProtoReflect.Descriptor instead.
+func (*RestoreHourRecordsResponse) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_backup_proto_rawDescGZIP(), []int{16}
+}
+
 var File_fairlead_v1_backup_proto protoreflect.FileDescriptor
 
 const file_fairlead_v1_backup_proto_rawDesc = "" +
 	"\n" +
-	"\x18fairlead/v1/backup.proto\x12\vfairlead.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xc5\x04\n" +
+	"\x18fairlead/v1/backup.proto\x12\vfairlead.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xb6\x05\n" +
 	"\x06Backup\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1d\n" +
 	"\n" +
@@ -830,7 +1122,12 @@ const file_fairlead_v1_backup_proto_rawDesc = "" +
 	" \x01(\tR\x06damage\x12=\n" +
 	"\frestore_time\x18\v \x01(\v2\x1a.google.protobuf.TimestampR\vrestoreTime\x12\x1c\n" +
 	"\tscheduled\x18\f \x01(\bR\tscheduled\x12\x16\n" +
-	"\x06format\x18\r \x01(\rR\x06format\"\xe0\x01\n" +
+	"\x06format\x18\r \x01(\rR\x06format\x128\n" +
+	"\vhours_index\x18\x0e \x01(\v2\x17.fairlead.v1.BackupFileR\n" +
+	"hoursIndex\x12\x14\n" +
+	"\x05hours\x18\x0f \x01(\x03R\x05hours\x12\x1f\n" +
+	"\vhours_error\x18\x10 \x01(\tR\n" +
+	"hoursError\"\xe0\x01\n" +
 	"\n" +
 	"BackupFile\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
@@ -877,13 +1174,27 @@ const file_fairlead_v1_backup_proto_rawDesc = "" +
 	"\x05stale\x18\x06 \x01(\bR\x05stale\x12\x1d\n" +
 	"\n" +
 	"last_error\x18\a \x01(\tR\tlastError\x12B\n" +
-	"\x0flast_error_time\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\rlastErrorTime2\xf8\x02\n" +
+	"\x0flast_error_time\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\rlastErrorTime\"\x18\n" +
+	"\x16ListHourRecordsRequest\"/\n" +
+	"\x17ListHourRecordsResponse\x12\x14\n" +
+	"\x05names\x18\x01 \x03(\tR\x05names\"+\n" +
+	"\x15ReadHourRecordRequest\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\",\n" +
+	"\x16ReadHourRecordResponse\x12\x12\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data\"C\n" +
+	"\x19RestoreHourRecordsRequest\x12\x12\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\"\x1c\n" +
+	"\x1aRestoreHourRecordsResponse2\xaa\x05\n" +
 	"\rBackupService\x12W\n" +
 	"\fCreateBackup\x12 .fairlead.v1.CreateBackupRequest\x1a!.fairlead.v1.CreateBackupResponse\"\x000\x01\x12U\n" +
 	"\vListBackups\x12\x1f.fairlead.v1.ListBackupsRequest\x1a .fairlead.v1.ListBackupsResponse\"\x03\x90\x02\x01\x12T\n" +
 	"\n" +
 	"ReadBackup\x12\x1e.fairlead.v1.ReadBackupRequest\x1a\x1f.fairlead.v1.ReadBackupResponse\"\x03\x90\x02\x010\x01\x12a\n" +
-	"\x0fGetBackupStatus\x12#.fairlead.v1.GetBackupStatusRequest\x1a$.fairlead.v1.GetBackupStatusResponse\"\x03\x90\x02\x01B;Z9github.com/fairlead/fairlead/proto/fairlead/v1;fairleadv1b\x06proto3"
+	"\x0fGetBackupStatus\x12#.fairlead.v1.GetBackupStatusRequest\x1a$.fairlead.v1.GetBackupStatusResponse\"\x03\x90\x02\x01\x12c\n" +
+	"\x0fListHourRecords\x12#.fairlead.v1.ListHourRecordsRequest\x1a$.fairlead.v1.ListHourRecordsResponse\"\x03\x90\x02\x010\x01\x12`\n" +
+	"\x0eReadHourRecord\x12\".fairlead.v1.ReadHourRecordRequest\x1a#.fairlead.v1.ReadHourRecordResponse\"\x03\x90\x02\x010\x01\x12i\n" +
+	"\x12RestoreHourRecords\x12&.fairlead.v1.RestoreHourRecordsRequest\x1a'.fairlead.v1.RestoreHourRecordsResponse\"\x00(\x01B;Z9github.com/fairlead/fairlead/proto/fairlead/v1;fairleadv1b\x06proto3"
 
 var (
 	file_fairlead_v1_backup_proto_rawDescOnce sync.Once
@@ -897,51 +1208,64 @@ func file_fairlead_v1_backup_proto_rawDescGZIP() []byte {
 	return file_fairlead_v1_backup_proto_rawDescData
 }
 
-var file_fairlead_v1_backup_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
+var file_fairlead_v1_backup_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
 var file_fairlead_v1_backup_proto_goTypes = []any{
-	(*Backup)(nil),                  // 0: fairlead.v1.Backup
-	(*BackupFile)(nil),              // 1: fairlead.v1.BackupFile
-	(*BackupGap)(nil),               // 2: fairlead.v1.BackupGap
-	(*CreateBackupRequest)(nil),     // 3: fairlead.v1.CreateBackupRequest
-	(*CreateBackupResponse)(nil),    // 4: fairlead.v1.CreateBackupResponse
-	(*ListBackupsRequest)(nil),      // 5: fairlead.v1.ListBackupsRequest
-	(*ListBackupsResponse)(nil),     // 6: fairlead.v1.ListBackupsResponse
-	(*ReadBackupRequest)(nil),       // 7: fairlead.v1.ReadBackupRequest
-	(*ReadBackupResponse)(nil),      // 8: fairlead.v1.ReadBackupResponse
-	(*GetBackupStatusRequest)(nil),  // 9: fairlead.v1.GetBackupStatusRequest
-	(*GetBackupStatusResponse)(nil), // 10: fairlead.v1.GetBackupStatusResponse
-	(*timestamppb.Timestamp)(nil),   // 11: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),     // 12: google.protobuf.Duration
+	(*Backup)(nil),                     // 0: fairlead.v1.Backup
+	(*BackupFile)(nil),                 // 1: fairlead.v1.BackupFile
+	(*BackupGap)(nil),                  // 2: fairlead.v1.BackupGap
+	(*CreateBackupRequest)(nil),        // 3: fairlead.v1.CreateBackupRequest
+	(*CreateBackupResponse)(nil),       // 4: fairlead.v1.CreateBackupResponse
+	(*ListBackupsRequest)(nil),         // 5: fairlead.v1.ListBackupsRequest
+	(*ListBackupsResponse)(nil),        // 6: fairlead.v1.ListBackupsResponse
+	(*ReadBackupRequest)(nil),          // 7: fairlead.v1.ReadBackupRequest
+	(*ReadBackupResponse)(nil),         // 8: fairlead.v1.ReadBackupResponse
+	(*GetBackupStatusRequest)(nil),     // 9: fairlead.v1.GetBackupStatusRequest
+	(*GetBackupStatusResponse)(nil),    // 10: fairlead.v1.GetBackupStatusResponse
+	(*ListHourRecordsRequest)(nil),     // 11: fairlead.v1.ListHourRecordsRequest
+	(*ListHourRecordsResponse)(nil),    // 12: fairlead.v1.ListHourRecordsResponse
+	(*ReadHourRecordRequest)(nil),      // 13: fairlead.v1.ReadHourRecordRequest
+	(*ReadHourRecordResponse)(nil),     // 14: fairlead.v1.ReadHourRecordResponse
+	(*RestoreHourRecordsRequest)(nil),  // 15: fairlead.v1.RestoreHourRecordsRequest
+	(*RestoreHourRecordsResponse)(nil), // 16: fairlead.v1.RestoreHourRecordsResponse
+	(*timestamppb.Timestamp)(nil),      // 17: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),        // 18: google.protobuf.Duration
 }
 var file_fairlead_v1_backup_proto_depIdxs = []int32{
-	11, // 0: fairlead.v1.Backup.cluster_create_time:type_name -> google.protobuf.Timestamp
-	11, // 1: fairlead.v1.Backup.start_time:type_name -> google.protobuf.Timestamp
-	11, // 2: fairlead.v1.Backup.finish_time:type_name -> google.protobuf.Timestamp
+	17, // 0: fairlead.v1.Backup.cluster_create_time:type_name -> google.protobuf.Timestamp
+	17, // 1: fairlead.v1.Backup.start_time:type_name -> google.protobuf.Timestamp
+	17, // 2: fairlead.v1.Backup.finish_time:type_name -> google.protobuf.Timestamp
 	1,  // 3: fairlead.v1.Backup.files:type_name -> fairlead.v1.BackupFile
 	2,  // 4: fairlead.v1.Backup.gaps:type_name -> fairlead.v1.BackupGap
-	11, // 5: fairlead.v1.Backup.expire_time:type_name -> google.protobuf.Timestamp
-	11, // 6: fairlead.v1.Backup.restore_time:type_name -> google.protobuf.Timestamp
-	11, // 7: fairlead.v1.BackupFile.cell_create_time:type_name -> google.protobuf.Timestamp
-	0,  // 8: fairlead.v1.CreateBackupResponse.backup:type_name -> fairlead.v1.Backup
-	0,  // 9: fairlead.v1.ListBackupsResponse.backups:type_name -> fairlead.v1.Backup
-	0,  // 10: fairlead.v1.ListBackupsResponse.unfinished:type_name -> fairlead.v1.Backup
-	12, // 11: fairlead.v1.GetBackupStatusResponse.interval:type_name -> google.protobuf.Duration
-	11, // 12: fairlead.v1.GetBackupStatusResponse.newest_time:type_name -> google.protobuf.Timestamp
-	12, // 13: fairlead.v1.GetBackupStatusResponse.age:type_name -> google.protobuf.Duration
-	11, // 14: fairlead.v1.GetBackupStatusResponse.last_error_time:type_name -> google.protobuf.Timestamp
-	3,  // 15: fairlead.v1.BackupService.CreateBackup:input_type -> fairlead.v1.CreateBackupRequest
-	5,  // 16: fairlead.v1.BackupService.ListBackups:input_type -> fairlead.v1.ListBackupsRequest
-	7,  // 17: fairlead.v1.BackupService.ReadBackup:input_type -> fairlead.v1.ReadBackupRequest
-	9,  // 18: fairlead.v1.BackupService.GetBackupStatus:input_type -> fairlead.v1.GetBackupStatusRequest
-	4,  // 19: fairlead.v1.BackupService.CreateBackup:output_type -> fairlead.v1.CreateBackupResponse
-	6,  // 20: fairlead.v1.BackupService.ListBackups:output_type -> fairlead.v1.ListBackupsResponse
-	8,  // 21: fairlead.v1.BackupService.ReadBackup:output_type -> fairlead.v1.ReadBackupResponse
-	10, // 22: fairlead.v1.BackupService.GetBackupStatus:output_type -> fairlead.v1.GetBackupStatusResponse
-	19, // [19:23] is the sub-list for method output_type
-	15, // [15:19] is the sub-list for method input_type
-	15, // [15:15] is the sub-list for extension type_name
-	15, // [15:15] is the sub-list for extension extendee
-	0,  // [0:15] is the sub-list for field type_name
+	17, // 5: fairlead.v1.Backup.expire_time:type_name -> google.protobuf.Timestamp
+	17, // 6: fairlead.v1.Backup.restore_time:type_name -> google.protobuf.Timestamp
+	1,  // 7: fairlead.v1.Backup.hours_index:type_name -> fairlead.v1.BackupFile
+	17, // 8: fairlead.v1.BackupFile.cell_create_time:type_name -> google.protobuf.Timestamp
+	0,  // 9: fairlead.v1.CreateBackupResponse.backup:type_name -> fairlead.v1.Backup
+	0,  // 10: fairlead.v1.ListBackupsResponse.backups:type_name -> fairlead.v1.Backup
+	0,  // 11: fairlead.v1.ListBackupsResponse.unfinished:type_name -> fairlead.v1.Backup
+	18, // 12: fairlead.v1.GetBackupStatusResponse.interval:type_name -> google.protobuf.Duration
+	17, // 13: fairlead.v1.GetBackupStatusResponse.newest_time:type_name -> google.protobuf.Timestamp
+	18, // 14: fairlead.v1.GetBackupStatusResponse.age:type_name -> google.protobuf.Duration
+	17, // 15: fairlead.v1.GetBackupStatusResponse.last_error_time:type_name -> google.protobuf.Timestamp
+	3,  // 16: fairlead.v1.BackupService.CreateBackup:input_type -> fairlead.v1.CreateBackupRequest
+	5,  // 17: fairlead.v1.BackupService.ListBackups:input_type -> fairlead.v1.ListBackupsRequest
+	7,  // 18: fairlead.v1.BackupService.ReadBackup:input_type -> fairlead.v1.ReadBackupRequest
+	9,  // 19: fairlead.v1.BackupService.GetBackupStatus:input_type -> fairlead.v1.GetBackupStatusRequest
+	11, // 20: fairlead.v1.BackupService.ListHourRecords:input_type -> fairlead.v1.ListHourRecordsRequest
+	13, // 21: fairlead.v1.BackupService.ReadHourRecord:input_type -> fairlead.v1.ReadHourRecordRequest
+	15, // 22: fairlead.v1.BackupService.RestoreHourRecords:input_type -> fairlead.v1.RestoreHourRecordsRequest
+	4,  // 23: fairlead.v1.BackupService.CreateBackup:output_type -> fairlead.v1.CreateBackupResponse
+	6,  // 24: fairlead.v1.BackupService.ListBackups:output_type -> fairlead.v1.ListBackupsResponse
+	8,  // 25: fairlead.v1.BackupService.ReadBackup:output_type -> fairlead.v1.ReadBackupResponse
+	10, // 26: fairlead.v1.BackupService.GetBackupStatus:output_type -> fairlead.v1.GetBackupStatusResponse
+	12, // 27: fairlead.v1.BackupService.ListHourRecords:output_type -> fairlead.v1.ListHourRecordsResponse
+	14, // 28: fairlead.v1.BackupService.ReadHourRecord:output_type -> fairlead.v1.ReadHourRecordResponse
+	16, // 29: fairlead.v1.BackupService.RestoreHourRecords:output_type -> fairlead.v1.RestoreHourRecordsResponse
+	23, // [23:30] is the sub-list for method output_type
+	16, // [16:23] is the sub-list for method input_type
+	16, // [16:16] is the sub-list for extension type_name
+	16, // [16:16] is the sub-list for extension extendee
+	0,  // [0:16] is the sub-list for field type_name
 }
 
 func init() { file_fairlead_v1_backup_proto_init() }
@@ -955,7 +1279,7 @@ func file_fairlead_v1_backup_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fairlead_v1_backup_proto_rawDesc), len(file_fairlead_v1_backup_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   11,
+			NumMessages:   17,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

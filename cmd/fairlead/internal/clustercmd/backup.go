@@ -19,8 +19,8 @@ import (
 // BackupCommand returns fairlead backup.
 func BackupCommand(a *cli.App) *cobra.Command {
 	return cli.Group("backup", "Back up and restore a server or a cluster",
-		`A backup holds the control plane and every cell, with a manifest of their checksums. A
-server that is started with --backup-target takes one every 15 minutes.
+		`A backup holds the control plane, every cell, and the cost and SLO records, with their checksums.
+A server that is started with --backup-target takes one every 15 minutes.
 
 These commands use the server's target. With --target they use a directory or a bucket directly:
 
@@ -54,6 +54,8 @@ func backupView(a *cli.App) output.View[*pb.Backup] {
 			status = "damaged: " + b.GetDamage()
 		} else if !backup.Complete(b) {
 			status = "partial: " + backup.DescribeGaps(b)
+		} else if b.GetHoursError() != "" {
+			status = "complete, but lacks cost and SLO records: " + b.GetHoursError()
 		}
 		f.Column("ID", b.GetId())
 		f.Column("AGE", a.Age(b.GetStartTime()))
@@ -73,6 +75,10 @@ func printBackup(a *cli.App, p *output.Printer, b *pb.Backup) error {
 	desc.Line("History", historyText(b))
 	desc.Line("Taken", a.TimeWithAge(b.GetStartTime()))
 	desc.Line("Expires", cli.StampText(b.GetExpireTime()))
+	if b.GetHours() > 0 {
+		desc.Linef("Cost and SLO records", "%s, in %s", display.Number(b.GetHours()),
+			output.Safe(backup.HoursDir(b.GetId())))
+	}
 	files := output.NewTable("FILE", "SIZE", "LOG INDEX")
 	desc.Append(files)
 	for _, f := range b.GetFiles() {
@@ -153,8 +159,8 @@ func backupVerifyCommand(a *cli.App) *cobra.Command {
 	cmd := a.Command(cli.Spec{
 		Use: "verify [BACKUP]", Short: "Check that a backup can be restored",
 		Long: `Read every file of a backup, compare it with the manifest, and decode its records. The
-default is the newest backup. The exit code is 4 if the backup is damaged, and 1 if it lacks a cell.
-With --target no server is needed.`,
+default is the newest backup. The exit code is 4 if the backup is damaged, and 1 if it lacks a cell
+or some cost and SLO records. With --target no server is needed.`,
 		Example: "  fairlead backup verify\n  fairlead backup verify --target /mnt/backups",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			source, err := openBackups(a, cmd, location)
@@ -184,8 +190,12 @@ With --target no server is needed.`,
 				}
 				source.close() // so that only one file takes space at a time
 			}
+			hoursErr := source.verifyHours(cmd.Context(), b)
+			if err := context.Cause(cmd.Context()); err != nil {
+				return err
+			}
 			a.Notef("Verified %s.", display.Count(int64(len(b.GetFiles())), "file", "files"))
-			return cmp.Or(printBackup(a, source.out, b), partialProblem(b))
+			return cmp.Or(printBackup(a, source.out, b), partialProblem(b), hoursErr)
 		},
 	})
 	targetFlag(cmd, &location)

@@ -45,7 +45,7 @@ If a cell does not respond, the others are still saved, and the exit code is 1.`
 			if into.Store != nil {
 				s.Notef("The backup does not expire unless the server uses the same target.")
 			}
-			return cmp.Or(printBackup(a, s.Out, b), partialProblem(b))
+			return cmp.Or(printBackup(a, s.Out, b), partialProblem(b), hoursProblem(b))
 		},
 	})
 	targetFlag(cmd, &location)
@@ -135,6 +135,7 @@ func (r *backupReceiver) receive(ctx context.Context, into backup.Catalog) (*pb.
 		})
 	}
 	if err == nil {
+		r.saveHours(ctx, into, r.message.GetBackup())
 		err = into.Commit(ctx, r.message.GetBackup())
 	}
 	if err != nil {

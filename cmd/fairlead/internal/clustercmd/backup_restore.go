@@ -162,17 +162,25 @@ func restoreServer(ctx context.Context, source *backupSource, f *backupRestoreFl
 		a.Notef("Dry run: this would restore the backup into %s. Nothing was changed.", f.dir)
 		return printBackup(a, source.out, b)
 	}
+
+	hours, err := source.hoursOf(ctx, source.all)
+	if err != nil {
+		return err
+	}
+	content.Hours = func(add func(string, []byte) error) error { return hours.each(ctx, "restore", add) }
+
 	shown := a.NewProgress()
 	content.Cell = io.TeeReader(content.Cell, &progressWriter{stop: ctx.Err, report: func(n int64) {
 		shown.Updatef("write the cell: %s of %s", output.Bytes(n), output.Bytes(content.CellInfo.Size))
 	}})
-	err = agent.Restore(f.dir, content)
+	err = agent.Restore(ctx, f.dir, content)
 	shown.End()
 	if err != nil {
 		return cmp.Or[error](context.Cause(ctx),
 			failure.New(failure.Failed, "the restore into "+f.dir+" did not finish").
 				Because(err.Error()).Fix("fix the cause, and repeat the command"))
 	}
+	hours.warnAboutDamage()
 	a.Notef("Restored %s into %s. Changes made after the backup are lost.",
 		display.Count(int64(content.Control.View().TenantsLen()), "tenant", "tenants"), f.dir)
 	a.Notef("A backup holds no flags. Start the server with its usual ones, such as --hosts.")

@@ -45,6 +45,15 @@ const (
 	// BackupServiceGetBackupStatusProcedure is the fully-qualified name of the BackupService's
 	// GetBackupStatus RPC.
 	BackupServiceGetBackupStatusProcedure = "/fairlead.v1.BackupService/GetBackupStatus"
+	// BackupServiceListHourRecordsProcedure is the fully-qualified name of the BackupService's
+	// ListHourRecords RPC.
+	BackupServiceListHourRecordsProcedure = "/fairlead.v1.BackupService/ListHourRecords"
+	// BackupServiceReadHourRecordProcedure is the fully-qualified name of the BackupService's
+	// ReadHourRecord RPC.
+	BackupServiceReadHourRecordProcedure = "/fairlead.v1.BackupService/ReadHourRecord"
+	// BackupServiceRestoreHourRecordsProcedure is the fully-qualified name of the BackupService's
+	// RestoreHourRecords RPC.
+	BackupServiceRestoreHourRecordsProcedure = "/fairlead.v1.BackupService/RestoreHourRecords"
 )
 
 // BackupServiceClient is a client for the fairlead.v1.BackupService service.
@@ -58,6 +67,14 @@ type BackupServiceClient interface {
 	ReadBackup(context.Context, *v1.ReadBackupRequest) (*connect.ServerStreamForClient[v1.ReadBackupResponse], error)
 	// GetBackupStatus reports on the scheduled backups. It does not contact the target.
 	GetBackupStatus(context.Context, *v1.GetBackupStatusRequest) (*v1.GetBackupStatusResponse, error)
+	// ListHourRecords names the cost and SLO records that a backup would hold now. It names none
+	// below feature level 13.
+	ListHourRecords(context.Context, *v1.ListHourRecordsRequest) (*connect.ServerStreamForClient[v1.ListHourRecordsResponse], error)
+	// ReadHourRecord streams one of those records.
+	ReadHourRecord(context.Context, *v1.ReadHourRecordRequest) (*connect.ServerStreamForClient[v1.ReadHourRecordResponse], error)
+	// RestoreHourRecords adds a backup's cost and SLO records to the control plane's. It is safe to
+	// repeat, because no record counts twice.
+	RestoreHourRecords(context.Context) (*connect.ClientStreamForClientSimple[v1.RestoreHourRecordsRequest, v1.RestoreHourRecordsResponse], error)
 }
 
 // NewBackupServiceClient constructs a client for the fairlead.v1.BackupService service. By default,
@@ -98,15 +115,38 @@ func NewBackupServiceClient(httpClient connect.HTTPClient, baseURL string, opts 
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
+		listHourRecords: connect.NewClient[v1.ListHourRecordsRequest, v1.ListHourRecordsResponse](
+			httpClient,
+			baseURL+BackupServiceListHourRecordsProcedure,
+			connect.WithSchema(backupServiceMethods.ByName("ListHourRecords")),
+			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
+			connect.WithClientOptions(opts...),
+		),
+		readHourRecord: connect.NewClient[v1.ReadHourRecordRequest, v1.ReadHourRecordResponse](
+			httpClient,
+			baseURL+BackupServiceReadHourRecordProcedure,
+			connect.WithSchema(backupServiceMethods.ByName("ReadHourRecord")),
+			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
+			connect.WithClientOptions(opts...),
+		),
+		restoreHourRecords: connect.NewClient[v1.RestoreHourRecordsRequest, v1.RestoreHourRecordsResponse](
+			httpClient,
+			baseURL+BackupServiceRestoreHourRecordsProcedure,
+			connect.WithSchema(backupServiceMethods.ByName("RestoreHourRecords")),
+			connect.WithClientOptions(opts...),
+		),
 	}
 }
 
 // backupServiceClient implements BackupServiceClient.
 type backupServiceClient struct {
-	createBackup    *connect.Client[v1.CreateBackupRequest, v1.CreateBackupResponse]
-	listBackups     *connect.Client[v1.ListBackupsRequest, v1.ListBackupsResponse]
-	readBackup      *connect.Client[v1.ReadBackupRequest, v1.ReadBackupResponse]
-	getBackupStatus *connect.Client[v1.GetBackupStatusRequest, v1.GetBackupStatusResponse]
+	createBackup       *connect.Client[v1.CreateBackupRequest, v1.CreateBackupResponse]
+	listBackups        *connect.Client[v1.ListBackupsRequest, v1.ListBackupsResponse]
+	readBackup         *connect.Client[v1.ReadBackupRequest, v1.ReadBackupResponse]
+	getBackupStatus    *connect.Client[v1.GetBackupStatusRequest, v1.GetBackupStatusResponse]
+	listHourRecords    *connect.Client[v1.ListHourRecordsRequest, v1.ListHourRecordsResponse]
+	readHourRecord     *connect.Client[v1.ReadHourRecordRequest, v1.ReadHourRecordResponse]
+	restoreHourRecords *connect.Client[v1.RestoreHourRecordsRequest, v1.RestoreHourRecordsResponse]
 }
 
 // CreateBackup calls fairlead.v1.BackupService.CreateBackup.
@@ -137,6 +177,21 @@ func (c *backupServiceClient) GetBackupStatus(ctx context.Context, req *v1.GetBa
 	return nil, err
 }
 
+// ListHourRecords calls fairlead.v1.BackupService.ListHourRecords.
+func (c *backupServiceClient) ListHourRecords(ctx context.Context, req *v1.ListHourRecordsRequest) (*connect.ServerStreamForClient[v1.ListHourRecordsResponse], error) {
+	return c.listHourRecords.CallServerStream(ctx, connect.NewRequest(req))
+}
+
+// ReadHourRecord calls fairlead.v1.BackupService.ReadHourRecord.
+func (c *backupServiceClient) ReadHourRecord(ctx context.Context, req *v1.ReadHourRecordRequest) (*connect.ServerStreamForClient[v1.ReadHourRecordResponse], error) {
+	return c.readHourRecord.CallServerStream(ctx, connect.NewRequest(req))
+}
+
+// RestoreHourRecords calls fairlead.v1.BackupService.RestoreHourRecords.
+func (c *backupServiceClient) RestoreHourRecords(ctx context.Context) (*connect.ClientStreamForClientSimple[v1.RestoreHourRecordsRequest, v1.RestoreHourRecordsResponse], error) {
+	return c.restoreHourRecords.CallClientStreamSimple(ctx)
+}
+
 // BackupServiceHandler is an implementation of the fairlead.v1.BackupService service.
 type BackupServiceHandler interface {
 	// CreateBackup takes a backup now. It reports progress until the last message, which has the
@@ -148,6 +203,14 @@ type BackupServiceHandler interface {
 	ReadBackup(context.Context, *v1.ReadBackupRequest, *connect.ServerStream[v1.ReadBackupResponse]) error
 	// GetBackupStatus reports on the scheduled backups. It does not contact the target.
 	GetBackupStatus(context.Context, *v1.GetBackupStatusRequest) (*v1.GetBackupStatusResponse, error)
+	// ListHourRecords names the cost and SLO records that a backup would hold now. It names none
+	// below feature level 13.
+	ListHourRecords(context.Context, *v1.ListHourRecordsRequest, *connect.ServerStream[v1.ListHourRecordsResponse]) error
+	// ReadHourRecord streams one of those records.
+	ReadHourRecord(context.Context, *v1.ReadHourRecordRequest, *connect.ServerStream[v1.ReadHourRecordResponse]) error
+	// RestoreHourRecords adds a backup's cost and SLO records to the control plane's. It is safe to
+	// repeat, because no record counts twice.
+	RestoreHourRecords(context.Context, *connect.ClientStream[v1.RestoreHourRecordsRequest]) (*v1.RestoreHourRecordsResponse, error)
 }
 
 // NewBackupServiceHandler builds an HTTP handler from the service implementation. It returns the
@@ -184,6 +247,26 @@ func NewBackupServiceHandler(svc BackupServiceHandler, opts ...connect.HandlerOp
 		connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 		connect.WithHandlerOptions(opts...),
 	)
+	backupServiceListHourRecordsHandler := connect.NewServerStreamHandlerSimple(
+		BackupServiceListHourRecordsProcedure,
+		svc.ListHourRecords,
+		connect.WithSchema(backupServiceMethods.ByName("ListHourRecords")),
+		connect.WithIdempotency(connect.IdempotencyNoSideEffects),
+		connect.WithHandlerOptions(opts...),
+	)
+	backupServiceReadHourRecordHandler := connect.NewServerStreamHandlerSimple(
+		BackupServiceReadHourRecordProcedure,
+		svc.ReadHourRecord,
+		connect.WithSchema(backupServiceMethods.ByName("ReadHourRecord")),
+		connect.WithIdempotency(connect.IdempotencyNoSideEffects),
+		connect.WithHandlerOptions(opts...),
+	)
+	backupServiceRestoreHourRecordsHandler := connect.NewClientStreamHandlerSimple(
+		BackupServiceRestoreHourRecordsProcedure,
+		svc.RestoreHourRecords,
+		connect.WithSchema(backupServiceMethods.ByName("RestoreHourRecords")),
+		connect.WithHandlerOptions(opts...),
+	)
 	return "/fairlead.v1.BackupService/", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case BackupServiceCreateBackupProcedure:
@@ -194,6 +277,12 @@ func NewBackupServiceHandler(svc BackupServiceHandler, opts ...connect.HandlerOp
 			backupServiceReadBackupHandler.ServeHTTP(w, r)
 		case BackupServiceGetBackupStatusProcedure:
 			backupServiceGetBackupStatusHandler.ServeHTTP(w, r)
+		case BackupServiceListHourRecordsProcedure:
+			backupServiceListHourRecordsHandler.ServeHTTP(w, r)
+		case BackupServiceReadHourRecordProcedure:
+			backupServiceReadHourRecordHandler.ServeHTTP(w, r)
+		case BackupServiceRestoreHourRecordsProcedure:
+			backupServiceRestoreHourRecordsHandler.ServeHTTP(w, r)
 		default:
 			http.NotFound(w, r)
 		}
@@ -217,4 +306,16 @@ func (UnimplementedBackupServiceHandler) ReadBackup(context.Context, *v1.ReadBac
 
 func (UnimplementedBackupServiceHandler) GetBackupStatus(context.Context, *v1.GetBackupStatusRequest) (*v1.GetBackupStatusResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fairlead.v1.BackupService.GetBackupStatus is not implemented"))
+}
+
+func (UnimplementedBackupServiceHandler) ListHourRecords(context.Context, *v1.ListHourRecordsRequest, *connect.ServerStream[v1.ListHourRecordsResponse]) error {
+	return connect.NewError(connect.CodeUnimplemented, errors.New("fairlead.v1.BackupService.ListHourRecords is not implemented"))
+}
+
+func (UnimplementedBackupServiceHandler) ReadHourRecord(context.Context, *v1.ReadHourRecordRequest, *connect.ServerStream[v1.ReadHourRecordResponse]) error {
+	return connect.NewError(connect.CodeUnimplemented, errors.New("fairlead.v1.BackupService.ReadHourRecord is not implemented"))
+}
+
+func (UnimplementedBackupServiceHandler) RestoreHourRecords(context.Context, *connect.ClientStream[v1.RestoreHourRecordsRequest]) (*v1.RestoreHourRecordsResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fairlead.v1.BackupService.RestoreHourRecords is not implemented"))
 }

@@ -2,6 +2,7 @@ package leader
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -348,6 +349,105 @@ func TestCancellingHungJobsFreesTheirOperation(t *testing.T) {
 	for _, p := range s.healthy {
 		if p.started == 0 || p.started.Sub(p.at) > 5*time.Second {
 			t.Fatalf("%s does not call the provider, but waited over 5 s", p.name)
+		}
+	}
+}
+
+func (w *simulation) retryJobs(plans ...*plan) {
+	for _, p := range plans {
+		w.call(&Call{Retry: &Retry{Tenant: p.tenant, JobID: p.id}}, nil)
+		p.ended--
+	}
+}
+
+func TestRetryDoesNotWaitForAnIgnoredCancellation(t *testing.T) {
+	for name, event := range map[string]func(*simulation){
+		"one leader":   func(*simulation) {},
+		"a new leader": (*simulation).failOver,
+	} {
+		t.Run(name, func(t *testing.T) {
+			w, k := stoppingSimulation(t)
+			export := w.startAndCancel(engine.Spec{})
+			w.runFor(time.Minute)
+			w.retryJobs(export)
+			w.runFor(100 * time.Millisecond)
+			event(w)
+			w.runFor(5 * time.Second)
+
+			if export.running != 2 {
+				t.Fatalf("%d handlers of the job run, want the cancelled and the new one", export.running)
+			}
+			if got := w.lead.workforce.sessions.byID[k.id].slots; got != 7 {
+				t.Errorf("the worker counts with %d slots, want 7 beside the cancelled handler", got)
+			}
+		})
+	}
+}
+
+func TestRetryWaitsForTheHandlerThatHoldsItsKey(t *testing.T) {
+	w, _ := stoppingSimulation(t)
+	keys := []cell.ConcurrencyKey{{Key: "k", Max: 1}}
+	export := w.startAndCancel(engine.Spec{Scheduling: cell.Scheduling{Keys: keys}})
+	w.retryJobs(export)
+	w.runFor(5 * time.Minute)
+
+	if export.running != 1 {
+		t.Errorf("%d handlers of the job run under a limit of 1", export.running)
+	}
+}
+
+func TestPreemptedJobDoesNotWaitForAnIgnoredCancellation(t *testing.T) {
+	w := handlersSimulationAt(t, cell.Level12, 1, "a", "b")
+	w.cfg.Sched.Bulkheads[cell.ClassInteractive.Index()].PreemptAfter = time.Second
+	w.restart()
+	k := w.worker("w", 8, 0)
+	k.every, k.insists, k.omitsStopped = time.Second, true, true
+	k.start()
+	w.runFor(time.Minute)
+
+	spec := engine.Spec{ExecutionTimeout: time.Hour}
+	spec.Preemptible = true
+	batch := w.submitMany(8, plan{tenant: "a", class: cell.ClassBatch, run: exportRun}, spec)
+	w.runFor(time.Minute)
+	w.submitMany(8-w.runningOf("a")+1, plan{tenant: "b", run: exportRun}, spec)
+	w.runFor(5 * time.Second)
+
+	preempted := func(p *plan) bool { return w.state.Job(p.id).LastOutcome == engine.OutcomePreempt }
+	if !slices.ContainsFunc(batch, preempted) {
+		t.Fatal("no job was preempted")
+	}
+
+	w.sdkWorker("spare", 16)
+	w.runFor(30 * time.Second)
+	for _, p := range batch {
+		if state := w.state.Job(p.id).State; state != engine.Leased {
+			t.Errorf("%s is %v beside an idle worker", p.name, state)
+		}
+	}
+}
+
+func TestRetryingHungJobsAfterARecoveryRunsThem(t *testing.T) {
+	s := newHangingProvider(t)
+	s.pass(60)
+
+	s.down = false
+	for _, p := range s.calls {
+		p.run = 500 * time.Millisecond // for the attempts that have yet to begin
+	}
+	s.cancelRunning()
+	s.pass(20)
+
+	for _, p := range s.calls {
+		if s.state.Job(p.id).State == engine.Cancelled {
+			s.retryJobs(p)
+		}
+	}
+	before := s.calls
+	s.pass(120)
+
+	for _, p := range before {
+		if state := s.state.Job(p.id).State; state != engine.Succeeded {
+			t.Fatalf("%s is %v two minutes after the recovery", p.name, state)
 		}
 	}
 }

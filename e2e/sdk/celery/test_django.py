@@ -21,7 +21,9 @@ urlpatterns: list[Any] = []
 
 
 def guide_middleware(get_response: Any) -> Any:
-    (source,) = re.findall(r"(?s)from asgiref[^`]*?def tenant_middleware.*?(?=```)", GUIDE.read_text())
+    (source,) = re.findall(
+        r"(?s)from asgiref[^`]*?def tenant_middleware.*?(?=```)", GUIDE.read_text()
+    )
     scope: dict[str, Any] = {"fairlead": fairlead}
     exec(source, scope)
     return scope["tenant_middleware"](get_response)

@@ -261,10 +261,28 @@ def observing(function, observer):
         finally:
             observer.note(function, args)
 
+    def reporting(*args):
+        try:
+            result = function(*args)
+        except OSError:
+            observer.failed(function, args)
+            raise
+        else:
+            observer.succeeded(function, args)
+        return result
+
+    def locking(*args):
+        try:
+            observer.lock(function, args)
+        except OSError:
+            return None
+        else:
+            return function(*args)
+
     def both(*args):
         return call(function, *args) if observer.debug else function(*args)
 
-    wrappers = before, around, after, skipping, failing, both
+    wrappers = before, around, after, skipping, failing, reporting, locking, both
     return [functools.wraps(function)(each) for each in wrappers]
 
 

@@ -43,19 +43,24 @@ def _nested(code: CodeType) -> Iterator[CodeType]:
             yield from _nested(constant)
 
 
-def are_alternatives(tree: ast.AST, one: ast.Call, other: ast.Call) -> bool:
-    """Whether a function makes one call or the other, as opposed to one after the other."""
-    first, second = sorted((one, other), key=lambda call: (call.lineno, call.col_offset))
+def are_alternatives(tree: ast.AST, helper: ast.Call, direct: ast.Call) -> bool:
+    """Whether a function calls the helper instead of making the direct call, and not beside it."""
+    first, second = sorted((helper, direct), key=lambda call: (call.lineno, call.col_offset))
     to_first, to_second = _path(tree, first), _path(tree, second)
     shared = sum(a is b for (a, _), (b, _) in zip(to_first, to_second))
-    (_, first_field), (_, second_field) = to_first[shared - 1], to_second[shared - 1]
+    (parent, first_field), (_, second_field) = to_first[shared - 1], to_second[shared - 1]
 
     if first_field not in BRANCHES or second_field not in BRANCHES:
         return False
-    if first_field != second_field or first_field in ("handlers", "cases"):
+
+    # The body of a `try` runs before its other branches, and its `else` continues it.
+    tried_first = hasattr(parent, "handlers") and first_field == "body"
+    if tried_first and second_field == "handlers":
+        return first is helper
+    if not tried_first and (first_field != second_field or first_field in ("handlers", "cases")):
         return True
 
-    # Both are in one block, so only an early return can skip the second.
+    # One follows the other, so only an early return can skip the second.
     return any(_returns(node, field) for node, field in to_first[shared:])
 
 

@@ -2,6 +2,7 @@ package client
 
 import (
 	"fmt"
+	"reflect"
 	"time"
 
 	"connectrpc.com/connect"
@@ -46,7 +47,8 @@ func (o Operation[P, R]) Result(job *pb.Job) (result R, err error) {
 			job.GetId(), job.GetState(), job.GetError())
 	}
 
-	if err := missingResult(job); err != nil {
+	// An operation whose result type is empty, such as struct{}, has no result to lose.
+	if err := missingResult(job); err != nil && reflect.TypeFor[R]().Size() > 0 {
 		return result, err
 	}
 	return Decode[R](PayloadOf(job.GetResult()))

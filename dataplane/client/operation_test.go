@@ -48,6 +48,16 @@ func TestMissingResultIsNotAnEmptyOne(t *testing.T) {
 	}
 }
 
+func TestOperationWithoutAResultLosesNone(t *testing.T) {
+	op := Operation[int, struct{}]{Name: "send"}
+	_, err := op.Result(&fairleadv1.Job{
+		Operation: op.Name, State: fairleadv1.JobState_JOB_STATE_SUCCEEDED, ResultExpired: true,
+	})
+	if err != nil {
+		t.Error(err)
+	}
+}
+
 func TestDevKeysStayOnThisMachine(t *testing.T) {
 	dir := t.TempDir()
 	const credentials = `{"addr": "http://127.0.0.1:1", "keys": [

@@ -31,7 +31,7 @@ func TestRedaction(t *testing.T) {
 	retried := &pb.RetryJobResponse{Job: &pb.Job{
 		Id: "job", Payload: payload, Result: payload, Error: secret, IdempotencyKey: secret,
 		Progress: &pb.Progress{Text: secret}, CallbackUrl: secret,
-		Traceparent: secret, Worker: secret,
+		Traceparent: secret, Worker: secret, ResultError: secret,
 	}}
 	if revealed(t, &pb.RetryJobRequest{}, retried) || retried.GetJob().GetId() != "job" {
 		t.Errorf("RetryJob returns %v", retried)

@@ -282,20 +282,20 @@ class Attempt {
     /** Handlers often return a library's object that nobody reads, which must not fail the job. */
     #encodeResult(value) {
         let encoded = false;
-        const judge = (change, json) => {
+        const judge = (change) => {
             encoded = true;
             this.resultWarning = (0, intact_1.explain)(change);
-            return (0, intact_1.findResultLoss)(value, json, change);
+            return (0, intact_1.isLoss)(change) ? change : undefined;
         };
         let result;
         try {
             result = wire.encodePayload("result", value, undefined, judge);
         }
         catch (error) {
-            (0, unfinished_1.requireFinished)(value, encoded);
+            (0, unfinished_1.requireFinished)(value, encoded ? "lossy" : "none");
             return this.#withoutResult(String(error?.message ?? error));
         }
-        (0, unfinished_1.requireFinished)(value, true);
+        (0, unfinished_1.requireFinished)(value, "stored");
         return result;
     }
     #withoutResult(why) {

@@ -199,11 +199,6 @@ function findLoss(value, json) {
   return loss;
 }
 var tagOf = (value) => Object.prototype.toString.call(value).slice("[object ".length, -1);
-function findResultLoss(value, json, first) {
-  if (isLoss(first) || first.what.endsWith(" Iterator"))
-    return first;
-  return findLoss(value, json);
-}
 function explain({ path, what, remedy }) {
   const place = path && ` in "${path.replace(/^\./, "")}"`;
   return `would not arrive intact, because JSON changes the ${what}${place}: ${remedy}`;
@@ -2650,18 +2645,21 @@ var Tail = class {
 import { types } from "node:util";
 var LAZY_KINDS = /^(Generator|AsyncGenerator|Iterator Helper)$/;
 var SUMMARY_LENGTH_MAX = 512;
-function requireFinished(result, encoded) {
+function requireFinished(result, form) {
   if ([result].flat().some((item) => typeof item === "function")) {
     throw unfinished("function", "call it");
   }
   if (!isObject(result))
     return;
+  const items = new Set([result].flat());
   const inInstance = /* @__PURE__ */ new Map([[result, false]]);
   for (const [value, hidden] of inInstance) {
     let members2 = [];
     let problem;
     try {
-      problem = errorIn(value, value === result) ?? (hidden ? void 0 : workIn(value));
+      const isData = form === "stored" && !items.has(value);
+      problem = rejectionIn(value) ?? (isData ? void 0 : errorIn(value, value === result));
+      problem ??= hidden ? void 0 : workIn(value);
       if (!hidden || isContainer(value))
         members2 = membersOf(value);
     } catch {
@@ -2672,14 +2670,15 @@ function requireFinished(result, encoded) {
     for (const member of members2) {
       if (!isObject(member) || inInstance.has(member))
         continue;
-      inInstance.set(member, hidden || !encoded && !isContainer(value));
+      inInstance.set(member, hidden || form !== "lossy" && !isContainer(value));
     }
   }
 }
 function errorIn(value, outermost) {
-  if (isError(value) && (outermost || typeof value.toJSON !== "function")) {
-    return failed(value);
-  }
+  const counts = isError(value) && (outermost || typeof value.toJSON !== "function");
+  return counts ? failed(value) : void 0;
+}
+function rejectionIn(value) {
   return value.status === "rejected" && isError(value.reason) ? failed(value.reason) : void 0;
 }
 function workIn(value) {
@@ -2949,19 +2948,19 @@ var Attempt = class {
   /** Handlers often return a library's object that nobody reads, which must not fail the job. */
   #encodeResult(value) {
     let encoded = false;
-    const judge = (change2, json) => {
+    const judge = (change2) => {
       encoded = true;
       this.resultWarning = explain(change2);
-      return findResultLoss(value, json, change2);
+      return isLoss(change2) ? change2 : void 0;
     };
     let result;
     try {
       result = encodePayload("result", value, void 0, judge);
     } catch (error) {
-      requireFinished(value, encoded);
+      requireFinished(value, encoded ? "lossy" : "none");
       return this.#withoutResult(String(error?.message ?? error));
     }
-    requireFinished(value, true);
+    requireFinished(value, "stored");
     return result;
   }
   #withoutResult(why) {

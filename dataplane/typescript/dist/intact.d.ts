@@ -11,6 +11,4 @@ export declare const isLoss: ({ what }: Change) => boolean;
 /** Finds such a loss even behind other changes. `json` is the value's encoding. */
 export declare function findLoss(value: unknown, json: string): Change | undefined;
 export declare const tagOf: (value: object) => string;
-/** In a result, the iterator of a collection is lost in the same way as the collection. */
-export declare function findResultLoss(value: unknown, json: string, first: Change): Change | undefined;
 export declare function explain({ path, what, remedy }: Change): string;

@@ -1,7 +1,7 @@
 "use strict";
 // Finds the values that JSON.stringify changes without an error.
 Object.defineProperty(exports, "__esModule", { value: true });
-exports.explain = exports.findResultLoss = exports.tagOf = exports.findLoss = exports.isLoss = exports.findChange = void 0;
+exports.explain = exports.tagOf = exports.findLoss = exports.isLoss = exports.findChange = void 0;
 const change = (what, remedy) => ({ path: "", what, remedy });
 const { hasOwnProperty } = Object.prototype;
 const LOST_KINDS = /^(Map|Set|Promise|ArrayBuffer|Blob)$/;
@@ -88,13 +88,6 @@ function findLoss(value, json) {
 exports.findLoss = findLoss;
 const tagOf = (value) => Object.prototype.toString.call(value).slice("[object ".length, -1);
 exports.tagOf = tagOf;
-/** In a result, the iterator of a collection is lost in the same way as the collection. */
-function findResultLoss(value, json, first) {
-    if ((0, exports.isLoss)(first) || first.what.endsWith(" Iterator"))
-        return first;
-    return findLoss(value, json);
-}
-exports.findResultLoss = findResultLoss;
 function explain({ path, what, remedy }) {
     const place = path && ` in "${path.replace(/^\./, "")}"`;
     return `would not arrive intact, because JSON changes the ${what}${place}: ${remedy}`;

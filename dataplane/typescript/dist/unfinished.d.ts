@@ -1,7 +1,12 @@
+/** What JSON makes of a result: one that is stored, one that loses a value, or nothing. */
+declare type Form = "stored" | "lossy" | "none";
 /**
- * Throws if the result holds such a sign. `encoded` says that JSON could write the result, which
- * makes all of its objects data. Otherwise it is probably a library's object, in whose depths
- * errors and promises are normal. Of instances, only the outermost are then searched, and only for
- * errors. The result may have cycles.
+ * Throws if the result holds such a sign. The result may have cycles.
+ *
+ * A stored result may be a report, such as a mailer's list of rejected recipients. An error counts
+ * there only as the result, an item of it or a promise's rejection, and work only outside of
+ * instances. A result without a JSON form is probably a library's object, in whose depths errors
+ * and promises are normal. Of its instances, only the outermost are searched, and only for errors.
  */
-export declare function requireFinished(result: unknown, encoded: boolean): void;
+export declare function requireFinished(result: unknown, form: Form): void;
+export {};

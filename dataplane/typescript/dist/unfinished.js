@@ -9,24 +9,29 @@ const wire_1 = require("./wire");
 const LAZY_KINDS = /^(Generator|AsyncGenerator|Iterator Helper)$/;
 const SUMMARY_LENGTH_MAX = 512;
 /**
- * Throws if the result holds such a sign. `encoded` says that JSON could write the result, which
- * makes all of its objects data. Otherwise it is probably a library's object, in whose depths
- * errors and promises are normal. Of instances, only the outermost are then searched, and only for
- * errors. The result may have cycles.
+ * Throws if the result holds such a sign. The result may have cycles.
+ *
+ * A stored result may be a report, such as a mailer's list of rejected recipients. An error counts
+ * there only as the result, an item of it or a promise's rejection, and work only outside of
+ * instances. A result without a JSON form is probably a library's object, in whose depths errors
+ * and promises are normal. Of its instances, only the outermost are searched, and only for errors.
  */
-function requireFinished(result, encoded) {
+function requireFinished(result, form) {
     // Methods and callbacks are common in objects, so a function counts only in these places.
     if ([result].flat().some((item) => typeof item === "function")) {
         throw unfinished("function", "call it");
     }
     if (!isObject(result))
         return;
+    const items = new Set([result].flat());
     const inInstance = new Map([[result, false]]);
     for (const [value, hidden] of inInstance) {
         let members = [];
         let problem;
         try {
-            problem = errorIn(value, value === result) ?? (hidden ? undefined : workIn(value));
+            const isData = form === "stored" && !items.has(value);
+            problem = rejectionIn(value) ?? (isData ? undefined : errorIn(value, value === result));
+            problem ??= hidden ? undefined : workIn(value);
             if (!hidden || isContainer(value))
                 members = membersOf(value);
         }
@@ -38,16 +43,17 @@ function requireFinished(result, encoded) {
         for (const member of members) {
             if (!isObject(member) || inInstance.has(member))
                 continue;
-            inInstance.set(member, hidden || (!encoded && !isContainer(value)));
+            inInstance.set(member, hidden || (form !== "lossy" && !isContainer(value)));
         }
     }
 }
 exports.requireFinished = requireFinished;
 function errorIn(value, outermost) {
-    // An error with toJSON may be meant as data, unless it is all there is or a promise's rejection.
-    if (isError(value) && (outermost || typeof value.toJSON !== "function")) {
-        return failed(value);
-    }
+    // An error with toJSON may be meant as data, unless it is all there is.
+    const counts = isError(value) && (outermost || typeof value.toJSON !== "function");
+    return counts ? failed(value) : undefined;
+}
+function rejectionIn(value) {
     return value.status === "rejected" && isError(value.reason) ? failed(value.reason) : undefined;
 }
 function workIn(value) {

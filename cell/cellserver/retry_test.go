@@ -255,9 +255,11 @@ func TestRetryWaitsForTheOldHandlerAfterAMigration(t *testing.T) {
 		})
 		a.wantGranted("old", 1)
 		a.mustCancelJob(id)
-		p.stage(batch)
-		p.copy(batch, 0)
-		p.switchOver(batch)
+		for _, class := range []pb.Class{batch, pb.Class_CLASS_INTERACTIVE} {
+			p.stage(class)
+			p.copy(class, 0)
+			p.switchOver(class)
+		}
 		b.mustRetryJob(&pb.RetryJobRequest{JobId: id})
 		b.wantGranted("new", 0)
 		p.check()

@@ -411,3 +411,28 @@ func testDeletionWaitsForCopies(t *testing.T) {
 	runAdmin(t, admin, "cost report --price slot_hour=1", "cell-b has been deleted",
 		"cell-c has been deleted", succeeded)
 }
+
+func TestATenantInASpareCostsTheSame(t *testing.T) {
+	simulated.Run(t, testATenantInASpareCostsTheSame)
+}
+
+func testATenantInASpareCostsTheSame(t *testing.T) {
+	m := plantDays(t, harness.ClusterConfig{
+		Control: 1, Cells: map[string]int{pool: 1, "spare": 1}, Dedicated: []string{"spare"},
+		Tenants: []string{"acme", "globex", "hooli"},
+		Placed:  map[string]string{"acme": pool, "globex": pool, "hooli": "spare"},
+	}, 2)
+	m.launchAll()
+	m.want = m.reports()
+
+	// The first half of the records is from a release that did not know about a spare's workers.
+	const ownIdleTime = "spare divides its own idle time"
+	report := "cost report --price slot_hour=1 --until " + m.to.Format(time.RFC3339) + " --since "
+	m.run(report+m.from.Format(time.RFC3339), ownIdleTime)
+	got := m.run(report+m.to.Add(-10*time.Hour).Format(time.RFC3339)+" -o csv", succeeded)
+
+	// Each of the three tenants uses one of twenty slots.
+	if strings.Contains(got, ownIdleTime) || strings.Count(got, ",66.66") < 3 {
+		t.Errorf("the same usage does not cost the same:\n%s", got)
+	}
+}

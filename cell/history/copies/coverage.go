@@ -97,13 +97,18 @@ func Missing(all []Copy, life Life, span Span) (missing []Span) {
 // idleBefore returns the time before c in which the cell had nothing to record. previous is the end
 // of the copy before c, or 0.
 func (c Copy) idleBefore(previous cell.Instant, life Life) Span {
-	// A log also begins when a cell has lost all its disks. Signs of that are records since the
-	// cell's creation, and a restore or an abandonment after the cell was last known to exist.
-	ranBefore := previous > life.Created
-	existed := cmp.Or(previous, life.Created)
-	between := func(at cell.Instant) bool { return existed != 0 && existed < at && at <= c.End }
-	if c.Opens && !ranBefore && !between(life.Restored) && !between(life.Abandoned) {
-		return Span{previous, c.Begin}
+	// A log also begins when a cell has lost all its disks. Records since the cell's creation show
+	// that. A deleted cell's creation is unknown, and its name may have been used several times.
+	ranBefore := life.Created != 0 && previous > life.Created
+	if c.Opens && !ranBefore {
+		// An earlier cell of this name may have run until a restore or an abandonment, but no longer.
+		existed, ended := cmp.Or(previous, life.Created), previous
+		for _, at := range [...]cell.Instant{life.Restored, life.Abandoned} {
+			if existed != 0 && existed < at && at <= c.End {
+				ended = max(ended, at)
+			}
+		}
+		return Span{ended, c.Begin}
 	}
 
 	switch {

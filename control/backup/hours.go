@@ -32,7 +32,8 @@ const (
 
 // Hours is a source of the cost and SLO records, of which each covers one cell and up to an hour.
 type Hours interface {
-	// List returns the records' names. Records with the same name are interchangeable.
+	// List returns the records' names. Records with the same name are interchangeable. With an
+	// error, it may still return some of them.
 	List(ctx context.Context) ([]string, error)
 	// Read returns an error that wraps [fs.ErrNotExist] if the record has been replaced or has expired.
 	Read(ctx context.Context, name string) ([]byte, error)
@@ -101,9 +102,9 @@ func (c Catalog) SaveHours(ctx context.Context, b *pb.Backup, source Hours, prog
 func (c Catalog) saveHours(
 	ctx context.Context, b *pb.Backup, source Hours, progress func(int) error,
 ) error {
-	names, err := source.List(ctx)
-	if err != nil || len(names) == 0 {
-		return err
+	names, unlisted := source.List(ctx)
+	if len(names) == 0 {
+		return unlisted
 	}
 
 	// The index comes first, so that nobody prunes the records while they are stored.
@@ -114,7 +115,7 @@ func (c Catalog) saveHours(
 	if len(stored) < len(names) {
 		failed = cmp.Or(failed, c.putHoursIndex(ctx, b, stored))
 	}
-	return failed
+	return cmp.Or(failed, unlisted)
 }
 
 // putHours stores the records that the target lacks, and returns those of names that it then has.

@@ -20,6 +20,7 @@ import (
 type fakeHours struct {
 	records map[string]error
 	reads   []string
+	lacks   error // returned with the list
 }
 
 func hoursNamed(names ...string) *fakeHours {
@@ -31,7 +32,7 @@ func hoursNamed(names ...string) *fakeHours {
 }
 
 func (h *fakeHours) List(context.Context) ([]string, error) {
-	return slices.Sorted(maps.Keys(h.records)), nil
+	return slices.Sorted(maps.Keys(h.records)), h.lacks
 }
 
 func (h *fakeHours) Read(_ context.Context, name string) ([]byte, error) {
@@ -117,6 +118,16 @@ func TestUnreadableHourCostsNoOther(t *testing.T) {
 		b = startWithHours(t, c, cluster, 1, source)
 		wantText(t, "the error is", b.GetHoursError(), "reading the record 2: bad sector")
 		wantText(t, "the backup has", indexedHours(t, c, b), "3 4")
+	})
+}
+
+func TestIncompleteListIsStoredAndReported(t *testing.T) {
+	eachTarget(t, func(t *testing.T, c backup.Catalog) {
+		source := hoursNamed("2")
+		source.lacks = errors.New("the disk is nearly full")
+		b := startWithHours(t, c, cluster, 0, source)
+		wantText(t, "the error is", b.GetHoursError(), "the disk is nearly full")
+		wantText(t, "the target has", storedHours(t, c, b), "2")
 	})
 }
 

@@ -2,7 +2,9 @@ package clustercmd
 
 import (
 	"context"
+	"slices"
 
+	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 
 	"github.com/fairlead/fairlead/cell/lib/text/display"
@@ -42,11 +44,20 @@ func cellGetCommand(a *cli.App) *cobra.Command {
 	})
 }
 
+// isSilent reports whether a cell has failed to respond. A rejected request, such as that of an API
+// key without the operate scope, says nothing about the cell.
+func isSilent(status cli.CellStatus) bool {
+	rejected := slices.Contains([]connect.Code{
+		connect.CodePermissionDenied, connect.CodeResourceExhausted, connect.CodeUnimplemented,
+	}, connect.CodeOf(status.Err))
+	return status.Err != nil && !rejected
+}
+
 // phaseOrOutage returns a cell's phase, unless the cell has failed to respond.
 func phaseOrOutage(status cli.CellStatus) string {
 	phase := cli.PhaseText(status.Cell)
 	switch {
-	case status.Err == nil:
+	case !isSilent(status):
 		return phase
 	case status.Cell.GetPhase() == pb.CellPhase_CELL_PHASE_OPEN:
 		return status.State()
@@ -62,7 +73,7 @@ func noteOutage(a *cli.App, status cli.CellStatus) {
 	restore := display.Command("backup restore", display.Flag("cell", c.GetName()))
 
 	switch {
-	case status.Err != nil:
+	case isSilent(status):
 		a.Notef("%s does not respond, so its tenants are not served. Start a majority of its agents "+
 			"with their disks, which loses no job. If only a minority has its disks, see: %s. If "+
 			"all disks are lost, see: %s --dry-run", name,

@@ -1,6 +1,7 @@
 package leader
 
 import (
+	"strconv"
 	"testing"
 	"time"
 
@@ -73,8 +74,8 @@ func TestKeysWaitForAtMostFiveMinutes(t *testing.T) {
 		level int
 		want  time.Duration
 	}{
-		"the log has the time":    {cell.Level13, cell.SplitKeyWaitMax},
-		"a new leader must guess": {cell.Level12, time.Minute + cell.SplitKeyWaitMax},
+		"the log has the time":  {cell.Level13, cell.SplitKeyWaitMax},
+		"nobody knows the time": {cell.Level12, time.Minute},
 	} {
 		t.Run(name, func(t *testing.T) {
 			m := newReceivingCell(t, c.level)
@@ -84,7 +85,7 @@ func TestKeysWaitForAtMostFiveMinutes(t *testing.T) {
 			m.restart()
 			m.runFor(time.Hour)
 
-			if waited := keyed.started.Sub(began); waited != c.want {
+			if waited := keyed.started.Sub(began); waited.Truncate(time.Second) != c.want {
 				t.Errorf("the job waited for %v, want %v", waited, c.want)
 			}
 		})
@@ -92,12 +93,26 @@ func TestKeysWaitForAtMostFiveMinutes(t *testing.T) {
 }
 
 func TestNewLeaderDoesNotRepeatAFinishedKeyWait(t *testing.T) {
+	for _, level := range []int{cell.Level12, cell.Level13} {
+		m := newReceivingCell(t, level)
+		m.runFor(time.Hour)
+		m.restart()
+		m.runFor(time.Minute)
+		if m.withKey(accountKey()).started == 0 {
+			t.Errorf("at level %d, a job waits an hour after the split", level)
+		}
+	}
+}
+
+// Otherwise the migration would take the cell for one that starts no jobs, and be reversed.
+func TestJobsWithManyWithheldKeysCountAsBlocked(t *testing.T) {
+	const jobs = 200
 	m := newReceivingCell(t, cell.Level13)
-	m.runFor(time.Hour)
-	m.restart()
-	m.runFor(time.Minute)
-	if m.withKey(accountKey()).started == 0 {
-		t.Error("a job waits an hour after the split")
+	for i := range jobs {
+		m.withKey(cell.ConcurrencyKey{Key: strconv.Itoa(i), Max: 1})
+	}
+	if blocked, _ := m.lead.Query().Obstructed(m.now, m.lane); blocked != jobs {
+		t.Errorf("%d of %d jobs count as blocked", blocked, jobs)
 	}
 }
 

@@ -51,3 +51,35 @@ func TestAutomaticMoveJudgesItsFirstClass(t *testing.T) {
 		})
 	}
 }
+
+// Batch jobs with a concurrency key start only after the second switch, so their own canary cannot
+// show that the target fails them.
+func TestSecondCanaryJudgesJobsThatWaitedForIt(t *testing.T) {
+	failing := func(l *LaneSeen) { l.Health.each(withFailures(900)) }
+	for name, c := range map[string]struct {
+		split    time.Duration
+		edit     func(batch *LaneSeen)
+		reversed bool
+	}{
+		"they fail":                   {time.Minute, failing, true},
+		"they do not start":           {time.Minute, func(l *LaneSeen) { l.Ready, l.Granted = 5, 0 }, true},
+		"they start late":             {time.Minute, func(l *LaneSeen) { l.Health.each(waiting(time.Minute)) }, false},
+		"their baseline is hours old": {2 * time.Hour, failing, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := observed(t, cell.ClassInteractive, func(_, _ *Health) {})
+			batch, interactive := cell.ClassBatch.Index(), cell.ClassInteractive.Index()
+			w.r.Lanes[batch].ActivatedAt = w.r.Lanes[interactive].ActivatedAt.Add(-c.split)
+			w.o.Source.Lanes[batch].Health, w.o.Target.Lanes[batch].Health = healthyLane(), healthyLane()
+			c.edit(&w.o.Target.Lanes[batch])
+
+			for began := w.now; w.r.State == Ramping && w.now.Sub(began) < time.Hour; {
+				w.round(&Plan{})
+				w.now = w.now.Add(time.Second)
+			}
+			if (w.r.State == Reversing) != c.reversed {
+				t.Errorf("it is %s, want it reversed: %t", w.r.State, c.reversed)
+			}
+		})
+	}
+}

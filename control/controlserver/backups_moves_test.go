@@ -3,6 +3,7 @@ package controlserver
 import (
 	"errors"
 	"testing"
+	"time"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/backup"
@@ -75,6 +76,23 @@ func TestOnlyNewReadersGetABackupOfAMovingTenant(t *testing.T) {
 			if _, rejected := errors.AsType[*cell.FieldError](err); rejected != moves {
 				t.Errorf("a released reader gets %v, and the tenant moved: %t", err, moves)
 			}
+		}
+	})
+}
+
+// West breaks off once. While the backup pauses before it tries again, ash returns to west.
+func TestBackupOfATenantThatMovesAndReturns(t *testing.T) {
+	withBackups(t, func(t *testing.T, r *backupRig) {
+		r.setLevel(cell.Level13)
+		r.breaks["west"] = 1
+		time.AfterFunc(2*r.saveTime+time.Second, func() {
+			_ = r.moveDuring("", "west")("", "", 0, nil) // it never fails
+		})
+
+		b, err := r.scheduler().Download(t.Context(), backup.FormatMax,
+			r.moveDuring(backup.CellFile("east"), "east"))
+		if err != nil || !backup.Complete(b) {
+			t.Errorf("the backup has the gaps %v (error %v), want none", b.GetGaps(), err)
 		}
 	})
 }

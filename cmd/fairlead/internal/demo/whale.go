@@ -37,12 +37,8 @@ func whaleBlueprint() blueprint {
 		},
 		cells: map[string]int{poolCell: 1, whaleCell: 1}, dedicated: whaleCell,
 		attempts: 1, // so that every error is seen
-		// With five neighbors or fewer, each would have a fifth of the jobs, and be the next whale.
-		tenants: []Tenant{
-			{Name: whaleName}, {Name: "acme"}, {Name: "globex"}, {Name: "initech"}, {Name: "hooli"},
-			{Name: "umbrella"}, {Name: "wonka"},
-		},
-		script: (*clusterDemo).moveWhale,
+		tenants:  []Tenant{{Name: whaleName}, {Name: "acme"}, {Name: "globex"}, {Name: "initech"}},
+		script:   (*clusterDemo).moveWhale,
 	}
 }
 
@@ -51,7 +47,7 @@ const (
 	whaleService  = 200 * time.Millisecond // the duration of each job
 	fleetWorkers  = 8
 	fleetSlots    = 2                      // of each worker
-	neighbourPace = 500 * time.Millisecond // between a neighbor's jobs
+	neighbourPace = 250 * time.Millisecond // between a neighbor's jobs
 	whalePace     = 250 * time.Millisecond // between the whale's jobs, which alternate classes
 	shrunkPace    = time.Second            // after the flood: under a tenth of the pool's jobs
 	readPace      = 250 * time.Millisecond // between the whale's reads of its own jobs
@@ -203,7 +199,7 @@ func (w *whaleDemo) floodAndMove(
 	for _, a := range w.tenants[1:] {
 		load.Go(func() { a.steadily(ctx, pace, neighbourPace, cell.ClassInteractive) })
 	}
-	w.logf("six neighbors in %s each submit %d jobs per second",
+	w.logf("three neighbors in %s each submit %d jobs per second",
 		poolCell, time.Second/neighbourPace)
 	if err := client.Pause(ctx, quietTime); err != nil {
 		return err

@@ -60,7 +60,7 @@ func TestAgentEndpointMatrix(t *testing.T) {
 		"FindTenant": {"control", "gateway"}, "RecordAccess": {"control", "gateway"},
 		"ShareSignOuts": {"control", "gateway"}, "Dump": {"control", "gateway"},
 		"WatchBids": {"control", "gateway"}, "TakeTurn": {"control", "gateway"},
-		"GetLedger": {"control"},
+		"GetLedger": {"control"}, "ListHours": {"control"}, "ReadHour": {"control"},
 		"OpenLog":   {"control"}, "GetLog": {"control"}, "ChangePeer": {"control"},
 		"Lead": {"control"}, "Save": {"control"},
 		"ListLanes": {"control"}, "RecoverLog": {"control"}, "MeasureOrganizations": {"control"},

@@ -150,14 +150,15 @@ func (s scene) checkNames(job string) {
 	}
 }
 
-// stallMove delays a migration's cutover while the workers are already in the new cell.
+// stallMove keeps the tenant split, so that its job with a concurrency key waits for the migration.
 func (s scene) stallMove() {
 	harness.Eventually(s.t, 30*time.Second, "a migration that is ready", func() bool {
 		return strings.Contains(s.CLI(nil, "migrate", "status", "move", "-o=json"), "STATE_READY")
 	})
-	s.submit("move", "moved", "--class=batch") // the class that is switched first
-	harness.Pause(s.t, 2*time.Second)
 	s.CLI(nil, "migrate", "switch", "move", "--class=batch")
+	harness.Pause(s.t, 2*time.Second)
+	s.submit("move", "moved", "--class=batch", "--concurrency-key=account=1")
+	harness.Pause(s.t, 2*time.Second)
 	s.CLI(nil, "migrate", "switch", "move", "--class=interactive")
 	s.await("move")
 }

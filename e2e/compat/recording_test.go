@@ -162,6 +162,12 @@ func live(message map[string]any, name string) bool {
 	if name == "duration" {
 		return message["outcome"] == "ATTEMPT_OUTCOME_RUNNING"
 	}
+
+	// A leader measures the current hour's traffic in memory, and adds it to the stored demand.
+	if _, measured := message["traffic"]; measured &&
+		slices.Contains([]string{"traffic", "demand", "load", "used", "usedBy"}, name) {
+		return true
+	}
 	return slices.Contains(
 		[]string{"leader", "lastSeen", "gates", "generation", "progress", "workers"}, name)
 }

@@ -14,6 +14,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/cause"
 	"github.com/fairlead/fairlead/dataplane/console"
 	sdkworker "github.com/fairlead/fairlead/dataplane/worker"
@@ -36,6 +37,8 @@ type delaySituation struct {
 	text   string // of the account
 	who    cause.Party
 	status string // the headline, if the situation is an incident
+
+	lane int // the index of the late lane, 0 for interactive
 }
 
 var threeSeconds = longJobs(2.9, 3.1).interactive()
@@ -276,13 +279,17 @@ func TestEveryViewGivesTheSameAccountOfADelay(t *testing.T) {
 	}
 }
 
-// The job waits in a cell without workers, while its copy in the target cell is suspended.
+// A job with a concurrency key waits in the target until its tenant's other class has arrived.
 func TestEveryViewGivesTheSameAccountOfAMigration(t *testing.T) {
 	t.Parallel()
 	fleet := []workerSpec{{slots: 8, pinned: true}}
 	runIsolation(t, scenario{seed: 1}, 2, fleet, func(r *isolationRig) {
 		r.tenants("late", r.a, 1)
-		r.mustCall(&pb.UpdateTenantRequest{Id: delayed, Placement: &pb.PlacementRules{}})
+		r.mustCall(&pb.UpdateTenantRequest{
+			Id: delayed, Placement: &pb.PlacementRules{},
+			Terms: map[string]int64{"batch_objective_ppm": 950_000, "batch_objective_ms": 5000},
+		})
+		r.concurrencyKeys = []*pb.ConcurrencyKey{{Key: "account", Max: 1}}
 		r.mustCall(&pb.StartMigrationRequest{
 			Tenant: delayed, Target: r.b,
 			Options: &pb.MigrationOptions{Manual: true, CanaryTime: durationpb.New(time.Second)},
@@ -294,14 +301,15 @@ func TestEveryViewGivesTheSameAccountOfAMigration(t *testing.T) {
 		}
 
 		switchOver(pb.Class_CLASS_BATCH)
-		r.enqueue(r.rand, "", delayed, threeSeconds, 1)
+		pause(r.alive, 2*time.Second)
+		r.enqueue(r.rand, "", delayed, longJobs(2.9, 3.1), 1)
 		pause(r.alive, 10*time.Second)
 		switchOver(pb.Class_CLASS_INTERACTIVE)
 		pause(r.alive, 5*time.Second)
 
 		delaySituation{
 			text: "a migration to another cell held the jobs up", who: cause.Platform,
-			status: "A migration holds up jobs in cell-b",
+			status: "A migration holds up jobs in cell-b", lane: cell.ClassBatch.Index(),
 		}.check(r)
 	})
 }
@@ -320,13 +328,13 @@ func (s delaySituation) check(r *isolationRig) {
 	admin := r.forTenant(delayed).withKey(r.keys.admin)
 
 	m := must(call[*pb.GetTenantMeasuresResponse](admin, &pb.GetTenantMeasuresRequest{}))
-	account := problem.DelayOfLane(m.GetLanes()[0].GetObjective())
+	account := problem.DelayOfLane(m.GetLanes()[s.lane].GetObjective())
 	same("tenant explain", account)
 	says("the tenant's page", r.consolePage("tenant?tenant="+delayed), s.text)
 
 	m = must(call[*pb.GetTenantMeasuresResponse](r.forTenant(delayed),
 		&pb.GetTenantMeasuresRequest{}))
-	told := problem.DelayOfLane(m.GetLanes()[0].GetObjective()).Text()
+	told := problem.DelayOfLane(m.GetLanes()[s.lane].GetObjective()).Text()
 	if told != account.ForTenant().Text() {
 		r.Errorf("the tenant itself is told: %s", told)
 	}

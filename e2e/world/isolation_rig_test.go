@@ -37,6 +37,8 @@ type isolationRig struct {
 
 	mu   sync.Mutex
 	jobs []*timedJob
+
+	concurrencyKeys []*pb.ConcurrencyKey // of every job
 }
 
 type timedJob struct {
@@ -190,6 +192,7 @@ func (r *isolationRig) enqueue(random *rand.Rand, group, tenant string, k jobKin
 		labels := map[string]string{"n": strconv.Itoa(len(r.jobs))}
 		req.Jobs = append(req.Jobs, &pb.JobSpec{
 			Operation: k.operation, Class: k.class, Labels: labels, Payload: r.payload,
+			ConcurrencyKeys: r.concurrencyKeys,
 		})
 		run := k.low * math.Pow(k.high/k.low, random.Float64())
 		r.jobs = append(r.jobs, &timedJob{group, run, r.now(), math.Inf(1)})

@@ -61,7 +61,7 @@ func TestAgentEndpointMatrix(t *testing.T) {
 		"ShareSignOuts": {"control", "gateway"}, "Dump": {"control", "gateway"},
 		"WatchBids": {"control", "gateway"}, "TakeTurn": {"control", "gateway"},
 		"GetLedger": {"control"}, "ListHours": {"control"}, "ReadHour": {"control"},
-		"OpenLog":   {"control"}, "GetLog": {"control"}, "ChangePeer": {"control"},
+		"OpenLog": {"control"}, "GetLog": {"control"}, "ChangePeer": {"control"},
 		"Lead": {"control"}, "Save": {"control"},
 		"ListLanes": {"control"}, "RecoverLog": {"control"}, "MeasureOrganizations": {"control"},
 		"RenewCertificate": {"control", "cell", "gateway"},

@@ -72,8 +72,9 @@ func backupGenerators() []*generator {
 		fixed(always, &pb.CreateBackupRequest{Download: true}),
 		fixed(always, &pb.GetBackupStatusRequest{}),
 		fixed(always, &pb.ListHourRecordsRequest{}),
-		script[*pb.ReadHourRecordRequest](always, 2, func(s *step) { s.copyHourRecord() }),
-		script[*pb.RestoreHourRecordsRequest](always, 2, func(s *step) { s.copyHourRecord() }),
+		// This control plane has no copies of cost records. Package cluster restores real ones.
+		alwaysRejected(script[*pb.ReadHourRecordRequest](always, 2, (*step).copyHourRecord)),
+		alwaysRejected(script[*pb.RestoreHourRecordsRequest](always, 2, (*step).copyHourRecord)),
 		fixed(backupTarget, &pb.CreateBackupRequest{}),
 		fixed(backupTarget, &pb.ListBackupsRequest{}),
 		script[*pb.ReadBackupRequest](backupTarget, 8, func(s *step) { _, _ = s.downloadBackup() }),

@@ -156,9 +156,10 @@ func monitoringGenerators() []*generator {
 		fixed(always, &pb.ListAuditRequest{}),
 		fixed(always, &pb.ReadRecorderRequest{}),
 		fixed(always, &pb.GetCostReportRequest{SlotHourMicros: 50_000}),
-		fixed(always, &pb.GetClusterCostRequest{
+		// This control plane has no copies of cost records. Package cluster tests the report.
+		alwaysRejected(fixed(always, &pb.GetClusterCostRequest{
 			Report: &pb.GetCostReportRequest{SlotHourMicros: 50_000},
-		}),
+		})),
 		request(always, 1, func(s *step) *pb.GetIncidentRequest {
 			return &pb.GetIncidentRequest{Cell: s.cell}
 		}),

@@ -155,6 +155,21 @@ const (
 	// Cordons or limits keep new tenants out of every pooled cell. With the name "unplaced", it counts
 	// the tenants that no cell can take instead. Subjects: tenant, for that name.
 	ProblemKind_PROBLEM_KIND_TENANTS_REJECTED ProblemKind = 29
+	// The calls that were rejected because a platform API key has expired, was revoked or lacks a
+	// scope. The name is the key's id. With the name "tenants", it counts the tenants whose own keys
+	// are rejected instead, and its total is the active ones. It comes right before late jobs.
+	// Subjects: key_id and stops_workers, or key_id and tenant.
+	ProblemKind_PROBLEM_KIND_REJECTED_KEYS ProblemKind = 30
+	// A platform API key that expires within 14 days. The name is its id. Subjects: key_id.
+	ProblemKind_PROBLEM_KIND_EXPIRING_KEYS ProblemKind = 31
+	// Agents or servers that present an expired certificate. Subjects: agent.
+	ProblemKind_PROBLEM_KIND_EXPIRED_CERTIFICATES ProblemKind = 32
+	// The control plane's copies of the cost and SLO records are near their limit. With the name
+	// "failing", some records cannot be copied or have been evicted. Subjects: agent.
+	ProblemKind_PROBLEM_KIND_COST_COPIES ProblemKind = 33
+	// Most active tenants are late or cannot submit, whoever is responsible. The name is "late" or
+	// "rejected". It counts those tenants, and its total is the active ones. Subjects: cell, tenant.
+	ProblemKind_PROBLEM_KIND_TENANTS_AFFECTED ProblemKind = 34
 )
 
 // Enum value maps for ProblemKind.
@@ -190,38 +205,48 @@ var (
 		27: "PROBLEM_KIND_OPERATION_FLOODS",
 		28: "PROBLEM_KIND_FAULTY_WORKER",
 		29: "PROBLEM_KIND_TENANTS_REJECTED",
+		30: "PROBLEM_KIND_REJECTED_KEYS",
+		31: "PROBLEM_KIND_EXPIRING_KEYS",
+		32: "PROBLEM_KIND_EXPIRED_CERTIFICATES",
+		33: "PROBLEM_KIND_COST_COPIES",
+		34: "PROBLEM_KIND_TENANTS_AFFECTED",
 	}
 	ProblemKind_value = map[string]int32{
-		"PROBLEM_KIND_UNSPECIFIED":       0,
-		"PROBLEM_KIND_CELL_DOWN":         1,
-		"PROBLEM_KIND_CONTROL_DOWN":      2,
-		"PROBLEM_KIND_LATE_JOBS":         3,
-		"PROBLEM_KIND_FAILING_JOBS":      4,
-		"PROBLEM_KIND_NO_WORKER":         5,
-		"PROBLEM_KIND_OVERLOAD":          6,
-		"PROBLEM_KIND_DEAD_AGENTS":       7,
-		"PROBLEM_KIND_STALLED_SCHEDULES": 8,
-		"PROBLEM_KIND_FAILING_WEBHOOKS":  9,
-		"PROBLEM_KIND_STUCK_OUTBOX":      10,
-		"PROBLEM_KIND_HELD_MIGRATIONS":   11,
-		"PROBLEM_KIND_STALE_BACKUP":      12,
-		"PROBLEM_KIND_REJECTIONS":        13,
-		"PROBLEM_KIND_EXHAUSTED_BUDGET":  14,
-		"PROBLEM_KIND_STALLED_BATCHES":   15,
-		"PROBLEM_KIND_NO_DATA":           16,
-		"PROBLEM_KIND_DEADLOCKS":         17,
-		"PROBLEM_KIND_STALLED_SEQUENCES": 18,
-		"PROBLEM_KIND_THROTTLED":         19,
-		"PROBLEM_KIND_KEY_CAPACITY":      20,
-		"PROBLEM_KIND_EVICTED_FAILURES":  21,
-		"PROBLEM_KIND_STALLED_TENANTS":   22,
-		"PROBLEM_KIND_DAMAGED_PAYLOADS":  23,
-		"PROBLEM_KIND_SHARED_MACHINE":    24,
-		"PROBLEM_KIND_LOST_WORKERS":      25,
-		"PROBLEM_KIND_OPERATION_HANGS":   26,
-		"PROBLEM_KIND_OPERATION_FLOODS":  27,
-		"PROBLEM_KIND_FAULTY_WORKER":     28,
-		"PROBLEM_KIND_TENANTS_REJECTED":  29,
+		"PROBLEM_KIND_UNSPECIFIED":          0,
+		"PROBLEM_KIND_CELL_DOWN":            1,
+		"PROBLEM_KIND_CONTROL_DOWN":         2,
+		"PROBLEM_KIND_LATE_JOBS":            3,
+		"PROBLEM_KIND_FAILING_JOBS":         4,
+		"PROBLEM_KIND_NO_WORKER":            5,
+		"PROBLEM_KIND_OVERLOAD":             6,
+		"PROBLEM_KIND_DEAD_AGENTS":          7,
+		"PROBLEM_KIND_STALLED_SCHEDULES":    8,
+		"PROBLEM_KIND_FAILING_WEBHOOKS":     9,
+		"PROBLEM_KIND_STUCK_OUTBOX":         10,
+		"PROBLEM_KIND_HELD_MIGRATIONS":      11,
+		"PROBLEM_KIND_STALE_BACKUP":         12,
+		"PROBLEM_KIND_REJECTIONS":           13,
+		"PROBLEM_KIND_EXHAUSTED_BUDGET":     14,
+		"PROBLEM_KIND_STALLED_BATCHES":      15,
+		"PROBLEM_KIND_NO_DATA":              16,
+		"PROBLEM_KIND_DEADLOCKS":            17,
+		"PROBLEM_KIND_STALLED_SEQUENCES":    18,
+		"PROBLEM_KIND_THROTTLED":            19,
+		"PROBLEM_KIND_KEY_CAPACITY":         20,
+		"PROBLEM_KIND_EVICTED_FAILURES":     21,
+		"PROBLEM_KIND_STALLED_TENANTS":      22,
+		"PROBLEM_KIND_DAMAGED_PAYLOADS":     23,
+		"PROBLEM_KIND_SHARED_MACHINE":       24,
+		"PROBLEM_KIND_LOST_WORKERS":         25,
+		"PROBLEM_KIND_OPERATION_HANGS":      26,
+		"PROBLEM_KIND_OPERATION_FLOODS":     27,
+		"PROBLEM_KIND_FAULTY_WORKER":        28,
+		"PROBLEM_KIND_TENANTS_REJECTED":     29,
+		"PROBLEM_KIND_REJECTED_KEYS":        30,
+		"PROBLEM_KIND_EXPIRING_KEYS":        31,
+		"PROBLEM_KIND_EXPIRED_CERTIFICATES": 32,
+		"PROBLEM_KIND_COST_COPIES":          33,
+		"PROBLEM_KIND_TENANTS_AFFECTED":     34,
 	}
 )
 
@@ -486,7 +511,11 @@ type ProblemSubject struct {
 	// The subject's error or reason, on one line. It may be empty.
 	Detail string `protobuf:"bytes,14,opt,name=detail,proto3" json:"detail,omitempty"`
 	// A worker's name.
-	Worker        string `protobuf:"bytes,15,opt,name=worker,proto3" json:"worker,omitempty"`
+	Worker string `protobuf:"bytes,15,opt,name=worker,proto3" json:"worker,omitempty"`
+	// The id of an API key.
+	KeyId string `protobuf:"bytes,16,opt,name=key_id,json=keyId,proto3" json:"key_id,omitempty"`
+	// Workers were rejected with that key.
+	StopsWorkers  bool `protobuf:"varint,17,opt,name=stops_workers,json=stopsWorkers,proto3" json:"stops_workers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -626,6 +655,189 @@ func (x *ProblemSubject) GetWorker() string {
 	return ""
 }
 
+func (x *ProblemSubject) GetKeyId() string {
+	if x != nil {
+		return x.KeyId
+	}
+	return ""
+}
+
+func (x *ProblemSubject) GetStopsWorkers() bool {
+	if x != nil {
+		return x.StopsWorkers
+	}
+	return false
+}
+
+// TenantCensus counts the tenants that had work in the last minute, and those that are not served.
+type TenantCensus struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Active int64                  `protobuf:"varint,1,opt,name=active,proto3" json:"active,omitempty"`
+	// The tenants that are late or cannot submit, largest group first. Each is in one group.
+	Groups        []*TenantGroup `protobuf:"bytes,2,rep,name=groups,proto3" json:"groups,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TenantCensus) Reset() {
+	*x = TenantCensus{}
+	mi := &file_fairlead_v1_health_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TenantCensus) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TenantCensus) ProtoMessage() {}
+
+func (x *TenantCensus) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_health_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TenantCensus.ProtoReflect.Descriptor instead.
+func (*TenantCensus) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *TenantCensus) GetActive() int64 {
+	if x != nil {
+		return x.Active
+	}
+	return 0
+}
+
+func (x *TenantCensus) GetGroups() []*TenantGroup {
+	if x != nil {
+		return x.Groups
+	}
+	return nil
+}
+
+// TenantGroup counts the tenants that are late, or cannot submit, for the same reason.
+type TenantGroup struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Their submissions are rejected. Otherwise their jobs are late.
+	Rejected bool `protobuf:"varint,1,opt,name=rejected,proto3" json:"rejected,omitempty"`
+	// The reason of the Rejection or the DelayAccount.
+	Reason string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	// The reason is a limit that contains a tenant's own load.
+	OwnLimit bool  `protobuf:"varint,3,opt,name=own_limit,json=ownLimit,proto3" json:"own_limit,omitempty"`
+	Tenants  int64 `protobuf:"varint,4,opt,name=tenants,proto3" json:"tenants,omitempty"`
+	// Up to five of the tenants, each with its cell and the message of a rejection.
+	Examples []*ProblemSubject `protobuf:"bytes,5,rep,name=examples,proto3" json:"examples,omitempty"`
+	// The plan, the concurrency key and the operation, if all of the tenants have the same.
+	Plan           string `protobuf:"bytes,6,opt,name=plan,proto3" json:"plan,omitempty"`
+	ConcurrencyKey string `protobuf:"bytes,7,opt,name=concurrency_key,json=concurrencyKey,proto3" json:"concurrency_key,omitempty"`
+	Operation      string `protobuf:"bytes,8,opt,name=operation,proto3" json:"operation,omitempty"`
+	// When the first of them was affected.
+	StartTime     *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=start_time,json=startTime,proto3" json:"start_time,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TenantGroup) Reset() {
+	*x = TenantGroup{}
+	mi := &file_fairlead_v1_health_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TenantGroup) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TenantGroup) ProtoMessage() {}
+
+func (x *TenantGroup) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_health_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TenantGroup.ProtoReflect.Descriptor instead.
+func (*TenantGroup) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *TenantGroup) GetRejected() bool {
+	if x != nil {
+		return x.Rejected
+	}
+	return false
+}
+
+func (x *TenantGroup) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *TenantGroup) GetOwnLimit() bool {
+	if x != nil {
+		return x.OwnLimit
+	}
+	return false
+}
+
+func (x *TenantGroup) GetTenants() int64 {
+	if x != nil {
+		return x.Tenants
+	}
+	return 0
+}
+
+func (x *TenantGroup) GetExamples() []*ProblemSubject {
+	if x != nil {
+		return x.Examples
+	}
+	return nil
+}
+
+func (x *TenantGroup) GetPlan() string {
+	if x != nil {
+		return x.Plan
+	}
+	return ""
+}
+
+func (x *TenantGroup) GetConcurrencyKey() string {
+	if x != nil {
+		return x.ConcurrencyKey
+	}
+	return ""
+}
+
+func (x *TenantGroup) GetOperation() string {
+	if x != nil {
+		return x.Operation
+	}
+	return ""
+}
+
+func (x *TenantGroup) GetStartTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.StartTime
+	}
+	return nil
+}
+
 // Changes lists the tenants, operations and workers whose figures differ most from their usual ones.
 // Its size does not grow with their number. A cell's part restarts when the cell gets a new leader.
 type Changes struct {
@@ -641,7 +853,7 @@ type Changes struct {
 
 func (x *Changes) Reset() {
 	*x = Changes{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[3]
+	mi := &file_fairlead_v1_health_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -653,7 +865,7 @@ func (x *Changes) String() string {
 func (*Changes) ProtoMessage() {}
 
 func (x *Changes) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[3]
+	mi := &file_fairlead_v1_health_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -666,7 +878,7 @@ func (x *Changes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Changes.ProtoReflect.Descriptor instead.
 func (*Changes) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{3}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Changes) GetRows() []*Change {
@@ -711,7 +923,7 @@ type Change struct {
 
 func (x *Change) Reset() {
 	*x = Change{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[4]
+	mi := &file_fairlead_v1_health_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -723,7 +935,7 @@ func (x *Change) String() string {
 func (*Change) ProtoMessage() {}
 
 func (x *Change) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[4]
+	mi := &file_fairlead_v1_health_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -736,7 +948,7 @@ func (x *Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Change.ProtoReflect.Descriptor instead.
 func (*Change) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{4}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Change) GetKind() string {
@@ -816,7 +1028,7 @@ type ChangeFigures struct {
 
 func (x *ChangeFigures) Reset() {
 	*x = ChangeFigures{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[5]
+	mi := &file_fairlead_v1_health_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -828,7 +1040,7 @@ func (x *ChangeFigures) String() string {
 func (*ChangeFigures) ProtoMessage() {}
 
 func (x *ChangeFigures) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[5]
+	mi := &file_fairlead_v1_health_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -841,7 +1053,7 @@ func (x *ChangeFigures) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeFigures.ProtoReflect.Descriptor instead.
 func (*ChangeFigures) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{5}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ChangeFigures) GetSlots() float64 {
@@ -905,7 +1117,7 @@ type ListProblemsRequest struct {
 
 func (x *ListProblemsRequest) Reset() {
 	*x = ListProblemsRequest{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[6]
+	mi := &file_fairlead_v1_health_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -917,7 +1129,7 @@ func (x *ListProblemsRequest) String() string {
 func (*ListProblemsRequest) ProtoMessage() {}
 
 func (x *ListProblemsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[6]
+	mi := &file_fairlead_v1_health_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -930,7 +1142,7 @@ func (x *ListProblemsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListProblemsRequest.ProtoReflect.Descriptor instead.
 func (*ListProblemsRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{6}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ListProblemsRequest) GetKind() ProblemKind {
@@ -985,7 +1197,7 @@ type ListProblemsResponse struct {
 
 func (x *ListProblemsResponse) Reset() {
 	*x = ListProblemsResponse{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[7]
+	mi := &file_fairlead_v1_health_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -997,7 +1209,7 @@ func (x *ListProblemsResponse) String() string {
 func (*ListProblemsResponse) ProtoMessage() {}
 
 func (x *ListProblemsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[7]
+	mi := &file_fairlead_v1_health_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1010,7 +1222,7 @@ func (x *ListProblemsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListProblemsResponse.ProtoReflect.Descriptor instead.
 func (*ListProblemsResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{7}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ListProblemsResponse) GetProblems() []*Problem {
@@ -1043,7 +1255,7 @@ type GetTenantHealthRequest struct {
 
 func (x *GetTenantHealthRequest) Reset() {
 	*x = GetTenantHealthRequest{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[8]
+	mi := &file_fairlead_v1_health_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1055,7 +1267,7 @@ func (x *GetTenantHealthRequest) String() string {
 func (*GetTenantHealthRequest) ProtoMessage() {}
 
 func (x *GetTenantHealthRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[8]
+	mi := &file_fairlead_v1_health_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1068,7 +1280,7 @@ func (x *GetTenantHealthRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTenantHealthRequest.ProtoReflect.Descriptor instead.
 func (*GetTenantHealthRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{8}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{10}
 }
 
 // GetTenantHealthResponse is the response of MeasureService.GetTenantHealth.
@@ -1082,7 +1294,7 @@ type GetTenantHealthResponse struct {
 
 func (x *GetTenantHealthResponse) Reset() {
 	*x = GetTenantHealthResponse{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[9]
+	mi := &file_fairlead_v1_health_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1094,7 +1306,7 @@ func (x *GetTenantHealthResponse) String() string {
 func (*GetTenantHealthResponse) ProtoMessage() {}
 
 func (x *GetTenantHealthResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[9]
+	mi := &file_fairlead_v1_health_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1107,7 +1319,7 @@ func (x *GetTenantHealthResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTenantHealthResponse.ProtoReflect.Descriptor instead.
 func (*GetTenantHealthResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{9}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *GetTenantHealthResponse) GetTenant() string {
@@ -1133,7 +1345,7 @@ type GetClusterHealthRequest struct {
 
 func (x *GetClusterHealthRequest) Reset() {
 	*x = GetClusterHealthRequest{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[10]
+	mi := &file_fairlead_v1_health_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1145,7 +1357,7 @@ func (x *GetClusterHealthRequest) String() string {
 func (*GetClusterHealthRequest) ProtoMessage() {}
 
 func (x *GetClusterHealthRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[10]
+	mi := &file_fairlead_v1_health_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1158,7 +1370,7 @@ func (x *GetClusterHealthRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetClusterHealthRequest.ProtoReflect.Descriptor instead.
 func (*GetClusterHealthRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{10}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{12}
 }
 
 // GetClusterHealthResponse is the response of ClusterService.GetClusterHealth.
@@ -1172,7 +1384,7 @@ type GetClusterHealthResponse struct {
 
 func (x *GetClusterHealthResponse) Reset() {
 	*x = GetClusterHealthResponse{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[11]
+	mi := &file_fairlead_v1_health_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1184,7 +1396,7 @@ func (x *GetClusterHealthResponse) String() string {
 func (*GetClusterHealthResponse) ProtoMessage() {}
 
 func (x *GetClusterHealthResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[11]
+	mi := &file_fairlead_v1_health_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1197,7 +1409,7 @@ func (x *GetClusterHealthResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetClusterHealthResponse.ProtoReflect.Descriptor instead.
 func (*GetClusterHealthResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{11}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *GetClusterHealthResponse) GetProblems() []*Problem {
@@ -1225,7 +1437,7 @@ type ReportOutboxRequest struct {
 
 func (x *ReportOutboxRequest) Reset() {
 	*x = ReportOutboxRequest{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[12]
+	mi := &file_fairlead_v1_health_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1237,7 +1449,7 @@ func (x *ReportOutboxRequest) String() string {
 func (*ReportOutboxRequest) ProtoMessage() {}
 
 func (x *ReportOutboxRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[12]
+	mi := &file_fairlead_v1_health_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1250,7 +1462,7 @@ func (x *ReportOutboxRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportOutboxRequest.ProtoReflect.Descriptor instead.
 func (*ReportOutboxRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{12}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ReportOutboxRequest) GetName() string {
@@ -1297,7 +1509,7 @@ type ReportOutboxResponse struct {
 
 func (x *ReportOutboxResponse) Reset() {
 	*x = ReportOutboxResponse{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[13]
+	mi := &file_fairlead_v1_health_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1309,7 +1521,7 @@ func (x *ReportOutboxResponse) String() string {
 func (*ReportOutboxResponse) ProtoMessage() {}
 
 func (x *ReportOutboxResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[13]
+	mi := &file_fairlead_v1_health_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1322,7 +1534,7 @@ func (x *ReportOutboxResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportOutboxResponse.ProtoReflect.Descriptor instead.
 func (*ReportOutboxResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{13}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{15}
 }
 
 // GetSeriesRequest is the request for IncidentService.GetSeries.
@@ -1340,7 +1552,7 @@ type GetSeriesRequest struct {
 
 func (x *GetSeriesRequest) Reset() {
 	*x = GetSeriesRequest{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[14]
+	mi := &file_fairlead_v1_health_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1352,7 +1564,7 @@ func (x *GetSeriesRequest) String() string {
 func (*GetSeriesRequest) ProtoMessage() {}
 
 func (x *GetSeriesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[14]
+	mi := &file_fairlead_v1_health_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1365,7 +1577,7 @@ func (x *GetSeriesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSeriesRequest.ProtoReflect.Descriptor instead.
 func (*GetSeriesRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{14}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *GetSeriesRequest) GetWindow() *durationpb.Duration {
@@ -1405,7 +1617,7 @@ type GetSeriesResponse struct {
 
 func (x *GetSeriesResponse) Reset() {
 	*x = GetSeriesResponse{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[15]
+	mi := &file_fairlead_v1_health_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1417,7 +1629,7 @@ func (x *GetSeriesResponse) String() string {
 func (*GetSeriesResponse) ProtoMessage() {}
 
 func (x *GetSeriesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[15]
+	mi := &file_fairlead_v1_health_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1430,7 +1642,7 @@ func (x *GetSeriesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSeriesResponse.ProtoReflect.Descriptor instead.
 func (*GetSeriesResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{15}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *GetSeriesResponse) GetStep() *durationpb.Duration {
@@ -1488,7 +1700,7 @@ type SeriesPoint struct {
 
 func (x *SeriesPoint) Reset() {
 	*x = SeriesPoint{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[16]
+	mi := &file_fairlead_v1_health_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1500,7 +1712,7 @@ func (x *SeriesPoint) String() string {
 func (*SeriesPoint) ProtoMessage() {}
 
 func (x *SeriesPoint) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[16]
+	mi := &file_fairlead_v1_health_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1513,7 +1725,7 @@ func (x *SeriesPoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SeriesPoint.ProtoReflect.Descriptor instead.
 func (*SeriesPoint) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{16}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *SeriesPoint) GetStartTime() *timestamppb.Timestamp {
@@ -1600,7 +1812,7 @@ type SlotSeries struct {
 
 func (x *SlotSeries) Reset() {
 	*x = SlotSeries{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[17]
+	mi := &file_fairlead_v1_health_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1612,7 +1824,7 @@ func (x *SlotSeries) String() string {
 func (*SlotSeries) ProtoMessage() {}
 
 func (x *SlotSeries) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[17]
+	mi := &file_fairlead_v1_health_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1625,7 +1837,7 @@ func (x *SlotSeries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlotSeries.ProtoReflect.Descriptor instead.
 func (*SlotSeries) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{17}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *SlotSeries) GetStep() *durationpb.Duration {
@@ -1657,7 +1869,8 @@ type SlotPoint struct {
 	// The longest wait among flooding tenants. Unset if there were none.
 	FloodWait *durationpb.Duration `protobuf:"bytes,7,opt,name=flood_wait,json=floodWait,proto3" json:"flood_wait,omitempty"`
 	// The worst wait in each class among the tenants that were not delayed by their own backlog or
-	// limits. Unset if none of their jobs started or waited.
+	// limits. Unset if none of their jobs started or waited. While most tenants are late, it covers
+	// those too.
 	Interactive   *WorstWait `protobuf:"bytes,8,opt,name=interactive,proto3" json:"interactive,omitempty"`
 	Batch         *WorstWait `protobuf:"bytes,9,opt,name=batch,proto3" json:"batch,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1666,7 +1879,7 @@ type SlotPoint struct {
 
 func (x *SlotPoint) Reset() {
 	*x = SlotPoint{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[18]
+	mi := &file_fairlead_v1_health_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1678,7 +1891,7 @@ func (x *SlotPoint) String() string {
 func (*SlotPoint) ProtoMessage() {}
 
 func (x *SlotPoint) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[18]
+	mi := &file_fairlead_v1_health_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1691,7 +1904,7 @@ func (x *SlotPoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlotPoint.ProtoReflect.Descriptor instead.
 func (*SlotPoint) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{18}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *SlotPoint) GetStartTime() *timestamppb.Timestamp {
@@ -1768,7 +1981,7 @@ type WorstWait struct {
 
 func (x *WorstWait) Reset() {
 	*x = WorstWait{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[19]
+	mi := &file_fairlead_v1_health_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1780,7 +1993,7 @@ func (x *WorstWait) String() string {
 func (*WorstWait) ProtoMessage() {}
 
 func (x *WorstWait) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[19]
+	mi := &file_fairlead_v1_health_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1793,7 +2006,7 @@ func (x *WorstWait) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorstWait.ProtoReflect.Descriptor instead.
 func (*WorstWait) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{19}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *WorstWait) GetWait() *durationpb.Duration {
@@ -1822,7 +2035,7 @@ type GetCellSeriesRequest struct {
 
 func (x *GetCellSeriesRequest) Reset() {
 	*x = GetCellSeriesRequest{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[20]
+	mi := &file_fairlead_v1_health_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1834,7 +2047,7 @@ func (x *GetCellSeriesRequest) String() string {
 func (*GetCellSeriesRequest) ProtoMessage() {}
 
 func (x *GetCellSeriesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[20]
+	mi := &file_fairlead_v1_health_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1847,7 +2060,7 @@ func (x *GetCellSeriesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetCellSeriesRequest.ProtoReflect.Descriptor instead.
 func (*GetCellSeriesRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{20}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *GetCellSeriesRequest) GetWindow() *durationpb.Duration {
@@ -1877,7 +2090,7 @@ type GetCellSeriesResponse struct {
 
 func (x *GetCellSeriesResponse) Reset() {
 	*x = GetCellSeriesResponse{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[21]
+	mi := &file_fairlead_v1_health_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1889,7 +2102,7 @@ func (x *GetCellSeriesResponse) String() string {
 func (*GetCellSeriesResponse) ProtoMessage() {}
 
 func (x *GetCellSeriesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[21]
+	mi := &file_fairlead_v1_health_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1902,7 +2115,7 @@ func (x *GetCellSeriesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetCellSeriesResponse.ProtoReflect.Descriptor instead.
 func (*GetCellSeriesResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{21}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *GetCellSeriesResponse) GetPoints() []*SeriesPoint {
@@ -1932,7 +2145,7 @@ type ListPlanMeasuresRequest struct {
 
 func (x *ListPlanMeasuresRequest) Reset() {
 	*x = ListPlanMeasuresRequest{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[22]
+	mi := &file_fairlead_v1_health_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1944,7 +2157,7 @@ func (x *ListPlanMeasuresRequest) String() string {
 func (*ListPlanMeasuresRequest) ProtoMessage() {}
 
 func (x *ListPlanMeasuresRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[22]
+	mi := &file_fairlead_v1_health_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1957,7 +2170,7 @@ func (x *ListPlanMeasuresRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPlanMeasuresRequest.ProtoReflect.Descriptor instead.
 func (*ListPlanMeasuresRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{22}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ListPlanMeasuresRequest) GetWindow() *durationpb.Duration {
@@ -1992,7 +2205,7 @@ type ListPlanMeasuresResponse struct {
 
 func (x *ListPlanMeasuresResponse) Reset() {
 	*x = ListPlanMeasuresResponse{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[23]
+	mi := &file_fairlead_v1_health_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2004,7 +2217,7 @@ func (x *ListPlanMeasuresResponse) String() string {
 func (*ListPlanMeasuresResponse) ProtoMessage() {}
 
 func (x *ListPlanMeasuresResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[23]
+	mi := &file_fairlead_v1_health_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2017,7 +2230,7 @@ func (x *ListPlanMeasuresResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPlanMeasuresResponse.ProtoReflect.Descriptor instead.
 func (*ListPlanMeasuresResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{23}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ListPlanMeasuresResponse) GetPlans() []*PlanMeasures {
@@ -2059,7 +2272,8 @@ type PlanMeasures struct {
 	// counts as one.
 	Submitted int64 `protobuf:"varint,2,opt,name=submitted,proto3" json:"submitted,omitempty"`
 	Rejected  int64 `protobuf:"varint,3,opt,name=rejected,proto3" json:"rejected,omitempty"`
-	// Attempts that started, and how many of them missed their SLO target.
+	// Attempts that started, and those that missed their SLO target. A job that was cancelled or
+	// expired after its target counts as late too, so late can exceed started.
 	Started int64 `protobuf:"varint,4,opt,name=started,proto3" json:"started,omitempty"`
 	Late    int64 `protobuf:"varint,5,opt,name=late,proto3" json:"late,omitempty"`
 	// Jobs that succeeded, and attempts that failed or were lost.
@@ -2082,7 +2296,7 @@ type PlanMeasures struct {
 
 func (x *PlanMeasures) Reset() {
 	*x = PlanMeasures{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[24]
+	mi := &file_fairlead_v1_health_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2094,7 +2308,7 @@ func (x *PlanMeasures) String() string {
 func (*PlanMeasures) ProtoMessage() {}
 
 func (x *PlanMeasures) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[24]
+	mi := &file_fairlead_v1_health_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2107,7 +2321,7 @@ func (x *PlanMeasures) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanMeasures.ProtoReflect.Descriptor instead.
 func (*PlanMeasures) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{24}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *PlanMeasures) GetPlan() string {
@@ -2219,7 +2433,7 @@ type GetCellPlansRequest struct {
 
 func (x *GetCellPlansRequest) Reset() {
 	*x = GetCellPlansRequest{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[25]
+	mi := &file_fairlead_v1_health_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2231,7 +2445,7 @@ func (x *GetCellPlansRequest) String() string {
 func (*GetCellPlansRequest) ProtoMessage() {}
 
 func (x *GetCellPlansRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[25]
+	mi := &file_fairlead_v1_health_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2244,7 +2458,7 @@ func (x *GetCellPlansRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetCellPlansRequest.ProtoReflect.Descriptor instead.
 func (*GetCellPlansRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{25}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *GetCellPlansRequest) GetWindow() *durationpb.Duration {
@@ -2267,7 +2481,7 @@ type GetCellPlansResponse struct {
 
 func (x *GetCellPlansResponse) Reset() {
 	*x = GetCellPlansResponse{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[26]
+	mi := &file_fairlead_v1_health_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2279,7 +2493,7 @@ func (x *GetCellPlansResponse) String() string {
 func (*GetCellPlansResponse) ProtoMessage() {}
 
 func (x *GetCellPlansResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[26]
+	mi := &file_fairlead_v1_health_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2292,7 +2506,7 @@ func (x *GetCellPlansResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetCellPlansResponse.ProtoReflect.Descriptor instead.
 func (*GetCellPlansResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{26}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *GetCellPlansResponse) GetPlans() []*PlanMeasures {
@@ -2339,7 +2553,7 @@ const file_fairlead_v1_health_proto_rawDesc = "" +
 	"\n" +
 	"start_time\x18\v \x01(\v2\x1a.google.protobuf.TimestampR\tstartTime\x127\n" +
 	"\bsubjects\x18\f \x03(\v2\x1b.fairlead.v1.ProblemSubjectR\bsubjects\x12\x1c\n" +
-	"\tthrottled\x18\r \x01(\x03R\tthrottled\"\xa7\x03\n" +
+	"\tthrottled\x18\r \x01(\x03R\tthrottled\"\xe3\x03\n" +
 	"\x0eProblemSubject\x12\x12\n" +
 	"\x04cell\x18\x01 \x01(\tR\x04cell\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12(\n" +
@@ -2357,7 +2571,23 @@ const file_fairlead_v1_health_proto_rawDesc = "" +
 	"\x06outbox\x18\f \x01(\tR\x06outbox\x12\x14\n" +
 	"\x05count\x18\r \x01(\x03R\x05count\x12\x16\n" +
 	"\x06detail\x18\x0e \x01(\tR\x06detail\x12\x16\n" +
-	"\x06worker\x18\x0f \x01(\tR\x06worker\"\xab\x01\n" +
+	"\x06worker\x18\x0f \x01(\tR\x06worker\x12\x15\n" +
+	"\x06key_id\x18\x10 \x01(\tR\x05keyId\x12#\n" +
+	"\rstops_workers\x18\x11 \x01(\bR\fstopsWorkers\"X\n" +
+	"\fTenantCensus\x12\x16\n" +
+	"\x06active\x18\x01 \x01(\x03R\x06active\x120\n" +
+	"\x06groups\x18\x02 \x03(\v2\x18.fairlead.v1.TenantGroupR\x06groups\"\xc7\x02\n" +
+	"\vTenantGroup\x12\x1a\n" +
+	"\brejected\x18\x01 \x01(\bR\brejected\x12\x16\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x1b\n" +
+	"\town_limit\x18\x03 \x01(\bR\bownLimit\x12\x18\n" +
+	"\atenants\x18\x04 \x01(\x03R\atenants\x127\n" +
+	"\bexamples\x18\x05 \x03(\v2\x1b.fairlead.v1.ProblemSubjectR\bexamples\x12\x12\n" +
+	"\x04plan\x18\x06 \x01(\tR\x04plan\x12'\n" +
+	"\x0fconcurrency_key\x18\a \x01(\tR\x0econcurrencyKey\x12\x1c\n" +
+	"\toperation\x18\b \x01(\tR\toperation\x129\n" +
+	"\n" +
+	"start_time\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\tstartTime\"\xab\x01\n" +
 	"\aChanges\x12'\n" +
 	"\x04rows\x18\x01 \x03(\v2\x13.fairlead.v1.ChangeR\x04rows\x12;\n" +
 	"\aomitted\x18\x02 \x03(\v2!.fairlead.v1.Changes.OmittedEntryR\aomitted\x1a:\n" +
@@ -2505,7 +2735,7 @@ const file_fairlead_v1_health_proto_rawDesc = "" +
 	"\bSeverity\x12\x18\n" +
 	"\x14SEVERITY_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10SEVERITY_WARNING\x10\x01\x12\x15\n" +
-	"\x11SEVERITY_CRITICAL\x10\x02*\xc4\a\n" +
+	"\x11SEVERITY_CRITICAL\x10\x02*\xec\b\n" +
 	"\vProblemKind\x12\x1c\n" +
 	"\x18PROBLEM_KIND_UNSPECIFIED\x10\x00\x12\x1a\n" +
 	"\x16PROBLEM_KIND_CELL_DOWN\x10\x01\x12\x1d\n" +
@@ -2537,7 +2767,12 @@ const file_fairlead_v1_health_proto_rawDesc = "" +
 	"\x1cPROBLEM_KIND_OPERATION_HANGS\x10\x1a\x12!\n" +
 	"\x1dPROBLEM_KIND_OPERATION_FLOODS\x10\x1b\x12\x1e\n" +
 	"\x1aPROBLEM_KIND_FAULTY_WORKER\x10\x1c\x12!\n" +
-	"\x1dPROBLEM_KIND_TENANTS_REJECTED\x10\x1dB;Z9github.com/fairlead/fairlead/proto/fairlead/v1;fairleadv1b\x06proto3"
+	"\x1dPROBLEM_KIND_TENANTS_REJECTED\x10\x1d\x12\x1e\n" +
+	"\x1aPROBLEM_KIND_REJECTED_KEYS\x10\x1e\x12\x1e\n" +
+	"\x1aPROBLEM_KIND_EXPIRING_KEYS\x10\x1f\x12%\n" +
+	"!PROBLEM_KIND_EXPIRED_CERTIFICATES\x10 \x12\x1c\n" +
+	"\x18PROBLEM_KIND_COST_COPIES\x10!\x12!\n" +
+	"\x1dPROBLEM_KIND_TENANTS_AFFECTED\x10\"B;Z9github.com/fairlead/fairlead/proto/fairlead/v1;fairleadv1b\x06proto3"
 
 var (
 	file_fairlead_v1_health_proto_rawDescOnce sync.Once
@@ -2552,95 +2787,100 @@ func file_fairlead_v1_health_proto_rawDescGZIP() []byte {
 }
 
 var file_fairlead_v1_health_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_fairlead_v1_health_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
+var file_fairlead_v1_health_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
 var file_fairlead_v1_health_proto_goTypes = []any{
 	(Severity)(0),                    // 0: fairlead.v1.Severity
 	(ProblemKind)(0),                 // 1: fairlead.v1.ProblemKind
 	(*Health)(nil),                   // 2: fairlead.v1.Health
 	(*Problem)(nil),                  // 3: fairlead.v1.Problem
 	(*ProblemSubject)(nil),           // 4: fairlead.v1.ProblemSubject
-	(*Changes)(nil),                  // 5: fairlead.v1.Changes
-	(*Change)(nil),                   // 6: fairlead.v1.Change
-	(*ChangeFigures)(nil),            // 7: fairlead.v1.ChangeFigures
-	(*ListProblemsRequest)(nil),      // 8: fairlead.v1.ListProblemsRequest
-	(*ListProblemsResponse)(nil),     // 9: fairlead.v1.ListProblemsResponse
-	(*GetTenantHealthRequest)(nil),   // 10: fairlead.v1.GetTenantHealthRequest
-	(*GetTenantHealthResponse)(nil),  // 11: fairlead.v1.GetTenantHealthResponse
-	(*GetClusterHealthRequest)(nil),  // 12: fairlead.v1.GetClusterHealthRequest
-	(*GetClusterHealthResponse)(nil), // 13: fairlead.v1.GetClusterHealthResponse
-	(*ReportOutboxRequest)(nil),      // 14: fairlead.v1.ReportOutboxRequest
-	(*ReportOutboxResponse)(nil),     // 15: fairlead.v1.ReportOutboxResponse
-	(*GetSeriesRequest)(nil),         // 16: fairlead.v1.GetSeriesRequest
-	(*GetSeriesResponse)(nil),        // 17: fairlead.v1.GetSeriesResponse
-	(*SeriesPoint)(nil),              // 18: fairlead.v1.SeriesPoint
-	(*SlotSeries)(nil),               // 19: fairlead.v1.SlotSeries
-	(*SlotPoint)(nil),                // 20: fairlead.v1.SlotPoint
-	(*WorstWait)(nil),                // 21: fairlead.v1.WorstWait
-	(*GetCellSeriesRequest)(nil),     // 22: fairlead.v1.GetCellSeriesRequest
-	(*GetCellSeriesResponse)(nil),    // 23: fairlead.v1.GetCellSeriesResponse
-	(*ListPlanMeasuresRequest)(nil),  // 24: fairlead.v1.ListPlanMeasuresRequest
-	(*ListPlanMeasuresResponse)(nil), // 25: fairlead.v1.ListPlanMeasuresResponse
-	(*PlanMeasures)(nil),             // 26: fairlead.v1.PlanMeasures
-	(*GetCellPlansRequest)(nil),      // 27: fairlead.v1.GetCellPlansRequest
-	(*GetCellPlansResponse)(nil),     // 28: fairlead.v1.GetCellPlansResponse
-	nil,                              // 29: fairlead.v1.Changes.OmittedEntry
-	nil,                              // 30: fairlead.v1.SlotPoint.TenantsEntry
-	nil,                              // 31: fairlead.v1.PlanMeasures.WaitsEntry
-	(*timestamppb.Timestamp)(nil),    // 32: google.protobuf.Timestamp
-	(Class)(0),                       // 33: fairlead.v1.Class
-	(*durationpb.Duration)(nil),      // 34: google.protobuf.Duration
+	(*TenantCensus)(nil),             // 5: fairlead.v1.TenantCensus
+	(*TenantGroup)(nil),              // 6: fairlead.v1.TenantGroup
+	(*Changes)(nil),                  // 7: fairlead.v1.Changes
+	(*Change)(nil),                   // 8: fairlead.v1.Change
+	(*ChangeFigures)(nil),            // 9: fairlead.v1.ChangeFigures
+	(*ListProblemsRequest)(nil),      // 10: fairlead.v1.ListProblemsRequest
+	(*ListProblemsResponse)(nil),     // 11: fairlead.v1.ListProblemsResponse
+	(*GetTenantHealthRequest)(nil),   // 12: fairlead.v1.GetTenantHealthRequest
+	(*GetTenantHealthResponse)(nil),  // 13: fairlead.v1.GetTenantHealthResponse
+	(*GetClusterHealthRequest)(nil),  // 14: fairlead.v1.GetClusterHealthRequest
+	(*GetClusterHealthResponse)(nil), // 15: fairlead.v1.GetClusterHealthResponse
+	(*ReportOutboxRequest)(nil),      // 16: fairlead.v1.ReportOutboxRequest
+	(*ReportOutboxResponse)(nil),     // 17: fairlead.v1.ReportOutboxResponse
+	(*GetSeriesRequest)(nil),         // 18: fairlead.v1.GetSeriesRequest
+	(*GetSeriesResponse)(nil),        // 19: fairlead.v1.GetSeriesResponse
+	(*SeriesPoint)(nil),              // 20: fairlead.v1.SeriesPoint
+	(*SlotSeries)(nil),               // 21: fairlead.v1.SlotSeries
+	(*SlotPoint)(nil),                // 22: fairlead.v1.SlotPoint
+	(*WorstWait)(nil),                // 23: fairlead.v1.WorstWait
+	(*GetCellSeriesRequest)(nil),     // 24: fairlead.v1.GetCellSeriesRequest
+	(*GetCellSeriesResponse)(nil),    // 25: fairlead.v1.GetCellSeriesResponse
+	(*ListPlanMeasuresRequest)(nil),  // 26: fairlead.v1.ListPlanMeasuresRequest
+	(*ListPlanMeasuresResponse)(nil), // 27: fairlead.v1.ListPlanMeasuresResponse
+	(*PlanMeasures)(nil),             // 28: fairlead.v1.PlanMeasures
+	(*GetCellPlansRequest)(nil),      // 29: fairlead.v1.GetCellPlansRequest
+	(*GetCellPlansResponse)(nil),     // 30: fairlead.v1.GetCellPlansResponse
+	nil,                              // 31: fairlead.v1.Changes.OmittedEntry
+	nil,                              // 32: fairlead.v1.SlotPoint.TenantsEntry
+	nil,                              // 33: fairlead.v1.PlanMeasures.WaitsEntry
+	(*timestamppb.Timestamp)(nil),    // 34: google.protobuf.Timestamp
+	(Class)(0),                       // 35: fairlead.v1.Class
+	(*durationpb.Duration)(nil),      // 36: google.protobuf.Duration
 }
 var file_fairlead_v1_health_proto_depIdxs = []int32{
 	3,  // 0: fairlead.v1.Health.problems:type_name -> fairlead.v1.Problem
 	1,  // 1: fairlead.v1.Problem.kind:type_name -> fairlead.v1.ProblemKind
 	0,  // 2: fairlead.v1.Problem.severity:type_name -> fairlead.v1.Severity
-	32, // 3: fairlead.v1.Problem.start_time:type_name -> google.protobuf.Timestamp
+	34, // 3: fairlead.v1.Problem.start_time:type_name -> google.protobuf.Timestamp
 	4,  // 4: fairlead.v1.Problem.subjects:type_name -> fairlead.v1.ProblemSubject
-	33, // 5: fairlead.v1.ProblemSubject.class:type_name -> fairlead.v1.Class
-	6,  // 6: fairlead.v1.Changes.rows:type_name -> fairlead.v1.Change
-	29, // 7: fairlead.v1.Changes.omitted:type_name -> fairlead.v1.Changes.OmittedEntry
-	7,  // 8: fairlead.v1.Change.now:type_name -> fairlead.v1.ChangeFigures
-	7,  // 9: fairlead.v1.Change.usual:type_name -> fairlead.v1.ChangeFigures
-	34, // 10: fairlead.v1.ChangeFigures.run_time:type_name -> google.protobuf.Duration
-	1,  // 11: fairlead.v1.ListProblemsRequest.kind:type_name -> fairlead.v1.ProblemKind
-	3,  // 12: fairlead.v1.ListProblemsResponse.problems:type_name -> fairlead.v1.Problem
-	2,  // 13: fairlead.v1.GetTenantHealthResponse.health:type_name -> fairlead.v1.Health
-	3,  // 14: fairlead.v1.GetClusterHealthResponse.problems:type_name -> fairlead.v1.Problem
-	34, // 15: fairlead.v1.ReportOutboxRequest.oldest_pending:type_name -> google.protobuf.Duration
-	34, // 16: fairlead.v1.GetSeriesRequest.window:type_name -> google.protobuf.Duration
-	34, // 17: fairlead.v1.GetSeriesRequest.slots_window:type_name -> google.protobuf.Duration
-	34, // 18: fairlead.v1.GetSeriesResponse.step:type_name -> google.protobuf.Duration
-	18, // 19: fairlead.v1.GetSeriesResponse.points:type_name -> fairlead.v1.SeriesPoint
-	19, // 20: fairlead.v1.GetSeriesResponse.slots:type_name -> fairlead.v1.SlotSeries
-	32, // 21: fairlead.v1.SeriesPoint.start_time:type_name -> google.protobuf.Timestamp
-	34, // 22: fairlead.v1.SlotSeries.step:type_name -> google.protobuf.Duration
-	20, // 23: fairlead.v1.SlotSeries.points:type_name -> fairlead.v1.SlotPoint
-	32, // 24: fairlead.v1.SlotPoint.start_time:type_name -> google.protobuf.Timestamp
-	30, // 25: fairlead.v1.SlotPoint.tenants:type_name -> fairlead.v1.SlotPoint.TenantsEntry
-	34, // 26: fairlead.v1.SlotPoint.flood_wait:type_name -> google.protobuf.Duration
-	21, // 27: fairlead.v1.SlotPoint.interactive:type_name -> fairlead.v1.WorstWait
-	21, // 28: fairlead.v1.SlotPoint.batch:type_name -> fairlead.v1.WorstWait
-	34, // 29: fairlead.v1.WorstWait.wait:type_name -> google.protobuf.Duration
-	34, // 30: fairlead.v1.WorstWait.target:type_name -> google.protobuf.Duration
-	34, // 31: fairlead.v1.GetCellSeriesRequest.window:type_name -> google.protobuf.Duration
-	34, // 32: fairlead.v1.GetCellSeriesRequest.slots_window:type_name -> google.protobuf.Duration
-	18, // 33: fairlead.v1.GetCellSeriesResponse.points:type_name -> fairlead.v1.SeriesPoint
-	19, // 34: fairlead.v1.GetCellSeriesResponse.slots:type_name -> fairlead.v1.SlotSeries
-	34, // 35: fairlead.v1.ListPlanMeasuresRequest.window:type_name -> google.protobuf.Duration
-	26, // 36: fairlead.v1.ListPlanMeasuresResponse.plans:type_name -> fairlead.v1.PlanMeasures
-	32, // 37: fairlead.v1.ListPlanMeasuresResponse.start_time:type_name -> google.protobuf.Timestamp
-	34, // 38: fairlead.v1.PlanMeasures.wait_p50:type_name -> google.protobuf.Duration
-	34, // 39: fairlead.v1.PlanMeasures.wait_p95:type_name -> google.protobuf.Duration
-	34, // 40: fairlead.v1.PlanMeasures.wait_p99:type_name -> google.protobuf.Duration
-	31, // 41: fairlead.v1.PlanMeasures.waits:type_name -> fairlead.v1.PlanMeasures.WaitsEntry
-	34, // 42: fairlead.v1.GetCellPlansRequest.window:type_name -> google.protobuf.Duration
-	26, // 43: fairlead.v1.GetCellPlansResponse.plans:type_name -> fairlead.v1.PlanMeasures
-	32, // 44: fairlead.v1.GetCellPlansResponse.start_time:type_name -> google.protobuf.Timestamp
-	45, // [45:45] is the sub-list for method output_type
-	45, // [45:45] is the sub-list for method input_type
-	45, // [45:45] is the sub-list for extension type_name
-	45, // [45:45] is the sub-list for extension extendee
-	0,  // [0:45] is the sub-list for field type_name
+	35, // 5: fairlead.v1.ProblemSubject.class:type_name -> fairlead.v1.Class
+	6,  // 6: fairlead.v1.TenantCensus.groups:type_name -> fairlead.v1.TenantGroup
+	4,  // 7: fairlead.v1.TenantGroup.examples:type_name -> fairlead.v1.ProblemSubject
+	34, // 8: fairlead.v1.TenantGroup.start_time:type_name -> google.protobuf.Timestamp
+	8,  // 9: fairlead.v1.Changes.rows:type_name -> fairlead.v1.Change
+	31, // 10: fairlead.v1.Changes.omitted:type_name -> fairlead.v1.Changes.OmittedEntry
+	9,  // 11: fairlead.v1.Change.now:type_name -> fairlead.v1.ChangeFigures
+	9,  // 12: fairlead.v1.Change.usual:type_name -> fairlead.v1.ChangeFigures
+	36, // 13: fairlead.v1.ChangeFigures.run_time:type_name -> google.protobuf.Duration
+	1,  // 14: fairlead.v1.ListProblemsRequest.kind:type_name -> fairlead.v1.ProblemKind
+	3,  // 15: fairlead.v1.ListProblemsResponse.problems:type_name -> fairlead.v1.Problem
+	2,  // 16: fairlead.v1.GetTenantHealthResponse.health:type_name -> fairlead.v1.Health
+	3,  // 17: fairlead.v1.GetClusterHealthResponse.problems:type_name -> fairlead.v1.Problem
+	36, // 18: fairlead.v1.ReportOutboxRequest.oldest_pending:type_name -> google.protobuf.Duration
+	36, // 19: fairlead.v1.GetSeriesRequest.window:type_name -> google.protobuf.Duration
+	36, // 20: fairlead.v1.GetSeriesRequest.slots_window:type_name -> google.protobuf.Duration
+	36, // 21: fairlead.v1.GetSeriesResponse.step:type_name -> google.protobuf.Duration
+	20, // 22: fairlead.v1.GetSeriesResponse.points:type_name -> fairlead.v1.SeriesPoint
+	21, // 23: fairlead.v1.GetSeriesResponse.slots:type_name -> fairlead.v1.SlotSeries
+	34, // 24: fairlead.v1.SeriesPoint.start_time:type_name -> google.protobuf.Timestamp
+	36, // 25: fairlead.v1.SlotSeries.step:type_name -> google.protobuf.Duration
+	22, // 26: fairlead.v1.SlotSeries.points:type_name -> fairlead.v1.SlotPoint
+	34, // 27: fairlead.v1.SlotPoint.start_time:type_name -> google.protobuf.Timestamp
+	32, // 28: fairlead.v1.SlotPoint.tenants:type_name -> fairlead.v1.SlotPoint.TenantsEntry
+	36, // 29: fairlead.v1.SlotPoint.flood_wait:type_name -> google.protobuf.Duration
+	23, // 30: fairlead.v1.SlotPoint.interactive:type_name -> fairlead.v1.WorstWait
+	23, // 31: fairlead.v1.SlotPoint.batch:type_name -> fairlead.v1.WorstWait
+	36, // 32: fairlead.v1.WorstWait.wait:type_name -> google.protobuf.Duration
+	36, // 33: fairlead.v1.WorstWait.target:type_name -> google.protobuf.Duration
+	36, // 34: fairlead.v1.GetCellSeriesRequest.window:type_name -> google.protobuf.Duration
+	36, // 35: fairlead.v1.GetCellSeriesRequest.slots_window:type_name -> google.protobuf.Duration
+	20, // 36: fairlead.v1.GetCellSeriesResponse.points:type_name -> fairlead.v1.SeriesPoint
+	21, // 37: fairlead.v1.GetCellSeriesResponse.slots:type_name -> fairlead.v1.SlotSeries
+	36, // 38: fairlead.v1.ListPlanMeasuresRequest.window:type_name -> google.protobuf.Duration
+	28, // 39: fairlead.v1.ListPlanMeasuresResponse.plans:type_name -> fairlead.v1.PlanMeasures
+	34, // 40: fairlead.v1.ListPlanMeasuresResponse.start_time:type_name -> google.protobuf.Timestamp
+	36, // 41: fairlead.v1.PlanMeasures.wait_p50:type_name -> google.protobuf.Duration
+	36, // 42: fairlead.v1.PlanMeasures.wait_p95:type_name -> google.protobuf.Duration
+	36, // 43: fairlead.v1.PlanMeasures.wait_p99:type_name -> google.protobuf.Duration
+	33, // 44: fairlead.v1.PlanMeasures.waits:type_name -> fairlead.v1.PlanMeasures.WaitsEntry
+	36, // 45: fairlead.v1.GetCellPlansRequest.window:type_name -> google.protobuf.Duration
+	28, // 46: fairlead.v1.GetCellPlansResponse.plans:type_name -> fairlead.v1.PlanMeasures
+	34, // 47: fairlead.v1.GetCellPlansResponse.start_time:type_name -> google.protobuf.Timestamp
+	48, // [48:48] is the sub-list for method output_type
+	48, // [48:48] is the sub-list for method input_type
+	48, // [48:48] is the sub-list for extension type_name
+	48, // [48:48] is the sub-list for extension extendee
+	0,  // [0:48] is the sub-list for field type_name
 }
 
 func init() { file_fairlead_v1_health_proto_init() }
@@ -2649,14 +2889,14 @@ func file_fairlead_v1_health_proto_init() {
 		return
 	}
 	file_fairlead_v1_job_proto_init()
-	file_fairlead_v1_health_proto_msgTypes[5].OneofWrappers = []any{}
+	file_fairlead_v1_health_proto_msgTypes[7].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fairlead_v1_health_proto_rawDesc), len(file_fairlead_v1_health_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   30,
+			NumMessages:   32,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

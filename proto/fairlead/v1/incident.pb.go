@@ -281,7 +281,9 @@ type GetOverviewResponse struct {
 	// The requested page of tenants.
 	Tenants *TenantPage `protobuf:"bytes,171,opt,name=tenants,proto3" json:"tenants,omitempty"`
 	// What has changed most. Unset if no cell reports it.
-	Changes       *Changes `protobuf:"bytes,172,opt,name=changes,proto3" json:"changes,omitempty"`
+	Changes *Changes `protobuf:"bytes,172,opt,name=changes,proto3" json:"changes,omitempty"`
+	// The active tenants, and those that are late or cannot submit. Earlier releases omit it.
+	Census        *TenantCensus `protobuf:"bytes,180,opt,name=census,proto3" json:"census,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -389,6 +391,13 @@ func (x *GetOverviewResponse) GetTenants() *TenantPage {
 func (x *GetOverviewResponse) GetChanges() *Changes {
 	if x != nil {
 		return x.Changes
+	}
+	return nil
+}
+
+func (x *GetOverviewResponse) GetCensus() *TenantCensus {
+	if x != nil {
+		return x.Census
 	}
 	return nil
 }
@@ -2116,7 +2125,9 @@ type GetSituationResponse struct {
 	// The cell's part of the requested page, with one more row if there is another page.
 	Tenants *TenantPage `protobuf:"bytes,171,opt,name=tenants,proto3" json:"tenants,omitempty"`
 	// Unset if the cell collects no statistics or runs an earlier release.
-	Changes       *Changes `protobuf:"bytes,172,opt,name=changes,proto3" json:"changes,omitempty"`
+	Changes *Changes `protobuf:"bytes,172,opt,name=changes,proto3" json:"changes,omitempty"`
+	// The active tenants, and those that are late or cannot submit. Earlier releases omit it.
+	Census        *TenantCensus `protobuf:"bytes,180,opt,name=census,proto3" json:"census,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2203,6 +2214,13 @@ func (x *GetSituationResponse) GetTenants() *TenantPage {
 func (x *GetSituationResponse) GetChanges() *Changes {
 	if x != nil {
 		return x.Changes
+	}
+	return nil
+}
+
+func (x *GetSituationResponse) GetCensus() *TenantCensus {
+	if x != nil {
+		return x.Census
 	}
 	return nil
 }
@@ -2333,7 +2351,7 @@ const file_fairlead_v1_incident_proto_rawDesc = "" +
 	"\x1afairlead/v1/incident.proto\x12\vfairlead.v1\x1a\x17fairlead/v1/admin.proto\x1a\x18fairlead/v1/health.proto\x1a\x15fairlead/v1/job.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"]\n" +
 	"\x12GetOverviewRequest\x12\x12\n" +
 	"\x04cell\x18\x01 \x01(\tR\x04cell\x123\n" +
-	"\atenants\x18\xaa\x01 \x01(\v2\x18.fairlead.v1.TenantQueryR\atenants\"\xa5\x04\n" +
+	"\atenants\x18\xaa\x01 \x01(\v2\x18.fairlead.v1.TenantQueryR\atenants\"\xd9\x04\n" +
 	"\x13GetOverviewResponse\x12.\n" +
 	"\x04time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12.\n" +
 	"\averdict\x18\x02 \x01(\v2\x14.fairlead.v1.VerdictR\averdict\x123\n" +
@@ -2345,7 +2363,8 @@ const file_fairlead_v1_incident_proto_rawDesc = "" +
 	"\x06health\x18\x8c\x01 \x01(\v2\x13.fairlead.v1.HealthR\x06health\x12+\n" +
 	"\x06floods\x18\xaa\x01 \x03(\v2\x12.fairlead.v1.PartyR\x06floods\x122\n" +
 	"\atenants\x18\xab\x01 \x01(\v2\x17.fairlead.v1.TenantPageR\atenants\x12/\n" +
-	"\achanges\x18\xac\x01 \x01(\v2\x14.fairlead.v1.ChangesR\achanges\"\x85\x01\n" +
+	"\achanges\x18\xac\x01 \x01(\v2\x14.fairlead.v1.ChangesR\achanges\x122\n" +
+	"\x06census\x18\xb4\x01 \x01(\v2\x19.fairlead.v1.TenantCensusR\x06census\"\x85\x01\n" +
 	"\vTenantQuery\x12\x14\n" +
 	"\x05order\x18\x01 \x01(\tR\x05order\x12\x12\n" +
 	"\x04plan\x18\x02 \x01(\tR\x04plan\x12\x10\n" +
@@ -2515,7 +2534,7 @@ const file_fairlead_v1_incident_proto_rawDesc = "" +
 	"\x13GetSituationRequest\x125\n" +
 	"\x04list\x18\x8c\x01 \x01(\v2 .fairlead.v1.ListProblemsRequestR\x04list\x123\n" +
 	"\atenants\x18\xaa\x01 \x01(\v2\x18.fairlead.v1.TenantQueryR\atenants\x125\n" +
-	"\x16separate_split_tenants\x18\xab\x01 \x01(\bR\x14separateSplitTenants\"\x99\x03\n" +
+	"\x16separate_split_tenants\x18\xab\x01 \x01(\bR\x14separateSplitTenants\"\xcd\x03\n" +
 	"\x14GetSituationResponse\x12-\n" +
 	"\x04cell\x18\x01 \x01(\v2\x19.fairlead.v1.CellOverviewR\x04cell\x123\n" +
 	"\tincidents\x18\x02 \x03(\v2\x15.fairlead.v1.IncidentR\tincidents\x12,\n" +
@@ -2524,7 +2543,8 @@ const file_fairlead_v1_incident_proto_rawDesc = "" +
 	"\x06health\x18\x8c\x01 \x01(\v2\x13.fairlead.v1.HealthR\x06health\x12+\n" +
 	"\x06floods\x18\xaa\x01 \x03(\v2\x12.fairlead.v1.PartyR\x06floods\x122\n" +
 	"\atenants\x18\xab\x01 \x01(\v2\x17.fairlead.v1.TenantPageR\atenants\x12/\n" +
-	"\achanges\x18\xac\x01 \x01(\v2\x14.fairlead.v1.ChangesR\achanges\"\xaf\x01\n" +
+	"\achanges\x18\xac\x01 \x01(\v2\x14.fairlead.v1.ChangesR\achanges\x122\n" +
+	"\x06census\x18\xb4\x01 \x01(\v2\x19.fairlead.v1.TenantCensusR\x06census\"\xaf\x01\n" +
 	"\x10ReadSceneRequest\x12?\n" +
 	"\rincident_time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\fincidentTime\x12.\n" +
 	"\x04from\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04from\x12*\n" +
@@ -2604,21 +2624,22 @@ var file_fairlead_v1_incident_proto_goTypes = []any{
 	(*timestamppb.Timestamp)(nil),    // 24: google.protobuf.Timestamp
 	(*Health)(nil),                   // 25: fairlead.v1.Health
 	(*Changes)(nil),                  // 26: fairlead.v1.Changes
-	(ProblemKind)(0),                 // 27: fairlead.v1.ProblemKind
-	(*durationpb.Duration)(nil),      // 28: google.protobuf.Duration
-	(Class)(0),                       // 29: fairlead.v1.Class
-	(*DelayAccount)(nil),             // 30: fairlead.v1.DelayAccount
-	(*UpdateTenantRequest)(nil),      // 31: fairlead.v1.UpdateTenantRequest
-	(*ListProblemsRequest)(nil),      // 32: fairlead.v1.ListProblemsRequest
-	(*GetSeriesRequest)(nil),         // 33: fairlead.v1.GetSeriesRequest
-	(*ListPlanMeasuresRequest)(nil),  // 34: fairlead.v1.ListPlanMeasuresRequest
-	(*GetCellSeriesRequest)(nil),     // 35: fairlead.v1.GetCellSeriesRequest
-	(*GetCellPlansRequest)(nil),      // 36: fairlead.v1.GetCellPlansRequest
-	(*ListProblemsResponse)(nil),     // 37: fairlead.v1.ListProblemsResponse
-	(*GetSeriesResponse)(nil),        // 38: fairlead.v1.GetSeriesResponse
-	(*ListPlanMeasuresResponse)(nil), // 39: fairlead.v1.ListPlanMeasuresResponse
-	(*GetCellSeriesResponse)(nil),    // 40: fairlead.v1.GetCellSeriesResponse
-	(*GetCellPlansResponse)(nil),     // 41: fairlead.v1.GetCellPlansResponse
+	(*TenantCensus)(nil),             // 27: fairlead.v1.TenantCensus
+	(ProblemKind)(0),                 // 28: fairlead.v1.ProblemKind
+	(*durationpb.Duration)(nil),      // 29: google.protobuf.Duration
+	(Class)(0),                       // 30: fairlead.v1.Class
+	(*DelayAccount)(nil),             // 31: fairlead.v1.DelayAccount
+	(*UpdateTenantRequest)(nil),      // 32: fairlead.v1.UpdateTenantRequest
+	(*ListProblemsRequest)(nil),      // 33: fairlead.v1.ListProblemsRequest
+	(*GetSeriesRequest)(nil),         // 34: fairlead.v1.GetSeriesRequest
+	(*ListPlanMeasuresRequest)(nil),  // 35: fairlead.v1.ListPlanMeasuresRequest
+	(*GetCellSeriesRequest)(nil),     // 36: fairlead.v1.GetCellSeriesRequest
+	(*GetCellPlansRequest)(nil),      // 37: fairlead.v1.GetCellPlansRequest
+	(*ListProblemsResponse)(nil),     // 38: fairlead.v1.ListProblemsResponse
+	(*GetSeriesResponse)(nil),        // 39: fairlead.v1.GetSeriesResponse
+	(*ListPlanMeasuresResponse)(nil), // 40: fairlead.v1.ListPlanMeasuresResponse
+	(*GetCellSeriesResponse)(nil),    // 41: fairlead.v1.GetCellSeriesResponse
+	(*GetCellPlansResponse)(nil),     // 42: fairlead.v1.GetCellPlansResponse
 }
 var file_fairlead_v1_incident_proto_depIdxs = []int32{
 	5,  // 0: fairlead.v1.GetOverviewRequest.tenants:type_name -> fairlead.v1.TenantQuery
@@ -2633,88 +2654,90 @@ var file_fairlead_v1_incident_proto_depIdxs = []int32{
 	10, // 9: fairlead.v1.GetOverviewResponse.floods:type_name -> fairlead.v1.Party
 	6,  // 10: fairlead.v1.GetOverviewResponse.tenants:type_name -> fairlead.v1.TenantPage
 	26, // 11: fairlead.v1.GetOverviewResponse.changes:type_name -> fairlead.v1.Changes
-	7,  // 12: fairlead.v1.TenantPage.rows:type_name -> fairlead.v1.TenantLoad
-	7,  // 13: fairlead.v1.TenantPage.split_rows:type_name -> fairlead.v1.TenantLoad
-	0,  // 14: fairlead.v1.TenantLoad.status:type_name -> fairlead.v1.TenantStatus
-	27, // 15: fairlead.v1.TenantLoad.problem:type_name -> fairlead.v1.ProblemKind
-	28, // 16: fairlead.v1.TenantLoad.wait_p95:type_name -> google.protobuf.Duration
-	1,  // 17: fairlead.v1.Verdict.state:type_name -> fairlead.v1.VerdictState
-	29, // 18: fairlead.v1.Incident.class:type_name -> fairlead.v1.Class
-	24, // 19: fairlead.v1.Incident.start_time:type_name -> google.protobuf.Timestamp
-	24, // 20: fairlead.v1.Incident.end_time:type_name -> google.protobuf.Timestamp
-	24, // 21: fairlead.v1.Incident.onset_time:type_name -> google.protobuf.Timestamp
-	10, // 22: fairlead.v1.Incident.parties:type_name -> fairlead.v1.Party
-	11, // 23: fairlead.v1.Incident.events:type_name -> fairlead.v1.IncidentEvent
-	30, // 24: fairlead.v1.Incident.delay:type_name -> fairlead.v1.DelayAccount
-	29, // 25: fairlead.v1.Party.class:type_name -> fairlead.v1.Class
-	2,  // 26: fairlead.v1.Party.role:type_name -> fairlead.v1.PartyRole
-	28, // 27: fairlead.v1.Party.wait_now:type_name -> google.protobuf.Duration
-	28, // 28: fairlead.v1.Party.wait_longest:type_name -> google.protobuf.Duration
-	28, // 29: fairlead.v1.Party.promised:type_name -> google.protobuf.Duration
-	28, // 30: fairlead.v1.Party.run:type_name -> google.protobuf.Duration
-	30, // 31: fairlead.v1.Party.delay:type_name -> fairlead.v1.DelayAccount
-	27, // 32: fairlead.v1.Party.problem:type_name -> fairlead.v1.ProblemKind
-	24, // 33: fairlead.v1.IncidentEvent.time:type_name -> google.protobuf.Timestamp
-	1,  // 34: fairlead.v1.CellOverview.state:type_name -> fairlead.v1.VerdictState
-	24, // 35: fairlead.v1.CellOverview.known_since:type_name -> google.protobuf.Timestamp
-	27, // 36: fairlead.v1.CellOverview.problems:type_name -> fairlead.v1.ProblemKind
-	24, // 37: fairlead.v1.GetIncidentRequest.from:type_name -> google.protobuf.Timestamp
-	24, // 38: fairlead.v1.GetIncidentRequest.to:type_name -> google.protobuf.Timestamp
-	24, // 39: fairlead.v1.GetIncidentResponse.from:type_name -> google.protobuf.Timestamp
-	24, // 40: fairlead.v1.GetIncidentResponse.to:type_name -> google.protobuf.Timestamp
-	8,  // 41: fairlead.v1.GetIncidentResponse.verdict:type_name -> fairlead.v1.Verdict
-	9,  // 42: fairlead.v1.GetIncidentResponse.incident:type_name -> fairlead.v1.Incident
-	16, // 43: fairlead.v1.GetIncidentResponse.remedies:type_name -> fairlead.v1.Remedy
-	24, // 44: fairlead.v1.GetIncidentResponse.trial_from:type_name -> google.protobuf.Timestamp
-	24, // 45: fairlead.v1.GetIncidentResponse.trial_to:type_name -> google.protobuf.Timestamp
-	15, // 46: fairlead.v1.GetIncidentResponse.series:type_name -> fairlead.v1.SlotsHeld
-	24, // 47: fairlead.v1.SlotsHeld.start_time:type_name -> google.protobuf.Timestamp
-	31, // 48: fairlead.v1.Remedy.updates:type_name -> fairlead.v1.UpdateTenantRequest
-	17, // 49: fairlead.v1.Remedy.move:type_name -> fairlead.v1.RemedyMove
-	18, // 50: fairlead.v1.Remedy.workers:type_name -> fairlead.v1.RemedyWorkers
-	24, // 51: fairlead.v1.Remedy.kept_time:type_name -> google.protobuf.Timestamp
-	19, // 52: fairlead.v1.Remedy.spells:type_name -> fairlead.v1.LateSpell
-	28, // 53: fairlead.v1.Remedy.wait_longest:type_name -> google.protobuf.Duration
-	24, // 54: fairlead.v1.Remedy.cause_done_time:type_name -> google.protobuf.Timestamp
-	24, // 55: fairlead.v1.LateSpell.start_time:type_name -> google.protobuf.Timestamp
-	24, // 56: fairlead.v1.LateSpell.end_time:type_name -> google.protobuf.Timestamp
-	32, // 57: fairlead.v1.GetSituationRequest.list:type_name -> fairlead.v1.ListProblemsRequest
-	5,  // 58: fairlead.v1.GetSituationRequest.tenants:type_name -> fairlead.v1.TenantQuery
-	12, // 59: fairlead.v1.GetSituationResponse.cell:type_name -> fairlead.v1.CellOverview
-	9,  // 60: fairlead.v1.GetSituationResponse.incidents:type_name -> fairlead.v1.Incident
-	10, // 61: fairlead.v1.GetSituationResponse.nearest:type_name -> fairlead.v1.Party
-	10, // 62: fairlead.v1.GetSituationResponse.own_doing:type_name -> fairlead.v1.Party
-	25, // 63: fairlead.v1.GetSituationResponse.health:type_name -> fairlead.v1.Health
-	10, // 64: fairlead.v1.GetSituationResponse.floods:type_name -> fairlead.v1.Party
-	6,  // 65: fairlead.v1.GetSituationResponse.tenants:type_name -> fairlead.v1.TenantPage
-	26, // 66: fairlead.v1.GetSituationResponse.changes:type_name -> fairlead.v1.Changes
-	24, // 67: fairlead.v1.ReadSceneRequest.incident_time:type_name -> google.protobuf.Timestamp
-	24, // 68: fairlead.v1.ReadSceneRequest.from:type_name -> google.protobuf.Timestamp
-	24, // 69: fairlead.v1.ReadSceneRequest.to:type_name -> google.protobuf.Timestamp
-	10, // 70: fairlead.v1.ReadSceneResponse.late:type_name -> fairlead.v1.Party
-	3,  // 71: fairlead.v1.IncidentService.GetOverview:input_type -> fairlead.v1.GetOverviewRequest
-	32, // 72: fairlead.v1.IncidentService.ListProblems:input_type -> fairlead.v1.ListProblemsRequest
-	13, // 73: fairlead.v1.IncidentService.GetIncident:input_type -> fairlead.v1.GetIncidentRequest
-	33, // 74: fairlead.v1.IncidentService.GetSeries:input_type -> fairlead.v1.GetSeriesRequest
-	34, // 75: fairlead.v1.IncidentService.ListPlanMeasures:input_type -> fairlead.v1.ListPlanMeasuresRequest
-	20, // 76: fairlead.v1.SituationService.GetSituation:input_type -> fairlead.v1.GetSituationRequest
-	22, // 77: fairlead.v1.SituationService.ReadScene:input_type -> fairlead.v1.ReadSceneRequest
-	35, // 78: fairlead.v1.SituationService.GetCellSeries:input_type -> fairlead.v1.GetCellSeriesRequest
-	36, // 79: fairlead.v1.SituationService.GetCellPlans:input_type -> fairlead.v1.GetCellPlansRequest
-	4,  // 80: fairlead.v1.IncidentService.GetOverview:output_type -> fairlead.v1.GetOverviewResponse
-	37, // 81: fairlead.v1.IncidentService.ListProblems:output_type -> fairlead.v1.ListProblemsResponse
-	14, // 82: fairlead.v1.IncidentService.GetIncident:output_type -> fairlead.v1.GetIncidentResponse
-	38, // 83: fairlead.v1.IncidentService.GetSeries:output_type -> fairlead.v1.GetSeriesResponse
-	39, // 84: fairlead.v1.IncidentService.ListPlanMeasures:output_type -> fairlead.v1.ListPlanMeasuresResponse
-	21, // 85: fairlead.v1.SituationService.GetSituation:output_type -> fairlead.v1.GetSituationResponse
-	23, // 86: fairlead.v1.SituationService.ReadScene:output_type -> fairlead.v1.ReadSceneResponse
-	40, // 87: fairlead.v1.SituationService.GetCellSeries:output_type -> fairlead.v1.GetCellSeriesResponse
-	41, // 88: fairlead.v1.SituationService.GetCellPlans:output_type -> fairlead.v1.GetCellPlansResponse
-	80, // [80:89] is the sub-list for method output_type
-	71, // [71:80] is the sub-list for method input_type
-	71, // [71:71] is the sub-list for extension type_name
-	71, // [71:71] is the sub-list for extension extendee
-	0,  // [0:71] is the sub-list for field type_name
+	27, // 12: fairlead.v1.GetOverviewResponse.census:type_name -> fairlead.v1.TenantCensus
+	7,  // 13: fairlead.v1.TenantPage.rows:type_name -> fairlead.v1.TenantLoad
+	7,  // 14: fairlead.v1.TenantPage.split_rows:type_name -> fairlead.v1.TenantLoad
+	0,  // 15: fairlead.v1.TenantLoad.status:type_name -> fairlead.v1.TenantStatus
+	28, // 16: fairlead.v1.TenantLoad.problem:type_name -> fairlead.v1.ProblemKind
+	29, // 17: fairlead.v1.TenantLoad.wait_p95:type_name -> google.protobuf.Duration
+	1,  // 18: fairlead.v1.Verdict.state:type_name -> fairlead.v1.VerdictState
+	30, // 19: fairlead.v1.Incident.class:type_name -> fairlead.v1.Class
+	24, // 20: fairlead.v1.Incident.start_time:type_name -> google.protobuf.Timestamp
+	24, // 21: fairlead.v1.Incident.end_time:type_name -> google.protobuf.Timestamp
+	24, // 22: fairlead.v1.Incident.onset_time:type_name -> google.protobuf.Timestamp
+	10, // 23: fairlead.v1.Incident.parties:type_name -> fairlead.v1.Party
+	11, // 24: fairlead.v1.Incident.events:type_name -> fairlead.v1.IncidentEvent
+	31, // 25: fairlead.v1.Incident.delay:type_name -> fairlead.v1.DelayAccount
+	30, // 26: fairlead.v1.Party.class:type_name -> fairlead.v1.Class
+	2,  // 27: fairlead.v1.Party.role:type_name -> fairlead.v1.PartyRole
+	29, // 28: fairlead.v1.Party.wait_now:type_name -> google.protobuf.Duration
+	29, // 29: fairlead.v1.Party.wait_longest:type_name -> google.protobuf.Duration
+	29, // 30: fairlead.v1.Party.promised:type_name -> google.protobuf.Duration
+	29, // 31: fairlead.v1.Party.run:type_name -> google.protobuf.Duration
+	31, // 32: fairlead.v1.Party.delay:type_name -> fairlead.v1.DelayAccount
+	28, // 33: fairlead.v1.Party.problem:type_name -> fairlead.v1.ProblemKind
+	24, // 34: fairlead.v1.IncidentEvent.time:type_name -> google.protobuf.Timestamp
+	1,  // 35: fairlead.v1.CellOverview.state:type_name -> fairlead.v1.VerdictState
+	24, // 36: fairlead.v1.CellOverview.known_since:type_name -> google.protobuf.Timestamp
+	28, // 37: fairlead.v1.CellOverview.problems:type_name -> fairlead.v1.ProblemKind
+	24, // 38: fairlead.v1.GetIncidentRequest.from:type_name -> google.protobuf.Timestamp
+	24, // 39: fairlead.v1.GetIncidentRequest.to:type_name -> google.protobuf.Timestamp
+	24, // 40: fairlead.v1.GetIncidentResponse.from:type_name -> google.protobuf.Timestamp
+	24, // 41: fairlead.v1.GetIncidentResponse.to:type_name -> google.protobuf.Timestamp
+	8,  // 42: fairlead.v1.GetIncidentResponse.verdict:type_name -> fairlead.v1.Verdict
+	9,  // 43: fairlead.v1.GetIncidentResponse.incident:type_name -> fairlead.v1.Incident
+	16, // 44: fairlead.v1.GetIncidentResponse.remedies:type_name -> fairlead.v1.Remedy
+	24, // 45: fairlead.v1.GetIncidentResponse.trial_from:type_name -> google.protobuf.Timestamp
+	24, // 46: fairlead.v1.GetIncidentResponse.trial_to:type_name -> google.protobuf.Timestamp
+	15, // 47: fairlead.v1.GetIncidentResponse.series:type_name -> fairlead.v1.SlotsHeld
+	24, // 48: fairlead.v1.SlotsHeld.start_time:type_name -> google.protobuf.Timestamp
+	32, // 49: fairlead.v1.Remedy.updates:type_name -> fairlead.v1.UpdateTenantRequest
+	17, // 50: fairlead.v1.Remedy.move:type_name -> fairlead.v1.RemedyMove
+	18, // 51: fairlead.v1.Remedy.workers:type_name -> fairlead.v1.RemedyWorkers
+	24, // 52: fairlead.v1.Remedy.kept_time:type_name -> google.protobuf.Timestamp
+	19, // 53: fairlead.v1.Remedy.spells:type_name -> fairlead.v1.LateSpell
+	29, // 54: fairlead.v1.Remedy.wait_longest:type_name -> google.protobuf.Duration
+	24, // 55: fairlead.v1.Remedy.cause_done_time:type_name -> google.protobuf.Timestamp
+	24, // 56: fairlead.v1.LateSpell.start_time:type_name -> google.protobuf.Timestamp
+	24, // 57: fairlead.v1.LateSpell.end_time:type_name -> google.protobuf.Timestamp
+	33, // 58: fairlead.v1.GetSituationRequest.list:type_name -> fairlead.v1.ListProblemsRequest
+	5,  // 59: fairlead.v1.GetSituationRequest.tenants:type_name -> fairlead.v1.TenantQuery
+	12, // 60: fairlead.v1.GetSituationResponse.cell:type_name -> fairlead.v1.CellOverview
+	9,  // 61: fairlead.v1.GetSituationResponse.incidents:type_name -> fairlead.v1.Incident
+	10, // 62: fairlead.v1.GetSituationResponse.nearest:type_name -> fairlead.v1.Party
+	10, // 63: fairlead.v1.GetSituationResponse.own_doing:type_name -> fairlead.v1.Party
+	25, // 64: fairlead.v1.GetSituationResponse.health:type_name -> fairlead.v1.Health
+	10, // 65: fairlead.v1.GetSituationResponse.floods:type_name -> fairlead.v1.Party
+	6,  // 66: fairlead.v1.GetSituationResponse.tenants:type_name -> fairlead.v1.TenantPage
+	26, // 67: fairlead.v1.GetSituationResponse.changes:type_name -> fairlead.v1.Changes
+	27, // 68: fairlead.v1.GetSituationResponse.census:type_name -> fairlead.v1.TenantCensus
+	24, // 69: fairlead.v1.ReadSceneRequest.incident_time:type_name -> google.protobuf.Timestamp
+	24, // 70: fairlead.v1.ReadSceneRequest.from:type_name -> google.protobuf.Timestamp
+	24, // 71: fairlead.v1.ReadSceneRequest.to:type_name -> google.protobuf.Timestamp
+	10, // 72: fairlead.v1.ReadSceneResponse.late:type_name -> fairlead.v1.Party
+	3,  // 73: fairlead.v1.IncidentService.GetOverview:input_type -> fairlead.v1.GetOverviewRequest
+	33, // 74: fairlead.v1.IncidentService.ListProblems:input_type -> fairlead.v1.ListProblemsRequest
+	13, // 75: fairlead.v1.IncidentService.GetIncident:input_type -> fairlead.v1.GetIncidentRequest
+	34, // 76: fairlead.v1.IncidentService.GetSeries:input_type -> fairlead.v1.GetSeriesRequest
+	35, // 77: fairlead.v1.IncidentService.ListPlanMeasures:input_type -> fairlead.v1.ListPlanMeasuresRequest
+	20, // 78: fairlead.v1.SituationService.GetSituation:input_type -> fairlead.v1.GetSituationRequest
+	22, // 79: fairlead.v1.SituationService.ReadScene:input_type -> fairlead.v1.ReadSceneRequest
+	36, // 80: fairlead.v1.SituationService.GetCellSeries:input_type -> fairlead.v1.GetCellSeriesRequest
+	37, // 81: fairlead.v1.SituationService.GetCellPlans:input_type -> fairlead.v1.GetCellPlansRequest
+	4,  // 82: fairlead.v1.IncidentService.GetOverview:output_type -> fairlead.v1.GetOverviewResponse
+	38, // 83: fairlead.v1.IncidentService.ListProblems:output_type -> fairlead.v1.ListProblemsResponse
+	14, // 84: fairlead.v1.IncidentService.GetIncident:output_type -> fairlead.v1.GetIncidentResponse
+	39, // 85: fairlead.v1.IncidentService.GetSeries:output_type -> fairlead.v1.GetSeriesResponse
+	40, // 86: fairlead.v1.IncidentService.ListPlanMeasures:output_type -> fairlead.v1.ListPlanMeasuresResponse
+	21, // 87: fairlead.v1.SituationService.GetSituation:output_type -> fairlead.v1.GetSituationResponse
+	23, // 88: fairlead.v1.SituationService.ReadScene:output_type -> fairlead.v1.ReadSceneResponse
+	41, // 89: fairlead.v1.SituationService.GetCellSeries:output_type -> fairlead.v1.GetCellSeriesResponse
+	42, // 90: fairlead.v1.SituationService.GetCellPlans:output_type -> fairlead.v1.GetCellPlansResponse
+	82, // [82:91] is the sub-list for method output_type
+	73, // [73:82] is the sub-list for method input_type
+	73, // [73:73] is the sub-list for extension type_name
+	73, // [73:73] is the sub-list for extension extendee
+	0,  // [0:73] is the sub-list for field type_name
 }
 
 func init() { file_fairlead_v1_incident_proto_init() }

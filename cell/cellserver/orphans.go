@@ -2,17 +2,19 @@ package cellserver
 
 import (
 	"cmp"
+	"context"
+	"errors"
 	"slices"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/leader"
 	"github.com/fairlead/fairlead/cell/replica"
+	"github.com/fairlead/fairlead/proto/wire"
 )
 
-// orphanedLeasesMax limits orphanedLeases. The oldest are dropped, as all are on a restart. Their
-// workers are told that the job does not exist, and the lane's new cell runs it again when the
-// lease expires.
+// orphanedLeasesMax limits orphanedLeases. The oldest are dropped, as all are on a restart. The
+// gateway must then ask all cells for them; see flagUnknownJobs.
 const orphanedLeasesMax = 20_000
 
 // orphanedLeases maps the leased jobs that were wiped here to their lanes. This cell's workers may
@@ -110,4 +112,30 @@ func (h Workers) keepOrphanedLeases(r *leader.Report) {
 			return true
 		})
 	})
+}
+
+// flagUnknownJobs tells the gateway if a platform worker names a job that is unknown here. Its
+// lease may have been granted before a restart, or by an earlier cell of this name, and have moved.
+func (h Workers) flagUnknownJobs(ctx context.Context, r *leader.Report, results []engine.Result) {
+	if r.Session.Tenant != "" {
+		return // the routes lead a tenant's own worker to its jobs
+	}
+
+	unknown := slices.ContainsFunc(results, func(result engine.Result) bool {
+		return errors.Is(result.Err, engine.ErrJobUnknown)
+	})
+	if !unknown && len(r.Cancels) > 0 {
+		unknown = replica.Query(h.server.replica, func(v replica.View) bool {
+			return slices.ContainsFunc(r.Cancels, func(ref leader.LeaseRef) bool {
+				return v.State.Job(ref.JobID) == nil
+			})
+		})
+	}
+
+	if !unknown {
+		return
+	}
+	if info, ok := wire.CallInfoFrom(ctx); ok {
+		info.ResponseHeader().Set(wire.HeaderJobUnknown, "1")
+	}
 }

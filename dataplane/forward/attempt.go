@@ -185,7 +185,7 @@ func (c *call) sendPlain(
 
 // holds reports whether a response with these headers is buffered instead of passed on.
 func (c *call) holds(h http.Header) bool {
-	return c.buffersAll || (c.follows && h[wire.HeaderLane] != nil)
+	return c.buffersAll || (c.follows && (h[wire.HeaderLane] != nil || namesUnknownJob(h)))
 }
 
 // causeOf returns the reason why the forwarder canceled the attempt, or else err.

@@ -16,7 +16,7 @@ const bodyChunk = 4 << 10
 // limits. A client stream is passed on as it arrives instead.
 func (c *call) holdBody(w http.ResponseWriter, u *upstream) (err error) {
 	switch {
-	case c.streamed != nil: // the gateway has read the body already
+	case c.streamed != nil, c.account != nil: // the body has been read already
 		return c.moveBody(u)
 	case c.clientStream:
 		return nil

@@ -69,7 +69,7 @@ func (f *Forwarder) follow(ctx context.Context, c *call, u *upstream, w http.Res
 		}
 
 		redirect, redirected := redirectOf(ctx, c)
-		if !redirected {
+		if !redirected && !namesUnknownJob(c.response.header) {
 			c.response.writeTo(w)
 			return nil
 		}

@@ -462,6 +462,7 @@ func (c *fakeJobCell) Report(
 		return r
 	}
 	for _, o := range req.GetOutcomes() {
+		c.flagUnknown(ctx, tenant, o.GetJobId())
 		r := &fairleadv1.OutcomeResult{}
 		resp.Results = append(resp.Results, r)
 		switch j, what, epoch := c.leased(tenant, o.GetJobId()); {
@@ -479,6 +480,7 @@ func (c *fakeJobCell) Report(
 		}
 	}
 	for _, x := range req.GetExtensions() {
+		c.flagUnknown(ctx, tenant, x.GetJobId())
 		switch j, what, epoch := c.leased(tenant, x.GetJobId()); {
 		case j == nil && forwarded:
 		case j != nil && what != "":
@@ -490,6 +492,12 @@ func (c *fakeJobCell) Report(
 		}
 	}
 	return resp, nil
+}
+
+func (c *fakeJobCell) flagUnknown(ctx context.Context, tenant cell.TenantID, id string) {
+	if j, _, _ := c.leased(tenant, id); j == nil && tenant == "" {
+		set(ctx, wire.HeaderJobUnknown, "1")
+	}
 }
 
 // gatewayClient is an HTTP client that calls the gateway with an API key.

@@ -48,6 +48,9 @@ const (
 	// HeaderLaneForwarded is 1 in a worker's report that may name another cell's leases. The cell
 	// must not tell the worker to stop those, and repeats the header to confirm that it did not.
 	HeaderLaneForwarded = "Fairlead-Lane-Forwarded"
+	// HeaderJobUnknown is 1 in the response to a platform worker's report that names a job which the
+	// cell does not know. The gateway then looks for it in the other cells.
+	HeaderJobUnknown = "Fairlead-Job-Unknown"
 	// HeaderRefusal tells the gateway, which does not decode responses, that all or most of a
 	// submission was rejected for lack of capacity.
 	HeaderRefusal = "Fairlead-Refusal"

@@ -2651,13 +2651,12 @@ function requireFinished(result, form) {
   }
   if (!isObject(result))
     return;
-  const items = new Set([result].flat());
   const inInstance = /* @__PURE__ */ new Map([[result, false]]);
   for (const [value, hidden] of inInstance) {
     let members2 = [];
     let problem;
     try {
-      const isData = form === "stored" && !items.has(value);
+      const isData = form === "stored" && value !== result;
       if (!isData)
         problem = rejectionIn(value) ?? errorIn(value, value === result);
       problem ??= hidden ? void 0 : workIn(value);

@@ -18,7 +18,7 @@ from unittest import mock
 
 from support import PATIENCE, WithServer, python_with
 
-from fairlead import Fatal, NotFound, Operation, Snooze, Worker, testing
+from fairlead import AsyncClient, Fatal, NotFound, Operation, Snooze, Worker, testing
 
 send = Operation[int, Any]("send")
 
@@ -52,8 +52,9 @@ class Results(WithServer):
         with self.assertLogs("fairlead"), self.server.working(returning(values)):
             for index in range(len(values)):
                 job = self.client.submit(send(index))
+                self.assertIsNone(job.result(PATIENCE))
                 with self.assertRaisesRegex(NotFound, "succeeded.*no JSON form") as raised:
-                    job.result(PATIENCE)
+                    self.client.job(job.id).result(PATIENCE)
                 self.assertEqual(raised.exception.reason, "RESULT_NOT_STORED")
 
                 info = job.info()
@@ -61,6 +62,23 @@ class Results(WithServer):
                 self.assertIn("no JSON form", info.result_error)
                 log = self.finish(program, "job", "logs", job.id, "--tenant=acme")
                 self.assertRegex(log, "without a result.*no JSON form")
+
+    def test_only_a_declared_result_is_missed(self) -> None:
+        with self.assertLogs("fairlead"), self.server.working(returning([object()])):
+            job_id = self.client.submit(send(0)).wait(PATIENCE).id
+
+        async def awaited(operation: Operation[Any, Any]) -> Any:
+            async with AsyncClient(self.server.addr, self.server.keys["acme"]) as client:
+                return await client.job(job_id, operation).result(PATIENCE)
+
+        operation: Operation[Any, Any]
+        for operation in Operation("send", payload=int), Operation[int, None]("send"):
+            self.assertIsNone(self.client.job(job_id, operation).result(PATIENCE))
+            self.assertIsNone(asyncio.run(awaited(operation)))
+
+        for operation in Operation("send", payload=int, result=str), Operation[int, str]("send"):
+            self.assertRaises(NotFound, self.client.job(job_id, operation).result, PATIENCE)
+            self.assertRaises(NotFound, asyncio.run, awaited(operation))
 
     def test_an_empty_result_is_no_error(self) -> None:
         values: list[Any] = [None, b"", "", {}]

@@ -160,7 +160,9 @@ class Rig:
 
     def worker(self, name, *args, app="shop", **env):
         """Start a worker of the queue that has its name."""
-        command = [sys.executable, "-m", "celery", "-A", app, "worker", "-n", f"{name}@rig"]
+        spawns = {**os.environ, **env}.get("RIG_START_METHOD") == "spawn"
+        celery = [HERE / "spawning.py"] if spawns else ["-m", "celery"]
+        command = [sys.executable, *celery, "-A", app, "worker", "-n", f"{name}@rig"]
         command += ["-Q", name, "--without-mingle", "--without-gossip", *args]
         env = {"FAIRLEAD_WORKER_LEASE": "1h", **env}  # so that none expires on a slow machine
         return Process(self, name, command, env).start()

@@ -12,7 +12,7 @@ from celery.worker.request import Request
 from kombu import Exchange, Queue, serialization
 
 import fairlead.celery
-from fairlead.celery import _cancellations, _submit, current_tenant
+from fairlead.celery import _cancellations, _private, _submit, current_tenant
 
 DIRECTORY = Path(os.environ["RIG_DIRECTORY"])
 
@@ -163,4 +163,7 @@ class Custom(Task):
         return current_tenant()
 
 
-custom = app.register_task(Custom())
+# A spawned process runs a copy of the application, to which Celery adds only decorated tasks.
+for each in _private.apps():
+    each.register_task(Custom())
+custom = app.tasks[Custom.name]

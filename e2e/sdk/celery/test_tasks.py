@@ -1,6 +1,7 @@
 """What tasks and their callers can do, on one prefork worker."""
 
 import enum
+import json
 import os
 import secrets
 import sys
@@ -12,6 +13,7 @@ from case import Case
 from celery import Celery, chain, chord
 from celery.app.amqp import AMQP
 from celery.exceptions import ImproperlyConfigured
+from rig import HERE
 from support import eventually
 
 import fairlead
@@ -38,6 +40,22 @@ class Tasks(Case):
             self.assertEqual(self.value(result), tenant)
             self.assertEqual(self.finished_job(result, tenant).state, "succeeded")
         self.assertEqual(len(shop.runs(sent["custom"].id)), 1)
+
+    def test_every_kind_of_tenant_id(self):
+        table = json.loads((HERE.parent / "testdata/tenants.json").read_bytes())
+        sent = []
+        for given, stored in table.items():
+            subtask = chain(self.shop.echo.s(1, given), self.shop.whose.s())()
+            with adapter.tenant(given), adapter.pipeline():
+                together = [self.shop.whose.delay() for _ in range(2)]
+            sent += [(result, stored) for result in (subtask.parent, subtask, *together)]
+
+        for result, stored in sent:
+            self.assertEqual(self.finished_job(result, stored).state, "succeeded")
+
+    def test_the_rule_applies_to_a_subtask(self):
+        result = chain(self.shop.echo.s(1, "acme"), self.shop.echo.s("globex"))()
+        self.assertEqual(self.finished_job(result, "globex").state, "succeeded")
 
     def test_only_an_id_names_a_tenant(self):
         plan = enum.Enum("Plan", {"GOLD": "gold"}, type=str)

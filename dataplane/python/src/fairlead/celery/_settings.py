@@ -13,6 +13,7 @@ from celery.exceptions import ImproperlyConfigured
 from .._endpoint import resolve
 from ._blocking import BlockingTransport
 from ._names import Names
+from ._parents import Reports
 
 Rule = Callable[[Any, Sequence[Any], Mapping[str, Any]], object]
 """Takes a task, its args and its kwargs, and returns the tenant or None."""
@@ -32,6 +33,8 @@ class Settings:
     addr: str | None
     token: str | None = field(repr=False)
     ca_file: str | os.PathLike[str] | None
+    reports: Reports | None = None
+    """Set in the main process of a worker that runs this application."""
 
     @property
     def inactive(self) -> bool:

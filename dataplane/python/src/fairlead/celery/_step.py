@@ -32,7 +32,7 @@ class Step(bootsteps.StartStopStep):
     def create(self, consumer: Any) -> None:
         """Celery calls it before the pool forks, and before the tasks' strategies exist."""
         self._capacity = Capacity(consumer)
-        parents.reports()
+        settings_of(consumer.app).reports = parents.reports()
 
     def start(self, consumer: Any) -> None:
         if not self._feed:

@@ -4,6 +4,8 @@
 //
 // # Batching
 //
+// To submit a list of jobs, call [Client.SubmitAll].
+//
 // Concurrent calls to [Client.Submit] share requests. A call is sent immediately if no request is
 // in flight, and otherwise joins the next one, up to 500 jobs or 1 MiB. Beyond 16 jobs, a request
 // ends at 320 KiB. Each call gets its own result, and cancelling one does not affect the others.

@@ -70,3 +70,27 @@ func ExampleClient_Submit() {
 	// duplicate: false
 	// duplicate: true
 }
+
+// A nil error means that every job was accepted, even under a rate limit.
+func ExampleClient_SubmitAll() {
+	server := client.StartExampleServer() // only in tests; a program uses client.ConfigFromEnv
+	defer server.Close()
+
+	c, err := client.New(client.Config{Addr: server.URL})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer c.Close()
+
+	jobs := make([]client.Job, 100)
+	for i := range jobs {
+		jobs[i] = client.Job{Operation: "invoice.export", Payload: client.Encode(i)}
+	}
+
+	results, err := c.SubmitAll(context.Background(), jobs)
+	if err != nil {
+		log.Fatal(err) // each result's Err says whether its job was accepted
+	}
+	fmt.Println(len(results), "accepted")
+	// Output: 100 accepted
+}

@@ -90,12 +90,21 @@ func (r *retrier) logRetry(ctx context.Context, n int, why *Error, in time.Durat
 
 // tries tracks the attempts of one call.
 type tries struct {
-	of    *retrier
-	n     int
-	began time.Time
+	of     *retrier
+	n      int // failures since began
+	logged int // retries, including those before a restart
+	began  time.Time
 }
 
 func (r *retrier) tries() *tries { return &tries{of: r, began: time.Now()} }
+
+// restart gives a call that has made progress all its time and attempts again.
+func (t *tries) restart() { t.n, t.began = 0, time.Now() }
+
+// canOutwait reports whether e may pass within the time that a call has for its retries.
+func (r *retrier) canOutwait(e *Error) bool {
+	return Transient(e) && (r.repeatFor == 0 || e.RetryAfter < r.repeatFor)
+}
 
 // again backs off after an attempt that failed with e, and reports whether to retry. It returns
 // false if e is permanent, ctx ends, or the time, attempts or retry budget run out.
@@ -138,7 +147,8 @@ func (t *tries) again(ctx context.Context, e *Error) bool {
 		d = max(d, turn)
 	}
 
-	r.logRetry(ctx, t.n, e, d)
+	t.logged++
+	r.logRetry(ctx, t.logged, e, d)
 	return Pause(ctx, d) == nil
 }
 

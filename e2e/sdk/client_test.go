@@ -148,6 +148,8 @@ func finalErrorStatesOutcome(r *rig) {
 func ratesAreWaitedOutAndQuotasAreNot(r *rig) {
 	r.operate("tenant", "update", "acme", "--submit-rate", "10", "--submit-burst", "5")
 	accepted(r, 12, r.do(request{Do: "submit", Jobs: numbered(12)}))
+	accepted(r, 12, r.do(request{Do: "batch", Jobs: numbered(12)}))
+	equal(r, "jobs", r.count(), 2*12)
 
 	r.operate("tenant", "update", "globex", "--quota", "jobs=1,per=month")
 	// If the driver retried for that long, the test would time out.

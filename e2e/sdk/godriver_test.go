@@ -79,11 +79,13 @@ func goApplication(ctx context.Context, cfg client.Config, req request) (err err
 			submitEach(ctx, c, keyed(n, streamWidth))
 		}
 	case "batch":
-		results, err := c.SubmitBatch(ctx, each(req.Jobs, job.native))
+		results, err := c.SubmitAll(ctx, each(req.Jobs, job.native))
 		for _, r := range results {
 			emit(submitted(r.Submitted, r.Err))
 		}
-		return err
+		if results == nil { // otherwise it only sums up their errors
+			return err
+		}
 	case "get":
 		emit(described(c.Get(ctx, req.IDs[0])))
 	case "list":

@@ -67,18 +67,14 @@ func sequencesKeepTheirOrder(r *rig) {
 	equal(r, "jobs", r.count(), many+few)
 }
 
-// Python and TypeScript retry a job that met a rate limit. A later job must not pass it meanwhile.
+// The SDKs retry a job that met a rate limit. A later job must not pass it meanwhile.
 func rateLimitsKeepTheOrder(r *rig) {
 	r.operate("tenant", "update", "acme", "--submit-rate", "20", "--submit-burst", "3")
 	const n = 12
 	events := r.do(request{Do: "batch", Jobs: inSequences(n, "a")})
-	if r.language == "go" {
-		equal(r, "the last job", events[n-1].Reason, "EARLIER_JOB_REJECTED")
-		return
-	}
 	r.wantOrder(accepted(r, n, events))
 	ids := accepted(r, n, r.do(request{Do: "submit", Jobs: inSequences(n, "b")}))
-	if r.language != "python" {
+	if r.language == "asyncio" || r.language == "typescript" {
 		r.wantOrder(ids)
 	}
 }

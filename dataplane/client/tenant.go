@@ -33,7 +33,7 @@ func parseTenant(field, id string) *actingTenant {
 	if fe, ok := errors.AsType[*cell.FieldError](err); ok {
 		return &actingTenant{fault: &Error{
 			Code: connect.CodeInvalidArgument, Reason: rejection.ReasonBadField, Field: field,
-			Message: fe.Error(),
+			Message: fe.Error(), cause: err,
 		}}
 	}
 	return &actingTenant{id: string(parsed), header: []string{cell.EscapeID(string(parsed))}}

@@ -3,6 +3,8 @@
 package external
 
 import (
+	"encoding/json"
+	"os"
 	"testing"
 	"time"
 
@@ -60,6 +62,29 @@ func goHelper(t *testing.T, w *outboxFixture) {
 		if string(client.PayloadOf(job.GetPayload()).Body()) != want[job.GetIdempotencyKey()] ||
 			cell.Class(job.GetClass()) != cell.ClassBatch || job.GetLabels()["a"] != "b" {
 			t.Errorf("the job is %v", job)
+		}
+	}
+}
+
+// tenantIDs relays a row for each tenant in the SDKs' table. All SDKs write the ID as it is given.
+func tenantIDs(t *testing.T, w *outboxFixture) {
+	text, err := os.ReadFile("../sdk/testdata/tenants.json")
+	must(t, err)
+	var table map[string]string
+	must(t, json.Unmarshal(text, &table))
+
+	for given := range table {
+		row := client.OutboxRow{Tenant: given, Job: client.Job{Operation: "mail"}}
+		_, err := client.InsertOutbox(t.Context(), w.db.Exec, row)
+		must(t, err)
+	}
+	w.relay()
+	w.untilNone("state = 'pending'")
+
+	application := w.server.Client("application")
+	for _, stored := range table {
+		if n, err := application.ForTenant(stored).Count(t.Context(), client.Filter{}); n != 1 {
+			t.Errorf("%q has %d jobs: %v", stored, n, err)
 		}
 	}
 }

@@ -27,7 +27,7 @@ func TestOutbox(t *testing.T) {
 		"lost marks":    lostMarks, "long outage": longOutage, "mistakes": mistakes,
 		"spent quota": spentQuota, "hidden rows": hiddenRows, "missing batch": missingBatch,
 		"silent connections": silentConnections, "serializable": serializableDefault,
-		"monitoring": monitoring, "Go helper": goHelper,
+		"monitoring": monitoring, "Go helper": goHelper, "tenant IDs": tenantIDs,
 		"sequences": sequencesKeepTheirOrder, "blocked sequence": blockedSequence,
 	} {
 		t.Run(name, func(t *testing.T) {

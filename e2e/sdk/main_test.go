@@ -29,7 +29,7 @@ const patience = 90 * time.Second
 
 func TestMain(m *testing.M) {
 	harness.SetParallel(12)
-	os.Exit(harness.Main(m, map[string]harness.Role{"driver": runGoDriver}))
+	os.Exit(harness.Main(m, map[string]harness.Role{"driver": runGoDriver, "tenants": runGoTenants}))
 }
 
 // request is a command for a driver. Durations are in seconds.

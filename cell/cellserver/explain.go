@@ -89,6 +89,10 @@ func (h Jobs) explain(
 			})
 		}
 
+		resp.Message += stoppingText(why.Stopping, func(id cell.JobID) bool {
+			return caller.Operates() || v.State.JobOf(ref.tenant, id) != nil
+		})
+
 		resp.Value, resp.Bound = float64(why.Bound.Value), float64(why.Bound.Most)
 		if why.Bound.Rate > 0 {
 			// Its usage has reached the rate limit.

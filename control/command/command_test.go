@@ -200,6 +200,7 @@ func corpus() map[string]Command {
 			Index:  5,
 			Closed: 7, Purged: 8, Replicas: []AgentName{"eu-1"}, Former: []AgentName{"eu-0"},
 		}},
+		"record-key-use": RecordKeyUse{Uses: []KeyUse{{"key_1", 3}, {"key_2", 4}}, Time: 5},
 		"record-access": RecordAccess{
 			Tenant: "auth0|5f7c", Calls: []Calls{{"CancelJob", 1}, {"GetJob", 30}}, Time: 7,
 		},

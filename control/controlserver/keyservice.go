@@ -52,7 +52,7 @@ func (s keyService) CreateKey(
 	if err != nil {
 		return nil, err
 	}
-	return &pb.CreateKeyResponse{Key: keyMessage(k), Secret: secret.Reveal()}, nil
+	return &pb.CreateKeyResponse{Key: s.keyMessage(k), Secret: secret.Reveal()}, nil
 }
 
 // createKey returns the command for r, without the key's id and hash.
@@ -99,7 +99,7 @@ func (s keyService) RevokeKey(
 		return nil, err
 	}
 	k, err := s.changeKey(ctx, command.RevokeKey{Key: id, Time: s.instant()})
-	return &pb.RevokeKeyResponse{Key: keyMessage(k)}, err
+	return &pb.RevokeKeyResponse{Key: s.keyMessage(k)}, err
 }
 
 // resolveKeyID accepts an API key's id or its secret, and returns the id. Someone who finds a
@@ -155,15 +155,16 @@ func (s keyService) ListKeys(
 		rows = s.machine.View().KeysOf(tenant, command.KeyID(after))
 	}
 
-	keys, next := page(list, size, rows, func(k state.Key) string { return string(k.ID) }, keyMessage)
+	keys, next := page(list, size, rows, func(k state.Key) string { return string(k.ID) },
+		s.keyMessage)
 	return &pb.ListKeysResponse{Keys: keys, NextPageToken: next}, s.verify(ctx)
 }
 
-func keyMessage(k state.Key) *pb.Key {
+func (s keyService) keyMessage(k state.Key) *pb.Key {
 	m := &pb.Key{
 		Id: string(k.ID), Tenant: string(k.Tenant), Description: k.Description,
 		CreateTime: wire.Time(k.Created), ExpireTime: wire.Time(k.Expires), RevokeTime: wire.Time(k.Revoked),
-		Organization: string(k.Organization),
+		Organization: string(k.Organization), LastUseTime: wire.Time(s.lastUse(k)),
 	}
 	m.Scopes = wire.Each(k.Permissions, func(p cell.Permission) pb.Scope { return pb.Scope(p) })
 	m.Operations = wire.Strings(k.Operations)

@@ -44,6 +44,7 @@ type leadership struct {
 	budgets    *budgetDivider
 	fleet      *fleetManager
 	dataKeys   *dataKeyIssuer
+	auth       *authWatcher
 	autopilot  *autopilot
 	backups    *backup.Scheduler
 
@@ -83,6 +84,7 @@ func (s *Server) newLeadership(term uint64) *leadership {
 	lead.autopilot = &autopilot{server: s, leadership: lead, held: semaphore.NewWeighted(1)}
 	lead.fleet = newFleetManager(s, lead)
 	lead.dataKeys = &dataKeyIssuer{server: s, leadership: lead}
+	lead.auth = newAuthWatcher(s)
 	lead.backups = s.newBackupScheduler()
 	return lead
 }

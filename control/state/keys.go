@@ -27,6 +27,8 @@ type Key struct {
 	Organization cell.OrganizationID
 	// TenantsCreated counts the tenants that the key has created by first use, from Level6 on.
 	TenantsCreated int
+	// Used is roughly when the key was last used, from Level14 on. It is 0 if no use is stored.
+	Used cell.Instant
 }
 
 func (k *Key) fields(w *codec.Wire) {
@@ -41,6 +43,7 @@ func (k *Key) fields(w *codec.Wire) {
 	codec.Number(w, 9, &k.Revoked)
 	codec.Text(w, 10, &k.Organization)
 	codec.Number(w, 50, &k.TenantsCreated)
+	codec.Number(w, 51, &k.Used)
 }
 
 // LiveAt reports whether the key is neither revoked nor expired at now.
@@ -145,6 +148,17 @@ func (s *State) revokeKey(c command.RevokeKey) Result {
 	s.keys.Put(k)
 	s.forgetEnded(k.Tenant)
 	return Result{Key: k}
+}
+
+func (s *State) recordKeyUse(c command.RecordKeyUse) Result {
+	v := s.View()
+	for _, use := range c.Uses {
+		if k, ok := v.Key(use.Key); ok && use.At > k.Used {
+			k.Used = use.At
+			s.keys.Put(k)
+		}
+	}
+	return Result{}
 }
 
 // lastAdmin reports whether k is the only live key that may manage keys.

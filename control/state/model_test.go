@@ -229,7 +229,7 @@ func (m *model) apply(index uint64, c command.Command) string {
 	case command.CreateKey:
 		k := Key{
 			c.Key, c.Tenant, c.Permissions, c.Description, c.Operations, c.Hash, m.clock, c.Expires,
-			0, c.Organization, 0,
+			0, c.Organization, 0, 0,
 		}
 		if old, ok := m.keys[c.Key]; ok {
 			k.Created, k.Revoked = old.Created, old.Revoked

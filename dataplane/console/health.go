@@ -230,6 +230,8 @@ func subjectLink(c Caller, tenant string, kind pb.ProblemKind, s *pb.ProblemSubj
 		return link{Text: "outbox " + s.GetOutbox()}
 	case !c.Operator():
 		return link{}
+	case s.GetKeyId() != "" && tenant == "":
+		return link{Text: s.GetKeyId()}
 	case s.GetMigrationId() != "":
 		return link{"migration of " + tenant, href("cells", "move", s.GetMigrationId())}
 	case s.GetWorker() != "":

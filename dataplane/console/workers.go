@@ -82,7 +82,8 @@ func workersPage(ctx context.Context, v *visit) (*page, error) {
 		noteEnough(p, o)
 	}
 	noteFault(p, o)
-	p.showProblems(v, "", o.GetHealth(), problem.NoWorker, problem.LostWorkers, problem.FaultyWorker)
+	p.showProblems(v, "", o.GetHealth(), problem.NoWorker, problem.LostWorkers, problem.FaultyWorker,
+		problem.RejectedKeys)
 	return p, nil
 }
 

@@ -91,6 +91,7 @@ func (g *Gateway) serveWithKey(
 	caller, err := g.authenticate(r, from)
 	if err == nil {
 		err = checkScope(r.proc, r.path, caller)
+		g.keyActivity.noteValid(r.proc, caller, err == nil)
 	}
 	if err == nil {
 		caller, err = g.actFor(ctx, r, caller)
@@ -111,6 +112,7 @@ func (g *Gateway) serveWithKey(
 func (g *Gateway) serveAuthorized(
 	ctx context.Context, w http.ResponseWriter, r *request, next handlers,
 ) {
+	g.keyActivity.noteAuthorized(r.proc, r.caller)
 	if err := g.auditAccess(ctx, r); err != nil {
 		g.reject(w, r.http(ctx), err)
 		return

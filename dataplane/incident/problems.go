@@ -36,6 +36,7 @@ func (s *Service) ListProblems(
 
 	// The filter would hide that the control plane is down, and an empty list means all is well.
 	fromControl := []pb.ProblemKind{
+		problem.RejectedKeys, problem.ExpiringKeys, problem.ExpiredCertificates,
 		problem.DeadAgents, problem.StuckOutbox, problem.HeldMigrations, problem.StaleBackup,
 		problem.SharedMachine, problem.TenantsRejected,
 	}

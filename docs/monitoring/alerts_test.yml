@@ -393,6 +393,62 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: fairlead_health_problem{cell="",kind="rejected_keys",severity="warning",name="key_1"}
+        values: _x30 1x60
+    alert_rule_test:
+      - {alertname: FairleadAPIKeyRejected, eval_time: 29m, exp_alerts: []}
+      - alertname: FairleadAPIKeyRejected
+        eval_time: 89m
+        exp_alerts:
+          - exp_labels: {severity: warning, name: key_1}
+            exp_annotations:
+              summary: Calls with the API key key_1 are rejected
+              runbook: docs/operate/troubleshooting.md#api-key-rejected
+
+  - interval: 1m
+    input_series:
+      - series: fairlead_health_problem{cell="",kind="rejected_keys",severity="critical",name="key_1"}
+        values: _x30 1x60
+    alert_rule_test:
+      - {alertname: FairleadClientsLockedOut, eval_time: 29m, exp_alerts: []}
+      - alertname: FairleadClientsLockedOut
+        eval_time: 89m
+        exp_alerts:
+          - exp_labels: {severity: critical, name: key_1}
+            exp_annotations:
+              summary: Rejected API keys (key_1) stop submissions or workers
+              runbook: docs/operate/troubleshooting.md#api-key-rejected
+
+  - interval: 1m
+    input_series:
+      - series: fairlead_health_problem{cell="",kind="expiring_keys",severity="warning",name="key_1"}
+        values: _x30 1x60
+    alert_rule_test:
+      - {alertname: FairleadAPIKeyExpiring, eval_time: 29m, exp_alerts: []}
+      - alertname: FairleadAPIKeyExpiring
+        eval_time: 89m
+        exp_alerts:
+          - exp_labels: {severity: warning, name: key_1}
+            exp_annotations:
+              summary: The API key key_1 has less than 14 days left
+              runbook: docs/operate/troubleshooting.md#api-key-expiring
+
+  - interval: 1m
+    input_series:
+      - series: fairlead_health_problem{cell="",kind="expired_certificates",severity="critical",name=""}
+        values: _x30 1x60
+    alert_rule_test:
+      - {alertname: FairleadCertificateExpired, eval_time: 29m, exp_alerts: []}
+      - alertname: FairleadCertificateExpired
+        eval_time: 89m
+        exp_alerts:
+          - exp_labels: {severity: critical}
+            exp_annotations:
+              summary: An expired certificate is in use
+              runbook: docs/operate/troubleshooting.md#certificate-expired
+
+  - interval: 1m
+    input_series:
       - series: fairlead_health_problem{cell="",kind="held_migrations",severity="warning",name=""}
         values: _x30 3x60
     alert_rule_test:

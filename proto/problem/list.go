@@ -56,6 +56,8 @@ func Abridged(p *pb.Problem) bool {
 	switch p.GetKind() { //nolint:exhaustive // the others name only their first subject
 	case CellDown, Overload, DeadAgents, StuckOutbox, HeldMigrations, NoData, SharedMachine:
 		return len(p.GetSubjects()) > namedMax
+	case RejectedKeys, ExpiredCertificates:
+		return false // their own commands list them
 	case LateJobs:
 		return p.GetTenants() > int64(len(p.GetSubjects()))
 	default:

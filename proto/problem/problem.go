@@ -153,8 +153,12 @@ func Compare(a, b *pb.Problem) int {
 		cmp.Compare(b.Count, a.Count), cmp.Compare(a.Name, b.Name))
 }
 
-// rank orders the kinds. A faulty worker comes right before the failures that it may cause.
+// rank orders the kinds. A faulty worker comes right before the failures that it may cause, and a
+// rejected API key or an expired certificate before the late jobs.
 func rank(k pb.ProblemKind) int32 {
+	if k == RejectedKeys || k == ExpiredCertificates {
+		return 2*int32(LateJobs) - 1
+	}
 	if k == FaultyWorker {
 		return 2*int32(FailingJobs) - 1
 	}
@@ -199,5 +203,6 @@ func summarize(linesMax int, parts ...*pb.Health) *pb.Health {
 	for _, p := range h.Problems {
 		describe(p)
 	}
+	adviseOnWorkersKey(h)
 	return h
 }

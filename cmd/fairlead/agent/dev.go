@@ -163,7 +163,12 @@ func (a *Agent) startGateway(ctx context.Context, signIn signin.Config) (err err
 		dumpers: func() dumpers { return dumpers{a.role: cmp.Or(own, &dump.Process{}).Dump} },
 		signIn:  signIn,
 	})
-	return err
+	if err != nil {
+		return err
+	}
+
+	a.gateway.reporting.start(ctx, a.reportGateway)
+	return nil
 }
 
 // MetricsURL returns the URL of the metrics, or "" if they are not served.

@@ -30,6 +30,7 @@ func (n *node) registration() *pb.RegisterRequest {
 	}
 
 	req.Standby = n.store.Provisioned().Role == identity.RoleStandby
+	req.Gateway = n.gatewayReport()
 	n.host.describe(req)
 	return req
 }
@@ -57,6 +58,7 @@ func machineOf(a agentconfig.Agent) string {
 // learn acts on the control plane's answer to a registration. An order may restart the agent, and
 // the rest of the answer is then left to the next registration.
 func (n *node) learn(ctx context.Context, resp *pb.RegisterResponse) {
+	n.gatewayReported(resp)
 	err := n.controls.learn(resp.GetControl())
 	if err == nil && n.cfg.Agent.HasLog() {
 		err = recordOwner(n.cfg.Agent.Dir, n.id.ClusterID)

@@ -23,6 +23,8 @@ type Control struct {
 	View func() ControlView
 	// Health returns nil unless the replica leads.
 	Health func() *pb.Health
+	// KeyRejections may be nil.
+	KeyRejections func() map[controlserver.KeyFailure]int64
 	// Healing may be nil.
 	Healing func() (groups []controlserver.GroupHealth, standbys int)
 	// Survey returns nil until the leader's autopilot has surveyed the cluster.
@@ -50,6 +52,9 @@ func (c *Control) write(w writer) {
 	}
 	if h := c.Health(); h != nil {
 		writeHealth(w.with("cell", ""), h)
+	}
+	if c.KeyRejections != nil {
+		writeKeyRejections(w, c.KeyRejections())
 	}
 
 	view := c.View()
@@ -145,6 +150,20 @@ func writeAutopilot(w writer, s *reconcile.Survey) {
 	w.gauge("fairlead_spare_cells", float64(len(s.Spares)), "Spare cells that can take a whale.")
 	w.gauge("fairlead_autopilot_proposals", float64(len(s.Proposals)),
 		"Migrations that the autopilot proposes and has not started.")
+}
+
+func writeKeyRejections(w writer, totals map[controlserver.KeyFailure]int64) {
+	for failure, n := range totals {
+		owner := "tenant"
+		if failure.Platform {
+			owner = "platform"
+		}
+
+		w.with("owner", owner).with("reason", failure.Reason).counter(
+			"fairlead_api_key_rejections_total", float64(n),
+			"Calls that all gateways rejected because a known API key had expired, was revoked, "+
+				"or lacked the scope to submit or to work.")
+	}
 }
 
 func (c *Control) writeHealing(w writer) {

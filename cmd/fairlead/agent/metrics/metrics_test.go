@@ -22,6 +22,7 @@ import (
 	"github.com/fairlead/fairlead/cell/replica"
 	"github.com/fairlead/fairlead/cell/shed"
 	"github.com/fairlead/fairlead/control/consensus"
+	"github.com/fairlead/fairlead/control/controlserver"
 	"github.com/fairlead/fairlead/control/reconcile"
 	"github.com/fairlead/fairlead/control/state"
 	"github.com/fairlead/fairlead/migrate"
@@ -130,6 +131,9 @@ func (f fakeAgent) sources() Sources {
 		},
 		Cell: &Cell{Name: "cell-a", Log: log, Server: f, Report: f.report},
 		Control: &Control{
+			KeyRejections: func() map[controlserver.KeyFailure]int64 {
+				return map[controlserver.KeyFailure]int64{{Reason: "expired", Platform: true}: 411}
+			},
 			Health: func() *fairleadv1.Health { return everyProblem() },
 			Survey: func() *reconcile.Survey { return &reconcile.Survey{} },
 			Log:    log, View: func() ControlView { return f },

@@ -464,6 +464,40 @@ groups:
           summary: 'The clock of {{ $labels.instance }} is wrong'
           runbook: docs/operate/troubleshooting.md#clock-wrong
 
+      - alert: FairleadAPIKeyRejected
+        expr: |
+          max by (namespace, name) (fairlead_health_problem{kind="rejected_keys",severity="warning"})
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Calls with the API key {{ $labels.name }} are rejected'
+          runbook: docs/operate/troubleshooting.md#api-key-rejected
+
+      - alert: FairleadClientsLockedOut
+        expr: |
+          max by (namespace, name) (fairlead_health_problem{kind="rejected_keys",severity="critical"})
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: 'Rejected API keys ({{ $labels.name }}) stop submissions or workers'
+          runbook: docs/operate/troubleshooting.md#api-key-rejected
+
+      - alert: FairleadAPIKeyExpiring
+        expr: max by (namespace, name) (fairlead_health_problem{kind="expiring_keys"})
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The API key {{ $labels.name }} has less than 14 days left'
+          runbook: docs/operate/troubleshooting.md#api-key-expiring
+
+      - alert: FairleadCertificateExpired
+        expr: max by (namespace) (fairlead_health_problem{kind="expired_certificates"})
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: 'An expired certificate is in use'
+          runbook: docs/operate/troubleshooting.md#certificate-expired
+
       - alert: FairleadCertificateExpiring
         expr: fairlead_certificate_expiry_timestamp_seconds - time() < 14 * 86400
         for: 5m

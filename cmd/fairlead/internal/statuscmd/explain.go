@@ -94,6 +94,8 @@ func explain(ctx context.Context, s *cli.Session) (_ *explanation, err error) {
 	default:
 		err = x.everything(ctx)
 	}
+
+	x.noteWorkersKey(ctx)
 	return &x.explanation, err
 }
 

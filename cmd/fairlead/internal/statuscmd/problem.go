@@ -95,7 +95,7 @@ func problemView(a *cli.App) output.View[*pb.Problem] {
 			return s.GetJobId()
 		}
 		return cmp.Or(s.GetScheduleId(), s.GetBatchId(), s.GetBudgetId(), s.GetAgent(),
-			s.GetMigrationId(), s.GetOutbox(), s.GetTenant(), s.GetCell(),
+			s.GetMigrationId(), s.GetOutbox(), s.GetTenant(), s.GetCell(), s.GetKeyId(),
 			problem.Label(p.GetKind()))
 	}
 	return output.NewView(name, func(p *pb.Problem, f *output.Fields) {

@@ -1,0 +1,13 @@
+package command
+
+import (
+	"testing"
+
+	"github.com/fairlead/fairlead/cell"
+)
+
+func TestKeyUseNeedsLevel14(t *testing.T) {
+	if got, _ := Level(RecordKeyUse{}); got != cell.Level14 {
+		t.Errorf("level = %d, want %d", got, cell.Level14)
+	}
+}

@@ -1,0 +1,57 @@
+package problem
+
+import (
+	"fmt"
+
+	"github.com/fairlead/fairlead/cell/lib/text/display"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+// Short names for the kinds that concern API keys and certificates.
+const (
+	RejectedKeys        = pb.ProblemKind_PROBLEM_KIND_REJECTED_KEYS
+	ExpiringKeys        = pb.ProblemKind_PROBLEM_KIND_EXPIRING_KEYS
+	ExpiredCertificates = pb.ProblemKind_PROBLEM_KIND_EXPIRED_CERTIFICATES
+)
+
+// TenantKeys is the name of the RejectedKeys problem of tenants' and organizations' API keys.
+const TenantKeys = "tenants"
+
+// credentialText describes those kinds. The control plane normally sends its own text for a platform
+// key, whose description and scopes only it knows.
+func credentialText(p *pb.Problem, s *pb.ProblemSubject) (summary, command string) {
+	switch {
+	case p.Kind == ExpiredCertificates:
+		return fmt.Sprintf("The %s of %s %s expired.", verb(p.Count, "certificate", "certificates"),
+			names(p, (*pb.ProblemSubject).GetAgent), verb(p.Count, "has", "have")), ListCommand(p)
+	case p.Kind == ExpiringKeys:
+		summary = "API key " + s.KeyId + " expires soon."
+	case p.Name == TenantKeys:
+		summary = fmt.Sprintf("%s of %s active tenants cannot submit, because their API keys are "+
+			"rejected.", display.Number(p.Count), display.Number(p.Total))
+	default:
+		summary = "API key " + s.KeyId + " is rejected."
+	}
+	return summary, display.Command("key list")
+}
+
+// WorkersKey returns the problem of a rejected API key that has left no workers, or nil. New
+// workers would be rejected too, so its advice replaces that to start some.
+func WorkersKey(h *pb.Health) *pb.Problem {
+	for _, p := range h.GetProblems() {
+		if Subject(p).GetStopsWorkers() {
+			return p
+		}
+	}
+	return nil
+}
+
+// adviseOnWorkersKey gives that advice for the operations that have no worker.
+func adviseOnWorkersKey(h *pb.Health) {
+	key := WorkersKey(h)
+	for _, p := range h.Problems {
+		if key != nil && p.Kind == NoWorker {
+			p.Command = key.Command
+		}
+	}
+}

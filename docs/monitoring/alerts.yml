@@ -464,8 +464,7 @@ groups:
           runbook: docs/operate/troubleshooting.md#clock-wrong
 
       - alert: FairleadAPIKeyRejected
-        expr: |
-          max by (namespace, name) (fairlead_health_problem{kind="rejected_keys",severity="warning"})
+        expr: max by (namespace, name) (fairlead_health_problem{kind="rejected_keys"})
         for: 5m
         labels: {severity: warning}
         annotations:

@@ -55,6 +55,7 @@ const (
 	restoreEmptied  = "started empty"
 	restoreAborted  = "aborted"
 	restoreRejected = "refused"
+	restoreFailed   = "failed"
 	restoreKept     = "kept"
 	restorePlanned  = "to restore"
 	restoreToEmpty  = "to start empty"
@@ -119,6 +120,7 @@ type restoreRow struct {
 	Cell string `json:"cell,omitempty"`
 
 	saved restore.Tenant
+	err   error // why it failed
 	// optional is set if the tenant is only checked for an unfinished restore. A rejection then means
 	// that it has its data from elsewhere.
 	optional bool
@@ -176,7 +178,9 @@ func (r *cellRestore) execute(ctx context.Context) error {
 	}
 	if r.abort {
 		err := r.each(ctx, "looked at", r.abortOne, restorePlanned)
-		r.rows = slices.DeleteFunc(r.rows, func(row *restoreRow) bool { return row.Outcome != restoreAborted })
+		r.rows = slices.DeleteFunc(r.rows, func(row *restoreRow) bool {
+			return row.Outcome != restoreAborted && row.Outcome != restoreFailed
+		})
 		return errors.Join(err, r.report())
 	}
 	if err := r.checkRows(ctx); err != nil {
@@ -299,29 +303,28 @@ func restoreCall[Req, Resp any](
 	return cli.CallWithRetry(ctx, s, restoreOutageMax, false, doing, method, req)
 }
 
-// each calls do for the tenants that have one of the outcomes, a few at a time. A rejected tenant
-// does not affect the others. Any other error stops the whole restore.
+// each calls do for the tenants that have one of the outcomes, a few at a time. A tenant that is
+// rejected or fails does not affect the others. each returns an error only if every tenant fails.
 func (r *cellRestore) each(
 	ctx context.Context, done string, do func(context.Context, *restoreRow) error, outcomes ...string,
 ) error {
 	rows := slices.DeleteFunc(slices.Clone(r.rows), func(row *restoreRow) bool {
 		return !slices.Contains(outcomes, row.Outcome)
 	})
-	ctx, stop := context.WithCancelCause(ctx)
-	defer stop(nil)
 
 	r.shown = r.session.NewProgress()
 	defer r.shown.End()
 	var workers sync.WaitGroup
 	var finished atomic.Int64
+	outages := targetOutages{counts: map[string]int{}}
 	for first := range restoreConcurrency {
 		workers.Go(func() {
 			for i := first; i < len(rows) && ctx.Err() == nil; i += restoreConcurrency {
-				err := do(ctx, rows[i])
+				err := outages.try(cmp.Or(rows[i].Cell, r.target), func() error { return do(ctx, rows[i]) })
 				if why, rejected := restore.Rejected(err); rejected {
 					rows[i].Outcome, rows[i].Why = restoreRejected, why
-				} else if err != nil {
-					stop(err)
+				} else if err != nil && ctx.Err() == nil {
+					rows[i].fail(err)
 				}
 				r.show(0, fmt.Sprintf("%s of %s tenants %s", display.Number(finished.Add(1)),
 					display.Number(int64(len(rows))), done))
@@ -330,6 +333,9 @@ func (r *cellRestore) each(
 	}
 
 	workers.Wait()
+	if failed := failedRows(rows); len(failed) > 0 && len(failed) == len(r.rows) {
+		return failed[0].err
+	}
 	return context.Cause(ctx)
 }
 
@@ -405,6 +411,9 @@ func (r *cellRestore) plan() string {
 	if n := r.count(restoreRejected); n > 0 {
 		text += fmt.Sprintf(" Rejected: %d.", n)
 	}
+	if n := r.count(restoreFailed); n > 0 {
+		text += fmt.Sprintf(" Failed: %d.", n)
+	}
 	if r.abandons() {
 		text += fmt.Sprintf(" %s will be permanently abandoned.", r.lost)
 	}
@@ -440,11 +449,14 @@ func (r *cellRestore) run(ctx context.Context) error {
 	if err := r.each(ctx, "done", r.restoreOne, restorePlanned, restoreToEmpty); err != nil {
 		p := *failure.Explain(err)
 		p.What = fmt.Sprintf("the restore stopped after %d of %d tenants: %s",
-			todo-r.count(restorePlanned)-r.count(restoreToEmpty), todo, p.What)
-		p.Remedy = "run the same command to resume; until then, a partly restored tenant accepts no jobs"
+			r.count(restoreDone)+r.count(restoreEmptied), todo, p.What)
+		p.Remedy = resumeRemedy
 		return &p
 	}
 
+	if r.count(restoreFailed) > 0 { // the lost cell stays for the next run
+		return r.report()
+	}
 	if err := r.dropLost(ctx); err != nil {
 		return errors.Join(err, r.report())
 	}

@@ -95,7 +95,7 @@ func (r *cellRestore) followReleased(ctx context.Context) error {
 // tenant is rejected, so that a wrong file changes nothing.
 func (r *cellRestore) abandons() bool {
 	return r.loss != nil && r.loss.GetCell().GetAbandonTime() == nil &&
-		r.count(restoreRejected) < max(len(r.rows), 1)
+		r.count(restoreRejected)+r.count(restoreFailed) < max(len(r.rows), 1)
 }
 
 // abandonLost abandons the --lost cell. Its tenants stay unavailable until they are restored.

@@ -13,7 +13,7 @@ import (
 // restoreRowsMax limits the tenants that a restore lists, unless the format asks for all.
 const restoreRowsMax = 20
 
-// report prints the tenants' outcomes, and returns an error if any was rejected.
+// report prints the tenants' outcomes, and returns an error if any was rejected or failed.
 func (r *cellRestore) report() error {
 	blocks := []output.Block{r.tenantTable(r.rows)}
 	if len(r.rows) > restoreRowsMax && r.session.Out.Format == output.FormatTable {
@@ -27,6 +27,10 @@ func (r *cellRestore) report() error {
 		Saved   time.Time     `json:"savedTime"`
 		Tenants []*restoreRow `json:"tenants"`
 	}{r.target, r.saved, append([]*restoreRow{}, r.rows...)}, blocks...)
+
+	if failed := failedRows(r.rows); err == nil && len(failed) > 0 {
+		return r.failedProblem(failed)
+	}
 
 	first := slices.IndexFunc(r.rows, func(row *restoreRow) bool { return row.Outcome == restoreRejected })
 	if err != nil || first < 0 {
@@ -57,7 +61,7 @@ func (r *cellRestore) summary() []output.Block {
 	var exceptions []*restoreRow
 	for _, outcome := range []string{
 		restoreDone, restoreBefore, restorePlanned, restoreAborted,
-		restoreRejected, restoreEmptied, restoreToEmpty, restoreKept,
+		restoreFailed, restoreRejected, restoreEmptied, restoreToEmpty, restoreKept,
 	} {
 		var sum restoreRow
 		for _, row := range r.rows {
@@ -67,7 +71,8 @@ func (r *cellRestore) summary() []output.Block {
 			sum.Waiting += row.Waiting
 			sum.Running += row.Running
 			sum.Ended += row.Ended
-			if outcome == restoreRejected || outcome == restoreKept || !row.saved.Whole() {
+			skipped := outcome == restoreFailed || outcome == restoreRejected || outcome == restoreKept
+			if skipped || !row.saved.Whole() {
 				exceptions = append(exceptions, row)
 			}
 		}

@@ -78,3 +78,27 @@ func TestHistoryRejectsBadRequests(t *testing.T) {
 	wantRejection(t, "token", err, connect.CodeInvalidArgument,
 		rejection.ReasonBadField, "page_token")
 }
+
+func TestUnpinnedSlotsAreLoggedFromLevel14(t *testing.T) {
+	for _, test := range []struct {
+		level          int
+		floating, want bool
+	}{{cell.Level13, true, false}, {cell.Level14, false, false}, {cell.Level14, true, true}} {
+		synctest.Test(t, func(t *testing.T) {
+			w := openRecorded(t, test.level)
+			w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op"})
+			w.lease(w.worker, &fairleadv1.LeaseRequest{
+				Session: "s", Operations: []string{"op"}, Slots: 4, Floating: test.floating,
+			})
+			<-time.After(5 * time.Second)
+
+			logged := slices.ContainsFunc(w.log.proposed(), func(b []byte) bool {
+				e, err := engine.DecodeEntry(b)
+				return err == nil && e.Slots != nil && e.Slots.Count > 0 && e.Slots.Unpinned
+			})
+			if logged != test.want {
+				t.Errorf("%+v: unpinned slots in the log: %t", test, logged)
+			}
+		})
+	}
+}

@@ -35,6 +35,16 @@ func (q *Query) PinnedSlots(now cell.Instant) []PinnedSlots {
 	})
 }
 
+// Unpinned reports whether all the slots of [Query.OwnSlots] are known to be floating workers'.
+func (q *Query) Unpinned(now cell.Instant) bool {
+	for _, s := range q.sessions.byID { // order-free: any session decides
+		if !s.floating && !s.private() && s.slots > 0 && !s.gone(now) {
+			return false
+		}
+	}
+	return true
+}
+
 // LastPinnedPoll returns when a pinned worker last polled this leader, or 0 if none has. Unlike
 // [Query.PinnedSlots], it reveals a worker that came and went between two measurements.
 func (q *Query) LastPinnedPoll() cell.Instant { return q.sessions.pinnedPoll }

@@ -20,7 +20,7 @@ const (
 	Arrival Kind = 1 // a job was accepted, or was retried by request after its end
 	Start   Kind = 2 // an attempt was granted to a worker
 	End     Kind = 3 // an attempt ended, or a job ended while it waited
-	Slots   Kind = 4 // the workers' slots were counted
+	Slots   Kind = 4 // the workers' slots were counted; Cost repeats Amount if none is pinned
 	Lane    Kind = 5 // a lane's reservation changed, or the lane came or left
 )
 

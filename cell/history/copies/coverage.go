@@ -41,6 +41,23 @@ func (c *Coverage) End() cell.Instant {
 	return c.Copies[len(c.Copies)-1].until()
 }
 
+// Lost returns the part of a period between the cell's last record and its abandonment, if there is
+// one. [Missing] overlooks it while it is short, but jobs may have finished in it.
+func (c *Coverage) Lost(life Life, period Span) (Span, bool) {
+	var last cell.Instant
+	if life.Created < life.Abandoned {
+		last = life.Created
+	}
+	for _, held := range c.Copies {
+		if held.Begin < life.Abandoned { // later ones are of a rebuilt cell
+			last = max(last, held.until())
+		}
+	}
+
+	lost := Span{max(last, period.From), min(life.Abandoned, period.To)}
+	return lost, last != 0 && lost.From < lost.To
+}
+
 // until returns the end of the part of its hour that the copy covers.
 func (c Copy) until() cell.Instant { return min(c.End, c.Hour.Add(time.Hour)) }
 

@@ -745,6 +745,22 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: fairlead_cost_copies_bytes{instance="x"}
+        values: 79x29 80x60
+      - series: fairlead_cost_copies_limit_bytes{instance="x"}
+        values: 100x90
+    alert_rule_test:
+      - {alertname: FairleadCostCopiesFull, eval_time: 29m, exp_alerts: []}
+      - alertname: FairleadCostCopiesFull
+        eval_time: 60m
+        exp_alerts:
+          - exp_labels: {instance: x, severity: warning}
+            exp_annotations:
+              summary: x may not keep all cost records
+              runbook: docs/operate/troubleshooting.md#cost-copies-full
+
+  - interval: 1m
+    input_series:
       - series: fairlead_raft_installs_without_progress{instance="x"}
         values: 2x29 3x60
     alert_rule_test:

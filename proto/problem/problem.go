@@ -29,6 +29,7 @@ const (
 	StuckOutbox      = pb.ProblemKind_PROBLEM_KIND_STUCK_OUTBOX
 	HeldMigrations   = pb.ProblemKind_PROBLEM_KIND_HELD_MIGRATIONS
 	StaleBackup      = pb.ProblemKind_PROBLEM_KIND_STALE_BACKUP
+	CostCopies       = pb.ProblemKind_PROBLEM_KIND_COST_COPIES
 	Rejections       = pb.ProblemKind_PROBLEM_KIND_REJECTIONS
 	ExhaustedBudget  = pb.ProblemKind_PROBLEM_KIND_EXHAUSTED_BUDGET
 	StalledBatches   = pb.ProblemKind_PROBLEM_KIND_STALLED_BATCHES

@@ -21,7 +21,8 @@ type RecorderLimits struct {
 	// default keeps the previous month until the current one ends.
 	CostRetention time.Duration `mapstructure:"cost-retention" role:"cell" range:"1h..400d"`
 	// CostCopiesBytesMax limits the control plane's copies of all cells' cost records, from 4 MiB to
-	// 1 TiB. The oldest hour is deleted. The default holds 62 days for about 30,000 continuously
-	// active tenants. Copying pauses while the disk has less than 512 MiB above disk-free-min.
+	// 1 TiB. Hours that a cell still has are evicted first. The default holds 62 days for about
+	// 30,000 continuously active tenants. Copying pauses while the disk has less than 512 MiB above
+	// disk-free-min.
 	CostCopiesBytesMax setting.Size `mapstructure:"cost-copies-bytes-max" role:"control" range:"4MiB..1TiB"`
 }

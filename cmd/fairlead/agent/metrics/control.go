@@ -33,6 +33,8 @@ type Control struct {
 	Backups func() *pb.GetBackupStatusResponse
 	// Fleet returns the floating workers and their moves, or nil if they are unknown.
 	Fleet func() (*fleet.Status, int64)
+	// Copies may be nil.
+	Copies func() controlserver.CostCopies
 }
 
 // ControlView is the part of the control plane's state that metrics are read from.
@@ -46,6 +48,10 @@ type ControlView interface {
 }
 
 func (c *Control) write(w writer) {
+	if c.Copies != nil {
+		writeCostCopies(w, c.Copies())
+	}
+
 	// Only the leader describes the cluster, so that a sum over agents counts everything once.
 	if !writeLog(w.with("cell", "").with("log", "control"), c.Log()) {
 		return
@@ -97,6 +103,15 @@ func (c *Control) write(w writer) {
 	if c.Backups != nil {
 		writeBackups(w, c.Backups())
 	}
+}
+
+func writeCostCopies(w writer, copies controlserver.CostCopies) {
+	w.gauge("fairlead_cost_copies_bytes", float64(copies.Bytes),
+		"Size of this control agent's copies of the cost and SLO records.")
+	w.gauge("fairlead_cost_copies_limit_bytes", float64(copies.BytesMax),
+		"The setting cost-copies-bytes-max, beyond which hours are evicted.")
+	w.flag("fairlead_cost_copies_failing", copies.Failure != nil,
+		"1 if this control agent cannot copy or keep all cost and SLO records.")
 }
 
 func writeBackups(w writer, status *pb.GetBackupStatusResponse) {

@@ -137,6 +137,7 @@ func (f fakeAgent) sources() Sources {
 			Health: func() *fairleadv1.Health { return everyProblem() },
 			Survey: func() *reconcile.Survey { return &reconcile.Survey{} },
 			Log:    log, View: func() ControlView { return f },
+			Copies: func() controlserver.CostCopies { return controlserver.CostCopies{} },
 			Backups: func() *fairleadv1.GetBackupStatusResponse {
 				return &fairleadv1.GetBackupStatusResponse{}
 			},

@@ -448,6 +448,16 @@ groups:
           summary: 'The newest complete backup is {{ $value | humanizeDuration }} old'
           runbook: docs/operate/troubleshooting.md#backup-stale
 
+      - alert: FairleadCostCopiesFull
+        expr: |
+          fairlead_cost_copies_bytes / fairlead_cost_copies_limit_bytes >= 0.8
+            or fairlead_cost_copies_failing == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} may not keep all cost records'
+          runbook: docs/operate/troubleshooting.md#cost-copies-full
+
       - alert: FairleadReplicaStuck
         expr: fairlead_raft_installs_without_progress >= 3
         for: 5m

@@ -30,8 +30,8 @@ stopped. The command asks for confirmation.
 
 After an evacuation, the cell keeps a copy of each tenant until that tenant's migration has
 finished, which takes about 70 minutes by default. With --wait, the command waits for the
-evacuation and these migrations, and then deletes the cell. Interrupting the wait leaves the cell in
-place.`,
+evacuation, for these migrations, and until most control agents have the cell's cost records. It
+then deletes the cell. Interrupting the wait leaves the cell in place.`,
 		Example: "  fairlead cell delete cell-a\n  fairlead cell delete cell-a --yes --wait",
 		Yes:     true,
 		Check: func(cmd *cobra.Command, args []string) error {
@@ -49,13 +49,17 @@ place.`,
 
 func deleteCell(ctx context.Context, s *cli.Session, f *waitFlags) error {
 	again := display.Command("cell delete", s.Arg, display.Switch("wait"))
-	if f.wait {
-		if err := awaitMigrations(ctx, s, f, again); err != nil {
-			return err
-		}
+	request := func() error {
+		_, err := cli.Do(ctx, s, s.Cells.DeleteCell, &pb.DeleteCellRequest{Name: s.Arg})
+		return err
 	}
 
-	resp, err := cli.Do(ctx, s, s.Cells.DeleteCell, &pb.DeleteCellRequest{Name: s.Arg})
+	var err error
+	if f.wait {
+		err = deleteWhenReady(ctx, s, f, again, request)
+	} else {
+		err = request()
+	}
 	if rejection.From(err).GetReason() == "IN_USE" {
 		evacuate := display.Command("cell evacuate", s.Arg, display.Switch("watch"))
 		return failure.Explain(err).Fix("if it has tenants, run " + evacuate + "; then run " + again)
@@ -63,22 +67,40 @@ func deleteCell(ctx context.Context, s *cli.Session, f *waitFlags) error {
 	if err != nil {
 		return err
 	}
-	return s.Out.Resultf(s.Arg, resp, "Deleted cell %s.", s.Arg)
+	return s.Out.Resultf(s.Arg, &pb.DeleteCellResponse{}, "Deleted cell %s.", s.Arg)
 }
 
-// awaitMigrations waits until the cell's evacuation is over, and no migration is from or to the cell.
-func awaitMigrations(ctx context.Context, s *cli.Session, f *waitFlags, again string) error {
+// deleteWhenReady waits until the cell's evacuation is over, and no migration is from or to the
+// cell. It then repeats the request until enough control agents have the cell's records.
+func deleteWhenReady(
+	ctx context.Context, s *cli.Session, f *waitFlags, again string, request func() error,
+) error {
+	var result error
 	_, err := pollCell(ctx, s, f, s.Arg, again, func(c *pb.Cell) cellProgress {
-		if e := c.GetEvacuation(); e != nil {
-			return retirementProgress(e)
+		p := migrationsProgress(ctx, s, c)
+		if !p.done || p.err != nil {
+			return p
 		}
-		return newestMigration(ctx, s)
+
+		result = request()
+		why := rejection.From(result)
+		if why.GetReason() == "RECORDS_NOT_COPIED" && why.GetRetryAfter() != nil {
+			return cellProgress{text: output.Safe(why.GetMessage())}
+		}
+		return p
 	})
 
 	if p, ok := errors.AsType[*failure.Problem](err); ok && p.Code == failure.TimedOut {
 		p.What = fmt.Sprintf("timed out after %v; %s was not deleted", f.timeout, s.Arg)
 	}
-	return err
+	return cmp.Or(err, result)
+}
+
+func migrationsProgress(ctx context.Context, s *cli.Session, c *pb.Cell) cellProgress {
+	if e := c.GetEvacuation(); e != nil {
+		return retirementProgress(e)
+	}
+	return newestMigration(ctx, s)
 }
 
 // retirementProgress describes an evacuation up to the wipe of its last rollback copy.

@@ -235,6 +235,8 @@ func TestUnreadableRecordsDoNotStopARestore(t *testing.T) {
 	s.Start()
 	admin := s.ClientConfig("admin")
 	runAdmin(t, s.ClientConfig("acme"), "job submit invoice.export", succeeded)
+	to := time.Now().UTC().Truncate(time.Hour).Add(-time.Hour)
+	plantHours(t, filepath.Join(s.Dir(), "cell-1"), to.Add(-20*time.Hour), to, "hooli")
 	for range 2 {
 		runAdmin(t, admin, "backup create --target "+target, "Cost and SLO records", succeeded)
 	}
@@ -244,7 +246,7 @@ func TestUnreadableRecordsDoNotStopARestore(t *testing.T) {
 	records, _ := filepath.Glob(filepath.Join(target, "hours-*", "*"))
 	for _, path := range append(records, indexes[0]) {
 		// Unlike a file without permissions, a directory cannot be read by root either.
-		if err := errors.Join(os.Remove(path), os.Mkdir(path, 0o700)); err != nil {
+		if err := errors.Join(os.Rename(path, path+".away"), os.Mkdir(path, 0o700)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -253,10 +255,21 @@ func TestUnreadableRecordsDoNotStopARestore(t *testing.T) {
 	}
 
 	runAdmin(t, admin, "backup verify --target "+target, "make the files readable", "exit status 1")
+	advice := "backup restore --records --target " + target
 	runAdmin(t, admin, "backup restore --target "+target+" --dir "+s.Dir(), succeeded,
-		"Warning: reports may lack some hours", "hours.gz cannot be read", "repeat the restore")
+		"Warning: reports may lack some hours", "hours.gz cannot be read", advice)
 	s.Start()
 	runAdmin(t, s.ClientConfig("acme"), "job list", "invoice.export", succeeded)
+
+	runAdmin(t, admin, advice, "were not restored", "exit status 1")
+	for _, path := range append(records, indexes[0]) {
+		if err := errors.Join(os.Remove(path), os.Rename(path+".away", path)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	runAdmin(t, admin, advice+" --dry-run", "Nothing was changed", succeeded)
+	runAdmin(t, admin, advice, "Restored the cost and SLO records", succeeded)
+	runAdmin(t, admin, costReport+" -o csv", "\nhooli,")
 }
 
 func TestRestoreIntoNeedsNoControlSnapshot(t *testing.T) {

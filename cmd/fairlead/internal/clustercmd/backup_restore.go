@@ -23,9 +23,9 @@ import (
 
 // backupRestoreFlags are the flags of fairlead backup restore.
 type backupRestoreFlags struct {
-	location, dir, cell              string
-	tenants, into                    []string
-	all, control, overwrite, foreign bool
+	location, dir, cell                       string
+	tenants, into                             []string
+	all, control, records, overwrite, foreign bool
 }
 
 func backupRestoreCommand(a *cli.App) *cobra.Command {
@@ -40,6 +40,7 @@ func backupRestoreCommand(a *cli.App) *cobra.Command {
   --cell     One lost cell, onto its emptied agents or --into other cells.
   --tenant   Tenants, in their current cells.
   --control  Only the control plane, even if it is intact.
+  --records  Only the cost and SLO records that a running server lacks.
 
 With several --into cells, placement divides the tenants among them by their load and rules.
 
@@ -91,6 +92,7 @@ func (f *backupRestoreFlags) add(cmd *cobra.Command) {
 	flags.StringVar(&f.dir, "dir", "", "restore a single server into this state `directory`")
 	flags.BoolVar(&f.all, "all", false, "restore the lost control plane and every lost cell")
 	flags.BoolVar(&f.control, "control", false, "restore only the control plane")
+	flags.BoolVar(&f.records, "records", false, "restore only the missing cost and SLO records")
 	cli.CellFlag(cmd, &f.cell, "restore this lost `cell`")
 	flags.StringSliceVar(&f.into, "into", nil,
 		"with --cell, a `cell` that takes over tenants before the lost cell is deleted; repeatable")
@@ -106,8 +108,8 @@ func (f *backupRestoreFlags) check(cmd *cobra.Command) error {
 	f.into = slices.Compact(slices.Sorted(slices.Values(f.into)))
 	err := cmp.Or(cli.CheckGiven(cmd, "cell", cli.CheckCellName),
 		cli.CheckEach("--into", f.into, cli.CheckCellName),
-		cli.Exclusive(cmd, "dir", "all", "control", "cell", "tenant"),
-		cli.Exclusive(cmd, "overwrite", "dir", "control", "into"),
+		cli.Exclusive(cmd, "dir", "all", "control", "cell", "tenant", "records"),
+		cli.Exclusive(cmd, "overwrite", "dir", "control", "into", "records"),
 		cli.Exclusive(cmd, "allow-foreign", "dir", "cell", "tenant"))
 	for i, name := range f.tenants {
 		id, invalid := cell.ParseTenantID("--tenant", name)
@@ -117,7 +119,7 @@ func (f *backupRestoreFlags) check(cmd *cobra.Command) error {
 	switch {
 	case err != nil:
 		return err
-	case f.dir == "" && f.cell == "" && len(f.tenants) == 0 && !f.all && !f.control:
+	case f.dir == "" && f.cell == "" && len(f.tenants) == 0 && !f.all && !f.control && !f.records:
 		return failure.Usagef("add --dir for a single server, or --all, --cell, --tenant or --control",
 			"nothing to restore was specified")
 	case cmd.Flags().Changed("into") &&
@@ -183,7 +185,7 @@ func restoreServer(ctx context.Context, source *backupSource, f *backupRestoreFl
 			failure.New(failure.Failed, "the restore into "+f.dir+" did not finish").
 				Because(err.Error()).Fix("fix the cause, and repeat the command"))
 	}
-	hours.warnAboutDamage()
+	hours.warnAboutDamage(f)
 	a.Notef("Restored %s into %s. Changes made after the backup are lost.",
 		display.Count(int64(content.Control.View().TenantsLen()), "tenant", "tenants"), f.dir)
 	a.Notef("A backup holds no flags. Start the server with its usual ones, such as --hosts.")

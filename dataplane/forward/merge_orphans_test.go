@@ -49,7 +49,9 @@ func describeReport(resp *pb.ReportResponse, err error) string {
 	return fmt.Sprint(reasons, cancels)
 }
 
-func TestOrphanedLeases(t *testing.T) {
+func TestOrphanedLeases(t *testing.T) { synctest.Test(t, testOrphanedLeases) }
+
+func testOrphanedLeases(t *testing.T) {
 	healthy := func(*migratingCluster) {}
 	hang := func(agent string) func(*migratingCluster) {
 		return func(w *migratingCluster) { w.agents[agent].hung = true }
@@ -92,17 +94,15 @@ func TestOrphanedLeases(t *testing.T) {
 		}
 
 		for protocol, options := range protocols() {
-			synctest.Test(t, func(t *testing.T) {
-				w := startOrphans(t)
-				defer w.close()
-				test.event(w)
+			w := startOrphans(t)
+			test.event(w)
 
-				began := time.Now()
-				got := describeReport(w.workerService("platform", test.to, options...).Report(t.Context(), req))
-				if took := time.Since(began); got != test.want || (took > 0) != test.waits {
-					t.Errorf("%s, %s: got %s after %v, want %s", name, protocol, got, took, test.want)
-				}
-			})
+			began := time.Now()
+			got := describeReport(w.workerService("platform", test.to, options...).Report(t.Context(), req))
+			if took := time.Since(began); got != test.want || (took > 0) != test.waits {
+				t.Errorf("%s, %s: got %s after %v, want %s", name, protocol, got, took, test.want)
+			}
+			w.close()
 		}
 	}
 }

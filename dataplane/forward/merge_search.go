@@ -76,7 +76,8 @@ func searchLeases(ctx context.Context, merge *mergeRequest, req *pb.ReportReques
 	}
 
 	for range cells {
-		if all.add(<-parts); all.complete(req) {
+		all.add(<-parts)
+		if all.complete(req) {
 			all.errMoving, all.errCell = nil, nil
 			break
 		}

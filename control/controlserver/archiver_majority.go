@@ -51,7 +51,10 @@ func (s *Server) spreadLastHours(ctx context.Context, v state.View, ids []cell.I
 	for range voters {
 		if obstacle := <-obstacles; obstacle != "" {
 			lacking = append(lacking, obstacle)
-		} else if holders++; holders > len(voters)/2 {
+		} else {
+			holders++
+		}
+		if holders > len(voters)/2 {
 			return nil
 		}
 	}

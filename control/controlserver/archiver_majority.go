@@ -30,7 +30,8 @@ const spreadTimeout = 10 * time.Second
 
 // spreadLastHours returns a rejection unless a majority of the voters has the cells' records.
 func (s *Server) spreadLastHours(ctx context.Context, v state.View, ids []cell.ID) error {
-	voters, errVoters := registry{s}.votersOf(ctx, command.Agent{Role: command.RoleControl}, state.Cell{})
+	self := command.Agent{Role: command.RoleControl}
+	voters, errVoters := registry{s}.votersOf(ctx, self, state.Cell{})
 	held, err := s.cfg.Archive.Copies()
 	if err := cmp.Or(errVoters, err); err != nil || len(voters) <= 1 {
 		return err
@@ -131,5 +132,7 @@ func (s *Server) CopyRetiring(ctx context.Context, names []string) error {
 
 // ofCells removes the copies of all other cells.
 func ofCells[Name ~string](all []copies.Copy, names []Name) []copies.Copy {
-	return slices.DeleteFunc(all, func(c copies.Copy) bool { return !slices.Contains(names, Name(c.Cell)) })
+	return slices.DeleteFunc(all, func(c copies.Copy) bool {
+		return !slices.Contains(names, Name(c.Cell))
+	})
 }

@@ -27,7 +27,8 @@ func (x Index) Add(all ...Copy) {
 // to [hours.GapMax] of idle time, because an open hour's record grows all the time.
 func (x Index) Covers(group []Copy) bool {
 	has, wants := total(x[cellHour{group[0].Cell, group[0].Hour}]), total(group)
-	return has.Jobs >= wants.Jobs && has.Used >= wants.Used && has.Recorded+hours.GapMax >= wants.Recorded
+	return has.Jobs >= wants.Jobs && has.Used >= wants.Used &&
+		has.Recorded+hours.GapMax >= wants.Recorded
 }
 
 func total(group []Copy) (sum Copy) {

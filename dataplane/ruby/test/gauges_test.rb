@@ -119,4 +119,13 @@ class GaugesTest < AdapterTest
     assert_empty on_redis
     assert_includes log, "fairlead job cancel --all-tenants --label sidekiq.queue=default"
   end
+
+  def test_searching_a_moved_queue_warns_once
+    Sidekiq::Queue.new("former").to_a
+    Sidekiq::Queue.new.count
+    refute_includes log, "searching"
+
+    Sidekiq::Queue.new.then { [_1.any?, _1.find_job("a"), _1.count(&:jid)] }
+    assert_equal 1, log.scan("fairlead job list --all-tenants --label sidekiq.queue=default").size
+  end
 end

@@ -19,6 +19,9 @@ class Deployment
   # The queues that later processes move to Fairlead. With nil, they do not load the adapter.
   attr_accessor :moved_queues
 
+  # The directory from which later processes load the adapter. With nil, it is this tree's.
+  attr_accessor :adapter_path
+
   # Yields a deployment, and kills its processes afterwards. Brief processes can do without garbage
   # collection, which would take a third of their CPU time.
   def self.open(collect_garbage: true)
@@ -82,12 +85,13 @@ class Deployment
   end
 
   # By default no lease expires, so only the adapter can return a job. The command replaces the
-  # preloaded process, and is given in the form that exec takes.
+  # preloaded process, and is given in the form that exec takes. The block runs in the worker.
   def start_worker(threads: 2, timeout: Patience::SECONDS, lease: "1h", command: nil)
     flags = ["-r", ROOT, "-c", threads.to_s, "-t", timeout.to_s, *QUEUES.flat_map { ["-q", _1] }]
     worker = start("worker", application_env.merge("FAIRLEAD_WORKER_LEASE" => lease)) do
       exec(*command, *flags) if command
 
+      yield if block_given?
       run_sidekiq(flags)
     end
     worker.await("its start") { journal.names("worker started").include?(worker.pid) }
@@ -130,7 +134,10 @@ class Deployment
 
   private
 
-  def run_initializers = Dir["#{ROOT}/config/initializers/*.rb"].each { |path| load path }
+  def run_initializers
+    $LOAD_PATH.unshift(adapter_path) if adapter_path
+    Dir["#{ROOT}/config/initializers/*.rb"].each { |path| load path }
+  end
 
   def run_sidekiq(flags)
     require "sidekiq/cli"

@@ -109,6 +109,16 @@ class Trial < Minitest::Test
     end
   end
 
+  # Fairlead rejects acme's jobs during the block.
+  def rejecting_acme
+    shop.server.operate("tenant", "pause", "acme", "--reject")
+    yield
+    shop.server.operate("tenant", "resume", "acme")
+  end
+
+  # Skips the wait of all members of a sorted set.
+  def make_due(set) = shop.redis("ZUNIONSTORE", set, 1, set, "WEIGHTS", 0)
+
   def numbered(prefix, count) = (1..count).map { |number| "#{prefix}-#{number}" }
 
   # The names of a CheckoutJob and its descendants.

@@ -1,0 +1,135 @@
+# frozen_string_literal: true
+
+require_relative "helper"
+require "sidekiq/fetch"
+
+# Runs the adapter's startup hook on a configuration with several capsules.
+class WorkerTest < AdapterTest
+  class OwnFetch < Sidekiq::BasicFetch; end
+
+  def teardown
+    Adapter::Work.current = nil
+    Thread.list.select { _1.name&.start_with?("fairlead.") }.each(&:kill).each(&:join)
+    Sidekiq.redis { _1.call("CLIENT", "KILL", "TYPE", "normal") } # ends the threads' blocking reads
+    super
+  end
+
+  def worker
+    @worker ||= Sidekiq::Config.new.tap do |worker|
+      worker.redis = { url: "unix://#{DIRECTORY}/redis" }
+      worker.logger = config.logger
+      worker[:death_handlers] = [] # the defaults are shared
+      worker[:lifecycle_events] = { quiet: [], shutdown: [] }
+    end
+  end
+
+  def capsule(queue, fetch_class = nil)
+    worker.capsule(queue) do |capsule|
+      capsule.queues = [queue]
+      capsule.define_singleton_method(:fetcher) { fetch_class.new(self) } if fetch_class
+    end
+  end
+
+  def start = Adapter::Hooks.send(:start_worker, worker)
+  def left? = server.requests("Assign").last["leaving"]
+  def offers = (server.requests("Assign") + server.requests("Lease")).reject { _1["leaving"] }
+
+  # Runs the block as a job of the tenant.
+  def perform(capsule, tenant, &)
+    job = JSON.generate({ fairlead_tenant: tenant })
+    Sidekiq.redis { _1.lpush("queue:#{capsule.queues.first}", job) }
+    work = eventually { capsule.fetcher.retrieve_work }
+    capsule.server_middleware.invoke(Job.new, JSON.parse(work.job), work.queue_name, &)
+    work.acknowledge
+  end
+
+  def test_a_worker_says_that_unique_jobs_stay_on_redis
+    Object.const_set(:SidekiqUniqueJobs, Module.new)
+    start
+    assert_includes log, "sidekiq-unique-jobs stay on Redis"
+  ensure
+    Object.send(:remove_const, :SidekiqUniqueJobs)
+  end
+
+  def test_a_capsule_without_a_moved_queue_keeps_its_fetcher_and_its_jobs_tenants
+    own = capsule("own", OwnFetch)
+    start
+    %w[acme globex].each { |tenant| perform(own, tenant) { Job.perform_async } }
+    assert_equal %w[acme globex], tenants
+  end
+
+  # Even Sidekiq's own fetcher would leave the queue's jobs in Fairlead.
+  def test_a_moved_queue_needs_the_adapters_fetcher
+    [OwnFetch, Sidekiq::BasicFetch].each do |fetch_class|
+      @worker = nil
+      capsule("default", fetch_class)
+      assert_refused("the fetcher #{fetch_class}") { start }
+    end
+  end
+
+  def test_an_account_that_an_earlier_job_left_is_ignored
+    account = nil
+    install { account }
+    default = capsule("default")
+    start
+
+    perform(default, "acme") { account = "acme" }
+    perform(default, "globex") do
+      %w[acme initech acme].each do |id|
+        account = id
+        Job.perform_async
+      end
+      Adapter.with_tenant("acme") { Job.perform_async }
+    end
+    Job.perform_async # as a death handler would
+
+    assert_equal %w[globex initech globex acme globex], tenants
+  end
+
+  def test_a_block_may_insist_on_the_account_that_middleware_sets
+    account = nil
+    install { account or raise "no account" }
+    middleware = Class.new { define_method(:call) { |*, &job| (account = "acme") && job.call } }
+    worker.server_middleware.prepend(middleware)
+    default = capsule("default")
+    start
+
+    perform(default, "system") { Job.perform_async }
+    assert_equal %w[acme], tenants
+  end
+
+  def test_a_capsule_without_a_moved_queue_is_a_worker_only_while_it_drains
+    server.on("Assign") { { mayShare: true } }
+    former = capsule("former")
+    start
+    perform(former, "acme") { eventually { offers.any? || server.calls("CountReadyJobs").any? } }
+    assert_empty offers + server.calls("Lease")
+
+    2.times do
+      ready = [{ jobId: "a", token: "t" }]
+      server.on("CountReadyJobs") { { counts: [{ jobs: ready.size.to_s }] } }
+      server.on("Lease") { sleep(0.02) && { leases: ready.shift(1) } }
+      eventually { skip_time(10) && former.fetcher.retrieve_work }.acknowledge
+      eventually { skip_time(60) && left? }
+    end
+  end
+
+  def test_a_capsule_without_a_moved_queue_still_needs_access
+    server.on("Assign") { rejection("permission_denied", "SCOPE_MISSING") }
+    capsule("former")
+    assert_refused("rejects this worker") { start }
+  end
+
+  def test_draining_needs_no_count_but_waits_out_an_outage_and_an_election
+    drain = Adapter::Drain.new(["sidekiq:former:"])
+    server.on("CountReadyJobs") { :drop }
+    3.times { refute skip_time(60) && drain.needed? }
+
+    server.on("CountReadyJobs") { rejection("unavailable", "COUNT_INCOMPLETE") }
+    answers = [10, 10, 30, 600].map { skip_time(_1) && drain.needed? }
+    assert_equal [false, false, true, true], answers
+
+    server.on("CountReadyJobs")
+    refute skip_time(60) && drain.needed?
+  end
+end

@@ -33,8 +33,8 @@ class Journal
   def entries(event)
     return [] unless File.exist?(@path)
 
-    # The last line may still be incomplete.
-    lines = File.readlines(@path).select { |line| line.end_with?("\n") }
+    # The last line may still be incomplete. File.readlines could return its rest as another line.
+    lines = File.read(@path).lines.select { |line| line.end_with?("\n") }
     lines.map { |line| Entry.new(*JSON.parse(line)) }.select { |entry| entry.event == event }
   end
 

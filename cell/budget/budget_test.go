@@ -25,6 +25,7 @@ type simCell struct {
 	ends    []cell.Instant // of the jobs that hold units
 	started int64
 	cutOff  bool
+	empty   bool
 }
 
 // cluster simulates the control plane, its log and some cells on a virtual clock. Each step checks
@@ -39,6 +40,8 @@ type cluster struct {
 	version int
 	starts  []Start  // per cell
 	late    []func() // in-flight messages
+
+	beforeStep func() // optional
 }
 
 func newCluster(t *testing.T, limit string, cells int) *cluster {
@@ -71,7 +74,7 @@ func (c *cluster) sendShares() map[cell.ID]Use {
 			continue
 		}
 		deliver()
-		use := Use{Used: s.meter.Used()}
+		use := Use{Used: s.meter.Used(), Empty: s.empty}
 		if s.waiting > 0 {
 			use.Jobs, use.Tenants, use.NextUnits, use.Weight = s.waiting, 1, s.units, s.weight
 		}
@@ -90,6 +93,9 @@ func (c *cluster) seconds(n int) {
 		}
 		for range time.Second / step {
 			c.now = c.now.Add(step)
+			if c.beforeStep != nil {
+				c.beforeStep()
+			}
 			for _, s := range c.sites {
 				c.serve(s)
 			}
@@ -174,11 +180,12 @@ func TestNeverAboveTheLimit(t *testing.T) {
 				c.late = nil
 			default:
 				s.waiting = r.Int64N(2) * r.Int64N(1000)
+				s.empty = s.waiting == 0 && seed%8 >= 4
 			}
 			c.seconds(1)
 		}
 		for _, s := range c.sites {
-			s.cutOff, s.waiting = false, 2
+			s.cutOff, s.empty, s.waiting = false, false, 2
 		}
 		c.seconds(120)
 		if slices.ContainsFunc(c.sites, func(s *simCell) bool { return s.waiting > 0 }) {

@@ -19,6 +19,8 @@ type Use struct {
 	// Weight and Reserved are sums over those tenants. An organization's weight counts once.
 	Weight   cell.Weight
 	Reserved int64
+	// Empty is set by the control plane if the cell has no tenants.
+	Empty bool
 	// Holders and Stops are for display only. Divide ignores them.
 	Holders []Holder
 	Stops   []Stop
@@ -157,6 +159,10 @@ func subtractExcess(limit int64, parts []Part, uses map[cell.ID]Use) {
 
 func newBid(p *Part, m *history, use Use, floor int64) *bid {
 	m.recent = max(float64(use.Used-use.Kept), m.recent*decay)
+	if use.Empty {
+		m.recent = 0 // its usage has moved to other cells, and Part.Held covers what it has left
+	}
+
 	b := &bid{Part: p, history: m, Use: use, weight: float64(max(1, use.Weight))}
 	if use.Tenants == 0 {
 		b.weight = float64(cell.WeightDefault)

@@ -78,6 +78,9 @@ func (s *Snapshot) moveWhale(plan *Plan, left *budget, whale *Whale) {
 
 	// The target is sought even if the whale must wait, so that a missing cell is reported early.
 	others, unplaced := s.without(index)
+	if reason == ReasonReturn {
+		limits.replicasMin = others.replicasForReturn(unplaced, limits)
+	}
 	decision, chosen := others.decideMove(unplaced, reason, limits)
 
 	wait := s.whyWhaleWaits(tenant, left)

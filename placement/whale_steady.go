@@ -131,6 +131,7 @@ func (s *Snapshot) poolSlotTime(date int64) (pool usage) {
 			part := s.daily[i][date%DaysKept].compute
 			pool.total += part.total
 			pool.users += part.users
+			pool.largest = max(pool.largest, part.largest)
 		}
 	}
 	return pool
@@ -192,12 +193,16 @@ func (l *dailyLoad) add(profile *Profile, today int64) {
 
 // usage is the total of one measure over the tenants that used any. Idle tenants are left out,
 // because they would make any active one look far above the average.
-type usage struct{ total, users float64 }
+type usage struct {
+	total, users float64
+	largest      int64
+}
 
 func (u *usage) add(amount int64) {
 	if amount > 0 {
 		u.total += float64(amount)
 		u.users++
+		u.largest = max(u.largest, amount)
 	}
 }
 

@@ -43,13 +43,20 @@ type whaleStory struct {
 
 // play runs the first tenant's workload for three weeks, beside ten neighbors in c0 that together
 // start six jobs a second in four slots.
-func (spec *clusterSpec) play(home cell.ID, load workload) (story whaleStory) {
+func (spec *clusterSpec) play(home cell.ID, load workload) whaleStory {
+	return spec.playBeside(home, load, 10, working(0.6, 0.4))
+}
+
+// playBeside is play with other neighbors.
+func (spec *clusterSpec) playBeside(
+	home cell.ID, load workload, neighbors int, each placement.Sample,
+) (story whaleStory) {
 	spec.populate(1, placement.Tenant{Home: home})
-	spec.populate(10, placement.Tenant{Home: "c0"})
+	spec.populate(neighbors, placement.Tenant{Home: "c0"})
 
 	for hour := range 21 * 24 {
 		for i := range spec.tenants {
-			sample := working(0.6, 0.4)
+			sample := each
 			if i == 0 {
 				sample = load(hour)
 			}

@@ -180,3 +180,35 @@ func TestATenantAloneInItsCellStillSharesWorkers(t *testing.T) {
 		}
 	}
 }
+
+func TestCustomersCopyNamesNoCellAndCountsNoNeighbors(t *testing.T) {
+	crowd := func(f *contract.Facts) {
+		for range 777 {
+			f.Neighbours.Add(f.Tenant.Policy.Groups, &tenancy.TenantPolicy{Groups: 1})
+		}
+	}
+
+	for name, change := range map[string]func(*contract.Facts){
+		"alone":         func(*contract.Facts) {},
+		"dedicated":     func(f *contract.Facts) { f.Cell.Kind = placement.KindDedicated },
+		"moving":        func(f *contract.Facts) { f.MovesTo = "cell-b" },
+		"pinned":        func(f *contract.Facts) { f.Tenant.Rules.Cell = "cell-b" },
+		"neighbors":     crowd,
+		"worker groups": func(f *contract.Facts) { f.Tenant.Policy.Groups = 3; crowd(f) },
+	} {
+		f := month()
+		change(f)
+		customer := contract.Write(f)
+		f.Operator = true
+		operator := contract.Write(f)
+
+		facts := fmt.Sprint(customer.Isolation)
+		if strings.Contains(customer.String(), "cell-") || strings.Contains(facts, "777") {
+			t.Errorf("%s: the customer reads %s", name, facts)
+		}
+		sameFacts := len(operator.Isolation) == len(customer.Isolation)
+		if !sameFacts || !strings.Contains(operator.String(), "cell-a") {
+			t.Errorf("%s: the operator reads %v", name, operator.Isolation)
+		}
+	}
+}

@@ -63,6 +63,9 @@ func (s sampler) Lane(now cell.Instant, id cell.Lane) measure.LaneSample {
 		sample.Organization = &o.Policy
 	}
 
+	if since := lane.Tenant.SplitSince(); since != 0 {
+		sample.SplitFor = now.Sub(since)
+	}
 	sample.KeysWithheld = q.migrations.keysWithheldUntil(id.Tenant) != 0
 	_, sample.Sidelined = lane.Sidelined()
 	sample.Ready = max(0, lane.Count(engine.Ready)-sample.Sidelined-int64(ls.use.granting))

@@ -34,8 +34,9 @@ type healthComparison struct {
 // with too little data warns.
 func (in *inputs) healthGates(c cell.Class) []Gate {
 	part, _ := Shares(in.r)
-	if c == in.r.Order[0] && !in.r.Together() {
-		// A shortened canary must not make the limits stricter: the target may be smaller on purpose.
+	ownCanary := c == in.r.Order[0] && !in.r.Together()
+	if ownCanary || in.r.Reason == reasonWhale {
+		// These keep the lenient thresholds of a split, because the target may be smaller on purpose.
 		part = min(part, Whole/2)
 	}
 

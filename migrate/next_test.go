@@ -141,7 +141,7 @@ func TestNextProposes(t *testing.T) {
 			w.do(SetMode{
 				Cell: w.r.Source, Class: batch, Mode: cell.ModeStandby, Epoch: w.r.Lanes[i].Epoch,
 			})
-		}, 0, "granted 100 times"},
+		}, 0, "monitored for 30s"},
 		"a restart when digests of a copy differ": {inState(Shadowing), func(w *simulator) {
 			w.o.Target.Lanes[i].Compared = Comparison{Known: true, Change: 7, From: [32]byte{1}}
 			w.o.Target.Lanes[i].Cursor.Change++ // there is no common change

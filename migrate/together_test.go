@@ -9,7 +9,7 @@ import (
 
 func TestOnlyAutomaticMovesSwitchBackToBack(t *testing.T) {
 	for reason, together := range map[string]bool{
-		"rebalance": true, "evacuate": true, "return": true, "whale": false, ReasonOperator: false,
+		"rebalance": true, "evacuate": true, "return": true, "whale": true, ReasonOperator: false,
 	} {
 		w := reach(t, DefaultOptions(), inState(Ready))
 		w.r.Reason = reason
@@ -91,6 +91,10 @@ func TestWaitingKeysEndTheFirstCanary(t *testing.T) {
 	}{
 		"a job waits":  {func(*simulator, *LaneSeen) {}, true},
 		"no job waits": {func(_ *simulator, l *LaneSeen) { l.AwaitsOtherClass = false }, false},
+		"a job of the second class waits": {func(w *simulator, l *LaneSeen) {
+			l.AwaitsOtherClass = false
+			w.o.Source.Lanes[cell.ClassInteractive.Index()].AwaitsOtherClass = true
+		}, true},
 		"the target fails the other jobs": {
 			func(_ *simulator, l *LaneSeen) { l.Health.each(withFailures(900)) }, false,
 		},
@@ -154,5 +158,37 @@ func TestShortenedCanaryStillReversesABadMove(t *testing.T) {
 				t.Errorf("it is %s with the lanes %+v", w.r.State, w.r.Lanes)
 			}
 		})
+	}
+}
+
+func TestOnlyAWhalesCellMayBeSmaller(t *testing.T) {
+	for name, c := range map[string]struct {
+		reason   string
+		edit     func(*HealthWindow)
+		reversed bool
+	}{
+		"half of the rate":    {"whale", starting(500), false},
+		"a third of the rate": {"whale", starting(333), true},
+		"every job fails":     {"whale", withFailures(1000), true},
+		"leveling":            {"rebalance", starting(500), true},
+	} {
+		for _, class := range cell.Classes() {
+			w := reach(t, DefaultOptions(), inPhase(cell.ClassBatch, Observing))
+			w.r.Reason = c.reason
+			before := healthyLane()
+			before.each(readyLeast(1000))
+			now := before
+			now.each(c.edit)
+
+			i := class.Index()
+			for began := w.now; w.r.State == Ramping && w.now.Sub(began) < time.Hour; {
+				w.o.Source.Lanes[i].Health, w.o.Target.Lanes[i].Health = before, now
+				w.round(&Plan{})
+				w.now = w.now.Add(100 * time.Millisecond)
+			}
+			if (w.r.State == Reversing) != c.reversed {
+				t.Errorf("%s in %s: it is %s", name, class, w.r.State)
+			}
+		}
 	}
 }

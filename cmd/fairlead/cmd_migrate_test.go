@@ -34,8 +34,9 @@ func TestMigrationIsDrawn(t *testing.T) {
 			"       ████████████░░░░░░░░░░░░  50 %\n",
 		"  ○ 3. Compare both copies\n",
 		"\x1b[8A\r\x1b[J",
-		"  ● 4. Switch the batch jobs and monitor them: fenced\n",
-		"  ✓ 5. Switch the interactive jobs and monitor them: served by cell-b, paused for 38ms\n",
+		"  ● 4. Switch the batch jobs: fenced\n",
+		"  ✓ 5. Switch the interactive jobs and monitor both classes: served by cell-b, "+
+			"paused for 38ms\n",
 		"  ● 6. Keep a copy in cell-a for rollback: can be reversed",
 		"Next: the migration completes by itself; until then, you can undo it with: "+
 			"fairlead migrate reverse --tenant acme",

@@ -58,6 +58,7 @@ func (s migrationService) PlanMigration(
 	})
 	p.Gates = append(p.Gates, replicasWarning(view, &record)...)
 	p.Gates = append(p.Gates, strangerWarning(view, &record)...)
+	p.Gates = append(p.Gates, limitsWarning(view, &record)...)
 	out := planOf(&record, p)
 	if live, ok := view.MigrationOf(t.ID()); ok && !live.Done() {
 		blocker := "the tenant is already being moved by migration " + string(live.ID)
@@ -98,6 +99,17 @@ func strangerWarning(v state.View, r *migrate.Record) []migrate.Gate {
 		return nil
 	}
 	return []migrate.Gate{gatef(string(reconcile.FindingStranger), migrate.Warn, "%s", text)}
+}
+
+// limitsWarning returns a warning if the first canary halves any of the tenant's limits.
+func limitsWarning(v state.View, r *migrate.Record) []migrate.Gate {
+	var budgets []cell.Budget
+	for b := range v.Budgets("") {
+		budgets = append(budgets, b.Budget)
+	}
+
+	t, _ := v.Tenant(r.Tenant)
+	return migrate.LimitsWarning(r, &t.Policy, budgets)
 }
 
 func planOf(r *migrate.Record, p migrate.Plan) *pb.PlanMigrationResponse {

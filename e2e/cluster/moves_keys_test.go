@@ -19,6 +19,7 @@ func TestKeyedJobsKeepTheirDeadlinesInAMove(t *testing.T) {
 		t.Run(reason, func(t *testing.T) {
 			simulated.Run(t, func(t *testing.T) {
 				p := startKeyedTenant(t)
+				p.submitWithKey("echo", cell.ClassInteractive)
 				m := newMigrator(t, p.Cluster, "acme")
 				submitKeyedJobs(t, p, 15*time.Second, 15*time.Second)
 				m.startFor(reason, dedicated)
@@ -43,6 +44,7 @@ func TestBacklogOfASplitIsNotTheTenantsFault(t *testing.T) {
 
 func testBacklogOfASplitIsNotTheTenantsFault(t *testing.T) {
 	p := startKeyedTenant(t)
+	p.submitWithKey("echo", cell.ClassInteractive)
 	p.run("migrate", "start", "acme", "--to-cell", dedicated, "--manual")
 	submitKeyedJobs(t, p, 30*time.Second, 0)
 	newMigrator(t, p.Cluster, "acme").awaitState(pb.MigrationState_MIGRATION_STATE_READY)
@@ -60,10 +62,7 @@ func testBacklogOfASplitIsNotTheTenantsFault(t *testing.T) {
 }
 
 func startKeyedTenant(t *testing.T) *population {
-	p := startPopulation(t, harness.ClusterConfig{
-		Cells: map[string]int{pool: 1, dedicated: 1}, Dedicated: []string{dedicated},
-		Tenants: []string{"acme"},
-	})
+	p := startMovableTenant(t)
 	p.run("tenant", "update", "acme", "--objective", "batch=95%,5s")
 	startEchoWorker(t, p.Cluster)
 	return p

@@ -74,32 +74,23 @@ func testCustomersDoNotNoticeMoves(t *testing.T) {
 func TestLongSplitReleasesKeys(t *testing.T) { simulated.Run(t, testLongSplitReleasesKeys) }
 
 func testLongSplitReleasesKeys(t *testing.T) {
-	p := startPopulation(t, harness.ClusterConfig{
-		Cells: map[string]int{pool: 1, dedicated: 1}, Dedicated: []string{dedicated},
-		Tenants: []string{"acme"},
-	})
+	p := startMovableTenant(t)
 	p.startWorker(4)
+	p.submitWithKey("short", cell.ClassInteractive)
 	p.run("migrate", "start", "acme", "--to-cell", dedicated, "--manual")
 	m := newMigrator(t, p.Cluster, "acme")
 	m.awaitState(pb.MigrationState_MIGRATION_STATE_READY)
 	p.run("migrate", "switch", "acme")
 	p.await("acme is split", func() bool { return isSplit(m.current()) })
 
-	app := p.Client("acme")
-	job, err := app.Submit(t.Context(), client.Job{
-		Operation: "short", Class: cell.ClassBatch, Payload: client.JSON(1),
-		ConcurrencyKeys: []cell.ConcurrencyKey{{Key: "account", Max: 1}},
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	app, id := p.Client("acme"), p.submitWithKey("short", cell.ClassBatch)
 	harness.Pause(t, 4*time.Minute)
-	p.wantOutput("status", "some jobs with a concurrency key wait for up to 5 minutes: acme")
-	p.wantOutput("job explain --tenant acme "+job.ID, "waits until a migration has moved both classes")
+	p.wantOutput("status", "some jobs with a concurrency key may wait for up to 5 minutes: acme")
+	p.wantOutput("job explain --tenant acme "+id, "waits until a migration has moved both classes")
 	restartLeader(p.Cluster, dedicated)
 	harness.Pause(t, time.Minute+5*time.Second)
 
-	if got, err := app.Get(t.Context(), job.ID); got.GetState() != pb.JobState_JOB_STATE_SUCCEEDED {
+	if got, err := app.Get(t.Context(), id); got.GetState() != pb.JobState_JOB_STATE_SUCCEEDED {
 		t.Errorf("after five minutes the job is %v: %v", got.GetState(), err)
 	}
 	p.wantOutput("status", "for over 5 minutes, so each cell enforces concurrency keys on its own: acme")

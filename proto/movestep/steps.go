@@ -72,12 +72,17 @@ func switchText(m *pb.Migration, index int) string {
 	class := strings.TrimPrefix(m.GetLanes()[index].GetClass().String(), "CLASS_")
 	text := "Switch the " + strings.ToLower(class) + " jobs"
 
+	options := m.GetOptions()
+	canaryTime := options.GetCanaryTime().AsDuration()
+
 	switch {
-	case !migrate.SwitchesTogether(m.GetReason(), m.GetOptions().GetManual()):
+	case options.GetManual(): // after a long split, the second canary judges only its own class
 		return text + " and monitor them"
-	case index == 0:
-		return text
-	default:
+	case index > 0:
 		return text + " and monitor both classes"
+	case canaryTime == 0 || migrate.SwitchesTogether(m.GetReason(), false):
+		return text
+	default: // a job that waits for the second switch ends the canary early
+		return text + " and monitor them for up to " + canaryTime.String()
 	}
 }

@@ -312,8 +312,8 @@ type MigrationOptions struct {
 	Manual bool `protobuf:"varint,1,opt,name=manual,proto3" json:"manual,omitempty"`
 	// The longest that a class may be paused during its switch. The default is 2 s.
 	PauseMax *durationpb.Duration `protobuf:"bytes,2,opt,name=pause_max,json=pauseMax,proto3" json:"pause_max,omitempty"`
-	// The number of grants and the time for which a switched class is monitored before the next one
-	// switches. The defaults are 100 and 30 s.
+	// The number of grants that each busy class needs before the cutover, and the time for which each
+	// switch is monitored. The defaults are 100 and 30 s.
 	CanaryJobs *int64               `protobuf:"varint,3,opt,name=canary_jobs,json=canaryJobs,proto3,oneof" json:"canary_jobs,omitempty"`
 	CanaryTime *durationpb.Duration `protobuf:"bytes,4,opt,name=canary_time,json=canaryTime,proto3" json:"canary_time,omitempty"`
 	// How long the source is kept for a rollback, after which the migration completes. The default is

@@ -90,11 +90,12 @@ func (o *migrationOptions) add(cmd *cobra.Command) {
 	flags.Var(o.pauseMax, "pause-max",
 		"maximum pause of a class; a slower switch is rolled back and retried (default 2s)")
 	flags.Int64Var(&o.canaryJobs, "canary-jobs", 0,
-		"number of `jobs` that a class must start in the target cell before the next class is "+
-			"switched (default 100)")
+		"number of `jobs` that each busy class must start in the target cell before the "+
+			"migration cuts over (default 100)")
 	flags.Var(o.canaryTime, "canary-time",
-		"minimum time to observe a class in the target cell; the classes are observed together "+
-			"if a job with a concurrency key waits for the second (default 30s)")
+		"time to observe the first class in the target cell, with the tenant's limits halved, and "+
+			"then at least as long for both; a job that waits for the second class's concurrency "+
+			"keys ends the first period (default 30s)")
 	flags.Var(o.window, "rollback-window",
 		"how long the migration can be reversed before it completes automatically (default 24h)")
 	flags.Var(&o.rate, "bytes-per-second", "maximum copy rate, such as 8MiB (default 16MiB)")
@@ -261,7 +262,7 @@ func startMigration(
 	} else {
 		s.Notef("Migration %s is already in progress. Nothing was changed.", output.Safe(m.GetId()))
 	}
-	warnOfStranger(s, m.GetGates())
+	repeatWarnings(s, m.GetGates())
 
 	if w.wait {
 		return waitMigration(ctx, s, w, m, served())

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -13,6 +14,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/moveview"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
+	"github.com/fairlead/fairlead/migrate"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/problem"
 )
@@ -57,7 +59,7 @@ func planMigration(ctx context.Context, s *cli.Session, req *pb.PlanMigrationReq
 		return err
 	}
 
-	warnOfStranger(s, plan.GetGates())
+	repeatWarnings(s, plan.GetGates())
 	if n := len(plan.GetBlockers()); n > 0 {
 		return failure.Newf(failure.Unreachable, "%s cannot be moved now: %s", plan.GetTenant(),
 			display.Plural(n, "blocker")).
@@ -117,12 +119,15 @@ func stepsText(plan *pb.PlanMigrationResponse) output.Text {
 	}
 
 	lines := []string{"Steps:"}
+	halved := slices.ContainsFunc(plan.GetGates(), halvesLimits)
 	switched := make(map[pb.Class]bool)
 	undo, since := "", 0 // the current undo text, and the first step that it applies to
 	for i, step := range plan.GetSteps() {
 		effect := "nothing"
 		switch class := step.GetClass(); {
 		case !isSwitchStep(step):
+		case switched[class] && halved && len(switched) == 1:
+			effect = "each class has half of its limits"
 		case switched[class]:
 			effect = "none"
 		default:
@@ -209,11 +214,13 @@ func gateResult(g *pb.Gate) string {
 	return strings.ToUpper(output.Enum(g.GetVerdict(), "GATE_VERDICT_"))
 }
 
-// warnOfStranger warns if the target is another tenant's dedicated cell. In a table of gates, that
-// is easy to miss.
-func warnOfStranger(s *cli.Session, gates []*pb.Gate) {
+func halvesLimits(g *pb.Gate) bool { return g.GetName() == migrate.GateLimits }
+
+// repeatWarnings warns if the target is another tenant's dedicated cell, or if limits will be
+// halved. In a table of gates, that is easy to miss.
+func repeatWarnings(s *cli.Session, gates []*pb.Gate) {
 	for _, g := range gates {
-		if g.GetName() == problem.Stranger {
+		if g.GetName() == problem.Stranger || halvesLimits(g) {
 			s.Notef("Warning: %s", output.Safe(g.GetEvidence()))
 		}
 	}

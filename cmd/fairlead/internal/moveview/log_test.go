@@ -4,6 +4,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/moveview"
@@ -36,8 +39,8 @@ func TestLogSkipsNoStep(t *testing.T) {
 		"step 1 of 6: Check the capacity and workers of b",
 		"step 2 of 6: Copy the jobs",
 		"step 3 of 6: Compare both copies",
-		"step 4 of 6: Switch the batch jobs and monitor them: served by b",
-		"step 5 of 6: Switch the interactive jobs and monitor them: served by b",
+		"step 4 of 6: Switch the batch jobs: served by b",
+		"step 5 of 6: Switch the interactive jobs and monitor both classes: served by b",
 		"step 6 of 6: Keep a copy in a for rollback: can be reversed",
 	}
 	if !slices.Equal(got, want) {
@@ -51,9 +54,14 @@ func TestStepsSayWhenClassesAreMonitored(t *testing.T) {
 			m := moveIn(migrate.Ramping, migrate.Moved, migrate.Observing)
 			m.Reason, m.Options = reason, &pb.MigrationOptions{Manual: manual}
 
-			want := !manual && reason != "operator" && reason != "whale"
+			m.Options.CanaryTime = durationpb.New(30 * time.Second)
+			first := movestep.Steps(m)[3].Text
+			if strings.HasSuffix(first, "for up to 30s") != (!manual && reason == "operator") {
+				t.Errorf("reason %s, manual %t: got %q", reason, manual, first)
+			}
+
 			line := moveview.Log(now, m, m)[0].Line
-			if strings.Contains(line, "monitor both classes") != want {
+			if strings.Contains(line, "monitor both classes") == manual {
 				t.Errorf("reason %s, manual %t: got %q", reason, manual, line)
 			}
 		}

@@ -290,7 +290,10 @@ func TestEveryViewGivesTheSameAccountOfAMigration(t *testing.T) {
 			Terms: map[string]int64{"batch_objective_ppm": 950_000, "batch_objective_ms": 5000},
 		})
 		r.concurrencyKeys = []*pb.ConcurrencyKey{{Key: "account", Max: 1}}
-		r.enqueue(r.rand, "", delayed, longJobs(0.01, 0.02).interactive(), 1)
+		operator{r.forTenant(delayed)}.mustCall(&pb.SubmitBatchRequest{Jobs: []*pb.JobSpec{{
+			Operation: "export", Class: pb.Class_CLASS_INTERACTIVE,
+			ConcurrencyKeys: r.concurrencyKeys, Delay: durationpb.New(time.Hour),
+		}}})
 		r.mustCall(&pb.StartMigrationRequest{
 			Tenant: delayed, Target: r.b,
 			Options: &pb.MigrationOptions{Manual: true, CanaryTime: durationpb.New(time.Second)},

@@ -1,0 +1,125 @@
+package leader
+
+import (
+	"testing"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/tenancy"
+)
+
+// splitPair is two cells, between which tenant a is split by hand. Each one's lane is the class that
+// it serves after switchBatch.
+type splitPair struct{ source, target *manualMigration }
+
+func newSplitPair(t *testing.T, level int) splitPair {
+	source := newManualMigration(t)
+	target := *source
+	target.simulation = newSimulation(t, testConfig(), engine.DefaultLimits(), 2)
+	target.plans, target.names = source.plans, source.names
+	target.ids = 1 << 20 // so that job IDs differ from those of the source
+	source.lane.Class = cell.ClassInteractive
+
+	for _, m := range []*manualMigration{source, &target} {
+		m.cfg.Level = level
+		m.restart()
+		m.worker("w", 4, 0).start()
+	}
+	return splitPair{source, &target}
+}
+
+func (m *manualMigration) mustMove(move *Move) {
+	m.t.Helper()
+	if err := m.do(&Call{Move: move}).Move.Result.Err; err != nil {
+		m.t.Fatal(err)
+	}
+}
+
+// follow brings this cell's copy of a lane up to date.
+func (m *manualMigration) follow(owner *manualMigration, lane cell.Lane) {
+	m.t.Helper()
+	for {
+		begin := m.state.Lane(lane).Cursor
+		records, _, end, err := owner.state.Export(lane, begin, 1<<16, 100)
+		if err != nil {
+			m.t.Fatal(err)
+		}
+		if end == begin {
+			return
+		}
+
+		m.mustMove(&Move{Fact: &engine.ImportFact{
+			Lane: lane, Move: m.move, Begin: begin, End: end, Records: records.Bytes,
+		}})
+	}
+}
+
+func (p splitPair) switchBatch() {
+	source, target := *p.source, p.target
+	policy := tenancy.TenantPolicy{Tenant: "a", Weight: 1000, Epoch: 1}
+	for _, lane := range []cell.Lane{source.lane, target.lane} {
+		stage := &engine.StageFact{Lane: lane, Policy: policy, Move: source.move, Epoch: 1}
+		target.mustMove(&Move{Fact: stage})
+		source.mustMove(&Move{Fact: &engine.TrackFact{Lane: lane, Move: source.move}})
+		target.follow(&source, lane)
+	}
+
+	source.lane = target.lane
+	source.mode(cell.ModeFenced)
+	target.follow(&source, target.lane)
+	target.mode(cell.ModeOpen)
+	source.mode(cell.ModeStandby)
+}
+
+func TestKeysWaitOnlyIfTheOtherClassUsesThem(t *testing.T) {
+	for name, c := range map[string]struct {
+		level int
+		key   cell.ConcurrencyKey // of an interactive job that has finished
+		waits bool
+	}{
+		"only a schedule's key": {cell.Level14, engine.OverlapKey("report"), false},
+		"a concurrency key":     {cell.Level14, accountKey(), true},
+		"an earlier source":     {cell.Level13, engine.OverlapKey("report"), true},
+	} {
+		for _, election := range []bool{false, true} {
+			p := newSplitPair(t, c.level)
+			p.source.withKey(c.key)
+			p.source.runFor(5 * time.Second)
+			p.switchBatch()
+			if election {
+				p.target.restart()
+			}
+
+			keyed := p.target.withKey(accountKey())
+			p.target.runFor(time.Minute)
+			if waits := keyed.started == 0; waits != c.waits {
+				t.Errorf("%s, election %t: the batch job waits: %t", name, election, waits)
+			}
+		}
+	}
+}
+
+func TestFirstKeyOfTheOtherClassIsNotExceeded(t *testing.T) {
+	for _, startsIn := range []string{"source", "target"} {
+		p := newSplitPair(t, cell.Level14)
+		p.switchBatch()
+		first, second := p.source, p.target
+		if startsIn == "target" {
+			first, second = second, first
+		}
+
+		long := job{plan: plan{tenant: "a", class: first.lane.Class, run: time.Hour}}
+		long.spec.Operation, long.spec.Keys = "op", []cell.ConcurrencyKey{accountKey()}
+		running := first.submit(long)[0]
+		first.runFor(time.Second)
+		second.follow(first, first.lane)
+
+		next := second.withKey(accountKey())
+		reported := second.lead.Query().AwaitsOtherClass(second.lane)
+		if running.started == 0 || next.started != 0 || !reported {
+			t.Errorf("beginning in the %s, the jobs start at %v and %v, and the wait is reported: %t",
+				startsIn, running.started, next.started, reported)
+		}
+	}
+}

@@ -12,11 +12,14 @@ import (
 // A class is quiet for an offer set while none of its lanes can run there, counted from the
 // scheduler's start or the last time one could. This is tracked per set because a worker that
 // cannot run the class's jobs is of no use to it, so not lending that worker's slot would only
-// waste it.
+// waste it. A class whose jobs could run but for the slots that it has lent to a fan-out is not
+// quiet either.
 type lending struct {
 	began cell.Instant
 	ready [2]uint64                  // by cell.Class.Index, the sets with a runnable job
 	last  [2][OffersMax]cell.Instant // when it last had one; 0 for never
+	// The sets in which a fan-out of the other class crowds it out; see headroom_fanout.go
+	crowded [2]uint64
 	// Since when the class has had runnable jobs while below its nominal share, or 0
 	short [2]cell.Instant
 	retry [2]cell.Instant         // when to search for revocable leases again
@@ -27,13 +30,21 @@ type lending struct {
 func (l *lending) begin(set int) {
 	for i := range l.last {
 		l.ready[i] &^= 1 << set
+		l.crowded[i] &^= 1 << set
 		l.last[i][set], l.tiers[i][set] = 0, tree.TierNone
 	}
 }
 
+// crowdedOut reports whether class i waits for a fan-out to return its slots in an offer set.
+func (l *lending) crowdedOut(i int, set drr.SetID) bool { return l.crowded[i]>>set&1 == 1 }
+
 // lends reports whether class i lends its idle slots in an offer set. If not, it also returns when
 // lending begins if the class stays quiet, or 0 if the class is not quiet.
 func (co *core) lends(i int, set drr.SetID) (bool, cell.Instant) {
+	if co.lending.crowdedOut(i, set) {
+		return false, 0
+	}
+
 	after := co.bulkheads.cfg[i].LendAfter
 	if after == 0 || co.separatesClasses(set) {
 		return true, 0

@@ -1,0 +1,53 @@
+package sched
+
+import (
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/sched/drr"
+	"github.com/fairlead/fairlead/cell/sched/headroom"
+)
+
+// crowdedOut reports whether a class's jobs are refused in an offer set only because a fan-out of
+// the other class has borrowed its slots; see headroom/fanout.go. The class is not idle then.
+func (hs *headroomState) crowdedOut(owner cell.Class, set drr.SetID) bool {
+	pool := &hs.offers.sets[set].pools[bothClasses]
+	if pool.refusedRanks == 0 || hs.turns.Waiting(owner, set) == 0 {
+		return false
+	}
+
+	borrower := cell.Classes()[1-owner.Index()]
+	highest := pool.highestByHeadroom()
+	admitted := int64(hs.turns.Waiting(borrower, rotation(set, highest)))
+	if !headroom.IsFanOut(admitted, pool.slots-pool.absent) {
+		return false
+	}
+
+	afterReturn := hs.highestAfterReturn(borrower.Index(), set)
+	if afterReturn <= highest {
+		return false
+	}
+
+	hs.rotations.openRank(set, afterReturn)
+	return hs.turns.Waiting(owner, rotation(set, afterReturn)) > 0
+}
+
+// highestAfterReturn returns the highest rank that an offer set's workers for both classes would
+// admit if a class, which is given by its index, had no more than its share.
+func (hs *headroomState) highestAfterReturn(borrower int, set drr.SetID) headroom.Rank {
+	beyondShare := max(0, hs.bulkheads.taken(borrower)-hs.bulkheads.nominal[borrower])
+
+	highest := headroom.Bulk
+	for _, d := range hs.demands {
+		if d.workers.both>>set&1 == 0 {
+			continue
+		}
+
+		var leases, ofBorrower int64
+		hs.eachWorkerPool(d.workers, func(_ drr.SetID, pool *workerPool) {
+			leases += pool.taken()
+			ofBorrower += pool.byClass[borrower] + pool.away.Leases[borrower]
+		})
+		use := hs.useOfWorkers(d.workers).AfterReturn(leases, min(beyondShare, ofBorrower))
+		highest = min(highest, d.Limits.Admits(use))
+	}
+	return highest
+}

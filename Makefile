@@ -179,7 +179,7 @@ bench: ## Run benchmarks and summarise them (BENCH=. COUNT=5 PKG=./...)
 	$(LINT) benchstat bench.out
 
 .PHONY: peers
-peers: build ## Measure beside Asynq, beanstalkd, River and NATS (ARGS=-help)
+peers: build ## Measure beside beanstalkd, River and NATS (ARGS=-help)
 	cd e2e/peers && go run . $(ARGS)
 
 .PHONY: isolation

@@ -15,7 +15,6 @@ const (
 	sysNATSCluster = "NATS cluster"
 	sysNATSSecure  = "NATS cluster with TLS"
 	sysEcho        = "Connect echo"
-	sysAsynq       = "Asynq"
 	sysBeanstalkd  = "beanstalkd"
 	sysRiver       = "River"
 	sysNATS        = "NATS"
@@ -40,8 +39,6 @@ func startSystem(ctx context.Context, o options, s *server, name string) (queue,
 	switch name {
 	case sysEcho:
 		return startEcho(ctx, s)
-	case sysAsynq:
-		return startAsynq(ctx, s)
 	case sysBeanstalkd:
 		return startBeanstalkd(ctx, s)
 	case sysRiver:

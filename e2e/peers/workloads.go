@@ -38,12 +38,11 @@ func workloads() []workload {
 	remote := network{clients: far.clients}
 	return []workload{
 		{name: "submit", run: submissions(callers, 1), systems: []string{
-			sysEcho, sysCalls, sysClients, sysTenants, sysFairlead, sysAsynq, sysBeanstalkd,
-			sysRiver,
+			sysEcho, sysCalls, sysClients, sysTenants, sysFairlead, sysBeanstalkd, sysRiver,
 		}},
 		{name: "batch", run: submissions(16, 100), systems: []string{sysFairlead, sysRiver}},
 		{name: "drain", run: drain, systems: []string{sysRiver, sysFairlead, sysNATSNoSync}},
-		{name: "steady", run: steady, systems: []string{sysAsynq, sysFairlead, sysBeanstalkd}},
+		{name: "steady", run: steady, systems: []string{sysFairlead, sysBeanstalkd}},
 		{name: "start", run: starts, systems: []string{sysNATS, sysFairlead, sysBeanstalkd}},
 		{name: "flood", run: flood, systems: []string{sysFairlead, sysRiver}},
 		{name: "cluster-submit", run: clusterSubmissions, systems: clusters()},

@@ -67,35 +67,42 @@ class WorkerTest < AdapterTest
     end
   end
 
-  def test_an_account_that_an_earlier_job_left_is_ignored
+  # A call before the job would fill the application's cache with the previous job's account.
+  def test_only_a_push_calls_the_block
+    account = cached = nil
+    install { cached ||= account }
+    capsules = [capsule("default"), capsule("own", OwnFetch)]
+    start
+
+    capsules.product(%w[acme globex]) do |capsule, tenant|
+      cached = nil
+      perform(capsule, tenant) { account = tenant }
+      assert_nil cached
+    end
+  end
+
+  def test_consecutive_jobs_can_set_the_same_account
     account = nil
     install { account }
     default = capsule("default")
     start
 
-    perform(default, "acme") { account = "acme" }
-    perform(default, "globex") do
-      %w[acme initech acme].each do |id|
-        account = id
-        Job.perform_async
-      end
-      Adapter.with_tenant("acme") { Job.perform_async }
-    end
-    Job.perform_async # as a death handler would
-
-    assert_equal %w[globex initech globex acme globex], tenants
+    2.times { perform(default, "system") { (account = "acme") && Job.perform_async } }
+    assert_equal %w[acme acme], tenants
   end
 
-  def test_a_block_may_insist_on_the_account_that_middleware_sets
+  def test_the_guides_block_ignores_an_account_that_an_earlier_job_left
     account = nil
-    install { account or raise "no account" }
-    middleware = Class.new { define_method(:call) { |*, &job| (account = "acme") && job.call } }
-    worker.server_middleware.prepend(middleware)
+    install { Adapter.current_tenant || account }
     default = capsule("default")
     start
 
-    perform(default, "system") { Job.perform_async }
-    assert_equal %w[acme], tenants
+    perform(default, "acme") { account = "acme" }
+    perform(default, "globex") do
+      Job.perform_async
+      Adapter.with_tenant("acme") { Job.perform_async }
+    end
+    assert_equal %w[globex acme], tenants
   end
 
   def test_a_capsule_without_a_moved_queue_is_a_worker_only_while_it_drains

@@ -2,12 +2,11 @@
 
 module Fairlead
   module Sidekiq
-    # The first server middleware. It runs after Rails has reset its own state, and before the
-    # application's middleware, so a tenant that the application names here is an earlier job's.
+    # The first server middleware of a capsule with its own fetcher. It records the running job,
+    # as Fetcher does in other capsules.
     class JobContext
       def call(_instance, job, _queue)
         Work.current = foreign = ForeignWork.new(job) unless Work.current
-        Work.current.leftover ||= Tenant.leftover
         yield
       ensure
         Work.current = nil if foreign

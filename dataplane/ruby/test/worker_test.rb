@@ -58,13 +58,19 @@ class WorkerTest < AdapterTest
     assert_equal %w[acme globex], tenants
   end
 
-  # Even Sidekiq's own fetcher would leave the queue's jobs in Fairlead.
-  def test_a_moved_queue_needs_the_adapters_fetcher
-    [OwnFetch, Sidekiq::BasicFetch].each do |fetch_class|
-      @worker = nil
-      capsule("default", fetch_class)
-      assert_refused("the fetcher #{fetch_class}") { start }
-    end
+  def test_a_moved_queue_allows_no_unknown_fetcher
+    capsule("default", OwnFetch)
+    assert_refused("the fetcher #{OwnFetch}") { start }
+  end
+
+  def test_a_capsule_may_take_only_the_jobs_that_a_moved_queue_has_in_redis
+    basic = capsule("default", Sidekiq::BasicFetch)
+    start
+    perform(basic, "acme") { Job.perform_async }
+
+    assert_equal %w[acme], tenants
+    assert_includes log, "takes no jobs from Fairlead"
+    refute_includes log, "tenants take turns"
   end
 
   # A call before the job would fill the application's cache with the previous job's account.

@@ -78,7 +78,7 @@ func (h Jobs) SubmitBatch(
 	s := h.server
 	jobs := req.GetJobs()
 	if err := admit.Batch("jobs", len(jobs)); err != nil {
-		return nil, s.Fail(ctx, err)
+		return nil, s.failUnread(ctx, err)
 	}
 
 	call := &leader.Submit{}
@@ -111,9 +111,7 @@ func (h Jobs) SubmitBatch(
 		item.ReplacedJobId = optionalID(result.Replaced)
 	}
 
-	h.measureRejections(ctx, jobs, func(i int) string {
-		return items[i].GetRejection().GetReason()
-	})
+	h.measureRejections(ctx, jobs, func(i int) *pb.Rejection { return items[i].GetRejection() })
 
 	// A gateway does not decode the response, so headers tell it about rejections and moved lanes.
 	setRefusalForItems(ctx, resp.Results)

@@ -20,10 +20,10 @@ import (
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
-// measureRejections adds a submission's rejected jobs to the statistics. reason returns "" for
+// measureRejections adds a submission's rejected jobs to the statistics. why returns nil for
 // accepted jobs.
 func (h Jobs) measureRejections(
-	ctx context.Context, jobs []*pb.JobSpec, reason func(i int) string,
+	ctx context.Context, jobs []*pb.JobSpec, why func(i int) *pb.Rejection,
 ) {
 	s := h.server
 	type refusal struct {
@@ -37,11 +37,12 @@ func (h Jobs) measureRejections(
 
 	// Count before taking the lock, since a flood's submission mostly repeats one rejection.
 	counts := map[refusal]int64{}
+	var first *pb.Rejection
 	passing := []string{
 		"", reasonCallerGone, ReasonMoving, reasonMoved, reasonBehind, rejection.ReasonOutcomeUnknown,
 	}
 	for i, job := range jobs {
-		r := refusal{reason: reason(i)}
+		r := refusal{reason: why(i).GetReason()}
 		if slices.Contains(passing, r.reason) {
 			continue
 		}
@@ -55,11 +56,14 @@ func (h Jobs) measureRejections(
 			r.job.Operation = ""
 		}
 		counts[r]++
+		first = cmp.Or(first, why(i))
 	}
 
 	if len(counts) == 0 {
 		return
 	}
+
+	message := tally.Shorten(first.GetMessage())
 
 	// Without a leader there are no statistics to count in.
 	s.replica.View(func(v replica.View) {
@@ -69,6 +73,7 @@ func (h Jobs) measureRejections(
 		}
 		for r, n := range counts {
 			m.Refused(r.job, r.reason, n)
+			m.NoteRejected(tenant, first.GetReason(), message, n)
 		}
 	})
 }
@@ -81,9 +86,14 @@ func (s *Server) MeasureRejected(rows []*pb.TenantRejections) {
 		s.replica.View(func(v replica.View) {
 			m := v.Measures()
 			for _, row := range some {
+				if m == nil || row.GetCount() <= 0 {
+					continue
+				}
+
 				lane := cell.Lane{Tenant: cell.TenantID(row.GetTenant()), Class: cell.ClassInteractive}
-				if t := v.State.Tenant(lane.Tenant); m != nil && t != nil && row.GetCount() > 0 &&
-					!t.Lane(lane.Class).Erased() {
+				m.NoteRejected(lane.Tenant, row.GetReason(), row.GetMessage(), row.GetCount())
+				t := v.State.Tenant(lane.Tenant)
+				if t != nil && !t.Lane(lane.Class).Erased() && !row.GetHealthOnly() {
 					m.Refused(measure.Job{Lane: lane}, row.GetReason(), row.GetCount())
 				}
 			}
@@ -91,11 +101,25 @@ func (s *Server) MeasureRejected(rows []*pb.TenantRejections) {
 	}
 }
 
+// failUnread is Fail for a submission that is rejected before its jobs are examined. Only the health
+// summary counts it.
+func (s *Server) failUnread(ctx context.Context, err error) error {
+	answer := s.Fail(ctx, err)
+	if caller, ok := s.cfg.Caller(ctx); ok {
+		r := rejection.From(answer)
+		s.MeasureRejected([]*pb.TenantRejections{{
+			Tenant: string(caller.Tenant), Reason: r.GetReason(), Count: 1,
+			Message: tally.Shorten(r.GetMessage()), HealthOnly: true,
+		}})
+	}
+	return answer
+}
+
 // failSubmit is Fail for a submission that is rejected as a whole.
 func (h Jobs) failSubmit(ctx context.Context, err error, jobs ...*pb.JobSpec) error {
 	answer := h.server.Fail(ctx, err)
 	r := rejection.From(answer)
-	h.measureRejections(ctx, jobs, func(int) string { return r.GetReason() })
+	h.measureRejections(ctx, jobs, func(int) *pb.Rejection { return r })
 	setRefusalForCall(ctx, len(jobs), r)
 	return answer
 }

@@ -94,7 +94,26 @@ func (s sampler) Lane(now cell.Instant, id cell.Lane) measure.LaneSample {
 	if sample.Oldest.Parts[cell.WaitNoWorker] > 0 {
 		sample.Unoffered, sample.Strange = q.core.sched.Query().Unoffered(id)
 	}
+	if sample.Oldest.Parts[cell.WaitKey] > 0 {
+		sample.FullKey = q.fullKey(lane)
+	}
 	return sample
+}
+
+// fullKey returns the concurrency key that the job at the front of a lane waits for, or "".
+func (q *Query) fullKey(lane *engine.Lane) string {
+	id, _ := q.core.sched.Query().LongestHead(lane.ID)
+	j := q.core.state.JobOf(lane.ID.Tenant, id)
+	if j == nil {
+		return ""
+	}
+
+	for _, k := range j.Spec.Keys {
+		if held, limit := q.core.keyLeases(lane.Tenant, k.Key); held >= limit {
+			return k.Key
+		}
+	}
+	return ""
 }
 
 func (s sampler) Cell(now cell.Instant) measure.CellSample {

@@ -15,6 +15,7 @@ const loweredFor, loweredMax = 5 * time.Minute, 3 * time.Hour
 type tenantLimits struct {
 	running, starts, compute float32
 	lowered                  cell.Instant // or 0
+	loweredName              string
 }
 
 // followLimits notes a change of the limits, and reports whether they count as lowered. They do not
@@ -33,11 +34,11 @@ func (a *activity) followLimits(now cell.Instant, p *tenancy.TenantPolicy) bool 
 	}
 
 	was := *a.limits
-	is.lowered = was.lowered
+	is.lowered, is.loweredName = was.lowered, was.loweredName
 	switch since := now.Sub(is.lowered); {
-	case is.anyBelow(was) && a.load.Settled():
-		is.lowered = now
-	case was.anyBelow(is), since > loweredMax, since > loweredFor && a.overdue == 0:
+	case is.firstBelow(was) != "" && a.load.Settled():
+		is.lowered, is.loweredName = now, is.firstBelow(was)
+	case was.firstBelow(is) != "", since > loweredMax, since > loweredFor && a.overdue == 0:
 		is.lowered = 0
 	}
 
@@ -45,8 +46,16 @@ func (a *activity) followLimits(now cell.Instant, p *tenancy.TenantPolicy) bool 
 	return is.lowered != 0
 }
 
-func (l tenantLimits) anyBelow(other tenantLimits) bool {
+// firstBelow names a limit that is lower than in other, or returns "".
+func (l tenantLimits) firstBelow(other tenantLimits) string {
 	below := func(a, b float32) bool { return a > 0 && (b == 0 || a < b) }
-	return below(l.running, other.running) || below(l.starts, other.starts) ||
-		below(l.compute, other.compute)
+	switch {
+	case below(l.running, other.running):
+		return "running cap"
+	case below(l.starts, other.starts):
+		return "start rate"
+	case below(l.compute, other.compute):
+		return "compute limit"
+	}
+	return ""
 }

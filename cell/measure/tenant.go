@@ -24,7 +24,7 @@ const (
 	openSumsMax = 1024
 
 	// These are approximate record sizes, including index entries.
-	tenantBytes, activityBytes, troubleBytes, missedBytes, nameBytes = 288, 320, 448, 80, 24
+	tenantBytes, activityBytes, troubleBytes, missedBytes, nameBytes = 288, 320, 480, 80, 24
 	recordBytes                                                      = 64
 )
 

@@ -39,7 +39,8 @@ type SlotUse struct {
 	// Users holds the largest users, largest first. Readers share it, so it is never modified.
 	Users []SlotUser
 	// FloodWait is the longest wait of the flooding lanes. Waits covers the lanes that are not
-	// delayed by their own backlog or limits, by cell.Class.Index.
+	// delayed by their own backlog or limits, by cell.Class.Index. While most tenants are affected, it
+	// covers all that are not flooding.
 	FloodWait time.Duration
 	Waits     [2]WorstWait
 }
@@ -186,6 +187,9 @@ func (r *Round) observeUse(a *activity, data *laneData, p *Party, bySLO Status) 
 	case Idle, OnTime, Affected:
 		use.Waits[p.Lane.Class.Index()].keep(WorstWait{waited, a.objective.Within})
 	case SelfDelayed:
+		if r.c.situation.Census.MostAffected() {
+			use.Waits[p.Lane.Class.Index()].keep(WorstWait{waited, a.objective.Within})
+		}
 	}
 }
 

@@ -21,7 +21,7 @@ const nameWidth = 24
 func (s *summary) nameFloods(o *pb.GetOverviewResponse, recent *pb.SlotSeries) {
 	names := floodingTenants(o)
 	if len(names) == 0 || s.Tone == toneBad || len(o.GetIncidents()) > 0 ||
-		len(unknownCells(o)) > 0 {
+		len(unknownCells(o)) > 0 || problem.MostAffected(o.GetHealth()) != nil {
 		return
 	}
 
@@ -165,6 +165,15 @@ func breachStat(o *pb.GetOverviewResponse) stat {
 			if p.GetRole() == pb.PartyRole_PARTY_ROLE_HARMED {
 				names = appendOnce(names, p.GetTenant())
 			}
+		}
+	}
+
+	// Delays at a tenant's own limits are no incident, but count once they affect most tenants.
+	late, _ := problem.Census(o.GetCensus()).Affected()
+	if problem.MostAffected(o.GetHealth()) != nil && late > breached {
+		breached = late
+		for _, p := range o.GetOwnDoing() {
+			names = appendOnce(names, p.GetTenant())
 		}
 	}
 

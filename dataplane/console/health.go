@@ -118,6 +118,9 @@ func listURL(x *pb.Problem) string {
 	if x.GetKind() == problem.LateJobs {
 		return href("tenants", "cell", problem.Subject(x).GetCell())
 	}
+	if x.GetKind() == problem.TenantsAffected {
+		return href("tenants")
+	}
 	return href("problems", "kind", problem.Label(x.GetKind()), "name", x.GetName())
 }
 

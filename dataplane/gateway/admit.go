@@ -47,6 +47,7 @@ func (g *Gateway) serve(ctx context.Context, w http.ResponseWriter, r *request, 
 	from, leave, err := g.admitAddress(r.origin)
 	if err != nil {
 		w.Header().Set("Connection", "close") // an open connection would still use resources
+		g.countUnadmitted(r, err)
 		g.reject(w, r.http(ctx), err)
 		return
 	}
@@ -104,6 +105,7 @@ func (g *Gateway) serveWithKey(
 	case errors.Is(err, errFirstUse):
 		g.serveFirstUse(ctx, w, r, next) // calls serveAuthorized once the tenant exists
 	default:
+		g.countUnadmitted(r, err)
 		g.reject(w, r.http(ctx), err)
 	}
 }

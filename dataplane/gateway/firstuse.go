@@ -39,7 +39,9 @@ func (g *Gateway) serveFirstUse(
 	c := initial.caller
 	decoder, err := g.firstUseDecoder()
 	if err != nil || !g.enterLookup(c.Key) {
-		g.reject(w, initial.http(ctx), cmp.Or(err, rejectLookups()))
+		err = cmp.Or(err, rejectLookups())
+		g.countUnadmitted(initial, err)
+		g.reject(w, initial.http(ctx), err)
 		return
 	}
 
@@ -55,6 +57,7 @@ func (g *Gateway) serveFirstUse(
 			again.proc, again.caller, again.origin = initial.proc, u.caller, initial.origin
 			g.serveAuthorized(ctx, w, again, next)
 		case u.err != nil:
+			g.countUnadmitted(initial, u.err)
 			g.reject(w, r, u.err)
 		default:
 			maps.Copy(w.Header(), response.header)

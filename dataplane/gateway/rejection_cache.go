@@ -122,7 +122,7 @@ func (rc *rejectionCache) submit(
 		w.status, w.jobs, w.certain, w.body = http.StatusTooManyRequests, 1, left, entry.body
 		rc.rates.hit(tenant, tenancy.LimitSubmitRate, false)
 		rc.refusals.count("SUBMIT_RATE", "the gateway repeated the cell's rejection", tenant)
-		rc.refusals.countSubmission(tenant, "SUBMIT_RATE")
+		rc.refusals.countSubmission(rejectedSubmission{tenant: tenant, reason: "SUBMIT_RATE"}, "")
 		return
 	}
 

@@ -37,8 +37,8 @@ type Refusals struct {
 	table  *tally.Table
 	totals map[string]int64 // by reason, since the process started
 
-	unreported map[rejectedSubmission]int64 // nil while there are none
-	pending    chan struct{}                // signals that unreported is no longer nil
+	unreported map[rejectedSubmission]*pb.TenantRejections // nil while there are none
+	pending    chan struct{}                               // signals that unreported is no longer nil
 }
 
 // NewRefusals returns a counter for the component named by, which is "gateway" or "cell".
@@ -59,8 +59,11 @@ func (refusals *Refusals) record(r *http.Request, err error) {
 	reason, message := strings.ToUpper(connect.CodeOf(err).String()), err.Error()
 	if why := rejection.From(err); why != nil {
 		reason, message = why.GetReason(), why.GetMessage()
-		if why.GetLimit() != "" && isSubmission(r.URL.Path) {
-			refusals.countSubmission(caller.Tenant, reason)
+		// During first use, the API key's id stands in for the tenant.
+		hasTenant := caller.Tenant != "" && string(caller.Tenant) != caller.Key
+		if hasTenant && isSubmission(r.URL.Path) {
+			healthOnly := why.GetLimit() == ""
+			refusals.countSubmission(rejectedSubmission{caller.Tenant, reason, healthOnly}, message)
 		}
 	}
 
@@ -161,7 +164,7 @@ func (refusals *Refusals) Forget(gone func(cell.TenantID) bool) {
 	refusals.table.Forget(func(owner string) bool {
 		return owner != "" && gone(cell.TenantID(owner))
 	})
-	maps.DeleteFunc(refusals.unreported, func(submission rejectedSubmission, _ int64) bool {
-		return gone(submission.tenant)
+	maps.DeleteFunc(refusals.unreported, func(s rejectedSubmission, _ *pb.TenantRejections) bool {
+		return s.tenant != "" && gone(s.tenant)
 	})
 }

@@ -276,6 +276,26 @@ tests:
               summary: Jobs in a miss their SLO waiting for the budget sms
               runbook: docs/operate/troubleshooting.md#budget-exhausted
 
+  # A lone flood, then a majority in only one cell, then in the cluster.
+  - interval: 1m
+    input_series:
+      - series: fairlead_health_tenants_affected{cell="a",state="late",own_limit="true"}
+        values: 1x14 2x14 3x60
+      - series: fairlead_health_tenants_active{cell="a"}
+        values: 1x14 3x75
+      - series: fairlead_health_tenants_active{cell="b"}
+        values: 0x14 2x75
+    alert_rule_test:
+      - {alertname: FairleadMostTenantsAffected, eval_time: 14m, exp_alerts: []}
+      - {alertname: FairleadMostTenantsAffected, eval_time: 29m, exp_alerts: []}
+      - alertname: FairleadMostTenantsAffected
+        eval_time: 32m
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              summary: Most active tenants are late or cannot submit
+              runbook: docs/operate/troubleshooting.md#most-tenants-affected
+
   - interval: 1m
     input_series:
       - series: fairlead_health_problem{cell="a",kind="rejections",severity="warning",name="acme"}

@@ -60,6 +60,8 @@ func Abridged(p *pb.Problem) bool {
 		return false // their own commands list them
 	case LateJobs:
 		return p.GetTenants() > int64(len(p.GetSubjects()))
+	case TenantsAffected:
+		return p.GetName() == MostLate && p.GetTenants() > 1 // no list has the rejected ones
 	default:
 		return len(p.GetSubjects()) > 1
 	}
@@ -69,6 +71,9 @@ func Abridged(p *pb.Problem) bool {
 func ListCommand(p *pb.Problem) string {
 	if p.GetKind() == LateJobs {
 		return display.Command("slo list --broken", display.Flag("cell", Subject(p).GetCell()))
+	}
+	if p.GetKind() == TenantsAffected {
+		return display.Command("slo list --broken")
 	}
 	if p.GetName() == "" {
 		return display.Command("problem list", display.Flag("kind", Label(p.GetKind())))
@@ -81,7 +86,7 @@ func ListCommand(p *pb.Problem) string {
 // counts, so a list that changes between two pages repeats and skips nothing that stays in it.
 func Token(p *pb.Problem) string {
 	s, head := Subject(p), ""
-	if p.GetKind() == LateJobs { // the name identifies an incident, and its worst tenant changes
+	if p.GetKind() == LateJobs || p.GetKind() == TenantsAffected { // their first tenant changes
 		s = &pb.ProblemSubject{}
 	} else if k := p.GetKind(); k == Deadlocks || k == StalledSequences || k == DamagedPayloads {
 		// In other kinds, the job is only an example.

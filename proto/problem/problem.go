@@ -148,8 +148,18 @@ func (s *Set) All() []*pb.Problem {
 	return all
 }
 
+// Contained reports whether a kind only shows that one tenant or operation is being held back. Such
+// problems come last, and leave the overall status green if there is no other.
+func Contained(k pb.ProblemKind) bool { return k == Rejections || k == OperationFloods }
+
 // Compare orders problems, worst first.
 func Compare(a, b *pb.Problem) int {
+	if a.Severity == b.Severity && Contained(a.Kind) != Contained(b.Kind) {
+		if Contained(a.Kind) {
+			return 1
+		}
+		return -1
+	}
 	return cmp.Or(cmp.Compare(b.Severity, a.Severity), cmp.Compare(rank(a.Kind), rank(b.Kind)),
 		cmp.Compare(b.Count, a.Count), cmp.Compare(a.Name, b.Name))
 }

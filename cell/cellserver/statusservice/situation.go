@@ -61,6 +61,7 @@ func (h Situation) GetSituation(
 		Workers: workers, WorkersShared: shared,
 	}}
 	resp.Changes = changesTo(changes, s.cfg.Cell)
+	resp.Census = problem.CensusTo(seen.Census, s.cfg.Cell)
 	surveyed := s.survey(ctx)
 	if req.GetList() == nil {
 		resp.Health = s.cellHealth(surveyed)

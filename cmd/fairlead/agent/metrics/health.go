@@ -1,6 +1,7 @@
 package metrics
 
 import (
+	"strconv"
 	"strings"
 
 	"github.com/fairlead/fairlead/cell/cellserver/statusservice"
@@ -22,8 +23,30 @@ func writeHealth(w writer, h *pb.Health) {
 	}
 }
 
+// writeCensus exports the counts instead of their result, because only the sum of all cells shows
+// whether most tenants are affected.
+func writeCensus(w writer, c *pb.TenantCensus) {
+	w.gauge("fairlead_health_tenants_active", float64(c.GetActive()),
+		"Tenants that submitted in the last minute, or have ready or running jobs.")
+	for state, rejected := range map[string]bool{problem.MostLate: false, problem.MostRejected: true} {
+		tenants := map[bool]int64{false: 0, true: 0}
+		for _, g := range c.GetGroups() {
+			if g.GetRejected() == rejected {
+				tenants[g.GetOwnLimit()] += g.GetTenants()
+			}
+		}
+
+		for ownLimit, n := range tenants {
+			of := w.with("state", state).with("own_limit", strconv.FormatBool(ownLimit))
+			of.gauge("fairlead_health_tenants_affected", float64(n),
+				"Active tenants that are late or cannot submit, whoever is responsible.")
+		}
+	}
+}
+
 func writeReport(w writer, r *statusservice.Report) {
 	writeHealth(w, r.Health)
+	writeCensus(w, r.Census)
 	t := &r.Totals
 	for result, n := range map[string]int64{
 		"delivered": t.WebhooksDelivered, "retried": t.WebhooksRetried, "abandoned": t.WebhooksAbandoned,

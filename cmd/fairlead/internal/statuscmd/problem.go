@@ -85,6 +85,9 @@ func objectOf(p *pb.Problem) *pb.ProblemSubject {
 	if p.GetKind() == problem.LateJobs {
 		return &pb.ProblemSubject{Cell: problem.Subject(p).GetCell()}
 	}
+	if p.GetKind() == problem.TenantsAffected {
+		return &pb.ProblemSubject{}
+	}
 	return problem.Subject(p)
 }
 

@@ -1,0 +1,201 @@
+package cluster
+
+import (
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/fairlead/fairlead/e2e/harness"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+// day is something that happens to a [stage].
+type day struct {
+	// reason is the rejection that the application must see, or the delay that explain must give.
+	reason string
+	// says is a pattern for the headline of an incident, or for the status of a healthy day.
+	says string
+	// lasts is the length of a healthy day. The default is a minute.
+	lasts time.Duration
+
+	env               []string       // of the control plane
+	deploy            func(*invoice) // is rolled back at the end
+	begin, check, end func(*stage)
+}
+
+func byCommand(commands string) func(*stage) { return func(s *stage) { s.run(commands) } }
+
+func withNewKey(flags string) func(*stage) { return func(s *stage) { s.useKey(flags) } }
+
+// planMistake is a day on which the plan gets a setting that is far too low.
+func planMistake(reason, flag, value, says string) day {
+	return day{
+		reason: reason, says: says,
+		begin: byCommand("plan update pro " + flag + " " + value),
+		end:   byCommand("plan update pro " + flag + " none"),
+	}
+}
+
+func wantOneFinding(s *stage) {
+	if out := s.run("explain"); strings.Count(out, "Cause:") != 1 {
+		s.t.Errorf("want one finding:\n%s", out)
+	}
+}
+
+// incidentDays returns the days on which most tenants are late or cannot submit.
+func incidentDays() map[string]day {
+	const late, rejected = "5 of 5 active tenants are late: ", "active tenants? cannot submit: .*"
+	return map[string]day{
+		"a lowered cap": planMistake("limit_lowered", "--running-max", "1",
+			late+"the running cap was lowered for acme and 4 others on plan pro"),
+		"one concurrency key": {
+			reason: "concurrency_key", check: wantOneFinding,
+			says: late + "acme and 4 others wait for the concurrency key account-None",
+			deploy: func(in *invoice) {
+				in.ConcurrencyKeys = []*pb.ConcurrencyKey{{Key: "account-None", Max: 1}}
+			},
+		},
+		"a forgotten pause": {
+			reason: "operation_paused", says: late + ".*paused invoice",
+			begin: byCommand("operation pause invoice"), end: byCommand("operation resume invoice"),
+		},
+		"a small budget": {
+			reason: "budget", says: "Budget tax is exhausted",
+			begin: func(s *stage) {
+				s.CLI(nil, "budget", "create", "tax", "--shared-limit", "5/m per tenant",
+					"--operation", "invoice")
+				harness.Pause(s.t, 30*time.Second)
+			},
+			end: byCommand("budget delete tax --yes"),
+		},
+		"no worker": {
+			reason: "no_worker", says: "[Nn]o worker",
+			begin: func(s *stage) { s.stopWorker() },
+			end:   func(s *stage) { s.startWorker(stageSlots) },
+		},
+
+		"a quota": planMistake("QUOTA", "--quota", "jobs=3,per=day",
+			rejected+"on plan pro are rejected with QUOTA"),
+		"a rate limit": planMistake("SUBMIT_RATE", "--submit-rate", "5/m", rejected+"SUBMIT_RATE"),
+		"a pause that rejects": {
+			reason: "PAUSED", says: rejected + "PAUSED",
+			begin: byCommand("tenant pause TENANT --reject"), end: byCommand("tenant resume TENANT"),
+		},
+		"a forgotten drain": {
+			reason: "CELL_DRAINING", says: "3 of 5 " + rejected + "CELL_DRAINING",
+			begin: byCommand("cell drain cell-a"), end: byCommand("cell undrain cell-a"),
+		},
+		"an invalid field": {
+			reason: "BAD_FIELD", says: rejected + "BAD_FIELD",
+			deploy: func(in *invoice) { in.Operation = "" },
+		},
+		"a request rate": {
+			reason: "REQUEST_RATE", says: rejected + "REQUEST_RATE",
+			begin: func(s *stage) {
+				s.run("plan update pro --request-rate 1 --request-burst 1")
+				for _, tenant := range stageTenants[:3] {
+					s.every(time.Second/3, func() { s.submit(tenant, forTomorrow) })
+				}
+			},
+			end: byCommand("plan update pro --request-rate none --request-burst none"),
+		},
+		"a lost header": {
+			reason: "TENANT_MISSING", says: rejected + "TENANT_MISSING",
+			deploy: func(in *invoice) { in.tenant = "" },
+		},
+		"the limit on sign-ups": {
+			reason: "FIRST_USE_TENANTS_MAX", says: rejected + "FIRST_USE_TENANTS_MAX",
+			env:    []string{"FAIRLEAD_AGENT_FIRST_USE_TENANTS_MAX=5"},
+			deploy: func(in *invoice) { in.tenant += in.Labels["number"] },
+		},
+		"a full disk": {
+			reason: "DISK_FREE_BYTES_MIN", says: "cell-a rejects new jobs",
+			begin: func(s *stage) { s.Replicas("cell-a")[0].SetDisk(1) },
+			end:   func(s *stage) { s.Replicas("cell-a")[0].SetDisk(0) },
+		},
+
+		"an expired API key": {
+			reason: "UNAUTHENTICATED", says: "API key .* expired",
+			begin: withNewKey("--scope submit --lifetime 10s"), end: withNewKey("--scope submit"),
+		},
+		"a missing scope": {
+			reason: "SCOPE_MISSING", says: "API key .* scope",
+			begin: withNewKey("--scope read"), end: withNewKey("--scope submit"),
+		},
+		"an expired certificate": {
+			says: "certificate",
+			begin: func(s *stage) {
+				s.issueCertificate(20 * time.Second)
+				s.every(lookEvery, s.transport.CloseIdleConnections)
+			},
+			end: func(s *stage) { s.issueCertificate(365 * 24 * time.Hour) },
+		},
+	}
+}
+
+func forTomorrow(in *invoice) { in.Delay = durationpb.New(24 * time.Hour) }
+
+// burst submits reports for each of the tenants at once.
+func (s *stage) burst(jobs int, class pb.Class, tenants ...string) {
+	for range jobs {
+		for _, tenant := range tenants {
+			s.submit(tenant, func(in *invoice) { in.Operation, in.Class = "report", class })
+		}
+	}
+}
+
+func nobodyIsAwake(in *invoice) { in.skip = true }
+
+// healthyDays returns the days that resemble an incident, and are none.
+func healthyDays() map[string]day {
+	flood := func(s *stage) { s.burst(600, pb.Class_CLASS_INTERACTIVE, "hooli") }
+	return map[string]day{
+		"a flood":          {says: "Jobs of hooli are late", begin: flood},
+		"a flood at night": {says: "Jobs of hooli are late", begin: flood, deploy: nobodyIsAwake},
+		"a rejected flood at night": {
+			says: "jobs of hooli were rejected", deploy: nobodyIsAwake,
+			begin: func(s *stage) {
+				s.run("plan update pro --submit-rate 10/m")
+				s.every(time.Second/2, func() { s.burst(1, pb.Class_CLASS_INTERACTIVE, "hooli") })
+			},
+		},
+		"a nightly batch": {
+			begin: func(s *stage) { s.burst(30, pb.Class_CLASS_BATCH, stageTenants...) },
+		},
+		"a nightly batch under caps": {
+			says: "Jobs of .* are late", deploy: nobodyIsAwake, lasts: 2 * time.Minute,
+			begin: func(s *stage) {
+				s.run("plan update pro --running-max 1")
+				s.burst(50, pb.Class_CLASS_BATCH, stageTenants...)
+			},
+		},
+		"a nightly batch under a rate limit": {
+			says: "SUBMIT_RATE", deploy: nobodyIsAwake,
+			begin: func(s *stage) {
+				s.run("plan update pro --submit-rate 20/m --submit-burst 2")
+				s.every(time.Second, func() { s.burst(1, pb.Class_CLASS_BATCH, stageTenants...) })
+			},
+		},
+		// They are all the tenants of cell-b.
+		"free tenants at their limits": {
+			says: "QUOTA",
+			begin: byCommand("tenant update initech --quota jobs=3,per=day;" +
+				"tenant update umbrella --running-max 1"),
+		},
+		"a stranger at night": {
+			says:   "UNAUTHENTICATED",
+			deploy: func(in *invoice) { in.customer, in.key = "stranger", "invalid" },
+		},
+		"a customer who invents tenants": {
+			says: "NOT_FOUND",
+			begin: func(s *stage) {
+				s.run("organization create group")
+				key := s.createKey("--organization group --scope submit")
+				s.every(time.Second, func() {
+					s.submit("group", func(in *invoice) { in.key, in.tenant = key, in.Labels["number"] })
+				})
+			},
+		},
+	}
+}

@@ -25,6 +25,22 @@ groups:
           summary: 'Tenants of {{ $labels.cell }} miss their {{ $labels.class }} SLO'
           runbook: docs/operate/troubleshooting.md#slo-breached
 
+      # Adds up the cells, because the few tenants that are at their limits may share one.
+      # One tenant at its own limit is a flood, even if nobody else is active.
+      - alert: FairleadMostTenantsAffected
+        expr: |
+          sum by (namespace) (fairlead_health_tenants_affected)
+            > sum by (namespace) (fairlead_health_tenants_active) / 2
+          and (
+            sum by (namespace) (fairlead_health_tenants_affected) > 1
+              or sum by (namespace) (fairlead_health_tenants_affected{own_limit="false"}) > 0
+          )
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Most active tenants are late or cannot submit'
+          runbook: docs/operate/troubleshooting.md#most-tenants-affected
+
       - alert: FairleadOperationUnknown
         expr: |
           max by (namespace, cell, operation) (label_replace(

@@ -15,8 +15,11 @@ import (
 )
 
 const (
-	// Window is how long a tenant stays active after its last job or rejection.
+	// Window is how long a tenant stays active after its last job.
 	Window = time.Minute
+	// RejectionWindow is the same for a rejection. It is longer, because a client of a paused tenant
+	// is told to retry after a minute.
+	RejectionWindow = 75 * time.Second
 	// ExamplesMax limits the tenants that a group names.
 	ExamplesMax = 5
 )

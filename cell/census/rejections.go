@@ -18,8 +18,10 @@ type Rejections struct {
 	recent float64 // as of last
 }
 
-// Active reports whether a job was rejected within the last Window.
-func (r *Rejections) Active(now cell.Instant) bool { return r.Total > 0 && now.Sub(r.last) < Window }
+// Active reports whether a job was rejected within the last RejectionWindow.
+func (r *Rejections) Active(now cell.Instant) bool {
+	return r.Total > 0 && now.Sub(r.last) < RejectionWindow
+}
 
 // recentJobs gives older rejections less weight. A comparison with the accepted jobs thus follows a
 // change within seconds, and for a tenant that rarely submits, the last outcome decides.

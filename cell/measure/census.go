@@ -24,7 +24,7 @@ const (
 	OutsidersMax = 2048
 )
 
-// rejectedTenants holds the tenants that had a rejection within about the last census.Window.
+// rejectedTenants holds the tenants that had a rejection within census.RejectionWindow.
 type rejectedTenants map[cell.TenantID]*census.Rejections
 
 func (all rejectedTenants) of(id cell.TenantID) *census.Rejections {

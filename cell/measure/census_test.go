@@ -42,10 +42,17 @@ func TestCensusOfRejections(t *testing.T) {
 
 			f.pass(time.Second)
 			f.wantCensus(t, c.served+c.rejected, c.counted, c.most)
-			f.pass(census.Window)
+			f.pass(census.RejectionWindow)
 			f.wantCensus(t, 0, 0, false)
 		})
 	}
+}
+
+func TestCensusOutlastsARetryDelayOfAMinute(t *testing.T) {
+	f := newLeader(nil)
+	f.c.NoteRejected("acme", "PAUSED", "", rejectedMin)
+	f.pass(time.Minute + 5*time.Second)
+	f.wantCensus(t, 1, 1, true)
 }
 
 func TestCensusLimitsOutsiders(t *testing.T) {

@@ -61,9 +61,8 @@ type cellLink struct {
 	sentEpochs map[cell.OrganizationID]cell.Epoch // the epoch last sent for each
 	draining   *bool                              // the value last sent, or nil
 
-	meters  map[cell.TenantID]*placement.Meter // used only by the cell's goroutine
+	meters  map[cell.TenantID]*placement.Meter // used only by measureDemand
 	metered cell.Instant                       // the state's clock when meters was built
-	busy    []cell.TenantID                    // the tenants that had jobs then, sorted
 	rounds  trafficMeter
 
 	traffic atomic.Pointer[cellTraffic] // nil until the cell has been measured
@@ -73,6 +72,7 @@ type cellLink struct {
 	all     bool               // every policy is pending
 	failure error              // the last attempt's error
 	leader  cellLeader         // the cell's last known leader
+	busy    []cell.TenantID    // the tenants that had jobs at the last measurement, sorted
 
 	refreshing policyRefresh
 }
@@ -372,8 +372,11 @@ func (l *cellLink) sendDraining(ctx context.Context) error {
 // run retries pending policies, measures the cell and carries out the reconciler's actions for it,
 // until ctx ends. Each cell has one such goroutine, so a hung cell blocks only its own.
 func (l *cellLink) run(ctx context.Context, s *Server) {
-	measure := time.NewTicker(measureInterval(s.cfg.Reconcile.Placement.Hour))
-	defer measure.Stop()
+	// Measuring many tenants in an overloaded cell takes minutes, and policies must not wait for it.
+	var measuring sync.WaitGroup
+	defer measuring.Wait()
+	measuring.Go(func() { l.measureDemand(ctx, s) })
+
 	retry := time.NewTimer(0)
 	defer retry.Stop()
 
@@ -392,7 +395,19 @@ func (l *cellLink) run(ctx context.Context, s *Server) {
 			}
 		case actions := <-l.actions:
 			replicaManager{s}.act(ctx, l, actions)
-		case <-measure.C:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// measureDemand measures the cell periodically until ctx ends.
+func (l *cellLink) measureDemand(ctx context.Context, s *Server) {
+	tick := time.NewTicker(measureInterval(s.cfg.Reconcile.Placement.Hour))
+	defer tick.Stop()
+	for {
+		select {
+		case <-tick.C:
 			demandMeter{s}.measure(ctx, l)
 		case <-ctx.Done():
 			return

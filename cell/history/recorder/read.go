@@ -114,7 +114,9 @@ func (r *Recorder) Usage(
 	}
 	defer r.summing.Release(1)
 
-	r.Sync()
+	if err := r.Flush(ctx); err != nil {
+		return nil, 0, err
+	}
 	period = &costing.Period{ByUnit: r.cfg.ByUnit}
 	files, _ := list(r.cfg.Dir, sumsSuffix) // a listing error shows as unrecorded time
 	for _, f := range files {

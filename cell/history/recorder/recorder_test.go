@@ -233,6 +233,19 @@ func TestHungDiskStopsNothing(t *testing.T) {
 	})
 }
 
+func TestCostWaitsForASlowDisk(t *testing.T) {
+	run(t, func(t *testing.T, w *recordedCell) {
+		back := time.Now().Add(3 * diskTimeout)
+		w.config.Free = func() (int64, error) {
+			<-time.After(time.Until(back))
+			return 1 << 40, nil
+		}
+		w.restart()
+		w.work("acme", 1, second)
+		equal(t, "cost", w.cost(0, day), "1s, acme 1/0/0 1 of 1")
+	})
+}
+
 func TestUnusableDirectory(t *testing.T) {
 	run(t, func(t *testing.T, w *recordedCell) {
 		w.config.Dir = filepath.Join(t.TempDir(), "gone", "recorder")

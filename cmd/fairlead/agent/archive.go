@@ -40,6 +40,9 @@ func OfflineArchive(stateDir string) *recorder.Archive {
 func (r *cellRole) ListHours(ctx context.Context, upToNow bool) (copies.Listing, error) {
 	if upToNow {
 		_, _ = r.server.RecordUpToNow() // fails on a follower, which has nothing to add
+		if err := r.recorder.Flush(ctx); err != nil {
+			return copies.Listing{}, err
+		}
 	}
 	return r.recorder.Listing(ctx, cell.ID(r.name))
 }

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -117,9 +118,10 @@ func (s *Session) Retry(
 	ctx context.Context, most time.Duration, known bool, doing string, try attempt,
 ) error {
 	backoff := client.Backoff{Min: RetryDelayMin, Max: outageDelayMax}
+	timeout := cmp.Or(s.attemptTimeout, min(s.Timeout, client.AttemptTimeoutDefault))
 	began, reported := time.Now(), false
 	for n := 1; ; n++ {
-		call, cancel := context.WithTimeout(ctx, min(s.Timeout, client.AttemptTimeoutDefault))
+		call, cancel := context.WithTimeout(ctx, timeout)
 		err := try(call)
 		cancel()
 		if err == nil {

@@ -146,11 +146,12 @@ func createSchedule(
 	if err != nil {
 		return err
 	}
+	outageMax := s.Timeout
 	if plan := planFlag(cmd); plan != "" {
 		s, a.TargetFlags = ForPlan(s, plan), append(a.TargetFlags, display.Flag("plan", plan))
 	}
 
-	resp, err := cli.CallWithRetry(cmd.Context(), s, s.Timeout, false,
+	resp, err := cli.CallWithRetry(cmd.Context(), s, outageMax, false,
 		"create the schedule "+req.GetId(),
 		s.Schedules.CreateSchedule, req)
 	if err != nil {

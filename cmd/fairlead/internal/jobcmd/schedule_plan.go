@@ -48,9 +48,9 @@ func withSchedules(a *cli.App, run cli.Action) cli.Handler {
 // ForPlan returns a copy of the session whose Schedules are those of a plan. With an empty plan, it
 // lists those of all plans.
 func ForPlan(s *cli.Session, plan string) *cli.Session {
-	of := *s
+	of := s.ForWholePlan()
 	of.Schedules = planSchedules{s.Schedules, s.Plans, plan}
-	return &of
+	return of
 }
 
 // planSchedules presents a plan's schedules as a ScheduleService, so that the same commands manage

@@ -35,6 +35,7 @@ const (
 func (u *upstream) forward(ctx context.Context, c *call, w http.ResponseWriter) error {
 	until := c.began.Add(u.f.cfg.ParkMax)
 	var tried []*replica
+	restarts := 0
 	for {
 		r, changed := u.pick(tried, c.clientStream)
 		if r == nil {
@@ -60,6 +61,12 @@ func (u *upstream) forward(ctx context.Context, c *call, w http.ResponseWriter) 
 		case outcomeLost:
 			if !c.safe || c.clientStream {
 				return u.lost(ctx, r, err)
+			}
+
+			// A report that has run for longer than ParkMax would get no second attempt.
+			if c.isReport() && !time.Now().Before(until) && restarts < reportRestartsMax {
+				until = time.Now().Add(u.f.cfg.ParkMax)
+				restarts++
 			}
 		}
 

@@ -285,7 +285,7 @@ func (a *analysis) planMove(ctx context.Context) {
 
 	if a.Move != nil {
 		target := a.Move.GetTarget()
-		c := s.situation(forCell(ctx, target), target, &pb.GetSituationRequest{}).GetCell()
+		c := s.situation(ctx, target, &pb.GetSituationRequest{}).GetCell()
 		a.MoveSlots = max(0, c.GetSlots()-c.GetUsedInteractive()-c.GetUsedBatch())
 		if c.GetWorkersShared() == c.GetWorkers() && c.GetWorkers() > 0 {
 			a.MoveSlots = 0 // the tenant can use those workers already

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -132,6 +133,27 @@ func (s *Session) CellStatusesFor(
 func (s *Session) StatusesOf(
 	ctx context.Context, cells []*pb.Cell, req *pb.GetStatusRequest,
 ) ([]CellStatus, error) {
+	return s.statusesOf(ctx, cells, req, func(i int) bool { return cells[i].GetLeader() != "" })
+}
+
+// StatusesIn is [Session.StatusesOf] for the cells of an overview. It needs no control plane.
+func (s *Session) StatusesIn(
+	ctx context.Context, o *pb.GetOverviewResponse, req *pb.GetStatusRequest,
+) ([]CellStatus, error) {
+	var cells []*pb.Cell
+	for _, c := range o.GetCells() {
+		cells = append(cells, &pb.Cell{Name: c.GetCell()})
+	}
+	return s.statusesOf(ctx, cells, req, func(i int) bool {
+		return !slices.Contains(o.GetCells()[i].GetProblems(), problem.CellDown)
+	})
+}
+
+// statusesOf gives the cells that are up the whole request timeout, because a status visits every
+// tenant and yields to the cell's jobs.
+func (s *Session) statusesOf(
+	ctx context.Context, cells []*pb.Cell, req *pb.GetStatusRequest, isUp func(i int) bool,
+) ([]CellStatus, error) {
 	statuses := make([]CellStatus, len(cells))
 	var calls errgroup.Group
 	calls.SetLimit(cellConcurrency)
@@ -142,8 +164,12 @@ func (s *Session) StatusesOf(
 			continue // the cell has no leader to ask
 		}
 
+		timeout := CellTimeout
+		if isUp(i) {
+			timeout = max(timeout, s.Timeout)
+		}
 		calls.Go(func() error {
-			ctx, cancel := context.WithTimeout(ctx, CellTimeout)
+			ctx, cancel := context.WithTimeout(ctx, timeout)
 			defer cancel()
 			ctx = ForCell(ctx, c.GetName())
 			statuses[i].Status, statuses[i].Err = s.Status.GetStatus(ctx, req)

@@ -76,7 +76,7 @@ func notePauses(ctx context.Context, s *cli.Session, o *pb.GetOverviewResponse) 
 	if o.GetVerdict() == nil || !s.Out.Human() || controlDown(o) {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	ctx, cancel := context.WithTimeout(ctx, autopilotTimeout)
 	defer cancel()
 	list, _ := s.Tenants.ListOperationPauses(ctx, &pb.ListOperationPausesRequest{})
 	if names := cli.TextsOf(list.GetPauses(), (*pb.TenantPause).GetOperation); len(names) > 0 {

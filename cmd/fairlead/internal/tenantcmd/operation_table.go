@@ -56,12 +56,7 @@ func statusesWithoutControl(
 	if err != nil {
 		return nil, err
 	}
-
-	var cells []*pb.Cell
-	for _, c := range o.GetCells() {
-		cells = append(cells, &pb.Cell{Name: c.GetCell()})
-	}
-	return s.StatusesOf(ctx, cells, req)
+	return s.StatusesIn(ctx, o, req)
 }
 
 func operationView(s *cli.Session) output.View[*pb.OperationStatus] {

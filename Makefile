@@ -164,6 +164,11 @@ evacuation: ## Measure the evacuation of a cell while leaders are killed (TENANT
 	FAIRLEAD_CLUSTER=1 $(GO) test -vet=off -timeout 0 -v -run '^$$' -bench '^BenchmarkEvacuation$$' \
 		-benchtime 1x ./e2e/cluster -evacuation.tenants $(TENANTS) $(ARGS)
 
+.PHONY: tenants
+tenants: ## Time status, lists, cost reports and a schedule (FAIRLEAD_TENANTS=100000)
+	FAIRLEAD_CLUSTER=1 $(GO) test -vet=off -timeout 0 -v -run '^$$' -bench '^BenchmarkManyTenants$$' \
+		-benchtime 1x ./e2e/cluster
+
 .PHONY: fuzz
 fuzz: ## Fuzz every target in turn (FUZZTIME=30s, PKG=./...)
 	@for package in $$(go list $(PKG)); do \

@@ -24,6 +24,9 @@ func (m *model) observeFact(in cell.ID, at cell.Instant, f engine.Fact, j *engin
 		}
 		return
 	}
+	if granted {
+		m.countStart(in, grant, j)
+	}
 	if j.Lane.Mode != cell.ModeOpen {
 		return
 	}

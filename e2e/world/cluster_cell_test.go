@@ -32,8 +32,8 @@ func bootCell(p *process) (http.Handler, error) {
 	w := p.world
 	shared, machine, err := openLog(p, func() cellMachine {
 		cfg := cellConfig(p)
-		cfg.Recorder = w.openRecorder(&cfg)
-		return cellMachine{must(cellnode.New(cfg)), cfg.Recorder}
+		dir := p.openRecorderLocked(&cfg)
+		return cellMachine{must(cellnode.New(cfg)), cfg.Recorder, dir}
 	})
 	if err != nil {
 		return nil, err
@@ -145,7 +145,8 @@ func receiveWebhook(conn net.Conn) {
 // cellMachine adapts a cell to consensus.StateMachine.
 type cellMachine struct {
 	*cellnode.Node
-	recorder *recorder.Recorder // nil without the feature costRecords
+	recorder  *recorder.Recorder // nil without the feature costRecords
+	recordDir string
 }
 
 func (m cellMachine) Snapshot() (consensus.Snapshot, error) { return m.Node.Snapshot() }

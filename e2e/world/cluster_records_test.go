@@ -42,15 +42,22 @@ func (w *world) openRecords() (remove func()) {
 	return func() { _ = os.RemoveAll(dir) } // a leftover directory does not fail the run
 }
 
-// openRecorder returns a recorder of costs for a new replica of a cell, or nil in a run without
-// records. It starts empty, as on a replaced disk, and stops with the run.
-func (w *world) openRecorder(cfg *cellserver.Config) *recorder.Recorder {
+// openRecorderLocked gives a cell's new replica a recorder of costs, if the run has records, and
+// returns its directory. The caller holds the disk's lock.
+func (n *node) openRecorderLocked(cfg *cellserver.Config) (dir string) {
+	w, d := n.world, &n.disk
 	if w.records == nil {
-		return nil
+		return ""
+	}
+
+	if len(d.recordDirs) > 0 {
+		dir, d.recordDirs = d.recordDirs[0], d.recordDirs[1:]
+	} else {
+		dir = must(os.MkdirTemp(w.records.dir, "replica-"))
 	}
 
 	r := recorder.Open(recorder.Config{
-		Dir:        must(os.MkdirTemp(w.records.dir, "replica-")),
+		Dir:        dir,
 		Sums:       recorder.Bound{BytesMax: recordBytesMax, Retention: recordRetention},
 		Free:       func() (int64, error) { return 1 << 40, nil },
 		Objectives: cfg.Leader.Measure.Objectives, Expected: cfg.Leader.ExpectedCost,
@@ -60,7 +67,8 @@ func (w *world) openRecorder(cfg *cellserver.Config) *recorder.Recorder {
 		<-w.alive.Done()
 		r.Close()
 	})
-	return r
+	cfg.Recorder, cfg.ReplicateSlots = r, true
+	return dir
 }
 
 func (r *cellReplica) ListHours(

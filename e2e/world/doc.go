@@ -23,7 +23,16 @@
 // lag, install snapshots, must have the leader's state hash, and take over after a crash or a cell's
 // handover. They do not vote, so Raft is not covered, and neither are TLS, gossip and the flight
 // recorder's events. Package e2e/cluster tests those with real agents. Some seeds keep hourly cost
-// records, in a temporary directory (cluster_records_test.go).
+// records, in a temporary directory (cluster_records_test.go), and end by comparing the cost report
+// with the jobs in the logs (check_bill_test.go).
+//
+// # Lifecycles
+//
+// Overlapping faults excuse a repeated job or a failed restore. TestLifecycle therefore draws a
+// plan of operations that run one after another (lifecycle_test.go). It reuses the ids of deleted
+// tenants, retires cells while their jobs run, restores lost cells into others, and reuses the
+// cells' names. Workers of the Go SDK keep a ledger (lifecycle_ledger_test.go). Every job must run
+// once, and the cost report must match the ledger's jobs and slot time. The flags below apply too.
 //
 // # Running seeds
 //

@@ -90,13 +90,7 @@ func TestWorld(t *testing.T) {
 	for _, seed := range parseRanges(t, seeds) {
 		t.Run(strconv.Itoa(seed), func(t *testing.T) {
 			t.Parallel()
-			w := runInBubble(t, selectSteps(t, newScenario(uint64(seed))))
-			if v := w.violation.Load(); v != nil {
-				t.Errorf("seed %d violates %q: %s", seed, v.invariant, v.detail)
-				first.Do(func() { report(t, w) })
-			} else if *verbose {
-				t.Logf("features: %v\n%v", w.features(), w.history)
-			}
+			w := runSeed(t, newScenario(uint64(seed)), &first)
 			mu.Lock()
 			defer mu.Unlock()
 			runs++
@@ -105,6 +99,19 @@ func TestWorld(t *testing.T) {
 			}
 		})
 	}
+}
+
+// runSeed runs the selected steps of a scenario. Only a test's first failure is shrunk and printed.
+func runSeed(t *testing.T, s scenario, first *sync.Once) *world {
+	t.Helper()
+	w := runInBubble(t, selectSteps(t, s))
+	if v := w.violation.Load(); v != nil {
+		t.Errorf("seed %d violates %q: %s", s.seed, v.invariant, v.detail)
+		first.Do(func() { report(t, w) })
+	} else if *verbose {
+		t.Logf("features: %v\n%v", w.features(), w.history)
+	}
+	return w
 }
 
 // runInBubble runs a scenario. The seed labels all its goroutines, so a panic's trace shows it.
@@ -144,7 +151,9 @@ func report(t *testing.T, failed *world) {
 	if *shrinking {
 		invariant := failed.violation.Load().invariant
 		shrink(failed.steps, shrinkTriesMax, func(steps []plannedStep) bool {
-			w := runInBubble(t, scenario{seed: failed.seed, steps: steps})
+			shorter := failed.scenario
+			shorter.steps = steps
+			w := runInBubble(t, shorter)
 			v := w.violation.Load()
 			if v == nil || v.invariant != invariant {
 				return false
@@ -157,9 +166,10 @@ func report(t *testing.T, failed *world) {
 	for _, p := range failed.steps {
 		numbers = append(numbers, strconv.Itoa(p.number))
 	}
-	t.Logf("features: %v\nhistory with %d of %d steps:\n%v\nreplay with:\n"+
-		"go test ./e2e/world -run TestWorld -count 10 -world.seeds %d -world.steps %s",
-		failed.features(), len(failed.steps), stepsPerSeed, failed.history, failed.seed,
+	test, _, _ := strings.Cut(t.Name(), "/")
+	t.Logf("features: %v\nhistory with %d steps:\n%v\nreplay with:\n"+
+		"go test ./e2e/world -run %s -count 10 -world.seeds %d -world.steps %s",
+		failed.features(), len(failed.steps), failed.history, test, failed.seed,
 		strings.Join(numbers[min(1, len(failed.steps)):], ","))
 }
 

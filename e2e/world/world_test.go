@@ -37,6 +37,7 @@ type world struct {
 	stepsDone  atomic.Bool
 
 	model     *model
+	ledger    ledger // of a lifecycle
 	history   *history
 	violation atomic.Pointer[violation]
 }
@@ -56,6 +57,10 @@ func (w *world) fail(invariant, format string, args ...any) {
 
 // runWorld runs a scenario in the caller's synctest bubble, and returns the finished world.
 func runWorld(ctx context.Context, s scenario) *world {
+	if s.lifecycle {
+		return runLifecycle(ctx, s)
+	}
+
 	return runInstalled(ctx, s, func(o operator) {
 		o.startWorkers()
 		o.runSteps()
@@ -64,6 +69,9 @@ func runWorld(ctx context.Context, s scenario) *world {
 		o.maintainCluster()
 		o.verifyService()
 		o.await("a cell that its claimant has left is a spare again", o.checkClaims)
+		if o.has(costRecords) {
+			o.await(billInvariant, o.checkBill)
+		}
 		if o.has(backupTarget) {
 			o.await("scheduled backups continue", o.checkBackups)
 		}

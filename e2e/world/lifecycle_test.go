@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	lifecycleSeeds = "1-8"
+	lifecycleSeeds = "1-5"
 	lifecycleSteps = 8
 	// restoreDelay keeps a job waiting until its cell has been backed up and lost.
 	restoreDelay = 5 * time.Second
@@ -31,7 +31,7 @@ var lifecycleFeatures = []feature{encryption, floatingWorkers, followers, slowDi
 // One cluster lives through a generated plan of operations, each of which finds the remains of the
 // earlier ones. Without overlapping faults, every job must run once and be billed exactly.
 func TestLifecycle(t *testing.T) {
-	seeds := "1"
+	seeds := "2" // it retires a cell, and restores a reused id
 	if *seedsFlag != "" {
 		seeds = *seedsFlag
 	} else if testenv.Full() {

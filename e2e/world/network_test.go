@@ -189,6 +189,7 @@ func (t transport) deliver(x *exchange, r *http.Request, body []byte, delay time
 	t.net.world.tasks.Go(func() {
 		defer cancel()
 		defer x.finish()
+		growStack(0)
 		if !pause(ctx, delay) {
 			return
 		}
@@ -209,6 +210,15 @@ func (t transport) deliver(x *exchange, r *http.Request, body []byte, delay time
 		}()
 		x.target.handler.ServeHTTP(x, in)
 	})
+}
+
+// growStack gives a new goroutine the stack that a handler needs. Growing it step by step, with
+// ever more frames to copy, costs 2% more CPU time.
+//
+//go:noinline
+func growStack(i int) byte {
+	var frame [12 << 10]byte
+	return frame[i]
 }
 
 // exchange is one call: the handler's http.ResponseWriter and the caller's response body.

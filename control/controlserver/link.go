@@ -146,7 +146,7 @@ func (l *cellLink) configureTogether(ctx context.Context, ids []policyRef) error
 	// The cell may have rejected another tenant's policy, which must not fail these changes.
 	rejected := is[*cell.FieldError](err)
 	if rejected && !slices.ContainsFunc(ids, func(id policyRef) bool { return id.tenant == "" }) {
-		if err = l.send(ctx, ids); err == nil {
+		if _, err = l.send(ctx, ids); err == nil {
 			return nil
 		}
 	}
@@ -189,8 +189,9 @@ func (l *cellLink) flush(ctx context.Context) error {
 	if err == nil && all {
 		err = l.sendBudgets(ctx)
 	}
+	var confirmed cell.TenantID
 	if err == nil {
-		err = l.send(ctx, ids)
+		confirmed, err = l.send(ctx, ids)
 	}
 
 	l.mu.Lock()
@@ -202,8 +203,11 @@ func (l *cellLink) flush(ctx context.Context) error {
 
 	l.all = l.all || all
 	if !all {
+		// If each retry started over, a large change might never get through to an overloaded cell.
 		for _, id := range ids {
-			l.pending[id] = true
+			if id.tenant == "" || id.tenant > confirmed {
+				l.pending[id] = true
+			}
 		}
 	}
 	return err
@@ -213,15 +217,17 @@ func (l *cellLink) flush(ctx context.Context) error {
 // changes. An organization that was lowered together with its tenants does not fit until the cell
 // has the tenants, and tenants that swap reservations do not fit one at a time. In that case send
 // briefly removes the organizations' reservations and limits, so that any tenant fits.
-func (l *cellLink) send(ctx context.Context, ids []policyRef) error {
+//
+// After an error, the tenants in ids up to confirmed need not be sent again.
+func (l *cellLink) send(ctx context.Context, ids []policyRef) (confirmed cell.TenantID, _ error) {
 	if err := l.prepare(ctx, ids); err != nil {
-		return err
+		return "", err
 	}
 
 	organizations, tenants := l.policies(ids)
-	err := l.sendChunks(ctx, organizations, tenants)
+	confirmed, err := l.sendChunks(ctx, organizations, tenants)
 	if !is[*cell.FieldError](err) {
-		return err
+		return confirmed, err
 	}
 
 	all := l.withParents(organizations, tenants, func(tenancy.OrganizationPolicy) bool { return true })
@@ -230,13 +236,13 @@ func (l *cellLink) send(ctx context.Context, ids []policyRef) error {
 		open[i].Reservation, open[i].Limit = [2]cell.Rate{}, 0
 	}
 
-	err = l.sendChunks(ctx, open, tenants)
+	_, err = l.sendChunks(ctx, open, tenants)
 	for _, o := range open { // the cell does not have this epoch's real policy
 		delete(l.sentEpochs, o.Organization)
 	}
 
 	if err != nil {
-		return err
+		return "", err
 	}
 	return l.sendChunks(ctx, all, nil)
 }
@@ -307,10 +313,11 @@ func (l *cellLink) withParents(
 }
 
 // sendChunks sends the policies in calls of limited size. It continues after a rejected policy and
-// returns the first such rejection. Any other error ends it at once.
+// returns the first such rejection. Any other error ends it at once. confirmed is the last tenant
+// that was sent before any failure.
 func (l *cellLink) sendChunks(
 	ctx context.Context, organizations []tenancy.OrganizationPolicy, tenants []tenancy.TenantPolicy,
-) error {
+) (confirmed cell.TenantID, _ error) {
 	var rejected error
 	configure := func(organizations []tenancy.OrganizationPolicy, tenants []tenancy.TenantPolicy) (fits bool, err error) {
 		ctx, cancel := context.WithTimeout(ctx, callTimeout)
@@ -325,7 +332,7 @@ func (l *cellLink) sendChunks(
 	for chunk := range slices.Chunk(organizations, policiesPerCall) {
 		fits, err := configure(chunk, nil)
 		if err != nil {
-			return err
+			return "", err
 		}
 		for _, o := range chunk {
 			if fits {
@@ -337,11 +344,14 @@ func (l *cellLink) sendChunks(
 	for len(tenants) > 0 {
 		n := tenantsPerCall(tenants)
 		if _, err := configure(nil, tenants[:n]); err != nil {
-			return err
+			return confirmed, err
+		}
+		if rejected == nil {
+			confirmed = tenants[n-1].Tenant
 		}
 		tenants = tenants[n:]
 	}
-	return rejected
+	return confirmed, rejected
 }
 
 // tenantsPerCall returns how many of the first policies fit in one call with their plans'

@@ -231,3 +231,35 @@ func TestNewTenantDoesNotWaitForManyChanges(t *testing.T) {
 		}
 	})
 }
+
+// An overloaded cell fails some call of every long series. Starting over would never reach the end.
+func TestRetryContinuesAfterTheConfirmedPolicies(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, received := newDirectServer(t)
+		var ids []policyRef
+		for i := range 2*policiesPerCall + 1 {
+			id := fmt.Sprintf("t%04d", i)
+			if _, err := s.Tenants().CreateTenant(t.Context(), request(id, 1)); err != nil {
+				t.Fatal(err)
+			}
+			ids = append(ids, policyRef{tenant: cell.TenantID(id)})
+		}
+
+		clear(received.policies)
+		calls := 0
+		received.before = func() {
+			received.set([]error{nil, context.DeadlineExceeded}[calls%2])
+			calls++
+		}
+
+		link := s.leadership.Load().link(s.cfg.OnlyCell)
+		link.add(ids...)
+		var err error
+		for range 3 {
+			err = link.lockAndFlush(t.Context())
+		}
+		if err != nil || len(received.policies) != len(ids) {
+			t.Errorf("the cell has %d of %d policies: %v", len(received.policies), len(ids), err)
+		}
+	})
+}

@@ -131,7 +131,8 @@ func (c *cluster) check() {
 	for _, s := range c.sites {
 		used += int64(len(s.ends)) * s.units
 	}
-	if used > c.limit.Units {
+	_, limitsAverage := c.limit.Resource()
+	if used > c.limit.Units && !limitsAverage {
 		c.t.Fatalf("%d of %v are used, with the shares %v", used, c.limit, c.parts)
 	}
 }

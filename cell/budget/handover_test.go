@@ -121,3 +121,23 @@ func TestChangingSharesKeepASettledAverage(t *testing.T) {
 		}
 	}
 }
+
+// Large jobs overshoot their shares of a settled budget, so units keep moving between busy cells.
+func TestMovingSharesKeepASettledRate(t *testing.T) {
+	const periods = 30
+	for _, units := range []int64{60, 100, 150, 300} {
+		c := newCluster(t, "1000 tokens/10s", 3)
+		for _, s := range c.sites {
+			s.units, s.waiting = units, 1000
+		}
+		c.seconds(10 * periods)
+
+		started := int64(0)
+		for _, s := range c.sites {
+			started += s.started - units // the pace has yet to pay for its last job
+		}
+		if started > periods*c.limit.Units {
+			t.Errorf("jobs of %d tokens use %d of %v", units, started/periods, c.limit)
+		}
+	}
+}

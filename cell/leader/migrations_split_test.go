@@ -68,6 +68,7 @@ func (p splitPair) switchBatch() {
 	source.lane = target.lane
 	source.mode(cell.ModeFenced)
 	target.follow(&source, target.lane)
+	target.epoch = source.epoch // both cells get the epoch of the commit
 	target.mode(cell.ModeOpen)
 	source.mode(cell.ModeStandby)
 }
@@ -121,5 +122,42 @@ func TestFirstKeyOfTheOtherClassIsNotExceeded(t *testing.T) {
 			t.Errorf("beginning in the %s, the jobs start at %v and %v, and the wait is reported: %t",
 				startsIn, running.started, next.started, reported)
 		}
+	}
+}
+
+// The source's copy may show only finished jobs while the target runs the next one.
+func TestKeyHoldsWhileTheCopyLags(t *testing.T) {
+	for _, election := range []bool{false, true} {
+		p := newSplitPair(t, cell.Level14)
+		p.switchBatch()
+		p.target.withKey(accountKey())
+		p.target.runFor(5 * time.Second)
+		p.source.follow(p.target, p.target.lane)
+		if election {
+			p.source.restart()
+		}
+
+		batch, interactive := p.target.withKey(accountKey()), p.source.withKey(accountKey())
+		p.source.runFor(time.Minute)
+		if batch.started == 0 || interactive.started != 0 {
+			t.Errorf("election %t: the jobs start at %v and %v, want only the first",
+				election, batch.started, interactive.started)
+		}
+	}
+}
+
+func TestSourceDoesNotWaitForKeysUsedBeforeTheSplit(t *testing.T) {
+	p := newSplitPair(t, cell.Level14)
+	batch := *p.source
+	batch.lane = p.target.lane
+	batch.withKey(accountKey())
+	p.source.runFor(5 * time.Second)
+	p.switchBatch()
+	p.source.restart()
+
+	interactive := p.source.withKey(accountKey())
+	p.source.runFor(time.Minute)
+	if interactive.started == 0 {
+		t.Error("the interactive job waits, although the target has started nothing")
 	}
 }

@@ -34,9 +34,9 @@ type healthComparison struct {
 // with too little data warns.
 func (in *inputs) healthGates(c cell.Class) []Gate {
 	part, _ := Shares(in.r)
-	ownCanary := c == in.r.Order[0] && !in.r.Together()
-	if ownCanary || in.r.Reason == reasonWhale {
-		// These keep the lenient thresholds of a split, because the target may be smaller on purpose.
+	whale := in.r.Reason == reasonWhale
+	if c == in.r.Order[0] && (whale || !in.r.Together()) {
+		// It keeps the lenient thresholds of a split, because the target may be smaller on purpose.
 		part = min(part, Whole/2)
 	}
 
@@ -44,7 +44,12 @@ func (in *inputs) healthGates(c cell.Class) []Gate {
 		class: c, source: in.r.Source, target: in.r.Target, before: in.seen(in.r.Source, c).Health,
 		now: in.seen(in.r.Target, c).Health, part: int64(max(part, 1)),
 	}
-	return []Gate{comparison.errors(), comparison.start(), comparison.rate()}
+	gates := []Gate{comparison.errors(), comparison.start()}
+
+	if whale { // a smaller cell drains the backlog of either class more slowly
+		comparison.part = min(comparison.part, Whole/2)
+	}
+	return append(gates, comparison.rate())
 }
 
 // unknown returns a warning and true if the cells' windows are too few or not comparable.

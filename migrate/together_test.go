@@ -192,3 +192,20 @@ func TestOnlyAWhalesCellMayBeSmaller(t *testing.T) {
 		}
 	}
 }
+
+// Only batch jobs may wait twice as long in a whale's cell.
+func TestWhaleKeepsItsInteractiveLatency(t *testing.T) {
+	for _, class := range cell.Classes() {
+		w := reach(t, DefaultOptions(), inPhase(cell.ClassInteractive, Observing))
+		w.r.Reason = reasonWhale
+		slow := healthyLane()
+		slow.each(waiting(2 * time.Second))
+
+		i := class.Index()
+		w.o.Source.Lanes[i].Health, w.o.Target.Lanes[i].Health = healthyLane(), slow
+		gates := Gates(w.r, w.o, w.cfg)
+		if failed(gates, GateStart) != (class == cell.ClassInteractive) {
+			t.Errorf("with slow %s jobs, the gates are %+v", class, gates)
+		}
+	}
+}

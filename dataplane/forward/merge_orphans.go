@@ -73,13 +73,13 @@ func mergeOrphaned(
 	}
 
 	resp := &pb.ReportResponse{}
-	if len(found.results)+len(found.invalid)+len(found.orders) == 0 {
+	if len(found.results)+len(found.orders) == 0 {
 		merge.declined = true
 		return resp, nil
 	}
 
 	for i := range req.GetOutcomes() {
-		result := cmp.Or(found.results[i], found.invalid[i])
+		result := found.results[i]
 		if result == nil {
 			// The worker discards a rejected outcome, so the cell must really be gone.
 			_, err := merge.f.find(ctx, merge.c)
@@ -124,7 +124,7 @@ func (r *report) findUnknown(ctx context.Context) error {
 
 	found := searchLeases(ctx, r.mergeRequest, unknown)
 	for k, i := range positions {
-		r.resp.Results[i] = cmp.Or(found.results[k], found.invalid[k], r.resp.Results[i])
+		r.resp.Results[i] = cmp.Or(found.results[k], r.resp.Results[i])
 	}
 	r.resp.Cancels = slices.DeleteFunc(r.resp.Cancels, func(ref *pb.LeaseRef) bool {
 		return found.orders[nameOf(ref)] != nil

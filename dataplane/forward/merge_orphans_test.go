@@ -106,3 +106,33 @@ func testOrphanedLeases(t *testing.T) {
 		}
 	}
 }
+
+// Cells may be in different jurisdictions, so a job's data must reach no cell but its own.
+func TestASearchSendsOnlyJobIDsToOtherCells(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const private = "private"
+		failure := &pb.Outcome_Failure{Failure: &pb.Failure{Error: private}}
+		req := &pb.ReportRequest{
+			Session: private,
+			Outcomes: []*pb.Outcome{
+				{JobId: "x", Token: "t", Result: failure},
+				{JobId: "erased", Token: "t", Result: failure},
+			},
+			Extensions: []*pb.Extension{{JobId: "batch", Token: private}},
+		}
+
+		for _, to := range []cell.ID{"gone", "a"} {
+			w := startOrphans(t)
+			got := describeReport(w.workerService("platform", to).Report(t.Context(), req))
+			w.close()
+
+			if got != "[ok NOT_FOUND] [batch]" {
+				t.Errorf("a report to %s got %s", to, got)
+			}
+			seen := w.cells["b"].reports
+			if len(seen) != 1 || strings.Contains(fmt.Sprint(seen), private) {
+				t.Errorf("of a report to %s, an unrelated cell got %v", to, seen)
+			}
+		}
+	})
+}

@@ -8,8 +8,6 @@ import (
 	"slices"
 	"sync"
 
-	"connectrpc.com/connect"
-
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/dataplane/route"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -17,12 +15,16 @@ import (
 )
 
 // This file delivers a platform worker's report when no cell can say where its leases have moved.
-// A report names no tenants, so all cells are asked at once. merge_orphans.go has the callers.
+// A report names no tenants, so all cells are asked at once which of its jobs they have. Results,
+// logs and checkpoints then go only to those cells, because the others may be in another
+// jurisdiction. merge_orphans.go has the callers.
+
+// probeToken is well formed, but belongs to no lease, because attempts are numbered from 1.
+const probeToken = "0.0.1"
 
 // leaseSearch is what one or more cells know about the leases of a report.
 type leaseSearch struct {
 	results map[int]*pb.OutcomeResult // by index, for the outcomes whose jobs were found
-	invalid map[int]*pb.OutcomeResult // rejections that a cell without the job may send too
 	// orders has the response to each extension whose job was found.
 	orders map[leaseName]*pb.ReportResponse
 
@@ -32,8 +34,8 @@ type leaseSearch struct {
 
 func newLeaseSearch() *leaseSearch {
 	return &leaseSearch{
-		results: map[int]*pb.OutcomeResult{}, invalid: map[int]*pb.OutcomeResult{},
-		orders: map[leaseName]*pb.ReportResponse{},
+		results: map[int]*pb.OutcomeResult{},
+		orders:  map[leaseName]*pb.ReportResponse{},
 	}
 }
 
@@ -45,8 +47,8 @@ type leaseMessage interface {
 
 func nameOf(m leaseMessage) leaseName { return leaseName{m.GetJobId(), m.GetToken()} }
 
-// searchLeases sends a report to all cells but the one that has responded already. It returns as
-// soon as every lease is found, so that an unrelated cell that is down delays nothing.
+// searchLeases delivers a report to the cells that have its jobs, except merge.firstCell. It returns
+// as soon as every lease is found, so that an unrelated cell that is down delays nothing.
 func searchLeases(ctx context.Context, merge *mergeRequest, req *pb.ReportRequest) *leaseSearch {
 	var asking sync.WaitGroup
 	defer asking.Wait()
@@ -70,7 +72,7 @@ func searchLeases(ctx context.Context, merge *mergeRequest, req *pb.ReportReques
 			merge: &mergeRequest{redirectState: merge.f.newRedirectState(own)},
 		}
 		asking.Go(func() {
-			part.errCell = part.ask(ctx, req.GetSession(), req.GetOutcomes(), req.GetExtensions())
+			part.errCell = part.deliver(ctx, req)
 			parts <- part.leaseSearch
 		})
 	}
@@ -87,7 +89,6 @@ func searchLeases(ctx context.Context, merge *mergeRequest, req *pb.ReportReques
 
 func (s *leaseSearch) add(part *leaseSearch) {
 	maps.Copy(s.results, part.results)
-	maps.Copy(s.invalid, part.invalid)
 	maps.Copy(s.orders, part.orders)
 	s.errMoving, s.errCell = cmp.Or(s.errMoving, part.errMoving), cmp.Or(s.errCell, part.errCell)
 }
@@ -118,49 +119,67 @@ type cellSearch struct {
 	cell  cell.ID
 }
 
-// ask sends the cell outcomes and extensions, and records those whose jobs it has.
-func (s cellSearch) ask(
-	ctx context.Context, session string, outcomes []*pb.Outcome, extensions []*pb.Extension,
-) error {
-	req := &pb.ReportRequest{Session: session, Outcomes: outcomes, Extensions: extensions}
-	resp, result, err := callCell[pb.ReportRequest, pb.ReportResponse](ctx, s.merge, s.cell, req, nil)
-	if err != nil {
-		return err
+// findJobs returns the IDs of the report's jobs that the cell serves. It changes nothing there: in
+// response to a forwarded report, a cell cancels a wrong token only if it serves the job.
+func (s cellSearch) findJobs(ctx context.Context, req *pb.ReportRequest) (map[string]bool, error) {
+	var probes []*pb.Extension
+	for _, o := range req.GetOutcomes() {
+		probes = append(probes, &pb.Extension{JobId: o.GetJobId(), Token: probeToken})
 	}
-	if len(resp.GetResults()) != len(outcomes) {
-		return fmt.Errorf("gateway: the cell responded for %d of %d outcomes",
-			len(resp.GetResults()), len(outcomes))
+	for _, x := range req.GetExtensions() {
+		probes = append(probes, &pb.Extension{JobId: x.GetJobId(), Token: probeToken})
 	}
-	s.noteResults(resp.GetResults())
+
+	resp, result, err := callCell[pb.ReportRequest, pb.ReportResponse](ctx, s.merge, s.cell,
+		&pb.ReportRequest{Extensions: probes}, forwardedHeader())
 	s.noteRedirect(result.redirect)
 
-	// A cell cancels each lease that it neither extends nor redirects.
-	var cancelled []*pb.Extension
-	orders, redirected := ordersByLease(resp, extensions), len(result.redirect.Tenants) > 0
-	for _, x := range extensions {
-		switch name := nameOf(x); {
-		case len(orders[name].GetCancels()) > 0:
-			cancelled = append(cancelled, x)
-		case !redirected:
-			s.orders[name] = orders[name]
-		case len(outcomes)+len(extensions) > 1: // a redirect does not say which leases it is for
-			if err := s.ask(ctx, session, nil, []*pb.Extension{x}); err != nil {
-				return err
-			}
-		}
+	served := map[string]bool{}
+	for _, ref := range resp.GetCancels() {
+		served[ref.GetJobId()] = confirmsForwarded(result)
 	}
-	return s.findRevoked(ctx, session, cancelled)
+	return served, err
 }
 
-func (s cellSearch) noteResults(results []*pb.OutcomeResult) {
-	for i, o := range results {
-		switch why := o.GetRejection(); {
-		case why == nil, why.GetCode() == connect.CodeAborted.String():
-			s.results[i] = o
-		case !isNotFound(o) && !isLaneRejection(why):
-			s.invalid[i] = o
+// deliver sends the cell its part of a report, and records the responses.
+func (s cellSearch) deliver(ctx context.Context, req *pb.ReportRequest) error {
+	served, err := s.findJobs(ctx, req)
+	if err != nil || len(served) == 0 {
+		return err
+	}
+
+	var positions []int
+	part := &pb.ReportRequest{Session: req.GetSession()}
+	for i, o := range req.GetOutcomes() {
+		if served[o.GetJobId()] {
+			positions = append(positions, i)
+			part.Outcomes = append(part.Outcomes, o)
 		}
 	}
+	for _, x := range req.GetExtensions() {
+		if served[x.GetJobId()] {
+			part.Extensions = append(part.Extensions, x)
+		}
+	}
+
+	resp, result, err := callCell[pb.ReportRequest, pb.ReportResponse](ctx, s.merge, s.cell,
+		part, forwardedHeader())
+	switch {
+	case err != nil:
+		return err
+	case len(resp.GetResults()) != len(positions):
+		return fmt.Errorf("gateway: the cell responded for %d of %d outcomes",
+			len(resp.GetResults()), len(positions))
+	case len(result.redirect.Tenants) > 0:
+		s.errMoving = rejectMoving(result.redirect.Tenants[0])
+		return nil
+	}
+
+	for k, i := range positions {
+		s.results[i] = resp.GetResults()[k]
+	}
+	s.orders = ordersByLease(resp, part.GetExtensions())
+	return nil
 }
 
 // noteRedirect records that a tenant is being handed over. A redirect from a cell that is not the
@@ -172,22 +191,6 @@ func (s cellSearch) noteRedirect(redirect wire.Redirect) {
 			s.errMoving = rejectMoving(tenant)
 		}
 	}
-}
-
-// findRevoked tells the cancelled leases whose jobs the cell has from those that it does not know.
-func (s cellSearch) findRevoked(ctx context.Context, session string, cancelled []*pb.Extension) error {
-	if len(cancelled) == 0 {
-		return nil
-	}
-
-	resp, result, err := callCell[pb.ReportRequest, pb.ReportResponse](ctx, s.merge, s.cell,
-		&pb.ReportRequest{Session: session, Extensions: cancelled}, forwardedHeader())
-	for name, orders := range ordersByLease(resp, cancelled) {
-		if len(orders.GetCancels()) > 0 && confirmsForwarded(result) {
-			s.orders[name] = orders
-		}
-	}
-	return err
 }
 
 // ordersByLease splits a response into one for each extension.

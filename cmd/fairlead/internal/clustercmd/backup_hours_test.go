@@ -10,8 +10,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"google.golang.org/protobuf/types/known/timestamppb"
+
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/control/backup"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // distantStore takes a second to find that it lacks a file.
@@ -41,4 +44,24 @@ func TestHoursAreReadInParallel(t *testing.T) {
 			t.Errorf("%s, after the progress %q", h.damageText(), &progress)
 		}
 	})
+}
+
+func TestRecordsOfAnotherInstallationAreRejected(t *testing.T) {
+	backupOf := func(cluster string, created int64) *pb.Backup {
+		at := time.Unix(created, 0)
+		return &pb.Backup{
+			Id: backup.NewID(cluster, at), ClusterId: cluster, ClusterCreateTime: timestamppb.New(at),
+		}
+	}
+
+	own := backupOf("production", 1)
+	for _, b := range []*pb.Backup{own, backupOf("production", 2), backupOf("staging", 1)} {
+		cr := &clusterRestore{
+			backupRestoreFlags: &backupRestoreFlags{records: true},
+			source:             &backupSource{all: []*pb.Backup{b}, named: true},
+		}
+		if err := cr.chooseBackups(backup.HistoryOf(own)); (err == nil) != (b == own) {
+			t.Errorf("%v: got %v", b, err)
+		}
+	}
 }

@@ -110,7 +110,7 @@ func (f *backupRestoreFlags) check(cmd *cobra.Command) error {
 		cli.CheckEach("--into", f.into, cli.CheckCellName),
 		cli.Exclusive(cmd, "dir", "all", "control", "cell", "tenant", "records"),
 		cli.Exclusive(cmd, "overwrite", "dir", "control", "into", "records"),
-		cli.Exclusive(cmd, "allow-foreign", "dir", "cell", "tenant"))
+		cli.Exclusive(cmd, "allow-foreign", "dir", "cell", "tenant", "records"))
 	for i, name := range f.tenants {
 		id, invalid := cell.ParseTenantID("--tenant", name)
 		f.tenants[i], err = string(id), cmp.Or(err, invalid)

@@ -19,7 +19,7 @@ import (
 // This file keeps a job running when it outlasts the cell that granted its lease.
 //
 // Suppose that acme's export starts in cell-a, and acme moves to cell-b. The worker still reports to
-// cell-a, which redirects it. That ends when cell-a is deleted, or when a new cell takes its name.
+// cell-a, which redirects it. That ends when cell-a is stopped or deleted, or its name is reused.
 // The lease would then expire in cell-b, and the export would start again beside itself. So the
 // gateway looks for such an orphaned lease in the other cells.
 
@@ -28,12 +28,21 @@ import (
 const unknownSearchMax = 2 * time.Second
 
 // isOrphanedReport reports whether c is a platform worker's report to a cell that cannot respond.
-func (c *call) isOrphanedReport(t *route.Table) bool {
+func (f *Forwarder) isOrphanedReport(c *call) bool {
 	if c.procedure != rpc.WorkerServiceReportProcedure || c.caller.Tenant != "" || c.named == "" {
 		return false
 	}
-	named, exists := t.Cell(c.named)
-	return !exists || named.Phase == route.PhaseForming
+
+	table := f.cfg.Routes()
+	switch named, exists := table.Cell(c.named); {
+	case !exists, named.Phase == route.PhaseForming:
+		return true
+	case named.Phase == route.PhaseOpen:
+		return false // it still has its jobs, and its outage must not add load to the other cells
+	default: // it may have been evacuated, and stopped before its deletion
+		u, err := f.upstream(table, c.named)
+		return err == nil && u.silent()
+	}
 }
 
 // serveOrphaned serves such a report if other cells have some of its leases. It does not wait for
@@ -41,7 +50,11 @@ func (c *call) isOrphanedReport(t *route.Table) bool {
 func (f *Forwarder) serveOrphaned(
 	ctx context.Context, c *call, w http.ResponseWriter,
 ) (served bool, _ error) {
-	u, err := f.upstream(f.cfg.Routes(), control) // the body belongs to no cell yet
+	table, account := f.cfg.Routes(), c.named
+	if _, exists := table.Cell(account); !exists {
+		account = control // the body must count against some upstream's limit
+	}
+	u, err := f.upstream(table, account)
 	if err != nil {
 		return false, err
 	}

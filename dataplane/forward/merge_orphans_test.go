@@ -136,3 +136,33 @@ func TestASearchSendsOnlyJobIDsToOtherCells(t *testing.T) {
 		}
 	})
 }
+
+// Cell b has granted x, which has moved to cell a. Then b stops before it is deleted.
+func TestLeasesOfARetiringCellThatIsDown(t *testing.T) {
+	for phase, want := range map[route.Phase]string{
+		route.PhaseOpen: "unavailable", route.PhaseCordoned: "[ok] []",
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			w := startOrphans(t)
+			defer w.close()
+			b, _ := w.fwd.cfg.Routes().Cell("b")
+			b.Phase = phase
+			w.index++
+			w.update(route.Update{Index: w.index, Cells: []route.Cell{b}})
+			w.agents["b-1"].hung = true
+
+			report := func(id string) string {
+				req := &pb.ReportRequest{Outcomes: []*pb.Outcome{{JobId: id, Token: "t"}}}
+				return describeReport(w.workerService("platform", "b").Report(t.Context(), req))
+			}
+			for range 2 { // before and after the gateway notices the outage
+				if got := report("unmoved"); got != "unavailable" {
+					t.Errorf("phase %d: a job that b may still have got %s", phase, got)
+				}
+			}
+			if got := report("x"); got != want {
+				t.Errorf("phase %d: got %s, want %s", phase, got, want)
+			}
+		})
+	}
+}

@@ -47,7 +47,7 @@ type leaseMessage interface {
 
 func nameOf(m leaseMessage) leaseName { return leaseName{m.GetJobId(), m.GetToken()} }
 
-// searchLeases delivers a report to the cells that have its jobs, except merge.firstCell. It returns
+// searchLeases delivers a report to the cells that have its jobs, except the first. It returns
 // as soon as every lease is found, so that an unrelated cell that is down delays nothing.
 func searchLeases(ctx context.Context, merge *mergeRequest, req *pb.ReportRequest) *leaseSearch {
 	var asking sync.WaitGroup

@@ -10,6 +10,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -217,6 +218,15 @@ func (u *upstream) wakeLocked() {
 func (u *upstream) silentLocked(r *replica, now time.Time) bool {
 	return !r.silentSince.IsZero() && r.unanswered >= unansweredMin &&
 		now.Sub(r.silentSince) >= u.f.cfg.ProbeSilence
+}
+
+// silent reports whether the upstream has replicas, and all of them count as hung or dead.
+func (u *upstream) silent() bool {
+	now := time.Now()
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	mayRespond := func(r *replica) bool { return !u.silentLocked(r, now) }
+	return len(u.replicas) > 0 && !slices.ContainsFunc(u.replicas, mayRespond)
 }
 
 // cancelStale cancels the requests at hung or deposed replicas. It returns false if the upstream is

@@ -50,7 +50,8 @@ func TestRecordsOfAnotherInstallationAreRejected(t *testing.T) {
 	backupOf := func(cluster string, created int64) *pb.Backup {
 		at := time.Unix(created, 0)
 		return &pb.Backup{
-			Id: backup.NewID(cluster, at), ClusterId: cluster, ClusterCreateTime: timestamppb.New(at),
+			Id: backup.NewID(cluster, at), ClusterId: cluster,
+			ClusterCreateTime: timestamppb.New(at),
 		}
 	}
 

@@ -60,7 +60,7 @@ func keyProblem(kind pb.ProblemKind, k state.Key, since cell.Instant) *pb.Proble
 // another platform key does the same work.
 func (w *Watch) rejectedKey(now cell.Instant, v state.View, k state.Key) *pb.Problem {
 	r := w.rejected[k.ID]
-	if r == nil {
+	if r == nil || revokedObserver(k, r) {
 		return nil
 	}
 
@@ -83,6 +83,15 @@ func (w *Watch) rejectedKey(now cell.Instant, v state.View, k state.Key) *pb.Pro
 
 	describeRejections(p, k, r)
 	return p
+}
+
+// revokedObserver reports whether an operator has shut out a caller that no job depends on, such as
+// a forgotten dashboard. The operator may be unable to stop its calls, so they are only logged.
+func revokedObserver(k state.Key, r *rejections) bool {
+	servesJobs := slices.ContainsFunc(k.Permissions, func(p cell.Permission) bool {
+		return p != cell.PermissionRead && p != cell.PermissionOperate
+	})
+	return r.reason == revoked && !servesJobs && len(r.needed()) == 0
 }
 
 // workersReplaced reports whether workers with another key may run k's operations. They count if

@@ -158,6 +158,23 @@ func TestAKeyIsAnnouncedBeforeAndAfterItExpires(t *testing.T) {
 	s.want("")
 }
 
+func TestARevokedReaderIsOnlyLogged(t *testing.T) {
+	const read = pb.Scope_SCOPE_UNSPECIFIED
+	s := newScene(t)
+	s.create(command.CreateKey{Key: "laptop"}, pb.Scope_SCOPE_READ)
+	s.revokes("laptop", read, 99)
+	s.want("")
+	if notices := s.Notices(s.now, s.state.View()); len(notices) != 1 {
+		t.Errorf("the log gets %v", notices)
+	}
+
+	// Nobody decided that this one should stop.
+	s.create(command.CreateKey{Key: "chart", Expires: s.now.Add(day)}, pb.Scope_SCOPE_READ)
+	s.pass(day)
+	s.rejects("chart", read, 99)
+	s.want("WARNING API key chart has expired")
+}
+
 func TestAWorkersKeyIsNamedUntilTheWorkersAreReplaced(t *testing.T) {
 	s := newScene(t)
 	s.create(command.CreateKey{Key: "mail", Operations: []cell.Operation{"mail"}}, work)

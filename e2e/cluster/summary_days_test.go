@@ -101,7 +101,7 @@ func incidentDays() map[string]day {
 			end: byCommand("plan update pro --request-rate none --request-burst none"),
 		},
 		"a lost header": {
-			reason: "TENANT_MISSING", says: rejected + "TENANT_MISSING",
+			reason: "TENANT_MISSING", says: "name no valid tenant are rejected with TENANT_MISSING",
 			deploy: func(in *invoice) { in.tenant = "" },
 		},
 		"the limit on sign-ups": {

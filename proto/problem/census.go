@@ -118,6 +118,11 @@ func describeRejected(p *pb.Problem, g *pb.TenantGroup) {
 		p.Command = display.Command("plan get", g.Plan)
 	}
 	p.Summary += fmt.Sprintf("%s %s rejected with %s.", who, verb(g.Tenants, "is", "are"), g.Reason)
+
+	// These count as one tenant, but may be meant for any number of them.
+	if p.Count == 1 && len(g.Examples) == 1 && example.Tenant == "" {
+		p.Summary = "Submissions that name no valid tenant are rejected with " + g.Reason + "."
+	}
 }
 
 // describeLate is like describeRejected for late tenants. It repeats the cause that their cells gave.

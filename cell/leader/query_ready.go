@@ -6,11 +6,11 @@ import (
 )
 
 // A search for the longest wait looks frontDepth jobs into a queue, because priorities and retries
-// put younger jobs first. The operations of a lane share laneLongestHeadsMax, so that a lane with
+// put younger jobs first. The operations of a lane share laneFrontJobsMax, so that a lane with
 // many operations does not hold the cell's lock for long.
 const (
 	frontDepth       = 128
-	laneLongestHeadsMax = 16 * frontDepth
+	laneFrontJobsMax = 16 * frontDepth
 )
 
 // ReadySince returns when the longest-waiting job of an operation in a lane became ready, or before
@@ -20,13 +20,13 @@ func (q *Query) ReadySince(
 	lane *engine.Lane, op cell.Operation, ready int64, before cell.Instant,
 ) (since cell.Instant, examined int) {
 	// An even share alone would leave a backlog few jobs beside many operations that need none.
-	// Each kind of share adds up to laneLongestHeadsMax, so a lane takes at most twice that.
-	evenShare := laneLongestHeadsMax / max(1, lane.Operations())
-	backlogShare := int(laneLongestHeadsMax * ready / max(1, lane.Count(engine.Ready)))
+	// Each kind of share adds up to laneFrontJobsMax, so a lane takes at most twice that.
+	evenShare := laneFrontJobsMax / max(1, lane.Operations())
+	backlogShare := int(laneFrontJobsMax * ready / max(1, lane.Count(engine.Ready)))
 	depth := min(frontDepth, max(evenShare, backlogShare))
 
 	since = before
-	for id, earliest := range q.core.sched.Query().LongestHeads(lane.ID, op, depth) {
+	for id, earliest := range q.core.sched.Query().FrontJobs(lane.ID, op, depth) {
 		examined++
 		if earliest >= since {
 			continue

@@ -7,13 +7,13 @@ import (
 	"github.com/fairlead/fairlead/cell"
 )
 
-// LongestHeads yields the jobs at the front of a lane's queues for an operation, among which is
+// FrontJobs yields the jobs at the front of a lane's queues for an operation, among which is
 // usually the one that has waited longest. It includes paused jobs and those of the overflow queue.
 // With each job comes a lower bound on the time when it became ready.
 //
 // From each queue it yields a small multiple of depth jobs: the heads of some key groups, and some
 // jobs behind them. Under FIFO, tenants share a queue, so the jobs may be those of other tenants.
-func (qy Query) LongestHeads(
+func (qy Query) FrontJobs(
 	id cell.Lane, name cell.Operation, depth int,
 ) iter.Seq2[cell.JobID, cell.Instant] {
 	return func(yield func(cell.JobID, cell.Instant) bool) {

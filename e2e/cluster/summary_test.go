@@ -181,8 +181,8 @@ func (s *stage) alerts() bool {
 	affected := sum("tenants_affected")
 	most := 2*affected > sum("tenants_active") &&
 		(affected > 1 || sum(`tenants_affected.*own_limit="false"`) > 0)
-	ofOneCellOrNotes := sum(`problem\{.*kind="(?:tenants_affected|rejections|operation_floods)"`)
-	return most || sum(`problem\{`) > ofOneCellOrNotes
+	notes := sum(`problem\{.*kind="(?:rejections|operation_floods)"`)
+	return most || sum(`problem\{`) > notes
 }
 
 // wantDelayShown checks that explain gives the reason, and that the console's figure and chart have

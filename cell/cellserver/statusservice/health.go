@@ -72,7 +72,8 @@ func (s *Service) ownProblems(result *surveyResult) (all []*pb.Problem) {
 // Report is a cell's health and its counters, for metrics.
 type Report struct {
 	Health *pb.Health
-	// Census is nil if the cell collects no statistics.
+	// Census is nil if the cell collects no statistics. It adds no problem to Health, because only the
+	// sum of all cells shows whether most tenants are affected.
 	Census *pb.TenantCensus
 	// Inventory is nil until the leader has examined all tenants.
 	Inventory *Inventory
@@ -90,7 +91,7 @@ func (s *Service) Report(ctx context.Context) *Report {
 		r.Inventory = &result.Inventory
 	}
 
-	late, inIncidents := &pb.Health{}, int64(0)
+	late := &pb.Health{}
 	s.replica.View(func(v replica.View) {
 		r.Totals = s.recent.totals
 		if m := v.Measures(); m != nil {
@@ -98,14 +99,12 @@ func (s *Service) Report(ctx context.Context) *Report {
 			r.Census = problem.CensusTo(seen.Census, s.cfg.Cell)
 			for _, incident := range seen.Incidents {
 				if !incident.Over {
-					inIncidents += incident.Lanes
 					late.Problems = append(late.Problems, problem.OfIncident(
 						s.Situation().incidentTo(&incident), s.replica.Now().Sub(m.Coverage().Since)))
 				}
 			}
 		}
 	})
-	late.Problems = append(late.Problems, problem.OfCensus(r.Census, inIncidents)...)
 	r.Health = problem.Summarize(late, s.cellHealth(result))
 	return r
 }

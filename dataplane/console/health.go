@@ -234,7 +234,7 @@ func subjectLink(c Caller, tenant string, kind pb.ProblemKind, s *pb.ProblemSubj
 	case !c.Operator():
 		return link{}
 	case s.GetKeyId() != "" && tenant == "":
-		return link{Text: s.GetKeyId()}
+		return link{} // the problem's detail names the API key
 	case s.GetMigrationId() != "":
 		return link{"migration of " + tenant, href("cells", "move", s.GetMigrationId())}
 	case s.GetWorker() != "":

@@ -292,8 +292,9 @@ class Attempt {
             result = wire.encodePayload("result", value, undefined, judge);
         }
         catch (error) {
-            (0, unfinished_1.requireFinished)(value, encoded ? "lossy" : "none");
-            return this.#withoutResult(String(error?.message ?? error));
+            const rejection = (0, unfinished_1.requireFinished)(value, encoded ? "lossy" : "none");
+            const why = String(error?.message ?? error);
+            return this.#withoutResult(rejection ? `${why}; its first rejection was ${rejection}` : why);
         }
         (0, unfinished_1.requireFinished)(value, "stored");
         return result;

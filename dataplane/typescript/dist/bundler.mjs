@@ -2650,15 +2650,21 @@ function requireFinished(result, form) {
     throw unfinished("function", "call it");
   }
   if (!isObject(result))
-    return;
+    return void 0;
+  let tolerated;
   const inInstance = /* @__PURE__ */ new Map([[result, false]]);
   for (const [value, hidden] of inInstance) {
     let members2 = [];
     let problem;
     try {
       const isData = form === "stored" && value !== result;
+      const rejection = isData ? void 0 : rejectionIn(value);
+      if (rejection && value !== result) {
+        tolerated ??= summaryOf(rejection);
+        continue;
+      }
       if (!isData)
-        problem = rejectionIn(value) ?? errorIn(value, value === result);
+        problem = errorIn(rejection ?? value, value === result);
       problem ??= hidden ? void 0 : workIn(value);
       if (!hidden || isContainer(value))
         members2 = membersOf(value);
@@ -2673,13 +2679,14 @@ function requireFinished(result, form) {
       inInstance.set(member, hidden || form !== "lossy" && !isContainer(value));
     }
   }
+  return tolerated;
 }
 function errorIn(value, outermost) {
   const counts = isError(value) && (outermost || typeof value.toJSON !== "function");
   return counts ? failed(value) : void 0;
 }
 function rejectionIn(value) {
-  return value.status === "rejected" && isError(value.reason) ? failed(value.reason) : void 0;
+  return value.status === "rejected" && isError(value.reason) ? value.reason : void 0;
 }
 function workIn(value) {
   if (typeof value.then === "function")
@@ -2708,9 +2715,9 @@ function isContainer(value) {
 }
 var isObject = (value) => typeof value === "object" && value !== null;
 var isError = (value) => value instanceof Error || types.isNativeError(value);
+var summaryOf = (error) => clip(`${error.name}: ${error.message}`, SUMMARY_LENGTH_MAX);
 function failed(error) {
-  const summary2 = clip(`${error.name}: ${error.message}`, SUMMARY_LENGTH_MAX);
-  const problem = `holds an error (${summary2}): throw it, or convert it to a string`;
+  const problem = `holds an error (${summaryOf(error)}): throw it, or convert it to a string`;
   return Object.assign(badField("result", problem), { cause: error });
 }
 var unfinished = (what, remedy) => badField("result", `holds unfinished work (${what}): ${remedy}`);
@@ -2957,8 +2964,9 @@ var Attempt = class {
     try {
       result = encodePayload("result", value, void 0, judge);
     } catch (error) {
-      requireFinished(value, encoded ? "lossy" : "none");
-      return this.#withoutResult(String(error?.message ?? error));
+      const rejection = requireFinished(value, encoded ? "lossy" : "none");
+      const why = String(error?.message ?? error);
+      return this.#withoutResult(rejection ? `${why}; its first rejection was ${rejection}` : why);
     }
     requireFinished(value, "stored");
     return result;

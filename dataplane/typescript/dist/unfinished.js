@@ -11,10 +11,13 @@ const SUMMARY_LENGTH_MAX = 512;
 /**
  * Throws if the result holds such a sign. The result may have cycles.
  *
- * A stored result may be a report, such as a mailer's list of rejected recipients or the value of
- * Promise.allSettled. An error counts there only as the whole result, and work only outside of
- * instances. A result without a JSON form is probably a library's object, in whose depths errors
- * and promises are normal. Of its instances, only the outermost are searched, and only for errors.
+ * A stored result may be a report, such as a mailer's list of rejected recipients. An error counts
+ * there only as the whole result, and work only outside of instances. A result without a JSON form
+ * is probably a library's object, in whose depths errors and promises are normal. Of its instances,
+ * only the outermost are searched, and only for errors.
+ *
+ * The value of Promise.allSettled is a report in any form, because its handler chose to tolerate
+ * rejections. If the result is not stored, a summary of the first rejection is returned.
  */
 function requireFinished(result, form) {
     // Methods and callbacks are common in objects, so a function counts only in these places.
@@ -22,15 +25,21 @@ function requireFinished(result, form) {
         throw unfinished("function", "call it");
     }
     if (!isObject(result))
-        return;
+        return undefined;
+    let tolerated;
     const inInstance = new Map([[result, false]]);
     for (const [value, hidden] of inInstance) {
         let members = [];
         let problem;
         try {
             const isData = form === "stored" && value !== result;
+            const rejection = isData ? undefined : rejectionIn(value);
+            if (rejection && value !== result) {
+                tolerated ??= summaryOf(rejection);
+                continue;
+            }
             if (!isData)
-                problem = rejectionIn(value) ?? errorIn(value, value === result);
+                problem = errorIn(rejection ?? value, value === result);
             problem ??= hidden ? undefined : workIn(value);
             if (!hidden || isContainer(value))
                 members = membersOf(value);
@@ -46,6 +55,7 @@ function requireFinished(result, form) {
             inInstance.set(member, hidden || (form !== "lossy" && !isContainer(value)));
         }
     }
+    return tolerated;
 }
 exports.requireFinished = requireFinished;
 function errorIn(value, outermost) {
@@ -54,7 +64,7 @@ function errorIn(value, outermost) {
     return counts ? failed(value) : undefined;
 }
 function rejectionIn(value) {
-    return value.status === "rejected" && isError(value.reason) ? failed(value.reason) : undefined;
+    return value.status === "rejected" && isError(value.reason) ? value.reason : undefined;
 }
 function workIn(value) {
     // Query builders run their query when they are awaited.
@@ -86,9 +96,9 @@ function isContainer(value) {
 }
 const isObject = (value) => typeof value === "object" && value !== null;
 const isError = (value) => value instanceof Error || node_util_1.types.isNativeError(value);
+const summaryOf = (error) => (0, wire_1.clip)(`${error.name}: ${error.message}`, SUMMARY_LENGTH_MAX);
 function failed(error) {
-    const summary = (0, wire_1.clip)(`${error.name}: ${error.message}`, SUMMARY_LENGTH_MAX);
-    const problem = `holds an error (${summary}): throw it, or convert it to a string`;
+    const problem = `holds an error (${summaryOf(error)}): throw it, or convert it to a string`;
     return Object.assign((0, errors_1.badField)("result", problem), { cause: error });
 }
 const unfinished = (what, remedy) => (0, errors_1.badField)("result", `holds unfinished work (${what}): ${remedy}`);

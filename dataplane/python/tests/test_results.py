@@ -73,8 +73,10 @@ class Results(WithServer):
 
         operation: Operation[Any, Any]
         for operation in Operation("send", payload=int), Operation[int, None]("send"):
-            self.assertIsNone(self.client.job(job_id, operation).result(PATIENCE))
-            self.assertIsNone(asyncio.run(awaited(operation)))
+            with self.assertLogs("fairlead", "WARNING") as logs:
+                self.assertIsNone(self.client.job(job_id, operation).result(PATIENCE))
+                self.assertIsNone(asyncio.run(awaited(operation)))
+            self.assertRegex(logs.output[0], f"{job_id}.*no JSON form")
 
         for operation in Operation("send", payload=int, result=str), Operation[int, str]("send"):
             self.assertRaises(NotFound, self.client.job(job_id, operation).result, PATIENCE)

@@ -49,6 +49,11 @@ func (b *bulkheads) resize(slots, capacity int64) {
 	b.nominal = [2]int64{max(1, interactive), max(1, slots-interactive)}
 }
 
+// shareOf returns a class's nominal share of some of the slots, rounded up.
+func (b *bulkheads) shareOf(class int, slots int64) int64 {
+	return (b.nominal[class]*slots + b.slots - 1) / max(1, b.slots)
+}
+
 // lendable returns how much of a class's nominal share the other class may borrow.
 func (b *bulkheads) lendable(class int) int64 {
 	return b.nominal[class] * b.cfg[class].LendablePercent / 100

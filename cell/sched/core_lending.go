@@ -66,14 +66,14 @@ func (co *core) separatesClasses(set drr.SetID) bool {
 // mayTake reports whether class i may have another lease in an offer set.
 func (co *core) mayTake(i int, set drr.SetID) bool {
 	lent, _ := co.lends(1-i, set)
-	return co.bulkheads.mayTake(i, lent)
+	return co.bulkheads.mayTake(i, lent) && !co.lending.crowdedOut(1-i, set)
 }
 
 // awaitsLending reports whether only lend_after keeps class i from another lease in the set, and
 // until when, or 0 if that is unknown.
 func (co *core) awaitsLending(i int, set drr.SetID) (bool, cell.Instant) {
 	lent, at := co.lends(1-i, set)
-	return !lent && !co.bulkheads.mayTake(i, false) && co.bulkheads.mayTake(i, true), at
+	return !lent && !co.mayTake(i, set) && co.bulkheads.mayTake(i, true), at
 }
 
 // lendWake returns the next time at which a class begins to lend slots that the other one awaits,

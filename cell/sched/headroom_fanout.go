@@ -4,6 +4,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/sched/drr"
 	"github.com/fairlead/fairlead/cell/sched/headroom"
+	"github.com/fairlead/fairlead/cell/sched/stall"
 )
 
 // crowdedOut reports whether a class's jobs are refused in an offer set only because a fan-out of
@@ -42,12 +43,23 @@ func (hs *headroomState) highestAfterReturn(borrower int, set drr.SetID) headroo
 		}
 
 		var leases, ofBorrower int64
+		all := stall.Pool{Healthy: d.protected()}
 		hs.eachWorkerPool(d.workers, func(_ drr.SetID, pool *workerPool) {
 			leases += pool.taken()
 			ofBorrower += pool.byClass[borrower] + pool.away.Leases[borrower]
+			all.Slots += pool.slots - pool.absent
+			all.Taken += pool.occupied.stalled + pool.away.Stalled
 		})
-		use := hs.useOfWorkers(d.workers).AfterReturn(leases, min(beyondShare, ofBorrower))
-		highest = min(highest, d.Limits.Admits(use))
+
+		// Workers for other operations raise the class's share, but not its part of these slots.
+		beyondPart := ofBorrower - hs.bulkheads.shareOf(borrower, all.Slots)
+		borrowed := max(min(beyondShare, ofBorrower), beyondPart)
+
+		use := hs.useOfWorkers(d.workers)
+		highest = min(highest, d.Limits.Admits(use.AfterReturn(leases, borrowed)))
+		if all.FanOutNearsLimit(ofBorrower, use) {
+			highest = min(highest, headroom.Burst)
+		}
 	}
 	return highest
 }

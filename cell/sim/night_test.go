@@ -49,3 +49,58 @@ cohorts:
 		}
 	}
 }
+
+func TestFanOutLetsABurstStartBesideOtherWorkers(t *testing.T) {
+	for night, acme := range map[string]string{"batch": "interactive", "interactive": "batch"} {
+		run := simulate(t, load(t, `
+workers: [{slots: 30, operations: [digest, export]}, {slots: 60, operations: [resize]}]
+cohorts:
+  - {name: night, tenants: 900, class: `+night+`, operation: digest, arrivals: [{at: 0s}],
+     service: {uniform: [500ms, 1s]}}
+  - {name: acme, class: `+acme+`, operation: export, arrivals: [{at: 5s, jobs: 10}], service: 3s}
+`), sim.PolicyFairlead)
+
+		if wait := waitP95(run, "acme"); wait > time.Second {
+			t.Errorf("acme's %s jobs wait %v", acme, wait)
+		}
+	}
+}
+
+// The everyday jobs pass the fan-out only once it is limited, which the flood must not prevent.
+func TestEverydayJobsPassAFanOutBesideAFlood(t *testing.T) {
+	for night, acme := range map[string]string{"batch": "interactive", "interactive": "batch"} {
+		for _, begins := range []string{"5s", "20s"} {
+			run := simulate(t, load(t, `
+workers: [{slots: 30}]
+cohorts:
+  - {name: acme, class: `+acme+`, operation: export, arrivals: [{at: 1s, jobs: 900}],
+     service: {uniform: [1s, 2s]}}
+  - {name: night, tenants: 1200, class: `+night+`, operation: digest,
+     arrivals: [{at: `+begins+`}], service: {uniform: [300ms, 700ms]}}
+  - {name: shop, tenants: 20, class: `+night+`, operation: mail,
+     arrivals: [{poisson: 0.1, until: 1m}], service: 100ms}
+`), sim.PolicyFairlead)
+
+			if wait := waitP95(run, "shop"); wait > 5*time.Second {
+				t.Errorf("%s jobs wait %v for a fan-out at %s", night, wait, begins)
+			}
+		}
+	}
+}
+
+func TestFloodGetsSlotsFromAFanOutThatCannotBeLimited(t *testing.T) {
+	run := simulate(t, load(t, `
+workers: [{slots: 30}]
+cohorts:
+  - {name: long, tenants: 6, operation: report, arrivals: [{at: 0s}], service: 1h}
+  - {name: shop, class: interactive, arrivals: [{every: 1s, until: 1m}], service: 100ms}
+  - {name: night, tenants: 2000, operation: digest, arrivals: [{at: 5s}],
+     service: {uniform: [500ms, 1s]}}
+  - {name: acme, class: interactive, operation: export, arrivals: [{at: 10s, jobs: 100}],
+     service: 3s}
+`), sim.PolicyFairlead)
+
+	if wait := cohortValues(run, "acme", (*sim.Record).Wait)[7]; wait > 2*time.Second {
+		t.Errorf("acme's eighth job waits %v", wait)
+	}
+}

@@ -96,3 +96,38 @@ func (f fanOut) submit(r *cellsRig, tenants []string) {
 	}})
 	r.sleepUntil(r.now() + 10)
 }
+
+// The everyday jobs pass the fan-out only once it is limited, which the flood must not prevent.
+func TestCellsLimitAFanOutBesideAFlood(t *testing.T) {
+	t.Parallel()
+
+	l := layout{cells: 2, gateways: 1, fleet: workersOf(2, 15, "notify", "export", "digest")}
+	for _, l := range []layout{l.inOneCell(), l} {
+		t.Run(fmt.Sprint(l.cells, " cells"), func(t *testing.T) {
+			t.Parallel()
+			runCells(t, l, playFanOutBesideAFlood)
+		})
+	}
+}
+
+func playFanOutBesideAFlood(r *cellsRig) {
+	const batch, interactive = pb.Class_CLASS_BATCH, pb.Class_CLASS_INTERACTIVE
+	night := r.tenants("night", r.in(0), 20*int(r.slots))
+	acme := r.tenants("acme", r.in(1), 1)[0]
+
+	everyday := jobKind{"notify", batch, 0.1, 0.3}
+	r.steady("quiet", r.tenants("quiet", r.in(0), 20), everyday, 0.01, r.now()+45)
+	r.enqueue(r.rand, "acme", acme, jobKind{"export", interactive, 2, 4}, 400)
+	r.sleepUntil(r.now() + 20)
+
+	for _, id := range night {
+		r.enqueue(r.rand, "night", id, jobKind{"digest", batch, 0.5, 1}, 1)
+	}
+	r.sleepUntil(r.now() + 35)
+
+	wait := r.p95("quiet", 0)
+	r.Logf("everyday jobs wait %.1f s", wait)
+	if wait > 10 {
+		r.Errorf("want at most 10 s")
+	}
+}

@@ -19,7 +19,7 @@ func TestOnePauseIsOneFinding(t *testing.T) {
 	groups := groupParties([]*pb.Party{
 		late("operation_paused", "mail"), late("running_cap", ""), late("running_cap", ""),
 		late("operation_paused", "pdf"), late("operation_paused", "mail"),
-	})
+	}, false)
 	if len(groups) != 4 || len(groups[0]) != 2 {
 		t.Errorf("got %v, want four groups, with both lanes of mail in the first", groups)
 	}

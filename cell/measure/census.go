@@ -68,19 +68,19 @@ type lateRun struct {
 }
 
 // followRun decides whether the census counts a lane as late.
-func (t *lateness) followRun(data *laneData, s *Standing, bySLO Status) {
+func (l *lateness) followRun(data *laneData, s *Standing, bySLO Status) {
 	if bySLO == OnTime {
-		t.run = lateRun{}
+		l.run = lateRun{}
 		return
 	}
 
-	if t.run.since == 0 {
-		t.run.since = t.lastLate
+	if l.run.since == 0 {
+		l.run.since = l.lastLate
 	}
 	if data.fullKey != "" {
-		t.run.key = data.fullKey
+		l.run.key = data.fullKey
 	}
-	t.run.counted = t.lastLate.Sub(t.run.since) >= lateMin && !worksOffBatch(data, s)
+	l.run.counted = l.lastLate.Sub(l.run.since) >= lateMin && !worksOffBatch(data, s)
 }
 
 // worksOffBatch reports whether a lane is getting through a burst of batch work as fast as its share

@@ -104,7 +104,7 @@ func (s *blameScene) followAdvice() (done []cause.Reason) {
 func (s *blameScene) followText(a cause.Account) bool {
 	says := func(text string) bool { return strings.Contains(a.Mitigation("cell-a"), text) }
 	switch {
-	case says("Add workers"), says("Only more workers"), says("eplace"):
+	case says("Add workers"), says("Only more slots"), says("eplace"):
 		s.addWorker(int(s.slots/2), "op", "sms")
 	case says("such as a database"):
 		s.speedUp("op")

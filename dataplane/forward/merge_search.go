@@ -52,7 +52,9 @@ func nameOf(m leaseMessage) leaseName { return leaseName{m.GetJobId(), m.GetToke
 func searchLeases(ctx context.Context, merge *mergeRequest, req *pb.ReportRequest) *leaseSearch {
 	var asking sync.WaitGroup
 	defer asking.Wait()
-	ctx, cancel := context.WithTimeout(ctx, merge.f.cfg.ParkMax)
+
+	// The call to a cell without a leader must give up first, so that its error names that cause.
+	ctx, cancel := context.WithTimeout(ctx, merge.f.cfg.ParkMax+roundDelay)
 	defer cancel()
 
 	all, table := newLeaseSearch(), merge.f.cfg.Routes()

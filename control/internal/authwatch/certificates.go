@@ -3,11 +3,15 @@ package authwatch
 import (
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/fairlead/fairlead/cell"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/problem"
 )
+
+// gossipPrecision is the step to which gossip rounds an expiry down.
+const gossipPrecision = time.Hour
 
 // certificate is the one that a gateway presents to its clients. They refuse an expired one during
 // the handshake, so there is no call to count.
@@ -34,7 +38,8 @@ func (w *Watch) ExpiredCertificates(now cell.Instant, members []*pb.Member) (all
 	}
 	for _, m := range members {
 		at := m.GetCertificateExpireTime()
-		if m.GetState() == "alive" && at != nil && at.AsTime().Before(now.Time()) {
+		surelyExpired := at != nil && at.AsTime().Add(gossipPrecision).Before(now.Time())
+		if m.GetState() == "alive" && surelyExpired {
 			details[m.GetName()] = "clients and agents refuse it: create a new one with " +
 				"fairlead tls cert, copy it to the agent's tls-dir, and send SIGHUP"
 		}

@@ -269,9 +269,11 @@ func TestOnlyRunningAgentsHaveExpiredCertificates(t *testing.T) {
 	s.want("CRITICAL The certificate of g has expired.")
 	s.pass(recent + 1)
 
+	ago := func(d time.Duration) *timestamppb.Timestamp { return timestamppb.New(s.now.Time().Add(-d)) }
 	found := s.ExpiredCertificates(s.now, []*pb.Member{
-		{Name: "expired", State: "alive", CertificateExpireTime: past},
-		{Name: "removed", State: "left", CertificateExpireTime: past},
+		{Name: "expired", State: "alive", CertificateExpireTime: ago(61 * time.Minute)},
+		{Name: "rounded", State: "alive", CertificateExpireTime: ago(59 * time.Minute)},
+		{Name: "removed", State: "left", CertificateExpireTime: ago(61 * time.Minute)},
 		{Name: "valid", State: "alive", CertificateExpireTime: never},
 	})
 	if len(found) != 1 || problem.Subject(found[0]).GetAgent() != "expired" {

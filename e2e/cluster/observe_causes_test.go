@@ -155,6 +155,9 @@ func (s scene) stallMove() {
 	harness.Eventually(s.t, 30*time.Second, "a migration that is ready", func() bool {
 		return strings.Contains(s.CLI(nil, "migrate", "status", "move", "-o=json"), "STATE_READY")
 	})
+
+	// Jobs with a concurrency key wait only if the other class has one too.
+	s.submit("move", "moved", "--delay=1h", "--concurrency-key=account=1")
 	s.CLI(nil, "migrate", "switch", "move", "--class=batch")
 	harness.Pause(s.t, 2*time.Second)
 	s.submit("move", "moved", "--class=batch", "--concurrency-key=account=1")

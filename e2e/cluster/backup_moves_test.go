@@ -152,23 +152,26 @@ func testEvacuationBackupOutlivesTheSource(t *testing.T) {
 	runAdmin(t, e.admin, "status", succeeded)
 }
 
-// The last release looks for a tenant only in its own cell's file, and would start it empty.
-func TestReleasedCommandRejectsEvacuationBackup(t *testing.T) {
+// The last release cannot read the last uses of API keys, which are stored in the background. If
+// the backup has them already, it must leave the restore to this release.
+func TestReleasedCommandRestoresAllOrNothing(t *testing.T) {
 	harness.NeedCluster(t)
 	released := harness.Released(t)
 	e := backUpEvacuation(t, restoreCell)
 	loseDisks(t, e.Cluster, e.Agents(""))
 	e.Bootstrap()
 
-	for want, args := range map[string][]string{
-		"use the fairlead command of the server's release": nil,
-		"has format 2": {"--target", e.bucket},
-	} {
+	const want = "is from a later release"
+	for _, args := range [][]string{nil, {"--target", e.bucket}} {
 		cmd := adminCommand(t, e.admin, append([]string{"backup", "restore", "--all", "--yes"}, args...)...)
 		cmd.Path = released
 		out, err := cmd.CombinedOutput()
 		t.Logf("%v: %s", err, out)
-		if err == nil || !strings.Contains(string(out), want) {
+		if err == nil {
+			e.wantEveryJob(t)
+			return
+		}
+		if !strings.Contains(string(out), want) {
 			t.Errorf("the released command ended with %v, want an error that says %q", err, want)
 		}
 	}

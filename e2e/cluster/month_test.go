@@ -365,20 +365,20 @@ func TestCostReportDuringAnUpgrade(t *testing.T) {
 		BootstrapFlags: []string{"--upgrade=false"},
 	})
 	u, admin := &upgrade{t, c}, c.ClientConfig("admin")
-	const report, byCell = "cost report --price slot_hour=1", "Until all agents are upgraded"
+	const report = "cost report --price slot_hour=1"
 
-	runAdmin(t, admin, report, byCell, succeeded)
+	runAdmin(t, admin, report, succeeded)
 	u.run("", "gateway-1")
-	runAdmin(t, admin, report, byCell, succeeded)
-	runAdmin(t, admin, "cell delete cell-b --yes", "upgrade them first")
+	runAdmin(t, admin, report, succeeded)
 
-	u.run("", "cell-b-1")
 	runAdmin(t, admin, "cell delete cell-b --yes", succeeded)
 	runAdmin(t, admin, report, "cell-b has been deleted", succeeded)
 
-	// After a rollback, asking each cell would silently omit the deleted one.
-	u.run(released, pool+"-1")
-	runAdmin(t, admin, report, "cell-b has been deleted", "too old", "exit status 3")
+	// After a rollback, the last release reads the copies that this one has made.
+	for _, agent := range []string{pool + "-1", "control-1"} {
+		u.run(released, agent)
+		runAdmin(t, admin, report, "cell-b has been deleted", succeeded)
+	}
 }
 
 func TestDeletionWaitsForCopies(t *testing.T) { simulated.Run(t, testDeletionWaitsForCopies) }

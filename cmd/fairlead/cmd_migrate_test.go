@@ -29,15 +29,14 @@ func TestMigrationIsDrawn(t *testing.T) {
 	got := runInTerminal(t, "", "migrate", "status", "acme", "--watch", "--interval", "10ms")
 	got.wantStdout("cut-over").want(failure.OK,
 		"acme: cell-a -> cell-b, seeding\n",
-		"  ✓ 1. Check the capacity and workers of cell-b\n",
-		"  ● 2. Copy the jobs: 10000 of 20000 jobs, 17MiB, 8MiB/s, 4.0s left\n"+
+		"  ✓ 1. Checked the capacity and workers of cell-b\n",
+		"  ● 2. Copying the jobs: 10000 of 20000 jobs, 17MiB, 8MiB/s, 4.0s left\n"+
 			"       ████████████░░░░░░░░░░░░  50 %\n",
-		"  ○ 3. Compare both copies\n",
+		"  ○ 3. Shadow cell-a to compare both copies\n",
 		"\x1b[8A\r\x1b[J",
-		"  ● 4. Switch the batch jobs: fenced\n",
-		"  ✓ 5. Switch the interactive jobs and monitor both classes: served by cell-b, "+
-			"paused for 38ms\n",
-		"  ● 6. Keep a copy in cell-a for rollback: can be reversed",
+		"  ● 4. Fencing and draining batch jobs\n",
+		"  ✓ 5. Fenced, drained and cut over interactive jobs (38ms)\n",
+		"  ● 6. Keeping a copy in cell-a for rollback: can be reversed",
 		"Next: the migration completes by itself; until then, you can undo it with: "+
 			"fairlead migrate reverse --tenant acme",
 	)

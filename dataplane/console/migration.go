@@ -138,6 +138,9 @@ func migrationSteps(m *pb.Migration) (steps []migrationStep) {
 		case s.Kind == movestep.Keep:
 			step.Text += " for " + duration(m.GetOptions().GetRollbackWindow())
 		}
+		if s.Canary != "" {
+			step.Text += ". " + s.Canary
+		}
 		steps = append(steps, step)
 	}
 	return steps

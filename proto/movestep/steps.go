@@ -19,7 +19,7 @@ type Kind uint8
 const (
 	Check Kind = iota + 1
 	Copy
-	Compare
+	Shadow
 	Switch
 	Keep
 )
@@ -27,9 +27,19 @@ const (
 // Step is one step of a migration toward its target.
 type Step struct {
 	Kind          Kind
-	Text          string
+	Text          string // in the tense that fits its progress
 	Done, Current bool
-	Lane          *pb.MigrationLane // only for Switch
+
+	// Only a Switch has these.
+	Lane   *pb.MigrationLane
+	Canary string // describes the monitoring after the cutover, while that lasts
+}
+
+// CutOver reports whether the step is a switch whose class the target serves. The step is done only
+// after its canary.
+func (s Step) CutOver() bool {
+	phase := s.Lane.GetPhase()
+	return phase == pb.LanePhase_LANE_PHASE_OBSERVING || phase == pb.LanePhase_LANE_PHASE_MOVED
 }
 
 // Steps returns a migration's steps. It returns nil for a rollback, whose events show how far it got.
@@ -40,49 +50,88 @@ func Steps(m *pb.Migration) []Step {
 	}
 
 	steps := []Step{
-		{
-			Kind: Check, Text: "Check the capacity and workers of " + m.GetTarget(),
-			Done: state >= pb.MigrationState_MIGRATION_STATE_SEEDING,
-		},
-		{Kind: Copy, Text: "Copy the jobs", Done: state >= pb.MigrationState_MIGRATION_STATE_SHADOWING},
-		{
-			Kind: Compare, Text: "Compare both copies",
-			Done: state >= pb.MigrationState_MIGRATION_STATE_READY,
-		},
+		{Kind: Check, Done: state >= pb.MigrationState_MIGRATION_STATE_SEEDING},
+		{Kind: Copy, Done: state >= pb.MigrationState_MIGRATION_STATE_SHADOWING},
+		{Kind: Shadow, Done: state >= pb.MigrationState_MIGRATION_STATE_READY},
 	}
 	for i, l := range m.GetLanes() {
 		steps = append(steps, Step{
-			Kind: Switch, Text: switchText(m, i), Lane: l,
+			Kind: Switch, Lane: l, Canary: canaryText(m, i),
 			Done: l.GetPhase() == pb.LanePhase_LANE_PHASE_MOVED,
 		})
 	}
-	steps = append(steps, Step{
-		Kind: Keep, Text: "Keep a copy in " + m.GetSource() + " for rollback",
-		Done: state > pb.MigrationState_MIGRATION_STATE_CUT_OVER,
-	})
+	steps = append(steps, Step{Kind: Keep, Done: state > pb.MigrationState_MIGRATION_STATE_CUT_OVER})
 
-	if i := slices.IndexFunc(steps, func(s Step) bool { return !s.Done }); i >= 0 {
-		steps[i].Current = true
+	current := slices.IndexFunc(steps, func(s Step) bool { return !s.Done })
+	for i := range steps {
+		steps[i].Current = i == current
+		steps[i].Text = steps[i].describe(m)
 	}
 	return steps
 }
 
-// switchText describes the switch of the class with the given index.
-func switchText(m *pb.Migration, index int) string {
-	class := strings.TrimPrefix(m.GetLanes()[index].GetClass().String(), "CLASS_")
-	text := "Switch the " + strings.ToLower(class) + " jobs"
+func (s Step) describe(m *pb.Migration) string {
+	switch s.Kind {
+	case Check:
+		return s.tense("Check", "Checking", "Checked") + " the capacity and workers of " + m.GetTarget()
+	case Copy:
+		return s.tense("Copy", "Copying", "Copied") + " the jobs"
+	case Shadow:
+		return s.tense("Shadow ", "Shadowing ", "Shadowed ") + m.GetSource() + " to compare both copies"
+	case Switch:
+		return s.switchVerbs() + " " + jobsOf(s.Lane)
+	case Keep:
+		return s.tense("Keep", "Keeping", "Kept") + " a copy in " + m.GetSource() + " for rollback"
+	default:
+		return ""
+	}
+}
 
-	options := m.GetOptions()
-	canaryTime := options.GetCanaryTime().AsDuration()
+func (s Step) tense(future, present, past string) string {
+	switch {
+	case s.Done:
+		return past
+	case s.Current:
+		return present
+	default:
+		return future
+	}
+}
+
+func (s Step) switchVerbs() string {
+	switch phase := s.Lane.GetPhase(); {
+	case s.CutOver():
+		return "Fenced, drained and cut over"
+	case phase == pb.LanePhase_LANE_PHASE_COMMITTED:
+		return "Cutting over"
+	case phase == pb.LanePhase_LANE_PHASE_FENCING:
+		return "Fencing and draining"
+	case s.Current:
+		return "Waiting to fence"
+	default:
+		return "Fence, drain and cut over"
+	}
+}
+
+func jobsOf(l *pb.MigrationLane) string {
+	return strings.ToLower(strings.TrimPrefix(l.GetClass().String(), "CLASS_")) + " jobs"
+}
+
+// canaryText describes the monitoring of the class with the given index, if it is being monitored.
+func canaryText(m *pb.Migration, index int) string {
+	lane := m.GetLanes()[index]
+	canaryTime := m.GetOptions().GetCanaryTime().AsDuration()
 
 	switch {
-	case options.GetManual(): // after a long split, the second canary judges only its own class
-		return text + " and monitor them"
+	case lane.GetPhase() != pb.LanePhase_LANE_PHASE_OBSERVING || canaryTime == 0:
+		return ""
+	case m.GetOptions().GetManual(): // after a long split, the second canary judges only its class
+		return "Monitoring " + jobsOf(lane)
 	case index > 0:
-		return text + " and monitor both classes"
-	case canaryTime == 0 || migrate.SwitchesTogether(m.GetReason(), false):
-		return text
+		return "Monitoring both classes for at least " + canaryTime.String()
+	case migrate.SwitchesTogether(m.GetReason(), false):
+		return ""
 	default: // a job that waits for the second switch ends the canary early
-		return text + " and monitor them for up to " + canaryTime.String()
+		return "Monitoring " + jobsOf(lane) + " for up to " + canaryTime.String()
 	}
 }

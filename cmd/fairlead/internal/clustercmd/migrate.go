@@ -25,9 +25,15 @@ func MigrateCommand(a *cli.App) *cobra.Command {
 its idempotency keys and its scheduling balances. Applications and workers keep their address and
 API keys.
 
-The data is copied while the source cell keeps serving the tenant. Each class is then paused
-briefly and switched to the target cell. Use "abort" to undo a migration before the first switch,
-and "reverse" afterwards. Neither loses data.
+It has four stages. The last three are called a switch, and briefly pause one class at a time:
+
+  Shadow     The target copies the tenant and follows its changes.
+  Fence      The source stops accepting changes to the class.
+  Drain      The last changes reach the target.
+  Cut over   The target starts to serve the class.
+
+Use "abort" to undo a migration before the first cutover, and "reverse" afterwards. Neither loses
+data. To watch a migration without a cluster of your own, run "fairlead demo --whale".
 
 These commands require an API key with the operate scope.`,
 		`  fairlead migrate plan --tenant acme --to-cell cell-b

@@ -228,7 +228,7 @@ func migrateSwitchCommand(a *cli.App) *cobra.Command {
 	cmd := controlCommand(a, cli.Spec{
 		Use: "switch --tenant TENANT", Short: "Switch the next class of a manual migration",
 		Long: `Allow a migration that was started with --manual to switch its next class. Once all
-gates pass, the class is paused briefly and then served by the target cell.`,
+gates pass, the class is fenced, drained and cut over to the target cell, which pauses it briefly.`,
 		Example: "  fairlead migrate switch --tenant acme\n" +
 			"  fairlead migrate switch --tenant acme --class batch --wait",
 	}, &control{

@@ -217,13 +217,14 @@ func (r *comparisonReport) next(width int) string {
 
 	b.WriteString("Next:\n")
 	rows := [][2]string{
+		{"fairlead demo --whale", "watch a cluster move a large tenant to its own cell"},
 		{"fairlead dev", "start a server for your own jobs"},
 		{"fairlead demo --dir FOLDER", "run the demo on your files, one folder per tenant"},
 		{"fairlead demo --bulk-jobs 2000", "run a larger flood"},
 	}
 	if r.workload.folder != "" {
-		rows[1] = [2]string{"fairlead demo", "run the demo with generated jobs"}
-		rows[2] = [2]string{
+		rows[2] = [2]string{"fairlead demo", "run the demo with generated jobs"}
+		rows[3] = [2]string{
 			"fairlead demo --dir FOLDER --exec 'wc -w'",
 			"run your own program on each file",
 		}

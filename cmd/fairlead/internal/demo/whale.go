@@ -84,7 +84,9 @@ type whaleDemo struct {
 	placement  rpc.PlacementServiceClient
 	migrations rpc.MigrationServiceClient
 
-	shown, blocked string // the state and the failing gates that showMigration last logged
+	// The migration that showMigration last saw, and the step and failing gates that it last logged.
+	seen           *pb.Migration
+	shown, blocked string
 }
 
 // moveWhale has a tenant flood its pooled cell, migrate to a spare, and return once it has shrunk.
@@ -295,13 +297,24 @@ func (w *whaleDemo) follow(ctx context.Context, r *whaleReport) error {
 	}
 }
 
-// showMigration draws a migration, and logs the changes in its state and its failing gates.
+// showMigration draws a migration, and logs its steps and its failing gates.
 func (w *whaleDemo) showMigration(name string, m *pb.Migration) {
 	w.update(func() { w.drawn = moveview.Lines(time.Now(), m) })
-	if change := moveview.Change(m); change != w.shown {
-		w.shown = change
-		w.logf("%s: %s", name, moveview.Line(m))
+
+	if w.seen.GetId() != m.GetId() {
+		w.seen = nil // the first poll may have missed some steps
 	}
+	for _, e := range moveview.Log(time.Now(), w.seen, m) {
+		if e.Step != w.shown {
+			w.shown = e.Step
+			w.logf("%s: %s", name, e.Step)
+		}
+	}
+	if held := m.GetHeld(); held != "" && held != w.seen.GetHeld() {
+		w.logf("%s: held: %s", name, held)
+	}
+	w.seen = m
+
 	text, gates := moveview.Blocked(m)
 	if gates != w.blocked && gates != "" {
 		w.logf("not yet: %s", text)

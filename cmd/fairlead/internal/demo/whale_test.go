@@ -148,7 +148,9 @@ func TestMove(t *testing.T) {
 		"placement (watch): the tenant whale has 80 % of pool\n",
 		"placement: the tenant whale has 90 % of pool\n",
 		"control automatically starts migrating it to whale-home, ",
-		"not yet: workers: 1 offer echo, of many\n", "migration: seeding", "migration: cut-over",
+		"not yet: workers: 1 offer echo, of many\n", "migration: 2/6 Copying the jobs\n",
+		"migration: 3/6 Shadowing pool to compare both copies\n",
+		"migration: 5/6 Fenced, drained and cut over interactive jobs (50ms)\n",
 	} {
 		if strings.Count(logged, want) != 1 {
 			t.Errorf("the log does not have %q exactly once:\n%s", want, logged)

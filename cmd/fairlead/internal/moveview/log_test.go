@@ -36,15 +36,39 @@ func TestLogSkipsNoStep(t *testing.T) {
 		got = append(got, e.Line)
 	}
 	want := []string{
-		"step 1 of 6: Check the capacity and workers of b",
-		"step 2 of 6: Copy the jobs",
-		"step 3 of 6: Compare both copies",
-		"step 4 of 6: Switch the batch jobs: served by b",
-		"step 5 of 6: Switch the interactive jobs and monitor both classes: served by b",
-		"step 6 of 6: Keep a copy in a for rollback: can be reversed",
+		"1/6 Checking the capacity and workers of b",
+		"2/6 Copied the jobs",
+		"3/6 Shadowed a to compare both copies",
+		"4/6 Fenced, drained and cut over batch jobs",
+		"5/6 Fenced, drained and cut over interactive jobs",
+		"6/6 Keeping a copy in a for rollback: can be reversed",
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("got\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
+	}
+}
+
+func TestLogReportsACutoverOnceWhicheverPollsSeeIt(t *testing.T) {
+	phases := []migrate.Phase{migrate.Fencing, migrate.Committed, migrate.Observing, migrate.Moved}
+	for _, canary := range []time.Duration{0, time.Minute} {
+		for skipped := range 1 << (len(phases) - 1) {
+			before, log := moveIn(migrate.Ready, migrate.AtSource, migrate.AtSource), ""
+			for i, phase := range phases {
+				if skipped&(1<<i) != 0 {
+					continue
+				}
+				m := moveIn(migrate.Ramping, phase, migrate.AtSource)
+				m.Options = &pb.MigrationOptions{CanaryTime: durationpb.New(canary)}
+				for _, e := range moveview.Log(now, before, m) {
+					log += e.Line + "\n"
+				}
+				before = m
+			}
+
+			if n := strings.Count(log, "cut over batch jobs"); n != 1 {
+				t.Errorf("the cutover is reported %d times:\n%s", n, log)
+			}
+		}
 	}
 }
 
@@ -55,13 +79,15 @@ func TestStepsSayWhenClassesAreMonitored(t *testing.T) {
 			m.Reason, m.Options = reason, &pb.MigrationOptions{Manual: manual}
 
 			m.Options.CanaryTime = durationpb.New(30 * time.Second)
-			first := movestep.Steps(m)[3].Text
+			split := moveIn(migrate.Ramping, migrate.Observing, migrate.AtSource)
+			split.Reason, split.Options = reason, m.GetOptions()
+			first := moveview.Log(now, split, split)[0].Line
 			if strings.HasSuffix(first, "for up to 30s") != (!manual && reason == "operator") {
 				t.Errorf("reason %s, manual %t: got %q", reason, manual, first)
 			}
 
 			line := moveview.Log(now, m, m)[0].Line
-			if strings.Contains(line, "monitor both classes") == manual {
+			if strings.Contains(line, "Monitoring both classes") == manual {
 				t.Errorf("reason %s, manual %t: got %q", reason, manual, line)
 			}
 		}

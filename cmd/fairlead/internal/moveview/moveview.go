@@ -79,6 +79,11 @@ func Lag(m *pb.Migration) string {
 
 // Line formats a migration's status in one line.
 func Line(m *pb.Migration) string {
+	if m.GetState() == pb.MigrationState_MIGRATION_STATE_DRAINING && m.GetHeld() == "" {
+		// The state's name could be mistaken for the drain of a fenced class.
+		return "draining: deleting the old copy from " + output.Safe(m.GetSource())
+	}
+
 	parts := []string{State(m.GetState())}
 	for _, l := range m.GetLanes() {
 		p := l.GetPhase()
@@ -130,23 +135,23 @@ func Blocked(m *pb.Migration) (text, names string) {
 
 // Waiting returns [Line], followed by what the migration is waiting for.
 func Waiting(m *pb.Migration) string {
-	if text := waitReason(m); text != "" {
+	if text := waitReason(m, m.GetNextStep()); text != "" {
 		return Line(m) + "; " + text
 	}
 	return Line(m)
 }
 
 // delay returns the reason for a hold, or else what the migration is waiting for.
-func delay(m *pb.Migration) string {
+func delay(m *pb.Migration, nextStep string) string {
 	if m.GetHeld() != "" {
 		return "held: " + output.Safe(m.GetHeld())
 	}
-	return waitReason(m)
+	return waitReason(m, nextStep)
 }
 
 // waitReason returns the failing gates, or else the work or the observation that is taking time. It
-// is empty for a held migration, which already has its reason.
-func waitReason(m *pb.Migration) string {
+// is empty for a held migration, which already has its reason. nextStep may be empty.
+func waitReason(m *pb.Migration, nextStep string) string {
 	if Ended(m) || m.GetHeld() != "" {
 		return ""
 	}
@@ -156,8 +161,8 @@ func waitReason(m *pb.Migration) string {
 
 	timed := m.GetState() == pb.MigrationState_MIGRATION_STATE_READY || observing(m)
 	var reasons []string
-	if (timed || awaitsOperator(m)) && m.GetNextStep() != "" {
-		reasons = append(reasons, m.GetNextStep())
+	if (timed || awaitsOperator(m)) && nextStep != "" {
+		reasons = append(reasons, nextStep)
 	}
 	for _, g := range m.GetGates() {
 		// The copy has its own progress.

@@ -30,7 +30,10 @@ func Steps(now time.Time, m *pb.Migration) (steps []Step) {
 		step := Step{Name: output.Safe(s.Text)}
 		switch {
 		case s.Kind == movestep.Switch:
-			step.Share, step.Note = switchProgress(s.Lane)
+			step.Share, _ = switchProgress(s.Lane)
+			if pause := s.Lane.GetPause().AsDuration(); s.CutOver() && pause > 0 {
+				step.Name += " (" + output.Duration(pause) + ")"
+			}
 		case s.Done:
 			step.Share = 1
 		case s.Current && s.Kind == movestep.Copy:
@@ -109,7 +112,7 @@ func rollbackSteps(m *pb.Migration) (steps []Step) {
 
 	// The classes return in the opposite order.
 	for _, l := range slices.Backward(m.GetLanes()) {
-		step := Step{Name: "Switch the " + Class(l.GetClass()) + " jobs back"}
+		step := Step{Name: "Fence, drain and return " + Class(l.GetClass()) + " jobs"}
 		step.Share, step.Note = switchProgress(l)
 
 		switch l.GetPhase() { //nolint:exhaustive // the other phases belong to the way back
@@ -176,7 +179,7 @@ func Lines(now time.Time, m *pb.Migration) []string {
 		}
 	}
 
-	if text := delay(m); text != "" {
+	if text := delay(m, m.GetNextStep()); text != "" {
 		lines = append(lines, "  "+text)
 	}
 	return lines

@@ -40,8 +40,9 @@ replicas, a cell with one, a gateway and one worker per cell. Two tenants submit
 the leaders of the control plane and of a cell are killed and restarted. The report shows the
 accepted, completed and lost jobs and the duration of each failover.
 
-With --whale, six tenants submit steadily while a very large tenant (a whale) floods their cell.
-The autopilot detects the whale and migrates it live to a spare cell with the same workers. When
+With --whale, three tenants submit steadily while a very large tenant (a whale) floods their cell.
+The autopilot detects the whale and migrates it live to a spare cell with the same workers: the
+spare shadows the old cell, and then each class of jobs is fenced, drained and cut over. When
 the whale shrinks, it returns and the spare is free again. The report shows all tenants' rates and
 waits before, during and after the first migration, how long each of the whale's classes was
 paused, and the number of lost, duplicated and rejected jobs. It takes about two minutes,

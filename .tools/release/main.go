@@ -85,7 +85,11 @@ func (r *release) run(ctx context.Context) error {
 		}
 	}
 	if len(linux) > 0 {
-		if err := r.write("fairlead_"+r.version+"_image.oci.tar", r.image(linux)); err != nil {
+		image, err := r.image(linux)
+		if err != nil {
+			return err
+		}
+		if err := r.write("fairlead_"+r.version+"_image.oci.tar", image); err != nil {
 			return err
 		}
 	}

@@ -15,10 +15,23 @@ concurrency:
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
+  # The adapters' tests and the check of TypeScript's build need Debian's packages.
   ci:
     runs-on: ubuntu-24.04
     timeout-minutes: 120
+    container:
+      image: debian:12
+      # Tests leave orphaned processes, mount small disks and create network namespaces.
+      options: --init --privileged --shm-size 1g
     steps:
+      - name: Install the tools that .ci/run expects
+        run: |
+          apt-get -qq update
+          apt-get -qq install --no-install-recommends ca-certificates curl fuse3 gcc git groff-base \
+            iproute2 jq libc6-dev make nftables procps python3-venv skopeo strace systemd tzdata xz-utils
+          git config --system --add safe.directory "$GITHUB_WORKSPACE"
+        env:
+          DEBIAN_FRONTEND: noninteractive
       - uses: actions/checkout@v4
         with:
           fetch-depth: 0 # The compatibility tests build the last release from its commit.
@@ -31,3 +44,46 @@ jobs:
         with:
           node-version: 20.20.2 # The oldest major version that the TypeScript SDK supports.
       - run: .ci/run --keep-going
+
+  # The job above has no Docker engine, so these tests skip themselves there.
+  containers:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
+          persist-credentials: false
+      - uses: actions/setup-go@v5
+        with:
+          go-version-file: go.mod
+          cache-dependency-path: "**/go.sum"
+      - run: docker version && docker compose version
+      - run: |
+          go test -count=1 -timeout 20m -v -run Compose ./e2e/external
+          go -C e2e/deploy test -count=1 -timeout 20m -v .
+        env:
+          CGO_ENABLED: 0
+          FAIRLEAD_CLUSTER: 1
+
+  # The README's two commands, as a user runs them.
+  quick:
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - {os: ubuntu-24.04, go: stable}
+          - {os: macos-15, go: "1.26"}
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
+          persist-credentials: false
+      - uses: actions/setup-go@v5
+        with:
+          go-version: ${{ matrix.go }}
+          check-latest: true
+      - run: go run ./cmd/fairlead demo
+      - run: go test ./...

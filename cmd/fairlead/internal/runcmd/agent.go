@@ -122,6 +122,12 @@ func runAgent(a *cli.App, cmd *cobra.Command, hooks AgentHooks) error {
 		return err
 	}
 
+	if l.Config.Agent.HasLog() {
+		if err := checkSystem(cmd, nil); err != nil {
+			return err
+		}
+	}
+
 	ctx, g, level := cmd.Context(), l.Config.Agent, new(slog.LevelVar)
 	settings := processSettings{"agent", g.Dir, g.Listen, g.Common, g.ReadPolicy}
 	cfg, err := settings.config(a, l, level)

@@ -68,7 +68,8 @@ func DemoCommand(a *cli.App) *cobra.Command {
   fairlead demo --cluster --dir ./my-cluster --keep
   fairlead demo --whale
   fairlead demo --whale -o json`,
-		Args: cli.Arguments(false),
+		Args:    cli.Arguments(false),
+		PreRunE: checkSystem,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c.Service = service.d
 			if c.Agents {

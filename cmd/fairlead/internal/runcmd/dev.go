@@ -54,7 +54,8 @@ share depends on how much of that is free.`,
   fairlead dev --dir /var/tmp/fairlead --listen 127.0.0.1:8800
   fairlead dev --sample-tenant north --sample-tenant south
   fairlead dev --policy ./policy.yaml --sample-tenant alder`,
-		RunE: func(cmd *cobra.Command, _ []string) error { return dev(a, cmd) },
+		Check: checkSystem,
+		RunE:  func(cmd *cobra.Command, _ []string) error { return dev(a, cmd) },
 	})
 
 	f := cmd.Flags()

@@ -42,7 +42,8 @@ Every flag can also be set in the server section of the configuration file or in
   fairlead server --dir /var/lib/fairlead/server --hosts jobs.example.com
   fairlead server --tls-cert-file fullchain.pem --tls-key-file privkey.pem
   fairlead server --plain-http --listen 127.0.0.1:7700 --trusted-proxies 127.0.0.1/32`,
-		RunE: func(cmd *cobra.Command, _ []string) error { return server(a, cmd) },
+		Check: checkSystem,
+		RunE:  func(cmd *cobra.Command, _ []string) error { return server(a, cmd) },
 	})
 	f := cmd.Flags()
 	add := cli.SettingFlags(f, "server")

@@ -97,6 +97,24 @@ class WorkerTest < AdapterTest
     assert_equal %w[acme acme], tenants
   end
 
+  def test_a_worker_warns_once_when_the_block_overrides_a_jobs_tenant
+    account = nil
+    install { account }
+    default = capsule("default")
+    start
+
+    perform(default, "acme") { (account = "acme") && Job.perform_async }
+    perform(default, "system") { Job.perform_async }
+    perform(default, "globex") { Adapter.with_tenant("acme") { Job.perform_async } }
+    refute_includes log, "earlier job"
+
+    2.times do
+      perform(default, "globex") { Job.perform_async }
+      skip_time(120)
+    end
+    assert_equal 1, log.scan(/tenant "globex" pushed a job for "acme".*earlier job/).size
+  end
+
   def test_the_guides_block_ignores_an_account_that_an_earlier_job_left
     account = nil
     install { Adapter.current_tenant || account }

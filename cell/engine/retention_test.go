@@ -2,6 +2,7 @@ package engine_test
 
 import (
 	"bytes"
+	"errors"
 	"math/rand/v2"
 	"testing"
 	"time"
@@ -195,5 +196,25 @@ func TestGoldenPinnedSnapshot(t *testing.T) {
 	s, err := engine.Restore(engine.DefaultLimits(), bytes.NewReader(old))
 	if err != nil || s.Hash() != x.s.Hash() || !s.Job(member).Pinned() {
 		t.Errorf("the stored snapshot restores a different state: %v", err)
+	}
+}
+
+// A pinned job is in the backlog already, so its retry needs no further capacity.
+func TestPinnedJobIsRetriedInAFullBacklog(t *testing.T) {
+	x := tieredCell(t, func(l *engine.Limits) { l.FinishedJobsMax = 1 })
+	x.must(&engine.BatchFact{Lane: testLane, ID: "b", Retention: time.Hour})
+	pinned := x.finish(&engine.Links{Batch: "b"}, engine.OutcomeFatal)
+	unpinned := x.finish(nil, engine.OutcomeFatal)
+
+	policy := cellPolicy()
+	_, policy.BacklogBytesMax = x.s.Lane(testLane).Live()
+	x.must(&engine.PolicyFact{Policy: policy})
+
+	err := x.do(&engine.RetryFact{ID: unpinned, Tenant: "acme"}).Err
+	if full, ok := errors.AsType[*cell.LimitError](err); !ok || full.Limit != "backlog_bytes_max" {
+		t.Errorf("the retry of a job outside the backlog returned %v, want a full backlog", err)
+	}
+	if err := x.do(&engine.RetryFact{ID: pinned, Tenant: "acme"}).Err; err != nil {
+		t.Errorf("the retry of the pinned job returned %v", err)
 	}
 }

@@ -308,3 +308,30 @@ func TestSnapshotWithoutItsParts(t *testing.T) {
 		}
 	}
 }
+
+// Another customer may sign up with the id of a deleted tenant.
+func TestReusedTenantIDInheritsNoUsage(t *testing.T) {
+	x := newTestCell(t, engine.DefaultLimits())
+	policy := cellPolicy()
+	x.must(&engine.PolicyFact{Policy: policy})
+	quota := engine.QuotaCount{
+		Meter: tenancy.Meter{Unit: tenancy.QuotaCost, Per: tenancy.PeriodDay},
+		Until: x.now.Add(time.Hour), Used: [2]int64{5, 5},
+	}
+	x.entry(&engine.Entry{
+		Usages: []engine.UsageFact{
+			{Tenant: "acme", Usage: engine.Usage{Counts: []engine.QuotaCount{quota}}},
+		},
+		TenantAccounts: []engine.TenantAccountFact{
+			{Tenant: "acme", Account: cell.TenantAccount{CreditAt: x.now}},
+		},
+	})
+
+	x.must(&engine.EraseFact{Tenant: "acme", Epoch: 2})
+	policy.Epoch = 3
+	x.must(&engine.PolicyFact{Policy: policy})
+
+	if got := x.s.Tenant("acme"); got.Usage != nil || got.Account != (cell.TenantAccount{}) {
+		t.Errorf("the new tenant has the usage %+v and the account %+v", got.Usage, got.Account)
+	}
+}

@@ -108,3 +108,16 @@ func TestFormerWhaleGetsItsReplicasBack(t *testing.T) {
 		}
 	}
 }
+
+// A tenant whose limits reject its jobs only looks small.
+func TestLimitedTenantStaysInItsSpare(t *testing.T) {
+	for rejections, returns := range map[int64]bool{0: true, 1: false} {
+		spec, hour := withFormerWhale(2, 2), working(0.1, 2)
+		hour.Limited = rejections
+		spec.tenants[0].Profile = lasting(9*24, hour)
+
+		if got := spec.returnTarget() != ""; got != returns {
+			t.Errorf("with %d rejections an hour: returns = %t", rejections, got)
+		}
+	}
+}

@@ -190,3 +190,27 @@ func TestHealthReportsFullCells(t *testing.T) {
 		}
 	})
 }
+
+// Whale detection reads the rejections and the backlog from the profile.
+func TestRejectionsAndBacklogReachTheProfile(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		c.cfg.Reconcile.Placement.Hour = placement.HourLength(10 * time.Second)
+		east := c.openCell("east", 0, nil)
+		c.tenantIn("acme", nil)
+
+		began := time.Now()
+		report := func() {
+			rejections := int64(2 * time.Since(began).Seconds())
+			east.use["acme"] = &pb.TenantUse{
+				Tenant: "acme", Limited: rejections, Jobs: 7, Bytes: 900,
+			}
+		}
+		east.set(func() { east.onMeasure = func() { east.set(report) } })
+		c.advance(30 * time.Second)
+
+		got := new(c.machine.View().Profile("acme")).Latest()
+		if got.Limited != 20 || got.P95 != (placement.Load{Jobs: 7, Bytes: 900}) {
+			t.Errorf("got %+v, want 20 rejections, and 7 jobs of 900 bytes in all", got)
+		}
+	})
+}

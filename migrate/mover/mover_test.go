@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/fairlead/fairlead/cell"
@@ -26,7 +27,8 @@ var errStale = errors.New("decided on another generation")
 
 // fakeControl holds the control plane's migration records and the fake cells.
 type fakeControl struct {
-	cells map[cell.ID]*fakeLaneService
+	cells        map[cell.ID]*fakeLaneService
+	organization *fairleadv1.OrganizationPromise // of every tenant; may be nil
 
 	mu      sync.Mutex
 	records map[cell.MigrationID]migrate.Record
@@ -153,7 +155,7 @@ func (c *fakeControl) Gates(context.Context, migrate.Record) []migrate.Gate {
 func (c *fakeControl) Policies(
 	r migrate.Record,
 ) (*fairleadv1.TenantPromise, *fairleadv1.OrganizationPromise, error) {
-	return &fairleadv1.TenantPromise{Tenant: string(r.Tenant), Epoch: 1}, nil, nil
+	return &fairleadv1.TenantPromise{Tenant: string(r.Tenant), Epoch: 1}, c.organization, nil
 }
 
 func (c *fakeControl) Lanes(id cell.ID) fairleadv1connect.LaneServiceClient { return c.cells[id] }
@@ -704,4 +706,27 @@ func TestStopsWithControl(t *testing.T) {
 // clientInterval is the time between a client's rounds of calls.
 func clientInterval() time.Duration {
 	return testenv.Size(50*time.Millisecond, 20*time.Millisecond)
+}
+
+// The tenant may be the first of its organization in the target, which then needs both policies.
+func TestTargetIsStagedWithTheOrganization(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		a, b := newFakeLaneService("a"), newFakeLaneService("b")
+		a.open("acme", 1, 3)
+		c := newFakeControl(a, b)
+		c.organization = &fairleadv1.OrganizationPromise{Organization: "holding"}
+		b.reject = func(_ string, m proto.Message) error {
+			stage, ok := m.(*fairleadv1.StageLaneRequest)
+			if ok && !proto.Equal(stage.GetOrganization(), c.organization) {
+				return errors.New("the organization is unknown")
+			}
+			return nil
+		}
+
+		c.declare(t, "m1", "acme", "a", "b", nil)
+		defer start(t, c.mover(t, nil))()
+		time.Sleep(time.Minute)
+		c.wantState(t, "m1", migrate.CutOver.String())
+	})
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"connectrpc.com/connect"
@@ -232,4 +233,29 @@ func TestRevocationEndsSlowBodies(t *testing.T) {
 	if resp.StatusCode != http.StatusUnauthorized {
 		t.Errorf("answered %s", resp.Status)
 	}
+}
+
+// The API key is checked for as long as a call is open, and not only in its first second.
+func TestRevocationEndsAnOldCall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dir := &revocableDirectory{keys: fakeDirectory{"gone": tenantKey(cell.PermissionRead)}}
+		handler := open(t, dir, nil).Handler(http.HandlerFunc(
+			func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }))
+
+		const revokedAfter, endsWithin = 10 * time.Second, 5 * time.Second
+		ctx, cancel := context.WithTimeout(t.Context(), revokedAfter+endsWithin)
+		defer cancel()
+		req := httptest.NewRequestWithContext(ctx, http.MethodPost,
+			fairleadv1connect.JobServiceWaitJobProcedure, strings.NewReader("{}"))
+		req.Header.Set("Authorization", "Bearer gone")
+		req.Header.Set("Content-Type", "application/json")
+
+		began, resp := time.Now(), httptest.NewRecorder()
+		time.AfterFunc(revokedAfter, func() { dir.revoke("gone") })
+		handler.ServeHTTP(resp, req)
+
+		if took := time.Since(began); resp.Code != http.StatusUnauthorized || took < revokedAfter {
+			t.Errorf("got %d after %v, want 401 after the revocation", resp.Code, took)
+		}
+	})
 }

@@ -316,3 +316,19 @@ func TestClockJumpDuringAnAttemptKeepsHistory(t *testing.T) {
 		equal(t, "the first hour", w.cost(0, time.Hour), before)
 	})
 }
+
+// Otherwise every long job would stay in memory, and each save would read its hours again.
+func TestSavedHoursLeaveMemory(t *testing.T) {
+	run(t, func(t *testing.T, w *recordedCell) {
+		long := w.job("acme")
+		w.apply(0, long, grant(long))
+		w.apply(150 * time.Minute)
+		w.Sync()
+		w.apply(0, outcome(long, 1, engine.OutcomeSuccess, 150*time.Minute))
+		equal(t, "cost", w.cost(0, day), "2h30m0s, acme 9000/0/0 1 of 1")
+
+		w.Close()
+		equal(t, "open hours", len(w.ledger.open), 1)
+		equal(t, "hours with unsaved attempts", len(w.ledger.late), 0)
+	})
+}

@@ -118,16 +118,21 @@ func (w *migratingCluster) unfenceLane(l cell.Lane, later time.Duration) {
 // commitLane moves a fenced lane to a cell. Opening it and updating the routes each have a delay.
 func (w *migratingCluster) commitLane(l cell.Lane, to cell.ID, opens, told time.Duration) {
 	w.mu.Lock()
+	defer w.mu.Unlock()
+
 	_, ln := w.owner(l)
 	target := &fakeLane{mode: cell.ModeStaged, epoch: ln.epoch, jobs: slices.Clone(ln.jobs)}
 	ln.mode = cell.ModeStandby
 	epoch := ln.epoch + 1
 	w.cells[to].lanes[l] = target
-	w.mu.Unlock()
 	w.publishLane(l, to, epoch, told)
-	time.Sleep(opens)
-	w.mu.Lock()
-	defer w.mu.Unlock()
+
+	// Without a delay, the lock keeps the route from arriving before the lane is open.
+	if opens > 0 {
+		w.mu.Unlock()
+		time.Sleep(opens)
+		w.mu.Lock()
+	}
 	target.mode, target.epoch = cell.ModeOpen, epoch
 }
 

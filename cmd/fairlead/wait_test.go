@@ -2,11 +2,15 @@ package main
 
 import (
 	"context"
+	"net/http"
+	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -14,7 +18,9 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/dataplane/client"
 	"github.com/fairlead/fairlead/dataplane/worker"
+	"github.com/fairlead/fairlead/e2e/memnet"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
 // lineListener is a writer that is called with each line.
@@ -130,8 +136,60 @@ func TestWaitOutlastsTheServer(t *testing.T) {
 	if got := <-code; got != failure.OK {
 		t.Errorf("exit code %d: %s", got, stderr)
 	}
-	if !strings.Contains(stderr.String(), "still waiting") {
-		t.Errorf("the output does not report the unreachable server: %s", stderr)
+}
+
+// flakyWaits reports that a job is unfinished, cuts off three polls, and then reports its success.
+type flakyWaits struct {
+	rpc.UnimplementedJobServiceHandler
+
+	cutAfter time.Duration
+	calls    atomic.Int32
+}
+
+func (s *flakyWaits) WaitJob(context.Context, *pb.WaitJobRequest) (*pb.WaitJobResponse, error) {
+	switch s.calls.Add(1) {
+	case 1:
+		return &pb.WaitJobResponse{}, nil
+	case 2, 3, 4:
+		time.Sleep(s.cutAfter)
+		panic(http.ErrAbortHandler)
+	default:
+		job := &pb.Job{State: pb.JobState_JOB_STATE_SUCCEEDED}
+		return &pb.WaitJobResponse{Job: job, Done: true}, nil
+	}
+}
+
+// A wait reports an outage once, but not a proxy that cuts off long polls. Only the duration of a
+// poll tells them apart, so the test needs a simulated clock.
+func TestWaitReportsAnOutage(t *testing.T) {
+	t.Parallel()
+	const address, id = "127.0.0.1:1", "job_ffffffff-0000-7000-8000-000000000000"
+
+	for cutAfter, want := range map[time.Duration]int{0: 1, 2 * time.Second: 0} {
+		synctest.Test(t, func(t *testing.T) {
+			network := memnet.New(time.Millisecond).NewHost().NewProcess()
+			defer network.Kill()
+			listener, err := network.Listen(t.Context(), "tcp", address)
+			if err != nil {
+				t.Fatal(err)
+			}
+
+			_, handler := rpc.NewJobServiceHandler(&flakyWaits{cutAfter: cutAfter})
+			server := &http.Server{Handler: handler}
+			go func() { _ = server.Serve(listener) }() // a failure shows in the exit code
+			defer server.Close()
+
+			a, _, stderr := fakeApp("")
+			a.DialContext = network.DialContext
+			code := a.Execute(t.Context(), []string{
+				"job", "wait", id,
+				"--config", os.DevNull, "--addr", "http://" + address, "--token", "flk_acme",
+			})
+			if code != failure.OK || strings.Count(stderr.String(), "still waiting") != want {
+				t.Errorf("with cuts after %v: exit code %d, want 0 and %d reports in: %s",
+					cutAfter, code, want, stderr)
+			}
+		})
 	}
 }
 

@@ -13,16 +13,16 @@ import (
 // The scorecard is rewritten by a test, so the benchmarks' summary of it would go stale unnoticed.
 func TestBenchmarksQuoteTheScorecard(t *testing.T) {
 	read := func(file string) string {
-		page, err := os.ReadFile("../../docs/" + file)
+		page, err := os.ReadFile("../../" + file)
 		if err != nil {
 			t.Fatal(err)
 		}
 		return string(page)
 	}
-	scorecard := read("internals/scorecard.md")
+	scorecard := read("cell/sim/scorecard.md")
 
 	const header = "| Percent of | Azure | LPC | LCG |\n|---|--:|--:|--:|\n"
-	_, table, found := strings.Cut(read("reference/benchmarks.md"), header)
+	_, table, found := strings.Cut(read("docs/reference/benchmarks.md"), header)
 	if !found {
 		t.Fatal("the benchmarks have no table of real traces")
 	}

@@ -192,6 +192,11 @@ isolation: build ## Measure tenant isolation beside Temporal (BENCH=scene/system
 	FAIRLEAD_BINARY='$(CURDIR)/fairlead' go -C e2e/temporal test -timeout 0 -benchtime 1x \
 		-bench 'Isolation/$(BENCH)' . $(ARGS)
 
+.PHONY: slots
+slots: ## Measure a flood's duration with and without extra slots (ARGS='-slots.seed 2')
+	FAIRLEAD_CLUSTER=1 $(GO) test -vet=off -timeout 0 -v -run '^$$' -bench '^BenchmarkExtraSlots$$' \
+		-benchtime 1x ./e2e/cluster $(ARGS)
+
 .PHONY: celery
 celery: build ## Measure the Celery adapter beside Redis; needs Celery and Redis (PYTHON=..., ARGS=--help)
 	FAIRLEAD_BINARY='$(CURDIR)/fairlead' PYTHONPATH='$(CURDIR)/dataplane/python/src:$(CURDIR)/dataplane/python/tests' \

@@ -33,7 +33,7 @@ func BenchmarkIsolation(b *testing.B) {
 		{play: (*fleetScene).share},
 		{play: (*fleetScene).mixedWhale},
 		{play: (*fleetScene).shortWhale},
-		{play: (*fleetScene).oneByOne, oneWorker: true},
+		{play: (*fleetScene).oneByOne, pinnedSlots: 16},
 		{play: (*fleetScene).placement, env: []string{"FAIRLEAD_AGENT_DEMAND_HOUR=30s"}},
 	}
 	var clusters []*fleetScene
@@ -54,13 +54,13 @@ func BenchmarkIsolation(b *testing.B) {
 }
 
 type sceneSpec struct {
-	play      func(*fleetScene) map[string]float64
-	oneWorker bool     // of 16 slots in cell-b, instead of the fleet
-	env       []string // of the control plane
+	play        func(*fleetScene) map[string]float64
+	pinnedSlots int      // of one worker in cell-b, which replaces the fleet
+	env         []string // of the control plane
 }
 
-// fleetScene is a cluster of two pooled cells and a spare, with a record of every job. Times are in
-// seconds since its workers started.
+// fleetScene is a cluster with a record of every job. Times are in seconds since its workers
+// started.
 type fleetScene struct {
 	b       *testing.B
 	ctx     context.Context //nolint:containedctx // it is the scene's lifetime
@@ -80,6 +80,7 @@ type sceneJob struct {
 	run, sent, started float64 // started is infinite while the job waits
 }
 
+// newFleetScene starts two pooled cells and a spare.
 func newFleetScene(b *testing.B, env []string) *fleetScene {
 	b.Helper()
 	s := &fleetScene{b: b, clients: map[string]*client.Client{}}
@@ -114,8 +115,8 @@ func (s *fleetScene) run(scene sceneSpec) map[string]float64 {
 	s.check(registry.Add("notify", s.handle))
 	s.check(registry.Add("export", s.handle))
 	workers, slots, settings := 12, 4, s.cluster.ClientConfig("worker")
-	if scene.oneWorker {
-		workers, slots, settings.Cell = 1, 16, "cell-b"
+	if scene.pinnedSlots > 0 {
+		workers, slots, settings.Cell = 1, scene.pinnedSlots, "cell-b"
 	}
 	for range workers {
 		w, err := worker.New(worker.Config{
@@ -167,15 +168,23 @@ func (s *fleetScene) submit(group, tenant string, n int, mean float64) {
 	if group == "short" {
 		job = client.Job{Operation: "notify"}
 	}
+
+	runs := slices.Repeat([]float64{mean}, n)
+	if group != "report" {
+		for i := range runs {
+			runs[i] *= 0.5 + rand.Float64()
+		}
+	}
+	s.submitRuns(group, tenant, job, runs...)
+}
+
+// submitRuns adds a copy of the job for each run time.
+func (s *fleetScene) submitRuns(group, tenant string, job client.Job, runs ...float64) {
 	var jobs []client.Job
 	s.mu.Lock()
-	for range n {
+	for _, run := range runs {
 		job.Labels = map[string]string{"n": strconv.Itoa(len(s.jobs))}
 		jobs = append(jobs, job)
-		run := mean
-		if group != "report" {
-			run *= 0.5 + rand.Float64()
-		}
 		s.jobs = append(s.jobs, &sceneJob{group, run, s.now(), math.Inf(1)})
 	}
 	s.mu.Unlock()

@@ -2,9 +2,11 @@
 
 import argparse
 import itertools
+import math
 import statistics
 import sys
 import time
+from contextlib import ExitStack
 from pathlib import Path
 
 from rig import Process, Rig
@@ -12,7 +14,6 @@ from support import eventually
 
 SYSTEMS = ("redis", "fairlead")
 EMPTY_SLOTS = 4
-FLOOD_SLOTS = 8
 FLOOD_SECONDS = 60
 QUIET_TASKS = 120
 
@@ -73,48 +74,55 @@ def empty_tasks(rig, servers, tasks, rounds):
         report(name, *(statistics.median(values[system]) for system in SYSTEMS), digits=0)
 
 
-def flood(rig, seconds):
-    """Both systems run at once, since the tasks only sleep."""
-    queues = {system: f"{system}-{seconds}" for system in SYSTEMS}
-    workers = [start_worker(rig, system, queues[system], FLOOD_SLOTS) for system in SYSTEMS]
-    paths = [rig.directory / f"{queue}.waits" for queue in queues.values()]
-    for (system, queue), path in zip(queues.items(), paths):
-        path.touch()
-        sizes = seconds, FLOOD_SLOTS * FLOOD_SECONDS // seconds, QUIET_TASKS
-        command = [sys.executable, "-m", "load", "flood", queue, *map(str, sizes), str(path)]
-        Process(rig, f"{queue}-producer", command, {"SYSTEM": system}).start()
+class Flood:
+    """One flood on servers of its own, so that no other worker's slots count in its cell."""
 
-    def waits():
-        return [list(map(float, path.read_text().split())) for path in paths]
+    def __init__(self, stack, system, slots, seconds, tasks):
+        rig = Rig()
+        stack.enter_context(rig.stack)
+        rig.redis("BROKER")
+        if system == "fairlead":
+            rig.fairlead()
+        start_worker(rig, system, "flood", slots)
 
-    time.sleep(FLOOD_SECONDS / 2)
-    eventually(lambda: all(len(each) == QUIET_TASKS for each in waits()))
-    for worker in workers:
-        worker.kill()
-    p95s = (statistics.quantiles(each, n=20)[-1] for each in waits())
-    report(f"Quiet tenants' p95 wait beside {seconds} s tasks, s", *p95s, digits=3)
+        self.seconds, self.tasks = seconds, tasks
+        self.paths = rig.directory / "quiet.waits", rig.directory / "flood.waits"
+        for path in self.paths:
+            path.touch()
+
+        arguments = map(str, ["flood", seconds, tasks, QUIET_TASKS, *self.paths])
+        command = [sys.executable, "-m", "load", "flood", *arguments]
+        self.producer = Process(rig, "producer", command, {"SYSTEM": system})
+
+    def waits(self):
+        return [list(map(float, path.read_text().split())) for path in self.paths]
+
+    def results(self):
+        eventually(lambda: list(map(len, self.waits())) == [QUIET_TASKS, self.tasks])
+        quiet, flood = self.waits()
+        return {
+            "  Quiet tenants' p95 wait, s": statistics.quantiles(quiet, n=20)[-1],
+            "  Duration of the flood, s": max(flood) + self.seconds,
+        }
 
 
-def busy_slots(rig, slots, seconds=0.5, duration=30):
-    """Measure the slots that one tenant's backlog keeps busy, beside quiet tenants."""
-    queues = {system: f"{system}-{slots}-slots" for system in SYSTEMS}
-    workers = [start_worker(rig, system, queues[system], slots) for system in SYSTEMS]
-    paths = [rig.directory / f"{queue}.starts" for queue in queues.values()]
-    tasks = int(slots * duration / seconds)
-    producers = []
-    for (system, queue), path in zip(queues.items(), paths):
-        path.touch()
-        command = [sys.executable, "-m", "load", "backlog", queue, str(seconds), str(tasks), path]
-        producers.append(Process(rig, f"{queue}-producer", command, {"SYSTEM": system}).start())
+def floods(slots, seconds):
+    """All deployments run at once, since the tasks only sleep."""
+    tasks = slots * FLOOD_SECONDS // seconds
+    sizes = slots, slots + math.ceil(math.sqrt(slots))
+    with ExitStack() as stack:
+        runs = [Flood(stack, "redis", slots, seconds, tasks)]
+        runs += [Flood(stack, "fairlead", size, seconds, tasks) for size in sizes]
+        for run in runs:
+            run.producer.start()
 
-    def starts():
-        return [list(map(float, path.read_text().split())) for path in paths]
+        time.sleep(FLOOD_SECONDS)
+        redis, *others = [run.results() for run in runs]
 
-    eventually(lambda: all(len(each) == tasks for each in starts()))
-    for process in workers + producers:
-        process.kill()
-    busy = (tasks * seconds / (max(each) - min(each) + seconds) for each in starts())
-    report(f"Slots that a busy tenant uses, of {slots}", *busy, digits=2)
+    for size, fairlead in zip(sizes, others):
+        print(f"Tasks of {seconds} s, Redis on {slots} slots, Fairlead on {size}:")
+        for name in redis:
+            report(name, redis[name], fairlead[name], digits=3)
 
 
 def report(name, redis, fairlead, digits):
@@ -125,24 +133,25 @@ def report(name, redis, fairlead, digits):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--only", choices=["empty", "floods", "slots"])
+    parser.add_argument("--only", choices=["empty", "floods"])
+    parser.add_argument("--slots", type=int, default=8, help="slots that a flood can fill")
     parser.add_argument("--tasks", type=int, default=2000, help="empty tasks in each round")
     parser.add_argument("--rounds", type=int, default=3, help="of which the median counts")
     options = parser.parse_args()
+    if min(options.slots, options.tasks, options.rounds) < 1:
+        parser.error("--slots, --tasks and --rounds must be at least 1")
 
-    rig = Rig()
-    with rig.stack:
-        redis, fairlead = rig.redis("BROKER"), rig.fairlead()
-        print(f"{'':52}{'Redis':>10}{'Fairlead':>10}{'Ratio':>8}")
-        if options.only in (None, "empty"):
+    print(f"{'':52}{'Redis':>10}{'Fairlead':>10}{'Ratio':>8}")
+    if options.only in (None, "empty"):
+        rig = Rig()
+        with rig.stack:
+            redis, fairlead = rig.redis("BROKER"), rig.fairlead()
             servers = {"redis": [redis], "fairlead": [redis, fairlead]}
             empty_tasks(rig, servers, options.tasks, options.rounds)
-        if options.only in (None, "floods"):
-            for seconds in 1, 15:
-                flood(rig, seconds)
-        if options.only in (None, "slots"):
-            for slots in 4, 8:
-                busy_slots(rig, slots)
+
+    if options.only in (None, "floods"):
+        for seconds in 1, 15:
+            floods(options.slots, seconds)
 
 
 if __name__ == "__main__":

@@ -43,26 +43,21 @@ def produce(queue, count, path, manner):
     empty.apply_async(["acme", path], queue=queue)
 
 
-def flood(queue, seconds, tasks, quiet_tasks, path):
-    """Ten quiet tenants together send four tasks of 50 ms a second. The flood comes after 5 s."""
-    for n in range(-20, int(quiet_tasks)):
-        if n == 0:
-            for _ in range(int(tasks)):
-                work.apply_async([f"{queue}-noisy", float(seconds)], queue=queue)
-        measured = [time.time(), path] if n >= 0 else []
-        work.apply_async([f"{queue}-{n % 10}", 0.05, *measured], queue=queue)
-        time.sleep(0.25)
+def flood(queue, seconds, tasks, quiet_tasks, quiet_path, flood_path):
+    """Ten quiet tenants together send four tasks of 50 ms a second, until the process is killed.
 
-
-def backlog(queue, seconds, tasks, path):
-    """Send the same load as `flood` until it is killed, but note the busy tenant's starts."""
+    The flood comes after 5 s. All its tasks note their waits from that moment.
+    """
     for n in itertools.count(-20):
         if n == 0:
+            arguments = ["noisy", float(seconds), time.time(), flood_path]
             for _ in range(int(tasks)):
-                work.apply_async([f"{queue}-noisy", float(seconds), 0, path], queue=queue)
-        work.apply_async([f"{queue}-{n % 10}", 0.05], queue=queue)
+                work.apply_async(arguments, queue=queue)
+
+        measured = [time.time(), quiet_path] if 0 <= n < int(quiet_tasks) else []
+        work.apply_async([f"quiet-{n % 10}", 0.05, *measured], queue=queue)
         time.sleep(0.25)
 
 
 if __name__ == "__main__":
-    {"produce": produce, "flood": flood, "backlog": backlog}[sys.argv[1]](*sys.argv[2:])
+    {"produce": produce, "flood": flood}[sys.argv[1]](*sys.argv[2:])

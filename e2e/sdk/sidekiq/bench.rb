@@ -67,20 +67,21 @@ end
 # One tenant's flood beside ten quiet tenants, which together send four jobs of 50 ms a second.
 class Flood
   THREADS = 8
+  MORE_THREADS = THREADS + Math.sqrt(THREADS).ceil
   JOB_SECONDS = 2
   QUIET_TENANTS = 10
   QUIET_JOB_SECONDS = 0.05
   QUIET_INTERVAL = 0.25
   LEAD_SECONDS = 5
 
-  # The flood has enough jobs to fill all threads for that many seconds. The quiet tenants start
+  # The flood has enough jobs to fill THREADS for that many seconds. The quiet tenants start
   # earlier and go on until it has ended. Their waits count during the first half of those seconds.
-  def initialize(shop, seconds)
+  def initialize(shop, seconds, threads: THREADS)
     @journal = shop.journal
     @flood = Array.new(THREADS * seconds / JOB_SECONDS) { |number| "flood-#{number}" }
     @quiet = Array.new(seconds / 2 / QUIET_INTERVAL) { |number| "quiet-#{number}" }
 
-    shop.start_worker(threads: THREADS, lease: "30s")
+    shop.start_worker(threads:, lease: "30s")
     @producer = shop.start_runner { produce }
   end
 
@@ -136,13 +137,17 @@ class Bench
 
   def deploy
     Deployment.open do |redis|
-      Deployment.open do |fairlead|
-        fairlead.use_fairlead
-        yield [redis, fairlead]
+      deploy_fairlead { |fairlead| yield [redis, fairlead] }
+    end
+  end
 
-        bypassed = fairlead.redis("INFO", "commandstats").match?(/^cmdstat_(lpush|zadd):/)
-        abort "Some jobs bypassed Fairlead, so the figures are wrong." if bypassed
-      end
+  def deploy_fairlead
+    Deployment.open do |shop|
+      shop.use_fairlead
+      yield shop
+
+      bypassed = shop.redis("INFO", "commandstats").match?(/^cmdstat_(lpush|zadd):/)
+      abort "Some jobs bypassed Fairlead, so the figures are wrong." if bypassed
     end
   end
 
@@ -153,10 +158,18 @@ class Bench
     report(*rounds.transpose.map { |samples| medians(samples) }, digits: 0)
   end
 
-  # Both systems run at once, since the jobs only sleep.
+  # All deployments run at once, since the jobs only sleep.
   def flood(shops)
-    floods = shops.map { |shop| Flood.new(shop, @options[:seconds]) }
-    report(*floods.map(&:results), digits: 3)
+    deploy_fairlead do |larger_shop|
+      floods = shops.map { |shop| Flood.new(shop, @options[:seconds]) }
+      floods << Flood.new(larger_shop, @options[:seconds], threads: Flood::MORE_THREADS)
+      redis, equal, larger = floods.map(&:results)
+
+      { Flood::THREADS => equal, Flood::MORE_THREADS => larger }.each do |threads, fairlead|
+        puts "Redis on #{Flood::THREADS} threads, Fairlead on #{threads}:"
+        report(redis, fairlead, digits: 3)
+      end
+    end
   end
 
   def medians(samples)

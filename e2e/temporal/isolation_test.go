@@ -51,6 +51,7 @@ func TestMain(m *testing.M) { os.Exit(harness.Main(m, nil)) }
 // BenchmarkIsolation runs each scene on a new instance of each system, one after another.
 func BenchmarkIsolation(b *testing.B) {
 	for _, scene := range scenes {
+		var temporalSlots float64 // of the flood; zero if Temporal was not selected
 		for _, system := range systems {
 			b.Run(scene.name+"/"+system.name, func(b *testing.B) {
 				w := workload{tb: b, rand: rand.New(rand.NewPCG(*seed, 0))}
@@ -58,8 +59,17 @@ func BenchmarkIsolation(b *testing.B) {
 				r := newRecorder(w.jobs)
 				submit := system.start(b, func(id int) { r.run(b.Context(), id) })
 				must(b, play(b.Context(), b.Name(), r, submit))
+
+				// No flood finishes within its scene, so its duration is derived from its slots.
+				metrics := r.metrics()
+				if system.name == "temporal" {
+					temporalSlots = metrics["flood-slots"]
+				} else if temporalSlots > 0 {
+					metrics["flood-longer-%"] = 100 * (temporalSlots/metrics["flood-slots"] - 1)
+				}
+
 				b.ReportMetric(0, "ns/op") // hides the column
-				for unit, value := range r.metrics() {
+				for unit, value := range metrics {
 					b.ReportMetric(value, unit)
 				}
 			})

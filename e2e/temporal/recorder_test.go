@@ -90,6 +90,7 @@ func (r *recorder) metrics() map[string]float64 {
 		"unstarted":     unstarted,
 		"busy-%":        100 * busy / (slots * (arrivalsEnd - contentionStart)),
 		"flood-share-%": 100 * floodBusy / busy,
+		"flood-slots":   floodBusy / (arrivalsEnd - contentionStart),
 	}
 }
 
@@ -104,6 +105,7 @@ func TestMetrics(t *testing.T) {
 	r.starts = map[int]float64{0: 0, 1: 8, 2: 11, 3: 22}
 	want := map[string]float64{
 		"wait-p50-s": 2, "wait-p95-s": 25, "unstarted": 1, "busy-%": 12.5, "flood-share-%": 50,
+		"flood-slots": 1,
 	}
 	if got := r.metrics(); !maps.Equal(got, want) {
 		t.Errorf("the metrics are %v, want %v", got, want)

@@ -25,7 +25,7 @@ groups:
           runbook: docs/operate/troubleshooting.md#slo-breached
 
       # Adds up the cells, because the few tenants that are at their limits may share one.
-      # One tenant at its own limit is a flood, even if nobody else is active.
+      # One tenant at its own limit is a flood, even if no other tenant is active.
       - alert: FairleadMostTenantsAffected
         expr: |
           sum by (namespace) (fairlead_health_tenants_affected)

@@ -167,7 +167,7 @@ const (
 	// The control plane's copies of the cost and SLO records are near their limit. With the name
 	// "failing", some records cannot be copied or have been evicted. Subjects: agent.
 	ProblemKind_PROBLEM_KIND_COST_COPIES ProblemKind = 33
-	// Most active tenants are late or cannot submit, whoever is responsible. The name is "late" or
+	// Most active tenants are late or cannot submit, whatever the cause. The name is "late" or
 	// "rejected". It counts those tenants, and its total is the active ones. Subjects: cell, tenant.
 	ProblemKind_PROBLEM_KIND_TENANTS_AFFECTED ProblemKind = 34
 )

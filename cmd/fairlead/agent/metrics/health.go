@@ -39,7 +39,7 @@ func writeCensus(w writer, c *pb.TenantCensus) {
 		for ownLimit, n := range tenants {
 			of := w.with("state", state).with("own_limit", strconv.FormatBool(ownLimit))
 			of.gauge("fairlead_health_tenants_affected", float64(n),
-				"Active tenants that are late or cannot submit, whoever is responsible.")
+				"Active tenants that are late or cannot submit, whatever the cause.")
 		}
 	}
 }

@@ -121,3 +121,20 @@ func TestMissingPayloadIsReported(t *testing.T) {
 	runInTerminal(t, input, d.asAcme("job", "submit", "x")...).want(failure.OK, note)
 	runInTerminal(t, input, d.asAcme("job", "submit", "x", "-")...).want(failure.OK).wantNo(note)
 }
+
+func TestRepeatedErrorOfABulkFileIsPrintedOnce(t *testing.T) {
+	inEmptyDir(t)
+	const typo, valid = `{"prioriti": 1}` + "\n", "{}\n"
+	writeFile(t, "jobs.jsonl", strings.Repeat(typo, 150)+strings.Repeat(valid+typo, 101)+"1,a\n10;b")
+
+	a, _, stderr := fakeApp("")
+	code := a.Execute(t.Context(), strings.Fields("job submit x --batch-file jobs.jsonl --dry-run"))
+	for _, want := range []string{
+		"prioriti", "251 lines have the error of line 1: 1-150, 152, 154, ", ", 348 and 2 more.\n",
+		"not valid JSON", "253 of 354 lines were rejected",
+	} {
+		if code != failure.Usage || strings.Count(stderr.String(), want) != 1 {
+			t.Errorf("want %q once, got exit code %d:\n%s", want, code, stderr)
+		}
+	}
+}

@@ -27,9 +27,6 @@ const (
 	batchBytesMax = 3 << 20
 	// batchPause is how long to wait for more lines before sending a partial batch.
 	batchPause = 100 * time.Millisecond
-	// rejectedShown limits how many rejected lines are listed. In a file of the wrong kind, every
-	// line is rejected.
-	rejectedShown = 100
 	// batchOutageMax is how long a server that has responded before may be unavailable before the
 	// submission stops.
 	batchOutageMax = 5 * time.Minute
@@ -46,13 +43,14 @@ type fileSubmitter struct {
 	progress *cli.Progress
 	large    bool // several calls may be in flight; see isLarge
 
-	pending   []queued // not yet sent
-	bytes     int
-	calls     []*fileCall // sent but not yet finished, in the file's order
-	callers   sync.WaitGroup
-	responded bool // whether the server has responded
-	retried   bool // whether anything had to be sent again
-	caveats   caveats
+	pending    []queued // not yet sent
+	bytes      int
+	calls      []*fileCall // sent but not yet finished, in the file's order
+	callers    sync.WaitGroup
+	responded  bool // whether the server has responded
+	retried    bool // whether anything had to be sent again
+	caveats    caveats
+	lineErrors lineErrors
 	// failed has the first rejected line of each sequence. If a line cannot be parsed, its sequence
 	// is unknown, and unparsed stops all of them.
 	failed   ordering.Failures[int]
@@ -100,6 +98,7 @@ func submitBulkFile(
 	submitter.progress, submitter.large = a.NewProgress(), isLarge(file)
 	err = submitter.submitAll(ctx, from)
 	submitter.progress.End()
+	submitter.lineErrors.printRepeats(a)
 
 	// Keep machine-readable output well-formed after an error.
 	if !f.dryRun && (err == nil || !p.Human()) {
@@ -350,12 +349,7 @@ func (s *fileSubmitter) reject(line int, code failure.Code, why string) {
 	}
 	s.rejected++
 	s.progress.End()
-	switch {
-	case s.rejected <= rejectedShown:
-		s.a.Notef("line %d: %s", line, output.Safe(why))
-	case s.rejected == rejectedShown+1:
-		s.a.Notef("Further rejected lines are counted but not shown.")
-	}
+	s.lineErrors.add(s.a, line, why)
 }
 
 func resultView() output.View[*pb.SubmitResult] {

@@ -61,14 +61,14 @@ func UnknownCommand(parent *cobra.Command, name string) error {
 		remedy = fmt.Sprintf("did you mean %s %s? Available commands: %s", parent.CommandPath(), near,
 			strings.Join(names, ", "))
 	}
-	if meant := foreignWord(parent.CommandPath(), name); meant != "" {
+	if meant := ForeignWord(parent.CommandPath(), name); meant != "" {
 		remedy = meant
 	}
 	return failure.Usagef(remedy, "%s has no command %.40q", parent.CommandPath(), name)
 }
 
-// foreignWord returns the remedy for a word that other job queues use, or "" if it is none.
-func foreignWord(parent, word string) string {
+// ForeignWord returns the remedy for a word that other job queues use, or "" if it is none.
+func ForeignWord(parent, word string) string {
 	const (
 		failures = "list the failed jobs by error with: fairlead job failures"
 		submit   = "submit a job with: fairlead job submit OPERATION"
@@ -88,6 +88,14 @@ func foreignWord(parent, word string) string {
 		{"", "why diagnose doctor inspect", "find out why jobs wait with: fairlead explain"},
 		{" job", "dlq dead dead-letter failed", failures},
 		{" job", "enqueue add create", submit},
+		{
+			" worker", "drain stop quiet quit shutdown kill restart delete remove",
+			"to stop a worker, send its process SIGTERM or press Ctrl-C: it takes no new jobs, and " +
+				"gives running jobs --drain-timeout to finish",
+		},
+		{" worker", "pause", "use fairlead tenant pause or fairlead operation pause"},
+		{" worker", "start run", "start one with: fairlead worker --operation NAME --exec COMMAND"},
+		{" worker", "status get show inspect", "list the workers with: fairlead worker list"},
 		{
 			" operation", "retry",
 			"retry its failed jobs with: fairlead job retry --all-tenants --operation NAME",
@@ -131,10 +139,8 @@ func unknownFlag(cmd *cobra.Command, e *pflag.NotExistError, hint string) error 
 	if e.GetSpecifiedShortnames() != "" {
 		return failure.Usagef(hint, "%s has no flag -%s", cmd.CommandPath(), name)
 	}
-	var names []string
-	cmd.Flags().VisitAll(func(f *pflag.Flag) { names = append(names, f.Name) })
-	if near, ok := document.Nearest(name, names); ok {
-		hint = "did you mean --" + near + "? " + hint
+	if similar := similarFlags(cmd.Flags(), name); len(similar) > 0 {
+		hint = "did you mean --" + strings.Join(similar, " or --") + "? " + hint
 	}
 	return failure.Usagef(hint, "%s has no flag --%s", cmd.CommandPath(), name)
 }

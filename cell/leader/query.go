@@ -24,8 +24,8 @@ type Query struct {
 	polls      *pollTable
 }
 
-// Policy returns the policy by which the leader schedules.
-func (q *Query) Policy() sched.Policy { return q.core.cfg.Sched.Policy }
+// Scheduling returns the settings by which the leader schedules.
+func (q *Query) Scheduling() sched.Config { return q.core.cfg.Sched }
 
 // CostUnit returns the name of the unit that the cell's costs are in.
 func (q *Query) CostUnit() string { return q.core.cfg.Costing.UnitName() }

@@ -58,11 +58,24 @@ const (
 	IsolationOff
 )
 
+func (i Isolation) String() string {
+	switch i {
+	case IsolationBalanced:
+		return "balanced"
+	case IsolationStrict:
+		return "strict"
+	case IsolationOff:
+		return "off"
+	default:
+		return fmt.Sprintf("isolation(%d)", uint8(i))
+	}
+}
+
 // ParseIsolation returns the mode named s. It returns a *cell.FieldError for any other word.
 func ParseIsolation(field, s string) (Isolation, error) {
-	for mode, name := range []string{"balanced", "strict", "off"} {
-		if s == name {
-			return Isolation(mode), nil
+	for _, mode := range []Isolation{IsolationBalanced, IsolationStrict, IsolationOff} {
+		if s == mode.String() {
+			return mode, nil
 		}
 	}
 	return 0, cell.Invalidf(field, "use balanced, strict or off",
@@ -232,6 +245,15 @@ func rangeOf(prefix string) func(field string, n, least, most int64, remedy stri
 		}
 		return cell.Invalidf(prefix+field, remedy, "is %d, outside %d to %d", n, least, most)
 	}
+}
+
+// EffectiveIsolation returns the isolation mode, which is off if another setting disables it.
+func (c *Config) EffectiveIsolation() Isolation {
+	interactive := &c.Bulkheads[0]
+	if c.Policy == PolicyFIFO || interactive.LendAfter == 0 || interactive.StartWithin == 0 {
+		return IsolationOff
+	}
+	return c.Isolation
 }
 
 // exempts reports whether an operation is never limited.

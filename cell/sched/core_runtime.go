@@ -11,11 +11,10 @@ import (
 
 // startWithin returns the target wait of short jobs, or 0 if no slots are held.
 func (co *core) startWithin() time.Duration {
-	b := &co.cfg.Bulkheads[0]
-	if b.LendAfter == 0 || co.fifoTenant != nil || co.cfg.Isolation == IsolationOff {
+	if co.cfg.EffectiveIsolation() == IsolationOff {
 		return 0
 	}
-	return b.StartWithin
+	return co.cfg.Bulkheads[0].StartWithin
 }
 
 func (co *core) headroomEnabled() bool { return co.startWithin() > 0 }

@@ -99,11 +99,14 @@ func (s *Service) overview(
 	_, bytes := v.State.Live()
 	stats := s.replica.Stats()
 	accepted, finished, rejected := stats.Jobs(v)
+	scheduling := v.Leader.Query().Scheduling()
 	resp := &pb.GetStatusResponse{
 		Cell:           s.cfg.Cell,
 		Version:        s.cfg.Version,
 		StartTime:      timestamppb.New(stats.Started()),
-		Policy:         v.Leader.Query().Policy().String(),
+		Policy:         scheduling.Policy.String(),
+		Isolation:      scheduling.EffectiveIsolation().String(),
+		KeptMaxPercent: scheduling.KeptMaxPercent,
 		Jobs:           cen.jobs,
 		BacklogBytes:   bytes,
 		Lanes:          cen.lanes(),
@@ -119,6 +122,7 @@ func (s *Service) overview(
 		resp.Classes = append(resp.Classes, &pb.ClassStatus{
 			Class: wire.Class(c), Nominal: use.Nominal, Lendable: use.Lendable, Used: use.Used,
 			Ready: cen.ready[i], Limit: use.Limit, Lent: use.Lent, Reserved: use.Reserved.Float(),
+			NominalParts: scheduling.Bulkheads[i].NominalParts,
 			// Slots that this class withholds from the other.
 			HeldBack: other.HeldBack, HeldBackUntil: wire.Time(other.Until),
 		})

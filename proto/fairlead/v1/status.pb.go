@@ -137,8 +137,13 @@ type GetStatusResponse struct {
 	// The period in which their attempts are counted: five minutes, or less if the replica started
 	// more recently. Unset if they were not requested or the cell runs an earlier release.
 	OperationsWindow *durationpb.Duration `protobuf:"bytes,47,opt,name=operations_window,json=operationsWindow,proto3" json:"operations_window,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// The isolation mode in effect: balanced, strict or off. It is off under the fifo policy. Empty if
+	// the cell runs an earlier release, which does not report kept_max_percent either.
+	Isolation string `protobuf:"bytes,48,opt,name=isolation,proto3" json:"isolation,omitempty"`
+	// The policy's limit on the slots that isolation keeps idle for quiet tenants.
+	KeptMaxPercent int64 `protobuf:"varint,49,opt,name=kept_max_percent,json=keptMaxPercent,proto3" json:"kept_max_percent,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *GetStatusResponse) Reset() {
@@ -372,6 +377,20 @@ func (x *GetStatusResponse) GetOperationsWindow() *durationpb.Duration {
 		return x.OperationsWindow
 	}
 	return nil
+}
+
+func (x *GetStatusResponse) GetIsolation() string {
+	if x != nil {
+		return x.Isolation
+	}
+	return ""
+}
+
+func (x *GetStatusResponse) GetKeptMaxPercent() int64 {
+	if x != nil {
+		return x.KeptMaxPercent
+	}
+	return 0
 }
 
 // OperationStatus is the backlog and the recent activity of one operation, for all tenants.
@@ -1389,7 +1408,10 @@ type ClassStatus struct {
 	HeldBack      int64                  `protobuf:"varint,8,opt,name=held_back,json=heldBack,proto3" json:"held_back,omitempty"`
 	HeldBackUntil *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=held_back_until,json=heldBackUntil,proto3" json:"held_back_until,omitempty"`
 	// The total of all reservations in the class, in cost units per second.
-	Reserved      float64 `protobuf:"fixed64,10,opt,name=reserved,proto3" json:"reserved,omitempty"`
+	Reserved float64 `protobuf:"fixed64,10,opt,name=reserved,proto3" json:"reserved,omitempty"`
+	// Its share of the slots in the policy, relative to the other class's parts. It is 0 if the cell
+	// runs an earlier release.
+	NominalParts  int64 `protobuf:"varint,11,opt,name=nominal_parts,json=nominalParts,proto3" json:"nominal_parts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1490,6 +1512,13 @@ func (x *ClassStatus) GetHeldBackUntil() *timestamppb.Timestamp {
 func (x *ClassStatus) GetReserved() float64 {
 	if x != nil {
 		return x.Reserved
+	}
+	return 0
+}
+
+func (x *ClassStatus) GetNominalParts() int64 {
+	if x != nil {
+		return x.NominalParts
 	}
 	return 0
 }
@@ -2149,8 +2178,7 @@ const file_fairlead_v1_status_proto_rawDesc = "" +
 	"\tlanes_max\x18\x01 \x01(\x05R\blanesMax\x12\x1e\n" +
 	"\n" +
 	"operations\x18\x02 \x01(\bR\n" +
-	"operations\"\xfc\n" +
-	"\n" +
+	"operations\"\xc4\v\n" +
 	"\x11GetStatusResponse\x12\x12\n" +
 	"\x04cell\x18\x01 \x01(\tR\x04cell\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x129\n" +
@@ -2184,7 +2212,9 @@ const file_fairlead_v1_status_proto_rawDesc = "" +
 	"\n" +
 	"operations\x18. \x03(\v2\x1c.fairlead.v1.OperationStatusR\n" +
 	"operations\x12F\n" +
-	"\x11operations_window\x18/ \x01(\v2\x19.google.protobuf.DurationR\x10operationsWindow\"\x8c\x03\n" +
+	"\x11operations_window\x18/ \x01(\v2\x19.google.protobuf.DurationR\x10operationsWindow\x12\x1c\n" +
+	"\tisolation\x180 \x01(\tR\tisolation\x12(\n" +
+	"\x10kept_max_percent\x181 \x01(\x03R\x0ekeptMaxPercent\"\x8c\x03\n" +
 	"\x0fOperationStatus\x12\x1c\n" +
 	"\toperation\x18\x01 \x01(\tR\toperation\x12\x14\n" +
 	"\x05ready\x18\x02 \x01(\x03R\x05ready\x12\x1c\n" +
@@ -2279,7 +2309,7 @@ const file_fairlead_v1_status_proto_rawDesc = "" +
 	"\tcancelled\x18\x06 \x01(\x03R\tcancelled\x12\x18\n" +
 	"\aexpired\x18\a \x01(\x03R\aexpired\x12 \n" +
 	"\vquarantined\x18\b \x01(\x03R\vquarantined\x12\x1c\n" +
-	"\tsidelined\x18\t \x01(\x03R\tsidelined\"\xbe\x02\n" +
+	"\tsidelined\x18\t \x01(\x03R\tsidelined\"\xe3\x02\n" +
 	"\vClassStatus\x12(\n" +
 	"\x05class\x18\x01 \x01(\x0e2\x12.fairlead.v1.ClassR\x05class\x12\x18\n" +
 	"\anominal\x18\x02 \x01(\x03R\anominal\x12\x1a\n" +
@@ -2291,7 +2321,8 @@ const file_fairlead_v1_status_proto_rawDesc = "" +
 	"\theld_back\x18\b \x01(\x03R\bheldBack\x12B\n" +
 	"\x0fheld_back_until\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\rheldBackUntil\x12\x1a\n" +
 	"\breserved\x18\n" +
-	" \x01(\x01R\breserved\"\xa7\x03\n" +
+	" \x01(\x01R\breserved\x12#\n" +
+	"\rnominal_parts\x18\v \x01(\x03R\fnominalParts\"\xa7\x03\n" +
 	"\fWorkerStatus\x12\x18\n" +
 	"\asession\x18\x01 \x01(\tR\asession\x12\x16\n" +
 	"\x06worker\x18\x02 \x01(\tR\x06worker\x12\x1e\n" +

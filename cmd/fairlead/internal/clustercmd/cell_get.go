@@ -16,7 +16,8 @@ import (
 func cellGetCommand(a *cli.App) *cobra.Command {
 	return a.AdminCommand(cli.Spec{
 		Use: "get CELL", Short: "Show a cell",
-		Long:    "Show a cell's settings, replicas and load. If the cell is down, say what to do.",
+		Long: `Show a cell's settings, replicas, load, scheduler, bulkheads and isolation. If the cell
+is down, say what to do.`,
 		Example: "  fairlead cell get cell-a\n  fairlead cell get cell-a -o json",
 		Run: func(ctx context.Context, s *cli.Session) error {
 			resp, err := cli.Do(ctx, s, s.Cells.GetCell, &pb.GetCellRequest{Name: s.Arg})
@@ -37,6 +38,10 @@ func cellGetCommand(a *cli.App) *cobra.Command {
 
 			view := output.NewView((*pb.Cell).GetName, func(c *pb.Cell, f *output.Fields) {
 				addCell(a, f, c, phaseOrOutage(status))
+				cli.AddScheduling(f, status)
+				if connect.CodeOf(status.Err) == connect.CodePermissionDenied {
+					f.Line("Scheduler", "shown only to an API key with the operate scope")
+				}
 			})
 			defer noteOutage(a, status)
 			return view.Print(s.Out, c)

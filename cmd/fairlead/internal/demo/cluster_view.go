@@ -15,9 +15,21 @@ import (
 func (d *clusterDemo) progress() string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	var parts []string
+
+	var parts, waits []string
+	all := tally{Tenant: "all"}
 	for _, a := range d.tenants {
-		parts = append(parts, tenantText(a.tally(time.Now())))
+		t := a.tally(time.Now())
+		parts, waits = append(parts, tenantText(t)), append(waits, t.Tenant+" "+t.note)
+		all.Accepted += t.Accepted
+		all.Completed += t.Completed
+		all.Errors += t.Errors
+	}
+
+	// The figures of more tenants would bury the events between these lines.
+	const tenantsShown = 2
+	if len(parts) > tenantsShown {
+		parts = append([]string{tenantText(all)}, waits[:tenantsShown]...)
 	}
 	return strings.Join(parts, "; ")
 }

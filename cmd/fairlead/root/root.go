@@ -38,7 +38,12 @@ func New(b Build) *App {
 func (a *App) Command() *cobra.Command {
 	root := cli.Group("fairlead", "Run background jobs fairly across tenants",
 		`Fairlead runs background jobs for many tenants and isolates the tenants from each other.
-Applications submit jobs, and workers in any language run them.
+Applications submit jobs, and workers in any language run them. Both use a Connect RPC API, which
+also accepts gRPC and plain JSON: see "fairlead job".
+
+Each tenant lives in a cell, which schedules by deficit round robin, with bulkheads between
+interactive and batch jobs. A server has one cell, and a cluster has many. Reservations are
+hierarchical: see "fairlead organization".
 
 Results go to standard output and all other messages to standard error. Global flags can also be
 set in fairlead.yaml or in the environment: --addr is FAIRLEAD_ADDR, for example.
@@ -48,7 +53,8 @@ rejected, 5 wait timed out, 6 not found, 7 permission denied, 130 interrupted.`,
 		`  fairlead dev
   fairlead worker --operation invoice.export --exec cat
   fairlead job submit invoice.export --payload '{"invoice": 42}' --wait
-  fairlead explain`)
+  fairlead explain
+  fairlead demo --whale`)
 	root.SilenceErrors, root.SilenceUsage = true, true
 	root.SetIn(a.In)
 	root.SetOut(a.Out)
@@ -80,27 +86,34 @@ rejected, 5 wait timed out, 6 not found, 7 permission denied, 130 interrupted.`,
 	return root
 }
 
+// briefSections is the number of sections of commands that the default help lists.
+const briefSections = 3
+
 // addCommands adds the top-level commands in the order of the help, with the most used first.
 func addCommands(a *cli.App, root *cobra.Command, hooks runcmd.AgentHooks) {
 	cli.AddCommands(root, "Everyday commands",
 		runcmd.DevCommand(a), runcmd.ServerCommand(a), runcmd.WorkerCommand(a), jobcmd.JobCommand(a),
 		jobcmd.ScheduleCommand(a), tenantcmd.TenantCommand(a), tenantcmd.KeyCommand(a),
-		tenantcmd.ApplyCommand(a), statuscmd.ExplainCommand(a), statuscmd.StatusCommand(a),
-		statuscmd.ConsoleCommand(a), runcmd.DemoCommand(a))
+		tenantcmd.ApplyCommand(a), statuscmd.ConsoleCommand(a), runcmd.DemoCommand(a))
+	cli.AddCommands(root, "Troubleshoot",
+		statuscmd.StatusCommand(a), statuscmd.ExplainCommand(a), statuscmd.IncidentCommand(a))
+	cli.AddCommands(root, "Operate a cluster",
+		clustercmd.ClusterCommand(a), clustercmd.CellCommand(a), clustercmd.PlacementCommand(a),
+		clustercmd.MigrateCommand(a))
+
 	cli.AddCommands(root, "Run jobs",
 		jobcmd.BatchCommand(a), jobcmd.BulkCommand(a), tenantcmd.OperationCommand(a),
 		runcmd.OutboxCommand(a))
 	cli.AddCommands(root, "Manage tenants",
 		tenantcmd.PlanCommand(a), tenantcmd.OrganizationCommand(a), tenantcmd.BudgetCommand(a),
 		tenantcmd.QuotaCommand(a), jobcmd.UsageCommand(a), statuscmd.CostCommand(a))
-	cli.AddCommands(root, "Monitor and troubleshoot",
-		statuscmd.TopCommand(a), statuscmd.ProblemCommand(a), statuscmd.IncidentCommand(a),
+	cli.AddCommands(root, "Monitor and simulate",
+		statuscmd.TopCommand(a), statuscmd.ProblemCommand(a),
 		tenantcmd.SLOCommand(a), tenantcmd.AuditCommand(a), statuscmd.HealthCommand(a),
 		statuscmd.DebugCommand(a), simcmd.SimCommand(a))
-	cli.AddCommands(root, "Operate a cluster",
-		runcmd.AgentCommand(a, hooks), clustercmd.ClusterCommand(a), clustercmd.CellCommand(a),
-		clustercmd.PlacementCommand(a), clustercmd.MigrateCommand(a), clustercmd.BackupCommand(a),
-		clustercmd.TLSCommand(a), runcmd.ConfigCommand(a))
+	cli.AddCommands(root, "Deploy and back up",
+		runcmd.AgentCommand(a, hooks), clustercmd.BackupCommand(a), clustercmd.TLSCommand(a),
+		runcmd.ConfigCommand(a))
 	statuscmd.AddSubcommands(a, root)
 	simcmd.AddSubcommands(a, root)
 }
@@ -167,7 +180,7 @@ func (a *App) helpCommand() *cobra.Command {
 			return err
 		},
 	}
-	cmd.Flags().BoolVar(&all, "all", false, "list all commands, not only the everyday ones")
+	cmd.Flags().BoolVar(&all, "all", false, "list all commands, not only the main ones")
 	return cmd
 }
 

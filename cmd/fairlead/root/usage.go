@@ -52,11 +52,11 @@ func fullHelp(cmd *cobra.Command) helpLists {
 	return helpLists{commands: commandSections(cmd), flags: flagSections(cmd)}
 }
 
-// briefHelp lists only the root's everyday commands, and describes only a command's common flags.
+// briefHelp lists only the root's main commands, and describes only a command's common flags.
 func briefHelp(cmd *cobra.Command) helpLists {
 	lists := helpLists{commands: commandSections(cmd), flags: briefFlagSections(cmd)}
 	if !cmd.HasParent() {
-		lists.commands, lists.abridged = lists.commands[:1], true
+		lists.commands, lists.abridged = lists.commands[:briefSections], true
 	}
 	return lists
 }
@@ -100,7 +100,7 @@ func usage(cmd *cobra.Command, lists helpLists, width int) string {
 		footer = `Run "` + cmd.CommandPath() + ` COMMAND --help" for help on a command. `
 	}
 	if lists.abridged {
-		footer += `Run "fairlead help --all" for the other commands, such as those for a cluster.`
+		footer += `Run "fairlead help --all" for the other commands, such as plan and backup.`
 	}
 	if cmd.HasParent() {
 		footer += `Run "fairlead --help" for the global flags, such as --addr, --token and --output.`

@@ -24,10 +24,13 @@ import (
 
 // ClusterCommand returns fairlead cluster.
 func ClusterCommand(a *cli.App) *cobra.Command {
-	return cli.Group("cluster", "Set up, back up and upgrade a cluster",
+	return cli.Group("cluster", "Set up and inspect a cluster and its replicated control plane",
 		`A cluster consists of agents: control agents form the control plane, cell agents store
 jobs, and gateways accept connections. "prepare" and "bootstrap" create a cluster. Commands for
 replicas and snapshots act on the control plane, or on a cell if you pass --cell.
+
+Raft replicates the control plane and each cell. "peers" lists the replicas and their leader. To
+watch leaders fail over without a cluster of your own, run "fairlead demo --cluster".
 
 Reading requires an API key with the operate scope, and making changes requires the admin scope.`,
 		"  fairlead cluster get\n"+

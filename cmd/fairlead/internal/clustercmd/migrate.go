@@ -20,7 +20,7 @@ import (
 
 // MigrateCommand returns fairlead migrate.
 func MigrateCommand(a *cli.App) *cobra.Command {
-	return cli.Group("migrate", "Move a tenant to another cell without downtime",
+	return cli.Group("migrate", "Move a live tenant: shadow, fence, drain and cut over",
 		`A migration moves a tenant to another cell, with its waiting, delayed and running jobs,
 its idempotency keys and its scheduling balances. Applications and workers keep their address and
 API keys.

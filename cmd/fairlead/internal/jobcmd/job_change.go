@@ -145,7 +145,7 @@ func runNamedJobs(ctx context.Context, s *cli.Session) error {
 		case err != nil:
 		case state == pb.JobState_JOB_STATE_DELAYED:
 			s.Notef("Job %s has no delay left, but is not ready yet. To see why, run: %s", id,
-				s.Suggest("job explain", id))
+				s.Suggest("explain", id))
 		case !resp.GetChanged():
 			s.Notef("Job %s was not delayed: it is %s.", id, stateText(state))
 		}

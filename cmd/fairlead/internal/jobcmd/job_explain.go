@@ -21,7 +21,7 @@ func jobExplainCommand(a *cli.App) *cobra.Command {
 		Long: `Show why a job is not running, its position in the queue, who holds the resource
 that it needs, and when it can run. The output also breaks down the job's wait time by cause,
 including for a job that has started. If the job is late, Cause says why its tenant's jobs are
-late, as "fairlead tenant explain" does.
+late, as "fairlead explain" does.
 
 An operator sees which tenants hold the slots. A tenant sees only its own jobs and the total
 number of slots that others hold.`,

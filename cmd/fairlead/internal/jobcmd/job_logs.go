@@ -83,7 +83,7 @@ func chooseAttempt(a *cli.App, j *pb.Job, number int32) (*pb.Attempt, error) {
 	case j.GetAttempt() == 0:
 		p.What = fmt.Sprintf("%s has no log, because it is %s and has never run",
 			j.GetId(), stateText(j.GetState()))
-		p.Remedy = "see why with: " + a.Suggest("job explain", j.GetId())
+		p.Remedy = "see why with: " + a.Suggest("explain", j.GetId())
 	case len(all) == 0:
 		p.What = "the server keeps no attempts or logs"
 		p.Remedy = "upgrade it to release 0.7.0 or later"

@@ -57,7 +57,7 @@ func DemoCommand(a *cli.App) *cobra.Command {
 	c := demo.DefaultConfig()
 	service := &serviceValue{d: c.Service}
 	cmd := &cobra.Command{
-		Use: "demo", Short: "Demonstrate a noisy neighbor with and without Fairlead",
+		Use: "demo", Short: "Watch a noisy neighbor, a failover or a live migration",
 		Long: demoHelp,
 		Example: `  fairlead demo
   fairlead demo --bulk-jobs 2000 --slots 16 -o json

@@ -35,7 +35,7 @@ func demoFloodCommand(a *cli.App) *cobra.Command {
 		Use: "flood", Short: "Cause a practice incident in a test cluster",
 		Long: `Cause an incident on a running server. The tenant hooli fills a cell with long
 jobs, while acme and initech keep submitting short jobs that soon start late. Find the incident
-with "fairlead top" or the console, and resolve it with the mitigation that "fairlead incident"
+with "fairlead status" or the console, and resolve it with the mitigation that "fairlead incident"
 recommends. Do not run this command in production.
 
 The command creates the three tenants if needed, and cancels its jobs when it ends. It requires an
@@ -146,7 +146,7 @@ func (f *flood) run(ctx context.Context) (err error) {
 	f.admin.Notef("hooli submitted %d jobs of %v each; acme and initech keep submitting for %v. "+
 		"Press Ctrl-C to stop.",
 		floodJobs, f.job, f.duration)
-	f.admin.Hintf("in another terminal, run: %s", f.admin.Suggest("top"))
+	f.admin.Hintf("in another terminal, run: %s", f.admin.Suggest("status"))
 	due := min(floodJobs, max(1, int64(floodQuietShare*floodLengthRatio/floodWaves*float64(f.slots))))
 	for began, at := time.Now(), short; at < f.duration; at += f.job / floodWaves {
 		if err := client.Pause(ctx, time.Until(began.Add(at))); err != nil {

@@ -11,7 +11,8 @@ import (
 
 // AddSubcommands adds this package's subcommands of tenant, plan and cell, which root must have.
 func AddSubcommands(a *cli.App, root *cobra.Command) {
-	cli.Subcommand(root, "tenant").AddCommand(tenantHealthCommand(a), tenantMeasuresCommand(a))
+	cli.Subcommand(root, "tenant").AddCommand(
+		cli.Hidden(tenantHealthCommand(a)), tenantMeasuresCommand(a))
 	cli.Subcommand(root, "plan").AddCommand(planMeasuresCommand(a))
 	cli.Subcommand(root, "cell").AddCommand(cellMeasuresCommand(a))
 }

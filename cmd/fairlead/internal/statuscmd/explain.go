@@ -264,7 +264,7 @@ func (e *explanation) print(s *cli.Session) error {
 		rest.Line("Problem", wrapped(s, p.Summary)+commandLine(s, p.Command))
 	}
 	if e.Omitted > 0 {
-		rest.Linef("Not shown", "%d more; see %s", e.Omitted, s.Suggest("top"))
+		rest.Linef("Not shown", "%d more; see %s", e.Omitted, s.Suggest("status"))
 	}
 
 	if e.Findings == nil {

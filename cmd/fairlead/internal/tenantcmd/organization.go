@@ -19,7 +19,8 @@ import (
 func OrganizationCommand(a *cli.App) *cobra.Command {
 	cmd := cli.Group("organization", "Manage organizations: groups of tenants",
 		`An organization is a group of tenants that share one weight, one reservation and one
-compute limit.
+compute limit. Reservations are hierarchical: its tenants' reservations come out of the
+organization's. "fairlead sim allocate" calculates the resulting shares.
 
 These commands require an API key with the admin scope.`,
 		"  fairlead organization create acme --weight 2 --reservation batch=4\n"+

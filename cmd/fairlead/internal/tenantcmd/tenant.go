@@ -23,12 +23,12 @@ import (
 func TenantCommand(a *cli.App) *cobra.Command {
 	return cli.Group("tenant", "Manage tenants and their limits",
 		`A tenant is the unit of isolation, usually one of your customers. Each tenant has its own
-queues, fair share, rate limits and quotas.
+queues, fair share, rate limits and quotas. To see why its jobs wait, run "fairlead explain TENANT".
 
 Most of these commands require an API key with the admin scope.`,
-		"  fairlead tenant create acme --weight 2\n  fairlead tenant list\n  fairlead tenant explain acme",
+		"  fairlead tenant create acme --weight 2\n  fairlead tenant list\n  fairlead tenant get acme",
 		tenantCreateCommand(a), tenantListCommand(a), tenantGetCommand(a), tenantUpdateCommand(a),
-		tenantExplainCommand(a),
+		cli.Hidden(tenantExplainCommand(a)),
 		tenantPauseCommand(a), tenantResumeCommand(a),
 		tenantContractCommand(a), tenantQuoteCommand(a),
 		tenantExportCommand(a), tenantDeleteCommand(a), tenantReceiptCommand(a))

@@ -343,7 +343,7 @@ func withStderr(err error, stderr *tailBuffer) error {
 	return fmt.Errorf("%w: %s", err, text)
 }
 
-// inheritedEnv returns env without the worker's API key and the variables set per attempt.
+// inheritedEnv returns env without Fairlead's API keys and the variables set per attempt.
 func inheritedEnv(env []string) []string {
 	return slices.DeleteFunc(slices.Clone(env), func(s string) bool {
 		name, _, _ := strings.Cut(s, "=")
@@ -351,7 +351,7 @@ func inheritedEnv(env []string) []string {
 		case "FAIRLEAD_TOKEN", "FAIRLEAD_JOB_ID", "FAIRLEAD_OPERATION", "FAIRLEAD_TENANT",
 			"FAIRLEAD_CLASS", "FAIRLEAD_ATTEMPT", "FAIRLEAD_BATCH_ID", "FAIRLEAD_BATCH_PARENT",
 			"FAIRLEAD_DEADLINE", "FAIRLEAD_FIRE_TIME", envUsageFile, envCheckpointFile,
-			envYieldFile, "FAIRLEAD_SEQUENCE", "TRACEPARENT":
+			envYieldFile, "FAIRLEAD_SEQUENCE", "TRACEPARENT", "FAIRLEAD_SERVER_FIRST_ADMIN_KEY":
 			return true
 		default:
 			return false

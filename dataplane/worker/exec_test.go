@@ -124,6 +124,7 @@ func TestExecKeepsTheEndOfStderr(t *testing.T) {
 }
 
 func TestExecEnvironment(t *testing.T) {
+	t.Setenv("FAIRLEAD_SERVER_FIRST_ADMIN_KEY", "secret")
 	t.Setenv("FAIRLEAD_TOKEN", "secret")
 	t.Setenv("FAIRLEAD_TENANT", "of the worker")
 	t.Setenv("KEPT", "yes")

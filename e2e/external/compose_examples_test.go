@@ -24,7 +24,6 @@ fairlead() { docker compose run --rm -T cli "$@"; }
 
 // runExamples runs the manual's examples that are marked "compose", and checks their output.
 func (c *cluster) runExamples() {
-	prelude := fmt.Sprintf(examplePrelude, "'"+strings.Join(c.composed(), "' '")+"'")
 	for _, page := range examplePages {
 		text, err := os.ReadFile(filepath.Join(c.root, page))
 		if err != nil {
@@ -32,15 +31,19 @@ func (c *cluster) runExamples() {
 		}
 		examples, _ := manual.Examples(page, string(text))
 		for _, e := range examples {
-			if e.Mark != "compose" {
-				continue
-			}
-			printed, err := c.output(c.ctx, "bash", "-ec", prelude+e.Text)
-			c.needTime()
-			c.t.Logf("%s printed:\n%s", e.At, printed)
-			if err != nil || !e.Matches(printed) {
-				c.t.Fatalf("%s failed or printed something else: %v", e.At, err)
+			if e.Mark == "compose" {
+				c.runExample(e)
 			}
 		}
+	}
+}
+
+func (c *cluster) runExample(e manual.Example) {
+	prelude := fmt.Sprintf(examplePrelude, "'"+strings.Join(c.composed(), "' '")+"'")
+	printed, err := c.output(c.ctx, "bash", "-ec", prelude+e.Text)
+	c.needTime()
+	c.t.Logf("%s printed:\n%s", e.At, printed)
+	if err != nil || !e.Matches(printed) {
+		c.t.Fatalf("%s failed or printed something else: %v", e.At, err)
 	}
 }

@@ -18,7 +18,7 @@ type Example struct {
 	//	<!-- example: fails -->          it must exit with an error
 	//	<!-- example: terminal -->       it runs in the background until the end of the page
 	//	<!-- example: eventually -->     it is repeated until it prints the output that follows
-	//	<!-- example: compose -->        it runs against the Compose cluster, in e2e/external
+	//	<!-- example: compose -->        it runs with Docker Compose, in e2e/external
 	//	<!-- example: run -->            it is a Python or TypeScript program, or Go statements
 	//	<!-- example: hello/main.go -->  it is saved under this name
 	//	<!-- example: output -->         the previous example prints it; "..." matches any text

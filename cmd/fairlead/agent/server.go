@@ -5,17 +5,12 @@ import (
 	"crypto/tls"
 	"encoding/hex"
 	"errors"
-	"fmt"
-	"io/fs"
 	"net"
 	"net/http"
 	"path/filepath"
 	"strings"
 
-	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cmd/fairlead/agent/agentconfig"
-	"github.com/fairlead/fairlead/control/command"
-	"github.com/fairlead/fairlead/control/controlserver"
 	"github.com/fairlead/fairlead/control/identity"
 	"github.com/fairlead/fairlead/dataplane/signin"
 )
@@ -44,8 +39,8 @@ type Server struct {
 	renewing background
 }
 
-// StartServer is like [Start] for fairlead server. It takes the certificate settings and the admin
-// key's file from options, and everything else from cfg.
+// StartServer is like [Start] for fairlead server. It takes the certificate settings and the first
+// API keys from options, and everything else from cfg.
 func StartServer(ctx context.Context, cfg Config, options agentconfig.Server) (*Server, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -61,9 +56,6 @@ func StartServer(ctx context.Context, cfg Config, options agentconfig.Server) (*
 	a.requestGrace = clusterRequestGrace
 	s := &Server{Agent: a, options: options}
 	err = a.start(ctx, s.startRoles)
-	if err == nil {
-		err = s.ensureWorkerKey(ctx)
-	}
 	if err == nil {
 		err = s.ensureAdminKey(ctx) // last, so that a failed start does not lose the secret
 	}
@@ -103,6 +95,15 @@ func (s *Server) startRoles(ctx context.Context) (http.Handler, *tls.Config, err
 	err = s.startGateway(ctx,
 		signin.Config{Cluster: cluster.ID, Secrets: func() [][]byte { return keys }})
 	if err != nil {
+		return nil, nil, err
+	}
+
+	// Clients already have these API keys, and use them as soon as a health check passes. The
+	// workers' comes first, because a server with an admin API key is no longer new.
+	if err := s.ensureWorkerKey(ctx); err != nil {
+		return nil, nil, err
+	}
+	if err := s.ensureFirstAdminKey(ctx); err != nil {
 		return nil, nil, err
 	}
 	return health(s.serving).handler(s.gateway.site), tlsConfig, nil
@@ -151,88 +152,6 @@ func (s *Server) publishURL(public string) error {
 	s.URL = scheme + net.JoinHostPort(strings.TrimPrefix(public, "*."), port)
 	return identity.WritePublic(filepath.Join(s.dir, agentconfig.ServerURLFile),
 		[]byte(scheme+net.JoinHostPort(local, port)+"\n"))
-}
-
-// isNew reports whether the server has yet to get its first admin key.
-func (s *Server) isNew() bool {
-	for key := range s.control.machine.View().KeysOf("", "") {
-		if key.ID != controlserver.FirstWorkerKey {
-			return false
-		}
-	}
-	return true
-}
-
-// ensureWorkerKey adds the key in the configured file to a new server. A later start must not add
-// it, because it may have been revoked.
-func (s *Server) ensureWorkerKey(ctx context.Context) error {
-	if s.options.WorkerKeyFile == "" || !s.isNew() {
-		return nil
-	}
-
-	// ensureAdminKey creates a missing file, and reports an invalid one.
-	admin, _ := controlserver.ReadSecret("admin-key-file", s.options.AdminKeyFile)
-	secret, err := controlserver.ReadWorkerSecret("worker-key-file", s.options.WorkerKeyFile, admin)
-	if err != nil {
-		return err
-	}
-
-	key := controlserver.StartKey{
-		ID: controlserver.FirstWorkerKey, Secret: secret, Description: "the workers' first key",
-		Permissions: []cell.Permission{cell.PermissionWork},
-	}
-	return s.control.server.Bootstrap(ctx, controlserver.Start{Keys: []controlserver.StartKey{key}})
-}
-
-// ensureAdminKey adds the key in the configured file, or else a first key if there is none.
-func (s *Server) ensureAdminKey(ctx context.Context) error {
-	if path := s.options.AdminKeyFile; path != "" {
-		return s.addAdminKeyFile(ctx, path)
-	}
-	if !s.isNew() {
-		return nil
-	}
-	secret := controlserver.NewSecret()
-	s.AdminKey = secret.Reveal()
-	return s.addAdminKey(ctx, secret)
-}
-
-// addAdminKeyFile makes the secret in a file an admin key. It creates the file if it is missing.
-func (a *Agent) addAdminKeyFile(ctx context.Context, path string) error {
-	text, err := identity.ReadSecret(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		text = []byte(controlserver.NewSecret().Reveal() + "\n")
-		err = identity.WriteSecret(path, text)
-	}
-
-	if err != nil {
-		return err
-	}
-
-	secret, err := controlserver.ParseSecret(path, strings.TrimSpace(string(text)))
-	if err != nil {
-		return err
-	}
-	return a.addAdminKey(ctx, secret)
-}
-
-// addAdminKey creates an API key that may do everything, unless the secret is in use or was revoked.
-func (a *Agent) addAdminKey(ctx context.Context, secret controlserver.Secret) error {
-	hash := secret.Hash()
-	if _, exists := a.control.server.Lookup(hash); exists {
-		return nil
-	}
-
-	// The admin scope includes provision, which not every feature level can store.
-	scopes := []cell.Permission{
-		cell.PermissionSubmit, cell.PermissionRead, cell.PermissionWork, cell.PermissionOperate,
-		cell.PermissionAdmin,
-	}
-	key := controlserver.StartKey{
-		ID: command.KeyID(fmt.Sprintf("key_admin-%x", hash[:8])), Secret: secret,
-		Permissions: scopes, Description: "the server's admin key",
-	}
-	return a.control.server.Bootstrap(ctx, controlserver.Start{Keys: []controlserver.StartKey{key}})
 }
 
 // Close answers the open requests and stops the process.

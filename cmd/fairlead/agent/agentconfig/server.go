@@ -3,6 +3,7 @@ package agentconfig
 import (
 	"time"
 
+	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/policy"
 	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
 	"github.com/fairlead/fairlead/control/controlserver"
@@ -28,8 +29,12 @@ type Server struct {
 	TLSKeyFile string `mapstructure:"tls-key-file"`
 	// PlainHTTP turns TLS off, for use behind a proxy that terminates it.
 	PlainHTTP bool `mapstructure:"plain-http"`
+	// FirstAdminKey is the admin API key that a new server starts with. A server that has ever had an
+	// admin API key does not add it. If neither this nor admin-key-file is set, a new server prints a
+	// random API key.
+	FirstAdminKey setting.Secret `mapstructure:"first-admin-key"`
 	// AdminKeyFile names a file with an admin API key, which the server adds at startup. If the
-	// file is missing, the server writes a new key to it. If unset, the first key is printed.
+	// file is missing, the server writes a new key to it.
 	AdminKeyFile string `mapstructure:"admin-key-file"`
 	// WorkerKeyFile names a file with an API key for workers, which a new server adds at its first
 	// start.
@@ -64,6 +69,21 @@ func (s Server) ReadPolicy() (policy.File, []setting.Fault) {
 	return readPolicy(serverSection+"policy", s.Policy)
 }
 
+// ParseFirstAdminKey returns FirstAdminKey, or a *[cell.FieldError] that does not quote it.
+func (s Server) ParseFirstAdminKey() (controlserver.Secret, error) {
+	const (
+		field  = "first-admin-key"
+		remedy = `generate one with echo "flk_$(openssl rand -base64 32 | tr /+ _- | tr -d =)"`
+	)
+
+	secret, err := controlserver.ParseSecret(field, string(s.FirstAdminKey))
+	if err != nil {
+		return secret, cell.Invalidf(field, remedy,
+			"must be flk_ followed by 32 random bytes in URL-safe Base64, 47 characters in all")
+	}
+	return secret, nil
+}
+
 // Validate returns every fault, including those in the policy file.
 func (s Server) Validate() []setting.Fault {
 	c := &setting.Checker{Section: serverSection}
@@ -71,6 +91,10 @@ func (s Server) Validate() []setting.Fault {
 	if _, problem := checkListen(s.Listen); problem != "" {
 		c.Reject("listen", remedyAddress, "%.100q %s", s.Listen, problem)
 	}
+	if s.FirstAdminKey != "" {
+		c.Parsed(s.ParseFirstAdminKey())
+	}
+
 	s.checkTLS(c)
 	_, faults := s.ReadPolicy()
 	c.Add(faults...)

@@ -28,6 +28,7 @@ func ServerCommand(a *cli.App) *cobra.Command {
 
 The first start prints an admin API key, which is not shown again. With --admin-key-file, the key
 is kept in that file instead. If you lose every admin key, restart with that flag to add one.
+In Compose or CI, give a new server its API key in FAIRLEAD_SERVER_FIRST_ADMIN_KEY.
 
 The server creates its own certificate authority and renews its certificate by itself. Clients
 trust it with --ca-fingerprint, or with a copy of tls/ca.crt from the state directory. Add public

@@ -96,7 +96,7 @@ func (a action) show(ctx context.Context, v *visit) (*page, error) {
 		p.Commands, p.Undo = nil, nil
 	}
 	shown := &page{template: "confirm", Title: p.Question, Data: confirmView{p, v.Token}}
-	shown.summary = summary{Mark: "Nothing has changed yet", Headline: p.Question, Lead: p.Blocked}
+	shown.summary = summary{Mark: "Nothing has changed yet", Lead: p.Blocked}
 	shown.addGaps(p.gaps)
 	return shown, nil
 }

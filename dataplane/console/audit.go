@@ -25,10 +25,10 @@ func auditPage(ctx context.Context, v *visit) (*page, error) {
 
 	records := list.GetRecords()
 	p := &page{
-		template: "audit", Title: "Audit", Command: "fairlead audit list", Live: v.get("page") == "",
-		Data: auditView{records, v.with("page", list.GetNextPageToken())},
+		template: "audit", Title: "Audit log", Command: "fairlead audit list",
+		Live: v.get("page") == "", Data: auditView{records, v.with("page", list.GetNextPageToken())},
 	}
-	p.Headline, p.Mark = "Audit log", "No records"
+	p.Mark = "No records"
 	p.Lead = "The audit log records every change by an operator and every time an operator reads " +
 		"a tenant's jobs."
 

@@ -28,7 +28,7 @@ type batchRow struct {
 
 func batchesPage(ctx context.Context, v *visit, tenant string) (*page, error) {
 	view := &batchesView{AllTenants: tenant == ""}
-	p := &page{template: "batches", Title: "Batches of " + tenantOrAll(tenant), Live: true, Data: view}
+	p := &page{template: "batches", Title: v.listTitle("Batches", tenant), Live: true, Data: view}
 	var err error
 	if tenant == "" {
 		p.refresh, err = scanRefresh, view.search(ctx, v, p)
@@ -40,9 +40,9 @@ func batchesPage(ctx context.Context, v *visit, tenant string) (*page, error) {
 		return nil, err
 	}
 
+	skipsAClass := tenant != "" && v.get("class") == "batch"
+	p.countRows(v, len(view.Rows), view.Next != "" || len(view.More) > 0 || skipsAClass)
 	p.addProblems(ctx, v, tenant, problem.StalledBatches)
-	p.Headline = v.listHeadline(tenant, len(view.Rows), "job batch", "job batches",
-		view.Next != "" || len(view.More) > 0)
 	p.Lead = "A job batch tracks a group of jobs. It is listed until its retention period ends."
 	return p, nil
 }
@@ -153,7 +153,7 @@ func batchPage(ctx context.Context, v *visit, tenant string) (*page, error) {
 		template: "batch", Title: "Batch " + b.GetId(), Live: b.GetFinishTime() == nil, Data: view,
 		Command: command("batch get", "", b.GetId(), "tenant", v.get("tenant")),
 	}
-	p.Headline, p.Lead = "The batch "+b.GetId()+" "+view.Status+".", view.Progress+"."
+	p.Headline, p.Lead = "The batch "+view.Status+".", view.Progress+"."
 	if left := b.GetTimeLeft(); left.AsDuration() > 0 {
 		p.Lead += " The rest will take about " + duration(left) + "."
 	}

@@ -63,9 +63,9 @@ func budgetsPage(ctx context.Context, v *visit) (*page, error) {
 		view.Rows, waiting, silent = append(view.Rows, r), waiting+r.Jobs, append(silent, r.Silent...)
 	}
 
+	p.countRows(v, len(view.Rows), view.Next != "")
 	slices.Sort(silent)
 	p.silentCells(slices.Compact(silent))
-	p.Headline = "Budgets"
 	p.Lead = "A budget limits how much of a downstream resource all tenants' jobs use together."
 
 	if len(view.Rows) == 0 {
@@ -97,7 +97,7 @@ func budgetPage(ctx context.Context, v *visit) (*page, error) {
 		template: "budget", Title: "Budget " + b.GetId(), Live: true, Data: view,
 		Command: command("budget get", "", b.GetId()),
 	}
-	p.Headline = fmt.Sprintf("The budget %s allows %s.", b.GetId(), b.GetLimit())
+	p.Headline = fmt.Sprintf("The budget allows %s.", b.GetLimit())
 	p.Lead = "No job is waiting for it."
 	if view.Jobs > 0 {
 		p.Lead = display.Count(view.Jobs, "job is", "jobs are") + " waiting for it."

@@ -41,7 +41,7 @@ func bulkURL(tenant, id string) string { return href("bulk", "tenant", tenant, "
 func bulksPage(ctx context.Context, v *visit, tenant string) (*page, error) {
 	view := &bulksView{AllTenants: tenant == ""}
 	p := &page{
-		template: "bulks", Title: "Bulk operations of " + tenantOrAll(tenant), Live: true, Data: view,
+		template: "bulks", Title: v.listTitle("Bulk operations", tenant), Live: true, Data: view,
 		Command: v.bulkCommand("list", ""),
 	}
 	if tenant == "" {
@@ -74,6 +74,7 @@ func bulksPage(ctx context.Context, v *visit, tenant string) (*page, error) {
 		}
 	}
 
+	p.count(int64(len(view.Rows)), view.More)
 	p.Headline = display.Count(running, "bulk operation is", "bulk operations are") + " running."
 	if running == 0 {
 		p.Headline = "No bulk operation is running."

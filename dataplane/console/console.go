@@ -149,7 +149,7 @@ type SignInPage struct {
 // SignIn writes the page for signing in.
 func (c *Console) SignIn(w http.ResponseWriter, status int, form SignInPage) {
 	protect(w.Header())
-	p := &page{template: "signin", status: status, Title: "Sign in", Data: form}
+	p := &page{template: "signin", status: status, Title: "Sign in", Unnamed: true, Data: form}
 	p.Headline = "Sign in to Fairlead"
 	if form.Problem != "" {
 		p.Tone, p.Mark, p.Lead = toneBad, "Not signed in", sentence(form.Problem)

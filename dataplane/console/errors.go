@@ -50,7 +50,7 @@ func errorPage(err error) *page {
 		p.status, p.Headline, p.Live = http.StatusServiceUnavailable, "Fairlead did not respond.", true
 	}
 
-	p.Title = http.StatusText(p.status)
+	p.Title, p.Unnamed = http.StatusText(p.status), true
 	p.Tone, p.Mark = toneBad, "Error "+strconv.Itoa(p.status)
 	return p
 }

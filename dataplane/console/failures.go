@@ -3,7 +3,6 @@ package console
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"sync"
 
@@ -67,7 +66,7 @@ func failuresPage(ctx context.Context, v *visit, tenant string) (*page, error) {
 	}
 
 	view := &failuresView{
-		Form: f.form(v, "failed or retrying"), Title: "Error groups, largest first",
+		Form: f.failuresForm(v), Title: "Error groups, largest first",
 		Table:   failureTableOf(v, tenant, f, found),
 		Retries: failureTableOf(v, tenant, retries.filter, retries.found),
 	}
@@ -75,22 +74,23 @@ func failuresPage(ctx context.Context, v *visit, tenant string) (*page, error) {
 		view.Title = "Failed jobs"
 	}
 	p := &page{
-		template: "failures", Title: "Failures of " + tenantOrAll(tenant), Live: true, Data: view,
+		template: "failures", Title: v.listTitle("Failures", tenant), Live: true, Data: view,
 		Command: f.command(v, "job failures"), refresh: scanRefresh,
 	}
 	p.addGaps(found.GetGaps())
 	retries.addGaps(p)
 
 	p.Lead = "Errors of one operation that differ only in numbers and ids form a group."
-	switch total, retrying := jobsInGroups(found), jobsInGroups(retries.found); {
+	total, retrying := jobsInGroups(found), jobsInGroups(retries.found)
+	p.count(total+retrying, more || retries.more)
+
+	switch failed := atLeast(more) + failedJobsText(total, f.State); {
 	case total > 0 && retrying > 0:
-		p.Headline = fmt.Sprintf("Of %s jobs, %s%s and %s.", v.possessive(tenant), atLeast(more),
-			failedJobsText(total, f.State), retries.text())
+		p.Headline = sentence(failed + " and " + retries.text())
 	case retrying > 0:
-		p.Headline = fmt.Sprintf("Of %s jobs, %s after an error.", v.possessive(tenant), retries.text())
+		p.Headline = sentence(retries.text() + " after an error")
 	case total > 0:
-		p.Headline = fmt.Sprintf("Of %s jobs, %s%s, with %s%s.", v.possessive(tenant), atLeast(more),
-			failedJobsText(total, f.State), atLeast(found.GetOtherJobs() > 0),
+		p.Headline = sentence(failed + ", with " + atLeast(found.GetOtherJobs() > 0) +
 			display.Count(len(found.GetGroups()), "kind of error", "kinds of error"))
 	case f.State == stateFailing:
 		view.Table = p.showRecovered(ctx, v, tenant, f)
@@ -121,9 +121,9 @@ func jobsInGroups(found *pb.SearchFailuresResponse) int64 {
 func failedJobsText(jobs int64, states string) string {
 	chosen, _ := parseStates(states) // the search has accepted them
 	if slices.ContainsFunc(chosen, func(s pb.JobState) bool { return stateOf(s).Tone() != toneBad }) {
-		return display.Count(jobs, "had an unsuccessful attempt", "had unsuccessful attempts")
+		return display.Count(jobs, "job had an unsuccessful attempt", "jobs had unsuccessful attempts")
 	}
-	return display.Count(jobs, "has failed", "have failed")
+	return display.Count(jobs, "job has failed", "jobs have failed")
 }
 
 // showRecovered answers a count of failed attempts that leads to no failing job. It returns the

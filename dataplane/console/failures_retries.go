@@ -53,7 +53,7 @@ func (r retryGroups) backoffOnly() bool { return r.filter.State == "delayed" }
 // text counts the jobs for a headline.
 func (r retryGroups) text() string {
 	return atLeast(r.more || r.backoffOnly()) +
-		display.Count(jobsInGroups(r.found), "is being retried", "are being retried")
+		display.Count(jobsInGroups(r.found), "job is being retried", "jobs are being retried")
 }
 
 // addGaps says which retries the page may lack.

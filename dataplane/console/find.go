@@ -77,7 +77,7 @@ func findPage(ctx context.Context, v *visit, tenant string) (*page, error) {
 		}
 		p.Lead += ". Finished jobs are found until their retention period ends."
 	default:
-		p.Headline = "Matches for “" + display.Cut(q, errorLineWidth) + "”."
+		p.Title = "Matches for “" + display.Cut(q, errorLineWidth) + "”"
 	}
 	return p, nil
 }

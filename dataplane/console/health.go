@@ -146,7 +146,6 @@ func problemsPage(ctx context.Context, v *visit) (*page, error) {
 	}
 	p.setHealth(v, "", &pb.Health{Problems: list.GetProblems()})
 	p.health.Paged, p.health.Next = true, v.with("page", list.GetNextPageToken())
-	p.Headline = p.Title
 	if len(list.GetProblems()) == 0 {
 		p.Lead = "No problems were found."
 	}

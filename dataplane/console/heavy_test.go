@@ -86,7 +86,8 @@ func TestRunningJobsAreFoundBehindABacklog(t *testing.T) {
 
 func TestALargeBacklogIsSearchedForRetriesOnlyOnRequest(t *testing.T) {
 	for ready, want := range map[int64]string{
-		retryBacklogMax: "and 3 are being retried", retryBacklogMax + 1: "at least 3 are being retried",
+		retryBacklogMax:     "and 3 jobs are being retried",
+		retryBacklogMax + 1: "at least 3 jobs are being retried",
 	} {
 		api := &fakeAPI{}
 		api.answer("CountMatches", &pb.CountMatchesResponse{Jobs: ready})

@@ -157,14 +157,12 @@ func jobSummary(j *pb.Job, why *pb.ExplainJobResponse, sloTarget time.Duration) 
 	}
 
 	if j.GetFinishTime() != nil {
-		v.Tone, v.Mark = state.Tone(), "Job "+shortID(j.GetId())+", finished "+date(j.GetFinishTime())
+		v.Tone, v.Mark = state.Tone(), "Finished "+date(j.GetFinishTime())
 		if j.GetAttempt() > 1 {
 			v.Headline = fmt.Sprintf("%s %s after %d attempts.", operation, state.verb, j.GetAttempt())
 		}
 		return v
 	}
-
-	v.Mark = "Job " + shortID(j.GetId())
 
 	// Two explanations quote an error with its stack trace flattened into the sentence.
 	if why.GetReason() == pb.WaitReason_WAIT_REASON_SEQUENCE {

@@ -69,9 +69,9 @@ type jobRow struct {
 
 func jobsPage(ctx context.Context, v *visit, tenant string) (*page, error) {
 	f := filterOf(v)
-	view := &jobsView{Form: f.form(v, "any")}
+	view := &jobsView{Form: f.jobsForm(v)}
 	p := &page{
-		template: "jobs", Title: "Jobs of " + tenantOrAll(tenant), Command: f.command(v, "job list"),
+		template: "jobs", Title: v.listTitle("Jobs", tenant), Command: f.command(v, "job list"),
 		Live: v.get("page") == "", Data: view,
 	}
 	var slos classSLOs
@@ -93,17 +93,13 @@ func jobsPage(ctx context.Context, v *visit, tenant string) (*page, error) {
 
 	v.counts.refresh(ctx, v, tenant, f)
 	view.States = v.counts.links(f)
-	p.Headline = p.Title
-	if v.Tenant != "" {
-		p.Headline = "Your jobs"
-	}
 
 	if len(view.Sections) == 0 {
 		p.Lead = "No job matches. "
 		if v.get("page") != "" {
 			p.Lead = "No older job matches. "
 		} else if f == (jobFilter{Tenant: f.Tenant}) && len(p.Gaps) == 0 {
-			p.Lead = v.listHeadline(tenant, 0, "job", "jobs", false) + " "
+			p.Lead = noneText(tenant, "jobs") + " "
 		}
 		p.Lead += "Finished jobs are listed until their retention period ends."
 	} else if first := view.Sections[0]; first.ID == "ready" && tenant != "" && first.Groups != nil {
@@ -200,8 +196,6 @@ func (view *jobsView) summarize(
 	if len(view.Sections) == 0 { // the tenant may have jobs in the other states
 		return view.list(ctx, v, p, tenant, slos)
 	}
-
-	view.Form.States[0].Text = "summary"
 	return nil
 }
 

@@ -2,6 +2,7 @@ package console
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"time"
 
@@ -117,11 +118,10 @@ func (c *stateCounts) countTenant(
 
 // links returns a filter for each state. Without counts, the filters still work.
 func (c *stateCounts) links(f jobFilter) []stateCount {
-	chosen := f.State
+	chosen, _ := parseStates(f.State) // the list has accepted them
 	count := func(label, state string, n int64) stateCount {
 		f.State = state
 		l := stateCount{Label: label, Count: "–", URL: href("jobs", f.pairs()...)}
-		l.Current = state == chosen
 		switch {
 		case c.more:
 			l.Count = display.Number(n) + "+"
@@ -136,7 +136,7 @@ func (c *stateCounts) links(f jobFilter) []stateCount {
 	for _, s := range jobStates() {
 		label := strings.TrimSuffix(sentence(s.Label), ".")
 		l := count(label, s.Name(), c.jobs[s.state])
-		l.Badge = new(s.Badge())
+		l.Badge, l.Current = new(s.Badge()), slices.Contains(chosen, s.state)
 		if s.state == pb.JobState_JOB_STATE_DELAYED && !c.more {
 			l.Note = c.retries.note(c.jobs[s.state])
 		}
@@ -144,5 +144,8 @@ func (c *stateCounts) links(f jobFilter) []stateCount {
 		states = append(states, l)
 		total += c.jobs[s.state]
 	}
-	return append([]stateCount{count("All", "", total)}, states...)
+
+	all := count("All", "", total)
+	all.Current = len(chosen) == 0
+	return append([]stateCount{all}, states...)
 }

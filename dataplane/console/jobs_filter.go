@@ -240,33 +240,3 @@ func describeFilter(f *pb.JobFilter) (d facts) {
 	d.add("State", strings.Join(states, ", "))
 	return d
 }
-
-// A filterForm is the form above a list of jobs or failures.
-type filterForm struct {
-	jobFilter
-	AskTenant bool
-	States    []link     // each URL is a value of the parameter state
-	Carried   url.Values // the parameters that have no field
-	Clear     string
-}
-
-// form returns the filter's form. unset describes the list when no state is chosen.
-func (f jobFilter) form(v *visit, unset string) filterForm {
-	form := filterForm{
-		jobFilter: f, AskTenant: v.Tenant == "",
-		States:  []link{{unset, ""}, {"unsuccessful", stateUnsuccessful}},
-		Carried: jobFilter{Group: f.Group, ID: f.ID, Key: f.Key}.Values(),
-	}
-	for _, s := range jobStates() {
-		form.States = append(form.States, link{s.Label, s.Name()})
-	}
-
-	form.States = append(form.States, link{"unsuccessful or unfinished", stateFailing})
-	if !slices.ContainsFunc(form.States, func(l link) bool { return l.URL == f.State }) {
-		form.States = append(form.States, link{f.State, f.State})
-	}
-	if f != (jobFilter{Tenant: f.Tenant}) {
-		form.Clear = href(strings.TrimPrefix(v.path, Prefix), "tenant", f.Tenant)
-	}
-	return form
-}

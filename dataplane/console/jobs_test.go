@@ -228,8 +228,11 @@ func TestPagesSayWhetherTheyCountJobsOrAttempts(t *testing.T) {
 		want, unwanted string
 	}{
 		{"job?tenant=acme", "GetJob", retried, "0 of 3 used by failures since", "0 failed"},
-		{"failures", "SearchFailures", group, "3 have failed", "unsuccessful attempts"},
-		{"failures?state=" + stateFailing, "SearchFailures", group, "3 had unsuccessful", "have failed"},
+		{"failures", "SearchFailures", group, "3 jobs have failed", "unsuccessful attempts"},
+		{
+			"failures?state=" + stateFailing, "SearchFailures", group,
+			"3 jobs had unsuccessful", "have failed",
+		},
 		{
 			"failures?state=" + stateFailing, "SearchFailures", &pb.SearchFailuresResponse{},
 			"is failing now", "No failed job",

@@ -43,7 +43,6 @@ func operationsPage(ctx context.Context, v *visit) (*page, error) {
 	p := &page{
 		template: "operations", Title: "Operations", Command: "fairlead operation list --all", Live: true,
 	}
-	p.Headline = "Operations"
 	p.missing("paused operations", errPauses)
 	for i, c := range o.GetCells() {
 		p.missing("the operations of "+c.GetCell(), errs[i])
@@ -53,6 +52,7 @@ func operationsPage(ctx context.Context, v *visit) (*page, error) {
 	}
 
 	all := jobtable.Operations(statuses, pauses)
+	p.count(int64(len(all)), false)
 	p.Lead = "Ready, running and delayed count jobs now. The rate, attempts and run time cover " +
 		"the last five minutes."
 	if len(all) == 0 {

@@ -85,7 +85,7 @@ func homePage(ctx context.Context, v *visit) (*page, error) {
 
 	p := &page{
 		template: "overview", summary: overviewSummary(o), Title: o.GetVerdict().GetMark(),
-		Command: "fairlead top", Live: true, Data: view,
+		Command: "fairlead top", Live: true, Unnamed: true, Data: view,
 	}
 	p.nameFloods(o, recent.GetSlots())
 	p.setHealth(v, "", o.GetHealth())

@@ -45,7 +45,7 @@ type summary struct {
 	Mark       string
 	State      *badge // of the page's job
 	Tenant     string // the owner of the page's object
-	Headline   string
+	Headline   string // the status, in one sentence
 	Error      string // a handler's error, on one line
 	Lead       string
 	Buttons    []link
@@ -88,10 +88,12 @@ func (f *facts) job(name, tenant, id string) {
 
 type page struct {
 	summary
-	Title   string
+	Title   string // the name of the page
 	Command string // the equivalent CLI command
 	Live    bool
 	Data    any // of the template
+	// Unnamed makes the headline the heading, in place of the title. Overviews and errors set it.
+	Unnamed bool
 
 	health   healthView    // rendered between the summary and the template
 	refresh  time.Duration // the least time between updates, if above the configured one

@@ -27,12 +27,11 @@ func payloadPage(ctx context.Context, v *visit, tenant string) (*page, error) {
 	}
 
 	p := &page{
-		template: "payload", Title: "Payload of " + shortID(j.GetId()),
+		template: "payload", Title: "Payload and result of job " + shortID(j.GetId()),
 		Command: command("job get", "", j.GetId(), "tenant", v.get("tenant")),
 		Data:    payloadViews(j),
 	}
 	p.Mark = "This view is recorded in the audit log"
-	p.Headline = "Payload and result of job " + shortID(j.GetId()) + "."
 	p.offer("Back to the job", jobURL(tenant, j.GetId()))
 	return p, nil
 }

@@ -83,6 +83,7 @@ func plansPage(ctx context.Context, v *visit) (*page, error) {
 	view.Plans, view.Next = list.GetPlans(), v.with("page", list.GetNextPageToken())
 	p.Command = "fairlead plan list"
 	p.missing("the list of plans", err)
+	p.countRows(v, len(view.Plans), view.Next != "")
 	if err == nil && len(view.Plans) == 0 {
 		p.Headline, p.Commands = "There are no plans.", []string{"fairlead plan create pro --weight 4"}
 	}
@@ -100,7 +101,6 @@ func planPage(ctx context.Context, v *visit) (*page, error) {
 	window, choices := v.window(time.Hour, day)
 	id, view := v.get("id"), &planView{Windows: choices}
 	p := &page{template: "plan", Title: "Plan " + id, Live: true, Data: view}
-	p.Headline = "The plan " + id + "."
 
 	if v.admin() {
 		got, err := api(v, rpc.NewPlanServiceClient).GetPlan(ctx, &pb.GetPlanRequest{Id: id})
@@ -110,8 +110,7 @@ func planPage(ctx context.Context, v *visit) (*page, error) {
 
 		plan := got.GetPlan()
 		p.Command = command("plan get", "", id)
-		p.Headline = fmt.Sprintf("The plan %s has %s.",
-			id, display.Count(plan.GetTenants(), "tenant", "tenants"))
+		p.Headline = "The plan has " + display.Count(plan.GetTenants(), "tenant", "tenants") + "."
 		if plan.GetDefault() {
 			p.Lead = "It is the default: tenants that are created on first use get it."
 		}

@@ -35,7 +35,7 @@ type frame struct {
 // main renders the part of a page that events replace.
 func (c *Console) main(p *page) (template.HTML, error) {
 	var b bytes.Buffer
-	err := c.templates().ExecuteTemplate(&b, "summary", p.summary)
+	err := c.templates().ExecuteTemplate(&b, "summary", p)
 	if err == nil {
 		err = c.templates().ExecuteTemplate(&b, "health.html", p.health)
 	}

@@ -131,7 +131,7 @@ func ofTenant(build tenantBuilder) builder {
 	return func(ctx context.Context, v *visit) (*page, error) {
 		if v.Tenant == "" && v.get("tenant") == "" {
 			p := &page{template: "choose", Title: "Choose a tenant", Data: v.without("tenant")}
-			p.Headline, p.Lead = "Choose a tenant.", "This page shows one tenant at a time."
+			p.Lead = "This page shows one tenant at a time."
 			return p, nil
 		}
 		tenant, err := v.tenant()

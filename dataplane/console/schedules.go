@@ -42,7 +42,7 @@ type scheduleRow struct {
 func schedulesPage(ctx context.Context, v *visit, tenant string) (*page, error) {
 	view := &schedulesView{}
 	p := &page{
-		template: "schedules", Title: "Schedules of " + tenantOrAll(tenant), Live: true, Data: view,
+		template: "schedules", Title: v.listTitle("Schedules", tenant), Live: true, Data: view,
 		Command: command("schedule list", "tenant", v.get("tenant")),
 	}
 	if err := view.OfTenants.list(ctx, v, p, tenant); err != nil {
@@ -58,11 +58,13 @@ func schedulesPage(ctx context.Context, v *visit, tenant string) (*page, error) 
 		p.missing("the schedules of plans", err)
 	}
 
+	rows := len(view.OfTenants.Rows) + len(view.OfPlans.Rows)
+	more := view.OfTenants.Next != "" || view.OfPlans.Next != "" || len(view.OfTenants.More) > 0
+	p.countRows(v, rows, more)
+
 	p.addProblems(ctx, v, tenant, problem.StalledSchedules)
-	p.Headline = v.listHeadline(tenant, len(view.OfTenants.Rows), "schedule", "schedules",
-		view.OfTenants.Next != "" || len(view.OfTenants.More) > 0)
 	p.Lead = "A schedule submits a job at set times."
-	if len(view.OfTenants.Rows)+len(view.OfPlans.Rows) == 0 {
+	if rows == 0 {
 		p.Commands = []string{command("schedule create nightly report.build --cron @daily",
 			"tenant", cmp.Or(tenant, "TENANT"))}
 	}
@@ -219,7 +221,7 @@ func schedulePage(ctx context.Context, v *visit, tenant string) (*page, error) {
 		template: "schedule", Title: "Schedule " + s.GetId(), Live: true, Data: view,
 		Command: scheduleCommand(v, "get", tenant),
 	}
-	p.Headline = "The schedule " + s.GetId() + " " + row.State + "."
+	p.Headline = "The schedule " + row.State + "."
 	p.Lead = sentence(cmp.Or(row.Problem, row.LastRun))
 	if since := s.GetStatus().GetWaitTime(); since != nil && !s.GetPaused() {
 		p.Tone, p.Mark = row.Tone, "Waiting since "+date(since)

@@ -1,11 +1,9 @@
 package console
 
 import (
-	"cmp"
 	"context"
 	"slices"
 
-	"github.com/fairlead/fairlead/cell/lib/text/display"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 	"github.com/fairlead/fairlead/proto/problem"
@@ -24,7 +22,7 @@ func tenantsPage(ctx context.Context, v *visit) (*page, error) {
 	cell, plan, order := v.get("cell"), v.get("plan"), v.get("order")
 	view := &tenantsView{}
 	p := &page{
-		template: "tenants", Title: "Tenants", Live: true, Data: view,
+		template: "tenants", Title: tenantsTitle(cell, plan), Live: true, Data: view,
 		Command: command("tenant list", "plan", plan),
 	}
 	query := &pb.TenantQuery{Order: order, Plan: plan, PageSize: pageRows, PageToken: v.get("page")}
@@ -34,7 +32,8 @@ func tenantsPage(ctx context.Context, v *visit) (*page, error) {
 		return nil, err
 	}
 
-	p.summary = tenantsSummary(o, cell, plan)
+	p.summary = tenantsSummary(o, cell)
+	p.count(o.GetTenants().GetTotalSize(), false)
 	view.Table = tenantTableOf(o.GetTenants(), order, "cell", cell, "plan", plan)
 	view.Next = v.with("page", o.GetTenants().GetNextPageToken())
 	byName := order == tenantpage.ByTenant || len(view.Table.Rows) == 0
@@ -62,25 +61,28 @@ func choice(text, to string, chosen bool) link {
 	return link{text, to}
 }
 
-func tenantsSummary(o *pb.GetOverviewResponse, cell, plan string) summary {
+func tenantsTitle(cell, plan string) string {
+	title := "Tenants"
+	if plan != "" {
+		title += " of the plan " + plan
+	}
+	if cell != "" {
+		title += " in " + cell
+	}
+	return title
+}
+
+func tenantsSummary(o *pb.GetOverviewResponse, cell string) summary {
 	overall := overviewSummary(o)
 	overall.nameFloods(o, nil)
-	v := summary{Tone: overall.Tone, Mark: overall.Mark, Lead: overall.Headline}
-	missing := o.GetTenants().GetMissingCells()
-	v.Headline = cmp.Or(cell, "The cluster") + " serves " + atLeast(len(missing) > 0) +
-		display.Count(o.GetTenants().GetTotalSize(), "tenant", "tenants")
-	if plan != "" {
-		v.Headline += " of the plan " + plan
-	}
-
-	v.Headline += "."
+	v := summary{Tone: overall.Tone, Mark: overall.Mark, Headline: overall.Headline}
 	if all := o.GetIncidents(); len(all) > 0 && problem.DelayOfIncident(all[0]).Cause.HasMitigations() {
 		v.offer("Compare mitigations", href("incident", "cell", cell))
 	} else if v.Tone != toneGood {
 		v.offer("Show all problems", Prefix)
 	}
 
-	v.silentCells(missing)
+	v.silentCells(o.GetTenants().GetMissingCells())
 	return v
 }
 

@@ -77,8 +77,6 @@ func asLabel(predicate string) string {
 	return strings.TrimPrefix(strings.TrimPrefix(predicate, "is "), "was ")
 }
 
-func tenantOrAll(tenant string) string { return cmp.Or(tenant, "all tenants") }
-
 func tenantOrAny(tenant string) string { return cmp.Or(tenant, "any tenant") }
 
 // possessive returns "acme's", or "your" for the caller's own tenant.
@@ -92,20 +90,12 @@ func (c Caller) possessive(tenant string) string {
 	return tenant + "'s"
 }
 
-// listHeadline says how many objects a tenant has, or all tenants have.
-func (v *visit) listHeadline(tenant string, n int, one, many string, more bool) string {
-	count := display.Count(n, one, many)
-	switch {
-	case more || v.get("page") != "":
-		return strings.ToUpper(many[:1]) + many[1:] + " of " + tenantOrAll(tenant)
-	case n == 0 && tenant == "":
-		return "No tenant has " + many + "."
-	case n == 0:
-		return tenant + " has no " + many + "."
-	case tenant == "":
-		return "Tenants have " + count + "."
+// noneText says that a tenant has no objects of a kind, or that no tenant has any.
+func noneText(tenant, objects string) string {
+	if tenant == "" {
+		return "No tenant has " + objects + "."
 	}
-	return tenant + " has " + count + "."
+	return tenant + " has no " + objects + "."
 }
 
 // sorted ranges over a map in the order of its keys.

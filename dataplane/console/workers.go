@@ -65,7 +65,9 @@ func workersPage(ctx context.Context, v *visit) (*page, error) {
 				c.Cell, display.Count(c.usable, "slot", "slots"))
 		}
 	}
+
 	p.Data = known
+	p.count(all.live, false)
 	p.Headline = fmt.Sprintf("%s %s in %s.", display.Count(all.live, "worker runs", "workers run"),
 		jobs(all.running), display.Count(all.slots, "slot", "slots"))
 	if all.live == 0 && len(p.Gaps) == 0 {

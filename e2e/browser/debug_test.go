@@ -140,7 +140,7 @@ func (n badDeploy) populate() {
 	n.as("acme", "schedule", "resume", "sync")
 	n.as("acme", "job", "submit", "echo", "--delay", "1h", "--unique-key", "reindex")
 	n.open("failures")
-	n.reloadUntil("h1", "12 have failed")
+	n.reloadUntil("#headline", "12 jobs have failed")
 	n.inspect("failures")
 }
 
@@ -158,7 +158,7 @@ func (n badDeploy) findTheLog() string {
 	n.await("#failure-rate", "Failed attempts")
 	n.inspect("unfolded-overview")
 	n.press("#health a", "job …")
-	n.await("h1", "invoice.export failed after 2 attempts")
+	n.await("#headline", "invoice.export failed after 2 attempts")
 	top := n.text("#summary")
 	if !strings.Contains(top, "IndexError") || strings.Contains(top, "File") {
 		n.Errorf("the page does not start with one line of the error: %s", top)
@@ -216,7 +216,7 @@ func (n badDeploy) search(job string) {
 	n.await("#tenants", "globex globex-long")
 	n.inspect("search")
 	n.find("nothing")
-	n.await("h1", "Nothing matches")
+	n.await("#headline", "Nothing matches")
 }
 
 func (n badDeploy) lookAsAcme() {
@@ -235,19 +235,19 @@ func (n badDeploy) lookAsAcme() {
 		}
 	}
 	n.open("schedule?id=sync")
-	n.await("h1", "is stalled")
+	n.await("#headline", "is stalled")
 	n.inspectAsAcme("stalled")
 	n.find("order-1-globex")
-	n.await("h1", "Nothing matches")
+	n.await("#headline", "Nothing matches")
 	n.find("order-1-acme")
-	n.await("h1", "invoice.export failed")
+	n.await("#headline", "invoice.export failed")
 	n.open("jobs?state=delayed")
 	n.press("tbody a", "…")
 	n.await("#facts", "Unique key reindex")
 	n.press("a", "Run now…")
 	n.inspectAsAcme("confirm")
 	n.confirm("delay has ended")
-	n.await("h1", "echo succeeded")
+	n.await("#headline", "echo succeeded")
 	n.switchTo("admin")
 }
 
@@ -272,12 +272,12 @@ func (n badDeploy) browsePlansAndBudgets() {
 	n.await("#figures", "pro")
 	n.inspect("plans")
 	n.press("#plans a", "pro")
-	n.await("h1", "has 1 tenant")
+	n.await("#headline", "has 1 tenant")
 	n.inspect("plan")
 	n.press("#schedules a", "digest")
 	n.press("a", "Pause…")
 	n.confirm("paused")
-	n.await("h1", "is paused")
+	n.await("#headline", "is paused")
 	n.inspect("plan-schedule")
 	n.open("tenants?plan=pro")
 	n.await("#all", "acme")
@@ -312,7 +312,7 @@ func (n badDeploy) retryAfterFix() {
 	n.await("h1", "Retry 10 jobs of 3 tenants?")
 	n.inspect("confirm-bulk")
 	n.confirm("has started")
-	n.await("h1", "is done")
+	n.await("#headline", "is done")
 	n.inspect("bulk")
 	n.press(".sub a", "Bulk operations")
 	n.await("#bulks", "10 of 10 jobs changed")
@@ -353,10 +353,10 @@ func (n badDeploy) cancelAndDeleteBatch() {
 	n.press("a", "Cancel…")
 	n.inspect("confirm-batch")
 	n.confirm("cancelled")
-	n.await("h1", "was cancelled")
+	n.await("#headline", "was cancelled")
 	n.press("a", "Delete…")
 	n.confirm("deleted")
-	n.await("h1", "acme has no job batches")
+	n.await("h1", "Batches of acme (0)")
 }
 
 func (n badDeploy) loseACell() {

@@ -24,6 +24,12 @@
     const ratio = luminance(getComputedStyle(e).color) / ground(e);
     return Math.max(ratio, 1 / ratio) < 4.5;
   });
+  const accent = getComputedStyle(document.body).accentColor;
+  const controls = ".button, :is(.states, .choices, .value, thead) a";
+  check(`main a:not(${controls}, :hover, :focus)`, "does not look like other links", (e) => {
+    const style = getComputedStyle(e);
+    return style.color !== accent || style.textDecorationLine !== "none";
+  });
   check("#changes td", "lists no change", (e) => e.textContent === "none");
   check("#changes", "shows an unknown figure", (e) => e.textContent.includes("(?)"));
   check("img", "a name became markup");

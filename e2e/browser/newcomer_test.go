@@ -98,12 +98,12 @@ func (n newcomer) findRetries(provider string) {
 	n.submit("acme", 1, job)
 	n.submit("globex", 2, job)
 	n.open("failures")
-	n.reloadUntil("h1", "3 are being retried")
+	n.reloadUntil("#headline", "3 jobs are being retried")
 	n.await("#retries", "status 500")
 
 	job.Retry.AttemptsMax = 1
 	n.submit("globex", 1, job)
-	n.reloadUntil("h1", "1 has failed and 3 are being retried")
+	n.reloadUntil("#headline", "1 job has failed and 3 jobs are being retried")
 	n.inspect("retries")
 	n.press("#retries a", "Run all now…")
 	n.await("h1", "Run 3 jobs of 2 tenants now?")
@@ -138,6 +138,6 @@ func (n newcomer) lookAsAcme() {
 	scenario{tab: n.tab}.inspectAsAcme("first-jobs")
 
 	n.press(".sub a", "Failures")
-	n.await("h1", "Of your jobs, 1 is being retried")
+	n.await("#headline", "1 job is being retried")
 	scenario{tab: n.tab}.inspectAsAcme("retries")
 }

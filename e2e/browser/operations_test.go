@@ -82,13 +82,13 @@ func TestOperations(t *testing.T) {
 	n.inspect("retried")
 	n.press("a", "Back to the jobs")
 	n.open("job?tenant=globex&id=" + broken)
-	n.reloadUntil("h1", "succeeded")
+	n.reloadUntil("#headline", "succeeded")
 	n.await("#life", "Finished, until it was retried")
 	n.inspect("retried-job")
 
 	n.open("operations")
 	n.press("#operations [data-label='Failed attempts'] a", "7")
-	n.reloadUntil("h1", "is failing now")
+	n.reloadUntil("#headline", "is failing now")
 	n.await("#groups", "Bad Gateway")
 	n.inspect("recovered-jobs")
 }

@@ -62,12 +62,16 @@ function merge(shown, fresh) {
   return complete;
 }
 
+// A page that has a name states its status below the heading.
+function headline(root) {
+  return (root.querySelector("#headline") ?? root.querySelector("h1")).textContent;
+}
+
 // The gist is the summary without its figures. A screen reader that was told each new figure
 // would never stop talking.
 function gist(root) {
-  const headline = root.querySelector("h1").textContent;
   const figures = /([\d.,:]+\s*((ms|s|min|h|d)\b\s*)?)+/g;
-  return root.querySelector("#summary").dataset.tone + headline.replace(figures, "");
+  return root.querySelector("#summary").dataset.tone + headline(root).replace(figures, "");
 }
 
 let announced = gist(main);
@@ -85,7 +89,7 @@ function receive(event) {
     document.title = `${update.title} - Fairlead`;
     if (gist(latest) !== announced) {
       announced = gist(latest);
-      news.textContent = latest.querySelector("h1").textContent;
+      news.textContent = headline(latest);
     }
   }
   if (latest && merge(main, latest)) latest = null;

@@ -8,6 +8,11 @@ class DeferredTest < AdapterTest
     def call(_, job, *) = action.call(job) && yield
   end
 
+  def setup
+    super
+    resubmit # as a running worker has done
+  end
+
   def teardown
     config.client_middleware.remove(Middleware)
     super
@@ -35,6 +40,27 @@ class DeferredTest < AdapterTest
     after(500) { poll }
 
     assert_equal [[-1], [60, 60]], [accepted, sizes]
+  end
+
+  def test_jobs_are_on_time_if_no_worker_reads_the_index
+    Sidekiq.redis do |redis|
+      assert_predicate redis.ttl("fairlead:resubmitter"), :positive?
+      redis.del("fairlead:resubmitter")
+    end
+    defer(3)
+    after(5) { poll }
+
+    assert_equal [[0, 1, 2], [0, 0]], [accepted, sizes]
+  end
+
+  def test_jobs_leave_a_full_redis
+    defer(3)
+    Sidekiq.redis { _1.call("CONFIG", "SET", "maxmemory", 1) }
+    after(5) { resubmit }
+
+    assert_equal [[0, 1, 2], [0, 0]], [accepted, sizes]
+  ensure
+    Sidekiq.redis { _1.call("CONFIG", "SET", "maxmemory", 0) }
   end
 
   def test_due_jobs_share_requests_and_keep_their_tenants

@@ -33,12 +33,14 @@ class StoredTest < AdapterTest
 
   def test_a_rejected_job_in_redis
     server.on("SubmitBatch") { rejection("resource_exhausted", "QUOTA") }
+    Adapter::Resubmitter.new(config).push_due
     Job.perform_async
     job = Sidekiq::ScheduledSet.new.first
 
     assert_equal({ "fairlead_tenant" => "system", "fairlead_deferrals" => 1 }, own_fields(job.item))
     Sidekiq.redis do |redis|
-      assert_equal %w[fairlead:deferred schedule], redis.call("KEYS", "*").sort
+      assert_equal %w[fairlead:deferred fairlead:resubmitter schedule],
+                   redis.call("KEYS", "*").sort
       assert_equal [%(#{job.score} "#{job.jid}")], redis.call("ZRANGE", "fairlead:deferred", 0, -1)
     end
   end

@@ -9,7 +9,11 @@ class UpgradeTrial < Trial
 
   def test_upgrade_and_back
     outcome = on_fairlead do
-      names = push_with_both_gems("mixed")
+      names = push_with_both_gems("producers")
+      drain(released { shop.start_worker }, names)
+
+      announce_resubmitter
+      names += push_with_both_gems("mixed")
       old = released { shop.start_worker }
       new = shop.start_worker
       journal.await("finished", *names)

@@ -116,6 +116,9 @@ class Trial < Minitest::Test
     shop.server.operate("tenant", "resume", "acme")
   end
 
+  # Makes producers index their rejected jobs, as a worker that has just stopped would.
+  def announce_resubmitter = shop.redis("SET", "fairlead:resubmitter", 1)
+
   # Skips the wait of all members of a sorted set.
   def make_due(set) = shop.redis("ZUNIONSTORE", set, 1, set, "WEIGHTS", 0)
 

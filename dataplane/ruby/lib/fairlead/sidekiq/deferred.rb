@@ -10,7 +10,10 @@ module Fairlead
     module Deferred
       # A sorted set by due time. A member is a job's fallback time, a space, and its jid as JSON.
       INDEX = "fairlead:deferred"
-      KEYS = [INDEX, "schedule"].freeze
+      # This key exists while a worker reads the index, and for long enough to span a deployment.
+      READER = "fairlead:resubmitter"
+      READER_SECONDS = 300
+      KEYS = [INDEX, "schedule", READER].freeze
       FALLBACK_SECONDS = 600
       # The index expires this long after the last rejection, so a removed gem leaves nothing.
       INDEX_SECONDS = 86_400
@@ -24,9 +27,12 @@ module Fairlead
       Entry = Struct.new(:text, :fallback, :member)
 
       # A member has no job if Sidekiq's poller or an operator has taken or rescheduled it.
+      # A full Redis rejects the SET, which must not keep the jobs from leaving it.
       CLAIM = <<~LUA
-        local index, schedule = unpack(KEYS)
-        local now, due, fallback, limit = unpack(ARGV)
+        local index, schedule, reader = unpack(KEYS)
+        local now, due, fallback, limit, reader_seconds = unpack(ARGV)
+        redis.pcall("SET", reader, 1, "EX", reader_seconds)
+
         local members = redis.call("ZRANGE", index, "-inf", now, "BYSCORE", "LIMIT", 0, limit)
         if #members == 0 then return nil end
 
@@ -61,6 +67,8 @@ module Fairlead
       class << self
         # Takes jobs whose "at" is their due time, and yields them for the scheduled set.
         def add(jobs)
+          return yield(jobs) unless index_read?
+
           yield(jobs.map { |job| job.merge("at" => job["at"] + FALLBACK_SECONDS) })
           index(jobs)
         end
@@ -69,12 +77,21 @@ module Fairlead
         def claim
           now = Time.now.to_f
           due = now + CLAIM_SECONDS
-          run(CLAIM, now, due, due + FALLBACK_SECONDS, CLAIM_JOBS_MAX)&.map { Entry.new(*_1) }
+          entries = run(CLAIM, now, due, due + FALLBACK_SECONDS, CLAIM_JOBS_MAX, READER_SECONDS)
+          entries&.map { Entry.new(*_1) }
         end
 
         def remove(entries) = run(REMOVE, *entries.flat_map(&:to_a))
 
         private
+
+        # Workers with gem 0.14.0 know only the scheduled set, and would run the jobs late. An error
+        # must not keep the jobs from Sidekiq's own write, which reconnects after a failover.
+        def index_read?
+          ::Sidekiq.redis { _1.call("EXISTS", READER) }.positive?
+        rescue RedisClient::Error, ConnectionPool::TimeoutError
+          false
+        end
 
         # The jobs are already stored, so an error must not make the caller push them again.
         def index(jobs)

@@ -127,7 +127,7 @@ func (r *run) problems(ctx context.Context) ([]*pb.Problem, error) {
 		return nil, err
 	}
 	problems := overview.GetHealth().GetProblems()
-	if len(problems) == 0 && len(overview.GetVerdict().GetNotes()) == 0 {
+	if len(problems) == 0 {
 		return nil, nil
 	}
 

@@ -38,6 +38,35 @@ func TestOnlyRejectionsAtALimitAreANote(t *testing.T) {
 	}
 }
 
+// Programs read rejections and floods from these fields, whatever the status.
+func TestAGreenOverviewStillListsItsNotesAsProblems(t *testing.T) {
+	for _, kind := range []pb.ProblemKind{problem.Rejections, problem.OperationFloods} {
+		p := problem.Of(kind, problem.Warning, &pb.ProblemSubject{Tenant: "acme", Count: 500})
+		o := overviewOfRejected(5, &pb.TenantGroup{OwnLimit: true}, p)
+
+		green := o.Verdict.State == Kept && len(o.Verdict.Notes) == 1
+		if !green || len(o.Health.Problems) != 1 || len(o.Cells[0].Problems) != 1 {
+			t.Errorf("%v: want a green status, a note and the problem, got %v", kind, o)
+		}
+	}
+}
+
+func TestTheOnlyTenantsExhaustedQuotaIsNotGreen(t *testing.T) {
+	for _, c := range []struct {
+		reason string
+		active int64
+		want   pb.VerdictState
+	}{{"QUOTA", 1, Problem}, {"QUOTA", 2, Kept}, {"SUBMIT_RATE", 1, Kept}} {
+		acme := &pb.ProblemSubject{Tenant: "acme", Count: 500}
+		g := &pb.TenantGroup{Reason: c.reason, OwnLimit: true, Examples: []*pb.ProblemSubject{acme}}
+
+		o := overviewOfRejected(c.active, g, problem.Of(problem.Rejections, problem.Warning, acme))
+		if o.Verdict.State != c.want {
+			t.Errorf("%+v: the status is %v", c, o.Verdict)
+		}
+	}
+}
+
 func TestSubmissionsWithoutATenantAreNotCalledOneTenant(t *testing.T) {
 	g := &pb.TenantGroup{Reason: "TENANT_MISSING", Examples: []*pb.ProblemSubject{{}}}
 

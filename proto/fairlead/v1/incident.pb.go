@@ -93,7 +93,7 @@ type VerdictState int32
 
 const (
 	VerdictState_VERDICT_STATE_UNSPECIFIED VerdictState = 0
-	// No SLO is breached, and an overview has no other problem.
+	// No SLO is breached, and an overview has no problem except contained rejections or floods.
 	VerdictState_VERDICT_STATE_KEPT VerdictState = 1
 	// A tenant is or was delayed beyond its SLO for a reason outside its control.
 	VerdictState_VERDICT_STATE_LATE VerdictState = 2
@@ -274,7 +274,7 @@ type GetOverviewResponse struct {
 	OwnDoing []*Party `protobuf:"bytes,6,rep,name=own_doing,json=ownDoing,proto3" json:"own_doing,omitempty"`
 	// The cells, ordered by name.
 	Cells []*CellOverview `protobuf:"bytes,7,rep,name=cells,proto3" json:"cells,omitempty"`
-	// The health summary. The verdict's state, mark and headline follow from its first problem.
+	// The health summary. Unless its state is KEPT, the verdict follows from the first problem.
 	Health *Health `protobuf:"bytes,140,opt,name=health,proto3" json:"health,omitempty"`
 	// Up to ten flooding lanes, largest backlog first. See TENANT_STATUS_FLOODING.
 	Floods []*Party `protobuf:"bytes,170,rep,name=floods,proto3" json:"floods,omitempty"`

@@ -18,6 +18,10 @@ func (s Style) Health(o *pb.GetOverviewResponse) string {
 // addHealth adds the verdict, which describes the worst problem, and then the other problems.
 func (p *page) addHealth(o *pb.GetOverviewResponse) {
 	p.addSummary(o.GetVerdict())
+	if o.GetVerdict().GetState() == pb.VerdictState_VERDICT_STATE_KEPT {
+		return // its notes have any problems
+	}
+
 	for i, x := range o.GetHealth().GetProblems() {
 		if i > 0 {
 			p.addProblem(x)

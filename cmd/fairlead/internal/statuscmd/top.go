@@ -106,11 +106,17 @@ func printOverview(s *cli.Session, o *pb.GetOverviewResponse, repeating bool) er
 	}
 
 	_, err := io.WriteString(s.Out.Out, incidentStyle(s.App).Overview(o))
-	if next := o.GetVerdict().GetNext(); next != "" && len(o.GetHealth().GetProblems()) == 0 {
+	if next := o.GetVerdict().GetNext(); next != "" && !hasWarnings(o) {
 		// The flags go first, because the command may end with "--" and its arguments.
 		s.Hintf("%s", strings.Replace(next, "fairlead", "fairlead"+s.TargetText(), 1))
 	}
 	return err
+}
+
+// hasWarnings reports whether an overview has problems, other than the notes of a green status.
+func hasWarnings(o *pb.GetOverviewResponse) bool {
+	green := o.GetVerdict().GetState() == pb.VerdictState_VERDICT_STATE_KEPT
+	return !green && len(o.GetHealth().GetProblems()) > 0
 }
 
 // printSummary prints the health summary above a status. The status is useful without it, as with

@@ -23,9 +23,14 @@ func (w *Watch) lockedOutTenants(now cell.Instant, v state.View) *pb.Problem {
 		return nil
 	}
 
-	calls, since := int64(0), now
+	calls, since, severity := int64(0), now, problem.Warning
 	for _, id := range slices.Compact(slices.Sorted(maps.Values(lockedOut))) {
 		calls, since = calls+w.rejected[id].calls, min(since, w.rejected[id].first)
+
+		// A revocation is deliberate, and the operator cannot stop a former customer's script.
+		if w.rejected[id].reason != revoked {
+			severity = problem.Critical
+		}
 	}
 	if calls < callsMin {
 		return nil
@@ -33,7 +38,7 @@ func (w *Watch) lockedOutTenants(now cell.Instant, v state.View) *pb.Problem {
 
 	tenants := slices.Sorted(maps.Keys(lockedOut))
 	p := &pb.Problem{
-		Kind: problem.RejectedKeys, Severity: problem.Critical, Name: problem.TenantKeys,
+		Kind: problem.RejectedKeys, Severity: severity, Name: problem.TenantKeys,
 		Count: int64(len(tenants)), Tenants: int64(len(tenants)),
 		Total: int64(len(tenants) + served), StartTime: wire.Time(since),
 	}

@@ -211,12 +211,23 @@ func TestMostTenantsAreLockedOut(t *testing.T) {
 			s.submits("c", "c")
 			s.revokes(keys[0], submit, 3)
 			s.revokes(keys[1], submit, 3)
-			s.want("CRITICAL 2 of 3 active tenants cannot submit")
+			s.want("WARNING 2 of 3 active tenants cannot submit")
 
 			s.pass(remembered / 2)
 			s.want("")
 		}
 	}
+}
+
+func TestExpiredKeysOfMostTenantsAreCritical(t *testing.T) {
+	s := newScene(t)
+	s.create(command.CreateKey{Key: "ka", Tenant: "a", Expires: s.now.Add(day)}, submit)
+	s.create(command.CreateKey{Key: "kb", Tenant: "b", Expires: s.now.Add(day)}, submit)
+	s.pass(day)
+
+	s.rejects("ka", submit, 3)
+	s.rejects("kb", submit, 3)
+	s.want("CRITICAL 2 of 2 active tenants cannot submit")
 }
 
 func TestFloodsReachNeitherLogNorMetrics(t *testing.T) {

@@ -182,7 +182,7 @@ func (r *recentFailures) refresh(ctx context.Context, v *visit, f jobFilter) {
 	r.found, _, r.err = groupFailures(ctx, v, "", filter, overviewGroups)
 }
 
-// warningsOf returns the health summary, or nil under a green status, whose notes have any problems.
+// warningsOf returns the health summary, or nil if its problems are the notes of a green status.
 func warningsOf(o *pb.GetOverviewResponse) *pb.Health {
 	if o.GetVerdict().GetState() == pb.VerdictState_VERDICT_STATE_KEPT {
 		return nil

@@ -57,7 +57,8 @@ func (refusals *Refusals) record(r *http.Request, err error) {
 
 	caller, _ := CallerFrom(r.Context())
 	reason, message := strings.ToUpper(connect.CodeOf(err).String()), err.Error()
-	if why := rejection.From(err); why != nil {
+	why := rejection.From(err)
+	if why != nil {
 		reason, message = why.GetReason(), why.GetMessage()
 		// During first use, the API key's id stands in for the tenant.
 		hasTenant := caller.Tenant != "" && string(caller.Tenant) != caller.Key
@@ -67,16 +68,22 @@ func (refusals *Refusals) record(r *http.Request, err error) {
 		}
 	}
 
-	if reason != rejection.ReasonTenantMissing || !isJobLookup(r.URL.Path) {
+	if !isProbe(r.URL.Path, why) {
 		refusals.count(reason, message, caller.Tenant)
 	}
 }
 
-// isJobLookup reports whether the CLI calls a procedure to find a job. The CLI cannot tell whether
-// an API key has a tenant, so it expects the rejection, and then searches all tenants.
-func isJobLookup(procedure string) bool {
-	return procedure == rpc.JobServiceGetJobProcedure ||
-		procedure == rpc.JobServiceListJobsProcedure
+// isProbe reports whether the CLI expects a rejection, which may be nil. It learns from one that an
+// API key has no tenant or that there are several cells, and then asks all tenants or cells.
+func isProbe(procedure string, why *pb.Rejection) bool {
+	switch procedure {
+	case rpc.JobServiceGetJobProcedure, rpc.JobServiceListJobsProcedure:
+		return why.GetReason() == rejection.ReasonTenantMissing
+	case rpc.StatusServiceGetStatusProcedure, rpc.HistoryServiceGetCostReportProcedure:
+		return why.GetReason() == rejection.ReasonBadField && why.GetField() == wire.HeaderCell
+	default:
+		return false
+	}
 }
 
 func (refusals *Refusals) count(reason, message string, tenant cell.TenantID) {

@@ -29,3 +29,11 @@ func TestProbationIsNotOfferedForRemoval(t *testing.T) {
 		t.Errorf("the advice is: %s", advice)
 	}
 }
+
+// "tenant get" needs the admin scope, and shows only the tenant's own limit.
+func TestAdviceShowsAnOrganizationsLimitToAnOperator(t *testing.T) {
+	a := Account{Diagnosis: Diagnosis{Cause: OrganizationLimit}}
+	if got, want := a.Command("acme", "cell-a", ""), "fairlead tenant explain acme"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

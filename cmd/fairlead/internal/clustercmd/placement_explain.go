@@ -14,10 +14,11 @@ import (
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-const scoreLegend = `The highest SCORE wins. It is the sum of these terms:
+const scoreLegend = `A reservation counts as demand, even if it is unused.
+The highest SCORE wins. It is the sum of these terms:
   FIT        How well the cell's load suits the tenant, from 0 to 1. Emptier cells score higher,
              except that small tenants are packed together on pinned workers.
-  BALANCE    A penalty for a cell that would be much fuller than the others.
+  BALANCE    A penalty for a cell that would have more than its share of the load.
   HOURS      A bonus on pinned workers, if the tenant peaks in the cell's quiet hours.
   STABILITY  A bonus for the tenant's current cell.
   DEDICATED  A bonus for a cell that is dedicated to the tenant or its organization.`

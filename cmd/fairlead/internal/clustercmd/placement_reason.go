@@ -101,7 +101,11 @@ func withUnit(amount string) string {
 
 	switch resource {
 	case "compute":
-		return fmt.Sprintf("%.2f slots (or cost units a second)", n)
+		const unit = " slots (or cost units a second)"
+		if n < 0.01 {
+			return "under 0.01" + unit
+		}
+		return fmt.Sprintf("%.2f", n) + unit
 	case "jobs":
 		return display.Plural(int64(n), "unfinished job")
 	case "bytes":
@@ -186,7 +190,7 @@ func (d *decision) advantage() string {
 	case term == "FIT":
 		return beat + " mainly because its load suited the tenant's demand better"
 	case term == "BALANCE":
-		return beat + " mainly because " + second.name + " would be too full"
+		return beat + " mainly because that keeps the cells more balanced"
 	case term == "HOURS":
 		return beat + " mainly because its other tenants peak at different hours"
 	case term == "STABILITY":

@@ -32,7 +32,9 @@ func TestPlacementSaysWhyACellWon(t *testing.T) {
 		{table("a", 0, a, cordoned), false, "acme was placed in a, the only cell that could take it."},
 		{table("a", 0, a, scored("b", 0.25, 0)), false, "fewer tenants for its size than b"},
 		{table("a", 9, a, scored("b", 0.25, 0)), false, "its load suited"},
-		{table("a", 0, a, scored("b", 0.25, -1)), false, "because b would be too full"},
+		{table("a", 0, a, scored("b", 0.25, -1)), false, "keeps the cells more balanced"},
+		// Even cells that are almost empty get a penalty, so it does not show that a cell is full.
+		{table("a", 1, scored("a", 0, -0.0022), scored("b", 0, -0.0023)), false, "more balanced"},
 		{table("a", 0, a, scored("b", 0.5, 0)), false, "tied with b"},
 		{table("a", 0, a), true, "If placed now, acme would stay in a"},
 		{table("b", 0, scored("b", 1, 0), a), true, "If placed now, acme would go to b"},
@@ -62,5 +64,11 @@ func TestDemandHasUnits(t *testing.T) {
 	const want = "at its peak, 9.82 slots (or cost units a second), 302 unfinished jobs, 1.5KiB"
 	if got := readDecision(&pb.ExplainPlacementResponse{Text: text}).demandText(); got != want {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestSmallDemandIsNotShownAsZero(t *testing.T) {
+	if got := withUnit("compute 0.004"); !strings.HasPrefix(got, "under 0.01 slots") {
+		t.Errorf("got %q", got)
 	}
 }

@@ -138,3 +138,17 @@ func TestRepeatedErrorOfABulkFileIsPrintedOnce(t *testing.T) {
 		}
 	}
 }
+
+// The results omit the lines that cannot be parsed, so a script finds them only in the messages.
+func TestScriptGetsAnErrorForEachLineOfABulkFile(t *testing.T) {
+	inEmptyDir(t)
+	writeFile(t, "jobs.jsonl", "{}\nx\n{}\nx\n")
+
+	a, _, stderr := fakeApp("")
+	a.Execute(t.Context(), strings.Fields("job submit x --batch-file jobs.jsonl --dry-run -o json"))
+	for _, want := range []string{"line 2: not valid JSON", "line 4: not valid JSON"} {
+		if !strings.Contains(stderr.String(), want) {
+			t.Errorf("want %q, got:\n%s", want, stderr)
+		}
+	}
+}

@@ -83,6 +83,7 @@ func submitBulkFile(
 	p := a.Printer(l)
 	submitter := &fileSubmitter{
 		a: a, template: template, printer: p, list: output.NewList(p, resultView()),
+		lineErrors: lineErrors{separate: !p.Human()},
 	}
 	if !f.dryRun {
 		if submitter.session, err = a.Dial(l, cli.RoleTenant); err != nil {

@@ -22,6 +22,9 @@ var syntaxDetails = regexp.MustCompile(`invalid character '.+?'| at byte \d+`)
 // lineErrors reports the rejected lines of a bulk file. It prints a new error at once, because the
 // input may be a pipe that stays open, and only counts its repetitions.
 type lineErrors struct {
+	// separate prints repetitions too, for scripts: their results omit lines that cannot be parsed.
+	separate bool
+
 	shown []lineError
 	full  bool
 }
@@ -45,7 +48,7 @@ func (r lineRange) String() string {
 func (l *lineErrors) add(a *cli.App, line int, text string) {
 	kind := syntaxDetails.ReplaceAllString(text, "")
 	switch i := slices.IndexFunc(l.shown, func(e lineError) bool { return e.kind == kind }); {
-	case i >= 0:
+	case i >= 0 && !l.separate:
 		l.shown[i].repeat(line)
 	case len(l.shown) < errorsShown:
 		l.shown = append(l.shown, lineError{kind: kind, ranges: []lineRange{{line, line}}, lines: 1})

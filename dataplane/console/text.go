@@ -17,6 +17,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell/lib/text/display"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/movestep"
 	"github.com/fairlead/fairlead/proto/problem"
 )
 
@@ -28,7 +29,7 @@ func functions() template.FuncMap {
 		"class": className, "short": shortID, "sentence": sentence, "join": strings.Join,
 		"cut": display.Cut, "money": money, "shown": display.Block,
 		"useBar": useBar, "loadBar": loadBar, "exactTime": exactTime, "label": asLabel,
-		"traffic": trafficOf, "used": usedText,
+		"traffic": trafficOf, "used": usedText, "migrationEvent": movestep.EventText,
 		"title": problem.Title, "titles": problem.Titles, "failedAttempts": failedAttempts,
 		"attempts": func(w *pb.WorkerStatus) int64 { return w.GetSucceeded() + w.GetFailed() },
 		"failing":  func() string { return stateFailing },

@@ -192,7 +192,8 @@ func migrateEventsCommand(a *cli.App) *cobra.Command {
 	return migrationCommand(a, cli.Spec{
 		Use: "events --tenant TENANT", Short: "Show a migration's history",
 		Long: `List a migration's retained events, oldest first, with the actor, reason,
-attempt and resulting epoch of each.`,
+attempt and resulting epoch of each. In JSON, "drain and cut over" is called "commit". The later
+state "draining" is a different step, in which the source deletes its copy.`,
 		Example: "  fairlead migrate events --tenant acme\n  fairlead migrate events --tenant acme -o json",
 	}, func(_ context.Context, s *cli.Session, m *pb.Migration) error {
 		return output.WriteList(s.Out, eventView(), m.GetEvents())
@@ -209,7 +210,7 @@ func eventView() output.View[*pb.MigrationEvent] {
 
 		f.Column("TIME", millisecondTime(e.GetTime()))
 		f.Column("WHO", e.GetActor())
-		f.Column("WHAT", e.GetWhat())
+		f.Column("WHAT", movestep.EventText(e))
 		f.Column("ATTEMPT", e.GetAttempt())
 		f.Column("EPOCH", epoch)
 		f.Column("WHY", e.GetWhy())

@@ -6,6 +6,7 @@ import (
 
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/movestep"
 )
 
 func TestOnlyAMigrationThatArrivedIsDone(t *testing.T) {
@@ -18,6 +19,18 @@ func TestOnlyAMigrationThatArrivedIsDone(t *testing.T) {
 	} {
 		if got := doneText(time.Time{}, &pb.Migration{State: state}); got != want {
 			t.Errorf("%s: got %q, want %q", state, got, want)
+		}
+	}
+}
+
+func TestEventsUseTheWordsOfTheSteps(t *testing.T) {
+	for what, want := range map[string]string{
+		"fence batch":               "fence batch",
+		"commit batch at 7":         "drain and cut over batch at 7",
+		"reverse_commit batch at 9": "drain and return batch at 9",
+	} {
+		if got := movestep.EventText(&pb.MigrationEvent{What: what}); got != want {
+			t.Errorf("%s: got %q, want %q", what, got, want)
 		}
 	}
 }

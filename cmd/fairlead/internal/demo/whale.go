@@ -93,7 +93,8 @@ type whaleDemo struct {
 func (d *clusterDemo) moveWhale(ctx context.Context) (Report, error) {
 	w := &whaleDemo{clusterDemo: d}
 	r := &whaleReport{clusterReport: d.report("--whale",
-		"migrate status --tenant "+whaleName, "cluster autopilot", "placement show")}
+		"migrate status --tenant "+whaleName, "cluster autopilot", "placement show",
+		"placement explain "+whaleName+" --now", "cluster peers", "status")}
 	if err := w.prepareCells(ctx); err != nil {
 		return nil, err
 	}

@@ -24,7 +24,7 @@ organization's. "fairlead sim allocate" calculates the resulting shares.
 
 These commands require an API key with the admin scope.`,
 		"  fairlead organization create acme --weight 2 --reservation batch=4\n"+
-			"  fairlead tenant create alder --organization acme",
+			"  fairlead tenant create alder --organization acme --reservation batch=3",
 		organizationCreateCommand(a), organizationListCommand(a), organizationGetCommand(a),
 		organizationUpdateCommand(a), organizationDeleteCommand(a))
 	cmd.Aliases = []string{"org"}

@@ -160,3 +160,14 @@ func TestASilentCellHasNoCurrentRate(t *testing.T) {
 		}
 	}
 }
+
+func TestTimelineUsesTheWordsOfTheSteps(t *testing.T) {
+	api := &fakeAPI{}
+	api.answer("GetMigration", &pb.GetMigrationResponse{Migration: &pb.Migration{
+		Id: "m", Tenant: "acme", Events: []*pb.MigrationEvent{{What: "commit batch at 7"}},
+	}})
+
+	if got := textOf(t, api, "cells?move=m"); !strings.Contains(got, "drain and cut over batch") {
+		t.Errorf("the timeline lacks the cutover: %q", got)
+	}
+}

@@ -44,7 +44,7 @@ func (r *release) documents(ctx context.Context) (tree, error) {
 	queue := []command{{[]string{"fairlead"}, "Run background jobs fairly across tenants"}}
 	for ; len(queue) > 0; queue = queue[1:] {
 		c := queue[0]
-		help, err := ask(slices.Concat([]string{"help"}, c.words[1:])...)
+		help, err := ask(slices.Concat([]string{"help", "--all"}, c.words[1:])...)
 		if err != nil {
 			return nil, err
 		}

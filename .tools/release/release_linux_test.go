@@ -47,6 +47,7 @@ func TestRelease(t *testing.T) {
 		{"true", "cat */" + licensesFile, "Mozilla Public License"},
 		{"true", ". */completions/fairlead.bash && complete -p fairlead", "__start_fairlead"},
 		{"type groff", "groff -man -Tascii -P-cbu */man/fairlead-job-submit.1", "--payload-file"},
+		{"true", "ls */man", "fairlead-backup-restore.1"}, // only help --all lists backup
 		{"type dpkg", "dpkg --contents *.deb", "./usr/lib/systemd/system/fairlead-agent@.service"},
 		{
 			"type dpkg", "dpkg-deb -R *.deb d && cd d && md5sum -c DEBIAN/md5sums",

@@ -9,6 +9,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/cause"
 	"github.com/fairlead/fairlead/cell/tenancy"
+	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
 // These tests check that an account claims no more than the cell has observed.
@@ -117,7 +118,7 @@ func TestALoweredLimitIsNotTheTenantsFault(t *testing.T) {
 			s.streams = s.streams[:1]
 			s.update(s.streams[0], lower)
 
-			if seen := s.wantReasons(400, "limit_lowered"); seen == nil {
+			if seen := s.wantReasons(testenv.Size(120, 400), "limit_lowered"); seen == nil {
 				t.Error("no job was late")
 			}
 			s.wantNobodyBlamed()
@@ -139,6 +140,9 @@ func TestALoweredLimitExcusesNoTenantThatAddsToIt(t *testing.T) {
 		"longer runs": {lower, slow}, "above its cap": {grow, lower},
 	} {
 		t.Run(name, func(t *testing.T) {
+			if name != "a flood after" {
+				testenv.NeedFull(t, "it is a further case of a long scene")
+			}
 			s := newCappedScene(t, 1)
 			s.streams = slices.Clone(s.streams[:1])
 			for _, step := range steps {

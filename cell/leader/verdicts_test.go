@@ -21,7 +21,7 @@ import (
 // eachSeed runs a test on cells of several sizes and speeds.
 func eachSeed(t *testing.T, test func(t *testing.T, seed uint64)) {
 	t.Helper()
-	for seed := range testenv.Size[uint64](2, 8) {
+	for seed := range testenv.Size[uint64](1, 8) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { test(t, seed) })
 	}
 }
@@ -197,6 +197,9 @@ func TestACapIsBlamedForWhatAnOutageDoesNotExplain(t *testing.T) {
 		"a lower cap": (*blameScene).capRunning,
 	} {
 		t.Run(name, func(t *testing.T) {
+			if name != "a flood" {
+				testenv.NeedFull(t, "it is a further case of a long scene")
+			}
 			s := newCappedScene(t, 1)
 			s.interrupt((*worker).drain, 15*time.Second)
 			s.pass(20 * time.Second)

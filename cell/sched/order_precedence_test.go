@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
 func withKeys(it Item, limit int64, names ...string) Item {
@@ -208,7 +209,7 @@ type precedenceRun struct {
 func TestNoJobPassesASoonerDeadlineOrItsKey(t *testing.T) {
 	// In the first five, a queue's rank or next job changes between its turn and its start.
 	seeds := []uint64{258, 273, 297, 327, 376}
-	for seed := range uint64(60) {
+	for seed := range testenv.Size[uint64](15, 60) {
 		seeds = append(seeds, seed)
 	}
 
@@ -244,7 +245,7 @@ func TestNoJobPassesASoonerDeadlineOrItsKey(t *testing.T) {
 		}
 		passes += p.passes
 	}
-	if passes < 1000 {
+	if passes < testenv.Size(300, 1000) {
 		t.Errorf("only %d jobs have passed another", passes)
 	}
 }

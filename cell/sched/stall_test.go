@@ -8,6 +8,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/tenancy"
+	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
 // shop is a cell whose 20 tenants send invoices and text messages. Each kind of job takes a second.
@@ -328,7 +329,7 @@ func TestLiftedLimitStaysLiftedUntilTheStallIsOver(t *testing.T) {
 
 // The invariants hold, and every job starts in the end, whatever happens during a stall.
 func TestStallsUnderRandomEvents(t *testing.T) {
-	for seed := range uint64(12) {
+	for seed := range testenv.Size[uint64](2, 12) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		x := newShop(t, nil, nil)
 		extra := x.addWorker(0, "sms", "reindex")

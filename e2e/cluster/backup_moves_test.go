@@ -125,7 +125,7 @@ func TestEvacuationBackupRestoresEitherCell(t *testing.T) {
 
 // The source is gone, so its file is the only copy of the tenants that moved.
 func TestEvacuationBackupOutlivesTheSource(t *testing.T) {
-	simulated.RunInSample(t, testEvacuationBackupOutlivesTheSource)
+	simulated.Run(t, testEvacuationBackupOutlivesTheSource)
 }
 
 func testEvacuationBackupOutlivesTheSource(t *testing.T) {

@@ -9,11 +9,13 @@ import (
 	"testing"
 
 	"github.com/fairlead/fairlead/cmd/fairlead/launch"
+	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
 // The documented command sets no variable. Compose 1.29 passes a build argument without a value as
 // an empty string, which overrides the default in the Dockerfile.
 func TestComposeBuildsWithTheDockerfilesGoImage(t *testing.T) {
+	testenv.NeedFull(t, "it runs each installed Compose several times")
 	t.Setenv("GO_IMAGE", "") // restores the caller's value afterward
 	if err := os.Unsetenv("GO_IMAGE"); err != nil {
 		t.Fatal(err)

@@ -16,7 +16,7 @@
 //
 // The tests of this package run in simulated time and check the ledger's promises:
 //
-//	go test ./e2e/users                       # every errand, and one plan
+//	go test ./e2e/users -run 'Kept$'          # one plan
 //	FAIRLEAD_FULL=1 go test ./e2e/users       # every tour, and plans with every kind of fault
 //	go test ./e2e/users -run 'Kept$' -users.seeds 1-100
 //	go test ./e2e/users -run 'Kept$' -users.seeds 17 -v    # one seed, with its plan

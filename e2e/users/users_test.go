@@ -80,6 +80,7 @@ func (c *coverage) check(t *testing.T, required bool) {
 func TestPromisesAreKept(t *testing.T) {
 	played := seeds
 	if played == nil {
+		testenv.NeedFull(t, "it simulates a busy cluster for each plan")
 		if err := played.Set(testenv.Size(sampleSeeds, fullSeeds)); err != nil {
 			t.Fatal(err)
 		}

@@ -95,6 +95,7 @@ func (r *cellsRig) wantLimited(kind pb.ProblemKind) {
 }
 
 func TestInvoicesStartWhileAProviderHangs(t *testing.T) {
+	skipInSampleUnlessRace(t)
 	t.Parallel()
 	eachBulkheadLayout(t, func(r *cellsRig, tenants []string) {
 		r.hangProvider(tenants)
@@ -136,6 +137,7 @@ func TestExemptOperationIsLimitedInNoCell(t *testing.T) {
 }
 
 func TestInvoicesStartDuringABackfill(t *testing.T) {
+	skipInSampleUnlessRace(t)
 	t.Parallel()
 	eachBulkheadLayout(t, func(r *cellsRig, tenants []string) {
 		all := slices.Concat(tenants, r.spread("customer", 72))

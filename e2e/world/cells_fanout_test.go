@@ -99,6 +99,7 @@ func (f fanOut) submit(r *cellsRig, tenants []string) {
 
 // The everyday jobs pass the fan-out only once it is limited, which the flood must not prevent.
 func TestCellsLimitAFanOutBesideAFlood(t *testing.T) {
+	skipInSampleUnlessRace(t)
 	t.Parallel()
 
 	l := layout{cells: 2, gateways: 1, fleet: workersOf(2, 15, "notify", "export", "digest")}

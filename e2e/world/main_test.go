@@ -31,7 +31,7 @@ var (
 )
 
 const (
-	sampleSeeds = "1-3"
+	sampleSeeds = "1,3"
 	raceSeeds   = "1-12"
 	fixedSeeds  = "1-300"
 	// coverageSeedsMin is the number of seeds from which every generator must have succeeded.

@@ -280,10 +280,8 @@ func flooded(tb testing.TB, jobs, tenants int) *Case {
 }
 
 func TestAForecastOfMillionsIsBounded(t *testing.T) {
-	jobs := 600
-	if testenv.Full() {
-		jobs = 150_000
-	}
+	testenv.NeedFull(t, "it forecasts a large backlog")
+	jobs := testenv.Size(600, 150_000)
 	c, paces := flooded(t, jobs, 3), 0
 	c.Pace = func() error {
 		paces++

@@ -18,7 +18,6 @@ type laneState struct {
 
 	allowance         *allowance // see allowanceOf
 	withheld          bool       // see Leader.Withhold
-	copiedKeys        bool       // see migrations.noteCopiedKeys
 	checkpoints, logs byteRate
 	liveLogBytes      int // of its running attempts
 

@@ -13,7 +13,7 @@ import (
 // it serves after switchBatch.
 type splitPair struct{ source, target *manualMigration }
 
-func newSplitPair(t *testing.T, level int) splitPair {
+func newSplitPair(t *testing.T) splitPair {
 	source := newManualMigration(t)
 	target := *source
 	target.simulation = newSimulation(t, testConfig(), engine.DefaultLimits(), 2)
@@ -22,7 +22,7 @@ func newSplitPair(t *testing.T, level int) splitPair {
 	source.lane.Class = cell.ClassInteractive
 
 	for _, m := range []*manualMigration{source, &target} {
-		m.cfg.Level = level
+		m.cfg.Level = cell.Level14
 		m.restart()
 		m.worker("w", 4, 0).start()
 	}
@@ -73,81 +73,43 @@ func (p splitPair) switchBatch() {
 	source.mode(cell.ModeStandby)
 }
 
-func TestKeysWaitOnlyIfTheOtherClassUsesThem(t *testing.T) {
-	for name, c := range map[string]struct {
-		level int
-		key   cell.ConcurrencyKey // of an interactive job that has finished
-		waits bool
-	}{
-		"only a schedule's key": {cell.Level14, engine.OverlapKey("report"), false},
-		"a concurrency key":     {cell.Level14, accountKey(), true},
-		"an earlier source":     {cell.Level13, engine.OverlapKey("report"), true},
-	} {
-		for _, election := range []bool{false, true} {
-			p := newSplitPair(t, c.level)
-			p.source.withKey(c.key)
-			p.source.runFor(5 * time.Second)
-			p.switchBatch()
-			if election {
-				p.target.restart()
-			}
-
-			keyed := p.target.withKey(accountKey())
-			p.target.runFor(time.Minute)
-			if waits := keyed.started == 0; waits != c.waits {
-				t.Errorf("%s, election %t: the batch job waits: %t", name, election, waits)
-			}
-		}
-	}
-}
-
-func TestFirstKeyOfTheOtherClassIsNotExceeded(t *testing.T) {
-	for _, startsIn := range []string{"source", "target"} {
-		p := newSplitPair(t, cell.Level14)
-		p.switchBatch()
-		first, second := p.source, p.target
-		if startsIn == "target" {
-			first, second = second, first
-		}
-
-		long := job{plan: plan{tenant: "a", class: first.lane.Class, run: time.Hour}}
-		long.spec.Operation, long.spec.Keys = "op", []cell.ConcurrencyKey{accountKey()}
-		running := first.submit(long)[0]
-		first.runFor(time.Second)
-		second.follow(first, first.lane)
-
-		next := second.withKey(accountKey())
-		reported := second.lead.Query().AwaitsOtherClass(second.lane)
-		if running.started == 0 || next.started != 0 || !reported {
-			t.Errorf("beginning in the %s, the jobs start at %v and %v, and the wait is reported: %t",
-				startsIn, running.started, next.started, reported)
-		}
-	}
-}
-
-// The source's copy may show only finished jobs while the target runs the next one.
-func TestKeyHoldsWhileTheCopyLags(t *testing.T) {
+// Neither class has used the key before, and neither cell hears of the other's job, because copying
+// stops without the control plane.
+func TestFirstUseOfAKeyHoldsWithoutCopying(t *testing.T) {
 	for _, election := range []bool{false, true} {
-		p := newSplitPair(t, cell.Level14)
+		p := newSplitPair(t)
 		p.switchBatch()
-		p.target.withKey(accountKey())
-		p.target.runFor(5 * time.Second)
-		p.source.follow(p.target, p.target.lane)
 		if election {
 			p.source.restart()
+			p.target.restart()
 		}
 
 		batch, interactive := p.target.withKey(accountKey()), p.source.withKey(accountKey())
+		p.target.runFor(time.Minute)
 		p.source.runFor(time.Minute)
-		if batch.started == 0 || interactive.started != 0 {
-			t.Errorf("election %t: the jobs start at %v and %v, want only the first",
+		if batch.started != 0 || interactive.started == 0 {
+			t.Errorf("election %t: the jobs start at %v and %v, want only the interactive one",
 				election, batch.started, interactive.started)
 		}
 	}
 }
 
+func TestInteractiveKeysDoNotWaitInASplit(t *testing.T) {
+	p := newSplitPair(t)
+	p.switchBatch()
+	p.target.withKey(accountKey())
+	p.target.runFor(5 * time.Second)
+	p.source.follow(p.target, p.target.lane)
+
+	interactive := p.source.withKey(accountKey())
+	p.source.runFor(time.Minute)
+	if interactive.started == 0 {
+		t.Error("the interactive job waits for the second switch")
+	}
+}
+
 func TestSourceDoesNotWaitForKeysUsedBeforeTheSplit(t *testing.T) {
-	p := newSplitPair(t, cell.Level14)
+	p := newSplitPair(t)
 	batch := *p.source
 	batch.lane = p.target.lane
 	batch.withKey(accountKey())

@@ -19,7 +19,6 @@ func TestKeyedJobsKeepTheirDeadlinesInAMove(t *testing.T) {
 		t.Run(reason, func(t *testing.T) {
 			simulated.Run(t, func(t *testing.T) {
 				p := startKeyedTenant(t)
-				p.submitWithKey("echo", cell.ClassInteractive)
 				m := newMigrator(t, p.Cluster, "acme")
 				submitKeyedJobs(t, p, 15*time.Second, 15*time.Second)
 				m.startFor(reason, dedicated)
@@ -44,7 +43,6 @@ func TestBacklogOfASplitIsNotTheTenantsFault(t *testing.T) {
 
 func testBacklogOfASplitIsNotTheTenantsFault(t *testing.T) {
 	p := startKeyedTenant(t)
-	p.submitWithKey("echo", cell.ClassInteractive)
 	p.run("migrate", "start", "acme", "--to-cell", dedicated, "--manual")
 	submitKeyedJobs(t, p, 30*time.Second, 0)
 	newMigrator(t, p.Cluster, "acme").awaitState(pb.MigrationState_MIGRATION_STATE_READY)

@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -96,38 +95,6 @@ func TestWhaleIsReversedOnlyFromABadTarget(t *testing.T) {
 			})
 		})
 	}
-}
-
-// Only batch jobs have a concurrency key, until an interactive job takes the same one.
-func TestKeysOfOneClassDoNotWaitInASplit(t *testing.T) {
-	simulated.Run(t, testKeysOfOneClassDoNotWaitInASplit)
-}
-
-func testKeysOfOneClassDoNotWaitInASplit(t *testing.T) {
-	p := startMovableTenant(t)
-	var running atomic.Int32
-	p.startHandler("", 8, func(ctx context.Context) error {
-		if running.Add(1) > 1 {
-			t.Error("two jobs run under a concurrency key of one")
-		}
-		defer running.Add(-1)
-		return client.Pause(ctx, sceneRun)
-	})
-
-	m := newMigrator(t, p.Cluster, "acme")
-	p.run("migrate", "start", "acme", "--to-cell", dedicated, "--canary-time", "10m")
-	submitKeyedJobs(t, p, 40*time.Second, 3*time.Second)
-	wantAllSucceeded(t, p.Client("acme"))
-	restartLeader(p.Cluster, dedicated)
-	submitKeyedJobs(t, p, 40*time.Second, 15*time.Second)
-	if !isSplit(m.current()) {
-		t.Fatal("a job has ended the first canary")
-	}
-
-	p.submitWithKey("echo", cell.ClassBatch)
-	p.submitWithKey("echo", cell.ClassInteractive)
-	harness.Pause(t, 10*time.Second)
-	wantAllSucceeded(t, p.Client("acme"))
 }
 
 // acme uses 80 % of a shared rate, with jobs that expire if they wait for two seconds.

@@ -76,7 +76,6 @@ func TestLongSplitReleasesKeys(t *testing.T) { simulated.Run(t, testLongSplitRel
 func testLongSplitReleasesKeys(t *testing.T) {
 	p := startMovableTenant(t)
 	p.startWorker(4)
-	p.submitWithKey("short", cell.ClassInteractive)
 	p.run("migrate", "start", "acme", "--to-cell", dedicated, "--manual")
 	m := newMigrator(t, p.Cluster, "acme")
 	m.awaitState(pb.MigrationState_MIGRATION_STATE_READY)
@@ -85,7 +84,7 @@ func testLongSplitReleasesKeys(t *testing.T) {
 
 	app, id := p.Client("acme"), p.submitWithKey("short", cell.ClassBatch)
 	harness.Pause(t, 4*time.Minute)
-	p.wantOutput("status", "some jobs with a concurrency key may wait for up to 5 minutes: acme")
+	p.wantOutput("status", "some jobs with a concurrency key wait for up to 5 minutes: acme")
 	p.wantOutput("job explain --tenant acme "+id, "waits until a migration has moved both classes")
 	restartLeader(p.Cluster, dedicated)
 	harness.Pause(t, time.Minute+5*time.Second)

@@ -12,17 +12,22 @@ import (
 const budgetsNamedMax = 3
 
 // LimitsWarning returns a warning that names the limits that the first canary halves. It returns
-// nothing if the tenant has no such limit, or will be split only briefly or no longer.
+// nothing for an automatic move, or if the tenant has no such limit, or will be split only briefly
+// or no longer.
 func LimitsWarning(r *Record, p *tenancy.TenantPolicy, budgets []cell.Budget) []Gate {
-	brief := r.Together() || (r.Options.CanaryTime == 0 && !r.Options.Manual)
+	automatic := r.Together() || (r.Reason == reasonWhale && !r.Options.Manual)
+	brief := r.Options.CanaryTime == 0 && !r.Options.Manual
 	over := r.HasLeft() || r.State > Ramping
 	limits := append(halvedLimits(p), halvedBudgets(p, budgets)...)
-	if brief || over || len(limits) == 0 {
+	if automatic || brief || over || len(limits) == 0 {
 		return nil
 	}
 
 	length := "for about " + cell.FormatDuration(r.Options.CanaryTime)
 	remedy := "start the migration with a lower --canary-time"
+	if r.Options.FirstCanaryCounts() {
+		length = "for up to " + cell.FormatDuration(canaryExtension*r.Options.CanaryTime)
+	}
 	if r.Options.Manual {
 		length = "until the second switch"
 		remedy += ", and allow both switches promptly"

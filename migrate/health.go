@@ -34,8 +34,7 @@ type healthComparison struct {
 // with too little data warns.
 func (in *inputs) healthGates(c cell.Class) []Gate {
 	part, _ := Shares(in.r)
-	whale := in.r.Reason == reasonWhale
-	if c == in.r.Order[0] && (whale || !in.r.Together()) {
+	if c == in.r.Order[0] && !in.r.Together() {
 		// It keeps the lenient thresholds of a split, because the target may be smaller on purpose.
 		part = min(part, Whole/2)
 	}
@@ -46,7 +45,8 @@ func (in *inputs) healthGates(c cell.Class) []Gate {
 	}
 	gates := []Gate{comparison.errors(), comparison.start()}
 
-	if whale { // a smaller cell drains the backlog of either class more slowly
+	// A smaller cell drains the backlog of either class more slowly.
+	if in.r.Reason == reasonWhale {
 		comparison.part = min(comparison.part, Whole/2)
 	}
 	return append(gates, comparison.rate())

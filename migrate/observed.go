@@ -168,6 +168,8 @@ type Observed struct {
 	// Gates holds the control plane's gates, chiefly the target's capacity. A failing health gate
 	// during observation causes a rollback.
 	Gates []Gate
+	// SharedWorkers is set if neither cell is known or suspected to have pinned workers.
+	SharedWorkers bool
 	// Progress is the driver's copy progress, or nil before anything is copied.
 	Progress *Progress
 	// FailingStep describes a step that keeps failing, with its error, or is empty.

@@ -91,7 +91,7 @@ type Gate struct {
 type Options struct {
 	Manual     bool          // each class waits until the operator lets it be switched
 	PauseMax   time.Duration // the longest pause of a class; default 2 s
-	CanaryJobs int64         // grants of each class that the second canary awaits; default 100
+	CanaryJobs int64         // grants of each class that the canaries await; default 100
 	// The shortest observation; default 30 s. An idle lane passes after ten times this
 	CanaryTime     time.Duration
 	RollbackWindow time.Duration // from cut over until it is completed; default 24 h

@@ -12,7 +12,7 @@ func TestOnlyAutomaticMovesSwitchBackToBack(t *testing.T) {
 		"rebalance": true, "evacuate": true, "return": true, "whale": true, ReasonOperator: false,
 	} {
 		w := reach(t, DefaultOptions(), inState(Ready))
-		w.r.Reason = reason
+		w.r.Reason, w.o.SharedWorkers = reason, true
 		for w.r.State != CutOver {
 			w.round(&Plan{})
 			if source := w.o.Source.Lanes; source[0].Mode == cell.ModeFenced && source[1].Mode == cell.ModeFenced {
@@ -207,5 +207,26 @@ func TestWhaleKeepsItsInteractiveLatency(t *testing.T) {
 		if failed(gates, GateStart) != (class == cell.ClassInteractive) {
 			t.Errorf("with slow %s jobs, the gates are %+v", class, gates)
 		}
+	}
+}
+
+func TestBadPinnedWorkersGetNoInteractiveJobOfAWhale(t *testing.T) {
+	w := reach(t, DefaultOptions(), inPhase(cell.ClassBatch, Observing))
+	w.r.Reason = reasonWhale
+	failing := healthyLane()
+	failing.each(withFailures(1000))
+
+	i, began := cell.ClassBatch.Index(), w.now
+	for took := time.Duration(0); w.r.State == Ramping && took < time.Hour; took += time.Second / 10 {
+		w.now = began.Add(took)
+		if took >= 10*time.Second { // the failures show only once two windows are full
+			w.o.Source.Lanes[i].Health, w.o.Target.Lanes[i].Health = healthyLane(), failing
+		}
+		w.round(&Plan{})
+	}
+
+	interactive := w.r.Lanes[cell.ClassInteractive.Index()]
+	if w.r.State != Reversing || interactive.Phase != AtSource {
+		t.Errorf("it is %s, and the interactive class is %s", w.r.State, interactive.Phase)
 	}
 }

@@ -97,6 +97,26 @@ func TestWhaleIsReversedOnlyFromABadTarget(t *testing.T) {
 	}
 }
 
+func TestWhaleIsSplitOnlyForOtherWorkers(t *testing.T) {
+	for name, pinnedTo := range map[string]string{"shared": "", "pinned": dedicated} {
+		t.Run(name, func(t *testing.T) {
+			simulated.Run(t, func(t *testing.T) {
+				p := startMovableTenant(t)
+				p.startHandler(pinnedTo, 4, func(context.Context) error { return nil })
+				harness.Pause(t, 15*time.Second)
+
+				m := newMigrator(t, p.Cluster, "acme")
+				m.startFor("whale", dedicated)
+				m.awaitState(pb.MigrationState_MIGRATION_STATE_RAMPING)
+				harness.Pause(t, 10*time.Second)
+				if split := isSplit(m.current()); split != (pinnedTo != "") {
+					t.Errorf("split after 10 s: %t", split)
+				}
+			})
+		})
+	}
+}
+
 // acme uses 80 % of a shared rate, with jobs that expire if they wait for two seconds.
 func TestSharedRateFollowsAnEvacuation(t *testing.T) {
 	simulated.Run(t, testSharedRateFollowsAnEvacuation)

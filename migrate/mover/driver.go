@@ -277,9 +277,10 @@ func (d *driver) refreshGates(ctx context.Context, r *migrate.Record) {
 		cancel()
 	}
 
+	shared := d.cfg.Control.SharedWorkers(*r)
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.seen.Gates = d.gates
+	d.seen.Gates, d.seen.SharedWorkers = d.gates, shared
 
 	if !r.Queued() || r.Held != "" {
 		return

@@ -29,6 +29,8 @@ type Control interface {
 	Propose(ctx context.Context, id cell.MigrationID, generation uint64, e migrate.Event) (migrate.Record, error)
 	// Gates evaluates the control plane's gates for a migration, chiefly the target's capacity.
 	Gates(ctx context.Context, r migrate.Record) []migrate.Gate
+	// SharedWorkers returns [migrate.Observed.SharedWorkers].
+	SharedWorkers(r migrate.Record) bool
 	// Policies returns the tenant's policy and its organization's, if any, to send to the target.
 	Policies(r migrate.Record) (*pb.TenantPromise, *pb.OrganizationPromise, error)
 }

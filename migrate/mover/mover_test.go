@@ -152,6 +152,8 @@ func (c *fakeControl) Gates(context.Context, migrate.Record) []migrate.Gate {
 	return slices.Clone(c.gates)
 }
 
+func (*fakeControl) SharedWorkers(migrate.Record) bool { return true }
+
 func (c *fakeControl) Policies(
 	r migrate.Record,
 ) (*fairleadv1.TenantPromise, *fairleadv1.OrganizationPromise, error) {

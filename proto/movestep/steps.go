@@ -121,6 +121,7 @@ func jobsOf(l *pb.MigrationLane) string {
 func canaryText(m *pb.Migration, index int) string {
 	lane := m.GetLanes()[index]
 	canaryTime := m.GetOptions().GetCanaryTime().AsDuration()
+	counts := migrate.Options{CanaryJobs: m.GetOptions().GetCanaryJobs()}.FirstCanaryCounts()
 
 	switch {
 	case lane.GetPhase() != pb.LanePhase_LANE_PHASE_OBSERVING || canaryTime == 0:
@@ -131,6 +132,8 @@ func canaryText(m *pb.Migration, index int) string {
 		return "Monitoring both classes for at least " + canaryTime.String()
 	case migrate.SwitchesTogether(m.GetReason(), false):
 		return ""
+	case counts: // its length depends on the jobs
+		return "Monitoring " + jobsOf(lane)
 	default: // a job that waits for the second switch ends the canary early
 		return "Monitoring " + jobsOf(lane) + " for up to " + canaryTime.String()
 	}

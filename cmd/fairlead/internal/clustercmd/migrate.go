@@ -97,7 +97,7 @@ func (o *migrationOptions) add(cmd *cobra.Command) {
 		"maximum pause of a class; a slower switch is rolled back and retried (default 2s)")
 	flags.Int64Var(&o.canaryJobs, "canary-jobs", 0,
 		"number of `jobs` that each busy class must start in the target cell before the "+
-			"migration cuts over (default 100)")
+			"migration cuts over; any but the default also delays the second switch (default 100)")
 	flags.Var(o.canaryTime, "canary-time",
 		"time to observe the first class in the target cell, with the tenant's limits halved, and "+
 			"then at least as long for both; a job that waits for the second class's concurrency "+

@@ -82,7 +82,8 @@ func TestStepsSayWhenClassesAreMonitored(t *testing.T) {
 			split := moveIn(migrate.Ramping, migrate.Observing, migrate.AtSource)
 			split.Reason, split.Options = reason, m.GetOptions()
 			first := moveview.Log(now, split, split)[0].Line
-			if strings.HasSuffix(first, "for up to 30s") != (!manual && reason == "operator") {
+			hasCanary := reason == "operator" || reason == "whale"
+			if strings.HasSuffix(first, "for up to 30s") != (!manual && hasCanary) {
 				t.Errorf("reason %s, manual %t: got %q", reason, manual, first)
 			}
 

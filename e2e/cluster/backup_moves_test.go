@@ -152,8 +152,8 @@ func testEvacuationBackupOutlivesTheSource(t *testing.T) {
 	runAdmin(t, e.admin, "status", succeeded)
 }
 
-// The last release cannot read the last uses of API keys, which are stored in the background. If
-// the backup has them already, it must leave the restore to this release.
+// The last release cannot read a control plane of a higher feature level. It must then leave the
+// restore to this release.
 func TestReleasedCommandRestoresAllOrNothing(t *testing.T) {
 	harness.NeedCluster(t)
 	released := harness.Released(t)

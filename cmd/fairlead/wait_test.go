@@ -142,8 +142,8 @@ func TestWaitOutlastsTheServer(t *testing.T) {
 type flakyWaits struct {
 	rpc.UnimplementedJobServiceHandler
 
-	cutAfter time.Duration
-	calls    atomic.Int32
+	beforeCut func()
+	calls     atomic.Int32
 }
 
 func (s *flakyWaits) WaitJob(context.Context, *pb.WaitJobRequest) (*pb.WaitJobResponse, error) {
@@ -151,7 +151,7 @@ func (s *flakyWaits) WaitJob(context.Context, *pb.WaitJobRequest) (*pb.WaitJobRe
 	case 1:
 		return &pb.WaitJobResponse{}, nil
 	case 2, 3, 4:
-		time.Sleep(s.cutAfter)
+		s.beforeCut()
 		panic(http.ErrAbortHandler)
 	default:
 		job := &pb.Job{State: pb.JobState_JOB_STATE_SUCCEEDED}
@@ -174,7 +174,8 @@ func TestWaitReportsAnOutage(t *testing.T) {
 				t.Fatal(err)
 			}
 
-			_, handler := rpc.NewJobServiceHandler(&flakyWaits{cutAfter: cutAfter})
+			waits := &flakyWaits{beforeCut: func() { time.Sleep(cutAfter) }}
+			_, handler := rpc.NewJobServiceHandler(waits)
 			server := &http.Server{Handler: handler}
 			go func() { _ = server.Serve(listener) }() // a failure shows in the exit code
 			defer server.Close()

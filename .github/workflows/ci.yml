@@ -59,9 +59,15 @@ jobs:
           go-version-file: go.mod
           cache-dependency-path: "**/go.sum"
       - run: docker version && docker compose version
+      # A test also skips itself if it runs out of time, which must not leave this job green.
       - run: |
-          go test -count=1 -timeout 20m -v -run Compose ./e2e/external
-          go -C e2e/deploy test -count=1 -timeout 20m -v .
+          set -o pipefail
+          log=$RUNNER_TEMP/tests.log
+          go test -count=1 -timeout 20m -v -run Compose ./e2e/external | tee "$log"
+          go -C e2e/deploy test -count=1 -timeout 20m -v . | tee -a "$log"
+          for test in TestCompose TestComposeOfAnApplication TestImageRunsAServer; do
+            grep -q "^--- PASS: $test " "$log" || { echo "$test was skipped" && exit 1; }
+          done
         env:
           CGO_ENABLED: 0
           FAIRLEAD_CLUSTER: 1

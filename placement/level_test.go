@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/e2e/testenv"
 	"github.com/fairlead/fairlead/placement"
 )
 
@@ -116,6 +117,7 @@ func TestNewCellFills(t *testing.T) {
 }
 
 func TestNewCellFillsBesideTenThousandTenantsInADay(t *testing.T) {
+	testenv.NeedFull(t, "it repeats a smaller test at a large size")
 	t.Parallel()
 	spec := sharedCluster(2)
 	spec.populate(10_000, placement.Tenant{Home: "c0", Profile: lasting(48, working(0.01, 0.001))})

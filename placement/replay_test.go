@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/e2e/testenv"
 	"github.com/fairlead/fairlead/placement"
 )
 
@@ -44,6 +45,7 @@ func TestReplay(t *testing.T) {
 		{"LPC-EGEE-2004.csv.gz", 60, 60, 3},
 	} {
 		t.Run(trace.file, func(t *testing.T) {
+			testenv.NeedFull(t, "it repeats the generated case on a long trace")
 			jobs := readTrace(t, "../../shared/traces/"+trace.file)
 			checkReplay(t, tracedPopulation(jobs, trace.skip, trace.days), 1.2,
 				trace.whalesMin, 3, 5, 7)

@@ -175,6 +175,9 @@ func (s *blameScene) interrupt(end func(*worker), d time.Duration) {
 func TestABacklogKeepsItsCauseWhileItDrainsAtACap(t *testing.T) {
 	for name, end := range map[string]func(*worker){"drain": (*worker).drain, "kill": (*worker).kill} {
 		t.Run(name, func(t *testing.T) {
+			if name != "kill" {
+				testenv.NeedFull(t, "it is a further case of a long scene")
+			}
 			eachSeed(t, func(t *testing.T, seed uint64) {
 				s := newCappedScene(t, seed)
 				s.interrupt(end, 15*time.Second)

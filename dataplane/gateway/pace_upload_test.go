@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/fairlead/fairlead/e2e/testenv"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
@@ -64,7 +65,7 @@ func TestUploadsLeaveGapsHoweverManyAreInFlight(t *testing.T) {
 	const uploadBytes, batchBytes = 320 << 10, 100 << 10
 	const inTime, late = LightLatencyDefault, LightLatencyDefault + time.Millisecond
 
-	for _, callers := range []int{1, 2, 8, 64} {
+	for _, callers := range testenv.Size([]int{1, 8}, []int{1, 2, 8, 64}) {
 		t.Run(fmt.Sprint(callers, " in flight"), func(t *testing.T) {
 			if got := busyShare(t, callers, uploadBytes, late); got < 0.6 || got > 0.7 {
 				t.Errorf("uploads beside late submissions: busy %.2f of the time, want 2/3", got)

@@ -18,20 +18,34 @@ type cellSlots map[int64]float64
 // trimHandovers lowers each step that exceeds the fleet before and after it, by no more than the
 // slots that changed cells explain.
 func trimHandovers(sums map[int64]*pb.SlotPoint, cells []cellSlots, step time.Duration) {
-	reach := 2 * int64(step.Seconds()) // a handover may touch two steps
+	seconds := int64(step.Seconds())
+	reach := 2 * seconds // a slot's handover may touch two steps
+
+	totals := map[int64]float64{}
+	for start, point := range sums { // order-free: it is a copy
+		totals[start] = point.Slots
+	}
+
+	// Slots change cells one after another, so the step at the end of the reach may count some
+	// twice too. The step beyond it then has the fleet's size.
+	fleetAt := func(start, outward int64) float64 {
+		if beyond, ok := totals[start+outward]; ok {
+			return min(totals[start], beyond)
+		}
+		return totals[start]
+	}
 
 	for start, point := range sums { // order-free: each step is trimmed by the cells' own figures
-		var before, after, lost, gained float64
+		var lost, gained float64
 		for _, slots := range cells {
 			earlier, later := slots[start-reach], slots[start+reach]
-			before += earlier
-			after += later
 			lost += max(0, earlier-later)
 			gained += max(0, later-earlier)
 		}
 
 		countedTwice := min(lost, gained) * handoverTime.Seconds() / step.Seconds()
 		if countedTwice > 0 {
+			before, after := fleetAt(start-reach, -seconds), fleetAt(start+reach, seconds)
 			trimStep(point, max(before, after), countedTwice)
 		}
 	}

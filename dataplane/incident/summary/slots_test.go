@@ -56,6 +56,16 @@ func TestSlotsCountAHandoverOnce(t *testing.T) {
 		"the workers change cells": {
 			[]float64{16, 16, 16, 16, 0, 0}, []float64{0, 0, 16, 16, 16, 16}, []float64{16, 16, 16, 16, 16, 16},
 		},
+		"the workers change cells one after another": {
+			[]float64{16, 16, 16, 16, 8, 2, 0, 0, 0},
+			[]float64{0, 0, 0, 2, 10, 16, 16, 16, 16},
+			slices.Repeat([]float64{16}, 9),
+		},
+		"the fleet grows during a handover": {
+			[]float64{16, 16, 16, 16, 0, 0, 0},
+			[]float64{0, 0, 0, 16, 24, 24, 24},
+			[]float64{16, 16, 16, 24, 24, 24, 24},
+		},
 		"workers come and go": {
 			[]float64{8, 8, 16, 8, 8, 8}, []float64{8, 8, 8, 8, 8, 8}, []float64{16, 16, 24, 16, 16, 16},
 		},

@@ -18,7 +18,7 @@ import (
 // else. Lines that are not recognized are shown as they are.
 type decision struct {
 	tenant, home string
-	recomputed   bool // it is what placement would decide now, and not what happened
+	recomputed   bool // the decision was computed now, and was not carried out
 
 	head    string // the first line, without the tenant
 	demand  string

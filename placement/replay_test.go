@@ -24,6 +24,7 @@ var (
 // assignment on the following day. One cell is added midway. There is no spare, and moves take no
 // time. Run it with -v to see the figures.
 func TestReplay(t *testing.T) {
+	testenv.NeedFull(t, "it replays days of large populations")
 	t.Parallel()
 	if *replayTrace != "" {
 		p := tracedPopulation(readTrace(t, *replayTrace), *replaySkip, *replayDays)
@@ -45,7 +46,6 @@ func TestReplay(t *testing.T) {
 		{"LPC-EGEE-2004.csv.gz", 60, 60, 3},
 	} {
 		t.Run(trace.file, func(t *testing.T) {
-			testenv.NeedFull(t, "it repeats the generated case on a long trace")
 			jobs := readTrace(t, "../../shared/traces/"+trace.file)
 			checkReplay(t, tracedPopulation(jobs, trace.skip, trace.days), 1.2,
 				trace.whalesMin, 3, 5, 7)

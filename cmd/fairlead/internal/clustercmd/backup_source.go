@@ -143,6 +143,14 @@ func damagedProblem(b *pb.Backup, err error) error {
 		Fix("name another backup; fairlead backup list shows them")
 }
 
+// undecodableProblem is for a file that is as the server wrote it. An operator who is told that
+// such a backup is damaged might delete it, although a later release can restore it.
+func undecodableProblem(b *pb.Backup, name string, err error) error {
+	return failure.New(failure.Refused, "this release cannot read backup "+output.Safe(b.GetId())).
+		Because(output.Safe(name + " matches its checksum, but cannot be decoded: " + err.Error())).
+		Fix("if a later release wrote it, upgrade this command; otherwise name another backup")
+}
+
 // load downloads, verifies and decodes a file, once. It stays usable until close.
 func (s *backupSource) load(ctx context.Context, b *pb.Backup, name string) (*loadedFile, error) {
 	key, entry := b.GetId()+"/"+name, backup.File(b, name)
@@ -176,6 +184,7 @@ func (s *backupSource) load(ctx context.Context, b *pb.Backup, name string) (*lo
 	verified, err := verifySnapshot(ctx, s.app, temp, name, entry.GetBytes())
 	switch {
 	case errors.Is(err, consensus.ErrCorrupt):
+		return nil, damagedProblem(b, fmt.Errorf("%s: %w", name, err))
 	case err != nil:
 		return nil, err
 	case name == backup.ControlFile:
@@ -185,7 +194,7 @@ func (s *backupSource) load(ctx context.Context, b *pb.Backup, name string) (*lo
 	}
 
 	if err != nil {
-		return nil, damagedProblem(b, fmt.Errorf("this release cannot read %s: %w", name, err))
+		return nil, undecodableProblem(b, name, err)
 	}
 
 	f.snapshot = verified

@@ -88,9 +88,9 @@ func homePage(ctx context.Context, v *visit) (*page, error) {
 		Command: "fairlead top", Live: true, Unnamed: true, Data: view,
 	}
 	p.nameFloods(o, recent.GetSlots())
-	p.setHealth(v, "", warningsOf(o))
+	p.setHealth(v, "", problem.Warnings(o))
 	view.addIncidents(p, o)
-	view.Troubled = len(warningsOf(o).GetProblems())+len(o.GetIncidents()) > 0
+	view.Troubled = len(problem.Warnings(o).GetProblems())+len(o.GetIncidents()) > 0
 	view.Changes = changeTableOf(o.GetChanges())
 	view.Stats = stats(o, recent, v.backlogs.stat(o))
 	view.Recent, view.Tenants = v.recent.table(v, ""), tenantTableOf(o.GetTenants(), "")
@@ -182,18 +182,10 @@ func (r *recentFailures) refresh(ctx context.Context, v *visit, f jobFilter) {
 	r.found, _, r.err = groupFailures(ctx, v, "", filter, overviewGroups)
 }
 
-// warningsOf returns the health summary, or nil if its problems are the notes of a green status.
-func warningsOf(o *pb.GetOverviewResponse) *pb.Health {
-	if o.GetVerdict().GetState() == pb.VerdictState_VERDICT_STATE_KEPT {
-		return nil
-	}
-	return o.GetHealth()
-}
-
 // overviewSummary is the server's summary, in the color of its worst problem.
 func overviewSummary(o *pb.GetOverviewResponse) summary {
 	s := summaryOf(o.GetVerdict())
-	if problems := warningsOf(o).GetProblems(); len(problems) > 0 {
+	if problems := problem.Warnings(o).GetProblems(); len(problems) > 0 {
 		s.Tone = severityTone(problems[0])
 		if s.Lead == problems[0].GetDetail() { // the list of problems shows it as code
 			s.Lead = ""

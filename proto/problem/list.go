@@ -10,6 +10,15 @@ import (
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
+// Warnings returns an overview's health summary, or nil if its problems are only the notes of a
+// green status.
+func Warnings(o *pb.GetOverviewResponse) *pb.Health {
+	if o.GetVerdict().GetState() == pb.VerdictState_VERDICT_STATE_KEPT {
+		return nil
+	}
+	return o.GetHealth()
+}
+
 // Title returns a kind's name in tables, such as "failing jobs". It is empty for no kind.
 func Title(k pb.ProblemKind) string {
 	if k == pb.ProblemKind_PROBLEM_KIND_UNSPECIFIED {

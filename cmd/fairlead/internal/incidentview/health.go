@@ -18,11 +18,9 @@ func (s Style) Health(o *pb.GetOverviewResponse) string {
 // addHealth adds the verdict, which describes the worst problem, and then the other problems.
 func (p *page) addHealth(o *pb.GetOverviewResponse) {
 	p.addSummary(o.GetVerdict())
-	if o.GetVerdict().GetState() == pb.VerdictState_VERDICT_STATE_KEPT {
-		return // its notes have any problems
-	}
 
-	for i, x := range o.GetHealth().GetProblems() {
+	warnings := problem.Warnings(o)
+	for i, x := range warnings.GetProblems() {
 		if i > 0 {
 			p.addProblem(x)
 		}
@@ -32,7 +30,7 @@ func (p *page) addHealth(o *pb.GetOverviewResponse) {
 		}
 	}
 
-	if omitted := o.GetHealth().GetOmitted(); omitted > 0 {
+	if omitted := warnings.GetOmitted(); omitted > 0 {
 		p.addOmitted(omitted)
 		p.addCommand("List", display.Command("problem list"))
 	}

@@ -26,7 +26,7 @@ func Log(now time.Time, before, m *pb.Migration) (entries []Entry) {
 	steps, forward := Steps(now, m), movestep.Steps(m)
 	at := current(steps)
 	if forward == nil || at < 0 { // a rollback, or the cleanup after the last step
-		return []Entry{{Change: Change(m) + failing, Step: Line(m), Line: Waiting(m)}}
+		return []Entry{{Change: changeKey(m) + failing, Step: Line(m), Line: Waiting(m)}}
 	}
 
 	entry := func(i int, name string, notes ...string) Entry {

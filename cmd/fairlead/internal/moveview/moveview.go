@@ -189,9 +189,9 @@ func awaitsOperator(m *pb.Migration) bool {
 	return m.GetOptions().GetManual() && m.GetState() == pb.MigrationState_MIGRATION_STATE_RAMPING
 }
 
-// Change returns a key that changes whenever a migration should be reported immediately. Without a
+// changeKey changes whenever a migration should be reported immediately. Without a
 // terminal, other changes are reported only occasionally.
-func Change(m *pb.Migration) string {
+func changeKey(m *pb.Migration) string {
 	parts := []string{m.GetState().String(), strconv.FormatUint(uint64(m.GetAttempt()), 10), m.GetHeld()}
 	for _, l := range m.GetLanes() {
 		parts = append(parts, l.GetPhase().String())

@@ -16,6 +16,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/measureview"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/problem"
 )
 
 // TopCommand returns fairlead top.
@@ -115,8 +116,7 @@ func printOverview(s *cli.Session, o *pb.GetOverviewResponse, repeating bool) er
 
 // hasWarnings reports whether an overview has problems, other than the notes of a green status.
 func hasWarnings(o *pb.GetOverviewResponse) bool {
-	green := o.GetVerdict().GetState() == pb.VerdictState_VERDICT_STATE_KEPT
-	return !green && len(o.GetHealth().GetProblems()) > 0
+	return len(problem.Warnings(o).GetProblems()) > 0
 }
 
 // printSummary prints the health summary above a status. The status is useful without it, as with

@@ -7,6 +7,8 @@ import textwrap
 from typing import Any
 
 from case import Case
+from celery import Celery
+from celery.local import Proxy
 from support import eventually
 
 import fairlead.celery as adapter
@@ -78,6 +80,15 @@ class Spawn(Case):
     def test_a_function_that_only_the_main_process_installs(self) -> None:
         self.serve("late", "in_main_process(store.by_account)")
         self.check_subtasks("late", "interactive")
+
+    def test_a_lazy_rule_is_not_resolved_by_install(self) -> None:
+        rule = Proxy(lambda: self.fail("the application is not ready"))
+        adapter.install(Celery(set_as_current=False), rule)
+
+    def test_a_lazy_rule(self) -> None:
+        installation = "from celery.local import Proxy\n"
+        self.serve("lazy", installation + "install(app, Proxy(lambda: store.by_account))")
+        self.check_subtasks("lazy", "interactive")
 
     def test_a_rule_that_cannot_be_found_is_not_ignored(self) -> None:
         self.serve("lost", "in_main_process(lambda *_: 'globex')")

@@ -16,6 +16,7 @@ import sys
 import traceback
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
+from types import FunctionType, MethodType
 from typing import Any
 from weakref import WeakValueDictionary
 
@@ -37,7 +38,7 @@ _installations: WeakValueDictionary[tuple[str, int], Settings] = WeakValueDictio
 def make_picklable(settings: Settings, hook: Hook) -> None:
     """Call it before `hook` replaces the application's classes."""
     app, rule = settings.app, settings.rule
-    if rule is not None and not isinstance(rule, (ArgumentRule, RuleReference)):
+    if rule is not None and type(rule) not in (ArgumentRule, RuleReference):
         rule = RuleReference(settings)
 
     def reduce(_protocol: int) -> tuple[Any, ...]:
@@ -65,9 +66,13 @@ class RuleReference:
     """Stands in for a rule in another process, because a lambda or a closure cannot be pickled."""
 
     def __init__(self, settings: Settings) -> None:
+        # Reading an attribute, as isinstance does too, would resolve a lazy proxy too early.
         rule = settings.rule
-        self._defined_in = getattr(rule, "__module__", "")
-        self._name = getattr(rule, "__qualname__", type(rule).__qualname__)
+        self._defined_in, self._name = "", str(type(rule))
+        if type(rule) in (FunctionType, MethodType):
+            self._defined_in = getattr(rule, "__module__", "")
+            self._name = getattr(rule, "__qualname__", self._name)
+
         self._is_global = getattr(sys.modules.get(self._defined_in), self._name, None) is rule
         self._installed_in = _importing_module()
 

@@ -276,6 +276,29 @@ tests:
               summary: Jobs in a miss their SLO waiting for the budget sms
               runbook: docs/operate/troubleshooting.md#budget-exhausted
 
+  # Cell b counts its tenants only after its upgrade.
+  - interval: 1m
+    input_series:
+      - series: fairlead_health_tenants_affected{cell="a",state="late",own_limit="true"}
+        values: 2x60
+      - series: fairlead_health_tenants_active{cell="a"}
+        values: 2x60
+      - series: fairlead_health_tenants_active{cell="b"}
+        values: _x30 1x30
+      - series: fairlead_health_problems{cell="b"}
+        values: 0x60
+      - series: fairlead_health_problems{cell=""}
+        values: 0x60
+    alert_rule_test:
+      - {alertname: FairleadMostTenantsAffected, eval_time: 29m, exp_alerts: []}
+      - alertname: FairleadMostTenantsAffected
+        eval_time: 32m
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              summary: Most active tenants are late or cannot submit
+              runbook: docs/operate/troubleshooting.md#most-tenants-affected
+
   # A lone flood, then a majority in only one cell, then in the cluster.
   - interval: 1m
     input_series:

@@ -27,6 +27,7 @@ groups:
 
       # Adds up the cells, because the few tenants that are at their limits may share one.
       # One tenant at its own limit is a flood, even if no other tenant is active.
+      # The majority is unknown while a cell runs a release that does not count its tenants.
       - alert: FairleadMostTenantsAffected
         expr: |
           sum by (namespace) (fairlead_health_tenants_affected)
@@ -34,6 +35,10 @@ groups:
           and (
             sum by (namespace) (fairlead_health_tenants_affected) > 1
               or sum by (namespace) (fairlead_health_tenants_affected{own_limit="false"}) > 0
+          )
+          unless on (namespace) (
+            fairlead_health_problems{cell!=""}
+              unless on (namespace, cell) fairlead_health_tenants_active
           )
         for: 1m
         labels: {severity: warning}

@@ -276,6 +276,16 @@ tests:
               summary: Jobs in a miss their SLO waiting for the budget sms
               runbook: docs/operate/troubleshooting.md#budget-exhausted
 
+  # One burst of rejections counts for 75 seconds.
+  - interval: 1m
+    input_series:
+      - series: fairlead_health_tenants_affected{cell="a",state="rejected",own_limit="false"}
+        values: 0x29 1 1 0
+      - series: fairlead_health_tenants_active{cell="a"}
+        values: 0x29 1 1 0
+    alert_rule_test:
+      - {alertname: FairleadMostTenantsAffected, eval_time: 31m, exp_alerts: []}
+
   # Cell b counts its tenants only after its upgrade.
   - interval: 1m
     input_series:

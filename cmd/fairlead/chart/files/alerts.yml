@@ -40,7 +40,7 @@ groups:
             fairlead_health_problems{cell!=""}
               unless on (namespace, cell) fairlead_health_tenants_active
           )
-        for: 1m
+        for: 2m # one burst of rejections counts for 75 seconds
         labels: {severity: warning}
         annotations:
           summary: 'Most active tenants are late or cannot submit'

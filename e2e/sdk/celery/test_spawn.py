@@ -90,6 +90,15 @@ class Spawn(Case):
         self.serve("lazy", installation + "install(app, Proxy(lambda: store.by_account))")
         self.check_subtasks("lazy", "interactive")
 
+    def test_similar_rules_that_a_spawned_process_installs_in_another_order(self) -> None:
+        proxy = "from celery.local import Proxy\n"
+        other = "install(app, Proxy(lambda: lambda *_: 'other'))"
+        (self.rig.directory / "other.py").write_text(textwrap.dedent(APP) + proxy + other)
+        early = "import billiard\n"
+        early += "if billiard.current_process().name != 'MainProcess': import other\n"
+        self.serve("reordered", proxy + early + "install(app, Proxy(lambda: store.by_account))")
+        self.check_subtasks("reordered", "interactive")
+
     def test_a_rule_that_cannot_be_found_is_not_ignored(self) -> None:
         self.serve("lost", "in_main_process(lambda *_: 'globex')")
         parent = self.send("lost", "store.send")

@@ -76,7 +76,7 @@ class RuleReference:
         self._is_global = getattr(sys.modules.get(self._defined_in), self._name, None) is rule
         self._installed_in = _importing_module()
 
-        name = f"{settings.app.main} {self._defined_in} {self._name}"
+        name = f"{settings.app.main} {self._installed_in} {self._defined_in} {self._name}"
         name = name.replace("__mp_main__", "__main__")  # a spawned process renames the main script
         _counts[name] += 1
         self._key = name, _counts[name]

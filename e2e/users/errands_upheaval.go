@@ -56,7 +56,13 @@ func amendCopy(e *errand) {
 		a.change()
 	}
 	e.sleep(pollEvery)
-	want := read()
+
+	// The worker may still be reconnecting after a gateway's restart.
+	var want []proto.Message
+	e.within(leaseDuration, "the amended jobs have run", func() bool {
+		want = read()
+		return !slices.ContainsFunc(want, isActiveJob)
+	})
 	for i := range all {
 		e.expect(!proto.Equal(before[i], want[i]), "change %d had no effect on %v", i, before[i])
 	}
@@ -68,6 +74,13 @@ func amendCopy(e *errand) {
 	for i, after := range read() {
 		e.expect(proto.Equal(after, want[i]), "object %d is\n%v\ninstead of\n%v", i, after, want[i])
 	}
+}
+
+// isActiveJob reports whether an object is a job that is about to change without an amendment.
+func isActiveJob(object proto.Message) bool {
+	j, ok := object.(*pb.Job)
+	return ok &&
+		(j.GetState() == pb.JobState_JOB_STATE_READY || j.GetState() == pb.JobState_JOB_STATE_LEASED)
 }
 
 func (e *errand) jobAmendments(class cell.Class) (all []amendment) {

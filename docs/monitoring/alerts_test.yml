@@ -296,9 +296,9 @@ tests:
       - series: fairlead_health_tenants_active{cell="b"}
         values: _x30 1x30
       - series: fairlead_health_problems{cell="b"}
-        values: 0x60
+        values: '0x60'
       - series: fairlead_health_problems{cell=""}
-        values: 0x60
+        values: '0x60'
     alert_rule_test:
       - {alertname: FairleadMostTenantsAffected, eval_time: 29m, exp_alerts: []}
       - alertname: FairleadMostTenantsAffected

@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"testing"
-
-	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 func TestChurnBadMachineRestrictsNoTenant(t *testing.T) {
@@ -139,62 +137,6 @@ func TestChurnTrialsLeaveTheOnlyWorkerInService(t *testing.T) {
 			if wait > waitMax || running != 3 {
 				r.Errorf("want at most %v s beside 3", waitMax)
 			}
-		})
-	}
-}
-
-// One tenant's jobs kill workers, beside small tenants and a harmless backlog in another cell.
-func TestChurnKillersAreContained(t *testing.T) {
-	skipInSample(t)
-	t.Parallel()
-	const until = 420
-	atOnce := longJobs(0.3, 0.31)
-	for name, c := range map[string]struct {
-		submit    func(r *churnRig, tenant string)
-		deathsMax int64
-	}{
-		"at-once": {func(r *churnRig, id string) { r.enqueue(r.rand, "killer", id, atOnce, 200) }, 24},
-		"after-10s": {func(r *churnRig, id string) {
-			r.enqueue(r.rand, "killer", id, longJobs(8, 12), 200)
-		}, 30},
-		"after-60s": {func(r *churnRig, id string) {
-			r.enqueue(r.rand, "killer", id, longJobs(55, 65), 200)
-		}, 45},
-		"one-in-3": {func(r *churnRig, id string) {
-			for range 100 {
-				r.enqueue(r.rand, "harmless", id, longJobs(1, 3), 2)
-				r.enqueue(r.rand, "killer", id, atOnce, 1)
-			}
-		}, 24},
-		// The harmless jobs that still run must not excuse the deaths.
-		"after-harmless-jobs": {func(r *churnRig, id string) {
-			r.enqueue(r.rand, "harmless", id, longJobs(900, 901), 8)
-			r.sleep(60)
-			r.enqueue(r.rand, "killer", id, atOnce, 200)
-		}, 24},
-		// The harmless jobs keep ending the probation, so each killer needs its own trials.
-		"one-in-30": {func(r *churnRig, id string) {
-			for range 100 {
-				r.enqueue(r.rand, "harmless", id, longJobs(1, 3), 29)
-				r.enqueue(r.rand, "killer", id, atOnce, 1)
-			}
-		}, 50},
-	} {
-		runChurn(t, name, "1:8x4 2:8x4", func(r *churnRig) {
-			quiet, busy := r.tenants("quiet", r.in(0), 6), r.tenants("busy", r.in(0), 1)
-			r.steady("quiet", quiet, everydayJobs, 0.05, until)
-			r.flood("flood", busy, jobKind{"notify", pb.Class_CLASS_BATCH, 40, 80}, until)
-			r.sleepUntil(20)
-			c.submit(r, r.tenants("bad", r.in(1), 1)[0])
-
-			restricted := r.restrictedUntil("notify", until)
-			r.Logf("got %d deaths; small tenants: %v, p95 %.1f s; the backlog: %v, restricted %d%%",
-				r.killed.Load(), r.tally("quiet", 20), r.p95("quiet", 20), r.tally("flood", 20), restricted)
-
-			if r.killed.Load() > c.deathsMax || restricted > 10 {
-				r.Errorf("want at most %d deaths, and 10%%", c.deathsMax)
-			}
-			r.checkNoFailures(append(quiet, busy...))
 		})
 	}
 }

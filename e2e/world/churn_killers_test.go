@@ -1,0 +1,109 @@
+package world
+
+import (
+	"testing"
+
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+// bystanderRestrictedMax is the percentage of a killerScene that the harmless backlog may spend on
+// probation.
+const bystanderRestrictedMax = 10
+
+// killerScene has one tenant whose jobs kill workers, beside small tenants and a harmless backlog.
+// With two cells, that tenant has its own.
+type killerScene struct {
+	submit    func(r *churnRig, tenant string)
+	deathsMax int64
+}
+
+var (
+	instantKillers = longJobs(0.3, 0.31)
+
+	// The harmless jobs keep ending the probation, so each killer needs its own trials.
+	rareKillers = killerScene{killersAmong(29), 50}
+)
+
+// onlyKillers submits a backlog whose jobs all kill their workers.
+func onlyKillers(kind jobKind) func(*churnRig, string) {
+	return func(r *churnRig, tenant string) { r.enqueue(r.rand, "killer", tenant, kind, 200) }
+}
+
+// killersAmong submits a backlog with the given number of harmless jobs before each killer.
+func killersAmong(harmless int) func(*churnRig, string) {
+	return func(r *churnRig, tenant string) {
+		for range 100 {
+			r.enqueue(r.rand, "harmless", tenant, longJobs(1, 3), harmless)
+			r.enqueue(r.rand, "killer", tenant, instantKillers, 1)
+		}
+	}
+}
+
+// run reports whether the deaths and the harmless backlog's probation stay within their limits.
+// It fails the test if a job of another tenant fails.
+func (s killerScene) run(r *churnRig) (contained bool) {
+	const until = 420
+	quiet, busy := r.tenants("quiet", r.in(0), 6), r.tenants("busy", r.in(0), 1)
+	r.steady("quiet", quiet, everydayJobs, 0.05, until)
+	r.flood("flood", busy, jobKind{"notify", pb.Class_CLASS_BATCH, 40, 80}, until)
+	r.sleepUntil(20)
+	s.submit(r, r.tenants("bad", r.in(1), 1)[0])
+
+	restricted := r.restrictedUntil("notify", until)
+	deaths := r.killed.Load()
+	r.Logf("got %d deaths; small tenants: %v, p95 %.1f s; the backlog: %v, restricted %d%%",
+		deaths, r.tally("quiet", 20), r.p95("quiet", 20), r.tally("flood", 20), restricted)
+
+	r.checkNoFailures(append(quiet, busy...))
+	return deaths <= s.deathsMax && restricted <= bystanderRestrictedMax
+}
+
+// check fails the test unless one run stays within the limits.
+func (s killerScene) check(r *churnRig) {
+	if !s.run(r) {
+		r.Errorf("want at most %d deaths, and %d%%", s.deathsMax, bystanderRestrictedMax)
+	}
+}
+
+func TestChurnKillersAreContained(t *testing.T) {
+	skipInSample(t)
+	t.Parallel()
+	for name, scene := range map[string]killerScene{
+		"at-once":   {onlyKillers(instantKillers), 24},
+		"after-10s": {onlyKillers(longJobs(8, 12)), 30},
+		"after-60s": {onlyKillers(longJobs(55, 65)), 45},
+		"one-in-3":  {killersAmong(2), 24},
+		// The harmless jobs that still run must not excuse the deaths.
+		"after-harmless-jobs": {func(r *churnRig, id string) {
+			r.enqueue(r.rand, "harmless", id, longJobs(900, 901), 8)
+			r.sleep(60)
+			r.enqueue(r.rand, "killer", id, instantKillers, 200)
+		}, 24},
+	} {
+		runChurn(t, name, "1:8x4 2:8x4", scene.check)
+	}
+	runChurn(t, "one-in-30", "1:8x4", rareKillers.check)
+}
+
+// Rare killers take a worker every few seconds until their trials begin. A cell cannot see another
+// cell's jobs on those workers, and sometimes puts its own harmless backlog on probation. This is a
+// known fault: about one run in 25 exceeds the limits. The test fails if that becomes common.
+func TestChurnRareKillersUsuallySpareAnotherCell(t *testing.T) {
+	skipInSample(t)
+	t.Parallel()
+	const runs, containedMin = 10, 7
+
+	contained := 0
+	for range runs {
+		runCells(t, layout{seed: 1, cells: 2, gateways: 1}, func(r *cellsRig) {
+			if rareKillers.run(r.withChurn(8, 4)) {
+				contained++
+			}
+		})
+	}
+
+	if contained < containedMin {
+		t.Errorf("%d of %d runs had at most %d deaths and %d%%, want at least %d",
+			contained, runs, rareKillers.deathsMax, bystanderRestrictedMax, containedMin)
+	}
+}

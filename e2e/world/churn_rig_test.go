@@ -54,6 +54,15 @@ var everydayJobs = jobKind{"notify", pb.Class_CLASS_INTERACTIVE, 1, 4}
 // A suffix such as :2 gives the number of gateways.
 func runChurn(t *testing.T, name, shapes string, scene func(*churnRig)) {
 	t.Helper()
+	eachChurn(t, name, shapes, func(_ *testing.T, run churnRunner) { run(scene) })
+}
+
+// churnRunner runs a scene on a new cluster.
+type churnRunner func(scene func(*churnRig))
+
+// eachChurn is like runChurn, for a test that needs several runs of each shape and seed.
+func eachChurn(t *testing.T, name, shapes string, test func(*testing.T, churnRunner)) {
+	t.Helper()
 	for shape := range strings.FieldsSeq(cmp.Or(*churnShapes, shapes)) {
 		for _, seed := range parseRanges(t, *churnSeeds) {
 			var workers, size int
@@ -62,7 +71,9 @@ func runChurn(t *testing.T, name, shapes string, scene func(*churnRig)) {
 
 			t.Run(fmt.Sprint(name, "/", shape, "/", seed), func(t *testing.T) {
 				t.Parallel()
-				runCells(t, l, func(r *cellsRig) { scene(r.withChurn(workers, size)) })
+				test(t, func(scene func(*churnRig)) {
+					runCells(t, l, func(r *cellsRig) { scene(r.withChurn(workers, size)) })
+				})
 			})
 		}
 	}

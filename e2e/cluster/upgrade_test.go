@@ -23,7 +23,7 @@ import (
 const drainTimeout = 60 * time.Second
 
 // releasedLevel is the highest feature level of harness.ReleasedCommit.
-const releasedLevel = cell.Level13
+const releasedLevel = cell.Level14
 
 // upgrade is a cluster whose agents run the released binary or the current build.
 type upgrade struct {

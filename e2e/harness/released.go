@@ -14,7 +14,7 @@ import (
 
 // ReleasedCommit is the commit of the latest release. Its agents must interoperate with current
 // ones, and its data must open, like that of all earlier releases. e2e/compat has samples of each.
-const ReleasedCommit = "13315038"
+const ReleasedCommit = "a44575a7"
 
 // Released returns the path of the released fairlead, built from the repository's history once for
 // all tests of the process. It skips the test where the history is not there, as in a shallow

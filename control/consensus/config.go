@@ -142,6 +142,9 @@ type Config struct {
 	// corrupt. It must not return to a process that goes on serving. Default: log and
 	// os.Exit(ExitStorage).
 	OnFatal func(error)
+
+	// allocate lets tests imitate other file systems.
+	allocate allocator
 }
 
 // The defaults that differ with a Transport.
@@ -201,6 +204,9 @@ func (c Config) withDefaults() Config {
 	}
 	if c.FreeBytes == nil {
 		c.FreeBytes = FreeBytes
+	}
+	if c.allocate == nil {
+		c.allocate = allocate
 	}
 
 	c.Logger = cmp.Or(c.Logger, slog.Default())

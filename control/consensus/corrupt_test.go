@@ -131,7 +131,10 @@ func TestDamageIsRejectedOrHarmless(t *testing.T) {
 	sample, work, damaged := logDir(t), filepath.Join(logDir(t),
 		"copy"), filepath.Join(logDir(t), "damaged")
 	want := writeSample(t, sample)
-	names := listFiles(t, sample)
+	names := slices.DeleteFunc(listFiles(t, sample), func(name string) bool {
+		// Without preallocation, the reserve's file has no byte to damage.
+		return len(readFile(t, filepath.Join(sample, name))) == 0
+	})
 	outcomes := make(map[string]int)
 	rapid.Check(t, func(rt *rapid.T) {
 		copyDir(t, work, sample)

@@ -82,7 +82,7 @@ func (f *files) openVerified(cfg Config, onFatal func(error)) (err error) {
 		return err
 	}
 
-	f.reserve = openReserve(cfg.Dir, cfg.SegmentBytes, cfg.FreeBytes, cfg.Logger)
+	f.reserve = openReserve(cfg)
 	f.reserve.entry = int64(cfg.EntryBytesMax)
 
 	// Remove the leftovers of a restore that was interrupted by a crash.

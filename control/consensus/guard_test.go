@@ -70,7 +70,7 @@ func newTestGuard(t *testing.T, s *fakeStore, deadline time.Duration, onFatal fu
 	if err := p.watch(dir); err != nil {
 		t.Fatal(err)
 	}
-	return newGuard(s, s, m, p, openReserve(dir, 64<<10, FreeBytes, quietConfig(dir).Logger),
+	return newGuard(s, s, m, p, smallReserve(dir),
 		deadline, onFatal)
 }
 

@@ -18,7 +18,7 @@ func TestReplacedSnapshotIsReleased(t *testing.T) {
 	for _, user := range []string{"none", "a reader", "a link"} {
 		t.Run(user, func(t *testing.T) {
 			dir, logger := t.TempDir(), slog.New(slog.DiscardHandler)
-			space := openReserve(dir, 1<<16, FreeBytes, logger)
+			space := smallReserve(dir)
 			store, err := openSnapshotStore(dir, space, newRaftLogger(logger, "snapshot"))
 			check := func(err error) {
 				t.Helper()

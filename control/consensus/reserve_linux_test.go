@@ -136,8 +136,17 @@ func fillDisk(t *testing.T, g *Group) (accepted int) {
 // a restart. The log must still record that the jobs finished, and then accept new ones.
 func TestFullDiskEmptiesItself(t *testing.T) {
 	t.Parallel()
+	t.Run("preallocated", func(t *testing.T) { testFullDiskEmptiesItself(t, true) })
+	t.Run("not preallocated", func(t *testing.T) { testFullDiskEmptiesItself(t, false) })
+}
+
+func testFullDiskEmptiesItself(t *testing.T, preallocates bool) {
+	t.Parallel()
 	disk := smallDisk(t, 48<<20)
 	cfg := quietConfig(filepath.Join(disk, "log"))
+	if !preallocates {
+		cfg.allocate = failingAllocator(errors.ErrUnsupported)
+	}
 	cfg.SegmentBytes, cfg.SnapshotBytes, cfg.SnapshotPause = 1<<20, 4<<20, 50*time.Millisecond
 	failed := make(chan error, 1)
 	cfg.OnFatal = func(err error) { failed <- err }
@@ -150,7 +159,10 @@ func TestFullDiskEmptiesItself(t *testing.T) {
 				round, accepted)
 		}
 		closeGroup(t, g)
-		other := takeFreeSpace(t, disk)
+		var other string
+		if preallocates { // otherwise nothing protects the reserve from another process
+			other = takeFreeSpace(t, disk)
+		}
 		s = &store{}
 		g = openGroup(t, cfg, s)
 		if s.count() != accepted {
@@ -165,7 +177,7 @@ func TestFullDiskEmptiesItself(t *testing.T) {
 		awaitStats(t, g, "the log has its reserve back", func(Stats) bool {
 			return missing(t, g) == 0
 		})
-		if err := os.Remove(other); err != nil {
+		if err := os.RemoveAll(other); err != nil {
 			t.Fatal(err)
 		}
 		closeGroup(t, g)

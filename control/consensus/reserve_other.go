@@ -2,7 +2,10 @@
 
 package consensus
 
-import "os"
+import (
+	"errors"
+	"os"
+)
 
 // allocate is unsupported here, and merely extending a file reserves no space.
-func allocate(*os.File, int64, int64) error { return errCannotReserve }
+func allocate(*os.File, int64, int64) error { return errors.ErrUnsupported }

@@ -26,7 +26,7 @@ func openTestSegments(t testing.TB, dir string, at progress) (*segmentLog, func(
 		t.Fatal(err)
 	}
 	log, err := openSegments(dir, 64<<10, votes, at, &presence{},
-		openReserve(dir, 64<<10, FreeBytes, quietConfig(dir).Logger), newRaftLogger(quietConfig(dir).Logger,
+		smallReserve(dir), newRaftLogger(quietConfig(dir).Logger,
 			"log"))
 	closeBoth := func() {
 		if log != nil {

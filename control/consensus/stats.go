@@ -77,7 +77,7 @@ func (g *Group) Stats() Stats {
 // DiskSpace describes the disk space available to a group's directory. It is part of a report, so
 // its field names must not change.
 type DiskSpace struct {
-	Free     int64 // available to any process
+	Free     int64 // outside the reserve
 	Reserved int64 // set aside for the log's next files and snapshot
 	Missing  int64 // could not be reserved; accept no new work while nonzero
 	Used     int64 // by the log and the newest snapshot

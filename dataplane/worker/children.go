@@ -14,7 +14,7 @@ import (
 // children are the programs that this process runs.
 var children = childTable{own: make(map[int]bool)}
 
-// childTable starts and waits for child processes. It tracks them so that the orphan reaper leaves
+// childTable starts child processes. It tracks them so that the orphan reaper leaves
 // them alone, and runs a watcher that kills them if this process dies.
 type childTable struct {
 	starting sync.RWMutex // read-locked from a program's start until it is in own
@@ -48,18 +48,19 @@ func (t *childTable) start(cmd *exec.Cmd) error {
 	return nil
 }
 
-// wait calls cmd.Wait. It unregisters the group from the watcher first, because the PID can be
-// reused once the program is reaped.
-func (t *childTable) wait(cmd *exec.Cmd) error {
+// unwatch tells the watcher that a program's group has been killed.
+func (t *childTable) unwatch(cmd *exec.Cmd) {
 	t.mu.Lock()
+	defer t.mu.Unlock()
 	t.own[cmd.Process.Pid] = false
 	t.sendLocked('-', cmd.Process.Pid)
-	t.mu.Unlock()
-	err := cmd.Wait()
+}
+
+// forget removes a program that has been reaped.
+func (t *childTable) forget(cmd *exec.Cmd) {
 	t.mu.Lock()
+	defer t.mu.Unlock()
 	delete(t.own, cmd.Process.Pid)
-	t.mu.Unlock()
-	return err
 }
 
 // sendLocked sends a process group change to the watcher, if any. An unresponsive watcher is

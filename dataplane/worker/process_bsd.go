@@ -13,8 +13,11 @@ func ownGroup(cmd *exec.Cmd) { cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: t
 // portable way to wait for a program without reaping it, so what the group left behind holds the
 // output open until [pipeGrace] is over.
 func waitGroup(cmd *exec.Cmd, ended func()) error {
-	err := children.wait(cmd)
+	err := cmd.Wait()
 	ended()
 	signalGroup(cmd, syscall.SIGKILL)
+
+	children.unwatch(cmd)
+	children.forget(cmd)
 	return err
 }

@@ -13,7 +13,7 @@ func ownGroup(cmd *exec.Cmd) {
 }
 
 // waitGroup waits for the program, calls ended, kills the rest of its process group and reaps it.
-// Reaping comes last so that the group's ID cannot be reused before the kill.
+// Reaping comes last so that the group's ID cannot be reused while anything may still kill it.
 func waitGroup(cmd *exec.Cmd, ended func()) error {
 	for {
 		err := unix.Waitid(unix.P_PID, cmd.Process.Pid, nil, unix.WEXITED|unix.WNOWAIT, nil)
@@ -23,5 +23,8 @@ func waitGroup(cmd *exec.Cmd, ended func()) error {
 	}
 	ended()
 	signalGroup(cmd, syscall.SIGKILL)
-	return children.wait(cmd)
+	children.unwatch(cmd)
+
+	defer children.forget(cmd)
+	return cmd.Wait()
 }

@@ -26,7 +26,9 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v5
         with:
-          go-version-file: go.mod
+          # go.mod names the oldest patch release that works, which may lack security fixes.
+          go-version: "1.26"
+          check-latest: true
           cache: false # A release contains nothing that another run has left behind.
       - uses: actions/setup-node@v4
         with:

@@ -170,7 +170,10 @@ tenants: ## Time status, lists, cost reports and a schedule (FAIRLEAD_TENANTS=10
 		-benchtime 1x ./e2e/cluster
 
 .PHONY: fuzz
-fuzz: ## Fuzz every target in turn (FUZZTIME=30s, PKG=./...)
+fuzz: ## Try the properties on new seeds, and fuzz every target in turn (FUZZTIME=30s, PKG=./...)
+	@packages=$$(go list -f '{{.ImportPath}} {{.TestImports}} {{.XTestImports}}' $(PKG) | \
+		awk '/pgregory.net\/rapid/ { print $$1 }'); \
+	[[ -z "$$packages" ]] || $(GO) test -vet=off -timeout 1h $$packages -rapid.seed=0 -rapid.checks=100
 	@for package in $$(go list $(PKG)); do \
 		for target in $$(go test -list '^Fuzz' $$package | grep '^Fuzz' || true); do \
 			echo "== $$package $$target"; \

@@ -15,6 +15,5 @@ func TestMain(m *testing.M) {
 			panic(err)
 		}
 	}
-	testenv.FixSeed()
 	os.Exit(testenv.Run(m))
 }

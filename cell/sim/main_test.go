@@ -7,7 +7,4 @@ import (
 	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
-func TestMain(m *testing.M) {
-	testenv.FixSeed()
-	os.Exit(testenv.Run(m))
-}
+func TestMain(m *testing.M) { os.Exit(testenv.Run(m)) }

@@ -14,12 +14,16 @@ import (
 	"connectrpc.com/connect"
 	"go.uber.org/goleak"
 
+	"github.com/fairlead/fairlead/e2e/testenv"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 	"github.com/fairlead/fairlead/proto/rejection"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	testenv.FixSeed()
+	goleak.VerifyTestMain(m)
+}
 
 // fakeServer is a minimal JobService that stores jobs by idempotency key. Clients call it directly
 // in a synctest bubble, or over HTTP.

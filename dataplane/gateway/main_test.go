@@ -13,6 +13,5 @@ func TestMain(m *testing.M) {
 	if err := flag.Set("test.parallel", "6"); err != nil {
 		panic(err)
 	}
-	testenv.FixSeed()
 	os.Exit(testenv.Run(m))
 }

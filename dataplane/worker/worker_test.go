@@ -21,6 +21,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/fairlead/fairlead/dataplane/client"
+	"github.com/fairlead/fairlead/e2e/testenv"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
@@ -28,6 +29,7 @@ func TestMain(m *testing.M) {
 	if name := os.Getenv(envRole); name != "" {
 		os.Exit(playRole(name))
 	}
+	testenv.FixSeed()
 	goleak.VerifyTestMain(m)
 }
 

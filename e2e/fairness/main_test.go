@@ -15,8 +15,11 @@ import (
 const casesVar = "FAIRLEAD_FAIRNESS_CASES"
 
 func TestMain(m *testing.M) {
-	if os.Getenv(casesVar) == "" {
-		testenv.FixSeed()
+	if os.Getenv(casesVar) != "" {
+		// A search for new cases needs a new seed, which rapid draws if it is given zero.
+		if err := flag.Set("rapid.seed", "0"); err != nil {
+			panic(err)
+		}
 	}
 	os.Exit(testenv.Run(m))
 }

@@ -46,6 +46,7 @@ func TestTree(t *testing.T) {
 	t.Run("names", func(t *testing.T) { report(t, tree.CheckNames()) })
 	t.Run("commands", func(t *testing.T) { report(t, tree.CheckCommands()) })
 	t.Run("sleeps", func(t *testing.T) { report(t, tree.CheckSleeps()) })
+	t.Run("seeds", func(t *testing.T) { report(t, tree.CheckSeeds()) })
 	t.Run("function length", func(t *testing.T) { report(t, tree.CheckFunctionLength()) })
 	t.Run("headers", func(t *testing.T) { report(t, tree.CheckHeaders()) })
 	t.Run("log keys", func(t *testing.T) { report(t, tree.CheckLogKeys()) })
@@ -633,6 +634,17 @@ func TestCheckSleepsInBubbles(t *testing.T) {
 				c.want...)
 		})
 	}
+}
+
+func TestCheckSeeds(t *testing.T) {
+	const property = "package p\nimport \"pgregory.net/rapid\"\nvar _ = rapid.Check"
+	tree := treeOf(t, map[string]string{
+		"random/a_test.go": property,
+		"seeded/a_test.go": property,
+		"seeded/b_test.go": "package p\nimport \"" + module + "/e2e/testenv\"\nvar _ = testenv.Run",
+		"tables/a_test.go": "package p",
+	})
+	expect(t, tree.CheckSeeds(), "random: rapid has no fixed seed")
 }
 
 func TestCheckFunctionLength(t *testing.T) {

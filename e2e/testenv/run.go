@@ -37,13 +37,13 @@ func NeedFull(tb testing.TB, why string) {
 }
 
 // FixSeed gives rapid the same cases in every run, so that a new case cannot fail an unrelated
-// change. Pass -rapid.seed to try others. Call FixSeed from TestMain.
+// change. make fuzz and -rapid.seed try others. Call FixSeed or [Run] from TestMain.
 func FixSeed() { setDefault("rapid.seed", fixedSeed) }
 
-// Run runs the tests of a CPU-bound package and returns the exit code. Unless the run is full or
-// -rapid.checks is given, rapid tries only a sample of cases.
+// Run runs the tests of a CPU-bound package and returns the exit code. It calls [FixSeed]. Unless
+// the run is full or -rapid.checks is given, rapid tries only a sample of cases.
 func Run(m *testing.M) int {
-	flag.Parse()
+	FixSeed()
 	if !Full() {
 		setDefault("rapid.checks", sampleChecks)
 	}

@@ -42,6 +42,10 @@ class _Call(Future[Any]):
         self._job = calling_job.get()
 
     @property
+    def job_cancelled(self) -> bool:
+        return self._job is not None and self._job.stopped == "cancelled"
+
+    @property
     def excused_until(self) -> float:
         """A job's cancellation must not end the process, so its calls have until its timeout."""
         job = self._job
@@ -97,10 +101,12 @@ class Executor(ThreadPoolExecutor):
         with self._calls_lock:
             return sum(since <= before for since in list(self._abandoned.values()))
 
-    def overdue(self, before: float) -> int:
+    def overdue(self, before: float, count_cancelled: bool) -> int:
         """Like `abandoned`, but leave out the calls that were still excused at that time."""
         with self._calls_lock:
             calls = list(self._abandoned.items())
+        if not count_cancelled:
+            calls = [(call, since) for call, since in calls if not call.job_cancelled]
         return sum(max(since, call.excused_until) <= before for call, since in calls)
 
     @contextmanager

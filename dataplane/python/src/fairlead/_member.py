@@ -61,6 +61,8 @@ class Member:
     supervisor = _Number(0)
     stops = _Number(1)
     jobs_max = _Number(2)
+    may_retire = _Number(8)
+    """Whether the pool could start another process beside this one."""
     # The worker writes these.
     status = _Number(3)
     load = _Number(4)

@@ -137,6 +137,7 @@ class Pool:
 
     def _tend(self, child: Child, now: float) -> None:
         child.member.stops = self._stops
+        child.member.may_retire = len(self._children) < 2 * self._size
         code = child.process.poll()
         started = child.member.status != Status.STARTING
         self._has_worked |= started

@@ -58,7 +58,7 @@ func TestLeaseInEveryEncoding(t *testing.T) {
 			ExecutionTimeout: durationpb.New(time.Hour), LeaseDuration: durationpb.New(le.Duration),
 			Checkpoint: convert.PayloadTo(&p), CheckpointBytesMax: 16 << 10, Sequence: "ledger",
 			AcceptsProgress: true, ReportUsageEvery: map[string]float64{"calls": 3},
-			TenantSlotsMax: 7, AcceptsBusy: true, Excludable: true,
+			TenantSlotsMax: 7, AcceptsBusy: true, Excludable: true, AcceptsRetriedError: true,
 		})
 	}
 	leases[0].Spec.Retry.AttemptsMax = cell.AttemptsOnce

@@ -75,8 +75,8 @@ func (t *jobTracer) before(v replica.View, entry *engine.Entry, own bool) {
 		outcome, failed := engine.Cancelled.String(), false
 		switch f := f.(type) {
 		case *engine.OutcomeFact:
-			j, outcome = state.Job(f.ID), f.Kind.String()
-			failed = f.Kind != engine.OutcomeSuccess && f.Kind != engine.OutcomeRelease &&
+			j, outcome = state.Job(f.ID), f.CountsAs().String()
+			failed = f.CountsAs() != engine.OutcomeSuccess && f.Kind != engine.OutcomeRelease &&
 				f.Kind != engine.OutcomePreempt
 		case *engine.CancelFact:
 			j = state.Job(f.ID)

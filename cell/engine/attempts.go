@@ -88,9 +88,22 @@ func (k OutcomeKind) attemptOutcome() AttemptOutcome {
 	}[min(k, OutcomePreempt)]
 }
 
+// RetriedByFramework reports whether the job's last outcome was [OutcomeFact.RetriedByFramework].
+func (j *Job) RetriedByFramework() bool {
+	return j.State == Succeeded && cell.IsRetriedError(j.Error)
+}
+
 // Attempts returns the attempts that the job keeps, oldest first.
 func (j *Job) Attempts() []Attempt {
 	all := j.attempts(true)
+	if j.RetriedByFramework() && len(all) > 0 {
+		// The stored history has a success, as it does on the replicas of earlier releases.
+		last := &all[len(all)-1]
+		last.Outcome = AttemptFailed
+		last.Error = j.Error
+		return all
+	}
+
 	for i, a := range slices.Backward(all) {
 		if a.Error == "" {
 			continue

@@ -98,7 +98,7 @@ type OutcomeFact struct {
 	Kind  OutcomeKind
 	// Result of a success.
 	Result Payload
-	// Error of a failure.
+	// Error of a failure, or of a success that is [OutcomeFact.RetriedByFramework].
 	Error string
 	// WakeAt is when a requeued job may run again. It is ready at once unless WakeAt is after the
 	// entry's time.
@@ -136,6 +136,19 @@ func (f *OutcomeFact) RejectedAfterStep() bool { return f.Throttled && f.Recover
 // given the job's next state. The rejection that uses a job's last attempt is a failure.
 func (f *OutcomeFact) CountsAsThrottled(next JobState) bool {
 	return f.Throttled || (f.Rejected && next != Failed)
+}
+
+// RetriedByFramework reports whether the run failed, and the worker's framework retries it as a new
+// job. This job succeeds, or retrying all failed jobs would duplicate the work. It needs no feature
+// level, because replicas have always stored the error of any outcome.
+func (f *OutcomeFact) RetriedByFramework() bool { return f.Kind == OutcomeSuccess && f.Error != "" }
+
+// CountsAs returns the kind under which statistics count the attempt. Kind decides the job's state.
+func (f *OutcomeFact) CountsAs() OutcomeKind {
+	if f.RetriedByFramework() {
+		return OutcomeFailure
+	}
+	return f.Kind
 }
 
 // Teaches reports whether the attempt updates its operation's estimates. A throttled attempt says

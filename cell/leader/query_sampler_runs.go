@@ -55,7 +55,8 @@ func (q *Query) recallRuns(lane *engine.Lane, use *slotUse, runningFor time.Dura
 
 	j := lane.After(0)
 	for n := 0; j != nil && n < jobsMax; n++ {
-		if j.State == engine.Succeeded && !q.core.measures.Recall(jobOf(j), j.Finished, j.Ran, mayBeSlow) {
+		ranWell := j.State == engine.Succeeded && !j.RetriedByFramework()
+		if ranWell && !q.core.measures.Recall(jobOf(j), j.Finished, j.Ran, mayBeSlow) {
 			return
 		}
 		j = lane.After(j.Seq)

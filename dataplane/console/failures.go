@@ -145,6 +145,8 @@ func (p *page) showRecovered(ctx context.Context, v *visit, tenant string, f job
 		"later retried, cancelled or deleted."
 	if total := jobsInGroups(found); total > 0 {
 		p.Lead = sentence(atLeast(more) + jobs(total) + " recently succeeded after the errors below")
+		p.Notes = append(p.Notes, "Under Sidekiq and Celery, the job of a failed run succeeds and "+
+			"its retry is a new job, so that work may still be failing.")
 	}
 	return failureTableOf(v, tenant, f, found)
 }

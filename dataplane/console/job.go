@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/lib/text/display"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
@@ -149,10 +150,15 @@ func timeToStart(
 	return 0, false
 }
 
+// errorMatters is false if a run of the job has succeeded since its last error.
+func errorMatters(j *pb.Job) bool {
+	return j.GetState() != pb.JobState_JOB_STATE_SUCCEEDED || cell.IsRetriedError(j.GetError())
+}
+
 func jobSummary(j *pb.Job, why *pb.ExplainJobResponse, sloTarget time.Duration) summary {
 	operation, state := j.GetOperation(), stateOf(j.GetState())
 	v := summary{State: new(state.Badge()), Headline: operation + " " + state.verb + "."}
-	if j.GetState() != pb.JobState_JOB_STATE_SUCCEEDED {
+	if errorMatters(j) {
 		v.Error = errorLine(j.GetError())
 	}
 

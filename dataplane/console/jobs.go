@@ -305,7 +305,7 @@ func jobRows(v *visit, list []*pb.TenantJob, slos classSLOs) []jobRow {
 		if v.showsPayloads(r.Tenant) {
 			r.PayloadStart = payloadStart(j)
 		}
-		if j.GetState() != pb.JobState_JOB_STATE_SUCCEEDED { // its earlier errors no longer matter
+		if errorMatters(j) {
 			r.ErrorLine = errorLine(j.GetError())
 		}
 

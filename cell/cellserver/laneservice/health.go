@@ -75,7 +75,7 @@ func (h health) applied(state *engine.State, a *replica.Applied) {
 			}
 		case *engine.OutcomeFact:
 			if _, m := h.measured(state, f.ID); m != nil {
-				m.end(now, f.Kind)
+				m.end(now, f.CountsAs())
 			}
 		}
 	}

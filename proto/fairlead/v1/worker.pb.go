@@ -414,9 +414,11 @@ type JobLease struct {
 	// A worker that cannot run this job may leave its operation out of LeaseRequest.operations. It is
 	// false below feature level 11, and for a platform worker while the cell has not seen any of them
 	// run the operation, whose name may be misspelled.
-	Excludable    bool `protobuf:"varint,161,opt,name=excludable,proto3" json:"excludable,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Excludable bool `protobuf:"varint,161,opt,name=excludable,proto3" json:"excludable,omitempty"`
+	// The cell accepts Success.retried_error. It is false before release 0.16.0.
+	AcceptsRetriedError bool `protobuf:"varint,170,opt,name=accepts_retried_error,json=acceptsRetriedError,proto3" json:"accepts_retried_error,omitempty"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *JobLease) Reset() {
@@ -634,6 +636,13 @@ func (x *JobLease) GetAcceptsBusy() bool {
 func (x *JobLease) GetExcludable() bool {
 	if x != nil {
 		return x.Excludable
+	}
+	return false
+}
+
+func (x *JobLease) GetAcceptsRetriedError() bool {
+	if x != nil {
+		return x.AcceptsRetriedError
 	}
 	return false
 }
@@ -935,7 +944,13 @@ type Success struct {
 	// At most 64 KiB. If the handler's result cannot be encoded, send up to 512 bytes of text that say
 	// why, as data of the type application/vnd.fairlead.result-error. Readers of the job then get that
 	// text as Job.result_error, and no result.
-	Result        *Payload `protobuf:"bytes,1,opt,name=result,proto3" json:"result,omitempty"`
+	Result *Payload `protobuf:"bytes,1,opt,name=result,proto3" json:"result,omitempty"`
+	// The run failed with this error, and a framework such as Sidekiq retries it as a new job. This
+	// job still succeeds, and keeps the first 1 KiB as Job.error. Statistics, the health summary and
+	// a migration's canary count a failed attempt. Over JSON, send it only after
+	// JobLease.accepts_retried_error. If an older gateway then rejects the call as invalid_argument,
+	// as it may during an upgrade, repeat the call without this field.
+	RetriedError  string `protobuf:"bytes,2,opt,name=retried_error,json=retriedError,proto3" json:"retried_error,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -975,6 +990,13 @@ func (x *Success) GetResult() *Payload {
 		return x.Result
 	}
 	return nil
+}
+
+func (x *Success) GetRetriedError() string {
+	if x != nil {
+		return x.RetriedError
+	}
+	return ""
 }
 
 // Failure spends an attempt, unless it has retry_after and its destination is throttled.
@@ -1491,7 +1513,7 @@ const file_fairlead_v1_worker_proto_rawDesc = "" +
 	"\astalled\x18y \x01(\bR\astalled\"X\n" +
 	"\rLeaseResponse\x12-\n" +
 	"\x06leases\x18\x01 \x03(\v2\x15.fairlead.v1.JobLeaseR\x06leases\x12\x18\n" +
-	"\asession\x18\x02 \x01(\tR\asession\"\x9a\n" +
+	"\asession\x18\x02 \x01(\tR\asession\"\xcf\n" +
 	"\n" +
 	"\bJobLease\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x14\n" +
@@ -1528,7 +1550,8 @@ const file_fairlead_v1_worker_proto_rawDesc = "" +
 	"\faccepts_busy\x18\xa0\x01 \x01(\bR\vacceptsBusy\x12\x1f\n" +
 	"\n" +
 	"excludable\x18\xa1\x01 \x01(\bR\n" +
-	"excludable\x1a9\n" +
+	"excludable\x123\n" +
+	"\x15accepts_retried_error\x18\xaa\x01 \x01(\bR\x13acceptsRetriedError\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1aC\n" +
@@ -1564,9 +1587,10 @@ const file_fairlead_v1_worker_proto_rawDesc = "" +
 	"\x0eResourcesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01B\b\n" +
-	"\x06result\"7\n" +
+	"\x06result\"\\\n" +
 	"\aSuccess\x12,\n" +
-	"\x06result\x18\x01 \x01(\v2\x14.fairlead.v1.PayloadR\x06result\"\x8e\x01\n" +
+	"\x06result\x18\x01 \x01(\v2\x14.fairlead.v1.PayloadR\x06result\x12#\n" +
+	"\rretried_error\x18\x02 \x01(\tR\fretriedError\"\x8e\x01\n" +
 	"\aFailure\x12\x14\n" +
 	"\x05error\x18\x01 \x01(\tR\x05error\x12\x14\n" +
 	"\x05fatal\x18\x02 \x01(\bR\x05fatal\x12:\n" +

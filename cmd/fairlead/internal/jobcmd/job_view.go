@@ -6,6 +6,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -58,7 +59,7 @@ func jobView(a *cli.App) output.View[*pb.Job] {
 
 // lastError returns the error of a job's last failed attempt, unless the job has since succeeded.
 func lastError(j *pb.Job) string {
-	if j.GetState() == pb.JobState_JOB_STATE_SUCCEEDED {
+	if j.GetState() == pb.JobState_JOB_STATE_SUCCEEDED && !cell.IsRetriedError(j.GetError()) {
 		return ""
 	}
 	return j.GetError()

@@ -120,6 +120,11 @@ def retry_once(self, gate=None, tenant_id=None):
     return current_tenant()
 
 
+@app.task(autoretry_for=[ValueError], max_retries=1, default_retry_delay=0)
+def fail_twice(message):
+    raise ValueError(message)
+
+
 @app.task(acks_late=True)
 def requeue_once(name):
     note(name)

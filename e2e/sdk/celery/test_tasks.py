@@ -103,6 +103,16 @@ class Tasks(Case):
             self.assertEqual(self.finished_job(result, "acme").state, "succeeded")
         self.assertEqual(len(self.jobs(retried, "acme")), 2)
 
+    def test_only_a_retry_with_an_exception_reports_an_error(self):
+        def first_run(result):
+            eventually(lambda: [job.state for job in self.jobs(result)][1:] == ["succeeded"])
+            return self.jobs(result)[1]
+
+        failing, polling = self.shop.fail_twice.delay("down"), self.shop.retry_once.delay()
+        self.assertRegex(first_run(failing).error, r"^ValueError\('down'\)\n")
+        self.assertEqual(self.finished_job(failing).state, "failed")
+        self.assertFalse(first_run(polling).error)
+
     def test_messages_keep_their_serializer_headers_and_route(self):
         result = self.shop.describe.apply_async(
             [{b"\xff"}],

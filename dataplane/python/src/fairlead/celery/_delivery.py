@@ -13,7 +13,7 @@ from celery.exceptions import Ignore, Retry, TaskRevokedError, Terminated
 from celery.worker import state
 
 from .. import _wire as wire
-from .._outcome import ERROR_BYTES_MAX
+from .._outcome import ERROR_BYTES_MAX, retried
 from .._task import Task
 from ._envelope import Message
 from ._tenants import HEADER, OVERFLOW_TENANT, handling
@@ -151,7 +151,7 @@ def _subclass(base: Any) -> Any:
                 handling.reset(token)
                 error = _unwrap(exc_info.exception)
                 if isinstance(error, (Retry, Ignore, Terminated)) and self.acknowledged:
-                    delivery.end(SUCCESS)
+                    delivery.end(_handled(delivery.job, error, exc_info.traceback))
                 else:
                     delivery.failed(f"{error!r}\n{exc_info.traceback}")
 
@@ -170,6 +170,12 @@ def _subclass(base: Any) -> Any:
             return super().reject(requeue=requeue)
 
     return Request
+
+
+def _handled(job: Task[Any], error: BaseException, traceback: str) -> str:
+    """Only a retry that names an exception is a failed run. Tasks also retry in order to poll."""
+    cause = getattr(error, "excs", None) if isinstance(error, Retry) else None
+    return retried(job, f"{cause}\n{traceback}") if cause else SUCCESS
 
 
 def _unwrap(error: Any) -> Any:

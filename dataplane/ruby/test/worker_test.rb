@@ -19,6 +19,7 @@ class WorkerTest < AdapterTest
       worker.redis = { url: "unix://#{DIRECTORY}/redis" }
       worker.logger = config.logger
       worker[:death_handlers] = [] # the defaults are shared
+      worker[:error_handlers] = []
       worker[:lifecycle_events] = { quiet: [], shutdown: [] }
     end
   end

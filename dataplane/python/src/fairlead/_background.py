@@ -19,6 +19,7 @@ from typing import Any, TypeVar
 
 from . import _green as green
 from ._clock import use_real_time
+from ._selector import new_selector
 
 T = TypeVar("T")
 
@@ -85,8 +86,7 @@ def in_uwsgi_master() -> bool:
 
 
 def _selector() -> selectors.BaseSelector:
-    # A forked child would share an epoll or kqueue with its parent. poll has no such state.
-    selector: Any = getattr(selectors, "PollSelector", selectors.SelectSelector)()
+    selector: Any = new_selector()
     if green.patched():
         pid, select = os.getpid(), selector.select
 

@@ -52,7 +52,9 @@ def serving(address: tuple[str, int] | None, status: Callable[[], Status]) -> It
                 self.wfile.write(_response(request, status()).encode())
 
     class Server(ThreadingTCPServer):
-        allow_reuse_address = daemon_threads = True
+        # Only Windows has this constant. There, reuse would take a port that another worker has.
+        allow_reuse_address = not hasattr(socket, "SO_EXCLUSIVEADDRUSE")
+        daemon_threads = True
         address_family = socket.AF_INET6 if address and ":" in address[0] else socket.AF_INET
 
     try:

@@ -11,8 +11,10 @@ import mmap
 import os
 import sys
 import tempfile
+import time
 from typing import IO, Any
 
+from ._clock import monotonic
 from ._health import Status
 
 # The interpreter option that carries the file descriptor. Unlike a variable in the environment, it
@@ -33,6 +35,22 @@ class _Number:
 
     def __set__(self, member: Member, value: float) -> None:
         member._numbers[self._index] = value
+
+
+class _Time(_Number):
+    """A time on the reader's or writer's monotonic clock, stored on the machine's.
+
+    On macOS before Python 3.10, each process's clock starts with that process. The clocks are read
+    in such an order that a pause between them only makes the time later.
+    """
+
+    def __get__(self, member: Member, owner: object) -> float:
+        left = super().__get__(member, owner) - time.clock_gettime(time.CLOCK_MONOTONIC)
+        return monotonic() + left
+
+    def __set__(self, member: Member, value: float) -> None:
+        left = value - monotonic()
+        super().__set__(member, time.clock_gettime(time.CLOCK_MONOTONIC) + left)
 
 
 class _Value:
@@ -67,8 +85,8 @@ class Member:
     status = _Number(3)
     load = _Number(4)
     """The fraction of the slots that is in use."""
-    deadline = _Number(5)
-    """The earliest hard time limit of its jobs, on the machine's monotonic clock."""
+    deadline = _Time(5)
+    """The earliest hard time limit of its jobs."""
     sessions = _Value(1, length_index=6)
     """The pairs of a session and a cell in which it may have leases."""
     # The supervisor sets this, and the worker clears it.

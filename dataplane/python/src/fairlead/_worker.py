@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import inspect
 import os
+import re
 import socket
 import ssl
 import sys
@@ -44,6 +45,7 @@ PREFETCH_DEFAULT = 2
 PREFETCH_TIME_DEFAULT = 0.004
 # How long a process of a pool has for its exit handlers before it is killed.
 EXIT_GRACE = 10.0
+NAME_BYTES_MAX = 128
 OPERATIONS_LOGGED = 20
 
 
@@ -145,7 +147,7 @@ class Worker:
         check_range("timeout_grace", overtime, 0, 3600)
         served: list[str] = [*classes] or words(os.getenv("FAIRLEAD_WORKER_CLASS", ""))
         offer = {
-            "worker": name or os.getenv("FAIRLEAD_WORKER_NAME") or socket.gethostname(),
+            "worker": name or os.getenv("FAIRLEAD_WORKER_NAME") or _default_name(),
             "slots": slots,
             "prefetch": prefetch,
             "group": setting(group, "WORKER_GROUP", number, 0),
@@ -347,6 +349,12 @@ def _log_start(operations: list[str], slots: int, server: str) -> None:
         log.info("%s", line)
     else:  # Python drops INFO records until the application configures logging.
         print(f"fairlead: {line}", file=sys.stderr, flush=True)
+
+
+def _default_name() -> str:
+    """Windows and macOS allow host names that the server would reject."""
+    name = re.sub(r"[^\w.:@-]", "-", socket.gethostname(), flags=re.ASCII).lstrip("_.:@-")
+    return name[:NAME_BYTES_MAX] or "worker"
 
 
 def _labels(labels: Mapping[str, str] | None) -> list[str]:

@@ -142,7 +142,7 @@ func (cfg Config) withDefaults() Config {
 
 	if cfg.Name == "" {
 		host, _ := os.Hostname() // empty after an error
-		cfg.Name = cmp.Or(host, "worker")
+		cfg.Name = nameOfHost(host)
 	}
 
 	cfg.Logger = cmp.Or(cfg.Logger, slog.Default())

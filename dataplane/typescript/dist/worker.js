@@ -42,6 +42,7 @@ const wire_1 = require("./wire");
 const SLOTS_MAX = 1000;
 /** With fewer, the cell has no slot to keep for short jobs while long ones run. */
 const SLOTS_DEFAULT_MIN = 4;
+const NAME_BYTES_MAX = 128;
 const GROUPS_MAX = 64;
 const HOUR = 3600000;
 const OPERATIONS_LOGGED_MAX = 20;
@@ -89,7 +90,7 @@ class Worker {
             stopAtLeaseEnd: stopAtLeaseEnd ?? false,
             health: (0, health_1.parseListen)(options.healthListen ?? env.text("FAIRLEAD_WORKER_HEALTH_LISTEN")),
             offer: {
-                worker: options.name ?? env.text("FAIRLEAD_WORKER_NAME") ?? (0, node_os_1.hostname)(),
+                worker: options.name ?? env.text("FAIRLEAD_WORKER_NAME") ?? defaultName(),
                 slots: (0, errors_1.inRange)("slots", slots, 1, SLOTS_MAX),
                 prefetch: (0, errors_1.inRange)("prefetch", prefetch ?? 2, 0, SLOTS_MAX),
                 group: options.group ?? env.count("FAIRLEAD_WORKER_GROUP", GROUPS_MAX),
@@ -204,6 +205,11 @@ class Worker {
 }
 exports.Worker = Worker;
 const defaultSlots = () => Math.max(SLOTS_DEFAULT_MIN, (0, node_os_1.cpus)().length);
+/** Windows and macOS allow host names that the server would reject. */
+function defaultName() {
+    const name = (0, node_os_1.hostname)().replace(/[^\w.:@-]/gu, "-");
+    return name.replace(/^[_.:@-]+/, "").slice(0, NAME_BYTES_MAX) || "worker";
+}
 function startSession(workerData) {
     // The application's loaders and flags, such as --input-type, are not meant for this thread.
     const options = { workerData, execArgv: [] };

@@ -22,6 +22,7 @@ declare const SESSION_PROGRAM: string | undefined;
 const SLOTS_MAX = 1000;
 /** With fewer, the cell has no slot to keep for short jobs while long ones run. */
 const SLOTS_DEFAULT_MIN = 4;
+const NAME_BYTES_MAX = 128;
 const GROUPS_MAX = 64;
 const HOUR = 3_600_000;
 const OPERATIONS_LOGGED_MAX = 20;
@@ -149,7 +150,7 @@ export class Worker {
       stopAtLeaseEnd: stopAtLeaseEnd ?? false,
       health: parseListen(options.healthListen ?? env.text("FAIRLEAD_WORKER_HEALTH_LISTEN")),
       offer: {
-        worker: options.name ?? env.text("FAIRLEAD_WORKER_NAME") ?? hostname(),
+        worker: options.name ?? env.text("FAIRLEAD_WORKER_NAME") ?? defaultName(),
         slots: inRange("slots", slots, 1, SLOTS_MAX),
         prefetch: inRange("prefetch", prefetch ?? 2, 0, SLOTS_MAX),
         group: options.group ?? env.count("FAIRLEAD_WORKER_GROUP", GROUPS_MAX),
@@ -269,6 +270,12 @@ export class Worker {
 }
 
 const defaultSlots = () => Math.max(SLOTS_DEFAULT_MIN, cpus().length);
+
+/** Windows and macOS allow host names that the server would reject. */
+function defaultName(): string {
+  const name = hostname().replace(/[^\w.:@-]/gu, "-");
+  return name.replace(/^[_.:@-]+/, "").slice(0, NAME_BYTES_MAX) || "worker";
+}
 
 function startSession(workerData: Settings): Thread {
   // The application's loaders and flags, such as --input-type, are not meant for this thread.

@@ -40,12 +40,14 @@ type Finding struct {
 // Check reports current problems, then simulates the loss of each cell and places its tenants in
 // the others. It uses the filters of [Snapshot.Place], except the failure reserve and the
 // per-organization limit, and fills cells to their tested capacity. It skips tenants that are
-// pinned, have a dedicated cell or are migrating.
+// pinned, have a dedicated cell or are migrating. [Config.DemandMin] does not count as demand.
 //
 // No findings proves that the loss of any one cell is survivable. A finding means that three
 // heuristics, including the reserve's backups, and a search of up to [CheckStepsMax] combinations
 // all failed. With few tenants that search is exhaustive.
-func (s *Snapshot) Check() []Finding {
+func (s *Snapshot) Check() []Finding { return s.withoutDemandMin().findings() }
+
+func (s *Snapshot) findings() []Finding {
 	var found []Finding
 	for i := range s.cells {
 		found = s.checkCell(i, found)

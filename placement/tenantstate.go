@@ -61,9 +61,7 @@ func (s *Snapshot) newTenantState(input *Tenant, days days) tenantState {
 		backup:      none,
 	}
 
-	// Reserved compute and stored bytes take up capacity even while the tenant is idle.
-	floor := s.cfg.DemandMin.Max(Load{Compute: tenant.committed(), Bytes: input.Bytes}.bounded())
-	demand := input.Profile.Day(floor)
+	demand := input.Profile.Day(s.cfg.DemandMin.Max(tenant.occupied()))
 	tenant.day = days.of(&demand)
 	tenant.findPeaks()
 

@@ -58,8 +58,10 @@ type cellLink struct {
 	recovery *recoveryStatus
 
 	// The fields below are guarded by lock.
-	sentEpochs map[cell.OrganizationID]cell.Epoch // the epoch last sent for each
-	draining   *bool                              // the value last sent, or nil
+	sentEpochs  map[cell.OrganizationID]cell.Epoch // the epoch last sent for each
+	draining    *bool                              // the value last sent, or nil
+	sentBudgets bool                               // since the last reset
+	queued      []cell.TenantID                    // a refresh has yet to make these pending
 
 	meters  map[cell.TenantID]*placement.Meter // used only by measureDemand
 	metered cell.Instant                       // the state's clock when meters was built
@@ -69,7 +71,7 @@ type cellLink struct {
 
 	mu      sync.Mutex
 	pending map[policyRef]bool // committed, and not yet sent successfully
-	all     bool               // every policy is pending
+	unknown bool               // the cell may lack anything that it was sent before
 	failure error              // the last attempt's error
 	leader  cellLeader         // the cell's last known leader
 	busy    []cell.TenantID    // the tenants that had jobs at the last measurement, sorted
@@ -153,47 +155,40 @@ func (l *cellLink) configureTogether(ctx context.Context, ids []policyRef) error
 	return &behindError{[]cell.ID{l.cell}, err}
 }
 
-// reset marks every policy as pending, regardless of what the cell was sent before.
-func (l *cellLink) reset() {
-	l.mu.Lock()
-	l.all = true
-	l.mu.Unlock()
-	l.retry()
-}
-
-// flush sends all pending policies. The caller holds l.lock. Nothing is sent to a cell that has no
-// log yet.
-func (l *cellLink) flush(ctx context.Context) error {
+// sendPending makes one attempt to send all pending policies. The caller holds l.lock. Nothing is
+// sent to a cell that has no log yet.
+func (l *cellLink) sendPending(ctx context.Context) error {
 	c, ok := l.machine.View().Cell(l.cell)
 	if !ok || c.Phase == placement.PhaseForming {
 		return nil
 	}
 
-	ids, all := l.takePending()
+	ids, unknown := l.takePending()
 	if c.Phase == placement.PhaseAbandoned {
 		// Nothing is sent, but tenants that wait for a restore still need their data keys
 		// rewrapped.
-		err := l.prepare(ctx, ids)
-		if err != nil {
-			l.add(ids...)
-		}
-		return err
+		return l.recordAttempt(ids, "", l.prepare(ctx, ids))
 	}
 
-	if all {
+	if unknown {
 		clear(l.sentEpochs)
-		l.draining = nil
+		l.draining, l.sentBudgets = nil, false
 	}
 
 	err := l.sendDraining(ctx)
-	if err == nil && all {
+	if err == nil && !l.sentBudgets {
 		err = l.sendBudgets(ctx)
+		l.sentBudgets = err == nil
 	}
 	var confirmed cell.TenantID
 	if err == nil {
 		confirmed, err = l.send(ctx, ids)
 	}
+	return l.recordAttempt(ids, confirmed, err)
+}
 
+// recordAttempt returns err. After a failure, it makes the unconfirmed policies pending again.
+func (l *cellLink) recordAttempt(ids []policyRef, confirmed cell.TenantID, err error) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.failure = err
@@ -201,13 +196,10 @@ func (l *cellLink) flush(ctx context.Context) error {
 		return nil
 	}
 
-	l.all = l.all || all
-	if !all {
-		// If each retry started over, a large change might never get through to an overloaded cell.
-		for _, id := range ids {
-			if id.tenant == "" || id.tenant > confirmed {
-				l.pending[id] = true
-			}
+	// If each retry started over, a large change might never get through to an overloaded cell.
+	for _, id := range ids {
+		if id.tenant == "" || id.tenant > confirmed {
+			l.pending[id] = true
 		}
 	}
 	return err
@@ -429,13 +421,16 @@ func (l *cellLink) measureDemand(ctx context.Context, s *Server) {
 func (l *cellLink) delay() time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.failure == nil {
+	switch {
+	case is[*cell.FieldError](l.failure):
+		return rejectedRetryDelay
+	case l.failure != nil:
+		return configureRetryDelay
+	case l.yieldsLocked():
+		return refreshYield
+	default:
 		return 0
 	}
-	if is[*cell.FieldError](l.failure) {
-		return rejectedRetryDelay
-	}
-	return configureRetryDelay
 }
 
 // enqueue hands the reconciler's actions to the cell's goroutine. If that is still busy, the
@@ -449,14 +444,6 @@ func (l *cellLink) setLeader(leader cellLeader) bool {
 	changed := l.leader != leader
 	l.leader = leader
 	return changed
-}
-
-func (l *cellLink) lockAndFlush(ctx context.Context) error {
-	if l.lock.Acquire(ctx, 1) != nil {
-		return context.Cause(ctx)
-	}
-	defer l.lock.Release(1)
-	return l.flush(ctx)
 }
 
 // retry wakes run to send the pending policies.
@@ -478,31 +465,23 @@ func (l *cellLink) add(ids ...policyRef) {
 
 // takePending removes and returns the pending policies, sorted by id. Anything added afterward goes
 // into the next call.
-func (l *cellLink) takePending() (ids []policyRef, all bool) {
+func (l *cellLink) takePending() (ids []policyRef, unknown bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	all, l.all = l.all, false
-	var tenants []cell.TenantID
-	if all {
-		tenants = l.machine.View().TenantsIn(l.cell)
-	}
+	unknown, l.unknown = l.unknown, false
 
-	ids = slices.AppendSeq(make([]policyRef, 0, len(l.pending)+len(tenants)), maps.Keys(l.pending))
-	for _, t := range tenants {
-		ids = append(ids, policyRef{tenant: t})
-	}
-
+	ids = slices.AppendSeq(make([]policyRef, 0, len(l.pending)), maps.Keys(l.pending))
 	slices.SortFunc(ids, func(a, b policyRef) int {
 		return cmp.Or(cmp.Compare(a.organization, b.organization), cmp.Compare(a.tenant, b.tenant))
 	})
 	l.pending = make(map[policyRef]bool) // a cleared map would keep its size
-	return slices.Compact(ids), all
+	return ids, unknown
 }
 
 func (l *cellLink) isPending(ids []policyRef) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.all || slices.ContainsFunc(ids, func(id policyRef) bool { return l.pending[id] })
+	return l.unknown || slices.ContainsFunc(ids, func(id policyRef) bool { return l.pending[id] })
 }
 
 // awaitAll reports whether the cell has confirmed all policies since the last refresh or reset

@@ -226,7 +226,7 @@ func TestNewTenantDoesNotWaitForManyChanges(t *testing.T) {
 			t.Errorf("ended with %v", err)
 		}
 		received.set(nil)
-		if err := l.lockAndFlush(t.Context()); err != nil || len(received.policies) != len(ids)+1 {
+		if err := l.flush(t.Context()); err != nil || len(received.policies) != len(ids)+1 {
 			t.Errorf("%d policies were sent: %v", len(received.policies), err)
 		}
 	})
@@ -256,7 +256,7 @@ func TestRetryContinuesAfterTheConfirmedPolicies(t *testing.T) {
 		link.add(ids...)
 		var err error
 		for range 3 {
-			err = link.lockAndFlush(t.Context())
+			err = link.flush(t.Context())
 		}
 		if err != nil || len(received.policies) != len(ids) {
 			t.Errorf("the cell has %d of %d policies: %v", len(received.policies), len(ids), err)

@@ -61,6 +61,8 @@ type placer struct {
 
 	// signUps says why no cell accepts new tenants. It is nil while one does.
 	signUps atomic.Pointer[string]
+	// building is set while sign-ups wait for a new snapshot.
+	building atomic.Bool
 
 	// held is a lock. Placements take it so that each sees the result of the last. It
 	// guards the fields below.
@@ -156,7 +158,9 @@ func (p *placer) cachedSnapshot() *placement.Snapshot {
 	cells := reconcile.CellsMark(latest.view, observed, now, cfg)
 	if !current || cells != p.cellsMark {
 		p.snapshot = nil // avoids having both in memory
+		p.building.Store(true)
 		p.snapshot = reconcile.Snapshot(latest.view, observed, now, cfg)
+		p.building.Store(false)
 	}
 
 	p.version, p.checked, p.cellsMark = latest.placementVersion, now, cells

@@ -198,8 +198,7 @@ func (p *platform) create(ctx context.Context) error {
 // configure sends every cell all of its policies, as a new leader does.
 func (p *platform) configure(ctx context.Context) error {
 	for _, l := range p.lead.syncLinks() {
-		l.reset()
-		if err := l.configure(ctx, policyRef{}); err != nil {
+		if err := l.configureAll(ctx); err != nil {
 			return err
 		}
 	}

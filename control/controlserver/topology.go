@@ -231,7 +231,5 @@ func (s *Server) ConfigureCells(ctx context.Context) error {
 		return err
 	}
 
-	link := lead.link(s.cfg.OnlyCell)
-	link.reset()
-	return link.configure(ctx, policyRef{})
+	return lead.link(s.cfg.OnlyCell).configureAll(ctx)
 }

@@ -61,6 +61,9 @@ func (s *Server) bootstrapKey(ctx context.Context, k StartKey) error {
 		return nil
 	}
 
+	if s.recognize(ctx, k.Secret.Hash()) {
+		return nil
+	}
 	if _, deleted := s.machine.View().Deletion(k.Tenant); deleted {
 		return nil // the secret must not give access to a later tenant with the same id
 	}

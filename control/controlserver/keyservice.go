@@ -98,7 +98,14 @@ func (s keyService) RevokeKey(
 	if err != nil {
 		return nil, err
 	}
+	if state.IsMark(id) {
+		return nil, &state.NotFoundError{Kind: state.KindKey, ID: string(id)}
+	}
+
 	k, err := s.changeKey(ctx, command.RevokeKey{Key: id, Time: s.instant()})
+	if err == nil && k.Tenant == "" {
+		s.mark(ctx, s.machine.View().KeysToMark()...)
+	}
 	return &pb.RevokeKeyResponse{Key: s.keyMessage(k)}, err
 }
 
@@ -120,6 +127,12 @@ func (s keyService) resolveKeyID(ctx context.Context, text string) (command.KeyI
 }
 
 func (s *Server) changeKey(ctx context.Context, c command.Command) (state.Key, error) {
+	// The change may drop a platform key that was revoked by an earlier release, or just before a
+	// crash.
+	if create, _ := c.(command.CreateKey); create.Tenant == "" {
+		s.mark(ctx, s.machine.View().KeysToMark()...)
+	}
+
 	r, err := s.propose(ctx, c)
 	if err != nil {
 		return state.Key{}, err
@@ -150,7 +163,7 @@ func (s keyService) ListKeys(
 		return nil, err
 	}
 
-	rows := s.machine.View().Keys(command.KeyID(after))
+	rows := withoutMarks(s.machine.View().Keys(command.KeyID(after)))
 	if tenant != "" {
 		rows = s.machine.View().KeysOf(tenant, command.KeyID(after))
 	}

@@ -43,7 +43,7 @@ func (s *State) Keep(running View) Kept {
 	touched := map[cell.TenantID]struct{}{}
 	var orphaned []Key // revoked keys of tenants absent from the saved state
 	for k := range saved.Keys("") {
-		if !k.LiveAt(s.head.clock) {
+		if !k.LiveAt(s.head.clock) || IsMark(k.ID) {
 			continue
 		}
 
@@ -53,7 +53,7 @@ func (s *State) Keep(running View) Kept {
 			continue
 		case ok:
 			k.Revoked = now.Revoked
-		case descends:
+		case descends || running.hasForgotten(k.Hash):
 			k.Revoked = s.head.clock // it expired or was revoked, then dropped
 		default:
 			kept.Unknown++
@@ -73,7 +73,8 @@ func (s *State) Keep(running View) Kept {
 		}
 
 		_, tenant := saved.Tenant(k.Tenant)
-		admin := k.AdminAt(s.head.clock)
+		// A rebuilt control plane may have been bootstrapped with a secret that ended long ago.
+		admin := k.AdminAt(s.head.clock) && !saved.hasForgotten(k.Hash)
 		if exists || (k.Revoked == 0 && !admin) {
 			continue
 		}
@@ -98,6 +99,7 @@ func (s *State) Keep(running View) Kept {
 	}
 
 	s.keepOrphanedKeys(orphaned)
+	s.keepMarks(running)
 	s.keepDataKeys(running)
 	s.keepAbandonments(running)
 	s.keepRecovery(running, s.head.cluster.Restores-saved.head.cluster.Restores)

@@ -13,6 +13,7 @@ import (
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/controlserver"
 	"github.com/fairlead/fairlead/control/identity"
+	"github.com/fairlead/fairlead/control/state"
 )
 
 // writeCredentials replaces the file atomically, and makes it readable only by its owner.
@@ -91,7 +92,7 @@ func startOf(creds config.Credentials) (controlserver.Start, error) {
 		const described = "made by fairlead dev for " // stored with the key, and not a command
 		hash := secret.Hash()
 		key := controlserver.StartKey{
-			ID:          command.KeyID("key_dev-" + hex.EncodeToString(hash[:8])),
+			ID:          command.KeyID(state.KeyPrefixDev + hex.EncodeToString(hash[:8])),
 			Description: described + k.Name, Secret: secret,
 		}
 		for _, s := range k.Scopes {

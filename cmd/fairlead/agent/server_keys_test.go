@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 
+	"google.golang.org/protobuf/types/known/durationpb"
+
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cmd/fairlead/agent/agentconfig"
 	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
@@ -132,4 +134,34 @@ func TestFirstAdminKeyIsAddedAfterAFailedStart(t *testing.T) {
 		t.Error("want both admin API keys to be valid")
 	}
 	check(t, s.Close())
+}
+
+func TestAdminKeyFileDoesNotReviveARevokedKey(t *testing.T) {
+	t.Parallel()
+	cfg := DefaultConfig(t.TempDir(), "127.0.0.1:0")
+	cfg.Logger = slog.New(slog.DiscardHandler)
+	start := func(inFile controlserver.Secret, valid bool) *Server {
+		options := agentconfig.Server{PlainHTTP: true, AdminKeyFile: writeKeyFile(t, inFile)}
+		s, err := StartServer(t.Context(), cfg, options)
+		check(t, err)
+		if got := s.grants(inFile, cell.PermissionAdmin); got != valid {
+			t.Errorf("the file's API key: valid is %v, want %v", got, valid)
+		}
+		return s
+	}
+
+	leaked, admin := controlserver.NewSecret(), controlserver.NewSecret()
+	s := start(leaked, true)
+	check(t, s.addAdminKey(t.Context(), admin))
+	s.revoke(t, admin, leaked)
+	for range 2 * state.KeysEndedMax {
+		_, err := s.control.server.Keys().CreateKey(t.Context(), &pb.CreateKeyRequest{
+			Scopes: []pb.Scope{pb.Scope_SCOPE_WORK}, Lifetime: durationpb.New(1),
+		})
+		check(t, err)
+	}
+	check(t, s.Close())
+
+	check(t, start(leaked, false).Close())
+	check(t, start(controlserver.NewSecret(), true).Close())
 }

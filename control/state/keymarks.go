@@ -1,0 +1,102 @@
+package state
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"slices"
+	"strings"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/control/command"
+)
+
+// Ended API keys are forgotten after KeysEndedMax others. But a deployment offers the secret in its
+// admin key file at every start, and a forgotten secret would look new. A *mark* therefore records
+// for good that a secret has been an API key.
+//
+// A mark is a row in the table of keys that never ends and that no secret matches. It needs no
+// feature level, because every release stores, replicates and backs up such a row in the same way.
+// For that reason, Apply must never treat a mark differently from an API key.
+
+// These begin the ids of the API keys whose secrets a deployment supplies.
+const (
+	KeyPrefixServer  = "key_admin-"
+	KeyPrefixDev     = "key_dev-"
+	KeyPrefixCluster = "key_bootstrap"
+)
+
+const (
+	markPrefix = "mark_"
+	// precautionaryMarksMax is the number of marks from which only secrets that a deployment has
+	// supplied get one. Marks count toward KeysPlatformMax, which other admin keys must not use up.
+	precautionaryMarksMax = 100
+)
+
+func markID(secret [sha256.Size]byte) command.KeyID {
+	return command.KeyID(markPrefix + hex.EncodeToString(secret[:16]))
+}
+
+// IsMark reports whether an id names a mark instead of an API key.
+func IsMark(id command.KeyID) bool { return strings.HasPrefix(string(id), markPrefix) }
+
+// Marked reports whether the secret with this hash has a mark.
+func (v View) Marked(hash [sha256.Size]byte) bool { return v.keys.Has(string(markID(hash))) }
+
+// Mark returns the command that marks the key's secret.
+func (k Key) Mark(now cell.Instant) command.CreateKey {
+	// Finding a secret for the inverted hash is as hard as finding any API key from its hash.
+	unmatched := k.Hash
+	for i := range unmatched {
+		unmatched[i] = ^unmatched[i]
+	}
+
+	return command.CreateKey{
+		Key: markID(k.Hash), Hash: unmatched, Time: now,
+		Description: "has no secret, and keeps a revoked API key from being added again",
+		// A row needs a scope.
+		Permissions: []cell.Permission{cell.PermissionWork}, Operations: []cell.Operation{"none"},
+	}
+}
+
+// Supplied reports whether the key was created from a secret that a deployment supplied.
+func (k Key) Supplied() bool {
+	prefixes := []string{KeyPrefixServer, KeyPrefixDev, KeyPrefixCluster}
+	return slices.ContainsFunc(prefixes, func(prefix string) bool {
+		return strings.HasPrefix(string(k.ID), prefix)
+	})
+}
+
+// KeysToMark returns the revoked platform keys that still need a mark. Any admin key gets one as a
+// precaution, because it may have been put in the file since the last start.
+func (v View) KeysToMark() []Key {
+	var supplied, admins []Key
+	spare := precautionaryMarksMax
+	for k := range v.KeysOf("", "") {
+		switch {
+		case IsMark(k.ID):
+			spare--
+		case k.Revoked == 0 || v.Marked(k.Hash):
+		case k.Supplied():
+			supplied = append(supplied, k)
+		case slices.Contains(k.Permissions, cell.PermissionAdmin):
+			admins = append(admins, k)
+		}
+	}
+	return append(supplied, admins[:min(max(spare, 0), len(admins))]...)
+}
+
+// hasForgotten reports whether the secret with this hash belonged to a key that has ended and been
+// dropped.
+func (v View) hasForgotten(hash [sha256.Size]byte) bool {
+	_, stored := v.KeyByHash(hash)
+	return !stored && v.Marked(hash)
+}
+
+// keepMarks copies the running state's marks into s, a state saved earlier.
+func (s *State) keepMarks(running View) {
+	for k := range running.KeysOf("", "") {
+		if IsMark(k.ID) {
+			s.keys.Put(k)
+		}
+	}
+}

@@ -165,9 +165,9 @@ evacuation: ## Measure the evacuation of a cell while leaders are killed (TENANT
 		-benchtime 1x ./e2e/cluster -evacuation.tenants $(TENANTS) $(ARGS)
 
 .PHONY: tenants
-tenants: ## Time status, lists, cost reports and a schedule (FAIRLEAD_TENANTS=100000)
+tenants: ## Time a failover and commands (FAIRLEAD_TENANTS=100000, ARGS=-tenants.idle)
 	FAIRLEAD_CLUSTER=1 $(GO) test -vet=off -timeout 0 -v -run '^$$' -bench '^BenchmarkManyTenants$$' \
-		-benchtime 1x ./e2e/cluster
+		-benchtime 1x ./e2e/cluster $(ARGS)
 
 .PHONY: fuzz
 fuzz: ## Try the properties on new seeds, and fuzz every target in turn (FUZZTIME=30s, PKG=./...)

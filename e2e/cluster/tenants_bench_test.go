@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"flag"
 	"fmt"
 	"slices"
 	"strings"
@@ -23,15 +24,31 @@ const (
 	firingStallMax = 3 * time.Minute
 )
 
-// BenchmarkManyTenants times an operator's commands with FAIRLEAD_TENANTS tenants in two cells. One
-// schedule first gives every tenant a job. The commands run while a second schedule does the same,
-// and then on the idle cluster. A command that fails or omits a tenant fails the benchmark.
+var tenantsStayIdle = flag.Bool("tenants.idle", false,
+	"end BenchmarkManyTenants before it gives every tenant a job")
+
+// BenchmarkManyTenants measures a cluster with FAIRLEAD_TENANTS tenants, and prints each figure at
+// once. It begins with a failover and the cost of idle tenants, and then times an operator's
+// commands. A step that fails, or omits a tenant, fails the benchmark but does not end it.
 func BenchmarkManyTenants(b *testing.B) {
 	harness.NeedCluster(b)
 	m := &manyTenants{b: b, count: intFromEnv(b, "FAIRLEAD_TENANTS", 100_000)}
-	m.report("setup", timeOf(func() { m.cluster = startWithPlanTenants(b, m.count) }))
-	commands := map[string]func(){"status": m.status, "list": m.list, "cost": m.cost}
+	m.start()
+	m.report("setup", timeOf(m.createTenants))
+	m.reportMemory("setup")
 
+	m.failOver()
+	m.measureIdle()
+	if !*tenantsStayIdle {
+		m.measureCommands()
+		m.reportMemory("busy")
+	}
+}
+
+// measureCommands first gives every tenant a job with a schedule. The commands run while a second
+// schedule does the same, and then on the idle cluster.
+func (m *manyTenants) measureCommands() {
+	commands := map[string]func(){"status": m.status, "list": m.list, "cost": m.cost}
 	m.fireSchedule("schedule")
 
 	var running sync.WaitGroup
@@ -95,16 +112,21 @@ type manyTenants struct {
 	b       *testing.B
 	cluster *harness.Cluster
 	count   int
+	cells   []string
 
 	mu sync.Mutex // guards the metrics of b
 }
 
-// report also logs the figure, because a failed benchmark prints no metrics.
 func (m *manyTenants) report(name string, took time.Duration) {
+	m.figure(name, took.Seconds(), "s")
+}
+
+// figure also logs the value, because a failed benchmark prints no metrics.
+func (m *manyTenants) figure(name string, value float64, unit string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.b.Logf("%s: %v", name, took.Round(time.Millisecond))
-	m.b.ReportMetric(took.Seconds(), name+"-s")
+	m.b.Logf("%s: %.2f %s", name, value, unit)
+	m.b.ReportMetric(value, name+"-"+unit)
 }
 
 // run returns a command's output. The benchmark continues after a failure, to find the others too.
@@ -119,7 +141,7 @@ func (m *manyTenants) run(args ...string) (out string, ok bool) {
 // fireSchedule creates a schedule that is due at once, and waits for every tenant's job.
 func (m *manyTenants) fireSchedule(name string) {
 	f := &firings{jobs: map[string]string{}}
-	for _, cellName := range []string{"cell-a", "cell-b"} {
+	for _, cellName := range m.cells {
 		f.work(m.b, m.cluster.ClientConfig("worker"), cellName, name)
 	}
 

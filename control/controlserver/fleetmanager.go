@@ -72,7 +72,9 @@ func (fm *fleetManager) run(ctx context.Context) {
 }
 
 func (fm *fleetManager) forecast(ctx context.Context) {
-	if p := fm.leadership.placer; p.lock(ctx) == nil {
+	p := fm.leadership.placer
+	p.awaitCells(ctx)
+	if p.lock(ctx) == nil {
 		fm.forecasts = p.cachedSnapshot().Forecasts(fm.server.instant())
 		p.unlock()
 	}

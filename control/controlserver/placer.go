@@ -72,6 +72,7 @@ type placer struct {
 	checked   cell.Instant
 	cellsMark uint64                // reconcile.CellsMark at checked
 	staffing  map[cell.ID]cell.Rate // the measured capacities at checked
+	unheard   int                   // unheardCells at checked
 }
 
 func (p *placer) lock(ctx context.Context) error {
@@ -86,6 +87,7 @@ func (p *placer) unlock() { p.held.Release(1) }
 // place assigns the tenant to the best cell unless it has one. It returns an *unplacedError if no
 // cell can take it.
 func (p *placer) place(ctx context.Context, id cell.TenantID) error {
+	p.awaitCells(ctx)
 	if err := p.lock(ctx); err != nil {
 		return errors.Join(errCellBehind, err)
 	}
@@ -150,10 +152,12 @@ func (p *placer) cachedSnapshot() *placement.Snapshot {
 	now := p.server.instant()
 	current := p.snapshot != nil && p.version == latest.placementVersion
 	staffing := p.leadership.fleet.capacities()
-	if current && now.Sub(p.checked) <= snapshotAgeMax && maps.Equal(staffing, p.staffing) {
+	sameCells := maps.Equal(staffing, p.staffing) && (p.unheard == 0 || p.unheard == p.unheardCells())
+	if current && now.Sub(p.checked) <= snapshotAgeMax && sameCells {
 		return p.snapshot
 	}
 
+	p.unheard = p.unheardCells() // first, so that no registration is missed
 	observed, cfg := p.leadership.observed(), *p.server.cfg.Reconcile
 	cells := reconcile.CellsMark(latest.view, observed, now, cfg)
 	if !current || cells != p.cellsMark {
@@ -176,6 +180,8 @@ func (p *placer) freshSnapshot(v state.View) *placement.Snapshot {
 
 // likelyHome returns the cell in which a new tenant would be placed now.
 func (p *placer) likelyHome(ctx context.Context, t state.Tenant) (cell.ID, error) {
+	p.awaitCells(ctx)
+
 	var home cell.ID
 	if p.lock(ctx) == nil {
 		home = p.cachedSnapshot().Place(reconcile.TenantOf(p.server.machine.View(), t)).Target

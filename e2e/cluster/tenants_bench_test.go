@@ -34,7 +34,9 @@ func BenchmarkManyTenants(b *testing.B) {
 	harness.NeedCluster(b)
 	m := &manyTenants{b: b, count: intFromEnv(b, "FAIRLEAD_TENANTS", 100_000)}
 	m.start()
+	started := m.cpu("")
 	m.report("setup", timeOf(m.createTenants))
+	m.report("setup-cpu", m.cpu("")-started)
 	m.reportMemory("setup")
 
 	m.failOver()

@@ -38,11 +38,12 @@ const (
 	tenantStepMax = 2 * time.Minute
 )
 
-// start starts one control agent, a gateway, and at least two cells of one replica.
+// start starts one control agent, a gateway, and FAIRLEAD_CELLS cells of one replica.
 func (m *manyTenants) start() {
 	replicas := map[string]int{}
-	for i := range max(2, (m.count+tenantsPerCell-1)/tenantsPerCell) {
-		name := fmt.Sprintf("cell-%c", 'a'+i)
+	needed := max(2, (m.count+tenantsPerCell-1)/tenantsPerCell)
+	for i := range intFromEnv(m.b, "FAIRLEAD_CELLS", needed) {
+		name := fmt.Sprint("cell-", i+1)
 		m.cells, replicas[name] = append(m.cells, name), 1
 	}
 
@@ -229,26 +230,27 @@ func (m *manyTenants) awaitResend(tenants rpc.TenantServiceClient, elected time.
 
 // measureIdle reports the cost of doing nothing, and times commands beside a worker of two slots.
 func (m *manyTenants) measureIdle() {
-	cpu := func(role string) (total time.Duration) {
-		for _, a := range m.cluster.Agents(role) {
-			used, _ := schedulerUse(a.Process.PID())
-			total += used
-		}
-		return total
-	}
-
 	defer m.startIdleWorker()()
 	<-time.After(idleSpan / 3) // its arrival causes work
-	all, control := cpu(""), cpu(launch.RoleControl)
+	all, control := m.cpu(""), m.cpu(launch.RoleControl)
 	<-time.After(idleSpan)
-	m.figure("idle-all", float64(cpu("")-all)/float64(idleSpan), "cores")
-	m.figure("idle-control", float64(cpu(launch.RoleControl)-control)/float64(idleSpan), "cores")
+	m.figure("idle-cpu", float64(m.cpu("")-all)/float64(idleSpan), "cores")
+	m.figure("idle-control-cpu", float64(m.cpu(launch.RoleControl)-control)/float64(idleSpan), "cores")
 	m.reportMemory("idle")
 
 	m.report("idle-status", timeOf(m.status))
 	m.report("idle-sign-up", timeOf(func() { m.run("tenant", "create", "newcomer") }))
 	m.report("idle-placement-check", timeOf(func() { m.run("placement", "check") }))
 	m.reportMemory("checked")
+}
+
+// cpu returns the CPU time of a role's running agents, or of all. It is 0 except on Linux.
+func (m *manyTenants) cpu(role string) (total time.Duration) {
+	for _, a := range m.cluster.Agents(role) {
+		used, _ := schedulerUse(a.Process.PID())
+		total += used
+	}
+	return total
 }
 
 func (m *manyTenants) startIdleWorker() (stop func()) {

@@ -158,7 +158,7 @@ func write(path string, content []byte, mode fs.FileMode) error {
 
 	err := atomicfile.Replace(path, func(f *os.File) error {
 		_, err := f.Write(content)
-		return errors.Join(err, f.Chmod(mode))
+		return errors.Join(err, setMode(f, mode))
 	})
 	if err != nil {
 		return cannotBe("written", path, err)
@@ -167,6 +167,26 @@ func write(path string, content []byte, mode fs.FileMode) error {
 	err = atomicfile.SyncDir(dir)
 	if err != nil && runtime.GOOS != "windows" && !errors.Is(err, errors.ErrUnsupported) {
 		return cannotBe("synced to disk", dir, err)
+	}
+	return nil
+}
+
+// setMode sets a new file's mode. A file system without chmod will do if the file is no more
+// accessible than that.
+func setMode(f *os.File, mode fs.FileMode) error {
+	err := f.Chmod(mode)
+	if !errors.Is(err, fs.ErrPermission) && !errors.Is(err, errors.ErrUnsupported) {
+		return err
+	}
+
+	info, err := f.Stat()
+	if err != nil {
+		return err
+	}
+	const groupAndOthers = 0o077
+	if actual := info.Mode().Perm(); actual&^mode&groupAndOthers != 0 {
+		return fmt.Errorf("its file system cannot change mode %04o to %04o; use one that "+
+			"supports chmod", actual, mode)
 	}
 	return nil
 }

@@ -118,8 +118,11 @@ func (r *Replica) watchDisk() {
 		return
 	}
 
+	warned := r.diskUnknown.Swap(err != nil)
 	if err != nil {
-		r.cfg.Logger.Warn("cannot read free disk space", "error", err)
+		if !warned {
+			r.cfg.Logger.Warn("cannot read free disk space", "error", err)
+		}
 		return
 	}
 

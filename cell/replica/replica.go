@@ -60,6 +60,8 @@ type Replica struct {
 	responses latencies    // of submissions and reports, from arrival to response
 	submitted atomic.Int64 // the Unix time of the latest submission, in nanoseconds
 
+	diskUnknown atomic.Bool // true while checks of the disk fail
+
 	draining atomic.Bool // true while new jobs are rejected
 	level    atomic.Int64
 }

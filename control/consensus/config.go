@@ -121,7 +121,8 @@ type Config struct {
 
 	// WriteDeadline is how long one write to the log or the vote store may last before the process
 	// ends. Default 5 s; with a Transport 3 s: until then a leader whose disk hangs keeps the
-	// others from taking over.
+	// others from taking over. A sole voter only warns at this interval, and waits 60 times as
+	// long, up to 3 min.
 	WriteDeadline time.Duration
 
 	// ElectionTimeout is how long a replica waits without a leader before it stands for election; a
@@ -213,7 +214,7 @@ func (c Config) withDefaults() Config {
 	if c.OnFatal == nil {
 		logger := c.Logger
 		c.OnFatal = func(err error) {
-			logger.Error("log storage failed; exiting", "error", err)
+			logger.Error("log storage failed; exiting", FailureAttrs(err)...)
 			os.Exit(ExitStorage)
 		}
 	}

@@ -166,7 +166,7 @@ func TestDamageIsRejectedOrHarmless(t *testing.T) {
 		switch {
 		case err == nil:
 			outcomes[kind+" harmless"]++
-		case !errors.Is(err, ErrCorrupt):
+		case !errors.Is(err, ErrCorrupt) || Remedy(err) != "":
 			rt.Fatalf("%s of %s at %d: %v", kind, name, at, err)
 		default:
 			outcomes[kind+" refused"]++

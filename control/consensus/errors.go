@@ -50,7 +50,7 @@ var (
 	ErrGone = errors.New("the state directory is gone (deleted, replaced or unmounted)")
 
 	// ErrWriteDeadline is returned, together with ErrStore, when a write outlasted
-	// Config.WriteDeadline.
+	// Config.WriteDeadline, or the longer deadline of a sole voter.
 	ErrWriteDeadline = errors.New("write deadline exceeded")
 
 	// ErrQuorum is returned, together with ErrNotApplied, when a group would be left with too few

@@ -122,6 +122,7 @@ func (f *files) openVerified(cfg Config, onFatal func(error)) (err error) {
 	}
 
 	f.guard = newGuard(f.log, f.votes, f.mark, &f.presence, f.reserve, cfg.WriteDeadline, onFatal)
+	f.guard.alone = func() bool { return len(cfg.Voters) <= 1 }
 	f.guard.sizes = newEntrySizes(cfg.TrailingLogs)
 	if found, err = f.dropOverruled(found); err != nil {
 		return err

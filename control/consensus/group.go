@@ -174,6 +174,7 @@ func (g *Group) attachNetwork() error {
 
 	g.files.snapshots.unreadable = g.snapshots.refuse // Raft would try to send it forever
 	g.files.guard.deletable = g.deletable
+	g.files.guard.alone = g.hasNoSuccessor
 	return g.guardRequests()
 }
 
@@ -261,7 +262,7 @@ func (g *Group) applied(index uint64, applied int64) {
 // remains.
 func (g *Group) installed(err error) {
 	if err != nil {
-		_ = g.files.guard.fail("restore snapshot", fmt.Errorf("%w: %w", ErrCorrupt, err))
+		_ = g.files.guard.fail("restore snapshot", classify(err))
 		return
 	}
 

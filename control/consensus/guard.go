@@ -36,6 +36,7 @@ type guard struct {
 	presence *presence
 	reserve  *reserve
 	deadline time.Duration
+	alone    func() bool // whether no replica could take over: see slowwrite.go
 	onFatal  func(error)
 
 	sizes    *entrySizes     // nil in tests of the guard alone
@@ -81,6 +82,7 @@ func newGuard(
 	deadline time.Duration, onFatal func(error),
 ) *guard {
 	g := &guard{log: log, stable: stable, presence: p, reserve: r, deadline: deadline, onFatal: onFatal}
+	g.alone = func() bool { return false }
 	g.mu.mark = m
 	return g
 }
@@ -137,9 +139,7 @@ func (g *guard) writeNow(op string, do func() error) error {
 		return err
 	}
 
-	w := watch(g.deadline, func() {
-		_ = g.fail(op, fmt.Errorf("%w (%s)", ErrWriteDeadline, g.deadline))
-	})
+	w := g.watchWrite(op)
 	err := do()
 	if err == nil {
 		err = g.presence.check() // never acknowledge data that a restart would not find

@@ -51,7 +51,7 @@ type BorrowerSnapshot interface {
 func (f *files) lendTo(b Borrower) {
 	fail := func(err error) {
 		if f.guard.usable() == nil { // otherwise the files may simply be closed
-			_ = f.guard.fail(opReadBack, segmentError(err))
+			_ = f.guard.fail(opReadBack, classify(err))
 		}
 	}
 	f.snapshots.failRead = fail
@@ -71,8 +71,9 @@ type watchedFile struct {
 
 // ReadAt implements io.ReaderAt.
 func (f watchedFile) ReadAt(into []byte, offset int64) (int, error) {
-	w := watch(readDeadline, func() {
+	w := watch(readDeadline, func(time.Duration) bool {
 		f.fail(&os.PathError{Op: "read", Path: f.file.Name(), Err: os.ErrDeadlineExceeded})
+		return false
 	})
 	defer w.stop()
 	return f.file.ReadAt(into, offset)

@@ -1,6 +1,7 @@
 package consensus
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -51,7 +52,8 @@ func newNode(
 ) (node *raft.Raft, err error) {
 	defer func() {
 		if cause := recover(); cause != nil {
-			err = fmt.Errorf("%w: %v", ErrCorrupt, cause)
+			// Raft also panics after a failed read or write, whose true cause the guard has.
+			err = cmp.Or(f.guard.usable(), fmt.Errorf("%w: %v", ErrCorrupt, cause))
 		}
 	}()
 

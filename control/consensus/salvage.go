@@ -98,6 +98,9 @@ func salvage(dir string) (marked []damage.Span, err error) {
 		return nil, err
 	}
 	for _, s := range snapshots {
+		if !s.IsDir() {
+			continue
+		}
 		found, err := salvageSnapshot(filepath.Join(dir, snapshotDirName, s.Name()))
 		if err != nil {
 			return nil, err

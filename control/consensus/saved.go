@@ -151,11 +151,10 @@ func (i SavedInfo) StateIn(file io.ReaderAt, size int64) *io.SectionReader {
 
 // savedError distinguishes a truncated or invalid saved state from an I/O error.
 func savedError(err error) error {
-	var path *os.PathError
-	if errors.As(err, &path) || errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
+	if errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
 		return err
 	}
-	return fmt.Errorf("%w: the saved state: %w", ErrCorrupt, err)
+	return classify(fmt.Errorf("the saved state: %w", err))
 }
 
 // checkSum reads and verifies the trailing checksum.
@@ -229,7 +228,7 @@ func (g *Group) checkSaved(file *os.File, r io.Reader) (SavedInfo, error) {
 			return SavedInfo{}, err
 		}
 		if err := checker.CheckSnapshot(file); err != nil {
-			return SavedInfo{}, fmt.Errorf("%w: the saved state: %w", ErrCorrupt, err)
+			return SavedInfo{}, savedError(err)
 		}
 	}
 

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"sync"
@@ -60,7 +59,7 @@ func openSegments(
 		return nil, err
 	}
 	rotated := &rotation{done: make(chan error, 1)}
-	files := segment.NewFiler(path, walfs.New())
+	files := segment.NewFiler(path, segmentFS{walfs.New()})
 	meta := &segmentMeta{
 		votes: votes, files: files, segmentBytes: segmentBytes, at: at, rotation: rotated, reserve: r,
 	}
@@ -72,7 +71,7 @@ func openSegments(
 		wal.WithLogger(logger))
 	if err != nil {
 		filer.readers.close()
-		return nil, segmentError(err)
+		return nil, classify(err)
 	}
 
 	opened := &segmentLog{
@@ -89,15 +88,6 @@ func (l *segmentLog) Close() error {
 	defer l.filer.reserve.discards.worker.Wait()
 	defer l.readers.close()
 	return l.WAL.Close()
-}
-
-// segmentError distinguishes corruption from I/O errors.
-func segmentError(err error) error {
-	var io *fs.PathError
-	if errors.Is(err, ErrCorrupt) || (errors.As(err, &io) && !errors.Is(err, fs.ErrNotExist)) {
-		return err
-	}
-	return fmt.Errorf("%w: %w", ErrCorrupt, err)
 }
 
 // StoreLogs implements raft.LogStore.
@@ -274,6 +264,8 @@ func (m *segmentMeta) CommitState(state types.PersistentState) error {
 		err = m.votes.Set([]byte(keySegments), sealValue([]byte(keySegments), value))
 	}
 	if err != nil {
+		// The vote store hides the types of some errors, which must not count as damage.
+		err = &os.PathError{Op: "write", Path: votesName, Err: err}
 		m.rotation.end(err)
 	}
 	return err

@@ -32,6 +32,9 @@ var errClosing = errors.New("group is closing")
 // errSuperseded ends a snapshot that is older than the stored one.
 var errSuperseded = errors.New("a newer snapshot exists")
 
+// errUnlisted ends a start during which Raft failed to read an intact snapshot, and logged why.
+var errUnlisted = errors.New("a read of the newest snapshot failed: check the disk, then start again")
+
 // position identifies an entry.
 type position struct{ term, index uint64 }
 
@@ -128,7 +131,7 @@ func (s *snapshotStore) newest() (*raft.SnapshotMeta, error) {
 		return nil, err
 	}
 	if len(listed) == 0 || listed[0].ID != name {
-		return nil, fmt.Errorf("%w: snapshot %s has no readable %s", ErrCorrupt, name, snapshotMetaFile)
+		return nil, s.explainUnlisted(name, listed)
 	}
 
 	meta, state, err := s.Open(name)
@@ -140,6 +143,30 @@ func (s *snapshotStore) newest() (*raft.SnapshotMeta, error) {
 	s.end.Store(&position{meta.Term, meta.Index})
 	s.verified.Store(&openedSnapshot{meta, state})
 	return meta, nil
+}
+
+// explainUnlisted returns the reason why Raft's list does not begin with the newest snapshot. The
+// list omits a snapshot whose metadata is damaged, but also one that the machine failed to read.
+func (s *snapshotStore) explainUnlisted(name string, listed []*raft.SnapshotMeta) error {
+	var meta struct {
+		raft.SnapshotMeta
+
+		CRC []byte
+	}
+	raw, err := os.ReadFile(filepath.Join(s.dir, name, snapshotMetaFile))
+	if err == nil {
+		err = json.Unmarshal(raw, &meta)
+	}
+	if err != nil {
+		return classify(fmt.Errorf("snapshot %s has no readable %s: %w", name, snapshotMetaFile, err))
+	}
+
+	intact := meta.ID == name && meta.Version == raft.SnapshotVersionMax
+	omitted := !slices.ContainsFunc(listed, func(m *raft.SnapshotMeta) bool { return m.ID == name })
+	if intact && omitted {
+		return errUnlisted
+	}
+	return fmt.Errorf("%w: snapshot %s has no valid %s", ErrCorrupt, name, snapshotMetaFile)
 }
 
 // lastEntry returns the end of the newest snapshot, or zero without one.
@@ -168,7 +195,7 @@ func (s *snapshotStore) newestName() (string, error) {
 	var newest string
 	var best [3]uint64
 	for _, entry := range entries {
-		if !entry.IsDir() {
+		if !entry.IsDir() || isHidden(entry.Name()) {
 			continue
 		}
 
@@ -219,6 +246,11 @@ func encodeHeader(header snapshotHeader) ([]byte, error) {
 // List implements raft.SnapshotStore.
 func (s *snapshotStore) List() ([]*raft.SnapshotMeta, error) {
 	listed, err := s.inner.List()
+	if verified := s.verified.Load(); verified != nil && err == nil {
+		if len(listed) == 0 || listed[0].Index < verified.meta.Index {
+			return nil, errUnlisted // Raft would start without the snapshot's state
+		}
+	}
 	if err != nil || len(listed) == 0 {
 		return listed, err
 	}
@@ -240,7 +272,7 @@ func (s *snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, erro
 		if s.unreadable != nil && !errors.Is(err, os.ErrNotExist) {
 			s.unreadable()
 		}
-		return nil, nil, fmt.Errorf("%w: snapshot %s: %w", ErrCorrupt, id, err)
+		return nil, nil, classify(fmt.Errorf("snapshot %s: %w", id, err))
 	}
 
 	state := snapshotReader{ReadCloser: file, closed: sync.OnceFunc(func() { s.readers.Add(-1) })}
@@ -249,7 +281,7 @@ func (s *snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, erro
 		err = header.matches(meta)
 	}
 	if err != nil {
-		return nil, nil, errors.Join(fmt.Errorf("%w: snapshot %s: %w", ErrCorrupt, id, err), state.Close())
+		return nil, nil, errors.Join(classify(fmt.Errorf("snapshot %s: %w", id, err)), state.Close())
 	}
 
 	// The leader announces this size to the follower, so it must exclude the header. The follower

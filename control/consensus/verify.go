@@ -68,7 +68,8 @@ func (c *contents) readEntries(log raft.LogStore) error {
 	for index := c.firstIndex; index <= c.lastIndex; index++ {
 		var entry raft.Log
 		if err := log.GetLog(index, &entry); err != nil {
-			return fmt.Errorf("%w: entry %d of %d to %d: %w", ErrCorrupt, index, c.firstIndex, c.lastIndex, err)
+			return classify(
+				fmt.Errorf("entry %d of %d to %d: %w", index, c.firstIndex, c.lastIndex, err))
 		}
 		if err := unsealEntry(index, &entry); err != nil {
 			return err

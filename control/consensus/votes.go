@@ -72,6 +72,9 @@ func openBolt(path string) (*raftboltdb.BoltStore, error) {
 	if errors.Is(err, bbolterrors.ErrTimeout) {
 		return nil, fmt.Errorf("%w: %s", ErrLocked, filepath.Dir(path))
 	}
+	if _, hasPath := errors.AsType[*os.PathError](err); err != nil && !hasPath {
+		err = &os.PathError{Op: "open, map and sync", Path: path, Err: err}
+	}
 	return store, err
 }
 

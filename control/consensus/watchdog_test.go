@@ -13,7 +13,10 @@ func TestWatchdogCountsRunningTime(t *testing.T) {
 		const deadline = 3 * time.Second
 		began := time.Now()
 		fired := make(chan time.Duration, 1)
-		w := watch(deadline, func() { fired <- time.Since(began) })
+		w := watch(deadline, func(time.Duration) bool {
+			fired <- time.Since(began)
+			return false
+		})
 		w.mu.Lock()
 		// As after a pause: the first step ends long after its time.
 		w.due = w.due.Add(-30 * time.Second)
@@ -22,7 +25,10 @@ func TestWatchdogCountsRunningTime(t *testing.T) {
 			t.Errorf("the watchdog fired after %v, want a step more than %v", after, deadline)
 		}
 
-		quiet := watch(deadline, func() { t.Error("a stopped watchdog fired") })
+		quiet := watch(deadline, func(time.Duration) bool {
+			t.Error("a stopped watchdog fired")
+			return false
+		})
 		time.Sleep(deadline - 1)
 		quiet.stop()
 		time.Sleep(deadline)

@@ -246,7 +246,7 @@ func (n *node) logConfig(ctx context.Context, dir string) logConfig {
 			Wall: system.Now, FreeBytes: system.FreeBytes, AwaitAdmission: true,
 			Locate: n.gossip.RaftAddress, Reach: n.reach.rating,
 			OnFatal: func(err error) {
-				n.logger.Error("log storage failed; exiting", "error", err)
+				n.logger.Error("log storage failed; exiting", consensus.FailureAttrs(err)...)
 				system.Exit(consensus.ExitStorage)
 			},
 		},

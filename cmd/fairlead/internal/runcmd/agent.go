@@ -1,6 +1,7 @@
 package runcmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -218,13 +219,13 @@ func agentProblem(g agentconfig.Agent, err error) error {
 	case isFile:
 		p.Code, p.Remedy = failure.Usage, "create the certificate with fairlead cluster prepare or "+
 			"fairlead tls cert, or join with --join-token-file"
-		if file.Remedy != "" {
-			p.Remedy = file.Remedy
-		}
+		p.Remedy = cmp.Or(file.Remedy, consensus.Remedy(err), p.Remedy)
 	case field:
 		p.Code = failure.Usage
 	case errors.Is(err, consensus.ErrLocked):
 		p.Remedy = fmt.Sprintf("another process is using %s: stop it, or use another --dir", g.Dir)
+	case consensus.Remedy(err) != "":
+		p.Remedy = consensus.Remedy(err)
 	case errors.Is(err, consensus.ErrCorrupt):
 		p.Remedy = fmt.Sprintf("nothing was deleted: keep a copy of %s, then start the agent with an "+
 			"empty --dir so that it copies the log from the other replicas", g.Dir)

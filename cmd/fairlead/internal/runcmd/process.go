@@ -85,6 +85,8 @@ func startProblem(what, dir string, err error) error {
 		p.Code, p.Why, p.Remedy = failure.Usage, strings.TrimSuffix(err.Error(), ": "+fe.Remedy), fe.Remedy
 	case errors.Is(err, consensus.ErrLocked):
 		p.Remedy = fmt.Sprintf("another process is using %s: stop it, or use another --dir", dir)
+	case consensus.Remedy(err) != "":
+		p.Remedy = consensus.Remedy(err)
 	case errors.Is(err, consensus.ErrCorrupt):
 		p.Remedy = fmt.Sprintf("nothing was deleted: keep a copy of %s, then run fairlead "+
 			"backup restore with a new --dir, or start empty with another --dir", dir)

@@ -1,8 +1,8 @@
 package consensus
 
 import (
+	"errors"
 	"os"
-	"syscall"
 )
 
 // releaseStep is the number of bytes of a deleted file that are freed at a time.
@@ -31,11 +31,15 @@ func (r *reserve) release(file *os.File) {
 
 	r.releasing.Go(func() {
 		defer file.Close() //nolint:errcheck // nothing was written
-		var stat syscall.Stat_t
-		if syscall.Fstat(int(file.Fd()), &stat) != nil || stat.Nlink != 0 { //nolint:gosec // a file descriptor
+		info, err := file.Stat()
+		if err != nil || !isUnlinked(info) {
 			return
 		}
-		for size := stat.Size - releaseStep; size > 0 && file.Truncate(size) == nil; {
+		if _, err := os.Lstat(file.Name()); !errors.Is(err, os.ErrNotExist) {
+			return // some file systems count no links
+		}
+
+		for size := info.Size() - releaseStep; size > 0 && file.Truncate(size) == nil; {
 			size -= releaseStep
 		}
 	})

@@ -73,10 +73,12 @@ func (a *Agent) bootstrap(ctx context.Context, addr string) (config.Credentials,
 	if err != nil {
 		return creds, fmt.Errorf("%s: %w", config.CredentialsFile, err)
 	}
-	if err := a.control.server.ApplyPolicy(ctx, a.settings.Objects); err != nil {
+	if err := outlastSlowDisk(ctx, a.applyPolicy); err != nil {
 		return creds, err
 	}
-	return creds, a.control.server.Bootstrap(ctx, start)
+	return creds, outlastSlowDisk(ctx, func(ctx context.Context) error {
+		return a.control.server.Bootstrap(ctx, start)
+	})
 }
 
 // startOf converts the credentials file to the control plane's initial API keys and their tenants.

@@ -102,7 +102,7 @@ func (a *Agent) openRoles(ctx context.Context) error {
 	if err = cmp.Or(err, errControl); err != nil {
 		return err
 	}
-	if err := a.control.server.ConfigureCells(ctx); err != nil {
+	if err := outlastSlowDisk(ctx, a.control.server.ConfigureCells); err != nil {
 		return err
 	}
 	a.control.run(ctx)

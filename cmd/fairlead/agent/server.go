@@ -69,7 +69,7 @@ func (s *Server) startRoles(ctx context.Context) (http.Handler, *tls.Config, err
 	if err := s.openRoles(ctx); err != nil {
 		return nil, nil, err
 	}
-	if err := s.control.server.ApplyPolicy(ctx, s.settings.Objects); err != nil {
+	if err := outlastSlowDisk(ctx, s.applyPolicy); err != nil {
 		return nil, nil, err
 	}
 

@@ -29,6 +29,11 @@ func startPayloadServer(t *testing.T, dir string) *payloadServer {
 	t.Helper()
 	server := harness.NewServer(t, harness.Config{Dir: dir, Tenants: []string{"acme"}})
 	server.Start()
+	return connectPayloadServer(t, server)
+}
+
+func connectPayloadServer(t *testing.T, server *harness.Server) *payloadServer {
+	t.Helper()
 	acme, worker := server.Conn("acme"), server.Conn("worker")
 	return &payloadServer{
 		Server: server, t: t,

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -39,8 +40,9 @@ type Config struct {
 // clients can reconnect.
 type Server struct {
 	keyring
-	cfg    Config
-	listen string
+	cfg     Config
+	listen  string
+	wrapper []string
 
 	process *Process
 	began   time.Time
@@ -63,6 +65,9 @@ func NewServer(tb testing.TB, cfg Config) *Server {
 // SetEnv changes [Config.Env] from the next launch on.
 func (s *Server) SetEnv(env ...string) { s.cfg.Env = env }
 
+// SetWrapper runs the server through a command, such as strace, from the next launch on.
+func (s *Server) SetWrapper(command ...string) { s.wrapper = command }
+
 // Dir returns the state directory.
 func (s *Server) Dir() string { return s.cfg.Dir }
 
@@ -78,7 +83,8 @@ func (s *Server) Launch() {
 	if len(s.cfg.Tenants) > 0 {
 		args = append(args, "--sample-tenant", strings.Join(s.cfg.Tenants, ","))
 	}
-	cmd := exec.CommandContext(s.tb.Context(), Binary(s.tb), args...)
+	args = slices.Concat(s.wrapper, []string{Binary(s.tb)}, args)
+	cmd := exec.CommandContext(s.tb.Context(), args[0], args[1:]...)
 	cmd.Dir = s.tb.TempDir() // avoids stray configuration files
 	cmd.Env = s.cfg.Env
 	s.began = time.Now()

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -17,7 +18,7 @@ func TestSoleVoterWaitsForItsDisk(t *testing.T) {
 			8 * time.Second, soleWriteDeadline - time.Second, soleWriteDeadline + time.Second,
 		} {
 			t.Run(fmt.Sprintf("cluster=%v/%v", inCluster, stall), func(t *testing.T) {
-				onFakeClock(t, func(t *testing.T) { testSoleVoterWaits(t, inCluster, stall) })
+				synctest.Test(t, func(t *testing.T) { testSoleVoterWaits(t, inCluster, stall) })
 			})
 		}
 	}

@@ -183,8 +183,8 @@ func setMode(f *os.File, mode fs.FileMode) error {
 	if err != nil {
 		return err
 	}
-	const groupAndOthers = 0o077
-	if actual := info.Mode().Perm(); actual&^mode&groupAndOthers != 0 {
+	forbidden := 0o077 &^ mode
+	if actual := info.Mode().Perm(); actual&forbidden != 0 {
 		return fmt.Errorf("its file system cannot change mode %04o to %04o; use one that "+
 			"supports chmod", actual, mode)
 	}

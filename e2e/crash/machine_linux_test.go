@@ -1,6 +1,7 @@
 package crash
 
 import (
+	"crypto/rand"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -10,9 +11,13 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/fairlead/fairlead/e2e/harness"
 	"github.com/fairlead/fairlead/e2e/testenv"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // lack is one way in which a machine fails the server. docs/reference/machines.md summarizes them.
@@ -201,5 +206,56 @@ func (l lack) checkFailure(t *testing.T, err error) {
 	misleads := strings.Contains(output, "corrupt") || strings.Contains(output, "backup restore")
 	if !explains || misleads {
 		t.Errorf("want the cause %q and the remedy %q", l.cause, l.remedy)
+	}
+}
+
+// Without preallocation, another program can take the log's last byte. The server then exits with
+// the cause, and has every job once the disk has space again.
+func TestDiskFillsWithoutPreallocation(t *testing.T) {
+	testenv.NeedFull(t, "it fills a disk")
+	t.Parallel()
+	needStrace(t)
+	const batches, batch, payloadBytes = 8, 40, 60_000 // more than one of the log's files
+	disk := smallDisk(t, "320m")
+	server := harness.NewServer(t, harness.Config{
+		Dir: filepath.Join(disk, "state"), Tenants: []string{"acme"},
+	})
+	lack{calls: "fallocate", answer: "error=ENOSYS"}.launch(t, server)
+	if _, err := server.Ready(); err != nil {
+		t.Fatal(err)
+	}
+	s := connectPayloadServer(t, server)
+	for range batches {
+		s.submit("kept", batch, payloadBytes)
+	}
+	const grants = 500 // their entries exceed the last block of the log's file
+	s.submit("leased", grants, 0)
+
+	other := filepath.Join(disk, "other")
+	s.must(os.Mkdir(other, 0o700))
+	harness.Eventually(t, time.Minute, "a write fails", func() bool {
+		dir := filepath.Join(other, rand.Text()) // a snapshot may have freed some space
+		s.must(os.Mkdir(dir, 0o700))
+		takeFreeSpace(t, dir)
+
+		_, err := s.workers.Lease(t.Context(), &pb.LeaseRequest{
+			Session: rand.Text(), Operations: []string{"leased"}, Slots: 10, Wait: durationpb.New(0),
+		})
+		return err != nil
+	})
+	code, err := s.Process().Wait(time.Minute)
+	if code != exitStorage || !strings.Contains(s.Process().Output(), "free some space") {
+		t.Fatalf("exit code %d: %v", code, err)
+	}
+
+	s.must(os.RemoveAll(other))
+	s.Start()
+	s.submit("kept", batch, payloadBytes)
+	for left := (batches + 1) * batch; left > 0; {
+		ran := len(s.run("kept", nil))
+		if ran == 0 {
+			t.Fatalf("%d jobs are missing", left)
+		}
+		left -= ran
 	}
 }

@@ -39,7 +39,7 @@ func TestRoutineOperationsAreQuiet(t *testing.T) {
 		},
 	})
 	prometheus := startPrometheus(t, targets)
-	c.CLI(nil, "cluster", "upgrade", "--level", strconv.Itoa(releasedLevel), "--yes")
+	c.CLI(nil, "cluster", "upgrade", "--level", strconv.Itoa(harness.ReleasedLevel), "--yes")
 	for _, tenant := range []string{"acme", "globex"} {
 		// A slow machine must not breach the SLO.
 		c.CLI(nil, "tenant", "update", tenant, "--objective", "interactive=99%,5m")

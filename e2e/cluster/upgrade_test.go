@@ -13,7 +13,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/consensus"
 	"github.com/fairlead/fairlead/e2e/harness"
@@ -21,9 +20,6 @@ import (
 
 // drainTimeout limits an agent's graceful shutdown, in which it finishes open calls.
 const drainTimeout = 60 * time.Second
-
-// releasedLevel is the highest feature level of harness.ReleasedCommit.
-const releasedLevel = cell.Level14
 
 // upgrade is a cluster whose agents run the released binary or the current build.
 type upgrade struct {
@@ -130,7 +126,7 @@ func TestUpgradeAndBack(t *testing.T) {
 		Cells: map[string]int{"cell-a": 3}, Tenants: []string{"acme", "globex"},
 		Binaries: maps.Clone(binaries), BootstrapFlags: []string{"--upgrade=false"},
 	})
-	c.CLI(nil, "cluster", "upgrade", "--level", strconv.Itoa(releasedLevel), "--yes")
+	c.CLI(nil, "cluster", "upgrade", "--level", strconv.Itoa(harness.ReleasedLevel), "--yes")
 	c.CLI(nil, "tenant", "update", "acme", "--payload-bytes-max", "128KiB")
 	u := &upgrade{t: t, c: c}
 	acme := startLoad(t, c, "acme", "cell-a", 7, 2, 2)
@@ -145,13 +141,14 @@ func TestUpgradeAndBack(t *testing.T) {
 			addVariedState(t, c, "acme", "cell-a")
 		}
 	}
+	hasNewLevel := command.FeatureLevelMax() > harness.ReleasedLevel
 	_, err := c.TryCLI(nil, "cluster", "upgrade", "--level", level, "--yes")
-	if err == nil && command.FeatureLevelMax() > releasedLevel {
+	if err == nil && hasNewLevel {
 		t.Fatal("the level was raised while agents did not understand it")
 	}
 	_, err = c.TryCLI(nil, "cluster", "upgrade", "--yes")
 	const outdated = "cell-a-2, cell-a-3, control-2, control-3"
-	if command.FeatureLevelMax() > releasedLevel && !strings.Contains(fmt.Sprint(err), outdated) {
+	if hasNewLevel && !strings.Contains(fmt.Sprint(err), outdated) {
 		t.Errorf("the upgrade returned %v, want an error that names %s", err, outdated)
 	}
 	acme.finish(t)

@@ -104,8 +104,8 @@ func TestChartUpgradesTheLastRelease(t *testing.T) {
 	r := newRelease(k, dir)
 	r.install("cells: {spare-1: {kind: dedicated, replicas: 1}}")
 	contains(t, r.operate("job wait --tenant acme --token "+key+" "+id), "1717")
-	if level, newest := r.featureLevel(); level >= newest {
-		t.Errorf("the upgrade raised the feature level to %d", level)
+	if level, _ := r.featureLevel(); level != harness.ReleasedLevel {
+		t.Errorf("the upgrade changed the feature level to %d", level)
 	}
 
 	r.upgrade("cells: {spare-1: {kind: dedicated}, cell-a: {imageTag: released}}")

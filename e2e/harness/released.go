@@ -16,6 +16,9 @@ import (
 // ones, and its data must open, like that of all earlier releases. e2e/compat has samples of each.
 const ReleasedCommit = "a44575a7"
 
+// ReleasedLevel is the highest feature level of [ReleasedCommit].
+const ReleasedLevel = 14
+
 // Released returns the path of the released fairlead, built from the repository's history once for
 // all tests of the process. It skips the test where the history is not there, as in a shallow
 // clone.

@@ -63,3 +63,21 @@ func (hs *headroomState) highestAfterReturn(borrower int, set drr.SetID) headroo
 	}
 	return highest
 }
+
+// passesFanOut reports whether a class that must return slots may still start a job of rank Short.
+// A reserved slot is not borrowed. Short jobs return theirs at once, unless they are the fan-out.
+func (hs *headroomState) passesFanOut(borrower cell.Class, set drr.SetID) bool {
+	i := borrower.Index()
+	if !hs.lending.crowdedOut(1-i, set) || !hs.bulkheads.mayTake(i, true) {
+		return false
+	}
+
+	hs.rotations.openRank(set, headroom.Short)
+	if _, reserved := hs.reservedTurn(borrower, set); reserved {
+		return true
+	}
+
+	pool := &hs.offers.sets[set].pools[bothClasses]
+	short := int64(hs.turns.Waiting(borrower, rotation(set, headroom.Short)))
+	return short > 0 && !headroom.IsFanOut(short, pool.slots-pool.absent)
+}

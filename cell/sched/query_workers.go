@@ -1,5 +1,7 @@
 package sched
 
+import "github.com/fairlead/fairlead/cell"
+
 // Starved reports whether there is a runnable job that a live worker offers to run.
 func (qy Query) Starved() bool {
 	qy.s.upkeep.observe()
@@ -12,9 +14,9 @@ func (qy Query) Takeable() uint64 {
 	s := qy.s
 	s.upkeep.observe()
 	takeable := s.dispatcher.limitable()
-	for i := range s.lending.ready {
+	for i, class := range cell.Classes() {
 		for sets := (s.lending.ready[i] | s.sidelinedSets(i)) &^ takeable; sets != 0; sets &= sets - 1 {
-			if set := first(sets); s.mayTake(i, set) {
+			if set := first(sets); s.mayTake(i, set) || s.headroom.passesFanOut(class, set) {
 				takeable |= 1 << set
 			}
 		}

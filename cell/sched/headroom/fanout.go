@@ -8,7 +8,8 @@ package headroom
 // slots then stay free as they finish, and acme's first job starts when there are two.
 //
 // That applies only beside such a fan-out. A few quiet tenants soon leave the held slots again, and
-// must not lose them because the other class has a flood.
+// must not lose them because the other class has a flood. Reserved jobs and short ones of the
+// fan-out's class still start.
 
 // fanOutMin is the number of waiting tenants that is a fan-out in a pool of any size. A gateway can
 // count that far, although a cell's bid covers only a sample of its tenants.

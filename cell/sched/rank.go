@@ -31,6 +31,10 @@ type ranker struct {
 	classifying fifoQueue[*operation] // operations with queues left to reclassify
 
 	paced cell.Heap[*caps, startOrder] // tenants that have used up their start rate
+
+	// See upkeep_untried.go.
+	untriedBarred bool
+	untriedQueued bool // an untried operation may have waiting jobs
 }
 
 // classifyTenant measures a tenant's backlogs, and updates the ranks that follow from them.
@@ -155,7 +159,7 @@ func (rk *ranker) describeQueue(q *queue) headroom.Queue {
 	return headroom.Queue{
 		Short:    known && rk.isShort(ran),
 		Instant:  known && ran <= instantMax,
-		Untried:  !q.operation.tried,
+		Untried:  !q.operation.tried && !rk.untriedBarred,
 		Everyday: !q.bulk && !q.outranked,
 	}
 }

@@ -25,12 +25,16 @@ func (b *Board) Check(now cell.Instant) error {
 // checkIndex verifies that the groups hold exactly the pool's workers that are filed, in order.
 func (p *pool) checkIndex() error {
 	var members int
-	var vacant int64
+	var vacant, slots int64
 	for _, w := range p.workers {
+		slots += w.listed
 		members += len(w.members)
 		if len(w.members) > 0 {
 			vacant += max(0, w.traits.free)
 		}
+	}
+	if slots != p.listed {
+		return fmt.Errorf("the pool counts %d listed slots, not %d", p.listed, slots)
 	}
 
 	for _, v := range append([]*view{&p.index.strangers}, p.index.views...) {

@@ -39,6 +39,7 @@ type pool struct {
 	id      sharing.PoolID
 	created uint64    // see [Board.serial]
 	workers []*worker // in the order in which they joined
+	listed  int64     // their slots in the roster
 	index   index
 }
 

@@ -106,6 +106,7 @@ func (b *Board) list(now cell.Instant, w *worker) {
 		return
 	}
 	b.roster.version++
+	w.pool.listed += slots - w.listed
 	w.listed, w.listedIn = slots, b.roster.version
 	b.roster.listings = append(b.roster.listings, listing{w, w.listedIn})
 }
@@ -118,6 +119,7 @@ func (b *Board) delist(w *worker) {
 
 	r := &b.roster
 	r.version++
+	w.pool.listed -= w.listed
 	w.listed = 0
 	r.departed = append(r.departed, departure{w.pool, w.Session, r.version})
 	if len(r.departed) > departuresMax {

@@ -1,0 +1,33 @@
+package auction
+
+import (
+	"github.com/fairlead/fairlead/cell/sched/headroom"
+	"github.com/fairlead/fairlead/cell/sharing"
+)
+
+// A cell shows a new bid to one gateway first. Suppose that two gateways have 8 idle slots each, of
+// which 2 in all are reserved, and a fan-out begins in two cells at once. Each gateway would give
+// its 8 slots to one cell, because it takes the other's for idle. Each therefore keeps its part of
+// the reserved slots until the cells have reported what the other has done.
+
+// newsSpreads is how long a new bid waits for those reports.
+const newsSpreads = 2 * TickEvery
+
+// risksReservation reports whether a long job would take this gateway's part of the reserved slots,
+// on figures that may be outdated. [Board.spare] has a margin for the jobs of floods.
+func (d *division) risksReservation(want request) bool {
+	b, t := want.bid, d.total
+	if b.Short || b.Priority == sharing.Reserved || want.rank == headroom.Bulk {
+		return false
+	}
+
+	isNew := d.now.Sub(b.since) < newsSpreads
+	mayRace := len(t.tenanted) > 1 && d.pool.listed < t.Slots
+	if !isNew || !mayRace {
+		return false
+	}
+
+	held := min(t.reservedIdle, t.Slots/2) // as in [headroom.Headroom.Review]
+	part := (held*d.pool.listed + t.Slots - 1) / t.Slots
+	return t.vacant > 0 && t.vacant <= part
+}

@@ -27,7 +27,9 @@ const (
 	fleetTime = 12 * time.Minute
 )
 
-var fleetOffer = auction.Offer{Operations: []cell.Operation{"work"}, Classes: [2]bool{true, true}}
+var fleetOffer = auction.Offer{
+	Operations: []cell.Operation{"digest", "notify", "work"}, Classes: [2]bool{true, true},
+}
 
 // fleetTenant has a steady load in slots, or floods if that is 0.
 type fleetTenant struct {
@@ -83,7 +85,8 @@ type fleetJob struct {
 	id     cell.JobID
 	tenant int
 	run    time.Duration
-	ends   cell.Instant
+	sent   cell.Instant
+	ends   cell.Instant // 0 while it waits
 }
 
 // fleet is a scene in progress. Tenant i lives in cell i modulo the number of cells.
@@ -139,17 +142,20 @@ func newFleet(t *testing.T, scene fleetScene, cells int) *fleet {
 	return f
 }
 
-func (f *fleet) submit(tenant int, run time.Duration) {
-	j := &fleetJob{tenant: tenant, run: run}
+func (f *fleet) submit(
+	tenant int, class cell.Class, op cell.Operation, run time.Duration,
+) *fleetJob {
+	j := &fleetJob{tenant: tenant, run: run, sent: f.now}
 	seq := uint64(len(f.jobs) + 1)
 	binary.BigEndian.PutUint64(j.id[8:], seq)
 	f.jobs[j.id] = j
 
 	_, err := f.cellOf(tenant).Add(sched.Item{
-		ID: j.id, Seq: seq, Created: f.now, Operation: "work",
-		Lane: cell.Lane{Tenant: fleetTenantID(tenant), Class: cell.ClassBatch},
+		ID: j.id, Seq: seq, Created: f.now, Operation: op,
+		Lane: cell.Lane{Tenant: fleetTenantID(tenant), Class: class},
 	})
 	f.check(err)
+	return j
 }
 
 // advance lets a step pass, and finishes the jobs that are due.
@@ -173,18 +179,21 @@ func (f *fleet) advance() {
 	}
 }
 
-// grant has a cell lease up to most jobs to a worker.
-func (f *fleet) grant(c *fleetCell, worker int, most int64) (granted int64) {
+// grant has a cell lease up to most jobs to a worker, and in each class up to those it has won.
+func (f *fleet) grant(c *fleetCell, worker int, most int64, won [2]int64) (granted int64) {
 	for ; granted < most; granted++ {
 		g, ok := c.Next(sched.Ask{
 			Now: f.now, Offer: c.offer, Classes: fleetOffer.Classes,
+			Barred: [2]bool{won[0] == 0, won[1] == 0},
 			Worker: sched.Worker{Name: fmt.Sprint(worker), Slots: fleetWorkerSlots},
 		})
 		if !ok {
 			break
 		}
+
+		won[g.Item.Lane.Class.Index()]--
 		j := f.jobs[g.Item.ID]
-		j.ends = f.now.Add(j.run)
+		j.ends = f.now.Add(j.run - time.Duration(f.now)%fleetStep)
 		f.running[worker] = append(f.running[worker], j)
 	}
 	return granted
@@ -193,7 +202,8 @@ func (f *fleet) grant(c *fleetCell, worker int, most int64) (granted int64) {
 func (f *fleet) dispatch() {
 	if f.board == nil {
 		for w := range f.running {
-			f.grant(f.cells[0], w, int64(fleetWorkerSlots-len(f.running[w])))
+			free := int64(fleetWorkerSlots - len(f.running[w]))
+			f.grant(f.cells[0], w, free, [2]int64{free, free})
 		}
 		return
 	}
@@ -231,7 +241,7 @@ func (f *fleet) poll(worker int) {
 		if turn.Elsewhere != nil {
 			c.Sharing().Observe(turn.Elsewhere)
 		}
-		granted := f.grant(c, worker, turn.Free)
+		granted := f.grant(c, worker, turn.Free, turn.Won)
 		f.board.Finish(f.now, turn, auction.Result{Granted: granted, Status: c.status()})
 	}
 	f.board.Respond(f.now, p.Session)
@@ -256,7 +266,7 @@ func (scene fleetScene) play(t *testing.T, cells int) []float64 {
 				jobs = scene.workers * fleetWorkerSlots * int(4+fleetTime/tenant.run)
 			}
 			for range jobs {
-				f.submit(i, runTime(tenant.run))
+				f.submit(i, cell.ClassBatch, "work", runTime(tenant.run))
 			}
 		}
 		f.dispatch()

@@ -90,3 +90,19 @@ func Excludes[S ~string](offer []S, op S) bool {
 	_, found := slices.BinarySearch(offer, exclusionMark+op)
 	return found
 }
+
+// OfferWithout returns an offer's sorted entries with the exclusions of those operations that it
+// offers, and without their names. It does not modify offer.
+func OfferWithout(offer, operations []Operation) []Operation {
+	narrowed := slices.DeleteFunc(slices.Clone(offer), func(entry Operation) bool {
+		return slices.Contains(operations, entry)
+	})
+	for _, op := range operations {
+		if Offers(offer, op) {
+			narrowed = append(narrowed, op.Exclusion())
+		}
+	}
+
+	slices.Sort(narrowed)
+	return slices.Compact(narrowed)
+}

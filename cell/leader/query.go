@@ -22,6 +22,7 @@ type Query struct {
 	shared     *sharedWorkers
 	leases     *leaseTable
 	polls      *pollTable
+	outliers   *outliers
 }
 
 // Scheduling returns the settings by which the leader schedules.

@@ -53,6 +53,7 @@ func (q *Query) LastPinnedPoll() cell.Instant { return q.sessions.pinnedPoll }
 type FleetReport struct {
 	Slots        int64   // that the cell's live platform workers have for its own jobs
 	ReservedIdle int64   // see [sched.Scheduler.ReservedIdle]
+	Slowed       int64   // the idle slots of floating workers that are slowed
 	BatchShare   float64 // the batch class's nominal part of the slots
 }
 
@@ -71,5 +72,6 @@ func (q *Query) FleetReport(now cell.Instant) FleetReport {
 	}
 
 	r.Slots = max(0, r.Slots-q.SlotsElsewhere())
+	_, r.Slowed = q.slowedSlots()
 	return r
 }

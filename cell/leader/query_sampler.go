@@ -133,6 +133,7 @@ func (s sampler) Cell(now cell.Instant) measure.CellSample {
 	sample.Running, sample.RunningTotal = q.sampleRunning()
 	sample.RunningMax = q.operationRunningMax
 	sample.Limited = q.sampleLimited()
+	sample.Slowed, _ = q.slowedSlots()
 	sample.Worker = func(session string) change.WorkerSample { return q.sampleWorker(now, session) }
 	sample.Away = q.liveSlots(now) - sample.Slots
 	for i, c := range cell.Classes() {

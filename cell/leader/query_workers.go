@@ -26,6 +26,7 @@ type SessionInfo struct {
 	Floating   bool
 	Shared     bool
 	Activity   change.Activity
+	SlowedFor  []cell.Operation // see [SlowedWorker]
 }
 
 // Sessions returns the live sessions, unordered. There may be thousands, so sort them with
@@ -37,7 +38,7 @@ func (q *Query) Sessions() []SessionInfo {
 			ID: id, Worker: s.worker, Operations: s.operations, Slots: s.slots,
 			Prefetch: s.prefetch, Held: int64(len(s.leases)),
 			Running: s.running(), Seen: q.lastSeen(s), Gone: s.gone(q.core.last),
-			Floating: s.floating, Shared: s.shared(),
+			Floating: s.floating, Shared: s.shared(), SlowedFor: q.slowedOperations(s),
 			Activity: q.core.measures.WorkerActivity(s.workerID()),
 		})
 	}

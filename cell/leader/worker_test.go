@@ -32,6 +32,8 @@ type worker struct {
 	slowness float64       // multiplies the run times of new attempts, unless it is 0
 	broken   bool          // fails every attempt
 
+	rejects func(*attempt) bool // if set, selects attempts that fail in 20 ms
+
 	omitsStopped bool // its polls leave out the cancelled jobs that still run
 
 	alive, draining bool
@@ -253,6 +255,10 @@ func (k *worker) begin(a *attempt) {
 	a.began = began
 	k.iterate(a)
 	run := time.Duration(float64(p.run-a.resumed()) * cmp.Or(k.slowness, 1))
+	rejected := k.rejects != nil && k.rejects(a)
+	if rejected {
+		run = 20 * time.Millisecond
+	}
 	w.after(run, rankDone, func() {
 		if a.aborted {
 			return
@@ -266,7 +272,7 @@ func (k *worker) begin(a *attempt) {
 			JobID: p.id, Token: a.leased.Token, Kind: engine.OutcomeSuccess,
 			RunTime: max(1, w.now.Sub(began)), Used: p.uses,
 		}
-		if k.broken {
+		if k.broken || rejected {
 			p.failed++
 			o.Kind, o.Error = engine.OutcomeFailure, "no space left on device"
 		} else if p.failures > 0 {

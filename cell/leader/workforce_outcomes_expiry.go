@@ -41,7 +41,7 @@ func (oc *outcomes) expireLeases() {
 
 // awaitsWorker reports whether a withheld lease can still expect its worker to ask for it.
 func (oc *outcomes) awaitsWorker(le *lease) bool {
-	if le.hold == holdForWorker && le.elapsed(oc.core.draft.now) >= withheldCheck {
+	if le.hold.awaitsPoll() && le.elapsed(oc.core.draft.now) >= withheldCheck {
 		return false // the worker has no slot after all
 	}
 	return le.withheld() && oc.sessions.mayAsk(le.session)

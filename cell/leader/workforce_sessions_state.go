@@ -12,6 +12,7 @@ import (
 // leases gets no jobs until it polls.
 type session struct {
 	sessionTrials
+	sessionStreaks
 	vitals
 	sharedSession
 

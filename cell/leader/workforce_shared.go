@@ -48,6 +48,9 @@ type sharedWorkers struct {
 	publisher
 
 	turns []*Turn // of the entry that is being sealed
+
+	slowed          []sharing.Slowdown // see [outliers]
+	slowedElsewhere []string           // see [sharing.Elsewhere]
 }
 
 // sharedSession is a session's part in that.

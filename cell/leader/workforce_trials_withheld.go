@@ -15,7 +15,11 @@ const (
 	holdUntilIdle                   // it must run alone, but the worker must stay in service
 	holdUntilEstablished            // it gets a trial if its new worker lives that long
 	holdForWorker                   // it was picked for another worker, and waits for a poll
+	holdForProbe                    // likewise, and it tests a slowed worker
 )
+
+// awaitsPoll reports whether the lease needs only a poll with a free slot.
+func (r holdReason) awaitsPoll() bool { return r == holdForWorker || r == holdForProbe }
 
 // awaitsTrial reports whether the worker should be emptied for one of its withheld leases.
 func (s *session) awaitsTrial() bool {
@@ -30,7 +34,7 @@ func (s *session) queued() int64 { return int64(max(0, len(s.withheld)-1)) }
 func (ts *trials) withhold(le *lease, reason holdReason) {
 	s := le.session
 	le.delivery, le.hold = deliveryWithheld, reason
-	le.suspect = reason != holdForWorker
+	le.suspect = !reason.awaitsPoll()
 	ts.leases.expireAfter(le, withheldCheck)
 	s.withheld = append(s.withheld, le)
 	ts.noteTried(s)
@@ -71,7 +75,8 @@ func (ts *trials) deliverWithheld() {
 // reports whether it did. A job whose worker was never set aside then runs without a trial.
 func (ts *trials) offer(le *lease, c *Call) bool {
 	s, now := le.session, ts.core.draft.now
-	if le.frozen() || le.token.Attempt == 0 || ts.sessions.tooNew(s) {
+	tooNew := le.hold != holdForProbe && ts.sessions.tooNew(s)
+	if le.frozen() || le.token.Attempt == 0 || tooNew {
 		return false
 	}
 
@@ -93,7 +98,7 @@ func (ts *trials) offer(le *lease, c *Call) bool {
 	limit, blocks := ts.trialLimit(j), ts.blockLimit(s, j)
 	trial := false
 	switch {
-	case le.hold == holdForWorker:
+	case le.hold.awaitsPoll():
 	case alone && others == 0:
 		trial = true
 	case le.hold == holdForTrial && le.elapsed(now) < blocks:

@@ -70,6 +70,8 @@ type Elsewhere struct {
 	Stalls []Stall
 	// Suspects sums up those of the other cells' statuses that have overdue jobs, sorted by operation.
 	Suspects []Suspect
+	// Slowed lists the sessions of the cell's slowed workers whose idle slots another cell counts.
+	Slowed []string
 }
 
 // StallsMax limits the stalls in a [Status]. Every cell finds further ones from its own jobs.

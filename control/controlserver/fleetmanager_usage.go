@@ -58,6 +58,7 @@ func usageOf(m *pb.WorkerDemand, reserved float64) *fleet.Usage {
 	}
 	u := &fleet.Usage{
 		Slots: float64(m.GetSlots()), ReservedIdle: m.GetSlotsReservedIdle(), BatchShare: m.GetBatchShare(),
+		Slowed: float64(m.GetSlotsSlowed()),
 	}
 	for _, op := range m.GetOperations() {
 		u.Work = append(u.Work, fleet.Work{

@@ -37,6 +37,8 @@ type Board struct {
 	hosts    map[string]claim // the workers that are set aside for trials, by session
 	doubters doubters
 
+	slowdowns map[string][]slowdown // by session
+
 	undelivered []*Turn // see Undelivered
 
 	// These also cover the pools of other gateways.
@@ -54,7 +56,7 @@ func New() *Board {
 	return &Board{
 		workers: map[string]*worker{}, totals: map[sharing.PoolID]*total{}, roster: roster{version: 1},
 		organizations: map[cell.OrganizationID]sharing.Organization{}, hosts: map[string]claim{},
-		doubters: doubters{all: map[*worker]bool{}},
+		doubters: doubters{all: map[*worker]bool{}}, slowdowns: map[string][]slowdown{},
 	}
 }
 
@@ -103,4 +105,5 @@ func (b *Board) Tick(now cell.Instant) {
 		b.expireStatus(now, s)
 	}
 	b.forgetLoads(now)
+	b.applySlowdowns(now)
 }

@@ -175,6 +175,7 @@ func (b *Board) Elsewhere(now cell.Instant, id cell.ID) *sharing.Elsewhere {
 
 	e := &sharing.Elsewhere{HasTenants: b.hasRivals(s), Organizations: b.organizationsBeside(s)}
 	e.Stalls, e.Suspects = b.stallsBeside(s), b.suspectsBeside(s)
+	e.Slowed = b.slowedBefore(s)
 	for _, own := range s.status.Uses {
 		t := b.totals[own.Pool]
 		e.ReservedIdle = max(e.ReservedIdle, t.reservedIdle-s.status.ReservedIdle)

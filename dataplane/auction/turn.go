@@ -16,6 +16,8 @@ type Turn struct {
 	Session string
 	Slots   int64            // the worker's, as the roster has them
 	Group   cell.WorkerGroup // the worker's, in this cell
+	// Narrowed replaces the poll's operations if the worker is slowed, and is nil otherwise.
+	Narrowed []cell.Operation
 
 	worker *worker
 	source *source
@@ -61,6 +63,9 @@ func (r *round) turn(w *worker, s *source) *Turn {
 		Turn: sharing.Turn{Pool: w.pool.id, Away: w.occupied - w.Leases[s.ID]},
 		Cell: s.ID, Session: w.Session, Slots: max(1, w.listed), Group: w.pool.groupIn(s),
 		worker: w, source: s, began: r.now,
+	}
+	if len(r.slowdowns[w.Session]) > 0 {
+		t.Narrowed = w.pool.Operations
 	}
 	if w.Leaving {
 		t.Slots = w.Slots // it has left the roster, but its jobs keep their slots

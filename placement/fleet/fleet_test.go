@@ -214,6 +214,12 @@ func TestWantedSlots(t *testing.T) {
 	if st := r.fleet.Status(); st.Wanted != 16+8+4 {
 		t.Errorf("wanted %v, want 28", st.Wanted)
 	}
+
+	r.cells[0].Usage.Slowed = 4
+	r.run(time.Minute)
+	if st := r.fleet.Status(); st.Wanted != 28+4 {
+		t.Errorf("wanted %v with a slowed worker, want 32", st.Wanted)
+	}
 }
 
 func TestWorkerLimit(t *testing.T) {

@@ -16,6 +16,7 @@ type Usage struct {
 	// slot only when its former cell's job in that slot ends. It is infinite if unknown.
 	Slots        float64
 	ReservedIdle float64 // slots that recently active tenants have reserved and do not hold
+	Slowed       float64 // idle slots of floating workers that get few jobs because they fail them
 	BatchShare   float64 // the batch class's nominal part of the slots
 }
 

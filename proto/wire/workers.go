@@ -2,6 +2,7 @@ package wire
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -33,6 +34,9 @@ func (s *SharedWorkers) Add(w *pb.WorkerStatus) (sum *pb.WorkerStatus, first boo
 	sum.Held += w.GetHeld()
 	sum.Running = min(sum.GetSlots(), sum.GetRunning()+w.GetRunning())
 	addAttempts(sum, w)
+	slowed := slices.Concat(sum.GetSlowedOperations(), w.GetSlowedOperations())
+	slices.Sort(slowed)
+	sum.SlowedOperations = slices.Compact(slowed)
 	sum.Gone = sum.GetGone() && w.GetGone()
 	if w.GetLastSeen().AsTime().After(sum.GetLastSeen().AsTime()) {
 		sum.LastSeen = w.GetLastSeen()

@@ -55,6 +55,7 @@ func leavingLanes(statistics *measure.Cell, tenants []string) (lanes []*pb.Leavi
 func workerDemand(v replica.View, now cell.Instant) *pb.WorkerDemand {
 	report := v.Leader.Query().FleetReport(now)
 	m := &pb.WorkerDemand{SlotsReservedIdle: float64(report.ReservedIdle), BatchShare: report.BatchShare}
+	m.SlotsSlowed = report.Slowed
 	if v.Measures() != nil {
 		m.Slots = &report.Slots
 	}

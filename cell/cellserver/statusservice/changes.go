@@ -2,6 +2,7 @@ package statusservice
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -126,9 +127,20 @@ func runTime(f *change.Figures) time.Duration {
 
 // faultyWorkers reports the workers that differ from the others on the same jobs.
 func (sv *survey) faultyWorkers(v replica.View) {
+	var faults []change.WorkerFault
 	if m := v.Measures(); m != nil {
-		sv.reportFaults(m.Changes().Workers)
+		faults = slices.Clone(m.Changes().Workers)
 	}
+
+	if v.Leader != nil {
+		for _, w := range v.Leader.Query().SlowedWorkers() {
+			sv.reportSlowed(&w)
+			faults = slices.DeleteFunc(faults, func(f change.WorkerFault) bool {
+				return f.ID.Session == w.Session
+			})
+		}
+	}
+	sv.reportFaults(faults)
 }
 
 // reportFaults leaves out stuck workers, because a healthy one that holds hung jobs looks the same.

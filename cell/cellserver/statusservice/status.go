@@ -16,6 +16,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/admit"
 	"github.com/fairlead/fairlead/cell/cellserver"
+	"github.com/fairlead/fairlead/cell/change"
 	"github.com/fairlead/fairlead/cell/clock"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/leader"
@@ -297,6 +298,9 @@ func workerTo(info *leader.SessionInfo) *pb.WorkerStatus {
 
 	a := &info.Activity
 	m.Succeeded, m.Failed, m.Fault = a.Succeeded, a.Failed, a.Fault.String()
+	if len(info.SlowedFor) > 0 {
+		m.Fault, m.SlowedOperations = change.Failing.String(), wire.Strings(info.SlowedFor)
+	}
 	if attempts := a.Succeeded + a.Failed; attempts > 0 {
 		m.RunTime = durationpb.New(a.Ran / time.Duration(attempts))
 	}

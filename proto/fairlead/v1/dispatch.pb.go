@@ -634,7 +634,9 @@ type DispatchStatus struct {
 	// The operations that the cell has found to be stalled.
 	Stalls []*DispatchStall `protobuf:"bytes,15,rep,name=stalls,proto3" json:"stalls,omitempty"`
 	// The operations that have overdue jobs, here or in another cell.
-	Suspects      []*DispatchSuspect `protobuf:"bytes,16,rep,name=suspects,proto3" json:"suspects,omitempty"`
+	Suspects []*DispatchSuspect `protobuf:"bytes,16,rep,name=suspects,proto3" json:"suspects,omitempty"`
+	// Gateways before release 0.16.0 ignore it.
+	Slowed        []*DispatchSlowdown `protobuf:"bytes,17,rep,name=slowed,proto3" json:"slowed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -781,6 +783,75 @@ func (x *DispatchStatus) GetSuspects() []*DispatchSuspect {
 	return nil
 }
 
+func (x *DispatchStatus) GetSlowed() []*DispatchSlowdown {
+	if x != nil {
+		return x.Slowed
+	}
+	return nil
+}
+
+// DispatchSlowdown takes an operation out of the offer of a worker that keeps failing it.
+type DispatchSlowdown struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Session   string                 `protobuf:"bytes,1,opt,name=session,proto3" json:"session,omitempty"`
+	Operation string                 `protobuf:"bytes,2,opt,name=operation,proto3" json:"operation,omitempty"`
+	// Other workers have completed the same jobs.
+	Proven        bool `protobuf:"varint,3,opt,name=proven,proto3" json:"proven,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DispatchSlowdown) Reset() {
+	*x = DispatchSlowdown{}
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DispatchSlowdown) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DispatchSlowdown) ProtoMessage() {}
+
+func (x *DispatchSlowdown) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DispatchSlowdown.ProtoReflect.Descriptor instead.
+func (*DispatchSlowdown) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *DispatchSlowdown) GetSession() string {
+	if x != nil {
+		return x.Session
+	}
+	return ""
+}
+
+func (x *DispatchSlowdown) GetOperation() string {
+	if x != nil {
+		return x.Operation
+	}
+	return ""
+}
+
+func (x *DispatchSlowdown) GetProven() bool {
+	if x != nil {
+		return x.Proven
+	}
+	return false
+}
+
 // DispatchStall names an operation that must leave slots to the others.
 type DispatchStall struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -793,7 +864,7 @@ type DispatchStall struct {
 
 func (x *DispatchStall) Reset() {
 	*x = DispatchStall{}
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[9]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -805,7 +876,7 @@ func (x *DispatchStall) String() string {
 func (*DispatchStall) ProtoMessage() {}
 
 func (x *DispatchStall) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[9]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -818,7 +889,7 @@ func (x *DispatchStall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DispatchStall.ProtoReflect.Descriptor instead.
 func (*DispatchStall) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{9}
+	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *DispatchStall) GetOperation() string {
@@ -850,7 +921,7 @@ type DispatchSuspect struct {
 
 func (x *DispatchSuspect) Reset() {
 	*x = DispatchSuspect{}
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[10]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -862,7 +933,7 @@ func (x *DispatchSuspect) String() string {
 func (*DispatchSuspect) ProtoMessage() {}
 
 func (x *DispatchSuspect) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[10]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -875,7 +946,7 @@ func (x *DispatchSuspect) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DispatchSuspect.ProtoReflect.Descriptor instead.
 func (*DispatchSuspect) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{10}
+	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *DispatchSuspect) GetOperation() string {
@@ -919,7 +990,7 @@ type DispatchOrganization struct {
 
 func (x *DispatchOrganization) Reset() {
 	*x = DispatchOrganization{}
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[11]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -931,7 +1002,7 @@ func (x *DispatchOrganization) String() string {
 func (*DispatchOrganization) ProtoMessage() {}
 
 func (x *DispatchOrganization) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[11]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -944,7 +1015,7 @@ func (x *DispatchOrganization) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DispatchOrganization.ProtoReflect.Descriptor instead.
 func (*DispatchOrganization) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{11}
+	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *DispatchOrganization) GetOrganization() string {
@@ -996,7 +1067,7 @@ type DispatchUse struct {
 
 func (x *DispatchUse) Reset() {
 	*x = DispatchUse{}
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[12]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1008,7 +1079,7 @@ func (x *DispatchUse) String() string {
 func (*DispatchUse) ProtoMessage() {}
 
 func (x *DispatchUse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[12]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1021,7 +1092,7 @@ func (x *DispatchUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DispatchUse.ProtoReflect.Descriptor instead.
 func (*DispatchUse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{12}
+	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *DispatchUse) GetPool() uint64 {
@@ -1140,7 +1211,7 @@ type DispatchBid struct {
 
 func (x *DispatchBid) Reset() {
 	*x = DispatchBid{}
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[13]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1152,7 +1223,7 @@ func (x *DispatchBid) String() string {
 func (*DispatchBid) ProtoMessage() {}
 
 func (x *DispatchBid) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[13]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1165,7 +1236,7 @@ func (x *DispatchBid) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DispatchBid.ProtoReflect.Descriptor instead.
 func (*DispatchBid) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{13}
+	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *DispatchBid) GetPool() uint64 {
@@ -1236,7 +1307,7 @@ type DispatchWeight struct {
 
 func (x *DispatchWeight) Reset() {
 	*x = DispatchWeight{}
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[14]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1248,7 +1319,7 @@ func (x *DispatchWeight) String() string {
 func (*DispatchWeight) ProtoMessage() {}
 
 func (x *DispatchWeight) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[14]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1261,7 +1332,7 @@ func (x *DispatchWeight) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DispatchWeight.ProtoReflect.Descriptor instead.
 func (*DispatchWeight) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{14}
+	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *DispatchWeight) GetOrganization() string {
@@ -1310,7 +1381,7 @@ type DispatchDemand struct {
 
 func (x *DispatchDemand) Reset() {
 	*x = DispatchDemand{}
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[15]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1322,7 +1393,7 @@ func (x *DispatchDemand) String() string {
 func (*DispatchDemand) ProtoMessage() {}
 
 func (x *DispatchDemand) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[15]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1335,7 +1406,7 @@ func (x *DispatchDemand) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DispatchDemand.ProtoReflect.Descriptor instead.
 func (*DispatchDemand) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{15}
+	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *DispatchDemand) GetPools() []uint64 {
@@ -1416,7 +1487,7 @@ type DispatchTally struct {
 
 func (x *DispatchTally) Reset() {
 	*x = DispatchTally{}
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[16]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1428,7 +1499,7 @@ func (x *DispatchTally) String() string {
 func (*DispatchTally) ProtoMessage() {}
 
 func (x *DispatchTally) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[16]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1441,7 +1512,7 @@ func (x *DispatchTally) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DispatchTally.ProtoReflect.Descriptor instead.
 func (*DispatchTally) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{16}
+	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *DispatchTally) GetRecent() bool {
@@ -1500,7 +1571,7 @@ type DispatchSummons struct {
 
 func (x *DispatchSummons) Reset() {
 	*x = DispatchSummons{}
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[17]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1512,7 +1583,7 @@ func (x *DispatchSummons) String() string {
 func (*DispatchSummons) ProtoMessage() {}
 
 func (x *DispatchSummons) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[17]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1525,7 +1596,7 @@ func (x *DispatchSummons) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DispatchSummons.ProtoReflect.Descriptor instead.
 func (*DispatchSummons) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{17}
+	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *DispatchSummons) GetSession() string {
@@ -1566,13 +1637,15 @@ type DispatchElsewhere struct {
 	Organizations []*DispatchOrganization `protobuf:"bytes,5,rep,name=organizations,proto3" json:"organizations,omitempty"`
 	Stalls        []*DispatchStall        `protobuf:"bytes,6,rep,name=stalls,proto3" json:"stalls,omitempty"`
 	Suspects      []*DispatchSuspect      `protobuf:"bytes,7,rep,name=suspects,proto3" json:"suspects,omitempty"`
+	// The sessions of the cell's slowed workers whose idle slots another cell counts.
+	Slowed        []string `protobuf:"bytes,8,rep,name=slowed,proto3" json:"slowed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DispatchElsewhere) Reset() {
 	*x = DispatchElsewhere{}
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[18]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1584,7 +1657,7 @@ func (x *DispatchElsewhere) String() string {
 func (*DispatchElsewhere) ProtoMessage() {}
 
 func (x *DispatchElsewhere) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[18]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1597,7 +1670,7 @@ func (x *DispatchElsewhere) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DispatchElsewhere.ProtoReflect.Descriptor instead.
 func (*DispatchElsewhere) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{18}
+	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *DispatchElsewhere) GetHasTenants() bool {
@@ -1649,6 +1722,13 @@ func (x *DispatchElsewhere) GetSuspects() []*DispatchSuspect {
 	return nil
 }
 
+func (x *DispatchElsewhere) GetSlowed() []string {
+	if x != nil {
+		return x.Slowed
+	}
+	return nil
+}
+
 // DispatchNeed is the need of all cells for free slots in a set of pools.
 type DispatchNeed struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1671,7 +1751,7 @@ type DispatchNeed struct {
 
 func (x *DispatchNeed) Reset() {
 	*x = DispatchNeed{}
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[19]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1683,7 +1763,7 @@ func (x *DispatchNeed) String() string {
 func (*DispatchNeed) ProtoMessage() {}
 
 func (x *DispatchNeed) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_dispatch_proto_msgTypes[19]
+	mi := &file_fairlead_v1_dispatch_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1696,7 +1776,7 @@ func (x *DispatchNeed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DispatchNeed.ProtoReflect.Descriptor instead.
 func (*DispatchNeed) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{19}
+	return file_fairlead_v1_dispatch_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *DispatchNeed) GetPools() []uint64 {
@@ -1805,7 +1885,7 @@ const file_fairlead_v1_dispatch_proto_rawDesc = "" +
 	"\x0eDispatchWorker\x12\x18\n" +
 	"\asession\x18\x01 \x01(\tR\asession\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
-	"\x05slots\x18\x03 \x01(\x03R\x05slots\"\xc2\x05\n" +
+	"\x05slots\x18\x03 \x01(\x03R\x05slots\"\xf9\x05\n" +
 	"\x0eDispatchStatus\x12\x16\n" +
 	"\x06leader\x18\x01 \x01(\x04R\x06leader\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x12\x1f\n" +
@@ -1825,7 +1905,12 @@ const file_fairlead_v1_dispatch_proto_rawDesc = "" +
 	"\rorganizations\x18\r \x03(\v2!.fairlead.v1.DispatchOrganizationR\rorganizations\x12%\n" +
 	"\x0erejected_pools\x18\x0e \x03(\x04R\rrejectedPools\x122\n" +
 	"\x06stalls\x18\x0f \x03(\v2\x1a.fairlead.v1.DispatchStallR\x06stalls\x128\n" +
-	"\bsuspects\x18\x10 \x03(\v2\x1c.fairlead.v1.DispatchSuspectR\bsuspects\"C\n" +
+	"\bsuspects\x18\x10 \x03(\v2\x1c.fairlead.v1.DispatchSuspectR\bsuspects\x125\n" +
+	"\x06slowed\x18\x11 \x03(\v2\x1d.fairlead.v1.DispatchSlowdownR\x06slowed\"b\n" +
+	"\x10DispatchSlowdown\x12\x18\n" +
+	"\asession\x18\x01 \x01(\tR\asession\x12\x1c\n" +
+	"\toperation\x18\x02 \x01(\tR\toperation\x12\x16\n" +
+	"\x06proven\x18\x03 \x01(\bR\x06proven\"C\n" +
 	"\rDispatchStall\x12\x1c\n" +
 	"\toperation\x18\x01 \x01(\tR\toperation\x12\x14\n" +
 	"\x05hangs\x18\x02 \x01(\bR\x05hangs\"w\n" +
@@ -1893,7 +1978,7 @@ const file_fairlead_v1_dispatch_proto_rawDesc = "" +
 	"\asession\x18\x01 \x01(\tR\asession\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\x05R\x06reason\x12\x12\n" +
 	"\x04pool\x18\x03 \x01(\x04R\x04pool\x12\x14\n" +
-	"\x05peers\x18\x04 \x01(\x03R\x05peers\"\xef\x02\n" +
+	"\x05peers\x18\x04 \x01(\x03R\x05peers\"\x87\x03\n" +
 	"\x11DispatchElsewhere\x12\x1f\n" +
 	"\vhas_tenants\x18\x01 \x01(\bR\n" +
 	"hasTenants\x12#\n" +
@@ -1902,7 +1987,8 @@ const file_fairlead_v1_dispatch_proto_rawDesc = "" +
 	"\x05needs\x18\x04 \x03(\v2\x19.fairlead.v1.DispatchNeedR\x05needs\x12G\n" +
 	"\rorganizations\x18\x05 \x03(\v2!.fairlead.v1.DispatchOrganizationR\rorganizations\x122\n" +
 	"\x06stalls\x18\x06 \x03(\v2\x1a.fairlead.v1.DispatchStallR\x06stalls\x128\n" +
-	"\bsuspects\x18\a \x03(\v2\x1c.fairlead.v1.DispatchSuspectR\bsuspects\"\xdf\x01\n" +
+	"\bsuspects\x18\a \x03(\v2\x1c.fairlead.v1.DispatchSuspectR\bsuspects\x12\x16\n" +
+	"\x06slowed\x18\b \x03(\tR\x06slowed\"\xdf\x01\n" +
 	"\fDispatchNeed\x12\x14\n" +
 	"\x05pools\x18\x01 \x03(\x04R\x05pools\x12\x12\n" +
 	"\x04load\x18\x02 \x01(\x01R\x04load\x12\x16\n" +
@@ -1929,7 +2015,7 @@ func file_fairlead_v1_dispatch_proto_rawDescGZIP() []byte {
 	return file_fairlead_v1_dispatch_proto_rawDescData
 }
 
-var file_fairlead_v1_dispatch_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
+var file_fairlead_v1_dispatch_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
 var file_fairlead_v1_dispatch_proto_goTypes = []any{
 	(*WatchBidsRequest)(nil),     // 0: fairlead.v1.WatchBidsRequest
 	(*WatchBidsResponse)(nil),    // 1: fairlead.v1.WatchBidsResponse
@@ -1940,57 +2026,59 @@ var file_fairlead_v1_dispatch_proto_goTypes = []any{
 	(*DispatchPool)(nil),         // 6: fairlead.v1.DispatchPool
 	(*DispatchWorker)(nil),       // 7: fairlead.v1.DispatchWorker
 	(*DispatchStatus)(nil),       // 8: fairlead.v1.DispatchStatus
-	(*DispatchStall)(nil),        // 9: fairlead.v1.DispatchStall
-	(*DispatchSuspect)(nil),      // 10: fairlead.v1.DispatchSuspect
-	(*DispatchOrganization)(nil), // 11: fairlead.v1.DispatchOrganization
-	(*DispatchUse)(nil),          // 12: fairlead.v1.DispatchUse
-	(*DispatchBid)(nil),          // 13: fairlead.v1.DispatchBid
-	(*DispatchWeight)(nil),       // 14: fairlead.v1.DispatchWeight
-	(*DispatchDemand)(nil),       // 15: fairlead.v1.DispatchDemand
-	(*DispatchTally)(nil),        // 16: fairlead.v1.DispatchTally
-	(*DispatchSummons)(nil),      // 17: fairlead.v1.DispatchSummons
-	(*DispatchElsewhere)(nil),    // 18: fairlead.v1.DispatchElsewhere
-	(*DispatchNeed)(nil),         // 19: fairlead.v1.DispatchNeed
-	(*LeaseRequest)(nil),         // 20: fairlead.v1.LeaseRequest
-	(*LeaseRef)(nil),             // 21: fairlead.v1.LeaseRef
-	(*JobLease)(nil),             // 22: fairlead.v1.JobLease
+	(*DispatchSlowdown)(nil),     // 9: fairlead.v1.DispatchSlowdown
+	(*DispatchStall)(nil),        // 10: fairlead.v1.DispatchStall
+	(*DispatchSuspect)(nil),      // 11: fairlead.v1.DispatchSuspect
+	(*DispatchOrganization)(nil), // 12: fairlead.v1.DispatchOrganization
+	(*DispatchUse)(nil),          // 13: fairlead.v1.DispatchUse
+	(*DispatchBid)(nil),          // 14: fairlead.v1.DispatchBid
+	(*DispatchWeight)(nil),       // 15: fairlead.v1.DispatchWeight
+	(*DispatchDemand)(nil),       // 16: fairlead.v1.DispatchDemand
+	(*DispatchTally)(nil),        // 17: fairlead.v1.DispatchTally
+	(*DispatchSummons)(nil),      // 18: fairlead.v1.DispatchSummons
+	(*DispatchElsewhere)(nil),    // 19: fairlead.v1.DispatchElsewhere
+	(*DispatchNeed)(nil),         // 20: fairlead.v1.DispatchNeed
+	(*LeaseRequest)(nil),         // 21: fairlead.v1.LeaseRequest
+	(*LeaseRef)(nil),             // 22: fairlead.v1.LeaseRef
+	(*JobLease)(nil),             // 23: fairlead.v1.JobLease
 }
 var file_fairlead_v1_dispatch_proto_depIdxs = []int32{
 	5,  // 0: fairlead.v1.WatchBidsRequest.roster:type_name -> fairlead.v1.DispatchRoster
-	18, // 1: fairlead.v1.WatchBidsRequest.elsewhere:type_name -> fairlead.v1.DispatchElsewhere
+	19, // 1: fairlead.v1.WatchBidsRequest.elsewhere:type_name -> fairlead.v1.DispatchElsewhere
 	8,  // 2: fairlead.v1.WatchBidsResponse.status:type_name -> fairlead.v1.DispatchStatus
-	20, // 3: fairlead.v1.TakeTurnRequest.lease:type_name -> fairlead.v1.LeaseRequest
-	18, // 4: fairlead.v1.TakeTurnRequest.elsewhere:type_name -> fairlead.v1.DispatchElsewhere
+	21, // 3: fairlead.v1.TakeTurnRequest.lease:type_name -> fairlead.v1.LeaseRequest
+	19, // 4: fairlead.v1.TakeTurnRequest.elsewhere:type_name -> fairlead.v1.DispatchElsewhere
 	3,  // 5: fairlead.v1.TakeTurnRequest.parts:type_name -> fairlead.v1.DispatchPart
-	21, // 6: fairlead.v1.TakeTurnRequest.undelivered:type_name -> fairlead.v1.LeaseRef
-	22, // 7: fairlead.v1.TakeTurnResponse.leases:type_name -> fairlead.v1.JobLease
+	22, // 6: fairlead.v1.TakeTurnRequest.undelivered:type_name -> fairlead.v1.LeaseRef
+	23, // 7: fairlead.v1.TakeTurnResponse.leases:type_name -> fairlead.v1.JobLease
 	8,  // 8: fairlead.v1.TakeTurnResponse.status:type_name -> fairlead.v1.DispatchStatus
 	6,  // 9: fairlead.v1.DispatchRoster.pools:type_name -> fairlead.v1.DispatchPool
 	7,  // 10: fairlead.v1.DispatchPool.workers:type_name -> fairlead.v1.DispatchWorker
-	12, // 11: fairlead.v1.DispatchStatus.uses:type_name -> fairlead.v1.DispatchUse
-	13, // 12: fairlead.v1.DispatchStatus.bids:type_name -> fairlead.v1.DispatchBid
-	15, // 13: fairlead.v1.DispatchStatus.demands:type_name -> fairlead.v1.DispatchDemand
-	17, // 14: fairlead.v1.DispatchStatus.summons:type_name -> fairlead.v1.DispatchSummons
-	11, // 15: fairlead.v1.DispatchStatus.organizations:type_name -> fairlead.v1.DispatchOrganization
-	9,  // 16: fairlead.v1.DispatchStatus.stalls:type_name -> fairlead.v1.DispatchStall
-	10, // 17: fairlead.v1.DispatchStatus.suspects:type_name -> fairlead.v1.DispatchSuspect
-	12, // 18: fairlead.v1.DispatchOrganization.floods:type_name -> fairlead.v1.DispatchUse
-	14, // 19: fairlead.v1.DispatchBid.weights:type_name -> fairlead.v1.DispatchWeight
-	16, // 20: fairlead.v1.DispatchDemand.tallies:type_name -> fairlead.v1.DispatchTally
-	12, // 21: fairlead.v1.DispatchElsewhere.uses:type_name -> fairlead.v1.DispatchUse
-	19, // 22: fairlead.v1.DispatchElsewhere.needs:type_name -> fairlead.v1.DispatchNeed
-	11, // 23: fairlead.v1.DispatchElsewhere.organizations:type_name -> fairlead.v1.DispatchOrganization
-	9,  // 24: fairlead.v1.DispatchElsewhere.stalls:type_name -> fairlead.v1.DispatchStall
-	10, // 25: fairlead.v1.DispatchElsewhere.suspects:type_name -> fairlead.v1.DispatchSuspect
-	0,  // 26: fairlead.v1.DispatchService.WatchBids:input_type -> fairlead.v1.WatchBidsRequest
-	2,  // 27: fairlead.v1.DispatchService.TakeTurn:input_type -> fairlead.v1.TakeTurnRequest
-	1,  // 28: fairlead.v1.DispatchService.WatchBids:output_type -> fairlead.v1.WatchBidsResponse
-	4,  // 29: fairlead.v1.DispatchService.TakeTurn:output_type -> fairlead.v1.TakeTurnResponse
-	28, // [28:30] is the sub-list for method output_type
-	26, // [26:28] is the sub-list for method input_type
-	26, // [26:26] is the sub-list for extension type_name
-	26, // [26:26] is the sub-list for extension extendee
-	0,  // [0:26] is the sub-list for field type_name
+	13, // 11: fairlead.v1.DispatchStatus.uses:type_name -> fairlead.v1.DispatchUse
+	14, // 12: fairlead.v1.DispatchStatus.bids:type_name -> fairlead.v1.DispatchBid
+	16, // 13: fairlead.v1.DispatchStatus.demands:type_name -> fairlead.v1.DispatchDemand
+	18, // 14: fairlead.v1.DispatchStatus.summons:type_name -> fairlead.v1.DispatchSummons
+	12, // 15: fairlead.v1.DispatchStatus.organizations:type_name -> fairlead.v1.DispatchOrganization
+	10, // 16: fairlead.v1.DispatchStatus.stalls:type_name -> fairlead.v1.DispatchStall
+	11, // 17: fairlead.v1.DispatchStatus.suspects:type_name -> fairlead.v1.DispatchSuspect
+	9,  // 18: fairlead.v1.DispatchStatus.slowed:type_name -> fairlead.v1.DispatchSlowdown
+	13, // 19: fairlead.v1.DispatchOrganization.floods:type_name -> fairlead.v1.DispatchUse
+	15, // 20: fairlead.v1.DispatchBid.weights:type_name -> fairlead.v1.DispatchWeight
+	17, // 21: fairlead.v1.DispatchDemand.tallies:type_name -> fairlead.v1.DispatchTally
+	13, // 22: fairlead.v1.DispatchElsewhere.uses:type_name -> fairlead.v1.DispatchUse
+	20, // 23: fairlead.v1.DispatchElsewhere.needs:type_name -> fairlead.v1.DispatchNeed
+	12, // 24: fairlead.v1.DispatchElsewhere.organizations:type_name -> fairlead.v1.DispatchOrganization
+	10, // 25: fairlead.v1.DispatchElsewhere.stalls:type_name -> fairlead.v1.DispatchStall
+	11, // 26: fairlead.v1.DispatchElsewhere.suspects:type_name -> fairlead.v1.DispatchSuspect
+	0,  // 27: fairlead.v1.DispatchService.WatchBids:input_type -> fairlead.v1.WatchBidsRequest
+	2,  // 28: fairlead.v1.DispatchService.TakeTurn:input_type -> fairlead.v1.TakeTurnRequest
+	1,  // 29: fairlead.v1.DispatchService.WatchBids:output_type -> fairlead.v1.WatchBidsResponse
+	4,  // 30: fairlead.v1.DispatchService.TakeTurn:output_type -> fairlead.v1.TakeTurnResponse
+	29, // [29:31] is the sub-list for method output_type
+	27, // [27:29] is the sub-list for method input_type
+	27, // [27:27] is the sub-list for extension type_name
+	27, // [27:27] is the sub-list for extension extendee
+	0,  // [0:27] is the sub-list for field type_name
 }
 
 func init() { file_fairlead_v1_dispatch_proto_init() }
@@ -1999,14 +2087,14 @@ func file_fairlead_v1_dispatch_proto_init() {
 		return
 	}
 	file_fairlead_v1_worker_proto_init()
-	file_fairlead_v1_dispatch_proto_msgTypes[15].OneofWrappers = []any{}
+	file_fairlead_v1_dispatch_proto_msgTypes[16].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fairlead_v1_dispatch_proto_rawDesc), len(file_fairlead_v1_dispatch_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   20,
+			NumMessages:   21,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

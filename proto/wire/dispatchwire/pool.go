@@ -88,6 +88,7 @@ func Elsewhere(e *sharing.Elsewhere) *pb.DispatchElsewhere {
 		Needs:         each(e.Needs, need),
 		Stalls:        each(e.Stalls, stall),
 		Suspects:      each(e.Suspects, suspect),
+		Slowed:        e.Slowed,
 	}
 }
 
@@ -102,6 +103,7 @@ func ParseElsewhere(m *pb.DispatchElsewhere) *sharing.Elsewhere {
 		Organizations: each(m.GetOrganizations(), parseOrganization),
 		Stalls:        each(m.GetStalls(), parseStall),
 		Suspects:      each(m.GetSuspects(), parseSuspect),
+		Slowed:        m.GetSlowed(),
 	}
 }
 

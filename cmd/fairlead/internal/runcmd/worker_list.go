@@ -89,6 +89,10 @@ func workerView(
 		if w.GetGone() {
 			seen += ", gone"
 		}
+		fault := cmp.Or(w.GetFault(), "-")
+		if len(w.GetSlowedOperations()) > 0 {
+			fault += ", slowed"
+		}
 		serves := statusOf[w].GetCell()
 		if w.GetShared() {
 			serves = "(shared)"
@@ -105,6 +109,6 @@ func workerView(
 		f.Column("SUCCEEDED", w.GetSucceeded())
 		f.Column("FAILED", w.GetFailed())
 		f.Column("RUN TIME", output.ProtoDuration(w.GetRunTime()))
-		f.Column("FAULT", cmp.Or(w.GetFault(), "-"))
+		f.Column("FAULT", fault)
 	})
 }

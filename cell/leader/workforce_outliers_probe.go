@@ -1,0 +1,112 @@
+package leader
+
+import (
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/sched"
+)
+
+// A probe is a job that tests a slowed worker. It is picked for another worker as usual, and then
+// handed over, so it passes no job and exceeds no limit.
+
+const (
+	// probeEvery is the least time between two probes of a worker and an operation. The first few come
+	// after firstProbesEvery, so that a false alarm ends soon.
+	probeEvery, firstProbesEvery = 5 * time.Second, time.Second
+	// backlogPatience is how long a probe waits for a backlog's job, which a retry hardly delays.
+	backlogPatience = 30 * time.Second
+)
+
+// probeHost returns the slowed worker that should get a job that was picked for s, or nil.
+func (ol *outliers) probeHost(s *session, g *sched.Grant) *session {
+	if len(ol.watched) == 0 || s.private() {
+		return nil
+	}
+
+	now := ol.core.draft.now
+	for _, k := range ol.byOperation[g.Item.Operation] {
+		host := k.session
+		mayRun := host.group == s.group && host.classes[g.Item.Lane.Class.Index()]
+		if mayRun && k.awaitsProbe(now) && ol.suitsProbe(k, g) {
+			k.probes++
+			k.probedAt = now
+			return host
+		}
+	}
+	return nil
+}
+
+// inEffect reports whether the worker is slowed. A gateway of an earlier release does not do that.
+func (k *streak) inEffect() bool {
+	return k.slowed() && cell.Excludes(k.session.operations, k.operation)
+}
+
+// awaitsProbe reports whether a probe is due, and the worker could start it.
+func (k *streak) awaitsProbe(now cell.Instant) bool {
+	pause := probeEvery
+	if !k.proven && k.probes <= provingRounds {
+		pause = firstProbesEvery
+	}
+	// A worker whose failures take long would otherwise fill up with probes.
+	if k.probedAt > k.failedAt {
+		pause += k.longest
+	}
+	if now.Sub(k.probedAt) < pause || !k.inEffect() {
+		return false
+	}
+
+	s := k.session
+	asks := s.listed > 0 || s.poll != nil
+	return asks && s.freeLeases(false) > 0 && len(s.withheld) == 0 && !s.setAside
+}
+
+// suitsProbe reports whether a job can afford to fail on a streak's worker.
+func (ol *outliers) suitsProbe(k *streak, g *sched.Grant) bool {
+	attempts, failed := ol.attemptsOf(g.Item.ID)
+	k.fragile = attempts-failed < 2
+	ofBacklog := ol.core.sched.Query().OfBacklog(g.Item.ID)
+	now := ol.core.draft.now
+
+	switch {
+	case k.fragile:
+		// If every job has one attempt, only such a job can tell a bad worker from a few bad jobs.
+		decisive := !k.proven && (k.probes == 0 || k.witness != 0)
+		return decisive && attempts == 1 && !k.failedRetryable && k.covers(g.Item.Lane.Tenant)
+	case !k.proven:
+		return ofBacklog || k.covers(g.Item.Lane.Tenant)
+	case ofBacklog && failed == 0 && g.Item.Deadline == 0:
+		return true
+	default:
+		return now.Sub(max(k.probedAt, k.slowedAt)) >= backlogPatience
+	}
+}
+
+// attemptsOf returns how many attempts a job may fail, and how many it has. It returns zeros for a
+// job that the previous entry is still submitting.
+func (ol *outliers) attemptsOf(id cell.JobID) (attempts, failed int32) {
+	j := ol.core.state.Job(id)
+	if j != nil && j.State == engine.Leased { // the state lacks its last outcome
+		return j.Spec.Retry.Attempts(), j.Failed + 1
+	}
+	if j != nil {
+		return j.Spec.Retry.Attempts(), j.Failed
+	}
+
+	for _, f := range ol.core.draft.entry.Facts {
+		if submit, ok := f.(*engine.SubmitFact); ok && submit.ID == id {
+			return submit.Spec.Retry.Attempts(), 0
+		}
+	}
+	return 0, 0
+}
+
+// leaseProbe seals the grant of a probe, which its host's poll delivers.
+func (wf *workforce) leaseProbe(host *session, g *sched.Grant) {
+	worker := sched.Worker{Name: host.id.Name, Slots: host.slots}
+	wf.core.sched.Transfer(g.Item.ID, host.offer, host.classes, worker)
+	g.TenantSlotsMax = 0 // it was meant for the other worker
+
+	wf.leaseWithheld(host, g, holdForProbe)
+}

@@ -1,0 +1,160 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"net/http"
+	"os/exec"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/fairlead/fairlead/dataplane/client"
+	"github.com/fairlead/fairlead/dataplane/worker"
+	"github.com/fairlead/fairlead/e2e/harness"
+	"github.com/fairlead/fairlead/e2e/simulated"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+var (
+	failingWorkers = flag.String("failing.workers", "",
+		"another `binary` for the workers of TestFailingWorkerIsSlowed, on real processes")
+	failingGateway = flag.String("failing.gateway", "", "likewise for its gateway")
+)
+
+// One of four workers fails every job in 20 ms, while 300 jobs of 3 s have three attempts.
+func TestFailingWorkerIsSlowed(t *testing.T) {
+	for name, c := range map[string]struct {
+		globexIn string
+		tenants  []string
+		pinnedTo string
+	}{
+		"pinned":       {tenants: []string{"acme"}, pinnedTo: pool},
+		"one cell":     {tenants: []string{"acme"}},
+		"two cells":    {globexIn: "cell-b", tenants: []string{"acme"}},
+		"two backlogs": {globexIn: "cell-b", tenants: []string{"acme", "globex"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulated.Run(t, func(t *testing.T) {
+				testFailingWorker(t, cmp.Or(c.globexIn, pool), c.pinnedTo, c.tenants)
+			})
+		})
+	}
+}
+
+func testFailingWorker(t *testing.T, globexIn, pinnedTo string, tenants []string) {
+	cfg := harness.ClusterConfig{
+		Cells: map[string]int{pool: 1, globexIn: 1}, Tenants: []string{"acme", "globex"},
+		Placed: map[string]string{"acme": pool, "globex": globexIn},
+	}
+	if *failingGateway != "" {
+		cfg.Binaries = map[string]string{"gateway-1": *failingGateway}
+	}
+	p := startPopulation(t, cfg)
+
+	var services [4]exportService
+	bad := &services[0]
+	bad.broken.Store(true)
+	for i := range services {
+		services[i].startWorker(p, fmt.Sprint("exporter-", i), pinnedTo)
+	}
+	p.await("the workers", func() bool { return strings.Count(p.run("worker", "list"), "exporter-") == 4 })
+
+	job := client.Job{Operation: "export", Retry: client.RetryPolicy{AttemptsMax: 3}}
+	ids := map[string][]string{}
+	for _, tenant := range tenants {
+		ids[tenant] = submitRepeated(t, p.Client(tenant), job, 300/len(tenants))
+	}
+
+	harness.Pause(t, 35*time.Second)
+	status, _ := p.TryCLI(nil, "status", "-o", "table") // a problem may change its exit code
+	list := p.run("worker", "list")
+	t.Logf("%s\n%s", status, list)
+	if !strings.Contains(status, "exporter-0 is slowed") || strings.Count(list, "slowed") != 1 {
+		t.Error("want exporter-0 to be shown as slowed")
+	}
+
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	defer cancel()
+	failed := 0
+	for _, tenant := range tenants {
+		c := p.Client(tenant)
+		for _, id := range ids[tenant] {
+			if j, _ := c.Wait(ctx, id); j.GetState() != pb.JobState_JOB_STATE_SUCCEEDED {
+				failed++
+			}
+		}
+	}
+	t.Logf("%d jobs failed, and the bad worker had %d attempts", failed, bad.attempts.Load())
+	if failed > 15 {
+		t.Fatal("want at most 15 failed jobs")
+	}
+
+	// The cell that has slowed the worker may have no further job to test it with.
+	bad.broken.Store(false)
+	repaired := time.Now()
+	submitRepeated(t, p.Client("globex"), job, 400)
+	harness.Eventually(t, time.Minute, "the repaired worker's load", func() bool {
+		return bad.running.Load() >= 3
+	})
+	t.Logf("it had its load %v after the repair", time.Since(repaired).Round(time.Second))
+}
+
+// exportService is the HTTP service behind one worker.
+type exportService struct {
+	broken            atomic.Bool
+	attempts, running atomic.Int32
+}
+
+func (s *exportService) export(ctx context.Context) error {
+	s.attempts.Add(1)
+	s.running.Add(1)
+	defer s.running.Add(-1)
+
+	if s.broken.Load() {
+		return errors.Join(errors.New("no space left on device"), client.Pause(ctx, 20*time.Millisecond))
+	}
+	return client.Pause(ctx, 3*time.Second)
+}
+
+func (s *exportService) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if err := s.export(r.Context()); err != nil {
+		http.Error(w, err.Error(), http.StatusInternalServerError)
+	}
+}
+
+func (s *exportService) startWorker(p *population, name, pinnedTo string) {
+	cfg := p.ClientConfig("worker")
+	if harness.Simulated(p.t) { // "worker --http" does not use the simulated network
+		handlers := worker.NewRegistry()
+		handle := func(ctx context.Context, _ *worker.Task) (client.Payload, error) {
+			return client.Payload{}, s.export(ctx)
+		}
+		noError(p.t, handlers.Add("export", handle))
+		runWorker(p.t, worker.Config{Client: cfg, Name: name, Slots: 4, Cell: pinnedTo}, handlers)
+		return
+	}
+
+	env := []string{
+		"FAIRLEAD_ADDR=" + cfg.Addr, "FAIRLEAD_CA_FILE=" + cfg.CAFile, "FAIRLEAD_TOKEN=" + string(cfg.Token),
+	}
+	args := []string{
+		"worker", "--name", name, "--operation", "export", "--slots", "4", "--log-level", "error",
+		"--http", harness.Serve(p.t, s).URL, "--allow-plain-http", "--allow-private-address",
+	}
+	if pinnedTo != "" {
+		args = append(args, "--cell", pinnedTo)
+	}
+
+	if *failingWorkers == "" {
+		harness.StartCommand(p.t, name, env, args...)
+		return
+	}
+	cmd := exec.CommandContext(p.t.Context(), *failingWorkers, args...)
+	cmd.Env, cmd.Dir = env, p.t.TempDir()
+	harness.Start(p.t, name, cmd)
+}

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/fairlead/fairlead/cmd/fairlead/launch"
+	"github.com/fairlead/fairlead/control/state"
 	"github.com/fairlead/fairlead/dataplane/worker"
 	"github.com/fairlead/fairlead/e2e/harness"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -35,7 +36,7 @@ const (
 	// idleSpan covers three measurements of every cell's tenants.
 	idleSpan = 30 * time.Second
 	// tenantStepMax is how long a step is retried before the benchmark goes on to the next.
-	tenantStepMax = 2 * time.Minute
+	tenantStepMax = 5 * time.Minute
 )
 
 // start starts one control agent, a gateway, and FAIRLEAD_CELLS cells of one replica.
@@ -49,7 +50,7 @@ func (m *manyTenants) start() {
 
 	m.cluster = harness.StartCluster(m.b, harness.ClusterConfig{
 		Control: 1, Cells: replicas, Tenants: []string{"neighbour"},
-		Env: []string{fmt.Sprint("FAIRLEAD_AGENT_CELL_TENANTS_MAX=", 2*m.count)},
+		Env: []string{fmt.Sprint("FAIRLEAD_AGENT_CELL_TENANTS_MAX=", state.TenantsMax)},
 		Each: func(a *harness.Agent) {
 			if a.Role == launch.RoleControl {
 				a.Env = []string{

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/state"
 )
 
@@ -16,12 +17,26 @@ import (
 // nor a server's start. The next change of a key, or the next start, tries again.
 func (s *Server) mark(ctx context.Context, keys ...state.Key) {
 	for _, k := range keys {
-		if _, err := s.proposeInternal(context.WithoutCancel(ctx), k.Mark(s.instant())); err != nil {
+		if err := s.addMark(context.WithoutCancel(ctx), k); err != nil {
 			s.cfg.Log.WarnContext(ctx, "cannot remember an API key permanently; "+
 				"if it is revoked, remove it from the admin key file", "key", string(k.ID), "error", err)
 			return
 		}
 	}
+}
+
+func (s *Server) addMark(ctx context.Context, k state.Key) error {
+	if _, err := s.proposeInternal(ctx, k.Mark(s.instant())); err != nil {
+		return err
+	}
+
+	for _, old := range s.machine.View().ExcessMarks() {
+		revoke := command.RevokeKey{Key: old.ID, Time: s.instant()}
+		if _, err := s.proposeInternal(ctx, revoke); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // recognize reports whether a secret that a deployment offers is, or ever was, an API key.
@@ -31,7 +46,7 @@ func (s *Server) recognize(ctx context.Context, hash [sha256.Size]byte) bool {
 		return true
 	}
 
-	// An operator has put this key in the file, which nothing will show when the key ends.
+	// An operator has put an existing key in the file. Its id does not show that, so mark it now.
 	k, stored := view.KeyByHash(hash)
 	if stored && !k.Supplied() && slices.Contains(k.Permissions, cell.PermissionAdmin) {
 		s.mark(ctx, k)

@@ -196,3 +196,46 @@ func TestKeyMarksAreNotAPIKeys(t *testing.T) {
 		}
 	})
 }
+
+// Operators cannot revoke marks, so marks that filled the table would block new API keys for good.
+func TestRotationsKeepOnlyTheLatestMarks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a, last := newKeyAdmin(t), NewSecret()
+		a.create(pb.Scope_SCOPE_ADMIN, 0)
+		for range state.MarksMax + 10 {
+			last = NewSecret()
+			a.startServer(last)
+			a.revoke(last)
+			<-time.After(time.Hour)
+		}
+
+		a.forget(last)
+		a.startServer(last)
+		a.wantValid(a.machine, "after a restart", last.Hash(), false)
+		if marks := a.liveRows() - 1; marks != state.MarksMax {
+			t.Errorf("%d marks count toward the limit, want %d", marks, state.MarksMax)
+		}
+	})
+}
+
+func TestAdminKeyCanBeReplacedAtTheLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := newKeyAdmin(t)
+		for range state.KeysPlatformMax - 1 {
+			a.create(pb.Scope_SCOPE_ADMIN, 0)
+		}
+
+		a.revoke(a.create(pb.Scope_SCOPE_ADMIN, 0))
+		a.wantValid(a.machine, "the replacement", a.create(pb.Scope_SCOPE_ADMIN, 0).Hash(), true)
+	})
+}
+
+// liveRows counts the API keys and marks that count toward the platform's limit.
+func (a keyAdmin) liveRows() (n int) {
+	for k := range a.machine.View().KeysOf("", "") {
+		if k.LiveAt(a.instant()) {
+			n++
+		}
+	}
+	return n
+}

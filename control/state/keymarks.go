@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"slices"
@@ -12,9 +13,9 @@ import (
 
 // Ended API keys are forgotten after KeysEndedMax others. But a deployment offers the secret in its
 // admin key file at every start, and a forgotten secret would look new. A *mark* therefore records
-// for good that a secret has been an API key.
+// that a secret has been an API key.
 //
-// A mark is a row in the table of keys that never ends and that no secret matches. It needs no
+// A mark is a row in the table of keys that has no expiry and that no secret matches. It needs no
 // feature level, because every release stores, replicates and backs up such a row in the same way.
 // For that reason, Apply must never treat a mark differently from an API key.
 
@@ -25,11 +26,16 @@ const (
 	KeyPrefixCluster = "key_bootstrap"
 )
 
+const markPrefix = "mark_"
+
+// Marks count toward KeysPlatformMax, so they have limits of their own.
 const (
-	markPrefix = "mark_"
-	// precautionaryMarksMax is the number of marks from which only secrets that a deployment has
-	// supplied get one. Marks count toward KeysPlatformMax, which other admin keys must not use up.
-	precautionaryMarksMax = 100
+	// MarksMax limits the marks. Beyond it, each new one replaces the oldest.
+	MarksMax = 200
+	// From this many marks, or live platform keys, only secrets that a deployment has supplied get a
+	// mark. Other admin keys can thus neither push such a mark out nor fill the table.
+	precautionaryMarksMax = MarksMax / 2
+	precautionaryKeysMax  = KeysPlatformMax / 2
 )
 
 func markID(secret [sha256.Size]byte) command.KeyID {
@@ -70,11 +76,13 @@ func (k Key) Supplied() bool {
 // precaution, because it may have been put in the file since the last start.
 func (v View) KeysToMark() []Key {
 	var supplied, admins []Key
-	spare := precautionaryMarksMax
+	var marks, live int
 	for k := range v.KeysOf("", "") {
 		switch {
 		case IsMark(k.ID):
-			spare--
+			marks++
+		case k.LiveAt(v.head.clock):
+			live++
 		case k.Revoked == 0 || v.Marked(k.Hash):
 		case k.Supplied():
 			supplied = append(supplied, k)
@@ -82,7 +90,28 @@ func (v View) KeysToMark() []Key {
 			admins = append(admins, k)
 		}
 	}
-	return append(supplied, admins[:min(max(spare, 0), len(admins))]...)
+
+	spare := max(precautionaryMarksMax-marks, 0)
+	if live >= precautionaryKeysMax {
+		spare = 0
+	}
+	return append(supplied, admins[:min(spare, len(admins))]...)
+}
+
+// ExcessMarks returns the oldest marks beyond MarksMax, which the leader must revoke.
+func (v View) ExcessMarks() []Key {
+	marks := v.marks()
+	slices.SortStableFunc(marks, func(a, b Key) int { return cmp.Compare(a.Created, b.Created) })
+	return marks[:max(len(marks)-MarksMax, 0)]
+}
+
+func (v View) marks() (live []Key) {
+	for k := range v.KeysOf("", markPrefix) {
+		if IsMark(k.ID) && k.Revoked == 0 {
+			live = append(live, k)
+		}
+	}
+	return live
 }
 
 // hasForgotten reports whether the secret with this hash belonged to a key that has ended and been
@@ -94,9 +123,7 @@ func (v View) hasForgotten(hash [sha256.Size]byte) bool {
 
 // keepMarks copies the running state's marks into s, a state saved earlier.
 func (s *State) keepMarks(running View) {
-	for k := range running.KeysOf("", "") {
-		if IsMark(k.ID) {
-			s.keys.Put(k)
-		}
+	for _, k := range running.marks() {
+		s.keys.Put(k)
 	}
 }

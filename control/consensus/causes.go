@@ -13,11 +13,15 @@ import (
 // This file tells damaged data from a failure of the machine. The difference matters, because the
 // remedy for damage is a restore, which discards the newest jobs.
 
-// The operations of a [fs.PathError] that have a remedy of their own.
+// The operations of a [fs.PathError] that need special treatment. Package os names the last two.
 const (
 	opLock = "lock"
-	opSync = "sync" // as package os names it
+	opRead = "read"
+	opSync = "sync"
 )
+
+// textUnclean is the text of EUCLEAN, which only Linux defines.
+const textUnclean = "structure needs cleaning"
 
 // classify adds ErrCorrupt to an error from loading stored data, unless the machine caused it. The
 // libraries report damage with errors of no particular type.
@@ -51,9 +55,13 @@ func Remedy(err error) string {
 	}
 	file, ofFile := errors.AsType[*fs.PathError](err)
 
+	// ext4 and XFS report their own damage with these errors.
+	fileSystemDamaged := errors.Is(err, syscall.EBADMSG) ||
+		strings.Contains(err.Error(), textUnclean)
+
 	switch {
 	case mentions(syscall.ENOSPC):
-		return "free some space on the disk, then start again"
+		return "free some space or move to a larger disk, then start again"
 	case mentions(syscall.EDQUOT):
 		return "raise the disk quota or free some space, then start again"
 	case mentions(syscall.EFBIG):
@@ -62,9 +70,9 @@ func Remedy(err error) string {
 		return "raise the limit on open files (ulimit -n), then start again"
 	case mentions(syscall.EROFS):
 		return "mount the disk for writing, then start again"
-	case mentions(syscall.EIO), errors.Is(err, ErrWriteDeadline):
+	case mentions(syscall.EIO), fileSystemDamaged, errors.Is(err, ErrWriteDeadline):
 		return "check the disk and the system's log, then start again; if the disk keeps " +
-			"failing, count it as lost"
+			"failing, choose a recovery for a lost disk in docs/operate/healing.md"
 	case !ofFile:
 		return ""
 	case file.Op == opLock, file.Op == opSync, mentions(syscall.ENODEV),

@@ -36,6 +36,56 @@ func TestUnreadableFileIsNotCorrupt(t *testing.T) {
 	}
 }
 
+// badSector is a log in which one entry cannot be read.
+type badSector struct {
+	raft.LogStore
+
+	index uint64
+}
+
+func (b badSector) GetLog(index uint64, entry *raft.Log) error {
+	if index == b.index {
+		return &os.PathError{Op: opRead, Path: "segment", Err: syscall.EIO}
+	}
+	return b.LogStore.GetLog(index, entry)
+}
+
+// A sole voter starts without an entry that its snapshot covers. It never skips another entry.
+func TestBadSector(t *testing.T) {
+	t.Parallel()
+	cfg := crashConfig(logDir(t)).withDefaults()
+	want := writeSample(t, cfg.Dir)
+	var intact files
+	if err := intact.open(cfg, cfg.OnFatal); err != nil {
+		t.Fatal(err)
+	}
+	covered := intact.snapshots.lastEntry().index
+
+	// The directory of checksums permits a salvage.
+	err := errors.Join(intact.close(), os.Mkdir(filepath.Join(cfg.Dir, sumsName), 0o700))
+	if err != nil {
+		t.Fatal(err)
+	}
+	openWithout := func(index uint64) error {
+		cfg.wrapReads = func(log raft.LogStore) raft.LogStore { return badSector{log, index} }
+		var f files
+		if err := f.open(cfg, cfg.OnFatal); err != nil {
+			return err
+		}
+		return f.close()
+	}
+
+	if err := openWithout(covered + 1); !errors.Is(err, syscall.EIO) || errors.Is(err, ErrCorrupt) {
+		t.Errorf("without an entry after the snapshot: %v", err)
+	}
+	if err := openWithout(covered); err != nil {
+		t.Errorf("without an entry that the snapshot covers: %v", err)
+	}
+	if err := openOutcome(t, cfg.Dir, want); err != nil {
+		t.Errorf("at the next start: %v", err)
+	}
+}
+
 func TestHiddenFilesAreIgnored(t *testing.T) {
 	t.Parallel()
 	dir := logDir(t)

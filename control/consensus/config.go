@@ -9,6 +9,8 @@ import (
 	"os"
 	"slices"
 	"time"
+
+	"github.com/hashicorp/raft"
 )
 
 // ExitStorage is the exit code of a process whose log or vote store failed (EX_IOERR of
@@ -146,6 +148,8 @@ type Config struct {
 
 	// allocate lets tests imitate other file systems.
 	allocate allocator
+	// wrapReads lets tests imitate bad sectors while the log is verified.
+	wrapReads func(raft.LogStore) raft.LogStore
 }
 
 // The defaults that differ with a Transport.

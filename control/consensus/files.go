@@ -50,7 +50,7 @@ type files struct {
 // a sole voter if necessary. On error nothing stays open.
 func (f *files) open(cfg Config, onFatal func(error)) error {
 	openErr := f.openVerified(cfg, onFatal)
-	if !errors.Is(openErr, ErrCorrupt) || errors.Is(openErr, ErrDiverged) {
+	if !maySalvage(openErr) {
 		return openErr
 	}
 
@@ -188,8 +188,11 @@ func (f *files) openLog(cfg Config, newest *raft.SnapshotMeta, at progress) (fou
 	}
 
 	var needed raft.LogStore = f.log
+	if cfg.wrapReads != nil {
+		needed = cfg.wrapReads(needed)
+	}
 	if f.salvaging && newest != nil {
-		needed = logAfter{f.log, newest.Index}
+		needed = logAfter{needed, newest.Index}
 	}
 	if found, err = verifyStore(needed, f.votes, newest); err != nil {
 		return contents{}, err

@@ -71,6 +71,15 @@ func (g *Group) reviewSalvage() {
 	sums.setEnabled(votes && countVoters(members) == 1 && sums.state.KnowsMarkers())
 }
 
+// maySalvage reports whether a salvage may overcome an error from opening a directory. A bad sector
+// shows as a failed read, and may lie in an entry that the snapshot covers. If the read had another
+// cause, the salvage loses nothing, because it replaces only payloads that it has read.
+func maySalvage(err error) bool {
+	file, ofFile := errors.AsType[*os.PathError](err)
+	unreadable := ofFile && file.Op == opRead
+	return (unreadable || errors.Is(err, ErrCorrupt)) && !errors.Is(err, ErrDiverged)
+}
+
 // salvage replaces the damaged payloads in a closed directory and returns them. It writes only to
 // entries and snapshots that have no other damage, and may be repeated after a crash.
 func salvage(dir string) (marked []damage.Span, err error) {

@@ -61,9 +61,10 @@ func (s cellService) EvacuateCell(
 	}
 
 	m := &pb.EvacuateCellResponse{
-		Plan:       planMessage(withFewerTables(plan), view.Index()),
-		Evacuation: s.evacuationMessage(home.ID, window, plan.Decisions),
-		Resumed:    int64(resumed),
+		Plan:            planMessage(withFewerTables(plan), view.Index()),
+		Evacuation:      s.evacuationMessage(home.ID, window, plan.Decisions),
+		Resumed:         int64(resumed),
+		UntestedTargets: lead.moves.untestedTargets(home.ID, plan),
 	}
 	if home, err = s.cellNamed(req.GetName()); err != nil {
 		return nil, err

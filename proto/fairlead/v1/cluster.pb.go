@@ -3868,9 +3868,12 @@ type EvacuateCellResponse struct {
 	// The progress and the estimates. In a dry run, they assume that the call is made now.
 	Evacuation *Evacuation `protobuf:"bytes,3,opt,name=evacuation,proto3" json:"evacuation,omitempty"`
 	// The number of held migrations that the call resumed, or would resume.
-	Resumed       int64 `protobuf:"varint,4,opt,name=resumed,proto3" json:"resumed,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Resumed int64 `protobuf:"varint,4,opt,name=resumed,proto3" json:"resumed,omitempty"`
+	// The plan's targets that may have other workers than the cell. An evacuation does not notice if
+	// those workers fail its jobs.
+	UntestedTargets []string `protobuf:"bytes,5,rep,name=untested_targets,json=untestedTargets,proto3" json:"untested_targets,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *EvacuateCellResponse) Reset() {
@@ -3929,6 +3932,13 @@ func (x *EvacuateCellResponse) GetResumed() int64 {
 		return x.Resumed
 	}
 	return 0
+}
+
+func (x *EvacuateCellResponse) GetUntestedTargets() []string {
+	if x != nil {
+		return x.UntestedTargets
+	}
+	return nil
 }
 
 // DeleteCellRequest is the request for CellService.DeleteCell.
@@ -6546,14 +6556,15 @@ const file_fairlead_v1_cluster_proto_rawDesc = "" +
 	"\x13EvacuateCellRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x17\n" +
 	"\adry_run\x18\x02 \x01(\bR\x06dryRun\x12B\n" +
-	"\x0frollback_window\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\x0erollbackWindow\"\xc0\x01\n" +
+	"\x0frollback_window\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\x0erollbackWindow\"\xeb\x01\n" +
 	"\x14EvacuateCellResponse\x12.\n" +
 	"\x04plan\x18\x01 \x01(\v2\x1a.fairlead.v1.PlacementPlanR\x04plan\x12%\n" +
 	"\x04cell\x18\x02 \x01(\v2\x11.fairlead.v1.CellR\x04cell\x127\n" +
 	"\n" +
 	"evacuation\x18\x03 \x01(\v2\x17.fairlead.v1.EvacuationR\n" +
 	"evacuation\x12\x18\n" +
-	"\aresumed\x18\x04 \x01(\x03R\aresumed\"'\n" +
+	"\aresumed\x18\x04 \x01(\x03R\aresumed\x12)\n" +
+	"\x10untested_targets\x18\x05 \x03(\tR\x0funtestedTargets\"'\n" +
 	"\x11DeleteCellRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"\x14\n" +
 	"\x12DeleteCellResponse\"\x8b\x01\n" +

@@ -95,6 +95,7 @@ func evacuate(ctx context.Context, s *cli.Session, f *evacuateFlags, name string
 
 	targets := cli.TextsOf(resp.GetPlan().GetDecisions(), (*pb.PlacementDecision).GetTarget)
 	warnAboutTargets(ctx, s, targets)
+	warnUntested(s, resp)
 	noteUnplaceable(s, resp.GetPlan())
 	noteForecast(s, resp)
 
@@ -120,6 +121,29 @@ func shortenDeferrals(plan *pb.PlacementPlan) {
 	if more := len(plan.GetHeld()) - shown; more > 1 {
 		plan.Held = append(plan.Held[more:],
 			"and "+display.Number(int64(more))+" more, which -o wide lists")
+	}
+}
+
+// warnUntested warns of targets with other workers, because an evacuation's canary is too short to
+// notice that they fail.
+func warnUntested(s *cli.Session, resp *pb.EvacuateCellResponse) {
+	targets := resp.GetUntestedTargets()
+	if len(targets) == 0 {
+		return
+	}
+
+	s.Notef("Warning: %s may have other workers than %s. They are untested, and an evacuation is "+
+		"not reversed if they fail its jobs.",
+		output.Safe(strings.Join(targets, ", ")), output.Safe(resp.GetCell().GetName()))
+	if !s.DryRun {
+		return
+	}
+
+	// The default window would keep the source for a day.
+	for _, target := range targets {
+		s.Notef("Move one active tenant first: %s", display.Command("migrate start", "TENANT",
+			display.Flag("to-cell", target), display.Flag("rollback-window", "1h"),
+			display.Switch("wait")))
 	}
 }
 

@@ -24,9 +24,15 @@ func (in *inputs) waitGate(class cell.Class) Gate {
 	target := in.seen(in.r.Target, class)
 	before, wait := in.lane(class).Wait, target.PredictedWait
 
+	// With half of its limits, a class may fall behind by half of the split's length in any cell.
+	slack := waitSlack
+	if in.hadOwnCanary(class) {
+		slack = max(slack, in.r.splitTime()/2)
+	}
+
 	// The wait behind a pause, budget, concurrency key or cap is not caused by the cell.
 	attributable := before > 0 && target.Blocked == 0
-	grown := attributable && wait > before+waitSlack
+	grown := attributable && wait > before+slack
 
 	g := gate(GateWait, true, "%s would wait %s at %s; it was %s",
 		class, seconds(wait), in.r.Target, seconds(before))

@@ -43,7 +43,13 @@ func (in *inputs) healthGates(c cell.Class) []Gate {
 		class: c, source: in.r.Source, target: in.r.Target, before: in.seen(in.r.Source, c).Health,
 		now: in.seen(in.r.Target, c).Health, part: int64(max(part, 1)),
 	}
-	gates := []Gate{comparison.errors(), comparison.start()}
+
+	failures := comparison.errors()
+	hasWindows := comparison.now.Known == HealthWindows
+	if failures.Verdict == Warn && hasWindows && in.hasOutcomes(c) {
+		failures, _ = in.outcomesGate(c)
+	}
+	gates := []Gate{failures, comparison.start()}
 
 	// A smaller cell drains the backlog of either class more slowly.
 	if in.r.Reason == reasonWhale {

@@ -74,7 +74,8 @@ type LaneSeen struct {
 	SeedLeft, ChangesLeft int64
 	// Health holds the lane's recent statistics in this cell. For a lane that has moved, they are
 	// from before the fence.
-	Health Health
+	Health   Health
+	Outcomes Outcomes
 }
 
 // Comparison holds a lane's digests in its owner and its follower at the same change, taken while
@@ -168,7 +169,8 @@ type Observed struct {
 	// Gates holds the control plane's gates, chiefly the target's capacity. A failing health gate
 	// during observation causes a rollback.
 	Gates []Gate
-	// SharedWorkers is set if neither cell is known or suspected to have pinned workers.
+	// SharedWorkers is set if neither cell is known or suspected to have pinned workers, and both
+	// admit the same floating workers.
 	SharedWorkers bool
 	// Progress is the driver's copy progress, or nil before anything is copied.
 	Progress *Progress

@@ -46,6 +46,7 @@ type laneHealth struct {
 	first  int64 // the first complete slice
 	slice  int64 // the current slice: the time divided by healthSlice
 	slices [healthSlices]healthCount
+	jobs   jobTotals
 }
 
 // healthCount is a lane's activity in one slice.
@@ -54,6 +55,7 @@ type healthCount struct {
 	waits                  []time.Duration // a sample
 	known                  int64           // the number of starts that waits is a sample of
 	readyLeast             int64
+	jobs                   jobCount
 }
 
 // applied measures an entry's effect on migrating lanes, and starts or stops measuring the lanes
@@ -74,8 +76,9 @@ func (h health) applied(state *engine.State, a *replica.Applied) {
 				m.grant(now, j)
 			}
 		case *engine.OutcomeFact:
-			if _, m := h.measured(state, f.ID); m != nil {
+			if j, m := h.measured(state, f.ID); m != nil {
 				m.end(now, f.CountsAs())
+				m.countJob(now, j, f)
 			}
 		}
 	}
@@ -145,6 +148,7 @@ func (h health) add(l *engine.Lane, now, opened cell.Instant) {
 	at := sliceOf(now)
 	m := &laneHealth{began: now, opened: opened, first: at + 1, slice: at, ready: readyJobs(l)}
 	m.present().readyLeast = m.ready
+	m.jobs.since = opened
 	h[l.ID] = m
 }
 
@@ -199,8 +203,7 @@ func (h *laneHealth) grant(now cell.Instant, j *engine.Job) {
 // end records the end of an attempt. A released or preempted attempt counts as neither success nor
 // failure.
 func (h *laneHealth) end(now cell.Instant, kind engine.OutcomeKind) {
-	failed := kind == engine.OutcomeFailure || kind == engine.OutcomeFatal ||
-		kind == engine.OutcomeLoss || kind == engine.OutcomeCrash
+	failed := isFailure(kind)
 	if h.closed || (!failed && kind != engine.OutcomeSuccess) {
 		return
 	}
@@ -210,6 +213,11 @@ func (h *laneHealth) end(now cell.Instant, kind engine.OutcomeKind) {
 	if failed {
 		c.failed++
 	}
+}
+
+func isFailure(kind engine.OutcomeKind) bool {
+	return kind == engine.OutcomeFailure || kind == engine.OutcomeFatal ||
+		kind == engine.OutcomeLoss || kind == engine.OutcomeCrash
 }
 
 // setReady records the number of ready jobs after an entry.

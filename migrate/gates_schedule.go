@@ -24,15 +24,9 @@ func (in *inputs) waitGate(class cell.Class) Gate {
 	target := in.seen(in.r.Target, class)
 	before, wait := in.lane(class).Wait, target.PredictedWait
 
-	// With half of its limits, a class may fall behind by half of the split's length in any cell.
-	slack := waitSlack
-	if in.hadOwnCanary(class) {
-		slack = max(slack, in.r.splitTime()/2)
-	}
-
 	// The wait behind a pause, budget, concurrency key or cap is not caused by the cell.
 	attributable := before > 0 && target.Blocked == 0
-	grown := attributable && wait > before+slack
+	grown := attributable && wait > before+max(waitSlack, in.splitDelay(class))
 
 	g := gate(GateWait, true, "%s would wait %s at %s; it was %s",
 		class, seconds(wait), in.r.Target, seconds(before))
@@ -43,6 +37,30 @@ func (in *inputs) waitGate(class cell.Class) Gate {
 		g.Verdict = Warn
 	}
 	return g
+}
+
+// splitDelay returns how far a class may have fallen behind in any cell, because it had only half of
+// its limits during its own canary.
+func (in *inputs) splitDelay(class cell.Class) time.Duration {
+	if !in.hadOwnCanary(class) {
+		return 0
+	}
+	return in.r.splitTime() / 2
+}
+
+// fallsBehind reports whether the second canary should take up to twice its time, because other
+// workers have brought the first class halfway to failing the wait gate. A target with 7 slots for
+// the work of 12 needs a full minute to fail it, so the outcome would otherwise depend on luck.
+func (in *inputs) fallsBehind(class cell.Class) bool {
+	canary := in.r.Options.CanaryTime
+	overdue := in.now.Sub(in.lane(in.r.Order[1]).ActivatedAt) >= 2*canary
+	if overdue || canary < judgingTimeMin || in.o.SharedWorkers || !in.hadOwnCanary(class) {
+		return false
+	}
+
+	target, before := in.seen(in.r.Target, class), in.lane(class).Wait
+	halfway := max(waitFail*before, before+max(waitSlack/2, in.splitDelay(class)))
+	return before > 0 && target.Blocked == 0 && target.PredictedWait > halfway
 }
 
 // shadowWaitGate compares the waits that the two schedulers predict for a fully copied class. It

@@ -63,7 +63,7 @@ func TestCanarySaysThatJobsWereTooFew(t *testing.T) {
 		p.startHandler(dedicated, 8, func(context.Context) error { return nil })
 
 		const warning = "too few jobs of batch to judge"
-		p.wantOutput("migrate start acme --wait --to-cell "+dedicated, warning)
+		p.wantOutput("migrate start acme --wait --to-cell "+dedicated, "WARN    "+warning)
 		p.wantOutput("migrate events acme", warning)
 	})
 }

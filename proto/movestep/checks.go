@@ -18,6 +18,9 @@ func Pending(m *pb.Migration, g *pb.Gate) bool {
 
 	switch g.GetVerdict() {
 	case pb.GateVerdict_GATE_VERDICT_WARN:
+		if g.GetName() == "errors" && m.GetState() >= pb.MigrationState_MIGRATION_STATE_CUT_OVER {
+			return false // the canary is over, so no traffic will settle it
+		}
 		return unmeasured || g.GetName() == "digest" // the fence compares the digests in any case
 	case pb.GateVerdict_GATE_VERDICT_FAIL:
 		stuck := m.GetHeld() != "" || strings.Contains(evidence, "; retrying the step ")

@@ -29,6 +29,9 @@ func TestWhichJobsCount(t *testing.T) {
 		"a webhook":          {outcome: success, operation: engine.CallbackOperation},
 		"a release":          {outcome: engine.OutcomeFact{Kind: engine.OutcomeRelease}},
 		"throttled":          {outcome: engine.OutcomeFact{Kind: failure.Kind, Throttled: true}},
+		"retried by its framework": {
+			outcome: engine.OutcomeFact{Kind: success.Kind, Error: "broken"}, want: jobCount{failed: 1},
+		},
 	} {
 		lane, h, opened := trackedLane("acme"), health{}, cell.Instant(time.Hour)
 		h.follow(lane, opened, opened)

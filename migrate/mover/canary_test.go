@@ -62,7 +62,8 @@ func TestCanaryErrors(t *testing.T) {
 		{name: "half always fail", rates: rare, usual: 0.5},
 		{name: "all always fail", rates: rare, usual: 1},
 		{name: "one bad job", rates: rare, usual: 0.1, badJobs: 1},
-		{name: "twenty bad jobs", rates: rare, badJobs: 20},
+		// At the lowest rate, no good job may follow in time to clear the target.
+		{name: "twenty bad jobs", rates: rare[1:], badJobs: 20},
 		{name: "brief outage", rates: rare, outageStart: 35 * time.Second, outage: 8 * time.Second},
 		{
 			// At the lowest rate, the source may run too few jobs to show the outage.

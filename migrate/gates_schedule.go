@@ -24,9 +24,7 @@ func (in *inputs) waitGate(class cell.Class) Gate {
 	target := in.seen(in.r.Target, class)
 	before, wait := in.lane(class).Wait, target.PredictedWait
 
-	// The wait behind a pause, budget, concurrency key or cap is not caused by the cell.
-	attributable := before > 0 && target.Blocked == 0
-	grown := attributable && wait > before+max(waitSlack, in.splitDelay(class))
+	grown := in.waitIsComparable(class) && wait > before+max(waitSlack, in.splitDelay(class))
 
 	g := gate(GateWait, true, "%s would wait %s at %s; it was %s",
 		class, seconds(wait), in.r.Target, seconds(before))
@@ -37,6 +35,30 @@ func (in *inputs) waitGate(class cell.Class) Gate {
 		g.Verdict = Warn
 	}
 	return g
+}
+
+// waitIsComparable reports whether a longer predicted wait can be attributed to the target.
+func (in *inputs) waitIsComparable(class cell.Class) bool {
+	// The wait behind a pause, budget, concurrency key or cap is not caused by the cell.
+	if in.seen(in.r.Target, class).Blocked > 0 {
+		return false
+	}
+	return in.lane(class).Wait > 0 || in.sameLoadOnFewerSlots(class)
+}
+
+// sameLoadOnFewerSlots reports whether the target has fewer slots for a load that the source kept up
+// with. Without a wait at the fence, nothing else tells a small target from a new burst of jobs.
+func (in *inputs) sameLoadOnFewerSlots(class cell.Class) bool {
+	source, target := &in.seen(in.r.Source, class).Health, in.seen(in.r.Target, class)
+	smaller := !in.o.SharedWorkers && in.o.Target.Slots < in.o.Source.Slots
+	keptUp := source.Known == HealthWindows && source.Windows[0].ReadyLeast == 0
+	if !smaller || !keptUp || in.r.Options.CanaryTime < judgingTimeMin {
+		return false
+	}
+
+	rate := perSecond(source.sum(started), HealthWindows*source.Window.Seconds())
+	usual := rate * in.now.Sub(in.lane(class).ActivatedAt).Seconds()
+	return float64(target.Granted+target.Ready)*percentAll <= usual*busierPercent
 }
 
 // splitDelay returns how far a class may have fallen behind in any cell, because it had only half of
@@ -60,7 +82,7 @@ func (in *inputs) fallsBehind(class cell.Class) bool {
 
 	target, before := in.seen(in.r.Target, class), in.lane(class).Wait
 	halfway := max(waitFail*before, before+max(waitSlack/2, in.splitDelay(class)))
-	return before > 0 && target.Blocked == 0 && target.PredictedWait > halfway
+	return in.waitIsComparable(class) && target.PredictedWait > halfway
 }
 
 // shadowWaitGate compares the waits that the two schedulers predict for a fully copied class. It

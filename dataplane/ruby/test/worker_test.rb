@@ -44,6 +44,13 @@ class WorkerTest < AdapterTest
     work.acknowledge
   end
 
+  def test_a_worker_names_the_queues_that_stay_on_redis
+    %w[default shop_default].each { capsule(_1) }
+    capsule("own", OwnFetch)
+    start
+    assert_equal ["shop_default, own"], log.scan(/new jobs of (.*) stay on Redis/).flatten
+  end
+
   def test_a_worker_says_that_unique_jobs_stay_on_redis
     Object.const_set(:SidekiqUniqueJobs, Module.new)
     start

@@ -51,6 +51,24 @@ class RejectionsTrial < Trial
     end
   end
 
+  def test_a_deleted_tenants_rejected_jobs_do_not_run
+    on_fairlead do
+      shop.server.operate("tenant", "pause", "acme", "--reject")
+      shop.run { enqueue(numbered("acme/spam", 30)) }
+      shop.server.operate("tenant", "delete", "acme", "--yes")
+
+      make_due("schedule")
+      worker = shop.start_worker
+      worker.await("another rejection of each job") do
+        shop.redis("ZRANGE", "schedule", 0, -1).grep(/fairlead_tenant_unknown/).size == 30
+      end
+
+      shop.run { enqueue(["globex/mail"]) }
+      drain(worker, ["globex/mail"])
+      shop.redis("DEL", "schedule")
+    end
+  end
+
   private
 
   def start_stalled_worker

@@ -10,6 +10,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/live"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/moveview"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/traffic"
+	"github.com/fairlead/fairlead/placement"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
@@ -179,35 +180,37 @@ func (c *whaleCounts) add(e *traffic.Job, times map[string]int, jobs map[string]
 // Text formats the report, wrapped at width columns where possible.
 func (r *whaleReport) Text(width int) string {
 	var b strings.Builder
-	f, m := r.Migration, r.migration
+	f := r.Migration
 	fmt.Fprintf(&b,
 		"Accepted       %d\nCompleted      %d\nLost           %d\nTwice          %d\nClient errors  %d\n\n",
 		f.Accepted, f.Completed, f.Lost, f.Twice, f.Errors)
-	sentences := []string{
-		fmt.Sprintf("%s automatically started migrating %s %s after its flood began: it %s.",
-			m.GetActor(), m.GetTenant(), seconds(r.DetectedAfter), why(m)),
-		fmt.Sprintf("This demo shortens an hour of measured demand to %v.", demandHour),
-		fmt.Sprintf("The migration of %s from %s to %s took %s: it is %s.",
-			m.GetTenant(), m.GetSource(), m.GetTarget(), seconds(f.Took), moveview.State(m.GetState())),
-	}
-	for _, l := range m.GetLanes() {
-		sentences = append(sentences, fmt.Sprintf("Its %s jobs were paused for %s.",
-			moveview.Class(l.GetClass()), seconds(l.GetPause().AsDuration())))
-	}
 
-	if f.Pause.Predicted > 0 {
-		sentences = append(sentences, fmt.Sprintf("The plan estimated about %s.",
-			seconds(f.Pause.Predicted)))
+	b.WriteString(r.Periods.table() + "\n")
+	for _, sentence := range r.summary() {
+		b.WriteString(live.Wrap(sentence, width) + "\n")
 	}
-
-	sentences = append(sentences, fmt.Sprintf("Its slowest submission took %s.",
-		seconds(f.LongestCall)))
-	if r.Returned {
-		sentences = append(sentences, fmt.Sprintf("It returned to %s, and %s was a spare again %s "+
-			"after the flood ended.", poolCell, whaleCell, seconds(r.FreedAfter)))
-	}
-
-	b.WriteString(live.Wrap(strings.Join(sentences, " "), width) + "\n\n")
-	b.WriteString(r.Periods.table() + "\n" + live.Wrap(r.comparison(), width) + "\n")
 	return b.String() + "\n" + r.usage
+}
+
+// summary says why the whale moved, how long its jobs paused, and what the move changed.
+func (r *whaleReport) summary() []string {
+	if !r.Moved() {
+		return []string{"The whale did not finish moving to its own cell."}
+	}
+
+	var pause time.Duration
+	for _, l := range r.migration.GetLanes() {
+		pause = max(pause, l.GetPause().AsDuration())
+	}
+
+	before, after := r.Periods.Before, r.Periods.After
+	return []string{
+		fmt.Sprintf("Fairlead moved the whale to its own cell because it caused much of the shared "+
+			"cell's load for %d hours in a row, which this demo shortens to %v each.",
+			placement.WhaleHours, demandHour),
+		fmt.Sprintf("Its jobs paused for at most %s during the move.", seconds(pause)),
+		fmt.Sprintf("The whale went from %s to %s jobs per second, and its neighbors' p95 wait "+
+			"from %s to %s.", before.Whale.rate(), after.Whale.rate(),
+			seconds(before.Neighbors.WaitP95), seconds(after.Neighbors.WaitP95)),
+	}
 }

@@ -56,15 +56,3 @@ func (p periods) table() string {
 }
 
 func (s service) rate() string { return fmt.Sprintf("%.1f", s.JobsPerSecond) }
-
-// comparison describes the table in sentences.
-func (r *whaleReport) comparison() string {
-	text := fmt.Sprintf("Waits include every job that waited in a period, however old. Without the "+
-		"flood, the neighbors' p95 wait was %s.", seconds(r.Waits.Before))
-	before, after := r.Periods.Before.Whale.JobsPerSecond, r.Periods.After.Whale.JobsPerSecond
-	if !r.Moved() || before == 0 {
-		return text
-	}
-	return fmt.Sprintf("In the %v after its migration, the whale ran at %.0f%% of its rate in the "+
-		"pool. %s", afterTime, 100*after/before, text)
-}

@@ -360,10 +360,14 @@ func TestWhaleReport(t *testing.T) {
 	if got.Waits.Before != 20 || got.Waits.During != 90 || got.Waits.After != 21 {
 		t.Errorf("%s", text)
 	}
+	summary := strings.Join(r.summary(), " ")
+	if !strings.Contains(summary, "at most 50 ms") || !strings.Contains(summary, "50.0 to 20.0") {
+		t.Errorf("the summary is %q", summary)
+	}
 	for _, width := range []int{0, 30, 100} {
 		text := r.Text(width)
 		for _, want := range []string{
-			"Lost           0", "Client errors  0", "50.0     0.0   20.0", "40%", "--keep",
+			"Lost           0", "Client errors  0", "50.0     0.0   20.0", "--keep",
 		} {
 			if !strings.Contains(text, want) {
 				t.Errorf("the text lacks %q:\n%s", want, text)

@@ -413,7 +413,7 @@ func testDeletionWaitsForCopies(t *testing.T) {
 }
 
 func TestATenantInASpareCostsTheSame(t *testing.T) {
-	simulated.Run(t, testATenantInASpareCostsTheSame)
+	simulated.RunInSample(t, testATenantInASpareCostsTheSame)
 }
 
 func testATenantInASpareCostsTheSame(t *testing.T) {

@@ -10,6 +10,10 @@ import (
 // probation.
 const bystanderRestrictedMax = 10
 
+// bystanderCeiling is that percentage for a run that is allowed to miss its limits. It applies only
+// to a single cell, where deaths without the backlog's jobs end its probation.
+const bystanderCeiling = 50
+
 // killerScene has one tenant whose jobs kill workers, beside small tenants and a harmless backlog.
 // With two cells, that tenant has its own.
 type killerScene struct {
@@ -40,7 +44,7 @@ func killersAmong(harmless int) func(*churnRig, string) {
 }
 
 // run reports whether the deaths and the harmless backlog's probation stay within their limits.
-// It fails the test if a job of another tenant fails.
+// It fails the test if a job of another tenant fails, or a single cell exceeds bystanderCeiling.
 func (s killerScene) run(r *churnRig) (contained bool) {
 	const until = 420
 	quiet, busy := r.tenants("quiet", r.in(0), 6), r.tenants("busy", r.in(0), 1)
@@ -54,6 +58,9 @@ func (s killerScene) run(r *churnRig) (contained bool) {
 	r.Logf("got %d deaths; small tenants: %v, p95 %.1f s; the backlog: %v, restricted %d%%",
 		deaths, r.tally("quiet", 20), r.p95("quiet", 20), r.tally("flood", 20), restricted)
 
+	if r.layout.cells == 1 && restricted > bystanderCeiling {
+		r.Errorf("want at most %d%% in every run", bystanderCeiling)
+	}
 	r.checkNoFailures(append(quiet, busy...))
 	return deaths <= s.deathsMax && restricted <= bystanderRestrictedMax
 }

@@ -229,7 +229,9 @@ func (q *Query) checkHeld(f *faults) {
 				h.Charged, lane, le.private, le.charged)
 		}
 
-		tenants[lane.Tenant]++
+		if !le.superseded() {
+			tenants[lane.Tenant]++
+		}
 		if !le.revoked() {
 			live[lane.Tenant]++
 		}

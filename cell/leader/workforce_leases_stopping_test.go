@@ -391,8 +391,8 @@ func TestRetryDoesNotWaitForAnIgnoredCancellation(t *testing.T) {
 			if export.running != 2 {
 				t.Fatalf("%d handlers of the job run, want the cancelled and the new one", export.running)
 			}
-			if got := w.lead.workforce.sessions.byID[k.id].slots; got != 7 {
-				t.Errorf("the worker counts with %d slots, want 7 beside the cancelled handler", got)
+			if got := w.lead.workforce.sessions.byID[k.id].freeLeases(false); got != 6 {
+				t.Errorf("the worker has %d free slots, want 6 beside the two handlers", got)
 			}
 		})
 	}

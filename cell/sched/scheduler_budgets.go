@@ -55,7 +55,9 @@ func (bs Budgets) Set(shares []budget.Share) {
 
 	if slices.ContainsFunc(fresh, func(b *localBudget) bool { return b.Limit.Per == 0 }) {
 		for _, le := range s.leases.all {
-			s.budgets.holdUnits(le, fresh)
+			if !le.superseded {
+				s.budgets.holdUnits(le, fresh)
+			}
 		}
 	}
 

@@ -60,6 +60,9 @@ func runKeyCommand(ctx context.Context, argv []string) ([]byte, error) {
 	if cause := context.Cause(ctx); err != nil && cause != nil {
 		return nil, cause
 	}
+	if errors.Is(err, exec.ErrWaitDelay) {
+		return text, nil // the command succeeded, and left a daemon or a tunnel with its output
+	}
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 		return nil, fmt.Errorf("%w: %.300q", err, strings.TrimSpace(string(exit.Stderr)))
 	}

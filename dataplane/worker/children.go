@@ -35,9 +35,11 @@ func (t *childTable) start(cmd *exec.Cmd) error {
 	defer t.mu.Unlock()
 	t.own[cmd.Process.Pid] = true
 
+	t.sendLocked('+', cmd.Process.Pid) // this drops a watcher that has died
 	if t.watcher != nil {
-		t.sendLocked('+', cmd.Process.Pid)
-	} else if w, err := watch(); err == nil { // jobs also run without a watcher
+		return nil
+	}
+	if w, err := watch(); err == nil { // jobs also run without a watcher
 		t.own[w.cmd.Process.Pid], t.watcher = false, w
 		for pid, listed := range t.own {
 			if listed {

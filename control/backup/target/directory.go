@@ -9,6 +9,7 @@ import (
 	"path"
 	"path/filepath"
 	"strings"
+	"syscall"
 
 	"github.com/fairlead/fairlead/cell/lib/atomicfile"
 )
@@ -44,7 +45,13 @@ func untilDone[T any](ctx context.Context, do func() (T, error)) (T, error) {
 
 // Put implements backup.Store.
 func (d directory) Put(ctx context.Context, name string, r io.Reader) error {
-	_, err := untilDone(ctx, func() (struct{}, error) { return struct{}{}, writeFile(d.path(name), r) })
+	_, err := untilDone(ctx, func() (struct{}, error) {
+		err := writeFile(d.path(name), r)
+		if err != nil {
+			d.removeEmptyParents(name)
+		}
+		return struct{}{}, err
+	})
 	return err
 }
 
@@ -113,10 +120,17 @@ func (d directory) Delete(ctx context.Context, name string) error {
 		if err := os.Remove(d.path(name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return struct{}{}, err
 		}
-		for dir := path.Dir(name); dir != "."; dir = path.Dir(dir) {
-			_ = os.Remove(d.path(dir)) // it fails unless the directory is empty
-		}
+		d.removeEmptyParents(name)
 		return struct{}{}, nil
 	})
 	return err
+}
+
+// removeEmptyParents removes the empty directories above a file. List omits them, so pruning would
+// never find them.
+func (d directory) removeEmptyParents(name string) {
+	for dir := path.Dir(name); dir != "."; dir = path.Dir(dir) {
+		// Unlike os.Remove, this spares a file or a symbolic link in the directory's place.
+		_ = syscall.Rmdir(d.path(dir))
+	}
 }

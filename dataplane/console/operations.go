@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 
+	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/lib/text/display"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
@@ -17,7 +18,7 @@ const operationRowsMax = 200
 type operationRow struct {
 	*pb.OperationStatus
 	Rate, FailedShare string
-	// The links are empty in the row that combines several operations.
+	// The links are empty in a row that stands for several operations.
 	JobsURL, FailuresURL string
 	Action               link
 	States               []stateCount
@@ -88,7 +89,7 @@ func operationRows(all []*pb.OperationStatus) (rows []operationRow) {
 			r.FailedShare = failedShare(op.GetFailed(), op.GetFailed()+op.GetThrottled()+op.GetSucceeded())
 		}
 
-		if name := op.GetOperation(); name != jobtable.Other {
+		if name := op.GetOperation(); isOneOperation(name) {
 			r.JobsURL = href("jobs", "operation", name)
 			r.FailuresURL = href("failures", "operation", name, "state", stateFailing)
 			r.Action = link{"Pause…", href("do/pause-operation", "operation", name, "back", "table")}
@@ -104,8 +105,14 @@ func operationRows(all []*pb.OperationStatus) (rows []operationRow) {
 // operationState links the number of an operation's jobs in a state to their list.
 func operationState(op *pb.OperationStatus, label, state string, jobs int64) stateCount {
 	c := stateCount{Label: label, Count: display.Number(jobs)}
-	if name := op.GetOperation(); jobs > 0 && name != jobtable.Other {
+	if name := op.GetOperation(); jobs > 0 && isOneOperation(name) {
 		c.URL = href("jobs", "operation", name, "state", state)
 	}
 	return c
+}
+
+// isOneOperation reports whether a row's name can be used in a filter or a pause. A worker's prefix
+// cannot.
+func isOneOperation(name string) bool {
+	return name != jobtable.Other && !cell.Operation(name).IsPrefix()
 }

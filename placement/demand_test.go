@@ -336,8 +336,10 @@ func TestLoadArithmetic(t *testing.T) {
 		for h := range day {
 			day[h] = a
 		}
-		if day.Add(day).Sub(day) != day {
-			t.Fatalf("day + day - day = %v, want %v", day.Add(day).Sub(day), day)
+		for h, sum := range day.Add(day) {
+			if sum != a.Add(a) {
+				t.Fatalf("day + day = %v in hour %d, want %v", sum, h, a.Add(a))
+			}
 		}
 		if day.Peak() != a {
 			t.Fatalf("peak = %v, want %v", day.Peak(), a)

@@ -147,14 +147,6 @@ func (d Day) Add(m Day) Day {
 	return d
 }
 
-// Sub returns d - m, hour by hour.
-func (d Day) Sub(m Day) Day {
-	for h := range d {
-		d[h] = d[h].Sub(m[h])
-	}
-	return d
-}
-
 // Peak returns the largest amount of each resource, whatever the hour.
 func (d Day) Peak() Load {
 	var top Load

@@ -123,6 +123,7 @@ func explainFaults(e *setting.FaultsError) *Problem {
 
 func explainConnect(p *Problem, call *Call, ce *connect.Error) {
 	r := rejection.From(ce)
+	peer := cmp.Or(call.Addr, "the server")
 	p.Why = inCommandTerms(cmp.Or(r.GetMessage(), ce.Message()), call)
 	switch ce.Code() {
 	case connect.CodeInvalidArgument, connect.CodeOutOfRange:
@@ -144,10 +145,10 @@ func explainConnect(p *Problem, call *Call, ce *connect.Error) {
 		explainUnavailable(p, call, ce, r)
 	case connect.CodeDeadlineExceeded:
 		p.Code, p.Why, p.Remedy = Unreachable, "timed out waiting for a response from "+
-			call.Addr, unknownRemedy(call)
+			peer, unknownRemedy(call)
 	case connect.CodeCanceled: // Explain has ruled out a signal, so the peer reset the call
 		p.Code, p.Remedy = Unreachable, unknownRemedy(call)
-		p.Why = "the connection to " + call.Addr + " was reset: " + p.Why
+		p.Why = "the connection to " + peer + " was reset: " + p.Why
 	case connect.CodeUnimplemented:
 		p.Why = "the server at " + call.Addr + " does not support this call: " + p.Why
 		p.Remedy = "check the address, and compare the versions with: fairlead version, fairlead status"

@@ -33,6 +33,7 @@ type WorkerID struct{ Session, Name string }
 // WorkerSample is a worker at one moment.
 type WorkerSample struct {
 	Gone    bool // it has exited or fallen silent
+	Slowed  bool // it has been proven to fail, and now gets too few jobs for a comparison
 	Running int64
 	// Jobs has some of the running jobs. Those younger than two seconds need no names.
 	Jobs []RunningJob

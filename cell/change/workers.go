@@ -190,6 +190,9 @@ func (ws *workers) observe(r *round, w *worker, s *WorkerSample, o overdueJobs) 
 
 	found := WorkerFault{Row: row, ID: w.id, Slots: s.Running, Offer: s.Offer}
 	found.Fault = w.judge(&row.Comparison)
+	if s.Slowed {
+		found.Fault = Failing
+	}
 	w.streak.review(r.now, &o, len(s.Jobs))
 	switch v := &ws.visit; {
 	case w.small(r, &row.Comparison) && found.Fault != Failing:
@@ -198,7 +201,7 @@ func (ws *workers) observe(r *round, w *worker, s *WorkerSample, o overdueJobs) 
 		ws.rank(r, w, row)
 	case found.Fault != Healthy:
 		if found.Fault == Failing {
-			found.Usual[Failed] = w.pairs.won / w.pairs.all()
+			found.Usual[Failed] = w.pairs.won / max(1, w.pairs.all())
 		} else {
 			found.Usual[Run] = w.pairs.peerSeconds / w.pairs.all()
 		}

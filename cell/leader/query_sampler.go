@@ -134,7 +134,11 @@ func (s sampler) Cell(now cell.Instant) measure.CellSample {
 	sample.RunningMax = q.operationRunningMax
 	sample.Limited = q.sampleLimited()
 	sample.Slowed, _ = q.slowedSlots()
-	sample.Worker = func(session string) change.WorkerSample { return q.sampleWorker(now, session) }
+	sample.Worker = func(session string) change.WorkerSample {
+		worker := q.sampleWorker(now, session)
+		worker.Slowed = q.slowedWithProof(session)
+		return worker
+	}
 	sample.Away = q.liveSlots(now) - sample.Slots
 	for i, c := range cell.Classes() {
 		sample.Nominal[i] = q.core.sched.Query().Use(c).Nominal

@@ -48,6 +48,14 @@ func (q *Query) slowedOperations(s *session) (operations []cell.Operation) {
 	return operations
 }
 
+// slowedWithProof reports whether a platform worker is slowed for jobs that others have completed.
+func (q *Query) slowedWithProof(session string) bool {
+	s := q.sessions.byID[SessionID{Name: session}]
+	return s != nil && slices.ContainsFunc(s.slowedFor, func(op cell.Operation) bool {
+		return s.streaks[op].proven
+	})
+}
+
 // reported reports whether a streak slows its worker, other than for the moment that it takes to
 // rule out bad jobs.
 func (k *streak) reported(now cell.Instant) bool {

@@ -90,8 +90,8 @@ func (s *outlierScene) generateFailures(seed uint64, random *rand.Rand) func(*at
 	}
 }
 
-// Any change, even a microsecond of commit latency, moves a single scene's throughput by a few percent.
-// The limit on throughput therefore applies to the sum, and a scene has a limit on idled slots.
+// Any change, even a microsecond of commit latency, moves a single scene's throughput by a few
+// percent. The limit on throughput therefore applies to the sum, and that on idled slots to each.
 func TestSoundWorkersAreNotSlowed(t *testing.T) {
 	var sum, plainSum time.Duration
 	var idledMax float64
@@ -104,12 +104,14 @@ func TestSoundWorkersAreNotSlowed(t *testing.T) {
 		idled := 100 * float64(s.idledTicks) / float64(s.slotTicks)
 		idledMax = max(idledMax, idled)
 		if s.reported || idled > 1 {
-			t.Errorf("seed %d idles %.2f%% of its slots; a worker was reported: %v", seed, idled, s.reported)
+			t.Errorf("seed %d idles %.2f%% of its slots; a worker was reported: %v",
+				seed, idled, s.reported)
 		}
 	}
 
 	throughput := 100 * float64(sum) / float64(plainSum)
-	t.Logf("the throughput is %.2f%%, and a scene idles at most %.2f%% of its slots", throughput, idledMax)
+	t.Logf("the throughput is %.2f%%, and a scene idles at most %.2f%% of its slots",
+		throughput, idledMax)
 	if throughput < 99 {
 		t.Error("want 99% of the throughput without the rule")
 	}

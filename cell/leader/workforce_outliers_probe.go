@@ -49,9 +49,11 @@ func (k *streak) awaitsProbe(now cell.Instant) bool {
 	if !k.proven && k.probes <= provingRounds {
 		pause = firstProbesEvery
 	}
-	// A worker whose failures take long would otherwise fill up with probes.
-	if k.probedAt > k.failedAt {
-		pause += k.longest
+	switch {
+	case k.probedAt > k.failedAt:
+		pause += k.longest // or a worker whose failures take long would fill up with probes
+	case !k.proven && k.witness != 0 && k.rounds < provingRounds:
+		pause = 0 // or a short backlog would end without a proof
 	}
 	if now.Sub(k.probedAt) < pause || !k.inEffect() {
 		return false

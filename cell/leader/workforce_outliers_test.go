@@ -17,12 +17,13 @@ type outlierScene struct {
 
 	t        *testing.T
 	reported bool // a worker has been reported as slowed
-	// slotTicks sums the slots at each tenth of a second, and idledTicks the free ones of slowed workers.
+	// slotTicks sums the slots ten times a second, and idledTicks the slowed workers' free ones.
 	slotTicks, idledTicks int64
 }
 
 func newOutlierScene(t *testing.T, seed uint64, slots ...int) *outlierScene {
-	s := &outlierScene{simulation: newSimulation(t, DefaultConfig(), engine.DefaultLimits(), seed), t: t}
+	w := newSimulation(t, DefaultConfig(), engine.DefaultLimits(), seed)
+	s := &outlierScene{simulation: w, t: t}
 	s.idleAllowed = true
 	s.commit = func() time.Duration { return 2 * time.Millisecond }
 	for _, name := range []cell.TenantID{"acme", "globex", "hooli"} {
@@ -171,6 +172,18 @@ func TestRepairedWorkerGetsItsLoadBack(t *testing.T) {
 		if k.running < 3 {
 			t.Errorf("it runs %d jobs of %v", k.running, run)
 		}
+	}
+}
+
+func TestShortBacklogExposesAFailingWorker(t *testing.T) {
+	s := newOutlierScene(t, 1, 1, 1)
+	s.workers[0].rejects = everyJob
+	s.add(40, "acme", 30*time.Millisecond, engine.Spec{})
+	s.pass(10)
+
+	s.wantSlowed("w0[op]")
+	if faults := s.lead.Query().Measures(s.now).Changes().Workers; len(faults) != 1 {
+		t.Errorf("the statistics have the faults %+v", faults)
 	}
 }
 

@@ -19,7 +19,8 @@ func (qy Query) Awaited(name cell.Operation, except []cell.TenantID, age time.Du
 	return slices.ContainsFunc(queues[:min(len(queues), awaitedQueuesMax)], func(q *queue) bool {
 		t := q.lane.owner
 		runnable := q.top != nil && !t.blocked() && !q.lane.suspended()
-		return runnable && qy.s.now.Sub(q.top.head().Created) >= age && !slices.Contains(except, t.node.ID())
+		return runnable && qy.s.now.Sub(q.top.head().Created) >= age &&
+			!slices.Contains(except, t.node.ID())
 	})
 }
 

@@ -62,7 +62,9 @@ func testFailingWorker(t *testing.T, globexIn, pinnedTo string, tenants []string
 	for i := range services {
 		services[i].startWorker(p, fmt.Sprint("exporter-", i), pinnedTo)
 	}
-	p.await("the workers", func() bool { return strings.Count(p.run("worker", "list"), "exporter-") == 4 })
+	p.await("the workers", func() bool {
+		return strings.Count(p.run("worker", "list"), "exporter-") == 4
+	})
 
 	job := client.Job{Operation: "export", Retry: client.RetryPolicy{AttemptsMax: 3}}
 	ids := map[string][]string{}
@@ -116,7 +118,7 @@ func (s *exportService) export(ctx context.Context) error {
 	defer s.running.Add(-1)
 
 	if s.broken.Load() {
-		return errors.Join(errors.New("no space left on device"), client.Pause(ctx, 20*time.Millisecond))
+		return errors.Join(errors.New("the disk is full"), client.Pause(ctx, 20*time.Millisecond))
 	}
 	return client.Pause(ctx, 3*time.Second)
 }
@@ -140,7 +142,8 @@ func (s *exportService) startWorker(p *population, name, pinnedTo string) {
 	}
 
 	env := []string{
-		"FAIRLEAD_ADDR=" + cfg.Addr, "FAIRLEAD_CA_FILE=" + cfg.CAFile, "FAIRLEAD_TOKEN=" + string(cfg.Token),
+		"FAIRLEAD_ADDR=" + cfg.Addr, "FAIRLEAD_CA_FILE=" + cfg.CAFile,
+		"FAIRLEAD_TOKEN=" + string(cfg.Token),
 	}
 	args := []string{
 		"worker", "--name", name, "--operation", "export", "--slots", "4", "--log-level", "error",

@@ -87,7 +87,8 @@ func (s *outlierScene) wantSlowed(want ...string) {
 	for _, w := range s.lead.Query().SlowedWorkers() {
 		got = append(got, fmt.Sprint(w.Worker, w.Operations))
 	}
-	if slices.Sort(got); !slices.Equal(got, want) {
+	slices.Sort(got)
+	if !slices.Equal(got, want) {
 		s.t.Errorf("at %v, the slowed workers are %q, want %q", s.since(s.now), got, want)
 	}
 }

@@ -56,7 +56,7 @@ func Explain(err error) *Problem {
 		p.Code, p.Why, p.Remedy = Usage, file.Path+" "+file.Problem, file.Remedy
 	case isMismatch:
 		p.Code, p.Why, p.Remedy = Denied, mismatch.Error(), "check the address and --tls-dir: a "+
-			"different server is responding at "+call.Addr
+			"different server is responding"+call.at()
 	case len(fields) > 0:
 		explainFields(p, fields)
 	case isConnect:
@@ -123,7 +123,6 @@ func explainFaults(e *setting.FaultsError) *Problem {
 
 func explainConnect(p *Problem, call *Call, ce *connect.Error) {
 	r := rejection.From(ce)
-	peer := cmp.Or(call.Addr, "the server")
 	p.Why = inCommandTerms(cmp.Or(r.GetMessage(), ce.Message()), call)
 	switch ce.Code() {
 	case connect.CodeInvalidArgument, connect.CodeOutOfRange:
@@ -145,12 +144,12 @@ func explainConnect(p *Problem, call *Call, ce *connect.Error) {
 		explainUnavailable(p, call, ce, r)
 	case connect.CodeDeadlineExceeded:
 		p.Code, p.Why, p.Remedy = Unreachable, "timed out waiting for a response from "+
-			peer, unknownRemedy(call)
+			call.peer(), unknownRemedy(call)
 	case connect.CodeCanceled: // Explain has ruled out a signal, so the peer reset the call
 		p.Code, p.Remedy = Unreachable, unknownRemedy(call)
-		p.Why = "the connection to " + peer + " was reset: " + p.Why
+		p.Why = "the connection to " + call.peer() + " was reset: " + p.Why
 	case connect.CodeUnimplemented:
-		p.Why = "the server at " + call.Addr + " does not support this call: " + p.Why
+		p.Why = "the server" + call.at() + " does not support this call: " + p.Why
 		p.Remedy = "check the address, and compare the versions with: fairlead version, fairlead status"
 	case connect.CodeUnknown, connect.CodeInternal, connect.CodeDataLoss:
 		p.Remedy = "check the server's log"
@@ -167,11 +166,11 @@ func explainUnavailable(p *Problem, call *Call, ce *connect.Error, r *pb.Rejecti
 	switch {
 	case RightScheme(ce) != "":
 		_, host, _ := strings.Cut(call.Addr, "://")
-		p.Code, p.What = Unreachable, "cannot reach Fairlead at "+call.Addr
+		p.Code, p.What = Unreachable, "cannot reach Fairlead"+call.at()
 		p.Why = "the server expects " + strings.ToUpper(RightScheme(ce))
 		p.Remedy = "set --addr or FAIRLEAD_ADDR to " + RightScheme(ce) + "://" + host
 	case isForeign:
-		p.Code, p.What, p.Why = Unreachable, "cannot reach Fairlead at "+call.Addr, foreign.Error()
+		p.Code, p.What, p.Why = Unreachable, "cannot reach Fairlead"+call.at(), foreign.Error()
 		if foreign.MayBeApplied() {
 			p.Remedy = call.Remedy
 		}
@@ -189,12 +188,12 @@ func explainUnavailable(p *Problem, call *Call, ce *connect.Error, r *pb.Rejecti
 		p.Code, p.Remedy = Unreachable, unknownRemedy(call)
 	case untrusted(ce):
 		p.Code = Unreachable
-		p.What = "cannot verify the certificate of " + call.Addr
+		p.What = "cannot verify the certificate of " + call.peer()
 		p.Remedy = "pass the cluster's CA certificate with --ca-file or FAIRLEAD_CA_FILE, and use a " +
 			"host name that the server's certificate covers (fairlead server adds names with --hosts)"
 	default:
 		p.Code = Unreachable
-		p.What = "cannot reach " + call.Addr
+		p.What = "cannot reach " + call.peer()
 		p.Remedy = "check that the server is running; start a local one with: fairlead dev, or " +
 			"select another with --addr or FAIRLEAD_ADDR"
 	}
@@ -348,4 +347,15 @@ func Flatten(err error) []error {
 		all = append(all, Flatten(e)...)
 	}
 	return all
+}
+
+// peer returns the server's name in a message. An error that is not from a session has no address.
+func (c *Call) peer() string { return cmp.Or(c.Addr, "the server") }
+
+// at returns " at ADDRESS", or nothing if the address is unknown.
+func (c *Call) at() string {
+	if c.Addr == "" {
+		return ""
+	}
+	return " at " + c.Addr
 }

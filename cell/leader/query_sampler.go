@@ -77,6 +77,7 @@ func (s sampler) Lane(now cell.Instant, id cell.Lane) measure.LaneSample {
 		sample.Oldest, _ = q.frontWait(id)
 		longest, _ := q.core.sched.Query().LongestWait(id)
 		sample.Longest = longest.Parts.Total()
+		sample.Awaited = q.largestOperation(sample.Operations, sample.Offers)
 	}
 
 	for _, limited := range q.LimitedIn(id) {

@@ -24,6 +24,7 @@ type pool struct {
 	installed float64
 	// withheld is the number of idle held slots for each slot-second of backlog.
 	withheld float64
+	reaches  []reach // empty if all workers run the same operations, or no held slot is idle
 	changes  cause.Changes
 	calm     bool           // see cause.Verdict.Calm
 	lanes    [2][]*laneData // by cell.Class.Index, like the next four
@@ -105,12 +106,7 @@ func (p *pool) lentSlots(class int) float64 {
 
 // slotsOf returns the slots of some offers, or the cell's if none of them has a worker.
 func (c *CellSample) slotsOf(offers uint64) int64 {
-	slots := int64(0)
-	for _, o := range c.Offers {
-		if o.Bit&offers != 0 {
-			slots += o.Slots
-		}
-	}
+	slots, _ := c.offered(offers)
 	return cmp.Or(slots, c.Slots)
 }
 

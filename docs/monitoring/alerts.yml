@@ -8,11 +8,13 @@ groups:
       # Counts tenants, not jobs: a small tenant does not move any percentile of the cell.
       # The metric covers five minutes already. A tenant that delays itself causes no page.
       # A new leader gets a minute to find the cause of a backlog that it inherited.
+      # A budget that paces batch jobs raises only FairleadBudgetExhausted.
       # The health summary shows the same late jobs, but a brief incident can end between scrapes.
       - alert: FairleadObjectiveBroken
         expr: |
           sum by (namespace, cell, class) (
             fairlead_objective_tenants_broken{cause!~"own_volume|own_limit|unknown_operation|budget"}
+              unless fairlead_objective_tenants_broken{class="batch",cause="budget_drained"}
               unless (
                 fairlead_objective_tenants_broken{cause="unknown"}
                   and on (namespace, cell) time() - fairlead_measures_start_timestamp_seconds < 60

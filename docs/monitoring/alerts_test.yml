@@ -6,6 +6,22 @@ evaluation_interval: 1m
 tests:
   - interval: 1m
     input_series:
+      - series: fairlead_objective_tenants_broken{cell="a",class="batch",cause="budget_drained"}
+        values: 9x90
+      - series: fairlead_objective_tenants_broken{cell="a",class="interactive",cause="budget_drained"}
+        values: 0x29 1x60
+    alert_rule_test:
+      - {alertname: FairleadObjectiveBroken, eval_time: 29m, exp_alerts: []}
+      - alertname: FairleadObjectiveBroken
+        eval_time: 32m
+        exp_alerts:
+          - exp_labels: {cell: a, class: interactive, severity: critical}
+            exp_annotations:
+              summary: Tenants of a miss their interactive SLO
+              runbook: docs/operate/troubleshooting.md#slo-breached
+
+  - interval: 1m
+    input_series:
       - series: fairlead_objective_tenants_broken{cell="a",class="batch",cause="unknown"}
         values: 0x29 1x60
       - series: fairlead_measures_start_timestamp_seconds{cell="a"}

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/fairlead/fairlead/cell/cause"
 	"github.com/fairlead/fairlead/cell/lib/text/display"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
@@ -24,7 +25,11 @@ func OfIncident(x *pb.Incident, leading time.Duration) *pb.Problem {
 	if a := DelayOfIncident(x); !a.Cause.HasMitigations() || a.NeighbourHangs {
 		p.Command = display.Command("explain") // no simulated mitigation frees these slots
 	}
-	if x.GetCause() == "unknown" && leading < causeWithin {
+
+	// The alert FairleadObjectiveBroken makes the same two exceptions.
+	inherited := x.GetCause() == "unknown" && leading < causeWithin
+	paced := x.GetClass() == pb.Class_CLASS_BATCH && cause.Named(x.GetCause()) == cause.Drained
+	if inherited || paced {
 		p.Severity = Warning
 	}
 

@@ -125,6 +125,7 @@ func (s *Set) Add(problems ...*pb.Problem) {
 		l.tenant, l.Severity = tenant, max(l.Severity, p.Severity)
 		l.Count, l.Total, l.Retried = l.Count+p.Count, l.Total+p.Total, l.Retried+p.Retried
 		l.Throttled += p.Throttled
+		l.Isolated = l.Isolated && p.Isolated
 		if l.StartTime == nil ||
 			(p.StartTime != nil && p.StartTime.AsTime().Before(l.StartTime.AsTime())) {
 			l.StartTime = p.StartTime
@@ -154,14 +155,21 @@ func Contained(k pb.ProblemKind) bool { return k == Rejections || k == Operation
 
 // Compare orders problems, worst first.
 func Compare(a, b *pb.Problem) int {
-	if a.Severity == b.Severity && Contained(a.Kind) != Contained(b.Kind) {
-		if Contained(a.Kind) {
-			return 1
-		}
-		return -1
-	}
-	return cmp.Or(cmp.Compare(b.Severity, a.Severity), cmp.Compare(rank(a.Kind), rank(b.Kind)),
+	return cmp.Or(cmp.Compare(b.Severity, a.Severity), cmp.Compare(tier(a), tier(b)),
+		cmp.Compare(rank(a.Kind), rank(b.Kind)),
 		cmp.Compare(b.Count, a.Count), cmp.Compare(a.Name, b.Name))
+}
+
+// tier puts the problems that may be mere notes last, so that they neither lead a summary nor push
+// an outage out of it.
+func tier(p *pb.Problem) int {
+	switch {
+	case p.Isolated:
+		return 2
+	case Contained(p.Kind):
+		return 1
+	}
+	return 0
 }
 
 // rank orders the kinds. A faulty worker comes right before the failures that it may cause, and a

@@ -133,6 +133,8 @@ type survey struct {
 	found    problem.Set
 	objects  []*pb.Problem // the problems in found, before they were merged
 	failing  failingJobs
+	webhooks failingTenants
+	served   int           // tenants
 	excused  []*pb.Problem // reported unless a stop describes the same jobs
 
 	tenant int    // the position: a tenant's index,
@@ -236,6 +238,7 @@ func (sv *survey) visit(v replica.View, t *engine.Tenant) bool {
 	}
 
 	if here {
+		sv.served++
 		sv.failures(v, t.Policy.Tenant)
 		sv.rejections(v, t.Policy.Tenant)
 		sv.stalledTenant(v, t)
@@ -332,6 +335,7 @@ func (sv *survey) rejections(v replica.View, tenant cell.TenantID) {
 // finish adds the problems that need the totals of all tenants.
 func (sv *survey) finish(v replica.View) {
 	sv.finishFailures()
+	sv.reportFailing(&sv.service.recent.posts, sv.webhooks)
 	sv.stops(v)
 	if sv.only != "" {
 		return

@@ -21,9 +21,9 @@ func TestOnlyFailingAndSlowWorkersAreProblems(t *testing.T) {
 	}
 }
 
-func TestResumeIsOfferedForAPauseButNotForProbation(t *testing.T) {
+func TestABudgetIsAdvisedForAPauseButNotForProbation(t *testing.T) {
 	for reason, want := range map[budget.StopReason]string{
-		budget.StopPaused:    "fairlead operation resume pdf",
+		budget.StopPaused:    "fairlead budget create NAME --shared-limit RATE --operation pdf",
 		budget.StopProbation: "fairlead job list ",
 	} {
 		var x survey

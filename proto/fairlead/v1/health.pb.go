@@ -361,7 +361,10 @@ type Problem struct {
 	// Up to five affected objects, worst first. The detail and the command refer to the first.
 	Subjects []*ProblemSubject `protobuf:"bytes,12,rep,name=subjects,proto3" json:"subjects,omitempty"`
 	// For failing jobs, the part of total that was throttled. See Activity.attempts_throttled.
-	Throttled     int64 `protobuf:"varint,13,opt,name=throttled,proto3" json:"throttled,omitempty"`
+	Throttled int64 `protobuf:"varint,13,opt,name=throttled,proto3" json:"throttled,omitempty"`
+	// For failing jobs and webhooks, set if they fail for a few small tenants and succeed for others.
+	// Such a problem leaves the overall status green. It is never set in a tenant's own summary.
+	Isolated      bool `protobuf:"varint,14,opt,name=isolated,proto3" json:"isolated,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -485,6 +488,13 @@ func (x *Problem) GetThrottled() int64 {
 		return x.Throttled
 	}
 	return 0
+}
+
+func (x *Problem) GetIsolated() bool {
+	if x != nil {
+		return x.Isolated
+	}
+	return false
 }
 
 // ProblemSubject identifies an affected object. ProblemKind lists the fields that are set. A tenant
@@ -1429,7 +1439,7 @@ type ReportOutboxRequest struct {
 	// The rows that wait to be submitted, and the age of the oldest.
 	Pending       int64                `protobuf:"varint,3,opt,name=pending,proto3" json:"pending,omitempty"`
 	OldestPending *durationpb.Duration `protobuf:"bytes,4,opt,name=oldest_pending,json=oldestPending,proto3" json:"oldest_pending,omitempty"`
-	// The relay is shutting down, so the absence of further reports is not a problem.
+	// The relay is shutting down. The outbox is reported as stuck unless another relay takes over.
 	Stopping      bool `protobuf:"varint,5,opt,name=stopping,proto3" json:"stopping,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2537,7 +2547,7 @@ const file_fairlead_v1_health_proto_rawDesc = "" +
 	"\x18fairlead/v1/health.proto\x12\vfairlead.v1\x1a\x15fairlead/v1/job.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"T\n" +
 	"\x06Health\x120\n" +
 	"\bproblems\x18\x01 \x03(\v2\x14.fairlead.v1.ProblemR\bproblems\x12\x18\n" +
-	"\aomitted\x18\x02 \x01(\x03R\aomitted\"\xbc\x03\n" +
+	"\aomitted\x18\x02 \x01(\x03R\aomitted\"\xd8\x03\n" +
 	"\aProblem\x12,\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x18.fairlead.v1.ProblemKindR\x04kind\x121\n" +
 	"\bseverity\x18\x02 \x01(\x0e2\x15.fairlead.v1.SeverityR\bseverity\x12\x18\n" +
@@ -2553,7 +2563,8 @@ const file_fairlead_v1_health_proto_rawDesc = "" +
 	"\n" +
 	"start_time\x18\v \x01(\v2\x1a.google.protobuf.TimestampR\tstartTime\x127\n" +
 	"\bsubjects\x18\f \x03(\v2\x1b.fairlead.v1.ProblemSubjectR\bsubjects\x12\x1c\n" +
-	"\tthrottled\x18\r \x01(\x03R\tthrottled\"\xe3\x03\n" +
+	"\tthrottled\x18\r \x01(\x03R\tthrottled\x12\x1a\n" +
+	"\bisolated\x18\x0e \x01(\bR\bisolated\"\xe3\x03\n" +
 	"\x0eProblemSubject\x12\x12\n" +
 	"\x04cell\x18\x01 \x01(\tR\x04cell\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12(\n" +

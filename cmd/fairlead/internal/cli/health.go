@@ -29,6 +29,9 @@ func (e *UnhealthyError) Error() string {
 	return strings.TrimSpace(fmt.Sprintf("the agent responded with %d %s", e.status, e.text))
 }
 
+// Unavailable reports whether the status is that of an agent which may serve later.
+func (e *UnhealthyError) Unavailable() bool { return e.status == http.StatusServiceUnavailable }
+
 // Probe returns nil if the agent at url is serving, and an [*UnhealthyError] if the agent reports
 // that it is not.
 func Probe(ctx context.Context, hc connect.HTTPClient, url string) error {

@@ -134,6 +134,10 @@ func excuseNewKey(err error, waited time.Duration) error {
 
 // awaitAdminKey waits until the gateway knows the API key that the command uses.
 func (seed *seeder) awaitAdminKey(ctx context.Context) error {
+	if err := seed.awaitGateway(ctx); err != nil {
+		return err
+	}
+
 	began := seed.session.Now()
 	return seed.retry(ctx, "list the cluster's cells", func(ctx context.Context) error {
 		_, err := seed.session.Cells.ListCells(ctx, &pb.ListCellsRequest{})
@@ -182,7 +186,10 @@ func (seed *seeder) run(ctx context.Context) error {
 			return err
 		}
 	}
-	return seed.ensureKey(ctx, workerKeyName, "", pb.Scope_SCOPE_WORK)
+	if err := seed.ensureKey(ctx, workerKeyName, "", pb.Scope_SCOPE_WORK); err != nil {
+		return err
+	}
+	return seed.awaitKeys(ctx)
 }
 
 // retry repeats do while it fails with a transient error. Each attempt has the session's timeout.
@@ -312,7 +319,7 @@ func (seed *seeder) ensureTenant(ctx context.Context, req *pb.CreateTenantReques
 	return err
 }
 
-// ensureKey creates an API key unless its file exists, and waits until the gateway accepts it.
+// ensureKey creates an API key unless its file exists.
 func (seed *seeder) ensureKey(ctx context.Context, name, tenant string, scopes ...pb.Scope) error {
 	path := filepath.Join(seed.flags.keysDir, name+keyFileSuffix)
 	_, err := os.Lstat(path)
@@ -345,43 +352,7 @@ func (seed *seeder) ensureKey(ctx context.Context, name, tenant string, scopes .
 	}
 
 	seed.note("key", name, isNew, path)
-	return seed.awaitKey(ctx, path, tenant != "")
-}
-
-// awaitKey waits until the gateway knows the API key and, for a tenant's key, until the tenant's
-// cell serves it.
-func (seed *seeder) awaitKey(ctx context.Context, path string, ofTenant bool) error {
-	secret, err := cli.ReadToken(path)
-	if err != nil {
-		return err
-	}
-
-	id := seed.session.Target
-	id.Token, id.KeyName = secret, "the API key in "+path
-	s, err := seed.session.DialTarget(seed.session.Config, id)
-	if err != nil {
-		return err
-	}
-	defer s.Conn.Close()
-
-	return seed.retry(ctx, "use the API key in "+path, func(ctx context.Context) (err error) {
-		if ofTenant {
-			_, err = s.Jobs.ListJobs(ctx, &pb.ListJobsRequest{PageSize: 1})
-		} else {
-			_, err = s.Tenants.ListTenants(ctx, &pb.ListTenantsRequest{PageSize: 1})
-		}
-
-		if !ofTenant && connect.CodeOf(err) == connect.CodePermissionDenied {
-			return nil // the key is known, but lacks this permission
-		}
-
-		// Gateways learn of a new key after a short delay.
-		if connect.CodeOf(err) == connect.CodeUnauthenticated {
-			err = cli.NotYetError("the cluster does not know this API key: if it belongs to " +
-				"another cluster, remove the file and seed again")
-		}
-		return err
-	})
+	return nil
 }
 
 // print lists the seeded objects.

@@ -49,6 +49,11 @@ func (p *Printer) Line(m proto.Message) error {
 	if err != nil {
 		return err
 	}
+	return p.DocumentLine(b)
+}
+
+// DocumentLine is like [Printer.Line] for existing JSON text, which must be on one line.
+func (p *Printer) DocumentLine(b []byte) error {
 	if p.Format != FormatYAML {
 		return p.write(append(display.JSON(b), '\n'))
 	}

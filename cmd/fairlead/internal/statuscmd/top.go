@@ -107,31 +107,32 @@ func printOverview(s *cli.Session, o *pb.GetOverviewResponse, repeating bool) er
 	}
 
 	_, err := io.WriteString(s.Out.Out, incidentStyle(s.App).Overview(o))
-	if next := o.GetVerdict().GetNext(); next != "" && !hasWarnings(o) {
+	if next := o.GetVerdict().GetNext(); next != "" && problem.Warnings(o) == nil {
 		// The flags go first, because the command may end with "--" and its arguments.
 		s.Hintf("%s", strings.Replace(next, "fairlead", "fairlead"+s.TargetText(), 1))
 	}
 	return err
 }
 
-// hasWarnings reports whether an overview has problems, other than the notes of a green status.
-func hasWarnings(o *pb.GetOverviewResponse) bool {
-	return len(problem.Warnings(o).GetProblems()) > 0
+// orUnavailable returns an overview, or one that only mentions err. A status is useful without the
+// health summary, as with an earlier release.
+func orUnavailable(o *pb.GetOverviewResponse, err error) *pb.GetOverviewResponse {
+	if err == nil {
+		return o
+	}
+	return &pb.GetOverviewResponse{Verdict: &pb.Verdict{
+		State: pb.VerdictState_VERDICT_STATE_UNKNOWN,
+		Mark:  "Unknown", Headline: "The health summary is unavailable.", Lead: err.Error(),
+	}}
 }
 
-// printSummary prints the health summary above a status. The status is useful without it, as with
-// an earlier release, so an error is only mentioned.
+// printSummary prints the health summary above a status.
 func printSummary(s *cli.Session, o *pb.GetOverviewResponse, err error) {
 	if !s.Out.Human() {
 		return
 	}
-	if err != nil {
-		o = &pb.GetOverviewResponse{Verdict: &pb.Verdict{
-			Mark: "Unknown", Headline: "The health summary is unavailable.", Lead: err.Error(),
-		}}
-	}
 	// If this write fails, writing the status fails too and reports the error.
-	_, _ = io.WriteString(s.Out.Out, incidentStyle(s.App).Health(o)+"\n")
+	_, _ = io.WriteString(s.Out.Out, incidentStyle(s.App).Health(orUnavailable(o, err))+"\n")
 }
 
 func top(

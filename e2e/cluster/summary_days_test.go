@@ -18,6 +18,8 @@ type day struct {
 	says string
 	// lasts is the length of a healthy day. The default is a minute.
 	lasts time.Duration
+	// crowd adds small tenants before the day begins. It may be nil.
+	crowd *crowd
 
 	env               []string       // of the control plane
 	deploy            func(*invoice) // is rolled back at the end

@@ -8,6 +8,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
+	"errors"
 	"log/slog"
 	"net"
 	"net/http"
@@ -60,6 +61,8 @@ type stage struct {
 	roots  *x509.CertPool
 	deploy func(*invoice) // changes the application's submissions; may be nil
 	sent   []*invoice
+	// crowdDeploy is like deploy for the jobs of a [crowd].
+	crowdDeploy func(*invoice)
 }
 
 // invoice is one submission, and what the application saw of it.
@@ -70,11 +73,15 @@ type invoice struct {
 	tenant, key string // as sent
 	skip        bool
 
+	takes    time.Duration // invoiceTakes by default
+	failures int           // attempts that fail before one succeeds
+	then     func()        // is called by each attempt; may be nil
+
 	at, started time.Time
 	rejection   string
 }
 
-func newStage(t *testing.T, controlEnv []string) *stage {
+func newStage(t *testing.T, controlEnv []string, cellEnv ...string) *stage {
 	s := &stage{t: t, dir: t.TempDir(), roots: x509.NewCertPool()}
 	s.issueCertificate(365 * 24 * time.Hour)
 	s.Cluster = harness.StartCluster(t, harness.ClusterConfig{
@@ -82,6 +89,9 @@ func newStage(t *testing.T, controlEnv []string) *stage {
 		Each: func(a *harness.Agent) {
 			if a.Role == "control" {
 				a.Env = append(a.Env, controlEnv...)
+			}
+			if a.Role == "cell" {
+				a.Env = append(a.Env, cellEnv...)
 			}
 			if a.Role == "gateway" {
 				a.Env = append(a.Env, "FAIRLEAD_AGENT_TLS_CERT_FILE="+filepath.Join(s.dir, "cert"),
@@ -191,28 +201,45 @@ func (s *stage) submit(tenant string, change func(*invoice)) {
 
 // startWorker replaces the worker.
 func (s *stage) startWorker(slots int) {
+	if s.stopWorker != nil {
+		s.stopWorker()
+	}
+	s.stopWorker = s.addWorker(slots, "invoice", "report", "sync")
+}
+
+func (s *stage) addWorker(slots int, operations ...string) (stop func()) {
 	handlers := worker.NewRegistry()
-	noError(s.t, handlers.Add("invoice", s.handle))
-	noError(s.t, handlers.Add("report", s.handle))
+	for _, operation := range operations {
+		noError(s.t, handlers.Add(operation, s.handle))
+	}
 	w, err := worker.New(worker.Config{
 		Client: s.ClientConfig("worker"), Slots: slots, Logger: slog.New(slog.DiscardHandler),
 	}, handlers)
 	noError(s.t, err)
 
-	if s.stopWorker != nil {
-		s.stopWorker()
-	}
-	ctx, stop := context.WithCancel(s.t.Context())
-	s.stopWorker = stop
+	ctx, cancel := context.WithCancel(s.t.Context())
 	s.running.Go(func() { _ = w.Run(ctx) })
+	return cancel
 }
 
 func (s *stage) handle(ctx context.Context, task *worker.Task) (client.Payload, error) {
 	number, err := strconv.Atoi(task.Labels["number"])
-	s.locked(func() { s.sent[number].started = time.Now() })
+	var in *invoice
+	s.locked(func() {
+		in = s.sent[number]
+		in.started = time.Now()
+	})
+
 	select {
 	case <-ctx.Done():
-	case <-time.After(invoiceTakes):
+	case <-time.After(cmp.Or(in.takes, invoiceTakes)):
+	}
+
+	if in.then != nil {
+		in.then()
+	}
+	if task.Attempt <= in.failures {
+		err = errors.New("the provider returned an error")
 	}
 	return client.Payload{}, err
 }

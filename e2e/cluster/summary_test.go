@@ -43,7 +43,13 @@ func TestSummaryStaysGreenOnAHealthyDay(t *testing.T) {
 }
 
 func (d day) start(t *testing.T) (*stage, func() *pb.GetOverviewResponse) {
-	s := newStage(t, d.env)
+	var s *stage
+	if d.crowd != nil {
+		s = d.crowd.start(t, d.env)
+	} else {
+		s = newStage(t, d.env)
+	}
+
 	conn := s.Conn("admin")
 	s.incidents = rpc.NewIncidentServiceClient(conn.HTTP, conn.URL, conn.Options...)
 	overview := func() *pb.GetOverviewResponse {
@@ -136,6 +142,13 @@ func (s *stage) wantEverywhere(green bool, says *regexp.Regexp) {
 		}
 	}
 
+	if out, ok := s.check(); ok != green || !says.MatchString(out) {
+		s.t.Errorf("status --check disagrees:\n%s", out)
+	}
+	if out, _ := s.TryCLI(nil, "status", "-o", "json"); strings.Contains(out, "STATE_KEPT") != green {
+		s.t.Errorf("the JSON disagrees:\n%s", out)
+	}
+
 	// An incident has a finding instead of the summary's sentence.
 	out := s.run("explain")
 	warns := strings.Contains(out, "Problem:") || strings.Contains(out, "active tenant")
@@ -150,6 +163,12 @@ func (s *stage) wantEverywhere(green bool, says *regexp.Regexp) {
 	if s.alerts() == green {
 		s.t.Error("the alerts disagree")
 	}
+}
+
+// check returns the output of status --check, and whether it succeeded.
+func (s *stage) check() (sentence string, green bool) {
+	out, err := s.TryCLI(nil, "status", "--check")
+	return out, err == nil
 }
 
 // consolePage returns the text of the console's overview.

@@ -66,12 +66,16 @@ func (k *streak) awaitsProbe(now cell.Instant) bool {
 
 // suitsProbe reports whether a job can afford to fail on a streak's worker.
 func (ol *outliers) suitsProbe(k *streak, g *sched.Grant) bool {
-	attempts, failed := ol.attemptsOf(g.Item.ID)
+	retry, failed := ol.attemptsOf(g.Item.ID)
+	attempts := retry.Attempts()
 	k.fragile = attempts-failed < 2
 	ofBacklog := ol.core.sched.Query().OfBacklog(g.Item.ID)
-	now := ol.core.draft.now
+	unprobed := ol.core.draft.now.Sub(max(k.probedAt, k.slowedAt))
 
 	switch {
+	case attempts == 1 && !retry.AtMostOnce() && unprobed >= unprobedBacklogMax:
+		// Every Celery task has one attempt. One is risked only if the worker's slots are missed.
+		return ofBacklog || ol.core.sched.Query().Awaited(k.operation, nil, probeEvery)
 	case k.fragile:
 		// If every job has one attempt, only such a job can tell a bad worker from a few bad jobs.
 		decisive := !k.proven && (k.probes == 0 || k.witness != 0)
@@ -81,27 +85,27 @@ func (ol *outliers) suitsProbe(k *streak, g *sched.Grant) bool {
 	case ofBacklog && failed == 0 && g.Item.Deadline == 0:
 		return true
 	default:
-		return now.Sub(max(k.probedAt, k.slowedAt)) >= backlogPatience
+		return unprobed >= backlogPatience
 	}
 }
 
-// attemptsOf returns how many attempts a job may fail, and how many it has. It returns zeros for a
+// attemptsOf returns a job's retry policy and its number of failed attempts. It returns zeros for a
 // job that the previous entry is still submitting.
-func (ol *outliers) attemptsOf(id cell.JobID) (attempts, failed int32) {
+func (ol *outliers) attemptsOf(id cell.JobID) (retry engine.Retry, failed int32) {
 	j := ol.core.state.Job(id)
 	if j != nil && j.State == engine.Leased { // the state lacks its last outcome
-		return j.Spec.Retry.Attempts(), j.Failed + 1
+		return j.Spec.Retry, j.Failed + 1
 	}
 	if j != nil {
-		return j.Spec.Retry.Attempts(), j.Failed
+		return j.Spec.Retry, j.Failed
 	}
 
 	for _, f := range ol.core.draft.entry.Facts {
 		if submit, ok := f.(*engine.SubmitFact); ok && submit.ID == id {
-			return submit.Spec.Retry.Attempts(), 0
+			return submit.Spec.Retry, 0
 		}
 	}
-	return 0, 0
+	return engine.Retry{}, 0
 }
 
 // leaseProbe seals the grant of a probe, which its host's poll delivers.

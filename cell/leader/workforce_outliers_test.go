@@ -121,6 +121,7 @@ func TestFailingWorkerRuinsNoBacklog(t *testing.T) {
 		"short jobs":     {run: 100 * time.Millisecond, bad: 1},
 		"long jobs":      {run: 2 * time.Minute, bad: 1},
 		"flaky jobs":     {run: usual, bad: 1, flaky: true, failedMax: 2},
+		"one attempt":    {run: usual, bad: 1, spec: oneAttempt(), failedMax: 18},
 		"at most once":   {run: usual, bad: 1, spec: runOnce(), failedMax: 18},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -9,18 +9,28 @@ import (
 	"github.com/fairlead/fairlead/cell/sched/headroom"
 )
 
-// awaitedQueuesMax limits the queues that Awaited examines. It ignores further ones.
+// awaitedQueuesMax limits the queues that anyRunnable examines. It ignores further ones.
 const awaitedQueuesMax = 256
 
 // Awaited reports whether a job of an operation lacks only a slot, and is at least of the given age.
 // It leaves out the jobs of some tenants.
 func (qy Query) Awaited(name cell.Operation, except []cell.TenantID, age time.Duration) bool {
+	return qy.anyRunnable(name, func(q *queue) bool {
+		oldEnough := qy.s.now.Sub(q.top.head().Created) >= age
+		return oldEnough && !slices.Contains(except, q.lane.owner.node.ID())
+	})
+}
+
+// Expiring reports whether jobs of an operation lack only a slot, and the deadline of one is near.
+func (qy Query) Expiring(name cell.Operation, within time.Duration) bool {
+	return qy.anyRunnable(name, func(q *queue) bool { return q.soonest() <= qy.s.now.Add(within) })
+}
+
+// anyRunnable reports whether a queue of an operation lacks only a slot, and matches.
+func (qy Query) anyRunnable(name cell.Operation, matches func(*queue) bool) bool {
 	queues := qy.s.offers.known(name).queues
 	return slices.ContainsFunc(queues[:min(len(queues), awaitedQueuesMax)], func(q *queue) bool {
-		t := q.lane.owner
-		runnable := q.top != nil && !t.blocked() && !q.lane.suspended()
-		return runnable && qy.s.now.Sub(q.top.head().Created) >= age &&
-			!slices.Contains(except, t.node.ID())
+		return q.top != nil && !q.lane.owner.blocked() && !q.lane.suspended() && matches(q)
 	})
 }
 

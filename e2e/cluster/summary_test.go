@@ -210,7 +210,7 @@ func (s *stage) wantDelayShown(reason string) {
 	if out := s.run("explain"); !strings.Contains(out, "("+reason+")") {
 		s.t.Errorf("explain does not give the reason %s:\n%s", reason, out)
 	}
-	if page := s.consolePage(); !regexp.MustCompile(`SLOs breached [3-9]`).MatchString(page) {
+	if page := s.consolePage(); !regexp.MustCompile(`SLOs breached [3-5]`).MatchString(page) {
 		s.t.Errorf("the console does not count the late tenants:\n%s", page)
 	}
 

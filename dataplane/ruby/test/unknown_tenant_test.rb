@@ -5,6 +5,8 @@ require "sidekiq/scheduled"
 
 # A tenant's jobs are rejected, and then Fairlead no longer finds the tenant.
 class UnknownTenantTest < AdapterTest
+  METHODS = %w[SubmitBatch ListJobs].freeze
+
   def setup
     super
     Adapter::Resubmitter.new(config).push_due
@@ -14,8 +16,13 @@ class UnknownTenantTest < AdapterTest
     @now = Time.now
   end
 
-  def answer(code, reason) = server.on("SubmitBatch") { rejection(code, reason) }
-  def later(&) = Time.stub(:now, @now += 3600, &)
+  def answer(code, reason) = METHODS.each { |name| server.on(name) { rejection(code, reason) } }
+
+  def later(&)
+    skip_time(3600)
+    Time.stub(:now, @now += 3600, &)
+  end
+
   def resubmit = later { Adapter::Resubmitter.new(config).push_due }
   def poll = later { Sidekiq::Scheduled::Enq.new(config).enqueue_jobs }
   def sizes = [on_redis, Sidekiq::ScheduledSet.new, Sidekiq::DeadSet.new].map(&:size)
@@ -24,9 +31,36 @@ class UnknownTenantTest < AdapterTest
     resubmit
     poll
 
-    assert_equal [9, [0, 3, 0]], [specs.size, sizes]
+    assert_equal [0, 3, 0], sizes
     assert_includes log, "If you deleted it"
     assert(Sidekiq::ScheduledSet.new.all? { _1["fairlead_tenant_unknown"] })
+  end
+
+  def test_one_read_replaces_their_submissions
+    resubmit
+    poll
+
+    assert_equal [6, 1], [specs.size, server.calls("ListJobs").size]
+  end
+
+  # Only an unknown tenant's calls need the control plane.
+  def test_an_unanswered_lookup_is_no_outage_for_other_tenants
+    resubmit
+    METHODS.each { |name| server.on(name) { :drop } }
+    resubmit
+    server.on("SubmitBatch")
+    Adapter.with_tenant("globex") { Job.perform_async }
+
+    assert_equal [0, 3, 0], sizes
+  end
+
+  def test_an_api_key_that_may_not_read_submits_them
+    resubmit
+    answer("permission_denied", "SCOPE_MISSING")
+    server.on("SubmitBatch")
+    resubmit
+
+    assert_equal [9, [0, 0, 0]], [specs.size, sizes]
   end
 
   def test_a_later_outage_does_not_release_them
@@ -40,7 +74,7 @@ class UnknownTenantTest < AdapterTest
 
   def test_they_run_if_the_tenant_is_found_again
     resubmit
-    server.on("SubmitBatch")
+    METHODS.each { server.on(_1) }
     resubmit
 
     assert_equal [9, [0, 0, 0]], [specs.size, sizes]

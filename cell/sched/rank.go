@@ -33,8 +33,8 @@ type ranker struct {
 	paced cell.Heap[*caps, startOrder] // tenants that have used up their start rate
 
 	// See upkeep_untried.go.
-	untriedBarred bool
-	untriedQueued bool // an untried operation may have waiting jobs
+	untriedBarred uint64 // a bitmap of offer sets
+	untriedQueued bool   // an untried operation may have waiting jobs
 }
 
 // classifyTenant measures a tenant's backlogs, and updates the ranks that follow from them.
@@ -159,7 +159,7 @@ func (rk *ranker) describeQueue(q *queue) headroom.Queue {
 	return headroom.Queue{
 		Short:    known && rk.isShort(ran),
 		Instant:  known && ran <= instantMax,
-		Untried:  !q.operation.tried && !rk.untriedBarred,
+		Untried:  !q.operation.tried && q.operation.sets&rk.untriedBarred == 0,
 		Everyday: !q.bulk && !q.outranked,
 	}
 }

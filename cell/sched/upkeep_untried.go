@@ -8,12 +8,17 @@ import (
 // An operation's first job counts as short, and so may take any slot. Each cell has its own first
 // job, though. A fan-out of a new operation in four cells would take three reserved slots after
 // the first cell had filled the others. Cells that share workers therefore withhold that rank while
-// only reserved slots are free.
+// only reserved slots are free on workers that offer the operation.
 
 // reviewUntried must be called after the demands have been reviewed.
 func (up *upkeep) reviewUntried() {
-	onlyReservedFree := func(d *demand) bool { return d.onlyReservedFree }
-	barred := up.shared.contested && slices.ContainsFunc(up.headroom.demands, onlyReservedFree)
+	var barred uint64
+	for _, d := range up.headroom.demands {
+		if up.shared.contested && d.onlyReservedFree {
+			barred |= d.workers.both | d.workers.one
+		}
+	}
+
 	changed := barred != up.ranks.untriedBarred
 	up.ranks.untriedBarred = barred
 	if !changed || !up.ranks.untriedQueued {

@@ -19,6 +19,10 @@ const (
 	waitSlack = 30 * time.Second
 )
 
+// burstFactor is the multiple of its usual jobs above which a class has a burst. It is generous,
+// because the usual rate is measured for only a few seconds.
+const burstFactor = 2
+
 // waitGate compares a switched class's predicted wait with the source's prediction at the fence.
 func (in *inputs) waitGate(class cell.Class) Gate {
 	target := in.seen(in.r.Target, class)
@@ -43,7 +47,30 @@ func (in *inputs) waitIsComparable(class cell.Class) bool {
 	if in.seen(in.r.Target, class).Blocked > 0 {
 		return false
 	}
+
+	// The tenant's own burst, in either class, would lengthen the wait in any cell.
+	if in.hadOwnCanary(class) && (in.hasBurst(in.r.Order[0]) || in.hasBurst(in.r.Order[1])) {
+		return false
+	}
 	return in.lane(class).Wait > 0 || in.sameLoadOnFewerSlots(class)
+}
+
+// hasBurst reports whether a switched class has a backlog of jobs far beyond its usual load.
+func (in *inputs) hasBurst(class cell.Class) bool {
+	target := in.seen(in.r.Target, class)
+	measured := in.seen(in.r.Source, class).Health.Known == HealthWindows
+	if !measured || target.Ready <= in.o.Target.Slots {
+		return false
+	}
+	return float64(target.Granted+target.Ready) > burstFactor*in.usualJobs(class)
+}
+
+// usualJobs estimates how many jobs of a class the target has received if the load is unchanged. The
+// wait at the fence stands for the backlog that moved. The source's health must be known.
+func (in *inputs) usualJobs(class cell.Class) float64 {
+	source, lane := &in.seen(in.r.Source, class).Health, in.lane(class)
+	rate := perSecond(source.sum(started), HealthWindows*source.Window.Seconds())
+	return rate * (in.now.Sub(lane.ActivatedAt) + lane.Wait).Seconds()
 }
 
 // sameLoadOnFewerSlots reports whether the target has fewer slots for a load that the source kept up
@@ -55,10 +82,7 @@ func (in *inputs) sameLoadOnFewerSlots(class cell.Class) bool {
 	if !smaller || !keptUp || in.r.Options.CanaryTime < judgingTimeMin {
 		return false
 	}
-
-	rate := perSecond(source.sum(started), HealthWindows*source.Window.Seconds())
-	usual := rate * in.now.Sub(in.lane(class).ActivatedAt).Seconds()
-	return float64(target.Granted+target.Ready)*percentAll <= usual*busierPercent
+	return float64(target.Granted+target.Ready)*percentAll <= in.usualJobs(class)*busierPercent
 }
 
 // splitDelay returns how far a class may have fallen behind in any cell, because it had only half of

@@ -28,6 +28,9 @@ const (
 	sampleMax = 200
 	// failingPercent is the share of a window's jobs that must fail for the failures to continue.
 	failingPercent = 20
+	// successWait is how long a target may take for its first success after jobs have failed. At
+	// one job in five seconds, a good job arrives that soon in 997 of 1,000 moves.
+	successWait = 30 * time.Second
 	// outageStreak is the number of consecutive failures that shows an outage at the source.
 	outageStreak = 3
 	// judgingTimeMin is the shortest canary that judges job counts. A shorter one, such as an
@@ -58,12 +61,12 @@ func (c JobCount) capped() JobCount {
 	return JobCount{Succeeded: sampleMax - failed, Failed: failed}
 }
 
-// stillFailing reports whether new jobs failed in every window. The latest job stands in for an
-// empty window.
-func (o *Outcomes) stillFailing() bool {
+// stillFailing reports whether new jobs failed in every window. An empty window counts only if no
+// job has succeeded since the switch, because a burst of bad jobs also leaves empty windows.
+func (o *Outcomes) stillFailing(sinceSwitch time.Duration) bool {
 	return !slices.ContainsFunc(o.Windows[:], func(w JobCount) bool {
 		if w.size() == 0 {
-			return o.Streak == 0
+			return o.Total.Succeeded > 0 || sinceSwitch < successWait
 		}
 		return w.Failed*percentAll < w.size()*failingPercent
 	})
@@ -106,7 +109,8 @@ func (in *inputs) outcomesGate(c cell.Class) (g Gate, doubt bool) {
 		now.Failed, now.Succeeded, in.r.Target, before.Failed, before.Succeeded)
 
 	chance, excuse := chanceOf(before, now), in.otherCause(c)
-	proven := chance <= chanceFail && now.Failed >= errorsLeast && target.stillFailing()
+	stillFailing := target.stillFailing(in.now.Sub(in.lane(c).ActivatedAt))
+	proven := chance <= chanceFail && now.Failed >= errorsLeast && stillFailing
 	mostFail := now.Failed > now.Succeeded && target.Streak > 0
 	suspected := mostFail && chance <= chanceDoubt
 

@@ -41,7 +41,11 @@ func TestRareJobs(t *testing.T) {
 		seconds  int
 		warning  string
 	}{
-		"all fail": {target: failures(5), reversed: true, seconds: 11},
+		"all fail": {target: failures(5), reversed: true, seconds: 40},
+		"bad jobs after a good one": {
+			target:  Outcomes{Known: true, Total: JobCount{Succeeded: 1, Failed: 20}, Streak: 20},
+			seconds: 301, warning: "too few jobs",
+		},
 		"all succeed": {
 			target: Outcomes{Known: true, Total: JobCount{Succeeded: 5}}, seconds: 31,
 		},

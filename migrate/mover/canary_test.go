@@ -40,6 +40,7 @@ type canaryScene struct {
 	only      cell.Class // the only class with jobs, or 0
 	shared    bool       // both cells have the same workers
 	failovers bool       // the mover restarts every 17 s
+	framework bool       // each retry is a new batch job in the next tick, as under Celery
 
 	badJobs int // arrive together, 5 s after the first switch, and always fail
 	// Every attempt fails during the outage. Its start counts from the first switch.
@@ -54,6 +55,7 @@ func TestCanaryErrors(t *testing.T) {
 		{name: "broken without retries", rates: all, broken: 1, usual: 0.1, noRetries: true},
 		{name: "broken with one class", rates: rare, broken: 1, only: cell.ClassInteractive},
 		{name: "broken with failovers", rates: rare, broken: 1, failovers: true},
+		{name: "broken under a framework", rates: rare[:2], broken: 1, framework: true},
 		{name: "half broken", rates: []float64{3}, broken: 0.5},
 
 		{name: "healthy", rates: all, usual: 0.1},
@@ -62,8 +64,8 @@ func TestCanaryErrors(t *testing.T) {
 		{name: "half always fail", rates: rare, usual: 0.5},
 		{name: "all always fail", rates: rare, usual: 1},
 		{name: "one bad job", rates: rare, usual: 0.1, badJobs: 1},
-		// At the lowest rate, no good job may follow in time to clear the target.
-		{name: "twenty bad jobs", rates: rare[1:], badJobs: 20},
+		{name: "one bad task", rates: rare[:2], badJobs: 1, framework: true},
+		{name: "twenty bad jobs", rates: rare, badJobs: 20},
 		{name: "brief outage", rates: rare, outageStart: 35 * time.Second, outage: 8 * time.Second},
 		{
 			// At the lowest rate, the source may run too few jobs to show the outage.
@@ -211,8 +213,8 @@ func (m *canaryMove) runJobs(r *migrate.Record) {
 	if sinceSwitch >= s.outageStart && sinceSwitch < s.outageStart+s.outage {
 		failing = 1
 	}
-	m.work("a", failing)
-	m.work("b", max(failing, s.broken))
+	m.work(r, "a", failing)
+	m.work(r, "b", max(failing, s.broken))
 }
 
 func (m *canaryMove) submit(r *migrate.Record, class cell.Class, operation string, n int) {
@@ -238,7 +240,7 @@ func (m *canaryMove) submit(r *migrate.Record, class cell.Class, operation strin
 }
 
 // work runs a cell's ready jobs, and fails the given share of them.
-func (m *canaryMove) work(id cell.ID, failing float64) {
+func (m *canaryMove) work(r *migrate.Record, id cell.ID, failing float64) {
 	ctx, workers := context.WithValue(m.t.Context(), workerKey{}, true), m.nodes[id].Workers()
 	resp, err := workers.Lease(ctx, &pb.LeaseRequest{
 		Session: string(id), Operations: []string{"bad", "good"}, Slots: 500,
@@ -254,8 +256,13 @@ func (m *canaryMove) work(id cell.ID, failing float64) {
 	report := &pb.ReportRequest{Session: string(id)}
 	for _, lease := range resp.GetLeases() {
 		outcome := &pb.Outcome{JobId: lease.GetJobId(), Token: lease.GetToken()}
-		outcome.Result = &pb.Outcome_Success{Success: &pb.Success{}}
-		if m.random.Float64() < failing || lease.GetOperation() == "bad" {
+		switch fails := m.random.Float64() < failing || lease.GetOperation() == "bad"; {
+		case !fails:
+			outcome.Result = &pb.Outcome_Success{Success: &pb.Success{}}
+		case m.scene.framework:
+			outcome.Result = &pb.Outcome_Success{Success: &pb.Success{RetriedError: "failed"}}
+			m.submit(r, cell.ClassBatch, lease.GetOperation(), 1)
+		default:
 			outcome.Result = &pb.Outcome_Failure{Failure: &pb.Failure{}}
 		}
 		report.Outcomes = append(report.Outcomes, outcome)

@@ -42,9 +42,14 @@ func (h *laneHealth) countJob(now cell.Instant, j *engine.Job, f *engine.Outcome
 		h.jobs.succeeded++
 		h.jobs.streak = 0
 	case isFailure(kind) && j.Attempt == 1:
-		h.present().jobs.failed++
 		h.jobs.failed++
 		h.jobs.streak++
+
+		// The windows show whether new jobs keep failing. A framework's retry only looks like a new
+		// job, so such failures reverse a move only if no job succeeds.
+		if !f.RetriedByFramework() {
+			h.present().jobs.failed++
+		}
 	}
 }
 

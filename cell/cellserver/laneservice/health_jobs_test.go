@@ -49,7 +49,9 @@ func TestWhichJobsCount(t *testing.T) {
 			}
 
 			var want [healthWindows + 1]jobCount
-			want[age] = c.want
+			if !c.outcome.RetriedByFramework() {
+				want[age] = c.want
+			}
 			for i, w := range got.GetWindows() {
 				if !proto.Equal(w, want[i].message()) {
 					t.Errorf("%s, %d windows later: window %d is %v", name, age, i, w)

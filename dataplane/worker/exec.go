@@ -167,6 +167,7 @@ func (p *program) run(ctx context.Context, task *Task) (client.Payload, error) {
 	}
 
 	ownGroup(cmd)
+	keepQuotes(cmd, p.cfg.Shell)
 
 	// The parent-death signal fires when the starting thread exits, so keep the thread.
 	runtime.LockOSThread()

@@ -6,6 +6,7 @@ import (
 	"context"
 	"os"
 	"os/exec"
+	"strconv"
 	"time"
 )
 
@@ -28,8 +29,24 @@ func terminate(ctx context.Context, cmd *exec.Cmd, _ time.Duration, stopped <-ch
 	select {
 	case <-stopped:
 	case <-ctx.Done():
-		_ = cmd.Process.Kill() // it fails only when the program has ended
+		killTree(context.WithoutCancel(ctx), cmd.Process)
 	}
+}
+
+// killTreeTimeout limits how long the system may take to kill a program's descendants.
+const killTreeTimeout = 10 * time.Second
+
+// killTree kills a process and its descendants. A shell line's program is a child of the shell, and
+// would otherwise keep running beside the job's next attempt.
+func killTree(ctx context.Context, process *os.Process) {
+	ctx, cancel := context.WithTimeout(ctx, killTreeTimeout)
+	defer cancel()
+
+	// The open handle keeps Windows from giving the ID to another process.
+	_ = process.WithHandle(func(uintptr) {
+		_ = exec.CommandContext(ctx, "taskkill", "/F", "/T", "/PID", strconv.Itoa(process.Pid)).Run()
+	})
+	_ = process.Kill() // in case taskkill is missing
 }
 
 // waitGroup waits for the program and calls ended.

@@ -6,6 +6,7 @@ import (
 	"compress/gzip"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -209,11 +210,23 @@ func differences(at string, want, got any) []string {
 		if text, ok := reworded[want]; ok {
 			want = text
 		}
+		storedHourly := strings.HasSuffix(at, ".lastUseTime")
+		if storedHourly && withinHourBefore(want, got) {
+			return nil
+		}
 		if want != got {
 			return []string{at + " is " + short(got) + ", was " + short(want)}
 		}
 		return nil
 	}
+}
+
+// withinHourBefore reports whether the timestamp got is at most an hour earlier than want.
+func withinHourBefore(want, got any) bool {
+	latest, errWant := time.Parse(time.RFC3339, fmt.Sprint(want))
+	stored, errGot := time.Parse(time.RFC3339, fmt.Sprint(got))
+	lag := latest.Sub(stored)
+	return errWant == nil && errGot == nil && lag >= 0 && lag <= time.Hour
 }
 
 func short(v any) string {

@@ -26,6 +26,7 @@ type decision struct {
 
 	doublings int32 // of the job's backoff
 	advanced  bool  // the attempt changed the checkpoint
+	rejected  bool  // its destination asked it to wait
 }
 
 // decide completes the fact that ends a lease. delay is the one that the handler asked for, or 0.
@@ -36,12 +37,13 @@ func (oc *outcomes) decide(
 	ending := engine.Ending{Kind: f.Kind, Advance: oc.advanceOf(le, j, f.Kind, delay)}
 	d := decision{Decision: engine.Decide(standing, ending), doublings: retriesOf(j)}
 	d.advanced = ending.Advance != engine.AdvanceNone
+	d.rejected = f.Kind == engine.OutcomeFailure && delay > 0
 	if d.Clears {
 		d.doublings -= j.Failed
 	}
 
 	// The destination is judged by the retries that remain after a checkpoint has cleared some.
-	if f.Kind == engine.OutcomeFailure && delay > 0 {
+	if d.rejected {
 		afterStep := ending.Advance == engine.AdvanceProven && completedStep(le, j)
 		if afterStep && oc.core.level() >= cell.Level9 {
 			// The destination has served the job, so this is no reason to pause it either.
@@ -64,7 +66,7 @@ func (oc *outcomes) decide(
 		return d
 	}
 
-	f.Rejected = f.Kind == engine.OutcomeFailure && delay > 0 && !d.Forgiven
+	f.Rejected = d.rejected && !d.Forgiven
 	if !d.RunsAgain() {
 		return d
 	}

@@ -79,6 +79,9 @@ func TestCanaryErrors(t *testing.T) {
 	} {
 		for _, rate := range scene.rates {
 			t.Run(fmt.Sprintf("%s/%g", scene.name, rate), func(t *testing.T) {
+				if testing.Short() && rate != 1 {
+					t.Skip("one rate is enough for the race detector")
+				}
 				scene.measure(t, rate, *canaryMoves)
 			})
 		}

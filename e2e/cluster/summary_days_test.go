@@ -67,7 +67,10 @@ func incidentDays() map[string]day {
 			begin: func(s *stage) {
 				s.CLI(nil, "budget", "create", "tax", "--shared-limit", "5/m per tenant",
 					"--operation", "invoice")
-				harness.Pause(s.t, 30*time.Second)
+
+				// The budget is reported at once. Its burst lasts 10 s, jobs are late after 5 s more,
+				// and the console counts a tenant 15 s after that.
+				harness.Pause(s.t, 40*time.Second)
 			},
 			end: byCommand("budget delete tax --yes"),
 		},

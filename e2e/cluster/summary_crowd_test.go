@@ -123,14 +123,17 @@ func (c *crowd) submit(i int, class pb.Class) {
 	})
 }
 
+func (c *crowd) submitImport(i int) {
+	for range 200 {
+		c.submit(i, pb.Class_CLASS_BATCH)
+	}
+}
+
 // routine may begin an import, a deploy or two minutes with another worker.
 func (c *crowd) routine() {
 	switch c.draw(15) {
 	case 0:
-		importer := c.draw(c.tenants)
-		for range 200 {
-			c.submit(importer, pb.Class_CLASS_BATCH)
-		}
+		c.submitImport(c.draw(c.tenants))
 	case 1:
 		c.stage.startWorker(stageSlots)
 	case 2:

@@ -3,6 +3,7 @@ package replica
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/fairlead/fairlead/cell/engine"
@@ -23,16 +24,21 @@ import (
 //     already proposed, it may still be committed, so the outcome is unknown.
 
 // waiter is the owner of a call: a handler that waits for it.
-type waiter struct{ done chan struct{} }
+type waiter struct {
+	done  chan struct{}
+	began time.Time
+}
+
+func newWaiter() *waiter { return &waiter{done: make(chan struct{}), began: time.Now()} }
 
 // Do passes a call to the leader and waits for it to finish. If ctx is done first, Do returns ctx's
-// error. The call then continues with an unknown outcome, and its results must not be read.
+// error. The call's outcome is then unknown, and its results must not be read.
 func (r *Replica) Do(ctx context.Context, c *leader.Call) error {
 	if err := r.authorize(ctx); err != nil {
 		return err
 	}
 
-	w := &waiter{done: make(chan struct{})}
+	w := newWaiter()
 	c.Owner = w
 	r.inbox.Lock()
 
@@ -48,16 +54,15 @@ func (r *Replica) Do(ctx context.Context, c *leader.Call) error {
 		r.signal()
 	}
 
-	began := time.Now()
 	if c.Submit != nil {
-		r.submitted.Store(began.UnixNano())
+		r.submitted.Store(w.began.UnixNano())
 	}
 
 	select {
 	case <-w.done:
 		if c.Submit != nil || c.Report != nil {
 			now := time.Now()
-			r.responses.add(now, now.Sub(began))
+			r.responses.add(now, now.Sub(w.began))
 		}
 		if c.Poll == nil || ctx.Err() == nil {
 			return c.Err
@@ -71,7 +76,31 @@ func (r *Replica) Do(ctx context.Context, c *leader.Call) error {
 		r.inbox.Unlock()
 		r.signal()
 	}
+	if c.Submit != nil {
+		r.dropIfStalled(c)
+	}
 	return ctx.Err()
+}
+
+// stalledAfter is how long a call must have been in the inbox for the log to count as stalled.
+const stalledAfter = 5 * time.Second
+
+// dropIfStalled removes an abandoned submission from the inbox of a stalled log. A sole voter waits
+// minutes for its disk, and each retry of a caller would otherwise add a copy of its payloads.
+func (r *Replica) dropIfStalled(c *leader.Call) {
+	r.inbox.Lock()
+	defer r.inbox.Unlock()
+	if len(r.inbox.calls) == 0 {
+		return
+	}
+
+	oldest, ok := r.inbox.calls[0].Owner.(*waiter)
+	if !ok || time.Since(oldest.began) < stalledAfter {
+		return
+	}
+	if i := slices.Index(r.inbox.calls, c); i >= 0 {
+		r.inbox.calls = slices.Delete(r.inbox.calls, i, i+1)
+	}
 }
 
 // SinceSubmission returns about how long ago a caller last submitted jobs. It takes no lock.
@@ -97,7 +126,7 @@ func finish(calls []*leader.Call) {
 // Piggyback is Do for a call that can wait. The call joins the next entry, and triggers an entry of
 // its own only after patience. It needs no context, because every call ends with the leadership.
 func (r *Replica) Piggyback(c *leader.Call, patience time.Duration) error {
-	w := &waiter{done: make(chan struct{})}
+	w := newWaiter()
 	c.Owner = w
 	r.inbox.Lock()
 	err := r.inbox.closed

@@ -14,6 +14,11 @@ const bystanderRestrictedMax = 10
 // to a single cell, where deaths without the backlog's jobs end its probation.
 const bystanderCeiling = 50
 
+// bystanderReleaseMax limits the seconds that the backlog stays on probation after the last death,
+// in every run and with any number of cells. It allows for a pause, a trial and five rounds of its
+// jobs. A probation would lapse only later, so the finished jobs must have ended it.
+const bystanderReleaseMax = 540
+
 // killerScene has one tenant whose jobs kill workers, beside small tenants and a harmless backlog.
 // With two cells, that tenant has its own.
 type killerScene struct {
@@ -44,7 +49,7 @@ func killersAmong(harmless int) func(*churnRig, string) {
 }
 
 // run reports whether the deaths and the harmless backlog's probation stay within their limits.
-// It fails the test if a job of another tenant fails, or a single cell exceeds bystanderCeiling.
+// It fails the test if a job of another tenant fails, or the limits for every run are exceeded.
 func (s killerScene) run(r *churnRig) (contained bool) {
 	const until = 420
 	quiet, busy := r.tenants("quiet", r.in(0), 6), r.tenants("busy", r.in(0), 1)
@@ -61,8 +66,26 @@ func (s killerScene) run(r *churnRig) (contained bool) {
 	if r.layout.cells == 1 && restricted > bystanderCeiling {
 		r.Errorf("want at most %d%% in every run", bystanderCeiling)
 	}
+	r.checkRelease("notify")
 	r.checkNoFailures(append(quiet, busy...))
 	return deaths <= s.deathsMax && restricted <= bystanderRestrictedMax
+}
+
+// checkRelease repairs the killers, and waits until an operation is no longer restricted.
+func (r *churnRig) checkRelease(operation string) {
+	r.repaired.Store(true)
+	if !r.isRestricted(operation) {
+		return
+	}
+
+	began := r.now()
+	for r.isRestricted(operation) && r.sleep(5) {
+		if r.now()-began > bystanderReleaseMax {
+			r.Errorf("%s is still restricted %d s after the repair", operation, bystanderReleaseMax)
+			return
+		}
+	}
+	r.Logf("%s was released %.0f s after the repair", operation, r.now()-began)
 }
 
 // check fails the test unless one run stays within the limits.

@@ -31,6 +31,7 @@ type churnRig struct {
 	machines []*machine // the first workers
 	launched atomic.Int64
 	killed   atomic.Int64 // by jobs
+	repaired atomic.Bool  // the killers have become harmless
 
 	runs []*jobRun // isolationRig.mu guards it
 }
@@ -136,7 +137,7 @@ func (r *churnRig) runJob(ctx context.Context, m *machine, task *sdkworker.Task)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	run.end, run.finished = r.now(), finished
-	if finished && j.group == "killer" {
+	if finished && j.group == "killer" && !r.repaired.Load() {
 		r.killed.Add(1)
 		m.kill()
 		r.tasks.Go(func() {
@@ -234,11 +235,16 @@ func (r *churnRig) runningOn(m *machine, group string) (jobs int) {
 	return jobs
 }
 
+func (r *churnRig) isRestricted(operation string) bool {
+	named := func(p *pb.Problem) bool { return p.GetName() == operation }
+	return slices.ContainsFunc(r.throttled(), named)
+}
+
 // restrictedUntil waits, and returns the percentage of that time in which an operation is restricted.
 func (r *churnRig) restrictedUntil(operation string, until float64) int {
 	samples, restricted := 0, 0
 	for ; r.now() < until && r.sleep(5); samples++ {
-		if slices.ContainsFunc(r.throttled(), func(p *pb.Problem) bool { return p.GetName() == operation }) {
+		if r.isRestricted(operation) {
 			restricted++
 		}
 	}

@@ -58,6 +58,39 @@ func TestUnprovenSlowdownYieldsToSmallTenants(t *testing.T) {
 	r.wantSlowed(true, "with proof")
 }
 
+// Otherwise one tenant's bad jobs would let the backlog of a tenant in another cell expire.
+func TestUnprovenSlowdownYieldsToABacklog(t *testing.T) {
+	sms := pollOf("texter", 1, 4)
+	sms.Operations = []cell.Operation{"sms"}
+	smsBacklog := backlog(1)
+	smsBacklog.Pool = sms.ID()
+
+	for name, c := range map[string]struct {
+		bid    sharing.Bid
+		own    []sharing.Slowdown
+		slowed bool
+	}{
+		"beside a backlog":              {bid: backlog(1)},
+		"beside other workers' backlog": {bid: smsBacklog, slowed: true},
+		"while it fails the backlog too": {
+			bid: backlog(1), own: []sharing.Slowdown{{Session: "bad", Operation: "sms"}}, slowed: true,
+		},
+	} {
+		r := newRig(t, "a", "b")
+		r.open(pollOf("bad", 1, 4))
+		r.open(sms)
+		r.slow("a", false)
+
+		status := r.status(c.bid)
+		status.Uses = append(status.Uses, sharing.Use{Pool: sms.ID(), Slots: 4})
+		status.Slowed = c.own
+		r.show("b", status)
+		r.wantSlowed(true, "at first")
+		r.wait(bystanderPatience)
+		r.wantSlowed(c.slowed, name)
+	}
+}
+
 func TestAnotherCellsOnlyWorkerIsNotSlowed(t *testing.T) {
 	r, labels := newRig(t, "a", "b"), []string{"residency=eu"}
 	r.SetCells(r.now, []Cell{{ID: "a"}, {ID: "b", Labels: labels}})

@@ -91,6 +91,28 @@ func Excludes[S ~string](offer []S, op S) bool {
 	return found
 }
 
+// OfferAsNamed undoes [OfferWithout] for the operations that a worker has named. An exclusion stays
+// if a prefix covers it, because the worker may have sent it. It does not modify offer.
+func OfferAsNamed(offer []Operation) []Operation {
+	if len(offer) == 0 || !offer[0].IsExclusion() {
+		return offer
+	}
+
+	named := slices.Clone(offer)
+	for i, entry := range offer {
+		name, excluded := strings.CutPrefix(string(entry), exclusionMark)
+		if !excluded {
+			break
+		}
+		if _, covered := MatchOffer(offer, Operation(name)); !covered {
+			named[i] = Operation(name)
+		}
+	}
+
+	slices.Sort(named)
+	return named
+}
+
 // OfferWithout returns an offer's sorted entries with the exclusions of those operations that it
 // offers, and without their names. It does not modify offer.
 func OfferWithout(offer, operations []Operation) []Operation {

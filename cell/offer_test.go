@@ -55,6 +55,14 @@ func TestExclusionsApplyToPrefixes(t *testing.T) {
 	}
 }
 
+func TestOfferAsNamedKeepsTheExclusionsOfPrefixes(t *testing.T) {
+	offer := []cell.Operation{"!mail.bounce", "export", "mail.*", "sms"}
+	narrowed := cell.OfferWithout(offer, []cell.Operation{"export", "sms"})
+	if got := cell.OfferAsNamed(narrowed); !slices.Equal(got, offer) {
+		t.Errorf("got %q from %q, want %q", got, narrowed, offer)
+	}
+}
+
 func TestOnlyALeaseMayHaveExclusions(t *testing.T) {
 	for entry, valid := range map[string]bool{
 		"mail": true, "mail.*": true, "!mail": true, "!": false, "!!mail": false, "!mail.*": false,

@@ -35,7 +35,7 @@ func (q *Query) Sessions() []SessionInfo {
 	infos := make([]SessionInfo, 0, len(q.sessions.byID))
 	for id, s := range q.sessions.byID { // order-free: documented as unordered
 		infos = append(infos, SessionInfo{
-			ID: id, Worker: s.worker, Operations: s.operations, Slots: s.slots,
+			ID: id, Worker: s.worker, Operations: cell.OfferAsNamed(s.operations), Slots: s.slots,
 			Prefetch: s.prefetch, Held: int64(len(s.leases)),
 			Running: s.running(), Seen: q.lastSeen(s), Gone: s.gone(q.core.last),
 			Floating: s.floating, Shared: s.shared(), SlowedFor: q.slowedOperations(s),

@@ -212,6 +212,15 @@ func TestSlowedWorkerKeepsItsOtherOperations(t *testing.T) {
 	s.wantSlowed("w0[op]")
 }
 
+func TestSlowedWorkerIsListedWithItsOperations(t *testing.T) {
+	s, _ := newSlowedScene(t, 100, 3*time.Second)
+	for _, info := range s.lead.Query().Sessions() {
+		if !slices.Equal(info.Operations, []cell.Operation{"op", "sms"}) {
+			t.Errorf("%s is listed with %q", info.Worker, info.Operations)
+		}
+	}
+}
+
 func TestQuietTenantsDoNotPayForASlowedWorker(t *testing.T) {
 	s, _ := newSlowedScene(t, 1000, 8*time.Second)
 	once := s.add(200, "hooli", 8*time.Second, runOnce())

@@ -79,3 +79,18 @@ func TestSlowedWorkerTakesOverFromDeadPeers(t *testing.T) {
 		}
 	}
 }
+
+// A tenant's bad jobs can look like a proof, which says nothing about the jobs of other tenants.
+func TestProofLetsNoOtherTenantsJobExpire(t *testing.T) {
+	s := newOutlierScene(t, 1, 4, 4)
+	s.workers[0].rejects = func(a *attempt) bool { return a.plan.tenant == "acme" }
+	s.add(30, "acme", time.Second, engine.Spec{})
+	s.pass(20)
+	s.wantSlowed("w0[op]")
+
+	good := s.add(50, "globex", 2*time.Second, engine.Spec{Deadline: s.now.Add(20 * time.Second)})
+	s.pass(25)
+	if n := s.count(good, engine.Succeeded); n != len(good) {
+		t.Errorf("%d of %d jobs have run", n, len(good))
+	}
+}

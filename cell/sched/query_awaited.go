@@ -22,8 +22,11 @@ func (qy Query) Awaited(name cell.Operation, except []cell.TenantID, age time.Du
 }
 
 // Expiring reports whether jobs of an operation lack only a slot, and the deadline of one is near.
-func (qy Query) Expiring(name cell.Operation, within time.Duration) bool {
-	return qy.anyRunnable(name, func(q *queue) bool { return q.soonest() <= qy.s.now.Add(within) })
+// It leaves out the jobs of some tenants.
+func (qy Query) Expiring(name cell.Operation, except []cell.TenantID, within time.Duration) bool {
+	return qy.anyRunnable(name, func(q *queue) bool {
+		return q.soonest() <= qy.s.now.Add(within) && !slices.Contains(except, q.lane.owner.node.ID())
+	})
 }
 
 // anyRunnable reports whether a queue of an operation lacks only a slot, and matches.

@@ -46,7 +46,7 @@ func TestSlowdownEndsWithItsCell(t *testing.T) {
 	r.wantSlowed(false, "without the cell")
 }
 
-func TestUnprovenSlowdownYieldsToSmallTenants(t *testing.T) {
+func TestSlowdownYieldsToSmallTenants(t *testing.T) {
 	r := newRig(t, "a", "b")
 	r.open(pollOf("bad", 1, 4))
 	r.slow("a", false)
@@ -55,7 +55,9 @@ func TestUnprovenSlowdownYieldsToSmallTenants(t *testing.T) {
 	r.wait(bystanderPatience)
 	r.wantSlowed(false, "while a small tenant waits")
 	r.slow("a", true)
-	r.wantSlowed(true, "with proof")
+	r.wantSlowed(false, "with a proof for other tenants")
+	r.slow("b", false)
+	r.wantSlowed(true, "once it fails the small tenant's jobs too")
 }
 
 // Otherwise one tenant's bad jobs would let the backlog of a tenant in another cell expire.

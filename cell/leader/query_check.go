@@ -229,9 +229,7 @@ func (q *Query) checkHeld(f *faults) {
 				h.Charged, lane, le.private, le.charged)
 		}
 
-		if !le.superseded() {
-			tenants[lane.Tenant]++
-		}
+		tenants[lane.Tenant]++
 		if !le.revoked() {
 			live[lane.Tenant]++
 		}

@@ -391,8 +391,8 @@ func TestRetryDoesNotWaitForAnIgnoredCancellation(t *testing.T) {
 			if export.running != 2 {
 				t.Fatalf("%d handlers of the job run, want the cancelled and the new one", export.running)
 			}
-			if got := w.lead.workforce.sessions.byID[k.id].freeLeases(false); got != 6 {
-				t.Errorf("the worker has %d free slots, want 6 beside the two handlers", got)
+			if got := w.lead.workforce.sessions.byID[k.id].slots; got != 7 {
+				t.Errorf("the worker counts with %d slots, want 7 beside the cancelled handler", got)
 			}
 		})
 	}
@@ -462,6 +462,32 @@ func TestRetryingHungJobsAfterARecoveryRunsThem(t *testing.T) {
 	for _, p := range before {
 		if state := s.state.Job(p.id).State; state != engine.Succeeded {
 			t.Fatalf("%s is %v two minutes after the recovery", p.name, state)
+		}
+	}
+}
+
+// The hung handlers fill the tenant's share, and one slot is left.
+func TestRetryingOneTenantsHungJobsRunsThem(t *testing.T) {
+	w, _ := stoppingSimulation(t)
+	spec := engine.Spec{ExecutionTimeout: time.Hour}
+	exports := w.submitMany(20, plan{tenant: "a", run: exportRun}, spec)
+	w.runFor(20 * time.Second)
+
+	var hung []*plan
+	for _, p := range exports {
+		p.run = time.Second // for the attempts that have yet to begin
+		if p.running > 0 {
+			hung = append(hung, p)
+		}
+	}
+	w.cancelJobs(hung...)
+	w.runFor(time.Second)
+	w.retryJobs(hung...)
+	w.runFor(time.Minute)
+
+	for _, p := range exports {
+		if state := w.state.Job(p.id).State; state != engine.Succeeded {
+			t.Fatalf("%s is %v a minute after %d jobs were retried", p.name, state, len(hung))
 		}
 	}
 }

@@ -145,7 +145,7 @@ func (wf *workforce) closeReport(c *Call) {
 	}
 
 	for _, le := range s.leases {
-		leaseRef := le.workerRef()
+		leaseRef := LeaseRef{JobID: le.job, Token: le.token}
 		_, alreadyListed := listed[leaseRef]
 
 		// A parted lease is revoked only in this cell. Its job continues under another.

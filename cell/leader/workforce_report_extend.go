@@ -68,12 +68,10 @@ func (wf *workforce) answerExtension(r *Report, s *session, leaseRef LeaseRef) {
 	// The lease is over, but its handler still occupies a slot; see workforce_leases_stopping.go.
 	if current {
 		wf.leases.extendStopping(le)
-	} else if earlier := wf.leases.getSuperseded(r.Session, leaseRef); earlier != nil {
-		wf.leases.extendSuperseded(earlier)
 	} else {
 		wf.leases.adoptCancelled(r.Session, leaseRef)
 	}
-	if s != nil && wf.leases.getSuperseded(r.Session, leaseRef) == nil {
+	if s != nil {
 		wf.leases.noteHung(s, leaseRef)
 	}
 

@@ -55,9 +55,7 @@ func (bs Budgets) Set(shares []budget.Share) {
 
 	if slices.ContainsFunc(fresh, func(b *localBudget) bool { return b.Limit.Per == 0 }) {
 		for _, le := range s.leases.all {
-			if !le.superseded {
-				s.budgets.holdUnits(le, fresh)
-			}
+			s.budgets.holdUnits(le, fresh)
 		}
 	}
 

@@ -23,6 +23,10 @@ const (
 // because the usual rate is measured for only a few seconds.
 const burstFactor = 2
 
+// smallTargetPercent is the largest share of the source's slots that makes a target small. A larger
+// one cannot fall waitSlack behind the source in the 90 s that the default canaries give it.
+const smallTargetPercent = 75
+
 // waitGate compares a switched class's predicted wait with the source's prediction at the fence.
 func (in *inputs) waitGate(class cell.Class) Gate {
 	target := in.seen(in.r.Target, class)
@@ -48,11 +52,20 @@ func (in *inputs) waitIsComparable(class cell.Class) bool {
 		return false
 	}
 
-	// The tenant's own burst, in either class, would lengthen the wait in any cell.
-	if in.hadOwnCanary(class) && (in.hasBurst(in.r.Order[0]) || in.hasBurst(in.r.Order[1])) {
+	// A class that has passed its canary is watched only for a target that is too small. The tenant's
+	// own overload, or its burst in either class, would lengthen the wait in any cell.
+	burst := in.hasBurst(in.r.Order[0]) || in.hasBurst(in.r.Order[1])
+	if in.hadOwnCanary(class) && (burst || !in.hasFewerSlots()) {
 		return false
 	}
 	return in.lane(class).Wait > 0 || in.sameLoadOnFewerSlots(class)
+}
+
+// hasFewerSlots reports whether the target has other workers than the source, with so few slots
+// that they can explain a longer wait.
+func (in *inputs) hasFewerSlots() bool {
+	source, target := in.o.Source.Slots, in.o.Target.Slots
+	return !in.o.SharedWorkers && target < source && target*percentAll <= source*smallTargetPercent
 }
 
 // hasBurst reports whether a switched class has a backlog of jobs far beyond its usual load.
@@ -77,9 +90,8 @@ func (in *inputs) usualJobs(class cell.Class) float64 {
 // with. Without a wait at the fence, nothing else tells a small target from a new burst of jobs.
 func (in *inputs) sameLoadOnFewerSlots(class cell.Class) bool {
 	source, target := &in.seen(in.r.Source, class).Health, in.seen(in.r.Target, class)
-	smaller := !in.o.SharedWorkers && in.o.Target.Slots < in.o.Source.Slots
 	keptUp := source.Known == HealthWindows && source.Windows[0].ReadyLeast == 0
-	if !smaller || !keptUp || in.r.Options.CanaryTime < judgingTimeMin {
+	if !in.hasFewerSlots() || !keptUp || in.r.Options.CanaryTime < judgingTimeMin {
 		return false
 	}
 	return float64(target.Granted+target.Ready)*percentAll <= in.usualJobs(class)*busierPercent
@@ -100,7 +112,7 @@ func (in *inputs) splitDelay(class cell.Class) time.Duration {
 func (in *inputs) fallsBehind(class cell.Class) bool {
 	canary := in.r.Options.CanaryTime
 	overdue := in.now.Sub(in.lane(in.r.Order[1]).ActivatedAt) >= 2*canary
-	if overdue || canary < judgingTimeMin || in.o.SharedWorkers || !in.hadOwnCanary(class) {
+	if overdue || canary < judgingTimeMin || !in.hadOwnCanary(class) {
 		return false
 	}
 

@@ -29,6 +29,16 @@ func (qy Query) Expiring(name cell.Operation, except []cell.TenantID, within tim
 	})
 }
 
+// AnyExpiring is like [Query.Expiring] for all operations and tenants.
+func (qy Query) AnyExpiring(within time.Duration) bool {
+	for name, op := range qy.s.offers.operations { // order-free: any match will do
+		if op.sets != 0 && qy.Expiring(name, nil, within) {
+			return true
+		}
+	}
+	return false
+}
+
 // anyRunnable reports whether a queue of an operation lacks only a slot, and matches.
 func (qy Query) anyRunnable(name cell.Operation, matches func(*queue) bool) bool {
 	queues := qy.s.offers.known(name).queues

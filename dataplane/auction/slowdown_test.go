@@ -1,6 +1,7 @@
 package auction
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 
@@ -46,7 +47,7 @@ func TestSlowdownEndsWithItsCell(t *testing.T) {
 	r.wantSlowed(false, "without the cell")
 }
 
-func TestSlowdownYieldsToSmallTenants(t *testing.T) {
+func TestUnprovenSlowdownYieldsToSmallTenants(t *testing.T) {
 	r := newRig(t, "a", "b")
 	r.open(pollOf("bad", 1, 4))
 	r.slow("a", false)
@@ -55,41 +56,23 @@ func TestSlowdownYieldsToSmallTenants(t *testing.T) {
 	r.wait(bystanderPatience)
 	r.wantSlowed(false, "while a small tenant waits")
 	r.slow("a", true)
-	r.wantSlowed(false, "with a proof for other tenants")
-	r.slow("b", false)
-	r.wantSlowed(true, "once it fails the small tenant's jobs too")
+	r.wantSlowed(true, "with proof")
 }
 
 // Otherwise one tenant's bad jobs would let the backlog of a tenant in another cell expire.
-func TestUnprovenSlowdownYieldsToABacklog(t *testing.T) {
-	sms := pollOf("texter", 1, 4)
-	sms.Operations = []cell.Operation{"sms"}
-	smsBacklog := backlog(1)
-	smsBacklog.Pool = sms.ID()
-
-	for name, c := range map[string]struct {
-		bid    sharing.Bid
-		own    []sharing.Slowdown
-		slowed bool
-	}{
-		"beside a backlog":              {bid: backlog(1)},
-		"beside other workers' backlog": {bid: smsBacklog, slowed: true},
-		"while it fails the backlog too": {
-			bid: backlog(1), own: []sharing.Slowdown{{Session: "bad", Operation: "sms"}}, slowed: true,
-		},
-	} {
+func TestSlowdownYieldsToABacklogOnlyNearADeadline(t *testing.T) {
+	for _, proven := range []bool{false, true} {
 		r := newRig(t, "a", "b")
 		r.open(pollOf("bad", 1, 4))
-		r.open(sms)
-		r.slow("a", false)
+		r.slow("a", proven)
 
-		status := r.status(c.bid)
-		status.Uses = append(status.Uses, sharing.Use{Pool: sms.ID(), Slots: 4})
-		status.Slowed = c.own
-		r.show("b", status)
-		r.wantSlowed(true, "at first")
-		r.wait(bystanderPatience)
-		r.wantSlowed(c.slowed, name)
+		for _, expiring := range []bool{false, true, false} {
+			status := r.status(backlog(1))
+			status.Expiring = expiring
+			r.show("b", status)
+			r.wantSlowed(!expiring, fmt.Sprint("expiring: ", expiring, ", proven: ", proven))
+			r.wait(bystanderPatience)
+		}
 	}
 }
 

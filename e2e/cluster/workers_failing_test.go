@@ -106,6 +106,47 @@ func testFailingWorker(t *testing.T, globexIn, pinnedTo string, tenants []string
 	t.Logf("it had its load %v after the repair", time.Since(repaired).Round(time.Second))
 }
 
+// A worker that one cell has slowed may be sound for the tenants of another.
+func TestSlowdownLetsNoJobOfAnotherCellExpire(t *testing.T) {
+	simulated.Run(t, func(t *testing.T) {
+		p := startPopulation(t, harness.ClusterConfig{
+			Cells: map[string]int{pool: 1, "cell-b": 1}, Tenants: []string{"acme", "globex"},
+			Placed: map[string]string{"acme": pool, "globex": "cell-b"},
+		})
+		startWorker := func(name string, handle worker.HandlerFunc) {
+			handlers := worker.NewRegistry()
+			noError(t, handlers.Add("export", handle))
+			runWorker(t, worker.Config{Client: p.ClientConfig("worker"), Name: name, Slots: 8}, handlers)
+			p.await(name, func() bool { return strings.Contains(p.run("worker", "list"), name) })
+		}
+
+		startWorker("slow", func(ctx context.Context, _ *worker.Task) (client.Payload, error) {
+			return client.Payload{}, client.Pause(ctx, 5*time.Second)
+		})
+		startWorker("picky", func(ctx context.Context, task *worker.Task) (client.Payload, error) {
+			if task.Tenant == "acme" {
+				return client.Payload{}, errors.New("the row is invalid")
+			}
+			return client.Payload{}, client.Pause(ctx, time.Second)
+		})
+
+		job := client.Job{Operation: "export", Retry: client.RetryPolicy{AttemptsMax: 10}}
+		submitRepeated(t, p.Client("acme"), job, 200)
+		p.await("a slowed worker", func() bool {
+			return strings.Contains(p.run("worker", "list"), "slowed")
+		})
+
+		// The slow worker alone could start at most 32 of them in time.
+		job.DeadlineAfter = 20 * time.Second
+		globex := p.Client("globex")
+		for _, id := range submitRepeated(t, globex, job, 40) {
+			if j, _ := globex.Wait(t.Context(), id); j.GetState() != pb.JobState_JOB_STATE_SUCCEEDED {
+				t.Fatalf("a job of globex is %v", j.GetState())
+			}
+		}
+	})
+}
+
 // exportService is the HTTP service behind one worker.
 type exportService struct {
 	broken            atomic.Bool

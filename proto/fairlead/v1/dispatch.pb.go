@@ -636,7 +636,9 @@ type DispatchStatus struct {
 	// The operations that have overdue jobs, here or in another cell.
 	Suspects []*DispatchSuspect `protobuf:"bytes,16,rep,name=suspects,proto3" json:"suspects,omitempty"`
 	// Gateways before release 0.16.0 ignore it.
-	Slowed        []*DispatchSlowdown `protobuf:"bytes,17,rep,name=slowed,proto3" json:"slowed,omitempty"`
+	Slowed []*DispatchSlowdown `protobuf:"bytes,17,rep,name=slowed,proto3" json:"slowed,omitempty"`
+	// A job that lacks only a slot is near its deadline, so the cell objects to other cells' slowdowns.
+	Expiring      bool `protobuf:"varint,18,opt,name=expiring,proto3" json:"expiring,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -788,6 +790,13 @@ func (x *DispatchStatus) GetSlowed() []*DispatchSlowdown {
 		return x.Slowed
 	}
 	return nil
+}
+
+func (x *DispatchStatus) GetExpiring() bool {
+	if x != nil {
+		return x.Expiring
+	}
+	return false
 }
 
 // DispatchSlowdown takes an operation out of the offer of a worker that keeps failing it.
@@ -1885,7 +1894,7 @@ const file_fairlead_v1_dispatch_proto_rawDesc = "" +
 	"\x0eDispatchWorker\x12\x18\n" +
 	"\asession\x18\x01 \x01(\tR\asession\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
-	"\x05slots\x18\x03 \x01(\x03R\x05slots\"\xf9\x05\n" +
+	"\x05slots\x18\x03 \x01(\x03R\x05slots\"\x95\x06\n" +
 	"\x0eDispatchStatus\x12\x16\n" +
 	"\x06leader\x18\x01 \x01(\x04R\x06leader\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x12\x1f\n" +
@@ -1906,7 +1915,8 @@ const file_fairlead_v1_dispatch_proto_rawDesc = "" +
 	"\x0erejected_pools\x18\x0e \x03(\x04R\rrejectedPools\x122\n" +
 	"\x06stalls\x18\x0f \x03(\v2\x1a.fairlead.v1.DispatchStallR\x06stalls\x128\n" +
 	"\bsuspects\x18\x10 \x03(\v2\x1c.fairlead.v1.DispatchSuspectR\bsuspects\x125\n" +
-	"\x06slowed\x18\x11 \x03(\v2\x1d.fairlead.v1.DispatchSlowdownR\x06slowed\"b\n" +
+	"\x06slowed\x18\x11 \x03(\v2\x1d.fairlead.v1.DispatchSlowdownR\x06slowed\x12\x1a\n" +
+	"\bexpiring\x18\x12 \x01(\bR\bexpiring\"b\n" +
 	"\x10DispatchSlowdown\x12\x18\n" +
 	"\asession\x18\x01 \x01(\tR\asession\x12\x1c\n" +
 	"\toperation\x18\x02 \x01(\tR\toperation\x12\x16\n" +

@@ -115,7 +115,7 @@ func (c *namedCluster) lookup(ctx context.Context, _, host string) ([]netip.Addr
 	return []netip.Addr{netip.MustParseAddr("127.0.0.1")}, nil
 }
 
-func (c *namedCluster) start(name string) {
+func (c *namedCluster) config(name string) ClusterConfig {
 	ports, a := c.agents[name], agentconfig.DefaultAgent()
 	a.Name, a.Role, a.Cell = name, ports.Role, ports.Cell
 	a.Dir, a.TLSDir = filepath.Join(c.dir, name), filepath.Join(c.dir, "pki", name)
@@ -132,6 +132,13 @@ func (c *namedCluster) start(name string) {
 
 	cfg := ClusterConfig{Config: DefaultConfig(a.Dir, a.Listen), Agent: a, DNS: c.lookup}
 	cfg.Logger = slog.New(slog.NewTextHandler(c.t.Output(), nil))
+	return cfg
+}
+
+func (c *namedCluster) start(name string) { c.run(c.config(name)) }
+
+func (c *namedCluster) run(cfg ClusterConfig) {
+	name := cfg.Agent.Name
 	ctx, cancel := context.WithCancel(c.t.Context())
 	ended := make(chan error, 1)
 	go func() { ended <- Run(ctx, cfg) }()

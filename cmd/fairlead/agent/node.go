@@ -303,12 +303,14 @@ func (n *node) wait(ctx context.Context) (change func() error, err error) {
 func (n *node) reload(next agentconfig.Agent) {
 	n.running.Store(&next)
 	n.controls.configure(next.ControlAddresses())
-	if err := n.store.Reload(); err != nil {
-		n.logger.Error("certificate reload failed; keeping the old certificate", "error", err)
+	unread := n.store.Reload()
+	if unread != nil {
+		n.logger.Error("certificate reload failed; keeping the old certificate", "error", unread)
 	}
 	if err := n.gossip.Rotate(n.store.GossipKeys()); err != nil {
 		n.logger.Error("gossip key reload failed; keeping the old keys", "error", err)
+	} else if unread == nil {
+		n.logger.Info("certificate and gossip keys reloaded",
+			"certificate_expires", n.store.Expires().UTC().Format(time.RFC3339))
 	}
-	n.logger.Info("certificate and gossip keys reloaded",
-		"certificate_expires", n.store.Expires().UTC().Format(time.RFC3339))
 }

@@ -167,7 +167,7 @@ func (c Catalog) CheckFormat(ctx context.Context, id string, formatMax uint32) e
 	}
 
 	b := c.read(ctx, id)
-	if strings.HasPrefix(b.GetDamage(), damageUnreadable) {
+	if Unreadable(b) {
 		return errors.New(b.GetDamage())
 	}
 	if b.GetFormat() > max(formatPlain, formatMax) {

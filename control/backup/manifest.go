@@ -76,6 +76,9 @@ func File(b *pb.Backup, name string) *pb.BackupFile {
 // Complete reports whether a backup has the control plane and all data of every cell.
 func Complete(b *pb.Backup) bool { return b.GetDamage() == "" && len(b.GetGaps()) == 0 }
 
+// Unreadable reports whether reading the manifest failed. The backup may still be intact.
+func Unreadable(b *pb.Backup) bool { return strings.HasPrefix(b.GetDamage(), damageUnreadable) }
+
 // Covers reports whether a backup has all data of a cell.
 func Covers(b *pb.Backup, name string) bool {
 	return File(b, CellFile(name)) != nil &&

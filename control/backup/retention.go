@@ -2,7 +2,6 @@ package backup
 
 import (
 	"slices"
-	"strings"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -50,7 +49,7 @@ func (r Retention) SetExpiry(all []*pb.Backup, own History, now time.Time) []*pb
 		h := HistoryOf(b)
 		expires, last := startOf(b).Add(r.Daily), startOf(histories[h][0])
 		switch {
-		case h == own, strings.HasPrefix(b.GetDamage(), damageUnreadable):
+		case h == own, Unreadable(b):
 			continue
 		case b.GetDamage() != "":
 		case h.start() < own.start() && last >= own.start():

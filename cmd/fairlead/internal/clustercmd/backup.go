@@ -51,7 +51,9 @@ func backupView(a *cli.App) output.View[*pb.Backup] {
 		}
 
 		status := "complete"
-		if b.GetDamage() != "" {
+		if backup.Unreadable(b) {
+			status = "unreadable: " + b.GetDamage()
+		} else if b.GetDamage() != "" {
 			status = "damaged: " + b.GetDamage()
 		} else if !backup.Complete(b) {
 			status = "partial: " + backup.DescribeGaps(b)

@@ -130,6 +130,12 @@ func (s *backupSource) narrow(id string) error {
 // newest returns the newest backup. It never falls back to an older one unasked.
 func (s *backupSource) newest() (*pb.Backup, error) {
 	b := s.all[0]
+	if backup.Unreadable(b) {
+		return nil, failure.New(failure.Failed, "cannot read backup "+output.Safe(b.GetId())).
+			Because(output.Safe(b.GetDamage())).
+			Fix("check the target's permissions and connection, then repeat the command; " +
+				"name an older backup only if this one stays unreadable")
+	}
 	if b.GetDamage() != "" {
 		return nil, damagedProblem(b, errors.New(b.GetDamage()))
 	}

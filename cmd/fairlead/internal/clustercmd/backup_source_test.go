@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"io"
+	"io/fs"
 	"strings"
 	"testing"
 	"time"
@@ -66,5 +67,34 @@ func TestABackupOfALaterReleaseIsNotCalledDamaged(t *testing.T) {
 		if !strings.Contains(truncated.What, "is damaged") {
 			t.Errorf("a truncated %s: %s", entry.GetName(), truncated.What)
 		}
+	}
+}
+
+// deniedStore lists a backup, but does not let the caller read it.
+type deniedStore struct{ backup.Store }
+
+func (deniedStore) List(context.Context, string) ([]string, error) {
+	return []string{"20260301T120000.000Z-5d41402abc4b/manifest.json"}, nil
+}
+
+func (deniedStore) Open(context.Context, string) (io.ReadCloser, error) {
+	return nil, fs.ErrPermission
+}
+
+// An operator who is told that the newest backup is damaged restores an older one, and loses jobs.
+func TestAnUnreadableBackupIsNotCalledDamaged(t *testing.T) {
+	all, err := backup.Catalog{Store: deniedStore{}}.List(t.Context())
+	if err != nil || len(all) != 1 {
+		t.Fatalf("listed %v, %v; want one backup", all, err)
+	}
+
+	_, err = (&backupSource{all: all}).newest()
+	if err == nil {
+		t.Fatal("the unreadable backup was selected")
+	}
+	p := failure.Explain(err)
+	if strings.Contains(p.What, "damaged") || !strings.Contains(p.Why, "permission denied") ||
+		!strings.Contains(p.Remedy, "permissions") {
+		t.Errorf("got %s: %s; %s", p.What, p.Why, p.Remedy)
 	}
 }

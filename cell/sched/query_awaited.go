@@ -29,14 +29,16 @@ func (qy Query) Expiring(name cell.Operation, except []cell.TenantID, within tim
 	})
 }
 
-// AnyExpiring is like [Query.Expiring] for all operations and tenants.
-func (qy Query) AnyExpiring(within time.Duration) bool {
-	for name, op := range qy.s.offers.operations { // order-free: any match will do
-		if op.sets != 0 && qy.Expiring(name, nil, within) {
-			return true
+// ExpiringOperations returns the sorted operations for which [Query.Expiring] holds, and that have
+// a waiting job of at least the given age.
+func (qy Query) ExpiringOperations(age, within time.Duration) (names []cell.Operation) {
+	for name, op := range qy.s.offers.operations { // order-free: sorted below
+		if op.sets != 0 && qy.Expiring(name, nil, within) && qy.Awaited(name, nil, age) {
+			names = append(names, name)
 		}
 	}
-	return false
+	slices.Sort(names)
+	return names
 }
 
 // anyRunnable reports whether a queue of an operation lacks only a slot, and matches.

@@ -66,11 +66,12 @@ func TestSlowdownYieldsToABacklogOnlyNearADeadline(t *testing.T) {
 		r.open(pollOf("bad", 1, 4))
 		r.slow("a", proven)
 
-		for _, expiring := range []bool{false, true, false} {
+		for _, expiring := range [][]cell.Operation{nil, {"export"}, {"sms"}, {"export"}, nil} {
 			status := r.status(backlog(1))
 			status.Expiring = expiring
 			r.show("b", status)
-			r.wantSlowed(!expiring, fmt.Sprint("expiring: ", expiring, ", proven: ", proven))
+			when := fmt.Sprint("expiring: ", expiring, ", proven: ", proven)
+			r.wantSlowed(!slices.Contains(expiring, "export"), when)
 			r.wait(bystanderPatience)
 		}
 	}

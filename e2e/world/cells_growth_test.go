@@ -7,6 +7,9 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/fairlead/fairlead/cell/sharing"
 )
@@ -40,6 +43,8 @@ func TestCallsForAJobDoNotGrowWithTheGateways(t *testing.T) {
 		for i, gateways := range []int{1, 8} {
 			l := layout{cells: 2, gateways: gateways, spray: spray, fleet: workersOf(16, 4), seed: 1}
 			runCells(t, l, func(r *cellsRig) {
+				// A near deadline concerns all gateways only if its job has to wait.
+				r.deadlineAfter = durationpb.New(20 * time.Second)
 				quiet := r.spread("quiet", 16)
 				r.steady("quiet", quiet, shortJobs, jobsPerSecond*shortJobs.mean()/r.slots, until)
 				r.sleepUntil(20)

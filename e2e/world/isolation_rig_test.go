@@ -14,6 +14,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"google.golang.org/protobuf/types/known/durationpb"
+
 	sdk "github.com/fairlead/fairlead/dataplane/client"
 	sdkworker "github.com/fairlead/fairlead/dataplane/worker"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -39,6 +41,7 @@ type isolationRig struct {
 	jobs []*timedJob
 
 	concurrencyKeys []*pb.ConcurrencyKey // of every job
+	deadlineAfter   *durationpb.Duration // likewise; nil for none
 }
 
 type timedJob struct {
@@ -192,7 +195,7 @@ func (r *isolationRig) enqueue(random *rand.Rand, group, tenant string, k jobKin
 		labels := map[string]string{"n": strconv.Itoa(len(r.jobs))}
 		req.Jobs = append(req.Jobs, &pb.JobSpec{
 			Operation: k.operation, Class: k.class, Labels: labels, Payload: r.payload,
-			ConcurrencyKeys: r.concurrencyKeys,
+			ConcurrencyKeys: r.concurrencyKeys, DeadlineAfter: r.deadlineAfter,
 		})
 		run := k.low * math.Pow(k.high/k.low, random.Float64())
 		r.jobs = append(r.jobs, &timedJob{group, run, r.now(), math.Inf(1)})

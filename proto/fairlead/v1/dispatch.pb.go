@@ -637,8 +637,9 @@ type DispatchStatus struct {
 	Suspects []*DispatchSuspect `protobuf:"bytes,16,rep,name=suspects,proto3" json:"suspects,omitempty"`
 	// Gateways before release 0.16.0 ignore it.
 	Slowed []*DispatchSlowdown `protobuf:"bytes,17,rep,name=slowed,proto3" json:"slowed,omitempty"`
-	// A job that lacks only a slot is near its deadline, so the cell objects to other cells' slowdowns.
-	Expiring      bool `protobuf:"varint,18,opt,name=expiring,proto3" json:"expiring,omitempty"`
+	// The operations with a job that lacks only a slot and is near its deadline. The cell objects to
+	// other cells' slowdowns for them.
+	Expiring      []string `protobuf:"bytes,18,rep,name=expiring,proto3" json:"expiring,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -792,11 +793,11 @@ func (x *DispatchStatus) GetSlowed() []*DispatchSlowdown {
 	return nil
 }
 
-func (x *DispatchStatus) GetExpiring() bool {
+func (x *DispatchStatus) GetExpiring() []string {
 	if x != nil {
 		return x.Expiring
 	}
-	return false
+	return nil
 }
 
 // DispatchSlowdown takes an operation out of the offer of a worker that keeps failing it.
@@ -1916,7 +1917,7 @@ const file_fairlead_v1_dispatch_proto_rawDesc = "" +
 	"\x06stalls\x18\x0f \x03(\v2\x1a.fairlead.v1.DispatchStallR\x06stalls\x128\n" +
 	"\bsuspects\x18\x10 \x03(\v2\x1c.fairlead.v1.DispatchSuspectR\bsuspects\x125\n" +
 	"\x06slowed\x18\x11 \x03(\v2\x1d.fairlead.v1.DispatchSlowdownR\x06slowed\x12\x1a\n" +
-	"\bexpiring\x18\x12 \x01(\bR\bexpiring\"b\n" +
+	"\bexpiring\x18\x12 \x03(\tR\bexpiring\"b\n" +
 	"\x10DispatchSlowdown\x12\x18\n" +
 	"\asession\x18\x01 \x01(\tR\asession\x12\x1c\n" +
 	"\toperation\x18\x02 \x01(\tR\toperation\x12\x16\n" +

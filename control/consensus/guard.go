@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"os"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -16,6 +17,9 @@ var errKeyNotFound = errors.New("not found")
 
 // errStoreClosed is returned to late calls from Raft after Close. It is not a store failure.
 var errStoreClosed = errors.New("store is closed")
+
+// errMissingEntry marks the error for an absent entry between the log's first and last.
+var errMissingEntry = errors.New("is missing")
 
 // guard wraps Raft's log store and stable store. It makes them fail-stop, adds and verifies
 // checksums, and maintains the mark.
@@ -243,33 +247,53 @@ func (g *guard) GetLog(index uint64, entry *raft.Log) error {
 		return err
 	}
 
+	// A write can overtake the read, and then store the absent entry or delete the entry's file.
+	// Real damage is still there at the second look.
+	err := g.readStored(index, entry)
+	if errors.Is(err, errMissingEntry) || errors.Is(err, os.ErrClosed) {
+		err = g.readStored(index, entry)
+	}
+	if err == nil || errors.Is(err, raft.ErrLogNotFound) {
+		return err
+	}
+	return g.failRead("read entry", err)
+}
+
+// readStored reads an entry from the files, and verifies it.
+func (g *guard) readStored(index uint64, entry *raft.Log) error {
 	err := g.log.GetLog(index, entry)
 	if errors.Is(err, raft.ErrLogNotFound) {
 		return g.missing(index, entry)
 	}
-	if err == nil {
-		err = unsealEntry(index, entry)
-	}
 	if err != nil {
-		return g.fail("read entry", err)
+		return err
 	}
-	return nil
+	return unsealEntry(index, entry)
+}
+
+// failRead is like fail, but ignores a read that Close has overtaken. Raft's shutdown does not wait
+// for the goroutine that measures the age of the oldest entry.
+func (g *guard) failRead(op string, cause error) error {
+	if err := g.usable(); err != nil {
+		return err
+	}
+	return g.fail(op, cause)
 }
 
 // missing distinguishes an index outside the log, which Raft may request, from a hole in the log.
 func (g *guard) missing(index uint64, entry *raft.Log) error {
 	first, err := g.log.FirstIndex()
 	if err != nil {
-		return g.fail("read first index", err)
+		return fmt.Errorf("first index: %w", err)
 	}
 
 	last, err := g.log.LastIndex()
 	if err != nil {
-		return g.fail("read last index", err)
+		return fmt.Errorf("last index: %w", err)
 	}
 	if first <= index && index <= last {
-		return g.fail("read entry", fmt.Errorf("%w: entry %d is missing from a log that has %d to %d",
-			ErrCorrupt, index, first, last))
+		return fmt.Errorf("%w: entry %d %w from a log that has %d to %d",
+			ErrCorrupt, index, errMissingEntry, first, last)
 	}
 
 	// Raft empties the log after installing a snapshot, but remembers where it ended, and rejects
@@ -293,7 +317,7 @@ func (g *guard) index(op string, read func() (uint64, error)) (uint64, error) {
 	}
 	index, err := read()
 	if err != nil {
-		return 0, g.fail(op, err)
+		return 0, g.failRead(op, err)
 	}
 	return index, nil
 }

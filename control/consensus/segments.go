@@ -37,6 +37,7 @@ const segmentsDirName = "log"
 //   - It syncs a new segment's directory at the first write of the process that created the file,
 //     and so never if that process exits first. Here every open syncs the directory.
 //   - It reads at least 64 KiB for any entry. Here only the entry is read: see framereader.go.
+//   - A read panics if the log is closed meanwhile. Here Close waits for reads.
 type segmentLog struct {
 	*wal.WAL
 	dir      string
@@ -44,7 +45,8 @@ type segmentLog struct {
 	rotation *rotation
 	filer    *segmentFiler
 	readers  *segmentReaders
-	mu       sync.Mutex // serializes StoreLogs and DeleteRange
+	mu       sync.Mutex   // serializes StoreLogs and DeleteRange
+	closing  sync.RWMutex // shared by reads, and exclusive to Close
 	// room is a lower bound on the unused bytes of the last segment.
 	room atomic.Int64
 }
@@ -86,6 +88,9 @@ func openSegments(
 // Close implements io.Closer.
 func (l *segmentLog) Close() error {
 	defer l.filer.reserve.discards.worker.Wait()
+	l.closing.Lock()
+	defer l.closing.Unlock()
+
 	defer l.readers.close()
 	return l.WAL.Close()
 }
@@ -122,11 +127,28 @@ func (l *segmentLog) DeleteRange(low, high uint64) error {
 
 // GetLog implements raft.LogStore.
 func (l *segmentLog) GetLog(index uint64, entry *raft.Log) error {
+	l.closing.RLock()
+	defer l.closing.RUnlock()
+
 	err := l.WAL.GetLog(index, entry)
 	if errors.Is(err, wal.ErrNotFound) {
 		return raft.ErrLogNotFound
 	}
 	return err
+}
+
+// FirstIndex implements raft.LogStore.
+func (l *segmentLog) FirstIndex() (uint64, error) {
+	l.closing.RLock()
+	defer l.closing.RUnlock()
+	return l.WAL.FirstIndex()
+}
+
+// LastIndex implements raft.LogStore.
+func (l *segmentLog) LastIndex() (uint64, error) {
+	l.closing.RLock()
+	defer l.closing.RUnlock()
+	return l.WAL.LastIndex()
 }
 
 // rotation notifies the write that filled a segment once the next segment exists.

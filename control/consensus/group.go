@@ -432,8 +432,8 @@ func (g *Group) close() error {
 	return errors.Join(err, g.files.close())
 }
 
-// shutdown stops Raft. It closes connections first, because Raft waits for sends in progress. The
-// store is unused once it returns.
+// shutdown stops Raft. It closes connections first, because Raft waits for sends in progress. Raft
+// writes nothing once it returns, but a read may still be under way: see guard.failRead.
 func (g *Group) shutdown() error {
 	g.endTransfers()
 

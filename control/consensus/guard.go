@@ -18,8 +18,12 @@ var errKeyNotFound = errors.New("not found")
 // errStoreClosed is returned to late calls from Raft after Close. It is not a store failure.
 var errStoreClosed = errors.New("store is closed")
 
-// errMissingEntry marks the error for an absent entry between the log's first and last.
-var errMissingEntry = errors.New("is missing")
+// errMissingEntry reports an absent entry between the log's first and last.
+var errMissingEntry = errors.New("an entry is missing")
+
+// readAttempts limits the reads of an entry that writes may have overtaken. A deletion can spoil
+// the first read, and the append that follows it the second.
+const readAttempts = 3
 
 // guard wraps Raft's log store and stable store. It makes them fail-stop, adds and verifies
 // checksums, and maintains the mark.
@@ -247,12 +251,17 @@ func (g *guard) GetLog(index uint64, entry *raft.Log) error {
 		return err
 	}
 
-	// A write can overtake the read, and then store the absent entry or delete the entry's file.
-	// Real damage is still there at the second look.
-	err := g.readStored(index, entry)
-	if errors.Is(err, errMissingEntry) || errors.Is(err, os.ErrClosed) {
+	// A concurrent append can make an absent entry look like a hole, and a concurrent deletion can
+	// close the entry's file. Real damage persists, so the entry is read again.
+	var err error
+	for range readAttempts {
 		err = g.readStored(index, entry)
+		mayBeOvertaken := errors.Is(err, errMissingEntry) || errors.Is(err, os.ErrClosed)
+		if !mayBeOvertaken {
+			break
+		}
 	}
+
 	if err == nil || errors.Is(err, raft.ErrLogNotFound) {
 		return err
 	}
@@ -292,8 +301,8 @@ func (g *guard) missing(index uint64, entry *raft.Log) error {
 		return fmt.Errorf("last index: %w", err)
 	}
 	if first <= index && index <= last {
-		return fmt.Errorf("%w: entry %d %w from a log that has %d to %d",
-			ErrCorrupt, index, errMissingEntry, first, last)
+		return fmt.Errorf("%w: %w: number %d, in a log that has %d to %d",
+			ErrCorrupt, errMissingEntry, index, first, last)
 	}
 
 	// Raft empties the log after installing a snapshot, but remembers where it ended, and rejects

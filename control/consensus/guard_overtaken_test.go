@@ -82,7 +82,7 @@ func (r *overtakenRead) LastIndex() (uint64, error) {
 	return r.segmentLog.LastIndex()
 }
 
-// Each event happens before each of the three calls with which the guard reads an absent entry.
+// An event happens before one of the three calls with which the guard reads an absent entry.
 func TestOvertakenReadIsNoFailure(t *testing.T) {
 	events := map[string]struct {
 		happen func(*overtakenRead)
@@ -121,18 +121,35 @@ func (f overtakenFrames) OffsetForFrame(index uint64) (uint32, error) {
 	return f.frameIndex.OffsetForFrame(index)
 }
 
-// The library keeps a segment open for its readers only until the log's second change.
-func TestReadOvertakenByCompactionIsNoFailure(t *testing.T) {
-	r := newOvertakenRead(t)
-	segment := r.readers.find(10)
-	segment.frames = overtakenFrames{segment.frames, sync.OnceFunc(func() {
-		r.store(13, 64<<10) // fills the segment
-		r.store(14, 100)
-		r.remove(10, 13)
-	})}
+// A rotation and a deletion close the file of a read in progress. An append may then overtake the
+// next read too, as after a snapshot or when a new leader overrules entries.
+func TestReadOvertakenByDeletionIsNoFailure(t *testing.T) {
+	for before := 2; before <= 5; before++ {
+		t.Run(fmt.Sprint("append before call ", before), func(t *testing.T) {
+			r := newOvertakenRead(t)
+			segment := r.readers.find(10)
+			segment.frames = overtakenFrames{segment.frames, sync.OnceFunc(func() {
+				r.store(13, 64<<10) // fills the segment
+				r.remove(10, 13)
+			})}
+			r.guard.log, r.before = r, before
+			r.event = func(r *overtakenRead) { r.store(50, 100) }
 
-	if err := r.guard.GetLog(10, new(raft.Log)); !errors.Is(err, raft.ErrLogNotFound) {
-		t.Errorf("the read returned %v, want %v", err, raft.ErrLogNotFound)
+			if err := r.guard.GetLog(10, new(raft.Log)); !errors.Is(err, raft.ErrLogNotFound) {
+				t.Errorf("the read returned %v, want %v", err, raft.ErrLogNotFound)
+			}
+		})
+	}
+}
+
+func TestIndexOvertakenByCloseIsNoFailure(t *testing.T) {
+	for _, call := range []string{"FirstIndex", "LastIndex"} {
+		r := newOvertakenRead(t)
+		r.guard.log, r.before, r.event = r, 1, func(r *overtakenRead) { r.close() }
+
+		if err := everyCall(r.guard)[call](); !errors.Is(err, errStoreClosed) {
+			t.Errorf("%s returned %v, want %v", call, err, errStoreClosed)
+		}
 	}
 }
 

@@ -62,7 +62,8 @@ func (r *overtakenRead) remove(low, high uint64) {
 }
 
 func (r *overtakenRead) enter() {
-	if r.calls++; r.calls == r.before {
+	r.calls++
+	if r.calls == r.before {
 		r.event(r)
 	}
 }

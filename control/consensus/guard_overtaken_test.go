@@ -49,14 +49,14 @@ func newOvertakenRead(t *testing.T) *overtakenRead {
 
 func (r *overtakenRead) store(index uint64, size int) {
 	r.t.Helper()
-	if err := r.segmentLog.StoreLog(sealEntry(sizedEntry(index, size))); err != nil {
+	if err := r.StoreLog(sealEntry(sizedEntry(index, size))); err != nil {
 		r.t.Fatal(err)
 	}
 }
 
 func (r *overtakenRead) remove(low, high uint64) {
 	r.t.Helper()
-	if err := r.segmentLog.DeleteRange(low, high); err != nil {
+	if err := r.DeleteRange(low, high); err != nil {
 		r.t.Fatal(err)
 	}
 }

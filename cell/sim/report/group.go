@@ -29,6 +29,7 @@ type Group struct {
 	Jobs, Completed int
 	Incomplete
 	Wait, Latency Quantiles     // of completed jobs
+	Began         time.Duration // time from the run's first arrival to the group's first arrival
 	Finished      time.Duration // time from the run's first arrival to the group's last completion
 	Asked         cell.Cost     // total cost of its jobs if all complete
 	Charged       cell.Cost
@@ -37,6 +38,10 @@ type Group struct {
 
 	latencies []time.Duration // sorted
 }
+
+// took returns the time from the group's first arrival to its last completion. Unlike Finished, it
+// does not depend on how late in the run the group begins, so two of them make a meaningful ratio.
+func (g *Group) took() time.Duration { return g.Finished - g.Began }
 
 // Incomplete counts the jobs and attempts that did not complete.
 type Incomplete struct {
@@ -90,7 +95,8 @@ func groups(records []sim.Record, name func(*sim.Job) string) []Group {
 		if !ok {
 			k = len(all)
 			at[n] = k
-			all = append(all, &groupBuilder{Group: Group{Name: n}, tenants: map[string]struct{}{}})
+			group := Group{Name: n, Began: r.Job.Arrival - records[0].Job.Arrival}
+			all = append(all, &groupBuilder{Group: group, tenants: map[string]struct{}{}})
 		}
 		all[k].add(r)
 	}

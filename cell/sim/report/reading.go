@@ -67,8 +67,15 @@ func (r *Report) cohortReading(light, heavy string) []string {
 		s += fmt.Sprintf(", %s as long", times(worst.light.Wait.P95, best.light.Wait.P95))
 	}
 
-	sentences := []string{s + "; " + heavyPays(heavyName, best.heavy.Finished, worst.heavy.Finished) + "."}
-	return append(sentences, wasteful(runs, heavyName)...)
+	price := heavyPays(heavyName, best.heavy.took(), worst.heavy.took())
+	sentences := append([]string{s + "; " + price + "."}, wasteful(runs, heavyName)...)
+
+	differsFromTable := span(best.heavy.took()) != span(best.heavy.Finished)
+	if differsFromTable {
+		sentences = append(sentences, fmt.Sprintf("These times count from the first job of %s. "+
+			"DONE"+nb+"AFTER also includes the %s before that job.", heavyName, span(best.heavy.Began)))
+	}
+	return sentences
 }
 
 // extremes returns the runs in which the light cohort waits least and longest. Ties for best go to
@@ -112,7 +119,7 @@ func wasteful(runs []cohortRun, heavy string) []string {
 		if most-run.Utilisation >= wasteMin {
 			out = append(out, fmt.Sprintf("%s leaves %.0f"+nb+
 				"%% of the slots' time unused, and %s takes %s.",
-				plain(run.Policy), 100-run.Utilisation, heavy, span(run.heavy.Finished)))
+				plain(run.Policy), 100-run.Utilisation, heavy, span(run.heavy.took())))
 		}
 	}
 	return out

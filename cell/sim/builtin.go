@@ -20,6 +20,7 @@ func Builtins() []string {
 		"quiet-and-bulk-100ms", "quiet-and-bulk-500ms", "three-hundred", "three-hundred-weighted",
 		"nine-hundred-tickets",
 		"reservation-and-borrow", "two-million-export", "masked-percentile",
+		"caps-one-flood", "caps-two-floods", "caps-four-floods", "caps-busier-neighbors",
 	}
 }
 

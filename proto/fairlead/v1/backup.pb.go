@@ -730,8 +730,8 @@ func (*GetBackupStatusRequest) Descriptor() ([]byte, []int) {
 // GetBackupStatusResponse is the state of backups, as the control plane's leader sees it.
 type GetBackupStatusResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The configured directory or bucket. If it is empty, no backups are scheduled and no other field
-	// is set.
+	// The configured directory or bucket. If it is empty, no backups are scheduled, and only
+	// target_missing may be set.
 	Target   string               `protobuf:"bytes,1,opt,name=target,proto3" json:"target,omitempty"`
 	Interval *durationpb.Duration `protobuf:"bytes,2,opt,name=interval,proto3" json:"interval,omitempty"`
 	// The newest complete backup. Unset if there is none, or if the leader cannot list the target.
@@ -744,6 +744,8 @@ type GetBackupStatusResponse struct {
 	// Why the latest attempt failed or left gaps. Empty after a complete backup.
 	LastError     string                 `protobuf:"bytes,7,opt,name=last_error,json=lastError,proto3" json:"last_error,omitempty"`
 	LastErrorTime *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=last_error_time,json=lastErrorTime,proto3" json:"last_error_time,omitempty"`
+	// True if a server or cluster has no target. It is never set by fairlead dev.
+	TargetMissing bool `protobuf:"varint,9,opt,name=target_missing,json=targetMissing,proto3" json:"target_missing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -832,6 +834,13 @@ func (x *GetBackupStatusResponse) GetLastErrorTime() *timestamppb.Timestamp {
 		return x.LastErrorTime
 	}
 	return nil
+}
+
+func (x *GetBackupStatusResponse) GetTargetMissing() bool {
+	if x != nil {
+		return x.TargetMissing
+	}
+	return false
 }
 
 // ListHourRecordsRequest is the request for BackupService.ListHourRecords.
@@ -1163,7 +1172,7 @@ const file_fairlead_v1_backup_proto_rawDesc = "" +
 	"format_max\x18\x03 \x01(\rR\tformatMax\"(\n" +
 	"\x12ReadBackupResponse\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\fR\x04data\"\x18\n" +
-	"\x16GetBackupStatusRequest\"\xe8\x02\n" +
+	"\x16GetBackupStatusRequest\"\x8f\x03\n" +
 	"\x17GetBackupStatusResponse\x12\x16\n" +
 	"\x06target\x18\x01 \x01(\tR\x06target\x125\n" +
 	"\binterval\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\binterval\x12\x1b\n" +
@@ -1174,7 +1183,8 @@ const file_fairlead_v1_backup_proto_rawDesc = "" +
 	"\x05stale\x18\x06 \x01(\bR\x05stale\x12\x1d\n" +
 	"\n" +
 	"last_error\x18\a \x01(\tR\tlastError\x12B\n" +
-	"\x0flast_error_time\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\rlastErrorTime\"\x18\n" +
+	"\x0flast_error_time\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\rlastErrorTime\x12%\n" +
+	"\x0etarget_missing\x18\t \x01(\bR\rtargetMissing\"\x18\n" +
 	"\x16ListHourRecordsRequest\"/\n" +
 	"\x17ListHourRecordsResponse\x12\x14\n" +
 	"\x05names\x18\x01 \x03(\tR\x05names\"+\n" +

@@ -1881,10 +1881,13 @@ type SlotPoint struct {
 	// The worst wait in each class among the tenants that were not delayed by their own backlog or
 	// limits. Unset if none of their jobs started or waited. While most tenants are late, it covers
 	// those too.
-	Interactive   *WorstWait `protobuf:"bytes,8,opt,name=interactive,proto3" json:"interactive,omitempty"`
-	Batch         *WorstWait `protobuf:"bytes,9,opt,name=batch,proto3" json:"batch,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Interactive *WorstWait `protobuf:"bytes,8,opt,name=interactive,proto3" json:"interactive,omitempty"`
+	Batch       *WorstWait `protobuf:"bytes,9,opt,name=batch,proto3" json:"batch,omitempty"`
+	// All slots of the connected workers. A shared worker counts once for each of its cells, so this
+	// changes only if workers come or go. Earlier releases omit it.
+	SlotsConnected float64 `protobuf:"fixed64,190,opt,name=slots_connected,json=slotsConnected,proto3" json:"slots_connected,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *SlotPoint) Reset() {
@@ -1978,6 +1981,13 @@ func (x *SlotPoint) GetBatch() *WorstWait {
 		return x.Batch
 	}
 	return nil
+}
+
+func (x *SlotPoint) GetSlotsConnected() float64 {
+	if x != nil {
+		return x.SlotsConnected
+	}
+	return 0
 }
 
 // WorstWait is the longest wait that exceeded its SLO target or, if none did, the longest wait.
@@ -2681,7 +2691,7 @@ const file_fairlead_v1_health_proto_rawDesc = "" +
 	"\n" +
 	"SlotSeries\x12-\n" +
 	"\x04step\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x04step\x12.\n" +
-	"\x06points\x18\x02 \x03(\v2\x16.fairlead.v1.SlotPointR\x06points\"\xbb\x03\n" +
+	"\x06points\x18\x02 \x03(\v2\x16.fairlead.v1.SlotPointR\x06points\"\xe5\x03\n" +
 	"\tSlotPoint\x129\n" +
 	"\n" +
 	"start_time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\tstartTime\x12\x18\n" +
@@ -2693,7 +2703,8 @@ const file_fairlead_v1_health_proto_rawDesc = "" +
 	"\n" +
 	"flood_wait\x18\a \x01(\v2\x19.google.protobuf.DurationR\tfloodWait\x128\n" +
 	"\vinteractive\x18\b \x01(\v2\x16.fairlead.v1.WorstWaitR\vinteractive\x12,\n" +
-	"\x05batch\x18\t \x01(\v2\x16.fairlead.v1.WorstWaitR\x05batch\x1a:\n" +
+	"\x05batch\x18\t \x01(\v2\x16.fairlead.v1.WorstWaitR\x05batch\x12(\n" +
+	"\x0fslots_connected\x18\xbe\x01 \x01(\x01R\x0eslotsConnected\x1a:\n" +
 	"\fTenantsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\"m\n" +

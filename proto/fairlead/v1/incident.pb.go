@@ -1253,7 +1253,9 @@ type CellOverview struct {
 	State VerdictState           `protobuf:"varint,2,opt,name=state,proto3,enum=fairlead.v1.VerdictState" json:"state,omitempty"`
 	// Why the state is unknown. The figures are then missing.
 	Problem string `protobuf:"bytes,3,opt,name=problem,proto3" json:"problem,omitempty"`
-	Slots   int64  `protobuf:"varint,4,opt,name=slots,proto3" json:"slots,omitempty"`
+	// The cell's part of the connected workers' slots. In an overview of all cells, the parts add up
+	// to the slots of all workers.
+	Slots int64 `protobuf:"varint,4,opt,name=slots,proto3" json:"slots,omitempty"`
 	// Slots that each class runs jobs in.
 	UsedInteractive int64 `protobuf:"varint,5,opt,name=used_interactive,json=usedInteractive,proto3" json:"used_interactive,omitempty"`
 	UsedBatch       int64 `protobuf:"varint,6,opt,name=used_batch,json=usedBatch,proto3" json:"used_batch,omitempty"`
@@ -1274,8 +1276,11 @@ type CellOverview struct {
 	Workers int64 `protobuf:"varint,170,opt,name=workers,proto3" json:"workers,omitempty"`
 	// How many of those serve other cells too.
 	WorkersShared int64 `protobuf:"varint,171,opt,name=workers_shared,json=workersShared,proto3" json:"workers_shared,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// All slots of the connected workers, including those that serve other cells. Earlier releases
+	// omit it.
+	SlotsConnected int64 `protobuf:"varint,190,opt,name=slots_connected,json=slotsConnected,proto3" json:"slots_connected,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *CellOverview) Reset() {
@@ -1409,6 +1414,13 @@ func (x *CellOverview) GetWorkers() int64 {
 func (x *CellOverview) GetWorkersShared() int64 {
 	if x != nil {
 		return x.WorkersShared
+	}
+	return 0
+}
+
+func (x *CellOverview) GetSlotsConnected() int64 {
+	if x != nil {
+		return x.SlotsConnected
 	}
 	return 0
 }
@@ -2127,7 +2139,10 @@ type GetSituationResponse struct {
 	// Unset if the cell collects no statistics or runs an earlier release.
 	Changes *Changes `protobuf:"bytes,172,opt,name=changes,proto3" json:"changes,omitempty"`
 	// The active tenants, and those that are late or cannot submit. Earlier releases omit it.
-	Census        *TenantCensus `protobuf:"bytes,180,opt,name=census,proto3" json:"census,omitempty"`
+	Census *TenantCensus `protobuf:"bytes,180,opt,name=census,proto3" json:"census,omitempty"`
+	// The slots of each connected worker that serves other cells too, by session. Earlier releases
+	// omit it.
+	SharedSlots   map[string]int64 `protobuf:"bytes,190,rep,name=shared_slots,json=sharedSlots,proto3" json:"shared_slots,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2221,6 +2236,13 @@ func (x *GetSituationResponse) GetChanges() *Changes {
 func (x *GetSituationResponse) GetCensus() *TenantCensus {
 	if x != nil {
 		return x.Census
+	}
+	return nil
+}
+
+func (x *GetSituationResponse) GetSharedSlots() map[string]int64 {
+	if x != nil {
+		return x.SharedSlots
 	}
 	return nil
 }
@@ -2454,7 +2476,7 @@ const file_fairlead_v1_incident_proto_rawDesc = "" +
 	"\rIncidentEvent\x12.\n" +
 	"\x04time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\x12\x12\n" +
-	"\x04late\x18\x03 \x01(\bR\x04late\"\x8a\x04\n" +
+	"\x04late\x18\x03 \x01(\bR\x04late\"\xb4\x04\n" +
 	"\fCellOverview\x12\x12\n" +
 	"\x04cell\x18\x01 \x01(\tR\x04cell\x12/\n" +
 	"\x05state\x18\x02 \x01(\x0e2\x19.fairlead.v1.VerdictStateR\x05state\x12\x18\n" +
@@ -2473,7 +2495,8 @@ const file_fairlead_v1_incident_proto_rawDesc = "" +
 	"\boverload\x18\f \x01(\tR\boverload\x125\n" +
 	"\bproblems\x18\x8c\x01 \x03(\x0e2\x18.fairlead.v1.ProblemKindR\bproblems\x12\x19\n" +
 	"\aworkers\x18\xaa\x01 \x01(\x03R\aworkers\x12&\n" +
-	"\x0eworkers_shared\x18\xab\x01 \x01(\x03R\rworkersShared\"\x84\x01\n" +
+	"\x0eworkers_shared\x18\xab\x01 \x01(\x03R\rworkersShared\x12(\n" +
+	"\x0fslots_connected\x18\xbe\x01 \x01(\x03R\x0eslotsConnected\"\x84\x01\n" +
 	"\x12GetIncidentRequest\x12\x12\n" +
 	"\x04cell\x18\x01 \x01(\tR\x04cell\x12.\n" +
 	"\x04from\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04from\x12*\n" +
@@ -2534,7 +2557,7 @@ const file_fairlead_v1_incident_proto_rawDesc = "" +
 	"\x13GetSituationRequest\x125\n" +
 	"\x04list\x18\x8c\x01 \x01(\v2 .fairlead.v1.ListProblemsRequestR\x04list\x123\n" +
 	"\atenants\x18\xaa\x01 \x01(\v2\x18.fairlead.v1.TenantQueryR\atenants\x125\n" +
-	"\x16separate_split_tenants\x18\xab\x01 \x01(\bR\x14separateSplitTenants\"\xcd\x03\n" +
+	"\x16separate_split_tenants\x18\xab\x01 \x01(\bR\x14separateSplitTenants\"\xe5\x04\n" +
 	"\x14GetSituationResponse\x12-\n" +
 	"\x04cell\x18\x01 \x01(\v2\x19.fairlead.v1.CellOverviewR\x04cell\x123\n" +
 	"\tincidents\x18\x02 \x03(\v2\x15.fairlead.v1.IncidentR\tincidents\x12,\n" +
@@ -2544,7 +2567,11 @@ const file_fairlead_v1_incident_proto_rawDesc = "" +
 	"\x06floods\x18\xaa\x01 \x03(\v2\x12.fairlead.v1.PartyR\x06floods\x122\n" +
 	"\atenants\x18\xab\x01 \x01(\v2\x17.fairlead.v1.TenantPageR\atenants\x12/\n" +
 	"\achanges\x18\xac\x01 \x01(\v2\x14.fairlead.v1.ChangesR\achanges\x122\n" +
-	"\x06census\x18\xb4\x01 \x01(\v2\x19.fairlead.v1.TenantCensusR\x06census\"\xaf\x01\n" +
+	"\x06census\x18\xb4\x01 \x01(\v2\x19.fairlead.v1.TenantCensusR\x06census\x12V\n" +
+	"\fshared_slots\x18\xbe\x01 \x03(\v22.fairlead.v1.GetSituationResponse.SharedSlotsEntryR\vsharedSlots\x1a>\n" +
+	"\x10SharedSlotsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xaf\x01\n" +
 	"\x10ReadSceneRequest\x12?\n" +
 	"\rincident_time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\fincidentTime\x12.\n" +
 	"\x04from\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04from\x12*\n" +
@@ -2595,7 +2622,7 @@ func file_fairlead_v1_incident_proto_rawDescGZIP() []byte {
 }
 
 var file_fairlead_v1_incident_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_fairlead_v1_incident_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
+var file_fairlead_v1_incident_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
 var file_fairlead_v1_incident_proto_goTypes = []any{
 	(TenantStatus)(0),                // 0: fairlead.v1.TenantStatus
 	(VerdictState)(0),                // 1: fairlead.v1.VerdictState
@@ -2621,123 +2648,125 @@ var file_fairlead_v1_incident_proto_goTypes = []any{
 	(*GetSituationResponse)(nil),     // 21: fairlead.v1.GetSituationResponse
 	(*ReadSceneRequest)(nil),         // 22: fairlead.v1.ReadSceneRequest
 	(*ReadSceneResponse)(nil),        // 23: fairlead.v1.ReadSceneResponse
-	(*timestamppb.Timestamp)(nil),    // 24: google.protobuf.Timestamp
-	(*Health)(nil),                   // 25: fairlead.v1.Health
-	(*Changes)(nil),                  // 26: fairlead.v1.Changes
-	(*TenantCensus)(nil),             // 27: fairlead.v1.TenantCensus
-	(ProblemKind)(0),                 // 28: fairlead.v1.ProblemKind
-	(*durationpb.Duration)(nil),      // 29: google.protobuf.Duration
-	(Class)(0),                       // 30: fairlead.v1.Class
-	(*DelayAccount)(nil),             // 31: fairlead.v1.DelayAccount
-	(*UpdateTenantRequest)(nil),      // 32: fairlead.v1.UpdateTenantRequest
-	(*ListProblemsRequest)(nil),      // 33: fairlead.v1.ListProblemsRequest
-	(*GetSeriesRequest)(nil),         // 34: fairlead.v1.GetSeriesRequest
-	(*ListPlanMeasuresRequest)(nil),  // 35: fairlead.v1.ListPlanMeasuresRequest
-	(*GetCellSeriesRequest)(nil),     // 36: fairlead.v1.GetCellSeriesRequest
-	(*GetCellPlansRequest)(nil),      // 37: fairlead.v1.GetCellPlansRequest
-	(*ListProblemsResponse)(nil),     // 38: fairlead.v1.ListProblemsResponse
-	(*GetSeriesResponse)(nil),        // 39: fairlead.v1.GetSeriesResponse
-	(*ListPlanMeasuresResponse)(nil), // 40: fairlead.v1.ListPlanMeasuresResponse
-	(*GetCellSeriesResponse)(nil),    // 41: fairlead.v1.GetCellSeriesResponse
-	(*GetCellPlansResponse)(nil),     // 42: fairlead.v1.GetCellPlansResponse
+	nil,                              // 24: fairlead.v1.GetSituationResponse.SharedSlotsEntry
+	(*timestamppb.Timestamp)(nil),    // 25: google.protobuf.Timestamp
+	(*Health)(nil),                   // 26: fairlead.v1.Health
+	(*Changes)(nil),                  // 27: fairlead.v1.Changes
+	(*TenantCensus)(nil),             // 28: fairlead.v1.TenantCensus
+	(ProblemKind)(0),                 // 29: fairlead.v1.ProblemKind
+	(*durationpb.Duration)(nil),      // 30: google.protobuf.Duration
+	(Class)(0),                       // 31: fairlead.v1.Class
+	(*DelayAccount)(nil),             // 32: fairlead.v1.DelayAccount
+	(*UpdateTenantRequest)(nil),      // 33: fairlead.v1.UpdateTenantRequest
+	(*ListProblemsRequest)(nil),      // 34: fairlead.v1.ListProblemsRequest
+	(*GetSeriesRequest)(nil),         // 35: fairlead.v1.GetSeriesRequest
+	(*ListPlanMeasuresRequest)(nil),  // 36: fairlead.v1.ListPlanMeasuresRequest
+	(*GetCellSeriesRequest)(nil),     // 37: fairlead.v1.GetCellSeriesRequest
+	(*GetCellPlansRequest)(nil),      // 38: fairlead.v1.GetCellPlansRequest
+	(*ListProblemsResponse)(nil),     // 39: fairlead.v1.ListProblemsResponse
+	(*GetSeriesResponse)(nil),        // 40: fairlead.v1.GetSeriesResponse
+	(*ListPlanMeasuresResponse)(nil), // 41: fairlead.v1.ListPlanMeasuresResponse
+	(*GetCellSeriesResponse)(nil),    // 42: fairlead.v1.GetCellSeriesResponse
+	(*GetCellPlansResponse)(nil),     // 43: fairlead.v1.GetCellPlansResponse
 }
 var file_fairlead_v1_incident_proto_depIdxs = []int32{
 	5,  // 0: fairlead.v1.GetOverviewRequest.tenants:type_name -> fairlead.v1.TenantQuery
-	24, // 1: fairlead.v1.GetOverviewResponse.time:type_name -> google.protobuf.Timestamp
+	25, // 1: fairlead.v1.GetOverviewResponse.time:type_name -> google.protobuf.Timestamp
 	8,  // 2: fairlead.v1.GetOverviewResponse.verdict:type_name -> fairlead.v1.Verdict
 	9,  // 3: fairlead.v1.GetOverviewResponse.incidents:type_name -> fairlead.v1.Incident
 	9,  // 4: fairlead.v1.GetOverviewResponse.past:type_name -> fairlead.v1.Incident
 	10, // 5: fairlead.v1.GetOverviewResponse.nearest:type_name -> fairlead.v1.Party
 	10, // 6: fairlead.v1.GetOverviewResponse.own_doing:type_name -> fairlead.v1.Party
 	12, // 7: fairlead.v1.GetOverviewResponse.cells:type_name -> fairlead.v1.CellOverview
-	25, // 8: fairlead.v1.GetOverviewResponse.health:type_name -> fairlead.v1.Health
+	26, // 8: fairlead.v1.GetOverviewResponse.health:type_name -> fairlead.v1.Health
 	10, // 9: fairlead.v1.GetOverviewResponse.floods:type_name -> fairlead.v1.Party
 	6,  // 10: fairlead.v1.GetOverviewResponse.tenants:type_name -> fairlead.v1.TenantPage
-	26, // 11: fairlead.v1.GetOverviewResponse.changes:type_name -> fairlead.v1.Changes
-	27, // 12: fairlead.v1.GetOverviewResponse.census:type_name -> fairlead.v1.TenantCensus
+	27, // 11: fairlead.v1.GetOverviewResponse.changes:type_name -> fairlead.v1.Changes
+	28, // 12: fairlead.v1.GetOverviewResponse.census:type_name -> fairlead.v1.TenantCensus
 	7,  // 13: fairlead.v1.TenantPage.rows:type_name -> fairlead.v1.TenantLoad
 	7,  // 14: fairlead.v1.TenantPage.split_rows:type_name -> fairlead.v1.TenantLoad
 	0,  // 15: fairlead.v1.TenantLoad.status:type_name -> fairlead.v1.TenantStatus
-	28, // 16: fairlead.v1.TenantLoad.problem:type_name -> fairlead.v1.ProblemKind
-	29, // 17: fairlead.v1.TenantLoad.wait_p95:type_name -> google.protobuf.Duration
+	29, // 16: fairlead.v1.TenantLoad.problem:type_name -> fairlead.v1.ProblemKind
+	30, // 17: fairlead.v1.TenantLoad.wait_p95:type_name -> google.protobuf.Duration
 	1,  // 18: fairlead.v1.Verdict.state:type_name -> fairlead.v1.VerdictState
-	30, // 19: fairlead.v1.Incident.class:type_name -> fairlead.v1.Class
-	24, // 20: fairlead.v1.Incident.start_time:type_name -> google.protobuf.Timestamp
-	24, // 21: fairlead.v1.Incident.end_time:type_name -> google.protobuf.Timestamp
-	24, // 22: fairlead.v1.Incident.onset_time:type_name -> google.protobuf.Timestamp
+	31, // 19: fairlead.v1.Incident.class:type_name -> fairlead.v1.Class
+	25, // 20: fairlead.v1.Incident.start_time:type_name -> google.protobuf.Timestamp
+	25, // 21: fairlead.v1.Incident.end_time:type_name -> google.protobuf.Timestamp
+	25, // 22: fairlead.v1.Incident.onset_time:type_name -> google.protobuf.Timestamp
 	10, // 23: fairlead.v1.Incident.parties:type_name -> fairlead.v1.Party
 	11, // 24: fairlead.v1.Incident.events:type_name -> fairlead.v1.IncidentEvent
-	31, // 25: fairlead.v1.Incident.delay:type_name -> fairlead.v1.DelayAccount
-	30, // 26: fairlead.v1.Party.class:type_name -> fairlead.v1.Class
+	32, // 25: fairlead.v1.Incident.delay:type_name -> fairlead.v1.DelayAccount
+	31, // 26: fairlead.v1.Party.class:type_name -> fairlead.v1.Class
 	2,  // 27: fairlead.v1.Party.role:type_name -> fairlead.v1.PartyRole
-	29, // 28: fairlead.v1.Party.wait_now:type_name -> google.protobuf.Duration
-	29, // 29: fairlead.v1.Party.wait_longest:type_name -> google.protobuf.Duration
-	29, // 30: fairlead.v1.Party.promised:type_name -> google.protobuf.Duration
-	29, // 31: fairlead.v1.Party.run:type_name -> google.protobuf.Duration
-	31, // 32: fairlead.v1.Party.delay:type_name -> fairlead.v1.DelayAccount
-	28, // 33: fairlead.v1.Party.problem:type_name -> fairlead.v1.ProblemKind
-	24, // 34: fairlead.v1.IncidentEvent.time:type_name -> google.protobuf.Timestamp
+	30, // 28: fairlead.v1.Party.wait_now:type_name -> google.protobuf.Duration
+	30, // 29: fairlead.v1.Party.wait_longest:type_name -> google.protobuf.Duration
+	30, // 30: fairlead.v1.Party.promised:type_name -> google.protobuf.Duration
+	30, // 31: fairlead.v1.Party.run:type_name -> google.protobuf.Duration
+	32, // 32: fairlead.v1.Party.delay:type_name -> fairlead.v1.DelayAccount
+	29, // 33: fairlead.v1.Party.problem:type_name -> fairlead.v1.ProblemKind
+	25, // 34: fairlead.v1.IncidentEvent.time:type_name -> google.protobuf.Timestamp
 	1,  // 35: fairlead.v1.CellOverview.state:type_name -> fairlead.v1.VerdictState
-	24, // 36: fairlead.v1.CellOverview.known_since:type_name -> google.protobuf.Timestamp
-	28, // 37: fairlead.v1.CellOverview.problems:type_name -> fairlead.v1.ProblemKind
-	24, // 38: fairlead.v1.GetIncidentRequest.from:type_name -> google.protobuf.Timestamp
-	24, // 39: fairlead.v1.GetIncidentRequest.to:type_name -> google.protobuf.Timestamp
-	24, // 40: fairlead.v1.GetIncidentResponse.from:type_name -> google.protobuf.Timestamp
-	24, // 41: fairlead.v1.GetIncidentResponse.to:type_name -> google.protobuf.Timestamp
+	25, // 36: fairlead.v1.CellOverview.known_since:type_name -> google.protobuf.Timestamp
+	29, // 37: fairlead.v1.CellOverview.problems:type_name -> fairlead.v1.ProblemKind
+	25, // 38: fairlead.v1.GetIncidentRequest.from:type_name -> google.protobuf.Timestamp
+	25, // 39: fairlead.v1.GetIncidentRequest.to:type_name -> google.protobuf.Timestamp
+	25, // 40: fairlead.v1.GetIncidentResponse.from:type_name -> google.protobuf.Timestamp
+	25, // 41: fairlead.v1.GetIncidentResponse.to:type_name -> google.protobuf.Timestamp
 	8,  // 42: fairlead.v1.GetIncidentResponse.verdict:type_name -> fairlead.v1.Verdict
 	9,  // 43: fairlead.v1.GetIncidentResponse.incident:type_name -> fairlead.v1.Incident
 	16, // 44: fairlead.v1.GetIncidentResponse.remedies:type_name -> fairlead.v1.Remedy
-	24, // 45: fairlead.v1.GetIncidentResponse.trial_from:type_name -> google.protobuf.Timestamp
-	24, // 46: fairlead.v1.GetIncidentResponse.trial_to:type_name -> google.protobuf.Timestamp
+	25, // 45: fairlead.v1.GetIncidentResponse.trial_from:type_name -> google.protobuf.Timestamp
+	25, // 46: fairlead.v1.GetIncidentResponse.trial_to:type_name -> google.protobuf.Timestamp
 	15, // 47: fairlead.v1.GetIncidentResponse.series:type_name -> fairlead.v1.SlotsHeld
-	24, // 48: fairlead.v1.SlotsHeld.start_time:type_name -> google.protobuf.Timestamp
-	32, // 49: fairlead.v1.Remedy.updates:type_name -> fairlead.v1.UpdateTenantRequest
+	25, // 48: fairlead.v1.SlotsHeld.start_time:type_name -> google.protobuf.Timestamp
+	33, // 49: fairlead.v1.Remedy.updates:type_name -> fairlead.v1.UpdateTenantRequest
 	17, // 50: fairlead.v1.Remedy.move:type_name -> fairlead.v1.RemedyMove
 	18, // 51: fairlead.v1.Remedy.workers:type_name -> fairlead.v1.RemedyWorkers
-	24, // 52: fairlead.v1.Remedy.kept_time:type_name -> google.protobuf.Timestamp
+	25, // 52: fairlead.v1.Remedy.kept_time:type_name -> google.protobuf.Timestamp
 	19, // 53: fairlead.v1.Remedy.spells:type_name -> fairlead.v1.LateSpell
-	29, // 54: fairlead.v1.Remedy.wait_longest:type_name -> google.protobuf.Duration
-	24, // 55: fairlead.v1.Remedy.cause_done_time:type_name -> google.protobuf.Timestamp
-	24, // 56: fairlead.v1.LateSpell.start_time:type_name -> google.protobuf.Timestamp
-	24, // 57: fairlead.v1.LateSpell.end_time:type_name -> google.protobuf.Timestamp
-	33, // 58: fairlead.v1.GetSituationRequest.list:type_name -> fairlead.v1.ListProblemsRequest
+	30, // 54: fairlead.v1.Remedy.wait_longest:type_name -> google.protobuf.Duration
+	25, // 55: fairlead.v1.Remedy.cause_done_time:type_name -> google.protobuf.Timestamp
+	25, // 56: fairlead.v1.LateSpell.start_time:type_name -> google.protobuf.Timestamp
+	25, // 57: fairlead.v1.LateSpell.end_time:type_name -> google.protobuf.Timestamp
+	34, // 58: fairlead.v1.GetSituationRequest.list:type_name -> fairlead.v1.ListProblemsRequest
 	5,  // 59: fairlead.v1.GetSituationRequest.tenants:type_name -> fairlead.v1.TenantQuery
 	12, // 60: fairlead.v1.GetSituationResponse.cell:type_name -> fairlead.v1.CellOverview
 	9,  // 61: fairlead.v1.GetSituationResponse.incidents:type_name -> fairlead.v1.Incident
 	10, // 62: fairlead.v1.GetSituationResponse.nearest:type_name -> fairlead.v1.Party
 	10, // 63: fairlead.v1.GetSituationResponse.own_doing:type_name -> fairlead.v1.Party
-	25, // 64: fairlead.v1.GetSituationResponse.health:type_name -> fairlead.v1.Health
+	26, // 64: fairlead.v1.GetSituationResponse.health:type_name -> fairlead.v1.Health
 	10, // 65: fairlead.v1.GetSituationResponse.floods:type_name -> fairlead.v1.Party
 	6,  // 66: fairlead.v1.GetSituationResponse.tenants:type_name -> fairlead.v1.TenantPage
-	26, // 67: fairlead.v1.GetSituationResponse.changes:type_name -> fairlead.v1.Changes
-	27, // 68: fairlead.v1.GetSituationResponse.census:type_name -> fairlead.v1.TenantCensus
-	24, // 69: fairlead.v1.ReadSceneRequest.incident_time:type_name -> google.protobuf.Timestamp
-	24, // 70: fairlead.v1.ReadSceneRequest.from:type_name -> google.protobuf.Timestamp
-	24, // 71: fairlead.v1.ReadSceneRequest.to:type_name -> google.protobuf.Timestamp
-	10, // 72: fairlead.v1.ReadSceneResponse.late:type_name -> fairlead.v1.Party
-	3,  // 73: fairlead.v1.IncidentService.GetOverview:input_type -> fairlead.v1.GetOverviewRequest
-	33, // 74: fairlead.v1.IncidentService.ListProblems:input_type -> fairlead.v1.ListProblemsRequest
-	13, // 75: fairlead.v1.IncidentService.GetIncident:input_type -> fairlead.v1.GetIncidentRequest
-	34, // 76: fairlead.v1.IncidentService.GetSeries:input_type -> fairlead.v1.GetSeriesRequest
-	35, // 77: fairlead.v1.IncidentService.ListPlanMeasures:input_type -> fairlead.v1.ListPlanMeasuresRequest
-	20, // 78: fairlead.v1.SituationService.GetSituation:input_type -> fairlead.v1.GetSituationRequest
-	22, // 79: fairlead.v1.SituationService.ReadScene:input_type -> fairlead.v1.ReadSceneRequest
-	36, // 80: fairlead.v1.SituationService.GetCellSeries:input_type -> fairlead.v1.GetCellSeriesRequest
-	37, // 81: fairlead.v1.SituationService.GetCellPlans:input_type -> fairlead.v1.GetCellPlansRequest
-	4,  // 82: fairlead.v1.IncidentService.GetOverview:output_type -> fairlead.v1.GetOverviewResponse
-	38, // 83: fairlead.v1.IncidentService.ListProblems:output_type -> fairlead.v1.ListProblemsResponse
-	14, // 84: fairlead.v1.IncidentService.GetIncident:output_type -> fairlead.v1.GetIncidentResponse
-	39, // 85: fairlead.v1.IncidentService.GetSeries:output_type -> fairlead.v1.GetSeriesResponse
-	40, // 86: fairlead.v1.IncidentService.ListPlanMeasures:output_type -> fairlead.v1.ListPlanMeasuresResponse
-	21, // 87: fairlead.v1.SituationService.GetSituation:output_type -> fairlead.v1.GetSituationResponse
-	23, // 88: fairlead.v1.SituationService.ReadScene:output_type -> fairlead.v1.ReadSceneResponse
-	41, // 89: fairlead.v1.SituationService.GetCellSeries:output_type -> fairlead.v1.GetCellSeriesResponse
-	42, // 90: fairlead.v1.SituationService.GetCellPlans:output_type -> fairlead.v1.GetCellPlansResponse
-	82, // [82:91] is the sub-list for method output_type
-	73, // [73:82] is the sub-list for method input_type
-	73, // [73:73] is the sub-list for extension type_name
-	73, // [73:73] is the sub-list for extension extendee
-	0,  // [0:73] is the sub-list for field type_name
+	27, // 67: fairlead.v1.GetSituationResponse.changes:type_name -> fairlead.v1.Changes
+	28, // 68: fairlead.v1.GetSituationResponse.census:type_name -> fairlead.v1.TenantCensus
+	24, // 69: fairlead.v1.GetSituationResponse.shared_slots:type_name -> fairlead.v1.GetSituationResponse.SharedSlotsEntry
+	25, // 70: fairlead.v1.ReadSceneRequest.incident_time:type_name -> google.protobuf.Timestamp
+	25, // 71: fairlead.v1.ReadSceneRequest.from:type_name -> google.protobuf.Timestamp
+	25, // 72: fairlead.v1.ReadSceneRequest.to:type_name -> google.protobuf.Timestamp
+	10, // 73: fairlead.v1.ReadSceneResponse.late:type_name -> fairlead.v1.Party
+	3,  // 74: fairlead.v1.IncidentService.GetOverview:input_type -> fairlead.v1.GetOverviewRequest
+	34, // 75: fairlead.v1.IncidentService.ListProblems:input_type -> fairlead.v1.ListProblemsRequest
+	13, // 76: fairlead.v1.IncidentService.GetIncident:input_type -> fairlead.v1.GetIncidentRequest
+	35, // 77: fairlead.v1.IncidentService.GetSeries:input_type -> fairlead.v1.GetSeriesRequest
+	36, // 78: fairlead.v1.IncidentService.ListPlanMeasures:input_type -> fairlead.v1.ListPlanMeasuresRequest
+	20, // 79: fairlead.v1.SituationService.GetSituation:input_type -> fairlead.v1.GetSituationRequest
+	22, // 80: fairlead.v1.SituationService.ReadScene:input_type -> fairlead.v1.ReadSceneRequest
+	37, // 81: fairlead.v1.SituationService.GetCellSeries:input_type -> fairlead.v1.GetCellSeriesRequest
+	38, // 82: fairlead.v1.SituationService.GetCellPlans:input_type -> fairlead.v1.GetCellPlansRequest
+	4,  // 83: fairlead.v1.IncidentService.GetOverview:output_type -> fairlead.v1.GetOverviewResponse
+	39, // 84: fairlead.v1.IncidentService.ListProblems:output_type -> fairlead.v1.ListProblemsResponse
+	14, // 85: fairlead.v1.IncidentService.GetIncident:output_type -> fairlead.v1.GetIncidentResponse
+	40, // 86: fairlead.v1.IncidentService.GetSeries:output_type -> fairlead.v1.GetSeriesResponse
+	41, // 87: fairlead.v1.IncidentService.ListPlanMeasures:output_type -> fairlead.v1.ListPlanMeasuresResponse
+	21, // 88: fairlead.v1.SituationService.GetSituation:output_type -> fairlead.v1.GetSituationResponse
+	23, // 89: fairlead.v1.SituationService.ReadScene:output_type -> fairlead.v1.ReadSceneResponse
+	42, // 90: fairlead.v1.SituationService.GetCellSeries:output_type -> fairlead.v1.GetCellSeriesResponse
+	43, // 91: fairlead.v1.SituationService.GetCellPlans:output_type -> fairlead.v1.GetCellPlansResponse
+	83, // [83:92] is the sub-list for method output_type
+	74, // [74:83] is the sub-list for method input_type
+	74, // [74:74] is the sub-list for extension type_name
+	74, // [74:74] is the sub-list for extension extendee
+	0,  // [0:74] is the sub-list for field type_name
 }
 
 func init() { file_fairlead_v1_incident_proto_init() }
@@ -2755,7 +2784,7 @@ func file_fairlead_v1_incident_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fairlead_v1_incident_proto_rawDesc), len(file_fairlead_v1_incident_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   21,
+			NumMessages:   22,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -89,11 +89,16 @@ func writeAlerts(p *page) {
 	}
 	p.must(yaml.Unmarshal([]byte(p.read("docs/monitoring/alerts.yml")), &file))
 	p.intro("alerts")
-	label := regexp.MustCompile(`\{\{ \$(?:labels\.)?(\w+).*?\}\}`)
+	label := regexp.MustCompile(`\{\{ (?:or )?\$(?:labels\.)?(\w+).*?\}\}`)
 	for _, group := range file.Groups {
 		for _, rule := range group.Rules {
 			p.block("## " + rule.Alert)
-			p.block(sentence(label.ReplaceAllString(rule.Annotations["summary"], "`$1`")))
+			summary := label.ReplaceAllString(rule.Annotations["summary"], "`$1`")
+			if strings.Contains(summary, "{{") {
+				p.Errorf("%s: cannot render the template in %q", rule.Alert, summary)
+			}
+			p.block(sentence(summary))
+
 			when := "immediately"
 			if rule.For != "" {
 				when = "after " + rule.For

@@ -3,6 +3,7 @@ package leader
 import (
 	"encoding/binary"
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -169,6 +170,46 @@ func BenchmarkOpenPolls(b *testing.B) {
 			}
 		})
 	}
+}
+
+// BenchmarkIdlePrivatePolls measures a submission beside the idle workers of 500 and of 5,000 other
+// tenants. The two cells take turns, so their ratio holds on a busy machine. It should be below 1.5.
+func BenchmarkIdlePrivatePolls(b *testing.B) {
+	few, many := newCellWithIdleWorkers(b, 500), newCellWithIdleWorkers(b, 5000)
+	submit := func(c *benchCell) float64 {
+		began := b.Elapsed()
+		c.lead.Enqueue(&Call{Submit: &Submit{Items: []engine.SubmitFact{c.item(0, false)}}})
+		c.drive()
+		return float64(b.Elapsed() - began)
+	}
+
+	var besideFew, besideMany []float64
+	for b.Loop() {
+		besideFew = append(besideFew, submit(few))
+		besideMany = append(besideMany, submit(many))
+	}
+
+	slices.Sort(besideFew)
+	slices.Sort(besideMany)
+	median := b.N / 2
+	b.ReportMetric(besideFew[median], "ns/job-beside-500")
+	b.ReportMetric(besideMany[median], "ns/job-beside-5000")
+	b.ReportMetric(besideMany[median]/besideFew[median], "ratio")
+}
+
+// newCellWithIdleWorkers returns a cell in which every tenant but the first polls with its own worker.
+func newCellWithIdleWorkers(b *testing.B, workers int) *benchCell {
+	b.Helper()
+	c := newBenchCell(b, 1+workers)
+	for i := range workers {
+		c.lead.Enqueue(&Call{Poll: &Poll{
+			Session: SessionID{Tenant: tenantName(1 + i), Name: "own"}, Worker: "worker",
+			Operations: []cell.Operation{"report.render"}, Classes: [2]bool{true, true},
+			Slots: 1, Want: 1, Sequence: 1, Until: c.now.Add(time.Hour), LeaseDuration: time.Hour,
+		}})
+	}
+	c.drive()
+	return c
 }
 
 // drain runs two workers. Each has 32 slots, prefetches 32 jobs and reports 32 outcomes at a time.

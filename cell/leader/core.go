@@ -21,6 +21,7 @@ type core struct {
 	turns sealTurns
 	more  bool // there is work to seal even without new calls
 
+	privatePolls  privatePolls
 	laneStates    map[cell.Lane]*laneState
 	measures      *measure.Cell           // nil when measuring is off
 	operationJobs []measure.OperationJobs // the buffer of operationsOf
@@ -29,8 +30,9 @@ type core struct {
 func newCore(cfg Config, state *engine.State, s *sched.Scheduler, now cell.Instant) *core {
 	co := &core{
 		cfg: cfg, state: state, sched: s, began: now, last: now,
-		turns:      sealTurns{last: map[cell.TenantID]uint64{}},
-		laneStates: map[cell.Lane]*laneState{},
+		turns:        sealTurns{last: map[cell.TenantID]uint64{}},
+		privatePolls: newPrivatePolls(),
+		laneStates:   map[cell.Lane]*laneState{},
 	}
 	co.draft.reset(now, now, 0)
 	return co

@@ -57,10 +57,17 @@ func (co *core) bind(tenant cell.TenantID, keys []cell.ConcurrencyKey, seq uint6
 	}
 }
 
+// add queues a job in the scheduler and wakes its tenant's own workers. No other code may call
+// [sched.Scheduler.Add].
+func (co *core) add(it sched.Item) (bool, error) {
+	co.privatePolls.wake(it.Lane.Tenant)
+	return co.sched.Add(it)
+}
+
 // mustAdd queues a job in the scheduler, and returns false if its id is already queued. Adding
 // cannot fail for a tenant whose policy the scheduler accepted.
 func (co *core) mustAdd(it sched.Item) bool {
-	added, err := co.sched.Add(it)
+	added, err := co.add(it)
 	if err != nil {
 		panic("leader: " + err.Error())
 	}
@@ -72,7 +79,7 @@ func (co *core) mustAdd(it sched.Item) bool {
 
 // addFound queues a job that became ready under another leader or in another cell.
 func (co *core) addFound(j *engine.Job) error {
-	_, err := co.sched.Add(co.itemOf(j))
+	_, err := co.add(co.itemOf(j))
 	co.sched.Backdate(j.ID, readySince(j), cell.WaitUnknown)
 	return err
 }

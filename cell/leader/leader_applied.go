@@ -86,7 +86,7 @@ func (l *Leader) Failed(err error) []*Call {
 // addWoken queues a job whose delay has ended. A timer is very late only if the cell had no leader
 // or the lane was not open.
 func (l *Leader) addWoken(j *engine.Job) error {
-	_, err := l.core.sched.Add(l.core.itemOf(j))
+	_, err := l.core.add(l.core.itemOf(j))
 	switch {
 	case l.core.state.Time().Sub(j.WakeAt) < waitLoggedMin:
 	case j.WakeAt < l.migrations.opened:

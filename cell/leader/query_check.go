@@ -3,6 +3,7 @@ package leader
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
@@ -33,6 +34,7 @@ func (q *Query) check() error {
 	q.checkSessions(&f)
 	q.checkHeld(&f)
 	q.checkPolls(&f)
+	q.checkPrivatePolls(&f)
 	q.checkLanes(&f)
 	for _, le := range q.leases.heap {
 		if !q.leases.heap.InOrder(le) {
@@ -204,6 +206,33 @@ func (q *Query) checkPolls(f *faults) {
 			f.add("polls are open for offers %b, %v, and %b, %v are counted",
 				offers, count, polls.offers, polls.count)
 		}
+	}
+}
+
+// checkPrivatePolls checks that the index has exactly the open polls of tenants' own workers, and
+// that none of them has missed a wake-up.
+func (q *Query) checkPrivatePolls(f *faults) {
+	index := &q.core.privatePolls
+	if !slices.IsSortedFunc(index.awake, byArrival) {
+		f.add("the polls of tenants' own workers are out of order")
+	}
+
+	indexed := slices.Clone(index.awake)
+	for tenant, polls := range index.asleep { // order-free: sorted below
+		if waiting := q.core.sched.Query().HasWaiting(tenant); waiting || len(polls) == 0 {
+			f.add("tenant %s has %d polls asleep, and waiting jobs: %v", tenant, len(polls), waiting)
+		}
+		indexed = append(indexed, polls...)
+	}
+	slices.SortFunc(indexed, byArrival)
+
+	var open []*Call
+	for c := q.polls.private.first; c != nil; c = c.next {
+		open = append(open, c)
+	}
+	if !slices.Equal(open, indexed) {
+		f.add("the %d polls of tenants' own workers differ from the %d in the index",
+			len(open), len(indexed))
 	}
 }
 

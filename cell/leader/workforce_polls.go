@@ -22,9 +22,23 @@ func (pt *pollTable) of(s *session) *pollList {
 	return &pt.platform
 }
 
+func (pt *pollTable) push(c *Call) {
+	pt.of(c.session).push(c)
+	if c.session.private() {
+		pt.core.privatePolls.add(c, pt.core.sched.Query())
+	}
+}
+
+func (pt *pollTable) remove(c *Call) {
+	pt.of(c.session).remove(c)
+	if c.session.private() {
+		pt.core.privatePolls.remove(c)
+	}
+}
+
 // close ends a poll without jobs.
 func (pt *pollTable) close(c *Call) {
-	pt.of(c.session).remove(c)
+	pt.remove(c)
 	c.session.poll, c.session.asked = nil, pt.core.draft.now
 	pt.sessions.setAsking(c.session, false)
 	pt.finish(c)
@@ -57,7 +71,7 @@ func (pt *pollTable) closeDue(polls *pollList) {
 // closeGranted takes the polls that got a job off their lists. The entry will answer them.
 func (pt *pollTable) closeGranted() {
 	for _, c := range pt.core.draft.answer {
-		pt.of(c.session).remove(c)
+		pt.remove(c)
 		c.session.poll, c.session.asked = nil, pt.core.draft.now
 	}
 }

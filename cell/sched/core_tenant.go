@@ -20,6 +20,7 @@ type tenant struct {
 	caps      *caps           // nil if it has none
 	estimates []estimate      // most recently observed first
 	jobs      int32           // waiting or leased
+	waiting   int32           // its part of core.waiting
 	leases    int32           // leases, the tenant's own workers' included
 	large     bool            // see updateLarge
 	loans     headroom.Loans

@@ -98,6 +98,7 @@ func (qs *jobQueues) unqueue(j *job) {
 // removeWaiting removes a waiting job, whether it is queued or parked.
 func (qs *jobQueues) removeWaiting(j *job) {
 	qs.waiting--
+	j.owner.waiting--
 	qs.stats.releaseCheckpoint(j)
 	if j.parked {
 		j.parked = false

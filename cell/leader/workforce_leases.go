@@ -84,6 +84,7 @@ func (lt *leaseTable) adopt(j *engine.Job, now cell.Instant) {
 		lt.sessions.enter(s)
 	}
 	s.born = min(s.born, j.LeasedAt)
+	s.expectPulse(now)
 
 	// The response to the session's last call may have been lost. Repeating the call redelivers it.
 	if j.Lease.Channel != engine.ChannelReport {

@@ -32,7 +32,7 @@ func (oc *outcomes) expireLeases() {
 		case le.clock.failsAt != 0 && le.clock.failsAt <= d.now:
 			oc.timeOut(le)
 		default:
-			oc.core.sched.Lose(le.job)
+			oc.core.sched.Lose(le.job, oc.sessions.slotsExpected(le.session))
 			oc.probations.noteDeath(le.session)
 			oc.giveUp(le, oc.lossOf(le), le.charge(d.now))
 		}

@@ -24,7 +24,7 @@ func (wf *workforce) answerExtensions(r *Report) {
 	s := wf.sessions.byID[r.Session]
 	if s != nil {
 		s.seen = wf.core.draft.now
-		s.pulse.unheard = 0
+		wf.sessions.notePulse(s)
 	}
 
 	for _, leaseRef := range r.Extensions {

@@ -1,6 +1,7 @@
 package leader
 
 import (
+	"slices"
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
@@ -17,6 +18,42 @@ type pulse struct {
 	usual time.Duration // the longest silence from which the worker returned
 	// unheard is how far polls that timed out have advanced the session's seen since its last call.
 	unheard time.Duration
+	// adopted is when the worker, which had no job here, got one from another cell or leader.
+	adopted cell.Instant
+	// cellSlots is the cell's number of slots at the worker's last call, or 0 if that is unknown.
+	cellSlots int64
+}
+
+// notePulse records a call of a session's worker.
+func (st *sessionTable) notePulse(s *session) {
+	s.pulse.unheard = 0
+	s.pulse.cellSlots = st.slots
+}
+
+// expectPulse must be called before a session adopts a lease. A shared worker has no reason to call
+// a cell whose jobs it does not run, so its silence until now means nothing.
+func (s *session) expectPulse(now cell.Instant) {
+	if !s.runsJobsHere() {
+		s.pulse.adopted = now
+		s.pulse.cellSlots = 0
+	}
+}
+
+// runsJobsHere reports whether a worker has a job that has not moved to another cell.
+func (s *session) runsJobsHere() bool {
+	return slices.ContainsFunc(s.leases, func(le *lease) bool { return !le.parted() })
+}
+
+// slotsExpected returns the slots that the cell has once a dead worker is replaced, or 0 if it needs
+// no replacement. The present number may include both, because a death takes a lease to notice.
+func (st *sessionTable) slotsExpected(dead *session) int64 {
+	switch {
+	case dead.stopping:
+		return 0
+	case dead.pulse.cellSlots == 0:
+		return st.slots
+	}
+	return min(st.slots, dead.pulse.cellSlots)
 }
 
 // runningFor returns how long a lease is known to have run. It ends at the worker's last call, so
@@ -28,10 +65,10 @@ func (le *lease) runningFor() time.Duration {
 // quiet returns how long a worker that holds jobs has been silent. It returns 0 for a worker that
 // does not number its calls, which is not an SDK and may stay silent until its job finishes.
 func (s *session) quiet(now cell.Instant) time.Duration {
-	if s.poll != nil || len(s.leases) == 0 || !s.polled || s.pollSeq == 0 {
+	if s.poll != nil || !s.runsJobsHere() || !s.polled || s.pollSeq == 0 {
 		return 0
 	}
-	return now.Sub(s.seen)
+	return now.Sub(max(s.seen, s.pulse.adopted))
 }
 
 // silent reports whether a worker seems to have died with its jobs, whose leases have yet to end.

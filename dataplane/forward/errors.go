@@ -39,7 +39,7 @@ func rejectDeadline(u *upstream, sent bool) error {
 				"repeat the request with the same idempotency key", u.name())
 	}
 	return gateway.Rejectf(code, &pb.Rejection{Reason: rejection.ReasonNotApplied},
-		"the deadline passed while %s had no leader that accepts requests: nothing was done",
+		"the deadline passed before a leader of %s accepted the request: nothing was done",
 		u.name())
 }
 

@@ -75,11 +75,12 @@ type Job struct {
 	DelayMax time.Duration
 }
 
-// RetryPolicy controls how often and how soon a failed job is retried.
+// RetryPolicy controls how often and how soon a failed job is retried. A retry waits for a random
+// time below its backoff, so it can come sooner than DelayMin.
 type RetryPolicy struct {
 	AttemptsMax int           // 25 when 0
-	DelayMin    time.Duration // 1 s when 0; doubles from there
-	DelayMax    time.Duration // 1 h when 0
+	DelayMin    time.Duration // the first backoff, which doubles with each retry; 1 s when 0
+	DelayMax    time.Duration // the longest backoff; 1 h when 0
 	// AtMostOnce fails the job instead of running it again, even if its worker is lost. The job has
 	// one attempt. A server before release 0.10.0 rejects it with an error about attempts_max.
 	AtMostOnce bool

@@ -28,7 +28,7 @@ export interface JobOptions {
      * handler's Snooze or Yield repeats it.
      */
     atMostOnce?: boolean;
-    /** The first and the longest delay between attempts. */
+    /** The first and the longest backoff. A retry waits for a random time below its backoff. */
     backoff?: {
         min?: number;
         max?: number;

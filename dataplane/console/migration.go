@@ -60,12 +60,17 @@ func progressOf(m *pb.Migration) migrationProgress {
 // migrationStatus describes a migration's status, as the rest of a sentence about the tenant.
 func migrationStatus(m *pb.Migration) string {
 	way := "from " + m.GetSource() + " to " + m.GetTarget()
+	undone := m.GetSource() + ": its migration to " + m.GetTarget()
+
 	switch s := m.GetState(); {
-	case s >= pb.MigrationState_MIGRATION_STATE_ABORTING && m.GetEndTime() != nil:
-		return "stays in " + m.GetSource() + ": its migration to " + m.GetTarget() + " was rolled back"
-	case s >= pb.MigrationState_MIGRATION_STATE_ABORTING:
-		return "stays in " + m.GetSource() + ": its migration to " + m.GetTarget() +
-			" is being rolled back"
+	case s == pb.MigrationState_MIGRATION_STATE_ABORTING:
+		return "stays in " + undone + " is being aborted"
+	case s == pb.MigrationState_MIGRATION_STATE_ABORTED:
+		return "stays in " + undone + " was aborted"
+	case s == pb.MigrationState_MIGRATION_STATE_REVERSING:
+		return "is moving back from " + m.GetTarget() + " to " + m.GetSource()
+	case s == pb.MigrationState_MIGRATION_STATE_ROLLED_BACK:
+		return "returned to " + undone + " was rolled back"
 	case s >= pb.MigrationState_MIGRATION_STATE_CUT_OVER:
 		return "has moved " + way
 	case s == pb.MigrationState_MIGRATION_STATE_SEEDING:
@@ -135,8 +140,8 @@ func migrationSteps(m *pb.Migration) (steps []migrationStep) {
 			step.Note = copyNote(m)
 		case s.Kind == movestep.Switch && s.Lane.GetPause().AsDuration() > 0:
 			step.Note = "new jobs were held back for " + duration(s.Lane.GetPause())
-		case s.Kind == movestep.Keep:
-			step.Text += " for " + duration(m.GetOptions().GetRollbackWindow())
+		case s.Kind == movestep.Keep && !s.Done: // an operator may have ended the window early
+			step.Text += ", for up to " + duration(m.GetOptions().GetRollbackWindow())
 		}
 		if s.Canary != "" {
 			step.Text += ". " + s.Canary

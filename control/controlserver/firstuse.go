@@ -278,11 +278,12 @@ func (s *Server) firstUseOf(
 	c.Organization = cmp.Or(k.Organization, c.Organization)
 	owner, reserved := view.PrefixOwner(id)
 	switch {
-	case cfg.TenantsMax == 0,
-		view.Deleted(id), // an application that keeps submitting must not bring it back
+	case view.Deleted(id), // an application that keeps submitting must not bring it back
 		!k.LiveAt(s.instant()) || k.Tenant != "" || !slices.Contains(k.Permissions, cell.PermissionSubmit),
 		k.Organization != "" && owner.ID() != k.Organization:
 		return c, s.noTenant(id, k.Organization)
+	case cfg.TenantsMax == 0:
+		return c, s.firstUseIsOff(id, k.Organization)
 	case reserved && owner.ID() != c.Organization:
 		return c, noTenantError(id, ", and its id has the tenant prefix of organization "+
 			string(owner.ID())+": use another id, or a key of that organization")
@@ -346,6 +347,22 @@ func (s *Server) noTenant(id cell.TenantID, of cell.OrganizationID) error {
 		return noTenantError(id, ": did you mean "+strings.Join(similar, ", ")+"?")
 	}
 	return noTenantError(id, ": check the id, or create it with fairlead tenant create")
+}
+
+// firstUseIsOff is noTenant for a request that could have created the tenant. It names the setting
+// that allows that.
+func (s *Server) firstUseIsOff(id cell.TenantID, of cell.OrganizationID) error {
+	setting := "first-use.tenants-max"
+	if s.topology.hasAgents() {
+		setting = "agent." + setting + " on the control plane agents"
+	}
+
+	text := s.noTenant(id, of).Error()
+	if !strings.HasSuffix(text, "?") {
+		text += "."
+	}
+	return rejectf(connect.CodeNotFound, rejection.ReasonNotFound, "tenant",
+		"%s To create tenants on first use, raise %s", text, setting)
 }
 
 // noTenantError returns the error for a tenant that does not exist. rest continues its sentence.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -90,4 +91,33 @@ func floodWithTenants(t *testing.T, organization string, cells int) {
 	if err := create("key_other", "customer"); err != nil {
 		t.Errorf("a new customer: %v", err)
 	}
+}
+
+// The setting is named only to a request that it would have admitted.
+func TestRejectedFirstUseNamesTheSetting(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		for _, setup := range []command.Command{
+			command.SetFeatureLevel{Level: command.FeatureLevelMax(), Time: c.instant()},
+			command.CreateKey{
+				Key: "key_app", Hash: [32]byte{1}, Time: c.instant(),
+				Permissions: []cell.Permission{cell.PermissionSubmit},
+			},
+		} {
+			if _, err := c.propose(c.ctx, setup); err != nil {
+				t.Fatal(err)
+			}
+		}
+
+		for req, want := range map[*pb.FindTenantRequest]bool{
+			{Tenant: "acme", Key: "key_app", Create: true}:     true,
+			{Tenant: "acme", Key: "key_app"}:                   false,
+			{Tenant: "acme", Key: "key_unknown", Create: true}: false,
+		} {
+			_, err := c.FindTenant(t.Context(), req)
+			named := strings.Contains(fmt.Sprint(err), "agent.first-use.tenants-max")
+			if connect.CodeOf(err) != connect.CodeNotFound || named != want {
+				t.Errorf("%v: %v", req, err)
+			}
+		}
+	})
 }

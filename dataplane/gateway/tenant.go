@@ -181,7 +181,8 @@ func rejectAbsentTenant(c cell.Caller, id cell.TenantID, why error) error {
 		message = fmt.Sprintf(
 			"the header %s names tenant %s, and organization %s has none of that id: "+
 				"check the id, or create the tenant in it first; "+
-				"first use needs an id with the organization's tenant prefix",
+				"first use needs an id with the organization's tenant prefix, "+
+				"and a first-use.tenants-max above 0",
 			wire.HeaderTenant, id, c.Organization)
 	}
 

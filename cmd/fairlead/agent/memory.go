@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -29,9 +30,6 @@ const (
 	// counts toward the limit but that the Go runtime does not track, such as mapped files and
 	// kernel buffers.
 	cgroupPercent = 90
-	// machinePercent is the share of the machine's memory that is used if there is no limit, since
-	// other programs run there too.
-	machinePercent = 50
 	// memoryFallback is the budget if the available memory cannot be determined.
 	memoryFallback = 2 << 30
 )
@@ -44,9 +42,9 @@ const (
 
 // findMemory returns the configured budget, or else GOMEMLIMIT, or else the smaller of a share of
 // the cgroup's limit and a share of the machine's memory.
-func findMemory(configured setting.Size) memoryBudget {
-	if configured > 0 {
-		return memoryBudget{int64(configured), "limits.memory"}
+func findMemory(l agentconfig.CapacityLimits) memoryBudget {
+	if l.Memory > 0 {
+		return memoryBudget{int64(l.Memory), "limits.memory"}
 	}
 	if os.Getenv("GOMEMLIMIT") != "" {
 		if limit := debug.SetMemoryLimit(-1); limit != math.MaxInt64 {
@@ -56,7 +54,7 @@ func findMemory(configured setting.Size) memoryBudget {
 
 	found := memoryBudget{memoryFallback, "no limit found"}
 	if machine, err := memlimit.FromSystem(); err == nil && machine > 0 {
-		found = memoryBudget{percentOf(machine, machinePercent), sourceMachine}
+		found = memoryBudget{machineShare(machine, l.MemoryPercent), sourceMachine}
 	}
 	if group, err := memlimit.FromCgroup(); err == nil && group > 0 {
 		if b := percentOf(group, cgroupPercent); b < found.bytes || found.source != sourceMachine {
@@ -64,6 +62,14 @@ func findMemory(configured setting.Size) memoryBudget {
 		}
 	}
 	return found
+}
+
+// machineShare returns a process's part of the machine's memory. percent is 0 if it is not set.
+func machineShare(machine uint64, percent int64) int64 {
+	if percent == 0 {
+		return percentOf(machine, agentconfig.MemoryPercentDefault)
+	}
+	return max(agentconfig.MemoryMin, percentOf(machine, percent))
 }
 
 func percentOf(bytes uint64, percent int64) int64 {
@@ -126,7 +132,7 @@ type DerivedLimit struct {
 
 // DerivedLimits returns the values on this machine of the limits that l leaves unset.
 func DerivedLimits(l agentconfig.Limits) []DerivedLimit {
-	m := findMemory(l.Capacity.Memory)
+	m := findMemory(l.Capacity)
 	part := func(percent int64) string { return fmt.Sprintf("%d%% of limits.memory", percent) }
 	var all []DerivedLimit
 	add := func(set setting.Size, d DerivedLimit) {
@@ -134,7 +140,7 @@ func DerivedLimits(l agentconfig.Limits) []DerivedLimit {
 			all = append(all, d)
 		}
 	}
-	add(l.Capacity.Memory, DerivedLimit{Key: "memory", Bytes: m.bytes, From: m.origin()})
+	add(l.Capacity.Memory, DerivedLimit{Key: "memory", Bytes: m.bytes, From: m.origin(l.Capacity)})
 	const shared = "the shared memory allowance; large payloads use the disk"
 	capacity := leader.Capacity{MemoryBytes: m.cell()}
 	limits := capacity.Allowances()
@@ -158,10 +164,14 @@ func DerivedLimits(l agentconfig.Limits) []DerivedLimit {
 }
 
 // origin describes how the budget was derived from its source.
-func (m memoryBudget) origin() string {
+func (m memoryBudget) origin(l agentconfig.CapacityLimits) string {
 	switch m.source {
 	case sourceMachine:
-		return fmt.Sprintf("%d%% of this machine's", machinePercent)
+		if m.bytes == agentconfig.MemoryMin {
+			return "the minimum"
+		}
+		percent := cmp.Or(l.MemoryPercent, agentconfig.MemoryPercentDefault)
+		return fmt.Sprintf("%d%% of this machine's", percent)
 	case sourceCgroup:
 		return fmt.Sprintf("%d%% of the cgroup's limit", cgroupPercent)
 	default:

@@ -13,6 +13,9 @@ type CapacityLimits struct {
 	// Memory is the process's memory limit, such as 2GiB, from which other limits derive. 0 means
 	// GOMEMLIMIT if it is set, or else the smaller of half the machine and 90% of the cgroup limit.
 	Memory setting.Size `mapstructure:"memory" role:"cell,gateway,control"`
+	// MemoryPercent replaces the half of the machine in the default of memory, for processes that
+	// share a machine. The share is at least 256 MiB. 0 keeps the half.
+	MemoryPercent int64 `mapstructure:"memory-percent" role:"cell,gateway,control" range:"0..90"`
 	// BacklogJobsMax limits a cell's unfinished jobs. Each tenant may hold a multiple of the free
 	// capacity, and then gets 429.
 	BacklogJobsMax int64 `mapstructure:"backlog-jobs-max" role:"cell" cell:"Leader.Limits.LiveJobsMax"`
@@ -46,13 +49,17 @@ const keyWindowMax = 30 * 24 * time.Hour
 // retryKeyWindowMin is the window that the SDK's retries rely on.
 const retryKeyWindowMin = 3 * time.Minute
 
-// memoryMin is the least memory that a process can work with.
-const memoryMin = 256 << 20
+// MemoryMin is the least memory that a process can work with.
+const MemoryMin = 256 << 20
+
+// MemoryPercentDefault is the share of the machine's memory that is used if there is no limit, since
+// other programs run there too.
+const MemoryPercentDefault = 50
 
 func (l CapacityLimits) check(c *setting.Checker) {
 	const jobsMax, bytesMin, bytesMax = math.MaxInt32, 1 << 20, 1 << 40
 	if l.Memory != 0 {
-		setting.Within(c, "memory", l.Memory, memoryMin, bytesMax,
+		setting.Within(c, "memory", l.Memory, MemoryMin, bytesMax,
 			"give a size such as 2GiB, or 0 to use the machine's memory")
 	}
 

@@ -56,7 +56,10 @@ The targets subdirectory lists the agents for Prometheus (file_sd_configs). Star
 --metrics-listen :7703, or with an address on a network that tenants cannot reach.
 
 -o helm creates only the files of the Helm chart's Secret, including an API key for workers, and
-takes no agents. -o systemd adds unit files and a configuration file for each agent.
+takes no agents.
+
+-o systemd adds unit files and a configuration file for each agent, and prints each agent's
+address. Agents with the same host get different ports, and divide half of that machine's memory.
 
 -o kubernetes is deprecated in favor of the chart. It writes the cluster's manifests, including
 private keys, to kubernetes.yaml in the directory, and to standard output unless that is a

@@ -265,6 +265,11 @@ func prepareSystemd(a *cli.App, f *prepareFlags, requests []identity.Request) er
 		return err
 	}
 
+	if err := noteAgents(a, cluster); err != nil {
+		return err
+	}
+	warnOfKeptConfigs(a, f.dir, cluster, files)
+
 	a.Notef("Copy each agent's directory to /etc/fairlead, start fairlead-agent@NAME, and run:\n%s",
 		display.Command(strings.Join(cluster.Bootstrap(), " "),
 			display.Flag("tls-dir", filepath.Join(f.dir, cluster.Control()[0].Name)),

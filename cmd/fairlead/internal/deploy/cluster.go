@@ -33,6 +33,7 @@ type Agent struct {
 	Bind             string // the listen address; empty for all addresses
 	Port             int
 	Metrics          bool
+	MemoryPercent    int // its share of the host's memory; 0 for the default
 	Dir, TLSDir      string
 	Pod              string
 	Reserved         bool // its pod starts only when the gateways are scaled up

@@ -5,6 +5,7 @@ import (
 	"net"
 	"path"
 
+	"github.com/fairlead/fairlead/cmd/fairlead/agent/agentconfig"
 	"github.com/fairlead/fairlead/control/identity"
 )
 
@@ -32,8 +33,31 @@ func OnHosts(requests []identity.Request) (Cluster, error) {
 		agentsOn[host]++
 		c = append(c, a)
 	}
+
+	c.divideMemory(agentsOn)
 	return c, c.check()
 }
+
+// divideMemory gives the agents on one host equal parts of the memory that a single agent would use.
+// The parts are percentages, because the sizes of the hosts are unknown here.
+func (c Cluster) divideMemory(agentsOn map[string]int) {
+	for i, a := range c {
+		parts := agentsOn[a.Host]
+		if a.Role == identity.RoleCell {
+			// Every replica must be able to hold the jobs that any leader admits.
+			for _, replica := range c.of(a.Role, a.Cell) {
+				parts = max(parts, agentsOn[replica.Host])
+			}
+		}
+
+		if parts > 1 {
+			c[i].MemoryPercent = max(1, agentconfig.MemoryPercentDefault/parts)
+		}
+	}
+}
+
+// ConfigPath returns the path of an agent's configuration in the cluster's directory.
+func (a Agent) ConfigPath() string { return path.Join(a.Name, "agent.yaml") }
 
 // hostOf returns the host at which other agents reach an agent. A gateway's names usually belong to
 // its load balancer, so only an IP address counts for a gateway.
@@ -69,7 +93,7 @@ func (c Cluster) SystemdFiles() (map[string][]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		files[path.Join(a.Name, "agent.yaml")] = []byte(text)
+		files[a.ConfigPath()] = []byte(text)
 	}
 	return files, nil
 }

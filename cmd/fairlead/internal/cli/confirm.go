@@ -3,7 +3,10 @@ package cli
 import (
 	"bufio"
 	"context"
+	"os"
 	"strings"
+
+	"golang.org/x/term"
 
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
@@ -31,4 +34,12 @@ func (a *App) Confirm(ctx context.Context, yes bool, question string) error {
 
 	return failure.New(failure.Refused, "nothing was changed").
 		Because("the action was not confirmed")
+}
+
+// AtTerminal reports whether no standard stream is redirected. A command that scripts run without
+// --yes may ask a question only then.
+func (a *App) AtTerminal() bool {
+	file, isFile := a.In.(*os.File)
+	inRedirected := isFile && !term.IsTerminal(int(file.Fd()))
+	return a.Interactive && a.OutIsTerminal && !inRedirected
 }

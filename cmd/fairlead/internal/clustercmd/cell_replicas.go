@@ -2,6 +2,7 @@ package clustercmd
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/fairlead/fairlead/cell/lib/text/display"
@@ -29,4 +30,35 @@ func warnAboutTargets(ctx context.Context, s *cli.Session, names []string) {
 			warnFewerReplicas(s.App, c)
 		}
 	}
+}
+
+// confirmDefaultReplicas asks before the default gives a cell fewer replicas than the pool has.
+// Scripts rely on that default, so it asks only at a terminal.
+func confirmDefaultReplicas(ctx context.Context, s *cli.Session, req *pb.CreateCellRequest) error {
+	if s.Given("replicas") || !s.AtTerminal() {
+		return nil
+	}
+
+	// The API key may be allowed to create cells but not to list them. The creation reports any
+	// other failure.
+	list, _ := cli.Call(ctx, s, "list cells", s.Cells.ListCells, &pb.ListCellsRequest{})
+
+	var pool int32
+	for _, c := range list.GetCells() {
+		if c.GetName() == req.GetName() {
+			return nil // nothing will be created
+		}
+		abandoned := c.GetPhase() == pb.CellPhase_CELL_PHASE_ABANDONED
+		if c.GetKind() == pb.CellKind_CELL_KIND_POOLED && !abandoned {
+			pool = max(pool, c.GetReplicas())
+		}
+	}
+	if pool <= req.GetReplicas() {
+		return nil
+	}
+
+	s.Notef("The pool has %d replicas, and a cell's number of replicas cannot be changed later.\n"+
+		"To match the pool, answer no and add --replicas %[1]d.", pool)
+	return s.Confirm(ctx, false, fmt.Sprintf("Create %s with only %s?", req.GetName(),
+		display.Plural(req.GetReplicas(), "replica")))
 }

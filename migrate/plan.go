@@ -24,6 +24,9 @@ type Step struct {
 	Time  time.Duration // the expected duration
 }
 
+// GateReplicas names the warning that the target has fewer replicas than the source or the pool.
+const GateReplicas = "replicas"
+
 // Plan is the result of a dry run.
 type Plan struct {
 	Gates       []Gate
@@ -201,8 +204,14 @@ func (sim *simulator) event(e Event, p *Plan) {
 		return
 	}
 
+	undo := r.undo()
+	if e.Kind == EventComplete { // this step is the whole rollback window, and not only its end
+		undo = "reverse works until the window ends; later, wait until the old copy is wiped, and " +
+			"start a migration in the other direction"
+	}
+
 	p.Steps = append(p.Steps, Step{
-		State: was.State, Class: e.Class, Text: was.describe(&e), Undo: r.undo(),
+		State: was.State, Class: e.Class, Text: was.describe(&e), Undo: undo,
 		Time: sim.now.Sub(sim.since),
 	})
 	sim.since = sim.now

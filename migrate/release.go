@@ -9,9 +9,14 @@ import (
 // After the rollback window, the source releases its copy. An abort, a reversal and a new attempt
 // remove the target's copy in the same way: a tombstone first, then the data.
 
+// WipeAt returns when a draining migration starts to remove the source's data.
+func (r *Record) WipeAt(cfg Config) cell.Instant {
+	return r.Entered.Add(r.Options.WipeDelay(cfg.WipeDelay))
+}
+
 // draining removes the source's data after a delay.
 func (pl *planner) draining() {
-	wipeAt := pl.r.Entered.Add(pl.r.Options.WipeDelay(pl.cfg.WipeDelay))
+	wipeAt := pl.r.WipeAt(pl.cfg)
 	if !pl.lookedSince(pl.r.Target) {
 		// If the target is lost, the source's copy is all that is left.
 		pl.waitFor(0, fmt.Sprintf("%s to respond before the source's data is removed", pl.r.Target))

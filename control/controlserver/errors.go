@@ -154,7 +154,7 @@ func severity(err error) slog.Level {
 // convertError converts a handler's error, if it has one, to an API error. Handlers defer it.
 func (s *Server) convertError(ctx context.Context, err *error) {
 	if *err != nil {
-		*err = s.fail(ctx, *err)
+		*err = s.fail(ctx, s.withWipeTime(*err))
 	}
 }
 

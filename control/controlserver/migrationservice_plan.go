@@ -3,6 +3,7 @@ package controlserver
 import (
 	"cmp"
 	"context"
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -56,14 +57,12 @@ func (s migrationService) PlanMigration(
 		Record: record, Observed: lead.moves.observe(ctx, &record),
 		Config: s.cfg.Migrate, Now: s.instant(),
 	})
-	p.Gates = append(p.Gates, replicasWarning(view, &record)...)
-	p.Gates = append(p.Gates, strangerWarning(view, &record)...)
-	p.Gates = append(p.Gates, limitsWarning(view, &record)...)
+	p.Gates = append(p.Gates, migrationWarnings(view, &record)...)
 	out := planOf(&record, p)
 	if live, ok := view.MigrationOf(t.ID()); ok && !live.Done() {
 		blocker := "the tenant is already being moved by migration " + string(live.ID)
 		if live.State == migrate.Draining {
-			blocker += ", which ends when its old copy is wiped, agent.wipe-delay after its completion"
+			blocker = s.awaitWipeText(&live.Record)
 		}
 		out.Blockers = append(out.Blockers, blocker)
 	}
@@ -73,6 +72,11 @@ func (s migrationService) PlanMigration(
 			": choose another cell, or change them with fairlead tenant update")
 	}
 	return out, s.verify(ctx)
+}
+
+// migrationWarnings returns the warnings that both a plan and a start give.
+func migrationWarnings(v state.View, r *migrate.Record) []migrate.Gate {
+	return slices.Concat(replicasWarning(v, r), strangerWarning(v, r), limitsWarning(v, r))
 }
 
 // replicasWarning returns a warning if the target has fewer replicas than the source or the pool.
@@ -87,7 +91,7 @@ func replicasWarning(v state.View, r *migrate.Record) []migrate.Gate {
 	if target.Replicas >= most {
 		return nil
 	}
-	return []migrate.Gate{gatef("replicas", migrate.Warn,
+	return []migrate.Gate{gatef(migrate.GateReplicas, migrate.Warn,
 		"%s has %s, but %s has %d, so the tenant would have fewer copies of its jobs",
 		target.ID, display.Plural(target.Replicas, "replica"), where, most)}
 }

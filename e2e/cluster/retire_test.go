@@ -132,7 +132,8 @@ func testFewerReplicasAreReported(t *testing.T) {
 
 	runAdmin(t, admin, "migrate plan t00 --to spare-1", "spare-1 has 1 replica", "fewer copies")
 	runAdmin(t, admin, "status", "spare-1 has 1 replica", "would have fewer copies")
-	c.CLI(nil, "migrate", "start", "t00", "--to", "spare-1", "--canary-time", "1s", "--wait")
+	runAdmin(t, admin, "migrate start t00 --to spare-1 --canary-time 1s --wait",
+		"Warning: spare-1 has 1 replica", succeeded)
 	runAdmin(t, admin, "status", "its 1 tenant has fewer copies")
 
 	runAdmin(t, admin, "cell create spare-2 --kind dedicated", "--replicas 3", succeeded)

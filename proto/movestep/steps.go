@@ -70,6 +70,23 @@ func Steps(m *pb.Migration) []Step {
 	return steps
 }
 
+// Planned returns the steps that [Steps] will return once the planned migration has started.
+func Planned(plan *pb.PlanMigrationResponse) []Step {
+	m := &pb.Migration{Source: plan.GetSource(), Target: plan.GetTarget()}
+	seen := map[pb.Class]bool{pb.Class_CLASS_UNSPECIFIED: true}
+	for _, step := range plan.GetSteps() {
+		if class := step.GetClass(); !seen[class] {
+			seen[class] = true
+			m.Lanes = append(m.Lanes, &pb.MigrationLane{Class: class})
+		}
+	}
+
+	steps := Steps(m)
+	steps[0].Current = false
+	steps[0].Text = steps[0].describe(m)
+	return steps
+}
+
 func (s Step) describe(m *pb.Migration) string {
 	switch s.Kind {
 	case Check:

@@ -219,7 +219,8 @@ func migrateStartCommand(a *cli.App) *cobra.Command {
 		Long: `Start a tenant's migration and return. The control plane carries it out, even
 across leader changes. Repeating the command returns the migration that is in progress. --dry-run
 is the same as "fairlead migrate plan". If the target is dedicated to another tenant or
-organization, the command warns, but still starts the migration.
+organization, or has fewer replicas than the source or the pool, the command warns, but still
+starts the migration.
 
 With --wait, the command shows each step and returns when the target cell serves the tenant. The
 exit code is then 0, or 1 if the migration was rolled back. Interrupting the wait does not stop

@@ -26,8 +26,9 @@ func migratePlanCommand(a *cli.App) *cobra.Command {
 		Use:   "plan --tenant TENANT [--to-cell CELL]",
 		Short: "Show a migration's steps and check whether it can start",
 		Long: `Plan a migration without changing anything. The plan shows each gate (a
-precondition) with its evidence, and each step with its effect on the tenant and how to undo it.
-It also estimates the size and duration of the copy and the pause of each class.
+precondition) with its evidence, the migration's six steps, and how to undo the migration. It also
+estimates the size and duration of the copy and the pause of each class. Calls wait during a pause,
+and do not fail. -o wide and -o json list the smaller steps that make up the six.
 
 The exit code is 0 if the migration can start now, and 3 if a gate blocks it. A blocked plan starts
 with its blockers, and shows its steps only with -o wide.`,
@@ -99,8 +100,11 @@ func printMigrationPlan(
 	}
 
 	addGates(&desc, plan.GetGates(), gateResult)
-	if len(plan.GetBlockers()) == 0 || p.Wide() { // the steps would scroll blockers off the screen
-		desc.Append(stepsText(plan), output.Text(planSummary(plan)))
+	switch {
+	case p.Wide():
+		desc.Append(stepsText(plan), planSummary(plan, undoByStep(plan)))
+	case len(plan.GetBlockers()) == 0: // the steps would scroll blockers off the screen
+		desc.Append(outlineText(plan, o.GetManual()), planSummary(plan, ""))
 	}
 	return p.Result(plan.GetTarget(), plan, titledList("BLOCKED by", plan.GetBlockers()), desc)
 }
@@ -169,8 +173,8 @@ func stepTitle(n int, step *pb.PlannedStep) string {
 	return fmt.Sprintf("%3d. %s (%s)", n, cli.Capitalize(text), what)
 }
 
-// planSummary returns the last line of a plan.
-func planSummary(plan *pb.PlanMigrationResponse) string {
+// planSummary returns the last line of a plan. undo is shown only if the migration can start.
+func planSummary(plan *pb.PlanMigrationResponse, undo string) output.Text {
 	warnings := 0
 	for _, g := range plan.GetGates() {
 		if g.GetVerdict() == pb.GateVerdict_GATE_VERDICT_WARN {
@@ -179,9 +183,8 @@ func planSummary(plan *pb.PlanMigrationResponse) string {
 	}
 
 	text := "The migration can start now."
-	if last := lastAbort(plan); last > 0 {
-		text += fmt.Sprintf(" To undo it, use fairlead migrate abort up to step %d, and fairlead "+
-			"migrate reverse after that.", last)
+	if undo != "" {
+		text += " " + undo
 	}
 	if len(plan.GetBlockers()) > 0 {
 		text = "The migration is blocked."
@@ -189,18 +192,18 @@ func planSummary(plan *pb.PlanMigrationResponse) string {
 	if warnings > 0 {
 		text += fmt.Sprintf(" Read %s above first.", display.Plural(warnings, "warning"))
 	}
-	return text
+	return output.Text(text)
 }
 
-// lastAbort returns the number of the last step that an abort undoes, or 0 if there is none. Later
-// steps need a reverse.
-func lastAbort(plan *pb.PlanMigrationResponse) int {
+// undoByStep says which of a plan's detailed steps an abort undoes, and which need a reverse.
+func undoByStep(plan *pb.PlanMigrationResponse) string {
 	for i, step := range plan.GetSteps() {
 		if i > 0 && strings.HasPrefix(step.GetUndo(), "reverse") {
-			return i
+			return fmt.Sprintf("To undo it, use fairlead migrate abort up to step %d, and fairlead "+
+				"migrate reverse after that.", i)
 		}
 	}
-	return 0
+	return ""
 }
 
 func addGates(f *output.Fields, gates []*pb.Gate, result func(*pb.Gate) string) {
@@ -216,11 +219,11 @@ func gateResult(g *pb.Gate) string {
 
 func halvesLimits(g *pb.Gate) bool { return g.GetName() == migrate.GateLimits }
 
-// repeatWarnings warns if the target is another tenant's dedicated cell, or if limits will be
-// halved. In a table of gates, that is easy to miss.
+// repeatWarnings warns if the target is another tenant's dedicated cell or has fewer replicas, or
+// if limits will be halved. In a table of gates, that is easy to miss.
 func repeatWarnings(s *cli.Session, gates []*pb.Gate) {
 	for _, g := range gates {
-		if g.GetName() == problem.Stranger || halvesLimits(g) {
+		if g.GetName() == problem.Stranger || g.GetName() == migrate.GateReplicas || halvesLimits(g) {
 			s.Notef("Warning: %s", output.Safe(g.GetEvidence()))
 		}
 	}

@@ -155,7 +155,9 @@ func (s backupService) GetBackupStatus(
 	if _, err := s.server.leading(); err != nil {
 		return nil, s.fail(ctx, err)
 	}
-	return cmp.Or(status, &pb.GetBackupStatusResponse{}), nil
+
+	missing := s.server.cfg.Backup.Store == nil && !s.server.cfg.Development
+	return cmp.Or(status, &pb.GetBackupStatusResponse{TargetMissing: missing}), nil
 }
 
 // BackupStatus returns the status of scheduled backups. It returns nil if this replica does not

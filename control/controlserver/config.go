@@ -89,6 +89,8 @@ type Config struct {
 	LocalHours HourSource
 	// Backup configures backups. None are scheduled by default.
 	Backup backup.Config
+	// Development is set by fairlead dev, which needs no backups.
+	Development bool
 	// SaveLocal saves the log of the only cell, or of the control plane if id is empty. A process
 	// with OnlyCell needs it for backups and snapshots.
 	SaveLocal func(ctx context.Context, id cell.ID, w io.Writer) error

@@ -134,6 +134,7 @@ func (a *Agent) openControl(ctx context.Context, keys *crypt.Ring) (err error) {
 	cfg := controlserver.Config{OnlyCell: cellName, Dialer: localDialer{a.process}}
 	cfg.SaveLocal, cfg.Backup.Files = a.saveLog, a.readIdentity
 	cfg.LocalHours = a.cell
+	cfg.Development = a.role != ServerName
 	if a.role == ServerName {
 		cfg.ClusterID = identity.NewClusterID() // used only if the log has none yet
 	}

@@ -36,6 +36,8 @@ type SlotUse struct {
 	Covered time.Duration // the part of the period that has data
 	// Held counts the free slots that were held back from backlogs.
 	Slots, Used, Held float64
+	// Connected is Slots with those that other cells count as their own.
+	Connected float64
 	// Users holds the largest users, largest first. Readers share it, so it is never modified.
 	Users []SlotUser
 	// FloodWait is the longest wait of the flooding lanes. Waits covers the lanes that are not
@@ -95,6 +97,7 @@ func (u *SlotUse) extend(round *SlotUse, length time.Duration) {
 	u.Covered += length
 	weight := float64(length) / float64(u.Covered)
 	u.Slots += weight * (round.Slots - u.Slots)
+	u.Connected += weight * (round.Connected - u.Connected)
 	u.Used += weight * (round.Used - u.Used)
 	u.Held += weight * (round.Held - u.Held)
 	u.FloodWait = max(u.FloodWait, round.FloodWait)
@@ -197,6 +200,7 @@ func (r *Round) observeUse(a *activity, data *laneData, p *Party, bySLO Status) 
 func (r *Round) recordUse() {
 	c, use := r.c, &r.seen.use
 	use.Slots = float64(r.cell.Slots - r.cell.IdleElsewhere)
+	use.Connected = float64(r.cell.Slots + r.cell.Away)
 	backlog := float64(r.classes[0].gauges.Ready + r.classes[1].gauges.Ready)
 	use.Held = max(0, min(use.Held, use.Slots-use.Used, backlog))
 	// A tenant may have been deleted during the round.

@@ -22,12 +22,14 @@ type changeRow struct {
 }
 
 // changeTableOf leaves out the rows without a known change, and returns nil if nothing has changed.
-func changeTableOf(changes *pb.Changes) *changeTable {
+func changeTableOf(changes *pb.Changes, severalCells bool) *changeTable {
 	if !slices.ContainsFunc(changes.GetRows(), problem.HasChanged) {
 		return nil
 	}
 
-	t := &changeTable{Headings: problem.FigureHeadings(), Note: problem.ChangesNote(changes)}
+	t := &changeTable{
+		Headings: problem.FigureHeadings(), Note: problem.ChangesNote(changes, severalCells),
+	}
 	for _, c := range problem.TableRows(changes) {
 		if !problem.HasChanged(c) {
 			continue
@@ -37,7 +39,7 @@ func changeTableOf(changes *pb.Changes) *changeTable {
 			Subject: changeLink(c), About: c.GetKind(), Summary: problem.ChangeText(c),
 			Figures: problem.Figures(c),
 		}
-		if problem.SeveralCells(changes) {
+		if severalCells {
 			row.About += " in " + c.GetCell()
 		}
 		t.Rows = append(t.Rows, row)

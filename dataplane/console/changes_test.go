@@ -55,7 +55,7 @@ func TestPagesOfferOnlyWhatTheDiagnosisAdvises(t *testing.T) {
 	} {
 		api := &fakeAPI{}
 		api.answer("GetOverview", &pb.GetOverviewResponse{
-			Cells:     []*pb.CellOverview{{Cell: "a"}},
+			Cells:     []*pb.CellOverview{{Cell: "a", Waiting: 1}},
 			Incidents: []*pb.Incident{{Cell: "a", Delay: &pb.DelayAccount{Reason: reason}}},
 		})
 		api.answer("GetStatus", &pb.GetStatusResponse{Workers: []*pb.WorkerStatus{{Slots: 12}}})
@@ -71,7 +71,7 @@ func TestPagesOfferOnlyWhatTheDiagnosisAdvises(t *testing.T) {
 
 		// Only the simulated mitigations say how many slots to add.
 		text := textOf(t, api, "workers")
-		if strings.Contains(text, "and needs more") != advised || strings.Contains(text, "243") {
+		if strings.Contains(text, "needs more slots") != advised || strings.Contains(text, "243") {
 			t.Errorf("%s: %s", reason, text)
 		}
 	}

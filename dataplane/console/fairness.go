@@ -39,6 +39,30 @@ func fairnessCharts(series *pb.SlotSeries, floods []string) (slots, waits *chart
 	return s.slotChart(), s.waitChart()
 }
 
+// fitToFleet gives the overview's total of slots to the steps that had the present workers. The
+// series only has the sum of each cell's estimate of its part.
+func fitToFleet(series *pb.SlotSeries, o *pb.GetOverviewResponse) {
+	var fleet, connected float64
+	for _, c := range o.GetCells() {
+		fleet += float64(c.GetSlots())
+		connected += float64(c.GetSlotsConnected())
+	}
+
+	for _, p := range series.GetPoints() {
+		if connected == 0 || math.Round(p.GetSlotsConnected()) != connected {
+			continue
+		}
+
+		scale := fleet / max(fleet, p.GetUsed(), 1)
+		for tenant := range p.GetTenants() {
+			p.Tenants[tenant] *= scale
+		}
+		p.Slots = fleet
+		p.Used = min(p.GetUsed(), fleet)
+		p.Held = min(p.GetHeld(), fleet-p.GetUsed())
+	}
+}
+
 func (s slotSeries) start(i int) time.Time { return s.points[i].GetStartTime().AsTime() }
 
 // newChart returns an empty chart whose table has a row for each step.

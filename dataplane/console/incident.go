@@ -12,6 +12,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
+	"github.com/fairlead/fairlead/proto/problem"
 )
 
 type incidentView struct {
@@ -24,9 +25,13 @@ type incidentView struct {
 	Cells       []*pb.CellOverview
 }
 
-// Clock shows a time of the trial, with seconds if the trial is short.
-func (v incidentView) Clock(t *timestamppb.Timestamp) string {
-	return t.AsTime().Format(timeLayout(v.GetTrialFrom().AsTime(), v.GetTrialTo().AsTime()))
+// TrialTime words a time in the simulation, with seconds if the trial is short.
+func (v incidentView) TrialTime(t *timestamppb.Timestamp) string {
+	from := v.GetTrialFrom().AsTime()
+	if v.GetForecast() {
+		return problem.ForecastTime(from, t.AsTime())
+	}
+	return "at about " + t.AsTime().Format(timeLayout(from, v.GetTrialTo().AsTime()))
 }
 
 type mitigationRow struct {

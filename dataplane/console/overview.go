@@ -91,9 +91,10 @@ func homePage(ctx context.Context, v *visit) (*page, error) {
 	p.setHealth(v, "", problem.Warnings(o))
 	view.addIncidents(p, o)
 	view.Troubled = len(problem.Warnings(o).GetProblems())+len(o.GetIncidents()) > 0
-	view.Changes = changeTableOf(o.GetChanges())
+	view.Changes = changeTableOf(o.GetChanges(), len(o.GetCells()) > 1)
 	view.Stats = stats(o, recent, v.backlogs.stat(o))
 	view.Recent, view.Tenants = v.recent.table(v, ""), tenantTableOf(o.GetTenants(), "")
+	fitToFleet(charted.GetSlots(), o)
 	view.Slots, view.Waits = fairnessCharts(charted.GetSlots(), floodingTenants(o))
 	view.Charts, view.FailuresURL = activityCharts(charted), href("failures", failed.pairs()...)
 	if len(o.GetCells()) > 1 {

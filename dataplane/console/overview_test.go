@@ -181,12 +181,12 @@ func TestUnchangedRowsAreLeftOut(t *testing.T) {
 	changes := &pb.Changes{Rows: []*pb.Change{
 		{Name: "steady", Now: figures, Usual: figures}, {Name: "without history", Now: figures},
 	}}
-	if got := changeTableOf(changes); got != nil {
+	if got := changeTableOf(changes, false); got != nil {
 		t.Errorf("got %+v, want no table", got)
 	}
 
 	changes.Rows = append(changes.Rows, &pb.Change{Name: "host-1", State: "new", Now: figures})
-	if got := changeTableOf(changes).Rows; len(got) != 1 || got[0].Summary != "new" {
+	if got := changeTableOf(changes, false).Rows; len(got) != 1 || got[0].Summary != "new" {
 		t.Errorf("got %+v, want only the row that changed", got)
 	}
 }

@@ -60,9 +60,8 @@ func workersPage(ctx context.Context, v *visit) (*page, error) {
 		}
 
 		all.unserved += c.unserved
-		if c.wanted > c.usable {
-			p.Lead += fmt.Sprintf("%s has %s and needs more to meet every SLO. ",
-				c.Cell, display.Count(c.usable, "slot", "slots"))
+		if c.wanted > c.usable && hasBacklog(o, c.Cell) {
+			p.Lead += c.Cell + " needs more slots to meet every SLO. "
 		}
 	}
 
@@ -87,6 +86,12 @@ func workersPage(ctx context.Context, v *visit) (*page, error) {
 	p.showProblems(v, "", o.GetHealth(), problem.NoWorker, problem.LostWorkers, problem.FaultyWorker,
 		problem.RejectedKeys)
 	return p, nil
+}
+
+func hasBacklog(o *pb.GetOverviewResponse, cell string) bool {
+	return slices.ContainsFunc(o.GetCells(), func(c *pb.CellOverview) bool {
+		return c.GetCell() == cell && c.GetWaiting() > 0
+	})
 }
 
 // hasOtherCause reports whether a cell's jobs wait for something other than too few slots, however

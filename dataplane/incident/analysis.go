@@ -51,8 +51,10 @@ type analysis struct {
 	rested   time.Time
 }
 
-func (a *analysis) run(ctx context.Context) (*summary.Findings, error) {
+func (a *analysis) run(ctx context.Context, o *pb.GetOverviewResponse) (*summary.Findings, error) {
 	a.Cell, a.WorkerCommand = a.cell, a.service.cfg.WorkerCommand
+	a.Current = summary.CellOf(o, a.cell)
+	a.Drained = summary.Drained(o, a.cell)
 	a.Pace = func() error { return a.pace(ctx) }
 	if err := a.readScene(ctx); err != nil {
 		return nil, err
@@ -84,7 +86,7 @@ func (a *analysis) run(ctx context.Context) (*summary.Findings, error) {
 	if !a.forecast && !whole {
 		a.Incident = a.Recorded()
 	}
-	if !a.Cause.HasMitigations() {
+	if !a.Cause.HasMitigations() || (a.forecast && a.Drained) {
 		return &a.Findings, nil
 	}
 

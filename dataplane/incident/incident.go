@@ -41,7 +41,7 @@ func (s *Service) GetIncident(
 		return s.last.response, nil
 	}
 	defer func() {
-		// In a background call, nothing else would stop a panic from crashing the gateway.
+		// A fault in a simulation must not crash the gateway.
 		if v := recover(); v != nil {
 			slog.ErrorContext(ctx, "panic in a simulation; please report this line",
 				"panic", fmt.Sprint(v), "stack", string(debug.Stack()))
@@ -54,6 +54,8 @@ func (s *Service) GetIncident(
 	switch {
 	case ctx.Err() != nil:
 		return nil, tooSlow()
+	case resp.GetForecast():
+		s.last = cachedResponse{req, resp, time.Now(), reuseMin}
 	case err == nil && resp.GetIncident() != nil:
 		s.last = cachedResponse{req, resp, time.Now(), max(reuseMin, time.Since(began))}
 	}
@@ -132,11 +134,11 @@ func (s *Service) investigate(
 		e.from, e.to = max(from, onset), min(to, end+(end-onset)/4)
 	}
 
-	f, err := e.run(ctx)
+	f, err := e.run(ctx, o)
 	if err != nil {
 		return nil, err
 	}
-	return f.Report(known[1:]...), nil
+	return f.Report(cell.InstantOf(time.Now()), known[1:]...), nil
 }
 
 // search reports on the first cell whose recording contains an incident. from may be 0.
@@ -153,12 +155,12 @@ func (s *Service) search(
 			continue
 		}
 
-		f, err := e.run(ctx)
+		f, err := e.run(ctx, o)
 		if err != nil {
 			return nil, err
 		}
 		if f.Incident != nil {
-			return f.Report(), nil
+			return f.Report(cell.InstantOf(time.Now())), nil
 		}
 
 		// A leader that saw the whole period and no incident needs no recording to confirm that.

@@ -196,8 +196,7 @@ func (e *errand) update(settings *pb.UpdateTenantRequest) {
 	e.sleep(pollEvery)
 }
 
-// problem returns the problem of a kind that mentions the name, or nil. It reads the list, because
-// the summary would simulate a forecast for the late jobs of other errands.
+// problem returns the problem of a kind that mentions the name, or nil.
 func (e *errand) problem(kind pb.ProblemKind, name string) *pb.Problem {
 	request := &pb.ListProblemsRequest{Kind: kind}
 	problems := got(ask(e.ctx, e.api.incidents.ListProblems, request)).or(e).GetProblems()

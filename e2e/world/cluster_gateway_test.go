@@ -61,10 +61,9 @@ func bootGateway(p *process) (http.Handler, error) {
 		}
 		return names
 	}
-	services, incidents := mounts.Gateway(forwarder.Mounts(),
+	services := mounts.Gateway(forwarder.Mounts(),
 		incident.Config{Cells: cells, Silent: forwarder.Silent},
 		search.Config{Cells: cells, CellTimeout: searchCellTimeout})
-	p.onExit(incidents.Close)
 	return g.Handler(mounts.Mux(services)), nil
 }
 

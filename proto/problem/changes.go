@@ -56,8 +56,8 @@ func columns() []column {
 			"more slots", "fewer slots",
 		},
 		{
-			"arrivals", "Jobs/s", func(f *pb.ChangeFigures) *float64 { return f.Arrivals }, amount,
-			"more jobs", "fewer jobs",
+			"arrivals", "Submitted/s", func(f *pb.ChangeFigures) *float64 { return f.Arrivals },
+			amount, "more jobs", "fewer jobs",
 		},
 		{"run_time", "Run time", runSeconds, seconds, "slower", "faster"},
 		{
@@ -92,6 +92,9 @@ func Figures(row *pb.Change) (figures []Figure) {
 		now, usual := c.values(row)
 		if now != nil {
 			f.Now = c.format(*now)
+		}
+		if now != nil && c.field == "arrivals" && row.GetKind() == "worker" {
+			f.Now += " finished" // nothing is submitted to a worker
 		}
 		if usual != nil {
 			f.Usual = c.format(*usual)
@@ -161,19 +164,20 @@ func ChangeText(row *pb.Change) string {
 }
 
 // ChangesNote returns the sentences that go with the table. They begin with the changes that have
-// no figures, such as a deploy that replaced the workers.
-func ChangesNote(changes *pb.Changes) string {
+// no figures, such as a deploy that replaced the workers. In a cluster of several cells, they name
+// the cell, so that its figures are not taken for the whole cluster's.
+func ChangesNote(changes *pb.Changes, severalCells bool) string {
 	var sentences []string
 	for _, row := range changes.GetRows() {
 		if HasChanged(row) && !hasFigures(row) {
-			sentences = append(sentences, changeSentence(row, SeveralCells(changes)))
+			sentences = append(sentences, changeSentence(row, severalCells))
 		}
 	}
 
 	for _, row := range changes.GetRows() {
 		if now, usual := row.GetNow(), row.GetUsual(); now != nil && now.Capacity != nil {
 			text := "The workers"
-			if SeveralCells(changes) {
+			if severalCells {
 				text += " in " + row.GetCell()
 			}
 
@@ -211,12 +215,6 @@ func changeSentence(row *pb.Change, withCell bool) string {
 		subject += " in " + row.GetCell()
 	}
 	return subject + ": " + ChangeText(row) + "."
-}
-
-// SeveralCells reports whether the rows are of different cells.
-func SeveralCells(changes *pb.Changes) bool {
-	rows := changes.GetRows()
-	return slices.ContainsFunc(rows, func(c *pb.Change) bool { return c.GetCell() != rows[0].GetCell() })
 }
 
 func runSeconds(f *pb.ChangeFigures) *float64 {

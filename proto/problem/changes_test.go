@@ -32,18 +32,18 @@ func TestTheTableHasOnlyRowsToCompare(t *testing.T) {
 	}
 
 	const note = "4 of 4 workers: replaced 50 s ago. The worker host-1: gone."
-	if got := problem.ChangesNote(changes); got != note {
+	if got := problem.ChangesNote(changes, false); got != note {
 		t.Errorf("got the note %q, want %q", got, note)
 	}
 }
 
 func TestTheNoteNamesTheCellOfItsSlots(t *testing.T) {
 	changes := &pb.Changes{Rows: []*pb.Change{
-		{Kind: "tenant", Name: "acme", Cell: "cell-b"},
 		{Kind: problem.TotalRow, Cell: "cell-a", Now: &pb.ChangeFigures{Capacity: new(12.0)}},
 	}}
 
-	if got, want := problem.ChangesNote(changes), "The workers in cell-a have 12 slots."; got != want {
+	const want = "The workers in cell-a have 12 slots."
+	if got := problem.ChangesNote(changes, true); got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

@@ -59,6 +59,7 @@ func slotSeriesTo(step time.Duration, uses []measure.SlotUse) *pb.SlotSeries {
 			StartTime: wire.Time(u.Start), Slots: u.Slots, Used: u.Used, Held: u.Held,
 			Tenants: map[string]float64{}, FloodWait: wire.Duration(u.FloodWait),
 			Interactive: worstWaitTo(u.Waits[0]), Batch: worstWaitTo(u.Waits[1]),
+			SlotsConnected: u.Connected,
 		}
 		for _, user := range u.Users {
 			p.Tenants[string(user.Tenant)] = user.Slots

@@ -36,14 +36,14 @@ func (h Situation) GetSituation(
 	s := h.service
 	var seen measure.Situation
 	var sum measure.Summary
-	var workers, shared int64
+	var workers connectedWorkers
 	var changes *change.Report
 	err := s.Measures().view(ctx, func(v replica.View) error {
 		if m := v.Measures(); m != nil {
 			seen, sum, changes = m.Situation(), m.Summary(), m.Changes()
 		}
-		workers, shared = liveWorkers(v)
-		if shared > 0 && sum.Since != 0 {
+		if v.Leader != nil {
+			workers = countWorkers(v.Leader.Query().Sessions())
 			sum.Slots = v.Leader.Query().OwnSlots(s.replica.Now()) // the overview adds up the cells
 		}
 		return nil
@@ -58,8 +58,10 @@ func (h Situation) GetSituation(
 		UsedInteractive: interactive.SlotsUsed, UsedBatch: batch.SlotsUsed,
 		Waiting: interactive.Ready + batch.Ready, Tenants: sum.Tenants,
 		Condition: sum.Condition.String(), KnownSince: wire.Time(sum.Since),
-		Workers: workers, WorkersShared: shared,
+		Workers: workers.count, WorkersShared: int64(len(workers.shared)),
+		SlotsConnected: workers.slots,
 	}}
+	resp.SharedSlots = workers.shared
 	resp.Changes = changesTo(changes, s.cfg.Cell)
 	resp.Census = problem.CensusTo(seen.Census, s.cfg.Cell)
 	surveyed := s.survey(ctx)
@@ -87,21 +89,26 @@ func (h Situation) GetSituation(
 	return resp, nil
 }
 
-func liveWorkers(v replica.View) (all, shared int64) {
-	if v.Leader == nil {
-		return 0, 0
-	}
+// connectedWorkers sums up the workers that have not exited.
+type connectedWorkers struct {
+	count, slots int64
+	shared       map[string]int64 // slots by session
+}
 
-	for _, session := range v.Leader.Query().Sessions() {
+func countWorkers(sessions []leader.SessionInfo) connectedWorkers {
+	workers := connectedWorkers{shared: map[string]int64{}}
+	for _, session := range sessions {
 		if session.Gone {
 			continue
 		}
-		all++
+
+		workers.count++
+		workers.slots += session.Slots
 		if session.Shared {
-			shared++
+			workers.shared[session.ID.Name] = session.Slots
 		}
 	}
-	return all, shared
+	return workers
 }
 
 // addParties adds the incidents and the lists of lanes to a response.

@@ -144,7 +144,7 @@ func TestOneMissingOperationDoesNotStandForAll(t *testing.T) {
 		x := &pb.Incident{Cell: "a", Cause: "no_worker", Parties: []*pb.Party{
 			{Role: Affected, Unoffered: "mail"}, {Role: Affected, Unoffered: other},
 		}}
-		if got := headline(x); got != "No worker in a runs "+want {
+		if got := headline(x, false); got != "No worker in a runs "+want {
 			t.Errorf("beside %q: %q, want %q", other, got, want)
 		}
 	}

@@ -24,3 +24,17 @@ func TestWorkersArePinnedOnlyWhereAllAre(t *testing.T) {
 		}
 	}
 }
+
+func TestASharedWorkerAddsAllOfItsSlots(t *testing.T) {
+	f := Findings{
+		Cell:       "cell-a",
+		Current:    &pb.CellOverview{Workers: 3, WorkersShared: 3, SlotsConnected: 24},
+		Comparison: &remedy.Comparison{Operation: "mail", Present: 3, SlotsEach: 3},
+	}
+	m := &pb.Remedy{}
+	f.addWorkers(m, 2)
+
+	if m.Title != "Start 2 more workers" || !strings.Contains(m.Detail, "adds 16 slots") {
+		t.Error(m)
+	}
+}

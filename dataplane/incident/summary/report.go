@@ -20,6 +20,10 @@ import (
 	"github.com/fairlead/fairlead/proto/problem"
 )
 
+// forecastAgeMax is the age beyond which a forecast's numbers are no longer recommended. A large
+// simulation can take longer than that.
+const forecastAgeMax = 30 * time.Second
+
 // Findings holds the results of analyzing one period of one cell.
 type Findings struct {
 	remedy.Case
@@ -34,6 +38,8 @@ type Findings struct {
 	WorkerCommand string
 	// OwnWorkers is set if the cell is one of several, and shares none of its workers with them.
 	OwnWorkers  bool
+	Current     *pb.CellOverview // the cell as it is now
+	Drained     bool             // no job waits in it now
 	RecorderOff bool
 	Caveats     []string
 }
@@ -46,6 +52,8 @@ func stamp(t cell.Instant) *timestamppb.Timestamp {
 }
 
 func (f *Findings) clock(t cell.Instant) string { return Clock(f.Scene.Time.Time(), t.Time()) }
+
+func (f *Findings) sharesWorkers() bool { return f.Current.GetWorkersShared() > 0 }
 
 // Recorded builds the incident from the recording. At least one tenant must be affected.
 func (f *Findings) Recorded() *pb.Incident {
@@ -79,7 +87,7 @@ func (f *Findings) Recorded() *pb.Incident {
 	}
 
 	x.StartTime, x.EndTime = stamp(first), stamp(last)
-	describe(x)
+	describe(x, f.sharesWorkers())
 	return x
 }
 
@@ -139,7 +147,7 @@ func NoIncident(o *pb.GetOverviewResponse, from, to cell.Instant) *pb.GetInciden
 
 // Report returns the response for findings with an incident. It also mentions a few of the other
 // incidents.
-func (f *Findings) Report(others ...*pb.Incident) *pb.GetIncidentResponse {
+func (f *Findings) Report(now cell.Instant, others ...*pb.Incident) *pb.GetIncidentResponse {
 	x := f.Incident
 	began := f.clock(cell.InstantOf(x.StartTime.AsTime()))
 	when := "Since " + began
@@ -150,7 +158,8 @@ func (f *Findings) Report(others ...*pb.Incident) *pb.GetIncidentResponse {
 	r := &pb.GetIncidentResponse{
 		Cell: f.Cell, From: stamp(f.Observed.From), To: stamp(f.Observed.To), Incident: x,
 		Series: f.series(), Caveats: f.Doubts(), Verdict: &pb.Verdict{
-			State: Late, Headline: advice(x), Lead: strings.TrimSpace(x.Summary + " " + x.Explanation),
+			State: Late, Headline: advice(x, f.Drained),
+			Lead: strings.TrimSpace(x.Summary + " " + x.Explanation),
 			Mark: fmt.Sprintf("%s: %s of %s late",
 				when, display.Count(x.LateJobs, "job", "jobs"), affectedText(x)),
 		},
@@ -182,11 +191,17 @@ func (f *Findings) Report(others ...*pb.Incident) *pb.GetIncidentResponse {
 
 	r.Method = fmt.Sprintf("The scheduler simulated each mitigation on the recorded jobs from %s "+
 		"to %s, %s.", f.clock(f.Work.From), f.clock(c.Until), how)
+	if age := now.Sub(f.Work.From); r.Forecast && age > forecastAgeMax {
+		r.Verdict.Notes = append(r.Verdict.Notes,
+			"The simulated figures below describe the backlog of "+about(age)+" ago.")
+		return r
+	}
+
 	r.Verdict.Headline = f.recommend(r.Remedies[0].Title)
 	if a := problem.DelayOfIncident(x); x.EndTime == nil &&
 		(a.Cause.Category() == cause.Fault || a.Cause == cause.Move || len(a.Labels) > 0 ||
 			a.NeighbourHangs) {
-		r.Verdict.Notes = append(r.Verdict.Notes, advice(x))
+		r.Verdict.Notes = append(r.Verdict.Notes, advice(x, f.Drained))
 	}
 	return r
 }
@@ -206,16 +221,17 @@ func (f *Findings) recommend(title string) string {
 	case !f.Work.Forecast:
 		return "None of the mitigations would have helped."
 	case cause.Named(f.Incident.Cause) == cause.Move:
-		return advice(f.Incident)
+		return advice(f.Incident, f.Drained)
 	case best.Helps && best.Kept != 0:
 		return title + ": SLOs are met again " + f.soon(best.Kept) + "."
 	case best.Helps:
-		return fmt.Sprintf("%s: this helps most, but does not end the incident by %s.",
-			title, f.clock(f.Comparison.Until))
+		return fmt.Sprintf("%s: this helps most, but does not end the incident within %s.",
+			title, about(f.Comparison.Until.Sub(f.Work.From)))
 	case nothing.Kept != 0:
 		return f.noActionText() + ": SLOs are met again " + f.soon(nothing.Kept) + "."
 	default:
-		return "No mitigation ends the incident by " + f.clock(f.Comparison.Until) + "."
+		return "No mitigation ends the incident within " +
+			about(f.Comparison.Until.Sub(f.Work.From)) + "."
 	}
 }
 
@@ -232,7 +248,7 @@ func (f *Findings) soon(t cell.Instant) string {
 	if t.Sub(f.Work.From).Seconds() < 1 {
 		return "immediately"
 	}
-	return "at about " + f.clock(t)
+	return problem.ForecastTime(f.Work.From.Time(), t.Time())
 }
 
 func (f *Findings) series() []*pb.SlotsHeld {
@@ -278,8 +294,8 @@ func (f *Findings) addTimeline(series []*pb.SlotsHeld) {
 	}
 
 	// A new slot count is reported once it has lasted two steps, with the time of the step in which
-	// the old count ended.
-	for i, steady := 1, 0; i < len(series); i++ {
+	// the old count ended. A cell's part of shared workers changes although no worker comes or goes.
+	for i, steady := 1, 0; i < len(series) && !f.sharesWorkers(); i++ {
 		now := math.Round(series[i].Slots)
 		if now != slots && now == math.Round(series[i-1].Slots) {
 			add(series[steady+1], fmt.Sprintf("%s goes from %.0f to %.0f slots.", f.Cell, slots, now))

@@ -75,6 +75,7 @@ func commonEnd(cells []*pb.GetCellSeriesResponse) int64 {
 
 func addSlots(sum, p *pb.SlotPoint, weight float64) {
 	sum.Slots += weight * p.Slots
+	sum.SlotsConnected += weight * p.SlotsConnected
 	sum.Used += weight * p.Used
 	sum.Held += weight * p.Held
 	for tenant, slots := range p.Tenants {

@@ -71,8 +71,9 @@ func Held(x *pb.Incident) int64 {
 	return min(x.Slots, int64(math.Round(held)))
 }
 
-// describe fills in an incident's summary, explanation and events.
-func describe(x *pb.Incident) {
+// describe fills in an incident's summary, explanation and events. shared is set if its cell
+// shares workers with others.
+func describe(x *pb.Incident, shared bool) {
 	tense := func(present, past string) string {
 		if x.EndTime == nil {
 			return present
@@ -87,7 +88,7 @@ func describe(x *pb.Incident) {
 		effect = affectedText(x) + " misses its SLO"
 	}
 
-	x.Summary = headline(x) + "; " + effect + "."
+	x.Summary = headline(x, shared) + "; " + effect + "."
 	x.Events = []*pb.IncidentEvent{
 		{Time: x.StartTime, Text: "The first job exceeds its SLO target.", Late: true},
 	}
@@ -121,7 +122,7 @@ func recovering(x *pb.Incident) bool {
 }
 
 // headline says what causes an incident.
-func headline(x *pb.Incident) string {
+func headline(x *pb.Incident, shared bool) string {
 	a := problem.DelayOfIncident(x)
 	other := func(p *pb.Party) bool {
 		return p.GetUnoffered() != "" && p.GetUnoffered() != string(a.Operation)
@@ -134,8 +135,39 @@ func headline(x *pb.Incident) string {
 	if !recovering(x) {
 		scope.Held = Held(x)
 	}
+	if shared {
+		return sharedHeadline(a, scope)
+	}
 	return a.Headline(scope)
 }
 
-// advice returns the generic mitigation for an incident's cause, for use without a simulation.
-func advice(x *pb.Incident) string { return problem.DelayOfIncident(x).Mitigation(x.Cell) }
+// sharedHeadline states no number of slots. A cell's part of shared workers changes from second to
+// second, and would be taken for the size of the fleet.
+func sharedHeadline(a cause.Account, scope cause.Scope) string {
+	catchingUp := a.Facts.Ended && !scope.Over
+	overloaded := a.Cause == cause.TooFewWorkers && a.Operation == ""
+
+	switch {
+	case catchingUp, a.Neighbour != "", a.NeighbourCell != "":
+	case a.Cause == cause.WorkersLost:
+		return scope.Cell + " lost workers"
+	case overloaded && scope.Over:
+		return scope.Cell + " had more work than the slots open to it"
+	case overloaded:
+		return scope.Cell + " has more work than the slots open to it"
+	}
+
+	scope.Held = 0
+	return a.Headline(scope)
+}
+
+// advice returns the generic mitigation for an incident's cause, for use without a simulation. It
+// sends nobody to a cell that is drained, since the cell's tenants may have moved.
+func advice(x *pb.Incident, drained bool) string {
+	a := problem.DelayOfIncident(x)
+	namesCell := a.Mitigation(x.Cell) != a.Mitigation("")
+	if drained && namesCell {
+		return "The backlog is gone, so no action is needed unless the delay returns."
+	}
+	return a.Mitigation(x.Cell)
+}

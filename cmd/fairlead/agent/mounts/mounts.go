@@ -72,17 +72,17 @@ func Control(
 }
 
 // Gateway adds the services that a gateway builds on top of others, and fills in their access to
-// those. The caller closes the incident service.
+// those.
 func Gateway(
 	services []gateway.Mount, ic incident.Config, sc search.Config,
-) ([]gateway.Mount, *incident.Service) {
+) []gateway.Mount {
 	api, options := gateway.Local{Handler: Mux(services)}, gateway.HandlerOptions()
 	ic.API, sc.API = api, api
 	sc.AsOperator, sc.AsScanner = gateway.AsOperator, gateway.AsScanner
 	incidents := incident.New(ic)
 	crossTenant := gateway.Mounted(rpc.NewCrossTenantServiceHandler(search.New(sc), options...))
 	services = WithLocal(services, gateway.Mounted(rpc.NewIncidentServiceHandler(incidents, options...)))
-	return WithLocal(services, crossTenant), incidents
+	return WithLocal(services, crossTenant)
 }
 
 // WithLocal adds a service that the gateway serves itself, replacing any handler that forwards it.

@@ -11,6 +11,7 @@ import (
 	"github.com/fairlead/fairlead/cell/lib/text/display"
 	"github.com/fairlead/fairlead/dataplane/incident/summary"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/problem"
 )
 
 // report is a page about an incident.
@@ -52,6 +53,14 @@ func (s Style) Incident(now time.Time, m *pb.GetIncidentResponse) string {
 }
 
 func (r *report) clock(t *timestamppb.Timestamp) string { return summary.Clock(r.now, t.AsTime()) }
+
+// trialTime words a time in the simulation.
+func (r *report) trialTime(t *timestamppb.Timestamp) string {
+	if r.GetForecast() {
+		return problem.ForecastTime(r.GetTrialFrom().AsTime(), t.AsTime())
+	}
+	return "at about " + r.clock(t)
+}
 
 // Commands returns a mitigation's commands, directed at the server that was queried.
 func (s Style) Commands(m *pb.Remedy) (lines []string) {
@@ -122,9 +131,9 @@ func (r *report) ending(m *pb.Remedy) string {
 	case len(m.GetSpells()) == 0:
 		return "SLOs met throughout"
 	case m.GetKeptTime() == nil:
-		return "still late at " + r.clock(r.GetTrialTo())
+		return "still late " + r.trialTime(r.GetTrialTo())
 	default:
-		return "late until about " + r.clock(m.GetKeptTime())
+		return "SLOs met again " + r.trialTime(m.GetKeptTime())
 	}
 }
 
@@ -143,7 +152,7 @@ func (r *report) outcome(m *pb.Remedy) string {
 
 	text += "; longest wait " + duration(m.GetWaitLongest())
 	if done := m.GetCauseDoneTime(); done != nil {
-		text += "; " + r.GetIncident().GetNeighbour() + " finishes at about " + r.clock(done)
+		text += "; " + r.GetIncident().GetNeighbour() + " finishes " + r.trialTime(done)
 	}
 	return text + "."
 }

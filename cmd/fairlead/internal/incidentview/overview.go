@@ -87,7 +87,8 @@ func cellRow(c *pb.CellOverview) []string {
 
 	used := c.GetUsedInteractive() + c.GetUsedBatch()
 	return []string{
-		name, status, fmt.Sprintf("%s %d of %d", bar(used, c.GetSlots()), used, c.GetSlots()),
+		name, status,
+		bar(used, problem.ConnectedSlots(c)) + " " + display.Number(used) + " of " + problem.SlotsText(c),
 		display.Number(c.GetUsedBatch()), display.Number(c.GetWaiting()), display.Number(c.GetTenants()),
 	}
 }

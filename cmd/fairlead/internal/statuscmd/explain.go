@@ -195,8 +195,9 @@ type explanation struct {
 	// Changes is the API's message, in its JSON form.
 	Changes json.RawMessage `json:"changes,omitempty"`
 
-	changes *pb.Changes
-	unknown bool // nothing shows that the subject exists
+	changes      *pb.Changes
+	severalCells bool
+	unknown      bool // nothing shows that the subject exists
 }
 
 // finding is one cause of a wait.
@@ -276,7 +277,8 @@ func (e *explanation) print(s *cli.Session) error {
 			return err
 		}
 	}
-	return s.Out.Result(name, e, slices.Concat(blocks, []output.Block{rest}, changeBlocks(e.changes))...)
+	blocks = slices.Concat(blocks, []output.Block{rest}, changeBlocks(e.changes, e.severalCells))
+	return s.Out.Result(name, e, blocks...)
 }
 
 // wrapped returns paragraphs as the value of a field. On a terminal, it breaks long lines.

@@ -10,10 +10,10 @@ import (
 )
 
 // changeBlocks returns the table of changes, with the usual figures in parentheses, and its note.
-func changeBlocks(changes *pb.Changes) []output.Block {
+func changeBlocks(changes *pb.Changes, severalCells bool) []output.Block {
 	const nameWidth = 48
 
-	rows, note := problem.TableRows(changes), problem.ChangesNote(changes)
+	rows, note := problem.TableRows(changes), problem.ChangesNote(changes, severalCells)
 	if len(rows) == 0 && note == "" {
 		return nil
 	}
@@ -21,7 +21,7 @@ func changeBlocks(changes *pb.Changes) []output.Block {
 		return []output.Block{output.Text(display.Line(note))}
 	}
 
-	columns := []string{"NOW (USUALLY)", output.WideIf(!problem.SeveralCells(changes), "CELL")}
+	columns := []string{"NOW (USUALLY)", output.WideIf(!severalCells, "CELL")}
 	for _, heading := range problem.FigureHeadings() {
 		columns = append(columns, strings.ToUpper(heading))
 	}

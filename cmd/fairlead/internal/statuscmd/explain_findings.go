@@ -197,6 +197,7 @@ func (e *explainer) jobs(
 // jobGroup is one tenant's jobs that probably wait for the same thing.
 type jobGroup struct {
 	example *pb.TenantJob // the oldest
+	newest  *pb.TenantJob
 	jobs    int
 	partial bool // the list may lack older jobs
 	ready   bool
@@ -217,7 +218,7 @@ func groupJobs(now time.Time, list []*pb.TenantJob) (groups []*jobGroup) {
 			kind += fmt.Sprint(scheduled, queued, j.GetAttempt() > 0)
 		}
 		if byKind[kind] == nil {
-			byKind[kind] = &jobGroup{ready: ready, partial: len(list) >= jobsListed}
+			byKind[kind] = &jobGroup{newest: found, ready: ready, partial: len(list) >= jobsListed}
 			groups = append(groups, byKind[kind])
 		}
 
@@ -246,7 +247,12 @@ func (e *explainer) addGroups(ctx context.Context, groups []*jobGroup) {
 		}
 
 		why := e.why(ctx, g.example)
-		if why.GetState() != readyState && why.GetState() != delayedState {
+		if !waits(why) && g.newest != g.example {
+			// The oldest job of a busy operation starts before it can be examined.
+			g.example = g.newest
+			why = e.why(ctx, g.example)
+		}
+		if !waits(why) {
 			continue // it has started meanwhile
 		}
 
@@ -262,4 +268,8 @@ func (e *explainer) addGroups(ctx context.Context, groups []*jobGroup) {
 		f.Jobs += ", such as " + j.GetId()
 		e.add(f)
 	}
+}
+
+func waits(why *pb.ExplainJobResponse) bool {
+	return why.GetState() == readyState || why.GetState() == delayedState
 }

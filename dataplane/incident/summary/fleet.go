@@ -1,0 +1,133 @@
+package summary
+
+import (
+	"maps"
+
+	"github.com/fairlead/fairlead/cell/lib/text/display"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+// Each cell estimates its part of the shared workers at its own time, so the parts need not add up
+// to the fleet. This file fits them to the connected workers, whose slots every cell knows exactly.
+
+// fitToWorkers corrects the cells' slots so that they add up to those of the connected workers, and
+// so that no cell uses more slots than it has. It reports whether all workers are known.
+func fitToWorkers(cells []*pb.GetSituationResponse) (complete bool) {
+	complete = true
+	for _, c := range cells {
+		fitCell(c)
+		complete = complete && !LacksWorkers(c)
+	}
+
+	// A single cell may have been selected, and then keeps only its part.
+	if complete && len(cells) > 1 {
+		divideSharedSlots(cells)
+	}
+	return complete
+}
+
+// useText says how many slots are in use, or is empty if no worker is connected.
+func useText(cells []*pb.CellOverview, workersKnown bool) string {
+	var used, slots int64
+	for _, c := range cells {
+		used += usedSlots(c)
+		slots += c.Slots
+	}
+
+	where := ""
+	if len(cells) == 1 && cells[0].WorkersShared > 0 {
+		slots = cells[0].SlotsConnected
+		where = " by " + cells[0].Cell
+	}
+
+	switch {
+	case !workersKnown:
+		return display.Count(used, "slot is", "slots are") + " in use" + where + "."
+	case slots == 0:
+		return ""
+	}
+	return display.Number(used) + " of " + display.Count(slots, "slot is", "slots are") + " in use" +
+		where + "."
+}
+
+// LacksWorkers reports whether a cell has shared workers but has not listed them, because it runs an
+// earlier release.
+func LacksWorkers(c *pb.GetSituationResponse) bool {
+	return c.GetCell().GetWorkersShared() > 0 && len(c.GetSharedSlots()) == 0
+}
+
+// fitCell keeps a cell's figures between its unshared slots and all that are connected to it.
+func fitCell(c *pb.GetSituationResponse) {
+	about := c.Cell
+	if about.SlotsConnected == 0 { // it runs an earlier release, or has no workers
+		about.SlotsConnected = about.Slots
+	}
+
+	setUsed(about, min(usedSlots(about), about.SlotsConnected))
+	about.Slots = min(about.SlotsConnected, max(about.Slots, usedSlots(about), unsharedSlots(c)))
+}
+
+// divideSharedSlots counts each shared slot in exactly one cell.
+func divideSharedSlots(cells []*pb.GetSituationResponse) {
+	var claimed int64
+	workers := map[string]int64{}
+	busy, idle := make([]int64, len(cells)), make([]int64, len(cells))
+	unclaimed := make([]int64, len(cells))
+	for i, c := range cells {
+		maps.Copy(workers, c.SharedSlots)
+		unshared := unsharedSlots(c)
+		busy[i] = max(0, usedSlots(c.Cell)-unshared)
+		idle[i] = c.Cell.Slots - unshared - busy[i]
+		unclaimed[i] = c.Cell.SlotsConnected - c.Cell.Slots
+		claimed += busy[i] + idle[i]
+	}
+
+	// A slot that two cells claim belongs to the one that runs a job in it.
+	excess := claimed - slotsOf(workers)
+	added, _ := apportion(-excess, unclaimed)
+	fromIdle, rest := apportion(excess, idle)
+	fromBusy, _ := apportion(rest, busy)
+
+	for i, c := range cells {
+		c.Cell.Slots += added[i] - fromIdle[i] - fromBusy[i]
+		setUsed(c.Cell, usedSlots(c.Cell)-fromBusy[i])
+	}
+}
+
+// apportion divides an amount in proportion to some limits, and also returns what exceeds them. It
+// treats a negative amount as zero.
+func apportion(amount int64, limits []int64) (parts []int64, rest int64) {
+	var room int64
+	for _, limit := range limits {
+		room += limit
+	}
+	left := max(0, min(amount, room))
+	rest = max(0, amount-room)
+
+	parts = make([]int64, len(limits))
+	for i, limit := range limits {
+		parts[i] = left * limit / max(1, room)
+		left -= parts[i]
+		room -= limit
+	}
+	return parts, rest
+}
+
+func slotsOf(workers map[string]int64) (sum int64) {
+	for _, slots := range workers { // order-free: a sum
+		sum += slots
+	}
+	return sum
+}
+
+func unsharedSlots(c *pb.GetSituationResponse) int64 {
+	return c.Cell.SlotsConnected - slotsOf(c.SharedSlots)
+}
+
+func usedSlots(c *pb.CellOverview) int64 { return c.UsedInteractive + c.UsedBatch }
+
+// setUsed lowers the slots that a cell uses, and keeps the proportion of its classes.
+func setUsed(c *pb.CellOverview, used int64) {
+	c.UsedBatch = c.UsedBatch * used / max(1, usedSlots(c))
+	c.UsedInteractive = used - c.UsedBatch
+}

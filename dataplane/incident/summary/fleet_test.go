@@ -1,0 +1,82 @@
+package summary
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"testing"
+	"time"
+
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+// randomFleet returns cells with arbitrary estimates of their slots, and the slots of the workers.
+func randomFleet(random *rand.Rand) (cells []*pb.GetSituationResponse, slots int64) {
+	for range 2 + random.IntN(4) {
+		pinned := 4 * random.Int64N(3)
+		slots += pinned
+		cells = append(cells, &pb.GetSituationResponse{
+			Health: &pb.Health{}, SharedSlots: map[string]int64{},
+			Cell: &pb.CellOverview{State: Kept, SlotsConnected: pinned},
+		})
+	}
+
+	for worker := range 1 + random.IntN(4) {
+		size := 2 + random.Int64N(8)
+		slots += size
+		for _, i := range random.Perm(len(cells))[random.IntN(len(cells)):] {
+			cells[i].SharedSlots[fmt.Sprint(worker)] = size
+			cells[i].Cell.SlotsConnected += size
+			cells[i].Cell.WorkersShared++
+		}
+	}
+
+	for _, c := range cells {
+		c.Cell.Slots = random.Int64N(1 + c.Cell.SlotsConnected)
+		c.Cell.UsedBatch = random.Int64N(12)
+		c.Cell.UsedInteractive = random.Int64N(12)
+	}
+	return cells, slots
+}
+
+func TestTheCellsAddUpToTheConnectedWorkers(t *testing.T) {
+	for seed := range uint64(2000) {
+		cells, want := randomFleet(rand.New(rand.NewPCG(seed, 0)))
+		o := Overview(time.Now(), cells, nil)
+
+		var used, slots int64
+		for _, c := range o.Cells {
+			used += usedSlots(c)
+			slots += c.Slots
+			if min(c.UsedBatch, c.UsedInteractive) < 0 || usedSlots(c) > c.Slots ||
+				c.Slots > c.SlotsConnected {
+				t.Fatalf("seed %d: a part exceeds its whole: %v", seed, c)
+			}
+		}
+
+		use := fmt.Sprintf(" %d of %d slots", used, want)
+		if slots != want || !strings.Contains(o.Verdict.Headline, use) {
+			t.Fatalf("seed %d: got %d slots and %q, want %d", seed, slots, o.Verdict.Headline, want)
+		}
+	}
+}
+
+func TestACellsPartOfSharedWorkersIsNotCalledTheTotal(t *testing.T) {
+	for reason, neighbour := range map[string]string{
+		"neighbour": "hooli", "too_few_workers": "", "workers_lost": "",
+	} {
+		for _, shared := range []int64{0, 2} {
+			x := &pb.Incident{
+				Cell: "a", Slots: 11, Delay: &pb.DelayAccount{Reason: reason, Neighbour: neighbour},
+				Parties: []*pb.Party{{Role: Cause, SlotsHeld: 9}},
+			}
+			Overview(time.Now(), []*pb.GetSituationResponse{{
+				Cell: &pb.CellOverview{Cell: "a", WorkersShared: shared}, Incidents: []*pb.Incident{x},
+			}}, nil)
+
+			if strings.Contains(x.Summary, "11 slots") != (shared == 0) {
+				t.Errorf("with %d shared workers: %s", shared, x.Summary)
+			}
+		}
+	}
+}

@@ -1,0 +1,65 @@
+package summary
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/fairlead/fairlead/cell/history/scene"
+	"github.com/fairlead/fairlead/cell/sim/remedy"
+	"github.com/fairlead/fairlead/cell/sim/replay"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+func overload() *pb.Incident {
+	return &pb.Incident{Cell: "cell-a", Cause: "too_few_workers", StartTime: stamp(began)}
+}
+
+// forecastOfOverload has jobs that are all late already, and that six more workers would finish.
+func forecastOfOverload() *Findings {
+	nothing := &remedy.Remedy{Outcome: remedy.Outcome{Overdue: 1000}}
+	workers := &remedy.Remedy{Kind: remedy.Workers, Workers: 6, Helps: true}
+	workers.Kept = began.Add(20 * time.Second)
+
+	f := &Findings{
+		Cell: "cell-a", Incident: overload(), Observed: &replay.Observed{},
+		Comparison: &remedy.Comparison{Nothing: nothing, Remedies: []*remedy.Remedy{workers, nothing}},
+	}
+	f.Scene = &scene.Scene{Time: began}
+	f.Work = &replay.Work{Forecast: true, From: began}
+	return f
+}
+
+func TestAForecastIsRecommendedOnlyWhileItIsCurrent(t *testing.T) {
+	for age, want := range map[time.Duration]string{
+		time.Second: "Start 6 more workers in cell-a: SLOs are met again after about 20 s.",
+		time.Minute: advice(overload(), false),
+	} {
+		if got := forecastOfOverload().Report(began.Add(age)).Verdict.Headline; got != want {
+			t.Errorf("after %v: got %q, want %q", age, got, want)
+		}
+	}
+}
+
+func TestAnIneffectiveMitigationDeniesNoLateJob(t *testing.T) {
+	f := forecastOfOverload()
+	for late, want := range map[int64]string{0: "already overdue", 5: "5 more late jobs"} {
+		got := f.whyNot(&remedy.Remedy{Outcome: remedy.Outcome{Late: late, Overdue: 1000}})
+		if !strings.Contains(got, want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
+func TestAdviceNamesOnlyACellWithABacklog(t *testing.T) {
+	for _, waiting := range []int64{0, 7} {
+		v := Overview(began.Time(), []*pb.GetSituationResponse{{
+			Health: &pb.Health{}, Incidents: []*pb.Incident{overload()},
+			Cell: &pb.CellOverview{Cell: "cell-a", State: Late, Waiting: waiting},
+		}}, nil).Verdict
+
+		if strings.Contains(v.Lead, "cell-a") != (waiting > 0) {
+			t.Errorf("with %d waiting jobs: %s", waiting, v.Lead)
+		}
+	}
+}

@@ -1,0 +1,18 @@
+package problem
+
+import (
+	"github.com/fairlead/fairlead/cell/lib/text/display"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+// ConnectedSlots returns the slots of the workers that serve a cell. An earlier release reports only
+// the cell's part of them.
+func ConnectedSlots(c *pb.CellOverview) int64 { return max(c.GetSlotsConnected(), c.GetSlots()) }
+
+// SlotsText formats ConnectedSlots, and marks a figure that overlaps with those of other cells.
+func SlotsText(c *pb.CellOverview) string {
+	if c.GetWorkersShared() > 0 {
+		return display.Number(ConnectedSlots(c)) + " (shared)"
+	}
+	return display.Number(ConnectedSlots(c))
+}

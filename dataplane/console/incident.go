@@ -64,7 +64,7 @@ func incidentPage(ctx context.Context, v *visit) (*page, error) {
 		template: "incident", summary: summaryOf(got.GetVerdict()), Title: "Incident", Data: view,
 		Command: command("incident", "cell", v.get("cell"), "from", stamp(from), "to", stamp(to)),
 	}
-	for i, r := range got.GetRemedies() {
+	for _, r := range got.GetRemedies() {
 		if !r.GetHelps() && r.GetKind() != "nothing" {
 			view.Ineffective.add(r.GetTitle(), r.GetDetail())
 			continue
@@ -72,7 +72,7 @@ func incidentPage(ctx context.Context, v *visit) (*page, error) {
 
 		row := mitigationRow{r, spellsBar(got, r), applyLink(r)}
 		view.Compared = append(view.Compared, row)
-		if i == 0 {
+		if r == problem.Recommended(got) {
 			p.Commands = r.GetCommands()
 			if row.Apply.URL != "" {
 				p.Buttons = []link{row.Apply}

@@ -23,6 +23,7 @@ func TestPagesHaveOneTotalOfSlots(t *testing.T) {
 	o, api := sharedCells(), &fakeAPI{}
 	o.Incidents = []*pb.Incident{{Cell: "a", Slots: 13, Cause: "too_few_workers"}}
 	api.answer("GetOverview", o)
+	api.answer("SearchJobs", &pb.SearchJobsResponse{Jobs: []*pb.TenantJob{{Job: &pb.Job{Attempt: 1}}}})
 	api.answer("GetStatus", &pb.GetStatusResponse{Workers: []*pb.WorkerStatus{{Slots: 16, Shared: true}}})
 	api.answer("GetCellMeasures", &pb.GetCellMeasuresResponse{
 		Slots: 13, Classes: []*pb.ClassMeasures{{SlotsWanted: 40}},

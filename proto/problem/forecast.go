@@ -1,9 +1,11 @@
 package problem
 
 import (
+	"strings"
 	"time"
 
 	"github.com/fairlead/fairlead/cell/lib/text/display"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // ForecastTime words a time in a forecast as a delay. A time of day would soon be in the past, and
@@ -14,4 +16,14 @@ func ForecastTime(from, at time.Time) string {
 		delay = delay.Round(time.Minute)
 	}
 	return "after about " + display.Duration(delay)
+}
+
+// Recommended returns the mitigation that a report's headline names, or nil. The headline names none
+// if the forecast is out of date, or if the cause has ended.
+func Recommended(report *pb.GetIncidentResponse) *pb.Remedy {
+	all := report.GetRemedies()
+	if len(all) == 0 || !strings.HasPrefix(report.GetVerdict().GetHeadline(), all[0].GetTitle()) {
+		return nil
+	}
+	return all[0]
 }

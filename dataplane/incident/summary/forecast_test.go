@@ -5,10 +5,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fairlead/fairlead/cell/cause"
 	"github.com/fairlead/fairlead/cell/history/scene"
 	"github.com/fairlead/fairlead/cell/sim/remedy"
 	"github.com/fairlead/fairlead/cell/sim/replay"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/problem"
 )
 
 func overload() *pb.Incident {
@@ -37,6 +39,19 @@ func TestAForecastIsRecommendedOnlyWhileItIsCurrent(t *testing.T) {
 	} {
 		if got := forecastOfOverload().Report(began.Add(age)).Verdict.Headline; got != want {
 			t.Errorf("after %v: got %q, want %q", age, got, want)
+		}
+	}
+}
+
+func TestNoMitigationIsRecommendedOnceTheCauseHasEnded(t *testing.T) {
+	for _, ended := range []bool{false, true} {
+		f := forecastOfOverload()
+		f.Incident.Delay = problem.DelayTo(cause.Account{
+			Diagnosis: cause.Diagnosis{Cause: cause.WorkersLost}, Facts: cause.Facts{Ended: ended},
+		}, true)
+
+		if r := f.Report(began); (problem.Recommended(r) == nil) != ended {
+			t.Errorf("ended %t: %v", ended, r.Verdict)
 		}
 	}
 }

@@ -197,6 +197,11 @@ func (f *Findings) Report(now cell.Instant, others ...*pb.Incident) *pb.GetIncid
 		return r
 	}
 
+	// The overview asks for no action once the cause has ended, and the report must agree.
+	if r.Forecast && problem.DelayOfIncident(x).Facts.Ended {
+		return r
+	}
+
 	r.Verdict.Headline = f.recommend(r.Remedies[0].Title)
 	if a := problem.DelayOfIncident(x); x.EndTime == nil &&
 		(a.Cause.Category() == cause.Fault || a.Cause == cause.Move || len(a.Labels) > 0 ||

@@ -26,9 +26,9 @@ type report struct {
 func (s Style) Incident(now time.Time, m *pb.GetIncidentResponse) string {
 	r := &report{page: page{Style: s}, GetIncidentResponse: m, now: now}
 	r.addSummary(m.GetVerdict())
-	if all := m.GetRemedies(); len(all) > 0 && len(all[0].GetCommands()) > 0 {
+	if best := problem.Recommended(m); len(best.GetCommands()) > 0 {
 		r.heading("")
-		r.commands(all[0])
+		r.commands(best)
 	}
 
 	r.parties("Affected tenants and cause", "ROLE,CLASS,SLOTS,LATE,LONGEST WAIT,TARGET",

@@ -10,6 +10,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/dataplane/incident"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/problem"
 )
 
 // IncidentCommand returns fairlead incident.
@@ -67,8 +68,8 @@ func printIncident(s *cli.Session, m *pb.GetIncidentResponse) error {
 		return s.Out.Object(m.GetIncident().GetCause(), m)
 	}
 	_, err := io.WriteString(s.Out.Out, incidentStyle(s.App).Incident(s.Now(), m))
-	if all := m.GetRemedies(); m.GetForecast() && len(all) > 0 && len(all[0].GetCommands()) > 0 {
-		s.Hintf("%s", strings.Join(incidentStyle(s.App).Commands(all[0]), " && "))
+	if best := problem.Recommended(m); m.GetForecast() && len(best.GetCommands()) > 0 {
+		s.Hintf("%s", strings.Join(incidentStyle(s.App).Commands(best), " && "))
 	}
 	return err
 }

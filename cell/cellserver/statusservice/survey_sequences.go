@@ -29,6 +29,10 @@ func (sv *survey) sequences(v replica.View, l *engine.Lane, from string) {
 		}
 
 		seq, sv.work = head.Seq, sv.work+deadlockWork
+		if isPaused(head) {
+			continue
+		}
+
 		if behind := v.State.Deadlock(head); behind != nil {
 			s := sv.headSubject(head)
 			s.Detail = fmt.Sprintf("%v waits for %v, which is behind it", head.ID, behind.ID)

@@ -2,6 +2,8 @@ package consensus
 
 import (
 	"bytes"
+	"os"
+	"path/filepath"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -216,4 +218,66 @@ func overrule(t *testing.T, g *Group, index uint64, data []byte) {
 	if err := g.files.guard.DeleteRange(index, index); err != nil {
 		t.Fatal(err)
 	}
+}
+
+func TestPurgeThatIsHeldUpBacksOff(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cfg := tempConfig(t)
+		g := openErasing(t, cfg)
+		defer closeGroup(t, g)
+
+		// No snapshot supersedes this one, because of its term.
+		obstacle := filepath.Join(cfg.Dir, snapshotDirName, "999-1-1"+tmpSuffix)
+		if err := os.Mkdir(obstacle, 0o700); err != nil {
+			t.Fatal(err)
+		}
+		_, index := propose(t, g, []byte(eraseData))
+		for range 50 * time.Second / purgeRound {
+			if purgeStep(t, g, index) {
+				t.Fatal("the purge ended beside an older snapshot")
+			}
+		}
+		if got := g.Stats().Snapshots; got < 2 || got > 7 {
+			t.Errorf("the state was rewritten %d times, want a few", got)
+		}
+
+		// The next purge does not inherit the delay.
+		if err := os.Remove(obstacle); err != nil {
+			t.Fatal(err)
+		}
+		awaitPurge(t, g, index)
+		_, index = propose(t, g, []byte(eraseData))
+		began := time.Now()
+		awaitPurge(t, g, index)
+		if took := time.Since(began); took > 3*purgeGather {
+			t.Errorf("the next purge took %v", took)
+		}
+	})
+}
+
+// Raft keeps the directory of a snapshot that it fails to finish.
+func TestPurgeRemovesAFailedSnapshot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cfg := tempConfig(t)
+		g := openErasing(t, cfg)
+		defer closeGroup(t, g)
+
+		marker := []byte("a payload")
+		sink, err := g.files.snapshots.Create(1, 1, 1, raft.Configuration{}, 1, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := sink.Write(marker); err != nil {
+			t.Fatal(err)
+		}
+		writeFile(t, filepath.Join(cfg.Dir, snapshotDirName, sink.ID()), nil) // fails the rename
+		if err := sink.Close(); err == nil || len(filesWith(t, cfg.Dir, marker)) == 0 {
+			t.Fatalf("the snapshot ended with %v, want a failure that leaves its state", err)
+		}
+
+		_, index := propose(t, g, []byte(eraseData))
+		awaitPurge(t, g, index)
+		wantRewrites(t, g, 1)
+		wantNoFileWith(t, cfg.Dir, marker)
+	})
 }

@@ -61,6 +61,8 @@ type Config struct {
 	Yield func(ctx context.Context, d time.Duration)
 	// Disk reports the space on the log's disk. It is nil if that is unknown.
 	Disk func() (Disk, error)
+	// StalledWrite returns how long a write to the log has been stalled, or 0. It may be nil.
+	StalledWrite func() time.Duration
 	// DiskFreeMin is the number of free bytes below which submissions and retries are rejected.
 	// Calls that finish work are still accepted. The default is 128 MiB.
 	DiskFreeMin int64

@@ -59,6 +59,8 @@ func Remedy(err error) string {
 	fileSystemDamaged := errors.Is(err, syscall.EBADMSG) ||
 		strings.Contains(err.Error(), textUnclean)
 
+	const checkDisk = "check the disk and the system's log, then start again; if the disk keeps " +
+		"failing, choose a recovery for a lost disk in docs/operate/healing.md"
 	switch {
 	case mentions(syscall.ENOSPC):
 		return "free some space or move to a larger disk, then start again"
@@ -70,9 +72,11 @@ func Remedy(err error) string {
 		return "raise the limit on open files (ulimit -n), then start again"
 	case mentions(syscall.EROFS):
 		return "mount the disk for writing, then start again"
-	case mentions(syscall.EIO), fileSystemDamaged, errors.Is(err, ErrWriteDeadline):
-		return "check the disk and the system's log, then start again; if the disk keeps " +
-			"failing, choose a recovery for a lost disk in docs/operate/healing.md"
+	case errors.Is(err, ErrWriteDeadline):
+		return "the disk stalled or the process lacked CPU time: check the machine's load and CPU " +
+			"limits, " + checkDisk
+	case mentions(syscall.EIO), fileSystemDamaged:
+		return checkDisk
 	case !ofFile:
 		return ""
 	case file.Op == opLock, file.Op == opSync, mentions(syscall.ENODEV),

@@ -56,6 +56,7 @@ type guard struct {
 	postponed atomic.Uint64            // the last entry that is retained only for followers, or 0
 
 	background atomic.Pointer[backgroundWrite] // the latest one
+	writing    openWrites
 
 	stored    atomic.Int64  // bytes of entries written since the process started
 	lastWrite atomic.Int64  // nanoseconds that the last StoreLogs took, fsync included
@@ -146,6 +147,9 @@ func (g *guard) writeNow(op string, do func() error) error {
 	if err := g.usable(); err != nil {
 		return err
 	}
+
+	start := g.writing.begin()
+	defer g.writing.end(start)
 
 	w := g.watchWrite(op)
 	err := do()

@@ -3,6 +3,7 @@ package consensus
 import (
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -17,6 +18,49 @@ const soleWriteDeadline = 3 * time.Minute
 
 // soleDeadlinesMax shortens that wait for a Config.WriteDeadline below the defaults.
 const soleDeadlinesMax = 60
+
+// writeStalledAfter is how long a write may last before it is reported as stalled.
+const writeStalledAfter = 5 * time.Second
+
+// StalledWrite returns the age of the oldest unfinished write to the log, or 0 unless that write has
+// lasted five seconds. It does not wait for the disk.
+func (g *Group) StalledWrite() time.Duration {
+	if age := g.files.guard.writing.oldest(); age >= writeStalledAfter {
+		return age
+	}
+	return 0
+}
+
+// openWrites tracks the writes in progress. A compaction can run beside an append.
+type openWrites struct {
+	mu     sync.Mutex
+	starts []time.Time // oldest first
+}
+
+func (w *openWrites) begin() (start time.Time) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	start = time.Now()
+	w.starts = append(w.starts, start)
+	return start
+}
+
+func (w *openWrites) end(start time.Time) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	i := slices.IndexFunc(w.starts, start.Equal)
+	w.starts = slices.Delete(w.starts, i, i+1)
+}
+
+// oldest returns the age of the oldest write, or 0 without one.
+func (w *openWrites) oldest() time.Duration {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if len(w.starts) == 0 {
+		return 0
+	}
+	return time.Since(w.starts[0])
+}
 
 // watchWrite fails the store unless the returned watchdog is stopped in time.
 func (g *guard) watchWrite(op string) *watchdog {

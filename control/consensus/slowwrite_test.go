@@ -41,7 +41,12 @@ func testSoleVoterWaits(t *testing.T, inCluster bool, stall time.Duration) {
 	release := make(chan struct{})
 	r.disk.set(nil, release)
 	slow := r.group.Propose(ledgerEntry(1, c.size))
-	time.Sleep(stall)
+	<-time.After(writeStalledAfter - time.Second)
+	early := r.group.StalledWrite()
+	time.Sleep(stall - writeStalledAfter + time.Second)
+	if late := r.group.StalledWrite(); early != 0 || late.Round(time.Second) != stall {
+		t.Errorf("the write is stalled for %v and then %v, want 0 and %v", early, late, stall)
+	}
 	close(release)
 	_, _, err = slow.Wait(t.Context())
 
@@ -49,7 +54,11 @@ func testSoleVoterWaits(t *testing.T, inCluster bool, stall time.Duration) {
 		t.Error("the replica did not warn")
 	}
 	if stall > soleWriteDeadline {
-		if fatal := <-r.fatal; err == nil || !errors.Is(fatal, ErrWriteDeadline) {
+		fatal := <-r.fatal
+		if !strings.Contains(Remedy(fatal), "CPU time") {
+			t.Errorf("the remedy blames only the disk: %s", Remedy(fatal))
+		}
+		if err == nil || !errors.Is(fatal, ErrWriteDeadline) {
 			t.Errorf("the proposal got %v, and OnFatal got %v", err, fatal)
 		}
 		return

@@ -41,6 +41,8 @@ type Config struct {
 
 	// Group is the log's Raft group. It is nil for a log with one replica that always leads.
 	Group Group
+	// StalledWrite returns how long a write to the log has been stalled, or 0. It may be nil.
+	StalledWrite func() time.Duration
 	// Replicas is the intended number of voters. Removing a voter must not leave fewer. The default
 	// is 1.
 	Replicas int

@@ -114,8 +114,7 @@ func (s deletionService) deletionMessage(d state.Deletion) *pb.Deletion {
 		}
 
 		if lead != nil && !e.Stage.Ended() {
-			waiting, _ := lead.erasing.Load(erasureKey{e.Cell, d.Tenant})
-			p.Waiting, _ = waiting.(string)
+			p.Waiting = lead.waitOf(erasureKey{e.Cell, d.Tenant}).what
 		}
 		m.Places = append(m.Places, p)
 	}

@@ -3,6 +3,7 @@ package controlserver
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -18,7 +19,7 @@ import (
 
 const (
 	// eraseDelay is the pause between two rounds in one log, and eraseRetryDelay the pause after a
-	// failed round.
+	// failed round, or while all of the log's deletions are stalled.
 	eraseDelay      = 200 * time.Millisecond
 	eraseRetryDelay = time.Second
 	// wipesPerRound limits the calls for one tenant in a round, so that a large tenant does not
@@ -65,12 +66,6 @@ type eraser struct {
 	log        cell.ID // empty for the control plane
 }
 
-// erasureKey identifies a deletion in one log.
-type erasureKey struct {
-	log    cell.ID
-	tenant cell.TenantID
-}
-
 // run repeats rounds until no work is left.
 func (e eraser) run(ctx context.Context) {
 	logged := false
@@ -81,6 +76,10 @@ func (e eraser) run(ctx context.Context) {
 		}
 
 		delay := eraseDelay
+		if !slices.ContainsFunc(work, e.advances) {
+			delay = eraseRetryDelay
+		}
+
 		err := e.round(ctx, work)
 		if err != nil && ctx.Err() == nil {
 			delay = eraseRetryDelay
@@ -150,11 +149,6 @@ func purgeWaitsFor(p reconcile.Purge) string {
 		return "the log's leader"
 	}
 	return fmt.Sprintf("replicas %v to replace their files", p.Waiting)
-}
-
-// setWaiting records what a deletion is waiting for, to be shown in its receipt.
-func (e eraser) setWaiting(c *command.AdvanceDeletion, what string) {
-	e.leadership.erasing.Store(erasureKey{e.log, c.Tenant}, what)
 }
 
 func (e eraser) cell() rpc.ErasureServiceClient {

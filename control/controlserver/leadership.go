@@ -48,7 +48,7 @@ type leadership struct {
 	autopilot  *autopilot
 	backups    *backup.Scheduler
 
-	erasing  sync.Map // from erasureKey to the reason why the deletion is waiting
+	erasing  sync.Map // from erasureKey to erasureWait
 	outboxes outboxes
 	survey   atomic.Pointer[reconcile.Survey] // the autopilot's latest, for metrics
 	recovery recoveryStatus

@@ -38,7 +38,7 @@ func (s *Service) ListProblems(
 	fromControl := []pb.ProblemKind{
 		problem.RejectedKeys, problem.ExpiringKeys, problem.ExpiredCertificates,
 		problem.DeadAgents, problem.StuckOutbox, problem.HeldMigrations, problem.StaleBackup,
-		problem.CostCopies, problem.SharedMachine, problem.TenantsRejected,
+		problem.CostCopies, problem.SharedMachine, problem.TenantsRejected, problem.StalledDeletions,
 	}
 	for _, p := range control.GetProblems() {
 		if p.GetKind() == problem.ControlDown && slices.Contains(fromControl, req.GetKind()) {

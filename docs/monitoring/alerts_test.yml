@@ -782,6 +782,30 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: fairlead_health_problem{instance="x",kind="stalled_writes",severity="critical"}
+        values: _x30 1x2 stale
+      - series: fairlead_health_problem{instance="x",kind="stalled_deletions",severity="warning"}
+        values: _x30 1x60
+    alert_rule_test:
+      - {alertname: FairleadDiskStalled, eval_time: 29m, exp_alerts: []}
+      - alertname: FairleadDiskStalled
+        eval_time: 31m
+        exp_alerts:
+          - exp_labels: {instance: x, severity: critical}
+            exp_annotations:
+              summary: Writes to the log of x are stalled
+              runbook: docs/operate/troubleshooting.md#disk-stalled
+      - {alertname: FairleadDeletionStalled, eval_time: 29m, exp_alerts: []}
+      - alertname: FairleadDeletionStalled
+        eval_time: 89m
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              summary: The data of a deleted tenant is still on disk
+              runbook: docs/operate/troubleshooting.md#deletion-stalled
+
+  - interval: 1m
+    input_series:
       - series: fairlead_raft_snapshot_failures_total{instance="x"}
         values: 0+0x29 0+1x60
     alert_rule_test:

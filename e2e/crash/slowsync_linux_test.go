@@ -4,7 +4,9 @@ import (
 	"context"
 	"flag"
 	"fmt"
+	"io"
 	"log/slog"
+	"net/http"
 	"os"
 	"os/exec"
 	"strconv"
@@ -78,6 +80,73 @@ func TestSlowSync(t *testing.T) {
 	if started.Load() != jobs {
 		t.Errorf("%d handlers ran for %d jobs", started.Load(), jobs)
 	}
+}
+
+func TestStalledDiskIsReported(t *testing.T) {
+	testenv.NeedFull(t, "it holds up a sync for over five seconds")
+	t.Parallel()
+	needStrace(t)
+	for log, write := range map[string]string{
+		"cell-1":            "job submit echo --tenant acme --delay 1h",
+		"the control plane": "plan create pro",
+	} {
+		t.Run(log, func(t *testing.T) {
+			t.Parallel()
+			testStalledDisk(t, log, strings.Fields(write))
+		})
+	}
+}
+
+func testStalledDisk(t *testing.T, log string, write []string) {
+	metrics := harness.FreeAddress(t)
+	server := harness.NewServer(t, harness.Config{
+		Tenants: []string{"acme"}, Env: []string{"FAIRLEAD_DEV_METRICS_LISTEN=" + metrics},
+	})
+	server.Start()
+	admin := server.ClientConfig("admin")
+	env := []string{"FAIRLEAD_ADDR=" + admin.Addr, "FAIRLEAD_TOKEN=" + string(admin.Token)}
+
+	wantStalled := func(want bool) {
+		harness.EventuallySucceeds(t, time.Minute, fmt.Sprint("stalled is ", want), func() error {
+			out, _, err := harness.Execute(t, env, "status", "--check")
+			named := strings.Contains(out, "disk") && strings.Contains(out, log)
+			alerts := strings.Contains(pageAt(t, "http://"+metrics+"/metrics"), "stalled_writes")
+			ready := pageAt(t, admin.Addr+"/-/health") == "ok\n"
+			if (err != nil) != want || named != want || alerts != want || ready == want {
+				return fmt.Errorf("alerts: %v; ready: %v; the check says: %s", alerts, ready, out)
+			}
+			return nil
+		})
+	}
+
+	wantStalled(false)
+	tracer := holdSyncs(t, server)
+	harness.StartCommand(t, "the write", env, write...)
+	harness.Pause(t, 5*time.Second)
+	wantStalled(true)
+	tracer.Kill()
+	wantStalled(false)
+}
+
+func pageAt(t *testing.T, url string) string {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	resp, err := http.DefaultClient.Do(req)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	page, err := io.ReadAll(resp.Body)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(page)
 }
 
 // startBlockedWorker runs a worker whose handlers each wait for a value from finish.

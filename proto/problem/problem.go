@@ -9,9 +9,11 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/fairlead/fairlead/cell/lib/text/display"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
@@ -47,6 +49,8 @@ const (
 	OperationFloods  = pb.ProblemKind_PROBLEM_KIND_OPERATION_FLOODS
 	FaultyWorker     = pb.ProblemKind_PROBLEM_KIND_FAULTY_WORKER
 	TenantsRejected  = pb.ProblemKind_PROBLEM_KIND_TENANTS_REJECTED
+	StalledWrites    = pb.ProblemKind_PROBLEM_KIND_STALLED_WRITES
+	StalledDeletions = pb.ProblemKind_PROBLEM_KIND_STALLED_DELETIONS
 
 	Warning  = pb.Severity_SEVERITY_WARNING
 	Critical = pb.Severity_SEVERITY_CRITICAL
@@ -81,6 +85,17 @@ func Of(kind pb.ProblemKind, severity pb.Severity, s *pb.ProblemSubject) *pb.Pro
 		Kind: kind, Severity: severity, Count: s.Count, Tenants: int64(min(1, len(s.Tenant))),
 		Subjects: []*pb.ProblemSubject{s},
 	}
+}
+
+// OfStalledWrite returns the problem of a log whose write has been stalled for some time, or none if
+// that time is 0. cell is empty for the control plane.
+func OfStalledWrite(cell string, stalled time.Duration) []*pb.Problem {
+	if stalled == 0 {
+		return nil
+	}
+	detail := "one write has lasted " + display.Duration(stalled.Round(time.Second)) +
+		"; check the disk and the machine's load"
+	return []*pb.Problem{Of(StalledWrites, Critical, &pb.ProblemSubject{Cell: cell, Detail: detail})}
 }
 
 // Set merges the problems that have the same kind and name. The zero value is empty.
@@ -173,8 +188,11 @@ func tier(p *pb.Problem) int {
 }
 
 // rank orders the kinds. A faulty worker comes right before the failures that it may cause, and a
-// rejected API key or an expired certificate before the late jobs.
+// rejected API key or an expired certificate before the late jobs. A stalled disk causes them all.
 func rank(k pb.ProblemKind) int32 {
+	if k == StalledWrites {
+		return 2*int32(CellDown) + 1
+	}
 	if k == RejectedKeys || k == ExpiredCertificates {
 		return 2*int32(LateJobs) - 1
 	}

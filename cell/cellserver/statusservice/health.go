@@ -60,6 +60,10 @@ func (s *Service) ownProblems(result *surveyResult) (all []*pb.Problem) {
 		add(problem.NoData, problem.Warning, errMeasuresOff.Error())
 	}
 
+	if s.cfg.StalledWrite != nil {
+		all = append(all, problem.OfStalledWrite(s.cfg.Cell, s.cfg.StalledWrite())...)
+	}
+
 	disk, overload := s.diskStatus(), s.overloadStatus()
 	if disk.GetFull() {
 		add(problem.Overload, problem.Critical, fullDisksText(disk))

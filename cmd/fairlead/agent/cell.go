@@ -77,6 +77,7 @@ func newCell(ctx context.Context, p *process, o cellOptions) (*cellRole, error) 
 	config.Interrupted = consensus.Interrupted
 	// The cell calls the functions that use r.log only once it leads, and the log is open by then.
 	config.Disk = r.disk
+	config.StalledWrite = func() time.Duration { return r.log.current().StalledWrite() }
 	if o.log.hasPeers() {
 		config.ReplicateSlots = true
 		config.DoubtsClock = func() bool { return r.log.current().DoubtsClock() }

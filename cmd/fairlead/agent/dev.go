@@ -44,7 +44,7 @@ func Start(ctx context.Context, cfg Config) (*Agent, error) {
 		if err := a.startRoles(ctx); err != nil {
 			return nil, nil, err
 		}
-		return health(a.serving).handler(a.gateway.site), nil, nil
+		return health(a.healthy).handler(a.gateway.site), nil, nil
 	})
 	if err != nil {
 		return nil, errors.Join(err, a.Close())
@@ -156,7 +156,7 @@ func (a *Agent) openControl(ctx context.Context, keys *crypt.Ring) (err error) {
 func (a *Agent) startGateway(ctx context.Context, signIn signin.Config) (err error) {
 	control, own := a.control.server, a.settings.Dump
 	a.gateway, err = newGateway(ctx, a.process, gatewayOptions{
-		keys: control, tenants: control, audit: control, health: a.serving,
+		keys: control, tenants: control, audit: control, health: a.healthy,
 		services: append(mounts.Cell(a.cell.server),
 			mounts.Control(control, control.Registry(), a.settings.Price)...),
 		calls:   a.admission.services(a.cell.server),

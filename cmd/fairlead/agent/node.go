@@ -263,7 +263,7 @@ func (n *node) logConfig(ctx context.Context, dir string) logConfig {
 }
 
 // healthy reports whether the agent is ready and not stopping.
-func (n *node) healthy() bool { return n.serving() && n.host.ready() }
+func (n *node) healthy() bool { return n.process.healthy() && n.host.ready() }
 
 // endpoint wraps a handler that only other agents may call.
 func (n *node) endpoint(cfg gateway.AgentEndpointConfig, next http.Handler) http.Handler {

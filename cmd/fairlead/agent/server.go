@@ -106,7 +106,7 @@ func (s *Server) startRoles(ctx context.Context) (http.Handler, *tls.Config, err
 	if err := s.ensureFirstAdminKey(ctx); err != nil {
 		return nil, nil, err
 	}
-	return health(s.serving).handler(s.gateway.site), tlsConfig, nil
+	return health(s.healthy).handler(s.gateway.site), tlsConfig, nil
 }
 
 // startTLS starts keeping the certificate current. It returns nil for plain HTTP.

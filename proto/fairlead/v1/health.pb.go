@@ -170,6 +170,12 @@ const (
 	// Most active tenants are late or cannot submit, whatever the cause. The name is "late" or
 	// "rejected". It counts those tenants, and its total is the active ones. Subjects: cell, tenant.
 	ProblemKind_PROBLEM_KIND_TENANTS_AFFECTED ProblemKind = 34
+	// Logs with a write that has lasted over five seconds. It comes right after the cells that are
+	// down. Subjects: cell, which is empty for the control plane.
+	ProblemKind_PROBLEM_KIND_STALLED_WRITES ProblemKind = 35
+	// Deleted tenants whose purge from a log's files has lasted over five minutes. Subjects: tenant
+	// and cell, which is empty for the control plane.
+	ProblemKind_PROBLEM_KIND_STALLED_DELETIONS ProblemKind = 36
 )
 
 // Enum value maps for ProblemKind.
@@ -210,6 +216,8 @@ var (
 		32: "PROBLEM_KIND_EXPIRED_CERTIFICATES",
 		33: "PROBLEM_KIND_COST_COPIES",
 		34: "PROBLEM_KIND_TENANTS_AFFECTED",
+		35: "PROBLEM_KIND_STALLED_WRITES",
+		36: "PROBLEM_KIND_STALLED_DELETIONS",
 	}
 	ProblemKind_value = map[string]int32{
 		"PROBLEM_KIND_UNSPECIFIED":          0,
@@ -247,6 +255,8 @@ var (
 		"PROBLEM_KIND_EXPIRED_CERTIFICATES": 32,
 		"PROBLEM_KIND_COST_COPIES":          33,
 		"PROBLEM_KIND_TENANTS_AFFECTED":     34,
+		"PROBLEM_KIND_STALLED_WRITES":       35,
+		"PROBLEM_KIND_STALLED_DELETIONS":    36,
 	}
 )
 
@@ -2757,7 +2767,7 @@ const file_fairlead_v1_health_proto_rawDesc = "" +
 	"\bSeverity\x12\x18\n" +
 	"\x14SEVERITY_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10SEVERITY_WARNING\x10\x01\x12\x15\n" +
-	"\x11SEVERITY_CRITICAL\x10\x02*\xec\b\n" +
+	"\x11SEVERITY_CRITICAL\x10\x02*\xb1\t\n" +
 	"\vProblemKind\x12\x1c\n" +
 	"\x18PROBLEM_KIND_UNSPECIFIED\x10\x00\x12\x1a\n" +
 	"\x16PROBLEM_KIND_CELL_DOWN\x10\x01\x12\x1d\n" +
@@ -2794,7 +2804,9 @@ const file_fairlead_v1_health_proto_rawDesc = "" +
 	"\x1aPROBLEM_KIND_EXPIRING_KEYS\x10\x1f\x12%\n" +
 	"!PROBLEM_KIND_EXPIRED_CERTIFICATES\x10 \x12\x1c\n" +
 	"\x18PROBLEM_KIND_COST_COPIES\x10!\x12!\n" +
-	"\x1dPROBLEM_KIND_TENANTS_AFFECTED\x10\"B;Z9github.com/fairlead/fairlead/proto/fairlead/v1;fairleadv1b\x06proto3"
+	"\x1dPROBLEM_KIND_TENANTS_AFFECTED\x10\"\x12\x1f\n" +
+	"\x1bPROBLEM_KIND_STALLED_WRITES\x10#\x12\"\n" +
+	"\x1ePROBLEM_KIND_STALLED_DELETIONS\x10$B;Z9github.com/fairlead/fairlead/proto/fairlead/v1;fairleadv1b\x06proto3"
 
 var (
 	file_fairlead_v1_health_proto_rawDescOnce sync.Once

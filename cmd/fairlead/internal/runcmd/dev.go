@@ -119,7 +119,8 @@ func dev(a *cli.App, cmd *cobra.Command) error {
 	}
 
 	err = server.Wait(cmd.Context())
-	a.Notef("Stopping: finishing open requests and closing the logs.")
+	a.Notef("Stopping: finishing open requests and closing the logs. " +
+		"Press Ctrl-C again to end the server at once.")
 	return errors.Join(err, server.Close())
 }
 

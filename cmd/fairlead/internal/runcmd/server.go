@@ -98,7 +98,7 @@ func server(a *cli.App, cmd *cobra.Command) error {
 	}
 
 	err = running.Wait(cmd.Context())
-	cfg.Logger.Info("server is stopping")
+	cfg.Logger.Info("server is stopping", "hint", "a second Ctrl-C or SIGTERM ends it at once")
 	return errors.Join(err, running.Close())
 }
 

@@ -141,24 +141,16 @@ func headline(x *pb.Incident, shared bool) string {
 	return a.Headline(scope)
 }
 
-// sharedHeadline states no number of slots. A cell's part of shared workers changes from second to
+// sharedHeadline states no total of slots. A cell's part of shared workers changes from second to
 // second, and would be taken for the size of the fleet.
 func sharedHeadline(a cause.Account, scope cause.Scope) string {
-	catchingUp := a.Facts.Ended && !scope.Over
-	overloaded := a.Cause == cause.TooFewWorkers && a.Operation == ""
-
-	switch {
-	case catchingUp, a.Neighbour != "", a.NeighbourCell != "":
-	case a.Cause == cause.WorkersLost:
-		return scope.Cell + " lost workers"
-	case overloaded && scope.Over:
-		return scope.Cell + " had more work than the slots open to it"
-	case overloaded:
-		return scope.Cell + " has more work than the slots open to it"
-	}
-
-	scope.Held = 0
-	return a.Headline(scope)
+	total := display.Count(scope.Slots, "slot", "slots")
+	return strings.NewReplacer(
+		" "+display.Number(scope.Held)+" of "+total, " "+display.Count(scope.Held, "slot", "slots"),
+		" and is down to "+total, "",
+		" and was down to "+total, "",
+		" the "+total, " the slots",
+	).Replace(a.Headline(scope))
 }
 
 // advice returns the generic mitigation for an incident's cause, for use without a simulation. It

@@ -19,7 +19,7 @@ func ForecastTime(from, at time.Time) string {
 }
 
 // Recommended returns the mitigation that a report's headline names, or nil. The headline names none
-// if the forecast is out of date, or if the cause has ended.
+// if the forecast is out of date or omits the cause, or if the cause has ended.
 func Recommended(report *pb.GetIncidentResponse) *pb.Remedy {
 	all := report.GetRemedies()
 	if len(all) == 0 || !strings.HasPrefix(report.GetVerdict().GetHeadline(), all[0].GetTitle()) {

@@ -56,6 +56,16 @@ func TestNoMitigationIsRecommendedOnceTheCauseHasEnded(t *testing.T) {
 	}
 }
 
+func TestNoRecoveryIsPromisedWhileAnotherCellHoldsTheSlots(t *testing.T) {
+	f := forecastOfOverload()
+	f.Incident.Cause = "neighbour"
+	f.Incident.NeighbourCell = "cell-b"
+
+	if got, want := f.Report(began).Verdict.Headline, advice(f.Incident, false); got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
 func TestAnIneffectiveMitigationDeniesNoLateJob(t *testing.T) {
 	f := forecastOfOverload()
 	for late, want := range map[int64]string{0: "already overdue", 5: "5 more late jobs"} {

@@ -197,6 +197,12 @@ func (f *Findings) Report(now cell.Instant, others ...*pb.Incident) *pb.GetIncid
 		return r
 	}
 
+	if r.Forecast && x.NeighbourCell != "" {
+		r.Verdict.Notes = append(r.Verdict.Notes, "The simulation omits the jobs of "+x.NeighbourCell+
+			", so the delay may last longer than shown below.")
+		return r
+	}
+
 	// The overview asks for no action once the cause has ended, and the report must agree.
 	if r.Forecast && problem.DelayOfIncident(x).Facts.Ended {
 		return r

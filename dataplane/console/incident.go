@@ -167,7 +167,7 @@ func slotsChart(got *pb.GetIncidentResponse) *chart {
 	c := newChart(from, to, layout, top, amount)
 	c.Label = fmt.Sprintf("Slots held in %s from %s to %s",
 		got.GetCell(), from.Format(layout), to.Format(layout))
-	c.Head = []string{"UTC", cause, "affected tenants", "others", "slots"}
+	c.Head = []string{"UTC", cause, "affected tenants", "others", "the cell's part of the slots"}
 
 	for i, fill := range []string{fillCause, fillOwn, fillRest} {
 		c.Key = append(c.Key, part{Fill: fill, Name: c.Head[1+i]})

@@ -80,6 +80,10 @@ func testScreensCountTheConnectedSlots(t *testing.T) {
 		}
 	}
 
+	if out := f.run("tenant explain acme"); !strings.Contains(out, "of the cell's 16") {
+		t.Errorf("the tenant's view omits the slots that cell-b uses:\n%s", out)
+	}
+
 	rows := regexp.MustCompile(`cell-a .* 16 \(shared\) .*\n *cell-b .* 19 \(shared\) `)
 	for _, line := range []string{"status", "top"} {
 		if out := f.run(line); !rows.MatchString(out) {

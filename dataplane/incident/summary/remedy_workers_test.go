@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/fairlead/fairlead/cell/history/scene"
 	"github.com/fairlead/fairlead/cell/sim/remedy"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
@@ -29,12 +30,13 @@ func TestASharedWorkerAddsAllOfItsSlots(t *testing.T) {
 	f := Findings{
 		Cell:       "cell-a",
 		Current:    &pb.CellOverview{Workers: 3, WorkersShared: 3, SlotsConnected: 24},
-		Comparison: &remedy.Comparison{Operation: "mail", Present: 3, SlotsEach: 3},
+		Comparison: &remedy.Comparison{Operation: "mail", Present: 2, SlotsEach: 3},
 	}
+	f.Scene = &scene.Scene{Workers: []scene.Workers{{Count: 2, Slots: 6}}}
 	m := &pb.Remedy{}
 	f.addWorkers(m, 2)
 
-	if m.Title != "Start 2 more workers" || !strings.Contains(m.Detail, "adds 16 slots") {
+	if m.Title != "Start 2 more workers" || !strings.Contains(m.Detail, "16 slots; 3 workers") {
 		t.Error(m)
 	}
 }

@@ -25,7 +25,8 @@ next step. Without an argument, the command explains the worst delays of the who
 its other problems. It changes nothing, and works while the control plane is down.
 
 A table follows with the tenants, operations and workers that have changed most, even if no cause is
-known. Each figure covers about the last 15 seconds, and its usual value is in parentheses.
+known. Each figure covers about the last 15 seconds, and its usual value is in parentheses. For a
+tenant or an operation, the table has only its row.
 
 NAME is a job id, a tenant, a budget or an operation, which are tried in that order. Put the KIND
 before a name that is ambiguous: job, tenant, budget or operation.

@@ -11,7 +11,7 @@ import (
 )
 
 var (
-	outlierScenes = flag.Uint64("outliers.scenes", 10, "the number of scenes without a bad worker")
+	outlierScenes = flag.Uint64("outliers.scenes", 10, "the number of generated scenes of each kind")
 	outlierSeed   = flag.Uint64("outliers.seed", 0, "the seed of the first such scene")
 )
 
@@ -60,11 +60,7 @@ func playSoundWorkers(t *testing.T, seed uint64, rule bool) (*outlierScene, time
 		s.pass(1)
 	}
 
-	var work time.Duration
-	for _, p := range s.order {
-		work += time.Duration(p.done) * p.run
-	}
-	return s, work
+	return s, s.completedWork()
 }
 
 // generateFailures returns flaky jobs, and one of five kinds of trouble that is no worker's fault.

@@ -18,8 +18,8 @@ func TestRepairIsNoticedAmongJobsWithOneAttempt(t *testing.T) {
 	s.add(1000, "acme", 3*time.Second, oneAttempt())
 	s.pass(20)
 	s.wantSlowed("w0[op]")
-	if probes := s.startsOn(k, 90); probes > 2 {
-		t.Errorf("%d jobs failed as probes in 90 s", probes)
+	if trials := s.startsOn(k, 90); trials > 2 {
+		t.Errorf("%d jobs failed as trial jobs in 90 s", trials)
 	}
 
 	k.rejects = nil

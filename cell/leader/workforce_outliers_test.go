@@ -201,8 +201,8 @@ func TestRepairIsNoticedWithoutABacklog(t *testing.T) {
 
 func TestSlowedWorkerKeepsItsOtherOperations(t *testing.T) {
 	s, k := newSlowedScene(t, 600, 3*time.Second)
-	if probes := s.startsOn(k, 30); probes < 4 || probes > 6 {
-		t.Errorf("it got %d probes in 30 s", probes)
+	if trials := s.startsOn(k, 30); trials < 4 || trials > 6 {
+		t.Errorf("it got %d trial jobs in 30 s", trials)
 	}
 
 	s.add(400, "globex", time.Second, engine.Spec{Operation: "sms"})
@@ -232,7 +232,7 @@ func TestQuietTenantsDoNotPayForASlowedWorker(t *testing.T) {
 
 	for _, p := range slices.Concat(quiet, once) {
 		if p.failed > 0 {
-			t.Errorf("%s was a probe", p.name)
+			t.Errorf("%s was a trial job", p.name)
 		}
 	}
 	for _, p := range quiet[10:] {

@@ -15,11 +15,11 @@ const (
 	holdUntilIdle                   // it must run alone, but the worker must stay in service
 	holdUntilEstablished            // it gets a trial if its new worker lives that long
 	holdForWorker                   // it was picked for another worker, and waits for a poll
-	holdForProbe                    // likewise, and it tests a slowed worker
+	holdForSlowed                   // likewise, and it tests a slowed worker
 )
 
 // awaitsPoll reports whether the lease needs only a poll with a free slot.
-func (r holdReason) awaitsPoll() bool { return r == holdForWorker || r == holdForProbe }
+func (r holdReason) awaitsPoll() bool { return r == holdForWorker || r == holdForSlowed }
 
 // awaitsTrial reports whether the worker should be emptied for one of its withheld leases.
 func (s *session) awaitsTrial() bool {
@@ -75,7 +75,7 @@ func (ts *trials) deliverWithheld() {
 // reports whether it did. A job whose worker was never set aside then runs without a trial.
 func (ts *trials) offer(le *lease, c *Call) bool {
 	s, now := le.session, ts.core.draft.now
-	tooNew := le.hold != holdForProbe && ts.sessions.tooNew(s)
+	tooNew := le.hold != holdForSlowed && ts.sessions.tooNew(s)
 	if le.frozen() || le.token.Attempt == 0 || tooNew {
 		return false
 	}

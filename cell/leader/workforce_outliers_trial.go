@@ -8,19 +8,19 @@ import (
 	"github.com/fairlead/fairlead/cell/sched"
 )
 
-// A probe is a job that tests a slowed worker. It is picked for another worker as usual, and then
-// handed over, so it passes no job and exceeds no limit.
+// A trial job tests a slowed worker. It is picked for another worker as usual, and then handed
+// over, so it passes no job and exceeds no limit.
 
 const (
-	// probeEvery is the least time between two probes of a worker and an operation. The first few come
-	// after firstProbesEvery, so that a false alarm ends soon.
-	probeEvery, firstProbesEvery = 5 * time.Second, time.Second
-	// backlogPatience is how long a probe waits for a backlog's job, which a retry hardly delays.
+	// trialEvery is the least time between two trial jobs of a streak. The first few come after
+	// firstTrialsEvery, so that a false alarm ends soon.
+	trialEvery, firstTrialsEvery = 5 * time.Second, time.Second
+	// backlogPatience is how long a trial waits for a backlog's job, which a retry hardly delays.
 	backlogPatience = 30 * time.Second
 )
 
-// probeHost returns the slowed worker that should get a job that was picked for s, or nil.
-func (ol *outliers) probeHost(s *session, g *sched.Grant) *session {
+// trialJobHost returns the slowed worker that should get a job that was picked for s, or nil.
+func (ol *outliers) trialJobHost(s *session, g *sched.Grant) *session {
 	if len(ol.watched) == 0 || s.private() {
 		return nil
 	}
@@ -29,9 +29,9 @@ func (ol *outliers) probeHost(s *session, g *sched.Grant) *session {
 	for _, k := range ol.byOperation[g.Item.Operation] {
 		host := k.session
 		mayRun := host.group == s.group && host.classes[g.Item.Lane.Class.Index()]
-		if mayRun && k.awaitsProbe(now) && ol.suitsProbe(k, g) {
-			k.probes++
-			k.probedAt = now
+		if mayRun && k.awaitsTrialJob(now) && ol.suitsTrialJob(k, g) {
+			k.trials++
+			k.trialAt = now
 			return host
 		}
 	}
@@ -43,19 +43,19 @@ func (k *streak) inEffect() bool {
 	return k.slowed() && cell.Excludes(k.session.operations, k.operation)
 }
 
-// awaitsProbe reports whether a probe is due, and the worker could start it.
-func (k *streak) awaitsProbe(now cell.Instant) bool {
-	pause := probeEvery
-	if !k.proven && k.probes <= provingRounds {
-		pause = firstProbesEvery
+// awaitsTrialJob reports whether a trial job is due, and the worker could start it.
+func (k *streak) awaitsTrialJob(now cell.Instant) bool {
+	pause := trialEvery
+	if !k.proven && k.trials <= provingRounds {
+		pause = firstTrialsEvery
 	}
 	switch {
-	case k.probedAt > k.failedAt:
-		pause += k.longest // or a worker whose failures take long would fill up with probes
+	case k.trialAt > k.failedAt:
+		pause += k.longest // or a worker whose failures take long would fill up with trial jobs
 	case !k.proven && k.witness != 0 && k.rounds < provingRounds:
 		pause = 0 // or a short backlog would end without a proof
 	}
-	if now.Sub(k.probedAt) < pause || !k.inEffect() {
+	if now.Sub(k.trialAt) < pause || !k.inEffect() {
 		return false
 	}
 
@@ -64,28 +64,28 @@ func (k *streak) awaitsProbe(now cell.Instant) bool {
 	return asks && s.freeLeases(false) > 0 && len(s.withheld) == 0 && !s.setAside
 }
 
-// suitsProbe reports whether a job can afford to fail on a streak's worker.
-func (ol *outliers) suitsProbe(k *streak, g *sched.Grant) bool {
+// suitsTrialJob reports whether a job can afford to fail on a streak's worker.
+func (ol *outliers) suitsTrialJob(k *streak, g *sched.Grant) bool {
 	retry, failed := ol.attemptsOf(g.Item.ID)
 	attempts := retry.Attempts()
 	k.fragile = attempts-failed < 2
 	ofBacklog := ol.core.sched.Query().OfBacklog(g.Item.ID)
-	unprobed := ol.core.draft.now.Sub(max(k.probedAt, k.slowedAt))
+	untested := ol.core.draft.now.Sub(max(k.trialAt, k.slowedAt))
 
 	switch {
-	case attempts == 1 && !retry.AtMostOnce() && unprobed >= unprobedBacklogMax:
+	case attempts == 1 && !retry.AtMostOnce() && untested >= untestedBacklogMax:
 		// Every Celery task has one attempt. One is risked only if the worker's slots are missed.
-		return ofBacklog || ol.core.sched.Query().Awaited(k.operation, nil, probeEvery)
+		return ofBacklog || ol.core.sched.Query().Awaited(k.operation, nil, trialEvery)
 	case k.fragile:
 		// If every job has one attempt, only such a job can tell a bad worker from a few bad jobs.
-		decisive := !k.proven && (k.probes == 0 || k.witness != 0)
+		decisive := !k.proven && (k.trials == 0 || k.witness != 0)
 		return decisive && attempts == 1 && !k.failedRetryable && k.covers(g.Item.Lane.Tenant)
 	case !k.proven:
 		return ofBacklog || k.covers(g.Item.Lane.Tenant)
 	case ofBacklog && failed == 0 && g.Item.Deadline == 0:
 		return true
 	default:
-		return unprobed >= backlogPatience
+		return untested >= backlogPatience
 	}
 }
 
@@ -108,11 +108,11 @@ func (ol *outliers) attemptsOf(id cell.JobID) (retry engine.Retry, failed int32)
 	return engine.Retry{}, 0
 }
 
-// leaseProbe seals the grant of a probe, which its host's poll delivers.
-func (wf *workforce) leaseProbe(host *session, g *sched.Grant) {
+// leaseTrialJob seals the grant of a trial job, which its host's poll delivers.
+func (wf *workforce) leaseTrialJob(host *session, g *sched.Grant) {
 	worker := sched.Worker{Name: host.id.Name, Slots: host.slots}
 	wf.core.sched.Transfer(g.Item.ID, host.offer, host.classes, worker)
 	g.TenantSlotsMax = 0 // it was meant for the other worker
 
-	wf.leaseWithheld(host, g, holdForProbe)
+	wf.leaseWithheld(host, g, holdForSlowed)
 }

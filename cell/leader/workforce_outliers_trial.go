@@ -75,7 +75,7 @@ func (ol *outliers) suitsTrialJob(k *streak, g *sched.Grant) bool {
 	switch {
 	case attempts == 1 && !retry.AtMostOnce() && untested >= untestedBacklogMax:
 		// Every Celery task has one attempt. One is risked only if the worker's slots are missed.
-		return ofBacklog || ol.core.sched.Query().Awaited(k.operation, nil, trialEvery)
+		return ofBacklog || ol.core.sched.Query().AwaitedFor(k.operation, trialEvery)
 	case k.fragile:
 		// If every job has one attempt, only such a job can tell a bad worker from a few bad jobs.
 		decisive := !k.proven && (k.trials == 0 || k.witness != 0)

@@ -9,44 +9,44 @@ import (
 	"github.com/fairlead/fairlead/cell/sched/headroom"
 )
 
-// awaitedQueuesMax limits the queues that anyRunnable examines. It ignores further ones.
+// awaitedQueuesMax limits the queues that Awaited examines. It ignores further ones.
 const awaitedQueuesMax = 256
 
-// Awaited reports whether a job of an operation lacks only a slot, and is at least of the given age.
-// It leaves out the jobs of some tenants.
-func (qy Query) Awaited(name cell.Operation, except []cell.TenantID, age time.Duration) bool {
-	return qy.anyRunnable(name, func(q *queue) bool {
-		oldEnough := qy.s.now.Sub(q.top.head().Created) >= age
-		return oldEnough && !slices.Contains(except, q.lane.owner.node.ID())
+// Waiter describes a tenant's queue of jobs that lack only a slot.
+type Waiter struct {
+	Tenant cell.TenantID
+	Age    time.Duration // of its next job
+	Left   time.Duration // until its soonest deadline; centuries if there is none
+}
+
+// Awaited reports whether an operation has a matching waiter.
+func (qy Query) Awaited(name cell.Operation, matches func(Waiter) bool) bool {
+	queues := qy.s.offers.known(name).queues
+	return slices.ContainsFunc(queues[:min(len(queues), awaitedQueuesMax)], func(q *queue) bool {
+		runnable := q.top != nil && !q.lane.owner.blocked() && !q.lane.suspended()
+		return runnable && matches(Waiter{
+			Tenant: q.lane.owner.node.ID(),
+			Age:    qy.s.now.Sub(q.top.head().Created), Left: q.soonest().Sub(qy.s.now),
+		})
 	})
 }
 
-// Expiring reports whether jobs of an operation lack only a slot, and the deadline of one is near.
-// It leaves out the jobs of some tenants.
-func (qy Query) Expiring(name cell.Operation, except []cell.TenantID, within time.Duration) bool {
-	return qy.anyRunnable(name, func(q *queue) bool {
-		return q.soonest() <= qy.s.now.Add(within) && !slices.Contains(except, q.lane.owner.node.ID())
-	})
+// AwaitedFor reports whether an operation has a waiter of at least the given age.
+func (qy Query) AwaitedFor(name cell.Operation, age time.Duration) bool {
+	return qy.Awaited(name, func(w Waiter) bool { return w.Age >= age })
 }
 
-// ExpiringOperations returns the sorted operations for which [Query.Expiring] holds, and that have
-// a waiting job of at least the given age.
+// ExpiringOperations returns the sorted operations that have a waiter near its deadline, and one of
+// at least the given age.
 func (qy Query) ExpiringOperations(age, within time.Duration) (names []cell.Operation) {
+	expiring := func(w Waiter) bool { return w.Left <= within }
 	for name, op := range qy.s.offers.operations { // order-free: sorted below
-		if op.sets != 0 && qy.Expiring(name, nil, within) && qy.Awaited(name, nil, age) {
+		if op.sets != 0 && qy.Awaited(name, expiring) && qy.AwaitedFor(name, age) {
 			names = append(names, name)
 		}
 	}
 	slices.Sort(names)
 	return names
-}
-
-// anyRunnable reports whether a queue of an operation lacks only a slot, and matches.
-func (qy Query) anyRunnable(name cell.Operation, matches func(*queue) bool) bool {
-	queues := qy.s.offers.known(name).queues
-	return slices.ContainsFunc(queues[:min(len(queues), awaitedQueuesMax)], func(q *queue) bool {
-		return q.top != nil && !q.lane.owner.blocked() && !q.lane.suspended() && matches(q)
-	})
 }
 
 // OfBacklog reports whether a job was leased while its tenant was not quiet, and is not one of the

@@ -56,15 +56,8 @@ func testFailingWorker(t *testing.T, globexIn, pinnedTo string, tenants []string
 	}
 	p := startPopulation(t, cfg)
 
-	var services [4]exportService
-	bad := &services[0]
+	bad := startExporters(p, pinnedTo)
 	bad.broken.Store(true)
-	for i := range services {
-		services[i].startWorker(p, fmt.Sprint("exporter-", i), pinnedTo)
-	}
-	p.await("the workers", func() bool {
-		return strings.Count(p.run("worker", "list"), "exporter-") == 4
-	})
 
 	job := client.Job{Operation: "export", Retry: client.RetryPolicy{AttemptsMax: 3}}
 	ids := map[string][]string{}
@@ -80,17 +73,7 @@ func testFailingWorker(t *testing.T, globexIn, pinnedTo string, tenants []string
 		t.Error("want exporter-0 to be shown as slowed")
 	}
 
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
-	defer cancel()
-	failed := 0
-	for _, tenant := range tenants {
-		c := p.Client(tenant)
-		for _, id := range ids[tenant] {
-			if j, _ := c.Wait(ctx, id); j.GetState() != pb.JobState_JOB_STATE_SUCCEEDED {
-				failed++
-			}
-		}
-	}
+	failed := countUnsuccessful(p, ids)
 	t.Logf("%d jobs failed, and the bad worker had %d attempts", failed, bad.attempts.Load())
 	if failed > 15 {
 		t.Fatal("want at most 15 failed jobs")
@@ -104,6 +87,122 @@ func testFailingWorker(t *testing.T, globexIn, pinnedTo string, tenants []string
 		return bad.running.Load() >= 3
 	})
 	t.Logf("it had its load %v after the repair", time.Since(repaired).Round(time.Second))
+}
+
+// startExporters starts four workers, and returns the service behind the first.
+func startExporters(p *population, pinnedTo string) *exportService {
+	var services [4]exportService
+	for i := range services {
+		services[i].startWorker(p, fmt.Sprint("exporter-", i), pinnedTo)
+	}
+	p.await("the workers", func() bool {
+		return strings.Count(p.run("worker", "list"), "exporter-") == len(services)
+	})
+	return &services[0]
+}
+
+// countUnsuccessful waits for each tenant's jobs, and counts those that do not succeed.
+func countUnsuccessful(p *population, ids map[string][]string) (n int) {
+	ctx, cancel := context.WithTimeout(p.t.Context(), 5*time.Minute)
+	defer cancel()
+
+	for tenant := range ids {
+		c := p.Client(tenant)
+		for _, id := range ids[tenant] {
+			if j, _ := c.Wait(ctx, id); j.GetState() != pb.JobState_JOB_STATE_SUCCEEDED {
+				n++
+			}
+		}
+	}
+	return n
+}
+
+func TestFailingWorkerBesideFiveBacklogs(t *testing.T) {
+	for _, c := range []struct{ cells, attempts, failedMax int }{
+		{1, 3, 0}, {1, 1, 30}, {2, 3, 0}, {2, 1, 30},
+	} {
+		t.Run(fmt.Sprintf("cells=%d,attempts=%d", c.cells, c.attempts), func(t *testing.T) {
+			simulated.Run(t, func(t *testing.T) {
+				if playFiveBacklogs(t, c.cells, c.attempts) > c.failedMax {
+					t.Errorf("want at most %d failed jobs", c.failedMax)
+				}
+			})
+		})
+	}
+}
+
+// playFiveBacklogs breaks one of four workers during 300 jobs, and counts the jobs that fail.
+func playFiveBacklogs(t *testing.T, cells, attempts int) int {
+	cfg := harness.ClusterConfig{
+		Cells: map[string]int{}, Placed: map[string]string{},
+		Tenants: []string{"acme", "globex", "hooli", "initech", "umbrella"},
+	}
+	for i, tenant := range cfg.Tenants {
+		home := []string{pool, "cell-b"}[i%cells]
+		cfg.Cells[home], cfg.Placed[tenant] = 1, home
+	}
+	p := startPopulation(t, cfg)
+	bad := startExporters(p, "")
+
+	job := client.Job{Operation: "export", Retry: client.RetryPolicy{AttemptsMax: attempts}}
+	ids := map[string][]string{}
+	for _, tenant := range cfg.Tenants {
+		ids[tenant] = submitRepeated(t, p.Client(tenant), job, 60)
+	}
+	harness.Pause(t, 4*time.Second)
+	bad.broken.Store(true)
+
+	failed := countUnsuccessful(p, ids)
+	t.Logf("%d jobs failed, and the bad worker had %d attempts", failed, bad.attempts.Load())
+	return failed
+}
+
+// One of two sound workers is busy for an hour, so the other gets all of acme's bad jobs. globex
+// needs that worker for all but a few seconds until its deadline.
+func TestBadJobsLetNoBacklogOfAnotherCellExpire(t *testing.T) {
+	for _, jobs := range []int{8, 30} {
+		for _, badDeadline := range []time.Duration{0, 25 * time.Second} {
+			t.Run(fmt.Sprint(jobs, ",", badDeadline), func(t *testing.T) {
+				simulated.Run(t, func(t *testing.T) { testBadJobsInAnotherCell(t, jobs, badDeadline) })
+			})
+		}
+	}
+}
+
+func testBadJobsInAnotherCell(t *testing.T, jobs int, badDeadline time.Duration) {
+	p := startPopulation(t, harness.ClusterConfig{
+		Cells: map[string]int{pool: 1, "cell-b": 1}, Tenants: []string{"acme", "globex"},
+		Placed: map[string]string{"acme": pool, "globex": "cell-b"},
+	})
+
+	var busy atomic.Bool
+	handle := func(ctx context.Context, task *worker.Task) (client.Payload, error) {
+		switch {
+		case task.Tenant == "acme":
+			return client.Payload{}, errors.Join(errors.New("bad row"), client.Pause(ctx, time.Second/50))
+		case busy.CompareAndSwap(false, true):
+			return client.Payload{}, client.Pause(t.Context(), time.Hour)
+		}
+		return client.Payload{}, client.Pause(ctx, 2*time.Second)
+	}
+	for _, name := range []string{"first", "second"} {
+		handlers := worker.NewRegistry()
+		noError(t, handlers.Add("export", handle))
+		runWorker(t, worker.Config{Client: p.ClientConfig("worker"), Name: name, Slots: 1}, handlers)
+	}
+	job := client.Job{Operation: "export", Retry: client.RetryPolicy{AttemptsMax: 1}}
+	submitRepeated(t, p.Client("globex"), job, 1)
+	p.await("the long job", busy.Load)
+
+	job.DeadlineAfter = time.Duration(2*jobs+4) * time.Second
+	good := submitRepeated(t, p.Client("globex"), job, jobs)
+	harness.Pause(t, 3*time.Second)
+	job.DeadlineAfter = badDeadline
+	submitRepeated(t, p.Client("acme"), job, 40)
+
+	if lost := countUnsuccessful(p, map[string][]string{"globex": good}); lost > 0 {
+		t.Errorf("%d jobs of globex have expired", lost)
+	}
 }
 
 // A worker that one cell has slowed may be sound for the tenants of another.

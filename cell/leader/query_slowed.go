@@ -51,9 +51,8 @@ func (q *Query) slowedOperations(s *session) (operations []cell.Operation) {
 // slowedWithProof reports whether a platform worker is slowed for jobs that others have completed.
 func (q *Query) slowedWithProof(session string) bool {
 	s := q.sessions.byID[SessionID{Name: session}]
-	return s != nil && slices.ContainsFunc(s.slowedFor, func(op cell.Operation) bool {
-		return s.streaks[op].proven
-	})
+	proven := func(op cell.Operation) bool { return s.streaks[op].proven }
+	return s != nil && slices.ContainsFunc(s.slowedFor, proven)
 }
 
 // reported reports whether a streak slows its worker, other than for the moment that it takes to

@@ -21,14 +21,10 @@ const (
 
 // trialJobHost returns the slowed worker that should get a job that was picked for s, or nil.
 func (ol *outliers) trialJobHost(s *session, g *sched.Grant) *session {
-	if len(ol.watched) == 0 || s.private() {
-		return nil
-	}
-
 	now := ol.core.draft.now
 	for _, k := range ol.byOperation[g.Item.Operation] {
 		host := k.session
-		mayRun := host.group == s.group && host.classes[g.Item.Lane.Class.Index()]
+		mayRun := !s.private() && host.group == s.group && host.classes[g.Item.Lane.Class.Index()]
 		if mayRun && k.awaitsTrialJob(now) && ol.suitsTrialJob(k, g) {
 			k.trials++
 			k.trialAt = now
@@ -55,13 +51,11 @@ func (k *streak) awaitsTrialJob(now cell.Instant) bool {
 	case !k.proven && k.witness != 0 && k.rounds < provingRounds:
 		pause = 0 // or a short backlog would end without a proof
 	}
-	if now.Sub(k.trialAt) < pause || !k.inEffect() {
-		return false
-	}
 
 	s := k.session
 	asks := s.listed > 0 || s.poll != nil
-	return asks && s.freeLeases(false) > 0 && len(s.withheld) == 0 && !s.setAside
+	available := asks && s.freeLeases(false) > 0 && len(s.withheld) == 0 && !s.setAside
+	return available && now.Sub(k.trialAt) >= pause && k.inEffect()
 }
 
 // suitsTrialJob reports whether a job can afford to fail on a streak's worker.

@@ -12,9 +12,8 @@ import (
 // over, so it passes no job and exceeds no limit.
 
 const (
-	// trialEvery is the least time between two trial jobs of a streak. The first few come after
-	// firstTrialsEvery, so that a false alarm ends soon.
-	trialEvery, firstTrialsEvery = 5 * time.Second, time.Second
+	// trialEvery is the least time between two trial jobs of a streak.
+	trialEvery = 5 * time.Second
 	// backlogPatience is how long a trial waits for a backlog's job, which a retry hardly delays.
 	backlogPatience = 30 * time.Second
 )
@@ -26,7 +25,6 @@ func (ol *outliers) trialJobHost(s *session, g *sched.Grant) *session {
 		host := k.session
 		mayRun := !s.private() && host.group == s.group && host.classes[g.Item.Lane.Class.Index()]
 		if mayRun && k.awaitsTrialJob(now) && ol.suitsTrialJob(k, g) {
-			k.trials++
 			k.trialAt = now
 			return host
 		}
@@ -42,9 +40,6 @@ func (k *streak) inEffect() bool {
 // awaitsTrialJob reports whether a trial job is due, and the worker could start it.
 func (k *streak) awaitsTrialJob(now cell.Instant) bool {
 	pause := trialEvery
-	if !k.proven && k.trials <= provingRounds {
-		pause = firstTrialsEvery
-	}
 	switch {
 	case k.trialAt > k.failedAt:
 		pause += k.longest // or a worker whose failures take long would fill up with trial jobs
@@ -72,7 +67,7 @@ func (ol *outliers) suitsTrialJob(k *streak, g *sched.Grant) bool {
 		return ofBacklog || ol.core.sched.Query().AwaitedFor(k.operation, trialEvery)
 	case k.fragile:
 		// If every job has one attempt, only such a job can tell a bad worker from a few bad jobs.
-		decisive := !k.proven && (k.trials == 0 || k.witness != 0)
+		decisive := !k.proven && (k.trialAt == 0 || k.witness != 0)
 		return decisive && attempts == 1 && !k.failedRetryable && k.covers(g.Item.Lane.Tenant)
 	case !k.proven:
 		return ofBacklog || k.covers(g.Item.Lane.Tenant)

@@ -1,0 +1,247 @@
+package leader
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/sched"
+	"github.com/fairlead/fairlead/cell/sharing"
+)
+
+func TestFalseAlarmRaisesTheEvidenceNeeded(t *testing.T) {
+	for name, c := range map[string]struct {
+		prepare func(*streakScene, *streak)
+		want    streakState
+	}{
+		"ten failures":   {func(*streakScene, *streak) {}, stateWatched},
+		"a proof":        {func(_ *streakScene, k *streak) { k.proven = true }, stateSlowed},
+		"already slowed": {func(s *streakScene, k *streak) { s.rule.enter(k, stateSlowed) }, stateSlowed},
+		"known faulty": {
+			func(s *streakScene, _ *streak) { s.fail(0, "sms", 1).proven = true }, stateSlowed,
+		},
+	} {
+		s := newStreakScene(t, 1, 1)
+		k := s.fail(0, "op", streakLong)
+		s.rule.noteFalseAlarm(k)
+		c.prepare(s, k)
+		if got := s.rule.nextState(k, peerGroups{}); got != c.want {
+			t.Errorf("%s: the next state is %d, want %d", name, got, c.want)
+		}
+	}
+}
+
+// Otherwise, steady bad jobs would excuse a worker that breaks later for longer than necessary.
+func TestOnlyASlowdownProlongsAFalseAlarm(t *testing.T) {
+	s := newStreakScene(t, 1)
+	k := s.fail(0, "op", streakLong)
+	first := s.ago(0)
+	for range 2 {
+		s.rule.nextState(k, peerGroups{})
+		s.rule.core.draft.now++
+	}
+	if got := s.rule.falseAlarms[jobKind{"acme", "op"}].Sub(first); got != falseAlarmLasts {
+		t.Errorf("the false alarm lasts %v", got)
+	}
+}
+
+// newWaiterScene returns a streak of the first of two busy workers, for which a job of globex has
+// waited for six seconds.
+func newWaiterScene(t *testing.T, deadline time.Duration) (*streakScene, *streak) {
+	s := newStreakScene(t, 1, 1)
+	s.add(2, "hooli", time.Hour, engine.Spec{})
+	s.pass(1)
+	s.waitingJob("globex", engine.Spec{Deadline: s.now.Add(deadline)})
+	s.pass(7)
+	return s, s.fail(0, "op", streakLong)
+}
+
+func TestWhichJobsGetAWorkerBack(t *testing.T) {
+	const near, soon, far = 20 * time.Second, 2 * time.Minute, time.Hour
+	for name, c := range map[string]struct {
+		deadline                     time.Duration
+		own, others                  int // the failures of globex and of acme
+		fresh, untried, late, proven bool
+		want                         bool
+	}{
+		"a new job":                  {deadline: far, others: 10, fresh: true, want: true},
+		"a new job of the same kind": {deadline: far, own: 10, fresh: true},
+		"passed over":                {deadline: far, others: 10, late: true},
+		"briefly untried":            {deadline: far, others: 10, untried: true},
+		"long untried":               {deadline: far, others: 10, untried: true, late: true, want: true},
+		"own deadline, new":          {deadline: near, own: 10, fresh: true, want: true},
+		"own deadline, passed over":  {deadline: near, own: 10},
+		"a bystander's deadline":     {deadline: soon, others: 10, want: true},
+		"a stray failure":            {deadline: soon, own: 1, others: 10, want: true},
+		"both fail":                  {deadline: soon, own: 5, others: 5},
+		"both fail, untried":         {deadline: soon, own: 5, others: 5, untried: true, want: true},
+		"both fail, about to expire": {deadline: near, own: 5, others: 5, want: true},
+		"proven":                     {deadline: far, others: 10, fresh: true, proven: true},
+		"proven for others":          {deadline: soon, others: 10, proven: true, want: true},
+		"proven for both":            {deadline: near, own: 5, others: 5, proven: true},
+	} {
+		s, k := newWaiterScene(t, c.deadline)
+		k.tenants, k.proven = failureCounts{"globex": c.own, "acme": c.others}, c.proven
+		if c.fresh {
+			k.lastGrant = s.ago(time.Minute)
+		}
+		if c.late {
+			k.watchedAt = s.ago(trialEvery)
+		}
+		if !c.untried {
+			k.peers.start()
+		}
+
+		if got := s.rule.needed(k); got != c.want {
+			t.Errorf("%s: got %v", name, got)
+		}
+	}
+}
+
+func TestHowLongAWorkerGoesWithoutTrialJobs(t *testing.T) {
+	for name, c := range map[string]struct {
+		streak streak
+		want   time.Duration
+	}{
+		"jobs wait":           {streak{proven: true}, untestedBacklogMax},
+		"fragile jobs wait":   {streak{proven: true, fragile: true}, untestedMax},
+		"unproven":            {streak{fragile: true, failedRetryable: true}, untriedMax},
+		"relapsed":            {streak{fragile: true, lapsed: true}, untriedMax},
+		"retries are at risk": {streak{fragile: true, lapsed: true, failedRetryable: true}, untestedMax},
+	} {
+		s, _ := newWaiterScene(t, time.Hour)
+		k := c.streak
+		k.session, k.operation = s.session(0), "op"
+		for _, waited := range []time.Duration{c.want - 1, c.want} {
+			k.began, k.failedAt = s.ago(waited), s.ago(waited)
+			if got := s.rule.lacksTrialJobs(&k); got != (waited == c.want) {
+				t.Errorf("%s: released after %v: %v", name, waited, got)
+			}
+		}
+	}
+}
+
+func TestHungJobDoesNotExcuseAFaultyWorker(t *testing.T) {
+	s, k := newWaiterScene(t, time.Hour)
+	k.began = epoch
+	if !s.rule.outlastsFailures(k, false) || s.rule.outlastsFailures(k, true) {
+		t.Error("want a job from before the last failure to excuse only a worker in good standing")
+	}
+}
+
+func TestWhichWorkersArePeers(t *testing.T) {
+	for name, c := range map[string]struct {
+		change func(suspect, peer *session)
+		want   bool
+	}{
+		"alike":                {func(_, _ *session) {}, true},
+		"another group":        {func(_, p *session) { p.group = 1 }, false},
+		"no interactive jobs":  {func(_, p *session) { p.classes[0] = false }, false},
+		"no batch jobs":        {func(_, p *session) { p.classes[1] = false }, false},
+		"another operation":    {func(_, p *session) { p.operations = []cell.Operation{"sms"} }, false},
+		"leaving":              {func(_, p *session) { p.leaving = true }, false},
+		"shared":               {func(_, p *session) { p.pool, p.listed = 1, 1 }, true},
+		"shared and unlisted":  {func(_, p *session) { p.pool = 1 }, false},
+		"pinned beside shared": {func(s, _ *session) { s.pool, s.listed = 1, 1 }, false},
+	} {
+		s := newStreakScene(t, 1, 1)
+		k := s.fail(0, "op", streakLong)
+		c.change(s.session(0), s.session(1))
+		if g := (peerGroups{}).of(s.rule.sessions, k); (g.slots == 2) != c.want {
+			t.Errorf("%s: the group has %d slots", name, g.slots)
+		}
+	}
+}
+
+func TestOverlappingPeerGroupsShareTheirLimit(t *testing.T) {
+	s := newStreakScene(t, 1, 1, 1)
+	s.session(1).classes[0] = false
+	first, second := s.fail(0, "op", streakLong), s.fail(1, "op", streakLong)
+
+	groups := peerGroups{}
+	take := func(k *streak) bool { return groups.of(s.rule.sessions, k).take(k) }
+	if !take(first) || take(second) {
+		t.Error("want one of three workers to be slowed")
+	}
+}
+
+func TestGatewaysAreToldOfSlowedSharedWorkers(t *testing.T) {
+	s := newStreakScene(t, 1, 1)
+	for i := range s.workers {
+		s.session(i).pool, s.session(i).listed = 1, 1
+	}
+	s.fail(0, "sms", streakWatched)
+	s.slow("op")
+
+	if got := s.rule.shared.slowed; len(got) != 1 || got[0].Operation != "op" {
+		t.Errorf("the gateways are told %v", got)
+	}
+}
+
+func TestReportOfASlowedWorker(t *testing.T) {
+	for _, proven := range []bool{false, true} {
+		s := newStreakScene(t, 2, 2)
+		k := s.slow("op")
+		k.proven, k.slowedAt, k.session.floating = proven, s.ago(time.Minute), true
+
+		if got := s.lead.Query().SlowedWorkers(); len(got) != 1 || got[0].Proven != proven {
+			t.Errorf("got %+v, want proven: %v", got, proven)
+		}
+		if all, floating := s.lead.Query().slowedSlots(); all != 2 || floating != 2 {
+			t.Errorf("%d slots are idle, and %d of them are floating", all, floating)
+		}
+	}
+}
+
+func TestSlowdownsLeaveOffersForNewWorkers(t *testing.T) {
+	s := newStreakScene(t, 1, 1)
+	earlier := s.slow("op")
+	for i := range sched.OffersMax - offersSpared {
+		k := s.worker(fmt.Sprint("special-", i), 1, 0)
+		k.offer = []cell.Operation{cell.Operation(k.id.Name)}
+		k.start()
+	}
+	s.pass(1)
+
+	later := s.fail(0, "sms", streakLong)
+	s.pass(1)
+	if !earlier.slowed() || later.slowed() {
+		t.Errorf("the streaks are in the states %d and %d", earlier.state, later.state)
+	}
+}
+
+func TestUntriedJobsAreAFalseAlarm(t *testing.T) {
+	s := newStreakScene(t, 1, 1)
+	k := s.slow("op")
+	k.slowedAt = s.ago(untriedMax)
+	if s.rule.nextState(k, peerGroups{}) != stateReleased || !s.rule.raisedFalseAlarm(k) {
+		t.Error("the worker stays suspected")
+	}
+}
+
+func TestAnotherCellsBacklogReleasesASharedWorker(t *testing.T) {
+	for floods := range int64(2) {
+		s := newStreakScene(t)
+		pool := sharing.Pool{
+			ID: 1, Operations: []cell.Operation{"op"}, Classes: [2]bool{true, true},
+			Workers: []sharing.Worker{{Session: "shared", Slots: 4}},
+		}
+		use := sharing.Use{Pool: pool.ID}
+		use.Backlogs.Floods = floods
+		s.call(&Call{Watch: &Watch{
+			RosterVersion: 1, HasRoster: true, Roster: sharing.Roster{Pools: []sharing.Pool{pool}},
+			Elsewhere: &sharing.Elsewhere{HasTenants: true, Uses: []sharing.Use{use}},
+		}}, nil)
+		s.runFor(time.Millisecond)
+
+		k := &streak{
+			session:   s.rule.sessions.byID[SessionID{Name: "shared"}],
+			operation: "op", proven: true, failedAt: s.ago(untestedBacklogMax),
+		}
+		if got := s.rule.lacksTrialJobs(k); got != (floods > 0) {
+			t.Errorf("with %d backlogs elsewhere, got %v", floods, got)
+		}
+	}
+}

@@ -1,0 +1,116 @@
+package leader
+
+import (
+	"testing"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/tenancy"
+)
+
+// The simulation checks every grant against its tenant's shuffle shard and its worker's classes.
+func TestTrialJobStaysInItsShuffleShardAndClass(t *testing.T) {
+	s := newOutlierScene(t, 1)
+	for i, name := range []cell.TenantID{"inside", "outside"} {
+		group := cell.WorkerGroup(i + 1)
+		s.tenant(tenancy.TenantPolicy{Tenant: name, Weight: cell.WeightDefault, Groups: group.Bit()})
+	}
+	bad, peer, stranger := s.worker("bad", 2, 0), s.worker("peer", 4, 0), s.worker("stranger", 4, 0)
+	bad.group, peer.group, stranger.group = 1, 1, 2
+	bad.rejects, bad.classes[cell.ClassBatch.Index()] = everyJob, false
+	for _, k := range s.workers {
+		k.start()
+	}
+	s.pass(1)
+	s.add(30, "inside", time.Second, engine.Spec{})
+	s.pass(20)
+	s.wantSlowed("bad[op]")
+
+	s.add(40, "outside", time.Second, engine.Spec{})
+	s.submitMany(40, plan{tenant: "inside", class: cell.ClassBatch, run: time.Second}, engine.Spec{})
+	if n := s.startsOn(bad, 10); n > 0 {
+		t.Errorf("the worker got %d jobs of another shuffle shard or class", n)
+	}
+
+	s.add(40, "inside", time.Second, engine.Spec{})
+	if s.startsOn(bad, 10) == 0 {
+		t.Error("the worker got no trial job of its own shuffle shard")
+	}
+}
+
+func TestWhenATrialJobIsDue(t *testing.T) {
+	for name, c := range map[string]struct {
+		streak streak
+		pause  time.Duration
+	}{
+		"usually":                {streak{failedAt: epoch}, trialEvery},
+		"the last one runs":      {streak{longest: time.Minute}, trialEvery + time.Minute},
+		"a peer has succeeded":   {streak{failedAt: epoch, witness: epoch}, 0},
+		"likewise, after proof":  {streak{failedAt: epoch, witness: epoch, proven: true}, trialEvery},
+		"likewise, often enough": {streak{failedAt: epoch, witness: epoch, rounds: 3}, trialEvery},
+	} {
+		k := c.streak
+		k.state, k.operation, k.trialAt = stateSlowed, "op", epoch
+		k.session = &session{slots: 1, poll: &Call{}, operations: withoutOp()}
+
+		due := epoch.Add(c.pause)
+		if k.awaitsTrialJob(due-1) || !k.awaitsTrialJob(due) {
+			t.Errorf("%s: want a pause of %v", name, c.pause)
+		}
+
+		k.session.poll = nil
+		if k.awaitsTrialJob(due) {
+			t.Errorf("%s: a worker that asks for no job gets one", name)
+		}
+	}
+}
+
+// withoutOp returns the offer of a slowed worker.
+func withoutOp() []cell.Operation {
+	return cell.OfferWithout([]cell.Operation{"op", "sms"}, []cell.Operation{"op"})
+}
+
+func TestWhichJobsSuitATrial(t *testing.T) {
+	const long = untestedBacklogMax
+	for name, c := range map[string]struct {
+		tenant   cell.TenantID
+		spec     engine.Spec
+		streak   streak
+		untested time.Duration
+		want     bool
+	}{
+		"the same tenant's":         {"acme", engine.Spec{}, streak{}, 0, true},
+		"a quiet tenant's":          {"globex", engine.Spec{}, streak{}, 0, false},
+		"no backlog's, after proof": {"acme", engine.Spec{}, streak{proven: true}, 0, false},
+		"any, after a while":        {"globex", engine.Spec{}, streak{proven: true}, long, true},
+		"one attempt, at first":     {"acme", oneAttempt(), streak{}, 0, true},
+		"one attempt, again":        {"acme", oneAttempt(), streak{trialAt: epoch}, 0, false},
+		"one attempt, for a proof":  {"acme", oneAttempt(), streak{trialAt: epoch, witness: 1}, 0, true},
+		"one attempt, after proof":  {"acme", oneAttempt(), streak{proven: true}, 0, false},
+		"one attempt, needlessly":   {"acme", oneAttempt(), streak{failedRetryable: true}, 0, false},
+		"one attempt, of another":   {"globex", oneAttempt(), streak{}, 0, false},
+		"one attempt, no backlog":   {"acme", oneAttempt(), streak{proven: true}, long, false},
+	} {
+		s := newStreakScene(t)
+		grant := s.waitingJob(c.tenant, c.spec)
+
+		k := c.streak
+		k.operation, k.tenants, k.slowedAt = "op", failureCounts{"acme": 10}, s.ago(c.untested)
+		if got := s.rule.suitsTrialJob(&k, grant); got != c.want {
+			t.Errorf("%s: got %v", name, got)
+		}
+	}
+}
+
+func TestAttemptsCountAnOutcomeThatIsNotApplied(t *testing.T) {
+	s := newStreakScene(t, 1)
+	jobs := s.add(2, "acme", time.Hour, engine.Spec{})
+	s.pass(1)
+
+	for i, want := range []int32{1, 0} {
+		if retry, failed := s.rule.attemptsOf(jobs[i].id); failed != want || retry.Attempts() != 3 {
+			t.Errorf("job %d has used %d of %d attempts", i, failed, retry.Attempts())
+		}
+	}
+}

@@ -73,3 +73,40 @@ func TestPausedJobsKeepNoProblemAlive(t *testing.T) {
 		}
 	}
 }
+
+// A problem remembers only its latest job, which is the paused one here.
+func TestAPauseHidesNoOtherJobsProblem(t *testing.T) {
+	t.Run("another class", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			w := startCell(t, atLevel9)
+			lastingProblems()[problem.FailingJobs](w)
+			id := w.submit(w.acme, &pb.JobSpec{Operation: "op", Class: batch})
+			w.finish("s", failed(w.leaseNow(id), &pb.Failure{Error: "wrong password"}))
+
+			w.storePolicy(paused(t, tenancy.Pause{Class: cell.ClassBatch, Since: w.Now()}))
+			<-time.After(health.Window + time.Minute)
+			w.wantProblem(problem.FailingJobs, "acme")
+		})
+	})
+
+	t.Run("another operation of a budget", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			w := startCell(t, atLevel9)
+			_, err := w.Tenancy().ShareBudgets(t.Context(), &pb.ShareBudgetsRequest{
+				Version: 1, Shares: []*pb.BudgetShare{{
+					Id: "llm", Limit: dailyTokens, Share: 4000,
+					Operations: map[string]int32{"op": 1, "other": 1},
+				}},
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+			lastingProblems()[problem.Throttled](w)
+			w.storePolicy(paused(t, tenancy.Pause{Operation: "op", Since: w.Now()}))
+			w.wantProblem(problem.Throttled, "")
+
+			w.submit(w.acme, &pb.JobSpec{Operation: "other"})
+			w.wantProblem(problem.Throttled, "Budget llm")
+		})
+	})
+}

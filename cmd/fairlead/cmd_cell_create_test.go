@@ -27,6 +27,7 @@ func TestCellCreateAsksBeforeDefaultingToFewerReplicas(t *testing.T) {
 		"confirmed":         {existing: pool, answer: "y", asks: true},
 		"explicit":          {existing: pool, flags: "--replicas 1"},
 		"from standbys":     {existing: pool, flags: "--from-standby"},
+		"JSON output":       {existing: pool, flags: "-o json"},
 		"pool of one":       {existing: "ready-pool"},
 		"only dedicated":    {existing: pool + " --kind dedicated"},
 		"no terminal":       {existing: pool, redirect: func(a *root.App) { a.Interactive = false }},

@@ -35,7 +35,8 @@ func warnAboutTargets(ctx context.Context, s *cli.Session, names []string) {
 // confirmDefaultReplicas asks before the default gives a cell fewer replicas than the pool has.
 // Scripts rely on that default, so it asks only at a terminal.
 func confirmDefaultReplicas(ctx context.Context, s *cli.Session, req *pb.CreateCellRequest) error {
-	if s.Given("replicas") || !s.AtTerminal() {
+	forPerson := s.AtTerminal() && s.Out.Human()
+	if s.Given("replicas") || !forPerson {
 		return nil
 	}
 

@@ -445,6 +445,23 @@ groups:
           summary: 'Writes to the log of {{ $labels.instance }} take over 100 ms'
           runbook: docs/operate/troubleshooting.md#calls-slow
 
+      # A log's only voter waits three minutes for its disk, and then exits.
+      - alert: FairleadDiskStalled
+        expr: max by (namespace, instance) (fairlead_health_problem{kind="stalled_writes"})
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: 'Writes to the log of {{ $labels.instance }} are stalled'
+          runbook: docs/operate/troubleshooting.md#disk-stalled
+
+      - alert: FairleadDeletionStalled
+        expr: max by (namespace) (fairlead_health_problem{kind="stalled_deletions"})
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The data of a deleted tenant is still on disk
+          runbook: docs/operate/troubleshooting.md#deletion-stalled
+
       - alert: FairleadPayloadsDamaged
         expr: max by (namespace, cell) (fairlead_health_problem{kind="damaged_payloads"})
         for: 1m

@@ -119,7 +119,10 @@ func countUnsuccessful(p *population, ids map[string][]string) (n int) {
 
 func TestFailingWorkerBesideFiveBacklogs(t *testing.T) {
 	for _, c := range []struct{ cells, attempts, failedMax int }{
-		{1, 3, 0}, {1, 1, 30}, {2, 3, 0}, {2, 1, 30},
+		{1, 3, 0},
+		{1, 1, 30},
+		{2, 3, 0},
+		{2, 1, 45}, // each cell may need its own ten failures and its own trial jobs
 	} {
 		t.Run(fmt.Sprintf("cells=%d,attempts=%d", c.cells, c.attempts), func(t *testing.T) {
 			simulated.Run(t, func(t *testing.T) {

@@ -53,7 +53,7 @@ func newWaiterScene(t *testing.T, deadline time.Duration) (*streakScene, *streak
 	s := newStreakScene(t, 1, 1)
 	s.add(2, "hooli", time.Hour, engine.Spec{})
 	s.pass(1)
-	s.waitingJob("globex", engine.Spec{Deadline: s.now.Add(deadline)})
+	s.grantOf("globex", engine.Spec{Deadline: s.now.Add(deadline)})
 	s.pass(7)
 	return s, s.fail(0, "op", streakLong)
 }
@@ -128,6 +128,9 @@ func TestHungJobDoesNotExcuseAFaultyWorker(t *testing.T) {
 	k.began = epoch
 	if !s.rule.outlastsFailures(k, false) || s.rule.outlastsFailures(k, true) {
 		t.Error("want a job from before the last failure to excuse only a worker in good standing")
+	}
+	if s.rule.nextState(k, peerGroups{}) != stateWatched {
+		t.Error("the job does not excuse its worker")
 	}
 }
 
@@ -242,6 +245,64 @@ func TestAnotherCellsBacklogReleasesASharedWorker(t *testing.T) {
 		}
 		if got := s.rule.lacksTrialJobs(k); got != (floods > 0) {
 			t.Errorf("with %d backlogs elsewhere, got %v", floods, got)
+		}
+	}
+}
+
+func TestWorkersThatAnotherCellSlowsCountTowardTheLimit(t *testing.T) {
+	for failuresHere := range 2 {
+		s := newStreakScene(t, 1, 1, 1)
+		s.session(1).operations = withoutOp()
+		s.fail(1, "op", failuresHere)
+
+		if k := s.fail(0, "op", streakLong); s.rule.nextState(k, peerGroups{}) == stateSlowed {
+			t.Error("two of three workers are slowed")
+		}
+	}
+}
+
+func TestReviewOfASlowedWorker(t *testing.T) {
+	for name, c := range map[string]struct {
+		want   streakState
+		change func(*streakScene, *streak)
+	}{
+		"unchanged":    {stateSlowed, func(*streakScene, *streak) {}},
+		"old failures": {stateCounted, func(s *streakScene, k *streak) { k.failedAt = s.ago(time.Hour) }},
+		"replaced":     {stateCounted, func(_ *streakScene, k *streak) { k.session.id.Name = "gone" }},
+		"released":     {stateReleased, func(s *streakScene, k *streak) { s.rule.enter(k, stateReleased) }},
+		"leaving":      {stateWatched, func(_ *streakScene, k *streak) { k.session.leaving = true }},
+		"proven, and peers fail lately": {stateSlowed, func(_ *streakScene, k *streak) {
+			k.proven, k.peers = true, peerAttempts{started: 5, failed: 5}
+		}},
+		"few failures, but known faulty": {stateSlowed, func(s *streakScene, k *streak) {
+			k.failures, s.fail(0, "sms", 1).proven = streakWatched, true
+		}},
+	} {
+		s := newStreakScene(t, 1, 4)
+		k := s.slow("op")
+		c.change(s, k)
+		s.rule.due = s.ago(0)
+		s.rule.review()
+		if k.state != c.want {
+			t.Errorf("%s: the state is %d, want %d", name, k.state, c.want)
+		}
+	}
+}
+
+func TestWhichRunningJobsCountAsTried(t *testing.T) {
+	for name, change := range map[string]func(k *streak, peer *session){
+		"alike":             func(*streak, *session) {},
+		"much older":        func(k *streak, _ *session) { k.began = epoch.Add(time.Minute) },
+		"another tenant":    func(k *streak, _ *session) { k.tenants = nil },
+		"another operation": func(k *streak, _ *session) { k.operation = "sms" },
+		"private":           func(_ *streak, peer *session) { peer.leases[0].private = true },
+		"prefetched":        func(_ *streak, peer *session) { peer.leases[0].began = 0 },
+	} {
+		s, k := newWaiterScene(t, time.Hour)
+		k.began, k.tenants = epoch, failureCounts{"hooli": streakLong}
+		change(k, s.session(1))
+		if got := s.rule.tried(k); got != (name == "alike") {
+			t.Errorf("%s: got %v", name, got)
 		}
 	}
 }

@@ -2,6 +2,7 @@ package leader
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -65,8 +66,8 @@ func (s *streakScene) slow(op cell.Operation) *streak {
 	return k
 }
 
-// waitingJob submits a job to a cell without a free slot.
-func (s *streakScene) waitingJob(tenant cell.TenantID, spec engine.Spec) *sched.Grant {
+// grantOf submits a job, and returns a grant of it.
+func (s *streakScene) grantOf(tenant cell.TenantID, spec engine.Spec) *sched.Grant {
 	p := s.add(1, tenant, time.Second, spec)[0]
 	s.runFor(10 * time.Millisecond)
 	return &sched.Grant{Item: s.rule.core.itemOf(s.state.Job(p.id))}
@@ -182,6 +183,9 @@ func TestStrayFailuresMakeSpaceForAStreak(t *testing.T) {
 	for i := range sessionStreaksMax - 1 {
 		s.fail(0, cell.Operation(fmt.Sprint("op", i)), 1)
 	}
+	if n := len(s.session(0).streaks); n != sessionStreaksMax {
+		t.Errorf("the worker has only %d streaks", n)
+	}
 
 	s.slow("sms")
 	if streaks := s.session(0).streaks; len(streaks) != 2 || streaks["op"] != slowed {
@@ -217,5 +221,69 @@ func TestRoundNeedsAFailureAfterAPeersSuccess(t *testing.T) {
 			t.Errorf("failure %d makes %d rounds, want %d", i, k.rounds, want)
 		}
 		s.pass(1)
+	}
+}
+
+func TestUnrelatedAttemptsAreNoEvidence(t *testing.T) {
+	for name, change := range map[string]func(*lease){
+		"another tenant":        func(le *lease) { le.laneState.lane.Tenant = "globex" },
+		"an earlier grant":      func(le *lease) { le.granted-- },
+		"a tenant's own worker": func(le *lease) { le.private = true },
+	} {
+		s := newStreakScene(t, 1, 1)
+		k, le := s.slow("op"), s.lease(1, "acme")
+		change(le)
+		for _, kind := range []engine.OutcomeKind{engine.OutcomeFailure, engine.OutcomeSuccess} {
+			s.rule.noteStart(le, "op")
+			s.rule.noteEnd(le, s.jobOf("op"), &engine.OutcomeFact{Kind: kind})
+		}
+		if k.peers != (peerAttempts{}) || len(s.rule.falseAlarms) > 0 {
+			t.Errorf("%s counts as %+v, with the false alarms %v", name, k.peers, s.rule.falseAlarms)
+		}
+	}
+}
+
+func TestReleasedJobIsNoFailure(t *testing.T) {
+	s := newStreakScene(t, 1)
+	s.rule.noteEnd(s.lease(0, "acme"), s.jobOf("op"), &engine.OutcomeFact{Kind: engine.OutcomeRelease})
+	if len(s.session(0).streaks) > 0 {
+		t.Error("it has begun a streak")
+	}
+}
+
+func TestStreaksAreLimited(t *testing.T) {
+	for _, c := range []struct{ workers, operations, want int }{
+		{1, sessionStreaksMax + 1, sessionStreaksMax},
+		{operationWatchedMax + 1, 1, operationWatchedMax},
+		{operationWatchedMax, 9, watchedMax},
+	} {
+		s := newStreakScene(t, slices.Repeat([]int{1}, c.workers)...)
+		for op := range c.operations {
+			j := s.jobOf(cell.Operation(fmt.Sprint("op", op)))
+			for i := range c.workers * streakWatched {
+				s.rule.noteFailure(s.lease(i%c.workers, "acme"), j)
+			}
+		}
+		if got := len(s.rule.watched); got != c.want {
+			t.Errorf("%+v: %d streaks are watched", c, got)
+		}
+	}
+}
+
+func TestFalseAlarmsAreLimited(t *testing.T) {
+	s := newStreakScene(t, 1)
+	for i := range falseAlarmsMax {
+		s.rule.falseAlarms[jobKind{cell.TenantID(fmt.Sprint("tenant-", i)), "op"}] = s.ago(-1)
+	}
+	k := s.fail(0, "op", 1)
+	s.rule.noteFalseAlarm(k)
+	if !s.rule.raisedFalseAlarm(s.fail(0, "sms", 1)) {
+		t.Error("beyond the limit, some jobs need no proof")
+	}
+
+	s.rule.core.draft.now = s.now.Add(falseAlarmLasts)
+	s.rule.noteFalseAlarm(k)
+	if n := len(s.rule.falseAlarms); n != 1 {
+		t.Errorf("%d false alarms are kept", n)
 	}
 }

@@ -93,7 +93,7 @@ func TestWhichJobsSuitATrial(t *testing.T) {
 		"one attempt, no backlog":   {"acme", oneAttempt(), streak{proven: true}, long, false},
 	} {
 		s := newStreakScene(t)
-		grant := s.waitingJob(c.tenant, c.spec)
+		grant := s.grantOf(c.tenant, c.spec)
 
 		k := c.streak
 		k.operation, k.tenants, k.slowedAt = "op", failureCounts{"acme": 10}, s.ago(c.untested)
@@ -111,6 +111,49 @@ func TestAttemptsCountAnOutcomeThatIsNotApplied(t *testing.T) {
 	for i, want := range []int32{1, 0} {
 		if retry, failed := s.rule.attemptsOf(jobs[i].id); failed != want || retry.Attempts() != 3 {
 			t.Errorf("job %d has used %d of %d attempts", i, failed, retry.Attempts())
+		}
+	}
+}
+
+func TestWhichWorkersCanStartATrialJob(t *testing.T) {
+	for name, change := range map[string]func(*streak){
+		"available":         func(*streak) {},
+		"full":              func(k *streak) { k.session.slots = 0 },
+		"set aside":         func(k *streak) { k.session.setAside = true },
+		"expecting one":     func(k *streak) { k.session.withheld = []*lease{{}} },
+		"slowed elsewhere":  func(k *streak) { k.state = stateWatched },
+		"of an old gateway": func(k *streak) { k.session.operations = []cell.Operation{"op"} },
+	} {
+		k := &streak{state: stateSlowed, operation: "op"}
+		k.session = &session{slots: 1, operations: withoutOp()}
+		k.session.listed = 1
+		change(k)
+		if got := k.awaitsTrialJob(epoch); got != (name == "available") {
+			t.Errorf("%s: got %v", name, got)
+		}
+	}
+}
+
+func TestOwnWorkersJobIsNoTrialJob(t *testing.T) {
+	s := newStreakScene(t, 1, 1)
+	grant := s.grantOf("acme", engine.Spec{})
+	s.pass(2)
+	k := s.slow("op")
+
+	own := &session{id: SessionID{Tenant: "acme"}}
+	if s.rule.trialJobHost(own, grant) != nil ||
+		s.rule.trialJobHost(s.session(1), grant) != k.session {
+		t.Error("want only a platform worker's job to be handed over")
+	}
+}
+
+func TestAtMostOnceJobDoesNotTestARepair(t *testing.T) {
+	for _, spec := range []engine.Spec{oneAttempt(), runOnce()} {
+		s, k := newWaiterScene(t, time.Hour)
+		grant := s.grantOf("acme", spec)
+		k.proven, k.slowedAt = true, s.ago(untestedBacklogMax)
+		if got := s.rule.suitsTrialJob(k, grant); got == spec.Retry.AtMostOnce() {
+			t.Errorf("got %v for %+v", got, spec.Retry)
 		}
 	}
 }

@@ -9,7 +9,6 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
-	"log/slog"
 	"net"
 	"net/http"
 	"os"
@@ -40,6 +39,8 @@ const (
 	stageHost = "jobs.example.test"
 )
 
+var stageCells = []string{"cell-a", "cell-b"}
+
 // The first three are in cell-a, and the others in cell-b.
 var stageTenants = []string{"acme", "globex", "hooli", "initech", "umbrella"}
 
@@ -55,6 +56,8 @@ type stage struct {
 	incidents  rpc.IncidentServiceClient
 	running    sync.WaitGroup
 	stopWorker func()
+	record     *sceneRecord
+	checker    *checker // nil until the day begins
 
 	mu     sync.Mutex
 	key    string
@@ -77,8 +80,13 @@ type invoice struct {
 	failures int           // attempts that fail before one succeeds
 	then     func()        // is called by each attempt; may be nil
 
+	imported bool // it is one of more jobs than its tenant can expect to start in time
+
 	at, started time.Time
 	rejection   string
+	// failed is the end of its last failed attempt, and finished that of its last attempt of all.
+	failed, finished time.Time
+	lost             bool // its latest attempt was interrupted
 }
 
 func newStage(t *testing.T, controlEnv []string, cellEnv ...string) *stage {
@@ -105,10 +113,13 @@ func newStage(t *testing.T, controlEnv []string, cellEnv ...string) *stage {
 		},
 	})
 	t.Cleanup(s.running.Wait)
+	s.record = newSceneRecord(t, s.Cluster)
+	s.record.stage = s
 
 	s.run("plan create pro")
 	for i, tenant := range stageTenants {
-		s.run("tenant create " + tenant + " --plan pro --cell " + []string{"cell-a", "cell-b"}[i/3])
+		s.run("tenant create " + tenant + " --plan pro --cell " + stageCells[i/3])
+		s.record.place(tenant, stageCells[i/3])
 	}
 	s.useKey("--scope submit")
 	s.startWorker(stageSlots)
@@ -208,18 +219,7 @@ func (s *stage) startWorker(slots int) {
 }
 
 func (s *stage) addWorker(slots int, operations ...string) (stop func()) {
-	handlers := worker.NewRegistry()
-	for _, operation := range operations {
-		noError(s.t, handlers.Add(operation, s.handle))
-	}
-	w, err := worker.New(worker.Config{
-		Client: s.ClientConfig("worker"), Slots: slots, Logger: slog.New(slog.DiscardHandler),
-	}, handlers)
-	noError(s.t, err)
-
-	ctx, cancel := context.WithCancel(s.t.Context())
-	s.running.Go(func() { _ = w.Run(ctx) })
-	return cancel
+	return s.record.startWorker(worker.Config{Slots: slots}, s.handle, operations...).stop
 }
 
 func (s *stage) handle(ctx context.Context, task *worker.Task) (client.Payload, error) {
@@ -227,11 +227,13 @@ func (s *stage) handle(ctx context.Context, task *worker.Task) (client.Payload, 
 	var in *invoice
 	s.locked(func() {
 		in = s.sent[number]
-		in.started = time.Now()
+		in.started, in.lost = time.Now(), false
 	})
 
 	select {
 	case <-ctx.Done():
+		s.locked(func() { in.lost = true })
+		return client.Payload{}, ctx.Err()
 	case <-time.After(cmp.Or(in.takes, invoiceTakes)):
 	}
 
@@ -240,6 +242,10 @@ func (s *stage) handle(ctx context.Context, task *worker.Task) (client.Payload, 
 	}
 	if task.Attempt <= in.failures {
 		err = errors.New("the provider returned an error")
+		s.locked(func() { in.failed = time.Now() })
+	}
+	if err == nil || task.Attempt == int(in.GetRetry().GetAttemptsMax()) {
+		s.locked(func() { in.finished = time.Now() })
 	}
 	return client.Payload{}, err
 }

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"cmp"
-	"html"
 	"regexp"
 	"strconv"
 	"strings"
@@ -63,6 +62,7 @@ func (d day) start(t *testing.T) (*stage, func() *pb.GetOverviewResponse) {
 		t.Fatalf("the day begins with %d affected customers %v:\n%s", customers, reasons, s.run("top"))
 	}
 
+	s.checker = startChecker(s.record)
 	s.locked(func() { s.deploy = d.deploy })
 	if d.begin != nil {
 		d.begin(s)
@@ -100,6 +100,7 @@ func (d day) playIncident(t *testing.T) {
 		d.end(s)
 	}
 	s.await("the warning has ended", func() bool { return isGreen(overview()) })
+	s.followInSweep()
 }
 
 func (d day) playHealthy(t *testing.T) {
@@ -118,6 +119,7 @@ func (d day) playHealthy(t *testing.T) {
 	if out := s.run("status"); !regexp.MustCompile(d.says).MatchString(out) {
 		t.Errorf("status does not say %s:\n%s", d.says, out)
 	}
+	s.followInSweep()
 }
 
 func (s *stage) await(what string, done func() bool) {
@@ -175,9 +177,7 @@ func (s *stage) check() (sentence string, green bool) {
 func (s *stage) consolePage() string {
 	operator := newBrowser(s.t, s.Cluster)
 	operator.visit(regexp.MustCompile(`https://\S+`).FindString(s.run("console")), nil)
-	page := operator.visit(s.Addr()+"/console/", nil)
-	page = regexp.MustCompile(`<[^>]*>`).ReplaceAllString(page, " ")
-	return strings.Join(strings.Fields(html.UnescapeString(page)), " ")
+	return textOfPage(operator.visit(s.Addr()+"/console/", nil))
 }
 
 // alerts reports whether the metrics meet the condition of FairleadMostTenantsAffected, or show a

@@ -21,7 +21,26 @@ type Simulation interface {
 	Start(name string, env, args []string) Runner
 
 	NewMachine() Machine
+	NewLink() Link
 	Heal()
+}
+
+// Link is the network of a program that a test runs itself, such as a worker. The cluster sees
+// Suspend, Resume and Kill as it would see SIGSTOP, SIGCONT and SIGKILL.
+type Link interface {
+	DialContext(ctx context.Context, network, address string) (net.Conn, error)
+	Suspend()
+	Resume()
+	Kill()
+}
+
+// NewLink returns a link on the test's machine, or nil if the test runs in real time.
+func NewLink(tb testing.TB) Link {
+	s := simulationOf(tb)
+	if s == nil {
+		return nil
+	}
+	return s.NewLink()
 }
 
 // Machine is a host in a [Simulation].

@@ -141,6 +141,8 @@ func (s *simulation) FreePort() int { return launch.PortMin + int(s.ports.Add(1)
 
 func (s *simulation) NewMachine() harness.Machine { return &machine{Host: s.NewHost(), sim: s} }
 
+func (s *simulation) NewLink() harness.Link { return s.host.NewProcess() }
+
 func (s *simulation) Start(name string, env, args []string) harness.Runner {
 	p := s.newProcess(s.host, name, env)
 	p.start(args, func() {})

@@ -1,0 +1,161 @@
+package cluster
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// This file holds the rules by which a [checker] judges a screen.
+
+const (
+	// present is how long ago a statement in the present tense may last have been true, and past is
+	// the same for the past tense.
+	present, past = 90 * time.Second, 24 * time.Hour
+	// steadyAfter is how long the totals may lag behind the fleet.
+	steadyAfter = 10 * time.Second
+)
+
+// falsehood is a part of a screen, and the rule that it breaks.
+type falsehood struct{ quote, rule string }
+
+// claim is a statement that is true only if a fact of the record has held within some time. The fact
+// may refer to the pattern's groups.
+type claim struct {
+	pattern *regexp.Regexp
+	fact    string
+	within  time.Duration
+}
+
+func claims(fact string, within time.Duration, patterns ...string) (all []claim) {
+	for _, p := range patterns {
+		all = append(all, claim{regexp.MustCompile(p), fact, within})
+	}
+	return all
+}
+
+// Advice counts as a statement in the present tense that the advice is needed.
+var (
+	workerClaims = slices.Concat(
+		claims(workersDead, present, `have died or are hung`, `replace any that are gone`),
+		claims(workersDead, past, `died or (hung|stopped)`, `Silent workers`, `with dead workers`),
+		claims(workersFewer, present, `lost workers and is down`, `Replace the workers of`),
+		claims(workersFewer, past, `lost workers and was down`, `workers stopped, and too few`),
+		claims(workersNone, present, `no worker is connected`),
+	)
+
+	jobClaims = slices.Concat(
+		claims("unoffered $1", present, `No worker in \S+ runs (\w+)`, `No worker offers (\w+)`),
+		claims("an operation has no worker", present, `Start a worker for`),
+		claims("late $1", present, `Jobs of (\w+)(?: and other tenants)? are late`, `(\w+) is delayed:`),
+		claims("victim $1", present, `; (\w+)(?: and \w+(?: others)?)? miss(?:es its| their) SLO`),
+		claims("backlog $1", present, `(\w+) has a backlog and is limited`, `A backlog in (\S+) holds`,
+			`(cell-\w) (?:has more work than|is catching up|has too few slots)`,
+			`Add workers (?:that offer \w+ )?to (cell-\w)`, `Slots pass to (cell-\w)`,
+			`more workers? in (cell-\w): (?:SLOs|this helps)`),
+		claims("failing $1", present, `(\w+) is failing for`),
+		claims(workerBroken, present, `Worker (\S+) is slowed`, `Stop worker (\S+),`),
+		claims("submissions are rejected", present, `tenants? cannot submit`, `rejects new jobs`),
+		claims("a cell lost its leader", past, `cell-\w had no leader`),
+		claims(tenantMoving, present, `A migration holds up`, `ends when the migration does`),
+		claims(jobsSlow, present, `runs far longer than usual`, `take far longer than usual`,
+			`hangs and is limited`, `Slow jobs of \w+ hold`, `Check whether the running jobs hang`,
+			`Check the handler of`),
+	)
+)
+
+var (
+	slotTotal   = regexp.MustCompile(`of ([\d,]+) (?:slots? (?:is|are) in use|on \d+ workers?|\(shared\))`)
+	partOfWhole = regexp.MustCompile(` (\d[\d,.]*) of (\d[\d,]*(?:\.\d+)?)`)
+	forecast    = regexp.MustCompile(`(?:are met again at about|the incident by) (\d\d:\d\d)(:\d\d)?`)
+	breaches    = regexp.MustCompile(`(\d+) SLOs? breached for`)
+	moreWorkers = regexp.MustCompile(`(\d+) more workers? in \S+: (?:SLOs|this helps)`)
+)
+
+func (s screen) green() bool { return strings.Contains(s.text, "No SLO breach for") }
+
+// find returns the first group of a pattern's first match, or the empty string.
+func (s screen) find(pattern *regexp.Regexp) string {
+	if m := pattern.FindStringSubmatch(s.text); m != nil {
+		return m[1]
+	}
+	return ""
+}
+
+// falsehoods returns the statements of a screen that the record contradicts.
+func (r *sceneRecord) falsehoods(s screen) []falsehood {
+	found := slices.Concat(r.falseClaims(s, workerClaims), r.falseFigures(s), pastForecasts(s))
+	if breaches.MatchString(s.text) && strings.Contains(strings.ToLower(s.text), "nothing is wrong") {
+		found = append(found, falsehood{"nothing is wrong", "it also reports a breach"})
+	}
+	if r.stage == nil {
+		return found
+	}
+
+	if name := r.stage.uselessCell(); name != "" && s.green() {
+		found = append(found, falsehood{"No SLO breach", name + " rejects or fails its jobs"})
+	}
+	return append(found, r.falseClaims(s, jobClaims)...)
+}
+
+func (r *sceneRecord) falseClaims(s screen, all []claim) (found []falsehood) {
+	for _, c := range all {
+		for _, at := range c.pattern.FindAllStringSubmatchIndex(s.text, -1) {
+			fact := string(c.pattern.ExpandString(nil, c.fact, s.text, at))
+			if !r.held(fact, c.within) {
+				rule := fmt.Sprintf("the record of the last %v lacks %q", c.within, fact)
+				found = append(found, falsehood{s.text[at[0]:at[1]], rule})
+			}
+		}
+	}
+	return found
+}
+
+func (r *sceneRecord) falseFigures(s screen) (found []falsehood) {
+	for _, m := range partOfWhole.FindAllStringSubmatch(s.text, -1) {
+		if figure(m[1]) > figure(m[2]) {
+			found = append(found, falsehood{m[0], "no part exceeds its whole"})
+		}
+	}
+
+	for _, m := range slotTotal.FindAllStringSubmatch(s.text, -1) {
+		if slots := r.slots(); int(figure(m[1])) != slots && !r.held(fleetChanging, steadyAfter) {
+			found = append(found, falsehood{m[0], fmt.Sprintf("the fleet has %d slots", slots)})
+		}
+	}
+	return found
+}
+
+func figure(text string) float64 {
+	n, _ := strconv.ParseFloat(strings.ReplaceAll(text, ",", ""), 64) // the patterns match numbers
+	return n
+}
+
+// pastForecasts compares times of day as text. A simulated scene begins at noon, and is short.
+func pastForecasts(s screen) (found []falsehood) {
+	now := time.Now().Add(-time.Second).UTC().Format(time.TimeOnly) // a screen omits fractions
+	for _, m := range forecast.FindAllStringSubmatch(s.text, -1) {
+		if promised := m[1] + m[2]; promised < now[:len(promised)] {
+			found = append(found, falsehood{m[0], "that time has passed"})
+		}
+	}
+	return found
+}
+
+// disagreements compares a screen with the status, where that was the same before and after it.
+func disagreements(before, s, after screen) (found []falsehood) {
+	for _, pattern := range []*regexp.Regexp{slotTotal, breaches, moreWorkers} {
+		want, got := before.find(pattern), s.find(pattern)
+		if want != "" && got != "" && got != want && want == after.find(pattern) {
+			found = append(found, falsehood{got, fmt.Sprintf("the status says %q", want)})
+		}
+	}
+
+	if s.green() && before.text != "" && !before.green() && !after.green() {
+		found = append(found, falsehood{"No SLO breach", "the status is not green"})
+	}
+	return found
+}

@@ -132,7 +132,7 @@ func (ws *waitStats) partOf(p *waitPool) cell.WaitPart {
 		if !free || p.sets == anySets {
 			continue
 		}
-		if ws.mayTake(p.class, set) {
+		if ws.mayTake(p.class, set) && !ws.gatewaysDivide(set) {
 			return cell.WaitUnasked
 		}
 		if back, _ := ws.awaitsLending(p.class, set); back {

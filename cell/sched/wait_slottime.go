@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/sched/drr"
 )
 
 const (
@@ -49,6 +50,10 @@ func (ws *waitStats) unasked() int64 {
 	idle, ready := int64(0), ws.lending.ready
 	for sets := ready[0] | ready[1]; sets != 0; sets &= sets - 1 {
 		set := first(sets)
+		if ws.gatewaysDivide(set) {
+			continue
+		}
+
 		pools := &ws.offers.sets[set].pools
 		both := int64(0)
 		for i := range ready {
@@ -60,6 +65,12 @@ func (ws *waitStats) unasked() int64 {
 		idle += both
 	}
 	return min(idle, int64(ws.waiting))
+}
+
+// gatewaysDivide reports whether gateways divide an offer set's slots among several cells. They also
+// hold some back, so a free slot is no sign that its worker has stopped asking for jobs.
+func (ws *waitStats) gatewaysDivide(set drr.SetID) bool {
+	return ws.shared.contested && ws.shared.sets>>set&1 == 1
 }
 
 // reclaimed returns how long a class waited for slots that it had lent, if the latest grant ended

@@ -164,8 +164,9 @@ func (sv *survey) reportFaults(faults []change.WorkerFault) {
 
 func faultText(w *change.WorkerFault) string {
 	if w.Fault == change.Failing {
-		return fmt.Sprintf("Worker %s fails %.0f%% of its attempts, while other workers fail %.0f%% of "+
-			"the same jobs.", w.ID.Name, 100*w.Now[change.Failed], 100*w.Usual[change.Failed])
+		// The comparison may be older than the worker's own figure, so the two are kept apart.
+		return fmt.Sprintf("Worker %s has failed more often than other workers on the same jobs, and "+
+			"%.0f%% of its recent attempts failed.", w.ID.Name, 100*w.Now[change.Failed])
 	}
 	return fmt.Sprintf("Worker %s takes %s for jobs that other workers run in %s.",
 		w.ID.Name, display.Duration(runTime(&w.Now)), display.Duration(runTime(&w.Usual)))

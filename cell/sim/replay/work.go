@@ -92,6 +92,9 @@ func (d *Digest) Finish() *Work {
 		d.spread(&d.Slots, c.At, d.To, c.Slots-before)
 		before = c.Slots
 	}
+	for i, slots := range d.Slots {
+		d.Slots[i] = max(0, slots) // the rounded changes need not add up to exactly 0
+	}
 
 	d.findWorkers(w.Batches)
 	w.From, w.To, w.Streams, w.Slots, d.batches = d.From, d.To, d.order, d.slots, nil

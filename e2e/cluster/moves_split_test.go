@@ -3,7 +3,6 @@ package cluster
 import (
 	"context"
 	"errors"
-	"log/slog"
 	"strings"
 	"sync"
 	"testing"
@@ -80,6 +79,7 @@ func TestWhaleIsReversedOnlyFromABadTarget(t *testing.T) {
 				p.startHandler(dedicated, 7, func(ctx context.Context) error {
 					return errors.Join(client.Pause(ctx, sceneRun), c.outcome)
 				})
+				startChecker(p.record)
 				p.submitEvery(5*time.Second, echoJob(cell.ClassBatch))
 				p.submit("acme", "echo", 1000)
 				p.submit("acme", "echo", 500)
@@ -103,6 +103,7 @@ func TestWhaleIsSplitOnlyForOtherWorkers(t *testing.T) {
 			simulated.Run(t, func(t *testing.T) {
 				p := startMovableTenant(t)
 				p.startHandler(pinnedTo, 4, func(context.Context) error { return nil })
+				startChecker(p.record)
 				harness.Pause(t, 15*time.Second)
 
 				m := newMigrator(t, p.Cluster, "acme")
@@ -130,6 +131,7 @@ func testSharedRateFollowsAnEvacuation(t *testing.T) {
 	p.run("tenant", "update", "acme", "--anywhere")
 	p.run("budget", "create", "mail", "--operation=echo", "--shared-limit=150/m")
 	p.startHandler("", 8, func(context.Context) error { return nil })
+	startChecker(p.record)
 	harness.Pause(t, 5*time.Second)
 
 	app, job := p.Client("acme"), echoJob(cell.ClassBatch)
@@ -198,17 +200,8 @@ func (p *population) startHandler(cellName string, slots int, run func(context.C
 		return run(ctx)
 	})
 
-	cfg := worker.Config{
-		Client: p.ClientConfig("worker"), Slots: slots, DrainTimeout: -1,
-		Logger: slog.New(slog.DiscardHandler),
+	if p.record == nil {
+		p.record = newSceneRecord(p.t, p.Cluster)
 	}
-	cfg.Client.Cell = cellName
-	w, err := worker.New(cfg, handlers)
-	if err != nil {
-		p.t.Fatal(err)
-	}
-
-	var running sync.WaitGroup
-	running.Go(func() { _ = w.Run(p.t.Context()) }) // a failure shows as unfinished jobs
-	p.t.Cleanup(running.Wait)
+	p.record.runWorker(worker.Config{Cell: cellName, Slots: slots, DrainTimeout: -1}, handlers, "echo")
 }

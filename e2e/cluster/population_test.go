@@ -131,6 +131,7 @@ type population struct {
 	t       *testing.T
 	cells   rpc.CellServiceClient
 	tenants rpc.TenantServiceClient
+	record  *sceneRecord // of the workers of startHandler; nil before the first
 }
 
 func startPopulation(t *testing.T, cfg harness.ClusterConfig) *population {

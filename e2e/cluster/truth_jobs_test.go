@@ -59,9 +59,10 @@ func (s *stage) noteBacklog(tenant string, b tenantBacklog) {
 		return
 	}
 
-	// An import is late on the best of days, so it is a victim only while workers are missing.
+	// An import is late on the best of days, so it is a victim only while slots are missing.
+	slotsMissing := r.held(workersFewer, noteEvery) || r.held(jobsSlow, noteEvery)
 	r.note("late "+tenant, true)
-	r.note("victim "+tenant, !b.imported || r.held(workersFewer, noteEvery))
+	r.note("victim "+tenant, !b.imported || slotsMissing)
 
 	if cells == nil {
 		cells = stageCells

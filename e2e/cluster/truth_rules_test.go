@@ -17,6 +17,8 @@ const (
 	present, past = 90 * time.Second, 24 * time.Hour
 	// steadyAfter is how long the totals may lag behind the fleet.
 	steadyAfter = 10 * time.Second
+	// leaseLasts is the workers' default.
+	leaseLasts = 30 * time.Second
 )
 
 // falsehood is a part of a screen, and the rule that it breaks.
@@ -57,7 +59,8 @@ var (
 			`Add workers (?:that offer \w+ )?to (cell-\w)`, `Slots pass to (cell-\w)`,
 			`more workers? in (cell-\w): (?:SLOs|this helps)`),
 		claims("failing $1", present, `(\w+) is failing for`),
-		claims(workerBroken, present, `Worker (\S+) is slowed`, `Stop worker (\S+),`),
+		claims(workerBroken, present, `Worker (\S+) is slowed`, `Stop worker (\S+),`,
+			`Worker (\S+) fails`),
 		claims("submissions are rejected", present, `tenants? cannot submit`, `rejects new jobs`),
 		claims("a cell lost its leader", past, `cell-\w had no leader`),
 		claims(tenantMoving, present, `A migration holds up`, `ends when the migration does`),
@@ -121,8 +124,14 @@ func (r *sceneRecord) falseFigures(s screen) (found []falsehood) {
 		}
 	}
 
+	if r.held(fleetChanging, steadyAfter) {
+		return found
+	}
+
+	// A dead worker's jobs count as running until their leases expire, and so do their slots.
+	slots, leased := r.slots(), r.slotsKilled(leaseLasts+steadyAfter)
 	for _, m := range slotTotal.FindAllStringSubmatch(s.text, -1) {
-		if slots := r.slots(); int(figure(m[1])) != slots && !r.held(fleetChanging, steadyAfter) {
+		if total := int(figure(m[1])); total < slots || total > slots+leased {
 			found = append(found, falsehood{m[0], fmt.Sprintf("the fleet has %d slots", slots)})
 		}
 	}

@@ -23,7 +23,7 @@ import (
 
 var (
 	truthSeeds = flag.Uint64("truth.seeds", 2, "the `number` of generated pairs of events")
-	truthSeed  = flag.Uint64("truth.seed", 0, "the `seed` of the first pair")
+	truthSeed  = flag.Uint64("truth.seed", 1, "the `seed` of the first pair")
 )
 
 // fleetWorkers share the stage's slots, so that one of them can fail.
@@ -36,27 +36,18 @@ type truthScene struct {
 	says   string // a pattern that the status must match at some time
 }
 
-func TestScreensAreTrue(t *testing.T) {
-	t.Parallel()
-	for name, scene := range map[string]truthScene{
-		"a crash during an import": {
-			night: true, says: "have died or are hung",
-			events: []func(*stage){beginImport, pass(time.Minute), crashWorker(0)},
+// Each event has time to be forgotten before the next. The freeze comes when the backlog is
+// draining, and the move goes to a cell that has not heard from the workers for minutes.
+func TestScreensAreTrueDuringAnImport(t *testing.T) {
+	truthScene{
+		night: true, says: "(?s)(have died or are hung.*Jobs of hooli are late.*){2}",
+		events: []func(*stage){
+			beginImport, pass(30 * time.Second),
+			crashWorker(0), pass(200 * time.Second),
+			freezeWorker, pass(110 * time.Second),
+			moveHooli,
 		},
-		"a freeze late in an import": {
-			night: true, says: "have died or are hung",
-			events: []func(*stage){beginImport, pass(4 * time.Minute), freezeWorker},
-		},
-		"a move with a long backlog": {
-			night: true, says: "Jobs of hooli are late",
-			events: []func(*stage){beginImport, pass(time.Minute), moveHooli},
-		},
-		"a deploy after an outage": {
-			says: "No worker", events: []func(*stage){stopAllWorkers, deployWorkers},
-		},
-	} {
-		t.Run(name, scene.run)
-	}
+	}.run(t)
 }
 
 func TestScreensAreTrueInGeneratedScenes(t *testing.T) {

@@ -131,26 +131,11 @@ func headline(x *pb.Incident, shared bool) string {
 		a.Operation += " and other operations"
 	}
 
-	scope := cause.Scope{Cell: x.Cell, Slots: x.Slots, Over: x.EndTime != nil}
+	scope := cause.Scope{Cell: x.Cell, Slots: x.Slots, Over: x.EndTime != nil, Shared: shared}
 	if !recovering(x) {
 		scope.Held = Held(x)
 	}
-	if shared {
-		return sharedHeadline(a, scope)
-	}
 	return a.Headline(scope)
-}
-
-// sharedHeadline states no total of slots. A cell's part of shared workers changes from second to
-// second, and would be taken for the size of the fleet.
-func sharedHeadline(a cause.Account, scope cause.Scope) string {
-	total := display.Count(scope.Slots, "slot", "slots")
-	return strings.NewReplacer(
-		" "+display.Number(scope.Held)+" of "+total, " "+display.Count(scope.Held, "slot", "slots"),
-		" and is down to "+total, "",
-		" and was down to "+total, "",
-		" the "+total, " the slots",
-	).Replace(a.Headline(scope))
 }
 
 // advice returns the generic mitigation for an incident's cause, for use without a simulation. It

@@ -68,6 +68,31 @@ func TestAnImportIsItsOwnCauseAgainAfterAFreeze(t *testing.T) {
 	}
 }
 
+func TestAFaultEndsWhenItsWorkerIsReplaced(t *testing.T) {
+	s := &blameScene{incident: newCell(t, 1)}
+	s.sendJobs(&stream{policy: tenancy.TenantPolicy{Tenant: culprit}}, 100*s.slots, 4*time.Second)
+	s.pass(time.Minute)
+	ended := func() bool {
+		s.wantOngoing(cause.Diagnosis{Cause: cause.Fault})
+		return s.situation().Incidents[0].Facts.Ended
+	}
+
+	s.workers[0].kill()
+	s.pass(15 * time.Second)
+	for second := range 120 {
+		s.pass(time.Second)
+		if ended() {
+			t.Fatalf("the fault ends after %d s without a replacement", 15+second)
+		}
+	}
+
+	s.addWorker(s.workers[0].slots, "op")
+	s.pass(15 * time.Second)
+	if all := s.situation().Incidents; !all[0].Over && !ended() {
+		t.Errorf("the fault outlasts the replacement: %v", all[0].Evidence())
+	}
+}
+
 func TestTheEndOfAnImportOfLongJobsIsNoSlowdown(t *testing.T) {
 	s := newEvenScene(t, 1, 0.3, defaultIsolation())
 	s.pass(time.Minute)

@@ -13,6 +13,8 @@ const (
 	// failure when the lost fraction exceeds lostMax.
 	lostSpan = 30 * time.Second
 	lostMax  = 0.15
+	// lossesCalm is how long no slots must be lost for a fault to have ended.
+	lossesCalm = 10 * time.Second
 	// conditionHold is how long recovery and overload outlast their last sign, to avoid flapping. A
 	// shorter SLO period replaces it.
 	conditionHold = time.Minute
@@ -35,8 +37,21 @@ func (s *signs) note(c cause.Reason, slots int64) {
 type conditions struct {
 	failed, short cell.Instant // time of the last failure and slot shortage; 0 once over
 	losses        int64        // attempts since the last round
+	lastLoss      cell.Instant // the last round in which slots were being lost
 	slotTime      cell.SlotTime
 	live, lost    float64 // slot-seconds, with exponential decay
+}
+
+// losing reports whether slots are still being lost, which the average suggests for up to a minute
+// longer. Call it before lostPart.
+func (c *conditions) losing(now cell.Instant, s *CellSample) bool {
+	const noise = lostMax / 3 // slots are briefly empty between jobs
+
+	live, lost := s.SlotTime.Live-c.slotTime.Live, s.SlotTime.Lost-c.slotTime.Lost
+	if s.Silent > 0 || lost > noise*live {
+		c.lastLoss = now
+	}
+	return now.Sub(c.lastLoss) < lossesCalm
 }
 
 // lostPart returns the part of the recent slot time that was lost.

@@ -18,11 +18,13 @@ type SessionInfo struct {
 	Worker     string
 	Operations []cell.Operation
 	Slots      int64
+	Listed     int64 // its slots by the gateways' rosters, or 0; Slots may add some for moved jobs
 	Prefetch   int64
 	Held       int64
 	Running    int64 // held jobs that have started; the others are prefetched
 	Seen       cell.Instant
 	Gone       bool // it has no leases and has stopped polling
+	Foreign    bool // it serves another cell, and only finishes jobs that have moved here
 	Floating   bool
 	Shared     bool
 	Activity   change.Activity
@@ -39,6 +41,8 @@ func (q *Query) Sessions() []SessionInfo {
 			Prefetch: s.prefetch, Held: int64(len(s.leases)),
 			Running: s.running(), Seen: q.lastSeen(s), Gone: s.gone(q.core.last),
 			Floating: s.floating, Shared: s.shared(), SlowedFor: q.slowedOperations(s),
+			Listed:   s.listed,
+			Foreign:  s.pulse.followsMove && !s.polled,
 			Activity: q.core.measures.WorkerActivity(s.workerID()),
 		})
 	}

@@ -20,6 +20,8 @@ type pulse struct {
 	unheard time.Duration
 	// adopted is when the worker, which had no job here, got one from another cell or leader.
 	adopted cell.Instant
+	// followsMove is set once a migration has brought one of its jobs here.
+	followsMove bool
 	// cellSlots is the cell's number of slots at the worker's last call, or 0 if that is unknown.
 	cellSlots int64
 }

@@ -98,14 +98,19 @@ type connectedWorkers struct {
 func countWorkers(sessions []leader.SessionInfo) connectedWorkers {
 	workers := connectedWorkers{shared: map[string]int64{}}
 	for _, session := range sessions {
-		if session.Gone {
+		if session.Gone || session.Foreign {
 			continue
 		}
 
+		slots := session.Slots
+		if session.Listed > 0 {
+			slots = min(slots, session.Listed)
+		}
+
 		workers.count++
-		workers.slots += session.Slots
+		workers.slots += slots
 		if session.Shared {
-			workers.shared[session.ID.Name] = session.Slots
+			workers.shared[session.ID.Name] = slots
 		}
 	}
 	return workers

@@ -40,7 +40,14 @@ type checker struct {
 }
 
 // screen is the text of a command or a page, on one line.
-type screen struct{ name, text string }
+type screen struct {
+	name, text string
+	clock      string // the time of day at which it was requested
+}
+
+func newScreen(name string) screen {
+	return screen{name: name, clock: time.Now().UTC().Format(time.TimeOnly)}
+}
 
 // startChecker checks a scene until its test ends. It does nothing on real processes, where a busy
 // machine would break the rules' time limits.
@@ -91,7 +98,7 @@ func (c *checker) look() {
 
 	for _, s := range screens {
 		if *truthShow {
-			c.record.t.Logf("%s %s: %s", time.Now().UTC().Format(time.TimeOnly), s.name, s.text)
+			c.record.t.Logf("%s %s: %s", s.clock, s.name, s.text)
 		}
 		c.report(s, c.record.falsehoods(s))
 	}
@@ -104,20 +111,21 @@ func (c *checker) report(s screen, found []falsehood) {
 	for _, f := range found {
 		if !c.reported[f.rule] {
 			c.reported[f.rule] = true
-			c.record.t.Errorf("at %s, %s says %q, but %s:\n%s",
-				time.Now().UTC().Format(time.TimeOnly), s.name, f.quote, f.rule, s.text)
+			c.record.t.Errorf("at %s, %s says %q, but %s:\n%s", s.clock, s.name, f.quote, f.rule, s.text)
 		}
 	}
 }
 
 func (c *checker) command(name string) screen {
+	s := newScreen(name)
 	out, _ := c.record.cluster.TryCLI(nil, name) // it fails while a cell is down
-	return screen{name, strings.Join(strings.Fields(out), " ")}
+	s.text = strings.Join(strings.Fields(out), " ")
+	return s
 }
 
 // page reads the console's overview. Unlike a browser's visit, it may outlast the test.
 func (c *checker) page() screen {
-	s := screen{name: "the console"}
+	s := newScreen("the console")
 	req, _ := http.NewRequestWithContext(c.record.t.Context(), http.MethodGet,
 		c.record.cluster.Addr()+"/console/", nil)
 	resp, err := c.console.Do(req)

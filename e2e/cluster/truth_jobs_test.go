@@ -14,12 +14,11 @@ func (s *stage) noteJobs() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
+	s.noteFailuresLocked()
+
 	backlogs, awaited := map[string]tenantBacklog{}, map[string]bool{}
 	justNow := time.Now().Add(-2 * noteEvery)
 	for _, in := range s.sent {
-		if in.failed.After(justNow) {
-			s.record.note("failing "+in.Operation, true)
-		}
 		if in.rejection != "" && in.at.After(justNow) {
 			s.record.note("submissions are rejected", true)
 		}
@@ -42,6 +41,29 @@ func (s *stage) noteJobs() {
 	}
 	for tenant, b := range backlogs {
 		s.noteBacklog(tenant, b)
+	}
+}
+
+// noteFailuresLocked records the operations that have failed for a tenant, and not succeeded since.
+func (s *stage) noteFailuresLocked() {
+	type subject struct{ tenant, operation string }
+
+	failed := map[subject]time.Time{}
+	for _, in := range s.sent {
+		if key := (subject{in.tenant, in.Operation}); in.failed.After(failed[key]) {
+			failed[key] = in.failed
+		}
+	}
+
+	for _, in := range s.sent {
+		key := subject{in.tenant, in.Operation}
+		if at, ok := failed[key]; ok && in.finished.After(at) && time.Since(at) > noteEvery {
+			delete(failed, key)
+		}
+	}
+
+	for key := range failed {
+		s.record.note("failing "+key.operation, true)
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"testing"
 	"time"
 )
 
@@ -45,7 +46,7 @@ var (
 		claims(workersDead, present, `have died or are hung`, `replace any that are gone`),
 		claims(workersDead, past, `died or (hung|stopped)`, `Silent workers`, `with dead workers`),
 		claims(workersFewer, present, `lost workers and is down`, `Replace the workers of`),
-		claims(workersFewer, past, `lost workers and was down`, `workers stopped, and too few`),
+		claims(workersFewer, past, `cell-\w lost workers`, `workers stopped, and too few`),
 		claims(workersNone, present, `no worker is connected`),
 	)
 
@@ -145,9 +146,8 @@ func figure(text string) float64 {
 
 // pastForecasts compares times of day as text. A simulated scene begins at noon, and is short.
 func pastForecasts(s screen) (found []falsehood) {
-	now := time.Now().Add(-time.Second).UTC().Format(time.TimeOnly) // a screen omits fractions
 	for _, m := range forecast.FindAllStringSubmatch(s.text, -1) {
-		if promised := m[1] + m[2]; promised < now[:len(promised)] {
+		if promised := m[1] + m[2]; promised < s.clock[:len(promised)] {
 			found = append(found, falsehood{m[0], "that time has passed"})
 		}
 	}
@@ -167,4 +167,40 @@ func disagreements(before, s, after screen) (found []falsehood) {
 		found = append(found, falsehood{"No SLO breach", "the status is not green"})
 	}
 	return found
+}
+
+// Most rules never fire in a passing scene, so each is shown a false screen here.
+func TestTheCheckerRejectsFalseScreens(t *testing.T) {
+	r := newSceneRecord(t, nil)
+	r.workers = []*sceneWorker{{slots: 16}}
+	r.lastTrue[workersDead] = time.Now().Add(-2 * present)
+	r.note("backlog cell-a", true)
+
+	r.stage = &stage{record: r}
+	for _, ago := range []time.Duration{time.Second, 31 * time.Second} {
+		r.stage.sent = append(r.stage.sent, &invoice{at: time.Now().Add(-ago), rejection: "PAUSED"})
+	}
+
+	for text, isFalse := range map[string]bool{
+		"Workers of cell-a died or hung":              false,
+		"Workers of cell-a have died or are hung":     true,
+		"met; 9 of 16 slots are in use":               false,
+		"met; 9 of 14 slots are in use":               true,
+		"met; 17 of 16 slots are in use":              true,
+		"Add workers to cell-a":                       false,
+		"Add workers to cell-b":                       true,
+		"SLOs are met again at about 11:59:30":        true,
+		"SLOs are met again at about 12:00:30":        false,
+		"60 SLOs breached for 5 s. Nothing is wrong.": true,
+		"No SLO breach for 5 min":                     true,
+	} {
+		if found := r.falsehoods(screen{text: text, clock: "12:00:00"}); (len(found) > 0) != isFalse {
+			t.Errorf("%q: found %v", text, found)
+		}
+	}
+
+	status := screen{text: "2 SLOs breached for 5 s"}
+	if disagreements(status, screen{text: "3 SLOs breached for 5 s"}, status) == nil {
+		t.Error("two screens may disagree")
+	}
 }

@@ -50,6 +50,22 @@ func TestScreensAreTrueDuringAnImport(t *testing.T) {
 	}.run(t)
 }
 
+// Both cells know the running jobs for a while after the cutover.
+func TestScreensAreTrueWhileLongJobsMove(t *testing.T) {
+	simulated.Run(t, func(t *testing.T) {
+		needChecker(t)
+		s, _ := day{deploy: nobodyIsAwake}.start(t)
+		for range 200 {
+			s.submit("hooli", func(in *invoice) { in.Operation, in.takes = "report", 25*time.Second })
+		}
+
+		harness.Pause(t, 30*time.Second)
+		moveHooli(s)
+		harness.Pause(t, 20*time.Second)
+		s.checker.wantSaid("Jobs of hooli are late")
+	})
+}
+
 func TestScreensAreTrueInGeneratedScenes(t *testing.T) {
 	t.Parallel()
 	events := map[string]func(*stage){
@@ -85,10 +101,15 @@ func TestScreensAreTrueInGeneratedScenes(t *testing.T) {
 
 func (scene truthScene) run(t *testing.T) { simulated.Run(t, scene.play) }
 
-func (scene truthScene) play(t *testing.T) {
+func needChecker(t *testing.T) {
+	t.Helper()
 	if !harness.Simulated(t) {
 		t.Skip("the checker needs simulated time")
 	}
+}
+
+func (scene truthScene) play(t *testing.T) {
+	needChecker(t)
 
 	d := day{begin: func(s *stage) {
 		s.stopWorker()

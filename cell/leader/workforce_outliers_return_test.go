@@ -46,6 +46,45 @@ func TestFailingWorkerRuinsNoBacklogWithADeadline(t *testing.T) {
 	}
 }
 
+func TestDistantDeadlinesDoNotExcuseAFailingWorker(t *testing.T) {
+	for _, breaksAfter := range []int{0, 4, 10} {
+		s := newOutlierScene(t, 1, 4, 4, 4, 4)
+		s.unchecked = true
+		for _, tenant := range s.addTenants(2) {
+			s.add(150, tenant, 3*time.Second, engine.Spec{Deadline: s.now.Add(4 * time.Minute)})
+		}
+		s.pass(breaksAfter)
+		s.workers[0].rejects = everyJob
+		s.pass(100)
+
+		if failed := s.unsuccessful(s.order); failed > 0 {
+			t.Errorf("%d jobs fail if the worker breaks after %d s", failed, breaksAfter)
+		}
+	}
+}
+
+// One sound worker takes acme's long job, so the other looks broken when it gets acme's bad ones.
+func TestBadJobsExpireNoLongBacklog(t *testing.T) {
+	s := newOutlierScene(t, 1, 1)
+	s.unchecked = true
+	s.add(1, "hooli", 5*time.Second, engine.Spec{})
+	s.pass(1)
+	s.worker("free", 1, 0).start()
+	for _, k := range s.workers {
+		k.rejects = func(a *attempt) bool { return a.plan.run == time.Millisecond }
+	}
+
+	good := s.add(280, "globex", 2*time.Second, engine.Spec{Deadline: s.now.Add(570 * time.Second)})
+	s.pass(3)
+	s.add(1, "acme", time.Hour, engine.Spec{})
+	s.add(40, "acme", time.Millisecond, engine.Spec{})
+	s.pass(575)
+
+	if lost := s.unsuccessful(good); lost > 0 {
+		t.Errorf("%d jobs of globex have expired", lost)
+	}
+}
+
 func TestFailingWorkerIsContainedInEveryShape(t *testing.T) {
 	for _, shape := range loadShapes {
 		var lost, jobs int
@@ -98,7 +137,7 @@ func playBystander(t *testing.T, seed uint64, rule bool) (*outlierScene, int) {
 		s.neverSlow()
 	}
 
-	seconds := 4 << random.IntN(5)
+	seconds := 4 << random.IntN(3) // a stray failure ends the claim of a later deadline
 	spec := engine.Spec{Deadline: s.now.Add(time.Duration(seconds+4) * time.Second)}
 	good := s.add(max(1, slots-1)*seconds/2, "globex", 2*time.Second, spec)
 	good[1].failures = random.IntN(2)

@@ -53,33 +53,37 @@ func newWaiterScene(t *testing.T, deadline time.Duration) (*streakScene, *streak
 	s := newStreakScene(t, 1, 1)
 	s.add(2, "hooli", time.Hour, engine.Spec{})
 	s.pass(1)
-	s.grantOf("globex", engine.Spec{Deadline: s.now.Add(deadline)})
+	var spec engine.Spec
+	if deadline > 0 {
+		spec.Deadline = s.now.Add(deadline)
+	}
+	s.grantOf("globex", spec)
 	s.pass(7)
 	return s, s.fail(0, "op", streakLong)
 }
 
 func TestWhichJobsGetAWorkerBack(t *testing.T) {
-	const near, soon, far = 20 * time.Second, 2 * time.Minute, time.Hour
+	const near, far = 20 * time.Second, time.Hour
 	for name, c := range map[string]struct {
 		deadline                     time.Duration
 		own, others                  int // the failures of globex and of acme
 		fresh, untried, late, proven bool
 		want                         bool
 	}{
-		"a new job":                  {deadline: far, others: 10, fresh: true, want: true},
-		"a new job of the same kind": {deadline: far, own: 10, fresh: true},
-		"passed over":                {deadline: far, others: 10, late: true},
-		"briefly untried":            {deadline: far, others: 10, untried: true},
-		"long untried":               {deadline: far, others: 10, untried: true, late: true, want: true},
+		"a new job":                  {others: 10, fresh: true, want: true},
+		"a new job of the same kind": {own: 10, fresh: true},
+		"passed over":                {others: 10, late: true},
+		"briefly untried":            {others: 10, untried: true},
+		"long untried":               {others: 10, untried: true, late: true, want: true},
 		"own deadline, new":          {deadline: near, own: 10, fresh: true, want: true},
 		"own deadline, passed over":  {deadline: near, own: 10},
-		"a bystander's deadline":     {deadline: soon, others: 10, want: true},
-		"a stray failure":            {deadline: soon, own: 1, others: 10, want: true},
-		"both fail":                  {deadline: soon, own: 5, others: 5},
-		"both fail, untried":         {deadline: soon, own: 5, others: 5, untried: true, want: true},
+		"a bystander's deadline":     {deadline: far, others: 10, want: true},
+		"a stray failure":            {deadline: near, own: 1, others: 10, want: true},
+		"both fail":                  {deadline: far, own: 5, others: 5},
 		"both fail, about to expire": {deadline: near, own: 5, others: 5, want: true},
-		"proven":                     {deadline: far, others: 10, fresh: true, proven: true},
-		"proven for others":          {deadline: soon, others: 10, proven: true, want: true},
+		"proven":                     {others: 10, fresh: true, proven: true},
+		"proven for others":          {deadline: near, others: 10, proven: true, want: true},
+		"proven, distant deadline":   {deadline: far, others: 10, proven: true},
 		"proven for both":            {deadline: near, own: 5, others: 5, proven: true},
 	} {
 		s, k := newWaiterScene(t, c.deadline)

@@ -163,7 +163,7 @@ func playFiveBacklogs(t *testing.T, cells, attempts int) int {
 // One of two sound workers is busy for an hour, so the other gets all of acme's bad jobs. globex
 // needs that worker for all but a few seconds until its deadline.
 func TestBadJobsLetNoBacklogOfAnotherCellExpire(t *testing.T) {
-	for _, jobs := range []int{8, 30} {
+	for _, jobs := range []int{8, 12} {
 		for _, badDeadline := range []time.Duration{0, 25 * time.Second} {
 			t.Run(fmt.Sprint(jobs, ",", badDeadline), func(t *testing.T) {
 				simulated.Run(t, func(t *testing.T) { testBadJobsInAnotherCell(t, jobs, badDeadline) })

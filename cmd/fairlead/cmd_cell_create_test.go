@@ -14,7 +14,7 @@ func TestCellCreateAsksBeforeDefaultingToFewerReplicas(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer null.Close() //nolint:errcheck // only read
+	defer null.Close()
 
 	const pool = "ready-pool --replicas 3"
 	for name, c := range map[string]struct {

@@ -131,6 +131,12 @@ func NoIncident(o *pb.GetOverviewResponse, from, to cell.Instant) *pb.GetInciden
 		Mark: fmt.Sprintf("No incident from %s to %s", Clock(now, from.Time()), Clock(now, to.Time())),
 		Lead: "No tenant missed its SLO, except because of its own backlog, a limit or a pause.",
 	}
+
+	// Jobs that fail or are rejected are never late, but their tenants are affected.
+	if o.GetVerdict().GetState() == Problem {
+		v.Headline = "No incident delayed any jobs."
+		v.Notes = append(v.Notes, "There is another problem now: "+o.Verdict.Headline)
+	}
 	if len(o.OwnDoing) > 0 {
 		v.Notes = append(v.Notes, "At the moment, "+selfDelayedText(o.OwnDoing))
 	}

@@ -34,6 +34,14 @@ func TestMissingHistoryIsNotReportedAsHealthy(t *testing.T) {
 	}
 }
 
+func TestAReportWithoutAnIncidentMentionsAProblem(t *testing.T) {
+	o := &pb.GetOverviewResponse{Verdict: &pb.Verdict{State: Problem, Headline: "sync is failing."}}
+	text := NoIncident(o, began, began.Add(time.Hour)).Verdict.String()
+	if strings.Contains(text, "No tenant was affected") || !strings.Contains(text, "sync is failing") {
+		t.Errorf("the report is %s", text)
+	}
+}
+
 func TestTheLaneThatHeldTheSlotsIsExplained(t *testing.T) {
 	lane := func(tenant cell.TenantID, run time.Duration, held float32) *replay.Lane {
 		return &replay.Lane{

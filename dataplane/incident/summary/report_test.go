@@ -42,6 +42,13 @@ func TestAReportWithoutAnIncidentMentionsAProblem(t *testing.T) {
 	}
 }
 
+func TestAPastSlowdownNeedsNoLimit(t *testing.T) {
+	x := &pb.Incident{EndTime: stamp(began), Delay: &pb.DelayAccount{Reason: "slow_operation"}}
+	if got := advice(x, false); !strings.Contains(got, "is over") {
+		t.Errorf("the advice is %q", got)
+	}
+}
+
 func TestTheLaneThatHeldTheSlotsIsExplained(t *testing.T) {
 	lane := func(tenant cell.TenantID, run time.Duration, held float32) *replay.Lane {
 		return &replay.Lane{

@@ -142,6 +142,10 @@ func headline(x *pb.Incident, shared bool) string {
 // sends nobody to a cell that is drained, since the cell's tenants may have moved.
 func advice(x *pb.Incident, drained bool) string {
 	a := problem.DelayOfIncident(x)
+	if x.EndTime != nil && a.Cause.Slow() { // a limit would now hold back a healthy operation
+		return "The incident is over, so no action is needed unless the delay returns."
+	}
+
 	namesCell := a.Mitigation(x.Cell) != a.Mitigation("")
 	if drained && namesCell {
 		return "The backlog is gone, so no action is needed unless the delay returns."

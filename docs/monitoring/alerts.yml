@@ -161,7 +161,7 @@ groups:
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: '{{ $labels.name }} floods the workers and is limited in {{ $labels.cell }}'
+          summary: '{{ $labels.name }} has a backlog and is limited in {{ $labels.cell }}'
           runbook: docs/operate/troubleshooting.md#operation-limited
 
       - alert: FairleadKeysNearLimit

@@ -233,7 +233,7 @@ tests:
         exp_alerts:
           - exp_labels: {cell: a, name: reindex, severity: warning}
             exp_annotations:
-              summary: reindex floods the workers and is limited in a
+              summary: reindex has a backlog and is limited in a
               runbook: docs/operate/troubleshooting.md#operation-limited
 
   - interval: 1m

@@ -19,6 +19,9 @@ func TestFalseAlarmRaisesTheEvidenceNeeded(t *testing.T) {
 		"ten failures":   {func(*streakScene, *streak) {}, stateWatched},
 		"a proof":        {func(_ *streakScene, k *streak) { k.proven = true }, stateSlowed},
 		"already slowed": {func(s *streakScene, k *streak) { s.rule.enter(k, stateSlowed) }, stateSlowed},
+		"a new proof": {func(_ *streakScene, k *streak) {
+			k.peers.succeeded, k.rounds = provingSuccesses, provingRounds
+		}, stateSlowed},
 		"known faulty": {
 			func(s *streakScene, _ *streak) { s.fail(0, "sms", 1).proven = true }, stateSlowed,
 		},
@@ -146,6 +149,9 @@ func TestWhichWorkersArePeers(t *testing.T) {
 		"alike":                {func(_, _ *session) {}, true},
 		"another group":        {func(_, p *session) { p.group = 1 }, false},
 		"no interactive jobs":  {func(_, p *session) { p.classes[0] = false }, false},
+		"both only batch":      {func(s, p *session) { s.classes[0], p.classes[0] = false, false }, true},
+		"neither batch":        {func(s, p *session) { s.classes[1], p.classes[1] = false, false }, true},
+		"has not polled":       {func(_, p *session) { p.offered = false }, false},
 		"no batch jobs":        {func(_, p *session) { p.classes[1] = false }, false},
 		"another operation":    {func(_, p *session) { p.operations = []cell.Operation{"sms"} }, false},
 		"leaving":              {func(_, p *session) { p.leaving = true }, false},
@@ -250,6 +256,18 @@ func TestAnotherCellsBacklogReleasesASharedWorker(t *testing.T) {
 		if got := s.rule.lacksTrialJobs(k); got != (floods > 0) {
 			t.Errorf("with %d backlogs elsewhere, got %v", floods, got)
 		}
+
+		pinned := *k
+		pinned.session = &session{}
+		if s.rule.lacksTrialJobs(&pinned) {
+			t.Error("another cell's backlog releases a pinned worker")
+		}
+
+		s.grantOf("acme", oneAttempt())
+		k.fragile = true
+		if s.rule.lacksTrialJobs(k) {
+			t.Error("the worker is released while a fragile job waits here")
+		}
 	}
 }
 
@@ -300,6 +318,9 @@ func TestWhichRunningJobsCountAsTried(t *testing.T) {
 		"another tenant":    func(k *streak, _ *session) { k.tenants = nil },
 		"another operation": func(k *streak, _ *session) { k.operation = "sms" },
 		"private":           func(_ *streak, peer *session) { peer.leases[0].private = true },
+		"revoked":           func(_ *streak, peer *session) { peer.leases[0].state = leaseStopping },
+		"undelivered":       func(_ *streak, peer *session) { peer.leases[0].delivery = deliveryFailed },
+		"deleted":           func(_ *streak, peer *session) { peer.leases[0].job = cell.JobID{} },
 		"prefetched":        func(_ *streak, peer *session) { peer.leases[0].began = 0 },
 	} {
 		s, k := newWaiterScene(t, time.Hour)
@@ -308,5 +329,64 @@ func TestWhichRunningJobsCountAsTried(t *testing.T) {
 		if got := s.rule.tried(k); got != (name == "alike") {
 			t.Errorf("%s: got %v", name, got)
 		}
+	}
+}
+
+func TestStreaksAreReviewedOnlyWhenDue(t *testing.T) {
+	s := newStreakScene(t, 1, 1)
+	k := s.fail(0, "op", streakLong)
+	for _, due := range []cell.Instant{0, s.ago(-1), s.ago(0)} {
+		s.rule.due = due
+		s.rule.review()
+		if k.slowed() != (due == s.ago(0)) {
+			t.Errorf("the state is %d with a review due at %v", k.state, due)
+		}
+	}
+
+	s.rule.forget(k)
+	s.rule.review()
+	if s.rule.due != 0 {
+		t.Error("a review is due without a streak")
+	}
+}
+
+func TestWatchedWorkerNeedsNoTrialJobs(t *testing.T) {
+	s := newStreakScene(t, 1, 1)
+	k := s.fail(0, "op", streakWatched)
+	k.failedAt = s.ago(untestedMax)
+	if s.rule.nextState(k, peerGroups{}) != stateWatched || k.lapsed {
+		t.Error("the worker is released for lack of trial jobs")
+	}
+}
+
+func TestNeedlessSlowdownRenewsAFalseAlarm(t *testing.T) {
+	s := newStreakScene(t, 1, 1)
+	k, kind := s.slow("op"), jobKind{"acme", "op"}
+	k.slowedAt, s.rule.falseAlarms[kind] = s.ago(untriedMax), s.ago(-time.Second)
+	s.rule.nextState(k, peerGroups{})
+	if got := s.rule.falseAlarms[kind].Sub(s.ago(0)); got != falseAlarmLasts {
+		t.Errorf("the false alarm lasts %v", got)
+	}
+}
+
+// Every job waits a moment for its turn.
+func TestBriefWaitGetsNoWorkerBack(t *testing.T) {
+	s := newStreakScene(t)
+	s.grantOf("globex", engine.Spec{})
+	if s.rule.needed(&streak{operation: "op"}) {
+		t.Error("a job has a claim after 10 ms")
+	}
+}
+
+func TestStatisticsMarkAWorkerAsFaulty(t *testing.T) {
+	s := newStreakScene(t, 4, 4, 4, 4)
+	s.neverSlow()
+	s.workers[0].rejects = everyJob
+	for range 120 {
+		s.add(8, "acme", time.Second, engine.Spec{})
+		s.pass(1)
+	}
+	if !s.rule.knownFaulty(s.session(0)) || s.rule.knownFaulty(s.session(1)) {
+		t.Error("want only the first worker to be known as faulty")
 	}
 }

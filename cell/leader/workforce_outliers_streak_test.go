@@ -287,3 +287,65 @@ func TestFalseAlarmsAreLimited(t *testing.T) {
 		t.Errorf("%d false alarms are kept", n)
 	}
 }
+
+func TestEarlierJobsSuccessEndsOnlyItsWorkersStreak(t *testing.T) {
+	s := newStreakScene(t, 1, 1)
+	s.fail(0, "op", streakWatched)
+	other := s.fail(1, "op", streakWatched)
+
+	earlier := s.lease(0, "acme")
+	earlier.granted = s.ago(time.Second)
+	s.rule.noteSuccess(earlier, "op")
+	if got := s.rule.byOperation["op"]; !slices.Equal(got, []*streak{other}) {
+		t.Errorf("%d streaks are watched, want only the other worker's", len(got))
+	}
+}
+
+func TestWorkerIsNotItsOwnPeer(t *testing.T) {
+	s := newStreakScene(t, 1, 1)
+	k := s.slow("op")
+	if k.comparesWith(s.lease(0, "acme")) || !k.comparesWith(s.lease(1, "acme")) {
+		t.Error("want only the other worker's attempts to be compared")
+	}
+}
+
+func TestForgettingAStrayFailureAllocatesNothing(t *testing.T) {
+	s := newStreakScene(t, 1)
+	k := s.fail(0, "op", 1)
+	if n := testing.AllocsPerRun(100, func() { s.rule.forget(k) }); n > 0 {
+		t.Errorf("got %v allocations", n)
+	}
+}
+
+func TestStreakRemembersARetryableJob(t *testing.T) {
+	s := newStreakScene(t, 1)
+	k, j := s.fail(0, "op", 1), s.jobOf("op")
+	j.Spec.Retry = oneAttempt().Retry
+	s.rule.noteFailure(s.lease(0, "acme"), j)
+	if !k.failedRetryable {
+		t.Error("a job with one attempt has erased the retryable one")
+	}
+}
+
+func TestRelapseSparesAJobsLastAttempt(t *testing.T) {
+	s := newStreakScene(t, 1)
+	k, j := s.fail(0, "op", 1), s.jobOf("op")
+	k.lapsed = true
+	for _, want := range []bool{false, true} {
+		s.rule.noteFailure(s.lease(0, "acme"), j)
+		j.Failed++
+		if k.fragile != want {
+			t.Errorf("fragile is %v after %d of three attempts", k.fragile, j.Failed)
+		}
+	}
+}
+
+func TestFailedTrialJobNeedsNoEarlyReview(t *testing.T) {
+	s := newStreakScene(t, 1, 1)
+	k := s.slow("op")
+	due := s.rule.due
+	s.fail(0, "op", 1)
+	if !k.slowed() || s.rule.due != due {
+		t.Errorf("the state is %d, and the review has moved by %v", k.state, s.rule.due.Sub(due))
+	}
+}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/sched"
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
@@ -155,5 +156,49 @@ func TestAtMostOnceJobDoesNotTestARepair(t *testing.T) {
 		if got := s.rule.suitsTrialJob(k, grant); got == spec.Retry.AtMostOnce() {
 			t.Errorf("got %v for %+v", got, spec.Retry)
 		}
+	}
+}
+
+func TestWhichJobsOfABacklogSuitATrial(t *testing.T) {
+	proven, covering := streak{proven: true}, streak{tenants: failureCounts{"acme": streakLong}}
+	for name, c := range map[string]struct {
+		spec     engine.Spec
+		failed   int32
+		streak   streak
+		untested time.Duration
+		want     bool
+	}{
+		"another tenant's": {want: true},
+		"after proof":      {streak: proven, want: true},
+		"a deadline":       {streak: proven, spec: engine.Spec{Deadline: epoch.Add(time.Hour)}},
+		"a retry":          {streak: proven, failed: 1},
+		"a last attempt":   {streak: covering, failed: 2},
+		"one attempt":      {streak: proven, spec: oneAttempt(), untested: time.Minute, want: true},
+	} {
+		s := newStreakScene(t, 1)
+		first := s.add(20, "acme", time.Hour, c.spec)[0]
+		s.pass(1)
+
+		// A trial job is chosen after the scheduler has leased it, and before the state has.
+		j := s.state.Job(first.id)
+		j.State, j.Failed = engine.Ready, c.failed
+		grant := &sched.Grant{Item: s.rule.core.itemOf(j)}
+
+		k := c.streak
+		k.operation, k.slowedAt = "op", s.ago(c.untested)
+		if got := s.rule.suitsTrialJob(&k, grant); got != c.want {
+			t.Errorf("%s: got %v", name, got)
+		}
+	}
+}
+
+func TestAttemptsOfAJobInTheDraft(t *testing.T) {
+	s := newStreakScene(t)
+	submit := &engine.SubmitFact{ID: cell.JobID{2}, Spec: runOnce()}
+	s.rule.core.draft.entry = &engine.Entry{Facts: []engine.Fact{
+		&engine.OutcomeFact{}, &engine.SubmitFact{ID: cell.JobID{1}}, submit,
+	}}
+	if retry, failed := s.rule.attemptsOf(submit.ID); !retry.AtMostOnce() || failed != 0 {
+		t.Errorf("got %+v and %d failures", retry, failed)
 	}
 }

@@ -149,7 +149,12 @@ func describeLate(p *pb.Problem, g *pb.TenantGroup) {
 	default:
 		p.Summary += fmt.Sprintf("for %s, %s.", who, a.Text())
 	}
-	p.Detail = a.Mitigation(example.Cell)
+
+	// Any other cause has an incident, which gives the advice. Unlike the census, it knows whether
+	// the cause has ended.
+	if a.Cause.Own() {
+		p.Detail = a.Mitigation(example.Cell)
+	}
 }
 
 // groupText names the tenants of a problem's largest group, as in "acme and 4 others".

@@ -61,6 +61,11 @@ func (s migrationService) PlanMigration(
 	out := planOf(&record, p)
 	if live, ok := view.MigrationOf(t.ID()); ok && !live.Done() {
 		blocker := "the tenant is already being moved by migration " + string(live.ID)
+		if live.State == migrate.CutOver {
+			blocker = "the tenant has moved, and migration " + string(live.ID) + " is in its " +
+				"rollback window: use fairlead migrate reverse to return to " + string(live.Source) +
+				", or fairlead migrate complete to end the window"
+		}
 		if live.State == migrate.Draining {
 			blocker = s.awaitWipeText(&live.Record)
 		}

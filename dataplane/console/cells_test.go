@@ -69,7 +69,9 @@ func TestCellsShowTheirLoad(t *testing.T) {
 	}}})
 
 	got := textOf(t, api, "cells")
-	for _, want := range []string{"is serving 120 jobs/s.", "15 % jobs 120 150 2 KiB 9 40 3"} {
+	for _, want := range []string{
+		"is serving, with 120 jobs/s over the last minute.", "15 % jobs 120 150 2 KiB 9 40 3",
+	} {
 		if !strings.Contains(got, want) || strings.Contains(got, "4,711") {
 			t.Errorf("got %q, want it to contain %q and no slots", got, want)
 		}
@@ -169,5 +171,21 @@ func TestTimelineUsesTheWordsOfTheSteps(t *testing.T) {
 
 	if got := textOf(t, api, "cells?move=m"); !strings.Contains(got, "drain and cut over batch") {
 		t.Errorf("the timeline lacks the cutover: %q", got)
+	}
+}
+
+func TestPlacementSaysHowItCountsASplitTenant(t *testing.T) {
+	api := &fakeAPI{}
+	api.answer("ShowPlacement", &pb.ShowPlacementResponse{Cells: []*pb.Cell{{Name: "a"}, {Name: "b"}}})
+
+	if got, want := textOf(t, api, "placement"), "counts twice"; !strings.Contains(got, want) {
+		t.Errorf("got %q, want it to contain %q", got, want)
+	}
+}
+
+func TestTheCleanupOfAMigrationIsAutomatic(t *testing.T) {
+	m := &pb.Migration{State: pb.MigrationState_MIGRATION_STATE_DRAINING, NextStep: "clean up"}
+	if got, want := migrationSummary(m).Lead, "The next step is automatic: clean up."; got != want {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }

@@ -93,6 +93,9 @@ func migrationSummary(m *pb.Migration) summary {
 
 	v.Lead = "The tenant keeps working during the migration. Next step: " +
 		m.GetNextStep() + "."
+	if m.GetState() == pb.MigrationState_MIGRATION_STATE_DRAINING && m.GetHeld() == "" {
+		v.Lead = "The next step is automatic: " + m.GetNextStep() + "."
+	}
 	v.Notes = []string{sentence(m.GetUndo())}
 
 	for _, g := range m.GetGates() {

@@ -30,7 +30,7 @@ func testAdviceOnAMoveHolds(t *testing.T) {
 	}
 	harness.Pause(t, 5*time.Second)
 
-	plan := runAdmin(t, admin, "migrate plan"+there, succeeded)
+	plan := runAdmin(t, admin, "migrate plan"+there, "monitor for about 1.0s or longer", succeeded)
 	steps := regexp.MustCompile(`(?m)^ +\d+\. `).FindAllString(plan, -1)
 	if len(steps) != 6 || strings.Count(plan, "To undo") != 1 {
 		t.Errorf("want six steps and one way to undo them:\n%s", plan)
@@ -41,9 +41,12 @@ func testAdviceOnAMoveHolds(t *testing.T) {
 	}
 
 	runAdmin(t, admin, "migrate start --wait"+there, "6/6 ", succeeded)
+	runAdmin(t, admin, "migrate plan"+back, "migrate reverse to return to "+pool)
 	runAdmin(t, admin, "migrate complete t00 --yes", succeeded)
 	due := time.Now().Add(time.Minute)
 	harness.Pause(t, 20*time.Second)
+	runAdmin(t, admin, "migrate reverse t00 --yes", "it was completed")
+	runAdmin(t, admin, "migrate status t00", "(automatic)")
 
 	for _, command := range []string{"migrate plan", "migrate start"} {
 		said := runAdmin(t, admin, command+back, "agent.wipe-delay")

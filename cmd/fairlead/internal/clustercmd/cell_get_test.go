@@ -41,3 +41,15 @@ func TestACellThatIsDownHasNoCurrentRate(t *testing.T) {
 		}
 	}
 }
+
+func TestFloatingWorkersAreShownAsAPart(t *testing.T) {
+	c := &pb.Cell{Workers: &pb.CellWorkers{SlotsFloating: 4, MeasuredCapacity: 8}}
+	for got, want := range map[string]string{
+		slotsText(c.GetWorkers()): "4 floating (this cell's current part), 0 pinned",
+		capacityText(c, "a part"): "8/s (a part)",
+	} {
+		if got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}

@@ -54,7 +54,7 @@ func lasting(plan *pb.PlanMigrationResponse, step movestep.Step) string {
 	canary := (switching - plan.GetPause().AsDuration()).Round(time.Second)
 	switch {
 	case step.Kind == movestep.Switch && canary > 0:
-		return ", then monitor for " + about(output.Duration(canary))
+		return ", then monitor for " + about(output.Duration(canary)) + " or longer"
 	case step.Kind == movestep.Keep && window > 0:
 		return ", for up to " + output.Duration(window)
 	default:

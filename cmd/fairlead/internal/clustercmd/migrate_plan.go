@@ -91,8 +91,8 @@ func printMigrationPlan(
 	desc.Line("To", plan.GetTarget())
 
 	if len(plan.GetSteps()) > 0 { // otherwise the plan was blocked before any estimate was made
-		desc.Linef("To copy", "%s, %s", display.Plural(plan.GetJobs(), "job"),
-			output.Bytes(plan.GetBytes()))
+		desc.Linef("To copy", "%s and any finished ones, %s",
+			display.Plural(plan.GetJobs(), "unfinished job"), output.Bytes(plan.GetBytes()))
 		desc.Line("Copy time", about(output.ProtoDuration(plan.GetCopyTime()))+" or longer, "+
 			"depending on the source cell's load; the tenant is served throughout")
 		desc.Linef("Pause", "%s for each class in turn; a switch is rolled back after %s",

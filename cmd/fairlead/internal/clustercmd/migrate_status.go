@@ -93,7 +93,7 @@ func printMigration(s *cli.Session, m *pb.Migration) error {
 	desc.Line("Copied", moveview.Copied(m.GetProgress()))
 	desc.Line("Lag", lagText(m))
 	desc.Line("Throttled", throttleText(m))
-	desc.Line("Next step", m.GetNextStep())
+	desc.Line("Next step", nextStepText(m))
 	desc.Line("To undo", m.GetUndo())
 	table := desc.Table("CLASS", "PHASE", "OWNER", "EPOCH", "PAUSE", "[POSITION]", "[FENCED]",
 		"[COMMITTED]", "[ACTIVATED]")
@@ -110,6 +110,14 @@ func printMigration(s *cli.Session, m *pb.Migration) error {
 		return gateResult(g)
 	})
 	return s.Out.Result(m.GetId(), m, desc)
+}
+
+// nextStepText keeps the cleanup after a migration from reading as a task for the operator.
+func nextStepText(m *pb.Migration) string {
+	if m.GetState() == pb.MigrationState_MIGRATION_STATE_DRAINING && m.GetHeld() == "" {
+		return m.GetNextStep() + " (automatic)"
+	}
+	return m.GetNextStep()
 }
 
 // lagText formats how far the copy is behind while the migration is active.

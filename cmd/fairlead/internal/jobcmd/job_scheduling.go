@@ -38,7 +38,7 @@ func (f *schedulingFlags) add(cmd *cobra.Command) {
 		"budget that the job uses, as `name[/key][=units]` with 1 unit by default; "+
 			"repeat for up to 4")
 	flags.BoolVar(&f.preemptible, "preemptible", false,
-		"allow the job to be stopped and rerun when the other class reclaims a lent slot")
+		"allow the job to be stopped and rerun to free its slot, if the policy sets preempt_after")
 }
 
 func (f *schedulingFlags) fill(spec *pb.JobSpec) {

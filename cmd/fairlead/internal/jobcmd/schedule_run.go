@@ -117,7 +117,7 @@ func backfill(ctx context.Context, s *cli.Session, id string, f backfillFlags) e
 	case f.stop:
 		s.Notef("No backfill of %s is in progress.", id)
 	case b.GetTotal() == 0 && !f.again:
-		s.Notef("Every fire time in that range already had a job. Use --again to repeat them.")
+		s.Notef("That range has no fire time without a job. Use --again to include any that had one.")
 	case f.dryRun:
 		s.Notef("Dry run: nothing was changed.")
 	case f.wait:

@@ -20,6 +20,10 @@ import (
 	"github.com/fairlead/fairlead/proto/problem"
 )
 
+// periodsNote explains why a tenant's metrics can differ from the status and from its SLO report.
+const periodsNote output.Text = `"Now" covers up to the last 5 minutes. All figures, including
+"This period", restart when the tenant is migrated or after a failover.`
+
 // Tenant prints a tenant's metrics.
 func Tenant(p *output.Printer, m *pb.GetTenantMeasuresResponse) error {
 	var head output.Fields
@@ -36,7 +40,7 @@ func Tenant(p *output.Printer, m *pb.GetTenantMeasuresResponse) error {
 			rows = append(rows, workRow(l.GetClass(), w))
 		}
 	}
-	return p.Result(m.GetTenant(), m, head, workTable(rows))
+	return p.Result(m.GetTenant(), m, head, workTable(rows), periodsNote)
 }
 
 func laneLines(l *pb.LaneMeasures) (fields output.Fields) {
@@ -62,8 +66,9 @@ func laneLines(l *pb.LaneMeasures) (fields output.Fields) {
 	}
 
 	if o.GetReady() > 0 {
-		fields.Linef("Waiting", "%d, %d of them late, the oldest for %s",
-			o.GetReady(), o.GetOverdue(), output.ProtoDuration(o.GetOldestWait()))
+		// The overdue count is left out, because it falls between samples while these two do not.
+		fields.Linef("Waiting", "%d at the last sample, the oldest for %s",
+			o.GetReady(), output.ProtoDuration(o.GetOldestWait()))
 	}
 
 	addWork(&fields, l.GetTotal(), l.GetShare())
@@ -173,7 +178,7 @@ func addCoverage(fields *output.Fields, c *pb.MeasureCoverage) {
 
 func addWork(fields *output.Fields, w *pb.WorkMeasures, s *pb.ShareMeasures) {
 	fields.Line("Wait causes", largestFirst(w.GetWaitSeconds(), seconds))
-	fields.Line("Late causes", largestFirst(w.GetLate(), number))
+	fields.Line("Late during", largestFirst(w.GetLate(), number))
 	fields.Line("Rejected", largestFirst(w.GetRefused(), number))
 	if s.GetDelivered()+s.GetEntitled() > 0 {
 		fields.Linef("Slot time", "%s delivered, %s entitled",

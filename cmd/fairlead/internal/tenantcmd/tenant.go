@@ -73,7 +73,7 @@ func (f *tenantFlags) add(cmd *cobra.Command, updates bool) {
 	cli.AddFlags(cmd, rateSection, func() { f.quotas.add(cmd) })
 	cli.AddFlags(cmd, storageSection, func() {
 		flags.Int64Var(&f.jobsMax, "backlog-jobs-max", 0,
-			"maximum number of waiting jobs per class; 0 uses the cell's default")
+			"maximum number of unfinished jobs per class; 0 uses the cell's default")
 		flags.Var(&f.bytesMax, "backlog-bytes-max",
 			"maximum size of the backlog per class, such as 64MiB; 0 uses the cell's default")
 	})

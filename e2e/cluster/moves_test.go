@@ -84,7 +84,7 @@ func testLongSplitReleasesKeys(t *testing.T) {
 
 	app, id := p.Client("acme"), p.submitWithKey("short", cell.ClassBatch)
 	harness.Pause(t, 4*time.Minute)
-	p.wantOutput("status", "some jobs with a concurrency key wait for up to 5 minutes: acme")
+	p.wantOutput("status", "any jobs with a concurrency key may wait for up to 5 minutes: acme")
 	p.wantOutput("job explain --tenant acme "+id, "waits until a migration has moved both classes")
 	restartLeader(p.Cluster, dedicated)
 	harness.Pause(t, time.Minute+5*time.Second)

@@ -38,7 +38,7 @@ func TestADroppedOperationIsNamed(t *testing.T) {
 
 func TestAJobThatEnqueuesItselfIsItsTenantsVolume(t *testing.T) {
 	simulated.Run(t, day{
-		says: "Jobs of hooli are late", lasts: 2 * time.Minute,
+		says: "Jobs of hooli (are|were) late", lasts: 2 * time.Minute,
 		begin: func(s *stage) {
 			var again func()
 			again = func() { s.submit("hooli", func(in *invoice) { in.then = again }) }

@@ -156,8 +156,8 @@ func nobodyIsAwake(in *invoice) { in.skip = true }
 func healthyDays() map[string]day {
 	flood := func(s *stage) { s.burst(600, pb.Class_CLASS_INTERACTIVE, "hooli") }
 	return map[string]day{
-		"a flood":          {says: "Jobs of hooli are late", begin: flood},
-		"a flood at night": {says: "Jobs of hooli are late", begin: flood, deploy: nobodyIsAwake},
+		"a flood":          {says: "Jobs of hooli (are|were) late", begin: flood},
+		"a flood at night": {says: "Jobs of hooli (are|were) late", begin: flood, deploy: nobodyIsAwake},
 		"a rejected flood at night": {
 			says: "jobs of hooli were rejected", deploy: nobodyIsAwake,
 			begin: func(s *stage) {
@@ -169,7 +169,7 @@ func healthyDays() map[string]day {
 			begin: func(s *stage) { s.burst(30, pb.Class_CLASS_BATCH, stageTenants...) },
 		},
 		"a nightly batch under caps": {
-			says: "Jobs of .* are late", deploy: nobodyIsAwake, lasts: 2 * time.Minute,
+			says: "Jobs of .* (are|were) late", deploy: nobodyIsAwake, lasts: 2 * time.Minute,
 			begin: func(s *stage) {
 				s.run("plan update pro --running-max 1")
 				s.burst(50, pb.Class_CLASS_BATCH, stageTenants...)

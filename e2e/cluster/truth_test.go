@@ -40,7 +40,7 @@ type truthScene struct {
 // draining, and the move goes to a cell that has not heard from the workers for minutes.
 func TestScreensAreTrueDuringAnImport(t *testing.T) {
 	truthScene{
-		night: true, says: "(?s)(have died or are hung.*Jobs of hooli are late.*){2}",
+		night: true, says: "(?s)(have died or are hung.*Jobs of hooli (are|were) late.*){2}",
 		events: []func(*stage){
 			beginImport, pass(30 * time.Second),
 			crashWorker(0), pass(200 * time.Second),

@@ -49,7 +49,7 @@ func TestAMonth(t *testing.T) {
 		len(c.Days), c.Days[0].Late, c.Missed[0].Whose)
 	const want = "Your SLOs were met in 717 of the last 720 hours. " +
 		"7,170 of 7,200 batch jobs started on time (99.5 %). " +
-		"2 missed hours were caused by us. 1 missed hour was yours. " +
+		"2 missed hours were mainly caused by us. 1 missed hour was mainly yours. " +
 		"The SLO is missed so far this hour: 10 of 10 batch jobs late 718 181360000 30 20 Yours\n"
 	if got != want {
 		t.Errorf("\n got %s want %s", got, want)
@@ -209,6 +209,20 @@ func TestCustomersCopyNamesNoCellAndCountsNoNeighbors(t *testing.T) {
 		sameFacts := len(operator.Isolation) == len(customer.Isolation)
 		if !sameFacts || !strings.Contains(operator.String(), "cell-a") {
 			t.Errorf("%s: the operator reads %v", name, operator.Isolation)
+		}
+	}
+}
+
+func TestAMissedHourAdmitsOtherCauses(t *testing.T) {
+	f := month()
+	for _, missed := range []bool{false, true} {
+		if missed {
+			miss(&f.Hours[5], hours.Waits{Late: 20}, cause.Diagnosis{Cause: cause.OwnVolume})
+		}
+
+		notes := strings.Join(contract.Write(f).Notes, " ")
+		if strings.Contains(notes, "only its main cause") != missed {
+			t.Errorf("missed %t: the notes are %q", missed, notes)
 		}
 	}
 }

@@ -88,3 +88,43 @@ func TestAdviceNamesOnlyACellWithABacklog(t *testing.T) {
 		}
 	}
 }
+
+func TestAPastIncidentGivesNoOrder(t *testing.T) {
+	const want = "In hindsight, the best mitigation was to start 6 more workers"
+
+	f := forecastOfOverload()
+	f.Work.Forecast, f.Incident.EndTime = false, stamp(began)
+	r := f.Report(began)
+	if !strings.HasPrefix(r.Verdict.Headline, want) || problem.Recommended(r) != nil {
+		t.Error(r.Verdict)
+	}
+}
+
+func TestAForecastIsNotCalledARecording(t *testing.T) {
+	if got := forecastOfOverload().Report(began).Method; strings.Contains(got, "recorded") {
+		t.Error(got)
+	}
+}
+
+func TestAdviceInAnOutageStatesItsScope(t *testing.T) {
+	for name, want := range map[string]bool{"no_worker": true, "fault": true, "neighbour": false} {
+		f := forecastOfOverload()
+		f.Incident.Cause, f.Comparison.Operation = name, "mail"
+
+		notes := strings.Join(f.Report(began).Verdict.Notes, " ")
+		if strings.Contains(notes, "covers mail in cell-a") != want {
+			t.Errorf("%s: the notes are %q", name, notes)
+		}
+	}
+}
+
+func TestDeadWorkersAreNotSaidToNeedNoAction(t *testing.T) {
+	f := forecastOfOverload()
+	f.Incident.Cause = "fault"
+	f.Comparison.Nothing.Kept = began.Add(time.Minute)
+	f.Comparison.Remedies = []*remedy.Remedy{f.Comparison.Nothing}
+
+	if got := f.Report(began).Verdict.Headline; !strings.HasPrefix(got, "If the present workers") {
+		t.Error(got)
+	}
+}

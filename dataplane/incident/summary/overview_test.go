@@ -116,9 +116,9 @@ func TestTheStatusAdmitsDelaysThatAreNoIncident(t *testing.T) {
 		wait  time.Duration
 		ended bool
 	}{
-		"The jobs start when the pause is lifted.": {wait: time.Minute},
-		"the remaining backlog needs no action.":   {wait: time.Minute, ended: true},
-		"No job is overdue now.":                   {},
+		"The jobs start when the pause is lifted.":                    {wait: time.Minute},
+		"delay has ended, and the remaining backlog needs no action.": {wait: time.Minute, ended: true},
+		"No job is overdue now.":                                      {},
 	} {
 		paused := cause.Account{
 			Diagnosis: cause.Diagnosis{Cause: cause.Paused}, Facts: cause.Facts{Ended: c.ended},
@@ -130,8 +130,12 @@ func TestTheStatusAdmitsDelaysThatAreNoIncident(t *testing.T) {
 			}},
 		}}, nil).GetVerdict()
 
+		tense := "are"
+		if c.wait == 0 {
+			tense = "were"
+		}
 		if !strings.HasSuffix(v.Mark, "except for acme") || !strings.HasSuffix(v.Lead, want) ||
-			v.Headline != "Jobs of acme are late; 0 of 12 slots are in use." {
+			v.Headline != "Jobs of acme "+tense+" late; 0 of 12 slots are in use." {
 			t.Errorf("got %v, want a lead that ends with %q", v, want)
 		}
 	}
@@ -158,5 +162,31 @@ func TestNamesAreQuotedInCommands(t *testing.T) {
 fairlead tenant update --weight 2 -- -x`
 	if got := strings.Join(m.Commands, "\n"); got != want {
 		t.Error(got)
+	}
+}
+
+func TestOtherTenantsAreNotCalledWellWhileOneIsOverdue(t *testing.T) {
+	for wait, well := range map[time.Duration]bool{time.Second: true, 13 * time.Second: false} {
+		v := Overview(began.Time(), []*pb.GetSituationResponse{{
+			Health: &pb.Health{}, Cell: &pb.CellOverview{Cell: "cell-a", State: Late, Tenants: 10},
+			Incidents: []*pb.Incident{overload()},
+			Nearest: []*pb.Party{{
+				WaitNow: durationpb.New(wait), Promised: durationpb.New(5 * time.Second),
+			}},
+		}}, nil).GetVerdict()
+
+		if (v.Kept != "") != well {
+			t.Errorf("after %v: %v", wait, v)
+		}
+	}
+}
+
+func TestTheLastIncidentCountsThoseThatOverlap(t *testing.T) {
+	last := &pb.Incident{StartTime: stamp(began), EndTime: stamp(began.Add(time.Minute))}
+	for end, overlaps := range map[time.Duration]bool{-time.Second: false, time.Second: true} {
+		got := LastIncident([]*pb.Incident{last, {EndTime: stamp(began.Add(end))}})
+		if strings.Contains(got, "1 other incident") != overlaps {
+			t.Errorf("beside one that ended after %v: %s", end, got)
+		}
 	}
 }

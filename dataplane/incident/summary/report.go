@@ -190,13 +190,14 @@ func (f *Findings) Report(now cell.Instant, others ...*pb.Incident) *pb.GetIncid
 	}
 
 	r.Forecast, r.TrialFrom, r.TrialTo = f.Work.Forecast, stamp(f.Work.From), stamp(c.Until)
-	how := "as if it had been applied at the start"
+	jobs, how := "on the recorded jobs", "as if it had been applied at the start"
 	if r.Forecast {
+		jobs = "as a forecast"
 		how = "as if it were applied now and jobs kept arriving at the current rate"
 	}
 
-	r.Method = fmt.Sprintf("The scheduler simulated each mitigation on the recorded jobs from %s "+
-		"to %s, %s.", f.clock(f.Work.From), f.clock(c.Until), how)
+	r.Method = fmt.Sprintf("The scheduler simulated each mitigation %s from %s to %s, %s.",
+		jobs, f.clock(f.Work.From), f.clock(c.Until), how)
 	if age := now.Sub(f.Work.From); r.Forecast && age > forecastAgeMax {
 		r.Verdict.Notes = append(r.Verdict.Notes,
 			"The simulated figures below describe the backlog of "+about(age)+" ago.")
@@ -220,6 +221,13 @@ func (f *Findings) Report(now cell.Instant, others ...*pb.Incident) *pb.GetIncid
 			a.NeighbourHangs) {
 		r.Verdict.Notes = append(r.Verdict.Notes, advice(x, f.Drained))
 	}
+
+	reason := problem.DelayOfIncident(x).Cause
+	isOutage := reason == cause.NoWorker || reason.Category() == cause.Fault
+	if isOutage && problem.Recommended(r).GetWorkers() != nil {
+		r.Verdict.Notes = append(r.Verdict.Notes, "This advice covers "+string(c.Operation)+" in "+
+			f.Cell+". Any other operation or cell without workers needs them too.")
+	}
 	return r
 }
 
@@ -227,6 +235,10 @@ func (f *Findings) recommend(title string) string {
 	best, nothing := f.Comparison.Remedies[0], f.Comparison.Nothing
 	switch {
 	case !f.Work.Forecast && best.Helps:
+		if f.Incident.EndTime != nil { // the bare title would read as an order
+			title = "In hindsight, the best mitigation was to " + strings.ToLower(title[:1]) + title[1:]
+		}
+
 		text := fmt.Sprintf("%s: %s would have been late instead of %s",
 			title, display.Count(best.Late, "job", "jobs"), display.Number(nothing.Late))
 		if nothing.Late != f.Incident.LateJobs {
@@ -244,6 +256,8 @@ func (f *Findings) recommend(title string) string {
 	case best.Helps:
 		return fmt.Sprintf("%s: this helps most, but does not end the incident within %s.",
 			title, about(f.Comparison.Until.Sub(f.Work.From)))
+	case nothing.Kept != 0 && cause.Named(f.Incident.Cause) == cause.Fault: // workers need a check
+		return "If the present workers are healthy, SLOs are met again " + f.soon(nothing.Kept) + "."
 	case nothing.Kept != 0:
 		return f.noActionText() + ": SLOs are met again " + f.soon(nothing.Kept) + "."
 	default:

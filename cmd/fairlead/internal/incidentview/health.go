@@ -19,20 +19,30 @@ func (s Style) Health(o *pb.GetOverviewResponse) string {
 func (p *page) addHealth(o *pb.GetOverviewResponse) {
 	p.addSummary(o.GetVerdict())
 
+	// The worst problem's commands precede the notes, or they would seem to belong to the last note.
 	warnings := problem.Warnings(o)
-	for i, x := range warnings.GetProblems() {
-		if i > 0 {
-			p.addProblem(x)
-		}
-		p.addCommand("Next", x.GetCommand())
-		if problem.Abridged(x) {
-			p.addCommand("List", problem.ListCommand(x))
-		}
+	rest := warnings.GetProblems()
+	if len(rest) > 0 {
+		p.addCommandsOf(rest[0])
+		rest = rest[1:]
+	}
+	p.addNotes(o.GetVerdict())
+
+	for _, x := range rest {
+		p.addProblem(x)
+		p.addCommandsOf(x)
 	}
 
 	if omitted := warnings.GetOmitted(); omitted > 0 {
 		p.addOmitted(omitted)
 		p.addCommand("List", display.Command("problem list"))
+	}
+}
+
+func (p *page) addCommandsOf(x *pb.Problem) {
+	p.addCommand("Next", x.GetCommand())
+	if problem.Abridged(x) {
+		p.addCommand("List", problem.ListCommand(x))
 	}
 }
 

@@ -26,6 +26,7 @@ type report struct {
 func (s Style) Incident(now time.Time, m *pb.GetIncidentResponse) string {
 	r := &report{page: page{Style: s}, GetIncidentResponse: m, now: now}
 	r.addSummary(m.GetVerdict())
+	r.addNotes(m.GetVerdict())
 	if best := problem.Recommended(m); len(best.GetCommands()) > 0 {
 		r.heading("")
 		r.commands(best)

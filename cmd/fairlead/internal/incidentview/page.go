@@ -105,6 +105,9 @@ func (p *page) addSummary(v *pb.Verdict) {
 	if v.GetKept() != "" {
 		p.say(green, "✓ "+v.GetKept())
 	}
+}
+
+func (p *page) addNotes(v *pb.Verdict) {
 	for _, note := range v.GetNotes() {
 		p.say(plain, note)
 	}

@@ -238,6 +238,9 @@ func (e *explanation) addProblem(p *pb.Problem) {
 	if p.GetKind() == problem.FaultyWorker {
 		summary += " Stop that worker." // no command does
 	}
+	if p.GetKind() == problem.NoData && p.GetDetail() != "" {
+		summary += " The reason is that " + p.GetDetail() + "."
+	}
 
 	if len(e.Problems) < problemsMax {
 		e.Problems = append(e.Problems, problemLine{summary, p.GetCommand()})

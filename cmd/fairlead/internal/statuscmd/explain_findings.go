@@ -103,13 +103,7 @@ func (e *explainer) jobFinding(
 		}
 	}
 
-	a := cause.Account{
-		Diagnosis: cause.Diagnosis{Cause: reason}, Operation: cell.Operation(j.GetJob().GetOperation()),
-	}
-	if delay != nil {
-		a = problem.Delay(delay)
-	}
-
+	a := jobAccount(cell.Operation(j.GetJob().GetOperation()), reason, delay)
 	subject := why.GetJobId()
 	if reason == cause.Sequence && len(why.GetHolders()) > 0 {
 		subject = why.GetHolders()[0]
@@ -123,6 +117,19 @@ func (e *explainer) jobFinding(
 	f.Evidence = append(f.Evidence, delay.GetEvidence()...)
 	f.addJob(why, "")
 	return f
+}
+
+// jobAccount returns the account of a job's lane, or the job's own reason if delay is nil.
+func jobAccount(op cell.Operation, reason cause.Reason, delay *pb.DelayAccount) cause.Account {
+	if delay == nil {
+		return cause.Account{Diagnosis: cause.Diagnosis{Cause: reason}, Operation: op}
+	}
+
+	a := problem.Delay(delay)
+	if a.Cause == cause.NoWorker && reason == cause.NoWorker {
+		a.Operation = op // the lane names only one of its operations without a worker
+	}
+	return a
 }
 
 // addJob adds the cell's explanation of a job to the evidence, after an introduction.

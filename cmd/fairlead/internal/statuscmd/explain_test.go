@@ -89,3 +89,36 @@ func TestOverdueJobsNeedAction(t *testing.T) {
 		}
 	}
 }
+
+func TestAJobWithoutAWorkerNamesItsOwnOperation(t *testing.T) {
+	lane := &pb.DelayAccount{Reason: "no_worker", Operation: "pdf"}
+	if got := jobAccount("mail", cause.NoWorker, lane).Text(); got != "no worker offered mail" {
+		t.Error(got)
+	}
+}
+
+func TestAJobThatAwaitsItsTurnDoesNotVouchForTheWorkers(t *testing.T) {
+	got := jobAccount("mail", cause.Named("class_slots"), nil).Mitigation("cell-a")
+	if !strings.Contains(got, "provided that workers are running") {
+		t.Error(got)
+	}
+}
+
+func TestUnavailableChecksHaveAReason(t *testing.T) {
+	const detail = "the tenant is being migrated"
+
+	var x explainer
+	x.addProblem(&pb.Problem{Kind: problem.NoData, Detail: detail})
+	if got := x.Problems[0].Summary; !strings.Contains(got, detail) {
+		t.Error(got)
+	}
+}
+
+func TestACountOfEarlierLateJobsHasItsPeriod(t *testing.T) {
+	f := new(explainer).laneFinding(t.Context(), &pb.ObjectiveStatus{
+		Now: &pb.Attainment{Late: 285}, Within: durationpb.New(5 * time.Second),
+	})
+	if got := strings.Join(f.Evidence, " "); !strings.Contains(got, "up to 5 minutes") {
+		t.Errorf("the evidence is %q", got)
+	}
+}

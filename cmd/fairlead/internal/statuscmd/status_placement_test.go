@@ -47,7 +47,7 @@ func TestSplitNoteFollowsTheFeatureLevel(t *testing.T) {
 	for level, want := range map[int32]string{
 		0:            plain,
 		cell.Level12: plain,
-		cell.Level13: "Split between two cells, so some jobs with a concurrency key wait for up to " +
+		cell.Level13: "Split between two cells, so any jobs with a concurrency key may wait for up to " +
 			"5 minutes: acme (see fairlead migrate list).",
 	} {
 		c := splitCluster{level: level, since: timestamppb.New(time.Unix(1_800_000_000, 0))}

@@ -1,0 +1,19 @@
+package incidentview
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/fairlead/fairlead/dataplane/incident/summary"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+func TestTheNextCommandFollowsItsProblem(t *testing.T) {
+	got := Style{}.Health(&pb.GetOverviewResponse{
+		Verdict: &pb.Verdict{State: summary.Late, Headline: "Headline.", Notes: []string{"Note."}},
+		Health:  &pb.Health{Problems: []*pb.Problem{{Command: "fairlead incident"}}},
+	})
+	if !strings.Contains(got, "Headline.\n  Next: fairlead incident\nNote.") {
+		t.Error(got)
+	}
+}

@@ -177,7 +177,7 @@ func TestTheCheckerRejectsFalseScreens(t *testing.T) {
 	r.note("backlog cell-a", true)
 
 	r.stage = &stage{record: r}
-	for _, ago := range []time.Duration{time.Second, 31 * time.Second} {
+	for _, ago := range []time.Duration{time.Second, 45 * time.Second} {
 		r.stage.sent = append(r.stage.sent, &invoice{at: time.Now().Add(-ago), rejection: "PAUSED"})
 	}
 

@@ -154,3 +154,12 @@ func TestAnOutageHasEndedForEveryTenant(t *testing.T) {
 		}
 	}
 }
+
+func TestAWorkerThatIsKilledWhileStoppingIsMissed(t *testing.T) {
+	sessions := &sessionTable{slots: 8}
+	dead := &session{}
+	dead.stopping, dead.pulse.cellSlots = true, 8
+	if got := sessions.slotsExpected(dead); got != 8 {
+		t.Errorf("the cell expects %d slots, want the 8 that it had", got)
+	}
+}

@@ -46,13 +46,10 @@ func (s *session) runsJobsHere() bool {
 	return slices.ContainsFunc(s.leases, func(le *lease) bool { return !le.parted() })
 }
 
-// slotsExpected returns the slots that the cell has once a dead worker is replaced, or 0 if it needs
-// no replacement. The present number may include both, because a death takes a lease to notice.
+// slotsExpected returns the slots that the cell has once a dead worker is replaced. The present
+// number may include both, because a death takes a lease to notice.
 func (st *sessionTable) slotsExpected(dead *session) int64 {
-	switch {
-	case dead.stopping:
-		return 0
-	case dead.pulse.cellSlots == 0:
+	if dead.pulse.cellSlots == 0 {
 		return st.slots
 	}
 	return min(st.slots, dead.pulse.cellSlots)

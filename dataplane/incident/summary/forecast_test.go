@@ -128,3 +128,19 @@ func TestDeadWorkersAreNotSaidToNeedNoAction(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+// A backlog also vanishes when its jobs expire, and a crash loop has pauses.
+func TestAdviceDoesNotDismissMissingWorkers(t *testing.T) {
+	for _, name := range []string{"no_worker", "workers_lost", "too_few_workers"} {
+		got := advice(&pb.Incident{Cell: "cell-a", Cause: name}, true)
+		if strings.Contains(got, "no action") || !strings.Contains(got, "workers") {
+			t.Errorf("%s: %q", name, got)
+		}
+	}
+
+	var between cause.Account
+	between.Cause, between.Facts.Ended = cause.Fault, true
+	if got := between.Mitigation("cell-a"); !strings.Contains(got, "crashes") {
+		t.Errorf("between two crashes: %q", got)
+	}
+}

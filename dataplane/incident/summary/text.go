@@ -148,7 +148,8 @@ func advice(x *pb.Incident, drained bool) string {
 
 	namesCell := a.Mitigation(x.Cell) != a.Mitigation("")
 	if drained && namesCell {
-		return "The backlog is gone, so no action is needed unless the delay returns."
+		return "No job waits there now. If jobs have expired or the delay returns, check that " +
+			"enough workers are running."
 	}
 	return a.Mitigation(x.Cell)
 }

@@ -86,18 +86,19 @@ func TestStalledDiskIsReported(t *testing.T) {
 	testenv.NeedFull(t, "it holds up a sync for over five seconds")
 	t.Parallel()
 	needStrace(t)
-	for log, write := range map[string]string{
-		"cell-1":            "job submit echo --tenant acme --delay 1h",
-		"the control plane": "plan create pro",
+	for log, c := range map[string]struct{ key, write string }{
+		"cell-1":            {"acme", "job submit --delay 1h"},
+		"the control plane": {"admin", "plan create"},
 	} {
 		t.Run(log, func(t *testing.T) {
 			t.Parallel()
-			testStalledDisk(t, log, strings.Fields(write))
+			testStalledDisk(t, log, c.key, c.write)
 		})
 	}
 }
 
-func testStalledDisk(t *testing.T, log string, write []string) {
+// testStalledDisk stalls write, a command that takes a name and writes to log.
+func testStalledDisk(t *testing.T, log, key, write string) {
 	metrics := harness.FreeAddress(t)
 	server := harness.NewServer(t, harness.Config{
 		Tenants: []string{"acme"}, Env: []string{"FAIRLEAD_DEV_METRICS_LISTEN=" + metrics},
@@ -119,9 +120,14 @@ func testStalledDisk(t *testing.T, log string, write []string) {
 		})
 	}
 
+	writer := []string{env[0], "FAIRLEAD_TOKEN=" + string(server.ClientConfig(key).Token)}
+	if _, stderr, err := harness.Execute(t, writer, strings.Fields(write+" first")...); err != nil {
+		t.Fatalf("%v: %s", err, stderr)
+	}
+
 	wantStalled(false)
 	tracer := holdSyncs(t, server)
-	harness.StartCommand(t, "the write", env, write...)
+	harness.StartCommand(t, "the write", writer, strings.Fields(write+" second")...)
 	harness.Pause(t, 5*time.Second)
 	wantStalled(true)
 	tracer.Kill()

@@ -59,7 +59,7 @@ func TestFeatureTable(t *testing.T) {
 	_, table, _ := strings.Cut(read(checkout(t, "docs/develop/sdks.md")), "| Feature |")
 	table, _, _ = strings.Cut(table, "\n\n")
 	var features []string
-	for _, row := range strings.Split(table, "\n")[2:] {
+	for _, row := range strings.Split(strings.TrimSpace(table), "\n")[2:] {
 		cells := strings.Split(strings.Trim(row, "| "), " | ")
 		features = append(features, cells[0])
 		drivers := []string{"godriver_test.go", "drivers/driver.py", "drivers/driver.mjs"}

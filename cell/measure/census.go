@@ -50,7 +50,9 @@ func (c *Cell) NoteRejected(id cell.TenantID, reason, message string, jobs int64
 // isActive reports whether a lane has jobs that are ready or running, or has lately had new ones. Old
 // jobs that are scheduled for later do not count.
 func (a *activity) isActive(now cell.Instant) bool {
-	hadNewJobs := now.Sub(a.newest) < census.Window || a.load.RecentJobs() >= 1
+	// A high rate takes longer than the window to decay.
+	submitting := a.load.RecentJobs() >= 1 && now.Sub(a.accepted) < census.Window
+	hadNewJobs := submitting || now.Sub(a.newest) < census.Window
 	return hadNewJobs || a.ready > 0 || a.slots > 0
 }
 

@@ -48,6 +48,24 @@ func TestCensusOfRejections(t *testing.T) {
 	}
 }
 
+// A deploy that loses the tenant's header must show as soon in a busy cell as in a quiet one.
+func TestATenantIsIdleAMinuteAfterItsLastJob(t *testing.T) {
+	for _, jobs := range []int{1, 10_000} {
+		f := newLeader(nil)
+		for range jobs {
+			f.run("acme", "mail", 0, time.Millisecond)
+		}
+
+		for range census.Window/time.Second - 1 {
+			f.pass(time.Second)
+		}
+		f.wantCensus(t, 1, 0, false)
+
+		f.pass(2 * time.Second)
+		f.wantCensus(t, 0, 0, false)
+	}
+}
+
 func TestCensusOutlastsARetryDelayOfAMinute(t *testing.T) {
 	f := newLeader(nil)
 	f.c.NoteRejected("acme", "PAUSED", "", rejectedMin)

@@ -94,13 +94,12 @@ func (s *stage) noteBacklog(tenant string, b tenantBacklog) {
 	}
 }
 
-// uselessCell returns a cell that has accepted nothing for 75 s despite submissions, or in which
+// uselessCell returns a cell that has accepted nothing for a minute despite submissions, or in which
 // most jobs have failed for good in each half of that time. Otherwise it returns the empty string.
 func (s *stage) uselessCell() string {
-	// Submissions that name no tenant turn the summary red only after the tenants have been idle for
-	// a full minute. The lag covers the rounds that follow, and the gaps between a cell's jobs.
-	const lag = 15 * time.Second
-	const half = (time.Minute + lag) / 2
+	// A cell learns that the minute is over in its next round of statistics, so the screens have until
+	// the next look to say so.
+	const half = (time.Minute + lookEvery) / 2
 
 	for _, name := range stageCells {
 		earlier := s.countJobs(name, time.Now().Add(-2*half), half)

@@ -1,9 +1,11 @@
 package main
 
 import (
+	"io"
 	"os"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/root"
@@ -16,6 +18,12 @@ func TestCellCreateAsksBeforeDefaultingToFewerReplicas(t *testing.T) {
 	}
 	defer null.Close()
 
+	unattended := func(a *root.App) {
+		keyboard, _ := io.Pipe()
+		t.Cleanup(func() { _ = keyboard.Close() })
+		a.In, a.AnswerWithin = keyboard, time.Millisecond
+	}
+
 	const pool = "ready-pool --replicas 3"
 	for name, c := range map[string]struct {
 		existing, flags, answer string
@@ -25,6 +33,7 @@ func TestCellCreateAsksBeforeDefaultingToFewerReplicas(t *testing.T) {
 	}{
 		"declined":          {existing: pool, answer: "n", asks: true, code: failure.Refused},
 		"confirmed":         {existing: pool, answer: "y", asks: true},
+		"unanswered":        {existing: pool, redirect: unattended, asks: true},
 		"explicit":          {existing: pool, flags: "--replicas 1"},
 		"from standbys":     {existing: pool, flags: "--from-standby"},
 		"JSON output":       {existing: pool, flags: "-o json"},

@@ -24,8 +24,8 @@ export interface WorkerOptions extends ConnectionOptions {
     /** For people; the host's name by default. */
     name?: string;
     /**
-     * Pins the worker to one cell; FAIRLEAD_WORKER_CELL by default. Without `cell` and `group`, the
-     * control plane sends it to the cell that needs it.
+     * Pins the worker to one cell; FAIRLEAD_WORKER_CELL by default. Without `cell` and `group`, it
+     * normally serves all cells.
      */
     cell?: string;
     /**

@@ -649,8 +649,9 @@ func (x *JobLease) GetAcceptsRetriedError() bool {
 
 // ReportRequest is the request for WorkerService.Report.
 type ReportRequest struct {
-	state   protoimpl.MessageState `protogen:"open.v1"`
-	Session string                 `protobuf:"bytes,1,opt,name=session,proto3" json:"session,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The session that leased the jobs. A lease is not extended without it.
+	Session string `protobuf:"bytes,1,opt,name=session,proto3" json:"session,omitempty"`
 	// Increases by one with each new Report call of the session. A repeated call sends the same
 	// value. 0 turns this protection off. Several calls may be in flight, in any order. A call that
 	// is 8 or more below the highest sequence number gets no jobs, neither new ones nor those of a

@@ -89,7 +89,7 @@ func TestReference(t *testing.T) {
 		},
 		{
 			"Every cell replica",
-			"Aggregate the disk and capacity metrics with `max`, not `sum`.\n" +
+			"Aggregate the disk and capacity metrics with `max`, not `sum`, and free space with `min`.\n" +
 				"Only the leader counts limit hits.",
 			agent(false, true, false),
 		},

@@ -185,7 +185,7 @@ func migrateThrottleCommand(a *cli.App) *cobra.Command {
 		Use:   "throttle --tenant TENANT --bytes-per-second SIZE",
 		Short: "Change a migration's copy rate",
 		Long: `Set a migration's maximum copy rate. The migration also slows down automatically
-while the source cell's latency is higher than before it started, to no less than 1/48 of the
+while the source cell's latency is higher than before it started, to no less than 1/16 of the
 limit or 384 KiB/s, whichever is higher. Copying is never throttled while a class is paused for
 its switch.`,
 		Example: "  fairlead migrate throttle --tenant acme --bytes-per-second 4MiB\n" +

@@ -102,7 +102,7 @@ class Worker:
                 0.001 to 1, or 0 for a fixed prefetch; 0.004 by default.
             name: For people; the host's name by default.
             cell: Pins the worker to one cell; FAIRLEAD_WORKER_CELL by default. Without `cell` and
-                `group`, the control plane sends it to the cell that needs it.
+                `group`, it normally serves all cells.
             labels: Lets it serve cells that have these labels, such as {"residency": "eu"}. By
                 default FAIRLEAD_WORKER_LABEL, a comma-separated list of key=value.
             group: Its worker group, in a cell that deals groups to tenants.

@@ -24,6 +24,7 @@ type SessionInfo struct {
 	Running    int64 // held jobs that have started; the others are prefetched
 	Seen       cell.Instant
 	Gone       bool // it has no leases and has stopped polling
+	Silent     bool // it has leases, and has stopped reporting on them
 	Foreign    bool // it serves another cell, and only finishes jobs that have moved here
 	Floating   bool
 	Shared     bool
@@ -42,6 +43,7 @@ func (q *Query) Sessions() []SessionInfo {
 			Running: s.running(), Seen: q.lastSeen(s), Gone: s.gone(q.core.last),
 			Floating: s.floating, Shared: s.shared(), SlowedFor: q.slowedOperations(s),
 			Listed:   s.listed,
+			Silent:   s.silent(q.core.last),
 			Foreign:  s.pulse.followsMove && !s.polled,
 			Activity: q.core.measures.WorkerActivity(s.workerID()),
 		})

@@ -153,7 +153,7 @@ func sharedWorkers(v *visit, byCell []cellWorkers) []cellWorkers {
 // count sums up the workers, and then shortens their list.
 func (c *cellWorkers) count(v *visit) {
 	for _, w := range c.Workers {
-		if !w.GetGone() {
+		if wire.Connected(w) {
 			c.live, c.slots, c.running = c.live+1, c.slots+w.GetSlots(), c.running+w.GetRunning()
 		}
 	}

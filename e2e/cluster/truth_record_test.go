@@ -59,9 +59,7 @@ type sceneWorker struct {
 	slots      int
 	operations []string
 
-	// The record's mutex guards these.
-	state  workerState
-	killed time.Time
+	state workerState // guarded by the record's mutex
 }
 
 func newSceneRecord(t *testing.T, c *harness.Cluster) *sceneRecord {
@@ -134,7 +132,6 @@ func (w *sceneWorker) kill() {
 	slots := r.slots()
 	r.mu.Lock()
 	r.slotsBeforeDeath = max(r.slotsBeforeDeath, slots)
-	w.killed = time.Now()
 	r.mu.Unlock()
 
 	w.link.Kill()
@@ -162,18 +159,6 @@ func (r *sceneRecord) workersIn(state workerState) []*sceneWorker {
 func (r *sceneRecord) slots() (total int) {
 	for _, w := range r.workersIn(serving) {
 		total += w.slots
-	}
-	return total
-}
-
-// slotsKilled returns the slots of the workers that were killed in the last d.
-func (r *sceneRecord) slotsKilled(d time.Duration) (total int) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for _, w := range r.workers {
-		if time.Since(w.killed) <= d {
-			total += w.slots
-		}
 	}
 	return total
 }

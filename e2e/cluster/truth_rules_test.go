@@ -18,8 +18,6 @@ const (
 	present, past = 90 * time.Second, 24 * time.Hour
 	// steadyAfter is how long the totals may lag behind the fleet.
 	steadyAfter = 10 * time.Second
-	// leaseLasts is the workers' default.
-	leaseLasts = 30 * time.Second
 )
 
 // falsehood is a part of a screen, and the rule that it breaks.
@@ -129,10 +127,9 @@ func (r *sceneRecord) falseFigures(s screen) (found []falsehood) {
 		return found
 	}
 
-	// A dead worker's jobs count as running until their leases expire, and so do their slots.
-	slots, leased := r.slots(), r.slotsKilled(leaseLasts+steadyAfter)
+	slots := r.slots()
 	for _, m := range slotTotal.FindAllStringSubmatch(s.text, -1) {
-		if total := int(figure(m[1])); total < slots || total > slots+leased {
+		if int(figure(m[1])) != slots {
 			found = append(found, falsehood{m[0], fmt.Sprintf("the fleet has %d slots", slots)})
 		}
 	}
@@ -177,7 +174,7 @@ func TestTheCheckerRejectsFalseScreens(t *testing.T) {
 	r.note("backlog cell-a", true)
 
 	r.stage = &stage{record: r}
-	for _, ago := range []time.Duration{time.Second, 45 * time.Second} {
+	for _, ago := range []time.Duration{time.Second, 40 * time.Second} {
 		r.stage.sent = append(r.stage.sent, &invoice{at: time.Now().Add(-ago), rejection: "PAUSED"})
 	}
 

@@ -37,7 +37,7 @@ func Operations(cells []*pb.GetStatusResponse, pauses []*pb.TenantPause) []*pb.O
 			add(row(op.GetOperation()), op)
 		}
 		for _, w := range c.GetWorkers() {
-			if w.GetGone() || (w.GetShared() && counted[w.GetSession()]) {
+			if w.GetGone() || w.GetSilent() || (w.GetShared() && counted[w.GetSession()]) {
 				continue
 			}
 			if w.GetShared() {

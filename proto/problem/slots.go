@@ -16,3 +16,12 @@ func SlotsText(c *pb.CellOverview) string {
 	}
 	return display.Number(ConnectedSlots(c))
 }
+
+// UsedSlots returns the slots in which a cell's jobs run.
+func UsedSlots(c *pb.CellOverview) int64 { return c.GetUsedInteractive() + c.GetUsedBatch() }
+
+// SetUsedSlots lowers the slots that a cell uses, and keeps the proportion of its classes.
+func SetUsedSlots(c *pb.CellOverview, used int64) {
+	c.UsedBatch = c.UsedBatch * used / max(1, UsedSlots(c))
+	c.UsedInteractive = used - c.UsedBatch
+}

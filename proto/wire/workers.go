@@ -11,6 +11,9 @@ import (
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
+// Connected reports whether a worker counts toward the totals of workers and slots.
+func Connected(w *pb.WorkerStatus) bool { return !w.GetGone() && !w.GetSilent() }
+
 // SharedWorkers combines the cells' entries for each shared worker. The zero value has none.
 type SharedWorkers struct {
 	bySession map[string]*pb.WorkerStatus
@@ -37,7 +40,9 @@ func (s *SharedWorkers) Add(w *pb.WorkerStatus) (sum *pb.WorkerStatus, first boo
 	slowed := slices.Concat(sum.GetSlowedOperations(), w.GetSlowedOperations())
 	slices.Sort(slowed)
 	sum.SlowedOperations = slices.Compact(slowed)
+	connected := Connected(sum) || Connected(w)
 	sum.Gone = sum.GetGone() && w.GetGone()
+	sum.Silent = !connected && !sum.GetGone()
 	if w.GetLastSeen().AsTime().After(sum.GetLastSeen().AsTime()) {
 		sum.LastSeen = w.GetLastSeen()
 	}

@@ -61,6 +61,7 @@ func (h Situation) GetSituation(
 		Workers: workers.count, WorkersShared: int64(len(workers.shared)),
 		SlotsConnected: workers.slots,
 	}}
+	workers.fit(resp.Cell)
 	resp.SharedSlots = workers.shared
 	resp.Changes = changesTo(changes, s.cfg.Cell)
 	resp.Census = problem.CensusTo(seen.Census, s.cfg.Cell)
@@ -89,16 +90,30 @@ func (h Situation) GetSituation(
 	return resp, nil
 }
 
-// connectedWorkers sums up the workers that have not exited.
+// connectedWorkers sums up the workers that have neither exited nor fallen silent.
 type connectedWorkers struct {
 	count, slots int64
 	shared       map[string]int64 // slots by session
+	// stranded counts the jobs that silent workers had started.
+	stranded int64
+}
+
+// fit leaves the silent workers out of a cell's figures. The statistics count them until their
+// leases expire.
+func (w *connectedWorkers) fit(c *pb.CellOverview) {
+	if w.stranded > 0 {
+		c.Slots = min(c.Slots, w.slots)
+		problem.SetUsedSlots(c, max(0, problem.UsedSlots(c)-w.stranded))
+	}
 }
 
 func countWorkers(sessions []leader.SessionInfo) connectedWorkers {
 	workers := connectedWorkers{shared: map[string]int64{}}
 	for _, session := range sessions {
-		if session.Gone || session.Foreign {
+		if session.Silent {
+			workers.stranded += session.Running
+		}
+		if session.Gone || session.Silent || session.Foreign {
 			continue
 		}
 

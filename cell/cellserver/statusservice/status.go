@@ -292,6 +292,7 @@ func workerTo(info *leader.SessionInfo) *pb.WorkerStatus {
 		LastSeen: wire.Time(info.Seen),
 		Running:  info.Running,
 		Gone:     info.Gone,
+		Silent:   info.Silent,
 		Shared:   info.Shared,
 	}
 	m.Operations = wire.Strings(info.Operations)

@@ -5,6 +5,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell/lib/text/display"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/problem"
 )
 
 // Each cell estimates its part of the shared workers at its own time, so the parts need not add up
@@ -30,7 +31,7 @@ func fitToWorkers(cells []*pb.GetSituationResponse) (complete bool) {
 func useText(cells []*pb.CellOverview, workersKnown bool) string {
 	var used, slots int64
 	for _, c := range cells {
-		used += usedSlots(c)
+		used += problem.UsedSlots(c)
 		slots += c.Slots
 	}
 
@@ -63,8 +64,9 @@ func fitCell(c *pb.GetSituationResponse) {
 		about.SlotsConnected = about.Slots
 	}
 
-	setUsed(about, min(usedSlots(about), about.SlotsConnected))
-	about.Slots = min(about.SlotsConnected, max(about.Slots, usedSlots(about), unsharedSlots(c)))
+	used := min(problem.UsedSlots(about), about.SlotsConnected)
+	problem.SetUsedSlots(about, used)
+	about.Slots = min(about.SlotsConnected, max(about.Slots, used, unsharedSlots(c)))
 }
 
 // divideSharedSlots counts each shared slot in exactly one cell.
@@ -76,7 +78,7 @@ func divideSharedSlots(cells []*pb.GetSituationResponse) {
 	for i, c := range cells {
 		maps.Copy(workers, c.SharedSlots)
 		unshared := unsharedSlots(c)
-		busy[i] = max(0, usedSlots(c.Cell)-unshared)
+		busy[i] = max(0, problem.UsedSlots(c.Cell)-unshared)
 		idle[i] = c.Cell.Slots - unshared - busy[i]
 		unclaimed[i] = c.Cell.SlotsConnected - c.Cell.Slots
 		claimed += busy[i] + idle[i]
@@ -90,7 +92,7 @@ func divideSharedSlots(cells []*pb.GetSituationResponse) {
 
 	for i, c := range cells {
 		c.Cell.Slots += added[i] - fromIdle[i] - fromBusy[i]
-		setUsed(c.Cell, usedSlots(c.Cell)-fromBusy[i])
+		problem.SetUsedSlots(c.Cell, problem.UsedSlots(c.Cell)-fromBusy[i])
 	}
 }
 
@@ -122,12 +124,4 @@ func slotsOf(workers map[string]int64) (sum int64) {
 
 func unsharedSlots(c *pb.GetSituationResponse) int64 {
 	return c.Cell.SlotsConnected - slotsOf(c.SharedSlots)
-}
-
-func usedSlots(c *pb.CellOverview) int64 { return c.UsedInteractive + c.UsedBatch }
-
-// setUsed lowers the slots that a cell uses, and keeps the proportion of its classes.
-func setUsed(c *pb.CellOverview, used int64) {
-	c.UsedBatch = c.UsedBatch * used / max(1, usedSlots(c))
-	c.UsedInteractive = used - c.UsedBatch
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/problem"
 )
 
 // randomFleet returns cells with arbitrary estimates of their slots, and the slots of the workers.
@@ -46,9 +47,9 @@ func TestTheCellsAddUpToTheConnectedWorkers(t *testing.T) {
 
 		var used, slots int64
 		for _, c := range o.Cells {
-			used += usedSlots(c)
+			used += problem.UsedSlots(c)
 			slots += c.Slots
-			if min(c.UsedBatch, c.UsedInteractive) < 0 || usedSlots(c) > c.Slots ||
+			if min(c.UsedBatch, c.UsedInteractive) < 0 || problem.UsedSlots(c) > c.Slots ||
 				c.Slots > c.SlotsConnected {
 				t.Fatalf("seed %d: a part exceeds its whole: %v", seed, c)
 			}

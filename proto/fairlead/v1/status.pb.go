@@ -1553,8 +1553,11 @@ type WorkerStatus struct {
 	Fault string `protobuf:"bytes,13,opt,name=fault,proto3" json:"fault,omitempty"`
 	// The operations of which it gets only an occasional job, because it keeps failing them.
 	SlowedOperations []string `protobuf:"bytes,14,rep,name=slowed_operations,json=slowedOperations,proto3" json:"slowed_operations,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// The worker holds jobs, but has stopped reporting on them. It has died, hangs or cannot reach the
+	// cell. Its jobs stay leased until their leases expire. Earlier releases omit it.
+	Silent        bool `protobuf:"varint,15,opt,name=silent,proto3" json:"silent,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *WorkerStatus) Reset() {
@@ -1690,6 +1693,13 @@ func (x *WorkerStatus) GetSlowedOperations() []string {
 		return x.SlowedOperations
 	}
 	return nil
+}
+
+func (x *WorkerStatus) GetSilent() bool {
+	if x != nil {
+		return x.Silent
+	}
+	return false
 }
 
 // LaneStatus is one lane: a tenant in a class.
@@ -2331,7 +2341,7 @@ const file_fairlead_v1_status_proto_rawDesc = "" +
 	"\x0fheld_back_until\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\rheldBackUntil\x12\x1a\n" +
 	"\breserved\x18\n" +
 	" \x01(\x01R\breserved\x12#\n" +
-	"\rnominal_parts\x18\v \x01(\x03R\fnominalParts\"\xd4\x03\n" +
+	"\rnominal_parts\x18\v \x01(\x03R\fnominalParts\"\xec\x03\n" +
 	"\fWorkerStatus\x12\x18\n" +
 	"\asession\x18\x01 \x01(\tR\asession\x12\x16\n" +
 	"\x06worker\x18\x02 \x01(\tR\x06worker\x12\x1e\n" +
@@ -2350,7 +2360,8 @@ const file_fairlead_v1_status_proto_rawDesc = "" +
 	"\x06failed\x18\v \x01(\x03R\x06failed\x124\n" +
 	"\brun_time\x18\f \x01(\v2\x19.google.protobuf.DurationR\arunTime\x12\x14\n" +
 	"\x05fault\x18\r \x01(\tR\x05fault\x12+\n" +
-	"\x11slowed_operations\x18\x0e \x03(\tR\x10slowedOperations\"\xea\x02\n" +
+	"\x11slowed_operations\x18\x0e \x03(\tR\x10slowedOperations\x12\x16\n" +
+	"\x06silent\x18\x0f \x01(\bR\x06silent\"\xea\x02\n" +
 	"\n" +
 	"LaneStatus\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12(\n" +

@@ -34,6 +34,18 @@ func RunningJobs(st *pb.GetStatusResponse, w *pb.WorkerStatus) int64 {
 	return w.GetRunning()
 }
 
+// LastSeen says how long ago a worker was heard from, and marks one that is not connected.
+func (a *App) LastSeen(w *pb.WorkerStatus) string {
+	age := a.Age(w.GetLastSeen())
+	switch {
+	case w.GetGone():
+		return age + ", gone"
+	case w.GetSilent():
+		return age + ", silent"
+	}
+	return age
+}
+
 // FitText escapes text and truncates it unless the format is wide.
 func FitText(p *output.Printer, text string) string {
 	if p.Wide() {

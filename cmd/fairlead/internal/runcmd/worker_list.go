@@ -18,8 +18,9 @@ func workerListCommand(a *cli.App) *cobra.Command {
 	return a.CellCommand(cli.Spec{
 		Use: "list", Short: "List connected workers",
 		Long: `List the workers of every cell, with their slots and operations. A worker that has stopped
-is marked as gone until the cell forgets it. If a cell does not respond, the workers of the other
-cells are listed and the exit code is 3.
+is marked as gone until the cell forgets it. A worker that holds jobs but has stopped reporting on
+them is marked as silent. If a cell does not respond, the workers of the other cells are listed and
+the exit code is 3.
 
 The attempts and their mean run time cover five minutes. A worker has a fault if it is failing,
 slow or stuck, unlike the other workers that run the same jobs. Stop such a worker, unless it is
@@ -85,10 +86,6 @@ func workerView(
 	a *cli.App, statusOf map[*pb.WorkerStatus]*pb.GetStatusResponse,
 ) output.View[*pb.WorkerStatus] {
 	return output.NewView((*pb.WorkerStatus).GetWorker, func(w *pb.WorkerStatus, f *output.Fields) {
-		seen := a.Age(w.GetLastSeen())
-		if w.GetGone() {
-			seen += ", gone"
-		}
 		fault := cmp.Or(w.GetFault(), "-")
 		if len(w.GetSlowedOperations()) > 0 {
 			fault += ", slowed"
@@ -104,7 +101,7 @@ func workerView(
 		f.Column("SLOTS", w.GetSlots())
 		f.Column("[PREFETCH]", w.GetPrefetch())
 		f.Column("OPERATIONS", strings.Join(w.GetOperations(), ","))
-		f.Column("SEEN", seen)
+		f.Column("SEEN", a.LastSeen(w))
 		f.Column("[SESSION]", w.GetSession())
 		f.Column("SUCCEEDED", w.GetSucceeded())
 		f.Column("FAILED", w.GetFailed())

@@ -1,0 +1,32 @@
+package statusservice
+
+import (
+	"testing"
+
+	"github.com/fairlead/fairlead/cell/leader"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/problem"
+)
+
+func TestSilentWorkersAreNeitherConnectedNorBusy(t *testing.T) {
+	healthy := leader.SessionInfo{Slots: 4, Running: 1}
+	silent := leader.SessionInfo{Slots: 4, Running: 3, Silent: true}
+
+	for name, c := range map[string]struct {
+		sessions             []leader.SessionInfo
+		workers, slots, used int64
+	}{
+		"one of two": {[]leader.SessionInfo{healthy, silent}, 1, 4, 1},
+		"all":        {[]leader.SessionInfo{silent, silent}, 0, 0, 0},
+		"none":       {[]leader.SessionInfo{healthy, {Slots: 4, Running: 3}}, 2, 8, 4},
+	} {
+		overview := &pb.CellOverview{Slots: 8, UsedInteractive: 1, UsedBatch: 3}
+		workers := countWorkers(c.sessions)
+		workers.fit(overview)
+
+		if workers.count != c.workers || workers.slots != c.slots || overview.GetSlots() != c.slots ||
+			problem.UsedSlots(overview) != c.used {
+			t.Errorf("%s: got %+v and %v", name, workers, overview)
+		}
+	}
+}

@@ -51,7 +51,7 @@ func (c *Cell) NoteRejected(id cell.TenantID, reason, message string, jobs int64
 // jobs that are scheduled for later do not count.
 func (a *activity) isActive(now cell.Instant) bool {
 	// A high rate takes longer than the window to decay.
-	submitting := a.load.RecentJobs() >= 1 && now.Sub(a.accepted) < census.Window
+	submitting := a.load.RecentJobs() >= 1 && now.Sub(a.busy) < census.Window
 	hadNewJobs := submitting || now.Sub(a.newest) < census.Window
 	return hadNewJobs || a.ready > 0 || a.slots > 0
 }

@@ -93,6 +93,33 @@ func TestAFaultEndsWhenItsWorkerIsReplaced(t *testing.T) {
 	}
 }
 
+// The scheduler stops missing a dead worker after five minutes, which replaces nobody.
+func TestAFaultOutlastsTheMemoryOfAnUnreplacedWorker(t *testing.T) {
+	const workers = 6 // so that over four fifths of the slots remain
+
+	var s *blameScene
+	for seed := uint64(1); s == nil || len(s.workers) != workers; seed++ {
+		s = newEvenScene(t, seed, 0.9, defaultIsolation())
+	}
+	s.pass(2 * time.Minute)
+	s.workers[0].kill()
+
+	var reported bool
+	for range 50 {
+		s.pass(10 * time.Second)
+		for _, x := range s.situation().Incidents {
+			isFault := !x.Over && x.Cause == cause.Fault
+			reported = reported || isFault
+			if isFault && x.Facts.Ended {
+				t.Fatalf("the fault has ended without a replacement: %v", x.Evidence())
+			}
+		}
+	}
+	if !reported {
+		t.Error("the dead worker was never reported")
+	}
+}
+
 func TestTheEndOfAnImportOfLongJobsIsNoSlowdown(t *testing.T) {
 	s := newEvenScene(t, 1, 0.3, defaultIsolation())
 	s.pass(time.Minute)

@@ -30,13 +30,27 @@ func TestASharedWorkerAddsAllOfItsSlots(t *testing.T) {
 	f := Findings{
 		Cell:       "cell-a",
 		Current:    &pb.CellOverview{Workers: 3, WorkersShared: 3, SlotsConnected: 24},
-		Comparison: &remedy.Comparison{Operation: "mail", Present: 2, SlotsEach: 3},
+		Comparison: &remedy.Comparison{Operation: "mail", Present: 3, SlotsEach: 3},
 	}
-	f.Scene = &scene.Scene{Workers: []scene.Workers{{Count: 2, Slots: 6}}}
 	m := &pb.Remedy{}
 	f.addWorkers(m, 2)
 
-	if m.Title != "Start 2 more workers" || !strings.Contains(m.Detail, "16 slots; 3 workers") {
+	if m.Title != "Start 2 more workers" || !strings.Contains(m.Detail, "adds 16 slots") {
+		t.Error(m)
+	}
+}
+
+func TestWorkersOfOtherOperationsDoNotSizeTheAdvice(t *testing.T) {
+	f := Findings{
+		Cell:       "cell-a",
+		Current:    &pb.CellOverview{Workers: 5, WorkersShared: 5, SlotsConnected: 19},
+		Comparison: &remedy.Comparison{Operation: "mail", Present: 2, SlotsEach: 8},
+	}
+	f.Scene = &scene.Scene{Workers: []scene.Workers{{Count: 2, Slots: 16}}}
+	m := &pb.Remedy{}
+	f.addWorkers(m, 6)
+
+	if !strings.Contains(m.Detail, "48 slots; 2 workers") {
 		t.Error(m)
 	}
 }

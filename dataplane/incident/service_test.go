@@ -18,6 +18,7 @@ type earlierCell struct {
 	rpc.StatusServiceClient
 
 	statusErr error
+	unshared  bool // it has a worker that serves no other cell
 }
 
 func (earlierCell) GetSituation(
@@ -32,17 +33,21 @@ func (c earlierCell) GetStatus(context.Context, *pb.GetStatusRequest) (*pb.GetSt
 	if c.statusErr != nil {
 		return nil, c.statusErr
 	}
-	return &pb.GetStatusResponse{Workers: []*pb.WorkerStatus{
+	workers := []*pb.WorkerStatus{
 		{Session: "shared", Slots: 16, Shared: true},
 		{Session: "gone", Slots: 8, Shared: true, Gone: true},
-		{Session: "pinned", Slots: 1},
-	}}, nil
+	}
+	if c.unshared {
+		workers = append(workers, &pb.WorkerStatus{Session: "a tenant's own", Slots: 100})
+	}
+	return &pb.GetStatusResponse{Workers: workers}, nil
 }
 
 func TestTheSlotsOfAnEarlierReleaseAreCounted(t *testing.T) {
-	for want, c := range map[string]earlierCell{
-		"; 10 of 18 slots are in use.": {},
-		"; 10 slots are in use.":       {statusErr: errors.New("too slow")},
+	for c, want := range map[earlierCell]string{
+		{}:                                  "; 10 of 16 slots are in use.",
+		{unshared: true}:                    "; 10 slots are in use.",
+		{statusErr: errors.New("too slow")}: "; 10 slots are in use.",
 	} {
 		s := New(Config{Cells: func() []string { return []string{"cell-a", "cell-b"} }})
 		s.situations, s.statuses = c, c

@@ -117,12 +117,16 @@ func countWorkers(sessions []leader.SessionInfo) connectedWorkers {
 			continue
 		}
 
+		workers.count++
+		if session.ID.Tenant != "" { // a tenant's own worker has none of the cell's slots
+			continue
+		}
+
 		slots := session.Slots
 		if session.Listed > 0 {
 			slots = min(slots, session.Listed)
 		}
 
-		workers.count++
 		workers.slots += slots
 		if session.Shared {
 			workers.shared[session.ID.Name] = slots

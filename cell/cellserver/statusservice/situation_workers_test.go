@@ -30,3 +30,10 @@ func TestSilentWorkersAreNeitherConnectedNorBusy(t *testing.T) {
 		}
 	}
 }
+
+func TestATenantsOwnWorkerAddsNoSlotsToTheCell(t *testing.T) {
+	own := leader.SessionInfo{ID: leader.SessionID{Tenant: "acme"}, Slots: 100}
+	if got := countWorkers([]leader.SessionInfo{{Slots: 4}, own}); got.count != 2 || got.slots != 4 {
+		t.Errorf("got %+v, want two workers and four slots", got)
+	}
+}

@@ -1276,8 +1276,8 @@ type CellOverview struct {
 	Workers int64 `protobuf:"varint,170,opt,name=workers,proto3" json:"workers,omitempty"`
 	// How many of those serve other cells too.
 	WorkersShared int64 `protobuf:"varint,171,opt,name=workers_shared,json=workersShared,proto3" json:"workers_shared,omitempty"`
-	// All slots of the connected workers, including those that serve other cells. Earlier releases
-	// omit it.
+	// All slots of the connected workers, including those that serve other cells, but not those that
+	// use a tenant's own API key. Earlier releases omit it.
 	SlotsConnected int64 `protobuf:"varint,190,opt,name=slots_connected,json=slotsConnected,proto3" json:"slots_connected,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache

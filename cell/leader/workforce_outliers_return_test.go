@@ -185,3 +185,49 @@ func TestWorkerReturnsForAJobThatWasNotPassedOver(t *testing.T) {
 		t.Error("the quiet tenant's job has not run")
 	}
 }
+
+// A job without a deadline may have a follow-up with one, so its wait matters too.
+func TestBadJobsIdleNoSoundWorkerBesideABacklog(t *testing.T) {
+	for _, spec := range []engine.Spec{{}, oneAttempt()} {
+		s := newOutlierScene(t, 1, 1)
+		s.unchecked = true
+		s.add(1, "hooli", 5*time.Second, engine.Spec{})
+		s.pass(1)
+		s.worker("free", 1, 0).start()
+		for _, k := range s.workers {
+			k.rejects = func(a *attempt) bool { return a.plan.run == time.Millisecond }
+		}
+
+		good := s.add(30, "globex", 2*time.Second, engine.Spec{})
+		s.pass(3)
+		s.add(1, "acme", time.Hour, engine.Spec{})
+		s.add(40, "acme", time.Millisecond, spec)
+		s.pass(67)
+
+		if left := s.unsuccessful(good); left > 0 || s.reported {
+			t.Errorf("%d jobs are left of a minute's work; a worker was reported: %v", left, s.reported)
+		}
+	}
+}
+
+// Jobs with short deadlines never grow old, but they need the worker all the same.
+func TestRepairedWorkerReturnsForJobsWithShortDeadlines(t *testing.T) {
+	s := newOutlierScene(t, 1, 1, 1)
+	s.unchecked = true
+	s.workers[0].rejects = everyJob
+	s.add(90, "acme", 250*time.Millisecond, engine.Spec{})
+	s.pass(40)
+	s.add(1, "acme", time.Hour, engine.Spec{})
+	s.pass(5)
+	s.workers[0].rejects = func(*attempt) bool { return false }
+
+	before := len(s.order)
+	for range 65 {
+		s.add(1, "acme", 100*time.Millisecond, engine.Spec{Deadline: s.now.Add(4 * time.Second)})
+		s.pass(2)
+	}
+
+	if lost := s.unsuccessful(s.order[before:]); lost > 25 {
+		t.Errorf("%d jobs expire, want at most those of the first 50 s", lost)
+	}
+}

@@ -2,6 +2,7 @@ package leader
 
 import (
 	"fmt"
+	"maps"
 	"testing"
 	"time"
 
@@ -69,15 +70,16 @@ func TestWhichJobsGetAWorkerBack(t *testing.T) {
 	const near, far = 20 * time.Second, time.Hour
 	for name, c := range map[string]struct {
 		deadline                     time.Duration
-		own, others                  int // the failures of globex and of acme
+		own, others, third           int // the failures of globex, acme and hooli
 		fresh, untried, late, proven bool
 		want                         bool
 	}{
 		"a new job":                  {others: 10, fresh: true, want: true},
 		"a new job of the same kind": {own: 10, fresh: true},
-		"passed over":                {others: 10, late: true},
+		"passed over for two":        {others: 10, third: 1, late: true},
+		"long passed over for one":   {others: 10, late: true, want: true},
 		"briefly untried":            {others: 10, untried: true},
-		"long untried":               {others: 10, untried: true, late: true, want: true},
+		"long untried":               {others: 10, third: 1, untried: true, late: true, want: true},
 		"own deadline, new":          {deadline: near, own: 10, fresh: true, want: true},
 		"own deadline, passed over":  {deadline: near, own: 10},
 		"a bystander's deadline":     {deadline: far, others: 10, want: true},
@@ -90,7 +92,8 @@ func TestWhichJobsGetAWorkerBack(t *testing.T) {
 		"proven for both":            {deadline: near, own: 5, others: 5, proven: true},
 	} {
 		s, k := newWaiterScene(t, c.deadline)
-		k.tenants, k.proven = failureCounts{"globex": c.own, "acme": c.others}, c.proven
+		k.tenants, k.proven = failureCounts{"globex": c.own, "acme": c.others, "hooli": c.third}, c.proven
+		maps.DeleteFunc(k.tenants, func(_ cell.TenantID, failures int) bool { return failures == 0 })
 		if c.fresh {
 			k.lastGrant = s.ago(time.Minute)
 		}
@@ -120,7 +123,7 @@ func TestHowLongAWorkerGoesWithoutTrialJobs(t *testing.T) {
 	} {
 		s, _ := newWaiterScene(t, time.Hour)
 		k := c.streak
-		k.session, k.operation = s.session(0), "op"
+		k.session, k.operation, k.backlogAt = s.session(0), "op", s.ago(trialEvery)
 		for _, waited := range []time.Duration{c.want - 1, c.want} {
 			k.began, k.failedAt = s.ago(waited), s.ago(waited)
 			if got := s.rule.lacksTrialJobs(&k); got != (waited == c.want) {
@@ -252,6 +255,7 @@ func TestAnotherCellsBacklogReleasesASharedWorker(t *testing.T) {
 		k := &streak{
 			session:   s.rule.sessions.byID[SessionID{Name: "shared"}],
 			operation: "op", proven: true, failedAt: s.ago(untestedBacklogMax),
+			backlogAt: s.ago(trialEvery),
 		}
 		if got := s.rule.lacksTrialJobs(k); got != (floods > 0) {
 			t.Errorf("with %d backlogs elsewhere, got %v", floods, got)

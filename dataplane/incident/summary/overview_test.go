@@ -190,3 +190,22 @@ func TestTheLastIncidentCountsThoseThatOverlap(t *testing.T) {
 		}
 	}
 }
+
+func TestAnOverdueJobIsAdmittedBeforeItsSLOIsBreached(t *testing.T) {
+	for wait, want := range map[time.Duration]string{
+		time.Second:      "No tenant waits longer than its SLO allows.",
+		17 * time.Second: "A job of acme has waited 17 s against a target of 5 s, but",
+	} {
+		v := Overview(began.Time(), []*pb.GetSituationResponse{{
+			Health: &pb.Health{}, Cell: &pb.CellOverview{Cell: "cell-a", State: Kept},
+			Nearest: []*pb.Party{{Tenant: "globex", Promised: durationpb.New(time.Minute)}, {
+				Tenant: "acme", WaitNow: durationpb.New(wait),
+				Promised: durationpb.New(5 * time.Second),
+			}},
+		}}, nil).GetVerdict()
+
+		if v.State != Kept || !strings.HasPrefix(v.Lead, want) {
+			t.Errorf("after %v: %v", wait, v)
+		}
+	}
+}

@@ -78,3 +78,15 @@ func TestSlotsComeBeforeTheyAreTaken(t *testing.T) {
 		t.Error(e)
 	}
 }
+
+// A backlog can outlast its incident, as its tenant's own.
+func TestAPastIncidentDoesNotSayThatItsBacklogIsGone(t *testing.T) {
+	x := overload()
+	x.EndTime, x.LateJobs = stamp(began.Add(25*time.Second)), 556
+	describe(x, false)
+
+	if !strings.HasSuffix(x.Summary, "started late or were overdue in an incident of 25 s.") ||
+		strings.Contains(x.Events[1].Text, "last late job") {
+		t.Error(x.Summary, x.Events)
+	}
+}

@@ -82,8 +82,13 @@ func describe(x *pb.Incident, shared bool) {
 	}
 	effect := affectedText(x) + " miss their SLO"
 	if x.EndTime != nil {
-		effect = fmt.Sprintf("%s of %s started late, over %s", display.Count(x.LateJobs, "job", "jobs"),
-			affectedText(x), about(x.EndTime.AsTime().Sub(x.StartTime.AsTime())))
+		were := "were"
+		if x.LateJobs == 1 {
+			were = "was"
+		}
+		effect = fmt.Sprintf("%s of %s started late or %s overdue in an incident of %s",
+			display.Count(x.LateJobs, "job", "jobs"), affectedText(x), were,
+			about(x.EndTime.AsTime().Sub(x.StartTime.AsTime())))
 	} else if x.TenantsHarmed < 2 {
 		effect = affectedText(x) + " misses its SLO"
 	}
@@ -93,8 +98,9 @@ func describe(x *pb.Incident, shared bool) {
 		{Time: x.StartTime, Text: "The first job exceeds its SLO target.", Late: true},
 	}
 	if x.EndTime != nil {
-		x.Events = append(x.Events, &pb.IncidentEvent{Time: x.EndTime, Text: "The last late job is " +
-			"recorded."})
+		x.Events = append(x.Events, &pb.IncidentEvent{
+			Time: x.EndTime, Text: "Jobs that become late after this are not counted.",
+		})
 	}
 
 	causes := withRole(x, Cause)

@@ -36,8 +36,9 @@ func (v incidentView) TrialTime(t *timestamppb.Timestamp) string {
 
 type mitigationRow struct {
 	*pb.Remedy
-	Bar   bar
-	Apply link
+	Bar      bar
+	Apply    link
+	HideWait bool
 }
 
 type incidentRow struct {
@@ -70,7 +71,7 @@ func incidentPage(ctx context.Context, v *visit) (*page, error) {
 			continue
 		}
 
-		row := mitigationRow{r, spellsBar(got, r), applyLink(r)}
+		row := mitigationRow{r, spellsBar(got, r), applyLink(r), problem.UnderstatesWait(got, r)}
 		view.Compared = append(view.Compared, row)
 		if r == problem.Recommended(got) {
 			p.Commands = r.GetCommands()

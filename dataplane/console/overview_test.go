@@ -206,3 +206,19 @@ func TestAnIncompleteSearchDoesNotRuleOutFailures(t *testing.T) {
 		}
 	}
 }
+
+func TestAForecastDoesNotUndercutAMeasuredWait(t *testing.T) {
+	for _, forecast := range []bool{false, true} {
+		api := &fakeAPI{}
+		api.answer("GetIncident", &pb.GetIncidentResponse{
+			Forecast: forecast,
+			Remedies: []*pb.Remedy{{Helps: true, WaitLongest: durationpb.New(19 * time.Second)}},
+			Incident: &pb.Incident{Parties: []*pb.Party{
+				{Role: pb.PartyRole_PARTY_ROLE_HARMED, WaitLongest: durationpb.New(time.Minute)},
+			}},
+		})
+		if text := textOf(t, api, "incident"); strings.Contains(text, "19 s") == forecast {
+			t.Errorf("forecast %t: %s", forecast, text)
+		}
+	}
+}

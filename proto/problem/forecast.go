@@ -1,6 +1,7 @@
 package problem
 
 import (
+	"slices"
 	"strings"
 	"time"
 
@@ -26,4 +27,15 @@ func Recommended(report *pb.GetIncidentResponse) *pb.Remedy {
 		return nil
 	}
 	return all[0]
+}
+
+// UnderstatesWait reports whether a mitigation's forecast has a longest wait below one that an
+// affected tenant has already had. Such a figure is not shown.
+func UnderstatesWait(report *pb.GetIncidentResponse, m *pb.Remedy) bool {
+	waitedLonger := func(p *pb.Party) bool {
+		return p.GetRole() == pb.PartyRole_PARTY_ROLE_HARMED &&
+			p.GetWaitLongest().AsDuration() > m.GetWaitLongest().AsDuration()
+	}
+	return report.GetForecast() &&
+		slices.ContainsFunc(report.GetIncident().GetParties(), waitedLonger)
 }

@@ -151,7 +151,9 @@ func (r *report) outcome(m *pb.Remedy) string {
 		text += ", and " + display.Number(n) + " from other tenants"
 	}
 
-	text += "; longest wait " + duration(m.GetWaitLongest())
+	if !problem.UnderstatesWait(r.GetIncidentResponse, m) {
+		text += "; longest wait " + duration(m.GetWaitLongest())
+	}
 	if done := m.GetCauseDoneTime(); done != nil {
 		text += "; " + r.GetIncident().GetNeighbour() + " finishes " + r.trialTime(done)
 	}

@@ -46,6 +46,11 @@ type incidentRow struct {
 	URL string
 }
 
+// WithinOneMinute reports whether the incident's start and end would be shown as the same time.
+func (r incidentRow) WithinOneMinute() bool {
+	return r.GetStartTime().GetSeconds()/60 == r.GetEndTime().GetSeconds()/60
+}
+
 // incidentPage is not live: a replay is too much work to repeat every few seconds.
 func incidentPage(ctx context.Context, v *visit) (*page, error) {
 	from, errFrom := parseTime("from", v.get("from"))

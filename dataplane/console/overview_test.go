@@ -222,3 +222,19 @@ func TestAForecastDoesNotUndercutAMeasuredWait(t *testing.T) {
 		}
 	}
 }
+
+func TestAnIncidentWithinOneMinuteHasOneTime(t *testing.T) {
+	start := time.Date(2030, 1, 4, 1, 11, 25, 0, time.UTC)
+	for length, want := range map[time.Duration]string{
+		25 * time.Second: "01:11 Over.", time.Minute: "01:11 to 01:12 Over.",
+	} {
+		api := &fakeAPI{}
+		api.answer("GetOverview", &pb.GetOverviewResponse{Past: []*pb.Incident{{
+			StartTime: timestamppb.New(start), EndTime: timestamppb.New(start.Add(length)),
+			Summary: "Over.",
+		}}})
+		if text := textOf(t, api, ""); !strings.Contains(text, "Jan, "+want) {
+			t.Errorf("want %q in: %s", want, text)
+		}
+	}
+}

@@ -144,3 +144,50 @@ func TestAdviceDoesNotDismissMissingWorkers(t *testing.T) {
 		t.Errorf("between two crashes: %q", got)
 	}
 }
+
+func TestALongerOverdueTimeIsNotCalledARemainder(t *testing.T) {
+	f := forecastOfOverload()
+	f.Comparison.Nothing.Late = 15
+
+	got := f.whyNot(&remedy.Remedy{Outcome: remedy.Outcome{Late: 13, Overdue: 1080}})
+	if !strings.Contains(got, "overdue time is 108 %") {
+		t.Error(got)
+	}
+}
+
+func TestAnIncidentWithinOneMinuteHasOneTime(t *testing.T) {
+	for length, want := range map[time.Duration]string{
+		25 * time.Second: "At 08:00:", time.Minute: "From 08:00 to 08:01:",
+	} {
+		f := forecastOfOverload()
+		f.Scene.Time, f.Incident.EndTime = began.Add(time.Hour), stamp(began.Add(length))
+		if got := f.Report(f.Scene.Time).Verdict.Mark; !strings.HasPrefix(got, want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
+func TestFlagsAreOfferedOnlyIfTheySelectAnotherIncident(t *testing.T) {
+	for want, other := range map[string]*pb.Incident{
+		"Other incident in cell-a:":             {Cell: "cell-a"},
+		"Other incident (--cell cell-b):":       {Cell: "cell-b"},
+		"Other incident (--cell cell-a --until": {Cell: "cell-a", EndTime: stamp(began)},
+	} {
+		got := forecastOfOverload().Report(began, other).Verdict.Notes[0]
+		if !strings.HasPrefix(got, want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
+func TestWorkersInHindsightAreCalledAnEstimate(t *testing.T) {
+	for _, forecast := range []bool{false, true} {
+		f := forecastOfOverload()
+		f.Work.Forecast = forecast
+
+		notes := strings.Join(f.Report(began).Verdict.Notes, " ")
+		if strings.Contains(notes, "is an estimate") == forecast {
+			t.Errorf("forecast %t: the notes are %q", forecast, notes)
+		}
+	}
+}

@@ -158,7 +158,10 @@ func (f *Findings) Report(now cell.Instant, others ...*pb.Incident) *pb.GetIncid
 	began := f.clock(cell.InstantOf(x.StartTime.AsTime()))
 	when := "Since " + began
 	if x.EndTime != nil {
-		when = "From " + began + " to " + f.clock(cell.InstantOf(x.EndTime.AsTime()))
+		when = "At " + began
+		if ended := f.clock(cell.InstantOf(x.EndTime.AsTime())); ended != began {
+			when = "From " + began + " to " + ended
+		}
 	}
 
 	r := &pb.GetIncidentResponse{
@@ -172,11 +175,14 @@ func (f *Findings) Report(now cell.Instant, others ...*pb.Incident) *pb.GetIncid
 	}
 	const othersMax = 2
 	for _, other := range others[:min(len(others), othersMax)] {
-		flags := "--cell " + other.Cell
+		where := "(--cell " + other.Cell + ")"
 		if end := other.EndTime; end != nil {
-			flags += " --until " + end.AsTime().Add(time.Second).Format(time.RFC3339)
+			until := end.AsTime().Add(time.Second).Format(time.RFC3339)
+			where = "(--cell " + other.Cell + " --until " + until + ")"
+		} else if other.Cell == f.Cell { // the flag would select this report again
+			where = "in " + other.Cell
 		}
-		r.Verdict.Notes = append(r.Verdict.Notes, "Other incident ("+flags+"): "+other.Summary)
+		r.Verdict.Notes = append(r.Verdict.Notes, "Other incident "+where+": "+other.Summary)
 	}
 
 	f.addTimeline(r.Series)
@@ -216,6 +222,10 @@ func (f *Findings) Report(now cell.Instant, others ...*pb.Incident) *pb.GetIncid
 	}
 
 	r.Verdict.Headline = f.recommend(r.Remedies[0].Title)
+	if best := r.Remedies[0]; !r.Forecast && best.Helps && best.Workers != nil {
+		r.Verdict.Notes = append(r.Verdict.Notes, "The number of workers is an estimate from the "+
+			"workers that serve "+f.Cell+" now, so it can change between calls.")
+	}
 	if a := problem.DelayOfIncident(x); x.EndTime == nil &&
 		(a.Cause.Category() == cause.Fault || a.Cause == cause.Move || len(a.Labels) > 0 ||
 			a.NeighbourHangs) {

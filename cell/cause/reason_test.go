@@ -37,3 +37,11 @@ func TestAdviceShowsAnOrganizationsLimitToAnOperator(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
+
+// An incident outlasts its backlog.
+func TestAnEndedCauseClaimsNoBacklog(t *testing.T) {
+	a := Account{Diagnosis: Diagnosis{Cause: Fault}, Facts: Facts{Ended: true}}
+	if got := a.Headline(Scope{Cell: "a"}); !strings.HasPrefix(got, "a is recovering after ") {
+		t.Error(got)
+	}
+}

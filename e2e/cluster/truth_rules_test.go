@@ -54,7 +54,7 @@ var (
 		claims("late $1", present, `Jobs of (\w+)(?: and other tenants)? are late`, `(\w+) is delayed:`),
 		claims("victim $1", present, `; (\w+)(?: and \w+(?: others)?)? miss(?:es its| their) SLO`),
 		claims("backlog $1", present, `(\w+) has a backlog and is limited`, `A backlog in (\S+) holds`,
-			`(cell-\w) (?:has more work than|is catching up|has too few slots)`,
+			`(cell-\w) (?:has more work than|is recovering|has too few slots)`,
 			`Add workers (?:that offer \w+ )?to (cell-\w)`, `Slots pass to (cell-\w)`,
 			`more workers? in (cell-\w): (?:SLOs|this helps)`),
 		claims("failing $1", present, `(\w+) is failing for`),

@@ -63,6 +63,9 @@ func (e *explainer) lateFinding(
 		late.who, cli.ClassText(late.class), output.ProtoDuration(late.target))
 	if !problem.Overdue(late.oldest.AsDuration(), late.target.AsDuration()) {
 		f.Jobs += "none is overdue now"
+		if i := slices.Index(f.Evidence, cause.EndedText); i >= 0 {
+			f.Evidence[i] = "The cause has ended."
+		}
 		f.Next = "No action is needed unless the delay returns."
 		f.Command, f.Then = "", ""
 		return f

@@ -122,3 +122,16 @@ func TestACountOfEarlierLateJobsHasItsPeriod(t *testing.T) {
 		t.Errorf("the evidence is %q", got)
 	}
 }
+
+func TestNoBacklogIsClaimedUnlessAJobIsOverdue(t *testing.T) {
+	m := &pb.DelayAccount{Reason: "fault", Evidence: []string{cause.EndedText}}
+	for oldest, want := range map[time.Duration]string{
+		0: "The cause has ended.", time.Minute: cause.EndedText,
+	} {
+		late := lateJobs{oldest: durationpb.New(oldest), target: durationpb.New(time.Second)}
+		f := new(explainer).lateFinding(t.Context(), late, problem.Delay(m), m)
+		if got := strings.Join(f.Evidence, " "); got != want {
+			t.Errorf("after %v: got %q, want %q", oldest, got, want)
+		}
+	}
+}

@@ -45,3 +45,10 @@ func TestAnEndedCauseClaimsNoBacklog(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+func TestAdviceToStartAWorkerDoesNotSuggestPinningIt(t *testing.T) {
+	a := Account{Diagnosis: Diagnosis{Cause: NoWorker}}
+	if got := a.Mitigation("a"); got != "Start a worker for the jobs that wait in a." {
+		t.Error(got)
+	}
+}

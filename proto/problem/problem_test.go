@@ -67,3 +67,11 @@ func TestPagesSeparateTheDeadlocksOfOneLane(t *testing.T) {
 		t.Error(first, second)
 	}
 }
+
+func TestLostWorkersAreThoseThatRanTheCellsJobs(t *testing.T) {
+	p := Of(LostWorkers, Warning, &pb.ProblemSubject{Cell: "a", Count: 3})
+	got := Summarize(&pb.Health{Problems: []*pb.Problem{p}}).Problems[0].Summary
+	if !strings.HasPrefix(got, "Workers that were running jobs of a died") {
+		t.Error(got)
+	}
+}

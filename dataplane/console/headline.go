@@ -183,6 +183,12 @@ func breachStat(o *pb.GetOverviewResponse) stat {
 	} else if len(unknownCells(o)) == 0 {
 		s.Tone = toneGood
 		s.Note = "among " + display.Count(o.GetTenants().GetTotalSize(), "tenant", "tenants")
+		for _, p := range o.GetOwnDoing() {
+			names = appendOnce(names, p.GetTenant())
+		}
+		if len(names) > 0 {
+			s.Note += ", except " + someOf(names)
+		}
 	}
 	return s
 }

@@ -238,3 +238,18 @@ func TestAnIncidentWithinOneMinuteHasOneTime(t *testing.T) {
 		}
 	}
 }
+
+func TestTheOverviewSaysWhatItsFiguresCover(t *testing.T) {
+	api := &fakeAPI{}
+	api.answer("GetOverview", &pb.GetOverviewResponse{
+		OwnDoing: []*pb.Party{{Tenant: "acme"}, {Tenant: "acme"}},
+		Tenants:  &pb.TenantPage{TotalSize: 5, Rows: []*pb.TenantLoad{{Tenant: "acme"}}},
+	})
+
+	text := textOf(t, api, "")
+	for _, want := range []string{"among 5 tenants, except acme Slots", "cover the last 5 min"} {
+		if !strings.Contains(text, want) {
+			t.Errorf("want %q in: %s", want, text)
+		}
+	}
+}

@@ -166,7 +166,8 @@ func (e *explainer) anySubject(ctx context.Context, name string) error {
 	}
 	return cmp.Or[error](failed, failure.Newf(failure.NotFound,
 		"%.60q is no job, tenant, budget or operation that this API key can see", name).
-		Fix("check the spelling, or run: "+e.s.Suggest("explain")))
+		Fix("check the spelling, or leave out the name; for a worker, run: "+
+			e.s.Suggest("worker list")))
 }
 
 // serverDown reports whether no server responded. One that is up rejects the name of an unknown

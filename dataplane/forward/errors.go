@@ -27,7 +27,7 @@ func rejectNotApplied(u *upstream) error {
 
 func rejectUnknown(u *upstream, agent string) error {
 	return gateway.Unavailable(rejection.ReasonOutcomeUnknown,
-		"%s of %s received the request but was lost before it responded: the outcome is unknown, "+
+		"no response arrived from %s of %s: the outcome is unknown, "+
 			"repeat the request with the same idempotency key", agent, u.name())
 }
 

@@ -191,3 +191,18 @@ func TestWorkersInHindsightAreCalledAnEstimate(t *testing.T) {
 		}
 	}
 }
+
+// problem.Recommended recognizes the mitigation by its title at the start of the headline.
+func TestEveryHeadlineThatRecommendsAMitigationIsRecognized(t *testing.T) {
+	for name, change := range map[string]func(*Findings){
+		"it ends the incident": func(*Findings) {},
+		"it only helps":        func(f *Findings) { f.Comparison.Remedies[0].Kept = 0 },
+		"it would have helped": func(f *Findings) { f.Work.Forecast = false },
+	} {
+		f := forecastOfOverload()
+		change(f)
+		if r := f.Report(began); problem.Recommended(r) != r.Remedies[0] {
+			t.Errorf("%s: %q names no mitigation", name, r.Verdict.Headline)
+		}
+	}
+}

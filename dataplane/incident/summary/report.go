@@ -241,6 +241,8 @@ func (f *Findings) Report(now cell.Instant, others ...*pb.Incident) *pb.GetIncid
 	return r
 }
 
+// recommend returns the headline. [problem.Recommended] needs it to start with the title if the
+// mitigation should be applied now.
 func (f *Findings) recommend(title string) string {
 	best, nothing := f.Comparison.Remedies[0], f.Comparison.Nothing
 	switch {

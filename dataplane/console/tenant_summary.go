@@ -55,8 +55,7 @@ func tenantSummary(c Caller, m *pb.GetTenantMeasuresResponse, waiting int64) sum
 			v.Headline = fmt.Sprintf("%s have not breached their SLO, but some have waited longer "+
 				"than the target of %s.", subject, sloTarget)
 		}
-		v.Lead = fmt.Sprintf("The longest wait since %s was %s. ",
-			clock(now.GetStartTime()), duration(o.GetLongestWait()))
+		v.Lead = fmt.Sprintf("The longest recent wait was %s. ", duration(o.GetLongestWait()))
 	case o.GetOverdue() > 0:
 		v.Tone, v.Mark = toneBad, "SLO breached: "+jobs(o.GetOverdue())+" late now"
 		v.Headline = fmt.Sprintf("%s wait up to %s; the target is %s.",

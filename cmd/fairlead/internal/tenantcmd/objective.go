@@ -87,6 +87,10 @@ func listObjectives(
 		}
 	}
 
+	if len(all) > 0 && s.Out.Human() {
+		s.Notef("A tenant's figures restart when it is migrated or after a failover.")
+	}
+
 	failed := cmp.Or(errs...)
 	if failed != nil && len(all) == 0 {
 		return failed

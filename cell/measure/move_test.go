@@ -43,3 +43,16 @@ func TestCauseOfAnArrivedBacklog(t *testing.T) {
 		}
 	}
 }
+
+func TestALaneThatHasLeftIsNotNearABreach(t *testing.T) {
+	f := newLeader(nil)
+	f.run("acme", "mail", time.Second, time.Second)
+
+	for _, moved := range []bool{false, true, false} {
+		f.moved = map[cell.Lane]bool{batch("acme"): moved}
+		f.pass(time.Second)
+		if listed := len(f.c.Situation().Nearest) > 0; listed == moved {
+			t.Errorf("moved: %t, listed: %t", moved, listed)
+		}
+	}
+}

@@ -207,7 +207,7 @@ func (s slotSeries) curves() []curve {
 			all[i].longest = longer(all[i].longest, all[i].wait(p))
 		}
 		if all[0].longest != nil {
-			whose = "other tenants, "
+			whose = "other waits, " // a flood's tenant is not marked as flooding in every round
 		}
 		all[i].name = cmp.Or(all[i].name, whose+all[i].class)
 	}

@@ -53,12 +53,12 @@ func (s *summary) nameFloods(o *pb.GetOverviewResponse, recent *pb.SlotSeries) {
 	s.Lead = fmt.Sprintf("%s in %s own backlog.",
 		display.Count(floodBacklog(o), "job waits", "jobs wait"), owner)
 	if w := longestRecentWait(recent); w != nil {
-		s.Lead += fmt.Sprintf(" Other tenants waited up to %s in the last minute; the target is %s.",
-			duration(w.GetWait()), duration(w.GetTarget()))
+		s.Lead += fmt.Sprintf(" Waits not attributed to a flood reached %s in the last minute; "+
+			"the target is %s.", duration(w.GetWait()), duration(w.GetTarget()))
 	}
 }
 
-// longestRecentWait returns the other tenants' longest wait in the last minute, or nil.
+// longestRecentWait returns the last minute's longest wait outside floods, or nil.
 func longestRecentWait(s *pb.SlotSeries) (longest *pb.WorstWait) {
 	for _, p := range lastPoints(s.GetPoints(), s.GetStep().AsDuration(), time.Minute) {
 		longest = longer(longest, longer(p.GetInteractive(), p.GetBatch()))

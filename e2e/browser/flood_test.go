@@ -112,7 +112,7 @@ func TestContainedFlood(t *testing.T) {
 	l.await("h1", "hooli is flooding; no other tenant is affected.")
 	l.await("#stats", "Largest backlog hooli")
 	l.await("#slots .key", "hooli")
-	l.await("#waits .key", "other tenants")
+	l.await("#waits .key", "other waits")
 	l.await("#tenants tbody tr", "flooding")
 	l.onFirstScreen(1366, 660, "#slots .key")
 	l.onFirstScreen(390, 660, "#stats")

@@ -41,7 +41,11 @@ func tenantSummary(c Caller, m *pb.GetTenantMeasuresResponse, waiting int64) sum
 	subject := owner + " " + className(o.GetClass()) + " jobs"
 	all := now.GetLate() + now.GetOnTime()
 	v := summary{Tone: toneGood, Mark: "SLOs met"}
+	migrating := slices.ContainsFunc(m.GetLanes(), (*pb.LaneMeasures).GetElsewhere)
 	switch {
+	case all+o.GetReady() == 0 && waiting > 0 && migrating:
+		v.Headline = fmt.Sprintf("%s jobs are being migrated, and %s waiting.",
+			owner, display.Count(waiting, "is", "are"))
 	case all+o.GetReady() == 0 && waiting > 0:
 		v.Headline = fmt.Sprintf("%s jobs are not late, but %s delayed or in the overflow queue.",
 			owner, display.Count(waiting, "is", "are"))

@@ -29,3 +29,8 @@ func TestTenantFiguresClaimNoStartTime(t *testing.T) {
 	checkTenantPage(t, lanes, "0 of 16 late SLO report", "The longest recent wait was",
 		"restart when the tenant is migrated")
 }
+
+func TestJobsInAnotherCellAreNotCalledDelayed(t *testing.T) {
+	checkTenantPage(t, []*pb.LaneMeasures{{}, {Elsewhere: true}},
+		"jobs are being migrated, and 452 are waiting.", "Including jobs in another cell")
+}

@@ -74,7 +74,11 @@ func columns() []column {
 // values returns a row's present and usual figure. Either may be nil.
 func (c *column) values(row *pb.Change) (now, usual *float64) {
 	none := &pb.ChangeFigures{}
-	return c.value(cmp.Or(row.GetNow(), none)), c.value(cmp.Or(row.GetUsual(), none))
+	now, usual = c.value(cmp.Or(row.GetNow(), none)), c.value(cmp.Or(row.GetUsual(), none))
+	if c.field == "run_time" && row.GetState() == NoWorkerState {
+		now = nil // attempts that were lost with the workers count until their leases expired
+	}
+	return now, usual
 }
 
 // FigureHeadings returns the names of a row's figures.
@@ -88,10 +92,10 @@ func FigureHeadings() (headings []string) {
 // Figures returns a row's figures, in the order of FigureHeadings.
 func Figures(row *pb.Change) (figures []Figure) {
 	for _, c := range columns() {
-		f := Figure{Now: "-", Changed: slices.Contains(row.GetChanged(), c.field)}
+		f := Figure{Now: "-"}
 		now, usual := c.values(row)
 		if now != nil {
-			f.Now = c.format(*now)
+			f.Now, f.Changed = c.format(*now), slices.Contains(row.GetChanged(), c.field)
 		}
 		if now != nil && c.field == "arrivals" && row.GetKind() == "worker" {
 			f.Now += " finished" // nothing is submitted to a worker
@@ -149,6 +153,7 @@ func ChangeText(row *pb.Change) string {
 			words = append(words, "not finishing")
 		case usual != nil && *now < *usual:
 			words = append(words, c.fell)
+		case c.field == "failed" && percent(*now) == percent(0): // too few to show
 		default:
 			words = append(words, c.rose)
 		}
@@ -187,6 +192,14 @@ func ChangesNote(changes *pb.Changes, severalCells bool) string {
 			}
 			sentences = append(sentences, text+".")
 		}
+	}
+
+	changedWorker := func(row *pb.Change) bool {
+		return row.GetKind() == "worker" && HasChanged(row)
+	}
+	if severalCells && slices.ContainsFunc(TableRows(changes), changedWorker) {
+		sentences = append(sentences, "A worker's row counts only the named cell's jobs, "+
+			"even if other cells share the worker.")
 	}
 
 	var omitted []string

@@ -336,12 +336,18 @@ func (f *Findings) addTimeline(series []*pb.SlotsHeld) {
 		}
 	}
 
+	subject := f.Cell
+	if f.Current.GetWorkers() == 0 { // its former workers may have been shared
+		subject += "'s part of the workers"
+	}
+
 	// A new slot count is reported once it has lasted two steps, with the time of the step in which
 	// the old count ended. A cell's part of shared workers changes although no worker comes or goes.
 	for i, steady := 1, 0; i < len(series) && !f.sharesWorkers(); i++ {
 		now := math.Round(series[i].Slots)
 		if now != slots && now == math.Round(series[i-1].Slots) {
-			add(series[steady+1], fmt.Sprintf("%s goes from %.0f to %.0f slots.", f.Cell, slots, now))
+			add(series[steady+1],
+				fmt.Sprintf("%s goes from %.0f to %.0f slots.", subject, slots, now))
 			slots = now
 		}
 		if now == slots {

@@ -90,3 +90,18 @@ func TestAPastIncidentDoesNotSayThatItsBacklogIsGone(t *testing.T) {
 		t.Error(x.Summary, x.Events)
 	}
 }
+
+// Without live workers, nothing shows whether the cell used to share them.
+func TestSlotsMayBeAPartOfSharedWorkers(t *testing.T) {
+	for workers, want := range map[int64]string{
+		0: "a's part of the workers goes from 9 to 8 slots.",
+		2: "a goes from 9 to 8 slots.",
+	} {
+		f := &Findings{Cell: "a", Incident: &pb.Incident{}}
+		f.Current = &pb.CellOverview{Workers: workers}
+		f.addTimeline([]*pb.SlotsHeld{{Slots: 9}, {Slots: 8}, {Slots: 8}})
+		if e := f.Incident.Events; len(e) != 1 || e[0].Text != want {
+			t.Errorf("with %d workers: got %v, want %q", workers, e, want)
+		}
+	}
+}

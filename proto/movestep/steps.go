@@ -5,6 +5,7 @@
 package movestep
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
@@ -145,6 +146,9 @@ func canaryText(m *pb.Migration, index int) string {
 		return ""
 	case m.GetOptions().GetManual(): // after a long split, the second canary judges only its class
 		return "Monitoring " + jobsOf(lane)
+	case index > 0 && m.GetOptions().GetCanaryJobs() > 1:
+		return fmt.Sprintf("Monitoring both classes for at least %s, and if busy until %d %s start",
+			canaryTime, m.GetOptions().GetCanaryJobs(), jobsOf(lane))
 	case index > 0:
 		return "Monitoring both classes for at least " + canaryTime.String()
 	case migrate.SwitchesTogether(m.GetReason(), false):

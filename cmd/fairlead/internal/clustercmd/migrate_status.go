@@ -26,6 +26,9 @@ func migrateStatusCommand(a *cli.App) *cobra.Command {
 progress and lag, the latest gate results, the next step, and what "abort" or "reverse" would do
 now. A PENDING gate awaits traffic or the migration's own work, and needs no action.
 
+The gate "grants" counts all of a class's starts at the target. The gate "start" counts only those
+of a short window, so its number can be far lower.
+
 --watch shows each step's progress, updated in place on a terminal and otherwise as one line per
 change. With -o json, it prints one object per line. The exit code is 0 once the target cell
 serves the tenant, and 1 if the migration ends in any other way.`,
@@ -84,7 +87,7 @@ func printMigration(s *cli.Session, m *pb.Migration) error {
 	desc.Line("Tenant", m.GetTenant())
 	desc.Line("From", m.GetSource())
 	desc.Line("To", m.GetTarget())
-	desc.Linef("State", "%s, for %s", moveview.State(m.GetState()), s.Age(m.GetEnterTime()))
+	desc.Linef("State", "%s, for %s", stateText(m), s.Age(m.GetEnterTime()))
 	desc.Line("Held", m.GetHeld())
 	desc.Line("Attempt", m.GetAttempt())
 	desc.Linef("Reason", "%s, by %s", output.Safe(m.GetReason()), output.Safe(m.GetActor()))
@@ -110,6 +113,14 @@ func printMigration(s *cli.Session, m *pb.Migration) error {
 		return gateResult(g)
 	})
 	return s.Out.Result(m.GetId(), m, desc)
+}
+
+// stateText keeps the cleanup from being mistaken for the drain of a fenced class.
+func stateText(m *pb.Migration) string {
+	if m.GetState() == pb.MigrationState_MIGRATION_STATE_DRAINING {
+		return moveview.State(m.GetState()) + " (deleting the old copy)"
+	}
+	return moveview.State(m.GetState())
 }
 
 // nextStepText keeps the cleanup after a migration from reading as a task for the operator.
@@ -145,7 +156,10 @@ func migrateListCommand(a *cli.App) *cobra.Command {
 	var live bool
 	cmd := a.AdminCommand(cli.Spec{
 		Use: "list", Short: "List migrations, newest first",
-		Long: "List active migrations and the retained finished ones, newest first.",
+		Long: `List active migrations and the retained finished ones, newest first.
+
+DONE covers all six steps. In the state cut-over it is 83 %: the target already serves the tenant,
+and the last step only keeps a copy for rollback.`,
 		Example: "  fairlead migrate list --live\n" +
 			"  fairlead migrate list --cell cell-a -o wide\n" +
 			"  fairlead migrate list -o name",

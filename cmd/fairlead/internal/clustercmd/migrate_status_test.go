@@ -34,3 +34,10 @@ func TestEventsUseTheWordsOfTheSteps(t *testing.T) {
 		}
 	}
 }
+
+func TestDrainingIsExplained(t *testing.T) {
+	m := &pb.Migration{State: pb.MigrationState_MIGRATION_STATE_DRAINING}
+	if got, want := stateText(m), "draining (deleting the old copy)"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

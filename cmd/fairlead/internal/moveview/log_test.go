@@ -162,3 +162,17 @@ func TestOnlyRealProblemsAreShownAsProblems(t *testing.T) {
 		})
 	}
 }
+
+func TestTheLastCanarySaysThatItWaitsForJobs(t *testing.T) {
+	for jobs, want := range map[int64]string{
+		0:   "for at least 30s",
+		100: "for at least 30s, and if busy until 100 interactive jobs start",
+	} {
+		m := moveIn(migrate.Ramping, migrate.Moved, migrate.Observing)
+		m.Options = &pb.MigrationOptions{CanaryJobs: &jobs}
+		m.Options.CanaryTime = durationpb.New(30 * time.Second)
+		if line := moveview.Log(now, m, m)[0].Line; !strings.HasSuffix(line, want) {
+			t.Errorf("got %q, want it to end with %q", line, want)
+		}
+	}
+}

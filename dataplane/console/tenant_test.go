@@ -34,3 +34,9 @@ func TestJobsInAnotherCellAreNotCalledDelayed(t *testing.T) {
 	checkTenantPage(t, []*pb.LaneMeasures{{}, {Elsewhere: true}},
 		"jobs are being migrated, and 452 are waiting.", "Including jobs in another cell")
 }
+
+func TestAMigrationIsNotBlamedForTheWaitInTheFormerCell(t *testing.T) {
+	total := &pb.WorkMeasures{WaitSeconds: map[string]float64{"suspended": 21}}
+	checkTenantPage(t, []*pb.LaneMeasures{{Total: total}},
+		"during a migration", "may include the wait in the former cell")
+}

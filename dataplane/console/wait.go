@@ -67,6 +67,8 @@ func splitWait(parts map[string]time.Duration, neighbours []string) *split {
 			if len(neighbours) > 0 {
 				p.Note = "mostly " + strings.Join(neighbours, ", ")
 			}
+		case reason == cause.Move: // a copy is suspended while the source still serves the job
+			p.Name, p.Note = "during a migration", "may include the wait in the former cell"
 		case reason.Row().Party == cause.Tenant:
 			p.Fill = fillOwn
 		}

@@ -178,6 +178,11 @@ func addCoverage(fields *output.Fields, c *pb.MeasureCoverage) {
 
 func addWork(fields *output.Fields, w *pb.WorkMeasures, s *pb.ShareMeasures) {
 	fields.Line("Wait causes", largestFirst(w.GetWaitSeconds(), seconds))
+	if w.GetWaitSeconds()[cell.WaitSuspended.String()] > 0 {
+		fields.Line("Suspended",
+			"a sum over all jobs, which may include their wait in the former cell")
+	}
+
 	fields.Line("Late during", largestFirst(w.GetLate(), number))
 	fields.Line("Rejected", largestFirst(w.GetRefused(), number))
 	if s.GetDelivered()+s.GetEntitled() > 0 {

@@ -32,3 +32,19 @@ func TestTenantSaysWhatItsFiguresCover(t *testing.T) {
 		}
 	}
 }
+
+func TestSuspendedTimeIsExplained(t *testing.T) {
+	for part, explained := range map[string]bool{"suspended": true, "own_jobs": false} {
+		m := &pb.GetTenantMeasuresResponse{Lanes: []*pb.LaneMeasures{{
+			Total: &pb.WorkMeasures{WaitSeconds: map[string]float64{part: 21}},
+		}}}
+
+		var text strings.Builder
+		if err := Tenant(&output.Printer{Out: &text, Format: output.FormatTable}, m); err != nil {
+			t.Fatal(err)
+		}
+		if strings.Contains(text.String(), "former cell") != explained {
+			t.Errorf("%s: got %q", part, text.String())
+		}
+	}
+}

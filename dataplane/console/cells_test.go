@@ -175,11 +175,19 @@ func TestTimelineUsesTheWordsOfTheSteps(t *testing.T) {
 }
 
 func TestPlacementSaysHowItCountsASplitTenant(t *testing.T) {
-	api := &fakeAPI{}
-	api.answer("ShowPlacement", &pb.ShowPlacementResponse{Cells: []*pb.Cell{{Name: "a"}, {Name: "b"}}})
+	for second, want := range map[string]bool{"a": false, "b": true} {
+		api := &fakeAPI{}
+		api.answer("ShowPlacement", &pb.ShowPlacementResponse{
+			Cells: []*pb.Cell{{Name: "a"}, {Name: "b"}},
+			Assignments: []*pb.Assignment{
+				{Tenant: "acme", Cell: "a"}, {Tenant: "acme", Cell: second},
+				{Tenant: "hooli", Cell: "b"},
+			},
+		})
 
-	if got, want := textOf(t, api, "placement"), "counts twice"; !strings.Contains(got, want) {
-		t.Errorf("got %q, want it to contain %q", got, want)
+		if got := textOf(t, api, "placement"); strings.Contains(got, "counts twice") != want {
+			t.Errorf("in a and %s, the presence of the note is not %t: %q", second, want, got)
+		}
 	}
 }
 

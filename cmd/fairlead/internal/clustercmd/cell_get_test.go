@@ -53,3 +53,10 @@ func TestFloatingWorkersAreShownAsAPart(t *testing.T) {
 		}
 	}
 }
+
+func TestUsedStorageIsCalledAPeak(t *testing.T) {
+	got := usedText(&pb.Cell{Used: 0.01, UsedBy: "storage"})
+	if want := percent(0.01) + " (peak storage)"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

@@ -53,8 +53,9 @@ func (s *summary) nameFloods(o *pb.GetOverviewResponse, recent *pb.SlotSeries) {
 	s.Lead = fmt.Sprintf("%s in %s own backlog.",
 		display.Count(floodBacklog(o), "job waits", "jobs wait"), owner)
 	if w := longestRecentWait(recent); w != nil {
-		s.Lead += fmt.Sprintf(" Waits not attributed to a flood reached %s in the last minute; "+
-			"the target is %s.", duration(w.GetWait()), duration(w.GetTarget()))
+		// The figure is only an upper limit, because it can include some of the flood's own waits.
+		s.Lead += fmt.Sprintf(" Other tenants waited at most %s in the last minute; the target is %s.",
+			duration(w.GetWait()), duration(w.GetTarget()))
 	}
 }
 

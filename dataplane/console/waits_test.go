@@ -18,7 +18,7 @@ func TestWaitsBesideAFloodAreNotAscribedToOtherTenants(t *testing.T) {
 	var s summary
 	s.nameFloods(&pb.GetOverviewResponse{Floods: []*pb.Party{{Tenant: "acme"}}},
 		&pb.SlotSeries{Step: durationpb.New(time.Second), Points: points})
-	if want := "not attributed to a flood reached 51"; !strings.Contains(s.Lead, want) {
+	if want := "waited at most 51"; !strings.Contains(s.Lead, want) {
 		t.Errorf("no %q in %q", want, s.Lead)
 	}
 

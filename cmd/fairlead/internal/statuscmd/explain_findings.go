@@ -99,7 +99,10 @@ func (e *explainer) jobFinding(
 	m, _ := e.s.Measures.GetTenantMeasures(call, &pb.GetTenantMeasuresRequest{})
 	for _, l := range m.GetLanes() {
 		if o := l.GetObjective(); l.GetClass() == j.GetJob().GetClass() {
-			tenant, in = m.GetTenant(), o.GetCell()
+			tenant = m.GetTenant()
+			if !l.GetElsewhere() { // during a migration, another cell may have the job
+				in = o.GetCell()
+			}
 			if delay == nil && reason.Row().Slots && reason != cause.Sidelined && o.GetOverdue() > 0 {
 				delay = o.GetDelay()
 			}

@@ -40,9 +40,8 @@ func (s *SharedWorkers) Add(w *pb.WorkerStatus) (sum *pb.WorkerStatus, first boo
 	slowed := slices.Concat(sum.GetSlowedOperations(), w.GetSlowedOperations())
 	slices.Sort(slowed)
 	sum.SlowedOperations = slices.Compact(slowed)
-	connected := Connected(sum) || Connected(w)
 	sum.Gone = sum.GetGone() && w.GetGone()
-	sum.Silent = !connected && !sum.GetGone()
+	sum.Silent = sum.GetSilent() || w.GetSilent() // only a cell whose jobs it holds can tell
 	if w.GetLastSeen().AsTime().After(sum.GetLastSeen().AsTime()) {
 		sum.LastSeen = w.GetLastSeen()
 	}

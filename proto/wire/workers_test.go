@@ -6,11 +6,12 @@ import (
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-// Only a cell whose jobs a dead worker holds calls it silent. The others call it gone.
-func TestASharedWorkerIsConnectedIfAnyCellHearsIt(t *testing.T) {
+// Only a cell whose jobs a dead worker holds calls it silent. The others still list it, or
+// call it gone.
+func TestASharedWorkerIsSilentIfAnyCellSaysSo(t *testing.T) {
 	states := map[string]*pb.WorkerStatus{"connected": {}, "silent": {Silent: true}, "gone": {Gone: true}}
 	for _, c := range []struct{ a, b, want string }{
-		{"connected", "silent", "connected"},
+		{"connected", "silent", "silent"},
 		{"connected", "gone", "connected"},
 		{"silent", "gone", "silent"},
 		{"silent", "silent", "silent"},

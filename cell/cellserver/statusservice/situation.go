@@ -62,7 +62,7 @@ func (h Situation) GetSituation(
 		SlotsConnected: workers.slots,
 	}}
 	workers.fit(resp.Cell)
-	resp.SharedSlots = workers.shared
+	resp.SharedSlots, resp.SilentSessions = workers.shared, workers.silentShared
 	resp.Changes = changesTo(changes, s.cfg.Cell)
 	resp.Census = problem.CensusTo(seen.Census, s.cfg.Cell)
 	surveyed := s.survey(ctx)
@@ -95,7 +95,8 @@ type connectedWorkers struct {
 	count, slots int64
 	shared       map[string]int64 // slots by session
 	// stranded counts the jobs that silent workers had started.
-	stranded int64
+	stranded     int64
+	silentShared []string // sessions
 }
 
 // fit leaves the silent workers out of a cell's figures. The statistics count them until their
@@ -112,6 +113,9 @@ func countWorkers(sessions []leader.SessionInfo) connectedWorkers {
 	for _, session := range sessions {
 		if session.Silent {
 			workers.stranded += session.Running
+			if session.Shared {
+				workers.silentShared = append(workers.silentShared, session.ID.Name)
+			}
 		}
 		if session.Gone || session.Silent || session.Foreign {
 			continue

@@ -14,6 +14,8 @@ import (
 // fitToWorkers corrects the cells' slots so that they add up to those of the connected workers, and
 // so that no cell uses more slots than it has. It reports whether all workers are known.
 func fitToWorkers(cells []*pb.GetSituationResponse) (complete bool) {
+	dropSilentWorkers(cells)
+
 	complete = true
 	for _, c := range cells {
 		fitCell(c)
@@ -25,6 +27,30 @@ func fitToWorkers(cells []*pb.GetSituationResponse) (complete bool) {
 		divideSharedSlots(cells)
 	}
 	return complete
+}
+
+// dropSilentWorkers removes from all cells the shared workers that one has found to be silent. A cell
+// in which such a worker has no job learns of it only later, from the gateway.
+func dropSilentWorkers(cells []*pb.GetSituationResponse) {
+	var silent []string
+	for _, c := range cells {
+		silent = append(silent, c.GetSilentSessions()...)
+	}
+
+	for _, c := range cells {
+		for _, session := range silent {
+			slots, listed := c.GetSharedSlots()[session]
+			if !listed {
+				continue
+			}
+
+			delete(c.SharedSlots, session)
+			c.Cell.Workers--
+			c.Cell.WorkersShared--
+			c.Cell.SlotsConnected -= slots
+			c.Cell.Slots = min(c.Cell.Slots, c.Cell.SlotsConnected)
+		}
+	}
 }
 
 // useText says how many slots are in use, or is empty if no worker is connected.

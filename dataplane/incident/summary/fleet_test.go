@@ -81,3 +81,29 @@ func TestACellsPartOfSharedWorkersIsNotCalledTheTotal(t *testing.T) {
 		}
 	}
 }
+
+func TestNoCellCountsAWorkerThatAnotherHasFoundSilent(t *testing.T) {
+	for _, alive := range []int64{0, 1} {
+		cell := func(name string, sessions ...string) *pb.GetSituationResponse {
+			n := int64(len(sessions))
+			c := &pb.GetSituationResponse{SharedSlots: map[string]int64{}, Cell: &pb.CellOverview{
+				Cell: name, Workers: n, WorkersShared: n, Slots: 4 * n, SlotsConnected: 8 * n,
+			}}
+			for _, session := range sessions {
+				c.SharedSlots[session] = 8
+			}
+			return c
+		}
+		living := []string{"alive"}[:alive]
+		cells := []*pb.GetSituationResponse{cell("a", living...), cell("b", append(living, "dead")...)}
+		cells[0].SilentSessions = []string{"dead"}
+
+		if !fitToWorkers(cells) {
+			t.Error("the workers are not known")
+		}
+		a, b := cells[0].Cell, cells[1].Cell
+		if b.Workers != alive || b.SlotsConnected != 8*alive || a.Slots+b.Slots != 8*alive {
+			t.Errorf("with %d living workers, got %v and %v", alive, a, b)
+		}
+	}
+}

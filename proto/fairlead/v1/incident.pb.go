@@ -2142,9 +2142,11 @@ type GetSituationResponse struct {
 	Census *TenantCensus `protobuf:"bytes,180,opt,name=census,proto3" json:"census,omitempty"`
 	// The slots of each connected worker that serves other cells too, by session. Earlier releases
 	// omit it.
-	SharedSlots   map[string]int64 `protobuf:"bytes,190,rep,name=shared_slots,json=sharedSlots,proto3" json:"shared_slots,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	SharedSlots map[string]int64 `protobuf:"bytes,190,rep,name=shared_slots,json=sharedSlots,proto3" json:"shared_slots,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	// The sessions of such workers that hold this cell's jobs, but have stopped reporting on them.
+	SilentSessions []string `protobuf:"bytes,191,rep,name=silent_sessions,json=silentSessions,proto3" json:"silent_sessions,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *GetSituationResponse) Reset() {
@@ -2243,6 +2245,13 @@ func (x *GetSituationResponse) GetCensus() *TenantCensus {
 func (x *GetSituationResponse) GetSharedSlots() map[string]int64 {
 	if x != nil {
 		return x.SharedSlots
+	}
+	return nil
+}
+
+func (x *GetSituationResponse) GetSilentSessions() []string {
+	if x != nil {
+		return x.SilentSessions
 	}
 	return nil
 }
@@ -2557,7 +2566,7 @@ const file_fairlead_v1_incident_proto_rawDesc = "" +
 	"\x13GetSituationRequest\x125\n" +
 	"\x04list\x18\x8c\x01 \x01(\v2 .fairlead.v1.ListProblemsRequestR\x04list\x123\n" +
 	"\atenants\x18\xaa\x01 \x01(\v2\x18.fairlead.v1.TenantQueryR\atenants\x125\n" +
-	"\x16separate_split_tenants\x18\xab\x01 \x01(\bR\x14separateSplitTenants\"\xe5\x04\n" +
+	"\x16separate_split_tenants\x18\xab\x01 \x01(\bR\x14separateSplitTenants\"\x8f\x05\n" +
 	"\x14GetSituationResponse\x12-\n" +
 	"\x04cell\x18\x01 \x01(\v2\x19.fairlead.v1.CellOverviewR\x04cell\x123\n" +
 	"\tincidents\x18\x02 \x03(\v2\x15.fairlead.v1.IncidentR\tincidents\x12,\n" +
@@ -2568,7 +2577,8 @@ const file_fairlead_v1_incident_proto_rawDesc = "" +
 	"\atenants\x18\xab\x01 \x01(\v2\x17.fairlead.v1.TenantPageR\atenants\x12/\n" +
 	"\achanges\x18\xac\x01 \x01(\v2\x14.fairlead.v1.ChangesR\achanges\x122\n" +
 	"\x06census\x18\xb4\x01 \x01(\v2\x19.fairlead.v1.TenantCensusR\x06census\x12V\n" +
-	"\fshared_slots\x18\xbe\x01 \x03(\v22.fairlead.v1.GetSituationResponse.SharedSlotsEntryR\vsharedSlots\x1a>\n" +
+	"\fshared_slots\x18\xbe\x01 \x03(\v22.fairlead.v1.GetSituationResponse.SharedSlotsEntryR\vsharedSlots\x12(\n" +
+	"\x0fsilent_sessions\x18\xbf\x01 \x03(\tR\x0esilentSessions\x1a>\n" +
 	"\x10SharedSlotsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xaf\x01\n" +

@@ -59,7 +59,7 @@ The targets subdirectory lists the agents for Prometheus (file_sd_configs). Star
 takes no agents.
 
 -o systemd adds unit files and a configuration file for each agent, and prints each agent's
-address. Agents with the same host get different ports, and divide half of that machine's memory.
+address. Agents with the same host get different ports, and divide that machine's memory.
 
 -o kubernetes is deprecated in favor of the chart. It writes the cluster's manifests, including
 private keys, to kubernetes.yaml in the directory, and to standard output unless that is a

@@ -40,13 +40,24 @@ func OnHosts(requests []identity.Request) (Cluster, error) {
 
 // divideMemory gives the agents on one host equal parts of the memory that a single agent would use.
 // The parts are percentages, because the sizes of the hosts are unknown here.
+//
+// Cell agents divide that amount only among themselves. A cell that has grown from a server must
+// hold the backlog that the server admitted, or it rejects every tenant's jobs.
 func (c Cluster) divideMemory(agentsOn map[string]int) {
+	cellsOn := map[string]int{}
+	for _, a := range c {
+		if a.Role == identity.RoleCell {
+			cellsOn[a.Host]++
+		}
+	}
+
 	for i, a := range c {
 		parts := agentsOn[a.Host]
 		if a.Role == identity.RoleCell {
 			// Every replica must be able to hold the jobs that any leader admits.
+			parts = 1
 			for _, replica := range c.of(a.Role, a.Cell) {
-				parts = max(parts, agentsOn[replica.Host])
+				parts = max(parts, cellsOn[replica.Host])
 			}
 		}
 

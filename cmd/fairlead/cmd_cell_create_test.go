@@ -24,6 +24,8 @@ func TestCellCreateAsksBeforeDefaultingToFewerReplicas(t *testing.T) {
 		a.In, a.AnswerWithin = keyboard, time.Millisecond
 	}
 
+	impatient := func(a *root.App) { a.AnswerWithin = time.Millisecond }
+
 	const pool = "ready-pool --replicas 3"
 	for name, c := range map[string]struct {
 		existing, flags, answer string
@@ -34,6 +36,7 @@ func TestCellCreateAsksBeforeDefaultingToFewerReplicas(t *testing.T) {
 		"declined":          {existing: pool, answer: "n", asks: true, code: failure.Refused},
 		"confirmed":         {existing: pool, answer: "y", asks: true},
 		"unanswered":        {existing: pool, redirect: unattended, asks: true},
+		"end of input":      {existing: pool, redirect: impatient, asks: true},
 		"explicit":          {existing: pool, flags: "--replicas 1"},
 		"from standbys":     {existing: pool, flags: "--from-standby"},
 		"JSON output":       {existing: pool, flags: "-o json"},

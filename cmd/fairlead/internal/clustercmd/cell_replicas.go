@@ -2,7 +2,6 @@ package clustercmd
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 
@@ -34,8 +33,7 @@ func warnAboutTargets(ctx context.Context, s *cli.Session, names []string) {
 }
 
 // confirmDefaultReplicas asks before the default gives a cell fewer replicas than the pool has.
-// Scripts rely on that default, so it asks only at a terminal. A script may have a terminal that
-// nobody watches, so the default applies if there is no answer.
+// Scripts rely on that default, so it asks only at a terminal.
 func confirmDefaultReplicas(ctx context.Context, s *cli.Session, req *pb.CreateCellRequest) error {
 	forPerson := s.AtTerminal() && s.Out.Human()
 	if s.Given("replicas") || !forPerson {
@@ -63,14 +61,6 @@ func confirmDefaultReplicas(ctx context.Context, s *cli.Session, req *pb.CreateC
 	s.Notef("The pool has %d replicas, and a cell's number of replicas cannot be changed later.\n"+
 		"To match the pool, answer no and add --replicas %[1]d. If nobody answers within %s, the "+
 		"cell is created.", pool, display.Duration(s.AnswerWithin))
-
-	ctx, cancel := cli.WithWaitTimeout(ctx, s.AnswerWithin)
-	defer cancel()
-	err := s.Confirm(ctx, false, fmt.Sprintf("Create %s with only %s?", req.GetName(),
+	return s.ConfirmIfWatched(ctx, fmt.Sprintf("Create %s with only %s?", req.GetName(),
 		display.Plural(req.GetReplicas(), "replica")))
-	if errors.Is(err, cli.ErrWaitTimeout) {
-		s.Rawf("no answer\n")
-		return nil
-	}
-	return err
 }

@@ -111,7 +111,8 @@ func (w *connectedWorkers) fit(c *pb.CellOverview) {
 func countWorkers(sessions []leader.SessionInfo) connectedWorkers {
 	workers := connectedWorkers{shared: map[string]int64{}}
 	for _, session := range sessions {
-		if session.Silent {
+		tenantsOwn := session.ID.Tenant != "" // it has none of the cell's slots
+		if session.Silent && !tenantsOwn {
 			workers.stranded += session.Running
 			if session.Shared {
 				workers.silentShared = append(workers.silentShared, session.ID.Name)
@@ -122,7 +123,7 @@ func countWorkers(sessions []leader.SessionInfo) connectedWorkers {
 		}
 
 		workers.count++
-		if session.ID.Tenant != "" { // a tenant's own worker has none of the cell's slots
+		if tenantsOwn {
 			continue
 		}
 

@@ -36,4 +36,9 @@ func TestATenantsOwnWorkerAddsNoSlotsToTheCell(t *testing.T) {
 	if got := countWorkers([]leader.SessionInfo{{Slots: 4}, own}); got.count != 2 || got.slots != 4 {
 		t.Errorf("got %+v, want two workers and four slots", got)
 	}
+
+	own.Silent, own.Running = true, 4
+	if got := countWorkers([]leader.SessionInfo{own}); got.stranded != 0 {
+		t.Errorf("its death takes %d jobs out of the cell's slots", got.stranded)
+	}
 }

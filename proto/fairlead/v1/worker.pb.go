@@ -42,7 +42,8 @@ type LeaseRequest struct {
 	// The number of additional jobs that it may hold without starting them.
 	Prefetch int32 `protobuf:"varint,6,opt,name=prefetch,proto3" json:"prefetch,omitempty"`
 	// Increases by one with each new Lease call of the session. A repeated call sends the same value
-	// and gets the same leases again. 0 turns this protection off.
+	// and gets the same leases again. 0 turns this protection off. A worker that numbers its calls
+	// should report every three seconds while it holds jobs, or the status may call it silent.
 	Sequence int64 `protobuf:"varint,7,opt,name=sequence,proto3" json:"sequence,omitempty"`
 	// held reflects the responses to all Report calls up to this sequence number.
 	ReportSequence int64 `protobuf:"varint,8,opt,name=report_sequence,json=reportSequence,proto3" json:"report_sequence,omitempty"`

@@ -64,8 +64,8 @@ var (
 		claims("a cell lost its leader", past, `cell-\w had no leader`),
 		claims(tenantMoving, present, `A migration holds up`, `ends when the migration does`),
 		claims(jobsSlow, present, `runs far longer than usual`, `take far longer than usual`,
-			`hangs and is limited`, `Slow jobs of \w+ hold`, `Check whether the running jobs hang`,
-			`Check the handler of`),
+			`hangs and is limited`, `Slow jobs of \w+ hold`, `Check the handler of`),
+		claims(jobsMayHang, present, `Check whether the running jobs hang`),
 	)
 )
 

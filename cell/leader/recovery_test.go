@@ -190,3 +190,15 @@ func TestAWorkerThatIsKilledWhileStoppingIsMissed(t *testing.T) {
 		t.Errorf("the cell expects %d slots, want the 8 that it had", got)
 	}
 }
+
+// A cell knows a shared worker from the gateway's roster, which lacks the length of its leases.
+func TestAWorkerThatNeverPolledTheTargetIsNotSilent(t *testing.T) {
+	moved := cell.Instant(time.Hour)
+	s := &session{polled: true, pollSeq: 1}
+	s.expectPulse(moved)
+	s.leases = []*lease{{}}
+
+	if s.silent(moved.Add(3*time.Second)) || !s.silent(moved.Add(10*time.Second)) {
+		t.Error("want the worker to be silent only once its first report is overdue")
+	}
+}

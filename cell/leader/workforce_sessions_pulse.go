@@ -72,7 +72,11 @@ func (s *session) quiet(now cell.Instant) time.Duration {
 
 // silent reports whether a worker seems to have died with its jobs, whose leases have yet to end.
 func (s *session) silent(now cell.Instant) bool {
-	return s.quiet(now) > min(s.duration/2, max(silenceMin, 2*s.pulse.usual))
+	patience := max(silenceMin, 2*s.pulse.usual)
+	if s.duration > 0 { // it is unknown until a shared worker polls this cell
+		patience = min(patience, s.duration/2)
+	}
+	return s.quiet(now) > patience
 }
 
 // silentSlots updates every worker's pulse and returns the slots of the silent ones, and the

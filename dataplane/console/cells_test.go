@@ -180,7 +180,8 @@ func TestPlacementSaysHowItCountsASplitTenant(t *testing.T) {
 		api.answer("ShowPlacement", &pb.ShowPlacementResponse{
 			Cells: []*pb.Cell{{Name: "a"}, {Name: "b"}},
 			Assignments: []*pb.Assignment{
-				{Tenant: "acme", Cell: "a"}, {Tenant: "acme", Cell: second},
+				{Tenant: "acme", Cell: "a"},
+				{Tenant: "acme", Cell: second},
 				{Tenant: "hooli", Cell: "b"},
 			},
 		})

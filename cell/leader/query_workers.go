@@ -37,13 +37,14 @@ type SessionInfo struct {
 func (q *Query) Sessions() []SessionInfo {
 	infos := make([]SessionInfo, 0, len(q.sessions.byID))
 	for id, s := range q.sessions.byID { // order-free: documented as unordered
+		owesReports := len(s.leases) > len(s.withheld) // it has never received a withheld job
 		infos = append(infos, SessionInfo{
 			ID: id, Worker: s.worker, Operations: cell.OfferAsNamed(s.operations), Slots: s.slots,
 			Prefetch: s.prefetch, Held: int64(len(s.leases)),
 			Running: s.running(), Seen: q.lastSeen(s), Gone: s.gone(q.core.last),
 			Floating: s.floating, Shared: s.shared(), SlowedFor: q.slowedOperations(s),
 			Listed:   s.listed,
-			Silent:   s.silent(q.core.last),
+			Silent:   owesReports && s.silent(q.core.last),
 			Foreign:  s.pulse.followsMove && !s.polled,
 			Activity: q.core.measures.WorkerActivity(s.workerID()),
 		})

@@ -188,7 +188,10 @@ func TestWorkerReturnsForAJobThatWasNotPassedOver(t *testing.T) {
 
 // A job without a deadline may have a follow-up with one, so its wait matters too.
 func TestBadJobsIdleNoSoundWorkerBesideABacklog(t *testing.T) {
-	for _, spec := range []engine.Spec{{}, oneAttempt()} {
+	for _, c := range []struct {
+		spec   engine.Spec
+		strays int // bad jobs of another tenant
+	}{{engine.Spec{}, 0}, {oneAttempt(), 0}, {engine.Spec{}, 1}} {
 		s := newOutlierScene(t, 1, 1)
 		s.unchecked = true
 		s.add(1, "hooli", 5*time.Second, engine.Spec{})
@@ -201,7 +204,8 @@ func TestBadJobsIdleNoSoundWorkerBesideABacklog(t *testing.T) {
 		good := s.add(30, "globex", 2*time.Second, engine.Spec{})
 		s.pass(3)
 		s.add(1, "acme", time.Hour, engine.Spec{})
-		s.add(40, "acme", time.Millisecond, spec)
+		s.add(40, "acme", time.Millisecond, c.spec)
+		s.add(c.strays, "hooli", time.Millisecond, oneAttempt())
 		s.pass(67)
 
 		if left := s.unsuccessful(good); left > 0 || s.reported {

@@ -2,7 +2,6 @@ package leader
 
 import (
 	"fmt"
-	"maps"
 	"testing"
 	"time"
 
@@ -76,10 +75,11 @@ func TestWhichJobsGetAWorkerBack(t *testing.T) {
 	}{
 		"a new job":                  {others: 10, fresh: true, want: true},
 		"a new job of the same kind": {own: 10, fresh: true},
-		"passed over for two":        {others: 10, third: 1, late: true},
+		"passed over for two":        {others: 10, third: 3, late: true},
+		"a stray failure of a third": {others: 10, third: 2, late: true, want: true},
 		"long passed over for one":   {others: 10, late: true, want: true},
 		"briefly untried":            {others: 10, untried: true},
-		"long untried":               {others: 10, third: 1, untried: true, late: true, want: true},
+		"long untried":               {others: 10, third: 3, untried: true, late: true, want: true},
 		"own deadline, new":          {deadline: near, own: 10, fresh: true, want: true},
 		"own deadline, passed over":  {deadline: near, own: 10},
 		"a bystander's deadline":     {deadline: far, others: 10, want: true},
@@ -93,7 +93,7 @@ func TestWhichJobsGetAWorkerBack(t *testing.T) {
 	} {
 		s, k := newWaiterScene(t, c.deadline)
 		k.tenants, k.proven = failureCounts{"globex": c.own, "acme": c.others, "hooli": c.third}, c.proven
-		maps.DeleteFunc(k.tenants, func(_ cell.TenantID, failures int) bool { return failures == 0 })
+		k.failures = c.own + c.others + c.third
 		if c.fresh {
 			k.lastGrant = s.ago(time.Minute)
 		}

@@ -22,7 +22,8 @@ func TestASharedWorkerIsSilentIfAnyCellSaysSo(t *testing.T) {
 			shared.Add(states[order[0]])
 			sum, _ := shared.Add(states[order[1]])
 
-			if want := states[c.want]; sum.GetSilent() != want.GetSilent() || sum.GetGone() != want.GetGone() {
+			want := states[c.want]
+			if sum.GetSilent() != want.GetSilent() || sum.GetGone() != want.GetGone() {
 				t.Errorf("%v add up to %v, want %s", order, sum, c.want)
 			}
 		}

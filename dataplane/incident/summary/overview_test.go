@@ -116,9 +116,9 @@ func TestTheStatusAdmitsDelaysThatAreNoIncident(t *testing.T) {
 		wait  time.Duration
 		ended bool
 	}{
-		"The jobs start when the pause is lifted.":                    {wait: time.Minute},
-		"delay has ended, and the remaining backlog needs no action.": {wait: time.Minute, ended: true},
-		"No job is overdue now.":                                      {},
+		"The jobs start when the pause is lifted.":                {wait: time.Minute},
+		"backlog to drain, or add workers if all slots are busy.": {wait: time.Minute, ended: true},
+		"No job is overdue now.":                                  {},
 	} {
 		paused := cause.Account{
 			Diagnosis: cause.Diagnosis{Cause: cause.Paused}, Facts: cause.Facts{Ended: c.ended},

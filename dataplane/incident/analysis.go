@@ -288,7 +288,7 @@ func (a *analysis) planMove(ctx context.Context) {
 	if a.Move != nil {
 		target := a.Move.GetTarget()
 		c := s.situation(ctx, target, &pb.GetSituationRequest{}).GetCell()
-		a.MoveSlots = max(0, c.GetSlots()-c.GetUsedInteractive()-c.GetUsedBatch())
+		a.MoveSlots = max(0, c.GetSlots()-problem.UsedSlots(c))
 		if c.GetWorkersShared() == c.GetWorkers() && c.GetWorkers() > 0 {
 			a.MoveSlots = 0 // the tenant can use those workers already
 		}

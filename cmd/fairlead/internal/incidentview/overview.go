@@ -85,7 +85,7 @@ func cellRow(c *pb.CellOverview) []string {
 		status = display.Cut("! "+problem.Titles(c.GetProblems()), statusWidthMax)
 	}
 
-	used := c.GetUsedInteractive() + c.GetUsedBatch()
+	used := problem.UsedSlots(c)
 	return []string{
 		name, status,
 		bar(used, problem.ConnectedSlots(c)) + " " + display.Number(used) + " of " + problem.SlotsText(c),

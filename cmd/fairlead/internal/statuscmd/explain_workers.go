@@ -42,7 +42,7 @@ func (e *explainer) noteWorkersKey(ctx context.Context) {
 func (e *explainer) heldSlotsText(ctx context.Context, o *pb.GetOverviewResponse) string {
 	var busiest *pb.CellOverview
 	for _, c := range o.GetCells() {
-		hasFreeSlots := c.GetUsedInteractive()+c.GetUsedBatch() < c.GetSlots()
+		hasFreeSlots := problem.UsedSlots(c) < c.GetSlots()
 		if hasFreeSlots && c.GetWaiting() > busiest.GetWaiting() {
 			busiest = c
 		}

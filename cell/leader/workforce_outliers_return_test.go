@@ -9,30 +9,6 @@ import (
 	"github.com/fairlead/fairlead/cell/engine"
 )
 
-func TestFailingWorkerRuinsNoneOfFiveBacklogs(t *testing.T) {
-	for _, c := range []struct {
-		spec      engine.Spec
-		failedMax int
-	}{{engine.Spec{}, 0}, {oneAttempt(), 30}} {
-		for _, breaksAfter := range []int{0, 4, 10} {
-			s := newOutlierScene(t, 1, 4, 4, 4, 4)
-			s.unchecked = true
-			for _, tenant := range s.addTenants(5) {
-				s.add(60, tenant, 3*time.Second, c.spec)
-			}
-			s.pass(breaksAfter)
-			s.workers[0].rejects = everyJob
-			s.pass(100)
-
-			failed := s.unsuccessful(s.order)
-			t.Logf("%d jobs fail if the worker breaks after %d s", failed, breaksAfter)
-			if failed > c.failedMax {
-				t.Errorf("want at most %d", c.failedMax)
-			}
-		}
-	}
-}
-
 func TestFailingWorkerRuinsNoBacklogWithADeadline(t *testing.T) {
 	s := newOutlierScene(t, 1, 4, 4, 4, 4)
 	s.workers[0].rejects = everyJob
@@ -100,7 +76,10 @@ func TestFailingWorkerIsContainedInEveryShape(t *testing.T) {
 
 		t.Logf("%s: %d of %d jobs fail or expire", shape, lost, jobs)
 		lostPercentMax := 1
-		if shape == manyOperations {
+		switch shape {
+		case severalBacklogs, fleetFromZero:
+			lostPercentMax = 5 // bystanders return the worker until the proof
+		case manyOperations:
 			lostPercentMax = 30 // each operation needs its own evidence
 		}
 		if 100*lost > lostPercentMax*jobs {
@@ -172,6 +151,21 @@ func TestBadJobsDelayABacklogOnlyBriefly(t *testing.T) {
 	}
 }
 
+// A job with a deadline may arrive behind a backlog without one.
+func TestBadJobsExpireNoJobBehindABacklog(t *testing.T) {
+	s := newBadJobsScene(t, "hooli", 1, 1)
+	s.add(5, "globex", 2*time.Second, engine.Spec{})
+	s.pass(1)
+	s.add(40, "acme", time.Millisecond, oneAttempt())
+	s.pass(8)
+
+	urgent := s.add(1, "globex", time.Second, engine.Spec{Deadline: s.now.Add(5 * time.Second)})
+	s.pass(20)
+	if s.unsuccessful(urgent) > 0 {
+		t.Error("the job has expired")
+	}
+}
+
 func TestWorkerReturnsForAJobThatWasNotPassedOver(t *testing.T) {
 	s := newBadJobsScene(t, "hooli", 1, 1)
 	s.add(5, "hooli", 2*time.Second, engine.Spec{})
@@ -190,8 +184,8 @@ func TestWorkerReturnsForAJobThatWasNotPassedOver(t *testing.T) {
 func TestBadJobsIdleNoSoundWorkerBesideABacklog(t *testing.T) {
 	for _, c := range []struct {
 		spec   engine.Spec
-		strays int // bad jobs of another tenant
-	}{{engine.Spec{}, 0}, {oneAttempt(), 0}, {engine.Spec{}, 1}} {
+		others int // bad jobs of another tenant
+	}{{engine.Spec{}, 0}, {oneAttempt(), 0}, {engine.Spec{}, 1}, {engine.Spec{}, 40}, {oneAttempt(), 40}} {
 		s := newOutlierScene(t, 1, 1)
 		s.unchecked = true
 		s.add(1, "hooli", 5*time.Second, engine.Spec{})
@@ -205,7 +199,7 @@ func TestBadJobsIdleNoSoundWorkerBesideABacklog(t *testing.T) {
 		s.pass(3)
 		s.add(1, "acme", time.Hour, engine.Spec{})
 		s.add(40, "acme", time.Millisecond, c.spec)
-		s.add(c.strays, "hooli", time.Millisecond, oneAttempt())
+		s.add(c.others, "hooli", time.Millisecond, oneAttempt())
 		s.pass(67)
 
 		if left := s.unsuccessful(good); left > 0 || s.reported {

@@ -17,8 +17,6 @@ type Waiter struct {
 	Tenant cell.TenantID
 	Age    time.Duration // of its next job
 	Left   time.Duration // until its soonest deadline; centuries if there is none
-
-	HasDeadline bool
 }
 
 // Awaited reports whether an operation has a matching waiter.
@@ -29,7 +27,6 @@ func (qy Query) Awaited(name cell.Operation, matches func(Waiter) bool) bool {
 		return runnable && matches(Waiter{
 			Tenant: q.lane.owner.node.ID(),
 			Age:    qy.s.now.Sub(q.top.head().Created), Left: q.soonest().Sub(qy.s.now),
-			HasDeadline: q.deadlines.Len() > 0,
 		})
 	})
 }

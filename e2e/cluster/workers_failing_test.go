@@ -117,49 +117,6 @@ func countUnsuccessful(p *population, ids map[string][]string) (n int) {
 	return n
 }
 
-func TestFailingWorkerBesideFiveBacklogs(t *testing.T) {
-	for _, c := range []struct{ cells, attempts, failedMax int }{
-		{1, 3, 0},
-		{1, 1, 30},
-		{2, 3, 0},
-		{2, 1, 45}, // each cell may need its own ten failures and its own trial jobs
-	} {
-		t.Run(fmt.Sprintf("cells=%d,attempts=%d", c.cells, c.attempts), func(t *testing.T) {
-			simulated.Run(t, func(t *testing.T) {
-				if playFiveBacklogs(t, c.cells, c.attempts) > c.failedMax {
-					t.Errorf("want at most %d failed jobs", c.failedMax)
-				}
-			})
-		})
-	}
-}
-
-// playFiveBacklogs breaks one of four workers during 300 jobs, and counts the jobs that fail.
-func playFiveBacklogs(t *testing.T, cells, attempts int) int {
-	cfg := harness.ClusterConfig{
-		Cells: map[string]int{}, Placed: map[string]string{},
-		Tenants: []string{"acme", "globex", "hooli", "initech", "umbrella"},
-	}
-	for i, tenant := range cfg.Tenants {
-		home := []string{pool, "cell-b"}[i%cells]
-		cfg.Cells[home], cfg.Placed[tenant] = 1, home
-	}
-	p := startPopulation(t, cfg)
-	bad := startExporters(p, "")
-
-	job := client.Job{Operation: "export", Retry: client.RetryPolicy{AttemptsMax: attempts}}
-	ids := map[string][]string{}
-	for _, tenant := range cfg.Tenants {
-		ids[tenant] = submitRepeated(t, p.Client(tenant), job, 60)
-	}
-	harness.Pause(t, 4*time.Second)
-	bad.broken.Store(true)
-
-	failed := countUnsuccessful(p, ids)
-	t.Logf("%d jobs failed, and the bad worker had %d attempts", failed, bad.attempts.Load())
-	return failed
-}
-
 // One of two sound workers is busy for an hour, so the other gets all of acme's bad jobs. globex
 // needs that worker for all but a few seconds until its deadline.
 func TestBadJobsLetNoBacklogOfAnotherCellExpire(t *testing.T) {

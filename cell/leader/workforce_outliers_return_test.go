@@ -75,8 +75,10 @@ func TestFailingWorkerIsContainedInEveryShape(t *testing.T) {
 		}
 
 		t.Logf("%s: %d of %d jobs fail or expire", shape, lost, jobs)
-		lostPercentMax := 1
+		var lostPercentMax int
 		switch shape {
+		case nearDeadlines:
+			lostPercentMax = 1
 		case severalBacklogs, fleetFromZero:
 			lostPercentMax = 5 // bystanders return the worker until the proof
 		case manyOperations:
@@ -140,7 +142,7 @@ func TestBadJobsExpireNoJobOfAnotherTenant(t *testing.T) {
 }
 
 // The bad jobs cost so little that they stay ahead of the other tenant's backlog.
-func TestBadJobsDelayABacklogOnlyBriefly(t *testing.T) {
+func TestBadJobsDoNotStopABacklog(t *testing.T) {
 	s := newBadJobsScene(t, "hooli", 1, 1)
 	good := s.add(5, "globex", 2*time.Second, engine.Spec{})
 	s.pass(1)
@@ -185,7 +187,13 @@ func TestBadJobsIdleNoSoundWorkerBesideABacklog(t *testing.T) {
 	for _, c := range []struct {
 		spec   engine.Spec
 		others int // bad jobs of another tenant
-	}{{engine.Spec{}, 0}, {oneAttempt(), 0}, {engine.Spec{}, 1}, {engine.Spec{}, 40}, {oneAttempt(), 40}} {
+	}{
+		{engine.Spec{}, 0},
+		{oneAttempt(), 0},
+		{engine.Spec{}, 1},
+		{engine.Spec{}, 40},
+		{oneAttempt(), 40},
+	} {
 		s := newOutlierScene(t, 1, 1)
 		s.unchecked = true
 		s.add(1, "hooli", 5*time.Second, engine.Spec{})

@@ -14,7 +14,7 @@ import (
 
 // ReleasedCommit is the commit of the latest release. Its agents must interoperate with current
 // ones, and its data must open, like that of all earlier releases. e2e/compat has samples of each.
-const ReleasedCommit = "e70c74ce"
+const ReleasedCommit = "9aa15115"
 
 // ReleasedLevel is the highest feature level of [ReleasedCommit].
 const ReleasedLevel = 14

@@ -110,3 +110,39 @@ func TestAPauseHidesNoOtherJobsProblem(t *testing.T) {
 		})
 	})
 }
+
+func TestAnUnrelatedPauseHidesNoDebt(t *testing.T) {
+	for name, waiting := range map[string][]string{
+		"no job":                         nil,
+		"the operation that overspent":   {"op"},
+		"another operation":              {"translate"},
+		"another one beside paused jobs": {"translate", "unrelated"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := startCell(t, atLevel9)
+				_, err := w.Tenancy().ShareBudgets(t.Context(), &pb.ShareBudgetsRequest{
+					Version: 1, Shares: []*pb.BudgetShare{{Id: "llm", Limit: dailyTokens, Share: 4000}},
+				})
+				if err != nil {
+					t.Fatal(err)
+				}
+
+				// The budget lists no operation, so each job names it.
+				tokens := map[string]int32{"llm": 1000}
+				id := w.submit(w.acme, &pb.JobSpec{Operation: "op", Budgets: tokens})
+				overspent := success(w.leaseNow(id))
+				overspent.Resources = map[string]float64{"tokens": 20_000}
+				w.finish("s", overspent)
+				for _, op := range waiting {
+					w.submit(w.acme, &pb.JobSpec{Operation: op, Budgets: tokens})
+				}
+				w.wantProblem(problem.Throttled, "Budget llm has stopped jobs")
+
+				w.storePolicy(paused(t, tenancy.Pause{Operation: "unrelated", Since: w.Now()}))
+				<-time.After(time.Minute)
+				w.wantProblem(problem.Throttled, "Budget llm has stopped jobs")
+			})
+		})
+	}
+}

@@ -170,6 +170,37 @@ func TestChanceIsNeitherAChangeNorAFault(t *testing.T) {
 	}
 }
 
+// Tenants and workers have a mix of short and long operations, so their mean run times vary widely.
+func TestAMixOfOperationsMakesNobodySlower(t *testing.T) {
+	const tenants, workers, seconds = 60, 4, 900
+
+	r, marked := newRig(), 0
+	second := func() {
+		for range 20 {
+			op, ran := cell.Operation("mail"), 100*time.Millisecond
+			if r.random.IntN(20) == 0 {
+				op, ran = "report", 4*time.Second
+			}
+			tenant := cell.TenantID(fmt.Sprint(r.random.IntN(tenants)))
+			r.run(tenant, op, r.random.IntN(workers), ran, false)
+		}
+	}
+
+	r.pass(2*time.Minute, second)
+	for range seconds {
+		r.pass(time.Second, second)
+		for _, row := range r.Report().Rows {
+			if row.rose(Run) {
+				marked++
+			}
+		}
+	}
+
+	if marked > seconds/20 {
+		t.Errorf("%d rows were marked as slower in %d reports", marked, seconds)
+	}
+}
+
 func TestAWorkerIsComparedOnlyOnTheSameJobs(t *testing.T) {
 	const many = 100_000
 	for name, c := range map[string]struct {

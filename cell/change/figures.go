@@ -45,6 +45,15 @@ type Comparison struct {
 
 func (c *Comparison) rose(f Figure) bool { return c.Changed.Has(f) && c.Now[f] > c.Usual[f] }
 
+// dismissMix unmarks a run time that has had no effect on slots or backlogs. A tenant or a worker
+// has a mix of operations, so its mean run time changes whenever the mix does.
+func (c *Comparison) dismissMix(total *Comparison) {
+	hasEffect := c.rose(Slots) || c.Changed.Has(Waiting) || total.Changed.Has(Waiting)
+	if !hasEffect && c.Usual[Run] != Unknown {
+		c.Changed &^= 1 << Run
+	}
+}
+
 // size returns how much of a cell's work the change concerns, as a sum of fractions. A backlog and
 // fewer slots count less than the rest, because the victims of an incident show them too.
 func (c *Comparison) size(total *Comparison, capacity float32) float32 {

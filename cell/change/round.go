@@ -121,6 +121,7 @@ func (t *Table) Tenant(id cell.TenantID, r *Record, s Sample) {
 	}
 
 	row := Row{Kind: Tenant, Name: string(id), Comparison: c, Probation: s.Probation}
+	row.dismissMix(&t.round.last.Total)
 	row.Lost, row.Size = t.losses.of(id)
 	row.Changed.addIf(Failed, row.Lost > 0 && c.Now[Failed] > max(0, c.Usual[Failed]))
 	t.round.rank(row, weight)

@@ -241,6 +241,10 @@ func (ws *workers) conclude(r *round, w *worker, found WorkerFault) {
 func (ws *workers) rank(r *round, w *worker, row Row) {
 	const faultSize, reflected, replaced = 4, 0.2, 0.01
 
+	if row.Fault == Healthy {
+		row.dismissMix(&r.last.Total)
+	}
+
 	row.Size = row.size(&r.last.Total, r.last.Capacity)
 	switch {
 	case row.Fault != Healthy:

@@ -88,7 +88,7 @@ func TestExplain(t *testing.T) {
 		"refused connection": {
 			call(connect.NewError(connect.CodeUnavailable, errors.New("connection refused"))),
 			failure.Unreachable,
-			[]string{"cannot reach http://127.0.0.1:7700", "connection refused", "fairlead dev"},
+			[]string{"cannot reach http://127.0.0.1:7700", "connection refused", "is running"},
 		},
 		"a proxy's answer": {
 			call(connect.NewError(connect.CodeUnavailable, &client.ForeignError{
@@ -323,6 +323,24 @@ func TestUnknownTenantNamesTheFlag(t *testing.T) {
 			if want := fmt.Sprintf(message, source); p.Why != want {
 				t.Errorf("cause = %q, want %q", p.Why, want)
 			}
+		}
+	}
+}
+
+func TestOnlyANewUserIsToldToStartADevelopmentServer(t *testing.T) {
+	for _, c := range []struct {
+		addr, key string
+		want      bool
+	}{
+		{"http://127.0.0.1:7700", "", true},
+		{"http://127.0.0.1:7700", "the API key from FAIRLEAD_TOKEN", false},
+		{"https://127.0.0.1:7700", "", false},
+		{"http://jobs.example.com", "", false},
+	} {
+		err := connect.NewError(connect.CodeUnavailable, errors.New("connection refused"))
+		p := failure.Explain(&failure.Call{Addr: c.addr, Identity: c.key, Err: err})
+		if strings.Contains(p.Remedy, "fairlead dev") != c.want {
+			t.Errorf("%+v: %s", c, p.Remedy)
 		}
 	}
 }

@@ -74,13 +74,16 @@ func (refusals *Refusals) record(r *http.Request, err error) {
 }
 
 // isProbe reports whether the CLI expects a rejection, which may be nil. It learns from one that an
-// API key has no tenant or that there are several cells, and then asks all tenants or cells.
+// API key has no tenant or that there are several cells, and then asks all tenants or cells. It
+// also learns that a name given to fairlead explain is not a tenant's.
 func isProbe(procedure string, why *pb.Rejection) bool {
 	switch procedure {
 	case rpc.JobServiceGetJobProcedure, rpc.JobServiceListJobsProcedure:
 		return why.GetReason() == rejection.ReasonTenantMissing
 	case rpc.StatusServiceGetStatusProcedure, rpc.HistoryServiceGetCostReportProcedure:
 		return why.GetReason() == rejection.ReasonBadField && why.GetField() == wire.HeaderCell
+	case rpc.MeasureServiceGetTenantMeasuresProcedure:
+		return why.GetReason() == rejection.ReasonNotFound
 	default:
 		return false
 	}

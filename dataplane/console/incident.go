@@ -65,11 +65,17 @@ func incidentPage(ctx context.Context, v *visit) (*page, error) {
 		return nil, err
 	}
 
-	view := &incidentView{GetIncidentResponse: got, Chart: slotsChart(got)}
+	o, err := overview(ctx, v)
+	view := &incidentView{
+		GetIncidentResponse: got, Chart: slotsChart(got), All: incidentRows(o), Cells: o.GetCells(),
+	}
 	p := &page{
-		template: "incident", summary: summaryOf(got.GetVerdict()), Title: "Incident", Data: view,
+		template: "incident", summary: overviewSummary(o), Title: "Incident", Data: view,
 		Command: command("incident", "cell", v.get("cell"), "from", stamp(from), "to", stamp(to)),
 	}
+	p.setHealth(v, "", problem.Warnings(o))
+	p.missing("the present conditions and other incidents", err)
+
 	for _, r := range got.GetRemedies() {
 		if !r.GetHelps() && r.GetKind() != "nothing" {
 			view.Ineffective.add(r.GetTitle(), r.GetDetail())
@@ -78,12 +84,6 @@ func incidentPage(ctx context.Context, v *visit) (*page, error) {
 
 		row := mitigationRow{r, spellsBar(got, r), applyLink(r), problem.UnderstatesWait(got, r)}
 		view.Compared = append(view.Compared, row)
-		if r == problem.Recommended(got) {
-			p.Commands = r.GetCommands()
-			if row.Apply.URL != "" {
-				p.Buttons = []link{row.Apply}
-			}
-		}
 	}
 
 	for _, party := range got.GetIncident().GetParties() {
@@ -91,10 +91,6 @@ func incidentPage(ctx context.Context, v *visit) (*page, error) {
 			view.Affected = append(view.Affected, party)
 		}
 	}
-
-	o, err := overview(ctx, v)
-	p.missing("other incidents", err)
-	view.All, view.Cells = incidentRows(o), o.GetCells()
 	return p, nil
 }
 
@@ -136,14 +132,7 @@ func incidentRows(o *pb.GetOverviewResponse) (rows []incidentRow) {
 
 // applyLink links to the action that applies a mitigation. Adding workers has no action.
 func applyLink(r *pb.Remedy) link {
-	switch m := r.GetMove(); {
-	case m.GetUnderWay():
-		return link{"Watch the migration", href("cells")}
-	case m != nil:
-		return link{"Apply…", href("do/move", "tenant", m.GetTenant(), "to", m.GetTarget())}
-	default:
-		return link{"Apply…", updateURL(r.GetUpdates(), r.GetWorkers().GetMore())}
-	}
+	return link{"Apply…", updateURL(r.GetUpdates(), r.GetWorkers().GetMore())}
 }
 
 func spellsBar(got *pb.GetIncidentResponse, r *pb.Remedy) bar {

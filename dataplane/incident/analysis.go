@@ -29,8 +29,6 @@ const (
 	afterBytesMax = 4 << 20
 	// workSlice is the time that a replay computes before it pauses for the same time.
 	workSlice = 5 * time.Millisecond
-	// moveTimeMin estimates the duration of a migration's steps other than the copy.
-	moveTimeMin = time.Minute
 )
 
 // errSkipped reports that the period was shortened and must be read again.
@@ -91,8 +89,9 @@ func (a *analysis) run(ctx context.Context, o *pb.GetOverviewResponse) (*summary
 	}
 
 	a.Held = max(a.Peak(a.Observed), summary.Held(a.Incident))
-	if a.Neighbour != "" {
-		a.planMove(ctx)
+	if a.Neighbour != "" && len(a.service.cfg.Cells()) > 1 {
+		a.Caveats = append(a.Caveats, "Migrating "+string(a.Neighbour)+" is not simulated, because "+
+			"its effect on the other cell's tenants is unknown. See fairlead migrate plan.")
 	}
 
 	a.OwnWorkers = a.hasOwnWorkers(ctx)
@@ -247,50 +246,4 @@ func (a *analysis) hasOwnWorkers(ctx context.Context) bool {
 	defer cancel()
 	c := a.service.situation(forCell(ctx, a.cell), a.cell, &pb.GetSituationRequest{}).GetCell()
 	return c.GetWorkers() > 0 && c.GetWorkersShared() == 0
-}
-
-// planMove asks the control plane which cell the noisy neighbor could migrate to.
-func (a *analysis) planMove(ctx context.Context) {
-	s, tenant := a.service, string(a.Neighbour)
-	a.MoveTime, a.NoMove = moveTimeMin, "there is no other cell"
-	if len(s.cfg.Cells()) < 2 {
-		return
-	}
-
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
-	live, _ := s.migrations.ListMigrations(forCell(ctx, ""), // on error, PlanMigration fails too
-		&pb.ListMigrationsRequest{Live: true, Cell: a.cell})
-	for _, m := range live.GetMigrations() {
-		if m.GetTenant() == tenant && m.GetSource() == a.cell {
-			a.Move = &pb.RemedyMove{Tenant: tenant, Target: m.GetTarget(), UnderWay: true}
-			a.Incident.Events = append(a.Incident.Events, &pb.IncidentEvent{
-				Time: m.GetCreateTime(), Text: tenant + " starts migrating to " + m.GetTarget() + ".",
-			})
-		}
-	}
-
-	if a.Move == nil {
-		plan, err := s.migrations.PlanMigration(forCell(ctx, ""), &pb.PlanMigrationRequest{Tenant: tenant})
-		switch {
-		case err != nil:
-			a.NoMove = failureText(err)
-		case plan.GetSource() != a.cell:
-			a.NoMove = "the tenant has moved to " + plan.GetSource() + " already"
-		case len(plan.GetBlockers()) > 0:
-			a.NoMove = plan.GetBlockers()[0]
-		default:
-			a.Move = &pb.RemedyMove{Tenant: tenant, Target: plan.GetTarget()}
-			a.MoveTime += plan.GetCopyTime().AsDuration()
-		}
-	}
-
-	if a.Move != nil {
-		target := a.Move.GetTarget()
-		c := s.situation(ctx, target, &pb.GetSituationRequest{}).GetCell()
-		a.MoveSlots = max(0, c.GetSlots()-problem.UsedSlots(c))
-		if c.GetWorkersShared() == c.GetWorkers() && c.GetWorkers() > 0 {
-			a.MoveSlots = 0 // the tenant can use those workers already
-		}
-	}
 }

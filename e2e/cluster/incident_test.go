@@ -56,9 +56,9 @@ func testAnIncidentIsEndedFromTheTerminal(t *testing.T) {
 
 	awaitOutput("status",
 		`\A▲ .*\nhooli .* cell-a; (acme and initech|initech and acme) miss their SLO`)
-	report := awaitOutput("incident", `(?s)\A[^\n]*\nCap hooli at \d jobs? running at a time: .*`+
-		`hooli +cause.*acme +affected.*Ineffective mitigations`)
-	for _, want := range []string{"scale cell-a to ", "Migrate hooli", "weight of hooli to 0.1"} {
+	report := awaitOutput("incident", `(?s)\A▲.*hooli +cause.*acme +affected.*`+
+		`Simulation of mitigations\n[^\n]*\n\n  Cap hooli at \d jobs? running at a time.*Ineffective`)
+	for _, want := range []string{"scale cell-a to ", "Migrating hooli", "weight of hooli to 0.1"} {
 		if !strings.Contains(report, want) {
 			t.Errorf("the report lacks %q", want)
 		}

@@ -134,7 +134,7 @@ func testOnlyTheIncidentReportForecasts(t *testing.T) {
 
 	out := f.run("incident")
 	untrue := regexp.MustCompile(`(about|late at|by) \d\d:\d\d|\b0 jobs are late`)
-	if !strings.Contains(out, "SLOs are met again") || untrue.MatchString(out) {
+	if !strings.Contains(out, "SLOs met again") || untrue.MatchString(out) {
 		t.Errorf("want a forecast that has no time of day, and denies no late job:\n%s", out)
 	}
 }

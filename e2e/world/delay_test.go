@@ -376,8 +376,6 @@ func (s delaySituation) check(r *isolationRig) {
 		says("incident", report.GetIncident().GetSummary(), s.status)
 	} else if len(o.GetIncidents()) > 0 {
 		r.Errorf("status reports an incident: %s", o.GetIncidents()[0].GetSummary())
-	} else if o.GetOwnDoing()[0].GetTenant() == delayed && report.GetIncident() == nil {
-		says("incident", report.GetVerdict().String(), s.text)
 	}
 }
 

@@ -2,7 +2,6 @@ package problem
 
 import (
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/fairlead/fairlead/cell/lib/text/display"
@@ -17,16 +16,6 @@ func ForecastTime(from, at time.Time) string {
 		delay = delay.Round(time.Minute)
 	}
 	return "after about " + display.Duration(delay)
-}
-
-// Recommended returns the mitigation that a report's headline names, or nil. The headline names none
-// if the forecast is out of date or omits the cause, or if the cause has ended.
-func Recommended(report *pb.GetIncidentResponse) *pb.Remedy {
-	all := report.GetRemedies()
-	if len(all) == 0 || !strings.HasPrefix(report.GetVerdict().GetHeadline(), all[0].GetTitle()) {
-		return nil
-	}
-	return all[0]
 }
 
 // UnderstatesWait reports whether a mitigation's forecast has a longest wait below one that an

@@ -24,7 +24,10 @@ type comparer struct {
 	uniform  bool
 	names    map[cell.Operation]cell.Operation // substitutes for operations beyond a worker's limit
 	affected map[*replay.Lane]bool
-	err      error
+	everyday map[*replay.Stream]bool // the neighbor's streams outside its flood
+	// unforeseen is set if one of those streams is too irregular for the forecast to continue it.
+	unforeseen bool
+	err        error
 }
 
 func newComparer(c *Case) *comparer {
@@ -47,6 +50,7 @@ func newComparer(c *Case) *comparer {
 
 	comp.findAdded()
 	comp.findGrain()
+	comp.findEveryday()
 	return comp
 }
 

@@ -14,8 +14,7 @@ type Diagnosis struct {
 	cause.Diagnosis
 
 	Affected []*replay.Lane // the most late jobs first
-	// Own holds the lanes that caused their own lateness. They do not count when mitigations are
-	// compared.
+	// Own holds the lanes that caused their own lateness. A mitigation need not help them.
 	Own map[cell.Lane]bool
 }
 

@@ -24,7 +24,15 @@ type Outcome struct {
 	// Late counts the late jobs of the affected lanes, and LateOthers those of tenants outside the
 	// incident. A forecast excludes jobs that are already late.
 	Late, LateOthers int64
-	Overdue          float64 // total seconds that those jobs waited beyond their SLO
+	// LateFlood and LateEveryday count the neighbor's late jobs in the same way.
+	LateFlood, LateEveryday int64
+	// Overdue is the total seconds by which jobs were late, except the neighbor's and those of lanes
+	// that delay themselves.
+	Overdue float64
+	// everydayOverdue is the same for the neighbor's everyday jobs, and everydayWaits is set if some
+	// of them are overdue when the trial ends.
+	everydayOverdue float64
+	everydayWaits   bool
 	// These describe the affected lanes. Kept is the time from which no job is late, or 0 if the
 	// trial does not reach it.
 	Longest time.Duration
@@ -50,10 +58,6 @@ func (t *trial) ofNeighbour(b *replay.Batch) bool { return b.Stream.Lane.ID.Tena
 // waited counts jobs that waited until a time, unless they expired before.
 func (t *trial) waited(b *replay.Batch, end cell.Instant) {
 	o, l := &t.remedy.Outcome, b.Stream.Lane
-	if t.ofNeighbour(b) || t.Own[l.ID] {
-		return
-	}
-
 	patience, within := cmp.Or(b.Stream.Patience, doneMax), l.Objective.Within
 	end = min(end, cmp.Or(b.Until, end), b.Last.Add(patience))
 	if t.affected[l] {
@@ -67,18 +71,28 @@ func (t *trial) waited(b *replay.Batch, end cell.Instant) {
 	}
 
 	due := func(job int64) cell.Instant { return max(b.Ready(job).Add(within), t.Work.From) }
-	o.Overdue += float64(late) * min(end.Sub(due(late/2)), patience-within).Seconds()
+	overdue := float64(late) * min(end.Sub(due(late/2)), patience-within).Seconds()
 	if t.Work.Forecast {
 		late -= already
 	}
 
-	if !t.affected[l] {
+	switch {
+	case t.everyday[b.Stream]:
+		o.LateEveryday += late
+		o.everydayOverdue += overdue
+		o.everydayWaits = o.everydayWaits || end >= t.Until
+	case t.ofNeighbour(b):
+		o.LateFlood += late
+	case t.affected[l]:
+		o.Late += late
+		o.Overdue += overdue
+		o.addSpell(Spell{due(0), end}, t.Work.To.Sub(t.Work.From)/spellsMax)
+	case t.Own[l.ID]:
 		o.LateOthers += late
-		return
+	default:
+		o.LateOthers += late
+		o.Overdue += overdue
 	}
-
-	o.Late += late
-	o.addSpell(Spell{due(0), end}, t.Work.To.Sub(t.Work.From)/spellsMax)
 }
 
 func (o *Outcome) addSpell(s Spell, gap time.Duration) {
@@ -139,8 +153,7 @@ func (t *trial) calm() cell.Instant {
 	return t.Until
 }
 
-// extrapolate estimates when the neighbor's remaining jobs finish, at its pace in the trial or in
-// its new cell.
+// extrapolate estimates when the neighbor's remaining jobs finish, at its pace in the trial.
 func (t *trial) extrapolate() {
 	left := -t.score.recorded
 	for _, b := range t.Work.Batches {
@@ -153,13 +166,9 @@ func (t *trial) extrapolate() {
 		return
 	}
 
-	from, slots := t.now, t.score.held/t.now.Sub(t.Work.From).Seconds()
-	if t.remedy.Kind == Move {
-		from, slots = t.Work.From.Add(t.MoveTime), float64(t.MoveSlots)
-	}
-
+	slots := t.score.held / t.now.Sub(t.Work.From).Seconds()
 	if remedy := t.remedy; left < slots*doneMax.Seconds() {
-		remedy.Done = max(remedy.Done, from.Add(time.Duration(left/slots*float64(time.Second))))
+		remedy.Done = max(remedy.Done, t.now.Add(time.Duration(left/slots*float64(time.Second))))
 	} else {
 		remedy.Done = 0
 	}

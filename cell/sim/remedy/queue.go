@@ -1,7 +1,6 @@
 package remedy
 
 import (
-	"cmp"
 	"math"
 
 	"github.com/fairlead/fairlead/cell"
@@ -63,11 +62,7 @@ func (t *trial) fill() {
 		t.hold(queues[r.Stream], r.Since, r.Run)
 	}
 
-	moved := t.now.Add(t.MoveTime)
 	for _, b := range t.Work.Batches {
-		if t.remedy.Kind == Move && t.ofNeighbour(&b) {
-			b.Until = min(cmp.Or(b.Until, moved), moved)
-		}
 		c, q := &cursor{Batch: b}, queues[b.Stream]
 		c.at = c.Ready(t.groupOf(q, c) - 1)
 		q.batches.Push(c)

@@ -190,7 +190,7 @@ func TestEachMitigationMatchesItsPrediction(t *testing.T) {
 			t.Fatalf("seed %d: %+v, want hooli to have made %d jobs late", seed, c.Diagnosis, late)
 		}
 		x, kinds := compare(t, c)
-		if len(kinds) != int(Move)+1 || x.Remedies[0].Kind != RunningMax || kinds[Weight].Helps {
+		if len(kinds) != int(RunningMaxAndWorkers)+1 || x.Remedies[0].Kind != RunningMax || kinds[Weight].Helps {
 			t.Errorf("seed %d: %v is the first of %d", seed, x.Remedies[0].Kind, len(kinds))
 		}
 
@@ -200,7 +200,7 @@ func TestEachMitigationMatchesItsPrediction(t *testing.T) {
 			bias[r.Kind] += r.Late - want
 			// Chance decides which tenant is idle when a slot frees up, and the effect lasts an
 			// hour.
-			if r.Kind != Move && math.Abs(float64(r.Late-want)) > 0.5*float64(late) {
+			if math.Abs(float64(r.Late-want)) > 0.5*float64(late) {
 				t.Errorf("seed %d, %v: %d late jobs predicted, and %d are",
 					seed, r.Kind, r.Late, want)
 			}
@@ -208,7 +208,7 @@ func TestEachMitigationMatchesItsPrediction(t *testing.T) {
 	}
 
 	for kind, jobs := range bias {
-		if kind != Move && max(jobs, -jobs) > lateInAll/5 {
+		if max(jobs, -jobs) > lateInAll/5 {
 			t.Errorf("%v: predictions are off by %d jobs in all, want at most %d",
 				kind, jobs, lateInAll/5)
 		}

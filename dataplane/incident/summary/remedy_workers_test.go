@@ -50,7 +50,7 @@ func TestWorkersOfOtherOperationsDoNotSizeTheAdvice(t *testing.T) {
 	m := &pb.Remedy{}
 	f.addWorkers(m, 6)
 
-	if !strings.Contains(m.Detail, "48 slots; 2 workers") {
+	if !strings.Contains(m.Detail, "48 slots for mail; 2 workers") {
 		t.Error(m)
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"strings"
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -20,8 +19,8 @@ import (
 	"github.com/fairlead/fairlead/proto/problem"
 )
 
-// forecastAgeMax is the age beyond which a forecast's numbers are no longer recommended. A large
-// simulation can take longer than that.
+// forecastAgeMax is the age beyond which a forecast's numbers get a caveat. A large simulation
+// can take longer than that.
 const forecastAgeMax = 30 * time.Second
 
 // Findings holds the results of analyzing one period of one cell.
@@ -32,8 +31,6 @@ type Findings struct {
 	Observed   *replay.Observed
 	Incident   *pb.Incident       // nil if no tenant was affected
 	Comparison *remedy.Comparison // nil if no mitigation was simulated
-	Move       *pb.RemedyMove     // nil if the causing tenant cannot migrate
-	NoMove     string             // the reason that Move is nil
 	// WorkerCommand is the operator's command for starting workers, with placeholders.
 	WorkerCommand string
 	// OwnWorkers is set if the cell is one of several, and shares none of its workers with them.
@@ -118,28 +115,24 @@ func (f *Findings) Qualify(none *pb.GetIncidentResponse, witnessed bool) {
 		return
 	}
 	v.State, v.Headline = Unknown, "It is unknown whether any tenant was affected."
-	v.Mark = strings.Replace(v.Mark, "No incident", "No incident is on record", 1)
+	v.Mark = "No incident is on record " + periodText(f.Scene.Time.Time(), none)
 	v.Lead = "The flight recorder of " + f.Cell + " does not cover the period. Hourly SLO " +
 		"results are kept for longer: see fairlead tenant contract."
 }
 
-// NoIncident returns the response for a period in which no tenant is known to have been affected.
+func periodText(now time.Time, r *pb.GetIncidentResponse) string {
+	return "from " + Clock(now, r.From.AsTime()) + " to " + Clock(now, r.To.AsTime())
+}
+
+// NoIncident returns the response for a period without a known incident. It speaks only of late
+// jobs, because the overview reports jobs that fail or are rejected.
 func NoIncident(o *pb.GetOverviewResponse, from, to cell.Instant) *pb.GetIncidentResponse {
-	now := o.Time.AsTime()
 	v := &pb.Verdict{
-		State: Kept, Headline: "No tenant was affected.",
-		Mark: fmt.Sprintf("No incident from %s to %s", Clock(now, from.Time()), Clock(now, to.Time())),
+		State: Kept, Headline: "No incident delayed any jobs.",
 		Lead: "No tenant missed its SLO, except because of its own backlog, a limit or a pause.",
 	}
-
-	// Jobs that fail or are rejected are never late, but their tenants are affected.
-	if o.GetVerdict().GetState() == Problem {
-		v.Headline = "No incident delayed any jobs."
-		v.Notes = append(v.Notes, "There is another problem now: "+o.Verdict.Headline)
-	}
-	if len(o.OwnDoing) > 0 {
-		v.Notes = append(v.Notes, "At the moment, "+selfDelayedText(o.OwnDoing))
-	}
+	r := &pb.GetIncidentResponse{From: stamp(from), To: stamp(to), Verdict: v}
+	v.Mark = "No incident " + periodText(o.Time.AsTime(), r)
 
 	for _, c := range o.Cells {
 		if c.State == Unknown {
@@ -148,11 +141,11 @@ func NoIncident(o *pb.GetOverviewResponse, from, to cell.Instant) *pb.GetInciden
 			v.Notes = append(v.Notes, sentence("No status from "+c.Cell+": "+c.Problem))
 		}
 	}
-	return &pb.GetIncidentResponse{From: stamp(from), To: stamp(to), Verdict: v}
+	return r
 }
 
-// Report returns the response for findings with an incident. It also mentions a few of the other
-// incidents.
+// Report returns the response for findings with an incident. Its verdict states what happened, and
+// mentions a few of the other incidents. Only the remedies come from the simulation.
 func (f *Findings) Report(now cell.Instant, others ...*pb.Incident) *pb.GetIncidentResponse {
 	x := f.Incident
 	began := f.clock(cell.InstantOf(x.StartTime.AsTime()))
@@ -167,8 +160,7 @@ func (f *Findings) Report(now cell.Instant, others ...*pb.Incident) *pb.GetIncid
 	r := &pb.GetIncidentResponse{
 		Cell: f.Cell, From: stamp(f.Observed.From), To: stamp(f.Observed.To), Incident: x,
 		Series: f.series(), Caveats: f.Doubts(), Verdict: &pb.Verdict{
-			State: Late, Headline: advice(x, f.Drained),
-			Lead: strings.TrimSpace(x.Summary + " " + x.Explanation),
+			State: Late, Headline: x.Summary, Lead: x.Explanation,
 			Mark: fmt.Sprintf("%s: %s of %s late",
 				when, display.Count(x.LateJobs, "job", "jobs"), affectedText(x)),
 		},
@@ -185,7 +177,6 @@ func (f *Findings) Report(now cell.Instant, others ...*pb.Incident) *pb.GetIncid
 		r.Verdict.Notes = append(r.Verdict.Notes, "Other incident "+where+": "+other.Summary)
 	}
 
-	f.addTimeline(r.Series)
 	c := f.Comparison
 	if c == nil {
 		return r
@@ -196,102 +187,18 @@ func (f *Findings) Report(now cell.Instant, others ...*pb.Incident) *pb.GetIncid
 	}
 
 	r.Forecast, r.TrialFrom, r.TrialTo = f.Work.Forecast, stamp(f.Work.From), stamp(c.Until)
-	jobs, how := "on the recorded jobs", "as if it had been applied at the start"
+	r.Method = fmt.Sprintf("The recorded jobs from %s to %s were replayed with each mitigation in "+
+		"place from the start.", f.clock(f.Work.From), f.clock(c.Until))
 	if r.Forecast {
-		jobs = "as a forecast"
-		how = "as if it were applied now and jobs kept arriving at the current rate"
+		r.Method = "This forecast of " + about(c.Until.Sub(f.Work.From)) + " assumes that each " +
+			"mitigation is applied now, that the workers are healthy, and that jobs keep arriving " +
+			"at the current rate."
 	}
 
-	r.Method = fmt.Sprintf("The scheduler simulated each mitigation %s from %s to %s, %s.",
-		jobs, f.clock(f.Work.From), f.clock(c.Until), how)
 	if age := now.Sub(f.Work.From); r.Forecast && age > forecastAgeMax {
-		r.Verdict.Notes = append(r.Verdict.Notes,
-			"The simulated figures below describe the backlog of "+about(age)+" ago.")
-		return r
-	}
-
-	if r.Forecast && x.NeighbourCell != "" {
-		r.Verdict.Notes = append(r.Verdict.Notes, "The simulation omits the jobs of "+x.NeighbourCell+
-			", so the delay may last longer than shown below.")
-		return r
-	}
-
-	// The overview asks for no action once the cause has ended, and the report must agree.
-	if r.Forecast && problem.DelayOfIncident(x).Facts.Ended {
-		return r
-	}
-
-	r.Verdict.Headline = f.recommend(r.Remedies[0].Title)
-	if best := r.Remedies[0]; !r.Forecast && best.Helps && best.Workers != nil {
-		r.Verdict.Notes = append(r.Verdict.Notes, "The number of workers is an estimate from the "+
-			"workers that serve "+f.Cell+" now, so it can change between calls.")
-	}
-	if a := problem.DelayOfIncident(x); x.EndTime == nil &&
-		(a.Cause.Category() == cause.Fault || a.Cause == cause.Move || len(a.Labels) > 0 ||
-			a.NeighbourHangs) {
-		r.Verdict.Notes = append(r.Verdict.Notes, advice(x, f.Drained))
-	}
-
-	reason := problem.DelayOfIncident(x).Cause
-	isOutage := reason == cause.NoWorker || reason.Category() == cause.Fault
-	if isOutage && problem.Recommended(r).GetWorkers() != nil {
-		r.Verdict.Notes = append(r.Verdict.Notes, "This advice covers "+string(c.Operation)+" in "+
-			f.Cell+". Any other operation or cell without workers needs them too.")
+		r.Caveats = append(r.Caveats, "The forecast describes the backlog of "+about(age)+" ago.")
 	}
 	return r
-}
-
-// recommend returns the headline. [problem.Recommended] needs it to start with the title if the
-// mitigation should be applied now.
-func (f *Findings) recommend(title string) string {
-	best, nothing := f.Comparison.Remedies[0], f.Comparison.Nothing
-	switch {
-	case !f.Work.Forecast && best.Helps:
-		if f.Incident.EndTime != nil { // the bare title would read as an order
-			title = "In hindsight, the best mitigation was to " + strings.ToLower(title[:1]) + title[1:]
-		}
-
-		text := fmt.Sprintf("%s: %s would have been late instead of %s",
-			title, display.Count(best.Late, "job", "jobs"), display.Number(nothing.Late))
-		if nothing.Late != f.Incident.LateJobs {
-			text += " in the simulation"
-		}
-		return text + "."
-	case !f.Work.Forecast && nothing.Overdue == 0:
-		return "With today's policies and working workers, no job would have been late."
-	case !f.Work.Forecast:
-		return "None of the mitigations would have helped."
-	case cause.Named(f.Incident.Cause) == cause.Move:
-		return advice(f.Incident, f.Drained)
-	case best.Helps && best.Kept != 0:
-		return title + ": SLOs are met again " + f.soon(best.Kept) + "."
-	case best.Helps:
-		return fmt.Sprintf("%s: this helps most, but does not end the incident within %s.",
-			title, about(f.Comparison.Until.Sub(f.Work.From)))
-	case nothing.Kept != 0 && cause.Named(f.Incident.Cause) == cause.Fault: // workers need a check
-		return "If the present workers are healthy, SLOs are met again " + f.soon(nothing.Kept) + "."
-	case nothing.Kept != 0:
-		return f.noActionText() + ": SLOs are met again " + f.soon(nothing.Kept) + "."
-	default:
-		return "No mitigation ends the incident within " +
-			about(f.Comparison.Until.Sub(f.Work.From)) + "."
-	}
-}
-
-// noActionText mentions the cap that is in effect, so that an operator can see that it was applied.
-func (f *Findings) noActionText() string {
-	if most := f.Scene.Policy(f.Neighbour).RunningMax; f.Neighbour != "" && most > 0 {
-		return fmt.Sprintf("%s is capped at %s running at a time, and no further action is needed",
-			f.Neighbour, display.Count(most, "job", "jobs"))
-	}
-	return "No further action is needed"
-}
-
-func (f *Findings) soon(t cell.Instant) string {
-	if t.Sub(f.Work.From).Seconds() < 1 {
-		return "immediately"
-	}
-	return problem.ForecastTime(f.Work.From.Time(), t.Time())
 }
 
 func (f *Findings) series() []*pb.SlotsHeld {
@@ -326,49 +233,6 @@ func (f *Findings) series() []*pb.SlotsHeld {
 	return steps
 }
 
-// addTimeline adds the changes visible in the series to the incident's events.
-func (f *Findings) addTimeline(series []*pb.SlotsHeld) {
-	const eventsMax = 8
-	x, slots := f.Incident, math.Round(series[0].Slots)
-	add := func(s *pb.SlotsHeld, text string) {
-		if len(x.Events) < eventsMax {
-			x.Events = append(x.Events, &pb.IncidentEvent{Time: s.StartTime, Text: text})
-		}
-	}
-
-	subject := f.Cell
-	if f.Current.GetWorkers() == 0 { // its former workers may have been shared
-		subject += "'s part of the workers"
-	}
-
-	// A new slot count is reported once it has lasted two steps, with the time of the step in which
-	// the old count ended. A cell's part of shared workers changes although no worker comes or goes.
-	for i, steady := 1, 0; i < len(series) && !f.sharesWorkers(); i++ {
-		now := math.Round(series[i].Slots)
-		if now != slots && now == math.Round(series[i-1].Slots) {
-			add(series[steady+1],
-				fmt.Sprintf("%s goes from %.0f to %.0f slots.", subject, slots, now))
-			slots = now
-		}
-		if now == slots {
-			steady = i
-		}
-	}
-
-	for i, s := range series[1:] {
-		if before := series[i]; s.Cause > s.Slots/2 && before.Cause <= s.Slots/2 {
-			x.Events = append(x.Events, &pb.IncidentEvent{
-				Time: s.StartTime, Text: x.Neighbour + " takes more than half of the slots.",
-			})
-			break
-		}
-	}
-
-	slices.SortStableFunc(x.Events, func(a, b *pb.IncidentEvent) int {
-		return a.Time.AsTime().Compare(b.Time.AsTime())
-	})
-}
-
 // Doubts returns the caveats about anything that was estimated or omitted.
 func (f *Findings) Doubts() []string {
 	all := slices.Clone(f.Caveats)
@@ -396,6 +260,8 @@ func (f *Findings) Doubts() []string {
 		}
 	}
 
+	add(f.Incident.NeighbourCell != "",
+		"The simulation omits the jobs of %s, so the delay may last longer.", f.Incident.NeighbourCell)
 	add(c.Grain > 0, "Short jobs were replayed in groups of up to %s.", display.Duration(c.Grain))
 	add(c.Until < f.Work.To, "Because of the number of jobs, the simulation stops at %s.",
 		f.clock(c.Until))

@@ -1498,11 +1498,11 @@ type GetIncidentResponse struct {
 	// The examined period.
 	From *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=from,proto3" json:"from,omitempty"`
 	To   *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=to,proto3" json:"to,omitempty"`
-	// Its headline is the recommended mitigation.
+	// What happened. It recommends no mitigation.
 	Verdict *Verdict `protobuf:"bytes,4,opt,name=verdict,proto3" json:"verdict,omitempty"`
 	// Unset if no tenant was affected.
 	Incident *Incident `protobuf:"bytes,5,opt,name=incident,proto3" json:"incident,omitempty"`
-	// The effective mitigations, best first, then doing nothing, then the ineffective ones.
+	// The effective mitigations, best first, then doing nothing, then those that do not help.
 	Remedies []*Remedy `protobuf:"bytes,6,rep,name=remedies,proto3" json:"remedies,omitempty"`
 	// The mitigations were simulated from now on. Otherwise they were simulated from the start of the
 	// period.
@@ -1713,12 +1713,12 @@ func (x *SlotsHeld) GetOthers() float64 {
 // Remedy is a mitigation that an operator can apply, with its simulated effect.
 type Remedy struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// One of nothing, workers, running_max, running_max_and_workers, limit, weight, reservation,
-	// move.
+	// One of nothing, workers, running_max, running_max_and_workers, limit, weight, reservation.
+	// Releases before 0.18.0 also return move.
 	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
 	// A short description, such as "Cap hooli at 20 jobs running at a time".
 	Title string `protobuf:"bytes,2,opt,name=title,proto3" json:"title,omitempty"`
-	// Further details, or the reason that the mitigation does not help.
+	// The late jobs that it adds elsewhere and further details, or the reason that it does not help.
 	Detail string `protobuf:"bytes,3,opt,name=detail,proto3" json:"detail,omitempty"`
 	Helps  bool   `protobuf:"varint,4,opt,name=helps,proto3" json:"helps,omitempty"`
 	// The shell commands that apply it, in order.
@@ -1871,7 +1871,7 @@ func (x *Remedy) GetCauseDoneTime() *timestamppb.Timestamp {
 	return nil
 }
 
-// RemedyMove is a migration of a tenant to another cell.
+// RemedyMove is a migration of a tenant to another cell. It is no longer set since 0.18.0.
 type RemedyMove struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Tenant string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`

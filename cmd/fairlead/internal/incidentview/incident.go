@@ -22,14 +22,13 @@ type report struct {
 	now time.Time
 }
 
-// Incident formats an incident: first the recommended mitigation, then the evidence.
+// Incident formats an incident: first the facts, then the simulated mitigations.
 func (s Style) Incident(now time.Time, m *pb.GetIncidentResponse) string {
 	r := &report{page: page{Style: s}, GetIncidentResponse: m, now: now}
-	r.addSummary(m.GetVerdict())
-	r.addNotes(m.GetVerdict())
-	if best := problem.Recommended(m); len(best.GetCommands()) > 0 {
-		r.heading("")
-		r.commands(best)
+	v := m.GetVerdict()
+	r.say(bold, v.GetMark())
+	for _, text := range append([]string{v.GetHeadline(), v.GetLead()}, v.GetNotes()...) {
+		r.say(plain, text)
 	}
 
 	r.parties("Affected tenants and cause", "ROLE,CLASS,SLOTS,LATE,LONGEST WAIT,TARGET",
@@ -39,10 +38,11 @@ func (s Style) Incident(now time.Time, m *pb.GetIncidentResponse) string {
 				duration(t.GetWaitLongest()), duration(t.GetPromised()),
 			}
 		})
-	r.remedies()
 	if m.GetIncident() != nil {
 		r.history()
 	}
+
+	r.remedies()
 	if len(m.GetCaveats()) > 0 {
 		r.heading("Caveats")
 	}
@@ -63,25 +63,18 @@ func (r *report) trialTime(t *timestamppb.Timestamp) string {
 	return "at about " + r.clock(t)
 }
 
-// Commands returns a mitigation's commands, directed at the server that was queried.
-func (s Style) Commands(m *pb.Remedy) (lines []string) {
+// commands adds a mitigation's commands, directed at the server that was queried. They are not
+// wrapped, so that they can be pasted.
+func (r *report) commands(m *pb.Remedy) {
 	for _, line := range m.GetCommands() {
 		switch rest, ours := strings.CutPrefix(line, "fairlead "); {
 		case !ours || line == m.GetWorkers().GetCommand():
 		case strings.Contains(line, " -- "):
-			line = "fairlead" + s.Flags + " " + rest
+			line = "fairlead" + r.Flags + " " + rest
 		default:
-			line += s.Flags
+			line += r.Flags
 		}
-		lines = append(lines, display.Line(line))
-	}
-	return lines
-}
-
-// commands adds a mitigation's commands without wrapping, so that they can be pasted.
-func (r *report) commands(m *pb.Remedy) {
-	for _, line := range r.Commands(m) {
-		r.lines = append(r.lines, "    "+r.paint(yellow, line))
+		r.lines = append(r.lines, "    "+r.paint(yellow, display.Line(line)))
 	}
 }
 
@@ -89,13 +82,13 @@ func (r *report) remedies() {
 	useless := false
 	for i, m := range r.GetRemedies() {
 		if i == 0 {
-			r.heading("Mitigations")
+			r.heading("Simulation of mitigations")
 			r.say(plain, r.GetMethod())
 		}
 
 		if !useless && !m.GetHelps() && m.GetKind() != "nothing" {
 			useless = true
-			r.heading("Ineffective mitigations")
+			r.heading("Ineffective or harmful in the simulation")
 		}
 
 		if useless {
@@ -180,6 +173,7 @@ func (r *report) history() {
 			r.lines = append(r.lines, fmt.Sprintf("  %-8s %s max %s", name, string(steps), slots(peak)))
 		}
 	}
+	line("slots", (*pb.SlotsHeld).GetSlots)
 	line("cause", (*pb.SlotsHeld).GetCause)
 	line("affected", (*pb.SlotsHeld).GetHarmed)
 	line("others", (*pb.SlotsHeld).GetOthers)

@@ -73,7 +73,7 @@ func TestWhatHelpsMayFollowDoingNothing(t *testing.T) {
 			{Kind: "nothing"}, {Title: "Workers", Helps: true}, {Title: "Weight"},
 		},
 	})
-	if !strings.Contains(got, "Ineffective mitigations\n  Weight") {
+	if !strings.Contains(got, "Ineffective or harmful in the simulation\n  Weight") {
 		t.Error(got)
 	}
 }

@@ -3,14 +3,12 @@ package statuscmd
 import (
 	"context"
 	"io"
-	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/dataplane/incident"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
-	"github.com/fairlead/fairlead/proto/problem"
 )
 
 // IncidentCommand returns fairlead incident.
@@ -19,11 +17,11 @@ func IncidentCommand(a *cli.App) *cobra.Command {
 	req := &pb.GetIncidentRequest{}
 	cmd := a.AdminCommand(cli.Spec{
 		Use: "incident", Short: "Analyze an incident and compare mitigations",
-		Long: `Show which tenants missed their SLOs, what caused it and what would help. The
-command replays the cell's recorded work through the scheduler once per mitigation: more workers,
-a concurrency cap, a compute limit, a weight, a reservation or a migration. For each one,
-including those that do not help, it shows the effect on the affected tenants and on the cause,
-and the command that applies it. Nothing is changed.
+		Long: `Show the present conditions, as fairlead status does, and then which tenants missed their
+SLOs in an incident. Below these facts comes a simulation, which replays the cell's recorded work
+through the scheduler once per mitigation: more workers, a running cap, a compute limit, a weight or
+a reservation. For each one that helps, it shows the effect on the affected tenants, the late jobs
+that it adds elsewhere, and the command that applies it. Nothing is changed.
 
 By default the command analyzes the worst ongoing incident, or else the most recent one. For an
 ongoing incident, mitigations are simulated from now on. For a past incident, or with --until,
@@ -48,6 +46,11 @@ Requires an API key with the operate scope.`,
 			if err != nil {
 				return err
 			}
+
+			if s.Out.Human() {
+				o, err := getOverview(ctx, s, req.GetCell())
+				printSummary(s, o, err)
+			}
 			return printIncident(s, resp)
 		},
 	})
@@ -68,8 +71,5 @@ func printIncident(s *cli.Session, m *pb.GetIncidentResponse) error {
 		return s.Out.Object(m.GetIncident().GetCause(), m)
 	}
 	_, err := io.WriteString(s.Out.Out, incidentStyle(s.App).Incident(s.Now(), m))
-	if best := problem.Recommended(m); m.GetForecast() && len(best.GetCommands()) > 0 {
-		s.Hintf("%s", strings.Join(incidentStyle(s.App).Commands(best), " && "))
-	}
 	return err
 }

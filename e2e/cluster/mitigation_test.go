@@ -31,7 +31,6 @@ func testNoCapIsOfferedThatStopsACustomersMail(t *testing.T) {
 	}
 
 	out := f.run("incident")
-	t.Log(out)
 	offered, withheld, _ := strings.Cut(out, "Ineffective or harmful")
 	if strings.Contains(offered, "--running-max") || !strings.Contains(withheld, "bigbank's other jobs") {
 		t.Errorf("want the cap withheld because of bigbank's mail:\n%s", out)

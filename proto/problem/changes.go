@@ -28,12 +28,6 @@ const (
 	NoWorkerState = "no_worker"
 )
 
-// The descriptions of a row without a known change.
-const (
-	noChange      = "none"
-	unknownChange = "not known yet"
-)
-
 // Figure is one cell of the table.
 type Figure struct {
 	// Now is "-" if it does not apply. Usual is empty if it does not apply or is not known.
@@ -112,14 +106,16 @@ func Figures(row *pb.Change) (figures []Figure) {
 // which [ChangesNote] describes, and those that have neither usual figures nor a known change.
 func TableRows(changes *pb.Changes) []*pb.Change {
 	return slices.DeleteFunc(slices.Clone(changes.GetRows()), func(row *pb.Change) bool {
-		return !hasFigures(row) || ChangeText(row) == unknownChange
+		return !hasFigures(row) || (!HasChanged(row) && !hasUsual(row))
 	})
 }
 
 // HasChanged reports whether a row is known to differ from its usual state.
-func HasChanged(row *pb.Change) bool {
-	text := ChangeText(row)
-	return text != noChange && text != unknownChange
+func HasChanged(row *pb.Change) bool { return len(changeWords(row)) > 0 }
+
+func hasUsual(row *pb.Change) bool {
+	_, usual := columns()[0].values(row)
+	return usual != nil
 }
 
 func hasFigures(row *pb.Change) bool {
@@ -131,10 +127,16 @@ func hasFigures(row *pb.Change) bool {
 
 // ChangeText says in a few words how a subject has changed.
 func ChangeText(row *pb.Change) string {
-	var words []string
+	if !HasChanged(row) && !hasUsual(row) {
+		return "not known yet"
+	}
+	return cmp.Or(strings.Join(changeWords(row), ", "), "none")
+}
+
+func changeWords(row *pb.Change) (words []string) {
 	switch state := row.GetState(); {
 	case state == "gone", row.GetKind() == "worker" && state != "" && state != "new":
-		return state
+		return []string{state}
 	case state == ProbationState:
 		words = append(words, "on probation after worker deaths")
 	case state == NoWorkerState:
@@ -158,14 +160,7 @@ func ChangeText(row *pb.Change) string {
 			words = append(words, c.rose)
 		}
 	}
-
-	switch _, usual := columns()[0].values(row); {
-	case len(words) > 0:
-		return strings.Join(words, ", ")
-	case usual == nil:
-		return unknownChange
-	}
-	return noChange
+	return words
 }
 
 // ChangesNote returns the sentences that go with the table. They begin with the changes that have

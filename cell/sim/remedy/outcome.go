@@ -26,6 +26,8 @@ type Outcome struct {
 	Late, LateOthers int64
 	// LateFlood and LateEveryday count the neighbor's late jobs in the same way.
 	LateFlood, LateEveryday int64
+	// LongestEveryday is the longest wait of the everyday jobs.
+	LongestEveryday time.Duration
 	// Overdue is the total seconds by which jobs were late, except the neighbor's and those of lanes
 	// that delay themselves.
 	Overdue float64
@@ -60,6 +62,9 @@ func (t *trial) waited(b *replay.Batch, end cell.Instant) {
 	o, l := &t.remedy.Outcome, b.Stream.Lane
 	patience, within := cmp.Or(b.Stream.Patience, doneMax), l.Objective.Within
 	end = min(end, cmp.Or(b.Until, end), b.Last.Add(patience))
+	if t.everyday[b.Stream] {
+		o.LongestEveryday = max(o.LongestEveryday, min(end.Sub(b.First), patience))
+	}
 	if t.affected[l] {
 		o.Longest = max(o.Longest, min(end.Sub(b.First), patience))
 		o.tight = o.tight || (end > t.calm() && end.Sub(b.First) > within/2)

@@ -35,8 +35,8 @@ func demoFloodCommand(a *cli.App) *cobra.Command {
 		Use: "flood", Short: "Cause a practice incident in a test cluster",
 		Long: `Cause an incident on a running server. The tenant hooli fills a cell with long
 jobs, while acme and initech keep submitting short jobs that soon start late. Find the incident
-with "fairlead status" or the console, and resolve it with the mitigation that "fairlead incident"
-recommends. Do not run this command in production.
+with "fairlead status" or the console, and resolve it with a mitigation that "fairlead incident"
+simulates. Do not run this command in production.
 
 The command creates the three tenants if needed, and cancels its jobs when it ends. It requires an
 API key with the admin scope and a running worker:
@@ -134,7 +134,7 @@ func (f *flood) run(ctx context.Context) (err error) {
 		return err
 	}
 
-	// The tenant was pinned only to place it here, and migrating it is one of the mitigations.
+	// The tenant was pinned only to place it here, and an operator may want to migrate it.
 	if f.pinned {
 		_, err := cli.Call(ctx, f.admin, "unpin hooli from its cell", f.admin.Tenants.UpdateTenant,
 			&pb.UpdateTenantRequest{Id: floodTenant, Placement: &pb.PlacementRules{}})

@@ -32,7 +32,8 @@ func testNoCapIsOfferedThatStopsACustomersMail(t *testing.T) {
 
 	out := f.run("incident")
 	offered, withheld, _ := strings.Cut(out, "Ineffective or harmful")
-	if strings.Contains(offered, "--running-max") || !strings.Contains(withheld, "bigbank's other jobs") {
+	if strings.Contains(offered, "--running-max") ||
+		!strings.Contains(withheld, "bigbank's other jobs") {
 		t.Errorf("want the cap withheld because of bigbank's mail:\n%s", out)
 	}
 

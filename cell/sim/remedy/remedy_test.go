@@ -190,7 +190,8 @@ func TestEachMitigationMatchesItsPrediction(t *testing.T) {
 			t.Fatalf("seed %d: %+v, want hooli to have made %d jobs late", seed, c.Diagnosis, late)
 		}
 		x, kinds := compare(t, c)
-		if len(kinds) != int(RunningMaxAndWorkers)+1 || x.Remedies[0].Kind != RunningMax || kinds[Weight].Helps {
+		if len(kinds) != int(RunningMaxAndWorkers)+1 || x.Remedies[0].Kind != RunningMax ||
+			kinds[Weight].Helps {
 			t.Errorf("seed %d: %v is the first of %d", seed, x.Remedies[0].Kind, len(kinds))
 		}
 

@@ -48,7 +48,8 @@ func TestTheVerdictDoesNotDependOnTheSimulation(t *testing.T) {
 		simulated := f.Report(began).Verdict
 
 		f.Comparison = nil
-		if !proto.Equal(simulated, f.Report(began).Verdict) || simulated.Headline != f.Incident.Summary {
+		if !proto.Equal(simulated, f.Report(began).Verdict) ||
+			simulated.Headline != f.Incident.Summary {
 			t.Errorf("%s: %v", name, simulated)
 		}
 	}

@@ -1,0 +1,93 @@
+# frozen_string_literal: true
+
+require_relative "helper"
+
+class AddressesTest < AdapterTest
+  LIVE = "127.0.0.1"
+  OFF = %w[127.0.0.2 127.0.0.3].freeze
+
+  def setup
+    super
+    ENV["FAIRLEAD_ADDR"] = "localhost:#{server.port}"
+    install
+    @tried = []
+  end
+
+  def test_a_push_reaches_the_second_address
+    resolving_to(OFF.first, LIVE) { Job.perform_async }
+
+    assert_equal 1, submitted.size
+    assert_empty on_redis
+  end
+
+  def test_a_failed_address_comes_last_when_the_connection_is_reopened
+    client = Fairlead::Client.new("worker")
+    resolving_to(*OFF, LIVE) do
+      ping(client)
+      reopening { ping(client) }
+    end
+
+    assert_equal [*OFF, LIVE, LIVE], @tried
+  end
+
+  def test_a_reopened_connection_follows_the_name
+    client = Fairlead::Client.new("worker")
+    resolving_to(LIVE) { ping(client) }
+    resolving_to(OFF.first, LIVE) { reopening { ping(client) } }
+
+    assert_equal [LIVE, OFF.first, LIVE], @tried
+  end
+
+  def test_a_short_call_leaves_the_next_address_to_the_next_call
+    client = Fairlead::Client.new("worker")
+    resolving_to(OFF.first, LIVE) do
+      assert_predicate assert_raises(Fairlead::Error) { ping(client, timeout: 1) }, :outage?
+      assert_empty ping(client)
+    end
+  end
+
+  def test_the_addresses_share_the_timeout
+    [[LIVE], OFF].each do |addresses|
+      shares = []
+      resolving_to(*addresses) do
+        assert_raises(Net::OpenTimeout) do
+          Fairlead::Addresses.new("localhost").try(600) { |_, seconds| time_out(seconds, shares) }
+        end
+      end
+
+      assert_equal addresses.size, shares.size
+      assert_in_delta 600, shares.sum, PATIENCE
+    end
+  end
+
+  private
+
+  def ping(client, timeout: PATIENCE) = client.call("Any/Ping", {}, timeout:)
+
+  def time_out(seconds, shares = [])
+    shares << seconds
+    skip_time(seconds)
+    raise Net::OpenTimeout
+  end
+
+  # Makes every connection look too old to use.
+  def reopening(&)
+    clock = Process.method(:clock_gettime)
+    Process.stub(:clock_gettime, ->(*args) { clock.call(*args) + 3600 }, &)
+  end
+
+  # Gives the server's name these addresses. Like Ruby 3.3, a socket for the name tries only the
+  # first. One for a machine that is off uses up the timeout of its Net::HTTP.
+  def resolving_to(*addresses, &)
+    open = TCPSocket.method(:new)
+    connect = lambda do |host, port, *|
+      @tried << (host == "localhost" ? addresses.first : host)
+      @tried.last == LIVE ? open.call(LIVE, port) : time_out(@timeout)
+    end
+    limit = ->(seconds, *, &work) { (@timeout = seconds) && work.call }
+
+    Addrinfo.stub(:getaddrinfo, addresses.map { Addrinfo.ip(_1) }) do
+      Timeout.stub(:timeout, limit) { TCPSocket.stub(:open, connect, &) }
+    end
+  end
+end

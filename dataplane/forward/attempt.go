@@ -39,6 +39,9 @@ func (u *upstream) forward(ctx context.Context, c *call, w http.ResponseWriter) 
 	for {
 		r, changed := u.pick(tried, c.clientStream)
 		if r == nil {
+			if u.waitsInVain(c) {
+				return u.gaveUp(ctx)
+			}
 			if err := u.wait(ctx, until, changed); err != nil {
 				return err
 			}

@@ -41,6 +41,9 @@ type Config struct {
 	// Heard returns when the control plane last confirmed the routes, as [Watcher.Heard] does. If
 	// it is nil, the routes always count as current.
 	Heard func() time.Time
+	// CutOff reports whether the gateway has reached no leader at all for several seconds. It must
+	// not block. Optional.
+	CutOff func() bool
 	// Transport returns a transport to one agent. The transport must reject other agents'
 	// certificates and must not share connections with other transports. It is called twice per
 	// agent, because probes must not queue behind calls. Required.

@@ -1,6 +1,7 @@
 package forward
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -19,28 +20,45 @@ import (
 // it.
 const reasonCellOverloaded = "CELL_OVERLOADED"
 
+// cutOffMessage replaces the blame for one cell, which is probably healthy. A gateway cannot tell
+// the two causes apart.
+const cutOffMessage = "this gateway is cut off from the cluster, or the whole cluster is down"
+
 func rejectNotApplied(u *upstream) error {
+	if u.f.cutOff() {
+		return gateway.Unavailable(rejection.ReasonNotApplied,
+			"%s (%s): nothing was done, try again", cutOffMessage,
+			cmp.Or(u.expiredCertificate(), "it reaches no leader of any cell or the control plane"))
+	}
 	return gateway.Unavailable(rejection.ReasonNotApplied,
 		"%s has no leader that accepts requests (%s): nothing was done, try again",
 		u.name(), u.state())
 }
 
 func rejectUnknown(u *upstream, agent string) error {
+	cause := u.blame(fmt.Sprintf("no response arrived from %s of %s", agent, u.name()))
 	return gateway.Unavailable(rejection.ReasonOutcomeUnknown,
-		"no response arrived from %s of %s: the outcome is unknown, "+
-			"repeat the request with the same idempotency key", agent, u.name())
+		"%s: the outcome is unknown, repeat the request with the same idempotency key", cause)
 }
 
 func rejectDeadline(u *upstream, sent bool) error {
 	const code = connect.CodeDeadlineExceeded
 	if sent {
 		return gateway.Rejectf(code, &pb.Rejection{Reason: rejection.ReasonOutcomeUnknown},
-			"the deadline passed before %s responded: the outcome is unknown, "+
-				"repeat the request with the same idempotency key", u.name())
+			"%s: the outcome is unknown, repeat the request with the same idempotency key",
+			u.blame("the deadline passed before "+u.name()+" responded"))
 	}
 	return gateway.Rejectf(code, &pb.Rejection{Reason: rejection.ReasonNotApplied},
-		"the deadline passed before a leader of %s accepted the request: nothing was done",
-		u.name())
+		"%s: nothing was done",
+		u.blame("the deadline passed before a leader of "+u.name()+" accepted the request"))
+}
+
+// blame returns the cause of a failure at u, unless the gateway itself is cut off.
+func (u *upstream) blame(cause string) string {
+	if u.f.cutOff() {
+		return cutOffMessage
+	}
+	return cause
 }
 
 // rejectOverload blames the cell and not the tenant, because the caller can only retry later.

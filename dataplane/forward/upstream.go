@@ -1,7 +1,6 @@
 package forward
 
 import (
-	"cmp"
 	"context"
 	"net/http"
 	"slices"
@@ -342,16 +341,28 @@ func (u *upstream) unpark() {
 	u.counts.parked--
 }
 
+// expiredCertificate describes an expired certificate that made a probe fail, or returns "".
+func (u *upstream) expiredCertificate() string {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	for _, r := range u.replicas {
+		if !r.gone && r.certificate != "" {
+			return r.certificate
+		}
+	}
+	return ""
+}
+
 // state describes the upstream for a rejection, with the fact that an operator would check first.
 func (u *upstream) state() string {
+	expired := u.expiredCertificate()
+
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	var names []string
-	expired := ""
 	for _, r := range u.replicas {
 		if !r.gone {
 			names = append(names, r.Name)
-			expired = cmp.Or(expired, r.certificate)
 		}
 	}
 

@@ -75,7 +75,7 @@ func (n *node) watchUpstreams(ctx context.Context) {
 			reached = time.Now()
 		}
 		cutOff := time.Since(reached) >= reachWindow
-		wasCutOff := r.cutOff.Swap(cutOff)
+		wasCutOff := n.setCutOff(cutOff)
 		if cutOff && !wasCutOff {
 			n.logger.Warn("gateway reaches no leader; its health check fails")
 		}

@@ -432,7 +432,7 @@ var PER_JOB = [
   "uniquePolicy",
   "delayMax"
 ];
-var MERGED = ["backoff", "labels", "concurrency", "resources", "budgets"];
+var MERGED = ["backoff", "labels", "concurrency", "resources"];
 var OPERATION_OPTIONS = { schema: true, ...OPTIONS2 };
 for (const name of PER_JOB)
   delete OPERATION_OPTIONS[name];
@@ -526,7 +526,16 @@ function withDefaults(options, defaults) {
     if (defaults[name] && options[name])
       all[name] = { ...defaults[name], ...options[name] };
   }
+  if (defaults.budgets && options.budgets) {
+    all.budgets = mergedBudgets(options.budgets, defaults.budgets);
+  }
   return all;
+}
+function mergedBudgets(own, defaults) {
+  const budgetOf = (name) => name.split("/")[0];
+  const named = new Set(Object.keys(own).map(budgetOf));
+  const kept = Object.entries(defaults).filter(([name]) => !named.has(budgetOf(name)));
+  return { ...Object.fromEntries(kept), ...own };
 }
 var members = (options) => JSON.stringify(encodeOptions(options)).slice(1, -1);
 function encodeOptions(options) {

@@ -76,8 +76,8 @@ const PER_JOB = [
     "uniquePolicy",
     "delayMax",
 ];
-/** A job's value for one of these is merged into the default. Any other replaces the default. */
-const MERGED = ["backoff", "labels", "concurrency", "resources", "budgets"];
+/** A job's value for one of these is merged into the default by name. */
+const MERGED = ["backoff", "labels", "concurrency", "resources"];
 const OPERATION_OPTIONS = { schema: true, ...OPTIONS };
 for (const name of PER_JOB)
     delete OPERATION_OPTIONS[name];
@@ -181,7 +181,17 @@ function withDefaults(options, defaults) {
         if (defaults[name] && options[name])
             all[name] = { ...defaults[name], ...options[name] };
     }
+    if (defaults.budgets && options.budgets) {
+        all.budgets = mergedBudgets(options.budgets, defaults.budgets);
+    }
     return all;
+}
+/** A job names each budget once, so its `shops/outlet` replaces the default `shops`. */
+function mergedBudgets(own, defaults) {
+    const budgetOf = (name) => name.split("/")[0];
+    const named = new Set(Object.keys(own).map(budgetOf));
+    const kept = Object.entries(defaults).filter(([name]) => !named.has(budgetOf(name)));
+    return { ...Object.fromEntries(kept), ...own };
 }
 const members = (options) => JSON.stringify(encodeOptions(options)).slice(1, -1);
 function encodeOptions(options) {

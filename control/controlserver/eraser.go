@@ -19,7 +19,7 @@ import (
 
 const (
 	// eraseDelay is the pause between two rounds in one log, and eraseRetryDelay the pause after a
-	// failed round, or while all of the log's deletions are stalled.
+	// failed round, or while all of the log's deletions are held up.
 	eraseDelay      = 200 * time.Millisecond
 	eraseRetryDelay = time.Second
 	// wipesPerRound limits the calls for one tenant in a round, so that a large tenant does not

@@ -13,8 +13,13 @@ import (
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
-// purgeStalledAfter is how long a purge may take before it is reported. The purge continues.
-const purgeStalledAfter = 5 * time.Minute
+const (
+	// purgeSlowAfter is how long a purge may take before it is checked less often.
+	purgeSlowAfter = 5 * time.Minute
+	// purgeStalledAfter is how long a purge may take before it is reported. The purge continues. A
+	// healthy one may need several snapshots, each of which takes over a minute in a large cell.
+	purgeStalledAfter = 30 * time.Minute
+)
 
 // erasureKey identifies a deletion in one log.
 type erasureKey struct {
@@ -35,10 +40,13 @@ func (lead *leadership) waitOf(key erasureKey) erasureWait {
 	return wait
 }
 
-// stalled looks only at purges. A wipe takes as long as its tenant is large, and a cell that does
-// not respond is a problem of its own.
-func (w erasureWait) stalled(stage command.Stage, now cell.Instant) bool {
-	return stage == command.StageWiped && w.since != 0 && now.Sub(w.since) >= purgeStalledAfter
+// purgingFor returns how long a purge has waited, and 0 in other stages. A wipe takes as long as
+// its tenant is large, and a cell that does not respond is a problem of its own.
+func (w erasureWait) purgingFor(stage command.Stage, now cell.Instant) time.Duration {
+	if stage != command.StageWiped || w.since == 0 {
+		return 0
+	}
+	return now.Sub(w.since)
 }
 
 // setWaiting records what a deletion is waiting for, to be shown in its receipt.
@@ -48,10 +56,10 @@ func (e eraser) setWaiting(c *command.AdvanceDeletion, what string) {
 	e.leadership.erasing.Store(key, erasureWait{what, since})
 }
 
-// advances reports whether a deletion is not stalled in this log.
+// advances reports whether a deletion is not held up in this log.
 func (e eraser) advances(c command.AdvanceDeletion) bool {
 	wait := e.leadership.waitOf(erasureKey{e.log, c.Tenant})
-	return !wait.stalled(c.Erasure.Stage, e.server.instant())
+	return wait.purgingFor(c.Erasure.Stage, e.server.instant()) < purgeSlowAfter
 }
 
 // stalledDeletions returns a problem for each deleted tenant whose data stays on some disk.
@@ -59,7 +67,7 @@ func (lead *leadership) stalledDeletions(now cell.Instant, view state.View) (all
 	for d := range view.LiveDeletions() {
 		for _, e := range d.Erasures {
 			wait := lead.waitOf(erasureKey{e.Cell, d.Tenant})
-			if !wait.stalled(e.Stage, now) {
+			if wait.purgingFor(e.Stage, now) < purgeStalledAfter {
 				continue
 			}
 

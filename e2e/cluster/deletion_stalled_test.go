@@ -157,7 +157,7 @@ func testStalledDeletion(t *testing.T) {
 	obstacle := filepath.Join(c.snapshotDir(), "999-1-1.tmp")
 	noError(t, os.Mkdir(obstacle, 0o700))
 	tenant := c.deleteNext()
-	harness.Pause(t, 4*time.Minute)
+	harness.Pause(t, 29*time.Minute)
 	wantStalled(false)
 	harness.Pause(t, 90*time.Second)
 	wantStalled(true)

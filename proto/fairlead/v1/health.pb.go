@@ -173,7 +173,7 @@ const (
 	// Logs with a write that has lasted over five seconds. It comes right after the cells that are
 	// down. Subjects: cell, which is empty for the control plane.
 	ProblemKind_PROBLEM_KIND_STALLED_WRITES ProblemKind = 35
-	// Deleted tenants whose purge from a log's files has lasted over five minutes. Subjects: tenant
+	// Deleted tenants whose purge from a log's files has lasted over 30 minutes. Subjects: tenant
 	// and cell, which is empty for the control plane.
 	ProblemKind_PROBLEM_KIND_STALLED_DELETIONS ProblemKind = 36
 )

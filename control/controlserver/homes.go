@@ -53,6 +53,14 @@ func mayServe(v state.View, tenant cell.TenantID, id cell.ID) bool {
 	return ok && m.Names(id) && (m.State == migrate.Ramping || m.State == migrate.Reversing)
 }
 
+// settleTenant places a tenant that has no cell, and sends its policy to its cells.
+func (s *Server) settleTenant(ctx context.Context, lead *leadership, id cell.TenantID) error {
+	if err := s.topology.ensureHome(ctx, lead, id); err != nil {
+		return err
+	}
+	return s.configureTenant(ctx, lead, id)
+}
+
 // configureTenant sends a tenant's policy to all its cells concurrently. It returns a *behindError
 // that names each cell that may serve the tenant and has not confirmed.
 func (s *Server) configureTenant(

@@ -161,3 +161,28 @@ func TestRejectedPolicyBlocksOnlyItsTenant(t *testing.T) {
 		}
 	})
 }
+
+// Only a cell that has just been created is worth waiting for, and not for ever.
+func TestCreateTenantGivesUpOnACellWithoutAgents(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		if _, err := c.CellService().CreateCell(c.ctx, &pb.CreateCellRequest{Name: "east"}); err != nil {
+			t.Fatal(err)
+		}
+		waitOf := func(tenant string) time.Duration {
+			began := time.Now()
+			_, err := c.Tenants().CreateTenant(c.ctx, &pb.CreateTenantRequest{Id: tenant})
+			if rejection.From(err).GetReason() != "UNPLACED" {
+				t.Errorf("%s: %v", tenant, err)
+			}
+			return time.Since(began)
+		}
+
+		if waited := waitOf("ash"); waited < 10*time.Second || waited > 20*time.Second {
+			t.Errorf("the call waited %v for a new cell", waited)
+		}
+		c.advance(2 * time.Minute)
+		if waited := waitOf("elm"); waited > 0 {
+			t.Errorf("the call waited %v for an old cell", waited)
+		}
+	})
+}

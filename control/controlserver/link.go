@@ -68,6 +68,7 @@ type cellLink struct {
 	rounds  trafficMeter
 
 	traffic atomic.Pointer[cellTraffic] // nil until the cell has been measured
+	reached atomic.Bool                 // the cell has accepted what it was sent at least once
 
 	mu      sync.Mutex
 	pending map[policyRef]bool // committed, and not yet sent successfully
@@ -183,6 +184,9 @@ func (l *cellLink) sendPending(ctx context.Context) error {
 	var confirmed cell.TenantID
 	if err == nil {
 		confirmed, err = l.send(ctx, ids)
+	}
+	if err == nil {
+		l.reached.Store(true)
 	}
 	return l.recordAttempt(ids, confirmed, err)
 }

@@ -77,6 +77,20 @@ func TestTenantCannotAskForAnother(t *testing.T) {
 	}
 }
 
+func TestOperatorSeesBudgets(t *testing.T) {
+	c, api := New(Config{}), &fakeAPI{}
+	sms := &pb.Budget{Id: "sms", Limit: "10/s"}
+	api.answer("GetBudget", &pb.GetBudgetResponse{Budget: sms})
+	api.answer("ListBudgets", &pb.ListBudgetsResponse{Budgets: []*pb.Budget{sms}})
+
+	for _, path := range []string{"budgets", "budget?id=sms"} {
+		status, body := serve(c, request(t, api.caller("", "operate"), http.MethodGet, path))
+		if status != http.StatusOK || !strings.Contains(body, "10/s") {
+			t.Errorf("%s: status %d:\n%s", path, status, body)
+		}
+	}
+}
+
 func TestPayloadIsShownOnlyOnceAudited(t *testing.T) {
 	c, api := New(Config{}), &fakeAPI{}
 	secret := &pb.Payload{Body: &pb.Payload_Json{Json: "4711081542"}}

@@ -186,6 +186,7 @@ func problemURL(c Caller, tenant string, x *pb.Problem) string {
 	}
 	if c.Operator() {
 		pages[problem.LateJobs] = href("incident", "cell", first.GetCell())
+		pages[problem.ExhaustedBudget] = href("budgets")
 		pages[problem.LostWorkers] = href("workers")
 		pages[problem.FaultyWorker] = href("workers")
 		pages[problem.DeadAgents] = href("cells") + "#agents"
@@ -196,10 +197,6 @@ func problemURL(c Caller, tenant string, x *pb.Problem) string {
 		} {
 			pages[kind] = href("cells")
 		}
-	}
-
-	if c.admin() {
-		pages[problem.ExhaustedBudget] = href("budgets")
 	}
 	return pages[x.GetKind()]
 }
@@ -227,7 +224,8 @@ func subjectLink(c Caller, tenant string, kind pb.ProblemKind, s *pb.ProblemSubj
 	case s.GetJobId() != "":
 		return owned("job "+shortID(s.GetJobId()), "job", s.GetJobId())
 	case s.GetBudgetId() != "":
-		return restricted(c.admin(), "budget "+s.GetBudgetId(), href("budget", "id", s.GetBudgetId()))
+		return restricted(c.Operator(), "budget "+s.GetBudgetId(),
+			href("budget", "id", s.GetBudgetId()))
 	case s.GetOutbox() != "":
 		return link{Text: "outbox " + s.GetOutbox()}
 	case !c.Operator():

@@ -22,8 +22,8 @@ func routes() []route {
 		{path: "contract", tab: tenants, ownTab: "SLO report", build: ofTenant(contractPage)},
 		{path: "plans", tab: tenants, sub: "plans", build: forOperators(plansPage)},
 		{path: "plan", tab: tenants, sub: "plans", build: forOperators(planPage)},
-		{path: "budgets", tab: tenants, sub: "budgets", build: forAdmins(budgetsPage)},
-		{path: "budget", tab: tenants, sub: "budgets", build: forAdmins(budgetPage)},
+		{path: "budgets", tab: tenants, sub: "budgets", build: forOperators(budgetsPage)},
+		{path: "budget", tab: tenants, sub: "budgets", build: forOperators(budgetPage)},
 		{path: "jobs", tab: jobs, sub: "jobs", build: ofTenantOrAll(jobsPage)},
 		{path: "job", tab: jobs, sub: "jobs", build: ofTenantOrAll(jobPage)},
 		{path: "payload", tab: jobs, sub: "jobs", build: ofTenant(payloadPage)},
@@ -91,9 +91,7 @@ func subtabs(c Caller, rt route, tenant string) (out []subtab) {
 	case c.Operator():
 		add("Tenants", "tenants", "")
 		add("Plans", "plans", "")
-		if c.has("admin") {
-			add("Budgets", "budgets", "")
-		}
+		add("Budgets", "budgets", "")
 	}
 	return out
 }
@@ -111,16 +109,6 @@ func forOperators(build builder) builder {
 func errOperatorsOnly() error {
 	return reject(connect.CodePermissionDenied,
 		"this page is for operators: sign in with the operate or admin scope")
-}
-
-func forAdmins(build builder) builder {
-	return func(ctx context.Context, v *visit) (*page, error) {
-		if !v.admin() {
-			return nil, reject(connect.CodePermissionDenied,
-				"this page is for administrators: sign in with the admin scope")
-		}
-		return build(ctx, v)
-	}
 }
 
 // A tenantBuilder makes a page whose calls all act for one tenant, or for all if tenant is empty.

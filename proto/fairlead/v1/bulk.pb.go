@@ -158,7 +158,7 @@ type BulkSpec struct {
 	Filter *JobFilter `protobuf:"bytes,2,opt,name=filter,proto3" json:"filter,omitempty"`
 	// The new priority, -86,400 to 86,400. Only with BULK_ACTION_PRIORITIZE.
 	Priority int32 `protobuf:"varint,3,opt,name=priority,proto3" json:"priority,omitempty"`
-	// The maximum number of jobs per second. With 0, the cell's limit applies.
+	// The maximum number of jobs per second for each tenant. With 0, the cell's limit applies.
 	Rate int64 `protobuf:"varint,4,opt,name=rate,proto3" json:"rate,omitempty"`
 	// See RetryJobRequest. Only with BULK_ACTION_RETRY.
 	Now bool `protobuf:"varint,5,opt,name=now,proto3" json:"now,omitempty"`

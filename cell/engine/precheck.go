@@ -116,7 +116,8 @@ func (s *State) checkBacklog(l *Lane, bytes int64, extra Extra) error {
 		}
 		return &cell.LimitError{
 			Limit: c.limit, Scope: c.scope, Value: c.value, Bound: c.bound, RetryAfter: time.Second,
-			Remedy: "wait until waiting jobs have run, or add workers",
+			Remedy: "it counts unfinished jobs, including delayed and running ones; wait until " +
+				"some finish, cancel some, or have an operator raise the limit",
 		}
 	}
 	return nil

@@ -353,7 +353,8 @@ func shareError(limit, noun string, value, bound int64) error {
 	e := &cell.LimitError{
 		Limit: limit, Scope: cell.ScopeLane, Value: value, Bound: bound, RetryAfter: time.Second,
 		Remedy: "this is the tenant's share of the cell's free " + noun + ", and it grows as " +
-			"waiting jobs of any tenant run; add workers, or try again later",
+			"any tenant's unfinished jobs finish; try again later, and add workers unless the " +
+			"jobs are delayed",
 	}
 	if limit == "key_records_max" {
 		e.RetryAfter = time.Minute

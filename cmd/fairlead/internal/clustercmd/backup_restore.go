@@ -155,8 +155,10 @@ func restoreServer(ctx context.Context, source *backupSource, f *backupRestoreFl
 			defer os.Remove(f.dir) //nolint:errcheck // it succeeds only if the backup was rejected
 		}
 		source.tempDir = f.dir
-		if atomicfile.MakeDir(f.dir) != nil {
-			return failure.Usagef("specify a directory that you can write to", "cannot create %s", f.dir)
+		if err := atomicfile.MakeDir(f.dir); err != nil {
+			// A systemd unit uses only this directory, so another one would not help.
+			return failure.New(failure.Usage, "cannot create "+f.dir).Because(err.Error()).
+				Fix("create the directory as root, give it to this user, and repeat the command")
 		}
 	}
 	content, err := loadServer(ctx, source, b)
@@ -189,7 +191,8 @@ func restoreServer(ctx context.Context, source *backupSource, f *backupRestoreFl
 	a.Notef("Restored %s into %s. Changes made after the backup are lost.",
 		display.Count(int64(content.Control.View().TenantsLen()), "tenant", "tenants"), f.dir)
 	a.Notef("A backup holds no flags. Start the server with its usual ones, such as --hosts.")
-	a.Notef("For a rehearsal, leave out --backup-target.")
+	a.Notef("For a rehearsal, leave out --backup-target, and block webhooks with " +
+		"FAIRLEAD_SERVER_LIMITS_CALLBACK_DENY_NETWORKS=0.0.0.0/0,::/0.")
 	defer a.HintCommand("server", display.Flag("dir", f.dir),
 		display.Flag("backup-target", f.location))
 	return printBackup(a, source.out, b)

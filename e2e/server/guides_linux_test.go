@@ -64,7 +64,7 @@ func TestTheServicesUserRestoresAndGrows(t *testing.T) {
 		},
 		"no package": func(t *testing.T) string {
 			return guideCommand(t, "systemd.md", "useradd") + "\n" +
-				guideCommand(t, "systemd.md", "install -d -o") + "; start_unit"
+				guideCommand(t, "systemd.md", "install -d --owner") + "; start_unit"
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -4218,7 +4218,18 @@ type DelayAccount struct {
 	// For the reason faulty_worker, the worker's name. Only operators see it.
 	Worker string `protobuf:"bytes,11,opt,name=worker,proto3" json:"worker,omitempty"`
 	// Set if the jobs that hold the slots do not finish, so that more workers would fill up too.
-	Hangs         bool `protobuf:"varint,12,opt,name=hangs,proto3" json:"hangs,omitempty"`
+	Hangs bool `protobuf:"varint,12,opt,name=hangs,proto3" json:"hangs,omitempty"`
+	// What the backlog's longest wait went to, the largest part first. Empty if that is unknown.
+	Parts []*DelayPart `protobuf:"bytes,13,rep,name=parts,proto3" json:"parts,omitempty"`
+	// The side that added most of the time beyond the SLO target, and the next one if that is not
+	// clear: tenant, platform, other_tenants, operator, provider, handler or unknown.
+	Responsible []string `protobuf:"bytes,14,rep,name=responsible,proto3" json:"responsible,omitempty"`
+	// Set if the cause no longer applies, although its backlog may remain.
+	Ended bool `protobuf:"varint,15,opt,name=ended,proto3" json:"ended,omitempty"`
+	// Set if the backlog of a flooding or surging operation is mostly in the batch class.
+	InBatch bool `protobuf:"varint,16,opt,name=in_batch,json=inBatch,proto3" json:"in_batch,omitempty"`
+	// Set if the jobs of a slow operation still succeed.
+	Succeeds      bool `protobuf:"varint,17,opt,name=succeeds,proto3" json:"succeeds,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4337,6 +4348,95 @@ func (x *DelayAccount) GetHangs() bool {
 	return false
 }
 
+func (x *DelayAccount) GetParts() []*DelayPart {
+	if x != nil {
+		return x.Parts
+	}
+	return nil
+}
+
+func (x *DelayAccount) GetResponsible() []string {
+	if x != nil {
+		return x.Responsible
+	}
+	return nil
+}
+
+func (x *DelayAccount) GetEnded() bool {
+	if x != nil {
+		return x.Ended
+	}
+	return false
+}
+
+func (x *DelayAccount) GetInBatch() bool {
+	if x != nil {
+		return x.InBatch
+	}
+	return false
+}
+
+func (x *DelayAccount) GetSucceeds() bool {
+	if x != nil {
+		return x.Succeeds
+	}
+	return false
+}
+
+// DelayPart is the time that one reason added to a wait.
+type DelayPart struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A name as in DelayAccount.reason.
+	Reason        string               `protobuf:"bytes,1,opt,name=reason,proto3" json:"reason,omitempty"`
+	Duration      *durationpb.Duration `protobuf:"bytes,2,opt,name=duration,proto3" json:"duration,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DelayPart) Reset() {
+	*x = DelayPart{}
+	mi := &file_fairlead_v1_job_proto_msgTypes[41]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DelayPart) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DelayPart) ProtoMessage() {}
+
+func (x *DelayPart) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_job_proto_msgTypes[41]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DelayPart.ProtoReflect.Descriptor instead.
+func (*DelayPart) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{41}
+}
+
+func (x *DelayPart) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *DelayPart) GetDuration() *durationpb.Duration {
+	if x != nil {
+		return x.Duration
+	}
+	return nil
+}
+
 // BudgetHolder is one tenant's part of a budget.
 type BudgetHolder struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -4356,7 +4456,7 @@ type BudgetHolder struct {
 
 func (x *BudgetHolder) Reset() {
 	*x = BudgetHolder{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[41]
+	mi := &file_fairlead_v1_job_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4368,7 +4468,7 @@ func (x *BudgetHolder) String() string {
 func (*BudgetHolder) ProtoMessage() {}
 
 func (x *BudgetHolder) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[41]
+	mi := &file_fairlead_v1_job_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4381,7 +4481,7 @@ func (x *BudgetHolder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BudgetHolder.ProtoReflect.Descriptor instead.
 func (*BudgetHolder) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{41}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *BudgetHolder) GetTenant() string {
@@ -4433,7 +4533,7 @@ type SlotHolder struct {
 
 func (x *SlotHolder) Reset() {
 	*x = SlotHolder{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[42]
+	mi := &file_fairlead_v1_job_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4445,7 +4545,7 @@ func (x *SlotHolder) String() string {
 func (*SlotHolder) ProtoMessage() {}
 
 func (x *SlotHolder) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[42]
+	mi := &file_fairlead_v1_job_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4458,7 +4558,7 @@ func (x *SlotHolder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlotHolder.ProtoReflect.Descriptor instead.
 func (*SlotHolder) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{42}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *SlotHolder) GetTenant() string {
@@ -4849,7 +4949,7 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\x0ebudget_holders\x18= \x03(\v2\x19.fairlead.v1.BudgetHolderR\rbudgetHolders\x12/\n" +
 	"\x05delay\x18\x17 \x01(\v2\x19.fairlead.v1.DelayAccountR\x05delay\x12\x1f\n" +
 	"\vreason_name\x18\x18 \x01(\tR\n" +
-	"reasonName\"\xf2\x02\n" +
+	"reasonName\"\x8f\x04\n" +
 	"\fDelayAccount\x12\x14\n" +
 	"\x05cause\x18\x01 \x01(\tR\x05cause\x12\x14\n" +
 	"\x05limit\x18\x02 \x01(\tR\x05limit\x12\x1c\n" +
@@ -4863,7 +4963,15 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\x0fneighbour_hangs\x18\n" +
 	" \x01(\bR\x0eneighbourHangs\x12\x16\n" +
 	"\x06worker\x18\v \x01(\tR\x06worker\x12\x14\n" +
-	"\x05hangs\x18\f \x01(\bR\x05hangs\"\x93\x01\n" +
+	"\x05hangs\x18\f \x01(\bR\x05hangs\x12,\n" +
+	"\x05parts\x18\r \x03(\v2\x16.fairlead.v1.DelayPartR\x05parts\x12 \n" +
+	"\vresponsible\x18\x0e \x03(\tR\vresponsible\x12\x14\n" +
+	"\x05ended\x18\x0f \x01(\bR\x05ended\x12\x19\n" +
+	"\bin_batch\x18\x10 \x01(\bR\ainBatch\x12\x1a\n" +
+	"\bsucceeds\x18\x11 \x01(\bR\bsucceeds\"Z\n" +
+	"\tDelayPart\x12\x16\n" +
+	"\x06reason\x18\x01 \x01(\tR\x06reason\x125\n" +
+	"\bduration\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\bduration\"\x93\x01\n" +
 	"\fBudgetHolder\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x14\n" +
 	"\x05units\x18\x02 \x01(\x03R\x05units\x12\x12\n" +
@@ -4974,7 +5082,7 @@ func file_fairlead_v1_job_proto_rawDescGZIP() []byte {
 }
 
 var file_fairlead_v1_job_proto_enumTypes = make([]protoimpl.EnumInfo, 6)
-var file_fairlead_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 53)
+var file_fairlead_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 54)
 var file_fairlead_v1_job_proto_goTypes = []any{
 	(Class)(0),                    // 0: fairlead.v1.Class
 	(Rank)(0),                     // 1: fairlead.v1.Rank
@@ -5023,155 +5131,158 @@ var file_fairlead_v1_job_proto_goTypes = []any{
 	(*ExplainJobRequest)(nil),     // 44: fairlead.v1.ExplainJobRequest
 	(*ExplainJobResponse)(nil),    // 45: fairlead.v1.ExplainJobResponse
 	(*DelayAccount)(nil),          // 46: fairlead.v1.DelayAccount
-	(*BudgetHolder)(nil),          // 47: fairlead.v1.BudgetHolder
-	(*SlotHolder)(nil),            // 48: fairlead.v1.SlotHolder
-	nil,                           // 49: fairlead.v1.JobSpec.LabelsEntry
-	nil,                           // 50: fairlead.v1.JobSpec.ResourcesEntry
-	nil,                           // 51: fairlead.v1.JobSpec.BudgetsEntry
-	nil,                           // 52: fairlead.v1.Job.LabelsEntry
-	nil,                           // 53: fairlead.v1.Job.ResourcesEntry
-	nil,                           // 54: fairlead.v1.Job.UsedResourcesEntry
-	nil,                           // 55: fairlead.v1.Job.BudgetsEntry
-	nil,                           // 56: fairlead.v1.ListJobsRequest.LabelsEntry
-	nil,                           // 57: fairlead.v1.JobFilter.LabelsEntry
-	nil,                           // 58: fairlead.v1.WaitJobsResponse.RejectionsEntry
-	(*durationpb.Duration)(nil),   // 59: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil), // 60: google.protobuf.Timestamp
+	(*DelayPart)(nil),             // 47: fairlead.v1.DelayPart
+	(*BudgetHolder)(nil),          // 48: fairlead.v1.BudgetHolder
+	(*SlotHolder)(nil),            // 49: fairlead.v1.SlotHolder
+	nil,                           // 50: fairlead.v1.JobSpec.LabelsEntry
+	nil,                           // 51: fairlead.v1.JobSpec.ResourcesEntry
+	nil,                           // 52: fairlead.v1.JobSpec.BudgetsEntry
+	nil,                           // 53: fairlead.v1.Job.LabelsEntry
+	nil,                           // 54: fairlead.v1.Job.ResourcesEntry
+	nil,                           // 55: fairlead.v1.Job.UsedResourcesEntry
+	nil,                           // 56: fairlead.v1.Job.BudgetsEntry
+	nil,                           // 57: fairlead.v1.ListJobsRequest.LabelsEntry
+	nil,                           // 58: fairlead.v1.JobFilter.LabelsEntry
+	nil,                           // 59: fairlead.v1.WaitJobsResponse.RejectionsEntry
+	(*durationpb.Duration)(nil),   // 60: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil), // 61: google.protobuf.Timestamp
 }
 var file_fairlead_v1_job_proto_depIdxs = []int32{
-	59,  // 0: fairlead.v1.RetryPolicy.delay_min:type_name -> google.protobuf.Duration
-	59,  // 1: fairlead.v1.RetryPolicy.delay_max:type_name -> google.protobuf.Duration
+	60,  // 0: fairlead.v1.RetryPolicy.delay_min:type_name -> google.protobuf.Duration
+	60,  // 1: fairlead.v1.RetryPolicy.delay_max:type_name -> google.protobuf.Duration
 	0,   // 2: fairlead.v1.JobSpec.class:type_name -> fairlead.v1.Class
 	6,   // 3: fairlead.v1.JobSpec.payload:type_name -> fairlead.v1.Payload
-	60,  // 4: fairlead.v1.JobSpec.not_before:type_name -> google.protobuf.Timestamp
-	59,  // 5: fairlead.v1.JobSpec.delay:type_name -> google.protobuf.Duration
-	60,  // 6: fairlead.v1.JobSpec.deadline:type_name -> google.protobuf.Timestamp
-	59,  // 7: fairlead.v1.JobSpec.execution_timeout:type_name -> google.protobuf.Duration
+	61,  // 4: fairlead.v1.JobSpec.not_before:type_name -> google.protobuf.Timestamp
+	60,  // 5: fairlead.v1.JobSpec.delay:type_name -> google.protobuf.Duration
+	61,  // 6: fairlead.v1.JobSpec.deadline:type_name -> google.protobuf.Timestamp
+	60,  // 7: fairlead.v1.JobSpec.execution_timeout:type_name -> google.protobuf.Duration
 	7,   // 8: fairlead.v1.JobSpec.retry:type_name -> fairlead.v1.RetryPolicy
-	49,  // 9: fairlead.v1.JobSpec.labels:type_name -> fairlead.v1.JobSpec.LabelsEntry
-	59,  // 10: fairlead.v1.JobSpec.retention:type_name -> google.protobuf.Duration
+	50,  // 9: fairlead.v1.JobSpec.labels:type_name -> fairlead.v1.JobSpec.LabelsEntry
+	60,  // 10: fairlead.v1.JobSpec.retention:type_name -> google.protobuf.Duration
 	11,  // 11: fairlead.v1.JobSpec.concurrency_keys:type_name -> fairlead.v1.ConcurrencyKey
-	50,  // 12: fairlead.v1.JobSpec.resources:type_name -> fairlead.v1.JobSpec.ResourcesEntry
-	59,  // 13: fairlead.v1.JobSpec.deadline_after:type_name -> google.protobuf.Duration
+	51,  // 12: fairlead.v1.JobSpec.resources:type_name -> fairlead.v1.JobSpec.ResourcesEntry
+	60,  // 13: fairlead.v1.JobSpec.deadline_after:type_name -> google.protobuf.Duration
 	1,   // 14: fairlead.v1.JobSpec.rank:type_name -> fairlead.v1.Rank
 	9,   // 15: fairlead.v1.JobSpec.after:type_name -> fairlead.v1.After
 	10,  // 16: fairlead.v1.JobSpec.callback:type_name -> fairlead.v1.Callback
-	51,  // 17: fairlead.v1.JobSpec.budgets:type_name -> fairlead.v1.JobSpec.BudgetsEntry
+	52,  // 17: fairlead.v1.JobSpec.budgets:type_name -> fairlead.v1.JobSpec.BudgetsEntry
 	3,   // 18: fairlead.v1.JobSpec.unique_policy:type_name -> fairlead.v1.UniquePolicy
-	59,  // 19: fairlead.v1.JobSpec.delay_max:type_name -> google.protobuf.Duration
+	60,  // 19: fairlead.v1.JobSpec.delay_max:type_name -> google.protobuf.Duration
 	0,   // 20: fairlead.v1.Job.class:type_name -> fairlead.v1.Class
 	2,   // 21: fairlead.v1.Job.state:type_name -> fairlead.v1.JobState
 	6,   // 22: fairlead.v1.Job.payload:type_name -> fairlead.v1.Payload
-	60,  // 23: fairlead.v1.Job.not_before:type_name -> google.protobuf.Timestamp
-	60,  // 24: fairlead.v1.Job.deadline:type_name -> google.protobuf.Timestamp
-	59,  // 25: fairlead.v1.Job.execution_timeout:type_name -> google.protobuf.Duration
+	61,  // 23: fairlead.v1.Job.not_before:type_name -> google.protobuf.Timestamp
+	61,  // 24: fairlead.v1.Job.deadline:type_name -> google.protobuf.Timestamp
+	60,  // 25: fairlead.v1.Job.execution_timeout:type_name -> google.protobuf.Duration
 	7,   // 26: fairlead.v1.Job.retry:type_name -> fairlead.v1.RetryPolicy
-	52,  // 27: fairlead.v1.Job.labels:type_name -> fairlead.v1.Job.LabelsEntry
-	59,  // 28: fairlead.v1.Job.retention:type_name -> google.protobuf.Duration
-	60,  // 29: fairlead.v1.Job.create_time:type_name -> google.protobuf.Timestamp
-	60,  // 30: fairlead.v1.Job.lease_time:type_name -> google.protobuf.Timestamp
-	60,  // 31: fairlead.v1.Job.finish_time:type_name -> google.protobuf.Timestamp
+	53,  // 27: fairlead.v1.Job.labels:type_name -> fairlead.v1.Job.LabelsEntry
+	60,  // 28: fairlead.v1.Job.retention:type_name -> google.protobuf.Duration
+	61,  // 29: fairlead.v1.Job.create_time:type_name -> google.protobuf.Timestamp
+	61,  // 30: fairlead.v1.Job.lease_time:type_name -> google.protobuf.Timestamp
+	61,  // 31: fairlead.v1.Job.finish_time:type_name -> google.protobuf.Timestamp
 	6,   // 32: fairlead.v1.Job.result:type_name -> fairlead.v1.Payload
 	11,  // 33: fairlead.v1.Job.concurrency_keys:type_name -> fairlead.v1.ConcurrencyKey
-	53,  // 34: fairlead.v1.Job.resources:type_name -> fairlead.v1.Job.ResourcesEntry
-	54,  // 35: fairlead.v1.Job.used_resources:type_name -> fairlead.v1.Job.UsedResourcesEntry
+	54,  // 34: fairlead.v1.Job.resources:type_name -> fairlead.v1.Job.ResourcesEntry
+	55,  // 35: fairlead.v1.Job.used_resources:type_name -> fairlead.v1.Job.UsedResourcesEntry
 	15,  // 36: fairlead.v1.Job.wait:type_name -> fairlead.v1.JobWait
 	14,  // 37: fairlead.v1.Job.progress:type_name -> fairlead.v1.Progress
 	6,   // 38: fairlead.v1.Job.checkpoint:type_name -> fairlead.v1.Payload
 	13,  // 39: fairlead.v1.Job.attempts:type_name -> fairlead.v1.Attempt
 	9,   // 40: fairlead.v1.Job.after:type_name -> fairlead.v1.After
-	55,  // 41: fairlead.v1.Job.budgets:type_name -> fairlead.v1.Job.BudgetsEntry
+	56,  // 41: fairlead.v1.Job.budgets:type_name -> fairlead.v1.Job.BudgetsEntry
 	3,   // 42: fairlead.v1.Job.unique_policy:type_name -> fairlead.v1.UniquePolicy
-	59,  // 43: fairlead.v1.Job.delay_max:type_name -> google.protobuf.Duration
-	60,  // 44: fairlead.v1.Job.retry_time:type_name -> google.protobuf.Timestamp
-	59,  // 45: fairlead.v1.Job.finished_duration:type_name -> google.protobuf.Duration
-	60,  // 46: fairlead.v1.Attempt.start_time:type_name -> google.protobuf.Timestamp
-	59,  // 47: fairlead.v1.Attempt.duration:type_name -> google.protobuf.Duration
+	60,  // 43: fairlead.v1.Job.delay_max:type_name -> google.protobuf.Duration
+	61,  // 44: fairlead.v1.Job.retry_time:type_name -> google.protobuf.Timestamp
+	60,  // 45: fairlead.v1.Job.finished_duration:type_name -> google.protobuf.Duration
+	61,  // 46: fairlead.v1.Attempt.start_time:type_name -> google.protobuf.Timestamp
+	60,  // 47: fairlead.v1.Attempt.duration:type_name -> google.protobuf.Duration
 	4,   // 48: fairlead.v1.Attempt.outcome:type_name -> fairlead.v1.AttemptOutcome
-	59,  // 49: fairlead.v1.JobWait.total:type_name -> google.protobuf.Duration
+	60,  // 49: fairlead.v1.JobWait.total:type_name -> google.protobuf.Duration
 	16,  // 50: fairlead.v1.JobWait.parts:type_name -> fairlead.v1.JobWaitPart
 	16,  // 51: fairlead.v1.JobWait.neighbours:type_name -> fairlead.v1.JobWaitPart
-	59,  // 52: fairlead.v1.JobWaitPart.time:type_name -> google.protobuf.Duration
+	60,  // 52: fairlead.v1.JobWaitPart.time:type_name -> google.protobuf.Duration
 	8,   // 53: fairlead.v1.SubmitRequest.job:type_name -> fairlead.v1.JobSpec
 	2,   // 54: fairlead.v1.SubmitResponse.state:type_name -> fairlead.v1.JobState
 	8,   // 55: fairlead.v1.SubmitBatchRequest.jobs:type_name -> fairlead.v1.JobSpec
 	21,  // 56: fairlead.v1.SubmitBatchResponse.results:type_name -> fairlead.v1.SubmitResult
 	2,   // 57: fairlead.v1.SubmitResult.state:type_name -> fairlead.v1.JobState
 	22,  // 58: fairlead.v1.SubmitResult.rejection:type_name -> fairlead.v1.Rejection
-	59,  // 59: fairlead.v1.Rejection.retry_after:type_name -> google.protobuf.Duration
+	60,  // 59: fairlead.v1.Rejection.retry_after:type_name -> google.protobuf.Duration
 	12,  // 60: fairlead.v1.GetJobResponse.job:type_name -> fairlead.v1.Job
 	2,   // 61: fairlead.v1.ListJobsRequest.states:type_name -> fairlead.v1.JobState
 	0,   // 62: fairlead.v1.ListJobsRequest.class:type_name -> fairlead.v1.Class
-	56,  // 63: fairlead.v1.ListJobsRequest.labels:type_name -> fairlead.v1.ListJobsRequest.LabelsEntry
-	59,  // 64: fairlead.v1.ListJobsRequest.older_than:type_name -> google.protobuf.Duration
-	59,  // 65: fairlead.v1.ListJobsRequest.newer_than:type_name -> google.protobuf.Duration
-	60,  // 66: fairlead.v1.ListJobsRequest.submitted_after:type_name -> google.protobuf.Timestamp
-	60,  // 67: fairlead.v1.ListJobsRequest.submitted_before:type_name -> google.protobuf.Timestamp
-	60,  // 68: fairlead.v1.ListJobsRequest.ended_after:type_name -> google.protobuf.Timestamp
-	60,  // 69: fairlead.v1.ListJobsRequest.ended_before:type_name -> google.protobuf.Timestamp
+	57,  // 63: fairlead.v1.ListJobsRequest.labels:type_name -> fairlead.v1.ListJobsRequest.LabelsEntry
+	60,  // 64: fairlead.v1.ListJobsRequest.older_than:type_name -> google.protobuf.Duration
+	60,  // 65: fairlead.v1.ListJobsRequest.newer_than:type_name -> google.protobuf.Duration
+	61,  // 66: fairlead.v1.ListJobsRequest.submitted_after:type_name -> google.protobuf.Timestamp
+	61,  // 67: fairlead.v1.ListJobsRequest.submitted_before:type_name -> google.protobuf.Timestamp
+	61,  // 68: fairlead.v1.ListJobsRequest.ended_after:type_name -> google.protobuf.Timestamp
+	61,  // 69: fairlead.v1.ListJobsRequest.ended_before:type_name -> google.protobuf.Timestamp
 	12,  // 70: fairlead.v1.ListJobsResponse.jobs:type_name -> fairlead.v1.Job
 	12,  // 71: fairlead.v1.CancelJobResponse.job:type_name -> fairlead.v1.Job
 	12,  // 72: fairlead.v1.RetryJobResponse.job:type_name -> fairlead.v1.Job
 	12,  // 73: fairlead.v1.RunJobNowResponse.job:type_name -> fairlead.v1.Job
 	2,   // 74: fairlead.v1.JobFilter.states:type_name -> fairlead.v1.JobState
 	0,   // 75: fairlead.v1.JobFilter.class:type_name -> fairlead.v1.Class
-	57,  // 76: fairlead.v1.JobFilter.labels:type_name -> fairlead.v1.JobFilter.LabelsEntry
-	59,  // 77: fairlead.v1.JobFilter.older_than:type_name -> google.protobuf.Duration
-	59,  // 78: fairlead.v1.JobFilter.newer_than:type_name -> google.protobuf.Duration
-	60,  // 79: fairlead.v1.JobFilter.submitted_after:type_name -> google.protobuf.Timestamp
-	60,  // 80: fairlead.v1.JobFilter.submitted_before:type_name -> google.protobuf.Timestamp
-	60,  // 81: fairlead.v1.JobFilter.ended_after:type_name -> google.protobuf.Timestamp
-	60,  // 82: fairlead.v1.JobFilter.ended_before:type_name -> google.protobuf.Timestamp
+	58,  // 76: fairlead.v1.JobFilter.labels:type_name -> fairlead.v1.JobFilter.LabelsEntry
+	60,  // 77: fairlead.v1.JobFilter.older_than:type_name -> google.protobuf.Duration
+	60,  // 78: fairlead.v1.JobFilter.newer_than:type_name -> google.protobuf.Duration
+	61,  // 79: fairlead.v1.JobFilter.submitted_after:type_name -> google.protobuf.Timestamp
+	61,  // 80: fairlead.v1.JobFilter.submitted_before:type_name -> google.protobuf.Timestamp
+	61,  // 81: fairlead.v1.JobFilter.ended_after:type_name -> google.protobuf.Timestamp
+	61,  // 82: fairlead.v1.JobFilter.ended_before:type_name -> google.protobuf.Timestamp
 	33,  // 83: fairlead.v1.CountJobsRequest.filter:type_name -> fairlead.v1.JobFilter
 	33,  // 84: fairlead.v1.CancelJobsRequest.filter:type_name -> fairlead.v1.JobFilter
 	33,  // 85: fairlead.v1.RetryJobsRequest.filter:type_name -> fairlead.v1.JobFilter
 	22,  // 86: fairlead.v1.RetryJobsResponse.rejection:type_name -> fairlead.v1.Rejection
-	59,  // 87: fairlead.v1.WaitJobRequest.timeout:type_name -> google.protobuf.Duration
+	60,  // 87: fairlead.v1.WaitJobRequest.timeout:type_name -> google.protobuf.Duration
 	12,  // 88: fairlead.v1.WaitJobResponse.job:type_name -> fairlead.v1.Job
-	59,  // 89: fairlead.v1.WaitJobsRequest.timeout:type_name -> google.protobuf.Duration
+	60,  // 89: fairlead.v1.WaitJobsRequest.timeout:type_name -> google.protobuf.Duration
 	12,  // 90: fairlead.v1.WaitJobsResponse.jobs:type_name -> fairlead.v1.Job
-	58,  // 91: fairlead.v1.WaitJobsResponse.rejections:type_name -> fairlead.v1.WaitJobsResponse.RejectionsEntry
+	59,  // 91: fairlead.v1.WaitJobsResponse.rejections:type_name -> fairlead.v1.WaitJobsResponse.RejectionsEntry
 	2,   // 92: fairlead.v1.ExplainJobResponse.state:type_name -> fairlead.v1.JobState
 	5,   // 93: fairlead.v1.ExplainJobResponse.reason:type_name -> fairlead.v1.WaitReason
-	60,  // 94: fairlead.v1.ExplainJobResponse.next_time:type_name -> google.protobuf.Timestamp
-	59,  // 95: fairlead.v1.ExplainJobResponse.period:type_name -> google.protobuf.Duration
-	48,  // 96: fairlead.v1.ExplainJobResponse.slot_holders:type_name -> fairlead.v1.SlotHolder
+	61,  // 94: fairlead.v1.ExplainJobResponse.next_time:type_name -> google.protobuf.Timestamp
+	60,  // 95: fairlead.v1.ExplainJobResponse.period:type_name -> google.protobuf.Duration
+	49,  // 96: fairlead.v1.ExplainJobResponse.slot_holders:type_name -> fairlead.v1.SlotHolder
 	15,  // 97: fairlead.v1.ExplainJobResponse.wait:type_name -> fairlead.v1.JobWait
-	47,  // 98: fairlead.v1.ExplainJobResponse.budget_holders:type_name -> fairlead.v1.BudgetHolder
+	48,  // 98: fairlead.v1.ExplainJobResponse.budget_holders:type_name -> fairlead.v1.BudgetHolder
 	46,  // 99: fairlead.v1.ExplainJobResponse.delay:type_name -> fairlead.v1.DelayAccount
-	0,   // 100: fairlead.v1.SlotHolder.class:type_name -> fairlead.v1.Class
-	22,  // 101: fairlead.v1.WaitJobsResponse.RejectionsEntry.value:type_name -> fairlead.v1.Rejection
-	17,  // 102: fairlead.v1.JobService.Submit:input_type -> fairlead.v1.SubmitRequest
-	19,  // 103: fairlead.v1.JobService.SubmitBatch:input_type -> fairlead.v1.SubmitBatchRequest
-	23,  // 104: fairlead.v1.JobService.GetJob:input_type -> fairlead.v1.GetJobRequest
-	25,  // 105: fairlead.v1.JobService.ListJobs:input_type -> fairlead.v1.ListJobsRequest
-	27,  // 106: fairlead.v1.JobService.CancelJob:input_type -> fairlead.v1.CancelJobRequest
-	29,  // 107: fairlead.v1.JobService.RetryJob:input_type -> fairlead.v1.RetryJobRequest
-	31,  // 108: fairlead.v1.JobService.RunJobNow:input_type -> fairlead.v1.RunJobNowRequest
-	34,  // 109: fairlead.v1.JobService.CountJobs:input_type -> fairlead.v1.CountJobsRequest
-	36,  // 110: fairlead.v1.JobService.CancelJobs:input_type -> fairlead.v1.CancelJobsRequest
-	38,  // 111: fairlead.v1.JobService.RetryJobs:input_type -> fairlead.v1.RetryJobsRequest
-	40,  // 112: fairlead.v1.JobService.WaitJob:input_type -> fairlead.v1.WaitJobRequest
-	42,  // 113: fairlead.v1.JobService.WaitJobs:input_type -> fairlead.v1.WaitJobsRequest
-	44,  // 114: fairlead.v1.JobService.ExplainJob:input_type -> fairlead.v1.ExplainJobRequest
-	18,  // 115: fairlead.v1.JobService.Submit:output_type -> fairlead.v1.SubmitResponse
-	20,  // 116: fairlead.v1.JobService.SubmitBatch:output_type -> fairlead.v1.SubmitBatchResponse
-	24,  // 117: fairlead.v1.JobService.GetJob:output_type -> fairlead.v1.GetJobResponse
-	26,  // 118: fairlead.v1.JobService.ListJobs:output_type -> fairlead.v1.ListJobsResponse
-	28,  // 119: fairlead.v1.JobService.CancelJob:output_type -> fairlead.v1.CancelJobResponse
-	30,  // 120: fairlead.v1.JobService.RetryJob:output_type -> fairlead.v1.RetryJobResponse
-	32,  // 121: fairlead.v1.JobService.RunJobNow:output_type -> fairlead.v1.RunJobNowResponse
-	35,  // 122: fairlead.v1.JobService.CountJobs:output_type -> fairlead.v1.CountJobsResponse
-	37,  // 123: fairlead.v1.JobService.CancelJobs:output_type -> fairlead.v1.CancelJobsResponse
-	39,  // 124: fairlead.v1.JobService.RetryJobs:output_type -> fairlead.v1.RetryJobsResponse
-	41,  // 125: fairlead.v1.JobService.WaitJob:output_type -> fairlead.v1.WaitJobResponse
-	43,  // 126: fairlead.v1.JobService.WaitJobs:output_type -> fairlead.v1.WaitJobsResponse
-	45,  // 127: fairlead.v1.JobService.ExplainJob:output_type -> fairlead.v1.ExplainJobResponse
-	115, // [115:128] is the sub-list for method output_type
-	102, // [102:115] is the sub-list for method input_type
-	102, // [102:102] is the sub-list for extension type_name
-	102, // [102:102] is the sub-list for extension extendee
-	0,   // [0:102] is the sub-list for field type_name
+	47,  // 100: fairlead.v1.DelayAccount.parts:type_name -> fairlead.v1.DelayPart
+	60,  // 101: fairlead.v1.DelayPart.duration:type_name -> google.protobuf.Duration
+	0,   // 102: fairlead.v1.SlotHolder.class:type_name -> fairlead.v1.Class
+	22,  // 103: fairlead.v1.WaitJobsResponse.RejectionsEntry.value:type_name -> fairlead.v1.Rejection
+	17,  // 104: fairlead.v1.JobService.Submit:input_type -> fairlead.v1.SubmitRequest
+	19,  // 105: fairlead.v1.JobService.SubmitBatch:input_type -> fairlead.v1.SubmitBatchRequest
+	23,  // 106: fairlead.v1.JobService.GetJob:input_type -> fairlead.v1.GetJobRequest
+	25,  // 107: fairlead.v1.JobService.ListJobs:input_type -> fairlead.v1.ListJobsRequest
+	27,  // 108: fairlead.v1.JobService.CancelJob:input_type -> fairlead.v1.CancelJobRequest
+	29,  // 109: fairlead.v1.JobService.RetryJob:input_type -> fairlead.v1.RetryJobRequest
+	31,  // 110: fairlead.v1.JobService.RunJobNow:input_type -> fairlead.v1.RunJobNowRequest
+	34,  // 111: fairlead.v1.JobService.CountJobs:input_type -> fairlead.v1.CountJobsRequest
+	36,  // 112: fairlead.v1.JobService.CancelJobs:input_type -> fairlead.v1.CancelJobsRequest
+	38,  // 113: fairlead.v1.JobService.RetryJobs:input_type -> fairlead.v1.RetryJobsRequest
+	40,  // 114: fairlead.v1.JobService.WaitJob:input_type -> fairlead.v1.WaitJobRequest
+	42,  // 115: fairlead.v1.JobService.WaitJobs:input_type -> fairlead.v1.WaitJobsRequest
+	44,  // 116: fairlead.v1.JobService.ExplainJob:input_type -> fairlead.v1.ExplainJobRequest
+	18,  // 117: fairlead.v1.JobService.Submit:output_type -> fairlead.v1.SubmitResponse
+	20,  // 118: fairlead.v1.JobService.SubmitBatch:output_type -> fairlead.v1.SubmitBatchResponse
+	24,  // 119: fairlead.v1.JobService.GetJob:output_type -> fairlead.v1.GetJobResponse
+	26,  // 120: fairlead.v1.JobService.ListJobs:output_type -> fairlead.v1.ListJobsResponse
+	28,  // 121: fairlead.v1.JobService.CancelJob:output_type -> fairlead.v1.CancelJobResponse
+	30,  // 122: fairlead.v1.JobService.RetryJob:output_type -> fairlead.v1.RetryJobResponse
+	32,  // 123: fairlead.v1.JobService.RunJobNow:output_type -> fairlead.v1.RunJobNowResponse
+	35,  // 124: fairlead.v1.JobService.CountJobs:output_type -> fairlead.v1.CountJobsResponse
+	37,  // 125: fairlead.v1.JobService.CancelJobs:output_type -> fairlead.v1.CancelJobsResponse
+	39,  // 126: fairlead.v1.JobService.RetryJobs:output_type -> fairlead.v1.RetryJobsResponse
+	41,  // 127: fairlead.v1.JobService.WaitJob:output_type -> fairlead.v1.WaitJobResponse
+	43,  // 128: fairlead.v1.JobService.WaitJobs:output_type -> fairlead.v1.WaitJobsResponse
+	45,  // 129: fairlead.v1.JobService.ExplainJob:output_type -> fairlead.v1.ExplainJobResponse
+	117, // [117:130] is the sub-list for method output_type
+	104, // [104:117] is the sub-list for method input_type
+	104, // [104:104] is the sub-list for extension type_name
+	104, // [104:104] is the sub-list for extension extendee
+	0,   // [0:104] is the sub-list for field type_name
 }
 
 func init() { file_fairlead_v1_job_proto_init() }
@@ -5190,7 +5301,7 @@ func file_fairlead_v1_job_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fairlead_v1_job_proto_rawDesc), len(file_fairlead_v1_job_proto_rawDesc)),
 			NumEnums:      6,
-			NumMessages:   53,
+			NumMessages:   54,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -17,10 +17,8 @@ func (b Bulkhead) holdsMost(ready float64) bool { return float64(2*b.Jobs) > rea
 // explains reports whether the limit took much of the late jobs' waits for slots. It need not be
 // their largest part, because a wait includes the time before the limit.
 func (b Bulkhead) explains(e *Evidence) bool {
-	held := e.seconds[cell.WaitHeldBack]
-	others := e.seconds[cell.WaitOwnJobs] + e.seconds[cell.WaitReserved] +
-		e.seconds[cell.WaitNeighbours]
-	return b.Reason != Unknown && held > otherPartMin*(held+others)
+	held := e.longest[cell.WaitHeldBack].Seconds()
+	return b.Reason != Unknown && held > otherPartMin*e.grouped()[WaitSlots].Seconds()
 }
 
 // account blames the operation. runs says whether the delayed lane has its jobs.

@@ -38,3 +38,13 @@ func TestLimitedOperationsAreStoredFromLevel11(t *testing.T) {
 		}
 	}
 }
+
+func TestFailoversAreStoredFromLevel15(t *testing.T) {
+	for level, want := range map[int]cause.Reason{
+		cell.Level9: cause.Unknown, cell.Level14: cause.Unknown, cell.Level15: cause.Failover,
+	} {
+		if got := cause.Failover.AtLevel(level); got != want {
+			t.Errorf("level %d stores a failover as %v, want %v", level, got, want)
+		}
+	}
+}

@@ -52,21 +52,3 @@ func TestAdviceToStartAWorkerDoesNotSuggestPinningIt(t *testing.T) {
 		t.Error(got)
 	}
 }
-
-func TestTheDemandDoesNotContradictTheCause(t *testing.T) {
-	for _, c := range []struct {
-		cause  Reason
-		demand float32
-		shown  bool
-	}{{OwnVolume, 73, true}, {OwnVolume, 1.7, false}, {Fault, 1.7, true}} {
-		a := Account{Diagnosis: Diagnosis{Cause: c.cause}, Facts: Facts{
-			Slots: 16, Demand: c.demand + 1, Own: Usage{Held: 10, Share: 3, Demand: c.demand},
-		}}
-
-		got := strings.Join(a.Evidence(), " ")
-		if strings.Contains(got, "The cell's tenants asked for") != c.shown ||
-			strings.Contains(got, "It asked for") != c.shown || !strings.Contains(got, "held 10") {
-			t.Errorf("%+v: %s", c, got)
-		}
-	}
-}

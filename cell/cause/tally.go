@@ -1,6 +1,10 @@
 package cause
 
-import "github.com/fairlead/fairlead/cell"
+import (
+	"slices"
+
+	"github.com/fairlead/fairlead/cell"
+)
 
 // namedJobsMin is the part of the late jobs that one tenant must have delayed to be named. One of
 // many floods may lead for a moment, which does not make it the cause of a whole period.
@@ -20,7 +24,7 @@ func (t *Tally) Add(diagnosis Diagnosis, jobs int64) {
 
 // Diagnosis returns the one that covers the most jobs.
 func (t *Tally) Diagnosis() Diagnosis {
-	diagnosis := Diagnosis{Cause: largest(t.jobs[:])}
+	diagnosis := Diagnosis{Cause: Reason(slices.Index(t.jobs[:], slices.Max(t.jobs[:])))}
 	if diagnosis.Cause.ByOthers() && t.suspects.weights[0] >= namedJobsMin*t.jobs[diagnosis.Cause] {
 		diagnosis.Neighbour = t.suspects.names[0]
 	}

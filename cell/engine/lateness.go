@@ -17,6 +17,17 @@ type Lateness struct {
 	Cause     uint8         // a cause.Reason; below cell.Level9, only a category
 	Neighbour cell.TenantID
 	Short     bool // the lane held less than its reservation
+
+	// The remaining fields need cell.Level15, and so does a report of a lane that is not late yet,
+	// whose Weight is 0. The lists are those of a cause.Charges.
+	Wait, EndedParts, OverdueParts []LatePart
+	Slots                          int64 // that the workers had before the backlog
+}
+
+// LatePart is the time that one cause.Reason has added.
+type LatePart struct {
+	Cause  uint8
+	Millis int64
 }
 
 func (l *Lateness) fields(w *wire) {
@@ -28,4 +39,13 @@ func (l *Lateness) fields(w *wire) {
 	unsigned(w, &l.Cause)
 	text(w, &l.Neighbour)
 	w.bool(&l.Short)
+	w.later()
+	signed(w, &l.Slots)
+	for _, parts := range [...]*[]LatePart{&l.Wait, &l.EndedParts, &l.OverdueParts} {
+		sized(w, parts, 2)
+		for i := range *parts {
+			unsigned(w, &(*parts)[i].Cause)
+			signed(w, &(*parts)[i].Millis)
+		}
+	}
 }

@@ -38,7 +38,6 @@ func TestPassedJobsDoNotHideATenantsDemand(t *testing.T) {
 	}
 }
 
-// A new cause needs no confirmation while the front of the queue is on time.
 func TestPassedJobsDoNotProlongALiftedCap(t *testing.T) {
 	s := newEvenScene(t, 100, 0.3, defaultIsolation())
 	tenant := s.streams[0]
@@ -57,6 +56,6 @@ func TestPassedJobsDoNotProlongALiftedCap(t *testing.T) {
 
 	standing, _ := s.lead.Query().Measures(s.now).Standing(s.lane)
 	if got := standing.Now.Cause; got != cause.OwnVolume {
-		t.Errorf("the cause is %v, want own_volume", got)
+		t.Errorf("the cause is %v, want own_volume: %s", got, standing.Account().Parts.Text())
 	}
 }

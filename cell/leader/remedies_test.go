@@ -144,8 +144,8 @@ func (s *blameScene) operationOf(p *plan) cell.Operation {
 	return ""
 }
 
-func (s *blameScene) addWorker(slots int, operations ...cell.Operation) {
-	k := s.worker(fmt.Sprint("added", len(s.workers)), slots, 0)
+func (x *incident) addWorker(slots int, operations ...cell.Operation) {
+	k := x.worker(fmt.Sprint("added", len(x.workers)), slots, 0)
 	k.offer, k.prompt, k.every = operations, true, 3*time.Second
 	k.start()
 }

@@ -17,8 +17,8 @@ func TestASuspectedWorkerIsNoOutage(t *testing.T) {
 			changes: cause.Changes{Worker: faulty, WorkersHeld: 4},
 		})
 
-		if got := x.judged.Origin.Reason(); got != want {
-			t.Errorf("with the faulty worker %q, the origin is %v, want %v", faulty, got, want)
+		if got := x.judged.Trouble; got != want {
+			t.Errorf("with the faulty worker %q, the trouble is %v, want %v", faulty, got, want)
 		}
 	}
 }

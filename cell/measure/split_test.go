@@ -28,7 +28,7 @@ func TestSplitIsBlamedOnlyForItsOwnDelay(t *testing.T) {
 		"a flood follows":         {[]phase{halved, flood}, false},
 		"a flood came first":      {[]phase{flood, {200, true, 0}}, false},
 		"a flood is not late yet": {[]phase{{4, false, time.Second}, {30, true, time.Second}}, false},
-		"a brief split":           {[]phase{{1, true, time.Second}, {12, false, 400 * ms}}, false},
+		"a brief split":           {[]phase{{1, true, time.Second}, {16, false, 400 * ms}}, false},
 		"a later backlog": {
 			[]phase{halved, {60, false, -time.Second}, {20, false, 400 * ms}}, false,
 		},

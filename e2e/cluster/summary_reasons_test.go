@@ -62,6 +62,7 @@ var reasonsExempt = map[string]string{
 		MOVE_STALE WRONG_MODE LANE_FILLED CURSOR_LOST NOT_TRACKED POLICY_STALE BAD_RECORDS`,
 	"it is one job's turn, and never the cause of a delay": `own_queue turn class_slots held_back kept
 		reservation`,
+	"it lasts seconds, and an unavailable cell is reported as such": `failover`,
 	"no SLO covers the job": `sidelined not_before backoff after sequence receiver running ended`,
 }
 

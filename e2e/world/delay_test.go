@@ -220,7 +220,7 @@ func incidents() []delaySituation {
 	}, {
 		name: "general growth", fleet: workersOf(6, 4),
 		provoke: unequalTenants(func(_ *isolationRig, addLoad func(float64)) { addLoad(2.5) }),
-		text:    "there were too few workers for the total load", who: cause.Platform,
+		text:    "probably there were too few workers for the total load", who: cause.Platform,
 		status: "cell-b has more work than",
 	}, {
 		name: "a neighbor's flood", fleet: workersOf(12, 4),

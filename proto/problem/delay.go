@@ -6,6 +6,8 @@ import (
 	"strings"
 	"time"
 
+	"google.golang.org/protobuf/types/known/durationpb"
+
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/cause"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -25,6 +27,8 @@ func DelayTo(a cause.Account, operator bool) *pb.DelayAccount {
 		Operation: string(a.Operation), WorkerLabels: a.Labels,
 		Neighbour: string(a.Neighbour), NeighbourCell: string(a.NeighbourCell),
 		AdvisedSlots: a.Advised, NeighbourHangs: a.NeighbourHangs, Worker: a.Worker, Hangs: a.Hangs,
+		Parts: PartsTo(a.Parts), Responsible: PartiesTo(a.Parties()),
+		Ended: a.Facts.Ended, InBatch: a.Facts.InBatch, Succeeds: a.Facts.Succeeds,
 	}
 	if a.Cause.Category() == cause.OwnLimit && a.Cause != cause.OwnLimit {
 		m.Limit = m.Reason
@@ -41,12 +45,51 @@ func Delay(m *pb.DelayAccount) cause.Account {
 		NeighbourCell: cell.ID(m.GetNeighbourCell()),
 		Advised:       m.GetAdvisedSlots(), NeighbourHangs: m.GetNeighbourHangs(),
 		Worker: m.GetWorker(), Hangs: m.GetHangs(),
-		Facts: cause.Facts{
-			Ended:    slices.Contains(m.GetEvidence(), cause.EndedText),
-			InBatch:  slices.Contains(m.GetEvidence(), cause.InBatchText),
-			Succeeds: slices.Contains(m.GetEvidence(), cause.SucceedsText),
-		},
+		Facts: cause.Facts{Ended: m.GetEnded(), InBatch: m.GetInBatch(), Succeeds: m.GetSucceeds()},
+		Parts: Parts(m.GetParts()), Sides: parties(m.GetResponsible()),
 	}
+}
+
+// DivisionText says what a backlog's longest wait went to, as in "own jobs 62 s, silent workers 4 s".
+// It is empty if that is unknown.
+func DivisionText(m *pb.DelayAccount) string { return Parts(m.GetParts()).Text() }
+
+// ResponsibleText names who is responsible for a delay, as in "the tenant and the platform".
+func ResponsibleText(m *pb.DelayAccount) string { return Delay(m).ResponsibleText() }
+
+// PartsTo converts a division for the API.
+func PartsTo(parts cause.Parts) (all []*pb.DelayPart) {
+	const secondsMax = 9e9 // of a time.Duration
+
+	for _, p := range parts {
+		took := time.Duration(min(p.Seconds, secondsMax) * float64(time.Second)).Round(time.Millisecond)
+		all = append(all, &pb.DelayPart{Reason: p.Cause.String(), Duration: durationpb.New(took)})
+	}
+	return all
+}
+
+// Parts converts a division from the API.
+func Parts(all []*pb.DelayPart) (parts cause.Parts) {
+	for _, m := range all {
+		p := cause.Part{Cause: cause.Named(m.GetReason()), Seconds: m.GetDuration().AsDuration().Seconds()}
+		parts = parts.Plus(cause.Parts{p}, 1)
+	}
+	return parts
+}
+
+// PartiesTo converts responsible parties for the API.
+func PartiesTo(all []cause.Party) (names []string) {
+	for _, p := range all {
+		names = append(names, p.Name())
+	}
+	return names
+}
+
+func parties(names []string) (all []cause.Party) {
+	for _, name := range names {
+		all = append(all, cause.PartyNamed(name))
+	}
+	return all
 }
 
 // Reason returns what one job waits for. e may be nil.

@@ -10,6 +10,7 @@ import (
 	"github.com/fairlead/fairlead/cell/replica"
 	"github.com/fairlead/fairlead/cell/sched"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/problem"
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
@@ -100,5 +101,6 @@ func ledgerLaneTo(class cell.Class, l *hours.Lane) *pb.LedgerLane {
 		Cause: uint32(l.Cause.Category()), Reason: uint32(l.Cause),
 		Neighbour: string(l.Neighbour), Short: l.Short, Away: l.Away, WasAway: l.WasAway,
 		Used: int64(l.Used), Reserved: int64(l.Reserved),
+		Wait: problem.PartsTo(l.Wait), Beyond: problem.PartsTo(l.Beyond),
 	}
 }

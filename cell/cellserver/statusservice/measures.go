@@ -73,6 +73,7 @@ func (s *Service) measureRound(ctx context.Context) error {
 	var of *measure.Cell
 	var round *measure.Round
 	if err := s.withMeasures(func(v replica.View, m *measure.Cell) {
+		s.inheritBacklogs(m)
 		of, round = m, m.BeginRound()
 		round.SetHeld(heldSlots(v.Leader))
 	}); err != nil {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/cause"
+	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/history/hours"
 )
 
@@ -32,7 +33,8 @@ func (r *Recorder) Causes(ctx context.Context, from, to cell.Instant) ([]LaneCau
 		read[start] = true
 		for _, w := range s.Waits {
 			if late := w.Waits.AllLate(); len(w.Blames) > 0 && late >= worst[w.Lane].Late {
-				worst[w.Lane] = LaneCause{Diagnosis: w.diagnosis(), Lane: w.Lane, Late: late}
+				diagnosis, _ := w.diagnosis()
+				worst[w.Lane] = LaneCause{Diagnosis: diagnosis, Lane: w.Lane, Late: late}
 			}
 		}
 	}
@@ -60,4 +62,42 @@ func (r *Recorder) Causes(ctx context.Context, from, to cell.Instant) ([]LaneCau
 	return slices.SortedFunc(maps.Values(worst), func(a, b LaneCause) int {
 		return cmp.Or(cmp.Compare(b.Late, a.Late), cmp.Compare(a.Lane.Tenant, b.Lane.Tenant))
 	}), ctx.Err()
+}
+
+// lastReport is the latest report of backlogs, which may have taken several entries.
+type lastReport struct {
+	at    cell.Instant
+	lanes []engine.Lateness
+}
+
+func (l *lastReport) add(now cell.Instant, lanes []engine.Lateness) {
+	const entriesApartMax = 2 * time.Second // reports are further apart
+
+	if now.Sub(l.at) > entriesApartMax {
+		l.lanes = nil
+	}
+	l.at, l.lanes = now, append(l.lanes, lanes...)
+}
+
+// Backlog is what a leader has reported of a lane's backlog.
+type Backlog struct {
+	Lane  cell.Lane
+	Cause cause.Reason
+	Wait  cause.Parts
+	Slots int64
+}
+
+// Backlogs returns the latest report, unless it is older than since. A new leader continues its
+// ledgers.
+func (r *Recorder) Backlogs(since cell.Instant) (all []Backlog) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.reported.at < since {
+		return nil
+	}
+
+	for _, l := range r.reported.lanes {
+		all = append(all, Backlog{l.Lane, cause.Numbered(uint32(l.Cause)), partsOf(l.Wait), l.Slots})
+	}
+	return all
 }

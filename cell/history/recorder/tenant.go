@@ -110,7 +110,8 @@ func (s *sums) recordOf(start cell.Instant, id cell.TenantID) hours.Record {
 	for _, w := range s.Waits {
 		if w.Lane.Tenant == id && w.Lane.Class.Valid() {
 			l := lane(w.Lane.Class)
-			l.Waits, l.Diagnosis = w.Waits, w.diagnosis()
+			l.Waits, l.Wait = w.Waits, w.Charges.Wait.Known()
+			l.Diagnosis, l.Beyond = w.diagnosis()
 		}
 	}
 	return r

@@ -140,3 +140,44 @@ func BenchmarkTenantMonth(b *testing.B) {
 		})
 	}
 }
+
+func TestTheTimeBeyondTheTargetDecidesTheCauseOfAnHour(t *testing.T) {
+	part := func(r cause.Reason, millis int64) engine.LatePart {
+		return engine.LatePart{Cause: uint8(r), Millis: millis}
+	}
+	wait := []engine.LatePart{part(cause.OwnVolume, 55_000), part(cause.NoWorker, 20_000)}
+
+	run(t, func(t *testing.T, w *recordedCell) {
+		w.apply(time.Minute)
+		e, err := engine.DecodeEntry(engine.AppendEntry(nil, &engine.Entry{
+			Time: w.now, Lateness: []engine.Lateness{{
+				Lane: cell.Lane{Tenant: "acme", Class: cell.ClassBatch}, Overdue: 2, PPM: 950_000,
+				Cause: uint8(cause.OwnVolume), Weight: 5, Wait: wait,
+				EndedParts:   []engine.LatePart{part(cause.OwnVolume, 20_000)},
+				OverdueParts: []engine.LatePart{part(cause.NoWorker, 15_000)},
+			}, {
+				Lane: cell.Lane{Tenant: "globex", Class: cell.ClassBatch}, Wait: wait, // not late yet
+			}},
+		}))
+		w.must(err)
+		w.log = append(w.log, e)
+		w.Apply(w.state, uint64(2*len(w.log)), e)
+
+		if all := w.Backlogs(w.now); len(all) != 2 || all[1].Wait.Total() != 75 {
+			t.Errorf("the next leader inherits %v", all)
+		}
+		if all := w.Backlogs(w.now.Add(time.Second)); all != nil {
+			t.Errorf("a much later leader inherits %v", all)
+		}
+
+		w.apply(3 * time.Hour)
+		w.Sync()
+		records, err := w.Tenant(t.Context(), "acme", midnight)
+		w.must(err)
+		l := records[0].Lanes[1]
+		if l.Cause != cause.NoWorker || l.Wait.Text() != "own jobs 55 s, no worker 20 s" ||
+			l.Beyond.Text() != "no worker 30 s, own jobs 20 s" {
+			t.Errorf("got %+v", l)
+		}
+	})
+}

@@ -124,14 +124,31 @@ func TestADrainedBudgetIsOurs(t *testing.T) {
 	miss(&f.Hours[5], hours.Waits{Late: 20}, cause.Diagnosis{Cause: cause.Drained, Neighbour: "hooli"})
 
 	for operator, want := range map[bool]string{
-		false: "Ours: Other tenants' jobs used up a budget that tenants share.",
-		true:  "Ours: Jobs of hooli used up a budget that tenants share.",
+		false: "Ours: Probably other tenants' jobs used up a budget that tenants share.",
+		true:  "Ours: Probably jobs of hooli used up a budget that tenants share.",
 	} {
 		f.Operator = operator
 		missed := contract.Write(f).Missed[0]
 		if got := missed.Whose + ": " + missed.Text; got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
+	}
+}
+
+func TestAMissedHourShowsItsDivision(t *testing.T) {
+	f := month()
+	miss(&f.Hours[5], hours.Waits{Late: 20}, cause.Diagnosis{Cause: cause.OwnVolume})
+	for i := range f.Hours[5].Lanes {
+		l := &f.Hours[5].Lanes[i]
+		l.Wait = cause.Parts{{Cause: cause.OwnVolume, Seconds: 62}, {Cause: cause.NoWorker, Seconds: 40}}
+		l.Beyond = l.Wait
+	}
+
+	m := contract.Write(f).Missed[0]
+	if m.Whose != "Yours" || strings.Join(m.Responsible, " ") != "tenant platform" || len(m.Parts) != 2 ||
+		!strings.Contains(m.Text, "Both the tenant and the platform") ||
+		!strings.Contains(m.Text, "own jobs 62 s, no worker 40 s") {
+		t.Errorf("got %v", m)
 	}
 }
 

@@ -260,7 +260,10 @@ func AddDiagnosis(desc *output.Fields, m *pb.GetTenantMeasuresResponse) {
 		delay := problem.DelayOfLane(o)
 		desc.Line("SLO, "+output.Enum(l.GetClass(), "CLASS_"), attainment(o, o.GetNow()))
 		desc.Line("Cause", delay.Text())
-		desc.Line("Responsible", string(delay.Responsible()))
+		if len(delay.Parts) > 0 {
+			desc.Line("Wait", delay.Parts.Text())
+		}
+		desc.Line("Responsible", delay.ResponsibleText())
 		desc.Line("Mitigation", delay.Mitigation(cmp.Or(o.GetCell(), "its cell")))
 	}
 }

@@ -204,18 +204,20 @@ type explanation struct {
 
 // finding is one cause of a wait.
 type finding struct {
-	Reason      string   `json:"reason"`
-	Cause       string   `json:"cause"`
-	Jobs        string   `json:"jobs"`
-	Responsible string   `json:"responsible"`
-	Evidence    []string `json:"evidence"`
-	Next        string   `json:"next"`
-	Command     string   `json:"command,omitempty"`
+	Reason      string `json:"reason"`
+	Cause       string `json:"cause"`
+	Jobs        string `json:"jobs"`
+	Responsible string `json:"responsible"`
+	// Wait divides the longest wait, if that is known.
+	Wait     string   `json:"wait,omitempty"`
+	Evidence []string `json:"evidence"`
+	Next     string   `json:"next"`
+	Command  string   `json:"command,omitempty"`
 	// Then is a command that follows the first.
 	Then string `json:"then,omitempty"`
 
 	budget    string // that its example waits for
-	operation string // of its example
+	operation string // that it names, or of its example
 }
 
 type problemLine struct {
@@ -256,8 +258,11 @@ func (e *explanation) print(s *cli.Session) error {
 		var desc output.Fields
 		desc.Line("Jobs", f.Jobs)
 		desc.Line("Cause", f.Cause+" ("+f.Reason+")")
+		if f.Wait != "" {
+			desc.Line("Wait", f.Wait)
+		}
 		desc.Line("Responsible", f.Responsible)
-		if i == 0 || s.Out.Wide() {
+		if len(f.Evidence) > 0 && (i == 0 || s.Out.Wide()) {
 			desc.Line("Evidence", wrapped(s, f.Evidence...))
 		}
 		desc.Line("Next", wrapped(s, f.Next)+commandLine(s, f.Command)+commandLine(s, f.Then))

@@ -29,7 +29,8 @@ const (
 
 func findingOf(a cause.Account, tenant, in, job string) finding {
 	f := finding{
-		Reason: a.Cause.String(), Cause: a.Text(), Responsible: string(a.Responsible()),
+		Reason: a.Cause.String(), Cause: a.Text(), Responsible: a.ResponsibleText(),
+		Wait: a.Parts.Text(), operation: string(a.Operation),
 		Evidence: []string{}, Next: a.Mitigation(cmp.Or(in, "the tenant's cell")),
 	}
 
@@ -63,9 +64,6 @@ func (e *explainer) lateFinding(
 		late.who, cli.ClassText(late.class), output.ProtoDuration(late.target))
 	if !problem.Overdue(late.oldest.AsDuration(), late.target.AsDuration()) {
 		f.Jobs += "none is overdue now"
-		if i := slices.Index(f.Evidence, cause.EndedText); i >= 0 {
-			f.Evidence[i] = "The cause has ended."
-		}
 		f.Next = "No action is needed unless the delay returns."
 		f.Command, f.Then = "", ""
 		return f
@@ -80,6 +78,7 @@ func (e *explainer) lateFinding(
 	}
 	if ready, _ := e.jobs(ctx, late.tenant, filter); len(ready) > 0 {
 		if why := e.why(ctx, ready[len(ready)/2]); why.GetState() == readyState {
+			f.operation = cmp.Or(f.operation, ready[len(ready)/2].GetJob().GetOperation())
 			f.addJob(why, "For example, "+why.GetJobId()+": ")
 		}
 	}
@@ -115,7 +114,7 @@ func (e *explainer) jobFinding(
 		subject = why.GetHolders()[0]
 	}
 	f := findingOf(a, tenant, in, subject)
-	f.operation = j.GetJob().GetOperation()
+	f.operation = cmp.Or(f.operation, j.GetJob().GetOperation())
 	if delay == nil && reason == cause.Paused {
 		f.Command = "" // the job's message has the command for this kind of pause
 	}

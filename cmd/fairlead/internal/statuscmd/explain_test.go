@@ -29,7 +29,7 @@ func TestThrottlingHasTheCommandOfItsProblem(t *testing.T) {
 	const want = "fairlead operation resume sms"
 
 	var x explainer
-	x.add(finding{Reason: "throttled", Evidence: []string{"sms is paused."}, Command: "fairlead top"})
+	x.add(finding{operation: "sms", Reason: "throttled", Evidence: []string{"sms is paused."}, Command: "fairlead top"})
 	x.addProblems(&pb.Health{Problems: []*pb.Problem{
 		{Kind: problem.Throttled, Name: "sms", Command: want},
 	}})
@@ -66,7 +66,7 @@ func TestProbationDoesNotTakeTheCommandToResume(t *testing.T) {
 	const want = "fairlead job list"
 
 	var x explainer
-	x.add(finding{Reason: "probation", Cause: "workers died while running pdf", Command: want})
+	x.add(finding{Reason: "probation", operation: "pdf", Command: want})
 	x.addProblems(&pb.Health{Problems: []*pb.Problem{
 		{Kind: problem.Throttled, Name: "pdf", Command: "fairlead operation resume pdf"},
 	}})
@@ -123,15 +123,19 @@ func TestACountOfEarlierLateJobsHasItsPeriod(t *testing.T) {
 	}
 }
 
-func TestNoBacklogIsClaimedUnlessAJobIsOverdue(t *testing.T) {
-	m := &pb.DelayAccount{Reason: "fault", Evidence: []string{cause.EndedText}}
-	for oldest, want := range map[time.Duration]string{
-		0: "The cause has ended.", time.Minute: cause.EndedText,
-	} {
-		late := lateJobs{oldest: durationpb.New(oldest), target: durationpb.New(time.Second)}
-		f := new(explainer).lateFinding(t.Context(), late, problem.Delay(m), m)
-		if got := strings.Join(f.Evidence, " "); got != want {
-			t.Errorf("after %v: got %q, want %q", oldest, got, want)
-		}
+func TestAFindingReadsFieldsAndNotSentences(t *testing.T) {
+	a := cause.Account{
+		Diagnosis: cause.Diagnosis{Cause: cause.Fault}, Facts: cause.Facts{Ended: true},
+		Parts: cause.Parts{{Cause: cause.OwnVolume, Seconds: 62}, {Cause: cause.Fault, Seconds: 40}},
+		Sides: []cause.Party{cause.Tenant, cause.Platform},
+	}
+	m := problem.DelayTo(a, true)
+	m.Evidence = nil
+
+	late := lateJobs{oldest: durationpb.New(time.Minute), target: durationpb.New(time.Second)}
+	f := new(explainer).lateFinding(t.Context(), late, problem.Delay(m), m)
+	if f.Wait != "own jobs 62 s, silent workers 40 s" || f.Next != a.Mitigation("") ||
+		f.Responsible != "the tenant and the platform" {
+		t.Errorf("got %+v", f)
 	}
 }

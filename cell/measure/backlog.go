@@ -1,0 +1,252 @@
+package measure
+
+import (
+	"cmp"
+	"math"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/cause"
+	"github.com/fairlead/fairlead/cell/tenancy"
+)
+
+// This file keeps the ledger of each backlog.
+
+const (
+	// ledgerFrom is the wait from which a backlog has a ledger, even if its jobs are not late yet.
+	ledgerFrom = 5 * time.Second
+	// A lane gets used to a new number of slots within about fleetSpan, or fleetSpanBacklog while it
+	// has a backlog.
+	fleetSpan, fleetSpanBacklog = 30 * time.Second, 5 * time.Minute
+	// The time that missing workers have cost shows within about owedSpan, if at all.
+	owedSpan = time.Minute
+	// Slots count as missing from this part on, if their workers have died or have stopped.
+	deadMin, stoppedMin = 0.1, 0.2
+)
+
+// backlog is what a lane remembers about its present backlog.
+type backlog struct {
+	cause.Diagnosis // the ledger's
+
+	ledger  cause.Ledger
+	updated cell.Instant
+	opened  bool // the ledger has the time before this leader
+	// pace is the time that each waiting job added, when the tenant's own jobs last held up the lane.
+	pace    cause.Part
+	missing float64 // the part of the slots, in the round before
+	// owed is the time that missing workers have cost, and by which the wait has yet to grow.
+	owed cause.Part
+}
+
+// inquiry is a backlog's part of a round.
+type inquiry struct {
+	backlog
+
+	evidence  *cause.Evidence // nil if the late jobs expired, so that the ledger stays as it is
+	target    time.Duration
+	longest   time.Duration // see LaneSample
+	ended     int64         // late waits
+	waited    time.Duration // their total
+	pause     *tenancy.Pause
+	probation cell.Operation
+	capped    bool // the tenant has a running cap
+
+	keysWithheld                bool           // see LaneSample
+	awaited                     cell.Operation // likewise
+	moving, split, beganInSplit bool           // likewise
+
+	// Decide sets the remaining fields.
+	account *cause.Account
+	outage  cause.Account // that holds up the lane now, if any
+	charges cause.Charges
+}
+
+// beginInquiry takes the evidence of a lane's backlog, and copies what Decide needs.
+func (r *Round) beginInquiry(t *lateness, data *laneData, within time.Duration) *inquiry {
+	if r.began.Sub(t.backlog.updated) > max(calmTime(within), 2*r.interval()) {
+		t.backlog = backlog{}
+	}
+	data.judged.Was = t.backlog.Diagnosis
+	if data.late == 0 && t.evidence == nil {
+		return nil
+	}
+
+	inq := &inquiry{
+		backlog: t.backlog, evidence: t.evidence, target: within, ended: t.unjudged, waited: t.waited,
+	}
+	t.evidence, t.unjudged, t.waited = nil, 0, 0
+	return inq
+}
+
+// settle charges the growth of a lane's longest wait, and reads its account from the ledger.
+func (r *Round) settle(data *laneData, verdict *cause.Verdict) {
+	inq := data.inquiry
+	known := inq.Cause != cause.Unknown || inq.keysWithheld || inq.evidence.SeenEnough()
+	r.charge(data, verdict)
+	if !known {
+		return
+	}
+
+	// On average, half of a burst is ahead of each of its jobs.
+	ahead := inq.pace
+	ahead.Seconds *= data.judged.Unusual() / 2
+	a, overdue := inq.ledger.Account(inq.target, ahead)
+	inq.Diagnosis, inq.charges = a.Diagnosis, cause.Charges{Wait: a.Parts, Overdue: overdue}
+	if inq.ended > 0 {
+		each := inq.ledger.Beyond(inq.waited/time.Duration(inq.ended), inq.target)
+		inq.charges.Ended = inq.charges.Ended.Plus(each, float64(inq.ended))
+	}
+
+	// An outage or a pause needs action, whoever is responsible for the wait so far.
+	if inq.outage.Cause != cause.Unknown {
+		inq.outage.Parts, inq.outage.Sides = a.Parts, a.Sides
+		a = inq.outage
+	}
+	a.Facts.Ended = data.hasEnded(a.Cause, verdict)
+	a.Facts.Draining = a.Facts.Stale && data.judged.Load.Shrinking()
+	inq.account = &a
+}
+
+// charge divides the growth of a lane's longest wait as its measured parts have grown. A wait for
+// slots goes first to the workers that are missing, up to the time that they have cost.
+func (r *Round) charge(data *laneData, verdict *cause.Verdict) {
+	inq, ledger := data.inquiry, &data.inquiry.ledger
+	grown := ledger.Advance(r.interval(), inq.evidence, inq.longest)
+	if !inq.opened {
+		r.open(inq)
+	}
+
+	// A worker's silence is noticed only after some seconds.
+	missing, loss := r.missing(data, verdict)
+	unnoticed := 0.0
+	if data.pool.silent > 0 {
+		unnoticed = max(0, missing-inq.missing) * min(r.cell.Quiet, ledgerFrom).Seconds()
+		ledger.Refund(unnoticed)
+	}
+	inq.missing = missing
+
+	leverage := verdict.Leverage(&data.judged, data.fleet)
+	inq.owed.Seconds *= math.Exp(-r.elapsed / owedSpan.Seconds())
+	if missing > 0 {
+		inq.owe(loss.Cause, leverage*(missing*r.elapsed+unnoticed))
+	} else {
+		loss = earlier(inq.owed.Cause)
+	}
+
+	due := ledger.Due()
+	for p, d := range grown {
+		if d == 0 {
+			continue
+		}
+
+		part, weight := cell.WaitPart(p), float64(d)/float64(grown.Total())
+		found, seconds := r.explain(data, verdict, part), due*weight
+		if found.Responsible() == cause.Tenant && (missing == 0 || inq.pace.Seconds == 0) {
+			inq.pace = cause.Part{Cause: found.Cause, Seconds: data.judged.Pace() * (1 - missing)}
+		}
+
+		switch paid := min(seconds, inq.owed.Seconds); {
+		case part == cell.WaitNoWorker:
+			inq.owe(found.Cause, -paid)
+		case part == cause.WaitSlots && inq.owed.Seconds > 0:
+			ledger.Charge(loss, paid)
+			inq.owed.Seconds, seconds = inq.owed.Seconds-paid, seconds-paid
+		}
+		ledger.Charge(found, seconds)
+
+		if weight > 0.5 && inq.stops(&found, part) {
+			inq.outage = found
+		} else if part == cause.WaitSlots && missing > 0 && r.lostIn(data.pool) > lostMax && r.losing {
+			inq.outage = loss
+		}
+	}
+	inq.owed.Seconds = min(inq.owed.Seconds, leverage*data.longest.Seconds())
+}
+
+func (inq *inquiry) owe(to cause.Reason, seconds float64) {
+	inq.owed = cause.Part{Cause: to, Seconds: inq.owed.Seconds + seconds}
+}
+
+// open charges the time before this leader. Beyond the failover itself, it belongs to the cause that
+// the backlog has brought with it, if any.
+func (r *Round) open(inq *inquiry) {
+	inq.opened = true
+	inherited := inq.evidence.Inherited()
+	gap := min(inherited, r.gap).Seconds()
+	rest := inherited.Seconds() - gap - inq.ledger.Total()
+
+	before := inq.Cause
+	if inq.keysWithheld {
+		before = cmp.Or(before, cause.Move)
+	}
+	if rest > 0 {
+		inq.ledger.Charge(earlier(before), rest)
+	}
+	if gap > 0 {
+		inq.ledger.Charge(earlier(cause.Failover), gap)
+	}
+}
+
+// stops reports whether a cause is a pause or an outage that is being observed now.
+func (inq *inquiry) stops(a *cause.Account, part cell.WaitPart) bool {
+	absent := a.Cause == cause.NoWorker && part == cell.WaitNoWorker && inq.evidence.SeenEnough()
+	return !a.Facts.Stale &&
+		(absent || a.Cause.Category() == cause.Fault || inq.evidence.Blocked == cause.Paused)
+}
+
+// missing returns the part of its earlier slots that a lane's pool lacks, and why. A worker that has
+// been replaced is not missing.
+func (r *Round) missing(data *laneData, verdict *cause.Verdict) (float64, cause.Account) {
+	p := data.pool
+	before := cmp.Or(data.fleet, p.installed, 1)
+	switch part := 1 - (p.installed-float64(p.silent))/before; {
+	case data.ownWorkers:
+	case r.losing && part > deadMin:
+		return part, verdict.AccountOfFault()
+	case part > stoppedMin:
+		a := cause.Account{Diagnosis: cause.Diagnosis{Cause: cause.WorkersLost}}
+		a.Facts.Slots, a.Facts.EarlierSlots = float32(p.installed), float32(before)
+		return part, a
+	}
+	return 0, cause.Account{}
+}
+
+// followFleet returns the slots that a lane is used to.
+func (r *Round) followFleet(data *laneData) float64 {
+	span := fleetSpan
+	if data.inquiry != nil {
+		span = fleetSpanBacklog
+	}
+
+	if slots := data.pool.installed; data.fleet == 0 || (!r.losing && slots > 0) {
+		return slots + (cmp.Or(data.fleet, slots)-slots)*math.Exp(-r.elapsed/span.Seconds())
+	}
+	return data.fleet
+}
+
+// endInquiry stores a lane's ledger, and the account of its late jobs. Accounts are never modified,
+// because readers share them.
+func (r *Round) endInquiry(l *lane, inq *inquiry, late int64) {
+	t := l.lateness
+	if id := inq.Neighbour; id != "" && r.c.byID[id] == nil { // it was deleted during the round
+		inq.Forget(id)
+		inq.ledger.Forget(id)
+		if inq.account != nil {
+			inq.account.Forget(id)
+		}
+	}
+	t.backlog = inq.backlog
+	t.backlog.updated = r.began
+	if late == 0 {
+		return
+	}
+
+	t.lastLate = r.began
+	t.charges.Add(inq.charges)
+	r.c.attribute(l, inq.Diagnosis, late)
+	if inq.account != nil {
+		t.account = inq.account
+	} else if t.account == nil || t.account.Diagnosis != inq.Diagnosis {
+		t.account = &cause.Account{Diagnosis: inq.Diagnosis}
+	}
+}

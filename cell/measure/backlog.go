@@ -68,6 +68,8 @@ func (r *Round) beginInquiry(t *lateness, data *laneData, within time.Duration) 
 	}
 	data.judged.Was = t.backlog.Diagnosis
 	if data.late == 0 && t.evidence == nil {
+		t.backlog.ledger.Shrink(data.longest)
+		t.backlog.owed.Seconds = min(t.backlog.owed.Seconds, data.longest.Seconds())
 		return nil
 	}
 
@@ -81,6 +83,11 @@ func (r *Round) beginInquiry(t *lateness, data *laneData, within time.Duration) 
 // settle charges the growth of a lane's longest wait, and reads its account from the ledger.
 func (r *Round) settle(data *laneData, verdict *cause.Verdict) {
 	inq := data.inquiry
+	defer inq.chargeEnded()
+	if inq.evidence == nil {
+		return
+	}
+
 	known := inq.Cause != cause.Unknown || inq.keysWithheld || inq.evidence.SeenEnough()
 	r.charge(data, verdict)
 	if !known {
@@ -92,10 +99,6 @@ func (r *Round) settle(data *laneData, verdict *cause.Verdict) {
 	ahead.Seconds *= data.judged.Unusual() / 2
 	a, overdue := inq.ledger.Account(inq.target, ahead)
 	inq.Diagnosis, inq.charges = a.Diagnosis, cause.Charges{Wait: a.Parts, Overdue: overdue}
-	if inq.ended > 0 {
-		each := inq.ledger.Beyond(inq.waited/time.Duration(inq.ended), inq.target)
-		inq.charges.Ended = inq.charges.Ended.Plus(each, float64(inq.ended))
-	}
 
 	// An outage or a pause needs action, whoever is responsible for the wait so far.
 	if inq.outage.Cause != cause.Unknown {
@@ -105,6 +108,14 @@ func (r *Round) settle(data *laneData, verdict *cause.Verdict) {
 	a.Facts.Ended = data.hasEnded(a.Cause, verdict)
 	a.Facts.Draining = a.Facts.Stale && data.judged.Load.Shrinking()
 	inq.account = &a
+}
+
+// chargeEnded divides the time by which the round's started and dropped jobs were late.
+func (inq *inquiry) chargeEnded() {
+	if inq.ended > 0 {
+		each := inq.ledger.Beyond(inq.waited/time.Duration(inq.ended), inq.target)
+		inq.charges.Ended = cause.Parts(nil).Plus(each, float64(inq.ended))
+	}
 }
 
 // charge divides the growth of a lane's longest wait as its measured parts have grown. A wait for
@@ -209,6 +220,21 @@ func (r *Round) missing(data *laneData, verdict *cause.Verdict) (float64, cause.
 		return part, a
 	}
 	return 0, cause.Account{}
+}
+
+// shareFleet tells the lanes that are new to a pool how many slots the others are used to.
+func (p *pool) shareFleet() {
+	var fleet float64
+	for _, lanes := range p.lanes {
+		for _, data := range lanes {
+			fleet = max(fleet, data.fleet)
+		}
+	}
+	for _, lanes := range p.lanes {
+		for _, data := range lanes {
+			data.fleet = cmp.Or(data.fleet, fleet)
+		}
+	}
 }
 
 // followFleet returns the slots that a lane is used to.

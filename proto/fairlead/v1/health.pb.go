@@ -374,7 +374,13 @@ type Problem struct {
 	Throttled int64 `protobuf:"varint,13,opt,name=throttled,proto3" json:"throttled,omitempty"`
 	// For failing jobs and webhooks, set if they fail for a few small tenants and succeed for others.
 	// Such a problem leaves the overall status green. It is never set in a tenant's own summary.
-	Isolated      bool `protobuf:"varint,14,opt,name=isolated,proto3" json:"isolated,omitempty"`
+	Isolated bool `protobuf:"varint,14,opt,name=isolated,proto3" json:"isolated,omitempty"`
+	// In a condition, when it was last observed. Unset if it is observed now.
+	LastTime *timestamppb.Timestamp `protobuf:"bytes,15,opt,name=last_time,json=lastTime,proto3" json:"last_time,omitempty"`
+	// In a condition, a sentence that says when its command helps. It may be empty.
+	Advice string `protobuf:"bytes,16,opt,name=advice,proto3" json:"advice,omitempty"`
+	// In a condition, its late jobs and the thing that they wait for. Unset if none is late now.
+	Obstacle      *Obstacle `protobuf:"bytes,17,opt,name=obstacle,proto3" json:"obstacle,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -507,6 +513,138 @@ func (x *Problem) GetIsolated() bool {
 	return false
 }
 
+func (x *Problem) GetLastTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.LastTime
+	}
+	return nil
+}
+
+func (x *Problem) GetAdvice() string {
+	if x != nil {
+		return x.Advice
+	}
+	return ""
+}
+
+func (x *Problem) GetObstacle() *Obstacle {
+	if x != nil {
+		return x.Obstacle
+	}
+	return nil
+}
+
+// Obstacle is the thing that late jobs wait for at this moment, whatever delayed them before. All late
+// jobs of a lane count toward the obstacle of its oldest job.
+type Obstacle struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// "slots", "own_workers", or the name of a job's reason, such as budget or running_cap.
+	Reason string `protobuf:"bytes,1,opt,name=reason,proto3" json:"reason,omitempty"`
+	// The budget, operation or concurrency key, if all of the jobs wait for the same one. For slots,
+	// it is an operation that only some workers offer.
+	Name string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	// The jobs that are waiting beyond their SLO target, and the longest of their waits.
+	LateJobs    int64                `protobuf:"varint,3,opt,name=late_jobs,json=lateJobs,proto3" json:"late_jobs,omitempty"`
+	WaitLongest *durationpb.Duration `protobuf:"bytes,4,opt,name=wait_longest,json=waitLongest,proto3" json:"wait_longest,omitempty"`
+	// For a budget, the units in use and the share of the oldest job's cell. For slots with a name,
+	// those in use and all that can run the operation.
+	Used  int64 `protobuf:"varint,5,opt,name=used,proto3" json:"used,omitempty"`
+	Limit int64 `protobuf:"varint,6,opt,name=limit,proto3" json:"limit,omitempty"`
+	// For slots, set if some are free, but held for other jobs.
+	Held bool `protobuf:"varint,7,opt,name=held,proto3" json:"held,omitempty"`
+	// For a budget whose free units are kept for a larger job, that job. Its count is the units that
+	// it needs.
+	KeptFor       *ProblemSubject `protobuf:"bytes,8,opt,name=kept_for,json=keptFor,proto3" json:"kept_for,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Obstacle) Reset() {
+	*x = Obstacle{}
+	mi := &file_fairlead_v1_health_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Obstacle) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Obstacle) ProtoMessage() {}
+
+func (x *Obstacle) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_health_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Obstacle.ProtoReflect.Descriptor instead.
+func (*Obstacle) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *Obstacle) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *Obstacle) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Obstacle) GetLateJobs() int64 {
+	if x != nil {
+		return x.LateJobs
+	}
+	return 0
+}
+
+func (x *Obstacle) GetWaitLongest() *durationpb.Duration {
+	if x != nil {
+		return x.WaitLongest
+	}
+	return nil
+}
+
+func (x *Obstacle) GetUsed() int64 {
+	if x != nil {
+		return x.Used
+	}
+	return 0
+}
+
+func (x *Obstacle) GetLimit() int64 {
+	if x != nil {
+		return x.Limit
+	}
+	return 0
+}
+
+func (x *Obstacle) GetHeld() bool {
+	if x != nil {
+		return x.Held
+	}
+	return false
+}
+
+func (x *Obstacle) GetKeptFor() *ProblemSubject {
+	if x != nil {
+		return x.KeptFor
+	}
+	return nil
+}
+
 // ProblemSubject identifies an affected object. ProblemKind lists the fields that are set. A tenant
 // is not told its cell.
 type ProblemSubject struct {
@@ -542,7 +680,7 @@ type ProblemSubject struct {
 
 func (x *ProblemSubject) Reset() {
 	*x = ProblemSubject{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[2]
+	mi := &file_fairlead_v1_health_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -554,7 +692,7 @@ func (x *ProblemSubject) String() string {
 func (*ProblemSubject) ProtoMessage() {}
 
 func (x *ProblemSubject) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[2]
+	mi := &file_fairlead_v1_health_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -567,7 +705,7 @@ func (x *ProblemSubject) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProblemSubject.ProtoReflect.Descriptor instead.
 func (*ProblemSubject) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{2}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *ProblemSubject) GetCell() string {
@@ -701,7 +839,7 @@ type TenantCensus struct {
 
 func (x *TenantCensus) Reset() {
 	*x = TenantCensus{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[3]
+	mi := &file_fairlead_v1_health_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -713,7 +851,7 @@ func (x *TenantCensus) String() string {
 func (*TenantCensus) ProtoMessage() {}
 
 func (x *TenantCensus) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[3]
+	mi := &file_fairlead_v1_health_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -726,7 +864,7 @@ func (x *TenantCensus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TenantCensus.ProtoReflect.Descriptor instead.
 func (*TenantCensus) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{3}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *TenantCensus) GetActive() int64 {
@@ -767,7 +905,7 @@ type TenantGroup struct {
 
 func (x *TenantGroup) Reset() {
 	*x = TenantGroup{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[4]
+	mi := &file_fairlead_v1_health_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -779,7 +917,7 @@ func (x *TenantGroup) String() string {
 func (*TenantGroup) ProtoMessage() {}
 
 func (x *TenantGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[4]
+	mi := &file_fairlead_v1_health_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -792,7 +930,7 @@ func (x *TenantGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TenantGroup.ProtoReflect.Descriptor instead.
 func (*TenantGroup) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{4}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *TenantGroup) GetRejected() bool {
@@ -873,7 +1011,7 @@ type Changes struct {
 
 func (x *Changes) Reset() {
 	*x = Changes{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[5]
+	mi := &file_fairlead_v1_health_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -885,7 +1023,7 @@ func (x *Changes) String() string {
 func (*Changes) ProtoMessage() {}
 
 func (x *Changes) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[5]
+	mi := &file_fairlead_v1_health_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -898,7 +1036,7 @@ func (x *Changes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Changes.ProtoReflect.Descriptor instead.
 func (*Changes) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{5}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Changes) GetRows() []*Change {
@@ -943,7 +1081,7 @@ type Change struct {
 
 func (x *Change) Reset() {
 	*x = Change{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[6]
+	mi := &file_fairlead_v1_health_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -955,7 +1093,7 @@ func (x *Change) String() string {
 func (*Change) ProtoMessage() {}
 
 func (x *Change) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[6]
+	mi := &file_fairlead_v1_health_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -968,7 +1106,7 @@ func (x *Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Change.ProtoReflect.Descriptor instead.
 func (*Change) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{6}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Change) GetKind() string {
@@ -1048,7 +1186,7 @@ type ChangeFigures struct {
 
 func (x *ChangeFigures) Reset() {
 	*x = ChangeFigures{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[7]
+	mi := &file_fairlead_v1_health_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1060,7 +1198,7 @@ func (x *ChangeFigures) String() string {
 func (*ChangeFigures) ProtoMessage() {}
 
 func (x *ChangeFigures) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[7]
+	mi := &file_fairlead_v1_health_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1073,7 +1211,7 @@ func (x *ChangeFigures) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeFigures.ProtoReflect.Descriptor instead.
 func (*ChangeFigures) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{7}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ChangeFigures) GetSlots() float64 {
@@ -1137,7 +1275,7 @@ type ListProblemsRequest struct {
 
 func (x *ListProblemsRequest) Reset() {
 	*x = ListProblemsRequest{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[8]
+	mi := &file_fairlead_v1_health_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1149,7 +1287,7 @@ func (x *ListProblemsRequest) String() string {
 func (*ListProblemsRequest) ProtoMessage() {}
 
 func (x *ListProblemsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[8]
+	mi := &file_fairlead_v1_health_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1162,7 +1300,7 @@ func (x *ListProblemsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListProblemsRequest.ProtoReflect.Descriptor instead.
 func (*ListProblemsRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{8}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ListProblemsRequest) GetKind() ProblemKind {
@@ -1217,7 +1355,7 @@ type ListProblemsResponse struct {
 
 func (x *ListProblemsResponse) Reset() {
 	*x = ListProblemsResponse{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[9]
+	mi := &file_fairlead_v1_health_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1229,7 +1367,7 @@ func (x *ListProblemsResponse) String() string {
 func (*ListProblemsResponse) ProtoMessage() {}
 
 func (x *ListProblemsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[9]
+	mi := &file_fairlead_v1_health_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1242,7 +1380,7 @@ func (x *ListProblemsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListProblemsResponse.ProtoReflect.Descriptor instead.
 func (*ListProblemsResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{9}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ListProblemsResponse) GetProblems() []*Problem {
@@ -1275,7 +1413,7 @@ type GetTenantHealthRequest struct {
 
 func (x *GetTenantHealthRequest) Reset() {
 	*x = GetTenantHealthRequest{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[10]
+	mi := &file_fairlead_v1_health_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1287,7 +1425,7 @@ func (x *GetTenantHealthRequest) String() string {
 func (*GetTenantHealthRequest) ProtoMessage() {}
 
 func (x *GetTenantHealthRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[10]
+	mi := &file_fairlead_v1_health_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1300,7 +1438,7 @@ func (x *GetTenantHealthRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTenantHealthRequest.ProtoReflect.Descriptor instead.
 func (*GetTenantHealthRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{10}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{11}
 }
 
 // GetTenantHealthResponse is the response of MeasureService.GetTenantHealth.
@@ -1314,7 +1452,7 @@ type GetTenantHealthResponse struct {
 
 func (x *GetTenantHealthResponse) Reset() {
 	*x = GetTenantHealthResponse{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[11]
+	mi := &file_fairlead_v1_health_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1326,7 +1464,7 @@ func (x *GetTenantHealthResponse) String() string {
 func (*GetTenantHealthResponse) ProtoMessage() {}
 
 func (x *GetTenantHealthResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[11]
+	mi := &file_fairlead_v1_health_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1339,7 +1477,7 @@ func (x *GetTenantHealthResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTenantHealthResponse.ProtoReflect.Descriptor instead.
 func (*GetTenantHealthResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{11}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *GetTenantHealthResponse) GetTenant() string {
@@ -1365,7 +1503,7 @@ type GetClusterHealthRequest struct {
 
 func (x *GetClusterHealthRequest) Reset() {
 	*x = GetClusterHealthRequest{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[12]
+	mi := &file_fairlead_v1_health_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1377,7 +1515,7 @@ func (x *GetClusterHealthRequest) String() string {
 func (*GetClusterHealthRequest) ProtoMessage() {}
 
 func (x *GetClusterHealthRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[12]
+	mi := &file_fairlead_v1_health_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1390,7 +1528,7 @@ func (x *GetClusterHealthRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetClusterHealthRequest.ProtoReflect.Descriptor instead.
 func (*GetClusterHealthRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{12}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{13}
 }
 
 // GetClusterHealthResponse is the response of ClusterService.GetClusterHealth.
@@ -1404,7 +1542,7 @@ type GetClusterHealthResponse struct {
 
 func (x *GetClusterHealthResponse) Reset() {
 	*x = GetClusterHealthResponse{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[13]
+	mi := &file_fairlead_v1_health_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1416,7 +1554,7 @@ func (x *GetClusterHealthResponse) String() string {
 func (*GetClusterHealthResponse) ProtoMessage() {}
 
 func (x *GetClusterHealthResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[13]
+	mi := &file_fairlead_v1_health_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1429,7 +1567,7 @@ func (x *GetClusterHealthResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetClusterHealthResponse.ProtoReflect.Descriptor instead.
 func (*GetClusterHealthResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{13}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *GetClusterHealthResponse) GetProblems() []*Problem {
@@ -1457,7 +1595,7 @@ type ReportOutboxRequest struct {
 
 func (x *ReportOutboxRequest) Reset() {
 	*x = ReportOutboxRequest{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[14]
+	mi := &file_fairlead_v1_health_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1469,7 +1607,7 @@ func (x *ReportOutboxRequest) String() string {
 func (*ReportOutboxRequest) ProtoMessage() {}
 
 func (x *ReportOutboxRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[14]
+	mi := &file_fairlead_v1_health_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1482,7 +1620,7 @@ func (x *ReportOutboxRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportOutboxRequest.ProtoReflect.Descriptor instead.
 func (*ReportOutboxRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{14}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ReportOutboxRequest) GetName() string {
@@ -1529,7 +1667,7 @@ type ReportOutboxResponse struct {
 
 func (x *ReportOutboxResponse) Reset() {
 	*x = ReportOutboxResponse{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[15]
+	mi := &file_fairlead_v1_health_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1541,7 +1679,7 @@ func (x *ReportOutboxResponse) String() string {
 func (*ReportOutboxResponse) ProtoMessage() {}
 
 func (x *ReportOutboxResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[15]
+	mi := &file_fairlead_v1_health_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1554,7 +1692,7 @@ func (x *ReportOutboxResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportOutboxResponse.ProtoReflect.Descriptor instead.
 func (*ReportOutboxResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{15}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{16}
 }
 
 // GetSeriesRequest is the request for IncidentService.GetSeries.
@@ -1572,7 +1710,7 @@ type GetSeriesRequest struct {
 
 func (x *GetSeriesRequest) Reset() {
 	*x = GetSeriesRequest{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[16]
+	mi := &file_fairlead_v1_health_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1584,7 +1722,7 @@ func (x *GetSeriesRequest) String() string {
 func (*GetSeriesRequest) ProtoMessage() {}
 
 func (x *GetSeriesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[16]
+	mi := &file_fairlead_v1_health_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1597,7 +1735,7 @@ func (x *GetSeriesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSeriesRequest.ProtoReflect.Descriptor instead.
 func (*GetSeriesRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{16}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *GetSeriesRequest) GetWindow() *durationpb.Duration {
@@ -1637,7 +1775,7 @@ type GetSeriesResponse struct {
 
 func (x *GetSeriesResponse) Reset() {
 	*x = GetSeriesResponse{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[17]
+	mi := &file_fairlead_v1_health_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1649,7 +1787,7 @@ func (x *GetSeriesResponse) String() string {
 func (*GetSeriesResponse) ProtoMessage() {}
 
 func (x *GetSeriesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[17]
+	mi := &file_fairlead_v1_health_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1662,7 +1800,7 @@ func (x *GetSeriesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSeriesResponse.ProtoReflect.Descriptor instead.
 func (*GetSeriesResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{17}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *GetSeriesResponse) GetStep() *durationpb.Duration {
@@ -1720,7 +1858,7 @@ type SeriesPoint struct {
 
 func (x *SeriesPoint) Reset() {
 	*x = SeriesPoint{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[18]
+	mi := &file_fairlead_v1_health_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1732,7 +1870,7 @@ func (x *SeriesPoint) String() string {
 func (*SeriesPoint) ProtoMessage() {}
 
 func (x *SeriesPoint) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[18]
+	mi := &file_fairlead_v1_health_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1745,7 +1883,7 @@ func (x *SeriesPoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SeriesPoint.ProtoReflect.Descriptor instead.
 func (*SeriesPoint) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{18}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *SeriesPoint) GetStartTime() *timestamppb.Timestamp {
@@ -1832,7 +1970,7 @@ type SlotSeries struct {
 
 func (x *SlotSeries) Reset() {
 	*x = SlotSeries{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[19]
+	mi := &file_fairlead_v1_health_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1844,7 +1982,7 @@ func (x *SlotSeries) String() string {
 func (*SlotSeries) ProtoMessage() {}
 
 func (x *SlotSeries) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[19]
+	mi := &file_fairlead_v1_health_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1857,7 +1995,7 @@ func (x *SlotSeries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlotSeries.ProtoReflect.Descriptor instead.
 func (*SlotSeries) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{19}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *SlotSeries) GetStep() *durationpb.Duration {
@@ -1902,7 +2040,7 @@ type SlotPoint struct {
 
 func (x *SlotPoint) Reset() {
 	*x = SlotPoint{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[20]
+	mi := &file_fairlead_v1_health_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1914,7 +2052,7 @@ func (x *SlotPoint) String() string {
 func (*SlotPoint) ProtoMessage() {}
 
 func (x *SlotPoint) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[20]
+	mi := &file_fairlead_v1_health_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1927,7 +2065,7 @@ func (x *SlotPoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlotPoint.ProtoReflect.Descriptor instead.
 func (*SlotPoint) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{20}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *SlotPoint) GetStartTime() *timestamppb.Timestamp {
@@ -2011,7 +2149,7 @@ type WorstWait struct {
 
 func (x *WorstWait) Reset() {
 	*x = WorstWait{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[21]
+	mi := &file_fairlead_v1_health_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2023,7 +2161,7 @@ func (x *WorstWait) String() string {
 func (*WorstWait) ProtoMessage() {}
 
 func (x *WorstWait) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[21]
+	mi := &file_fairlead_v1_health_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2036,7 +2174,7 @@ func (x *WorstWait) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorstWait.ProtoReflect.Descriptor instead.
 func (*WorstWait) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{21}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *WorstWait) GetWait() *durationpb.Duration {
@@ -2065,7 +2203,7 @@ type GetCellSeriesRequest struct {
 
 func (x *GetCellSeriesRequest) Reset() {
 	*x = GetCellSeriesRequest{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[22]
+	mi := &file_fairlead_v1_health_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2077,7 +2215,7 @@ func (x *GetCellSeriesRequest) String() string {
 func (*GetCellSeriesRequest) ProtoMessage() {}
 
 func (x *GetCellSeriesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[22]
+	mi := &file_fairlead_v1_health_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2090,7 +2228,7 @@ func (x *GetCellSeriesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetCellSeriesRequest.ProtoReflect.Descriptor instead.
 func (*GetCellSeriesRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{22}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *GetCellSeriesRequest) GetWindow() *durationpb.Duration {
@@ -2120,7 +2258,7 @@ type GetCellSeriesResponse struct {
 
 func (x *GetCellSeriesResponse) Reset() {
 	*x = GetCellSeriesResponse{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[23]
+	mi := &file_fairlead_v1_health_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2132,7 +2270,7 @@ func (x *GetCellSeriesResponse) String() string {
 func (*GetCellSeriesResponse) ProtoMessage() {}
 
 func (x *GetCellSeriesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[23]
+	mi := &file_fairlead_v1_health_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2145,7 +2283,7 @@ func (x *GetCellSeriesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetCellSeriesResponse.ProtoReflect.Descriptor instead.
 func (*GetCellSeriesResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{23}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *GetCellSeriesResponse) GetPoints() []*SeriesPoint {
@@ -2175,7 +2313,7 @@ type ListPlanMeasuresRequest struct {
 
 func (x *ListPlanMeasuresRequest) Reset() {
 	*x = ListPlanMeasuresRequest{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[24]
+	mi := &file_fairlead_v1_health_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2187,7 +2325,7 @@ func (x *ListPlanMeasuresRequest) String() string {
 func (*ListPlanMeasuresRequest) ProtoMessage() {}
 
 func (x *ListPlanMeasuresRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[24]
+	mi := &file_fairlead_v1_health_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2200,7 +2338,7 @@ func (x *ListPlanMeasuresRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPlanMeasuresRequest.ProtoReflect.Descriptor instead.
 func (*ListPlanMeasuresRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{24}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ListPlanMeasuresRequest) GetWindow() *durationpb.Duration {
@@ -2235,7 +2373,7 @@ type ListPlanMeasuresResponse struct {
 
 func (x *ListPlanMeasuresResponse) Reset() {
 	*x = ListPlanMeasuresResponse{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[25]
+	mi := &file_fairlead_v1_health_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2247,7 +2385,7 @@ func (x *ListPlanMeasuresResponse) String() string {
 func (*ListPlanMeasuresResponse) ProtoMessage() {}
 
 func (x *ListPlanMeasuresResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[25]
+	mi := &file_fairlead_v1_health_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2260,7 +2398,7 @@ func (x *ListPlanMeasuresResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPlanMeasuresResponse.ProtoReflect.Descriptor instead.
 func (*ListPlanMeasuresResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{25}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ListPlanMeasuresResponse) GetPlans() []*PlanMeasures {
@@ -2326,7 +2464,7 @@ type PlanMeasures struct {
 
 func (x *PlanMeasures) Reset() {
 	*x = PlanMeasures{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[26]
+	mi := &file_fairlead_v1_health_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2338,7 +2476,7 @@ func (x *PlanMeasures) String() string {
 func (*PlanMeasures) ProtoMessage() {}
 
 func (x *PlanMeasures) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[26]
+	mi := &file_fairlead_v1_health_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2351,7 +2489,7 @@ func (x *PlanMeasures) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanMeasures.ProtoReflect.Descriptor instead.
 func (*PlanMeasures) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{26}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *PlanMeasures) GetPlan() string {
@@ -2463,7 +2601,7 @@ type GetCellPlansRequest struct {
 
 func (x *GetCellPlansRequest) Reset() {
 	*x = GetCellPlansRequest{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[27]
+	mi := &file_fairlead_v1_health_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2475,7 +2613,7 @@ func (x *GetCellPlansRequest) String() string {
 func (*GetCellPlansRequest) ProtoMessage() {}
 
 func (x *GetCellPlansRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[27]
+	mi := &file_fairlead_v1_health_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2488,7 +2626,7 @@ func (x *GetCellPlansRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetCellPlansRequest.ProtoReflect.Descriptor instead.
 func (*GetCellPlansRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{27}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *GetCellPlansRequest) GetWindow() *durationpb.Duration {
@@ -2511,7 +2649,7 @@ type GetCellPlansResponse struct {
 
 func (x *GetCellPlansResponse) Reset() {
 	*x = GetCellPlansResponse{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[28]
+	mi := &file_fairlead_v1_health_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2523,7 +2661,7 @@ func (x *GetCellPlansResponse) String() string {
 func (*GetCellPlansResponse) ProtoMessage() {}
 
 func (x *GetCellPlansResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[28]
+	mi := &file_fairlead_v1_health_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2536,7 +2674,7 @@ func (x *GetCellPlansResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetCellPlansResponse.ProtoReflect.Descriptor instead.
 func (*GetCellPlansResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{28}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *GetCellPlansResponse) GetPlans() []*PlanMeasures {
@@ -2567,7 +2705,7 @@ const file_fairlead_v1_health_proto_rawDesc = "" +
 	"\x18fairlead/v1/health.proto\x12\vfairlead.v1\x1a\x15fairlead/v1/job.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"T\n" +
 	"\x06Health\x120\n" +
 	"\bproblems\x18\x01 \x03(\v2\x14.fairlead.v1.ProblemR\bproblems\x12\x18\n" +
-	"\aomitted\x18\x02 \x01(\x03R\aomitted\"\xd8\x03\n" +
+	"\aomitted\x18\x02 \x01(\x03R\aomitted\"\xdc\x04\n" +
 	"\aProblem\x12,\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x18.fairlead.v1.ProblemKindR\x04kind\x121\n" +
 	"\bseverity\x18\x02 \x01(\x0e2\x15.fairlead.v1.SeverityR\bseverity\x12\x18\n" +
@@ -2584,7 +2722,19 @@ const file_fairlead_v1_health_proto_rawDesc = "" +
 	"start_time\x18\v \x01(\v2\x1a.google.protobuf.TimestampR\tstartTime\x127\n" +
 	"\bsubjects\x18\f \x03(\v2\x1b.fairlead.v1.ProblemSubjectR\bsubjects\x12\x1c\n" +
 	"\tthrottled\x18\r \x01(\x03R\tthrottled\x12\x1a\n" +
-	"\bisolated\x18\x0e \x01(\bR\bisolated\"\xe3\x03\n" +
+	"\bisolated\x18\x0e \x01(\bR\bisolated\x127\n" +
+	"\tlast_time\x18\x0f \x01(\v2\x1a.google.protobuf.TimestampR\blastTime\x12\x16\n" +
+	"\x06advice\x18\x10 \x01(\tR\x06advice\x121\n" +
+	"\bobstacle\x18\x11 \x01(\v2\x15.fairlead.v1.ObstacleR\bobstacle\"\x87\x02\n" +
+	"\bObstacle\x12\x16\n" +
+	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1b\n" +
+	"\tlate_jobs\x18\x03 \x01(\x03R\blateJobs\x12<\n" +
+	"\fwait_longest\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\vwaitLongest\x12\x12\n" +
+	"\x04used\x18\x05 \x01(\x03R\x04used\x12\x14\n" +
+	"\x05limit\x18\x06 \x01(\x03R\x05limit\x12\x12\n" +
+	"\x04held\x18\a \x01(\bR\x04held\x126\n" +
+	"\bkept_for\x18\b \x01(\v2\x1b.fairlead.v1.ProblemSubjectR\akeptFor\"\xe3\x03\n" +
 	"\x0eProblemSubject\x12\x12\n" +
 	"\x04cell\x18\x01 \x01(\tR\x04cell\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12(\n" +
@@ -2821,100 +2971,105 @@ func file_fairlead_v1_health_proto_rawDescGZIP() []byte {
 }
 
 var file_fairlead_v1_health_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_fairlead_v1_health_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
+var file_fairlead_v1_health_proto_msgTypes = make([]protoimpl.MessageInfo, 33)
 var file_fairlead_v1_health_proto_goTypes = []any{
 	(Severity)(0),                    // 0: fairlead.v1.Severity
 	(ProblemKind)(0),                 // 1: fairlead.v1.ProblemKind
 	(*Health)(nil),                   // 2: fairlead.v1.Health
 	(*Problem)(nil),                  // 3: fairlead.v1.Problem
-	(*ProblemSubject)(nil),           // 4: fairlead.v1.ProblemSubject
-	(*TenantCensus)(nil),             // 5: fairlead.v1.TenantCensus
-	(*TenantGroup)(nil),              // 6: fairlead.v1.TenantGroup
-	(*Changes)(nil),                  // 7: fairlead.v1.Changes
-	(*Change)(nil),                   // 8: fairlead.v1.Change
-	(*ChangeFigures)(nil),            // 9: fairlead.v1.ChangeFigures
-	(*ListProblemsRequest)(nil),      // 10: fairlead.v1.ListProblemsRequest
-	(*ListProblemsResponse)(nil),     // 11: fairlead.v1.ListProblemsResponse
-	(*GetTenantHealthRequest)(nil),   // 12: fairlead.v1.GetTenantHealthRequest
-	(*GetTenantHealthResponse)(nil),  // 13: fairlead.v1.GetTenantHealthResponse
-	(*GetClusterHealthRequest)(nil),  // 14: fairlead.v1.GetClusterHealthRequest
-	(*GetClusterHealthResponse)(nil), // 15: fairlead.v1.GetClusterHealthResponse
-	(*ReportOutboxRequest)(nil),      // 16: fairlead.v1.ReportOutboxRequest
-	(*ReportOutboxResponse)(nil),     // 17: fairlead.v1.ReportOutboxResponse
-	(*GetSeriesRequest)(nil),         // 18: fairlead.v1.GetSeriesRequest
-	(*GetSeriesResponse)(nil),        // 19: fairlead.v1.GetSeriesResponse
-	(*SeriesPoint)(nil),              // 20: fairlead.v1.SeriesPoint
-	(*SlotSeries)(nil),               // 21: fairlead.v1.SlotSeries
-	(*SlotPoint)(nil),                // 22: fairlead.v1.SlotPoint
-	(*WorstWait)(nil),                // 23: fairlead.v1.WorstWait
-	(*GetCellSeriesRequest)(nil),     // 24: fairlead.v1.GetCellSeriesRequest
-	(*GetCellSeriesResponse)(nil),    // 25: fairlead.v1.GetCellSeriesResponse
-	(*ListPlanMeasuresRequest)(nil),  // 26: fairlead.v1.ListPlanMeasuresRequest
-	(*ListPlanMeasuresResponse)(nil), // 27: fairlead.v1.ListPlanMeasuresResponse
-	(*PlanMeasures)(nil),             // 28: fairlead.v1.PlanMeasures
-	(*GetCellPlansRequest)(nil),      // 29: fairlead.v1.GetCellPlansRequest
-	(*GetCellPlansResponse)(nil),     // 30: fairlead.v1.GetCellPlansResponse
-	nil,                              // 31: fairlead.v1.Changes.OmittedEntry
-	nil,                              // 32: fairlead.v1.SlotPoint.TenantsEntry
-	nil,                              // 33: fairlead.v1.PlanMeasures.WaitsEntry
-	(*timestamppb.Timestamp)(nil),    // 34: google.protobuf.Timestamp
-	(Class)(0),                       // 35: fairlead.v1.Class
+	(*Obstacle)(nil),                 // 4: fairlead.v1.Obstacle
+	(*ProblemSubject)(nil),           // 5: fairlead.v1.ProblemSubject
+	(*TenantCensus)(nil),             // 6: fairlead.v1.TenantCensus
+	(*TenantGroup)(nil),              // 7: fairlead.v1.TenantGroup
+	(*Changes)(nil),                  // 8: fairlead.v1.Changes
+	(*Change)(nil),                   // 9: fairlead.v1.Change
+	(*ChangeFigures)(nil),            // 10: fairlead.v1.ChangeFigures
+	(*ListProblemsRequest)(nil),      // 11: fairlead.v1.ListProblemsRequest
+	(*ListProblemsResponse)(nil),     // 12: fairlead.v1.ListProblemsResponse
+	(*GetTenantHealthRequest)(nil),   // 13: fairlead.v1.GetTenantHealthRequest
+	(*GetTenantHealthResponse)(nil),  // 14: fairlead.v1.GetTenantHealthResponse
+	(*GetClusterHealthRequest)(nil),  // 15: fairlead.v1.GetClusterHealthRequest
+	(*GetClusterHealthResponse)(nil), // 16: fairlead.v1.GetClusterHealthResponse
+	(*ReportOutboxRequest)(nil),      // 17: fairlead.v1.ReportOutboxRequest
+	(*ReportOutboxResponse)(nil),     // 18: fairlead.v1.ReportOutboxResponse
+	(*GetSeriesRequest)(nil),         // 19: fairlead.v1.GetSeriesRequest
+	(*GetSeriesResponse)(nil),        // 20: fairlead.v1.GetSeriesResponse
+	(*SeriesPoint)(nil),              // 21: fairlead.v1.SeriesPoint
+	(*SlotSeries)(nil),               // 22: fairlead.v1.SlotSeries
+	(*SlotPoint)(nil),                // 23: fairlead.v1.SlotPoint
+	(*WorstWait)(nil),                // 24: fairlead.v1.WorstWait
+	(*GetCellSeriesRequest)(nil),     // 25: fairlead.v1.GetCellSeriesRequest
+	(*GetCellSeriesResponse)(nil),    // 26: fairlead.v1.GetCellSeriesResponse
+	(*ListPlanMeasuresRequest)(nil),  // 27: fairlead.v1.ListPlanMeasuresRequest
+	(*ListPlanMeasuresResponse)(nil), // 28: fairlead.v1.ListPlanMeasuresResponse
+	(*PlanMeasures)(nil),             // 29: fairlead.v1.PlanMeasures
+	(*GetCellPlansRequest)(nil),      // 30: fairlead.v1.GetCellPlansRequest
+	(*GetCellPlansResponse)(nil),     // 31: fairlead.v1.GetCellPlansResponse
+	nil,                              // 32: fairlead.v1.Changes.OmittedEntry
+	nil,                              // 33: fairlead.v1.SlotPoint.TenantsEntry
+	nil,                              // 34: fairlead.v1.PlanMeasures.WaitsEntry
+	(*timestamppb.Timestamp)(nil),    // 35: google.protobuf.Timestamp
 	(*durationpb.Duration)(nil),      // 36: google.protobuf.Duration
+	(Class)(0),                       // 37: fairlead.v1.Class
 }
 var file_fairlead_v1_health_proto_depIdxs = []int32{
 	3,  // 0: fairlead.v1.Health.problems:type_name -> fairlead.v1.Problem
 	1,  // 1: fairlead.v1.Problem.kind:type_name -> fairlead.v1.ProblemKind
 	0,  // 2: fairlead.v1.Problem.severity:type_name -> fairlead.v1.Severity
-	34, // 3: fairlead.v1.Problem.start_time:type_name -> google.protobuf.Timestamp
-	4,  // 4: fairlead.v1.Problem.subjects:type_name -> fairlead.v1.ProblemSubject
-	35, // 5: fairlead.v1.ProblemSubject.class:type_name -> fairlead.v1.Class
-	6,  // 6: fairlead.v1.TenantCensus.groups:type_name -> fairlead.v1.TenantGroup
-	4,  // 7: fairlead.v1.TenantGroup.examples:type_name -> fairlead.v1.ProblemSubject
-	34, // 8: fairlead.v1.TenantGroup.start_time:type_name -> google.protobuf.Timestamp
-	8,  // 9: fairlead.v1.Changes.rows:type_name -> fairlead.v1.Change
-	31, // 10: fairlead.v1.Changes.omitted:type_name -> fairlead.v1.Changes.OmittedEntry
-	9,  // 11: fairlead.v1.Change.now:type_name -> fairlead.v1.ChangeFigures
-	9,  // 12: fairlead.v1.Change.usual:type_name -> fairlead.v1.ChangeFigures
-	36, // 13: fairlead.v1.ChangeFigures.run_time:type_name -> google.protobuf.Duration
-	1,  // 14: fairlead.v1.ListProblemsRequest.kind:type_name -> fairlead.v1.ProblemKind
-	3,  // 15: fairlead.v1.ListProblemsResponse.problems:type_name -> fairlead.v1.Problem
-	2,  // 16: fairlead.v1.GetTenantHealthResponse.health:type_name -> fairlead.v1.Health
-	3,  // 17: fairlead.v1.GetClusterHealthResponse.problems:type_name -> fairlead.v1.Problem
-	36, // 18: fairlead.v1.ReportOutboxRequest.oldest_pending:type_name -> google.protobuf.Duration
-	36, // 19: fairlead.v1.GetSeriesRequest.window:type_name -> google.protobuf.Duration
-	36, // 20: fairlead.v1.GetSeriesRequest.slots_window:type_name -> google.protobuf.Duration
-	36, // 21: fairlead.v1.GetSeriesResponse.step:type_name -> google.protobuf.Duration
-	20, // 22: fairlead.v1.GetSeriesResponse.points:type_name -> fairlead.v1.SeriesPoint
-	21, // 23: fairlead.v1.GetSeriesResponse.slots:type_name -> fairlead.v1.SlotSeries
-	34, // 24: fairlead.v1.SeriesPoint.start_time:type_name -> google.protobuf.Timestamp
-	36, // 25: fairlead.v1.SlotSeries.step:type_name -> google.protobuf.Duration
-	22, // 26: fairlead.v1.SlotSeries.points:type_name -> fairlead.v1.SlotPoint
-	34, // 27: fairlead.v1.SlotPoint.start_time:type_name -> google.protobuf.Timestamp
-	32, // 28: fairlead.v1.SlotPoint.tenants:type_name -> fairlead.v1.SlotPoint.TenantsEntry
-	36, // 29: fairlead.v1.SlotPoint.flood_wait:type_name -> google.protobuf.Duration
-	23, // 30: fairlead.v1.SlotPoint.interactive:type_name -> fairlead.v1.WorstWait
-	23, // 31: fairlead.v1.SlotPoint.batch:type_name -> fairlead.v1.WorstWait
-	36, // 32: fairlead.v1.WorstWait.wait:type_name -> google.protobuf.Duration
-	36, // 33: fairlead.v1.WorstWait.target:type_name -> google.protobuf.Duration
-	36, // 34: fairlead.v1.GetCellSeriesRequest.window:type_name -> google.protobuf.Duration
-	36, // 35: fairlead.v1.GetCellSeriesRequest.slots_window:type_name -> google.protobuf.Duration
-	20, // 36: fairlead.v1.GetCellSeriesResponse.points:type_name -> fairlead.v1.SeriesPoint
-	21, // 37: fairlead.v1.GetCellSeriesResponse.slots:type_name -> fairlead.v1.SlotSeries
-	36, // 38: fairlead.v1.ListPlanMeasuresRequest.window:type_name -> google.protobuf.Duration
-	28, // 39: fairlead.v1.ListPlanMeasuresResponse.plans:type_name -> fairlead.v1.PlanMeasures
-	34, // 40: fairlead.v1.ListPlanMeasuresResponse.start_time:type_name -> google.protobuf.Timestamp
-	36, // 41: fairlead.v1.PlanMeasures.wait_p50:type_name -> google.protobuf.Duration
-	36, // 42: fairlead.v1.PlanMeasures.wait_p95:type_name -> google.protobuf.Duration
-	36, // 43: fairlead.v1.PlanMeasures.wait_p99:type_name -> google.protobuf.Duration
-	33, // 44: fairlead.v1.PlanMeasures.waits:type_name -> fairlead.v1.PlanMeasures.WaitsEntry
-	36, // 45: fairlead.v1.GetCellPlansRequest.window:type_name -> google.protobuf.Duration
-	28, // 46: fairlead.v1.GetCellPlansResponse.plans:type_name -> fairlead.v1.PlanMeasures
-	34, // 47: fairlead.v1.GetCellPlansResponse.start_time:type_name -> google.protobuf.Timestamp
-	48, // [48:48] is the sub-list for method output_type
-	48, // [48:48] is the sub-list for method input_type
-	48, // [48:48] is the sub-list for extension type_name
-	48, // [48:48] is the sub-list for extension extendee
-	0,  // [0:48] is the sub-list for field type_name
+	35, // 3: fairlead.v1.Problem.start_time:type_name -> google.protobuf.Timestamp
+	5,  // 4: fairlead.v1.Problem.subjects:type_name -> fairlead.v1.ProblemSubject
+	35, // 5: fairlead.v1.Problem.last_time:type_name -> google.protobuf.Timestamp
+	4,  // 6: fairlead.v1.Problem.obstacle:type_name -> fairlead.v1.Obstacle
+	36, // 7: fairlead.v1.Obstacle.wait_longest:type_name -> google.protobuf.Duration
+	5,  // 8: fairlead.v1.Obstacle.kept_for:type_name -> fairlead.v1.ProblemSubject
+	37, // 9: fairlead.v1.ProblemSubject.class:type_name -> fairlead.v1.Class
+	7,  // 10: fairlead.v1.TenantCensus.groups:type_name -> fairlead.v1.TenantGroup
+	5,  // 11: fairlead.v1.TenantGroup.examples:type_name -> fairlead.v1.ProblemSubject
+	35, // 12: fairlead.v1.TenantGroup.start_time:type_name -> google.protobuf.Timestamp
+	9,  // 13: fairlead.v1.Changes.rows:type_name -> fairlead.v1.Change
+	32, // 14: fairlead.v1.Changes.omitted:type_name -> fairlead.v1.Changes.OmittedEntry
+	10, // 15: fairlead.v1.Change.now:type_name -> fairlead.v1.ChangeFigures
+	10, // 16: fairlead.v1.Change.usual:type_name -> fairlead.v1.ChangeFigures
+	36, // 17: fairlead.v1.ChangeFigures.run_time:type_name -> google.protobuf.Duration
+	1,  // 18: fairlead.v1.ListProblemsRequest.kind:type_name -> fairlead.v1.ProblemKind
+	3,  // 19: fairlead.v1.ListProblemsResponse.problems:type_name -> fairlead.v1.Problem
+	2,  // 20: fairlead.v1.GetTenantHealthResponse.health:type_name -> fairlead.v1.Health
+	3,  // 21: fairlead.v1.GetClusterHealthResponse.problems:type_name -> fairlead.v1.Problem
+	36, // 22: fairlead.v1.ReportOutboxRequest.oldest_pending:type_name -> google.protobuf.Duration
+	36, // 23: fairlead.v1.GetSeriesRequest.window:type_name -> google.protobuf.Duration
+	36, // 24: fairlead.v1.GetSeriesRequest.slots_window:type_name -> google.protobuf.Duration
+	36, // 25: fairlead.v1.GetSeriesResponse.step:type_name -> google.protobuf.Duration
+	21, // 26: fairlead.v1.GetSeriesResponse.points:type_name -> fairlead.v1.SeriesPoint
+	22, // 27: fairlead.v1.GetSeriesResponse.slots:type_name -> fairlead.v1.SlotSeries
+	35, // 28: fairlead.v1.SeriesPoint.start_time:type_name -> google.protobuf.Timestamp
+	36, // 29: fairlead.v1.SlotSeries.step:type_name -> google.protobuf.Duration
+	23, // 30: fairlead.v1.SlotSeries.points:type_name -> fairlead.v1.SlotPoint
+	35, // 31: fairlead.v1.SlotPoint.start_time:type_name -> google.protobuf.Timestamp
+	33, // 32: fairlead.v1.SlotPoint.tenants:type_name -> fairlead.v1.SlotPoint.TenantsEntry
+	36, // 33: fairlead.v1.SlotPoint.flood_wait:type_name -> google.protobuf.Duration
+	24, // 34: fairlead.v1.SlotPoint.interactive:type_name -> fairlead.v1.WorstWait
+	24, // 35: fairlead.v1.SlotPoint.batch:type_name -> fairlead.v1.WorstWait
+	36, // 36: fairlead.v1.WorstWait.wait:type_name -> google.protobuf.Duration
+	36, // 37: fairlead.v1.WorstWait.target:type_name -> google.protobuf.Duration
+	36, // 38: fairlead.v1.GetCellSeriesRequest.window:type_name -> google.protobuf.Duration
+	36, // 39: fairlead.v1.GetCellSeriesRequest.slots_window:type_name -> google.protobuf.Duration
+	21, // 40: fairlead.v1.GetCellSeriesResponse.points:type_name -> fairlead.v1.SeriesPoint
+	22, // 41: fairlead.v1.GetCellSeriesResponse.slots:type_name -> fairlead.v1.SlotSeries
+	36, // 42: fairlead.v1.ListPlanMeasuresRequest.window:type_name -> google.protobuf.Duration
+	29, // 43: fairlead.v1.ListPlanMeasuresResponse.plans:type_name -> fairlead.v1.PlanMeasures
+	35, // 44: fairlead.v1.ListPlanMeasuresResponse.start_time:type_name -> google.protobuf.Timestamp
+	36, // 45: fairlead.v1.PlanMeasures.wait_p50:type_name -> google.protobuf.Duration
+	36, // 46: fairlead.v1.PlanMeasures.wait_p95:type_name -> google.protobuf.Duration
+	36, // 47: fairlead.v1.PlanMeasures.wait_p99:type_name -> google.protobuf.Duration
+	34, // 48: fairlead.v1.PlanMeasures.waits:type_name -> fairlead.v1.PlanMeasures.WaitsEntry
+	36, // 49: fairlead.v1.GetCellPlansRequest.window:type_name -> google.protobuf.Duration
+	29, // 50: fairlead.v1.GetCellPlansResponse.plans:type_name -> fairlead.v1.PlanMeasures
+	35, // 51: fairlead.v1.GetCellPlansResponse.start_time:type_name -> google.protobuf.Timestamp
+	52, // [52:52] is the sub-list for method output_type
+	52, // [52:52] is the sub-list for method input_type
+	52, // [52:52] is the sub-list for extension type_name
+	52, // [52:52] is the sub-list for extension extendee
+	0,  // [0:52] is the sub-list for field type_name
 }
 
 func init() { file_fairlead_v1_health_proto_init() }
@@ -2923,14 +3078,14 @@ func file_fairlead_v1_health_proto_init() {
 		return
 	}
 	file_fairlead_v1_job_proto_init()
-	file_fairlead_v1_health_proto_msgTypes[7].OneofWrappers = []any{}
+	file_fairlead_v1_health_proto_msgTypes[8].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fairlead_v1_health_proto_rawDesc), len(file_fairlead_v1_health_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   32,
+			NumMessages:   33,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

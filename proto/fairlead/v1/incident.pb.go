@@ -283,7 +283,18 @@ type GetOverviewResponse struct {
 	// What has changed most. Unset if no cell reports it.
 	Changes *Changes `protobuf:"bytes,172,opt,name=changes,proto3" json:"changes,omitempty"`
 	// The active tenants, and those that are late or cannot submit. Earlier releases omit it.
-	Census        *TenantCensus `protobuf:"bytes,180,opt,name=census,proto3" json:"census,omitempty"`
+	Census *TenantCensus `protobuf:"bytes,180,opt,name=census,proto3" json:"census,omitempty"`
+	// The present conditions, with which all screens begin. Each is a measured fact, and they have a
+	// fixed order: servers, missing workers, failing attempts, late jobs, and then all others. A
+	// condition without a severity leaves the status green. Failures cover the last minute, and
+	// subjects name examples. Programs should use health, whose problems last as long as alerts need.
+	Conditions []*Problem `protobuf:"bytes,200,rep,name=conditions,proto3" json:"conditions,omitempty"`
+	// The number of further conditions.
+	ConditionsOmitted int64 `protobuf:"varint,201,opt,name=conditions_omitted,json=conditionsOmitted,proto3" json:"conditions_omitted,omitempty"`
+	// The connected workers. Earlier releases omit it, and have no conditions either.
+	Workers *WorkerSummary `protobuf:"bytes,202,opt,name=workers,proto3" json:"workers,omitempty"`
+	// Up to ten lanes with late jobs, those of an incident first, and then the largest other backlogs.
+	Backlogs      []*Party `protobuf:"bytes,203,rep,name=backlogs,proto3" json:"backlogs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -402,6 +413,192 @@ func (x *GetOverviewResponse) GetCensus() *TenantCensus {
 	return nil
 }
 
+func (x *GetOverviewResponse) GetConditions() []*Problem {
+	if x != nil {
+		return x.Conditions
+	}
+	return nil
+}
+
+func (x *GetOverviewResponse) GetConditionsOmitted() int64 {
+	if x != nil {
+		return x.ConditionsOmitted
+	}
+	return 0
+}
+
+func (x *GetOverviewResponse) GetWorkers() *WorkerSummary {
+	if x != nil {
+		return x.Workers
+	}
+	return nil
+}
+
+func (x *GetOverviewResponse) GetBacklogs() []*Party {
+	if x != nil {
+		return x.Backlogs
+	}
+	return nil
+}
+
+// WorkerSummary counts the connected workers. One that serves several cells counts once.
+type WorkerSummary struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Connected int64                  `protobuf:"varint,1,opt,name=connected,proto3" json:"connected,omitempty"`
+	// Their slots, which are 0 if a cell runs a release that does not report them.
+	Slots int64 `protobuf:"varint,2,opt,name=slots,proto3" json:"slots,omitempty"`
+	Used  int64 `protobuf:"varint,3,opt,name=used,proto3" json:"used,omitempty"`
+	// Up to 20 workers that have joined or left in the last ten minutes, latest first.
+	Events []*WorkerEvent `protobuf:"bytes,4,rep,name=events,proto3" json:"events,omitempty"`
+	// All of this in a line of text.
+	Summary       string `protobuf:"bytes,5,opt,name=summary,proto3" json:"summary,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WorkerSummary) Reset() {
+	*x = WorkerSummary{}
+	mi := &file_fairlead_v1_incident_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WorkerSummary) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WorkerSummary) ProtoMessage() {}
+
+func (x *WorkerSummary) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_incident_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WorkerSummary.ProtoReflect.Descriptor instead.
+func (*WorkerSummary) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *WorkerSummary) GetConnected() int64 {
+	if x != nil {
+		return x.Connected
+	}
+	return 0
+}
+
+func (x *WorkerSummary) GetSlots() int64 {
+	if x != nil {
+		return x.Slots
+	}
+	return 0
+}
+
+func (x *WorkerSummary) GetUsed() int64 {
+	if x != nil {
+		return x.Used
+	}
+	return 0
+}
+
+func (x *WorkerSummary) GetEvents() []*WorkerEvent {
+	if x != nil {
+		return x.Events
+	}
+	return nil
+}
+
+func (x *WorkerSummary) GetSummary() string {
+	if x != nil {
+		return x.Summary
+	}
+	return ""
+}
+
+// WorkerEvent is the latest change of one worker. Tenants' own workers are left out.
+type WorkerEvent struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Session string                 `protobuf:"bytes,1,opt,name=session,proto3" json:"session,omitempty"`
+	Worker  string                 `protobuf:"bytes,2,opt,name=worker,proto3" json:"worker,omitempty"`
+	Slots   int64                  `protobuf:"varint,3,opt,name=slots,proto3" json:"slots,omitempty"`
+	// One of joined, left and silent. A silent worker stopped reporting while it held jobs.
+	Change        string                 `protobuf:"bytes,4,opt,name=change,proto3" json:"change,omitempty"`
+	Time          *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=time,proto3" json:"time,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WorkerEvent) Reset() {
+	*x = WorkerEvent{}
+	mi := &file_fairlead_v1_incident_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WorkerEvent) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WorkerEvent) ProtoMessage() {}
+
+func (x *WorkerEvent) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_incident_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WorkerEvent.ProtoReflect.Descriptor instead.
+func (*WorkerEvent) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *WorkerEvent) GetSession() string {
+	if x != nil {
+		return x.Session
+	}
+	return ""
+}
+
+func (x *WorkerEvent) GetWorker() string {
+	if x != nil {
+		return x.Worker
+	}
+	return ""
+}
+
+func (x *WorkerEvent) GetSlots() int64 {
+	if x != nil {
+		return x.Slots
+	}
+	return 0
+}
+
+func (x *WorkerEvent) GetChange() string {
+	if x != nil {
+		return x.Change
+	}
+	return ""
+}
+
+func (x *WorkerEvent) GetTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Time
+	}
+	return nil
+}
+
 // TenantQuery selects a page of tenants with their current load.
 type TenantQuery struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -423,7 +620,7 @@ type TenantQuery struct {
 
 func (x *TenantQuery) Reset() {
 	*x = TenantQuery{}
-	mi := &file_fairlead_v1_incident_proto_msgTypes[2]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -435,7 +632,7 @@ func (x *TenantQuery) String() string {
 func (*TenantQuery) ProtoMessage() {}
 
 func (x *TenantQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_incident_proto_msgTypes[2]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -448,7 +645,7 @@ func (x *TenantQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TenantQuery.ProtoReflect.Descriptor instead.
 func (*TenantQuery) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{2}
+	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *TenantQuery) GetOrder() string {
@@ -506,7 +703,7 @@ type TenantPage struct {
 
 func (x *TenantPage) Reset() {
 	*x = TenantPage{}
-	mi := &file_fairlead_v1_incident_proto_msgTypes[3]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -518,7 +715,7 @@ func (x *TenantPage) String() string {
 func (*TenantPage) ProtoMessage() {}
 
 func (x *TenantPage) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_incident_proto_msgTypes[3]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -531,7 +728,7 @@ func (x *TenantPage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TenantPage.ProtoReflect.Descriptor instead.
 func (*TenantPage) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{3}
+	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *TenantPage) GetRows() []*TenantLoad {
@@ -598,7 +795,7 @@ type TenantLoad struct {
 
 func (x *TenantLoad) Reset() {
 	*x = TenantLoad{}
-	mi := &file_fairlead_v1_incident_proto_msgTypes[4]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -610,7 +807,7 @@ func (x *TenantLoad) String() string {
 func (*TenantLoad) ProtoMessage() {}
 
 func (x *TenantLoad) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_incident_proto_msgTypes[4]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -623,7 +820,7 @@ func (x *TenantLoad) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TenantLoad.ProtoReflect.Descriptor instead.
 func (*TenantLoad) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{4}
+	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *TenantLoad) GetTenant() string {
@@ -721,11 +918,11 @@ func (x *TenantLoad) GetPageToken() string {
 type Verdict struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	State VerdictState           `protobuf:"varint,1,opt,name=state,proto3,enum=fairlead.v1.VerdictState" json:"state,omitempty"`
-	// The status line, such as "3 SLOs breached for 15 min, since 02:32".
+	// The status line, such as "2 problems".
 	Mark string `protobuf:"bytes,2,opt,name=mark,proto3" json:"mark,omitempty"`
 	// The summary in one sentence.
 	Headline string `protobuf:"bytes,3,opt,name=headline,proto3" json:"headline,omitempty"`
-	// The mitigation or the cause.
+	// A further sentence about the headline. It may be empty.
 	Lead string `protobuf:"bytes,4,opt,name=lead,proto3" json:"lead,omitempty"`
 	// A sentence about the tenants that are not affected. It may be empty.
 	Kept string `protobuf:"bytes,5,opt,name=kept,proto3" json:"kept,omitempty"`
@@ -739,7 +936,7 @@ type Verdict struct {
 
 func (x *Verdict) Reset() {
 	*x = Verdict{}
-	mi := &file_fairlead_v1_incident_proto_msgTypes[5]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -751,7 +948,7 @@ func (x *Verdict) String() string {
 func (*Verdict) ProtoMessage() {}
 
 func (x *Verdict) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_incident_proto_msgTypes[5]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -764,7 +961,7 @@ func (x *Verdict) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Verdict.ProtoReflect.Descriptor instead.
 func (*Verdict) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{5}
+	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Verdict) GetState() VerdictState {
@@ -851,14 +1048,16 @@ type Incident struct {
 	// cause.
 	NeighbourCell string `protobuf:"bytes,15,opt,name=neighbour_cell,json=neighbourCell,proto3" json:"neighbour_cell,omitempty"`
 	// The cause with its details.
-	Delay         *DelayAccount `protobuf:"bytes,16,opt,name=delay,proto3" json:"delay,omitempty"`
+	Delay *DelayAccount `protobuf:"bytes,16,opt,name=delay,proto3" json:"delay,omitempty"`
+	// When a job was last seen to be late. Earlier releases omit it.
+	LastTime      *timestamppb.Timestamp `protobuf:"bytes,200,opt,name=last_time,json=lastTime,proto3" json:"last_time,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Incident) Reset() {
 	*x = Incident{}
-	mi := &file_fairlead_v1_incident_proto_msgTypes[6]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -870,7 +1069,7 @@ func (x *Incident) String() string {
 func (*Incident) ProtoMessage() {}
 
 func (x *Incident) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_incident_proto_msgTypes[6]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -883,7 +1082,7 @@ func (x *Incident) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Incident.ProtoReflect.Descriptor instead.
 func (*Incident) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{6}
+	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Incident) GetCell() string {
@@ -998,6 +1197,13 @@ func (x *Incident) GetDelay() *DelayAccount {
 	return nil
 }
 
+func (x *Incident) GetLastTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.LastTime
+	}
+	return nil
+}
+
 // Party is one lane in an overview or an incident.
 type Party struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -1030,14 +1236,16 @@ type Party struct {
 	Delay *DelayAccount `protobuf:"bytes,16,opt,name=delay,proto3" json:"delay,omitempty"`
 	// The tenant's worst problem in this cell, other than late jobs. Unset if it has none, and in a
 	// past incident.
-	Problem       ProblemKind `protobuf:"varint,140,opt,name=problem,proto3,enum=fairlead.v1.ProblemKind" json:"problem,omitempty"`
+	Problem ProblemKind `protobuf:"varint,140,opt,name=problem,proto3,enum=fairlead.v1.ProblemKind" json:"problem,omitempty"`
+	// The waiting jobs that are beyond the target. Earlier releases omit it.
+	Overdue       int64 `protobuf:"varint,200,opt,name=overdue,proto3" json:"overdue,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Party) Reset() {
 	*x = Party{}
-	mi := &file_fairlead_v1_incident_proto_msgTypes[7]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1049,7 +1257,7 @@ func (x *Party) String() string {
 func (*Party) ProtoMessage() {}
 
 func (x *Party) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_incident_proto_msgTypes[7]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1062,7 +1270,7 @@ func (x *Party) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Party.ProtoReflect.Descriptor instead.
 func (*Party) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{7}
+	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Party) GetTenant() string {
@@ -1184,6 +1392,13 @@ func (x *Party) GetProblem() ProblemKind {
 	return ProblemKind_PROBLEM_KIND_UNSPECIFIED
 }
 
+func (x *Party) GetOverdue() int64 {
+	if x != nil {
+		return x.Overdue
+	}
+	return 0
+}
+
 // IncidentEvent is one entry in an incident's timeline.
 type IncidentEvent struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1197,7 +1412,7 @@ type IncidentEvent struct {
 
 func (x *IncidentEvent) Reset() {
 	*x = IncidentEvent{}
-	mi := &file_fairlead_v1_incident_proto_msgTypes[8]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1209,7 +1424,7 @@ func (x *IncidentEvent) String() string {
 func (*IncidentEvent) ProtoMessage() {}
 
 func (x *IncidentEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_incident_proto_msgTypes[8]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1222,7 +1437,7 @@ func (x *IncidentEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IncidentEvent.ProtoReflect.Descriptor instead.
 func (*IncidentEvent) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{8}
+	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *IncidentEvent) GetTime() *timestamppb.Timestamp {
@@ -1285,7 +1500,7 @@ type CellOverview struct {
 
 func (x *CellOverview) Reset() {
 	*x = CellOverview{}
-	mi := &file_fairlead_v1_incident_proto_msgTypes[9]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1297,7 +1512,7 @@ func (x *CellOverview) String() string {
 func (*CellOverview) ProtoMessage() {}
 
 func (x *CellOverview) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_incident_proto_msgTypes[9]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1310,7 +1525,7 @@ func (x *CellOverview) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CellOverview.ProtoReflect.Descriptor instead.
 func (*CellOverview) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{9}
+	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *CellOverview) GetCell() string {
@@ -1442,7 +1657,7 @@ type GetIncidentRequest struct {
 
 func (x *GetIncidentRequest) Reset() {
 	*x = GetIncidentRequest{}
-	mi := &file_fairlead_v1_incident_proto_msgTypes[10]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1454,7 +1669,7 @@ func (x *GetIncidentRequest) String() string {
 func (*GetIncidentRequest) ProtoMessage() {}
 
 func (x *GetIncidentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_incident_proto_msgTypes[10]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1467,7 +1682,7 @@ func (x *GetIncidentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetIncidentRequest.ProtoReflect.Descriptor instead.
 func (*GetIncidentRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{10}
+	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *GetIncidentRequest) GetCell() string {
@@ -1521,7 +1736,7 @@ type GetIncidentResponse struct {
 
 func (x *GetIncidentResponse) Reset() {
 	*x = GetIncidentResponse{}
-	mi := &file_fairlead_v1_incident_proto_msgTypes[11]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1533,7 +1748,7 @@ func (x *GetIncidentResponse) String() string {
 func (*GetIncidentResponse) ProtoMessage() {}
 
 func (x *GetIncidentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_incident_proto_msgTypes[11]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1546,7 +1761,7 @@ func (x *GetIncidentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetIncidentResponse.ProtoReflect.Descriptor instead.
 func (*GetIncidentResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{11}
+	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *GetIncidentResponse) GetCell() string {
@@ -1647,7 +1862,7 @@ type SlotsHeld struct {
 
 func (x *SlotsHeld) Reset() {
 	*x = SlotsHeld{}
-	mi := &file_fairlead_v1_incident_proto_msgTypes[12]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1659,7 +1874,7 @@ func (x *SlotsHeld) String() string {
 func (*SlotsHeld) ProtoMessage() {}
 
 func (x *SlotsHeld) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_incident_proto_msgTypes[12]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1672,7 +1887,7 @@ func (x *SlotsHeld) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlotsHeld.ProtoReflect.Descriptor instead.
 func (*SlotsHeld) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{12}
+	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *SlotsHeld) GetStartTime() *timestamppb.Timestamp {
@@ -1745,7 +1960,7 @@ type Remedy struct {
 
 func (x *Remedy) Reset() {
 	*x = Remedy{}
-	mi := &file_fairlead_v1_incident_proto_msgTypes[13]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1757,7 +1972,7 @@ func (x *Remedy) String() string {
 func (*Remedy) ProtoMessage() {}
 
 func (x *Remedy) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_incident_proto_msgTypes[13]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1770,7 +1985,7 @@ func (x *Remedy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Remedy.ProtoReflect.Descriptor instead.
 func (*Remedy) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{13}
+	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Remedy) GetKind() string {
@@ -1884,7 +2099,7 @@ type RemedyMove struct {
 
 func (x *RemedyMove) Reset() {
 	*x = RemedyMove{}
-	mi := &file_fairlead_v1_incident_proto_msgTypes[14]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1896,7 +2111,7 @@ func (x *RemedyMove) String() string {
 func (*RemedyMove) ProtoMessage() {}
 
 func (x *RemedyMove) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_incident_proto_msgTypes[14]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1909,7 +2124,7 @@ func (x *RemedyMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemedyMove.ProtoReflect.Descriptor instead.
 func (*RemedyMove) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{14}
+	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *RemedyMove) GetTenant() string {
@@ -1947,7 +2162,7 @@ type RemedyWorkers struct {
 
 func (x *RemedyWorkers) Reset() {
 	*x = RemedyWorkers{}
-	mi := &file_fairlead_v1_incident_proto_msgTypes[15]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1959,7 +2174,7 @@ func (x *RemedyWorkers) String() string {
 func (*RemedyWorkers) ProtoMessage() {}
 
 func (x *RemedyWorkers) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_incident_proto_msgTypes[15]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1972,7 +2187,7 @@ func (x *RemedyWorkers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemedyWorkers.ProtoReflect.Descriptor instead.
 func (*RemedyWorkers) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{15}
+	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *RemedyWorkers) GetMore() int64 {
@@ -2014,7 +2229,7 @@ type LateSpell struct {
 
 func (x *LateSpell) Reset() {
 	*x = LateSpell{}
-	mi := &file_fairlead_v1_incident_proto_msgTypes[16]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2026,7 +2241,7 @@ func (x *LateSpell) String() string {
 func (*LateSpell) ProtoMessage() {}
 
 func (x *LateSpell) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_incident_proto_msgTypes[16]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2039,7 +2254,7 @@ func (x *LateSpell) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LateSpell.ProtoReflect.Descriptor instead.
 func (*LateSpell) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{16}
+	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *LateSpell) GetStartTime() *timestamppb.Timestamp {
@@ -2073,7 +2288,7 @@ type GetSituationRequest struct {
 
 func (x *GetSituationRequest) Reset() {
 	*x = GetSituationRequest{}
-	mi := &file_fairlead_v1_incident_proto_msgTypes[17]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2085,7 +2300,7 @@ func (x *GetSituationRequest) String() string {
 func (*GetSituationRequest) ProtoMessage() {}
 
 func (x *GetSituationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_incident_proto_msgTypes[17]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2098,7 +2313,7 @@ func (x *GetSituationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSituationRequest.ProtoReflect.Descriptor instead.
 func (*GetSituationRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{17}
+	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *GetSituationRequest) GetList() *ListProblemsRequest {
@@ -2145,13 +2360,20 @@ type GetSituationResponse struct {
 	SharedSlots map[string]int64 `protobuf:"bytes,190,rep,name=shared_slots,json=sharedSlots,proto3" json:"shared_slots,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	// The sessions of such workers that hold this cell's jobs, but have stopped reporting on them.
 	SilentSessions []string `protobuf:"bytes,191,rep,name=silent_sessions,json=silentSessions,proto3" json:"silent_sessions,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The late jobs by obstacle, and the failed attempts of the last minute by operation. Late jobs
+	// have a severity if they belong to an incident. Earlier releases omit these three fields.
+	Observations []*Problem `protobuf:"bytes,200,rep,name=observations,proto3" json:"observations,omitempty"`
+	// Up to 256 of the latest events.
+	WorkerEvents []*WorkerEvent `protobuf:"bytes,201,rep,name=worker_events,json=workerEvents,proto3" json:"worker_events,omitempty"`
+	// See GetOverviewResponse.
+	Backlogs      []*Party `protobuf:"bytes,202,rep,name=backlogs,proto3" json:"backlogs,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetSituationResponse) Reset() {
 	*x = GetSituationResponse{}
-	mi := &file_fairlead_v1_incident_proto_msgTypes[18]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2163,7 +2385,7 @@ func (x *GetSituationResponse) String() string {
 func (*GetSituationResponse) ProtoMessage() {}
 
 func (x *GetSituationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_incident_proto_msgTypes[18]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2176,7 +2398,7 @@ func (x *GetSituationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSituationResponse.ProtoReflect.Descriptor instead.
 func (*GetSituationResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{18}
+	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *GetSituationResponse) GetCell() *CellOverview {
@@ -2256,6 +2478,27 @@ func (x *GetSituationResponse) GetSilentSessions() []string {
 	return nil
 }
 
+func (x *GetSituationResponse) GetObservations() []*Problem {
+	if x != nil {
+		return x.Observations
+	}
+	return nil
+}
+
+func (x *GetSituationResponse) GetWorkerEvents() []*WorkerEvent {
+	if x != nil {
+		return x.WorkerEvents
+	}
+	return nil
+}
+
+func (x *GetSituationResponse) GetBacklogs() []*Party {
+	if x != nil {
+		return x.Backlogs
+	}
+	return nil
+}
+
 // ReadSceneRequest is the request for SituationService.ReadScene.
 type ReadSceneRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2270,7 +2513,7 @@ type ReadSceneRequest struct {
 
 func (x *ReadSceneRequest) Reset() {
 	*x = ReadSceneRequest{}
-	mi := &file_fairlead_v1_incident_proto_msgTypes[19]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2282,7 +2525,7 @@ func (x *ReadSceneRequest) String() string {
 func (*ReadSceneRequest) ProtoMessage() {}
 
 func (x *ReadSceneRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_incident_proto_msgTypes[19]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2295,7 +2538,7 @@ func (x *ReadSceneRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadSceneRequest.ProtoReflect.Descriptor instead.
 func (*ReadSceneRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{19}
+	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ReadSceneRequest) GetIncidentTime() *timestamppb.Timestamp {
@@ -2333,7 +2576,7 @@ type ReadSceneResponse struct {
 
 func (x *ReadSceneResponse) Reset() {
 	*x = ReadSceneResponse{}
-	mi := &file_fairlead_v1_incident_proto_msgTypes[20]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2345,7 +2588,7 @@ func (x *ReadSceneResponse) String() string {
 func (*ReadSceneResponse) ProtoMessage() {}
 
 func (x *ReadSceneResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_incident_proto_msgTypes[20]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2358,7 +2601,7 @@ func (x *ReadSceneResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadSceneResponse.ProtoReflect.Descriptor instead.
 func (*ReadSceneResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{20}
+	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ReadSceneResponse) GetScene() []byte {
@@ -2382,7 +2625,7 @@ const file_fairlead_v1_incident_proto_rawDesc = "" +
 	"\x1afairlead/v1/incident.proto\x12\vfairlead.v1\x1a\x17fairlead/v1/admin.proto\x1a\x18fairlead/v1/health.proto\x1a\x15fairlead/v1/job.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"]\n" +
 	"\x12GetOverviewRequest\x12\x12\n" +
 	"\x04cell\x18\x01 \x01(\tR\x04cell\x123\n" +
-	"\atenants\x18\xaa\x01 \x01(\v2\x18.fairlead.v1.TenantQueryR\atenants\"\xd9\x04\n" +
+	"\atenants\x18\xaa\x01 \x01(\v2\x18.fairlead.v1.TenantQueryR\atenants\"\xa8\x06\n" +
 	"\x13GetOverviewResponse\x12.\n" +
 	"\x04time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12.\n" +
 	"\averdict\x18\x02 \x01(\v2\x14.fairlead.v1.VerdictR\averdict\x123\n" +
@@ -2395,7 +2638,25 @@ const file_fairlead_v1_incident_proto_rawDesc = "" +
 	"\x06floods\x18\xaa\x01 \x03(\v2\x12.fairlead.v1.PartyR\x06floods\x122\n" +
 	"\atenants\x18\xab\x01 \x01(\v2\x17.fairlead.v1.TenantPageR\atenants\x12/\n" +
 	"\achanges\x18\xac\x01 \x01(\v2\x14.fairlead.v1.ChangesR\achanges\x122\n" +
-	"\x06census\x18\xb4\x01 \x01(\v2\x19.fairlead.v1.TenantCensusR\x06census\"\x85\x01\n" +
+	"\x06census\x18\xb4\x01 \x01(\v2\x19.fairlead.v1.TenantCensusR\x06census\x125\n" +
+	"\n" +
+	"conditions\x18\xc8\x01 \x03(\v2\x14.fairlead.v1.ProblemR\n" +
+	"conditions\x12.\n" +
+	"\x12conditions_omitted\x18\xc9\x01 \x01(\x03R\x11conditionsOmitted\x125\n" +
+	"\aworkers\x18\xca\x01 \x01(\v2\x1a.fairlead.v1.WorkerSummaryR\aworkers\x12/\n" +
+	"\bbacklogs\x18\xcb\x01 \x03(\v2\x12.fairlead.v1.PartyR\bbacklogs\"\xa3\x01\n" +
+	"\rWorkerSummary\x12\x1c\n" +
+	"\tconnected\x18\x01 \x01(\x03R\tconnected\x12\x14\n" +
+	"\x05slots\x18\x02 \x01(\x03R\x05slots\x12\x12\n" +
+	"\x04used\x18\x03 \x01(\x03R\x04used\x120\n" +
+	"\x06events\x18\x04 \x03(\v2\x18.fairlead.v1.WorkerEventR\x06events\x12\x18\n" +
+	"\asummary\x18\x05 \x01(\tR\asummary\"\x9d\x01\n" +
+	"\vWorkerEvent\x12\x18\n" +
+	"\asession\x18\x01 \x01(\tR\asession\x12\x16\n" +
+	"\x06worker\x18\x02 \x01(\tR\x06worker\x12\x14\n" +
+	"\x05slots\x18\x03 \x01(\x03R\x05slots\x12\x16\n" +
+	"\x06change\x18\x04 \x01(\tR\x06change\x12.\n" +
+	"\x04time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\"\x85\x01\n" +
 	"\vTenantQuery\x12\x14\n" +
 	"\x05order\x18\x01 \x01(\tR\x05order\x12\x12\n" +
 	"\x04plan\x18\x02 \x01(\tR\x04plan\x12\x10\n" +
@@ -2440,7 +2701,7 @@ const file_fairlead_v1_incident_proto_rawDesc = "" +
 	"\x04lead\x18\x04 \x01(\tR\x04lead\x12\x12\n" +
 	"\x04kept\x18\x05 \x01(\tR\x04kept\x12\x14\n" +
 	"\x05notes\x18\x06 \x03(\tR\x05notes\x12\x12\n" +
-	"\x04next\x18\a \x01(\tR\x04next\"\xf9\x04\n" +
+	"\x04next\x18\a \x01(\tR\x04next\"\xb3\x05\n" +
 	"\bIncident\x12\x12\n" +
 	"\x04cell\x18\x01 \x01(\tR\x04cell\x12(\n" +
 	"\x05class\x18\x02 \x01(\x0e2\x12.fairlead.v1.ClassR\x05class\x129\n" +
@@ -2460,7 +2721,8 @@ const file_fairlead_v1_incident_proto_rawDesc = "" +
 	"\vexplanation\x18\r \x01(\tR\vexplanation\x122\n" +
 	"\x06events\x18\x0e \x03(\v2\x1a.fairlead.v1.IncidentEventR\x06events\x12%\n" +
 	"\x0eneighbour_cell\x18\x0f \x01(\tR\rneighbourCell\x12/\n" +
-	"\x05delay\x18\x10 \x01(\v2\x19.fairlead.v1.DelayAccountR\x05delay\"\x86\x05\n" +
+	"\x05delay\x18\x10 \x01(\v2\x19.fairlead.v1.DelayAccountR\x05delay\x128\n" +
+	"\tlast_time\x18\xc8\x01 \x01(\v2\x1a.google.protobuf.TimestampR\blastTime\"\xa1\x05\n" +
 	"\x05Party\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12(\n" +
 	"\x05class\x18\x02 \x01(\x0e2\x12.fairlead.v1.ClassR\x05class\x12\x12\n" +
@@ -2481,7 +2743,8 @@ const file_fairlead_v1_incident_proto_rawDesc = "" +
 	"\x03run\x18\x0e \x01(\v2\x19.google.protobuf.DurationR\x03run\x12\x1c\n" +
 	"\tunoffered\x18\x0f \x01(\tR\tunoffered\x12/\n" +
 	"\x05delay\x18\x10 \x01(\v2\x19.fairlead.v1.DelayAccountR\x05delay\x123\n" +
-	"\aproblem\x18\x8c\x01 \x01(\x0e2\x18.fairlead.v1.ProblemKindR\aproblem\"g\n" +
+	"\aproblem\x18\x8c\x01 \x01(\x0e2\x18.fairlead.v1.ProblemKindR\aproblem\x12\x19\n" +
+	"\aoverdue\x18\xc8\x01 \x01(\x03R\aoverdue\"g\n" +
 	"\rIncidentEvent\x12.\n" +
 	"\x04time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\x12\x12\n" +
@@ -2566,7 +2829,7 @@ const file_fairlead_v1_incident_proto_rawDesc = "" +
 	"\x13GetSituationRequest\x125\n" +
 	"\x04list\x18\x8c\x01 \x01(\v2 .fairlead.v1.ListProblemsRequestR\x04list\x123\n" +
 	"\atenants\x18\xaa\x01 \x01(\v2\x18.fairlead.v1.TenantQueryR\atenants\x125\n" +
-	"\x16separate_split_tenants\x18\xab\x01 \x01(\bR\x14separateSplitTenants\"\x8f\x05\n" +
+	"\x16separate_split_tenants\x18\xab\x01 \x01(\bR\x14separateSplitTenants\"\xbb\x06\n" +
 	"\x14GetSituationResponse\x12-\n" +
 	"\x04cell\x18\x01 \x01(\v2\x19.fairlead.v1.CellOverviewR\x04cell\x123\n" +
 	"\tincidents\x18\x02 \x03(\v2\x15.fairlead.v1.IncidentR\tincidents\x12,\n" +
@@ -2578,7 +2841,10 @@ const file_fairlead_v1_incident_proto_rawDesc = "" +
 	"\achanges\x18\xac\x01 \x01(\v2\x14.fairlead.v1.ChangesR\achanges\x122\n" +
 	"\x06census\x18\xb4\x01 \x01(\v2\x19.fairlead.v1.TenantCensusR\x06census\x12V\n" +
 	"\fshared_slots\x18\xbe\x01 \x03(\v22.fairlead.v1.GetSituationResponse.SharedSlotsEntryR\vsharedSlots\x12(\n" +
-	"\x0fsilent_sessions\x18\xbf\x01 \x03(\tR\x0esilentSessions\x1a>\n" +
+	"\x0fsilent_sessions\x18\xbf\x01 \x03(\tR\x0esilentSessions\x129\n" +
+	"\fobservations\x18\xc8\x01 \x03(\v2\x14.fairlead.v1.ProblemR\fobservations\x12>\n" +
+	"\rworker_events\x18\xc9\x01 \x03(\v2\x18.fairlead.v1.WorkerEventR\fworkerEvents\x12/\n" +
+	"\bbacklogs\x18\xca\x01 \x03(\v2\x12.fairlead.v1.PartyR\bbacklogs\x1a>\n" +
 	"\x10SharedSlotsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xaf\x01\n" +
@@ -2632,151 +2898,163 @@ func file_fairlead_v1_incident_proto_rawDescGZIP() []byte {
 }
 
 var file_fairlead_v1_incident_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_fairlead_v1_incident_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
+var file_fairlead_v1_incident_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
 var file_fairlead_v1_incident_proto_goTypes = []any{
 	(TenantStatus)(0),                // 0: fairlead.v1.TenantStatus
 	(VerdictState)(0),                // 1: fairlead.v1.VerdictState
 	(PartyRole)(0),                   // 2: fairlead.v1.PartyRole
 	(*GetOverviewRequest)(nil),       // 3: fairlead.v1.GetOverviewRequest
 	(*GetOverviewResponse)(nil),      // 4: fairlead.v1.GetOverviewResponse
-	(*TenantQuery)(nil),              // 5: fairlead.v1.TenantQuery
-	(*TenantPage)(nil),               // 6: fairlead.v1.TenantPage
-	(*TenantLoad)(nil),               // 7: fairlead.v1.TenantLoad
-	(*Verdict)(nil),                  // 8: fairlead.v1.Verdict
-	(*Incident)(nil),                 // 9: fairlead.v1.Incident
-	(*Party)(nil),                    // 10: fairlead.v1.Party
-	(*IncidentEvent)(nil),            // 11: fairlead.v1.IncidentEvent
-	(*CellOverview)(nil),             // 12: fairlead.v1.CellOverview
-	(*GetIncidentRequest)(nil),       // 13: fairlead.v1.GetIncidentRequest
-	(*GetIncidentResponse)(nil),      // 14: fairlead.v1.GetIncidentResponse
-	(*SlotsHeld)(nil),                // 15: fairlead.v1.SlotsHeld
-	(*Remedy)(nil),                   // 16: fairlead.v1.Remedy
-	(*RemedyMove)(nil),               // 17: fairlead.v1.RemedyMove
-	(*RemedyWorkers)(nil),            // 18: fairlead.v1.RemedyWorkers
-	(*LateSpell)(nil),                // 19: fairlead.v1.LateSpell
-	(*GetSituationRequest)(nil),      // 20: fairlead.v1.GetSituationRequest
-	(*GetSituationResponse)(nil),     // 21: fairlead.v1.GetSituationResponse
-	(*ReadSceneRequest)(nil),         // 22: fairlead.v1.ReadSceneRequest
-	(*ReadSceneResponse)(nil),        // 23: fairlead.v1.ReadSceneResponse
-	nil,                              // 24: fairlead.v1.GetSituationResponse.SharedSlotsEntry
-	(*timestamppb.Timestamp)(nil),    // 25: google.protobuf.Timestamp
-	(*Health)(nil),                   // 26: fairlead.v1.Health
-	(*Changes)(nil),                  // 27: fairlead.v1.Changes
-	(*TenantCensus)(nil),             // 28: fairlead.v1.TenantCensus
-	(ProblemKind)(0),                 // 29: fairlead.v1.ProblemKind
-	(*durationpb.Duration)(nil),      // 30: google.protobuf.Duration
-	(Class)(0),                       // 31: fairlead.v1.Class
-	(*DelayAccount)(nil),             // 32: fairlead.v1.DelayAccount
-	(*UpdateTenantRequest)(nil),      // 33: fairlead.v1.UpdateTenantRequest
-	(*ListProblemsRequest)(nil),      // 34: fairlead.v1.ListProblemsRequest
-	(*GetSeriesRequest)(nil),         // 35: fairlead.v1.GetSeriesRequest
-	(*ListPlanMeasuresRequest)(nil),  // 36: fairlead.v1.ListPlanMeasuresRequest
-	(*GetCellSeriesRequest)(nil),     // 37: fairlead.v1.GetCellSeriesRequest
-	(*GetCellPlansRequest)(nil),      // 38: fairlead.v1.GetCellPlansRequest
-	(*ListProblemsResponse)(nil),     // 39: fairlead.v1.ListProblemsResponse
-	(*GetSeriesResponse)(nil),        // 40: fairlead.v1.GetSeriesResponse
-	(*ListPlanMeasuresResponse)(nil), // 41: fairlead.v1.ListPlanMeasuresResponse
-	(*GetCellSeriesResponse)(nil),    // 42: fairlead.v1.GetCellSeriesResponse
-	(*GetCellPlansResponse)(nil),     // 43: fairlead.v1.GetCellPlansResponse
+	(*WorkerSummary)(nil),            // 5: fairlead.v1.WorkerSummary
+	(*WorkerEvent)(nil),              // 6: fairlead.v1.WorkerEvent
+	(*TenantQuery)(nil),              // 7: fairlead.v1.TenantQuery
+	(*TenantPage)(nil),               // 8: fairlead.v1.TenantPage
+	(*TenantLoad)(nil),               // 9: fairlead.v1.TenantLoad
+	(*Verdict)(nil),                  // 10: fairlead.v1.Verdict
+	(*Incident)(nil),                 // 11: fairlead.v1.Incident
+	(*Party)(nil),                    // 12: fairlead.v1.Party
+	(*IncidentEvent)(nil),            // 13: fairlead.v1.IncidentEvent
+	(*CellOverview)(nil),             // 14: fairlead.v1.CellOverview
+	(*GetIncidentRequest)(nil),       // 15: fairlead.v1.GetIncidentRequest
+	(*GetIncidentResponse)(nil),      // 16: fairlead.v1.GetIncidentResponse
+	(*SlotsHeld)(nil),                // 17: fairlead.v1.SlotsHeld
+	(*Remedy)(nil),                   // 18: fairlead.v1.Remedy
+	(*RemedyMove)(nil),               // 19: fairlead.v1.RemedyMove
+	(*RemedyWorkers)(nil),            // 20: fairlead.v1.RemedyWorkers
+	(*LateSpell)(nil),                // 21: fairlead.v1.LateSpell
+	(*GetSituationRequest)(nil),      // 22: fairlead.v1.GetSituationRequest
+	(*GetSituationResponse)(nil),     // 23: fairlead.v1.GetSituationResponse
+	(*ReadSceneRequest)(nil),         // 24: fairlead.v1.ReadSceneRequest
+	(*ReadSceneResponse)(nil),        // 25: fairlead.v1.ReadSceneResponse
+	nil,                              // 26: fairlead.v1.GetSituationResponse.SharedSlotsEntry
+	(*timestamppb.Timestamp)(nil),    // 27: google.protobuf.Timestamp
+	(*Health)(nil),                   // 28: fairlead.v1.Health
+	(*Changes)(nil),                  // 29: fairlead.v1.Changes
+	(*TenantCensus)(nil),             // 30: fairlead.v1.TenantCensus
+	(*Problem)(nil),                  // 31: fairlead.v1.Problem
+	(ProblemKind)(0),                 // 32: fairlead.v1.ProblemKind
+	(*durationpb.Duration)(nil),      // 33: google.protobuf.Duration
+	(Class)(0),                       // 34: fairlead.v1.Class
+	(*DelayAccount)(nil),             // 35: fairlead.v1.DelayAccount
+	(*UpdateTenantRequest)(nil),      // 36: fairlead.v1.UpdateTenantRequest
+	(*ListProblemsRequest)(nil),      // 37: fairlead.v1.ListProblemsRequest
+	(*GetSeriesRequest)(nil),         // 38: fairlead.v1.GetSeriesRequest
+	(*ListPlanMeasuresRequest)(nil),  // 39: fairlead.v1.ListPlanMeasuresRequest
+	(*GetCellSeriesRequest)(nil),     // 40: fairlead.v1.GetCellSeriesRequest
+	(*GetCellPlansRequest)(nil),      // 41: fairlead.v1.GetCellPlansRequest
+	(*ListProblemsResponse)(nil),     // 42: fairlead.v1.ListProblemsResponse
+	(*GetSeriesResponse)(nil),        // 43: fairlead.v1.GetSeriesResponse
+	(*ListPlanMeasuresResponse)(nil), // 44: fairlead.v1.ListPlanMeasuresResponse
+	(*GetCellSeriesResponse)(nil),    // 45: fairlead.v1.GetCellSeriesResponse
+	(*GetCellPlansResponse)(nil),     // 46: fairlead.v1.GetCellPlansResponse
 }
 var file_fairlead_v1_incident_proto_depIdxs = []int32{
-	5,  // 0: fairlead.v1.GetOverviewRequest.tenants:type_name -> fairlead.v1.TenantQuery
-	25, // 1: fairlead.v1.GetOverviewResponse.time:type_name -> google.protobuf.Timestamp
-	8,  // 2: fairlead.v1.GetOverviewResponse.verdict:type_name -> fairlead.v1.Verdict
-	9,  // 3: fairlead.v1.GetOverviewResponse.incidents:type_name -> fairlead.v1.Incident
-	9,  // 4: fairlead.v1.GetOverviewResponse.past:type_name -> fairlead.v1.Incident
-	10, // 5: fairlead.v1.GetOverviewResponse.nearest:type_name -> fairlead.v1.Party
-	10, // 6: fairlead.v1.GetOverviewResponse.own_doing:type_name -> fairlead.v1.Party
-	12, // 7: fairlead.v1.GetOverviewResponse.cells:type_name -> fairlead.v1.CellOverview
-	26, // 8: fairlead.v1.GetOverviewResponse.health:type_name -> fairlead.v1.Health
-	10, // 9: fairlead.v1.GetOverviewResponse.floods:type_name -> fairlead.v1.Party
-	6,  // 10: fairlead.v1.GetOverviewResponse.tenants:type_name -> fairlead.v1.TenantPage
-	27, // 11: fairlead.v1.GetOverviewResponse.changes:type_name -> fairlead.v1.Changes
-	28, // 12: fairlead.v1.GetOverviewResponse.census:type_name -> fairlead.v1.TenantCensus
-	7,  // 13: fairlead.v1.TenantPage.rows:type_name -> fairlead.v1.TenantLoad
-	7,  // 14: fairlead.v1.TenantPage.split_rows:type_name -> fairlead.v1.TenantLoad
-	0,  // 15: fairlead.v1.TenantLoad.status:type_name -> fairlead.v1.TenantStatus
-	29, // 16: fairlead.v1.TenantLoad.problem:type_name -> fairlead.v1.ProblemKind
-	30, // 17: fairlead.v1.TenantLoad.wait_p95:type_name -> google.protobuf.Duration
-	1,  // 18: fairlead.v1.Verdict.state:type_name -> fairlead.v1.VerdictState
-	31, // 19: fairlead.v1.Incident.class:type_name -> fairlead.v1.Class
-	25, // 20: fairlead.v1.Incident.start_time:type_name -> google.protobuf.Timestamp
-	25, // 21: fairlead.v1.Incident.end_time:type_name -> google.protobuf.Timestamp
-	25, // 22: fairlead.v1.Incident.onset_time:type_name -> google.protobuf.Timestamp
-	10, // 23: fairlead.v1.Incident.parties:type_name -> fairlead.v1.Party
-	11, // 24: fairlead.v1.Incident.events:type_name -> fairlead.v1.IncidentEvent
-	32, // 25: fairlead.v1.Incident.delay:type_name -> fairlead.v1.DelayAccount
-	31, // 26: fairlead.v1.Party.class:type_name -> fairlead.v1.Class
-	2,  // 27: fairlead.v1.Party.role:type_name -> fairlead.v1.PartyRole
-	30, // 28: fairlead.v1.Party.wait_now:type_name -> google.protobuf.Duration
-	30, // 29: fairlead.v1.Party.wait_longest:type_name -> google.protobuf.Duration
-	30, // 30: fairlead.v1.Party.promised:type_name -> google.protobuf.Duration
-	30, // 31: fairlead.v1.Party.run:type_name -> google.protobuf.Duration
-	32, // 32: fairlead.v1.Party.delay:type_name -> fairlead.v1.DelayAccount
-	29, // 33: fairlead.v1.Party.problem:type_name -> fairlead.v1.ProblemKind
-	25, // 34: fairlead.v1.IncidentEvent.time:type_name -> google.protobuf.Timestamp
-	1,  // 35: fairlead.v1.CellOverview.state:type_name -> fairlead.v1.VerdictState
-	25, // 36: fairlead.v1.CellOverview.known_since:type_name -> google.protobuf.Timestamp
-	29, // 37: fairlead.v1.CellOverview.problems:type_name -> fairlead.v1.ProblemKind
-	25, // 38: fairlead.v1.GetIncidentRequest.from:type_name -> google.protobuf.Timestamp
-	25, // 39: fairlead.v1.GetIncidentRequest.to:type_name -> google.protobuf.Timestamp
-	25, // 40: fairlead.v1.GetIncidentResponse.from:type_name -> google.protobuf.Timestamp
-	25, // 41: fairlead.v1.GetIncidentResponse.to:type_name -> google.protobuf.Timestamp
-	8,  // 42: fairlead.v1.GetIncidentResponse.verdict:type_name -> fairlead.v1.Verdict
-	9,  // 43: fairlead.v1.GetIncidentResponse.incident:type_name -> fairlead.v1.Incident
-	16, // 44: fairlead.v1.GetIncidentResponse.remedies:type_name -> fairlead.v1.Remedy
-	25, // 45: fairlead.v1.GetIncidentResponse.trial_from:type_name -> google.protobuf.Timestamp
-	25, // 46: fairlead.v1.GetIncidentResponse.trial_to:type_name -> google.protobuf.Timestamp
-	15, // 47: fairlead.v1.GetIncidentResponse.series:type_name -> fairlead.v1.SlotsHeld
-	25, // 48: fairlead.v1.SlotsHeld.start_time:type_name -> google.protobuf.Timestamp
-	33, // 49: fairlead.v1.Remedy.updates:type_name -> fairlead.v1.UpdateTenantRequest
-	17, // 50: fairlead.v1.Remedy.move:type_name -> fairlead.v1.RemedyMove
-	18, // 51: fairlead.v1.Remedy.workers:type_name -> fairlead.v1.RemedyWorkers
-	25, // 52: fairlead.v1.Remedy.kept_time:type_name -> google.protobuf.Timestamp
-	19, // 53: fairlead.v1.Remedy.spells:type_name -> fairlead.v1.LateSpell
-	30, // 54: fairlead.v1.Remedy.wait_longest:type_name -> google.protobuf.Duration
-	25, // 55: fairlead.v1.Remedy.cause_done_time:type_name -> google.protobuf.Timestamp
-	25, // 56: fairlead.v1.LateSpell.start_time:type_name -> google.protobuf.Timestamp
-	25, // 57: fairlead.v1.LateSpell.end_time:type_name -> google.protobuf.Timestamp
-	34, // 58: fairlead.v1.GetSituationRequest.list:type_name -> fairlead.v1.ListProblemsRequest
-	5,  // 59: fairlead.v1.GetSituationRequest.tenants:type_name -> fairlead.v1.TenantQuery
-	12, // 60: fairlead.v1.GetSituationResponse.cell:type_name -> fairlead.v1.CellOverview
-	9,  // 61: fairlead.v1.GetSituationResponse.incidents:type_name -> fairlead.v1.Incident
-	10, // 62: fairlead.v1.GetSituationResponse.nearest:type_name -> fairlead.v1.Party
-	10, // 63: fairlead.v1.GetSituationResponse.own_doing:type_name -> fairlead.v1.Party
-	26, // 64: fairlead.v1.GetSituationResponse.health:type_name -> fairlead.v1.Health
-	10, // 65: fairlead.v1.GetSituationResponse.floods:type_name -> fairlead.v1.Party
-	6,  // 66: fairlead.v1.GetSituationResponse.tenants:type_name -> fairlead.v1.TenantPage
-	27, // 67: fairlead.v1.GetSituationResponse.changes:type_name -> fairlead.v1.Changes
-	28, // 68: fairlead.v1.GetSituationResponse.census:type_name -> fairlead.v1.TenantCensus
-	24, // 69: fairlead.v1.GetSituationResponse.shared_slots:type_name -> fairlead.v1.GetSituationResponse.SharedSlotsEntry
-	25, // 70: fairlead.v1.ReadSceneRequest.incident_time:type_name -> google.protobuf.Timestamp
-	25, // 71: fairlead.v1.ReadSceneRequest.from:type_name -> google.protobuf.Timestamp
-	25, // 72: fairlead.v1.ReadSceneRequest.to:type_name -> google.protobuf.Timestamp
-	10, // 73: fairlead.v1.ReadSceneResponse.late:type_name -> fairlead.v1.Party
-	3,  // 74: fairlead.v1.IncidentService.GetOverview:input_type -> fairlead.v1.GetOverviewRequest
-	34, // 75: fairlead.v1.IncidentService.ListProblems:input_type -> fairlead.v1.ListProblemsRequest
-	13, // 76: fairlead.v1.IncidentService.GetIncident:input_type -> fairlead.v1.GetIncidentRequest
-	35, // 77: fairlead.v1.IncidentService.GetSeries:input_type -> fairlead.v1.GetSeriesRequest
-	36, // 78: fairlead.v1.IncidentService.ListPlanMeasures:input_type -> fairlead.v1.ListPlanMeasuresRequest
-	20, // 79: fairlead.v1.SituationService.GetSituation:input_type -> fairlead.v1.GetSituationRequest
-	22, // 80: fairlead.v1.SituationService.ReadScene:input_type -> fairlead.v1.ReadSceneRequest
-	37, // 81: fairlead.v1.SituationService.GetCellSeries:input_type -> fairlead.v1.GetCellSeriesRequest
-	38, // 82: fairlead.v1.SituationService.GetCellPlans:input_type -> fairlead.v1.GetCellPlansRequest
-	4,  // 83: fairlead.v1.IncidentService.GetOverview:output_type -> fairlead.v1.GetOverviewResponse
-	39, // 84: fairlead.v1.IncidentService.ListProblems:output_type -> fairlead.v1.ListProblemsResponse
-	14, // 85: fairlead.v1.IncidentService.GetIncident:output_type -> fairlead.v1.GetIncidentResponse
-	40, // 86: fairlead.v1.IncidentService.GetSeries:output_type -> fairlead.v1.GetSeriesResponse
-	41, // 87: fairlead.v1.IncidentService.ListPlanMeasures:output_type -> fairlead.v1.ListPlanMeasuresResponse
-	21, // 88: fairlead.v1.SituationService.GetSituation:output_type -> fairlead.v1.GetSituationResponse
-	23, // 89: fairlead.v1.SituationService.ReadScene:output_type -> fairlead.v1.ReadSceneResponse
-	42, // 90: fairlead.v1.SituationService.GetCellSeries:output_type -> fairlead.v1.GetCellSeriesResponse
-	43, // 91: fairlead.v1.SituationService.GetCellPlans:output_type -> fairlead.v1.GetCellPlansResponse
-	83, // [83:92] is the sub-list for method output_type
-	74, // [74:83] is the sub-list for method input_type
-	74, // [74:74] is the sub-list for extension type_name
-	74, // [74:74] is the sub-list for extension extendee
-	0,  // [0:74] is the sub-list for field type_name
+	7,  // 0: fairlead.v1.GetOverviewRequest.tenants:type_name -> fairlead.v1.TenantQuery
+	27, // 1: fairlead.v1.GetOverviewResponse.time:type_name -> google.protobuf.Timestamp
+	10, // 2: fairlead.v1.GetOverviewResponse.verdict:type_name -> fairlead.v1.Verdict
+	11, // 3: fairlead.v1.GetOverviewResponse.incidents:type_name -> fairlead.v1.Incident
+	11, // 4: fairlead.v1.GetOverviewResponse.past:type_name -> fairlead.v1.Incident
+	12, // 5: fairlead.v1.GetOverviewResponse.nearest:type_name -> fairlead.v1.Party
+	12, // 6: fairlead.v1.GetOverviewResponse.own_doing:type_name -> fairlead.v1.Party
+	14, // 7: fairlead.v1.GetOverviewResponse.cells:type_name -> fairlead.v1.CellOverview
+	28, // 8: fairlead.v1.GetOverviewResponse.health:type_name -> fairlead.v1.Health
+	12, // 9: fairlead.v1.GetOverviewResponse.floods:type_name -> fairlead.v1.Party
+	8,  // 10: fairlead.v1.GetOverviewResponse.tenants:type_name -> fairlead.v1.TenantPage
+	29, // 11: fairlead.v1.GetOverviewResponse.changes:type_name -> fairlead.v1.Changes
+	30, // 12: fairlead.v1.GetOverviewResponse.census:type_name -> fairlead.v1.TenantCensus
+	31, // 13: fairlead.v1.GetOverviewResponse.conditions:type_name -> fairlead.v1.Problem
+	5,  // 14: fairlead.v1.GetOverviewResponse.workers:type_name -> fairlead.v1.WorkerSummary
+	12, // 15: fairlead.v1.GetOverviewResponse.backlogs:type_name -> fairlead.v1.Party
+	6,  // 16: fairlead.v1.WorkerSummary.events:type_name -> fairlead.v1.WorkerEvent
+	27, // 17: fairlead.v1.WorkerEvent.time:type_name -> google.protobuf.Timestamp
+	9,  // 18: fairlead.v1.TenantPage.rows:type_name -> fairlead.v1.TenantLoad
+	9,  // 19: fairlead.v1.TenantPage.split_rows:type_name -> fairlead.v1.TenantLoad
+	0,  // 20: fairlead.v1.TenantLoad.status:type_name -> fairlead.v1.TenantStatus
+	32, // 21: fairlead.v1.TenantLoad.problem:type_name -> fairlead.v1.ProblemKind
+	33, // 22: fairlead.v1.TenantLoad.wait_p95:type_name -> google.protobuf.Duration
+	1,  // 23: fairlead.v1.Verdict.state:type_name -> fairlead.v1.VerdictState
+	34, // 24: fairlead.v1.Incident.class:type_name -> fairlead.v1.Class
+	27, // 25: fairlead.v1.Incident.start_time:type_name -> google.protobuf.Timestamp
+	27, // 26: fairlead.v1.Incident.end_time:type_name -> google.protobuf.Timestamp
+	27, // 27: fairlead.v1.Incident.onset_time:type_name -> google.protobuf.Timestamp
+	12, // 28: fairlead.v1.Incident.parties:type_name -> fairlead.v1.Party
+	13, // 29: fairlead.v1.Incident.events:type_name -> fairlead.v1.IncidentEvent
+	35, // 30: fairlead.v1.Incident.delay:type_name -> fairlead.v1.DelayAccount
+	27, // 31: fairlead.v1.Incident.last_time:type_name -> google.protobuf.Timestamp
+	34, // 32: fairlead.v1.Party.class:type_name -> fairlead.v1.Class
+	2,  // 33: fairlead.v1.Party.role:type_name -> fairlead.v1.PartyRole
+	33, // 34: fairlead.v1.Party.wait_now:type_name -> google.protobuf.Duration
+	33, // 35: fairlead.v1.Party.wait_longest:type_name -> google.protobuf.Duration
+	33, // 36: fairlead.v1.Party.promised:type_name -> google.protobuf.Duration
+	33, // 37: fairlead.v1.Party.run:type_name -> google.protobuf.Duration
+	35, // 38: fairlead.v1.Party.delay:type_name -> fairlead.v1.DelayAccount
+	32, // 39: fairlead.v1.Party.problem:type_name -> fairlead.v1.ProblemKind
+	27, // 40: fairlead.v1.IncidentEvent.time:type_name -> google.protobuf.Timestamp
+	1,  // 41: fairlead.v1.CellOverview.state:type_name -> fairlead.v1.VerdictState
+	27, // 42: fairlead.v1.CellOverview.known_since:type_name -> google.protobuf.Timestamp
+	32, // 43: fairlead.v1.CellOverview.problems:type_name -> fairlead.v1.ProblemKind
+	27, // 44: fairlead.v1.GetIncidentRequest.from:type_name -> google.protobuf.Timestamp
+	27, // 45: fairlead.v1.GetIncidentRequest.to:type_name -> google.protobuf.Timestamp
+	27, // 46: fairlead.v1.GetIncidentResponse.from:type_name -> google.protobuf.Timestamp
+	27, // 47: fairlead.v1.GetIncidentResponse.to:type_name -> google.protobuf.Timestamp
+	10, // 48: fairlead.v1.GetIncidentResponse.verdict:type_name -> fairlead.v1.Verdict
+	11, // 49: fairlead.v1.GetIncidentResponse.incident:type_name -> fairlead.v1.Incident
+	18, // 50: fairlead.v1.GetIncidentResponse.remedies:type_name -> fairlead.v1.Remedy
+	27, // 51: fairlead.v1.GetIncidentResponse.trial_from:type_name -> google.protobuf.Timestamp
+	27, // 52: fairlead.v1.GetIncidentResponse.trial_to:type_name -> google.protobuf.Timestamp
+	17, // 53: fairlead.v1.GetIncidentResponse.series:type_name -> fairlead.v1.SlotsHeld
+	27, // 54: fairlead.v1.SlotsHeld.start_time:type_name -> google.protobuf.Timestamp
+	36, // 55: fairlead.v1.Remedy.updates:type_name -> fairlead.v1.UpdateTenantRequest
+	19, // 56: fairlead.v1.Remedy.move:type_name -> fairlead.v1.RemedyMove
+	20, // 57: fairlead.v1.Remedy.workers:type_name -> fairlead.v1.RemedyWorkers
+	27, // 58: fairlead.v1.Remedy.kept_time:type_name -> google.protobuf.Timestamp
+	21, // 59: fairlead.v1.Remedy.spells:type_name -> fairlead.v1.LateSpell
+	33, // 60: fairlead.v1.Remedy.wait_longest:type_name -> google.protobuf.Duration
+	27, // 61: fairlead.v1.Remedy.cause_done_time:type_name -> google.protobuf.Timestamp
+	27, // 62: fairlead.v1.LateSpell.start_time:type_name -> google.protobuf.Timestamp
+	27, // 63: fairlead.v1.LateSpell.end_time:type_name -> google.protobuf.Timestamp
+	37, // 64: fairlead.v1.GetSituationRequest.list:type_name -> fairlead.v1.ListProblemsRequest
+	7,  // 65: fairlead.v1.GetSituationRequest.tenants:type_name -> fairlead.v1.TenantQuery
+	14, // 66: fairlead.v1.GetSituationResponse.cell:type_name -> fairlead.v1.CellOverview
+	11, // 67: fairlead.v1.GetSituationResponse.incidents:type_name -> fairlead.v1.Incident
+	12, // 68: fairlead.v1.GetSituationResponse.nearest:type_name -> fairlead.v1.Party
+	12, // 69: fairlead.v1.GetSituationResponse.own_doing:type_name -> fairlead.v1.Party
+	28, // 70: fairlead.v1.GetSituationResponse.health:type_name -> fairlead.v1.Health
+	12, // 71: fairlead.v1.GetSituationResponse.floods:type_name -> fairlead.v1.Party
+	8,  // 72: fairlead.v1.GetSituationResponse.tenants:type_name -> fairlead.v1.TenantPage
+	29, // 73: fairlead.v1.GetSituationResponse.changes:type_name -> fairlead.v1.Changes
+	30, // 74: fairlead.v1.GetSituationResponse.census:type_name -> fairlead.v1.TenantCensus
+	26, // 75: fairlead.v1.GetSituationResponse.shared_slots:type_name -> fairlead.v1.GetSituationResponse.SharedSlotsEntry
+	31, // 76: fairlead.v1.GetSituationResponse.observations:type_name -> fairlead.v1.Problem
+	6,  // 77: fairlead.v1.GetSituationResponse.worker_events:type_name -> fairlead.v1.WorkerEvent
+	12, // 78: fairlead.v1.GetSituationResponse.backlogs:type_name -> fairlead.v1.Party
+	27, // 79: fairlead.v1.ReadSceneRequest.incident_time:type_name -> google.protobuf.Timestamp
+	27, // 80: fairlead.v1.ReadSceneRequest.from:type_name -> google.protobuf.Timestamp
+	27, // 81: fairlead.v1.ReadSceneRequest.to:type_name -> google.protobuf.Timestamp
+	12, // 82: fairlead.v1.ReadSceneResponse.late:type_name -> fairlead.v1.Party
+	3,  // 83: fairlead.v1.IncidentService.GetOverview:input_type -> fairlead.v1.GetOverviewRequest
+	37, // 84: fairlead.v1.IncidentService.ListProblems:input_type -> fairlead.v1.ListProblemsRequest
+	15, // 85: fairlead.v1.IncidentService.GetIncident:input_type -> fairlead.v1.GetIncidentRequest
+	38, // 86: fairlead.v1.IncidentService.GetSeries:input_type -> fairlead.v1.GetSeriesRequest
+	39, // 87: fairlead.v1.IncidentService.ListPlanMeasures:input_type -> fairlead.v1.ListPlanMeasuresRequest
+	22, // 88: fairlead.v1.SituationService.GetSituation:input_type -> fairlead.v1.GetSituationRequest
+	24, // 89: fairlead.v1.SituationService.ReadScene:input_type -> fairlead.v1.ReadSceneRequest
+	40, // 90: fairlead.v1.SituationService.GetCellSeries:input_type -> fairlead.v1.GetCellSeriesRequest
+	41, // 91: fairlead.v1.SituationService.GetCellPlans:input_type -> fairlead.v1.GetCellPlansRequest
+	4,  // 92: fairlead.v1.IncidentService.GetOverview:output_type -> fairlead.v1.GetOverviewResponse
+	42, // 93: fairlead.v1.IncidentService.ListProblems:output_type -> fairlead.v1.ListProblemsResponse
+	16, // 94: fairlead.v1.IncidentService.GetIncident:output_type -> fairlead.v1.GetIncidentResponse
+	43, // 95: fairlead.v1.IncidentService.GetSeries:output_type -> fairlead.v1.GetSeriesResponse
+	44, // 96: fairlead.v1.IncidentService.ListPlanMeasures:output_type -> fairlead.v1.ListPlanMeasuresResponse
+	23, // 97: fairlead.v1.SituationService.GetSituation:output_type -> fairlead.v1.GetSituationResponse
+	25, // 98: fairlead.v1.SituationService.ReadScene:output_type -> fairlead.v1.ReadSceneResponse
+	45, // 99: fairlead.v1.SituationService.GetCellSeries:output_type -> fairlead.v1.GetCellSeriesResponse
+	46, // 100: fairlead.v1.SituationService.GetCellPlans:output_type -> fairlead.v1.GetCellPlansResponse
+	92, // [92:101] is the sub-list for method output_type
+	83, // [83:92] is the sub-list for method input_type
+	83, // [83:83] is the sub-list for extension type_name
+	83, // [83:83] is the sub-list for extension extendee
+	0,  // [0:83] is the sub-list for field type_name
 }
 
 func init() { file_fairlead_v1_incident_proto_init() }
@@ -2787,14 +3065,14 @@ func file_fairlead_v1_incident_proto_init() {
 	file_fairlead_v1_admin_proto_init()
 	file_fairlead_v1_health_proto_init()
 	file_fairlead_v1_job_proto_init()
-	file_fairlead_v1_incident_proto_msgTypes[4].OneofWrappers = []any{}
+	file_fairlead_v1_incident_proto_msgTypes[6].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fairlead_v1_incident_proto_rawDesc), len(file_fairlead_v1_incident_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   22,
+			NumMessages:   24,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

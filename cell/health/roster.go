@@ -1,0 +1,102 @@
+package health
+
+import (
+	"cmp"
+	"iter"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+)
+
+const (
+	// EventsMax limits the events that a roster returns. Earlier ones are left out.
+	EventsMax = 256
+	// Workers that appear within settleTime of the first observation were already there. They need
+	// that long to find a new leader.
+	settleTime = 15 * time.Second
+	// A worker has left once it has been absent for absenceMin, which is longer than a reconnection.
+	absenceMin = 5 * time.Second
+)
+
+// Change is what has happened to a worker.
+type Change string
+
+// The changes.
+const (
+	Joined Change = "joined"
+	Left   Change = "left"
+	Silent Change = "silent" // it stopped reporting while it held jobs
+)
+
+// Worker is a worker session as the cell's leader sees it.
+type Worker struct {
+	Session, Name string
+	Slots         int64
+	// SilentSince is the last contact with a silent worker, and 0 for any other.
+	SilentSince cell.Instant
+}
+
+// Event is the latest change of a worker.
+type Event struct {
+	Worker
+
+	Change Change
+	At     cell.Instant // 0 if the worker has been there from the beginning
+
+	seen cell.Instant
+}
+
+// Roster remembers which workers have joined or left in the last [Window]. The zero value is empty.
+type Roster struct {
+	began     cell.Instant
+	bySession map[string]*Event
+}
+
+// Observe takes in the workers that are connected or silent now.
+func (r *Roster) Observe(now cell.Instant, workers iter.Seq[Worker]) {
+	if r.began == 0 {
+		r.began, r.bySession = now, map[string]*Event{}
+	}
+
+	for w := range workers {
+		e := r.bySession[w.Session]
+		if e != nil {
+			w.Slots = max(w.Slots, e.Slots) // a worker that is going keeps only those of its jobs
+		}
+
+		switch {
+		case w.SilentSince != 0:
+			e = &Event{Change: Silent, At: w.SilentSince}
+		case e == nil && now.Sub(r.began) < settleTime:
+			e = &Event{Change: Joined}
+		case e == nil, e.Change != Joined:
+			e = &Event{Change: Joined, At: now}
+		}
+		e.Worker, e.seen = w, now
+		r.bySession[w.Session] = e
+	}
+
+	for _, e := range r.bySession { // order-free: each worker is handled alone
+		if e.Change == Joined && now.Sub(e.seen) >= absenceMin {
+			e.Change, e.At = Left, e.seen
+		}
+	}
+	maps.DeleteFunc(r.bySession, func(_ string, e *Event) bool { return now.Sub(e.seen) > Window })
+}
+
+// Events returns the changes of the last [Window], the latest first.
+func (r *Roster) Events(now cell.Instant) []Event {
+	var events []Event
+	for _, e := range r.bySession { // order-free: sorted below
+		if e.At != 0 && now.Sub(e.At) <= Window {
+			events = append(events, *e)
+		}
+	}
+
+	slices.SortFunc(events, func(a, b Event) int {
+		return cmp.Or(cmp.Compare(b.At, a.At), cmp.Compare(a.Session, b.Session))
+	})
+	return events[:min(len(events), EventsMax)]
+}

@@ -35,14 +35,18 @@ func (q *Query) Coverage(now cell.Instant) *Coverage {
 	return c
 }
 
+// hasOwnWorker reports whether one of a tenant's own workers can run an operation in a lane.
+func (c *Coverage) hasOwnWorker(id cell.Lane, operation cell.Operation) bool {
+	return slices.ContainsFunc(c.own[id.Tenant], func(s *session) bool {
+		return cell.Offers(s.operations, operation) && s.classes[id.Class.Index()]
+	})
+}
+
 // Unserved yields a lane's waiting jobs that no worker can run, by operation.
 func (q *Query) Unserved(now cell.Instant, c *Coverage, id cell.Lane) iter.Seq[sched.Unserved] {
 	return func(yield func(sched.Unserved) bool) {
 		for u := range q.core.sched.Query().Unserved(now, id, c.sets[id.Class.Index()]) {
-			offers := func(s *session) bool {
-				return cell.Offers(s.operations, u.Operation) && s.classes[id.Class.Index()]
-			}
-			if !slices.ContainsFunc(c.own[id.Tenant], offers) && !yield(u) {
+			if !c.hasOwnWorker(id, u.Operation) && !yield(u) {
 				return
 			}
 		}

@@ -38,14 +38,6 @@ func TestAdviceShowsAnOrganizationsLimitToAnOperator(t *testing.T) {
 	}
 }
 
-// An incident outlasts its backlog.
-func TestAnEndedCauseClaimsNoBacklog(t *testing.T) {
-	a := Account{Diagnosis: Diagnosis{Cause: Fault}, Facts: Facts{Ended: true}}
-	if got := a.Headline(Scope{Cell: "a"}); !strings.HasPrefix(got, "a is recovering after ") {
-		t.Error(got)
-	}
-}
-
 func TestAdviceToStartAWorkerDoesNotSuggestPinningIt(t *testing.T) {
 	a := Account{Diagnosis: Diagnosis{Cause: NoWorker}}
 	if got := a.Mitigation("a"); got != "Start a worker for the jobs that wait in a." {

@@ -158,7 +158,7 @@ func TestADrainedBudgetIsNotTheQuietTenantsFault(t *testing.T) {
 				w.work(10 * time.Second)
 				w.wantCause("globex", "budget_drained", c.named)
 				w.wantAffected("globex")
-				w.wantProblem(problem.ExhaustedBudget, "Budget llm is exhausted")
+				w.wantProblem(problem.ExhaustedBudget, "waiting for the budget llm")
 
 				w.work(time.Minute)
 				w.wantCause("globex", "budget_drained", c.named)

@@ -18,6 +18,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/e2e/testenv"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/problem"
 )
 
 func paths() (all []string) {
@@ -221,8 +222,10 @@ func TestCommandsCanBePasted(t *testing.T) {
 
 func TestWorkersPageBeginsWithAFault(t *testing.T) {
 	c, api := New(Config{}), &fakeAPI{}
-	fault := &pb.Incident{Cause: "fault", Summary: "Workers have died."}
-	api.answer("GetOverview", &pb.GetOverviewResponse{Incidents: []*pb.Incident{fault}})
+	fault := &pb.Problem{
+		Kind: problem.LostWorkers, Name: problem.MissingWorkers, Summary: "8 slots are missing.",
+	}
+	api.answer("GetOverview", &pb.GetOverviewResponse{Conditions: []*pb.Problem{fault}})
 	_, body := serve(c, request(t, api.caller("", "operate"), http.MethodGet, "workers"))
 	if !strings.Contains(body, fault.GetSummary()) {
 		t.Error(body)

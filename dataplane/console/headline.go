@@ -6,7 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/fairlead/fairlead/cell/cause"
 	"github.com/fairlead/fairlead/cell/lib/text/display"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/problem"
@@ -17,22 +16,18 @@ import (
 // nameWidth is how much of a tenant's ID fits a headline number or a chart's label.
 const nameWidth = 24
 
-// nameFloods leads with the contained floods, unless something is more urgent or unknown.
+// nameFloods leads with the contained floods, if the status is green.
 func (s *summary) nameFloods(o *pb.GetOverviewResponse, recent *pb.SlotSeries) {
 	names := floodingTenants(o)
-	if len(names) == 0 || s.Tone == toneBad || len(o.GetIncidents()) > 0 ||
-		len(unknownCells(o)) > 0 || problem.MostAffected(o.GetHealth()) != nil {
+	if len(names) == 0 || problem.Warnings(o) != nil {
 		return
 	}
 
-	// A tenant that would be late even alone is no incident, but a flood still prolongs its wait.
-	waitsForBudget := func(p *pb.Party) bool {
-		return p.GetCause() == "budget" && !slices.Contains(names, p.GetTenant())
+	// Another tenant's late jobs may be its own fault, but a flood can still prolong their wait.
+	lateBystander := func(p *pb.Party) bool {
+		return p.GetOverdue() > 0 && !slices.Contains(names, p.GetTenant())
 	}
-	// The server's summary has the account of a tenant whose jobs hang.
-	hangs := func(p *pb.Party) bool { return problem.DelayOfParty(p).Cause == cause.LongRuns }
-	if slices.ContainsFunc(o.GetOwnDoing(), waitsForBudget) ||
-		slices.ContainsFunc(o.GetOwnDoing(), hangs) {
+	if slices.ContainsFunc(o.GetBacklogs(), lateBystander) {
 		return
 	}
 
@@ -142,7 +137,7 @@ func stats(o *pb.GetOverviewResponse, recent *pb.GetSeriesResponse, largestBackl
 			Value: link{display.Number(used) + " of " + display.Number(slots), href("workers")},
 		},
 		{
-			Name: "Backlog", Note: "jobs waiting for a slot",
+			Name: "Backlog", Note: "jobs that are ready to start",
 			Value: link{display.Number(waiting), href("tenants", "order", "backlog")},
 		},
 	}

@@ -22,6 +22,8 @@ type healthView struct {
 	Omitted   int64
 	AllURL    string // the complete list, if the caller may see it
 	Paged     bool   // Problems is a page of the complete list
+	Present   bool   // Problems are the present conditions
+	Workers   string // the line that follows those
 	Next      string
 }
 
@@ -29,6 +31,7 @@ type problemRow struct {
 	Tone            tone
 	Severity        string
 	Summary, Detail string
+	Advice          string
 	URL             string // the page that shows more
 	Subjects        []link
 	ListURL         string // the page that lists the subjects, if the summary is abridged
@@ -65,6 +68,19 @@ func (p *page) showProblems(v *visit, tenant string, h *pb.Health, kinds ...pb.P
 	}
 }
 
+// setConditions begins a page with the present conditions. Unless the status is green, the first one
+// is the page's headline.
+func (p *page) setConditions(v *visit, o *pb.GetOverviewResponse) {
+	conditions := problem.Conditions(o)
+	p.setHealth(v, "", conditions)
+	p.health.Present, p.health.Workers = true, o.GetWorkers().GetSummary()
+
+	if len(conditions.GetProblems()) > 0 && problem.Warnings(o) != nil {
+		p.Headline = conditions.GetProblems()[0].GetSummary()
+		p.health.headline(0)
+	}
+}
+
 func (p *page) setHealth(v *visit, tenant string, h *pb.Health) {
 	p.health = healthView{Omitted: h.GetOmitted()}
 	cluster := tenant == "" && v.Operator()
@@ -76,7 +92,10 @@ func (p *page) setHealth(v *visit, tenant string, h *pb.Health) {
 		r := problemRow{
 			Tone: severityTone(x), Severity: enum(x.GetSeverity(), "SEVERITY_"),
 			Summary: x.GetSummary(), Detail: v.message(errorLine(x.GetDetail())),
-			URL: problemURL(v.Caller, tenant, x),
+			Advice: x.GetAdvice(), URL: problemURL(v.Caller, tenant, x),
+		}
+		if x.GetSeverity() == problem.Note {
+			r.Severity = "note"
 		}
 		if x.GetStartTime() != nil {
 			r.Since = date(x.GetStartTime())
@@ -92,15 +111,10 @@ func (p *page) setHealth(v *visit, tenant string, h *pb.Health) {
 		if cluster && problem.Abridged(x) {
 			r.ListURL = listURL(x)
 		}
-		if r.URL == "" && v.Operator() {
+		if (r.URL == "" || r.Advice != "") && v.Operator() {
 			r.Command = x.GetCommand()
 		}
 		p.health.Problems = append(p.health.Problems, r)
-	}
-
-	stated := func(r problemRow) bool { return r.Summary == p.Headline }
-	if i := slices.IndexFunc(p.health.Problems, stated); i >= 0 {
-		p.health.headline(i)
 	}
 }
 
@@ -158,10 +172,7 @@ func problemsPage(ctx context.Context, v *visit) (*page, error) {
 }
 
 func severityTone(x *pb.Problem) tone {
-	if x.GetSeverity() == pb.Severity_SEVERITY_WARNING {
-		return toneWarn
-	}
-	return toneBad
+	return map[pb.Severity]tone{problem.Warning: toneWarn, problem.Critical: toneBad}[x.GetSeverity()]
 }
 
 // problemURL returns the page that lists everything that a problem affects, or "" if the caller has
@@ -197,6 +208,13 @@ func problemURL(c Caller, tenant string, x *pb.Problem) string {
 		} {
 			pages[kind] = href("cells")
 		}
+	}
+
+	// The simulation of an incident can only help jobs that wait for slots.
+	o := x.GetObstacle()
+	if x.GetKind() == problem.LateJobs && o != nil &&
+		(o.GetReason() != problem.SlotsReason || x.GetSeverity() == problem.Note) {
+		return jobURL(first.GetTenant(), first.GetJobId())
 	}
 	return pages[x.GetKind()]
 }

@@ -73,7 +73,7 @@ func incidentPage(ctx context.Context, v *visit) (*page, error) {
 		template: "incident", summary: overviewSummary(o), Title: "Incident", Data: view,
 		Command: command("incident", "cell", v.get("cell"), "from", stamp(from), "to", stamp(to)),
 	}
-	p.setHealth(v, "", problem.Warnings(o))
+	p.setConditions(v, o)
 	p.missing("the present conditions and other incidents", err)
 
 	for _, r := range got.GetRemedies() {

@@ -28,22 +28,18 @@ func textOf(t *testing.T, api *fakeAPI, target string) string {
 }
 
 func TestAFloodIsCalledContainedOnlyIfThatIsKnown(t *testing.T) {
-	withProblem := func(s pb.Severity) *pb.GetOverviewResponse {
-		return &pb.GetOverviewResponse{Health: &pb.Health{Problems: []*pb.Problem{{Severity: s}}}}
-	}
+	green := &pb.Verdict{State: pb.VerdictState_VERDICT_STATE_KEPT}
+	problems := &pb.Health{Problems: []*pb.Problem{{Severity: problem.Warning}}}
 	for name, c := range map[string]struct {
 		overview  *pb.GetOverviewResponse
 		contained bool
 	}{
-		"healthy":  {&pb.GetOverviewResponse{}, true},
-		"warning":  {withProblem(problem.Warning), true},
-		"critical": {withProblem(problem.Critical), false},
-		"incident": {&pb.GetOverviewResponse{Incidents: []*pb.Incident{{}}}, false},
-		"another tenant waits for a budget": {
-			&pb.GetOverviewResponse{OwnDoing: []*pb.Party{{Tenant: "acme", Cause: "budget"}}}, false,
-		},
-		"unknown cell": {
-			&pb.GetOverviewResponse{Cells: []*pb.CellOverview{{}, {Problem: "down"}}}, false,
+		"healthy":   {&pb.GetOverviewResponse{Verdict: green}, true},
+		"a note":    {&pb.GetOverviewResponse{Verdict: green, Health: problems}, true},
+		"a problem": {&pb.GetOverviewResponse{Health: problems}, false},
+		"another tenant is late": {
+			&pb.GetOverviewResponse{Verdict: green, Backlogs: []*pb.Party{{Tenant: "acme", Overdue: 1}}},
+			false,
 		},
 	} {
 		api := &fakeAPI{}

@@ -109,9 +109,7 @@ func (p *page) addTenantHealth(ctx context.Context, v *visit, tenant string) {
 	if len(problems) == 0 {
 		return
 	}
-	if p.health.Headlined == nil {
-		p.health.headline(0)
-	}
+	p.health.headline(0)
 
 	worst, breached := problems[0], p.Tone == toneBad
 	p.Tone = severityTone(worst)

@@ -8,7 +8,6 @@ import (
 
 	"connectrpc.com/connect"
 
-	"github.com/fairlead/fairlead/cell/cause"
 	"github.com/fairlead/fairlead/cell/lib/text/display"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
@@ -118,15 +117,12 @@ func noteEnough(p *page, o *pb.GetOverviewResponse) {
 	}
 }
 
-// noteFault puts dead workers first, since they are listed as running until their leases end.
+// noteFault puts silent workers first, since they are listed as running until their leases end.
 func noteFault(p *page, o *pb.GetOverviewResponse) {
-	for _, x := range o.GetIncidents() {
-		if x.GetCause() == "fault" && problem.DelayOfIncident(x).Cause != cause.FaultyWorker {
-			p.Tone, p.Mark, p.Headline = toneBad, o.GetVerdict().GetMark(), x.GetSummary()
-			p.Lead = "A dead worker is listed until its leases expire. Check when each worker " +
-				"was last seen."
-			p.Buttons = []link{{"Compare mitigations", incidentURL(x)}}
-			return
+	for _, c := range o.GetConditions() {
+		if c.GetKind() == problem.LostWorkers && c.GetName() == problem.MissingWorkers {
+			p.Tone, p.Mark, p.Headline = toneWarn, "Needs attention", c.GetSummary()
+			p.Lead = c.GetAdvice() + " A silent worker is listed until then."
 		}
 	}
 }

@@ -51,11 +51,11 @@ func testAnIncidentIsEndedFromTheTerminal(t *testing.T) {
 	key := string(c.ClientConfig("worker").Token)
 	background([]string{"FAIRLEAD_TOKEN_FILE=", "FAIRLEAD_TOKEN=" + key},
 		"worker --cell cell-a --operation echo --echo --slots 8")
-	awaitOutput("top", "All SLOs are met; 0 of 8 slots")
+	awaitOutput("top", `\A✓ .*\n.*0 of 8 slots`)
 	background(nil, "demo flood --cell cell-a --job 4s")
 
 	awaitOutput("status",
-		`\A▲ .*\nhooli .* cell-a; (acme and initech|initech and acme) miss their SLO`)
+		`\n▲ .* of (acme|initech) and 1 other tenant are late.* for a slot.*\n  Jobs of hooli hold`)
 	report := awaitOutput("incident", `(?s)\A▲.*hooli +cause.*acme +affected.*`+
 		`Simulation of mitigations\n[^\n]*\n\n  Cap hooli at \d jobs? running at a time.*Ineffective`)
 	for _, want := range []string{"scale cell-a to ", "Migrating hooli", "weight of hooli to 0.1"} {
@@ -66,7 +66,7 @@ func testAnIncidentIsEndedFromTheTerminal(t *testing.T) {
 	command := regexp.MustCompile(`(?m)^ +fairlead (.*)$`).FindStringSubmatch(report)[1]
 	c.CLI(nil, strings.Fields(command)...)
 	// The flood continues, and without the mitigation would have affected others again by now.
-	awaitOutput("top", `No SLO breach for ([6-9]|\d\d) s(?s:.*)Last incident: hooli`)
+	awaitOutput("top", `No SLO breach for ([6-9]|\d\d) s(?s:.*)Last incident: .* in cell-a`)
 
 	// The incident's history needs neither the control plane nor the former leader.
 	over := time.Now().UTC().Format(time.TimeOnly)

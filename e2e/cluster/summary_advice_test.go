@@ -14,7 +14,7 @@ import (
 
 func TestADroppedOperationIsNamed(t *testing.T) {
 	simulated.Run(t, day{
-		says: "Too few workers .* run report",
+		says: "They wait for a slot of the workers that run report",
 		begin: func(s *stage) {
 			for _, tenant := range stageTenants[:3] {
 				s.every(2*time.Second, func() {
@@ -38,7 +38,7 @@ func TestADroppedOperationIsNamed(t *testing.T) {
 
 func TestAJobThatEnqueuesItselfIsItsTenantsVolume(t *testing.T) {
 	simulated.Run(t, day{
-		says: "Jobs of hooli (are|were) late", lasts: 2 * time.Minute,
+		says: "except for hooli", lasts: 2 * time.Minute,
 		begin: func(s *stage) {
 			var again func()
 			again = func() { s.submit("hooli", func(in *invoice) { in.then = again }) }
@@ -50,7 +50,7 @@ func TestAJobThatEnqueuesItselfIsItsTenantsVolume(t *testing.T) {
 
 func TestAPacedBatchIsAWarningThatOnCallCanExplain(t *testing.T) {
 	simulated.Run(t, day{
-		says: "shared budget",
+		says: "for the budget digests",
 		begin: func(s *stage) {
 			s.run("budget create digests --shared-limit 1 --operation report")
 			harness.Pause(s.t, calmFor)

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"regexp"
 	"strings"
 	"time"
 
@@ -45,25 +46,35 @@ func wantOneFinding(s *stage) {
 	}
 }
 
+func wantStatus(pattern string) func(*stage) {
+	return func(s *stage) {
+		if out := s.run("status"); !regexp.MustCompile(pattern).MatchString(out) {
+			s.t.Errorf("the status does not match %s:\n%s", pattern, out)
+		}
+	}
+}
+
 // incidentDays returns the days on which most tenants are late or cannot submit.
 func incidentDays() map[string]day {
-	const late, rejected = "5 of 5 active tenants are late: ", "active tenants? cannot submit: .*"
+	const late, rejected = `jobs of \w+ and \d other tenants are late, .* They wait `, "active tenants? cannot submit: .*"
+	lowCap := planMistake("limit_lowered", "--running-max", "1", late+"at the tenant's limit of running")
+	lowCap.check = wantStatus(`running cap was lowered for acme and 4 others on plan pro`)
+
 	return map[string]day{
-		"a lowered cap": planMistake("limit_lowered", "--running-max", "1",
-			late+"the running cap was lowered for acme and 4 others on plan pro"),
+		"a lowered cap": lowCap,
 		"one concurrency key": {
 			reason: "concurrency_key", check: wantOneFinding,
-			says: late + "acme and 4 others wait for the concurrency key account-None",
+			says: late + "for the concurrency key account-None",
 			deploy: func(in *invoice) {
 				in.ConcurrencyKeys = []*pb.ConcurrencyKey{{Key: "account-None", Max: 1}}
 			},
 		},
 		"a forgotten pause": {
-			reason: "operation_paused", says: late + ".*paused invoice",
+			reason: "operation_paused", says: late + "because an operator has paused invoice",
 			begin: byCommand("operation pause invoice"), end: byCommand("operation resume invoice"),
 		},
 		"a small budget": {
-			reason: "budget", says: "Budget tax is exhausted",
+			reason: "budget", says: late + "for the budget tax",
 			begin: func(s *stage) {
 				s.CLI(nil, "budget", "create", "tax", "--shared-limit", "5/m per tenant",
 					"--operation", "invoice")
@@ -75,7 +86,7 @@ func incidentDays() map[string]day {
 			end: byCommand("budget delete tax --yes"),
 		},
 		"no worker": {
-			reason: "no_worker", says: "[Nn]o worker",
+			reason: "no_worker", says: "No worker is connected", check: wantStatus(`\A▲ 1 problem `),
 			begin: func(s *stage) { s.stopWorker() },
 			end:   func(s *stage) { s.startWorker(stageSlots) },
 		},
@@ -156,8 +167,8 @@ func nobodyIsAwake(in *invoice) { in.skip = true }
 func healthyDays() map[string]day {
 	flood := func(s *stage) { s.burst(600, pb.Class_CLASS_INTERACTIVE, "hooli") }
 	return map[string]day{
-		"a flood":          {says: "Jobs of hooli (are|were) late", begin: flood},
-		"a flood at night": {says: "Jobs of hooli (are|were) late", begin: flood, deploy: nobodyIsAwake},
+		"a flood":          {says: "except for hooli", begin: flood},
+		"a flood at night": {says: "except for hooli", begin: flood, deploy: nobodyIsAwake},
 		"a rejected flood at night": {
 			says: "jobs of hooli were rejected", deploy: nobodyIsAwake,
 			begin: func(s *stage) {
@@ -169,7 +180,7 @@ func healthyDays() map[string]day {
 			begin: func(s *stage) { s.burst(30, pb.Class_CLASS_BATCH, stageTenants...) },
 		},
 		"a nightly batch under caps": {
-			says: "Jobs of .* (are|were) late", deploy: nobodyIsAwake, lasts: 2 * time.Minute,
+			says: "except for .* and other tenants", deploy: nobodyIsAwake, lasts: 2 * time.Minute,
 			begin: func(s *stage) {
 				s.run("plan update pro --running-max 1")
 				s.burst(50, pb.Class_CLASS_BATCH, stageTenants...)

@@ -12,6 +12,8 @@ import (
 
 	"github.com/fairlead/fairlead/dataplane/client"
 	"github.com/fairlead/fairlead/e2e/harness"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
 var (
@@ -25,29 +27,24 @@ var (
 // noteEvery is the resolution of a scene's record.
 const noteEvery = time.Second
 
-// checker reads an operator's screens throughout a scene, and fails the test if one of them
-// contradicts the scene's record. The rules are in truth_rules_test.go.
+// checker reads the overview throughout a scene, and fails the test if its conditions or its ledgers
+// contradict the scene's record. The rules are in truth_rules_test.go. The screens only render the
+// overview, so it suffices that they show its conditions.
 type checker struct {
-	record  *sceneRecord
-	console browser
+	record    *sceneRecord
+	console   browser
+	incidents rpc.IncidentServiceClient
 
 	// These belong to the goroutine that reads the screens.
 	reported map[string]bool // each rule fails once in a scene
 	looks    int
 
-	mu     sync.Mutex
-	status []string // every text of that command
+	mu   sync.Mutex
+	seen []string // the conditions of every overview
 }
 
 // screen is the text of a command or a page, on one line.
-type screen struct {
-	name, text string
-	clock      string // the time of day at which it was requested
-}
-
-func newScreen(name string) screen {
-	return screen{name: name, clock: time.Now().UTC().Format(time.TimeOnly)}
-}
+type screen struct{ name, text string }
 
 // startChecker checks a scene until its test ends. It does nothing on real processes, where a busy
 // machine would break the rules' time limits.
@@ -57,6 +54,8 @@ func startChecker(r *sceneRecord) *checker {
 		return c
 	}
 
+	conn := r.cluster.Conn("admin")
+	c.incidents = rpc.NewIncidentServiceClient(conn.HTTP, conn.URL, conn.Options...)
 	c.console = newBrowser(r.t, r.cluster)
 	c.console.visit(regexp.MustCompile(`https://\S+`).FindString(r.cluster.CLI(nil, "console")), nil)
 
@@ -78,46 +77,64 @@ func (c *checker) repeat(interval time.Duration, do func()) {
 	})
 }
 
-// look reads the status. The other screens cost more CPU time, so only a sweep reads them each time.
+// look judges the overview. The screens cost more CPU time, so only a sweep reads them each time.
 func (c *checker) look() {
-	const allEvery = 4
+	const screensEvery = 4
 
-	screens := []screen{c.command("status")}
-	c.looks++
-	if *truthSweep || c.looks%allEvery == 0 {
-		screens = append(screens, c.command("top"), c.page(), c.command("explain"),
-			c.command("incident"), c.command("status"))
+	o := c.overview()
+	if o == nil {
+		return
 	}
-	if c.record.t.Context().Err() != nil {
-		return // the calls were cancelled
-	}
+	c.report(c.record.falsehoods(o), o.String())
 
 	c.mu.Lock()
-	c.status = append(c.status, screens[0].text)
+	for _, p := range o.Conditions {
+		c.seen = append(c.seen, p.Summary)
+	}
 	c.mu.Unlock()
 
-	for _, s := range screens {
-		if *truthShow {
-			c.record.t.Logf("%s %s: %s", s.clock, s.name, s.text)
-		}
-		c.report(s, c.record.falsehoods(s))
+	c.looks++
+	if !*truthSweep && c.looks%screensEvery != 0 {
+		return
 	}
-	for _, s := range screens[1:] {
-		c.report(s, disagreements(screens[0], s, screens[len(screens)-1]))
+
+	for _, read := range []func() screen{
+		func() screen { return c.command("status") },
+		func() screen { return c.command("top") },
+		func() screen { return c.command("incident") },
+		c.page,
+	} {
+		before, s, after := c.overview(), read(), c.overview()
+		if *truthShow {
+			c.record.t.Logf("%s %s: %s", time.Now().UTC().Format(time.TimeOnly), s.name, s.text)
+		}
+		if before != nil && after != nil && s.text != "" {
+			c.report(omissions(before, s, after), s.text)
+		}
 	}
 }
 
-func (c *checker) report(s screen, found []falsehood) {
+// overview returns nil if the gateway is down or the test has ended.
+func (c *checker) overview() *pb.GetOverviewResponse {
+	o, _ := c.incidents.GetOverview(c.record.t.Context(), &pb.GetOverviewRequest{})
+	if c.record.t.Context().Err() != nil {
+		return nil
+	}
+	return o
+}
+
+func (c *checker) report(found []falsehood, source string) {
 	for _, f := range found {
 		if !c.reported[f.rule] {
 			c.reported[f.rule] = true
-			c.record.t.Errorf("at %s, %s says %q, but %s:\n%s", s.clock, s.name, f.quote, f.rule, s.text)
+			c.record.t.Errorf("at %s: %q, but %s:\n%s",
+				time.Now().UTC().Format(time.TimeOnly), f.quote, f.rule, source)
 		}
 	}
 }
 
 func (c *checker) command(name string) screen {
-	s := newScreen(name)
+	s := screen{name: name}
 	out, _ := c.record.cluster.TryCLI(nil, name) // it fails while a cell is down
 	s.text = strings.Join(strings.Fields(out), " ")
 	return s
@@ -125,7 +142,7 @@ func (c *checker) command(name string) screen {
 
 // page reads the console's overview. Unlike a browser's visit, it may outlast the test.
 func (c *checker) page() screen {
-	s := newScreen("the console")
+	s := screen{name: "the console"}
 	req, _ := http.NewRequestWithContext(c.record.t.Context(), http.MethodGet,
 		c.record.cluster.Addr()+"/console/", nil)
 	resp, err := c.console.Do(req)
@@ -145,12 +162,12 @@ func textOfPage(page string) string {
 	return strings.Join(strings.Fields(html.UnescapeString(htmlTag.ReplaceAllString(page, " "))), " ")
 }
 
-// wantSaid checks that the status has matched a pattern, because silence breaks no rule.
+// wantSaid checks that the conditions have matched a pattern, because silence breaks no rule.
 func (c *checker) wantSaid(pattern string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !regexp.MustCompile(pattern).MatchString(strings.Join(c.status, "\n")) {
-		c.record.t.Errorf("the status never said %s", pattern)
+	if !regexp.MustCompile(pattern).MatchString(strings.Join(c.seen, "\n")) {
+		c.record.t.Errorf("the conditions never said %s", pattern)
 	}
 }
 

@@ -99,6 +99,7 @@ func (s *stage) noteBacklog(tenant string, b tenantBacklog) {
 	// An import is late on the best of days, so it is a victim only while slots are missing.
 	slotsMissing := r.held(workersFewer, noteEvery) || r.held(jobsSlow, noteEvery)
 	r.note("late "+tenant, true)
+	r.note("import "+tenant, b.imported)
 	r.note("victim "+tenant, !b.imported || slotsMissing)
 
 	if cells == nil {

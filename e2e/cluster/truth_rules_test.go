@@ -2,202 +2,274 @@ package cluster
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
+
+	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/problem"
 )
 
-// This file holds the rules by which a [checker] judges a screen.
+// This file holds the rules by which a [checker] judges an overview and the SLO reports. They read
+// fields, and never a sentence.
 
 const (
-	// present is how long ago a statement in the present tense may last have been true, and past is
-	// the same for the past tense.
-	present, past = 90 * time.Second, 24 * time.Hour
-	// steadyAfter is how long the totals may lag behind the fleet.
-	steadyAfter = 10 * time.Second
+	// A count of this moment may be up to moment old. present is the same for a condition that does
+	// not say when it was last observed, and past for everything else.
+	moment, present, past = 10 * time.Second, 90 * time.Second, 24 * time.Hour
+	// partMin is the least part of a wait that needs a fact. Shorter ones come from rounding.
+	partMin = 2 * time.Second
 )
 
-// falsehood is a part of a screen, and the rule that it breaks.
+// falsehood is a statement, and the rule that it breaks.
 type falsehood struct{ quote, rule string }
 
-// claim is a statement that is true only if a fact of the record has held within some time. The fact
-// may refer to the pattern's groups.
+// claim is a statement that is true only if a fact of the record has held within some time.
 type claim struct {
-	pattern *regexp.Regexp
-	fact    string
-	within  time.Duration
+	quote, fact string
+	within      time.Duration
 }
 
-func claims(fact string, within time.Duration, patterns ...string) (all []claim) {
-	for _, p := range patterns {
-		all = append(all, claim{regexp.MustCompile(p), fact, within})
+// claimsOfCondition returns the facts that a condition needs.
+func claimsOfCondition(p *pb.Problem) (all []claim) {
+	within := present
+	if p.LastTime != nil {
+		within = time.Since(p.LastTime.AsTime()) + moment
+	}
+	need := func(fact string, within time.Duration) { all = append(all, claim{p.Summary, fact, within}) }
+
+	switch p.Kind { //nolint:exhaustive // the record knows nothing of the others
+	case problem.NoWorker:
+		if p.Name == "" {
+			need(workersNone, moment)
+		} else {
+			need("unoffered "+p.Name, moment)
+		}
+	case problem.LostWorkers:
+		if p.Name == problem.MissingWorkers {
+			need(workersDead, moment)
+		} else {
+			need(workersDead, past)
+		}
+	case problem.FailingJobs:
+		need("failing "+p.Name, within)
+	case problem.FaultyWorker:
+		need(workerBroken, within)
+	case problem.OperationHangs:
+		need(jobsSlow, within)
+	case problem.OperationFloods:
+		need("backlog "+p.Name, within)
+	case problem.Overload, problem.Rejections:
+		need("submissions are rejected", within)
+	case problem.TenantsAffected:
+		if p.Name == problem.MostRejected {
+			need("submissions are rejected", within)
+		}
+	case problem.LateJobs:
+		for _, s := range p.Subjects {
+			if p.Obstacle != nil {
+				need("late "+s.Tenant, moment)
+			}
+			if p.Severity != problem.Note {
+				need("victim "+s.Tenant, present)
+			}
+		}
+	}
+
+	if p.GetObstacle().GetReason() == "move" {
+		need(tenantMoving, moment)
 	}
 	return all
 }
 
-// Advice counts as a statement in the present tense that the advice is needed.
-var (
-	workerClaims = slices.Concat(
-		claims(workersDead, present, `have died or are hung`, `replace any that are gone`),
-		claims(workersDead, past, `died or (hung|stopped)`, `Silent workers`, `with dead workers`),
-		claims(workersFewer, present, `lost workers and is down`, `Replace the workers of`),
-		claims(workersFewer, past, `cell-\w lost workers`, `workers stopped, and too few`),
-		claims(workersNone, present, `no worker is connected`),
-	)
-
-	jobClaims = slices.Concat(
-		claims("unoffered $1", present, `No worker in \S+ runs (\w+)`, `No worker offers (\w+)`),
-		claims("an operation has no worker", present, `Start a worker for`),
-		claims("late $1", present, `Jobs of (\w+)(?: and other tenants)? are late`, `(\w+) is delayed:`),
-		claims("victim $1", present, `; (\w+)(?: and \w+(?: others)?)? miss(?:es its| their) SLO`),
-		claims("backlog $1", present, `(\w+) has a backlog and is limited`, `A backlog in (\S+) holds`,
-			`(cell-\w) (?:has more work than|is recovering|has too few slots)`,
-			`Add workers (?:that offer \w+ )?to (cell-\w)`, `Slots pass to (cell-\w)`,
-			`more workers? in (cell-\w): (?:SLOs|this helps)`),
-		claims("failing $1", present, `(\w+) is failing for`),
-		claims(workerBroken, present, `Worker (\S+) is slowed`, `Stop worker (\S+),`,
-			`Worker (\S+) fails`),
-		claims("submissions are rejected", present, `tenants? cannot submit`, `rejects new jobs`),
-		claims("a cell lost its leader", past, `cell-\w had no leader`),
-		claims(tenantMoving, present, `A migration holds up`, `ends when the migration does`),
-		claims(jobsSlow, present, `runs far longer than usual`, `take far longer than usual`,
-			`hangs and is limited`, `Slow jobs of \w+ hold`, `Check the handler of`),
-		claims(jobsMayHang, present, `Check whether the running jobs hang`),
-	)
-)
-
-var (
-	slotTotal   = regexp.MustCompile(`of ([\d,]+) (?:slots? (?:is|are) in use|on \d+ workers?|\(shared\))`)
-	partOfWhole = regexp.MustCompile(` (\d[\d,.]*) of (\d[\d,]*(?:\.\d+)?)`)
-	forecast    = regexp.MustCompile(`(?:are met again at about|the incident by) (\d\d:\d\d)(:\d\d)?`)
-	breaches    = regexp.MustCompile(`(\d+) SLOs? breached for`)
-	moreWorkers = regexp.MustCompile(`(\d+) more workers? in \S+: (?:SLOs|this helps)`)
-)
-
-func (s screen) green() bool { return strings.Contains(s.text, "No SLO breach for") }
-
-// find returns the first group of a pattern's first match, or the empty string.
-func (s screen) find(pattern *regexp.Regexp) string {
-	if m := pattern.FindStringSubmatch(s.text); m != nil {
-		return m[1]
+// claimsOfLedger returns the facts that the division of a tenant's wait needs.
+func claimsOfLedger(tenant string, parts []*pb.DelayPart) (all []claim) {
+	facts := map[string]string{
+		"fault": workersDead, "workers_lost": workersFewer, "faulty_worker": workerBroken,
+		"no_worker": "an operation has no worker", "move": tenantMoving,
+		"slow_operation": jobsSlow, "slow_jobs": jobsSlow, "slow_tenants": jobsSlow,
+		"operation_hangs": jobsSlow, "long_runs": jobsMayHang,
 	}
-	return ""
+	for _, part := range parts {
+		if fact := facts[part.Reason]; fact != "" && part.Duration.AsDuration() >= partMin {
+			all = append(all, claim{fmt.Sprint("the wait of ", tenant, " went to ", part), fact, past})
+		}
+	}
+	return all
 }
 
-// falsehoods returns the statements of a screen that the record contradicts.
-func (r *sceneRecord) falsehoods(s screen) []falsehood {
-	found := slices.Concat(r.falseClaims(s, workerClaims), r.falseFigures(s), pastForecasts(s))
-	if breaches.MatchString(s.text) && strings.Contains(strings.ToLower(s.text), "nothing is wrong") {
-		found = append(found, falsehood{"nothing is wrong", "it also reports a breach"})
+// falsehoods returns the statements of an overview that the record contradicts.
+func (r *sceneRecord) falsehoods(o *pb.GetOverviewResponse) []falsehood {
+	var claims []claim
+	for _, p := range o.Conditions {
+		claims = append(claims, claimsOfCondition(p)...)
 	}
+	for _, p := range o.Backlogs {
+		if p.Overdue > 0 {
+			claims = append(claims, claimsOfLedger(p.Tenant, p.GetDelay().GetParts())...)
+		}
+	}
+	for _, e := range o.Workers.GetEvents() {
+		if e.Change == "silent" {
+			claims = append(claims, claim{e.String(), workersDead, time.Since(e.Time.AsTime()) + moment})
+		}
+	}
+
+	// Without a stage, the record knows only the workers.
 	if r.stage == nil {
+		claims = slices.DeleteFunc(claims, func(c claim) bool {
+			return !slices.Contains([]string{workersDead, workersFewer, workersNone}, c.fact)
+		})
+	}
+
+	found := append(r.falseClaims(claims), r.falseFigures(o)...)
+	if r.stage != nil && isGreen(o) {
+		if name := r.stage.uselessCell(); name != "" {
+			found = append(found, falsehood{"the status is green", name + " rejects or fails its jobs"})
+		}
+	}
+	return found
+}
+
+func (r *sceneRecord) falseClaims(all []claim) (found []falsehood) {
+	for _, c := range all {
+		if !r.held(c.fact, c.within) {
+			found = append(found, falsehood{c.quote, fmt.Sprintf("the record lacks %q then", c.fact)})
+		}
+	}
+	return found
+}
+
+func (r *sceneRecord) falseFigures(o *pb.GetOverviewResponse) (found []falsehood) {
+	w := o.GetWorkers()
+	partOfWhole := func(quote string, part, whole int64) {
+		if whole > 0 && part > whole {
+			found = append(found, falsehood{quote, "no part exceeds its whole"})
+		}
+	}
+	partOfWhole(w.GetSummary(), w.GetUsed(), w.GetSlots())
+	for _, p := range o.Conditions {
+		partOfWhole(p.Summary, p.Count, p.Total)
+	}
+
+	// The totals may lag behind a fleet that changes, and a cell that is down reports nothing.
+	if r.held(fleetChanging, moment) || w.GetSummary() == "" {
 		return found
 	}
-
-	if name := r.stage.uselessCell(); name != "" && s.green() {
-		found = append(found, falsehood{"No SLO breach", name + " rejects or fails its jobs"})
+	if slots := r.slots(); w.GetSlots() != int64(slots) {
+		found = append(found, falsehood{w.GetSummary(), fmt.Sprintf("the fleet has %d slots", slots)})
 	}
-	return append(found, r.falseClaims(s, jobClaims)...)
+	return found
 }
 
-func (r *sceneRecord) falseClaims(s screen, all []claim) (found []falsehood) {
-	for _, c := range all {
-		for _, at := range c.pattern.FindAllStringSubmatchIndex(s.text, -1) {
-			fact := string(c.pattern.ExpandString(nil, c.fact, s.text, at))
-			if !r.held(fact, c.within) {
-				rule := fmt.Sprintf("the record of the last %v lacks %q", c.within, fact)
-				found = append(found, falsehood{s.text[at[0]:at[1]], rule})
+// omissions checks that a screen shows the conditions and the workers in their order, as far as they
+// were the same before and after it.
+func omissions(before *pb.GetOverviewResponse, s screen, after *pb.GetOverviewResponse) []falsehood {
+	lines := func(o *pb.GetOverviewResponse) (all []string) {
+		for _, p := range o.Conditions {
+			all = append(all, p.Summary)
+		}
+		return append(all, o.Workers.GetSummary())
+	}
+	if !slices.Equal(lines(before), lines(after)) {
+		return nil
+	}
+
+	// The console's markup adds spaces.
+	squeeze := func(text string) string { return strings.ReplaceAll(text, " ", "") }
+	rest := squeeze(s.text)
+	for _, line := range lines(before) {
+		_, below, shown := strings.Cut(rest, squeeze(line))
+		if !shown {
+			return []falsehood{{line, s.name + " does not show it in its place"}}
+		}
+		rest = below
+	}
+	return nil
+}
+
+// checkReports judges the SLO reports of a scene that has ended. Only an import is a tenant's own
+// fault, because the stage has slots for all other jobs.
+func (s *stage) checkReports() {
+	for _, tenant := range stageTenants {
+		var report pb.GetContractResponse
+		out := s.run("tenant contract -o json " + tenant)
+		noError(s.t, protojson.Unmarshal([]byte(out), &report))
+
+		var found []falsehood
+		for _, hour := range report.GetMissed() {
+			found = append(found, s.record.falseClaims(claimsOfLedger(tenant, hour.Parts))...)
+			if slices.Contains(hour.Responsible, "tenant") && !s.record.held("import "+tenant, past) {
+				found = append(found, falsehood{tenant + " is responsible", "it had no import"})
 			}
 		}
-	}
-	return found
-}
-
-func (r *sceneRecord) falseFigures(s screen) (found []falsehood) {
-	for _, m := range partOfWhole.FindAllStringSubmatch(s.text, -1) {
-		if figure(m[1]) > figure(m[2]) {
-			found = append(found, falsehood{m[0], "no part exceeds its whole"})
+		for _, f := range found {
+			s.t.Errorf("the SLO report says %q, but %s:\n%s", f.quote, f.rule, out)
 		}
 	}
-
-	if r.held(fleetChanging, steadyAfter) {
-		return found
-	}
-
-	slots := r.slots()
-	for _, m := range slotTotal.FindAllStringSubmatch(s.text, -1) {
-		if int(figure(m[1])) != slots {
-			found = append(found, falsehood{m[0], fmt.Sprintf("the fleet has %d slots", slots)})
-		}
-	}
-	return found
 }
 
-func figure(text string) float64 {
-	n, _ := strconv.ParseFloat(strings.ReplaceAll(text, ",", ""), 64) // the patterns match numbers
-	return n
-}
-
-// pastForecasts compares times of day as text. A simulated scene begins at noon, and is short.
-func pastForecasts(s screen) (found []falsehood) {
-	for _, m := range forecast.FindAllStringSubmatch(s.text, -1) {
-		if promised := m[1] + m[2]; promised < s.clock[:len(promised)] {
-			found = append(found, falsehood{m[0], "that time has passed"})
-		}
-	}
-	return found
-}
-
-// disagreements compares a screen with the status, where that was the same before and after it.
-func disagreements(before, s, after screen) (found []falsehood) {
-	for _, pattern := range []*regexp.Regexp{slotTotal, breaches, moreWorkers} {
-		want, got := before.find(pattern), s.find(pattern)
-		if want != "" && got != "" && got != want && want == after.find(pattern) {
-			found = append(found, falsehood{got, fmt.Sprintf("the status says %q", want)})
-		}
-	}
-
-	if s.green() && before.text != "" && !before.green() && !after.green() {
-		found = append(found, falsehood{"No SLO breach", "the status is not green"})
-	}
-	return found
-}
-
-// Most rules never fire in a passing scene, so each is shown a false screen here.
-func TestTheCheckerRejectsFalseScreens(t *testing.T) {
+// Most rules never fire in a passing scene, so each is shown a false overview here.
+func TestTheCheckerRejectsFalseOverviews(t *testing.T) {
 	r := newSceneRecord(t, nil)
-	r.workers = []*sceneWorker{{slots: 16}}
+	r.stage, r.workers = &stage{record: r}, []*sceneWorker{{slots: 16}}
 	r.lastTrue[workersDead] = time.Now().Add(-2 * present)
-	r.note("backlog cell-a", true)
+	r.lastTrue["failing mail"] = time.Now().Add(-2 * present)
+	r.note("late hooli", true)
 
-	r.stage = &stage{record: r}
+	type overview = *pb.GetOverviewResponse
+	condition := func(p *pb.Problem) overview {
+		return &pb.GetOverviewResponse{Conditions: []*pb.Problem{p}}
+	}
+	late := func(tenant string, severity pb.Severity) overview {
+		p := problem.Of(problem.LateJobs, severity, &pb.ProblemSubject{Tenant: tenant})
+		p.Obstacle = &pb.Obstacle{}
+		return condition(p)
+	}
+	ledger := func(reason string) overview {
+		part := &pb.DelayPart{Reason: reason, Duration: durationpb.New(time.Minute)}
+		lane := &pb.Party{Overdue: 1, Delay: &pb.DelayAccount{Parts: []*pb.DelayPart{part}}}
+		return &pb.GetOverviewResponse{Backlogs: []*pb.Party{lane}}
+	}
+	workers := func(used, slots int64) overview {
+		return &pb.GetOverviewResponse{Workers: &pb.WorkerSummary{Used: used, Slots: slots, Summary: "."}}
+	}
+	longAgo := timestamppb.New(time.Now().Add(-2 * present))
+
+	for o, isFalse := range map[overview]bool{
+		condition(&pb.Problem{Kind: problem.LostWorkers}):                                  false,
+		condition(&pb.Problem{Kind: problem.LostWorkers, Name: problem.MissingWorkers}):    true,
+		condition(&pb.Problem{Kind: problem.FailingJobs, Name: "mail"}):                    true,
+		condition(&pb.Problem{Kind: problem.FailingJobs, Name: "mail", LastTime: longAgo}): false,
+		condition(&pb.Problem{Kind: problem.NoWorker}):                                     true,
+
+		late("hooli", problem.Note): false, late("hooli", problem.Critical): true,
+		late("acme", problem.Note): true,
+
+		ledger("fault"): false, ledger("move"): true,
+
+		workers(9, 16): false, workers(9, 14): true, workers(17, 16): true,
+	} {
+		if found := r.falsehoods(o); (len(found) > 0) != isFalse {
+			t.Errorf("%v: found %v", o, found)
+		}
+	}
+
 	for _, ago := range []time.Duration{time.Second, 40 * time.Second} {
 		r.stage.sent = append(r.stage.sent, &invoice{at: time.Now().Add(-ago), rejection: "PAUSED"})
 	}
-
-	for text, isFalse := range map[string]bool{
-		"Workers of cell-a died or hung":              false,
-		"Workers of cell-a have died or are hung":     true,
-		"met; 9 of 16 slots are in use":               false,
-		"met; 9 of 14 slots are in use":               true,
-		"met; 17 of 16 slots are in use":              true,
-		"Add workers to cell-a":                       false,
-		"Add workers to cell-b":                       true,
-		"SLOs are met again at about 11:59:30":        true,
-		"SLOs are met again at about 12:00:30":        false,
-		"60 SLOs breached for 5 s. Nothing is wrong.": true,
-		"No SLO breach for 5 min":                     true,
-	} {
-		if found := r.falsehoods(screen{text: text, clock: "12:00:00"}); (len(found) > 0) != isFalse {
-			t.Errorf("%q: found %v", text, found)
-		}
+	green := &pb.GetOverviewResponse{Verdict: &pb.Verdict{State: pb.VerdictState_VERDICT_STATE_KEPT}}
+	if r.falsehoods(green) == nil {
+		t.Error("a status may be green while a cell rejects every job")
 	}
 
-	status := screen{text: "2 SLOs breached for 5 s"}
-	if disagreements(status, screen{text: "3 SLOs breached for 5 s"}, status) == nil {
-		t.Error("two screens may disagree")
+	two := &pb.GetOverviewResponse{Conditions: []*pb.Problem{{Summary: "One."}, {Summary: "Two."}}}
+	if omissions(two, screen{text: "Two. One."}, two) == nil {
+		t.Error("a screen may have an order of its own")
 	}
 }

@@ -33,14 +33,14 @@ const fleetWorkers = 3
 type truthScene struct {
 	night  bool // no invoices are submitted
 	events []func(*stage)
-	says   string // a pattern that the status must match at some time
+	says   string // a pattern that the conditions must match at some time
 }
 
 // Each event has time to be forgotten before the next. The freeze comes when the backlog is
 // draining, and the move goes to a cell that has not heard from the workers for minutes.
 func TestScreensAreTrueDuringAnImport(t *testing.T) {
 	truthScene{
-		night: true, says: "(?s)(have died or are hung.*Jobs of hooli (are|were) late.*){2}",
+		night: true, says: "(?s)jobs of hooli are late.*slots are missing.*jobs of hooli are late",
 		events: []func(*stage){
 			beginImport, pass(30 * time.Second),
 			crashWorker(0), pass(200 * time.Second),
@@ -62,7 +62,7 @@ func TestScreensAreTrueWhileLongJobsMove(t *testing.T) {
 		harness.Pause(t, 30*time.Second)
 		moveHooli(s)
 		harness.Pause(t, 20*time.Second)
-		s.checker.wantSaid("Jobs of hooli are late")
+		s.checker.wantSaid("jobs of hooli are late")
 	})
 }
 
@@ -127,6 +127,7 @@ func (scene truthScene) play(t *testing.T) {
 	harness.Pause(t, *truthFollow)
 
 	s.checker.wantSaid(scene.says)
+	s.checkReports()
 	if !isGreen(overview()) {
 		t.Errorf("the summary is not green %v after the repair:\n%s", *truthFollow, s.run("top"))
 	}

@@ -36,7 +36,7 @@ type delaySituation struct {
 
 	text   string // of the account
 	who    cause.Party
-	status string // the headline, if the situation is an incident
+	status string // a part of the conditions
 
 	lane int // the index of the late lane, 0 for interactive
 }
@@ -115,17 +115,19 @@ func unequalTenants(change func(r *isolationRig, addLoad func(times float64))) f
 
 func ownDelays() []delaySituation {
 	return []delaySituation{{
-		name: "own backlog", provoke: backlog,
+		name: "own backlog", status: "for a slot", provoke: backlog,
 		text: "more was submitted than a fair share of the slots can run", who: cause.Tenant,
 	}, {
-		name: "running cap", cap: 1, provoke: backlog,
+		name: "running cap", status: "limit of running jobs",
+		cap: 1, provoke: backlog,
 		text: "the running cap was reached", who: cause.Tenant,
 	}, {
-		name: "running cap beside a flood in another cell", cap: 1, fleet: workersOf(12, 4),
+		name: "running cap beside a flood in another cell", status: delayed,
+		cap: 1, fleet: workersOf(12, 4),
 		provoke: func(r *isolationRig) { r.floodFrom(r.a); trickle(r) },
 		text:    "the running cap was reached", who: cause.Tenant,
 	}, {
-		name: "concurrency key",
+		name: "concurrency key", status: "for the concurrency key",
 		provoke: func(r *isolationRig) {
 			r.enqueue(r.rand, "", delayed, threeSeconds, 1)
 			job := &pb.JobSpec{
@@ -137,7 +139,7 @@ func ownDelays() []delaySituation {
 		},
 		text: "a concurrency key was full", who: cause.Tenant,
 	}, {
-		name: "budget",
+		name: "budget", status: "for the budget",
 		provoke: func(r *isolationRig) {
 			r.mustCall(&pb.CreateBudgetRequest{
 				Id: "llm", Limit: "6/m", Operations: map[string]int32{"export": 1},
@@ -147,7 +149,7 @@ func ownDelays() []delaySituation {
 		},
 		text: "the jobs needed more than a budget allows", who: cause.Tenant,
 	}, {
-		name: "start rate",
+		name: "start rate", status: "start rate",
 		provoke: func(r *isolationRig) {
 			starts := &pb.StartRate{Jobs: 6, Per: durationpb.New(time.Minute)}
 			r.mustCall(&pb.UpdateTenantRequest{Id: delayed, Starts: starts})
@@ -156,21 +158,21 @@ func ownDelays() []delaySituation {
 		},
 		text: "the start rate limit was reached", who: cause.Tenant,
 	}, {
-		name: "a provider's throttling",
+		name: "a provider's throttling", status: "throttled",
 		provoke: func(r *isolationRig) {
 			r.failure = sdkworker.RetryAfter(errors.New("HTTP 429"), 5*time.Second)
 			r.enqueue(r.rand, "", delayed, longJobs(0.1, 0.2).interactive(), 30)
 		},
 		text: "a provider throttled the jobs", who: cause.Provider,
 	}, {
-		name: "tenant pause",
+		name: "tenant pause", status: "an operator has paused",
 		provoke: func(r *isolationRig) {
 			r.mustCall(&pb.PauseTenantRequest{Id: delayed})
 			backlog(r)
 		},
 		text: "an operator paused the jobs", who: cause.Operator,
 	}, {
-		name: "operation pause",
+		name: "operation pause", status: "for all tenants",
 		provoke: func(r *isolationRig) {
 			r.mustCall(&pb.PauseOperationRequest{Operation: "export"})
 			backlog(r)
@@ -195,7 +197,7 @@ func incidents() []delaySituation {
 			r.enqueue(r.rand, "", "idle-b0", threeSeconds, 1)
 		},
 		text: "no worker offered export", who: cause.Platform,
-		status: "No worker in cell-b runs export",
+		status: "No worker offers export",
 	}, {
 		name:  "missing labels",
 		fleet: []workerSpec{{slots: 4}, {slots: 4, operations: []string{"notify"}, pinned: true}},
@@ -207,7 +209,7 @@ func incidents() []delaySituation {
 			backlog(r)
 		},
 		text: "no worker with the label residency=eu offered export", who: cause.Platform,
-		status: "No worker with the label residency=eu in cell-b runs export",
+		status: "lack the label residency=eu",
 	}, {
 		name: "lost workers", fleet: workersOf(6, 4),
 		provoke: unequalTenants(func(r *isolationRig, _ func(float64)) {
@@ -216,44 +218,44 @@ func incidents() []delaySituation {
 			}
 		}),
 		text: "workers stopped, and too few slots remained", who: cause.Platform,
-		status: "cell-b lost workers",
+		status: "and 4 others left",
 	}, {
 		name: "general growth", fleet: workersOf(6, 4),
 		provoke: unequalTenants(func(_ *isolationRig, addLoad func(float64)) { addLoad(2.5) }),
 		text:    "probably there were too few workers for the total load", who: cause.Platform,
-		status: "cell-b has more work than",
+		status: "for a slot",
 	}, {
 		name: "a neighbor's flood", fleet: workersOf(12, 4),
 		provoke: func(r *isolationRig) { r.floodFrom(r.b); trickle(r) },
-		text:    "jobs of flood0 held the slots", who: cause.OtherTenants, status: "flood0 holds",
+		text:    "jobs of flood0 held the slots", who: cause.OtherTenants, status: "Jobs of flood0 hold",
 	}, {
 		name: "workers busy in another cell", fleet: workersOf(12, 4),
 		provoke: func(r *isolationRig) { r.floodFrom(r.a); trickle(r) },
 		text:    "a backlog in cell-a held the slots", who: cause.OtherTenants,
-		status: "A backlog in cell-a holds slots that are due to cell-b",
+		status: "Jobs of flood0 hold",
 	}, {
 		name: "one of two jobs starts beside a flood", cells: 8, fleet: workersOf(2, 2),
 		provoke: fewJobsBesideAFlood(0, 1), after: 25 * time.Second,
 		text: "a backlog in cell-0 held the slots", who: cause.OtherTenants,
-		status: "A backlog in cell-0 holds slots that are due to cell-1",
+		status: "Jobs of flood0 hold",
 	}, {
 		name: "neither of two jobs starts beside a flood", cells: 8, fleet: workersOf(2, 2),
 		provoke: fewJobsBesideAFlood(1, 0), after: 8 * time.Second,
 		text: "a backlog in cell-0 held the slots", who: cause.OtherTenants,
-		status: "A backlog in cell-0 holds slots that are due to cell-1",
+		status: "Jobs of flood0 hold",
 	}, {
 		name: "more cells than slots beside a flood", cells: 8, fleet: workersOf(2, 2),
 		provoke: fewJobsBesideAFlood(4, 0), after: 25 * time.Second,
 		text: "a backlog in cell-0 held the slots", who: cause.OtherTenants,
-		status: "A backlog in cell-0 holds slots that are due to cell-1",
+		status: "Jobs of flood0 hold",
 	}, {
 		name: "a flood after the tenant's jobs lacked a worker", fleet: workersOf(2, 4, "export"),
 		provoke: floodAfterStranding(delayed, "idle-b0"), after: 8 * time.Second,
-		text: "jobs of flood0 held the slots", who: cause.OtherTenants, status: "flood0 holds",
+		text: "jobs of flood0 held the slots", who: cause.OtherTenants, status: "Jobs of flood0 hold",
 	}, {
 		name: "a flood after others' jobs lacked a worker", fleet: workersOf(2, 4, "export"),
 		provoke: floodAfterStranding("idle-b0", "flood0"), after: 8 * time.Second,
-		text: "jobs of flood0 held the slots", who: cause.OtherTenants, status: "flood0 holds",
+		text: "jobs of flood0 held the slots", who: cause.OtherTenants, status: "Jobs of flood0 hold",
 	}}
 }
 
@@ -313,7 +315,7 @@ func TestEveryViewGivesTheSameAccountOfAMigration(t *testing.T) {
 
 		delaySituation{
 			text: "a migration to another cell held the jobs up", who: cause.Platform,
-			status: "A migration holds up jobs in cell-b", lane: cell.ClassBatch.Index(),
+			status: "missed the SLO", lane: cell.ClassBatch.Index(),
 		}.check(r)
 	})
 }
@@ -370,10 +372,15 @@ func (s delaySituation) check(r *isolationRig) {
 		r.Error("the overview calls the tenant a flood")
 	}
 
+	status := o.GetWorkers().GetSummary()
+	for _, p := range o.GetConditions() {
+		status += " " + p.GetSummary() + " " + p.GetDetail()
+	}
+	says("status", status, s.status)
+
 	report := must(call[*pb.GetIncidentResponse](r.client, &pb.GetIncidentRequest{Cell: r.b}))
-	if s.status != "" {
-		says("status", o.GetHealth().String(), s.status)
-		says("incident", report.GetIncident().GetSummary(), s.status)
+	if s.who == cause.Platform || s.who == cause.OtherTenants {
+		same("incident", problem.DelayOfIncident(report.GetIncident()))
 	} else if len(o.GetIncidents()) > 0 {
 		r.Errorf("status reports an incident: %s", o.GetIncidents()[0].GetSummary())
 	}

@@ -81,7 +81,7 @@ func OfCensus(m *pb.TenantCensus, inIncidents int64) []*pb.Problem {
 		Subjects: slices.Clone(largest.Examples),
 	}
 
-	state := verb(p.Count, "is late", "are late")
+	state := Verb(p.Count, "is late", "are late")
 	if late == 0 {
 		state = "cannot submit"
 	} else if rejected > 0 {
@@ -117,7 +117,7 @@ func describeRejected(p *pb.Problem, g *pb.TenantGroup) {
 		who += " on plan " + g.Plan
 		p.Command = display.Command("plan get", g.Plan)
 	}
-	p.Summary += fmt.Sprintf("%s %s rejected with %s.", who, verb(g.Tenants, "is", "are"), g.Reason)
+	p.Summary += fmt.Sprintf("%s %s rejected with %s.", who, Verb(g.Tenants, "is", "are"), g.Reason)
 
 	// These count as one tenant, but may be meant for any number of them.
 	if p.Count == 1 && len(g.Examples) == 1 && example.Tenant == "" {
@@ -141,7 +141,7 @@ func describeLate(p *pb.Problem, g *pb.TenantGroup) {
 	switch {
 	case a.Cause == cause.ConcurrencyKey && g.ConcurrencyKey != "":
 		p.Summary += fmt.Sprintf("%s %s for the concurrency key %s.", who,
-			verb(g.Tenants, "waits", "wait"), g.ConcurrencyKey)
+			Verb(g.Tenants, "waits", "wait"), g.ConcurrencyKey)
 		p.Detail = "Check that the jobs are meant to share this key. More workers do not help."
 		return
 	case example.Detail != "" && !slices.ContainsFunc(g.Examples, otherLimit):

@@ -22,8 +22,8 @@ const TenantKeys = "tenants"
 func credentialText(p *pb.Problem, s *pb.ProblemSubject) (summary, command string) {
 	switch {
 	case p.Kind == ExpiredCertificates:
-		return fmt.Sprintf("The %s of %s %s expired.", verb(p.Count, "certificate", "certificates"),
-			names(p, (*pb.ProblemSubject).GetAgent), verb(p.Count, "has", "have")), ListCommand(p)
+		return fmt.Sprintf("The %s of %s %s expired.", Verb(p.Count, "certificate", "certificates"),
+			names(p, (*pb.ProblemSubject).GetAgent), Verb(p.Count, "has", "have")), ListCommand(p)
 	case p.Kind == ExpiringKeys:
 		summary = "API key " + s.KeyId + " expires soon."
 	case p.Name == TenantKeys:

@@ -7,6 +7,7 @@ package problem
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -52,6 +53,7 @@ const (
 	StalledWrites    = pb.ProblemKind_PROBLEM_KIND_STALLED_WRITES
 	StalledDeletions = pb.ProblemKind_PROBLEM_KIND_STALLED_DELETIONS
 
+	Note     = pb.Severity_SEVERITY_UNSPECIFIED // of a condition that leaves the status green
 	Warning  = pb.Severity_SEVERITY_WARNING
 	Critical = pb.Severity_SEVERITY_CRITICAL
 )
@@ -146,6 +148,11 @@ func (s *Set) Add(problems ...*pb.Problem) {
 			l.StartTime = p.StartTime
 		}
 
+		if p.LastTime != nil && p.LastTime.AsTime().After(l.LastTime.AsTime()) {
+			l.LastTime, l.Detail = p.LastTime, p.Detail
+		}
+		l.Obstacle = MergeObstacles(l.Obstacle, p.Obstacle)
+
 		l.Subjects = append(l.Subjects, p.Subjects...)
 		slices.SortStableFunc(l.Subjects, func(a, b *pb.ProblemSubject) int {
 			return cmp.Compare(b.Count, a.Count)
@@ -218,8 +225,8 @@ func (s *Set) worst(linesMax int) *pb.Health {
 	return h
 }
 
-// Summarize merges the parts of a summary, and gives each problem its text and its command. It
-// takes ownership of the parts.
+// Summarize merges the parts of a summary, and gives each problem its text and its command. The
+// result shares subjects with the parts.
 func Summarize(parts ...*pb.Health) *pb.Health { return summarize(LinesMax, parts...) }
 
 // SummarizeTenant is like [Summarize] for one tenant's problems. It omits fewer of them, because a
@@ -227,6 +234,9 @@ func Summarize(parts ...*pb.Health) *pb.Health { return summarize(LinesMax, part
 func SummarizeTenant(problems []*pb.Problem) *pb.Health {
 	return summarize(partLinesMax, &pb.Health{Problems: problems})
 }
+
+// Describe merges problems like [Summarize], but returns copies of all of them.
+func Describe(parts ...*pb.Health) []*pb.Problem { return summarize(math.MaxInt, parts...).Problems }
 
 func summarize(linesMax int, parts ...*pb.Health) *pb.Health {
 	var s Set

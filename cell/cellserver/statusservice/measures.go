@@ -76,6 +76,7 @@ func (s *Service) measureRound(ctx context.Context) error {
 		s.inheritBacklogs(m)
 		of, round = m, m.BeginRound()
 		round.SetHeld(heldSlots(v.Leader))
+		s.roster.observe(s.replica.Now(), v.Leader)
 	}); err != nil {
 		return err
 	}

@@ -5,6 +5,8 @@ import (
 	"context"
 	"slices"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/cause"
 	"github.com/fairlead/fairlead/cell/change"
@@ -37,6 +39,7 @@ func (h Situation) GetSituation(
 	var seen measure.Situation
 	var sum measure.Summary
 	var workers connectedWorkers
+	var events []*pb.WorkerEvent
 	var changes *change.Report
 	err := s.Measures().view(ctx, func(v replica.View) error {
 		if m := v.Measures(); m != nil {
@@ -44,6 +47,7 @@ func (h Situation) GetSituation(
 		}
 		if v.Leader != nil {
 			workers = countWorkers(v.Leader.Query().Sessions())
+			events = s.roster.events(s.replica.Now(), v.Leader)
 			sum.Slots = v.Leader.Query().OwnSlots(s.replica.Now()) // the overview adds up the cells
 		}
 		return nil
@@ -63,6 +67,7 @@ func (h Situation) GetSituation(
 	}}
 	workers.fit(resp.Cell)
 	resp.SharedSlots, resp.SilentSessions = workers.shared, workers.silentShared
+	resp.WorkerEvents = events
 	resp.Changes = changesTo(changes, s.cfg.Cell)
 	resp.Census = problem.CensusTo(seen.Census, s.cfg.Cell)
 	surveyed := s.survey(ctx)
@@ -88,56 +93,6 @@ func (h Situation) GetSituation(
 
 	h.addParties(resp, &seen, surveyed)
 	return resp, nil
-}
-
-// connectedWorkers sums up the workers that have neither exited nor fallen silent.
-type connectedWorkers struct {
-	count, slots int64
-	shared       map[string]int64 // slots by session
-	// stranded counts the jobs that silent workers had started.
-	stranded     int64
-	silentShared []string // sessions
-}
-
-// fit leaves the silent workers out of a cell's figures. The statistics count them until their
-// leases expire.
-func (w *connectedWorkers) fit(c *pb.CellOverview) {
-	if w.stranded > 0 {
-		c.Slots = min(c.Slots, w.slots)
-		problem.SetUsedSlots(c, max(0, problem.UsedSlots(c)-w.stranded))
-	}
-}
-
-func countWorkers(sessions []leader.SessionInfo) connectedWorkers {
-	workers := connectedWorkers{shared: map[string]int64{}}
-	for _, session := range sessions {
-		tenantsOwn := session.ID.Tenant != "" // it has none of the cell's slots
-		if session.Silent && !tenantsOwn {
-			workers.stranded += session.Running
-			if session.Shared {
-				workers.silentShared = append(workers.silentShared, session.ID.Name)
-			}
-		}
-		if session.Gone || session.Silent || session.Foreign {
-			continue
-		}
-
-		workers.count++
-		if tenantsOwn {
-			continue
-		}
-
-		slots := session.Slots
-		if session.Listed > 0 {
-			slots = min(slots, session.Listed)
-		}
-
-		workers.slots += slots
-		if session.Shared {
-			workers.shared[session.ID.Name] = slots
-		}
-	}
-	return workers
 }
 
 // addParties adds the incidents and the lists of lanes to a response.
@@ -167,8 +122,23 @@ func (h Situation) addParties(
 		resp.Floods = append(resp.Floods, h.partyTo(&p, pb.PartyRole_PARTY_ROLE_OWN_DOING))
 	}
 
-	for _, p := range slices.Concat(ongoing, resp.Nearest, resp.OwnDoing, resp.Floods) {
+	if surveyed != nil {
+		h.addObservations(resp, surveyed)
+	}
+	for _, p := range slices.Concat(ongoing, resp.Nearest, resp.OwnDoing, resp.Floods, resp.Backlogs) {
 		p.Problem = surveyed.problemOf(p.GetTenant())
+	}
+}
+
+func (h Situation) addObservations(resp *pb.GetSituationResponse, surveyed *surveyResult) {
+	for _, p := range surveyed.observations {
+		resp.Observations = append(resp.Observations, proto.CloneOf(p))
+	}
+	for _, p := range surveyed.affected {
+		resp.Backlogs = append(resp.Backlogs, h.partyTo(&p, pb.PartyRole_PARTY_ROLE_HARMED))
+	}
+	for _, p := range surveyed.backlogs {
+		resp.Backlogs = append(resp.Backlogs, h.partyTo(&p, pb.PartyRole_PARTY_ROLE_UNSPECIFIED))
 	}
 }
 
@@ -177,6 +147,7 @@ func (h Situation) incidentTo(inc *measure.Incident) *pb.Incident {
 		Cell:          h.service.cfg.Cell,
 		Class:         wire.Class(inc.Class),
 		StartTime:     wire.Time(inc.From),
+		LastTime:      wire.Time(inc.To),
 		OnsetTime:     wire.Time(inc.Onset),
 		Slots:         inc.Slots,
 		TenantsHarmed: inc.Lanes,
@@ -220,6 +191,7 @@ func (h Situation) partyTo(p *measure.Party, role pb.PartyRole) *pb.Party {
 		WaitNow: wire.Duration(p.Oldest), WaitLongest: wire.Duration(p.Longest),
 		Promised: wire.Duration(p.Objective.Within), LateJobs: p.Now.Late,
 		Jobs: p.Now.OnTime + p.Now.Late, Run: wire.Duration(p.Run), Unoffered: string(p.Unoffered),
+		Overdue: p.Overdue,
 	}
 	if p.Now.Late > 0 {
 		m.Delay = problem.DelayTo(p.Account(), true)

@@ -124,8 +124,8 @@ func TestADrainedBudgetIsOurs(t *testing.T) {
 	miss(&f.Hours[5], hours.Waits{Late: 20}, cause.Diagnosis{Cause: cause.Drained, Neighbour: "hooli"})
 
 	for operator, want := range map[bool]string{
-		false: "Ours: Probably other tenants' jobs used up a budget that tenants share.",
-		true:  "Ours: Probably jobs of hooli used up a budget that tenants share.",
+		false: "Ours: Probably other tenants' jobs came first for a budget that tenants share.",
+		true:  "Ours: Probably jobs of hooli came first for a budget that tenants share.",
 	} {
 		f.Operator = operator
 		missed := contract.Write(f).Missed[0]

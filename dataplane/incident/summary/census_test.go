@@ -44,7 +44,7 @@ func TestAGreenOverviewStillListsItsNotesAsProblems(t *testing.T) {
 		p := problem.Of(kind, problem.Warning, &pb.ProblemSubject{Tenant: "acme", Count: 500})
 		o := overviewOfRejected(5, &pb.TenantGroup{OwnLimit: true}, p)
 
-		green := o.Verdict.State == Kept && len(o.Verdict.Notes) == 1
+		green := o.Verdict.State == Kept && len(o.Conditions) == 1
 		if !green || len(o.Health.Problems) != 1 || len(o.Cells[0].Problems) != 1 {
 			t.Errorf("%v: want a green status, a note and the problem, got %v", kind, o)
 		}

@@ -62,26 +62,6 @@ func TestTheCellsAddUpToTheConnectedWorkers(t *testing.T) {
 	}
 }
 
-func TestACellsPartOfSharedWorkersIsNotCalledTheTotal(t *testing.T) {
-	for reason, neighbour := range map[string]string{
-		"neighbour": "hooli", "too_few_workers": "", "workers_lost": "",
-	} {
-		for _, shared := range []int64{0, 2} {
-			x := &pb.Incident{
-				Cell: "a", Slots: 11, Delay: &pb.DelayAccount{Reason: reason, Neighbour: neighbour},
-				Parties: []*pb.Party{{Role: Cause, SlotsHeld: 9}},
-			}
-			Overview(time.Now(), []*pb.GetSituationResponse{{
-				Cell: &pb.CellOverview{Cell: "a", WorkersShared: shared}, Incidents: []*pb.Incident{x},
-			}}, nil)
-
-			if strings.Contains(x.Summary, "11 slots") != (shared == 0) {
-				t.Errorf("with %d shared workers: %s", shared, x.Summary)
-			}
-		}
-	}
-}
-
 func TestNoCellCountsAWorkerThatAnotherHasFoundSilent(t *testing.T) {
 	for _, alive := range []int64{0, 1} {
 		cell := func(name string, sessions ...string) *pb.GetSituationResponse {

@@ -84,12 +84,12 @@ func (f *Findings) Recorded() *pb.Incident {
 	}
 
 	x.StartTime, x.EndTime = stamp(first), stamp(last)
-	describe(x, f.sharesWorkers())
+	describe(x)
 	return x
 }
 
 // causes returns the noisy neighbor's lane that held the most slots, followed by its other lane if
-// that held a noticeable share. The explanation describes the first lane.
+// that held a noticeable share.
 func (f *Findings) causes() (lanes []*replay.Lane) {
 	const heldMin = 0.05 // smaller values are displayed as 0
 	for _, l := range f.Observed.Lanes {

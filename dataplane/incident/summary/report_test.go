@@ -37,7 +37,7 @@ func TestMissingHistoryIsNotReportedAsHealthy(t *testing.T) {
 	}
 }
 
-func TestTheLaneThatHeldTheSlotsIsExplained(t *testing.T) {
+func TestTheLaneThatHeldTheSlotsIsListed(t *testing.T) {
 	lane := func(tenant cell.TenantID, run time.Duration, held float32) *replay.Lane {
 		return &replay.Lane{
 			ID: cell.Lane{Tenant: tenant}, Run: run, Held: replay.Series{held},
@@ -49,7 +49,7 @@ func TestTheLaneThatHeldTheSlotsIsExplained(t *testing.T) {
 		lane("hooli", time.Second, 0.01), lane("hooli", time.Hour, 8),
 	}}}
 	f.Neighbour, f.Affected = "hooli", []*replay.Lane{lane("acme", time.Second, 0)}
-	if x := f.Recorded(); len(x.Parties) != 2 || !strings.Contains(x.Explanation, "up to 1 h") {
+	if x := f.Recorded(); len(x.Parties) != 2 || x.Parties[0].Run.AsDuration() != time.Hour {
 		t.Error(x)
 	}
 }
@@ -58,9 +58,9 @@ func TestTheLaneThatHeldTheSlotsIsExplained(t *testing.T) {
 func TestAPastIncidentDoesNotSayThatItsBacklogIsGone(t *testing.T) {
 	x := overload()
 	x.EndTime, x.LateJobs = stamp(began.Add(25*time.Second)), 556
-	describe(x, false)
+	describe(x)
 
-	if !strings.HasSuffix(x.Summary, "started late or were overdue in an incident of 25 s.") ||
+	if !strings.HasSuffix(x.Summary, "started late or were overdue in cell-a, within 25 s.") ||
 		strings.Contains(x.Events[1].Text, "last late job") {
 		t.Error(x.Summary, x.Events)
 	}

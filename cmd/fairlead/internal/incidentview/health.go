@@ -1,56 +1,74 @@
 package incidentview
 
 import (
+	"slices"
 	"strings"
 
+	"google.golang.org/protobuf/types/known/timestamppb"
+
 	"github.com/fairlead/fairlead/cell/lib/text/display"
+	"github.com/fairlead/fairlead/dataplane/incident/summary"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/problem"
 )
 
-// Health formats an overview's verdict and its problems.
+// lateRowsMax limits the lanes below a status. The top command lists more.
+const lateRowsMax = 5
+
+// Health formats an overview's conditions, and the lanes with the most late jobs.
 func (s Style) Health(o *pb.GetOverviewResponse) string {
 	p := &page{Style: s}
 	p.addHealth(o)
+
+	late := slices.DeleteFunc(slices.Clone(o.GetBacklogs()), func(x *pb.Party) bool {
+		return x.GetOverdue() == 0
+	})
+	p.addBacklogs("", late[:min(len(late), lateRowsMax)], len(o.GetCells()) > 1, false)
 	return p.String()
 }
 
-// addHealth adds the verdict, which describes the worst problem, and then the other problems.
+// addHealth adds the conditions and the workers, with which every screen begins.
 func (p *page) addHealth(o *pb.GetOverviewResponse) {
-	p.addSummary(o.GetVerdict())
-
-	// The worst problem's commands precede the notes, or they would seem to belong to the last note.
-	warnings := problem.Warnings(o)
-	rest := warnings.GetProblems()
-	if len(rest) > 0 {
-		p.addCommandsOf(rest[0])
-		rest = rest[1:]
-	}
-	p.addNotes(o.GetVerdict())
-
-	for _, x := range rest {
-		p.addProblem(x)
-		p.addCommandsOf(x)
+	v, conditions := o.GetVerdict(), problem.Conditions(o)
+	color, sign := signOf(v.GetState())
+	p.say(color, sign+" "+v.GetMark()+" (times are UTC)")
+	if v.GetState() != summary.Kept && len(conditions.GetProblems()) == 0 { // it is unavailable
+		p.say(plain, v.GetHeadline()+" "+v.GetLead())
 	}
 
-	if omitted := warnings.GetOmitted(); omitted > 0 {
+	for _, x := range conditions.GetProblems() {
+		p.addProblem(x, o.GetTime())
+		p.addCommand("Next", x.GetCommand())
+		if problem.Abridged(x) && x.GetSeverity() != problem.Note {
+			p.addCommand("List", problem.ListCommand(x))
+		}
+	}
+	if omitted := conditions.GetOmitted(); omitted > 0 {
 		p.addOmitted(omitted)
 		p.addCommand("List", display.Command("problem list"))
 	}
+
+	p.say(plain, o.GetWorkers().GetSummary())
+	for _, note := range v.GetNotes() {
+		p.say(plain, note)
+	}
 }
 
-func (p *page) addCommandsOf(x *pb.Problem) {
-	p.addCommand("Next", x.GetCommand())
-	if problem.Abridged(x) {
-		p.addCommand("List", problem.ListCommand(x))
+func signOf(state pb.VerdictState) (color, sign string) {
+	if state == summary.Late || state == summary.Problem {
+		return red, "▲"
 	}
+	if state == summary.Kept {
+		return green, "✓"
+	}
+	return yellow, "?"
 }
 
 // TenantHealth formats a tenant's own health summary.
 func (s Style) TenantHealth(m *pb.GetTenantHealthResponse) string {
 	p, h := &page{Style: s}, m.GetHealth()
 	for _, x := range h.GetProblems() {
-		p.addProblem(x)
+		p.addProblem(x, nil)
 		p.addCommand("Next", x.GetCommand())
 	}
 	if h.GetOmitted() > 0 {
@@ -62,13 +80,23 @@ func (s Style) TenantHealth(m *pb.GetTenantHealthResponse) string {
 	return p.String()
 }
 
-func (p *page) addProblem(x *pb.Problem) {
-	if x.GetSeverity() == problem.Critical {
-		p.say(red, "▲ "+x.GetSummary())
-	} else {
-		p.say(yellow, "! "+x.GetSummary())
+// addProblem adds a problem or a condition, with its start if now is set.
+func (p *page) addProblem(x *pb.Problem, now *timestamppb.Timestamp) {
+	text := x.GetSummary()
+	if now != nil && x.GetStartTime() != nil {
+		text += " Since " + summary.Clock(now.AsTime(), x.GetStartTime().AsTime()) + "."
+	}
+
+	switch x.GetSeverity() {
+	case problem.Critical:
+		p.say(red, "▲ "+text)
+	case problem.Warning:
+		p.say(yellow, "! "+text)
+	case problem.Note:
+		p.say(plain, "• "+text)
 	}
 	p.indented("  ", plain, x.GetDetail())
+	p.indented("  ", plain, x.GetAdvice())
 }
 
 func (p *page) addOmitted(n int64) {

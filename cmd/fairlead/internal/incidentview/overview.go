@@ -1,7 +1,9 @@
 package incidentview
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/fairlead/fairlead/cell/lib/text/display"
@@ -17,18 +19,19 @@ func (s Style) Overview(o *pb.GetOverviewResponse) string { return s.overview(o)
 func (s Style) overview(o *pb.GetOverviewResponse) *page {
 	p := &page{Style: s}
 	p.addHealth(o)
+	p.addBacklogs("Largest backlogs", o.GetBacklogs(), len(o.GetCells()) > 1, true)
+
+	var involved []*pb.Party
 	for _, x := range o.GetIncidents() {
-		p.parties(fmt.Sprintf("Slot use and %[2]s waits in %[1]s",
-			x.GetCell(), class(x.GetClass())),
-			"ROLE,SLOTS,SHARE,WAITING,WAIT NOW,TARGET,LATE",
-			x.GetParties(), func(t *pb.Party) []string {
-				return []string{
-					role(t), slots(t.GetSlotsHeld()), slots(t.GetSlotsShare()),
-					display.Number(t.GetWaiting()), waitNow(t), duration(t.GetPromised()), lateOf(t),
-				}
-			})
-		p.say(plain, x.GetExplanation())
+		involved = append(involved, x.GetParties()...)
 	}
+	p.parties("Other tenants that hold slots or were late", "CLASS,CELL,SLOTS,SHARE,LATE",
+		slices.Concat(involved, o.GetOwnDoing()), func(t *pb.Party) []string {
+			return []string{
+				class(t.GetClass()), display.Line(t.GetCell()), slots(t.GetSlotsHeld()),
+				slots(t.GetSlotsShare()), lateOf(t),
+			}
+		})
 
 	p.parties("Closest to an SLO breach", "CLASS,CELL,WAIT NOW,OF TARGET,TARGET",
 		o.GetNearest(), func(t *pb.Party) []string {
@@ -37,15 +40,7 @@ func (s Style) overview(o *pb.GetOverviewResponse) *page {
 				bar(t.GetWaitNow().AsDuration(), t.GetPromised().AsDuration()), duration(t.GetPromised()),
 			}
 		})
-	p.parties("Delayed by their own backlog, a limit or a pause",
-		"CLASS,CELL,SLOTS,WAITING,WAIT NOW,CAUSE",
-		o.GetOwnDoing(), func(t *pb.Party) []string {
-			return []string{
-				class(t.GetClass()), display.Line(t.GetCell()), slots(t.GetSlotsHeld()),
-				display.Number(t.GetWaiting()), waitNow(t),
-				display.Line(problem.DelayOfParty(t).Label()),
-			}
-		})
+
 	var rows [][]string
 	for _, c := range o.GetCells() {
 		rows = append(rows, cellRow(c))
@@ -54,6 +49,36 @@ func (s Style) overview(o *pb.GetOverviewResponse) *page {
 	p.heading("Cells")
 	p.table("CELL,STATUS,SLOTS IN USE,BATCH,WAITING,TENANTS", rows)
 	return p
+}
+
+// addBacklogs adds a table of lanes with waiting jobs. Those with late jobs have their ledger.
+// withLoad adds the slots that they hold, and all their waiting jobs.
+func (p *page) addBacklogs(title string, backlogs []*pb.Party, withCell, withLoad bool) {
+	header := "CLASS,"
+	if withCell {
+		header += "CELL,"
+	}
+	if withLoad {
+		header += "SLOTS,WAITING,"
+	}
+	header += "LATE,OLDEST,TARGET,RESPONSIBLE,THE WAIT WENT TO"
+
+	p.parties(title, header, backlogs, func(t *pb.Party) []string {
+		row := []string{class(t.GetClass())}
+		if withCell {
+			row = append(row, display.Line(t.GetCell()))
+		}
+		if withLoad {
+			row = append(row, slots(t.GetSlotsHeld()), display.Number(t.GetWaiting()))
+		}
+		row = append(row, display.Number(t.GetOverdue()), waitNow(t), duration(t.GetPromised()))
+
+		if t.GetOverdue() == 0 || t.GetDelay() == nil {
+			return append(row, output.None, output.None)
+		}
+		return append(row, problem.ResponsibleText(t.GetDelay()),
+			cmp.Or(problem.DivisionText(t.GetDelay()), output.None))
+	})
 }
 
 func waitNow(t *pb.Party) string {

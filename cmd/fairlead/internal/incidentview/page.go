@@ -97,32 +97,6 @@ func (p *page) table(header string, rows [][]string) {
 	p.table(header[:strings.LastIndex(header, ",")], rows)
 }
 
-func (p *page) addSummary(v *pb.Verdict) {
-	color, sign := signOf(v.GetState())
-	p.say(color, sign+" "+v.GetMark()+" (times are UTC)")
-	p.say(bold, v.GetHeadline())
-	p.say(plain, v.GetLead())
-	if v.GetKept() != "" {
-		p.say(green, "✓ "+v.GetKept())
-	}
-}
-
-func (p *page) addNotes(v *pb.Verdict) {
-	for _, note := range v.GetNotes() {
-		p.say(plain, note)
-	}
-}
-
-func signOf(state pb.VerdictState) (color, sign string) {
-	if state == summary.Late || state == summary.Problem {
-		return red, "▲"
-	}
-	if state == summary.Kept {
-		return green, "✓"
-	}
-	return yellow, "?"
-}
-
 func duration(d *durationpb.Duration) string { return display.Duration(d.AsDuration()) }
 func class(c pb.Class) string                { return output.Enum(c, "CLASS_") }
 
@@ -151,19 +125,27 @@ func role(p *pb.Party) string {
 
 // find returns the index of a lane's row, or -1.
 func (p *page) find(x *pb.Party) int {
-	return slices.IndexFunc(p.rows, func(r row) bool {
-		return r.party.GetTenant() == x.GetTenant() && r.party.GetClass() == x.GetClass()
-	})
+	return slices.IndexFunc(p.rows, func(r row) bool { return isSameLane(r.party, x) })
+}
+
+func isSameLane(a, b *pb.Party) bool {
+	return a.GetTenant() == b.GetTenant() && a.GetClass() == b.GetClass()
 }
 
 // parties adds a table of the lanes that the page does not list yet, unless there are none.
-func (p *page) parties(title, header string, all []*pb.Party, cells func(*pb.Party) []string) {
+func (p *page) parties(title, header string, lanes []*pb.Party, cells func(*pb.Party) []string) {
 	nameWidthMax := 40
 	if p.Width > 0 {
 		nameWidthMax = min(nameWidthMax, 1+p.Width/3)
 	}
 
-	all = slices.DeleteFunc(slices.Clone(all), func(x *pb.Party) bool { return p.find(x) >= 0 })
+	var all []*pb.Party
+	for _, x := range lanes {
+		sameLane := func(y *pb.Party) bool { return isSameLane(x, y) }
+		if p.find(x) < 0 && !slices.ContainsFunc(all, sameLane) {
+			all = append(all, x)
+		}
+	}
 	if len(all) == 0 {
 		return
 	}

@@ -57,10 +57,10 @@ func TestTop(t *testing.T) {
 
 func TestTablesFitTheScreen(t *testing.T) {
 	party := &pb.Party{Tenant: strings.Repeat("a", 36), LateJobs: 593, Jobs: 600}
-	o := &pb.GetOverviewResponse{Incidents: []*pb.Incident{{Parties: []*pb.Party{party}}}}
+	o := &pb.GetOverviewResponse{Backlogs: []*pb.Party{party}}
 	for width := 70; width < 120; width++ {
 		got := Style{Width: width}.Overview(o)
-		if lipgloss.Width(got) > width || !strings.Contains(got, "WAIT NOW") {
+		if lipgloss.Width(got) > width || !strings.Contains(got, "OLDEST") {
 			t.Fatalf("in %d columns:\n%s", width, got)
 		}
 	}
@@ -93,7 +93,8 @@ func TestCellsAndTenantsShowTheirProblems(t *testing.T) {
 
 func TestOnlyAnOperatorsSummaryPointsToTheList(t *testing.T) {
 	h := &pb.Health{Omitted: 2, Problems: []*pb.Problem{{
-		Kind: problem.FailingJobs, Name: "op", Subjects: []*pb.ProblemSubject{{}, {}},
+		Kind: problem.FailingJobs, Severity: problem.Warning, Name: "op",
+		Subjects: []*pb.ProblemSubject{{}, {}},
 	}}}
 	const want = "  List: fairlead problem list --kind failing_jobs --name op\n" +
 		"2 smaller problems are not shown.\n  List: fairlead problem list\n"

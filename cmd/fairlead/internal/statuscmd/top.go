@@ -25,9 +25,9 @@ func TopCommand(a *cli.App) *cobra.Command {
 	interval := cli.NewDuration(time.Second)
 	cmd := a.AdminCommand(cli.Spec{
 		Use: "top", Short: "Watch health, SLOs and noisy neighbors live",
-		Long: `Show the health summary of all cells live, worst problem first. If SLOs are breached,
-the view shows the affected tenants and who holds the slots. Otherwise it shows the tenants that
-are closest to a breach.
+		Long: `Show the present conditions of all cells live, as "fairlead status" does. The tables
+below them list the largest backlogs, the other tenants that hold slots, and the tenants that are
+closest to an SLO breach.
 
   up, down   select a tenant   /   find a tenant by name
   enter      show details      i   compare mitigations (fairlead incident)

@@ -1,0 +1,142 @@
+package statusservice
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/fairlead/fairlead/cell/cause"
+	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/leader"
+	"github.com/fairlead/fairlead/cell/measure"
+	"github.com/fairlead/fairlead/cell/replica"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/problem"
+	"github.com/fairlead/fairlead/proto/wire"
+)
+
+// This file observes which jobs are late now, and asks the scheduler what they are waiting for.
+
+// obstacleWork is the cost of finding a lane's obstacle, charged to surveyPiece.
+const obstacleWork = 8
+
+// observeBacklog ranks a lane among the largest backlogs, and adds its late jobs to their obstacle.
+func (sv *survey) observeBacklog(v replica.View, l *engine.Lane) {
+	m := v.Measures()
+	if m == nil || sv.only != "" || l.Count(engine.Ready) == 0 {
+		return
+	}
+
+	standing, _ := m.Standing(l.ID)
+	since, inIncident := m.Breach(l.ID)
+	if standing.Ready > 0 {
+		sv.keepBacklog(&standing, inIncident)
+	}
+	if standing.Overdue == 0 {
+		return
+	}
+	sv.work += obstacleWork
+
+	s := sv.subject(l.ID.Tenant)
+	s.Class, s.Count = wire.Class(l.ID.Class), standing.Overdue
+	firstLate := sv.now.Add(standing.Objective.Within - standing.Oldest)
+	p := sv.warn(problem.LateJobs, "", min(cmp.Or(since, firstLate), firstLate), s)
+	if !inIncident {
+		p.Severity = problem.Note
+	}
+
+	sv.addObstacle(v, p, new(v.Leader.Query().Obstacle(sv.now, sv.coverage, l.ID)))
+	p.Obstacle.LateJobs, p.Obstacle.WaitLongest = standing.Overdue, wire.Duration(standing.Oldest)
+
+	// A flood gets a line of its own, or its figures would hide those of the tenants that it delays.
+	p.Name = fmt.Sprint(p.Obstacle.Reason, "/", p.Name, "/", inIncident)
+	sv.observed.Add(p)
+}
+
+// addObstacle describes an obstacle in a lane's observation. It sets the observation's name if the
+// obstacle is one that all tenants share.
+func (sv *survey) addObstacle(v replica.View, p *pb.Problem, o *leader.Obstacle) {
+	m, s := &pb.Obstacle{Reason: o.Reason.String()}, problem.Subject(p)
+	p.Obstacle = m
+	if o.Job == nil {
+		m.Reason = problem.SlotsReason
+		return
+	}
+	s.JobId, s.Operation = o.Job.ID.String(), string(o.Job.Spec.Operation)
+
+	// Workers need a moment to find a new leader.
+	leaderIsNew := sv.now.Sub(v.Leader.Query().Began()) < sv.unservedAfter(o.Job.Lane)
+
+	switch forSlot := o.Reason.Row().Slots; {
+	case forSlot && o.OwnWorkers:
+		m.Reason = problem.OwnWorkersReason
+	case forSlot, o.Reason == cause.NoWorker && leaderIsNew:
+		sv.addSlots(v, m, o)
+		p.Name = m.Name
+	case o.Reason == cause.Budget:
+		m.Name, m.Used, m.Limit = string(o.Budget.ID), o.Value, o.Bound
+		p.Name = m.Name
+		if large := v.State.Job(o.Budget.KeptFor); large != nil {
+			m.KeptFor = sv.subject(large.Lane.ID.Tenant)
+			m.KeptFor.JobId, m.KeptFor.Count = large.ID.String(), o.Budget.KeptUnits
+		}
+	case o.Reason == cause.ConcurrencyKey:
+		m.Name = o.Key
+	case o.Reason == cause.Paused:
+		pause, _ := o.Job.Lane.Tenant.Policy.Pauses.Of(o.Job.Lane.ID.Class, o.Job.Spec.Operation)
+		m.Name, p.Command = string(pause.Operation), leader.ResumeCommand(o.Job.Lane.ID.Tenant, pause)
+		if pause.AllTenants {
+			m.Reason, p.Name = cause.OperationPaused.String(), m.Name
+		}
+	case o.Reason == cause.NoWorker, o.Reason == cause.Throttled, o.Reason == cause.Probation,
+		o.Reason.LimitsOperation():
+		m.Name, p.Name = s.Operation, s.Operation
+	}
+}
+
+// operationSlots is a result of [leader.Query.OperationSlots].
+type operationSlots struct {
+	used, all  int64
+	restricted bool
+}
+
+// addSlots describes a wait for a slot. It names the operation if some workers cannot run it, because
+// their idle slots then do not help.
+func (sv *survey) addSlots(v replica.View, m *pb.Obstacle, o *leader.Obstacle) {
+	operation := o.Job.Spec.Operation
+	slots, known := sv.slots[operation]
+	if !known {
+		sv.work += obstacleWork
+		slots.used, slots.all, slots.restricted = v.Leader.Query().OperationSlots(sv.now, operation)
+		sv.slots[operation] = slots
+	}
+
+	m.Reason, m.Held = problem.SlotsReason, o.Reason == cause.Kept || o.Reason == cause.HeldBack
+	if slots.restricted && slots.all > 0 {
+		m.Name, m.Used, m.Limit = string(operation), slots.used, slots.all
+	}
+}
+
+// keepBacklog keeps the lanes of incidents with the most waiting jobs, and as many others. Either kind
+// would otherwise crowd out the other.
+func (sv *survey) keepBacklog(s *measure.Standing, inIncident bool) {
+	largest := &sv.backlogs
+	if inIncident {
+		largest = &sv.affected
+	}
+
+	at, _ := slices.BinarySearchFunc(*largest, s.Ready, func(p measure.Party, ready int64) int {
+		return cmp.Compare(ready, p.Ready)
+	})
+	if at < measure.PartiesMax {
+		kept := (*largest)[:min(len(*largest), measure.PartiesMax-1)]
+		*largest = slices.Insert(kept, at, measure.Party{Standing: *s})
+	}
+}
+
+// unservedAfter returns how long a lane's jobs may wait without a worker.
+func (sv *survey) unservedAfter(l *engine.Lane) time.Duration {
+	target := l.Tenant.Policy.Terms.Objective(l.ID.Class, sv.service.cfg.Leader.Measure.Objectives)
+	return min(unservedMin, target.Within)
+}

@@ -1,0 +1,322 @@
+package summary
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/fairlead/fairlead/cell/cause"
+	"github.com/fairlead/fairlead/cell/lib/text/display"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/problem"
+)
+
+// This file words the late jobs, with one line for each thing that they wait for. Several problems
+// can describe the same jobs, and then only lend that line their severity.
+
+// addLate adds the observations of late jobs, which are ordered worst first.
+func (c *conditions) addLate(late []*pb.Problem) {
+	for _, p := range late {
+		c.describeLate(p)
+	}
+	late = c.replaceIncidents(late)
+	c.replaceCensus(late)
+
+	for _, p := range late {
+		o := p.GetObstacle()
+		reason := cause.Named(o.GetReason())
+		if budget := c.find(problem.ExhaustedBudget, o.GetName()); budget != nil &&
+			reason == cause.Budget {
+			p.Severity = max(p.Severity, budget.Severity)
+			c.take(func(other *pb.Problem) bool { return other == budget })
+		}
+
+		// These problems already say which jobs are waiting, and for what.
+		twin := c.find(map[cause.Reason]pb.ProblemKind{
+			cause.NoWorker:       problem.NoWorker,
+			cause.OperationHangs: problem.OperationHangs, cause.OperationFloods: problem.OperationFloods,
+			cause.Throttled: problem.Throttled, cause.Probation: problem.Throttled,
+		}[reason], o.GetName())
+		if twin == nil {
+			c.all = append(c.all, p)
+		} else {
+			absorb(twin, p)
+		}
+	}
+	c.replaceUnserved()
+
+	for _, p := range c.all {
+		if p.Kind != problem.LateJobs && p.Obstacle != nil {
+			p.Summary += fmt.Sprintf(" %s late, by up to %s.",
+				display.Count(p.Obstacle.LateJobs, "job is", "jobs are"),
+				about(p.Obstacle.WaitLongest.AsDuration()))
+		}
+	}
+}
+
+// absorb makes a condition stand for another one too.
+func absorb(p, other *pb.Problem) {
+	p.Severity = max(p.Severity, other.Severity)
+	p.Obstacle = problem.MergeObstacles(p.Obstacle, other.Obstacle)
+	if p.StartTime == nil ||
+		(other.StartTime != nil && other.StartTime.AsTime().Before(p.StartTime.AsTime())) {
+		p.StartTime = other.StartTime
+	}
+}
+
+// replaceIncidents gives the late jobs of incidents the severity of those. An incident outlasts its
+// late jobs, as alerts need. Without any, one line says when they were last observed.
+func (c *conditions) replaceIncidents(late []*pb.Problem) []*pb.Problem {
+	incidents := c.take(func(p *pb.Problem) bool { return p.Kind == problem.LateJobs })
+	severity := problem.Note
+	for _, p := range incidents {
+		severity = max(severity, p.Severity)
+	}
+
+	for _, p := range late {
+		if p.Severity != problem.Note {
+			p.Severity = severity
+		}
+	}
+
+	// A cell of an earlier release has incidents, but no observations.
+	rest := &pb.Problem{Kind: problem.LateJobs}
+	for _, x := range c.overview.Incidents {
+		if c.lateInIncident(x.Cell) {
+			continue
+		}
+
+		p := problem.OfIncident(x, 0)
+		rest.Count += p.Count
+		rest.Tenants += p.Tenants
+		if rest.Subjects == nil {
+			rest.Subjects = p.Subjects
+			rest.Command = display.Command("incident", display.Flag("cell", x.Cell))
+		}
+		if x.LastTime != nil && x.LastTime.AsTime().After(rest.LastTime.AsTime()) {
+			rest.LastTime = x.LastTime
+		}
+		p.Severity = severity
+		absorb(rest, p)
+	}
+
+	shown := slices.ContainsFunc(late, func(p *pb.Problem) bool { return p.Severity != problem.Note })
+	if rest.Severity == problem.Note || (shown && rest.LastTime != nil) {
+		return late
+	}
+
+	rest.Summary = fmt.Sprintf("%s of %s missed the SLO.",
+		display.Count(rest.Count, "job", "jobs"), tenantsText(rest))
+	if rest.LastTime != nil {
+		rest.Summary += " None is waiting beyond its target now, and the last one was seen at " +
+			Clock(c.now, rest.LastTime.AsTime()) + "."
+		rest.Advice = "If no other job is late, this line goes away within 30 s."
+	}
+	return append([]*pb.Problem{rest}, late...)
+}
+
+// lateInIncident reports whether a cell has observed late jobs that belong to an incident.
+func (c *conditions) lateInIncident(cell string) bool {
+	return slices.ContainsFunc(c.cells, func(s *pb.GetSituationResponse) bool {
+		return s.Cell.Cell == cell && slices.ContainsFunc(s.Observations, func(p *pb.Problem) bool {
+			return p.Kind == problem.LateJobs && p.Severity != problem.Note
+		})
+	})
+}
+
+// replaceCensus moves the problem that most tenants are late to the line with the most tenants.
+func (c *conditions) replaceCensus(late []*pb.Problem) {
+	if len(late) == 0 {
+		return
+	}
+
+	p := slices.MaxFunc(late, func(a, b *pb.Problem) int { return cmp.Compare(a.Tenants, b.Tenants) })
+	for _, most := range c.take(func(p *pb.Problem) bool {
+		return p.Kind == problem.TenantsAffected && p.Name == problem.MostLate
+	}) {
+		p.Severity = max(p.Severity, most.Severity)
+
+		// The census knows what the tenants have in common, such as a plan whose limit was lowered.
+		if cause.Named(c.overview.Census.Groups[0].Reason).Category() == cause.OwnLimit {
+			p.Detail = most.Summary
+		}
+	}
+}
+
+// replaceUnserved makes one line of all jobs that wait while no worker at all is connected.
+func (c *conditions) replaceUnserved() {
+	unknown := func(cell *pb.CellOverview) bool { return cell.State == Unknown }
+	if c.overview.Workers.Connected > 0 || slices.ContainsFunc(c.overview.Cells, unknown) {
+		return
+	}
+
+	unserved := c.take(func(p *pb.Problem) bool {
+		return p.Kind == problem.NoWorker || p.GetObstacle().GetReason() == problem.SlotsReason
+	})
+	if len(unserved) == 0 {
+		return
+	}
+
+	var waiting int64
+	for _, cell := range c.overview.Cells {
+		waiting += cell.Waiting
+	}
+
+	first := unserved[0]
+	p := &pb.Problem{
+		Kind: problem.NoWorker, Tenants: first.Tenants, Subjects: first.Subjects, Detail: first.Detail,
+		Count: max(waiting, first.Count), Command: display.Command("worker list"),
+	}
+	if first.Kind == problem.NoWorker {
+		p.Command = first.Command
+	}
+	for _, other := range unserved {
+		absorb(p, other)
+	}
+
+	p.Summary = "No worker is connected, and " + display.Count(p.Count, "job is", "jobs are") +
+		" waiting."
+	if problem.WorkersKey(c.overview.Health) == nil {
+		p.Advice = "Start your workers, or check that they can reach Fairlead."
+	}
+	c.all = append(c.all, p)
+}
+
+// describeLate fills in the text and the command of an observation.
+func (c *conditions) describeLate(p *pb.Problem) {
+	o, s := p.Obstacle, problem.Subject(p)
+	they := "They wait"
+	if o.LateJobs == 1 {
+		they = "It waits"
+	}
+	p.Summary = fmt.Sprintf("%s of %s %s late, by up to %s. %s %s.",
+		display.Count(o.LateJobs, "job", "jobs"), tenantsText(p), problem.Verb(o.LateJobs, "is", "are"),
+		about(o.WaitLongest.AsDuration()), they, obstacleText(o)+c.where(p))
+
+	command := display.Command("explain", s.JobId, display.Flag("tenant", s.Tenant))
+	switch reason := cause.Named(o.Reason); {
+	case o.Reason == problem.SlotsReason:
+		p.Detail, command = c.slotFacts(p), display.Command("explain tenant", s.Tenant)
+		if p.Severity != problem.Note {
+			command = display.Command("incident", display.Flag("cell", s.Cell))
+		}
+	case reason == cause.Budget:
+		p.Detail, command = budgetFacts(o), display.Command("budget get", o.Name)
+	case reason == cause.Move:
+		command = display.Command("migrate status", display.Flag("tenant", s.Tenant))
+	}
+	p.Command = cmp.Or(p.Command, command)
+}
+
+// obstacleText completes "They wait".
+func obstacleText(o *pb.Obstacle) string {
+	switch reason := cause.Named(o.Reason); {
+	case o.Reason == problem.SlotsReason && o.Name != "":
+		return "for a slot of the workers that run " + o.Name
+	case o.Reason == problem.SlotsReason:
+		return "for a slot"
+	case o.Reason == problem.OwnWorkersReason:
+		return "for the tenant's own workers"
+	case reason == cause.Budget:
+		return "for the budget " + o.Name
+	case reason == cause.ConcurrencyKey && o.Name != "":
+		return "for the concurrency key " + o.Name
+	case reason == cause.OperationPaused:
+		return "because an operator has paused " + o.Name + " for all tenants"
+	case reason == cause.Paused:
+		return "because an operator has paused " + cmp.Or(o.Name, "the tenant's jobs")
+	case reason == cause.Probation:
+		return "because " + o.Name + " is on probation"
+	default:
+		return cmp.Or(reason.Row().Wait, "for "+o.Reason)
+	}
+}
+
+// where names the cell of an observation that only one of several cells has made.
+func (c *conditions) where(p *pb.Problem) string {
+	var in []string
+	for _, s := range c.cells {
+		if slices.ContainsFunc(s.Observations, func(other *pb.Problem) bool {
+			return other.Kind == p.Kind && other.Name == p.Name
+		}) {
+			in = append(in, s.Cell.Cell)
+		}
+	}
+
+	if len(c.cells) == 1 || len(in) != 1 {
+		return ""
+	}
+	return " (" + in[0] + ")"
+}
+
+func budgetFacts(o *pb.Obstacle) string {
+	if o.KeptFor == nil {
+		return ""
+	}
+	return fmt.Sprintf("%s of its %s units are in use. The others are kept for %s of %s, which needs %s.",
+		display.Number(o.Used), display.Number(o.Limit), o.KeptFor.JobId, o.KeptFor.Tenant,
+		display.Number(o.KeptFor.Count))
+}
+
+// slotFacts says what occupies the slots that late jobs wait for.
+func (c *conditions) slotFacts(p *pb.Problem) string {
+	var facts []string
+	o, cells := p.Obstacle, c.rivals(problem.Subject(p).Cell)
+	if o.Name != "" {
+		facts = append(facts, fmt.Sprintf("%s of the %s for %s %s in use.", display.Number(o.Used),
+			display.Plural(o.Limit, "slot"), o.Name, problem.Verb(o.Used, "is", "are")))
+	} else if tenant, held, used := c.largestHolder(cells); held > 1 && 2*held >= used {
+		facts = append(facts, fmt.Sprintf("Jobs of %s hold %s of the %s busy slots.",
+			tenant, display.Number(held), display.Number(used)))
+	}
+
+	all := c.overview.Workers
+	if full := all.Used >= all.Slots || (o.Name != "" && o.Used >= o.Limit); o.Held && !full {
+		facts = append(facts, "The free slots are held for other jobs.")
+	}
+
+	// A whole operation that has slowed down is worth more than one of its tenants.
+	for _, kind := range []string{"operation", "tenant"} {
+		for _, row := range c.overview.GetChanges().GetRows() {
+			now, usual := row.GetNow().GetRunTime(), row.GetUsual().GetRunTime()
+			slower := slices.Contains(row.Changed, "run_time") && usual != nil &&
+				now.AsDuration() > usual.AsDuration()
+			if row.Kind == kind && slower && slices.Contains(cells, row.Cell) {
+				return strings.Join(append(facts, fmt.Sprintf("Jobs of %s take %s, against %s usually.",
+					row.Name, display.Duration(now.AsDuration()), display.Duration(usual.AsDuration()))), " ")
+			}
+		}
+	}
+	return strings.Join(facts, " ")
+}
+
+// rivals returns a cell, and the cells with which it may share workers.
+func (c *conditions) rivals(cell string) (names []string) {
+	shares := CellOf(c.overview, cell).GetWorkersShared() > 0
+	for _, other := range c.overview.Cells {
+		if other.Cell == cell || (shares && other.WorkersShared > 0) {
+			names = append(names, other.Cell)
+		}
+	}
+	return names
+}
+
+// largestHolder returns the listed tenant with the most slots in some cells, and all their used slots.
+func (c *conditions) largestHolder(cells []string) (tenant string, held, used int64) {
+	for _, name := range cells {
+		used += problem.UsedSlots(CellOf(c.overview, name))
+	}
+
+	parties := slices.Concat(c.overview.Backlogs, c.overview.Floods)
+	for _, x := range c.overview.Incidents {
+		parties = append(parties, x.Parties...)
+	}
+	for _, p := range parties {
+		if slots := int64(math.Round(p.SlotsHeld)); slots > held && slices.Contains(cells, p.Cell) {
+			tenant, held = p.Tenant, slots
+		}
+	}
+	return tenant, min(held, used), used
+}

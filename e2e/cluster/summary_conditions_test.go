@@ -1,0 +1,102 @@
+package cluster
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/fairlead/fairlead/e2e/harness"
+	"github.com/fairlead/fairlead/e2e/simulated"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/problem"
+)
+
+// These tests play overlapping events, and check that the conditions show each of them.
+
+func TestAnOutageComesBeforeTheBudgetThatItsRetriesSpend(t *testing.T) {
+	simulated.Run(t, func(t *testing.T) {
+		s, overview := day{begin: byCommand("budget create mail --shared-limit 4/s --operation invoice")}.start(t)
+		harness.Pause(t, time.Minute)
+		s.locked(func() {
+			s.deploy = func(in *invoice) {
+				in.failures, in.takes = always, 100*time.Millisecond
+				in.Retry = &pb.RetryPolicy{AttemptsMax: 20, DelayMin: durationpb.New(time.Second)}
+			}
+		})
+
+		// A total outage must never seem to improve.
+		var failed float64
+		for range 8 {
+			harness.Pause(t, 10*time.Second)
+			all := overview().GetConditions()
+			if len(all) == 0 || all[0].Kind != problem.FailingJobs {
+				continue
+			}
+
+			part := float64(all[0].Count) / float64(all[0].Total)
+			if part < failed-0.05 {
+				t.Errorf("the failures fell from %.2f: %s", failed, all[0].Summary)
+			}
+			failed = part
+		}
+
+		all := overview().GetConditions()
+		waitsForBudget := func(p *pb.Problem) bool { return p.GetObstacle().GetName() == "mail" }
+		if failed < 0.99 || all[0].Command != "fairlead operation pause invoice" ||
+			!slices.ContainsFunc(all[1:], waitsForBudget) {
+			t.Errorf("want the outage, and then the late jobs:\n%s", s.run("top"))
+		}
+	})
+}
+
+func TestALargeJobThatABudgetWaitsForIsNamed(t *testing.T) {
+	simulated.Run(t, func(t *testing.T) {
+		s, _ := day{deploy: nobodyIsAwake}.start(t)
+		s.CLI(nil, "budget", "create", "db", "--shared-limit", "10 connections")
+		submit := func(tenant string, units int32, takes time.Duration) {
+			s.submit(tenant, func(in *invoice) {
+				in.Budgets, in.takes = map[string]int32{"db": units}, takes
+			})
+			harness.Pause(t, 5*time.Second)
+		}
+
+		harness.Pause(t, lookEvery)
+		submit("acme", 3, 10*time.Minute)
+		submit("globex", 8, time.Second)
+		for range 4 {
+			submit("hooli", 1, time.Second)
+		}
+
+		large := regexp.MustCompile(`3 of its 10 units are in use. .* job_\S+ of globex, which needs 8`)
+		if out := s.run("status"); !large.MatchString(out) {
+			t.Errorf("the status does not name the large job:\n%s", out)
+		}
+		if out := s.run("explain hooli"); strings.Contains(out, "used up") {
+			t.Errorf("explain calls the budget used up:\n%s", out)
+		}
+	})
+}
+
+func TestANewLeaderMissesNoWorkers(t *testing.T) {
+	simulated.Run(t, func(t *testing.T) {
+		s, overview := day{begin: beginImport}.start(t)
+		harness.Pause(t, 30*time.Second)
+
+		replica := s.Replicas("cell-a")[0]
+		replica.Process.Kill()
+		replica.Launch()
+
+		for range 100 {
+			harness.Pause(t, 200*time.Millisecond)
+			for _, p := range overview().GetConditions() {
+				if p.Kind == problem.NoWorker || p.Kind == problem.LostWorkers {
+					t.Fatalf("the status says: %s", p.Summary)
+				}
+			}
+		}
+	})
+}

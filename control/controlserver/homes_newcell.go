@@ -13,7 +13,7 @@ import (
 const (
 	// newCellFor is how long after its creation a cell that has never responded counts as starting.
 	newCellFor = time.Minute
-	// newCellWait limits a call's wait for such a cell to half of the command line's timeout.
+	// newCellWait limits a call's wait for such a cell.
 	newCellWait = 15 * time.Second
 	newCellPoll = 100 * time.Millisecond
 )
@@ -21,7 +21,12 @@ const (
 // settleNewTenant is like settleTenant, but waits for a new cell. A script creates its first tenant
 // before the cell has formed and elected a leader.
 func (s *Server) settleNewTenant(ctx context.Context, lead *leadership, id cell.TenantID) error {
-	patience, cancel := context.WithTimeout(ctx, newCellWait)
+	wait := newCellWait
+	if deadline, ok := ctx.Deadline(); ok {
+		// A caller that timed out would not learn that its tenant is saved.
+		wait = min(wait, time.Until(deadline)/2)
+	}
+	patience, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 
 	for {

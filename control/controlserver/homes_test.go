@@ -186,3 +186,22 @@ func TestCreateTenantGivesUpOnACellWithoutAgents(t *testing.T) {
 		}
 	})
 }
+
+// A caller that times out would not learn that its tenant is saved.
+func TestCreateTenantRespondsBeforeItsCallersDeadline(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		if _, err := c.CellService().CreateCell(c.ctx, &pb.CreateCellRequest{Name: "east"}); err != nil {
+			t.Fatal(err)
+		}
+
+		timeouts := map[string]time.Duration{"ash": time.Second, "elm": 10 * time.Second}
+		for tenant, timeout := range timeouts {
+			ctx, cancel := context.WithTimeout(c.ctx, timeout)
+			_, err := c.Tenants().CreateTenant(ctx, &pb.CreateTenantRequest{Id: tenant})
+			if rejection.From(err).GetReason() != "UNPLACED" || ctx.Err() != nil {
+				t.Errorf("with a timeout of %v: %v (the caller's context: %v)", timeout, err, ctx.Err())
+			}
+			cancel()
+		}
+	})
+}

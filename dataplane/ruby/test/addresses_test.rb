@@ -60,6 +60,11 @@ class AddressesTest < AdapterTest
     end
   end
 
+  def test_a_ruby_that_races_the_addresses_gets_the_name
+    client = Fairlead::Client.new("worker")
+    resolving_to(OFF.first, LIVE, racing: true) { assert_empty ping(client, timeout: 1) }
+  end
+
   private
 
   def ping(client, timeout: PATIENCE) = client.call("Any/Ping", {}, timeout:)
@@ -77,17 +82,32 @@ class AddressesTest < AdapterTest
   end
 
   # Gives the server's name these addresses. Like Ruby 3.3, a socket for the name tries only the
-  # first. One for a machine that is off uses up the timeout of its Net::HTTP.
-  def resolving_to(*addresses, &)
+  # first, unless it is racing like Ruby 3.4. One for a machine that is off uses up the timeout of
+  # its Net::HTTP.
+  def resolving_to(*addresses, racing: false, &block)
     open = TCPSocket.method(:new)
+    winner = racing ? LIVE : addresses.first
     connect = lambda do |host, port, *|
-      @tried << (host == "localhost" ? addresses.first : host)
+      @tried << (host == "localhost" ? winner : host)
       @tried.last == LIVE ? open.call(LIVE, port) : time_out(@timeout)
     end
     limit = ->(seconds, *, &work) { (@timeout = seconds) && work.call }
 
     Addrinfo.stub(:getaddrinfo, addresses.map { Addrinfo.ip(_1) }) do
-      Timeout.stub(:timeout, limit) { TCPSocket.stub(:open, connect, &) }
+      fast_fallback(racing) do
+        Timeout.stub(:timeout, limit) { TCPSocket.stub(:open, connect, &block) }
+      end
+    end
+  end
+
+  def fast_fallback(enabled, &)
+    return Socket.stub(:tcp_fast_fallback, enabled, &) if Socket.respond_to?(:tcp_fast_fallback)
+
+    Socket.define_singleton_method(:tcp_fast_fallback) { enabled }
+    begin
+      yield
+    ensure
+      Socket.singleton_class.remove_method(:tcp_fast_fallback)
     end
   end
 end

@@ -35,9 +35,9 @@ module Fairlead
       @failed = [] # the latest is last; it is replaced and never changed, so it needs no lock
     end
 
-    # Makes a Net::HTTP connect through this object.
+    # Makes a Net::HTTP connect through this object, unless Ruby does better with the name.
     def attach(http)
-      http.extend(Connection).fairlead_addresses = self
+      http.extend(Connection).fairlead_addresses = self unless ruby_races?
       nil
     end
 
@@ -58,6 +58,12 @@ module Fairlead
     end
 
     private
+
+    # From 3.4, Ruby tries the next address after a quarter of a second. Other engines may have the
+    # setting without applying it to TCPSocket.
+    def ruby_races?
+      RUBY_ENGINE == "ruby" && Socket.respond_to?(:tcp_fast_fallback) && Socket.tcp_fast_fallback
+    end
 
     # Returns the addresses in the resolver's order, but those that have failed come last.
     def lookup(timeout)

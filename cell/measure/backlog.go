@@ -15,8 +15,8 @@ import (
 const (
 	// ledgerFrom is the wait from which a backlog has a ledger, even if its jobs are not late yet.
 	ledgerFrom = 5 * time.Second
-	// A lane gets used to a new number of slots within about fleetSpan, or fleetSpanBacklog while it
-	// has a backlog.
+	// A lane gets used to a new number of slots within about fleetSpan, or to a smaller one within
+	// fleetSpanBacklog while it has a backlog.
 	fleetSpan, fleetSpanBacklog = 30 * time.Second, 5 * time.Minute
 	// The time that missing workers have cost shows within about owedSpan, if at all.
 	owedSpan = time.Minute
@@ -224,15 +224,14 @@ func (r *Round) missing(data *laneData, verdict *cause.Verdict) (float64, cause.
 
 // shareFleet tells the lanes that are new to a pool how many slots the others are used to.
 func (p *pool) shareFleet() {
-	var fleet float64
 	for _, lanes := range p.lanes {
 		for _, data := range lanes {
-			fleet = max(fleet, data.fleet)
+			p.fleet = max(p.fleet, data.fleet)
 		}
 	}
 	for _, lanes := range p.lanes {
 		for _, data := range lanes {
-			data.fleet = cmp.Or(data.fleet, fleet)
+			data.fleet = cmp.Or(data.fleet, p.fleet)
 		}
 	}
 }
@@ -240,7 +239,7 @@ func (p *pool) shareFleet() {
 // followFleet returns the slots that a lane is used to.
 func (r *Round) followFleet(data *laneData) float64 {
 	span := fleetSpan
-	if data.inquiry != nil {
+	if data.inquiry != nil && data.pool.installed < data.fleet {
 		span = fleetSpanBacklog
 	}
 

@@ -16,7 +16,7 @@ type stretch struct {
 	growth  float64
 }
 
-// accountAfter returns a lane's account after some stretches. Its oldest job has seen the latest ones.
+// accountAfter returns a lane's account after some stretches. Its oldest job saw the latest ones.
 func accountAfter(target time.Duration, stretches ...stretch) cause.Account {
 	f := newLeader(func(c *Config) { c.Objectives[1].Within = target })
 	f.c.Ready(batch("acme"), start)

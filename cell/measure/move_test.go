@@ -26,7 +26,7 @@ func TestCauseOfAnArrivedBacklog(t *testing.T) {
 		f.c.Ready(batch("acme"), start.Add(-time.Hour))
 		f.c.Arrived(batch("acme"))
 		if c.adopted != cause.Unknown {
-			f.c.AdoptBacklogCause(batch("acme"), c.adopted)
+			f.c.Inherit(batch("acme"), c.adopted, nil, 0)
 		}
 
 		w := waitFor(cell.WaitUnknown, time.Hour)

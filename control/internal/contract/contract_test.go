@@ -145,8 +145,8 @@ func TestAMissedHourShowsItsDivision(t *testing.T) {
 	}
 
 	m := contract.Write(f).Missed[0]
-	if m.Whose != "Yours" || strings.Join(m.Responsible, " ") != "tenant platform" || len(m.Parts) != 2 ||
-		!strings.Contains(m.Text, "Both the tenant and the platform") ||
+	if m.Whose != "Yours" || strings.Join(m.Responsible, " ") != "tenant platform" ||
+		len(m.Parts) != 2 || !strings.Contains(m.Text, "Both the tenant and the platform") ||
 		!strings.Contains(m.Text, "own jobs 62 s, no worker 40 s") {
 		t.Errorf("got %v", m)
 	}

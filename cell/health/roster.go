@@ -44,6 +44,7 @@ type Event struct {
 
 	Change Change
 	At     cell.Instant // 0 if the worker has been there from the beginning
+	First  cell.Instant // when it was first seen
 
 	seen cell.Instant
 }
@@ -62,20 +63,22 @@ func (r *Roster) Observe(now cell.Instant, workers iter.Seq[Worker]) {
 
 	for w := range workers {
 		e := r.bySession[w.Session]
-		if e != nil {
-			w.Slots = max(w.Slots, e.Slots) // a worker that is going keeps only those of its jobs
+		if e == nil {
+			e = &Event{First: now}
+			r.bySession[w.Session] = e
 		}
 
 		switch {
 		case w.SilentSince != 0:
-			e = &Event{Change: Silent, At: w.SilentSince}
-		case e == nil && now.Sub(r.began) < settleTime:
-			e = &Event{Change: Joined}
-		case e == nil, e.Change != Joined:
-			e = &Event{Change: Joined, At: now}
+			e.Change, e.At = Silent, w.SilentSince
+		case e.Change == "" && now.Sub(r.began) < settleTime:
+			e.Change = Joined
+		case e.Change != Joined:
+			e.Change, e.At = Joined, now
 		}
+
+		w.Slots = max(w.Slots, e.Slots) // a worker that is going keeps only those of its jobs
 		e.Worker, e.seen = w, now
-		r.bySession[w.Session] = e
 	}
 
 	for _, e := range r.bySession { // order-free: each worker is handled alone

@@ -3,32 +3,58 @@ package leader
 import (
 	"cmp"
 	"iter"
+	"time"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/cause"
 	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/measure"
 	"github.com/fairlead/fairlead/cell/sched"
 )
 
-// Obstacle is what holds up the oldest waiting job of a lane at this moment.
+// Obstacle is what holds up some late jobs of a lane at this moment.
 type Obstacle struct {
 	sched.Why
 
-	Job *engine.Job
+	Job    *engine.Job // the first of them; nil if the scheduler has no queue for the lane
+	Jobs   int64
+	Waited time.Duration // by Job
 	// OwnWorkers is set if only its tenant's own workers can run the job.
 	OwnWorkers bool
 }
 
-// Obstacle returns a lane's obstacle. Unlike [Query.Explain], its cost does not grow with the number
-// of workers. Job is nil if the scheduler has no queue for the lane, as under FIFO.
-func (q *Query) Obstacle(now cell.Instant, c *Coverage, id cell.Lane) Obstacle {
-	head, _ := q.core.sched.Query().LongestHead(id)
-	why, waits := q.core.sched.Query().Explain(now, head)
-	if !waits {
-		return Obstacle{Why: sched.Why{Reason: cause.Turn}}
+// Obstacles divides a lane's overdue jobs among their obstacles, that of the oldest job first. Jobs
+// of one operation and the same concurrency keys share an obstacle, and the largest such groups get
+// parts in proportion to their sizes. Unlike [Query.Explain], it does not visit every worker.
+func (q *Query) Obstacles(now cell.Instant, c *Coverage, s *measure.Standing) (all []Obstacle) {
+	heads := q.core.sched.Query().LateHeads(s.Lane, s.Objective.Within)
+	if len(heads) == 0 {
+		heads = []sched.Head{{Jobs: 1}}
+	}
+	heads[0].Waited = s.Oldest
+
+	var waiting int64
+	for _, head := range heads {
+		waiting += head.Jobs
 	}
 
+	for left := s.Overdue; left > 0; heads = heads[1:] {
+		o := q.obstacle(now, c, s.Lane, heads[0].Job)
+		o.Jobs, o.Waited = max(1, left*heads[0].Jobs/waiting), heads[0].Waited
+		left -= o.Jobs
+		waiting -= heads[0].Jobs
+		all = append(all, o)
+	}
+	return all
+}
+
+func (q *Query) obstacle(now cell.Instant, c *Coverage, id cell.Lane, head cell.JobID) Obstacle {
+	why, waits := q.core.sched.Query().Explain(now, head)
 	o := Obstacle{Why: why, Job: q.core.state.Job(head)}
+	if !waits || o.Job == nil {
+		return Obstacle{}
+	}
+
 	if o.Reason == cause.NoWorker && c.hasOwnWorker(id, o.Job.Spec.Operation) {
 		o.OwnWorkers = true
 		q.explainPrivate(&Explanation{Job: o.Job}, &o.Why, now)

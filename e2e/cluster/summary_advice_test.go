@@ -62,9 +62,7 @@ func TestAPacedBatchIsAWarningThatOnCallCanExplain(t *testing.T) {
 			}
 
 			onCall := []string{"FAIRLEAD_TOKEN=" + s.createKey("--scope operate"), "FAIRLEAD_TOKEN_FILE="}
-			if _, err := s.TryCLI(onCall, "budget", "get", "digests"); err == nil {
-				s.t.Error("the scope operate may read budgets")
-			}
+			s.CLI(onCall, "budget", "get", "digests") // the status suggests it
 			if out := s.CLI(onCall, "explain", "digests"); !strings.Contains(out, "(budget") {
 				s.t.Errorf("the budget is not explained:\n%s", out)
 			}

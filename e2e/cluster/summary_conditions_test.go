@@ -100,3 +100,20 @@ func TestANewLeaderMissesNoWorkers(t *testing.T) {
 		}
 	})
 }
+
+func TestEachOfALanesObstaclesGetsItsJobs(t *testing.T) {
+	simulated.Run(t, func(t *testing.T) {
+		s, overview := day{deploy: nobodyIsAwake}.start(t)
+		s.submit("acme", func(in *invoice) { in.Operation = "misspelled" })
+		s.burst(300, pb.Class_CLASS_INTERACTIVE, "acme")
+		harness.Pause(t, 15*time.Second)
+
+		late := map[string]int64{}
+		for _, p := range overview().GetConditions() {
+			late[p.GetObstacle().GetReason()] += p.GetObstacle().GetLateJobs()
+		}
+		if late["no_worker"] != 1 || late[problem.SlotsReason] < 100 {
+			t.Errorf("want one job without a worker, beside a backlog:\n%s", s.run("top"))
+		}
+	})
+}

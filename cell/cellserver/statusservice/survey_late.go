@@ -36,22 +36,24 @@ func (sv *survey) observeBacklog(v replica.View, l *engine.Lane) {
 	if standing.Overdue == 0 {
 		return
 	}
-	sv.work += obstacleWork
 
-	s := sv.subject(l.ID.Tenant)
-	s.Class, s.Count = wire.Class(l.ID.Class), standing.Overdue
-	firstLate := sv.now.Add(standing.Objective.Within - standing.Oldest)
-	p := sv.warn(problem.LateJobs, "", min(cmp.Or(since, firstLate), firstLate), s)
-	if !inIncident {
-		p.Severity = problem.Note
+	for _, o := range v.Leader.Query().Obstacles(sv.now, sv.coverage, &standing) {
+		sv.work += obstacleWork
+		s := sv.subject(l.ID.Tenant)
+		s.Class, s.Count = wire.Class(l.ID.Class), o.Jobs
+		firstLate := sv.now.Add(standing.Objective.Within - o.Waited)
+		p := sv.warn(problem.LateJobs, "", min(cmp.Or(since, firstLate), firstLate), s)
+		if !inIncident {
+			p.Severity = problem.Note
+		}
+
+		sv.addObstacle(v, p, &o)
+		p.Obstacle.LateJobs, p.Obstacle.WaitLongest = o.Jobs, wire.Duration(o.Waited)
+
+		// A flood gets its own line, or its figures would hide those of the tenants that it delays.
+		p.Name = fmt.Sprint(p.Obstacle.Reason, "/", p.Name, "/", inIncident)
+		sv.observed.Add(p)
 	}
-
-	sv.addObstacle(v, p, new(v.Leader.Query().Obstacle(sv.now, sv.coverage, l.ID)))
-	p.Obstacle.LateJobs, p.Obstacle.WaitLongest = standing.Overdue, wire.Duration(standing.Oldest)
-
-	// A flood gets a line of its own, or its figures would hide those of the tenants that it delays.
-	p.Name = fmt.Sprint(p.Obstacle.Reason, "/", p.Name, "/", inIncident)
-	sv.observed.Add(p)
 }
 
 // addObstacle describes an obstacle in a lane's observation. It sets the observation's name if the

@@ -161,7 +161,9 @@ func (c *conditions) addFailures(seen *pb.Problem) {
 		p.Detail = "Last error: " + seen.Detail
 	}
 
-	switch outage := frequent && 2*seen.Count >= seen.Total && seen.Tenants > 1; {
+	// A pause stops all tenants, so it must not be advised for one tenant's bad jobs.
+	widespread := 2*s.Count <= seen.Count || (seen.Tenants > 1 && 10*seen.Count >= 9*seen.Total)
+	switch outage := frequent && 2*seen.Count >= seen.Total && widespread; {
 	case c.now.Sub(seen.LastTime.AsTime()) >= staleAfter:
 		p.LastTime = seen.LastTime
 		p.Summary += " The last failure was at " + Clock(c.now, p.LastTime.AsTime()) + "."

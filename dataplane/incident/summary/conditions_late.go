@@ -82,7 +82,7 @@ func (c *conditions) replaceIncidents(late []*pb.Problem) []*pb.Problem {
 	}
 
 	// A cell of an earlier release has incidents, but no observations.
-	rest := &pb.Problem{Kind: problem.LateJobs}
+	rest, overdue := &pb.Problem{Kind: problem.LateJobs}, false
 	for _, x := range c.overview.Incidents {
 		if c.lateInIncident(x.Cell) {
 			continue
@@ -98,6 +98,7 @@ func (c *conditions) replaceIncidents(late []*pb.Problem) []*pb.Problem {
 		if x.LastTime != nil && x.LastTime.AsTime().After(rest.LastTime.AsTime()) {
 			rest.LastTime = x.LastTime
 		}
+		overdue = overdue || slices.ContainsFunc(withRole(x, Affected), Overdue)
 		p.Severity = severity
 		absorb(rest, p)
 	}
@@ -107,6 +108,9 @@ func (c *conditions) replaceIncidents(late []*pb.Problem) []*pb.Problem {
 		return late
 	}
 
+	if overdue { // a large cell's observations can be older than its incident
+		rest.LastTime = nil
+	}
 	rest.Summary = fmt.Sprintf("%s of %s missed the SLO.",
 		display.Count(rest.Count, "job", "jobs"), tenantsText(rest))
 	if rest.LastTime != nil {
@@ -277,19 +281,32 @@ func (c *conditions) slotFacts(p *pb.Problem) string {
 		facts = append(facts, "The free slots are held for other jobs.")
 	}
 
-	// A whole operation that has slowed down is worth more than one of its tenants.
+	if slower := c.slowerJobs(cells); slower != "" {
+		facts = append(facts, slower)
+	}
+	return strings.Join(facts, " ")
+}
+
+// slowerJobs describes an operation or else a tenant whose run time has risen in some cells, if any.
+func (c *conditions) slowerJobs(cells []string) string {
 	for _, kind := range []string{"operation", "tenant"} {
 		for _, row := range c.overview.GetChanges().GetRows() {
-			now, usual := row.GetNow().GetRunTime(), row.GetUsual().GetRunTime()
-			slower := slices.Contains(row.Changed, "run_time") && usual != nil &&
-				now.AsDuration() > usual.AsDuration()
-			if row.Kind == kind && slower && slices.Contains(cells, row.Cell) {
-				return strings.Join(append(facts, fmt.Sprintf("Jobs of %s take %s, against %s usually.",
-					row.Name, display.Duration(now.AsDuration()), display.Duration(usual.AsDuration()))), " ")
+			changed := slices.Contains(row.Changed, "run_time")
+			if row.Kind != kind || !changed || !slices.Contains(cells, row.Cell) {
+				continue
+			}
+
+			now, usual := row.GetNow().GetRunTime().AsDuration(), row.GetUsual().GetRunTime()
+			if usual == nil {
+				return fmt.Sprintf("The running jobs of %s have not finished in %s.", row.Name, about(now))
+			}
+			if now > usual.AsDuration() {
+				return fmt.Sprintf("Jobs of %s take %s, against %s usually.",
+					row.Name, display.Duration(now), display.Duration(usual.AsDuration()))
 			}
 		}
 	}
-	return strings.Join(facts, " ")
+	return ""
 }
 
 // rivals returns a cell, and the cells with which it may share workers.

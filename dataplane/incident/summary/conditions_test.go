@@ -167,6 +167,26 @@ func TestConditions(t *testing.T) {
 			both(func(s situation) situation { return s.event("w1", "silent", 25).event("w3", "joined", 24) }),
 			nil,
 		},
+		"a deploy kills a worker that it has replaced": {
+			both(func(s situation) situation { return s.event("w3", "joined", 50).event("w1", "silent", 20) }),
+			nil,
+		},
+		"a worker dies long after a scale-up": {
+			both(func(s situation) situation { return s.event("w3", "joined", 200).event("w1", "silent", 20) }),
+			[]string{"•|8 slots are missing"},
+		},
+		"one tenant's bad jobs beside a stray failure": {
+			[]situation{sharingCell("a").failures("mail", 60, 60, 1), sharingCell("b").failures("mail", 1, 31, 1)},
+			[]string{"•|61 of 91 attempts|job logs"},
+		},
+		"one of two new workers dies": {
+			both(func(s situation) situation {
+				s = s.event("w1", "silent", 20).event("w2", "joined", 50)
+				s.WorkerEvents[0].JoinTime = secondsAgo(51)
+				return s
+			}),
+			[]string{"•|8 slots are missing"},
+		},
 		"workers scale down": {
 			both(func(s situation) situation { return s.event("w1", "left", 25) }), nil,
 		},

@@ -113,22 +113,40 @@ func namesText(events []*pb.WorkerEvent) string {
 	return name(events[0]) + " and " + display.Plural(len(events)-1, "other")
 }
 
-// addMissingWorkers adds a note if workers fell silent, and those that joined later have fewer slots.
-// Workers that leave in good order are left out, because an autoscaler removes some all the time.
+// replaces reports whether a worker that has joined may stand in for a silent one. A deploy starts
+// the new worker first, and kills the old one after a grace period. Two workers that started
+// together are peers.
+func replaces(joined, silent *pb.WorkerEvent) bool {
+	const aheadMax, together = time.Minute, 15 * time.Second
+
+	ahead := silent.Time.AsTime().Sub(joined.Time.AsTime())
+	younger := joined.Time.AsTime().Sub(silent.JoinTime.AsTime()) > together
+	return health.Change(joined.Change) == health.Joined && (ahead <= 0 || (ahead <= aheadMax && younger))
+}
+
+// addMissingWorkers adds a note if workers fell silent, and were not replaced. Workers that leave in
+// good order are no loss, because an autoscaler removes some all the time.
 func (c *conditions) addMissingWorkers() {
 	p := &pb.Problem{Kind: problem.LostWorkers, Name: problem.MissingWorkers}
+	events := mergeEvents(c.cells)
+	taken := make([]int64, len(events)) // the slots of each new worker that replace others
 	var silent []*pb.WorkerEvent
-	for _, e := range slices.Backward(mergeEvents(c.cells)) {
-		switch health.Change(e.Change) {
-		case health.Silent:
-			p.Count += e.Slots
-			silent = slices.Insert(silent, 0, e)
-		case health.Joined:
-			p.Count = max(0, p.Count-e.Slots)
-		case health.Left:
+	for _, e := range events {
+		if health.Change(e.Change) != health.Silent {
+			continue
 		}
-		if p.Count == 0 {
-			silent = nil
+
+		missing := e.Slots
+		for i, other := range events {
+			if replaces(other, e) {
+				slots := min(missing, other.Slots-taken[i])
+				taken[i] += slots
+				missing -= slots
+			}
+		}
+		if missing > 0 {
+			p.Count += missing
+			silent = append(silent, e)
 		}
 	}
 	if p.Count == 0 || c.find(problem.NoWorker, "") != nil {

@@ -534,8 +534,8 @@ func (x *Problem) GetObstacle() *Obstacle {
 	return nil
 }
 
-// Obstacle is the thing that late jobs wait for at this moment, whatever delayed them before. All late
-// jobs of a lane count toward the obstacle of its oldest job.
+// Obstacle is the thing that late jobs wait for at this moment, whatever delayed them before. If the
+// late jobs of one lane wait for several things, their division is an estimate.
 type Obstacle struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// "slots", "own_workers", or the name of a job's reason, such as budget or running_cap.

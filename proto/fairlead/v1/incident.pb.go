@@ -528,8 +528,10 @@ type WorkerEvent struct {
 	Worker  string                 `protobuf:"bytes,2,opt,name=worker,proto3" json:"worker,omitempty"`
 	Slots   int64                  `protobuf:"varint,3,opt,name=slots,proto3" json:"slots,omitempty"`
 	// One of joined, left and silent. A silent worker stopped reporting while it held jobs.
-	Change        string                 `protobuf:"bytes,4,opt,name=change,proto3" json:"change,omitempty"`
-	Time          *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=time,proto3" json:"time,omitempty"`
+	Change string                 `protobuf:"bytes,4,opt,name=change,proto3" json:"change,omitempty"`
+	Time   *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=time,proto3" json:"time,omitempty"`
+	// When the cell's leader first saw the worker.
+	JoinTime      *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=join_time,json=joinTime,proto3" json:"join_time,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -595,6 +597,13 @@ func (x *WorkerEvent) GetChange() string {
 func (x *WorkerEvent) GetTime() *timestamppb.Timestamp {
 	if x != nil {
 		return x.Time
+	}
+	return nil
+}
+
+func (x *WorkerEvent) GetJoinTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.JoinTime
 	}
 	return nil
 }
@@ -2650,13 +2659,14 @@ const file_fairlead_v1_incident_proto_rawDesc = "" +
 	"\x05slots\x18\x02 \x01(\x03R\x05slots\x12\x12\n" +
 	"\x04used\x18\x03 \x01(\x03R\x04used\x120\n" +
 	"\x06events\x18\x04 \x03(\v2\x18.fairlead.v1.WorkerEventR\x06events\x12\x18\n" +
-	"\asummary\x18\x05 \x01(\tR\asummary\"\x9d\x01\n" +
+	"\asummary\x18\x05 \x01(\tR\asummary\"\xd6\x01\n" +
 	"\vWorkerEvent\x12\x18\n" +
 	"\asession\x18\x01 \x01(\tR\asession\x12\x16\n" +
 	"\x06worker\x18\x02 \x01(\tR\x06worker\x12\x14\n" +
 	"\x05slots\x18\x03 \x01(\x03R\x05slots\x12\x16\n" +
 	"\x06change\x18\x04 \x01(\tR\x06change\x12.\n" +
-	"\x04time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\"\x85\x01\n" +
+	"\x04time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x127\n" +
+	"\tjoin_time\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\bjoinTime\"\x85\x01\n" +
 	"\vTenantQuery\x12\x14\n" +
 	"\x05order\x18\x01 \x01(\tR\x05order\x12\x12\n" +
 	"\x04plan\x18\x02 \x01(\tR\x04plan\x12\x10\n" +
@@ -2967,94 +2977,95 @@ var file_fairlead_v1_incident_proto_depIdxs = []int32{
 	12, // 15: fairlead.v1.GetOverviewResponse.backlogs:type_name -> fairlead.v1.Party
 	6,  // 16: fairlead.v1.WorkerSummary.events:type_name -> fairlead.v1.WorkerEvent
 	27, // 17: fairlead.v1.WorkerEvent.time:type_name -> google.protobuf.Timestamp
-	9,  // 18: fairlead.v1.TenantPage.rows:type_name -> fairlead.v1.TenantLoad
-	9,  // 19: fairlead.v1.TenantPage.split_rows:type_name -> fairlead.v1.TenantLoad
-	0,  // 20: fairlead.v1.TenantLoad.status:type_name -> fairlead.v1.TenantStatus
-	32, // 21: fairlead.v1.TenantLoad.problem:type_name -> fairlead.v1.ProblemKind
-	33, // 22: fairlead.v1.TenantLoad.wait_p95:type_name -> google.protobuf.Duration
-	1,  // 23: fairlead.v1.Verdict.state:type_name -> fairlead.v1.VerdictState
-	34, // 24: fairlead.v1.Incident.class:type_name -> fairlead.v1.Class
-	27, // 25: fairlead.v1.Incident.start_time:type_name -> google.protobuf.Timestamp
-	27, // 26: fairlead.v1.Incident.end_time:type_name -> google.protobuf.Timestamp
-	27, // 27: fairlead.v1.Incident.onset_time:type_name -> google.protobuf.Timestamp
-	12, // 28: fairlead.v1.Incident.parties:type_name -> fairlead.v1.Party
-	13, // 29: fairlead.v1.Incident.events:type_name -> fairlead.v1.IncidentEvent
-	35, // 30: fairlead.v1.Incident.delay:type_name -> fairlead.v1.DelayAccount
-	27, // 31: fairlead.v1.Incident.last_time:type_name -> google.protobuf.Timestamp
-	34, // 32: fairlead.v1.Party.class:type_name -> fairlead.v1.Class
-	2,  // 33: fairlead.v1.Party.role:type_name -> fairlead.v1.PartyRole
-	33, // 34: fairlead.v1.Party.wait_now:type_name -> google.protobuf.Duration
-	33, // 35: fairlead.v1.Party.wait_longest:type_name -> google.protobuf.Duration
-	33, // 36: fairlead.v1.Party.promised:type_name -> google.protobuf.Duration
-	33, // 37: fairlead.v1.Party.run:type_name -> google.protobuf.Duration
-	35, // 38: fairlead.v1.Party.delay:type_name -> fairlead.v1.DelayAccount
-	32, // 39: fairlead.v1.Party.problem:type_name -> fairlead.v1.ProblemKind
-	27, // 40: fairlead.v1.IncidentEvent.time:type_name -> google.protobuf.Timestamp
-	1,  // 41: fairlead.v1.CellOverview.state:type_name -> fairlead.v1.VerdictState
-	27, // 42: fairlead.v1.CellOverview.known_since:type_name -> google.protobuf.Timestamp
-	32, // 43: fairlead.v1.CellOverview.problems:type_name -> fairlead.v1.ProblemKind
-	27, // 44: fairlead.v1.GetIncidentRequest.from:type_name -> google.protobuf.Timestamp
-	27, // 45: fairlead.v1.GetIncidentRequest.to:type_name -> google.protobuf.Timestamp
-	27, // 46: fairlead.v1.GetIncidentResponse.from:type_name -> google.protobuf.Timestamp
-	27, // 47: fairlead.v1.GetIncidentResponse.to:type_name -> google.protobuf.Timestamp
-	10, // 48: fairlead.v1.GetIncidentResponse.verdict:type_name -> fairlead.v1.Verdict
-	11, // 49: fairlead.v1.GetIncidentResponse.incident:type_name -> fairlead.v1.Incident
-	18, // 50: fairlead.v1.GetIncidentResponse.remedies:type_name -> fairlead.v1.Remedy
-	27, // 51: fairlead.v1.GetIncidentResponse.trial_from:type_name -> google.protobuf.Timestamp
-	27, // 52: fairlead.v1.GetIncidentResponse.trial_to:type_name -> google.protobuf.Timestamp
-	17, // 53: fairlead.v1.GetIncidentResponse.series:type_name -> fairlead.v1.SlotsHeld
-	27, // 54: fairlead.v1.SlotsHeld.start_time:type_name -> google.protobuf.Timestamp
-	36, // 55: fairlead.v1.Remedy.updates:type_name -> fairlead.v1.UpdateTenantRequest
-	19, // 56: fairlead.v1.Remedy.move:type_name -> fairlead.v1.RemedyMove
-	20, // 57: fairlead.v1.Remedy.workers:type_name -> fairlead.v1.RemedyWorkers
-	27, // 58: fairlead.v1.Remedy.kept_time:type_name -> google.protobuf.Timestamp
-	21, // 59: fairlead.v1.Remedy.spells:type_name -> fairlead.v1.LateSpell
-	33, // 60: fairlead.v1.Remedy.wait_longest:type_name -> google.protobuf.Duration
-	27, // 61: fairlead.v1.Remedy.cause_done_time:type_name -> google.protobuf.Timestamp
-	27, // 62: fairlead.v1.LateSpell.start_time:type_name -> google.protobuf.Timestamp
-	27, // 63: fairlead.v1.LateSpell.end_time:type_name -> google.protobuf.Timestamp
-	37, // 64: fairlead.v1.GetSituationRequest.list:type_name -> fairlead.v1.ListProblemsRequest
-	7,  // 65: fairlead.v1.GetSituationRequest.tenants:type_name -> fairlead.v1.TenantQuery
-	14, // 66: fairlead.v1.GetSituationResponse.cell:type_name -> fairlead.v1.CellOverview
-	11, // 67: fairlead.v1.GetSituationResponse.incidents:type_name -> fairlead.v1.Incident
-	12, // 68: fairlead.v1.GetSituationResponse.nearest:type_name -> fairlead.v1.Party
-	12, // 69: fairlead.v1.GetSituationResponse.own_doing:type_name -> fairlead.v1.Party
-	28, // 70: fairlead.v1.GetSituationResponse.health:type_name -> fairlead.v1.Health
-	12, // 71: fairlead.v1.GetSituationResponse.floods:type_name -> fairlead.v1.Party
-	8,  // 72: fairlead.v1.GetSituationResponse.tenants:type_name -> fairlead.v1.TenantPage
-	29, // 73: fairlead.v1.GetSituationResponse.changes:type_name -> fairlead.v1.Changes
-	30, // 74: fairlead.v1.GetSituationResponse.census:type_name -> fairlead.v1.TenantCensus
-	26, // 75: fairlead.v1.GetSituationResponse.shared_slots:type_name -> fairlead.v1.GetSituationResponse.SharedSlotsEntry
-	31, // 76: fairlead.v1.GetSituationResponse.observations:type_name -> fairlead.v1.Problem
-	6,  // 77: fairlead.v1.GetSituationResponse.worker_events:type_name -> fairlead.v1.WorkerEvent
-	12, // 78: fairlead.v1.GetSituationResponse.backlogs:type_name -> fairlead.v1.Party
-	27, // 79: fairlead.v1.ReadSceneRequest.incident_time:type_name -> google.protobuf.Timestamp
-	27, // 80: fairlead.v1.ReadSceneRequest.from:type_name -> google.protobuf.Timestamp
-	27, // 81: fairlead.v1.ReadSceneRequest.to:type_name -> google.protobuf.Timestamp
-	12, // 82: fairlead.v1.ReadSceneResponse.late:type_name -> fairlead.v1.Party
-	3,  // 83: fairlead.v1.IncidentService.GetOverview:input_type -> fairlead.v1.GetOverviewRequest
-	37, // 84: fairlead.v1.IncidentService.ListProblems:input_type -> fairlead.v1.ListProblemsRequest
-	15, // 85: fairlead.v1.IncidentService.GetIncident:input_type -> fairlead.v1.GetIncidentRequest
-	38, // 86: fairlead.v1.IncidentService.GetSeries:input_type -> fairlead.v1.GetSeriesRequest
-	39, // 87: fairlead.v1.IncidentService.ListPlanMeasures:input_type -> fairlead.v1.ListPlanMeasuresRequest
-	22, // 88: fairlead.v1.SituationService.GetSituation:input_type -> fairlead.v1.GetSituationRequest
-	24, // 89: fairlead.v1.SituationService.ReadScene:input_type -> fairlead.v1.ReadSceneRequest
-	40, // 90: fairlead.v1.SituationService.GetCellSeries:input_type -> fairlead.v1.GetCellSeriesRequest
-	41, // 91: fairlead.v1.SituationService.GetCellPlans:input_type -> fairlead.v1.GetCellPlansRequest
-	4,  // 92: fairlead.v1.IncidentService.GetOverview:output_type -> fairlead.v1.GetOverviewResponse
-	42, // 93: fairlead.v1.IncidentService.ListProblems:output_type -> fairlead.v1.ListProblemsResponse
-	16, // 94: fairlead.v1.IncidentService.GetIncident:output_type -> fairlead.v1.GetIncidentResponse
-	43, // 95: fairlead.v1.IncidentService.GetSeries:output_type -> fairlead.v1.GetSeriesResponse
-	44, // 96: fairlead.v1.IncidentService.ListPlanMeasures:output_type -> fairlead.v1.ListPlanMeasuresResponse
-	23, // 97: fairlead.v1.SituationService.GetSituation:output_type -> fairlead.v1.GetSituationResponse
-	25, // 98: fairlead.v1.SituationService.ReadScene:output_type -> fairlead.v1.ReadSceneResponse
-	45, // 99: fairlead.v1.SituationService.GetCellSeries:output_type -> fairlead.v1.GetCellSeriesResponse
-	46, // 100: fairlead.v1.SituationService.GetCellPlans:output_type -> fairlead.v1.GetCellPlansResponse
-	92, // [92:101] is the sub-list for method output_type
-	83, // [83:92] is the sub-list for method input_type
-	83, // [83:83] is the sub-list for extension type_name
-	83, // [83:83] is the sub-list for extension extendee
-	0,  // [0:83] is the sub-list for field type_name
+	27, // 18: fairlead.v1.WorkerEvent.join_time:type_name -> google.protobuf.Timestamp
+	9,  // 19: fairlead.v1.TenantPage.rows:type_name -> fairlead.v1.TenantLoad
+	9,  // 20: fairlead.v1.TenantPage.split_rows:type_name -> fairlead.v1.TenantLoad
+	0,  // 21: fairlead.v1.TenantLoad.status:type_name -> fairlead.v1.TenantStatus
+	32, // 22: fairlead.v1.TenantLoad.problem:type_name -> fairlead.v1.ProblemKind
+	33, // 23: fairlead.v1.TenantLoad.wait_p95:type_name -> google.protobuf.Duration
+	1,  // 24: fairlead.v1.Verdict.state:type_name -> fairlead.v1.VerdictState
+	34, // 25: fairlead.v1.Incident.class:type_name -> fairlead.v1.Class
+	27, // 26: fairlead.v1.Incident.start_time:type_name -> google.protobuf.Timestamp
+	27, // 27: fairlead.v1.Incident.end_time:type_name -> google.protobuf.Timestamp
+	27, // 28: fairlead.v1.Incident.onset_time:type_name -> google.protobuf.Timestamp
+	12, // 29: fairlead.v1.Incident.parties:type_name -> fairlead.v1.Party
+	13, // 30: fairlead.v1.Incident.events:type_name -> fairlead.v1.IncidentEvent
+	35, // 31: fairlead.v1.Incident.delay:type_name -> fairlead.v1.DelayAccount
+	27, // 32: fairlead.v1.Incident.last_time:type_name -> google.protobuf.Timestamp
+	34, // 33: fairlead.v1.Party.class:type_name -> fairlead.v1.Class
+	2,  // 34: fairlead.v1.Party.role:type_name -> fairlead.v1.PartyRole
+	33, // 35: fairlead.v1.Party.wait_now:type_name -> google.protobuf.Duration
+	33, // 36: fairlead.v1.Party.wait_longest:type_name -> google.protobuf.Duration
+	33, // 37: fairlead.v1.Party.promised:type_name -> google.protobuf.Duration
+	33, // 38: fairlead.v1.Party.run:type_name -> google.protobuf.Duration
+	35, // 39: fairlead.v1.Party.delay:type_name -> fairlead.v1.DelayAccount
+	32, // 40: fairlead.v1.Party.problem:type_name -> fairlead.v1.ProblemKind
+	27, // 41: fairlead.v1.IncidentEvent.time:type_name -> google.protobuf.Timestamp
+	1,  // 42: fairlead.v1.CellOverview.state:type_name -> fairlead.v1.VerdictState
+	27, // 43: fairlead.v1.CellOverview.known_since:type_name -> google.protobuf.Timestamp
+	32, // 44: fairlead.v1.CellOverview.problems:type_name -> fairlead.v1.ProblemKind
+	27, // 45: fairlead.v1.GetIncidentRequest.from:type_name -> google.protobuf.Timestamp
+	27, // 46: fairlead.v1.GetIncidentRequest.to:type_name -> google.protobuf.Timestamp
+	27, // 47: fairlead.v1.GetIncidentResponse.from:type_name -> google.protobuf.Timestamp
+	27, // 48: fairlead.v1.GetIncidentResponse.to:type_name -> google.protobuf.Timestamp
+	10, // 49: fairlead.v1.GetIncidentResponse.verdict:type_name -> fairlead.v1.Verdict
+	11, // 50: fairlead.v1.GetIncidentResponse.incident:type_name -> fairlead.v1.Incident
+	18, // 51: fairlead.v1.GetIncidentResponse.remedies:type_name -> fairlead.v1.Remedy
+	27, // 52: fairlead.v1.GetIncidentResponse.trial_from:type_name -> google.protobuf.Timestamp
+	27, // 53: fairlead.v1.GetIncidentResponse.trial_to:type_name -> google.protobuf.Timestamp
+	17, // 54: fairlead.v1.GetIncidentResponse.series:type_name -> fairlead.v1.SlotsHeld
+	27, // 55: fairlead.v1.SlotsHeld.start_time:type_name -> google.protobuf.Timestamp
+	36, // 56: fairlead.v1.Remedy.updates:type_name -> fairlead.v1.UpdateTenantRequest
+	19, // 57: fairlead.v1.Remedy.move:type_name -> fairlead.v1.RemedyMove
+	20, // 58: fairlead.v1.Remedy.workers:type_name -> fairlead.v1.RemedyWorkers
+	27, // 59: fairlead.v1.Remedy.kept_time:type_name -> google.protobuf.Timestamp
+	21, // 60: fairlead.v1.Remedy.spells:type_name -> fairlead.v1.LateSpell
+	33, // 61: fairlead.v1.Remedy.wait_longest:type_name -> google.protobuf.Duration
+	27, // 62: fairlead.v1.Remedy.cause_done_time:type_name -> google.protobuf.Timestamp
+	27, // 63: fairlead.v1.LateSpell.start_time:type_name -> google.protobuf.Timestamp
+	27, // 64: fairlead.v1.LateSpell.end_time:type_name -> google.protobuf.Timestamp
+	37, // 65: fairlead.v1.GetSituationRequest.list:type_name -> fairlead.v1.ListProblemsRequest
+	7,  // 66: fairlead.v1.GetSituationRequest.tenants:type_name -> fairlead.v1.TenantQuery
+	14, // 67: fairlead.v1.GetSituationResponse.cell:type_name -> fairlead.v1.CellOverview
+	11, // 68: fairlead.v1.GetSituationResponse.incidents:type_name -> fairlead.v1.Incident
+	12, // 69: fairlead.v1.GetSituationResponse.nearest:type_name -> fairlead.v1.Party
+	12, // 70: fairlead.v1.GetSituationResponse.own_doing:type_name -> fairlead.v1.Party
+	28, // 71: fairlead.v1.GetSituationResponse.health:type_name -> fairlead.v1.Health
+	12, // 72: fairlead.v1.GetSituationResponse.floods:type_name -> fairlead.v1.Party
+	8,  // 73: fairlead.v1.GetSituationResponse.tenants:type_name -> fairlead.v1.TenantPage
+	29, // 74: fairlead.v1.GetSituationResponse.changes:type_name -> fairlead.v1.Changes
+	30, // 75: fairlead.v1.GetSituationResponse.census:type_name -> fairlead.v1.TenantCensus
+	26, // 76: fairlead.v1.GetSituationResponse.shared_slots:type_name -> fairlead.v1.GetSituationResponse.SharedSlotsEntry
+	31, // 77: fairlead.v1.GetSituationResponse.observations:type_name -> fairlead.v1.Problem
+	6,  // 78: fairlead.v1.GetSituationResponse.worker_events:type_name -> fairlead.v1.WorkerEvent
+	12, // 79: fairlead.v1.GetSituationResponse.backlogs:type_name -> fairlead.v1.Party
+	27, // 80: fairlead.v1.ReadSceneRequest.incident_time:type_name -> google.protobuf.Timestamp
+	27, // 81: fairlead.v1.ReadSceneRequest.from:type_name -> google.protobuf.Timestamp
+	27, // 82: fairlead.v1.ReadSceneRequest.to:type_name -> google.protobuf.Timestamp
+	12, // 83: fairlead.v1.ReadSceneResponse.late:type_name -> fairlead.v1.Party
+	3,  // 84: fairlead.v1.IncidentService.GetOverview:input_type -> fairlead.v1.GetOverviewRequest
+	37, // 85: fairlead.v1.IncidentService.ListProblems:input_type -> fairlead.v1.ListProblemsRequest
+	15, // 86: fairlead.v1.IncidentService.GetIncident:input_type -> fairlead.v1.GetIncidentRequest
+	38, // 87: fairlead.v1.IncidentService.GetSeries:input_type -> fairlead.v1.GetSeriesRequest
+	39, // 88: fairlead.v1.IncidentService.ListPlanMeasures:input_type -> fairlead.v1.ListPlanMeasuresRequest
+	22, // 89: fairlead.v1.SituationService.GetSituation:input_type -> fairlead.v1.GetSituationRequest
+	24, // 90: fairlead.v1.SituationService.ReadScene:input_type -> fairlead.v1.ReadSceneRequest
+	40, // 91: fairlead.v1.SituationService.GetCellSeries:input_type -> fairlead.v1.GetCellSeriesRequest
+	41, // 92: fairlead.v1.SituationService.GetCellPlans:input_type -> fairlead.v1.GetCellPlansRequest
+	4,  // 93: fairlead.v1.IncidentService.GetOverview:output_type -> fairlead.v1.GetOverviewResponse
+	42, // 94: fairlead.v1.IncidentService.ListProblems:output_type -> fairlead.v1.ListProblemsResponse
+	16, // 95: fairlead.v1.IncidentService.GetIncident:output_type -> fairlead.v1.GetIncidentResponse
+	43, // 96: fairlead.v1.IncidentService.GetSeries:output_type -> fairlead.v1.GetSeriesResponse
+	44, // 97: fairlead.v1.IncidentService.ListPlanMeasures:output_type -> fairlead.v1.ListPlanMeasuresResponse
+	23, // 98: fairlead.v1.SituationService.GetSituation:output_type -> fairlead.v1.GetSituationResponse
+	25, // 99: fairlead.v1.SituationService.ReadScene:output_type -> fairlead.v1.ReadSceneResponse
+	45, // 100: fairlead.v1.SituationService.GetCellSeries:output_type -> fairlead.v1.GetCellSeriesResponse
+	46, // 101: fairlead.v1.SituationService.GetCellPlans:output_type -> fairlead.v1.GetCellPlansResponse
+	93, // [93:102] is the sub-list for method output_type
+	84, // [84:93] is the sub-list for method input_type
+	84, // [84:84] is the sub-list for extension type_name
+	84, // [84:84] is the sub-list for extension extendee
+	0,  // [0:84] is the sub-list for field type_name
 }
 
 func init() { file_fairlead_v1_incident_proto_init() }

@@ -76,7 +76,10 @@ func (p *page) addBacklogs(title string, backlogs []*pb.Party, withCell, withLoa
 		if t.GetOverdue() == 0 || t.GetDelay() == nil {
 			return append(row, output.None, output.None)
 		}
-		return append(row, problem.ResponsibleText(t.GetDelay()),
+
+		// The API's short names leave space for the division. An earlier release has none.
+		sides := strings.ReplaceAll(strings.Join(t.GetDelay().GetResponsible(), " and "), "_", " ")
+		return append(row, cmp.Or(display.Line(sides), problem.ResponsibleText(t.GetDelay())),
 			cmp.Or(problem.DivisionText(t.GetDelay()), output.None))
 	})
 }

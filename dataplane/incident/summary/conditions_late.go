@@ -23,15 +23,11 @@ func (c *conditions) addLate(late []*pb.Problem) {
 	}
 	late = c.replaceIncidents(late)
 	c.replaceCensus(late)
+	c.replaceBudgets(late)
 
 	for _, p := range late {
 		o := p.GetObstacle()
 		reason := cause.Named(o.GetReason())
-		if budget := c.find(problem.ExhaustedBudget, o.GetName()); budget != nil &&
-			reason == cause.Budget {
-			p.Severity = max(p.Severity, budget.Severity)
-			c.take(func(other *pb.Problem) bool { return other == budget })
-		}
 
 		// These problems already say which jobs are waiting, and for what.
 		twin := c.find(map[cause.Reason]pb.ProblemKind{
@@ -145,6 +141,23 @@ func (c *conditions) replaceCensus(late []*pb.Problem) {
 		// The census knows what the tenants have in common, such as a plan whose limit was lowered.
 		if cause.Named(c.overview.Census.Groups[0].Reason).Category() == cause.OwnLimit {
 			p.Detail = most.Summary
+		}
+	}
+}
+
+// replaceBudgets moves the problems of budgets to the jobs that wait for one. Once some budget has made
+// jobs late, every budget with a waiting job is such a problem, whatever that job waits for.
+func (c *conditions) replaceBudgets(late []*pb.Problem) {
+	var budgets []*pb.Problem
+	for _, p := range late {
+		if cause.Named(p.GetObstacle().GetReason()) != cause.Budget {
+			continue
+		}
+
+		budgets = append(budgets,
+			c.take(func(other *pb.Problem) bool { return other.Kind == problem.ExhaustedBudget })...)
+		for _, budget := range budgets {
+			p.Severity = max(p.Severity, budget.Severity)
 		}
 	}
 }

@@ -116,6 +116,13 @@ func TestConditions(t *testing.T) {
 				"▲|20 jobs of in-a and 1 other tenant are late, by up to 45 s|budget get mail",
 			},
 		},
+		"an idle budget beside one that delays jobs": {
+			[]situation{
+				sharingCell("a").late(note, "budget", "mail").problem(problem.ExhaustedBudget, warning, "mail").
+					problem(problem.ExhaustedBudget, warning, "shops"),
+			},
+			[]string{"!|for the budget mail"},
+		},
 		"failures have stopped": {
 			[]situation{
 				sharingCell("a").problem(problem.FailingJobs, warning, "mail").failures("mail", 0, 0, 70),

@@ -78,7 +78,7 @@ func (sv *survey) addObstacle(v replica.View, p *pb.Problem, o *leader.Obstacle)
 		p.Name = m.Name
 	case o.Reason == cause.Budget:
 		m.Name, m.Used, m.Limit = string(o.Budget.ID), o.Value, o.Bound
-		p.Name = m.Name
+		p.Name, s.Detail = m.Name, o.Budget.Limit.String()
 		if large := v.State.Job(o.Budget.KeptFor); large != nil {
 			m.KeptFor = sv.subject(large.Lane.ID.Tenant)
 			m.KeptFor.JobId, m.KeptFor.Count = large.ID.String(), o.Budget.KeptUnits

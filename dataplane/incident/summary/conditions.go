@@ -42,6 +42,7 @@ func addConditions(
 		if isNote(o, p) {
 			p.Severity = problem.Note
 		}
+		adviseOnServers(p)
 	}
 
 	var late []*pb.Problem
@@ -70,6 +71,18 @@ func addConditions(
 		} else {
 			o.Conditions = append(o.Conditions, p)
 		}
+	}
+}
+
+// adviseOnServers says what to do about servers that are down, which no command of ours can start.
+func adviseOnServers(p *pb.Problem) {
+	switch {
+	case p.Kind == problem.ControlDown:
+		p.Command = "" // it would need the control plane
+		p.Advice = "Check its agents, and restart those that are down. Jobs keep running meanwhile, " +
+			"but commands that change a setting or a pause fail."
+	case p.Kind == problem.CellDown && p.Tenants == 0: // one with tenants awaits a restore
+		p.Advice = "Check its agents, and restart those that are down."
 	}
 }
 

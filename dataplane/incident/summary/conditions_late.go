@@ -6,8 +6,10 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/fairlead/fairlead/cell/cause"
+	"github.com/fairlead/fairlead/cell/health"
 	"github.com/fairlead/fairlead/cell/lib/text/display"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/problem"
@@ -212,15 +214,15 @@ func (c *conditions) describeLate(p *pb.Problem) {
 		display.Count(o.LateJobs, "job", "jobs"), tenantsText(p), problem.Verb(o.LateJobs, "is", "are"),
 		about(o.WaitLongest.AsDuration()), they, obstacleText(o)+c.where(p))
 
-	command := display.Command("explain", s.JobId, display.Flag("tenant", s.Tenant))
+	command := display.Command("explain tenant", s.Tenant) // any one job may have started by then
 	switch reason := cause.Named(o.Reason); {
 	case o.Reason == problem.SlotsReason:
-		p.Detail, command = c.slotFacts(p), display.Command("explain tenant", s.Tenant)
+		p.Detail = c.slotFacts(p)
 		if p.Severity != problem.Note {
 			command = display.Command("incident", display.Flag("cell", s.Cell))
 		}
 	case reason == cause.Budget:
-		p.Detail, command = budgetFacts(o), display.Command("budget get", o.Name)
+		p.Detail, command = budgetFacts(p), display.Command("budget get", o.Name)
 	case reason == cause.Move:
 		command = display.Command("migrate status", display.Flag("tenant", s.Tenant))
 	}
@@ -268,13 +270,14 @@ func (c *conditions) where(p *pb.Problem) string {
 	return " (" + in[0] + ")"
 }
 
-func budgetFacts(o *pb.Obstacle) string {
+func budgetFacts(p *pb.Problem) string {
+	o, limit := p.Obstacle, "Its limit is "+problem.Subject(p).Detail+"."
 	if o.KeptFor == nil {
-		return ""
+		return limit
 	}
-	return fmt.Sprintf("%s of its %s units are in use. The others are kept for %s of %s, which needs %s.",
-		display.Number(o.Used), display.Number(o.Limit), o.KeptFor.JobId, o.KeptFor.Tenant,
-		display.Number(o.KeptFor.Count))
+	return fmt.Sprintf("%s %s of its %s units are in use. The others are kept for %s of %s, which "+
+		"needs %s.", limit, display.Number(o.Used), display.Number(o.Limit),
+		o.KeptFor.JobId, o.KeptFor.Tenant, display.Number(o.KeptFor.Count))
 }
 
 // slotFacts says what occupies the slots that late jobs wait for.
@@ -302,6 +305,14 @@ func (c *conditions) slotFacts(p *pb.Problem) string {
 
 // slowerJobs describes an operation or else a tenant whose run time has risen in some cells, if any.
 func (c *conditions) slowerJobs(cells []string) string {
+	// The jobs of a silent worker seem to run until their leases expire, which distorts the figures.
+	const distortedFor = 2 * time.Minute
+	if slices.ContainsFunc(c.overview.Workers.Events, func(e *pb.WorkerEvent) bool {
+		return health.Change(e.Change) == health.Silent && c.now.Sub(e.Time.AsTime()) < distortedFor
+	}) {
+		return ""
+	}
+
 	for _, kind := range []string{"operation", "tenant"} {
 		for _, row := range c.overview.GetChanges().GetRows() {
 			changed := slices.Contains(row.Changed, "run_time")

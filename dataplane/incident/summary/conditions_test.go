@@ -170,6 +170,10 @@ func TestConditions(t *testing.T) {
 			},
 			[]string{"•|8 slots are missing: w1 fell silent."},
 		},
+		"jobs wait for the missing slots": {
+			[]situation{sharingCell("a").event("w1", "silent", 25).incident("fault").late(warning, "slots", "")},
+			[]string{"▲|8 slots are missing", "▲|for a slot"},
+		},
 		"a silent worker was replaced": {
 			both(func(s situation) situation { return s.event("w1", "silent", 25).event("w3", "joined", 24) }),
 			nil,

@@ -124,7 +124,7 @@ func replaces(joined, silent *pb.WorkerEvent) bool {
 	return health.Change(joined.Change) == health.Joined && (ahead <= 0 || (ahead <= aheadMax && younger))
 }
 
-// addMissingWorkers adds a note if workers fell silent, and were not replaced. Workers that leave in
+// addMissingWorkers adds the slots of silent workers that were not replaced. Workers that leave in
 // good order are no loss, because an autoscaler removes some all the time.
 func (c *conditions) addMissingWorkers() {
 	p := &pb.Problem{Kind: problem.LostWorkers, Name: problem.MissingWorkers}
@@ -151,6 +151,13 @@ func (c *conditions) addMissingWorkers() {
 	}
 	if p.Count == 0 || c.find(problem.NoWorker, "") != nil {
 		return
+	}
+
+	// The loss is as urgent as the jobs that wait for slots.
+	for _, other := range c.all {
+		if other.GetObstacle().GetReason() == problem.SlotsReason {
+			p.Severity = max(p.Severity, other.Severity)
+		}
 	}
 
 	p.StartTime = silent[len(silent)-1].Time

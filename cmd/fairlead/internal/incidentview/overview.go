@@ -102,7 +102,7 @@ func bar[N ~int64](part, whole N) string {
 
 func cellRow(c *pb.CellOverview) []string {
 	const statusWidthMax = 32 // leaves space for the figures
-	name, status := display.Line(c.GetCell()), "✓ SLOs met"
+	name, status := display.Line(c.GetCell()), "✓ no problem"
 	if c.GetState() == summary.Unknown {
 		return []string{name, "? unknown", output.None, output.None, output.None, output.None}
 	}

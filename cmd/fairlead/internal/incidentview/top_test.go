@@ -85,7 +85,7 @@ func TestCellsAndTenantsShowTheirProblems(t *testing.T) {
 		},
 		Nearest: []*pb.Party{{Tenant: "acme", Problem: problem.FailingJobs}},
 	})
-	if !strings.Contains(got, "! no worker") || strings.Count(got, "✓ SLOs met") != 1 ||
+	if !strings.Contains(got, "! no worker") || strings.Count(got, "✓ no problem") != 1 ||
 		!strings.Contains(got, "failing jobs") {
 		t.Error(got)
 	}

@@ -202,3 +202,38 @@ func TestAWorkerThatNeverPolledTheTargetIsNotSilent(t *testing.T) {
 		t.Error("want the worker to be silent only once its first report is overdue")
 	}
 }
+
+// The flood is responsible for most of its wait, and its tenant is the only one that is late.
+func TestStoppedWorkersAreAnIncidentUntilTheyAreReplaced(t *testing.T) {
+	flooded := func() *incident {
+		x := newCell(t, 1)
+		x.sendJobs(&stream{policy: tenancy.TenantPolicy{Tenant: culprit}}, 100*x.slots, 20*time.Second)
+		x.pass(5 * time.Minute)
+		return x
+	}
+	ongoing := func(x *incident) bool {
+		all := x.situation().Incidents
+		return len(all) > 0 && !all[len(all)-1].Over
+	}
+
+	x := flooded()
+	x.suffer(trouble{end: (*worker).drain, part: 0.5, lasts: 10 * time.Minute})
+	for minute := 1; minute < 10; minute++ {
+		if x.pass(time.Minute); !ongoing(x) {
+			t.Fatalf("there is no incident %d min after half of the workers stopped", minute)
+		}
+		x.wantOngoing(cause.Diagnosis{Cause: cause.WorkersLost})
+	}
+
+	x = flooded()
+	x.suffer(trouble{end: (*worker).drain, part: 0.5, lasts: 15 * time.Second})
+	if x.pass(2 * time.Minute); len(x.situation().Incidents) > 0 {
+		t.Errorf("a prompt replacement is an incident: %v", x.situation().Incidents[0].Text())
+	}
+
+	x = flooded()
+	x.suffer(trouble{end: (*worker).drain, part: 0.5, lasts: time.Minute})
+	if x.pass(2 * time.Minute); ongoing(x) {
+		t.Errorf("the incident outlasts the replacement: %v", x.situation().Incidents[0].Text())
+	}
+}

@@ -22,6 +22,8 @@ const (
 	owedSpan = time.Minute
 	// Slots count as missing from this part on, if their workers have died or have stopped.
 	deadMin, stoppedMin = 0.1, 0.2
+	// Stopped workers are an outage if outageMin of the slots have been missing for replaceTime.
+	outageMin, replaceTime = 0.3, 30 * time.Second
 )
 
 // backlog is what a lane remembers about its present backlog.
@@ -34,6 +36,8 @@ type backlog struct {
 	// pace is the time that each waiting job added, when the tenant's own jobs last held up the lane.
 	pace    cause.Part
 	missing float64 // the part of the slots, in the round before
+	// depleted is how long outageMin of the slots have been missing.
+	depleted time.Duration
 	// owed is the time that missing workers have cost, and by which the wait has yet to grow.
 	owed cause.Part
 }
@@ -105,7 +109,7 @@ func (r *Round) settle(data *laneData, verdict *cause.Verdict) {
 		inq.outage.Parts, inq.outage.Sides = a.Parts, a.Sides
 		a = inq.outage
 	}
-	a.Facts.Ended = data.hasEnded(a.Cause, verdict)
+	a.Facts.Ended = inq.outage.Cause != cause.WorkersLost && data.hasEnded(a.Cause, verdict)
 	a.Facts.Draining = a.Facts.Stale && data.judged.Load.Shrinking()
 	inq.account = &a
 }
@@ -135,6 +139,13 @@ func (r *Round) charge(data *laneData, verdict *cause.Verdict) {
 		ledger.Refund(unnoticed)
 	}
 	inq.missing = missing
+
+	// The extra slots of a deploy or a brief peak are not missed, so the longer average must agree.
+	inq.depleted += r.interval()
+	if missing < outageMin || !data.judged.Load.LostWorkers(data.pool.installed) {
+		inq.depleted = 0
+	}
+	dying := missing > 0 && r.lostIn(data.pool) > lostMax && r.losing
 
 	leverage := verdict.Leverage(&data.judged, data.fleet)
 	inq.owed.Seconds *= math.Exp(-r.elapsed / owedSpan.Seconds())
@@ -167,7 +178,7 @@ func (r *Round) charge(data *laneData, verdict *cause.Verdict) {
 
 		if weight > 0.5 && inq.stops(&found, part) {
 			inq.outage = found
-		} else if part == cause.WaitSlots && missing > 0 && r.lostIn(data.pool) > lostMax && r.losing {
+		} else if part == cause.WaitSlots && (dying || inq.depleted >= replaceTime) {
 			inq.outage = loss
 		}
 	}
@@ -236,10 +247,13 @@ func (p *pool) shareFleet() {
 	}
 }
 
-// followFleet returns the slots that a lane is used to.
+// followFleet returns the slots that a lane is used to. Late jobs never get used to an outage.
 func (r *Round) followFleet(data *laneData) float64 {
 	span := fleetSpan
-	if data.inquiry != nil && data.pool.installed < data.fleet {
+	if inq := data.inquiry; inq != nil && data.pool.installed < data.fleet {
+		if inq.depleted > 0 && data.late > 0 {
+			return data.fleet
+		}
 		span = fleetSpanBacklog
 	}
 

@@ -267,13 +267,16 @@ func (r *Round) followFleet(data *laneData) float64 {
 // because readers share them.
 func (r *Round) endInquiry(l *lane, inq *inquiry, late int64) {
 	t := l.lateness
-	if id := inq.Neighbour; id != "" && r.c.byID[id] == nil { // it was deleted during the round
-		inq.Forget(id)
-		inq.ledger.Forget(id)
-		if inq.account != nil {
-			inq.account.Forget(id)
-		}
+
+	// A tenant may have been deleted during the round.
+	inq.ledger.Forget(r.c.Forgot)
+	if r.c.Forgot(inq.Neighbour) {
+		inq.Neighbour = ""
 	}
+	if a := inq.account; a != nil && r.c.Forgot(a.Neighbour) {
+		a.Neighbour = ""
+	}
+
 	t.backlog = inq.backlog
 	t.backlog.updated = r.began
 	if late == 0 {

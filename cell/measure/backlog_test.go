@@ -1,7 +1,9 @@
 package measure
 
 import (
+	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -95,5 +97,30 @@ func TestMoveIsNotBlamedForTheWaitOfACopy(t *testing.T) {
 		if got := f.standing("acme").Now.Cause; got != want {
 			t.Errorf("copied after %v: %v, want %v", before, got, want)
 		}
+	}
+}
+
+func TestATenantThatIsDeletedDuringARoundLeavesEveryCharge(t *testing.T) {
+	f := newLeader(nil)
+	f.run("whale", "mail", 0, time.Second)
+	f.c.Ready(batch("acme"), start.Add(-time.Hour))
+	f.lanes["acme"] = LaneSample{Ready: 9, Oldest: waitFor(cell.WaitKey, time.Hour)}
+	f.pass(time.Second)
+	ledger := &f.c.byID["acme"].lanes[1].lateness.backlog.ledger
+	minor := cause.Diagnosis{Cause: cause.Neighbour, Neighbour: "whale"}
+	ledger.Charge(cause.Account{Diagnosis: minor}, 1)
+
+	f.c.Advance(f.c.now.Add(time.Second))
+	r := f.c.BeginRound()
+	r.Prepare()
+	for r.Collect() {
+	}
+	f.c.Forget("whale")
+	r.Decide()
+	for r.Apply() {
+	}
+
+	if kept := fmt.Sprintf("%+v", *ledger); strings.Contains(kept, "whale") {
+		t.Errorf("the ledger is %s", kept)
 	}
 }

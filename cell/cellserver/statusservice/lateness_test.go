@@ -1,12 +1,14 @@
 package statusservice
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/cause"
+	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/measure"
 )
 
@@ -32,5 +34,36 @@ func TestDivisionsAreLoggedFromLevel15(t *testing.T) {
 				t.Errorf("level %d logs %+v", level, r)
 			}
 		}
+	}
+}
+
+func TestBacklogsThatAreNotLateDoNotDelayTheReports(t *testing.T) {
+	round := make([]measure.Late, 20_000)
+	for i := range round {
+		round[i].Lane.Tenant = cell.TenantID(fmt.Sprint("t", i))
+		round[i].Wait = cause.Parts{{Cause: cause.OwnVolume, Seconds: 7}}
+	}
+	late := &round[len(round)-1]
+	late.Jobs = 1
+
+	ll, now := lateLanes{lanes: map[cell.Lane]*lateLane{}}, time.Now()
+	report := ll.add(now, slices.Values(round), cell.Level15)
+	if pause := ll.due.Sub(now); pause > latenessPause+latenessPausePerLane {
+		t.Errorf("after a report of %d lanes, the next is due in %v", len(report), pause)
+	}
+	if !slices.ContainsFunc(report, func(r engine.Lateness) bool { return r.Lane == late.Lane }) {
+		t.Error("the late lane is not reported")
+	}
+}
+
+func TestAReportNamesNoDeletedTenant(t *testing.T) {
+	report := withoutDeleted([]engine.Lateness{
+		{Lane: cell.Lane{Tenant: "whale"}},
+		{Lane: cell.Lane{Tenant: "acme"}, Neighbour: "whale"},
+		{Lane: cell.Lane{Tenant: "globex"}, Neighbour: "acme"},
+	}, func(id cell.TenantID) bool { return id == "whale" })
+
+	if len(report) != 2 || report[0].Neighbour != "" || report[1].Neighbour != "acme" {
+		t.Errorf("got %+v", report)
 	}
 }

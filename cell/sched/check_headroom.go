@@ -38,11 +38,15 @@ func (chk checker) checkHeadroom(f *violations) {
 
 	f.err(checkHeap(chk.leases.growing, "short leases"))
 	chk.checkBacklogs(f)
-	unused := cell.Rate(0)
+	var total, unused cell.Rate
 	for _, r := range chk.headroom.reservations.expiry {
+		total += chk.reservationInSlots(r.node, 0) + chk.reservationInSlots(r.node, 1)
 		unused += chk.unusedReservation(r.node, 0) + chk.unusedReservation(r.node, 1)
 	}
 
+	if counted := chk.headroom.reservations.total; total != counted {
+		f.add("the active reservations are %v, and %v is counted", total, counted)
+	}
 	if counted := chk.headroom.reservations.unused; unused != counted {
 		f.add("%v of the active reservations is unheld, and %v is counted", unused, counted)
 	}

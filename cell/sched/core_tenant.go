@@ -165,18 +165,21 @@ func (co *core) weightless(t *tenant) bool {
 	return t.node.Weight() == 0
 }
 
-// unusedReservation returns the part of a tenant's reservation that it has not taken. It is 0 if
-// cost is not slot time, because a reservation is then not a number of slots. It is also 0 for a
-// suspended lane, such as the copy that a migration leaves in the source for a day.
-func (co *core) unusedReservation(n *tree.Tenant[*tenant], class int) cell.Rate {
-	if co.cfg.OverrunMin == 0 {
+// reservationInSlots returns a tenant's reservation. It is 0 if cost is not slot time, because a
+// reservation is then not a number of slots. It is also 0 for a suspended lane, such as the copy
+// that a migration leaves in the source for a day.
+func (co *core) reservationInSlots(n *tree.Tenant[*tenant], class int) cell.Rate {
+	t := n.Lane(cell.ClassInteractive).Value
+	if co.cfg.OverrunMin == 0 || (t != nil && t.suspended(class)) {
 		return 0
 	}
-	r := n.Reservation()[class]
-	if t := n.Lane(cell.ClassInteractive).Value; t != nil {
-		if t.suspended(class) {
-			return 0
-		}
+	return n.Reservation()[class]
+}
+
+// unusedReservation returns the part of reservationInSlots that a tenant has not taken.
+func (co *core) unusedReservation(n *tree.Tenant[*tenant], class int) cell.Rate {
+	r := co.reservationInSlots(n, class)
+	if t := n.Lane(cell.ClassInteractive).Value; t != nil && r > 0 {
 		r -= cell.Rate(t.taken()[class]) * slotRate
 	}
 	return max(0, r)

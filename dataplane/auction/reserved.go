@@ -1,6 +1,7 @@
 package auction
 
 import (
+	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/sched/headroom"
 	"github.com/fairlead/fairlead/cell/sharing"
 )
@@ -30,4 +31,18 @@ func (d *division) risksReservation(want request) bool {
 	held := min(t.reservedIdle, t.Slots/2) // as in [headroom.Headroom.Review]
 	part := (held*d.pool.listed + t.Slots - 1) / t.Slots
 	return t.vacant > 0 && t.vacant <= part
+}
+
+// reportedFree returns how many slots of its pool a bid may take before the cells report again.
+//
+// When a reserved job ends, its worker can offer the slot before the job's cell has reported the
+// slot as reserved and idle. Another cell's long job would then keep it. While other cells have
+// reservations, such a job therefore takes only a slot that the statuses show as free.
+func (b *bid) reportedFree(now cell.Instant) int64 {
+	t := b.total
+	reservedElsewhere := t.reserved > b.source.status.Reserved
+	if !reservedElsewhere || t.Long == 0 || b.Short || b.Priority == sharing.Reserved {
+		return headroom.Unlimited
+	}
+	return t.Slots - t.Long - t.flights.starting(now, nil).Busy
 }

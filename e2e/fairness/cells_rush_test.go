@@ -41,6 +41,8 @@ type rushScene struct {
 
 	Reserved                    int
 	Short, Capped, Organization bool
+
+	rushFaults
 }
 
 func generateRush(seed uint64) rushScene {
@@ -71,32 +73,40 @@ type rush struct {
 	tenants int
 	events  map[time.Duration][]func()
 	limited map[cell.Instant]bool // the times at which "work" is taken for a stalled operation
+	vipCell *fleetCell
+	outage  map[cell.Instant]bool // see noteOutage
 
 	fanOut, flood, burst, capped, vip, short []*fleetJob
 }
 
 // play runs the scene for two of the rush's run times. Its jobs do not depend on cells.
-func (s rushScene) play(t *testing.T, cells int) *rush {
+func (s rushScene) play(tb testing.TB, cells int) *rush {
+	tb.Helper()
 	r := &rush{
-		fleet: newFleet(t, fleetScene{workers: s.Workers}, cells), rushScene: s,
-		random: rand.New(rand.NewPCG(s.Seed, 3)), events: map[time.Duration][]func(){},
-		limited: map[cell.Instant]bool{},
+		fleet:     newFleet(tb, fleetScene{workers: s.Workers, gateways: s.Gateways}, cells),
+		rushScene: s,
+		random:    rand.New(rand.NewPCG(s.Seed, 3)), events: map[time.Duration][]func(){},
+		limited: map[cell.Instant]bool{}, outage: map[cell.Instant]bool{},
 	}
 	r.began = r.now
 	for _, c := range r.cells {
-		r.check(c.SetOrganization(tenancy.OrganizationPolicy{
+		policy := tenancy.OrganizationPolicy{
 			Organization: rushOrganization, Weight: cell.WeightDefault, Epoch: 1,
-		}))
+		}
+		c.stored.organizations = append(c.stored.organizations, policy)
+		r.check(c.SetOrganization(policy))
 	}
 
 	r.planHistory()
 	r.planRush()
 	r.planOthers()
+	r.planFaults()
 	for at := time.Duration(0); at < r.length(); at += fleetStep {
 		for _, event := range r.events[at] {
 			event()
 		}
 		r.dispatchAll()
+		r.noteOutage()
 		for _, stall := range r.cells[0].Sharing().Status().Stalls {
 			r.limited[r.now] = r.limited[r.now] || stall.Operation == "work"
 		}
@@ -127,7 +137,7 @@ func (r *rush) addTenant(in int, policy tenancy.TenantPolicy) int {
 	if r.Organization && r.random.IntN(3) == 0 {
 		policy.Organization = rushOrganization
 	}
-	r.check(r.cellOf(tenant).SetTenant(policy))
+	r.setTenant(tenant, policy)
 	return tenant
 }
 
@@ -156,8 +166,9 @@ func (r *rush) plan(at time.Duration, group *[]*fleetJob, s submission) {
 // planHistory has every cell run the long operations once.
 func (r *rush) planHistory() {
 	var history []*fleetJob
+	apart := min(5*time.Second, 20*time.Second/time.Duration(r.Cells))
 	for in := range r.Cells {
-		tenant, at := r.addTenant(in, tenancy.TenantPolicy{}), time.Duration(in)*5*time.Second
+		tenant, at := r.addTenant(in, tenancy.TenantPolicy{}), time.Duration(in)*apart
 		r.plan(at, &history, submission{tenant, cell.ClassBatch, "work", 1, 8 * time.Second})
 		if !r.Untried {
 			r.plan(at, &history, submission{tenant, r.FanOutClass, "digest", 1, 8 * time.Second})
@@ -185,8 +196,9 @@ func (r *rush) planOthers() {
 	r.plan(burstArrives, &r.burst, submission{acme, otherClass, "work", burstJobs, r.Run})
 
 	var reserving tenancy.TenantPolicy
-	reserving.Reservation[r.VIPClass.Index()] = cell.Rate(r.Reserved) * oneSlot
+	reserving.Reservation[r.VIPClass.Index()] = cell.Rate(r.Reserved+r.Extra) * oneSlot
 	vip := r.addAnywhere(reserving)
+	r.vipCell = r.cellOf(vip)
 	for at := vipArrives; at < r.length(); at += 7 * time.Second {
 		r.plan(at, &r.vip, submission{vip, r.VIPClass, "work", r.Reserved, 5 * time.Second})
 	}

@@ -40,8 +40,9 @@ type fleetTenant struct {
 
 // fleetScene is a set of tenants on workers.
 type fleetScene struct {
-	workers int
-	tenants []fleetTenant
+	workers  int
+	gateways int // 0 means one
+	tenants  []fleetTenant
 }
 
 // generateFleetScene returns six small tenants, and up to three floods or one tenant that hangs.
@@ -69,35 +70,53 @@ func generateFleetScene(seed uint64) fleetScene {
 type fleetCell struct {
 	*sched.Scheduler
 
-	id      cell.ID
-	offer   sched.OfferID
-	version uint64
+	id              cell.ID
+	offer           sched.OfferID
+	slots           int64
+	leader, version uint64
+
+	// See cells_faults_test.go.
+	stored fleetStore
+	down   bool
+}
+
+// staff sets the number of slots that the gateways list.
+func (c *fleetCell) staff(slots int64) {
+	if more := slots - c.slots; more != 0 {
+		c.slots = slots
+		c.Staff(c.offer, fleetOffer.Classes, more, more)
+		c.Resize(slots, slots)
+	}
 }
 
 func (c *fleetCell) status() *sharing.Status {
 	c.version++
 	status := c.Sharing().Status()
-	status.Leader, status.Version = 1, c.version
+	status.Leader, status.Version = c.leader, c.version
 	return status
 }
 
 type fleetJob struct {
-	id     cell.JobID
+	item   sched.Item
 	tenant int
 	run    time.Duration
 	sent   cell.Instant
 	ends   cell.Instant // 0 while it waits
+
+	recorded bool // its cell has the outcome
 }
 
 // fleet is a scene in progress. Tenant i lives in cell i modulo the number of cells.
 type fleet struct {
-	t       *testing.T
+	t       testing.TB
 	now     cell.Instant
-	board   *auction.Board // nil with one cell
+	boards  []*auction.Board // by gateway; none with one cell
 	cells   []*fleetCell
 	jobs    map[cell.JobID]*fleetJob
 	running [][]*fleetJob // by worker
 	polls   int64
+
+	pollsFirst bool // in this step, the workers poll before the statuses arrive
 }
 
 func (f *fleet) check(err error) {
@@ -111,50 +130,54 @@ func (f *fleet) cellOf(tenant int) *fleetCell { return f.cells[tenant%len(f.cell
 
 func fleetTenantID(i int) cell.TenantID { return cell.TenantID(fmt.Sprint("tenant", i)) }
 
-func newFleet(t *testing.T, scene fleetScene, cells int) *fleet {
+func newFleet(tb testing.TB, scene fleetScene, cells int) *fleet {
+	tb.Helper()
 	f := &fleet{
-		t: t, now: cell.Instant(time.Hour), jobs: map[cell.JobID]*fleetJob{},
+		t: tb, now: cell.Instant(time.Hour), jobs: map[cell.JobID]*fleetJob{},
 		running: make([][]*fleetJob, scene.workers),
 	}
 
 	var listed []auction.Cell
-	slots := int64(scene.workers * fleetWorkerSlots)
 	for i := range cells {
-		s, err := sched.New(sched.DefaultConfig(), f.now)
-		f.check(err)
-		c := &fleetCell{Scheduler: s, id: cell.ID(fmt.Sprint("cell", i))}
-		c.offer, err = s.Sharing().Open(fleetOffer.ID(), fleetOffer.Operations, fleetOffer.Classes, 0)
-		f.check(err)
-		s.Staff(c.offer, fleetOffer.Classes, slots, slots)
-		s.Resize(slots, slots)
+		c := &fleetCell{id: cell.ID(fmt.Sprint("cell", i))}
 		f.cells, listed = append(f.cells, c), append(listed, auction.Cell{ID: c.id})
+		f.elect(c)
 	}
-	if cells > 1 {
-		f.board = auction.New()
-		f.board.SetCells(f.now, listed)
+	for cells > 1 && len(f.boards) < max(1, scene.gateways) {
+		board := auction.New()
+		board.SetCells(f.now, listed)
+		f.boards = append(f.boards, board)
 	}
 
 	for i, tenant := range scene.tenants {
-		f.check(f.cellOf(i).SetTenant(tenancy.TenantPolicy{
-			Tenant: fleetTenantID(i), Weight: tenant.weight, Epoch: 1,
-		}))
+		f.setTenant(i, tenancy.TenantPolicy{Tenant: fleetTenantID(i), Weight: tenant.weight, Epoch: 1})
 	}
 	return f
 }
 
+func (f *fleet) setTenant(tenant int, policy tenancy.TenantPolicy) {
+	c := f.cellOf(tenant)
+	c.stored.tenants = append(c.stored.tenants, policy)
+	f.check(c.SetTenant(policy))
+}
+
+// submit adds a job. If its cell is down, the next leader accepts it.
 func (f *fleet) submit(
 	tenant int, class cell.Class, op cell.Operation, run time.Duration,
 ) *fleetJob {
-	j := &fleetJob{tenant: tenant, run: run, sent: f.now}
-	seq := uint64(len(f.jobs) + 1)
-	binary.BigEndian.PutUint64(j.id[8:], seq)
-	f.jobs[j.id] = j
-
-	_, err := f.cellOf(tenant).Add(sched.Item{
-		ID: j.id, Seq: seq, Created: f.now, Operation: op,
+	j := &fleetJob{tenant: tenant, run: run, sent: f.now, item: sched.Item{
+		Seq: uint64(len(f.jobs) + 1), Created: f.now, Operation: op,
 		Lane: cell.Lane{Tenant: fleetTenantID(tenant), Class: class},
-	})
-	f.check(err)
+	}}
+	binary.BigEndian.PutUint64(j.item.ID[8:], j.item.Seq)
+	f.jobs[j.item.ID] = j
+
+	c := f.cellOf(tenant)
+	c.stored.jobs = append(c.stored.jobs, j)
+	if !c.down {
+		_, err := c.Add(j.item)
+		f.check(err)
+	}
 	return j
 }
 
@@ -167,17 +190,22 @@ func (f *fleet) advance() {
 
 	for w := range f.running {
 		f.running[w] = slices.DeleteFunc(f.running[w], func(j *fleetJob) bool {
-			if j.ends > f.now {
-				return false
-			}
 			c := f.cellOf(j.tenant)
-			c.Finish(sched.Attempt{
-				Job: j.id, Cost: cell.Cost(j.run.Microseconds()), Ran: j.run, Completed: true,
-			})
-			return c.Drop(j.id)
+			if j.ends <= f.now && !c.down {
+				c.finish(j)
+			}
+			return j.ends <= f.now
 		})
 	}
 }
+
+func (c *fleetCell) finish(j *fleetJob) {
+	c.Finish(sched.Attempt{Job: j.item.ID, Cost: j.cost(), Ran: j.run, Completed: true})
+	c.Drop(j.item.ID)
+	j.recorded = true
+}
+
+func (j *fleetJob) cost() cell.Cost { return cell.Cost(j.run.Microseconds()) }
 
 // grant has a cell lease up to most jobs to a worker, and in each class up to those it has won.
 func (f *fleet) grant(c *fleetCell, worker int, most int64, won [2]int64) (granted int64) {
@@ -200,31 +228,57 @@ func (f *fleet) grant(c *fleetCell, worker int, most int64, won [2]int64) (grant
 }
 
 func (f *fleet) dispatch() {
-	if f.board == nil {
+	if f.boards == nil {
 		for w := range f.running {
-			free := int64(fleetWorkerSlots - len(f.running[w]))
-			f.grant(f.cells[0], w, free, [2]int64{free, free})
+			if free := int64(fleetWorkerSlots - len(f.running[w])); !f.cells[0].down {
+				f.grant(f.cells[0], w, free, [2]int64{free, free})
+			}
 		}
 		return
 	}
 
+	for _, board := range f.boards {
+		board.Tick(f.now)
+	}
+	if f.pollsFirst {
+		f.pollAll()
+		f.pollsFirst = false
+	}
+
 	// The first round reports the finished jobs, and the second has each cell's response to that.
-	f.board.Tick(f.now)
 	for range 2 {
 		for _, c := range f.cells {
-			if elsewhere := f.board.Elsewhere(f.now, c.id); elsewhere != nil {
-				c.Sharing().Observe(elsewhere)
-			}
-			f.board.Observe(f.now, c.id, c.status())
+			f.watch(c)
 		}
 	}
+	f.pollAll()
+}
+
+// watch exchanges the figures of a cell and of every gateway.
+func (f *fleet) watch(c *fleetCell) {
+	for _, board := range f.boards {
+		if c.down {
+			board.Unreachable(f.now, c.id)
+			continue
+		}
+
+		c.staff(f.listedSlots())
+		if elsewhere := board.Elsewhere(f.now, c.id); elsewhere != nil {
+			c.Sharing().Observe(elsewhere)
+		}
+		board.Observe(f.now, c.id, c.status())
+	}
+}
+
+func (f *fleet) pollAll() {
 	for w := range f.running {
 		f.poll(w)
 	}
 }
 
-// poll has the auction fill a worker's free slots.
+// poll has a worker's gateway fill its free slots. The other gateways learn of that only later.
 func (f *fleet) poll(worker int) {
+	board := f.boards[worker%len(f.boards)]
 	f.polls++
 	p := &auction.Poll{
 		Offer: fleetOffer, Session: fmt.Sprint(worker), Sequence: 1 + (f.polls-1)/int64(len(f.running)),
@@ -233,18 +287,18 @@ func (f *fleet) poll(worker int) {
 	for _, j := range f.running[worker] {
 		p.Leases[f.cellOf(j.tenant).id]++
 	}
-	_, err := f.board.Open(f.now, p)
+	_, err := board.Open(f.now, p)
 	f.check(err)
 
-	for _, turn := range f.board.Next(f.now) {
+	for _, turn := range board.Next(f.now) {
 		c := f.cells[slices.IndexFunc(f.cells, func(c *fleetCell) bool { return c.id == turn.Cell })]
 		if turn.Elsewhere != nil {
 			c.Sharing().Observe(turn.Elsewhere)
 		}
 		granted := f.grant(c, worker, turn.Free, turn.Won)
-		f.board.Finish(f.now, turn, auction.Result{Granted: granted, Status: c.status()})
+		board.Finish(f.now, turn, auction.Result{Granted: granted, Status: c.status()})
 	}
-	f.board.Respond(f.now, p.Session)
+	board.Respond(f.now, p.Session)
 }
 
 // play returns the mean slots of each tenant.

@@ -1,6 +1,8 @@
 package auction
 
 import (
+	"slices"
+
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/sched/headroom"
 	"github.com/fairlead/fairlead/cell/sharing"
@@ -38,10 +40,16 @@ func (d *division) risksReservation(want request) bool {
 // When a reserved job ends, its worker can offer the slot before the job's cell has reported the
 // slot as reserved and idle. Another cell's long job would then keep it. While other cells have
 // reservations, such a job therefore takes only a slot that the statuses show as free.
-func (b *bid) reportedFree(now cell.Instant) int64 {
-	t := b.total
-	reservedElsewhere := t.reserved > b.source.status.Reserved
-	if !reservedElsewhere || t.Long == 0 || b.Short || b.Priority == sharing.Reserved {
+func (b *Board) reportedFree(now cell.Instant, x *bid) int64 {
+	t := x.total
+	if t.Long == 0 || x.Short || x.Priority == sharing.Reserved {
+		return headroom.Unlimited
+	}
+
+	silently := func(other *source) bool { return other.reservesSilently(now, x.source) }
+	reservedElsewhere := t.reserved > x.source.status.Reserved ||
+		slices.ContainsFunc(b.sources, silently)
+	if !reservedElsewhere {
 		return headroom.Unlimited
 	}
 	return t.Slots - t.Long - t.flights.starting(now, nil).Busy

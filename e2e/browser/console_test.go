@@ -85,8 +85,9 @@ func TestConsole(t *testing.T) {
 func (n scenario) findAffectedTenants() {
 	n.await("#parties", "hooli cause")
 	n.await("#parties", "acme affected")
-	n.await("h1", "hooli")
-	n.await("#news", "hooli")
+	n.await("h1", "and 1 other tenant")
+	n.await("#health", "Jobs of hooli hold")
+	n.await("#news", "tenant")
 	n.await("#operations", "Slots by operation")
 	n.fitsTwoScreens()
 	n.inspect("overview")

@@ -117,12 +117,12 @@ func noteEnough(p *page, o *pb.GetOverviewResponse) {
 	}
 }
 
-// noteFault puts silent workers first, since they are listed as running until their leases end.
+// noteFault puts missing workers first.
 func noteFault(p *page, o *pb.GetOverviewResponse) {
 	for _, c := range o.GetConditions() {
 		if c.GetKind() == problem.LostWorkers && c.GetName() == problem.MissingWorkers {
 			p.Tone, p.Mark, p.Headline = toneWarn, "Needs attention", c.GetSummary()
-			p.Lead = c.GetAdvice() + " A silent worker is listed until then."
+			p.Lead = c.GetAdvice() + " A silent worker is listed until its leases expire."
 		}
 	}
 }

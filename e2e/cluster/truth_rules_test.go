@@ -52,7 +52,7 @@ func claimsOfCondition(p *pb.Problem) (all []claim) {
 		}
 	case problem.LostWorkers:
 		if p.Name == problem.MissingWorkers {
-			need(workersDead, moment)
+			need(workersFewer, moment)
 		} else {
 			need(workersDead, past)
 		}

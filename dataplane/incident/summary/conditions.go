@@ -54,7 +54,9 @@ func addConditions(
 		}
 	}
 	c.addLate(late)
+	c.mergeDeaths()
 	c.addMissingWorkers()
+	c.addShutOut()
 
 	slices.SortStableFunc(c.all, func(a, b *pb.Problem) int {
 		return cmp.Or(cmp.Compare(section(a), section(b)), problem.Compare(a, b))
@@ -187,11 +189,33 @@ func (c *conditions) addFailures(seen *pb.Problem) {
 	}
 }
 
+// addShutOut adds a note about tenants that cannot submit, but are too few to be a problem. Those at
+// a limit of their own are left out.
+func (c *conditions) addShutOut() {
+	if c.find(problem.TenantsAffected, problem.MostRejected) != nil {
+		return
+	}
+
+	for _, g := range c.overview.Census.GetGroups() {
+		if !g.Rejected || g.OwnLimit || g.Tenants < 2 || len(g.Examples) == 0 {
+			continue
+		}
+
+		c.all = append(c.all, &pb.Problem{
+			Kind: problem.TenantsAffected, Name: problem.MostRejected, StartTime: g.StartTime,
+			Count: g.Tenants, Tenants: g.Tenants, Subjects: g.Examples, Detail: g.Examples[0].Detail,
+			Summary: fmt.Sprintf("%s cannot submit, and are rejected with %s.",
+				display.Count(g.Tenants, "tenant", "tenants"), g.Reason),
+			Command: display.Command("status -o wide", display.Flag("cell", g.Examples[0].Cell)),
+		})
+	}
+}
+
 // tenantsText names a condition's tenants, as in "acme and 16 other tenants".
 func tenantsText(p *pb.Problem) string {
 	first := problem.Subject(p).Tenant
 	if p.Tenants < 2 {
 		return first
 	}
-	return first + " and " + display.Plural(p.Tenants-1, "other tenant")
+	return first + " and " + display.Count(p.Tenants-1, "other tenant", "other tenants")
 }

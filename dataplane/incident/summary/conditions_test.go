@@ -80,10 +80,20 @@ func (s situation) failures(name string, failed, total int64, lastAgo int) situa
 	return s
 }
 
-func (s situation) event(worker, change string, ago int) situation {
+// event adds the latest change of a worker. One that has gone joined long ago, unless joinedAgo is set.
+func (s situation) event(worker, change string, ago int, joinedAgo ...int) situation {
+	joined := append(joinedAgo, map[bool]int{true: ago, false: 3600}[change == "joined"])[0]
 	s.WorkerEvents = append(s.WorkerEvents, &pb.WorkerEvent{
-		Session: worker, Worker: worker, Slots: 8, Change: change, Time: secondsAgo(ago),
+		Session: worker, Worker: worker, Slots: 8, Change: change,
+		Time: secondsAgo(ago), JoinTime: secondsAgo(joined),
 	})
+	return s
+}
+
+func (s situation) rejected(tenants int64, reason string) situation {
+	s.Census = &pb.TenantCensus{Active: 2 * tenants, Groups: []*pb.TenantGroup{{
+		Rejected: true, Reason: reason, Tenants: tenants, Examples: []*pb.ProblemSubject{s.subject(1)},
+	}}}
 	return s
 }
 
@@ -191,12 +201,34 @@ func TestConditions(t *testing.T) {
 			[]string{"•|61 of 91 attempts|job logs"},
 		},
 		"one of two new workers dies": {
-			both(func(s situation) situation {
-				s = s.event("w1", "silent", 20).event("w2", "joined", 50)
-				s.WorkerEvents[0].JoinTime = secondsAgo(51)
-				return s
-			}),
+			[]situation{sharingCell("a").event("w1", "silent", 20, 51).event("w2", "joined", 50)},
 			[]string{"•|8 slots are missing"},
+		},
+		"a crash loop has ended": {
+			[]situation{
+				sharingCell("a").event("w1", "silent", 300).event("w2", "silent", 200, 290).
+					event("w3", "silent", 100, 190).event("w4", "joined", 90),
+			},
+			nil,
+		},
+		"shared workers keep dying": {
+			both(func(s situation) situation { return s.problem(problem.LostWorkers, warning, s.Cell.Cell) }),
+			[]string{"!|at least 10 times|2,000 attempts"},
+		},
+		"workers scale down too far": {
+			[]situation{sharingCell("a").event("w1", "left", 25).incident("fault").late(warning, "slots", "")},
+			[]string{"▲|8 slots are missing: w1 stopped", "▲|for a slot"},
+		},
+		"a slow deploy beside late jobs": {
+			[]situation{
+				sharingCell("a").event("w3", "joined", 300).event("w1", "left", 25).incident("fault").
+					late(warning, "slots", ""),
+			},
+			[]string{"▲|for a slot"},
+		},
+		"half of the tenants cannot submit": {
+			[]situation{sharingCell("a").rejected(6, "CELL_DRAINING")},
+			[]string{"•|6 tenants cannot submit|CELL_DRAINING"},
 		},
 		"workers scale down": {
 			both(func(s situation) situation { return s.event("w1", "left", 25) }), nil,

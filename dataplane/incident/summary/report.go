@@ -128,7 +128,7 @@ func periodText(now time.Time, r *pb.GetIncidentResponse) string {
 // jobs, because the overview reports jobs that fail or are rejected.
 func NoIncident(o *pb.GetOverviewResponse, from, to cell.Instant) *pb.GetIncidentResponse {
 	v := &pb.Verdict{
-		State: Kept, Headline: "There was no incident.",
+		State: Kept, Headline: "No incident of late jobs is on record.",
 		Lead: "No tenant missed its SLO, except because of its own backlog, a limit or a pause.",
 	}
 	r := &pb.GetIncidentResponse{From: stamp(from), To: stamp(to), Verdict: v}

@@ -101,38 +101,51 @@ func eventsText(now time.Time, events []*pb.WorkerEvent, change health.Change) s
 	return fmt.Sprintf("%s %s at %s", namesText(events), verb, Clock(now, events[0].Time.AsTime()))
 }
 
-// namesText names the workers of some events, as in "w2 and 3 others".
+// namesText names the workers of some events, as in "w2 and 3 others". A restarted one counts once.
 func namesText(events []*pb.WorkerEvent) string {
-	name := func(e *pb.WorkerEvent) string { return cmp.Or(e.Worker, e.Session) }
-	switch len(events) {
-	case 1:
-		return name(events[0])
-	case 2:
-		return name(events[0]) + " and " + name(events[1])
+	var names []string
+	for _, e := range events {
+		if name := cmp.Or(e.Worker, e.Session); !slices.Contains(names, name) {
+			names = append(names, name)
+		}
 	}
-	return name(events[0]) + " and " + display.Plural(len(events)-1, "other")
+
+	if len(names) <= 2 {
+		return strings.Join(names, " and ")
+	}
+	return names[0] + " and " + display.Plural(len(names)-1, "other")
 }
 
-// replaces reports whether a worker that has joined may stand in for a silent one. A deploy starts
-// the new worker first, and kills the old one after a grace period. Two workers that started
-// together are peers.
-func replaces(joined, silent *pb.WorkerEvent) bool {
-	const aheadMax, together = time.Minute, 15 * time.Second
+// replaces reports whether a worker may stand in for one that is gone, whatever became of it later.
+// A deploy starts the new worker first, and kills the old one after a grace period unless it leaves.
+// Two workers that started together are peers.
+func replaces(successor, gone *pb.WorkerEvent) bool {
+	const graceMax, together = time.Minute, 15 * time.Second
 
-	ahead := silent.Time.AsTime().Sub(joined.Time.AsTime())
-	younger := joined.Time.AsTime().Sub(silent.JoinTime.AsTime()) > together
-	return health.Change(joined.Change) == health.Joined && (ahead <= 0 || (ahead <= aheadMax && younger))
+	ahead := gone.Time.AsTime().Sub(successor.JoinTime.AsTime())
+	younger := successor.JoinTime.AsTime().Sub(gone.JoinTime.AsTime()) > together
+	overlaps := younger && (ahead <= graceMax || health.Change(gone.Change) == health.Left)
+	return successor != gone && (ahead <= 0 || overlaps)
 }
 
-// addMissingWorkers adds the slots of silent workers that were not replaced. Workers that leave in
-// good order are no loss, because an autoscaler removes some all the time.
+// addMissingWorkers adds the slots of the workers that are gone, and were not replaced. The loss is as
+// urgent as the jobs that wait for slots. Without such jobs, workers that have left in good order are
+// no loss, because an autoscaler removes some all the time.
 func (c *conditions) addMissingWorkers() {
 	p := &pb.Problem{Kind: problem.LostWorkers, Name: problem.MissingWorkers}
+	for _, other := range c.all {
+		if other.GetObstacle().GetReason() == problem.SlotsReason {
+			p.Severity = max(p.Severity, other.Severity)
+		}
+	}
+
 	events := mergeEvents(c.cells)
-	taken := make([]int64, len(events)) // the slots of each new worker that replace others
-	var silent []*pb.WorkerEvent
+	taken := make([]int64, len(events)) // the slots of each worker that replace others
+	var gone []*pb.WorkerEvent
+	verb := "fell silent"
 	for _, e := range events {
-		if health.Change(e.Change) != health.Silent {
+		left := health.Change(e.Change) == health.Left
+		if health.Change(e.Change) == health.Joined || (left && p.Severity == problem.Note) {
 			continue
 		}
 
@@ -144,26 +157,45 @@ func (c *conditions) addMissingWorkers() {
 				missing -= slots
 			}
 		}
-		if missing > 0 {
-			p.Count += missing
-			silent = append(silent, e)
+		if missing == 0 {
+			continue
+		}
+
+		p.Count += missing
+		gone = append(gone, e)
+		if left {
+			verb = "stopped"
 		}
 	}
 	if p.Count == 0 || c.find(problem.NoWorker, "") != nil {
 		return
 	}
 
-	// The loss is as urgent as the jobs that wait for slots.
-	for _, other := range c.all {
-		if other.GetObstacle().GetReason() == problem.SlotsReason {
-			p.Severity = max(p.Severity, other.Severity)
-		}
+	p.StartTime = gone[len(gone)-1].Time
+	p.Summary = fmt.Sprintf("%s missing: %s %s.",
+		display.Count(p.Count, "slot is", "slots are"), namesText(gone), verb)
+	p.Advice = "Restart or replace those workers. Any jobs that they held run again."
+	p.Command = display.Command("worker list")
+	c.all = append(c.all, p)
+}
+
+// mergeDeaths makes one line of the deaths of workers that several cells share. Each cell counts the
+// workers that held its jobs.
+func (c *conditions) mergeDeaths() {
+	deaths := c.take(func(p *pb.Problem) bool {
+		return p.Kind == problem.LostWorkers && CellOf(c.overview, p.Name).GetWorkersShared() > 0
+	})
+	if len(deaths) == 0 {
+		return
 	}
 
-	p.StartTime = silent[len(silent)-1].Time
-	p.Summary = fmt.Sprintf("%s missing: %s fell silent.",
-		display.Count(p.Count, "slot is", "slots are"), namesText(silent))
-	p.Advice = "Restart or replace the silent workers. Their jobs run again when their leases expire."
-	p.Command = display.Command("worker list")
+	p := deaths[0] // it has the most
+	for _, other := range deaths[1:] {
+		p.Total += other.Total
+		absorb(p, other)
+	}
+	p.Summary = fmt.Sprintf("Workers died or stopped responding at least %s in the last ten minutes, "+
+		"and lost %s.", display.Count(p.Count, "time", "times"),
+		display.Count(p.Total, "attempt", "attempts"))
 	c.all = append(c.all, p)
 }

@@ -81,6 +81,9 @@ func (q *Query) sampleOffers(now cell.Instant) []measure.Offer {
 		if s.silent(now) {
 			o.Silent += s.slots
 		}
+		if s.stalled(now) {
+			o.Stalled += s.slots
+		}
 	}
 
 	if open&(open-1) == 0 {

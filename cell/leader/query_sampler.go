@@ -131,6 +131,7 @@ func (s sampler) Cell(now cell.Instant) measure.CellSample {
 		},
 	}
 	sample.Silent, sample.Quiet = q.sessions.silentSlots(now)
+	sample.Stalled, sample.Unpolled = q.sessions.doubtfulSlots(now)
 	sample.Running, sample.RunningTotal = q.sampleRunning()
 	sample.RunningMax = q.operationRunningMax
 	sample.Limited = q.sampleLimited()

@@ -71,12 +71,28 @@ func (s *session) quiet(now cell.Instant) time.Duration {
 }
 
 // silent reports whether a worker seems to have died with its jobs, whose leases have yet to end.
-func (s *session) silent(now cell.Instant) bool {
+func (s *session) silent(now cell.Instant) bool { return s.quiet(now) > s.patience() }
+
+// stalled is like silent, but does not take an open poll for a sign of life. A lost machine leaves its
+// poll open, so this notices it sooner. It is less certain, and serves only to divide waits.
+func (s *session) stalled(now cell.Instant) bool {
+	if s.silent(now) {
+		return true
+	}
+
+	heard := max(s.seen.Add(-s.pulse.unheard), s.pulse.adopted)
+	unreported := func(le *lease) bool { return !le.parted() && now.Sub(le.granted) > s.patience() }
+	return s.polled && s.pollSeq != 0 && now.Sub(heard) > s.patience() &&
+		slices.ContainsFunc(s.leases, unreported)
+}
+
+// patience returns how long a busy worker may go without a call.
+func (s *session) patience() time.Duration {
 	patience := max(silenceMin, 2*s.pulse.usual)
 	if s.duration > 0 { // it is unknown until a shared worker polls this cell
 		patience = min(patience, s.duration/2)
 	}
-	return s.quiet(now) > patience
+	return patience
 }
 
 // silentSlots updates every worker's pulse and returns the slots of the silent ones, and the
@@ -98,4 +114,19 @@ func (st *sessionTable) silentSlots(now cell.Instant) (slots int64, longest time
 		}
 	}
 	return slots, longest
+}
+
+// doubtfulSlots returns the slots of the platform's stalled workers, and of those that are known only
+// by the jobs that they got from another leader or cell.
+func (st *sessionTable) doubtfulSlots(now cell.Instant) (stalled, unpolled int64) {
+	for _, s := range st.byID { // order-free: sums
+		switch {
+		case s.private():
+		case s.stalled(now):
+			stalled += s.slots
+		case !s.polled && len(s.leases) > 0:
+			unpolled += s.slots
+		}
+	}
+	return stalled, unpolled
 }

@@ -20,6 +20,8 @@ const (
 	fleetSpan, fleetSpanBacklog = 30 * time.Second, 5 * time.Minute
 	// The time that missing workers have cost shows within about owedSpan, if at all.
 	owedSpan = time.Minute
+	// An outage answers for a backlog's lack of slots for recoveryFactor times its own length.
+	recoveryFactor = 2
 	// Slots count as missing from this part on, if their workers have died or have stopped.
 	deadMin, stoppedMin = 0.1, 0.2
 	// Stopped workers are an outage if outageMin of the slots have been missing for replaceTime.
@@ -40,6 +42,8 @@ type backlog struct {
 	depleted time.Duration
 	// owed is the time that missing workers have cost, and by which the wait has yet to grow.
 	owed cause.Part
+	// recovery is the seconds for which the lane may still lack slots because workers were missing.
+	recovery float64
 }
 
 // inquiry is a backlog's part of a round.
@@ -131,14 +135,12 @@ func (r *Round) charge(data *laneData, verdict *cause.Verdict) {
 		r.open(inq)
 	}
 
-	// A worker's silence is noticed only after some seconds.
+	leverage := verdict.Leverage(&data.judged, data.fleet)
 	missing, loss := r.missing(data, verdict)
-	unnoticed := 0.0
-	if data.pool.silent > 0 {
-		unnoticed = max(0, missing-inq.missing) * min(r.cell.Quiet, ledgerFrom).Seconds()
-		ledger.Refund(unnoticed)
+	r.countLoss(data, missing, leverage, loss.Cause)
+	if missing == 0 {
+		loss = earlier(inq.owed.Cause)
 	}
-	inq.missing = missing
 
 	// The extra slots of a deploy or a brief peak are not missed, so the longer average must agree.
 	inq.depleted += r.interval()
@@ -147,12 +149,10 @@ func (r *Round) charge(data *laneData, verdict *cause.Verdict) {
 	}
 	dying := missing > 0 && r.lostIn(data.pool) > lostMax && r.losing
 
-	leverage := verdict.Leverage(&data.judged, data.fleet)
-	inq.owed.Seconds *= math.Exp(-r.elapsed / owedSpan.Seconds())
-	if missing > 0 {
-		inq.owe(loss.Cause, leverage*(missing*r.elapsed+unnoticed))
-	} else {
-		loss = earlier(inq.owed.Cause)
+	// The idle slots of a dead worker hold up nobody once it has been replaced.
+	if p := data.pool; missing == 0 && p.stalled > 0 && p.added() > 0 && !data.ownWorkers {
+		grown[cause.WaitSlots] += grown[cell.WaitUnasked]
+		grown[cell.WaitUnasked] = 0
 	}
 
 	due := ledger.Due()
@@ -183,6 +183,40 @@ func (r *Round) charge(data *laneData, verdict *cause.Verdict) {
 		}
 	}
 	inq.owed.Seconds = min(inq.owed.Seconds, leverage*data.longest.Seconds())
+}
+
+// countLoss adds the time that missing workers have cost a backlog in this round.
+func (r *Round) countLoss(data *laneData, missing, leverage float64, why cause.Reason) {
+	inq := data.inquiry
+
+	// A worker's silence is noticed only after some seconds.
+	unnoticed := 0.0
+	if data.pool.stalled > 0 {
+		unnoticed = max(0, missing-inq.missing) * ledgerFrom.Seconds()
+		inq.ledger.Refund(unnoticed)
+	}
+	inq.missing = missing
+
+	inq.owed.Seconds *= math.Exp(-r.elapsed / owedSpan.Seconds())
+	switch lost := missing*r.elapsed + unnoticed; {
+	case missing > 0:
+		inq.owe(why, min(r.elapsed+unnoticed, leverage*lost))
+		inq.recovery += recoveryFactor * lost
+	case inq.recovery > 0:
+		inq.owe(inq.owed.Cause, r.elapsed*data.shortfall(leverage))
+		inq.recovery -= r.elapsed
+	}
+}
+
+// shortfall returns the part of its normal slots that a lane's backlog lacks, which may be negative.
+// After an outage, other tenants catch up at its expense, and dead workers still hold its jobs.
+func (data *laneData) shortfall(leverage float64) float64 {
+	const headroom = 0.2 // the part of the slots that a backlog must leave free
+
+	p := data.pool
+	normal := max(1, data.judged.Share, data.fleet*(1/leverage-headroom))
+	working := 1 - float64(p.stalled)/max(1, p.installed)
+	return max(-1, 1-working*data.slots/normal)
 }
 
 func (inq *inquiry) owe(to cause.Reason, seconds float64) {
@@ -221,9 +255,9 @@ func (inq *inquiry) stops(a *cause.Account, part cell.WaitPart) bool {
 func (r *Round) missing(data *laneData, verdict *cause.Verdict) (float64, cause.Account) {
 	p := data.pool
 	before := cmp.Or(data.fleet, p.installed, 1)
-	switch part := 1 - (p.installed-float64(p.silent))/before; {
+	switch part := 1 - (p.installed-float64(p.stalled))/before; {
 	case data.ownWorkers:
-	case r.losing && part > deadMin:
+	case (r.losing || p.stalled > 0) && part > deadMin:
 		return part, verdict.AccountOfFault()
 	case part > stoppedMin:
 		a := cause.Account{Diagnosis: cause.Diagnosis{Cause: cause.WorkersLost}}
@@ -257,7 +291,7 @@ func (r *Round) followFleet(data *laneData) float64 {
 		span = fleetSpanBacklog
 	}
 
-	if slots := data.pool.installed; data.fleet == 0 || (!r.losing && slots > 0) {
+	if slots := data.pool.lasting(); data.fleet == 0 || (!r.losing && slots > 0) {
 		return slots + (cmp.Or(data.fleet, slots)-slots)*math.Exp(-r.elapsed/span.Seconds())
 	}
 	return data.fleet

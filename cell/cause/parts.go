@@ -77,8 +77,15 @@ func (ps Parts) Beyond(target time.Duration) Parts {
 }
 
 // Main returns the largest cause on the side that has most of the time: the tenant's, or the other.
-func (ps Parts) Main() Reason {
-	tenants := 2*ps.sum(Reason.tenants) > ps.Total()
+func (ps Parts) Main() Reason { return ps.largest(2*ps.sum(Reason.tenants) > ps.Total()) }
+
+// Charged returns the cause for a report that has room for only one. It is the tenant's only if the
+// tenant clearly has most of the time.
+func (ps Parts) Charged() Reason {
+	return ps.largest(ps.sum(Reason.tenants) >= clearMin*ps.Total())
+}
+
+func (ps Parts) largest(tenants bool) Reason {
 	for _, p := range ps {
 		if p.Cause.tenants() == tenants {
 			return p.Cause

@@ -141,11 +141,16 @@ func TestAMissedHourShowsItsDivision(t *testing.T) {
 	for i := range f.Hours[5].Lanes {
 		l := &f.Hours[5].Lanes[i]
 		l.Wait = cause.Parts{{Cause: cause.OwnVolume, Seconds: 62}, {Cause: cause.NoWorker, Seconds: 40}}
-		l.Beyond = l.Wait
+		l.Beyond, l.Diagnosis = l.Wait, l.Overruled(l.Wait)
 	}
 
-	m := contract.Write(f).Missed[0]
-	if m.Whose != "Yours" || strings.Join(m.Responsible, " ") != "tenant platform" ||
+	c := contract.Write(f)
+	if !strings.Contains(c.Lead, "1 missed hour was only partly yours.") {
+		t.Errorf("the report begins with %q", c.Lead)
+	}
+
+	m := c.Missed[0]
+	if m.Whose != "Ours" || strings.Join(m.Responsible, " ") != "tenant platform" ||
 		len(m.Parts) != 2 || !strings.Contains(m.Text, "Both the tenant and the platform") ||
 		!strings.Contains(m.Text, "own jobs 62 s, no worker 40 s") {
 		t.Errorf("got %v", m)

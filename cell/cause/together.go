@@ -18,14 +18,14 @@ type slowerLanes struct {
 	lanes, active int // the slower ones, and all that use slots
 }
 
-// runsLonger reports whether a lane's run time has at least doubled.
-func (l *Lane) runsLonger() bool {
+// RunsLonger reports whether a lane's run time has at least doubled.
+func (l *Lane) RunsLonger() bool {
 	usual := l.Load.usualDemand()
 	return l.hangs() ||
 		(usual > 0 && l.Run.Seconds()*float64(l.Load.usualRate.value) > riseMin*usual)
 }
 
-func (l *Lane) onlyLonger() bool { return l.runsLonger() && !l.Load.Surged(0) }
+func (l *Lane) onlyLonger() bool { return l.RunsLonger() && !l.Load.Surged(0) }
 
 // needs returns the slots that a lane holds or asks for, because slow lanes take turns at the slots.
 func (l *Lane) needs() float64 { return max(l.held(), l.demand()) }

@@ -59,6 +59,8 @@ type inquiry struct {
 	probation cell.Operation
 	capped    bool // the tenant has a running cap
 
+	hadProbation bool // see activity.probation
+
 	keysWithheld                bool           // see LaneSample
 	awaited                     cell.Operation // likewise
 	moving, split, beganInSplit bool           // likewise
@@ -165,6 +167,8 @@ func (r *Round) charge(data *laneData, verdict *cause.Verdict) {
 		found, seconds := r.explain(data, verdict, part), due*weight
 		if found.Responsible() == cause.Tenant && (missing == 0 || inq.pace.Seconds == 0) {
 			inq.pace = cause.Part{Cause: found.Cause, Seconds: data.judged.Pace() * (1 - missing)}
+		} else if missing == 0 && (found.Cause.Slow() || found.Cause == cause.Unexplained) {
+			inq.pace = cause.Part{} // the tenant is no longer blamed for the jobs that are still waiting
 		}
 
 		switch paid := min(seconds, inq.owed.Seconds); {

@@ -292,9 +292,10 @@ func TestAForecastOfMillionsIsBounded(t *testing.T) {
 	if paces*paceEvery > 20*2*stepsPerStart*replay.DefaultBounds().StartsMax {
 		t.Errorf("about %d steps", paces*paceEvery)
 	}
-	// No slot is free for ten minutes, so only new ones help before that.
+	// No slot is free for ten minutes, so only new ones help before that. More than twice the fleet is
+	// not tried, so the incident may last somewhat longer.
 	free, best := c.Work.From.Add(10*time.Minute), x.Remedies[0]
-	if best.Workers == 0 || best.Kept == 0 || best.Kept > free ||
+	if best.Workers == 0 || best.Kept == 0 || best.Kept > free.Add(time.Minute) ||
 		kinds[RunningMax].Spells[0].To < free {
 		t.Errorf("%+v; with a cap %+v", best, kinds[RunningMax])
 	}

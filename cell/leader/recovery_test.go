@@ -219,7 +219,8 @@ func TestStoppedWorkersAreAnIncidentUntilTheyAreReplaced(t *testing.T) {
 	x := flooded()
 	x.suffer(trouble{end: (*worker).drain, part: 0.5, lasts: 10 * time.Minute})
 	for minute := 1; minute < 10; minute++ {
-		if x.pass(time.Minute); !ongoing(x) {
+		x.pass(time.Minute)
+		if !ongoing(x) {
 			t.Fatalf("there is no incident %d min after half of the workers stopped", minute)
 		}
 		x.wantOngoing(cause.Diagnosis{Cause: cause.WorkersLost})
@@ -227,13 +228,15 @@ func TestStoppedWorkersAreAnIncidentUntilTheyAreReplaced(t *testing.T) {
 
 	x = flooded()
 	x.suffer(trouble{end: (*worker).drain, part: 0.5, lasts: 15 * time.Second})
-	if x.pass(2 * time.Minute); len(x.situation().Incidents) > 0 {
+	x.pass(2 * time.Minute)
+	if len(x.situation().Incidents) > 0 {
 		t.Errorf("a prompt replacement is an incident: %v", x.situation().Incidents[0].Text())
 	}
 
 	x = flooded()
 	x.suffer(trouble{end: (*worker).drain, part: 0.5, lasts: time.Minute})
-	if x.pass(2 * time.Minute); ongoing(x) {
+	x.pass(2 * time.Minute)
+	if ongoing(x) {
 		t.Errorf("the incident outlasts the replacement: %v", x.situation().Incidents[0].Text())
 	}
 }

@@ -41,7 +41,7 @@ func testLevelingLeavesABudgetsMainUser(t *testing.T) {
 	p.submit("acme", "long", 1)
 	harness.Pause(t, 20*time.Second)
 	p.wantOutput("explain acme", "budget")
-	if top := p.run("top"); strings.Contains(top, "for the budget") && !strings.HasPrefix(top, "✓") {
+	if top := p.run("top"); strings.Contains(top, "other tenants") {
 		t.Errorf("other tenants are blamed for a budget that only acme uses:\n%s", top)
 	}
 }

@@ -89,12 +89,13 @@ func (a *analysis) run(ctx context.Context, o *pb.GetOverviewResponse) (*summary
 	}
 
 	a.Held = max(a.Peak(a.Observed), summary.Held(a.Incident))
-	if a.Neighbour != "" && len(a.service.cfg.Cells()) > 1 {
+	severalCells := len(a.service.cfg.Cells()) > 1
+	if a.Neighbour != "" && severalCells {
 		a.Caveats = append(a.Caveats, "Migrating "+string(a.Neighbour)+" is not simulated, because "+
 			"its effect on the other cell's tenants is unknown. See fairlead migrate plan.")
 	}
 
-	a.OwnWorkers = a.hasOwnWorkers(ctx)
+	a.OwnWorkers = severalCells && a.Current.GetWorkers() > 0 && a.Current.GetWorkersShared() == 0
 	a.rested = time.Now()
 	if a.Comparison, err = remedy.Compare(&a.Case); err != nil {
 		a.Comparison = nil
@@ -234,16 +235,4 @@ func (a *analysis) witness() remedy.Witness {
 
 	w.All = a.forecast && listed == a.seen.GetTenantsHarmed()
 	return w
-}
-
-// hasOwnWorkers returns Findings.OwnWorkers, or false if the cell does not respond.
-func (a *analysis) hasOwnWorkers(ctx context.Context) bool {
-	if len(a.service.cfg.Cells()) < 2 {
-		return false
-	}
-
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
-	c := a.service.situation(forCell(ctx, a.cell), a.cell, &pb.GetSituationRequest{}).GetCell()
-	return c.GetWorkers() > 0 && c.GetWorkersShared() == 0
 }

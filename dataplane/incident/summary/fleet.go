@@ -12,21 +12,17 @@ import (
 // to the fleet. This file fits them to the connected workers, whose slots every cell knows exactly.
 
 // fitToWorkers corrects the cells' slots so that they add up to those of the connected workers, and
-// so that no cell uses more slots than it has. It reports whether all workers are known.
-func fitToWorkers(cells []*pb.GetSituationResponse) (complete bool) {
+// so that no cell uses more slots than it has.
+func fitToWorkers(cells []*pb.GetSituationResponse) {
 	dropSilentWorkers(cells)
-
-	complete = true
 	for _, c := range cells {
 		fitCell(c)
-		complete = complete && !LacksWorkers(c)
 	}
 
 	// A single cell may have been selected, and then keeps only its part.
-	if complete && len(cells) > 1 {
+	if len(cells) > 1 {
 		divideSharedSlots(cells)
 	}
-	return complete
 }
 
 // dropSilentWorkers removes from all cells the shared workers that one has found to be silent. A cell
@@ -54,7 +50,7 @@ func dropSilentWorkers(cells []*pb.GetSituationResponse) {
 }
 
 // useText says how many slots are in use, or is empty if no worker is connected.
-func useText(cells []*pb.CellOverview, workersKnown bool) string {
+func useText(cells []*pb.CellOverview) string {
 	var used, slots int64
 	for _, c := range cells {
 		used += problem.UsedSlots(c)
@@ -67,26 +63,17 @@ func useText(cells []*pb.CellOverview, workersKnown bool) string {
 		where = " by " + cells[0].Cell
 	}
 
-	switch {
-	case !workersKnown:
-		return display.Count(used, "slot is", "slots are") + " in use" + where + "."
-	case slots == 0:
+	if slots == 0 {
 		return ""
 	}
 	return display.Number(used) + " of " + display.Count(slots, "slot is", "slots are") + " in use" +
 		where + "."
 }
 
-// LacksWorkers reports whether a cell has shared workers but has not listed them, because it runs an
-// earlier release.
-func LacksWorkers(c *pb.GetSituationResponse) bool {
-	return c.GetCell().GetWorkersShared() > 0 && len(c.GetSharedSlots()) == 0
-}
-
 // fitCell keeps a cell's figures between its unshared slots and all that are connected to it.
 func fitCell(c *pb.GetSituationResponse) {
 	about := c.Cell
-	if about.SlotsConnected == 0 { // it runs an earlier release, or has no workers
+	if about.SlotsConnected == 0 { // it has no workers
 		about.SlotsConnected = about.Slots
 	}
 

@@ -78,9 +78,7 @@ func TestNoCellCountsAWorkerThatAnotherHasFoundSilent(t *testing.T) {
 		cells := []*pb.GetSituationResponse{cell("a", living...), cell("b", append(living, "dead")...)}
 		cells[0].SilentSessions = []string{"dead"}
 
-		if !fitToWorkers(cells) {
-			t.Error("the workers are not known")
-		}
+		fitToWorkers(cells)
 		a, b := cells[0].Cell, cells[1].Cell
 		if b.Workers != alive || b.SlotsConnected != 8*alive || a.Slots+b.Slots != 8*alive {
 			t.Errorf("with %d living workers, got %v and %v", alive, a, b)

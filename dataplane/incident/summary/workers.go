@@ -23,7 +23,6 @@ const eventsMax = 20
 // summarizeWorkers returns the summary of the cells' workers. use is the result of useText.
 func summarizeWorkers(now time.Time, cells []*pb.GetSituationResponse, use string) *pb.WorkerSummary {
 	w := &pb.WorkerSummary{}
-	var sharedMax int64
 	var known bool
 	shared := map[string]int64{}
 	for _, c := range cells {
@@ -31,14 +30,10 @@ func summarizeWorkers(now time.Time, cells []*pb.GetSituationResponse, use strin
 		w.Connected += c.Cell.Workers - c.Cell.WorkersShared
 		w.Slots += unsharedSlots(c)
 		w.Used += problem.UsedSlots(c.Cell)
-		sharedMax = max(sharedMax, c.Cell.WorkersShared)
 		maps.Copy(shared, c.SharedSlots)
 	}
-	w.Connected += max(sharedMax, int64(len(shared)))
+	w.Connected += int64(len(shared))
 	w.Slots += slotsOf(shared)
-	if slices.ContainsFunc(cells, LacksWorkers) {
-		w.Slots = 0
-	}
 
 	events := mergeEvents(cells)
 	w.Events = events[:min(len(events), eventsMax)]

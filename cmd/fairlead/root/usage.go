@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -234,7 +233,7 @@ func columns(rows []output.Pair, width int) string {
 			b.WriteString(row.Key + "\n")
 			prefix = ""
 		}
-		for _, line := range wrap(row.Value, width-indent) {
+		for _, line := range display.Wrap(row.Value, max(1, width-indent)) {
 			b.WriteString(prefix + strings.Repeat(" ", indent-len(prefix)) + line + "\n")
 			prefix = ""
 		}
@@ -251,23 +250,9 @@ func reflow(text string, width int) string {
 			paragraph += " " + line
 			continue
 		}
-		lines, paragraph = append(append(lines, wrap(paragraph, width)...), line), ""
+		lines, paragraph = append(append(lines, display.Wrap(paragraph, width)...), line), ""
 	}
 	return strings.TrimRight(strings.Join(lines, "\n"), "\n") + "\n"
-}
-
-// wrap breaks text into lines of at most width characters. A longer word gets a line of its own.
-func wrap(text string, width int) []string {
-	var lines []string
-	for word := range strings.FieldsSeq(text) {
-		last := len(lines) - 1
-		if last < 0 || utf8.RuneCountInString(lines[last]+word) >= width {
-			lines = append(lines, word)
-		} else {
-			lines[last] += " " + word
-		}
-	}
-	return lines
 }
 
 // wrapExample continues a long shell command on further lines. It breaks only before a flag or a

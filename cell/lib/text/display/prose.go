@@ -3,6 +3,7 @@ package display
 import (
 	"fmt"
 	"strconv"
+	"strings"
 	"time"
 )
 
@@ -56,4 +57,19 @@ func Plural[N int | int32 | int64](n N, noun string) string {
 		return "1 " + noun
 	}
 	return strconv.FormatInt(int64(n), 10) + " " + noun + "s"
+}
+
+// Wrap breaks a text into lines of at most width columns, or into one line if width is below 1. It
+// breaks only at spaces, because a hyphen may be part of a name or a flag. A longer word gets a line
+// of its own.
+func Wrap(text string, width int) (lines []string) {
+	for word := range strings.FieldsSeq(text) {
+		last := len(lines) - 1
+		if last < 0 || (width > 0 && Width(lines[last]+" "+word) > width) {
+			lines = append(lines, word)
+		} else {
+			lines[last] += " " + word
+		}
+	}
+	return lines
 }

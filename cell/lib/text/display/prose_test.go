@@ -1,6 +1,7 @@
 package display_test
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -36,6 +37,20 @@ func TestShellWord(t *testing.T) {
 	} {
 		if got := display.ShellWord(in); got != want {
 			t.Errorf("%q is %s", in, got)
+		}
+	}
+}
+
+func TestWrap(t *testing.T) {
+	for width, want := range map[int]string{
+		0:  "run it --dry-run 日本語 now",
+		3:  "run|it|--dry-run|日本語|now",
+		9:  "run it|--dry-run|日本語|now",
+		16: "run it --dry-run|日本語 now",
+	} {
+		got := strings.Join(display.Wrap(" run it  --dry-run\n日本語 now ", width), "|")
+		if got != want {
+			t.Errorf("at %d columns, got %q, want %q", width, got, want)
 		}
 	}
 }

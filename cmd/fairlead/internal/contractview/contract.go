@@ -134,17 +134,9 @@ func (p *page) heading(text string) {
 
 // text wraps a paragraph, indenting continuation lines to the width of the prefix.
 func (p *page) text(prefix, text string) {
-	line, empty := prefix, true
-	for word := range strings.FieldsSeq(text) {
-		switch {
-		case empty:
-		case display.Width(line+" "+word) > width:
-			p.line(line)
-			line = strings.Repeat(" ", display.Width(prefix))
-		default:
-			line += " "
-		}
-		line, empty = line+word, false
+	indent := display.Width(prefix)
+	for _, line := range display.Wrap(text, width-indent) {
+		p.line(prefix + line)
+		prefix = strings.Repeat(" ", indent)
 	}
-	p.line(line)
 }

@@ -53,18 +53,10 @@ func (p *page) String() string { return strings.Join(p.lines, "\n") + "\n" }
 
 func (p *page) say(color, text string) { p.indented("", color, text) }
 
-// indented adds a sentence. It wraps only at spaces, because a hyphen may be part of a name or a
-// flag.
+// indented adds a sentence.
 func (p *page) indented(indent, color, text string) {
-	line := ""
-	for word := range strings.FieldsSeq(display.Line(text)) {
-		if line != "" && p.Width > 0 && display.Width(indent+line+word) > p.Width {
-			p.lines, line = append(p.lines, indent+p.paint(color, line[:len(line)-1])), ""
-		}
-		line += word + " "
-	}
-	if line != "" {
-		p.lines = append(p.lines, indent+p.paint(color, line[:len(line)-1]))
+	for _, line := range display.Wrap(display.Line(text), p.Width-len(indent)) {
+		p.lines = append(p.lines, indent+p.paint(color, line))
 	}
 }
 

@@ -297,14 +297,7 @@ func wrapped(s *cli.Session, paragraphs ...string) output.Text {
 
 	var lines []string
 	for _, text := range paragraphs {
-		line := ""
-		for word := range strings.FieldsSeq(display.Line(text)) {
-			if s.OutIsTerminal && line != "" && keyWidth+display.Width(line+word) >= s.Width() {
-				lines, line = append(lines, line), ""
-			}
-			line = strings.TrimPrefix(line+" "+word, " ")
-		}
-		lines = append(lines, line)
+		lines = append(lines, display.Wrap(display.Line(text), s.Width()-keyWidth)...)
 	}
 	return output.Text(strings.Join(lines, "\n"))
 }

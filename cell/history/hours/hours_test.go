@@ -7,6 +7,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/cause"
 	"github.com/fairlead/fairlead/cell/history/hours"
 )
 
@@ -121,6 +122,30 @@ func TestIdleHoursStayKnownAfterAMove(t *testing.T) {
 			if h.Outcome() != c.want[n] {
 				t.Errorf("%s: hour %d is %v, want %v", name, n, h.Outcome(), c.want[n])
 			}
+		}
+	}
+}
+
+// In the hour of an upgrade, one cell may have divided its waits while another has not.
+func TestAFewDividedWaitsDoNotOverruleTheOthers(t *testing.T) {
+	outage := hours.Lane{
+		Waits: hours.Waits{Late: 788, PPM: 950_000}, Diagnosis: cause.Diagnosis{Cause: cause.NoWorker},
+	}
+	burst := hours.Lane{
+		Waits: hours.Waits{Late: 3, PPM: 950_000}, Diagnosis: cause.Diagnosis{Cause: cause.OwnVolume},
+		Beyond: cause.Parts{{Cause: cause.OwnVolume, Seconds: 4}},
+	}
+
+	for _, lanes := range [][]hours.Lane{{outage, burst}, {burst, outage}, {burst, outage, burst}} {
+		var ledgers []hours.Ledger
+		for _, l := range lanes {
+			r := hours.Record{Start: at(0), Recorded: time.Hour, Lanes: [2]*hours.Lane{&l}}
+			ledgers = append(ledgers, hours.Ledger{Records: []hours.Record{r}})
+		}
+
+		got := hours.Judge(at(1)-1, at(0), ledgers)[0].Lanes[0]
+		if got.Cause != cause.NoWorker || len(got.Beyond) > 0 {
+			t.Errorf("the outage became %v, divided as %v", got.Cause, got.Beyond)
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/health"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/problem"
@@ -41,5 +42,20 @@ func TestOneSmallTenantsRetriesAreNoOutage(t *testing.T) {
 		if critical != c.outage || p.GetIsolated() == c.outage {
 			t.Errorf("%s: got %v, want outage = %v", name, p, c.outage)
 		}
+	}
+}
+
+func TestARestoredReplicaStillCountsWebhooksInOneTotal(t *testing.T) {
+	s, now := &Service{recent: newActivityLog()}, cell.Instant(time.Hour)
+	s.recent.excused.Fail(now, health.Failure{Tenant: "deleted", Name: "sync"})
+	s.restoring(&engine.State{})()
+
+	s.recent.posts.Fail(now, health.Failure{Tenant: "acme", Name: "acme.example"})
+	s.recent.posts.Fail(now, health.Failure{Tenant: "globex", Name: "globex.example"})
+	if got := s.recent.posts.LastMinute(now, ""); got.Failed != 2 {
+		t.Errorf("all webhooks count %+v, want both failures", got)
+	}
+	if got := s.recent.excused.Of(now, "deleted", func(cell.JobID) bool { return true }); len(got) > 0 {
+		t.Errorf("a tenant from before the snapshot still has %+v", got)
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/fairlead/fairlead/dataplane/incident/summary"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/problem"
+	"github.com/fairlead/fairlead/proto/wire"
 )
 
 const (
@@ -58,8 +59,8 @@ func (a *analysis) run(ctx context.Context, o *pb.GetOverviewResponse) (*summary
 		return nil, err
 	}
 
-	whole := a.seen.GetEndTime() != nil && a.from <= instant(a.seen.GetStartTime()) &&
-		a.to >= instant(a.seen.GetEndTime())
+	whole := a.seen.GetEndTime() != nil && a.from <= wire.Instant(a.seen.GetStartTime()) &&
+		a.to >= wire.Instant(a.seen.GetEndTime())
 	err := a.diagnose(ctx)
 	for again := err == nil && a.narrow(); again || errors.Is(err, errSkipped); {
 		err = a.diagnose(ctx)
@@ -73,7 +74,7 @@ func (a *analysis) run(ctx context.Context, o *pb.GetOverviewResponse) (*summary
 
 	switch {
 	case a.forecast:
-		a.Work = a.digest.Forecast(a.Outlook(a.Observed, instant(a.seen.GetStartTime())))
+		a.Work = a.digest.Forecast(a.Outlook(a.Observed, wire.Instant(a.seen.GetStartTime())))
 	case whole: // the leader's figures stand, because the overview shows them too
 	case a.seen != nil:
 		a.Caveats = append(a.Caveats,

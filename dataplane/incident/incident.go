@@ -17,6 +17,7 @@ import (
 	"github.com/fairlead/fairlead/dataplane/incident/summary"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
+	"github.com/fairlead/fairlead/proto/wire"
 )
 
 // periodDefault is how far back to search for an incident that no leader remembers.
@@ -78,21 +79,14 @@ func checkPeriod(now time.Time, req *pb.GetIncidentRequest) error {
 		}
 	}
 
-	from, end := instant(req.GetFrom()), cell.InstantOf(now)
-	if from >= min(end, cmp.Or(instant(req.GetTo()), end)) {
+	from, end := wire.Instant(req.GetFrom()), cell.InstantOf(now)
+	if from >= min(end, cmp.Or(wire.Instant(req.GetTo()), end)) {
 		return &cell.FieldError{
 			Field: "from", Problem: "must be earlier than both the end of the period and the " +
 				"current time", Remedy: "give an earlier start",
 		}
 	}
 	return nil
-}
-
-func instant(t *timestamppb.Timestamp) cell.Instant {
-	if t == nil {
-		return 0
-	}
-	return cell.InstantOf(t.AsTime())
 }
 
 // investigate analyzes an incident that the leaders know of, or else searches the recordings.
@@ -105,8 +99,8 @@ func (s *Service) investigate(
 	}
 
 	o := summary.Overview(time.Now(), cells, nil)
-	now := instant(o.GetTime())
-	from, to := instant(req.GetFrom()), min(now, cmp.Or(instant(req.GetTo()), now))
+	now := wire.Instant(o.GetTime())
+	from, to := wire.Instant(req.GetFrom()), min(now, cmp.Or(wire.Instant(req.GetTo()), now))
 	if from != 0 {
 		slices.SortStableFunc(o.GetPast(), func(a, b *pb.Incident) int {
 			return cmp.Compare(b.GetLateJobs(), a.GetLateJobs())
@@ -115,7 +109,7 @@ func (s *Service) investigate(
 
 	known := slices.Concat(o.GetIncidents(), o.GetPast())
 	known = slices.DeleteFunc(known, func(x *pb.Incident) bool {
-		return instant(x.GetStartTime()) > to || cmp.Or(instant(x.GetEndTime()), now) < from
+		return wire.Instant(x.GetStartTime()) > to || cmp.Or(wire.Instant(x.GetEndTime()), now) < from
 	})
 	if len(known) == 0 {
 		return s.search(ctx, o, from, to)
@@ -130,7 +124,7 @@ func (s *Service) investigate(
 	// Limit the period to this incident. Two incidents would obscure each other's cause, and hours
 	// of normal traffic would dilute the recent minutes that a forecast extrapolates.
 	if from == 0 || len(known) > 1 || e.forecast {
-		onset, end := instant(x.GetOnsetTime()), cmp.Or(instant(x.GetEndTime()), now)
+		onset, end := wire.Instant(x.GetOnsetTime()), cmp.Or(wire.Instant(x.GetEndTime()), now)
 		e.from, e.to = max(from, onset), min(to, end+(end-onset)/4)
 	}
 
@@ -149,7 +143,7 @@ func (s *Service) search(
 	for _, c := range o.GetCells() {
 		e := &analysis{service: s, cell: c.GetCell(), own: o.GetOwnDoing(), from: from, to: to}
 		if from == 0 { // the leader would remember an incident from its own term
-			e.from, e.to = instant(none.GetFrom()), min(to, instant(c.GetKnownSince()))
+			e.from, e.to = wire.Instant(none.GetFrom()), min(to, wire.Instant(c.GetKnownSince()))
 		}
 		if c.GetState() == summary.Unknown || e.from >= e.to {
 			continue
@@ -164,7 +158,7 @@ func (s *Service) search(
 		}
 
 		// A leader that saw the whole period and no incident needs no recording to confirm that.
-		witnessed := instant(c.GetKnownSince()) <= e.from && len(o.GetPast()) == 0
+		witnessed := wire.Instant(c.GetKnownSince()) <= e.from && len(o.GetPast()) == 0
 		f.Qualify(none, witnessed)
 	}
 	return none, nil

@@ -31,8 +31,10 @@ func (s *Service) GetSeries(
 		return nil, err
 	}
 
-	cells := askCells(ctx, names, func(ctx context.Context, _ string) *pb.GetCellSeriesResponse {
-		resp, _ := s.situations.GetCellSeries(ctx,
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	cells := askCells(names, func(name string) *pb.GetCellSeriesResponse {
+		resp, _ := s.situations.GetCellSeries(forCell(ctx, name),
 			&pb.GetCellSeriesRequest{Window: req.GetWindow(), SlotsWindow: req.GetSlotsWindow()})
 		return resp // nil is listed as missing
 	})
@@ -57,8 +59,11 @@ func (s *Service) ListPlanMeasures(
 		return nil, err
 	}
 
-	cells := askCells(ctx, names, func(ctx context.Context, _ string) *pb.GetCellPlansResponse {
-		resp, _ := s.situations.GetCellPlans(ctx, &pb.GetCellPlansRequest{Window: req.GetWindow()})
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	cells := askCells(names, func(name string) *pb.GetCellPlansResponse {
+		resp, _ := s.situations.GetCellPlans(forCell(ctx, name),
+			&pb.GetCellPlansRequest{Window: req.GetWindow()})
 		return resp // nil is listed as missing
 	})
 	return summary.Plans(names, cells), nil

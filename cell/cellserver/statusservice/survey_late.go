@@ -6,11 +6,13 @@ import (
 	"slices"
 	"time"
 
+	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/cause"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/leader"
 	"github.com/fairlead/fairlead/cell/measure"
 	"github.com/fairlead/fairlead/cell/replica"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/problem"
 	"github.com/fairlead/fairlead/proto/wire"
@@ -88,6 +90,7 @@ func (sv *survey) addObstacle(v replica.View, p *pb.Problem, o *leader.Obstacle)
 	case o.Reason == cause.Paused:
 		pause, _ := o.Job.Lane.Tenant.Policy.Pauses.Of(o.Job.Lane.ID.Class, o.Job.Spec.Operation)
 		m.Name, p.Command = string(pause.Operation), leader.ResumeCommand(o.Job.Lane.ID.Tenant, pause)
+		s.Detail = pauseText(o.Job.Lane.ID.Tenant, pause)
 		if pause.AllTenants {
 			m.Reason, p.Name = cause.OperationPaused.String(), m.Name
 		}
@@ -95,6 +98,16 @@ func (sv *survey) addObstacle(v replica.View, p *pb.Problem, o *leader.Obstacle)
 		o.Reason.LimitsOperation():
 		m.Name, p.Name = s.Operation, s.Operation
 	}
+}
+
+// pauseText says when a pause began. Only the audit log records who set it.
+func pauseText(tenant cell.TenantID, p tenancy.Pause) string {
+	whose := string(tenant)
+	if p.AllTenants {
+		whose = string(p.Operation)
+	}
+	return fmt.Sprintf("The pause of %s began on %s; fairlead audit list shows who set it.",
+		whose, p.Since.Time().UTC().Format("2 January at 15:04:05"))
 }
 
 // operationSlots is a result of [leader.Query.OperationSlots].

@@ -211,11 +211,4 @@ func (c *conditions) addShutOut() {
 	}
 }
 
-// tenantsText names a condition's tenants, as in "acme and 16 other tenants".
-func tenantsText(p *pb.Problem) string {
-	first := problem.Subject(p).Tenant
-	if p.Tenants < 2 {
-		return first
-	}
-	return first + " and " + display.Count(p.Tenants-1, "other tenant", "other tenants")
-}
+func tenantsText(p *pb.Problem) string { return display.Tenants(problem.Subject(p).Tenant, p.Tenants) }

@@ -81,6 +81,7 @@ func (c *conditions) replaceIncidents(late []*pb.Problem) []*pb.Problem {
 
 	// A cell of an earlier release has incidents, but no observations.
 	rest, overdue := &pb.Problem{Kind: problem.LateJobs}, false
+	counted := map[string]bool{} // a tenant may be in an incident of each class
 	for _, x := range c.overview.Incidents {
 		if c.lateInIncident(x.Cell) {
 			continue
@@ -89,6 +90,13 @@ func (c *conditions) replaceIncidents(late []*pb.Problem) []*pb.Problem {
 		p := problem.OfIncident(x, 0)
 		rest.Count += p.Count
 		rest.Tenants += p.Tenants
+		for _, party := range withRole(x, Affected) {
+			if counted[party.Tenant] {
+				rest.Tenants--
+			}
+			counted[party.Tenant] = true
+		}
+
 		if rest.Subjects == nil {
 			rest.Subjects = p.Subjects
 			rest.Command = display.Command("incident", display.Flag("cell", x.Cell))
@@ -223,6 +231,8 @@ func (c *conditions) describeLate(p *pb.Problem) {
 		}
 	case reason == cause.Budget:
 		p.Detail, command = budgetFacts(p), display.Command("budget get", o.Name)
+	case reason == cause.Paused, reason == cause.OperationPaused:
+		p.Detail = s.Detail
 	case reason == cause.Move:
 		command = display.Command("migrate status", display.Flag("tenant", s.Tenant))
 	}

@@ -72,6 +72,18 @@ func (s situation) incident(cause string) situation {
 	return s
 }
 
+// detail sets the detail of the latest observation's subject.
+func (s situation) detail(text string) situation {
+	s.Observations[len(s.Observations)-1].Subjects[0].Detail = text
+	return s
+}
+
+// inBatch moves the latest incident to the batch class.
+func (s situation) inBatch() situation {
+	s.Incidents[len(s.Incidents)-1].Class = pb.Class_CLASS_BATCH
+	return s
+}
+
 func (s situation) failures(name string, failed, total int64, lastAgo int) situation {
 	p := problem.Of(problem.FailingJobs, problem.Note, s.subject(failed))
 	p.Name, p.Count, p.Total, p.Retried = name, failed, total, failed
@@ -173,6 +185,14 @@ func TestConditions(t *testing.T) {
 		"an incident outlasts its late jobs": {
 			both(func(s situation) situation { return s.incident("fault") }),
 			[]string{"▲|140 jobs|the last one was seen at 11:59:48"},
+		},
+		"a pause": {
+			[]situation{sharingCell("a").late(note, "paused", "").detail("The pause began at noon.")},
+			[]string{"because an operator has paused|The pause began at noon."},
+		},
+		"one tenant was late in both classes": {
+			[]situation{sharingCell("a").incident("fault").inBatch().incident("fault")},
+			[]string{"▲|140 jobs of in-a missed the SLO."},
 		},
 		"a shared worker is silent": {
 			[]situation{

@@ -9,6 +9,7 @@ import (
 
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/problem"
+	"github.com/fairlead/fairlead/proto/wire"
 )
 
 func TestOverview(t *testing.T) {
@@ -40,8 +41,7 @@ func TestOverview(t *testing.T) {
 		p.Name, p.Total, c.Health.Problems = "mail", 50, []*pb.Problem{p}
 		return c
 	}
-	failing, older := failingIn("a"), cellWith("a", 0, nil)
-	older.Health = nil
+	failing := failingIn("a")
 	drained := cellWith("a", 9, nil)
 	drained.Incidents[0].Cause = "budget_drained"
 	silent := &pb.GetSituationResponse{Cell: &pb.CellOverview{Cell: "c", State: Unknown}}
@@ -59,7 +59,6 @@ func TestOverview(t *testing.T) {
 		"drained budget": {
 			cells{drained}, Late, "9 jobs of acme and 2 other tenants missed the SLO.",
 		},
-		"older release": {cells{older}, Unknown, "checks are unavailable in a"},
 		"failing": {
 			cells{failing, failingIn("b")},
 			Problem,
@@ -69,7 +68,7 @@ func TestOverview(t *testing.T) {
 		"the worse": {
 			cells{cellWith("a", 9, nil), cellWith("b", 99, nil)},
 			Late,
-			"1 problem|108 jobs of acme and 5 other tenants missed the SLO.",
+			"1 problem|108 jobs of acme and 4 other tenants missed the SLO.", // acme is in both
 		},
 	} {
 		v := Overview(now, c.cells, nil).GetVerdict()
@@ -92,9 +91,9 @@ fairlead tenant update --weight 2 -- -x`
 }
 
 func TestTheLastIncidentCountsThoseThatOverlap(t *testing.T) {
-	last := &pb.Incident{StartTime: stamp(began), EndTime: stamp(began.Add(time.Minute))}
+	last := &pb.Incident{StartTime: wire.Time(began), EndTime: wire.Time(began.Add(time.Minute))}
 	for end, overlaps := range map[time.Duration]bool{-time.Second: false, time.Second: true} {
-		got := LastIncident([]*pb.Incident{last, {EndTime: stamp(began.Add(end))}})
+		got := LastIncident([]*pb.Incident{last, {EndTime: wire.Time(began.Add(end))}})
 		if strings.Contains(got, "1 other incident") != overlaps {
 			t.Errorf("beside one that ended after %v: %s", end, got)
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/fairlead/fairlead/cell/sim/replay"
 	"github.com/fairlead/fairlead/cell/tenancy"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/wire"
 )
 
 const began = cell.Instant(500_000 * time.Hour)
@@ -54,10 +55,29 @@ func TestTheLaneThatHeldTheSlotsIsListed(t *testing.T) {
 	}
 }
 
+func TestARecordedTenantCountsOnceForBothClasses(t *testing.T) {
+	for want, tenants := range map[string][]cell.TenantID{
+		"jobs of acme started":                     {"acme", "acme"},
+		"jobs of acme and 1 other tenant started":  {"acme", "acme", "globex"},
+		"jobs of acme and 2 other tenants started": {"acme", "globex", "globex", "initech"},
+	} {
+		f := &Findings{Observed: &replay.Observed{}}
+		for i, tenant := range tenants {
+			f.Affected = append(f.Affected, &replay.Lane{
+				ID:   cell.Lane{Tenant: tenant, Class: cell.Classes()[i%2]},
+				Late: 5, FirstLate: began, LastLate: began,
+			})
+		}
+		if got := f.Recorded().Summary; !strings.Contains(got, want) {
+			t.Errorf("%q lacks %q", got, want)
+		}
+	}
+}
+
 // A backlog can outlast its incident, as its tenant's own.
 func TestAPastIncidentDoesNotSayThatItsBacklogIsGone(t *testing.T) {
 	x := overload()
-	x.EndTime, x.LateJobs = stamp(began.Add(25*time.Second)), 556
+	x.EndTime, x.LateJobs = wire.Time(began.Add(25*time.Second)), 556
 	describe(x)
 
 	if !strings.HasSuffix(x.Summary, "started late or were overdue in cell-a, within 25 s.") ||

@@ -59,6 +59,14 @@ func Plural[N int | int32 | int64](n N, noun string) string {
 	return strconv.FormatInt(int64(n), 10) + " " + noun + "s"
 }
 
+// Tenants names one of n tenants and counts the rest, as in "acme and 16 other tenants".
+func Tenants(first string, n int64) string {
+	if n < 2 {
+		return first
+	}
+	return first + " and " + Count(n-1, "other tenant", "other tenants")
+}
+
 // Wrap breaks a text into lines of at most width columns, or into one line if width is below 1. It
 // breaks only at spaces, because a hyphen may be part of a name or a flag. A longer word gets a line
 // of its own.

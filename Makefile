@@ -88,9 +88,10 @@ test-full: ## Run the tests with the long ones at their full size (PKG=./...)
 compat: ## Check that data and users of the last release go on with this tree
 	.ci/compat
 
+# With several threads, the detector can crash in simulated time (golang/go#78156).
 .PHONY: race
 race: ## Run the tests under the race detector (PKG=./...); needs a C compiler
-	CGO_ENABLED=1 go test -race $(PKG)
+	CGO_ENABLED=1 go test -race -cpu 1 $(PKG)
 
 .PHONY: lint
 lint: ## Check style, layers, schemas and formatting

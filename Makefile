@@ -152,7 +152,8 @@ compare: ## Find tenants that fare worse than on the last release; needs an idle
 
 .PHONY: kubernetes
 kubernetes: ## Run the chart's pods in Docker, also through an upgrade and a restore
-	FAIRLEAD_FULL=1 FAIRLEAD_CLUSTER=1 $(GO) -C e2e/deploy test -vet=off -count=1 -timeout 30m -v .
+	FAIRLEAD_FULL=1 FAIRLEAD_CLUSTER=1 .ci/skips \
+		$(GO) -C e2e/deploy test -vet=off -count=1 -timeout 30m -v .
 
 .PHONY: soak
 soak: ## Run a cluster under faults (SOAKTIME=1h); needs Linux, Python, Node and Prometheus

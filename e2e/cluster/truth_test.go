@@ -39,7 +39,7 @@ type truthScene struct {
 // Each event has time to be forgotten before the next. The freeze comes when the backlog is
 // draining, and the move goes to a cell that has not heard from the workers for minutes.
 func TestScreensAreTrueDuringAnImport(t *testing.T) {
-	truthScene{
+	scene := truthScene{
 		night: true, says: "(?s)jobs of hooli are late.*slots are missing.*jobs of hooli are late",
 		events: []func(*stage){
 			beginImport, pass(30 * time.Second),
@@ -47,7 +47,8 @@ func TestScreensAreTrueDuringAnImport(t *testing.T) {
 			freezeWorker, pass(110 * time.Second),
 			moveHooli,
 		},
-	}.run(t)
+	}
+	simulated.Run(t, scene.play)
 }
 
 // Both cells know the running jobs for a while after the cutover.
@@ -95,11 +96,9 @@ func TestScreensAreTrueInGeneratedScenes(t *testing.T) {
 			gap := time.Duration(random.Int64N(int64(time.Minute)))
 			scene.events = append(scene.events, pass(gap), events[names[i]])
 		}
-		t.Run(name, scene.run)
+		t.Run(name, func(t *testing.T) { simulated.Run(t, scene.play) })
 	}
 }
-
-func (scene truthScene) run(t *testing.T) { simulated.Run(t, scene.play) }
 
 func needChecker(t *testing.T) {
 	t.Helper()

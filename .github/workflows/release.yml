@@ -17,6 +17,20 @@ jobs:
   check:
     uses: ./.github/workflows/ci.yml
 
+  # Only with this many seeds does the test also check that every kind of step has succeeded.
+  seeds:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: actions/setup-go@v5
+        with:
+          go-version: "1.26"
+          check-latest: true
+      - run: go test ./e2e/world -run '^TestWorld$' -world.seeds 1-300 -timeout 1h
+
   build:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
@@ -46,7 +60,7 @@ jobs:
 
   # Only this job may write, and it runs none of the repository's code.
   publish:
-    needs: [check, build]
+    needs: [check, seeds, build]
     runs-on: ubuntu-24.04
     timeout-minutes: 15
     permissions:

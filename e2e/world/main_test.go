@@ -33,7 +33,7 @@ var (
 const (
 	sampleSeeds = "1,3"
 	raceSeeds   = "1-12"
-	fixedSeeds  = "1-300"
+	fixedSeeds  = "1-100" // the release workflow runs coverageSeedsMin
 	// coverageSeedsMin is the number of seeds from which every generator must have succeeded.
 	coverageSeedsMin = 300
 	shrinkTriesMax   = 150

@@ -115,7 +115,7 @@ func printOverview(s *cli.Session, o *pb.GetOverviewResponse, repeating bool) er
 }
 
 // orUnavailable returns an overview, or one that only mentions err. A status is useful without the
-// health summary, as with an earlier release.
+// health summary.
 func orUnavailable(o *pb.GetOverviewResponse, err error) *pb.GetOverviewResponse {
 	if err == nil {
 		return o

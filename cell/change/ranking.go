@@ -39,8 +39,6 @@ type Row struct {
 	Gone  bool
 	// Probation is as in a tenant's Sample. Unoffered is set for an operation that no worker offers.
 	Probation, Unoffered bool
-	// Lost counts the attempts that a tenant has lately lost with dead workers.
-	Lost int
 
 	notable bool
 }

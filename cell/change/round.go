@@ -67,7 +67,6 @@ func (r *Report) without(unwanted func(Row) bool) *Report {
 func (t *Table) Begin(now cell.Instant, elapsed time.Duration) {
 	t.round = round{now: now, interval: intervalOf(elapsed), last: t.Report()}
 	t.workers.begin()
-	t.losses.begin(now)
 	for _, o := range t.operations { // order-free: entries are independent
 		o.sums = operationSums{}
 	}
@@ -122,8 +121,6 @@ func (t *Table) Tenant(id cell.TenantID, r *Record, s Sample) {
 
 	row := Row{Kind: Tenant, Name: string(id), Comparison: c, Probation: s.Probation}
 	row.dismissMix(&t.round.last.Total)
-	row.Lost, row.Size = t.losses.of(id)
-	row.Changed.addIf(Failed, row.Lost > 0 && c.Now[Failed] > max(0, c.Usual[Failed]))
 	t.round.rank(row, weight)
 
 	t.round.all.waiting += s.Waiting
@@ -143,14 +140,14 @@ func (r *round) suspects(subject *Record, s Sample) bool {
 }
 
 func (r *round) rank(row Row, weight float32) {
-	row.Size += weight * row.size(&r.last.Total, r.last.Capacity)
+	row.Size = weight * row.size(&r.last.Total, r.last.Capacity)
 
 	// These are known causes, which come before the rows of their victims.
 	known := row.Probation || row.Unoffered
 	if known {
 		row.Size++
 	}
-	r.ranking.add(&row, row.Changed != 0 || known || row.Lost > 0)
+	r.ranking.add(&row, row.Changed != 0 || known)
 }
 
 // Finish ends the round, in which the live workers had the given slots.
@@ -178,7 +175,7 @@ func (t *Table) Finish(slots int64) {
 
 	report.Workers, report.SmallHeld = t.workers.finish(r), t.workers.visit.smallHeld
 	report.Rows, report.Omitted = r.ranking.result()
-	report.Groups = t.workers.summarize(r.now, report.CapacityFell())
+	report.Groups = t.workers.visit.census.groups()
 	for _, g := range report.Groups {
 		report.Omitted[Worker] = max(0, report.Omitted[Worker]-int64(g.Workers))
 	}

@@ -19,7 +19,6 @@ type Table struct {
 	capacity   capacity
 	operations map[cell.Operation]*operation
 	workers    workers
-	losses     losses
 
 	began  cell.Instant // the first round with a job
 	ended  cell.Instant // when an attempt last ended, or none was running
@@ -61,10 +60,6 @@ func (t *Table) Ended(now cell.Instant, tenant *Record, a *Attempt) {
 		return
 	}
 
-	if a.Lost {
-		t.losses.add(now, a.Tenant)
-	}
-
 	t.total.end(a.Ran, failed)
 	t.ended = now
 	if o := t.operation(a.Operation, a.Tenant, operationsMax); o != nil {
@@ -103,7 +98,6 @@ func (t *Table) Forget(id cell.TenantID) {
 			(r.Kind == Operation && private(r.Name))
 	}
 
-	delete(t.losses.byTenant, id)
 	t.round.ranking.remove(named)
 	t.report = t.Report().without(named)
 	for name := range t.operations { // order-free: entries are independent

@@ -78,8 +78,6 @@ type worker struct {
 
 	fault       Fault
 	since, gone cell.Instant
-	// joined is when it appeared or returned, and left when the absence before that began.
-	joined, left cell.Instant
 }
 
 func minuteOf(now cell.Instant) int64 { return int64(now / cell.Instant(time.Minute)) }

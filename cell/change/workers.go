@@ -38,7 +38,6 @@ type workers struct {
 	names     map[string]int // the number of records with each
 	latest    latestAttempts
 	gone      int
-	turnover  Group // the latest replacement or absence
 
 	visit workerVisit
 }
@@ -73,9 +72,6 @@ func (t *Table) worker(id WorkerID) *worker {
 	}
 
 	w := &worker{Record: t.newRecord(), id: WorkerID{strings.Clone(id.Session), strings.Clone(id.Name)}}
-	if w.appeared {
-		w.joined = t.round.now
-	}
 	ws.bySession[w.id.Session] = w
 	ws.all = append(ws.all, w)
 	ws.names[w.id.Name]++
@@ -146,9 +142,6 @@ func (ws *workers) setGone(now cell.Instant, w *worker, gone bool) {
 		w.gone = now
 		ws.gone++
 	case !gone && w.gone != 0:
-		if now.Sub(w.gone) >= absenceMin {
-			w.left, w.joined = w.gone, now
-		}
 		w.gone = 0
 		ws.gone--
 	}
@@ -177,7 +170,6 @@ func (ws *workers) observe(r *round, w *worker, s *WorkerSample, o overdueJobs) 
 	row.Comparison = w.observe(r.interval, sample, w.fault != Healthy || s.Gone)
 	row.Now[Waiting], row.Usual[Waiting] = Unknown, Unknown
 
-	ws.visit.census.add(r.now, w, &row.Comparison)
 	w.pairs.fade(r.interval)
 	if r.now/cell.Instant(strangerPause) != r.previous()/cell.Instant(strangerPause) {
 		w.tenants = 0
@@ -188,6 +180,7 @@ func (ws *workers) observe(r *round, w *worker, s *WorkerSample, o overdueJobs) 
 		return
 	}
 
+	ws.visit.census.add(&row.Comparison)
 	found := WorkerFault{Row: row, ID: w.id, Slots: s.Running, Offer: s.Offer}
 	found.Fault = w.judge(&row.Comparison)
 	if s.Slowed {
@@ -239,7 +232,7 @@ func (ws *workers) conclude(r *round, w *worker, found WorkerFault) {
 // rank considers a worker for the report. Workers mostly reflect the jobs that they get, so their
 // changes count less than those of tenants and operations unless they have a fault.
 func (ws *workers) rank(r *round, w *worker, row Row) {
-	const faultSize, reflected, replaced = 4, 0.2, 0.01
+	const faultSize, reflected = 4, 0.2
 
 	if row.Fault == Healthy {
 		row.dismissMix(&r.last.Total)
@@ -249,12 +242,10 @@ func (ws *workers) rank(r *round, w *worker, row Row) {
 	switch {
 	case row.Fault != Healthy:
 		row.Size += faultSize
-	case (row.New || (row.Gone && !r.last.CapacityFell())) && ws.turnover.current(r.now):
-		return // its group has a row
 	case row.Gone && r.last.CapacityFell():
 		row.Size = 1 - r.last.Capacity/r.last.UsualCapacity
-	case row.Gone:
-		row.Size *= replaced
+	case row.Gone, row.New:
+		return // the overview's events name the workers that come and go
 	default:
 		row.Size *= reflected
 	}

@@ -40,8 +40,6 @@ func changesTo(r *change.Report, cell string) *pb.Changes {
 			c.State = row.Fault.String()
 		case row.Probation:
 			c.State = problem.ProbationState
-		case row.Lost > 0:
-			c.State = "lost " + display.Plural(row.Lost, "attempt") + " with dead workers"
 		case row.Unoffered:
 			c.State = problem.NoWorkerState
 		}
@@ -65,25 +63,14 @@ func changesTo(r *change.Report, cell string) *pb.Changes {
 func groupTo(g change.Group, cell string) *pb.Change {
 	const wholeScore = 0.5
 
-	m := &pb.Change{
+	state := "slower"
+	if g.Figure == change.Failed {
+		state = "failures"
+	}
+	return &pb.Change{
 		Kind: problem.WorkersRow, Cell: cell, Name: fmt.Sprintf("%d of %d", g.Workers, g.Of),
-		Score: wholeScore * float64(g.Workers) / float64(g.Of),
+		State: state, Score: wholeScore * float64(g.Workers) / float64(g.Of),
 	}
-
-	ago := display.Duration(max(time.Second, g.Ago.Round(time.Second))) + " ago"
-	switch g.Event {
-	case change.Replaced:
-		m.State = "replaced " + ago
-	case change.Returned:
-		m.State = "away for " + display.Duration(g.Absence.Round(time.Second)) + ", until " + ago
-	case change.Missing:
-		m.State = "gone since " + ago
-	case change.Slowed:
-		m.State = "slower"
-	case change.FailedMore:
-		m.State = "failures"
-	}
-	return m
 }
 
 func changeTo(kind, name string, c *change.Comparison) *pb.Change {

@@ -237,6 +237,6 @@ func testExplainNamesHeldSlots(t *testing.T) {
 	c.must(c.submit(c.createKey("--scope submit --tenant globex"), 1))
 
 	c.must(c.submit(string(c.ClientConfig("acme").Token), 100))
-	c.await(`Free slots are held in cell-a: \d for.*More slots`, "explain") // no job is late yet
+	c.await(`Held back: +\d of \d+ slots`, "status") // no job is late yet
 	c.await(`Free slots were held: \d for(?s:.*)more slots`, "explain", "explain acme")
 }

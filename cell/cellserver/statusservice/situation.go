@@ -25,6 +25,13 @@ const (
 	recordedCausesMax = 1000
 )
 
+// Short names for the API's roles.
+const (
+	noRole      = pb.PartyRole_PARTY_ROLE_UNSPECIFIED
+	harmed      = pb.PartyRole_PARTY_ROLE_HARMED
+	selfDelayed = pb.PartyRole_PARTY_ROLE_OWN_DOING
+)
+
 // Situation serves SituationService.
 type Situation struct{ service *Service }
 
@@ -110,36 +117,24 @@ func (h Situation) addParties(
 		}
 	}
 
-	for _, p := range seen.Nearest {
-		resp.Nearest = append(resp.Nearest, h.partyTo(&p, pb.PartyRole_PARTY_ROLE_UNSPECIFIED))
-	}
-
-	for _, p := range seen.OwnDoing {
-		resp.OwnDoing = append(resp.OwnDoing, h.partyTo(&p, pb.PartyRole_PARTY_ROLE_OWN_DOING))
-	}
-
-	for _, p := range seen.Floods {
-		resp.Floods = append(resp.Floods, h.partyTo(&p, pb.PartyRole_PARTY_ROLE_OWN_DOING))
-	}
-
+	resp.Nearest = h.partiesTo(seen.Nearest, noRole)
+	resp.OwnDoing = h.partiesTo(seen.OwnDoing, selfDelayed)
+	resp.Floods = h.partiesTo(seen.Floods, selfDelayed)
 	if surveyed != nil {
-		h.addObservations(resp, surveyed)
+		for _, p := range surveyed.observations {
+			resp.Observations = append(resp.Observations, proto.CloneOf(p))
+		}
+		resp.Backlogs = append(
+			h.partiesTo(surveyed.affected, harmed), h.partiesTo(surveyed.backlogs, noRole)...)
 	}
+
 	for _, p := range slices.Concat(ongoing, resp.Nearest, resp.OwnDoing, resp.Floods, resp.Backlogs) {
 		p.Problem = surveyed.problemOf(p.GetTenant())
 	}
 }
 
-func (h Situation) addObservations(resp *pb.GetSituationResponse, surveyed *surveyResult) {
-	for _, p := range surveyed.observations {
-		resp.Observations = append(resp.Observations, proto.CloneOf(p))
-	}
-	for _, p := range surveyed.affected {
-		resp.Backlogs = append(resp.Backlogs, h.partyTo(&p, pb.PartyRole_PARTY_ROLE_HARMED))
-	}
-	for _, p := range surveyed.backlogs {
-		resp.Backlogs = append(resp.Backlogs, h.partyTo(&p, pb.PartyRole_PARTY_ROLE_UNSPECIFIED))
-	}
+func (h Situation) partiesTo(parties []measure.Party, role pb.PartyRole) []*pb.Party {
+	return wire.Each(parties, func(p measure.Party) *pb.Party { return h.partyTo(&p, role) })
 }
 
 func (h Situation) incidentTo(inc *measure.Incident) *pb.Incident {
@@ -165,7 +160,7 @@ func (h Situation) incidentTo(inc *measure.Incident) *pb.Incident {
 	listed := map[cell.Lane]bool{}
 	for _, p := range inc.Affected {
 		listed[p.Lane] = true
-		affected = append(affected, h.partyTo(&p, pb.PartyRole_PARTY_ROLE_HARMED))
+		affected = append(affected, h.partyTo(&p, harmed))
 	}
 
 	for _, p := range inc.Holders {
@@ -174,9 +169,9 @@ func (h Situation) incidentTo(inc *measure.Incident) *pb.Incident {
 		case p.Lane.Tenant == inc.Neighbour:
 			causes = append(causes, h.partyTo(&p, pb.PartyRole_PARTY_ROLE_CAUSE))
 		case p.Now.Broken && p.Now.Cause.Own():
-			others = append(others, h.partyTo(&p, pb.PartyRole_PARTY_ROLE_OWN_DOING))
+			others = append(others, h.partyTo(&p, selfDelayed))
 		case !p.Now.Broken:
-			others = append(others, h.partyTo(&p, pb.PartyRole_PARTY_ROLE_UNSPECIFIED))
+			others = append(others, h.partyTo(&p, noRole))
 		}
 	}
 

@@ -99,3 +99,12 @@ func TestTheLastIncidentCountsThoseThatOverlap(t *testing.T) {
 		}
 	}
 }
+
+func TestATenantsOwnWorkerIsNotDenied(t *testing.T) {
+	c := sharingCell("a").withoutWorkers()
+	c.Cell.Workers = 1 // it has none of the cell's slots
+
+	if got := overviewOf(c).Verdict.Headline; strings.Contains(got, "no worker") {
+		t.Error(got)
+	}
+}

@@ -38,7 +38,6 @@ func (p *page) addHealth(o *pb.GetOverviewResponse) {
 
 	for _, x := range conditions.GetProblems() {
 		p.addProblem(x, o.GetTime())
-		p.addCommand("Next", x.GetCommand())
 		if problem.Abridged(x) && x.GetSeverity() != problem.Note {
 			p.addCommand("List", problem.ListCommand(x))
 		}
@@ -69,7 +68,6 @@ func (s Style) TenantHealth(m *pb.GetTenantHealthResponse) string {
 	p, h := &page{Style: s}, m.GetHealth()
 	for _, x := range h.GetProblems() {
 		p.addProblem(x, nil)
-		p.addCommand("Next", x.GetCommand())
 	}
 	if h.GetOmitted() > 0 {
 		p.addOmitted(h.GetOmitted())
@@ -97,17 +95,22 @@ func (p *page) addProblem(x *pb.Problem, now *timestamppb.Timestamp) {
 	}
 	p.indented("  ", plain, x.GetDetail())
 	p.indented("  ", plain, x.GetAdvice())
+	p.addCommand("Next", x.GetCommand())
 }
 
 func (p *page) addOmitted(n int64) {
 	p.say(plain, display.Count(n, "smaller problem is", "smaller problems are")+" not shown.")
 }
 
-// addCommand adds a command on one line, so that it can be copied. The flags go first, because the
-// command may end with "--" and its arguments.
+// addCommand adds a command on one line, so that it can be copied.
 func (p *page) addCommand(label, command string) {
 	if command != "" {
-		command = strings.Replace(command, "fairlead", "fairlead"+p.Flags, 1)
-		p.lines = append(p.lines, "  "+label+": "+display.Line(command))
+		p.lines = append(p.lines, "  "+label+": "+display.Line(WithFlags(command, p.Flags)))
 	}
+}
+
+// WithFlags directs a fairlead command to a server; see [Style.Flags]. The flags go first, because the
+// command may end with "--" and its arguments.
+func WithFlags(command, flags string) string {
+	return strings.Replace(command, "fairlead", "fairlead"+flags, 1)
 }

@@ -3,7 +3,6 @@ package incidentview
 import (
 	"fmt"
 	"math"
-	"strings"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -67,12 +66,8 @@ func (r *report) trialTime(t *timestamppb.Timestamp) string {
 // wrapped, so that they can be pasted.
 func (r *report) commands(m *pb.Remedy) {
 	for _, line := range m.GetCommands() {
-		switch rest, ours := strings.CutPrefix(line, "fairlead "); {
-		case !ours || line == m.GetWorkers().GetCommand():
-		case strings.Contains(line, " -- "):
-			line = "fairlead" + r.Flags + " " + rest
-		default:
-			line += r.Flags
+		if line != m.GetWorkers().GetCommand() { // which is the operator's own
+			line = WithFlags(line, r.Flags)
 		}
 		r.lines = append(r.lines, "    "+r.paint(yellow, display.Line(line)))
 	}
@@ -99,25 +94,9 @@ func (r *report) remedies() {
 
 		r.heading("")
 		r.indented("  ", bold, m.GetTitle())
-		r.indented("    ", plain, r.spells(m)+" "+r.ending(m))
-		r.indented("    ", plain, r.outcome(m)+" "+m.GetDetail())
+		r.indented("    ", plain, r.ending(m)+". "+r.outcome(m)+" "+m.GetDetail())
 		r.commands(m)
 	}
-}
-
-// spells draws the simulated period as a bar that is filled where jobs are late.
-func (r *report) spells(m *pb.Remedy) string {
-	const width = 24
-	from := r.GetTrialFrom().AsTime()
-	step := r.GetTrialTo().AsTime().Sub(from)/width + 1
-	cells := []rune(strings.Repeat("░", width))
-	for _, s := range m.GetSpells() {
-		last := min(width-1, s.GetEndTime().AsTime().Sub(from)/step)
-		for i := max(0, s.GetStartTime().AsTime().Sub(from)/step); i <= last; i++ {
-			cells[i] = '█'
-		}
-	}
-	return string(cells)
 }
 
 func (r *report) ending(m *pb.Remedy) string {
@@ -125,7 +104,7 @@ func (r *report) ending(m *pb.Remedy) string {
 	case len(m.GetSpells()) == 0:
 		return "SLOs met throughout"
 	case m.GetKeptTime() == nil:
-		return "still late " + r.trialTime(r.GetTrialTo())
+		return "Still late " + r.trialTime(r.GetTrialTo())
 	default:
 		return "SLOs met again " + r.trialTime(m.GetKeptTime())
 	}
@@ -153,7 +132,7 @@ func (r *report) outcome(m *pb.Remedy) string {
 	return text + "."
 }
 
-// history shows slot use over time and the incident's events.
+// history shows slot use over time.
 func (r *report) history() {
 	r.heading(fmt.Sprintf("Slot use in %s from %s to %s",
 		r.GetCell(), r.clock(r.GetFrom()), r.clock(r.GetTo())))
@@ -177,8 +156,4 @@ func (r *report) history() {
 	line("cause", (*pb.SlotsHeld).GetCause)
 	line("affected", (*pb.SlotsHeld).GetHarmed)
 	line("others", (*pb.SlotsHeld).GetOthers)
-
-	for _, e := range r.GetIncident().GetEvents() {
-		r.indented("  ", plain, r.clock(e.GetTime())+" "+e.GetText())
-	}
 }

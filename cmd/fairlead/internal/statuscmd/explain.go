@@ -14,6 +14,7 @@ import (
 	"github.com/fairlead/fairlead/cell/lib/text/display"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
+	"github.com/fairlead/fairlead/cmd/fairlead/internal/incidentview"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/problem"
@@ -190,8 +191,10 @@ type explanation struct {
 	// Summary says that nothing is delayed, or gives the state of the subject.
 	Summary  string    `json:"summary,omitempty"`
 	Findings []finding `json:"findings"`
-	// Problems lists the other problems of the system or the tenant, worst first.
+	// Problems lists the problems of the system or the tenant, other than late jobs.
 	Problems []problemLine `json:"problems,omitempty"`
+	// Workers names the workers that have lately joined, left or fallen silent, if any have.
+	Workers string `json:"workers,omitempty"`
 	// Omitted is the number of findings and problems that did not fit.
 	Omitted int `json:"omitted,omitempty"`
 	// Changes is the API's message, in its JSON form.
@@ -222,7 +225,10 @@ type finding struct {
 
 type problemLine struct {
 	Summary string `json:"summary"`
+	Advice  string `json:"advice,omitempty"`
 	Command string `json:"command,omitempty"`
+
+	kind pb.ProblemKind
 }
 
 // The limits that keep the output on one screen. The rest is counted.
@@ -246,14 +252,20 @@ func (e *explanation) addProblem(p *pb.Problem) {
 	}
 
 	if len(e.Problems) < problemsMax {
-		e.Problems = append(e.Problems, problemLine{summary, p.GetCommand()})
+		e.Problems = append(e.Problems, problemLine{summary, p.GetAdvice(), p.GetCommand(), p.GetKind()})
 	} else {
 		e.Omitted++
 	}
 }
 
 func (e *explanation) print(s *cli.Session) error {
-	blocks, name := []output.Block{output.Text(display.Line(e.Summary))}, "none"
+	// As on the other screens, the facts come first, because they may explain the delays.
+	var facts output.Fields
+	for _, p := range e.Problems {
+		facts.Line("Problem", wrapped(s, p.Summary, p.Advice)+commandLine(s, p.Command))
+	}
+
+	blocks, name := []output.Block{output.Text(display.Line(e.Summary)), facts}, "none"
 	for i, f := range e.Findings {
 		var desc output.Fields
 		desc.Line("Jobs", f.Jobs)
@@ -271,9 +283,6 @@ func (e *explanation) print(s *cli.Session) error {
 	}
 
 	var rest output.Fields
-	for _, p := range e.Problems {
-		rest.Line("Problem", wrapped(s, p.Summary)+commandLine(s, p.Command))
-	}
 	if e.Omitted > 0 {
 		rest.Linef("Not shown", "%d more; see %s", e.Omitted, s.Suggest("status"))
 	}
@@ -287,7 +296,8 @@ func (e *explanation) print(s *cli.Session) error {
 			return err
 		}
 	}
-	blocks = slices.Concat(blocks, []output.Block{rest}, changeBlocks(e.changes, e.severalCells))
+	blocks = slices.Concat(blocks, []output.Block{rest, output.Text(display.Line(e.Workers))},
+		changeBlocks(e.changes, e.severalCells))
 	return s.Out.Result(name, e, blocks...)
 }
 
@@ -302,8 +312,7 @@ func wrapped(s *cli.Session, paragraphs ...string) output.Text {
 	return output.Text(strings.Join(lines, "\n"))
 }
 
-// commandLine returns a further line with a command that can be copied, or nothing. The flags go
-// first, because the command may end with "--" and its arguments.
+// commandLine returns a further line with a command that can be copied, or nothing.
 func commandLine(s *cli.Session, command string) output.Text {
 	if command == "" {
 		return ""
@@ -311,5 +320,5 @@ func commandLine(s *cli.Session, command string) output.Text {
 
 	// The command names its own tenant.
 	flags := strings.Replace(s.TargetText(), " --tenant "+display.ShellWord(s.Tenant.ID), "", 1)
-	return output.Text("\n" + display.Line(strings.Replace(command, "fairlead", "fairlead"+flags, 1)))
+	return output.Text("\n" + display.Line(incidentview.WithFlags(command, flags)))
 }

@@ -45,12 +45,28 @@ func findingOf(a cause.Account, tenant, in, job string) finding {
 	return f
 }
 
-// lateJobs describes the late jobs of one or more tenants. The waits are those of the first.
+// lateJobs describes the late jobs of one or more tenants, of which it names the first.
 type lateJobs struct {
-	tenant, cell, who string
-	class             pb.Class
-	count             int64
-	oldest, target    *durationpb.Duration
+	tenant, cell   string
+	class          pb.Class
+	tenants, count int64
+	oldest, target *durationpb.Duration // of the tenant that is furthest beyond its target now
+}
+
+func lateJobsOf(parties []*pb.Party) (late lateJobs) {
+	for i, p := range parties {
+		if i == 0 {
+			late.tenant, late.cell, late.class = p.GetTenant(), p.GetCell(), p.GetClass()
+		}
+
+		beyond := p.GetWaitNow().AsDuration() - p.GetPromised().AsDuration()
+		if i == 0 || (beyond >= 0 && beyond > late.oldest.AsDuration()-late.target.AsDuration()) {
+			late.oldest, late.target = p.GetWaitNow(), p.GetPromised()
+		}
+		late.tenants++
+		late.count += p.GetLateJobs()
+	}
+	return late
 }
 
 // lateFinding returns the finding for an account. Unless the jobs wait for slots, one of them adds
@@ -61,7 +77,8 @@ func (e *explainer) lateFinding(
 	f := findingOf(a, late.tenant, late.cell, "")
 	f.Evidence = append(f.Evidence, m.GetEvidence()...)
 	f.Jobs = fmt.Sprintf("%s of %s missed the %s target of %s; ", display.Plural(late.count, "job"),
-		late.who, cli.ClassText(late.class), output.ProtoDuration(late.target))
+		display.Tenants(late.tenant, late.tenants), cli.ClassText(late.class),
+		output.ProtoDuration(late.target))
 	if !problem.Overdue(late.oldest.AsDuration(), late.target.AsDuration()) {
 		f.Jobs += "none is overdue now"
 		f.Next = "No action is needed unless the delay returns."

@@ -59,7 +59,7 @@ func operationSummary(name string, waiting, leased int64) string {
 
 // addOverviewOf adds the problems and the changes that concern an operation. o may be nil.
 func (e *explainer) addOverviewOf(operation string, o *pb.GetOverviewResponse) {
-	problems := slices.DeleteFunc(o.GetHealth().GetProblems(), func(p *pb.Problem) bool {
+	problems := slices.DeleteFunc(e.problemsOf(o).GetProblems(), func(p *pb.Problem) bool {
 		return p.GetName() != operation
 	})
 	e.addProblems(&pb.Health{Problems: problems})

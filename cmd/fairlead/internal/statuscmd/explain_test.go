@@ -8,6 +8,8 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/fairlead/fairlead/cell/cause"
+	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
+	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/problem"
 )
@@ -25,16 +27,19 @@ func TestOnePauseIsOneFinding(t *testing.T) {
 	}
 }
 
-func TestThrottlingHasTheCommandOfItsProblem(t *testing.T) {
-	const want = "fairlead operation resume sms"
+func TestAnOutageHasTheFiguresOfTheStatus(t *testing.T) {
+	failing := func(summary string) []*pb.Problem {
+		return []*pb.Problem{{Kind: problem.FailingJobs, Name: "mail", Summary: summary}}
+	}
+	o := &pb.GetOverviewResponse{
+		Health:  &pb.Health{Problems: failing("518 of 2,321")},
+		Workers: &pb.WorkerSummary{}, Conditions: failing("161 of 177"),
+	}
 
-	var x explainer
-	x.add(finding{operation: "sms", Reason: "throttled", Evidence: []string{"sms is paused."}, Command: "fairlead top"})
-	x.addProblems(&pb.Health{Problems: []*pb.Problem{
-		{Kind: problem.Throttled, Name: "sms", Command: want},
-	}})
-	if got := x.Findings[0].Command; got != want || len(x.Problems) > 0 {
-		t.Errorf("got %q and the problems %v, want only %q", got, x.Problems, want)
+	x := explainer{s: &cli.Session{Out: &output.Printer{Format: output.FormatTable}}}
+	x.addOverviewOf("mail", o)
+	if len(x.Problems) != 1 || x.Problems[0].Summary != "161 of 177" {
+		t.Errorf("got %+v, want the last minute's figures", x.Problems)
 	}
 }
 
@@ -53,7 +58,7 @@ func TestRetriesOfAFailingOperationAreNotNobodysFault(t *testing.T) {
 }
 
 func TestWaitingJobsAreNotSaidToBeOnTime(t *testing.T) {
-	for waiting, want := range map[int64]string{0: "No job is late.", 44: "44 jobs are waiting."} {
+	for waiting, want := range map[int64]string{0: "No job is late", 44: "44 jobs are waiting"} {
 		o := &pb.GetOverviewResponse{Cells: []*pb.CellOverview{{Waiting: waiting}, {}}}
 		if got := waitingText(o); got != want {
 			t.Errorf("got %q, want %q", got, want)
@@ -61,17 +66,16 @@ func TestWaitingJobsAreNotSaidToBeOnTime(t *testing.T) {
 	}
 }
 
-// Another tenant's pause of the operation, or a cell of an earlier release, has that command.
-func TestProbationDoesNotTakeTheCommandToResume(t *testing.T) {
-	const want = "fairlead job list"
+func TestAProblemAndAFindingKeepTheirOwnCommands(t *testing.T) {
+	const list, resume = "fairlead job list", "fairlead operation resume pdf"
 
 	var x explainer
-	x.add(finding{Reason: "probation", operation: "pdf", Command: want})
+	x.add(finding{Reason: "probation", operation: "pdf", Command: list})
 	x.addProblems(&pb.Health{Problems: []*pb.Problem{
-		{Kind: problem.Throttled, Name: "pdf", Command: "fairlead operation resume pdf"},
+		{Kind: problem.Throttled, Name: "pdf", Command: resume},
 	}})
-	if got := x.Findings[0].Command; got != want || len(x.Problems) > 0 {
-		t.Errorf("got %q and the problems %v, want only %q", got, x.Problems, want)
+	if x.Findings[0].Command != list || len(x.Problems) != 1 || x.Problems[0].Command != resume {
+		t.Errorf("got %+v and %+v", x.Findings, x.Problems)
 	}
 }
 
@@ -137,5 +141,25 @@ func TestAFindingReadsFieldsAndNotSentences(t *testing.T) {
 	if f.Wait != "own jobs 62 s, silent workers 40 s" || f.Next != a.Mitigation("") ||
 		f.Responsible != "the tenant and the platform" {
 		t.Errorf("got %+v", f)
+	}
+}
+
+func TestAFindingNeedsActionWhileAnyOfItsTenantsIsOverdue(t *testing.T) {
+	party := func(tenant string, wait time.Duration) *pb.Party {
+		return &pb.Party{
+			Tenant: tenant, Role: pb.PartyRole_PARTY_ROLE_HARMED, Promised: durationpb.New(time.Second),
+			WaitNow: durationpb.New(wait), Delay: &pb.DelayAccount{Reason: "too_few_workers"},
+		}
+	}
+	parties := []*pb.Party{party("recovered", 0), party("waiting", time.Minute)}
+
+	var x explainer
+	for _, f := range []finding{
+		x.partyFinding(t.Context(), parties...),
+		x.incidentFinding(t.Context(), &pb.Incident{Parties: parties, Delay: parties[0].Delay}),
+	} {
+		if !strings.Contains(f.Jobs, "the oldest has waited 1m") {
+			t.Errorf("got %q, and the advice %q", f.Jobs, f.Next)
+		}
 	}
 }

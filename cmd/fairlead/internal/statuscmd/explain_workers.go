@@ -28,42 +28,19 @@ func (e *explainer) noteWorkersKey(ctx context.Context) {
 	defer cancel()
 	o, _ := e.s.Incidents.GetOverview(ctx, &pb.GetOverviewRequest{})
 	key := problem.WorkersKey(o.GetHealth())
+	if key == nil {
+		return
+	}
 
 	for i := range e.Findings {
-		if f := &e.Findings[i]; key != nil && lacksWorkers(*f) {
+		if f := &e.Findings[i]; lacksWorkers(*f) {
 			f.Evidence = slices.Insert(f.Evidence, 0, key.GetSummary())
 			f.Next, f.Command, f.Then = key.GetDetail(), key.GetCommand(), ""
 		}
 	}
-}
-
-// heldSlotsText returns further sentences for the summary if jobs that are not late wait beside
-// slots that are held free. It examines the cell with the largest such backlog.
-func (e *explainer) heldSlotsText(ctx context.Context, o *pb.GetOverviewResponse) string {
-	var busiest *pb.CellOverview
-	for _, c := range o.GetCells() {
-		hasFreeSlots := problem.UsedSlots(c) < c.GetSlots()
-		if hasFreeSlots && c.GetWaiting() > busiest.GetWaiting() {
-			busiest = c
+	for i := range e.Problems {
+		if p := &e.Problems[i]; p.kind == problem.NoWorker {
+			p.Command = key.GetCommand()
 		}
 	}
-	if busiest == nil {
-		return ""
-	}
-
-	ctx, cancel := context.WithTimeout(cli.ForCell(ctx, busiest.GetCell()), cli.CellTimeout)
-	defer cancel()
-	status, _ := e.s.Status.GetStatus(ctx, &pb.GetStatusRequest{LanesMax: 1}) // nil holds none
-
-	free := busiest.GetSlots() - busiest.GetUsedInteractive() - busiest.GetUsedBatch()
-	for _, h := range status.GetHeadroom() {
-		held := cause.Held{
-			Short: int32(h.GetShort()), Quiet: int32(h.GetQuiet()), Reserved: int32(h.GetReserved()),
-		}
-		if held.Explains(float64(free)) {
-			return " Free slots are held in " + busiest.GetCell() + ": " + held.Text() +
-				". More slots would drain the backlog sooner."
-		}
-	}
-	return ""
 }

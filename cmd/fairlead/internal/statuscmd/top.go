@@ -108,8 +108,7 @@ func printOverview(s *cli.Session, o *pb.GetOverviewResponse, repeating bool) er
 
 	_, err := io.WriteString(s.Out.Out, incidentStyle(s.App).Overview(o))
 	if next := o.GetVerdict().GetNext(); next != "" && problem.Warnings(o) == nil {
-		// The flags go first, because the command may end with "--" and its arguments.
-		s.Hintf("%s", strings.Replace(next, "fairlead", "fairlead"+s.TargetText(), 1))
+		s.Hintf("%s", incidentview.WithFlags(next, s.TargetText()))
 	}
 	return err
 }

@@ -12,11 +12,10 @@ import (
 	"github.com/fairlead/fairlead/cell/sim/remedy"
 	"github.com/fairlead/fairlead/cell/sim/replay"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
-	"github.com/fairlead/fairlead/proto/wire"
 )
 
 func overload() *pb.Incident {
-	return &pb.Incident{Cell: "cell-a", Cause: "too_few_workers", StartTime: wire.Time(began)}
+	return &pb.Incident{Cell: "cell-a", Cause: "too_few_workers", StartTime: stamp(began)}
 }
 
 // forecastOfOverload has jobs that are all late already, and that six more workers would finish.
@@ -102,7 +101,7 @@ func TestAnIncidentWithinOneMinuteHasOneTime(t *testing.T) {
 		25 * time.Second: "At 08:00:", time.Minute: "From 08:00 to 08:01:",
 	} {
 		f := forecastOfOverload()
-		f.Scene.Time, f.Incident.EndTime = began.Add(time.Hour), wire.Time(began.Add(length))
+		f.Scene.Time, f.Incident.EndTime = began.Add(time.Hour), stamp(began.Add(length))
 		if got := f.Report(f.Scene.Time).Verdict.Mark; !strings.HasPrefix(got, want) {
 			t.Errorf("got %q, want %q", got, want)
 		}
@@ -113,7 +112,7 @@ func TestFlagsAreOfferedOnlyIfTheySelectAnotherIncident(t *testing.T) {
 	for want, other := range map[string]*pb.Incident{
 		"Other incident in cell-a:":             {Cell: "cell-a"},
 		"Other incident (--cell cell-b):":       {Cell: "cell-b"},
-		"Other incident (--cell cell-a --until": {Cell: "cell-a", EndTime: wire.Time(began)},
+		"Other incident (--cell cell-a --until": {Cell: "cell-a", EndTime: stamp(began)},
 	} {
 		got := forecastOfOverload().Report(began, other).Verdict.Notes[0]
 		if !strings.HasPrefix(got, want) {

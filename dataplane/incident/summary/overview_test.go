@@ -9,7 +9,6 @@ import (
 
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/problem"
-	"github.com/fairlead/fairlead/proto/wire"
 )
 
 func TestOverview(t *testing.T) {
@@ -91,9 +90,9 @@ fairlead tenant update --weight 2 -- -x`
 }
 
 func TestTheLastIncidentCountsThoseThatOverlap(t *testing.T) {
-	last := &pb.Incident{StartTime: wire.Time(began), EndTime: wire.Time(began.Add(time.Minute))}
+	last := &pb.Incident{StartTime: stamp(began), EndTime: stamp(began.Add(time.Minute))}
 	for end, overlaps := range map[time.Duration]bool{-time.Second: false, time.Second: true} {
-		got := LastIncident([]*pb.Incident{last, {EndTime: wire.Time(began.Add(end))}})
+		got := LastIncident([]*pb.Incident{last, {EndTime: stamp(began.Add(end))}})
 		if strings.Contains(got, "1 other incident") != overlaps {
 			t.Errorf("beside one that ended after %v: %s", end, got)
 		}

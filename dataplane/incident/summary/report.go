@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/cause"
@@ -17,7 +18,6 @@ import (
 	"github.com/fairlead/fairlead/cell/sim/replay"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/problem"
-	"github.com/fairlead/fairlead/proto/wire"
 )
 
 // forecastAgeMax is the age beyond which a forecast's numbers get a caveat. A large simulation
@@ -42,6 +42,13 @@ type Findings struct {
 	Caveats     []string
 }
 
+func stamp(t cell.Instant) *timestamppb.Timestamp {
+	if t == 0 {
+		return nil
+	}
+	return timestamppb.New(t.Time())
+}
+
 func (f *Findings) clock(t cell.Instant) string { return Clock(f.Scene.Time.Time(), t.Time()) }
 
 func (f *Findings) sharesWorkers() bool { return f.Current.GetWorkersShared() > 0 }
@@ -50,7 +57,7 @@ func (f *Findings) sharesWorkers() bool { return f.Current.GetWorkersShared() > 
 func (f *Findings) Recorded() *pb.Incident {
 	top := f.Affected[0]
 	x := &pb.Incident{
-		Cell: f.Cell, Class: pb.Class(top.ID.Class), OnsetTime: wire.Time(f.Observed.From),
+		Cell: f.Cell, Class: pb.Class(top.ID.Class), OnsetTime: stamp(f.Observed.From),
 		Cause: f.Cause.Category().String(), Neighbour: string(f.Neighbour),
 		Delay: problem.DelayTo(cause.Account{Diagnosis: f.Diagnosis.Diagnosis}, true),
 		Slots: int64(math.Round(remedy.While(top, &f.Observed.Slots))),
@@ -79,7 +86,7 @@ func (f *Findings) Recorded() *pb.Incident {
 	}
 
 	x.TenantsHarmed = int64(len(tenants))
-	x.StartTime, x.EndTime = wire.Time(first), wire.Time(last)
+	x.StartTime, x.EndTime = stamp(first), stamp(last)
 	describe(x)
 	return x
 }
@@ -127,7 +134,7 @@ func NoIncident(o *pb.GetOverviewResponse, from, to cell.Instant) *pb.GetInciden
 		State: Kept, Headline: "No incident of late jobs is on record.",
 		Lead: "No tenant missed its SLO, except because of its own backlog, a limit or a pause.",
 	}
-	r := &pb.GetIncidentResponse{From: wire.Time(from), To: wire.Time(to), Verdict: v}
+	r := &pb.GetIncidentResponse{From: stamp(from), To: stamp(to), Verdict: v}
 	v.Mark = "No incident " + periodText(o.Time.AsTime(), r)
 
 	for _, c := range o.Cells {
@@ -154,7 +161,7 @@ func (f *Findings) Report(now cell.Instant, others ...*pb.Incident) *pb.GetIncid
 	}
 
 	r := &pb.GetIncidentResponse{
-		Cell: f.Cell, From: wire.Time(f.Observed.From), To: wire.Time(f.Observed.To), Incident: x,
+		Cell: f.Cell, From: stamp(f.Observed.From), To: stamp(f.Observed.To), Incident: x,
 		Series: f.series(), Caveats: f.Doubts(), Verdict: &pb.Verdict{
 			State: Late, Headline: x.Summary, Lead: x.Explanation,
 			Mark: fmt.Sprintf("%s: %s of %s late",
@@ -182,7 +189,7 @@ func (f *Findings) Report(now cell.Instant, others ...*pb.Incident) *pb.GetIncid
 		r.Remedies = append(r.Remedies, f.remedy(each))
 	}
 
-	r.Forecast, r.TrialFrom, r.TrialTo = f.Work.Forecast, wire.Time(f.Work.From), wire.Time(c.Until)
+	r.Forecast, r.TrialFrom, r.TrialTo = f.Work.Forecast, stamp(f.Work.From), stamp(c.Until)
 	r.Method = fmt.Sprintf("The recorded jobs from %s to %s were replayed with each mitigation in "+
 		"place from the start.", f.clock(f.Work.From), f.clock(c.Until))
 	if r.Forecast {
@@ -206,7 +213,7 @@ func (f *Findings) series() []*pb.SlotsHeld {
 	var steps []*pb.SlotsHeld
 	at := o.From
 	for i, slots := range o.Slots {
-		s := &pb.SlotsHeld{StartTime: wire.Time(at), Slots: float64(slots)}
+		s := &pb.SlotsHeld{StartTime: stamp(at), Slots: float64(slots)}
 		for _, l := range o.Lanes {
 			switch held := float64(l.Held[i]); {
 			case l.ID.Tenant == f.Neighbour:

@@ -10,7 +10,6 @@ import (
 	"github.com/fairlead/fairlead/cell/sim/replay"
 	"github.com/fairlead/fairlead/cell/tenancy"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
-	"github.com/fairlead/fairlead/proto/wire"
 )
 
 const began = cell.Instant(500_000 * time.Hour)
@@ -77,7 +76,7 @@ func TestARecordedTenantCountsOnceForBothClasses(t *testing.T) {
 // A backlog can outlast its incident, as its tenant's own.
 func TestAPastIncidentDoesNotSayThatItsBacklogIsGone(t *testing.T) {
 	x := overload()
-	x.EndTime, x.LateJobs = wire.Time(began.Add(25*time.Second)), 556
+	x.EndTime, x.LateJobs = stamp(began.Add(25*time.Second)), 556
 	describe(x)
 
 	if !strings.HasSuffix(x.Summary, "started late or were overdue in cell-a, within 25 s.") ||

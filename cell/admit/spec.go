@@ -218,6 +218,16 @@ func span(field string, d, lowest, highest time.Duration) error {
 	return nil
 }
 
+// RetryTimeout returns a *cell.FieldError unless a job could have been submitted with the execution
+// timeout that a retry asks for.
+func RetryTimeout(field string, d time.Duration) error {
+	if d < ExecutionMin || d > ExecutionMax {
+		return cell.Invalidf(field, "use a value in that range, or none to keep the job's timeout",
+			"is %v, outside %v to %v", d, ExecutionMin, ExecutionMax)
+	}
+	return nil
+}
+
 // Batch returns a *cell.FieldError unless a list in a request has at least one element and at most
 // BatchMax.
 func Batch(field string, n int) error {

@@ -260,7 +260,10 @@ func TestFrozenJobKeepsEveryField(t *testing.T) {
 		f.Spec.Retry.AttemptsMax = 9
 		x.must(f)
 		x.must(&engine.CancelFact{ID: f.ID, Tenant: f.Tenant})
-		x.must(&engine.RetryFact{ID: f.ID, Tenant: f.Tenant, KeepConditions: true, Timed: true})
+		x.must(&engine.RetryFact{
+			ID: f.ID, Tenant: f.Tenant, KeepConditions: true, Timed: true,
+			Overrides: engine.RetryOverrides{ExecutionTimeout: 7 * time.Minute},
+		})
 		x.must(&engine.GrantFact{ID: f.ID, Units: "\x01a\x02", Lease: engine.Lease{
 			Session: "s", Worker: "w", Sequence: 3, Duration: 4, Charged: 5,
 			Channel: engine.ChannelReport, Tier: 2, Waited: "\x01\x02",

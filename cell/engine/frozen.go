@@ -149,6 +149,7 @@ func (j *Job) frozenFields(w *wire, sp *Spec) {
 	j.meteringEnd(w)
 	j.carryoverEnd(w)
 	j.retriesEnd(w)
+	j.timeoutEnd(w)
 	w.partOf(string(m.history), &j.Error)
 }
 

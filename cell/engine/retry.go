@@ -29,9 +29,18 @@ type Retries struct {
 	Last cell.Instant
 	// Finished is the total time that the job spent finished, which is no part of its wait.
 	Finished time.Duration
+	// Timeout is the last change of the job's execution timeout. It needs cell.Level15.
+	Timeout TimeoutChange
 }
 
-// retriesEnd encodes the Retries in a job's record.
+// TimeoutChange records that a retry replaced a job's execution timeout. The zero value means none.
+type TimeoutChange struct {
+	Previous time.Duration
+	// Attempt is the first attempt with the new timeout.
+	Attempt int32
+}
+
+// retriesEnd encodes the times of Retries in a job's record.
 func (p *Progress) retriesEnd(w *wire) {
 	m := p.Metering()
 	signed(w, &m.Retries.Last)
@@ -41,12 +50,24 @@ func (p *Progress) retriesEnd(w *wire) {
 	}
 }
 
-// RetryOverrides are the conditions that the caller removes from a retried job.
+// timeoutEnd encodes the TimeoutChange in a job's record.
+func (p *Progress) timeoutEnd(w *wire) {
+	m := p.Metering()
+	signed(w, &m.Retries.Timeout.Previous)
+	signed(w, &m.Retries.Timeout.Attempt)
+	if w.reading {
+		p.setMetering(m)
+	}
+}
+
+// RetryOverrides are the conditions of a retried job that the caller removes or replaces.
 type RetryOverrides struct {
 	// Now removes the delay, the wait for dependencies and the schedule's overlap key.
 	Now bool
 	// DropDeadline removes the deadline.
 	DropDeadline bool
+	// ExecutionTimeout replaces the job's, unless it is 0. It needs cell.Level15.
+	ExecutionTimeout time.Duration
 }
 
 // OverlapKey returns the concurrency key of the jobs of a schedule that forbids overlap. The
@@ -60,9 +81,10 @@ func IsOverlapKey(k cell.ConcurrencyKey) bool {
 	return strings.HasPrefix(k.Key, cell.OverlapKeyPrefix)
 }
 
-// Apply removes the overridden conditions from a copy of a job's spec. It does not write to
-// anything that the copy shares with the job.
+// Apply overrides the conditions in a copy of a job's spec. It does not write to anything that the
+// copy shares with the job.
 func (o RetryOverrides) Apply(sp *Spec) {
+	sp.ExecutionTimeout = cmp.Or(o.ExecutionTimeout, sp.ExecutionTimeout)
 	if o.DropDeadline {
 		sp.Deadline = 0
 	}
@@ -84,7 +106,11 @@ func (s *State) applyRetry(f *RetryFact) Result {
 	j := s.Job(f.ID)
 	retries := j.Metering().Retries
 	if f.Timed {
-		retries = Retries{Last: s.time, Finished: retries.Finished + s.time.Sub(j.Finished)}
+		retries.Last = s.time
+		retries.Finished += s.time.Sub(j.Finished)
+	}
+	if timeout := f.Overrides.ExecutionTimeout; timeout != 0 && timeout != j.Spec.ExecutionTimeout {
+		retries.Timeout = TimeoutChange{Previous: j.Spec.ExecutionTimeout, Attempt: j.Attempt + 1}
 	}
 
 	s.touch(j)

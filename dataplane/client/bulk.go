@@ -74,9 +74,13 @@ func (c *Client) RetryAllWith(
 		return Changed{}, err
 	}
 
-	req := &pb.RetryJobsRequest{Filter: f.message(), Now: o.Now, DropDeadline: o.DropDeadline}
+	service := c.retryService(o)
+	req := &pb.RetryJobsRequest{
+		Filter: f.message(), Now: o.Now, DropDeadline: o.DropDeadline,
+		ExecutionTimeout: durationProto(o.ExecutionTimeout),
+	}
 	return changeAll(progress, func(sum *Changed) (more bool, err error) {
-		answer, err := call(ctx, c, c.service.RetryJobs, req)
+		answer, err := call(ctx, c, service.RetryJobs, req)
 		if err != nil {
 			return false, err
 		}

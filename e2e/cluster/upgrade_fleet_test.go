@@ -2,8 +2,10 @@ package cluster
 
 import (
 	"context"
+	"fmt"
 	"os/exec"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -57,4 +59,29 @@ func TestFleetOfBothReleasesRunsEveryJob(t *testing.T) {
 	runJobs()
 	first.Terminate(drainTimeout)
 	runJobs()
+
+	checkRetryTimeoutIsRejected(t, c)
+}
+
+// checkRetryTimeoutIsRejected checks that no pair of a gateway and a cell retries a job with its old
+// timeout, when it was asked for a new one below feature level 15.
+func checkRetryTimeoutIsRejected(t *testing.T, c *harness.Cluster) {
+	t.Helper()
+	for _, tenant := range []string{"acme", "globex"} {
+		id := strings.TrimSpace(c.CLI(nil, "job", "submit", "idle", "--tenant", tenant, "-o", "name"))
+		c.CLI(nil, "job", "cancel", id, "--tenant", tenant)
+
+		for _, gateway := range []string{"gateway-1", "gateway-2"} {
+			for _, jobs := range []string{
+				id + " --tenant " + tenant, "--all --state cancelled --yes --tenant " + tenant,
+				"--all-tenants --state cancelled --yes",
+			} {
+				addr := c.Agent(gateway).ClientConfig("").Addr
+				_, err := c.TryCLI(nil, strings.Fields("job retry --attempt-timeout 1h --addr "+addr+" "+jobs)...)
+				if !strings.Contains(fmt.Sprint(err), "cluster upgrade") {
+					t.Errorf("%s, %s: got %v, want the advice to upgrade", gateway, jobs, err)
+				}
+			}
+		}
+	}
 }

@@ -2248,9 +2248,10 @@ var Job = class {
   }
   /** Runs a job again that finished without success. It keeps its conditions by default. */
   async retry(options) {
-    const { now: now2, dropDeadline, ...rest2 } = { ...options };
+    const { now: now2, dropDeadline, attemptTimeout, ...rest2 } = { ...options };
     const flags = { now: now2 || void 0, dropDeadline: dropDeadline || void 0 };
-    const request2 = { jobId: this.id, ...flags };
+    const executionTimeout = encodeDuration("attemptTimeout", attemptTimeout);
+    const request2 = { jobId: this.id, ...flags, executionTimeout };
     await this.#channel.call(this.#tenant, "JobService/RetryJob", request2, rest2);
   }
   /** Says why the job is waiting. */

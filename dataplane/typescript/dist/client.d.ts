@@ -17,6 +17,8 @@ export interface RetryOptions extends CallOptions {
     now?: boolean;
     /** Removes the job's deadline. A job whose deadline has passed needs it. */
     dropDeadline?: boolean;
+    /** Replaces how long one attempt may run, in milliseconds. */
+    attemptTimeout?: number;
 }
 export interface TenantOptions {
     plan?: string;

@@ -104,6 +104,14 @@ test("a retry keeps the delay unless it is overridden", async () => {
   assert.equal((await job.info()).state, "ready");
 });
 
+test("a retry replaces the timeout", async () => {
+  const job = await client.submit(idle(undefined, { timeout: 60_000 }));
+  assert(await job.cancel());
+  await assert.rejects(job.retry({ attemptTimeout: 48 * 3_600_000 }), /execution_timeout is 48h/);
+  await job.retry({ attemptTimeout: 600_000 });
+  assert.equal((await job.info()).raw.executionTimeout, "600s");
+});
+
 test("giving up a wait leaves the job alone", async () => {
   const job = await client.submit(idle());
   const controller = new AbortController();

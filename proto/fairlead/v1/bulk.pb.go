@@ -9,6 +9,7 @@ package fairleadv1
 import (
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+	durationpb "google.golang.org/protobuf/types/known/durationpb"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 	reflect "reflect"
 	sync "sync"
@@ -163,9 +164,11 @@ type BulkSpec struct {
 	// See RetryJobRequest. Only with BULK_ACTION_RETRY.
 	Now bool `protobuf:"varint,5,opt,name=now,proto3" json:"now,omitempty"`
 	// See RetryJobRequest. Only with BULK_ACTION_RETRY.
-	DropDeadline  bool `protobuf:"varint,6,opt,name=drop_deadline,json=dropDeadline,proto3" json:"drop_deadline,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	DropDeadline bool `protobuf:"varint,6,opt,name=drop_deadline,json=dropDeadline,proto3" json:"drop_deadline,omitempty"`
+	// See RetryJobRequest. Only with BULK_ACTION_RETRY.
+	ExecutionTimeout *durationpb.Duration `protobuf:"bytes,7,opt,name=execution_timeout,json=executionTimeout,proto3" json:"execution_timeout,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *BulkSpec) Reset() {
@@ -238,6 +241,13 @@ func (x *BulkSpec) GetDropDeadline() bool {
 		return x.DropDeadline
 	}
 	return false
+}
+
+func (x *BulkSpec) GetExecutionTimeout() *durationpb.Duration {
+	if x != nil {
+		return x.ExecutionTimeout
+	}
+	return nil
 }
 
 // Bulk is the current state of a bulk operation.
@@ -1099,14 +1109,15 @@ var File_fairlead_v1_bulk_proto protoreflect.FileDescriptor
 
 const file_fairlead_v1_bulk_proto_rawDesc = "" +
 	"\n" +
-	"\x16fairlead/v1/bulk.proto\x12\vfairlead.v1\x1a\x15fairlead/v1/job.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xd2\x01\n" +
+	"\x16fairlead/v1/bulk.proto\x12\vfairlead.v1\x1a\x15fairlead/v1/job.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x9a\x02\n" +
 	"\bBulkSpec\x12/\n" +
 	"\x06action\x18\x01 \x01(\x0e2\x17.fairlead.v1.BulkActionR\x06action\x12.\n" +
 	"\x06filter\x18\x02 \x01(\v2\x16.fairlead.v1.JobFilterR\x06filter\x12\x1a\n" +
 	"\bpriority\x18\x03 \x01(\x05R\bpriority\x12\x12\n" +
 	"\x04rate\x18\x04 \x01(\x03R\x04rate\x12\x10\n" +
 	"\x03now\x18\x05 \x01(\bR\x03now\x12#\n" +
-	"\rdrop_deadline\x18\x06 \x01(\bR\fdropDeadline\"\x8f\x04\n" +
+	"\rdrop_deadline\x18\x06 \x01(\bR\fdropDeadline\x12F\n" +
+	"\x11execution_timeout\x18\a \x01(\v2\x19.google.protobuf.DurationR\x10executionTimeout\"\x8f\x04\n" +
 	"\x04Bulk\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12)\n" +
 	"\x04spec\x18\x02 \x01(\v2\x15.fairlead.v1.BulkSpecR\x04spec\x12,\n" +
@@ -1225,44 +1236,46 @@ var file_fairlead_v1_bulk_proto_goTypes = []any{
 	(*GroupFailuresResponse)(nil), // 14: fairlead.v1.GroupFailuresResponse
 	(*FailureGroup)(nil),          // 15: fairlead.v1.FailureGroup
 	(*JobFilter)(nil),             // 16: fairlead.v1.JobFilter
-	(*Rejection)(nil),             // 17: fairlead.v1.Rejection
-	(*timestamppb.Timestamp)(nil), // 18: google.protobuf.Timestamp
-	(Class)(0),                    // 19: fairlead.v1.Class
+	(*durationpb.Duration)(nil),   // 17: google.protobuf.Duration
+	(*Rejection)(nil),             // 18: fairlead.v1.Rejection
+	(*timestamppb.Timestamp)(nil), // 19: google.protobuf.Timestamp
+	(Class)(0),                    // 20: fairlead.v1.Class
 }
 var file_fairlead_v1_bulk_proto_depIdxs = []int32{
 	0,  // 0: fairlead.v1.BulkSpec.action:type_name -> fairlead.v1.BulkAction
 	16, // 1: fairlead.v1.BulkSpec.filter:type_name -> fairlead.v1.JobFilter
-	2,  // 2: fairlead.v1.Bulk.spec:type_name -> fairlead.v1.BulkSpec
-	1,  // 3: fairlead.v1.Bulk.state:type_name -> fairlead.v1.BulkState
-	17, // 4: fairlead.v1.Bulk.waiting:type_name -> fairlead.v1.Rejection
-	18, // 5: fairlead.v1.Bulk.start_time:type_name -> google.protobuf.Timestamp
-	18, // 6: fairlead.v1.Bulk.end_time:type_name -> google.protobuf.Timestamp
-	3,  // 7: fairlead.v1.BulkRecord.bulk:type_name -> fairlead.v1.Bulk
-	19, // 8: fairlead.v1.BulkRecord.class:type_name -> fairlead.v1.Class
-	2,  // 9: fairlead.v1.StartBulkRequest.spec:type_name -> fairlead.v1.BulkSpec
-	3,  // 10: fairlead.v1.StartBulkResponse.bulk:type_name -> fairlead.v1.Bulk
-	3,  // 11: fairlead.v1.GetBulkResponse.bulk:type_name -> fairlead.v1.Bulk
-	3,  // 12: fairlead.v1.ListBulksResponse.bulks:type_name -> fairlead.v1.Bulk
-	3,  // 13: fairlead.v1.StopBulkResponse.bulk:type_name -> fairlead.v1.Bulk
-	16, // 14: fairlead.v1.GroupFailuresRequest.filter:type_name -> fairlead.v1.JobFilter
-	15, // 15: fairlead.v1.GroupFailuresResponse.groups:type_name -> fairlead.v1.FailureGroup
-	18, // 16: fairlead.v1.FailureGroup.first_time:type_name -> google.protobuf.Timestamp
-	18, // 17: fairlead.v1.FailureGroup.last_time:type_name -> google.protobuf.Timestamp
-	5,  // 18: fairlead.v1.BulkService.StartBulk:input_type -> fairlead.v1.StartBulkRequest
-	7,  // 19: fairlead.v1.BulkService.GetBulk:input_type -> fairlead.v1.GetBulkRequest
-	9,  // 20: fairlead.v1.BulkService.ListBulks:input_type -> fairlead.v1.ListBulksRequest
-	11, // 21: fairlead.v1.BulkService.StopBulk:input_type -> fairlead.v1.StopBulkRequest
-	13, // 22: fairlead.v1.BulkService.GroupFailures:input_type -> fairlead.v1.GroupFailuresRequest
-	6,  // 23: fairlead.v1.BulkService.StartBulk:output_type -> fairlead.v1.StartBulkResponse
-	8,  // 24: fairlead.v1.BulkService.GetBulk:output_type -> fairlead.v1.GetBulkResponse
-	10, // 25: fairlead.v1.BulkService.ListBulks:output_type -> fairlead.v1.ListBulksResponse
-	12, // 26: fairlead.v1.BulkService.StopBulk:output_type -> fairlead.v1.StopBulkResponse
-	14, // 27: fairlead.v1.BulkService.GroupFailures:output_type -> fairlead.v1.GroupFailuresResponse
-	23, // [23:28] is the sub-list for method output_type
-	18, // [18:23] is the sub-list for method input_type
-	18, // [18:18] is the sub-list for extension type_name
-	18, // [18:18] is the sub-list for extension extendee
-	0,  // [0:18] is the sub-list for field type_name
+	17, // 2: fairlead.v1.BulkSpec.execution_timeout:type_name -> google.protobuf.Duration
+	2,  // 3: fairlead.v1.Bulk.spec:type_name -> fairlead.v1.BulkSpec
+	1,  // 4: fairlead.v1.Bulk.state:type_name -> fairlead.v1.BulkState
+	18, // 5: fairlead.v1.Bulk.waiting:type_name -> fairlead.v1.Rejection
+	19, // 6: fairlead.v1.Bulk.start_time:type_name -> google.protobuf.Timestamp
+	19, // 7: fairlead.v1.Bulk.end_time:type_name -> google.protobuf.Timestamp
+	3,  // 8: fairlead.v1.BulkRecord.bulk:type_name -> fairlead.v1.Bulk
+	20, // 9: fairlead.v1.BulkRecord.class:type_name -> fairlead.v1.Class
+	2,  // 10: fairlead.v1.StartBulkRequest.spec:type_name -> fairlead.v1.BulkSpec
+	3,  // 11: fairlead.v1.StartBulkResponse.bulk:type_name -> fairlead.v1.Bulk
+	3,  // 12: fairlead.v1.GetBulkResponse.bulk:type_name -> fairlead.v1.Bulk
+	3,  // 13: fairlead.v1.ListBulksResponse.bulks:type_name -> fairlead.v1.Bulk
+	3,  // 14: fairlead.v1.StopBulkResponse.bulk:type_name -> fairlead.v1.Bulk
+	16, // 15: fairlead.v1.GroupFailuresRequest.filter:type_name -> fairlead.v1.JobFilter
+	15, // 16: fairlead.v1.GroupFailuresResponse.groups:type_name -> fairlead.v1.FailureGroup
+	19, // 17: fairlead.v1.FailureGroup.first_time:type_name -> google.protobuf.Timestamp
+	19, // 18: fairlead.v1.FailureGroup.last_time:type_name -> google.protobuf.Timestamp
+	5,  // 19: fairlead.v1.BulkService.StartBulk:input_type -> fairlead.v1.StartBulkRequest
+	7,  // 20: fairlead.v1.BulkService.GetBulk:input_type -> fairlead.v1.GetBulkRequest
+	9,  // 21: fairlead.v1.BulkService.ListBulks:input_type -> fairlead.v1.ListBulksRequest
+	11, // 22: fairlead.v1.BulkService.StopBulk:input_type -> fairlead.v1.StopBulkRequest
+	13, // 23: fairlead.v1.BulkService.GroupFailures:input_type -> fairlead.v1.GroupFailuresRequest
+	6,  // 24: fairlead.v1.BulkService.StartBulk:output_type -> fairlead.v1.StartBulkResponse
+	8,  // 25: fairlead.v1.BulkService.GetBulk:output_type -> fairlead.v1.GetBulkResponse
+	10, // 26: fairlead.v1.BulkService.ListBulks:output_type -> fairlead.v1.ListBulksResponse
+	12, // 27: fairlead.v1.BulkService.StopBulk:output_type -> fairlead.v1.StopBulkResponse
+	14, // 28: fairlead.v1.BulkService.GroupFailures:output_type -> fairlead.v1.GroupFailuresResponse
+	24, // [24:29] is the sub-list for method output_type
+	19, // [19:24] is the sub-list for method input_type
+	19, // [19:19] is the sub-list for extension type_name
+	19, // [19:19] is the sub-list for extension extendee
+	0,  // [0:19] is the sub-list for field type_name
 }
 
 func init() { file_fairlead_v1_bulk_proto_init() }

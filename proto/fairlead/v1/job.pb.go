@@ -1286,8 +1286,12 @@ type Job struct {
 	// before such retries. They are unset for retries below feature level 8.
 	RetryTime        *timestamppb.Timestamp `protobuf:"bytes,115,opt,name=retry_time,json=retryTime,proto3" json:"retry_time,omitempty"`
 	FinishedDuration *durationpb.Duration   `protobuf:"bytes,116,opt,name=finished_duration,json=finishedDuration,proto3" json:"finished_duration,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// If a retry changed execution_timeout: the value before the last change, and the first attempt
+	// after it.
+	PreviousExecutionTimeout     *durationpb.Duration `protobuf:"bytes,117,opt,name=previous_execution_timeout,json=previousExecutionTimeout,proto3" json:"previous_execution_timeout,omitempty"`
+	ExecutionTimeoutSinceAttempt int32                `protobuf:"varint,118,opt,name=execution_timeout_since_attempt,json=executionTimeoutSinceAttempt,proto3" json:"execution_timeout_since_attempt,omitempty"`
+	unknownFields                protoimpl.UnknownFields
+	sizeCache                    protoimpl.SizeCache
 }
 
 func (x *Job) Reset() {
@@ -1661,6 +1665,20 @@ func (x *Job) GetFinishedDuration() *durationpb.Duration {
 		return x.FinishedDuration
 	}
 	return nil
+}
+
+func (x *Job) GetPreviousExecutionTimeout() *durationpb.Duration {
+	if x != nil {
+		return x.PreviousExecutionTimeout
+	}
+	return nil
+}
+
+func (x *Job) GetExecutionTimeoutSinceAttempt() int32 {
+	if x != nil {
+		return x.ExecutionTimeoutSinceAttempt
+	}
+	return 0
 }
 
 // Attempt is one run of a job.
@@ -2890,9 +2908,12 @@ type RetryJobRequest struct {
 	// own concurrency keys still apply.
 	Now bool `protobuf:"varint,2,opt,name=now,proto3" json:"now,omitempty"`
 	// Remove the job's deadline.
-	DropDeadline  bool `protobuf:"varint,3,opt,name=drop_deadline,json=dropDeadline,proto3" json:"drop_deadline,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	DropDeadline bool `protobuf:"varint,3,opt,name=drop_deadline,json=dropDeadline,proto3" json:"drop_deadline,omitempty"`
+	// Replace the job's execution timeout, with 1 s to 24 h. It needs feature level 15. Servers
+	// before 0.18.0 reject it in JSON, but ignore it in the binary encoding.
+	ExecutionTimeout *durationpb.Duration `protobuf:"bytes,4,opt,name=execution_timeout,json=executionTimeout,proto3" json:"execution_timeout,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *RetryJobRequest) Reset() {
@@ -2944,6 +2965,13 @@ func (x *RetryJobRequest) GetDropDeadline() bool {
 		return x.DropDeadline
 	}
 	return false
+}
+
+func (x *RetryJobRequest) GetExecutionTimeout() *durationpb.Duration {
+	if x != nil {
+		return x.ExecutionTimeout
+	}
+	return nil
 }
 
 // RetryJobResponse is the response of JobService.RetryJob.
@@ -3506,9 +3534,11 @@ type RetryJobsRequest struct {
 	// See RetryJobRequest, for every job.
 	Now bool `protobuf:"varint,3,opt,name=now,proto3" json:"now,omitempty"`
 	// See RetryJobRequest, for every job. Without it, expired jobs are counted as refused.
-	DropDeadline  bool `protobuf:"varint,4,opt,name=drop_deadline,json=dropDeadline,proto3" json:"drop_deadline,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	DropDeadline bool `protobuf:"varint,4,opt,name=drop_deadline,json=dropDeadline,proto3" json:"drop_deadline,omitempty"`
+	// See RetryJobRequest, for every job.
+	ExecutionTimeout *durationpb.Duration `protobuf:"bytes,5,opt,name=execution_timeout,json=executionTimeout,proto3" json:"execution_timeout,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *RetryJobsRequest) Reset() {
@@ -3567,6 +3597,13 @@ func (x *RetryJobsRequest) GetDropDeadline() bool {
 		return x.DropDeadline
 	}
 	return false
+}
+
+func (x *RetryJobsRequest) GetExecutionTimeout() *durationpb.Duration {
+	if x != nil {
+		return x.ExecutionTimeout
+	}
+	return nil
 }
 
 // RetryJobsResponse is the response of JobService.RetryJobs.
@@ -4659,7 +4696,7 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\rsecond_secret\x18\x83\x01 \x01(\tR\fsecondSecret\"4\n" +
 	"\x0eConcurrencyKey\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x10\n" +
-	"\x03max\x18\x02 \x01(\x03R\x03max\"\x9a\x13\n" +
+	"\x03max\x18\x02 \x01(\x03R\x03max\"\xba\x14\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\toperation\x18\x02 \x01(\tR\toperation\x12(\n" +
@@ -4718,7 +4755,9 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\x12replaced_by_job_id\x18r \x01(\tR\x0freplacedByJobId\x129\n" +
 	"\n" +
 	"retry_time\x18s \x01(\v2\x1a.google.protobuf.TimestampR\tretryTime\x12F\n" +
-	"\x11finished_duration\x18t \x01(\v2\x19.google.protobuf.DurationR\x10finishedDuration\x1a9\n" +
+	"\x11finished_duration\x18t \x01(\v2\x19.google.protobuf.DurationR\x10finishedDuration\x12W\n" +
+	"\x1aprevious_execution_timeout\x18u \x01(\v2\x19.google.protobuf.DurationR\x18previousExecutionTimeout\x12E\n" +
+	"\x1fexecution_timeout_since_attempt\x18v \x01(\x05R\x1cexecutionTimeoutSinceAttempt\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a<\n" +
@@ -4833,11 +4872,12 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\"U\n" +
 	"\x11CancelJobResponse\x12\"\n" +
 	"\x03job\x18\x01 \x01(\v2\x10.fairlead.v1.JobR\x03job\x12\x1c\n" +
-	"\tcancelled\x18\x02 \x01(\bR\tcancelled\"_\n" +
+	"\tcancelled\x18\x02 \x01(\bR\tcancelled\"\xa7\x01\n" +
 	"\x0fRetryJobRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x10\n" +
 	"\x03now\x18\x02 \x01(\bR\x03now\x12#\n" +
-	"\rdrop_deadline\x18\x03 \x01(\bR\fdropDeadline\"6\n" +
+	"\rdrop_deadline\x18\x03 \x01(\bR\fdropDeadline\x12F\n" +
+	"\x11execution_timeout\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\x10executionTimeout\"6\n" +
 	"\x10RetryJobResponse\x12\"\n" +
 	"\x03job\x18\x01 \x01(\v2\x10.fairlead.v1.JobR\x03job\")\n" +
 	"\x10RunJobNowRequest\x12\x15\n" +
@@ -4883,13 +4923,14 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\x12CancelJobsResponse\x12\x1c\n" +
 	"\tcancelled\x18\x01 \x01(\x03R\tcancelled\x12\x16\n" +
 	"\x06passed\x18\x02 \x01(\x03R\x06passed\x12&\n" +
-	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\"\x98\x01\n" +
+	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\"\xe0\x01\n" +
 	"\x10RetryJobsRequest\x12.\n" +
 	"\x06filter\x18\x01 \x01(\v2\x16.fairlead.v1.JobFilterR\x06filter\x12\x1d\n" +
 	"\n" +
 	"page_token\x18\x02 \x01(\tR\tpageToken\x12\x10\n" +
 	"\x03now\x18\x03 \x01(\bR\x03now\x12#\n" +
-	"\rdrop_deadline\x18\x04 \x01(\bR\fdropDeadline\"\xbd\x01\n" +
+	"\rdrop_deadline\x18\x04 \x01(\bR\fdropDeadline\x12F\n" +
+	"\x11execution_timeout\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\x10executionTimeout\"\xbd\x01\n" +
 	"\x11RetryJobsResponse\x12\x18\n" +
 	"\aretried\x18\x01 \x01(\x03R\aretried\x12\x16\n" +
 	"\x06passed\x18\x02 \x01(\x03R\x06passed\x12\x18\n" +
@@ -5194,95 +5235,98 @@ var file_fairlead_v1_job_proto_depIdxs = []int32{
 	60,  // 43: fairlead.v1.Job.delay_max:type_name -> google.protobuf.Duration
 	61,  // 44: fairlead.v1.Job.retry_time:type_name -> google.protobuf.Timestamp
 	60,  // 45: fairlead.v1.Job.finished_duration:type_name -> google.protobuf.Duration
-	61,  // 46: fairlead.v1.Attempt.start_time:type_name -> google.protobuf.Timestamp
-	60,  // 47: fairlead.v1.Attempt.duration:type_name -> google.protobuf.Duration
-	4,   // 48: fairlead.v1.Attempt.outcome:type_name -> fairlead.v1.AttemptOutcome
-	60,  // 49: fairlead.v1.JobWait.total:type_name -> google.protobuf.Duration
-	16,  // 50: fairlead.v1.JobWait.parts:type_name -> fairlead.v1.JobWaitPart
-	16,  // 51: fairlead.v1.JobWait.neighbours:type_name -> fairlead.v1.JobWaitPart
-	60,  // 52: fairlead.v1.JobWaitPart.time:type_name -> google.protobuf.Duration
-	8,   // 53: fairlead.v1.SubmitRequest.job:type_name -> fairlead.v1.JobSpec
-	2,   // 54: fairlead.v1.SubmitResponse.state:type_name -> fairlead.v1.JobState
-	8,   // 55: fairlead.v1.SubmitBatchRequest.jobs:type_name -> fairlead.v1.JobSpec
-	21,  // 56: fairlead.v1.SubmitBatchResponse.results:type_name -> fairlead.v1.SubmitResult
-	2,   // 57: fairlead.v1.SubmitResult.state:type_name -> fairlead.v1.JobState
-	22,  // 58: fairlead.v1.SubmitResult.rejection:type_name -> fairlead.v1.Rejection
-	60,  // 59: fairlead.v1.Rejection.retry_after:type_name -> google.protobuf.Duration
-	12,  // 60: fairlead.v1.GetJobResponse.job:type_name -> fairlead.v1.Job
-	2,   // 61: fairlead.v1.ListJobsRequest.states:type_name -> fairlead.v1.JobState
-	0,   // 62: fairlead.v1.ListJobsRequest.class:type_name -> fairlead.v1.Class
-	57,  // 63: fairlead.v1.ListJobsRequest.labels:type_name -> fairlead.v1.ListJobsRequest.LabelsEntry
-	60,  // 64: fairlead.v1.ListJobsRequest.older_than:type_name -> google.protobuf.Duration
-	60,  // 65: fairlead.v1.ListJobsRequest.newer_than:type_name -> google.protobuf.Duration
-	61,  // 66: fairlead.v1.ListJobsRequest.submitted_after:type_name -> google.protobuf.Timestamp
-	61,  // 67: fairlead.v1.ListJobsRequest.submitted_before:type_name -> google.protobuf.Timestamp
-	61,  // 68: fairlead.v1.ListJobsRequest.ended_after:type_name -> google.protobuf.Timestamp
-	61,  // 69: fairlead.v1.ListJobsRequest.ended_before:type_name -> google.protobuf.Timestamp
-	12,  // 70: fairlead.v1.ListJobsResponse.jobs:type_name -> fairlead.v1.Job
-	12,  // 71: fairlead.v1.CancelJobResponse.job:type_name -> fairlead.v1.Job
-	12,  // 72: fairlead.v1.RetryJobResponse.job:type_name -> fairlead.v1.Job
-	12,  // 73: fairlead.v1.RunJobNowResponse.job:type_name -> fairlead.v1.Job
-	2,   // 74: fairlead.v1.JobFilter.states:type_name -> fairlead.v1.JobState
-	0,   // 75: fairlead.v1.JobFilter.class:type_name -> fairlead.v1.Class
-	58,  // 76: fairlead.v1.JobFilter.labels:type_name -> fairlead.v1.JobFilter.LabelsEntry
-	60,  // 77: fairlead.v1.JobFilter.older_than:type_name -> google.protobuf.Duration
-	60,  // 78: fairlead.v1.JobFilter.newer_than:type_name -> google.protobuf.Duration
-	61,  // 79: fairlead.v1.JobFilter.submitted_after:type_name -> google.protobuf.Timestamp
-	61,  // 80: fairlead.v1.JobFilter.submitted_before:type_name -> google.protobuf.Timestamp
-	61,  // 81: fairlead.v1.JobFilter.ended_after:type_name -> google.protobuf.Timestamp
-	61,  // 82: fairlead.v1.JobFilter.ended_before:type_name -> google.protobuf.Timestamp
-	33,  // 83: fairlead.v1.CountJobsRequest.filter:type_name -> fairlead.v1.JobFilter
-	33,  // 84: fairlead.v1.CancelJobsRequest.filter:type_name -> fairlead.v1.JobFilter
-	33,  // 85: fairlead.v1.RetryJobsRequest.filter:type_name -> fairlead.v1.JobFilter
-	22,  // 86: fairlead.v1.RetryJobsResponse.rejection:type_name -> fairlead.v1.Rejection
-	60,  // 87: fairlead.v1.WaitJobRequest.timeout:type_name -> google.protobuf.Duration
-	12,  // 88: fairlead.v1.WaitJobResponse.job:type_name -> fairlead.v1.Job
-	60,  // 89: fairlead.v1.WaitJobsRequest.timeout:type_name -> google.protobuf.Duration
-	12,  // 90: fairlead.v1.WaitJobsResponse.jobs:type_name -> fairlead.v1.Job
-	59,  // 91: fairlead.v1.WaitJobsResponse.rejections:type_name -> fairlead.v1.WaitJobsResponse.RejectionsEntry
-	2,   // 92: fairlead.v1.ExplainJobResponse.state:type_name -> fairlead.v1.JobState
-	5,   // 93: fairlead.v1.ExplainJobResponse.reason:type_name -> fairlead.v1.WaitReason
-	61,  // 94: fairlead.v1.ExplainJobResponse.next_time:type_name -> google.protobuf.Timestamp
-	60,  // 95: fairlead.v1.ExplainJobResponse.period:type_name -> google.protobuf.Duration
-	49,  // 96: fairlead.v1.ExplainJobResponse.slot_holders:type_name -> fairlead.v1.SlotHolder
-	15,  // 97: fairlead.v1.ExplainJobResponse.wait:type_name -> fairlead.v1.JobWait
-	48,  // 98: fairlead.v1.ExplainJobResponse.budget_holders:type_name -> fairlead.v1.BudgetHolder
-	46,  // 99: fairlead.v1.ExplainJobResponse.delay:type_name -> fairlead.v1.DelayAccount
-	47,  // 100: fairlead.v1.DelayAccount.parts:type_name -> fairlead.v1.DelayPart
-	60,  // 101: fairlead.v1.DelayPart.duration:type_name -> google.protobuf.Duration
-	0,   // 102: fairlead.v1.SlotHolder.class:type_name -> fairlead.v1.Class
-	22,  // 103: fairlead.v1.WaitJobsResponse.RejectionsEntry.value:type_name -> fairlead.v1.Rejection
-	17,  // 104: fairlead.v1.JobService.Submit:input_type -> fairlead.v1.SubmitRequest
-	19,  // 105: fairlead.v1.JobService.SubmitBatch:input_type -> fairlead.v1.SubmitBatchRequest
-	23,  // 106: fairlead.v1.JobService.GetJob:input_type -> fairlead.v1.GetJobRequest
-	25,  // 107: fairlead.v1.JobService.ListJobs:input_type -> fairlead.v1.ListJobsRequest
-	27,  // 108: fairlead.v1.JobService.CancelJob:input_type -> fairlead.v1.CancelJobRequest
-	29,  // 109: fairlead.v1.JobService.RetryJob:input_type -> fairlead.v1.RetryJobRequest
-	31,  // 110: fairlead.v1.JobService.RunJobNow:input_type -> fairlead.v1.RunJobNowRequest
-	34,  // 111: fairlead.v1.JobService.CountJobs:input_type -> fairlead.v1.CountJobsRequest
-	36,  // 112: fairlead.v1.JobService.CancelJobs:input_type -> fairlead.v1.CancelJobsRequest
-	38,  // 113: fairlead.v1.JobService.RetryJobs:input_type -> fairlead.v1.RetryJobsRequest
-	40,  // 114: fairlead.v1.JobService.WaitJob:input_type -> fairlead.v1.WaitJobRequest
-	42,  // 115: fairlead.v1.JobService.WaitJobs:input_type -> fairlead.v1.WaitJobsRequest
-	44,  // 116: fairlead.v1.JobService.ExplainJob:input_type -> fairlead.v1.ExplainJobRequest
-	18,  // 117: fairlead.v1.JobService.Submit:output_type -> fairlead.v1.SubmitResponse
-	20,  // 118: fairlead.v1.JobService.SubmitBatch:output_type -> fairlead.v1.SubmitBatchResponse
-	24,  // 119: fairlead.v1.JobService.GetJob:output_type -> fairlead.v1.GetJobResponse
-	26,  // 120: fairlead.v1.JobService.ListJobs:output_type -> fairlead.v1.ListJobsResponse
-	28,  // 121: fairlead.v1.JobService.CancelJob:output_type -> fairlead.v1.CancelJobResponse
-	30,  // 122: fairlead.v1.JobService.RetryJob:output_type -> fairlead.v1.RetryJobResponse
-	32,  // 123: fairlead.v1.JobService.RunJobNow:output_type -> fairlead.v1.RunJobNowResponse
-	35,  // 124: fairlead.v1.JobService.CountJobs:output_type -> fairlead.v1.CountJobsResponse
-	37,  // 125: fairlead.v1.JobService.CancelJobs:output_type -> fairlead.v1.CancelJobsResponse
-	39,  // 126: fairlead.v1.JobService.RetryJobs:output_type -> fairlead.v1.RetryJobsResponse
-	41,  // 127: fairlead.v1.JobService.WaitJob:output_type -> fairlead.v1.WaitJobResponse
-	43,  // 128: fairlead.v1.JobService.WaitJobs:output_type -> fairlead.v1.WaitJobsResponse
-	45,  // 129: fairlead.v1.JobService.ExplainJob:output_type -> fairlead.v1.ExplainJobResponse
-	117, // [117:130] is the sub-list for method output_type
-	104, // [104:117] is the sub-list for method input_type
-	104, // [104:104] is the sub-list for extension type_name
-	104, // [104:104] is the sub-list for extension extendee
-	0,   // [0:104] is the sub-list for field type_name
+	60,  // 46: fairlead.v1.Job.previous_execution_timeout:type_name -> google.protobuf.Duration
+	61,  // 47: fairlead.v1.Attempt.start_time:type_name -> google.protobuf.Timestamp
+	60,  // 48: fairlead.v1.Attempt.duration:type_name -> google.protobuf.Duration
+	4,   // 49: fairlead.v1.Attempt.outcome:type_name -> fairlead.v1.AttemptOutcome
+	60,  // 50: fairlead.v1.JobWait.total:type_name -> google.protobuf.Duration
+	16,  // 51: fairlead.v1.JobWait.parts:type_name -> fairlead.v1.JobWaitPart
+	16,  // 52: fairlead.v1.JobWait.neighbours:type_name -> fairlead.v1.JobWaitPart
+	60,  // 53: fairlead.v1.JobWaitPart.time:type_name -> google.protobuf.Duration
+	8,   // 54: fairlead.v1.SubmitRequest.job:type_name -> fairlead.v1.JobSpec
+	2,   // 55: fairlead.v1.SubmitResponse.state:type_name -> fairlead.v1.JobState
+	8,   // 56: fairlead.v1.SubmitBatchRequest.jobs:type_name -> fairlead.v1.JobSpec
+	21,  // 57: fairlead.v1.SubmitBatchResponse.results:type_name -> fairlead.v1.SubmitResult
+	2,   // 58: fairlead.v1.SubmitResult.state:type_name -> fairlead.v1.JobState
+	22,  // 59: fairlead.v1.SubmitResult.rejection:type_name -> fairlead.v1.Rejection
+	60,  // 60: fairlead.v1.Rejection.retry_after:type_name -> google.protobuf.Duration
+	12,  // 61: fairlead.v1.GetJobResponse.job:type_name -> fairlead.v1.Job
+	2,   // 62: fairlead.v1.ListJobsRequest.states:type_name -> fairlead.v1.JobState
+	0,   // 63: fairlead.v1.ListJobsRequest.class:type_name -> fairlead.v1.Class
+	57,  // 64: fairlead.v1.ListJobsRequest.labels:type_name -> fairlead.v1.ListJobsRequest.LabelsEntry
+	60,  // 65: fairlead.v1.ListJobsRequest.older_than:type_name -> google.protobuf.Duration
+	60,  // 66: fairlead.v1.ListJobsRequest.newer_than:type_name -> google.protobuf.Duration
+	61,  // 67: fairlead.v1.ListJobsRequest.submitted_after:type_name -> google.protobuf.Timestamp
+	61,  // 68: fairlead.v1.ListJobsRequest.submitted_before:type_name -> google.protobuf.Timestamp
+	61,  // 69: fairlead.v1.ListJobsRequest.ended_after:type_name -> google.protobuf.Timestamp
+	61,  // 70: fairlead.v1.ListJobsRequest.ended_before:type_name -> google.protobuf.Timestamp
+	12,  // 71: fairlead.v1.ListJobsResponse.jobs:type_name -> fairlead.v1.Job
+	12,  // 72: fairlead.v1.CancelJobResponse.job:type_name -> fairlead.v1.Job
+	60,  // 73: fairlead.v1.RetryJobRequest.execution_timeout:type_name -> google.protobuf.Duration
+	12,  // 74: fairlead.v1.RetryJobResponse.job:type_name -> fairlead.v1.Job
+	12,  // 75: fairlead.v1.RunJobNowResponse.job:type_name -> fairlead.v1.Job
+	2,   // 76: fairlead.v1.JobFilter.states:type_name -> fairlead.v1.JobState
+	0,   // 77: fairlead.v1.JobFilter.class:type_name -> fairlead.v1.Class
+	58,  // 78: fairlead.v1.JobFilter.labels:type_name -> fairlead.v1.JobFilter.LabelsEntry
+	60,  // 79: fairlead.v1.JobFilter.older_than:type_name -> google.protobuf.Duration
+	60,  // 80: fairlead.v1.JobFilter.newer_than:type_name -> google.protobuf.Duration
+	61,  // 81: fairlead.v1.JobFilter.submitted_after:type_name -> google.protobuf.Timestamp
+	61,  // 82: fairlead.v1.JobFilter.submitted_before:type_name -> google.protobuf.Timestamp
+	61,  // 83: fairlead.v1.JobFilter.ended_after:type_name -> google.protobuf.Timestamp
+	61,  // 84: fairlead.v1.JobFilter.ended_before:type_name -> google.protobuf.Timestamp
+	33,  // 85: fairlead.v1.CountJobsRequest.filter:type_name -> fairlead.v1.JobFilter
+	33,  // 86: fairlead.v1.CancelJobsRequest.filter:type_name -> fairlead.v1.JobFilter
+	33,  // 87: fairlead.v1.RetryJobsRequest.filter:type_name -> fairlead.v1.JobFilter
+	60,  // 88: fairlead.v1.RetryJobsRequest.execution_timeout:type_name -> google.protobuf.Duration
+	22,  // 89: fairlead.v1.RetryJobsResponse.rejection:type_name -> fairlead.v1.Rejection
+	60,  // 90: fairlead.v1.WaitJobRequest.timeout:type_name -> google.protobuf.Duration
+	12,  // 91: fairlead.v1.WaitJobResponse.job:type_name -> fairlead.v1.Job
+	60,  // 92: fairlead.v1.WaitJobsRequest.timeout:type_name -> google.protobuf.Duration
+	12,  // 93: fairlead.v1.WaitJobsResponse.jobs:type_name -> fairlead.v1.Job
+	59,  // 94: fairlead.v1.WaitJobsResponse.rejections:type_name -> fairlead.v1.WaitJobsResponse.RejectionsEntry
+	2,   // 95: fairlead.v1.ExplainJobResponse.state:type_name -> fairlead.v1.JobState
+	5,   // 96: fairlead.v1.ExplainJobResponse.reason:type_name -> fairlead.v1.WaitReason
+	61,  // 97: fairlead.v1.ExplainJobResponse.next_time:type_name -> google.protobuf.Timestamp
+	60,  // 98: fairlead.v1.ExplainJobResponse.period:type_name -> google.protobuf.Duration
+	49,  // 99: fairlead.v1.ExplainJobResponse.slot_holders:type_name -> fairlead.v1.SlotHolder
+	15,  // 100: fairlead.v1.ExplainJobResponse.wait:type_name -> fairlead.v1.JobWait
+	48,  // 101: fairlead.v1.ExplainJobResponse.budget_holders:type_name -> fairlead.v1.BudgetHolder
+	46,  // 102: fairlead.v1.ExplainJobResponse.delay:type_name -> fairlead.v1.DelayAccount
+	47,  // 103: fairlead.v1.DelayAccount.parts:type_name -> fairlead.v1.DelayPart
+	60,  // 104: fairlead.v1.DelayPart.duration:type_name -> google.protobuf.Duration
+	0,   // 105: fairlead.v1.SlotHolder.class:type_name -> fairlead.v1.Class
+	22,  // 106: fairlead.v1.WaitJobsResponse.RejectionsEntry.value:type_name -> fairlead.v1.Rejection
+	17,  // 107: fairlead.v1.JobService.Submit:input_type -> fairlead.v1.SubmitRequest
+	19,  // 108: fairlead.v1.JobService.SubmitBatch:input_type -> fairlead.v1.SubmitBatchRequest
+	23,  // 109: fairlead.v1.JobService.GetJob:input_type -> fairlead.v1.GetJobRequest
+	25,  // 110: fairlead.v1.JobService.ListJobs:input_type -> fairlead.v1.ListJobsRequest
+	27,  // 111: fairlead.v1.JobService.CancelJob:input_type -> fairlead.v1.CancelJobRequest
+	29,  // 112: fairlead.v1.JobService.RetryJob:input_type -> fairlead.v1.RetryJobRequest
+	31,  // 113: fairlead.v1.JobService.RunJobNow:input_type -> fairlead.v1.RunJobNowRequest
+	34,  // 114: fairlead.v1.JobService.CountJobs:input_type -> fairlead.v1.CountJobsRequest
+	36,  // 115: fairlead.v1.JobService.CancelJobs:input_type -> fairlead.v1.CancelJobsRequest
+	38,  // 116: fairlead.v1.JobService.RetryJobs:input_type -> fairlead.v1.RetryJobsRequest
+	40,  // 117: fairlead.v1.JobService.WaitJob:input_type -> fairlead.v1.WaitJobRequest
+	42,  // 118: fairlead.v1.JobService.WaitJobs:input_type -> fairlead.v1.WaitJobsRequest
+	44,  // 119: fairlead.v1.JobService.ExplainJob:input_type -> fairlead.v1.ExplainJobRequest
+	18,  // 120: fairlead.v1.JobService.Submit:output_type -> fairlead.v1.SubmitResponse
+	20,  // 121: fairlead.v1.JobService.SubmitBatch:output_type -> fairlead.v1.SubmitBatchResponse
+	24,  // 122: fairlead.v1.JobService.GetJob:output_type -> fairlead.v1.GetJobResponse
+	26,  // 123: fairlead.v1.JobService.ListJobs:output_type -> fairlead.v1.ListJobsResponse
+	28,  // 124: fairlead.v1.JobService.CancelJob:output_type -> fairlead.v1.CancelJobResponse
+	30,  // 125: fairlead.v1.JobService.RetryJob:output_type -> fairlead.v1.RetryJobResponse
+	32,  // 126: fairlead.v1.JobService.RunJobNow:output_type -> fairlead.v1.RunJobNowResponse
+	35,  // 127: fairlead.v1.JobService.CountJobs:output_type -> fairlead.v1.CountJobsResponse
+	37,  // 128: fairlead.v1.JobService.CancelJobs:output_type -> fairlead.v1.CancelJobsResponse
+	39,  // 129: fairlead.v1.JobService.RetryJobs:output_type -> fairlead.v1.RetryJobsResponse
+	41,  // 130: fairlead.v1.JobService.WaitJob:output_type -> fairlead.v1.WaitJobResponse
+	43,  // 131: fairlead.v1.JobService.WaitJobs:output_type -> fairlead.v1.WaitJobsResponse
+	45,  // 132: fairlead.v1.JobService.ExplainJob:output_type -> fairlead.v1.ExplainJobResponse
+	120, // [120:133] is the sub-list for method output_type
+	107, // [107:120] is the sub-list for method input_type
+	107, // [107:107] is the sub-list for extension type_name
+	107, // [107:107] is the sub-list for extension extendee
+	0,   // [0:107] is the sub-list for field type_name
 }
 
 func init() { file_fairlead_v1_job_proto_init() }

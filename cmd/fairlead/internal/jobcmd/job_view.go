@@ -98,6 +98,7 @@ func printJob(s *cli.Session, j *pb.Job) error {
 	desc.Line("State", stateText(j.GetState()))
 	desc.Line("Overflow queue", overflowText(j))
 	desc.Line("Attempts", attempts)
+	desc.Line("Timeout changed", jobtable.TimeoutChange(j))
 	desc.Line("Created", s.TimeWithAge(j.GetCreateTime()))
 	desc.Line("Not before", s.TimeWithAge(j.GetNotBefore()))
 	desc.Line("Deadline", s.TimeWithAge(j.GetDeadline()))

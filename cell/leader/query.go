@@ -47,6 +47,9 @@ func (q *Query) Oldest(lane cell.Lane) (cell.Instant, bool) {
 // Headroom returns the slots that are held back from backlogs.
 func (q *Query) Headroom() []sched.Headroom { return q.core.sched.Headroom() }
 
+// HeldBySet returns the same slots by offer set, each counted once. See [SessionInfo.OfferSet].
+func (q *Query) HeldBySet() sched.SlotsBySet { return q.core.sched.HeldBySet() }
+
 // Use returns a class's capacity and usage. It modifies the scheduler, so it needs the write lock.
 func (q *Query) Use(c cell.Class) sched.ClassUse { return q.core.sched.Query().Use(c) }
 

@@ -30,6 +30,7 @@ type SessionInfo struct {
 	Shared     bool
 	Activity   change.Activity
 	SlowedFor  []cell.Operation // see [SlowedWorker]
+	OfferSet   uint64           // the bit of its offer set, or 0 if it has none open
 }
 
 // Sessions returns the live sessions, unordered. There may be thousands, so sort them with
@@ -48,6 +49,9 @@ func (q *Query) Sessions() []SessionInfo {
 			Foreign:  s.pulse.followsMove && !s.polled,
 			Activity: q.core.measures.WorkerActivity(s.workerID()),
 		})
+		if s.offered {
+			infos[len(infos)-1].OfferSet = 1 << s.offer
+		}
 	}
 	return infos
 }

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/sched/drr"
 	"github.com/fairlead/fairlead/cell/sched/headroom"
 )
 
@@ -17,6 +18,41 @@ func (s *Scheduler) Headroom() []Headroom {
 		}
 	}
 	return all
+}
+
+// SlotsBySet holds a number of slots for each offer set.
+type SlotsBySet [OffersMax]int64
+
+// In returns the sum for a bitmap of offer sets.
+func (by *SlotsBySet) In(sets uint64) (slots int64) {
+	for ; sets != 0; sets &= sets - 1 {
+		slots += by[first(sets)]
+	}
+	return slots
+}
+
+// HeldBySet returns the held slots of each offer set, as of the last decision. It changes nothing.
+//
+// Offer sets that share an operation hold slots together, so those are divided by the sets' free
+// slots. A set that serves several demands holds what the strictest needs.
+func (s *Scheduler) HeldBySet() (held SlotsBySet) {
+	for _, d := range s.headroom.demands {
+		var free SlotsBySet
+		var allFree int64
+		s.headroom.eachWorkerPool(d.workers, func(set drr.SetID, pool *workerPool) {
+			slots := max(0, pool.slots-pool.occupied.busy-pool.away.Busy)
+			free[set] += slots
+			allFree += slots
+		})
+
+		left := min(d.Held.Total(), allFree)
+		for set := 0; left > 0; set++ {
+			part := left * free[set] / allFree
+			held[set] = max(held[set], part)
+			left, allFree = left-part, allFree-free[set]
+		}
+	}
+	return held
 }
 
 // ShortMax returns the longest run time of a short job, or 0 if no slots are held.

@@ -20,10 +20,10 @@ type healthView struct {
 	Headlined *problemRow
 	Problems  []problemRow
 	Omitted   int64
-	AllURL    string // the complete list, if the caller may see it
-	Paged     bool   // Problems is a page of the complete list
-	Present   bool   // Problems are the present conditions
-	Workers   string // the line that follows those
+	AllURL    string            // the complete list, if the caller may see it
+	Paged     bool              // Problems is a page of the complete list
+	Present   bool              // Problems are the present conditions
+	Workers   *pb.WorkerSummary // it follows those
 	Next      string
 }
 
@@ -73,7 +73,7 @@ func (p *page) showProblems(v *visit, tenant string, h *pb.Health, kinds ...pb.P
 func (p *page) setConditions(v *visit, o *pb.GetOverviewResponse) {
 	conditions := problem.Conditions(o)
 	p.setHealth(v, "", conditions)
-	p.health.Present, p.health.Workers = true, o.GetWorkers().GetSummary()
+	p.health.Present, p.health.Workers = true, o.GetWorkers()
 
 	if len(conditions.GetProblems()) > 0 && problem.Warnings(o) != nil {
 		p.Headline = conditions.GetProblems()[0].GetSummary()

@@ -13,6 +13,7 @@ import (
 	"github.com/fairlead/fairlead/cell/leader"
 	"github.com/fairlead/fairlead/cell/measure"
 	"github.com/fairlead/fairlead/cell/replica"
+	"github.com/fairlead/fairlead/cell/sched"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/problem"
 	"github.com/fairlead/fairlead/proto/wire"
@@ -45,7 +46,8 @@ func (h Situation) GetSituation(
 	s := h.service
 	var seen measure.Situation
 	var sum measure.Summary
-	var workers connectedWorkers
+	var sessions []leader.SessionInfo
+	var held sched.SlotsBySet
 	var events []*pb.WorkerEvent
 	var changes *change.Report
 	err := s.Measures().view(ctx, func(v replica.View) error {
@@ -53,7 +55,7 @@ func (h Situation) GetSituation(
 			seen, sum, changes = m.Situation(), m.Summary(), m.Changes()
 		}
 		if v.Leader != nil {
-			workers = countWorkers(v.Leader.Query().Sessions())
+			sessions, held = v.Leader.Query().Sessions(), v.Leader.Query().HeldBySet()
 			events = s.roster.events(s.replica.Now(), v.Leader)
 			sum.Slots = v.Leader.Query().OwnSlots(s.replica.Now()) // the overview adds up the cells
 		}
@@ -63,6 +65,7 @@ func (h Situation) GetSituation(
 		return nil, s.server.Fail(ctx, err)
 	}
 
+	workers := countWorkers(sessions)
 	interactive, batch := &sum.Classes[0], &sum.Classes[1]
 	resp := &pb.GetSituationResponse{Cell: &pb.CellOverview{
 		Cell: s.cfg.Cell, State: pb.VerdictState_VERDICT_STATE_KEPT, Slots: sum.Slots,
@@ -78,6 +81,10 @@ func (h Situation) GetSituation(
 	resp.Changes = changesTo(changes, s.cfg.Cell)
 	resp.Census = problem.CensusTo(seen.Census, s.cfg.Cell)
 	surveyed := s.survey(ctx)
+	if surveyed != nil {
+		resp.WorkerKinds = describeKinds(workers.kinds, &held, surveyed.ready)
+	}
+
 	if req.GetList() == nil {
 		resp.Health = s.cellHealth(surveyed)
 	} else if resp.Health, err = s.listPart(surveyed, req.GetList()); err != nil {

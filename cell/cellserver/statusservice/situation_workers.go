@@ -16,6 +16,7 @@ type connectedWorkers struct {
 	// stranded counts the jobs that silent workers had started.
 	stranded     int64
 	silentShared []string // sessions
+	kinds        []workerKind
 }
 
 // fit leaves the silent workers out of a cell's figures. The statistics count them until their
@@ -52,6 +53,7 @@ func countWorkers(sessions []leader.SessionInfo) connectedWorkers {
 		}
 
 		workers.slots += slots
+		workers.addToKind(&session, slots)
 		if session.Shared {
 			workers.shared[session.ID.Name] = slots
 		}

@@ -3,7 +3,9 @@ package statusservice
 import (
 	"testing"
 
+	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/leader"
+	"github.com/fairlead/fairlead/cell/sched"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/problem"
 )
@@ -40,5 +42,22 @@ func TestATenantsOwnWorkerAddsNoSlotsToTheCell(t *testing.T) {
 	own.Silent, own.Running = true, 4
 	if got := countWorkers([]leader.SessionInfo{own}); got.stranded != 0 {
 		t.Errorf("its death takes %d jobs out of the cell's slots", got.stranded)
+	}
+}
+
+func TestOnlyConnectedPlatformWorkersFormKinds(t *testing.T) {
+	other := []cell.Operation{"other"}
+	workers := countWorkers([]leader.SessionInfo{
+		{Slots: 4, Running: 1, Operations: []cell.Operation{"mail.*"}},
+		{Slots: 4, Running: 2, Operations: cell.OfferWithout([]cell.Operation{"mail.*"}, []cell.Operation{"mail.a"})},
+		{Slots: 4, Operations: other, Gone: true},
+		{Slots: 4, Operations: other, Silent: true},
+		{Slots: 4, Operations: other, ID: leader.SessionID{Tenant: "acme"}},
+	})
+
+	ready := map[cell.Operation]int64{"mail.a": 1, "mail.b": 2, "other": 4}
+	got := describeKinds(workers.kinds, &sched.SlotsBySet{}, ready)
+	if len(got) != 1 || got[0].GetSlots() != 8 || got[0].GetUsed() != 3 || got[0].GetWaiting() != 3 {
+		t.Errorf("got %v", got)
 	}
 }

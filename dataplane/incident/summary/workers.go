@@ -35,6 +35,7 @@ func summarizeWorkers(now time.Time, cells []*pb.GetSituationResponse, use strin
 	w.Connected += int64(len(shared))
 	w.Slots += slotsOf(shared)
 
+	addKinds(w, cells)
 	events := mergeEvents(cells)
 	w.Events = events[:min(len(events), eventsMax)]
 

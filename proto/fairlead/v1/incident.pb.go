@@ -451,7 +451,11 @@ type WorkerSummary struct {
 	// Up to 20 workers that have joined or left in the last ten minutes, latest first.
 	Events []*WorkerEvent `protobuf:"bytes,4,rep,name=events,proto3" json:"events,omitempty"`
 	// All of this in a line of text.
-	Summary       string `protobuf:"bytes,5,opt,name=summary,proto3" json:"summary,omitempty"`
+	Summary string `protobuf:"bytes,5,opt,name=summary,proto3" json:"summary,omitempty"`
+	// Up to eight kinds of worker, those with the most waiting jobs, and the number of the others.
+	// The list is empty if there is only one kind, or if a cell with workers has not reported them.
+	Kinds         []*WorkerKind `protobuf:"bytes,6,rep,name=kinds,proto3" json:"kinds,omitempty"`
+	KindsOmitted  int64         `protobuf:"varint,7,opt,name=kinds_omitted,json=kindsOmitted,proto3" json:"kinds_omitted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -521,6 +525,145 @@ func (x *WorkerSummary) GetSummary() string {
 	return ""
 }
 
+func (x *WorkerSummary) GetKinds() []*WorkerKind {
+	if x != nil {
+		return x.Kinds
+	}
+	return nil
+}
+
+func (x *WorkerSummary) GetKindsOmitted() int64 {
+	if x != nil {
+		return x.KindsOmitted
+	}
+	return 0
+}
+
+// WorkerKind sums up the workers that offer the same operations, whatever their classes, groups and
+// labels. Tenants' own workers are left out.
+type WorkerKind struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A digest of the operations.
+	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// Up to three operations, those that the fewest kinds offer, and the number of all of them.
+	Operations      []string `protobuf:"bytes,2,rep,name=operations,proto3" json:"operations,omitempty"`
+	OperationsTotal int64    `protobuf:"varint,3,opt,name=operations_total,json=operationsTotal,proto3" json:"operations_total,omitempty"`
+	Workers         int64    `protobuf:"varint,4,opt,name=workers,proto3" json:"workers,omitempty"`
+	Slots           int64    `protobuf:"varint,5,opt,name=slots,proto3" json:"slots,omitempty"`
+	Used            int64    `protobuf:"varint,6,opt,name=used,proto3" json:"used,omitempty"`
+	// The free slots that are held back from backlogs.
+	Held int64 `protobuf:"varint,7,opt,name=held,proto3" json:"held,omitempty"`
+	// The ready jobs of these operations. A job counts for every kind that offers its operation.
+	Waiting int64 `protobuf:"varint,8,opt,name=waiting,proto3" json:"waiting,omitempty"`
+	// Only in a cell's situation: the workers that serve other cells too. They are left out of
+	// workers and slots there.
+	SharedSessions []string `protobuf:"bytes,9,rep,name=shared_sessions,json=sharedSessions,proto3" json:"shared_sessions,omitempty"`
+	// Only in an overview: a short name, such as "mail, report and 3 others".
+	Name          string `protobuf:"bytes,10,opt,name=name,proto3" json:"name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WorkerKind) Reset() {
+	*x = WorkerKind{}
+	mi := &file_fairlead_v1_incident_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WorkerKind) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WorkerKind) ProtoMessage() {}
+
+func (x *WorkerKind) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_incident_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WorkerKind.ProtoReflect.Descriptor instead.
+func (*WorkerKind) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *WorkerKind) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *WorkerKind) GetOperations() []string {
+	if x != nil {
+		return x.Operations
+	}
+	return nil
+}
+
+func (x *WorkerKind) GetOperationsTotal() int64 {
+	if x != nil {
+		return x.OperationsTotal
+	}
+	return 0
+}
+
+func (x *WorkerKind) GetWorkers() int64 {
+	if x != nil {
+		return x.Workers
+	}
+	return 0
+}
+
+func (x *WorkerKind) GetSlots() int64 {
+	if x != nil {
+		return x.Slots
+	}
+	return 0
+}
+
+func (x *WorkerKind) GetUsed() int64 {
+	if x != nil {
+		return x.Used
+	}
+	return 0
+}
+
+func (x *WorkerKind) GetHeld() int64 {
+	if x != nil {
+		return x.Held
+	}
+	return 0
+}
+
+func (x *WorkerKind) GetWaiting() int64 {
+	if x != nil {
+		return x.Waiting
+	}
+	return 0
+}
+
+func (x *WorkerKind) GetSharedSessions() []string {
+	if x != nil {
+		return x.SharedSessions
+	}
+	return nil
+}
+
+func (x *WorkerKind) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
 // WorkerEvent is the latest change of one worker. Tenants' own workers are left out.
 type WorkerEvent struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
@@ -538,7 +681,7 @@ type WorkerEvent struct {
 
 func (x *WorkerEvent) Reset() {
 	*x = WorkerEvent{}
-	mi := &file_fairlead_v1_incident_proto_msgTypes[3]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -550,7 +693,7 @@ func (x *WorkerEvent) String() string {
 func (*WorkerEvent) ProtoMessage() {}
 
 func (x *WorkerEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_incident_proto_msgTypes[3]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -563,7 +706,7 @@ func (x *WorkerEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerEvent.ProtoReflect.Descriptor instead.
 func (*WorkerEvent) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{3}
+	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *WorkerEvent) GetSession() string {
@@ -629,7 +772,7 @@ type TenantQuery struct {
 
 func (x *TenantQuery) Reset() {
 	*x = TenantQuery{}
-	mi := &file_fairlead_v1_incident_proto_msgTypes[4]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -641,7 +784,7 @@ func (x *TenantQuery) String() string {
 func (*TenantQuery) ProtoMessage() {}
 
 func (x *TenantQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_incident_proto_msgTypes[4]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -654,7 +797,7 @@ func (x *TenantQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TenantQuery.ProtoReflect.Descriptor instead.
 func (*TenantQuery) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{4}
+	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *TenantQuery) GetOrder() string {
@@ -712,7 +855,7 @@ type TenantPage struct {
 
 func (x *TenantPage) Reset() {
 	*x = TenantPage{}
-	mi := &file_fairlead_v1_incident_proto_msgTypes[5]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -724,7 +867,7 @@ func (x *TenantPage) String() string {
 func (*TenantPage) ProtoMessage() {}
 
 func (x *TenantPage) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_incident_proto_msgTypes[5]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -737,7 +880,7 @@ func (x *TenantPage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TenantPage.ProtoReflect.Descriptor instead.
 func (*TenantPage) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{5}
+	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *TenantPage) GetRows() []*TenantLoad {
@@ -804,7 +947,7 @@ type TenantLoad struct {
 
 func (x *TenantLoad) Reset() {
 	*x = TenantLoad{}
-	mi := &file_fairlead_v1_incident_proto_msgTypes[6]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -816,7 +959,7 @@ func (x *TenantLoad) String() string {
 func (*TenantLoad) ProtoMessage() {}
 
 func (x *TenantLoad) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_incident_proto_msgTypes[6]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -829,7 +972,7 @@ func (x *TenantLoad) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TenantLoad.ProtoReflect.Descriptor instead.
 func (*TenantLoad) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{6}
+	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *TenantLoad) GetTenant() string {
@@ -945,7 +1088,7 @@ type Verdict struct {
 
 func (x *Verdict) Reset() {
 	*x = Verdict{}
-	mi := &file_fairlead_v1_incident_proto_msgTypes[7]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -957,7 +1100,7 @@ func (x *Verdict) String() string {
 func (*Verdict) ProtoMessage() {}
 
 func (x *Verdict) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_incident_proto_msgTypes[7]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -970,7 +1113,7 @@ func (x *Verdict) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Verdict.ProtoReflect.Descriptor instead.
 func (*Verdict) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{7}
+	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Verdict) GetState() VerdictState {
@@ -1066,7 +1209,7 @@ type Incident struct {
 
 func (x *Incident) Reset() {
 	*x = Incident{}
-	mi := &file_fairlead_v1_incident_proto_msgTypes[8]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1078,7 +1221,7 @@ func (x *Incident) String() string {
 func (*Incident) ProtoMessage() {}
 
 func (x *Incident) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_incident_proto_msgTypes[8]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1091,7 +1234,7 @@ func (x *Incident) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Incident.ProtoReflect.Descriptor instead.
 func (*Incident) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{8}
+	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Incident) GetCell() string {
@@ -1254,7 +1397,7 @@ type Party struct {
 
 func (x *Party) Reset() {
 	*x = Party{}
-	mi := &file_fairlead_v1_incident_proto_msgTypes[9]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1266,7 +1409,7 @@ func (x *Party) String() string {
 func (*Party) ProtoMessage() {}
 
 func (x *Party) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_incident_proto_msgTypes[9]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1279,7 +1422,7 @@ func (x *Party) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Party.ProtoReflect.Descriptor instead.
 func (*Party) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{9}
+	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Party) GetTenant() string {
@@ -1421,7 +1564,7 @@ type IncidentEvent struct {
 
 func (x *IncidentEvent) Reset() {
 	*x = IncidentEvent{}
-	mi := &file_fairlead_v1_incident_proto_msgTypes[10]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1433,7 +1576,7 @@ func (x *IncidentEvent) String() string {
 func (*IncidentEvent) ProtoMessage() {}
 
 func (x *IncidentEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_incident_proto_msgTypes[10]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1446,7 +1589,7 @@ func (x *IncidentEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IncidentEvent.ProtoReflect.Descriptor instead.
 func (*IncidentEvent) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{10}
+	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *IncidentEvent) GetTime() *timestamppb.Timestamp {
@@ -1509,7 +1652,7 @@ type CellOverview struct {
 
 func (x *CellOverview) Reset() {
 	*x = CellOverview{}
-	mi := &file_fairlead_v1_incident_proto_msgTypes[11]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1521,7 +1664,7 @@ func (x *CellOverview) String() string {
 func (*CellOverview) ProtoMessage() {}
 
 func (x *CellOverview) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_incident_proto_msgTypes[11]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1534,7 +1677,7 @@ func (x *CellOverview) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CellOverview.ProtoReflect.Descriptor instead.
 func (*CellOverview) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{11}
+	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *CellOverview) GetCell() string {
@@ -1666,7 +1809,7 @@ type GetIncidentRequest struct {
 
 func (x *GetIncidentRequest) Reset() {
 	*x = GetIncidentRequest{}
-	mi := &file_fairlead_v1_incident_proto_msgTypes[12]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1678,7 +1821,7 @@ func (x *GetIncidentRequest) String() string {
 func (*GetIncidentRequest) ProtoMessage() {}
 
 func (x *GetIncidentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_incident_proto_msgTypes[12]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1691,7 +1834,7 @@ func (x *GetIncidentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetIncidentRequest.ProtoReflect.Descriptor instead.
 func (*GetIncidentRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{12}
+	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *GetIncidentRequest) GetCell() string {
@@ -1745,7 +1888,7 @@ type GetIncidentResponse struct {
 
 func (x *GetIncidentResponse) Reset() {
 	*x = GetIncidentResponse{}
-	mi := &file_fairlead_v1_incident_proto_msgTypes[13]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1757,7 +1900,7 @@ func (x *GetIncidentResponse) String() string {
 func (*GetIncidentResponse) ProtoMessage() {}
 
 func (x *GetIncidentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_incident_proto_msgTypes[13]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1770,7 +1913,7 @@ func (x *GetIncidentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetIncidentResponse.ProtoReflect.Descriptor instead.
 func (*GetIncidentResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{13}
+	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *GetIncidentResponse) GetCell() string {
@@ -1871,7 +2014,7 @@ type SlotsHeld struct {
 
 func (x *SlotsHeld) Reset() {
 	*x = SlotsHeld{}
-	mi := &file_fairlead_v1_incident_proto_msgTypes[14]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1883,7 +2026,7 @@ func (x *SlotsHeld) String() string {
 func (*SlotsHeld) ProtoMessage() {}
 
 func (x *SlotsHeld) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_incident_proto_msgTypes[14]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1896,7 +2039,7 @@ func (x *SlotsHeld) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlotsHeld.ProtoReflect.Descriptor instead.
 func (*SlotsHeld) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{14}
+	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *SlotsHeld) GetStartTime() *timestamppb.Timestamp {
@@ -1969,7 +2112,7 @@ type Remedy struct {
 
 func (x *Remedy) Reset() {
 	*x = Remedy{}
-	mi := &file_fairlead_v1_incident_proto_msgTypes[15]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1981,7 +2124,7 @@ func (x *Remedy) String() string {
 func (*Remedy) ProtoMessage() {}
 
 func (x *Remedy) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_incident_proto_msgTypes[15]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1994,7 +2137,7 @@ func (x *Remedy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Remedy.ProtoReflect.Descriptor instead.
 func (*Remedy) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{15}
+	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Remedy) GetKind() string {
@@ -2108,7 +2251,7 @@ type RemedyMove struct {
 
 func (x *RemedyMove) Reset() {
 	*x = RemedyMove{}
-	mi := &file_fairlead_v1_incident_proto_msgTypes[16]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2120,7 +2263,7 @@ func (x *RemedyMove) String() string {
 func (*RemedyMove) ProtoMessage() {}
 
 func (x *RemedyMove) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_incident_proto_msgTypes[16]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2133,7 +2276,7 @@ func (x *RemedyMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemedyMove.ProtoReflect.Descriptor instead.
 func (*RemedyMove) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{16}
+	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *RemedyMove) GetTenant() string {
@@ -2171,7 +2314,7 @@ type RemedyWorkers struct {
 
 func (x *RemedyWorkers) Reset() {
 	*x = RemedyWorkers{}
-	mi := &file_fairlead_v1_incident_proto_msgTypes[17]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2183,7 +2326,7 @@ func (x *RemedyWorkers) String() string {
 func (*RemedyWorkers) ProtoMessage() {}
 
 func (x *RemedyWorkers) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_incident_proto_msgTypes[17]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2196,7 +2339,7 @@ func (x *RemedyWorkers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemedyWorkers.ProtoReflect.Descriptor instead.
 func (*RemedyWorkers) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{17}
+	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *RemedyWorkers) GetMore() int64 {
@@ -2238,7 +2381,7 @@ type LateSpell struct {
 
 func (x *LateSpell) Reset() {
 	*x = LateSpell{}
-	mi := &file_fairlead_v1_incident_proto_msgTypes[18]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2250,7 +2393,7 @@ func (x *LateSpell) String() string {
 func (*LateSpell) ProtoMessage() {}
 
 func (x *LateSpell) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_incident_proto_msgTypes[18]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2263,7 +2406,7 @@ func (x *LateSpell) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LateSpell.ProtoReflect.Descriptor instead.
 func (*LateSpell) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{18}
+	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *LateSpell) GetStartTime() *timestamppb.Timestamp {
@@ -2297,7 +2440,7 @@ type GetSituationRequest struct {
 
 func (x *GetSituationRequest) Reset() {
 	*x = GetSituationRequest{}
-	mi := &file_fairlead_v1_incident_proto_msgTypes[19]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2309,7 +2452,7 @@ func (x *GetSituationRequest) String() string {
 func (*GetSituationRequest) ProtoMessage() {}
 
 func (x *GetSituationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_incident_proto_msgTypes[19]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2322,7 +2465,7 @@ func (x *GetSituationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSituationRequest.ProtoReflect.Descriptor instead.
 func (*GetSituationRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{19}
+	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *GetSituationRequest) GetList() *ListProblemsRequest {
@@ -2375,14 +2518,16 @@ type GetSituationResponse struct {
 	// Up to 256 of the latest events.
 	WorkerEvents []*WorkerEvent `protobuf:"bytes,201,rep,name=worker_events,json=workerEvents,proto3" json:"worker_events,omitempty"`
 	// See GetOverviewResponse.
-	Backlogs      []*Party `protobuf:"bytes,202,rep,name=backlogs,proto3" json:"backlogs,omitempty"`
+	Backlogs []*Party `protobuf:"bytes,202,rep,name=backlogs,proto3" json:"backlogs,omitempty"`
+	// The cell's part of each kind of worker. Earlier releases omit it.
+	WorkerKinds   []*WorkerKind `protobuf:"bytes,210,rep,name=worker_kinds,json=workerKinds,proto3" json:"worker_kinds,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetSituationResponse) Reset() {
 	*x = GetSituationResponse{}
-	mi := &file_fairlead_v1_incident_proto_msgTypes[20]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2394,7 +2539,7 @@ func (x *GetSituationResponse) String() string {
 func (*GetSituationResponse) ProtoMessage() {}
 
 func (x *GetSituationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_incident_proto_msgTypes[20]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2407,7 +2552,7 @@ func (x *GetSituationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSituationResponse.ProtoReflect.Descriptor instead.
 func (*GetSituationResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{20}
+	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *GetSituationResponse) GetCell() *CellOverview {
@@ -2508,6 +2653,13 @@ func (x *GetSituationResponse) GetBacklogs() []*Party {
 	return nil
 }
 
+func (x *GetSituationResponse) GetWorkerKinds() []*WorkerKind {
+	if x != nil {
+		return x.WorkerKinds
+	}
+	return nil
+}
+
 // ReadSceneRequest is the request for SituationService.ReadScene.
 type ReadSceneRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2522,7 +2674,7 @@ type ReadSceneRequest struct {
 
 func (x *ReadSceneRequest) Reset() {
 	*x = ReadSceneRequest{}
-	mi := &file_fairlead_v1_incident_proto_msgTypes[21]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2534,7 +2686,7 @@ func (x *ReadSceneRequest) String() string {
 func (*ReadSceneRequest) ProtoMessage() {}
 
 func (x *ReadSceneRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_incident_proto_msgTypes[21]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2547,7 +2699,7 @@ func (x *ReadSceneRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadSceneRequest.ProtoReflect.Descriptor instead.
 func (*ReadSceneRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{21}
+	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ReadSceneRequest) GetIncidentTime() *timestamppb.Timestamp {
@@ -2585,7 +2737,7 @@ type ReadSceneResponse struct {
 
 func (x *ReadSceneResponse) Reset() {
 	*x = ReadSceneResponse{}
-	mi := &file_fairlead_v1_incident_proto_msgTypes[22]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2597,7 +2749,7 @@ func (x *ReadSceneResponse) String() string {
 func (*ReadSceneResponse) ProtoMessage() {}
 
 func (x *ReadSceneResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_incident_proto_msgTypes[22]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2610,7 +2762,7 @@ func (x *ReadSceneResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadSceneResponse.ProtoReflect.Descriptor instead.
 func (*ReadSceneResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{22}
+	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ReadSceneResponse) GetScene() []byte {
@@ -2653,13 +2805,30 @@ const file_fairlead_v1_incident_proto_rawDesc = "" +
 	"conditions\x12.\n" +
 	"\x12conditions_omitted\x18\xc9\x01 \x01(\x03R\x11conditionsOmitted\x125\n" +
 	"\aworkers\x18\xca\x01 \x01(\v2\x1a.fairlead.v1.WorkerSummaryR\aworkers\x12/\n" +
-	"\bbacklogs\x18\xcb\x01 \x03(\v2\x12.fairlead.v1.PartyR\bbacklogs\"\xa3\x01\n" +
+	"\bbacklogs\x18\xcb\x01 \x03(\v2\x12.fairlead.v1.PartyR\bbacklogs\"\xf7\x01\n" +
 	"\rWorkerSummary\x12\x1c\n" +
 	"\tconnected\x18\x01 \x01(\x03R\tconnected\x12\x14\n" +
 	"\x05slots\x18\x02 \x01(\x03R\x05slots\x12\x12\n" +
 	"\x04used\x18\x03 \x01(\x03R\x04used\x120\n" +
 	"\x06events\x18\x04 \x03(\v2\x18.fairlead.v1.WorkerEventR\x06events\x12\x18\n" +
-	"\asummary\x18\x05 \x01(\tR\asummary\"\xd6\x01\n" +
+	"\asummary\x18\x05 \x01(\tR\asummary\x12-\n" +
+	"\x05kinds\x18\x06 \x03(\v2\x17.fairlead.v1.WorkerKindR\x05kinds\x12#\n" +
+	"\rkinds_omitted\x18\a \x01(\x03R\fkindsOmitted\"\x96\x02\n" +
+	"\n" +
+	"WorkerKind\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1e\n" +
+	"\n" +
+	"operations\x18\x02 \x03(\tR\n" +
+	"operations\x12)\n" +
+	"\x10operations_total\x18\x03 \x01(\x03R\x0foperationsTotal\x12\x18\n" +
+	"\aworkers\x18\x04 \x01(\x03R\aworkers\x12\x14\n" +
+	"\x05slots\x18\x05 \x01(\x03R\x05slots\x12\x12\n" +
+	"\x04used\x18\x06 \x01(\x03R\x04used\x12\x12\n" +
+	"\x04held\x18\a \x01(\x03R\x04held\x12\x18\n" +
+	"\awaiting\x18\b \x01(\x03R\awaiting\x12'\n" +
+	"\x0fshared_sessions\x18\t \x03(\tR\x0esharedSessions\x12\x12\n" +
+	"\x04name\x18\n" +
+	" \x01(\tR\x04name\"\xd6\x01\n" +
 	"\vWorkerEvent\x12\x18\n" +
 	"\asession\x18\x01 \x01(\tR\asession\x12\x16\n" +
 	"\x06worker\x18\x02 \x01(\tR\x06worker\x12\x14\n" +
@@ -2839,7 +3008,7 @@ const file_fairlead_v1_incident_proto_rawDesc = "" +
 	"\x13GetSituationRequest\x125\n" +
 	"\x04list\x18\x8c\x01 \x01(\v2 .fairlead.v1.ListProblemsRequestR\x04list\x123\n" +
 	"\atenants\x18\xaa\x01 \x01(\v2\x18.fairlead.v1.TenantQueryR\atenants\x125\n" +
-	"\x16separate_split_tenants\x18\xab\x01 \x01(\bR\x14separateSplitTenants\"\xbb\x06\n" +
+	"\x16separate_split_tenants\x18\xab\x01 \x01(\bR\x14separateSplitTenants\"\xf8\x06\n" +
 	"\x14GetSituationResponse\x12-\n" +
 	"\x04cell\x18\x01 \x01(\v2\x19.fairlead.v1.CellOverviewR\x04cell\x123\n" +
 	"\tincidents\x18\x02 \x03(\v2\x15.fairlead.v1.IncidentR\tincidents\x12,\n" +
@@ -2854,7 +3023,8 @@ const file_fairlead_v1_incident_proto_rawDesc = "" +
 	"\x0fsilent_sessions\x18\xbf\x01 \x03(\tR\x0esilentSessions\x129\n" +
 	"\fobservations\x18\xc8\x01 \x03(\v2\x14.fairlead.v1.ProblemR\fobservations\x12>\n" +
 	"\rworker_events\x18\xc9\x01 \x03(\v2\x18.fairlead.v1.WorkerEventR\fworkerEvents\x12/\n" +
-	"\bbacklogs\x18\xca\x01 \x03(\v2\x12.fairlead.v1.PartyR\bbacklogs\x1a>\n" +
+	"\bbacklogs\x18\xca\x01 \x03(\v2\x12.fairlead.v1.PartyR\bbacklogs\x12;\n" +
+	"\fworker_kinds\x18\xd2\x01 \x03(\v2\x17.fairlead.v1.WorkerKindR\vworkerKinds\x1a>\n" +
 	"\x10SharedSlotsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xaf\x01\n" +
@@ -2908,7 +3078,7 @@ func file_fairlead_v1_incident_proto_rawDescGZIP() []byte {
 }
 
 var file_fairlead_v1_incident_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_fairlead_v1_incident_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
+var file_fairlead_v1_incident_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
 var file_fairlead_v1_incident_proto_goTypes = []any{
 	(TenantStatus)(0),                // 0: fairlead.v1.TenantStatus
 	(VerdictState)(0),                // 1: fairlead.v1.VerdictState
@@ -2916,156 +3086,159 @@ var file_fairlead_v1_incident_proto_goTypes = []any{
 	(*GetOverviewRequest)(nil),       // 3: fairlead.v1.GetOverviewRequest
 	(*GetOverviewResponse)(nil),      // 4: fairlead.v1.GetOverviewResponse
 	(*WorkerSummary)(nil),            // 5: fairlead.v1.WorkerSummary
-	(*WorkerEvent)(nil),              // 6: fairlead.v1.WorkerEvent
-	(*TenantQuery)(nil),              // 7: fairlead.v1.TenantQuery
-	(*TenantPage)(nil),               // 8: fairlead.v1.TenantPage
-	(*TenantLoad)(nil),               // 9: fairlead.v1.TenantLoad
-	(*Verdict)(nil),                  // 10: fairlead.v1.Verdict
-	(*Incident)(nil),                 // 11: fairlead.v1.Incident
-	(*Party)(nil),                    // 12: fairlead.v1.Party
-	(*IncidentEvent)(nil),            // 13: fairlead.v1.IncidentEvent
-	(*CellOverview)(nil),             // 14: fairlead.v1.CellOverview
-	(*GetIncidentRequest)(nil),       // 15: fairlead.v1.GetIncidentRequest
-	(*GetIncidentResponse)(nil),      // 16: fairlead.v1.GetIncidentResponse
-	(*SlotsHeld)(nil),                // 17: fairlead.v1.SlotsHeld
-	(*Remedy)(nil),                   // 18: fairlead.v1.Remedy
-	(*RemedyMove)(nil),               // 19: fairlead.v1.RemedyMove
-	(*RemedyWorkers)(nil),            // 20: fairlead.v1.RemedyWorkers
-	(*LateSpell)(nil),                // 21: fairlead.v1.LateSpell
-	(*GetSituationRequest)(nil),      // 22: fairlead.v1.GetSituationRequest
-	(*GetSituationResponse)(nil),     // 23: fairlead.v1.GetSituationResponse
-	(*ReadSceneRequest)(nil),         // 24: fairlead.v1.ReadSceneRequest
-	(*ReadSceneResponse)(nil),        // 25: fairlead.v1.ReadSceneResponse
-	nil,                              // 26: fairlead.v1.GetSituationResponse.SharedSlotsEntry
-	(*timestamppb.Timestamp)(nil),    // 27: google.protobuf.Timestamp
-	(*Health)(nil),                   // 28: fairlead.v1.Health
-	(*Changes)(nil),                  // 29: fairlead.v1.Changes
-	(*TenantCensus)(nil),             // 30: fairlead.v1.TenantCensus
-	(*Problem)(nil),                  // 31: fairlead.v1.Problem
-	(ProblemKind)(0),                 // 32: fairlead.v1.ProblemKind
-	(*durationpb.Duration)(nil),      // 33: google.protobuf.Duration
-	(Class)(0),                       // 34: fairlead.v1.Class
-	(*DelayAccount)(nil),             // 35: fairlead.v1.DelayAccount
-	(*UpdateTenantRequest)(nil),      // 36: fairlead.v1.UpdateTenantRequest
-	(*ListProblemsRequest)(nil),      // 37: fairlead.v1.ListProblemsRequest
-	(*GetSeriesRequest)(nil),         // 38: fairlead.v1.GetSeriesRequest
-	(*ListPlanMeasuresRequest)(nil),  // 39: fairlead.v1.ListPlanMeasuresRequest
-	(*GetCellSeriesRequest)(nil),     // 40: fairlead.v1.GetCellSeriesRequest
-	(*GetCellPlansRequest)(nil),      // 41: fairlead.v1.GetCellPlansRequest
-	(*ListProblemsResponse)(nil),     // 42: fairlead.v1.ListProblemsResponse
-	(*GetSeriesResponse)(nil),        // 43: fairlead.v1.GetSeriesResponse
-	(*ListPlanMeasuresResponse)(nil), // 44: fairlead.v1.ListPlanMeasuresResponse
-	(*GetCellSeriesResponse)(nil),    // 45: fairlead.v1.GetCellSeriesResponse
-	(*GetCellPlansResponse)(nil),     // 46: fairlead.v1.GetCellPlansResponse
+	(*WorkerKind)(nil),               // 6: fairlead.v1.WorkerKind
+	(*WorkerEvent)(nil),              // 7: fairlead.v1.WorkerEvent
+	(*TenantQuery)(nil),              // 8: fairlead.v1.TenantQuery
+	(*TenantPage)(nil),               // 9: fairlead.v1.TenantPage
+	(*TenantLoad)(nil),               // 10: fairlead.v1.TenantLoad
+	(*Verdict)(nil),                  // 11: fairlead.v1.Verdict
+	(*Incident)(nil),                 // 12: fairlead.v1.Incident
+	(*Party)(nil),                    // 13: fairlead.v1.Party
+	(*IncidentEvent)(nil),            // 14: fairlead.v1.IncidentEvent
+	(*CellOverview)(nil),             // 15: fairlead.v1.CellOverview
+	(*GetIncidentRequest)(nil),       // 16: fairlead.v1.GetIncidentRequest
+	(*GetIncidentResponse)(nil),      // 17: fairlead.v1.GetIncidentResponse
+	(*SlotsHeld)(nil),                // 18: fairlead.v1.SlotsHeld
+	(*Remedy)(nil),                   // 19: fairlead.v1.Remedy
+	(*RemedyMove)(nil),               // 20: fairlead.v1.RemedyMove
+	(*RemedyWorkers)(nil),            // 21: fairlead.v1.RemedyWorkers
+	(*LateSpell)(nil),                // 22: fairlead.v1.LateSpell
+	(*GetSituationRequest)(nil),      // 23: fairlead.v1.GetSituationRequest
+	(*GetSituationResponse)(nil),     // 24: fairlead.v1.GetSituationResponse
+	(*ReadSceneRequest)(nil),         // 25: fairlead.v1.ReadSceneRequest
+	(*ReadSceneResponse)(nil),        // 26: fairlead.v1.ReadSceneResponse
+	nil,                              // 27: fairlead.v1.GetSituationResponse.SharedSlotsEntry
+	(*timestamppb.Timestamp)(nil),    // 28: google.protobuf.Timestamp
+	(*Health)(nil),                   // 29: fairlead.v1.Health
+	(*Changes)(nil),                  // 30: fairlead.v1.Changes
+	(*TenantCensus)(nil),             // 31: fairlead.v1.TenantCensus
+	(*Problem)(nil),                  // 32: fairlead.v1.Problem
+	(ProblemKind)(0),                 // 33: fairlead.v1.ProblemKind
+	(*durationpb.Duration)(nil),      // 34: google.protobuf.Duration
+	(Class)(0),                       // 35: fairlead.v1.Class
+	(*DelayAccount)(nil),             // 36: fairlead.v1.DelayAccount
+	(*UpdateTenantRequest)(nil),      // 37: fairlead.v1.UpdateTenantRequest
+	(*ListProblemsRequest)(nil),      // 38: fairlead.v1.ListProblemsRequest
+	(*GetSeriesRequest)(nil),         // 39: fairlead.v1.GetSeriesRequest
+	(*ListPlanMeasuresRequest)(nil),  // 40: fairlead.v1.ListPlanMeasuresRequest
+	(*GetCellSeriesRequest)(nil),     // 41: fairlead.v1.GetCellSeriesRequest
+	(*GetCellPlansRequest)(nil),      // 42: fairlead.v1.GetCellPlansRequest
+	(*ListProblemsResponse)(nil),     // 43: fairlead.v1.ListProblemsResponse
+	(*GetSeriesResponse)(nil),        // 44: fairlead.v1.GetSeriesResponse
+	(*ListPlanMeasuresResponse)(nil), // 45: fairlead.v1.ListPlanMeasuresResponse
+	(*GetCellSeriesResponse)(nil),    // 46: fairlead.v1.GetCellSeriesResponse
+	(*GetCellPlansResponse)(nil),     // 47: fairlead.v1.GetCellPlansResponse
 }
 var file_fairlead_v1_incident_proto_depIdxs = []int32{
-	7,  // 0: fairlead.v1.GetOverviewRequest.tenants:type_name -> fairlead.v1.TenantQuery
-	27, // 1: fairlead.v1.GetOverviewResponse.time:type_name -> google.protobuf.Timestamp
-	10, // 2: fairlead.v1.GetOverviewResponse.verdict:type_name -> fairlead.v1.Verdict
-	11, // 3: fairlead.v1.GetOverviewResponse.incidents:type_name -> fairlead.v1.Incident
-	11, // 4: fairlead.v1.GetOverviewResponse.past:type_name -> fairlead.v1.Incident
-	12, // 5: fairlead.v1.GetOverviewResponse.nearest:type_name -> fairlead.v1.Party
-	12, // 6: fairlead.v1.GetOverviewResponse.own_doing:type_name -> fairlead.v1.Party
-	14, // 7: fairlead.v1.GetOverviewResponse.cells:type_name -> fairlead.v1.CellOverview
-	28, // 8: fairlead.v1.GetOverviewResponse.health:type_name -> fairlead.v1.Health
-	12, // 9: fairlead.v1.GetOverviewResponse.floods:type_name -> fairlead.v1.Party
-	8,  // 10: fairlead.v1.GetOverviewResponse.tenants:type_name -> fairlead.v1.TenantPage
-	29, // 11: fairlead.v1.GetOverviewResponse.changes:type_name -> fairlead.v1.Changes
-	30, // 12: fairlead.v1.GetOverviewResponse.census:type_name -> fairlead.v1.TenantCensus
-	31, // 13: fairlead.v1.GetOverviewResponse.conditions:type_name -> fairlead.v1.Problem
+	8,  // 0: fairlead.v1.GetOverviewRequest.tenants:type_name -> fairlead.v1.TenantQuery
+	28, // 1: fairlead.v1.GetOverviewResponse.time:type_name -> google.protobuf.Timestamp
+	11, // 2: fairlead.v1.GetOverviewResponse.verdict:type_name -> fairlead.v1.Verdict
+	12, // 3: fairlead.v1.GetOverviewResponse.incidents:type_name -> fairlead.v1.Incident
+	12, // 4: fairlead.v1.GetOverviewResponse.past:type_name -> fairlead.v1.Incident
+	13, // 5: fairlead.v1.GetOverviewResponse.nearest:type_name -> fairlead.v1.Party
+	13, // 6: fairlead.v1.GetOverviewResponse.own_doing:type_name -> fairlead.v1.Party
+	15, // 7: fairlead.v1.GetOverviewResponse.cells:type_name -> fairlead.v1.CellOverview
+	29, // 8: fairlead.v1.GetOverviewResponse.health:type_name -> fairlead.v1.Health
+	13, // 9: fairlead.v1.GetOverviewResponse.floods:type_name -> fairlead.v1.Party
+	9,  // 10: fairlead.v1.GetOverviewResponse.tenants:type_name -> fairlead.v1.TenantPage
+	30, // 11: fairlead.v1.GetOverviewResponse.changes:type_name -> fairlead.v1.Changes
+	31, // 12: fairlead.v1.GetOverviewResponse.census:type_name -> fairlead.v1.TenantCensus
+	32, // 13: fairlead.v1.GetOverviewResponse.conditions:type_name -> fairlead.v1.Problem
 	5,  // 14: fairlead.v1.GetOverviewResponse.workers:type_name -> fairlead.v1.WorkerSummary
-	12, // 15: fairlead.v1.GetOverviewResponse.backlogs:type_name -> fairlead.v1.Party
-	6,  // 16: fairlead.v1.WorkerSummary.events:type_name -> fairlead.v1.WorkerEvent
-	27, // 17: fairlead.v1.WorkerEvent.time:type_name -> google.protobuf.Timestamp
-	27, // 18: fairlead.v1.WorkerEvent.join_time:type_name -> google.protobuf.Timestamp
-	9,  // 19: fairlead.v1.TenantPage.rows:type_name -> fairlead.v1.TenantLoad
-	9,  // 20: fairlead.v1.TenantPage.split_rows:type_name -> fairlead.v1.TenantLoad
-	0,  // 21: fairlead.v1.TenantLoad.status:type_name -> fairlead.v1.TenantStatus
-	32, // 22: fairlead.v1.TenantLoad.problem:type_name -> fairlead.v1.ProblemKind
-	33, // 23: fairlead.v1.TenantLoad.wait_p95:type_name -> google.protobuf.Duration
-	1,  // 24: fairlead.v1.Verdict.state:type_name -> fairlead.v1.VerdictState
-	34, // 25: fairlead.v1.Incident.class:type_name -> fairlead.v1.Class
-	27, // 26: fairlead.v1.Incident.start_time:type_name -> google.protobuf.Timestamp
-	27, // 27: fairlead.v1.Incident.end_time:type_name -> google.protobuf.Timestamp
-	27, // 28: fairlead.v1.Incident.onset_time:type_name -> google.protobuf.Timestamp
-	12, // 29: fairlead.v1.Incident.parties:type_name -> fairlead.v1.Party
-	13, // 30: fairlead.v1.Incident.events:type_name -> fairlead.v1.IncidentEvent
-	35, // 31: fairlead.v1.Incident.delay:type_name -> fairlead.v1.DelayAccount
-	27, // 32: fairlead.v1.Incident.last_time:type_name -> google.protobuf.Timestamp
-	34, // 33: fairlead.v1.Party.class:type_name -> fairlead.v1.Class
-	2,  // 34: fairlead.v1.Party.role:type_name -> fairlead.v1.PartyRole
-	33, // 35: fairlead.v1.Party.wait_now:type_name -> google.protobuf.Duration
-	33, // 36: fairlead.v1.Party.wait_longest:type_name -> google.protobuf.Duration
-	33, // 37: fairlead.v1.Party.promised:type_name -> google.protobuf.Duration
-	33, // 38: fairlead.v1.Party.run:type_name -> google.protobuf.Duration
-	35, // 39: fairlead.v1.Party.delay:type_name -> fairlead.v1.DelayAccount
-	32, // 40: fairlead.v1.Party.problem:type_name -> fairlead.v1.ProblemKind
-	27, // 41: fairlead.v1.IncidentEvent.time:type_name -> google.protobuf.Timestamp
-	1,  // 42: fairlead.v1.CellOverview.state:type_name -> fairlead.v1.VerdictState
-	27, // 43: fairlead.v1.CellOverview.known_since:type_name -> google.protobuf.Timestamp
-	32, // 44: fairlead.v1.CellOverview.problems:type_name -> fairlead.v1.ProblemKind
-	27, // 45: fairlead.v1.GetIncidentRequest.from:type_name -> google.protobuf.Timestamp
-	27, // 46: fairlead.v1.GetIncidentRequest.to:type_name -> google.protobuf.Timestamp
-	27, // 47: fairlead.v1.GetIncidentResponse.from:type_name -> google.protobuf.Timestamp
-	27, // 48: fairlead.v1.GetIncidentResponse.to:type_name -> google.protobuf.Timestamp
-	10, // 49: fairlead.v1.GetIncidentResponse.verdict:type_name -> fairlead.v1.Verdict
-	11, // 50: fairlead.v1.GetIncidentResponse.incident:type_name -> fairlead.v1.Incident
-	18, // 51: fairlead.v1.GetIncidentResponse.remedies:type_name -> fairlead.v1.Remedy
-	27, // 52: fairlead.v1.GetIncidentResponse.trial_from:type_name -> google.protobuf.Timestamp
-	27, // 53: fairlead.v1.GetIncidentResponse.trial_to:type_name -> google.protobuf.Timestamp
-	17, // 54: fairlead.v1.GetIncidentResponse.series:type_name -> fairlead.v1.SlotsHeld
-	27, // 55: fairlead.v1.SlotsHeld.start_time:type_name -> google.protobuf.Timestamp
-	36, // 56: fairlead.v1.Remedy.updates:type_name -> fairlead.v1.UpdateTenantRequest
-	19, // 57: fairlead.v1.Remedy.move:type_name -> fairlead.v1.RemedyMove
-	20, // 58: fairlead.v1.Remedy.workers:type_name -> fairlead.v1.RemedyWorkers
-	27, // 59: fairlead.v1.Remedy.kept_time:type_name -> google.protobuf.Timestamp
-	21, // 60: fairlead.v1.Remedy.spells:type_name -> fairlead.v1.LateSpell
-	33, // 61: fairlead.v1.Remedy.wait_longest:type_name -> google.protobuf.Duration
-	27, // 62: fairlead.v1.Remedy.cause_done_time:type_name -> google.protobuf.Timestamp
-	27, // 63: fairlead.v1.LateSpell.start_time:type_name -> google.protobuf.Timestamp
-	27, // 64: fairlead.v1.LateSpell.end_time:type_name -> google.protobuf.Timestamp
-	37, // 65: fairlead.v1.GetSituationRequest.list:type_name -> fairlead.v1.ListProblemsRequest
-	7,  // 66: fairlead.v1.GetSituationRequest.tenants:type_name -> fairlead.v1.TenantQuery
-	14, // 67: fairlead.v1.GetSituationResponse.cell:type_name -> fairlead.v1.CellOverview
-	11, // 68: fairlead.v1.GetSituationResponse.incidents:type_name -> fairlead.v1.Incident
-	12, // 69: fairlead.v1.GetSituationResponse.nearest:type_name -> fairlead.v1.Party
-	12, // 70: fairlead.v1.GetSituationResponse.own_doing:type_name -> fairlead.v1.Party
-	28, // 71: fairlead.v1.GetSituationResponse.health:type_name -> fairlead.v1.Health
-	12, // 72: fairlead.v1.GetSituationResponse.floods:type_name -> fairlead.v1.Party
-	8,  // 73: fairlead.v1.GetSituationResponse.tenants:type_name -> fairlead.v1.TenantPage
-	29, // 74: fairlead.v1.GetSituationResponse.changes:type_name -> fairlead.v1.Changes
-	30, // 75: fairlead.v1.GetSituationResponse.census:type_name -> fairlead.v1.TenantCensus
-	26, // 76: fairlead.v1.GetSituationResponse.shared_slots:type_name -> fairlead.v1.GetSituationResponse.SharedSlotsEntry
-	31, // 77: fairlead.v1.GetSituationResponse.observations:type_name -> fairlead.v1.Problem
-	6,  // 78: fairlead.v1.GetSituationResponse.worker_events:type_name -> fairlead.v1.WorkerEvent
-	12, // 79: fairlead.v1.GetSituationResponse.backlogs:type_name -> fairlead.v1.Party
-	27, // 80: fairlead.v1.ReadSceneRequest.incident_time:type_name -> google.protobuf.Timestamp
-	27, // 81: fairlead.v1.ReadSceneRequest.from:type_name -> google.protobuf.Timestamp
-	27, // 82: fairlead.v1.ReadSceneRequest.to:type_name -> google.protobuf.Timestamp
-	12, // 83: fairlead.v1.ReadSceneResponse.late:type_name -> fairlead.v1.Party
-	3,  // 84: fairlead.v1.IncidentService.GetOverview:input_type -> fairlead.v1.GetOverviewRequest
-	37, // 85: fairlead.v1.IncidentService.ListProblems:input_type -> fairlead.v1.ListProblemsRequest
-	15, // 86: fairlead.v1.IncidentService.GetIncident:input_type -> fairlead.v1.GetIncidentRequest
-	38, // 87: fairlead.v1.IncidentService.GetSeries:input_type -> fairlead.v1.GetSeriesRequest
-	39, // 88: fairlead.v1.IncidentService.ListPlanMeasures:input_type -> fairlead.v1.ListPlanMeasuresRequest
-	22, // 89: fairlead.v1.SituationService.GetSituation:input_type -> fairlead.v1.GetSituationRequest
-	24, // 90: fairlead.v1.SituationService.ReadScene:input_type -> fairlead.v1.ReadSceneRequest
-	40, // 91: fairlead.v1.SituationService.GetCellSeries:input_type -> fairlead.v1.GetCellSeriesRequest
-	41, // 92: fairlead.v1.SituationService.GetCellPlans:input_type -> fairlead.v1.GetCellPlansRequest
-	4,  // 93: fairlead.v1.IncidentService.GetOverview:output_type -> fairlead.v1.GetOverviewResponse
-	42, // 94: fairlead.v1.IncidentService.ListProblems:output_type -> fairlead.v1.ListProblemsResponse
-	16, // 95: fairlead.v1.IncidentService.GetIncident:output_type -> fairlead.v1.GetIncidentResponse
-	43, // 96: fairlead.v1.IncidentService.GetSeries:output_type -> fairlead.v1.GetSeriesResponse
-	44, // 97: fairlead.v1.IncidentService.ListPlanMeasures:output_type -> fairlead.v1.ListPlanMeasuresResponse
-	23, // 98: fairlead.v1.SituationService.GetSituation:output_type -> fairlead.v1.GetSituationResponse
-	25, // 99: fairlead.v1.SituationService.ReadScene:output_type -> fairlead.v1.ReadSceneResponse
-	45, // 100: fairlead.v1.SituationService.GetCellSeries:output_type -> fairlead.v1.GetCellSeriesResponse
-	46, // 101: fairlead.v1.SituationService.GetCellPlans:output_type -> fairlead.v1.GetCellPlansResponse
-	93, // [93:102] is the sub-list for method output_type
-	84, // [84:93] is the sub-list for method input_type
-	84, // [84:84] is the sub-list for extension type_name
-	84, // [84:84] is the sub-list for extension extendee
-	0,  // [0:84] is the sub-list for field type_name
+	13, // 15: fairlead.v1.GetOverviewResponse.backlogs:type_name -> fairlead.v1.Party
+	7,  // 16: fairlead.v1.WorkerSummary.events:type_name -> fairlead.v1.WorkerEvent
+	6,  // 17: fairlead.v1.WorkerSummary.kinds:type_name -> fairlead.v1.WorkerKind
+	28, // 18: fairlead.v1.WorkerEvent.time:type_name -> google.protobuf.Timestamp
+	28, // 19: fairlead.v1.WorkerEvent.join_time:type_name -> google.protobuf.Timestamp
+	10, // 20: fairlead.v1.TenantPage.rows:type_name -> fairlead.v1.TenantLoad
+	10, // 21: fairlead.v1.TenantPage.split_rows:type_name -> fairlead.v1.TenantLoad
+	0,  // 22: fairlead.v1.TenantLoad.status:type_name -> fairlead.v1.TenantStatus
+	33, // 23: fairlead.v1.TenantLoad.problem:type_name -> fairlead.v1.ProblemKind
+	34, // 24: fairlead.v1.TenantLoad.wait_p95:type_name -> google.protobuf.Duration
+	1,  // 25: fairlead.v1.Verdict.state:type_name -> fairlead.v1.VerdictState
+	35, // 26: fairlead.v1.Incident.class:type_name -> fairlead.v1.Class
+	28, // 27: fairlead.v1.Incident.start_time:type_name -> google.protobuf.Timestamp
+	28, // 28: fairlead.v1.Incident.end_time:type_name -> google.protobuf.Timestamp
+	28, // 29: fairlead.v1.Incident.onset_time:type_name -> google.protobuf.Timestamp
+	13, // 30: fairlead.v1.Incident.parties:type_name -> fairlead.v1.Party
+	14, // 31: fairlead.v1.Incident.events:type_name -> fairlead.v1.IncidentEvent
+	36, // 32: fairlead.v1.Incident.delay:type_name -> fairlead.v1.DelayAccount
+	28, // 33: fairlead.v1.Incident.last_time:type_name -> google.protobuf.Timestamp
+	35, // 34: fairlead.v1.Party.class:type_name -> fairlead.v1.Class
+	2,  // 35: fairlead.v1.Party.role:type_name -> fairlead.v1.PartyRole
+	34, // 36: fairlead.v1.Party.wait_now:type_name -> google.protobuf.Duration
+	34, // 37: fairlead.v1.Party.wait_longest:type_name -> google.protobuf.Duration
+	34, // 38: fairlead.v1.Party.promised:type_name -> google.protobuf.Duration
+	34, // 39: fairlead.v1.Party.run:type_name -> google.protobuf.Duration
+	36, // 40: fairlead.v1.Party.delay:type_name -> fairlead.v1.DelayAccount
+	33, // 41: fairlead.v1.Party.problem:type_name -> fairlead.v1.ProblemKind
+	28, // 42: fairlead.v1.IncidentEvent.time:type_name -> google.protobuf.Timestamp
+	1,  // 43: fairlead.v1.CellOverview.state:type_name -> fairlead.v1.VerdictState
+	28, // 44: fairlead.v1.CellOverview.known_since:type_name -> google.protobuf.Timestamp
+	33, // 45: fairlead.v1.CellOverview.problems:type_name -> fairlead.v1.ProblemKind
+	28, // 46: fairlead.v1.GetIncidentRequest.from:type_name -> google.protobuf.Timestamp
+	28, // 47: fairlead.v1.GetIncidentRequest.to:type_name -> google.protobuf.Timestamp
+	28, // 48: fairlead.v1.GetIncidentResponse.from:type_name -> google.protobuf.Timestamp
+	28, // 49: fairlead.v1.GetIncidentResponse.to:type_name -> google.protobuf.Timestamp
+	11, // 50: fairlead.v1.GetIncidentResponse.verdict:type_name -> fairlead.v1.Verdict
+	12, // 51: fairlead.v1.GetIncidentResponse.incident:type_name -> fairlead.v1.Incident
+	19, // 52: fairlead.v1.GetIncidentResponse.remedies:type_name -> fairlead.v1.Remedy
+	28, // 53: fairlead.v1.GetIncidentResponse.trial_from:type_name -> google.protobuf.Timestamp
+	28, // 54: fairlead.v1.GetIncidentResponse.trial_to:type_name -> google.protobuf.Timestamp
+	18, // 55: fairlead.v1.GetIncidentResponse.series:type_name -> fairlead.v1.SlotsHeld
+	28, // 56: fairlead.v1.SlotsHeld.start_time:type_name -> google.protobuf.Timestamp
+	37, // 57: fairlead.v1.Remedy.updates:type_name -> fairlead.v1.UpdateTenantRequest
+	20, // 58: fairlead.v1.Remedy.move:type_name -> fairlead.v1.RemedyMove
+	21, // 59: fairlead.v1.Remedy.workers:type_name -> fairlead.v1.RemedyWorkers
+	28, // 60: fairlead.v1.Remedy.kept_time:type_name -> google.protobuf.Timestamp
+	22, // 61: fairlead.v1.Remedy.spells:type_name -> fairlead.v1.LateSpell
+	34, // 62: fairlead.v1.Remedy.wait_longest:type_name -> google.protobuf.Duration
+	28, // 63: fairlead.v1.Remedy.cause_done_time:type_name -> google.protobuf.Timestamp
+	28, // 64: fairlead.v1.LateSpell.start_time:type_name -> google.protobuf.Timestamp
+	28, // 65: fairlead.v1.LateSpell.end_time:type_name -> google.protobuf.Timestamp
+	38, // 66: fairlead.v1.GetSituationRequest.list:type_name -> fairlead.v1.ListProblemsRequest
+	8,  // 67: fairlead.v1.GetSituationRequest.tenants:type_name -> fairlead.v1.TenantQuery
+	15, // 68: fairlead.v1.GetSituationResponse.cell:type_name -> fairlead.v1.CellOverview
+	12, // 69: fairlead.v1.GetSituationResponse.incidents:type_name -> fairlead.v1.Incident
+	13, // 70: fairlead.v1.GetSituationResponse.nearest:type_name -> fairlead.v1.Party
+	13, // 71: fairlead.v1.GetSituationResponse.own_doing:type_name -> fairlead.v1.Party
+	29, // 72: fairlead.v1.GetSituationResponse.health:type_name -> fairlead.v1.Health
+	13, // 73: fairlead.v1.GetSituationResponse.floods:type_name -> fairlead.v1.Party
+	9,  // 74: fairlead.v1.GetSituationResponse.tenants:type_name -> fairlead.v1.TenantPage
+	30, // 75: fairlead.v1.GetSituationResponse.changes:type_name -> fairlead.v1.Changes
+	31, // 76: fairlead.v1.GetSituationResponse.census:type_name -> fairlead.v1.TenantCensus
+	27, // 77: fairlead.v1.GetSituationResponse.shared_slots:type_name -> fairlead.v1.GetSituationResponse.SharedSlotsEntry
+	32, // 78: fairlead.v1.GetSituationResponse.observations:type_name -> fairlead.v1.Problem
+	7,  // 79: fairlead.v1.GetSituationResponse.worker_events:type_name -> fairlead.v1.WorkerEvent
+	13, // 80: fairlead.v1.GetSituationResponse.backlogs:type_name -> fairlead.v1.Party
+	6,  // 81: fairlead.v1.GetSituationResponse.worker_kinds:type_name -> fairlead.v1.WorkerKind
+	28, // 82: fairlead.v1.ReadSceneRequest.incident_time:type_name -> google.protobuf.Timestamp
+	28, // 83: fairlead.v1.ReadSceneRequest.from:type_name -> google.protobuf.Timestamp
+	28, // 84: fairlead.v1.ReadSceneRequest.to:type_name -> google.protobuf.Timestamp
+	13, // 85: fairlead.v1.ReadSceneResponse.late:type_name -> fairlead.v1.Party
+	3,  // 86: fairlead.v1.IncidentService.GetOverview:input_type -> fairlead.v1.GetOverviewRequest
+	38, // 87: fairlead.v1.IncidentService.ListProblems:input_type -> fairlead.v1.ListProblemsRequest
+	16, // 88: fairlead.v1.IncidentService.GetIncident:input_type -> fairlead.v1.GetIncidentRequest
+	39, // 89: fairlead.v1.IncidentService.GetSeries:input_type -> fairlead.v1.GetSeriesRequest
+	40, // 90: fairlead.v1.IncidentService.ListPlanMeasures:input_type -> fairlead.v1.ListPlanMeasuresRequest
+	23, // 91: fairlead.v1.SituationService.GetSituation:input_type -> fairlead.v1.GetSituationRequest
+	25, // 92: fairlead.v1.SituationService.ReadScene:input_type -> fairlead.v1.ReadSceneRequest
+	41, // 93: fairlead.v1.SituationService.GetCellSeries:input_type -> fairlead.v1.GetCellSeriesRequest
+	42, // 94: fairlead.v1.SituationService.GetCellPlans:input_type -> fairlead.v1.GetCellPlansRequest
+	4,  // 95: fairlead.v1.IncidentService.GetOverview:output_type -> fairlead.v1.GetOverviewResponse
+	43, // 96: fairlead.v1.IncidentService.ListProblems:output_type -> fairlead.v1.ListProblemsResponse
+	17, // 97: fairlead.v1.IncidentService.GetIncident:output_type -> fairlead.v1.GetIncidentResponse
+	44, // 98: fairlead.v1.IncidentService.GetSeries:output_type -> fairlead.v1.GetSeriesResponse
+	45, // 99: fairlead.v1.IncidentService.ListPlanMeasures:output_type -> fairlead.v1.ListPlanMeasuresResponse
+	24, // 100: fairlead.v1.SituationService.GetSituation:output_type -> fairlead.v1.GetSituationResponse
+	26, // 101: fairlead.v1.SituationService.ReadScene:output_type -> fairlead.v1.ReadSceneResponse
+	46, // 102: fairlead.v1.SituationService.GetCellSeries:output_type -> fairlead.v1.GetCellSeriesResponse
+	47, // 103: fairlead.v1.SituationService.GetCellPlans:output_type -> fairlead.v1.GetCellPlansResponse
+	95, // [95:104] is the sub-list for method output_type
+	86, // [86:95] is the sub-list for method input_type
+	86, // [86:86] is the sub-list for extension type_name
+	86, // [86:86] is the sub-list for extension extendee
+	0,  // [0:86] is the sub-list for field type_name
 }
 
 func init() { file_fairlead_v1_incident_proto_init() }
@@ -3076,14 +3249,14 @@ func file_fairlead_v1_incident_proto_init() {
 	file_fairlead_v1_admin_proto_init()
 	file_fairlead_v1_health_proto_init()
 	file_fairlead_v1_job_proto_init()
-	file_fairlead_v1_incident_proto_msgTypes[6].OneofWrappers = []any{}
+	file_fairlead_v1_incident_proto_msgTypes[7].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fairlead_v1_incident_proto_rawDesc), len(file_fairlead_v1_incident_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   24,
+			NumMessages:   25,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

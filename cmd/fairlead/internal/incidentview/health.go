@@ -48,8 +48,28 @@ func (p *page) addHealth(o *pb.GetOverviewResponse) {
 	}
 
 	p.say(plain, o.GetWorkers().GetSummary())
+	p.addKinds(o.GetWorkers())
 	for _, note := range v.GetNotes() {
 		p.say(plain, note)
+	}
+}
+
+// addKinds adds a row for each kind of worker, if there are several.
+func (p *page) addKinds(w *pb.WorkerSummary) {
+	var rows [][]string
+	for _, k := range w.GetKinds() {
+		rows = append(rows, []string{
+			display.Line(k.GetName()), display.Number(k.GetUsed()) + " of " + display.Number(k.GetSlots()),
+			display.Number(k.GetHeld()), display.Number(k.GetWaiting()), display.Number(k.GetWorkers()),
+		})
+	}
+
+	if len(rows) > 0 {
+		p.table("OPERATIONS,SLOTS IN USE,HELD,WAITING,WORKERS", rows)
+	}
+	if n := w.GetKindsOmitted(); n > 0 {
+		p.indented("  ", plain, display.Count(n, "more kind of worker is", "more kinds of worker are")+
+			" not shown.")
 	}
 }
 

@@ -17,3 +17,19 @@ func TestTheNextCommandFollowsItsProblem(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+func TestKindsOfWorkerFollowTheWorkers(t *testing.T) {
+	got := Style{Width: 80}.Health(&pb.GetOverviewResponse{Workers: &pb.WorkerSummary{
+		Summary: "Workers.", KindsOmitted: 1, Kinds: []*pb.WorkerKind{
+			{Name: "mail", Workers: 2, Slots: 16, Used: 3},
+			{Name: "report\x1b[2J", Workers: 1, Slots: 4, Used: 3, Held: 1, Waiting: 1200},
+		},
+	}})
+
+	const want = "Workers. OPERATIONS SLOTS IN USE HELD WAITING WORKERS mail 3 of 16 0 0 2 report"
+	words := strings.Join(strings.Fields(got), " ")
+	if !strings.Contains(words, want) || strings.Contains(got, "\x1b") ||
+		!strings.HasSuffix(words, "3 of 4 1 1,200 1 1 more kind of worker is not shown.") {
+		t.Error(got)
+	}
+}

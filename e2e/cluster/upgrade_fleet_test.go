@@ -68,18 +68,18 @@ func TestFleetOfBothReleasesRunsEveryJob(t *testing.T) {
 func checkRetryTimeoutIsRejected(t *testing.T, c *harness.Cluster) {
 	t.Helper()
 	for _, tenant := range []string{"acme", "globex"} {
-		id := strings.TrimSpace(c.CLI(nil, "job", "submit", "idle", "--tenant", tenant, "-o", "name"))
-		c.CLI(nil, "job", "cancel", id, "--tenant", tenant)
+		own := " --token " + string(c.ClientConfig(tenant).Token)
+		id := strings.TrimSpace(c.CLI(nil, strings.Fields("job submit idle -o name"+own)...))
+		c.CLI(nil, strings.Fields("job cancel "+id+own)...)
 
 		for _, gateway := range []string{"gateway-1", "gateway-2"} {
 			for _, jobs := range []string{
-				id + " --tenant " + tenant, "--all --state cancelled --yes --tenant " + tenant,
-				"--all-tenants --state cancelled --yes",
+				id + own, "--all --state cancelled --yes" + own, "--all-tenants --state cancelled --yes",
 			} {
 				addr := c.Agent(gateway).ClientConfig("").Addr
 				_, err := c.TryCLI(nil, strings.Fields("job retry --attempt-timeout 1h --addr "+addr+" "+jobs)...)
 				if !strings.Contains(fmt.Sprint(err), "cluster upgrade") {
-					t.Errorf("%s, %s: got %v, want the advice to upgrade", gateway, jobs, err)
+					t.Errorf("%s, %s: got %v, want the advice to upgrade", gateway, tenant, err)
 				}
 			}
 		}

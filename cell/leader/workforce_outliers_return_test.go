@@ -9,6 +9,30 @@ import (
 	"github.com/fairlead/fairlead/cell/engine"
 )
 
+func TestFailingWorkerRuinsNoneOfFiveBacklogs(t *testing.T) {
+	for _, c := range []struct {
+		spec      engine.Spec
+		failedMax int
+	}{{engine.Spec{}, 0}, {oneAttempt(), 30}} {
+		for _, breaksAfter := range []int{0, 4, 10} {
+			s := newOutlierScene(t, 1, 4, 4, 4, 4)
+			s.unchecked = true
+			for _, tenant := range s.addTenants(5) {
+				s.add(60, tenant, 3*time.Second, c.spec)
+			}
+			s.pass(breaksAfter)
+			s.workers[0].rejects = everyJob
+			s.pass(100)
+
+			failed := s.unsuccessful(s.order)
+			t.Logf("%d jobs fail if the worker breaks after %d s", failed, breaksAfter)
+			if failed > c.failedMax {
+				t.Errorf("want at most %d", c.failedMax)
+			}
+		}
+	}
+}
+
 func TestFailingWorkerRuinsNoBacklogWithADeadline(t *testing.T) {
 	s := newOutlierScene(t, 1, 4, 4, 4, 4)
 	s.workers[0].rejects = everyJob
@@ -77,10 +101,8 @@ func TestFailingWorkerIsContainedInEveryShape(t *testing.T) {
 		t.Logf("%s: %d of %d jobs fail or expire", shape, lost, jobs)
 		var lostPercentMax int
 		switch shape {
-		case nearDeadlines:
+		case nearDeadlines, severalBacklogs, fleetFromZero:
 			lostPercentMax = 1
-		case severalBacklogs, fleetFromZero:
-			lostPercentMax = 5 // bystanders return the worker until the proof
 		case manyOperations:
 			lostPercentMax = 30 // each operation needs its own evidence
 		}
@@ -168,9 +190,8 @@ func TestBadJobsExpireNoJobBehindABacklog(t *testing.T) {
 	}
 }
 
-func TestWorkerReturnsForAJobThatWasNotPassedOver(t *testing.T) {
+func TestSlowedWorkerRunsAQuietTenantsJob(t *testing.T) {
 	s := newBadJobsScene(t, "hooli", 1, 1)
-	s.add(5, "hooli", 2*time.Second, engine.Spec{})
 	s.pass(1)
 	s.add(90, "acme", time.Millisecond, oneAttempt())
 	s.pass(2)

@@ -115,6 +115,12 @@ func (sw *sharedWorkers) roomFor(c *Call) (slot, room bool) {
 	}
 }
 
+// idleSlots estimates a worker's free slots. Other cells' jobs are known only for its whole pool.
+func (sw *sharedWorkers) idleSlots(s *session) int64 {
+	away := sw.core.sched.Sharing().AwayIn(1<<s.offer) / max(1, sw.sizes[s.pool])
+	return max(0, s.freeLeases(false)-away)
+}
+
 // barred returns the classes that have used up their parts of a call. A cell without rivals chooses
 // the class itself, because its choice can delay no other cell.
 func (sw *sharedWorkers) barred(c *Call) (classes [2]bool) {

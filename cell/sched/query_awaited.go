@@ -1,6 +1,8 @@
 package sched
 
 import (
+	"iter"
+	"math"
 	"math/bits"
 	"slices"
 	"time"
@@ -9,39 +11,51 @@ import (
 	"github.com/fairlead/fairlead/cell/sched/headroom"
 )
 
-// awaitedQueuesMax limits the queues that Awaited examines. It ignores further ones.
+// awaitedQueuesMax limits the queues that Waiters examines. It ignores further ones.
 const awaitedQueuesMax = 256
 
-// Waiter describes a tenant's queue of jobs that lack only a slot.
+// Waiter describes a tenant's queue of jobs that lack only a slot. Under FIFO, all tenants share
+// one queue, whose Tenant is none of them.
 type Waiter struct {
 	Tenant cell.TenantID
-	Age    time.Duration // of its next job
+	Job    cell.JobID    // the next one
+	Age    time.Duration // of that job
 	Left   time.Duration // until its soonest deadline; centuries if there is none
+
+	queue *queue
 }
 
-// Awaited reports whether an operation has a matching waiter.
-func (qy Query) Awaited(name cell.Operation, matches func(Waiter) bool) bool {
-	queues := qy.s.offers.known(name).queues
-	return slices.ContainsFunc(queues[:min(len(queues), awaitedQueuesMax)], func(q *queue) bool {
-		runnable := q.top != nil && !q.lane.owner.blocked() && !q.lane.suspended()
-		return runnable && matches(Waiter{
-			Tenant: q.lane.owner.node.ID(),
-			Age:    qy.s.now.Sub(q.top.head().Created), Left: q.soonest().Sub(qy.s.now),
-		})
-	})
+// Waiters yields an operation's waiters.
+func (qy Query) Waiters(name cell.Operation) iter.Seq[Waiter] {
+	return func(yield func(Waiter) bool) {
+		now, queues := qy.s.now, qy.s.offers.known(name).queues
+		for _, q := range queues[:min(len(queues), awaitedQueuesMax)] {
+			if q.top == nil || q.lane.owner.blocked() || q.lane.suspended() {
+				continue
+			}
+			j := q.top.head()
+			age, left := now.Sub(j.Created), q.soonest().Sub(now)
+			if !yield(Waiter{q.lane.owner.node.ID(), j.ID, age, left, q}) {
+				return
+			}
+		}
+	}
 }
 
-// AwaitedFor reports whether an operation has a waiter of at least the given age.
-func (qy Query) AwaitedFor(name cell.Operation, age time.Duration) bool {
-	return qy.Awaited(name, func(w Waiter) bool { return w.Age >= age })
+// Awaited returns the greatest age of an operation's waiters, and the least time that one has left.
+func (qy Query) Awaited(name cell.Operation) (age, left time.Duration) {
+	left = math.MaxInt64
+	for w := range qy.Waiters(name) {
+		age, left = max(age, w.Age), min(left, w.Left)
+	}
+	return age, left
 }
 
 // ExpiringOperations returns the sorted operations that have a waiter near its deadline, and one of
 // at least the given age.
 func (qy Query) ExpiringOperations(age, within time.Duration) (names []cell.Operation) {
-	expiring := func(w Waiter) bool { return w.Left <= within }
 	for name, op := range qy.s.offers.operations { // order-free: sorted below
-		if op.sets != 0 && qy.Awaited(name, expiring) && qy.AwaitedFor(name, age) {
+		if oldest, left := qy.Awaited(name); op.sets != 0 && oldest >= age && left <= within {
 			names = append(names, name)
 		}
 	}

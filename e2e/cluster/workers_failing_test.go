@@ -117,6 +117,124 @@ func countUnsuccessful(p *population, ids map[string][]string) (n int) {
 	return n
 }
 
+func TestFailingWorkerBesideFiveBacklogs(t *testing.T) {
+	for _, c := range []struct{ cells, attempts, failedMax int }{
+		{1, 3, 0},
+		{1, 1, 30},
+		{2, 3, 0},
+		{2, 1, 45}, // each cell may need its own ten failures and its own trial jobs
+	} {
+		t.Run(fmt.Sprintf("cells=%d,attempts=%d", c.cells, c.attempts), func(t *testing.T) {
+			simulated.Run(t, func(t *testing.T) {
+				if playFiveBacklogs(t, c.cells, c.attempts) > c.failedMax {
+					t.Errorf("want at most %d failed jobs", c.failedMax)
+				}
+			})
+		})
+	}
+}
+
+// playFiveBacklogs breaks one of four workers during 300 jobs, and counts the jobs that fail.
+func playFiveBacklogs(t *testing.T, cells, attempts int) int {
+	cfg := harness.ClusterConfig{
+		Cells: map[string]int{}, Placed: map[string]string{},
+		Tenants: []string{"acme", "globex", "hooli", "initech", "umbrella"},
+	}
+	for i, tenant := range cfg.Tenants {
+		home := []string{pool, "cell-b"}[i%cells]
+		cfg.Cells[home], cfg.Placed[tenant] = 1, home
+	}
+	p := startPopulation(t, cfg)
+	bad := startExporters(p, "")
+
+	job := client.Job{Operation: "export", Retry: client.RetryPolicy{AttemptsMax: attempts}}
+	ids := map[string][]string{}
+	for _, tenant := range cfg.Tenants {
+		ids[tenant] = submitRepeated(t, p.Client(tenant), job, 60)
+	}
+	harness.Pause(t, 4*time.Second)
+	bad.broken.Store(true)
+
+	failed := countUnsuccessful(p, ids)
+	t.Logf("%d jobs failed, and the bad worker had %d attempts", failed, bad.attempts.Load())
+	return failed
+}
+
+// One of two sound workers takes a job of an hour, and the other the bad jobs of ten tenants.
+func TestBadJobsOfTenTenantsIdleNoSoundWorker(t *testing.T) {
+	for name, c := range map[string]struct{ globexIn, halfIn string }{
+		"one cell":      {pool, pool},
+		"another cell":  {"cell-b", pool},
+		"in both cells": {pool, "cell-b"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulated.Run(t, func(t *testing.T) { testTenTenantsBadJobs(t, c.globexIn, c.halfIn) })
+		})
+	}
+}
+
+func testTenTenantsBadJobs(t *testing.T, globexIn, halfIn string) {
+	cfg := harness.ClusterConfig{
+		Cells:  map[string]int{pool: 1, globexIn: 1, halfIn: 1},
+		Placed: map[string]string{"globex": globexIn}, Tenants: []string{"globex"},
+	}
+	for i := range 10 {
+		tenant := fmt.Sprint("shop-", i)
+		cfg.Tenants, cfg.Placed[tenant] = append(cfg.Tenants, tenant), []string{pool, halfIn}[i%2]
+	}
+	p := startPopulation(t, cfg)
+
+	// The busy worker waits until the other has failed many jobs, so that it seems to try the same.
+	var failures, completed atomic.Int32
+	var occupied atomic.Bool
+	manyFailed := make(chan struct{})
+	start := func(name string, handle worker.HandlerFunc) {
+		handlers := worker.NewRegistry()
+		noError(t, handlers.Add("export", handle))
+		runWorker(t, worker.Config{Client: p.ClientConfig("worker"), Name: name, Slots: 1}, handlers)
+	}
+	start("busy", func(_ context.Context, task *worker.Task) (client.Payload, error) {
+		if task.Tenant != "globex" {
+			return client.Payload{}, client.Pause(t.Context(), time.Hour)
+		}
+		occupied.Store(true)
+		select {
+		case <-manyFailed:
+			completed.Add(1)
+		case <-t.Context().Done():
+		}
+		return client.Payload{}, client.Pause(t.Context(), time.Second)
+	})
+
+	job := client.Job{Operation: "export", Retry: client.RetryPolicy{AttemptsMax: 1}}
+	submitRepeated(t, p.Client("globex"), job, 20)
+	p.await("the busy worker's first job", occupied.Load)
+	start("free", func(ctx context.Context, task *worker.Task) (client.Payload, error) {
+		if task.Tenant == "globex" {
+			defer completed.Add(1)
+			return client.Payload{}, client.Pause(ctx, 2*time.Second)
+		}
+		if failures.Add(1) == 10 {
+			close(manyFailed)
+		}
+		return client.Payload{}, errors.Join(errors.New("bad row"), client.Pause(ctx, time.Second/50))
+	})
+	p.await("a job of globex", func() bool { return completed.Load() > 0 })
+
+	// A job of each shop comes first, so that the worker soon has failed them all.
+	for _, jobs := range []int{1, 40} {
+		for _, tenant := range cfg.Tenants[1:] {
+			submitRepeated(t, p.Client(tenant), job, jobs)
+		}
+	}
+
+	// The jobs need 40 s. A worker that returned only every 30 s would run a few of them.
+	began := time.Now()
+	allDone := func() bool { return completed.Load() >= 20 }
+	harness.Eventually(t, 100*time.Second, "globex's jobs", allDone)
+	t.Logf("they took %v, beside %d bad jobs", time.Since(began).Round(time.Second), failures.Load())
+}
+
 // One of two sound workers is busy for an hour, so the other gets all of acme's bad jobs. globex
 // needs that worker for all but a few seconds until its deadline.
 func TestBadJobsLetNoBacklogOfAnotherCellExpire(t *testing.T) {

@@ -71,6 +71,7 @@ func (s sampler) Lane(now cell.Instant, id cell.Lane) measure.LaneSample {
 	sample.Ready = max(0, lane.Count(engine.Ready)-sample.Sidelined-int64(ls.use.granting))
 	sample.Delayed, sample.Leased = lane.Count(engine.Delayed), lane.Count(engine.Leased)
 	sample.Operations = q.core.operationsOf(lane)
+	sample.ByOperation = q.sampleOperations(lane, &ls.use, sample.OwnWorkers)
 	sample.Offers = q.offersOf(id, sample.Operations)
 
 	if sample.Ready > 0 {

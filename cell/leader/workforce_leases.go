@@ -96,8 +96,8 @@ func (lt *leaseTable) adopt(j *engine.Job, now cell.Instant) {
 		job: j.ID, laneState: lt.core.laneState(j.Lane.ID), session: s, token: j.Lease.Token,
 		channel: j.Lease.Channel, sequence: j.Lease.Sequence,
 		private: j.Lease.Private, charged: j.Lease.Charged, granted: min(now, j.LeasedAt),
-		duration: j.Lease.Duration,
-		expires:  now.Add(j.Lease.Duration),
+		duration: j.Lease.Duration, operation: j.Spec.Operation,
+		expires: now.Add(j.Lease.Duration),
 	}
 	if j.Lane.Mode == cell.ModeFenced {
 		le.state = leaseFrozen

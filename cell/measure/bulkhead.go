@@ -51,11 +51,15 @@ func (r *Round) bulkheadOf(waiting, live []OperationJobs) (b cause.Bulkhead) {
 // new operation whose jobs are simply long.
 func (r *Round) hungJobs(waiting []OperationJobs) (jobs int64) {
 	for _, op := range waiting {
-		limit, timed := r.limited(op.Operation), r.c.runTimes[op.Operation]
-		stopped := limit.Reason == cause.OperationHangs && (timed == nil || timed.succeeded <= limit.Since)
-		if stopped && r.c.changes.HasSucceeded(op.Operation) {
+		if r.hasStopped(op.Operation) {
 			jobs += op.Jobs
 		}
 	}
 	return jobs
+}
+
+func (r *Round) hasStopped(op cell.Operation) bool {
+	limit, timed := r.limited(op), r.c.runTimes[op]
+	stopped := limit.Reason == cause.OperationHangs && (timed == nil || timed.succeeded <= limit.Since)
+	return stopped && r.c.changes.HasSucceeded(op)
 }

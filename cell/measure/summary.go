@@ -9,7 +9,7 @@ import (
 
 const (
 	// CellOperationsMax limits the operations that a Summary lists per class. An operation is
-	// listed once one of the cell's own workers runs it, so tenants cannot fill the list.
+	// listed once one of the cell's own workers runs it. See labels for the rest.
 	CellOperationsMax = 32
 	// ReasonsMax limits the distinct rejection reasons.
 	ReasonsMax = 48
@@ -29,6 +29,8 @@ type Summary struct {
 	Bytes     int64           // approximate memory of the statistics
 	Classes   [2]ClassSummary // by cell.Class.Index
 	Plans     []PlanSummary
+	// Loads has Other and the operations with recent jobs, ordered by name. It is never modified.
+	Loads []OperationLoad
 
 	// IdleElsewhere is the part of Slots that is idle and that other cells count as theirs.
 	IdleElsewhere int64
@@ -121,16 +123,6 @@ func (h *Histogram) Add(d time.Duration) {
 	if i, _ := slices.BinarySearch(bounds[:], d); i < boundCount {
 		h.Buckets[i]++
 	}
-}
-
-// Cumulative returns the counts by upper bound in seconds, as Prometheus takes them.
-func (h *Histogram) Cumulative() map[float64]uint64 {
-	counts, sum := make(map[float64]uint64, boundCount), uint64(0)
-	for i, bound := range Bounds() {
-		sum += h.Buckets[i]
-		counts[bound.Seconds()] = sum
-	}
-	return counts
 }
 
 // Outcome is how an attempt ended, or a job that was cancelled or expired.

@@ -1,6 +1,8 @@
 package metrics
 
 import (
+	"math"
+
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/cellserver"
 	"github.com/fairlead/fairlead/cell/cellserver/statusservice"
@@ -97,6 +99,8 @@ func writeSummary(w writer, s *measure.Summary) {
 	for i := range s.Plans {
 		writePlan(w.with("plan", s.Plans[i].Name), &s.Plans[i])
 	}
+
+	writeLoads(w, s.Loads)
 
 	for _, class := range cell.Classes() {
 		of, c := w.with("class", class.String()), &s.Classes[class.Index()]
@@ -199,3 +203,21 @@ func writeOperation(w writer, op *measure.OperationSummary) {
 	w.counter("fairlead_cost_estimate_error_total", float64(op.EstimateError)/microsPerUnit,
 		"Difference between estimated and charged cost, in the cell's cost unit.")
 }
+
+func writeLoads(w writer, loads []measure.OperationLoad) {
+	for i := range loads {
+		of, l := w.with("operation", string(loads[i].Operation)), &loads[i]
+		of.gauge("fairlead_operation_jobs_ready", float64(l.Ready), "The operation's ready jobs.")
+		of.gauge("fairlead_operation_jobs_running", float64(l.Running),
+			"The operation's jobs in the cell's slots.")
+		of.gauge("fairlead_operation_wait_oldest_seconds", l.OldestWait.Seconds(),
+			"Current wait of the operation's oldest ready job.")
+		of.gauge("fairlead_operation_slots_wanted", thousandths(l.Wanted),
+			"Slots that the operation needs to meet every SLO.")
+		of.gauge("fairlead_operation_slots_wanted_with_backlog", thousandths(l.Wanted+l.Backlog),
+			"The same, with the backlogs of flooding or lone tenants.")
+	}
+}
+
+// thousandths drops digits that would only lengthen the scrape.
+func thousandths(slots float64) float64 { return math.Round(slots*1000) / 1000 }

@@ -138,6 +138,7 @@ func TestQueriesNameRealSeries(t *testing.T) {
 	}
 	for _, file := range []string{
 		"alerts.yml", "dashboard.json", "keda.yml", "hpa.yml", "hpa-adapter.yml",
+		"keda-operations.yml", "hpa-operations.yml",
 		"../operate/troubleshooting.md", "../operate/monitoring.md",
 	} {
 		text := strings.ReplaceAll(readDoc(t, "monitoring/"+file), `\"`, `"`)
@@ -147,7 +148,8 @@ func TestQueriesNameRealSeries(t *testing.T) {
 				t.Errorf("%s: no agent has %s", file, selector[1])
 			}
 			for _, m := range matches(`(\w+)[=!~]+"(.*?)"`, selector[2]) {
-				if m[1] == "namespace" { // Prometheus adds this label to the target
+				// Prometheus adds the namespace to the target, and applications name the operations.
+				if m[1] == "namespace" || m[1] == "operation" {
 					continue
 				}
 				for value := range strings.SplitSeq(m[2], "|") {

@@ -8,11 +8,13 @@ package metrics
 import (
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
+	dto "github.com/prometheus/client_model/go"
 
 	"github.com/fairlead/fairlead/cell/measure"
 	"github.com/fairlead/fairlead/cell/replica"
@@ -75,7 +77,7 @@ type collector struct {
 func (collector) Describe(chan<- *prometheus.Desc) {}
 
 func (c collector) Collect(out chan<- prometheus.Metric) {
-	w, s := writer{out: out}, &c.sources
+	w, s := writer{out: out, families: map[string]*prometheus.Desc{}}, &c.sources
 	if s.Outbox != nil {
 		writeOutbox(w, s.Outbox())
 		return
@@ -95,21 +97,26 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 
 // writer emits series with a common set of labels.
 type writer struct {
-	out           chan<- prometheus.Metric
-	names, values []string
+	out      chan<- prometheus.Metric
+	families map[string]*prometheus.Desc
+	labels   []*dto.LabelPair // sorted, and shared by the series
 }
 
 func (w writer) with(label, value string) writer {
-	w.names, w.values = append(slices.Clip(w.names), label), append(slices.Clip(w.values), value)
+	at, _ := slices.BinarySearchFunc(w.labels, label, func(p *dto.LabelPair, label string) int {
+		return strings.Compare(p.GetName(), label)
+	})
+	w.labels = slices.Insert(slices.Clip(w.labels), at, &dto.LabelPair{Name: &label, Value: &value})
 	return w
 }
 
 func (w writer) gauge(name string, value float64, help string) {
-	w.number(prometheus.GaugeValue, name, value, help)
+	w.out <- &series{desc: w.family(name, help), labels: w.labels, gauge: &dto.Gauge{Value: &value}}
 }
 
 func (w writer) counter(name string, value float64, help string) {
-	w.number(prometheus.CounterValue, name, value, help)
+	counter := &dto.Counter{Value: &value}
+	w.out <- &series{desc: w.family(name, help), labels: w.labels, counter: counter}
 }
 
 func (w writer) flag(name string, set bool, help string) {
@@ -120,21 +127,37 @@ func (w writer) flag(name string, set bool, help string) {
 	w.gauge(name, value, help)
 }
 
-func (w writer) number(kind prometheus.ValueType, name string, value float64, help string) {
-	desc := prometheus.NewDesc(name, help, w.names, nil)
-	m, err := prometheus.NewConstMetric(desc, kind, value, w.values...)
-	w.send(desc, m, err)
-}
-
 func (w writer) histogram(name string, h *measure.Histogram, help string) {
-	desc := prometheus.NewDesc(name, help, w.names, nil)
-	m, err := prometheus.NewConstHistogram(desc, h.Count, h.Seconds, h.Cumulative(), w.values...)
-	w.send(desc, m, err)
+	histogram := &dto.Histogram{SampleCount: new(h.Count), SampleSum: new(h.Seconds)}
+	var count uint64
+	for i, bound := range measure.Bounds() {
+		count += h.Buckets[i]
+		histogram.Bucket = append(histogram.Bucket,
+			&dto.Bucket{CumulativeCount: new(count), UpperBound: new(bound.Seconds())})
+	}
+	w.out <- &series{desc: w.family(name, help), labels: w.labels, histogram: histogram}
 }
 
-func (w writer) send(desc *prometheus.Desc, m prometheus.Metric, err error) {
-	if err != nil {
-		m = prometheus.NewInvalidMetric(desc, err)
+func (w writer) family(name, help string) *prometheus.Desc {
+	if w.families[name] == nil {
+		w.families[name] = prometheus.NewDesc(name, help, nil, nil)
 	}
-	w.out <- m
+	return w.families[name]
+}
+
+// series has one of the three kinds of value. The library's constant metrics would check and copy
+// their labels for each series, which the registry checks anyway.
+type series struct {
+	desc      *prometheus.Desc
+	labels    []*dto.LabelPair
+	gauge     *dto.Gauge
+	counter   *dto.Counter
+	histogram *dto.Histogram
+}
+
+func (s *series) Desc() *prometheus.Desc { return s.desc }
+
+func (s *series) Write(m *dto.Metric) error {
+	m.Label, m.Gauge, m.Counter, m.Histogram = s.labels, s.gauge, s.counter, s.histogram
+	return nil
 }

@@ -96,6 +96,12 @@ func (f fakeAgent) Summary() (measure.Summary, bool) {
 	s := measure.Summary{Slots: 38, IdleElsewhere: 4, Classes: [2]measure.ClassSummary{c, c}}
 	s.Classes[cell.ClassBatch.Index()].SlotsWanted = 12
 	s.Plans = []measure.PlanSummary{{Name: "free", Rejected: 4}}
+	for i := range measure.LoadsMax + 1 {
+		s.Loads = append(s.Loads, measure.OperationLoad{
+			Operation: cell.Operation(fmt.Sprint("op", i)), Ready: 5, Running: 2,
+			OldestWait: time.Minute, Wanted: 10.0 / 3, Backlog: 4,
+		})
+	}
 	return s, f.leads
 }
 
@@ -172,6 +178,11 @@ func TestValues(t *testing.T) {
 		`wait_seconds_bucket{cell="cell-a",class="batch",operation="op0",le="0.1"} 0`,
 		`wait_seconds_bucket{cell="cell-a",class="batch",operation="op0",le="0.5"} 1`,
 		`cost_total{cell="cell-a",class="batch",operation="op0"} 1.5`,
+		`operation_jobs_ready{cell="cell-a",operation="op0"} 5`,
+		`operation_jobs_running{cell="cell-a",operation="op0"} 2`,
+		`operation_wait_oldest_seconds{cell="cell-a",operation="op0"} 60`,
+		`operation_slots_wanted{cell="cell-a",operation="op0"} 3.333`,
+		`operation_slots_wanted_with_backlog{cell="cell-a",operation="op0"} 7.333`,
 		`raft_voters_reachable{cell="cell-a",log="cell"} 1`,
 		`migrations{state="seeding"} 2`, `migrations_held 1`, `control_tenants_unplaced 1000`,
 	} {

@@ -15,8 +15,6 @@ import (
 // classes, as during a flood, and then the cell's leader changes.
 func wantSteadyDemand(t *testing.T, query string) {
 	t.Helper()
-	need(t, "promtool")
-
 	const metric = `fairlead_slots_wanted{namespace="prod",cell="a",`
 	input := []series{
 		{metric + `instance="old",class="batch"}`, "15 8 14 stale"},
@@ -25,12 +23,25 @@ func wantSteadyDemand(t *testing.T, query string) {
 		{metric + `instance="new",class="interactive"}`, "_x5 4"},
 	}
 
+	wantValues(t, query, input, map[string]float64{"30s": 16, "60s": 16, "90s": 16})
+}
+
+// noValue stands for an empty result.
+const noValue = -1
+
+// wantValues evaluates a query at some times, on series with a sample every 15 seconds.
+func wantValues(t *testing.T, query string, input []series, want map[string]float64) {
+	t.Helper()
+	need(t, "promtool")
+
 	var checks []any
-	for _, at := range []string{"30s", "60s", "90s"} {
-		checks = append(checks, map[string]any{
-			"expr": "sum(" + query + ")", "eval_time": at,
-			"exp_samples": []any{map[string]any{"labels": "{}", "value": 16}},
-		})
+	for at, value := range want {
+		samples := []any{}
+		if value != noValue {
+			samples = append(samples, map[string]any{"labels": "{}", "value": value})
+		}
+		checks = append(checks,
+			map[string]any{"expr": "sum(" + query + ")", "eval_time": at, "exp_samples": samples})
 	}
 
 	test := map[string]any{"interval": "15s", "input_series": input, "promql_expr_test": checks}

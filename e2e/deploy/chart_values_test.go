@@ -51,6 +51,11 @@ func TestChartRejectsValuesThatFailLater(t *testing.T) {
 		"ingress: {host: 'https://api.example.com'}":             "/ingress/host",
 		"workerDefaults: {env: [{name: PORT, value: 80}]}":       "/workerDefaults/env/0/value",
 		"agents: {env: [{name: FAIRLEAD_AGENT_DIR, value: /a}]}": "sets FAIRLEAD_AGENT_DIR",
+		"workers: {a: {operations: ['*']}}":                      "/workers/a/operations/0",
+		`workers: {a: {operations: [a, 'b"} or up{c="']}}`:       "/workers/a/operations/1",
+		`workers: {a: {operations: ["a\n"]}}`:                    "/workers/a/operations/0",
+		"workers: {a: {operations: [a|b]}}":                      "/workers/a/operations/0",
+		"workers: {a: {autoscaling: {minReplicas: 0}}}":          "list the workers' operations",
 		"agents: {volumes: [{name: config}]}":                    "a volume named config",
 		"workerDefaults: {volumes: [{name: authority}]}":         "a volume named authority",
 	} {

@@ -109,13 +109,17 @@ workerDefaults:
   resources:
     requests: {cpu: 100m}
     limits: {memory: 512Mi}
+  # The operations that these workers run, such as [report, "export.*"]. The autoscaler then follows
+  # only those. The list does not configure the workers.
+  operations: []
   autoscaling:
     # "none", "hpa" (with prometheus-adapter) or "keda".
     kind: none
+    # With KEDA and a list of operations, it can be 0.
     minReplicas: 2
     maxReplicas: 50
     # The metric that says how many slots are needed. The server mode replaces the fleet's metrics
-    # with fairlead_slots_wanted.
+    # with fairlead_slots_wanted, and a list of operations replaces them with those by operation.
     metric: fairlead_fleet_slots_wanted
     # For KEDA: the address of Prometheus, and optionally a query to use instead of the metric.
     prometheus: http://prometheus.monitoring.svc:9090

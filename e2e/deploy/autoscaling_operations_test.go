@@ -1,0 +1,129 @@
+package deploy
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"sigs.k8s.io/yaml"
+)
+
+// operationsQuery returns the query of a ScaledObject for a list of operations.
+func operationsQuery(t *testing.T, operations, autoscaling string) string {
+	t.Helper()
+	values := fmt.Sprintf("workers: {a: {operations: %s, autoscaling: {kind: keda, %s}}}",
+		operations, autoscaling)
+	var scaler struct {
+		Triggers []struct{ Metadata struct{ Query string } }
+	}
+	object := all[*unstructured.Unstructured](chartObjects(t, values))["workers-a"]
+	must(t, yaml.Unmarshal([]byte(toJSON(t, object.Object["spec"])), &scaler))
+	return scaler.Triggers[0].Metadata.Query
+}
+
+// leaderSeries returns the series that every leader exports.
+func leaderSeries(cell, values string) []series {
+	return []series{
+		{`fairlead_slots{cell="` + cell + `"}`, "8x40"},
+		{`fairlead_operation_slots_wanted{cell="` + cell + `",operation="(other)"}`, values},
+	}
+}
+
+func operationSeries(metric, cell, operation, values string) series {
+	return series{
+		fmt.Sprintf(`fairlead_operation_%s{cell=%q,operation=%q}`, metric, cell, operation), values,
+	}
+}
+
+// The simulated cluster in e2e/world follows the documented query.
+func TestTheChartScalesOperationsAsDocumented(t *testing.T) {
+	for file, autoscaling := range map[string]string{
+		"keda-operations.yml": "{kind: keda, minReplicas: 0}",
+		"hpa-operations.yml":  "{kind: hpa, minReplicas: 1}",
+	} {
+		specOf := func(object any) string {
+			var o struct{ Spec any }
+			must(t, yaml.Unmarshal([]byte(toJSON(t, object)), &o))
+			return toJSON(t, o.Spec)
+		}
+
+		values := `{slots: 4, operations: [report, "export.*"], autoscaling: ` + autoscaling + "}"
+		for _, mode := range []string{"cluster", "server"} {
+			rendered := map[string]string{}
+			for _, o := range chartObjects(t, "{mode: "+mode+", workers: {reports: "+values+"}}") {
+				rendered[idOf(o)] = specOf(o)
+			}
+			for _, o := range decode(t, read(t, "docs/monitoring/"+file)) {
+				if got, want := rendered[idOf(o)], specOf(o); got != want {
+					t.Errorf("%s as a %s:\n got %s\nwant %s", idOf(o), mode, got, want)
+				}
+			}
+		}
+	}
+}
+
+func TestOperationNamesStayText(t *testing.T) {
+	input := leaderSeries("a", "0x40")
+	names := []string{
+		"a.b", "mail.send", "up", "fairlead_slots", "app:x-1", "007",
+		"axb", "a.bc", "mailer", "x.mail.send",
+	}
+	for i, name := range names {
+		input = append(input, operationSeries("slots_wanted", "a", name, fmt.Sprint(1<<i, "x40")),
+			operationSeries("jobs_running", "a", name, "0x40"))
+	}
+
+	query := operationsQuery(t, `[a.b, "mail.*", up, fairlead_slots, "app:x-1", "007"]`, "")
+	wantValues(t, query, input, map[string]float64{"5m": 1<<6 - 1})
+}
+
+func TestTheQueryForOperations(t *testing.T) {
+	report := func(cell, wanted, running string) []series {
+		return []series{
+			operationSeries("slots_wanted", cell, "report", wanted),
+			operationSeries("slots_wanted_with_backlog", cell, "report", "100x40"),
+			operationSeries("jobs_running", cell, "report", running),
+		}
+	}
+	elsewhere := func(all []series) []series {
+		for i := range all {
+			all[i].Series = strings.Replace(all[i].Series, "{", `{namespace="staging",`, 1)
+		}
+		return all
+	}
+
+	for name, c := range map[string]struct {
+		more        []series
+		autoscaling string
+		want        float64
+	}{
+		"an idle operation wants nothing": {want: 0},
+		"cells add up": {
+			more: append(report("a", "3x40", "2x40"), report("b", "4x40", "2x40")...), want: 7,
+		},
+		"a flood keeps its workers": {more: report("a", "3x40", "12x40"), want: 12},
+		"the variant has the backlog": {
+			more: report("a", "3x40", "12x40"), want: 100,
+			autoscaling: "metric: fairlead_fleet_slots_wanted_with_backlog",
+		},
+		"a cell of 0.17.0 leaves the replicas alone": {
+			more: append(report("a", "3x40", "2x40"), leaderSeries("old", "")[0]), want: noValue,
+		},
+		"so does one that was just upgraded": {
+			more: append(report("a", "3x40", "2x40"), leaderSeries("old", "_x18 0x20")...), want: noValue,
+		},
+		"another installation does not count": {more: elsewhere(report("c", "3x40", "2x40")), want: 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			input := append(append(leaderSeries("a", "0x40"), leaderSeries("b", "0x40")...), c.more...)
+			wantValues(t, operationsQuery(t, "[report]", c.autoscaling), input,
+				map[string]float64{"5m": c.want, "30m": noValue}) // the scrapes end after ten minutes
+		})
+	}
+}
+
+func TestOperationsNeedFairleadsMetric(t *testing.T) {
+	_, err := render(t, "workers: {a: {operations: [b], autoscaling: {kind: hpa, metric: mine}}}")
+	contains(t, fmt.Sprint(err), "workers.a has operations and a metric of its own")
+}

@@ -86,7 +86,7 @@ func playScalingScenes(r *scalingRig) {
 	r.mustCall(&pb.PauseTenantRequest{Id: flooder})
 
 	r.steady("report", tenants, reportJobs, 2*reportLoad, math.Inf(1))
-	r.scene("reports triple", 13*time.Minute)
+	r.scene("reports triple", 17*time.Minute)
 	r.checkSteady(mail)
 
 	// The scheduler holds about the square root of the load for short jobs and new tenants.

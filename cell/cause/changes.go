@@ -1,7 +1,5 @@
 package cause
 
-import "github.com/fairlead/fairlead/cell"
-
 // This file draws conclusions from what has changed among a pool's operations and workers.
 
 // Changes holds those facts. Amounts are the slots that jobs hold now.
@@ -10,14 +8,9 @@ type Changes struct {
 	// those whose jobs have stopped finishing while more of them wait. Untimed is held by operations
 	// whose usual run time was lost with the previous leader.
 	Slower, Hung, Untimed float64
-	// SlowerMost is the part of Slower that the largest operation holds.
-	SlowerMost float64
 	// Failing is set if many attempts of several tenants fail, whose retries look like demand.
 	Failing bool
 
-	// Surge is an operation whose jobs have arrived for many tenants at once, and are most of the
-	// backlog.
-	Surge cell.Operation
 	// Limited is the limited operation with the most slots, and LimitedHeld is their number.
 	Limited     Bulkhead
 	LimitedHeld float64
@@ -42,14 +35,11 @@ func (v *Verdict) runsAsUsual() bool {
 	return !v.large(c.Slower) && !c.Failing
 }
 
-// overloaded reports whether the jobs ask for about all slots that a lane can use.
-func (v *Verdict) overloaded(l *Lane) bool {
-	return v.all.demand >= usableSlots*usableSlots*l.Reach*v.pool.Slots || l.Was.Cause == TooFewWorkers
+// full reports whether about all slots that a lane can use are busy or held.
+func (v *Verdict) full(l *Lane) bool {
+	taken := v.held + float64(v.pool.Held.Total())
+	return taken >= usableSlots*usableSlots*l.Reach*v.pool.Slots || l.Was.Cause == TooFewWorkers
 }
-
-// surged reports whether an operation's arrivals explain the backlog. A new operation that hangs has
-// surged too.
-func (v *Verdict) surged() bool { return v.pool.Changes.Surge != "" && !v.hangs() }
 
 // crowdedByLimited reports whether an operation took many slots before it was limited.
 func (v *Verdict) crowdedByLimited() bool { return v.large(v.pool.Changes.LimitedHeld) }
@@ -71,7 +61,7 @@ func (v *Verdict) mayRunOnSmallMachines(l *Lane) bool {
 // accountOfWorker names the faulty worker. A suspicion only rules out the other causes.
 func (v *Verdict) accountOfWorker() Account {
 	if v.pool.Changes.Worker == "" {
-		return Account{Diagnosis: Diagnosis{Cause: Unexplained}}
+		return Of(Unexplained)
 	}
 	return Account{Diagnosis: Diagnosis{Cause: FaultyWorker}, Worker: v.pool.Changes.Worker}
 }

@@ -111,10 +111,10 @@ func (ps Parts) Responsible() []Party {
 
 // Charges is what a lane's ledgers have recorded in a period. Field names are stored.
 type Charges struct {
-	// Wait divides the longest wait.
+	// Wait divides the longest wait that any of the period's rounds has seen.
 	Wait Parts
 	// Ended divides the time beyond the target of all late waits that have ended, and Overdue that
-	// of one job that still waits.
+	// of the oldest job in the period's last round with late jobs. It stands for all overdue ones.
 	Ended, Overdue Parts
 }
 

@@ -10,13 +10,9 @@ const (
 	witnessSlotsMin, witnessPartMin = 1.5, 1.0 / 8
 )
 
-// slowerLanes describes the lanes whose jobs take longer than usual while no more of them arrive.
-type slowerLanes struct {
-	// first and second need the most slots, and belong to different tenants. They may be nil.
-	first, second *Lane
-	held          float64
-	lanes, active int // the slower ones, and all that use slots
-}
+// slowerLanes has two lanes whose jobs take longer than usual while no more of them arrive. They
+// need the most slots, belong to different tenants, and may be nil.
+type slowerLanes struct{ first, second *Lane }
 
 // RunsLonger reports whether a lane's run time has at least doubled.
 func (l *Lane) RunsLonger() bool {
@@ -31,15 +27,10 @@ func (l *Lane) onlyLonger() bool { return l.RunsLonger() && !l.Load.Surged(0) }
 func (l *Lane) needs() float64 { return max(l.held(), l.demand()) }
 
 func (s *slowerLanes) add(l *Lane) {
-	if l.held() > 0 {
-		s.active++
-	}
 	if l.needs() < witnessSlotsMin || !l.onlyLonger() {
 		return
 	}
 
-	s.lanes++
-	s.held += l.Held
 	if s.first == nil || l.needs() > s.first.needs() {
 		s.first, l = l, s.first
 	}
@@ -55,24 +46,4 @@ func (v *Verdict) slowsWithOthers(l *Lane) bool {
 		other = v.slower.second
 	}
 	return other != nil && other.needs() >= witnessPartMin*l.needs() && l.onlyLonger()
-}
-
-// TenantsRecovered reports whether no tenant's jobs take much longer than usual.
-func (v *Verdict) TenantsRecovered() bool { return v.slower.first == nil }
-
-// slowedTogether reports whether several tenants' jobs take longer than usual.
-func (v *Verdict) slowedTogether() bool {
-	return v.slower.first != nil && v.slowsWithOthers(v.slower.first)
-}
-
-// fewSlowed reports whether the slower tenants hold most of the busy slots although they are a
-// minority. If most tenants or only one operation are slower, the cause is rather an operation.
-func (v *Verdict) fewSlowed(l *Lane) bool {
-	few := 2*v.slower.lanes < v.slower.active && 2*v.slower.held >= v.held
-	spread := v.large(v.pool.Changes.Slower - v.pool.Changes.SlowerMost)
-	return v.slowedTogether() && ((few && spread) || l.Was.Cause == SlowTenants)
-}
-
-func (v *Verdict) accountOfSlowTenants() Account {
-	return Account{Diagnosis: Diagnosis{Cause: SlowTenants}, Hangs: v.hangs()}
 }

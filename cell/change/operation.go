@@ -55,6 +55,7 @@ type Symptoms struct {
 	Slower, Hangs bool
 	Stopped       bool // none has succeeded in the second half of their run time
 	Fails         bool // more of its attempts do than usual
+	MostlyFails   bool // at least half of them do
 	Busier        bool // more of its jobs arrive than usual
 	Surges        bool // far more of its jobs have arrived, for many tenants
 	Untimed       bool // its usual run time is not known
@@ -118,8 +119,8 @@ func (o *operation) followSurge(c, total *Comparison) {
 func (o *operation) symptoms(name cell.Operation, c *Comparison) Symptoms {
 	s := Symptoms{
 		Operation: name, Slots: o.sums.running, Waiting: o.sums.waiting,
-		Busier: c.rose(Arrivals),
-		Fails:  c.rose(Failed), Surges: o.surges, Untimed: c.Usual[Run] == Unknown, New: o.appeared,
+		Busier: c.rose(Arrivals), MostlyFails: c.Now[Failed] >= 0.5,
+		Fails: c.rose(Failed), Surges: o.surges, Untimed: c.Usual[Run] == Unknown, New: o.appeared,
 	}
 	s.Slower = c.rose(Run) || (s.Untimed && o.overruns())
 
@@ -128,7 +129,7 @@ func (o *operation) symptoms(name cell.Operation, c *Comparison) Symptoms {
 		usual = o.longest
 	}
 	long := c.Now[Run] >= max(float32(longRun.Seconds()), hangFactor*usual)
-	unfinished := o.overruns() || c.Now[Failed] >= 0.5
+	unfinished := o.overruns() || s.MostlyFails
 
 	// Only an earlier success tells a hang from long jobs. The mean would not, because a few long jobs
 	// among many short ones hold most of the slots.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tally"
 )
 
 const (
@@ -69,12 +70,7 @@ type attemptWindow struct {
 func (w *attemptWindow) bucket(n int64) *Attempts { return &w.counts[n%int64(len(w.counts))] }
 
 func (w *attemptWindow) add(now cell.Instant, a Attempts) {
-	n := bucketOf(now)
-	for w.latest = max(w.latest, n-int64(len(w.counts))); w.latest < n; {
-		w.latest++
-		*w.bucket(w.latest) = Attempts{}
-	}
-	w.bucket(w.latest).add(a)
+	tally.Advance(w.counts[:], &w.latest, bucketOf(now)).add(a)
 }
 
 func (w *attemptWindow) expired(now cell.Instant) bool {
@@ -161,8 +157,8 @@ func (o *Operations) Recent(now cell.Instant) (all []Operation, from cell.Instan
 	first := max(0, bucketOf(now)-operationBuckets)
 	for name, w := range o.byName { // order-free: sorted below
 		sum := Operation{Name: name}
-		for n := max(first, w.latest-operationBuckets); n <= w.latest; n++ {
-			sum.add(*w.bucket(n))
+		for a := range tally.Recent(w.counts[:], w.latest, bucketOf(now)) {
+			sum.add(a)
 		}
 		if sum.Attempts != (Attempts{}) {
 			all = append(all, sum)

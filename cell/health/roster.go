@@ -20,7 +20,8 @@ const (
 	absenceMin = 5 * time.Second
 )
 
-// Change is what has happened to a worker.
+// Change is what has last happened to a worker. The API carries these names. A worker that has been
+// there from the beginning counts as Joined, and a silent one stays Silent after it has gone.
 type Change string
 
 // The changes.

@@ -79,6 +79,11 @@ func (s sampler) Lane(now cell.Instant, id cell.Lane) measure.LaneSample {
 		longest, _ := q.core.sched.Query().LongestWait(id)
 		sample.Longest = longest.Parts.Total()
 		sample.Awaited = q.largestOperation(sample.Operations, sample.Offers)
+		q.sampleOperationWaits(now, id, sample.Operations)
+	}
+	limit := measure.LimitOf(&sample.Oldest.Parts)
+	if limit != cell.WaitUnknown && !sample.OwnWorkers {
+		sample.Others = q.waitBeside(id, limit)
 	}
 
 	for _, limited := range q.LimitedIn(id) {
@@ -100,6 +105,38 @@ func (s sampler) Lane(now cell.Instant, id cell.Lane) measure.LaneSample {
 		sample.FullKey = q.fullKey(lane)
 	}
 	return sample
+}
+
+// sampleOperationWaits sets Waited in a lane's operations.
+func (q *Query) sampleOperationWaits(now cell.Instant, id cell.Lane, all []measure.OperationJobs) {
+	for queue := range q.core.sched.Query().Unserved(now, id, 0) {
+		for i := range all {
+			if all[i].Operation == queue.Operation {
+				all[i].Waited = max(all[i].Waited, queue.Waited)
+			}
+		}
+	}
+}
+
+// waitBeside returns [measure.LaneSample.Others].
+func (q *Query) waitBeside(id cell.Lane, limit cell.WaitPart) (longest cell.Wait) {
+	var majority int64
+	for jobs, w := range q.core.sched.Query().GroupWaits(id) {
+		if measure.LimitOf(&w.Parts) == limit {
+			majority -= jobs
+			continue
+		}
+
+		majority += jobs
+		if w.Parts.Total() > longest.Parts.Total() {
+			longest = w
+		}
+	}
+
+	if majority <= 0 || longest.Parts.Total() <= cause.BacklogAgeMin {
+		return cell.Wait{}
+	}
+	return longest
 }
 
 // fullKey returns the concurrency key that the job at the front of a lane waits for, or "".
@@ -134,6 +171,7 @@ func (s sampler) Cell(now cell.Instant) measure.CellSample {
 	sample.Silent, sample.Quiet = q.sessions.silentSlots(now)
 	sample.Stalled, sample.Unpolled = q.sessions.doubtfulSlots(now)
 	sample.Running, sample.RunningTotal = q.sampleRunning()
+	sample.OffersOf = func(op cell.Operation) uint64 { return q.core.sched.Query().OfferSets(op) }
 	sample.RunningMax = q.operationRunningMax
 	sample.Limited = q.sampleLimited()
 	sample.Slowed, _ = q.slowedSlots()

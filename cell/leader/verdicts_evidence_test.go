@@ -1,6 +1,7 @@
 package leader
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -75,7 +76,7 @@ func TestTenantsThatSlowDownTogetherAreNotBlamed(t *testing.T) {
 
 		// The second tenant may get few slots at first, and its longer runs then show late.
 		s.pass(30 * time.Second)
-		seen := s.wantReasons(60, "slow_tenants", "slow_jobs", "operation_hangs", "unexplained")
+		seen := s.wantReasons(60, "slow_jobs", "operation_hangs", "unexplained")
 		if seen == nil {
 			t.Error("no job was late")
 		}
@@ -83,7 +84,7 @@ func TestTenantsThatSlowDownTogetherAreNotBlamed(t *testing.T) {
 	})
 }
 
-func TestTenantsThatSlowDownInAllOperationsAreTheCause(t *testing.T) {
+func TestTenantsThatSlowDownInAllOperationsAreAnIncident(t *testing.T) {
 	s := newEvenScene(t, 3, 0.2, defaultIsolation())
 	s.usual, s.smsPart = 500*time.Millisecond, 0.5
 	slowed := []*stream{
@@ -99,11 +100,24 @@ func TestTenantsThatSlowDownInAllOperationsAreTheCause(t *testing.T) {
 		each.run = 12 * s.usual
 	}
 	s.pass(time.Minute)
-	for range 60 {
-		s.pass(time.Second)
-		if a := s.wantCause(cause.SlowTenants); a.Facts.Ended {
-			t.Fatal("the cause is said to have ended while it lasts")
-		}
+	s.wantIncident(60)
+	s.wantNobodyBlamed()
+}
+
+func TestABudgetThatFailingAttemptsSpendIsNotToBeRaised(t *testing.T) {
+	for name, failures := range map[string]int{"failures": 100, "more jobs": 0} {
+		t.Run(name, func(t *testing.T) {
+			s := newFewTenants(t, 1, 1)
+			s.share(1, fmt.Sprintf("%.0f/m", 70*s.load*s.slots/s.usual.Seconds()))
+			s.streams[0].failures = failures
+			s.arrive(&stream{policy: s.streams[0].policy, slots: 0.3 * s.slots, failures: failures})
+			s.pass(2 * time.Minute)
+
+			advice := s.wantCause(cause.Budget).Mitigation("")
+			if strings.Contains(advice, "Raise") != (failures == 0) {
+				t.Error(advice)
+			}
+		})
 	}
 }
 

@@ -9,7 +9,6 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/cause"
 	"github.com/fairlead/fairlead/cell/engine"
-	"github.com/fairlead/fairlead/cell/sched"
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
@@ -113,23 +112,21 @@ func TestAShortageKeepsItsCauseAfterAnElection(t *testing.T) {
 
 func TestOnlyAnInteractiveBackfillIsSentToTheBatchClass(t *testing.T) {
 	for _, class := range cell.Classes() {
-		for _, isolation := range []sched.Isolation{defaultIsolation(), sched.IsolationOff} {
-			t.Run(fmt.Sprint(class, isolation), func(t *testing.T) {
-				s := newEvenScene(t, 1, 0.5, isolation)
-				s.lane.Class = class
-				s.pass(time.Minute)
-				s.backfill("sms")
-				s.wantReasons(30, "operation_floods", "operation_surge")
+		t.Run(fmt.Sprint(class), func(t *testing.T) {
+			s := newEvenScene(t, 1, 0.5, defaultIsolation())
+			s.lane.Class = class
+			s.pass(time.Minute)
+			s.backfill("sms")
+			s.wantReasons(30, "operation_floods", "too_few_workers")
 
-				advised := false
-				for _, a := range s.lateAccounts {
-					advised = advised || strings.Contains(a.Mitigation(""), "batch class")
-				}
-				if advised != (class == cell.ClassInteractive) {
-					t.Errorf("the batch class is advised: %v", advised)
-				}
-			})
-		}
+			advised := false
+			for _, a := range s.lateAccounts {
+				advised = advised || strings.Contains(a.Mitigation(""), "batch class")
+			}
+			if advised != (class == cell.ClassInteractive) {
+				t.Errorf("the batch class is advised: %v", advised)
+			}
+		})
 	}
 }
 

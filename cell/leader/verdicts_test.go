@@ -231,7 +231,7 @@ func TestRetriesAfterABadDeployAreNoTenantsFault(t *testing.T) {
 	})
 }
 
-func TestABackfillIsNamedWhetherOrNotItIsLimited(t *testing.T) {
+func TestABackfillIsNoTenantsFaultAndIsNamedIfLimited(t *testing.T) {
 	for _, op := range []cell.Operation{"sms", "op"} {
 		t.Run(string(op), func(t *testing.T) {
 			eachIsolation(t, 0.5, func(t *testing.T, s *blameScene) {
@@ -239,11 +239,12 @@ func TestABackfillIsNamedWhetherOrNotItIsLimited(t *testing.T) {
 				s.pass(time.Minute)
 				s.backfill(op)
 
-				if seen := s.wantReasons(30, "operation_floods", "operation_surge"); seen == nil {
+				if seen := s.wantReasons(30, "operation_floods", "too_few_workers"); seen == nil {
 					t.Error("no job was late")
 				}
 				for late, a := range s.lateAccounts {
-					if a.Operation != op || !strings.Contains(a.Mitigation(""), "batch class") {
+					named := a.Operation == op && strings.Contains(a.Mitigation(""), "batch class")
+					if a.Cause == cause.OperationFloods && !named {
 						t.Fatal(s.describe(late.policy.Tenant, a), a.Mitigation(""))
 					}
 				}

@@ -81,6 +81,10 @@ func (s *session) stalled(now cell.Instant) bool {
 	}
 
 	heard := max(s.seen.Add(-s.pulse.unheard), s.pulse.adopted)
+	if !s.polled && !s.pulse.followsMove { // it has not found this leader
+		return s.runsJobsHere() && now.Sub(heard) > s.patience()
+	}
+
 	unreported := func(le *lease) bool { return !le.parted() && now.Sub(le.granted) > s.patience() }
 	return s.polled && s.pollSeq != 0 && now.Sub(heard) > s.patience() &&
 		slices.ContainsFunc(s.leases, unreported)

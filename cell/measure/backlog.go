@@ -28,12 +28,15 @@ const (
 	outageMin, replaceTime = 0.3, 30 * time.Second
 )
 
-// backlog is what a lane remembers about its present backlog.
+// backlog is what a lane remembers about its present backlog. It is kept for a [calmTime] after the
+// last long wait, so that a relapse continues it.
 type backlog struct {
 	cause.Diagnosis // the ledger's
 
 	ledger  cause.Ledger
 	updated cell.Instant
+	// ignored is the limit of the oldest job, while the ledger follows LaneSample.Others instead.
+	ignored cell.WaitPart
 	opened  bool // the ledger has the time before this leader
 	// pace is the time that each waiting job added, when the tenant's own jobs last held up the lane.
 	pace    cause.Part
@@ -74,7 +77,7 @@ type inquiry struct {
 // beginInquiry takes the evidence of a lane's backlog, and copies what Decide needs.
 func (r *Round) beginInquiry(t *lateness, data *laneData, within time.Duration) *inquiry {
 	if r.began.Sub(t.backlog.updated) > max(calmTime(within), 2*r.interval()) {
-		t.backlog = backlog{}
+		t.backlog = backlog{ignored: t.backlog.ignored}
 	}
 	data.judged.Was = t.backlog.Diagnosis
 	if data.late == 0 && t.evidence == nil {
@@ -138,7 +141,7 @@ func (r *Round) charge(data *laneData, verdict *cause.Verdict) {
 	}
 
 	leverage := verdict.Leverage(&data.judged, data.fleet)
-	missing, loss := r.missing(data, verdict)
+	missing, loss := r.missing(data)
 	r.countLoss(data, missing, leverage, loss.Cause)
 	if missing == 0 {
 		loss = earlier(inq.owed.Cause)
@@ -167,7 +170,7 @@ func (r *Round) charge(data *laneData, verdict *cause.Verdict) {
 		found, seconds := r.explain(data, verdict, part), due*weight
 		if found.Responsible() == cause.Tenant && (missing == 0 || inq.pace.Seconds == 0) {
 			inq.pace = cause.Part{Cause: found.Cause, Seconds: data.judged.Pace() * (1 - missing)}
-		} else if missing == 0 && (found.Cause.Slow() || found.Cause == cause.Unexplained) {
+		} else if missing == 0 && (found.Cause.Slow() || found.Cause.Row().Slots) {
 			inq.pace = cause.Part{} // the tenant is no longer blamed for the jobs that are still waiting
 		}
 
@@ -220,7 +223,7 @@ func (data *laneData) shortfall(leverage float64) float64 {
 	p := data.pool
 	normal := max(1, data.judged.Share, data.fleet*(1/leverage-headroom))
 	working := 1 - float64(p.stalled)/max(1, p.installed)
-	return max(-1, 1-working*data.slots/normal)
+	return max(-1, 1-working*data.judged.Held/normal)
 }
 
 func (inq *inquiry) owe(to cause.Reason, seconds float64) {
@@ -256,15 +259,15 @@ func (inq *inquiry) stops(a *cause.Account, part cell.WaitPart) bool {
 
 // missing returns the part of its earlier slots that a lane's pool lacks, and why. A worker that has
 // been replaced is not missing.
-func (r *Round) missing(data *laneData, verdict *cause.Verdict) (float64, cause.Account) {
+func (r *Round) missing(data *laneData) (float64, cause.Account) {
 	p := data.pool
 	before := cmp.Or(data.fleet, p.installed, 1)
 	switch part := 1 - (p.installed-float64(p.stalled))/before; {
 	case data.ownWorkers:
 	case (r.losing || p.stalled > 0) && part > deadMin:
-		return part, verdict.AccountOfFault()
+		return part, cause.Of(cause.Fault)
 	case part > stoppedMin:
-		a := cause.Account{Diagnosis: cause.Diagnosis{Cause: cause.WorkersLost}}
+		a := cause.Of(cause.WorkersLost)
 		a.Facts.Slots, a.Facts.EarlierSlots = float32(p.installed), float32(before)
 		return part, a
 	}
@@ -273,15 +276,11 @@ func (r *Round) missing(data *laneData, verdict *cause.Verdict) (float64, cause.
 
 // shareFleet tells the lanes that are new to a pool how many slots the others are used to.
 func (p *pool) shareFleet() {
-	for _, lanes := range p.lanes {
-		for _, data := range lanes {
-			p.fleet = max(p.fleet, data.fleet)
-		}
+	for _, data := range p.all {
+		p.fleet = max(p.fleet, data.fleet)
 	}
-	for _, lanes := range p.lanes {
-		for _, data := range lanes {
-			data.fleet = cmp.Or(data.fleet, p.fleet)
-		}
+	for _, data := range p.all {
+		data.fleet = cmp.Or(data.fleet, p.fleet)
 	}
 }
 

@@ -51,7 +51,7 @@ func (c *Cell) NoteRejected(id cell.TenantID, reason, message string, jobs int64
 // jobs that are scheduled for later do not count.
 func (a *activity) isActive(now cell.Instant) bool {
 	// A high rate takes longer than the window to decay.
-	submitting := a.load.RecentJobs() >= 1 && now.Sub(a.busy) < census.Window
+	submitting := a.recentJobs() >= 1 && now.Sub(a.busy) < census.Window
 	hadNewJobs := submitting || now.Sub(a.newest) < census.Window
 	return hadNewJobs || a.ready > 0 || a.slots > 0
 }
@@ -59,7 +59,7 @@ func (a *activity) isActive(now cell.Instant) bool {
 // collectCensus copies what the census needs of a lane.
 func (data *laneData) collectCensus(a *activity, s *LaneSample) {
 	const finishesMin = 0.001 // one attempt, a little over a minute ago
-	data.fullKey, data.finishing = s.FullKey, a.finishes > finishesMin
+	data.fullKey, data.finishing = s.FullKey, a.load.finishes > finishesMin
 }
 
 // lateRun is an unbroken series of rounds in which a lane missed its SLO.
@@ -112,7 +112,7 @@ func (r *Round) countTenant(t *tenant) {
 	var accepted [2]float64
 	for i := range t.lanes {
 		if a := t.lanes[i].activity; a != nil {
-			active, accepted[i] = active || a.isActive(now), a.load.RecentJobs()
+			active, accepted[i] = active || a.isActive(now), a.recentJobs()
 		}
 	}
 	if !active {

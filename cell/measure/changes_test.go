@@ -10,10 +10,11 @@ import (
 // Healthy workers with a few long jobs are often suspected for a moment.
 func TestASuspectedWorkerIsNoOutage(t *testing.T) {
 	for faulty, want := range map[string]cause.Reason{"": cause.Unknown, "w": cause.FaultyWorker} {
-		x := &laneData{ready: 3}
+		x := &laneData{}
+		x.judged.Ready = 3
 		r := &Round{c: &Cell{}, changes: &change.Report{}}
 		r.noteOutage(&pool{
-			installed: 8, used: [2]int64{8}, lanes: [2][]*laneData{{x}},
+			installed: 8, used: [2]int64{8}, all: []*laneData{x},
 			changes: cause.Changes{Worker: faulty, WorkersHeld: 4},
 		})
 

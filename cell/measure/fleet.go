@@ -59,13 +59,11 @@ func (r *Round) awaySlots(p *pool) float64 {
 // isLight reports whether a pool has only small lanes, whose jobs the fleet could run all at once.
 func (r *Round) isLight(p *pool) bool {
 	var jobs int64
-	for _, lanes := range p.lanes {
-		for _, l := range lanes {
-			if !l.small && l.running+l.ready > 0 {
-				return false
-			}
-			jobs += l.running + l.ready
+	for _, l := range p.all {
+		if !l.small && l.running+l.ready > 0 {
+			return false
 		}
+		jobs += l.running + l.ready
 	}
 	return jobs <= r.fleet.Slots
 }

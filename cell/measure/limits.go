@@ -18,9 +18,9 @@ type tenantLimits struct {
 	loweredName              string
 }
 
-// followLimits notes a change of the limits, and reports whether they count as lowered. They do not
-// if the lane already had a backlog, because operators also lower limits to contain a flood.
-func (a *activity) followLimits(now cell.Instant, p *tenancy.TenantPolicy) bool {
+// followLimits notes a change of the limits. They do not count as lowered if the lane already had a
+// backlog, because operators also lower limits to contain a flood.
+func (a *activity) followLimits(now cell.Instant, p *tenancy.TenantPolicy) {
 	is := tenantLimits{running: float32(p.RunningMax), compute: float32(p.Limit)}
 	if p.Starts.Per > 0 {
 		is.starts = float32(p.Starts.Jobs) / float32(p.Starts.Per.Seconds())
@@ -28,7 +28,7 @@ func (a *activity) followLimits(now cell.Instant, p *tenancy.TenantPolicy) bool 
 
 	if a.limits == nil {
 		if is == (tenantLimits{}) {
-			return false
+			return
 		}
 		a.limits = &tenantLimits{}
 	}
@@ -43,8 +43,9 @@ func (a *activity) followLimits(now cell.Instant, p *tenancy.TenantPolicy) bool 
 	}
 
 	*a.limits = is
-	return is.lowered != 0
 }
+
+func (l *tenantLimits) areLowered() bool { return l != nil && l.lowered != 0 }
 
 // firstBelow names a limit that is lower than in other, or returns "".
 func (l tenantLimits) firstBelow(other tenantLimits) string {

@@ -28,6 +28,7 @@ type RunningJob struct {
 type timedOperation struct {
 	cause.RunTimes
 
+	run       time.Duration // of its recent and running jobs, or else the usual one
 	used      cell.Instant
 	succeeded cell.Instant // when its last job did
 }
@@ -81,6 +82,7 @@ func (r *Round) reviewRunTimes() {
 	r.suspected = map[cell.Operation]bool{}
 	for name, op := range c.runTimes { // order-free: entries are independent
 		s, slow := op.Review(r.interval(), queued)
+		op.run = max(s.Run, s.UsualRun)
 		r.usualLoads[name] = s.UsualHeld
 		r.suspected[name] = s.Suspected
 		if slow {

@@ -177,7 +177,7 @@ func (r *Round) observeUse(a *activity, data *laneData, p *Party, bySLO Status) 
 		use.Users = withUser(use.Users, p.Lane.Tenant, data.slots)
 	}
 
-	waited := max(data.longest, time.Duration(float64(a.longest)*float64(time.Second)))
+	waited := max(data.longest, duration(a.longest))
 	a.longest = 0
 	status := a.status
 	if status == OnTime { // the waits that just ended belong to the previous status

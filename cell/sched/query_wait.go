@@ -1,6 +1,10 @@
 package sched
 
-import "github.com/fairlead/fairlead/cell"
+import (
+"iter"
+
+"github.com/fairlead/fairlead/cell"
+)
 
 // Waited returns a job's wait up to the scheduler's current time. It returns false if the job is
 // not waiting or waits are not measured.
@@ -40,6 +44,27 @@ func (qy Query) longestWait(id cell.Lane, depth int) (w cell.Wait, ok bool) {
 
 	qy.s.stats.waited(longest, &w)
 	return w, true
+}
+
+// GroupWaits is LongestWait for each of a lane's key groups. It yields a group's size with its wait.
+func (qy Query) GroupWaits(id cell.Lane) iter.Seq2[int64, cell.Wait] {
+	return func(yield func(int64, cell.Wait) bool) {
+		l := qy.s.findLane(id)
+		if l == nil || qy.s.cfg.WaitsOff {
+			return
+		}
+
+		heads := l.heads()
+		for _, head := range heads {
+			var w cell.Wait
+			if j := head.group.longestWaiting((headsSeen + len(heads) - 1) / len(heads)); j != nil {
+				qy.s.stats.waited(j, &w)
+			}
+			if !yield(int64(head.group.len()), w) {
+				return
+			}
+		}
+	}
 }
 
 // SlotTime returns how the slots were used, up to the scheduler's current time.

@@ -222,7 +222,7 @@ func incidents() []delaySituation {
 	}, {
 		name: "general growth", fleet: workersOf(6, 4),
 		provoke: unequalTenants(func(_ *isolationRig, addLoad func(float64)) { addLoad(2.5) }),
-		text:    "probably there were too few workers for the total load", who: cause.Platform,
+		text:    "there were too few workers for the total load", who: cause.Platform,
 		status: "for a slot",
 	}, {
 		name: "a neighbor's flood", fleet: workersOf(12, 4),

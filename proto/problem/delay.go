@@ -29,6 +29,7 @@ func DelayTo(a cause.Account, operator bool) *pb.DelayAccount {
 		AdvisedSlots: a.Advised, NeighbourHangs: a.NeighbourHangs, Worker: a.Worker, Hangs: a.Hangs,
 		Parts: PartsTo(a.Parts), Responsible: PartiesTo(a.Parties()),
 		Ended: a.Facts.Ended, InBatch: a.Facts.InBatch, Succeeds: a.Facts.Succeeds,
+		Failing: a.Facts.Failing,
 	}
 	if a.Cause.Category() == cause.OwnLimit && a.Cause != cause.OwnLimit {
 		m.Limit = m.Reason
@@ -45,7 +46,10 @@ func Delay(m *pb.DelayAccount) cause.Account {
 		NeighbourCell: cell.ID(m.GetNeighbourCell()),
 		Advised:       m.GetAdvisedSlots(), NeighbourHangs: m.GetNeighbourHangs(),
 		Worker: m.GetWorker(), Hangs: m.GetHangs(),
-		Facts: cause.Facts{Ended: m.GetEnded(), InBatch: m.GetInBatch(), Succeeds: m.GetSucceeds()},
+		Facts: cause.Facts{
+			Ended: m.GetEnded(), InBatch: m.GetInBatch(), Succeeds: m.GetSucceeds(),
+			Failing: m.GetFailing(),
+		},
 		Parts: Parts(m.GetParts()), Sides: parties(m.GetResponsible()),
 	}
 }

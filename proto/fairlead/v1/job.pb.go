@@ -4266,7 +4266,9 @@ type DelayAccount struct {
 	// Set if the backlog of a flooding or surging operation is mostly in the batch class.
 	InBatch bool `protobuf:"varint,16,opt,name=in_batch,json=inBatch,proto3" json:"in_batch,omitempty"`
 	// Set if the jobs of a slow operation still succeed.
-	Succeeds      bool `protobuf:"varint,17,opt,name=succeeds,proto3" json:"succeeds,omitempty"`
+	Succeeds bool `protobuf:"varint,17,opt,name=succeeds,proto3" json:"succeeds,omitempty"`
+	// Set if jobs wait for a budget while most attempts of the operation fail.
+	Failing       bool `protobuf:"varint,18,opt,name=failing,proto3" json:"failing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4416,6 +4418,13 @@ func (x *DelayAccount) GetInBatch() bool {
 func (x *DelayAccount) GetSucceeds() bool {
 	if x != nil {
 		return x.Succeeds
+	}
+	return false
+}
+
+func (x *DelayAccount) GetFailing() bool {
+	if x != nil {
+		return x.Failing
 	}
 	return false
 }
@@ -4990,7 +4999,7 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\x0ebudget_holders\x18= \x03(\v2\x19.fairlead.v1.BudgetHolderR\rbudgetHolders\x12/\n" +
 	"\x05delay\x18\x17 \x01(\v2\x19.fairlead.v1.DelayAccountR\x05delay\x12\x1f\n" +
 	"\vreason_name\x18\x18 \x01(\tR\n" +
-	"reasonName\"\x8f\x04\n" +
+	"reasonName\"\xa9\x04\n" +
 	"\fDelayAccount\x12\x14\n" +
 	"\x05cause\x18\x01 \x01(\tR\x05cause\x12\x14\n" +
 	"\x05limit\x18\x02 \x01(\tR\x05limit\x12\x1c\n" +
@@ -5009,7 +5018,8 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\vresponsible\x18\x0e \x03(\tR\vresponsible\x12\x14\n" +
 	"\x05ended\x18\x0f \x01(\bR\x05ended\x12\x19\n" +
 	"\bin_batch\x18\x10 \x01(\bR\ainBatch\x12\x1a\n" +
-	"\bsucceeds\x18\x11 \x01(\bR\bsucceeds\"Z\n" +
+	"\bsucceeds\x18\x11 \x01(\bR\bsucceeds\x12\x18\n" +
+	"\afailing\x18\x12 \x01(\bR\afailing\"Z\n" +
 	"\tDelayPart\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\x125\n" +
 	"\bduration\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\bduration\"\x93\x01\n" +

@@ -119,7 +119,9 @@ func (e *explainer) jobFinding(
 			if !l.GetElsewhere() { // during a migration, another cell may have the job
 				in = o.GetCell()
 			}
-			if delay == nil && reason.Row().Slots && reason != cause.Sidelined && o.GetOverdue() > 0 {
+			forSlot := reason.Row().Slots && reason != cause.Sidelined
+			spentByFailures := reason == cause.Budget && o.GetDelay().GetFailing()
+			if delay == nil && (forSlot || spentByFailures) && o.GetOverdue() > 0 {
 				delay = o.GetDelay()
 			}
 		}

@@ -58,6 +58,8 @@ func TestChartRejectsValuesThatFailLater(t *testing.T) {
 		"workers: {a: {autoscaling: {minReplicas: 0}}}":          "list the workers' operations",
 		"agents: {volumes: [{name: config}]}":                    "a volume named config",
 		"workerDefaults: {volumes: [{name: authority}]}":         "a volume named authority",
+
+		"workers: {a: {operations: [b], autoscaling: {kind: hpa, minReplicas: 0}}}": "or use KEDA",
 	} {
 		if _, err := render(t, values); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want an error with %q", values, err, want)

@@ -307,14 +307,20 @@ func (c *conditions) slotFacts(p *pb.Problem) string {
 		facts = append(facts, "The free slots are held for other jobs.")
 	}
 
-	if slower := c.slowerJobs(cells); slower != "" {
+	// With several kinds of worker, a tenant's mean run time follows its mix of operations.
+	subjects := []string{"operation"}
+	if o.Name == "" {
+		subjects = append(subjects, "tenant")
+	}
+	if slower := c.slowerJobs(cells, subjects); slower != "" {
 		facts = append(facts, slower)
 	}
 	return strings.Join(facts, " ")
 }
 
-// slowerJobs describes an operation or else a tenant whose run time has risen in some cells, if any.
-func (c *conditions) slowerJobs(cells []string) string {
+// slowerJobs describes a subject whose run time has risen in some cells, if any. subjects lists the
+// kinds of row to consider, in order of preference.
+func (c *conditions) slowerJobs(cells, subjects []string) string {
 	// The jobs of a silent worker seem to run until their leases expire, which distorts the figures.
 	const distortedFor = 2 * time.Minute
 	if slices.ContainsFunc(c.overview.Workers.Events, func(e *pb.WorkerEvent) bool {
@@ -323,7 +329,7 @@ func (c *conditions) slowerJobs(cells []string) string {
 		return ""
 	}
 
-	for _, kind := range []string{"operation", "tenant"} {
+	for _, kind := range subjects {
 		for _, row := range c.overview.GetChanges().GetRows() {
 			changed := slices.Contains(row.Changed, "run_time")
 			if row.Kind != kind || !changed || !slices.Contains(cells, row.Cell) {

@@ -349,3 +349,23 @@ func TestAnIncidentLeavesSpaceForTheLargestBacklog(t *testing.T) {
 		t.Error(listed)
 	}
 }
+
+// A tenant that sends mail and then reports has a longer mean run time, although no job has slowed.
+func TestAWaitForOneKindOfWorkerQuotesNoTenantsRunTime(t *testing.T) {
+	for _, c := range []struct {
+		waitsFor, slower string
+		quoted           bool
+	}{{"", "tenant", true}, {"report", "operation", true}, {"report", "tenant", false}} {
+		s := sharingCell("a").late(problem.Warning, problem.SlotsReason, c.waitsFor)
+		s.Changes = &pb.Changes{Rows: []*pb.Change{{
+			Kind: c.slower, Name: "x", Cell: "a", Changed: []string{"run_time"},
+			Now:   &pb.ChangeFigures{RunTime: durationpb.New(9 * time.Second)},
+			Usual: &pb.ChangeFigures{RunTime: durationpb.New(time.Second)},
+		}}}
+
+		got := fmt.Sprint(problem.Conditions(overviewOf(s)))
+		if strings.Contains(got, "Jobs of x take") != c.quoted {
+			t.Errorf("%+v: got %s", c, got)
+		}
+	}
+}

@@ -48,23 +48,41 @@ func (k *streak) pauseFor(w sched.Waiter, j *engine.Job) (pause time.Duration, r
 	}
 }
 
-// grantWaitingTrialJobs gives each slowed worker at most one job that no other worker has taken.
+// grantWaitingTrialJobs gives each slowed worker a job that no other worker has taken, or as many
+// as are about to expire.
 func (wf *workforce) grantWaitingTrialJobs() {
 	for _, k := range wf.outliers.watched {
 		s := k.session
-		if !k.available() || wf.shared.idleSlots(s) == 0 {
-			continue
-		}
-
 		ask := sched.Ask{Offer: s.offer, Classes: s.classes}
-		if g, w := wf.core.sched.NextOf(wf.trialWaiters(k), ask, wf.shared.idleSlots(s)); w != nil {
+		for more := k.available(); more && wf.shared.idleSlots(s) > 0; {
+			g, w := wf.core.sched.NextOf(wf.trialWaiters(k), ask, wf.shared.idleSlots(s))
+			if w == nil {
+				break
+			}
+
 			if _, rationed := k.pauseFor(*w, wf.core.state.Job(w.Job)); rationed {
 				k.risked++
 			}
 			k.trialAt = wf.core.draft.now
 			wf.leaseTrialJob(s, &g)
+			more = w.Left <= untriedMax
 		}
 	}
+}
+
+// stallsQueue reports whether slowing a worker would delay jobs that cannot become its trial jobs.
+// Under FIFO, no job passes the failing ones.
+func (ol *outliers) stallsQueue(k *streak) bool {
+	if ol.core.cfg.Sched.Policy != sched.PolicyFIFO {
+		return false
+	}
+	waited, left := ol.core.sched.Query().Awaited(k.operation)
+	mayHideBystander := waited >= streakReviewEvery && len(k.tenants) < crowdTenants
+	expiring := left <= untriedMax
+	if k.proven {
+		return mayHideBystander && expiring
+	}
+	return mayHideBystander || expiring
 }
 
 // trialWaiters returns the waiters whose jobs may test a slowed worker now, best record first.
@@ -77,11 +95,7 @@ func (wf *workforce) trialWaiters(k *streak) (due []sched.Waiter) {
 		}
 
 		mayKill := wf.trials.suspect(w.Job) || wf.probations.of(j.Lane.ID.Tenant, k.operation) != nil
-		underTest := slices.ContainsFunc(k.session.leases, func(le *lease) bool {
-			isTrial := le.granted >= k.slowedAt && wf.outliers.runs(le, k.operation, 0)
-			return isTrial && le.laneState.lane == j.Lane.ID
-		})
-		if pause, _ := k.pauseFor(w, j); untested >= pause && !mayKill && !underTest {
+		if pause, _ := k.pauseFor(w, j); untested >= pause && !mayKill {
 			due = append(due, w)
 		}
 	}

@@ -119,21 +119,57 @@ func TestWaitingTrialJobObeysItsLimits(t *testing.T) {
 	}
 }
 
-func TestFailingWorkerIsContainedUnderFIFO(t *testing.T) {
-	s := newOutlierScene(t, 1)
-	s.cfg.Sched.Policy = sched.PolicyFIFO
-	s.elect()
-	for i := range 4 {
-		s.worker(fmt.Sprint("w", i), 4, 0).start()
-	}
-	s.unchecked, s.workers[0].rejects = true, everyJob
-	for _, tenant := range s.addTenants(5) {
-		s.add(60, tenant, 3*time.Second, oneAttempt())
-	}
-	s.pass(100)
+// The next job is always one of the bad ones, so it cannot show that the worker is sound.
+func TestBadJobsExpireNoJobBehindThemUnderFIFO(t *testing.T) {
+	for _, spec := range []engine.Spec{{}, oneAttempt()} {
+		s := newOutlierScene(t, 1)
+		s.cfg.Sched.Policy = sched.PolicyFIFO
+		s.elect()
+		busy := s.worker("busy", 4, 0)
+		busy.every = 3 * time.Second
+		busy.start()
+		s.add(4, "hooli", time.Hour, engine.Spec{})
+		s.pass(2)
+		s.worker("free", 4, 0).start()
+		s.unchecked = true
+		for _, k := range s.workers {
+			k.rejects = func(a *attempt) bool { return a.plan.tenant == "acme" }
+		}
 
-	if lost := s.unsuccessful(s.order); lost > 75 {
-		t.Errorf("%d jobs are lost, want at most 75", lost)
+		s.add(240, "acme", time.Millisecond, spec)
+		var good []*plan
+		for range 20 {
+			s.pass(1)
+			soon := engine.Spec{Deadline: s.now.Add(5 * time.Second)}
+			good = append(good, s.add(1, "globex", time.Second/2, soon)...)
+		}
+		s.pass(8)
+
+		if lost := s.unsuccessful(good); lost > 0 {
+			t.Errorf("%+v: %d jobs of globex have expired", spec.Retry, lost)
+		}
+	}
+}
+
+// After slow failures, a trial job must run for long until it shows that the worker is sound.
+func TestLongTrialJobIdlesNoOtherSlot(t *testing.T) {
+	const slots = 32
+	for _, deadline := range []time.Duration{2 * time.Second, time.Hour} {
+		s := newBadJobsScene(t, "hooli", slots, slots)
+		s.unchecked = true
+		for _, p := range s.add(12, "acme", 10*time.Second, oneAttempt()) {
+			p.failures = 1
+		}
+		s.pass(12)
+		if !slices.ContainsFunc(s.lead.workforce.outliers.watched, (*streak).slowed) {
+			t.Fatal("the worker is not slowed")
+		}
+
+		good := s.add(slots/2, "globex", 2*time.Hour, engine.Spec{Deadline: s.now.Add(deadline)})
+		s.pass(6)
+		if got := s.count(good, engine.Leased); got != len(good) {
+			t.Errorf("%d of %d jobs run with a deadline in %v", got, len(good), deadline)
+		}
 	}
 }
 

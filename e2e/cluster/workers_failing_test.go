@@ -162,21 +162,17 @@ func playFiveBacklogs(t *testing.T, cells, attempts int) int {
 
 // One of two sound workers takes a job of an hour, and the other the bad jobs of ten tenants.
 func TestBadJobsOfTenTenantsIdleNoSoundWorker(t *testing.T) {
-	for name, c := range map[string]struct{ globexIn, halfIn string }{
-		"one cell":      {pool, pool},
-		"another cell":  {"cell-b", pool},
-		"in both cells": {pool, "cell-b"},
-	} {
+	for name, halfIn := range map[string]string{"one cell": pool, "in both cells": "cell-b"} {
 		t.Run(name, func(t *testing.T) {
-			simulated.Run(t, func(t *testing.T) { testTenTenantsBadJobs(t, c.globexIn, c.halfIn) })
+			simulated.Run(t, func(t *testing.T) { testTenTenantsBadJobs(t, halfIn) })
 		})
 	}
 }
 
-func testTenTenantsBadJobs(t *testing.T, globexIn, halfIn string) {
+func testTenTenantsBadJobs(t *testing.T, halfIn string) {
 	cfg := harness.ClusterConfig{
-		Cells:  map[string]int{pool: 1, globexIn: 1, halfIn: 1},
-		Placed: map[string]string{"globex": globexIn}, Tenants: []string{"globex"},
+		Cells:  map[string]int{pool: 1, halfIn: 1},
+		Placed: map[string]string{"globex": pool}, Tenants: []string{"globex"},
 	}
 	for i := range 10 {
 		tenant := fmt.Sprint("shop-", i)
@@ -322,6 +318,59 @@ func TestSlowdownLetsNoJobOfAnotherCellExpire(t *testing.T) {
 			}
 		}
 	})
+}
+
+// acme's bad exports slow the only free worker, for which another cell has a backlog.
+func TestSlowdownLetsNoOtherOperationExpire(t *testing.T) {
+	simulated.Run(t, testSlowdownLetsNoOtherOperationExpire)
+}
+
+func testSlowdownLetsNoOtherOperationExpire(t *testing.T) {
+	p := startPopulation(t, harness.ClusterConfig{
+		Cells:   map[string]int{pool: 1, "cell-b": 1},
+		Tenants: []string{"acme", "globex", "hooli", "initech"},
+		Placed:  map[string]string{"acme": pool, "globex": pool, "hooli": "cell-b", "initech": pool},
+	})
+	handle := func(ctx context.Context, task *worker.Task) (client.Payload, error) {
+		switch task.Tenant {
+		case "acme":
+			return client.Payload{}, errors.Join(errors.New("bad row"), client.Pause(ctx, time.Second/50))
+		case "initech":
+			return client.Payload{}, client.Pause(t.Context(), time.Hour)
+		case "hooli":
+			return client.Payload{}, client.Pause(ctx, 2*time.Second)
+		}
+		return client.Payload{}, client.Pause(ctx, time.Second/5)
+	}
+	start := func(name string, slots int) {
+		handlers := worker.NewRegistry()
+		noError(t, handlers.Add("export", handle))
+		noError(t, handlers.Add("sms", handle))
+		runWorker(t, worker.Config{Client: p.ClientConfig("worker"), Name: name, Slots: slots}, handlers)
+		p.await(name, func() bool { return strings.Contains(p.run("worker", "list"), name) })
+	}
+
+	job := client.Job{Operation: "export", Retry: client.RetryPolicy{AttemptsMax: 1}}
+	for _, name := range []string{"first", "second"} {
+		start(name, 1)
+		submitRepeated(t, p.Client("initech"), job, 1)
+		harness.Pause(t, 2*time.Second)
+	}
+	start("free", 2)
+	submitRepeated(t, p.Client("acme"), job, 60)
+	harness.Pause(t, 2*time.Second)
+	submitRepeated(t, p.Client("hooli"), job, 100)
+
+	var good []string
+	globex := p.Client("globex")
+	job.Operation, job.DeadlineAfter = "sms", 10*time.Second
+	for range 25 {
+		harness.Pause(t, time.Second)
+		good = append(good, submitRepeated(t, globex, job, 1)...)
+	}
+	if lost := countUnsuccessful(p, map[string][]string{"globex": good}); lost > 0 {
+		t.Errorf("%d jobs of globex have expired", lost)
+	}
 }
 
 // exportService is the HTTP service behind one worker.

@@ -1,9 +1,9 @@
 package sched
 
 import (
-"iter"
+	"iter"
 
-"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell"
 )
 
 // Waited returns a job's wait up to the scheduler's current time. It returns false if the job is

@@ -9,6 +9,9 @@ import (
 	"github.com/fairlead/fairlead/cell"
 )
 
+// ShortagePrefix begins the text of every [Shortage].
+const ShortagePrefix = "the workers cannot keep this reservation"
+
 // Reservation is a number of slots that any of the given cells may have to supply.
 type Reservation struct {
 	Cells []cell.ID
@@ -35,9 +38,9 @@ func (s Shortage) String() string {
 		}
 		where = strings.Join(names, ", ")
 	}
-	return fmt.Sprintf("the workers cannot keep this reservation: tenants and organizations reserve "+
-		"%.6g slots for %v jobs in %s, but that class has %.0f of the %.0f slots there; add workers "+
-		"or reserve less", s.Reserved, s.Class, where, s.ClassSlots, s.Slots)
+	return fmt.Sprintf("%s: tenants and organizations reserve %.6g slots for %v jobs in %s, but that "+
+		"class has %.0f of the %.0f slots there; add workers or reserve less",
+		ShortagePrefix, s.Reserved, s.Class, where, s.ClassSlots, s.Slots)
 }
 
 // Shortage returns the largest shortage in a class that affects one of the given cells. It returns

@@ -2,8 +2,11 @@ package tenantcmd
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
+	"github.com/fairlead/fairlead/placement/fleet"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
@@ -13,11 +16,14 @@ type reserver interface {
 	GetReservationBatch() float64
 }
 
-// warnOfReservation warns if the workers of a cell cannot keep a reservation, unless the server has
-// sent warnings. A development server and earlier releases do not check. The empty name means the
+// warnOfReservation warns if the workers of a cell cannot keep a reservation, unless the server's
+// warnings say so. A development server and earlier releases do not check. The empty name means the
 // only cell.
 func warnOfReservation(a *cli.App, t reserver, cellName string, warnings []string) {
-	if len(warnings) == 0 && t.GetReservationInteractive()+t.GetReservationBatch() > 0 {
+	warned := slices.ContainsFunc(warnings, func(w string) bool {
+		return strings.HasPrefix(w, fleet.ShortagePrefix)
+	})
+	if !warned && t.GetReservationInteractive()+t.GetReservationBatch() > 0 {
 		noteWarnings(a, reservationWarnings(t, a.CellStatus(cellName)))
 	}
 }

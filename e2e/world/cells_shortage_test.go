@@ -1,0 +1,89 @@
+package world
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/fairlead/fairlead/cell/cause"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/problem"
+)
+
+// Six equal tenants use 16 slots for mail and 4 for reports. Their reports then need 10.
+func TestEveryViewNamesTheKindOfWorkerThatIsShort(t *testing.T) {
+	t.Parallel()
+	fleet := slices.Concat(workersOf(1, 16, "mail"), workersOf(1, 4, "report"))
+	report := jobKind{"report", pb.Class_CLASS_INTERACTIVE, 9.9, 10.1}
+
+	for _, cells := range []int{1, 2} {
+		for _, run := range []float64{2, 0.1} {
+			mail := jobKind{"mail", pb.Class_CLASS_INTERACTIVE, 0.99 * run, 1.01 * run}
+			t.Run(fmt.Sprintf("%d cells, mail of %v s", cells, run), func(t *testing.T) {
+				runCells(t, layout{cells: cells, gateways: 1, fleet: fleet}, func(r *cellsRig) {
+					tenants, said := r.spread("tenant", 6), ""
+					for second := range 100 {
+						tenant := tenants[second%len(tenants)]
+						r.enqueue(r.rand, "", tenant, mail, 2)
+						if second >= 25 {
+							r.enqueue(r.rand, "", tenant, report, 1)
+						}
+
+						// Among a cell's first few reports, one tenant's may stand out by chance.
+						pause(r.alive, time.Second)
+						if second >= 75 && second%5 == 0 {
+							said += r.wantTooFewSlotsForReports(tenants)
+						}
+					}
+
+					// At any one moment, a slot may be between two jobs.
+					if !strings.Contains(said, "4 of the 4 slots for report are in use.") {
+						r.Errorf("the conditions never say that the slots are full: %s", said)
+					}
+				})
+			})
+		}
+	}
+}
+
+// wantTooFewSlotsForReports checks the overview and the accounts, and returns the conditions.
+func (r *cellsRig) wantTooFewSlotsForReports(tenants []string) (said string) {
+	o := must(call[*pb.GetOverviewResponse](r.client, &pb.GetOverviewRequest{}))
+	for _, p := range o.GetConditions() {
+		said += p.GetSummary() + " " + p.GetDetail() + "\n"
+		if p.GetKind() != problem.LateJobs {
+			r.Errorf("at %.0f s, another condition says: %s", r.now(), p.GetSummary())
+		}
+	}
+
+	late := strings.Contains(said, "for a slot of the workers that run report.")
+	misleads := strings.Contains(said, "Jobs of tenant") || strings.Contains(said, "mail")
+	if !late || misleads || len(o.GetIncidents()) == 0 {
+		r.Errorf("at %.0f s, with %d incidents: %s", r.now(), len(o.GetIncidents()), said)
+	}
+	if blamed := slices.Concat(o.GetFloods(), o.GetOwnDoing()); len(blamed) > 0 {
+		r.Errorf("at %.0f s, the overview blames %v", r.now(), blamed)
+	}
+
+	var accounts []cause.Account
+	for _, x := range o.GetIncidents() {
+		accounts = append(accounts, problem.DelayOfIncident(x))
+	}
+	for _, id := range tenants {
+		admin := r.forTenant(id).withKey(r.keys.admin)
+		m := must(call[*pb.GetTenantMeasuresResponse](admin, &pb.GetTenantMeasuresRequest{}))
+		accounts = append(accounts, problem.DelayOfLane(m.GetLanes()[0].GetObjective()))
+	}
+
+	for _, a := range accounts {
+		short := a.Cause == cause.TooFewWorkers && a.Operation == "report" && !a.Facts.Ended
+		// A cell cannot see that the other's backlog is the same shortage.
+		otherCell := a.Cause == cause.Neighbour && a.NeighbourCell != "" && a.Neighbour == ""
+		if !short && !otherCell {
+			r.Errorf("at %.0f s: %s %q", r.now(), a.Sentence(), a.Evidence())
+		}
+	}
+	return said
+}

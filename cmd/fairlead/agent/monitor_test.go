@@ -16,6 +16,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/cellnode"
 	"github.com/fairlead/fairlead/cell/cellserver"
+	"github.com/fairlead/fairlead/cell/measure"
 	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/cmd/fairlead/agent/agentconfig"
 	"github.com/fairlead/fairlead/cmd/fairlead/agent/metrics"
@@ -154,10 +155,27 @@ func TestScrapeDoesNotGrowWithTenants(t *testing.T) {
 	median, lines := times[len(times)/2], strings.Count(text, "\n")
 	t.Logf("%d tenants: %d lines in %v (median), %v at most",
 		tenants, lines, median, slices.Max(times))
+
+	// Workers scale from zero on the load of operations that nobody offers, so only those gauges
+	// have names that a tenant chose.
+	const loadFamilies = 5
+	var loads int
+	var rest strings.Builder
+	for line := range strings.Lines(text) {
+		if strings.HasPrefix(line, "fairlead_operation_") && strings.Contains(line, "crowd") {
+			loads++
+		} else {
+			rest.WriteString(line)
+		}
+	}
+	if loads > loadFamilies*measure.LoadsMax {
+		t.Errorf("%d series name an operation, want at most %d", loads, loadFamilies*measure.LoadsMax)
+	}
+
 	counted := fmt.Sprintf(`submitted_total{cell="a",class="interactive"} %d`+"\n", tenants)
-	if !strings.Contains(text, counted) || strings.Contains(text, "crowd") ||
-		lines > metrics.SeriesMax {
-		t.Errorf("want every job counted, and no name that a tenant chose:\n%.2000s", text)
+	if !strings.Contains(text, counted) || strings.Contains(rest.String(), "crowd") ||
+		lines-loads > metrics.SeriesMax {
+		t.Errorf("want every job counted, and no other name that a tenant chose:\n%.2000s", &rest)
 	}
 	if full && median > 200*time.Millisecond {
 		t.Error("a scrape takes over 200 ms")

@@ -20,7 +20,7 @@ const (
 	absenceMin = 5 * time.Second
 )
 
-// Change is what has last happened to a worker. The API carries these names. A worker that has been
+// Change is a worker's most recent event. The API carries these names. A worker that has been
 // there from the beginning counts as Joined, and a silent one stays Silent after it has gone.
 type Change string
 

@@ -28,7 +28,7 @@ const (
 	outageMin, replaceTime = 0.3, 30 * time.Second
 )
 
-// backlog is what a lane remembers about its present backlog. It is kept for a [calmTime] after the
+// backlog is the state of a lane's present backlog. It is kept for a [calmTime] after the
 // last long wait, so that a relapse continues it.
 type backlog struct {
 	cause.Diagnosis // the ledger's

@@ -14,7 +14,7 @@ import (
 // tenant's mail runs on 16 slots and its reports on 4. Taken together, its late reports would seem
 // to be slow mail that has lost 12 slots.
 
-// poolLoad is what a lane remembers about its jobs in one pool.
+// poolLoad holds the statistics of a lane's jobs in one pool.
 type poolLoad struct {
 	next *poolLoad // of another pool; most lanes have none
 

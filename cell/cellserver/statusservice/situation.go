@@ -28,9 +28,9 @@ const (
 
 // Short names for the API's roles.
 const (
-	noRole      = pb.PartyRole_PARTY_ROLE_UNSPECIFIED
-	harmed      = pb.PartyRole_PARTY_ROLE_HARMED
-	selfDelayed = pb.PartyRole_PARTY_ROLE_OWN_DOING
+	noRole       = pb.PartyRole_PARTY_ROLE_UNSPECIFIED
+	affectedRole = pb.PartyRole_PARTY_ROLE_HARMED
+	selfDelayed  = pb.PartyRole_PARTY_ROLE_OWN_DOING
 )
 
 // Situation serves SituationService.
@@ -132,7 +132,7 @@ func (h Situation) addParties(
 			resp.Observations = append(resp.Observations, proto.CloneOf(p))
 		}
 		resp.Backlogs = append(
-			h.partiesTo(surveyed.affected, harmed), h.partiesTo(surveyed.backlogs, noRole)...)
+			h.partiesTo(surveyed.affected, affectedRole), h.partiesTo(surveyed.backlogs, noRole)...)
 	}
 
 	for _, p := range slices.Concat(ongoing, resp.Nearest, resp.OwnDoing, resp.Floods, resp.Backlogs) {
@@ -167,7 +167,7 @@ func (h Situation) incidentTo(inc *measure.Incident) *pb.Incident {
 	listed := map[cell.Lane]bool{}
 	for _, p := range inc.Affected {
 		listed[p.Lane] = true
-		affected = append(affected, h.partyTo(&p, harmed))
+		affected = append(affected, h.partyTo(&p, affectedRole))
 	}
 
 	for _, p := range inc.Holders {

@@ -156,8 +156,8 @@ func TestScrapeDoesNotGrowWithTenants(t *testing.T) {
 	t.Logf("%d tenants: %d lines in %v (median), %v at most",
 		tenants, lines, median, slices.Max(times))
 
-	// Workers scale from zero on the load of operations that nobody offers, so only those gauges
-	// have names that a tenant chose.
+	// Workers scale from zero on the load of operations that no worker offers, so only those
+	// gauges have names that a tenant chose.
 	const loadFamilies = 5
 	var loads int
 	var rest strings.Builder

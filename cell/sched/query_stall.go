@@ -15,6 +15,8 @@ type LimitedOperation struct {
 	// Hangs is set if its jobs have stopped finishing. Otherwise it floods the pool.
 	Hangs bool
 	Since cell.Instant
+	// HangConfirmed is the time until which a hang is only suspected.
+	HangConfirmed cell.Instant
 }
 
 // Reason returns why the operation's jobs wait.
@@ -27,7 +29,10 @@ func (o LimitedOperation) Reason() cause.Reason {
 
 func describeLimited(op *operation) LimitedOperation {
 	x := &op.stall
-	return LimitedOperation{Operation: op.name, Hangs: x.state == stall.Hangs, Since: x.Since()}
+	return LimitedOperation{
+		Operation: op.name, Hangs: x.state == stall.Hangs, Since: x.Since(),
+		HangConfirmed: x.HangConfirmed(),
+	}
 }
 
 // LimitedJobs counts one lane's waiting jobs of a limited operation.

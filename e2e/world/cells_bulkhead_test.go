@@ -111,6 +111,34 @@ func TestInvoicesStartWhileAProviderHangs(t *testing.T) {
 	})
 }
 
+// Jobs of equal length that start together also finish together. Before each such wave ends, the
+// scheduler suspects a hang, although no job has run longer than usual.
+func TestABacklogThatDrainsInWavesIsNotSaidToHang(t *testing.T) {
+	skipInSample(t)
+	t.Parallel()
+	exports := jobKind{"export", pb.Class_CLASS_INTERACTIVE, 10, 10.01}
+
+	runCells(t, layout{cells: 1, fleet: workersOf(4, 8), seed: 1}, func(r *cellsRig) {
+		tenants := r.spread("tenant", 5)
+		r.steady("invoices", tenants, invoices, 0.2, troubleEnds)
+		r.steady("exports", tenants, exports, 0.2, troubleBegins-15)
+		r.sleepUntil(troubleBegins)
+		for _, id := range tenants {
+			r.enqueue(r.rand, "backlog", id, exports, 10)
+		}
+
+		for r.now() < troubleBegins+40 {
+			r.sleepUntil(r.now() + 0.5)
+			o := must(call[*pb.GetOverviewResponse](r.client, &pb.GetOverviewRequest{}))
+			for _, p := range o.GetHealth().GetProblems() {
+				if p.GetKind() == problem.OperationHangs {
+					r.Fatalf("at %.1f s, the overview says: %s", r.now(), p.GetSummary())
+				}
+			}
+		}
+	})
+}
+
 func TestExemptOperationIsLimitedInNoCell(t *testing.T) {
 	skipInSample(t)
 	t.Parallel()

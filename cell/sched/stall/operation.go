@@ -1,6 +1,10 @@
 package stall
 
-import "github.com/fairlead/fairlead/cell"
+import (
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+)
 
 // State says whether an operation is stalled, and why.
 type State uint8
@@ -38,6 +42,8 @@ type Operation struct {
 
 	state State
 	since cell.Instant
+	// suspected is when its state last became Hangs, which may be during a flood.
+	suspected cell.Instant
 	// recovered is set if a job has finished on time since the last evidence of a hang. Without
 	// that, a hang would end whenever its jobs time out.
 	recovered bool
@@ -56,6 +62,18 @@ func (o *Operation) State() State { return o.state }
 
 // Since returns when the operation last stalled.
 func (o *Operation) Since() cell.Instant { return o.since }
+
+// doubtMax is the longest time for which a hang counts as only suspected.
+const doubtMax = time.Minute
+
+// HangConfirmed returns the time from which a hang is more than a suspicion. Jobs that start together
+// are silent until they finish together, so the limit can begin before any has run longer than usual.
+func (o *Operation) HangConfirmed() cell.Instant {
+	if o.witnesses.overdue > 0 {
+		return o.suspected
+	}
+	return o.suspected.Add(min(o.runs.overdueAfter(), doubtMax))
+}
 
 // HasEvidence reports whether the operation is stalled on the evidence of this cell's jobs.
 func (o *Operation) HasEvidence() bool { return o.own }
@@ -116,6 +134,9 @@ func (o *Operation) Review(now cell.Instant, f Facts) State {
 
 	if o.state == Healthy && state != Healthy {
 		o.since = now
+	}
+	if o.state != Hangs && state == Hangs {
+		o.suspected = now
 	}
 	o.state, o.own = state, own
 	o.limited = o.limited && state != Healthy

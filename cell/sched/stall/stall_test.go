@@ -59,6 +59,22 @@ func (r *rig) expect(want State) {
 	}
 }
 
+func TestSilenceOnlySuggestsAHangUntilAJobIsOverdue(t *testing.T) {
+	r := newRig(t)
+	r.begin(1, 1, 1, 1, 1, 1, 2, 2, 2, 2, 2, 2)
+	r.wait(900 * time.Millisecond)
+	r.expect(Hangs)
+	if wait := r.HangConfirmed().Sub(r.now); wait != 2*time.Second {
+		t.Errorf("the hang is confirmed in %v, want 2s", wait)
+	}
+
+	r.wait(1200 * time.Millisecond)
+	r.expect(Hangs)
+	if r.HangConfirmed() > r.now {
+		t.Error("overdue jobs do not confirm the hang")
+	}
+}
+
 func TestHangNeedsEvidence(t *testing.T) {
 	for name, c := range map[string]struct {
 		tenants []int

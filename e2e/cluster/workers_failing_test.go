@@ -162,21 +162,25 @@ func playFiveBacklogs(t *testing.T, cells, attempts int) int {
 
 // One of two sound workers takes a job of an hour, and the other the bad jobs of ten tenants.
 func TestBadJobsOfTenTenantsIdleNoSoundWorker(t *testing.T) {
-	for name, halfIn := range map[string]string{"one cell": pool, "in both cells": "cell-b"} {
+	for name, shopsIn := range map[string][2]string{
+		"one cell":        {pool, pool},
+		"in both cells":   {pool, "cell-b"},
+		"in another cell": {"cell-b", "cell-b"},
+	} {
 		t.Run(name, func(t *testing.T) {
-			simulated.Run(t, func(t *testing.T) { testTenTenantsBadJobs(t, halfIn) })
+			simulated.Run(t, func(t *testing.T) { testTenTenantsBadJobs(t, shopsIn) })
 		})
 	}
 }
 
-func testTenTenantsBadJobs(t *testing.T, halfIn string) {
+func testTenTenantsBadJobs(t *testing.T, shopsIn [2]string) {
 	cfg := harness.ClusterConfig{
-		Cells:  map[string]int{pool: 1, halfIn: 1},
+		Cells:  map[string]int{pool: 1, shopsIn[1]: 1},
 		Placed: map[string]string{"globex": pool}, Tenants: []string{"globex"},
 	}
 	for i := range 10 {
 		tenant := fmt.Sprint("shop-", i)
-		cfg.Tenants, cfg.Placed[tenant] = append(cfg.Tenants, tenant), []string{pool, halfIn}[i%2]
+		cfg.Tenants, cfg.Placed[tenant] = append(cfg.Tenants, tenant), shopsIn[i%2]
 	}
 	p := startPopulation(t, cfg)
 

@@ -52,6 +52,22 @@ func TestFalseAlarmEndsBesideALongJob(t *testing.T) {
 	}
 }
 
+// Each run of bad jobs would otherwise idle the only free worker for 30 seconds.
+func TestRepeatedFalseAlarmSlowsNoWorker(t *testing.T) {
+	s := newBadJobsScene(t, "hooli", 1, 1)
+	s.unchecked = true
+
+	var good []*plan
+	for range 8 {
+		s.add(12, "acme", time.Millisecond, oneAttempt())
+		good = append(good, s.add(10, "acme", time.Second, oneAttempt())...)
+		s.pass(15)
+	}
+	if left := s.unsuccessful(good); left > 0 {
+		t.Errorf("%d good jobs have not run", left)
+	}
+}
+
 func TestFalseAlarmLetsNoJobExpire(t *testing.T) {
 	for _, deadline := range []time.Duration{2 * time.Second, 20 * time.Second} {
 		s := newFalseAlarmScene(t, "hooli", oneAttempt())

@@ -125,18 +125,18 @@ func TestBadJobsExpireNoJobBehindThemUnderFIFO(t *testing.T) {
 		s := newOutlierScene(t, 1)
 		s.cfg.Sched.Policy = sched.PolicyFIFO
 		s.elect()
-		busy := s.worker("busy", 4, 0)
+		busy := s.worker("busy", 1, 0)
 		busy.every = 3 * time.Second
 		busy.start()
-		s.add(4, "hooli", time.Hour, engine.Spec{})
+		s.add(1, "hooli", time.Hour, engine.Spec{})
 		s.pass(2)
-		s.worker("free", 4, 0).start()
+		s.worker("free", 1, 0).start()
 		s.unchecked = true
 		for _, k := range s.workers {
 			k.rejects = func(a *attempt) bool { return a.plan.tenant == "acme" }
 		}
 
-		s.add(240, "acme", time.Millisecond, spec)
+		s.add(100, "acme", time.Millisecond, spec)
 		var good []*plan
 		for range 20 {
 			s.pass(1)

@@ -56,7 +56,8 @@ func (r *Round) awaySlots(p *pool) float64 {
 	return away * float64(max(1, p.slots)) / float64(max(1, r.cell.Slots))
 }
 
-// isLight reports whether a pool has only small lanes, whose jobs the fleet could run all at once.
+// isLight reports whether a pool has only small lanes, whose jobs its part of the fleet could run
+// all at once.
 func (r *Round) isLight(p *pool) bool {
 	var jobs int64
 	for _, l := range p.all {
@@ -65,7 +66,9 @@ func (r *Round) isLight(p *pool) bool {
 		}
 		jobs += l.running + l.ready
 	}
-	return jobs <= r.fleet.Slots
+
+	part := p.installed / max(1, p.installed, float64(r.cell.Slots+r.cell.Away))
+	return float64(jobs) <= part*float64(r.fleet.Slots)
 }
 
 // ShortLoad is the average usage of a lane's short jobs, for which the scheduler holds slots.

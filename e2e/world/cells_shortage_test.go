@@ -31,10 +31,10 @@ func TestEveryViewNamesTheKindOfWorkerThatIsShort(t *testing.T) {
 							r.enqueue(r.rand, "", tenant, report, 1)
 						}
 
-						// Among a cell's first few reports, one tenant's may stand out by chance.
+						// The run time of reports is unknown until the first ones have finished.
 						pause(r.alive, time.Second)
-						if second >= 75 && second%5 == 0 {
-							said += r.wantTooFewSlotsForReports(tenants)
+						if second >= 30 && second%2 == 0 {
+							said += r.wantTooFewSlotsForReports(tenants, second >= 50)
 						}
 					}
 
@@ -48,8 +48,9 @@ func TestEveryViewNamesTheKindOfWorkerThatIsShort(t *testing.T) {
 	}
 }
 
-// wantTooFewSlotsForReports checks the overview and the accounts, and returns the conditions.
-func (r *cellsRig) wantTooFewSlotsForReports(tenants []string) (said string) {
+// wantTooFewSlotsForReports checks the overview and the accounts, and returns the conditions. Unless
+// known is set, they may lack a cause, but must still name no other.
+func (r *cellsRig) wantTooFewSlotsForReports(tenants []string, known bool) (said string) {
 	o := must(call[*pb.GetOverviewResponse](r.client, &pb.GetOverviewRequest{}))
 	for _, p := range o.GetConditions() {
 		said += p.GetSummary() + " " + p.GetDetail() + "\n"
@@ -60,7 +61,7 @@ func (r *cellsRig) wantTooFewSlotsForReports(tenants []string) (said string) {
 
 	late := strings.Contains(said, "for a slot of the workers that run report.")
 	misleads := strings.Contains(said, "Jobs of tenant") || strings.Contains(said, "mail")
-	if !late || misleads || len(o.GetIncidents()) == 0 {
+	if misleads || (known && (!late || len(o.GetIncidents()) == 0)) {
 		r.Errorf("at %.0f s, with %d incidents: %s", r.now(), len(o.GetIncidents()), said)
 	}
 	if blamed := slices.Concat(o.GetFloods(), o.GetOwnDoing()); len(blamed) > 0 {
@@ -72,18 +73,49 @@ func (r *cellsRig) wantTooFewSlotsForReports(tenants []string) (said string) {
 		accounts = append(accounts, problem.DelayOfIncident(x))
 	}
 	for _, id := range tenants {
-		admin := r.forTenant(id).withKey(r.keys.admin)
-		m := must(call[*pb.GetTenantMeasuresResponse](admin, &pb.GetTenantMeasuresRequest{}))
-		accounts = append(accounts, problem.DelayOfLane(m.GetLanes()[0].GetObjective()))
+		accounts = append(accounts, r.delayOf(id))
 	}
 
 	for _, a := range accounts {
 		short := a.Cause == cause.TooFewWorkers && a.Operation == "report" && !a.Facts.Ended
-		// A cell cannot see that the other's backlog is the same shortage.
-		otherCell := a.Cause == cause.Neighbour && a.NeighbourCell != "" && a.Neighbour == ""
-		if !short && !otherCell {
+		open := a.Cause == cause.Unknown || a.Cause == cause.Unexplained
+		if !short && (known || !open) {
 			r.Errorf("at %.0f s: %s %q", r.now(), a.Sentence(), a.Evidence())
 		}
 	}
 	return said
+}
+
+// One tenant's flood of reports stays its own, also for the tenants of another cell.
+func TestAFloodOfOneKindOfJobIsNoShortage(t *testing.T) {
+	t.Parallel()
+	fleet := slices.Concat(workersOf(1, 16, "mail"), workersOf(1, 4, "report"))
+	runCells(t, layout{cells: 2, gateways: 1, fleet: fleet}, func(r *cellsRig) {
+		tenants := r.spread("tenant", 6)
+		for second := range 90 {
+			tenant := tenants[second%len(tenants)]
+			r.enqueue(r.rand, "", tenant, jobKind{"mail", pb.Class_CLASS_INTERACTIVE, 1, 2}, 2)
+			if second == 25 {
+				r.enqueue(r.rand, "", tenants[0], reportJobs, 100)
+			} else if second > 40 && second%7 == 0 {
+				r.enqueue(r.rand, "", tenant, reportJobs, 1)
+			}
+			pause(r.alive, time.Second)
+		}
+
+		for i, id := range tenants {
+			a := r.delayOf(id)
+			victim := a.Cause == cause.Neighbour || a.Cause == cause.Unknown // or it was not late
+			if (i == 0 && a.Cause != cause.OwnVolume) || (i > 0 && !victim) {
+				r.Errorf("%s is told: %s", id, a.Sentence())
+			}
+		}
+	})
+}
+
+// delayOf returns why a tenant's interactive jobs are late.
+func (r *cellsRig) delayOf(tenant string) cause.Account {
+	admin := r.forTenant(tenant).withKey(r.keys.admin)
+	m := must(call[*pb.GetTenantMeasuresResponse](admin, &pb.GetTenantMeasuresRequest{}))
+	return problem.DelayOfLane(m.GetLanes()[0].GetObjective())
 }

@@ -307,20 +307,15 @@ func (c *conditions) slotFacts(p *pb.Problem) string {
 		facts = append(facts, "The free slots are held for other jobs.")
 	}
 
-	// With several kinds of worker, a tenant's mean run time follows its mix of operations.
-	subjects := []string{"operation"}
-	if o.Name == "" {
-		subjects = append(subjects, "tenant")
-	}
-	if slower := c.slowerJobs(cells, subjects); slower != "" {
+	if slower := c.slowerJobs(cells, o.Name); slower != "" {
 		facts = append(facts, slower)
 	}
 	return strings.Join(facts, " ")
 }
 
-// slowerJobs describes a subject whose run time has risen in some cells, if any. subjects lists the
-// kinds of row to consider, in order of preference.
-func (c *conditions) slowerJobs(cells, subjects []string) string {
+// slowerJobs describes an operation or else a tenant whose run time has risen in some cells, if any.
+// If awaited is not empty, only that operation's workers are of interest.
+func (c *conditions) slowerJobs(cells []string, awaited string) string {
 	// The jobs of a silent worker seem to run until their leases expire, which distorts the figures.
 	const distortedFor = 2 * time.Minute
 	if slices.ContainsFunc(c.overview.Workers.Events, func(e *pb.WorkerEvent) bool {
@@ -329,10 +324,14 @@ func (c *conditions) slowerJobs(cells, subjects []string) string {
 		return ""
 	}
 
-	for _, kind := range subjects {
+	for _, kind := range []string{"operation", "tenant"} {
 		for _, row := range c.overview.GetChanges().GetRows() {
 			changed := slices.Contains(row.Changed, "run_time")
-			if row.Kind != kind || !changed || !slices.Contains(cells, row.Cell) {
+
+			// With several kinds of worker, a tenant's mean run time follows its mix of operations.
+			related := awaited == "" ||
+				(kind == "operation" && mayShareWorkers(c.overview.Workers, awaited, row.Name))
+			if row.Kind != kind || !changed || !related || !slices.Contains(cells, row.Cell) {
 				continue
 			}
 

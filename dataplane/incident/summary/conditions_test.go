@@ -369,3 +369,25 @@ func TestAWaitForOneKindOfWorkerQuotesNoTenantsRunTime(t *testing.T) {
 		}
 	}
 }
+
+func TestAWaitForOneKindOfWorkerQuotesNoOtherKindsOperation(t *testing.T) {
+	for slower, quoted := range map[string]bool{
+		"report": true, "export.csv": true, "mail": false, "unlisted": false,
+	} {
+		s := sharingCell("a").late(problem.Warning, problem.SlotsReason, "report")
+		s.WorkerKinds = []*pb.WorkerKind{
+			{Id: "1", Operations: []string{"report", "export.*"}, OperationsTotal: 2, Slots: 8},
+			{Id: "2", Operations: []string{"mail", "push", "sms"}, OperationsTotal: 4, Slots: 8},
+		}
+		s.Changes = &pb.Changes{Rows: []*pb.Change{{
+			Kind: "operation", Name: slower, Cell: "a", Changed: []string{"run_time"},
+			Now:   &pb.ChangeFigures{RunTime: durationpb.New(9 * time.Second)},
+			Usual: &pb.ChangeFigures{RunTime: durationpb.New(time.Second)},
+		}}}
+
+		got := fmt.Sprint(problem.Conditions(overviewOf(s)))
+		if strings.Contains(got, "Jobs of "+slower+" take") != quoted {
+			t.Errorf("%s is slower: got %s", slower, got)
+		}
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/lib/text/display"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
@@ -80,6 +81,20 @@ func mergeKinds(cells []*pb.GetSituationResponse) (kinds []*pb.WorkerKind) {
 		k.Held = min(k.Held+sharedHeld[k.Id], k.Slots-k.Used)
 	}
 	return slices.DeleteFunc(kinds, func(k *pb.WorkerKind) bool { return k.Slots == 0 })
+}
+
+// mayShareWorkers reports whether one kind of worker may offer two operations. An operation that no
+// kind lists may belong to any kind whose list is incomplete.
+func mayShareWorkers(w *pb.WorkerSummary, a, b string) bool {
+	mayOffer := func(k *pb.WorkerKind, operation string) bool {
+		lists := func(k *pb.WorkerKind) bool {
+			return cell.Offers(slices.Sorted(slices.Values(k.Operations)), operation)
+		}
+		incomplete := k.OperationsTotal > int64(len(k.Operations))
+		return lists(k) || (incomplete && !slices.ContainsFunc(w.Kinds, lists))
+	}
+	both := func(k *pb.WorkerKind) bool { return mayOffer(k, a) && mayOffer(k, b) }
+	return a == b || len(w.Kinds) == 0 || slices.ContainsFunc(w.Kinds, both)
 }
 
 // kindName names a kind of worker by its operations, as in "mail, report and 3 others".

@@ -46,6 +46,10 @@ func TestSlotsWantedByOperation(t *testing.T) {
 	usual, limited := lane{mailJobs(2, 0), reportJobs(3, 0)}, reportJobs(1, 1000)
 	limited.Limited = true
 
+	// This flood was paused, or has lasted so long that it no longer looks like a high rate.
+	old := reportJobs(3, 100)
+	old.Longest = time.Hour
+
 	var spread lane
 	for i := range 200 {
 		spread = append(spread,
@@ -64,6 +68,7 @@ func TestSlotsWantedByOperation(t *testing.T) {
 		"a flood counts as another tenant": {
 			[]lane{usual, usual, {mailJobs(2, 0), reportJobs(0, 1000)}}, 6, 9, 997,
 		},
+		"also if it is old":              {[]lane{usual, usual, {old}}, 4, 9, 100},
 		"also if it has many operations": {[]lane{usual, usual, spread}, 4, 9, 197},
 		"a lone flood gets one slot":     {[]lane{{mailJobs(2, 0), reportJobs(0, 1000)}}, 2, 1, 999},
 		"a limit holds only its operation": {

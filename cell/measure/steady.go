@@ -44,11 +44,11 @@ func (s *steadyLoad) observe(elapsed, run float64, ready, slots int64) {
 
 	load := float64(s.jobs/s.seconds) * run
 	if !s.independent || load > float64(steadyMax*max(slots, steadySlotsMin)) {
-		load = s.slots()
+		load = float64(s.slots())
 	}
 	copy(s.loads[1:], s.loads[:])
 	s.loads[0] = float32(load)
 	*s = steadyLoad{loads: s.loads, peak: s.peak}
 }
 
-func (s *steadyLoad) slots() float64 { return float64(slices.Min(s.loads[:])) }
+func (s *steadyLoad) slots() float32 { return slices.Min(s.loads[:]) }

@@ -77,6 +77,7 @@ func playScalingScenes(r *scalingRig) {
 		}
 	}
 
+	// At the tripled load, the flood's share and the slots that are held beside it take two workers.
 	flooder := r.spread("flooder", 1)[0]
 	for range 10 {
 		r.enqueue(r.rand, "flood", flooder, reportJobs, 200)

@@ -86,7 +86,7 @@ func (r *cellsRig) wantTooFewSlotsForReports(tenants []string, known bool) (said
 	return said
 }
 
-// One tenant's flood of reports stays its own, also for the tenants of another cell.
+// One tenant's flood of reports stays its own, and the tenants beside it are not blamed.
 func TestAFloodOfOneKindOfJobIsNoShortage(t *testing.T) {
 	t.Parallel()
 	fleet := slices.Concat(workersOf(1, 16, "mail"), workersOf(1, 4, "report"))
@@ -97,16 +97,16 @@ func TestAFloodOfOneKindOfJobIsNoShortage(t *testing.T) {
 			r.enqueue(r.rand, "", tenant, jobKind{"mail", pb.Class_CLASS_INTERACTIVE, 1, 2}, 2)
 			if second == 25 {
 				r.enqueue(r.rand, "", tenants[0], reportJobs, 100)
-			} else if second > 40 && second%7 == 0 {
-				r.enqueue(r.rand, "", tenant, reportJobs, 1)
+			} else if second > 40 && second%3 == 0 {
+				r.enqueue(r.rand, "", tenants[1+second/3%5], reportJobs, 1)
 			}
 			pause(r.alive, time.Second)
 		}
 
 		for i, id := range tenants {
 			a := r.delayOf(id)
-			victim := a.Cause == cause.Neighbour || a.Cause == cause.Unknown // or it was not late
-			if (i == 0 && a.Cause != cause.OwnVolume) || (i > 0 && !victim) {
+			floods, namesVictim := i == 0, a.Neighbour != "" && string(a.Neighbour) != tenants[0]
+			if floods != (a.Cause == cause.OwnVolume) || namesVictim {
 				r.Errorf("%s is told: %s", id, a.Sentence())
 			}
 		}

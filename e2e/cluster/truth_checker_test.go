@@ -59,14 +59,17 @@ func startChecker(r *sceneRecord) *checker {
 	c.console = newBrowser(r.t, r.cluster)
 	c.console.visit(regexp.MustCompile(`https://\S+`).FindString(r.cluster.CLI(nil, "console")), nil)
 
-	c.repeat(noteEvery, func() {
-		r.noteWorkers()
-		if r.stage != nil {
-			r.stage.noteJobs()
-		}
-	})
+	c.updateRecord() // the scene's first event may come at once
+	c.repeat(noteEvery, c.updateRecord)
 	c.repeat(*truthEvery, c.look)
 	return c
+}
+
+func (c *checker) updateRecord() {
+	c.record.noteWorkers()
+	if c.record.stage != nil {
+		c.record.stage.noteJobs()
+	}
 }
 
 func (c *checker) repeat(interval time.Duration, do func()) {
@@ -85,6 +88,7 @@ func (c *checker) look() {
 	if o == nil {
 		return
 	}
+	c.updateRecord() // the overview may know of something that happened since the last update
 	c.report(c.record.falsehoods(o), o.String())
 
 	c.mu.Lock()

@@ -24,8 +24,8 @@ type Obstacle struct {
 }
 
 // Obstacles divides a lane's overdue jobs among their obstacles, that of the oldest job first. Jobs
-// of one operation and the same concurrency keys share an obstacle, and the largest such groups get
-// parts in proportion to their sizes. Unlike [Query.Explain], it does not visit every worker.
+// of one operation share an obstacle, unless only some wait for keys. Each such set gets a part in
+// proportion to its size. Unlike [Query.Explain], it does not visit every worker.
 func (q *Query) Obstacles(now cell.Instant, c *Coverage, s *measure.Standing) (all []Obstacle) {
 	heads := q.core.sched.Query().LateHeads(s.Lane, s.Objective.Within)
 	if len(heads) == 0 {
@@ -41,6 +41,9 @@ func (q *Query) Obstacles(now cell.Instant, c *Coverage, s *measure.Standing) (a
 	for left := s.Overdue; left > 0; heads = heads[1:] {
 		o := q.obstacle(now, c, s.Lane, heads[0].Job)
 		o.Jobs, o.Waited = max(1, left*heads[0].Jobs/waiting), heads[0].Waited
+		if heads[0].SeveralKeys {
+			o.Key = ""
+		}
 		left -= o.Jobs
 		waiting -= heads[0].Jobs
 		all = append(all, o)

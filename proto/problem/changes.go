@@ -53,7 +53,7 @@ func columns() []column {
 			"arrivals", "Submitted/s", func(f *pb.ChangeFigures) *float64 { return f.Arrivals },
 			amount, "more jobs", "fewer jobs",
 		},
-		{"run_time", "Run time", runSeconds, seconds, "slower", "faster"},
+		{"run_time", "Run time", runSeconds, seconds, "longer runs", "shorter runs"},
 		{
 			"failed", "Failed", func(f *pb.ChangeFigures) *float64 { return f.Failed }, percent,
 			"failures", "fewer failures",

@@ -63,7 +63,7 @@ func changesTo(r *change.Report, cell string) *pb.Changes {
 func groupTo(g change.Group, cell string) *pb.Change {
 	const wholeScore = 0.5
 
-	state := "slower"
+	state := "longer runs"
 	if g.Figure == change.Failed {
 		state = "failures"
 	}

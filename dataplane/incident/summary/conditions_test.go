@@ -339,6 +339,14 @@ func TestSharedWorkersCountOnce(t *testing.T) {
 	}
 }
 
+// A worker that is killed while it is idle looks the same as one that stops in good order.
+func TestAWorkerThatIsGoneIsOnlySaidToHaveDisconnected(t *testing.T) {
+	w := overviewOf(sharingCell("a").event("w1", "left", 9)).Workers
+	if !strings.HasSuffix(w.Summary, " w1 disconnected at 11:59:51.") {
+		t.Error(w.Summary)
+	}
+}
+
 func TestAnIncidentLeavesSpaceForTheLargestBacklog(t *testing.T) {
 	all := []*pb.Party{{Tenant: "hooli", Waiting: 1388}}
 	for i := range 30 {

@@ -15,7 +15,7 @@ import (
 )
 
 // This file counts the workers, and says which have come and gone. It does not say why: a silent
-// worker may be dead, frozen or cut off.
+// worker may be dead, frozen or cut off, and one that disconnected may have been killed.
 
 // eventsMax limits the events of a summary. Its text counts them all.
 const eventsMax = 20
@@ -87,10 +87,9 @@ func eventsText(now time.Time, events []*pb.WorkerEvent, change health.Change) s
 		return ""
 	}
 
-	verb := string(change)
-	if change == health.Silent {
-		verb = "fell silent"
-	}
+	verb := map[health.Change]string{
+		health.Joined: "joined", health.Left: "disconnected", health.Silent: "fell silent",
+	}[change]
 	if len(events) > 1 {
 		verb += ", the last"
 	}

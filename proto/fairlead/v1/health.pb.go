@@ -1071,7 +1071,7 @@ type Change struct {
 	// The fields of now that differ from usual by more than chance explains.
 	Changed []string `protobuf:"bytes,6,rep,name=changed,proto3" json:"changed,omitempty"`
 	// Empty, or one of new, gone (a worker that has left), and the values of WorkerStatus.fault. Any
-	// other value is a description for people, such as "slower".
+	// other value is a description for people, such as "failures".
 	State string `protobuf:"bytes,7,opt,name=state,proto3" json:"state,omitempty"`
 	// The size of the change, by which rows are ordered. Only operators see it.
 	Score         float64 `protobuf:"fixed64,8,opt,name=score,proto3" json:"score,omitempty"`

@@ -14,12 +14,11 @@ type Changes struct {
 	// Limited is the limited operation with the most slots, and LimitedHeld is their number.
 	Limited     Bulkhead
 	LimitedHeld float64
-	// LimitedBusier is set if more jobs than usual have arrived for any limited operation.
-	LimitedBusier bool
 
 	// Worker is the faulty worker with the most slots. WorkersHeld covers all faulty workers, and those
 	// that are only suspected.
 	Worker      string
+	WorkerFails bool // it is not slow or stuck
 	WorkersHeld float64
 	// SmallHeld is held on the workers that are slow without being faulty.
 	SmallHeld float64

@@ -39,6 +39,13 @@ func TestLimitedOperationsAreStoredFromLevel11(t *testing.T) {
 	}
 }
 
+func TestLoweredBudgetsAreStoredFromLevel15(t *testing.T) {
+	r := cause.BudgetLowered
+	if r.AtLevel(cell.Level14) != cause.Drained || r.AtLevel(cell.Level15) != r {
+		t.Errorf("it is stored as %v and %v", r.AtLevel(cell.Level14), r.AtLevel(cell.Level15))
+	}
+}
+
 func TestFailoversAreStoredFromLevel15(t *testing.T) {
 	for level, want := range map[int]cause.Reason{
 		cell.Level9: cause.Unknown, cell.Level14: cause.Unknown, cell.Level15: cause.Failover,

@@ -18,18 +18,14 @@ const (
 	// Jobs seem to hang if they take hangFactor times as long as usual, and longestFactor times as long
 	// as any that has succeeded lately.
 	hangFactor, longestFactor = 10, 2
-	// An operation surges if its arrivals are burstMin times the usual, or riseMin times while the
-	// others' have not risen, and its backlog is spread over as many as crowdMin tenants.
-	burstMin, riseMin, crowdMin = 8, 3, 8
 )
 
 // operation is the record of an operation, for all tenants.
 type operation struct {
 	Record
 
-	only   cell.TenantID // empty once a second tenant has used it
-	sums   operationSums
-	surges bool
+	only cell.TenantID // empty once a second tenant has used it
+	sums operationSums
 
 	// longest is the run time of its longest success in seconds, or 0. It fades over idleMax.
 	longest float32
@@ -39,9 +35,9 @@ type operation struct {
 
 // operationSums holds a round's running and waiting jobs of an operation.
 type operationSums struct {
-	running, logs    float64 // of the running jobs' times so far, in seconds, plus one
-	waiting, squares float64 // of the lanes' waiting jobs
-	unoffered        bool
+	running, logs float64 // of the running jobs' times so far, in seconds, plus one
+	waiting       float64
+	unoffered     bool
 }
 
 // Symptoms says what is unusual about an operation.
@@ -56,8 +52,6 @@ type Symptoms struct {
 	Stopped       bool // none has succeeded in the second half of their run time
 	Fails         bool // more of its attempts do than usual
 	MostlyFails   bool // at least half of them do
-	Busier        bool // more of its jobs arrive than usual
-	Surges        bool // far more of its jobs have arrived, for many tenants
 	Untimed       bool // its usual run time is not known
 	New           bool // it has appeared since the table began
 }
@@ -96,31 +90,11 @@ func (s *operationSums) sample() Sample {
 	}
 }
 
-// tenants returns among how many tenants the backlog is spread, if they had equal parts.
-func (s *operationSums) tenants() float64 { return s.waiting * s.waiting / max(1, s.squares) }
-
-// followSurge notes when a surge begins. It lasts until its backlog is gone, however long ago the
-// jobs arrived.
-func (o *operation) followSurge(c, total *Comparison) {
-	others := total.Now[Arrivals] - c.Now[Arrivals]
-	usualOthers := total.Usual[Arrivals] - c.Usual[Arrivals]
-	alone := usualOthers > c.Usual[Arrivals]/10 && others < factorMin*usualOthers
-
-	rose := c.rose(Arrivals) && (c.Now[Arrivals] >= burstMin*c.Usual[Arrivals] ||
-		(alone && c.Now[Arrivals] >= riseMin*c.Usual[Arrivals]))
-	switch tenants := o.sums.tenants(); {
-	case rose && tenants >= crowdMin:
-		o.surges = true
-	case tenants < crowdMin/2:
-		o.surges = false
-	}
-}
-
 func (o *operation) symptoms(name cell.Operation, c *Comparison) Symptoms {
 	s := Symptoms{
 		Operation: name, Slots: o.sums.running, Waiting: o.sums.waiting,
-		Busier: c.rose(Arrivals), MostlyFails: c.Now[Failed] >= 0.5,
-		Fails: c.rose(Failed), Surges: o.surges, Untimed: c.Usual[Run] == Unknown, New: o.appeared,
+		MostlyFails: c.Now[Failed] >= 0.5,
+		Fails:       c.rose(Failed), Untimed: c.Usual[Run] == Unknown, New: o.appeared,
 	}
 	s.Slower = c.rose(Run) || (s.Untimed && o.overruns())
 

@@ -95,7 +95,6 @@ func (t *Table) Waiting(tenant cell.TenantID, op cell.Operation, jobs int64) {
 	}
 	if o := t.operation(op, tenant, submittedMax); o != nil {
 		o.sums.waiting += float64(jobs)
-		o.sums.squares += float64(jobs) * float64(jobs)
 	}
 }
 
@@ -158,7 +157,6 @@ func (t *Table) Finish(slots int64) {
 
 	for name, o := range t.operations { // order-free: ranked and sorted by name
 		c := o.observe(r.interval, o.sums.sample(), r.suspects(&o.Record, o.sums.sample()))
-		o.followSurge(&c, &report.Total)
 		o.fade(r.interval)
 		if o.idle() {
 			delete(t.operations, name)

@@ -63,10 +63,10 @@ func (q *Query) HasUnserved(now cell.Instant, c *Coverage, tenant cell.TenantID)
 	return false
 }
 
-// sampleOffers returns the slots of each set of operations, or nothing if there is only one set.
-func (q *Query) sampleOffers(now cell.Instant) []measure.Offer {
+// sampleOffers returns the slots of each set of operations, or nothing if there is only one set. It
+// also returns the bits of all sets.
+func (q *Query) sampleOffers(now cell.Instant) (offers []measure.Offer, open uint64) {
 	var byID [sched.OffersMax]measure.Offer
-	var open uint64
 	for _, s := range q.sessions.byID { // order-free: sums
 		if !s.offered || s.private() {
 			continue
@@ -87,10 +87,9 @@ func (q *Query) sampleOffers(now cell.Instant) []measure.Offer {
 	}
 
 	if open&(open-1) == 0 {
-		return nil
+		return nil, open
 	}
 
-	var offers []measure.Offer
 	for id, o := range byID {
 		if o.Bit != 0 {
 			o.Away = min(o.Slots, q.awayIn(o.Bit))
@@ -99,7 +98,7 @@ func (q *Query) sampleOffers(now cell.Instant) []measure.Offer {
 			offers = append(offers, o)
 		}
 	}
-	return offers
+	return offers, open
 }
 
 // offersOf returns the offer sets of a lane's main operation. See [measure.LaneSample].

@@ -161,13 +161,14 @@ func (s sampler) Cell(now cell.Instant) measure.CellSample {
 	q.core.sched.Advance(now)
 	sample := measure.CellSample{
 		Slots: q.CountSlots(now), SlotTime: q.core.sched.Query().SlotTime(),
-		ByUnit:   q.core.cfg.Costing.ByUnit,
-		ShortMax: q.core.sched.ShortMax(),
-		Offers:   q.sampleOffers(now), IdleElsewhere: q.CountSlots(now) - q.OwnSlots(now),
+		ByUnit:        q.core.cfg.Costing.ByUnit,
+		ShortMax:      q.core.sched.ShortMax(),
+		IdleElsewhere: q.CountSlots(now) - q.OwnSlots(now),
 		Policy: func(id cell.TenantID) tenancy.TenantPolicy {
 			return q.core.state.Tenant(id).Policy
 		},
 	}
+	sample.Offers, sample.Offered = q.sampleOffers(now)
 	sample.Silent, sample.Quiet = q.sessions.silentSlots(now)
 	sample.Stalled, sample.Unpolled = q.sessions.doubtfulSlots(now)
 	sample.Running, sample.RunningTotal = q.sampleRunning()

@@ -19,6 +19,15 @@ func (oc *outcomes) measureEnd(j *engine.Job, le *lease, o measure.Outcome, ran 
 	}
 }
 
+// measureStranded records the wait of an expired lease's job, if its worker never started it.
+func (oc *outcomes) measureStranded(le *lease) {
+	j, now := oc.core.state.Job(le.job), oc.core.draft.entry.Time
+	hasSLO := j != nil && !j.Spec.Sidelined && !le.private
+	if m := oc.core.measuresAt(now); m != nil && hasSLO && le.unstarted() {
+		m.Stranded(j.Lane.ID, now.Sub(le.granted))
+	}
+}
+
 func (oc *outcomes) measureThrottle(j *engine.Job) {
 	if m := oc.core.measuresAt(oc.core.draft.entry.Time); m != nil {
 		m.Throttled(jobOf(j))

@@ -61,6 +61,12 @@ func (le *lease) runningFor() time.Duration {
 	return max(0, le.session.seen.Sub(le.began)-le.session.pulse.unheard)
 }
 
+// unstarted reports whether an SDK's last call came before it had a lease's job and a slot for it.
+func (le *lease) unstarted() bool {
+	s := le.session
+	return le.sequence != 0 && (le.began == 0 || le.began > s.seen.Add(-s.pulse.unheard))
+}
+
 // quiet returns how long a worker that holds jobs has been silent. It returns 0 for a worker that
 // does not number its calls, which is not an SDK and may stay silent until its job finishes.
 func (s *session) quiet(now cell.Instant) time.Duration {
@@ -82,7 +88,8 @@ func (s *session) stalled(now cell.Instant) bool {
 
 	heard := max(s.seen.Add(-s.pulse.unheard), s.pulse.adopted)
 	if !s.polled && !s.pulse.followsMove { // it has not found this leader
-		return s.runsJobsHere() && now.Sub(heard) > s.patience()
+		ofSDK := func(le *lease) bool { return !le.parted() && le.sequence != 0 }
+		return now.Sub(heard) > s.patience() && slices.ContainsFunc(s.leases, ofSDK)
 	}
 
 	unreported := func(le *lease) bool { return !le.parted() && now.Sub(le.granted) > s.patience() }

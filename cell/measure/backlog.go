@@ -80,7 +80,7 @@ func (r *Round) beginInquiry(t *lateness, data *laneData, within time.Duration) 
 		t.backlog = backlog{ignored: t.backlog.ignored}
 	}
 	data.judged.Was = t.backlog.Diagnosis
-	if data.late == 0 && t.evidence == nil {
+	if data.late == 0 && t.evidence == nil && t.stranded == nil {
 		t.backlog.ledger.Shrink(data.longest)
 		t.backlog.owed.Seconds = min(t.backlog.owed.Seconds, data.longest.Seconds())
 		return nil
@@ -88,8 +88,9 @@ func (r *Round) beginInquiry(t *lateness, data *laneData, within time.Duration) 
 
 	inq := &inquiry{
 		backlog: t.backlog, evidence: t.evidence, target: within, ended: t.unjudged, waited: t.waited,
+		charges: cause.Charges{Ended: t.stranded},
 	}
-	t.evidence, t.unjudged, t.waited = nil, 0, 0
+	t.evidence, t.unjudged, t.waited, t.stranded = nil, 0, 0, nil
 	return inq
 }
 
@@ -111,7 +112,7 @@ func (r *Round) settle(data *laneData, verdict *cause.Verdict) {
 	ahead := inq.pace
 	ahead.Seconds *= data.judged.Unusual() / 2
 	a, overdue := inq.ledger.Account(inq.target, ahead)
-	inq.Diagnosis, inq.charges = a.Diagnosis, cause.Charges{Wait: a.Parts, Overdue: overdue}
+	inq.Diagnosis, inq.charges.Wait, inq.charges.Overdue = a.Diagnosis, a.Parts, overdue
 
 	// An outage or a pause needs action, whoever is responsible for the wait so far.
 	if inq.outage.Cause != cause.Unknown {
@@ -127,7 +128,7 @@ func (r *Round) settle(data *laneData, verdict *cause.Verdict) {
 func (inq *inquiry) chargeEnded() {
 	if inq.ended > 0 {
 		each := inq.ledger.Beyond(inq.waited/time.Duration(inq.ended), inq.target)
-		inq.charges.Ended = cause.Parts(nil).Plus(each, float64(inq.ended))
+		inq.charges.Ended = inq.charges.Ended.Plus(each, float64(inq.ended))
 	}
 }
 
@@ -152,7 +153,7 @@ func (r *Round) charge(data *laneData, verdict *cause.Verdict) {
 	if missing < outageMin || !data.judged.Load.LostWorkers(data.pool.installed) {
 		inq.depleted = 0
 	}
-	dying := missing > 0 && r.lostIn(data.pool) > lostMax && r.losing
+	dying := missing > 0 && data.pool.lostPart() > lostMax && data.pool.losing
 
 	// The idle slots of a dead worker hold up nobody once it has been replaced.
 	if p := data.pool; missing == 0 && p.stalled > 0 && p.added() > 0 && !data.ownWorkers {
@@ -264,7 +265,7 @@ func (r *Round) missing(data *laneData) (float64, cause.Account) {
 	before := cmp.Or(data.fleet, p.installed, 1)
 	switch part := 1 - (p.installed-float64(p.stalled))/before; {
 	case data.ownWorkers:
-	case (r.losing || p.stalled > 0) && part > deadMin:
+	case (p.losing || p.stalled > 0) && part > deadMin:
 		return part, cause.Of(cause.Fault)
 	case part > stoppedMin:
 		a := cause.Of(cause.WorkersLost)
@@ -294,7 +295,7 @@ func (r *Round) followFleet(data *laneData) float64 {
 		span = fleetSpanBacklog
 	}
 
-	if slots := data.pool.lasting(); data.fleet == 0 || (!r.losing && slots > 0) {
+	if slots := data.pool.lasting(); data.fleet == 0 || (!data.pool.losing && slots > 0) {
 		return slots + (cmp.Or(data.fleet, slots)-slots)*math.Exp(-r.elapsed/span.Seconds())
 	}
 	return data.fleet
@@ -317,6 +318,7 @@ func (r *Round) endInquiry(l *lane, inq *inquiry, late int64) {
 	t.backlog = inq.backlog
 	t.backlog.updated = r.began
 	if late == 0 {
+		t.charges.Ended = t.charges.Ended.Plus(inq.charges.Ended, 1)
 		return
 	}
 

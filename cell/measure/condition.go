@@ -39,7 +39,8 @@ type conditions struct {
 	losses        int64        // attempts since the last round
 	lastLoss      cell.Instant // the last round in which slots were being lost
 	slotTime      cell.SlotTime
-	live, lost    float64 // slot-seconds, with exponential decay
+	lostIn        map[cell.Operation]bool // the operations with recent lost attempts
+	live, lost    float64                 // slot-seconds, with exponential decay
 }
 
 // losing reports whether slots are still being lost, which the average suggests for up to a minute
@@ -70,6 +71,9 @@ func (c *conditions) next(now cell.Instant, period time.Duration, s signs, lost 
 	failing := s.failing || (c.losses > 0 && lost > lostMax)
 	hold := min(conditionHold, period)
 	c.losses = 0
+	if now.Sub(c.lastLoss) > 2*lostSpan {
+		clear(c.lostIn)
+	}
 	if s.short {
 		c.short = now
 	}

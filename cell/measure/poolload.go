@@ -219,6 +219,13 @@ func (r *Round) observeLoad(a *activity, view, data *laneData, s *LaneSample, jo
 		Sample: sample, Tenant: data.tenant.id, Load: load.Load, Used: float64(load.used),
 		Offers: view.offers,
 	}
+
+	// Jobs whose kind of worker is gone join the only remaining pool, which has lost no slots.
+	op, offered := data.tenant.operationOf(load), r.cell.Offered
+	if len(r.pools) == 1 && op != "" && offered != 0 && r.c.offersOf(op)&offered == 0 {
+		view.fleet = 0
+		view.judged.Load.ForgetSlots()
+	}
 }
 
 // learn lets one of a lane's loads get used to its pool, unless something is wrong there.

@@ -27,7 +27,9 @@ func (bs Budgets) Set(shares []budget.Share) {
 	for i, share := range shares {
 		b := s.budgets.find(share.ID)
 		if b == nil || b.Budget != share.Budget {
-			b = s.budgets.newLocalBudget(share.Budget, b)
+			old := b
+			b = s.budgets.newLocalBudget(share.Budget, old)
+			b.noteChange(s.now, old)
 			fresh = append(fresh, b)
 		}
 

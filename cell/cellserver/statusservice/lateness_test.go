@@ -37,6 +37,17 @@ func TestDivisionsAreLoggedFromLevel15(t *testing.T) {
 	}
 }
 
+func TestTheWaitOnADeadWorkerIsReportedWithoutLateJobs(t *testing.T) {
+	stranded := measure.Late{Lane: cell.Lane{Tenant: "acme"}}
+	stranded.Ended = cause.Parts{{Cause: cause.Fault, Seconds: 25}}
+
+	ll := lateLanes{lanes: map[cell.Lane]*lateLane{}}
+	report := ll.add(time.Now(), slices.Values([]measure.Late{stranded}), cell.Level15)
+	if len(report) != 1 || len(report[0].EndedParts) != 1 || report[0].Weight != 0 {
+		t.Errorf("got %+v", report)
+	}
+}
+
 func TestBacklogsThatAreNotLateDoNotDelayTheReports(t *testing.T) {
 	round := make([]measure.Late, 20_000)
 	for i := range round {

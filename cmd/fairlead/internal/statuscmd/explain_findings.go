@@ -162,7 +162,8 @@ func (f *finding) addJob(why *pb.ExplainJobResponse, introduction string) {
 	f.Evidence = append(f.Evidence, strings.ToUpper(text[:1])+text[1:])
 
 	f.budget = why.GetBudget()
-	if r := cause.Named(f.Reason); f.budget != "" && f.Command != "" && (r == cause.Budget || r == cause.Drained) {
+	r := cause.Named(f.Reason)
+	if f.budget != "" && f.Command != "" && (r == cause.Budget || r.Category() == cause.Drained) {
 		f.Command = display.Command("budget get", f.budget)
 	}
 }

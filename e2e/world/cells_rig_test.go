@@ -54,6 +54,7 @@ type cellsRig struct {
 
 	reruns, crashes atomic.Int64
 	frozen          atomic.Bool // see balancer
+	staysDead       atomic.Bool // workers are not replaced
 
 	kills []context.CancelFunc // see killWorkers; isolationRig.mu guards it
 }
@@ -210,7 +211,7 @@ func (r *cellsRig) hire(spec workerSpec) {
 	r.tasks.Go(func() {
 		defer kill()
 		<-alive.Done()
-		if pause(r.alive, restartDelay) {
+		if !r.staysDead.Load() && pause(r.alive, restartDelay) {
 			r.crashes.Add(1)
 			if *verbose {
 				r.Logf("worker %d died at %.0f s", number, r.now()-restartDelay.Seconds())

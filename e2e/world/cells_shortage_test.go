@@ -113,6 +113,38 @@ func TestAFloodOfOneKindOfJobIsNoShortage(t *testing.T) {
 	})
 }
 
+// Dead workers keep their slots until their leases expire, but nobody else holds what the jobs need.
+func TestJobsOfADeadKindOfWorkerWaitForNoSlot(t *testing.T) {
+	t.Parallel()
+	fleet := slices.Concat(workersOf(1, 4, "report"), workersOf(1, 16, "mail"))
+	runCells(t, layout{cells: 2, gateways: 1, fleet: fleet}, func(r *cellsRig) {
+		tenants := r.spread("tenant", 6)
+		for second := range 50 {
+			tenant := tenants[second%len(tenants)]
+			r.enqueue(r.rand, "", tenant, jobKind{"mail", pb.Class_CLASS_INTERACTIVE, 1, 2}, 2)
+			r.enqueue(r.rand, "", tenant, jobKind{"report", pb.Class_CLASS_INTERACTIVE, 2.4, 2.6}, 1)
+			if second == 25 {
+				r.staysDead.Store(true)
+				r.killWorkers(1)
+			}
+
+			pause(r.alive, time.Second)
+			if second < 40 {
+				continue
+			}
+
+			o := must(call[*pb.GetOverviewResponse](r.client, &pb.GetOverviewRequest{}))
+			awaited := map[string]bool{}
+			for _, p := range o.GetConditions() {
+				awaited[p.GetObstacle().GetReason()] = true
+			}
+			if !awaited[cause.NoWorker.String()] || awaited[problem.SlotsReason] {
+				r.Fatalf("at %.0f s, the conditions are %v", r.now(), o.GetConditions())
+			}
+		}
+	})
+}
+
 // delayOf returns why a tenant's interactive jobs are late.
 func (r *cellsRig) delayOf(tenant string) cause.Account {
 	admin := r.forTenant(tenant).withKey(r.keys.admin)

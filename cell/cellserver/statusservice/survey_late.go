@@ -76,7 +76,7 @@ func (sv *survey) addObstacle(v replica.View, p *pb.Problem, o *leader.Obstacle)
 	case forSlot && o.OwnWorkers:
 		m.Reason = problem.OwnWorkersReason
 	case forSlot, o.Reason == cause.NoWorker && leaderIsNew:
-		sv.addSlots(v, m, o)
+		sv.addSlots(v, m, o, leaderIsNew)
 		p.Name = m.Name
 	case o.Reason == cause.Budget:
 		m.Name, m.Used, m.Limit = string(o.Budget.ID), o.Value, o.Bound
@@ -118,13 +118,19 @@ type operationSlots struct {
 
 // addSlots describes a wait for a slot. It names the operation if some workers cannot run it, because
 // their idle slots then do not help.
-func (sv *survey) addSlots(v replica.View, m *pb.Obstacle, o *leader.Obstacle) {
+func (sv *survey) addSlots(v replica.View, m *pb.Obstacle, o *leader.Obstacle, leaderIsNew bool) {
 	operation := o.Job.Spec.Operation
 	slots, known := sv.slots[operation]
 	if !known {
 		sv.work += obstacleWork
 		slots.used, slots.all, slots.restricted = v.Leader.Query().OperationSlots(sv.now, operation)
 		sv.slots[operation] = slots
+	}
+
+	// The scheduler counts on silent workers until their leases expire.
+	if slots.restricted && slots.all == 0 && !leaderIsNew {
+		m.Reason, m.Name = cause.NoWorker.String(), string(operation)
+		return
 	}
 
 	m.Reason, m.Held = problem.SlotsReason, o.Reason == cause.Kept || o.Reason == cause.HeldBack

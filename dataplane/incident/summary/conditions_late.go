@@ -248,6 +248,8 @@ func obstacleText(o *pb.Obstacle) string {
 		return "for a slot"
 	case o.Reason == problem.OwnWorkersReason:
 		return "for the tenant's own workers"
+	case reason == cause.NoWorker && o.Name != "":
+		return "for a worker that offers " + o.Name
 	case reason == cause.Budget:
 		return "for the budget " + o.Name
 	case reason == cause.ConcurrencyKey && o.Name != "":

@@ -72,7 +72,13 @@ func (o *Operation) HangConfirmed() cell.Instant {
 	if o.witnesses.overdue > 0 {
 		return o.suspected
 	}
-	return o.suspected.Add(min(o.runs.overdueAfter(), doubtMax))
+
+	// A limited operation whose jobs all hang is not reviewed, so nothing marks them as overdue.
+	confirmed := o.suspected.Add(min(o.runs.overdueAfter(), doubtMax))
+	if oldest := o.witnesses.onTime.First(); oldest != nil {
+		return min(confirmed, oldest.Began.Add(o.runs.overdueAfter()))
+	}
+	return confirmed
 }
 
 // HasEvidence reports whether the operation is stalled on the evidence of this cell's jobs.

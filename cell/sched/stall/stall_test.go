@@ -64,8 +64,8 @@ func TestSilenceOnlySuggestsAHangUntilAJobIsOverdue(t *testing.T) {
 	r.begin(1, 1, 1, 1, 1, 1, 2, 2, 2, 2, 2, 2)
 	r.wait(900 * time.Millisecond)
 	r.expect(Hangs)
-	if wait := r.HangConfirmed().Sub(r.now); wait != 2*time.Second {
-		t.Errorf("the hang is confirmed in %v, want 2s", wait)
+	if wait := r.HangConfirmed().Sub(r.now); wait != 1100*time.Millisecond {
+		t.Errorf("the hang is confirmed in %v, want when the jobs are overdue, in 1.1s", wait)
 	}
 
 	r.wait(1200 * time.Millisecond)

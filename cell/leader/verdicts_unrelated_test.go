@@ -59,6 +59,26 @@ func TestRetriesThatFillACapAreNoTenantsFault(t *testing.T) {
 	s.wantNobodyBlamed()
 }
 
+// Most of the jobs that wait for the key are healthy, but it sufficed until the others began to fail.
+func TestRetriesThatFillASharedKeyAreNoTenantsFault(t *testing.T) {
+	s := newEvenScene(t, 1, 0.1, defaultIsolation())
+	healthy := &stream{policy: s.streams[0].policy, slots: 1.8}
+	healthy.spec.Keys = []cell.ConcurrencyKey{{Key: "k", Max: 3}}
+	failing := &stream{policy: healthy.policy, spec: healthy.spec, slots: 0.6}
+	failing.spec.Operation = "sms"
+	s.arrive(healthy)
+	s.arrive(failing)
+
+	s.failMail(0.15 * s.slots / float64(len(s.streams)))
+	failing.failures = 2
+	s.pass(25 * time.Second) // the failures take a while to stand out
+
+	if seen := s.wantReasons(125, "unexplained"); seen == nil {
+		t.Error("no job was late")
+	}
+	s.wantNobodyBlamed()
+}
+
 func TestAFrozenMailWorkerExplainsNoLateReport(t *testing.T) {
 	for name, others := range map[string]int{"the only one": 0, "one of two": 1} {
 		t.Run(name, func(t *testing.T) {

@@ -157,6 +157,19 @@ func TestALoweredBudgetExcusesNoFlood(t *testing.T) {
 	}
 }
 
+func TestALoweredBudgetThatSufficedExplainsNoLaterBacklog(t *testing.T) {
+	s, setBudget := newBudgetScene(t, 1)
+	setBudget(1.4)
+	s.pass(time.Minute)
+	for _, each := range s.streams {
+		each.slots *= 2
+	}
+
+	if seen := s.wantReasons(60, "budget_drained", "budget"); seen == nil {
+		t.Error("no job was late")
+	}
+}
+
 // A plain HTTP worker does not number its calls, and may stay silent until its job has finished.
 func TestOnlyAnSDKIsExpectedToFindANewLeader(t *testing.T) {
 	for sequence, want := range map[int64]bool{0: false, 7: true} {

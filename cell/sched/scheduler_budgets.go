@@ -29,7 +29,7 @@ func (bs Budgets) Set(shares []budget.Share) {
 		if b == nil || b.Budget != share.Budget {
 			old := b
 			b = s.budgets.newLocalBudget(share.Budget, old)
-			b.noteChange(s.now, old)
+			b.noteChange(s.now, old, share.Units)
 			fresh = append(fresh, b)
 		}
 

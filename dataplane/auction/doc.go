@@ -14,7 +14,7 @@
 // refill slots. doubt.go recovers lost grants. contain.go and trial.go deal with jobs that kill
 // workers. memory.go keeps the load of a cell that has lost its leader. spread.go spreads the floor
 // over the workers, and lead.go evens out the backlogs' slot time. check.go verifies the indexes.
-// slowdown.go narrows the offers of workers that fail their jobs, and lends them to other cells.
+// slowdown.go narrows the offers of workers that fail their jobs, and loan.go lends those workers.
 // fanout.go and reserved.go keep a fan-out from the other class's slots and from reserved ones.
 //
 // Invariants:

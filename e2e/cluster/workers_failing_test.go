@@ -160,6 +160,28 @@ func playFiveBacklogs(t *testing.T, cells, attempts int) int {
 	return failed
 }
 
+// acme's retries expose a broken worker, so a backlog in another cell need not test it again.
+func TestBrokenWorkerIsNotLentBeforeItsProof(t *testing.T) {
+	simulated.Run(t, func(t *testing.T) {
+		p := startPopulation(t, harness.ClusterConfig{
+			Cells: map[string]int{pool: 1, "cell-b": 1}, Tenants: []string{"acme", "globex"},
+			Placed: map[string]string{"acme": pool, "globex": "cell-b"},
+		})
+		startExporters(p, "").broken.Store(true)
+
+		job := client.Job{Operation: "export", Retry: client.RetryPolicy{AttemptsMax: 3}}
+		submitRepeated(t, p.Client("acme"), job, 60)
+		harness.Pause(t, 2*time.Second)
+		job.Retry = client.RetryPolicy{AtMostOnce: true}
+		ids := map[string][]string{"globex": submitRepeated(t, p.Client("globex"), job, 30)}
+
+		// globex's cell would need ten failures to slow the worker itself.
+		if lost := countUnsuccessful(p, ids); lost >= 10 {
+			t.Errorf("%d jobs of globex have failed", lost)
+		}
+	})
+}
+
 // One of two sound workers takes a job of an hour, and the other the bad jobs of ten tenants.
 func TestBadJobsOfTenTenantsIdleNoSoundWorker(t *testing.T) {
 	for name, shopsIn := range map[string][2]string{

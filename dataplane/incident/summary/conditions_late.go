@@ -143,8 +143,15 @@ func (c *conditions) replaceCensus(late []*pb.Problem) {
 	}
 
 	p := slices.MaxFunc(late, func(a, b *pb.Problem) int { return cmp.Compare(a.Tenants, b.Tenants) })
-	for _, most := range c.take(func(p *pb.Problem) bool {
-		return p.Kind == problem.TenantsAffected && p.Name == problem.MostLate
+	var lateNow int64
+	for _, line := range late {
+		lateNow += line.Tenants
+	}
+
+	// The census remembers tenants that have caught up. A remaining flood does not stand for them.
+	for _, most := range c.take(func(most *pb.Problem) bool {
+		standsFor := p.Severity != problem.Note || 2*lateNow > most.Tenants
+		return most.Kind == problem.TenantsAffected && most.Name == problem.MostLate && standsFor
 	}) {
 		p.Severity = max(p.Severity, most.Severity)
 

@@ -117,6 +117,22 @@ func overviewOf(cells ...situation) *pb.GetOverviewResponse {
 	return Overview(noon, responses, nil)
 }
 
+// The census remembers tenants for a while after they have caught up.
+func TestTenantsThatWereLateMakeNoFloodAProblem(t *testing.T) {
+	s := sharingCell("a").late(problem.Note, problem.SlotsReason, "")
+	s.Census = &pb.TenantCensus{Active: 5, Groups: []*pb.TenantGroup{{
+		Reason: "slow_jobs", Tenants: 4, Examples: []*pb.ProblemSubject{{Tenant: "acme", Count: 1}},
+	}}}
+
+	got := map[pb.ProblemKind]pb.Severity{}
+	for _, p := range overviewOf(s).Conditions {
+		got[p.Kind] = p.Severity
+	}
+	if got[problem.LateJobs] != problem.Note || got[problem.TenantsAffected] != problem.Warning {
+		t.Errorf("the conditions have the severities %v", got)
+	}
+}
+
 func TestConditions(t *testing.T) {
 	const warning, critical, note = problem.Warning, problem.Critical, problem.Note
 	both := func(build func(situation) situation) []situation {

@@ -38,8 +38,8 @@ var reasonsLike = map[string]string{
 
 	// These are incidents as soon as one tenant is late. So is the rejection of the workers.
 	"no_worker": `unknown unexplained neighbour too_few_workers workers_lost fault faulty_worker
-		stopping move budget_drained slow_operation slow_jobs slow_tenants held_slots operation_hangs
-		operation_floods operation_surge SESSIONS_MAX TENANT_SESSIONS_MAX OFFER_SETS_MAX
+		stopping move budget_drained budget_lowered slow_operation slow_jobs slow_tenants held_slots
+		operation_hangs operation_floods operation_surge SESSIONS_MAX TENANT_SESSIONS_MAX OFFER_SETS_MAX
 		GATEWAY_WORKERS_MAX FLEET_POOLS_MAX`,
 }
 

@@ -218,11 +218,11 @@ func incidents() []delaySituation {
 			}
 		}),
 		text: "workers stopped, and too few slots remained", who: cause.Platform,
-		status: "and 4 others left",
+		status: "and 4 others disconnected",
 	}, {
 		name: "general growth", fleet: workersOf(6, 4),
 		provoke: unequalTenants(func(_ *isolationRig, addLoad func(float64)) { addLoad(2.5) }),
-		text:    "there were too few workers for the total load", who: cause.Platform,
+		text:    "probably there were too few workers for the total load", who: cause.Platform,
 		status: "for a slot",
 	}, {
 		name: "a neighbor's flood", fleet: workersOf(12, 4),

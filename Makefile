@@ -152,7 +152,7 @@ compare: ## Find tenants that fare worse than on the last release; needs an idle
 
 .PHONY: kubernetes
 kubernetes: ## Run the chart's pods in Docker, also through an upgrade and a restore
-	FAIRLEAD_FULL=1 FAIRLEAD_CLUSTER=1 .ci/skips \
+	FAIRLEAD_FULL=1 FAIRLEAD_CLUSTER=1 .ci/skips env \
 		$(GO) -C e2e/deploy test -vet=off -count=1 -timeout 30m -v .
 
 .PHONY: soak

@@ -76,7 +76,7 @@ func TestConsole(t *testing.T) {
 	n.open("")
 	n.await("#summary[data-tone=good]", ".")
 	n.unfold("#others")
-	n.await("#others", "acme")
+	n.await("#others", "and 1 other tenant") // acme and initech fare alike, so either may be named
 	n.inspect("recovered")
 	n.migrateTenant()
 	n.useALivePage()

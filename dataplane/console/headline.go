@@ -116,25 +116,22 @@ type stat struct {
 }
 
 func stats(o *pb.GetOverviewResponse, recent *pb.GetSeriesResponse, largestBacklog stat) []stat {
-	var used, slots, workers, shared, waiting int64
-	for _, c := range cellRows(o, nil) {
-		used, slots = used+c.Used, slots+c.GetSlots()
-		workers, waiting = workers+c.GetWorkers()-c.GetWorkersShared(), waiting+c.GetWaiting()
-		shared = max(shared, c.GetWorkersShared())
+	var waiting, listed int64
+	for _, c := range o.GetCells() {
+		waiting += c.GetWaiting()
 	}
-	workers += shared
-
-	var listed int64
 	for _, row := range o.GetTenants().GetRows() {
 		listed += row.GetBacklog()
 	}
 	waiting = max(waiting, listed, floodBacklog(o)) // the cells' figure omits the overflow queue
 
+	w := o.GetWorkers()
+	use := display.Number(w.GetUsed()) + " of " + display.Number(w.GetSlots())
 	all := []stat{
 		largestBacklog, breachStat(o),
 		{
-			Name: "Slots in use", Note: "on " + display.Count(workers, "worker", "workers"),
-			Value: link{display.Number(used) + " of " + display.Number(slots), href("workers")},
+			Name: "Slots in use", Note: "on " + display.Plural(w.GetConnected(), "worker"),
+			Value: link{use, href("workers")},
 		},
 		{
 			Name: "Backlog", Note: "jobs that are ready to start",

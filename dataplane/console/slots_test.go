@@ -16,7 +16,7 @@ func sharedCells() *pb.GetOverviewResponse {
 	return &pb.GetOverviewResponse{Cells: []*pb.CellOverview{
 		{Cell: "a", Slots: 11, UsedBatch: 9, SlotsConnected: 16, Workers: 2, WorkersShared: 2, Waiting: 1},
 		{Cell: "b", Slots: 5, UsedBatch: 3, SlotsConnected: 16, Workers: 2, WorkersShared: 2},
-	}}
+	}, Workers: &pb.WorkerSummary{Connected: 2, Slots: 16, Used: 12}}
 }
 
 func TestPagesHaveOneTotalOfSlots(t *testing.T) {

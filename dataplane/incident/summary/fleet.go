@@ -50,24 +50,17 @@ func dropSilentWorkers(cells []*pb.GetSituationResponse) {
 }
 
 // useText says how many slots are in use, or is empty if no worker is connected.
-func useText(cells []*pb.CellOverview) string {
-	var used, slots int64
-	for _, c := range cells {
-		used += problem.UsedSlots(c)
-		slots += c.Slots
+func useText(w *pb.WorkerSummary, cells []*pb.GetSituationResponse) string {
+	if w.Slots == 0 {
+		return ""
 	}
 
 	where := ""
-	if len(cells) == 1 && cells[0].WorkersShared > 0 {
-		slots = cells[0].SlotsConnected
-		where = " by " + cells[0].Cell
+	if len(cells) == 1 && cells[0].Cell.WorkersShared > 0 {
+		where = " by " + cells[0].Cell.Cell
 	}
-
-	if slots == 0 {
-		return ""
-	}
-	return display.Number(used) + " of " + display.Count(slots, "slot is", "slots are") + " in use" +
-		where + "."
+	return display.Number(w.Used) + " of " + display.Count(w.Slots, "slot is", "slots are") +
+		" in use" + where + "."
 }
 
 // fitCell keeps a cell's figures between its unshared slots and all that are connected to it.

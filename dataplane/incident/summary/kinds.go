@@ -27,6 +27,12 @@ func addKinds(w *pb.WorkerSummary, cells []*pb.GetSituationResponse) {
 		return
 	}
 
+	// The cells' own totals are a second older, and would not be the sum of the rows.
+	w.Used = 0
+	for _, k := range kinds {
+		w.Used += k.Used
+	}
+
 	// The order is by name, so that rows keep their places on a live screen.
 	byName := func(a, b *pb.WorkerKind) int {
 		return cmp.Or(strings.Compare(a.Name, b.Name), strings.Compare(a.Id, b.Id))

@@ -49,14 +49,16 @@ func TestTheKindsAddUpToTheConnectedWorkers(t *testing.T) {
 		cells, want := randomFleet(random)
 		withKinds(random, cells, 1+int(seed%4))
 
-		kinds := Overview(time.Now(), cells, nil).Workers.Kinds
+		o := Overview(time.Now(), cells, nil)
+		kinds := o.Workers.Kinds
 		if len(kinds) == 0 {
 			continue
 		}
 
 		listed++
-		var slots int64
+		var used, slots int64
 		for _, k := range kinds {
+			used += k.Used
 			slots += k.Slots
 			if k.Held < 0 || k.Used+k.Held > k.Slots {
 				t.Fatalf("seed %d: a slot counts twice in %v", seed, k)
@@ -64,6 +66,11 @@ func TestTheKindsAddUpToTheConnectedWorkers(t *testing.T) {
 		}
 		if slots != want || len(kinds) == 1 {
 			t.Fatalf("seed %d: got %d slots in %v, want %d in several kinds", seed, slots, kinds, want)
+		}
+
+		use := fmt.Sprintf(" %d of %d slots", used, slots)
+		if o.Workers.Used != used || !strings.Contains(o.Verdict.Headline, use) {
+			t.Fatalf("seed %d: the kinds use%s, but the total is %q", seed, use, o.Verdict.Headline)
 		}
 	}
 	if listed < 200 {

@@ -20,8 +20,8 @@ import (
 // eventsMax limits the events of a summary. Its text counts them all.
 const eventsMax = 20
 
-// summarizeWorkers returns the summary of the cells' workers. use is the result of useText.
-func summarizeWorkers(now time.Time, cells []*pb.GetSituationResponse, use string) *pb.WorkerSummary {
+// summarizeWorkers returns the summary of the cells' workers.
+func summarizeWorkers(now time.Time, cells []*pb.GetSituationResponse) *pb.WorkerSummary {
 	w := &pb.WorkerSummary{}
 	var known bool
 	shared := map[string]int64{}
@@ -39,7 +39,7 @@ func summarizeWorkers(now time.Time, cells []*pb.GetSituationResponse, use strin
 	events := mergeEvents(cells)
 	w.Events = events[:min(len(events), eventsMax)]
 
-	switch {
+	switch use := useText(w, cells); {
 	case !known:
 		return w
 	case w.Connected == 0:

@@ -50,6 +50,14 @@ func TestAnOutageComesBeforeTheBudgetThatItsRetriesSpend(t *testing.T) {
 			!slices.ContainsFunc(all[1:], waitsForBudget) {
 			t.Errorf("want the outage, and then the late jobs:\n%s", s.run("top"))
 		}
+
+		// The failures of the last minute are still listed, but their advice has been followed.
+		s.CLI(nil, "operation", "pause", "invoice")
+		harness.Pause(t, 3*time.Second)
+		if out := s.run("status"); strings.Contains(out, "fairlead operation pause") ||
+			!strings.Contains(out, "It is now paused") {
+			t.Errorf("after the pause:\n%s", out)
+		}
 	})
 }
 

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/fairlead/fairlead/cell/cause"
 	"github.com/fairlead/fairlead/cell/lib/text/display"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/problem"
@@ -178,14 +179,18 @@ func (c *conditions) addFailures(seen *pb.Problem) {
 
 	// A pause stops all tenants, so it must not be advised for one tenant's bad jobs.
 	widespread := 2*s.Count <= seen.Count || (seen.Tenants > 1 && 10*seen.Count >= 9*seen.Total)
+	paused := cause.Named(seen.GetObstacle().GetReason()) == cause.OperationPaused
 	switch outage := frequent && 2*seen.Count >= seen.Total && widespread; {
 	case c.now.Sub(seen.LastTime.AsTime()) >= staleAfter:
 		p.LastTime = seen.LastTime
 		p.Summary += " The last failure was at " + Clock(c.now, p.LastTime.AsTime()) + "."
-	case outage && p.Kind == problem.FailingJobs:
+	case outage && p.Kind == problem.FailingJobs && !paused:
 		p.Advice = "If its handler or a service that it calls is broken, pause it until the repair. " +
 			"Its jobs then keep their attempts."
 		p.Command = display.Command("operation pause", p.Name)
+	}
+	if paused {
+		p.Advice = "It is now paused for all tenants. Resume it after the repair."
 	}
 }
 

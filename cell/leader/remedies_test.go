@@ -166,8 +166,6 @@ func (s *blameScene) execute(words []string) bool {
 		s.cancelRunning(cell.TenantID(flag("tenant")), cell.Operation(flag("operation")))
 	case "worker --operation":
 		s.addWorker(int(s.slots), cell.Operation(flag("operation")))
-	case "operation resume":
-		return false // it only passes the wait to other operations
 	case "tenant resume":
 		s.changePolicy(words[2], func(p *tenancy.TenantPolicy) { p.Pauses = "" })
 	case "tenant update":

@@ -30,6 +30,8 @@ type incident struct {
 	// new jobs have risen, by operation.
 	smsPart float64
 	slower  map[cell.Operation]float64
+
+	replays bool // it gets another cell's jobs instead of its own
 }
 
 // stream is a tenant's jobs, which arrive at random.
@@ -169,6 +171,9 @@ func (x *incident) arrive(s *stream) {
 }
 
 func (x *incident) sendJobs(s *stream, n float64, run time.Duration) {
+	if x.replays {
+		return
+	}
 	for range int(n) {
 		spec := s.spec
 		if x.smsPart > 0 && spec.Operation == "" && x.rng.Float64() < x.smsPart {
@@ -184,6 +189,16 @@ func (x *incident) sendJobs(s *stream, n float64, run time.Duration) {
 			},
 			spec: spec,
 		})
+	}
+}
+
+// replay replaces all future jobs with those that another cell got. The same seed would not repeat
+// them, because the leader and the workers draw from the same generator.
+func (x *incident) replay(other *incident) {
+	x.replays = true
+	for _, p := range other.order[len(x.order):] {
+		same := job{plan: plan{tenant: p.tenant, class: p.class, run: p.run}}
+		x.at(p.at, rankArrive, func() { x.submit(same) })
 	}
 }
 

@@ -20,16 +20,28 @@ const cutOffPollMax = time.Second
 
 func (f *Forwarder) cutOff() bool { return f.cfg.CutOff != nil && f.cfg.CutOff() }
 
-// waitsInVain reports whether c should be rejected instead of parked. It is parked while any of u's
-// agents responds, because they may be electing a leader.
+// waitsInVain reports whether c should be rejected instead of parked, so that an HTTP load balancer
+// can send its retry to another gateway. Other callers move when their connection closes, and a
+// quick rejection would only use up their attempts.
+//
+// It is parked while any of u's agents responds or refuses connections. The link then works, and
+// they may be electing a leader or restarting.
 func (u *upstream) waitsInVain(c *call) bool {
-	if !u.f.cutOff() || strings.HasPrefix(c.procedure, "/"+rpc.WorkerServiceName+"/") {
+	ofWorker := strings.HasPrefix(c.procedure, "/"+rpc.WorkerServiceName+"/")
+	if !u.f.cutOff() || !c.proxied() || ofWorker {
 		return false
 	}
 
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	return !slices.ContainsFunc(u.replicas, func(r *replica) bool { return r.unanswered == 0 })
+	reached := func(r *replica) bool { return r.unanswered == 0 || r.refused }
+	return !slices.ContainsFunc(u.replicas, reached)
+}
+
+// proxied reports whether c came through an HTTP load balancer. A forged header affects only c.
+func (c *call) proxied() bool {
+	return c.plain != nil &&
+		(c.plain.Header.Get("X-Forwarded-For") != "" || c.plain.Header.Get("Forwarded") != "")
 }
 
 // dismissPollsLocked ends the polls at a gateway that is cut off. They get an empty response.

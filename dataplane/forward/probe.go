@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/fairlead/fairlead/dataplane/gateway"
@@ -119,6 +120,7 @@ func (u *upstream) probe(ctx context.Context, r *replica) {
 
 	r.probing = false
 	r.certificate = certificateFault(err, r.Name)
+	r.refused = errors.Is(err, syscall.ECONNREFUSED)
 	if err != nil {
 		r.unanswered++
 		return

@@ -65,6 +65,7 @@ type replica struct {
 	statusAt    time.Time            // the time of that probe; zero for none
 	silentSince time.Time            // the first unanswered probe; zero if the last was answered
 	unanswered  int                  // consecutive failed probes
+	refused     bool                 // its machine refused the last probe's connection
 	certificate string               // the last probe's certificate problem, if any
 
 	stream    *cellstream.Client // nil while it has none

@@ -11,10 +11,14 @@ import (
 	"testing"
 	"time"
 
+	"connectrpc.com/connect"
+
 	"github.com/fairlead/fairlead/dataplane/client"
 	"github.com/fairlead/fairlead/dataplane/worker"
 	"github.com/fairlead/fairlead/e2e/harness"
 	"github.com/fairlead/fairlead/e2e/simulated"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
 // leaveWithin is how soon clients and workers must have left a gateway that is cut off.
@@ -114,6 +118,25 @@ func submitFor(t *testing.T, d time.Duration, clients []*client.Client) []error 
 	return errs
 }
 
+// submitOnce makes one plain submission, optionally with the header of an HTTP load balancer.
+func submitOnce(t *testing.T, c *harness.Cluster, proxied bool) error {
+	cfg := c.ClientConfig("acme")
+	cfg.Protocol = client.ProtocolHTTP1
+	conn, err := client.Dial(cfg)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+
+	ctx, info := connect.NewClientContext(t.Context())
+	if proxied {
+		info.RequestHeader().Set("X-Forwarded-For", "192.0.2.1")
+	}
+	jobs := rpc.NewJobServiceClient(conn.HTTP, conn.URL, conn.Options...)
+	_, err = jobs.Submit(ctx, &pb.SubmitRequest{Job: &pb.JobSpec{Operation: "unserved"}})
+	return err
+}
+
 func wantAccepted(t *testing.T, when string, errs []error) {
 	t.Helper()
 	for i, err := range errs {
@@ -185,19 +208,19 @@ func testOnlyGatewayIsCutOff(t *testing.T) {
 	cutFromCluster(c, gateway)
 	submitFor(t, 15*time.Second, clients)
 	finish()
-	for _, cl := range clients {
-		began := time.Now()
-		_, err := cl.Submit(t.Context(), client.Job{Operation: "short"})
+
+	began := time.Now()
+	errs := []error{submitOnce(t, c, true)}
+	if took := time.Since(began); took > time.Second {
+		t.Errorf("the rejection took %v, which delays a retry at another gateway", took)
+	}
+	for _, err := range append(errs, submitFor(t, time.Millisecond, clients)...) {
 		if err == nil || !strings.Contains(err.Error(), "this gateway is cut off") ||
 			strings.Contains(err.Error(), pool) || client.AsError(err).Unknown {
 			t.Errorf("a submission returns %v", err)
 		}
-		if took := time.Since(began); took > time.Second {
-			t.Errorf("the rejection took %v, which delays a retry at another gateway", took)
-		}
 	}
 
-	harness.Pause(t, 3*time.Second)
 	gateway.Host.Network().Heal()
 	awaitSuccesses(t, acme, []string{long})
 	gateway.Healthy()
@@ -209,6 +232,48 @@ func testOnlyGatewayIsCutOff(t *testing.T) {
 	if n := service.dials.Load() - dials; n > 0 {
 		t.Errorf("the gateway has recovered, but its clients reconnected %d times", n)
 	}
+}
+
+func TestRequestsOutlastTheEndOfAnOutage(t *testing.T) {
+	simulated.Run(t, testRequestsOutlastTheEndOfAnOutage)
+}
+
+// A client with few attempts relies on the gateway to hold each of them.
+func testRequestsOutlastTheEndOfAnOutage(t *testing.T) {
+	c := harness.StartCluster(t, harness.ClusterConfig{
+		Control: 1, Cells: map[string]int{pool: 1}, Tenants: []string{"acme"},
+		Network: harness.NewNetwork(t), Env: []string{"FAIRLEAD_AGENT_PARK_MAX=15s"},
+	})
+	gateway, others := c.Agent("gateway-1"), slices.Concat(c.Agents("control"), c.Agents("cell"))
+	clients := (&tcpService{t: t, cluster: c}).clients()
+
+	outlast := func(outage string, proxied bool, end func()) {
+		submitFor(t, 15*time.Second, clients)
+		if passesHealthCheck(c, gateway) {
+			t.Fatalf("during %s, the gateway is healthy", outage)
+		}
+
+		result := make(chan error, 1)
+		go func() { result <- submitOnce(t, c, proxied) }()
+		harness.Pause(t, time.Second)
+		end()
+		if err := <-result; err != nil {
+			t.Errorf("a submission at the end of %s returns %v", outage, err)
+		}
+		gateway.Healthy()
+	}
+
+	cutFromCluster(c, gateway)
+	outlast("a cut link", false, gateway.Host.Network().Heal)
+
+	for _, a := range others {
+		a.Process.Kill()
+	}
+	outlast("the cluster's restart", true, func() {
+		for _, a := range others {
+			a.Launch()
+		}
+	})
 }
 
 func TestLesserFaultsCloseNoConnection(t *testing.T) {

@@ -65,6 +65,17 @@ class AddressesTest < AdapterTest
     resolving_to(OFF.first, LIVE, racing: true) { assert_empty ping(client, timeout: 1) }
   end
 
+  # Like resolv-replace. That cannot be undone, so it needs a process of its own.
+  def test_a_replaced_resolver_gets_the_name
+    program = <<~RUBY
+      TCPSocket.prepend(Module.new { def initialize(host, *, **) = abort(host) })
+      Fairlead::Client.new("worker").call("Any/Ping", {}, timeout: #{PATIENCE})
+    RUBY
+    ruby = [RbConfig.ruby, "-I", File.expand_path("../lib", __dir__), "-r", "fairlead/client"]
+
+    assert_equal "localhost\n", IO.popen([*ruby, "-e", program], err: %i[child out], &:read)
+  end
+
   private
 
   def ping(client, timeout: PATIENCE) = client.call("Any/Ping", {}, timeout:)

@@ -35,9 +35,9 @@ module Fairlead
       @failed = [] # the latest is last; it is replaced and never changed, so it needs no lock
     end
 
-    # Makes a Net::HTTP connect through this object, unless Ruby does better with the name.
+    # Makes a Net::HTTP connect through this object, unless its socket should get the name.
     def attach(http)
-      http.extend(Connection).fairlead_addresses = self unless ruby_races?
+      http.extend(Connection).fairlead_addresses = self unless ruby_races? || sockets_patched?
       nil
     end
 
@@ -65,6 +65,10 @@ module Fairlead
       RUBY_ENGINE == "ruby" && Socket.respond_to?(:tcp_fast_fallback) && Socket.tcp_fast_fallback
     end
 
+    # An application may have replaced the resolver of TCPSocket, as resolv-replace does. The
+    # system's resolver may then know other addresses for the name.
+    def sockets_patched? = !TCPSocket.instance_method(:initialize).source_location.nil?
+
     # Returns the addresses in the resolver's order, but those that have failed come last.
     def lookup(timeout)
       found = Timeout.timeout(timeout, Net::OpenTimeout) { resolve }
@@ -72,7 +76,7 @@ module Fairlead
       (found - failed) + failed
     end
 
-    # An application may have replaced the resolver of TCPSocket, which then gets the name.
+    # Net::HTTP gets a name that does not resolve, and reports it as usual.
     def resolve
       Addrinfo.getaddrinfo(@host, nil, nil, :STREAM).map(&:ip_address).uniq
     rescue SocketError

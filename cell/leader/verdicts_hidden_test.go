@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/budget"
 	"github.com/fairlead/fairlead/cell/cause"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/measure"
@@ -189,5 +190,71 @@ func TestBlockedJobsBesideABurstAreNoIncident(t *testing.T) {
 			t.Errorf("there was an incident: %s", all[0].Text())
 		}
 		s.wantCause(cause.ConcurrencyKey)
+	})
+}
+
+// hangInBudget makes the victim's calls to a provider hang, until they fill a concurrency budget.
+func (s *blameScene) hangInBudget(users []*stream) {
+	s.t.Helper()
+	limit := int(s.slots) / 4
+	b, err := cell.NewBudget("sms", fmt.Sprint(limit), map[string]int32{"sms": 1}, nil)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	x := &Budgets{}
+	x.Version.Changes, x.Shares = 1, []budget.Share{{Budget: b, Units: b.Limit.Units}}
+	s.call(&Call{Budgets: x}, func() {})
+
+	var calls []*stream
+	for _, each := range users {
+		call := &stream{policy: each.policy, spec: engine.Spec{Operation: "sms"}}
+		call.slots = 0.5 * float64(limit) / float64(len(users))
+		calls = append(calls, call)
+		s.arrive(call)
+	}
+
+	s.pass(time.Minute)
+	calls[0].run = time.Hour
+	s.sendJobs(calls[0], float64(3*limit), time.Hour)
+}
+
+func TestHungJobsThatKeepABudgetFromOthersAreAnIncident(t *testing.T) {
+	eachSeed(t, func(t *testing.T, seed uint64) {
+		s := newFewTenants(t, seed, 3)
+		s.hangInBudget(s.streams)
+
+		harmed := false
+		for range 180 {
+			s.pass(time.Second)
+			for late, a := range s.lateAccounts {
+				lane := cell.Lane{Tenant: late.policy.Tenant, Class: s.lane.Class}
+				standing, _ := s.lead.Query().Measures(s.now).Standing(lane)
+				if lane == s.lane || !standing.Now.Broken {
+					continue
+				}
+
+				harmed = true
+				if !s.hasIncident() {
+					t.Fatal("no incident, but", s.describe(lane.Tenant, a))
+				}
+			}
+		}
+		if !harmed {
+			t.Skip("the rest of the budget suffices for the other tenants")
+		}
+	})
+}
+
+// This is the mirror image: nobody else needs the budget.
+func TestHungJobsInTheirOwnBudgetAreNoIncident(t *testing.T) {
+	eachSeed(t, func(t *testing.T, seed uint64) {
+		s := newFewTenants(t, seed, 3)
+		s.hangInBudget(s.streams[:1])
+		s.pass(3 * time.Minute)
+
+		if all := s.situation().Incidents; len(all) > 0 {
+			t.Errorf("there was an incident: %s", all[0].Text())
+		}
+		s.wantCause(cause.Budget)
 	})
 }

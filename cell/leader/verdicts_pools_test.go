@@ -142,3 +142,28 @@ func TestTheLossOfOneKindOfWorkerIsNamed(t *testing.T) {
 		s.wantNobodyBlamed()
 	})
 }
+
+// The reports are all that their workers run, but only a small part of their tenants' work.
+func TestOneKindOfJobThatHangsIsNamed(t *testing.T) {
+	eachTwoPools(t, func(t *testing.T, s *blameScene) {
+		s.arrive(&stream{policy: s.streams[0].policy, slots: 4})
+		s.addReports(2)
+		s.pass(3 * time.Minute)
+		s.slower = map[cell.Operation]float64{report: 3000}
+		s.pass(3 * time.Minute)
+
+		if a := s.wantCause(cause.SlowOperation); a.Operation != report || !s.advisesCancelling() {
+			t.Errorf("the advice for %q is %v", a.Operation, a.Commands("", "", ""))
+		}
+	})
+}
+
+func TestNoOperationIsNamedIfBothKindsOfJobHaveSlowed(t *testing.T) {
+	eachTwoPools(t, func(t *testing.T, s *blameScene) {
+		s.addReports(2)
+		s.pass(3 * time.Minute)
+		s.slower = map[cell.Operation]float64{report: 5, "op": 5}
+		s.pass(3 * time.Minute)
+		s.wantCause(cause.SlowJobs)
+	})
+}

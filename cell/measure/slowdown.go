@@ -111,18 +111,29 @@ func (r *Round) addSlowdowns(l *cause.Lane, operations []OperationJobs) {
 }
 
 // usualLoad returns the slots that the operations of a pool's lanes usually keep busy. Only a
-// slowdown needs it.
+// slowdown needs it. It includes their healthy work in other pools, because an operation with
+// workers of its own would otherwise always be most of the work.
 func (r *Round) usualLoad(p *pool) (slots float64) {
 	if len(r.slow) == 0 {
 		return 0
 	}
 
 	// A single pool also runs the operations that have no job at the moment.
-	runs := r.operationsOf(p)
+	runs, others := r.operationsOf(p), p.offersElsewhere()
 	for _, name := range slices.Sorted(maps.Keys(r.usualLoads)) {
-		if runs == nil || runs[name] {
+		if runs == nil || runs[name] || (r.slow[name] == nil && r.c.offersOf(name)&others != 0) {
 			slots += float64(r.usualLoads[name])
 		}
 	}
 	return slots
+}
+
+// offersElsewhere returns the offers of the other pools that a pool's lanes use.
+func (p *pool) offersElsewhere() (offers uint64) {
+	for _, l := range p.all {
+		for _, other := range l.elsewhere {
+			offers |= other.pool.offers
+		}
+	}
+	return offers &^ p.offers
 }

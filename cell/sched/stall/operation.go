@@ -68,7 +68,19 @@ const doubtMax = time.Minute
 
 // HangConfirmed returns the time from which a hang is more than a suspicion. Jobs that start together
 // are silent until they finish together, so the limit can begin before any has run longer than usual.
+// Such a silence must therefore outlast a usual run time, even if a few other jobs are overdue.
 func (o *Operation) HangConfirmed() cell.Instant {
+	restsOnSilence := (o.silent() || !o.own) && !o.witnesses.overdueBeyond(hangLasts())
+	if !restsOnSilence {
+		return o.firstOverdue()
+	}
+
+	usual := min(o.runs.overdueAfter()/overdueRuns, doubtMax)
+	return max(o.firstOverdue(), max(o.finished[0], o.finished[1]).Add(usual))
+}
+
+// firstOverdue returns when a suspected hang has an overdue job, or has lasted long enough for one.
+func (o *Operation) firstOverdue() cell.Instant {
 	if o.witnesses.overdue > 0 {
 		return o.suspected
 	}

@@ -75,6 +75,42 @@ func TestSilenceOnlySuggestsAHangUntilAJobIsOverdue(t *testing.T) {
 	}
 }
 
+// A few jobs are overdue on any day, for example those of a worker that has just died.
+func TestStragglersDoNotConfirmTheSilenceOfAWave(t *testing.T) {
+	for stragglers := 1; stragglers <= 3; stragglers++ {
+		r := newRig(t)
+		r.begin([]int{1, 2, 3}[:stragglers]...)
+		for range 3 {
+			r.run(time.Second)
+		}
+
+		r.begin(4, 4, 4, 4, 4, 4, 5, 5, 5, 5, 5, 5)
+		r.wait(900 * time.Millisecond)
+		r.expect(Hangs)
+		if r.HangConfirmed() <= r.now {
+			t.Errorf("%d stragglers confirm a hang before the wave is due to finish", stragglers)
+		}
+
+		r.wait(200 * time.Millisecond)
+		if r.HangConfirmed() > r.now {
+			t.Errorf("beside %d stragglers, a wave that does not finish confirms no hang", stragglers)
+		}
+	}
+}
+
+func TestJobsThatFinishDoNotHideTheHangOfMost(t *testing.T) {
+	r := newRig(t)
+	r.begin(1, 1, 2, 2, 3, 3)
+	for range 3 {
+		r.run(time.Second)
+	}
+
+	r.expect(Hangs)
+	if r.HangConfirmed() > r.now {
+		t.Error("the hang of three tenants is only suspected, because a fourth finishes its jobs")
+	}
+}
+
 func TestHangNeedsEvidence(t *testing.T) {
 	for name, c := range map[string]struct {
 		tenants []int

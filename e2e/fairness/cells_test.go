@@ -200,7 +200,9 @@ func (f *fleet) advance() {
 }
 
 func (c *fleetCell) finish(j *fleetJob) {
-	c.Finish(sched.Attempt{Job: j.item.ID, Cost: j.cost(), Ran: j.run, Completed: true})
+	c.Finish(sched.Attempt{
+		Job: j.item.ID, Cost: j.cost(), Ran: j.run, Completed: true, Succeeded: true,
+	})
 	c.Drop(j.item.ID)
 	j.recorded = true
 }

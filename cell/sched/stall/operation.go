@@ -75,7 +75,7 @@ func (o *Operation) HangConfirmed() cell.Instant {
 		return o.firstOverdue()
 	}
 
-	usual := min(o.runs.overdueAfter()/overdueRuns, doubtMax)
+	usual := min(o.runs.typical(), doubtMax)
 	return max(o.firstOverdue(), max(o.finished[0], o.finished[1]).Add(usual))
 }
 

@@ -34,16 +34,19 @@ func (r *runTimes) known() bool { return r.jobs >= runsKnownMin }
 
 func (r *runTimes) instant() bool { return r.jobs > 0 && r.mean <= instantMax }
 
-// overdueAfter returns the run time after which a job is overdue, or 0 if none has finished. It
-// follows from the job that is found in a slot at a random moment, which is longer than the mean.
-func (r *runTimes) overdueAfter() time.Duration {
+// typical returns the run time of the job that is found in a slot at a random moment, which is
+// longer than the mean. It is 0 if no job has finished.
+func (r *runTimes) typical() time.Duration {
 	if r.jobs == 0 {
 		return 0
 	}
 
-	typical := r.squares / max(r.mean, time.Microsecond).Seconds()
-	return overdueRuns * max(instantMax, time.Duration(typical*float64(time.Second)))
+	seconds := r.squares / max(r.mean, time.Microsecond).Seconds()
+	return max(instantMax, time.Duration(seconds*float64(time.Second)))
 }
+
+// overdueAfter returns the run time after which a job is overdue, or 0 if none has finished.
+func (r *runTimes) overdueAfter() time.Duration { return overdueRuns * r.typical() }
 
 // silenceMax returns the slot time, in seconds, within which some job should finish. A new
 // operation gets little, because nothing shows that its jobs finish at all.

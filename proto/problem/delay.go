@@ -2,7 +2,6 @@ package problem
 
 import (
 	"cmp"
-	"slices"
 	"strings"
 	"time"
 
@@ -124,21 +123,7 @@ func DelayOfParty(p *pb.Party) cause.Account {
 }
 
 // DelayOfIncident returns the account of an incident.
-func DelayOfIncident(x *pb.Incident) cause.Account {
-	if x.GetDelay() != nil {
-		return Delay(x.GetDelay())
-	}
-
-	m := &pb.DelayAccount{
-		Cause: x.GetCause(), Neighbour: x.GetNeighbour(), NeighbourCell: x.GetNeighbourCell(),
-	}
-	affected := func(p *pb.Party) bool { return p.GetRole() == pb.PartyRole_PARTY_ROLE_HARMED }
-	if i := slices.IndexFunc(x.GetParties(), affected); i >= 0 {
-		worst := x.GetParties()[i]
-		m.Operation, m.WorkerLabels = worst.GetUnoffered(), worst.GetDelay().GetWorkerLabels()
-	}
-	return Delay(m)
-}
+func DelayOfIncident(x *pb.Incident) cause.Account { return Delay(x.GetDelay()) }
 
 // Overdue reports whether a lane's oldest wait is past its SLO's target. A cell reports the target
 // itself if it counts overdue jobs, but its sample of a large backlog has missed them.

@@ -38,7 +38,7 @@ func (q *Query) sampleLimited() (list []measure.LimitedOperation) {
 func limitedMessage(j *engine.Job, op sched.LimitedOperation) string {
 	why := "many tenants have submitted far more of its jobs than usual"
 	if op.Hangs {
-		why = "its jobs have run far longer than usual for several tenants"
+		why = "its jobs seem to run far longer than usual for several tenants"
 	}
 
 	text := fmt.Sprintf("operation %s is limited to the slots that the others do not need, because %s",

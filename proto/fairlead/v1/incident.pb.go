@@ -1076,7 +1076,7 @@ type Verdict struct {
 	Headline string `protobuf:"bytes,3,opt,name=headline,proto3" json:"headline,omitempty"`
 	// A further sentence about the headline. It may be empty.
 	Lead string `protobuf:"bytes,4,opt,name=lead,proto3" json:"lead,omitempty"`
-	// A sentence about the tenants that are not affected. It may be empty.
+	// Always empty. Releases before 0.18.0 counted the tenants that were not affected.
 	Kept string `protobuf:"bytes,5,opt,name=kept,proto3" json:"kept,omitempty"`
 	// Further sentences about other incidents, unresponsive cells and the last incident.
 	Notes []string `protobuf:"bytes,6,rep,name=notes,proto3" json:"notes,omitempty"`

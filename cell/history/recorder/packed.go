@@ -1,6 +1,7 @@
 package recorder
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/binary"
 	"slices"
@@ -111,8 +112,9 @@ func (r *rowReader) name() string {
 	return r.text[r.offset-int(size) : r.offset]
 }
 
-// usage reads an archive's file without its waits.
-func (f sumsFile) usage() (sums, error) {
+// decodeUsage decodes an archive's file without its waits.
+func decodeUsage(b []byte) (sums, error) {
+	f := sumsFile{bytes.NewReader(b), int64(len(b))}
 	parts := f.parts()
 	s, err := f.part(0, parts)
 

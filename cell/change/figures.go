@@ -19,8 +19,6 @@ const Unknown = -1
 // Figures holds a value for each Figure.
 type Figures [figureCount]float32
 
-func unknownFigures() Figures { return Figures{Unknown, Unknown, Unknown, Unknown, Unknown} }
-
 // Set is a set of figures.
 type Set uint8
 

@@ -39,9 +39,12 @@ type Row struct {
 	Gone  bool
 	// Probation is as in a tenant's Sample. Unoffered is set for an operation that no worker offers.
 	Probation, Unoffered bool
-
-	notable bool
 }
+
+// known reports whether a row is a known cause, which comes before the rows of its victims.
+func (r *Row) known() bool { return r.Probation || r.Unoffered }
+
+func (r *Row) notable() bool { return r.Changed != 0 || r.Gone || r.known() }
 
 func compareRows(a, b Row) int {
 	return cmp.Or(cmp.Compare(b.Size, a.Size), cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Name, b.Name))
@@ -54,9 +57,8 @@ type ranking struct {
 }
 
 // add considers a row. One that is not notable is listed only if its kind has no other.
-func (r *ranking) add(row *Row, notable bool) {
-	row.notable = notable
-	if notable {
+func (r *ranking) add(row *Row) {
+	if row.notable() {
 		r.notable[row.Kind]++
 	}
 
@@ -82,13 +84,13 @@ func (r *ranking) result() (rows []Row, omitted [KindCount]int64) {
 	omitted = r.notable
 	var listed [KindCount]bool
 	for _, row := range all {
-		if listed[row.Kind] && (!row.notable || row.Size < minorPart*min(1, all[0].Size)) {
+		if listed[row.Kind] && (!row.notable() || row.Size < minorPart*min(1, all[0].Size)) {
 			continue
 		}
 
 		rows = append(rows, row)
 		listed[row.Kind] = true
-		if row.notable {
+		if row.notable() {
 			omitted[row.Kind]--
 		}
 	}

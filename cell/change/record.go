@@ -133,7 +133,7 @@ func (r *Record) finishedRun() float32 {
 }
 
 func (r *Record) present() Figures {
-	now := unknownFigures()
+	now := Figures{Unknown, Unknown, Unknown, Unknown, Unknown}
 	if r.span == 0 {
 		return now
 	}

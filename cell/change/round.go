@@ -57,16 +57,10 @@ type Report struct {
 	strained   bool // an operation has become slower or fails more
 }
 
-func (r *Report) without(unwanted func(Row) bool) *Report {
-	rest := *r
-	rest.Rows = slices.DeleteFunc(slices.Clone(r.Rows), unwanted)
-	return &rest
-}
-
 // Begin begins a round.
 func (t *Table) Begin(now cell.Instant, elapsed time.Duration) {
 	t.round = round{now: now, interval: intervalOf(elapsed), last: t.Report()}
-	t.workers.begin()
+	t.workers.visit = workerVisit{}
 	for _, o := range t.operations { // order-free: entries are independent
 		o.sums = operationSums{}
 	}
@@ -140,13 +134,10 @@ func (r *round) suspects(subject *Record, s Sample) bool {
 
 func (r *round) rank(row Row, weight float32) {
 	row.Size = weight * row.size(&r.last.Total, r.last.Capacity)
-
-	// These are known causes, which come before the rows of their victims.
-	known := row.Probation || row.Unoffered
-	if known {
+	if row.known() {
 		row.Size++
 	}
-	r.ranking.add(&row, row.Changed != 0 || known)
+	r.ranking.add(&row)
 }
 
 // Finish ends the round, in which the live workers had the given slots.

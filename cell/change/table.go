@@ -1,6 +1,7 @@
 package change
 
 import (
+	"slices"
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
@@ -99,7 +100,8 @@ func (t *Table) Forget(id cell.TenantID) {
 	}
 
 	t.round.ranking.remove(named)
-	t.report = t.Report().without(named)
+	t.report = new(*t.Report()) // readers may hold the old one
+	t.report.Rows = slices.DeleteFunc(slices.Clone(t.report.Rows), named)
 	for name := range t.operations { // order-free: entries are independent
 		if private(string(name)) {
 			delete(t.operations, name)

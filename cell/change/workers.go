@@ -47,18 +47,12 @@ type workerVisit struct {
 	next   int
 	faults []WorkerFault
 	census census
-	// The suspects and all other workers have these numbers of overdue jobs.
-	suspects           []suspect
+	// The suspects are workers whose running jobs are overdue. They and all other workers have these
+	// numbers of overdue jobs.
+	suspects           []WorkerFault
 	suspected, general int
 
 	smallHeld int64 // see [Report.SmallHeld]
-}
-
-// suspect is a worker whose running jobs are overdue.
-type suspect struct {
-	WorkerFault
-
-	worker *worker
 }
 
 // worker returns a record, or nil if there are too many.
@@ -113,8 +107,6 @@ func (ws *workers) ended(now cell.Instant, w *worker, a *Attempt) {
 		pair(&own, &peer)
 	}
 }
-
-func (ws *workers) begin() { ws.visit = workerVisit{} }
 
 // Workers ends the round for up to count further workers, and reports whether more remain.
 func (t *Table) Workers(count int, sample func(session string) WorkerSample) bool {
@@ -202,7 +194,7 @@ func (ws *workers) observe(r *round, w *worker, s *WorkerSample, o overdueJobs) 
 	case w.streak.suspected(r.now):
 		found.Fault = w.streak.fault(&row.Comparison, w.fault)
 		found.Usual[Run] = w.streak.peerRun
-		v.suspects = append(v.suspects, suspect{WorkerFault: found, worker: w})
+		v.suspects = append(v.suspects, found)
 		v.suspected += o.overdue
 	default:
 		v.general += o.overdue
@@ -253,7 +245,7 @@ func (ws *workers) rank(r *round, w *worker, row Row) {
 	if ws.names[w.id.Name] > 1 {
 		row.Name += "/" + w.id.Session
 	}
-	r.ranking.add(&row, row.Changed != 0 || row.Gone)
+	r.ranking.add(&row)
 }
 
 // finish decides on the suspects, and returns the faults. Overdue jobs point to their workers only
@@ -261,15 +253,15 @@ func (ws *workers) rank(r *round, w *worker, row Row) {
 func (ws *workers) finish(r *round) []WorkerFault {
 	v := &ws.visit
 	for _, s := range v.suspects {
-		if v.suspected < v.general && s.worker.fault == Healthy {
-			s.worker.fault = Healthy
-			s.Fault, s.Usual = Healthy, s.worker.past()
+		w := ws.bySession[s.ID.Session]
+		if v.suspected < v.general && w.fault == Healthy {
+			s.Fault, s.Usual = Healthy, w.past()
 			s.Usual[Waiting] = Unknown
-			ws.rank(r, s.worker, s.Row)
+			ws.rank(r, w, s.Row)
 			continue
 		}
 
-		ws.conclude(r, s.worker, s.WorkerFault)
+		ws.conclude(r, w, s)
 	}
 
 	// If most workers have changed alike, one stands for all.

@@ -27,16 +27,25 @@ type comparer struct {
 	everyday map[*replay.Stream]bool // the neighbor's streams outside its flood
 	// unforeseen is set if one of those streams is too irregular for the forecast to continue it.
 	unforeseen bool
+	streamJobs map[*replay.Stream]int64 // in all of a stream's batches
+	slotsMax   int64                    // the most that the cell has at any time
 	err        error
 }
 
 func newComparer(c *Case) *comparer {
 	comp := &comparer{
 		Case: c, affected: map[*replay.Lane]bool{}, fleets: slices.Clone(c.Scene.Workers),
+		streamJobs: map[*replay.Stream]int64{},
 	}
 	comp.Nothing, comp.Until = &Remedy{}, c.Work.To
 	for _, l := range c.Affected {
 		comp.affected[l] = true
+	}
+	for _, b := range c.Work.Batches {
+		comp.streamJobs[b.Stream] += b.Jobs
+	}
+	for _, count := range c.Work.Slots {
+		comp.slotsMax = max(comp.slotsMax, count.Slots)
 	}
 
 	slices.SortFunc(comp.fleets, func(a, b scene.Workers) int {
@@ -89,11 +98,7 @@ func (comp *comparer) unify() {
 // findAdded chooses the offer of added workers: preferably an operation that nobody offers, and
 // otherwise the most common one of the most affected lane.
 func (comp *comparer) findAdded() {
-	jobs := map[*replay.Stream]int64{}
-	for _, b := range comp.Work.Batches {
-		jobs[b.Stream] += b.Jobs
-	}
-
+	jobs := comp.streamJobs
 	unserved := func(s *replay.Stream) int64 { return -int64(min(0, comp.fleetOf(s))) * jobs[s] }
 	s := slices.MaxFunc(comp.Affected[0].Streams(), func(a, b *replay.Stream) int {
 		return cmp.Or(cmp.Compare(unserved(a), unserved(b)), cmp.Compare(jobs[a], jobs[b]))
@@ -118,13 +123,9 @@ func (comp *comparer) findAdded() {
 // findGrain groups short jobs if there are too many. A group stays far below the SLO, and short by
 // the scheduler's measure, so that grouping does not change lateness.
 func (comp *comparer) findGrain() {
-	var jobs, slots int64
+	var jobs int64
 	for _, b := range comp.Work.Batches {
 		jobs += b.Jobs
-	}
-
-	for _, c := range comp.Work.Slots {
-		slots = max(slots, c.Slots)
 	}
 
 	startsMax := comp.Work.Bounds.StartsMax
@@ -133,7 +134,7 @@ func (comp *comparer) findGrain() {
 	}
 
 	apart := comp.Work.To.Sub(comp.Work.From) / time.Duration(startsMax)
-	grain := min(apart*time.Duration(2*max(slots, 1)), time.Second)
+	grain := min(apart*time.Duration(2*max(comp.slotsMax, 1)), time.Second)
 	for _, l := range comp.Affected {
 		grain = min(grain, l.Objective.Within/10)
 	}

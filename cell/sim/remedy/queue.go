@@ -75,20 +75,11 @@ func (t *trial) fill() {
 
 // frontSize returns the number of a queue's jobs that the scheduler holds at a time.
 func (t *trial) frontSize() int {
-	var slots int64
-	for _, count := range t.Work.Slots {
-		slots = max(slots, count.Slots)
-	}
-	size := frontMin + frontPerSlot*(slots+t.remedy.Workers*t.SlotsEach)
-
-	jobs := map[*replay.Stream]int64{}
-	for _, b := range t.Work.Batches {
-		jobs[b.Stream] += b.Jobs
-	}
+	size := frontMin + frontPerSlot*(t.slotsMax+t.remedy.Workers*t.SlotsEach)
 	for ; size > frontMin; size /= 2 {
 		var total int64
 		for _, s := range t.Work.Streams {
-			total += min(size, jobs[s])
+			total += min(size, t.streamJobs[s])
 		}
 		if total <= frontsMax {
 			return int(size)

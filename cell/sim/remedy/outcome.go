@@ -40,6 +40,8 @@ type Outcome struct {
 	Longest time.Duration
 	Spells  []Spell
 	Kept    cell.Instant
+	// started counts their jobs that start in the trial.
+	started int64
 	// tight is set if waits exceed half of the SLO at the end of a forecast.
 	tight bool
 	// Done estimates when the neighbor's recorded jobs finish, or is 0 if unknown.

@@ -225,6 +225,53 @@ func TestOnlyMoreWorkersFixAShortage(t *testing.T) {
 	}
 }
 
+// backlogged forecasts a cell of eight slots that has run acme's backlog for three minutes.
+func backlogged(t *testing.T, jobs, runningMax int64) *Case {
+	t.Helper()
+	const now, run, slots = 3 * time.Minute, 4 * time.Second, 8
+
+	s := sceneAt(now, slots)
+	p := s.Policy("acme")
+	p.RunningMax = runningMax
+	s.SetPolicy(p)
+
+	queue := scene.Jobs{Lane: batch("acme"), Operation: "op", Since: start}
+	events := []flight.Event{slotsAt(0, slots)}
+	for i := range jobs {
+		began := time.Duration(i/slots) * run
+		all := life("acme", int(i), 0, began, began+run)
+		if began+run > now {
+			all = all[:1]
+			queue.Count++
+		}
+		events = append(events, all...)
+	}
+	s.Queues = []scene.Jobs{queue}
+
+	r := newRecording(t, s)
+	r.add(events...)
+	c := r.finish(cause.Diagnosis{Cause: cause.TooFewWorkers})
+	c.Work = r.Forecast(c.Outlook(&r.Observed, start.Add(time.Minute)))
+	return c
+}
+
+// The backlog takes 100 minutes, and the forecast covers ten, so most of it stays overdue.
+func TestWorkersHelpABacklogThatOutlastsTheForecast(t *testing.T) {
+	for name, c := range map[string]struct {
+		runningMax int64
+		helps      bool
+	}{
+		"the workers are short":  {0, true},
+		"a cap leaves them idle": {9, false},
+	} {
+		x, kinds := compare(t, backlogged(t, 12_000, c.runningMax))
+		r := kinds[Workers]
+		if r.Helps != c.helps || (x.Remedies[0] == r) != c.helps || r.Kept != 0 {
+			t.Errorf("%s: %v is first, and workers have %+v", name, x.Remedies[0].Kind, r)
+		}
+	}
+}
+
 func TestAFloodOfShortJobsAffectsNoOthers(t *testing.T) {
 	c, _ := caseOf(t, night(1, 2, 5000, 20*time.Second), byHooli())
 	if len(c.Affected) > 0 || !c.Own[batch("hooli")] {

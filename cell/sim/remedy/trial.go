@@ -278,6 +278,9 @@ func (t *trial) grant(fleet int) bool {
 	t.occupy(j, state, t.now)
 	if !j.counted {
 		t.waited(&j.batch, t.now)
+		if t.affected[j.batch.Stream.Lane] {
+			t.remedy.started += j.batch.Jobs
+		}
 	}
 
 	j.counted = true

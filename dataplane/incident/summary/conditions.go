@@ -125,9 +125,9 @@ func mergeObservations(cells []*pb.GetSituationResponse) []*pb.Problem {
 	return set.All()
 }
 
-// find returns the condition of a kind and a name, or nil.
-func (c *conditions) find(kind pb.ProblemKind, name string) *pb.Problem {
-	for _, p := range c.all {
+// find returns the problem of a kind and a name, or nil.
+func find(all []*pb.Problem, kind pb.ProblemKind, name string) *pb.Problem {
+	for _, p := range all {
 		if p.Kind == kind && p.Name == name {
 			return p
 		}
@@ -150,7 +150,7 @@ func (c *conditions) take(matches func(*pb.Problem) bool) (taken []*pb.Problem) 
 // addFailures gives a problem of failing jobs or webhooks the figures of the last minute. Its own
 // figures cover ten, in which earlier successes hide an outage and earlier failures hide its end.
 func (c *conditions) addFailures(seen *pb.Problem) {
-	p := c.find(seen.Kind, seen.Name)
+	p := find(c.all, seen.Kind, seen.Name)
 	frequent := seen.Count >= failuresMin && 5*seen.Count >= seen.Total
 	if p == nil && !frequent {
 		return
@@ -197,7 +197,7 @@ func (c *conditions) addFailures(seen *pb.Problem) {
 // addShutOut adds a note about tenants that cannot submit, but are too few to be a problem. Those at
 // a limit of their own are left out.
 func (c *conditions) addShutOut() {
-	if c.find(problem.TenantsAffected, problem.MostRejected) != nil {
+	if find(c.all, problem.TenantsAffected, problem.MostRejected) != nil {
 		return
 	}
 

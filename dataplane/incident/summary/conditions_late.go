@@ -28,19 +28,17 @@ func (c *conditions) addLate(late []*pb.Problem) {
 	c.replaceBudgets(late)
 
 	for _, p := range late {
-		o := p.GetObstacle()
-		reason := cause.Named(o.GetReason())
-
-		// These problems already say which jobs are waiting, and for what.
-		twin := c.find(map[cause.Reason]pb.ProblemKind{
-			cause.NoWorker:       problem.NoWorker,
-			cause.OperationHangs: problem.OperationHangs, cause.OperationFloods: problem.OperationFloods,
-			cause.Throttled: problem.Throttled, cause.Probation: problem.Throttled,
-		}[reason], o.GetName())
-		if twin == nil {
-			c.all = append(c.all, p)
-		} else {
+		kind, name := twinOf(p)
+		if twin := find(c.all, kind, name); twin != nil {
 			absorb(twin, p)
+		} else {
+			c.all = append(c.all, p)
+		}
+	}
+	for _, p := range c.all {
+		countsJobs := p.Kind != problem.LateJobs && p.Kind != problem.Throttled
+		if countsJobs && p.Obstacle != nil {
+			c.countLateAsWaiting(p)
 		}
 	}
 	c.replaceUnserved()
@@ -52,6 +50,38 @@ func (c *conditions) addLate(late []*pb.Problem) {
 				about(p.Obstacle.WaitLongest.AsDuration()))
 		}
 	}
+}
+
+// twinOf identifies the problem that already says what some late jobs wait for. The kind is zero if
+// there is no such problem.
+func twinOf(late *pb.Problem) (kind pb.ProblemKind, name string) {
+	return map[cause.Reason]pb.ProblemKind{
+		cause.NoWorker:       problem.NoWorker,
+		cause.OperationHangs: problem.OperationHangs, cause.OperationFloods: problem.OperationFloods,
+		cause.Throttled: problem.Throttled, cause.Probation: problem.Throttled,
+	}[cause.Named(late.GetObstacle().GetReason())], late.GetObstacle().GetName()
+}
+
+// countLateAsWaiting adds to a problem of waiting jobs the late ones that their cells omit.
+// A cell may report the problem long after the others: one whose jobs a dead worker holds counts on
+// that worker until their leases expire.
+func (c *conditions) countLateAsWaiting(p *pb.Problem) {
+	for _, s := range c.cells {
+		var jobs, tenants int64
+		for _, late := range s.Observations {
+			if kind, name := twinOf(late); kind == p.Kind && name == p.Name {
+				jobs += late.Count
+				tenants = max(tenants, late.Tenants) // a tenant may be in two observations
+			}
+		}
+
+		counted := find(s.GetHealth().GetProblems(), p.Kind, p.Name)
+		p.Count += max(0, jobs-counted.GetCount())
+		p.Tenants += max(0, tenants-counted.GetTenants())
+	}
+
+	p.Summary = ""
+	p.Summary = problem.Describe(&pb.Health{Problems: []*pb.Problem{p}})[0].Summary
 }
 
 // absorb makes a condition stand for another one too.
@@ -201,7 +231,7 @@ func (c *conditions) replaceUnserved() {
 	first := unserved[0]
 	p := &pb.Problem{
 		Kind: problem.NoWorker, Tenants: first.Tenants, Subjects: first.Subjects, Detail: first.Detail,
-		Count: max(waiting, first.Count), Command: display.Command("worker list"),
+		Command: display.Command("worker list"),
 	}
 	if first.Kind == problem.NoWorker {
 		p.Command = first.Command
@@ -210,6 +240,8 @@ func (c *conditions) replaceUnserved() {
 		absorb(p, other)
 	}
 
+	// The cells count their waiting and their late jobs at different times.
+	p.Count = max(waiting, first.Count, p.Obstacle.GetLateJobs())
 	p.Summary = "No worker is connected, and " + display.Count(p.Count, "job is", "jobs are") +
 		" waiting."
 	if problem.WorkersKey(c.overview.Health) == nil {

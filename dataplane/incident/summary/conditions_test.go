@@ -182,7 +182,7 @@ func TestConditions(t *testing.T) {
 				}
 				return s.event("w1", "silent", 50)
 			}),
-			[]string{"▲|No worker is connected, and 60 jobs are waiting. 80 jobs are late"},
+			[]string{"▲|No worker is connected, and 80 jobs are waiting. 80 jobs are late"},
 		},
 		"no worker for one operation": {
 			both(func(s situation) situation {
@@ -190,6 +190,20 @@ func TestConditions(t *testing.T) {
 					late(warning, "no_worker", "pdf")
 			}),
 			[]string{"▲|No worker offers pdf|20 jobs are late"},
+		},
+		"a cell still counts on the dead worker that holds its jobs": {
+			[]situation{
+				sharingCell("a").problem(problem.NoWorker, warning, "pdf").late(note, "no_worker", "pdf"),
+				sharingCell("b").late(note, "no_worker", "pdf"),
+			},
+			[]string{"!|pdf; 20 jobs of in-a and 1 other tenant are waiting. 20 jobs are late"},
+		},
+		"only one cell has confirmed a hang": {
+			[]situation{
+				sharingCell("a").problem(problem.OperationHangs, warning, "pdf"),
+				sharingCell("b").late(note, "operation_hangs", "pdf"),
+			},
+			[]string{"!|limited; 20 jobs of in-a and 1 other tenant are waiting. 10 jobs are late"},
 		},
 		"a flood beside its victims": {
 			[]situation{

@@ -162,7 +162,7 @@ func (c *conditions) addMissingWorkers() {
 			verb = "stopped"
 		}
 	}
-	if p.Count == 0 || c.find(problem.NoWorker, "") != nil {
+	if p.Count == 0 || find(c.all, problem.NoWorker, "") != nil {
 		return
 	}
 

@@ -12,7 +12,8 @@ import (
 // its handlers, so their pages leave out commands and stack traces. This is presentation only: the
 // API decides what a key may read.
 
-// commandSyntax matches the start of a CLI command or a flag in a message of the server.
+// commandSyntax matches the start of a CLI command or a flag in a message of the server. The API
+// has no field for the command of a rejection or an explanation, so only its syntax identifies it.
 var commandSyntax = regexp.MustCompile(`(^|[\s(])(fairlead [a-z]|--[a-z])`)
 
 // message returns a message of the server as the caller should read it.

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"net/url"
 	"strings"
 	"testing"
 
@@ -21,5 +22,16 @@ func TestAFinishedRetryCountsStrandedJobs(t *testing.T) {
 		"fairlead job retry --all --stranded --tenant acme"
 	if got := textOf(t, api, "bulk?tenant=acme&id=b"); !strings.Contains(got, want) {
 		t.Errorf("got %q, want it to contain %q", got, want)
+	}
+}
+
+func TestACustomersNoteOfStrandedJobsHasNoCommand(t *testing.T) {
+	api := &fakeAPI{}
+	api.answer("CountJobs", &pb.CountJobsResponse{Jobs: 3})
+
+	v := newVisit(api.caller("acme", "read", "submit"), &url.URL{})
+	got, err := jobAction{Name: "retry"}.changeOne(t.Context(), v, "acme", "job_1")
+	if err != nil || !strings.HasSuffix(got, "3 jobs stay cancelled.") {
+		t.Errorf("got %q, %v", got, err)
 	}
 }

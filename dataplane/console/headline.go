@@ -31,17 +31,13 @@ func (s *summary) nameFloods(o *pb.GetOverviewResponse, recent *pb.SlotSeries) {
 		return
 	}
 
-	var cells []string
-	for _, p := range o.GetFloods() {
-		cells = appendOnce(cells, p.GetCell())
-	}
 	verb, owner := "is", "its"
 	if len(names) > 1 {
 		verb, owner = "are", "their"
 	}
 	where := ""
 	if len(o.GetCells()) > 1 {
-		where = " " + someOf(cells)
+		where = " " + someOf(distinct(o.GetFloods(), (*pb.Party).GetCell))
 	}
 	s.Headline = fmt.Sprintf("%s %s flooding%s; no other tenant is affected.",
 		someOf(names), verb, where)
@@ -70,11 +66,8 @@ func longer(a, b *pb.WorstWait) *pb.WorstWait {
 }
 
 // floodingTenants returns the flooding tenants, largest backlog first.
-func floodingTenants(o *pb.GetOverviewResponse) (names []string) {
-	for _, p := range o.GetFloods() {
-		names = appendOnce(names, p.GetTenant())
-	}
-	return names
+func floodingTenants(o *pb.GetOverviewResponse) []string {
+	return distinct(o.GetFloods(), (*pb.Party).GetTenant)
 }
 
 func floodBacklog(o *pb.GetOverviewResponse) (jobs int64) {
@@ -93,11 +86,14 @@ func unknownCells(o *pb.GetOverviewResponse) (names []string) {
 	return names
 }
 
-func appendOnce(names []string, name string) []string {
-	if slices.Contains(names, name) {
-		return names
+// distinct returns the names that some lanes have, in their order and without repetitions.
+func distinct(lanes []*pb.Party, name func(*pb.Party) string) (names []string) {
+	for _, p := range lanes {
+		if !slices.Contains(names, name(p)) {
+			names = append(names, name(p))
+		}
 	}
-	return append(names, name)
+	return names
 }
 
 // someOf joins the first two names. It does not count the rest, because the API cuts its lists.
@@ -151,35 +147,26 @@ func stats(o *pb.GetOverviewResponse, recent *pb.GetSeriesResponse, largestBackl
 
 func breachStat(o *pb.GetOverviewResponse) stat {
 	var breached int64
-	var names []string
+	var lanes []*pb.Party
 	for _, x := range o.GetIncidents() {
 		breached += x.GetTenantsHarmed()
-		for _, p := range x.GetParties() {
-			if p.GetRole() == pb.PartyRole_PARTY_ROLE_HARMED {
-				names = appendOnce(names, p.GetTenant())
-			}
-		}
+		lanes = append(lanes, affectedIn(x)...)
 	}
 
 	// Delays at a tenant's own limits are no incident, but count once they affect most tenants.
 	late, _ := problem.Census(o.GetCensus()).Affected()
 	if problem.MostAffected(o.GetHealth()) != nil && late > breached {
 		breached = late
-		for _, p := range o.GetOwnDoing() {
-			names = appendOnce(names, p.GetTenant())
-		}
+		lanes = append(lanes, o.GetOwnDoing()...)
 	}
 
 	s := stat{Name: "SLOs breached", Value: link{display.Number(breached), href("tenants")}}
 	if breached > 0 {
-		s.Tone, s.Note = toneBad, someOf(names)
+		s.Tone, s.Note = toneBad, someOf(distinct(lanes, (*pb.Party).GetTenant))
 	} else if len(unknownCells(o)) == 0 {
 		s.Tone = toneGood
 		s.Note = "among " + display.Count(o.GetTenants().GetTotalSize(), "tenant", "tenants")
-		for _, p := range o.GetOwnDoing() {
-			names = appendOnce(names, p.GetTenant())
-		}
-		if len(names) > 0 {
+		if names := distinct(o.GetOwnDoing(), (*pb.Party).GetTenant); len(names) > 0 {
 			s.Note += ", except " + someOf(names)
 		}
 	}

@@ -77,7 +77,7 @@ func (p *page) setConditions(v *visit, o *pb.GetOverviewResponse) {
 
 	if len(conditions.GetProblems()) > 0 && problem.Warnings(o) != nil {
 		p.Headline = conditions.GetProblems()[0].GetSummary()
-		p.health.headline(0)
+		p.health.headlineFirst()
 	}
 }
 
@@ -118,13 +118,13 @@ func (p *page) setHealth(v *visit, tenant string, h *pb.Health) {
 	}
 }
 
-// headline moves a problem out of the list, because the page's headline states it.
-func (h *healthView) headline(i int) {
-	r := h.Problems[i]
+// headlineFirst moves the first problem out of the list, because the page's headline states it.
+func (h *healthView) headlineFirst() {
+	r := h.Problems[0]
 	if r.URL != "" {
 		r.Subjects = slices.Insert(r.Subjects, 0, link{"Details", r.URL})
 	}
-	h.Headlined, h.Problems = &r, slices.Delete(h.Problems, i, i+1)
+	h.Headlined, h.Problems = &r, h.Problems[1:]
 }
 
 // listURL is the console's counterpart of [problem.ListCommand].

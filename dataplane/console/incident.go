@@ -37,7 +37,7 @@ func (v incidentView) TrialTime(t *timestamppb.Timestamp) string {
 type mitigationRow struct {
 	*pb.Remedy
 	Bar      bar
-	Apply    link
+	ApplyURL string // empty for more workers, which no action can start
 	HideWait bool
 }
 
@@ -67,7 +67,8 @@ func incidentPage(ctx context.Context, v *visit) (*page, error) {
 
 	o, err := overview(ctx, v)
 	view := &incidentView{
-		GetIncidentResponse: got, Chart: slotsChart(got), All: incidentRows(o), Cells: o.GetCells(),
+		GetIncidentResponse: got, Chart: slotsChart(got), Affected: affectedIn(got.GetIncident()),
+		All: incidentRows(o), Cells: o.GetCells(),
 	}
 	p := &page{
 		template: "incident", summary: overviewSummary(o), Title: "Incident", Data: view,
@@ -82,16 +83,17 @@ func incidentPage(ctx context.Context, v *visit) (*page, error) {
 			continue
 		}
 
-		row := mitigationRow{r, spellsBar(got, r), applyLink(r), problem.UnderstatesWait(got, r)}
+		apply := updateURL(r.GetUpdates(), r.GetWorkers().GetMore())
+		row := mitigationRow{r, spellsBar(got, r), apply, problem.UnderstatesWait(got, r)}
 		view.Compared = append(view.Compared, row)
 	}
-
-	for _, party := range got.GetIncident().GetParties() {
-		if party.GetRole() == pb.PartyRole_PARTY_ROLE_HARMED {
-			view.Affected = append(view.Affected, party)
-		}
-	}
 	return p, nil
+}
+
+func affectedIn(x *pb.Incident) []*pb.Party {
+	return slices.DeleteFunc(slices.Clone(x.GetParties()), func(p *pb.Party) bool {
+		return p.GetRole() != pb.PartyRole_PARTY_ROLE_HARMED
+	})
 }
 
 // parseTime reads RFC 3339, or what a browser's field for a time sends, which is taken as UTC.
@@ -128,11 +130,6 @@ func incidentRows(o *pb.GetOverviewResponse) (rows []incidentRow) {
 		rows = append(rows, incidentRow{i, incidentURL(i)})
 	}
 	return rows
-}
-
-// applyLink links to the action that applies a mitigation. Adding workers has no action.
-func applyLink(r *pb.Remedy) link {
-	return link{"Apply…", updateURL(r.GetUpdates(), r.GetWorkers().GetMore())}
 }
 
 func spellsBar(got *pb.GetIncidentResponse, r *pb.Remedy) bar {

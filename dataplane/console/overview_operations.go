@@ -36,11 +36,9 @@ func (b *busyOperations) refresh(ctx context.Context, v *visit, o *pb.GetOvervie
 	}
 	*b = busyOperations{time: v.now}
 
-	var slots int64
 	var calls sync.WaitGroup
 	statuses := make([]*pb.GetStatusResponse, len(o.GetCells()))
 	for i, c := range o.GetCells() {
-		slots += c.GetSlots()
 		if c.GetProblem() == "" {
 			calls.Go(func() { statuses[i], _ = operationsOf(ctx, v, c.GetCell()) })
 		}
@@ -59,9 +57,10 @@ func (b *busyOperations) refresh(ctx context.Context, v *visit, o *pb.GetOvervie
 		return cmp.Or(cmp.Compare(y.GetLeased(), x.GetLeased()), cmp.Compare(y.GetReady(), x.GetReady()))
 	})
 
+	slots := o.GetWorkers().GetSlots()
 	for _, op := range all[:min(len(all), overviewOperations)] {
 		row := operationSlots{OperationStatus: op, Name: link{Text: op.GetOperation()}}
-		row.Share = bar{whole: float64(slots)}.fill(fillOwn, 0, float64(min(slots, op.GetLeased())))
+		row.Share = bar{whole: float64(slots)}.fill(fillOwn, 0, float64(op.GetLeased()))
 		if op.GetOperation() != jobtable.Other {
 			row.Name.URL = href("jobs", "operation", op.GetOperation())
 		}

@@ -109,7 +109,7 @@ func (p *page) addTenantHealth(ctx context.Context, v *visit, tenant string) {
 	if len(problems) == 0 {
 		return
 	}
-	p.health.headline(0)
+	p.health.headlineFirst()
 
 	worst, breached := problems[0], p.Tone == toneBad
 	p.Tone = severityTone(worst)

@@ -65,11 +65,9 @@ func tenantTableOf(page *pb.TenantPage, order string, filter ...string) (t tenan
 	for _, load := range page.GetRows() {
 		row := tenantRowOf(load)
 		row.BacklogBar = backlogBar(load, largest)
-		if slices.ContainsFunc(page.GetRows(), func(other *pb.TenantLoad) bool {
+		row.Split = slices.ContainsFunc(page.GetRows(), func(other *pb.TenantLoad) bool {
 			return other != load && other.GetTenant() == load.GetTenant()
-		}) {
-			row.Split = true
-		}
+		})
 		t.Rows = append(t.Rows, row)
 	}
 	return t

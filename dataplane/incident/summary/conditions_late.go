@@ -97,12 +97,7 @@ func absorb(p, other *pb.Problem) {
 // replaceIncidents gives the late jobs of incidents the severity of those. An incident outlasts its
 // late jobs, as alerts need. Without any, one line says when they were last observed.
 func (c *conditions) replaceIncidents(late []*pb.Problem) []*pb.Problem {
-	incidents := c.take(func(p *pb.Problem) bool { return p.Kind == problem.LateJobs })
-	severity := problem.Note
-	for _, p := range incidents {
-		severity = max(severity, p.Severity)
-	}
-
+	severity := worstSeverity(c.take(func(p *pb.Problem) bool { return p.Kind == problem.LateJobs }))
 	for _, p := range late {
 		if p.Severity != problem.Note {
 			p.Severity = severity
@@ -139,7 +134,7 @@ func (c *conditions) replaceIncidents(late []*pb.Problem) []*pb.Problem {
 		absorb(rest, p)
 	}
 
-	shown := slices.ContainsFunc(late, func(p *pb.Problem) bool { return p.Severity != problem.Note })
+	shown := worstSeverity(late) != problem.Note
 	if rest.Severity == problem.Note || (shown && rest.LastTime != nil) {
 		return late
 	}
@@ -195,18 +190,21 @@ func (c *conditions) replaceCensus(late []*pb.Problem) {
 // replaceBudgets moves the problems of budgets to the jobs that wait for one. Once some budget has made
 // jobs late, every budget with a waiting job is such a problem, whatever that job waits for.
 func (c *conditions) replaceBudgets(late []*pb.Problem) {
-	var budgets []*pb.Problem
+	isBudget := func(p *pb.Problem) bool { return p.Kind == problem.ExhaustedBudget }
+	severity := problem.Note
 	for _, p := range late {
-		if cause.Named(p.GetObstacle().GetReason()) != cause.Budget {
-			continue
-		}
-
-		budgets = append(budgets,
-			c.take(func(other *pb.Problem) bool { return other.Kind == problem.ExhaustedBudget })...)
-		for _, budget := range budgets {
-			p.Severity = max(p.Severity, budget.Severity)
+		if cause.Named(p.GetObstacle().GetReason()) == cause.Budget {
+			severity = max(severity, worstSeverity(c.take(isBudget)))
+			p.Severity = max(p.Severity, severity)
 		}
 	}
+}
+
+func worstSeverity(all []*pb.Problem) (worst pb.Severity) {
+	for _, p := range all {
+		worst = max(worst, p.Severity)
+	}
+	return worst
 }
 
 // replaceUnserved makes one line of all jobs that wait while no worker at all is connected.
@@ -253,10 +251,7 @@ func (c *conditions) replaceUnserved() {
 // describeLate fills in the text and the command of an observation.
 func (c *conditions) describeLate(p *pb.Problem) {
 	o, s := p.Obstacle, problem.Subject(p)
-	they := "They wait"
-	if o.LateJobs == 1 {
-		they = "It waits"
-	}
+	they := problem.Verb(o.LateJobs, "It waits", "They wait")
 	p.Summary = fmt.Sprintf("%s of %s %s late, by up to %s. %s %s.",
 		display.Count(o.LateJobs, "job", "jobs"), tenantsText(p), problem.Verb(o.LateJobs, "is", "are"),
 		about(o.WaitLongest.AsDuration()), they, obstacleText(o)+c.where(p))
@@ -308,9 +303,7 @@ func obstacleText(o *pb.Obstacle) string {
 func (c *conditions) where(p *pb.Problem) string {
 	var in []string
 	for _, s := range c.cells {
-		if slices.ContainsFunc(s.Observations, func(other *pb.Problem) bool {
-			return other.Kind == p.Kind && other.Name == p.Name
-		}) {
+		if find(s.Observations, p.Kind, p.Name) != nil {
 			in = append(in, s.Cell.Cell)
 		}
 	}

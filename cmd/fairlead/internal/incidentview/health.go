@@ -42,10 +42,7 @@ func (p *page) addHealth(o *pb.GetOverviewResponse) {
 			p.addCommand("List", problem.ListCommand(x))
 		}
 	}
-	if omitted := conditions.GetOmitted(); omitted > 0 {
-		p.addOmitted(omitted)
-		p.addCommand("List", display.Command("problem list"))
-	}
+	p.addOmitted(conditions.GetOmitted(), display.Command("problem list"))
 
 	p.say(plain, o.GetWorkers().GetSummary())
 	p.addKinds(o.GetWorkers())
@@ -89,9 +86,7 @@ func (s Style) TenantHealth(m *pb.GetTenantHealthResponse) string {
 	for _, x := range h.GetProblems() {
 		p.addProblem(x, nil)
 	}
-	if h.GetOmitted() > 0 {
-		p.addOmitted(h.GetOmitted())
-	}
+	p.addOmitted(h.GetOmitted(), "")
 	if len(p.lines) == 0 {
 		p.say(green, "✓ "+m.GetTenant()+" has no problems.")
 	}
@@ -118,8 +113,12 @@ func (p *page) addProblem(x *pb.Problem, now *timestamppb.Timestamp) {
 	p.addCommand("Next", x.GetCommand())
 }
 
-func (p *page) addOmitted(n int64) {
-	p.say(plain, display.Count(n, "smaller problem is", "smaller problems are")+" not shown.")
+// addOmitted counts the problems that did not fit, if there are any. command lists them all.
+func (p *page) addOmitted(n int64, command string) {
+	if n > 0 {
+		p.say(plain, display.Count(n, "smaller problem is", "smaller problems are")+" not shown.")
+		p.addCommand("List", command)
+	}
 }
 
 // addCommand adds a command on one line, so that it can be copied.

@@ -14,9 +14,6 @@ func changeBlocks(changes *pb.Changes, severalCells bool) []output.Block {
 	const nameWidth = 48
 
 	rows, note := problem.TableRows(changes), problem.ChangesNote(changes, severalCells)
-	if len(rows) == 0 && note == "" {
-		return nil
-	}
 	if len(rows) == 0 {
 		return []output.Block{output.Text(display.Line(note))}
 	}

@@ -44,7 +44,7 @@ func TestRetriedErrorCountsAsAFailedAttempt(t *testing.T) {
 
 		w.failover()
 		w.wantProblem(problem.FailingJobs,
-			"12 of 12 attempts failed, and retries continue.|mail server is down")
+			"12 of 12 attempts failed, none permanently.|mail server is down")
 
 		// One success does not make up for twelve failed jobs.
 		w.runInFramework("")

@@ -58,6 +58,11 @@ func TestAnOutageComesBeforeTheBudgetThatItsRetriesSpend(t *testing.T) {
 			!strings.Contains(out, "It is now paused") {
 			t.Errorf("after the pause:\n%s", out)
 		}
+		for _, command := range []string{"status", "problem list", "tenant health acme", "explain acme"} {
+			if out := s.run(command); strings.Contains(out, "retries continue") {
+				t.Errorf("%s ignores the pause:\n%s", command, out)
+			}
+		}
 	})
 }
 

@@ -20,10 +20,3 @@ func (b Bulkhead) explains(e *Evidence) bool {
 	held := e.longest[cell.WaitHeldBack].Seconds()
 	return b.Reason != Unknown && held > otherPartMin*e.grouped()[WaitSlots].Seconds()
 }
-
-// account blames the operation. runs says whether the delayed lane has its jobs.
-func (b Bulkhead) account(runs bool) Account {
-	return Account{
-		Diagnosis: Diagnosis{Cause: b.Reason}, Operation: b.Operation, Facts: Facts{RunsSlow: runs},
-	}
-}

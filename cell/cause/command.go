@@ -7,11 +7,6 @@ import (
 	"github.com/fairlead/fairlead/cell/lib/text/display"
 )
 
-// Command returns the first of [Account.Commands], or "" if there is none.
-func (a Account) Command(tenant, in, job string) string {
-	return append(a.Commands(tenant, in, job), "")[0]
-}
-
 // Commands returns the commands that apply the mitigation or show more, in order.
 func (a Account) Commands(tenant, in, job string) (commands []string) {
 	// Without its filter, a command would cancel the jobs of every operation.

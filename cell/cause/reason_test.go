@@ -33,7 +33,8 @@ func TestProbationIsNotOfferedForRemoval(t *testing.T) {
 // "tenant get" needs the admin scope, and shows only the tenant's own limit.
 func TestAdviceShowsAnOrganizationsLimitToAnOperator(t *testing.T) {
 	a := Account{Diagnosis: Diagnosis{Cause: OrganizationLimit}}
-	if got, want := a.Command("acme", "cell-a", ""), "fairlead tenant explain acme"; got != want {
+	want := "fairlead tenant explain acme"
+	if got := a.Commands("acme", "cell-a", "")[0]; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

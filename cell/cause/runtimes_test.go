@@ -90,8 +90,8 @@ func TestOnlyItsUsersLearnTheSlowOperation(t *testing.T) {
 
 	a = a.ForTenant()
 	text := fmt.Sprint(a.Text(), a.Evidence(), a.Mitigation(""))
-	if strings.Contains(text, "sms") || a.Command("acme", "", "") != "" {
-		t.Errorf("a tenant gets %q and %q", text, a.Command("acme", "", ""))
+	if strings.Contains(text, "sms") || a.Commands("acme", "", "") != nil {
+		t.Errorf("a tenant gets %q and %q", text, a.Commands("acme", "", ""))
 	}
 }
 

@@ -99,9 +99,8 @@ func (c *Cell) countShort(a *activity, op cell.Operation, ran time.Duration) {
 
 // ShortLoad returns a lane's load of short jobs.
 func (c *Cell) ShortLoad(id cell.Lane) ShortLoad {
-	t := c.byID[id.Tenant]
-	if t == nil || t.lanes[id.Class.Index()].activity == nil {
-		return ShortLoad{}
+	if l := c.activeLane(id); l != nil {
+		return l.activity.short
 	}
-	return t.lanes[id.Class.Index()].activity.short
+	return ShortLoad{}
 }

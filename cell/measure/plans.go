@@ -127,11 +127,10 @@ func (c *Cell) Rejections(id cell.TenantID) Rejections {
 
 // Standing returns a lane's SLO status, or false if it had no jobs lately.
 func (c *Cell) Standing(id cell.Lane) (Standing, bool) {
-	t := c.byID[id.Tenant]
-	if t == nil || t.lanes[id.Class.Index()].activity == nil {
-		return Standing{}, false
+	if l := c.activeLane(id); l != nil {
+		return c.standing(l, id), true
 	}
-	return c.standing(&t.lanes[id.Class.Index()], id), true
+	return Standing{}, false
 }
 
 // Breached returns the number of lanes whose SLO is breached for a category, as of the last round.

@@ -69,9 +69,14 @@ func (c *conditions) countLateAsWaiting(p *pb.Problem) {
 	for _, s := range c.cells {
 		var jobs, tenants int64
 		for _, late := range s.Observations {
-			if kind, name := twinOf(late); kind == p.Kind && name == p.Name {
-				jobs += late.Count
-				tenants = max(tenants, late.Tenants) // a tenant may be in two observations
+			if kind, name := twinOf(late); kind != p.Kind || name != p.Name {
+				continue
+			}
+
+			// A tenant may be in two observations, and in two cells during a migration.
+			jobs += late.Count
+			if late.Tenants > 1 || problem.Subject(late).Tenant != problem.Subject(p).Tenant {
+				tenants = max(tenants, late.Tenants)
 			}
 		}
 

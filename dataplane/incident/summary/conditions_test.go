@@ -78,6 +78,12 @@ func (s situation) detail(text string) situation {
 	return s
 }
 
+// onlyOf sets the tenant of the latest observation.
+func (s situation) onlyOf(tenant string) situation {
+	s.Observations[len(s.Observations)-1].Subjects[0].Tenant = tenant
+	return s
+}
+
 // inBatch moves the latest incident to the batch class.
 func (s situation) inBatch() situation {
 	s.Incidents[len(s.Incidents)-1].Class = pb.Class_CLASS_BATCH
@@ -197,6 +203,13 @@ func TestConditions(t *testing.T) {
 				sharingCell("b").late(note, "no_worker", "pdf"),
 			},
 			[]string{"!|pdf; 20 jobs of in-a and 1 other tenant are waiting. 20 jobs are late"},
+		},
+		"that cell has the other part of a split tenant": {
+			[]situation{
+				sharingCell("a").problem(problem.NoWorker, warning, "pdf").late(note, "no_worker", "pdf"),
+				sharingCell("b").late(note, "no_worker", "pdf").onlyOf("in-a"),
+			},
+			[]string{"!|pdf; 20 jobs of in-a are waiting. 20 jobs are late"},
 		},
 		"only one cell has confirmed a hang": {
 			[]situation{

@@ -167,3 +167,30 @@ func TestNoOperationIsNamedIfBothKindsOfJobHaveSlowed(t *testing.T) {
 		s.wantCause(cause.SlowJobs)
 	})
 }
+
+// Each operation has few of the running jobs, but together they fill the cap.
+func TestSeveralHungOperationsThatFillACapExplainLateMail(t *testing.T) {
+	s := newTwoPools(t, 0)
+	k := s.worker("reports", 100, 0)
+	k.offer = []cell.Operation{"r0", "r1", "r2", "r3"}
+	k.start()
+	s.update(s.streams[0], func(p *tenancy.TenantPolicy) { p.RunningMax = 8 })
+	s.arrive(&stream{policy: s.streams[0].policy, slots: 3.4})
+
+	send := func(jobs float64, run time.Duration) {
+		for _, op := range k.offer {
+			for _, each := range s.streams {
+				s.sendJobs(&stream{policy: each.policy, spec: engine.Spec{Operation: op}}, jobs, run)
+			}
+		}
+	}
+	for range 12 {
+		send(1, time.Second)
+		s.pass(30 * time.Second)
+	}
+	send(2, 8*time.Hour)
+	s.pass(2 * time.Minute)
+
+	s.wantCause(cause.SlowOperation)
+	s.wantIncident(30)
+}

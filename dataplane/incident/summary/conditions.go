@@ -43,7 +43,7 @@ func addConditions(
 		if isNote(o, p) {
 			p.Severity = problem.Note
 		}
-		adviseOnServers(p)
+		advise(p)
 	}
 
 	var late []*pb.Problem
@@ -77,9 +77,11 @@ func addConditions(
 	}
 }
 
-// adviseOnServers says what to do about servers that are down, which no command of ours can start.
-func adviseOnServers(p *pb.Problem) {
+// advise says what a condition's command leaves out. No command of ours can start a server.
+func advise(p *pb.Problem) {
 	switch {
+	case p.Kind == problem.NoWorker:
+		p.Advice = "If no worker has ever run this operation, check its name for a misspelling."
 	case p.Kind == problem.ControlDown:
 		p.Command = "" // it would need the control plane
 		p.Advice = "Check its agents, and restart those that are down. Jobs keep running meanwhile, " +

@@ -139,6 +139,28 @@ func TestTenantsThatWereLateMakeNoFloodAProblem(t *testing.T) {
 	}
 }
 
+// Ten slots are in use in all.
+func TestTheLargestHolderIsNamedIfItHasTheAwaitedSlots(t *testing.T) {
+	for name, c := range map[string]struct {
+		held, usedByKind int64
+		named            bool
+	}{
+		"it holds more than the other kinds use": {held: 6, usedByKind: 7, named: true},
+		"it may hold only slots of other kinds":  {held: 6, usedByKind: 4},
+		"it holds few slots":                     {held: 4, usedByKind: 10},
+	} {
+		s := sharingCell("a").incident("workers_lost").late(problem.Warning, problem.SlotsReason, "mail")
+		s.Cell.UsedInteractive = 10
+		s.Observations[0].Obstacle.Used, s.Observations[0].Obstacle.Limit = c.usedByKind, c.usedByKind
+		s.Backlogs = []*pb.Party{{Tenant: "globex", Cell: "a", SlotsHeld: float64(c.held)}}
+
+		detail := overviewOf(s).Conditions[0].Detail
+		if strings.Contains(detail, "Jobs of globex hold") != c.named {
+			t.Errorf("%s: %q", name, detail)
+		}
+	}
+}
+
 func TestConditions(t *testing.T) {
 	const warning, critical, note = problem.Warning, problem.Critical, problem.Note
 	both := func(build func(situation) situation) []situation {
@@ -195,7 +217,7 @@ func TestConditions(t *testing.T) {
 				return s.incident("no_worker").problem(problem.NoWorker, warning, "pdf").
 					late(warning, "no_worker", "pdf")
 			}),
-			[]string{"▲|No worker offers pdf|20 jobs are late"},
+			[]string{"▲|No worker offers pdf|20 jobs are late|misspelling"},
 		},
 		"a cell still counts on the dead worker that holds its jobs": {
 			[]situation{
@@ -305,7 +327,7 @@ func TestConditions(t *testing.T) {
 
 		for i, p := range got {
 			sign := map[pb.Severity]string{critical: "▲", warning: "!", note: "•"}[p.Severity]
-			text := strings.Join([]string{sign, p.Summary, p.Detail, p.Command}, " ")
+			text := strings.Join([]string{sign, p.Summary, p.Detail, p.Advice, p.Command}, " ")
 			for part := range strings.SplitSeq(c.want[i], "|") {
 				if !strings.Contains(text, part) {
 					t.Errorf("%s: %q lacks %q", name, text, part)

@@ -45,3 +45,14 @@ func TestAdviceToStartAWorkerDoesNotSuggestPinningIt(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+func TestAPartyAfterTheHandlerIsSetApart(t *testing.T) {
+	for want, sides := range map[string][]Party{
+		"the tenant and the platform":        {Tenant, Platform},
+		string(Handler) + ", and the tenant": {Handler, Tenant},
+	} {
+		if got := (Account{Sides: sides}).ResponsibleText(); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}

@@ -29,7 +29,8 @@ type fakeGateway struct {
 	assignment *pb.AssignResponse
 	ready      []*pb.JobLease
 	jobs       int
-	granted    map[string]route // by token, until the outcome is accepted
+	granted    map[string]route          // by token, until the outcome is accepted
+	lastLeases map[string][]*pb.JobLease // by session, the response to its last Lease
 	faults     map[string]cellFault
 	replies    map[routeSequence]*pb.ReportResponse
 	excess     int // jobs that the next Lease gets beyond its capacity
@@ -62,6 +63,7 @@ func newFakeGateway(t *testing.T) *fakeGateway {
 	g := &fakeGateway{
 		t: t, mux: http.NewServeMux(), wake: make(chan struct{}), granted: map[string]route{},
 		faults: map[string]cellFault{}, replies: map[routeSequence]*pb.ReportResponse{},
+		lastLeases: map[string][]*pb.JobLease{},
 	}
 	g.assign(&pb.AssignResponse{MayShare: true, Cell: "ignored", Group: 3, Unassigned: true})
 	g.mux.Handle(rpc.NewWorkerServiceHandler(g))
@@ -148,6 +150,7 @@ func (g *fakeGateway) Lease(ctx context.Context, req *pb.LeaseRequest) (*pb.Leas
 	cell, _ := ctx.Value(cellKey{}).(string)
 	g.log.leases = append(g.log.leases, req)
 	g.checkLeaseLocked(cell, req)
+	g.releaseUnlistedLocked(req)
 	if req.GetLeaving() {
 		return &pb.LeaseResponse{}, nil
 	}
@@ -160,6 +163,7 @@ func (g *fakeGateway) Lease(ctx context.Context, req *pb.LeaseRequest) (*pb.Leas
 	for {
 		leases := g.grantLocked(route{cell, req.GetSession()}, room)
 		if len(leases) > 0 || req.GetShared() && free <= 0 {
+			g.lastLeases[req.GetSession()] = leases
 			return &pb.LeaseResponse{Leases: leases}, nil
 		}
 
@@ -173,6 +177,21 @@ func (g *fakeGateway) Lease(ctx context.Context, req *pb.LeaseRequest) (*pb.Leas
 			return &pb.LeaseResponse{}, nil
 		}
 	}
+}
+
+// releaseUnlistedLocked takes back the grants that never arrived, as a cell does. A worker may
+// interrupt a Lease just as it is answered.
+func (g *fakeGateway) releaseUnlistedLocked(req *pb.LeaseRequest) {
+	for _, l := range g.lastLeases[req.GetSession()] {
+		listed := slices.ContainsFunc(req.GetHeld(), func(ref *pb.LeaseRef) bool {
+			return ref.GetToken() == l.GetToken()
+		})
+		if _, unreported := g.granted[l.GetToken()]; unreported && !listed {
+			delete(g.granted, l.GetToken())
+			g.ready = append(g.ready, l)
+		}
+	}
+	delete(g.lastLeases, req.GetSession())
 }
 
 func stalledIn(req *pb.LeaseRequest) (n int) {

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/cellserver"
 	"github.com/fairlead/fairlead/cell/tenancy"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/problem"
@@ -135,5 +136,50 @@ func TestParentsThatFillTheWorkersAreReported(t *testing.T) {
 		}
 		w.runParent(3 * time.Minute)
 		w.wantProblem(problem.StalledTenants, "acme is stalled")
+	})
+}
+
+func TestJobsThatRunFarLongerThanUsualAreObserved(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := &parentScene{testCell: startCell(t, func(c *cellserver.Config) {
+			c.Leader.Sched = cellserver.DefaultConfig(c.Cell).Leader.Sched // with isolation
+		})}
+		wantOverruns := func(when string, want int64) {
+			t.Helper()
+			resp, err := w.Situation().GetSituation(t.Context(), &pb.GetSituationRequest{})
+			if err != nil {
+				t.Fatal(err)
+			}
+
+			var got int64
+			for _, p := range resp.GetObservations() {
+				if p.GetName() == problem.Overruns && problem.Subject(p).GetTenant() == "acme" {
+					got += p.GetCount()
+				}
+			}
+			if got != want {
+				t.Errorf("%s, %d jobs overrun, want %d", when, got, want)
+			}
+		}
+
+		w.submit(w.acme, &pb.JobSpec{Operation: "child"})
+		w.runParent(time.Second)
+		w.finishParent()
+		w.startParent()
+		w.runParent(time.Minute)
+		wantOverruns("if only another operation has a usual run time", 0)
+		w.finishParent()
+
+		w.startParent()
+		w.startParent()
+		w.runParent(5 * time.Minute)
+		wantOverruns("after five usual run times", 0)
+		w.runParent(8 * time.Minute)
+		wantOverruns("after over ten", 2)
+		w.wantProblem(problem.StalledTenants, "")
+
+		w.finishParent()
+		w.finishParent()
+		wantOverruns("once they have finished", 0)
 	})
 }

@@ -108,7 +108,8 @@ func (p *page) setHealth(v *visit, tenant string, h *pb.Health) {
 			}
 		}
 
-		if cluster && problem.Abridged(x) {
+		listed := x.GetName() != problem.Overruns // that note is no problem
+		if cluster && listed && problem.Abridged(x) {
 			r.ListURL = listURL(x)
 		}
 		if (r.URL == "" || r.Advice != "") && v.Operator() {

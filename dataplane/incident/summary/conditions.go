@@ -48,9 +48,12 @@ func addConditions(
 
 	var late []*pb.Problem
 	for _, seen := range mergeObservations(cells) {
-		if seen.Kind == problem.LateJobs {
+		switch {
+		case seen.Kind == problem.LateJobs:
 			late = append(late, seen)
-		} else {
+		case seen.Name == problem.Overruns:
+			c.addOverruns(seen)
+		default:
 			c.addFailures(seen)
 		}
 	}
@@ -95,6 +98,10 @@ func advise(p *pb.Problem) {
 // the operator reads from the top.
 func section(p *pb.Problem) int {
 	const servers, workers, attempts, late, others = 0, 1, 2, 3, 4
+
+	if p.Name == problem.Overruns { // the jobs may be healthy, so they must not lead a screen
+		return others
+	}
 
 	switch p.Kind { //nolint:exhaustive // all other kinds come last
 	case problem.CellDown, problem.ControlDown, problem.StalledWrites, problem.Overload,

@@ -336,13 +336,7 @@ func (c *conditions) slotFacts(p *pb.Problem) string {
 	if o.Name != "" {
 		facts = append(facts, fmt.Sprintf("%s of the %s for %s %s in use.", display.Number(o.Used),
 			display.Plural(o.Limit, "slot"), o.Name, problem.Verb(o.Used, "is", "are")))
-	}
-
-	// The cells count a tenant's slots on all kinds of worker together. It surely has some of the
-	// awaited ones only if it holds more than the other kinds use.
-	tenant, held, used := c.largestHolder(cells)
-	hasAwaited := o.Name == "" || held > used-o.Used
-	if held > 1 && 2*held >= used && hasAwaited {
+	} else if tenant, held, used := c.largestHolder(cells); held > 1 && 2*held >= used {
 		facts = append(facts, fmt.Sprintf("Jobs of %s hold %s of the %s busy slots.",
 			tenant, display.Number(held), display.Number(used)))
 	}

@@ -139,28 +139,6 @@ func TestTenantsThatWereLateMakeNoFloodAProblem(t *testing.T) {
 	}
 }
 
-// Ten slots are in use in all.
-func TestTheLargestHolderIsNamedIfItHasTheAwaitedSlots(t *testing.T) {
-	for name, c := range map[string]struct {
-		held, usedByKind int64
-		named            bool
-	}{
-		"it holds more than the other kinds use": {held: 6, usedByKind: 7, named: true},
-		"it may hold only slots of other kinds":  {held: 6, usedByKind: 4},
-		"it holds few slots":                     {held: 4, usedByKind: 10},
-	} {
-		s := sharingCell("a").incident("workers_lost").late(problem.Warning, problem.SlotsReason, "mail")
-		s.Cell.UsedInteractive = 10
-		s.Observations[0].Obstacle.Used, s.Observations[0].Obstacle.Limit = c.usedByKind, c.usedByKind
-		s.Backlogs = []*pb.Party{{Tenant: "globex", Cell: "a", SlotsHeld: float64(c.held)}}
-
-		detail := overviewOf(s).Conditions[0].Detail
-		if strings.Contains(detail, "Jobs of globex hold") != c.named {
-			t.Errorf("%s: %q", name, detail)
-		}
-	}
-}
-
 func TestConditions(t *testing.T) {
 	const warning, critical, note = problem.Warning, problem.Critical, problem.Note
 	both := func(build func(situation) situation) []situation {

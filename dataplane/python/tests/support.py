@@ -118,7 +118,11 @@ class WithPrograms(unittest.TestCase):
 
 
 class WithServer(WithPrograms):
-    """The tests of a class share a server."""
+    """The tests of a class share a server.
+
+    It holds no slots free. How many it would hold depends on the load that earlier tests made, so a
+    job could wait forever beside the blocked handlers of a later one.
+    """
 
     server: testing.Server
 
@@ -126,7 +130,9 @@ class WithServer(WithPrograms):
     def setUpClass(cls) -> None:
         stack = ExitStack()
         cls.addClassCleanup(stack.close)
-        cls.server = stack.enter_context(testing.server())
+        policy = Path(stack.enter_context(tempfile.TemporaryDirectory()), "policy.yaml")
+        policy.write_text("isolation: off\n")
+        cls.server = stack.enter_context(testing.server("--policy", str(policy)))
 
     def setUp(self) -> None:
         super().setUp()

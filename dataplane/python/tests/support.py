@@ -39,8 +39,8 @@ def python_with(*modules: str) -> str:
     raise unittest.SkipTest(f"{', '.join(modules)} is not installed")
 
 
-def eventually(condition: Callable[[], T | None]) -> T:
-    until = time.monotonic() + PATIENCE
+def eventually(condition: Callable[[], T | None], patience: float = PATIENCE) -> T:
+    until = time.monotonic() + patience
     while not (value := condition()):
         if time.monotonic() > until:
             raise AssertionError("the condition was never met")

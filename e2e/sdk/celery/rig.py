@@ -14,15 +14,18 @@ from pathlib import Path
 from support import PATIENCE, eventually, fetch, free_port
 
 HERE = Path(__file__).resolve().parent
+# RabbitMQ needs several seconds of CPU time to start. Beside all other suites on two cores, it can
+# get less than a tenth of a core.
+RABBITMQ_PATIENCE = 4 * PATIENCE
 
 
 class Process:
     """A program in its own process group, so that it can be killed with its children."""
 
-    def __init__(self, rig, name, command, env=None, ready=lambda: True):
+    def __init__(self, rig, name, command, env=None, ready=lambda: True, patience=PATIENCE):
         self.command, self.env, self.ready = command, {**os.environ, **(env or {})}, ready
         self.directory, self.log = rig.directory, rig.directory / f"{name}.log"
-        self.process = None
+        self.process, self.patience = None, patience
         rig.stack.callback(self.kill)
 
     def start(self):
@@ -36,7 +39,7 @@ class Process:
                 stderr=log,
                 start_new_session=True,
             )
-        eventually(lambda: self.ready() or self.process.poll() is not None)
+        eventually(lambda: self.ready() or self.process.poll() is not None, self.patience)
         assert self.ready(), self.output()
         return self
 
@@ -142,7 +145,8 @@ class Rig:
             "-kernel inet_dist_use_interface {127,0,0,1}",
         }
         Process(self, "epmd", [runtime / "epmd"], env, lambda: listens(names_port)).start()
-        return Process(self, variable, [script], env, lambda: listens(port)).start()
+        broker = Process(self, variable, [script], env, lambda: listens(port), RABBITMQ_PATIENCE)
+        return broker.start()
 
     def operate(self, *args):
         """Run a command of the CLI as the server's operator."""

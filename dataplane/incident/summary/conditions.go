@@ -61,6 +61,7 @@ func addConditions(
 	c.mergeDeaths()
 	c.addMissingWorkers()
 	c.addShutOut()
+	c.adviseOnFloods()
 
 	slices.SortStableFunc(c.all, func(a, b *pb.Problem) int {
 		return cmp.Or(cmp.Compare(section(a), section(b)), problem.Compare(a, b))

@@ -21,14 +21,15 @@ type Overrun struct {
 func (q *Query) Overruns(now cell.Instant) map[cell.TenantID]Overrun {
 	found, all := map[cell.TenantID]Overrun{}, q.leases.heap
 	for _, le := range all[:min(len(all), leasesSeen)] {
-		if !le.usesSlot() || le.session.silent(now) {
+		ran := le.runningFor()
+		if ran < overrunMin || !le.usesSlot() || le.session.silent(now) {
 			continue
 		}
 
 		// An operation without a history cannot be compared with the tenant's other operations.
-		tenant, ran := le.laneState.lane.Tenant, le.runningFor()
+		tenant := le.laneState.lane.Tenant
 		usual := q.core.sched.Query().UsualRun(tenant, le.operation)
-		if usual == 0 || ran < max(overrunMin, stallRuns*usual) {
+		if usual == 0 || ran < stallRuns*usual {
 			continue
 		}
 

@@ -108,7 +108,8 @@ func (p *page) setHealth(v *visit, tenant string, h *pb.Health) {
 			}
 		}
 
-		listed := x.GetName() != problem.Overruns // that note is no problem
+		// The list of problems has no notes. Late jobs lead to the list of tenants instead.
+		listed := x.GetSeverity() != problem.Note || x.GetKind() == problem.LateJobs
 		if cluster && listed && problem.Abridged(x) {
 			r.ListURL = listURL(x)
 		}

@@ -75,6 +75,30 @@ func TestAProblemIsStatedOncePerPage(t *testing.T) {
 	}
 }
 
+func TestAConditionLinksOnlyToAListThatHasIt(t *testing.T) {
+	for name, c := range map[string]struct {
+		kind     pb.ProblemKind
+		severity pb.Severity
+		listed   bool
+	}{
+		"a problem":           {problem.FailingJobs, problem.Warning, true},
+		"a note":              {problem.FailingJobs, problem.Note, false},
+		"a note of late jobs": {problem.LateJobs, problem.Note, true},
+	} {
+		api := &fakeAPI{}
+		api.answer("GetOverview", &pb.GetOverviewResponse{
+			Workers: &pb.WorkerSummary{},
+			Conditions: []*pb.Problem{{
+				Kind: c.kind, Severity: c.severity, Summary: "3 tenants are affected.", Tenants: 3,
+				Subjects: []*pb.ProblemSubject{{Tenant: "acme"}, {Tenant: "globex"}},
+			}},
+		})
+		if text := textOf(t, api, ""); strings.Contains(text, "List all") != c.listed {
+			t.Errorf("%s: %s", name, text)
+		}
+	}
+}
+
 func TestFiguresIgnoreTheMinuteThatHasJustBegun(t *testing.T) {
 	series := &pb.GetSeriesResponse{Step: durationpb.New(time.Minute)}
 	for minute := range int64(60) {

@@ -137,7 +137,8 @@ func (inq *inquiry) chargeEnded() {
 func (r *Round) charge(data *laneData, verdict *cause.Verdict) {
 	inq, ledger := data.inquiry, &data.inquiry.ledger
 	grown := ledger.Advance(r.interval(), inq.evidence, inq.longest)
-	if !inq.opened {
+	isNew := !inq.opened
+	if isNew {
 		r.open(inq)
 	}
 
@@ -191,6 +192,21 @@ func (r *Round) charge(data *laneData, verdict *cause.Verdict) {
 		}
 	}
 	inq.owed.Seconds = min(inq.owed.Seconds, leverage*data.longest.Seconds())
+
+	if isNew && missing == 0 {
+		inq.expectRecovery()
+	}
+}
+
+// expectRecovery takes up an outage that a new ledger finds in its wait. It ended before ledgerFrom
+// or under another leader, so countLoss has not seen it.
+func (inq *inquiry) expectRecovery() {
+	for _, p := range inq.ledger.Wait() {
+		outage := p.Cause == cause.NoWorker || p.Cause == cause.WorkersLost || p.Cause == cause.Fault
+		if recovery := recoveryFactor * p.Seconds; outage && recovery > inq.recovery {
+			inq.recovery, inq.owed.Cause = recovery, p.Cause
+		}
+	}
 }
 
 // countLoss adds the time that missing workers have cost a backlog in this round.

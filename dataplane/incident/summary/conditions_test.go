@@ -383,6 +383,21 @@ func TestSharedWorkersCountOnce(t *testing.T) {
 }
 
 // A worker that is killed while it is idle looks the same as one that stops in good order.
+func TestAWorkerThatHasRestartedIsNotNamedAsMissing(t *testing.T) {
+	for name, c := range map[string]struct{ restartedAgo, goneAgo int }{
+		"the other went later": {30, 10}, "the other went earlier": {10, 30},
+	} {
+		s := sharingCell("a").event("w1", "joined", c.restartedAgo-2)
+		s.WorkerEvents[0].Session = "w1 again"
+		s.event("w1", "silent", c.restartedAgo).event("w2", "silent", c.goneAgo)
+
+		p := find(overviewOf(s).Conditions, problem.LostWorkers, problem.MissingWorkers)
+		if got := p.GetSummary(); got != "8 slots are missing: w2 fell silent." {
+			t.Errorf("%s: got %q", name, got)
+		}
+	}
+}
+
 func TestAWorkerThatIsGoneIsOnlySaidToHaveDisconnected(t *testing.T) {
 	w := overviewOf(sharingCell("a").event("w1", "left", 9)).Workers
 	if !strings.HasSuffix(w.Summary, " w1 disconnected at 11:59:51.") {

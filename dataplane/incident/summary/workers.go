@@ -123,6 +123,31 @@ func replaces(successor, gone *pb.WorkerEvent) bool {
 	return successor != gone && (ahead <= 0 || overlaps)
 }
 
+// unreplaced returns, for each event of a lost worker, the slots that no other worker stands in for.
+// A restarted worker first replaces itself, or it could be named for the loss of another one.
+func unreplaced(events []*pb.WorkerEvent, lost func(*pb.WorkerEvent) bool) []int64 {
+	missing, spare := make([]int64, len(events)), make([]int64, len(events))
+	for i, e := range events {
+		spare[i] = e.Slots
+		if lost(e) {
+			missing[i] = e.Slots
+		}
+	}
+
+	for _, anyName := range []bool{false, true} {
+		for i, e := range events {
+			for j, other := range events {
+				if missing[i] > 0 && (anyName || other.Worker == e.Worker) && replaces(other, e) {
+					slots := min(missing[i], spare[j])
+					missing[i] -= slots
+					spare[j] -= slots
+				}
+			}
+		}
+	}
+	return missing
+}
+
 // addMissingWorkers adds the slots of the workers that are gone, and were not replaced. The loss is as
 // urgent as the jobs that wait for slots. Without such jobs, workers that have left in good order are
 // no loss, because an autoscaler removes some all the time.
@@ -135,30 +160,21 @@ func (c *conditions) addMissingWorkers() {
 	}
 
 	events := mergeEvents(c.cells)
-	taken := make([]int64, len(events)) // the slots of each worker that replace others
+	missing := unreplaced(events, func(e *pb.WorkerEvent) bool {
+		change := health.Change(e.Change)
+		return change != health.Joined && (change != health.Left || p.Severity != problem.Note)
+	})
+
 	var gone []*pb.WorkerEvent
 	verb := "fell silent"
-	for _, e := range events {
-		left := health.Change(e.Change) == health.Left
-		if health.Change(e.Change) == health.Joined || (left && p.Severity == problem.Note) {
+	for i, e := range events {
+		if missing[i] == 0 {
 			continue
 		}
 
-		missing := e.Slots
-		for i, other := range events {
-			if replaces(other, e) {
-				slots := min(missing, other.Slots-taken[i])
-				taken[i] += slots
-				missing -= slots
-			}
-		}
-		if missing == 0 {
-			continue
-		}
-
-		p.Count += missing
+		p.Count += missing[i]
 		gone = append(gone, e)
-		if left {
+		if health.Change(e.Change) == health.Left {
 			verb = "stopped"
 		}
 	}

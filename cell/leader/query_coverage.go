@@ -83,8 +83,6 @@ func (q *Query) sampleOffers(now cell.Instant) (offers []measure.Offer, open uin
 		}
 		if s.stalled(now) {
 			o.Stalled += s.slots
-		} else {
-			o.Unasked += s.unasked(now)
 		}
 	}
 

@@ -170,7 +170,7 @@ func (s sampler) Cell(now cell.Instant) measure.CellSample {
 	}
 	sample.Offers, sample.Offered = q.sampleOffers(now)
 	sample.Silent, sample.Quiet = q.sessions.silentSlots(now)
-	sample.Stalled, sample.Unasked, sample.Unpolled = q.sessions.doubtfulSlots(now)
+	sample.Stalled, sample.Unpolled = q.sessions.doubtfulSlots(now)
 	sample.Running, sample.RunningTotal = q.sampleRunning()
 	sample.OffersOf = func(op cell.Operation) uint64 { return q.core.sched.Query().OfferSets(op) }
 	sample.RunningMax = q.operationRunningMax

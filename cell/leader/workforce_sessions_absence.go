@@ -1,7 +1,5 @@
 package leader
 
-import "github.com/fairlead/fairlead/cell"
-
 // A free slot is headroom only if its worker would accept a job in it. An SDK with a free slot
 // always asks for jobs, so one that has stopped asking is draining or dead. Its free slots are
 // absent until it asks again. Other workers may poll at intervals, and are never absent. The
@@ -12,14 +10,6 @@ import "github.com/fairlead/fairlead/cell"
 func (st *sessionTable) setAsking(s *session, asking bool) {
 	s.stoppedAsking = !asking && s.poll == nil && s.pollSeq > 0 && !s.shared()
 	st.countAbsent(s)
-}
-
-// unasked returns the free slots of a worker that is still present, but has stopped asking for jobs.
-func (s *session) unasked(now cell.Instant) int64 {
-	if !s.stoppedAsking || s.gone(now) {
-		return 0
-	}
-	return max(0, s.freeLeases(false))
 }
 
 // countAbsent must be called after a session's slots or leases have changed.

@@ -127,9 +127,9 @@ func (st *sessionTable) silentSlots(now cell.Instant) (slots int64, longest time
 	return slots, longest
 }
 
-// doubtfulSlots returns the slots of the platform's stalled workers, those for which the others ask
-// no jobs, and those of workers that are known only by the jobs from another leader or cell.
-func (st *sessionTable) doubtfulSlots(now cell.Instant) (stalled, unasked, unpolled int64) {
+// doubtfulSlots returns the slots of the platform's stalled workers, and of those that are known only
+// by the jobs that they got from another leader or cell.
+func (st *sessionTable) doubtfulSlots(now cell.Instant) (stalled, unpolled int64) {
 	for _, s := range st.byID { // order-free: sums
 		switch {
 		case s.private():
@@ -137,9 +137,7 @@ func (st *sessionTable) doubtfulSlots(now cell.Instant) (stalled, unasked, unpol
 			stalled += s.slots
 		case !s.polled && len(s.leases) > 0:
 			unpolled += s.slots
-		default:
-			unasked += s.unasked(now)
 		}
 	}
-	return stalled, unasked, unpolled
+	return stalled, unpolled
 }

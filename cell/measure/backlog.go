@@ -278,14 +278,14 @@ func (inq *inquiry) stops(a *cause.Account, part cell.WaitPart) bool {
 // been replaced is not missing.
 func (r *Round) missing(data *laneData) (float64, cause.Account) {
 	p := data.pool
-	before, left := cmp.Or(data.fleet, p.installed, 1), p.installed-float64(p.unasked)
-	switch part := 1 - (left-float64(p.stalled))/before; {
+	before := cmp.Or(data.fleet, p.installed, 1)
+	switch part := 1 - (p.installed-float64(p.stalled))/before; {
 	case data.ownWorkers:
 	case (p.losing || p.stalled > 0) && part > deadMin:
 		return part, cause.Of(cause.Fault)
 	case part > stoppedMin:
 		a := cause.Of(cause.WorkersLost)
-		a.Facts.Slots, a.Facts.EarlierSlots = float32(left), float32(before)
+		a.Facts.Slots, a.Facts.EarlierSlots = float32(p.installed), float32(before)
 		return part, a
 	}
 	return 0, cause.Account{}

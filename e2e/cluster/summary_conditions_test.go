@@ -130,3 +130,23 @@ func TestEachOfALanesObstaclesGetsItsJobs(t *testing.T) {
 		}
 	})
 }
+
+// A new leader gives workers a moment to find it, but not those that its predecessor already missed.
+func TestATransferHidesNoMissingWorker(t *testing.T) {
+	simulated.Run(t, func(t *testing.T) {
+		c := harness.StartCluster(t, harness.ClusterConfig{
+			Control: 1, Cells: map[string]int{"cell-a": 3}, Tenants: []string{"acme"},
+		})
+		c.CLI(nil, "job", "submit", "pdf", "--token", string(c.ClientConfig("acme").Token))
+		harness.Pause(t, 30*time.Second)
+		c.CLI(nil, "cluster", "transfer", "--cell", "cell-a")
+
+		for range 30 {
+			out, err := c.TryCLI(nil, "status", "--check")
+			if err == nil || strings.Contains(out, "for a slot") {
+				t.Fatalf("the status says:\n%s", out)
+			}
+			harness.Pause(t, 200*time.Millisecond)
+		}
+	})
+}

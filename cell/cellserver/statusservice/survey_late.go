@@ -70,8 +70,7 @@ func (sv *survey) addObstacle(v replica.View, p *pb.Problem, o *leader.Obstacle)
 	}
 	s.JobId, s.Operation = o.Job.ID.String(), string(o.Job.Spec.Operation)
 
-	// Workers need a moment to find a new leader.
-	leaderIsNew := sv.now.Sub(v.Leader.Query().Began()) < sv.unservedAfter(o.Job.Lane)
+	leaderIsNew := sv.leaderIsNew(v, o.Job.Lane) && !sv.wasUnserved(v, o.Job.Lane)
 
 	switch forSlot := o.Reason.Row().Slots; {
 	case forSlot && o.OwnWorkers:
@@ -182,4 +181,22 @@ func (sv *survey) keepBacklog(s *measure.Standing, inIncident bool) {
 func (sv *survey) unservedAfter(l *engine.Lane) time.Duration {
 	target := l.Tenant.Policy.Terms.Objective(l.ID.Class, sv.service.cfg.Leader.Measure.Objectives)
 	return min(unservedMin, target.Within)
+}
+
+// leaderIsNew reports whether a lane's workers may have yet to find this leader.
+func (sv *survey) leaderIsNew(v replica.View, l *engine.Lane) bool {
+	return sv.now.Sub(v.Leader.Query().Began()) <= sv.unservedAfter(l)
+}
+
+// wasUnserved reports whether the previous leader already missed a lane's workers. A new one must not
+// wait for those, or a change of leader would turn an outage green.
+func (sv *survey) wasUnserved(v replica.View, l *engine.Lane) bool {
+	m, recorder := v.Measures(), sv.service.cfg.Recorder
+	if sv.unservedBefore == nil && m != nil && recorder.KeepsSums() {
+		sv.unservedBefore = map[cell.Lane]bool{}
+		for _, b := range recorder.Backlogs(reportsSince(m)) {
+			sv.unservedBefore[b.Lane] = b.Cause == cause.NoWorker
+		}
+	}
+	return sv.unservedBefore[l.ID]
 }

@@ -89,18 +89,34 @@ func mergeKinds(cells []*pb.GetSituationResponse) (kinds []*pb.WorkerKind) {
 	return slices.DeleteFunc(kinds, func(k *pb.WorkerKind) bool { return k.Slots == 0 })
 }
 
-// mayShareWorkers reports whether one kind of worker may offer two operations. An operation that no
-// kind lists may belong to any kind whose list is incomplete.
-func mayShareWorkers(w *pb.WorkerSummary, a, b string) bool {
-	mayOffer := func(k *pb.WorkerKind, operation string) bool {
-		lists := func(k *pb.WorkerKind) bool {
-			return cell.Offers(slices.Sorted(slices.Values(k.Operations)), operation)
-		}
-		incomplete := k.OperationsTotal > int64(len(k.Operations))
-		return lists(k) || (incomplete && !slices.ContainsFunc(w.Kinds, lists))
+// mayOffer reports whether a kind of worker may offer an operation. One that no kind lists may belong
+// to any kind whose list is incomplete.
+func mayOffer(w *pb.WorkerSummary, k *pb.WorkerKind, operation string) bool {
+	lists := func(k *pb.WorkerKind) bool {
+		return cell.Offers(slices.Sorted(slices.Values(k.Operations)), operation)
 	}
-	both := func(k *pb.WorkerKind) bool { return mayOffer(k, a) && mayOffer(k, b) }
+	incomplete := k.OperationsTotal > int64(len(k.Operations))
+	return lists(k) || (incomplete && !slices.ContainsFunc(w.Kinds, lists))
+}
+
+// mayShareWorkers reports whether one kind of worker may offer two operations.
+func mayShareWorkers(w *pb.WorkerSummary, a, b string) bool {
+	both := func(k *pb.WorkerKind) bool { return mayOffer(w, k, a) && mayOffer(w, k, b) }
 	return a == b || len(w.Kinds) == 0 || slices.ContainsFunc(w.Kinds, both)
+}
+
+// slotsFor returns the slots of the workers that may offer an operation, and how many are in use.
+func slotsFor(w *pb.WorkerSummary, operation string) (used, slots int64) {
+	if len(w.Kinds) == 0 {
+		return w.Used, w.Slots
+	}
+
+	for _, k := range w.Kinds {
+		if mayOffer(w, k, operation) {
+			used, slots = used+k.Used, slots+k.Slots
+		}
+	}
+	return used, slots
 }
 
 // kindName names a kind of worker by its operations, as in "mail, report and 3 others".

@@ -376,7 +376,8 @@ func (c *conditions) slowerJobs(cells []string, awaited string) string {
 
 			now, usual := row.GetNow().GetRunTime().AsDuration(), row.GetUsual().GetRunTime()
 			if usual == nil {
-				return fmt.Sprintf("The running jobs of %s have not finished in %s.", row.Name, about(now))
+				// The figure is the mean age of the running jobs, and shorter ones may well finish.
+				return fmt.Sprintf("Some running jobs of %s have not finished in %s.", row.Name, about(now))
 			}
 			if now > usual.AsDuration() {
 				return fmt.Sprintf("Jobs of %s take %s, against %s usually.",

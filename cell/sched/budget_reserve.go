@@ -35,7 +35,7 @@ const displaySteps = 8
 // newLocalBudget returns a budget that inherits the usage of old, which may be nil. The caller must
 // still count the running jobs.
 func (bm *budgetMeters) newLocalBudget(spec cell.Budget, old *localBudget) *localBudget {
-	b := &localBudget{Budget: spec}
+	b := &localBudget{Budget: spec, slack: budgetSlack{at: bm.now}}
 	b.resource, b.settled = spec.Limit.Resource()
 	if old != nil && old.shared() == b.shared() {
 		b.meter = old.meter

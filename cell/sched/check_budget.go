@@ -16,7 +16,7 @@ func (chk checker) checkBudgets(f *violations) {
 		var jobs int64
 		var standing [2][OffersMax]int32
 		queues, members := 0, map[*member]bool{}
-		for _, c := range slices.Concat(b.claims[0], b.claims[1]) {
+		for _, c := range slices.Concat(b.claims[:]...) {
 			chk.checkClaim(f, b, c)
 			jobs += int64(c.queue.size)
 			if c.state != inWaitlist {

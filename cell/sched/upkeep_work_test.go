@@ -77,7 +77,7 @@ func (x *manyTenants) states() []any {
 		}
 		st.claimed = q.claim != nil
 		if st.claimed {
-			st.booked = q.claim.attributed
+			st.booked = int(q.claim.attributed)
 		}
 		for l := range headroom.Bulk {
 			st.short[l] = q.lane.node().Active(rotation(1, l))

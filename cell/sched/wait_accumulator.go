@@ -80,15 +80,22 @@ func (s *waitSums) shorten(by time.Duration) {
 	}
 }
 
+// blocker says to which part an accumulator attributes its time. The zero value is unblocked.
+type blocker struct {
+	reason cell.WaitPart
+	gated  bool // the reason is a budget of the tenant alone
+	// idle is set if there is no reason, but a free slot is idle because of a shared budget.
+	idle bool
+}
+
 // waitAccumulator reports a linear function of its parent's sums, plus a base that keeps the result
 // continuous when the function or the parent changes.
 type waitAccumulator struct {
 	parent *waitAccumulator // nil for a wait pool
 	base   waitSums
-	reason cell.WaitPart
-	gated  bool               // the reason is a budget of the tenant alone
-	own    [scopes]leaseCount // for a lane: its tenant's leases
-	pool   *waitPool
+	blocker
+	own  [scopes]leaseCount // for a lane: its tenant's leases
+	pool *waitPool
 	// organization is set in an organization's accumulator.
 	organization cell.OrganizationID
 	users        int32 // child accumulators or queues, if it is shared
@@ -112,6 +119,11 @@ func (ws *waitStats) read(acc *waitAccumulator, sums *waitSums) {
 	}
 
 	ws.read(acc.parent, sums)
+	if acc.idle {
+		sums.time[cell.WaitBudget] += sums.time[cell.WaitUnasked]
+		sums.time[cell.WaitUnasked] = 0
+	}
+
 	if acc.reason == unblocked {
 		for i, count := range acc.own {
 			sums.own += sums.scoped[i] * int64(count.all)
@@ -142,17 +154,17 @@ func (ws *waitStats) reconfigure(acc *waitAccumulator, change func()) {
 }
 
 func (ws *waitStats) setReason(acc *waitAccumulator, reason cell.WaitPart) {
-	ws.setBlocker(acc, reason, false)
+	ws.setBlocker(acc, blocker{reason: reason})
 }
 
 // setGate blocks an accumulator for the reason of a closed gate.
 func (ws *waitStats) setGate(acc *waitAccumulator, closed *alarm) {
-	ws.setBlocker(acc, closed.reason, closed.reason == cell.WaitBudget)
+	ws.setBlocker(acc, blocker{reason: closed.reason, gated: closed.reason == cell.WaitBudget})
 }
 
-func (ws *waitStats) setBlocker(acc *waitAccumulator, reason cell.WaitPart, gated bool) {
-	if acc.reason != reason || acc.gated != gated {
-		ws.reconfigure(acc, func() { acc.reason, acc.gated = reason, gated })
+func (ws *waitStats) setBlocker(acc *waitAccumulator, to blocker) {
+	if acc.blocker != to {
+		ws.reconfigure(acc, func() { acc.blocker = to })
 	}
 }
 

@@ -94,8 +94,8 @@ const (
 type claim struct {
 	queue      *queue
 	budget     *localBudget
-	attributed int // 1 while its wait is attributed to the budget; indexes claims
-	at         int // index in that list
+	attributed attribution // indexes the budget's claims
+	at         int         // index in that list
 	state      queueState
 
 	// The remaining fields apply only while the queue is out of the slot order.
@@ -128,17 +128,14 @@ func (wl *waitlists) registerClaim(q *queue, b *localBudget) *claim {
 	c := q.claim
 	if c.budget != b {
 		c.unlist()
-		c.list(b, b.tight(wl.now))
+		c.list(b, b.attribution(wl.now))
 		wl.stats.noteQueue(q)
 	}
 	return c
 }
 
-func (c *claim) list(b *localBudget, attributed bool) {
-	c.budget, c.attributed = b, 0
-	if attributed {
-		c.attributed = 1
-	}
+func (c *claim) list(b *localBudget, attributed attribution) {
+	c.budget, c.attributed = b, attributed
 	c.at = len(b.claims[c.attributed])
 	b.claims[c.attributed] = append(b.claims[c.attributed], c)
 	b.jobs += int64(c.queue.size)
@@ -418,28 +415,34 @@ func (wl *waitlists) chargeWaitlist(
 // drain sends back some of the queues that use retired budgets.
 func (wl *waitlists) drain() {
 	for ; wl.work.attributed > 0 && len(wl.retired) > 0; wl.work.attributed-- {
-		switch b := wl.retired[0]; {
-		case len(b.claims[0]) > 0:
-			wl.dropClaim(b.claims[0][0].queue)
-		case len(b.claims[1]) > 0:
-			wl.dropClaim(b.claims[1][0].queue)
-		default:
+		if c := wl.retired[0].claimWithout(attributions); c != nil {
+			wl.dropClaim(c.queue)
+		} else {
 			wl.retired = slices.Delete(wl.retired, 0, 1)
 		}
 	}
 }
 
-// attributeWaits updates some of a budget's queues, so that their wait is attributed to the budget
-// while it is tight and to the slots otherwise.
-func (wl *waitlists) attributeWaits(b *localBudget) {
-	tight, wrong := b.tight(wl.now), 1
-	if tight {
-		wrong = 0
+// claimWithout returns a claim that has any attribution but the given one, or nil.
+func (b *localBudget) claimWithout(excluded attribution) *claim {
+	for a := range attributions {
+		if a != excluded && len(b.claims[a]) > 0 {
+			return b.claims[a][0]
+		}
 	}
-	for ; wl.work.attributed > 0 && len(b.claims[wrong]) > 0; wl.work.attributed-- {
-		c := b.claims[wrong][0]
+	return nil
+}
+
+// attributeWaits brings the attribution of some of a budget's queues up to date.
+func (wl *waitlists) attributeWaits(b *localBudget) {
+	for due := b.attribution(wl.now); wl.work.attributed > 0; wl.work.attributed-- {
+		c := b.claimWithout(due)
+		if c == nil {
+			return
+		}
+
 		c.unlist()
-		c.list(b, tight)
+		c.list(b, due)
 		wl.stats.noteQueue(c.queue)
 	}
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/fairlead/fairlead/cell/cause"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/leader"
-	"github.com/fairlead/fairlead/cell/lib/text/display"
 	"github.com/fairlead/fairlead/cell/measure"
 	"github.com/fairlead/fairlead/cell/replica"
 	"github.com/fairlead/fairlead/cell/tenancy"
@@ -80,12 +79,10 @@ func (sv *survey) addObstacle(v replica.View, p *pb.Problem, o *leader.Obstacle)
 		p.Name = m.Name
 	case o.Reason == cause.Budget:
 		m.Name, m.Used, m.Limit = string(o.Budget.ID), o.Value, o.Bound
-		p.Name, s.Detail = m.Name, "Its limit is "+o.Budget.Limit.String()+"."
+		p.Name, s.Detail = m.Name, o.Budget.Limit.String()
 		if large := v.State.Job(o.Budget.KeptFor); large != nil {
 			m.KeptFor = sv.subject(large.Lane.ID.Tenant)
 			m.KeptFor.JobId, m.KeptFor.Count = large.ID.String(), o.Budget.KeptUnits
-		} else {
-			s.Detail += sv.busySlotsText(v, o.Job.Spec.Operation)
 		}
 	case o.Reason == cause.ConcurrencyKey:
 		m.Name = o.Key
@@ -118,35 +115,16 @@ type operationSlots struct {
 	restricted bool
 }
 
-// slotsOf visits the workers only once for each operation.
-func (sv *survey) slotsOf(v replica.View, operation cell.Operation) operationSlots {
+// addSlots describes a wait for a slot. It names the operation if some workers cannot run it, because
+// their idle slots then do not help.
+func (sv *survey) addSlots(v replica.View, m *pb.Obstacle, o *leader.Obstacle, leaderIsNew bool) {
+	operation := o.Job.Spec.Operation
 	slots, known := sv.slots[operation]
 	if !known {
 		sv.work += obstacleWork
 		slots.used, slots.all, slots.restricted = v.Leader.Query().OperationSlots(sv.now, operation)
 		sv.slots[operation] = slots
 	}
-	return slots
-}
-
-// busySlotsText returns a further sentence for a budget's line, if an operation's workers are busy.
-// In a shortage, slots are freed together, and their next jobs briefly exhaust even an ample budget.
-func (sv *survey) busySlotsText(v replica.View, operation cell.Operation) string {
-	// Even busy workers have some slots that are held, or between two jobs.
-	slots := sv.slotsOf(v, operation)
-	if busy := slots.all > 0 && 4*slots.used >= 3*slots.all; !busy {
-		return ""
-	}
-	return fmt.Sprintf(" %s of the %s for %s %s in use, so workers may be short too.",
-		display.Number(slots.used), display.Plural(slots.all, "slot"), operation,
-		problem.Verb(slots.used, "is", "are"))
-}
-
-// addSlots describes a wait for a slot. It names the operation if some workers cannot run it, because
-// their idle slots then do not help.
-func (sv *survey) addSlots(v replica.View, m *pb.Obstacle, o *leader.Obstacle, leaderIsNew bool) {
-	operation := o.Job.Spec.Operation
-	slots := sv.slotsOf(v, operation)
 
 	// The scheduler counts on silent workers until their leases expire.
 	if slots.restricted && slots.all == 0 && !leaderIsNew {

@@ -320,7 +320,7 @@ func (c *conditions) where(p *pb.Problem) string {
 }
 
 func budgetFacts(p *pb.Problem) string {
-	o, limit := p.Obstacle, problem.Subject(p).Detail
+	o, limit := p.Obstacle, "Its limit is "+problem.Subject(p).Detail+"."
 	if o.KeptFor == nil {
 		return limit
 	}

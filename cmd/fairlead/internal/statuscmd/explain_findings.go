@@ -81,7 +81,8 @@ func (e *explainer) lateFinding(
 		output.ProtoDuration(late.target))
 	if !problem.Overdue(late.oldest.AsDuration(), late.target.AsDuration()) {
 		f.Jobs += "none is overdue now"
-		f.Next = "No action is needed unless the delay returns."
+		// The cause may remain: a backlog also ends when its jobs expire or stop arriving.
+		f.Next = "If the delay returns, run this command again."
 		f.Command, f.Then = "", ""
 		return f
 	}

@@ -88,7 +88,7 @@ func TestOverdueJobsNeedAction(t *testing.T) {
 	} {
 		late := lateJobs{count: 270, oldest: durationpb.New(oldest), target: durationpb.New(target)}
 		f := new(explainer).lateFinding(t.Context(), late, a, nil)
-		if strings.HasPrefix(f.Next, "No action") == overdue {
+		if strings.HasPrefix(f.Next, "If the delay returns") == overdue {
 			t.Errorf("after %v, the advice is: %s", oldest, f.Next)
 		}
 	}

@@ -13,6 +13,8 @@ import (
 const (
 	// EventsMax limits the events that a roster returns. Earlier ones are left out.
 	EventsMax = 256
+	// DrainMax is how long before a worker leaves its replacement may have joined.
+	DrainMax = 5 * time.Minute
 	// Workers that appear within settleTime of the first observation were already there. They need
 	// that long to find a new leader.
 	settleTime = 15 * time.Second
@@ -90,11 +92,13 @@ func (r *Roster) Observe(now cell.Instant, workers iter.Seq[Worker]) {
 	maps.DeleteFunc(r.bySession, func(_ string, e *Event) bool { return now.Sub(e.seen) > Window })
 }
 
-// Events returns the changes of the last [Window], the latest first.
+// Events returns the changes of the last [Window], the latest first. Joins are kept for [DrainMax]
+// longer, or the end of a deploy would look like a loss once its beginning is forgotten.
 func (r *Roster) Events(now cell.Instant) []Event {
 	var events []Event
 	for _, e := range r.bySession { // order-free: sorted below
-		if e.At != 0 && now.Sub(e.At) <= Window {
+		age := now.Sub(e.At)
+		if e.At != 0 && (age <= Window || (e.Change == Joined && age <= Window+DrainMax)) {
 			events = append(events, *e)
 		}
 	}

@@ -47,7 +47,10 @@ func TestRosterKeepsEachWorkersLatestChange(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 
-	if old := r.Events(at(100).Add(Window)); len(old) > 0 {
+	if joins := r.Events(at(100).Add(Window)); len(joins) != 2 {
+		t.Errorf("want only the two joins, got %v", joins)
+	}
+	if old := r.Events(at(100).Add(Window + DrainMax)); len(old) > 0 {
 		t.Errorf("old events remain: %v", old)
 	}
 }

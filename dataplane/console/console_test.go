@@ -225,10 +225,15 @@ func TestWorkersPageBeginsWithAFault(t *testing.T) {
 	fault := &pb.Problem{
 		Kind: problem.LostWorkers, Name: problem.MissingWorkers, Summary: "8 slots are missing.",
 	}
-	api.answer("GetOverview", &pb.GetOverviewResponse{Conditions: []*pb.Problem{fault}})
-	_, body := serve(c, request(t, api.caller("", "operate"), http.MethodGet, "workers"))
-	if !strings.Contains(body, fault.GetSummary()) {
-		t.Error(body)
+	for change, want := range map[string]bool{"silent": true, "left": false} {
+		api.answer("GetOverview", &pb.GetOverviewResponse{
+			Conditions: []*pb.Problem{fault},
+			Workers:    &pb.WorkerSummary{Events: []*pb.WorkerEvent{{Change: change}}},
+		})
+		_, body := serve(c, request(t, api.caller("", "operate"), http.MethodGet, "workers"))
+		if strings.Contains(body, fault.GetSummary()) != want {
+			t.Error(change, body)
+		}
 	}
 }
 

@@ -117,10 +117,11 @@ func noteEnough(p *page, o *pb.GetOverviewResponse) {
 	}
 }
 
-// noteFault puts missing workers first.
+// noteFault puts missing workers first, unless they may only have been scaled down.
 func noteFault(p *page, o *pb.GetOverviewResponse) {
 	for _, c := range o.GetConditions() {
-		if c.GetKind() == problem.LostWorkers && c.GetName() == problem.MissingWorkers {
+		fault := c.GetSeverity() != problem.Note || problem.HasSilent(o.GetWorkers().GetEvents())
+		if fault && c.GetKind() == problem.LostWorkers && c.GetName() == problem.MissingWorkers {
 			p.Tone, p.Mark, p.Headline = toneWarn, "Needs attention", c.GetSummary()
 			p.Lead = c.GetAdvice() + " A silent worker is listed until its leases expire."
 		}

@@ -40,7 +40,7 @@ type truthScene struct {
 // draining, and the move goes to a cell that has not heard from the workers for minutes.
 func TestScreensAreTrueDuringAnImport(t *testing.T) {
 	scene := truthScene{
-		night: true, says: "(?s)jobs of hooli are late.*slots are missing.*jobs of hooli are late",
+		night: true, says: "(?s)jobs of hooli are late.*slots, down from.*jobs of hooli are late",
 		events: []func(*stage){
 			beginImport, pass(30 * time.Second),
 			crashWorker(0), pass(200 * time.Second),

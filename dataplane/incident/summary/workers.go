@@ -3,6 +3,7 @@ package summary
 import (
 	"cmp"
 	"fmt"
+	"iter"
 	"maps"
 	"slices"
 	"strings"
@@ -36,7 +37,8 @@ func summarizeWorkers(now time.Time, cells []*pb.GetSituationResponse) *pb.Worke
 	w.Slots += slotsOf(shared)
 
 	addKinds(w, cells)
-	events := mergeEvents(cells)
+	all := mergeEvents(cells)
+	events := listedEvents(now, all)
 	w.Events = events[:min(len(events), eventsMax)]
 
 	switch use := useText(w, cells); {
@@ -50,20 +52,30 @@ func summarizeWorkers(now time.Time, cells []*pb.GetSituationResponse) *pb.Worke
 		w.Summary = "Workers: " + display.Number(w.Connected) + " connected; " + use
 	}
 
-	for _, change := range []health.Change{health.Silent, health.Left, health.Joined} {
-		if text := eventsText(now, events, change); text != "" {
-			w.Summary += " " + text + "."
+	for text, same := range byChange(events) {
+		if len(same) > 1 {
+			text += ", the last"
 		}
+		w.Summary += fmt.Sprintf(" %s at %s.", text, Clock(now, same[0].Time.AsTime()))
+	}
+	if lost := slotsLost(all); lost > 0 {
+		w.Summary += " " + fallText(w, lost) + "."
 	}
 	return w
 }
 
 // mergeEvents returns one event for each worker, the latest first. Only a cell in which a shared
-// worker had jobs can tell that it fell silent. To the others, it has left.
+// worker had jobs can tell that it fell silent. To the others, it has left. A worker that still
+// serves some cell has not.
 func mergeEvents(cells []*pb.GetSituationResponse) []*pb.WorkerEvent {
 	bySession := map[string]*pb.WorkerEvent{}
 	for _, c := range cells {
 		for _, e := range c.GetWorkerEvents() {
+			serves := func(c *pb.GetSituationResponse) bool { return c.SharedSlots[e.Session] > 0 }
+			if health.Change(e.Change) == health.Left && slices.ContainsFunc(cells, serves) {
+				continue
+			}
+
 			other := bySession[e.Session]
 			silence := health.Change(e.Change) == health.Silent
 			if other == nil || (silence && health.Change(other.Change) != health.Silent) {
@@ -77,23 +89,28 @@ func mergeEvents(cells []*pb.GetSituationResponse) []*pb.WorkerEvent {
 	})
 }
 
-// eventsText describes the events of one kind, as in "w2 fell silent at 11:43:36". It is empty if
-// there is none.
-func eventsText(now time.Time, events []*pb.WorkerEvent, change health.Change) string {
-	events = slices.DeleteFunc(slices.Clone(events), func(e *pb.WorkerEvent) bool {
-		return health.Change(e.Change) != change
+// listedEvents leaves out the earlier joins, which only [slotsLost] needs.
+func listedEvents(now time.Time, all []*pb.WorkerEvent) []*pb.WorkerEvent {
+	return slices.DeleteFunc(slices.Clone(all), func(e *pb.WorkerEvent) bool {
+		return health.Change(e.Change) == health.Joined && now.Sub(e.Time.AsTime()) > health.Window
 	})
-	if len(events) == 0 {
-		return ""
-	}
+}
 
-	verb := map[health.Change]string{
+// byChange yields the events of each kind, after a text such as "w2 fell silent".
+func byChange(events []*pb.WorkerEvent) iter.Seq2[string, []*pb.WorkerEvent] {
+	verbs := map[health.Change]string{
 		health.Joined: "joined", health.Left: "disconnected", health.Silent: "fell silent",
-	}[change]
-	if len(events) > 1 {
-		verb += ", the last"
 	}
-	return fmt.Sprintf("%s %s at %s", namesText(events), verb, Clock(now, events[0].Time.AsTime()))
+	return func(yield func(string, []*pb.WorkerEvent) bool) {
+		for _, change := range []health.Change{health.Silent, health.Left, health.Joined} {
+			same := slices.DeleteFunc(slices.Clone(events), func(e *pb.WorkerEvent) bool {
+				return health.Change(e.Change) != change
+			})
+			if len(same) > 0 && !yield(namesText(same)+" "+verbs[change], same) {
+				return
+			}
+		}
+	}
 }
 
 // namesText names the workers of some events, as in "w2 and 3 others". A restarted one counts once.
@@ -111,81 +128,81 @@ func namesText(events []*pb.WorkerEvent) string {
 	return names[0] + " and " + display.Plural(len(names)-1, "other")
 }
 
-// replaces reports whether a worker may stand in for one that is gone, whatever became of it later.
-// A deploy starts the new worker first, and kills the old one after a grace period unless it leaves.
-// Two workers that started together are peers.
-func replaces(successor, gone *pb.WorkerEvent) bool {
+// offsets reports whether a worker's slots count against those of one that is gone. A deploy starts
+// the new worker first, and kills the old one after a grace period unless it leaves. Two workers
+// that started or went together are peers.
+func offsets(newer, gone *pb.WorkerEvent) bool {
 	const graceMax, together = time.Minute, 15 * time.Second
 
-	ahead := gone.Time.AsTime().Sub(successor.JoinTime.AsTime())
-	younger := successor.JoinTime.AsTime().Sub(gone.JoinTime.AsTime()) > together
-	overlaps := younger && (ahead <= graceMax || health.Change(gone.Change) == health.Left)
-	return successor != gone && (ahead <= 0 || overlaps)
+	overlapMax := graceMax
+	if health.Change(gone.Change) == health.Left {
+		overlapMax = health.DrainMax
+	}
+	overlap := gone.Time.AsTime().Sub(newer.JoinTime.AsTime())
+	younger := newer.JoinTime.AsTime().Sub(gone.JoinTime.AsTime()) > together
+	stayed := health.Change(newer.Change) == health.Joined ||
+		newer.Time.AsTime().Sub(gone.Time.AsTime()) > together
+	return newer != gone && (overlap <= 0 || (overlap <= overlapMax && younger && stayed))
 }
 
-// unreplaced returns, for each event of a lost worker, the slots that no other worker stands in for.
-// A restarted worker first replaces itself, or it could be named for the loss of another one.
-func unreplaced(events []*pb.WorkerEvent, lost func(*pb.WorkerEvent) bool) []int64 {
-	missing, spare := make([]int64, len(events)), make([]int64, len(events))
-	for i, e := range events {
-		spare[i] = e.Slots
-		if lost(e) {
-			missing[i] = e.Slots
-		}
-	}
-
-	for _, anyName := range []bool{false, true} {
-		for i, e := range events {
-			for j, other := range events {
-				if missing[i] > 0 && (anyName || other.Worker == e.Worker) && replaces(other, e) {
-					slots := min(missing[i], spare[j])
-					missing[i] -= slots
-					spare[j] -= slots
-				}
-			}
-		}
-	}
-	return missing
-}
-
-// addMissingWorkers adds the slots of the workers that are gone, and were not replaced. The loss is as
-// urgent as the jobs that wait for slots. Without such jobs, workers that have left in good order are
-// no loss, because an autoscaler removes some all the time.
-func (c *conditions) addMissingWorkers() {
-	p := &pb.Problem{Kind: problem.LostWorkers, Name: problem.MissingWorkers}
-	for _, other := range c.all {
-		if other.GetObstacle().GetReason() == problem.SlotsReason {
-			p.Severity = max(p.Severity, other.Severity)
-		}
-	}
-
-	events := mergeEvents(c.cells)
-	missing := unreplaced(events, func(e *pb.WorkerEvent) bool {
-		change := health.Change(e.Change)
-		return change != health.Joined && (change != health.Left || p.Severity != problem.Note)
+// slotsLost returns the slots that have gone, less those that have come. It is only a sum, because
+// nothing shows which worker a new one replaces.
+func slotsLost(events []*pb.WorkerEvent) (lost int64) {
+	// The earliest joins are used first, because they offset the fewest workers.
+	events = slices.SortedStableFunc(slices.Values(events), func(a, b *pb.WorkerEvent) int {
+		return a.JoinTime.AsTime().Compare(b.JoinTime.AsTime())
 	})
 
-	var gone []*pb.WorkerEvent
-	verb := "fell silent"
-	for i, e := range events {
-		if missing[i] == 0 {
+	used := make([]int64, len(events))
+	for _, gone := range events {
+		if health.Change(gone.Change) == health.Joined {
 			continue
 		}
 
-		p.Count += missing[i]
-		gone = append(gone, e)
-		if health.Change(e.Change) == health.Left {
-			verb = "stopped"
+		rest := gone.Slots
+		for i, newer := range events {
+			if slots := min(rest, newer.Slots-used[i]); slots > 0 && offsets(newer, gone) {
+				rest, used[i] = rest-slots, used[i]+slots
+			}
+		}
+		lost += rest
+	}
+	return lost
+}
+
+// fallText compares the slots with their earlier number. That may have been higher, because a
+// worker loses its slots while it drains, and has an event only some seconds after it has gone.
+func fallText(w *pb.WorkerSummary, lost int64) string {
+	return fmt.Sprintf("The workers have %s, down from at least %s",
+		display.Count(w.Slots, "slot", "slots"), display.Number(w.Slots+lost))
+}
+
+// addMissingWorkers adds a fall in the slots, which is as urgent as the jobs that wait for one.
+// Without such jobs or a silent worker it is no condition, because autoscalers remove workers.
+func (c *conditions) addMissingWorkers() {
+	all := mergeEvents(c.cells)
+	p := &pb.Problem{Kind: problem.LostWorkers, Name: problem.MissingWorkers, Count: slotsLost(all)}
+
+	matters := problem.HasSilent(all)
+	for _, other := range c.all {
+		if other.GetObstacle().GetReason() == problem.SlotsReason {
+			p.Severity, matters = max(p.Severity, other.Severity), true
 		}
 	}
-	if p.Count == 0 || find(c.all, problem.NoWorker, "") != nil {
+	if p.Count == 0 || !matters || find(c.all, problem.NoWorker, "") != nil {
 		return
 	}
 
-	p.StartTime = gone[len(gone)-1].Time
-	p.Summary = fmt.Sprintf("%s missing: %s %s.",
-		display.Count(p.Count, "slot is", "slots are"), namesText(gone), verb)
-	p.Advice = "Restart or replace those workers. Any jobs that they held run again."
+	// The fall may have begun earlier, but has lasted at least since the last worker went.
+	gone := func(e *pb.WorkerEvent) bool { return health.Change(e.Change) != health.Joined }
+	p.StartTime = all[slices.IndexFunc(all, gone)].Time
+
+	var changes []string
+	for text := range byChange(listedEvents(c.now, all)) {
+		changes = append(changes, text)
+	}
+	p.Summary = fallText(c.overview.Workers, p.Count) + ": " + strings.Join(changes, "; ") + "."
+	p.Advice = "Unless you meant to have fewer workers, start the missing ones."
 	p.Command = display.Command("worker list")
 	c.all = append(c.all, p)
 }

@@ -1,0 +1,102 @@
+package summary
+
+import (
+	"strings"
+	"testing"
+
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/problem"
+)
+
+// Each worker has 8 slots, and 16 are connected at the end.
+func TestFewerSlotsAreShownWithAllThatHappened(t *testing.T) {
+	cell := func() situation { return sharingCell("a") }
+	waiting := func() situation { return cell().late(problem.Note, problem.SlotsReason, "") }
+
+	for name, c := range map[string]struct {
+		cell      situation
+		before    string // the slots in the workers' line, if it shows a fall
+		condition string // the end of its summary, if there is one
+	}{
+		"a worker is killed during a deploy": {
+			cell().event("w1", "left", 50).event("n1", "joined", 48).event("w2", "silent", 40).
+				event("w3", "left", 30).event("n3", "joined", 28),
+			"24", "24: w2 fell silent; w3 and w1 disconnected; n3 and n1 joined.",
+		},
+		"a worker is killed while the old ones drain": {
+			cell().event("n1", "joined", 200).event("n3", "joined", 190).event("w2", "silent", 90).
+				event("w1", "left", 30).event("w3", "left", 20),
+			"24", "24: w2 fell silent; w3 and w1 disconnected; n3 and n1 joined.",
+		},
+		"a deploy kills one old worker, and the other drains for long": {
+			waiting().event("n1", "joined", 200).event("n2", "joined", 40).event("w2", "silent", 20).
+				event("w1", "left", 10),
+			"", "",
+		},
+		"workers that started one after another stop together": {
+			waiting().event("w1", "left", 12, 200).event("w2", "left", 11, 170).
+				event("w3", "left", 10, 140),
+			"40", "40: w3 and 2 others disconnected.",
+		},
+		"a scale-down":             {cell().event("w1", "left", 25), "24", ""},
+		"jobs wait after that one": {waiting().event("w1", "left", 25), "24", "24: w1 disconnected."},
+		"jobs wait for something else": {
+			cell().late(problem.Note, "running_cap", "").event("w1", "left", 25), "24", "",
+		},
+		"a worker stops long after a scale-up": {
+			waiting().event("w3", "joined", 500).event("w1", "left", 25), "24",
+			"24: w1 disconnected; w3 joined.",
+		},
+		"a connected worker no longer serves this cell": {waiting().event("s1", "left", 25), "", ""},
+		"a deploy began over ten minutes ago": {
+			waiting().event("n1", "joined", 700).event("w1", "left", 550), "", "",
+		},
+	} {
+		o := overviewOf(c.cell)
+		_, before, _ := strings.Cut(o.Workers.Summary, "have 16 slots, down from at least ")
+		if strings.TrimSuffix(before, ".") != c.before {
+			t.Errorf("%s: the line is %q", name, o.Workers.Summary)
+		}
+
+		p := find(o.Conditions, problem.LostWorkers, problem.MissingWorkers)
+		if _, got, _ := strings.Cut(p.GetSummary(), "at least "); got != c.condition {
+			t.Errorf("%s: the condition is %q", name, p.GetSummary())
+		}
+		if o.Verdict.State != Kept {
+			t.Errorf("%s: the status is %v", name, o.Verdict)
+		}
+	}
+}
+
+func TestAJoinIsListedForTenMinutes(t *testing.T) {
+	w := overviewOf(sharingCell("a").event("w1", "joined", 601).event("w2", "joined", 599)).Workers
+	if len(w.Events) != 1 || strings.Contains(w.Summary, "w1") {
+		t.Error(w)
+	}
+}
+
+func TestOnlyAnUnknownOperationMayBeMisspelled(t *testing.T) {
+	unserved := func(name, reason, operation string) situation {
+		s := sharingCell(name).problem(problem.NoWorker, problem.Warning, "pdf")
+		s.Backlogs = []*pb.Party{{Unoffered: operation, Delay: &pb.DelayAccount{Reason: reason}}}
+		return s
+	}
+
+	for name, c := range map[string]struct {
+		cells []situation
+		hint  bool
+	}{
+		"it has never run":      {[]situation{unserved("a", "unknown_operation", "pdf")}, true},
+		"its workers have gone": {[]situation{unserved("a", "no_worker", "pdf")}, false},
+		"another is misspelled": {[]situation{unserved("a", "unknown_operation", "pfd")}, false},
+		"it has run in another cell": {
+			[]situation{unserved("a", "unknown_operation", "pdf"), unserved("b", "no_worker", "pdf")},
+			false,
+		},
+	} {
+		p := find(overviewOf(c.cells...).Conditions, problem.NoWorker, "pdf")
+		if strings.Contains(p.GetAdvice(), "misspelling") != c.hint {
+			t.Errorf("%s: got %v", name, p)
+		}
+	}
+}

@@ -11,7 +11,7 @@ func (c *conditions) adviseOnFloods() {
 		}
 
 		used, slots := slotsFor(c.overview.Workers, p.Name)
-		busy := 2*used >= slots
+		busy := used > 0 && 2*used >= slots
 		retried := find(c.all, problem.FailingJobs, p.Name) != nil ||
 			find(c.all, problem.Throttled, p.Name) != nil
 		if busy && !retried {

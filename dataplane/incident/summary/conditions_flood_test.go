@@ -23,6 +23,9 @@ func TestAFloodAdvisesWorkersOnlyIfTheyCouldHelp(t *testing.T) {
 		return s
 	}
 
+	unlisted := besideAnotherKind(4, 12)
+	unlisted.WorkerKinds[0].Operations = []string{"report"}
+
 	for name, c := range map[string]struct {
 		cell    situation
 		advises bool
@@ -31,6 +34,7 @@ func TestAFloodAdvisesWorkersOnlyIfTheyCouldHelp(t *testing.T) {
 		"another operation fails": {flood(12).failures("mail", 50, 60, 2), true},
 		"another kind is idle":    {besideAnotherKind(4, 0), true},
 		"another kind is busy":    {besideAnotherKind(1, 12), false},
+		"its kind is not listed":  {unlisted, false},
 		"idle workers":            {flood(3), false},
 		"its attempts fail":       {flood(12).failures("sync", 50, 60, 2), false},
 		"its provider throttles":  {flood(12).problem(problem.Throttled, problem.Warning, "sync"), false},

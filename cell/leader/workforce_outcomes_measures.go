@@ -11,6 +11,9 @@ import (
 func (oc *outcomes) measureEnd(j *engine.Job, le *lease, o measure.Outcome, ran time.Duration) {
 	le.laneState.use.turnover.observe(oc.core.draft.entry.Time, o, ran)
 	if m := oc.core.measuresAt(oc.core.draft.entry.Time); m != nil {
+		if o == measure.Lost { // the wait for its lease to expire is no run time
+			ran = min(ran, le.runningFor())
+		}
 		job := jobOf(j)
 		job.Private = le.private
 		m.Ended(job, measure.Attempt{

@@ -72,8 +72,9 @@ type RunTimes struct {
 	finished       float64 // seconds, since the last review
 	succeeded      bool    // a job has, since then
 	slowFor        time.Duration
-	lateSuccesses  int  // since the operation became slow
-	frozen         bool // the usual figures stand still
+	lateSuccesses  int   // since the operation became slow
+	tenantsMax     int32 // likewise
+	frozen         bool  // the usual figures stand still
 	// unsampled is the majority of healthy jobs among the recent ones of tenants outside the sample.
 	unsampled float64
 }
@@ -85,6 +86,8 @@ type Slowdown struct {
 	Run, UsualRun   time.Duration
 	Held, UsualHeld float32 // slots
 	Tenants         int32   // in the sample, whose jobs are slow
+	// TenantsMax is the most that Tenants has been, because small tenants have a job only at times.
+	TenantsMax int32
 	// Suspected is set if the operation may be turning slow, which is enough to postpone blame.
 	Suspected bool
 	// Succeeds is set if slow jobs have succeeded since the slowdown began.
@@ -92,6 +95,9 @@ type Slowdown struct {
 	// Limit is the number of jobs that a budget lets run at once, or 0.
 	Limit int32
 }
+
+// Seen reports whether some jobs are slow now. A slowdown outlasts its evidence.
+func (s *Slowdown) Seen() bool { return s.Tenants > 0 && s.factor() >= slowMin }
 
 // witness returns a tenant's record, or nil if the sample is full.
 func (t *RunTimes) witness(id cell.TenantID) *witness {
@@ -205,10 +211,11 @@ func (t *RunTimes) Review(elapsed time.Duration, queued bool) (s Slowdown, slow 
 	slow = begins || (t.slowFor > 0 && !recovered)
 	s.Suspected = s.Tenants+unclear > max(1, healthy)
 	t.slowFor += elapsed
+	t.tenantsMax = max(t.tenantsMax, s.Tenants)
 	if !slow {
-		t.slowFor, t.lateSuccesses = 0, 0
+		t.slowFor, t.lateSuccesses, t.tenantsMax = 0, 0, 0
 	}
-	s.Succeeds = t.lateSuccesses >= slowRunsMin
+	s.Succeeds, s.TenantsMax = t.lateSuccesses >= slowRunsMin, t.tenantsMax
 
 	// Longer run times become the usual ones at once if they delay nobody.
 	t.frozen = queued && (slow || s.Tenants > max(1, healthy)) && t.slowFor <= slowSpanMax

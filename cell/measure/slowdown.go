@@ -30,7 +30,8 @@ type timedOperation struct {
 
 	run       time.Duration // of its recent and running jobs, or else the usual one
 	used      cell.Instant
-	succeeded cell.Instant // when its last job did
+	succeeded cell.Instant    // when its last job did
+	slowdown  *cause.Slowdown // as of the last round, or nil
 }
 
 // timed returns an operation's run times, or nil if too many operations have some.
@@ -93,11 +94,22 @@ func (r *Round) reviewRunTimes() {
 			}
 			r.slow[name] = new(s)
 		}
+		op.slowdown = r.slow[name]
 
 		if c.now.Sub(op.used) > timedFor {
 			delete(c.runTimes, name)
 		}
 	}
+}
+
+// Slowdowns returns the operations that have become slow for several tenants, and still are slow.
+func (c *Cell) Slowdowns() (all []*cause.Slowdown) {
+	for _, name := range slices.Sorted(maps.Keys(c.runTimes)) {
+		if s := c.runTimes[name].slowdown; s != nil && s.Seen() {
+			all = append(all, s)
+		}
+	}
+	return all
 }
 
 // addSlowdowns notes which of a lane's operations are slow, or may be.

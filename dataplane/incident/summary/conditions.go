@@ -46,11 +46,13 @@ func addConditions(
 		c.advise(p)
 	}
 
-	var late []*pb.Problem
+	var late, slow []*pb.Problem
 	for _, seen := range mergeObservations(cells) {
 		switch {
 		case seen.Kind == problem.LateJobs:
 			late = append(late, seen)
+		case seen.Kind == problem.OperationHangs:
+			slow = append(slow, seen)
 		case seen.Name == problem.Overruns:
 			c.addOverruns(seen)
 		default:
@@ -58,6 +60,7 @@ func addConditions(
 		}
 	}
 	c.addLate(late)
+	c.addSlowdowns(slow)
 	c.mergeDeaths()
 	c.addMissingWorkers()
 	c.addShutOut()

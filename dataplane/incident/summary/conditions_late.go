@@ -374,13 +374,13 @@ func (c *conditions) slowerJobs(cells []string, awaited string) string {
 				continue
 			}
 
+			// The figure is a mean, which one tenant's hung jobs can raise while all others finish.
 			now, usual := row.GetNow().GetRunTime().AsDuration(), row.GetUsual().GetRunTime()
 			if usual == nil {
-				// The figure is the mean age of the running jobs, and shorter ones may well finish.
 				return fmt.Sprintf("Some running jobs of %s have not finished in %s.", row.Name, about(now))
 			}
 			if now > usual.AsDuration() {
-				return fmt.Sprintf("Jobs of %s take %s, against %s usually.",
+				return fmt.Sprintf("Some jobs of %s have taken %s or more, against %s usually.",
 					row.Name, display.Duration(now), display.Duration(usual.AsDuration()))
 			}
 		}

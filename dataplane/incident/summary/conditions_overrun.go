@@ -33,3 +33,29 @@ func (c *conditions) addOverruns(seen *pb.Problem) {
 	}
 	c.all = append(c.all, seen)
 }
+
+// addSlowdowns adds a note about each slow operation that holds many of the slots that late jobs
+// wait for. It precedes those jobs, whose line would lead to a tenant or to more workers.
+func (c *conditions) addSlowdowns(slow []*pb.Problem) {
+	workers := c.overview.Workers
+	for _, seen := range slow {
+		awaited := slices.ContainsFunc(c.all, func(p *pb.Problem) bool {
+			o := p.GetObstacle()
+			return o.GetReason() == problem.SlotsReason &&
+				(o.Name == "" || mayShareWorkers(workers, o.Name, seen.Name))
+		})
+		used, _ := slotsFor(workers, seen.Name)
+		if !awaited || overrunsOneIn*seen.Count < used || find(c.all, seen.Kind, seen.Name) != nil {
+			continue
+		}
+
+		// A cell compares only a sample of its tenants.
+		seen.Summary = fmt.Sprintf("Jobs of %s have taken longer than usual for at least %s.",
+			seen.Name, display.Plural(seen.Tenants, "tenant"))
+		seen.Detail = problem.Subject(seen).Detail
+		seen.Advice = "Check its handler, its last deploy and the services that it calls. " +
+			"A pause or a concurrency budget keeps it from taking further slots."
+		seen.Command = display.Command("explain operation", seen.Name)
+		c.all = append(c.all, seen)
+	}
+}

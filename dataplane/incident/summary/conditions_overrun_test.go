@@ -3,7 +3,11 @@ package summary
 import (
 	"strings"
 	"testing"
+	"time"
 
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/problem"
 )
 
@@ -54,6 +58,56 @@ func TestOverrunningJobsAreANoteBelowTheProblems(t *testing.T) {
 		}
 		if (o.Verdict.State == Kept) != c.staysGreen {
 			t.Errorf("%s: the state is %v", name, o.Verdict.State)
+		}
+	}
+}
+
+func TestJobsWithoutAUsualRunTimeAreOnlySaidToBeUnfinished(t *testing.T) {
+	s := sharingCell("a").late(problem.Warning, problem.SlotsReason, "")
+	s.Changes = &pb.Changes{Rows: []*pb.Change{{
+		Kind: "operation", Name: "sync", Cell: "a", Changed: []string{"run_time"},
+		Now: &pb.ChangeFigures{RunTime: durationpb.New(12 * time.Second)},
+	}}}
+
+	const want = "Some running jobs of sync have not finished in 12 s."
+	if got := overviewOf(s).Conditions[0].Detail; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+// slow adds an operation that is slow for three tenants.
+func (s situation) slow(operation string, running int64) situation {
+	p := problem.Of(problem.OperationHangs, problem.Note, &pb.ProblemSubject{Count: running})
+	p.Name, p.Tenants = operation, 3
+	s.Observations = append(s.Observations, p)
+	return s
+}
+
+func TestASlowOperationLeadsOnlyTheJobsThatItMayDelay(t *testing.T) {
+	waitingFor := func(reason, name string) situation {
+		s := sharingCell("a").incident("unknown").late(problem.Warning, reason, name)
+		s.WorkerKinds = []*pb.WorkerKind{
+			{Id: "1", Operations: []string{"sync", "pdf"}, OperationsTotal: 2, Slots: 8, Used: 8},
+			{Id: "2", Operations: []string{"mail"}, OperationsTotal: 1, Slots: 8, Used: 8},
+		}
+		return s
+	}
+	const slots = problem.SlotsReason
+
+	for name, c := range map[string]struct {
+		cell  situation
+		leads bool
+	}{
+		"they share its workers":  {waitingFor(slots, "pdf").slow("sync", 6), true},
+		"they have other workers": {waitingFor(slots, "mail").slow("sync", 6), false},
+		"they wait for a budget":  {waitingFor("budget", "db").slow("sync", 6), false},
+		"it holds few slots":      {waitingFor(slots, "pdf").slow("sync", 1), false},
+		"no job is late":          {sharingCell("a").slow("sync", 5), false},
+	} {
+		all := overviewOf(c.cell).Conditions
+		note := find(all, problem.OperationHangs, "sync")
+		if (note != nil) != c.leads || (c.leads && note != all[0]) {
+			t.Errorf("%s: the conditions are %v", name, all)
 		}
 	}
 }

@@ -415,7 +415,7 @@ func TestAWaitForOneKindOfWorkerQuotesNoTenantsRunTime(t *testing.T) {
 		}}}
 
 		got := fmt.Sprint(problem.Conditions(overviewOf(s)))
-		if strings.Contains(got, "Jobs of x take") != c.quoted {
+		if strings.Contains(got, "jobs of x have taken") != c.quoted {
 			t.Errorf("%+v: got %s", c, got)
 		}
 	}
@@ -437,7 +437,7 @@ func TestAWaitForOneKindOfWorkerQuotesNoOtherKindsOperation(t *testing.T) {
 		}}}
 
 		got := fmt.Sprint(problem.Conditions(overviewOf(s)))
-		if strings.Contains(got, "Jobs of "+slower+" take") != quoted {
+		if strings.Contains(got, "jobs of "+slower+" have taken") != quoted {
 			t.Errorf("%s is slower: got %s", slower, got)
 		}
 	}

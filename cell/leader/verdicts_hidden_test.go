@@ -258,3 +258,23 @@ func TestHungJobsInTheirOwnBudgetAreNoIncident(t *testing.T) {
 		s.wantCause(cause.Budget)
 	})
 }
+
+// A new leader blames the failover while workers reconnect, but not for jobs that had none before.
+func TestAFailoverDoesNotTakeOverAMisspelledOperation(t *testing.T) {
+	s := newFewTenants(t, 1, 3)
+	s.streams[0].spec.Operation = "misspelled"
+	s.pass(time.Minute)
+	s.failOver(cell.Level15)
+	s.pass(20 * time.Second)
+
+	standing := s.standing()
+	a := standing.Account()
+	if len(a.Parts) == 0 || a.Cause != cause.UnknownOperation {
+		t.Fatalf("the account is %+v", a)
+	}
+	for _, p := range a.Parts {
+		if p.Cause == cause.Failover && p.Seconds > 5 {
+			t.Errorf("the wait went to %v", a.Parts)
+		}
+	}
+}

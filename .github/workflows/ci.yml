@@ -43,7 +43,7 @@ jobs:
       - uses: actions/setup-node@v4
         with:
           node-version: 20.20.2 # The oldest major version that the TypeScript SDK supports.
-      - run: .ci/run --keep-going
+      - run: .ci/run --thorough --keep-going
 
   # The job above has no Docker engine, so these tests skip themselves there.
   containers:

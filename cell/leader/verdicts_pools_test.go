@@ -15,7 +15,7 @@ import (
 
 // In these tests, six equal tenants use two kinds of worker: 16 slots for mail, and 4 for reports.
 
-var poolScenes = flag.Uint64("pool-scenes", testenv.Size[uint64](4, 24),
+var poolScenes = flag.Uint64("pool-scenes", testenv.Seeds[uint64](4, 6, 24),
 	"the `number` of scenes in each test with two kinds of worker")
 
 const (

@@ -21,7 +21,7 @@ import (
 // eachSeed runs a test on cells of several sizes and speeds.
 func eachSeed(t *testing.T, test func(t *testing.T, seed uint64)) {
 	t.Helper()
-	for seed := range testenv.Size[uint64](1, 8) {
+	for seed := range testenv.Seeds[uint64](1, 3, 8) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { test(t, seed) })
 	}
 }

@@ -49,7 +49,7 @@ func (s *Scheduler) checkAndSummarize() error {
 
 // A status must be the same whether the lanes' summaries were kept or not.
 func TestKeptSummariesOnGeneratedScenes(t *testing.T) {
-	for seed := range testenv.Size[uint64](5, 200) {
+	for seed := range testenv.Seeds[uint64](5, 50, 200) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		change := func(cfg *Config) {
 			if seed%5 == 4 {

@@ -56,7 +56,7 @@ func oneOf[T any](rng *rand.Rand, of ...T) T { return of[rng.IntN(len(of))] }
 
 // TestWaitsMatchModel compares every part of every wait with the model, to the nanosecond.
 func TestWaitsMatchModel(t *testing.T) {
-	workloads := testenv.Size[uint64](20, 3000)
+	workloads := testenv.Seeds[uint64](20, 500, 3000)
 	var seen cell.WaitParts
 	for seed := range workloads {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

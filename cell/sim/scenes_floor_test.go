@@ -18,7 +18,7 @@ import (
 // -scenes.count runs more seeds.
 func TestFloorOnGeneratedScenes(t *testing.T) {
 	for _, mix := range hangMixes {
-		for i := range cmp.Or(*sceneCount, uint64(testenv.Size(1, 10))) {
+		for i := range cmp.Or(*sceneCount, uint64(testenv.Seeds(1, 4, 10))) {
 			t.Run(fmt.Sprint(mix, "/", *sceneFirst+i), func(t *testing.T) {
 				s := generateScene(mix, *sceneFirst+i)
 				s.checkFloor(t, s.play(t, s.jobs, s.policy(t, sched.IsolationBalanced, 25)))

@@ -14,7 +14,7 @@ import (
 func TestGuaranteesOnGeneratedScenes(t *testing.T) {
 	count := *sceneCount
 	if count == 0 {
-		count = uint64(testenv.Size(2, 25))
+		count = uint64(testenv.Seeds(2, 8, 25))
 	}
 
 	for _, mix := range []string{mixOriginal, mixVaried} {

@@ -13,7 +13,8 @@ import (
 	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
-var seeds = flag.Int("raft.seeds", testenv.Size(8, 120), "number of seeds of TestRandomFaults")
+var seeds = flag.Int("raft.seeds", testenv.Seeds(8, 40, 120),
+	"number of seeds of TestRandomFaults")
 
 const faultsPerSeed = 20
 

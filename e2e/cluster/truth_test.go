@@ -15,6 +15,7 @@ import (
 	"github.com/fairlead/fairlead/dataplane/worker"
 	"github.com/fairlead/fairlead/e2e/harness"
 	"github.com/fairlead/fairlead/e2e/simulated"
+	"github.com/fairlead/fairlead/e2e/testenv"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
@@ -22,8 +23,9 @@ import (
 // assertions are those of the [checker].
 
 var (
-	truthSeeds = flag.Uint64("truth.seeds", 2, "the `number` of generated pairs of events")
-	truthSeed  = flag.Uint64("truth.seed", 1, "the `seed` of the first pair")
+	truthSeeds = flag.Uint64("truth.seeds", testenv.Seeds[uint64](1, 1, 2),
+		"the `number` of generated pairs of events")
+	truthSeed = flag.Uint64("truth.seed", 1, "the `seed` of the first pair")
 )
 
 // fleetWorkers share the stage's slots, so that one of them can fail.

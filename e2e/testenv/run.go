@@ -24,6 +24,15 @@ func Size[T any](sample, full T) T {
 	return sample
 }
 
+// Seeds is like [Size] for the seeds of a generated test, but a [Brief] full run gets brief. Use it
+// only if each seed passes or fails by itself: a threshold over all seeds needs its whole sample.
+func Seeds[T any](sample, brief, full T) T {
+	if Brief() {
+		return Size(sample, brief)
+	}
+	return Size(sample, full)
+}
+
 // Named reports whether tests were selected with -run. A selected test should run even if it is not
 // in the sample.
 func Named() bool { return flag.Lookup("test.run").Value.String() != "" }

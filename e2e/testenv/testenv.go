@@ -13,6 +13,10 @@ const FullVariable = "FAIRLEAD_FULL"
 // Full reports whether long tests should run in full, as in CI, instead of on a sample.
 func Full() bool { return os.Getenv(FullVariable) != "" }
 
+// Brief reports whether generated tests should try fewer seeds. .ci/run asks for that, unless it is
+// given --thorough.
+func Brief() bool { return os.Getenv("FAIRLEAD_BRIEF") != "" }
+
 var rewrite = flag.Bool("rewrite", false,
 	"rewrite golden files; those of stored formats are only added to, never changed")
 

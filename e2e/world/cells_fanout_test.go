@@ -24,7 +24,7 @@ func TestCellsReturnAClassItsShareDuringAFanOut(t *testing.T) {
 	t.Parallel()
 	classes := [2]pb.Class{pb.Class_CLASS_BATCH, pb.Class_CLASS_INTERACTIVE}
 
-	for seed := range testenv.Size[uint64](1, 16) {
+	for seed := range testenv.Seeds[uint64](1, 8, 16) {
 		random := rand.New(rand.NewPCG(seed, 7))
 		f := fanOut{
 			borrower: classes[seed%2], owner: classes[1-seed%2],

@@ -31,9 +31,11 @@ var (
 )
 
 const (
-	sampleSeeds = "1,3"
-	raceSeeds   = "1-12"
-	fixedSeeds  = "1-100" // the release workflow runs coverageSeedsMin
+	sampleSeeds    = "1,3"
+	briefRaceSeeds = "1-3"
+	raceSeeds      = "1-12"
+	briefSeeds     = "1-30"
+	fixedSeeds     = "1-100" // the release workflow runs coverageSeedsMin
 	// coverageSeedsMin is the number of seeds from which every generator must have succeeded.
 	coverageSeedsMin = 300
 	shrinkTriesMax   = 150
@@ -68,7 +70,9 @@ func TestWorld(t *testing.T) {
 	case *seedsFlag != "":
 		seeds = *seedsFlag
 	case testenv.Full():
-		seeds = fixedSeeds
+		seeds = testenv.Seeds(sampleSeeds, briefSeeds, fixedSeeds)
+	case raceEnabled && testenv.Brief():
+		seeds = briefRaceSeeds
 	case raceEnabled:
 		seeds = raceSeeds
 	}

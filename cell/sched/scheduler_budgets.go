@@ -153,7 +153,7 @@ func (bs Budgets) Backlog(id cell.BudgetID) (used, jobs int64) {
 	if b == nil {
 		return 0, 0
 	}
-	if b.attribution(bs.s.now) == toBudget || !b.shared() {
+	if b.exhausted || b.tight(bs.s.now) || !b.shared() {
 		jobs = b.jobs
 	}
 	return b.meter.Used(), jobs

@@ -12,13 +12,16 @@ import (
 // Suppose that 8 slots run jobs of 2 s under a limit of 10/s. The budget delays some start in every
 // second, but most of it goes unused, so it is ample. A limit of 3/s is used in full, and is the
 // bottleneck even if other jobs fill the remaining slots.
+//
+// Only a paced rate can be ample. A concurrency limit has free units between two jobs and beside a
+// flood, even when it is the bottleneck.
 
 const (
 	// slackMax is how long an ample budget must be used in full to become the bottleneck again.
 	// It outlasts the brief shortages of a cell's share, which the control plane corrects.
 	slackMax = 4 * time.Second
-	// slackGain makes a budget ample if more than a sixth of it goes unused.
-	slackGain = 5
+	// slackGain makes a budget ample if more than a third of it goes unused.
+	slackGain = 2
 )
 
 // attribution says how much of a queue's wait is attributed to the budget that it uses.
@@ -41,18 +44,19 @@ type budgetSlack struct {
 }
 
 // measureSlack counts the time since the last review. Each new backlog begins as the budget's.
-func (b *localBudget) measureSlack(now cell.Instant) {
-	s := &b.slack
+func (ws *waitStats) measureSlack(b *localBudget) {
+	s, now, anyClaim := &b.slack, ws.now, b.claimWithout(attributions)
 
 	// The pace saves up a little capacity, so a budget can be fully used without being exhausted.
-	spareFrom := min(now, max(s.at, b.meter.PacedUntil()))
-	if b.exhausted || b.gatherer != nil {
+	// Capacity is spare only if a lack of slots has left it unused.
+	spareFrom := min(now, max(s.at, b.meter.SpareFrom(), b.due()))
+	if b.exhausted || b.gatherer != nil || anyClaim == nil || ws.hasIdleSlot(anyClaim.queue) {
 		spareFrom = now
 	}
 
 	s.level = max(0, s.level-spareFrom.Sub(s.at))
 	s.level = min(slackMax, s.level+slackGain*min(slackMax, now.Sub(spareFrom)))
-	if b.jobs == 0 {
+	if anyClaim == nil {
 		s.level = 0
 	}
 	s.at, s.ample = now, s.level == slackMax || (s.ample && s.level > 0)
@@ -70,5 +74,5 @@ func (b *localBudget) attribution(now cell.Instant) attribution {
 
 // hasIdleSlot reports whether a slot is free that could run a queue's jobs.
 func (ws *waitStats) hasIdleSlot(q *queue) bool {
-	return q.shared != nil && ws.partOf(q.shared.pool) == cell.WaitUnasked
+	return q.shared != nil && !ws.workersFull(q.shared.pool)
 }

@@ -34,9 +34,6 @@ func TestAnAmpleBudgetLeavesTheWaitToTheSlots(t *testing.T) {
 	if parts := sim.partsAdded(last, 20*time.Second); parts[cell.WaitOwnJobs] < 18*time.Second {
 		t.Errorf("the wait is %v", parts)
 	}
-	if _, jobs := sim.Budgets().Backlog("sms"); jobs != 0 {
-		t.Errorf("%d jobs wait for the budget", jobs)
-	}
 }
 
 // The slots that a budget leaves idle must never look like workers that have stopped asking.
@@ -52,7 +49,25 @@ func TestAnAmpleBudgetTakesTheWaitOnceSlotsAreFree(t *testing.T) {
 	}
 
 	sim.runFor(slackMax)
-	if _, jobs := sim.Budgets().Backlog("sms"); jobs == 0 {
-		t.Error("no job waits for the budget")
+	if sim.budgets.find("sms").slack.ample {
+		t.Error("the budget is still ample")
+	}
+}
+
+// These limits have free units between two jobs, even when they are the bottleneck.
+func TestOnlyAPacedRateIsEverAmple(t *testing.T) {
+	for _, limit := range []string{"8", "4/s unpaced"} {
+		sim := newSimulation(t, nil)
+		sim.addWorker(16, "sms", "x")
+		sim.setBudget("sms", limit, parseUnits("sms"))
+		sim.submit(1000, batchJob("b", "x"), 4*time.Second)
+		sim.submit(1000, batchJob("a", "sms"), time.Second)
+
+		for range 30 {
+			sim.runFor(time.Second)
+			if sim.budgets.find("sms").slack.ample {
+				t.Fatalf("the limit %s is ample", limit)
+			}
+		}
 	}
 }

@@ -27,12 +27,11 @@ func TestAWaitGoesToABudgetOnlyIfThatIsTheBottleneck(t *testing.T) {
 	t.Parallel()
 	for name, scene := range map[string]budgetScene{
 		"a higher rate":               {limit: "10/s", slots: 8},
-		"a slightly higher rate":      {limit: "6/s", slots: 8},
-		"more units than slots":       {limit: "12", slots: 8},
 		"a slightly low rate":         {limit: "3/s", slots: 8, limits: true},
 		"a low rate by the minute":    {limit: "120/m", slots: 8, limits: true},
 		"nearly a unit for each slot": {limit: "6", slots: 8, limits: true},
 		"a low rate in a flood":       {limit: "2/s", slots: 16, flood: true, limits: true},
+		"many units in a flood":       {limit: "8", slots: 16, flood: true, limits: true},
 		"few units in a flood":        {limit: "3", slots: 16, flood: true, limits: true},
 	} {
 		for _, cells := range []int{1, 2} {

@@ -37,6 +37,7 @@ const (
 type Worker struct {
 	Session, Name string
 	Slots         int64
+	Operations    []cell.Operation // never modified
 	// SilentSince is the last contact with a silent worker, and 0 for any other.
 	SilentSince cell.Instant
 }
@@ -100,6 +101,13 @@ func (r *Roster) Events(now cell.Instant) []Event {
 		age := now.Sub(e.At)
 		if e.At != 0 && (age <= Window || (e.Change == Joined && age <= Window+DrainMax)) {
 			events = append(events, *e)
+		}
+	}
+
+	// The replacement of a worker that went this early would seem to have been there all along.
+	for i, e := range events {
+		if e.Change != Joined && e.At.Sub(r.began) < settleTime {
+			events[i].Slots = 0
 		}
 	}
 

@@ -78,3 +78,25 @@ func TestTheLastMinuteShowsAnOutageAndItsEnd(t *testing.T) {
 		t.Errorf("after the outage: %+v", c)
 	}
 }
+
+// A replacement that joins while the roster settles has no event, so nothing would offset the slots.
+func TestAWorkerThatGoesAsALeaderBeginsLosesNoSlots(t *testing.T) {
+	began := cell.InstantOf(time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC))
+	lastSecond := map[string]int{"early": 5, "late": 20}
+
+	var r Roster
+	for second := range 30 {
+		r.Observe(began.Add(time.Duration(second)*time.Second), func(yield func(Worker) bool) {
+			for name, last := range lastSecond {
+				if second <= last {
+					yield(Worker{Session: name, Slots: 4})
+				}
+			}
+		})
+	}
+
+	events := r.Events(began.Add(30 * time.Second))
+	if len(events) != 2 || events[0].Slots != 4 || events[1].Slots != 0 {
+		t.Errorf("the events are %v", events)
+	}
+}

@@ -95,6 +95,7 @@ func (q *Query) OperationSlots(
 type Presence struct {
 	Session, Name string
 	Slots         int64
+	Operations    []cell.Operation // sorted
 	// SilentSince is the last contact with a silent worker, and 0 for any other.
 	SilentSince cell.Instant
 }
@@ -103,7 +104,10 @@ type Presence struct {
 func (q *Query) Present(now cell.Instant) iter.Seq[Presence] {
 	return func(yield func(Presence) bool) {
 		for s := range q.platformSessions(now) {
-			p := Presence{Session: s.id.Name, Name: s.worker, Slots: cmp.Or(s.listed, s.slots)}
+			p := Presence{
+				Session: s.id.Name, Name: s.worker,
+				Slots: cmp.Or(s.listed, s.slots), Operations: s.operations,
+			}
 			if len(s.leases) > len(s.withheld) && s.silent(now) {
 				p.SilentSince = s.seen
 			}

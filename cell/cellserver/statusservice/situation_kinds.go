@@ -24,15 +24,25 @@ type workerKind struct {
 	offerSets  uint64
 }
 
-// addToKind counts a worker in its kind. Shared workers are only listed, since other cells have
-// them too.
-func (w *connectedWorkers) addToKind(session *leader.SessionInfo, slots int64) {
-	// Exclusions sort first. They come and go while a worker runs, so they make no new kind.
-	operations := session.Operations
+// withoutExclusions drops the exclusions, which sort first. They come and go while a worker runs, so
+// they make no new kind.
+func withoutExclusions(operations []cell.Operation) []cell.Operation {
 	for len(operations) > 0 && operations[0].IsExclusion() {
 		operations = operations[1:]
 	}
+	return operations
+}
 
+// kindID identifies the workers that offer some sorted operations, in every cell.
+func kindID(operations []cell.Operation) string {
+	digest := sha256.Sum256(fmt.Appendf(nil, "%q", withoutExclusions(operations)))
+	return fmt.Sprintf("%x", digest[:8])
+}
+
+// addToKind counts a worker in its kind. Shared workers are only listed, since other cells have
+// them too.
+func (w *connectedWorkers) addToKind(session *leader.SessionInfo, slots int64) {
+	operations := withoutExclusions(session.Operations)
 	i := slices.IndexFunc(w.kinds, func(k workerKind) bool { return slices.Equal(k.operations, operations) })
 	if i < 0 {
 		i, w.kinds = len(w.kinds), append(w.kinds, workerKind{&pb.WorkerKind{}, operations, 0})
@@ -61,8 +71,7 @@ func describeKinds(
 	}
 
 	return wire.Each(kinds, func(k workerKind) *pb.WorkerKind {
-		digest := sha256.Sum256(fmt.Appendf(nil, "%q", k.operations))
-		k.Id, k.Held = fmt.Sprintf("%x", digest[:8]), held.In(k.offerSets)
+		k.Id, k.Held = kindID(k.operations), held.In(k.offerSets)
 
 		// The rarest operations tell a kind from a similar one, as during a deploy.
 		names := slices.SortedStableFunc(slices.Values(k.operations), func(a, b cell.Operation) int {

@@ -89,7 +89,7 @@ func (r *roster) events(now cell.Instant, l *leader.Leader) (all []*pb.WorkerEve
 
 	for _, e := range r.Events(now) {
 		all = append(all, &pb.WorkerEvent{
-			Session: e.Session, Worker: e.Name, Slots: e.Slots,
+			Session: e.Session, Worker: e.Name, Slots: e.Slots, Kind: kindID(e.Operations),
 			Change: string(e.Change), Time: wire.Time(e.At), JoinTime: wire.Time(e.First),
 		})
 	}

@@ -177,7 +177,7 @@ func fallText(w *pb.WorkerSummary, lost int64) string {
 		display.Count(w.Slots, "slot", "slots"), display.Number(w.Slots+lost))
 }
 
-// addMissingWorkers adds a fall in the slots, which is as urgent as the jobs that wait for one.
+// addMissingWorkers adds a fall in the slots, which is as urgent as the jobs that could use them.
 // Without such jobs or a silent worker it is no condition, because autoscalers remove workers.
 func (c *conditions) addMissingWorkers() {
 	all := mergeEvents(c.cells)
@@ -185,7 +185,8 @@ func (c *conditions) addMissingWorkers() {
 
 	matters := problem.HasSilent(all)
 	for _, other := range c.all {
-		if other.GetObstacle().GetReason() == problem.SlotsReason {
+		o := other.GetObstacle()
+		if o.GetReason() == problem.SlotsReason && c.mayHaveRun(all, o.Name) {
 			p.Severity, matters = max(p.Severity, other.Severity), true
 		}
 	}
@@ -226,4 +227,15 @@ func (c *conditions) mergeDeaths() {
 		"and lost %s.", display.Count(p.Count, "time", "times"),
 		display.Count(p.Total, "attempt", "attempts"))
 	c.all = append(c.all, p)
+}
+
+// mayHaveRun reports whether a worker that is gone may have offered an operation. The empty name
+// stands for any operation.
+func (c *conditions) mayHaveRun(events []*pb.WorkerEvent, operation string) bool {
+	w := c.overview.Workers
+	return slices.ContainsFunc(events, func(e *pb.WorkerEvent) bool {
+		kind := slices.IndexFunc(w.Kinds, func(k *pb.WorkerKind) bool { return k.Id == e.Kind })
+		return health.Change(e.Change) != health.Joined &&
+			(operation == "" || kind < 0 || mayOffer(w, w.Kinds[kind], operation))
+	})
 }

@@ -100,3 +100,21 @@ func TestOnlyAnUnknownOperationMayBeMisspelled(t *testing.T) {
 		}
 	}
 }
+
+// Each kind of worker may have its own autoscaler.
+func TestAScaleDownLeadsOnlyIfItsKindIsAwaited(t *testing.T) {
+	for kind, leads := range map[string]bool{"mail": false, "report": true, "retired": true} {
+		s := sharingCell("a").late(problem.Critical, problem.SlotsReason, "report").event("w", "left", 25)
+		s.WorkerEvents[0].Kind = kind
+		for _, op := range []string{"mail", "report"} {
+			s.WorkerKinds = append(s.WorkerKinds, &pb.WorkerKind{
+				Id: op, Operations: []string{op}, OperationsTotal: 1, Workers: 1, Slots: 8,
+			})
+		}
+
+		p := find(overviewOf(s).Conditions, problem.LostWorkers, problem.MissingWorkers)
+		if (p != nil) != leads {
+			t.Errorf("a worker of the kind %s has left, and the condition is %v", kind, p)
+		}
+	}
+}

@@ -669,12 +669,15 @@ type WorkerEvent struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Session string                 `protobuf:"bytes,1,opt,name=session,proto3" json:"session,omitempty"`
 	Worker  string                 `protobuf:"bytes,2,opt,name=worker,proto3" json:"worker,omitempty"`
-	Slots   int64                  `protobuf:"varint,3,opt,name=slots,proto3" json:"slots,omitempty"`
+	// 0 if the worker went as the cell's leader took over, which cannot tell whether it was replaced.
+	Slots int64 `protobuf:"varint,3,opt,name=slots,proto3" json:"slots,omitempty"`
 	// One of joined, left and silent. A silent worker stopped reporting while it held jobs.
 	Change string                 `protobuf:"bytes,4,opt,name=change,proto3" json:"change,omitempty"`
 	Time   *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=time,proto3" json:"time,omitempty"`
 	// When the cell's leader first saw the worker.
-	JoinTime      *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=join_time,json=joinTime,proto3" json:"join_time,omitempty"`
+	JoinTime *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=join_time,json=joinTime,proto3" json:"join_time,omitempty"`
+	// The id of the worker's kind.
+	Kind          string `protobuf:"bytes,7,opt,name=kind,proto3" json:"kind,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -749,6 +752,13 @@ func (x *WorkerEvent) GetJoinTime() *timestamppb.Timestamp {
 		return x.JoinTime
 	}
 	return nil
+}
+
+func (x *WorkerEvent) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
 }
 
 // TenantQuery selects a page of tenants with their current load.
@@ -2828,14 +2838,15 @@ const file_fairlead_v1_incident_proto_rawDesc = "" +
 	"\awaiting\x18\b \x01(\x03R\awaiting\x12'\n" +
 	"\x0fshared_sessions\x18\t \x03(\tR\x0esharedSessions\x12\x12\n" +
 	"\x04name\x18\n" +
-	" \x01(\tR\x04name\"\xd6\x01\n" +
+	" \x01(\tR\x04name\"\xea\x01\n" +
 	"\vWorkerEvent\x12\x18\n" +
 	"\asession\x18\x01 \x01(\tR\asession\x12\x16\n" +
 	"\x06worker\x18\x02 \x01(\tR\x06worker\x12\x14\n" +
 	"\x05slots\x18\x03 \x01(\x03R\x05slots\x12\x16\n" +
 	"\x06change\x18\x04 \x01(\tR\x06change\x12.\n" +
 	"\x04time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x127\n" +
-	"\tjoin_time\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\bjoinTime\"\x85\x01\n" +
+	"\tjoin_time\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\bjoinTime\x12\x12\n" +
+	"\x04kind\x18\a \x01(\tR\x04kind\"\x85\x01\n" +
 	"\vTenantQuery\x12\x14\n" +
 	"\x05order\x18\x01 \x01(\tR\x05order\x12\x12\n" +
 	"\x04plan\x18\x02 \x01(\tR\x04plan\x12\x10\n" +

@@ -56,7 +56,8 @@ func (comp *comparer) findEveryday() {
 	}
 }
 
-// harm compares the lanes outside the incident with and without a mitigation.
+// harm compares the lanes outside the incident with and without a mitigation. More workers take
+// nothing from anybody, so the few late jobs that they add by chance are only their price.
 func (comp *comparer) harm(r *Remedy) Harm {
 	base := comp.Nothing
 	restrains := len(r.Policies) > 0 && r.Policies[0].Tenant == comp.Neighbour
@@ -67,7 +68,7 @@ func (comp *comparer) harm(r *Remedy) Harm {
 		return DelaysEveryday
 	case restrains && (comp.unforeseen || r.everydayWaits):
 		return Uncounted
-	case r.LateOthers-base.LateOthers > max(0, base.Late-r.Late)/10:
+	case len(r.Policies) > 0 && r.LateOthers-base.LateOthers > max(0, base.Late-r.Late)/10:
 		return DelaysOthers
 	}
 	return Harmless

@@ -9,6 +9,7 @@ import (
 	"github.com/fairlead/fairlead/cell/cause"
 	"github.com/fairlead/fairlead/cell/history/flight"
 	"github.com/fairlead/fairlead/cell/history/scene"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // importing forecasts a cell of 16 slots, all held by hooli's import, in which acme's jobs wait.
@@ -108,5 +109,19 @@ func TestABacklogThatDrainsDoesNotMultiplyTheFleet(t *testing.T) {
 	x, kinds := compare(t, r.finish(cause.Diagnosis{Cause: cause.Fault}))
 	if more := kinds[Workers].Workers; more > x.Present {
 		t.Errorf("%d more workers are offered for a fleet of %d", more, x.Present)
+	}
+}
+
+// A trial with more workers takes another course, in which a few other jobs may happen to be late.
+func TestOnlyAPolicyCanHarmOtherTenants(t *testing.T) {
+	comp := &comparer{Case: &Case{}, Comparison: Comparison{Nothing: &Remedy{}}}
+	r := &Remedy{Kind: Workers, Outcome: Outcome{LateOthers: 8}}
+	if harm := comp.harm(r); harm != Harmless {
+		t.Errorf("more workers do the harm %d", harm)
+	}
+
+	r.Kind, r.Policies = Weight, []tenancy.TenantPolicy{{Tenant: "acme"}}
+	if harm := comp.harm(r); harm != DelaysOthers {
+		t.Errorf("a weight does the harm %d", harm)
 	}
 }

@@ -36,7 +36,7 @@ func (q *Query) sampleLimited() (list []measure.LimitedOperation) {
 // limitedMessage explains why a job waits for an operation's limit. It has no figures of other
 // tenants, because the job's owner can read it.
 func limitedMessage(j *engine.Job, op sched.LimitedOperation) string {
-	why := "many tenants have submitted far more of its jobs than usual"
+	why := "it has a backlog for many tenants"
 	if op.Hangs {
 		why = "its jobs seem to run far longer than usual for several tenants"
 	}

@@ -122,6 +122,17 @@ func (r *Round) addSlowdowns(l *cause.Lane, operations []OperationJobs) {
 	}
 }
 
+// runsAlone reports whether an operation's workers have run no other.
+func (r *Round) runsAlone(operation cell.Operation) bool {
+	own := r.c.offersOf(operation)
+	for name := range r.usualLoads { // order-free: any one suffices
+		if name != operation && r.c.offersOf(name)&own != 0 {
+			return false
+		}
+	}
+	return own != 0
+}
+
 // usualLoad returns the slots that the operations of a pool's lanes usually keep busy. Only a
 // slowdown needs it. It includes their healthy work in other pools, because an operation with
 // workers of its own would otherwise always be most of the work.

@@ -37,6 +37,7 @@ func TestAFloodAdvisesWorkersOnlyIfTheyCouldHelp(t *testing.T) {
 		"its kind is not listed":  {unlisted, false},
 		"idle workers":            {flood(3), false},
 		"its attempts fail":       {flood(12).failures("sync", 50, 60, 2), false},
+		"its jobs are slow":       {flood(12).problem(problem.OperationHangs, problem.Warning, "sync"), false},
 		"its provider throttles":  {flood(12).problem(problem.Throttled, problem.Warning, "sync"), false},
 	} {
 		p := find(overviewOf(c.cell).Conditions, problem.OperationFloods, "sync")

@@ -54,7 +54,7 @@ func (c *conditions) addSlowdowns(slow []*pb.Problem) {
 			seen.Name, display.Plural(seen.Tenants, "tenant"))
 		seen.Detail = problem.Subject(seen).Detail
 		seen.Advice = "Check its handler, its last deploy and the services that it calls. " +
-			"A pause or a concurrency budget keeps it from taking further slots."
+			"If other operations need its workers, pause it or give it a concurrency budget."
 		seen.Command = display.Command("explain operation", seen.Name)
 		c.all = append(c.all, seen)
 	}

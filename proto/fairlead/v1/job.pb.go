@@ -393,7 +393,7 @@ const (
 	WaitReason_WAIT_REASON_SIDELINED WaitReason = 19
 	// Its operation is limited, because its jobs have stopped finishing for several tenants.
 	WaitReason_WAIT_REASON_OPERATION_HANGS WaitReason = 20
-	// Its operation is limited, because many tenants have submitted far more of its jobs than usual.
+	// Its operation is limited, because it has a backlog for many tenants.
 	WaitReason_WAIT_REASON_OPERATION_FLOODS WaitReason = 21
 	// Jobs or job batches that it depends on have not finished.
 	WaitReason_WAIT_REASON_AFTER WaitReason = 50

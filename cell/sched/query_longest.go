@@ -54,11 +54,13 @@ func (qy Query) LateHeads(id cell.Lane, target time.Duration) (late []Head) {
 			continue
 		}
 
+		isLongest := j.ID == longest
+		j = j.group.longestWaiting((headsSeen + len(heads) - 1) / len(heads))
 		head := Head{
 			Job: j.ID, Jobs: sizeOf(j), Waited: qy.s.now.Sub(j.waitStart()),
 			queue: j.group.queue, key: j.group.keys.full(),
 		}
-		if head.Waited <= target && j.ID != longest {
+		if head.Waited <= target && !isLongest {
 			continue
 		}
 

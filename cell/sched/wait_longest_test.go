@@ -42,6 +42,15 @@ func TestRetriesDoNotHideTheLongestWait(t *testing.T) {
 	}
 }
 
+// The backlog would otherwise be counted with the late jobs of another operation.
+func TestRetriesDoNotHideALateQueue(t *testing.T) {
+	d := newRetriedBacklog(t, 40, 3)
+	late := d.Query().LateHeads(laneOf("a"), 5*time.Second)
+	if len(late) != 1 || late[0].Waited != time.Minute || late[0].Jobs != 43 {
+		t.Errorf("the late heads are %+v", late)
+	}
+}
+
 func BenchmarkLongestWait(b *testing.B) {
 	for _, backlog := range []int{10, 100_000} {
 		qy := newRetriedBacklog(b, backlog, backlog/100).Query()

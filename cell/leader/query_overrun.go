@@ -22,7 +22,7 @@ func (q *Query) Overruns(now cell.Instant) map[cell.TenantID]Overrun {
 	found, all := map[cell.TenantID]Overrun{}, q.leases.heap
 	for _, le := range all[:min(len(all), leasesSeen)] {
 		ran := le.runningFor()
-		if ran < overrunMin || !le.usesSlot() || le.session.silent(now) {
+		if ran < overrunMin || !le.usesSlot() || le.session.stalled(now) {
 			continue
 		}
 

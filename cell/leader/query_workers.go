@@ -25,6 +25,7 @@ type SessionInfo struct {
 	Seen       cell.Instant
 	Gone       bool // it has no leases and has stopped polling
 	Silent     bool // it has leases, and has stopped reporting on them
+	Unheard    bool // an earlier leader gave it leases, and it is overdue with this one
 	Foreign    bool // it serves another cell, and only finishes jobs that have moved here
 	Floating   bool
 	Shared     bool
@@ -46,6 +47,7 @@ func (q *Query) Sessions() []SessionInfo {
 			Floating: s.floating, Shared: s.shared(), SlowedFor: q.slowedOperations(s),
 			Listed:   s.listed,
 			Silent:   owesReports && s.silent(q.core.last),
+			Unheard:  !s.polled && s.stalled(q.core.last),
 			Foreign:  s.pulse.followsMove && !s.polled,
 			Activity: q.core.measures.WorkerActivity(s.workerID()),
 		})

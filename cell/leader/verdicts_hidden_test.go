@@ -278,3 +278,22 @@ func TestAFailoverDoesNotTakeOverAMisspelledOperation(t *testing.T) {
 		}
 	}
 }
+
+// A new leader inherits the leases of a dead worker, which never calls it.
+func TestAWorkerThatDiedBeforeAFailoverIsNotConnected(t *testing.T) {
+	s := newFewTenants(t, 1, 3)
+	dead := s.workers[0]
+	dead.kill()
+	s.failOver(cell.Level15)
+	s.pass(10 * time.Second)
+
+	var unheard []SessionID
+	for _, session := range s.lead.Query().Sessions() {
+		if session.Unheard {
+			unheard = append(unheard, session.ID)
+		}
+	}
+	if !slices.Equal(unheard, []SessionID{dead.id}) {
+		t.Errorf("%v has died, and %v are unheard", dead.id, unheard)
+	}
+}

@@ -32,13 +32,14 @@ func countWorkers(sessions []leader.SessionInfo) connectedWorkers {
 	workers := connectedWorkers{shared: map[string]int64{}}
 	for _, session := range sessions {
 		tenantsOwn := session.ID.Tenant != "" // it has none of the cell's slots
-		if session.Silent && !tenantsOwn {
+		silent := session.Silent || session.Unheard
+		if silent && !tenantsOwn {
 			workers.stranded += session.Running
 			if session.Shared {
 				workers.silentShared = append(workers.silentShared, session.ID.Name)
 			}
 		}
-		if session.Gone || session.Silent || session.Foreign {
+		if session.Gone || silent || session.Foreign {
 			continue
 		}
 

@@ -52,6 +52,7 @@ func TestOnlyConnectedPlatformWorkersFormKinds(t *testing.T) {
 		{Slots: 4, Running: 2, Operations: cell.OfferWithout([]cell.Operation{"mail.*"}, []cell.Operation{"mail.a"})},
 		{Slots: 4, Operations: other, Gone: true},
 		{Slots: 4, Operations: other, Silent: true},
+		{Slots: 4, Unheard: true},
 		{Slots: 4, Operations: other, ID: leader.SessionID{Tenant: "acme"}},
 	})
 

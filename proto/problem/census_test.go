@@ -13,6 +13,7 @@ func TestCensusLeavesAdviceToIncidents(t *testing.T) {
 	for reason, advises := range map[cause.Reason]bool{
 		cause.Fault: false, cause.FaultyWorker: false, cause.NoWorker: false, cause.Move: false,
 		cause.WorkersLost: false, cause.TooFewWorkers: false, cause.OperationHangs: false,
+		cause.Paused: false, cause.OperationPaused: false,
 		cause.OwnVolume: true, cause.StartRate: true,
 	} {
 		groups := []*pb.TenantGroup{{Reason: reason.String(), Tenants: 3}}

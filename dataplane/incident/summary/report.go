@@ -132,7 +132,7 @@ func periodText(now time.Time, r *pb.GetIncidentResponse) string {
 func NoIncident(o *pb.GetOverviewResponse, from, to cell.Instant) *pb.GetIncidentResponse {
 	v := &pb.Verdict{
 		State: Kept, Headline: "No incident of late jobs is on record.",
-		Lead: "No tenant missed its SLO, except because of its own backlog, a limit or a pause.",
+		Lead: "No tenant missed its SLO, except because of its own jobs, a limit or a pause.",
 	}
 	r := &pb.GetIncidentResponse{From: stamp(from), To: stamp(to), Verdict: v}
 	v.Mark = "No incident " + periodText(o.Time.AsTime(), r)

@@ -2,6 +2,7 @@ package remedy
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"time"
 
@@ -57,7 +58,6 @@ func newComparer(c *Case) *comparer {
 		comp.unify()
 	}
 
-	comp.findAdded()
 	comp.findGrain()
 	comp.findEveryday()
 	return comp
@@ -95,14 +95,44 @@ func (comp *comparer) unify() {
 	comp.fleets, comp.uniform = []scene.Workers{all}, true
 }
 
-// findAdded chooses the offer of added workers: preferably an operation that nobody offers, and
-// otherwise the most common one of the most affected lane.
-func (comp *comparer) findAdded() {
-	jobs := comp.streamJobs
+// candidates returns a stream of the most affected lane for each fleet that may be short of
+// workers. An operation that nobody offers comes first, and then the one with the most late jobs.
+func (comp *comparer) candidates() (found []*replay.Stream) {
+	jobs, streams := comp.streamJobs, slices.Clone(comp.Affected[0].Streams())
 	unserved := func(s *replay.Stream) int64 { return -int64(min(0, comp.fleetOf(s))) * jobs[s] }
-	s := slices.MaxFunc(comp.Affected[0].Streams(), func(a, b *replay.Stream) int {
-		return cmp.Or(cmp.Compare(unserved(a), unserved(b)), cmp.Compare(jobs[a], jobs[b]))
+	slices.SortStableFunc(streams, func(a, b *replay.Stream) int {
+		return cmp.Or(cmp.Compare(unserved(b), unserved(a)), cmp.Compare(b.Late, a.Late),
+			cmp.Compare(jobs[b], jobs[a]))
 	})
+
+	for _, s := range streams {
+		same := func(other *replay.Stream) bool { return comp.fleetOf(other) == comp.fleetOf(s) }
+		if len(found) == 0 || (s.Late > 0 && !slices.ContainsFunc(found, same)) {
+			found = append(found, s)
+		}
+	}
+	if comp.fleetOf(found[0]) < 0 {
+		return found[:1]
+	}
+	return found[:min(len(found), candidatesMax)]
+}
+
+// findAdded chooses the fleet that helps most when it is doubled. The count of late jobs cannot
+// decide, because jobs may wait for something else than a slot, such as a budget.
+func (comp *comparer) findAdded(candidates []*replay.Stream) {
+	best, least := candidates[0], math.Inf(1)
+	for i := 0; len(candidates) > 1 && i < len(candidates) && comp.err == nil; i++ {
+		comp.addTo(candidates[i])
+		r := &Remedy{Kind: Workers, Workers: max(1, comp.Present)}
+		if comp.err = comp.try(r); r.Overdue+slack*comp.Nothing.Overdue < least {
+			best, least = candidates[i], r.Overdue
+		}
+	}
+	comp.addTo(best)
+}
+
+// addTo gives added workers the offer of the fleet that runs a stream.
+func (comp *comparer) addTo(s *replay.Stream) {
 	comp.added, comp.Operation = comp.fleetOf(s), s.Operation
 
 	if comp.added < 0 {

@@ -52,13 +52,13 @@ type Stream struct {
 	Started   bool          // some job has started
 	Familiar  bool          // some job finished before the period
 	Patience  time.Duration // from ready to its deadline; 0 unless all jobs have one
+	Late      int64         // jobs that started late or are overdue
 
 	number    int
 	described bool
 	arrived   cell.Instant  // arrival of the last job
 	ran, cost cell.Estimate // ran is in microseconds
 	withdrawn int64         // jobs that ended while they waited
-	late      int64         // jobs that started late or are overdue
 	until     cell.Instant
 }
 
@@ -212,7 +212,7 @@ func (d *Digest) start(s *Stream, e *flight.Event) {
 
 	before := s.Lane.Late
 	d.waited(s.Lane, ready, e.At, 1)
-	s.late += s.Lane.Late - before
+	s.Late += s.Lane.Late - before
 }
 
 func (d *Digest) end(s *Stream, e *flight.Event) {

@@ -20,7 +20,7 @@ func (d *Digest) findWorkers(batches []Batch) {
 	d.workers = d.scene.Workers[:min(len(d.scene.Workers), 64)]
 	for _, l := range d.Lanes {
 		main := slices.MaxFunc(l.streams, func(a, b *Stream) int {
-			return cmp.Or(cmp.Compare(a.late, b.late), cmp.Compare(asked[a], asked[b]))
+			return cmp.Or(cmp.Compare(a.Late, b.Late), cmp.Compare(asked[a], asked[b]))
 		})
 		for i, w := range d.workers {
 			if cell.Offers(w.Operations, main.Operation) {

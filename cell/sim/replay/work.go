@@ -80,7 +80,7 @@ func (d *Digest) Finish() *Work {
 	for _, s := range d.order {
 		before := s.Lane.Late
 		d.finishWaiting(s, waiting[s])
-		s.late += s.Lane.Late - before
+		s.Late += s.Lane.Late - before
 	}
 
 	if len(d.slots) == 0 {

@@ -66,12 +66,10 @@ func (r *SceneReader) worker(s *session) {
 	// A replay has only this cell's jobs, so it gets none of the slots that other cells hold.
 	away := max(0, min(r.query.awayIn(1<<s.offer)-r.away[s.offer], s.freeLeases(false)))
 	r.away[s.offer] += away
-	if away == 0 || away < s.slots {
-		r.Scene.AddWorkers(scene.Workers{
-			Operations: slices.Clone(s.operations), Group: s.group, Classes: s.classes,
-			Count: 1, Slots: s.slots - away,
-		})
-	}
+	r.Scene.AddWorkers(scene.Workers{
+		Operations: slices.Clone(s.operations), Group: s.group, Classes: s.classes,
+		Count: 1, Slots: s.slots - away, Away: away,
+	})
 
 	for _, le := range s.leases {
 		if j := r.query.core.state.Job(le.job); j != nil && le.began != 0 {

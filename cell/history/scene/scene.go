@@ -42,6 +42,8 @@ type Workers struct {
 	Group        cell.WorkerGroup
 	Classes      [2]bool
 	Count, Slots int64
+	// Away counts their other slots, which run the jobs of other cells.
+	Away int64
 }
 
 // Jobs are some jobs of one lane and operation.
@@ -93,7 +95,7 @@ func (s *Scene) AddWorkers(w Workers) {
 	for i := range s.Workers {
 		x := &s.Workers[i]
 		if x.Group == w.Group && x.Classes == w.Classes && slices.Equal(x.Operations, w.Operations) {
-			x.Count, x.Slots = x.Count+w.Count, x.Slots+w.Slots
+			x.Count, x.Slots, x.Away = x.Count+w.Count, x.Slots+w.Slots, x.Away+w.Away
 			return
 		}
 	}

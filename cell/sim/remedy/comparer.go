@@ -53,7 +53,10 @@ func newComparer(c *Case) *comparer {
 		return cmp.Or(cmp.Compare(b.Slots, a.Slots), cmp.Compare(a.Group, b.Group),
 			slices.Compare(a.Operations, b.Operations))
 	})
-	gone := func(s *replay.Stream) bool { return s.Started && comp.fleetOf(s) < 0 }
+	gone := func(s *replay.Stream) bool {
+		i := comp.fleetOf(s)
+		return s.Started && (i < 0 || comp.fleets[i].Slots == 0)
+	}
 	if len(comp.fleets) == 0 || (!c.Work.Forecast && slices.ContainsFunc(c.Work.Streams, gone)) {
 		comp.unify()
 	}
@@ -77,7 +80,7 @@ func (comp *comparer) fleetOf(s *replay.Stream) int {
 func (comp *comparer) unify() {
 	all := scene.Workers{Classes: [2]bool{true, true}, Slots: max(1, comp.Scene.Slots())}
 	for _, w := range comp.fleets {
-		all.Count += w.Count
+		all.Count, all.Away = all.Count+w.Count, all.Away+w.Away
 	}
 
 	comp.names = map[cell.Operation]cell.Operation{}
@@ -146,8 +149,15 @@ func (comp *comparer) addTo(s *replay.Stream) {
 	w := comp.fleets[comp.added]
 	comp.Present, comp.SlotsEach = w.Count, slotsEachDefault
 	if w.Count > 0 {
-		comp.SlotsEach = max(1, w.Slots/w.Count)
+		comp.SlotsEach = max(1, (w.Slots+w.Away)/w.Count)
 	}
+}
+
+// slotsAdded returns the cell's part of a remedy's workers. Other cells are assumed to take as much
+// of the new slots as of the present ones, but to leave one of each worker.
+func (comp *comparer) slotsAdded(r *Remedy) int64 {
+	w, slots := &comp.fleets[comp.added], r.Workers*comp.SlotsEach
+	return max(r.Workers, slots-slots*w.Away/max(1, w.Slots+w.Away))
 }
 
 // findGrain groups short jobs if there are too many. A group stays far below the SLO, and short by

@@ -31,12 +31,13 @@ func forecastOf(t *testing.T, loads ...load) *Case {
 		s.AddWorkers(l.workers)
 
 		queue := scene.Jobs{Lane: batch("acme"), Operation: l.operation}
-		for i := range now / l.gap {
-			all := life("acme", int(i), i*l.gap, i*l.pace, i*l.pace+l.run)
+		for i := range int(now / l.gap) {
+			began := time.Duration(i) * l.pace
+			all := life("acme", i, time.Duration(i)*l.gap, began, began+l.run)
 			for j := range all {
 				all[j].Operation = l.operation
 			}
-			if i*l.pace+l.run > now {
+			if began+l.run > now {
 				all = all[:1]
 				if queue.Count++; queue.Count == 1 {
 					queue.Since = all[0].At
@@ -76,6 +77,22 @@ func TestAddedWorkersAreOfTheKindThatHelps(t *testing.T) {
 		if x.Operation != c.want || x.Present != 1 || !kinds[Workers].Helps {
 			t.Errorf("%s: %d workers of %s are present, and more have %+v",
 				name, x.Present, x.Operation, kinds[Workers])
+		}
+	}
+}
+
+// Three workers of four slots are shared with another cell, which would use new slots too.
+func TestACellGetsItsPartOfAddedWorkers(t *testing.T) {
+	const s = time.Second
+	for _, c := range []struct {
+		slots, more int64 // the cell's slots, and the workers that its load of 9 slots needs
+	}{{7, 3}, {5, 9}, {0, 9}} {
+		shared := scene.Workers{Count: 3, Slots: c.slots, Away: 12 - c.slots}
+		x, kinds := compare(t, forecastOf(t, load{"mail", shared, s, 9 * s, 2 * s}))
+		r := kinds[Workers]
+		if x.Present != 3 || x.SlotsEach != 4 || !r.Helps || r.Workers != c.more {
+			t.Errorf("with %d slots: %d workers of %d slots, and %d more (helps: %t)",
+				c.slots, x.Present, x.SlotsEach, r.Workers, r.Helps)
 		}
 	}
 }

@@ -75,7 +75,7 @@ func (t *trial) fill() {
 
 // frontSize returns the number of a queue's jobs that the scheduler holds at a time.
 func (t *trial) frontSize() int {
-	size := frontMin + frontPerSlot*(t.slotsMax+t.remedy.Workers*t.SlotsEach)
+	size := frontMin + frontPerSlot*(t.slotsMax+t.slotsAdded(t.remedy))
 	for ; size > frontMin; size /= 2 {
 		var total int64
 		for _, s := range t.Work.Streams {

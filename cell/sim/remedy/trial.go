@@ -150,7 +150,7 @@ func (t *trial) applyPolicies() error {
 
 // resize divides the cell's slots among the fleets, and adds the remedy's.
 func (t *trial) resize(slots int64) {
-	more, parts := t.remedy.Workers*t.SlotsEach, int64(0)
+	more, parts := t.slotsAdded(t.remedy), int64(0)
 	t.sched.Resize(slots+more, slots+more)
 	for _, w := range t.fleets {
 		parts += w.Slots

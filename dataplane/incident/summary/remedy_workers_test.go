@@ -30,7 +30,7 @@ func TestASharedWorkerAddsAllOfItsSlots(t *testing.T) {
 	f := Findings{
 		Cell:       "cell-a",
 		Current:    &pb.CellOverview{Workers: 3, WorkersShared: 3, SlotsConnected: 24},
-		Comparison: &remedy.Comparison{Operation: "mail", Present: 3, SlotsEach: 3},
+		Comparison: &remedy.Comparison{Operation: "mail", Present: 3, SlotsEach: 8},
 	}
 	m := &pb.Remedy{}
 	f.addWorkers(m, 2)

@@ -87,7 +87,8 @@ func (s budgetScene) play(t *testing.T, cells int) (obstacles, causes budgetVote
 				}
 			}
 			for _, p := range o.GetBacklogs() {
-				if found := cause.Named(p.GetCause()); p.GetClass() == mail.class && found != cause.Unknown {
+				found := cause.Named(p.GetCause())
+				if p.GetClass() == mail.class && found != cause.Unknown {
 					causes[found == cause.Budget || found == cause.Drained]++
 				}
 			}

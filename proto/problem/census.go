@@ -152,7 +152,8 @@ func describeLate(p *pb.Problem, g *pb.TenantGroup) {
 
 	// Any other cause has an incident, which gives the advice. Unlike the census, it knows whether
 	// the cause has ended. So does a pause's own problem, and a backlog outlasts its pause.
-	if paused := a.Cause == cause.Paused || a.Cause == cause.OperationPaused; a.Cause.Own() && !paused {
+	paused := a.Cause == cause.Paused || a.Cause == cause.OperationPaused
+	if a.Cause.Own() && !paused {
 		p.Detail = a.Mitigation(example.Cell)
 	}
 }

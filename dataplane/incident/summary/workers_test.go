@@ -104,7 +104,8 @@ func TestOnlyAnUnknownOperationMayBeMisspelled(t *testing.T) {
 // Each kind of worker may have its own autoscaler.
 func TestAScaleDownLeadsOnlyIfItsKindIsAwaited(t *testing.T) {
 	for kind, leads := range map[string]bool{"mail": false, "report": true, "retired": true} {
-		s := sharingCell("a").late(problem.Critical, problem.SlotsReason, "report").event("w", "left", 25)
+		s := sharingCell("a").late(problem.Critical, problem.SlotsReason, "report")
+		s = s.event("w", "left", 25)
 		s.WorkerEvents[0].Kind = kind
 		for _, op := range []string{"mail", "report"} {
 			s.WorkerKinds = append(s.WorkerKinds, &pb.WorkerKind{

@@ -127,7 +127,8 @@ func (comp *comparer) findAdded(candidates []*replay.Stream) {
 	for i := 0; len(candidates) > 1 && i < len(candidates) && comp.err == nil; i++ {
 		comp.addTo(candidates[i])
 		r := &Remedy{Kind: Workers, Workers: max(1, comp.Present)}
-		if comp.err = comp.try(r); r.Overdue+slack*comp.Nothing.Overdue < least {
+		comp.err = comp.try(r)
+		if r.Overdue+slack*comp.Nothing.Overdue < least {
 			best, least = candidates[i], r.Overdue
 		}
 	}

@@ -39,7 +39,8 @@ func forecastOf(t *testing.T, loads ...load) *Case {
 			}
 			if began+l.run > now {
 				all = all[:1]
-				if queue.Count++; queue.Count == 1 {
+				queue.Count++
+				if queue.Count == 1 {
 					queue.Since = all[0].At
 				}
 			}

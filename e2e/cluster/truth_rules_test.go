@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -167,6 +168,10 @@ func (r *sceneRecord) falseFigures(o *pb.GetOverviewResponse) (found []falsehood
 	return found
 }
 
+// slotsInUse matches a figure of the workers' line, without spaces. It can change and change back
+// while a screen is read, so equal overviews before and after do not prove its value.
+var slotsInUse = regexp.MustCompile(`connected;\d+`)
+
 // omissions checks that a screen shows the conditions and the workers in their order, as far as they
 // were the same before and after it.
 func omissions(before *pb.GetOverviewResponse, s screen, after *pb.GetOverviewResponse) []falsehood {
@@ -181,7 +186,9 @@ func omissions(before *pb.GetOverviewResponse, s screen, after *pb.GetOverviewRe
 	}
 
 	// The console's markup adds spaces.
-	squeeze := func(text string) string { return strings.ReplaceAll(text, " ", "") }
+	squeeze := func(text string) string {
+		return slotsInUse.ReplaceAllString(strings.ReplaceAll(text, " ", ""), "connected;")
+	}
 	rest := squeeze(s.text)
 	for _, line := range lines(before) {
 		_, below, shown := strings.Cut(rest, squeeze(line))

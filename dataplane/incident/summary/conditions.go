@@ -43,7 +43,7 @@ func addConditions(
 		if isNote(o, p) {
 			p.Severity = problem.Note
 		}
-		c.advise(p)
+		advise(p)
 	}
 
 	var late, slow []*pb.Problem
@@ -85,9 +85,9 @@ func addConditions(
 }
 
 // advise says what a condition's command leaves out. No command of ours can start a server.
-func (c *conditions) advise(p *pb.Problem) {
+func advise(p *pb.Problem) {
 	switch {
-	case p.Kind == problem.NoWorker && c.isUnknown(p):
+	case p.Kind == problem.NoWorker:
 		p.Advice = "If no worker has ever run this operation, check its name for a misspelling."
 	case p.Kind == problem.ControlDown:
 		p.Command = "" // it would need the control plane
@@ -96,15 +96,6 @@ func (c *conditions) advise(p *pb.Problem) {
 	case p.Kind == problem.CellDown && p.Tenants == 0: // one with tenants awaits a restore
 		p.Advice = "Check its agents, and restart those that are down."
 	}
-}
-
-// isUnknown reports whether an operation has one tenant, whose cell has not seen it run.
-func (c *conditions) isUnknown(p *pb.Problem) bool {
-	lanes := slices.Concat(c.overview.Backlogs, c.overview.OwnDoing)
-	return p.Tenants == 1 && slices.ContainsFunc(lanes, func(l *pb.Party) bool {
-		reason := cause.Named(l.GetDelay().GetReason())
-		return l.Unoffered == p.Name && reason == cause.UnknownOperation
-	})
 }
 
 // section gives the fixed order of the list. Each of the first four can explain those after it, so

@@ -195,7 +195,7 @@ func TestConditions(t *testing.T) {
 				return s.incident("no_worker").problem(problem.NoWorker, warning, "pdf").
 					late(warning, "no_worker", "pdf")
 			}),
-			[]string{"▲|No worker offers pdf|20 jobs are late"},
+			[]string{"▲|No worker offers pdf|20 jobs are late|misspelling"},
 		},
 		"a cell still counts on the dead worker that holds its jobs": {
 			[]situation{

@@ -75,32 +75,6 @@ func TestAJoinIsListedForTenMinutes(t *testing.T) {
 	}
 }
 
-func TestOnlyAnUnknownOperationMayBeMisspelled(t *testing.T) {
-	unserved := func(name, reason, operation string) situation {
-		s := sharingCell(name).problem(problem.NoWorker, problem.Warning, "pdf")
-		s.Backlogs = []*pb.Party{{Unoffered: operation, Delay: &pb.DelayAccount{Reason: reason}}}
-		return s
-	}
-
-	for name, c := range map[string]struct {
-		cells []situation
-		hint  bool
-	}{
-		"it has never run":      {[]situation{unserved("a", "unknown_operation", "pdf")}, true},
-		"its workers have gone": {[]situation{unserved("a", "no_worker", "pdf")}, false},
-		"another is misspelled": {[]situation{unserved("a", "unknown_operation", "pfd")}, false},
-		"it has run in another cell": {
-			[]situation{unserved("a", "unknown_operation", "pdf"), unserved("b", "no_worker", "pdf")},
-			false,
-		},
-	} {
-		p := find(overviewOf(c.cells...).Conditions, problem.NoWorker, "pdf")
-		if strings.Contains(p.GetAdvice(), "misspelling") != c.hint {
-			t.Errorf("%s: got %v", name, p)
-		}
-	}
-}
-
 // Each kind of worker may have its own autoscaler.
 func TestAScaleDownLeadsOnlyIfItsKindIsAwaited(t *testing.T) {
 	for kind, leads := range map[string]bool{"mail": false, "report": true, "retired": true} {

@@ -145,7 +145,7 @@ func (p *page) parties(title, header string, lanes []*pb.Party, cells func(*pb.P
 	p.heading(title)
 	problems := slices.ContainsFunc(all, hasProblem)
 	if problems {
-		header += ",PROBLEM"
+		header += ",TENANT'S PROBLEM" // which may concern its other class
 	}
 
 	var rows [][]string

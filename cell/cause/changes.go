@@ -34,10 +34,12 @@ func (v *Verdict) runsAsUsual() bool {
 	return !v.large(c.Slower) && !c.Failing
 }
 
-// full reports whether about all slots that a lane can use are busy or held.
+// full reports whether about all slots that a lane can use are busy or held. Another cell's
+// backlog takes whatever this cell leaves.
 func (v *Verdict) full(l *Lane) bool {
 	taken := v.held + float64(v.pool.Held.Total())
-	return taken >= usableSlots*usableSlots*l.Reach*v.pool.Slots || l.Was.Cause == TooFewWorkers
+	return taken >= usableSlots*usableSlots*l.Reach*v.pool.Slots || v.pool.Flooded != "" ||
+		l.Was.Cause == TooFewWorkers
 }
 
 // crowdedByLimited reports whether an operation took many slots before it was limited.

@@ -104,6 +104,10 @@ type Presence struct {
 func (q *Query) Present(now cell.Instant) iter.Seq[Presence] {
 	return func(yield func(Presence) bool) {
 		for s := range q.platformSessions(now) {
+			if s.unheard(now) {
+				continue
+			}
+
 			p := Presence{
 				Session: s.id.Name, Name: s.worker,
 				Slots: cmp.Or(s.listed, s.slots), Operations: s.operations,

@@ -47,7 +47,7 @@ func (q *Query) Sessions() []SessionInfo {
 			Floating: s.floating, Shared: s.shared(), SlowedFor: q.slowedOperations(s),
 			Listed:   s.listed,
 			Silent:   owesReports && s.silent(q.core.last),
-			Unheard:  !s.polled && s.stalled(q.core.last),
+			Unheard:  s.unheard(q.core.last),
 			Foreign:  s.pulse.followsMove && !s.polled,
 			Activity: q.core.measures.WorkerActivity(s.workerID()),
 		})

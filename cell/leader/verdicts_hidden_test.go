@@ -296,4 +296,11 @@ func TestAWorkerThatDiedBeforeAFailoverIsNotConnected(t *testing.T) {
 	if !slices.Equal(unheard, []SessionID{dead.id}) {
 		t.Errorf("%v has died, and %v are unheard", dead.id, unheard)
 	}
+
+	// Its replacement is present too, so its slots would later seem to have gone missing.
+	for w := range s.lead.Query().Present(s.lead.core.last) {
+		if w.Session == dead.id.Name {
+			t.Errorf("%v has died, and is present", dead.id)
+		}
+	}
 }

@@ -80,7 +80,7 @@ func (s *session) quiet(now cell.Instant) time.Duration {
 func (s *session) silent(now cell.Instant) bool { return s.quiet(now) > s.patience() }
 
 // stalled is like silent, but does not take an open poll for a sign of life. A lost machine leaves its
-// poll open, so this notices it sooner. It is less certain, and serves only to divide waits.
+// poll open, so this notices it sooner. It is less certain, so only the diagnosis uses it.
 func (s *session) stalled(now cell.Instant) bool {
 	if s.silent(now) {
 		return true
@@ -96,6 +96,9 @@ func (s *session) stalled(now cell.Instant) bool {
 	return s.polled && s.pollSeq != 0 && now.Sub(heard) > s.patience() &&
 		slices.ContainsFunc(s.leases, unreported)
 }
+
+// unheard reports whether a worker has leases from an earlier leader, and is overdue with this one.
+func (s *session) unheard(now cell.Instant) bool { return !s.polled && s.stalled(now) }
 
 // patience returns how long a busy worker may go without a call.
 func (s *session) patience() time.Duration {

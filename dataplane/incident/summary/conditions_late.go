@@ -401,6 +401,12 @@ func (c *conditions) rivals(cell string) (names []string) {
 
 // largestHolder returns the listed tenant with the most slots in some cells, and all their used slots.
 func (c *conditions) largestHolder(cells []string) (tenant string, held, used int64) {
+	// A tenant's slots include its jobs on a lost worker, but the used slots do not.
+	hasGone := func(e *pb.WorkerEvent) bool { return health.Change(e.Change) != health.Joined }
+	if slices.ContainsFunc(c.overview.Workers.Events, hasGone) {
+		return "", 0, 0
+	}
+
 	for _, name := range cells {
 		used += problem.UsedSlots(CellOf(c.overview, name))
 	}

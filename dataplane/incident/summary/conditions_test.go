@@ -442,3 +442,15 @@ func TestAWaitForOneKindOfWorkerQuotesNoOtherKindsOperation(t *testing.T) {
 		}
 	}
 }
+
+func TestNoHolderIsNamedWhileSlotsMayBeOnALostWorker(t *testing.T) {
+	for change, named := range map[string]bool{"joined": true, "silent": false, "left": false} {
+		s := sharingCell("a").late(problem.Note, "slots", "").event("w1", change, 20)
+		s.Backlogs = []*pb.Party{{Cell: "a", Tenant: "acme", SlotsHeld: 5}}
+
+		o := overviewOf(s)
+		if strings.Contains(fmt.Sprint(o.Conditions), "acme hold") != named {
+			t.Errorf("%s: got %v", change, o.Conditions)
+		}
+	}
+}

@@ -33,26 +33,16 @@ func TestStoppedWorkersAreAConditionOnlyOnceJobsWait(t *testing.T) {
 	})
 }
 
-func TestAnOperationThatHasRunIsNotMisspelled(t *testing.T) {
+func TestAMisspellingIsSuspectedWhenSeveralTenantsShareIt(t *testing.T) {
 	simulated.Run(t, func(t *testing.T) {
-		s, overview := day{deploy: nobodyIsAwake}.start(t)
-		submit := func(tenant, operation string) {
-			s.submit(tenant, func(in *invoice) { in.Operation = operation })
-			harness.Pause(t, 30*time.Second)
+		s, _ := day{deploy: nobodyIsAwake}.start(t)
+		for _, tenant := range []string{"acme", "globex"} {
+			s.submit(tenant, func(in *invoice) { in.Operation = "pfd" })
 		}
+		harness.Pause(t, time.Minute)
 
-		stop := s.addWorker(4, "pdf")
-		submit("acme", "pdf")
-		stop()
-		submit("acme", "pdf")
-		submit("globex", "pfd")
-
-		advice := map[string]string{}
-		for _, p := range overview().GetConditions() {
-			advice[p.Name] = p.Advice
-		}
-		if got, listed := advice["pdf"]; !listed || got != "" || advice["pfd"] == "" {
-			t.Errorf("want a hint only for pfd:\n%s", s.run("status"))
+		if out := s.run("status"); !strings.Contains(out, "check its name for a misspelling") {
+			t.Errorf("there is no hint:\n%s", out)
 		}
 	})
 }

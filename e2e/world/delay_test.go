@@ -160,7 +160,7 @@ func ownDelays() []delaySituation {
 	}, {
 		name: "a provider's throttling", status: "throttled",
 		provoke: func(r *isolationRig) {
-			r.failure = sdkworker.RetryAfter(errors.New("HTTP 429"), 5*time.Second)
+			r.failJobsWith(sdkworker.RetryAfter(errors.New("HTTP 429"), 5*time.Second))
 			r.enqueue(r.rand, "", delayed, longJobs(0.1, 0.2).interactive(), 30)
 		},
 		text: "a provider throttled the jobs", who: cause.Provider,

@@ -140,7 +140,17 @@ func (r *isolationRig) handle(_ context.Context, task *sdkworker.Task) (sdk.Payl
 	j.started = min(j.started, r.now())
 	r.mu.Unlock()
 	pause(r.alive, inSeconds(j.run))
+
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	return sdk.Payload{}, r.failure
+}
+
+// failJobsWith makes every job that ends from now on return an error.
+func (r *isolationRig) failJobsWith(err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.failure = err
 }
 
 func (r *isolationRig) startWorker(spec workerSpec) {

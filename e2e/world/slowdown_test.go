@@ -172,7 +172,7 @@ func TestAProvidersOutageIsNotBlamedOnOtherTenants(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			afterACalmMinute(t, func(s exportScene) {
 				load(s)
-				s.failure = errors.New("HTTP 503")
+				s.failJobsWith(errors.New("HTTP 503"))
 				pause(s.alive, 25*time.Second)
 				for range 8 {
 					for _, x := range s.lookAfter(5 * time.Second).GetIncidents() {

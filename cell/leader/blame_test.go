@@ -69,6 +69,8 @@ type blameScene struct {
 
 func TestBlameFollowsTheTruth(t *testing.T) {
 	testenv.NeedFull(t, "it plays many incidents")
+	t.Parallel()
+
 	var named, wrong, unexplained, single, unsteady int
 	for seed := *blameSeed; seed < *blameSeed+*blameScenes; seed++ {
 		s := runBlameScene(t, seed)

@@ -72,6 +72,7 @@ func incidentKinds() []incidentKind {
 // After an incident is over, the period must have the right category and neighbor in 95% of the
 // cases in which the victim's SLO was breached. blame_test.go checks accounts while they last.
 func TestInjectedIncidentsAreDiagnosed(t *testing.T) {
+	t.Parallel()
 	each, right := testenv.Size(1, 50), 0
 	for kind, p := range incidentKinds() {
 		want, got := cause.Diagnosis{Cause: p.want}, map[cause.Diagnosis]int{}

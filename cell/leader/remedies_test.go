@@ -21,6 +21,7 @@ import (
 // what the accounts say, and knows nothing else about the scene.
 func TestRemediesShortenWaits(t *testing.T) {
 	testenv.NeedFull(t, "it plays many incidents")
+	t.Parallel()
 	const diagnosed, looks, between = 45 * time.Second, 4, 20 * time.Second
 
 	applied := map[cause.Reason]int{}

@@ -1,5 +1,5 @@
 # Builds the image from source, with only Docker installed. If you have Go, `make image` is faster.
-ARG GO_IMAGE=golang:1.26
+ARG GO_IMAGE=golang:1.27
 
 FROM ${GO_IMAGE} AS build
 # A cached Go image may be older than the patch release that go.mod requires.

@@ -79,7 +79,7 @@ jobs:
       matrix:
         include:
           - {os: ubuntu-24.04, go: stable}
-          - {os: macos-15, go: "1.26"}
+          - {os: macos-15, go: "1.27"}
     runs-on: ${{ matrix.os }}
     timeout-minutes: 45
     steps:

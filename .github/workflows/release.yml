@@ -27,7 +27,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v5
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           check-latest: true
       - run: go test ./e2e/world -run '^TestWorld$' -world.seeds 1-300 -timeout 1h
 
@@ -41,7 +41,7 @@ jobs:
       - uses: actions/setup-go@v5
         with:
           # go.mod names the oldest patch release that works, which may lack security fixes.
-          go-version: "1.26"
+          go-version: "1.27"
           check-latest: true
           cache: false # A release contains nothing that another run has left behind.
       - uses: actions/setup-node@v4

@@ -1,7 +1,7 @@
 module github.com/fairlead/fairlead/tools/release
 
-go 1.26.7
+go 1.27.0
 
-require github.com/distribution/reference v0.6.0
+require github.com/distribution/reference v0.7.0
 
 require github.com/opencontainers/go-digest v1.0.0 // indirect

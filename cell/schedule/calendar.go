@@ -71,7 +71,6 @@ func NewCalendar(t Times) (Calendar, error) {
 			"use ranges and steps")
 	}
 
-	// In lower case, because the parser takes the H of THU for a hash expression.
 	words := strings.Fields(strings.ToLower(t.Cron))
 	var err error
 	switch {
@@ -96,8 +95,7 @@ func parseEvery(text string) (time.Duration, error) {
 }
 
 func (c *Calendar) parseFields(given string, words []string) (*cron.SpecSchedule, error) {
-	text := strings.Join(words, " ")
-	if strings.Contains(text, "tz=") {
+	if strings.Contains(strings.Join(words, " "), "tz=") {
 		return nil, fault("cron", "names a time zone", "set time_zone instead")
 	}
 	form := cron.Minute | cron.Hour | cron.Dom | cron.Month | cron.Dow | cron.Descriptor |
@@ -109,7 +107,8 @@ func (c *Calendar) parseFields(given string, words []string) (*cron.SpecSchedule
 	}
 
 	parser := cron.MustNewParser(form).WithMaxSearchYears(searchYears)
-	parsed, err := parser.Parse(text)
+	words = withinBounds(parser, words)
+	parsed, err := parser.Parse(strings.Join(words, " "))
 	if err != nil {
 		c.largeSteps = true
 		words, c.warning = withoutLargeSteps(parser, words)

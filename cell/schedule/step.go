@@ -11,7 +11,9 @@ import (
 
 // cronField describes one of the five fields of an expression.
 type cronField struct {
-	lowest string
+	lowest, highest int
+
+	names  string // of its values from the lowest, separated by spaces
 	unit   string // of its values, in the plural
 	suffix string // of that unit in @every; empty if it has none
 	period string // after which its values start again
@@ -20,11 +22,17 @@ type cronField struct {
 
 func cronFields() [5]cronField {
 	return [...]cronField{
-		{lowest: "0", unit: "minutes", suffix: "m", period: "hour", size: 60},
-		{lowest: "0", unit: "hours", suffix: "h", period: "day", size: 24},
-		{lowest: "1", unit: "days", suffix: "d", period: "month"},
-		{lowest: "1", unit: "months", period: "year", size: 12},
-		{lowest: "0", unit: "days", suffix: "d", period: "week", size: 7},
+		{lowest: 0, highest: 59, unit: "minutes", suffix: "m", period: "hour", size: 60},
+		{lowest: 0, highest: 23, unit: "hours", suffix: "h", period: "day", size: 24},
+		{lowest: 1, highest: 31, unit: "days", suffix: "d", period: "month"},
+		{
+			lowest: 1, highest: 12, unit: "months", period: "year", size: 12,
+			names: "jan feb mar apr may jun jul aug sep oct nov dec",
+		},
+		{
+			lowest: 0, highest: 7, unit: "days", suffix: "d", period: "week", size: 7,
+			names: "sun mon tue wed thu fri sat",
+		},
 	}
 }
 
@@ -53,7 +61,7 @@ func withoutLargeSteps(parser cron.Parser, fields []string) (rewritten []string,
 			}
 			items[i], _, _ = strings.Cut(span, "-")
 			if items[i] == "*" || items[i] == "?" {
-				items[i] = kinds[field].lowest
+				items[i] = strconv.Itoa(kinds[field].lowest)
 			}
 			warning = cmp.Or(warning, kinds[field].stepWarning(item, step))
 		}

@@ -22,14 +22,17 @@ func TestStepBeyondItsRangeSelectsTheFirstValue(t *testing.T) {
 		"0 0 1-7 * */8":       "0 0 * * sun#1", // after an asterisk, both day fields must match
 		"0 0 1-31/31 * sun":   "0 0 1 * sun",
 	} {
-		t.Run(given, func(t *testing.T) {
-			got, want := calendar(t, given, "UTC"), calendar(t, same, "UTC")
-			for at, n := origin, 0; n < 20; at, n = want.Next(at), n+1 {
-				if got.Next(at) != want.Next(at) {
-					t.Fatalf("fire time %d is %v, want %v", n, got.Next(at), want.Next(at))
-				}
-			}
-		})
+		t.Run(given, func(t *testing.T) { checkSameTimes(t, given, same) })
+	}
+}
+
+func checkSameTimes(t *testing.T, given, same string) {
+	t.Helper()
+	got, want := calendar(t, given, "UTC"), calendar(t, same, "UTC")
+	for at, n := origin, 0; n < 20; at, n = want.Next(at), n+1 {
+		if got.Next(at) != want.Next(at) {
+			t.Fatalf("fire time %d is %v, want %v", n, got.Next(at), want.Next(at))
+		}
 	}
 }
 

@@ -1,6 +1,6 @@
 module github.com/fairlead/fairlead/e2e/temporal
 
-go 1.26.8
+go 1.27.0
 
 require (
 	github.com/fairlead/fairlead v0.0.0

@@ -46,6 +46,19 @@ func TestRead(t *testing.T) {
 	}
 }
 
+// Strict YAML parsers reject these, but users' files may have them.
+func TestReadLenientYAML(t *testing.T) {
+	for text, want := range map[string]string{
+		"{name: -}":            "name=-",
+		"items: [mail:]":       "items[0]=mail:",
+		`name: "a"# a comment`: "name=a",
+	} {
+		if got, err := read(text); err != nil || got != want {
+			t.Errorf("%s: %s, %v", text, got, err)
+		}
+	}
+}
+
 // All errors are reported together and in order, each with its line and remedy.
 func TestFaults(t *testing.T) {
 	for name, c := range map[string]struct{ text, says string }{

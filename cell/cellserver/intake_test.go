@@ -1,9 +1,8 @@
 package cellserver
 
 import (
+	"encoding/binary"
 	"testing"
-
-	"github.com/google/uuid"
 
 	"github.com/fairlead/fairlead/cell"
 )
@@ -13,12 +12,10 @@ func TestJobIDs(t *testing.T) {
 	seen := map[cell.JobID]bool{}
 	for range 1000 {
 		id := newJobID(at)
-		u := uuid.UUID(id)
-		sec, nsec := u.Time().UnixTime()
-		if u.Version() != 7 || u.Variant() != uuid.RFC4122 || sec != 1_800_000_000 ||
-			nsec/1e6 != 123 {
-			t.Fatalf("%v: version %d, variant %v, time %d.%09d",
-				id, u.Version(), u.Variant(), sec, nsec)
+		// The fields of RFC 9562, section 5.7.
+		millis, version, variant := binary.BigEndian.Uint64(id[:])>>16, id[6]>>4, id[8]>>6
+		if version != 7 || variant != 0b10 || millis != 1_800_000_000_123 {
+			t.Fatalf("%v: version %d, variant %b, time %d ms", id, version, variant, millis)
 		}
 		if seen[id] {
 			t.Fatalf("%v twice", id)

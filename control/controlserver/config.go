@@ -6,8 +6,7 @@ import (
 	"io"
 	"log/slog"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/policy"
@@ -111,6 +110,6 @@ func (c Config) withDefaults() Config {
 	c.Fleet = cmp.Or(c.Fleet, fleet.DefaultConfig())
 	c.Replicas = max(1, c.Replicas)
 	c.FirstUse.Rate = cmp.Or(c.FirstUse.Rate, FirstUseRateDefault)
-	c.ClusterID = cmp.Or(c.ClusterID, "dev-"+uuid.NewString())
+	c.ClusterID = cmp.Or(c.ClusterID, "dev-"+uuid.New().String())
 	return c
 }

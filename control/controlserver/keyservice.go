@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/fairlead/fairlead/cell"
@@ -41,13 +41,8 @@ func (s keyService) CreateKey(
 		return nil, err
 	}
 
-	id, err := uuid.NewV7()
-	if err != nil {
-		return nil, err
-	}
-
 	secret := NewSecret()
-	c.Key, c.Hash = command.KeyID(keyIDPrefix+id.String()), secret.Hash()
+	c.Key, c.Hash = command.KeyID(keyIDPrefix+uuid.NewV7().String()), secret.Hash()
 	k, err := s.changeKey(ctx, c)
 	if err != nil {
 		return nil, err

@@ -251,16 +251,16 @@ func NewUnits(field string, numbers map[string]int32) (Units, error) {
 
 // ParseUnit reads name=number, or a name alone for 1 unit. It returns a *[FieldError] naming field.
 func ParseUnit(field, text string) (name string, units int32, err error) {
-	at := strings.LastIndexByte(text, '=')
-	if at < 0 {
+	name, number, found := strings.CutLast(text, "=")
+	if !found {
 		return text, 1, nil
 	}
-	n, err := strconv.ParseInt(text[at+1:], 10, 32)
+	n, err := strconv.ParseInt(number, 10, 32)
 	if err != nil {
 		return "", 0, Invalidf(field, fmt.Sprintf("give 1 to %d", BudgetUnitsMax),
 			"has %.60q, whose units are not a whole number", text)
 	}
-	return text[:at], int32(n), nil
+	return name, int32(n), nil
 }
 
 // All yields the names with their numbers. A line that cannot be read has the number 0.

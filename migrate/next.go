@@ -32,7 +32,7 @@ func Next(r Record, o Observed, now cell.Instant, cfg Config) []Effect {
 		return []Effect{Wait{For: "nothing: it has finished"}}
 	}
 
-	pl := &planner{inputs: inputs{r: &r, o: &o, now: now, cfg: cfg.WithDefaults()}}
+	pl := &planner{r: &r, o: &o, now: now, cfg: cfg.WithDefaults()}
 	class, switching := r.switching()
 
 	switch {

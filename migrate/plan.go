@@ -82,7 +82,7 @@ func planGates(in PlanInput) []Gate {
 		}
 	}
 
-	pl := &planner{inputs: inputs{r: &in.Record, o: &in.Observed, now: in.Now, cfg: in.Config}}
+	pl := &planner{r: &in.Record, o: &in.Observed, now: in.Now, cfg: in.Config}
 	logs := pl.logsGate()
 	if logs.Verdict == Fail {
 		logs.Verdict = Warn // it is checked again before each fence

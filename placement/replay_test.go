@@ -193,7 +193,7 @@ type replay struct {
 func replayPlacement(t *testing.T, p population, cells int) *replay {
 	t.Helper()
 	r := &replay{
-		history: history{cells: cells, addedDay: p.days() / 2}, population: p,
+		cells: cells, addedDay: p.days() / 2, population: p,
 		previous: map[cell.TenantID]cell.ID{}, whales: map[int]int{},
 	}
 

@@ -261,15 +261,15 @@ func edges() map[string]edge {
 // the limit.
 func TestSpecAtItsLimits(t *testing.T) {
 	for name, e := range edges() {
-		s := admit.Job{Spec: engine.Spec{Operation: "op"}}
+		s := admit.Job{Operation: "op"}
 		e.at(&s)
 		if err := admit.DefaultLimits().Spec(now, "job.", &s); err != nil {
 			t.Errorf("%s, at the bound: %v", name, err)
 		}
-		s = admit.Job{Spec: engine.Spec{Operation: "op"}}
+		s = admit.Job{Operation: "op"}
 		e.beyond(&s)
 		fault(t, name, admit.DefaultLimits().Spec(now, "job.", &s), e.field, e.words...)
-		s = admit.Job{Spec: engine.Spec{Operation: "op"}}
+		s = admit.Job{Operation: "op"}
 		e.beyond(&s)
 		fault(t, name, admit.DefaultLimits().Spec(now, "jobs[7].", &s),
 			"jobs[7]."+strings.TrimPrefix(e.field, "job."))
@@ -313,23 +313,23 @@ func TestSpecText(t *testing.T) {
 		},
 	} {
 		for _, v := range c.bad {
-			s := admit.Job{Spec: engine.Spec{Operation: "op"}}
+			s := admit.Job{Operation: "op"}
 			c.set(&s, v)
 			fault(t, fmt.Sprintf("%s %q", name, v),
 				admit.DefaultLimits().Spec(now, "", &s), c.field)
 		}
 	}
 	for _, v := range []string{"auth0|5f7c/42", "ops@acme.com", "größe", "*"} {
-		s := admit.Job{Spec: engine.Spec{
+		s := admit.Job{
 			Operation: "op", Key: v,
-			Scheduling: cell.Scheduling{Keys: []cell.ConcurrencyKey{{Key: v, Max: 1}}},
-		}}
+			Keys: []cell.ConcurrencyKey{{Key: v, Max: 1}},
+		}
 		if err := admit.DefaultLimits().Spec(now, "", &s); err != nil {
 			t.Errorf("key %q: %v", v, err)
 		}
 	}
 	for _, v := range []string{"a", "0", "a.b_c:d-e", "Z9", strings.Repeat("a", 128)} {
-		s := admit.Job{Spec: engine.Spec{Operation: cell.Operation(v), Key: v}}
+		s := admit.Job{Operation: cell.Operation(v), Key: v}
 		s.Labels = []engine.Label{{Name: v[:min(len(v), 64)], Value: "any text: ä ✓"}}
 		if err := admit.DefaultLimits().Spec(now, "", &s); err != nil {
 			t.Errorf("%q: %v", v, err)
@@ -340,7 +340,7 @@ func TestSpecText(t *testing.T) {
 // Unset fields get their defaults from the limits, and set fields are kept.
 func TestDefaults(t *testing.T) {
 	l := admit.DefaultLimits()
-	bare := admit.Job{Spec: engine.Spec{Operation: "op"}}
+	bare := admit.Job{Operation: "op"}
 	bare.Labels = []engine.Label{{Name: "b"}, {Name: "a"}}
 	if err := l.Spec(now, "", &bare); err != nil {
 		t.Fatal(err)
@@ -353,10 +353,10 @@ func TestDefaults(t *testing.T) {
 	if bare.Labels[0].Name != "a" {
 		t.Errorf("labels are not in order: %v", bare.Labels)
 	}
-	said := admit.Job{Spec: engine.Spec{
+	said := admit.Job{
 		Operation: "op", ExecutionTimeout: time.Minute, Retention: time.Hour,
 		Retry: engine.Retry{AttemptsMax: 3, DelayMin: 2 * time.Second, DelayMax: 3 * time.Second},
-	}}
+	}
 	want := said
 	err := l.Spec(now, "", &said)
 	if err != nil || said.ExecutionTimeout != want.ExecutionTimeout ||
@@ -373,7 +373,7 @@ func TestDefaults(t *testing.T) {
 			engine.Retry{AttemptsMax: 25, DelayMin: time.Millisecond, DelayMax: time.Millisecond},
 		},
 	} {
-		s := admit.Job{Spec: engine.Spec{Operation: "op", Retention: time.Hour, Retry: c.give}}
+		s := admit.Job{Operation: "op", Retention: time.Hour, Retry: c.give}
 		if err := l.Spec(now, "", &s); err != nil || s.Retry != c.want {
 			t.Errorf("%s: %+v, %v, want %+v", name, s.Retry, err, c.want)
 		}
@@ -515,7 +515,7 @@ func anySpec(t *rapid.T) admit.Job {
 	d := func(name string, lowest, highest time.Duration) time.Duration {
 		return time.Duration(number(name, int64(lowest), int64(highest)))
 	}
-	s := admit.Job{Spec: engine.Spec{
+	s := admit.Job{
 		Operation: cell.Operation(text("operation", 128)), Key: text("key", 128),
 		Cost: cell.Cost(number("cost", 0, 1e12)), // wraps: any will do
 		NotBefore: cell.Instant(number("not before", int64(now),
@@ -528,8 +528,8 @@ func anySpec(t *rapid.T) admit.Job {
 			AttemptsMax: int32(number("attempts", 1, 100)), DelayMin: d("first", 0, time.Hour),
 			DelayMax: d("longest", 0, admit.DelayMax),
 		},
-		Scheduling: cell.Scheduling{Priority: int32(number("priority", -86_400, 86_400))},
-	}}
+		Priority: int32(number("priority", -86_400, 86_400)),
+	}
 	s.Payload.Data = make([]byte, rapid.SampledFrom([]int{0, 1, 99, 100, 101}).Draw(t, "payload"))
 	s.Payload.ContentType, s.Traceparent = text("media", 128), text("trace", 128)
 	for i := range rapid.SampledFrom([]int{0, 1, 2, 16, 17}).Draw(t, "labels") {

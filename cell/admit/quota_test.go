@@ -60,8 +60,8 @@ func TestOverlongStoredPeriodEnds(t *testing.T) {
 		return time.Date(2026, month, day, 0, 0, 0, 0, time.UTC)
 	}
 	stored := &engine.Usage{Counts: []engine.QuotaCount{{
-		Meter: tenancy.Meter{Unit: tenancy.QuotaJobs, Per: tenancy.PeriodMonth},
-		Used:  [2]int64{0, 100}, Since: cell.InstantOf(at(time.May, 2)),
+		Unit: tenancy.QuotaJobs, Per: tenancy.PeriodMonth,
+		Used: [2]int64{0, 100}, Since: cell.InstantOf(at(time.May, 2)),
 		Until: cell.InstantOf(at(time.July, 1)),
 	}}}
 	used := submitAt(&tenancy.TenantPolicy{Quotas: "jobs=100,per=month"}, at(time.June, 2), stored)

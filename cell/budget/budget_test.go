@@ -238,7 +238,7 @@ func TestWindowStaysSmall(t *testing.T) {
 
 func TestNeeds(t *testing.T) {
 	table := NewTable([]Share{
-		{Budget: cell.Budget{ID: "db", Operations: "op=3"}}, {Budget: cell.Budget{ID: "sms"}},
+		{ID: "db", Operations: "op=3"}, {ID: "sms"},
 	})
 	for named, want := range map[cell.Units][]Need{
 		"":                {{0, 3, 3, 0, ""}},

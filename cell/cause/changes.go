@@ -64,5 +64,5 @@ func (v *Verdict) accountOfWorker() Account {
 	if v.pool.Changes.Worker == "" {
 		return Of(Unexplained)
 	}
-	return Account{Diagnosis: Diagnosis{Cause: FaultyWorker}, Worker: v.pool.Changes.Worker}
+	return Account{Cause: FaultyWorker, Worker: v.pool.Changes.Worker}
 }

@@ -9,9 +9,9 @@ import (
 func TestAdviceToCancelHungJobsMentionsARestart(t *testing.T) {
 	for r := range end {
 		for _, a := range []Account{
-			{Diagnosis: Diagnosis{Cause: r}},
-			{Diagnosis: Diagnosis{Cause: r}, Hangs: true},
-			{Diagnosis: Diagnosis{Cause: r, Neighbour: "acme"}, NeighbourHangs: r == Neighbour},
+			{Cause: r},
+			{Cause: r, Hangs: true},
+			{Cause: r, Neighbour: "acme", NeighbourHangs: r == Neighbour},
 		} {
 			advice := strings.ToLower(a.Mitigation(""))
 			cancels := strings.Contains(advice, "cancel") && strings.Contains(advice, " hang")
@@ -23,7 +23,7 @@ func TestAdviceToCancelHungJobsMentionsARestart(t *testing.T) {
 }
 
 func TestProbationIsNotOfferedForRemoval(t *testing.T) {
-	a := Account{Diagnosis: Diagnosis{Cause: Probation}, Operation: "pdf"}
+	a := Account{Cause: Probation, Operation: "pdf"}
 	advice := a.Mitigation("") + strings.Join(a.Commands("acme", "cell-a", ""), " ")
 	if strings.Contains(advice, "resume") {
 		t.Errorf("the advice is: %s", advice)
@@ -32,7 +32,7 @@ func TestProbationIsNotOfferedForRemoval(t *testing.T) {
 
 // "tenant get" needs the admin scope, and shows only the tenant's own limit.
 func TestAdviceShowsAnOrganizationsLimitToAnOperator(t *testing.T) {
-	a := Account{Diagnosis: Diagnosis{Cause: OrganizationLimit}}
+	a := Account{Cause: OrganizationLimit}
 	want := "fairlead tenant explain acme"
 	if got := a.Commands("acme", "cell-a", "")[0]; got != want {
 		t.Errorf("got %q, want %q", got, want)
@@ -40,7 +40,7 @@ func TestAdviceShowsAnOrganizationsLimitToAnOperator(t *testing.T) {
 }
 
 func TestAdviceToStartAWorkerDoesNotSuggestPinningIt(t *testing.T) {
-	a := Account{Diagnosis: Diagnosis{Cause: NoWorker}}
+	a := Account{Cause: NoWorker}
 	if got := a.Mitigation("a"); got != "Start a worker for the jobs that wait in a." {
 		t.Error(got)
 	}

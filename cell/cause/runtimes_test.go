@@ -78,7 +78,7 @@ func TestAnOperationIsSlowOnlyForMostTenants(t *testing.T) {
 }
 
 func TestOnlyItsUsersLearnTheSlowOperation(t *testing.T) {
-	a := cause.Account{Diagnosis: cause.Diagnosis{Cause: cause.SlowOperation}, Operation: "sms.send"}
+	a := cause.Account{Cause: cause.SlowOperation, Operation: "sms.send"}
 	a.Advised, a.Facts.Slow = 3, &cause.Slowdown{Operation: a.Operation}
 	want := []string{
 		"fairlead budget create slow-sms-send --shared-limit 3 --operation sms.send",

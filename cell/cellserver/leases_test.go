@@ -36,7 +36,7 @@ func TestLeaseInEveryEncoding(t *testing.T) {
 	le.AcceptsProgress, le.TenantSlotsMax = true, 7
 	le.AcceptsBusy, le.Excludable = true, true
 	le.ReportUsageEvery = &cell.Resources{cell.ResourceCalls: 3 * cell.Unit}
-	le.Spec.Links = &engine.Links{Ordering: engine.Ordering{Sequence: "ledger"}}
+	le.Spec.Links = &engine.Links{Sequence: "ledger"}
 	var leases []leader.Leased
 	want := &fairleadv1.ReportResponse{}
 	for _, p := range []engine.Payload{

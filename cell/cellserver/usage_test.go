@@ -73,7 +73,7 @@ func (w *testCell) wantHits(limit, action string, count int64) {
 }
 
 func TestHeadersLeaveOutOtherOperations(t *testing.T) {
-	exports := admit.Standing{Quota: &tenancy.Quota{Meter: tenancy.Meter{Operation: "export"}}}
+	exports := admit.Standing{Quota: &tenancy.Quota{Operation: "export"}}
 	jobs := []*pb.JobSpec{{Operation: "mail"}, {Operation: "export"}}
 	if cellserver.Concerns(exports, jobs[:1]) || !cellserver.Concerns(exports, jobs) ||
 		!cellserver.Concerns(admit.Standing{}, jobs) {

@@ -158,8 +158,10 @@ func (ws *workers) observe(r *round, w *worker, s *WorkerSample, o overdueJobs) 
 		sample.RunningFor += j.For / time.Duration(len(s.Jobs))
 	}
 
-	row := Row{Kind: Worker, Name: w.id.Name, Gone: s.Gone}
-	row.Comparison = w.observe(r.interval, sample, w.fault != Healthy || s.Gone)
+	row := Row{
+		Kind: Worker, Name: w.id.Name, Gone: s.Gone,
+		Comparison: w.observe(r.interval, sample, w.fault != Healthy || s.Gone),
+	}
 	row.Now[Waiting], row.Usual[Waiting] = Unknown, Unknown
 
 	w.pairs.fade(r.interval)

@@ -277,10 +277,10 @@ func (r *modelRun) submit(d *randomSource) *engine.SubmitFact {
 		f.ID = r.pick(d)
 	}
 	f.Spec = engine.Spec{
-		Operation:  cell.Operation([]string{"op", "op", "mail", "pdf", "dun"}[d.n(5)]),
-		Retry:      engine.Retry{AttemptsMax: int32(d.n(4)) - 1},
-		Retention:  time.Duration([]int64{0, 3e9, 30e9, 1 << 62}[d.n(4)]),
-		Scheduling: cell.Scheduling{Preemptible: d.one(5)},
+		Operation:   cell.Operation([]string{"op", "op", "mail", "pdf", "dun"}[d.n(5)]),
+		Retry:       engine.Retry{AttemptsMax: int32(d.n(4)) - 1},
+		Retention:   time.Duration([]int64{0, 3e9, 30e9, 1 << 62}[d.n(4)]),
+		Preemptible: d.one(5),
 	}
 	if k := d.n(10); k > 4 {
 		f.Spec.Key = fmt.Sprintf("key-%d", k)

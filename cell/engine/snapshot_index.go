@@ -186,7 +186,7 @@ type recordReader struct {
 
 func (si *SnapshotIndex) newReader(readBytes int) *recordReader {
 	return &recordReader{
-		wire: wire{reading: true, state: si.state, names: &names{}, shapes: &shapes{}},
+		reading: true, state: si.state, names: &names{}, shapes: &shapes{},
 		from: si.from, readBytes: readBytes,
 	}
 }

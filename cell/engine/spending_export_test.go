@@ -33,7 +33,7 @@ func TestEveryBudgetKeyMigrates(t *testing.T) {
 			t.Fatal(err)
 		}
 		limit := cell.BudgetLimit{Units: 100, Per: 24 * time.Hour, Scope: cell.BudgetPerKey}
-		shares := []budget.Share{{Budget: cell.Budget{ID: "mail", Limit: limit}}}
+		shares := []budget.Share{{ID: "mail", Limit: limit}}
 		apply(s, &BudgetsFact{Version: budget.Version{Changes: 1}, Shares: shares})
 		return s
 	}

@@ -315,7 +315,7 @@ func TestReusedTenantIDInheritsNoUsage(t *testing.T) {
 	policy := cellPolicy()
 	x.must(&engine.PolicyFact{Policy: policy})
 	quota := engine.QuotaCount{
-		Meter: tenancy.Meter{Unit: tenancy.QuotaCost, Per: tenancy.PeriodDay},
+		Unit: tenancy.QuotaCost, Per: tenancy.PeriodDay,
 		Until: x.now.Add(time.Hour), Used: [2]int64{5, 5},
 	}
 	x.entry(&engine.Entry{

@@ -66,7 +66,7 @@ func TestTouchJobs(t *testing.T) {
 	x.must(&engine.PriorityFact{ID: delayed, Tenant: "acme", Priority: 5})
 	x.must(&engine.RunNowFact{ID: delayed, Tenant: "acme"})
 
-	replacing := engine.Spec{Links: &engine.Links{Ordering: engine.Ordering{Unique: "u", Replace: true}}}
+	replacing := engine.Spec{Links: &engine.Links{Unique: "u", Replace: true}}
 	running := x.submitSpec(replacing)
 	x.grantTo(running, false)
 	x.submitSpec(replacing)

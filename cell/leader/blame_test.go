@@ -386,7 +386,7 @@ func (s *blameScene) pause(target *stream) {
 // blockSequence puts a tenant's jobs behind one that does not finish. They are not ready, so no SLO
 // covers them, and only the jobs themselves have a reason.
 func (s *blameScene) blockSequence(target *stream) {
-	target.spec.Links = &engine.Links{Ordering: engine.Ordering{Sequence: "s"}}
+	target.spec.Links = &engine.Links{Sequence: "s"}
 	s.sendJobs(target, 1, time.Hour)
 	s.sendJobs(target, 1, s.usual)
 	behind := s.order[len(s.order)-1]
@@ -394,7 +394,7 @@ func (s *blameScene) blockSequence(target *stream) {
 	s.after(time.Minute, rankArrive, func() {
 		x, _ := s.lead.Query().Explain(s.now, target.policy.Tenant, behind.id)
 		s.expect(target, cause.Sequence)
-		s.note(target.policy.Tenant, cause.Account{Diagnosis: cause.Diagnosis{Cause: x.Reason}})
+		s.note(target.policy.Tenant, cause.Account{Cause: x.Reason})
 	})
 }
 

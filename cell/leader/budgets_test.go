@@ -40,7 +40,7 @@ func (w *simulation) share(version uint64, limit string) *Budgets {
 }
 
 func (w *simulation) backlog(n int, tenant cell.TenantID, run time.Duration) []*plan {
-	one := job{plan: plan{tenant: tenant, class: cell.ClassBatch, run: run}}
+	one := job{tenant: tenant, class: cell.ClassBatch, run: run}
 	return w.submit(slices.Repeat([]job{one}, n)...)
 }
 
@@ -106,7 +106,7 @@ func TestLateSharesAreIgnored(t *testing.T) {
 func TestAdmissionRejectsJobsBeyondABudget(t *testing.T) {
 	w := budgetSimulation(t, "5/s", 1)
 	for named, refused := range map[cell.Units]bool{"sms=5": false, "sms=6": true, "mms=1": true} {
-		j := job{plan: plan{tenant: "a", class: cell.ClassBatch}}
+		j := job{tenant: "a", class: cell.ClassBatch}
 		j.spec.Budgets = named
 		p := w.submit(j)[0]
 		w.runFor(time.Millisecond)

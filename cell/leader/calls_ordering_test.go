@@ -11,7 +11,7 @@ import (
 // must then follow its redirected job instead of being accepted here.
 func TestSequenceFollowsItsRedirectedJob(t *testing.T) {
 	job := func(sequence string) *engine.SubmitFact {
-		links := &engine.Links{Ordering: engine.Ordering{Sequence: sequence}}
+		links := &engine.Links{Sequence: sequence}
 		return &engine.SubmitFact{Spec: engine.Spec{Links: links}}
 	}
 	var s Submit

@@ -276,12 +276,10 @@ func (c *chaosRun) join() {
 func (c *chaosRun) job() job {
 	rng, now := c.rng, c.now
 	j := job{
-		plan: plan{
-			tenant:  []cell.TenantID{"a", "b", "c", "d"}[rng.IntN(4)],
-			class:   cell.Classes()[rng.IntN(2)],
-			run:     time.Duration(rng.IntN(3000)) * time.Millisecond,
-			crashes: rng.IntN(40) == 0 && !c.faultFree,
-		},
+		tenant:  []cell.TenantID{"a", "b", "c", "d"}[rng.IntN(4)],
+		class:   cell.Classes()[rng.IntN(2)],
+		run:     time.Duration(rng.IntN(3000)) * time.Millisecond,
+		crashes: rng.IntN(40) == 0 && !c.faultFree,
 		spec: engine.Spec{
 			Operation: c.ops[rng.IntN(3)], Cost: cell.Cost(rng.IntN(100_000)),
 			Scheduling: cell.Scheduling{Priority: int32(rng.IntN(100))},

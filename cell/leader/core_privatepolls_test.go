@@ -62,7 +62,7 @@ func TestWokenPollsKeepTheirOrder(t *testing.T) {
 // One of acme's workers runs a job that will fail, and the other is idle. Each event must lead to a
 // start on the idle worker, whose poll is the oldest.
 func TestIdlePollWakesHoweverAJobBecomesReady(t *testing.T) {
-	keyed := engine.Spec{Scheduling: cell.Scheduling{Keys: []cell.ConcurrencyKey{{Key: "k", Max: 1}}}}
+	keyed := engine.Spec{Keys: []cell.ConcurrencyKey{{Key: "k", Max: 1}}}
 	for name, event := range map[string]func(w *simulation, busy *worker){
 		"a submission": func(w *simulation, _ *worker) {
 			w.submitMany(1, plan{tenant: "acme"}, engine.Spec{})

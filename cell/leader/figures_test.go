@@ -37,7 +37,7 @@ func bulkBesideQuiet(t *testing.T, policy sched.Policy, run time.Duration) resul
 	var jobs []job
 	for range 400 {
 		jobs = append(jobs, job{
-			plan: plan{tenant: "bulk", class: cell.ClassBatch, run: run},
+			tenant: "bulk", class: cell.ClassBatch, run: run,
 			spec: engine.Spec{Cost: 100_000},
 		})
 	}
@@ -47,7 +47,7 @@ func bulkBesideQuiet(t *testing.T, policy sched.Policy, run time.Duration) resul
 		w.at(epoch.Add(time.Duration(at)*time.Millisecond), rankArrive, func() {
 			for _, n := range names[1:] {
 				quiet = append(quiet, w.submit(job{
-					plan: plan{tenant: n, class: cell.ClassBatch, run: 100 * time.Millisecond},
+					tenant: n, class: cell.ClassBatch, run: 100 * time.Millisecond,
 					spec: engine.Spec{Cost: 100_000},
 				})...)
 			}
@@ -130,7 +130,7 @@ func TestQuietWaitsOneRound(t *testing.T) {
 		w.run(w.now)
 		flood := func(tenant cell.TenantID, n int) {
 			jobs := slices.Repeat([]job{{
-				plan: plan{tenant: tenant, class: cell.ClassBatch, run: 100 * time.Millisecond},
+				tenant: tenant, class: cell.ClassBatch, run: 100 * time.Millisecond,
 			}}, n)
 			w.submit(jobs...)
 		}
@@ -142,7 +142,7 @@ func TestQuietWaitsOneRound(t *testing.T) {
 		for range 20 {
 			w.runFor(time.Duration(500+w.rng.IntN(1000)) * time.Millisecond)
 			quiet = append(quiet, w.submit(job{
-				plan: plan{tenant: "quiet", class: cell.ClassBatch, run: 100 * time.Millisecond},
+				tenant: "quiet", class: cell.ClassBatch, run: 100 * time.Millisecond,
 			})...)
 		}
 		w.runFor(5 * time.Second)
@@ -171,7 +171,7 @@ func TestOverrunIsCharged(t *testing.T) {
 			w.tenant(tenancy.TenantPolicy{Tenant: "a", Weight: cell.WeightDefault})
 			w.run(w.now)
 			p := w.submit(job{
-				plan: plan{tenant: "a", class: cell.ClassBatch, run: c.run},
+				tenant: "a", class: cell.ClassBatch, run: c.run,
 				spec: engine.Spec{Cost: c.cost},
 			})[0]
 			w.worker("w", 1, 0).start()
@@ -212,7 +212,7 @@ func TestUnderDeclaring(t *testing.T) {
 				}
 				w.run(w.now)
 				j := job{
-					plan: plan{tenant: n, class: cell.ClassBatch, run: 500 * time.Millisecond},
+					tenant: n, class: cell.ClassBatch, run: 500 * time.Millisecond,
 					spec: engine.Spec{Cost: cost},
 				}
 				w.submit(slices.Repeat([]job{j}, 1500)...)
@@ -249,7 +249,7 @@ func TestDebtShrinks(t *testing.T) {
 	w.run(w.now)
 	submit := func(tenant cell.TenantID, n int, run time.Duration) {
 		w.submit(slices.Repeat([]job{{
-			plan: plan{tenant: tenant, class: cell.ClassBatch, run: run},
+			tenant: tenant, class: cell.ClassBatch, run: run,
 		}}, n)...)
 		w.run(w.now)
 	}
@@ -339,11 +339,11 @@ func TestRetryBudget(t *testing.T) {
 		w.run(w.now)
 		if contended {
 			w.submit(slices.Repeat([]job{{
-				plan: plan{tenant: "good", class: cell.ClassBatch, run: time.Second},
+				tenant: "good", class: cell.ClassBatch, run: time.Second,
 			}}, 2000)...)
 		}
 		j := job{
-			plan: plan{tenant: "bad", class: cell.ClassBatch, run: time.Millisecond, failures: 50},
+			tenant: "bad", class: cell.ClassBatch, run: time.Millisecond, failures: 50,
 			spec: engine.Spec{
 				Retry: engine.Retry{
 					AttemptsMax: 50, DelayMin: time.Millisecond, DelayMax: time.Millisecond,
@@ -384,7 +384,7 @@ func TestFullBacklogGivesARetryDelay(t *testing.T) {
 		})
 		w.run(w.now)
 		w.worker("w", 4, 0).start()
-		j := job{plan: plan{tenant: "a", class: cell.ClassBatch, run: c.run}}
+		j := job{tenant: "a", class: cell.ClassBatch, run: c.run}
 		var refused *cell.LimitError
 		for range 20 {
 			for _, p := range w.submit(slices.Repeat([]job{j}, 900)...) {
@@ -405,7 +405,7 @@ func TestBurstAfterAQuietPeriodGetsAShortRetryDelay(t *testing.T) {
 	w.tenant(tenancy.TenantPolicy{Tenant: "a", Weight: cell.WeightDefault, BacklogJobsMax: 600})
 	w.run(w.now)
 	w.worker("w", 4, 0).start()
-	j := job{plan: plan{tenant: "a", class: cell.ClassBatch, run: 10 * time.Millisecond}}
+	j := job{tenant: "a", class: cell.ClassBatch, run: 10 * time.Millisecond}
 	for range 10 {
 		w.submit(j)
 		w.runFor(10 * time.Second)
@@ -443,7 +443,7 @@ func TestFloodOfInstantJobs(t *testing.T) {
 			w.run(w.now)
 			w.worker("w", 2, 0).start()
 			w.runFor(time.Millisecond)
-			quiet := w.submit(job{plan: plan{tenant: "quiet", class: cell.ClassBatch}})[0]
+			quiet := w.submit(job{tenant: "quiet", class: cell.ClassBatch})[0]
 			before := len(w.starts)
 			w.runFor(time.Minute)
 			first := slices.IndexFunc(w.starts[before:], func(s start) bool {

@@ -36,7 +36,7 @@ func TestNewLeaderKeepsTheHeadroom(t *testing.T) {
 	m.worker("first", 12, 0).start()
 	m.worker("second", 12, 0).start()
 	for range 5 {
-		m.submit(job{plan: plan{tenant: "b", class: cell.ClassBatch, run: 5 * time.Second}})
+		m.submit(job{tenant: "b", class: cell.ClassBatch, run: 5 * time.Second})
 	}
 	m.runFor(10 * time.Second)
 	for range 150 {

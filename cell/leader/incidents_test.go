@@ -184,11 +184,9 @@ func (x *incident) sendJobs(s *stream, n float64, run time.Duration) {
 		factor := cmp.Or(x.slower[cmp.Or(spec.Operation, "op")], 1)
 		ran := time.Duration(float64(run) * factor * x.between(0.5, 1.5))
 		x.submit(job{
-			plan: plan{
-				tenant: s.policy.Tenant, class: x.lane.Class, run: ran, throttle: s.throttle,
-				failures: s.failures,
-			},
-			spec: spec,
+			tenant: s.policy.Tenant, class: x.lane.Class, run: ran, throttle: s.throttle,
+			failures: s.failures,
+			spec:     spec,
 		})
 	}
 }
@@ -198,7 +196,7 @@ func (x *incident) sendJobs(s *stream, n float64, run time.Duration) {
 func (x *incident) replay(other *incident) {
 	x.replays = true
 	for _, p := range other.order[len(x.order):] {
-		same := job{plan: plan{tenant: p.tenant, class: p.class, run: p.run}}
+		same := job{tenant: p.tenant, class: p.class, run: p.run}
 		x.at(p.at, rankArrive, func() { x.submit(same) })
 	}
 }

@@ -102,10 +102,10 @@ func TestAFloodNeverHasBothEntries(t *testing.T) {
 		w.runFor(time.Second)
 		w.commit = func() time.Duration { return time.Millisecond }
 		if others {
-			w.submit(job{plan: plan{tenant: "quiet", class: cell.ClassBatch}})
+			w.submit(job{tenant: "quiet", class: cell.ClassBatch})
 		}
 		payload := engine.Payload{Kind: engine.PayloadData, Data: make([]byte, bulkDiscount*40<<10)}
-		large := job{plan: plan{tenant: "flood", class: cell.ClassBatch}}
+		large := job{tenant: "flood", class: cell.ClassBatch}
 		large.spec.Content = engine.Parts{Payload: payload}.Pack()
 		for range 10 {
 			w.submit(large)
@@ -130,7 +130,7 @@ func TestARepeatedReportWaitsForItsGrant(t *testing.T) {
 		Want: 1, Until: w.now, LeaseDuration: time.Minute,
 	}}, nil)
 	w.runFor(time.Millisecond)
-	w.submit(job{plan: plan{tenant: "a", class: cell.ClassInteractive}})
+	w.submit(job{tenant: "a", class: cell.ClassInteractive})
 	w.runFor(time.Millisecond)
 	w.commit = func() time.Duration { return time.Second }
 	answers := 0

@@ -29,10 +29,12 @@ func newReceivingCell(t *testing.T, level int) *manualMigration {
 }
 
 func (m *manualMigration) withKey(key cell.ConcurrencyKey) *plan {
-	spec := engine.Spec{Operation: "op"}
-	spec.Keys = []cell.ConcurrencyKey{key}
+	spec := engine.Spec{
+		Operation: "op",
+		Keys:      []cell.ConcurrencyKey{key},
+	}
 	p := m.submit(job{
-		plan: plan{tenant: "a", class: m.lane.Class, run: time.Second},
+		tenant: "a", class: m.lane.Class, run: time.Second,
 		spec: spec,
 	})[0]
 	m.runFor(time.Second)
@@ -73,7 +75,7 @@ func TestKeysWaitForTheOtherClass(t *testing.T) {
 func TestCellReportsJobsThatAwaitTheOtherClass(t *testing.T) {
 	m := newReceivingCell(t, cell.Level13)
 	batch := m.lane
-	run := job{plan: plan{tenant: "a", class: batch.Class, run: time.Hour}}
+	run := job{tenant: "a", class: batch.Class, run: time.Hour}
 	run.spec.Operation, run.spec.Keys = "op", []cell.ConcurrencyKey{engine.OverlapKey("report")}
 	m.submit(run)
 	m.submit(run) // it waits for the first, which is no fault of the split
@@ -166,9 +168,11 @@ func TestNewLeaderOfTheSourceWaitsOnlyForMovedKeys(t *testing.T) {
 			m.cfg.Level = cell.Level13
 			m.restart()
 
-			spec := engine.Spec{Operation: "op"}
-			spec.Keys = movedKeys
-			m.submit(job{plan: plan{tenant: "a", class: m.lane.Class, run: time.Hour}, spec: spec})
+			spec := engine.Spec{
+				Operation: "op",
+				Keys:      movedKeys,
+			}
+			m.submit(job{tenant: "a", class: m.lane.Class, run: time.Hour, spec: spec})
 			m.run(m.now)
 			m.hold()
 			m.mode(cell.ModeFenced)
@@ -192,9 +196,11 @@ func TestNewLeaderOfTheSourceWaitsForACancelledJobsKey(t *testing.T) {
 	m.cfg.Level = cell.Level13
 	m.restart()
 
-	spec := engine.Spec{Operation: "op"}
-	spec.Keys = []cell.ConcurrencyKey{accountKey()}
-	running := m.submit(job{plan: plan{tenant: "a", class: m.lane.Class, run: time.Hour}, spec: spec})
+	spec := engine.Spec{
+		Operation: "op",
+		Keys:      []cell.ConcurrencyKey{accountKey()},
+	}
+	running := m.submit(job{tenant: "a", class: m.lane.Class, run: time.Hour, spec: spec})
 	m.run(m.now)
 	m.hold()
 	m.do(&Call{Cancel: &Cancel{Tenant: "a", JobID: running[0].id}})

@@ -58,7 +58,7 @@ func (m *manualMigration) mode(mode cell.Mode) {
 
 func (m *manualMigration) one(run time.Duration) *plan {
 	m.t.Helper()
-	p := m.submit(job{plan: plan{tenant: m.lane.Tenant, class: m.lane.Class, run: run}})[0]
+	p := m.submit(job{tenant: m.lane.Tenant, class: m.lane.Class, run: run})[0]
 	m.run(m.now)
 	return p
 }
@@ -249,8 +249,8 @@ func TestModeChangesAreSealedFirst(t *testing.T) {
 	m := newManualMigration(t)
 	var sizes []int
 	m.watch = func(e *engine.Entry) { sizes = append(sizes, len(e.Facts)) }
-	before := m.submit(job{plan: plan{tenant: "a", class: cell.ClassBatch}}, job{
-		plan: plan{tenant: "b", class: cell.ClassBatch},
+	before := m.submit(job{tenant: "a", class: cell.ClassBatch}, job{
+		tenant: "b", class: cell.ClassBatch,
 	})
 	m.mode(cell.ModeFenced)
 	if !errors.Is(before[0].result.Err, engine.ErrLaneMoving) || before[1].result.Err != nil {
@@ -273,7 +273,7 @@ func TestPredict(t *testing.T) {
 	var jobs []job
 	for range 44 {
 		jobs = append(jobs, job{
-			plan: plan{tenant: "a", class: cell.ClassBatch, run: time.Minute},
+			tenant: "a", class: cell.ClassBatch, run: time.Minute,
 			spec: engine.Spec{Operation: "op", Cost: cell.Unit},
 		})
 	}
@@ -311,7 +311,7 @@ func TestCopiesTakeTurns(t *testing.T) {
 	}
 	for range 4 {
 		m.submit(job{
-			plan: plan{tenant: "a", class: cell.ClassInteractive},
+			tenant: "a", class: cell.ClassInteractive,
 			spec: engine.Spec{Operation: "op", Content: engine.Parts{
 				Payload: engine.Payload{
 					Kind: engine.PayloadData, Data: make([]byte, 900*bulkDiscount),
@@ -398,7 +398,7 @@ func TestEveryJobOfAnImportedBacklogRuns(t *testing.T) {
 	for _, notBefore := range []cell.Instant{0, m.now.Add(time.Second)} {
 		for range each {
 			jobs = append(jobs, job{
-				plan: plan{tenant: "a", class: cell.ClassBatch, run: time.Millisecond},
+				tenant: "a", class: cell.ClassBatch, run: time.Millisecond,
 				spec: engine.Spec{Operation: "op", NotBefore: notBefore},
 			})
 		}

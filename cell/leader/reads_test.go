@@ -88,7 +88,7 @@ func TestExplainBehindJobsThatWaitForABudget(t *testing.T) {
 	w.tenant(tenancy.TenantPolicy{Tenant: "a", Weight: cell.WeightDefault})
 	w.shareNamed("1")
 	w.worker("one", 2, 0).start()
-	plain := job{plan: plan{tenant: "a", class: cell.ClassBatch, run: time.Hour}}
+	plain := job{tenant: "a", class: cell.ClassBatch, run: time.Hour}
 	budgeted := plain
 	budgeted.spec.Budgets = "sms=1"
 	plans := w.submit(budgeted, budgeted, budgeted, plain, plain, plain)

@@ -58,13 +58,11 @@ func TestDeclaredResources(t *testing.T) {
 	needs := cell.Resources{cell.ResourceTokens: 250 * cell.Unit}
 	plans := w.submit(
 		job{
-			plan: plan{
-				tenant: "a", class: cell.ClassBatch, run: 10 * time.Millisecond, uses: &needs,
-			},
+			tenant: "a", class: cell.ClassBatch, run: 10 * time.Millisecond, uses: &needs,
 			spec: engine.Spec{Operation: "op", Resources: &needs},
 		},
 		job{
-			plan: plan{tenant: "a", class: cell.ClassInteractive, run: 10 * time.Millisecond},
+			tenant: "a", class: cell.ClassInteractive, run: 10 * time.Millisecond,
 			spec: engine.Spec{Operation: "op", Cost: 77},
 		},
 	)
@@ -103,7 +101,7 @@ func TestPlainTenantsLogNoAccounts(t *testing.T) {
 	for range 50 {
 		for _, tenant := range []cell.TenantID{"a", "b"} {
 			w.submit(job{
-				plan: plan{tenant: tenant, class: cell.ClassBatch, run: 5 * time.Millisecond},
+				tenant: tenant, class: cell.ClassBatch, run: 5 * time.Millisecond,
 				spec: engine.Spec{Operation: "op", Cost: 5000},
 			})
 		}

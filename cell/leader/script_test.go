@@ -371,10 +371,8 @@ func (s *script) submit(a args) string {
 	}
 	w := s.w
 	j := job{
-		plan: plan{
-			tenant: cell.TenantID(a.word(1)), class: class, run: a.duration(a.text("run", "1s")),
-			failures: int(a.int("fails", 0)), crashes: a.has("crashes"),
-		},
+		tenant: cell.TenantID(a.word(1)), class: class, run: a.duration(a.text("run", "1s")),
+		failures: int(a.int("fails", 0)), crashes: a.has("crashes"),
 		spec: engine.Spec{
 			Operation: cell.Operation(a.text("op", "op")), Cost: cell.Cost(a.int("cost", 0)),
 			Key: a.text("key", ""), Retry: engine.Retry{

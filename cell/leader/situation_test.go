@@ -63,7 +63,7 @@ func TestANeighbourOfTheOtherClassIsNamedUntilItIsOver(t *testing.T) {
 	x.pass(5 * time.Minute)
 	other := cell.Classes()[1-x.lane.Class.Index()]
 	for range int(x.slots) {
-		x.submit(job{plan: plan{tenant: culprit, class: other, run: 5 * time.Minute}})
+		x.submit(job{tenant: culprit, class: other, run: 5 * time.Minute})
 	}
 	x.pass(3 * time.Minute)
 	want := cause.Diagnosis{Cause: cause.Neighbour, Neighbour: culprit}

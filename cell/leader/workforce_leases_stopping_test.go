@@ -87,7 +87,7 @@ func TestCancelledHandlersCountTowardLimits(t *testing.T) {
 		},
 		"concurrency key": func(*simulation) engine.Spec {
 			keys := []cell.ConcurrencyKey{{Key: "k", Max: 1}}
-			return engine.Spec{Scheduling: cell.Scheduling{Keys: keys}}
+			return engine.Spec{Keys: keys}
 		},
 		"budget": func(w *simulation) engine.Spec {
 			w.share(1, "1")
@@ -249,8 +249,10 @@ func TestPreemptionDoesNotWaitForIgnoredCancellations(t *testing.T) {
 	k.start()
 	w.runFor(time.Minute)
 
-	spec := engine.Spec{ExecutionTimeout: time.Hour}
-	spec.Preemptible = true
+	spec := engine.Spec{
+		ExecutionTimeout: time.Hour,
+		Preemptible:      true,
+	}
 	batch := w.submitMany(8, plan{tenant: "a", class: cell.ClassBatch, run: exportRun}, spec)
 	w.runFor(time.Minute)
 	w.cancelJobs(batch[0])
@@ -401,7 +403,7 @@ func TestRetryDoesNotWaitForAnIgnoredCancellation(t *testing.T) {
 func TestRetryWaitsForTheHandlerThatHoldsItsKey(t *testing.T) {
 	w, _ := stoppingSimulation(t)
 	keys := []cell.ConcurrencyKey{{Key: "k", Max: 1}}
-	export := w.startAndCancel(engine.Spec{Scheduling: cell.Scheduling{Keys: keys}})
+	export := w.startAndCancel(engine.Spec{Keys: keys})
 	w.retryJobs(export)
 	w.runFor(5 * time.Minute)
 
@@ -419,8 +421,10 @@ func TestPreemptedJobDoesNotWaitForAnIgnoredCancellation(t *testing.T) {
 	k.start()
 	w.runFor(time.Minute)
 
-	spec := engine.Spec{ExecutionTimeout: time.Hour}
-	spec.Preemptible = true
+	spec := engine.Spec{
+		ExecutionTimeout: time.Hour,
+		Preemptible:      true,
+	}
 	batch := w.submitMany(8, plan{tenant: "a", class: cell.ClassBatch, run: exportRun}, spec)
 	w.runFor(time.Minute)
 	w.submitMany(8-w.runningOf("a")+1, plan{tenant: "b", run: exportRun}, spec)

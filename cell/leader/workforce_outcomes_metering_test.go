@@ -45,9 +45,7 @@ func TestUsageSettlesThroughLeaders(t *testing.T) {
 	w := meteredSimulation(t, limit)
 	k := w.worker("one", 1, 0).start()
 	p := w.submit(job{
-		plan: plan{
-			tenant: "a", class: cell.ClassBatch, run: 20 * time.Second, uses: usedTokens(250),
-		},
+		tenant: "a", class: cell.ClassBatch, run: 20 * time.Second, uses: usedTokens(250),
 	})[0]
 	w.runFor(time.Second)
 	expect := func(want int64) {
@@ -114,7 +112,7 @@ func TestAllowancePerTenantOutlastsALeader(t *testing.T) {
 
 func TestRetryNeedsItsBudgets(t *testing.T) {
 	w := meteredSimulation(t, "5/s")
-	j := job{plan: plan{tenant: "a", class: cell.ClassBatch}}
+	j := job{tenant: "a", class: cell.ClassBatch}
 	j.spec.Budgets = "sms=1"
 	p := w.submit(j)[0]
 	w.runFor(time.Millisecond)

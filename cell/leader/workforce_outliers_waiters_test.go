@@ -83,7 +83,7 @@ func TestWaitingTrialJobTakesNoHeldSlot(t *testing.T) {
 
 // globex has a job running on the only other worker, and two more waiting.
 func TestWaitingTrialJobObeysItsLimits(t *testing.T) {
-	inSequence := engine.Spec{Links: &engine.Links{Ordering: engine.Ordering{Sequence: "s"}}}
+	inSequence := engine.Spec{Links: &engine.Links{Sequence: "s"}}
 	for name, c := range map[string]struct {
 		spec       engine.Spec
 		runningMax int64

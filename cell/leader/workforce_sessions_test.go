@@ -33,7 +33,7 @@ func newSingleTenantCell(t *testing.T, change func(*Config)) *singleTenantCell {
 
 func (c *singleTenantCell) jobs(n int) {
 	for range n {
-		c.submit(job{plan: plan{tenant: "a", class: cell.ClassBatch}})
+		c.submit(job{tenant: "a", class: cell.ClassBatch})
 	}
 	c.run(c.now)
 }
@@ -331,7 +331,7 @@ func TestPolicies(t *testing.T) {
 	c.lead.Enqueue(&Call{
 		Policy: &Policy{Policies: []tenancy.TenantPolicy{{Tenant: "new", Weight: 1000, Epoch: 1}}},
 	})
-	p := c.submit(job{plan: plan{tenant: "new", class: cell.ClassBatch}})[0]
+	p := c.submit(job{tenant: "new", class: cell.ClassBatch})[0]
 	c.run(c.now)
 	if p.result.Err != nil {
 		t.Error(p.result.Err)
@@ -380,15 +380,15 @@ func TestWake(t *testing.T) {
 		}
 		return c.lead.Wake()
 	}
-	c.submit(job{plan: plan{tenant: "a", class: cell.ClassBatch}}, job{
-		plan: plan{tenant: "a", class: cell.ClassBatch},
+	c.submit(job{tenant: "a", class: cell.ClassBatch}, job{
+		tenant: "a", class: cell.ClassBatch,
 	})
 	if at := step(); at > c.now || at == 0 {
 		t.Errorf("half of a call is sealed, and it wakes at %v", at)
 	}
 	c.pump()
 	c.submit(job{
-		plan: plan{tenant: "a", class: cell.ClassBatch},
+		tenant: "a", class: cell.ClassBatch,
 		spec: engine.Spec{NotBefore: c.now.Add(time.Hour)},
 	})
 	c.pump()

@@ -182,7 +182,7 @@ func (sw *sharedWorkers) enlist(pool *sharing.Pool, w sharing.Worker) bool {
 		sw.sessions.setAsking(s, true)
 		p := &Poll{
 			Operations: pool.Operations, Classes: pool.Classes, Group: pool.Group,
-			Turn: &Turn{Turn: sharing.Turn{Pool: pool.ID}},
+			Turn: &Turn{Pool: pool.ID},
 		}
 		if sw.sessions.offer(s, p) != nil {
 			return false

@@ -45,7 +45,7 @@ func (c *Cell) plan(id tenancy.PlanID) *plan {
 	if i := slices.IndexFunc(c.plans, named); i >= 0 {
 		return c.plans[i]
 	}
-	p := &plan{PlanSummary: PlanSummary{Name: strings.Clone(name)}, history: history{at: c.all.at}}
+	p := &plan{Name: strings.Clone(name), history: history{at: c.all.at}}
 	c.plans = append(c.plans, p)
 	return p
 }

@@ -72,7 +72,7 @@ func newBenchScheduler(
 		m.add(Item{
 			ID: id(m.seq), Lane: cell.Lane{Tenant: p.Tenant, Class: cell.ClassBatch},
 			Operation: []cell.Operation{"a", "b", "c"}[n%3], Seq: m.seq, Created: 1000 * second,
-			Scheduling: cell.Scheduling{Keys: keys},
+			Keys: keys,
 		})
 	}
 	return m
@@ -231,13 +231,13 @@ func BenchmarkBlocked(b *testing.B) {
 				m.seq++
 				m.AddLease(Lease{
 					Job: id(m.seq), Lane: laneOf("p"), Private: true, Granted: 1000 * second,
-					Scheduling: cell.Scheduling{Keys: own},
+					Keys: own,
 				})
 				for _, keys := range [][]cell.ConcurrencyKey{own, {{Key: "k", Max: 1}}} {
 					m.seq++
 					m.add(Item{
 						ID: id(m.seq), Lane: laneOf("p"), Operation: "a", Seq: m.seq,
-						Created: 1000 * second, Scheduling: cell.Scheduling{Keys: keys},
+						Created: 1000 * second, Keys: keys,
 					})
 				}
 			}

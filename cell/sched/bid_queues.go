@@ -107,7 +107,7 @@ func (sum *summary) count(terms bidTerms) *tally {
 		return &sum.tally
 	}
 
-	t := tally{speed: speed{short: true, instant: true}}
+	t := tally{short: true, instant: true}
 	left := terms.left
 	for _, q := range sum.runnable {
 		if q.rank == rankLimited && !terms.admitsLimited {

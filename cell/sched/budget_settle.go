@@ -47,7 +47,7 @@ func (le *lease) taken() (units cell.Units) {
 func (bm *budgetMeters) holdTaken(le *lease, taken cell.Units) {
 	for id, units := range taken.All() {
 		if b := bm.find(cell.BudgetID(id)); b != nil && b.settled {
-			le.budgetHolds = append(le.budgetHolds, budgetHold{need: need{budget: b, units: units}})
+			le.budgetHolds = append(le.budgetHolds, budgetHold{budget: b, units: units})
 		}
 	}
 }

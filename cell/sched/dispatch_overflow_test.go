@@ -184,7 +184,7 @@ func TestSidelinedJobStartsInAnIdlePool(t *testing.T) {
 			d.grantAll()
 			d.Drop(regular)
 
-			d.add(Item{Lane: laneOf("flood"), Scheduling: cell.Scheduling{Sidelined: true}})
+			d.add(Item{Lane: laneOf("flood"), Sidelined: true})
 			if d.grantAll() != 1 {
 				t.Errorf("the job did not start on %d idle slots, %d reserved", slots, reserved)
 			}

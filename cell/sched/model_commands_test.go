@@ -18,10 +18,8 @@ func (p *modelRun) add(t *rapid.T) {
 			Tenant: p.anyTenant(t), Class: rapid.SampledFrom(p.kinds).Draw(t, "class"),
 		},
 		Operation: rapid.SampledFrom(p.operations).Draw(t, "op"), Seq: p.seq, Created: p.now,
-		Cost: cell.Cost(rapid.SampledFrom([]int64{0, 1, 1000, 50_000, 3_000_000}).Draw(t, "cost")),
-		Scheduling: cell.Scheduling{
-			Priority: rapid.SampledFrom([]int32{0, 0, 1, 5, -3}).Draw(t, "priority"),
-		},
+		Cost:     cell.Cost(rapid.SampledFrom([]int64{0, 1, 1000, 50_000, 3_000_000}).Draw(t, "cost")),
+		Priority: rapid.SampledFrom([]int32{0, 0, 1, 5, -3}).Draw(t, "priority"),
 	}
 	it.Preemptible = rapid.Bool().Draw(t, "preemptible")
 	if rapid.IntRange(0, 4).Draw(t, "deadline") == 0 {
@@ -161,7 +159,7 @@ func (p *modelRun) requeue(t *rapid.T, h Lease) {
 	}
 	it := Item{
 		ID: h.Job, Lane: h.Lane, Operation: h.Operation, Seq: h.Seq, Created: h.Granted,
-		Scheduling: cell.Scheduling{Keys: h.Keys, Preemptible: h.Preemptible},
+		Keys: h.Keys, Preemptible: h.Preemptible,
 	}
 	if added, err := p.s.Add(it); !added || err != nil {
 		t.Fatal(added, err)
@@ -524,7 +522,7 @@ func (p *modelRun) restart(t *rapid.T) {
 	for i := range p.held {
 		h := &p.held[i]
 		s.AddLease(*h)
-		p.trackKeys(Item{Lane: h.Lane, Seq: h.Seq, Scheduling: cell.Scheduling{Keys: h.Keys}})
+		p.trackKeys(Item{Lane: h.Lane, Seq: h.Seq, Keys: h.Keys})
 	}
 	for old := range OfferID(OffersMax) {
 		for range workers[old] {

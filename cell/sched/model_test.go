@@ -409,7 +409,7 @@ func (m *model) couldRun(class int) int64 {
 		if it.Lane.Class.Index() == class && trial.reason(it, m.now) == 0 {
 			trial.held = append(trial.held, Lease{
 				Job: it.ID, Lane: it.Lane,
-				Scheduling: cell.Scheduling{Keys: it.Keys},
+				Keys: it.Keys,
 			})
 			trial.starts[it.Lane.Tenant] = append(trial.starts[it.Lane.Tenant], m.now)
 			n++

@@ -135,7 +135,7 @@ func TestConcurrencyLimitUpdates(t *testing.T) {
 		return []cell.ConcurrencyKey{{Key: "k", Max: most}}
 	}
 	for range 4 {
-		d.add(Item{Lane: laneOf("a"), Scheduling: cell.Scheduling{Keys: key(1)}})
+		d.add(Item{Lane: laneOf("a"), Keys: key(1)})
 	}
 	got := d.grantUpTo(d.offer, 5)
 	if got != "a1" || d.Query().KeyHeld("a", "k") != 1 || d.Query().KeyHeld("a", "l") != 0 ||
@@ -161,10 +161,10 @@ func TestConcurrencyLimitSurvivesRevocation(t *testing.T) {
 	key := func(most int64) []cell.ConcurrencyKey {
 		return []cell.ConcurrencyKey{{Key: "k", Max: most}}
 	}
-	first := Item{Lane: laneOf("a"), Scheduling: cell.Scheduling{Keys: key(2)}}
+	first := Item{Lane: laneOf("a"), Keys: key(2)}
 	d.add(first)
 	d.grantUpTo(d.offer, 1)
-	d.add(Item{Lane: laneOf("a"), Scheduling: cell.Scheduling{Keys: key(3)}})
+	d.add(Item{Lane: laneOf("a"), Keys: key(3)})
 	held, _ := d.Query().Lease(id(1))
 	first.ID, first.Seq, first.Operation = id(1), held.Seq, held.Operation
 	if added, err := d.Add(first); !added || err != nil {
@@ -191,8 +191,8 @@ func TestFirstAndOldest(t *testing.T) {
 		t.Error("Oldest found a job in an empty lane")
 	}
 	key := []cell.ConcurrencyKey{{Key: "k", Max: 1}}
-	d.add(Item{Lane: laneOf("a"), Created: 900 * second, Scheduling: cell.Scheduling{Keys: key}})
-	d.add(Item{Lane: laneOf("a"), Created: 910 * second, Scheduling: cell.Scheduling{Keys: key}})
+	d.add(Item{Lane: laneOf("a"), Created: 900 * second, Keys: key})
+	d.add(Item{Lane: laneOf("a"), Created: 910 * second, Keys: key})
 	d.add(Item{Lane: laneOf("a"), Created: 920 * second, Operation: "other"})
 	d.grantUpTo(d.offer, 1)
 	if first, ok := d.Query().First(laneOf("a")); !ok || first != id(3) {
@@ -348,10 +348,10 @@ func TestCheckDetectsCorruption(t *testing.T) {
 				Starts: tenancy.StartRate{Jobs: 1, Per: time.Hour},
 			})
 			key := []cell.ConcurrencyKey{{Key: "k", Max: 1}}
-			d.add(Item{Lane: laneOf("a"), Scheduling: cell.Scheduling{Keys: key}})
+			d.add(Item{Lane: laneOf("a"), Keys: key})
 			d.add(Item{Lane: laneOf("b")})
 			d.grantUpTo(d.offer, 2)
-			d.add(Item{Lane: laneOf("a"), Scheduling: cell.Scheduling{Keys: key}})
+			d.add(Item{Lane: laneOf("a"), Keys: key})
 			d.add(Item{Lane: laneOf("b")})
 			d.add(Item{Lane: laneOf("c")})
 			d.check()
@@ -370,13 +370,13 @@ func (d *rig) queueTop(tenant cell.TenantID) *keyGroup {
 // TestLeaseRecords reads back granted and restored leases.
 func TestLeaseRecords(t *testing.T) {
 	d := newRig(t, nil)
-	d.add(Item{Lane: laneOf("a"), Cost: 70_000, Scheduling: cell.Scheduling{Preemptible: true}})
+	d.add(Item{Lane: laneOf("a"), Cost: 70_000, Preemptible: true})
 	d.grantUpTo(d.offer, 1)
 	h, ok := d.Query().Lease(id(1))
 	if want := (Lease{
 		Job: id(1), Lane: laneOf("a"), Operation: "op", Seq: 1, Tier: tree.TierShared,
 		Offer: d.offer, Offered: true, Charged: 70_000, Granted: 1000 * second,
-		Scheduling: cell.Scheduling{Preemptible: true},
+		Preemptible: true,
 	}); !ok || fmt.Sprint(h) != fmt.Sprint(want) {
 		t.Errorf("got %+v, want %+v", h, want)
 	}

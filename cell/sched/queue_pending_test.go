@@ -20,15 +20,15 @@ func TestChainsDoNotHoldUpOthers(t *testing.T) {
 		}
 		return out
 	}
-	d.add(Item{Lane: laneOf("p"), Scheduling: cell.Scheduling{Keys: keys("a")}})
-	d.add(Item{Lane: laneOf("p"), Scheduling: cell.Scheduling{Keys: keys("b")}})
+	d.add(Item{Lane: laneOf("p"), Keys: keys("a")})
+	d.add(Item{Lane: laneOf("p"), Keys: keys("b")})
 	if got := d.grantUpTo(d.offer, 5); got != "p1 p2" {
 		t.Fatal(got)
 	}
 	for n := range chain {
 		d.add(Item{
-			Lane:       laneOf("p"),
-			Scheduling: cell.Scheduling{Keys: keys("a", "b", fmt.Sprint("own", n))},
+			Lane: laneOf("p"),
+			Keys: keys("a", "b", fmt.Sprint("own", n)),
 		})
 	}
 	asleep := func(key string) int64 { return d.tenantOf("p").keys[key].sleepers() }
@@ -75,14 +75,14 @@ func TestManyOperationsShareAKey(t *testing.T) {
 	}
 	d := newRig(t, nil, names...)
 	key := []cell.ConcurrencyKey{{Key: "k", Max: 1}}
-	d.add(Item{Lane: laneOf("p"), Scheduling: cell.Scheduling{Keys: key}})
+	d.add(Item{Lane: laneOf("p"), Keys: key})
 	if got := d.grantUpTo(d.offer, 2); got != "p1" {
 		t.Fatal(got)
 	}
 	for n := range operations {
 		d.add(Item{
 			Lane: laneOf("p"), Operation: cell.Operation(fmt.Sprint("op", n)),
-			Scheduling: cell.Scheduling{Keys: key},
+			Keys: key,
 		})
 	}
 	d.Drop(id(1))

@@ -18,7 +18,7 @@ func TestLaneOrder(t *testing.T) {
 	at := func(s int64, priority int32, deadline cell.Instant) Item {
 		return Item{
 			Lane: laneOf("j"), Created: 1000*second + cell.Instant(s)*second, Deadline: deadline,
-			Scheduling: cell.Scheduling{Priority: priority},
+			Priority: priority,
 		}
 	}
 	for name, c := range map[string]struct {
@@ -67,7 +67,7 @@ func TestBlockedHeads(t *testing.T) {
 	d := newRig(t, nil)
 	for n := range 1000 {
 		d.add(Item{
-			Lane: laneOf("a"), Operation: "gpu", Scheduling: cell.Scheduling{Priority: 1000},
+			Lane: laneOf("a"), Operation: "gpu", Priority: 1000,
 		})
 		d.add(Item{Lane: laneOf(cell.TenantID(fmt.Sprint("x", n))), Operation: "gpu"})
 	}
@@ -105,7 +105,7 @@ func TestFIFO(t *testing.T) {
 	for n := range 6 {
 		d.add(Item{
 			Lane: laneOf([]cell.TenantID{"a", "a", "b"}[n%3]), Cost: 1_000_000,
-			Scheduling: cell.Scheduling{Priority: int32(n)},
+			Priority: int32(n),
 		})
 	}
 	if got := d.grantUpTo(d.offer, 10); got != "a1 a2 b3 a4 a5 b6" {
@@ -274,7 +274,7 @@ func TestNextPrivate(t *testing.T) {
 	d := newRig(t, nil)
 	d.add(Item{Lane: laneOf("a")})
 	d.add(Item{Lane: laneOf("b")})
-	d.add(Item{Lane: laneOf("a"), Operation: "own", Scheduling: cell.Scheduling{Priority: 5}})
+	d.add(Item{Lane: laneOf("a"), Operation: "own", Priority: 5})
 	d.add(Item{Lane: cell.Lane{Tenant: "a", Class: cell.ClassInteractive}, Deadline: 1})
 	var got []string
 	for {

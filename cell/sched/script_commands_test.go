@@ -121,8 +121,8 @@ func (s *script) hold(w scriptArgs) string {
 	at := s.now.Add(-duration(w.text("ago", "0s")))
 	s.AddLease(Lease{
 		Job: it.ID, Lane: it.Lane, Operation: it.Operation, Seq: it.Seq, Granted: at,
-		Charged:    10_000,
-		Scheduling: cell.Scheduling{Keys: it.Keys, Preemptible: it.Preemptible},
+		Charged: 10_000,
+		Keys:    it.Keys, Preemptible: it.Preemptible,
 	})
 	s.Adopt(it.ID, s.offers[""], [2]bool{true, true})
 	s.started[w.at(1)] = at

@@ -150,11 +150,9 @@ func laneNamed(text string) cell.Lane {
 func (s *script) item(w scriptArgs, name string) Item {
 	it := Item{
 		Lane: laneNamed(w.at(0)), Operation: cell.Operation(w.text("op", "op")), Created: s.now,
-		Cost: cell.Cost(duration(w.text("cost", "0s")).Microseconds()),
-		Scheduling: cell.Scheduling{
-			Priority:    int32(number(w.text("priority", "0"))),
-			Preemptible: w.has("preemptible"),
-		},
+		Cost:        cell.Cost(duration(w.text("cost", "0s")).Microseconds()),
+		Priority:    int32(number(w.text("priority", "0"))),
+		Preemptible: w.has("preemptible"),
 	}
 	if d, ok := w.named["deadline"]; ok {
 		it.Deadline = s.now.Add(duration(d))

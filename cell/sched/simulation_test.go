@@ -110,8 +110,10 @@ func (sim *simulation) submit(n int, it Item, ran time.Duration) (last cell.JobI
 }
 
 func batchJob(tenant cell.TenantID, op cell.Operation, budgets ...cell.Units) Item {
-	it := Item{Lane: laneOf(tenant), Operation: op}
-	it.Budgets = append(budgets, "")[0]
+	it := Item{
+		Lane: laneOf(tenant), Operation: op,
+		Budgets: append(budgets, "")[0],
+	}
 	return it
 }
 

@@ -129,7 +129,7 @@ func TestWorkOfAnInstantIsBounded(t *testing.T) {
 			prepare: func(x *manyTenants) {
 				limit := cell.BudgetLimit{Units: 10}
 				x.Budgets().Set([]budget.Share{{
-					Budget: cell.Budget{ID: "b", Limit: limit}, Units: 10,
+					ID: "b", Limit: limit, Units: 10,
 				}})
 				for _, q := range x.operation("many").queues {
 					x.waitlists.registerClaim(q, x.budgets.all[0])

@@ -43,7 +43,7 @@ func TestWaitsBeyondTrackingLimits(t *testing.T) {
 	var keyed cell.JobID
 	for n := range 3 * watchedMax {
 		keys := []cell.ConcurrencyKey{{Key: "all", Max: 1}, {Key: fmt.Sprint(n), Max: 1}}
-		keyed = d.add(Item{Lane: laneOf("a"), Scheduling: cell.Scheduling{Keys: keys}})
+		keyed = d.add(Item{Lane: laneOf("a"), Keys: keys})
 	}
 	d.grantUpTo(d.offer, 1)
 	for n := range 2*poolsMax - 1 {

@@ -138,9 +138,9 @@ func TestRezoneKeepsOneRunPerDate(t *testing.T) {
 		now := instant(t, "2027-03-10 00:00 +0000")
 		daily := calendar(t,
 			fmt.Sprintf("30 %d * * *", rapid.IntRange(0, 22).Draw(r, "hour")), "UTC")
-		s := Schedule{Rule: Rule{
+		s := Schedule{
 			Calendar: daily, Overlap: OverlapAllow, CatchUp: CatchUpOne, Window: WindowDefault,
-		}}
+		}
 		s.Begin(now)
 		want := s.Next.Time().UTC()
 		for range 24 * 25 {

@@ -19,7 +19,7 @@ func TestRealignFollowsNewZoneRules(t *testing.T) {
 			}
 			return c
 		}
-		s := schedule.Schedule{Rule: schedule.Rule{Calendar: calendar(0)}}
+		s := schedule.Schedule{Calendar: calendar(0)}
 		s.Begin(created)
 		s.Start(schedule.Firing{Time: s.Next, Kind: schedule.KindScheduled}, cell.JobID{1})
 		want := s.Next.Add(-shift)

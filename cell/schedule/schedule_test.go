@@ -222,7 +222,7 @@ func TestSpreadLevelsTheLoad(t *testing.T) {
 	for range 500 {
 		load.Add(midnight) // without spread
 	}
-	s := Schedule{Rule: Rule{Calendar: calendar(t, "@daily", "UTC"), Spread: window}}
+	s := Schedule{Calendar: calendar(t, "@daily", "UTC"), Spread: window}
 	for seed := range uint64(schedules) {
 		s.Place(origin, load, seed)
 		if s.Offset < time.Second || s.Offset >= window {

@@ -95,12 +95,10 @@ func TestLoad(t *testing.T) {
 	}
 	want := sim.Traits{
 		Tenant: "elm", Organization: "trees", Class: cell.ClassInteractive, Operation: "mail",
-		Cohort: "named",
-		Scheduling: cell.Scheduling{
-			Priority:    -2,
-			Preemptible: true,
-			Keys:        []cell.ConcurrencyKey{{Key: "db", Max: 1}, {Key: "smtp", Max: 10}},
-		},
+		Cohort:      "named",
+		Priority:    -2,
+		Preemptible: true,
+		Keys:        []cell.ConcurrencyKey{{Key: "db", Max: 1}, {Key: "smtp", Max: 10}},
 	}
 	j := named[13]
 	if !reflect.DeepEqual(*j.Traits, want) || j.Arrival != 22*time.Second || j.Service != 6*ms ||

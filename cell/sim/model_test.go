@@ -40,12 +40,10 @@ func drawScenario(t *rapid.T) *sim.Scenario {
 			Class: rapid.SampledFrom([]cell.Class{
 				cell.ClassInteractive, cell.ClassBatch,
 			}).Draw(t, "class"),
-			Operation: cell.Operation(rapid.SampledFrom([]string{"a", "b"}).Draw(t, "operation")),
-			Cohort:    fmt.Sprintf("c%d", i),
-			Scheduling: cell.Scheduling{
-				Priority:    int32(rapid.IntRange(-1, 1).Draw(t, "priority")),
-				Preemptible: rapid.Bool().Draw(t, "preemptible"),
-			},
+			Operation:   cell.Operation(rapid.SampledFrom([]string{"a", "b"}).Draw(t, "operation")),
+			Cohort:      fmt.Sprintf("c%d", i),
+			Priority:    int32(rapid.IntRange(-1, 1).Draw(t, "priority")),
+			Preemptible: rapid.Bool().Draw(t, "preemptible"),
 		}
 		if k.Tenant == "t0" {
 			k.Organization = "o"

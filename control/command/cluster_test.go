@@ -370,6 +370,7 @@ func modified[C Command](name string, change func(*C)) Command {
 }
 
 func TestCheckCluster(t *testing.T) {
+	audited := Audited{Actor: "k", Command: DeleteCell{Cell: "c", Time: 1}}
 	withCell := func(f func(*CreateCell)) Command { return modified("create-cell", f) }
 	withVoters := func(f func(*SetCellVoters)) Command { return modified("set-cell-voters", f) }
 	withAgent := func(f func(*Agent)) Command {
@@ -536,12 +537,8 @@ func TestCheckCluster(t *testing.T) {
 		"audited, escapes": {
 			Audited{Actor: "\x1b", Command: DeleteCell{Cell: "c", Time: 1}}, "actor",
 		},
-		"audited, bad": {Audited{Actor: "k", Command: DeleteCell{Time: 1}}, "name"},
-		"audited twice": {
-			Audited{
-				Actor: "k", Command: Audited{Actor: "k", Command: DeleteCell{Cell: "c", Time: 1}},
-			}, "command",
-		},
+		"audited, bad":     {Audited{Actor: "k", Command: DeleteCell{Time: 1}}, "name"},
+		"audited twice":    {Audited{Actor: "k", Command: audited}, "command"},
 		"audited, nothing": {Audited{Actor: "k"}, "command"},
 		"tenant, rules": {
 			CreateTenant{Tenant: "a", Time: 1, Rules: placement.Rules{ComputeMin: -1}},

@@ -62,10 +62,8 @@ func (g *Group) Peers(ctx context.Context) ([]PeerStatus, error) {
 	for _, s := range g.raft.GetConfiguration().Configuration().Servers {
 		name, incarnation := splitID(s.ID)
 		p := PeerStatus{
-			Peer: Peer{
-				ID: name, Incarnation: incarnation, Address: string(s.Address),
-				Voter: s.Suffrage == raft.Voter,
-			},
+			ID: name, Incarnation: incarnation, Address: string(s.Address),
+			Voter:  s.Suffrage == raft.Voter,
 			Leader: s.ID == leader,
 		}
 		if s.ID == g.files.owner {

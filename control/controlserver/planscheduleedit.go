@@ -225,8 +225,10 @@ func nextTimes(d *schedulespec.Definition, now cell.Instant, n int) []cell.Insta
 	if err != nil || d.GetPaused() {
 		return nil
 	}
-	x := schedule.Schedule{Rule: rule}
-	x.Next = rule.Calendar.Next(now)
+	x := schedule.Schedule{
+		Rule: rule,
+		Next: rule.Calendar.Next(now),
+	}
 	return x.NextTimes(n)
 }
 

@@ -75,7 +75,7 @@ func (t topology) isSilent(o reconcile.Observed, name command.AgentName, now cel
 // replicasOf returns the agents that may hold a cell's log, or the control plane's if id is empty.
 func (t topology) replicasOf(id cell.ID) []state.Agent {
 	if !t.hasAgents() {
-		return []state.Agent{{Agent: command.Agent{Name: localReplica, Cell: id}}}
+		return []state.Agent{{Name: localReplica, Cell: id}}
 	}
 	return slices.DeleteFunc(slices.Collect(t.server.machine.View().Agents("")),
 		func(a state.Agent) bool {

@@ -32,9 +32,7 @@ func newModel() *model {
 		organizations: map[cell.OrganizationID]Organization{}, tenants: map[cell.TenantID]Tenant{},
 		keys:         map[command.KeyID]Key{},
 		clusterModel: newClusterModel(),
-		migrationModel: migrationModel{
-			rows: map[cell.MigrationID]Migration{}, endedMax: MigrationsEndedMax,
-		},
+		rows:         map[cell.MigrationID]Migration{}, endedMax: MigrationsEndedMax,
 	}
 }
 

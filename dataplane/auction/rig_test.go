@@ -51,7 +51,7 @@ func (r *rig) wait(d time.Duration) {
 
 func bidOf(priority sharing.Priority, length int, jobs int64, weight float64) sharing.Bid {
 	b := sharing.Bid{
-		BidKey:  sharing.BidKey{Pool: offer.ID(), Class: cell.ClassBatch, Priority: priority},
+		Pool: offer.ID(), Class: cell.ClassBatch, Priority: priority,
 		Weights: []sharing.Weight{{OfTenants: weight}},
 	}
 	b.Jobs[length] = jobs

@@ -60,7 +60,7 @@ func (r *round) turn(w *worker, s *source) *Turn {
 	}
 
 	t := &Turn{
-		Turn: sharing.Turn{Pool: w.pool.id, Away: w.occupied - w.Leases[s.ID]},
+		Pool: w.pool.id, Away: w.occupied - w.Leases[s.ID],
 		Cell: s.ID, Session: w.Session, Slots: max(1, w.listed), Group: w.pool.groupIn(s),
 		worker: w, source: s, began: r.now,
 	}

@@ -29,10 +29,8 @@ func contractPage(ctx context.Context, v *visit, tenant string) (*page, error) {
 		template: "contract", Title: "SLO report for " + tenant,
 		Data:    contractView{c, daysChart(c.GetDays())},
 		Command: command("tenant contract", "", v.get("tenant")),
-		summary: summary{
-			Tone: map[string]tone{"kept": toneGood, "missed": toneBad}[c.GetNow()], Mark: c.GetMark(),
-			Headline: c.GetHeadline(), Lead: c.GetLead(), Gaps: c.GetNotes(),
-		},
+		Tone:    map[string]tone{"kept": toneGood, "missed": toneBad}[c.GetNow()],
+		Mark:    c.GetMark(), Headline: c.GetHeadline(), Lead: c.GetLead(), Gaps: c.GetNotes(),
 	}, nil
 }
 

@@ -31,7 +31,7 @@ func errorPage(err error) *page {
 		code = connect.CodeInvalidArgument
 	}
 
-	p := &page{summary: summary{Lead: reason(err), Buttons: []link{{"Go to the overview", Prefix}}}}
+	p := &page{Lead: reason(err), Buttons: []link{{"Go to the overview", Prefix}}}
 	switch code { //nolint:exhaustive // the other codes are server errors
 	case connect.CodeInvalidArgument, connect.CodeOutOfRange:
 		p.status, p.Headline = http.StatusBadRequest, "Invalid input."

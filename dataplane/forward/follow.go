@@ -164,7 +164,7 @@ func needsBothHomes(c *call, lane route.Lane) bool {
 // not know about the other.
 func notFoundRedirect(ctx context.Context, c *call) (wire.Redirect, bool) {
 	// Each protocol puts the error's code in another place, so Connect must decode the response.
-	merge := &mergeRequest{redirectState: redirectState{c: c}, first: c.response}
+	merge := &mergeRequest{c: c, first: c.response}
 	_, err := decodeFirst[emptypb.Empty](ctx, merge)
 
 	return absentRedirect, connect.CodeOf(err) == connect.CodeNotFound

@@ -488,8 +488,8 @@ func TestForget(t *testing.T) {
 	for i := range deadMax + 10 {
 		name := fmt.Sprintf("dead-%04d", i)
 		g.members[name] = entry{
-			Member: Member{Name: name, State: StateDead},
-			since:  now.Add(time.Duration(i) * time.Second),
+			Name: name, State: StateDead,
+			since: now.Add(time.Duration(i) * time.Second),
 		}
 	}
 	g.forget(now)

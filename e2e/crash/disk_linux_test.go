@@ -80,9 +80,9 @@ func (d *disk) mount() {
 	n := &node{LoopbackNode: loopback, disk: d}
 	loopback.RootData.RootNode = n
 	d.open = map[uint64]*os.File{}
-	options := &fs.Options{MountOptions: fuse.MountOptions{
+	options := &fs.Options{
 		DirectMountStrict: true, FsName: "fairlead-test", DisableXAttrs: true,
-	}}
+	}
 	if d.server, err = fs.Mount(d.at, n, options); err != nil {
 		d.t.Skipf("this machine does not let the test mount a file system: %v", err)
 	}

@@ -34,7 +34,7 @@ func newRelease(k *fakeKubelet, dir string) *release {
 }
 
 func secretFrom(k *fakeKubelet, name, dir string) *core.Secret {
-	secret := &core.Secret{ObjectMeta: meta.ObjectMeta{Name: name}, Data: map[string][]byte{}}
+	secret := &core.Secret{Name: name, Data: map[string][]byte{}}
 	entries, err := os.ReadDir(dir)
 	must(k.t, err)
 	for _, entry := range entries {

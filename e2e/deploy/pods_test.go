@@ -8,7 +8,6 @@ import (
 	apps "k8s.io/api/apps/v1"
 	batch "k8s.io/api/batch/v1"
 	core "k8s.io/api/core/v1"
-	meta "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fairlead/fairlead/e2e/harness"
 	"github.com/fairlead/fairlead/e2e/testenv"
@@ -43,8 +42,8 @@ func TestPodsFormACluster(t *testing.T) {
 	operate(k, "tenant create acme")
 	token := secretOf(t, operate(k, "key create --scope work -o json"))
 	k.objects = append(k.objects, &core.Secret{
-		ObjectMeta: meta.ObjectMeta{Name: "worker-key"},
-		Data:       map[string][]byte{"token": []byte(token)},
+		Name: "worker-key",
+		Data: map[string][]byte{"token": []byte(token)},
 	})
 	application := secretOf(t, operate(k, "key create --scope submit,read -o json"))
 	submit := "job submit echo --tenant acme --payload 4242 --token " + application

@@ -81,7 +81,7 @@ func newRig(tb tester, cfg leader.Config, seed uint64) *rig {
 		tb.Fatalf("%v", err)
 	}
 	r := &rig{
-		clock: clock{now: epoch}, tb: tb, cfg: cfg,
+		now: epoch, tb: tb, cfg: cfg,
 		rng: rand.New(rand.NewPCG(seed, 7)), state: state, plans: map[cell.JobID]*plan{},
 		bounds: newBounds(),
 	}

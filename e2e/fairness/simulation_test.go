@@ -115,7 +115,7 @@ func newSimulation(tb tester, cfg sched.Config, seed uint64) *simulation {
 		tb.Fatalf("%v", err)
 	}
 	return &simulation{
-		clock: clock{now: epoch}, tb: tb, cfg: cfg, s: s, rng: rand.New(rand.NewPCG(seed, 3)),
+		now: epoch, tb: tb, cfg: cfg, s: s, rng: rand.New(rand.NewPCG(seed, 3)),
 		books: map[cell.TenantID]*account{}, orgs: map[cell.OrganizationID]*limit{},
 		jobs: map[cell.JobID]*job{}, waits: map[cell.JobID]*job{}, runs: map[cell.JobID]*run{},
 	}

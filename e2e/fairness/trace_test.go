@@ -94,9 +94,7 @@ func drawTrace(t *rapid.T, p policy.File) *sim.Scenario {
 			}).Draw(t, "class"),
 			Operation: rapid.SampledFrom([]cell.Operation{"op", "op", "other"}).Draw(t,
 				"operation"),
-			Scheduling: cell.Scheduling{
-				Priority: rapid.SampledFrom([]int32{0, 0, 0, 1}).Draw(t, "priority"),
-			},
+			Priority: rapid.SampledFrom([]int32{0, 0, 0, 1}).Draw(t, "priority"),
 		}
 		traits.Organization = string(p.TenantPolicy(cell.TenantID(traits.Tenant)).Organization)
 		if rapid.IntRange(0, 2).Draw(t, "keyed") == 0 {

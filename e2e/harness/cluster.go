@@ -121,7 +121,7 @@ func (c *Cluster) Bootstrap(flags ...string) {
 // NewCluster returns a cluster without starting it.
 func NewCluster(tb testing.TB, cfg ClusterConfig) *Cluster {
 	tb.Helper()
-	c := &Cluster{keyring: keyring{tb: tb}, cfg: cfg, agents: map[string]*Agent{}}
+	c := &Cluster{tb: tb, cfg: cfg, agents: map[string]*Agent{}}
 	c.layout = launch.Cluster{Dir: tb.TempDir()}
 	if s := simulationOf(tb); s != nil {
 		c.layout.Execute = func(ctx context.Context, env, args []string) (string, error) {

@@ -20,14 +20,14 @@ func TestFareCountsWhatATenantLost(t *testing.T) {
 	returned, fatal := Run{Ending: Returned, Result: "r"}, Run{Ending: Fatal}
 	ran := func(r Run, last View) Job {
 		return Job{
-			Submissions: []Submission{{Call: Call{Effect: Applied}, ID: "id"}},
+			Submissions: []Submission{{Effect: Applied, ID: "id"}},
 			Runs:        []Run{r},
 			Views:       []View{last},
 		}
 	}
 	brief := ran(returned, View{State: Missing})
 	brief.Retention = time.Second
-	refused := Job{Submissions: []Submission{{Call: Call{Effect: NotApplied}}}}
+	refused := Job{Submissions: []Submission{{Effect: NotApplied}}}
 
 	type losses struct{ rejected, results, failures int }
 	for name, test := range map[string]struct {
@@ -54,7 +54,7 @@ func TestFareCountsWhatATenantLost(t *testing.T) {
 
 func TestFareCountsWaitsOnABusyMachine(t *testing.T) {
 	f := fareOfJob(Job{
-		Submissions: []Submission{{Call: Call{Effect: Applied}, ID: "id"}},
+		Submissions: []Submission{{Effect: Applied, ID: "id"}},
 		Runs:        []Run{{Span: Span{5 * time.Second, 6 * time.Second}}},
 	})
 	if want := (Waits{3 * time.Second}); !reflect.DeepEqual(f.Waits, want) {

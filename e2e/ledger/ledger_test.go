@@ -37,7 +37,7 @@ func newDraft() draft {
 func (d draft) add(tenant string, submitted float64, run Span) *Job {
 	name := fmt.Sprintf("job-%04d", len(d.Jobs))
 	j := &Job{
-		Request: Request{Name: name, Tenant: tenant, Operation: "mail", Payload: "p", Attempts: 2},
+		Name: name, Tenant: tenant, Operation: "mail", Payload: "p", Attempts: 2,
 	}
 	j.Submissions = []Submission{{Call: applied(submitted), ID: name}}
 	j.Runs = []Run{{
@@ -169,7 +169,7 @@ var breaches = map[string]func(draft){
 	},
 	"admitted": func(d draft) {
 		d.job.Submissions = append(d.job.Submissions,
-			Submission{Call: Call{Effect: NotApplied, Limited: true}})
+			Submission{Effect: NotApplied, Limited: true})
 	},
 	"paused": func(d draft) {
 		d.acme.Pauses = []Pause{{Set: applied(1), Lifted: applied(9)}}

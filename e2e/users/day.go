@@ -3,8 +3,6 @@ package users
 import (
 	"fmt"
 	"time"
-
-	"github.com/fairlead/fairlead/e2e/ledger"
 )
 
 // A day is a plan in which tenants compete for one resource: slots, a provider or a disk. No machine
@@ -34,10 +32,8 @@ func (g *generator) addDayTenant(cohort int, cell string, traits ...string) *ten
 // dayOrder returns the model of a job that succeeds after the given time.
 func dayOrder(runTime time.Duration) order {
 	return order{
-		Request: ledger.Request{
-			Operation: ordinaryOperations()[0], Attempts: 3, BackoffMax: time.Second,
-		},
-		work: work{steps: 1, stepTime: runTime},
+		Operation: ordinaryOperations()[0], Attempts: 3, BackoffMax: time.Second,
+		steps: 1, stepTime: runTime,
 	}
 }
 

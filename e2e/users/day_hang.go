@@ -2,8 +2,6 @@ package users
 
 import (
 	"time"
-
-	"github.com/fairlead/fairlead/e2e/ledger"
 )
 
 // HangDay returns the plan of a day on which one provider stops responding for 25 seconds. Its
@@ -15,7 +13,7 @@ func HangDay(seed uint64) *Plan {
 	invoice, message := dayOrder(run), dayOrder(run)
 	message.Operation = ordinaryOperations()[1]
 	g.plan.troubles = append(g.plan.troubles, trouble{
-		Span:      ledger.Span{Begin: 15 * time.Second, End: 40 * time.Second},
+		Begin: 15 * time.Second, End: 40 * time.Second,
 		operation: message.Operation, mishap: hangs,
 	})
 

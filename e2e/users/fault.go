@@ -73,7 +73,7 @@ func (r *run) watchMachine(ctx context.Context) {
 	for before := r.Now(); sleep(ctx, tick); before = r.Now() {
 		if stall := r.Now() - before - tick; stall > stallMin {
 			d := ledger.Disturbance{
-				Span: ledger.Span{Begin: before, End: r.Now() + stall}, What: "the machine is busy",
+				Begin: before, End: r.Now() + stall, What: "the machine is busy",
 				LosesLeases: stall > realGrace,
 			}
 			r.Update(func(h *ledger.History) {

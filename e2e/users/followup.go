@@ -70,7 +70,7 @@ func stateOf(enum, prefix string) ledger.State {
 	return ledger.State(strings.ToLower(strings.TrimPrefix(enum, prefix)))
 }
 
-func (r *run) begin() ledger.View { return ledger.View{Span: ledger.Span{Begin: r.Now()}} }
+func (r *run) begin() ledger.View { return ledger.View{Begin: r.Now()} }
 
 func (r *run) get(ctx context.Context, o *order, id string) ledger.State {
 	v := r.begin()

@@ -171,8 +171,10 @@ func (g *generator) troubles() {
 			continue
 		}
 
-		t := trouble{operation: victim.operation(), mishap: m}
-		t.Begin = min(victim.waves[0].at+g.seconds(-1, 8), Length/2)
+		t := trouble{
+			operation: victim.operation(), mishap: m,
+			Begin: min(victim.waves[0].at+g.seconds(-1, 8), Length/2),
+		}
 		t.End = t.Begin + g.seconds(14, 22)
 		if m == fails {
 			t.End = t.Begin + g.seconds(1, 4)

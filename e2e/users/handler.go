@@ -53,7 +53,7 @@ func (r *run) handle(ctx context.Context, p *process, task *worker.Task) (client
 
 	a := &attempt{run: r, order: r.orders[nameIn(task.Payload)], task: task, process: p}
 	a.record = ledger.Run{
-		Span: ledger.Span{Begin: r.Now()}, Worker: p.name, ID: task.ID, Tenant: task.Tenant,
+		Begin: r.Now(), Worker: p.name, ID: task.ID, Tenant: task.Tenant,
 		Operation: task.Operation, Payload: digest(task.Payload), Attempt: task.Attempt,
 	}
 	if a.order == nil {
@@ -213,7 +213,7 @@ func (a *attempt) checkpoint(ctx context.Context, at cursor) error {
 	if a.unlucky() {
 		a.signal(a.tenants[a.order.Tenant], checkpointing) // the next attempt will need this one
 	}
-	c := ledger.Checkpoint{Span: ledger.Span{Begin: a.Now()}, Cursor: at.Step}
+	c := ledger.Checkpoint{Begin: a.Now(), Cursor: at.Step}
 	err := a.task.Checkpoint(ctx, at)
 	c.End = a.Now()
 	c.Confirmed = err == nil && c.End-c.Begin < checkpointWaitMax && a.process.diedAt() == 0

@@ -28,7 +28,7 @@ type stops struct {
 func (r *run) migrate(ctx context.Context, in incident) bool {
 	t := in.tenant
 	m := ledger.Move{
-		Span: ledger.Span{Begin: r.Now()}, Tenant: t.Name, Source: t.Cell,
+		Begin: r.Now(), Tenant: t.Name, Source: t.Cell,
 		Target: CellA,
 	}
 	if t.Cell == CellA {

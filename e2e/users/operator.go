@@ -95,7 +95,7 @@ func (r *run) offboard(ctx context.Context, t *tenant) {
 // watchHealth reads the health summary until the context ends.
 func (r *run) watchHealth(ctx context.Context) {
 	for sleep(ctx, healthEvery) {
-		report := ledger.Report{Span: ledger.Span{Begin: r.Now()}}
+		report := ledger.Report{Begin: r.Now()}
 		problems, err := r.problems(ctx)
 		if err != nil {
 			continue

@@ -72,10 +72,11 @@ func (g *generator) addExtra(operation, cell string, w work, times ...time.Durat
 
 	for _, at := range times {
 		g.jobs++
-		o := &order{work: w, Request: ledger.Request{
+		o := &order{
+			work: w,
 			Name: fmt.Sprintf("rare-%04d", g.jobs), Tenant: t.Name, Operation: operation,
 			Attempts: 2, BackoffMax: time.Second,
-		}}
+		}
 		t.waves = append(t.waves, wave{at: at, orders: []*order{o}})
 	}
 	g.plan.tenants = append(g.plan.tenants, t)

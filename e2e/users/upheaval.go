@@ -93,7 +93,7 @@ func (r *run) upheave(ctx context.Context, t *tour) (err error) {
 // migrateAll moves the tenants that wait for the upheaval, and makes the stops for the resident.
 func (r *run) migrateAll(ctx context.Context, t *tour, a action, at stops) {
 	for _, name := range t.movers {
-		in := incident{action: a, tenant: &tenant{Tenant: ledger.Tenant{Name: name, Cell: CellA}}}
+		in := incident{action: a, tenant: &tenant{Name: name, Cell: CellA}}
 		if name == resident {
 			in.stops = &at
 		}
@@ -112,7 +112,7 @@ func (r *run) migrateAll(ctx context.Context, t *tour, a action, at stops) {
 
 // causeSnapshot deletes a tenant, because every replica then replaces its log with a snapshot.
 func (r *run) causeSnapshot(ctx context.Context) error {
-	t := &tenant{Tenant: ledger.Tenant{Name: "passer-by"}}
+	t := &tenant{Name: "passer-by"}
 	if err := r.enroll(ctx, t.Name); err != nil {
 		return err
 	}

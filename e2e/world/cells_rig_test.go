@@ -235,7 +235,7 @@ func (r *cellsRig) newWorker(
 	}
 
 	gateways := &balancer{
-		transport: transport{net: r.net, alive: alive}, layout: r.layout, frozen: &r.frozen,
+		net: r.net, alive: alive, layout: r.layout, frozen: &r.frozen,
 	}
 	gateways.next.Store(int64(number))
 	cfg := sdkworker.Config{

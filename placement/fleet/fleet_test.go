@@ -140,7 +140,7 @@ func TestPoolsFollowTheirOwnOperations(t *testing.T) {
 	r := newRig(t, active("a", 0, 500), video)
 	r.add(6, fleet.Worker{})
 	r.add(3, fleet.Worker{
-		Offer: fleet.Offer{Operations: []cell.Operation{"video"}, Classes: offer.Classes},
+		Operations: []cell.Operation{"video"}, Classes: offer.Classes,
 	})
 	r.run(time.Minute)
 	r.want(counts{"a": 5 + 1, "b": 1 + 2})

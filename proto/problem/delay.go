@@ -40,7 +40,7 @@ func DelayTo(a cause.Account, operator bool) *pb.DelayAccount {
 func Delay(m *pb.DelayAccount) cause.Account {
 	reason := cmp.Or(cause.Named(m.GetReason()), cause.Named(m.GetLimit()), cause.Named(m.GetCause()))
 	return cause.Account{
-		Diagnosis: cause.Diagnosis{Cause: reason, Neighbour: cell.TenantID(m.GetNeighbour())},
+		Cause: reason, Neighbour: cell.TenantID(m.GetNeighbour()),
 		Operation: cell.Operation(m.GetOperation()), Labels: m.GetWorkerLabels(),
 		NeighbourCell: cell.ID(m.GetNeighbourCell()),
 		Advised:       m.GetAdvisedSlots(), NeighbourHangs: m.GetNeighbourHangs(),

@@ -166,7 +166,7 @@ func TestWaitsElsewhereAreNotMeasured(t *testing.T) {
 	}})
 	h := health{}
 	h.applied(state, &replica.Applied{
-		Entry: &engine.Entry{}, Applied: engine.Applied{Lanes: []cell.Lane{id}},
+		Entry: &engine.Entry{}, Lanes: []cell.Lane{id},
 	})
 	for range 2 {
 		h[id].grant(now, firstAttempt(now.Add(-time.Second)))

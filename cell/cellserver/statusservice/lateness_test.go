@@ -15,7 +15,7 @@ import (
 func TestDivisionsAreLoggedFromLevel15(t *testing.T) {
 	parts := cause.Parts{{Cause: cause.Failover, Seconds: 7}}
 	late := measure.Late{
-		Lane: cell.Lane{Tenant: "acme"}, Diagnosis: cause.Diagnosis{Cause: cause.Failover}, Jobs: 1,
+		Lane: cell.Lane{Tenant: "acme"}, Cause: cause.Failover, Jobs: 1,
 		Charges: cause.Charges{Wait: parts, Ended: parts, Overdue: parts},
 	}
 	early := late
@@ -38,8 +38,10 @@ func TestDivisionsAreLoggedFromLevel15(t *testing.T) {
 }
 
 func TestTheWaitOnADeadWorkerIsReportedWithoutLateJobs(t *testing.T) {
-	stranded := measure.Late{Lane: cell.Lane{Tenant: "acme"}}
-	stranded.Ended = cause.Parts{{Cause: cause.Fault, Seconds: 25}}
+	stranded := measure.Late{
+		Lane:  cell.Lane{Tenant: "acme"},
+		Ended: cause.Parts{{Cause: cause.Fault, Seconds: 25}},
+	}
 
 	ll := lateLanes{lanes: map[cell.Lane]*lateLane{}}
 	report := ll.add(time.Now(), slices.Values([]measure.Late{stranded}), cell.Level15)

@@ -14,7 +14,7 @@ func TestOnlyFailingAndSlowWorkersAreProblems(t *testing.T) {
 		change.Healthy: 0, change.Stuck: 0, change.Failing: 1, change.Slow: 1,
 	} {
 		var x survey
-		x.reportFaults([]change.WorkerFault{{Row: change.Row{Fault: fault}}})
+		x.reportFaults([]change.WorkerFault{{Fault: fault}})
 		if got := x.found.All(); len(got) != want {
 			t.Errorf("the fault %v has the problems %v, want %d", fault, got, want)
 		}

@@ -75,8 +75,10 @@ func (b *Builder) Empty() bool { return len(b.bytes) == 0 && b.from.Index == b.t
 // Add appends an event at the builder's position, ignoring the event's own. It does not retain e.
 func (b *Builder) Add(e *Event) {
 	if e.Budgets != "" {
-		named := Event{Kind: budgetsOfNext, Source: e.Source, Job: e.Job}
-		named.Keys = []cell.ConcurrencyKey{{Key: string(e.Budgets)}}
+		named := Event{
+			Kind: budgetsOfNext, Source: e.Source, Job: e.Job,
+			Keys: []cell.ConcurrencyKey{{Key: string(e.Budgets)}},
+		}
 		b.Add(&named)
 	}
 

@@ -67,9 +67,7 @@ func sample() Block {
 		Source: Source{cell.Lane{Tenant: "a", Class: cell.ClassBatch}, "o", "op"},
 		Kind:   End, Flags: Final, Outcome: 1, State: 4, Job: 3, Cost: 20, Amount: 8,
 		Ready: 5000, Deadline: 6000, Ran: 7000,
-		Scheduling: cell.Scheduling{
-			Priority: 9, Preemptible: true, Keys: []cell.ConcurrencyKey{{Key: "k", Max: 10}},
-		},
+		Priority: 9, Preemptible: true, Keys: []cell.ConcurrencyKey{{Key: "k", Max: 10}},
 	})
 	return b.Seal()
 }

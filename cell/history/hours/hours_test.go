@@ -79,7 +79,7 @@ func TestAtTheBounds(t *testing.T) {
 		"late after an outage":   {0, time.Minute, 6, hours.Missed},
 		"created within an hour": {50 * time.Minute, 10 * time.Minute, 0, hours.Kept},
 	} {
-		lane := &hours.Lane{Waits: hours.Waits{OnTime: 95, Late: c.late, PPM: 950_000}}
+		lane := &hours.Lane{OnTime: 95, Late: c.late, PPM: 950_000}
 		from := at(0).Add(c.from)
 		got := hours.Judge(at(1)-1, from, []hours.Ledger{{
 			Records: []hours.Record{{
@@ -95,8 +95,8 @@ func TestAtTheBounds(t *testing.T) {
 
 // Before the move, these hours are idle because the cell is the tenant's home.
 func TestIdleHoursStayKnownAfterAMove(t *testing.T) {
-	busy := &hours.Lane{Waits: hours.Waits{OnTime: 1}}
-	arrived := &hours.Lane{Waits: hours.Waits{WasAway: true}}
+	busy := &hours.Lane{OnTime: 1}
+	arrived := &hours.Lane{WasAway: true}
 	for name, c := range map[string]struct {
 		lost int // an hour of the first cell, or -1
 		want []hours.Outcome
@@ -129,10 +129,10 @@ func TestIdleHoursStayKnownAfterAMove(t *testing.T) {
 // In the hour of an upgrade, one cell may have divided its waits while another has not.
 func TestAFewDividedWaitsDoNotOverruleTheOthers(t *testing.T) {
 	outage := hours.Lane{
-		Waits: hours.Waits{Late: 788, PPM: 950_000}, Diagnosis: cause.Diagnosis{Cause: cause.NoWorker},
+		Late: 788, PPM: 950_000, Cause: cause.NoWorker,
 	}
 	burst := hours.Lane{
-		Waits: hours.Waits{Late: 3, PPM: 950_000}, Diagnosis: cause.Diagnosis{Cause: cause.OwnVolume},
+		Late: 3, PPM: 950_000, Cause: cause.OwnVolume,
 		Beyond: cause.Parts{{Cause: cause.OwnVolume, Seconds: 4}},
 	}
 

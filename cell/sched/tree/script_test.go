@@ -110,7 +110,7 @@ func (w *simulation) setTenant(id string, options map[string]string) string {
 	if c := strings.Split(options["credit"], ","); len(c) == 3 {
 		credit(number(c[0]), number(c[1]), number(c[2]))(&p)
 	}
-	_, err := w.tree.SetTenant(p, func(cell.Class) *line { return &line{claim: claim{id: id}} })
+	_, err := w.tree.SetTenant(p, func(cell.Class) *line { return &line{id: id} })
 	if err != nil {
 		return err.Error()
 	}

@@ -114,8 +114,8 @@ func TestABacklogThatDrainsDoesNotMultiplyTheFleet(t *testing.T) {
 
 // A trial with more workers takes another course, in which a few other jobs may happen to be late.
 func TestOnlyAPolicyCanHarmOtherTenants(t *testing.T) {
-	comp := &comparer{Case: &Case{}, Comparison: Comparison{Nothing: &Remedy{}}}
-	r := &Remedy{Kind: Workers, Outcome: Outcome{LateOthers: 8}}
+	comp := &comparer{Case: &Case{}, Nothing: &Remedy{}}
+	r := &Remedy{Kind: Workers, LateOthers: 8}
 	if harm := comp.harm(r); harm != Harmless {
 		t.Errorf("more workers do the harm %d", harm)
 	}

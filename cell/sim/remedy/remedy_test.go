@@ -94,12 +94,12 @@ func (r *recording) finish(found cause.Diagnosis) *Case {
 func byHooli() cause.Diagnosis { return cause.Diagnosis{Cause: cause.Neighbour, Neighbour: "hooli"} }
 
 func slotsAt(at time.Duration, n int64) flight.Event {
-	return flight.Event{Position: flight.Position{At: start.Add(at)}, Kind: flight.Slots, Amount: n}
+	return flight.Event{At: start.Add(at), Kind: flight.Slots, Amount: n}
 }
 
 // life returns the arrival, start and end of a job.
 func life(tenant string, job int, ready, began, ended time.Duration) []flight.Event {
-	e := flight.Event{Source: flight.Source{Lane: batch(tenant), Operation: "op"}, Job: uint64(job)}
+	e := flight.Event{Lane: batch(tenant), Operation: "op", Job: uint64(job)}
 	all := []flight.Event{e, e, e}
 	all[0].Kind, all[0].At = flight.Arrival, start.Add(ready)
 	all[1].Kind, all[1].At, all[1].Ready = flight.Start, start.Add(began), ready-began

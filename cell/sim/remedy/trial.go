@@ -170,10 +170,11 @@ func (t *trial) resize(slots int64) {
 func (t *trial) newJob(q *queue, b replay.Batch) *job {
 	t.seq++
 	s := b.Stream
-	j := &job{queue: q, batch: b, run: b.Run * time.Duration(b.Jobs), Item: sched.Item{
+	j := &job{
+		queue: q, batch: b, run: b.Run * time.Duration(b.Jobs),
 		Lane: s.Lane.ID, Operation: cmp.Or(t.names[s.Operation], s.Operation), Seq: t.seq,
 		Created: b.First, Scheduling: s.Scheduling,
-	}}
+	}
 	binary.BigEndian.PutUint64(j.ID[8:], t.seq)
 	t.jobs[j.ID] = j
 	return j

@@ -94,8 +94,8 @@ type started struct{ ready, at cell.Instant }
 func NewDigest(s *scene.Scene, from, to cell.Instant) *Digest {
 	const shiftFirst = 20 // a millisecond
 	return &Digest{
-		Observed: Observed{From: from, To: to, Bounds: DefaultBounds(), byID: map[cell.Lane]*Lane{}},
-		scene:    s, shift: shiftFirst, streams: map[streamID]*Stream{},
+		From: from, To: to, Bounds: DefaultBounds(), byID: map[cell.Lane]*Lane{},
+		scene: s, shift: shiftFirst, streams: map[streamID]*Stream{},
 		batches: map[batchID]*Batch{}, running: map[attemptID]started{},
 	}
 }

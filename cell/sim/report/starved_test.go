@@ -14,7 +14,7 @@ func TestStarvedTenantDoesNotWaitLess(t *testing.T) {
 		{Policy: "fair", All: served("all"), Tenants: []Group{served("a"), served("b")}},
 		{
 			Policy: "fifo", All: served("all"),
-			Tenants: []Group{served("a"), {Name: "b", Incomplete: Incomplete{Waiting: 1}}},
+			Tenants: []Group{served("a"), {Name: "b", Waiting: 1}},
 		},
 	}}
 	if got := strings.Join(r.plainReading(), " "); !strings.Contains(got, "and 1 longer") {

@@ -201,13 +201,12 @@ func keys(s string) ([]cell.ConcurrencyKey, error) {
 	parts := strings.Split(s, ";")
 	out := make([]cell.ConcurrencyKey, 0, len(parts))
 	for _, part := range parts {
-		at := strings.LastIndexByte(part, '=')
-		if at < 0 {
+		escaped, limit, found := strings.CutLast(part, "=")
+		if !found {
 			return nil, wrong(remedy, "%.40q is not a concurrency key", part)
 		}
 
-		name := strings.ReplaceAll(strings.ReplaceAll(part[:at], "%3B", ";"), "%25", "%")
-		limit := part[at+1:]
+		name := strings.ReplaceAll(strings.ReplaceAll(escaped, "%3B", ";"), "%25", "%")
 		n, err := number(limit, limit, 1, cell.ConcurrencyMax)
 		if err != nil {
 			return nil, err

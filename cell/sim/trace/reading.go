@@ -102,7 +102,7 @@ func (rd *reading) lacking() []string {
 
 // blank returns a record with the defaults.
 func (rd *reading) blank(id int) row {
-	return row{in: rd, Job: Job{ID: id}, traits: Traits{Class: cell.ClassBatch, Operation: "work"}}
+	return row{in: rd, ID: id, traits: Traits{Class: cell.ClassBatch, Operation: "work"}}
 }
 
 // set reads a value of a column. Values that say that there is none are the same as an absent

@@ -79,11 +79,9 @@ func TestForms(t *testing.T) {
 	whole := trace.Traits{
 		Tenant: "acme", Organization: "group", Class: cell.ClassInteractive,
 		Operation: "mail", Cohort: "loud",
-		Scheduling: cell.Scheduling{
-			Priority:    -3,
-			Preemptible: true,
-			Keys:        []cell.ConcurrencyKey{{Key: "db", Max: 1}, {Key: "smtp", Max: 10}},
-		},
+		Priority:    -3,
+		Preemptible: true,
+		Keys:        []cell.ConcurrencyKey{{Key: "db", Max: 1}, {Key: "smtp", Max: 10}},
 	}
 	const ms = time.Millisecond
 	for name, c := range map[string]struct {
@@ -271,22 +269,18 @@ func TestRoundTrip(t *testing.T) {
 	})
 	job := rapid.Custom(func(t *rapid.T) plain {
 		p := plain{
-			Traits: trace.Traits{
-				Tenant: owner.Draw(t, "tenant"),
-				Class: rapid.SampledFrom([]cell.Class{
-					cell.ClassBatch, cell.ClassInteractive,
-				}).Draw(t, "class"),
-				Operation: cell.Operation(name.Draw(t, "operation")),
-				Cohort:    owner.Draw(t, "cohort"),
-				Scheduling: cell.Scheduling{
-					Priority:    rapid.Int32().Draw(t, "priority"),
-					Preemptible: rapid.Bool().Draw(t, "preemptible"),
-				},
-			},
-			Arrival: time.Duration(rapid.Int64Range(0, int64(startMax)).Draw(t, "arrival")),
-			Service: time.Duration(rapid.Int64Range(1, int64(trace.TimeMax)).Draw(t, "service")),
-			Cost:    cell.Cost(rapid.Int64Range(0, int64(cell.CostMax)).Draw(t, "cost")),
-			Actual:  cell.Cost(rapid.Int64Range(0, int64(cell.CostMax)).Draw(t, "actual")),
+			Tenant: owner.Draw(t, "tenant"),
+			Class: rapid.SampledFrom([]cell.Class{
+				cell.ClassBatch, cell.ClassInteractive,
+			}).Draw(t, "class"),
+			Operation:   cell.Operation(name.Draw(t, "operation")),
+			Cohort:      owner.Draw(t, "cohort"),
+			Priority:    rapid.Int32().Draw(t, "priority"),
+			Preemptible: rapid.Bool().Draw(t, "preemptible"),
+			Arrival:     time.Duration(rapid.Int64Range(0, int64(startMax)).Draw(t, "arrival")),
+			Service:     time.Duration(rapid.Int64Range(1, int64(trace.TimeMax)).Draw(t, "service")),
+			Cost:        cell.Cost(rapid.Int64Range(0, int64(cell.CostMax)).Draw(t, "cost")),
+			Actual:      cell.Cost(rapid.Int64Range(0, int64(cell.CostMax)).Draw(t, "actual")),
 		}
 		if rapid.Bool().Draw(t, "organized") {
 			p.Organization = owner.Draw(t, "organization")

@@ -56,7 +56,7 @@ func (b *budgetTrial) add(j job, end *flight.Event) {
 		return
 	}
 	traits := b.traits.Traits(trace.Traits{
-		Scheduling: cell.Scheduling{Budgets: j.budgets}, Tenant: string(end.Lane.Tenant),
+		Budgets: j.budgets, Tenant: string(end.Lane.Tenant),
 		Organization: string(end.Organization), Class: end.Lane.Class, Operation: end.Operation,
 	})
 	b.jobs = append(b.jobs, sim.Job{

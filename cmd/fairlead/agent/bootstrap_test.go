@@ -16,7 +16,7 @@ func TestBootstrapNeedsEveryAgent(t *testing.T) {
 	empty := func(name string) controlAnswer {
 		return controlAnswer{responded: true, status: gateway.LeaderStatus{Name: name}}
 	}
-	silent := controlAnswer{agentAddress: agentAddress{address: "host:7700"}}
+	silent := controlAnswer{address: "host:7700"}
 
 	for name, c := range map[string]struct {
 		survey controlSurvey

@@ -43,7 +43,7 @@ type Config struct {
 func DefaultConfig(dir, listen string) Config {
 	return Config{
 		Dir: dir, Listen: listen, Version: "unknown", Leader: leader.DefaultConfig(),
-		Common: agentconfig.Common{Limits: agentconfig.DefaultLimits()}, Logger: slog.Default(),
+		Limits: agentconfig.DefaultLimits(), Logger: slog.Default(),
 	}
 }
 

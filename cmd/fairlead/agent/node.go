@@ -241,14 +241,12 @@ func (n *node) logConfig(ctx context.Context, dir string) logConfig {
 	system := n.cfg.system()
 
 	return logConfig{
-		Config: consensus.Config{
-			Dir: filepath.Join(a.Dir, dir), ID: a.Name, Advertise: a.RaftAddress(), Logger: n.logger,
-			Wall: system.Now, FreeBytes: system.FreeBytes, AwaitAdmission: true,
-			Locate: n.gossip.RaftAddress, Reach: n.reach.rating,
-			OnFatal: func(err error) {
-				n.logger.Error("log storage failed; exiting", consensus.FailureAttrs(err)...)
-				system.Exit(consensus.ExitStorage)
-			},
+		Dir: filepath.Join(a.Dir, dir), ID: a.Name, Advertise: a.RaftAddress(), Logger: n.logger,
+		Wall: system.Now, FreeBytes: system.FreeBytes, AwaitAdmission: true,
+		Locate: n.gossip.RaftAddress, Reach: n.reach.rating,
+		OnFatal: func(err error) {
+			n.logger.Error("log storage failed; exiting", consensus.FailureAttrs(err)...)
+			system.Exit(consensus.ExitStorage)
 		},
 		listen: func() (consensus.Transport, error) {
 			listener, err := system.Listen(ctx, "tcp", a.RaftListen)

@@ -9,7 +9,7 @@ import (
 )
 
 func TestAnyDNSErrorMeansAMissingPeer(t *testing.T) {
-	peers := []consensus.PeerStatus{{Peer: consensus.Peer{Address: "peer.invalid:7701"}}}
+	peers := []consensus.PeerStatus{{Address: "peer.invalid:7701"}}
 	for _, err := range []error{
 		nil, &net.DNSError{IsNotFound: true}, &net.DNSError{IsTemporary: true},
 		context.DeadlineExceeded,
@@ -22,9 +22,9 @@ func TestAnyDNSErrorMeansAMissingPeer(t *testing.T) {
 }
 
 func TestARejoiningReplicaIsNoVoter(t *testing.T) {
-	leader := consensus.PeerStatus{Peer: consensus.Peer{Voter: true}, Leader: true}
+	leader := consensus.PeerStatus{Voter: true, Leader: true}
 	for _, promoted := range []bool{false, true} {
-		self := consensus.PeerStatus{Peer: consensus.Peer{Voter: promoted}, Known: true}
+		self := consensus.PeerStatus{Voter: promoted, Known: true}
 		if got := votes([]consensus.PeerStatus{leader, self}); got != promoted {
 			t.Errorf("promoted is %v, and votes returned %v", promoted, got)
 		}

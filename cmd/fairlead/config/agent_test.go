@@ -198,7 +198,7 @@ func TestAgentFaults(t *testing.T) {
 			},
 		},
 		"zero value": {func(a *agentconfig.Agent) {
-			*a = agentconfig.Agent{Common: agentconfig.Common{Limits: a.Limits, Console: a.Console}}
+			*a = agentconfig.Agent{Limits: a.Limits, Console: a.Console}
 		}, []string{
 			"agent.backup.interval is 0s", "agent.backup.rate is 0",
 			"agent.name is empty", `agent.role is ""`, `agent.listen "" is`,

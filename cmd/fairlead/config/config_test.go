@@ -280,9 +280,7 @@ func TestFaultsAreAllReported(t *testing.T) {
 		}},
 		"dev": {agentconfig.Dev{
 			Listen: "1.2.3.4:x", SampleTenants: []string{" *"},
-			Common: agentconfig.Common{
-				Limits: agentconfig.DefaultLimits(), Console: agentconfig.DefaultDev().Console,
-			},
+			Limits: agentconfig.DefaultLimits(), Console: agentconfig.DefaultDev().Console,
 		}.Validate(), []string{
 			"dev.dir", "dev.listen", "dev.listen", "dev.backup.interval", "dev.policy",
 			"dev.backup.rate", "dev.log-level", "dev.log-format", "dev.sample-tenant",

@@ -131,9 +131,7 @@ func (d *decision) fault(o *policy.Object, err error) {
 	for line := range strings.SplitSeq(err.Error(), "\n") {
 		d.faults = append(d.faults, &document.Fault{
 			File: o.File, Line: o.Line,
-			FieldError: cell.FieldError{
-				Problem: fmt.Sprintf("%.40s %.140s: %s", o.Kind, o.ID, line),
-			},
+			Problem: fmt.Sprintf("%.40s %.140s: %s", o.Kind, o.ID, line),
 		})
 	}
 }

@@ -20,7 +20,7 @@ func overload() *pb.Incident {
 
 // forecastOfOverload has jobs that are all late already, and that six more workers would finish.
 func forecastOfOverload() *Findings {
-	nothing := &remedy.Remedy{Outcome: remedy.Outcome{Overdue: 1000}}
+	nothing := &remedy.Remedy{Overdue: 1000}
 	workers := &remedy.Remedy{Kind: remedy.Workers, Workers: 6, Helps: true}
 	workers.Kept = began.Add(20 * time.Second)
 
@@ -90,7 +90,7 @@ func TestALongerOverdueTimeIsNotCalledARemainder(t *testing.T) {
 	f := forecastOfOverload()
 	f.Comparison.Nothing.Late = 15
 
-	got := f.whyNot(&remedy.Remedy{Outcome: remedy.Outcome{Late: 13, Overdue: 1080}})
+	got := f.whyNot(&remedy.Remedy{Late: 13, Overdue: 1080})
 	if !strings.Contains(got, "overdue time is 108 %") {
 		t.Error(got)
 	}

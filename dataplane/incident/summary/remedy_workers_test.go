@@ -45,8 +45,9 @@ func TestWorkersOfOtherOperationsDoNotSizeTheAdvice(t *testing.T) {
 		Cell:       "cell-a",
 		Current:    &pb.CellOverview{Workers: 5, WorkersShared: 5, SlotsConnected: 19},
 		Comparison: &remedy.Comparison{Operation: "mail", Present: 2, SlotsEach: 8},
+
+		Scene: &scene.Scene{Workers: []scene.Workers{{Count: 2, Slots: 16}}},
 	}
-	f.Scene = &scene.Scene{Workers: []scene.Workers{{Count: 2, Slots: 16}}}
 	m := &pb.Remedy{}
 	f.addWorkers(m, 6)
 

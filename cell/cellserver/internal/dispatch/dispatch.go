@@ -229,11 +229,10 @@ func (s *session) take(of fairqueue.Owner, l *engine.Lane) (d *delivery) {
 
 		d = &delivery{
 			job: j.ID, attempt: j.Attempt, to: receiver{l.ID.Tenant, hook.Receiver()},
-			endpoint: endpoint, of: of, began: now, Post: callback.Post{
-				ID: j.ID.String(), URL: hook.URL, Secret: hook.Secret,
-				Authorization: hook.Authorization, SecondSecret: hook.SecondSecret,
-				Body: j.Spec.Content.Parts().Payload.Data,
-			},
+			endpoint: endpoint, of: of, began: now,
+			ID: j.ID.String(), URL: hook.URL, Secret: hook.Secret,
+			Authorization: hook.Authorization, SecondSecret: hook.SecondSecret,
+			Body: j.Spec.Content.Parts().Payload.Data,
 		}
 		s.count(d, 1)
 		return false

@@ -93,7 +93,7 @@ func New(file string) *Reader { return &Reader{File: file, lines: make(map[strin
 // Fault records an error in a field. line is 0 for the whole file.
 func (r *Reader) Fault(line int, field, problem, remedy string) {
 	r.Faults = append(r.Faults, &Fault{
-		File: r.File, Line: line, FieldError: cell.FieldError{Field: field, Problem: problem, Remedy: remedy},
+		File: r.File, Line: line, Field: field, Problem: problem, Remedy: remedy,
 	})
 }
 

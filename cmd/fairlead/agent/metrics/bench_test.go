@@ -34,7 +34,7 @@ func (c *crowdedCell) Lane(cell.Instant, cell.Lane) measure.LaneSample {
 func BenchmarkScrape(b *testing.B) {
 	const tenants, operations, now = 100_000, 200, cell.Instant(500_000 * time.Hour)
 	for classes := 1; classes <= 2; classes++ {
-		c := &crowdedCell{fakeAgent: fakeAgent{leads: true}}
+		c := &crowdedCell{leads: true}
 		c.measures = measure.New(measure.DefaultConfig(), c, now, 0)
 		for i := range tenants {
 			class := cell.Classes()[i/operations%classes]

@@ -69,8 +69,8 @@ func (f fakeAgent) Cells(cell.ID) iter.Seq[state.Cell] {
 
 func (fakeAgent) LiveMigrations() iter.Seq[state.Migration] {
 	return slices.Values([]state.Migration{
-		{Record: migrate.Record{State: migrate.Seeding, Held: "paused"}},
-		{Record: migrate.Record{State: migrate.Seeding}},
+		{State: migrate.Seeding, Held: "paused"},
+		{State: migrate.Seeding},
 	})
 }
 

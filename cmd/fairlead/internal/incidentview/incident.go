@@ -23,7 +23,7 @@ type report struct {
 
 // Incident formats an incident: first the facts, then the simulated mitigations.
 func (s Style) Incident(now time.Time, m *pb.GetIncidentResponse) string {
-	r := &report{page: page{Style: s}, GetIncidentResponse: m, now: now}
+	r := &report{Style: s, GetIncidentResponse: m, now: now}
 	v := m.GetVerdict()
 	r.say(bold, v.GetMark())
 	for _, text := range append([]string{v.GetHeadline(), v.GetLead()}, v.GetNotes()...) {

@@ -63,7 +63,7 @@ func Parse(name string, text []byte, fromPolicy bool) (Input, error) {
 }
 
 func (r *reader) tenant(n *yaml.Node, at string, fromPolicy bool) Tenant {
-	t := Tenant{Claim: allocate.Claim{Demand: allocate.Unlimited, Weight: cell.WeightDefault}, Offered: -1}
+	t := Tenant{Demand: allocate.Unlimited, Weight: cell.WeightDefault, Offered: -1}
 	demand := "" // none given
 	keys := []key{
 		r.Text("name", &t.Name),

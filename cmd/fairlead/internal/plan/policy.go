@@ -21,7 +21,7 @@ func WithPolicy(f policy.File, classes []cell.Class, demands Input) Input {
 	} else {
 		for _, t := range f.Tenants {
 			in.Tenants = append(in.Tenants, Tenant{
-				Claim: allocate.Claim{Name: string(t.Tenant), Demand: allocate.Unlimited},
+				Name: string(t.Tenant), Demand: allocate.Unlimited,
 			})
 		}
 	}

@@ -147,7 +147,7 @@ func (e *explainer) jobFinding(
 // jobAccount returns the account of a job's lane, or the job's own reason if delay is nil.
 func jobAccount(op cell.Operation, reason cause.Reason, delay *pb.DelayAccount) cause.Account {
 	if delay == nil {
-		return cause.Account{Diagnosis: cause.Diagnosis{Cause: reason}, Operation: op}
+		return cause.Account{Cause: reason, Operation: op}
 	}
 
 	a := problem.Delay(delay)

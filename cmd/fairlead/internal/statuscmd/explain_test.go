@@ -81,7 +81,7 @@ func TestAProblemAndAFindingKeepTheirOwnCommands(t *testing.T) {
 
 func TestOverdueJobsNeedAction(t *testing.T) {
 	const target = 5 * time.Second
-	a := cause.Account{Diagnosis: cause.Diagnosis{Cause: cause.TooFewWorkers}}
+	a := cause.Account{Cause: cause.TooFewWorkers}
 
 	for oldest, overdue := range map[time.Duration]bool{
 		0: false, target - 1: false, target: true, time.Minute: true,
@@ -129,7 +129,7 @@ func TestACountOfEarlierLateJobsHasItsPeriod(t *testing.T) {
 
 func TestAFindingReadsFieldsAndNotSentences(t *testing.T) {
 	a := cause.Account{
-		Diagnosis: cause.Diagnosis{Cause: cause.Fault}, Facts: cause.Facts{Ended: true},
+		Cause: cause.Fault, Facts: cause.Facts{Ended: true},
 		Parts: cause.Parts{{Cause: cause.OwnVolume, Seconds: 62}, {Cause: cause.Fault, Seconds: 40}},
 		Sides: []cause.Party{cause.Tenant, cause.Platform},
 	}

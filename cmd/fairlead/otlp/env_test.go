@@ -125,8 +125,8 @@ func TestRestartingCollectorIsRetried(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		stopping := make(chan struct{})
 		export := func(outage time.Duration) error {
-			e := reconnecting{restartingExporter{back: time.Now().Add(outage)}, stopping}
-			return e.ExportSpans(t.Context(), nil)
+			e := restartingExporter{back: time.Now().Add(outage)}
+			return reconnecting{e, e, stopping}.ExportSpans(t.Context(), nil)
 		}
 		if short, long := export(retryFor/2), export(2*retryFor); short != nil || long == nil {
 			t.Errorf("after a short outage: %v; after a long one: %v", short, long)

@@ -86,19 +86,15 @@ func Start(
 			fmt.Errorf("OTEL_RESOURCE_ATTRIBUTES: %w: write it as a=b,c=d", err))
 	}
 
-	exporter, err := otlptracehttp.New(ctx, otlptracehttp.WithEndpointURL(endpoint),
-		otlptracehttp.WithRetry(otlptracehttp.RetryConfig{
-			Enabled: true, InitialInterval: retryDelayMin, MaxInterval: retryDelayMax,
-			MaxElapsedTime: retryFor,
-		}))
+	stopping := make(chan struct{})
+	exporter, err := newReconnecting(ctx, endpoint, stopping)
 	if err != nil {
 		return nil, nil, fmt.Errorf("tracing.endpoint: %w", err)
 	}
 
-	stopping := make(chan struct{})
 	p := sdktrace.NewTracerProvider(
 		sdktrace.WithResource(source), sdktrace.WithSampler(sampler),
-		sdktrace.WithBatcher(&loggingExporter{SpanExporter: reconnecting{exporter, stopping}, log: log},
+		sdktrace.WithBatcher(&loggingExporter{SpanExporter: exporter, log: log},
 			sdktrace.WithMaxQueueSize(queueSpansMax), sdktrace.WithBatchTimeout(sendEvery)),
 	)
 	return p, sync.OnceFunc(func() {
@@ -113,17 +109,44 @@ func Start(
 }
 
 // reconnecting retries exports while the collector is unreachable, as during its restart. The
-// exporter itself retries only after a response such as 503.
+// exporter itself gives up on a name that does not resolve, such as that of a stopped container.
 type reconnecting struct {
 	sdktrace.SpanExporter
-	stopping <-chan struct{} // a process that exits does not wait for an absent collector
+	once     sdktrace.SpanExporter // makes a single attempt
+	stopping <-chan struct{}       // a process that exits does not wait for an absent collector
+}
+
+func newReconnecting(
+	ctx context.Context, endpoint string, stopping <-chan struct{},
+) (reconnecting, error) {
+	open := func(retries bool) (sdktrace.SpanExporter, error) {
+		return otlptracehttp.New(ctx, otlptracehttp.WithEndpointURL(endpoint),
+			otlptracehttp.WithRetry(otlptracehttp.RetryConfig{
+				Enabled: retries, InitialInterval: retryDelayMin, MaxInterval: retryDelayMax,
+				MaxElapsedTime: retryFor,
+			}))
+	}
+
+	retrying, err := open(true)
+	if err != nil {
+		return reconnecting{}, err
+	}
+	once, err := open(false)
+	return reconnecting{SpanExporter: retrying, once: once, stopping: stopping}, err
 }
 
 func (r reconnecting) ExportSpans(ctx context.Context, spans []sdktrace.ReadOnlySpan) error {
-	began := time.Now()
+	select {
+	case <-r.stopping:
+		return r.once.ExportSpans(ctx, spans)
+	default:
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, retryFor)
+	defer cancel()
 	for delay := retryDelayMin; ; delay = min(2*delay, retryDelayMax) {
 		err := r.SpanExporter.ExportSpans(ctx, spans)
-		if !errors.As(err, new(*url.Error)) || time.Since(began) >= retryFor {
+		if !errors.As(err, new(*url.Error)) {
 			return err
 		}
 
@@ -135,6 +158,10 @@ func (r reconnecting) ExportSpans(ctx context.Context, spans []sdktrace.ReadOnly
 			return err
 		}
 	}
+}
+
+func (r reconnecting) Shutdown(ctx context.Context) error {
+	return errors.Join(r.SpanExporter.Shutdown(ctx), r.once.Shutdown(ctx))
 }
 
 // loggingExporter reports failures in the process's own log, once a minute. The SDK would print

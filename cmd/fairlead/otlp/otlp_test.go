@@ -57,6 +57,27 @@ func TestHungCollectorDoesNotBlock(t *testing.T) {
 	}
 }
 
+// A short command must not spend its flush on retries, which would also hide the cause.
+func TestStopDoesNotWaitForAnAbsentCollector(t *testing.T) {
+	server := httptest.NewServer(nil)
+	server.Close()
+
+	var log bytes.Buffer
+	cfg := Config{Endpoint: server.URL, SampleRatio: 1, TenantSpanRate: 1}
+	logger := slog.New(slog.NewTextHandler(&log, nil))
+	provider, stop, err := Start(t.Context(), cfg, Service{}, logger)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, span := tracing.Tracer(provider).Start(t.Context(), "span")
+	span.End()
+	stop()
+
+	if got := log.String(); !strings.Contains(got, "refused") || strings.Contains(got, "deadline") {
+		t.Errorf("the log is %q, want only the refused connection", got)
+	}
+}
+
 type failingExporter struct{ sdktrace.SpanExporter }
 
 func (failingExporter) ExportSpans(context.Context, []sdktrace.ReadOnlySpan) error {

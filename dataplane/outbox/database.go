@@ -34,7 +34,7 @@ func parseDatabase(database string) (*pgxpool.Config, error) {
 		return nil, bad
 	}
 
-	cfg, err := pgxpool.ParseConfig(database)
+	cfg, err := pgxpool.ParseConfig(defaultCertMode(database))
 	if file, ok := errors.AsType[*fs.PathError](err); ok {
 		bad.Problem, bad.Remedy = "names a file that cannot be read", file.Error()
 	}

@@ -5,6 +5,8 @@ import (
 	"crypto/tls"
 	"maps"
 	"net/netip"
+	"os"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -25,12 +27,24 @@ var tuningParameters = []string{
 // lacks, each with its values that demand nothing.
 var securityParameters = map[string][]string{
 	"gssencmode": {"disable", "prefer"}, "requirepeer": nil, "requiressl": {"0"},
-	"sslcertmode": {"allow"}, "sslcrl": nil, "sslcrldir": nil,
+	"sslcrl": nil, "sslcrldir": nil,
 }
 
 var tlsVersions = map[string]uint16{
 	"tlsv1": tls.VersionTLS10, "tlsv1.1": tls.VersionTLS11,
 	"tlsv1.2": tls.VersionTLS12, "tlsv1.3": tls.VersionTLS13,
+}
+
+// emptyCertMode matches an empty sslcertmode in a URL or in a list of keywords.
+var emptyCertMode = regexp.MustCompile(`(^|[?&\s])sslcertmode=(?:'')?($|[&\s])`)
+
+// defaultCertMode gives an empty sslcertmode its default, which templates rely on. The driver
+// rejects one in a connection string, and also in the environment, which it reads itself.
+func defaultCertMode(database string) string {
+	if os.Getenv("PGSSLCERTMODE") == "" {
+		_ = os.Unsetenv("PGSSLCERTMODE") // it fails only for an invalid name
+	}
+	return emptyCertMode.ReplaceAllString(database, "${1}sslcertmode=allow${2}")
 }
 
 // takeClientParameters removes libpq's client parameters from those that the driver would send to

@@ -51,6 +51,7 @@ func TestURLsOfPsql(t *testing.T) {
 		"hostaddr=127.0.0.1&ssl_min_protocol_version=TLSv1.3":      true,
 		"user=app@shop&password=p@ss":                              true,
 		"gssencmode=require":                                       false,
+		"sslcertmode=&keepalives=1":                                true,
 		"sslcrl=revoked.pem":                                       false,
 		"ssl_min_protocol_version=SSLv3":                           false,
 		"hostaddr=db":                                              false,
@@ -66,6 +67,18 @@ func TestURLsOfPsql(t *testing.T) {
 			t.Errorf("%s: the server would get %v", query, sent)
 		}
 		table.Close()
+	}
+}
+
+// Templates leave a setting empty if its variable is not set.
+func TestEmptyCertificateModeIsTheDefault(t *testing.T) {
+	for _, database := range []string{
+		"postgres://db/shop", "postgres://db/shop?sslcertmode=", "sslcertmode='' host=db",
+	} {
+		t.Setenv("PGSSLCERTMODE", "")
+		if cfg, err := parseDatabase(database); err != nil || cfg.ConnConfig.SSLCertMode != "allow" {
+			t.Errorf("%s: %v", database, err)
+		}
 	}
 }
 

@@ -2,6 +2,7 @@ package runcmd
 
 import (
 	"context"
+	"crypto/x509"
 	"errors"
 	"io"
 	"slices"
@@ -244,6 +245,9 @@ func outboxProblem(l *config.Loaded, table *outbox.Table, err error) error {
 	case errors.Is(err, outbox.ErrDenied):
 		p.Code = failure.Denied
 		p.Remedy = "check the user and its password, and grant it SELECT, UPDATE and DELETE"
+	case errors.As(err, new(x509.HostnameError)):
+		p.Remedy = "use a host name that the certificate has, or set sslmode=verify-ca and " +
+			"name its authority with sslrootcert"
 	}
 	return p
 }

@@ -329,8 +329,10 @@ func TestSpecText(t *testing.T) {
 		}
 	}
 	for _, v := range []string{"a", "0", "a.b_c:d-e", "Z9", strings.Repeat("a", 128)} {
-		s := admit.Job{Operation: cell.Operation(v), Key: v}
-		s.Labels = []engine.Label{{Name: v[:min(len(v), 64)], Value: "any text: ä ✓"}}
+		s := admit.Job{
+			Operation: cell.Operation(v), Key: v,
+			Labels: []engine.Label{{Name: v[:min(len(v), 64)], Value: "any text: ä ✓"}},
+		}
 		if err := admit.DefaultLimits().Spec(now, "", &s); err != nil {
 			t.Errorf("%q: %v", v, err)
 		}
@@ -340,8 +342,10 @@ func TestSpecText(t *testing.T) {
 // Unset fields get their defaults from the limits, and set fields are kept.
 func TestDefaults(t *testing.T) {
 	l := admit.DefaultLimits()
-	bare := admit.Job{Operation: "op"}
-	bare.Labels = []engine.Label{{Name: "b"}, {Name: "a"}}
+	bare := admit.Job{
+		Operation: "op",
+		Labels:    []engine.Label{{Name: "b"}, {Name: "a"}},
+	}
 	if err := l.Spec(now, "", &bare); err != nil {
 		t.Fatal(err)
 	}

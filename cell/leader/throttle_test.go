@@ -28,8 +28,10 @@ func eachDestination(t *testing.T, test func(t *testing.T, w *simulation)) {
 // providerCalls returns n jobs with the default retry policy. answer returns the provider's
 // Retry-After, or 0 for a success.
 func providerCalls(n int, tenant cell.TenantID, answer func() time.Duration) []job {
-	j := job{tenant: tenant, class: cell.ClassBatch, run: 10 * time.Millisecond}
-	j.throttle = answer
+	j := job{
+		tenant: tenant, class: cell.ClassBatch, run: 10 * time.Millisecond,
+		throttle: answer,
+	}
 	j.spec.Retry = engine.Retry{AttemptsMax: 25, DelayMin: time.Second, DelayMax: time.Hour}
 	return slices.Repeat([]job{j}, n)
 }

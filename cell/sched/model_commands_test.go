@@ -18,10 +18,10 @@ func (p *modelRun) add(t *rapid.T) {
 			Tenant: p.anyTenant(t), Class: rapid.SampledFrom(p.kinds).Draw(t, "class"),
 		},
 		Operation: rapid.SampledFrom(p.operations).Draw(t, "op"), Seq: p.seq, Created: p.now,
-		Cost:     cell.Cost(rapid.SampledFrom([]int64{0, 1, 1000, 50_000, 3_000_000}).Draw(t, "cost")),
-		Priority: rapid.SampledFrom([]int32{0, 0, 1, 5, -3}).Draw(t, "priority"),
+		Cost:        cell.Cost(rapid.SampledFrom([]int64{0, 1, 1000, 50_000, 3_000_000}).Draw(t, "cost")),
+		Priority:    rapid.SampledFrom([]int32{0, 0, 1, 5, -3}).Draw(t, "priority"),
+		Preemptible: rapid.Bool().Draw(t, "preemptible"),
 	}
-	it.Preemptible = rapid.Bool().Draw(t, "preemptible")
 	if rapid.IntRange(0, 4).Draw(t, "deadline") == 0 {
 		it.Deadline = p.now + cell.Instant(rapid.IntRange(0, 5).Draw(t, "in"))*second
 	}

@@ -1,3 +1,7 @@
+// On macOS and Windows, SSL_CERT_FILE must not replace the system's authorities. Other tools often
+// set it, while a company's authority is only in the system's store.
+//go:debug x509sslcertoverrideplatform=0
+
 package main
 
 import (

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
+	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 
 	"github.com/fairlead/fairlead/proto/tracing"
 )
@@ -105,6 +106,32 @@ func TestOverloadedCollectorIsRetried(t *testing.T) {
 	sdk, _ := provider.(*sdktrace.TracerProvider)
 	if err := sdk.ForceFlush(t.Context()); err != nil || calls.Load() != 2 {
 		t.Errorf("%d calls, error %v", calls.Load(), err)
+	}
+}
+
+// A short command exports its spans only while it stops.
+func TestStoppingProcessRetriesOnlyAnOverload(t *testing.T) {
+	for status, want := range map[int]int32{
+		http.StatusServiceUnavailable: 2, http.StatusTooManyRequests: 2, http.StatusBadRequest: 1,
+	} {
+		var calls atomic.Int32
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			if calls.Add(1) == 1 {
+				w.WriteHeader(status)
+			}
+		}))
+		defer server.Close()
+		stopping := make(chan struct{})
+		close(stopping)
+		exporter, err := newReconnecting(t.Context(), server.URL, stopping)
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		err = exporter.ExportSpans(t.Context(), tracetest.SpanStubs{{Name: "span"}}.Snapshots())
+		if calls.Load() != want {
+			t.Errorf("after %d: %d calls, want %d; error %v", status, calls.Load(), want, err)
+		}
 	}
 }
 

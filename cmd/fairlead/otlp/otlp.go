@@ -7,15 +7,12 @@ package otlp
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
-	"net/url"
 	"sync"
 	"time"
 
 	"go.opentelemetry.io/otel/attribute"
-	"go.opentelemetry.io/otel/exporters/otlp/otlptrace/otlptracehttp"
 	"go.opentelemetry.io/otel/sdk/resource"
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/trace"
@@ -106,62 +103,6 @@ func Start(
 			log.Warn(messageDropped, "error", err)
 		}
 	}), nil
-}
-
-// reconnecting retries exports while the collector is unreachable, as during its restart. The
-// exporter itself gives up on a name that does not resolve, such as that of a stopped container.
-type reconnecting struct {
-	sdktrace.SpanExporter
-	once     sdktrace.SpanExporter // makes a single attempt
-	stopping <-chan struct{}       // a process that exits does not wait for an absent collector
-}
-
-func newReconnecting(
-	ctx context.Context, endpoint string, stopping <-chan struct{},
-) (reconnecting, error) {
-	open := func(retries bool) (sdktrace.SpanExporter, error) {
-		return otlptracehttp.New(ctx, otlptracehttp.WithEndpointURL(endpoint),
-			otlptracehttp.WithRetry(otlptracehttp.RetryConfig{
-				Enabled: retries, InitialInterval: retryDelayMin, MaxInterval: retryDelayMax,
-				MaxElapsedTime: retryFor,
-			}))
-	}
-
-	retrying, err := open(true)
-	if err != nil {
-		return reconnecting{}, err
-	}
-	once, err := open(false)
-	return reconnecting{SpanExporter: retrying, once: once, stopping: stopping}, err
-}
-
-func (r reconnecting) ExportSpans(ctx context.Context, spans []sdktrace.ReadOnlySpan) error {
-	select {
-	case <-r.stopping:
-		return r.once.ExportSpans(ctx, spans)
-	default:
-	}
-
-	ctx, cancel := context.WithTimeout(ctx, retryFor)
-	defer cancel()
-	for delay := retryDelayMin; ; delay = min(2*delay, retryDelayMax) {
-		err := r.SpanExporter.ExportSpans(ctx, spans)
-		if !errors.As(err, new(*url.Error)) {
-			return err
-		}
-
-		select {
-		case <-time.After(delay):
-		case <-r.stopping:
-			return err
-		case <-ctx.Done():
-			return err
-		}
-	}
-}
-
-func (r reconnecting) Shutdown(ctx context.Context) error {
-	return errors.Join(r.SpanExporter.Shutdown(ctx), r.once.Shutdown(ctx))
 }
 
 // loggingExporter reports failures in the process's own log, once a minute. The SDK would print

@@ -35,8 +35,11 @@ var tlsVersions = map[string]uint16{
 	"tlsv1.2": tls.VersionTLS12, "tlsv1.3": tls.VersionTLS13,
 }
 
-// emptyCertMode matches an empty sslcertmode in a URL or in a list of keywords.
-var emptyCertMode = regexp.MustCompile(`(^|[?&\s])sslcertmode=(?:'')?($|[&\s])`)
+// These match an empty sslcertmode in a URL and in a list of keywords.
+var (
+	emptyCertParameter = regexp.MustCompile(`([?&]sslcertmode=)(&|$)`)
+	emptyCertKeyword   = regexp.MustCompile(`((?:^|\s)sslcertmode\s*=)\s*(?:''|$)`)
+)
 
 // defaultCertMode gives an empty sslcertmode its default, which templates rely on. The driver
 // rejects one in a connection string, and also in the environment, which it reads itself.
@@ -44,7 +47,8 @@ func defaultCertMode(database string) string {
 	if os.Getenv("PGSSLCERTMODE") == "" {
 		_ = os.Unsetenv("PGSSLCERTMODE") // it fails only for an invalid name
 	}
-	return emptyCertMode.ReplaceAllString(database, "${1}sslcertmode=allow${2}")
+	database = emptyCertParameter.ReplaceAllString(database, "${1}allow${2}")
+	return emptyCertKeyword.ReplaceAllString(database, "${1}allow")
 }
 
 // takeClientParameters removes libpq's client parameters from those that the driver would send to

@@ -74,6 +74,7 @@ func TestURLsOfPsql(t *testing.T) {
 func TestEmptyCertificateModeIsTheDefault(t *testing.T) {
 	for _, database := range []string{
 		"postgres://db/shop", "postgres://db/shop?sslcertmode=", "sslcertmode='' host=db",
+		"host=db sslcertmode = ''", "host=db sslcertmode=", "sslcertmode= allow host=db",
 	} {
 		t.Setenv("PGSSLCERTMODE", "")
 		if cfg, err := parseDatabase(database); err != nil || cfg.ConnConfig.SSLCertMode != "allow" {

@@ -142,7 +142,10 @@ func offsets(newer, gone *pb.WorkerEvent) bool {
 	younger := newer.JoinTime.AsTime().Sub(gone.JoinTime.AsTime()) > together
 	stayed := health.Change(newer.Change) == health.Joined ||
 		newer.Time.AsTime().Sub(gone.Time.AsTime()) > together
-	return newer != gone && (overlap <= 0 || (overlap <= overlapMax && younger && stayed))
+
+	// A cell notices a death late, so a prompt replacement can seem to have overlapped briefly.
+	tookOver := overlap <= together || (overlap <= overlapMax && stayed)
+	return newer != gone && (overlap <= 0 || (younger && tookOver))
 }
 
 // slotsLost returns the slots that have gone, less those that have come. It is only a sum, because

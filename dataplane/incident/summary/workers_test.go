@@ -38,6 +38,11 @@ func TestFewerSlotsAreShownWithAllThatHappened(t *testing.T) {
 				event("w3", "left", 10, 140),
 			"40", "40: w3 and 2 others disconnected.",
 		},
+		"a worker is replaced at once, and its replacement is replaced soon after": {
+			waiting().event("w1", "left", 50, 200).event("w2", "left", 40, 51).
+				event("w3", "joined", 10),
+			"", "",
+		},
 		"a scale-down":             {cell().event("w1", "left", 25), "24", ""},
 		"jobs wait after that one": {waiting().event("w1", "left", 25), "24", "24: w1 disconnected."},
 		"jobs wait for something else": {

@@ -5,8 +5,6 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
-
-	"golang.org/x/text/unicode/norm"
 )
 
 // IDBytesMax limits every identifier that a caller chooses: tenants, operations, idempotency keys
@@ -25,8 +23,8 @@ type OrganizationID string
 // Operation is the name of a kind of job, which a worker registers a handler for.
 type Operation string
 
-// ParseTenantID normalizes s to Unicode NFC, so that the same name typed on two systems is one
-// tenant. Call it wherever IDs enter the system. It returns the errors of [CheckTenantID].
+// ParseTenantID normalizes s to the NFC of Unicode 15, so that the same name typed on two systems
+// is one tenant. Call it wherever IDs enter the system. It returns the errors of [CheckTenantID].
 func ParseTenantID(field, s string) (TenantID, error) {
 	s, err := parseTenantID(field, s)
 	return TenantID(s), err
@@ -40,8 +38,8 @@ func ParseOrganizationID(field, s string) (OrganizationID, error) {
 
 func parseTenantID(field, s string) (string, error) {
 	// NFC shrinks text by at most a factor of three, so longer input is invalid anyway.
-	if len(s) <= 3*IDBytesMax && utf8.ValidString(s) && !norm.NFC.IsNormalString(s) {
-		s = norm.NFC.String(s)
+	if len(s) <= 3*IDBytesMax && utf8.ValidString(s) {
+		s = normalize(s)
 	}
 	return s, CheckTenantID(field, s)
 }

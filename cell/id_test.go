@@ -3,9 +3,11 @@ package cell_test
 import (
 	"strings"
 	"testing"
+	"unicode"
 	"unicode/utf8"
 
 	"golang.org/x/text/unicode/norm"
+	"golang.org/x/text/unicode/rangetable"
 	"pgregory.net/rapid"
 
 	"github.com/fairlead/fairlead/cell"
@@ -63,6 +65,25 @@ func TestParseTenantID(t *testing.T) {
 	}
 }
 
+// Stored IDs are in the normal form of Unicode 15, whatever the toolchain's version.
+func TestTenantIDIgnoresLaterUnicode(t *testing.T) {
+	for name, c := range map[string]struct{ id, want string }{
+		"a later mark is not reordered":    {"x\u0897\u0323", "x\u0897\u0323"},
+		"a later mark blocks composition":  {"e\u1add\u0301", "e\u1add\u0301"},
+		"a later letter does not compose":  {"\U000105d2\u0307", "\U000105d2\u0307"},
+		"later vowels do not compose":      {"\U00016d67\U00016d67", "\U00016d67\U00016d67"},
+		"the text around them is composed": {"o\u0308\u0897u\u0308", "ö\u0897ü"},
+		"a mark of Unicode 15 is ordered":  {"x\U0001e08f\u0323", "x\u0323\U0001e08f"},
+		"later marks get no joiner": {
+			"x" + strings.Repeat("\u0897", 31), "x" + strings.Repeat("\u0897", 31),
+		},
+	} {
+		if id, err := cell.ParseTenantID("id", c.id); err != nil || string(id) != c.want {
+			t.Errorf("%s: %+q became %+q, %v", name, c.id, id, err)
+		}
+	}
+}
+
 // anyText draws ordinary characters, and occasionally invalid UTF-8.
 func anyText(t *rapid.T) string {
 	return rapid.OneOf(rapid.String(), rapid.StringMatching(`[a-z0-9@|/ %,ö́̈-]{1,20}`),
@@ -91,9 +112,16 @@ func TestTenantIDProperties(t *testing.T) {
 			return
 		}
 		again, err := cell.ParseTenantID("f", string(id))
-		if err != nil || again != id || !norm.NFC.IsNormalString(string(id)) ||
-			len(id) > cell.IDBytesMax {
+		if err != nil || again != id || len(id) > cell.IDBytesMax {
 			t.Fatalf("%q is %q and then %q, %v", s, id, again, err)
+		}
+		if strings.ContainsFunc(s, func(r rune) bool {
+			return !unicode.Is(rangetable.Assigned("15.0.0"), r)
+		}) {
+			return // package norm follows a later version
+		}
+		if !norm.NFC.IsNormalString(string(id)) {
+			t.Fatalf("%q is %q, which is not normal", s, id)
 		}
 		if other, err := cell.ParseTenantID("f", norm.NFD.String(s)); err == nil && other != id {
 			t.Fatalf("%q parses as %q, but its decomposed form as %q", s, id, other)

@@ -1,0 +1,37 @@
+package cell
+
+import (
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"golang.org/x/text/unicode/norm"
+	"golang.org/x/text/unicode/rangetable"
+)
+
+// unicodeVersion decides the normal form of stored IDs, and the input of stored digests. It must
+// never change, although the tables of Go and of package norm follow the toolchain.
+const unicodeVersion = "15.0.0"
+
+// unassigned reports whether r is not a character in [unicodeVersion].
+func unassigned(r rune) bool {
+	return r > unicode.MaxLatin1 && !unicode.Is(rangetable.Assigned(unicodeVersion), r)
+}
+
+// normalize returns the NFC of s in [unicodeVersion]. An unassigned code point neither moves nor
+// combines, and nothing combines across it. Unicode guarantees that the text between such code
+// points has the same normal form in all later versions.
+func normalize(s string) string {
+	var done strings.Builder
+	for {
+		i := strings.IndexFunc(s, unassigned)
+		if i < 0 {
+			return done.String() + norm.NFC.String(s)
+		}
+
+		_, size := utf8.DecodeRuneInString(s[i:])
+		done.WriteString(norm.NFC.String(s[:i]))
+		done.WriteString(s[i : i+size])
+		s = s[i+size:]
+	}
+}

@@ -1,6 +1,7 @@
 package cell
 
 import (
+	"fmt"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -34,4 +35,21 @@ func normalize(s string) string {
 		done.WriteString(s[i : i+size])
 		s = s[i+size:]
 	}
+}
+
+// StableQuotes returns the output of the verb %q as it is with Unicode 15. The verb escapes only
+// the characters that the toolchain does not know, so a digest of its output would change with Go.
+func StableQuotes(quoted string) string {
+	var b strings.Builder
+	for _, r := range quoted {
+		switch {
+		case !unassigned(r):
+			b.WriteRune(r)
+		case r <= 0xffff:
+			fmt.Fprintf(&b, `\u%04x`, r)
+		default:
+			fmt.Fprintf(&b, `\U%08x`, r)
+		}
+	}
+	return b.String()
 }

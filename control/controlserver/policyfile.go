@@ -52,12 +52,7 @@ func withDefaultNames(v state.View, objects []policy.Object) []policy.Object {
 // applyPolicyFile applies Config.Policy while this replica leads, unless it is the file that was
 // applied last: a restart or an election must not undo what operators have changed since.
 func (s *Server) applyPolicyFile(ctx context.Context) {
-	h := sha256.New()
-	for _, o := range s.cfg.Policy {
-		fmt.Fprintf(h, "%q %q %q\n", o.Kind, o.ID, o.Fields)
-	}
-
-	digest := hex.EncodeToString(h.Sum(nil))
+	digest := policyDigest(s.cfg.Policy)
 	var tried state.Cluster
 	for next := s.cfg.Now(); sleep.For(ctx, coalesceDelay) == nil; {
 		cluster, bootstrapped := s.machine.View().Cluster()
@@ -85,4 +80,13 @@ func (s *Server) applyPolicyFile(ctx context.Context) {
 			tried, next = cluster, s.cfg.Now().Add(rejectedRetryDelay)
 		}
 	}
+}
+
+// policyDigest identifies a policy file. It is stored, so it must not change between releases.
+func policyDigest(objects []policy.Object) string {
+	h := sha256.New()
+	for _, o := range objects {
+		fmt.Fprintln(h, cell.StableQuotes(fmt.Sprintf("%q %q %q", o.Kind, o.ID, o.Fields)))
+	}
+	return hex.EncodeToString(h.Sum(nil))
 }

@@ -5,6 +5,8 @@ import (
 	"hash/fnv"
 	"maps"
 	"slices"
+
+	"github.com/fairlead/fairlead/cell"
 )
 
 // Action is the type of change to an object.
@@ -45,10 +47,8 @@ func difference(before, after fields) (changes []FieldChange) {
 // saw.
 func (o Outcome) Digest() string {
 	h := fnv.New128a()
-	var b []byte
 	for _, c := range o.Changes {
-		b = fmt.Appendf(b[:0], "%q", c)
-		h.Write(b)
+		h.Write([]byte(cell.StableQuotes(fmt.Sprintf("%q", c))))
 	}
 	return fmt.Sprintf("%x", h.Sum(nil))
 }

@@ -1,12 +1,16 @@
 package schedule
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 	"strings"
 
 	cron "github.com/netresearch/go-cron"
 )
+
+// The indexes of the two day fields.
+const dateField, weekdayField = 2, 4
 
 // withinBounds rewrites the ranges that wrap around from a value outside their field, such as the
 // hours 24-6, which mean 0-6. The parser rejects them, but stored schedules can have them.
@@ -28,8 +32,12 @@ func withinBounds(parser cron.Parser, fields []string) []string {
 				items = append(items, kinds[field].wrapEnd(item))
 			}
 		}
-		if len(items) > 0 {
+		switch {
+		case len(items) > 0:
 			rewritten[field] = strings.Join(items, ",")
+		case (field == dateField || field == weekdayField) &&
+			!strings.ContainsAny(rewritten[dateField]+rewritten[weekdayField], "*?"):
+			rewritten[field] = "*" // either day field may match, so the other one decides
 		}
 	}
 	return rewritten
@@ -56,12 +64,48 @@ func (f cronField) wrapStart(item string) (wrapped string, empty bool) {
 	}
 
 	start -= f.highest - f.lowest + 1
-	end, err := strconv.Atoi(endText)
-	if i := slices.Index(strings.Fields(f.names), endText); i >= 0 {
-		end, err = f.lowest+i, nil
+	if !hasEnd {
+		endText = strconv.Itoa(f.highest)
 	}
-	if err == nil && end <= f.highest && start > end {
+	if end, err := f.value(endText); err == nil && end <= f.highest && start > end {
 		return item, true
 	}
 	return strconv.Itoa(start) + item[len(startText):], false
+}
+
+// withWeekdaysListed replaces each step over weekdays that wrap around, such as fri-mon/2, with its
+// days. Stored schedules count Sunday as both 7 and 0 there, but the parser counts it once.
+func withWeekdaysListed(parser cron.Parser, fields []string) []string {
+	kinds := cronFields()
+	if len(fields) != len(kinds) {
+		return fields
+	}
+
+	weekdays, items := kinds[weekdayField], strings.Split(fields[weekdayField], ",")
+	for i, item := range items {
+		span, stepText, _ := strings.Cut(item, "/")
+		startText, endText, _ := strings.Cut(span, "-")
+		start, startErr := weekdays.value(startText)
+		end, endErr := weekdays.value(endText)
+		step, stepErr := strconv.Atoi(stepText)
+		if cmp.Or(startErr, endErr, stepErr) != nil || start <= end ||
+			!accepts(parser, weekdayField, item) {
+			continue
+		}
+
+		var days []string
+		for day, values := start, weekdays.highest+1; day <= end+values; day += step {
+			days = append(days, strconv.Itoa(day%values))
+		}
+		items[i] = strings.Join(days, ",")
+	}
+	return append(slices.Clone(fields[:weekdayField]), strings.Join(items, ","))
+}
+
+// value parses a number, or one of the field's names.
+func (f cronField) value(text string) (int, error) {
+	if i := slices.Index(strings.Fields(f.names), text); i >= 0 {
+		return f.lowest + i, nil
+	}
+	return strconv.Atoi(text)
 }

@@ -107,7 +107,7 @@ func (c *Calendar) parseFields(given string, words []string) (*cron.SpecSchedule
 	}
 
 	parser := cron.MustNewParser(form).WithMaxSearchYears(searchYears)
-	words = withinBounds(parser, words)
+	words = withWeekdaysListed(parser, withinBounds(parser, words))
 	parsed, err := parser.Parse(strings.Join(words, " "))
 	if err != nil {
 		c.largeSteps = true

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"net"
 	"net/http"
 	"runtime/debug"
@@ -69,6 +70,8 @@ func Server(handler http.Handler) *http.Server {
 		ReadHeaderTimeout: headerTimeout,
 		IdleTimeout:       idleTimeout,
 		MaxHeaderBytes:    headerBytesMax,
+		// Requests with more than the default of 500 headers must keep working.
+		MaxHeaderValueCount: math.MaxInt,
 		ConnContext: func(ctx context.Context, c net.Conn) context.Context {
 			return context.WithValue(connContext(ctx, c), stoppingKey{}, stopping)
 		},

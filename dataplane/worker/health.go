@@ -3,6 +3,7 @@ package worker
 import (
 	"context"
 	"fmt"
+	"math"
 	"net"
 	"net/http"
 	"sync"
@@ -30,7 +31,10 @@ func (s *session) serveHealth(ctx context.Context) (stop func(), err error) {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /-/health", s.serveLive)
 	mux.HandleFunc("GET /-/ready", s.serveReady)
-	server := &http.Server{Handler: mux, ReadHeaderTimeout: callTimeout, IdleTimeout: callTimeout}
+	server := &http.Server{
+		Handler: mux, ReadHeaderTimeout: callTimeout, IdleTimeout: callTimeout,
+		MaxHeaderValueCount: math.MaxInt, // only their size limits headers, as in the gateway
+	}
 	var serving sync.WaitGroup
 	serving.Go(func() { _ = server.Serve(listener) }) // it ends with ErrServerClosed
 	return func() {

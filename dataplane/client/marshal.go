@@ -32,9 +32,9 @@ func marshal(v any) (text []byte, err error) {
 
 	// A valid replacement character was never escaped, and only the value tells the two apart.
 	var found invalidStrings
-	again, err := jsonv2.Marshal(v, json.DefaultOptionsV1(),
+	again, _ := jsonv2.Marshal(v, json.DefaultOptionsV1(),
 		jsonv2.WithMarshalers(jsonv2.MarshalToFunc(found.visit)))
-	if err == nil && len(found) > 0 && len(again) == len(text) { // a marshaler may have state
+	if len(found) > 0 && len(again) == len(text) { // a marshaler with state may differ or fail
 		text = found.escape(again)
 	}
 	return text, nil

@@ -87,10 +87,13 @@ func TestSamplerVariablesAndBadSettings(t *testing.T) {
 	}
 }
 
+// The exporter's timeout must not end the retries, here during the two seconds of Retry-After.
 func TestOverloadedCollectorIsRetried(t *testing.T) {
+	t.Setenv("OTEL_EXPORTER_OTLP_TIMEOUT", "1500")
 	var calls atomic.Int32
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		if calls.Add(1) == 1 {
+		if calls.Add(1) <= 2 {
+			w.Header().Set("Retry-After", "2")
 			w.WriteHeader(http.StatusServiceUnavailable)
 		}
 	}))
@@ -104,7 +107,7 @@ func TestOverloadedCollectorIsRetried(t *testing.T) {
 	_, span := tracing.Tracer(provider).Start(t.Context(), "span")
 	span.End()
 	sdk, _ := provider.(*sdktrace.TracerProvider)
-	if err := sdk.ForceFlush(t.Context()); err != nil || calls.Load() != 2 {
+	if err := sdk.ForceFlush(t.Context()); err != nil || calls.Load() != 3 {
 		t.Errorf("%d calls, error %v", calls.Load(), err)
 	}
 }

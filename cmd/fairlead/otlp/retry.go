@@ -25,19 +25,18 @@ type reconnecting struct {
 func newReconnecting(
 	ctx context.Context, endpoint string, stopping <-chan struct{},
 ) (reconnecting, error) {
-	open := func(retries bool) (sdktrace.SpanExporter, error) {
-		return otlptracehttp.New(ctx, otlptracehttp.WithEndpointURL(endpoint),
-			otlptracehttp.WithRetry(otlptracehttp.RetryConfig{
-				Enabled: retries, InitialInterval: retryDelayMin, MaxInterval: retryDelayMax,
-				MaxElapsedTime: retryFor,
-			}))
-	}
-
-	once, err := open(false)
+	address := otlptracehttp.WithEndpointURL(endpoint)
+	once, err := otlptracehttp.New(ctx, address, otlptracehttp.WithRetry(otlptracehttp.RetryConfig{}))
 	if err != nil {
 		return reconnecting{}, err
 	}
-	retrying, err := open(true)
+
+	// The exporter's timeout covers all of its retries, and would end them after ten seconds.
+	retrying, err := otlptracehttp.New(ctx, address, otlptracehttp.WithTimeout(retryFor),
+		otlptracehttp.WithRetry(otlptracehttp.RetryConfig{
+			Enabled: true, InitialInterval: retryDelayMin, MaxInterval: retryDelayMax,
+			MaxElapsedTime: retryFor,
+		}))
 	return reconnecting{once: once, retrying: retrying, stopping: stopping}, err
 }
 

@@ -18,14 +18,18 @@ import (
 // once would make the worker reconnect in a tight loop.
 const cutOffPollMax = time.Second
 
+// stallMax is the silence that may still be a stall of the whole cluster, in which no gateway is
+// better. Callers with few attempts outlast one only if they are parked.
+const stallMax = 30 * time.Second
+
 func (f *Forwarder) cutOff() bool { return f.cfg.CutOff != nil && f.cfg.CutOff() }
 
 // waitsInVain reports whether c should be rejected instead of parked, so that an HTTP load balancer
 // can send its retry to another gateway. Other callers move when their connection closes, and a
 // quick rejection would only use up their attempts.
 //
-// It is parked while any of u's agents responds or refuses connections. The link then works, and
-// they may be electing a leader or restarting.
+// It is parked if any of u's agents has responded within [stallMax], or refuses connections. The
+// link may then work, while they are stalled, electing a leader or restarting.
 func (u *upstream) waitsInVain(c *call) bool {
 	ofWorker := strings.HasPrefix(c.procedure, "/"+rpc.WorkerServiceName+"/")
 	if !u.f.cutOff() || !c.proxied() || ofWorker {
@@ -34,7 +38,9 @@ func (u *upstream) waitsInVain(c *call) bool {
 
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	reached := func(r *replica) bool { return r.unanswered == 0 || r.refused }
+	reached := func(r *replica) bool {
+		return r.unanswered == 0 || r.refused || time.Since(r.silentSince) < stallMax
+	}
 	return !slices.ContainsFunc(u.replicas, reached)
 }
 

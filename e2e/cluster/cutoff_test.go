@@ -208,17 +208,8 @@ func testOnlyGatewayIsCutOff(t *testing.T) {
 	cutFromCluster(c, gateway)
 	submitFor(t, 15*time.Second, clients)
 	finish()
-
-	began := time.Now()
-	errs := []error{submitOnce(t, c, true)}
-	if took := time.Since(began); took > time.Second {
-		t.Errorf("the rejection took %v, which delays a retry at another gateway", took)
-	}
-	for _, err := range append(errs, submitFor(t, time.Millisecond, clients)...) {
-		if err == nil || !strings.Contains(err.Error(), "this gateway is cut off") ||
-			strings.Contains(err.Error(), pool) || client.AsError(err).Unknown {
-			t.Errorf("a submission returns %v", err)
-		}
+	for _, err := range submitFor(t, time.Millisecond, clients) {
+		wantCutOff(t, err)
 	}
 
 	gateway.Host.Network().Heal()
@@ -231,6 +222,23 @@ func testOnlyGatewayIsCutOff(t *testing.T) {
 	wantAccepted(t, "after the link has returned", submitFor(t, 3*time.Second, clients))
 	if n := service.dials.Load() - dials; n > 0 {
 		t.Errorf("the gateway has recovered, but its clients reconnected %d times", n)
+	}
+
+	cutFromCluster(c, gateway)
+	submitFor(t, 35*time.Second, clients)
+	began := time.Now()
+	wantCutOff(t, submitOnce(t, c, true))
+	if took := time.Since(began); took > time.Second {
+		t.Errorf("the rejection took %v, which delays a retry at another gateway", took)
+	}
+	gateway.Host.Network().Heal()
+}
+
+func wantCutOff(t *testing.T, err error) {
+	t.Helper()
+	if err == nil || !strings.Contains(err.Error(), "this gateway is cut off") ||
+		strings.Contains(err.Error(), pool) || client.AsError(err).Unknown {
+		t.Errorf("a submission returns %v", err)
 	}
 }
 
@@ -247,8 +255,12 @@ func testRequestsOutlastTheEndOfAnOutage(t *testing.T) {
 	gateway, others := c.Agent("gateway-1"), slices.Concat(c.Agents("control"), c.Agents("cell"))
 	clients := (&tcpService{t: t, cluster: c}).clients()
 
-	outlast := func(outage string, proxied bool, end func()) {
-		submitFor(t, 15*time.Second, clients)
+	const short, long = 15 * time.Second, 45 * time.Second
+	outlast := func(outage string, lasts time.Duration, proxied bool, end func()) {
+		var load sync.WaitGroup
+		defer load.Wait()
+		load.Go(func() { submitFor(t, lasts, clients) })
+		harness.Pause(t, lasts)
 		if passesHealthCheck(c, gateway) {
 			t.Fatalf("during %s, the gateway is healthy", outage)
 		}
@@ -264,12 +276,15 @@ func testRequestsOutlastTheEndOfAnOutage(t *testing.T) {
 	}
 
 	cutFromCluster(c, gateway)
-	outlast("a cut link", false, gateway.Host.Network().Heal)
+	outlast("a short stall", short, true, gateway.Host.Network().Heal)
+
+	cutFromCluster(c, gateway)
+	outlast("a cut link", long, false, gateway.Host.Network().Heal)
 
 	for _, a := range others {
 		a.Process.Kill()
 	}
-	outlast("the cluster's restart", true, func() {
+	outlast("the cluster's restart", long, true, func() {
 		for _, a := range others {
 			a.Launch()
 		}

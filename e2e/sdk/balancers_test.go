@@ -64,9 +64,10 @@ func TestBalancers(t *testing.T) {
 		return !isHealthy(t.Context(), s.probes, second.API())
 	})
 
-	// nginx has no health checks, so it still sends every other plain call to that gateway.
+	// nginx has no health checks, so it still sends every other call to that gateway. For half a
+	// minute the gateway parks them, and an SDK's call can spend all of its time there by chance.
 	s.applications["nginx/plain"].tolerated = "this gateway is cut off"
-	s.awaitRecovery("a gateway that is cut off", "ruby", "plain")
+	s.awaitRecovery("a gateway that is cut off", "ruby", "plain", "nginx")
 
 	second.Host.Network().Heal()
 	s.audit()
@@ -300,8 +301,8 @@ func (s *balancerScene) relaunch(gateway *harness.Agent) {
 }
 
 // awaitRecovery waits until every application and worker makes progress after a fault. Only the
-// languages in mayFail may have had errors. The gem retries for just five seconds, which a busy
-// machine can use up.
+// languages and load balancers in mayFail may have had errors. The gem retries for just five
+// seconds, which a busy machine can use up.
 func (s *balancerScene) awaitRecovery(fault string, mayFail ...string) {
 	s.Helper()
 	began, before := time.Now(), map[string]int{}
@@ -335,8 +336,9 @@ func (s *balancerScene) awaitRecovery(fault string, mayFail ...string) {
 		failed := slices.DeleteFunc(slices.Clone(events), func(e event) bool { return e.Message == "" })
 		s.Logf("%s: %s: %d of %d failed", fault, name, len(failed), len(events))
 
-		_, language, _ := strings.Cut(name, "/")
-		if len(failed) > 0 && !slices.Contains(mayFail, language) {
+		balancer, language, _ := strings.Cut(name, "/")
+		excused := slices.Contains(mayFail, language) || slices.Contains(mayFail, balancer)
+		if len(failed) > 0 && !excused {
 			s.Errorf("during %s, %s failed: %s", fault, name, failed[0].Message)
 		}
 	}

@@ -1086,9 +1086,10 @@ type Verdict struct {
 	Headline string `protobuf:"bytes,3,opt,name=headline,proto3" json:"headline,omitempty"`
 	// A further sentence about the headline. It may be empty.
 	Lead string `protobuf:"bytes,4,opt,name=lead,proto3" json:"lead,omitempty"`
-	// Always empty. Releases before 0.18.0 counted the tenants that were not affected.
+	// A sentence about the tenants that are not affected. It may be empty.
 	Kept string `protobuf:"bytes,5,opt,name=kept,proto3" json:"kept,omitempty"`
-	// Further sentences about other incidents, unresponsive cells and the last incident.
+	// Further sentences about other incidents, unresponsive cells and the last incident. In a green
+	// overview, they begin with one sentence for each of health.problems.
 	Notes []string `protobuf:"bytes,6,rep,name=notes,proto3" json:"notes,omitempty"`
 	// The command that shows more detail. It may be empty.
 	Next          string `protobuf:"bytes,7,opt,name=next,proto3" json:"next,omitempty"`

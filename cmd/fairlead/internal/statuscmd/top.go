@@ -67,14 +67,23 @@ Requires an API key with the operate or admin scope.`,
 func getOverview(ctx context.Context, s *cli.Session, name string) (*pb.GetOverviewResponse, error) {
 	req := &pb.GetOverviewRequest{Cell: name}
 	o, err := cli.Call(ctx, s, "get the overview", s.Incidents.GetOverview, req)
-	notePauses(ctx, s, o)
+	editNotes(ctx, s, o)
 	return o, err
+}
+
+// editNotes prepares the notes of an overview, which may be nil, for a screen. Programs get them
+// as the server sent them.
+func editNotes(ctx context.Context, s *cli.Session, o *pb.GetOverviewResponse) {
+	if o.GetVerdict() != nil && s.Out.Human() {
+		o.Verdict.Notes = problem.ScreenNotes(o)
+		notePauses(ctx, s, o)
+	}
 }
 
 // notePauses adds the operations that are paused for all tenants to a human-readable overview. It
 // ignores errors, because the overview already reports a control plane that does not respond.
 func notePauses(ctx context.Context, s *cli.Session, o *pb.GetOverviewResponse) {
-	if o.GetVerdict() == nil || !s.Out.Human() || controlDown(o) {
+	if controlDown(o) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, autopilotTimeout)
@@ -147,7 +156,7 @@ func top(
 			ctx, cancel := context.WithTimeout(ctx, 2*cli.CellTimeout)
 			defer cancel()
 			o, err := s.Incidents.GetOverview(ctx, &pb.GetOverviewRequest{Cell: only})
-			notePauses(ctx, s, o)
+			editNotes(ctx, s, o)
 			return o, err
 		},
 		Incident: func(name string) (*pb.GetIncidentResponse, error) {

@@ -22,11 +22,14 @@ func (oc *outcomes) measureEnd(j *engine.Job, le *lease, o measure.Outcome, ran 
 	}
 }
 
-// measureStranded records the wait of an expired lease's job, if its worker never started it.
+// measureStranded records the wait of an expired lease's job, if its worker never started it. A
+// leader that has never heard from the worker cannot tell, and gives the tenant the benefit of the
+// doubt.
 func (oc *outcomes) measureStranded(le *lease) {
 	j, now := oc.core.state.Job(le.job), oc.core.draft.entry.Time
 	hasSLO := j != nil && !j.Spec.Sidelined && !le.private
-	if m := oc.core.measuresAt(now); m != nil && hasSLO && le.unstarted() {
+	stranded := le.unstarted() || le.session.unheard(now)
+	if m := oc.core.measuresAt(now); m != nil && hasSLO && stranded {
 		m.Stranded(j.Lane.ID, now.Sub(le.granted))
 	}
 }

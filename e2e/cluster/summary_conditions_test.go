@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"context"
 	"regexp"
 	"slices"
 	"strings"
@@ -9,6 +10,8 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/fairlead/fairlead/dataplane/client"
+	"github.com/fairlead/fairlead/dataplane/worker"
 	"github.com/fairlead/fairlead/e2e/harness"
 	"github.com/fairlead/fairlead/e2e/simulated"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -131,22 +134,54 @@ func TestEachOfALanesObstaclesGetsItsJobs(t *testing.T) {
 	})
 }
 
-// A new leader gives workers a moment to find it, but not those that its predecessor already missed.
+// A new leader gives a flood's workers a moment to find it, but no others.
 func TestATransferHidesNoMissingWorker(t *testing.T) {
-	simulated.Run(t, func(t *testing.T) {
-		c := harness.StartCluster(t, harness.ClusterConfig{
-			Control: 1, Cells: map[string]int{"cell-a": 3}, Tenants: []string{"acme"},
-		})
-		c.CLI(nil, "job", "submit", "pdf", "--token", string(c.ClientConfig("acme").Token))
-		harness.Pause(t, 30*time.Second)
-		c.CLI(nil, "cluster", "transfer", "--cell", "cell-a")
+	for name, scene := range map[string]struct {
+		env    []string // of the cell
+		worker string   // the operation of a worker, if any
+		dies   bool
+	}{
+		"no worker":        {},
+		"no recorder":      {env: []string{"FAIRLEAD_AGENT_LIMITS_COST_BYTES_MAX=0"}},
+		"a misspelled job": {worker: "mail"},
+		"a dead worker":    {worker: "pdf", dies: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulated.Run(t, func(t *testing.T) {
+				c := harness.StartCluster(t, harness.ClusterConfig{
+					Control: 1, Cells: map[string]int{"cell-a": 3}, Tenants: []string{"acme"},
+					Each: func(a *harness.Agent) {
+						if a.Role == "cell" {
+							a.Env = append(a.Env, scene.env...)
+						}
+					},
+				})
+				if scene.worker != "" {
+					hang := func(ctx context.Context, _ *worker.Task) (client.Payload, error) {
+						<-ctx.Done()
+						return client.Payload{}, ctx.Err()
+					}
+					w := newSceneRecord(t, c).startWorker(worker.Config{Slots: 2}, hang, scene.worker)
+					harness.Pause(t, 15*time.Second)
+					if scene.dies {
+						w.kill()
+					}
+				}
 
-		for range 30 {
-			out, err := c.TryCLI(nil, "status", "--check")
-			if err == nil || strings.Contains(out, "for a slot") {
-				t.Fatalf("the status says:\n%s", out)
-			}
-			harness.Pause(t, 200*time.Millisecond)
-		}
-	})
+				for range 4 {
+					c.CLI(nil, "job", "submit", "pdf", "--token", string(c.ClientConfig("acme").Token))
+				}
+				harness.Pause(t, 20*time.Second)
+				c.CLI(nil, "cluster", "transfer", "--cell", "cell-a")
+
+				for range 30 {
+					out, err := c.TryCLI(nil, "status", "--check")
+					if err == nil || strings.Contains(out, "for a slot") {
+						t.Fatalf("the status says:\n%s", out)
+					}
+					harness.Pause(t, 200*time.Millisecond)
+				}
+			})
+		})
+	}
 }

@@ -69,13 +69,13 @@ func (sv *survey) addObstacle(v replica.View, p *pb.Problem, o *leader.Obstacle)
 	}
 	s.JobId, s.Operation = o.Job.ID.String(), string(o.Job.Spec.Operation)
 
-	leaderIsNew := sv.leaderIsNew(v, o.Job.Lane) && !sv.wasUnserved(v, o.Job.Lane)
+	awaited := sv.awaitsWorkers(v, o.Job.Lane, o.Job.Spec.Operation)
 
 	switch forSlot := o.Reason.Row().Slots; {
 	case forSlot && o.OwnWorkers:
 		m.Reason = problem.OwnWorkersReason
-	case forSlot, o.Reason == cause.NoWorker && leaderIsNew:
-		sv.addSlots(v, m, o, leaderIsNew)
+	case forSlot, o.Reason == cause.NoWorker && awaited:
+		sv.addSlots(v, m, o, awaited)
 		p.Name = m.Name
 	case o.Reason == cause.Budget:
 		m.Name, m.Used, m.Limit = string(o.Budget.ID), o.Value, o.Bound
@@ -117,7 +117,7 @@ type operationSlots struct {
 
 // addSlots describes a wait for a slot. It names the operation if some workers cannot run it, because
 // their idle slots then do not help.
-func (sv *survey) addSlots(v replica.View, m *pb.Obstacle, o *leader.Obstacle, leaderIsNew bool) {
+func (sv *survey) addSlots(v replica.View, m *pb.Obstacle, o *leader.Obstacle, awaited bool) {
 	operation := o.Job.Spec.Operation
 	slots, known := sv.slots[operation]
 	if !known {
@@ -127,7 +127,7 @@ func (sv *survey) addSlots(v replica.View, m *pb.Obstacle, o *leader.Obstacle, l
 	}
 
 	// The scheduler counts on silent workers until their leases expire.
-	if slots.restricted && slots.all == 0 && !leaderIsNew {
+	if slots.restricted && slots.all == 0 && !awaited {
 		m.Reason, m.Name = cause.NoWorker.String(), string(operation)
 		return
 	}
@@ -161,20 +161,21 @@ func (sv *survey) unservedAfter(l *engine.Lane) time.Duration {
 	return min(unservedMin, target.Within)
 }
 
-// leaderIsNew reports whether a lane's workers may have yet to find this leader.
-func (sv *survey) leaderIsNew(v replica.View, l *engine.Lane) bool {
-	return sv.now.Sub(v.Leader.Query().Began()) <= sv.unservedAfter(l)
-}
-
-// wasUnserved reports whether the previous leader already missed a lane's workers. A new one must not
-// wait for those, or a change of leader would turn an outage green.
-func (sv *survey) wasUnserved(v replica.View, l *engine.Lane) bool {
+// awaitsWorkers reports whether a new leader has reason to expect the workers of a lane's operation:
+// they hold some of its jobs, and the previous leader found the delay to be the tenant's own. With
+// less evidence, a change of leader would turn an outage green.
+func (sv *survey) awaitsWorkers(v replica.View, l *engine.Lane, operation cell.Operation) bool {
 	m, recorder := v.Measures(), sv.service.cfg.Recorder
-	if sv.unservedBefore == nil && m != nil && recorder.KeepsSums() {
-		sv.unservedBefore = map[cell.Lane]bool{}
+	isNew := sv.now.Sub(v.Leader.Query().Began()) <= sv.unservedAfter(l)
+	if !isNew || m == nil || !recorder.KeepsSums() {
+		return false
+	}
+
+	if sv.selfDelayed == nil {
+		sv.selfDelayed = map[cell.Lane]bool{}
 		for _, b := range recorder.Backlogs(reportsSince(m)) {
-			sv.unservedBefore[b.Lane] = b.Cause == cause.NoWorker
+			sv.selfDelayed[b.Lane] = b.Cause.Own()
 		}
 	}
-	return sv.unservedBefore[l.ID]
+	return sv.selfDelayed[l.ID] && l.StatesOf(operation).Leased > 0
 }

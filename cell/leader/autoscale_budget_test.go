@@ -52,7 +52,9 @@ func TestABacklogWantsNoMoreSlotsThanItsBudgetCanFill(t *testing.T) {
 			var byOperation float64
 			for range 90 {
 				for n := range 6 {
-					w.submit(job{tenant: tenant(n), class: cell.ClassInteractive, run: 2 * time.Second})
+					w.submit(job{
+						tenant: tenant(n), class: cell.ClassInteractive, run: 2 * time.Second,
+					})
 				}
 				x.pass(time.Second)
 

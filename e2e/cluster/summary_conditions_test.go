@@ -161,15 +161,17 @@ func TestATransferHidesNoMissingWorker(t *testing.T) {
 						<-ctx.Done()
 						return client.Payload{}, ctx.Err()
 					}
-					w := newSceneRecord(t, c).startWorker(worker.Config{Slots: 2}, hang, scene.worker)
+					record := newSceneRecord(t, c)
+					w := record.startWorker(worker.Config{Slots: 2}, hang, scene.worker)
 					harness.Pause(t, 15*time.Second)
 					if scene.dies {
 						w.kill()
 					}
 				}
 
+				token := string(c.ClientConfig("acme").Token)
 				for range 4 {
-					c.CLI(nil, "job", "submit", "pdf", "--token", string(c.ClientConfig("acme").Token))
+					c.CLI(nil, "job", "submit", "pdf", "--token", token)
 				}
 				harness.Pause(t, 20*time.Second)
 				c.CLI(nil, "cluster", "transfer", "--cell", "cell-a")

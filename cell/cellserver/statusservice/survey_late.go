@@ -161,8 +161,8 @@ func (sv *survey) unservedAfter(l *engine.Lane) time.Duration {
 	return min(unservedMin, target.Within)
 }
 
-// awaitsWorkers reports whether a new leader has reason to expect the workers of a lane's operation:
-// they hold some of its jobs, and the previous leader found the delay to be the tenant's own. With
+// awaitsWorkers reports whether a new leader has reason to expect an operation's workers: they hold
+// some of the lane's jobs, and the previous leader found its delay to be the tenant's own. With
 // less evidence, a change of leader would turn an outage green.
 func (sv *survey) awaitsWorkers(v replica.View, l *engine.Lane, operation cell.Operation) bool {
 	m, recorder := v.Measures(), sv.service.cfg.Recorder

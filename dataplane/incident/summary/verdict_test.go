@@ -24,8 +24,9 @@ func TestAGreenVerdictHasANoteForEachProblem(t *testing.T) {
 	past := &pb.Incident{StartTime: stamp(began), EndTime: stamp(began.Add(time.Minute))}
 
 	o := Overview(began.Add(time.Hour).Time(), []*pb.GetSituationResponse{{
-		Cell:   &pb.CellOverview{Cell: "a", State: Kept, Slots: 8, Tenants: 5},
-		Health: &pb.Health{Problems: []*pb.Problem{rejected, failing}}, Incidents: []*pb.Incident{past},
+		Cell:      &pb.CellOverview{Cell: "a", State: Kept, Slots: 8, Tenants: 5},
+		Health:    &pb.Health{Problems: []*pb.Problem{rejected, failing}},
+		Incidents: []*pb.Incident{past},
 	}}, nil)
 
 	want := []string{
@@ -72,10 +73,12 @@ func TestOnlyTenantsWithoutLateJobsCountAsMet(t *testing.T) {
 			"SLOs are met for 19 other tenants.",
 		},
 		"a flood": {
-			func(s *situation) { s.OwnDoing = overdue("hooli") }, "SLOs are met for 18 other tenants.",
+			func(s *situation) { s.OwnDoing = overdue("hooli") },
+			"SLOs are met for 18 other tenants.",
 		},
 		"a flood that has just become late": {
-			func(s *situation) { s.Backlogs = overdue("hooli") }, "SLOs are met for 18 other tenants.",
+			func(s *situation) { s.Backlogs = overdue("hooli") },
+			"SLOs are met for 18 other tenants.",
 		},
 		"more floods than are listed": {
 			func(s *situation) { s.OwnDoing = slices.Repeat(overdue("hooli"), listedMax) }, "",

@@ -3,8 +3,6 @@ package outbox
 import (
 	"context"
 	"crypto/tls"
-	"crypto/x509"
-	"fmt"
 	"maps"
 	"net/netip"
 	"os"
@@ -97,41 +95,21 @@ func useAddress(c *pgconn.Config, address string) bool {
 
 func limitTLS(c *pgconn.Config, name, value string) bool {
 	version, known := tlsVersions[strings.ToLower(value)]
-	for _, config := range tlsConfigs(c) {
-		if name == "ssl_min_protocol_version" {
-			config.MinVersion = version
-		} else {
-			config.MaxVersion = version
-		}
-	}
-	return known
-}
-
-// useSystemRoots makes verify-ca without sslrootcert use the system's authorities, and reports
-// whether that is the case. Without authorities, the driver would also verify the host's name,
-// which stops existing relays that use an address or an alias. The mode is unsafe with public
-// authorities, so the caller must warn of it.
-func useSystemRoots(c *pgconn.Config) (used bool, err error) {
-	for _, config := range tlsConfigs(c) {
-		// The driver verifies the chain itself only for verify-ca.
-		if config.VerifyPeerCertificate == nil || config.RootCAs != nil {
-			continue
-		}
-		if config.RootCAs, err = x509.SystemCertPool(); err != nil {
-			return false, fmt.Errorf("loading the system's certificate authorities: %w", err)
-		}
-		used = true
-	}
-	return used, nil
-}
-
-// tlsConfigs returns the configuration of each connection attempt that uses TLS.
-func tlsConfigs(c *pgconn.Config) []*tls.Config {
 	configs := []*tls.Config{c.TLSConfig}
 	for _, fallback := range c.Fallbacks {
 		configs = append(configs, fallback.TLSConfig)
 	}
-	return slices.DeleteFunc(configs, func(config *tls.Config) bool { return config == nil })
+
+	for _, config := range configs {
+		switch {
+		case config == nil:
+		case name == "ssl_min_protocol_version":
+			config.MinVersion = version
+		default:
+			config.MaxVersion = version
+		}
+	}
+	return known
 }
 
 func severalHosts(c *pgconn.Config) bool {

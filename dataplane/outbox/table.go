@@ -56,7 +56,6 @@ type Table struct {
 	name    string
 	writes  bool
 	ignored []string
-	anyHost bool
 
 	pollTimeout, claimTimeout, markTimeout adaptiveTimeout
 }
@@ -74,10 +73,6 @@ func Open(ctx context.Context, database, name string, writes bool) (*Table, erro
 	if err != nil {
 		return nil, err
 	}
-	anyHost, err := useSystemRoots(conn)
-	if err != nil {
-		return nil, err
-	}
 	if writes && conn.ValidateConnect == nil {
 		conn.ValidateConnect = pgconn.ValidateConnectTargetSessionAttrsReadWrite
 	}
@@ -86,15 +81,11 @@ func Open(ctx context.Context, database, name string, writes bool) (*Table, erro
 	if err != nil {
 		return nil, err
 	}
-	return &Table{pool: pool, name: name, writes: writes, ignored: ignored, anyHost: anyHost}, nil
+	return &Table{pool: pool, name: name, writes: writes, ignored: ignored}, nil
 }
 
 // Ignored returns the names of the connection parameters that have no effect.
 func (t *Table) Ignored() []string { return t.ignored }
-
-// TrustsAnyHost reports whether sslmode is verify-ca without sslrootcert. Any certificate from an
-// authority that the system trusts is then accepted, whichever host it names.
-func (t *Table) TrustsAnyHost() bool { return t.anyHost }
 
 // Close closes the connections.
 func (t *Table) Close() { t.pool.Close() }

@@ -157,10 +157,6 @@ func withOutbox(
 	}
 }
 
-const anyHostWarning = "sslmode=verify-ca without sslrootcert lets anyone with a publicly " +
-	"trusted certificate pose as the database; set sslmode=verify-full, or name the database's " +
-	"authority with sslrootcert"
-
 func relayOutbox(ctx context.Context, a *cli.App, l *config.Loaded, table *outbox.Table) error {
 	s, err := a.Dial(l, cli.RoleApplication)
 	if err != nil {
@@ -184,9 +180,6 @@ func relayOutbox(ctx context.Context, a *cli.App, l *config.Loaded, table *outbo
 		},
 		Table: table, Jobs: s.Jobs, Parse: cli.ParseSpec,
 		Logger: cli.NewLogger(a.Err, cli.LevelOf(c.LogLevel), c.LogFormat),
-	}
-	if table.TrustsAnyHost() {
-		relay.Logger.Warn(anyHostWarning)
 	}
 	if ignored := table.Ignored(); len(ignored) > 0 {
 		relay.Logger.Warn("ignoring connection parameters", "names", strings.Join(ignored, ","))
@@ -212,10 +205,6 @@ func relayOutbox(ctx context.Context, a *cli.App, l *config.Loaded, table *outbo
 }
 
 func printOutbox(ctx context.Context, a *cli.App, l *config.Loaded, table *outbox.Table) error {
-	if table.TrustsAnyHost() {
-		a.Notef("Warning: %s.", anyHostWarning)
-	}
-
 	backlogs, err := table.Backlogs(ctx)
 	if err != nil {
 		return outboxProblem(l, table, err)

@@ -58,7 +58,7 @@ func (q *Query) sampleOperations(
 				w = scheduler.OperationWait(lane.ID, op)
 			}
 			s.Ready = max(0, int64(jobs.Ready)-w.Sidelined)
-			s.Longest, s.Paced, s.Pace = w.Longest.Parts.Total(), w.Paced, w.Pace
+			s.Longest = w.Longest.Parts.Total()
 
 			_, s.Paused = lane.Tenant.Policy.Pauses.Of(lane.ID.Class, op)
 			w.Front.Parts[cell.WaitPaused] = 0 // a pause that has ended no longer limits the jobs

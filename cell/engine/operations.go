@@ -76,9 +76,6 @@ func (l *Lane) StatesByOperation(yield func(cell.Operation, LiveCounts) bool) {
 	}
 }
 
-// StatesOf counts the lane's live jobs of one operation.
-func (l *Lane) StatesOf(op cell.Operation) LiveCounts { return l.operations.jobs(op) }
-
 // HasOperation reports whether one of the lane's live jobs has the operation.
 func (l *Lane) HasOperation(op cell.Operation) bool { return l.operations.jobs(op) != LiveCounts{} }
 

@@ -53,6 +53,18 @@ func (q *Query) Unserved(now cell.Instant, c *Coverage, id cell.Lane) iter.Seq[s
 	}
 }
 
+// RecentlyGranted returns the operations of which a worker took a job, from any leader, so recently
+// that it cannot count as silent yet. Tenants' own workers are left out.
+func (q *Query) RecentlyGranted(now cell.Instant) map[cell.Operation]bool {
+	operations := map[cell.Operation]bool{}
+	for _, le := range q.leases.heap {
+		if !le.private && now.Sub(le.granted) <= silenceMin {
+			operations[le.operation] = true
+		}
+	}
+	return operations
+}
+
 // HasUnserved reports whether a tenant has waiting jobs that no worker can run.
 func (q *Query) HasUnserved(now cell.Instant, c *Coverage, tenant cell.TenantID) bool {
 	for _, class := range cell.Classes() {

@@ -187,3 +187,38 @@ func TestATransferHidesNoMissingWorker(t *testing.T) {
 		})
 	}
 }
+
+// The previous leader's last report can be older than the outage, and still blame the flood.
+func TestATransferHidesNoOutageDuringAFlood(t *testing.T) {
+	// The cases meet different phases of the leader's reports.
+	for _, flooded := range []time.Duration{20 * time.Second, 22 * time.Second} {
+		t.Run(flooded.String(), func(t *testing.T) {
+			simulated.Run(t, func(t *testing.T) {
+				c := harness.StartCluster(t, harness.ClusterConfig{
+					Control: 1, Cells: map[string]int{"cell-a": 3}, Tenants: []string{"acme"},
+				})
+				work := func(ctx context.Context, _ *worker.Task) (client.Payload, error) {
+					return client.Payload{}, client.Pause(ctx, time.Second)
+				}
+				w := newSceneRecord(t, c).startWorker(worker.Config{Slots: 4}, work, "pdf")
+				submitRepeated(t, c.Client("acme"), client.Job{Operation: "pdf"}, 200)
+				harness.Pause(t, flooded)
+				c.CLI(nil, "status", "--check")
+
+				w.kill()
+				harness.Eventually(t, time.Minute, "the status is red", func() bool {
+					_, err := c.TryCLI(nil, "status", "--check")
+					return err != nil
+				})
+				c.CLI(nil, "cluster", "transfer", "--cell", "cell-a")
+
+				for range 30 {
+					harness.Pause(t, 300*time.Millisecond)
+					if out, err := c.TryCLI(nil, "status", "--check"); err == nil {
+						t.Fatalf("the status says:\n%s", out)
+					}
+				}
+			})
+		})
+	}
+}

@@ -161,8 +161,8 @@ func (sv *survey) unservedAfter(l *engine.Lane) time.Duration {
 	return min(unservedMin, target.Within)
 }
 
-// awaitsWorkers reports whether a new leader has reason to expect an operation's workers: they hold
-// some of the lane's jobs, and the previous leader found its delay to be the tenant's own. With
+// awaitsWorkers reports whether a new leader has reason to expect an operation's workers: they have
+// just taken a job, and the previous leader found the lane's delay to be the tenant's own. With
 // less evidence, a change of leader would turn an outage green.
 func (sv *survey) awaitsWorkers(v replica.View, l *engine.Lane, operation cell.Operation) bool {
 	m, recorder := v.Measures(), sv.service.cfg.Recorder
@@ -172,10 +172,11 @@ func (sv *survey) awaitsWorkers(v replica.View, l *engine.Lane, operation cell.O
 	}
 
 	if sv.selfDelayed == nil {
+		sv.granted = v.Leader.Query().RecentlyGranted(sv.now)
 		sv.selfDelayed = map[cell.Lane]bool{}
 		for _, b := range recorder.Backlogs(reportsSince(m)) {
 			sv.selfDelayed[b.Lane] = b.Cause.Own()
 		}
 	}
-	return sv.selfDelayed[l.ID] && l.StatesOf(operation).Leased > 0
+	return sv.selfDelayed[l.ID] && sv.granted[operation]
 }

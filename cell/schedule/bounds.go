@@ -36,11 +36,17 @@ func withinBounds(parser cron.Parser, fields []string) []string {
 		case len(items) > 0:
 			rewritten[field] = strings.Join(items, ",")
 		case (field == dateField || field == weekdayField) &&
-			!strings.ContainsAny(rewritten[dateField]+rewritten[weekdayField], "*?"):
+			!isWildcard(rewritten[dateField]) && !isWildcard(rewritten[weekdayField]):
 			rewritten[field] = "*" // either day field may match, so the other one decides
 		}
 	}
 	return rewritten
+}
+
+// isWildcard reports whether a day field requires dates to match the other day field too.
+func isWildcard(field string) bool {
+	items := strings.Split(field, ",")
+	return strings.HasPrefix(field, "*") || slices.Contains(items, "*") || slices.Contains(items, "?")
 }
 
 // wrapEnd replaces the end of a range with the field's highest value if it precedes the lowest.

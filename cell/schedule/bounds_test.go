@@ -18,6 +18,7 @@ func TestRangeBeyondItsFieldWrapsAround(t *testing.T) {
 		"0 0 1 13-feb *":    "0 0 1 1,2 *",
 		"0 0 * * 8-3":       "0 0 * * sun-wed",
 		"0 0 13 * 11-2":     "0 0 13 * *", // either day field may match, and one selects nothing
+		"0 0 2,*/9 * 11-2":  "0 0 1,2,10,19,28 * *",
 		"0 0 40-2 * mon":    "0 0 * * mon",
 	} {
 		t.Run(given, func(t *testing.T) { checkSameTimes(t, given, same) })

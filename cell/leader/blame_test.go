@@ -20,7 +20,7 @@ import (
 // and compares what the statistics say with that truth. e2e/world has scenes with several cells.
 
 var (
-	blameScenes = flag.Uint64("blame-scenes", testenv.Size[uint64](60, 600),
+	blameScenes = flag.Uint64("blame-scenes", testenv.Seeds[uint64](60, 150, 600),
 		"the `number` of scenes in TestBlameFollowsTheTruth")
 	blameSeed = flag.Uint64("blame-seed", 0, "the `seed` of its first scene")
 )

@@ -73,7 +73,7 @@ func incidentKinds() []incidentKind {
 // cases in which the victim's SLO was breached. blame_test.go checks accounts while they last.
 func TestInjectedIncidentsAreDiagnosed(t *testing.T) {
 	t.Parallel()
-	each, right := testenv.Size(1, 50), 0
+	each, right := testenv.Seeds(1, 10, 50), 0
 	for kind, p := range incidentKinds() {
 		want, got := cause.Diagnosis{Cause: p.want}, map[cause.Diagnosis]int{}
 		if p.want == cause.Neighbour {

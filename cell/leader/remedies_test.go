@@ -25,7 +25,7 @@ func TestRemediesShortenWaits(t *testing.T) {
 	const diagnosed, looks, between = 45 * time.Second, 4, 20 * time.Second
 
 	applied := map[cause.Reason]int{}
-	for seed := range testenv.Size[uint64](26, 78) {
+	for seed := range testenv.Seeds[uint64](26, 26, 78) {
 		treated := newBlameScene(t, seed)
 		treated.pass(diagnosed)
 		since := treated.now

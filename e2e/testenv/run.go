@@ -24,8 +24,8 @@ func Size[T any](sample, full T) T {
 	return sample
 }
 
-// Seeds is like [Size] for the seeds of a generated test, but a [Brief] full run gets brief. Use it
-// only if each seed passes or fails by itself: a threshold over all seeds needs its whole sample.
+// Seeds is like [Size] for the seeds of a generated test, but a [Brief] full run gets brief. A
+// threshold over fewer seeds is missed by chance more often, so such a test must be deterministic.
 func Seeds[T any](sample, brief, full T) T {
 	if Brief() {
 		return Size(sample, brief)

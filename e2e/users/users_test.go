@@ -17,9 +17,9 @@ import (
 	"github.com/fairlead/fairlead/e2e/users/testbed"
 )
 
-// The seeds of a sample and of a full run. Eight consecutive seeds have every kind of fault, and
-// the others add cases of the promises that seldom apply.
-const sampleSeeds, fullSeeds = "2", "1-9,13,24,33"
+// The seeds of a sample, a brief run and a full one. Eight consecutive seeds have every kind of
+// fault, and the others add cases of the promises that seldom apply.
+const sampleSeeds, briefSeeds, fullSeeds = "2", "1-8", "1-9,13,24,33"
 
 var seeds users.Seeds
 
@@ -81,7 +81,7 @@ func TestPromisesAreKept(t *testing.T) {
 	played := seeds
 	if played == nil {
 		testenv.NeedFull(t, "it simulates a busy cluster for each plan")
-		if err := played.Set(testenv.Size(sampleSeeds, fullSeeds)); err != nil {
+		if err := played.Set(testenv.Seeds(sampleSeeds, briefSeeds, fullSeeds)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -90,7 +90,8 @@ func TestPromisesAreKept(t *testing.T) {
 		events: map[string]int{}, moments: map[string]int{}, cases: map[string]int{},
 	}
 	t.Cleanup(func() {
-		covered.check(t, seeds == nil && testenv.Full() && covered.seeds == len(played))
+		allSeeds := seeds == nil && testenv.Full() && !testenv.Brief()
+		covered.check(t, allSeeds && covered.seeds == len(played))
 	})
 	for _, seed := range played {
 		t.Run(fmt.Sprint("seed-", seed), func(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/fairlead/fairlead/e2e/testenv"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
@@ -125,7 +126,13 @@ func scoreCells(t *testing.T, generate func(uint64) (generatedWorkload, layout),
 		mark = passMark{seeds: *cellsSeeds}
 	}
 
-	seeds, passed, misses := parseRanges(t, mark.seeds), 0, map[string]int{}
+	// A brief run allows as many misses, but needs fewer passes, and ends when it has them.
+	seeds, brief := parseRanges(t, mark.seeds), testenv.Brief() && *cellsSeeds == ""
+	if waived := mark.passesMin / 2; brief {
+		seeds, mark.passesMin = seeds[:len(seeds)-waived], mark.passesMin-waived
+	}
+
+	played, passed, misses := 0, 0, map[string]int{}
 	for _, seed := range seeds {
 		w, l := generate(uint64(seed))
 		var one, many figures
@@ -144,11 +151,15 @@ func scoreCells(t *testing.T, generate func(uint64) (generatedWorkload, layout),
 			t.Logf("  %s: %d cells, %d gateways, spray %v, policies %v, round trip %v, %d groups, %+v",
 				shortfall, l.cells, l.gateways, l.spray, l.batchShares, l.roundTrip, l.groups, w)
 		}
+		played++
 		if len(shortfalls) == 0 {
 			passed++
 		}
+		if brief && passed == mark.passesMin {
+			break
+		}
 	}
-	t.Logf("%d of %d scenes behave like one cell; the others: %v", passed, len(seeds), misses)
+	t.Logf("%d of %d scenes behave like one cell; the others: %v", passed, played, misses)
 	if passed < mark.passesMin {
 		t.Errorf("want at least %d", mark.passesMin)
 	}

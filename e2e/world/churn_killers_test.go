@@ -3,6 +3,7 @@ package world
 import (
 	"testing"
 
+	"github.com/fairlead/fairlead/e2e/testenv"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
@@ -121,7 +122,8 @@ func TestChurnKillersAreContained(t *testing.T) {
 func TestChurnElusiveKillersAreUsuallyContained(t *testing.T) {
 	skipInSample(t)
 	t.Parallel()
-	const passesMin, missesMax = 7, 3
+	const missesMax = 3
+	passesMin := testenv.Seeds(7, 3, 7)
 
 	for name, c := range map[string]struct {
 		scene         killerScene

@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/dataplane/client"
 	"github.com/fairlead/fairlead/dataplane/worker"
 	"github.com/fairlead/fairlead/e2e/harness"
@@ -190,19 +191,32 @@ func TestATransferHidesNoMissingWorker(t *testing.T) {
 
 // The previous leader's last report can be older than the outage, and still blame the flood.
 func TestATransferHidesNoOutageDuringAFlood(t *testing.T) {
-	// The cases meet different phases of the leader's reports.
-	for _, flooded := range []time.Duration{20 * time.Second, 22 * time.Second} {
-		t.Run(flooded.String(), func(t *testing.T) {
+	for name, otherClass := range map[string]bool{"alone": false, "beside another class": true} {
+		t.Run(name, func(t *testing.T) {
 			simulated.Run(t, func(t *testing.T) {
 				c := harness.StartCluster(t, harness.ClusterConfig{
-					Control: 1, Cells: map[string]int{"cell-a": 3}, Tenants: []string{"acme"},
+					Control: 1, Cells: map[string]int{"cell-a": 3},
+					Tenants: []string{"acme", "globex"},
 				})
 				work := func(ctx context.Context, _ *worker.Task) (client.Payload, error) {
 					return client.Payload{}, client.Pause(ctx, time.Second)
 				}
-				w := newSceneRecord(t, c).startWorker(worker.Config{Slots: 4}, work, "pdf")
+				record := newSceneRecord(t, c)
+				startWorker := func(class cell.Class) *sceneWorker {
+					cfg := worker.Config{Slots: 4, Classes: []cell.Class{class}}
+					return record.startWorker(cfg, work, "pdf")
+				}
+
+				if otherClass {
+					startWorker(cell.ClassBatch)
+					globex, job := c.Client("globex"), client.Job{Operation: "pdf", Class: cell.ClassBatch}
+					for job.Delay = 0; job.Delay < time.Minute; job.Delay += time.Second / 2 {
+						submitRepeated(t, globex, job, 1)
+					}
+				}
+				w := startWorker(cell.ClassInteractive)
 				submitRepeated(t, c.Client("acme"), client.Job{Operation: "pdf"}, 200)
-				harness.Pause(t, flooded)
+				harness.Pause(t, 20*time.Second)
 				c.CLI(nil, "status", "--check")
 
 				w.kill()

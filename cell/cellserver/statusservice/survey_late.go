@@ -162,8 +162,8 @@ func (sv *survey) unservedAfter(l *engine.Lane) time.Duration {
 }
 
 // awaitsWorkers reports whether a new leader has reason to expect an operation's workers: they have
-// just taken a job, and the previous leader found the lane's delay to be the tenant's own. With
-// less evidence, a change of leader would turn an outage green.
+// just taken one of the lane's jobs, and the previous leader found its delay to be the tenant's
+// own. With less evidence, a change of leader would turn an outage green.
 func (sv *survey) awaitsWorkers(v replica.View, l *engine.Lane, operation cell.Operation) bool {
 	m, recorder := v.Measures(), sv.service.cfg.Recorder
 	isNew := sv.now.Sub(v.Leader.Query().Began()) <= sv.unservedAfter(l)
@@ -178,5 +178,5 @@ func (sv *survey) awaitsWorkers(v replica.View, l *engine.Lane, operation cell.O
 			sv.selfDelayed[b.Lane] = b.Cause.Own()
 		}
 	}
-	return sv.selfDelayed[l.ID] && sv.granted[operation]
+	return sv.selfDelayed[l.ID] && slices.Contains(sv.granted[l.ID], operation)
 }

@@ -4,8 +4,8 @@ go 1.27.0
 
 require (
 	connectrpc.com/connect v1.21.1
-	github.com/chromedp/cdproto v0.162.8
-	github.com/chromedp/chromedp v0.25.0
+	github.com/chromedp/cdproto v0.162.10
+	github.com/chromedp/chromedp v0.25.2
 	github.com/fairlead/fairlead v0.0.0
 	golang.org/x/sync v0.25.0
 	google.golang.org/protobuf v1.36.12

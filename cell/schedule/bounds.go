@@ -46,7 +46,8 @@ func withinBounds(parser cron.Parser, fields []string) []string {
 // isWildcard reports whether a day field requires dates to match the other day field too.
 func isWildcard(field string) bool {
 	items := strings.Split(field, ",")
-	return strings.HasPrefix(field, "*") || slices.Contains(items, "*") || slices.Contains(items, "?")
+	listsAll := slices.Contains(items, "*") || slices.Contains(items, "?")
+	return listsAll || strings.HasPrefix(field, "*")
 }
 
 // wrapEnd replaces the end of a range with the field's highest value if it precedes the lowest.

@@ -26,7 +26,8 @@ func newReconnecting(
 	ctx context.Context, endpoint string, stopping <-chan struct{},
 ) (reconnecting, error) {
 	address := otlptracehttp.WithEndpointURL(endpoint)
-	once, err := otlptracehttp.New(ctx, address, otlptracehttp.WithRetry(otlptracehttp.RetryConfig{}))
+	noRetries := otlptracehttp.WithRetry(otlptracehttp.RetryConfig{})
+	once, err := otlptracehttp.New(ctx, address, noRetries)
 	if err != nil {
 		return reconnecting{}, err
 	}

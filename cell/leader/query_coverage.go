@@ -53,20 +53,6 @@ func (q *Query) Unserved(now cell.Instant, c *Coverage, id cell.Lane) iter.Seq[s
 	}
 }
 
-// RecentlyGranted returns each lane's operations of which a worker took a job, from any leader, so
-// recently that it cannot count as silent yet. Tenants' own workers are left out.
-func (q *Query) RecentlyGranted(now cell.Instant) map[cell.Lane][]cell.Operation {
-	granted := map[cell.Lane][]cell.Operation{}
-	for _, le := range q.leases.heap {
-		lane := le.laneState.lane
-		isRecent := !le.private && now.Sub(le.granted) <= silenceMin
-		if isRecent && !slices.Contains(granted[lane], le.operation) {
-			granted[lane] = append(granted[lane], le.operation)
-		}
-	}
-	return granted
-}
-
 // HasUnserved reports whether a tenant has waiting jobs that no worker can run.
 func (q *Query) HasUnserved(now cell.Instant, c *Coverage, tenant cell.TenantID) bool {
 	for _, class := range cell.Classes() {

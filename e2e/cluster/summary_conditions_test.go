@@ -98,7 +98,7 @@ func TestALargeJobThatABudgetWaitsForIsNamed(t *testing.T) {
 	})
 }
 
-func TestANewLeaderMissesNoWorkers(t *testing.T) {
+func TestANewLeaderSoonFindsItsWorkers(t *testing.T) {
 	simulated.Run(t, func(t *testing.T) {
 		s, overview := day{begin: beginImport}.start(t)
 		harness.Pause(t, 30*time.Second)
@@ -107,10 +107,13 @@ func TestANewLeaderMissesNoWorkers(t *testing.T) {
 		replica.Process.Kill()
 		replica.Launch()
 
+		// Until the workers have reconnected, the leader must not assume that they will.
+		reconnected := time.Now().Add(2 * time.Second)
 		for range 100 {
 			harness.Pause(t, 200*time.Millisecond)
 			for _, p := range overview().GetConditions() {
-				if p.Kind == problem.NoWorker || p.Kind == problem.LostWorkers {
+				stillMissing := p.Kind == problem.NoWorker && time.Now().After(reconnected)
+				if stillMissing || p.Kind == problem.LostWorkers {
 					t.Fatalf("the status says: %s", p.Summary)
 				}
 			}
@@ -135,7 +138,6 @@ func TestEachOfALanesObstaclesGetsItsJobs(t *testing.T) {
 	})
 }
 
-// A new leader gives a flood's workers a moment to find it, but no others.
 func TestATransferHidesNoMissingWorker(t *testing.T) {
 	for name, scene := range map[string]struct {
 		env    []string // of the cell
@@ -189,7 +191,7 @@ func TestATransferHidesNoMissingWorker(t *testing.T) {
 	}
 }
 
-// The previous leader's last report can be older than the outage, and still blame the flood.
+// The worker has just taken jobs, and the previous leader's last report still blames the flood.
 func TestATransferHidesNoOutageDuringAFlood(t *testing.T) {
 	for name, otherClass := range map[string]bool{"alone": false, "beside another class": true} {
 		t.Run(name, func(t *testing.T) {
@@ -220,10 +222,6 @@ func TestATransferHidesNoOutageDuringAFlood(t *testing.T) {
 				c.CLI(nil, "status", "--check")
 
 				w.kill()
-				harness.Eventually(t, time.Minute, "the status is red", func() bool {
-					_, err := c.TryCLI(nil, "status", "--check")
-					return err != nil
-				})
 				c.CLI(nil, "cluster", "transfer", "--cell", "cell-a")
 
 				for range 30 {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/cause"
@@ -69,13 +68,11 @@ func (sv *survey) addObstacle(v replica.View, p *pb.Problem, o *leader.Obstacle)
 	}
 	s.JobId, s.Operation = o.Job.ID.String(), string(o.Job.Spec.Operation)
 
-	awaited := sv.awaitsWorkers(v, o.Job.Lane, o.Job.Spec.Operation)
-
 	switch forSlot := o.Reason.Row().Slots; {
 	case forSlot && o.OwnWorkers:
 		m.Reason = problem.OwnWorkersReason
-	case forSlot, o.Reason == cause.NoWorker && awaited:
-		sv.addSlots(v, m, o, awaited)
+	case forSlot:
+		sv.addSlots(v, m, o)
 		p.Name = m.Name
 	case o.Reason == cause.Budget:
 		m.Name, m.Used, m.Limit = string(o.Budget.ID), o.Value, o.Bound
@@ -117,7 +114,7 @@ type operationSlots struct {
 
 // addSlots describes a wait for a slot. It names the operation if some workers cannot run it, because
 // their idle slots then do not help.
-func (sv *survey) addSlots(v replica.View, m *pb.Obstacle, o *leader.Obstacle, awaited bool) {
+func (sv *survey) addSlots(v replica.View, m *pb.Obstacle, o *leader.Obstacle) {
 	operation := o.Job.Spec.Operation
 	slots, known := sv.slots[operation]
 	if !known {
@@ -127,7 +124,7 @@ func (sv *survey) addSlots(v replica.View, m *pb.Obstacle, o *leader.Obstacle, a
 	}
 
 	// The scheduler counts on silent workers until their leases expire.
-	if slots.restricted && slots.all == 0 && !awaited {
+	if slots.restricted && slots.all == 0 {
 		m.Reason, m.Name = cause.NoWorker.String(), string(operation)
 		return
 	}
@@ -153,30 +150,4 @@ func (sv *survey) keepBacklog(s *measure.Standing, inIncident bool) {
 		kept := (*largest)[:min(len(*largest), measure.PartiesMax-1)]
 		*largest = slices.Insert(kept, at, measure.Party{Standing: *s})
 	}
-}
-
-// unservedAfter returns how long a lane's jobs may wait without a worker.
-func (sv *survey) unservedAfter(l *engine.Lane) time.Duration {
-	target := l.Tenant.Policy.Terms.Objective(l.ID.Class, sv.service.cfg.Leader.Measure.Objectives)
-	return min(unservedMin, target.Within)
-}
-
-// awaitsWorkers reports whether a new leader has reason to expect an operation's workers: they have
-// just taken one of the lane's jobs, and the previous leader found its delay to be the tenant's
-// own. With less evidence, a change of leader would turn an outage green.
-func (sv *survey) awaitsWorkers(v replica.View, l *engine.Lane, operation cell.Operation) bool {
-	m, recorder := v.Measures(), sv.service.cfg.Recorder
-	isNew := sv.now.Sub(v.Leader.Query().Began()) <= sv.unservedAfter(l)
-	if !isNew || m == nil || !recorder.KeepsSums() {
-		return false
-	}
-
-	if sv.selfDelayed == nil {
-		sv.granted = v.Leader.Query().RecentlyGranted(sv.now)
-		sv.selfDelayed = map[cell.Lane]bool{}
-		for _, b := range recorder.Backlogs(reportsSince(m)) {
-			sv.selfDelayed[b.Lane] = b.Cause.Own()
-		}
-	}
-	return sv.selfDelayed[l.ID] && slices.Contains(sv.granted[l.ID], operation)
 }

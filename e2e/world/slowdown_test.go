@@ -159,7 +159,14 @@ func TestTheJobsOfKilledWorkersDoNotRunLonger(t *testing.T) {
 func TestAProvidersOutageIsNotBlamedOnOtherTenants(t *testing.T) {
 	for name, load := range map[string]func(exportScene){
 		"retries fill the slots": func(s exportScene) {
-			s.steady("", s.large, exportsTaking(1), 0.25, 200)
+			// The large tenant's cell gets most of the load. No tenant there submits enough for a
+			// surge, which would make it a cause of its own.
+			var neighbors []string
+			for i := 1; i < len(s.small); i += 2 {
+				neighbors = append(neighbors, s.small[i])
+			}
+			s.steady("", s.large, exportsTaking(1), 0.12, 200)
+			s.steady("", neighbors, exportsTaking(1), 0.13, 200)
 			s.steady("", s.small, exportsTaking(1), 0.08, 200)
 		},
 		"retries spend a budget": func(s exportScene) {

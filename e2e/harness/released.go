@@ -14,10 +14,10 @@ import (
 
 // ReleasedCommit is the commit of the latest release. Its agents must interoperate with current
 // ones, and its data must open, like that of all earlier releases. e2e/compat has samples of each.
-const ReleasedCommit = "9aa15115"
+const ReleasedCommit = "51f4a7dca"
 
 // ReleasedLevel is the highest feature level of [ReleasedCommit].
-const ReleasedLevel = 14
+const ReleasedLevel = 15
 
 // Released returns the path of the released fairlead, built from the repository's history once for
 // all tests of the process. It skips the test where the history is not there, as in a shallow

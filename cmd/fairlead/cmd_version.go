@@ -14,7 +14,7 @@ var version, commit string
 
 // nextVersion is the version of this source tree and of the SDKs in it. Change it with "make
 // version". A binary that was not built as a release appends -dev.
-const nextVersion = "0.18.0"
+const nextVersion = "0.19.0"
 
 // protocol is the API version that this binary uses.
 const protocol = "fairlead.v1"

@@ -31,7 +31,7 @@ from ._task import Fatal, RetryAfter, Snooze, Stopped, StopReason, Task, Yield
 from ._webhook import InvalidWebhook, Webhook, verify_webhook
 from ._worker import Worker
 
-__version__ = "0.18.0"
+__version__ = "0.19.0"
 
 __all__ = [
     "Aborted",

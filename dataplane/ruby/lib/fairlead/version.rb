@@ -1,5 +1,5 @@
 # frozen_string_literal: true
 
 module Fairlead
-  VERSION = "0.18.0"
+  VERSION = "0.19.0"
 end

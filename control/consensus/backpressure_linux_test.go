@@ -71,3 +71,24 @@ func TestFollowerWithAFullDiskLagsAndRecovers(t *testing.T) {
 		})
 	})
 }
+
+// An election needs writes, for which the reserve has space.
+func TestLeaderWithoutAFreeByteHandsOver(t *testing.T) {
+	disk := smallDisk(t, 16<<20)
+	configure := func(cfg *Config) {
+		cfg.FreeMin = 1 << 20
+		if cfg.ID == "c" {
+			cfg.Dir = filepath.Join(disk, "log")
+		}
+	}
+	simulate(t, configure, func(s *sim) {
+		full := s.running()[2]
+		s.elect(full)
+		takeFreeSpace(s.t, disk)
+		s.await("another replica leads", func() bool {
+			leader := s.currentLeader()
+			return leader != nil && leader != full
+		})
+		s.commit()
+	})
+}

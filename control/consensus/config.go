@@ -138,6 +138,11 @@ type Config struct {
 	// FreeBytes returns the free space on the disk of a directory. Default [FreeBytes].
 	FreeBytes func(dir string) (int64, error)
 
+	// FreeMin is the free space beyond the reserve below which a replica's disk counts as full. A
+	// leader with less than FreeMargin on top of that hands over, if a majority has clearly more and
+	// is not full. A replica applies its own values to all voters.
+	FreeMin, FreeMargin int64
+
 	// Logger receives the group's and Raft's log messages. Default slog.Default().
 	Logger *slog.Logger
 

@@ -85,6 +85,7 @@ func (g *Group) SmallestDisk() int64 {
 
 // reportRound holds the reports of one exchange, and the value of guard.stored before it.
 type reportRound struct {
+	own     report
 	reports map[raft.ServerID]report
 	stored  int64
 }

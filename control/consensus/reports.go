@@ -23,6 +23,7 @@ type report struct {
 	Hash      logHash
 	Reach     int        // see Config.Reach
 	Stalled   bool       // it leads without serving
+	Unreached bool       // it has recently handed over because clients did not reach it
 	DiskBytes int64      // see diskSizes
 	Space     *DiskSpace // nil if it is unknown
 }
@@ -30,7 +31,7 @@ type report struct {
 func (g *Group) ownReport() report {
 	own := report{
 		Hash: g.machine.currentHash(), Reach: g.cfg.Reach(), Stalled: g.service.stalled.Load(),
-		DiskBytes: g.disks.measure(g.files.reserve),
+		Unreached: g.service.unreached.Load(), DiskBytes: g.disks.measure(g.files.reserve),
 	}
 	if space, err := g.Disk(); err == nil {
 		own.Space = &space
@@ -81,7 +82,8 @@ func (g *Group) watchPeers() {
 		g.checkHash(own.Hash, reports, countVoters(members))
 		g.checkService(reports)
 		g.disks.note(clients, reports)
-		g.disks.latest.Store(&reportRound{reports, stored})
+		g.disks.latest.Store(&reportRound{own, reports, stored})
+		g.checkDisk(reports)
 	}
 }
 

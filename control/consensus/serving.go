@@ -10,9 +10,10 @@ import (
 
 const (
 	// stallAfter is how long a leader may be unready or out of its clients' reach before it counts
-	// as stalled. Clients need some of this time to find a new leader.
+	// as stalled. Clients need some of this time to find a new leader. A shortage of disk space must
+	// last as long to cause a handover.
 	stallAfter = 4 * time.Second
-	// The pause between a replica's handovers for lack of reach doubles from yieldPauseMin to
+	// The pause between a replica's handovers for the same cause doubles from yieldPauseMin to
 	// yieldPauseMax, so that a fault that follows the leader does not cause constant elections.
 	yieldPauseMin = 10 * time.Second
 	yieldPauseMax = 5 * time.Minute
@@ -22,11 +23,9 @@ const (
 type service struct {
 	stalled       atomic.Bool                   // this replica leads without serving
 	stalledLeader atomic.Pointer[raft.ServerID] // another replica has reported that it does
+	unreached     atomic.Bool                   // see report.Unreached
 
-	// Owned by watchPeers.
-	troubleSince time.Time
-	yielded      time.Time
-	yieldPause   time.Duration
+	stall, lowDisk trouble // owned by watchPeers
 }
 
 // Serves reports whether this replica is the ready leader and is not cut off from its clients.
@@ -65,36 +64,66 @@ func (g *Group) checkService(reports map[raft.ServerID]report) {
 
 	s.stalledLeader.Store(stalledLeader)
 	_, _, ready := g.leading.ready(g.raft)
-	s.observe(now, g.raft.State() == raft.Leader && (cutOff || !ready))
-	if !s.stalled.Load() || !ready || successor == "" || now.Sub(s.yielded) < s.yieldPause {
+	stalled := s.stall.observe(now, g.raft.State() == raft.Leader && (cutOff || !ready))
+	s.stalled.Store(stalled)
+	s.unreached.Store(s.stall.yieldedRecently(now))
+
+	if stalled && ready && successor != "" {
+		g.yield(&s.stall, successor, "gateways do not reach this leader; transferring leadership")
+	}
+}
+
+// yield hands over because of a trouble, unless it is too soon after the last attempt.
+func (g *Group) yield(t *trouble, successor raft.ServerID, message string) {
+	if !t.tryYield(time.Now()) {
 		return
 	}
-
-	s.backOff(now)
 
 	//nolint:forbidigo // no caller has one
 	ctx, cancel := context.WithTimeout(context.Background(), transferTimeouts*g.cfg.ElectionTimeout)
 	defer cancel()
-	g.logger.Warn("gateways do not reach this leader; transferring leadership",
-		"to", nameOf(successor))
-	if err := g.Transfer(ctx, nameOf(successor)); err != nil {
+	g.logger.Warn(message, "to", nameOf(successor))
+
+	configuration, err := g.membership()
+	if err == nil {
+		err = g.transferToNamed(ctx, configuration, nameOf(successor))
+	}
+	if err != nil {
 		g.logger.Warn("could not transfer leadership", "error", err)
 	}
 }
 
-func (s *service) observe(now time.Time, trouble bool) {
-	switch {
-	case !trouble:
-		s.troubleSince = time.Time{}
-	case s.troubleSince.IsZero():
-		s.troubleSince = now
-	}
-	s.stalled.Store(trouble && now.Sub(s.troubleSince) >= stallAfter)
+// trouble paces a replica's handovers for one cause.
+type trouble struct {
+	since   time.Time // zero while the cause is absent
+	yielded time.Time
+	pause   time.Duration
 }
 
-func (s *service) backOff(now time.Time) {
-	if now.Sub(s.yielded) > 2*yieldPauseMax {
-		s.yieldPause = 0
+// observe reports whether the cause has been present for stallAfter.
+func (t *trouble) observe(now time.Time, present bool) bool {
+	switch {
+	case !present:
+		t.since = time.Time{}
+	case t.since.IsZero():
+		t.since = now
 	}
-	s.yielded, s.yieldPause = now, min(max(2*s.yieldPause, yieldPauseMin), yieldPauseMax)
+	return present && now.Sub(t.since) >= stallAfter
+}
+
+func (t *trouble) yieldedRecently(now time.Time) bool {
+	return now.Sub(t.yielded) <= 2*yieldPauseMax
+}
+
+// tryYield reports whether the pause has passed, and if so begins a longer one.
+func (t *trouble) tryYield(now time.Time) bool {
+	if now.Sub(t.yielded) < t.pause {
+		return false
+	}
+
+	if !t.yieldedRecently(now) {
+		t.pause = 0
+	}
+	t.yielded, t.pause = now, min(max(2*t.pause, yieldPauseMin), yieldPauseMax)
+	return true
 }

@@ -15,13 +15,17 @@ var errTransferring = fmt.Errorf("%w: leadership is being transferred", ErrNotLe
 
 // Transfer hands leadership to voter id, or to the most up-to-date voter if id is empty, and
 // returns when this replica no longer leads. It returns ErrNotLeader on a follower, ErrSuccessor if
-// the target is not a voter, is unresponsive or lacks entries, and another error if no voter took
-// over within ElectionTimeout. Proposals are rejected during the transfer, since they could not
-// complete.
+// the target is not a voter, is unresponsive, lacks entries or is named although it would hand over
+// for lack of disk space, and another error if no voter took over within ElectionTimeout. Proposals
+// are rejected during the transfer, since they could not complete.
 func (g *Group) Transfer(ctx context.Context, id string) error {
 	configuration, err := g.membership()
 	if err != nil {
 		return err
+	}
+
+	if id == g.cfg.ID {
+		return nil
 	}
 
 	if id == "" {
@@ -29,12 +33,18 @@ func (g *Group) Transfer(ctx context.Context, id string) error {
 		if id == "" {
 			return fmt.Errorf("%w: %w: no other voter responds", ErrNotApplied, ErrSuccessor)
 		}
+	} else if named, ok := memberNamed(configuration, id); ok {
+		if err := g.checkSuccessorDisk(named.ID); err != nil {
+			return fmt.Errorf("%w: %w: %w", ErrNotApplied, ErrSuccessor, err)
+		}
 	}
+	return g.transferToNamed(ctx, configuration, id)
+}
 
-	if id == g.cfg.ID {
-		return nil
-	}
-
+// transferToNamed transfers leadership to another voter if it can take over, whatever its disk.
+func (g *Group) transferToNamed(
+	ctx context.Context, configuration raft.Configuration, id string,
+) error {
 	next, ok := memberNamed(configuration, id)
 	if !ok || next.Suffrage != raft.Voter {
 		return fmt.Errorf("%w: %w: %q is not a voter of this group",
@@ -113,10 +123,16 @@ func (g *Group) checkSuccessor(voter raft.ServerID) error {
 }
 
 // successor returns the responsive voter with the longest log, or "" if there is none. Raft's own
-// choice ignores whether the voter is reachable.
+// choice ignores whether the voter is reachable. A voter that would hand over for lack of disk
+// space is skipped, which implies that another one is up to date.
 func (g *Group) successor(c raft.Configuration) (id string) {
 	var longest uint64
+	disks := g.surveyDisks()
 	for _, s := range c.Servers {
+		if len(disks.betterThan(s.ID)) > 0 {
+			continue
+		}
+
 		seen, ok := g.contact(s.ID)
 		if s.Suffrage == raft.Voter && ok && time.Since(seen.at) <= g.cfg.ElectionTimeout &&
 			(id == "" || seen.lastIndex > longest) {

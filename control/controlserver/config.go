@@ -42,6 +42,8 @@ type Config struct {
 	Group Group
 	// StalledWrite returns how long a write to the log has been stalled, or 0. It may be nil.
 	StalledWrite func() time.Duration
+	// FullVoters returns the control agents whose disks are nearly full. It may be nil.
+	FullVoters func() []string
 	// Replicas is the intended number of voters. Removing a voter must not leave fewer. The default
 	// is 1.
 	Replicas int

@@ -59,7 +59,7 @@ const (
 )
 
 // FullReplicas is the name of the Overload problem of cells that still accept jobs, because only a
-// minority of their replicas has a full disk.
+// minority of their replicas has a full disk. It also covers the control agents' disks.
 const FullReplicas = "disk"
 
 // Unplaced is the name of the TenantsRejected problem of tenants that exist but have no cell.

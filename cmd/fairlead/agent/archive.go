@@ -13,18 +13,22 @@ const (
 	// archiveDir is below the control plane's log, so the log's lock covers the copies, and they move
 	// with the log when a server grows into a cluster.
 	archiveDir = "hours"
-	// archiveFreeMin is the disk space that the copies leave to the logs, beyond disk-free-min.
-	archiveFreeMin = 512 << 20
+	// archiveMargin is the disk space that the copies leave to the logs, beyond disk-free-min.
+	archiveMargin = 512 << 20
 )
+
+// archiveFreeMin returns the free disk space below which no records are copied.
+func (p *process) archiveFreeMin() int64 {
+	return int64(p.settings.Limits.Disk.DiskFreeMin) + archiveMargin
+}
 
 // openArchive returns the control plane's copies of the cells' hourly records.
 func openArchive(p *process, logDir string) *recorder.Archive {
-	limits := &p.settings.Limits
 	return recorder.OpenArchive(recorder.ArchiveConfig{
 		Dir:      filepath.Join(logDir, archiveDir),
-		BytesMax: int64(limits.Recorder.CostCopiesBytesMax),
+		BytesMax: int64(p.settings.Limits.Recorder.CostCopiesBytesMax),
 		Free:     func() (int64, error) { return p.settings.system().FreeBytes(logDir) },
-		FreeMin:  int64(limits.Disk.DiskFreeMin) + archiveFreeMin,
+		FreeMin:  p.archiveFreeMin(),
 	})
 }
 

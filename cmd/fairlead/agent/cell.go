@@ -91,6 +91,7 @@ func newCell(ctx context.Context, p *process, o cellOptions) (*cellRole, error) 
 		p.admission.attach(r.server)
 		o.log.EntryBytesMax, o.log.SegmentBytes = cellserver.EntryBytesMax, cellSegmentBytes
 		o.log.ProposalsMax = cellProposalsMax
+		o.log.FreeMin, o.log.FreeMargin = config.DiskFreeMin, config.Leader.Shed.DiskMargin
 		o.log.HashLog = func() bool { return r.server.Level() >= cell.Level7 }
 		r.log, err = openLog(o.log, cellMachine{r.server})
 	}

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
 // The free space of a disk, for replicas with a cell's default limits.
@@ -141,7 +143,8 @@ func TestFullLeaderStaysUnlessAMajorityHasSpace(t *testing.T) {
 		"a follower is down": func(s *sim, _ *simDisks, b, _ *simReplica) {
 			s.stop(b)
 		},
-		"a follower lags": func(s *sim, _ *simDisks, b, _ *simReplica) {
+		"a follower lags": func(s *sim, d *simDisks, b, _ *simReplica) {
+			d.set(roomyDisk/2, b) // the other one would be the successor
 			s.stop(b)
 			for range 8 * sentEntriesMax {
 				s.commit()
@@ -184,6 +187,7 @@ func TestHoveringDisksCauseNoElection(t *testing.T) {
 }
 
 func TestFullDiskThatFollowsTheLeaderCausesFewElections(t *testing.T) {
+	testenv.NeedFull(t, "it simulates three minutes")
 	simulateDisks(t, func(s *sim, d *simDisks, a, _, _ *simReplica) {
 		term := a.group.Stats().Term
 		for range 180 {
@@ -223,6 +227,7 @@ func TestTransfersAvoidAFullVoter(t *testing.T) {
 
 // Clients reach only the replica with the full disk, which can at least record outcomes.
 func TestFullLeaderDoesNotHandBackToUnreachedVoters(t *testing.T) {
+	testenv.NeedFull(t, "it simulates two minutes")
 	d := &simDisks{}
 	var reached atomic.Value
 	configure := func(cfg *Config) {

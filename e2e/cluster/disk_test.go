@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"errors"
 	"slices"
 	"strings"
 	"testing"
@@ -32,12 +33,12 @@ func awaitSuccessor(t *testing.T, c *harness.Cluster, old *harness.Agent) {
 // awaitStatus waits until the output of fairlead status has a text.
 func awaitStatus(t *testing.T, c *harness.Cluster, text string) {
 	t.Helper()
-	var last string
-	defer func() { t.Log(last) }()
-	harness.Eventually(t, time.Minute, "the status says "+text, func() bool {
+	harness.EventuallySucceeds(t, time.Minute, "the status says "+text, func() error {
 		harness.Pause(t, time.Second)
-		last, _ = c.TryCLI(nil, "status")
-		return strings.Contains(last, text)
+		if status, _ := c.TryCLI(nil, "status"); !strings.Contains(status, text) {
+			return errors.New(status)
+		}
+		return nil
 	})
 }
 

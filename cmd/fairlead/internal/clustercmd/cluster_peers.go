@@ -157,7 +157,8 @@ func clusterTransferCommand(a *cli.App) *cobra.Command {
 	return a.AdminCommand(cli.Spec{
 		Use: "transfer [NAME]", Short: "Transfer Raft leadership",
 		Long: `Transfer leadership of the control plane or of a cell to the named voter, or to any
-voter that is up to date. Requests in flight are briefly held or retried.`,
+voter that is up to date. A voter that would hand over again for lack of disk space is rejected.
+Requests in flight are briefly held or retried.`,
 		Example: "  fairlead cluster transfer\n  fairlead cluster transfer cell-a-2 --cell cell-a",
 		Cell:    logOfCell,
 		Check: func(cmd *cobra.Command, args []string) error {

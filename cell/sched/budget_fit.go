@@ -9,7 +9,7 @@ func (bm *budgetMeters) unitsOf(c *claim, b *localBudget) int64 {
 
 // gathered returns the units that a budget keeps free for a job other than c's.
 func (bm *budgetMeters) gathered(b *localBudget, c *claim) int64 {
-	if b.gatherer == nil || b.gatherer == c {
+	if b.gatherer == nil || b.gatherer == c || b.gathererLoan.active(bm.now) {
 		return 0
 	}
 	return b.kept(bm.unitsOf(b.gatherer, b))

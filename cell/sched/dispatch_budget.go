@@ -61,7 +61,7 @@ func (dp *dispatcher) applyBudgets(
 
 	precedes := j != nil && !stuck &&
 		(pick.Tier.IsReservation() ||
-			(free && j.owner.leases == 0 && dp.waitlists.streak >= streakMax))
+			(free && j.owner.leases == 0 && dp.waitlists.streaks[ask.Offer] >= streakMax))
 	if !ask.Prefetch && !precedes {
 		moves := dp.waitlists.moves
 		if g, ok := dp.nextFromWaitlist(class, ask, highest, j == nil); ok {
@@ -148,11 +148,11 @@ func (dp *dispatcher) grantFromWaitlist(t waitlistTurn, ask Ask, highest headroo
 	class, set := q.lane.class, drr.SetID(ask.Offer)
 	pick := tree.Pick[*tenant]{Lane: dp.nodeOf(j), Tier: t.tier}
 	dp.waitlists.finishTurn(t)
-	streak := dp.waitlists.streak
+	dp.waitlists.streaks[set]++
 	dp.lending.tiers[class.Index()][set] = pick.Tier
 	dp.waitlists.turn = t
 	g := dp.leasing.grant(j, ask, pick, set)
-	dp.waitlists.streak, g.Reclaim = streak+1, dp.stats.reclaimed(class)
+	g.Reclaim = dp.stats.reclaimed(class)
 	return g
 }
 

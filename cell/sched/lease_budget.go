@@ -3,7 +3,7 @@ package sched
 // spendUnits takes a starting job's units from all its budgets.
 func (ls *leasing) spendUnits(le *lease) {
 	j, from := le.job, ls.waitlists.turn
-	ls.waitlists.turn, ls.waitlists.streak = waitlistTurn{}, 0
+	ls.waitlists.turn = waitlistTurn{}
 	takes, needs := ls.budgets.takes(j), ls.budgets.needs(j, ls.now)
 	for _, n := range takes.all() {
 		b, hold := n.budget, budgetHold{need: n, beyond: needs.of(n.budget)}

@@ -31,8 +31,8 @@ type waitlists struct {
 
 	turn waitlistTurn // set while a job is being granted from a waitlist
 
-	from   int // index of the budget whose waitlist is tried first
-	streak int // consecutive grants from waitlists
+	from    int            // index of the budget whose waitlist is tried first
+	streaks [OffersMax]int // consecutive grants from waitlists, by offer set
 }
 
 // waitlist holds the tenants whose slot turn came while a budget was exhausted. It has its own
@@ -207,12 +207,12 @@ func (wl *waitlists) leave(c *claim, keepPlace bool) {
 	case inWaitlist:
 		c.budget.waitlist.remove(c, keepPlace)
 		if c.budget.first == c {
-			c.budget.first, c.budget.firstUnits = nil, 0
+			c.budget.first, c.budget.firstUnits, c.budget.firstLoan = nil, 0, loan{}
 		}
 	case gathering:
 		for _, b := range c.passed {
 			if b.gatherer == c {
-				b.gatherer = nil
+				b.gatherer, b.gathererLoan = nil, loan{}
 			}
 		}
 	case inSlotOrder, tooWide:

@@ -83,9 +83,15 @@ func (c *cluster) sendShares() map[cell.ID]Use {
 	return uses
 }
 
+// divideOne divides a single budget, an Interval after the last division.
+func (d *Divider) divideOne(limit int64, parts []Part, uses map[cell.ID]Use) []Part {
+	divided, _ := d.Divide(Interval, []Division{{Limit: limit, Parts: parts, Uses: uses}})
+	return divided[0]
+}
+
 func (c *cluster) seconds(n int) {
 	for range n {
-		parts := c.divider.Divide(c.limit.Units, c.parts, c.sendShares())
+		parts := c.divider.divideOne(c.limit.Units, c.parts, c.sendShares())
 		if !slices.Equal(parts, c.parts) {
 			c.parts = parts
 			c.version++

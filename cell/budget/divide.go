@@ -2,7 +2,9 @@ package budget
 
 import (
 	"cmp"
+	"math"
 	"slices"
+	"time"
 
 	"github.com/fairlead/fairlead/cell"
 )
@@ -19,6 +21,10 @@ type Use struct {
 	// Weight and Reserved are sums over those tenants. An organization's weight counts once.
 	Weight   cell.Weight
 	Reserved int64
+	// Joint has the units of the waiting jobs that need several shared budgets, once for each set
+	// of budgets. AloneUnits has those of the smallest waiting job that needs only this one, or 0.
+	Joint      []Needs
+	AloneUnits int64
 	// Empty is set by the control plane if the cell has no tenants.
 	Empty bool
 	// Holders and Stops are for display only. Divide ignores them.
@@ -48,21 +54,62 @@ type Part struct {
 	Held int64
 }
 
-// One floorParts-th of a limit is divided equally among all cells, so that the first jobs in a
-// quiet cell do not wait for the control plane.
-const floorParts = 10
+// Division is one budget before it is divided again.
+type Division struct {
+	Budget cell.BudgetID
+	Limit  int64
+	Parts  []Part
+	// Uses holds the reports of the cells that have acknowledged Parts. Any other cell keeps its
+	// units, because it may be using them.
+	Uses map[cell.ID]Use
+}
 
-// decay is the factor by which a cell's recent usage decays per division.
+const (
+	// Interval is the usual time between two divisions.
+	Interval = time.Second
+	// handoverInterval replaces it while a cell waits for over a handoverParts-th of a limit. The
+	// units that another cell gives up are idle from their release until the next division.
+	handoverInterval = 200 * time.Millisecond
+	handoverParts    = 10
+	// handoverMax is the wait after which the idle time that Interval adds no longer matters.
+	handoverMax = 10 * time.Second
+)
+
+// decay is the factor by which a cell's recent usage and weight decay in a second.
 const decay = 0.9
 
-// Divider repeatedly divides one budget among cells. Its history only makes shares steadier and
-// fairer, so a new Divider is as safe as an old one. The zero value is ready for use.
-type Divider struct{ cells map[cell.ID]*history }
+// Divider repeatedly divides budgets among cells. It divides them together, because a job may need
+// several. Its history only makes shares steadier and fairer, so a new Divider is as safe as an old
+// one. The zero value is ready for use.
+type Divider struct {
+	history map[partKey]*history
+	line    line
+}
 
-// history is a Divider's state for one cell.
+type partKey struct {
+	budget cell.BudgetID
+	cell   cell.ID
+}
+
+// history is a Divider's state for one cell's part of one budget.
 type history struct {
-	recent float64 // its recent peak usage
-	owed   float64 // how far its usage fell below its fair share while jobs waited
+	// These are recent peaks. A cell reports its weight only while jobs wait, and would otherwise
+	// lose the share that has just ended their wait.
+	recent, recentWeight float64
+	// awaited is how long the cell last waited for units that were due to it. If short is set, it
+	// is still waiting.
+	awaited time.Duration
+	short   bool
+	// unused is how long it has had a share that its jobs neither used nor waited for.
+	unused time.Duration
+}
+
+// offer is the working state of one budget.
+type offer struct {
+	Division
+	bids []*bid
+	open int64 // the units that no silent cell keeps
+	room int64 // the part of open that is in no bid's least
 }
 
 // bid is the working state of a cell that has reported.
@@ -70,44 +117,128 @@ type bid struct {
 	*Part
 	*history
 	Use
-	least, wanted, weight float64
-	target                int64
+	offer *offer
+
+	least, wanted, target int64
+	weight                float64
+	// place is that of its first wait that has a turn, or notInLine. See [line].
+	place int
+	// Each of these is true of some wait that has a turn and needs this budget.
+	queued   bool // its jobs are queued here
+	tightest bool // they are queued nowhere else
+	alone    bool // they need no other budget
+	joint    bool // they need several
 }
 
-// Divide returns the next parts, given the current ones. uses holds the reports of the cells that
-// have acknowledged the current parts. Any other cell keeps its units, because it may be using
-// them. Shares are lowered immediately, but raised only from units that no cell holds.
-func (d *Divider) Divide(limit int64, parts []Part, uses map[cell.ID]Use) []Part {
-	parts = slices.Clone(parts)
-	var bids []*bid
-	known := make(map[cell.ID]*history, len(parts))
-	open := limit
-	for i := range parts {
-		p := &parts[i]
-		known[p.Cell] = cmp.Or(d.cells[p.Cell], &history{})
-		if use, ok := uses[p.Cell]; ok {
-			p.Held = max(p.Share, use.Used)
-			bids = append(bids, newBid(p, known[p.Cell], use, limit/floorParts/int64(len(parts))))
-		} else {
-			open -= p.Share
+// Divide returns the next parts of each budget, and when to divide again. elapsed is the time since
+// the last call. Shares are lowered immediately, but raised only from units that no cell holds.
+func (d *Divider) Divide(elapsed time.Duration, divisions []Division) ([][]Part, time.Duration) {
+	offers := make([]*offer, len(divisions))
+	known := make(map[partKey]*history, len(d.history))
+	bids := make(map[partKey]*bid, len(d.history))
+	for i, division := range divisions {
+		o := &offer{Division: division, open: division.Limit}
+		offers[i], o.Parts = o, slices.Clone(o.Parts)
+		for k := range o.Parts {
+			key := partKey{o.Budget, o.Parts[k].Cell}
+			known[key] = cmp.Or(d.history[key], &history{})
+			if b := o.addBid(&o.Parts[k], known[key], elapsed); b != nil {
+				bids[key] = b
+			}
+		}
+		o.open = max(0, o.open)
+		o.room += o.open
+	}
+
+	d.history = known
+	d.line.giveTurns(elapsed, offers, bids)
+
+	parts, next := make([][]Part, len(offers)), Interval
+	for i, o := range offers {
+		o.divide()
+		if o.awaitsHandover() {
+			next = handoverInterval
+		}
+		parts[i] = o.Parts
+	}
+	return parts, next
+}
+
+// addBid returns the bid of a cell, or nil if the cell is silent.
+func (o *offer) addBid(p *Part, h *history, elapsed time.Duration) *bid {
+	use, answered := o.Uses[p.Cell]
+	if !answered {
+		o.open -= p.Share
+		return nil
+	}
+
+	h.observe(elapsed, p.Share, use)
+	p.Held = max(p.Share, use.Used)
+	b := &bid{Part: p, history: h, Use: use, offer: o, place: notInLine}
+	b.weight = max(1, h.recentWeight)
+	if use.Tenants == 0 {
+		b.weight = max(b.weight, float64(cell.WeightDefault))
+	}
+
+	b.least = max(use.Kept, min(b.usual()+b.backlog(), use.Reserved))
+	o.bids, o.room = append(o.bids, b), o.room-b.least
+	return b
+}
+
+func (h *history) observe(elapsed time.Duration, share int64, use Use) {
+	// Usage beyond the share is only what remains of a larger share.
+	used := min(use.Used, share) - use.Kept
+	fade := math.Pow(decay, elapsed.Seconds())
+	h.recent = max(float64(used), h.recent*fade)
+	h.recentWeight = max(float64(use.Weight), h.recentWeight*fade)
+	if use.Empty {
+		h.recent = 0 // its usage has moved to other cells, and Part.Held covers what it has left
+	}
+
+	if h.short {
+		h.awaited += elapsed
+	}
+	if use.Used > use.Kept || use.Jobs > 0 {
+		h.unused = 0
+	} else if share > use.Kept {
+		h.unused += elapsed
+	}
+}
+
+// lacks reports whether a cell wants more of its target than it has.
+func (b *bid) lacks() bool { return b.Share < b.target && (b.joint || b.Share < b.wanted) }
+
+func (o *offer) divide() {
+	o.setTargets()
+	given := int64(0)
+	for _, b := range o.bids {
+		given += b.Share
+	}
+
+	// Moving unwanted units would only fill the logs.
+	if given != o.open || slices.ContainsFunc(o.bids, (*bid).lacks) {
+		approach(o.Limit, o.Parts, o.bids)
+	}
+	subtractExcess(o.Limit, o.Parts, o.Uses)
+
+	for _, b := range o.bids {
+		short := b.place != notInLine && b.lacks()
+		if short && !b.short {
+			b.awaited = 0
+		}
+		b.short = short
+	}
+}
+
+// awaitsHandover reports whether waiting jobs are about to get a noticeable part of the budget.
+func (o *offer) awaitsHandover() bool {
+	due := int64(0)
+	for _, b := range o.bids {
+		if b.short && b.awaited < handoverMax {
+			due += b.target - b.Share
 		}
 	}
-
-	d.cells = known
-	setTargets(max(0, open), bids)
-	given := int64(0)
-	short := false
-	for _, b := range bids {
-		given += b.Share
-		short = short || (b.Share < b.target && float64(b.Share) < b.wanted)
-	}
-
-	if short || given != open { // moving unwanted units would only fill the logs
-		approach(limit, parts, bids)
-	}
-
-	subtractExcess(limit, parts, uses)
-	return parts
+	return due > o.Limit/handoverParts
 }
 
 // approach moves the bids' shares as close to their targets as the free units allow.
@@ -119,7 +250,7 @@ func approach(limit int64, parts []Part, bids []*bid) {
 	for _, p := range parts {
 		free -= p.Held
 	}
-	for _, b := range bids { // those that are owed the most come first
+	for _, b := range bids { // in the order of the line
 		b.Share = max(b.Share, min(b.target, b.Held+max(0, free)))
 		free -= max(0, b.Share-b.Held)
 		b.Held = max(b.Held, b.Share)
@@ -155,101 +286,4 @@ func subtractExcess(limit int64, parts []Part, uses map[cell.ID]Use) {
 			}
 		}
 	}
-}
-
-func newBid(p *Part, m *history, use Use, floor int64) *bid {
-	m.recent = max(float64(use.Used-use.Kept), m.recent*decay)
-	if use.Empty {
-		m.recent = 0 // its usage has moved to other cells, and Part.Held covers what it has left
-	}
-
-	b := &bid{Part: p, history: m, Use: use, weight: float64(max(1, use.Weight))}
-	if use.Tenants == 0 {
-		b.weight = float64(cell.WeightDefault)
-	}
-	// Ask for 1.5 times the recent usage, because jobs arrive unevenly.
-	b.wanted = float64(int64(1.5*m.recent+0.5)+use.Kept) + float64(use.Jobs)*float64(use.NextUnits)
-	b.least = max(float64(floor), min(b.wanted, float64(use.Reserved)))
-	b.wanted = max(b.wanted, b.least)
-	return b
-}
-
-// setTargets sets the bids' targets, which sum to open, and sorts the bids by the amount owed.
-func setTargets(open int64, bids []*bid) {
-	fair := fill(float64(open), bids)
-	narrow := false
-	for i, b := range bids {
-		b.owed += fair[i] - float64(b.Used)
-		if b.Jobs == 0 {
-			b.owed = 0
-		} else if fair[i] < float64(b.NextUnits+b.Kept) {
-			narrow = true
-		}
-	}
-
-	slices.SortStableFunc(bids, func(a, b *bid) int { return cmp.Compare(b.owed, a.owed) })
-	if narrow {
-		takeTurns(open, bids)
-	}
-
-	left := open
-	for i, share := range fill(float64(open), bids) {
-		bids[i].target = min(left, int64(share+1e-6))
-		left -= bids[i].target
-	}
-
-	// Units left by rounding go first to cells that want more.
-	for _, wanting := range []bool{true, false} {
-		for _, b := range bids {
-			if left > 0 && (!wanting || float64(b.target) < b.wanted) {
-				b.target++
-				left--
-			}
-		}
-	}
-}
-
-// takeTurns handles a budget in which some cell's fair share is smaller than its next job. The
-// cells that are owed the most get enough for one job, and the others wait for their turn.
-func takeTurns(open int64, bids []*bid) {
-	for _, b := range bids {
-		b.least, open = float64(b.Kept), open-b.Kept
-	}
-	for _, b := range bids {
-		if b.Jobs > 0 && b.NextUnits <= open {
-			b.least += float64(b.NextUnits)
-			open -= b.NextUnits
-		}
-	}
-}
-
-// fill returns weighted max-min shares of open, each between its bid's least and wanted. Unwanted
-// units are divided equally.
-func fill(open float64, bids []*bid) []float64 {
-	shares := make([]float64, len(bids))
-	at := func(level float64) (sum float64) {
-		for i, b := range bids {
-			shares[i] = max(b.least, min(b.wanted, level*b.weight))
-			sum += shares[i]
-		}
-		return sum
-	}
-	low, high := 0.0, open // weights are at least 1
-	for range 100 {
-		if level := (low + high) / 2; at(level) < open {
-			low = level
-		} else {
-			high = level
-		}
-	}
-
-	sum := at(high)
-	for i := range shares {
-		if sum > open {
-			shares[i] *= open / sum
-		} else {
-			shares[i] += (open - sum) / float64(len(bids))
-		}
-	}
-	return shares
 }

@@ -1,5 +1,5 @@
 // Package budget implements the arithmetic of budgets: the units that a job takes ([Table]),
-// whether a cell's share has capacity ([Meter]), and how the control plane divides a budget among
+// whether a cell's share has capacity ([Meter]), and how the control plane divides budgets among
 // cells ([Divider]). [Throttle] pauses and probes a destination that rejects most jobs.
 //
 // It does not order jobs. The scheduler keeps a waitlist for each budget.

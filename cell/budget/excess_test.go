@@ -38,7 +38,7 @@ func TestExcessIsSubtractedFromOtherShares(t *testing.T) {
 			40, []Part{{"a", 14, 35}, {"b", 26, 65}}, map[cell.ID]Use{"b": waiting}, 5,
 		},
 	} {
-		if got := new(Divider).Divide(c.limit, c.parts, c.uses); got[1].Share > c.most {
+		if got := new(Divider).divideOne(c.limit, c.parts, c.uses); got[1].Share > c.most {
 			t.Errorf("%s: parts are %v, want a share of at most %d for b", name, got, c.most)
 		}
 	}
@@ -61,7 +61,7 @@ func TestNoShareAllowsAStartAboveTheLimit(t *testing.T) {
 				}
 			}
 		}
-		parts = new(Divider).Divide(limit, parts, uses)
+		parts = new(Divider).divideOne(limit, parts, uses)
 		for _, p := range parts {
 			total := p.Share
 			for _, other := range parts {
@@ -84,7 +84,7 @@ func TestKeptUnitsStayWithTheirCell(t *testing.T) {
 		var d Divider
 		parts := []Part{{Cell: "a"}, {Cell: "b"}}
 		for range 20 {
-			parts = d.Divide(100, parts, map[cell.ID]Use{
+			parts = d.divideOne(100, parts, map[cell.ID]Use{
 				"a": {Used: 20, Kept: 20, Reserved: 20},
 				"b": {Jobs: 1000, Tenants: 1, NextUnits: units, Weight: cell.WeightDefault},
 			})

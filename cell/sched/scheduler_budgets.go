@@ -86,6 +86,7 @@ func (bs Budgets) Use(now cell.Instant, id cell.BudgetID) budget.Use {
 		return budget.Use{}
 	}
 
+	s.budgets.noteClaims(b)
 	use := b.peak
 	use.Holders, use.PacePercent = bs.Holders(id, ""), s.gates.slowestPace(b)
 	use.Used, use.Kept = b.meter.Used()+b.meter.Kept(), b.meter.Kept()
@@ -101,7 +102,9 @@ func (bs Budgets) Use(now cell.Instant, id cell.BudgetID) budget.Use {
 		use.Jobs = b.jobs
 	}
 
+	// The jobs that wait now are demand in the next interval too, even if they leave before its end.
 	b.peak = budget.Use{}
+	s.budgets.noteClaims(b)
 	return use
 }
 

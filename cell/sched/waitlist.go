@@ -174,6 +174,7 @@ func (wl *waitlists) setAside(q *queue, b *localBudget, to queueState) *claim {
 	if to == inWaitlist {
 		wl.joinWaitlist(c)
 	}
+	wl.budgets.noteClaim(b, c)
 	return c
 }
 

@@ -79,7 +79,7 @@ func (s *Server) newLeadership(term uint64) *leadership {
 	lead.moves = &Moves{server: s, leadership: lead}
 	lead.budgets = &budgetDivider{
 		server: s, leadership: lead, dividing: semaphore.NewWeighted(1),
-		dividers: map[cell.BudgetID]*budget.Divider{}, versions: map[cell.ID]budget.Version{},
+		divided: time.Now(), versions: map[cell.ID]budget.Version{},
 	}
 	lead.autopilot = &autopilot{server: s, leadership: lead, held: semaphore.NewWeighted(1)}
 	lead.fleet = newFleetManager(s, lead)

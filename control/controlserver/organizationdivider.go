@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/budget"
 	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/internal/orgshare"
@@ -38,7 +39,7 @@ type organizationDivider struct {
 
 // run divides the organizations periodically until ctx ends.
 func (div *organizationDivider) run(ctx context.Context) {
-	for sleep.For(ctx, divideInterval) == nil {
+	for sleep.For(ctx, budget.Interval) == nil {
 		if div.divide(ctx) && sleep.For(ctx, confirmDelay) == nil {
 			div.divide(ctx)
 		}

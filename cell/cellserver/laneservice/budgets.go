@@ -38,6 +38,7 @@ func (h Tenancy) ShareBudgets(
 			Id: string(call.Shares[i].ID), Used: u.Used, PacePercent: int32(u.PacePercent),
 			JobsWaiting: u.Jobs, TenantsWaiting: u.Tenants, NextUnits: u.NextUnits,
 			Weight: int64(u.Weight), Reserved: u.Reserved, Kept: u.Kept,
+			Joint: wire.Each(u.Joint, needsTo), AloneUnits: u.AloneUnits,
 			Stops:   wire.Each(u.Stops, stopTo),
 			Holders: convert.BudgetHoldersTo(u.Holders, func(cell.TenantID) bool { return true }),
 		})
@@ -68,6 +69,8 @@ func budgetsOf(req *pb.ShareBudgetsRequest) (*leader.Budgets, error) {
 	}
 	return call, nil
 }
+
+func needsTo(needs budget.Needs) *pb.BudgetNeeds { return &pb.BudgetNeeds{Units: needs} }
 
 func stopTo(s budget.Stop) *pb.BudgetStop {
 	return &pb.BudgetStop{

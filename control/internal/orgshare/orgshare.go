@@ -202,7 +202,10 @@ func (divider *Divider) divideAmount(k int, d *Division, in Input) {
 			uses[p.Cell] = budgetUse(k, use, d.Total[k])
 		}
 	}
-	for i, p := range divider.amounts[k].Divide(d.Total[k], parts, uses) {
+
+	amount := budget.Division{Limit: d.Total[k], Parts: parts, Uses: uses}
+	divided, _ := divider.amounts[k].Divide(budget.Interval, []budget.Division{amount})
+	for i, p := range divided[0] {
 		d.Parts[i].Share[k], d.Parts[i].Held[k] = p.Share, p.Held
 	}
 }

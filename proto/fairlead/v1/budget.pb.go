@@ -1157,8 +1157,12 @@ type BudgetUse struct {
 	// The part of used that is idle but kept for reservations.
 	Kept int64 `protobuf:"varint,9,opt,name=kept,proto3" json:"kept,omitempty"`
 	// See BudgetCell.
-	Holders       []*BudgetHolder `protobuf:"bytes,10,rep,name=holders,proto3" json:"holders,omitempty"`
-	Stops         []*BudgetStop   `protobuf:"bytes,11,rep,name=stops,proto3" json:"stops,omitempty"`
+	Holders []*BudgetHolder `protobuf:"bytes,10,rep,name=holders,proto3" json:"holders,omitempty"`
+	Stops   []*BudgetStop   `protobuf:"bytes,11,rep,name=stops,proto3" json:"stops,omitempty"`
+	// The waiting jobs that need several shared budgets, once for each set of budgets.
+	Joint []*BudgetNeeds `protobuf:"bytes,12,rep,name=joint,proto3" json:"joint,omitempty"`
+	// The units of the smallest waiting job that needs only this budget, or 0.
+	AloneUnits    int64 `protobuf:"varint,13,opt,name=alone_units,json=aloneUnits,proto3" json:"alone_units,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1266,6 +1270,66 @@ func (x *BudgetUse) GetHolders() []*BudgetHolder {
 func (x *BudgetUse) GetStops() []*BudgetStop {
 	if x != nil {
 		return x.Stops
+	}
+	return nil
+}
+
+func (x *BudgetUse) GetJoint() []*BudgetNeeds {
+	if x != nil {
+		return x.Joint
+	}
+	return nil
+}
+
+func (x *BudgetUse) GetAloneUnits() int64 {
+	if x != nil {
+		return x.AloneUnits
+	}
+	return 0
+}
+
+// BudgetNeeds is what a job takes when it starts.
+type BudgetNeeds struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The units of each budget, by its id.
+	Units         map[string]int64 `protobuf:"bytes,1,rep,name=units,proto3" json:"units,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BudgetNeeds) Reset() {
+	*x = BudgetNeeds{}
+	mi := &file_fairlead_v1_budget_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BudgetNeeds) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BudgetNeeds) ProtoMessage() {}
+
+func (x *BudgetNeeds) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_budget_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BudgetNeeds.ProtoReflect.Descriptor instead.
+func (*BudgetNeeds) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_budget_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *BudgetNeeds) GetUnits() map[string]int64 {
+	if x != nil {
+		return x.Units
 	}
 	return nil
 }
@@ -1385,7 +1449,7 @@ const file_fairlead_v1_budget_proto_rawDesc = "" +
 	"\brestores\x18\x01 \x01(\x04R\brestores\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x12*\n" +
 	"\x04uses\x18\x03 \x03(\v2\x16.fairlead.v1.BudgetUseR\x04uses\x12\x18\n" +
-	"\aresumed\x18\x04 \x01(\bR\aresumed\"\xe9\x02\n" +
+	"\aresumed\x18\x04 \x01(\bR\aresumed\"\xba\x03\n" +
 	"\tBudgetUse\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04used\x18\x02 \x01(\x03R\x04used\x12!\n" +
@@ -1399,7 +1463,16 @@ const file_fairlead_v1_budget_proto_rawDesc = "" +
 	"\x04kept\x18\t \x01(\x03R\x04kept\x123\n" +
 	"\aholders\x18\n" +
 	" \x03(\v2\x19.fairlead.v1.BudgetHolderR\aholders\x12-\n" +
-	"\x05stops\x18\v \x03(\v2\x17.fairlead.v1.BudgetStopR\x05stops*\x94\x01\n" +
+	"\x05stops\x18\v \x03(\v2\x17.fairlead.v1.BudgetStopR\x05stops\x12.\n" +
+	"\x05joint\x18\f \x03(\v2\x18.fairlead.v1.BudgetNeedsR\x05joint\x12\x1f\n" +
+	"\valone_units\x18\r \x01(\x03R\n" +
+	"aloneUnits\"\x82\x01\n" +
+	"\vBudgetNeeds\x129\n" +
+	"\x05units\x18\x01 \x03(\v2#.fairlead.v1.BudgetNeeds.UnitsEntryR\x05units\x1a8\n" +
+	"\n" +
+	"UnitsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01*\x94\x01\n" +
 	"\x10BudgetStopReason\x12\"\n" +
 	"\x1eBUDGET_STOP_REASON_UNSPECIFIED\x10\x00\x12\x1d\n" +
 	"\x19BUDGET_STOP_REASON_PAUSED\x10\x01\x12\x1b\n" +
@@ -1425,7 +1498,7 @@ func file_fairlead_v1_budget_proto_rawDescGZIP() []byte {
 }
 
 var file_fairlead_v1_budget_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_fairlead_v1_budget_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
+var file_fairlead_v1_budget_proto_msgTypes = make([]protoimpl.MessageInfo, 27)
 var file_fairlead_v1_budget_proto_goTypes = []any{
 	(BudgetStopReason)(0),         // 0: fairlead.v1.BudgetStopReason
 	(*Budget)(nil),                // 1: fairlead.v1.Budget
@@ -1445,56 +1518,60 @@ var file_fairlead_v1_budget_proto_goTypes = []any{
 	(*BudgetShare)(nil),           // 15: fairlead.v1.BudgetShare
 	(*ShareBudgetsResponse)(nil),  // 16: fairlead.v1.ShareBudgetsResponse
 	(*BudgetUse)(nil),             // 17: fairlead.v1.BudgetUse
-	nil,                           // 18: fairlead.v1.Budget.OperationsEntry
-	nil,                           // 19: fairlead.v1.Budget.ReservationsEntry
-	nil,                           // 20: fairlead.v1.CreateBudgetRequest.OperationsEntry
-	nil,                           // 21: fairlead.v1.CreateBudgetRequest.ReservationsEntry
-	nil,                           // 22: fairlead.v1.UpdateBudgetRequest.OperationsEntry
-	nil,                           // 23: fairlead.v1.UpdateBudgetRequest.ReservationsEntry
-	nil,                           // 24: fairlead.v1.BudgetShare.OperationsEntry
-	nil,                           // 25: fairlead.v1.BudgetShare.ReservationsEntry
-	(*timestamppb.Timestamp)(nil), // 26: google.protobuf.Timestamp
-	(*BudgetHolder)(nil),          // 27: fairlead.v1.BudgetHolder
+	(*BudgetNeeds)(nil),           // 18: fairlead.v1.BudgetNeeds
+	nil,                           // 19: fairlead.v1.Budget.OperationsEntry
+	nil,                           // 20: fairlead.v1.Budget.ReservationsEntry
+	nil,                           // 21: fairlead.v1.CreateBudgetRequest.OperationsEntry
+	nil,                           // 22: fairlead.v1.CreateBudgetRequest.ReservationsEntry
+	nil,                           // 23: fairlead.v1.UpdateBudgetRequest.OperationsEntry
+	nil,                           // 24: fairlead.v1.UpdateBudgetRequest.ReservationsEntry
+	nil,                           // 25: fairlead.v1.BudgetShare.OperationsEntry
+	nil,                           // 26: fairlead.v1.BudgetShare.ReservationsEntry
+	nil,                           // 27: fairlead.v1.BudgetNeeds.UnitsEntry
+	(*timestamppb.Timestamp)(nil), // 28: google.protobuf.Timestamp
+	(*BudgetHolder)(nil),          // 29: fairlead.v1.BudgetHolder
 }
 var file_fairlead_v1_budget_proto_depIdxs = []int32{
-	18, // 0: fairlead.v1.Budget.operations:type_name -> fairlead.v1.Budget.OperationsEntry
-	19, // 1: fairlead.v1.Budget.reservations:type_name -> fairlead.v1.Budget.ReservationsEntry
+	19, // 0: fairlead.v1.Budget.operations:type_name -> fairlead.v1.Budget.OperationsEntry
+	20, // 1: fairlead.v1.Budget.reservations:type_name -> fairlead.v1.Budget.ReservationsEntry
 	2,  // 2: fairlead.v1.Budget.cells:type_name -> fairlead.v1.BudgetCell
-	26, // 3: fairlead.v1.Budget.create_time:type_name -> google.protobuf.Timestamp
-	26, // 4: fairlead.v1.Budget.update_time:type_name -> google.protobuf.Timestamp
-	27, // 5: fairlead.v1.BudgetCell.holders:type_name -> fairlead.v1.BudgetHolder
+	28, // 3: fairlead.v1.Budget.create_time:type_name -> google.protobuf.Timestamp
+	28, // 4: fairlead.v1.Budget.update_time:type_name -> google.protobuf.Timestamp
+	29, // 5: fairlead.v1.BudgetCell.holders:type_name -> fairlead.v1.BudgetHolder
 	3,  // 6: fairlead.v1.BudgetCell.stops:type_name -> fairlead.v1.BudgetStop
 	0,  // 7: fairlead.v1.BudgetStop.reason:type_name -> fairlead.v1.BudgetStopReason
-	26, // 8: fairlead.v1.BudgetStop.next_time:type_name -> google.protobuf.Timestamp
-	20, // 9: fairlead.v1.CreateBudgetRequest.operations:type_name -> fairlead.v1.CreateBudgetRequest.OperationsEntry
-	21, // 10: fairlead.v1.CreateBudgetRequest.reservations:type_name -> fairlead.v1.CreateBudgetRequest.ReservationsEntry
+	28, // 8: fairlead.v1.BudgetStop.next_time:type_name -> google.protobuf.Timestamp
+	21, // 9: fairlead.v1.CreateBudgetRequest.operations:type_name -> fairlead.v1.CreateBudgetRequest.OperationsEntry
+	22, // 10: fairlead.v1.CreateBudgetRequest.reservations:type_name -> fairlead.v1.CreateBudgetRequest.ReservationsEntry
 	1,  // 11: fairlead.v1.CreateBudgetResponse.budget:type_name -> fairlead.v1.Budget
 	1,  // 12: fairlead.v1.GetBudgetResponse.budget:type_name -> fairlead.v1.Budget
 	1,  // 13: fairlead.v1.ListBudgetsResponse.budgets:type_name -> fairlead.v1.Budget
-	22, // 14: fairlead.v1.UpdateBudgetRequest.operations:type_name -> fairlead.v1.UpdateBudgetRequest.OperationsEntry
-	23, // 15: fairlead.v1.UpdateBudgetRequest.reservations:type_name -> fairlead.v1.UpdateBudgetRequest.ReservationsEntry
+	23, // 14: fairlead.v1.UpdateBudgetRequest.operations:type_name -> fairlead.v1.UpdateBudgetRequest.OperationsEntry
+	24, // 15: fairlead.v1.UpdateBudgetRequest.reservations:type_name -> fairlead.v1.UpdateBudgetRequest.ReservationsEntry
 	1,  // 16: fairlead.v1.UpdateBudgetResponse.budget:type_name -> fairlead.v1.Budget
 	15, // 17: fairlead.v1.ShareBudgetsRequest.shares:type_name -> fairlead.v1.BudgetShare
-	24, // 18: fairlead.v1.BudgetShare.operations:type_name -> fairlead.v1.BudgetShare.OperationsEntry
-	25, // 19: fairlead.v1.BudgetShare.reservations:type_name -> fairlead.v1.BudgetShare.ReservationsEntry
+	25, // 18: fairlead.v1.BudgetShare.operations:type_name -> fairlead.v1.BudgetShare.OperationsEntry
+	26, // 19: fairlead.v1.BudgetShare.reservations:type_name -> fairlead.v1.BudgetShare.ReservationsEntry
 	17, // 20: fairlead.v1.ShareBudgetsResponse.uses:type_name -> fairlead.v1.BudgetUse
-	27, // 21: fairlead.v1.BudgetUse.holders:type_name -> fairlead.v1.BudgetHolder
+	29, // 21: fairlead.v1.BudgetUse.holders:type_name -> fairlead.v1.BudgetHolder
 	3,  // 22: fairlead.v1.BudgetUse.stops:type_name -> fairlead.v1.BudgetStop
-	4,  // 23: fairlead.v1.BudgetService.CreateBudget:input_type -> fairlead.v1.CreateBudgetRequest
-	6,  // 24: fairlead.v1.BudgetService.GetBudget:input_type -> fairlead.v1.GetBudgetRequest
-	8,  // 25: fairlead.v1.BudgetService.ListBudgets:input_type -> fairlead.v1.ListBudgetsRequest
-	10, // 26: fairlead.v1.BudgetService.UpdateBudget:input_type -> fairlead.v1.UpdateBudgetRequest
-	12, // 27: fairlead.v1.BudgetService.DeleteBudget:input_type -> fairlead.v1.DeleteBudgetRequest
-	5,  // 28: fairlead.v1.BudgetService.CreateBudget:output_type -> fairlead.v1.CreateBudgetResponse
-	7,  // 29: fairlead.v1.BudgetService.GetBudget:output_type -> fairlead.v1.GetBudgetResponse
-	9,  // 30: fairlead.v1.BudgetService.ListBudgets:output_type -> fairlead.v1.ListBudgetsResponse
-	11, // 31: fairlead.v1.BudgetService.UpdateBudget:output_type -> fairlead.v1.UpdateBudgetResponse
-	13, // 32: fairlead.v1.BudgetService.DeleteBudget:output_type -> fairlead.v1.DeleteBudgetResponse
-	28, // [28:33] is the sub-list for method output_type
-	23, // [23:28] is the sub-list for method input_type
-	23, // [23:23] is the sub-list for extension type_name
-	23, // [23:23] is the sub-list for extension extendee
-	0,  // [0:23] is the sub-list for field type_name
+	18, // 23: fairlead.v1.BudgetUse.joint:type_name -> fairlead.v1.BudgetNeeds
+	27, // 24: fairlead.v1.BudgetNeeds.units:type_name -> fairlead.v1.BudgetNeeds.UnitsEntry
+	4,  // 25: fairlead.v1.BudgetService.CreateBudget:input_type -> fairlead.v1.CreateBudgetRequest
+	6,  // 26: fairlead.v1.BudgetService.GetBudget:input_type -> fairlead.v1.GetBudgetRequest
+	8,  // 27: fairlead.v1.BudgetService.ListBudgets:input_type -> fairlead.v1.ListBudgetsRequest
+	10, // 28: fairlead.v1.BudgetService.UpdateBudget:input_type -> fairlead.v1.UpdateBudgetRequest
+	12, // 29: fairlead.v1.BudgetService.DeleteBudget:input_type -> fairlead.v1.DeleteBudgetRequest
+	5,  // 30: fairlead.v1.BudgetService.CreateBudget:output_type -> fairlead.v1.CreateBudgetResponse
+	7,  // 31: fairlead.v1.BudgetService.GetBudget:output_type -> fairlead.v1.GetBudgetResponse
+	9,  // 32: fairlead.v1.BudgetService.ListBudgets:output_type -> fairlead.v1.ListBudgetsResponse
+	11, // 33: fairlead.v1.BudgetService.UpdateBudget:output_type -> fairlead.v1.UpdateBudgetResponse
+	13, // 34: fairlead.v1.BudgetService.DeleteBudget:output_type -> fairlead.v1.DeleteBudgetResponse
+	30, // [30:35] is the sub-list for method output_type
+	25, // [25:30] is the sub-list for method input_type
+	25, // [25:25] is the sub-list for extension type_name
+	25, // [25:25] is the sub-list for extension extendee
+	0,  // [0:25] is the sub-list for field type_name
 }
 
 func init() { file_fairlead_v1_budget_proto_init() }
@@ -1510,7 +1587,7 @@ func file_fairlead_v1_budget_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fairlead_v1_budget_proto_rawDesc), len(file_fairlead_v1_budget_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   25,
+			NumMessages:   27,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

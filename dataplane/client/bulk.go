@@ -39,13 +39,8 @@ func (c *Client) Count(ctx context.Context, f Filter) (int64, error) {
 // changes about 2,000 jobs. After an error the work may be partly done; call CancelAll again to
 // continue.
 //
-// Filters by error or by absolute time are rejected. For those use [Client.StartBulk], which also
-// keeps running if the caller exits.
+// To keep the work going after the caller exits, use [Client.StartBulk].
 func (c *Client) CancelAll(ctx context.Context, f Filter, progress func(Changed)) (Changed, error) {
-	if err := f.checkReleased(); err != nil {
-		return Changed{}, err
-	}
-
 	req := &pb.CancelJobsRequest{Filter: f.message()}
 	return changeAll(progress, func(sum *Changed) (more bool, err error) {
 		answer, err := call(ctx, c, c.service.CancelJobs, req)
@@ -70,17 +65,12 @@ func (c *Client) RetryAll(ctx context.Context, f Filter, progress func(Changed))
 func (c *Client) RetryAllWith(
 	ctx context.Context, f Filter, o RetryOptions, progress func(Changed),
 ) (Changed, error) {
-	if err := f.checkReleased(); err != nil {
-		return Changed{}, err
-	}
-
-	service := c.retryService(o)
 	req := &pb.RetryJobsRequest{
 		Filter: f.message(), Now: o.Now, DropDeadline: o.DropDeadline,
 		ExecutionTimeout: durationProto(o.ExecutionTimeout),
 	}
 	return changeAll(progress, func(sum *Changed) (more bool, err error) {
-		answer, err := call(ctx, c, service.RetryJobs, req)
+		answer, err := call(ctx, c, c.service.RetryJobs, req)
 		if err != nil {
 			return false, err
 		}
@@ -121,14 +111,4 @@ func (f *Filter) message() *pb.JobFilter {
 		SubmittedAfter: timeProto(f.SubmittedAfter), SubmittedBefore: timeProto(f.SubmittedBefore),
 		EndedAfter: timeProto(f.EndedAfter), EndedBefore: timeProto(f.EndedBefore),
 	}
-}
-
-// checkReleased rejects conditions that an older server would ignore, because it would then change
-// more jobs than intended.
-func (f *Filter) checkReleased() error {
-	if f.ErrorContains == "" && f.ErrorGroup == "" && f.SubmittedAfter.IsZero() &&
-		f.SubmittedBefore.IsZero() && f.EndedAfter.IsZero() && f.EndedBefore.IsZero() {
-		return nil
-	}
-	return badField("filter", "filters by error or by time", "use StartBulk")
 }

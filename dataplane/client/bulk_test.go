@@ -82,6 +82,10 @@ func TestBulk(t *testing.T) {
 	if err != nil || sum != (Changed{Jobs: 8, Passed: 3}) || calls != 3 {
 		t.Errorf("cancelled %+v in %d calls, %v", sum, calls, err)
 	}
+	f.left = 8
+	if _, err = c.CancelAll(t.Context(), Filter{ErrorContains: "declined"}, nil); err != nil {
+		t.Errorf("cancelling by error: %v", err)
+	}
 	f.left, f.fail = 8, errors.New("gone")
 	if sum, err = c.CancelAll(t.Context(), Filter{}, nil); err == nil || sum.Jobs != 3 {
 		t.Errorf("cancelled %+v, %v", sum, err)

@@ -82,7 +82,7 @@ type RetryPolicy struct {
 	DelayMin    time.Duration // the first backoff, which doubles with each retry; 1 s when 0
 	DelayMax    time.Duration // the longest backoff; 1 h when 0
 	// AtMostOnce fails the job instead of running it again, even if its worker is lost. The job has
-	// one attempt. A server before release 0.10.0 rejects it with an error about attempts_max.
+	// one attempt.
 	AtMostOnce bool
 }
 
@@ -116,14 +116,9 @@ func (j *Job) spec() (*pb.JobSpec, error) {
 	if j.Priority%time.Second != 0 {
 		return nil, badField("job.priority", fmt.Sprintf("is %v", j.Priority), "give whole seconds")
 	}
-
-	deadline := j.Deadline
-	if j.DeadlineAfter != 0 {
-		if !deadline.IsZero() {
-			return nil, badField("job.deadline_after", "cannot be combined with deadline",
-				"give one of them")
-		}
-		deadline = time.Now().Add(j.DeadlineAfter) // older servers support only Deadline
+	if j.DeadlineAfter != 0 && !j.Deadline.IsZero() {
+		return nil, badField("job.deadline_after", "cannot be combined with deadline",
+			"give one of them")
 	}
 
 	s := &pb.JobSpec{
@@ -134,7 +129,7 @@ func (j *Job) spec() (*pb.JobSpec, error) {
 		Priority:         clampInt32(int64(j.Priority / time.Second)),
 		NotBefore:        timeProto(j.NotBefore),
 		Delay:            durationProto(max(j.Delay, 0)),
-		Deadline:         timeProto(deadline),
+		Deadline:         timeProto(j.Deadline),
 		DeadlineAfter:    durationProto(j.DeadlineAfter),
 		ExecutionTimeout: durationProto(j.ExecutionTimeout),
 		Cost:             j.Cost,

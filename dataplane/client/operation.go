@@ -54,23 +54,14 @@ func (o Operation[P, R]) Result(job *pb.Job) (result R, err error) {
 	return Decode[R](PayloadOf(job.GetResult()))
 }
 
-// resultErrorType marks the reason that a worker reported in place of a result. Servers before 0.14
-// pass it on as the result.
-const resultErrorType = "application/vnd.fairlead.result-error"
-
 // missingResult tells a lost result from an empty one, for which it returns nil.
 func missingResult(job *pb.Job) error {
-	why := job.GetResultError()
-	if job.GetResult().GetContentType() == resultErrorType {
-		why = string(job.GetResult().GetData())
-	}
-
 	var reason, problem string
 	switch {
 	case job.GetResultExpired():
 		reason, problem = "RESULT_EXPIRED", "is no longer kept"
-	case why != "":
-		reason, problem = "RESULT_NOT_STORED", "was not stored: "+why
+	case job.GetResultError() != "":
+		reason, problem = "RESULT_NOT_STORED", "was not stored: "+job.GetResultError()
 	default:
 		return nil
 	}

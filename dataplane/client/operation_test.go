@@ -29,14 +29,12 @@ func TestOperationResult(t *testing.T) {
 
 func TestMissingResultIsNotAnEmptyOne(t *testing.T) {
 	op := Operation[int, []byte]{Name: "export"}
-	fromOlderServer, _ := Bytes("application/vnd.fairlead.result-error", []byte("a Set")).Proto()
 
 	for _, c := range []struct {
 		job          *fairleadv1.Job
 		reason, text string
 	}{
 		{&fairleadv1.Job{ResultError: "a Set"}, "RESULT_NOT_STORED", "a Set"},
-		{&fairleadv1.Job{Result: fromOlderServer}, "RESULT_NOT_STORED", "a Set"},
 		{&fairleadv1.Job{ResultExpired: true}, "RESULT_EXPIRED", "no longer kept"},
 	} {
 		c.job.Operation, c.job.State = op.Name, fairleadv1.JobState_JOB_STATE_SUCCEEDED

@@ -176,8 +176,8 @@ func Transient(e *Error) bool {
 		return !own
 	case connect.CodeCanceled, connect.CodeUnknown, connect.CodeInternal,
 		connect.CodeInvalidArgument:
-		// From a server these codes are permanent, even without a Reason, which earlier releases
-		// omit. Generated locally, they mean a broken connection or an unreadable response.
+		// From a server these codes are permanent, even without a Reason. Generated locally, they
+		// mean a broken connection or an unreadable response.
 		return !own && !wire
 	case connect.CodeAlreadyExists, connect.CodeFailedPrecondition, connect.CodeOutOfRange,
 		connect.CodeDataLoss:

@@ -42,9 +42,7 @@ func (s *Schedule) spec() (*pb.ScheduleSpec, error) {
 		return nil, badField("spec.cron", "or time_zone is not UTF-8", "encode it as UTF-8")
 	}
 
-	// Job.spec generates an idempotency key and derives a deadline from DeadlineAfter. Neither
-	// suits a recurring job.
-	job.IdempotencyKey, job.Deadline = s.Job.IdempotencyKey, timeProto(s.Job.Deadline)
+	job.IdempotencyKey = s.Job.IdempotencyKey // a generated one does not suit a recurring job
 	return &pb.ScheduleSpec{
 		Cron: s.Cron, TimeZone: s.TimeZone, At: timeProto(s.At), StartTime: timeProto(s.Start),
 		EndTime: timeProto(s.End), Overlap: s.Overlap, CatchUp: s.CatchUp,

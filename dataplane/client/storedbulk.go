@@ -36,8 +36,7 @@ func (c *Client) bulks() rpc.BulkServiceClient {
 // StartBulk starts a bulk operation and returns once it is durable. The operation continues even if
 // the caller exits.
 func (c *Client) StartBulk(ctx context.Context, b Bulk) (*pb.Bulk, error) {
-	service := rpc.NewBulkServiceClient(c.conn.HTTP, c.conn.URL, b.Retry.callOptions(c.conn)...)
-	answer, err := call(ctx, c, service.StartBulk, &pb.StartBulkRequest{
+	answer, err := call(ctx, c, c.bulks().StartBulk, &pb.StartBulkRequest{
 		Id: cmp.Or(b.ID, "bulk_"+strings.ToLower(rand.Text()[:12])),
 		Spec: &pb.BulkSpec{
 			Action: b.Action, Filter: b.Filter.message(), Priority: b.Priority, Rate: b.Rate,

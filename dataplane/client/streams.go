@@ -28,7 +28,7 @@ const (
 	// streamPauseCut is the delay before a broken stream is reopened.
 	streamPauseCut = 250 * time.Millisecond
 	// streamPauseMin is the delay after a stream was rejected or went silent. It doubles up to
-	// streamPauseMax, because an old server or a proxy rarely changes.
+	// streamPauseMax, because a proxy rarely changes.
 	streamPauseMin = 5 * time.Second
 	streamPauseMax = 5 * time.Minute
 	// streamCloseWait is how long Close waits for the server to end a stream, before it cuts it.

@@ -22,7 +22,6 @@ type slowJob struct {
 
 	fails []time.Time
 	ends  time.Time
-	old   bool                                     // an older server, which reports only completion
 	proxy func(began time.Time) (time.Time, error) // when a request ends at the latest, and how
 	polls int
 	cuts  int
@@ -37,7 +36,7 @@ func (s *slowJob) WaitJob(
 	if s.ends.Before(until) {
 		until = s.ends
 	}
-	if n := int(req.GetFailedAttempts()); !s.old && n < len(s.fails) && s.fails[n].Before(until) {
+	if n := int(req.GetFailedAttempts()); n < len(s.fails) && s.fails[n].Before(until) {
 		until = s.fails[n]
 	}
 	if s.proxy != nil {
@@ -177,43 +176,39 @@ func TestWaitEnds(t *testing.T) {
 	}
 }
 
-// A failed attempt is reported immediately or, by an older server, with the next poll.
+// A failed attempt is reported immediately.
 func TestWatch(t *testing.T) {
-	for name, old := range map[string]bool{"told": false, "an older server": true} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				began := time.Now()
-				s := &slowJob{ends: began.Add(10 * time.Minute), old: old}
-				for _, after := range []time.Duration{
-					time.Second, 2 * time.Minute, 2*time.Minute + 1, 5 * time.Minute,
-				} {
-					s.fails = append(s.fails, began.Add(after))
+	synctest.Test(t, func(t *testing.T) {
+		began := time.Now()
+		s := &slowJob{ends: began.Add(10 * time.Minute)}
+		for _, after := range []time.Duration{
+			time.Second, 2 * time.Minute, 2*time.Minute + 1, 5 * time.Minute,
+		} {
+			s.fails = append(s.fails, began.Add(after))
+		}
+		c := direct(t, newFakeServer(), Config{})
+		c.service = s
+		seen := 0
+		for job, err := range c.Watch(t.Context(), "job-1") {
+			if err != nil {
+				t.Fatal(err)
+			}
+			for ; seen < int(job.GetFailedAttempts()); seen++ {
+				late := time.Since(s.fails[seen])
+				if late > time.Millisecond {
+					t.Errorf("failure %d was reported %v late", seen+1, late)
 				}
-				c := direct(t, newFakeServer(), Config{})
-				c.service = s
-				seen := 0
-				for job, err := range c.Watch(t.Context(), "job-1") {
-					if err != nil {
-						t.Fatal(err)
-					}
-					for ; seen < int(job.GetFailedAttempts()); seen++ {
-						late := time.Since(s.fails[seen])
-						if late > time.Millisecond && !old || late > pollMax {
-							t.Errorf("failure %d was reported %v late", seen+1, late)
-						}
-					}
-				}
-				if seen != len(s.fails) || time.Since(s.ends) != 0 {
-					t.Errorf("%d failures were reported, %v after the end",
-						seen, time.Since(s.ends))
-				}
-				for _, err := range c.Watch(t.Context(), "job-1") {
-					if err != nil {
-						t.Error(err)
-					}
-					break // no goroutine may be left running
-				}
-			})
-		})
-	}
+			}
+		}
+		if seen != len(s.fails) || time.Since(s.ends) != 0 {
+			t.Errorf("%d failures were reported, %v after the end",
+				seen, time.Since(s.ends))
+		}
+		for _, err := range c.Watch(t.Context(), "job-1") {
+			if err != nil {
+				t.Error(err)
+			}
+			break // no goroutine may be left running
+		}
+	})
 }

@@ -237,11 +237,6 @@ func (c *checkpoints) record(state client.Payload) error {
 		data.Data = bytes.Clone(data.Data) // the handler may reuse its buffer
 	}
 
-	if c.session != nil && c.lease.GetCheckpointBytesMax() == 0 {
-		c.reject("checkpoints need release 0.7.0 and feature level 6")
-		return nil
-	}
-
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !proto.Equal(m, c.latest) {
@@ -347,7 +342,7 @@ func (a *attempt) extension() *pb.Extension {
 
 	if a.phase == phaseRunning && !a.revoked {
 		x.Checkpoint, _, x.CanYield = a.checkpoints.state()
-		x.Stepped = a.lease.GetAcceptsProgress() && a.checkpoints.stepped.Load()
+		x.Stepped = a.checkpoints.stepped.Load()
 		a.log.addTo(x)
 	}
 	return x

@@ -31,7 +31,7 @@ type checkpointCell struct {
 
 func (c *checkpointCell) resume(leases []*fairleadv1.JobLease) {
 	for _, l := range leases {
-		l.Checkpoint, l.CheckpointBytesMax = c.stored.Load(), CheckpointBytesMax
+		l.Checkpoint = c.stored.Load()
 	}
 }
 

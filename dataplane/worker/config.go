@@ -78,8 +78,7 @@ type Config struct {
 	// PrefetchTime fixes the prefetch.
 	PrefetchTime time.Duration
 	// ReportsInFlight is how many calls with outcomes may await one cell's answers, at most 8. The
-	// default is 4 over a stream, and 1 otherwise. Set more than 1 only for servers that have
-	// streams: with an older one, the jobs of a lost answer may wait until their leases expire.
+	// default is 4 over a stream, and 1 otherwise.
 	ReportsInFlight int
 	// Classes lists the classes to serve. Empty means all.
 	Classes []cell.Class

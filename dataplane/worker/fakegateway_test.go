@@ -111,7 +111,6 @@ func (g *fakeGateway) add(cell string, n int, run time.Duration) {
 		g.ready = append(g.ready, &pb.JobLease{
 			JobId: fmt.Sprint("job-", g.jobs), Token: fmt.Sprint(g.jobs), Tenant: cell,
 			Operation: "op", Labels: map[string]string{"run": run.String()},
-			CheckpointBytesMax: CheckpointBytesMax,
 		})
 	}
 	close(g.wake)

@@ -65,8 +65,8 @@ func (f *floating) start(ctx context.Context) bool {
 	return true
 }
 
-// assignFirst is like assign. But if the server or a proxy does not know the call, or rejects it
-// for a reason that a Lease will explain, the worker leases without naming a cell.
+// assignFirst is like assign. But if a proxy blocks the call, or the server rejects it for a
+// reason that a Lease will explain, the worker leases without naming a cell.
 func (f *floating) assignFirst(ctx context.Context) (time.Duration, error) {
 	interval, err := f.assign(ctx)
 	if err == nil {

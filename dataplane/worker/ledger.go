@@ -107,7 +107,6 @@ type ledger struct {
 
 	running   int
 	runningOf map[string]int // by tenant
-	limited   bool           // a lease has had a limit; see blocked
 	lingering int            // running handlers that ignore their cancellation
 	stuck     []*attempt     // their handlers occupy slots but no longer count as running
 	draining  bool
@@ -229,7 +228,6 @@ func (l *ledger) grant(
 
 		a.granted, a.expires = now, now.Add(a.duration)
 		l.hold(a)
-		l.limited = l.limited || lease.GetTenantSlotsMax() > 0
 		full := l.degraded() && l.running+len(l.queue) >= l.capacity // the cell has not heard yet
 		if l.draining || full {
 			l.release(a)

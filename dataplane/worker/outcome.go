@@ -233,8 +233,7 @@ func (o Outcome) proto(l *pb.JobLease) *pb.Outcome {
 		result, _ := o.Result.Proto() // successOf has validated it
 		p.Result = &pb.Outcome_Success{Success: &pb.Success{Result: result}}
 	case VerdictFailure:
-		f := &pb.Failure{Error: o.Error, Fatal: o.Fatal}
-		f.TimedOut = o.TimedOut && l.GetLogBytesMax() > 0
+		f := &pb.Failure{Error: o.Error, Fatal: o.Fatal, TimedOut: o.TimedOut}
 		if o.RetryAfter != nil {
 			f.RetryAfter = durationpb.New(*o.RetryAfter)
 		}

@@ -20,7 +20,7 @@ func Progress(ctx context.Context, fraction float64, text string) {
 
 // addProgress adds how far the attempt got to a failure or a release.
 func (a *attempt) addProgress(outcome *pb.Outcome) {
-	if outcome.GetSuccess() == nil && a.lease.GetAcceptsProgress() {
+	if outcome.GetSuccess() == nil {
 		outcome.Progress = a.progress.Load()
 		outcome.Stepped = a.checkpoints.stepped.Load()
 	}

@@ -21,18 +21,8 @@ import (
 type decidingCell struct {
 	*fakeCell
 
-	result          *pb.OutcomeResult
-	acceptsProgress bool
-	sawStep         atomic.Bool // in an extension
-}
-
-func (c *decidingCell) Lease(ctx context.Context, req *pb.LeaseRequest) (*pb.LeaseResponse, error) {
-	resp, err := c.fakeCell.Lease(ctx, req)
-	for _, lease := range resp.GetLeases() {
-		lease.CheckpointBytesMax = CheckpointBytesMax
-		lease.AcceptsProgress = c.acceptsProgress
-	}
-	return resp, err
+	result  *pb.OutcomeResult
+	sawStep atomic.Bool // in an extension
 }
 
 func (c *decidingCell) Report(
@@ -97,12 +87,11 @@ func TestOnlyTheCellMakesAFailureFinal(t *testing.T) {
 
 func TestFailureSaysHowFarItGot(t *testing.T) {
 	for name, tt := range map[string]struct {
-		steps                    int
-		acceptsProgress, stepped bool
+		steps   int
+		stepped bool
 	}{
-		"after a step":      {1, true, true},
-		"in the first step": {0, true, false},
-		"to an older cell":  {1, false, false},
+		"after a step":      {1, true},
+		"in the first step": {0, false},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			step := func(ctx context.Context, n int) (int, bool, error) {
@@ -118,7 +107,6 @@ func TestFailureSaysHowFarItGot(t *testing.T) {
 			}
 
 			c := &decidingCell{fakeCell: newFakeCell(), result: &pb.OutcomeResult{}}
-			c.acceptsProgress = tt.acceptsProgress
 			c.add(1, nil)
 			r := start(t, c, Config{Slots: 1}, handler)
 			time.Sleep(time.Minute)
@@ -131,8 +119,8 @@ func TestFailureSaysHowFarItGot(t *testing.T) {
 			if got := c.sawStep.Load(); got != tt.stepped {
 				t.Errorf("%s: an extension's stepped: got %v, want %v", name, got, tt.stepped)
 			}
-			if got := outcome.GetProgress() != nil; got != tt.acceptsProgress {
-				t.Errorf("%s: has progress: got %v, want %v", name, got, tt.acceptsProgress)
+			if outcome.GetProgress() == nil {
+				t.Errorf("%s: the outcome has no progress", name)
 			}
 		})
 	}

@@ -9,8 +9,8 @@ import (
 )
 
 // Connect returns the Service that a worker uses when [Config.Service] is nil. Leases and outcomes
-// use conn's stream. They fall back to unary calls over HTTP/1.1, with an older server, behind a
-// proxy that buffers or cuts streams, and with [client.Config.PlainCalls].
+// use conn's stream. They fall back to unary calls over HTTP/1.1, behind a proxy that buffers or
+// cuts streams, and with [client.Config.PlainCalls].
 func Connect(conn *client.Conn) Service { return newRemote(conn) }
 
 func newRemote(conn *client.Conn) *remote {

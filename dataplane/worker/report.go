@@ -80,7 +80,7 @@ func (s *session) nextReport(p *pipeline) ([]*attempt, *pb.ReportRequest) {
 	req := &pb.ReportRequest{
 		Session: p.visit.session, Sequence: p.reports.open(len(batch), credit),
 		MaxJobs: int32(credit), Outcomes: make([]*pb.Outcome, len(batch)),
-		HonorsTenantSlotsMax: s.ledger.limited,
+		HonorsTenantSlotsMax: true,
 	}
 	for i, a := range batch {
 		req.Outcomes[i] = a.report.outcome

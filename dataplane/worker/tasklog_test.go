@@ -139,9 +139,9 @@ func TestHungHandlerDeliversItsLog(t *testing.T) {
 			synctest.Wait()
 			mustStop(t, r)
 			log, timedOut := outcome.GetLog(), outcome.GetFailure().GetTimedOut()
-			if bytesMax == 0 { // an older gateway would reject the fields
-				if log != "" || timedOut || len(c.extended) > 0 {
-					t.Errorf("an older cell is sent %v and %q", outcome, c.extended)
+			if bytesMax == 0 {
+				if log != "" || !timedOut || len(c.extended) > 0 {
+					t.Errorf("a cell that keeps no logs is sent %v and %q", outcome, c.extended)
 				}
 				return
 			}

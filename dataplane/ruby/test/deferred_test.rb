@@ -8,11 +8,6 @@ class DeferredTest < AdapterTest
     def call(_, job, *) = action.call(job) && yield
   end
 
-  def setup
-    super
-    resubmit # as a running worker has done
-  end
-
   def teardown
     config.client_middleware.remove(Middleware)
     super
@@ -42,15 +37,9 @@ class DeferredTest < AdapterTest
     assert_equal [[-1], [60, 60]], [accepted, sizes]
   end
 
-  def test_jobs_are_on_time_if_no_worker_reads_the_index
-    Sidekiq.redis do |redis|
-      assert_predicate redis.ttl("fairlead:resubmitter"), :positive?
-      redis.del("fairlead:resubmitter")
-    end
-    defer(3)
-    after(5) { poll }
-
-    assert_equal [[0, 1, 2], [0, 0]], [accepted, sizes]
+  def test_a_worker_announces_itself_to_the_previous_gem
+    resubmit
+    assert_predicate Sidekiq.redis { _1.ttl("fairlead:resubmitter") }, :positive?
   end
 
   def test_jobs_leave_a_full_redis

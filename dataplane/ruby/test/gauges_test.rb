@@ -103,11 +103,6 @@ class GaugesTest < AdapterTest
     assert_equal "unknown", Object.new.extend(Sidekiq::WebHelpers).stats.enqueued
   end
 
-  def test_an_old_server_is_named
-    server.on("CountReadyJobs") { rejection("permission_denied", "NOT_ALLOWED") }
-    assert_includes assert_raises(Fairlead::Error) { Sidekiq::Queue.new.size }.message, "upgrade"
-  end
-
   def test_iteration_does_not_depend_on_fairlead
     server.on("CountReadyJobs") { :drop }
     seen = Sidekiq::Queue.new.map { |job| job.args.first.tap { job.delete } }

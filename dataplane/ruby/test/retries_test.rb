@@ -63,9 +63,9 @@ class RetriesTest < AdapterTest
     { class: wrapper.name, args: [Active.new(how).serialize] }
   end
 
-  def outcome(job, accepts: true)
+  def outcome(job)
     json = JSON.generate({ jid: "a", queue: "default", retry: true, **job })
-    message = { "jobId" => "a", "payload" => { "json" => json }, "acceptsRetriedError" => accepts }
+    message = { "jobId" => "a", "payload" => { "json" => json } }
     reporter = Adapter::Reporter.new(Fairlead::Client.new("worker"))
     lease = Adapter::Lease.new(message, "s", nil)
     work = Adapter::LeasedWork.new(Adapter::Slots.new(1), reporter, lease).tap(&:start)
@@ -95,17 +95,5 @@ class RetriesTest < AdapterTest
 
   def test_a_death_remains_a_failure
     [0, false].each { assert outcome(native("raise", retry: _1)).dig("failure", "fatal") }
-  end
-
-  def test_an_older_server_gets_no_error
-    assert_nil error(native("raise"), accepts: false)
-  end
-
-  def test_an_older_gateway_gets_the_outcome_again_without_its_error
-    answers = [rejection("invalid_argument", "BAD_FIELD"), { results: [{}] }]
-    server.on("Report") { answers.shift }
-
-    assert_nil error(native("raise"))
-    assert_equal 2, server.calls("Report").size
   end
 end

@@ -48,10 +48,6 @@ class Checkpoints {
     /** Makes state the checkpoint to send with the next extension, and returns its stored form. */
     record(state) {
         const payload = encode(state);
-        if (!this.lease.checkpointBytesMax) {
-            this.#reject("checkpoints need release 0.7.0 and feature level 6");
-            return payload;
-        }
         if (payload.json === this.#latest?.json && payload.data === this.#latest?.data)
             return payload;
         this.#latest = payload;
@@ -66,7 +62,7 @@ class Checkpoints {
     /** Like record, for the cursor that a step of the iteration helper has returned. */
     recordStep(cursor) {
         const payload = this.record(cursor);
-        if (!this.#stepped && this.lease.acceptsProgress) {
+        if (!this.#stepped) {
             this.#stepped = true;
             this.send({ type: "stepped", key: this.#key });
         }
@@ -102,9 +98,8 @@ class Checkpoints {
     }
     /** Returns whether the server asks the job to yield, and tells it that the job listens. */
     poll() {
-        if (!this.#polledAt && this.lease.checkpointBytesMax) {
+        if (!this.#polledAt)
             this.send({ type: "canYield", key: this.#key });
-        }
         const now = timers_1.performance.now(); // the time between two calls is one step
         this.#stepMax = Math.max(this.#stepMax, now - (this.#polledAt || now));
         this.#polledAt = now;

@@ -230,7 +230,6 @@ class Job {
     /** Runs a job again that finished without success. It keeps its conditions by default. */
     async retry(options) {
         const { now, dropDeadline, attemptTimeout, ...rest } = { ...options };
-        // Servers of earlier releases reject fields that they do not know, so unset ones stay out.
         const flags = { now: now || undefined, dropDeadline: dropDeadline || undefined };
         const executionTimeout = (0, wire_1.encodeDuration)("attemptTimeout", attemptTimeout);
         const request = { jobId: this.id, ...flags, executionTimeout };

@@ -23,10 +23,8 @@ function takeChunk(all) {
 }
 exports.takeChunk = takeChunk;
 function extensionOf(held) {
-    const { ref, lease, started, progress, checkpoint, canYield } = held;
-    // An older server rejects these fields.
-    const resources = lease?.checkpointBytesMax ? held.used : undefined;
-    const unstarted = lease?.checkpointBytesMax && started === undefined ? true : undefined;
+    const { ref, lease, started, progress, used: resources, checkpoint, canYield } = held;
+    const unstarted = lease && started === undefined ? true : undefined;
     const fields = { progress, resources, unstarted, canYield, checkpoint: checkpoint?.state };
     return { ...ref, ...fields, stepped: held.stepped, ...held.log?.forExtension() };
 }

@@ -27,16 +27,15 @@ class Floating {
     async lease(request, options) {
         if (this.#visits === 0)
             await this.#start(options.signal);
-        const { visit, accepting, draining, acceptsBusy } = this.host.ledger;
+        const { visit, accepting, draining } = this.host.ledger;
         const { cell, group, unassigned } = visit.assignment;
         if (unassigned || request.slots < 1) {
             return (0, promises_1.setTimeout)(millisecondsOf(request.wait), {}, { signal: options.signal });
         }
-        // An older server rejects these fields.
         const { labels } = this.host.request;
-        const busy = !accepting && !draining && acceptsBusy ? true : undefined;
+        const busy = !accepting && !draining;
         const sharing = visit.shared ? { shared: true, labels, leaving: !accepting, busy } : {};
-        const lease = { ...request, ...sharing, floating: cell ? true : undefined, group };
+        const lease = { ...request, ...sharing, floating: Boolean(cell), group };
         this.#lastLease = lease;
         return this.#send(visit, lease, options);
     }
@@ -61,7 +60,7 @@ class Floating {
             const blocked = message.includes(transport_1.FOREIGN) && !outcomeUnknown;
             if (!blocked && code !== "permission_denied" && code !== "unimplemented")
                 throw thrown;
-            this.#move({}); // an older server, or a proxy, does not know the call
+            this.#move({}); // a proxy blocks the call
         }
     }
     async #followAssignments() {

@@ -30,7 +30,7 @@ const intact_1 = require("./intact");
 const schema_1 = require("./schema");
 const webhook_1 = require("./webhook");
 const wire = __importStar(require("./wire"));
-/** Sent with atMostOnce. Cells before 0.10.0 reject this value, but may ignore the flag. */
+/** Sent with atMostOnce. Stored idempotency keys cover this value, so it must not change. */
 const ATTEMPTS_ONCE = -1;
 const OPTIONS = {
     key: true,

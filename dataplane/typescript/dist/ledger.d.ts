@@ -25,7 +25,7 @@ export interface Held {
     };
     /** What its handler has logged. */
     log?: Tail;
-    /** A step of the iteration helper has completed, and the server accepts that field. */
+    /** A step of the iteration helper has completed. */
     stepped?: boolean;
     canYield?: boolean;
     asked?: boolean;
@@ -42,7 +42,6 @@ export interface Report {
     sequence: number;
     outcomes: Outcome[];
     maxJobs: number;
-    honorsTenantSlotsMax?: boolean;
 }
 export declare class Ledger {
     #private;
@@ -59,8 +58,6 @@ export declare class Ledger {
     heldUp: boolean;
     /** A slot has a handler that is stuck or ignores its cancellation. */
     slotLost: boolean;
-    /** A lease has had acceptsBusy. An older server would reject the field busy. */
-    acceptsBusy: boolean;
     /** Counts the leases that have stopped taking up capacity. */
     freed: number;
     /** The value of `freed` at which a shared worker was refused jobs to prefetch. */

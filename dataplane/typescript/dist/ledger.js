@@ -40,8 +40,6 @@ class Ledger {
     heldUp = false;
     /** A slot has a handler that is stuck or ignores its cancellation. */
     slotLost = false;
-    /** A lease has had acceptsBusy. An older server would reject the field busy. */
-    acceptsBusy = false;
     /** Counts the leases that have stopped taking up capacity. */
     freed = 0;
     /** The value of `freed` at which a shared worker was refused jobs to prefetch. */
@@ -52,8 +50,6 @@ class Ledger {
     #givenUp = new Map();
     #prefetchUntil = 0;
     #shortJobsOwed = 0;
-    /** Set once a lease has had tenantSlotsMax. An older server would reject the confirmation. */
-    #limited;
     #starved = false; // the last Report brought no job
     constructor(capacity, visit) {
         this.capacity = capacity;
@@ -63,10 +59,6 @@ class Ledger {
         const ref = { jobId, token };
         this.held.set((0, api_1.leaseKey)(ref), { ref, route, expires, lease });
         this.active++;
-        if (lease?.tenantSlotsMax)
-            this.#limited = true;
-        if (lease?.acceptsBusy)
-            this.acceptsBusy = true;
     }
     /** Ignores the outcome of a handler that was abandoned. */
     end(outcome) {
@@ -78,7 +70,7 @@ class Ledger {
         if (this.#shortJobsOwed > 0 && 1000 * parseFloat(outcome.runTime ?? "") < exports.QUEUED_MAX) {
             this.#shortJobsOwed--;
         }
-        if (!outcome.success && held.lease?.acceptsProgress) {
+        if (!outcome.success && held.lease) {
             outcome = { ...outcome, progress: held.progress, stepped: held.stepped };
         }
         held.route.ended.push(held.log ? { ...outcome, ...held.log.fields } : outcome);
@@ -179,8 +171,6 @@ class Ledger {
         route.inFlight.add(++route.sequence);
         const maxJobs = this.#refill(route, outcomes);
         const report = { sequence: route.sequence, outcomes, maxJobs };
-        if (this.#limited)
-            report.honorsTenantSlotsMax = true;
         this.#givenUp.set(report, Math.max(0, outcomes.length - maxJobs));
         return report;
     }

@@ -90,7 +90,6 @@ async function leaseOf(job, options) {
         attemptsFailed: attempt - 1,
         executionTimeout: message.executionTimeout ?? TIMEOUT_DEFAULT,
         checkpoint: (0, wire_1.encodePayload)("lastCheckpoint", options.lastCheckpoint),
-        checkpointBytesMax: Infinity,
         logBytesMax: LOG_BYTES_DEFAULT,
         labels: { ...message.labels, ...(message.batchId && { "fairlead.batch": message.batchId }) },
     };

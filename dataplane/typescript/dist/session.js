@@ -295,7 +295,7 @@ class Session {
     async #deliver(route, report) {
         for (let failures = 0;;) {
             try {
-                const answer = await this.#postReport(route, report, {});
+                const answer = await this.#postReport(route, { ...report, honorsTenantSlotsMax: true }, {});
                 if (answer.results?.length === report.outcomes.length)
                     return [answer, failures];
                 throw (0, transport_1.foreign)("results are missing");

@@ -186,7 +186,7 @@ class Watchdog {
             return; // first learn whether the loop is blocked
         // The cell reads the last words as "the handler is still running".
         const error = `execution time-out of ${timeout}s: the handler did not stop`;
-        const failure = { error, timedOut: lease.logBytesMax ? true : undefined }; // as in attempt.ts
+        const failure = { error, timedOut: true };
         this.ledger.end({ ...held.ref, failure, checkpoint: held.checkpoint?.state });
         this.#stuck.set((0, api_1.leaseKey)(lease), { ref: held.ref, route: held.route, expires: Infinity });
         this.send({ type: "stuck", key: (0, api_1.leaseKey)(lease), error });

@@ -4,7 +4,7 @@ import { type Change } from "./intact";
 export declare function encodePayload(field: string, value: unknown, type?: string, judge?: (change: Change, _json: string) => Change | undefined): Payload | undefined;
 export declare function decodePayload(payload?: Payload): unknown;
 export declare function encodeResultError(why: string): Payload;
-/** Reads a job or a success. Servers before 0.14 pass a result's error on as the result. */
+/** Reads a job or a success. A success has a result's error in place of the result. */
 export declare function decodeResult<R>(from?: {
     result?: Payload;
     resultError?: string;

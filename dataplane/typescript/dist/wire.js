@@ -47,7 +47,7 @@ function encodeResultError(why) {
     return { data: text.toString("base64", 0, length), contentType: RESULT_ERROR_TYPE };
 }
 exports.encodeResultError = encodeResultError;
-/** Reads a job or a success. Servers before 0.14 pass a result's error on as the result. */
+/** Reads a job or a success. A success has a result's error in place of the result. */
 function decodeResult(from) {
     const value = decodePayload(from?.result);
     if (from?.result?.contentType === RESULT_ERROR_TYPE) {

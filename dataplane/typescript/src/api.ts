@@ -104,10 +104,7 @@ export interface Lease extends LeaseRef {
   executionTimeout?: string;
   traceparent?: string;
   checkpoint?: Payload;
-  checkpointBytesMax?: number;
   logBytesMax?: number;
-  acceptsProgress?: boolean;
-  acceptsBusy?: boolean;
   /** It waits while this many jobs of its tenant run. */
   tenantSlotsMax?: number;
   reportUsageEvery?: Record<string, number>;

@@ -49,10 +49,6 @@ export class Checkpoints {
   /** Makes state the checkpoint to send with the next extension, and returns its stored form. */
   record(state: unknown): Payload {
     const payload = encode(state);
-    if (!this.lease.checkpointBytesMax) {
-      this.#reject("checkpoints need release 0.7.0 and feature level 6");
-      return payload;
-    }
     if (payload.json === this.#latest?.json && payload.data === this.#latest?.data) return payload;
     this.#latest = payload;
     this.#version++;
@@ -65,7 +61,7 @@ export class Checkpoints {
   /** Like record, for the cursor that a step of the iteration helper has returned. */
   recordStep(cursor: unknown): Payload {
     const payload = this.record(cursor);
-    if (!this.#stepped && this.lease.acceptsProgress) {
+    if (!this.#stepped) {
       this.#stepped = true;
       this.send({ type: "stepped", key: this.#key });
     }
@@ -105,9 +101,7 @@ export class Checkpoints {
 
   /** Returns whether the server asks the job to yield, and tells it that the job listens. */
   poll(): boolean {
-    if (!this.#polledAt && this.lease.checkpointBytesMax) {
-      this.send({ type: "canYield", key: this.#key });
-    }
+    if (!this.#polledAt) this.send({ type: "canYield", key: this.#key });
     const now = performance.now(); // the time between two calls is one step
     this.#stepMax = Math.max(this.#stepMax, now - (this.#polledAt || now));
     this.#polledAt = now;

@@ -45,17 +45,16 @@ export class Floating {
   async lease(request: LeaseRequest, options: TryOptions): Promise<WorkerAnswer> {
     if (this.#visits === 0) await this.#start(options.signal);
 
-    const { visit, accepting, draining, acceptsBusy } = this.host.ledger;
+    const { visit, accepting, draining } = this.host.ledger;
     const { cell, group, unassigned } = visit.assignment;
     if (unassigned || request.slots < 1) {
       return sleep(millisecondsOf(request.wait), {}, { signal: options.signal });
     }
 
-    // An older server rejects these fields.
     const { labels } = this.host.request;
-    const busy = !accepting && !draining && acceptsBusy ? true : undefined;
+    const busy = !accepting && !draining;
     const sharing = visit.shared ? { shared: true, labels, leaving: !accepting, busy } : {};
-    const lease = { ...request, ...sharing, floating: cell ? true : undefined, group };
+    const lease = { ...request, ...sharing, floating: Boolean(cell), group };
     this.#lastLease = lease;
     return this.#send(visit, lease, options);
   }
@@ -80,7 +79,7 @@ export class Floating {
       const { code, message, outcomeUnknown } = failedCall(thrown);
       const blocked = message.includes(FOREIGN) && !outcomeUnknown;
       if (!blocked && code !== "permission_denied" && code !== "unimplemented") throw thrown;
-      this.#move({}); // an older server, or a proxy, does not know the call
+      this.#move({}); // a proxy blocks the call
     }
   }
 

@@ -45,7 +45,7 @@ export interface Held {
   checkpoint?: { state: Payload; version: number; awaited: boolean };
   /** What its handler has logged. */
   log?: Tail;
-  /** A step of the iteration helper has completed, and the server accepts that field. */
+  /** A step of the iteration helper has completed. */
   stepped?: boolean;
   canYield?: boolean;
   asked?: boolean;
@@ -63,7 +63,6 @@ export interface Report {
   sequence: number;
   outcomes: Outcome[];
   maxJobs: number;
-  honorsTenantSlotsMax?: boolean;
 }
 
 export class Ledger {
@@ -78,8 +77,6 @@ export class Ledger {
   heldUp = false;
   /** A slot has a handler that is stuck or ignores its cancellation. */
   slotLost = false;
-  /** A lease has had acceptsBusy. An older server would reject the field busy. */
-  acceptsBusy = false;
   /** Counts the leases that have stopped taking up capacity. */
   freed = 0;
   /** The value of `freed` at which a shared worker was refused jobs to prefetch. */
@@ -90,8 +87,6 @@ export class Ledger {
   readonly #givenUp = new Map<Report, number>();
   #prefetchUntil = 0;
   #shortJobsOwed = 0;
-  /** Set once a lease has had tenantSlotsMax. An older server would reject the confirmation. */
-  #limited?: true;
   #starved = false; // the last Report brought no job
 
   constructor(public capacity: number, public visit: Visit) {}
@@ -100,8 +95,6 @@ export class Ledger {
     const ref = { jobId, token };
     this.held.set(leaseKey(ref), { ref, route, expires, lease });
     this.active++;
-    if (lease?.tenantSlotsMax) this.#limited = true;
-    if (lease?.acceptsBusy) this.acceptsBusy = true;
   }
 
   /** Ignores the outcome of a handler that was abandoned. */
@@ -113,7 +106,7 @@ export class Ledger {
     if (this.#shortJobsOwed > 0 && 1000 * parseFloat(outcome.runTime ?? "") < QUEUED_MAX) {
       this.#shortJobsOwed--;
     }
-    if (!outcome.success && held.lease?.acceptsProgress) {
+    if (!outcome.success && held.lease) {
       outcome = { ...outcome, progress: held.progress, stepped: held.stepped };
     }
     held.route.ended.push(held.log ? { ...outcome, ...held.log.fields } : outcome);
@@ -226,7 +219,6 @@ export class Ledger {
     route.inFlight.add(++route.sequence);
     const maxJobs = this.#refill(route, outcomes);
     const report: Report = { sequence: route.sequence, outcomes, maxJobs };
-    if (this.#limited) report.honorsTenantSlotsMax = true;
     this.#givenUp.set(report, Math.max(0, outcomes.length - maxJobs));
     return report;
   }

@@ -127,7 +127,6 @@ async function leaseOf(job: JobSpec, options: RunOptions): Promise<Lease> {
     attemptsFailed: attempt - 1,
     executionTimeout: message.executionTimeout ?? TIMEOUT_DEFAULT,
     checkpoint: encodePayload("lastCheckpoint", options.lastCheckpoint),
-    checkpointBytesMax: Infinity, // the attempt enforces the usual limit
     logBytesMax: LOG_BYTES_DEFAULT,
     labels: { ...message.labels, ...(message.batchId && { "fairlead.batch": message.batchId }) },
   };

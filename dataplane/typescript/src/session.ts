@@ -275,7 +275,7 @@ class Session {
   async #deliver(route: Route, report: Report): Promise<[WorkerAnswer, number]> {
     for (let failures = 0; ; ) {
       try {
-        const answer = await this.#postReport(route, report, {});
+        const answer = await this.#postReport(route, { ...report, honorsTenantSlotsMax: true }, {});
         if (answer.results?.length === report.outcomes.length) return [answer, failures];
         throw foreign("results are missing");
       } catch (thrown) {

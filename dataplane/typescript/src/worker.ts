@@ -163,7 +163,7 @@ export class Worker {
   /**
    * Sets the handler of an operation. A name that ends in `*`, such as `mail.*`, stands for all
    * operations with that prefix. A job goes to the handler of its own operation, or else to that of
-   * the longest prefix. Servers before release 0.10.0 reject a worker with a prefix.
+   * the longest prefix.
    */
   on<P = any, R = any, Returned extends R = R, Valid = P>(
     operation: Operation<P, R, Valid> | string,

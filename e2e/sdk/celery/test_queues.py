@@ -9,7 +9,6 @@ from support import eventually
 
 import fairlead
 import fairlead.celery as adapter
-from fairlead._errors import from_rejection
 
 
 class Queues(Case):
@@ -63,25 +62,6 @@ class Queues(Case):
             self.assertEqual(adapter.queue_length(self.app, "gauge", rate_limited=False), 2)
             with self.assertRaisesRegex(fairlead.PermissionDenied, "operate.*rate_limited=False"):
                 adapter.queue_length(self.app, "gauge")
-
-    def test_queue_length_scans_only_on_an_old_server(self):
-        self.shop.echo.apply_async([1], queue="old")
-        self.addCleanup(adapter.purge, self.app, "old")
-        operator = self.app.fairlead_settings.operator
-        call = operator.call
-
-        def length(code, reason):
-            def reject_the_count(method, *args):
-                if method.endswith("/CountReadyJobs"):
-                    raise from_rejection({"code": code, "reason": reason})
-                return call(method, *args)
-
-            with mock.patch.object(operator, "call", reject_the_count):
-                return adapter.queue_length(self.app, "old")
-
-        self.assertEqual(length("permission_denied", "NOT_ALLOWED"), 1)
-        self.assertEqual(length("unimplemented", "CELL_TOO_OLD"), 1)
-        self.assertRaises(fairlead.Unavailable, length, "unavailable", "COUNT_INCOMPLETE")
 
     def test_cancelled_jobs_revoke_their_tasks(self):
         shop = self.shop

@@ -30,7 +30,6 @@ class Checkpoints:
 
     def __init__(self, lease: Message) -> None:
         self._job_id = lease["jobId"]
-        self._supported = "checkpointBytesMax" in lease
         self._polled_at = self._step_max = 0.0
         self._report_every: Mapping[str, float] = lease.get("reportUsageEvery", {})
         self._reported: Mapping[str, float] = {}
@@ -54,9 +53,7 @@ class Checkpoints:
             raise bad_field(
                 "checkpoint", f"has {size} bytes, but the limit is {BYTES_MAX}: {remedy}"
             )
-        if not self._supported:
-            self.reject("checkpoints need release 0.7.0 and feature level 6")
-            return payload
+
         with self._lock:
             if payload != self._latest:
                 self._latest, self.advanced = payload, True

@@ -52,12 +52,12 @@ class Floating:
             return {}
 
         request = {**request, "session": visit.session, "group": visit.group}
-        if visit.cell:  # an older server rejects these fields
+        if visit.cell:
             request["floating"] = True
         elif visit.shared:
             leaving = not self._ledger.accepting
             request.update(shared=True, labels=self._request["labels"], leaving=leaving)
-            if leaving and not self._ledger.shutting_down and self._ledger.accepts_busy:
+            if leaving and not self._ledger.shutting_down:
                 request["busy"] = True
         self._last_lease = request
         return await self._send(visit, request, timeout)
@@ -90,7 +90,7 @@ class Floating:
             blocked = FOREIGN in str(error) and not error.outcome_unknown
             if not blocked and error.code not in ("permission_denied", "unimplemented"):
                 raise
-            await self._move({})  # an older server, or a proxy, does not know the call
+            await self._move({})  # a proxy blocks the call
 
     async def _assign(self, timeout: float) -> None:
         visit = self._ledger.visit

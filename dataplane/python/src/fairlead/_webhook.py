@@ -43,9 +43,8 @@ def encode_callback(callback: Callback) -> Message:
         if len(callback) != 2:
             raise bad_field("callback", "is no pair: give a Webhook or (url, secret)")
         callback = Webhook(*callback)
-    # Servers of earlier releases reject fields that they do not know, so unset ones stay out.
-    later = {"secondSecret": callback.second_secret, "authorization": callback.authorization}
-    return {"url": callback.url, "secret": callback.secret} | {k: v for k, v in later.items() if v}
+    rest = {"secondSecret": callback.second_secret, "authorization": callback.authorization}
+    return {"url": callback.url, "secret": callback.secret} | {k: v for k, v in rest.items() if v}
 
 
 def verify_webhook(

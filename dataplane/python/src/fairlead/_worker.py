@@ -181,8 +181,7 @@ class Worker:
         """Decorate the handler of an operation: a `def` or `async def` that takes a Task.
 
         A name that ends in *, such as "mail.*", stands for all operations with that prefix. A job
-        goes to the handler of its own operation, or else to that of the longest prefix. Servers
-        before release 0.10.0 reject a worker with a prefix.
+        goes to the handler of its own operation, or else to that of the longest prefix.
         """
         if not isinstance(operation, (Operation, str)):
             raise TypeError('name the operation: @worker.on("invoice.export")')

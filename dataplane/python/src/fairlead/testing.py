@@ -26,7 +26,6 @@ from urllib.parse import urlsplit
 
 from . import _typed as typed
 from . import _wire as wire
-from ._checkpoint import BYTES_MAX
 from ._client import AsyncClient, Client
 from ._clock import monotonic
 from ._endpoint import Endpoint
@@ -123,8 +122,7 @@ def _task(
     lease["atMostOnce"] = retry.get("atMostOnce", False)
     attempts_max = 1 if lease["atMostOnce"] else retry.get("attemptsMax") or _ATTEMPTS_MAX
     check_range("attempt", attempt, 1, attempts_max)
-    lease.update(jobId="job_test", token="test", checkpointBytesMax=BYTES_MAX)
-    lease["logBytesMax"] = _LOG_BYTES_MAX
+    lease.update(jobId="job_test", token="test", logBytesMax=_LOG_BYTES_MAX)
     if "batchId" in lease:
         lease["labels"] = {**lease.get("labels", {}), "fairlead.batch": lease["batchId"]}
     lease.update(attempt=attempt, attemptsFailed=attempt - 1, attemptsMax=attempts_max)

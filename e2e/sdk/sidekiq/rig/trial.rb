@@ -116,7 +116,7 @@ class Trial < Minitest::Test
     shop.server.operate("tenant", "resume", "acme")
   end
 
-  # Makes producers index their rejected jobs, as a worker that has just stopped would.
+  # Makes the released gem index its rejected jobs, as a worker that has just stopped would.
   def announce_resubmitter = shop.redis("SET", "fairlead:resubmitter", 1)
 
   # Skips the wait of all members of a sorted set.

@@ -20,7 +20,6 @@ class RejectionsTrial < Trial
     flood = numbered("acme/flood", 30)
 
     on_fairlead do
-      announce_resubmitter
       rejecting_acme { shop.run { enqueue(flood) } }
       worker = start_stalled_worker
 
@@ -38,7 +37,6 @@ class RejectionsTrial < Trial
   # The guide's first step pushes the jobs that are due. Plain Sidekiq pushes the rest.
   def test_removal_with_rejected_jobs
     on_fairlead(may_bypass: //) do
-      announce_resubmitter
       { [] => INDEX, nil => "schedule" }.each do |queues, set|
         shop.moved_queues = Deployment::MOVED_QUEUES
         rejecting_acme { shop.run { enqueue(["acme/#{set}"]) } }

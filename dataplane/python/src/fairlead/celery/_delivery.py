@@ -151,7 +151,7 @@ def _subclass(base: Any) -> Any:
                 handling.reset(token)
                 error = _unwrap(exc_info.exception)
                 if isinstance(error, (Retry, Ignore, Terminated)) and self.acknowledged:
-                    delivery.end(_handled(delivery.job, error, exc_info.traceback))
+                    delivery.end(_handled(error, exc_info.traceback))
                 else:
                     delivery.failed(f"{error!r}\n{exc_info.traceback}")
 
@@ -172,10 +172,10 @@ def _subclass(base: Any) -> Any:
     return Request
 
 
-def _handled(job: Task[Any], error: BaseException, traceback: str) -> str:
+def _handled(error: BaseException, traceback: str) -> str:
     """Only a retry that names an exception is a failed run. Tasks also retry in order to poll."""
     cause = getattr(error, "excs", None) if isinstance(error, Retry) else None
-    return retried(job, f"{cause}\n{traceback}") if cause else SUCCESS
+    return retried(f"{cause}\n{traceback}") if cause else SUCCESS
 
 
 def _unwrap(error: Any) -> Any:

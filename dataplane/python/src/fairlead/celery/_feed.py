@@ -10,7 +10,6 @@ from celery import signals
 from celery.worker import state
 
 from .. import _background as background
-from .._errors import FairleadError
 from .._worker import SLOTS_MAX, Worker
 from . import _forks as forks
 from . import _revocations as revocations
@@ -22,7 +21,7 @@ from ._log import log
 from ._mailbox import Mailbox
 from ._names import worker_name
 from ._session import PoolSession
-from ._settings import NEEDS_SERVER, Settings
+from ._settings import Settings
 
 
 # How soon the offer follows remote control, such as add_consumer and pool_grow.
@@ -154,8 +153,6 @@ def _stop_worker_after_error(running: Future[None]) -> None:
         return
 
     log.critical("Stopping, because this worker cannot lease tasks from Fairlead: %s", error)
-    if isinstance(error, FairleadError) and error.code == "invalid_argument":
-        log.critical("Check the server's version: %s", NEEDS_SERVER)
     signals.worker_shutdown.connect(_exit_with_failure, weak=False)
     state.should_stop = 1
 

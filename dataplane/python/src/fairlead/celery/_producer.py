@@ -24,8 +24,8 @@ from ._submit import Outgoing, Submitter
 # Fairlead's longest attempt. Celery enforces its own time limits.
 EXECUTION_TIMEOUT = "86400s"
 # A lost worker uses no attempt, and the next one decides by its own acks_late whether the task runs
-# again. Celery retries a failure with a new job. A server that is too old rejects the second field.
-RETRY = {"attemptsMax": 1, "atMostOnce": False}
+# again. Celery retries a failure with a new job.
+RETRY = {"attemptsMax": 1}
 TO_BROKER = "stays on the broker, without fair scheduling"
 
 

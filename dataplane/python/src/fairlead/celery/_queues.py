@@ -13,7 +13,7 @@ from kombu.serialization import prepare_accept_content
 
 from .. import _wire as wire
 from .._clock import monotonic
-from .._errors import DeadlineExceeded, FairleadError, NotFound, PermissionDenied, Unavailable
+from .._errors import DeadlineExceeded, NotFound, PermissionDenied, Unavailable
 from .._wire import Message
 from . import _envelope as envelope
 from ._names import RATE_LIMITED
@@ -21,8 +21,6 @@ from ._settings import Settings, settings_of
 
 READY, DELAYED = "JOB_STATE_READY", "JOB_STATE_DELAYED"
 COUNT_READY = "CrossTenantService/CountReadyJobs"
-# How a gateway and a cell before 0.14.0 reject that call.
-OLD_SERVER_REASONS = ("NOT_ALLOWED", "CELL_TOO_OLD")
 # The server gives a search 25 seconds by default.
 SEARCH_TIMEOUT = 30.0
 RETRY_FOR = 5.0
@@ -67,11 +65,7 @@ def queue_length(
 def _count_ready(settings: Settings, queue: str, tenant: object) -> int:
     if tenant is None and not settings.inactive:
         request = {"operationPrefixes": [settings.names.prefix(queue)]}
-        try:
-            return int(_call(settings, COUNT_READY, request)["counts"][0].get("jobs", 0))
-        except FairleadError as error:
-            if error.reason not in OLD_SERVER_REASONS:
-                raise
+        return int(_call(settings, COUNT_READY, request)["counts"][0].get("jobs", 0))
 
     return _count(settings, {"states": [READY], "labels": settings.names.of_queue(queue)}, tenant)
 

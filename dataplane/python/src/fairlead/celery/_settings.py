@@ -19,7 +19,6 @@ Rule = Callable[[Any, Sequence[Any], Mapping[str, Any]], object]
 """Takes a task, its args and its kwargs, and returns the tenant or None."""
 
 ATTRIBUTE = "fairlead_settings"
-NEEDS_SERVER = "the Celery adapter needs Fairlead 0.10.0 or later, at feature level 9"
 
 
 @dataclass

@@ -12,7 +12,7 @@ from .._clock import monotonic
 from .._errors import FairleadError
 from .._retry import worth_retrying
 from ._log import warn
-from ._settings import NEEDS_SERVER, Settings
+from ._settings import Settings
 from ._tenants import OVERFLOW_TENANT
 
 
@@ -88,8 +88,7 @@ class Submitter:
             warn(name, TO_BROKER, error)
             return False
 
-        cause = NEEDS_SERVER if 'no field "atMostOnce"' in str(error) else error
-        rejected = Rejected(f"Fairlead rejected {name} of the tenant {tenant!r}: {cause}")
+        rejected = Rejected(f"Fairlead rejected {name} of the tenant {tenant!r}: {error}")
         rejected.task_ids = [task.task_id]
         raise rejected from error
 
@@ -150,4 +149,4 @@ def _lacks_tenant(error: FairleadError) -> bool:
 def _broker_may_carry(error: FairleadError) -> bool:
     """The broker would have taken the task, and no limit of the tenant is at stake."""
     unfit = error.code == "invalid_argument" and error.field.startswith("job.")
-    return unfit and error.reason != "FEATURE_LEVEL" or _is_outage(error) or _lacks_tenant(error)
+    return unfit or _is_outage(error) or _lacks_tenant(error)

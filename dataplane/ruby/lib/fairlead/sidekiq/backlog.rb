@@ -91,9 +91,7 @@ module Fairlead
 
         @pause = Deadline.new(PAUSE_SECONDS)
         @outage = e.outage? ? e : nil
-        raise unless e.reason == "NOT_ALLOWED" # an older gateway does not know the call
-
-        raise Error.new("upgrade the servers to 0.14.0 or later", code: e.code, reason: e.reason)
+        raise
       end
     end
   end

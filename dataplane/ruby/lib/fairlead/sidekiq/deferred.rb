@@ -11,6 +11,7 @@ module Fairlead
       # A sorted set by due time. A member is a job's fallback time, a space, and its jid as JSON.
       INDEX = "fairlead:deferred"
       # This key exists while a worker reads the index, and for long enough to span a deployment.
+      # The previous release's gem indexes its rejected jobs only then.
       READER = "fairlead:resubmitter"
       READER_SECONDS = 300
       KEYS = [INDEX, "schedule", READER].freeze
@@ -67,8 +68,6 @@ module Fairlead
       class << self
         # Takes jobs whose "at" is their due time, and yields them for the scheduled set.
         def add(jobs)
-          return yield(jobs) unless index_read?
-
           yield(jobs.map { |job| job.merge("at" => job["at"] + FALLBACK_SECONDS) })
           index(jobs)
         end
@@ -84,14 +83,6 @@ module Fairlead
         def remove(entries) = run(REMOVE, *entries.flat_map(&:to_a))
 
         private
-
-        # Workers with gem 0.14.0 know only the scheduled set, and would run the jobs late. An error
-        # must not keep the jobs from Sidekiq's own write, which reconnects after a failover.
-        def index_read?
-          ::Sidekiq.redis { _1.call("EXISTS", READER) }.positive?
-        rescue RedisClient::Error, ConnectionPool::TimeoutError
-          false
-        end
 
         # The jobs are already stored, so an error must not make the caller push them again.
         def index(jobs)

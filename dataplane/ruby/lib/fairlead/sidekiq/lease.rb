@@ -24,11 +24,6 @@ module Fairlead
       def tenant = @message["tenant"].to_s
       def payload = @message.dig("payload", "json").to_s
       def ref = @message.slice("jobId", "token")
-      def accepts_retried_error? = @message["acceptsRetriedError"] == true
-
-      def drop_retried_error
-        self.outcome = outcome.merge(success: {}) if outcome.key?(:success)
-      end
 
       def start
         @started_at = Deadline.now

@@ -66,9 +66,6 @@ module Fairlead
         batches(leases) do |batch|
           answer = call(batch, { outcomes: batch.map(&:outcome) }, deadline.left)
 
-          # During an upgrade, an older gateway rejects the whole call because of that field.
-          batch.each(&:drop_retried_error) if answer.empty?
-
           batch.zip(Array(answer["results"])) do |lease, result|
             done << lease if result && final?(lease, result["rejection"])
           end

@@ -41,7 +41,7 @@ func JSON(v any) Payload {
 		return p
 	}
 
-	text, err := marshal(v)
+	text, err := json.Marshal(v)
 	if err != nil {
 		return Payload{err: badField("payload", fmt.Sprintf("cannot be encoded as JSON: %v", err),
 			"give a value that encoding/json accepts").because(err)}

@@ -1,8 +1,0 @@
-//go:build !goexperiment.jsonv2
-
-package client
-
-import "encoding/json"
-
-// marshal needs no correction here, because GOEXPERIMENT=nojsonv2 selects the encoder of Go 1.26.
-func marshal(v any) ([]byte, error) { return json.Marshal(v) }

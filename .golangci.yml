@@ -78,10 +78,6 @@ linters:
       - path: _test\.go$
         linters: [errcheck]
         text: (Close|Remove|RemoveAll). is not checked
-      # Tests and load generators must see each rejection, which the client's SubmitAll would retry.
-      - path: _test\.go$|^e2e/|^cmd/fairlead/internal/traffic/
-        linters: [staticcheck]
-        text: 'SA1019: .*SubmitBatch is deprecated'
 formatters:
   enable:
     - gci

@@ -244,7 +244,7 @@ func TestOutageLosesNoSubmission(t *testing.T) {
 			})
 		}
 		wg.Wait()
-		if len(s.order) != callers*each || time.Since(back) > RetryDelayMaxDefault+time.Second {
+		if len(s.order) != callers*each || time.Since(back) > 6*time.Second {
 			t.Errorf("%d jobs for %d submissions, %v after the server was back",
 				len(s.order), callers*each, time.Since(back))
 		}
@@ -440,7 +440,7 @@ func TestBackoff(t *testing.T) {
 	}
 }
 
-func TestSubmitBatch(t *testing.T) {
+func TestSubmitAllContinuesAfterAFailedRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newFakeServer()
 		s.judge = func(spec *fairleadv1.JobSpec) *fairleadv1.Rejection {
@@ -463,8 +463,8 @@ func TestSubmitBatch(t *testing.T) {
 			jobs[i] = Job{Operation: "op", IdempotencyKey: fmt.Sprint("k", i)}
 		}
 		jobs[7].Operation, jobs[8].IdempotencyKey = "bad", "k0"
-		results, err := c.SubmitBatch(t.Context(), jobs)
-		if !errors.Is(err, ErrDenied) || len(results) != 1200 ||
+		results, err := c.SubmitAll(t.Context(), jobs)
+		if !errors.Is(err, ErrInvalid) || len(results) != 1200 ||
 			!slices.Equal(s.sizes(), []int{500, 500, 200}) {
 			t.Fatalf("%v, %d results, batches %v", err, len(results), s.sizes())
 		}
@@ -484,12 +484,12 @@ func TestSubmitBatch(t *testing.T) {
 			}
 		}
 		jobs[3].Payload = JSON(func() {})
-		_, err = c.SubmitBatch(t.Context(), jobs)
+		_, err = c.SubmitAll(t.Context(), jobs)
 		if !errors.Is(err, ErrInvalid) || !strings.HasPrefix(err.Error(), "jobs[3]: ") ||
 			len(s.sizes()) != 3 {
 			t.Errorf("invalid payload: %v after %d calls", err, len(s.sizes()))
 		}
-		if results, err := c.SubmitBatch(t.Context(), nil); err != nil || len(results) != 0 ||
+		if results, err := c.SubmitAll(t.Context(), nil); err != nil || len(results) != 0 ||
 			len(s.sizes()) != 3 {
 			t.Errorf("nothing: %v, %v", results, err)
 		}
@@ -531,7 +531,7 @@ func TestFollowing(t *testing.T) {
 		s := newFakeServer()
 		c := direct(t, s, Config{})
 		jobs := make([]Job, 25)
-		if _, err := c.SubmitBatch(t.Context(), jobs); err != nil {
+		if _, err := c.SubmitAll(t.Context(), jobs); err != nil {
 			t.Fatal(err)
 		}
 		n := 0
@@ -740,9 +740,8 @@ func TestSpec(t *testing.T) {
 		t.Errorf("spec %v", s)
 	}
 	relative, err := (&Job{DeadlineAfter: time.Minute}).spec()
-	left := time.Until(relative.GetDeadline().AsTime())
 	if err != nil || relative.GetDeadlineAfter().AsDuration() != time.Minute ||
-		left > time.Minute || left < 50*time.Second {
+		relative.GetDeadline() != nil {
 		t.Errorf("spec %v, %v", relative, err)
 	}
 	if size := specBytes(s); size < proto.Size(s) {
@@ -782,7 +781,7 @@ func TestGeneratedIdempotencyKeysAreMarked(t *testing.T) {
 			if _, err := client.Submit(t.Context(), job); err != nil {
 				t.Fatal(err)
 			}
-			if _, err := client.SubmitBatch(t.Context(), []Job{job}); err != nil {
+			if _, err := client.SubmitAll(t.Context(), []Job{job}); err != nil {
 				t.Fatal(err)
 			}
 			if !slices.Equal(marked, []bool{c.marked, c.marked}) {
@@ -819,7 +818,6 @@ func TestRetriesEndBeforeTheKeyExpires(t *testing.T) {
 	})
 }
 
-// Older servers reject unknown fields in JSON, but skip them in protobuf.
 func TestSpeaksProtobuf(t *testing.T) {
 	var types []string
 	url := serve(t, newFakeServer(), func(next http.Handler) http.Handler {

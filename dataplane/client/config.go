@@ -29,15 +29,6 @@ const (
 
 	BatchesInFlightDefault       = 1
 	TenantBatchesInFlightDefault = 256 // across all tenants; one HTTP/2 connection's streams
-
-	// AttemptsMaxDefault was the default limit on the attempts of a call.
-	//
-	// Deprecated: Calls are retried for [RetryForDefault], regardless of the number of attempts.
-	AttemptsMaxDefault = 10
-	// RetryDelayMaxDefault was the longest backoff.
-	//
-	// Deprecated: Use [RetryDelayCapDefault].
-	RetryDelayMaxDefault = 5 * time.Second
 )
 
 // Config configures a [Client]. Only Addr is required; a zero value selects a field's default.

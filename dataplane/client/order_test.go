@@ -51,7 +51,7 @@ func TestCallsOfASequenceAreSerialized(t *testing.T) {
 			func() { _, _ = c.Submit(t.Context(), job("1", "a")) },
 			func() { _, _ = c.Submit(short, job("gave up", "a")) },
 			func() {
-				_, _ = c.SubmitBatch(t.Context(),
+				_, _ = c.SubmitAll(t.Context(),
 					[]Job{job("2", "a"), job("3", "b"), job("4", "a")})
 			},
 			func() { _, _ = c.Submit(t.Context(), job("5", "b")) },
@@ -91,26 +91,16 @@ func TestAbandonedRequestStillHoldsItsSequence(t *testing.T) {
 	})
 }
 
-func TestLaterRequestsLeaveOutFailedSequences(t *testing.T) {
+func TestSubmitAllWithOneAttemptReturnsRejectionsAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newFakeServer()
-		s.judge = limitedOnce(fmt.Sprint(batchJobsMax - 2))
-		jobs := make([]Job, batchJobsMax+2)
-		for i := range jobs {
-			jobs[i] = Job{
-				Operation: "op", IdempotencyKey: fmt.Sprint(i), Sequence: fmt.Sprint(i % 2),
-			}
-		}
-		results, err := direct(t, s, Config{}).SubmitBatch(t.Context(), jobs)
-		if err != nil {
-			t.Fatal(err)
-		}
-		behind, other := results[batchJobsMax].Err, results[batchJobsMax+1].Err
-		if !errors.Is(behind, ErrAborted) || AsError(behind).RetryAfter != 3*time.Second ||
-			other != nil ||
-			len(s.jobs) != batchJobsMax {
-			t.Errorf("%d jobs were accepted, and the last two got %v and %v",
-				len(s.jobs), behind, other)
+		s, began := newFakeServer(), time.Now()
+		s.judge = limitedOnce("1")
+		c := direct(t, s, Config{AttemptsMax: 1})
+
+		results, err := c.SubmitAll(t.Context(), keyedJobs(3))
+		if !errors.Is(err, ErrLimited) || AsError(results[1].Err).RetryAfter != 3*time.Second ||
+			len(s.jobs) != 2 || time.Since(began) > 0 {
+			t.Errorf("after %v, the results are %+v: %v", time.Since(began), results, err)
 		}
 	})
 }

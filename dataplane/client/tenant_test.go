@@ -66,7 +66,7 @@ func TestForTenantRejects(t *testing.T) {
 	for _, id := range []string{"", " acme", "a\nb", "gr\xf6\xdfe"} {
 		as := c.ForTenant(id)
 		_, submitted := as.Submit(t.Context(), Job{Operation: "op"})
-		_, batch := as.SubmitBatch(t.Context(), []Job{{Operation: "op"}})
+		_, batch := as.SubmitAll(t.Context(), []Job{{Operation: "op"}})
 		_, _, cancelled := as.Cancel(t.Context(), "job_1")
 		for _, err := range []error{submitted, batch, cancelled} {
 			if e := AsError(err); !errors.Is(err, ErrInvalid) || e.Field != "tenant" || e.Unknown {

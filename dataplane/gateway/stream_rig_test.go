@@ -164,7 +164,7 @@ func (r *streamRig) submit(c *client.Client, tenant, key string) (string, error)
 	if tenant != "" {
 		c = c.ForTenant(tenant)
 	}
-	got, err := c.SubmitBatch(r.t.Context(), []client.Job{{Operation: "op", IdempotencyKey: key}})
+	got, err := c.SubmitAll(r.t.Context(), []client.Job{{Operation: "op", IdempotencyKey: key}})
 	return got[0].ID, err
 }
 

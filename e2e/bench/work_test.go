@@ -45,14 +45,8 @@ func (s *server) fill(tb testing.TB, jobs int) {
 	for i := range waiting {
 		waiting[i] = job()
 	}
-	results, err := c.SubmitBatch(tb.Context(), waiting)
-	if err != nil {
+	if _, err := c.SubmitAll(tb.Context(), waiting); err != nil {
 		tb.Fatal(err)
-	}
-	for _, r := range results {
-		if r.Err != nil {
-			tb.Fatal(r.Err)
-		}
 	}
 }
 

@@ -34,7 +34,7 @@ func newAbandonFixture(t *testing.T) *restoreFixture {
 		jobs[i] = client.Job{Operation: operation, Class: cell.Classes()[i%2], Delay: time.Hour}
 	}
 	for _, tenant := range []string{"acme", "globex"} {
-		if _, err := c.Client(tenant).SubmitBatch(t.Context(), jobs); err != nil {
+		if _, err := c.Client(tenant).SubmitAll(t.Context(), jobs); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -77,7 +77,7 @@ func fillBacklog(b *testing.B, c *client.Client, n int) {
 					Payload: client.Bytes("application/json", []byte(payload)),
 				}
 			}
-			_, err := c.SubmitBatch(b.Context(), jobs)
+			_, err := c.SubmitAll(b.Context(), jobs)
 			return err
 		})
 	}

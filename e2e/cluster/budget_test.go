@@ -45,9 +45,7 @@ func (p *budgetCluster) submitBacklog(tenant string, n int) {
 	sender := p.Client(tenant)
 	jobs := slices.Repeat([]client.Job{{Operation: "sms", Class: cell.ClassBatch}}, n)
 	for some := range slices.Chunk(jobs, 500) {
-		results, err := sender.SubmitBatch(p.tb.Context(), some)
-		if err != nil ||
-			slices.ContainsFunc(results, func(r client.BatchResult) bool { return r.Err != nil }) {
+		if _, err := sender.SubmitAll(p.tb.Context(), some); err != nil {
 			p.tb.Fatalf("not all backlog jobs were accepted: %v", err)
 		}
 	}

@@ -31,7 +31,7 @@ func measureDistantWorker(b *testing.B, env ...string) {
 	})
 	for range 2 {
 		jobs := slices.Repeat([]client.Job{{Operation: "sleep"}}, 500)
-		if _, err := c.Client("acme").SubmitBatch(b.Context(), jobs); err != nil {
+		if _, err := c.Client("acme").SubmitAll(b.Context(), jobs); err != nil {
 			b.Fatal(err)
 		}
 	}

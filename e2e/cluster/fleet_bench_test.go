@@ -94,7 +94,7 @@ func (f *fleetBench) measure(costs fleetCosts, pin bool) {
 	for tenant := range f.placed {
 		c := f.cluster.Client(tenant)
 		for range batches {
-			if _, err := c.SubmitBatch(f.Context(), batch); err != nil {
+			if _, err := c.SubmitAll(f.Context(), batch); err != nil {
 				f.Fatal(err)
 			}
 		}

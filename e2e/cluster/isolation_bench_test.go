@@ -189,7 +189,7 @@ func (s *fleetScene) submitRuns(group, tenant string, job client.Job, runs ...fl
 	}
 	s.mu.Unlock()
 	for chunk := range slices.Chunk(jobs, 200) {
-		_, err := s.clients[tenant].SubmitBatch(s.ctx, chunk)
+		_, err := s.clients[tenant].SubmitAll(s.ctx, chunk)
 		s.check(err)
 	}
 }

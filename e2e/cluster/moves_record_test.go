@@ -50,7 +50,7 @@ func testMoveLeavesTheRecordTrue(t *testing.T, class cell.Class) {
 	conn, began := p.Conn("admin"), time.Now()
 	incidents := rpc.NewIncidentServiceClient(conn.HTTP, conn.URL, conn.Options...)
 	jobs := slices.Repeat([]client.Job{{Operation: "echo", Class: class, Payload: client.JSON(1)}}, sceneJobs)
-	if _, err := p.Client("acme").SubmitBatch(t.Context(), jobs); err != nil {
+	if _, err := p.Client("acme").SubmitAll(t.Context(), jobs); err != nil {
 		t.Fatal(err)
 	}
 	p.run("migrate", "start", "acme", "--to-cell", dedicated, "--canary-time", "5s")

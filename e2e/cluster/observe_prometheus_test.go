@@ -189,7 +189,7 @@ func serveOperation(t *testing.T, c *harness.Cluster, operation string) {
 func runJobs(t *testing.T, c *client.Client, rounds int) {
 	t.Helper()
 	for range rounds {
-		results, err := c.SubmitBatch(t.Context(),
+		results, err := c.SubmitAll(t.Context(),
 			slices.Repeat([]client.Job{{Operation: "quick"}}, 50))
 		noError(t, err)
 		_, err = c.Wait(t.Context(), results[len(results)-1].ID)

@@ -213,7 +213,7 @@ func (p *population) startWorker(slots int) {
 
 func (p *population) submit(tenant, operation string, jobs int) {
 	p.t.Helper()
-	if _, err := p.Client(tenant).SubmitBatch(p.t.Context(), sameJobs(operation, jobs)); err != nil {
+	if _, err := p.Client(tenant).SubmitAll(p.t.Context(), sameJobs(operation, jobs)); err != nil {
 		p.t.Fatal(err)
 	}
 }
@@ -235,7 +235,7 @@ func (p *population) repeat(tenant string, jobs []client.Job, every time.Duratio
 	var running sync.WaitGroup
 	running.Go(func() {
 		for next := time.Now(); client.Pause(ctx, time.Until(next)) == nil; next = next.Add(every) {
-			_, err := submitter.SubmitBatch(ctx, jobs)
+			_, err := submitter.SubmitAll(ctx, jobs)
 			if err != nil && ctx.Err() == nil {
 				p.t.Errorf("%s cannot submit: %v", tenant, err)
 			}

@@ -79,7 +79,7 @@ func newRestoreFixture(t *testing.T) *restoreFixture {
 		jobs[i] = backupJob(i)
 	}
 	for _, tenant := range []string{"acme", "globex"} {
-		if _, err := c.Client(tenant).SubmitBatch(t.Context(), jobs); err != nil {
+		if _, err := c.Client(tenant).SubmitAll(t.Context(), jobs); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -245,7 +245,7 @@ func testBulkFollowsItsTenant(t *testing.T) {
 	for i := range jobs {
 		jobs[i] = client.Job{Operation: operation, Class: cell.Classes()[i%2], Delay: time.Hour}
 	}
-	if _, err := whale.SubmitBatch(t.Context(), jobs); err != nil {
+	if _, err := whale.SubmitAll(t.Context(), jobs); err != nil {
 		t.Fatal(err)
 	}
 	b, err := whale.StartBulk(t.Context(), client.Bulk{

@@ -149,7 +149,7 @@ func (r *sequenceRun) submit(ctx context.Context, part int, moved <-chan struct{
 	var pending []client.Job
 	flush := func() {
 		for len(pending) > 0 && ctx.Err() == nil {
-			results, _ := app.SubmitBatch(ctx, pending)
+			results, _ := app.SubmitAll(ctx, pending)
 			var failed []client.Job
 			for i, result := range results {
 				if result.Err != nil {

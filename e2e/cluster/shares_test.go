@@ -97,7 +97,7 @@ func (c *contest) addRunning(tenant string, jobs int) {
 func (c *contest) flood(tenant string, class cell.Class, runTime time.Duration) {
 	c.t.Helper()
 	job := client.Job{Operation: "sleep", Class: class, Payload: client.JSON(runTime)}
-	_, err := c.Client(tenant).SubmitBatch(c.t.Context(), slices.Repeat([]client.Job{job}, 800))
+	_, err := c.Client(tenant).SubmitAll(c.t.Context(), slices.Repeat([]client.Job{job}, 800))
 	noError(c.t, err)
 }
 

@@ -32,7 +32,7 @@ func TestFleetOfBothReleasesRunsEveryJob(t *testing.T) {
 		defer cancel()
 		for tenant := range placed {
 			app := c.Client(tenant)
-			results, err := app.SubmitBatch(ctx, slices.Repeat([]client.Job{{Operation: "echo"}}, 100))
+			results, err := app.SubmitAll(ctx, slices.Repeat([]client.Job{{Operation: "echo"}}, 100))
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -50,7 +50,7 @@ func startMailer(t *testing.T, c *harness.Cluster, h worker.HandlerFunc) (stop f
 }
 
 func submitRepeated(t *testing.T, c *client.Client, job client.Job, n int) (ids []string) {
-	results, err := c.SubmitBatch(t.Context(), slices.Repeat([]client.Job{job}, n))
+	results, err := c.SubmitAll(t.Context(), slices.Repeat([]client.Job{job}, n))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -228,15 +228,12 @@ func (l *load) submitByBatch(ctx context.Context, entries []*entry) ([]string, e
 	for i, e := range entries {
 		jobs[i] = e.job()
 	}
-	results, err := l.clients[entries[0].tenant].SubmitBatch(ctx, jobs)
+	results, err := l.clients[entries[0].tenant].SubmitAll(ctx, jobs)
 	if err != nil {
 		return nil, err
 	}
 	ids := make([]string, len(entries))
 	for i, r := range results {
-		if r.Err != nil {
-			return nil, r.Err
-		}
 		ids[i] = r.ID
 	}
 	return ids, nil

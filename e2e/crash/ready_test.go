@@ -32,15 +32,12 @@ func preload(t *testing.T, server *harness.Server, tenant string, n int) []strin
 						}),
 					}
 				}
-				results, err := c.SubmitBatch(t.Context(), jobs)
+				results, err := c.SubmitAll(t.Context(), jobs)
 				if err != nil {
 					t.Errorf("preloading: %v", err)
 					continue
 				}
 				for i, r := range results {
-					if r.Err != nil {
-						t.Errorf("preloading: %v", r.Err)
-					}
 					ids[from+i] = r.ID
 				}
 			}

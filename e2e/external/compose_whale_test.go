@@ -65,7 +65,7 @@ func (c *cluster) flood(tenant string, jobs int) {
 	}
 	defer cl.Close()
 	for chunk := range slices.Chunk(slices.Repeat([]client.Job{{Operation: "echo"}}, jobs), 500) {
-		if _, err := cl.SubmitBatch(c.ctx, chunk); err != nil {
+		if _, err := cl.SubmitAll(c.ctx, chunk); err != nil {
 			c.t.Fatal(err)
 		}
 	}

@@ -151,12 +151,7 @@ func (f *fairlead) submit(ctx context.Context, from sender, payloads ...[]byte) 
 		_, err := c.Submit(ctx, jobs[0])
 		return err
 	}
-	answers, err := c.SubmitBatch(ctx, jobs)
-	for _, a := range answers {
-		if a.Err != nil {
-			return a.Err
-		}
-	}
+	_, err := c.SubmitAll(ctx, jobs)
 	return err
 }
 

@@ -58,7 +58,7 @@ func waitingJobGoesBack(r *rig, operation string, slots int) {
 		r.reaches(r.submitDirectly(short), "succeeded")
 	}
 
-	jobs, err := r.witness.SubmitBatch(r.Context(), []client.Job{long.native(), short.native()})
+	jobs, err := r.witness.SubmitAll(r.Context(), []client.Job{long.native(), short.native()})
 	must(r, err)
 	ids := []string{jobs[0].ID, jobs[1].ID}
 	w.await(ids[0], "started")
@@ -124,7 +124,7 @@ func instantBacklogThatHangsLeavesASlot(r *rig) {
 	otherTenantRuns()
 
 	harness.Eventually(r, patience, "a job is prefetched with a limit", func() bool {
-		_, err := r.witness.SubmitBatch(r.Context(), slices.Repeat([]client.Job{instant.native()}, 50))
+		_, err := r.witness.SubmitAll(r.Context(), slices.Repeat([]client.Job{instant.native()}, 50))
 		must(r, err)
 		return hanging.Load()
 	})
@@ -139,7 +139,7 @@ func instantBacklogThatHangsLeavesASlot(r *rig) {
 func otherTenantPassesAJobAtItsLimit(r *rig) {
 	held, open := r.gated("hold")
 	defer open()
-	_, err := r.witness.SubmitBatch(r.Context(), []client.Job{held.native(), held.native()})
+	_, err := r.witness.SubmitAll(r.Context(), []client.Job{held.native(), held.native()})
 	must(r, err)
 
 	other := r.server.Client("globex")

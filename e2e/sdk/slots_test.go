@@ -98,7 +98,7 @@ func (w *faultyWorker) breakHooks(operation string) {
 
 func (w *faultyWorker) check() {
 	r, other := w.r, w.r.server.Client("globex")
-	jobs, err := other.SubmitBatch(r.Context(), slices.Repeat([]client.Job{{Operation: "echo"}}, 8))
+	jobs, err := other.SubmitAll(r.Context(), slices.Repeat([]client.Job{{Operation: "echo"}}, 8))
 	must(r, err)
 	w.awaitProbe(r, "/-/health", http.StatusOK)
 	for _, submitted := range jobs {

@@ -32,7 +32,7 @@ func TestTenantIDs(t *testing.T) {
 
 	const common = "one many follow-up schedule option variable outbox "
 	for language, ways := range map[string]string{
-		"go":         common + "all",
+		"go":         common,
 		"python":     common + "async-one async-many async-outbox",
 		"django":     "on-commit outbox",
 		"typescript": common + "statement",
@@ -146,8 +146,7 @@ func submitInEveryWay(ctx context.Context, tenant string) error {
 
 	c := shared.ForTenant(tenant)
 	note(c.Submit(ctx, way("one")))
-	note(c.SubmitBatch(ctx, []client.Job{way("many")}))
-	note(c.SubmitAll(ctx, []client.Job{way("all")}))
+	note(c.SubmitAll(ctx, []client.Job{way("many")}))
 	note(c.CreateBatch(ctx, client.Batch{ID: "import"}))
 	note(c.CloseBatch(ctx, "import", client.Followers{Then: new(way("follow-up"))}))
 	note(c.DeclareSchedule(ctx, client.Schedule{ID: "yearly", Cron: "@yearly", Job: way("schedule")}))

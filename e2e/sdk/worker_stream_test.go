@@ -141,11 +141,8 @@ func (r *rig) fill(operation string, n int) {
 	for i := range jobs {
 		jobs[i].Operation = operation
 	}
-	results, err := r.witness.SubmitBatch(r.Context(), jobs)
+	_, err := r.witness.SubmitAll(r.Context(), jobs)
 	must(r, err)
-	for _, result := range results {
-		must(r, result.Err)
-	}
 }
 
 func (r *rig) countIn(operation string, state fairleadv1.JobState) int {
@@ -181,7 +178,7 @@ func TestWorkerStream(t *testing.T) {
 		"stream":       {streams: 1, streamed: true},
 		"own_key":      {cfg: client.Config{Token: own}, streams: 1, streamed: true},
 		"cut":          {hook: cutStream, streams: 4, streamed: true},
-		"older_server": {hook: refuseStream, streams: 1},
+		"refused":      {hook: refuseStream, streams: 1},
 		"buffered":     {hook: bufferStream, streams: 1},
 		"http1":        {cfg: client.Config{Protocol: client.ProtocolHTTP1}},
 		"switched_off": {cfg: client.Config{PlainCalls: true}},

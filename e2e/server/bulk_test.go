@@ -32,11 +32,8 @@ func fill(tb testing.TB, c *client.Client, n int) {
 		for i := range jobs {
 			jobs[i] = client.Job{Operation: "flood", Labels: map[string]string{"run": "7"}}
 		}
-		results, err := c.SubmitBatch(tb.Context(), jobs)
+		_, err := c.SubmitAll(tb.Context(), jobs)
 		must(tb, err)
-		for _, r := range results {
-			must(tb, r.Err)
-		}
 		left -= len(jobs)
 	}
 }

@@ -56,7 +56,7 @@ func TestRows(t *testing.T) {
 				work(ctx, t, s, &wg)
 			}
 			var taken, refused atomic.Int64
-			flood := s.Client("flood")
+			flood := hastyClient(t, s, "flood")
 			for range 4 {
 				wg.Go(func() {
 					jobs := make([]client.Job, min(500, 1<<20/(c.payload+1)))
@@ -70,7 +70,7 @@ func TestRows(t *testing.T) {
 						}
 					}
 					for ctx.Err() == nil && taken.Load() < c.jobs {
-						results, _ := flood.SubmitBatch(ctx, jobs)
+						results, _ := flood.SubmitAll(ctx, jobs)
 						for _, r := range results {
 							if r.Err == nil {
 								taken.Add(1)

@@ -78,10 +78,9 @@ func TestLessMemory(t *testing.T) {
 	job := client.Job{
 		Operation: "op", Payload: client.Bytes("application/octet-stream", make([]byte, 4<<10)),
 	}
-	results, err := s.Client("quiet").SubmitBatch(t.Context(), []client.Job{job})
-	e := (*client.Error)(nil)
-	if err != nil || !errors.As(results[0].Err, &e) || e.Scope != string(cell.ScopeCell) {
-		t.Fatalf("an overfull cell returned %v, %v", results, err)
+	_, err := hastyClient(t, s, "quiet").Submit(t.Context(), job)
+	if e := client.AsError(err); e == nil || e.Scope != string(cell.ScopeCell) {
+		t.Fatalf("an overfull cell returned %v", err)
 	}
 
 	ctx, stop := context.WithCancel(t.Context())
@@ -100,7 +99,7 @@ func TestLessMemory(t *testing.T) {
 // fillCell submits one tenant's jobs until they are rejected, and returns how many were accepted.
 func fillCell(t *testing.T, s *harness.Server, payload []byte, batch int) int {
 	t.Helper()
-	c := s.Client("flood")
+	c := hastyClient(t, s, "flood")
 	jobs := make([]client.Job, batch)
 	for i := range jobs {
 		jobs[i] = client.Job{Operation: "op", Class: cell.ClassBatch}
@@ -109,10 +108,7 @@ func fillCell(t *testing.T, s *harness.Server, payload []byte, batch int) int {
 		}
 	}
 	for taken := 0; ; {
-		results, err := c.SubmitBatch(t.Context(), jobs)
-		if err != nil {
-			t.Fatalf("after %d jobs: %v", taken, err)
-		}
+		results, _ := c.SubmitAll(t.Context(), jobs) // each result has the error too
 		for _, r := range results {
 			if r.Err == nil {
 				taken++
@@ -139,15 +135,20 @@ func serves(t *testing.T, s *harness.Server) {
 			Operation: "op", Payload: client.Bytes("application/octet-stream", make([]byte, 4<<10)),
 		}
 	}
-	results, err := s.Client("quiet").SubmitBatch(t.Context(), jobs)
-	if err != nil {
-		t.Fatal(err)
+	if _, err := hastyClient(t, s, "quiet").SubmitAll(t.Context(), jobs); err != nil {
+		t.Fatalf("another tenant was rejected: %v", err)
 	}
-	for _, r := range results {
-		if r.Err != nil {
-			t.Fatalf("another tenant was rejected: %v", r.Err)
-		}
-	}
+}
+
+// hastyClient returns a client that reports a rejection instead of waiting at the limit.
+func hastyClient(t *testing.T, s *harness.Server, key string) *client.Client {
+	t.Helper()
+	cfg := s.ClientConfig(key)
+	cfg.AttemptsMax, cfg.AttemptTimeout = 1, client.RetryForDefault
+	c, err := client.New(cfg)
+	must(t, err)
+	t.Cleanup(c.Close)
+	return c
 }
 
 // peak returns the process's peak memory.

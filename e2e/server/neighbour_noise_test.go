@@ -222,24 +222,19 @@ func (t *tenant) submit(ctx context.Context, jobs int, operation string) error {
 
 func (t *tenant) submitBatch(
 	ctx context.Context, n int, operation, payload string,
-) (taken int, first error) {
+) (taken int, err error) {
 	jobs := make([]client.Job, n)
 	for i := range jobs {
 		jobs[i] = client.Job{Operation: operation, Payload: client.JSON(json.RawMessage(payload))}
 	}
-	results, err := t.client.SubmitBatch(ctx, jobs)
-	if err != nil {
-		return 0, err
-	}
+	results, err := t.client.SubmitAll(ctx, jobs)
 	for _, r := range results {
 		if r.Err == nil {
 			taken++
-		} else if first == nil {
-			first = r.Err
 		}
 	}
 	t.taken.Add(int64(taken))
-	return taken, first
+	return taken, err
 }
 
 // flood submits jobs that no worker runs, as fast as possible.

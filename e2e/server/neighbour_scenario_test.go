@@ -159,15 +159,8 @@ func (s *deployment) flood(n int) {
 	for i := range jobs {
 		jobs[i] = client.Job{Operation: operation, Payload: client.JSON(i)}
 	}
-	results, err := s.clients[noisy].SubmitBatch(s.tb.Context(), jobs)
-	if err != nil {
+	if _, err := s.clients[noisy].SubmitAll(s.tb.Context(), jobs); err != nil {
 		s.tb.Errorf("flooding: %v", err)
-	}
-	for _, r := range results {
-		if r.Err != nil {
-			s.tb.Errorf("flooding: %v", r.Err)
-			return
-		}
 	}
 }
 

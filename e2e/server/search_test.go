@@ -104,7 +104,7 @@ func fillForSearch(b *testing.B, s *harness.Server, tenants []string, jobs int) 
 							batch[i].Operation = "fails"
 						}
 					}
-					results, err := c.SubmitBatch(b.Context(), batch)
+					results, err := c.SubmitAll(b.Context(), batch)
 					if err != nil || results[len(results)-1].Err != nil {
 						b.Error(err, results[max(0, len(results)-1):])
 						return

@@ -29,7 +29,8 @@ const (
 // user, it knows the exact response to each request.
 type errand struct {
 	*run
-	*client.Client // acts for tenant
+	*client.Client                // acts for tenant
+	hasty          *client.Client // the same without retries, for submitAtOnce
 
 	ctx    context.Context //nolint:containedctx // it is the errand's lifetime, as in testing.T
 	tenant string
@@ -52,7 +53,8 @@ func (r *run) perform(ctx context.Context, s script, it *itinerary) {
 	ctx, stop := context.WithCancel(ctx)
 	e := &errand{
 		run: r, Client: r.clients[keyPlatform].ForTenant(s.tenant), ctx: ctx, tenant: s.tenant,
-		name: s.name, promise: s.promise, itinerary: it, roster: &roster{jobs: map[string]*job{}},
+		hasty: r.hasty[keyPlatform].ForTenant(s.tenant),
+		name:  s.name, promise: s.promise, itinerary: it, roster: &roster{jobs: map[string]*job{}},
 	}
 	defer e.roster.workers.Wait()
 	defer it.leave()
@@ -139,7 +141,7 @@ func (e *errand) within(limit time.Duration, what string, holds func() bool) {
 func (e *errand) neighbor(name string) *errand {
 	other := *e
 	other.tenant = e.name + "-" + name
-	other.Client = e.ForTenant(other.tenant)
+	other.Client, other.hasty = e.ForTenant(other.tenant), e.hasty.ForTenant(other.tenant)
 	e.must(e.enroll(e.ctx, other.tenant))
 	return &other
 }
@@ -148,14 +150,16 @@ func (e *errand) neighbor(name string) *errand {
 func (e *errand) with(key *pb.CreateKeyRequest) (_ *errand, created *pb.CreateKeyResponse) {
 	created = got(ask(e.ctx, e.api.keys.CreateKey, key)).or(e)
 	c := got(client.New(e.config(client.Token(created.GetSecret())))).or(e)
+	hasty := got(e.newHastyClient(client.Token(created.GetSecret()))).or(e)
 	e.roster.workers.Go(func() {
 		<-e.ctx.Done()
 		c.Close()
+		hasty.Close()
 	})
 	e.sleep(pollEvery)
 
 	other := *e
-	other.Client = c.ForTenant(e.tenant)
+	other.Client, other.hasty = c.ForTenant(e.tenant), hasty.ForTenant(e.tenant)
 	return &other, created
 }
 

@@ -97,7 +97,7 @@ func (e *errand) submit(spec client.Job, deeds ...deed) *job {
 // try submits a job, and does not wait at a limit.
 func (e *errand) try(spec client.Job, deeds ...deed) response[client.Submitted] {
 	j := e.draft(spec, deeds...)
-	results, _ := e.SubmitBatch(e.ctx, []client.Job{j.spec}) // the result has the error too
+	results := submitAtOnce(e.ctx, e.hasty, []client.Job{j.spec})
 	return got(results[0].Submitted, results[0].Err)
 }
 
@@ -108,7 +108,7 @@ func (e *errand) submitMany(n int, spec client.Job, deeds ...deed) []*job {
 		jobs[i] = e.draft(spec, deeds...)
 		specs[i] = jobs[i].spec
 	}
-	for i, result := range got(e.SubmitBatch(e.ctx, specs)).or(e) {
+	for i, result := range got(e.SubmitAll(e.ctx, specs)).or(e) {
 		jobs[i].Submitted = got(result.Submitted, result.Err).or(e)
 	}
 	return jobs

@@ -88,7 +88,7 @@ func restrictTenants(e *errand) {
 	e.admits(2, large)
 
 	// A job that fits must not pass an earlier one of its sequence that was rejected.
-	results, _ := e.SubmitBatch(e.ctx,
+	results := submitAtOnce(e.ctx, e.hasty,
 		[]client.Job{e.draft(large).spec, e.draft(client.Job{Sequence: "s"}).spec})
 	e.expect(results[1].Err != nil, "a job passed a rejected one of its sequence")
 

@@ -186,7 +186,7 @@ func useBothClasses(e *errand) {
 		fresh, specs = append(fresh, j), append(specs, j.spec)
 	}
 	var ids []string
-	for i, result := range got(e.SubmitBatch(e.ctx, specs)).or(e) {
+	for i, result := range got(e.SubmitAll(e.ctx, specs)).or(e) {
 		fresh[i].Submitted = got(result.Submitted, result.Err).or(e)
 		ids = append(ids, result.ID)
 		equal(e, "the job at its place", fresh[i].get().GetIdempotencyKey(), specs[i].IdempotencyKey)

@@ -32,6 +32,7 @@ type run struct {
 	orders  map[string]*order
 	tenants map[string]*tenant
 	clients map[string]*client.Client // by tenant
+	hasty   map[string]*client.Client // the same without retries, for submitAtOnce
 	keys    map[string]client.Token   // by purpose
 	cues    map[cue]chan struct{}
 	hookURL string
@@ -49,7 +50,7 @@ func newRun(p *Plan, c Cluster) *run {
 	return &run{
 		plan: p, cluster: c, orders: map[string]*order{}, tenants: map[string]*tenant{},
 		clients: map[string]*client.Client{}, keys: map[string]client.Token{},
-		cues: map[cue]chan struct{}{},
+		hasty: map[string]*client.Client{}, cues: map[cue]chan struct{}{},
 	}
 }
 

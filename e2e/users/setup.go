@@ -159,6 +159,7 @@ func (r *run) createTenant(ctx context.Context, t *tenant) error {
 
 	if !t.ownKey {
 		r.clients[t.Name] = r.clients[keyPlatform].ForTenant(t.Name)
+		r.hasty[t.Name] = r.hasty[keyPlatform].ForTenant(t.Name)
 		return nil
 	}
 	return r.createKey(ctx, t.Name, t.Name, pb.Scope_SCOPE_SUBMIT, pb.Scope_SCOPE_READ)
@@ -172,8 +173,18 @@ func (r *run) createKey(ctx context.Context, name, tenant string, scopes ...pb.S
 		return fmt.Errorf("creating the API key %s: %w", name, err)
 	}
 	r.keys[name] = client.Token(created.GetSecret())
-	r.clients[name], err = client.New(r.config(r.keys[name]))
+	if r.clients[name], err = client.New(r.config(r.keys[name])); err != nil {
+		return err
+	}
+	r.hasty[name], err = r.newHastyClient(r.keys[name])
 	return err
+}
+
+// newHastyClient returns a client that makes one attempt of each call.
+func (r *run) newHastyClient(key client.Token) (*client.Client, error) {
+	cfg := r.config(key)
+	cfg.AttemptsMax, cfg.RetryFor = 1, client.RetryForDefault
+	return client.New(cfg)
 }
 
 func (r *run) config(key client.Token) client.Config {
@@ -184,6 +195,9 @@ func (r *run) config(key client.Token) client.Config {
 
 func (r *run) close() {
 	for _, c := range r.clients {
+		c.Close()
+	}
+	for _, c := range r.hasty {
 		c.Close()
 	}
 	if r.api.conn != nil {

@@ -2,6 +2,8 @@ package users
 
 import (
 	"context"
+	"errors"
+	"slices"
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
@@ -70,12 +72,15 @@ func (r *run) submit(
 ) []client.BatchResult {
 	c, begin := r.clients[t.Name], r.Now()
 	var results []client.BatchResult
-	if len(jobs) == 1 && t.BacklogMax+t.SubmitRate == 0 {
-		// Submit would wait at a limit, and the application would fall behind its plan.
+	switch {
+	case t.BacklogMax+t.SubmitRate > 0:
+		// If it waited at a limit, the application would fall behind its plan.
+		results = submitAtOnce(ctx, r.hasty[t.Name], jobs)
+	case len(jobs) == 1:
 		submitted, err := c.Submit(ctx, jobs[0])
 		results = []client.BatchResult{{Submitted: submitted, Err: err}}
-	} else {
-		results, _ = c.SubmitBatch(ctx, jobs) // each result has the error too
+	default:
+		results, _ = c.SubmitAll(ctx, jobs) // each result has the error too
 	}
 
 	when := ledger.Span{Begin: begin, End: r.Now()}
@@ -92,6 +97,29 @@ func (r *run) submit(
 		}
 	}
 	return results
+}
+
+// submitAtOnce waits out an outage, but not a limit. The client must make only one attempt.
+func submitAtOnce(ctx context.Context, c *client.Client, jobs []client.Job) []client.BatchResult {
+	jobs, mayExist := slices.Clone(jobs), make([]bool, len(jobs))
+	for began := time.Now(); ; {
+		results, _ := c.SubmitAll(ctx, jobs) // each result has the error too
+
+		outage := true
+		for i, result := range results {
+			e := client.AsError(result.Err)
+			outage = outage && e != nil && client.Transient(e) && !errors.Is(e, client.ErrLimited)
+			if e != nil {
+				mayExist[i] = mayExist[i] || e.Unknown
+				e.Unknown = mayExist[i]
+			}
+			jobs[i].IdempotencyKey = result.IdempotencyKey
+		}
+
+		if !outage || time.Since(began) > client.RetryForDefault || !sleep(ctx, pollEvery/4) {
+			return results
+		}
+	}
 }
 
 // job returns the job of an order. It returns false if the job's dependency was not accepted.

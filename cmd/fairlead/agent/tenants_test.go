@@ -29,7 +29,7 @@ func TestTenantsByTheirIDs(t *testing.T) {
 	for _, id := range ids {
 		for i := range 10 { // the first calls are concurrent
 			wg.Go(func() {
-				got, err := app.ForTenant(id).SubmitBatch(t.Context(),
+				got, err := app.ForTenant(id).SubmitAll(t.Context(),
 					[]client.Job{{Operation: "op", IdempotencyKey: "k"}})
 				if err != nil || got[0].Err != nil {
 					t.Errorf("%s, call %d: %v, %v", id, i, err, got)
@@ -42,7 +42,7 @@ func TestTenantsByTheirIDs(t *testing.T) {
 		}
 	}
 	wg.Wait()
-	_, err := app.ForTenant("one too many").SubmitBatch(t.Context(),
+	_, err := app.ForTenant("one too many").SubmitAll(t.Context(),
 		[]client.Job{{Operation: "op"}})
 	e := client.AsError(err)
 	if !errors.Is(err, client.ErrLimited) || e.Limit != "first_use_tenants_max" {

@@ -74,7 +74,7 @@ func (a *clusterApp) flood(ctx context.Context, class cell.Class, jobs int) {
 	for i := range batch {
 		batch[i] = jobOf(first+i, class)
 	}
-	_ = a.ledger.SubmitBatch(ctx, a.client, first, batch) // the ledger counts the errors
+	_ = a.ledger.SubmitAll(ctx, a.client, first, batch) // the ledger counts the errors
 }
 
 // keepFlooding maintains a backlog in both classes until pace is done.

@@ -105,7 +105,7 @@ func (a *application) submit(ctx context.Context, jobs []job) error {
 	for i, j := range jobs {
 		specs[i] = j.submission()
 	}
-	if err := a.ledger.SubmitBatch(ctx, a.client, jobs[0].order.N, specs); err != nil {
+	if err := a.ledger.SubmitAll(ctx, a.client, jobs[0].order.N, specs); err != nil {
 		return fmt.Errorf("submitting jobs: %w", err)
 	}
 	return nil

@@ -3,7 +3,6 @@
 package traffic
 
 import (
-	"cmp"
 	"context"
 	"sync"
 	"time"
@@ -70,9 +69,9 @@ func (l *Ledger) Submit(ctx context.Context, c *client.Client, n int, spec clien
 	l.Update(n, func(j *Job) { j.Answered, j.ID, j.Err = time.Now(), result.ID, err })
 }
 
-// SubmitBatch submits jobs with consecutive numbers in one call, and records the results. It
-// returns the call's error, or else the first job's error.
-func (l *Ledger) SubmitBatch(
+// SubmitAll submits jobs with consecutive numbers in one call, and records the results. It
+// returns an error unless every job was accepted.
+func (l *Ledger) SubmitAll(
 	ctx context.Context, c *client.Client, first int, specs []client.Job,
 ) error {
 	began := time.Now()
@@ -80,14 +79,13 @@ func (l *Ledger) SubmitBatch(
 		l.Update(first+i, func(j *Job) { j.Submitted = began })
 	}
 
-	results, err := c.SubmitBatch(ctx, specs)
+	results, err := c.SubmitAll(ctx, specs)
 	for i := range specs {
 		id, rejection := "", err
 		if i < len(results) {
 			id, rejection = results[i].ID, results[i].Err
 		}
 		l.Update(first+i, func(j *Job) { j.Answered, j.ID, j.Err = time.Now(), id, rejection })
-		err = cmp.Or(err, rejection)
 	}
 	return err
 }

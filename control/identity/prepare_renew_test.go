@@ -24,7 +24,7 @@ func TestPrepareRenewsOldCertificates(t *testing.T) {
 			t.Fatal(err)
 		}
 		store, err := Load(filepath.Join(cfg.Dir, "g"))
-		if renewed := err == nil && store.Covers("a.example"); renewed == cfg.DryRun {
+		if renewed := err == nil && covers(store, "a.example"); renewed == cfg.DryRun {
 			t.Errorf("dry run %v: renewed is %v: %v", cfg.DryRun, renewed, err)
 		}
 	}

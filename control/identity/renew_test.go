@@ -67,8 +67,8 @@ func TestRenewalOutlivesTheProvisionedCertificate(t *testing.T) {
 	r.must(WritePublic(filepath.Join(r.dir, "gateway", CertFile), provisioned)) // as if read-only
 	r.must(gateway.Reload())
 	for _, s := range []*Store{gateway, r.open("gateway")} {
-		if s.Expires().Sub(r.now) != 2*time.Minute || !s.Covers("a.example") ||
-			!s.Covers("10.0.0.7") {
+		if s.Expires().Sub(r.now) != 2*time.Minute || !covers(s, "a.example") ||
+			!covers(s, "10.0.0.7") {
 			t.Errorf("the certificate expires at %v, or lost its hosts", s.Expires())
 		}
 	}
@@ -121,3 +121,6 @@ func TestStandbyKeepsItsRoleUntilItsStateIsLost(t *testing.T) {
 		t.Errorf("the emptied standby is %v", s.Identity())
 	}
 }
+
+// covers reports whether clients accept a store's certificate for a host.
+func covers(s *Store, host string) bool { return s.current.Load().leaf.VerifyHostname(host) == nil }

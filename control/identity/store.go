@@ -68,11 +68,6 @@ func (s *Store) Identity() Identity { return s.current.Load().id }
 // Expires returns when the agent's certificate expires.
 func (s *Store) Expires() time.Time { return s.current.Load().leaf.NotAfter }
 
-// Covers reports whether clients accept the certificate for a host.
-func (s *Store) Covers(host string) bool {
-	return s.current.Load().leaf.VerifyHostname(host) == nil
-}
-
 // GossipKeys returns the gossip encryption keys, primary first, or none if the file is absent.
 func (s *Store) GossipKeys() [][]byte { return s.current.Load().gossip }
 

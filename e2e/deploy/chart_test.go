@@ -196,14 +196,7 @@ func TestNoImmutableFieldChanges(t *testing.T) {
 	checkImmutable(t, current, chartObjects(t, `{image: {tag: next}, rolloutGuard: false,
   agents: {podLabels: {a: b}}, workerDefaults: {podLabels: {a: b}}}`))
 
-	released := releasedManifests(t, t.TempDir())
-	checkImmutable(t, released, current)
-	checkImmutable(t, released, manifests(t, t.TempDir(), agents))
-}
-
-func releasedManifests(t *testing.T, dir string) []meta.Object {
-	args := prepareArgs(dir, "kubernetes", agents+"--image="+releasedImage)
-	return decode(t, run(t, harness.Released(t), args...))
+	checkImmutable(t, releasedManifests(t, t.TempDir()), current)
 }
 
 func checkImmutable(t *testing.T, before, after []meta.Object) {

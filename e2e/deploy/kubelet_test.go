@@ -22,6 +22,7 @@ import (
 	"time"
 
 	apps "k8s.io/api/apps/v1"
+	batch "k8s.io/api/batch/v1"
 	core "k8s.io/api/core/v1"
 	meta "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -142,6 +143,21 @@ func (k *fakeKubelet) finish(pod string) (log string, ok bool) {
 	code, err := exec.CommandContext(ctx, "docker", "wait", k.containers[pod]).Output()
 	must(k.t, err)
 	return k.log(pod), string(code) == "0\n"
+}
+
+// complete waits for a job's pod, and replaces it after a failure as often as the job allows.
+func (k *fakeKubelet) complete(job *batch.Job) {
+	for failures := int32(0); ; failures++ {
+		log, ok := k.finish(job.Name)
+		if ok {
+			return
+		}
+		k.t.Logf("%s failed:\n%s", job.Name, log)
+		if failures == *job.Spec.BackoffLimit {
+			k.t.FailNow()
+		}
+		k.start(job.Name, job.Spec.Template)
+	}
 }
 
 func (k *fakeKubelet) log(pod string) string {

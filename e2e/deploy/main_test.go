@@ -13,6 +13,7 @@ import (
 
 	"github.com/fairlead/fairlead/cmd/fairlead/launch"
 	"github.com/fairlead/fairlead/e2e/harness"
+	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
 const patience = 3 * time.Minute
@@ -42,6 +43,13 @@ func need(t *testing.T, program string) {
 	t.Helper()
 	if _, err := exec.LookPath(program); err != nil {
 		t.Skipf("%s is not installed", program)
+	}
+}
+
+// needFull skips a scenario that is too long for .ci/run.
+func needFull(t *testing.T) {
+	if !testenv.Full() {
+		t.Skip("it is long: run make kubernetes")
 	}
 }
 

@@ -17,7 +17,6 @@ import (
 	"github.com/fairlead/fairlead/cell/lib/text/document"
 	"github.com/fairlead/fairlead/cmd/fairlead/agent/agentconfig"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
-	"github.com/fairlead/fairlead/cmd/fairlead/internal/deploy"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	"github.com/fairlead/fairlead/control/controlserver"
@@ -33,14 +32,13 @@ type prepareFlags struct {
 	agents             []identity.Request
 	lifetime           *cli.DurationValue
 	renew, dryRun      bool
-	kubernetes         deploy.Kubernetes
 }
 
 func clusterPrepareCommand(a *cli.App) *cobra.Command {
 	f := prepareFlags{lifetime: cli.NewDuration(identity.LifetimeDefault)}
 	cmd := a.Command(cli.Spec{
 		Use:   "prepare --dir DIR --agent " + agentForm,
-		Short: "Generate the keys, certificates and manifests of a cluster",
+		Short: "Generate the keys and certificates of a cluster",
 		Long: `Create a directory with the cluster's certificate authority, its id, the first
 admin API key and one subdirectory per agent. Pass an agent's subdirectory to "fairlead agent" as
 --tls-dir.
@@ -59,11 +57,7 @@ The targets subdirectory lists the agents for Prometheus (file_sd_configs). Star
 takes no agents.
 
 -o systemd adds unit files and a configuration file for each agent, and prints each agent's
-address. Agents with the same host get different ports, and divide that machine's memory.
-
--o kubernetes is deprecated in favor of the chart. It writes the cluster's manifests, including
-private keys, to kubernetes.yaml in the directory, and to standard output unless that is a
-terminal. Like -o systemd, it requires you to list every agent of the cluster.`,
+address. Agents with the same host get different ports, and divide that machine's memory.`,
 		Example: `  fairlead cluster prepare --dir ./cluster --agent control-1=control --agent cell-a-1=cell/cell-a --agent gateway-1=gateway@api.example.com
   fairlead cluster prepare --dir ./cluster --file agents.yaml
   fairlead cluster prepare --dir ./cluster -o helm
@@ -80,7 +74,7 @@ terminal. Like -o systemd, it requires you to list every agent of the cluster.`,
 	flags.Var(f.lifetime, "lifetime", "how long the agents' certificates are valid, at least 1m")
 	flags.BoolVar(&f.renew, "renew", false, "replace the agents' existing keys and certificates")
 	flags.BoolVar(&f.dryRun, "dry-run", false, "show what would be created without creating it")
-	addDeployFlags(cmd, &f.kubernetes)
+	cli.OutputFlag(flags, formatHelm, formatSystemd)
 	cli.Must(cmd.MarkFlagDirname("dir"))
 	cli.Must(cmd.MarkFlagFilename("file", "yaml", "yml"))
 	return cmd
@@ -106,12 +100,6 @@ func prepareCluster(a *cli.App, cmd *cobra.Command, f *prepareFlags) error {
 	}
 	if len(requests) == 0 && p.Format != formatHelm {
 		return failure.Usagef("list agents with --agent "+agentForm+" or --file", "no agents specified")
-	}
-	if p.Format == formatKubernetes {
-		return prepareKubernetes(a, cmd.Flags(), f, requests)
-	}
-	if i := slices.IndexFunc(kubernetesFlags(), cmd.Flags().Changed); i >= 0 {
-		return misplacedFlag(kubernetesFlags()[i], p.Format == formatHelm)
 	}
 	if p.Format == formatHelm {
 		return prepareHelm(a, f, requests)
@@ -329,13 +317,4 @@ func readAgent(r *document.Reader, n *yaml.Node, at string) identity.Request {
 		}},
 	)
 	return request
-}
-
-// misplacedFlag returns the error for a flag that only the generated manifests use.
-func misplacedFlag(name string, helm bool) error {
-	if helm {
-		return failure.Usagef("omit it here, and pass it to Helm or put it in the chart's values",
-			"--%s does not affect the files of -o helm", name)
-	}
-	return failure.Usagef("add -o kubernetes", "--%s applies only to Kubernetes", name)
 }

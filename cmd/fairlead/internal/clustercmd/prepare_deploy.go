@@ -1,10 +1,8 @@
 package clustercmd
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"maps"
 	"net"
@@ -15,11 +13,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
-
 	"github.com/fairlead/fairlead/cell/lib/text/display"
-	"github.com/fairlead/fairlead/cell/lib/text/textfile"
 	"github.com/fairlead/fairlead/cmd/fairlead/agent/agentconfig"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/deploy"
@@ -30,33 +24,9 @@ import (
 
 // Output formats that only cluster prepare supports.
 const (
-	formatHelm       = "helm"
-	formatKubernetes = "kubernetes"
-	formatSystemd    = "systemd"
+	formatHelm    = "helm"
+	formatSystemd = "systemd"
 )
-
-// The files that -o kubernetes adds to the cluster's directory.
-const (
-	manifestsFile = "kubernetes.yaml"
-	podsFile      = "pods.json"
-	flagsFile     = "kubernetes-flags.json"
-)
-
-func kubernetesFlags() []string {
-	return []string{"namespace", "monitoring-namespace", "image", "worker-image", "storage-class"}
-}
-
-func addDeployFlags(cmd *cobra.Command, k *deploy.Kubernetes) {
-	f := cmd.Flags()
-	cli.OutputFlag(f, formatHelm, formatKubernetes, formatSystemd)
-	f.StringVar(&k.Namespace, "namespace", "fairlead", "Kubernetes `namespace` of the cluster")
-	f.StringVar(&k.MonitoringNamespace, "monitoring-namespace", "monitoring",
-		"Kubernetes `namespace` whose pods may read metrics")
-	f.StringVar(&k.Image, "image", "fairlead:dev", "container `image` of Fairlead")
-	f.StringVar(&k.WorkerImage, "worker-image", "",
-		"container `image` of your workers (default: echo workers)")
-	f.StringVar(&k.StorageClass, "storage-class", "", "Kubernetes storage `class` for the volumes")
-}
 
 // prepareHelm creates the files of the chart's Secret.
 func prepareHelm(a *cli.App, f *prepareFlags, requests []identity.Request) error {
@@ -81,169 +51,8 @@ func prepareHelm(a *cli.App, f *prepareFlags, requests []identity.Request) error
 	return nil
 }
 
-func prepareKubernetes(
-	a *cli.App, flags *pflag.FlagSet, f *prepareFlags, requests []identity.Request,
-) error {
-	manifestsPath, podsPath := filepath.Join(f.dir, manifestsFile), filepath.Join(f.dir, podsFile)
-	flagsPath := filepath.Join(f.dir, flagsFile)
-	values, err := recallFlags(flags, flagsPath)
-	if err != nil {
-		return err
-	}
-
-	var before []deploy.Pod
-	err = readRecord(podsPath, &before, "restore the file, which maps agents to the pods' volumes")
-	if err != nil {
-		return err
-	}
-
-	cluster, err := f.kubernetes.Place(requests, before)
-	if err != nil {
-		return err
-	}
-
-	for i, r := range requests {
-		if r.Identity.Role == identity.RoleGateway {
-			requests[i].Hosts = slices.Concat(r.Hosts, f.kubernetes.ServiceHosts())
-		}
-	}
-
-	requests = withReservedGateways(requests, cluster)
-	made, err := prepareIdentities(a, f, requests)
-	if err != nil {
-		return err
-	}
-
-	made = slices.DeleteFunc(made, func(m identity.Made) bool {
-		return strings.HasPrefix(m.Path, filepath.Join(f.dir, deploy.ReservedPrefix))
-	})
-	made = append(made, identity.Made{Path: podsPath, New: true},
-		identity.Made{Path: flagsPath, New: true}, identity.Made{Path: manifestsPath, New: true})
-	if f.dryRun {
-		return printPrepared(a, tablePrinter(a), f, made)
-	}
-	if err := checkGatewayHosts(f.dir, requests); err != nil {
-		return err
-	}
-
-	manifests, err := f.kubernetes.Manifests(cluster, os.DirFS(f.dir))
-	if err != nil {
-		return err
-	}
-	if err := writeRecord(podsPath, cluster.Pods()); err != nil {
-		return err
-	}
-	if err := writeRecord(flagsPath, values); err != nil {
-		return err
-	}
-	if err := identity.WriteSecret(manifestsPath, []byte(manifests)); err != nil {
-		return err
-	}
-
-	if a.OutIsTerminal { // keep private keys out of the terminal's history
-		err = printPrepared(a, tablePrinter(a), f, made)
-	} else {
-		_, err = io.WriteString(a.Out, manifests)
-	}
-
-	a.Notef("Warning: -o kubernetes is deprecated. Use the Helm chart and -o helm instead.")
-	next := "give the workers a key"
-	if len(before) > 0 {
-		next = "restart the replicas if their image changed"
-	}
-
-	a.Hintf("kubectl apply -f %s, then %s: see docs/operate/kubernetes-manifests.md",
-		display.ShellWord(manifestsPath), next)
-	return err
-}
-
-// withReservedGateways adds the gateways that kubectl scale may start. They get the host names of
-// the cluster's oldest gateway.
-func withReservedGateways(requests []identity.Request, cluster deploy.Cluster) []identity.Request {
-	var hosts []string
-	for _, agent := range cluster {
-		listed := slices.IndexFunc(requests, func(r identity.Request) bool {
-			return r.Identity == agent.Identity
-		})
-		switch {
-		case agent.Reserved:
-			requests = append(requests, identity.Request{Identity: agent.Identity, Hosts: hosts})
-		case agent.Role == identity.RoleGateway && hosts == nil:
-			hosts = requests[listed].Hosts
-		}
-	}
-	return requests
-}
-
 func tablePrinter(a *cli.App) *output.Printer {
 	return &output.Printer{Out: a.Out, Format: output.FormatTable}
-}
-
-// recallFlags sets omitted Kubernetes flags to their values from the previous run, and returns all
-// values. Otherwise a run that renews certificates would replace real workers with echo workers.
-func recallFlags(flags *pflag.FlagSet, path string) (map[string]string, error) {
-	var last map[string]string
-	if err := readRecord(path, &last,
-		"restore the file, or delete it and pass all flags again"); err != nil {
-		return nil, err
-	}
-
-	values := map[string]string{}
-	for _, name := range kubernetesFlags() {
-		flag := flags.Lookup(name)
-		if value, ok := last[name]; ok && !flag.Changed {
-			if err := flag.Value.Set(value); err != nil {
-				return nil, err
-			}
-		}
-		values[name] = flag.Value.String()
-	}
-	return values, nil
-}
-
-// readRecord reads a file that an earlier run wrote, if it exists.
-func readRecord(path string, record any, remedy string) error {
-	text, err := os.ReadFile(path)
-	if err == nil {
-		err = json.Unmarshal(textfile.Decode(text), record)
-	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return &identity.FileError{
-			Path: path, Problem: "cannot be read: " + err.Error(), Err: err, Remedy: remedy,
-		}
-	}
-	return nil
-}
-
-func writeRecord(path string, record any) error {
-	text, err := json.MarshalIndent(record, "", "  ")
-	if err != nil {
-		return err
-	}
-	return identity.WritePublic(path, append(text, '\n'))
-}
-
-// checkGatewayHosts rejects certificates that an earlier run issued for other names, because no
-// worker would accept them.
-func checkGatewayHosts(dir string, requests []identity.Request) error {
-	for _, r := range requests {
-		if r.Identity.Role != identity.RoleGateway {
-			continue
-		}
-
-		store, err := identity.Load(filepath.Join(dir, r.Identity.Name))
-		if err != nil {
-			return err
-		}
-
-		for _, host := range r.Hosts {
-			if !store.Covers(host) {
-				return failure.Usagef("add --renew",
-					"the certificate of %s is not valid for %s", r.Identity.Name, host)
-			}
-		}
-	}
-	return nil
 }
 
 func prepareSystemd(a *cli.App, f *prepareFlags, requests []identity.Request) error {

@@ -1,26 +1,21 @@
-// Package deploy generates the Kubernetes manifests or systemd units for a prepared cluster. Start
-// with [Kubernetes.Place] and [OnHosts].
-//
-// It returns text and writes no files. An agent keeps its pod when the list of agents changes,
-// because the pod determines its volume.
+// Package deploy generates the systemd units and the agents' configuration for a prepared cluster.
+// It returns text and writes no files. Start with [OnHosts].
 package deploy
 
 import (
 	"bytes"
 	"embed"
-	"encoding/base64"
 	"fmt"
 	"net"
 	"slices"
 	"strconv"
-	"strings"
 	"text/template"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/identity"
 )
 
-//go:embed agent.yaml.tmpl kubernetes systemd
+//go:embed agent.yaml.tmpl systemd
 var sources embed.FS
 
 // firstPort is the API port. The Raft, gossip and metrics ports follow it.
@@ -29,14 +24,12 @@ const firstPort = 7700
 // Agent is an agent and its location.
 type Agent struct {
 	identity.Identity
-	Host, GossipHost string // the hosts at which other agents reach it
-	Bind             string // the listen address; empty for all addresses
-	Port             int
-	Metrics          bool
-	MemoryPercent    int // its share of the host's memory; 0 for the default
-	Dir, TLSDir      string
-	Pod              string
-	Reserved         bool // its pod starts only when the gateways are scaled up
+	Host          string // the host at which other agents reach it
+	Bind          string // the listen address; empty for all addresses
+	Port          int
+	Metrics       bool
+	MemoryPercent int // its share of the host's memory; 0 for the default
+	Dir, TLSDir   string
 }
 
 // APIAt joins host with the agent's API port.
@@ -68,7 +61,7 @@ func (c Cluster) of(role identity.Role, id cell.ID) Cluster {
 
 // Config returns an agent's configuration file.
 func (c Cluster) Config(a Agent) (string, error) {
-	return render("agent.yaml.tmpl", struct {
+	return renderConfig(struct {
 		Agent
 		Control Cluster
 	}{a, c.Control()})
@@ -112,19 +105,16 @@ func badAgents(remedy, format string, args ...any) error {
 	return cell.Invalidf("--agent", remedy, format, args...)
 }
 
-func render(name string, data any) (string, error) {
-	t, err := template.New("").Funcs(template.FuncMap{
-		"quote":  func(v any) string { return strconv.Quote(fmt.Sprint(v)) },
-		"base64": base64.StdEncoding.EncodeToString,
-		"indent": func(s string) string {
-			return strings.ReplaceAll(strings.TrimSpace(s), "\n", "\n    ")
-		},
-	}).ParseFS(sources, "*.tmpl", "kubernetes/*.tmpl")
+func renderConfig(data any) (string, error) {
+	const name = "agent.yaml.tmpl"
+	t, err := template.New(name).Funcs(template.FuncMap{
+		"quote": func(v any) string { return strconv.Quote(fmt.Sprint(v)) },
+	}).ParseFS(sources, name)
 	if err != nil {
 		return "", err
 	}
 
 	var text bytes.Buffer
-	err = t.ExecuteTemplate(&text, name, data)
+	err = t.Execute(&text, data)
 	return text.String(), err
 }

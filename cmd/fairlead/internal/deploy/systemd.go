@@ -23,7 +23,7 @@ func OnHosts(requests []identity.Request) (Cluster, error) {
 		}
 
 		a := Agent{
-			Identity: r.Identity, Host: host, GossipHost: host, Port: firstPort + portStep*agentsOn[host],
+			Identity: r.Identity, Host: host, Port: firstPort + portStep*agentsOn[host],
 			Dir: "/var/lib/fairlead/" + name, TLSDir: "/etc/fairlead/" + name,
 		}
 		if ip := net.ParseIP(host); ip.IsLoopback() || ip.IsPrivate() {

@@ -125,7 +125,7 @@ func TestWaitsAreBounded(t *testing.T) {
 	f := useFakeServer(t)
 	f.cluster.cells[0].Load.Jobs = 1e9
 	args := []string{"cell", "drain", "cell-a", "--wait", "--interval", "10ms"}
-	timedOut := runCommand(t, append(args, "--timeout", "50ms")...)
+	timedOut := runCommand(t, append(args, "--wait-timeout", "50ms")...)
 	timedOut.want(failure.TimedOut, "keep waiting with: fairlead cell drain")
 	ctx, cancel := context.WithCancelCause(t.Context())
 	limited, stop := context.WithTimeout(t.Context(), awaitMax)

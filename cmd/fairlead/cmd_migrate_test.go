@@ -15,7 +15,8 @@ import (
 func migrating(t *testing.T) *fakeServer {
 	t.Helper()
 	f := useFakeServer(t)
-	got := runCommand(t, "migrate", "start", "acme", "--to", "cell-b", "--rollback-window", "24h")
+	got := runCommand(t, "migrate", "start", "acme", "--to-cell", "cell-b",
+		"--rollback-window", "24h")
 	got.want(failure.OK)
 	return f
 }
@@ -129,7 +130,7 @@ func TestAnInterruptLeavesTheMigration(t *testing.T) {
 	code := make(chan failure.Code, 1)
 	go func() {
 		code <- a.Execute(ctx,
-			[]string{"migrate", "start", "acme", "--to", "cell-b", "--wait", "--interval", "10ms"})
+			strings.Fields("migrate start acme --to-cell cell-b --wait --interval 10ms"))
 	}()
 	limited, stop := context.WithTimeout(t.Context(), awaitMax)
 	defer stop()

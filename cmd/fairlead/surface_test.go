@@ -63,8 +63,9 @@ func resolveAliases(top *cobra.Command, line string) string {
 	return strings.Join(append([]string{cmd.CommandPath()}, rest...), " ")
 }
 
-// Nothing from the last release may be removed. Additions may change until the next release
-// rewrites the list with -release.
+// Nothing from the last release may disappear by accident. A commit that removes something also
+// deletes its line from the list. Additions may change until the next release rewrites the list
+// with -release.
 func TestSurfaceStays(t *testing.T) {
 	top := newApp().Command()
 	now := surface(top)
@@ -82,8 +83,8 @@ func TestSurfaceStays(t *testing.T) {
 		line = strings.TrimSpace(line)
 		if !slices.Contains(now, line) && !slices.Contains(now, resolveAliases(top, line)) {
 			t.Errorf("%q is gone, and users of the last release may have it in their scripts: "+
-				"keep it, deprecated",
-				line)
+				"keep it, or delete the line from %s and add an upgrade step to the changelog",
+				line, surfaceFile)
 		}
 	}
 }

@@ -203,7 +203,7 @@ func TestWaitSaysWhy(t *testing.T) {
 
 	const why = "no live worker offers mail.sned"
 	a, _, stderr := fakeApp("")
-	got := a.Execute(ctx, d.asAcme("job", "wait", d.submit("mail.sned"), "--timeout", "2s"))
+	got := a.Execute(ctx, d.asAcme("job", "wait", d.submit("mail.sned"), "--wait-timeout", "2s"))
 	if got != failure.TimedOut || strings.Count(stderr.String(), why) != 1 {
 		t.Errorf("exit code %d: %s", got, stderr)
 	}
@@ -245,15 +245,15 @@ func TestShownCommandsKeepTheTarget(t *testing.T) {
 		return strings.TrimSpace(got.stdout), got.stderr
 	}
 	d.work(failPermanently, "broken")
-	failed, _ := execute("job", "submit", "broken", "--key", "k", "-o", "name")
+	failed, _ := execute("job", "submit", "broken", "--idempotency-key", "k", "-o", "name")
 	waiting, _ := execute("job", "submit", "x", "-o", "name")
 
 	for _, tt := range []struct{ args, want string }{
 		{"job submit x", "fairlead job wait "},
 		{"job wait " + failed, "fairlead job retry " + failed},
 		{"job wait " + failed + " " + failed, "fairlead job retry JOB..."},
-		{"job wait " + waiting + " --timeout 1s", "fairlead job wait " + waiting},
-		{"job submit broken --key k --payload 1", "fairlead job get " + failed},
+		{"job wait " + waiting + " --wait-timeout 1s", "fairlead job wait " + waiting},
+		{"job submit broken --idempotency-key k --payload 1", "fairlead job get " + failed},
 		{"job get ffffffff", "fairlead job list"},
 		{"job retry " + failed, "fairlead job wait " + failed},
 	} {

@@ -39,7 +39,7 @@ func startScenario(t *testing.T) scenario {
 	n.startWorker("cell-a")
 	n.startWorker("cell-b")
 	for _, tenant := range []string{"acme", "initech"} {
-		n.cluster.CLI(nil, "tenant", "update", tenant, "--objective", "interactive=95%,1s")
+		n.cluster.CLI(nil, "tenant", "update", tenant, "--slo", "interactive=95%,1s")
 	}
 	n.signIn(n.cluster.ClientConfig("admin"))
 	n.await("#cells tbody tr", "of 8")

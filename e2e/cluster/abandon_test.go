@@ -38,7 +38,7 @@ func newAbandonFixture(t *testing.T) *restoreFixture {
 			t.Fatal(err)
 		}
 	}
-	c.CLI(nil, "migrate", "start", "--tenant", "acme", "--to", restoreCell, "--manual")
+	c.CLI(nil, "migrate", "start", "--tenant", "acme", "--to-cell", restoreCell, "--manual")
 	newMigrator(t, c, "acme").awaitState(fairleadv1.MigrationState_MIGRATION_STATE_READY)
 	c.CLI(nil, "cluster", "snapshot", "save", r.file, "--cell", pool)
 	return r

@@ -37,7 +37,7 @@ func startBudgetCluster(tb testing.TB) *budgetCluster {
 		Tenants: []string{"flood", "near", "far"},
 		Placed:  map[string]string{"flood": "cell-a", "near": "cell-a", "far": "cell-b"},
 	})
-	c.CLI(nil, "budget", "create", "sms", "--limit", "100/s", "--operation", "sms")
+	c.CLI(nil, "budget", "create", "sms", "--shared-limit", "100/s", "--operation", "sms")
 	return &budgetCluster{Cluster: c, tb: tb}
 }
 

@@ -94,7 +94,7 @@ const exitBlocked = 3
 func (m *migrator) plan(target string) (text string, code int) {
 	m.tb.Helper()
 	text, err := m.c.TryCLI(nil, "migrate", "plan", "--tenant", m.tenant,
-		"--to", target, "-o", "table")
+		"--to-cell", target, "-o", "table")
 	if code := harness.ExitCode(err); code > 0 {
 		return text, code
 	}

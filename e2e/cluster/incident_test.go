@@ -79,7 +79,8 @@ func testAnIncidentIsEndedFromTheTerminal(t *testing.T) {
 		out, err := c.TryCLI(nil, "debug", "bundle", "--cpu", "0s", "-o", "json", "--out", file)
 		bundled <- fmt.Sprint(out, err)
 	})
-	awaitOutput("incident --cell cell-a --from 10m --to "+over, `hooli +cause(?s:.*)acme +affected`)
+	awaitOutput("incident --cell cell-a --since 10m --until "+over,
+		`hooli +cause(?s:.*)acme +affected`)
 	awaitOutput("top", `cell-b (does|do) not respond`)
 
 	// A bundle has the data of the surviving agents, including followers' dumps.

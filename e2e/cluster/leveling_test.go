@@ -28,7 +28,7 @@ func testLevelingLeavesABudgetsMainUser(t *testing.T) {
 		},
 	})
 	p.run("cluster", "autopilot", "on")
-	p.run("budget", "create", "sms", "--limit", "4/1h unpaced", "--operation", "long")
+	p.run("budget", "create", "sms", "--shared-limit", "4/1h unpaced", "--operation", "long")
 	p.signUp(6)
 	p.startWorker(16)
 	p.submit("acme", "long", 4)

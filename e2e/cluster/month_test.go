@@ -243,7 +243,8 @@ func (m *month) replaceDisks(cellName string, agents []*harness.Agent) {
 
 func (m *month) move(tenant, to string) {
 	m.t.Helper()
-	m.run("migrate start "+tenant+" --to "+to+" --canary-time 1s --rollback-window 1s --wait", succeeded)
+	m.run("migrate start "+tenant+" --to-cell "+to+" --canary-time 1s --rollback-window 1s --wait",
+		succeeded)
 	harness.Pause(m.t, 20*time.Second)
 }
 

@@ -61,7 +61,7 @@ func testBacklogOfASplitIsNotTheTenantsFault(t *testing.T) {
 
 func startKeyedTenant(t *testing.T) *population {
 	p := startMovableTenant(t)
-	p.run("tenant", "update", "acme", "--objective", "batch=95%,5s")
+	p.run("tenant", "update", "acme", "--slo", "batch=95%,5s")
 	startEchoWorker(t, p.Cluster)
 	return p
 }

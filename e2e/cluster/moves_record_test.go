@@ -41,7 +41,7 @@ func testMoveLeavesTheRecordTrue(t *testing.T, class cell.Class) {
 		Cells: map[string]int{pool: 1, "cell-b": 1, dedicated: 1}, Dedicated: []string{dedicated},
 		Tenants: []string{"acme"}, Placed: map[string]string{"acme": pool},
 	})
-	p.run("tenant", "update", "acme", "--anywhere", "--objective", "batch=95%,5s")
+	p.run("tenant", "update", "acme", "--anywhere", "--slo", "batch=95%,5s")
 	for range sceneWorkers {
 		startEchoWorker(t, p.Cluster)
 	}

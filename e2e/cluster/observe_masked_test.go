@@ -107,7 +107,7 @@ func testMaskedTenantInTheAPI(t *testing.T) {
 		Tenants: []string{"bulk", "cedar", "far"},
 		Placed:  map[string]string{"bulk": "cell-a", "cedar": "cell-a", "far": "cell-b"},
 	})
-	c.CLI(nil, "tenant", "update", "cedar", "--objective", "interactive=99%,250ms")
+	c.CLI(nil, "tenant", "update", "cedar", "--slo", "interactive=99%,250ms")
 	conn := c.Conn("cedar")
 	cedar := rpc.NewMeasureServiceClient(conn.HTTP, conn.URL, conn.Options...)
 	var own *pb.GetTenantMeasuresResponse

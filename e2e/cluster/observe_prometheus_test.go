@@ -213,7 +213,7 @@ func TestMaskedTenantFiresItsAlert(t *testing.T) {
 			launched++
 		},
 	})
-	c.CLI(nil, "tenant", "update", "cedar", "--objective", "interactive=99%,250ms")
+	c.CLI(nil, "tenant", "update", "cedar", "--slo", "interactive=99%,250ms")
 	serveOperation(t, c, "quick")
 	// A whole round that waited for the worker's start would be more than 1 % of all jobs.
 	first, err := c.Client("alder").Submit(t.Context(), client.Job{Operation: "quick"})

@@ -32,7 +32,8 @@ func testSidelineAndCallsInFlight(t *testing.T) {
 		return excess.Sidelined
 	})
 	defer idleWorker(t, c, "cell-b")()
-	cli("migrate start acme --to cell-b --canary-time 500ms --canary-jobs 0 --wait --timeout 2m")
+	cli("migrate start acme --to-cell cell-b --canary-time 500ms --canary-jobs 0 " +
+		"--wait --wait-timeout 2m")
 	b := c.Agent("cell-b-1")
 	b.Process.Kill()
 	b.Launch()

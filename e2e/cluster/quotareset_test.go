@@ -34,8 +34,8 @@ func testQuotaResetDuringAMigration(t *testing.T) {
 		}
 	}
 	submit(5)
-	c.CLI(nil, "migrate", "start", "acme", "--to", "cell-b", "--manual", "--canary-time", "10ms",
-		"--canary-jobs", "0")
+	c.CLI(nil, "migrate", "start", "acme", "--to-cell", "cell-b", "--manual",
+		"--canary-time", "10ms", "--canary-jobs", "0")
 	newMigrator(t, c, "acme").awaitState(fairleadv1.MigrationState_MIGRATION_STATE_READY)
 	c.CLI(nil, "quota", "reset", "acme", "--yes")
 	submit(2)

@@ -101,7 +101,7 @@ func testEvacuationNamesAnEarlierMove(t *testing.T) {
 		Control: 1, Cells: map[string]int{pool: 1, "cell-b": 1},
 	}, 1)
 	admin := c.ClientConfig("admin")
-	c.CLI(nil, "migrate", "start", "t00", "--to", "cell-b", "--canary-time", "1s", "--wait")
+	c.CLI(nil, "migrate", "start", "t00", "--to-cell", "cell-b", "--canary-time", "1s", "--wait")
 
 	runAdmin(t, admin, "cell evacuate cell-b --dry-run", "takes about 1d", "t00: it moved here")
 	runAdmin(t, admin, "cell evacuate cell-b --yes --wait --wait-timeout 3s", "to go; t00: it moved here")
@@ -130,9 +130,9 @@ func testFewerReplicasAreReported(t *testing.T) {
 	}, 1)
 	admin := c.ClientConfig("admin")
 
-	runAdmin(t, admin, "migrate plan t00 --to spare-1", "spare-1 has 1 replica", "fewer copies")
+	runAdmin(t, admin, "migrate plan t00 --to-cell spare-1", "spare-1 has 1 replica", "fewer copies")
 	runAdmin(t, admin, "status", "spare-1 has 1 replica", "would have fewer copies")
-	runAdmin(t, admin, "migrate start t00 --to spare-1 --canary-time 1s --wait",
+	runAdmin(t, admin, "migrate start t00 --to-cell spare-1 --canary-time 1s --wait",
 		"Warning: spare-1 has 1 replica", succeeded)
 	runAdmin(t, admin, "status", "its 1 tenant has fewer copies")
 

@@ -42,7 +42,7 @@ func TestRoutineOperationsAreQuiet(t *testing.T) {
 	c.CLI(nil, "cluster", "upgrade", "--level", strconv.Itoa(harness.ReleasedLevel), "--yes")
 	for _, tenant := range []string{"acme", "globex"} {
 		// A slow machine must not breach the SLO.
-		c.CLI(nil, "tenant", "update", tenant, "--objective", "interactive=99%,5m")
+		c.CLI(nil, "tenant", "update", tenant, "--slo", "interactive=99%,5m")
 	}
 	c.CLI(nil, "schedule", "create", "tick", "quick", "--tenant", "globex", "--every", "1s")
 
@@ -82,7 +82,7 @@ func TestRoutineOperationsAreQuiet(t *testing.T) {
 	if strings.Contains(c.CLI(nil, "tenant", "get", "globex", "-o", "json"), `"cell-a"`) {
 		target = "cell-b"
 	}
-	c.CLI(nil, "migrate", "start", "globex", "--to", target, "--wait",
+	c.CLI(nil, "migrate", "start", "globex", "--to-cell", target, "--wait",
 		"--canary-time", "10ms", "--canary-jobs", "0")
 	c.CLI(nil, "migrate", "complete", "globex", "--yes", "--wait")
 	c.CLI(nil, "tenant", "delete", "globex", "--yes")

@@ -17,8 +17,8 @@ import (
 // state is stable for an hour.
 func addVariedState(t *testing.T, c *harness.Cluster, tenant, cellName string) {
 	t.Helper()
-	c.CLI(nil, "tenant", "update", tenant, "--reservation", "interactive=1,batch=0.5", "--limit",
-		"900", "--running-max", "400",
+	c.CLI(nil, "tenant", "update", tenant, "--reservation", "interactive=1,batch=0.5",
+		"--compute-limit", "900", "--running-max", "400",
 		"--credit", "max=600,refill=0.1,extra=2", "--starts", "900/1s", "--weight", "2.5")
 	app, pool := dialCell(t, c, tenant, cellName), dialCell(t, c, "worker", cellName)
 	jobs := fairleadv1connect.NewJobServiceClient(app.HTTP, app.URL, app.Options...)

@@ -424,11 +424,11 @@ func recordCluster(t *testing.T) {
 	u.submit("globex", "waiting", object{"idempotencyKey": keyWaiting, "delay": "8640000s"})
 	work(t, c, "cell-b", "later", "waiting", "sum", "image", "doomed", "flaky", "again", "unwanted",
 		"brief", "late", "poison", "held")
-	if _, err := c.TryCLI(nil, "migrate", "start", "globex", "--to", "cell-b", "--canary-time",
-		"1s", "--wait", "--timeout", "60s"); err != nil {
+	if _, err := c.TryCLI(nil, "migrate", "start", "globex", "--to-cell", "cell-b", "--canary-time",
+		"1s", "--wait", "--wait-timeout", "60s"); err != nil {
 		t.Fatal(err, c.CLI(nil, "migrate", "status", "globex", "-o", "wide"))
 	}
-	c.CLI(nil, "migrate", "start", "acme", "--to", "cell-b", "--manual")
+	c.CLI(nil, "migrate", "start", "acme", "--to-cell", "cell-b", "--manual")
 	status := ""
 	t.Cleanup(func() {
 		if t.Failed() {

@@ -65,7 +65,7 @@ func TestUnitsFormACluster(t *testing.T) {
 		return append(strings.Fields(command), "--addr=https://"+host+":"+port,
 			"--ca-file="+dir+"/ca.crt", "--token-file="+dir+"/"+key+".key")
 	}
-	seed := "cluster seed --wait 3m --cell cell-a=1 --tenant acme --keys-dir " + dir
+	seed := "cluster seed --wait-timeout 3m --cell cell-a=1 --tenant acme --keys-dir " + dir
 	run(t, binary, as("admin", "7700", seed)...)
 
 	t.Run("behind nginx", func(t *testing.T) {

@@ -123,7 +123,8 @@ func (c *Cluster) Prepare(ctx context.Context, flags ...string) error {
 func (c *Cluster) Bootstrap(ctx context.Context, timeout time.Duration, flags ...string) error {
 	control := c.of(RoleControl)
 	args := []string{
-		"cluster", "bootstrap", "--wait", "--timeout", timeout.String(), "--control", control[0].API(),
+		"cluster", "bootstrap", "--wait", "--wait-timeout", timeout.String(),
+		"--control", control[0].API(),
 		"--tls-dir", c.Path("pki", control[0].Name), "--admin-key-file", c.AdminKeyFile(),
 	}
 	for _, a := range control {

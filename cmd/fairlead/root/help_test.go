@@ -80,28 +80,6 @@ func TestHelpGroups(t *testing.T) {
 	}
 }
 
-// Help shows only the new name of a renamed flag, and the former name sets the same flag.
-func TestFormerFlagNames(t *testing.T) {
-	var found []string
-	eachCommand(New(Build{}).Command(), func(cmd *cobra.Command) {
-		for _, n := range renamedFlags() {
-			f := cmd.Flags().Lookup(n.name)
-			if f == nil || !slices.Contains(f.Annotations[annotationFormerNames], n.other) {
-				continue
-			}
-			found = append(found, n.name+" "+n.other)
-			if cmd.Flags().Lookup(n.other) != f || f.Name != n.name {
-				t.Errorf("%s: --%s is not --%s", cmd.CommandPath(), n.other, n.name)
-			}
-		}
-	})
-	for _, n := range renamedFlags() {
-		if !slices.Contains(found, n.name+" "+n.other) {
-			t.Errorf("no command has --%s in place of --%s", n.name, n.other)
-		}
-	}
-}
-
 func TestCommandAliasesAreUnambiguous(t *testing.T) {
 	eachCommand(New(Build{}).Command(), func(parent *cobra.Command) {
 		seen := map[string]bool{}

@@ -115,7 +115,6 @@ func addCommands(a *cli.App, root *cobra.Command, hooks runcmd.AgentHooks) {
 		runcmd.AgentCommand(a, hooks), clustercmd.BackupCommand(a), clustercmd.TLSCommand(a),
 		runcmd.ConfigCommand(a))
 	statuscmd.AddSubcommands(a, root)
-	simcmd.AddSubcommands(a, root)
 }
 
 // completionCommand adds cobra's completion command and makes it reject unknown shells.

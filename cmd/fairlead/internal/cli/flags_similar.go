@@ -55,8 +55,8 @@ func flagWords(name string) []string {
 	return slices.Sorted(strings.FieldsFuncSeq(strings.ToLower(name), isSeparator))
 }
 
-// flagSynonyms returns the flags for a name that other job queues use, with the best first. Which
-// of them applies depends on the command.
+// flagSynonyms returns the flags for a name that other programs or commands use, with the best
+// first. Which of them applies depends on the command.
 func flagSynonyms(words []string) []string {
 	for _, row := range []struct{ foreign, own string }{
 		{
@@ -85,6 +85,11 @@ func flagSynonyms(words []string) []string {
 		{"command cmd", "exec worker-command"},
 		{"follow", "watch wait"},
 		{"target destination", "to-cell"},
+		{"from", "since picture-start"},
+		{"to", "until picture-end to-cell"},
+		{"since", "checkpoint"},
+		{"tenants", "per-tenant"},
+		{"objective", "slo"},
 		{"port bind host url server address", "listen addr"},
 		{"data-dir directory", "dir"},
 		{"api-key", "token"},

@@ -14,29 +14,20 @@ import (
 )
 
 // PeriodFlags are the flags that select a period in the past.
-type PeriodFlags struct{ From, since, to, until AgoValue }
+type PeriodFlags struct{ Since, until AgoValue }
 
 // Add adds the flags to cmd.
 func (p *PeriodFlags) Add(cmd *cobra.Command, sinceUsage string) {
 	f := cmd.Flags()
-	f.Var(&p.since, "since", sinceUsage)
+	f.Var(&p.Since, "since", sinceUsage)
 	f.Var(&p.until, "until", "end of the period: a `time`, a date or a duration ago (default now)")
-	f.Var(&p.From, "from", "former name of --since")
-	f.Var(&p.to, "to", "former name of --until")
-	Must(f.MarkHidden("from"))
-	Must(f.MarkHidden("to"))
 }
 
 // Bounds returns the start and end of the period. Each is nil if it was not given.
 func (p *PeriodFlags) Bounds(now time.Time) (from, to *timestamppb.Timestamp, err error) {
-	from, to = cmp.Or(p.From.At(now), p.since.At(now)), cmp.Or(p.to.At(now), p.until.At(now))
+	from, to = p.Since.At(now), p.until.At(now)
 	end := cmp.Or(to, timestamppb.New(now)).AsTime()
-	switch {
-	case p.From.Given && p.since.Given:
-		err = failure.Usagef("specify only one of them", "--from and --since cannot be combined")
-	case p.to.Given && p.until.Given:
-		err = failure.Usagef("specify only one of them", "--to and --until cannot be combined")
-	case from != nil && !from.AsTime().Before(end):
+	if from != nil && !from.AsTime().Before(end) {
 		err = failure.Usagef("use an earlier start, such as --since 2h --until 1h",
 			"the period starts at %s and ends at %s", UTCText(from.AsTime()), UTCText(end))
 	}

@@ -109,7 +109,9 @@ func (c *cluster) serve(ctx context.Context, b *board) error {
 
 // seed creates the cells, tenants and keys.
 func (c *cluster) seed(ctx context.Context) error {
-	args := []string{"cluster", "seed", "--wait", formTimeout.String(), "--keys-dir", c.Path("keys")}
+	args := []string{
+		"cluster", "seed", "--wait-timeout", formTimeout.String(), "--keys-dir", c.Path("keys"),
+	}
 	for _, name := range slices.Sorted(maps.Keys(c.plan.cells)) {
 		what := fmt.Sprintf("%s=%d", name, c.plan.cells[name])
 		if name == c.plan.dedicated {

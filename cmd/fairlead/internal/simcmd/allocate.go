@@ -18,16 +18,16 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/plan"
 )
 
-// planAllocateFlags are the flags of sim allocate.
-type planAllocateFlags struct {
+// allocateFlags are the flags of sim allocate.
+type allocateFlags struct {
 	file, policy         string
 	class                *cli.EnumValue
 	capacity, operations string
 	compare              bool
 }
 
-func planAllocateCommand(a *cli.App) *cobra.Command {
-	var f planAllocateFlags
+func simAllocateCommand(a *cli.App) *cobra.Command {
+	var f allocateFlags
 	c := a.Command(cli.Spec{
 		Use: "allocate", Short: "Calculate each tenant's fair share of a capacity",
 		Long: `Calculate the long-run shares that the scheduler gives to tenants. Each tenant
@@ -82,7 +82,7 @@ demand is unlimited.`,
 	return c
 }
 
-func planAllocate(ctx context.Context, a *cli.App, p *output.Printer, f planAllocateFlags) error {
+func planAllocate(ctx context.Context, a *cli.App, p *output.Printer, f allocateFlags) error {
 	in, err := planInput(ctx, a, f)
 	if err != nil {
 		return err
@@ -108,7 +108,7 @@ func planAllocate(ctx context.Context, a *cli.App, p *output.Printer, f planAllo
 }
 
 // planInput reads the files that the flags name.
-func planInput(ctx context.Context, a *cli.App, f planAllocateFlags) (plan.Input, error) {
+func planInput(ctx context.Context, a *cli.App, f allocateFlags) (plan.Input, error) {
 	switch {
 	case f.file == "" && f.policy == "":
 		return plan.Input{}, failure.Usagef("specify a file with -f (- for standard input), or a "+
@@ -145,7 +145,7 @@ func planInput(ctx context.Context, a *cli.App, f planAllocateFlags) (plan.Input
 
 // planFromPolicy applies the policy's weights, reservations and limits to the tenants.
 func planFromPolicy(
-	ctx context.Context, a *cli.App, f planAllocateFlags, demands plan.Input,
+	ctx context.Context, a *cli.App, f allocateFlags, demands plan.Input,
 ) (plan.Input, error) {
 	text, err := a.ReadUpTo(ctx, f.policy, "the input", plan.BytesMax)
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/plan"
 )
 
-func planIsolationCommand(a *cli.App) *cobra.Command {
+func simIsolationCommand(a *cli.App) *cobra.Command {
 	var s plan.Sharding
 	c := a.Command(cli.Spec{
 		Use: "isolation", Short: "Calculate how well shuffle sharding isolates tenants",
@@ -43,15 +43,15 @@ of its workers is in the shard of at least one heavy tenant. No server is needed
 	return c
 }
 
-// planFlightFlags are the flags of sim in-flight.
-type planFlightFlags struct {
+// flightFlags are the flags of sim in-flight.
+type flightFlags struct {
 	rate  string
 	times []time.Duration
 	limit int64
 }
 
-func planFlightCommand(a *cli.App) *cobra.Command {
-	var f planFlightFlags
+func simFlightCommand(a *cli.App) *cobra.Command {
+	var f flightFlags
 	c := a.Command(cli.Spec{
 		Use: "in-flight", Short: "Calculate the number of jobs in flight at a given rate",
 		Long: `Calculate the number of jobs in flight with Little's law: jobs started per second

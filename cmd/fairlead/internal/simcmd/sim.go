@@ -1,3 +1,5 @@
+// Package simcmd implements the sim command, which runs the simulator, captures traces and
+// calculates capacity. Start with sim_run.go.
 package simcmd
 
 import (
@@ -24,7 +26,7 @@ output.
   fairlead sim run quiet-and-bulk-500ms --policy fifo --policy capped-rr --policy fairlead
   fairlead sim compare fifo fairlead --scenario yesterday.csv`,
 		simListCommand(a), simShowCommand(a), SimRunCommand(a), simCompareCommand(a),
-		simCaptureCommand(a), planAllocateCommand(a), planIsolationCommand(a), planFlightCommand(a))
+		simCaptureCommand(a), simAllocateCommand(a), simIsolationCommand(a), simFlightCommand(a))
 }
 
 func simListCommand(a *cli.App) *cobra.Command {

@@ -20,6 +20,7 @@ import (
 // captureFlags are the flags of sim capture.
 type captureFlags struct {
 	period    cli.PeriodFlags
+	from      cli.AgoValue
 	form      *cli.EnumValue
 	out, cell string
 	retained  bool
@@ -53,9 +54,8 @@ Requires an API key with the operate scope.`,
 	f.BoolVar(&c.retained, "retained", false,
 		"use the finished jobs that the cell retains instead of the flight recorder")
 	c.period.Add(cmd, "capture jobs that arrived since this `time`, date or duration ago")
-	from := f.Lookup("from") // here it is not a synonym for --since
-	from.Hidden = false
-	from.Usage = "like --since, but include jobs that were waiting or running at that `time`"
+	f.Var(&c.from, "from",
+		"like --since, but include jobs that were waiting or running at that `time`")
 	cli.CellFlag(cmd, &c.cell, "`cell` to capture, if there are several")
 	return cmd
 }
@@ -65,6 +65,13 @@ func runCapture(a *cli.App, cmd *cobra.Command, c *captureFlags) error {
 		c.form.Value = byName
 	}
 
+	if c.from.Given {
+		if c.period.Since.Given {
+			return failure.Usagef("specify only one of them",
+				"--from and --since cannot be combined")
+		}
+		c.period.Since = c.from
+	}
 	from, to, err := c.period.Bounds(a.Now())
 	if err != nil {
 		return err
@@ -104,7 +111,7 @@ func writeTrace(
 	if !c.retained {
 		out := trace.NewWriter(w, form, true)
 		summary, err := readRecording(ctx, s, replay.Window{
-			From: cli.InstantOrZero(req.From), To: cli.InstantOrZero(req.To), Backlog: c.period.From.Given,
+			From: cli.InstantOrZero(req.From), To: cli.InstantOrZero(req.To), Backlog: c.from.Given,
 		}, out)
 		noteRecording(s.App, &summary)
 

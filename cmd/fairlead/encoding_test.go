@@ -2,6 +2,7 @@ package main
 
 import (
 	"encoding/binary"
+	"fmt"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -14,6 +15,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/config"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/clustercmd"
+	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/plan"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/simcmd"
 	"github.com/fairlead/fairlead/control/identity"
@@ -86,6 +88,13 @@ func TestFileEncodings(t *testing.T) {
 					t.Errorf("form %d, %.20q, reads %+v, want %+v", i, text, got, want)
 				}
 			}
+
+			for _, text := range otherEncodings(file.text) {
+				writeFile(t, path, text)
+				if _, err := file.read(path); !strings.Contains(fmt.Sprint(err), "byte order mark") {
+					t.Errorf("%.20q: got %v, want an error about the encoding", text, err)
+				}
+			}
 		})
 	}
 }
@@ -98,4 +107,47 @@ func encodings(text string) [][]byte {
 		wide = binary.LittleEndian.AppendUint16(wide, unit)
 	}
 	return [][]byte{[]byte(text), []byte(windows), wide}
+}
+
+// otherEncodings returns a text in UTF-16 without a byte order mark, and in UTF-32 with one.
+func otherEncodings(text string) []string {
+	var little, big, wide []byte
+	for _, r := range text {
+		little = binary.LittleEndian.AppendUint16(little, uint16(r))
+		big = binary.BigEndian.AppendUint16(big, uint16(r))
+		wide = binary.LittleEndian.AppendUint32(wide, uint32(r))
+	}
+	return []string{string(little), string(big), "\xff\xfe\x00\x00" + string(wide)}
+}
+
+// secretFileCommands read a key, a token or headers from the file "input".
+func secretFileCommands() []string {
+	const submit = "job submit x --dry-run --webhook https://example.com "
+	return []string{
+		"job list --token-file input",
+		submit + "--webhook-secret-file input",
+		submit + "--webhook-authorization-file input",
+		"worker --operation x --http https://127.0.0.1:1 --token flk_a --http-header-file input",
+	}
+}
+
+func TestCommandsNameAnUnsupportedEncoding(t *testing.T) {
+	inEmptyDir(t)
+	for _, text := range otherEncodings(`{"payload": {"json": "long enough for a secret"}}` + "\n") {
+		writeFile(t, "input", text)
+		writeFile(t, "input.csv", text)
+		for _, line := range append(secretFileCommands(), "sim run input.csv",
+			"job submit x --dry-run --payload-file input", "job submit x --dry-run --payload @input",
+			"job submit x --dry-run --batch-file input") {
+			runCommand(t, strings.Fields(line)...).want(failure.Usage, "byte order mark", "as UTF-8")
+		}
+	}
+}
+
+func TestSecretFilesHaveALimit(t *testing.T) {
+	inEmptyDir(t)
+	writeFile(t, "input", strings.Repeat("a", 1<<20))
+	for _, line := range secretFileCommands() {
+		runCommand(t, strings.Fields(line)...).want(failure.Usage, "input has more than")
+	}
 }

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell/history/copies"
-	"github.com/fairlead/fairlead/control/internal/sleep"
+	"github.com/fairlead/fairlead/cell/lib/sleep"
 )
 
 // leaderListingTimeout replaces ledgerTimeout for a cell's leader that keeps registering. It is

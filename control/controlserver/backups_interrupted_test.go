@@ -11,11 +11,11 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/lib/sleep"
 	"github.com/fairlead/fairlead/control/backup"
 	"github.com/fairlead/fairlead/control/backup/target"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/consensus"
-	"github.com/fairlead/fairlead/control/internal/sleep"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 

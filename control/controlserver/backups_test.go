@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/lib/sleep"
 	"github.com/fairlead/fairlead/control/backup"
 	"github.com/fairlead/fairlead/control/consensus"
-	"github.com/fairlead/fairlead/control/internal/sleep"
 )
 
 // writeOnlyStore accepts files and shows none.

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/lib/sleep"
 	"github.com/fairlead/fairlead/cell/lib/text/display"
-	"github.com/fairlead/fairlead/control/internal/sleep"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 

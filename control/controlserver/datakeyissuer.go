@@ -5,9 +5,9 @@ import (
 	"slices"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/lib/sleep"
 	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/command"
-	"github.com/fairlead/fairlead/control/internal/sleep"
 )
 
 // MasterKeys wraps the tenants' data keys.

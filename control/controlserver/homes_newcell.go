@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/control/internal/sleep"
+	"github.com/fairlead/fairlead/cell/lib/sleep"
 	"github.com/fairlead/fairlead/placement"
 )
 

@@ -12,9 +12,9 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/budget"
+	"github.com/fairlead/fairlead/cell/lib/sleep"
 	"github.com/fairlead/fairlead/control/backup"
 	"github.com/fairlead/fairlead/control/command"
-	"github.com/fairlead/fairlead/control/internal/sleep"
 	"github.com/fairlead/fairlead/control/reconcile"
 	"github.com/fairlead/fairlead/placement"
 	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"

@@ -95,7 +95,12 @@ func read(path string, mode fs.FileMode) ([]byte, error) {
 	if len(text) > fileBytesMax {
 		return nil, badFile(path, "", "has more than %d bytes", fileBytesMax)
 	}
-	return textfile.Decode(text), nil
+
+	text = textfile.Decode(text)
+	if err := textfile.Check(text); err != nil {
+		return nil, badFile(path, textfile.Remedy, "%w", err)
+	}
+	return text, nil
 }
 
 // cannotBe returns the error for a file that cannot be read, written or used because of err.

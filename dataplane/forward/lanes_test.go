@@ -16,8 +16,8 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/lib/sleep"
 	"github.com/fairlead/fairlead/dataplane/gateway"
-	"github.com/fairlead/fairlead/dataplane/internal/limit"
 	"github.com/fairlead/fairlead/dataplane/route"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
@@ -342,7 +342,7 @@ func (c *fakeJobCell) WaitJob(
 		if resp.GetDone() || !time.Now().Before(until) {
 			return resp, nil
 		}
-		if !limit.Sleep(ctx, 50*time.Millisecond) {
+		if sleep.For(ctx, 50*time.Millisecond) != nil {
 			return nil, ctx.Err()
 		}
 	}
@@ -423,7 +423,7 @@ func (c *fakeJobCell) Lease(
 		if len(resp.Leases) > 0 || !time.Now().Before(until) {
 			return resp, nil
 		}
-		if !limit.Sleep(ctx, 50*time.Millisecond) {
+		if sleep.For(ctx, 50*time.Millisecond) != nil {
 			return nil, ctx.Err()
 		}
 	}

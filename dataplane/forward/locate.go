@@ -8,7 +8,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/dataplane/internal/limit"
+	"github.com/fairlead/fairlead/cell/lib/sleep"
 	"github.com/fairlead/fairlead/dataplane/route"
 	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 	"github.com/fairlead/fairlead/proto/wire"
@@ -33,7 +33,7 @@ func (f *Forwarder) find(ctx context.Context, c *call) (*upstream, error) {
 		full := f.unplaced.Add(1) > int64(f.cfg.ParkedPerCellMax)
 		defer f.unplaced.Add(-1)
 		for f.awaitsRoutes(table, c, err) {
-			if full || time.Since(c.began) >= f.cfg.ParkMax || !limit.Sleep(ctx, pollRoutes) {
+			if full || time.Since(c.began) >= f.cfg.ParkMax || sleep.For(ctx, pollRoutes) != nil {
 				return nil, rejectUnrouted(c)
 			}
 			table = f.cfg.Routes()

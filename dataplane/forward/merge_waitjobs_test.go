@@ -9,7 +9,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/dataplane/internal/limit"
+	"github.com/fairlead/fairlead/cell/lib/sleep"
 	"github.com/fairlead/fairlead/dataplane/route"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
@@ -32,7 +32,7 @@ func (c *fakeJobCell) WaitJobs(
 			}
 		}
 		if len(resp.Jobs)+len(resp.Rejections) > 0 || time.Now().After(until) ||
-			!limit.Sleep(ctx, 50*time.Millisecond) {
+			sleep.For(ctx, 50*time.Millisecond) != nil {
 			return resp, nil
 		}
 	}

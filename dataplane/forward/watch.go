@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/lib/sleep"
 	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/dataplane/internal/limit"
 	"github.com/fairlead/fairlead/dataplane/route"
@@ -218,7 +219,7 @@ func (w *Watcher) Run(ctx context.Context) {
 
 		failures++
 		jittered := rand.N(limit.Backoff(failures, watchDelayMin, watchDelayMax))
-		limit.Sleep(ctx, jittered+time.Millisecond)
+		_ = sleep.For(ctx, jittered+time.Millisecond)
 	}
 }
 

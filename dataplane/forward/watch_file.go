@@ -10,7 +10,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/lib/atomicfile"
-	"github.com/fairlead/fairlead/dataplane/internal/limit"
+	"github.com/fairlead/fairlead/cell/lib/sleep"
 	"github.com/fairlead/fairlead/dataplane/route"
 )
 
@@ -74,7 +74,7 @@ func (w *Watcher) persist(ctx context.Context) {
 	if w.cfg.Path == "" {
 		return
 	}
-	for limit.Sleep(ctx, saveEvery) {
+	for sleep.For(ctx, saveEvery) == nil {
 		w.save(heardEvery)
 	}
 	w.save(0)

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/fairlead/fairlead/cell/lib/sleep"
 	"github.com/fairlead/fairlead/dataplane/internal/limit"
 )
 
@@ -45,7 +46,7 @@ func (l *authLimiter) throttle(ctx context.Context, from netip.Addr) bool {
 	if !delay {
 		return !over
 	}
-	limit.Sleep(ctx, badKeyDelay)
+	_ = sleep.For(ctx, badKeyDelay)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.delayed.Add(from, -1)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/census"
+	"github.com/fairlead/fairlead/cell/lib/sleep"
 	"github.com/fairlead/fairlead/cell/tally"
 	"github.com/fairlead/fairlead/dataplane/internal/limit"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -93,7 +94,7 @@ func (refusals *Refusals) Report(
 		case <-refusals.pending:
 		}
 
-		if !limit.Sleep(ctx, reportDelay) {
+		if sleep.For(ctx, reportDelay) != nil {
 			return
 		}
 

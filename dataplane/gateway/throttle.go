@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/lib/sleep"
 	"github.com/fairlead/fairlead/dataplane/internal/limit"
 	"github.com/fairlead/fairlead/proto/wire"
 )
@@ -70,7 +71,7 @@ func (t *rejectionThrottle) delay(ctx context.Context, r *request, arrived time.
 	}
 
 	discardBody(r.plain)
-	limit.Sleep(ctx, wait)
+	_ = sleep.For(ctx, wait)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 

@@ -72,6 +72,7 @@ func ambiguous(database string) bool {
 		return strings.ContainsAny(keyword, ":@")
 	}
 	rest = parameterWithAt.ReplaceAllString(rest, "")
-	user := rest[:max(0, strings.LastIndex(rest, "@"))]
-	return (scheme != "postgres" && scheme != "postgresql") || strings.ContainsAny(user, "@/?#")
+	user, _, hasUser := strings.CutLast(rest, "@")
+	return (scheme != "postgres" && scheme != "postgresql") ||
+		(hasUser && strings.ContainsAny(user, "@/?#"))
 }

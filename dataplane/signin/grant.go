@@ -34,13 +34,13 @@ func ParseGrant(field, text string) (Grant, error) {
 			"write sre=operate or leads=operate+admin, and for a tenant staff=read+submit@acme",
 			"has %.100q, %s", text, problem)
 	}
-	at := strings.LastIndexByte(text, '=') // LDAP names contain '=' too
-	g := Grant{Group: strings.TrimSpace(text[:max(0, at)])}
-	if g.Group == "" {
+	group, granted, ok := strings.CutLast(text, "=") // LDAP names contain '=' too
+	g := Grant{Group: strings.TrimSpace(group)}
+	if !ok || g.Group == "" {
 		return fault("which is not of the form group=scopes")
 	}
 
-	scopes, tenant, bound := strings.Cut(text[at+1:], "@")
+	scopes, tenant, bound := strings.Cut(granted, "@")
 	for name := range strings.SplitSeq(scopes, "+") {
 		p, err := cell.ParsePermission(field, strings.TrimSpace(name))
 		switch {

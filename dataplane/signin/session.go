@@ -16,8 +16,8 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/lib/sleep"
 	"github.com/fairlead/fairlead/dataplane/console"
-	"github.com/fairlead/fairlead/dataplane/internal/limit"
 )
 
 const (
@@ -149,7 +149,7 @@ func (s *Server) signOut(w http.ResponseWriter, r *http.Request, v visitor) {
 
 // awaitEnd returns when ctx or the session ends.
 func (s *Server) awaitEnd(ctx context.Context, x session) {
-	for limit.Sleep(ctx, checkInterval) {
+	for sleep.For(ctx, checkInterval) == nil {
 		if _, err := s.identify(x); err != nil {
 			return
 		}

@@ -95,7 +95,7 @@ func violatedRule(from, to Layer) string {
 		return "the simulator runs pure packages only"
 	case from.Kind == Wire && to.Kind != Wire && to.Kind != Pure:
 		return "the wire knows the vocabulary only"
-	case from.Kind == Edge && (to.Path == "cell/lib/atomicfile" || to.Path == "cell/lib/tlsbatch"):
+	case from.Kind == Edge && strings.HasPrefix(to.Path, "cell/lib/"):
 		return "" // They only extend the standard library.
 	case from.Kind == Edge && to.Kind == Edge && fromTop != toTop:
 		return "edges of different folders meet only in cmd/fairlead"

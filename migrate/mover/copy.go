@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/lib/sleep"
 	"github.com/fairlead/fairlead/migrate"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
@@ -211,7 +212,10 @@ func (r *round) rest(ctx context.Context, wait time.Duration) error {
 	if left := time.Until(r.until); !r.until.IsZero() && wait > left {
 		wait = left
 	}
-	return pause(ctx, wait)
+	if wait <= 0 {
+		return nil
+	}
+	return sleep.For(ctx, wait)
 }
 
 // export reads the records after a cursor from the source.
@@ -255,17 +259,4 @@ func cursorMessage(seeded, change uint64) *pb.LaneCursor {
 // moveMessage returns m in its wire form.
 func moveMessage(m cell.Move) *pb.Move {
 	return &pb.Move{Migration: string(m.Migration), Attempt: m.Attempt}
-}
-
-// pause waits for d. It returns ctx's cause when ctx ends first.
-func pause(ctx context.Context, d time.Duration) error {
-	if d <= 0 {
-		return nil
-	}
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
 }

@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/fairlead/fairlead/cell/lib/sleep"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
@@ -29,7 +30,7 @@ func (c *distantCell) ExportLane(
 	return &fairleadv1.ExportLaneResponse{
 		Records: c.zeros[:size:size], Count: int64(count), SeedLeft: 1,
 		Next: cursorMessage(r.GetCursor().GetSeeded()+1, 0),
-	}, pause(ctx, c.roundTrip)
+	}, sleep.For(ctx, c.roundTrip)
 }
 
 func (c *distantCell) ImportLane(
@@ -37,7 +38,7 @@ func (c *distantCell) ImportLane(
 ) (*fairleadv1.ImportLaneResponse, error) {
 	c.largest = max(c.largest, len(r.GetRecords()))
 	return &fairleadv1.ImportLaneResponse{Cursor: r.GetNext(), Applied: true},
-		pause(ctx, c.roundTrip)
+		sleep.For(ctx, c.roundTrip)
 }
 
 const distantLimit = 16 << 20

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/lib/sleep"
 	"github.com/fairlead/fairlead/migrate"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
@@ -127,7 +128,7 @@ func (d *driver) run(ctx context.Context) {
 			spins = 0
 			d.await(ctx, r.Generation, until)
 		case spins > spinsMax:
-			_ = pause(ctx, spinPause) // the loop checks ctx
+			_ = sleep.For(ctx, spinPause) // the loop checks ctx
 		}
 	}
 }

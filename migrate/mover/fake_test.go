@@ -19,6 +19,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/fairlead/fairlead/cell/lib/sleep"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 	"github.com/fairlead/fairlead/proto/rejection"
@@ -186,7 +187,7 @@ func (c *fakeLaneService) enter(ctx context.Context, method string, m proto.Mess
 		c.mu.Lock()
 		return connect.NewError(connect.CodeDeadlineExceeded, ctx.Err())
 	}
-	if err := pause(ctx, slow); err != nil {
+	if err := sleep.For(ctx, slow); err != nil {
 		c.mu.Lock()
 		return connect.NewError(connect.CodeDeadlineExceeded, err)
 	}

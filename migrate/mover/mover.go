@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/lib/sleep"
 	"github.com/fairlead/fairlead/migrate"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
@@ -111,7 +112,7 @@ func (m *Mover) Run(ctx context.Context) error {
 
 		select {
 		case <-changed:
-			if err := pause(ctx, gatherDelay+time.Duration(len(running))*gatherEach); err != nil {
+			if err := sleep.For(ctx, gatherDelay+time.Duration(len(running))*gatherEach); err != nil {
 				return err
 			}
 		case <-ctx.Done():

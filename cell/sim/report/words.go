@@ -124,22 +124,5 @@ func listed(words []string) string {
 
 // wrap breaks a text into lines of at most width columns where its words allow it.
 func wrap(s string, width int) string {
-	var b strings.Builder
-	used := 0
-	for i, word := range strings.FieldsFunc(s, func(r rune) bool { return r == ' ' || r == '\n' }) {
-		n := display.Width(word)
-		switch {
-		case i == 0:
-		case used+1+n > width:
-			b.WriteByte('\n')
-			used = 0
-		default:
-			b.WriteByte(' ')
-			used++
-		}
-
-		b.WriteString(word)
-		used += n
-	}
-	return spaced(b.String())
+	return spaced(strings.Join(display.Wrap(s, width), "\n"))
 }

@@ -23,9 +23,9 @@ type Column struct {
 func ParseColumn(field, s string) (Column, error) {
 	what, name, ok := strings.Cut(s, "=")
 	c := Column{What: strings.TrimSpace(what), Name: strings.TrimSpace(name)}
-	if i := strings.LastIndexByte(c.Name, ':'); i > 0 {
-		if unit := unitNamed(c.Name[i+1:]); unit > 0 {
-			c.Name, c.Unit = c.Name[:i], unit
+	if name, suffix, ok := strings.CutLast(c.Name, ":"); ok && name != "" {
+		if unit := unitNamed(suffix); unit > 0 {
+			c.Name, c.Unit = name, unit
 		}
 	}
 

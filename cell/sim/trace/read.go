@@ -112,6 +112,11 @@ func Read(r io.Reader, o Options) (*Trace, error) {
 	}
 
 	in = bufio.NewReaderSize(textfile.Lines(textfile.NewReader(in)), sampleBytes)
+	start, _ := in.Peek(4) // one character of UTF-32
+	if err := textfile.Check(start); err != nil {
+		return nil, at(1, 0, "", wrong(textfile.Remedy, "the file %v", err))
+	}
+
 	form := o.Form
 	if form == FormAuto {
 		form = tell(in)

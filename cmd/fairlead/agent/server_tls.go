@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/cell/lib/text/textfile"
+	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
 	"github.com/fairlead/fairlead/control/identity"
 	"github.com/fairlead/fairlead/dataplane/client"
 )
@@ -59,17 +59,20 @@ func certificateFiles(certFile, keyFile string) certificateSource {
 	}
 }
 
+// pemFileBytesMax limits a certificate chain or a private key, which has a few KiB.
+const pemFileBytesMax = 1 << 20
+
 // loadKeyPair is like [tls.LoadX509KeyPair], but accepts a byte order mark and UTF-16.
 func loadKeyPair(certFile, keyFile string) (tls.Certificate, error) {
-	chain, err := os.ReadFile(certFile)
+	chain, err := setting.ReadBounded(certFile, pemFileBytesMax)
 	if err != nil {
 		return tls.Certificate{}, err
 	}
-	key, err := os.ReadFile(keyFile)
+	key, err := setting.ReadBounded(keyFile, pemFileBytesMax)
 	if err != nil {
 		return tls.Certificate{}, err
 	}
-	return tls.X509KeyPair(textfile.Decode(chain), textfile.Decode(key))
+	return tls.X509KeyPair(chain, key)
 }
 
 // serverCertificate holds the certificate that a server presents. It is safe for concurrent use.

@@ -2,20 +2,14 @@ package otlp
 
 import (
 	"bytes"
-	"context"
-	"errors"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
-	"net/url"
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
-	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 
 	"github.com/fairlead/fairlead/proto/tracing"
 )
@@ -112,58 +106,36 @@ func TestOverloadedCollectorIsRetried(t *testing.T) {
 	}
 }
 
-// A short command exports its spans only while it stops.
-func TestStoppingProcessRetriesOnlyAnOverload(t *testing.T) {
+// A restarting collector closes its connections, and an overloaded one answers with 503.
+func TestOnlyTemporaryFailuresAreRetried(t *testing.T) {
+	const hangUp = 0
 	for status, want := range map[int]int32{
-		http.StatusServiceUnavailable: 2, http.StatusTooManyRequests: 2, http.StatusBadRequest: 1,
+		hangUp: 2, http.StatusServiceUnavailable: 2, http.StatusBadRequest: 1,
 	} {
 		var calls atomic.Int32
 		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-			if calls.Add(1) == 1 {
+			switch {
+			case calls.Add(1) > 1:
+			case status == hangUp:
+				panic(http.ErrAbortHandler)
+			default:
 				w.WriteHeader(status)
 			}
 		}))
 		defer server.Close()
-		stopping := make(chan struct{})
-		close(stopping)
-		exporter, err := newReconnecting(t.Context(), server.URL, stopping)
+
+		cfg := Config{Endpoint: server.URL, SampleRatio: 1, TenantSpanRate: 1}
+		provider, stop, err := Start(t.Context(), cfg, Service{}, slog.New(slog.DiscardHandler))
 		if err != nil {
 			t.Fatal(err)
 		}
+		defer stop()
 
-		err = exporter.ExportSpans(t.Context(), tracetest.SpanStubs{{Name: "span"}}.Snapshots())
-		if calls.Load() != want {
+		_, span := tracing.Tracer(provider).Start(t.Context(), "span")
+		span.End()
+		sdk, _ := provider.(*sdktrace.TracerProvider)
+		if err := sdk.ForceFlush(t.Context()); err != nil || calls.Load() != want {
 			t.Errorf("after %d: %d calls, want %d; error %v", status, calls.Load(), want, err)
 		}
 	}
-}
-
-// restartingExporter is unreachable until a time.
-type restartingExporter struct {
-	sdktrace.SpanExporter
-	back time.Time
-}
-
-func (e restartingExporter) ExportSpans(context.Context, []sdktrace.ReadOnlySpan) error {
-	if time.Now().Before(e.back) {
-		return &url.Error{Op: "Post", Err: errors.New("connection refused")}
-	}
-	return nil
-}
-
-func TestRestartingCollectorIsRetried(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		stopping := make(chan struct{})
-		export := func(outage time.Duration) error {
-			e := restartingExporter{back: time.Now().Add(outage)}
-			return reconnecting{e, e, stopping}.ExportSpans(t.Context(), nil)
-		}
-		if short, long := export(retryFor/2), export(2*retryFor); short != nil || long == nil {
-			t.Errorf("after a short outage: %v; after a long one: %v", short, long)
-		}
-		close(stopping)
-		if export(time.Second) == nil {
-			t.Error("a stopping process waited for the collector")
-		}
-	})
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/exporters/otlp/otlptrace/otlptracehttp"
 	"go.opentelemetry.io/otel/sdk/resource"
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/trace"
@@ -83,8 +84,12 @@ func Start(
 			fmt.Errorf("OTEL_RESOURCE_ATTRIBUTES: %w: write it as a=b,c=d", err))
 	}
 
-	stopping := make(chan struct{})
-	exporter, err := newReconnecting(ctx, endpoint, stopping)
+	// The exporter's timeout covers all of its retries, and would end them after ten seconds.
+	exporter, err := otlptracehttp.New(ctx, otlptracehttp.WithEndpointURL(endpoint),
+		otlptracehttp.WithTimeout(retryFor), otlptracehttp.WithRetry(otlptracehttp.RetryConfig{
+			Enabled: true, InitialInterval: retryDelayMin, MaxInterval: retryDelayMax,
+			MaxElapsedTime: retryFor,
+		}))
 	if err != nil {
 		return nil, nil, fmt.Errorf("tracing.endpoint: %w", err)
 	}
@@ -95,10 +100,10 @@ func Start(
 			sdktrace.WithMaxQueueSize(queueSpansMax), sdktrace.WithBatchTimeout(sendEvery)),
 	)
 	return p, sync.OnceFunc(func() {
-		close(stopping)
-		// The process usually exits because ctx is done.
-		flush, cancel := context.WithTimeout(context.WithoutCancel(ctx), flushTimeout)
-		defer cancel()
+		flush := context.WithoutCancel(ctx) // the process usually exits because ctx is done
+
+		// Stopping the exporter ends an export with its last error, which a deadline would hide.
+		defer time.AfterFunc(flushTimeout, func() { _ = exporter.Shutdown(flush) }).Stop()
 		if err := p.Shutdown(flush); err != nil {
 			log.Warn(messageDropped, "error", err)
 		}

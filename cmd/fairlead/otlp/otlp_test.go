@@ -57,8 +57,8 @@ func TestHungCollectorDoesNotBlock(t *testing.T) {
 	}
 }
 
-// A short command must not spend its flush on retries, which would also hide the cause.
-func TestStopDoesNotWaitForAnAbsentCollector(t *testing.T) {
+// The end of the flush must not hide why the spans were dropped.
+func TestStopNamesAnAbsentCollector(t *testing.T) {
 	server := httptest.NewServer(nil)
 	server.Close()
 

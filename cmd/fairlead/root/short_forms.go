@@ -8,7 +8,6 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/cell/lib/text/textfile"
 	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/jobcmd"
@@ -116,9 +115,9 @@ func (a *App) expandPayloadFile(cmd *cobra.Command) error {
 	if f == nil || !strings.HasPrefix(f.Value.String(), "@") {
 		return nil
 	}
-	text, err := jobcmd.ReadInput(cmd.Context(), a.App, f.Value.String()[1:])
+	text, err := jobcmd.ReadDocument(cmd.Context(), a.App, f.Value.String()[1:])
 	if err != nil {
 		return err
 	}
-	return f.Value.Set(strings.TrimRight(string(textfile.Decode(text)), "\r\n"))
+	return f.Value.Set(text)
 }

@@ -13,19 +13,12 @@ import (
 	"io"
 	"sync/atomic"
 	"time"
+
+	"github.com/fairlead/fairlead/cell/lib/sleep"
 )
 
 // Sleep waits for d. It returns false if ctx ends first.
-func Sleep(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
+func Sleep(ctx context.Context, d time.Duration) bool { return sleep.For(ctx, d) == nil }
 
 // Backoff returns the delay after the nth consecutive failure, counting from 1. It doubles from
 // first up to most.

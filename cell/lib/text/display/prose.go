@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode"
 )
 
 // Duration returns d for a sentence, in at most two units: "340 ms", "2.5 s", "7 min 33 s".
@@ -68,10 +69,11 @@ func Tenants(first string, n int64) string {
 }
 
 // Wrap breaks a text into lines of at most width columns, or into one line if width is below 1. It
-// breaks only at spaces, because a hyphen may be part of a name or a flag. A longer word gets a line
-// of its own.
+// breaks only at spaces, because a hyphen may be part of a name or a flag, and never at a no-break
+// space. A longer word gets a line of its own.
 func Wrap(text string, width int) (lines []string) {
-	for word := range strings.FieldsSeq(text) {
+	breaks := func(r rune) bool { return unicode.IsSpace(r) && r != '\u00a0' }
+	for word := range strings.FieldsFuncSeq(text, breaks) {
 		last := len(lines) - 1
 		if last < 0 || (width > 0 && Width(lines[last]+" "+word) > width) {
 			lines = append(lines, word)

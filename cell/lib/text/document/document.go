@@ -16,6 +16,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"unicode/utf8"
 
 	"go.yaml.in/yaml/v3"
 
@@ -146,7 +147,13 @@ func (r *Reader) documents(text []byte, bytesMax int) (documents []*yaml.Node, o
 		return nil, false
 	}
 
-	text = unescapeJSON(textfile.Decode(text))
+	text = textfile.Decode(text)
+	if err := textfile.Check(text); err != nil {
+		r.Fault(0, "", err.Error(), textfile.Remedy)
+		return nil, false
+	}
+
+	text = unescapeJSON(text)
 	d := yaml.NewDecoder(bytes.NewReader(text))
 	for {
 		var next yaml.Node
@@ -192,6 +199,10 @@ func (r *Reader) syntax(err error, text []byte) {
 		case bytes.HasPrefix(l, []byte("```")):
 			remedy = "remove the lines with ```"
 		}
+	}
+
+	if !utf8.Valid(text) {
+		remedy = textfile.Remedy
 	}
 	r.Fault(line, "", problem, remedy)
 }

@@ -1,70 +1,44 @@
-// Package textfile decodes text files as editors save them: UTF-8 or UTF-16, with or without a byte
-// order mark, and with any line endings. Every hand-written file is read through it; start with
-// [Decode].
+// Package textfile decodes text files as editors save them: UTF-8, or UTF-16 with a byte order
+// mark, and with any line endings. Every hand-written file is read through it; start with [Decode].
 //
-// It does not interpret the content or guess other encodings. Bytes that are neither UTF-8 nor
-// UTF-16 pass through unchanged, for the file's parser to reject.
+// It does not interpret the content or guess an encoding. A file without a byte order mark passes
+// through unchanged, for [Check] or the file's parser to reject.
 package textfile
 
 import (
-	"bufio"
 	"bytes"
+	"errors"
 	"io"
+	"unicode/utf8"
 
-	"golang.org/x/text/encoding"
 	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 )
 
-// Decode returns a whole file's text as UTF-8 without a byte order mark. The result may alias b.
+// Remedy is the fix for a file in an unsupported encoding.
+const Remedy = "save the file as UTF-8"
+
+var errZeroBytes = errors.New("has zero bytes, like UTF-32 or UTF-16 without a byte order mark")
+
+// Decode returns a whole file's text as UTF-8 without a byte order mark.
 func Decode(b []byte) []byte {
-	utf16, mark := detect(b)
-	b = b[mark:]
-	if utf16 == nil {
-		return b
-	}
-	text, err := utf16.NewDecoder().Bytes(b)
-	if err != nil { // The decoder replaces what it does not understand.
-		return b
-	}
+	text, _, _ := transform.Bytes(unicode.BOMOverride(transform.Nop), b) // it rejects no input
 	return text
 }
 
 // NewReader returns a reader of the same text as [Decode], for files that are too large to hold.
 func NewReader(r io.Reader) io.Reader {
-	in := bufio.NewReader(r)
-	start, _ := in.Peek(detectBytes) // the first read repeats any error
-	utf16, mark := detect(start)
-	_, _ = in.Discard(mark) // cannot fail after Peek
-	if utf16 == nil {
-		return in
-	}
-	return utf16.NewDecoder().Reader(in)
+	return transform.NewReader(r, unicode.BOMOverride(transform.Nop))
 }
 
-// detectBytes is the length of the prefix that determines a file's encoding.
-const detectBytes = 4
-
-// detect returns the encoding of a text that begins with start, or nil for UTF-8, and the length of
-// its byte order mark. As in JSON and YAML, UTF-16 without a mark is recognized by the zero bytes
-// in its first two characters, which UTF-8 text never has.
-func detect(start []byte) (utf16 encoding.Encoding, mark int) {
-	little := unicode.UTF16(unicode.LittleEndian, unicode.IgnoreBOM)
-	big := unicode.UTF16(unicode.BigEndian, unicode.IgnoreBOM)
-	switch {
-	case bytes.HasPrefix(start, []byte{0xef, 0xbb, 0xbf}):
-		return nil, 3
-	case bytes.HasPrefix(start, []byte{0xff, 0xfe}):
-		return little, 2
-	case bytes.HasPrefix(start, []byte{0xfe, 0xff}):
-		return big, 2
-	case len(start) < detectBytes:
-		return nil, 0
-	case start[0] != 0 && start[1] == 0 && start[2] != 0 && start[3] == 0:
-		return little, 0
-	case start[0] == 0 && start[1] != 0 && start[2] == 0 && start[3] != 0:
-		return big, 0
+// Check rejects decoded text that begins like a wider encoding. Zero bytes are valid in UTF-8 and
+// invisible in an editor, so a parser would accept them in a secret, or blame the syntax. The
+// error's text has no subject.
+func Check(text []byte) error {
+	if bytes.IndexByte(text[:min(len(text), utf8.UTFMax)], 0) >= 0 {
+		return errZeroBytes
 	}
-	return nil, 0
+	return nil
 }
 
 // Lines returns a reader that converts Windows, classic Mac and mixed line endings to line feeds.

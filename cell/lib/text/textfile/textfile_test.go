@@ -16,18 +16,15 @@ import (
 
 // saved returns a text in each common encoding, by name.
 func saved(text string) map[string][]byte {
-	out := map[string][]byte{}
-	for name, mark := range map[string]string{"": "", " with mark": "\ufeff"} {
-		little, big := []byte{}, []byte{}
-		for _, unit := range utf16.Encode([]rune(mark + text)) {
-			little = binary.LittleEndian.AppendUint16(little, unit)
-			big = binary.BigEndian.AppendUint16(big, unit)
-		}
-		out["utf-8"+name] = []byte(mark + text)
-		out["utf-16 little"+name] = little
-		out["utf-16 big"+name] = big
+	var little, big []byte
+	for _, unit := range utf16.Encode([]rune("\ufeff" + text)) {
+		little = binary.LittleEndian.AppendUint16(little, unit)
+		big = binary.BigEndian.AppendUint16(big, unit)
 	}
-	return out
+	return map[string][]byte{
+		"utf-8": []byte(text), "utf-8 with mark": []byte("\ufeff" + text),
+		"utf-16 little": little, "utf-16 big": big,
+	}
 }
 
 // A text decodes identically from every encoding, whether it is read at once or byte by byte.
@@ -45,9 +42,9 @@ func TestDecode(t *testing.T) {
 	}
 }
 
-// Input that is neither UTF-8 nor UTF-16 is left unchanged.
+// Input without a byte order mark is left unchanged.
 func TestDecodeKeeps(t *testing.T) {
-	for _, text := range []string{"gr\xf6\xdfe", "\x1f\x8b\x08\x00", "a", "\x00", "ab\x00\x00"} {
+	for _, text := range []string{"gr\xf6\xdfe", "\x1f\x8b\x08\x00", "a", "\x00", "a\x00b\x00"} {
 		if got := textfile.Decode([]byte(text)); string(got) != text {
 			t.Errorf("%q became %q", text, got)
 		}

@@ -8,7 +8,8 @@ import (
 	"github.com/fairlead/fairlead/cell/lib/text/textfile"
 )
 
-// ReadBounded returns the decoded text of a file, or an error if it has more than most bytes.
+// ReadBounded returns the decoded text of a file, or an error if it has more than most bytes or
+// an unsupported encoding.
 func ReadBounded(path string, most int64) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -23,5 +24,10 @@ func ReadBounded(path string, most int64) ([]byte, error) {
 	if int64(len(text)) > most {
 		return nil, fmt.Errorf("%s has more than %d bytes", path, most)
 	}
-	return textfile.Decode(text), nil
+
+	text = textfile.Decode(text)
+	if err := textfile.Check(text); err != nil {
+		return nil, fmt.Errorf("%s %w: %s", path, err, textfile.Remedy)
+	}
+	return text, nil
 }

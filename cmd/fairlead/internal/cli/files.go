@@ -79,26 +79,27 @@ func WriteError(path string, err error) error {
 		Fix("specify another path with --out")
 }
 
-// WriteFileAtomic writes a file that replaces an existing one only if write succeeds.
-func WriteFileAtomic(path string, mode fs.FileMode, write func(io.Writer) error) error {
-	partial := path + ".partial"
+// WriteFileAtomic writes a file that only its owner can read, and that replaces an existing one
+// only if write succeeds. It writes through a link, and to a pipe or a device.
+func WriteFileAtomic(path string, write func(io.Writer) error) error {
+	replace := atomicfile.Replace
 	if info, err := os.Lstat(path); err == nil && !info.Mode().IsRegular() {
-		partial = path // write to a link, pipe or device instead of replacing it
-	} else {
-		defer os.Remove(partial) //nolint:errcheck // gone after a success
+		replace = overwrite
 	}
 
-	f, err := os.OpenFile(partial, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, mode)
-	if err != nil {
-		return WriteError(path, err)
-	}
-	if err = cmp.Or(write(f), f.Close()); err == nil && partial != path {
-		err = os.Rename(partial, path)
-	}
+	err := replace(path, func(f *os.File) error { return write(f) })
 	if _, ok := errors.AsType[*fs.PathError](err); ok {
 		return WriteError(path, err)
 	}
 	return err
+}
+
+func overwrite(path string, write func(*os.File) error) error {
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return err
+	}
+	return cmp.Or(write(f), f.Close())
 }
 
 // readerFunc adapts a function to [io.Reader].

@@ -3,13 +3,11 @@ package cli
 import (
 	"cmp"
 	"errors"
-	"os"
 	"slices"
 	"strings"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/lib/text/document"
-	"github.com/fairlead/fairlead/cell/lib/text/textfile"
 	"github.com/fairlead/fairlead/cmd/fairlead/config"
 	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
@@ -193,14 +191,13 @@ const tokenBytesMax = 4096
 
 // ReadToken reads an API key from a file.
 func ReadToken(path string) (string, error) {
-	text, err := os.ReadFile(path)
+	text, err := setting.ReadBounded(path, tokenBytesMax)
 	if err != nil {
 		return "", failure.New(failure.Usage, "cannot read the API key").Wrap(err).
 			Fix("check --token-file")
 	}
-	token := strings.TrimSpace(string(textfile.Decode(text)))
-	if token == "" || len(token) > tokenBytesMax ||
-		strings.ContainsFunc(token, func(r rune) bool { return r <= ' ' || r > '~' }) {
+	token := strings.TrimSpace(string(text))
+	if token == "" || strings.ContainsFunc(token, func(r rune) bool { return r <= ' ' || r > '~' }) {
 		return "", failure.Usagef("put only the secret that fairlead key create printed in the file",
 			"%s does not contain an API key", path)
 	}

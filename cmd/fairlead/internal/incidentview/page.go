@@ -86,7 +86,8 @@ func (p *page) table(header string, rows [][]string) {
 	for i := range rows {
 		rows[i] = rows[i][:len(columns)-1]
 	}
-	p.table(header[:strings.LastIndex(header, ",")], rows)
+	header, _, _ = strings.CutLast(header, ",")
+	p.table(header, rows)
 }
 
 func duration(d *durationpb.Duration) string { return display.Duration(d.AsDuration()) }

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/fairlead/fairlead/cell/lib/text/display"
+	"github.com/fairlead/fairlead/cell/lib/text/textfile"
 	"github.com/fairlead/fairlead/cmd/fairlead/config"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
@@ -257,10 +258,16 @@ func (s *fileSubmitter) overtaken(spec *pb.JobSpec) int {
 // checkLayout returns an error if the first line shows that the file does not have one job per
 // line.
 func checkLayout(line fileLine) error {
-	if line.job > 1 ||
-		(!bytes.HasPrefix(line.text, []byte("[")) && !bytes.Equal(line.text, []byte("{"))) {
+	if line.job > 1 {
 		return nil
 	}
+	if err := textfile.Check(line.text); err != nil {
+		return failure.Usagef(textfile.Remedy, "the bulk file %v", err)
+	}
+	if !bytes.HasPrefix(line.text, []byte("[")) && !bytes.Equal(line.text, []byte("{")) {
+		return nil
+	}
+
 	what, filter := "the bulk file is a JSON array, but must have one job per line", "'.[]'"
 	if line.text[0] == '{' {
 		what, filter = "the bulk file has multi-line jobs, but must have one job per line", "."

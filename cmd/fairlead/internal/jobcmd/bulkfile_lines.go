@@ -20,7 +20,7 @@ type fileLine struct {
 	tooLong bool   // if set, text is empty
 }
 
-// lineReader reads the lines of a bulk file. It accepts UTF-8 and UTF-16, a byte order mark, any
+// lineReader reads the lines of a bulk file. It accepts UTF-8, UTF-16 with a byte order mark, any
 // line ending, blank lines and a missing final newline.
 type lineReader struct {
 	in          *bufio.Reader

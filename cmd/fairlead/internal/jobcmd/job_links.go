@@ -3,7 +3,6 @@ package jobcmd
 import (
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -11,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/cell/lib/text/textfile"
+	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
@@ -137,6 +136,9 @@ func readCallback(
 	return c, nil
 }
 
+// credentialFileBytesMax limits a [credentialFile]. It fits the longest authorization in UTF-16.
+const credentialFileBytesMax = 4 * webhook.AuthorizationBytesMax
+
 // credentialFile holds a webhook's secret or authorization. They are not flag values, because the
 // process list and the shell's history would show them.
 type credentialFile struct {
@@ -145,13 +147,13 @@ type credentialFile struct {
 }
 
 func (f credentialFile) read() error {
-	text, err := os.ReadFile(f.path)
+	text, err := setting.ReadBounded(f.path, credentialFileBytesMax)
 	if err != nil {
 		return failure.New(failure.Usage, "cannot read the webhook "+f.kind).Wrap(err).
 			Fix("check --" + f.flag)
 	}
 
-	value := strings.TrimSpace(string(textfile.Decode(text)))
+	value := strings.TrimSpace(string(text))
 	remedy := "create one with: " + webhook.SecretCommand
 	if f.kind == "authorization" {
 		remedy = "write only the header's value on one line, such as Bearer TOKEN"

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"io"
 	"net/http"
-	"os"
 	"slices"
 	"strings"
 
@@ -12,6 +11,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/lib/text/textfile"
+	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 )
 
@@ -27,7 +27,7 @@ func readHeaderFile(path string) (http.Header, error) {
 		return http.Header{}, nil
 	}
 
-	text, err := os.ReadFile(path)
+	text, err := setting.ReadBounded(path, headerFileBytesMax)
 	if err != nil {
 		return nil, failure.New(failure.Usage, "cannot read the headers").Wrap(err).
 			Fix("check " + headerFileFlag)
@@ -39,11 +39,7 @@ func readHeaderFile(path string) (http.Header, error) {
 // quote the file, because a misplaced secret can look like a header's name.
 func parseHeaders(file []byte) (http.Header, error) {
 	const remedy = "write one header on each line, such as Authorization: Bearer SECRET"
-	if len(file) > headerFileBytesMax {
-		return nil, cell.Invalidf(headerFileFlag, remedy,
-			"has %d bytes, but the limit is %d", len(file), headerFileBytesMax)
-	}
-	text, _ := io.ReadAll(textfile.Lines(bytes.NewReader(textfile.Decode(file)))) // from memory
+	text, _ := io.ReadAll(textfile.Lines(bytes.NewReader(file))) // from memory
 
 	header := http.Header{}
 	for i, line := range strings.Split(string(text), "\n") {

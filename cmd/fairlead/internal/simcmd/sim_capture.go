@@ -94,7 +94,7 @@ func runCapture(a *cli.App, cmd *cobra.Command, c *captureFlags) error {
 	if err != nil {
 		return err
 	}
-	if err := cli.WriteFileAtomic(path, 0o644, write); err != nil {
+	if err := cli.WriteFileAtomic(path, write); err != nil {
 		return err
 	}
 

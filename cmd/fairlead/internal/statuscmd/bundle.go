@@ -236,7 +236,7 @@ Requires an API key with the admin and operate scopes.`,
 					s.Notef("Collecting. The profiles take %v.", cpu.Value)
 				}
 				write := func(w io.Writer) error { return b.write(ctx, w) }
-				if err := cli.WriteFileAtomic(b.File, 0o600, write); err != nil {
+				if err := cli.WriteFileAtomic(b.File, write); err != nil {
 					return err
 				}
 			}

@@ -49,7 +49,7 @@ func TestEvacuationIsDrawn(t *testing.T) {
 	got := runInTerminal(t, "", "cell", "evacuate", "cell-a", "--yes", "--watch", "--interval",
 		"10ms")
 	got.wantStdout("by migration").want(failure.OK,
-		"\r\x1b[Jcell-a: cordoned, 3 tenants left; migrating: acme declared\n",
+		"\r\x1b[Jcell-a: evacuating, 0 tenants moved, 3 left",
 		"  acme               ░░░░░░░░░░░░░░░░░░░░░░░░   0 %  to cell-b, declared\n", "\x1b[2A",
 	)
 }

@@ -134,11 +134,7 @@ func newDevServer(tb testing.TB) *devServer {
 		d.add(r.URL.Path)
 		stored, _ := d.rejections.Load(path.Base(r.URL.Path))
 		if injected, ok := stored.(*injectedRejection); ok && injected.left.Add(-1) >= 0 {
-			if connect.CodeOf(injected.err) == connect.CodeUnimplemented {
-				http.NotFound(w, r) // the answer of a release without the service
-			} else {
-				_ = connect.NewErrorWriter().Write(w, r, injected.err) // the caller may be gone
-			}
+			_ = connect.NewErrorWriter().Write(w, r, injected.err) // the caller may be gone
 			return
 		}
 		proxy.ServeHTTP(w, r)

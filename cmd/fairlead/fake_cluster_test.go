@@ -52,7 +52,7 @@ func newFakeCluster(f *fakeServer) *fakeCluster {
 			Voters:   []string{"cell-a-1", "cell-a-2", "cell-a-3"}, Leader: "cell-a-2", Tenants: 3,
 			Load:       &fairleadv1.Load{Compute: 40, Jobs: 3, Bytes: 1 << 20},
 			CreateTime: timestamppb.New(fakeTime), LastSeen: timestamppb.New(fakeTime),
-			WorkerGroups: 8, Hand: 2, Generation: 7,
+			WorkerGroups: 8, Hand: 2, Generation: 7, Used: 0.4, UsedBy: "compute",
 		}},
 		peers: []*fairleadv1.Peer{
 			{
@@ -332,6 +332,7 @@ func (c *fakeCluster) GetCell(
 	}
 	answer := proto.CloneOf(one)
 	if c.leaving == one.GetName() {
+		answer.Evacuation = evacuationOf(one)
 		one.Tenants = max(0, one.GetTenants()-1)
 	}
 	return &fairleadv1.GetCellResponse{Cell: answer}, nil
@@ -431,7 +432,13 @@ func (c *fakeCluster) EvacuateCell(
 		defer c.f.mu.Unlock()
 		c.leaving = req.GetName()
 	}
-	return &fairleadv1.EvacuateCellResponse{Plan: c.plan("evacuate"), Cell: one}, nil
+	return &fairleadv1.EvacuateCellResponse{
+		Plan: c.plan("evacuate"), Cell: one, Evacuation: evacuationOf(one),
+	}, nil
+}
+
+func evacuationOf(one *fairleadv1.Cell) *fairleadv1.Evacuation {
+	return &fairleadv1.Evacuation{TenantsLeft: one.GetTenants()}
 }
 
 func (c *fakeCluster) DeleteCell(

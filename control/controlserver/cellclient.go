@@ -124,10 +124,6 @@ func (c cellClient) recordStorage(storage *placement.Storage, last *pb.MeasureDe
 	lead := c.leadership
 	lead.mu.Lock()
 	defer lead.mu.Unlock()
-	if last.ArrivalDiskMax == nil { // the cell's leader runs an earlier release
-		delete(lead.storage, c.id)
-		return
-	}
 
 	storage.ArrivalMax.Memory = last.GetArrivalMemoryMax()
 	storage.ArrivalMax.Disk = last.GetArrivalDiskMax()

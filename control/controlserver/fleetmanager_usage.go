@@ -30,7 +30,7 @@ func arrivingWork(a reconcile.Arrival, source *pb.WorkerDemand, slotCost float64
 	return w
 }
 
-// estimateClaims fills in the claims of a cell that runs an earlier release or keeps no statistics.
+// estimateClaims fills in the claims of a cell that keeps no statistics.
 func estimateClaims(u *fleet.Usage, m *pb.WorkerDemand, reserved float64) {
 	const batchShareDefault = 0.4
 	needed, backlog := 1e-6, 1e-6

@@ -128,8 +128,7 @@ func findTenants(ctx context.Context, v *visit, prefix string) (ids []string, mo
 	list, err := api(v, rpc.NewPlacementServiceClient).ShowPlacement(ctx,
 		&pb.ShowPlacementRequest{TenantPrefix: prefix, PageSize: pageRows})
 	for _, a := range list.GetAssignments() {
-		// An older control plane ignores the prefix.
-		if id := a.GetTenant(); strings.HasPrefix(id, prefix) && !slices.Contains(ids, id) {
+		if id := a.GetTenant(); !slices.Contains(ids, id) {
 			ids = append(ids, id)
 		}
 	}

@@ -93,12 +93,10 @@ func (c *stateCounts) countAll(ctx context.Context, v *visit, filter *pb.JobFilt
 	}
 
 	c.jobs = map[pb.JobState]int64{}
-	rest := count.GetJobs() // those of cells that run an earlier release
 	for state, n := range count.GetStates() {
 		c.jobs[pb.JobState(state)] = n
-		rest -= n
 	}
-	c.more = more || rest > 0
+	c.more = more
 }
 
 func (c *stateCounts) countTenant(

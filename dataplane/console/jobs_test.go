@@ -140,11 +140,10 @@ func TestSearchLeadsOnlyToACertainMatch(t *testing.T) {
 		"a cell is down": {
 			&pb.SearchJobsResponse{Jobs: one, Gaps: []*pb.SearchGap{{}}}, tenants(), "",
 		},
-		"job and tenant":  {&pb.SearchJobsResponse{Jobs: one}, tenants("hoo"), ""},
-		"one prefix":      {nil, tenants("hooli", "hooli"), href("tenant", "tenant", "hooli")},
-		"two prefixes":    {nil, tenants("hooli", "hoover"), ""},
-		"the whole name":  {nil, tenants("hoo", "hooli"), href("tenant", "tenant", "hoo")},
-		"an older server": {nil, tenants("acme"), ""},
+		"job and tenant": {&pb.SearchJobsResponse{Jobs: one}, tenants("hoo"), ""},
+		"one prefix":     {nil, tenants("hooli", "hooli"), href("tenant", "tenant", "hooli")},
+		"two prefixes":   {nil, tenants("hooli", "hoover"), ""},
+		"the whole name": {nil, tenants("hoo", "hooli"), href("tenant", "tenant", "hoo")},
 	} {
 		api, w := &fakeAPI{}, httptest.NewRecorder()
 		api.answer("SearchJobs", c.jobs)

@@ -47,9 +47,6 @@ func operationsPage(ctx context.Context, v *visit) (*page, error) {
 	p.missing("paused operations", errPauses)
 	for i, c := range o.GetCells() {
 		p.missing("the operations of "+c.GetCell(), errs[i])
-		if errs[i] == nil && statuses[i].GetOperationsWindow() == nil {
-			p.Gaps = append(p.Gaps, c.GetCell()+" runs an earlier release, so its jobs are not counted.")
-		}
 	}
 
 	all := jobtable.Operations(statuses, pauses)

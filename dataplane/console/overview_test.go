@@ -63,7 +63,8 @@ func TestAProblemIsStatedOncePerPage(t *testing.T) {
 	api.answer("GetTenantHealth", &pb.GetTenantHealthResponse{Health: health})
 	api.answer("GetOverview", &pb.GetOverviewResponse{
 		Health: health, Verdict: &pb.Verdict{Headline: "mail is failing.", Lead: "KeyError"},
-		Incidents: []*pb.Incident{{}, {Summary: "acme is late."}},
+		Incidents:  []*pb.Incident{{}, {Summary: "acme is late."}},
+		Conditions: health.GetProblems(),
 	})
 	for _, target := range []string{"", "tenant?tenant=acme"} {
 		text := textOf(t, api, target)

@@ -152,17 +152,12 @@ func (s *Service) StopClusterBulk(
 func (s *Service) change(
 	ctx context.Context, req *pb.ChangeCellBulkRequest,
 ) (*pb.ClusterBulk, []*pb.SearchGap, error) {
-	scans := s.scans
-	if req.GetSpec().GetExecutionTimeout() != nil {
-		scans = s.strictScans
-	}
-
 	type result = cellResult[[]*pb.ClusterBulk]
 	cells, gaps, err := gather(ctx, s,
 		func(ctx context.Context, resume []byte, r *result) (*pb.ScanProgress, error) {
 			piece := proto.CloneOf(req)
 			piece.Resume = resume
-			resp, err := scans.ChangeCellBulk(ctx, piece)
+			resp, err := s.scans.ChangeCellBulk(ctx, piece)
 			r.sum, r.gaps = append(r.sum, resp.GetBulk()), append(r.gaps, resp.GetGaps()...)
 			return resp.GetProgress(), err
 		})

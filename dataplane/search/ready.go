@@ -3,7 +3,6 @@ package search
 import (
 	"context"
 	"fmt"
-	"slices"
 	"time"
 
 	"connectrpc.com/connect"
@@ -16,17 +15,14 @@ import (
 
 const (
 	reasonCountIncomplete = "COUNT_INCOMPLETE"
-	reasonCellTooOld      = "CELL_TOO_OLD"
 
 	// incompleteRetryAfter is about the time of an election or of a migration's switch.
 	incompleteRetryAfter = time.Second
 )
 
-// readyPart is one cell's part of a count of ready jobs.
-type readyPart struct {
-	counts []*pb.ReadyCount // of all pieces, with the prefixes of each in the request's order
-	tooOld string           // the cell's name, if its release cannot count them
-}
+// readyPart is one cell's part of a count of ready jobs. It has the counts of all pieces, with the
+// prefixes of each in the request's order.
+type readyPart []*pb.ReadyCount
 
 // CountReadyJobs returns the ready jobs and the oldest wait for each operation prefix. It fails
 // instead of leaving out a cell or a tenant, because autoscalers remove workers on a low count.
@@ -45,9 +41,6 @@ func (s *Service) CountReadyJobs(
 		return nil, err
 	}
 
-	if i := slices.IndexFunc(parts, func(p readyPart) bool { return p.tooOld != "" }); i >= 0 {
-		return nil, rejectOldCell(parts[i].tooOld)
-	}
 	if len(gaps) > 0 {
 		return nil, rejectIncomplete(gaps[0])
 	}
@@ -62,15 +55,7 @@ func (s *Service) readyPiece(prefixes []string) pieceFunc[readyPart] {
 		resp, err := s.scans.ScanCell(ctx, &pb.ScanCellRequest{
 			Kind: pb.ScanKind_SCAN_KIND_READY, OperationPrefixes: prefixes, Limit: 1, Resume: resume,
 		})
-
-		// The prefixes are valid, so an invalid argument is the kind of scan.
-		code := connect.CodeOf(err)
-		if code == connect.CodeInvalidArgument || code == connect.CodeUnimplemented {
-			r.sum.tooOld = r.cell
-			return &pb.ScanProgress{}, nil
-		}
-
-		r.sum.counts = append(r.sum.counts, resp.GetReadyCounts()...)
+		r.sum = append(r.sum, resp.GetReadyCounts()...)
 		return resp.GetProgress(), err
 	}
 }
@@ -83,7 +68,7 @@ func sumReady(prefixes []string, parts []readyPart) []*pb.ReadyCount {
 	}
 
 	for _, part := range parts {
-		for i, count := range part.counts {
+		for i, count := range part {
 			if count.GetJobs() == 0 {
 				continue
 			}
@@ -94,14 +79,6 @@ func sumReady(prefixes []string, parts []readyPart) []*pb.ReadyCount {
 		}
 	}
 	return sums
-}
-
-func rejectOldCell(name string) error {
-	return rejection.New(connect.CodeUnimplemented, &pb.Rejection{
-		Reason: reasonCellTooOld,
-		Message: fmt.Sprintf("cell %s runs a release that cannot count ready jobs by prefix: "+
-			"upgrade its agents", name),
-	})
 }
 
 func rejectIncomplete(gap *pb.SearchGap) error {

@@ -117,9 +117,6 @@ func TestReadyCountIsNeverPartial(t *testing.T) {
 			failing(connect.CodeUnavailable), connect.CodeUnavailable, "COUNT_INCOMPLETE", "cell-2",
 		},
 		"a stuck migration": {fenced, connect.CodeUnavailable, "COUNT_INCOMPLETE", "acme"},
-		"a cell of an earlier release": {
-			failing(connect.CodeInvalidArgument), connect.CodeUnimplemented, "CELL_TOO_OLD", "cell-2",
-		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

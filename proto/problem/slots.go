@@ -5,16 +5,13 @@ import (
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-// ConnectedSlots returns the slots of the workers that serve a cell. An earlier release reports only
-// the cell's part of them.
-func ConnectedSlots(c *pb.CellOverview) int64 { return max(c.GetSlotsConnected(), c.GetSlots()) }
-
-// SlotsText formats ConnectedSlots, and marks a figure that overlaps with those of other cells.
+// SlotsText formats the slots of the workers that serve a cell, and marks a figure that overlaps
+// with those of other cells.
 func SlotsText(c *pb.CellOverview) string {
 	if c.GetWorkersShared() > 0 {
-		return display.Number(ConnectedSlots(c)) + " (shared)"
+		return display.Number(c.GetSlotsConnected()) + " (shared)"
 	}
-	return display.Number(ConnectedSlots(c))
+	return display.Number(c.GetSlotsConnected())
 }
 
 // UsedSlots returns the slots in which a cell's jobs run.

@@ -40,11 +40,6 @@ func TestAGreenVerdictHasANoteForEachProblem(t *testing.T) {
 	if got := problem.ScreenNotes(o); !slices.Equal(got, want[2:]) {
 		t.Errorf("beside the conditions, a screen has the notes %q", got)
 	}
-
-	o.Workers, o.Conditions = nil, nil
-	if got := problem.ScreenNotes(o); !slices.Equal(got, want) {
-		t.Errorf("with a gateway of an earlier release, a screen has the notes %q", got)
-	}
 }
 
 func TestOnlyTenantsWithoutLateJobsCountAsMet(t *testing.T) {

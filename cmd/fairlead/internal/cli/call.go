@@ -195,12 +195,10 @@ func RejectionOf(err error) *pb.Rejection {
 	return nil
 }
 
-// Unsupported reports whether the API key may not make a call, or the server is too old for it. An
-// older release's gateways deny unknown procedures, and its cells respond with a bare 404.
-func Unsupported(err error) bool {
+// Denied reports whether the API key may not make a call, or a proxy does not pass it on.
+func Denied(err error) bool {
 	if foreign, ok := errors.AsType[*client.ForeignError](err); ok {
 		return foreign.Status == http.StatusNotFound
 	}
-	code := connect.CodeOf(err)
-	return code == connect.CodeUnimplemented || code == connect.CodePermissionDenied
+	return connect.CodeOf(err) == connect.CodePermissionDenied
 }

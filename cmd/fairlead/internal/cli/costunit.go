@@ -16,8 +16,7 @@ import (
 // CostUnit is the unit in which a cell's costs are displayed.
 type CostUnit struct{ Name string }
 
-// UnitOf returns the unit named in a response. Earlier releases send no name, and their costs are
-// slot time.
+// UnitOf returns the unit named in a response. Without a response, it is slot time, the default.
 func UnitOf(name string) CostUnit {
 	return CostUnit{output.Safe(cmp.Or(name, cell.UnitSlotSeconds))}
 }

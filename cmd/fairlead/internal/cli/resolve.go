@@ -52,7 +52,7 @@ func (s *Session) ResolveJobID(ctx context.Context, arg string) (string, error) 
 		if searchErr == nil {
 			return found, s.ActForJob(found)
 		}
-		if !Unsupported(searchErr) &&
+		if !Denied(searchErr) &&
 			(!s.choseKey() || failure.Explain(searchErr).Code != failure.NotFound) {
 			return "", searchErr
 		}
@@ -103,10 +103,7 @@ func (s *Session) findOwnJob(ctx context.Context, arg string, part *cell.IDPart)
 
 		before := len(found)
 		for _, j := range resp.GetJobs() {
-			// An older server ignores the condition.
-			if id, err := cell.ParseJobID("", j.GetId()); err == nil && part.Matches(id) {
-				found = append(found, j.GetId())
-			}
+			found = append(found, j.GetId())
 		}
 
 		// Ids start with the time, so the jobs with one prefix are adjacent.

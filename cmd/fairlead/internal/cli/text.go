@@ -25,15 +25,6 @@ func ClassOf(name string) pb.Class {
 // CommaList joins words with commas.
 func CommaList(words []string) string { return strings.Join(words, ", ") }
 
-// RunningJobs returns the number of jobs that a worker is running. Earlier releases report only the
-// jobs that it holds.
-func RunningJobs(st *pb.GetStatusResponse, w *pb.WorkerStatus) int64 {
-	if st.GetActivity() == nil {
-		return min(w.GetHeld(), w.GetSlots())
-	}
-	return w.GetRunning()
-}
-
 // LastSeen says how long ago a worker was heard from, and marks one that is not connected.
 func (a *App) LastSeen(w *pb.WorkerStatus) string {
 	age := a.Age(w.GetLastSeen())

@@ -17,9 +17,6 @@ import (
 func (b *bootstrapper) deployCells(ctx context.Context) (resp *pb.BootstrapResponse, err error) {
 	apply := func(ctx context.Context) (err error) {
 		resp, err = b.call(ctx, b.flags.cells)
-		if err == nil && len(resp.GetCells()) == 0 {
-			return cli.NotYetError("its leader runs an older release, which ignores --cell")
-		}
 		return err
 	}
 	if !b.flags.wait {

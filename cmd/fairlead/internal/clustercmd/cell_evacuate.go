@@ -80,9 +80,6 @@ func evacuate(ctx context.Context, s *cli.Session, f *evacuateFlags, name string
 	if err != nil {
 		return err
 	}
-	if resp.GetEvacuation() == nil && s.Given("rollback-window") {
-		s.Notef("Warning: the control plane runs an earlier release, which ignores --rollback-window.")
-	}
 
 	if s.Out.Human() {
 		if !s.Out.Wide() {
@@ -185,12 +182,8 @@ func noteForecast(s *cli.Session, resp *pb.EvacuateCellResponse) {
 func noteEvacuationSummary(s *cli.Session, c *pb.Cell, e *pb.Evacuation) {
 	name := output.Safe(c.GetName())
 	switch {
-	case s.DryRun && e == nil:
-		s.Notef("Dry run: nothing was changed.")
 	case s.DryRun:
 		s.Notef("%s Dry run: nothing was changed.", deletionText(s, e))
-	case e == nil: // the control plane runs an earlier release
-		s.Notef("%s is %s and has %d tenants.", name, cli.PhaseText(c), c.GetTenants())
 	case e.GetTenantsLeft() > 0:
 		s.Notef("%s is evacuating: %s. %s", name, countsText(e), deletionText(s, e))
 		s.HintCommand("cell get", c.GetName())

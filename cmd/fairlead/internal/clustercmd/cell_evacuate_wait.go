@@ -33,26 +33,17 @@ func awaitEvacuation(ctx context.Context, s *cli.Session, f *waitFlags, name str
 	resume := display.Command("cell evacuate", name, display.Switch("yes"), how)
 
 	return pollCell(ctx, s, f, name, resume, func(c *pb.Cell) cellProgress {
-		if c.GetPhase() == pb.CellPhase_CELL_PHASE_OPEN || c.GetAbandonTime() != nil {
+		e := c.GetEvacuation()
+		if e == nil || c.GetAbandonTime() != nil {
 			return cellProgress{err: failure.New(failure.Failed, "the evacuation was ended").
 				Because(name + " is now " + cli.PhaseText(c)).
 				Fix("see who changed it with: fairlead audit list")}
 		}
 
-		e := c.GetEvacuation()
-		if e != nil && !f.watch {
-			return evacuationProgress(e)
-		}
-
-		// After an error, the next poll of the cell waits for the control plane.
-		moving, err := departuresFrom(ctx, s, name)
 		p := evacuationProgress(e)
-		if e == nil { // the control plane runs an earlier release
-			p.text = fmt.Sprintf("%s, %d tenants left", cli.PhaseText(c), c.GetTenants())
-			p.milestone = p.text
-			p.done = err == nil && c.GetTenants() == 0 && !slices.ContainsFunc(moving, switching)
-		}
 		if f.watch {
+			// After an error, the next poll of the cell waits for the control plane.
+			moving, _ := departuresFrom(ctx, s, name)
 			p.text += movesText(moving)
 			p.bars = append(p.bars, moveBars(s.Now(), moving)...)
 		}
@@ -77,13 +68,6 @@ func departuresFrom(ctx context.Context, s *cli.Session, name string) ([]*pb.Mig
 	return slices.DeleteFunc(all, func(m *pb.Migration) bool {
 		return m.GetSource() != name || moveview.Served(m)
 	}), nil
-}
-
-// switching reports whether a migration still needs its source cell, although the tenant may no
-// longer count there. A class that has just switched returns if its first jobs fail.
-func switching(m *pb.Migration) bool {
-	return m.GetState() == pb.MigrationState_MIGRATION_STATE_RAMPING ||
-		m.GetState() == pb.MigrationState_MIGRATION_STATE_REVERSING
 }
 
 func evacuationProgress(e *pb.Evacuation) cellProgress {

@@ -80,7 +80,7 @@ func (seed *seeder) awaitKey(ctx context.Context, path string, ofTenant bool) er
 			_, err = fleet.Assign(ctx, &pb.AssignRequest{})
 		}
 
-		if !ofTenant && (connect.CodeOf(err) == connect.CodeInvalidArgument || cli.Unsupported(err)) {
+		if !ofTenant && (connect.CodeOf(err) == connect.CodeInvalidArgument || cli.Denied(err)) {
 			return nil // the gateway knows the key, and the empty request has added no worker
 		}
 

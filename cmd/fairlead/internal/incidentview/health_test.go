@@ -10,8 +10,8 @@ import (
 
 func TestTheNextCommandFollowsItsProblem(t *testing.T) {
 	got := Style{}.Health(&pb.GetOverviewResponse{
-		Verdict: &pb.Verdict{State: summary.Late, Notes: []string{"Note."}},
-		Health:  &pb.Health{Problems: []*pb.Problem{{Summary: "Headline.", Command: "fairlead incident"}}},
+		Verdict:    &pb.Verdict{State: summary.Late, Notes: []string{"Note."}},
+		Conditions: []*pb.Problem{{Summary: "Headline.", Command: "fairlead incident"}},
 	})
 	if !strings.Contains(got, "Headline.\n  Next: fairlead incident\nNote.") {
 		t.Error(got)

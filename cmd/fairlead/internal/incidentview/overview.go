@@ -116,7 +116,7 @@ func cellRow(c *pb.CellOverview) []string {
 	used := problem.UsedSlots(c)
 	return []string{
 		name, status,
-		bar(used, problem.ConnectedSlots(c)) + " " + display.Number(used) + " of " + problem.SlotsText(c),
+		bar(used, c.GetSlotsConnected()) + " " + display.Number(used) + " of " + problem.SlotsText(c),
 		display.Number(c.GetUsedBatch()), display.Number(c.GetWaiting()), display.Number(c.GetTenants()),
 	}
 }

@@ -98,7 +98,8 @@ func TestOnlyAnOperatorsSummaryPointsToTheList(t *testing.T) {
 	}}}
 	const want = "  List: fairlead problem list --kind failing_jobs --name op\n" +
 		"2 smaller problems are not shown.\n  List: fairlead problem list\n"
-	if got := (Style{}).Health(&pb.GetOverviewResponse{Health: h}); !strings.HasSuffix(got, want) {
+	o := &pb.GetOverviewResponse{Conditions: h.Problems, ConditionsOmitted: h.Omitted}
+	if got := (Style{}).Health(o); !strings.HasSuffix(got, want) {
 		t.Error(got)
 	}
 	got := Style{}.TenantHealth(&pb.GetTenantHealthResponse{Health: h})

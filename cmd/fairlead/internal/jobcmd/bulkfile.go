@@ -300,7 +300,6 @@ func (s *fileSubmitter) spec(line fileLine) (*pb.JobSpec, error) {
 		spec.IdempotencyKey = fmt.Sprintf("%s-%d", s.run.key, line.job)
 	}
 
-	setAbsoluteDeadline(spec, s.a.Now())
 	return spec, checkSpec(spec, lineFields)
 }
 

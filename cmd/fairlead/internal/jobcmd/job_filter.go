@@ -34,8 +34,7 @@ type filterFlags struct {
 	submittedAfter, submittedBefore, endedAfter, endedBefore cli.AgoValue
 }
 
-// searchFlags lists the filter flags that were introduced with stored bulk operations. An older
-// server would ignore them.
+// searchFlags lists the filter flags that need a stored bulk operation.
 func searchFlags() []string {
 	return []string{
 		"error", "error-group", "submitted-after", "submitted-before", "ended-after", "ended-before",

@@ -85,8 +85,7 @@ func chooseAttempt(a *cli.App, j *pb.Job, number int32) (*pb.Attempt, error) {
 			j.GetId(), stateText(j.GetState()))
 		p.Remedy = "see why with: " + a.Suggest("explain", j.GetId())
 	case len(all) == 0:
-		p.What = "the server keeps no attempts or logs"
-		p.Remedy = "upgrade it to release 0.7.0 or later"
+		p.What = j.GetId() + " keeps no attempts or logs"
 	case number == 0:
 		return all[len(all)-1], nil
 	default:

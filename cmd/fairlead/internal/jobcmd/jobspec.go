@@ -4,10 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"time"
 	"unicode/utf8"
-
-	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
@@ -100,12 +97,4 @@ func checkJSON(s, field string) error {
 		problem = "is empty"
 	}
 	return &cell.FieldError{Field: field, Problem: problem, Remedy: remedy}
-}
-
-// setAbsoluteDeadline also expresses a relative deadline as a time on the local clock, because
-// earlier releases support only absolute deadlines.
-func setAbsoluteDeadline(spec *pb.JobSpec, now time.Time) {
-	if after := spec.GetDeadlineAfter(); after != nil && spec.GetDeadline() == nil {
-		spec.Deadline = timestamppb.New(now.Add(after.AsDuration()))
-	}
 }

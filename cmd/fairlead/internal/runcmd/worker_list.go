@@ -97,7 +97,7 @@ func workerView(
 
 		f.Column("WORKER", w.GetWorker())
 		f.Column("CELL", serves)
-		f.Column("RUNNING", cli.RunningJobs(statusOf[w], w))
+		f.Column("RUNNING", w.GetRunning())
 		f.Column("SLOTS", w.GetSlots())
 		f.Column("[PREFETCH]", w.GetPrefetch())
 		f.Column("OPERATIONS", strings.Join(w.GetOperations(), ","))

@@ -45,7 +45,7 @@ func readRecording(
 		}
 
 		switch {
-		case req.PageToken == "" && (cli.Unsupported(err) || page.GetOff()):
+		case req.PageToken == "" && (cli.Denied(err) || page.GetOff()):
 			return replay.Summary{}, errNoRecorder
 		case cli.NeedsCell(err):
 			return replay.Summary{}, failure.Usagef("select one with --cell; see fairlead cell list",

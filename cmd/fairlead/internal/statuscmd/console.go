@@ -51,7 +51,7 @@ func consoleLink(ctx context.Context, s *cli.Session) (string, error) {
 	switch {
 	case connect.CodeOf(err) == connect.CodeUnimplemented:
 		return "", failure.New(failure.Failed, s.Target.Addr+" does not serve the console").
-			Because("the server has console.off set or runs an older release")
+			Because("the server has console.off set")
 	case err != nil:
 		return "", err
 	case strings.HasPrefix(answer.Msg.GetValue(), "/"):

@@ -104,7 +104,7 @@ func explain(ctx context.Context, s *cli.Session) (_ *explanation, err error) {
 // everything explains the system, or else the tenant of an API key that may not see the system.
 func (e *explainer) everything(ctx context.Context) error {
 	err := e.system(ctx)
-	if !cli.Unsupported(err) {
+	if !cli.Denied(err) {
 		return err
 	}
 
@@ -181,7 +181,7 @@ func serverDown(err error) bool {
 // API key.
 func aboutTheName(err error) bool {
 	code := failure.Explain(err).Code
-	return code == failure.NotFound || code == failure.Usage || cli.Unsupported(err) ||
+	return code == failure.NotFound || code == failure.Usage || cli.Denied(err) ||
 		connect.CodeOf(err) == connect.CodeInvalidArgument
 }
 

@@ -208,7 +208,7 @@ func (e *explainer) jobs(
 		})
 		if err == nil {
 			return found.GetJobs(), nil
-		} else if !cli.Unsupported(err) {
+		} else if !cli.Denied(err) {
 			return nil, e.s.CallError("search for jobs", err)
 		}
 	}

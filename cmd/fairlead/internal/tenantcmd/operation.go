@@ -147,7 +147,7 @@ API key without the operate scope, which --all requires.`,
 			inUse := all || s.Out.Human()
 			if inUse && (err == nil || failure.Explain(err).Code == failure.Unreachable) {
 				errCells := listAllOperations(ctx, s, resp.GetPauses(), err != nil)
-				if all || !cli.Unsupported(errCells) {
+				if all || !cli.Denied(errCells) {
 					return cmp.Or(err, errCells)
 				}
 			}

@@ -33,7 +33,7 @@ func listAllOperations(
 	var missing []string
 	for _, c := range cells {
 		statuses = append(statuses, c.Status)
-		if c.Err != nil || (c.Status != nil && c.Status.GetOperationsWindow() == nil) {
+		if c.Err != nil {
 			missing = append(missing, cmp.Or(c.Cell.GetName(), c.Status.GetCell()))
 		}
 	}
@@ -44,7 +44,7 @@ func listAllOperations(
 
 	return failure.New(failure.Unreachable,
 		"the table lacks the jobs of "+output.Safe(strings.Join(missing, ", "))).
-		Because("a cell does not respond or runs an earlier release").
+		Because("a cell does not respond").
 		Fix("check the cells with: fairlead cell list")
 }
 

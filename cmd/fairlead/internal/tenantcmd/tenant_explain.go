@@ -200,10 +200,7 @@ func laneUsageText(
 		charged := fmt.Sprintf("%.4g/s",
 			float64(l.GetChargedCost()-old.GetChargedCost())/cell.Unit/elapsed.Seconds())
 		held := l.GetSlotTime().AsDuration() - old.GetSlotTime().AsDuration()
-		switch {
-		case l.GetSlotTime() == nil: // an earlier release
-			return charged
-		case held < 0: // a new leader restarted the counter
+		if held < 0 { // a new leader restarted the counter
 			return display.Plural(l.GetSlotsHeld(), "slot")
 		}
 

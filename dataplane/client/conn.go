@@ -11,7 +11,6 @@ import (
 	"net/http"
 	"net/netip"
 	"net/url"
-	"os"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -19,7 +18,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/cell/lib/text/textfile"
+	"github.com/fairlead/fairlead/cell/lib/smallfile"
 	"github.com/fairlead/fairlead/dataplane/internal/compression"
 	"github.com/fairlead/fairlead/proto/tracing"
 )
@@ -209,12 +208,12 @@ func (cfg Config) tls() (*tls.Config, error) {
 	}
 
 	if cfg.CAFile != "" {
-		pem, err := os.ReadFile(cfg.CAFile)
+		pem, err := smallfile.Read(cfg.CAFile, credentialFileBytesMax)
 		if err != nil {
 			return nil, badField("ca_file", fmt.Sprintf("cannot be read (%v)", err),
 				"give the cluster's CA file, ca.crt").because(err)
 		}
-		if !roots.AppendCertsFromPEM(textfile.Decode(pem)) {
+		if !roots.AppendCertsFromPEM(pem) {
 			return nil, badField("ca_file", fmt.Sprintf("%q contains no certificate", cfg.CAFile),
 				"give the cluster's CA file, ca.crt")
 		}

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"strconv"
 
-	"github.com/fairlead/fairlead/cell/lib/text/textfile"
+	"github.com/fairlead/fairlead/cell/lib/smallfile"
 )
 
 // ConfigFromEnv returns the settings in FAIRLEAD_ADDR, FAIRLEAD_TOKEN or FAIRLEAD_TOKEN_FILE,
@@ -31,13 +31,13 @@ func ConfigFromEnvAs(devKey string) (Config, error) {
 	}
 
 	if path := os.Getenv("FAIRLEAD_TOKEN_FILE"); cfg.Token == "" && path != "" {
-		text, err := os.ReadFile(path)
+		text, err := smallfile.Read(path, credentialFileBytesMax)
 		if err != nil {
 			return Config{}, badField("FAIRLEAD_TOKEN_FILE",
 				fmt.Sprintf("cannot be read (%v)", err),
 				"name a file that contains the API key").because(err)
 		}
-		cfg.Token = Token(textfile.Decode(text))
+		cfg.Token = Token(text)
 	} else if cfg.Token == "" {
 		return cfg.withDev(devKey)
 	}
@@ -45,6 +45,10 @@ func ConfigFromEnvAs(devKey string) (Config, error) {
 	cfg.Addr = cmp.Or(cfg.Addr, "http://127.0.0.1:7700")
 	return cfg, nil
 }
+
+// credentialFileBytesMax limits a file with an API key or with CA certificates. A system's whole
+// bundle of certificates has a few hundred KiB.
+const credentialFileBytesMax = 16 << 20
 
 // withDev completes cfg from the credentials of a local fairlead dev.
 func (cfg Config) withDev(devKey string) (Config, error) {

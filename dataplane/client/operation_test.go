@@ -79,6 +79,14 @@ func TestDevKeysStayOnThisMachine(t *testing.T) {
 	if _, err := ConfigFromEnv(); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("without the token file: %v", err)
 	}
+
+	t.Setenv("FAIRLEAD_TOKEN_FILE", path)
+	if err := os.Truncate(path, credentialFileBytesMax+1); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := ConfigFromEnv(); !errors.Is(err, ErrInvalid) {
+		t.Errorf("with a huge token file: %v", err)
+	}
 }
 
 func TestOutboxRejectsBadRowsBeforeTheInsert(t *testing.T) {

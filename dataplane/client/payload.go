@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"unicode/utf8"
 
-	"github.com/fairlead/fairlead/cell/lib/text/textfile"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
@@ -34,7 +33,7 @@ func JSON(v any) Payload {
 	if raw, ok := v.(json.RawMessage); ok {
 		raw = bytes.TrimPrefix(raw, []byte("\uFEFF"))
 		p := Payload{body: bytes.TrimSpace(raw), contentType: ContentTypeJSON, isJSON: true}
-		if !textfile.ValidJSON(raw) {
+		if !json.Valid(raw) {
 			p.err = badField("payload", "is not a JSON document",
 				"send it with Bytes and its content type, or correct it")
 		}

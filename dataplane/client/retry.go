@@ -11,6 +11,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/fairlead/fairlead/cell/lib/sleep"
 	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/dataplane/internal/limit"
 )
@@ -236,7 +237,7 @@ func callWithRetries[Q, A any](
 
 // Pause waits for d. If ctx ends first, it returns the context's cause.
 func Pause(ctx context.Context, d time.Duration) error {
-	if limit.Sleep(ctx, d) {
+	if sleep.For(ctx, d) == nil {
 		return nil
 	}
 	return context.Cause(ctx)

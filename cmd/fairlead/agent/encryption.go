@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell/crypt"
+	"github.com/fairlead/fairlead/cell/lib/smallfile"
 	"github.com/fairlead/fairlead/cmd/fairlead/agent/agentconfig"
-	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
 )
 
 const (
@@ -32,7 +32,7 @@ func readMasterKeys(
 	case !e.On():
 		return ring, nil
 	case e.KeyFile != "":
-		text, err = setting.ReadBounded(e.KeyFile, keyFileBytesMax)
+		text, err = smallfile.Read(e.KeyFile, keyFileBytesMax)
 	default:
 		source = "encryption.key-command"
 		text, err = runKeyCommand(ctx, e.KeyCommand)

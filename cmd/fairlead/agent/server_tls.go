@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
+	"github.com/fairlead/fairlead/cell/lib/smallfile"
 	"github.com/fairlead/fairlead/control/identity"
 	"github.com/fairlead/fairlead/dataplane/client"
 )
@@ -64,11 +64,11 @@ const pemFileBytesMax = 1 << 20
 
 // loadKeyPair is like [tls.LoadX509KeyPair], but accepts a byte order mark and UTF-16.
 func loadKeyPair(certFile, keyFile string) (tls.Certificate, error) {
-	chain, err := setting.ReadBounded(certFile, pemFileBytesMax)
+	chain, err := smallfile.Read(certFile, pemFileBytesMax)
 	if err != nil {
 		return tls.Certificate{}, err
 	}
-	key, err := setting.ReadBounded(keyFile, pemFileBytesMax)
+	key, err := smallfile.Read(keyFile, pemFileBytesMax)
 	if err != nil {
 		return tls.Certificate{}, err
 	}

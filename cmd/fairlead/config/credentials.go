@@ -11,6 +11,7 @@ import (
 	"slices"
 	"unicode/utf8"
 
+	"github.com/fairlead/fairlead/cell/lib/smallfile"
 	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
 	"github.com/fairlead/fairlead/control/identity"
 )
@@ -68,7 +69,7 @@ func ReadCredentials(dir string) (*Credentials, error) {
 			"or create new keys", path, mode)
 	}
 
-	content, err := setting.ReadBounded(path, fileBytesMax)
+	content, err := smallfile.Read(path, fileBytesMax)
 	if err != nil {
 		return nil, fmt.Errorf("reading the dev credentials: %w", err)
 	}

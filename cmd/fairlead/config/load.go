@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/viper"
 	"go.yaml.in/yaml/v3"
 
+	"github.com/fairlead/fairlead/cell/lib/smallfile"
 	"github.com/fairlead/fairlead/cell/lib/text/document"
 	"github.com/fairlead/fairlead/cell/policy"
 	"github.com/fairlead/fairlead/cmd/fairlead/agent/agentconfig"
@@ -173,7 +174,7 @@ func (l *Loaded) readFile(
 		return nil, err
 	}
 
-	text, err := setting.ReadBounded(path, fileBytesMax)
+	text, err := smallfile.Read(path, fileBytesMax)
 	if err != nil {
 		fault := setting.Faultf("", "name another with --config",
 			"the configuration file cannot be read: %v", err)
@@ -297,7 +298,7 @@ func textHook(from, to reflect.Type, data any) (any, error) {
 // IsPolicy reports whether a file is a policy rather than a configuration, judging by its top-level
 // keys.
 func IsPolicy(path string) bool {
-	text, err := setting.ReadBounded(path, policy.BytesMax)
+	text, err := smallfile.Read(path, policy.BytesMax)
 	if err != nil {
 		return false
 	}

@@ -5,20 +5,14 @@
 // Buckets and Counts have no lock, because most limits check several of them in one critical
 // section.
 //
-// It also has the helpers for waiting and retrying that those packages share with the Go SDK.
+// It also has the helpers for retrying that those packages share with the Go SDK.
 package limit
 
 import (
-	"context"
 	"io"
 	"sync/atomic"
 	"time"
-
-	"github.com/fairlead/fairlead/cell/lib/sleep"
 )
-
-// Sleep waits for d. It returns false if ctx ends first.
-func Sleep(ctx context.Context, d time.Duration) bool { return sleep.For(ctx, d) == nil }
 
 // Backoff returns the delay after the nth consecutive failure, counting from 1. It doubles from
 // first up to most.

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/fairlead/fairlead/cell/lib/smallfile"
 	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
 	"github.com/fairlead/fairlead/dataplane/console"
 	"github.com/fairlead/fairlead/dataplane/gateway"
@@ -98,7 +99,7 @@ func (o OIDC) Read(section string) (*signin.OIDC, []setting.Fault) {
 		c.RejectIf(!ok, key, remedy, "is %.100q", value)
 	}
 	const fileBytesMax = 4 << 20
-	secret, err := setting.ReadBounded(o.ClientSecretFile, fileBytesMax)
+	secret, err := smallfile.Read(o.ClientSecretFile, fileBytesMax)
 	oidc := &signin.OIDC{
 		Issuer: o.Issuer, ClientID: o.ClientID, Scopes: o.Scopes, GroupsClaim: o.GroupsClaim,
 		ClientSecret: gateway.Secret(strings.TrimSpace(string(secret))),
@@ -114,7 +115,7 @@ func (o OIDC) Read(section string) (*signin.OIDC, []setting.Fault) {
 
 	if o.CAFile != "" {
 		oidc.Roots = x509.NewCertPool()
-		pem, err := setting.ReadBounded(o.CAFile, fileBytesMax)
+		pem, err := smallfile.Read(o.CAFile, fileBytesMax)
 		need(err == nil && oidc.Roots.AppendCertsFromPEM(pem), "ca-file", o.CAFile,
 			"name a readable file with PEM certificates")
 	}

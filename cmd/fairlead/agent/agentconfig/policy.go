@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/fairlead/fairlead/cell/lib/smallfile"
 	"github.com/fairlead/fairlead/cell/policy"
 	"github.com/fairlead/fairlead/cell/sched"
 	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
@@ -33,7 +34,7 @@ func readPolicy(key, value string) (f policy.File, _ []setting.Fault) {
 		return f, c.Faults
 	}
 
-	text, err := setting.ReadBounded(value, policy.BytesMax)
+	text, err := smallfile.Read(value, policy.BytesMax)
 	if err != nil {
 		c.Reject(key, "name another file, or "+strings.Join(Policies(), " or "),
 			"cannot be read: %v", err)

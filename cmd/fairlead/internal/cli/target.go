@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/lib/smallfile"
 	"github.com/fairlead/fairlead/cell/lib/text/document"
 	"github.com/fairlead/fairlead/cmd/fairlead/config"
 	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
@@ -191,7 +192,7 @@ const tokenBytesMax = 4096
 
 // ReadToken reads an API key from a file.
 func ReadToken(path string) (string, error) {
-	text, err := setting.ReadBounded(path, tokenBytesMax)
+	text, err := smallfile.Read(path, tokenBytesMax)
 	if err != nil {
 		return "", failure.New(failure.Usage, "cannot read the API key").Wrap(err).
 			Fix("check --token-file")

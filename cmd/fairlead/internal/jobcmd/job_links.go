@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
+	"github.com/fairlead/fairlead/cell/lib/smallfile"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
@@ -147,7 +147,7 @@ type credentialFile struct {
 }
 
 func (f credentialFile) read() error {
-	text, err := setting.ReadBounded(f.path, credentialFileBytesMax)
+	text, err := smallfile.Read(f.path, credentialFileBytesMax)
 	if err != nil {
 		return failure.New(failure.Usage, "cannot read the webhook "+f.kind).Wrap(err).
 			Fix("check --" + f.flag)

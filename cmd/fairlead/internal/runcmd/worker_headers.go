@@ -10,8 +10,8 @@ import (
 	"golang.org/x/net/http/httpguts"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/lib/smallfile"
 	"github.com/fairlead/fairlead/cell/lib/text/textfile"
-	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 )
 
@@ -27,7 +27,7 @@ func readHeaderFile(path string) (http.Header, error) {
 		return http.Header{}, nil
 	}
 
-	text, err := setting.ReadBounded(path, headerFileBytesMax)
+	text, err := smallfile.Read(path, headerFileBytesMax)
 	if err != nil {
 		return nil, failure.New(failure.Usage, "cannot read the headers").Wrap(err).
 			Fix("check " + headerFileFlag)

@@ -10,8 +10,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/fairlead/fairlead/cell/lib/smallfile"
 	"github.com/fairlead/fairlead/cell/policy"
-	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 )
@@ -60,7 +60,7 @@ func readManifest(ctx context.Context, a *cli.App, file string) (m policy.Manife
 		file = "standard input"
 		text, err = io.ReadAll(io.LimitReader(cli.ContextReader(ctx, a.In), policy.ManifestBytesMax+1))
 	} else {
-		text, err = setting.ReadBounded(file, policy.ManifestBytesMax)
+		text, err = smallfile.Read(file, policy.ManifestBytesMax)
 	}
 	if err != nil {
 		return m, err

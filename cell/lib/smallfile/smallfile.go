@@ -1,4 +1,6 @@
-package setting
+// Package smallfile reads text files that are held in memory, such as keys and certificates. A wrong
+// path may name a file of any size, so every read has a limit.
+package smallfile
 
 import (
 	"fmt"
@@ -8,9 +10,9 @@ import (
 	"github.com/fairlead/fairlead/cell/lib/text/textfile"
 )
 
-// ReadBounded returns the decoded text of a file, or an error if it has more than most bytes or
+// Read returns the decoded text of a file, or an error if it has more than most bytes or
 // an unsupported encoding.
-func ReadBounded(path string, most int64) ([]byte, error) {
+func Read(path string, most int64) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err

@@ -24,7 +24,7 @@ func (q *Query) PinnedSlots(now cell.Instant) []PinnedSlots {
 	}
 	sums := map[key]PinnedSlots{}
 	for _, s := range q.sessions.byID { // order-free: sums
-		if s.offered && !s.floating && !s.gone(now) && !s.silent(now) {
+		if s.pinned() && !s.gone(now) && !s.silent(now) {
 			k := key{s.offer, s.classes}
 			sums[k] = PinnedSlots{s.operations, s.classes, sums[k].Slots + s.slots}
 		}

@@ -169,6 +169,7 @@ func (s sampler) Cell(now cell.Instant) measure.CellSample {
 		},
 	}
 	sample.Offers, sample.Offered = q.sampleOffers(now)
+	sample.Pinned = q.samplePinned(now)
 	sample.Silent, sample.Quiet = q.sessions.silentSlots(now)
 	sample.Stalled, sample.Unpolled = q.sessions.doubtfulSlots(now)
 	sample.Running, sample.RunningTotal = q.sampleRunning()

@@ -52,9 +52,14 @@ func (q *Query) sampleOperations(
 		}
 
 		s.Offers = scheduler.OfferSets(op)
+		examined := lane.Operations() <= measure.LoadsMax // or it would hold the cell's lock for long
+		if examined {
+			s.Queues = scheduler.OperationLimits(lane.ID, op)
+		}
+
 		if jobs.Ready > 0 {
 			var w sched.OperationWait
-			if lane.Operations() <= measure.LoadsMax { // or it would hold the cell's lock for long
+			if examined {
 				w = scheduler.OperationWait(lane.ID, op)
 			}
 			s.Ready = max(0, int64(jobs.Ready)-w.Sidelined)
@@ -62,11 +67,40 @@ func (q *Query) sampleOperations(
 
 			_, s.Paused = lane.Tenant.Policy.Pauses.Of(lane.ID.Class, op)
 			w.Front.Parts[cell.WaitPaused] = 0 // a pause that has ended no longer limits the jobs
-			s.Limited = s.Paused || ownWorkers || measure.HeldByLimits(&w.Front.Parts)
+
+			// A provider's limit is not known, so only the wait shows that it has been reached.
+			throttled := measure.LimitOf(&w.Front.Parts) == cell.WaitThrottled
+			s.Limited = s.Paused || ownWorkers || throttled
 		}
 		samples = append(samples, s)
 	}
 
 	q.core.operationSamples = samples
 	return samples
+}
+
+// pinned reports whether the session is a platform worker that serves only this cell.
+func (s *session) pinned() bool { return s.offered && !s.floating }
+
+// samplePinned returns [measure.CellSample.Pinned].
+func (q *Query) samplePinned(now cell.Instant) (pinned []measure.PinnedOffer) {
+	var byID [sched.OffersMax]measure.PinnedOffer
+	for _, s := range q.sessions.byID { // order-free: sums
+		if !s.pinned() || s.gone(now) {
+			continue
+		}
+
+		p := &byID[s.offer]
+		p.Bit = 1 << s.offer
+		if s.classes == [2]bool{true, true} && s.group == 0 && !s.leaving && !s.silent(now) {
+			p.Slots, p.Idle = p.Slots+s.slots, p.Idle+max(0, s.slots-s.running())
+		}
+	}
+
+	for _, p := range byID {
+		if p.Bit != 0 {
+			pinned = append(pinned, p)
+		}
+	}
+	return pinned
 }

@@ -23,6 +23,7 @@ func (q *Query) sampleRunning() (jobs []measure.RunningJob, total int) {
 			q.recallRuns(j.Lane, &le.laneState.use, ran)
 			jobs = append(jobs, measure.RunningJob{
 				Tenant: j.Lane.ID.Tenant, Operation: j.Spec.Operation, Worker: le.session.workerID(), For: ran,
+				Pinned: le.session.pinned(),
 			})
 		}
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/tenancy"
+	"github.com/fairlead/fairlead/cell/usable"
 )
 
 // operationsLeader gives each tenant a list of operations.
@@ -47,7 +48,7 @@ func TestSlotsWantedByOperation(t *testing.T) {
 	limited.Limited = true
 
 	// This flood was paused, or has lasted so long that it no longer looks like a high rate.
-	old := reportJobs(3, 100)
+	old := reportJobs(3, 1000)
 	old.Longest = time.Hour
 
 	var spread lane
@@ -68,9 +69,14 @@ func TestSlotsWantedByOperation(t *testing.T) {
 		"a flood counts as another tenant": {
 			[]lane{usual, usual, {mailJobs(2, 0), reportJobs(0, 1000)}}, 6, 9, 997,
 		},
-		"also if it is old":              {[]lane{usual, usual, {old}}, 4, 9, 100},
+		"also if it is old":              {[]lane{usual, usual, {old}}, 4, 9, 1000},
 		"also if it has many operations": {[]lane{usual, usual, spread}, 4, 9, 197},
 		"a lone flood gets one slot":     {[]lane{{mailJobs(2, 0), reportJobs(0, 1000)}}, 2, 1, 999},
+		"a lone burst counts in full":    {[]lane{{mailJobs(2, 0), reportJobs(0, 20)}}, 2, 20, 0},
+		"a larger one counts for less":   {[]lane{{mailJobs(2, 0), reportJobs(0, 128)}}, 2, 8, 120},
+		"equal floods buy no workers": {
+			[]lane{{mailJobs(2, 0), reportJobs(0, 2000)}, {reportJobs(0, 2000)}}, 2, 2, 3998,
+		},
 		"a limit holds only its operation": {
 			[]lane{{mailJobs(2, 60), limited}, {mailJobs(2, 60)}}, 6, 1, 0,
 		},
@@ -99,8 +105,83 @@ func TestALargeTenantsSteadyLoadCountsInFull(t *testing.T) {
 		f.lanes["0"] = LaneSample{ByOperation: []OperationSample{mailJobs(10, 10*second)}}
 		f.runOperations(time.Second)
 	}
-	if got, want := loadOf(f.c.Summary().Loads, "mail").Wanted, catchUp*20+1; math.Abs(got-want) > 1 {
+	got, want := loadOf(f.c.Summary().Loads, "mail").Wanted, steadyMax*20.0
+	if math.Abs(got-want) > 1 {
 		t.Errorf("mail wants %.1f slots, want %.1f", got, want)
+	}
+}
+
+func TestAFloodsLastJobsBuyNoWorkers(t *testing.T) {
+	f := operationsLeader(nil)
+	for ready := int64(2000); ready > 0; ready -= 5 {
+		f.lanes["0"] = LaneSample{ByOperation: []OperationSample{reportJobs(1, ready)}}
+		f.runOperations(time.Second)
+		if got := loadOf(f.c.Summary().Loads, "report").Wanted; got > 1 {
+			t.Fatalf("the last %d jobs want %.1f slots", ready, got)
+		}
+	}
+}
+
+func TestABacklogFromBeforeTheFirstWorkerIsNoFlood(t *testing.T) {
+	f := operationsLeader(nil)
+	for second := range int64(300) { // one job arrives in three seconds
+		jobs := reportJobs(0, second/3)
+		if second < 270 {
+			jobs.Offers = 0
+		}
+		f.lanes["0"] = LaneSample{ByOperation: []OperationSample{jobs}}
+		f.runOperations(time.Second)
+	}
+	if got := loadOf(f.c.Summary().Loads, "report").Wanted; got < 31 {
+		t.Errorf("the reports want %.1f slots, want their whole allowance", got)
+	}
+}
+
+func TestAFloodLeavesOthersTheirPartOfALimit(t *testing.T) {
+	behindLimit := func(ready int64) []OperationSample {
+		s, limits := reportJobs(0, ready), []usable.Limit{{ID: usable.ID{Name: "db"}, AtOnce: 12}}
+		s.Queues = []usable.Queue{{Jobs: ready, Startable: float64(ready), Limits: limits}}
+		return []OperationSample{s}
+	}
+
+	f := operationsLeader(behindLimit(2000), behindLimit(8))
+	f.runOperations(5 * time.Minute)
+	l := loadOf(f.c.Summary().Loads, "report")
+	if math.Abs(l.Wanted-9)+math.Abs(l.Wanted+l.Backlog-12) > 0.1 {
+		t.Errorf("the reports want %.1f slots and %.1f more, want 9 and 3", l.Wanted, l.Backlog)
+	}
+}
+
+func TestPinnedWorkersAreDeducted(t *testing.T) {
+	for name, c := range map[string]struct {
+		pinned   PinnedOffer
+		onPinned int
+		barred   []string
+		want     *FloatingLoad
+	}{
+		"busy ones":        {PinnedOffer{2, 16, 0}, 16, nil, &FloatingLoad{4, 4, 14}},
+		"partly idle ones": {PinnedOffer{2, 16, 3}, 13, nil, &FloatingLoad{4, 4, 14}},
+		"more than needed": {PinnedOffer{2, 40, 30}, 10, nil, &FloatingLoad{}},
+		"those of a class": {PinnedOffer{2, 0, 0}, 16, nil, &FloatingLoad{4, 20, 30}},
+		"in a closed cell": {PinnedOffer{2, 16, 0}, 16, []string{"report"}, &FloatingLoad{}},
+		"of another kind":  {PinnedOffer{1, 16, 16}, 0, nil, nil},
+	} {
+		r := &Round{
+			loads: []OperationLoad{
+				{Operation: "report", offers: 2, Running: 20, Wanted: 20, Backlog: 10},
+			},
+			fleet: FleetShare{Labels: []string{"pool=whale"}, Barred: c.barred},
+			cell:  CellSample{Pinned: []PinnedOffer{c.pinned}, RunningTotal: 20},
+		}
+		for n := range 20 {
+			j := RunningJob{Operation: "report", Pinned: n < c.onPinned}
+			r.cell.Running = append(r.cell.Running, j)
+		}
+
+		r.deductPinned()
+		if got := r.loads[0].Floating; fmt.Sprintf("%.3v", got) != fmt.Sprintf("%.3v", c.want) {
+			t.Errorf("%s leave %+v, want %+v", name, got, c.want)
+		}
 	}
 }
 

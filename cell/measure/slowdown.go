@@ -20,6 +20,7 @@ type RunningJob struct {
 	Tenant    cell.TenantID
 	Operation cell.Operation
 	Worker    change.WorkerID
+	Pinned    bool // its worker is
 	// For ends when its worker was last heard from, so that a death does not look like a hang.
 	For time.Duration
 }

@@ -25,7 +25,7 @@ const (
 
 	// These are approximate record sizes, including index entries.
 	tenantBytes, activityBytes, troubleBytes, missedBytes, nameBytes = 288, 320, 480, 80, 24
-	recordBytes, flowBytes                                           = 64, 112
+	recordBytes, flowBytes                                           = 64, 120
 )
 
 // tenant holds the statistics of a tenant that had jobs in the last day.

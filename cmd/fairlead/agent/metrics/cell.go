@@ -20,6 +20,8 @@ type Cell struct {
 	Log         func() Log
 	Server      CellServer
 	DiskFreeMin int64
+	// Alone is set for a single server, whose workers neither float nor count as pinned.
+	Alone bool
 	// Report returns nil on a follower.
 	Report func() *statusservice.Report
 }
@@ -46,6 +48,9 @@ func (c *Cell) write(w writer) {
 	}
 	if summary, ok := c.Server.Summary(); ok {
 		writeSummary(w, &summary)
+		if !c.Alone {
+			writeFloating(w, summary.Loads)
+		}
 	}
 	if report := c.Report(); report != nil {
 		writeReport(w, report)
@@ -215,7 +220,24 @@ func writeLoads(w writer, loads []measure.OperationLoad) {
 		of.gauge("fairlead_operation_slots_wanted", thousandths(l.Wanted),
 			"Slots that the operation needs to meet every SLO.")
 		of.gauge("fairlead_operation_slots_wanted_with_backlog", thousandths(l.Wanted+l.Backlog),
-			"The same, with the backlogs of flooding or lone tenants.")
+			"The same, with the backlogs of floods.")
+	}
+}
+
+func writeFloating(w writer, loads []measure.OperationLoad) {
+	for i := range loads {
+		l := loads[i].Floating
+		if l == nil {
+			continue
+		}
+
+		of := w.with("operation", string(loads[i].Operation))
+		of.gauge("fairlead_operation_floating_jobs_running", thousandths(l.Running),
+			"Running jobs beyond the slots of pinned workers. Absent unless those offer the operation.")
+		of.gauge("fairlead_operation_floating_slots_wanted", thousandths(l.Wanted),
+			"Wanted slots beyond those of pinned workers. Absent unless those offer the operation.")
+		of.gauge("fairlead_operation_floating_slots_wanted_with_backlog", thousandths(l.WithBacklog),
+			"The same, with the backlogs of floods.")
 	}
 }
 

@@ -100,6 +100,7 @@ func (f fakeAgent) Summary() (measure.Summary, bool) {
 		s.Loads = append(s.Loads, measure.OperationLoad{
 			Operation: cell.Operation(fmt.Sprint("op", i)), Ready: 5, Running: 2,
 			OldestWait: time.Minute, Wanted: 10.0 / 3, Backlog: 4,
+			Floating: &measure.FloatingLoad{Running: 1, Wanted: 2, WithBacklog: 6},
 		})
 	}
 	return s, f.leads

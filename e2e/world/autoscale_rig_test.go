@@ -34,8 +34,15 @@ import (
 
 // prometheus is a real server. It is sent samples and queries with the bubble's timestamps.
 type prometheus struct {
-	address string
-	live    []string // the series of the last scrape
+	address   string
+	namespace string   // of the cluster that it scrapes
+	live      []string // the series of the last scrape
+}
+
+// in returns a view of the server for another cluster. Every bubble begins at the same time, and
+// Prometheus accepts samples that are up to an hour older than its newest.
+func (p *prometheus) in(namespace string) *prometheus {
+	return &prometheus{address: p.address, namespace: namespace}
 }
 
 // startPrometheus must be called outside the bubble.
@@ -45,7 +52,7 @@ func startPrometheus(t *testing.T) *prometheus {
 		t.Skip("prometheus is not in PATH")
 	}
 
-	p := &prometheus{address: harness.FreeAddress(t)}
+	p := &prometheus{address: harness.FreeAddress(t), namespace: "fairlead"}
 	harness.Start(t, "prometheus", exec.CommandContext(t.Context(), "prometheus",
 		"--config.file="+os.DevNull, "--storage.tsdb.path="+t.TempDir(),
 		"--web.listen-address="+p.address, "--web.enable-remote-write-receiver"))
@@ -84,13 +91,13 @@ func (p *prometheus) store(ctx context.Context, values map[string]float64) {
 	var request []byte
 	for _, series := range p.live {
 		if _, ok := values[series]; !ok {
-			request = appendSample(request, series, staleBits)
+			request = p.appendSample(request, series, staleBits)
 		}
 	}
 
 	p.live = nil
 	for series, value := range values {
-		request = appendSample(request, series, math.Float64bits(value))
+		request = p.appendSample(request, series, math.Float64bits(value))
 		p.live = append(p.live, series)
 	}
 	must(p.post(ctx, "write", snappy.Encode(nil, request)))
@@ -99,14 +106,15 @@ func (p *prometheus) store(ctx context.Context, values map[string]float64) {
 var labelPattern = regexp.MustCompile(`(\w+)="(.*?)"`)
 
 // appendSample adds a series with one sample to a request of the remote write protocol.
-func appendSample(request []byte, series string, bits uint64) []byte {
+func (p *prometheus) appendSample(request []byte, series string, bits uint64) []byte {
 	field := func(to []byte, number protowire.Number, value []byte) []byte {
 		return protowire.AppendBytes(protowire.AppendTag(to, number, protowire.BytesType), value)
 	}
 
 	var message []byte
 	name, labels, _ := strings.Cut(series, "{")
-	for _, m := range labelPattern.FindAllStringSubmatch(`__name__="`+name+`",`+labels, -1) {
+	labels = fmt.Sprintf("__name__=%q,namespace=%q,%s", name, p.namespace, labels)
+	for _, m := range labelPattern.FindAllStringSubmatch(labels, -1) {
 		message = field(message, 1, field(field(nil, 1, []byte(m[1])), 2, []byte(m[2])))
 	}
 
@@ -123,6 +131,7 @@ func (p *prometheus) value(ctx context.Context, query string) (float64, bool) {
 			Result []struct{ Value [2]json.Number }
 		}
 	}
+	query = strings.ReplaceAll(query, `"fairlead|"`, strconv.Quote(p.namespace))
 	path := fmt.Sprint("query?time=", time.Now().Unix()+1, "&query=", url.QueryEscape(query))
 	must(0, json.Unmarshal(must(p.post(ctx, path, nil)), &answer))
 	if len(answer.Data.Result) == 0 {

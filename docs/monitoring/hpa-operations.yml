@@ -16,9 +16,11 @@ spec:
           expr: >-
             (clamp_min(
             max_over_time(sum(max by (cell, operation) (
+            fairlead_operation_floating_slots_wanted{namespace=~"fairlead|",operation=~"report|export[.].*"} or
             fairlead_operation_slots_wanted{namespace=~"fairlead|",operation=~"report|export[.].*"}
             ))[2m:5s]),
             scalar(avg_over_time(sum(max by (cell, operation) (
+            fairlead_operation_floating_jobs_running{namespace=~"fairlead|",operation=~"report|export[.].*"} or
             fairlead_operation_jobs_running{namespace=~"fairlead|",operation=~"report|export[.].*"}
             ))[2m:5s]))
             ) or vector(0)) and

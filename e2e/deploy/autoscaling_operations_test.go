@@ -2,6 +2,7 @@ package deploy
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -12,14 +13,24 @@ import (
 // operationsQuery returns the query of a ScaledObject for a list of operations.
 func operationsQuery(t *testing.T, operations, autoscaling string) string {
 	t.Helper()
-	values := fmt.Sprintf("workers: {a: {operations: %s, autoscaling: {kind: keda, %s}}}",
-		operations, autoscaling)
-	var scaler struct {
-		Triggers []struct{ Metadata struct{ Query string } }
+	options := fmt.Sprintf("operations: %s, autoscaling: {kind: keda, %s}", operations, autoscaling)
+	return scalerOf(t, options).Triggers[0].Metadata.Query
+}
+
+type scaledObject struct {
+	Triggers []struct{ Metadata struct{ Query string } }
+	Fallback struct {
+		Replicas int
+		Behavior string
 	}
-	object := all[*unstructured.Unstructured](chartObjects(t, values))["workers-a"]
-	must(t, yaml.Unmarshal([]byte(toJSON(t, object.Object["spec"])), &scaler))
-	return scaler.Triggers[0].Metadata.Query
+}
+
+// scalerOf returns the ScaledObject of workers with the given options.
+func scalerOf(t *testing.T, options string) (scaler scaledObject) {
+	t.Helper()
+	objects := all[*unstructured.Unstructured](chartObjects(t, "workers: {a: {"+options+"}}"))
+	must(t, yaml.Unmarshal([]byte(toJSON(t, objects["workers-a"].Object["spec"])), &scaler))
+	return scaler
 }
 
 // leaderSeries returns the series that every leader exports.
@@ -86,6 +97,13 @@ func TestTheQueryForOperations(t *testing.T) {
 			operationSeries("jobs_running", cell, "report", running),
 		}
 	}
+	floating := func(cell, wanted, running string) []series {
+		return []series{
+			operationSeries("floating_slots_wanted", cell, "report", wanted),
+			operationSeries("floating_slots_wanted_with_backlog", cell, "report", "84x40"),
+			operationSeries("floating_jobs_running", cell, "report", running),
+		}
+	}
 	elsewhere := func(all []series) []series {
 		for i := range all {
 			all[i].Series = strings.Replace(all[i].Series, "{", `{namespace="staging",`, 1)
@@ -107,6 +125,20 @@ func TestTheQueryForOperations(t *testing.T) {
 			more: report("a", "3x40", "12x40"), want: 100,
 			autoscaling: "metric: fairlead_fleet_slots_wanted_with_backlog",
 		},
+		"pinned workers are deducted": {
+			more: slices.Concat(report("a", "3x40", "5x40"), report("b", "20x40", "18x40"),
+				floating("b", "4x40", "2x40")),
+			want: 7,
+		},
+		"and keep no floating ones for a flood": {
+			more: slices.Concat(report("a", "1x40", "5x40"), report("b", "1x40", "16x40"),
+				floating("b", "0x40", "0x40")),
+			want: 5,
+		},
+		"also in the variant": {
+			more: append(report("b", "20x40", "18x40"), floating("b", "4x40", "2x40")...), want: 84,
+			autoscaling: "metric: fairlead_fleet_slots_wanted_with_backlog",
+		},
 		"a cell of 0.17.0 leaves the replicas alone": {
 			more: append(report("a", "3x40", "2x40"), leaderSeries("old", "")[0]), want: noValue,
 		},
@@ -120,6 +152,32 @@ func TestTheQueryForOperations(t *testing.T) {
 			wantValues(t, operationsQuery(t, "[report]", c.autoscaling), input,
 				map[string]float64{"5m": c.want, "30m": noValue}) // the scrapes end after ten minutes
 		})
+	}
+}
+
+func TestPinnedWorkersScaleOnTheirOwnCell(t *testing.T) {
+	input := append(leaderSeries("a", "0x40"), leaderSeries("b", "0x40")...)
+	for cell, wanted := range map[string]string{"a": "3x40", "b": "20x40"} {
+		input = append(input, operationSeries("slots_wanted", cell, "report", wanted),
+			operationSeries("jobs_running", cell, "report", "2x40"))
+	}
+	input = append(input, operationSeries("floating_slots_wanted", "b", "report", "4x40"))
+
+	scaler := scalerOf(t, "operations: [report], autoscaling: {kind: keda}, "+
+		"env: [{name: FAIRLEAD_WORKER_CELL, value: b}]")
+	wantValues(t, scaler.Triggers[0].Metadata.Query, input, map[string]float64{"5m": 20})
+}
+
+// Without a fallback, KEDA leaves the replicas as they are while Prometheus is down. Only zero is
+// harmful, and a KEDA that does not know the behavior would shrink the Deployment.
+func TestOnlyWorkersThatScaleToZeroFallBack(t *testing.T) {
+	const options = "operations: [report], autoscaling: {kind: keda, minReplicas: %d}"
+	got := scalerOf(t, fmt.Sprintf(options, 0)).Fallback
+	if got.Replicas != 1 || got.Behavior != "currentReplicasIfHigher" {
+		t.Errorf("the fallback is %+v, want the present replicas and at least one", got)
+	}
+	if got := scalerOf(t, fmt.Sprintf(options, 1)).Fallback; got.Replicas != 0 {
+		t.Errorf("workers that never scale to zero have the fallback %+v", got)
 	}
 }
 

@@ -115,7 +115,7 @@ workerDefaults:
   autoscaling:
     # "none", "hpa" (with prometheus-adapter) or "keda".
     kind: none
-    # With KEDA and a list of operations, it can be 0.
+    # With KEDA 2.19 or later and a list of operations, it can be 0.
     minReplicas: 2
     maxReplicas: 50
     # The metric that says how many slots are needed. The server mode replaces the fleet's metrics

@@ -11,12 +11,26 @@ The query for the slots that a Deployment's operations need, given "root", its "
 {{- /* The schema allows no other character that is special in a pattern or a string. */}}
 {{- $pattern := join "|" .options.operations | replace "." "[.]" | replace "*" ".*" }}
 {{- $all := include "fairlead.matcher" .root }}
-{{- $own := printf `%s,operation=~"%s"` $all $pattern -}}
+{{- $own := printf `%s,operation=~"%s"` $all $pattern }}
+{{- /* Pinned workers must not be deducted from their own demand. */}}
+{{- $floats := true }}
+{{- range .options.env }}
+  {{- if eq .name "FAIRLEAD_WORKER_CELL" }}
+    {{- $floats = false }}
+    {{- with .value }}{{ $own = printf `%s,cell=%q` $own (toString .) }}{{ end }}
+  {{- end }}
+{{- end -}}
 (clamp_min(
 max_over_time(sum(max by (cell, operation) (
+{{- if $floats }}
+fairlead_operation_floating_slots_wanted{{ $variant }}{{ printf "{%s}" $own }} or
+{{- end }}
 fairlead_operation_slots_wanted{{ $variant }}{{ printf "{%s}" $own }}
 ))[2m:5s]),
 scalar(avg_over_time(sum(max by (cell, operation) (
+{{- if $floats }}
+fairlead_operation_floating_jobs_running{{ printf "{%s}" $own }} or
+{{- end }}
 fairlead_operation_jobs_running{{ printf "{%s}" $own }}
 ))[2m:5s]))
 ) or vector(0)) and

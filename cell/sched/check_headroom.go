@@ -38,18 +38,7 @@ func (chk checker) checkHeadroom(f *violations) {
 
 	f.err(checkHeap(chk.leases.growing, "short leases"))
 	chk.checkBacklogs(f)
-	var total, unused cell.Rate
-	for _, r := range chk.headroom.reservations.expiry {
-		total += chk.reservationInSlots(r.node, 0) + chk.reservationInSlots(r.node, 1)
-		unused += chk.unusedReservation(r.node, 0) + chk.unusedReservation(r.node, 1)
-	}
-
-	if counted := chk.headroom.reservations.total; total != counted {
-		f.add("the active reservations are %v, and %v is counted", total, counted)
-	}
-	if counted := chk.headroom.reservations.unused; unused != counted {
-		f.add("%v of the active reservations is unheld, and %v is counted", unused, counted)
-	}
+	chk.checkReservations(f)
 
 	for i, o := range chk.offers.sets {
 		if o == nil || !chk.headroomEnabled() {
@@ -178,5 +167,19 @@ func (chk checker) checkRanks(f *violations, l *lane) {
 				f.add("%s waits among the short of set %d: %v, not %v", l.owner.node.ID(), set, is, has)
 			}
 		}
+	}
+}
+
+func (chk checker) checkReservations(f *violations) {
+	var want activeReservations
+	counted := &chk.headroom.reservations
+	for _, r := range counted.expiry {
+		want.add(chk.headroom.reservedPartOf(r.node), 1)
+	}
+
+	if want.all != counted.all {
+		f.add("the active reservations are %+v, and %+v is counted", want.all, counted.all)
+	} else if want.bySet != counted.bySet {
+		f.add("the active reservations are counted in the wrong offer sets")
 	}
 }

@@ -2,6 +2,7 @@ package sched
 
 import (
 	"maps"
+	"math"
 	"slices"
 	"strings"
 
@@ -29,6 +30,42 @@ func (o *offers) matching(name cell.Operation) (matches uint64) {
 		}
 	}
 	return matches
+}
+
+// offering returns the offer sets with an operation, whether or not it is known.
+func (o *offers) offering(name cell.Operation) uint64 {
+	if op := o.operations[name]; op != nil {
+		return op.sets
+	}
+	return o.matching(name)
+}
+
+// usedBy returns the offer sets with an operation that a tenant runs or has run. Estimates
+// show the latter, because they are stored, and so outlast an election or a migration. A tenant
+// that has run nothing may begin anywhere, and gets all sets. t may be nil.
+func (o *offers) usedBy(t *tenant) (sets uint64) {
+	if t == nil {
+		return math.MaxUint64
+	}
+
+	hasRun := false
+	for i := range t.estimates {
+		if e := &t.estimates[i]; e.cost().Samples > 0 {
+			sets |= o.offering(e.operation)
+			hasRun = true
+		}
+	}
+	if t.holder != nil {
+		for name := range t.holder.operations { // order-free: a union
+			sets |= o.offering(name)
+			hasRun = true
+		}
+	}
+
+	if !hasRun {
+		return math.MaxUint64
+	}
+	return sets
 }
 
 // addMatch puts an operation into an offer set that has its prefix but not its name.

@@ -64,6 +64,7 @@ func (s *Scheduler) Observe(id cell.TenantID, op cell.Operation, cost cell.Cost)
 		return false
 	}
 	s.learn(t, op, t.estimate(op).Observe(cost))
+	s.headroom.recount(t.node)
 	return true
 }
 

@@ -76,7 +76,7 @@ func (s *Scheduler) SetTenant(p tenancy.TenantPolicy) error {
 	s.queues.dropSavings(node, old.Pauses)
 	if p.Reservation != old.Reservation {
 		s.headroom.renewReservation(node)
-		s.headroom.recount(s.headroom.reservations.byTenant[node])
+		s.headroom.recount(node)
 	}
 
 	s.headroom.invalidate()

@@ -94,6 +94,7 @@ func (s *Scheduler) setEstimate(id cell.TenantID, op cell.Operation, e cell.Esti
 		return false
 	}
 	s.learn(t, op, e)
+	s.headroom.recount(t.node)
 	if r := &t.estimates[0].runs; r.sum == 0 && s.cfg.OverrunMin > 0 && e.Samples > 0 {
 		// Cost is slot time here, so it also gives the run time.
 		seconds := float32(e.Mean) / 1e6

@@ -30,7 +30,7 @@ func (d *division) risksReservation(want request) bool {
 		return false
 	}
 
-	held := min(t.reservedIdle, t.Slots/2) // as in [headroom.Headroom.Review]
+	held := min(t.reservedIdle-t.ReservedIdleApart, t.Slots/2) // as in [headroom.Headroom.Review]
 	part := (held*d.pool.listed + t.Slots - 1) / t.Slots
 	return t.vacant > 0 && t.vacant <= part
 }
@@ -46,9 +46,9 @@ func (b *Board) reportedFree(now cell.Instant, x *bid) int64 {
 		return headroom.Unlimited
 	}
 
-	silently := func(other *source) bool { return other.reservesSilently(now, x.source) }
-	reservedElsewhere := t.reserved > x.source.status.Reserved ||
-		slices.ContainsFunc(b.sources, silently)
+	silently := func(other *source) bool { return other.reservesSilently(now, x.source, x.Pool) }
+	own := x.source.status.Reserved - x.source.status.Use(x.Pool).ReservedApart
+	reservedElsewhere := t.reserved-t.ReservedApart > own || slices.ContainsFunc(b.sources, silently)
 	if !reservedElsewhere {
 		return headroom.Unlimited
 	}

@@ -1,0 +1,74 @@
+package sched
+
+import (
+	"testing"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
+)
+
+// gold reserves four batch slots, and has sent mail. A flood then gets all report slots but the
+// last and the reserved ones.
+func TestWhichWorkersHoldAReservation(t *testing.T) {
+	const held, notHeld = 11, 15
+	leave := func(sim *simulation, w *simWorker) {
+		sim.setSlots(w, 0)
+		sim.Leave(w.offer)
+	}
+	runs := func(sim *simulation, tenant cell.TenantID, op cell.Operation) {
+		sim.submit(1, batchJob(tenant, op), 3*time.Second)
+		sim.runFor(4 * time.Second)
+	}
+
+	for name, c := range map[string]struct {
+		then func(sim *simulation, mail, reports *simWorker)
+		want int
+	}{
+		"only mail": {func(*simulation, *simWorker, *simWorker) {}, notHeld},
+		"a report too": {func(sim *simulation, _, _ *simWorker) {
+			runs(sim, "gold", "report")
+		}, held},
+		"no mail worker is left": {func(sim *simulation, mail, _ *simWorker) {
+			leave(sim, mail)
+		}, notHeld},
+		"a deploy adds mail": {func(sim *simulation, _, reports *simWorker) {
+			leave(sim, reports)
+			sim.addWorker(16, "mail.send", "report")
+		}, held},
+		"a deploy adds its prefix": {func(sim *simulation, _, reports *simWorker) {
+			leave(sim, reports)
+			sim.addWorker(16, "mail.*", "report")
+		}, held},
+		"a worker for both has left": {func(sim *simulation, _, _ *simWorker) {
+			both := sim.addWorker(4, "mail.send", "report")
+			runs(sim, "flood", "report")
+			leave(sim, both)
+		}, notHeld},
+		"its id is used again": {func(sim *simulation, _, _ *simWorker) {
+			sim.setEstimate("gold", "mail.send", cell.Estimate{})
+		}, held},
+		"it reserves the other class": {func(sim *simulation, _, reports *simWorker) {
+			runs(sim, "gold", "report")
+			sim.setSlots(reports, 0)
+			reports.classes = [2]bool{false, true}
+			sim.setSlots(reports, 16)
+			sim.policy(tenancy.TenantPolicy{
+				Tenant: "gold", Weight: cell.WeightDefault, Reservation: [2]cell.Rate{4 * slotRate},
+			})
+		}, notHeld},
+	} {
+		t.Run(name, func(t *testing.T) {
+			sim := newSimulation(t, nil)
+			sim.checkEachStep = true
+			mail, reports := sim.addWorker(16, "mail.send"), sim.addWorker(16, "report")
+			sim.policy(reserving("gold", 4))
+			runs(sim, "gold", "mail.send")
+			c.then(sim, mail, reports)
+
+			sim.submit(100, batchJob("flood", "report"), forever)
+			sim.runFor(time.Second)
+			sim.wantHeld("flood", c.want)
+		})
+	}
+}

@@ -26,10 +26,11 @@ func (dp *dispatcher) nextOfWaiters(waiters []Waiter, ask Ask, free int64) (Gran
 		dp.upkeep.observe()
 		defer func() { pool.slots -= free; dp.headroom.invalidate() }()
 
-		ask.Offer, ask.Barred = pool.offer, [2]bool{!ask.Classes[0], !ask.Classes[1]}
-		ask.Classes = [2]bool{pool.takes(0), pool.takes(1)}
+		asPeer := ask
+		asPeer.Offer, asPeer.Barred = pool.offer, [2]bool{!ask.Classes[0], !ask.Classes[1]}
+		asPeer.Classes = [2]bool{pool.takes(0), pool.takes(1)}
 		for i, w := range waiters {
-			if g, ok := dp.nextOfQueue(w.queue, ask); ok {
+			if g, ok := dp.nextOfQueue(w.queue, asPeer, ask); ok {
 				return g, &waiters[i]
 			}
 		}
@@ -39,7 +40,10 @@ func (dp *dispatcher) nextOfWaiters(waiters []Waiter, ask Ask, free int64) (Gran
 }
 
 // nextOfQueue grants a queue's next job, unless anything but its tenant's turn stops it.
-func (dp *dispatcher) nextOfQueue(q *queue, ask Ask) (Grant, bool) {
+//
+// The worker's own request decides which classes may have the slot. The peers' backlog in one class
+// would otherwise keep that class from lending a slot that it cannot use.
+func (dp *dispatcher) nextOfQueue(q *queue, ask, own Ask) (Grant, bool) {
 	set, l := drr.SetID(ask.Offer), q.lane
 	if q.top == nil || l.overflow || dp.offersOf(q)>>set&1 == 0 || ask.Barred[l.class.Index()] {
 		return Grant{}, false
@@ -48,7 +52,7 @@ func (dp *dispatcher) nextOfQueue(q *queue, ask Ask) (Grant, bool) {
 	j := q.top.head()
 	dp.confirmPick(j, ask, set)
 	highest, _ := dp.highestRankForAsk(ask)
-	highest, open := dp.highestOpenTo(l.class, ask, highest)
+	highest, open := dp.highestOpenTo(l.class, own, highest)
 	reserved := dp.rotations.hasReservedTurn(j, set)
 	admitted := reserved || (q.rank <= highest && !dp.reachesBulkhead(j, ask))
 	inOrder := dp.order.mayPass(j, func(other *queue) bool { return dp.order.competes(other, q) })

@@ -1,10 +1,6 @@
 package sched
 
-import (
-	"slices"
-
-	"github.com/fairlead/fairlead/cell/sched/headroom"
-)
+import "github.com/fairlead/fairlead/cell/sched/headroom"
 
 // queuesSampled is the number of a lane's queues that are checked for workers. Further ones count
 // as having some, so that dispatch takes constant time.
@@ -95,35 +91,4 @@ func rankOfInherited(t *tenant, class int) headroom.Rank {
 		return headroom.Quiet
 	}
 	return headroom.Bulk
-}
-
-// refusesBulk reports whether any workers have no slot left for a flood's job. Until then a crowd
-// gets its turns, however few slots it has right after many of its jobs have finished together.
-func (hs *headroomState) refusesBulk() bool {
-	return slices.ContainsFunc(hs.demands, func(d *demand) bool {
-		return d.Limits.Admits(hs.useOfWorkers(d.workers)) < headroom.Bulk
-	})
-}
-
-// describeCrowd describes the given backlogs of all cells.
-func (hs *headroomState) describeCrowd(backlogs int64) headroom.Crowd {
-	crowd := headroom.Crowd{
-		Backlogs: backlogs, Slots: hs.bulkheads.slots,
-		Spread: backlogs > hs.backlogs, Was: hs.crowding,
-	}
-	for _, d := range hs.demands {
-		crowd.Load += max(d.mean, hs.inheritedLoad(d)) + d.fleet.Load
-	}
-
-	var own, away int64
-	for pool := range hs.livePools {
-		prefetched := pool.leases - pool.occupied.busy
-		own += max(0, pool.backlogLeases()-prefetched)
-		away += max(pool.away.Large, pool.away.Backlogs.Taken)
-	}
-
-	// Other cells do not report the slots of their bursts. So that the cells do not each take the
-	// whole allowance, each gets a part of it by its number of backlogs.
-	crowd.Taken = max(own+away, own*backlogs/max(1, hs.backlogs))
-	return crowd
 }

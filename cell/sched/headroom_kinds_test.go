@@ -1,6 +1,7 @@
 package sched
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -70,5 +71,39 @@ func TestWhichWorkersHoldAReservation(t *testing.T) {
 			sim.runFor(time.Second)
 			sim.wantHeld("flood", c.want)
 		})
+	}
+}
+
+// Forty backlogs wait for the report workers, of whose 16 slots quiet tenants have taken some.
+func TestEachKindHasItsOwnAllowanceForBacklogs(t *testing.T) {
+	backlogSlots := func(quiet, mailBacklogs int) int {
+		sim := newSimulation(t, nil)
+		sim.addWorker(16, "report")
+		sim.addWorker(48, "mail")
+		for i := range mailBacklogs {
+			sim.submit(100, batchJob(cell.TenantID(fmt.Sprint("sender", i)), "mail"), forever)
+		}
+		for i := range quiet {
+			sim.submit(1, batchJob(cell.TenantID(fmt.Sprint("quiet", i)), "report"), forever)
+		}
+		sim.runFor(time.Second)
+
+		for i := range 40 {
+			sim.submit(5, batchJob(cell.TenantID(fmt.Sprint("shop", i)), "report"), forever)
+		}
+		sim.runFor(time.Second)
+		sim.check()
+		return sim.startCount("report") - quiet
+	}
+
+	for _, mailBacklogs := range []int{0, 10} {
+		if got := backlogSlots(15, mailBacklogs); got != 1 {
+			t.Errorf("beside %d backlogs of mail, they get %d slots, want the last", mailBacklogs, got)
+		}
+	}
+
+	// Idle mail slots must not raise the allowance, or no slot would be left for a quiet tenant.
+	if got := backlogSlots(0, 0); got != 15 {
+		t.Errorf("they get %d of the idle slots, want all but the last", got)
 	}
 }

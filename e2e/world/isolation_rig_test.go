@@ -3,6 +3,7 @@ package world
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"math/rand/v2"
@@ -48,6 +49,9 @@ type timedJob struct {
 	group              string
 	run, sent, started float64 // started is infinite while the job waits
 }
+
+// badJobs is the group whose jobs fail on every worker.
+const badJobs = "bad"
 
 // workerSpec describes a worker. By default it floats and runs both operations.
 type workerSpec struct {
@@ -140,6 +144,9 @@ func (r *isolationRig) handle(_ context.Context, task *sdkworker.Task) (sdk.Payl
 	j.started = min(j.started, r.now())
 	r.mu.Unlock()
 	pause(r.alive, inSeconds(j.run))
+	if j.group == badJobs {
+		return sdk.Payload{}, errors.New("invalid input")
+	}
 
 	r.mu.Lock()
 	defer r.mu.Unlock()

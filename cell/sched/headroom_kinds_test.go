@@ -81,7 +81,7 @@ func TestEachKindHasItsOwnAllowanceForBacklogs(t *testing.T) {
 		sim.addWorker(16, "report")
 		sim.addWorker(48, "mail")
 		for i := range mailBacklogs {
-			sim.submit(100, batchJob(cell.TenantID(fmt.Sprint("sender", i)), "mail"), forever)
+			sim.submit(5, batchJob(cell.TenantID(fmt.Sprint("sender", i)), "mail"), forever)
 		}
 		for i := range quiet {
 			sim.submit(1, batchJob(cell.TenantID(fmt.Sprint("quiet", i)), "report"), forever)
@@ -96,7 +96,7 @@ func TestEachKindHasItsOwnAllowanceForBacklogs(t *testing.T) {
 		return sim.startCount("report") - quiet
 	}
 
-	for _, mailBacklogs := range []int{0, 10} {
+	for _, mailBacklogs := range []int{0, 20} {
 		if got := backlogSlots(15, mailBacklogs); got != 1 {
 			t.Errorf("beside %d backlogs of mail, they get %d slots, want the last", mailBacklogs, got)
 		}

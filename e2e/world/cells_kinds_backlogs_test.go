@@ -32,7 +32,8 @@ func TestBacklogsOfAnotherKindIdleNoWorker(t *testing.T) {
 		{cells: 1, full: 1, free: 1, class: batch},
 		{cells: 2, full: 1, free: 1, class: batch},
 	} {
-		t.Run(fmt.Sprintf("%d cells, %d of %d slots", s.cells, s.free, s.full+s.free), func(t *testing.T) {
+		name := fmt.Sprintf("%d cells, %d of %d slots", s.cells, s.free, s.full+s.free)
+		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			fleet := slices.Concat(workersOf(1, s.full, "export"), workersOf(1, 16, "notify"))
 			runCells(t, layout{cells: s.cells, gateways: 1, fleet: fleet, seed: 1}, s.play)

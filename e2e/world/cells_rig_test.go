@@ -245,7 +245,7 @@ func (r *cellsRig) newWorker(
 	}
 	cfg.Client.PlainCalls, cfg.Client.HTTPClient.Transport = true, gateways
 	if spec.pinned {
-		cfg.Client.Cell = r.a
+		cfg.Client.Cell = r.in(spec.cell)
 	}
 	if r.layout.hostLabels {
 		cfg.Labels = []string{"host=" + cfg.Name}

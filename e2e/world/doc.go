@@ -58,6 +58,20 @@
 //
 //	go test ./e2e/world -v -run TestIsolation -isolation.seeds 1-3
 //
+// # Liveness under limits
+//
+// TestNoAllowedJobWaitsBesideAnIdleSlot checks that a job that all its limits allow never waits a
+// minute beside an idle slot that it may take. Each scene combines two of seven features: budgets,
+// concurrency keys, sequences, reservations, kinds of worker, pinned workers and moves
+// (liveness_scene_test.go). Any 56 consecutive seeds have every pair, in one cell and in several.
+//
+// The check uses only the settings, the submissions, the workers' runs and the tenants' cells
+// (liveness_check_test.go). It allows for the slots and units that may be held for others, so it
+// finds a stall, but not a loss of throughput. A failure prints the scene and each job's start.
+// This command tries further seeds, and adds two random features to each pair:
+//
+//	go test ./e2e/world -run NoAllowedJob -liveness.seeds 57-280 -liveness.extra 2
+//
 // # Adding an RPC
 //
 // TestEveryProcedureHasAGenerator fails until each public row of the gateway's procedure table has

@@ -57,10 +57,11 @@ const badJobs = "bad"
 type workerSpec struct {
 	slots      int
 	operations []string
-	pinned     bool // to the second cell, or in a [layout] to the first
+	pinned     bool // to the second cell, or in a [layout] to the one with the number cell
 	released   bool // see unshared
 
 	timeoutGrace time.Duration // in a [layout]; 0 for the default
+	cell         int
 }
 
 func workersOf(n, slots int, operations ...string) []workerSpec {

@@ -601,8 +601,7 @@ type RetryPolicy struct {
 	DelayMax *durationpb.Duration `protobuf:"bytes,3,opt,name=delay_max,json=delayMax,proto3" json:"delay_max,omitempty"`
 	// The job fails instead of running again, whether its handler fails or its worker is lost. Only a
 	// Release requeues it. It cannot be preemptible, and attempts_max must be 0, 1 or -1, which all
-	// mean 1. Send -1: a server before release 0.10.0 rejects that value, but may ignore this field.
-	// It needs feature level 9.
+	// mean 1. An idempotency key covers that value, so a repeat must send the same one.
 	AtMostOnce    bool `protobuf:"varint,4,opt,name=at_most_once,json=atMostOnce,proto3" json:"at_most_once,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -717,7 +716,7 @@ type JobSpec struct {
 	// keys that they generate. It is ignored when submissions are compared.
 	RetryKey bool `protobuf:"varint,18,opt,name=retry_key,json=retryKey,proto3" json:"retry_key,omitempty"`
 	// The job expires if it is still waiting this long after its submission, by the server's clock.
-	// It takes precedence over deadline, so clients may send both to support older servers.
+	// It takes precedence over deadline.
 	DeadlineAfter *durationpb.Duration `protobuf:"bytes,19,opt,name=deadline_after,json=deadlineAfter,proto3" json:"deadline_after,omitempty"`
 	// The shedding priority. It only matters when an overloaded cell admits the job, and it is not
 	// stored.
@@ -2744,7 +2743,7 @@ type ListJobsResponse struct {
 	Jobs  []*Job                 `protobuf:"bytes,1,rep,name=jobs,proto3" json:"jobs,omitempty"`
 	// Empty on the last page.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
-	// The jobs include their payloads and results. Older releases ignore the request for them.
+	// The jobs include their payloads and results.
 	Whole         bool `protobuf:"varint,80,opt,name=whole,proto3" json:"whole,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2909,8 +2908,7 @@ type RetryJobRequest struct {
 	Now bool `protobuf:"varint,2,opt,name=now,proto3" json:"now,omitempty"`
 	// Remove the job's deadline.
 	DropDeadline bool `protobuf:"varint,3,opt,name=drop_deadline,json=dropDeadline,proto3" json:"drop_deadline,omitempty"`
-	// Replace the job's execution timeout, with 1 s to 24 h. It needs feature level 15. Servers
-	// before 0.18.0 reject it in JSON, but ignore it in the binary encoding.
+	// Replace the job's execution timeout, with 1 s to 24 h. It needs feature level 15.
 	ExecutionTimeout *durationpb.Duration `protobuf:"bytes,4,opt,name=execution_timeout,json=executionTimeout,proto3" json:"execution_timeout,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache

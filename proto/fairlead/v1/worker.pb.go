@@ -31,7 +31,7 @@ type LeaseRequest struct {
 	// A human-readable name, such as the host name: up to 128 letters, digits and . _ : - @.
 	Worker string `protobuf:"bytes,2,opt,name=worker,proto3" json:"worker,omitempty"`
 	// The operations the worker has handlers for; 1 to 2,000. An entry that ends in *, such as
-	// mail.*, offers every operation with that prefix. A server before release 0.10.0 rejects it.
+	// mail.*, offers every operation with that prefix.
 	// An entry that starts with !, such as !mail.bounce, leaves that operation out of the prefixes.
 	// Send it only after JobLease.excludable.
 	Operations []string `protobuf:"bytes,3,rep,name=operations,proto3" json:"operations,omitempty"`
@@ -386,16 +386,15 @@ type JobLease struct {
 	AttemptsFailed int32 `protobuf:"varint,16,opt,name=attempts_failed,json=attemptsFailed,proto3" json:"attempts_failed,omitempty"`
 	// The last checkpoint that an earlier attempt stored. Unset if there is none.
 	Checkpoint *Payload `protobuf:"bytes,20,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
-	// The size limit of a checkpoint. It is 0 below feature level 6. Send no checkpoint, can_yield or
-	// unstarted then, because an older gateway rejects JSON fields that it does not know.
+	// The size limit of a checkpoint. It is 0 below feature level 6.
 	CheckpointBytesMax int32 `protobuf:"varint,21,opt,name=checkpoint_bytes_max,json=checkpointBytesMax,proto3" json:"checkpoint_bytes_max,omitempty"`
 	// How many bytes of an attempt's log the cell keeps. It is 0 below feature level 6 and if logs
-	// are turned off. Send no log, log_truncated or timed_out then, for the same reason.
+	// are turned off.
 	LogBytesMax int32 `protobuf:"varint,100,opt,name=log_bytes_max,json=logBytesMax,proto3" json:"log_bytes_max,omitempty"`
 	// The job's sequence, if it has one.
 	Sequence string `protobuf:"bytes,110,opt,name=sequence,proto3" json:"sequence,omitempty"`
 	// The cell accepts Outcome.progress, Outcome.stepped and Extension.stepped. It is false below
-	// feature level 8. Send none of them then, because an older gateway would reject the request.
+	// feature level 8.
 	AcceptsProgress bool `protobuf:"varint,120,opt,name=accepts_progress,json=acceptsProgress,proto3" json:"accepts_progress,omitempty"`
 	// For a shared worker, the cell to send as Fairlead-Cell with this lease's Report calls. A lease
 	// that a Report returns has none, and belongs to that call's cell.
@@ -416,7 +415,7 @@ type JobLease struct {
 	// false below feature level 11, and for a platform worker while the cell has not seen any of them
 	// run the operation, whose name may be misspelled.
 	Excludable bool `protobuf:"varint,161,opt,name=excludable,proto3" json:"excludable,omitempty"`
-	// The cell accepts Success.retried_error. It is false before release 0.16.0.
+	// The cell accepts Success.retried_error.
 	AcceptsRetriedError bool `protobuf:"varint,170,opt,name=accepts_retried_error,json=acceptsRetriedError,proto3" json:"accepts_retried_error,omitempty"`
 	unknownFields       protoimpl.UnknownFields
 	sizeCache           protoimpl.SizeCache
@@ -666,10 +665,9 @@ type ReportRequest struct {
 	MaxJobs int32 `protobuf:"varint,5,opt,name=max_jobs,json=maxJobs,proto3" json:"max_jobs,omitempty"`
 	// Says that the session's process is dead, and why, in at most 256 bytes. Its leases then expire
 	// at once, and their attempts show this text. A supervisor sends it in a call of its own to each
-	// cell that the session used. A server of release 0.9.0 or earlier ignores or rejects it.
+	// cell that the session used.
 	ExitCause string `protobuf:"bytes,130,opt,name=exit_cause,json=exitCause,proto3" json:"exit_cause,omitempty"`
-	// The worker obeys JobLease.tenant_slots_max. Send it only after receiving that field, because an
-	// older gateway would reject the request.
+	// The worker obeys JobLease.tenant_slots_max.
 	HonorsTenantSlotsMax bool `protobuf:"varint,140,opt,name=honors_tenant_slots_max,json=honorsTenantSlotsMax,proto3" json:"honors_tenant_slots_max,omitempty"`
 	unknownFields        protoimpl.UnknownFields
 	sizeCache            protoimpl.SizeCache
@@ -949,9 +947,7 @@ type Success struct {
 	Result *Payload `protobuf:"bytes,1,opt,name=result,proto3" json:"result,omitempty"`
 	// The run failed with this error, and a framework such as Sidekiq retries it as a new job. This
 	// job still succeeds, and keeps the first 1 KiB as Job.error. Statistics, the health summary and
-	// a migration's canary count a failed attempt. Over JSON, send it only after
-	// JobLease.accepts_retried_error. If an older gateway then rejects the call as invalid_argument,
-	// as it may during an upgrade, repeat the call without this field.
+	// a migration's canary count a failed attempt.
 	RetriedError  string `protobuf:"bytes,2,opt,name=retried_error,json=retriedError,proto3" json:"retried_error,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -84,8 +84,7 @@ type CrossTenantServiceClient interface {
 	// CountReadyJobs returns the number of ready jobs and the oldest wait for each operation prefix,
 	// over all tenants. It is meant for autoscalers: it reads counters, needs only a platform API key
 	// with the scope read, and is not audited. It never returns a partial count. It fails with
-	// unavailable if a cell does not answer or a tenant stays between two cells, and with
-	// unimplemented if a cell runs an earlier release.
+	// unavailable if a cell does not answer or a tenant stays between two cells.
 	CountReadyJobs(context.Context, *v1.CountReadyJobsRequest) (*v1.CountReadyJobsResponse, error)
 	// SearchFailures groups the matching jobs by operation and kind of error.
 	SearchFailures(context.Context, *v1.SearchFailuresRequest) (*v1.SearchFailuresResponse, error)
@@ -304,8 +303,7 @@ type CrossTenantServiceHandler interface {
 	// CountReadyJobs returns the number of ready jobs and the oldest wait for each operation prefix,
 	// over all tenants. It is meant for autoscalers: it reads counters, needs only a platform API key
 	// with the scope read, and is not audited. It never returns a partial count. It fails with
-	// unavailable if a cell does not answer or a tenant stays between two cells, and with
-	// unimplemented if a cell runs an earlier release.
+	// unavailable if a cell does not answer or a tenant stays between two cells.
 	CountReadyJobs(context.Context, *v1.CountReadyJobsRequest) (*v1.CountReadyJobsResponse, error)
 	// SearchFailures groups the matching jobs by operation and kind of error.
 	SearchFailures(context.Context, *v1.SearchFailuresRequest) (*v1.SearchFailuresResponse, error)

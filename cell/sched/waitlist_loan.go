@@ -12,35 +12,31 @@ import (
 //
 // Units that have been idle for loanTime are therefore lent to the other jobs for as long, and then
 // kept again. Lending them for good would starve the report, because they would hardly ever be free
-// at the same moment as a slot.
+// at the same moment as a slot. So would long jobs that borrow them, unless the units are then kept
+// for as long as they were away.
 const loanTime = 20 * time.Second
 
 // loan tracks the units that a budget keeps for one job. The zero value lends nothing.
 type loan struct {
-	idleSince cell.Instant // 0 until all of the units are free
+	start cell.Instant // of the next or latest loan; 0 until all of the units have been free
 }
 
 // active reports whether other jobs may take the units.
 func (l *loan) active(now cell.Instant) bool {
-	idle := now.Sub(l.idleSince)
-	return l.idleSince != 0 && idle >= loanTime && idle < 2*loanTime
+	return l.start != 0 && now >= l.start && now < l.start.Add(loanTime)
 }
 
-// review records whether the units are free, and returns when active next changes, or 0.
+// review records whether the units are free, and returns when active next changes, if it is known.
 func (l *loan) review(now cell.Instant, free bool) cell.Instant {
-	if now.Sub(l.idleSince) >= 2*loanTime {
-		l.idleSince = 0
-	}
-	if l.idleSince == 0 && free {
-		l.idleSince = now
+	switch away := now.Sub(l.start); {
+	case free && l.start == 0:
+		l.start = now.Add(loanTime)
+	case free && away >= loanTime:
+		l.start = now.Add(away)
 	}
 
-	switch {
-	case l.idleSince == 0:
-		return 0
-	case l.active(now):
-		return l.idleSince.Add(2 * loanTime)
-	default:
-		return l.idleSince.Add(loanTime)
+	if l.active(now) {
+		return l.start.Add(loanTime)
 	}
+	return l.start
 }

@@ -77,3 +77,20 @@ func TestAJobThatGathersWithoutASlotDoesNotStopItsBudgets(t *testing.T) {
 			mails, syncs, sim.startCount("report"))
 	}
 }
+
+// The two budgets are never free within loanTime of each other.
+func TestAJobGathersBesideLongJobs(t *testing.T) {
+	const run = 2 * time.Minute
+
+	sim := newSimulation(t, nil)
+	sim.addWorker(50, "mail", "sync", "report")
+	sim.setBudget("db", "1", parseUnits("mail", "report"))
+	sim.setBudget("api", "1", parseUnits("sync", "report"))
+	sim.submit(50, batchJob("a", "mail"), run)
+	sim.runFor(run / 2)
+	sim.submit(50, batchJob("b", "sync"), run)
+	sim.submit(1, batchJob("c", "report"), time.Second)
+
+	sim.runFor(10 * run)
+	sim.wantStarts(map[string]int{"report": 1})
+}

@@ -102,6 +102,8 @@ type history struct {
 	short   bool
 	// unused is how long it has had a share that its jobs neither used nor waited for.
 	unused time.Duration
+	// claimed has the units of its largest waiting job. Less usage than that is not that job's.
+	claimed int64
 }
 
 // offer is the working state of one budget.
@@ -198,11 +200,12 @@ func (h *history) observe(elapsed time.Duration, share int64, use Use) {
 	if h.short {
 		h.awaited += elapsed
 	}
-	if use.Used > use.Kept || use.Jobs > 0 {
+	if job := max(1, h.claimed); use.Used-use.Kept >= job || (use.Jobs > 0 && use.NextUnits >= job) {
 		h.unused = 0
 	} else if share > use.Kept {
 		h.unused += elapsed
 	}
+	h.claimed = 0
 }
 
 // lacks reports whether a cell wants more of its target than it has.

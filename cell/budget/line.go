@@ -46,6 +46,8 @@ type standing struct {
 	// rank is served at the beginning of this turn. The lowest rank comes first.
 	served, rank float64
 	hasTurn      bool
+	// grace is how much longer its cell's share does not count as service. See [wait.drains].
+	grace time.Duration
 }
 
 // wait is the working state of the jobs that a waitKey names.
@@ -69,6 +71,10 @@ func (l *line) giveTurns(elapsed time.Duration, offers []*offer, bids map[partKe
 	l.rank(elapsed, waits)
 
 	for place, w := range waits {
+		for _, c := range w.claims {
+			c.claimed = max(c.claimed, c.units)
+		}
+
 		w.claims = slices.DeleteFunc(w.claims, claim.idle)
 		if c := &w.claims[0]; !w.joint && c.tooLarge() && c.AloneUnits > 0 {
 			c.units = c.AloneUnits // smaller jobs pass one that their cell's share cannot start
@@ -152,7 +158,9 @@ func (l *line) rank(elapsed time.Duration, waits []*wait) {
 		s.served *= fade
 	}
 	for _, w := range waits {
-		w.served += (1 - fade) * w.usage()
+		if !w.drains(elapsed) {
+			w.served += (1 - fade) * w.usage()
+		}
 	}
 
 	l.ranked += elapsed
@@ -166,6 +174,21 @@ func (l *line) rank(elapsed time.Duration, waits []*wait) {
 		}
 	}
 	slices.SortStableFunc(waits, func(a, b *wait) int { return cmp.Compare(a.rank, b.rank) })
+}
+
+// drains reports whether a large job probably still waits for the smaller jobs that passed it while
+// its cell's share grew. Their units return about as slowly as those of the other cells did.
+func (w *wait) drains(elapsed time.Duration) bool {
+	passed := func(c claim) bool { return c.here && c.AloneUnits > 0 && c.AloneUnits < c.units }
+	switch i := slices.IndexFunc(w.claims, passed); {
+	case i < 0 || !w.hasTurn:
+		w.grace = 0
+	case w.claims[i].Share < w.claims[i].Kept+w.claims[i].units:
+		w.grace += 2 * elapsed
+	default:
+		w.grace = max(0, w.grace-elapsed)
+	}
+	return w.grace > 0
 }
 
 // usage returns the largest fraction that a wait's cell uses of a budget at which its jobs are
@@ -183,7 +206,7 @@ func (w *wait) usage() (most float64) {
 // idle reports whether the cell has left its share unused for so long that other cells should have
 // it, although its jobs will need it again. It may keep a share for as long as it waited for it.
 // Otherwise a job that needs two slow budgets would lose each before it had the other.
-func (c claim) idle() bool { return c.unused > max(turn, c.awaited) }
+func (c claim) idle() bool { return !c.here && c.unused > max(turn, c.awaited) }
 
 // missing returns the units that the cell's least lacks for the job.
 func (c claim) missing() int64 { return max(0, c.Kept+c.units-c.least) }

@@ -67,10 +67,14 @@ func (f budgetFigures) total() (n int) {
 
 // play runs two minutes of the scene.
 func (s budgetScene) play(tb testing.TB, cells int) budgetFigures {
+	return s.playFor(tb, cells, 2*time.Minute)
+}
+
+func (s budgetScene) playFor(tb testing.TB, cells int, lasts time.Duration) budgetFigures {
 	const tick = 100 * ms
 
 	c := newBudgetCells(tb, s, cells)
-	for next := time.Duration(0); c.now < 2*time.Minute; c.now += tick {
+	for next := time.Duration(0); c.now < lasts; c.now += tick {
 		if c.now >= next {
 			next = c.now + c.divide()
 		}

@@ -26,7 +26,7 @@ var (
 func TestCellsShareGeneratedBudgets(t *testing.T) {
 	const target, least, missesMax = 0.9, 0.6, 0.1
 
-	scenes := cmp.Or(*budgetScenes, testenv.Seeds[uint64](5, 30, 200))
+	scenes := cmp.Or(*budgetScenes, testenv.Seeds[uint64](7, 30, 200))
 	runs, misses := 0.0, 0.0
 	for seed := *budgetSeed; seed < *budgetSeed+scenes; seed++ {
 		s := generateBudgetScene(seed)

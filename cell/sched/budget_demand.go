@@ -12,7 +12,7 @@ import (
 
 const (
 	// claimsSeen limits the queues that one report examines.
-	claimsSeen = 256
+	claimsSeen = 32
 	// jointNeedsMax limits the sets of budgets in one report.
 	jointNeedsMax = 8
 )

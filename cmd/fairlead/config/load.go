@@ -178,6 +178,7 @@ func (l *Loaded) readFile(
 	if err != nil {
 		fault := setting.Faultf("", "name another with --config",
 			"the configuration file cannot be read: %v", err)
+		fault.Source = path
 		return nil, &setting.FaultsError{Faults: []setting.Fault{fault}}
 	}
 

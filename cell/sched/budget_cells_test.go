@@ -39,7 +39,8 @@ func TestCellsShareGeneratedBudgets(t *testing.T) {
 				seed, cells, ratio, f.steadyWait, one.steadyWait)
 
 			t.Log(result)
-			if runs++; ratio < target {
+			runs++
+			if ratio < target {
 				misses++
 			}
 			if ratio < least {

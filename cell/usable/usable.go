@@ -92,7 +92,8 @@ func divide(users []user) {
 		asked += (u.Slots - u.granted()) / u.fills
 	}
 
-	if unused = max(0, unused); asked > unused {
+	unused = max(0, unused)
+	if asked > unused {
 		for _, u := range users {
 			u.Slots = u.granted() + (u.Slots-u.granted())*unused/asked
 		}

@@ -94,6 +94,12 @@ func MeanName(op cell.Operation, r cell.Resource) cell.Operation {
 	return op + "/" + cell.Operation(r.String())
 }
 
+// OperationOf returns the operation of a [MeanName], and any other name unchanged.
+func OperationOf(name cell.Operation) cell.Operation {
+	op, _, _ := strings.Cut(string(name), "/")
+	return cell.Operation(op)
+}
+
 // IsMeanName reports whether name is the [MeanName] of some operation for a resource.
 func IsMeanName(name cell.Operation, r cell.Resource) bool {
 	return strings.HasSuffix(string(name), string(MeanName("", r)))

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/budget"
 )
 
 // An offer set with a prefix contains every known operation that the prefix covers. The rest of the
@@ -40,29 +41,28 @@ func (o *offers) offering(name cell.Operation) uint64 {
 	return o.matching(name)
 }
 
-// usedBy returns the offer sets with an operation that a tenant runs or has run. Estimates
-// show the latter, because they are stored, and so outlast an election or a migration. A tenant
-// that has run nothing may begin anywhere, and gets all sets. t may be nil.
+// usedBy returns the offer sets with an operation that a tenant runs or has run. Estimates show the
+// latter, because they are stored, and so outlast an election or a migration. t may be nil.
+//
+// It returns all sets if none of those has workers. The tenant has then run nothing, or a deploy
+// may have renamed its operations, so its next job may be anywhere.
 func (o *offers) usedBy(t *tenant) (sets uint64) {
 	if t == nil {
 		return math.MaxUint64
 	}
 
-	hasRun := false
 	for i := range t.estimates {
 		if e := &t.estimates[i]; e.cost().Samples > 0 {
-			sets |= o.offering(e.operation)
-			hasRun = true
+			sets |= o.offering(budget.OperationOf(e.operation))
 		}
 	}
 	if t.holder != nil {
 		for name := range t.holder.operations { // order-free: a union
 			sets |= o.offering(name)
-			hasRun = true
 		}
 	}
 
-	if !hasRun {
+	if sets&o.live == 0 {
 		return math.MaxUint64
 	}
 	return sets

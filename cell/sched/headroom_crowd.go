@@ -21,9 +21,10 @@ type crowds struct {
 	crowding headroom.Crowding
 }
 
-// of returns the crowding that applies to the jobs of some offer sets. It is the most lenient one.
+// of returns the crowding that applies to the jobs of some offer sets. It is the strictest one,
+// because a lane has one rank, with which it could take the held slots of any of its kinds.
 func (c crowds) of(sets uint64) headroom.Crowding {
-	if sets&^c.sets != 0 {
+	if sets != 0 && sets&c.sets == 0 {
 		return headroom.Uncrowded
 	}
 	return c.crowding

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/budget"
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
@@ -30,9 +31,18 @@ func TestWhichWorkersHoldAReservation(t *testing.T) {
 		"a report too": {func(sim *simulation, _, _ *simWorker) {
 			runs(sim, "gold", "report")
 		}, held},
-		"no mail worker is left": {func(sim *simulation, mail, _ *simWorker) {
+		"a deploy renames mail": {func(sim *simulation, mail, reports *simWorker) {
+			sim.addWorker(16, "mail.v2", "report")
 			leave(sim, mail)
+			leave(sim, reports)
+		}, held},
+		"the mail workers restart": {func(sim *simulation, mail, _ *simWorker) {
+			leave(sim, mail)
+			sim.addWorker(16, "mail.send")
 		}, notHeld},
+		"only a report's usage is remembered": {func(sim *simulation, _, _ *simWorker) {
+			sim.Observe("gold", budget.MeanName("report", cell.ResourceTokens), 1000)
+		}, held},
 		"a deploy adds mail": {func(sim *simulation, _, reports *simWorker) {
 			leave(sim, reports)
 			sim.addWorker(16, "mail.send", "report")
@@ -106,4 +116,44 @@ func TestEachKindHasItsOwnAllowanceForBacklogs(t *testing.T) {
 	if got := backlogSlots(0, 0); got != 15 {
 		t.Errorf("they get %d of the idle slots, want all but the last", got)
 	}
+}
+
+// Both kinds run exports, and each has a tenant's reservation.
+func TestReservationsOnOverlappingKindsAddUp(t *testing.T) {
+	sim := newSimulation(t, nil)
+	for tenant, op := range map[cell.TenantID]cell.Operation{"a": "mail", "b": "report"} {
+		sim.addWorker(16, op, "export")
+		sim.policy(reserving(tenant, 4))
+		sim.setEstimate(tenant, op, cell.Estimate{Mean: 60e6, Samples: 5})
+	}
+	sim.submit(100, batchJob("flood", "export"), forever)
+	sim.runFor(time.Second)
+
+	sim.submit(4, batchJob("a", "mail"), time.Minute)
+	sim.submit(4, batchJob("b", "report"), time.Minute)
+	sim.runFor(time.Second)
+	sim.wantStarts(map[string]int{"a": 4, "b": 4})
+}
+
+// Forty tenants have backlogs of mail, and a report each that the full report workers cannot start.
+func TestAStarvingKindOpensNoOtherKindsHeldSlots(t *testing.T) {
+	sim := newSimulation(t, nil)
+	sim.addWorker(16, "mail")
+	sim.addWorker(4, "report")
+	for i := range 4 {
+		sim.submit(1, batchJob(cell.TenantID(fmt.Sprint("quiet", i)), "report"), forever)
+	}
+	sim.submit(1, batchJob("early", "mail"), 3*time.Second)
+	sim.runFor(4 * time.Second)
+
+	for i := range 40 {
+		shop := cell.TenantID(fmt.Sprint("shop", i))
+		sim.submit(5, batchJob(shop, "mail"), forever)
+		sim.submit(1, batchJob(shop, "report"), forever)
+	}
+	sim.runFor(time.Second)
+
+	sim.submit(1, batchJob("newcomer", "mail"), time.Second)
+	sim.runFor(time.Second)
+	sim.wantStarts(map[string]int{"newcomer": 1})
 }

@@ -168,6 +168,18 @@ func TestPinnedWorkersScaleOnTheirOwnCell(t *testing.T) {
 	wantValues(t, scaler.Triggers[0].Metadata.Query, input, map[string]float64{"5m": 20})
 }
 
+// A flood keeps 16 pinned slots and 40 floating ones busy.
+func TestPinnedWorkersDoNotCountTheJobsOfFloatingOnes(t *testing.T) {
+	input := append(leaderSeries("b", "0x40"),
+		operationSeries("slots_wanted", "b", "report", "1x40"),
+		operationSeries("jobs_running", "b", "report", "56x40"),
+		operationSeries("floating_jobs_running", "b", "report", "40x40"))
+
+	scaler := scalerOf(t, "operations: [report], autoscaling: {kind: keda}, "+
+		"env: [{name: FAIRLEAD_WORKER_CELL, value: b}]")
+	wantValues(t, scaler.Triggers[0].Metadata.Query, input, map[string]float64{"5m": 16})
+}
+
 // Without a fallback, KEDA leaves the replicas as they are while Prometheus is down. Only zero is
 // harmful, and a KEDA that does not know the behavior would shrink the Deployment.
 func TestOnlyWorkersThatScaleToZeroFallBack(t *testing.T) {

@@ -30,6 +30,9 @@ fairlead_operation_slots_wanted{{ $variant }}{{ printf "{%s}" $own }}
 scalar(avg_over_time(sum(max by (cell, operation) (
 {{- if $floats }}
 fairlead_operation_floating_jobs_running{{ printf "{%s}" $own }} or
+{{- else }}
+fairlead_operation_jobs_running{{ printf "{%s}" $own }} -
+fairlead_operation_floating_jobs_running{{ printf "{%s}" $own }} or
 {{- end }}
 fairlead_operation_jobs_running{{ printf "{%s}" $own }}
 ))[2m:5s]))

@@ -90,3 +90,32 @@ func TestABacklogWantsTheSlotsThatItsLimitsCanFill(t *testing.T) {
 		})
 	}
 }
+
+// Twenty jobs of a minute are far below each quota, so all of them could start at once.
+func TestAnUnspentQuotaDoesNotLowerTheWantedSlots(t *testing.T) {
+	for budget, starts := range map[string]tenancy.StartRate{
+		"": {Jobs: 100, Per: time.Hour}, "1000/day": {}, "1000/day per tenant": {},
+	} {
+		w := newSimulation(t, DefaultConfig(), engine.DefaultLimits(), 1)
+		w.unchecked = true
+		k := w.worker("w", 2, 0)
+		k.every = 3 * time.Second
+		k.start()
+		if budget != "" {
+			w.share(1, budget)
+		}
+		w.tenant(tenancy.TenantPolicy{Tenant: "acme", Weight: cell.WeightDefault, Starts: starts})
+		w.backlog(24, "acme", time.Minute)
+
+		x := &incident{manualMigration: &manualMigration{simulation: w, t: t}}
+		x.pass(170 * time.Second)
+
+		var wanted float64
+		for _, l := range w.lead.Query().Measures(w.now).Summary().Loads {
+			wanted += l.Wanted
+		}
+		if wanted < 15 {
+			t.Errorf("under %q and %v, the jobs want %.1f slots, want about 20", budget, starts, wanted)
+		}
+	}
+}

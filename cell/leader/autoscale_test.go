@@ -145,3 +145,24 @@ func (c *autoscaledCell) refill(s *stream) {
 	c.sendJobs(s, float64(300-ready), c.usual)
 	c.after(time.Second, rankArrive, func() { c.refill(s) })
 }
+
+// A customer may be alone in its cell, where no other tenant shows what is ordinary.
+func TestAutoscalerServesALoneCustomersBurst(t *testing.T) {
+	for jobs, want := range map[int]struct{ least, most int64 }{20: {20, 25}, 1000: {4, 4}} {
+		w := newSimulation(t, DefaultConfig(), engine.DefaultLimits(), 1)
+		w.unchecked = true
+		k := w.worker("w", 4, 0)
+		k.every = 3 * time.Second
+		k.start()
+		w.tenant(tenancy.TenantPolicy{Tenant: "acme", Weight: cell.WeightDefault})
+		w.backlog(jobs+4, "acme", time.Minute)
+
+		x := &incident{manualMigration: &manualMigration{simulation: w, t: t}}
+		x.pass(70 * time.Second)
+
+		classes := w.lead.Query().Measures(w.now).Summary().Classes
+		if got := classes[0].SlotsWanted + classes[1].SlotsWanted; got < want.least || got > want.most {
+			t.Errorf("%d jobs want %d slots, want %+v", jobs, got, want)
+		}
+	}
+}

@@ -76,6 +76,7 @@ func (s sampler) Lane(now cell.Instant, id cell.Lane) measure.LaneSample {
 
 	if sample.Ready > 0 {
 		sample.Oldest, _ = q.frontWait(id)
+		sample.StartsLeft = sample.Policy.Starts.Jobs - q.core.sched.Query().RecentStarts(id.Tenant)
 		longest, _ := q.core.sched.Query().LongestWait(id)
 		sample.Longest = longest.Parts.Total()
 		sample.Awaited = q.largestOperation(sample.Operations, sample.Offers)

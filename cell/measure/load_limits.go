@@ -23,6 +23,7 @@ type queueNeed struct {
 func (round *classRound) collectLimits(data *laneData, s *LaneSample) {
 	if rate := s.Policy.Starts; rate.Jobs > 0 {
 		data.startRate = float32(float64(rate.Jobs) / rate.Per.Seconds())
+		data.startsLeft = int16(s.StartsLeft)
 	}
 	if o := s.Organization; o != nil && o.Limit > 0 {
 		limit, _ := o.Enforced()
@@ -32,18 +33,19 @@ func (round *classRound) collectLimits(data *laneData, s *LaneSample) {
 
 // limitsOf returns the limits that all of a lane's jobs have. Their names cannot be a budget's.
 func (round *classRound) limitsOf(data *laneData) (limits []usable.Limit) {
-	add := func(owner, name string, atOnce, perSecond float64) {
-		if atOnce+perSecond > 0 {
-			limits = append(limits, usable.Limit{
-				ID: usable.ID{Owner: owner, Name: name}, AtOnce: atOnce, PerSecond: perSecond,
-			})
+	add := func(owner, name string, l usable.Limit) {
+		if l.AtOnce+l.PerSecond > 0 {
+			l.ID = usable.ID{Owner: owner, Name: name}
+			limits = append(limits, l)
 		}
 	}
 
 	tenant, organization := data.claim.Name, data.claim.Organization
-	add(tenant, "running cap", data.slotsMax, 0)
-	add(tenant, "start rate", 0, float64(data.startRate))
-	add(organization, "organization limit", round.organizationLimits[organization], 0)
+	add(tenant, "running cap", usable.Limit{AtOnce: data.slotsMax})
+	add(tenant, "start rate",
+		usable.Limit{PerSecond: float64(data.startRate), Burst: float64(data.startsLeft)})
+	add(organization, "organization limit",
+		usable.Limit{AtOnce: round.organizationLimits[organization]})
 	return limits
 }
 

@@ -1,6 +1,7 @@
 package sched
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/fairlead/fairlead/cell"
@@ -30,6 +31,14 @@ func (qy Query) OperationLimits(id cell.Lane, name cell.Operation) (queues []usa
 		queues = append(queues, qy.queueLimits(id.Tenant, q))
 	}
 	return queues
+}
+
+// RecentStarts returns the starts that count against a tenant's start rate.
+func (qy Query) RecentStarts(id cell.TenantID) int64 {
+	if t := qy.s.tenantOf(id); t != nil && t.caps != nil {
+		return t.caps.starts.within(qy.s.now, t.caps.rate)
+	}
+	return 0
 }
 
 func (qy Query) defaultLimits(tenant cell.TenantID, name cell.Operation) []usable.Queue {
@@ -77,7 +86,7 @@ func (qy Query) limitOfKeys(n need, heads []*job, scale float64) (sum usable.Lim
 	for _, head := range heads {
 		if k := head.group.keys.gate(); k != nil {
 			l, part := n.limitOf("", meterOf(head, n.budget), qy.s.now), scale/k.groupCount()
-			sum.AtOnce, sum.PerSecond = sum.AtOnce+part*l.AtOnce, sum.PerSecond+part*l.PerSecond
+			sum.Burst, sum.PerSecond = sum.Burst+part*l.Burst, sum.PerSecond+part*l.PerSecond
 		}
 	}
 	return sum
@@ -113,12 +122,7 @@ func (n need) limitOf(tenant cell.TenantID, m *budget.Meter, now cell.Instant) u
 		l.AtOnce = float64(share) / units
 	case m == nil || m.StoppedUntil() <= now:
 		l.PerSecond = float64(share) / units / b.Limit.Per.Seconds()
-		if m != nil {
-			share = max(0, share-m.Used())
-		}
-		if b.Limit.Unpaced {
-			l.AtOnce = float64(share) / units
-		}
+		l.Burst = cmp.Or(m, &b.meter).Burst(now) / units
 	}
 	return l
 }

@@ -9,18 +9,27 @@ package usable
 import (
 	"cmp"
 	"slices"
+	"time"
 )
+
+// burstSpan is the time over which a burst is spread. Workers that arrived later would miss it.
+const burstSpan = 40 * time.Second
 
 // Limit is a budget, a running cap or the like, counted in the jobs of one queue.
 type Limit struct {
 	ID                ID
 	AtOnce, PerSecond float64
+	// Burst is how many jobs a rate would let start right now. A daily quota fills few slots on
+	// average, but holds back no job until it is spent.
+	Burst float64
 }
 
 // ID identifies a limit that several queues may have. With the zero value, a queue has it alone.
 type ID struct{ Owner, Name string }
 
-func (l *Limit) fills(run float64) float64 { return l.AtOnce + l.PerSecond*run }
+func (l *Limit) fills(run float64) float64 {
+	return l.AtOnce + max(l.PerSecond*run, l.Burst*min(1, run/burstSpan.Seconds()))
+}
 
 // Queue is some waiting jobs with the same limits.
 type Queue struct {

@@ -15,7 +15,7 @@ type FloatingLoad struct {
 
 // deductPinned sets the floating loads.
 func (r *Round) deductPinned() {
-	if len(r.cell.Pinned) == 0 && len(r.fleet.Barred) == 0 {
+	if len(r.cell.Pinned) == 0 {
 		return
 	}
 
@@ -24,8 +24,7 @@ func (r *Round) deductPinned() {
 		l := &r.loads[i]
 		floating := &FloatingLoad{float64(l.Running), l.Wanted, l.Wanted + l.Backlog}
 		if r.fleet.missingLabels(l.Operation) != nil {
-			l.Floating = &FloatingLoad{} // no floating worker may run it, even if no other does
-			continue
+			*floating = FloatingLoad{} // no floating worker may run it
 		}
 
 		for k, p := range r.cell.Pinned {

@@ -19,12 +19,14 @@ import (
 type crowds struct {
 	sets     uint64 // the others are uncrowded
 	crowding headroom.Crowding
+	starves  bool // the crowd starves even on all kinds together
 }
 
 // of returns the crowding that applies to the jobs of some offer sets. It is the strictest one,
-// because a lane has one rank, with which it could take the held slots of any of its kinds.
+// because a lane has one rank, with which it could take the held slots of any of its kinds. While
+// the crowd starves as a whole it is the most lenient, or a waiting mail would idle a report slot.
 func (c crowds) of(sets uint64) headroom.Crowding {
-	if sets != 0 && sets&c.sets == 0 {
+	if sets&^c.sets != 0 && (c.starves || sets&c.sets == 0) {
 		return headroom.Uncrowded
 	}
 	return c.crowding
@@ -66,6 +68,8 @@ func (hs *headroomState) findCrowds() crowds {
 		}
 		rest &^= kind
 	}
+
+	c.starves = c.sets != math.MaxUint64 && hs.describeCrowd(hs.offers.live).Starves()
 	return c
 }
 

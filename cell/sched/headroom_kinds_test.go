@@ -157,3 +157,25 @@ func TestAStarvingKindOpensNoOtherKindsHeldSlots(t *testing.T) {
 	sim.runFor(time.Second)
 	sim.wantStarts(map[string]int{"newcomer": 1})
 }
+
+// Forty backlogs have only the last report slot. Their mail waits for a budget, or for slots.
+func TestWaitingMailIdlesNoReportSlot(t *testing.T) {
+	for _, limit := range []string{"1/h", "1000/s"} {
+		sim := newSimulation(t, nil)
+		sim.addWorker(16, "report")
+		sim.addWorker(16, "mail")
+		sim.setBudget("smtp", limit, parseUnits("mail"))
+		for i := range 15 {
+			sim.submit(1, batchJob(cell.TenantID(fmt.Sprint("quiet", i)), "report"), forever)
+		}
+		sim.runFor(time.Second)
+
+		for i := range 40 {
+			shop := cell.TenantID(fmt.Sprint("shop", i))
+			sim.submit(2, batchJob(shop, "mail"), forever)
+			sim.submit(5, batchJob(shop, "report"), time.Second)
+		}
+		sim.runFor(100 * time.Second)
+		sim.wantStarts(map[string]int{"report": 15 + 100})
+	}
+}

@@ -112,6 +112,15 @@ type offer struct {
 	bids []*bid
 	open int64 // the units that no silent cell keeps
 	room int64 // the part of open that is in no bid's least
+	// blind is set if some waiting jobs may need this budget without saying so.
+	blind bool
+}
+
+// lacksNeeds reports whether jobs wait in a cell of 0.18.0, which does not say what else they need.
+func (o *offer) lacksNeeds() bool {
+	return slices.ContainsFunc(o.bids, func(b *bid) bool {
+		return b.Jobs > 0 && b.AloneUnits == 0 && len(b.Joint) == 0
+	})
 }
 
 // bid is the working state of a cell that has reported.
@@ -155,8 +164,10 @@ func (d *Divider) Divide(elapsed time.Duration, divisions []Division) ([][]Part,
 	d.history = known
 	d.line.giveTurns(elapsed, offers, bids)
 
+	blind := len(offers) > 1 && slices.ContainsFunc(offers, (*offer).lacksNeeds)
 	parts, next := make([][]Part, len(offers)), Interval
 	for i, o := range offers {
+		o.blind = blind
 		o.divide()
 		if o.awaitsHandover() {
 			next = handoverInterval

@@ -86,6 +86,9 @@ func (o *offer) setWanted() {
 	// A fraction of a job's units would cost the waiting cell a whole job.
 	idleMax := max(0, min(o.room, o.Limit/marginParts)) / step * step
 	affordable := min(1, float64(max(o.open-demands, idleMax))/float64(max(1, margins)))
+	if o.blind {
+		affordable = 1 // only its margin keeps a cell's share while its jobs wait for another budget
+	}
 	for _, b := range o.bids {
 		b.wanted = b.demand() + int64(affordable*float64(margin(b)))
 		b.least = max(b.least, min(floor, b.wanted, max(0, o.room)/int64(len(o.bids))))

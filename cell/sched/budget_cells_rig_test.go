@@ -21,6 +21,7 @@ type budgetScene struct {
 	Jobs    []sceneJob
 	Tenants []sceneTenant // they are dealt out to the cells
 	seed    uint64
+	old     bool // the cells report as those of 0.18.0 do
 }
 
 // sceneJob is an operation, whose jobs run for half to one and a half times Run.
@@ -188,7 +189,11 @@ func (c *budgetCells) sendShares() {
 		sim.dispatch()
 
 		for _, d := range c.divisions {
-			d.Uses[d.Parts[k].Cell] = sim.Budgets().Use(sim.now, d.Budget)
+			use := sim.Budgets().Use(sim.now, d.Budget)
+			if c.old {
+				use.Joint, use.AloneUnits = nil, 0
+			}
+			d.Uses[d.Parts[k].Cell] = use
 		}
 	}
 }

@@ -38,3 +38,43 @@ func TestAJobThatWaitsForHoursKeepsNoOtherShare(t *testing.T) {
 		t.Errorf("two cells start %v jobs, and one starts %v", two, one)
 	}
 }
+
+func TestALoweredRateKeepsStartingJobs(t *testing.T) {
+	sim := newSimulation(t, nil)
+	sim.addWorker(8, "mail")
+	sim.setBudget("smtp", "1000/24h", parseUnits("mail"))
+	sim.submit(500, batchJob("a", "mail"), time.Second)
+	sim.runFor(time.Minute)
+
+	sim.setBudget("smtp", "480/24h", parseUnits("mail"))
+	sim.started = nil
+	sim.runFor(time.Hour)
+	sim.wantStarts(map[string]int{"a": 20})
+}
+
+// The control plane may be upgraded before the cells.
+func TestCellsOfTheLastReleaseShareTwoBudgets(t *testing.T) {
+	for seed := range uint64(3) {
+		s := budgetScene{
+			Limits:  []string{"10/s", "8"},
+			Jobs:    []sceneJob{{[]int32{1, 1}, time.Second}},
+			Tenants: append(backlogsOf(0, 1000, 1000, 1000), sceneTenant{0, 1000, 0.3}),
+			seed:    seed, old: true,
+		}
+		if got := s.play(t, 4).total(); got < 650 {
+			t.Errorf("seed %d: %d jobs started, and 0.18.0 starts about 780", seed, got)
+		}
+	}
+}
+
+// The cells take turns with one connection, so each one's share of the rate dips below its lead.
+func TestADeepDipKeepsThePace(t *testing.T) {
+	s := budgetScene{
+		Limits:  []string{"1", "1000/24h"},
+		Jobs:    []sceneJob{{[]int32{1, 1}, 200 * ms}},
+		Tenants: backlogsOf(0, 1000, 1000, 1000, 1000),
+	}
+	if got := s.playFor(t, 2, 10*time.Minute).total(); got > 250 {
+		t.Errorf("%d of the day's 1000 jobs started in ten minutes", got)
+	}
+}

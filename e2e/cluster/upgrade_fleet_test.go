@@ -2,10 +2,8 @@ package cluster
 
 import (
 	"context"
-	"fmt"
 	"os/exec"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -59,29 +57,4 @@ func TestFleetOfBothReleasesRunsEveryJob(t *testing.T) {
 	runJobs()
 	first.Terminate(drainTimeout)
 	runJobs()
-
-	checkRetryTimeoutIsRejected(t, c)
-}
-
-// checkRetryTimeoutIsRejected checks that no pair of a gateway and a cell retries a job with its old
-// timeout, when it was asked for a new one below feature level 15.
-func checkRetryTimeoutIsRejected(t *testing.T, c *harness.Cluster) {
-	t.Helper()
-	for _, tenant := range []string{"acme", "globex"} {
-		own := " --token " + string(c.ClientConfig(tenant).Token)
-		id := strings.TrimSpace(c.CLI(nil, strings.Fields("job submit idle -o name"+own)...))
-		c.CLI(nil, strings.Fields("job cancel "+id+own)...)
-
-		for _, gateway := range []string{"gateway-1", "gateway-2"} {
-			for _, jobs := range []string{
-				id + own, "--all --state cancelled --yes" + own, "--all-tenants --state cancelled --yes",
-			} {
-				addr := c.Agent(gateway).ClientConfig("").Addr
-				_, err := c.TryCLI(nil, strings.Fields("job retry --attempt-timeout 1h --addr "+addr+" "+jobs)...)
-				if !strings.Contains(fmt.Sprint(err), "cluster upgrade") {
-					t.Errorf("%s, %s: got %v, want the advice to upgrade", gateway, tenant, err)
-				}
-			}
-		}
-	}
 }

@@ -31,9 +31,11 @@ func (c *fakeJobCell) WaitJobs(
 				resp.Jobs = append(resp.Jobs, got.GetJob())
 			}
 		}
-		if len(resp.Jobs)+len(resp.Rejections) > 0 || time.Now().After(until) ||
-			sleep.For(ctx, 50*time.Millisecond) != nil {
+		if len(resp.Jobs)+len(resp.Rejections) > 0 || time.Now().After(until) {
 			return resp, nil
+		}
+		if sleep.For(ctx, 50*time.Millisecond) != nil {
+			until = time.Time{} // the next pass is the last
 		}
 	}
 }

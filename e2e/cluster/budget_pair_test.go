@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -64,9 +65,9 @@ func (s budgetPair) play(t *testing.T) {
 			t.Fatal(err)
 		}
 		ctx, cancel := context.WithCancel(t.Context())
-		done := make(chan error)
-		go func() { done <- w.Run(ctx) }()
-		return func() { cancel(); <-done }
+		var running sync.WaitGroup
+		running.Go(func() { _ = w.Run(ctx) }) // a failure shows as missing mails
+		return func() { cancel(); running.Wait() }
 	}
 	send := func(tenant string, n int) {
 		jobs := slices.Repeat([]client.Job{{Operation: "mail"}}, n)

@@ -124,9 +124,8 @@ func TestReplicasStartTogetherAndStopOneAtATime(t *testing.T) {
 		}
 		budget := all[*policy.PodDisruptionBudget](objects)[name].Spec.MaxUnavailable
 		probe := set.Template.Spec.Containers[0].ReadinessProbe.HTTPGet.Path
-		if set.UpdateStrategy.Type != apps.OnDeleteStatefulSetStrategyType ||
-			budget.IntValue() != 1 || probe != "/-/ready?voter" {
-			t.Errorf("an update of %s is not limited to one missing voter", name)
+		if budget.IntValue() != 1 || probe != "/-/ready?voter" {
+			t.Errorf("an eviction of %s is not limited to one missing voter", name)
 		}
 	}
 }

@@ -71,6 +71,7 @@ func (q *Query) sampleOperations(
 			// A provider's limit is not known, so only the wait shows that it has been reached.
 			throttled := measure.LimitOf(&w.Front.Parts) == cell.WaitThrottled
 			s.Limited = s.Paused || ownWorkers || throttled
+			s.Held = measure.HeldByLimits(&w.Front.Parts)
 		}
 		samples = append(samples, s)
 	}

@@ -18,7 +18,7 @@ const (
 	PermissionOperate Permission = 4 // inspect cells and operate the cluster
 	PermissionAdmin   Permission = 5 // manage tenants and API keys
 
-	// PermissionProvision creates tenants and sets their plans. It needs Level8.
+	// PermissionProvision creates tenants and sets their plans.
 	PermissionProvision Permission = 6
 )
 
@@ -81,7 +81,7 @@ type Caller struct {
 	// Named is set if the request named Tenant and the API key is not that tenant's own.
 	Named bool `json:",omitempty"`
 	// Epoch is an epoch that Tenant had when the request was authenticated. It tells the tenant from
-	// a later one with the same id. It is 0 if the gateway runs an earlier release.
+	// a later one with the same id. It is 0 if unknown.
 	Epoch Epoch `json:",omitempty"`
 }
 

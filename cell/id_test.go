@@ -105,7 +105,7 @@ func TestTenantIDProperties(t *testing.T) {
 			}
 		}
 		if cell.PlainID(s) && header != s {
-			t.Fatalf("%q, which is valid in earlier releases, is escaped as %q", s, header)
+			t.Fatalf("%q, which is a plain ID, is escaped as %q", s, header)
 		}
 		id, err := cell.ParseTenantID("f", s)
 		if err != nil {

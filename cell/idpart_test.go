@@ -35,7 +35,7 @@ func TestPausesOfAllTenantsAreIndependent(t *testing.T) {
 		[]tenancy.Pause{{Operation: "mail", Refuse: true}, {Class: cell.ClassBatch}})
 	all, _ := tenancy.NewPauses("", []tenancy.Pause{{Operation: "mail", AllTenants: true}})
 	both := own.Join(all)
-	if !both.Valid() || both.Len() != 3 || both.Level() != cell.Level6 {
+	if !both.Valid() || both.Len() != 3 {
 		t.Errorf("joined: %q", both)
 	}
 	if both.Own() != own || both.WithoutOperation("mail") != own {

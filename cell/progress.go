@@ -8,8 +8,8 @@ import (
 // ProgressTextMax is how many bytes of a progress text are kept.
 const ProgressTextMax = 256
 
-// EncryptedTextMark begins an encrypted progress text. No other text has it, because it is not valid
-// UTF-8. Storing such a text needs Level9.
+// EncryptedTextMark begins an encrypted progress text. No other text has it, because it is not
+// valid UTF-8.
 const EncryptedTextMark = "\xff"
 
 // Progress is an attempt's progress as reported by its handler.

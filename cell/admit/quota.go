@@ -73,9 +73,7 @@ func (q *quota) advance(now cell.Instant, u *engine.Usage) {
 
 	q.count = u.Index(q.Meter)
 	c := &u.Counts[q.count]
-	if c.Until > now && c.Until > q.latestEnd(c) { // earlier releases extended periods without limit
-		c.Until = q.periodEnd(c.Since)
-	}
+	q.repairPeriod(now, c)
 
 	// Such a count began while the clock was far ahead, and would last until that date.
 	premature := c.Since > now.Add(slack(q.Per)) && c.Since >= q.periodEnd(now)

@@ -94,12 +94,3 @@ func TestOnlyItsUsersLearnTheSlowOperation(t *testing.T) {
 		t.Errorf("a tenant gets %q and %q", text, a.Commands("acme", "", ""))
 	}
 }
-
-func TestStoredReasonsBlameNoFurtherTenant(t *testing.T) {
-	for r := range cause.Reason(cause.Count) {
-		stored := r.AtLevel(cell.Level9)
-		if stored > cause.LongRuns || stored.Row().Party == cause.Tenant && stored != r {
-			t.Errorf("%v is stored as %v", r, stored)
-		}
-	}
-}

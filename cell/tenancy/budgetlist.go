@@ -9,7 +9,7 @@ import (
 )
 
 // BudgetList lists the budgets that a tenant's jobs may name, as sorted, comma-separated IDs. The
-// zero value allows all budgets, and [None] allows none. A nonzero value needs [cell.Level6].
+// zero value allows all budgets, and [None] allows none.
 type BudgetList string
 
 // allBudgets is the text of the zero BudgetList.

@@ -11,7 +11,7 @@ import (
 )
 
 // budgetResetPrefix starts the words of [QuotaResets] that reset the tenant's usage of a budget,
-// such as budget/llm@1. They need Level8.
+// such as budget/llm@1.
 const budgetResetPrefix = "budget/"
 
 func budgetResetWord(id cell.BudgetID, at cell.Instant) string {

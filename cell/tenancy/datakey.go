@@ -4,7 +4,7 @@ import "strings"
 
 // DataKey is the encryption key for a tenant's payloads and results, wrapped by one of the
 // operator's master keys. Its format is the master key's ID, a dot, and the wrapped key. Empty
-// means none. It needs Level4.
+// means none.
 type DataKey string
 
 // Master returns the id of the master key that wraps k.

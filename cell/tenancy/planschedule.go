@@ -5,8 +5,7 @@ import (
 )
 
 // PlanSchedules holds the definitions of a plan's schedules, as an encoded StoredPlanSchedules
-// message. It is a string so that == compares policies and tenants can share one copy. A nonzero
-// value needs [cell.Level6].
+// message. It is a string so that == compares policies and tenants can share one copy.
 type PlanSchedules string
 
 // Limits of a plan's schedules. A change is sent to every tenant of the plan, so they are small.
@@ -17,7 +16,7 @@ const (
 )
 
 // TimeZone is the name of an IANA time zone, or empty for none. Package timezone checks that it
-// exists. A nonzero value needs [cell.Level6].
+// exists.
 type TimeZone string
 
 const timeZoneBytesMax = 64

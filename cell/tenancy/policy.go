@@ -13,7 +13,7 @@ type TenantPolicy struct {
 	// Organization is the tenant's parent, or empty. The parent's policy must be set first.
 	Organization cell.OrganizationID
 	// Plan labels the tenant's statistics in a cell. The control plane stores it apart from the
-	// policy, and adds it when it sends the policy. It needs Level6.
+	// policy, and adds it when it sends the policy.
 	Plan   PlanID
 	Weight cell.Weight
 	// Reservation is the tenant's guaranteed rate in each class, by Class.Index; 0 is none.
@@ -56,7 +56,7 @@ type TenantPolicy struct {
 	// the lanes' home. It is at least 1.
 	Epoch cell.Epoch
 	// PredecessorEpoch is the epoch at which an earlier tenant with this id was deleted, or 0. The
-	// control plane adds it when it sends the policy. It needs Level7.
+	// control plane adds it when it sends the policy.
 	PredecessorEpoch cell.Epoch
 }
 
@@ -73,7 +73,7 @@ type OrganizationPolicy struct {
 	// Epoch increases with every change of the record or of a share. It is at least 1.
 	Epoch cell.Epoch
 	// Divided is set if the organization spans cells. The cell that receives the policy then
-	// enforces Share instead of Limit and Reservation. It needs Level6.
+	// enforces Share instead of Limit and Reservation.
 	Divided bool
 	Share   OrganizationShare
 }

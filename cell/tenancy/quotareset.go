@@ -10,7 +10,7 @@ import (
 )
 
 // QuotaResets holds the time of the last reset of each meter, as words such as jobs/day/export@1.
-// It is a string so that == compares policies. It needs Level6.
+// It is a string so that == compares policies.
 //
 // A reset is part of the policy and not a message, so it reaches every cell that holds the tenant,
 // including one that is down or that a migration adds later. Each count remembers the reset that it

@@ -50,7 +50,7 @@ func ParseSubmitRate(field, text string) (SubmitRate, error) {
 		return SubmitRate{}, notA(field, text, "a whole number",
 			"use a longer period, such as 30/m for 0.5 per second")
 	}
-	if jobs%seconds == 0 { // a whole rate per second needs no Level7
+	if jobs%seconds == 0 { // 600/m is stored as 10/s
 		jobs, seconds = jobs/seconds, 1
 	}
 	return SubmitRate{Jobs: jobs, Seconds: seconds}, err

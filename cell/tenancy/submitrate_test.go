@@ -11,21 +11,20 @@ import (
 func TestSubmitRateSetting(t *testing.T) {
 	setting := tenancy.TermSubmitRate.Setting()
 	for text, want := range map[string]struct {
-		text  string
-		level int
+		text   string
+		period int64 // the stored term; a rate per second has none
 	}{
-		"10": {"10", cell.Level4}, "600/min": {"10", cell.Level4}, "2.0/s": {"2", cell.Level4},
-		"100/m": {"100/m", cell.Level7}, "1/hour": {"1/h", cell.Level7},
-		"3/10s": {"3/10s", cell.Level7}, "0/m": {tenancy.None, cell.Level1},
+		"10": {"10", 0}, "600/min": {"10", 0}, "2.0/s": {"2", 0}, "0/m": {tenancy.None, 0},
+		"100/m": {"100/m", 60}, "1/hour": {"1/h", 3600}, "3/10s": {"3/10s", 10},
 	} {
 		var plan tenancy.TenantPolicy
 		plan.Terms.SetSubmitRate(tenancy.SubmitRate{Jobs: 5, Seconds: 7})
 		tenant := plan
 		err := setting.Parse("rate", text, &plan)
 		tenant = tenant.Inherit(&plan, 0)
-		level, _ := tenant.Terms.Level()
-		if got := setting.Format(&tenant); err != nil || got != want.text || level != want.level {
-			t.Errorf("%s: got %s at level %d, %v; want %v", text, got, level, err, want)
+		period := tenant.Terms.Of(tenancy.TermSubmitRateSeconds)
+		if got := setting.Format(&tenant); err != nil || got != want.text || period != want.period {
+			t.Errorf("%s: got %s with the period %d, %v; want %v", text, got, period, err, want)
 		}
 	}
 	for _, text := range []string{

@@ -23,7 +23,7 @@ func TestTermsKeepTheirNumbersAndNames(t *testing.T) {
 		if int(info.Term) != i+1 {
 			t.Errorf("%s has the number %d at index %d of the table", info.Name, info.Term, i+1)
 		}
-		if info.Name == "" || info.Max < 1 || info.Level < cell.Level2 || info.Help == "" {
+		if info.Name == "" || info.Max < 1 || info.Help == "" {
 			t.Errorf("the row of %s is not complete: %+v", info.Name, info)
 		}
 		if got, err := tenancy.ParseTerm("f", info.Name); err != nil || got != info.Term {
@@ -50,13 +50,6 @@ func TestTermsAtTheirBounds(t *testing.T) {
 			fe, refused := errors.AsType[*cell.FieldError](p.Check())
 			if refused == good || refused && (fe.Field != "terms."+info.Name || fe.Remedy == "") {
 				t.Errorf("%s of %d: %v", info.Name, n, p.Check())
-			}
-			level, by := p.Terms.Level()
-			if info.Term == tenancy.TermObserve && n != 0 && n != 1 && level > info.Level {
-				continue // the bit of a later limit needs a later level
-			}
-			if n == 0 && level != cell.Level1 || n != 0 && (level != info.Level || by != info) {
-				t.Errorf("%s of %d needs level %d, by %s", info.Name, n, level, by.Name)
 			}
 		}
 	}

@@ -39,7 +39,7 @@ type Copy struct {
 	Shared bool
 	// Opens is set if the cell's log began in this hour.
 	Opens bool
-	// Legacy is set if a release that does not record outages wrote some of it.
+	// Legacy is set if some of it was stored without a record of outages.
 	Legacy bool
 	// Evicted marks a placeholder without content, for records that exceed the archive's limit or
 	// have not been copied yet.

@@ -97,7 +97,7 @@ func (j *Job) RetriedByFramework() bool {
 func (j *Job) Attempts() []Attempt {
 	all := j.attempts(true)
 	if j.RetriedByFramework() && len(all) > 0 {
-		// The stored history has a success, as it does on the replicas of earlier releases.
+		// The stored history has a success, because that is how the job ended.
 		last := &all[len(all)-1]
 		last.Outcome = AttemptFailed
 		last.Error = j.Error
@@ -128,7 +128,7 @@ func (j *Job) attempts(keepFailures bool) []Attempt {
 	switch {
 	case j.State == Leased:
 		a.Outcome, a.Ran = AttemptRunning, 0
-	case a.Outcome == AttemptFailed: // it ended below cell.Level6, as did a cancelled one
+	case a.Outcome == AttemptFailed: // it ended before Limits.AttemptHistory was set
 		a.Error = shorten(j.Error, attemptErrorBytes)
 	case a.Outcome == AttemptCancelled:
 		a.Ran = max(0, j.Finished.Sub(j.LeasedAt))
@@ -341,8 +341,7 @@ func (l *Lane) DetailBytes() int64 { return l.liveDetails }
 const kindLog factKind = 50
 
 // LogFact stores the log of an attempt that has ended. It follows the fact that ends the attempt,
-// in the same entry or a later one. The leader checks the capacity that it takes. It needs
-// cell.Level6.
+// in the same entry or a later one. The leader checks the capacity that it takes.
 type LogFact struct {
 	ID    cell.JobID
 	Token Token
@@ -370,7 +369,7 @@ func (a *Attempt) awaits(t Token) bool {
 }
 
 // applyLog ignores a fact whose attempt is gone, since an earlier fact may have evicted the job.
-// If the job has only lost its details, the log is marked as dropped, from cell.Level7 on.
+// If the job has only lost its details, the log is marked as dropped.
 func (s *State) applyLog(f *LogFact) Result {
 	ignored := Result{JobID: f.ID, Duplicate: true}
 	j := s.Job(f.ID)

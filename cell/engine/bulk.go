@@ -2,7 +2,7 @@ package engine
 
 import "github.com/fairlead/fairlead/cell"
 
-// The kinds of fact that only bulk operations write. They need cell.Level4.
+// The kinds of fact that only bulk operations write.
 const (
 	kindDelete   factKind = 21
 	kindPriority factKind = 22

@@ -9,8 +9,7 @@ import (
 // carryoverBytes is the size of a Carryover without its text.
 const carryoverBytes = 48
 
-// Carryover is what an unfinished job keeps of its earlier attempts, besides its checkpoint. It
-// needs cell.Level8.
+// Carryover is what an unfinished job keeps of its earlier attempts, besides its checkpoint.
 type Carryover struct {
 	// Cleared counts the strikes that checkpoints have removed.
 	Cleared Strikes

@@ -8,7 +8,7 @@ import "github.com/fairlead/fairlead/cell"
 const kindCheckpoint factKind = 32
 
 // CheckpointFact replaces the checkpoint of a leased job. The leader checks the capacity that it
-// takes. It needs cell.Level6.
+// takes.
 type CheckpointFact struct {
 	ID    cell.JobID
 	Token Token

@@ -9,7 +9,7 @@ import (
 // Content is the data that a job carries to its worker: payload, labels and trace context. The
 // gateway encodes it once, as those fields of the API's JobLease message, in that order. The state
 // stores the bytes and a lease response appends them. The log, snapshots and exports carry them
-// unchanged for jobs accepted from cell.Level4 on, and as separate fields for older jobs.
+// unchanged, or as separate fields if the job was accepted without [SubmitFact.Packed].
 //
 // Content never changes once it is in the state. The deadline and the idempotency key, which Apply
 // may clear, are therefore not part of it.
@@ -139,7 +139,7 @@ func (c Content) AppendToLease(dst []byte) []byte {
 }
 
 // measure returns the number of bytes that the sender wrote, and whether the content may appear in
-// a file. Framing is excluded so that replicas of older releases compute the same backlog size.
+// a file. Framing is excluded so that both encodings of a job have the same backlog size.
 func (c Content) measure() (n int, valid bool) {
 	kind, data, media := c.takePayload()
 	for name, value, ok := c.takeLabel(); ok; name, value, ok = c.takeLabel() {

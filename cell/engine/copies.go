@@ -1,10 +1,9 @@
 package engine
 
 // A copy is a lane that is not open: it is arriving, follows its new owner, or awaits its removal.
-// With Limits.CopyOverdraft, copies use the free part of the allowances and an overdraft beyond
-// them. With Limits.FailedBytesSpared, they then displace results. The leader rejects a migration's
-// records that need more, so that they evict no failed job. Once a lane opens, it competes for the
-// allowances like any other.
+// Copies use the free part of the allowances and an overdraft beyond them, and then displace
+// results. The leader rejects a migration's records that need more, so that they evict no failed
+// job. Once a lane opens, it competes for the allowances like any other.
 
 // withOverdraft returns the most that the state may take while it has copies.
 func withOverdraft(allowance int64) int64 { return allowance / 4 * 5 }

@@ -21,7 +21,7 @@ const (
 	AdvanceNone      Advance = iota // the checkpoint is unchanged
 	AdvanceUnproven                 // it changed, but the job may have started over
 	AdvanceProven                   // it changed, and later attempts build on it
-	AdvanceUnlimited                // it clears failures whatever their number, as at cell.Level7
+	AdvanceUnlimited                // it clears failures whatever their number: see State.Decision
 )
 
 // Throttling is the evidence that a failure was caused by the job's destination.

@@ -66,6 +66,7 @@
 //   - The state: state.go, directory.go, tenant.go, lane.go, jobstore.go, job.go, totals.go.
 //   - Core: entry.go, apply.go, apply_policy.go, transition.go, timers.go, checkpoint.go,
 //     attempts.go, history.go.
+//   - The rules that only stored logs select: replay.go.
 //   - Retention and idempotency keys: finished.go, pin.go, keys.go, keyset.go.
 //   - Dependencies, job batches and callbacks: links.go, batch.go, post.go, object.go.
 //   - Sequences and unique keys: ordering.go, unique.go.

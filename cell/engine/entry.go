@@ -14,12 +14,12 @@ type Entry struct {
 	// Time is when the entry was sealed. The log's time is the greater of it and the last entry's.
 	Time cell.Instant
 	// Proposer is the id of the leadership that proposed the entry, 0 for none. It does not change
-	// the state. It needs cell.Level4.
+	// the state.
 	Proposer uint64
 	// Slots is for the replicas' flight recorders, and nil in most entries. It does not change the
-	// state. It needs cell.Level4.
+	// state.
 	Slots *SlotCount
-	// Lateness is for the recorders too. It does not change the state, and needs cell.Level4.
+	// Lateness is for the recorders too. It does not change the state.
 	Lateness []Lateness
 	// Facts are applied in order and independently: a rejected fact does not stop the others.
 	Facts []Fact
@@ -82,7 +82,7 @@ type SubmitFact struct {
 	ID     cell.JobID
 	Tenant cell.TenantID
 	Class  cell.Class
-	// Packed encodes the job's Content verbatim instead of field by field. It needs cell.Level4.
+	// Packed encodes the job's Content verbatim instead of field by field: see replay.go.
 	Packed   bool
 	BodyHash [16]byte
 	Spec     Spec
@@ -111,25 +111,24 @@ type OutcomeFact struct {
 	Ran   time.Duration
 	Epoch cell.Epoch // the routing epoch; the token's epoch is never compared with the lane's
 	// Throttled marks a failure that the job's destination caused by throttling it. It spends no
-	// attempt, and needs cell.Level6.
+	// attempt.
 	Throttled bool
 	// TimedOut marks a failure that the execution timeout caused. Brief records only the outline of
-	// Error in the job's history, for lack of capacity. Both need cell.Level6.
+	// Error in the job's history, for lack of capacity.
 	TimedOut, Brief bool
 	// Progressed marks an attempt that changed the job's checkpoint, so that earlier failures and
-	// crashes no longer count. It needs cell.Level7.
+	// crashes no longer count.
 	Progressed bool
 	// Recovered marks an advance after which earlier throttled attempts no longer lengthen the
-	// backoff. Carryover, unless it is nil, replaces the job's. Both need cell.Level8.
+	// backoff. Carryover, unless it is nil, replaces the job's.
 	Recovered bool
 	Carryover *Carryover
 	// Rejected marks a failure that spends an attempt although the destination only asked the job to
-	// wait. Only statistics depend on it. It needs cell.Level8.
+	// wait. Only statistics depend on it.
 	Rejected bool
 }
 
-// RejectedAfterStep reports whether the fact records [ThrottlingAfterStep]. Its two fields are set
-// together only from cell.Level9 on.
+// RejectedAfterStep reports whether the fact records [ThrottlingAfterStep].
 func (f *OutcomeFact) RejectedAfterStep() bool { return f.Throttled && f.Recovered }
 
 // CountsAsThrottled reports whether statistics count the attempt as throttled instead of failed,
@@ -139,8 +138,7 @@ func (f *OutcomeFact) CountsAsThrottled(next JobState) bool {
 }
 
 // RetriedByFramework reports whether the run failed, and the worker's framework retries it as a new
-// job. This job succeeds, or retrying all failed jobs would duplicate the work. It needs no feature
-// level, because replicas have always stored the error of any outcome.
+// job. This job succeeds, or retrying all failed jobs would duplicate the work.
 func (f *OutcomeFact) RetriedByFramework() bool { return f.Kind == OutcomeSuccess && f.Error != "" }
 
 // CountsAs returns the kind under which statistics count the attempt. Kind decides the job's state.
@@ -215,10 +213,9 @@ type CancelFact struct {
 type GrantFact struct {
 	ID    cell.JobID
 	Lease Lease // Token.Epoch and Token.Attempt are set by Apply
-	// Resume continues a lost lease as the same attempt. Only Lease.Token is used. It needs
-	// cell.Level3.
+	// Resume continues a lost lease as the same attempt. Only Lease.Token is used.
 	Resume bool
-	// Units holds the grant's units of budgets that are settled by use. It needs cell.Level6.
+	// Units holds the grant's units of budgets that are settled by use.
 	Units cell.Units
 }
 

@@ -14,7 +14,7 @@ const kindErase factKind = 27
 // records. The id and the epoch remain, so that late policies and migration steps are rejected. A
 // policy of a later epoch reopens the empty lanes.
 //
-// The fact is rejected with ErrPolicyStale if the cell knows a later epoch. It needs cell.Level4.
+// The fact is rejected with ErrPolicyStale if the cell knows a later epoch.
 type EraseFact struct {
 	Tenant cell.TenantID
 	Epoch  cell.Epoch

@@ -7,8 +7,8 @@ import (
 )
 
 // Evictions counts the finished jobs that lost their result, or could no longer be retried, before
-// their retention ended. No decision depends on it, so [State.Hash] omits it. From cell.Level7 on,
-// snapshots and migrations carry each lane's.
+// their retention ended. No decision depends on it, so [State.Hash] omits it. Snapshots and
+// migrations carry each lane's.
 type Evictions struct {
 	// Failed covers failed and quarantined jobs, and Other the rest.
 	Failed, Other EvictionCount
@@ -46,7 +46,8 @@ func (e *Evictions) add(j *Job, now cell.Instant) {
 	*c = EvictionCount{Jobs: c.Jobs + 1, Last: now, Kept: max(0, now.Sub(j.Finished))}
 }
 
-// storesEvictions reports whether a lane's counts need a record. Earlier levels cannot read one.
+// storesEvictions reports whether a lane's counts need a record. A snapshot has none without
+// allowances: see replay.go.
 func (s *State) storesEvictions(e Evictions) bool {
 	return e != Evictions{} && s.limits.HasAllowances()
 }

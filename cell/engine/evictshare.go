@@ -1,15 +1,21 @@
 package engine
 
-// With Limits.EvictByTenant, eviction chooses the tenant before the kind of job. The largest tenant
-// pays, unless failed jobs are spared and another tenant can afford to lose results instead. No
-// tenant can afford that with less than half of an equal share of the finished jobs.
+// Eviction chooses the tenant before the kind of job. The largest tenant pays, unless failed jobs
+// are spared and another tenant can afford to lose results instead. No tenant can afford that with
+// less than half of an equal share of the finished jobs.
 
 // Results are evicted for the sake of failed jobs only down to 1/sharedResultParts of the finished
 // jobs. Otherwise many tenants with one job each would make an equal share meaningless.
 const sharedResultParts = 4
 
-// fairMemoryVictim is memoryVictim under Limits.EvictByTenant.
-func (s *State) fairMemoryVictim(spared bool) victim {
+// memoryVictim returns the lane that pays for a lack of memory.
+func (s *State) memoryVictim() victim {
+	spared := s.limits.FailedBytesSpared > 0 &&
+		s.totals.failed.Memory <= s.limits.MemoryBytesMax/SparedParts
+	if !s.limits.EvictByTenant {
+		return s.memoryVictimByLane(spared)
+	}
+
 	l, total := s.retention.byResultMemory[0], s.totals.evictable.Memory
 	if spared && s.results().Memory > total/sharedResultParts &&
 		l.Tenant.keptMemory() >= s.protectedShare(total) {
@@ -24,8 +30,13 @@ func (s *State) fairMemoryVictim(spared bool) victim {
 	return victim{lanes[1], tierFailed}
 }
 
-// fairDiskVictim is diskVictim under Limits.EvictByTenant.
-func (s *State) fairDiskVictim(spared bool) victim {
+// diskVictim returns the lane that pays for a lack of disk space.
+func (s *State) diskVictim() victim {
+	spared := s.limits.FailedBytesSpared > 0 && s.totals.failed.Disk <= s.limits.FailedBytesSpared
+	if !s.limits.EvictByTenant {
+		return s.diskVictimByLane(spared)
+	}
+
 	l, total := s.retention.byResultDisk[0], s.totals.evictable.Disk
 	if spared && s.results().Disk > total/sharedResultParts &&
 		l.Tenant.keptDisk() >= s.protectedShare(total) {

@@ -24,7 +24,7 @@ type sentPayloads struct {
 }
 
 // ExportOnce is like [State.Export], but leaves out the large payloads that the preceding calls
-// returned. The target must support cell.Level8.
+// returned.
 func (s *State) ExportOnce(
 	lane cell.Lane, from Cursor, bytesMax, steps int,
 ) (records Chunk, count int, next Cursor, err error) {

@@ -131,7 +131,7 @@ func (a *Attempt) fields(w *wire, previous *Attempt) {
 	}
 }
 
-// historyEnd encodes the history in a job's record. It needs cell.Level6.
+// historyEnd encodes the history in a job's record.
 func (p *Progress) historyEnd(w *wire) {
 	h := p.history()
 	text(w, &h)

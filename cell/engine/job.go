@@ -86,7 +86,7 @@ type Label struct{ Name, Value string }
 type Retry struct {
 	AttemptsMax int32 // attempts the handler may fail, or cell.AttemptsOnce; see Attempts
 	// FailedRetentionSeconds replaces a shorter Spec.Retention if the job fails or is quarantined.
-	// It fills the padding here, which keeps a Spec in its size class. It needs cell.Level6.
+	// It fills the padding here, which keeps a Spec in its size class.
 	FailedRetentionSeconds int32
 	DelayMin, DelayMax     time.Duration // back-off before the second attempt, and the longest
 }
@@ -111,7 +111,7 @@ type Spec struct {
 	Content   Content
 	Key       string // idempotency key, empty for none
 	// KeyWindow is how long the key outlives the job, for keys that only deduplicate retries of the
-	// submission. 0 means Limits.KeyWindow. It needs cell.Level2.
+	// submission. 0 means Limits.KeyWindow.
 	KeyWindow        time.Duration
 	NotBefore        cell.Instant
 	Deadline         cell.Instant
@@ -136,7 +136,7 @@ type Lease struct {
 	Channel  Channel       // the kind of call that delivered it
 	Private  bool          // the tenant's own worker: nothing is charged
 	Tier     uint8         // The scheduler tier that granted it; 0 if nothing is charged.
-	// Waited is empty for a short wait. It needs cell.Level4.
+	// Waited is empty for a short wait.
 	Waited Waited
 }
 

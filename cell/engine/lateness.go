@@ -14,12 +14,12 @@ type Lateness struct {
 	PPM       int64         // the SLO's target, in parts per million
 	Oldest    time.Duration // the longest wait now
 	Weight    int64         // weight of this cause among others in the same hour
-	Cause     uint8         // a cause.Reason; below cell.Level9, only a category
+	Cause     uint8         // a cause.Reason, which may be only a category
 	Neighbour cell.TenantID
 	Short     bool // the lane held less than its reservation
 
-	// The remaining fields need cell.Level15, and so does a report of a lane that is not late yet,
-	// whose Weight is 0. The lists are those of a cause.Charges.
+	// The lists are those of a cause.Charges. They are also reported for a lane that is not late
+	// yet, whose Weight is 0.
 	Wait, EndedParts, OverdueParts []LatePart
 	Slots                          int64 // that the workers had before the backlog
 }

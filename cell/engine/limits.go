@@ -41,37 +41,20 @@ type Limits struct {
 	// it the least recently updated one is discarded. The default, 64, is also the maximum, because
 	// the scheduler searches them linearly. 0 means the default.
 	EstimatesMax int
-	// TimerTurns fires an entry's timers round-robin across lanes instead of strictly by time. It
-	// is not configurable: the leader sets it from cell.Level4 on, when every replica supports it.
-	TimerTurns bool
-	// TieredRetention evicts successes before failures, and keeps the results that unfinished jobs
-	// depend on. The leader sets it from cell.Level6 on, as it does TimerTurns.
-	TieredRetention bool
-	// AttemptHistory records each job's attempts. The leader sets it from cell.Level6 on.
-	AttemptHistory bool
-	// KeepFailures evicts other attempts from a history before failures. Supersede lets a
-	// replacement also affect jobs that have started. The leader sets both from cell.Level7 on.
-	KeepFailures, Supersede bool
-	// KeepBudgetKeys never evicts a budget key whose usage still counts. The leader sets it from
-	// cell.Level7 on.
-	KeepBudgetKeys bool
+
 	// MemoryBytesMax and DiskBytesMax are the allowances for the state's Footprint. The leader
-	// divides them among lanes, and Apply evicts finished jobs to stay within them. The leader sets
-	// both from cell.Level7 on.
+	// divides them among lanes, and Apply evicts finished jobs to stay within them.
 	MemoryBytesMax, DiskBytesMax int64
-	// CopyOverdraft keeps the copies of migrating lanes from evicting finished jobs. The leader sets
-	// it from cell.Level8 on.
-	CopyOverdraft bool
 	// FailedBytesSpared is the size up to which the cell's failed jobs are evicted only after
 	// other finished jobs. Unless it is 0, they are also spared when memory is short, and copies
-	// displace results: see spare.go. The leader sets it from cell.Level9 on.
+	// displace results: see spare.go. The leader derives it from the allowances.
 	FailedBytesSpared int64
-	// EvictByTenant protects the finished jobs of small tenants: see evictshare.go. The leader sets
-	// it from cell.Level10 on.
-	EvictByTenant bool
-	// KeepStarts keeps the start times that a tenant's whole start rate needs while a migration
-	// halves it. The leader sets it from cell.Level10 on.
-	KeepStarts bool
+
+	// These switches are not configurable. The leader turns on all of them, and only a stored log
+	// has any of them off. replay.go describes each.
+	TimerTurns, TieredRetention, AttemptHistory bool
+	KeepFailures, Supersede, KeepBudgetKeys     bool
+	CopyOverdraft, EvictByTenant, KeepStarts    bool
 }
 
 // Unlimited is the value of a size limit that is left to the allowances.
@@ -92,7 +75,8 @@ func (l Limits) LastingKeysMax() int64 {
 // estimatesHard is the most that Limits.EstimatesMax may be, and its default.
 const estimatesHard = 64
 
-// DefaultLimits returns the limits that the fields' comments name.
+// DefaultLimits returns the limits that the fields' comments name. Its switches are off, because a
+// stored log begins that way: see [Limits.WithCurrentRules].
 func DefaultLimits() Limits {
 	return Limits{
 		LiveJobsMax: 2_000_000, LiveBytesMax: 4 << 30,

@@ -50,8 +50,8 @@ type ModeFact struct {
 	// Share is the part of the tenant's credit that moves with the lane, in thousandths. The
 	// destination gains it and the source loses it.
 	Share int32
-	// TimeSplit records the time if the fact splits the tenant between two cells. It needs
-	// cell.Level13.
+	// TimeSplit records the time if the fact splits the tenant between two cells. The leader
+	// always sets it: see replay.go.
 	TimeSplit bool
 }
 
@@ -64,7 +64,7 @@ type ImportFact struct {
 	Begin, End Cursor
 	Records    []byte
 	// Headroom lets the copy's finished jobs exceed the cell's limit on them; see restingBytesMax.
-	// It needs cell.Level6.
+	// A migration always sets it: see replay.go.
 	Headroom bool
 }
 

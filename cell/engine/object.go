@@ -67,7 +67,7 @@ func ObjectBytes(id string, data []byte) int64 {
 func objectHash(kind ObjectKind, id string) keyHash { return hashKey(string(rune(kind)) + id) }
 
 // ObjectFact writes or deletes an object if its version is Was, where 0 means that it must not
-// exist. It needs cell.Level4.
+// exist.
 type ObjectFact struct {
 	Lane   cell.Lane
 	Epoch  cell.Epoch

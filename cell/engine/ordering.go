@@ -11,8 +11,7 @@ import (
 	"github.com/fairlead/fairlead/cell/internal/container"
 )
 
-// Ordering is the part of Links that puts a job in a sequence or under a unique key. It needs
-// cell.Level6.
+// Ordering is the part of Links that puts a job in a sequence or under a unique key.
 //
 // The records decide everything, and the indexes only find them. An import can therefore deliver
 // jobs in any order.
@@ -27,7 +26,7 @@ type Ordering struct {
 	// DelayMax limits NotBefore, counted from the arrival of the first job that this one replaces.
 	// 0 is no limit.
 	DelayMax time.Duration
-	// Burst is set if DelayMax is only the default, and then applies instead. It needs cell.Level7.
+	// Burst is set if DelayMax is only the default, and then applies instead.
 	Burst *Burst
 
 	// The state sets the rest.
@@ -35,7 +34,7 @@ type Ordering struct {
 	// Behind is set until the job becomes the head of its sequence.
 	Behind bool
 	// Spared is set if the job was running or had finished when ReplacedBy arrived, and so was not
-	// cancelled. It does not start again. It needs cell.Level7.
+	// cancelled. It does not start again.
 	Spared bool
 	// Place is the acceptance number that a retry gave the job, or 0 if its place is Job.Seq.
 	Place uint64

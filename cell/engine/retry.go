@@ -15,21 +15,20 @@ type RetryFact struct {
 	Tenant cell.TenantID
 	Epoch  cell.Epoch
 	// KeepConditions keeps the job's delay, deadline and dependencies, except as Overrides says.
-	// Without it the job is ready at once and loses a deadline that has passed, as in the logs of
-	// earlier releases. Both fields need cell.Level6.
+	// The leader always sets it and Timed: see replay.go.
 	KeepConditions bool
 	Overrides      RetryOverrides
-	// Timed records the retry in the job's Retries. It needs cell.Level8.
+	// Timed records the retry in the job's Retries.
 	Timed bool
 }
 
-// Retries describes the times that a job was retried after it had finished. It needs cell.Level8.
+// Retries describes the times that a job was retried after it had finished.
 type Retries struct {
 	// Last is the time of the last retry, or 0.
 	Last cell.Instant
 	// Finished is the total time that the job spent finished, which is no part of its wait.
 	Finished time.Duration
-	// Timeout is the last change of the job's execution timeout. It needs cell.Level15.
+	// Timeout is the last change of the job's execution timeout.
 	Timeout TimeoutChange
 }
 
@@ -66,7 +65,7 @@ type RetryOverrides struct {
 	Now bool
 	// DropDeadline removes the deadline.
 	DropDeadline bool
-	// ExecutionTimeout replaces the job's, unless it is 0. It needs cell.Level15.
+	// ExecutionTimeout replaces the job's, unless it is 0.
 	ExecutionTimeout time.Duration
 }
 
@@ -121,13 +120,10 @@ func (s *State) applyRetry(f *RetryFact) Result {
 	j.Failed, j.Lost, j.Crashes = 0, 0, 0
 	j.setMetering(Metering{Used: j.Metering().Used, Retries: retries, history: j.history()})
 	j.WakeAt = s.time
-	switch {
-	case f.KeepConditions:
+	if f.KeepConditions {
 		s.restoreConditions(j, f.Overrides)
-	case j.Spec.Deadline != 0 && j.Spec.Deadline <= s.time:
-		s.count(j, -1)
-		j.Spec.edit().Deadline = 0
-		s.count(j, 1)
+	} else {
+		s.retryWithoutConditions(j)
 	}
 	linked := s.retryLinks(j)
 	s.changeStateDisarmed(j, eventRetry, linked || j.WakeAt > s.time)

@@ -2,7 +2,6 @@ package engine
 
 import "github.com/fairlead/fairlead/cell"
 
-// kindRunNow needs cell.Level6.
 const kindRunNow factKind = 60
 
 // RunNowFact ends a delayed job's wait for its not-before time or its backoff. It only moves the

@@ -14,8 +14,7 @@ import (
 const sealedMark = "\x00"
 
 // An escaped payload is sealed without encryption: its data follows as many zeros as encryption
-// would add. That keeps a caller's data apart from the markers of package damage. Storing one needs
-// cell.Level10.
+// would add. That keeps a caller's data apart from the markers of package damage.
 const escapedMark = sealedMark + "e"
 
 // Escaped returns the escaped form of a PayloadData.

@@ -6,17 +6,12 @@ package engine
 //
 // Failed jobs are spared only up to half of an allowance. Beyond that the largest lane pays, so
 // that a tenant whose jobs all fail cannot take the space of everyone's results.
-// Limits.EvictByTenant narrows this further: see evictshare.go.
+// evictshare.go narrows this further.
 
-const (
-	// SparedParts is the inverse of the part of an allowance in which failed jobs are spared.
-	// Eviction stops sparing them once they take over half of the memory allowance, or half of the
-	// disk space that finished jobs may use.
-	SparedParts = 2
-	// Results keep 1/resultPartsMin of the finished jobs' space, so that a waiting caller still
-	// finds a new one.
-	resultPartsMin = 32
-)
+// SparedParts is the inverse of the part of an allowance in which failed jobs are spared. Eviction
+// stops sparing them once they take over half of the memory allowance, or half of the disk space
+// that finished jobs may use.
+const SparedParts = 2
 
 // Failed returns the footprint of the failed and quarantined jobs of open lanes.
 func (s *State) Failed() Footprint { return s.totals.failed }
@@ -35,31 +30,6 @@ func (s *State) results() Footprint {
 type victim struct {
 	lane     *Lane
 	lastTier int
-}
-
-// memoryVictim returns the lane that pays for a lack of memory.
-func (s *State) memoryVictim() victim {
-	spared := s.limits.FailedBytesSpared > 0 &&
-		s.totals.failed.Memory <= s.limits.MemoryBytesMax/SparedParts
-	if s.limits.EvictByTenant {
-		return s.fairMemoryVictim(spared)
-	}
-	if spared && s.results().Memory > s.totals.evictable.Memory/resultPartsMin {
-		return victim{s.retention.byResultMemory[0], tierAbandoned}
-	}
-	return victim{s.retention.byMemory[0], tierFailed}
-}
-
-// diskVictim returns the lane that pays for a lack of disk space.
-func (s *State) diskVictim() victim {
-	spared := s.limits.FailedBytesSpared > 0 && s.totals.failed.Disk <= s.limits.FailedBytesSpared
-	if s.limits.EvictByTenant {
-		return s.fairDiskVictim(spared)
-	}
-	if spared && s.results().Disk > s.totals.evictable.Disk/resultPartsMin {
-		return victim{s.retention.byResultDisk[0], tierAbandoned}
-	}
-	return victim{s.retention.byBytes[0], tierFailed}
 }
 
 // displaceable returns the memory and disk space of the results that copies may displace.

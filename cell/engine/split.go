@@ -7,7 +7,7 @@ import "github.com/fairlead/fairlead/cell"
 func (t *Tenant) Split() bool { return t.lanes[0].countsLeases() != t.lanes[1].countsLeases() }
 
 // SplitSince returns when the tenant was split. It returns 0 if the tenant is not split, or was
-// split below cell.Level13.
+// split without [ModeFact.TimeSplit].
 func (t *Tenant) SplitSince() cell.Instant { return max(t.lanes[0].splitAt, t.lanes[1].splitAt) }
 
 // SplitByDeparture reports whether the tenant is split because a class has left this cell. It is

@@ -67,16 +67,14 @@ func (s *State) arm(j *Job) {
 
 // fireTimers fires up to TimersPerEntryMax due timers.
 func (s *State) fireTimers(a *Applied) {
-	left := s.limits.TimersPerEntryMax
 	if !s.limits.TimerTurns {
-		for ; left > 0 && s.timerDue(s.agenda.timers.First()); left-- {
-			s.fireTimer(s.agenda.timers[0].timers.first().job.thaw(), a)
-		}
+		s.fireTimersInOrder(a)
 		return
 	}
 
 	// Every lane has a turn before any has its second, so that one with a million jobs for the same
 	// moment holds up no other's delays and retries. Turns double, so that there are few rounds.
+	left := s.limits.TimersPerEntryMax
 	for turn := 1; left > 0 && s.timerDue(s.agenda.timers.First()); turn *= 2 {
 		for _, l := range s.dueLanes(left) {
 			for n := min(turn, left); n > 0 && s.timerDue(l); n-- {

@@ -60,8 +60,6 @@ func (m *Meter) StoppedUntil() cell.Instant {
 // leader.
 func (m *Meter) Restore(starts []Start, stoppedUntil cell.Instant) {
 	m.window = NewWindow(starts)
-	if m.settled { // release 0.7 also logged a single job's Retry-After as a stop
-		m.stopped = stoppedUntil
-	}
+	m.stopped = m.storedDebt(stoppedUntil)
 	m.indebted = m.stopped > m.now || m.overdrawn()
 }

@@ -55,7 +55,7 @@ func (cs *callSealer) checkFollowers(s *Submit, lane *laneState, batch string) e
 	for i := range s.Items {
 		f, extra := &s.Items[i], cs.core.draft.extra(lane)
 		extra.Closes = batch
-		more := cs.completeFact(s, f)
+		more := s.completeFact(f)
 		r, done := cs.admission.checkSubmission(s, lane, f, more, extra)
 		if !done && cs.core.draft.busy(f.ID) {
 			r, done = engine.Result{JobID: f.ID, Err: engine.ErrJobIDTaken}, true

@@ -132,13 +132,10 @@ func (cs *callSealer) sealPost(c *Call, link *Link) sealResult {
 		f.WakeAt = d.entry.Time.Add(wait)
 	}
 
-	switch limits := cs.core.state.Limits(); {
-	case limits.HasAllowances():
+	if cs.core.state.Limits().HasAllowances() {
 		f.Brief = f.WakeAt != 0 && !cs.admission.reserveAttempt(j, f.Error)
-	case limits.AttemptHistory:
+	} else {
 		cs.admission.growHistory(j.Lane, int64(attemptBytesMax+len(f.Error)))
-	default:
-		f.Ran = 0
 	}
 
 	d.add(f, factBytes+len(f.Error), ref{call: c, item: linkItem})

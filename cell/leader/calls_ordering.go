@@ -116,7 +116,7 @@ func (cs *callSealer) submitUnique(
 		return sealed, false
 	}
 
-	cs.completeFact(s, f)
+	s.completeFact(f)
 	if r, _ := cs.core.state.Precheck(f, d.extra(lane)); r.Err != nil || s.Late[f.ID] != nil ||
 		s.behindRejection(f) != nil {
 		return deferred, true

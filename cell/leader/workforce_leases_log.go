@@ -12,14 +12,6 @@ const (
 	liveLogParts = 8
 )
 
-// logBytesMax returns how much of an attempt's log workers are asked to send.
-func (lt *leaseTable) logBytesMax() int {
-	if !lt.core.state.Limits().AttemptHistory {
-		return 0
-	}
-	return lt.core.cfg.LogBytesMax
-}
-
 // holdLog replaces the log of a running attempt, if there is capacity for it. nil discards it.
 func (lt *leaseTable) holdLog(le *lease, log *engine.Log) {
 	more := 0

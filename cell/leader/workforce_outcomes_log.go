@@ -9,9 +9,7 @@ import "github.com/fairlead/fairlead/cell/engine"
 // addOutcome adds the fact that ends an attempt of j, followed by its log, which may be nil.
 func (oc *outcomes) addOutcome(j *engine.Job, f *engine.OutcomeFact, log *engine.Log, to ref) {
 	finishes := !oc.core.state.Decision(j, f).RunsAgain()
-	if !oc.core.state.Limits().AttemptHistory {
-		f.TimedOut = false
-	} else if !finishes {
+	if !finishes {
 		f.Brief = !oc.admission.reserveAttempt(j, f.Error)
 	}
 	oc.admission.reserveCarryover(j, f.Carryover)
@@ -23,7 +21,7 @@ func (oc *outcomes) addOutcome(j *engine.Job, f *engine.OutcomeFact, log *engine
 // addLog stores the log, which may be nil, of an attempt that has ended. A finished job needs no
 // capacity, because it evicts older ones.
 func (oc *outcomes) addLog(j *engine.Job, t engine.Token, log *engine.Log, finished bool) {
-	if log == nil || oc.leases.logBytesMax() == 0 {
+	if log == nil || oc.core.cfg.LogBytesMax == 0 {
 		return
 	}
 	lane, bytes := oc.core.laneState(j.Lane.ID), log.Text.Bytes()+attemptBytesMax

@@ -39,7 +39,7 @@ func (pt *pollTable) remove(c *Call) {
 // close ends a poll without jobs.
 func (pt *pollTable) close(c *Call) {
 	pt.remove(c)
-	c.session.poll, c.session.asked = nil, pt.core.draft.now
+	c.session.poll = nil
 	pt.sessions.setAsking(c.session, false)
 	pt.finish(c)
 }
@@ -72,7 +72,7 @@ func (pt *pollTable) closeDue(polls *pollList) {
 func (pt *pollTable) closeGranted() {
 	for _, c := range pt.core.draft.answer {
 		pt.remove(c)
-		c.session.poll, c.session.asked = nil, pt.core.draft.now
+		c.session.poll = nil
 	}
 }
 

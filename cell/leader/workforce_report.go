@@ -95,9 +95,6 @@ func (wf *workforce) requestJobs(c *Call, r *Report) bool {
 	wantsJobs := r.Want > 0
 	s.honorsLimit = s.honorsLimit || r.HonorsLimit
 	wf.sessions.setAsking(s, wantsJobs)
-	if wantsJobs {
-		s.asked = d.now
-	}
 
 	// A worker that is shutting down does not refill its slots, so they stop counting as capacity.
 	if s.leaving {

@@ -71,8 +71,7 @@ type Config struct {
 	Interrupted func(error) bool
 	// Recorder stores the cell's history. It may be nil. Its owner closes it.
 	Recorder *recorder.Recorder
-	// ReplicateSlots sends worker slot counts through the log, from feature level 4 on, so that
-	// every replica records them.
+	// ReplicateSlots sends worker slot counts through the log, so that every replica records them.
 	ReplicateSlots bool
 	// Memory reports the process's memory use. It is nil if that is unknown.
 	Memory func() Memory

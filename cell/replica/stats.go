@@ -16,7 +16,7 @@ type Occupancy struct {
 	Keys, KeysMax   int64 // idempotency keys
 	// Held cannot be evicted, and Total includes finished jobs.
 	Held, Total        engine.Footprint
-	MemoryMax, DiskMax int64 // the allowances; 0 below cell.Level7
+	MemoryMax, DiskMax int64 // the allowances; 0 until a leader has logged them
 	Evictions          engine.Evictions
 }
 

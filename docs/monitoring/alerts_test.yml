@@ -302,7 +302,7 @@ tests:
     alert_rule_test:
       - {alertname: FairleadMostTenantsAffected, eval_time: 31m, exp_alerts: []}
 
-  # Cell b counts its tenants only after its upgrade.
+  # Cell b reports no count of its tenants for the first half hour.
   - interval: 1m
     input_series:
       - series: fairlead_health_tenants_affected{cell="a",state="late",own_limit="true"}

@@ -29,7 +29,7 @@ groups:
 
       # Adds up the cells, because the few tenants that are at their limits may share one.
       # One tenant at its own limit is a flood, even if no other tenant is active.
-      # The majority is unknown while a cell runs a release that does not count its tenants.
+      # The majority is unknown while a cell reports no count of its tenants.
       - alert: FairleadMostTenantsAffected
         expr: |
           sum by (namespace) (fairlead_health_tenants_affected)

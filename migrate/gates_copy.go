@@ -85,7 +85,7 @@ func (in *inputs) digestGate() Gate {
 		case comparison.Known:
 			// The digests that came with an earlier chunk of the copy were equal.
 		default:
-			// Cells of earlier releases send no digests with the copy.
+			// No chunk of the copy has brought the target up to date with a digest yet.
 			return warn(GateDigest,
 				"%s changed too often to be compared: it is compared at the fence", class)
 		}

@@ -28,8 +28,8 @@ const (
 )
 
 // transient reports whether a hold ends once both cells respond and the copy is current. Resuming
-// after one keeps the counts of retries and fences. HoldGate is not transient, because replicas of
-// earlier releases reset those counts after it, and all replicas must agree.
+// after one keeps the counts of retries and fences. HoldGate is not transient, because stored logs
+// reset those counts after it, and must replay as they were written.
 func (k HoldKind) transient() bool { return k == HoldLag || k == HoldUnreachable }
 
 // hold proposes a hold.

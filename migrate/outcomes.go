@@ -41,7 +41,7 @@ const (
 // Outcomes holds a lane's job counts in one cell. The source counts from the start of the copy to
 // the fence, and the target from the switch.
 type Outcomes struct {
-	Known   bool // false if the cell runs an earlier release, or has lost its counts
+	Known   bool // false if the cell has no counts, as after a change of leader
 	Total   JobCount
 	Windows [HealthWindows]JobCount // the same windows as in Health
 	Streak  int64                   // failed jobs since the last success

@@ -97,7 +97,7 @@ type Options struct {
 	RollbackWindow time.Duration // from cut over until it is completed; default 24 h
 	BytesPerSecond int64         // of copying, at most; default 16 MiB
 	Priority       int32         // of two migrations queued for a cell, the higher goes first
-	// WipeDelayMax limits Config.WipeDelay for this migration, unless it is 0. It needs Level12.
+	// WipeDelayMax limits Config.WipeDelay for this migration, unless it is 0.
 	WipeDelayMax time.Duration
 }
 

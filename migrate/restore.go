@@ -84,7 +84,7 @@ func (r *Restore) Check() error {
 			"abort or complete its migration first, and wait until the old copy is wiped, which "+
 				"takes agent.wipe-delay after a completion; if one of its cells is permanently "+
 				"lost, restore that cell with fairlead backup restore --cell, or fairlead cluster "+
-				"snapshot restore --lost (both need feature level 6)", "the tenant is being migrated")
+				"snapshot restore --lost", "the tenant is being migrated")
 	case r.Home == r.Target || r.Home == "":
 		return nil
 	case r.Home != r.Lost:

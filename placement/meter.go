@@ -18,7 +18,7 @@ type Reading struct {
 	// Elapsed is true if Charged is elapsed slot time, which has another origin than the charges.
 	Elapsed bool
 	// Started is the number of attempts that have begun, and only rises. It is known only if Counted
-	// is set, because older cells do not report it.
+	// is set.
 	Started int64
 	Counted bool
 }

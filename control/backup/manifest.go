@@ -15,7 +15,7 @@ import (
 // ControlFile is the name of the control plane's snapshot.
 const ControlFile = "control.snap"
 
-// The formats of a backup after the first, which is the only one that release 0.13.0 reads.
+// The formats of a backup after the first.
 const (
 	// FormatSearch needs a restore that looks for a tenant in every cell's snapshot. Any other would
 	// start the tenant without its jobs.

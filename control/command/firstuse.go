@@ -7,7 +7,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 )
 
-// FirstUse charges a new tenant to the API key whose submission creates it. It needs Level6.
+// FirstUse charges a new tenant to the API key whose submission creates it.
 type FirstUse struct {
 	Key KeyID
 	// TenantsMax is how many tenants the key may create in its lifetime.

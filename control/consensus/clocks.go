@@ -17,7 +17,7 @@ import (
 
 const (
 	// clockRequest is the first byte of a connection that requests the time. Raft's own message
-	// types are small numbers, and a release that does not know this one closes the connection.
+	// types are small numbers, so they cannot be taken for it.
 	clockRequest = 0xC1
 	clockBytes   = 8 // response size: big-endian Unix nanoseconds
 

@@ -109,7 +109,7 @@ func (h *logHash) compare(others []logHash, voters int) agreement {
 }
 
 // encode returns the bytes that precede the state in a snapshot. There are none before the first
-// checkpoint, so earlier releases can read the snapshot.
+// checkpoint.
 func (h *logHash) encode() []byte {
 	if !h.started() {
 		return nil

@@ -193,7 +193,7 @@ func (s *payloadSums) recordSnapshot(
 }
 
 // recordRestored is recordSnapshot for a snapshot that was just restored. It has no record yet if
-// it came from a backup, another replica or an earlier release.
+// it came from a backup or another replica, or was written while salvage was off.
 func (s *payloadSums) recordRestored(dir string, stateAt int64) {
 	if !s.active() {
 		return

@@ -155,8 +155,8 @@ func (c *reportClient) exchange(via *streams, own report) (theirs report, err er
 	return theirs, err
 }
 
-// connect begins with a time request. A release without reports closes the connection after it,
-// but would log an error for a new type of message.
+// connect begins with a time request. That request tells the peer that the connection is not
+// Raft's.
 func (c *reportClient) connect(via *streams) error {
 	conn, err := via.Dial(c.peer, reportTimeout)
 	if err != nil {

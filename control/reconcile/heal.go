@@ -28,6 +28,8 @@ type Group struct {
 	Cell    cell.ID
 	Wanted  int // voters
 	Members []Member
+	// Outdated names the agents whose release lacks [cell.LevelMin].
+	Outdated []command.AgentName
 }
 
 // CureKind is a change to a Raft group.
@@ -52,7 +54,8 @@ type Cure struct {
 }
 
 // Heal returns the one change to make next. A voter is removed only after its replacement votes,
-// or when its log is known to be gone, and nothing changes without a responsive majority.
+// when its log is known to be gone, or when it is down and keeps the group below [cell.LevelMin].
+// Nothing changes without a responsive majority.
 func Heal(v state.View, o Observed, g Group, now cell.Instant, cfg Config) Cure {
 	h := healing{cellGroup{view: v, seen: o, now: now, cfg: cfg}, g}
 	for a := range v.AgentsOf(g.Cell) {
@@ -68,6 +71,10 @@ func Heal(v state.View, o Observed, g Group, now cell.Instant, cfg Config) Cure 
 	}
 	if m, ok := h.find(h.displaced); ok {
 		return Cure{CureRemove, m, fmt.Sprintf("%s has lost its log", m.Name)}
+	}
+	if m, ok := h.find(h.holdsBack); ok {
+		return Cure{CureRemove, m, fmt.Sprintf("%s last ran an outdated release, and rejoins once "+
+			"it runs this one", m.Name)}
 	}
 
 	short := h.count(func(m Member) bool { return m.Voter && !h.dead(m) }) < g.Wanted
@@ -128,6 +135,11 @@ func (h healing) member(name command.AgentName) bool {
 
 func (h healing) dead(m Member) bool { return m.Down >= h.cfg.ReplaceAfter }
 
+// holdsBack reports whether an outdated member can be removed without costing the group a vote.
+func (h healing) holdsBack(m Member) bool {
+	return slices.Contains(h.group.Outdated, m.Name) && (!m.Voter || m.Down > h.cfg.SeenMax)
+}
+
 // displaced reports whether a new replica runs under the name or at the address of a member that
 // does not respond. Raft cannot have both, and the member cannot return. An agent that was told to
 // change its identity is about to drop the incarnation that it reported, which thus proves nothing.
@@ -165,7 +177,7 @@ func (h healing) grow() Cure {
 	var starting command.AgentName
 	for _, a := range h.agents {
 		switch seen := h.seen.Agents[a.Name]; {
-		case h.member(a.Name) || a.RaftAddress == "":
+		case h.member(a.Name) || a.RaftAddress == "" || slices.Contains(h.group.Outdated, a.Name):
 		case h.fresh(a.Name) && !seen.Restarting && !seen.Standby:
 			m := Member{Name: a.Name, Incarnation: seen.Incarnation, Address: a.RaftAddress}
 			return Cure{CureAdd, m, "a voter is missing"}

@@ -40,7 +40,7 @@ func RaftBarred(agent command.Agent, voters []command.Replica) string {
 		case voter.Name == agent.Name && agent.LogOpen:
 			return fmt.Sprintf("voter %s has lost its log", voter.Name)
 		case voter.Name != agent.Name && voter.RaftAddress == agent.RaftAddress:
-			// A leader of release 0.6.0 does not check who answers at the address.
+			// While a cluster waits for its upgrade, a leader may not check who answers there.
 			return fmt.Sprintf("the Raft address %s belongs to voter %s",
 				voter.RaftAddress, voter.Name)
 		}

@@ -146,8 +146,8 @@ type OpenLog struct {
 	Voters []command.Replica // shared; not to be changed
 }
 
-// AddPeer asks the caller to have a cell's leader add an agent as a nonvoter and promote it once it
-// has caught up, or to update an existing voter's address. The caller then proposes Record.
+// AddPeer asks the caller to have a cell's leader add a voter again at its new address. The caller
+// then proposes Record.
 type AddPeer struct {
 	Cell   cell.ID
 	Agent  state.Agent

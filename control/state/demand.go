@@ -26,8 +26,6 @@ func hourFields(w *codec.Wire, num int, h *placement.HourSample) {
 	codec.Load(w, num+1, &h.Average)
 	codec.Load(w, num+4, &h.P95)
 	codec.Number(w, num+7, &h.Limited)
-
-	// The remaining fields are zero below cell.Level12.
 	codec.Number(w, num+8, &h.Started)
 	codec.Flag(w, num+9, &h.Counted)
 }
@@ -36,8 +34,6 @@ func dayFields(w *codec.Wire, num int, d *placement.DaySample) {
 	codec.Number(w, num, &d.Day)
 	codec.Load(w, num+1, &d.Peak)
 	codec.Number(w, num+4, &d.Limited)
-
-	// The remaining fields are zero below cell.Level12.
 	codec.Number(w, num+5, &d.Hours)
 	codec.Number(w, num+6, &d.Started)
 	codec.Number(w, num+7, &d.StartedPeak)

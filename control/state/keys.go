@@ -25,9 +25,9 @@ type Key struct {
 	// Organization restricts a key without a tenant to that organization's tenants. Empty allows
 	// any tenant.
 	Organization cell.OrganizationID
-	// TenantsCreated counts the tenants that the key has created by first use, from Level6 on.
+	// TenantsCreated counts the tenants that the key has created by first use.
 	TenantsCreated int
-	// Used is roughly when the key was last used, from Level14 on. It is 0 if no use is stored.
+	// Used is roughly when the key was last used. It is 0 if no use is stored.
 	Used cell.Instant
 }
 

@@ -32,7 +32,7 @@ func (p *Plan) fields(w *codec.Wire) {
 // effective values, so readers need not know about plans.
 type Membership struct {
 	Plan tenancy.PlanID
-	// overrides is empty without a plan, so that such a row is stored as earlier releases read it.
+	// overrides is empty without a plan, because every value is then the member's own.
 	overrides tenancy.Settings
 }
 

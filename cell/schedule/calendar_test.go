@@ -189,6 +189,21 @@ func TestBadTimes(t *testing.T) {
 	}
 }
 
+func TestLastWeekdayOfOtherSchedulersNamesOurs(t *testing.T) {
+	for cron, want := range map[string]string{
+		"0 9 * * 5L":     "for the last Friday of the month, write fri#L",
+		"0 9 5L * *":     "fri#L",
+		"0 9 ? * 1,FRIL": "fri#L",
+		"0 9 * * 7L":     "sun#L",
+		"0 9 * * 8L":     "write minute, hour",
+		"0 9 * * -1L":    "write minute, hour",
+	} {
+		if _, err := NewCalendar(Times{Cron: cron}); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want %s", cron, err, want)
+		}
+	}
+}
+
 func FuzzCalendar(f *testing.F) {
 	for _, seed := range []string{"*/5 22-2 L * fri#2", "@every 7d", "@yearly", "0 0 31W 2 *"} {
 		f.Add(seed, int64(origin))

@@ -6,8 +6,8 @@ import (
 	"github.com/fairlead/fairlead/cell"
 )
 
-// Pause stops the schedule. The first unprocessed fire time is kept in Behind, because earlier
-// releases fire any time in Next.
+// Pause stops the schedule. The first unprocessed fire time is kept in Behind, because any time in
+// Next is fired.
 func (s *Schedule) Pause() {
 	s.Paused, s.Behind = true, s.Next
 	s.Next, s.Waiting, s.Refusal = 0, 0, ""

@@ -94,15 +94,3 @@ func TestLocalTimeAgreesWithCron(t *testing.T) {
 		}
 	}
 }
-
-func TestDaysChanged(t *testing.T) {
-	for expression, want := range map[string]bool{
-		"0 0 */2 * mon": true, "* * 1 * */2": true, "0 0 */2 * */3": true, "0 0 */2 * 0-6": true,
-		"0 0 */2 * *": false, "0 0 * * */2": false, "0 0 1-31/2 * mon": false, "@daily": false,
-		"*/2 */2 1 * mon": false, "0 0 */1 * mon": false, "@every 2d": false,
-	} {
-		if got := calendar(t, expression, "UTC").DaysChanged(); got != want {
-			t.Errorf("%q: %v, want %v", expression, got, want)
-		}
-	}
-}

@@ -87,14 +87,3 @@ func (c Calendar) shortestLocalGap() time.Duration {
 	}
 	return time.Duration(gap) * time.Minute
 }
-
-// LimitOffset shortens an offset that reaches a later fire time, as earlier releases could choose
-// one, and reports whether it did.
-func (s *Schedule) LimitOffset(now cell.Instant) bool {
-	window := s.spreadWindow(now)
-	if window == 0 || s.Offset < window {
-		return false
-	}
-	s.Offset %= window
-	return true
-}

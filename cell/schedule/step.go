@@ -5,41 +5,12 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
-
-	cron "github.com/netresearch/go-cron"
 )
-
-// cronField describes one of the five fields of an expression.
-type cronField struct {
-	lowest, highest int
-
-	names  string // of its values from the lowest, separated by spaces
-	unit   string // of its values, in the plural
-	suffix string // of that unit in @every; empty if it has none
-	period string // after which its values start again
-	size   int    // the units in a period; 0 if that varies
-}
-
-func cronFields() [5]cronField {
-	return [...]cronField{
-		{lowest: 0, highest: 59, unit: "minutes", suffix: "m", period: "hour", size: 60},
-		{lowest: 0, highest: 23, unit: "hours", suffix: "h", period: "day", size: 24},
-		{lowest: 1, highest: 31, unit: "days", suffix: "d", period: "month"},
-		{
-			lowest: 1, highest: 12, unit: "months", period: "year", size: 12,
-			names: "jan feb mar apr may jun jul aug sep oct nov dec",
-		},
-		{
-			lowest: 0, highest: 7, unit: "days", suffix: "d", period: "week", size: 7,
-			names: "sun mon tue wed thu fri sat",
-		},
-	}
-}
 
 // withoutLargeSteps replaces each range whose step passes its end, such as */60, with its first
 // value. That is its meaning in a crontab, but the parser rejects it. The warning is about the
 // first such step that differs from the real interval.
-func withoutLargeSteps(parser cron.Parser, fields []string) (rewritten []string, warning string) {
+func withoutLargeSteps(fields []string) (rewritten []string, warning string) {
 	kinds := cronFields()
 	if len(fields) != len(kinds) {
 		return fields, ""
@@ -56,7 +27,7 @@ func withoutLargeSteps(parser cron.Parser, fields []string) (rewritten []string,
 			}
 
 			// The parser knows the size of a range, which may have names or wrap around.
-			if accepts(parser, field, item) || !accepts(parser, field, span+"/1") {
+			if accepts(field, item) || !accepts(field, span+"/1") {
 				continue
 			}
 			items[i], _, _ = strings.Cut(span, "-")
@@ -85,13 +56,5 @@ func (f cronField) stepWarning(item string, step int) string {
 	return text
 }
 
-// Warning describes a step of the expression that differs from the real interval, or is empty.
+// Warning describes an expression that does not mean what it seems to, or is empty.
 func (c Calendar) Warning() string { return c.warning }
-
-// accepts reports whether an item is valid in the field with the given index.
-func accepts(parser cron.Parser, field int, item string) bool {
-	fields := []string{"*", "*", "*", "*", "*"}
-	fields[field] = item
-	_, err := parser.Parse(strings.Join(fields, " "))
-	return err == nil
-}

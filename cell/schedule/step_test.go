@@ -3,8 +3,6 @@ package schedule
 import (
 	"strings"
 	"testing"
-
-	"github.com/fairlead/fairlead/cell"
 )
 
 func TestStepBeyondItsRangeSelectsTheFirstValue(t *testing.T) {
@@ -28,10 +26,15 @@ func TestStepBeyondItsRangeSelectsTheFirstValue(t *testing.T) {
 
 func checkSameTimes(t *testing.T, given, same string) {
 	t.Helper()
-	got, want := calendar(t, given, "UTC"), calendar(t, same, "UTC")
+	checkSameCalendar(t, calendar(t, given, "UTC"), calendar(t, same, "UTC"))
+}
+
+func checkSameCalendar(t *testing.T, got, want Calendar) {
+	t.Helper()
 	for at, n := origin, 0; n < 20; at, n = want.Next(at), n+1 {
 		if got.Next(at) != want.Next(at) {
-			t.Fatalf("fire time %d is %v, want %v", n, got.Next(at), want.Next(at))
+			t.Fatalf("fire time %d of %q is %v, want %v as for %q",
+				n, got.times.Cron, got.Next(at), want.Next(at), want.times.Cron)
 		}
 	}
 }
@@ -40,14 +43,6 @@ func TestLargeStepHidesNoMistake(t *testing.T) {
 	for _, minute := range []string{"*/0", "*/-60", "*/x", "0-99/100", "60/60", "/60", "*/60/60"} {
 		if _, err := NewCalendar(Times{Cron: minute + " * * * *"}); err == nil {
 			t.Errorf("the minute %s is accepted", minute)
-		}
-	}
-}
-
-func TestOnlyALargeStepNeedsLevel10(t *testing.T) {
-	for cron, want := range map[string]int{"*/59 * * * *": cell.Level4, "*/60 * * * *": cell.Level10} {
-		if got := calendar(t, cron, "UTC").Level(); got != want {
-			t.Errorf("%s needs level %d, want %d", cron, got, want)
 		}
 	}
 }

@@ -19,17 +19,13 @@ import (
 // Rule returns the rule of a spec, or a *[cell.FieldError] that names a field of the spec. It does
 // not validate the job.
 func Rule(spec *pb.ScheduleSpec, created cell.Instant) (schedule.Rule, error) {
-	return ruleIn(timezone.Find(spec.GetTimeZone()), spec, created)
-}
-
-// StoredRule is [Rule] for a stored spec, whose time zone an earlier release may have accepted.
-func StoredRule(spec *pb.ScheduleSpec, created cell.Instant) (schedule.Rule, error) {
-	return ruleIn(timezone.FindStored(spec.GetTimeZone()), spec, created)
+	return ruleIn(timezone.Find(spec.GetTimeZone()), schedule.NewCalendar, spec, created)
 }
 
 // ruleIn takes the spec's time zone, which is nil if it is unknown.
 func ruleIn(
-	zone *time.Location, spec *pb.ScheduleSpec, created cell.Instant,
+	zone *time.Location, newCalendar func(schedule.Times) (schedule.Calendar, error),
+	spec *pb.ScheduleSpec, created cell.Instant,
 ) (schedule.Rule, error) {
 	at, badAt := wire.ParseTime("at", spec.GetAt())
 	start, badStart := wire.ParseTime("start_time", spec.GetStartTime())
@@ -43,7 +39,7 @@ func ruleIn(
 		return schedule.Rule{}, timezone.CheckName("time_zone", spec.GetTimeZone())
 	}
 
-	calendar, err := schedule.NewCalendar(schedule.Times{
+	calendar, err := newCalendar(schedule.Times{
 		Cron: spec.GetCron(), Zone: zone, At: at, Start: start, End: end, Created: created,
 	})
 	if err != nil {
@@ -89,10 +85,10 @@ func FirstTimes(spec *pb.ScheduleSpec, now time.Time, n int) ([]time.Time, error
 	return times, nil
 }
 
-// Warning describes a cron expression that fires at another interval than it seems to. It is empty
-// for any other spec, and for an invalid one.
+// Warning describes a cron expression that does not mean what it seems to. It is empty for any
+// other spec, and for an invalid one.
 func Warning(spec *pb.ScheduleSpec) string {
-	calendar, err := schedule.NewCalendar(schedule.Times{Cron: spec.GetCron()})
+	calendar, err := schedule.StoredCalendar(schedule.Times{Cron: spec.GetCron()})
 	if err != nil {
 		return ""
 	}
@@ -103,8 +99,8 @@ func Warning(spec *pb.ScheduleSpec) string {
 func SameTimes(a, b *pb.ScheduleSpec) bool {
 	times := func(spec *pb.ScheduleSpec) *pb.ScheduleSpec {
 		return &pb.ScheduleSpec{
-			Cron: spec.GetCron(), TimeZone: cmp.Or(spec.GetTimeZone(), "UTC"), At: spec.GetAt(),
-			StartTime: spec.GetStartTime(), EndTime: spec.GetEndTime(),
+			Cron: schedule.Respell(spec.GetCron()), TimeZone: cmp.Or(spec.GetTimeZone(), "UTC"),
+			At: spec.GetAt(), StartTime: spec.GetStartTime(), EndTime: spec.GetEndTime(),
 		}
 	}
 	return proto.Equal(times(a), times(b))

@@ -9,9 +9,9 @@ import (
 
 // A log follows its outcome, which may already have cost the job its payload and details.
 func TestLogOfATrimmedJobIsMarkedAsDropped(t *testing.T) {
-	for _, level7 := range []bool{false, true} {
+	for _, keep := range []bool{false, true} {
 		x := historyCell(t, func(l *engine.Limits) {
-			l.KeepFailures, l.FinishedBytesMax = level7, 4<<10
+			l.KeepFailures, l.FinishedBytesMax = keep, 4<<10
 		})
 		f := linked(1, nil)
 		f.Spec.Content = engine.Parts{Payload: logOf(strings.Repeat("x", 8<<10)).Text}.Pack()
@@ -25,8 +25,8 @@ func TestLogOfATrimmedJobIsMarkedAsDropped(t *testing.T) {
 		x.entry(&engine.Entry{Facts: []engine.Fact{
 			&engine.LogFact{ID: f.ID, Token: token, Log: logOf("why")},
 		}})
-		if log := x.s.Job(f.ID).Attempts()[0].Log; log.Dropped != level7 || log.Bytes() != 0 {
-			t.Errorf("level 7 is %v, and the log is %+v", level7, log)
+		if log := x.s.Job(f.ID).Attempts()[0].Log; log.Dropped != keep || log.Bytes() != 0 {
+			t.Errorf("KeepFailures is %v, and the log is %+v", keep, log)
 		}
 	}
 }

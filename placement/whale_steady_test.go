@@ -125,7 +125,7 @@ func TestWhoIsAWhale(t *testing.T) {
 	}
 }
 
-// An earlier release gave these tenants a spare. Each keeps it, or returns once and for all.
+// These tenants already have a spare. Each keeps it, or returns once and for all.
 func TestTenantsWithASpareDoNotFlap(t *testing.T) {
 	// Every other day it crosses the threshold of a whale.
 	wavering := func(hour int) placement.Sample { return working(1+float64(hour/24%2), 0.1) }

@@ -47,9 +47,4 @@ func TestDeclareRecords(t *testing.T) {
 	if got := fmt.Sprint(Records(declareCorpus()["apply"])); got != want {
 		t.Error(got)
 	}
-	for name, c := range declareCorpus() {
-		if level, _ := Level(c); level != cell.Level4 {
-			t.Errorf("%s needs level %d", name, level)
-		}
-	}
 }

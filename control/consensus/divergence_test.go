@@ -1,10 +1,7 @@
 package consensus
 
 import (
-	"bytes"
 	"errors"
-	"io"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 
@@ -100,21 +97,15 @@ func (s *sim) checkHashesEqual() {
 	}
 }
 
-func TestHashWaitsForTheUpgrade(t *testing.T) {
-	var upgraded atomic.Bool
-	simulate(t, func(cfg *Config) { cfg.HashLog = upgraded.Load }, func(s *sim) {
+func TestHashesAgreeAfterRestarts(t *testing.T) {
+	simulate(t, nil, func(s *sim) {
 		for _, r := range s.running() { // each restarts from a snapshot at another index
 			s.compareHashes()
 			_, state := r.snapshotRequest()
-			stored, err := io.ReadAll(state)
-			s.must(errors.Join(err, state.Close()))
-			if bytes.Contains(stored, []byte(hashMagic)) {
-				s.t.Error("the previous release cannot read the snapshot")
-			}
+			s.must(state.Close())
 			s.stop(r)
 			s.start(r.id)
 		}
-		upgraded.Store(true)
 		s.checkHashesEqual()
 		before := s.currentLeader().group.Stats().LastIndex
 		s.sleep(3 * checkpointEvery)

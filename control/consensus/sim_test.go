@@ -92,8 +92,7 @@ func (s *sim) config(id string) Config {
 	}
 	cfg := Config{
 		Dir: s.dirs[id], ID: id, Advertise: id, SegmentBytes: 64 << 10, TrailingLogs: 4,
-		Logger:  slog.New(slog.DiscardHandler),
-		HashLog: func() bool { return true },
+		Logger: slog.New(slog.DiscardHandler),
 	}
 	if s.configure != nil {
 		s.configure(&cfg)

@@ -18,10 +18,11 @@ type unevenCluster struct {
 	test *testing.T
 }
 
-func newUnevenCluster(t *testing.T, level int) unevenCluster {
-	c := unevenCluster{newCluster(t), t}
+func newUnevenCluster(t *testing.T) unevenCluster { return newUnevenClusterAt(t, cell.LevelMin) }
+
+func newUnevenClusterAt(t *testing.T, level int) unevenCluster {
+	c := unevenCluster{newClusterAt(t, level), t}
 	c.run("autopilot on")
-	c.apply(command.SetFeatureLevel{Level: level, Time: c.now})
 
 	c.run("cell one compute=1000", "agents a of=one", "do")
 	for i := range 60 {
@@ -45,7 +46,7 @@ func (c unevenCluster) wantStarts(when string, want int) {
 }
 
 func TestAutopilotMovesSmallTenantsTogether(t *testing.T) {
-	c := newUnevenCluster(t, cell.Level12)
+	c := newUnevenCluster(t)
 	c.wantStarts("beside a new cell", smallMovesMax)
 
 	c.run("do")
@@ -56,7 +57,7 @@ func TestAutopilotMovesSmallTenantsTogether(t *testing.T) {
 }
 
 func TestLevelingWaitsForWorkers(t *testing.T) {
-	c := newUnevenCluster(t, cell.Level12)
+	c := newUnevenCluster(t)
 	before := CellsMark(c.view(), c.seen, c.now, c.cfg)
 
 	c.seen.Staffing = map[cell.ID]fleet.Staffing{"one": {Uncovered: []cell.ID{"two"}}}
@@ -68,7 +69,7 @@ func TestLevelingWaitsForWorkers(t *testing.T) {
 
 // A new leader has not yet heard about workers, limits and budgets.
 func TestLevelingWaitsAfterAnElection(t *testing.T) {
-	c := newUnevenCluster(t, cell.Level12)
+	c := newUnevenCluster(t)
 	c.seen.Since = c.now
 
 	c.run("time 9m")
@@ -82,12 +83,12 @@ func TestLevelingWaitsAfterAnElection(t *testing.T) {
 	c.wantStarts("once the leader has settled", smallMovesMax)
 }
 
-// Earlier releases kept no record of pinned workers, which may run only once a month.
+// A state that was stored at level 11 has no record of pinned workers, which may run only monthly.
 func TestLevelingWaitsForTheOperatorAfterAnUpgrade(t *testing.T) {
-	c := newUnevenCluster(t, cell.Level11)
-	c.wantStarts("before cluster upgrade", 0)
+	c := newUnevenClusterAt(t, 11)
+	c.wantStarts("before the upgrade", 0)
 
-	c.apply(command.SetFeatureLevel{Level: cell.Level12, Time: c.now})
+	c.apply(command.SetFeatureLevel{Level: cell.LevelMin, Time: c.now})
 	c.run("time 1000h")
 	c.wantStarts("long after the upgrade", 0)
 
@@ -97,7 +98,7 @@ func TestLevelingWaitsForTheOperatorAfterAnUpgrade(t *testing.T) {
 
 func TestLevelingAvoidsCellsThatHadPinnedWorkers(t *testing.T) {
 	for _, id := range []cell.ID{"one", "two"} {
-		c := newUnevenCluster(t, cell.Level12)
+		c := newUnevenCluster(t)
 		before, _ := c.view().Cell(id)
 		sighting := map[cell.ID]fleet.Staffing{id: {PinnedSeen: c.now}}
 
@@ -124,7 +125,7 @@ func TestLevelingAvoidsCellsThatHadPinnedWorkers(t *testing.T) {
 
 // The log's clock never goes back, so one leader with a wrong clock leaves it in the future.
 func TestRunningPinnedWorkersCountWhateverTheClock(t *testing.T) {
-	c := newUnevenCluster(t, cell.Level12)
+	c := newUnevenCluster(t)
 	c.apply(command.UpdateCell{Cell: "one", PinnedWorkers: new(false), Time: c.now.Add(time.Hour)})
 
 	c.seen.Staffing = map[cell.ID]fleet.Staffing{"one": {Pinned: 4, PinnedSeen: c.now}}
@@ -132,7 +133,7 @@ func TestRunningPinnedWorkersCountWhateverTheClock(t *testing.T) {
 }
 
 func TestLevelingKeepsAnOperatorsMoves(t *testing.T) {
-	c := newUnevenCluster(t, cell.Level12)
+	c := newUnevenCluster(t)
 	for i := range 50 {
 		c.run(fmt.Sprintf("migrate t%02d to=two", i), fmt.Sprintf("advance t%02d to=released", i))
 	}

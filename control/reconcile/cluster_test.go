@@ -35,7 +35,10 @@ type cluster struct {
 	piloted bool                       // steps include the autopilot's decision
 }
 
-func newCluster(t tester) *cluster {
+func newCluster(t tester) *cluster { return newClusterAt(t, cell.LevelMin) }
+
+// newClusterAt returns a cluster as it would be stored at a feature level.
+func newClusterAt(t tester, level int) *cluster {
 	c := &cluster{
 		t: t, state: state.New(), now: cell.InstantOf(time.Date(2026, 3, 1, 0, 0, 0, 0, time.UTC)),
 		cfg: DefaultConfig(), up: map[command.AgentName]Seen{},
@@ -43,6 +46,7 @@ func newCluster(t tester) *cluster {
 	c.hung = map[command.AgentName]bool{}
 	c.lead()
 	c.apply(command.CreateCluster{ID: "test", Time: c.now})
+	c.apply(command.SetFeatureLevel{Level: level, Time: c.now})
 	return c
 }
 
@@ -101,7 +105,7 @@ func (c *cluster) register(name command.AgentName) {
 func (c *cluster) agent(name command.AgentName, of cell.ID) {
 	a := command.Agent{
 		Name: name, Role: command.RoleCell, Cell: of, APIAddress: string(name) + ":1",
-		RaftAddress: string(name) + ":2", FeatureLevelMax: 1,
+		RaftAddress: string(name) + ":2", FeatureLevelMax: cell.LevelMin,
 	}
 	if of == "" {
 		a.Role, a.RaftAddress = command.RoleGateway, ""
@@ -243,8 +247,9 @@ func (c *cluster) command(t *testing.T, line string) string {
 			Capacity: &placement.Load{Compute: cell.Rate(number("compute", 100) * cell.Unit)},
 			Time:     c.now,
 		})
-	case "unpin":
-		c.apply(command.UpdateCell{Cell: cell.ID(names[0]), PinnedWorkers: new(false), Time: c.now})
+	case "pin", "unpin":
+		pinned := words[0] == "pin"
+		c.apply(command.UpdateCell{Cell: cell.ID(names[0]), PinnedWorkers: &pinned, Time: c.now})
 	case "delete":
 		c.apply(command.DeleteCell{Cell: cell.ID(names[0]), Time: c.now})
 	case "phase":
@@ -259,7 +264,6 @@ func (c *cluster) command(t *testing.T, line string) string {
 		c.cfg.Whales.Auto, c.piloted = names[0] == "auto", true
 	case "autopilot":
 		mode := command.Autopilot(slices.Index([]string{"", "off", "propose", "on"}, names[0]))
-		c.apply(command.SetFeatureLevel{Level: cell.Level6, Time: c.now})
 		c.apply(command.SetAutopilot{Mode: mode, Time: c.now})
 		c.piloted = true
 	case "workers": // only the named cells can get workers

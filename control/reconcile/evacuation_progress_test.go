@@ -13,7 +13,6 @@ import (
 )
 
 func (c *cluster) evacuateWithin(window time.Duration) {
-	c.apply(command.SetFeatureLevel{Level: cell.Level12, Time: c.now})
 	c.apply(command.SetCellPhase{
 		Cell: "x", Phase: placement.PhaseCordoned, Evacuate: true, RollbackWindow: window, Time: c.now,
 	})
@@ -82,9 +81,16 @@ func TestEstimateCopiesLargeTenantsInTurn(t *testing.T) {
 	}
 }
 
-func TestProgressAndResumingBelowLevel12(t *testing.T) {
-	c := twoCells(t, 5, 0, 0)
+func TestProgressAndResuming(t *testing.T) {
+	t.Run("today", func(t *testing.T) { checkProgressAndResuming(t, cell.LevelMin) })
+	t.Run("stored without its beginning", func(t *testing.T) { checkProgressAndResuming(t, 11) })
+}
+
+// checkProgressAndResuming evacuates a cell from a time at which the cluster had the level.
+func checkProgressAndResuming(t *testing.T, level int) {
+	c := twoCellsAt(t, level, 5, 0, 0)
 	c.command(t, "evacuate x")
+	c.apply(command.SetFeatureLevel{Level: cell.LevelMin, Time: c.now})
 	c.second()
 	c.advance("t0000", "cut_over")
 	c.hold("t0001", migrate.HoldFences)
@@ -97,8 +103,8 @@ func TestProgressAndResumingBelowLevel12(t *testing.T) {
 	if held := Resumable(c.view(), "x"); len(held) != 1 || held[0].Tenant != "t0001" {
 		t.Errorf("%d moves would be resumed, but only that of t0001 may be", len(held))
 	}
-	if home, _ := c.view().Cell("x"); home.Evacuation != (state.Evacuation{}) {
-		t.Errorf("the previous release could not read %+v", home.Evacuation)
+	if home, _ := c.view().Cell("x"); (home.Evacuation.Since != 0) != (level == cell.LevelMin) {
+		t.Errorf("the cell's row has %+v", home.Evacuation)
 	}
 }
 
@@ -136,17 +142,6 @@ func TestWindowAppliesToTheEvacuationsMoves(t *testing.T) {
 	c.command(t, "phase x open")
 	if p := c.progress(); p.RollbackWindow != time.Hour || p.Moved != 0 {
 		t.Errorf("the next evacuation would inherit %+v", p)
-	}
-}
-
-func TestWindowNeedsLevel12(t *testing.T) {
-	for _, c := range []command.Command{
-		command.SetCellPhase{Evacuate: true, RollbackWindow: time.Minute},
-		command.StartMigration{Claim: true, Options: migrate.Options{WipeDelayMax: time.Minute}},
-	} {
-		if level, _ := command.Level(c); level != cell.Level12 {
-			t.Errorf("%s needs level %d", command.Name(c), level)
-		}
 	}
 }
 

@@ -14,7 +14,12 @@ import (
 // twoCells returns the cells x and y, of 100 slots each. Their tenants each need the given compute.
 func twoCells(t *testing.T, inX, inY int, need cell.Rate) *cluster {
 	t.Helper()
-	c := newCluster(t)
+	return twoCellsAt(t, cell.LevelMin, inX, inY, need)
+}
+
+func twoCellsAt(t *testing.T, level, inX, inY int, need cell.Rate) *cluster {
+	t.Helper()
+	c := newClusterAt(t, level)
 	for _, line := range []string{"cell x", "cell y", "agents x1 of=x", "agents y1 of=y", "do", "do"} {
 		c.command(t, line)
 	}

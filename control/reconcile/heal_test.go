@@ -48,7 +48,7 @@ func (w *groupModel) start(role command.Role, seen Seen) command.AgentName {
 	w.serial++
 	name := command.AgentName(fmt.Sprint("agent-", w.serial))
 	w.apply(command.RegisterAgent{Time: w.now, Agent: command.Agent{
-		Name: name, Role: role, RaftAddress: string(name) + ":1", FeatureLevelMax: cell.Level6,
+		Name: name, Role: role, RaftAddress: string(name) + ":1", FeatureLevelMax: cell.LevelMin,
 	}})
 	seen.At = w.now
 	w.running[name], w.seen.Agents[name] = seen, seen

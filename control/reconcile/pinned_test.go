@@ -11,7 +11,7 @@ import (
 
 // Cost reports need to know whether a dedicated cell has workers of its own.
 func TestPinnedWorkersOfADedicatedCellAreRecorded(t *testing.T) {
-	c := newUnevenCluster(t, cell.Level13)
+	c := newUnevenCluster(t)
 	c.apply(command.CreateCell{Cell: "spare", Kind: placement.KindDedicated, Replicas: 1, Time: c.now})
 	if got := recordPinnedWorkers(c.view(), c.seen, c.now); len(got) != 0 {
 		t.Fatalf("without pinned workers, got %v", got)

@@ -37,7 +37,7 @@ func newRecoveryCluster(t *testing.T) *recoveryCluster {
 		move: cell.Move{Migration: "mig-1", Attempt: 1},
 	}
 	c.commit(command.CreateCluster{ID: "test", Time: c.tick()})
-	c.commit(command.SetFeatureLevel{Level: cell.Level6, Time: c.tick()})
+	c.commit(command.SetFeatureLevel{Level: cell.LevelMin, Time: c.tick()})
 	c.createCell("a")
 	c.createCell("b")
 	return c
@@ -69,7 +69,7 @@ func (c *recoveryCluster) createCell(id cell.ID) {
 	name := command.AgentName(id)
 	c.commit(command.RegisterAgent{Time: c.tick(), Agent: command.Agent{
 		Name: name, Role: command.RoleCell, Cell: id, APIAddress: "host:1",
-		FeatureLevelMax: cell.Level6, LogOpen: c.cells[id] != nil,
+		FeatureLevelMax: cell.LevelMin, LogOpen: c.cells[id] != nil,
 	}})
 	c.commit(command.CreateCell{Cell: id, Kind: placement.KindPooled, Replicas: 1, Time: c.tick()})
 	c.commit(command.SetCellVoters{

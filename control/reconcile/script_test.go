@@ -10,6 +10,7 @@ import (
 //
 //	cell NAME [kind=dedicated] [replicas=N] [compute=SLOTS] [label=KEY:VALUE] [groups=G hand=H]
 //	update CELL compute=SLOTS       change its record
+//	pin|unpin CELL                  record whether it may have pinned workers
 //	delete CELL
 //	phase CELL open|cordoned|draining
 //	voters CELL NAME...             the voters that remain after an operator's command
@@ -22,7 +23,7 @@ import (
 //	tenant NAME... [compute=SLOTS] [require=KEY:VALUE] [only=CELL]
 //	evacuate CELL                   cordon the cell and move its tenants
 //	whales auto                     whales are moved automatically
-//	autopilot off|propose|on        set the mode, at feature level 6
+//	autopilot off|propose|on        set the mode
 //	survey                          the autopilot's view
 //	migrate TENANT to=CELL          an operator starts a migration
 //	demand CELL [hours=N] TENANT:SLOTS...

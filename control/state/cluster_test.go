@@ -25,6 +25,12 @@ import (
 // forming.
 func clusterState(t *testing.T) *State {
 	t.Helper()
+	return clusterStateAt(t, cell.LevelMin)
+}
+
+// clusterStateAt is clusterState as it would be stored at a feature level.
+func clusterStateAt(t *testing.T, level int) *State {
+	t.Helper()
 	s := organizationState(t)
 	token := func(name string, to command.AgentName) command.Command {
 		return command.CreateJoinToken{
@@ -88,6 +94,7 @@ func clusterState(t *testing.T) *State {
 		if r := apply(t, s, 100+uint64(i), c); r.Refused != nil {
 			t.Fatal(r.Refused)
 		}
+		s.head.cluster.FeatureLevel = level // a command would change the golden snapshots' indexes
 	}
 	return s
 }
@@ -148,7 +155,7 @@ func TestClusterByCommand(t *testing.T) {
 	}{
 		"cluster again":   {command.CreateCluster{ID: "cl-1", Time: 9}, "same", ""},
 		"another cluster": {command.CreateCluster{ID: "cl-2", Time: 9}, "exists", "cl-1"},
-		"level again":     {command.SetFeatureLevel{Level: 1, Time: 9}, "same", ""},
+		"level again":     {command.SetFeatureLevel{Level: cell.LevelMin, Time: 9}, "same", ""},
 		"restored":        {command.Restored{Time: 9}, "ok", ""},
 		"cell, fresh": {
 			command.CreateCell{Cell: "ap", Kind: placement.KindPooled, Replicas: 1, Time: 9},
@@ -403,9 +410,15 @@ func TestRestored(t *testing.T) {
 	}); outcomeName(r) != "missing" {
 		t.Errorf("an earlier token was accepted: %+v", r)
 	}
-	if r := apply(t, s, 502, command.Assign{
-		Tenant: "a", Cell: "eu", Expect: 2, Groups: 1, Time: 2600,
-	}); outcomeName(r) != "stale" {
+
+	assign := command.Assign{Tenant: "a", Cell: "eu", Expect: 2, Groups: 1, Time: 2600}
+	if r := apply(t, s, 502, assign); !errors.Is(r.Refused, ErrRecovering) {
+		t.Errorf("during the recovery, a decision got %v", r.Refused)
+	}
+	apply(t, s, 503, command.Recover{
+		Generation: 1, Finish: true, Answered: []cell.ID{"eu", "us"}, Time: 2600,
+	})
+	if r := apply(t, s, 504, assign); outcomeName(r) != "stale" {
 		t.Errorf("a stale decision was accepted: %+v", r)
 	}
 }
@@ -541,7 +554,7 @@ func TestClusterOrder(t *testing.T) {
 // The snapshot in testdata must stay readable. Replaying its commands must give the same bytes,
 // including demand, because replicas of two releases run together during an upgrade.
 func TestGoldenSnapshotWithCluster(t *testing.T) {
-	got := restoreGolden(t, "snapshot-v1-cluster.hex", clusterState(t))
+	got := restoreGolden(t, "snapshot-v1-cluster.hex", clusterStateAt(t, command.FeatureLevelFirst))
 	if r := apply(t, got, 1000,
 		command.Assign{
 			Tenant: "a", Cell: "eu", Expect: 2, Groups: 1, Time: 5000,

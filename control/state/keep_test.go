@@ -181,7 +181,6 @@ func TestRestoreIntoANewCluster(t *testing.T) {
 func TestRebuildDoesNotFormACellWithTenantsAgain(t *testing.T) {
 	for _, rebuilt := range []bool{false, true} {
 		saved, running := clusterState(t), clusterState(t)
-		saved.head.cluster.FeatureLevel = cell.Level6
 		if rebuilt {
 			running = New()
 			apply(t, running, 1, command.CreateCluster{ID: "cl-1", Time: 5000})

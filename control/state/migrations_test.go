@@ -33,7 +33,12 @@ func startMigrationCommand(
 // has already moved tenant old there.
 func migratingState(t *testing.T) *State {
 	t.Helper()
-	s := clusterState(t)
+	return migratingStateAt(t, cell.LevelMin)
+}
+
+func migratingStateAt(t *testing.T, level int) *State {
+	t.Helper()
+	s := clusterStateAt(t, level)
 	for i, c := range []command.Command{
 		command.SetCellPhase{Cell: "us", Phase: placement.PhaseOpen, Time: 2500},
 		command.CreateTenant{Tenant: "old", Time: 2600},
@@ -551,9 +556,9 @@ func TestMigrationsAreBounded(t *testing.T) {
 
 // switchedState extends migratingState: the lanes are in two cells, and all of the record's fields
 // are set.
-func switchedState(t *testing.T) *State {
+func switchedState(t *testing.T, level int) *State {
 	t.Helper()
-	s := migratingState(t)
+	s := migratingStateAt(t, level)
 	run(t, s, "m1", migrate.Ramping)
 	step(t, s, "m1", migrate.EventProgress, 0)
 	step(t, s, "m1", migrate.EventFence, cell.ClassBatch)
@@ -572,7 +577,7 @@ func switchedState(t *testing.T) *State {
 
 // The snapshot in testdata, which has migrations, must stay readable.
 func TestGoldenSnapshotWithMigrations(t *testing.T) {
-	got := restoreGolden(t, "snapshot-v1-migrations.hex", switchedState(t))
+	got := restoreGolden(t, "snapshot-v1-migrations.hex", switchedState(t, command.FeatureLevelFirst))
 	step(t, got, "m1", migrate.EventActivate, cell.ClassBatch)
 	step(t, got, "m1", migrate.EventResume, 0)
 	run(t, got, "m1", migrate.Released)
@@ -624,7 +629,7 @@ func fill(v reflect.Value, n int) int {
 // Every truncation, flipped bit or inconsistency in a snapshot with migrations is rejected or
 // changes the hash.
 func TestRestoreRejectsWithMigrations(t *testing.T) {
-	s := switchedState(t)
+	s := switchedState(t, cell.LevelMin)
 	v := s.View()
 	data, hash := snapshotOf(t, v), v.Hash()
 	for i := 0; i < len(data); i += 8 { // other tests cover the header and the other tables

@@ -57,7 +57,14 @@ func (m *model) applyCluster(index uint64, c command.Command) string {
 		if m.cluster.ID == "" {
 			return "missing"
 		}
-		return "same" // the model has only one level
+		if c.Level == m.cluster.FeatureLevel {
+			return "same"
+		}
+		if c.Level < m.cluster.FeatureLevel {
+			return "bad"
+		}
+		m.cluster.FeatureLevel = c.Level
+		return "ok"
 	case command.Restored:
 		if m.cluster.ID == "" {
 			return "missing"
@@ -379,9 +386,11 @@ func drawCluster(t *rapid.T, m *model, tenant cell.TenantID, at cell.Instant) co
 			ID: rapid.SampledFrom([]string{"one", "one", "two"}).Draw(t, "id"), Time: at,
 		}
 	case 17:
-		return rapid.SampledFrom([]command.Command{
-			command.SetFeatureLevel{Level: 1, Time: at}, command.Restored{Time: at},
-		}).Draw(t, "cluster")
+		commands := []command.Command{command.SetFeatureLevel{Level: 1, Time: at}}
+		if m.cluster.FeatureLevel < levelRecovery { // the model has no recovery
+			commands = append(commands, command.Restored{Time: at})
+		}
+		return rapid.SampledFrom(commands).Draw(t, "cluster")
 	case 5, 6:
 		c := command.CreateCell{
 			Cell: id, Kind: placement.KindPooled,

@@ -452,6 +452,10 @@ func checkAgainstModel(
 	if rapid.Bool().Draw(t, "forgetful") {
 		s.endedMax, replica.endedMax, m.endedMax = 2, 2, 2
 	}
+	if len(before) > 0 && !rapid.Bool().Draw(t, "first level") {
+		raise := command.SetFeatureLevel{Level: cell.LevelMin, Time: 1}
+		before = slices.Insert(before, 1, command.Command(raise)) // after CreateCluster
+	}
 	for i := range len(before) + commands {
 		var c command.Command
 		if i < len(before) {

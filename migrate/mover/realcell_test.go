@@ -35,7 +35,6 @@ func startRealCell(t *testing.T, id cell.ID) *cellnode.Node {
 	cfg := cellserver.DefaultConfig(string(id))
 	cfg.Caller, cfg.Logger = callerOf, slog.New(slog.DiscardHandler)
 	cfg.NotApplied = func(error) bool { return false }
-	cfg.Leader.Level = cell.Level14
 	node, err := cellnode.New(cfg)
 	if err != nil {
 		t.Fatal(err)

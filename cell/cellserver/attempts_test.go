@@ -55,9 +55,7 @@ func (w *testCell) extendWithLog(l *pb.JobLease, log string) {
 func TestLogIsProtectedLikeAPayload(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ring := ringOf(t, 1)
-		w := startCell(t, func(c *cellserver.Config) {
-			c.MasterKeys, c.Leader.Level = ring, cell.Level6
-		})
+		w := startCell(t, func(c *cellserver.Config) { c.MasterKeys = ring })
 		w.mustGiveKey(ring, "")
 		id := w.submit(w.acme, &pb.JobSpec{Operation: "op", KeepLog: true})
 		l := w.leaseOne(w.worker, "s", "op")
@@ -91,7 +89,7 @@ func TestLogIsProtectedLikeAPayload(t *testing.T) {
 func TestInterruptedAttemptsKeepTheirLogs(t *testing.T) {
 	for _, outcome := range []string{"LOST", "TIMED_OUT", "CANCELLED"} {
 		synctest.Test(t, func(t *testing.T) {
-			w := startCell(t, atLevel6)
+			w := startCell(t, nil)
 			id := w.submit(w.acme, &pb.JobSpec{
 				Operation: "op", ExecutionTimeout: durationpb.New(90 * time.Second),
 			})
@@ -137,7 +135,7 @@ func TestInterruptedAttemptsKeepTheirLogs(t *testing.T) {
 
 func TestLongLogKeepsItsEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, atLevel6)
+		w := startCell(t, nil)
 		id := w.submit(w.acme, &pb.JobSpec{Operation: "op"})
 		w.endWithLog(failed(w.leaseOne(w.worker, "s", "op"), &pb.Failure{}),
 			strings.Repeat("€", 5000)+"end")
@@ -157,8 +155,7 @@ func TestLogsBeyondALimitAreDropped(t *testing.T) {
 	}{"backlog": {100 << 10, 1 << 30, 126}, "rate": {0, 64 << 10, 8}} {
 		synctest.Test(t, func(t *testing.T) {
 			w := startCell(t, func(cfg *cellserver.Config) {
-				cfg.Leader.Level,
-					cfg.Leader.LogBytesPerSecond = cell.Level6, c.rate
+				cfg.Leader.LogBytesPerSecond = c.rate
 			})
 			policy := tenancy.TenantPolicy{
 				Tenant: "acme", Weight: cell.WeightDefault, Epoch: 2, BacklogBytesMax: c.backlog,
@@ -193,20 +190,4 @@ func TestLogsBeyondALimitAreDropped(t *testing.T) {
 			}
 		})
 	}
-}
-
-func TestLogsNeedLevel6(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, func(c *cellserver.Config) { c.Leader.Level = cell.Level5 })
-		id := w.submit(w.acme, &pb.JobSpec{Operation: "op"})
-		l := w.leaseOne(w.worker, "s", "op")
-		w.endWithLog(failed(l, &pb.Failure{Error: "no", TimedOut: true}), "ignored")
-		w.wantAttempts(id, "FAILED ")
-		for j := range stateOf(w.Node).Jobs {
-			if l.GetLogBytesMax() != 0 || j.HistoryBytes() != 0 {
-				t.Errorf("the limit is %d, and the history has %d bytes",
-					l.GetLogBytesMax(), j.HistoryBytes())
-			}
-		}
-	})
 }

@@ -314,7 +314,7 @@ func (h Batches) follower(
 	}
 
 	s.pack(job, in, &f)
-	f.BodyHash, _ = bodyHash(job, hashWork, nil)
+	f.BodyHash, _ = hashWork(job, nil)
 	return f, nil
 }
 

@@ -8,8 +8,6 @@ import (
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/cell/cellserver"
 	"github.com/fairlead/fairlead/cell/tenancy"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
@@ -21,7 +19,7 @@ func TestClosingABatchIsAtomic(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				w := startCell(t, func(c *cellserver.Config) { c.Leader.Level = cell.Level4 })
+				w := startCell(t, nil)
 				policy.Tenant = "acme"
 				w.storePolicy(policy)
 				w.createBatch(&pb.CreateBatchRequest{BatchId: "b"})
@@ -54,7 +52,7 @@ func TestClosingABatchIsAtomic(t *testing.T) {
 
 func TestFollowUpJobsBeyondTheBurstArePaidOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w, job := startCell(t, atLevel7), &pb.JobSpec{Operation: "op"}
+		w, job := startCell(t, nil), &pb.JobSpec{Operation: "op"}
 		// a burst of two
 		w.storePolicy(policyWith("acme", map[tenancy.Term]int64{tenancy.TermSubmitRate: 1}))
 		w.createBatch(&pb.CreateBatchRequest{BatchId: "b"})
@@ -69,7 +67,7 @@ func TestFollowUpJobsBeyondTheBurstArePaidOff(t *testing.T) {
 
 func TestAFinishedBatchIsNotReturnedAsNew(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, func(c *cellserver.Config) { c.Leader.Level = cell.Level4 })
+		w := startCell(t, nil)
 		nightly := &pb.CreateBatchRequest{
 			BatchId: "nightly", Retention: durationpb.New(24 * time.Minute),
 		}

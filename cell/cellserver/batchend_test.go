@@ -8,16 +8,10 @@ import (
 
 	"connectrpc.com/connect"
 
-	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/cellserver"
 	"github.com/fairlead/fairlead/cell/engine"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
-
-func (f *fakeReceivers) configureLevel6(c *cellserver.Config) {
-	f.configure(c)
-	c.Leader.Level = cell.Level6
-}
 
 func childOf(l *pb.JobLease, key string) *pb.JobSpec {
 	return &pb.JobSpec{
@@ -43,7 +37,7 @@ func (w *testCell) wantBatch(id string, state pb.BatchState, total int64) {
 func TestRunningJobAddsToItsBatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const precondition, invalid = connect.CodeFailedPrecondition, connect.CodeInvalidArgument
-		p := openPair(t, newFakeReceivers(t).configureLevel6)
+		p := openPair(t, newFakeReceivers(t).configure)
 		a, b := p.cells[0], p.cells[1]
 		a.createBatch(&pb.CreateBatchRequest{BatchId: "b", Class: batch})
 		a.createBatch(&pb.CreateBatchRequest{BatchId: "other", Class: batch})
@@ -121,7 +115,7 @@ func (w *testCell) inOneEntry(calls ...func() error) (errs []error) {
 func TestChildRacesWithItsParentsOutcome(t *testing.T) {
 	for _, childFirst := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
-			w := startCell(t, newFakeReceivers(t).configureLevel6)
+			w := startCell(t, newFakeReceivers(t).configure)
 			w.createBatch(&pb.CreateBatchRequest{BatchId: "b"})
 			w.submit(w.acme, &pb.JobSpec{Operation: "parent", BatchId: "b"})
 			w.closeBatch(&pb.CloseBatchRequest{BatchId: "b"})
@@ -169,7 +163,7 @@ func TestCancelAndDeleteBatch(t *testing.T) {
 		const precondition, jobs = connect.CodeFailedPrecondition, 40
 		receivers := newFakeReceivers(t)
 		p := openPair(t, func(c *cellserver.Config) {
-			receivers.configureLevel6(c)
+			receivers.configure(c)
 			c.Bulk.Rate = 10
 		})
 		a, b := p.cells[0], p.cells[1]
@@ -258,7 +252,7 @@ func TestCancelAndDeleteBatchWhileLanesAreApart(t *testing.T) {
 	for _, moved := range []pb.Class{batch, interactive} {
 		for _, class := range []pb.Class{batch, interactive} {
 			synctest.Test(t, func(t *testing.T) {
-				p := openPair(t, withLevel6)
+				p := openPair(t, nil)
 				a := p.cells[0]
 				a.createBatch(&pb.CreateBatchRequest{BatchId: "b", Class: class})
 				a.submit(a.acme, &pb.JobSpec{Operation: "row", Class: class, BatchId: "b"})
@@ -286,7 +280,7 @@ func TestCancelAndDeleteBatchWhileLanesAreApart(t *testing.T) {
 // A job that is accepted just before the cancellation is cancelled too, and none is after it.
 func TestCancelBatchRacesWithSubmissions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, newFakeReceivers(t).configureLevel6)
+		w := startCell(t, newFakeReceivers(t).configure)
 		w.createBatch(&pb.CreateBatchRequest{BatchId: "b"})
 		submit := func() error {
 			_, err := w.Jobs().Submit(w.acme, &pb.SubmitRequest{
@@ -311,30 +305,11 @@ func TestCancelBatchRacesWithSubmissions(t *testing.T) {
 	})
 }
 
-func TestBatchAndWebhookFeaturesNeedLevel6(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		const precondition = connect.CodeFailedPrecondition
-		w := startCell(t, newFakeReceivers(t).configure)
-		w.createBatch(&pb.CreateBatchRequest{BatchId: "b"})
-		w.submit(w.acme, &pb.JobSpec{Operation: "parent", BatchId: "b"})
-		w.wantRejected(childOf(w.leaseOne(w.worker, "w", "parent"), ""), precondition,
-			"FEATURE_LEVEL", "")
-		hook := callbackTo("app")
-		hook.Authorization = "Bearer a"
-		w.wantRejected(&pb.JobSpec{Operation: "op", Callback: hook}, precondition,
-			"FEATURE_LEVEL", "")
-		_, err := w.Batches().CancelBatch(w.acme, &pb.CancelBatchRequest{BatchId: "b"})
-		wantRejection(t, "cancel", err, precondition, "FEATURE_LEVEL", "")
-		_, err = w.Batches().DeleteBatch(w.acme, &pb.DeleteBatchRequest{BatchId: "b"})
-		wantRejection(t, "delete", err, precondition, "FEATURE_LEVEL", "")
-	})
-}
-
 // The receiver of the host "private" checks both credentials, and knows only the second secret.
 func TestWebhookCredentialsMoveAndStayHidden(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		receivers := newFakeReceivers(t)
-		p := openPair(t, receivers.configureLevel6)
+		p := openPair(t, receivers.configure)
 		a, b := p.cells[0], p.cells[1]
 		hook := callbackTo("private")
 		hook.Secret = "retired-" + linkSecret

@@ -13,7 +13,7 @@ import (
 
 func TestIdempotencyKeyOfAnEarlierBatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, newFakeReceivers(t).configureLevel6)
+		w := startCell(t, newFakeReceivers(t).configure)
 		row := func(key string) *pb.JobSpec {
 			return &pb.JobSpec{
 				Operation: "row", BatchId: "r", IdempotencyKey: key,
@@ -61,7 +61,7 @@ func TestIdempotencyKeyOfAnEarlierBatch(t *testing.T) {
 
 func TestChildCannotWaitBehindItsBatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, newFakeReceivers(t).configureLevel6)
+		w := startCell(t, newFakeReceivers(t).configure)
 		w.createBatch(&pb.CreateBatchRequest{BatchId: "b"})
 		w.submit(w.acme, &pb.JobSpec{Operation: "parent", BatchId: "b"})
 		w.submit(w.acme, &pb.JobSpec{Operation: "head", Sequence: "z"})

@@ -11,46 +11,10 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/cellserver/internal/convert"
 	"github.com/fairlead/fairlead/cell/engine"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
-
-// A repeated submission is a duplicate across feature levels, with or without retry_key. A
-// different body is still rejected.
-func TestKeysOutliveTheFeatureLevel(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, nil)
-		spec := func(key string, retry bool) *fairleadv1.JobSpec {
-			return &fairleadv1.JobSpec{
-				Operation: "op", IdempotencyKey: key, RetryKey: retry, Traceparent: "00-1",
-				Delay: durationpb.New(time.Hour),
-			}
-		}
-		ids := map[string]string{}
-		for level := cell.Level1; level <= cell.Level3; level++ {
-			w.RaiseLevel(level)
-			for key, retry := range map[string]bool{"own": true, "user": false} {
-				key += string(rune('0' + level))
-				ids[key] = w.submit(w.acme, spec(key, retry))
-			}
-			for key, id := range ids {
-				for _, retry := range []bool{true, false} {
-					if again := w.submit(w.acme, spec(key, retry)); again != id {
-						t.Errorf("%s, repeated at level %d with retry_key %v, created a new job",
-							key, level, retry)
-					}
-				}
-				other := spec(key, true)
-				other.Operation = "other"
-				_, err := w.Jobs().Submit(w.acme, &fairleadv1.SubmitRequest{Job: other})
-				wantRejection(t, key+" for another body", err, connect.CodeAlreadyExists,
-					"KEY_TAKEN", "idempotency_key")
-			}
-		}
-	})
-}
 
 // A repeated submission is a duplicate even if its trace context and clock-derived times differ.
 func TestDuplicatesIgnoreTraceAndClock(t *testing.T) {
@@ -80,7 +44,6 @@ func TestDuplicatesIgnoreTraceAndClock(t *testing.T) {
 	})
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, nil)
-		w.RaiseLevel(cell.Level3)
 		first := &fairleadv1.JobSpec{
 			Operation: "op", Payload: jsonPayload("1"), Traceparent: "00-1", IdempotencyKey: "k",
 		}

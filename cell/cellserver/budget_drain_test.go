@@ -32,7 +32,7 @@ type sceneAttempt struct {
 
 func startBudgetScene(t *testing.T, shares ...*pb.BudgetShare) *budgetScene {
 	t.Helper()
-	w := startCell(t, atLevel7)
+	w := startCell(t, nil)
 
 	var policies []tenancy.TenantPolicy
 	for _, id := range []cell.TenantID{"hooli", "initech", "umbrella"} {

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/cell/cellserver"
 	"github.com/fairlead/fairlead/cell/tenancy"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
@@ -54,22 +53,20 @@ func (w *testCell) wantBrokenRuns(want int, reported map[string]float64) {
 func TestReportedZeroSettlesABudget(t *testing.T) {
 	zero := map[string]float64{"tokens": 0}
 	for name, c := range map[string]struct {
-		level    int
 		limit    string
 		reported map[string]float64
 		runs     int
 		used     int64
 	}{
-		"per tenant":       {cell.Level8, dailyTokens, zero, 10, 0},
-		"paced":            {cell.Level8, "4000 tokens/day per tenant", zero, 10, 0},
-		"shared":           {cell.Level8, "4000 tokens/day", zero, 10, 0},
-		"no report":        {cell.Level8, dailyTokens, nil, 4, 4000},
-		"another resource": {cell.Level8, dailyTokens, map[string]float64{"calls": 0}, 4, 4000},
-		"below level 8":    {cell.Level7, dailyTokens, zero, 4, 4000},
+		"per tenant":       {dailyTokens, zero, 10, 0},
+		"paced":            {"4000 tokens/day per tenant", zero, 10, 0},
+		"shared":           {"4000 tokens/day", zero, 10, 0},
+		"no report":        {dailyTokens, nil, 4, 4000},
+		"another resource": {dailyTokens, map[string]float64{"calls": 0}, 4, 4000},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				w := startCell(t, func(cfg *cellserver.Config) { cfg.Leader.Level = c.level })
+				w := startCell(t, nil)
 				w.shareTokens(c.limit)
 				w.wantBrokenRuns(c.runs, c.reported)
 
@@ -98,7 +95,7 @@ func TestResetGivesATenantItsBudgetBackOnce(t *testing.T) {
 	for _, limit := range []string{dailyTokens, "4000 tokens/day per key unpaced"} {
 		for _, restore := range []bool{false, true} {
 			synctest.Test(t, func(t *testing.T) {
-				w := startCell(t, withCarryover)
+				w := startCell(t, nil)
 				w.shareTokens(limit)
 				for range 10 {
 					w.submit(w.globex, &pb.JobSpec{Operation: "op", Retry: &pb.RetryPolicy{AttemptsMax: 1}})
@@ -125,7 +122,7 @@ func TestResetGivesATenantItsBudgetBackOnce(t *testing.T) {
 func TestBudgetResetDuringAMigration(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const class = pb.Class_CLASS_BATCH
-		p := openPair(t, withCarryover)
+		p := openPair(t, nil)
 		source, target := p.owner(class), p.other(class)
 		source.shareTokens(dailyTokens)
 		target.shareTokens(dailyTokens)
@@ -142,7 +139,7 @@ func TestBudgetResetDuringAMigration(t *testing.T) {
 func TestResetGivesASharedBudgetBack(t *testing.T) {
 	for _, restore := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
-			w := startCell(t, withCarryover)
+			w := startCell(t, nil)
 			w.shareTokens("4000 tokens/day unpaced")
 			w.wantBrokenRuns(4, nil)
 
@@ -161,7 +158,7 @@ func TestResetGivesASharedBudgetBack(t *testing.T) {
 // Otherwise a change of leader could undo a reset that the operator has seen succeed.
 func TestResetIsConfirmedOnlyOnceCommitted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, withCarryover)
+		w := startCell(t, nil)
 		w.shareTokens("4000 tokens/day unpaced")
 		w.wantBrokenRuns(4, nil)
 
@@ -189,7 +186,7 @@ func TestResetIsConfirmedOnlyOnceCommitted(t *testing.T) {
 func TestResetForgetsARunawayEstimate(t *testing.T) {
 	for _, restore := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
-			w := startCell(t, withCarryover)
+			w := startCell(t, nil)
 			w.shareTokens(dailyTokens)
 			w.submitWithAttempts(1)
 			runaway := failed(w.poll("s")[0], &pb.Failure{})
@@ -208,7 +205,7 @@ func TestResetForgetsARunawayEstimate(t *testing.T) {
 func TestResetDoesNotReturnARunningJobsEstimateTwice(t *testing.T) {
 	for _, limit := range []string{dailyTokens, "4000 tokens/day unpaced"} {
 		synctest.Test(t, func(t *testing.T) {
-			w := startCell(t, withCarryover)
+			w := startCell(t, nil)
 			w.shareTokens(limit)
 			w.submitWithAttempts(1)
 			earlier := failed(w.poll("earlier")[0], &pb.Failure{})

@@ -32,7 +32,7 @@ func TestJobIsAskedToYieldOnceItHasSpentItsBudget(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				w := startCell(t, withCarryover)
+				w := startCell(t, nil)
 				w.shareTokens(c.limit)
 				spec := &pb.JobSpec{Operation: "op"}
 				if c.deadline {

@@ -36,7 +36,7 @@ func naming(budget string, units int32) *pb.JobSpec {
 
 func TestJobsNameOnlyTheirTenantsBudgets(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, atLevel6)
+		w := startCell(t, nil)
 		w.shareReserved()
 		policy := tenancy.TenantPolicy{
 			Tenant: "acme", Weight: cell.WeightDefault, Epoch: 2, Budgets: "db",
@@ -64,7 +64,7 @@ func TestJobsNameOnlyTheirTenantsBudgets(t *testing.T) {
 
 func TestBudgetHoldersAreNamed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, atLevel6)
+		w := startCell(t, nil)
 		w.shareReserved()
 		hog := w.submit(w.acme, naming("db", 7))
 		w.pollOnce(platformWorker(), "s", "op")

@@ -31,8 +31,6 @@ const (
 	bulkPrioritize = pb.BulkAction_BULK_ACTION_PRIORITIZE
 )
 
-func storesBulks(c *cellserver.Config) { c.Leader.Level = cell.Level4 }
-
 func inStates(states ...engine.JobState) *pb.JobFilter {
 	f := &pb.JobFilter{}
 	for _, st := range states {
@@ -94,7 +92,6 @@ func (w *testCell) failWith(operation, text string) string {
 func TestBulkIsPacedAndStops(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, func(c *cellserver.Config) {
-			storesBulks(c)
 			c.Bulk.Retention = time.Hour
 		})
 		w.fillBoth(100)
@@ -130,7 +127,7 @@ func TestBulkIsPacedAndStops(t *testing.T) {
 // The cell's rate is shared: a small operation does not wait for another tenant's large one.
 func TestBulksTakeTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, func(c *cellserver.Config) { storesBulks(c); c.Bulk.Rate = 100 })
+		w := startCell(t, func(c *cellserver.Config) { c.Bulk.Rate = 100 })
 		w.fillBoth(300)
 		for range 20 {
 			w.submit(w.globex, &pb.JobSpec{Operation: "op"})
@@ -153,7 +150,7 @@ func TestBulksTakeTurns(t *testing.T) {
 // Counts stay exact through lost entries, new leaders and a restart from a snapshot.
 func TestBulkOutlivesItsLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, storesBulks)
+		w := startCell(t, nil)
 		w.fillBoth(200)
 		id := w.beginBulk(&pb.BulkSpec{Action: bulkCancel, Rate: 20})
 		for _, f := range []entryOutcome{
@@ -185,7 +182,7 @@ func TestBulkOutlivesItsLeader(t *testing.T) {
 func TestBulkMovesWithItsTenant(t *testing.T) {
 	for _, order := range [][2]pb.Class{{batch, interactive}, {interactive, batch}} {
 		synctest.Test(t, func(t *testing.T) {
-			p := openPair(t, storesBulks)
+			p := openPair(t, nil)
 			p.cells[0].fillBoth(100)
 			id := p.cells[0].beginBulk(&pb.BulkSpec{Action: bulkCancel, Rate: 10})
 			for _, c := range order {
@@ -210,7 +207,7 @@ func TestBulkMovesWithItsTenant(t *testing.T) {
 // A full backlog can be cancelled, and a retry waits for capacity.
 func TestBulkAtAFullBacklog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, storesBulks)
+		w := startCell(t, nil)
 		w.fillBoth(20)
 		bound := func(jobs, bytes int64, epoch cell.Epoch) {
 			err := w.Configure(t.Context(), nil, []tenancy.TenantPolicy{{
@@ -238,7 +235,7 @@ func TestBulkAtAFullBacklog(t *testing.T) {
 
 func TestBulkPrioritizeAndDelete(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, storesBulks)
+		w := startCell(t, nil)
 		first := w.submit(w.acme, &pb.JobSpec{Operation: "op"})
 		vip := map[string]string{"vip": "1"}
 		spec := &pb.JobSpec{Operation: "op", Labels: vip, IdempotencyKey: "k"}
@@ -274,7 +271,6 @@ func TestBulkPrioritizeAndDelete(t *testing.T) {
 func TestBulkLimits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, func(c *cellserver.Config) {
-			storesBulks(c)
 			c.Bulk.RunningMax, c.Bulk.KeptMax = 2, 3
 		})
 		w.fillBoth(50)
@@ -314,7 +310,7 @@ func TestBulkLimits(t *testing.T) {
 
 func TestBulkBadInput(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, func(c *cellserver.Config) { c.Leader.Level = cell.Level3 })
+		w := startCell(t, nil)
 		now, later := timestamppb.Now(), &pb.JobFilter{}
 		later.ProtoReflect().SetUnknown([]byte{0xf8, 0x07, 1})
 		cancel := func(f *pb.JobFilter) *pb.BulkSpec {
@@ -347,14 +343,12 @@ func TestBulkBadInput(t *testing.T) {
 			wantRejection(t, c.field, err, connect.CodeInvalidArgument, rejection.ReasonBadField,
 				"spec."+c.field)
 		}
-		_, err := w.Bulks().StartBulk(w.acme, &pb.StartBulkRequest{Spec: cancel(nil)})
-		wantRejection(t, "below level 4", err, connect.CodeFailedPrecondition, "FEATURE_LEVEL", "")
 	})
 }
 
 func TestSearchAndGroupFailures(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, storesBulks)
+		w := startCell(t, nil)
 		for i := range 3 {
 			w.failWith("mail", fmt.Sprintf("Order %d not found", i))
 		}
@@ -430,7 +424,7 @@ func TestFailureGroupsArePaged(t *testing.T) {
 func TestBulkWhileWorkersRun(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const jobs = 400
-		w := startCell(t, func(c *cellserver.Config) { storesBulks(c); c.Bulk.Rate = 1000 })
+		w := startCell(t, func(c *cellserver.Config) { c.Bulk.Rate = 1000 })
 		for i := range jobs {
 			w.submit(w.acme, &pb.JobSpec{
 				Operation: "op", Class: pb.Class(1 + i%2),

@@ -8,7 +8,6 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/cellserver"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
@@ -33,9 +32,7 @@ func (w *testCell) checkpoint(
 func TestCheckpointIsProtectedLikeAPayload(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ring := ringOf(t, 1)
-		w := startCell(t, func(c *cellserver.Config) {
-			c.MasterKeys, c.Leader.Level = ring, cell.Level6
-		})
+		w := startCell(t, func(c *cellserver.Config) { c.MasterKeys = ring })
 		w.mustGiveKey(ring, "")
 		same := func(what string, got, want *fairleadv1.Payload) {
 			t.Helper()
@@ -81,17 +78,5 @@ func TestCheckpointIsProtectedLikeAPayload(t *testing.T) {
 		})
 		same("a succeeded job's checkpoint", w.job(w.acme, id).GetCheckpoint(), nil)
 		same("its result", w.job(w.acme, id).GetResult(), nil)
-	})
-}
-
-func TestCheckpointsNeedLevel6(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, func(c *cellserver.Config) { c.Leader.Level = cell.Level5 })
-		w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op"})
-		l := w.leaseOne(w.worker, "s", "op")
-		r := w.checkpoint(l, jsonState("1"))
-		if l.GetCheckpointBytesMax() != 0 || r[0].GetRejection().GetReason() != "FEATURE_LEVEL" {
-			t.Errorf("the limit is %d, and the result %v", l.GetCheckpointBytesMax(), r)
-		}
 	})
 }

@@ -26,7 +26,6 @@ func TestDelayedConfigureDoesNotUndoAPause(t *testing.T) {
 			{"from a deposed leader", 0, 1, 9, false, false},
 			{"repeated", 0, 2, 5, true, true},
 			{"from the next leader", 0, 3, 1, false, true},
-			{"from an earlier release", 0, 0, 0, true, true},
 			{"from a rebuilt control plane", laneservice.ConfigureOrderMemory, 1, 1, false, true},
 		} {
 			time.Sleep(step.wait)

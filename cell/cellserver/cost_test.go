@@ -11,7 +11,6 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/fairlead/fairlead/cell"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
@@ -30,7 +29,6 @@ func newHandlerCell(tb testing.TB) *handlerCell {
 	d := &handlerCell{largeCell: newLargeCell(tb), mux: http.NewServeMux()}
 	d.tenant("acme")
 	d.flush()
-	d.s.RaiseLevel(cell.Level4)
 	d.mux.Handle(fairleadv1connect.NewJobServiceHandler(d.s.Jobs()))
 	d.mux.Handle(fairleadv1connect.NewWorkerServiceHandler(d.s.Workers()))
 	d.log = newFakeLog(d.s.Apply)

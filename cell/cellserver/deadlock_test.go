@@ -28,7 +28,7 @@ func afterJob(sequence, id string) *pb.JobSpec {
 // openWithParent returns a cell in which the closed batch b has one running job.
 func openWithParent(t *testing.T, members ...*pb.JobSpec) (*testCell, *pb.JobLease) {
 	t.Helper()
-	w := startCell(t, withLevel6)
+	w := startCell(t, nil)
 	w.createBatch(&pb.CreateBatchRequest{BatchId: "b"})
 	for _, job := range append(members, &pb.JobSpec{Operation: "parent"}) {
 		job.BatchId = "b"

@@ -16,7 +16,7 @@ import (
 func TestDeadWorkersAreNoFailingOperation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const workers, slots = 6, 2
-		w := startCell(t, atLevel6)
+		w := startCell(t, nil)
 		for n := range workers {
 			for range slots {
 				w.submit(w.acme, &pb.JobSpec{Operation: "op"})
@@ -42,7 +42,7 @@ func TestDeadWorkersAreNoFailingOperation(t *testing.T) {
 func TestWorkersThatTakeOverAreNotCountedAsDead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const jobs = 4
-		w := startCell(t, atLevel9)
+		w := startCell(t, nil)
 
 		die := func(name string) {
 			for range jobs {

@@ -11,7 +11,6 @@ import (
 
 	"connectrpc.com/connect"
 
-	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/cellserver"
 	"github.com/fairlead/fairlead/cell/damage"
 	"github.com/fairlead/fairlead/cell/engine"
@@ -57,7 +56,7 @@ func TestCellAcceptsWhatAMajorityCanStore(t *testing.T) {
 // A server may be killed as soon as it has accepted a job, so the payload must be recorded by then.
 func TestPayloadIsRecordedBeforeItsJobIsAccepted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, func(cfg *cellserver.Config) { cfg.Leader.Level = cell.Level8 })
+		w := startCell(t, nil)
 		synctest.Wait()
 		w.UseLog(func(index uint64) (io.ReaderAt, error) {
 			return bytes.NewReader(w.log.proposed()[index-1]), nil
@@ -78,7 +77,7 @@ func TestPayloadIsRecordedBeforeItsJobIsAccepted(t *testing.T) {
 }
 
 func TestDamagedPayloadFailsItsJobAndRaisesAProblem(t *testing.T) {
-	w := startCell(t, func(cfg *cellserver.Config) { cfg.Leader.Level = cell.Level8 })
+	w := startCell(t, nil)
 	w.UseSalvage(func() bool { return true }, nil)
 	w.UseLog(func(index uint64) (io.ReaderAt, error) {
 		entry := bytes.Replace(w.log.proposed()[index-1], []byte("aaaa"), []byte("aa#a"), 1)

@@ -140,7 +140,7 @@ func TestIdempotencyAcrossEncryption(t *testing.T) {
 			&fairleadv1.SubmitRequest{Job: spec("after", "3")}); err == nil {
 			t.Error("a different payload was accepted as a duplicate")
 		}
-		guess, _ := cellserver.BodyHash(spec("after", "2"), w.HashingOf(nil), nil)
+		guess, _ := cellserver.BodyHash(spec("after", "2"), nil)
 		if bytes.Contains(w.saved(), guess[:]) {
 			t.Error("the stored hash confirms a guess of the payload")
 		}

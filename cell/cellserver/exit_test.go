@@ -17,7 +17,7 @@ const exitCause = "worker process 7 was killed by SIGKILL"
 
 func TestReportedExitEndsOnlyThatSessionsLeases(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, withCarryover)
+		w := startCell(t, nil)
 		dead, alive := w.submitWithAttempts(1), w.submitWithAttempts(1)
 		w.leaseOne(w.worker, "dead", "op")
 		w.leaseOne(w.worker, "alive", "op")
@@ -41,7 +41,7 @@ func TestReportedExitEndsOnlyThatSessionsLeases(t *testing.T) {
 
 func TestJobThatKillsEveryProcessIsQuarantined(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, withCarryover)
+		w := startCell(t, nil)
 		id := w.submitWithAttempts(1)
 		for _, session := range []string{"a", "b", "c", "d"} {
 			time.Sleep(time.Minute) // the longest delay after a loss

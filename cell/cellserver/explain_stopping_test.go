@@ -26,7 +26,7 @@ func TestCancelledHoldersAreNamedToThoseWhoMaySeeThem(t *testing.T) {
 		"a concurrency key":          {keyed, application("acme"), true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			w := startCell(t, atLevel6)
+			w := startCell(t, nil)
 			w.shareReserved()
 			hung := w.submit(w.acme, c.job)
 			w.pollOnce(platformWorker(), "host-7", "op")

@@ -26,7 +26,7 @@ func (w *testCell) smallTenants(n int) (callers []context.Context) {
 func TestAnOperationIsJudgedOverTheCell(t *testing.T) {
 	for _, pause := range []time.Duration{0, 15 * time.Second} {
 		synctest.Test(t, func(t *testing.T) {
-			w := startCell(t, atLevel6)
+			w := startCell(t, nil)
 			for _, tenant := range w.smallTenants(20) {
 				w.finishJobs(tenant, 1, "no")
 				w.finishJobs(tenant, 1, "")
@@ -42,7 +42,7 @@ func TestAnOperationIsJudgedOverTheCell(t *testing.T) {
 
 func TestAProblemNamesTheTenantsWhoseFailuresItCounts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, atLevel6)
+		w := startCell(t, nil)
 		for i, tenant := range w.smallTenants(16) {
 			w.finishJobs(tenant, 2, "no")
 			if i < 10 {
@@ -56,7 +56,7 @@ func TestAProblemNamesTheTenantsWhoseFailuresItCounts(t *testing.T) {
 
 func TestOtherTenantsSuccessesDoNotDiluteATenantsFailures(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, atLevel6)
+		w := startCell(t, nil)
 		w.finishJobs(w.smallTenants(1)[0], 12, "")
 		w.finishJobs(w.acme, 6, "no")
 		<-time.After(time.Minute)
@@ -66,7 +66,7 @@ func TestOtherTenantsSuccessesDoNotDiluteATenantsFailures(t *testing.T) {
 
 func TestSlowlyAlternatingFailuresAreReportedToTheirTenant(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, atLevel6)
+		w := startCell(t, nil)
 		for range 10 {
 			w.finishJobs(w.acme, 1, "no")
 			w.finishJobs(w.acme, 1, "")
@@ -82,7 +82,7 @@ func TestStatusAndFailureGroupsAgree(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const trace = "exit status 1: Traceback (most recent call last):\n" +
 			"  File \"a.py\", line %d\n%s"
-		w := startCell(t, atLevel6)
+		w := startCell(t, nil)
 		for i := range 5 {
 			w.finishJobs(w.acme, 2, fmt.Sprintf(trace, i, "KeyError: 'email'"))
 			w.finishJobs(w.acme, 1, fmt.Sprintf("order %d not found", i))

@@ -64,7 +64,7 @@ func TestHungReceiverDelaysOnlyItsOrganization(t *testing.T) {
 
 func TestSchedulesDelayOnlyTheirOrganization(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, withSchedules)
+		w := startCell(t, nil)
 		for _, tenant := range w.openOrganization(scheduleservice.FiringLanesMax + 10) {
 			w.newSchedule(tenant, "s", cronSpec("@every 10s", pb.Overlap_OVERLAP_ALLOW))
 		}
@@ -97,7 +97,7 @@ func TestAPausedTenantsSchedulesWriteNothing(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				w := startCell(t, withSchedules)
+				w := startCell(t, nil)
 				configure := func(p tenancy.TenantPolicy) {
 					if err := w.Configure(t.Context(), nil, []tenancy.TenantPolicy{p}); err != nil {
 						t.Fatal(err)
@@ -141,7 +141,7 @@ func TestAPausedTenantsSchedulesWriteNothing(t *testing.T) {
 
 func TestEditsKeepARunThatWaitsForItsSpread(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, withSchedules)
+		w := startCell(t, nil)
 		spec := cronSpec("*/10 * * * *", pb.Overlap_OVERLAP_ALLOW)
 		spec.Spread = durationpb.New(5 * time.Minute)
 		w.newSchedule(w.acme, "s", spec)

@@ -9,7 +9,6 @@ import (
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/cellserver"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/history/recorder"
@@ -18,10 +17,10 @@ import (
 	"github.com/fairlead/fairlead/proto/rejection"
 )
 
-func openRecorded(t *testing.T, level int) *testCell {
+func openRecorded(t *testing.T) *testCell {
 	return startCell(t, func(c *cellserver.Config) {
 		bound := recorder.Bound{BytesMax: 1 << 20, Retention: time.Hour}
-		c.Leader.Level, c.ReplicateSlots = level, true
+		c.ReplicateSlots = true
 		c.Recorder = recorder.Open(recorder.Config{
 			Dir: t.TempDir(), Events: bound, Sums: bound, Logger: c.Logger,
 			Objectives: tenancy.DefaultObjectives(),
@@ -31,40 +30,38 @@ func openRecorded(t *testing.T, level int) *testCell {
 	})
 }
 
-func TestSlotsArePricedAndLoggedFromLevel4(t *testing.T) {
-	for _, level := range []int{cell.Level3, cell.Level4} {
-		synctest.Test(t, func(t *testing.T) {
-			w := openRecorded(t, level)
-			<-time.After(3 * time.Minute) // an idle cell leaves no gap
-			w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op"})
-			leases := w.lease(w.worker,
-				&fairleadv1.LeaseRequest{Session: "s", Operations: []string{"op"}, Slots: 4})
-			<-time.After(5 * time.Second)
-			w.report(w.worker, &fairleadv1.ReportRequest{
-				Session: "s", Outcomes: []*fairleadv1.Outcome{succeeded(leases[0], "1")},
-			})
-			r, err := w.History().GetCostReport(t.Context(),
-				&fairleadv1.GetCostReportRequest{
-					From: timestamppb.New(w.Stats().Started()), SlotHourMicros: 3600,
-				})
-			if sum := r.GetTotal(); err != nil || sum.GetDirectMicros() != 5 ||
-				sum.GetPerOnTimeJobMicros() != 20 ||
-				r.GetCells()[0].GetUnrecorded().AsDuration() != 0 {
-				t.Errorf("level %d: %v, %v", level, r, err)
-			}
-			logged := slices.ContainsFunc(w.log.proposed(), func(b []byte) bool {
-				e, err := engine.DecodeEntry(b)
-				return err == nil && e.Slots != nil
-			})
-			if logged != (level == cell.Level4) {
-				t.Errorf("level %d: slots in the log: %t", level, logged)
-			}
+func TestSlotsArePricedAndLogged(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := openRecorded(t)
+		<-time.After(3 * time.Minute) // an idle cell leaves no gap
+		w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op"})
+		leases := w.lease(w.worker,
+			&fairleadv1.LeaseRequest{Session: "s", Operations: []string{"op"}, Slots: 4})
+		<-time.After(5 * time.Second)
+		w.report(w.worker, &fairleadv1.ReportRequest{
+			Session: "s", Outcomes: []*fairleadv1.Outcome{succeeded(leases[0], "1")},
 		})
-	}
+		r, err := w.History().GetCostReport(t.Context(),
+			&fairleadv1.GetCostReportRequest{
+				From: timestamppb.New(w.Stats().Started()), SlotHourMicros: 3600,
+			})
+		if sum := r.GetTotal(); err != nil || sum.GetDirectMicros() != 5 ||
+			sum.GetPerOnTimeJobMicros() != 20 ||
+			r.GetCells()[0].GetUnrecorded().AsDuration() != 0 {
+			t.Errorf("%v, %v", r, err)
+		}
+		logged := slices.ContainsFunc(w.log.proposed(), func(b []byte) bool {
+			e, err := engine.DecodeEntry(b)
+			return err == nil && e.Slots != nil
+		})
+		if !logged {
+			t.Error("the log has no slots")
+		}
+	})
 }
 
 func TestHistoryRejectsBadRequests(t *testing.T) {
-	h := openRecorded(t, cell.Level4).History()
+	h := openRecorded(t).History()
 	for field, req := range map[string]*fairleadv1.GetCostReportRequest{
 		"slot_hour_micros": {SlotHourMicros: -1},
 		"rule":             {SlotHourMicros: 1, Rule: 9},
@@ -79,16 +76,13 @@ func TestHistoryRejectsBadRequests(t *testing.T) {
 		rejection.ReasonBadField, "page_token")
 }
 
-func TestUnpinnedSlotsAreLoggedFromLevel14(t *testing.T) {
-	for _, test := range []struct {
-		level          int
-		floating, want bool
-	}{{cell.Level13, true, false}, {cell.Level14, false, false}, {cell.Level14, true, true}} {
+func TestUnpinnedSlotsAreLogged(t *testing.T) {
+	for _, floating := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
-			w := openRecorded(t, test.level)
+			w := openRecorded(t)
 			w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op"})
 			w.lease(w.worker, &fairleadv1.LeaseRequest{
-				Session: "s", Operations: []string{"op"}, Slots: 4, Floating: test.floating,
+				Session: "s", Operations: []string{"op"}, Slots: 4, Floating: floating,
 			})
 			<-time.After(5 * time.Second)
 
@@ -96,8 +90,8 @@ func TestUnpinnedSlotsAreLoggedFromLevel14(t *testing.T) {
 				e, err := engine.DecodeEntry(b)
 				return err == nil && e.Slots != nil && e.Slots.Count > 0 && e.Slots.Unpinned
 			})
-			if logged != test.want {
-				t.Errorf("%+v: unpinned slots in the log: %t", test, logged)
+			if logged != floating {
+				t.Errorf("floating %t: unpinned slots in the log: %t", floating, logged)
 			}
 		})
 	}

@@ -10,7 +10,6 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/cell/cellserver"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/replica"
 	"github.com/fairlead/fairlead/cell/tenancy"
@@ -217,11 +216,10 @@ func TestReadAcrossLeaderships(t *testing.T) {
 	})
 }
 
-// From feature level 4 on, an entry that differs from the one in flight only in its proposer is
-// another leader's. Below it, entries name no proposer, which older replicas would refuse.
+// An entry that differs from the one in flight only in its proposer is another leader's.
 func TestProposer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, func(c *cellserver.Config) { c.Leader.Level = cell.Level3 })
+		w := startCell(t, nil)
 		last := func() *engine.Entry {
 			all := w.log.proposed()
 			e, err := engine.DecodeEntry(all[len(all)-1])
@@ -230,10 +228,6 @@ func TestProposer(t *testing.T) {
 			}
 			return e
 		}
-		if id := last().Proposer; id != 0 {
-			t.Errorf("proposer %d at level 3", id)
-		}
-		w.RaiseLevel(cell.Level4)
 		job := &fairleadv1.JobSpec{Operation: "op"}
 		w.submit(w.acme, job)
 		defer w.log.hold()()
@@ -245,7 +239,7 @@ func TestProposer(t *testing.T) {
 		synctest.Wait()
 		twin := last()
 		if twin.Proposer == 0 {
-			t.Error("no proposer at level 4")
+			t.Error("the entry names no proposer")
 		}
 		twin.Proposer++
 		w.Apply(w.log.index+1, engine.AppendEntry(nil, twin))

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"net/http/httptest"
+	"slices"
 	"testing"
 	"time"
 
@@ -90,19 +91,13 @@ func TestLeaseInEveryEncoding(t *testing.T) {
 	}
 }
 
-// Replicas of older releases refuse a packed submission, so the log has none below level 4.
-func TestPackedFromLevel4(t *testing.T) {
+func TestSubmissionIsLoggedPacked(t *testing.T) {
 	w := startCell(t, nil)
-	for _, level := range []int{cell.Level3, cell.Level4} {
-		w.RaiseLevel(level)
-		w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op", Payload: jsonPayload("17")})
-		all := w.log.proposed()
-		content := engine.Parts{
-			Payload: engine.Payload{Kind: engine.PayloadJSON, Data: []byte("17")},
-		}
-		packed := bytes.Contains(all[len(all)-1], content.Pack())
-		if packed != (level == cell.Level4) {
-			t.Errorf("level %d: packed is %v", level, packed)
-		}
+	w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op", Payload: jsonPayload("17")})
+
+	content := engine.Parts{Payload: engine.Payload{Kind: engine.PayloadJSON, Data: []byte("17")}}
+	packed := func(entry []byte) bool { return bytes.Contains(entry, content.Pack()) }
+	if !slices.ContainsFunc(w.log.proposed(), packed) {
+		t.Error("no entry has the packed content")
 	}
 }

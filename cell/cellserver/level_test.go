@@ -20,14 +20,14 @@ func TestLevelReachesTheLeader(t *testing.T) {
 				}
 			})
 		}
-		leads(cell.Level1)
-		w.RaiseLevel(cell.Level2)
-		w.RaiseLevel(cell.Level1)
-		leads(cell.Level2)
+		leads(cell.LevelMin)
+		w.RaiseLevel(cell.LevelMin + 1)
+		w.RaiseLevel(cell.LevelMin)
+		leads(cell.LevelMin + 1)
 		w.Follow()
 		if err := w.Lead(w.log); err != nil {
 			t.Fatal(err)
 		}
-		leads(cell.Level2)
+		leads(cell.LevelMin + 1)
 	})
 }

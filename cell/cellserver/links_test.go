@@ -41,7 +41,6 @@ func newFakeReceivers(t *testing.T) *fakeReceivers {
 }
 
 func (f *fakeReceivers) configure(c *cellserver.Config) {
-	c.Leader.Level = cell.Level4
 	c.Links.Post.Resolve = func(context.Context, string, string) ([]netip.Addr, error) {
 		return []netip.Addr{netip.MustParseAddr("192.0.2.1")}, nil
 	}
@@ -292,12 +291,6 @@ func TestLinksRejected(t *testing.T) {
 			time.Sleep(25 * time.Hour) // the idle open batch expires
 			w.createBatch(&pb.CreateBatchRequest{BatchId: "third"})
 		}
-
-		old := startCell(t, func(c *cellserver.Config) { c.Leader.Level = cell.Level3 })
-		_, err = old.Batches().CreateBatch(old.acme, &pb.CreateBatchRequest{BatchId: "b"})
-		wantRejection(t, "a batch at level 3", err, precondition, "FEATURE_LEVEL", "")
-		_, err = old.Jobs().Submit(old.acme, &pb.SubmitRequest{Job: member})
-		wantRejection(t, "a job at level 3", err, precondition, "FEATURE_LEVEL", "")
 	})
 }
 
@@ -462,7 +455,7 @@ func TestThrottlingReceiverIsPaced(t *testing.T) {
 		receivers := newFakeReceivers(t)
 		w := startCell(t, func(c *cellserver.Config) {
 			receivers.configure(c)
-			c.Leader.Level, c.Links.AttemptsMax = cell.Level6, 1
+			c.Links.AttemptsMax = 1
 		})
 		for range 100 {
 			w.endWithCallback(w.acme, "busy")

@@ -3,14 +3,11 @@ package cellserver_test
 import (
 	"bytes"
 	"io"
-	"strings"
 	"testing"
 	"testing/synctest"
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/cell/cellserver"
 	"github.com/fairlead/fairlead/cell/damage"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
@@ -25,18 +22,17 @@ func markerJob(size int, suffix string) *pb.JobSpec {
 
 func TestNoPayloadIsMistakenForAMarker(t *testing.T) {
 	for name, c := range map[string]struct {
-		level  int
 		onDisk bool
 		job    *pb.JobSpec
 	}{
-		"same beginning": {cell.Level9, true, markerJob(4096, "and more")},
-		"small":          {cell.Level9, true, markerJob(100, "")},
-		"identical":      {cell.Level10, true, markerJob(4096, "")},
-		"in memory":      {cell.Level10, false, markerJob(4096, "")},
+		"same beginning": {true, markerJob(4096, "and more")},
+		"small":          {true, markerJob(100, "")},
+		"identical":      {true, markerJob(4096, "")},
+		"in memory":      {false, markerJob(4096, "")},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				w := startCell(t, func(cfg *cellserver.Config) { cfg.Leader.Level = c.level })
+				w := startCell(t, nil)
 				synctest.Wait()
 				if c.onDisk {
 					w.UseLog(func(index uint64) (io.ReaderAt, error) {
@@ -53,14 +49,5 @@ func TestNoPayloadIsMistakenForAMarker(t *testing.T) {
 				}
 			})
 		})
-	}
-}
-
-// A replica of release 0.10.0 could run the job in neither form.
-func TestPayloadThatEqualsAMarkerNeedsLevel10(t *testing.T) {
-	w := startCell(t, atLevel9)
-	_, err := w.Jobs().Submit(w.acme, &pb.SubmitRequest{Job: markerJob(4096, "")})
-	if err == nil || !strings.Contains(err.Error(), "feature level 10") {
-		t.Errorf("got %v, want an error that names feature level 10", err)
 	}
 }

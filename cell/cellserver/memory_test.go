@@ -3,13 +3,11 @@ package cellserver_test
 import (
 	"runtime"
 	"runtime/metrics"
-	"slices"
 	"testing"
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/e2e/testenv"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -71,7 +69,6 @@ func heap() (live, scanned uint64) {
 // memoryPerJob measures state, scheduler and indexes together.
 func memoryPerJob(tb testing.TB, jobs uint64, add func(*handlerCell)) (live, scanned uint64) {
 	d := newHandlerCell(tb)
-	d.s.RaiseLevel(cell.Level6)
 	add(d)
 	liveBefore, scannedBefore := heap()
 	for range jobs / costBatch {
@@ -109,28 +106,4 @@ func BenchmarkMemory(b *testing.B) {
 			b.ReportMetric(0, "ns/op")
 		})
 	}
-}
-
-// BenchmarkHistoryOfSuccesses compares the life of a successful job in a cell that keeps attempts
-// and logs with that in a cell below their feature level. The two take turns, and the ratio is the
-// median of the pairs.
-func BenchmarkHistoryOfSuccesses(b *testing.B) {
-	var cells [2]*handlerCell
-	for i, level := range []int{cell.Level5, cell.Level6} {
-		cells[i] = newHandlerCell(struct{ testing.TB }{b})
-		cells[i].s.RaiseLevel(level)
-	}
-	var ratios []float64
-	for b.Loop() {
-		var took [2]time.Duration
-		for turn := range cells {
-			i, began := (turn+len(ratios))%2, time.Now()
-			cells[i].submit(true)
-			cells[i].drain()
-			took[i] = time.Since(began)
-		}
-		ratios = append(ratios, float64(took[1])/float64(took[0]))
-	}
-	slices.Sort(ratios)
-	b.ReportMetric(ratios[len(ratios)/2], "time-ratio")
 }

@@ -20,8 +20,6 @@ import (
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-func atLevel6(c *cellserver.Config) { c.Leader.Level = cell.Level6 }
-
 // pollOnce returns the leases that a new worker gets within a second.
 func (w *testCell) pollOnce(who cell.Caller, session string, ops ...string) []*pb.JobLease {
 	w.t.Helper()
@@ -33,7 +31,7 @@ func (w *testCell) pollOnce(who cell.Caller, session string, ops ...string) []*p
 
 func TestNeededOperationsAreThoseOfPlatformWorkers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, atLevel6)
+		w := startCell(t, nil)
 		w.submit(w.acme, &pb.JobSpec{Operation: "private"})
 		w.submit(w.acme, &pb.JobSpec{Operation: "export"})
 		typo := w.submit(w.acme, &pb.JobSpec{Operation: "exprot"})
@@ -80,7 +78,7 @@ func TestLaneCountsJobsThatNoSlotWouldStart(t *testing.T) {
 		},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			p := openPair(t, atLevel6)
+			p := openPair(t, nil)
 			w := p.cells[0]
 			c.policy.Tenant, c.policy.Weight, c.policy.Epoch = "acme", cell.WeightDefault, 2
 			if err := w.Configure(t.Context(), nil, []tenancy.TenantPolicy{c.policy}); err != nil {
@@ -120,7 +118,6 @@ func TestLaneCountsJobsThatNoSlotWouldStart(t *testing.T) {
 func TestTenantAtEndedBytesLimitMoves(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := openPair(t, func(c *cellserver.Config) {
-			atLevel6(c)
 			c.Leader.Limits.FinishedCellBytesMax = 32 << 10
 		})
 		n := 0

@@ -5,7 +5,6 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/cellserver"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
@@ -36,7 +35,6 @@ func (p *pair) copyUntilRejected(reunites bool) error {
 func TestImportThatReunitesATenantMayExceedItsShare(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := openPair(t, func(c *cellserver.Config) {
-			c.Leader.Level = cell.Level9
 			if c.Cell == "cell-2" {
 				c.Leader.Capacity.MemoryBytes = 4 << 20 // the backlog below takes 83% of its allowance
 			}

@@ -10,13 +10,10 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/cell/cellserver"
 	"github.com/fairlead/fairlead/cell/engine"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
 )
-
-func withAtMostOnce(c *cellserver.Config) { c.Leader.Level = cell.Level9 }
 
 func onceJob() *pb.JobSpec {
 	return &pb.JobSpec{Operation: "op", Class: batch, Retry: &pb.RetryPolicy{AtMostOnce: true}}
@@ -91,7 +88,7 @@ func TestAtMostOnceFailsIfItMayHaveStarted(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				w := startCell(t, withAtMostOnce)
+				w := startCell(t, nil)
 				id := w.submit(w.acme, onceJob())
 				l := w.pollAsSDK(1, "op")[0]
 
@@ -138,7 +135,7 @@ func TestAtMostOnceReturnsToTheQueue(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				w := startCell(t, withAtMostOnce)
+				w := startCell(t, nil)
 				id := w.submit(w.acme, onceJob())
 
 				giveBack(w, w.pollAsSDK(1, "op")[0])
@@ -156,7 +153,7 @@ func TestAtMostOnceReturnsToTheQueue(t *testing.T) {
 func TestGatewayCannotGiveBackWhatAnotherDelivered(t *testing.T) {
 	for _, election := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
-			w := startCell(t, withAtMostOnce)
+			w := startCell(t, nil)
 			id := w.submit(w.acme, onceJob())
 			stranded, delivered := w.pollAsSDK(1, "op")[0], w.pollAsSDK(1, "op")[0]
 			if election {
@@ -174,7 +171,7 @@ func TestGatewayCannotGiveBackWhatAnotherDelivered(t *testing.T) {
 
 func TestAtMostOnceSurvivesAnElection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, withAtMostOnce)
+		w := startCell(t, nil)
 		id := w.submit(w.acme, onceJob())
 		w.pollAsSDK(1, "op")
 
@@ -190,7 +187,7 @@ func TestAtMostOnceSurvivesAnElection(t *testing.T) {
 
 func TestAtMostOnceSurvivesAMigration(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := openPair(t, withAtMostOnce)
+		p := openPair(t, nil)
 		a, b := p.cells[0], p.cells[1]
 		running, waiting := a.submit(a.acme, onceJob()), a.submit(a.acme, onceJob())
 		a.pollAsSDK(1, "op")
@@ -210,8 +207,8 @@ func TestAtMostOnceSurvivesAMigration(t *testing.T) {
 }
 
 func TestAtMostOnceIsValidated(t *testing.T) {
-	w := startCell(t, withAtMostOnce)
-	submit := func(w *testCell, job *pb.JobSpec) error {
+	w := startCell(t, nil)
+	submit := func(job *pb.JobSpec) error {
 		job.Operation = "op"
 		_, err := w.Jobs().Submit(w.acme, &pb.SubmitRequest{Job: job})
 		return err
@@ -219,7 +216,7 @@ func TestAtMostOnceIsValidated(t *testing.T) {
 
 	for _, attempts := range []int32{cell.AttemptsOnce, 0, 1} {
 		retry := &pb.RetryPolicy{AtMostOnce: true, AttemptsMax: attempts}
-		if err := submit(w, &pb.JobSpec{Retry: retry}); err != nil {
+		if err := submit(&pb.JobSpec{Retry: retry}); err != nil {
 			t.Errorf("%d attempts: %v", attempts, err)
 		}
 	}
@@ -228,12 +225,7 @@ func TestAtMostOnceIsValidated(t *testing.T) {
 		{Retry: &pb.RetryPolicy{AttemptsMax: cell.AttemptsOnce}}:      "job.retry.attempts_max",
 		{Retry: &pb.RetryPolicy{AtMostOnce: true}, Preemptible: true}: "job.preemptible",
 	} {
-		wantRejection(t, job.String(), submit(w, job), connect.CodeInvalidArgument,
+		wantRejection(t, job.String(), submit(job), connect.CodeInvalidArgument,
 			rejection.ReasonBadField, field)
-	}
-
-	err := submit(startCell(t, withCarryover), onceJob())
-	if connect.CodeOf(err) != connect.CodeFailedPrecondition {
-		t.Errorf("at level 8: got %v", err)
 	}
 }

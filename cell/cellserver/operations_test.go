@@ -26,7 +26,7 @@ func (w *testCell) onlyOperation() *pb.OperationStatus {
 
 func TestStatusCountsAnOperationOverAllTenants(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, atLevel6)
+		w := startCell(t, nil)
 		w.finishJobs(w.acme, 3, "")
 		w.finishJobs(w.globex, 2, "no")
 		w.failover()
@@ -46,7 +46,7 @@ func TestStatusCountsAnOperationOverAllTenants(t *testing.T) {
 func TestThrottledAttemptsAreNotFailures(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const jobs = 12
-		w := startCell(t, atLevel6)
+		w := startCell(t, nil)
 		w.finishJobs(w.acme, 20, "")
 		<-time.After(time.Minute)
 
@@ -78,7 +78,7 @@ func TestThrottledAttemptsAreNotFailures(t *testing.T) {
 func TestARejectionFailsOnlyAsTheLastAttempt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const jobs, attempts = 4, 3
-		w := startCell(t, withCarryover)
+		w := startCell(t, nil)
 		for range jobs {
 			w.submit(w.acme, &pb.JobSpec{Operation: "op", Retry: &pb.RetryPolicy{
 				AttemptsMax: attempts, DelayMin: durationpb.New(time.Second),
@@ -126,7 +126,7 @@ func (w *testCell) failedAndThrottled() map[string][2]int64 {
 
 func TestOperationCountsItsJobsByState(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, atLevel6)
+		w := startCell(t, nil)
 		w.submit(w.acme, &pb.JobSpec{Operation: "op", Delay: durationpb.New(time.Hour)})
 		if got := w.onlyOperation().GetDelayed(); got != 1 {
 			t.Errorf("got %d delayed jobs, want 1", got)
@@ -149,7 +149,7 @@ func TestOperationCountsItsJobsByState(t *testing.T) {
 
 func TestOperationsForgetADeletedTenant(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, atLevel6)
+		w := startCell(t, nil)
 		w.failWith("only.acme", "no")
 		w.finishJobs(w.acme, 3, "no")
 		w.finishJobs(w.globex, 2, "no")
@@ -163,7 +163,7 @@ func TestOperationsForgetADeletedTenant(t *testing.T) {
 
 func TestAPauseOfAllTenantsShowsWhereItHoldsJobs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, atLevel6)
+		w := startCell(t, nil)
 		w.storePolicy(paused(t, tenancy.Pause{Operation: "paused", AllTenants: true}))
 
 		for want, operation := range []string{"other", "paused"} {
@@ -178,7 +178,7 @@ func TestAPauseOfAllTenantsShowsWhereItHoldsJobs(t *testing.T) {
 func TestTimeSpentFinishedIsNoWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const class = pb.Class_CLASS_BATCH
-		p := openPair(t, withCarryover)
+		p := openPair(t, nil)
 		w := p.owner(class)
 		failedJob := w.submitWithAttempts(1)
 		w.finish("w", failed(w.leaseOne(w.worker, "w", w.job(w.acme, failedJob).GetOperation()),

@@ -53,7 +53,7 @@ func (w *testCell) finish(session string, o *pb.Outcome) {
 // the tail.
 func TestSequenceLife(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := openPair(t, keepingConditions)
+		p := openPair(t, nil)
 		a, b := p.cells[0], p.cells[1]
 		urgent := inSequence("s")
 		urgent.Priority = 1000
@@ -100,7 +100,7 @@ func TestSequenceLife(t *testing.T) {
 
 func TestCancelledHeadHoldsItsSequenceUntilItStops(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, keepingConditions)
+		w := startCell(t, nil)
 		full := inSequence("s")
 		for i := range cell.ConcurrencyKeysMax {
 			full.ConcurrencyKeys = append(full.ConcurrencyKeys, &pb.ConcurrencyKey{
@@ -124,7 +124,7 @@ func TestCancelledHeadHoldsItsSequenceUntilItStops(t *testing.T) {
 // A job's wait, which SLOs count, starts when it becomes the head.
 func TestTimeInASequenceDoesNotCountAsWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, keepingConditions)
+		w := startCell(t, nil)
 		head := inSequence("s")
 		head.Delay = durationpb.New(time.Hour)
 		r := w.submitList(head, inSequence("s"))
@@ -141,7 +141,7 @@ func TestTimeInASequenceDoesNotCountAsWait(t *testing.T) {
 
 func TestRejectionStopsTheRestOfTheSequence(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, keepingConditions)
+		w := startCell(t, nil)
 		policy := policyWith("acme", nil)
 		policy.BacklogBytesMax = 20_000
 		w.storePolicy(policy)
@@ -172,7 +172,7 @@ func TestRejectionStopsTheRestOfTheSequence(t *testing.T) {
 // A gateway resends only the jobs that have a lane error, so a job behind an invalid one gets none.
 func TestMovingLaneRedirectsWholeSequences(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := openPair(t, keepingConditions)
+		p := openPair(t, nil)
 		p.stage(batch)
 		p.track(batch)
 		p.fence(batch)
@@ -191,7 +191,7 @@ func TestMovingLaneRedirectsWholeSequences(t *testing.T) {
 
 func TestUniqueJobIsKeptUntilItStarts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, keepingConditions)
+		w := startCell(t, nil)
 		w.storePolicy(policyWith("acme", map[tenancy.Term]int64{
 			tenancy.TermSubmitRate: 1, tenancy.TermSubmitBurst: 2,
 		}))
@@ -212,7 +212,7 @@ func TestUniqueJobIsKeptUntilItStarts(t *testing.T) {
 // With a worker waiting, only the last of the replacements in one entry may start.
 func TestReplacementsShareAnEntry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, keepingConditions)
+		w := startCell(t, nil)
 		job := &pb.JobSpec{Operation: "op", UniqueKey: "doc", UniquePolicy: replace}
 		var got []*pb.JobLease
 		polled := inBackground(func() error { got = w.wantGranted("w", 1); return nil })
@@ -236,7 +236,7 @@ func TestReplacementsShareAnEntry(t *testing.T) {
 // A replacement that is already queued when the job becomes ready must not keep it from starting.
 func TestConstantReplacementsStarveNoJob(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, keepingConditions)
+		w := startCell(t, nil)
 		job := func() *pb.JobSpec {
 			return &pb.JobSpec{Operation: "op", UniqueKey: "doc", UniquePolicy: replace}
 		}
@@ -259,7 +259,7 @@ func TestConstantReplacementsStarveNoJob(t *testing.T) {
 
 func TestDebouncingEndsAtTenDelays(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, keepingConditions)
+		w := startCell(t, nil)
 		job := &pb.JobSpec{
 			Operation: "op", UniqueKey: "doc", UniquePolicy: replace,
 			Delay: durationpb.New(3 * time.Second),
@@ -277,7 +277,7 @@ func TestDebouncingEndsAtTenDelays(t *testing.T) {
 
 func TestOrderingFieldsAreChecked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w, minute := startCell(t, keepingConditions), durationpb.New(time.Minute)
+		w, minute := startCell(t, nil), durationpb.New(time.Minute)
 		for _, c := range []struct {
 			field string
 			job   *pb.JobSpec
@@ -302,9 +302,6 @@ func TestOrderingFieldsAreChecked(t *testing.T) {
 			wantRejection(t, c.job.String(), err, connect.CodeInvalidArgument,
 				"BAD_FIELD", "job."+c.field)
 		}
-		old := startCell(t, func(c *cellserver.Config) { c.Leader.Level = cell.Level5 })
-		_, err := old.Jobs().Submit(old.acme, &pb.SubmitRequest{Job: inSequence("s")})
-		wantRejection(t, "level 5", err, connect.CodeFailedPrecondition, "FEATURE_LEVEL", "")
 	})
 }
 
@@ -312,7 +309,7 @@ func TestNegativeDelayCountsAsNone(t *testing.T) {
 	const century = 100 * 365 * 24 * time.Hour
 	for _, delay := range []time.Duration{-1, -5 * time.Millisecond, -century} {
 		synctest.Test(t, func(t *testing.T) {
-			w := startCell(t, keepingConditions)
+			w := startCell(t, nil)
 			reminder := func(delay time.Duration) *pb.JobSpec {
 				return &pb.JobSpec{
 					Operation: "op", UniqueKey: "u", UniquePolicy: replace,

@@ -56,7 +56,7 @@ func TestPausedJobsKeepNoProblemAlive(t *testing.T) {
 		} {
 			t.Run(problem.Label(kind)+"/"+name, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
-					w := startCell(t, atLevel9)
+					w := startCell(t, nil)
 					begin(w)
 					c.pause.Since = w.Now()
 					w.storePolicy(paused(t, c.pause))
@@ -78,7 +78,7 @@ func TestPausedJobsKeepNoProblemAlive(t *testing.T) {
 func TestAPauseHidesNoOtherJobsProblem(t *testing.T) {
 	t.Run("another class", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			w := startCell(t, atLevel9)
+			w := startCell(t, nil)
 			lastingProblems()[problem.FailingJobs](w)
 			id := w.submit(w.acme, &pb.JobSpec{Operation: "op", Class: batch})
 			w.finish("s", failed(w.leaseNow(id), &pb.Failure{Error: "wrong password"}))
@@ -91,7 +91,7 @@ func TestAPauseHidesNoOtherJobsProblem(t *testing.T) {
 
 	t.Run("another operation of a budget", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			w := startCell(t, atLevel9)
+			w := startCell(t, nil)
 			_, err := w.Tenancy().ShareBudgets(t.Context(), &pb.ShareBudgetsRequest{
 				Version: 1, Shares: []*pb.BudgetShare{{
 					Id: "llm", Limit: dailyTokens, Share: 4000,
@@ -120,7 +120,7 @@ func TestAnUnrelatedPauseHidesNoDebt(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				w := startCell(t, atLevel9)
+				w := startCell(t, nil)
 				_, err := w.Tenancy().ShareBudgets(t.Context(), &pb.ShareBudgetsRequest{
 					Version: 1, Shares: []*pb.BudgetShare{{Id: "llm", Limit: dailyTokens, Share: 4000}},
 				})

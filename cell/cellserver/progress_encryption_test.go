@@ -2,7 +2,6 @@ package cellserver_test
 
 import (
 	"bytes"
-	"fmt"
 	"os"
 	"strings"
 	"testing"
@@ -15,12 +14,10 @@ import (
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-// startWithMasterKey returns a cell at a feature level, whose tenants have no data keys yet.
-func startWithMasterKey(t *testing.T, level int) *testCell {
+// startWithMasterKey returns a cell whose tenants have no data keys yet.
+func startWithMasterKey(t *testing.T) *testCell {
 	t.Helper()
-	return startCell(t, func(c *cellserver.Config) {
-		c.Leader.Level, c.MasterKeys = level, ringOf(t, 1)
-	})
+	return startCell(t, func(c *cellserver.Config) { c.MasterKeys = ringOf(t, 1) })
 }
 
 // wantProgress checks the progress of acme's only job, both by itself and in a list.
@@ -49,29 +46,27 @@ func TestProgressTextIsNeverStoredInTheClear(t *testing.T) {
 	}
 	whileRunning := func(w *testCell, _ *pb.JobLease) { w.wantProgress("while the job runs", sent) }
 
-	for level, stored := range map[int]*pb.Progress{cell.Level8: {Fraction: 0.5}, cell.Level9: sent} {
-		for name, end := range map[string]attemptScript{
-			"outcome":     inOutcome,
-			"lost worker": afterExtension(&pb.Extension{Progress: sent}, whileRunning),
-		} {
-			t.Run(fmt.Sprint(name, " at level ", level), func(t *testing.T) {
-				synctest.Test(t, func(t *testing.T) {
-					w := startWithMasterKey(t, level)
-					w.mustGiveKey(ringOf(t, 1), "")
+	for name, end := range map[string]attemptScript{
+		"outcome":     inOutcome,
+		"lost worker": afterExtension(&pb.Extension{Progress: sent}, whileRunning),
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := startWithMasterKey(t)
+				w.mustGiveKey(ringOf(t, 1), "")
 
-					w.endAttempt(w.leaseNow(w.submitWithAttempts(5)), end)
-					w.wantNoSecret()
-					w.checkInvariants()
-					w.restored(bytes.NewReader(w.saved())).wantProgress("after a restart", stored)
-				})
+				w.endAttempt(w.leaseNow(w.submitWithAttempts(5)), end)
+				w.wantNoSecret()
+				w.checkInvariants()
+				w.restored(bytes.NewReader(w.saved())).wantProgress("after a restart", sent)
 			})
-		}
+		})
 	}
 }
 
 func TestProgressTextFromBeforeTheDataKeyIsNotStored(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startWithMasterKey(t, cell.Level9)
+		w := startWithMasterKey(t)
 		extension := &pb.Extension{Progress: &pb.Progress{Fraction: 0.5, Text: secretText}}
 
 		l := w.leaseNow(w.submitWithAttempts(5))
@@ -92,7 +87,7 @@ func TestProgressTextOfRelease090StillOpens(t *testing.T) {
 
 	synctest.Test(t, func(t *testing.T) {
 		want := &pb.Progress{Fraction: 0.5, Text: "page 3 of Zoë's import"}
-		w := startWithMasterKey(t, cell.Level9).restored(bytes.NewReader(snapshot))
+		w := startWithMasterKey(t).restored(bytes.NewReader(snapshot))
 		w.wantProgress("after the upgrade", want)
 
 		list, _ := w.Jobs().ListJobs(w.acme, &pb.ListJobsRequest{})

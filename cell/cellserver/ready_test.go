@@ -93,7 +93,7 @@ func TestHeldJobsCountAsReady(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				w := startCell(t, atLevel6)
+				w := startCell(t, nil)
 				hold(w)
 				time.Sleep(3 * time.Second)
 				w.wantReady("op", 2, 3*time.Second)

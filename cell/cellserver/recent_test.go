@@ -237,7 +237,7 @@ func TestExitedWorker(t *testing.T) {
 // for every slow job, in order to explain the delay.
 func TestAbandonedWaitIsNoRejection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, func(c *cellserver.Config) { c.Leader.Level = cell.Level4 })
+		w := startCell(t, nil)
 		id := w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op"})
 		_, err := w.Batches().CreateBatch(w.acme, &fairleadv1.CreateBatchRequest{BatchId: "b"})
 		if err != nil {

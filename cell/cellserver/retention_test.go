@@ -9,7 +9,6 @@ import (
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/cellserver"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/tenancy"
@@ -20,7 +19,7 @@ const day24h = 24 * time.Hour
 
 // smallRetention keeps about ten of the results that finishLarge reports.
 func smallRetention(c *cellserver.Config) {
-	c.Leader.Level, c.Leader.Limits.FinishedBytesMax = cell.Level6, 50<<10
+	c.Leader.Limits.FinishedBytesMax = 50 << 10
 }
 
 // finishLarge submits n jobs, lets each succeed with a result of 4 KiB, and returns their ids.

@@ -29,7 +29,7 @@ func (w *testCell) runInFramework(text string) *pb.Job {
 
 func TestRetriedErrorCountsAsAFailedAttempt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, atLevel6)
+		w := startCell(t, nil)
 		for range 12 {
 			w.runInFramework("mail server is down\nmailer.rb:7")
 		}
@@ -59,7 +59,7 @@ func TestRetriedErrorCountsAsAFailedAttempt(t *testing.T) {
 
 func TestRetriedErrorIsShownAndBilledLikeASuccess(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, atLevel6)
+		w := startCell(t, nil)
 		plain := w.runInFramework("")
 		if got := plain.GetAttempts()[0].GetOutcome(); got != pb.AttemptOutcome_ATTEMPT_OUTCOME_SUCCEEDED {
 			t.Errorf("an attempt without an error is %v", got)

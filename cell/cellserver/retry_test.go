@@ -10,12 +10,9 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/cell/cellserver"
 	"github.com/fairlead/fairlead/cell/engine"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
-
-func keepingConditions(c *cellserver.Config) { c.Leader.Level = cell.Level6 }
 
 func (w *testCell) mustCancelJob(id string) {
 	w.t.Helper()
@@ -53,7 +50,7 @@ func (w *testCell) wantGranted(session string, n int) []*pb.JobLease {
 
 func TestRetryKeepsDelay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, keepingConditions)
+		w := startCell(t, nil)
 		id := w.submit(w.acme, &pb.JobSpec{Operation: "op", Delay: durationpb.New(time.Hour)})
 		w.mustCancelJob(id)
 		w.mustRetryJob(&pb.RetryJobRequest{JobId: id})
@@ -74,7 +71,7 @@ func TestRetryKeepsDelay(t *testing.T) {
 
 func TestRetryKeepsDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, keepingConditions)
+		w := startCell(t, nil)
 		id := w.submit(w.acme, &pb.JobSpec{
 			Operation: "op", DeadlineAfter: durationpb.New(time.Minute),
 		})
@@ -98,31 +95,9 @@ func TestRetryKeepsDeadline(t *testing.T) {
 	})
 }
 
-// Older replicas drop the delay, so the leader does not log such a retry unless it was asked to.
-func TestRetryBelowLevel6DropsNothingSilently(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, func(c *cellserver.Config) { c.Leader.Level = cell.Level5 })
-		id := w.submit(w.acme, &pb.JobSpec{
-			Operation: "op", Delay: durationpb.New(time.Hour),
-			DeadlineAfter: durationpb.New(2 * time.Hour),
-		})
-		w.mustCancelJob(id)
-		w.wantRetryRejected(&pb.RetryJobRequest{JobId: id}, "RETRY_CONDITION", "now")
-		w.wantRetryRejected(&pb.RetryJobRequest{JobId: id, Now: true, DropDeadline: true},
-			"FEATURE_LEVEL", "")
-		w.mustRetryJob(&pb.RetryJobRequest{JobId: id, Now: true})
-		w.wantState(w.acme, id, engine.Ready)
-		time.Sleep(3 * time.Hour)
-		w.wantRetryRejected(&pb.RetryJobRequest{JobId: id}, "RETRY_CONDITION", "drop_deadline")
-		w.mustRetryJob(&pb.RetryJobRequest{JobId: id, DropDeadline: true})
-		w.wantGranted("w", 1)
-		w.checkInvariants()
-	})
-}
-
 func TestRetryKeepsDependencies(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, keepingConditions)
+		w := startCell(t, nil)
 		first := w.submit(w.acme, &pb.JobSpec{
 			Operation: "first", Retention: durationpb.New(time.Minute),
 		})
@@ -165,7 +140,7 @@ func TestRetryKeepsOverlapPolicy(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				w := startCell(t, keepingConditions)
+				w := startCell(t, nil)
 				spec := cronSpec("* * * * *", c.overlap)
 				for _, key := range []string{"a", "b", "c", "d"}[:c.keys] {
 					spec.Job.ConcurrencyKeys = append(spec.Job.ConcurrencyKeys,
@@ -201,7 +176,6 @@ func TestRetryWaitsForTheOldHandler(t *testing.T) {
 	for name, interfere := range map[string]func(w *testCell, old *pb.JobLease){
 		"nothing else":    func(*testCell, *pb.JobLease) {},
 		"a leader change": func(w *testCell, _ *pb.JobLease) { w.failover() },
-		// As the workers of 0.6.0 do.
 		"a poll that omits the lease": func(w *testCell, _ *pb.JobLease) {
 			w.lease(w.worker, &pb.LeaseRequest{
 				Session: "old", Operations: []string{"other"}, Slots: 2, Sequence: 2,
@@ -220,7 +194,7 @@ func TestRetryWaitsForTheOldHandler(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				w := startCell(t, keepingConditions)
+				w := startCell(t, nil)
 				keyed := func() *pb.JobSpec {
 					return &pb.JobSpec{
 						Operation: "op", ConcurrencyKeys: []*pb.ConcurrencyKey{{Key: "k", Max: 1}},
@@ -247,7 +221,7 @@ func TestRetryWaitsForTheOldHandler(t *testing.T) {
 
 func TestRetryWaitsForTheOldHandlerAfterAMigration(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := openPair(t, keepingConditions)
+		p := openPair(t, nil)
 		a, b := p.cells[0], p.cells[1]
 		id := a.submit(a.acme, &pb.JobSpec{
 			Operation: "op", Class: batch,
@@ -269,29 +243,27 @@ func TestRetryWaitsForTheOldHandlerAfterAMigration(t *testing.T) {
 }
 
 func TestRetryRejectsReportsOfEarlierAttempts(t *testing.T) {
-	for _, level := range []int{cell.Level3, cell.Level6} {
-		synctest.Test(t, func(t *testing.T) {
-			w := startCell(t, func(c *cellserver.Config) { c.Leader.Level = level })
-			id := w.submit(w.acme, &pb.JobSpec{Operation: "op"})
-			old := w.leaseOne(w.worker, "old", "op")
-			time.Sleep(time.Minute) // the lease expires
-			w.mustCancelJob(id)
-			w.mustRetryJob(&pb.RetryJobRequest{JobId: id})
-			late := failed(old, &pb.Failure{Fatal: true, Error: "late"})
-			resp := w.report(w.worker, &pb.ReportRequest{
-				Session: "old", Outcomes: []*pb.Outcome{late},
-			})
-			if got := resp.GetResults()[0].GetRejection().GetReason(); got != "LEASE_STALE" {
-				t.Errorf("level %d: the late report is answered with %q", level, got)
-			}
-			w.wantState(w.acme, id, engine.Ready)
+	synctest.Test(t, func(t *testing.T) {
+		w := startCell(t, nil)
+		id := w.submit(w.acme, &pb.JobSpec{Operation: "op"})
+		old := w.leaseOne(w.worker, "old", "op")
+		time.Sleep(time.Minute) // the lease expires
+		w.mustCancelJob(id)
+		w.mustRetryJob(&pb.RetryJobRequest{JobId: id})
+		late := failed(old, &pb.Failure{Fatal: true, Error: "late"})
+		resp := w.report(w.worker, &pb.ReportRequest{
+			Session: "old", Outcomes: []*pb.Outcome{late},
 		})
-	}
+		if got := resp.GetResults()[0].GetRejection().GetReason(); got != "LEASE_STALE" {
+			t.Errorf("the late report is answered with %q", got)
+		}
+		w.wantState(w.acme, id, engine.Ready)
+	})
 }
 
 func TestBulkRetryOverrides(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, keepingConditions)
+		w := startCell(t, nil)
 		id := w.submit(w.acme, &pb.JobSpec{
 			Operation: "op", DeadlineAfter: durationpb.New(time.Second),
 		})

@@ -8,19 +8,10 @@ import (
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/cell/cellserver"
 	"github.com/fairlead/fairlead/cell/engine"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/jobtable"
 )
-
-func atLevel(level int) func(*cellserver.Config) {
-	return func(c *cellserver.Config) {
-		scansTenants(c)
-		c.Leader.Level = level
-	}
-}
 
 // failWithTimeout returns a job of acme with a timeout of five minutes, whose attempt has failed.
 func (w *testCell) failWithTimeout() string {
@@ -80,7 +71,7 @@ func TestRetryReplacesTheTimeout(t *testing.T) {
 	for name, retry := range timeoutRetries() {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				w := startCell(t, atLevel(cell.Level15))
+				w := startCell(t, nil)
 				id := w.failWithTimeout()
 				other := w.submit(w.acme, &pb.JobSpec{
 					Operation: "op", ExecutionTimeout: durationpb.New(5 * time.Minute),
@@ -109,7 +100,7 @@ func TestRetryReplacesTheTimeout(t *testing.T) {
 
 func TestRetryTimeoutSurvivesAMigration(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := openPair(t, func(c *cellserver.Config) { c.Leader.Level = cell.Level15 })
+		p := openPair(t, nil)
 		a, b := p.cells[0], p.cells[1]
 		id := a.failWithTimeout()
 		a.mustRetryJob(&pb.RetryJobRequest{JobId: id, ExecutionTimeout: durationpb.New(30 * time.Minute)})
@@ -131,14 +122,12 @@ func TestRetryRejectsATimeoutThatItCannotSet(t *testing.T) {
 			}
 
 			synctest.Test(t, func(t *testing.T) {
-				w := startCell(t, atLevel(cell.Level14))
+				w := startCell(t, nil)
 				id := w.failWithTimeout()
 				for _, d := range []time.Duration{-time.Second, 0, time.Second - 1, 24*time.Hour + 1} {
 					wantRejection(t, d.String(), retry(w, id, durationpb.New(d)),
 						connect.CodeInvalidArgument, "BAD_FIELD", field)
 				}
-				wantRejection(t, "level 14", retry(w, id, durationpb.New(time.Hour)),
-					connect.CodeFailedPrecondition, "FEATURE_LEVEL", "")
 
 				time.Sleep(time.Minute)
 				w.wantState(w.acme, id, engine.Failed)

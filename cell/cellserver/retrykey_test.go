@@ -8,23 +8,20 @@ import (
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/e2e/testenv"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
 )
 
 // An idempotency key that was generated for retries outlives its job by minutes, and a user's key
-// by a day. Both last a day while the log must stay readable by the first release.
+// by a day.
 func TestRetryKeyWindow(t *testing.T) {
 	for name, c := range map[string]struct {
-		level int
 		retry bool
 		holds time.Duration
 	}{
-		"own":            {cell.Level2, true, 3 * time.Minute},
-		"a user's":       {cell.Level2, false, 24 * time.Hour},
-		"own at level 1": {cell.Level1, true, 24 * time.Hour},
+		"own":      {true, 3 * time.Minute},
+		"a user's": {false, 24 * time.Hour},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if c.holds > time.Hour && !testenv.Full() {
@@ -32,7 +29,6 @@ func TestRetryKeyWindow(t *testing.T) {
 			}
 			synctest.Test(t, func(t *testing.T) {
 				w := startCell(t, nil)
-				w.RaiseLevel(c.level)
 				spec := &fairleadv1.JobSpec{Operation: "op", IdempotencyKey: "k", RetryKey: c.retry}
 				id := w.submit(w.acme, spec)
 				time.Sleep(c.holds + time.Hour) // the key is kept while the job is live
@@ -72,13 +68,9 @@ func TestRepeatedAfterItsDeadline(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Hour)
-		// Levels hash the body differently.
-		for level := cell.Level1; level <= cell.Level4; level++ {
-			w.RaiseLevel(level)
-			again, err := submit("op", "k")
-			if err != nil || !again.GetDuplicate() || again.GetJobId() != first.GetJobId() {
-				t.Errorf("repeated at level %d: %v, %v", level, again, err)
-			}
+		again, err := submit("op", "k")
+		if err != nil || !again.GetDuplicate() || again.GetJobId() != first.GetJobId() {
+			t.Errorf("repeated: %v, %v", again, err)
 		}
 		if _, err := submit("other", "k"); connect.CodeOf(err) != connect.CodeAlreadyExists {
 			t.Errorf("another job under the key: %v", err)

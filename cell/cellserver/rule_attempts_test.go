@@ -10,15 +10,11 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/cell/cellserver"
 	"github.com/fairlead/fairlead/cell/engine"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // The tests in this file check what a job carries from one attempt to the next.
-
-func withCarryover(c *cellserver.Config) { c.Leader.Level = cell.Level8 }
 
 func (w *testCell) submitWithAttempts(attempts int32) string {
 	return w.submit(w.acme, &pb.JobSpec{
@@ -109,7 +105,7 @@ func TestCheckpointsClearALimitedNumberOfFailures(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				w := startCell(t, withCarryover)
+				w := startCell(t, nil)
 				id := w.submitWithAttempts(c.attempts)
 				if got := w.runDrafts(id, c.runs+10, c.end); got != c.runs {
 					t.Fatalf("the job ran %d times, want %d", got, c.runs)
@@ -122,7 +118,7 @@ func TestCheckpointsClearALimitedNumberOfFailures(t *testing.T) {
 
 func TestOutcomeSaysFailedOnlyAtTheEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, withCarryover)
+		w := startCell(t, nil)
 		w.runDrafts(w.submitWithAttempts(3), 9, func(w *testCell, l *pb.JobLease) {
 			req := &pb.ReportRequest{Session: "s", Outcomes: []*pb.Outcome{failed(l, &pb.Failure{})}}
 			for range 2 { // the first response may be lost
@@ -138,7 +134,7 @@ func TestOutcomeSaysFailedOnlyAtTheEnd(t *testing.T) {
 func TestCarryoverSurvivesAMigrationAndARestore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const class = pb.Class_CLASS_BATCH
-		p := openPair(t, withCarryover)
+		p := openPair(t, nil)
 		id := p.owner(class).submitWithAttempts(3)
 		p.owner(class).runDrafts(id, 5, failWithProgress(func(int32) float64 { return 0.6 }))
 
@@ -157,7 +153,7 @@ func TestCarryoverSurvivesAMigrationAndARestore(t *testing.T) {
 
 func TestRetriedJobClearsFailuresAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, withCarryover)
+		w := startCell(t, nil)
 		id := w.submitWithAttempts(3)
 		w.runDrafts(id, 20, endInError)
 		if _, err := w.Jobs().RetryJob(w.acme, &pb.RetryJobRequest{JobId: id}); err != nil {
@@ -183,7 +179,7 @@ func TestWaitingJobKeepsItsProgress(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				w := startCell(t, withCarryover)
+				w := startCell(t, nil)
 				id := w.submitWithAttempts(5)
 				check := func(when string, want *pb.Progress) {
 					w.checkInvariants()
@@ -205,22 +201,6 @@ func TestWaitingJobKeepsItsProgress(t *testing.T) {
 	}
 }
 
-func TestNothingIsCarriedOverBelowLevel8(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, atLevel7)
-		id := w.submitWithAttempts(3)
-		if got := w.runDrafts(id, 20, failWithProgress(func(int32) float64 { return 0.6 })); got != 20 {
-			t.Errorf("the job ran %d times, want 20", got)
-		}
-		if got := w.job(w.acme, id).GetProgress(); got != nil {
-			t.Errorf("the stored progress is %v, want none", got)
-		}
-		if w.leaseNow(id).GetAcceptsProgress() {
-			t.Error("the lease asks for fields that an older gateway rejects")
-		}
-	})
-}
-
 // longestBackoff fails a job's attempts after new checkpoints, and returns the longest retry delay.
 func (w *testCell) longestBackoff(
 	id string, failure *pb.Failure, stepped bool,
@@ -237,7 +217,7 @@ func (w *testCell) longestBackoff(
 func TestBackoffGrowsUnlessTheJobAdvances(t *testing.T) {
 	for _, stepped := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
-			w := startCell(t, withCarryover)
+			w := startCell(t, nil)
 			longest := w.longestBackoff(w.submitWithAttempts(25), &pb.Failure{}, stepped)
 			if grew := longest > time.Second; grew == stepped {
 				t.Errorf("the backoff reached %v: got growth %t, want %t", longest, grew, !stepped)
@@ -248,7 +228,7 @@ func TestBackoffGrowsUnlessTheJobAdvances(t *testing.T) {
 
 func TestOtherTenantsRejectionsDoNotSlowAnImport(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, withCarryover)
+		w := startCell(t, nil)
 		for range 5 {
 			w.submit(w.globex, &pb.JobSpec{Operation: "op"})
 			l := w.leaseOne(w.worker, "s", "op")

@@ -9,7 +9,6 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/cellserver"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/e2e/testenv"
@@ -33,8 +32,6 @@ func eachSeed(t *testing.T, seeds uint64) iter.Seq[*rand.Rand] {
 }
 
 func oneOf[T any](r *rand.Rand, values ...T) T { return values[r.IntN(len(values))] }
-
-func atLevel7(c *cellserver.Config) { c.Leader.Level = cell.Level7 }
 
 // poll returns the jobs of the operation "op" that can start now.
 func (w *testCell) poll(session string) []*pb.JobLease {
@@ -84,7 +81,6 @@ func TestRuleBulkCancelStartsNoJob(t *testing.T) {
 	for r := range eachSeed(t, 96) {
 		synctest.Test(t, func(t *testing.T) {
 			w := startCell(t, func(c *cellserver.Config) {
-				atLevel7(c)
 				c.Bulk.Rate = oneOf[int64](r, 100, 300, 1000)
 			})
 			how := oneOf(r, "stored", "stored", "batch", "paged")
@@ -122,7 +118,7 @@ func TestRuleBulkCancelStartsNoJob(t *testing.T) {
 
 func TestRuleBulkCancelStartsNoFollowUpOfLateChildren(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, atLevel7)
+		w := startCell(t, nil)
 		w.createBatch(&pb.CreateBatchRequest{BatchId: "b"})
 		w.submit(w.acme, &pb.JobSpec{Operation: "parent", BatchId: "b"})
 		w.closeBatch(&pb.CloseBatchRequest{BatchId: "b", OnFailure: &pb.JobSpec{Operation: "op"}})
@@ -141,7 +137,6 @@ func TestRuleBulkCancelKeepsWebhooksUnlessNamed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, func(c *cellserver.Config) {
 			newFakeReceivers(t).configure(c)
-			atLevel7(c)
 		})
 		w.submit(w.acme, &pb.JobSpec{Operation: "op", Callback: callbackTo("down")})
 		w.runOne("op", true)
@@ -159,7 +154,7 @@ func TestRuleBulkCancelKeepsWebhooksUnlessNamed(t *testing.T) {
 func TestRuleOnlyTheLatestVersionStarts(t *testing.T) {
 	for r := range eachSeed(t, 160) {
 		synctest.Test(t, func(t *testing.T) {
-			p := openPair(t, atLevel7)
+			p := openPair(t, nil)
 			w := p.owner(interactive)
 			job := &pb.JobSpec{Operation: "op", UniqueKey: "doc", UniquePolicy: replace}
 			versions := []string{w.submit(w.acme, job)}
@@ -210,7 +205,7 @@ func TestRuleOnlyTheLatestVersionStarts(t *testing.T) {
 func TestRuleDefaultDelayMaxCutsOnlyBursts(t *testing.T) {
 	for r := range eachSeed(t, 160) {
 		synctest.Test(t, func(t *testing.T) {
-			w := startCell(t, atLevel7)
+			w := startCell(t, nil)
 			var last, burst, due time.Time
 			for range 25 {
 				now := time.Now()
@@ -244,7 +239,7 @@ func TestRuleSequenceWaitsForATimedOutHandler(t *testing.T) {
 	const waitMax = 5 * time.Minute
 	for r := range eachSeed(t, 128) {
 		synctest.Test(t, func(t *testing.T) {
-			p, migrates := openPair(t, atLevel7), r.IntN(2) == 0
+			p, migrates := openPair(t, nil), r.IntN(2) == 0
 			w := p.owner(interactive)
 			w.submit(w.acme, &pb.JobSpec{
 				Operation: "op", Sequence: "x", ExecutionTimeout: durationpb.New(time.Second),

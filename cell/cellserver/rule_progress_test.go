@@ -23,7 +23,6 @@ func openWithWallClock(t *testing.T) (_ *testCell, offset *atomic.Int64) {
 	t.Helper()
 	offset = &atomic.Int64{}
 	return startCell(t, func(c *cellserver.Config) {
-		atLevel7(c)
 		c.Wall = func() time.Time { return time.Now().Add(time.Duration(offset.Load())) }
 	}), offset
 }
@@ -43,7 +42,6 @@ func TestRuleOnlyFailuresWithoutProgressAddUp(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			ring := ringOf(t, 1)
 			w := startCell(t, func(c *cellserver.Config) {
-				atLevel7(c)
 				c.MasterKeys = ring
 			})
 			if r.IntN(2) == 0 {
@@ -58,6 +56,12 @@ func TestRuleOnlyFailuresWithoutProgressAddUp(t *testing.T) {
 				if advances {
 					cursor++
 					failures = 0
+
+					// Without rising progress, checkpoints clear only a few failures.
+					w.report(w.worker, &pb.ReportRequest{Session: "s", Extensions: []*pb.Extension{{
+						JobId: l.GetJobId(), Token: l.GetToken(),
+						Progress: &pb.Progress{Fraction: float64(cursor) / 1000},
+					}}})
 				}
 				// Not progress, since every attempt stores it.
 				w.checkpoint(l, jsonState("starting"))
@@ -120,7 +124,7 @@ func TestRuleLeasesIgnoreTheWallClock(t *testing.T) {
 func TestRuleHistoryKeepsFailuresFirst(t *testing.T) {
 	for r := range eachSeed(t, 64) {
 		synctest.Test(t, func(t *testing.T) {
-			w := startCell(t, atLevel7)
+			w := startCell(t, nil)
 			id := w.submit(w.acme, &pb.JobSpec{Operation: "op"})
 			var logs []string
 			for n := range 40 {

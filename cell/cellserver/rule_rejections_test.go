@@ -9,7 +9,6 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/cellserver"
 	"github.com/fairlead/fairlead/cell/engine"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -18,8 +17,6 @@ import (
 
 // The tests in this file check that a job which advances between rejections finishes, and that
 // rejections without an advance are reported.
-
-func atLevel9(c *cellserver.Config) { c.Leader.Level = cell.Level9 }
 
 func rejected(l *pb.JobLease) *pb.Outcome {
 	return failed(l, &pb.Failure{Error: "429", RetryAfter: durationpb.New(time.Second)})
@@ -57,18 +54,16 @@ func TestImportFinishesAlthoughEveryRunIsRejected(t *testing.T) {
 
 	for name, c := range map[string]struct {
 		attempts int32
-		level    func(*cellserver.Config)
 		page     func(w *testCell, id string, page int) time.Duration
 	}{
-		"steps":           {2, atLevel9, oneStep},
-		"one attempt":     {1, atLevel9, oneStep},
-		"below level 9":   {2, withCarryover, oneStep},
-		"rising progress": {2, atLevel9, risingProgress},
-		"rejected twice":  {2, atLevel9, rejectedTwice},
+		"steps":           {2, oneStep},
+		"one attempt":     {1, oneStep},
+		"rising progress": {2, risingProgress},
+		"rejected twice":  {2, rejectedTwice},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				w := startCell(t, c.level)
+				w := startCell(t, nil)
 				id := w.submitWithAttempts(c.attempts)
 				for page := 1; page < pages; page++ {
 					if got := c.page(w, id, page); got != time.Second {
@@ -87,7 +82,7 @@ func TestImportFinishesAlthoughEveryRunIsRejected(t *testing.T) {
 
 func TestStepWithoutANewCheckpointUsesAnAttempt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, atLevel9)
+		w := startCell(t, nil)
 		id := w.submitWithAttempts(2)
 		for range 2 {
 			outcome := rejected(w.leaseNow(id))
@@ -112,9 +107,7 @@ func (w *testCell) rejectOthers() {
 func TestAStepRestartsTheTimeInWhichRejectionsAreFree(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const throttleMax = time.Minute
-		w := startCell(t, func(c *cellserver.Config) {
-			c.Leader.Level, c.Leader.ThrottleMax = cell.Level9, throttleMax
-		})
+		w := startCell(t, func(c *cellserver.Config) { c.Leader.ThrottleMax = throttleMax })
 		id := w.submitWithAttempts(2)
 		w.rejectAfterStep(id)
 		<-time.After(2 * throttleMax)
@@ -130,7 +123,7 @@ func TestAStepRestartsTheTimeInWhichRejectionsAreFree(t *testing.T) {
 
 func TestExcusedRejectionsAreAProblem(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, atLevel9)
+		w := startCell(t, nil)
 		w.rejectOthers()
 		w.wantProblem(problem.Throttled, "op is throttled for")
 
@@ -148,7 +141,7 @@ func TestExcusedRejectionsAreAProblem(t *testing.T) {
 
 func TestRejectionsBetweenStepsAreNoProblem(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, atLevel9)
+		w := startCell(t, nil)
 		id := w.submitWithAttempts(2)
 		for range 10 {
 			w.rejectAfterStep(id)
@@ -159,7 +152,7 @@ func TestRejectionsBetweenStepsAreNoProblem(t *testing.T) {
 
 func TestImportsThatAdvanceAreNotPaused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, atLevel9)
+		w := startCell(t, nil)
 		for range 8 {
 			w.rejectAfterStep(w.submitWithAttempts(2))
 		}

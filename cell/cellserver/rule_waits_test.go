@@ -1,7 +1,6 @@
 package cellserver_test
 
 import (
-	"log/slog"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -10,7 +9,6 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/cell/cellserver"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/tenancy"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -128,7 +126,7 @@ func TestRuleQuotaRenewsAfterAWrongClock(t *testing.T) {
 func TestRuleEditedScheduleReplacesARetryingRun(t *testing.T) {
 	for r := range eachSeed(t, 128) {
 		synctest.Test(t, func(t *testing.T) {
-			w := startCell(t, atLevel7)
+			w := startCell(t, nil)
 			spec := cronSpec("@every 10s",
 				oneOf(r, pb.Overlap_OVERLAP_SKIP, pb.Overlap_OVERLAP_QUEUE))
 			backoff := durationpb.New(24 * time.Hour)
@@ -198,24 +196,5 @@ func TestRuleStalledSequenceIsAProblem(t *testing.T) {
 		want("while the head tries again", true)
 		w.finish("s", succeeded(l, "1"))
 		want("after the head has finished", false)
-	})
-}
-
-func TestLeaderLogsSchedulesWhoseDaysChanged(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var log strings.Builder
-		w := startCell(t, func(c *cellserver.Config) {
-			atLevel7(c)
-			c.Logger = slog.New(slog.NewTextHandler(&log, nil))
-		})
-		synctest.Wait()
-		w.newSchedule(w.acme, "changed", cronSpec("0 0 */2 * mon", 0))
-		w.newSchedule(w.acme, "same", cronSpec("0 0 1-31/2 * mon", 0))
-		w.failover()
-		synctest.Wait()
-		got := log.String()
-		if strings.Count(got, "schedule=changed") != 1 || strings.Contains(got, "schedule=same") {
-			t.Errorf("the log is %s", got)
-		}
 	})
 }

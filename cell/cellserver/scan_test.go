@@ -26,8 +26,6 @@ import (
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
-func scansTenants(c *cellserver.Config) { c.Leader.Level = cell.Level6 }
-
 func (w *testCell) onCall() context.Context {
 	return as(w.t.Context(), cell.Caller{
 		Key: "key_ops", Permissions: []cell.Permission{cell.PermissionOperate},
@@ -60,7 +58,7 @@ func (w *testCell) searchPages(f *pb.JobFilter, size int32) (ids []string) {
 // The jobs share creation times, and are partly in slabs with holes and partly in the list.
 func TestSearchAgreesWithReadingEveryJob(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w, random := startCell(t, scansTenants), rand.New(rand.NewPCG(1, 2))
+		w, random := startCell(t, nil), rand.New(rand.NewPCG(1, 2))
 		var all []*pb.Job
 		for round := range 12 {
 			ctx := []context.Context{w.acme, w.globex}[random.IntN(2)]
@@ -126,7 +124,7 @@ func TestSearchAgreesWithReadingEveryJob(t *testing.T) {
 
 func TestFailureScanContinuesAfterAFullPiece(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, scansTenants)
+		w := startCell(t, nil)
 		const kinds = 510
 		for i := range kinds {
 			w.failWith("op", "Öl "+strings.Repeat("x", 1+i%30)+" "+strings.Repeat("Y", 1+i/30))
@@ -146,7 +144,7 @@ func TestFailureScanContinuesAfterAFullPiece(t *testing.T) {
 				groups[g.GetGroup().GetId()] += g.GetGroup().GetJobs()
 			}
 			if pieces == 1 {
-				_, err = startCell(t, scansTenants).Scans().ScanCell(w.onCall(), req)
+				_, err = startCell(t, nil).Scans().ScanCell(w.onCall(), req)
 				wantRejection(t, "another replica's position", err, connect.CodeAborted,
 					cellserver.ReasonChanged, "")
 			}
@@ -173,7 +171,7 @@ func (w *testCell) changeAll(req *pb.ChangeCellBulkRequest) *pb.ClusterBulk {
 
 func TestCrossTenantBulkTakesTurnsAndStops(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, func(c *cellserver.Config) { scansTenants(c); c.Bulk.Rate = 1000 })
+		w := startCell(t, func(c *cellserver.Config) { c.Bulk.Rate = 1000 })
 		const small = 300 // more than a piece
 		w.fillBoth(1000)
 		var last context.Context
@@ -219,7 +217,7 @@ func TestCrossTenantBulkTakesTurnsAndStops(t *testing.T) {
 
 func TestSelectionChangesOnlyItsJobs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, scansTenants)
+		w := startCell(t, nil)
 		job := &pb.JobSpec{Operation: "op"}
 		a, b, kept := w.submit(w.acme, job), w.submit(w.globex, job), w.submit(w.acme, job)
 		w.changeAll(&pb.ChangeCellBulkRequest{
@@ -236,7 +234,7 @@ func TestSelectionChangesOnlyItsJobs(t *testing.T) {
 
 func TestRunNow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, scansTenants)
+		w := startCell(t, nil)
 		run := func(id string, changed bool, want engine.JobState) {
 			t.Helper()
 			resp, err := w.Jobs().RunJobNow(w.acme, &pb.RunJobNowRequest{JobId: id})
@@ -282,26 +280,10 @@ func TestRunNow(t *testing.T) {
 	})
 }
 
-func TestChangesOfThisReleaseNeedLevel6(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, func(c *cellserver.Config) { c.Leader.Level = cell.Level5 })
-		id := w.submit(w.acme, &pb.JobSpec{Operation: "op", Delay: durationpb.New(time.Hour)})
-		_, one := w.Jobs().RunJobNow(w.acme, &pb.RunJobNowRequest{JobId: id})
-		_, selected := w.Bulks().StartBulk(w.acme, &pb.StartBulkRequest{
-			Spec: &pb.BulkSpec{Action: bulkCancel, Filter: &pb.JobFilter{JobIds: []string{id}}},
-		})
-		_, all := w.Scans().ChangeCellBulk(w.onCall(),
-			&pb.ChangeCellBulkRequest{Id: "all", Spec: &pb.BulkSpec{Action: bulkCancel}})
-		for _, err := range []error{one, selected, all} {
-			wantRejection(t, "at level 5", err, connect.CodeFailedPrecondition, "FEATURE_LEVEL", "")
-		}
-	})
-}
-
 // A job that replaces another has that job's creation time, but is the lane's newest.
 func TestSearchPagesPastReplacingJobs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, scansTenants)
+		w := startCell(t, nil)
 		debounced := &pb.JobSpec{
 			Operation: "op", Delay: durationpb.New(24 * time.Hour), UniqueKey: "u",
 			UniquePolicy: pb.UniquePolicy_UNIQUE_POLICY_REPLACE,
@@ -324,7 +306,7 @@ func TestSearchPagesPastReplacingJobs(t *testing.T) {
 
 func TestRunNowKeepsTheOrderOfASequence(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, scansTenants)
+		w := startCell(t, nil)
 		job := &pb.JobSpec{Operation: "op", Sequence: "s", Delay: durationpb.New(time.Hour)}
 		head, next := w.submit(w.acme, job), w.submit(w.acme, job)
 		w.wantBulkDone(w.beginBulk(&pb.BulkSpec{Action: pb.BulkAction_BULK_ACTION_RUN_NOW}), 2)

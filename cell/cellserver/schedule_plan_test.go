@@ -28,8 +28,6 @@ import (
 
 // The clock of a synctest bubble starts at midnight UTC on 1 January 2000.
 
-func withLevel6(c *cellserver.Config) { c.Leader.Level = cell.Level6 }
-
 func nowNanos() int64 { return time.Now().UnixNano() }
 
 // openLeaping opens a cell whose clock can leap, because idling through days is slow.
@@ -37,7 +35,7 @@ func openLeaping(t *testing.T) (w *testCell, leapTo func(day, hour int)) {
 	t.Helper()
 	var skew atomic.Int64
 	now := func() time.Time { return time.Now().Add(time.Duration(skew.Load())) }
-	w = startCell(t, func(c *cellserver.Config) { c.Leader.Level, c.Wall = cell.Level6, now })
+	w = startCell(t, func(c *cellserver.Config) { c.Wall = now })
 	return w, func(day, hour int) {
 		for end := time.Date(2000, 1, day, hour, 0, 0, 0, time.UTC); now().Before(end); {
 			skew.Add(int64(min(time.Hour, end.Sub(now()))))
@@ -162,7 +160,7 @@ func TestPlanScheduleUsesTheTenantsZone(t *testing.T) {
 
 func TestTenantCannotEditPlanSchedule(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, withLevel6)
+		w := startCell(t, nil)
 		p := onPlan(t, "acme", definition("@hourly"))
 		p.Terms.Set(tenancy.TermSchedulesMax, 1)
 		w.storePolicy(p)
@@ -213,7 +211,7 @@ func TestPlanScheduleWaitsForAPausedOrFullTenant(t *testing.T) {
 
 func TestPlanScheduleIsNotDueWhileItsOperationIsPaused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, withLevel6)
+		w := startCell(t, nil)
 		p := onPlan(t, "acme", definition("*/2 * * * *"))
 		p.Pauses, _ = tenancy.NewPauses("",
 			[]tenancy.Pause{{Operation: "op", Since: cell.Instant(nowNanos())}})
@@ -232,7 +230,7 @@ func TestPlanScheduleIsNotDueWhileItsOperationIsPaused(t *testing.T) {
 // The target of this migration has a policy from before the schedule existed.
 func TestPlanScheduleSurvivesAStalePolicy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := openPair(t, withLevel6)
+		p := openPair(t, nil)
 		d := definition("*/10 * * * *")
 		d.Spec.CatchUp, d.Spec.Job.Class = pb.CatchUp_CATCH_UP_ALL, batch
 		policy := onPlan(t, "acme", d)
@@ -333,7 +331,7 @@ func TestPlanScheduleFiresOnceForEveryTenant(t *testing.T) {
 
 func TestDeclaredScheduleKeepsItsTimingAndPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, withLevel6)
+		w := startCell(t, nil)
 		declare := func(operation string) (created, updated int32) {
 			var calls sync.WaitGroup
 			for range 32 {
@@ -380,14 +378,4 @@ func TestDeclaredScheduleKeepsItsTimingAndPause(t *testing.T) {
 			t.Error("a declaration ended the pause")
 		}
 	})
-}
-
-func TestLocalIntervalNeedsLevel6(t *testing.T) {
-	w := startCell(t, func(c *cellserver.Config) { c.Leader.Level = cell.Level5 })
-	spec := cronSpec("@every 2d at 09:00", 0)
-	wantRejection(t, "at level 5", w.trySchedule(w.acme, "s", spec),
-		connect.CodeInvalidArgument, "BAD_FIELD",
-		"spec.cron")
-	w.RaiseLevel(cell.Level6)
-	w.newSchedule(w.acme, "s", spec)
 }

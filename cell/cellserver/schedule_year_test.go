@@ -223,7 +223,6 @@ func TestAYearOfSchedules(t *testing.T) {
 		}
 		y.skew.Store(int64(time.Until(begin)))
 		y.pair = openPair(t, func(c *cellserver.Config) {
-			withSchedules(c)
 			c.Wall, c.Schedules.SchedulesMax = y.now, int64(schedules)
 			c.Schedules.FireRate = int64(100 * schedules)
 		})

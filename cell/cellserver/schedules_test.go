@@ -15,7 +15,6 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/cellserver"
 	"github.com/fairlead/fairlead/cell/cellserver/internal/convert"
 	"github.com/fairlead/fairlead/cell/cellserver/scheduleservice"
@@ -27,8 +26,6 @@ import (
 
 // firingDelay is how long after its time a test expects a firing at the latest.
 const firingDelay = 20 * time.Millisecond
-
-func withSchedules(c *cellserver.Config) { c.Leader.Level = cell.Level4 }
 
 func cronSpec(cron string, overlap pb.Overlap) *pb.ScheduleSpec {
 	return &pb.ScheduleSpec{Cron: cron, Overlap: overlap, Job: &pb.JobSpec{Operation: "op"}}
@@ -76,7 +73,7 @@ func TestScheduleEnumsMatchTheAPI(t *testing.T) {
 
 func TestScheduleSubmitsItsJob(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, withSchedules)
+		w := startCell(t, nil)
 		spec := cronSpec("@every 10s", pb.Overlap_OVERLAP_CANCEL)
 		spec.Job.Payload, spec.Job.Retention = jsonPayload(`{"n":1}`), durationpb.New(2*time.Minute)
 		began := time.Now()
@@ -112,7 +109,7 @@ func TestScheduleSubmitsItsJob(t *testing.T) {
 
 func TestQueuedFireTimeFollowsItsJobAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, withSchedules)
+		w := startCell(t, nil)
 		w.newSchedule(w.acme, "s", cronSpec("@every 1m", pb.Overlap_OVERLAP_QUEUE))
 		time.Sleep(150 * time.Second)
 		before := w.scheduleStatus(w.acme, "s")
@@ -130,9 +127,7 @@ func TestQueuedFireTimeFollowsItsJobAtOnce(t *testing.T) {
 func TestSchedulePayloadIsEncrypted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ring := ringOf(t, 1)
-		w := startCell(t, func(c *cellserver.Config) {
-			c.MasterKeys, c.Leader.Level = ring, cell.Level4
-		})
+		w := startCell(t, func(c *cellserver.Config) { c.MasterKeys = ring })
 		w.mustGiveKey(ring, "")
 		spec := cronSpec("@every 1m", 0)
 		spec.Job.Payload = jsonPayload(`"` + secretText + `"`)
@@ -148,7 +143,7 @@ func TestSchedulePayloadIsEncrypted(t *testing.T) {
 }
 
 func TestScheduleRejections(t *testing.T) {
-	w := startCell(t, withSchedules)
+	w := startCell(t, nil)
 	for field, change := range map[string]func(*pb.ScheduleSpec){
 		"cron": func(s *pb.ScheduleSpec) { s.Cron = "0 0 30 2 *" },
 		"at": func(s *pb.ScheduleSpec) {
@@ -192,14 +187,10 @@ func TestScheduleRejections(t *testing.T) {
 	_, err = w.Schedules().UpdateSchedule(w.acme,
 		&pb.UpdateScheduleRequest{Id: "s", Spec: cronSpec("@daily", 0), Generation: 7})
 	wantRejection(t, "another generation", err, connect.CodeAborted, "CHANGED", "")
-
-	old := startCell(t, func(c *cellserver.Config) { c.Leader.Level = cell.Level3 })
-	wantRejection(t, "below the level", old.trySchedule(old.acme, "s", other),
-		connect.CodeFailedPrecondition, "FEATURE_LEVEL", "")
 }
 
 func TestSchedulesMaxHoldsUnderAFlood(t *testing.T) {
-	w := startCell(t, withSchedules)
+	w := startCell(t, nil)
 	w.storePolicy(policyWith("acme", map[tenancy.Term]int64{tenancy.TermSchedulesMax: 5}))
 	var calls sync.WaitGroup
 	for i := range 64 {
@@ -241,7 +232,7 @@ func TestSchedulesMaxHoldsUnderAFlood(t *testing.T) {
 
 func TestRunAndBackfillAreSafeToRepeat(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, withSchedules)
+		w := startCell(t, nil)
 		w.newSchedule(w.acme, "s", cronSpec("@daily", pb.Overlap_OVERLAP_ALLOW))
 		run := &pb.RunScheduleRequest{Id: "s", RequestId: "r"}
 		w.log.next(entryOutcome{dropped: true, err: errUnclear})
@@ -266,7 +257,7 @@ func TestRunAndBackfillAreSafeToRepeat(t *testing.T) {
 
 func TestRejectedSchedulesHoldUpNoOtherTenant(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, withSchedules)
+		w := startCell(t, nil)
 		w.storePolicy(tenancy.TenantPolicy{Tenant: "acme", Quotas: "jobs=1,per=month"})
 		w.submit(w.acme, &pb.JobSpec{Operation: "op"})
 		for i := range 2 * 4 * scheduleservice.FiringLanesMax {
@@ -295,7 +286,7 @@ func TestRejectedSchedulesHoldUpNoOtherTenant(t *testing.T) {
 
 func TestSpreadAvoidsExistingSchedules(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, withSchedules)
+		w := startCell(t, nil)
 		for i := range scheduleservice.LoadScanStep + 1 {
 			w.newSchedule(w.globex, fmt.Sprint("s", i), cronSpec("* * * * *", 0))
 		}
@@ -322,7 +313,6 @@ func TestSchedulesFollowAClockThatIsSetBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var skew atomic.Int64
 		w := startCell(t, func(c *cellserver.Config) {
-			withSchedules(c)
 			c.Wall = func() time.Time { return time.Now().Add(time.Duration(skew.Load())) }
 		})
 		w.newSchedule(w.acme, "s", cronSpec("@every 10s", pb.Overlap_OVERLAP_ALLOW))

@@ -23,7 +23,7 @@ type parentScene struct {
 
 func startParentScene(t *testing.T, runningMax int64) *parentScene {
 	t.Helper()
-	w := startEmptyCell(t, atLevel7)
+	w := startEmptyCell(t, nil)
 	err := w.Configure(t.Context(), nil, []tenancy.TenantPolicy{
 		{Tenant: "acme", Weight: cell.WeightDefault, Epoch: 1, RunningMax: runningMax},
 		{Tenant: "globex", Weight: cell.WeightDefault, Epoch: 1},

@@ -1,18 +1,13 @@
 package cellserver_test
 
 import (
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/cell/cellserver"
 	"github.com/fairlead/fairlead/cell/engine"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
-
-func retriesStranded(c *cellserver.Config) { c.Leader.Level = cell.Level8 }
 
 func strandedRetry() *pb.BulkSpec {
 	return &pb.BulkSpec{Action: pb.BulkAction_BULK_ACTION_RETRY, Filter: &pb.JobFilter{Stranded: true}}
@@ -44,7 +39,7 @@ func (w *testCell) wantStranded(want int64) {
 func TestALongStrandedChainIsRetriedAcrossAFailover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const length = 250
-		w := startCell(t, retriesStranded)
+		w := startCell(t, nil)
 		last := w.submit(w.acme, &pb.JobSpec{Operation: "first"})
 		for range length {
 			last = w.submitDependent("next", last)
@@ -73,7 +68,7 @@ func TestALongStrandedChainIsRetriedAcrossAFailover(t *testing.T) {
 
 func TestJobsThatShouldNotRunAreNotStranded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, retriesStranded)
+		w := startCell(t, nil)
 		fixed := w.submit(w.acme, &pb.JobSpec{Operation: "fixed"})
 		broken := w.submit(w.acme, &pb.JobSpec{Operation: "broken"})
 		wanted := w.submitDependent("wanted", fixed)
@@ -99,7 +94,7 @@ func TestJobsThatShouldNotRunAreNotStranded(t *testing.T) {
 // Children are newer than the batch's follow-up job, but must be retried before it.
 func TestASuccessJobIsRetriedAfterTheStrandedChildrenOfItsBatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, retriesStranded)
+		w := startCell(t, nil)
 		w.createBatch(&pb.CreateBatchRequest{BatchId: "import"})
 		w.submit(w.acme, &pb.JobSpec{Operation: "parent", BatchId: "import"})
 		report := w.closeBatch(&pb.CloseBatchRequest{
@@ -125,15 +120,5 @@ func TestASuccessJobIsRetriedAfterTheStrandedChildrenOfItsBatch(t *testing.T) {
 		w.wantState(w.acme, report, engine.Delayed)
 		w.runOne("store", true)
 		w.wantState(w.acme, report, engine.Ready)
-	})
-}
-
-func TestAStrandedRetryNeedsLevel8(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, atLevel7)
-		_, err := w.Bulks().StartBulk(w.acme, &pb.StartBulkRequest{Spec: strandedRetry()})
-		if err == nil || !strings.Contains(err.Error(), "level 8") {
-			t.Errorf("got %v, want an error that names level 8", err)
-		}
 	})
 }

@@ -12,7 +12,7 @@ import (
 func TestOthersSuccessesNeverTurnATenantsOwnSummaryGreen(t *testing.T) {
 	for jobs, want := range map[int]pb.Severity{6: problem.Warning, 12: problem.Critical} {
 		synctest.Test(t, func(t *testing.T) {
-			w := startCell(t, atLevel6)
+			w := startCell(t, nil)
 			w.finishJobs(w.acme, jobs, "wrong password")
 			w.finishJobs(w.globex, 60, "")
 			if p := w.wantProblem(problem.FailingJobs, "for acme"); !p.GetIsolated() {

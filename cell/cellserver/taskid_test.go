@@ -20,7 +20,7 @@ func ofTask(id string, states ...engine.JobState) *pb.JobFilter {
 // The index has only unfinished jobs, but a filter must still find the others.
 func TestTaskIsFoundInEveryState(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, scansTenants)
+		w := startCell(t, nil)
 		for i := range 600 {
 			job := &pb.JobSpec{
 				Operation: "op", Class: pb.Class(1 + i%2),

@@ -11,7 +11,7 @@ import (
 
 func TestTenantsAreListedWithTheirLoad(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, atLevel6)
+		w := startCell(t, nil)
 		last := w.smallTenants(150)[149] // beyond the first step of a scan
 		w.storePolicy(tenancy.TenantPolicy{
 			Tenant: "acme", Plan: "free", Quotas: "jobs=10,per=month",

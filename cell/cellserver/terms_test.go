@@ -37,8 +37,8 @@ func TestTermsReachTheState(t *testing.T) {
 		}
 		w.View(func(v replica.View) {
 			got := v.State.Tenant("acme").Policy.Terms
-			if got != want || v.Leader.Level() != cell.Level7 {
-				t.Errorf("the state has %v, want %v; the level is %d", got, want, v.Leader.Level())
+			if got != want {
+				t.Errorf("the state has %v, want %v", got, want)
 			}
 		})
 		promise.Epoch, promise.Terms["of_later"] = 3, 1

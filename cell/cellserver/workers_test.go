@@ -14,7 +14,6 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/cell/cellserver"
 	"github.com/fairlead/fairlead/cell/cellserver/internal/convert"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/replica"
@@ -553,6 +552,10 @@ func TestExtensionsAndExpiry(t *testing.T) {
 			j.GetFailedAttempts() != 0 {
 			t.Errorf("after its lease: %v", j)
 		}
+		b := w.leaseOne(w.worker, "b", "op")
+		if b.GetJobId() != kept || b.GetAttempt() != 2 {
+			t.Errorf("%v", b)
+		}
 		resp := w.report(w.worker, extension)
 		c := resp.GetCancels()
 		if len(c) != 1 || c[0].GetJobId() != kept || c[0].GetToken() != a.GetToken() {
@@ -563,10 +566,6 @@ func TestExtensionsAndExpiry(t *testing.T) {
 		})
 		if late.GetResults()[0].GetRejection().GetReason() != "LEASE_STALE" {
 			t.Errorf("a late outcome: %v", late)
-		}
-		b := w.leaseOne(w.worker, "b", "op")
-		if b.GetJobId() != kept || b.GetAttempt() != 2 {
-			t.Errorf("%v", b)
 		}
 		// The worker learns of a running job's cancellation from its next report.
 		_, err := w.Jobs().CancelJob(w.acme, &fairleadv1.CancelJobRequest{JobId: kept})
@@ -582,39 +581,37 @@ func TestExtensionsAndExpiry(t *testing.T) {
 
 // A late outcome counts, unless another worker has leased the job.
 func TestLateOutcomes(t *testing.T) {
-	for _, level := range []int{cell.Level2, cell.Level3} {
-		for _, taken := range []bool{false, true} {
-			synctest.Test(t, func(t *testing.T) {
-				w := startCell(t, func(cfg *cellserver.Config) { cfg.Leader.Level = level })
-				id := w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op"})
-				l := w.leaseOne(w.worker, "away", "op")
-				time.Sleep(time.Minute) // the worker keeps running without contacting the cell
-				w.wantState(w.acme, id, engine.Ready)
-				if taken {
-					w.leaseOne(w.worker, "another", "op")
-				}
-				counts := level >= cell.Level3 && !taken
-				held := []*fairleadv1.Extension{{JobId: l.GetJobId(), Token: l.GetToken()}}
-				resp := w.report(w.worker, &fairleadv1.ReportRequest{
-					Session: "away", Extensions: held,
-				})
-				if (len(resp.GetCancels()) == 0) != counts {
-					t.Errorf("level %d, taken %v: %v", level, taken, resp)
-				}
-				resp = w.report(w.worker, &fairleadv1.ReportRequest{
-					Session: "away", Outcomes: []*fairleadv1.Outcome{success(l)},
-				})
-				if (resp.GetResults()[0].GetRejection() == nil) != counts {
-					t.Errorf("level %d, taken %v: %v", level, taken, resp)
-				}
-				j := w.job(w.acme, id)
-				if counts &&
-					(j.GetState() != convert.StateTo(engine.Succeeded) ||
-						j.GetLostAttempts() != 0) {
-					t.Errorf("%v", j)
-				}
+	for _, taken := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			w := startCell(t, nil)
+			id := w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op"})
+			l := w.leaseOne(w.worker, "away", "op")
+			time.Sleep(time.Minute) // the worker keeps running without contacting the cell
+			w.wantState(w.acme, id, engine.Ready)
+			if taken {
+				w.leaseOne(w.worker, "another", "op")
+			}
+			counts := !taken
+			held := []*fairleadv1.Extension{{JobId: l.GetJobId(), Token: l.GetToken()}}
+			resp := w.report(w.worker, &fairleadv1.ReportRequest{
+				Session: "away", Extensions: held,
 			})
-		}
+			if (len(resp.GetCancels()) == 0) != counts {
+				t.Errorf("taken %v: %v", taken, resp)
+			}
+			resp = w.report(w.worker, &fairleadv1.ReportRequest{
+				Session: "away", Outcomes: []*fairleadv1.Outcome{success(l)},
+			})
+			if (resp.GetResults()[0].GetRejection() == nil) != counts {
+				t.Errorf("taken %v: %v", taken, resp)
+			}
+			j := w.job(w.acme, id)
+			if counts &&
+				(j.GetState() != convert.StateTo(engine.Succeeded) ||
+					j.GetLostAttempts() != 0) {
+				t.Errorf("%v", j)
+			}
+		})
 	}
 }
 

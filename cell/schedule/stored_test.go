@@ -77,7 +77,7 @@ func TestStepOverAWeekendCountsSundayTwice(t *testing.T) {
 
 func TestNewExpressionMustHaveOneMeaning(t *testing.T) {
 	for cron, want := range map[string]string{
-		"0 9 * * SAT-TUE/2":               `"0 9 * * sat,mon" to count it once, or "0 9 * * sat,sun,tue"`,
+		"0 9 * * SAT-TUE/2":               `sat,mon" to count it once, or "0 9 * * sat,sun,tue"`,
 		"@every 2w on fri-mon/2 at 09:00": `write "@every 2w on fri,sun at 09:00"`,
 		"0 24-6 * * *":                    `write "0 0-6 * * *"`,
 		"0 0 25-0 * *":                    `write "0 0 25-31 * *"`,

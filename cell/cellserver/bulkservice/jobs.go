@@ -74,7 +74,7 @@ func (h Jobs) RetryJobs(
 	ctx context.Context, req *pb.RetryJobsRequest,
 ) (*pb.RetryJobsResponse, error) {
 	s := h.service
-	err := cmp.Or(s.server.CheckOverrides(req), s.replica.CheckCapacity())
+	err := cmp.Or(cellserver.CheckOverrides(req), s.replica.CheckCapacity())
 	var b *bulk
 	if err == nil {
 		b, err = h.bulk(ctx, req.GetFilter(), req.GetPageToken(), leader.ActionRetry, cellserver.OverridesOf(req))

@@ -141,7 +141,7 @@ func (c *bulkChange) start(ctx context.Context) error {
 	var tenants []cell.TenantID
 	var f filter
 	err := c.service.replica.Read(ctx, func() (err error) {
-		if f, err = c.service.checkStart(&pb.Bulk{Id: c.id, Spec: c.spec, AllTenants: true}); err != nil {
+		if f, err = checkStart(&pb.Bulk{Id: c.id, Spec: c.spec, AllTenants: true}); err != nil {
 			return err
 		}
 		f.at = c.service.replica.Now()

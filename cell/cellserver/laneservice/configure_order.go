@@ -25,14 +25,10 @@ type configureOrder struct {
 	at             time.Time
 }
 
-// enter admits a call, which must call leave when it is done. A call without a sequence number
-// comes from an earlier release and is always admitted.
+// enter admits a call, which must call leave when it is done.
 func (o *configureOrder) enter(ctx context.Context, req *pb.ConfigureRequest) error {
 	if err := o.lock.Acquire(ctx, 1); err != nil {
 		return err
-	}
-	if req.GetSequence() == 0 {
-		return nil
 	}
 
 	order := cmp.Or(cmp.Compare(req.GetTerm(), o.term), cmp.Compare(req.GetSequence(), o.sequence))

@@ -187,9 +187,7 @@ func (s *Service) runTime(j *engine.Job) time.Duration {
 		return 0
 	case j.LastOutcome == engine.OutcomeNone: // cancelled while it ran
 		return j.Finished.Sub(j.LeasedAt)
-	case j.Ran == 0 && !s.cfg.Leader.Costing.ByUnit: // the log predates recorded run times
-		return time.Duration(j.Lease.Charged) * time.Microsecond
 	default:
-		return j.Ran
+		return s.storedRunTime(j)
 	}
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/fairlead/fairlead/cell/measure"
 )
 
-func TestDivisionsAreLoggedFromLevel15(t *testing.T) {
+func TestDivisionsAreLogged(t *testing.T) {
 	parts := cause.Parts{{Cause: cause.Failover, Seconds: 7}}
 	late := measure.Late{
 		Lane: cell.Lane{Tenant: "acme"}, Cause: cause.Failover, Jobs: 1,
@@ -21,18 +21,15 @@ func TestDivisionsAreLoggedFromLevel15(t *testing.T) {
 	early := late
 	early.Lane.Tenant, early.Jobs = "globex", 0
 
-	for level, lanes := range map[int]int{cell.Level14: 1, cell.Level15: 2} {
-		ll := lateLanes{lanes: map[cell.Lane]*lateLane{}}
-		report := ll.add(time.Now(), slices.Values([]measure.Late{late, early}), level)
-		if len(report) != lanes {
-			t.Fatalf("level %d logs %+v", level, report)
-		}
+	ll := lateLanes{lanes: map[cell.Lane]*lateLane{}}
+	report := ll.add(time.Now(), slices.Values([]measure.Late{late, early}))
+	if len(report) != 2 {
+		t.Fatalf("got %+v, want both lanes", report)
+	}
 
-		for _, r := range report {
-			divided := len(r.Wait)+len(r.EndedParts)+len(r.OverdueParts) > 0
-			if want := level == cell.Level15; divided != want || (r.Cause != 0) != want {
-				t.Errorf("level %d logs %+v", level, r)
-			}
+	for _, r := range report {
+		if len(r.Wait) != 1 || len(r.EndedParts) != 1 || len(r.OverdueParts) != 1 || r.Cause == 0 {
+			t.Errorf("got %+v, want a cause and its parts", r)
 		}
 	}
 }
@@ -44,7 +41,7 @@ func TestTheWaitOnADeadWorkerIsReportedWithoutLateJobs(t *testing.T) {
 	}
 
 	ll := lateLanes{lanes: map[cell.Lane]*lateLane{}}
-	report := ll.add(time.Now(), slices.Values([]measure.Late{stranded}), cell.Level15)
+	report := ll.add(time.Now(), slices.Values([]measure.Late{stranded}))
 	if len(report) != 1 || len(report[0].EndedParts) != 1 || report[0].Weight != 0 {
 		t.Errorf("got %+v", report)
 	}
@@ -60,7 +57,7 @@ func TestBacklogsThatAreNotLateDoNotDelayTheReports(t *testing.T) {
 	late.Jobs = 1
 
 	ll, now := lateLanes{lanes: map[cell.Lane]*lateLane{}}, time.Now()
-	report := ll.add(now, slices.Values(round), cell.Level15)
+	report := ll.add(now, slices.Values(round))
 	if pause := ll.due.Sub(now); pause > latenessPause+latenessPausePerLane {
 		t.Errorf("after a report of %d lanes, the next is due in %v", len(report), pause)
 	}

@@ -16,6 +16,9 @@ const (
 	secondMoverTenant
 )
 
+// crowded is nearly as far as one backlog can fill a cell in which failed jobs take 30%.
+const crowded = 0.78
+
 var arrivalMove = cell.Move{Migration: "m", Attempt: 1}
 
 // scarcity is a cell in which one resource runs out first.
@@ -42,13 +45,7 @@ func eachScarcity(t *testing.T, test func(*testing.T, scarcity)) {
 // cells returns a source and a target of equal size.
 func (s scarcity) cells(t *testing.T) (source, target *sizedCell) {
 	t.Helper()
-	return s.cellsAt(t, cell.Level8)
-}
-
-func (s scarcity) cellsAt(t *testing.T, featureLevel int) (source, target *sizedCell) {
-	t.Helper()
-	level := atFeatureLevel(featureLevel)
-	source, target = newSizedCell(t, 16<<20, s.disk, level), newSizedCell(t, 16<<20, s.disk, level)
+	source, target = newSizedCell(t, 16<<20, s.disk), newSizedCell(t, 16<<20, s.disk)
 	target.jobs = 1 << 32 // so that job ids differ
 	return source, target
 }
@@ -132,7 +129,7 @@ func TestCopyStopsAtTheTenantsShare(t *testing.T) {
 		s.fill(source, moverTenant, 0.55)
 		for _, c := range []*sizedCell{target, twin} {
 			s.fail(c, smallTenant, 0.3)
-			s.fill(c, residentTenant, 0.85)
+			s.fill(c, residentTenant, crowded)
 		}
 
 		source.stageIn(target, moverTenant)
@@ -208,7 +205,7 @@ func TestStandbyCopyStopsAtTheTenantsShare(t *testing.T) {
 	eachScarcity(t, func(t *testing.T, s scarcity) {
 		source, target := s.cells(t)
 		s.fail(source, smallTenant, 0.3)
-		s.fill(source, residentTenant, 0.85)
+		s.fill(source, residentTenant, crowded)
 		setMode := func(c *sizedCell, mode cell.Mode) {
 			id := c.lane(moverTenant).ID
 			c.must(c.move(&engine.ModeFact{Lane: id, Mode: mode, Epoch: 3, Move: arrivalMove}))

@@ -295,7 +295,6 @@ func TestKeysOfASteadyTenant(t *testing.T) {
 	limits.KeyRecordsMax = 2600
 	for rate, all := range map[int]bool{10: true, 11: false} {
 		c := newRoomCell(t, limits)
-		c.lead.RaiseLevel(cell.Level2)
 		c.tenant("a", "", cell.WeightDefault)
 		refused := 0
 		for range 5 * 60 {

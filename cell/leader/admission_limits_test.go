@@ -169,9 +169,11 @@ func TestFailuresOutlastOtherTenantsResults(t *testing.T) {
 	}
 }
 
+// The errors alone exceed the memory allowance. The results are below half of an equal share, and
+// only the part above that would give way to failed jobs.
 func TestLongErrorsDoNotDisplaceSmallerTenantsResults(t *testing.T) {
 	c := newSizedCell(t, 8<<20, largeDisk)
-	c.mustSubmit(30, sizedJob{tenant: 1})
+	c.mustSubmit(18, sizedJob{tenant: 1})
 	result := engine.Payload{Kind: engine.PayloadData, Data: make([]byte, 32<<10)}
 	c.work(func(Leased) Outcome { return Outcome{Kind: engine.OutcomeSuccess, Result: result} })
 	for range 6 {
@@ -226,49 +228,35 @@ func TestResultsOutlastPayloads(t *testing.T) {
 	c.must(c.state.Check())
 }
 
-func TestAllowancesWaitForLevel7(t *testing.T) {
-	job := sizedJob{payload: 16 << 10}
-	for explicit, grows := range map[int64]bool{0: true, 1 << 20: false} {
-		c := newSizedCell(t, 4<<20, largeDisk, func(c *Config) {
-			c.Level, c.Capacity.LiveBytesMax = cell.Level6, explicit
-		})
-		before := c.flood(job)
-		c.lead.RaiseLevel(cell.Level7)
-		more := c.flood(job)
-		if grows && more < 15*before || !grows && more != 0 {
-			t.Errorf("backlog-bytes-max %d: %d jobs fit, and %d more at level 7",
-				explicit, before, more)
-		}
-		c.must(c.state.Check())
-	}
-}
-
+// An operator's own limits hold as much as they would in a cell without allowances.
 func TestExplicitLimitsExceedTheMemoryAllowance(t *testing.T) {
-	fill := func(level int) (jobs int, keys int64) {
-		c := newSizedCell(t, 1<<20, largeDisk, func(c *Config) {
-			c.Level, c.Capacity.LiveBytesMax, c.Capacity.KeyRecordsMax = level, 2<<20, 8000
-		})
-		jobs = c.flood(sizedJob{payload: 200})
-		c.lead.RaiseLevel(cell.Level7)
-		c.mustSubmit(1, sizedJob{tenant: 1})
-		keys, _ = fillWithKeys(newSizedCell(t, 1<<20, largeDisk, func(c *Config) {
-			c.Level, c.Capacity.KeyRecordsMax = level, 6000
-		}))
-		return jobs, keys
-	}
-	wantJobs, wantKeys := fill(cell.Level6)
-	if jobs, keys := fill(cell.Level7); jobs != wantJobs || keys != wantKeys {
-		t.Errorf("%d jobs and %d keys fit, want %d and %d", jobs, keys, wantJobs, wantKeys)
-	}
-}
+	const memory, bytesMax, keysMax, fewerKeysMax = 1 << 20, 2 << 20, 8000, 6000
+	job := sizedJob{payload: 200}
 
-func TestUpgradeOnSmallDiskRejectsNoIdleTenant(t *testing.T) {
-	c := newSizedCell(t, 4<<30, 2<<30, func(c *Config) { c.Level = cell.Level6 })
-	for tenant := 1; c.state.Held().Disk <= diskAllowanceMin; tenant++ {
-		c.mustSubmit(32, sizedJob{tenant: tenant, payload: 256 << 10})
+	fixed := newSizedCell(t, memory, largeDisk, withFixedLimits, func(c *Config) {
+		c.Limits.LiveBytesMax, c.Limits.KeyRecordsMax = bytesMax, keysMax
+	})
+	explicit := func(c *Config) {
+		c.Capacity.LiveBytesMax, c.Capacity.KeyRecordsMax = bytesMax, keysMax
 	}
-	c.lead.RaiseLevel(cell.Level7)
-	c.mustSubmit(1, sizedJob{})
+	c := newSizedCell(t, memory, largeDisk, explicit)
+	if got, want := c.flood(job), fixed.flood(job); got != want {
+		t.Errorf("%d jobs fit, want %d", got, want)
+	}
+	c.mustSubmit(1, sizedJob{tenant: 1})
+
+	fixed.reopen(memory, largeDisk, explicit)
+	fixed.mustSubmit(1, sizedJob{tenant: 1})
+
+	want, _ := fillWithKeys(newSizedCell(t, memory, largeDisk, withFixedLimits, func(c *Config) {
+		c.Limits.KeyRecordsMax = fewerKeysMax
+	}))
+	got, _ := fillWithKeys(newSizedCell(t, memory, largeDisk, func(c *Config) {
+		c.Capacity.KeyRecordsMax = fewerKeysMax
+	}))
+	if got != want {
+		t.Errorf("%d keys fit, want %d", got, want)
+	}
 }
 
 // simulateDay runs 20 keyed jobs a second, unevenly spread over 200 tenants, with 2% failures and a

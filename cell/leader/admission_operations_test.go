@@ -18,7 +18,6 @@ func TestOperationsOfALane(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		o := operationsTrial{rt: rt, cell: newRoomCell(t, backlogLimits()), bound: 3}
 		o.live, o.cell.lead.core.cfg.OperationsMax = map[cell.JobID]cell.Operation{}, int64(o.bound)
-		o.cell.lead.RaiseLevel(cell.Level6) // for retries of delayed jobs
 		p := tenancy.TenantPolicy{Tenant: "a", Weight: cell.WeightDefault, Epoch: 1}
 		if own := rapid.IntRange(0, 5).Draw(rt, "own bound"); own > 0 {
 			o.bound = own

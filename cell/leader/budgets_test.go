@@ -17,7 +17,6 @@ import (
 // budgetSimulation has two tenants, and all of a budget on the operation that workers offer.
 func budgetSimulation(t *testing.T, limit string, seed uint64) *simulation {
 	cfg := testConfig()
-	cfg.Level = cell.Level4
 	w := newSimulation(t, cfg, engine.DefaultLimits(), seed)
 	w.unchecked = true // the simulation's idle checks ignore budgets
 	for _, id := range []cell.TenantID{"a", "b"} {

@@ -26,13 +26,6 @@ func TestChangeIsAllOrNothing(t *testing.T) {
 	}
 	ready := func() int64 { return c.state.Count(engine.Ready) }
 
-	early := change(0, 1)
-	c.entry()
-	if !errors.As(early.Err, new(*cell.LevelError)) || ready() != 0 {
-		t.Fatalf("below the level: %v, %d jobs", early.Err, ready())
-	}
-	c.lead.RaiseLevel(cell.Level4)
-	c.entry() // the limits of that level go alone
 	first, rival := change(0, 1), change(0, 1)
 	c.entry()
 	c.entry()

@@ -63,9 +63,6 @@ func newCellPair(t *testing.T, seed uint64, faultFree bool) *cellPair {
 	}
 	for i := range x.sides {
 		cfg := testConfig()
-		if seed%4 >= 2 {
-			cfg.Level = cell.Level3
-		}
 		cfg.EntryBytesMax, cfg.CallBytesPerEntry = 3000, 500
 		cfg.EntryBytesAloneMax = 6000
 		cfg.GrantsPerEntryMax = 1 + x.rng.IntN(20)

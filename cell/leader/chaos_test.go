@@ -54,7 +54,6 @@ func chaos(t *testing.T, seed uint64, faultFree bool) *simulation {
 	t.Helper()
 	rng := rand.New(rand.NewPCG(seed, 2))
 	cfg := testConfig()
-	cfg.Level = []int{cell.Level1, cell.Level7, cell.Level3, cell.Level8}[seed%4]
 	cfg.EntryBytesMax, cfg.CallBytesPerEntry = 2000, 500
 	cfg.EntryBytesAloneMax = 4000
 	cfg.GrantsPerEntryMax = 1 + rng.IntN(20)

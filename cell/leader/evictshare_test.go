@@ -3,7 +3,6 @@ package leader
 import (
 	"testing"
 
-	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
@@ -23,7 +22,7 @@ func TestNeighborsFailuresAndBacklogEvictNoSmallTenant(t *testing.T) {
 	eachScarcity(t, func(t *testing.T, s scarcity) {
 		for _, bystanders := range []int{0, 12} {
 			for _, failed := range []float64{0.54, 0.85} {
-				c := newSizedCell(t, 16<<20, s.disk, atFeatureLevel(cell.Level10))
+				c := newSizedCell(t, 16<<20, s.disk)
 				for i := range bystanders {
 					c.mustSubmit(1, sizedJob{tenant: 10 + i})
 					c.work(smallResult)
@@ -44,7 +43,7 @@ func TestNeighborsFailuresAndBacklogEvictNoSmallTenant(t *testing.T) {
 func TestManySmallTenantsKeepHalfOfAnEqualShare(t *testing.T) {
 	testenv.NeedFull(t, "it fills a cell")
 	eachScarcity(t, func(t *testing.T, s scarcity) {
-		c := newSizedCell(t, 64<<20, s.disk, atFeatureLevel(cell.Level10))
+		c := newSizedCell(t, 64<<20, s.disk)
 		for _, tenant := range []int{smallTenant, 10, 11, 12, 13, 14, 15, 16} {
 			s.succeed(c, tenant, 0.018)
 		}
@@ -57,7 +56,7 @@ func TestManySmallTenantsKeepHalfOfAnEqualShare(t *testing.T) {
 
 func TestCopyDisplacesNoSmallTenant(t *testing.T) {
 	eachScarcity(t, func(t *testing.T, s scarcity) {
-		source, target := s.cellsAt(t, cell.Level10)
+		source, target := s.cells(t)
 		s.fail(source, moverTenant, 0.7)
 		s.succeed(target, smallTenant, 0.12)
 		s.fail(target, residentTenant, 0.7)
@@ -66,11 +65,4 @@ func TestCopyDisplacesNoSmallTenant(t *testing.T) {
 		wantTenantLimit(t, "the copy", source.copyInto(target, moverTenant))
 		wantResultsKept(t, target)
 	})
-}
-
-// A replica of release 0.10.0 would not evict the same jobs.
-func TestEvictionIgnoresSharesBelowLevel10(t *testing.T) {
-	if c := newSizedCell(t, 16<<20, 0, atFeatureLevel(cell.Level9)); c.state.Limits().EvictByTenant {
-		t.Error("level 9 evicts by tenant")
-	}
 }

@@ -1,27 +1,13 @@
 package leader
 
 import (
-	"fmt"
 	"testing"
 
-	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
 // The tests in this file check that other tenants' work does not evict a tenant's failed jobs.
-
-func atFeatureLevel(level int) func(*Config) { return func(c *Config) { c.Level = level } }
-
-// eachSparingCell runs a test for each scarcity, at each level that spares failed jobs.
-func eachSparingCell(t *testing.T, test func(t *testing.T, s scarcity, level int)) {
-	t.Helper()
-	for _, level := range []int{cell.Level9, cell.Level10} {
-		t.Run(fmt.Sprint("level ", level), func(t *testing.T) {
-			eachScarcity(t, func(t *testing.T, s scarcity) { test(t, s, level) })
-		})
-	}
-}
 
 func resultOfSize(bytes int) func(Leased) Outcome {
 	result := engine.Payload{Kind: engine.PayloadData, Data: make([]byte, bytes)}
@@ -50,8 +36,8 @@ func (s scarcity) succeed(c *sizedCell, tenant int, part float64) {
 }
 
 // crowdedDiskCell has failed jobs and a large backlog on a disk that other files have mostly filled.
-func crowdedDiskCell(t *testing.T, level int) (c *sizedCell, checkDisk func()) {
-	c = newSizedCell(t, 1<<30, 2<<30, atFeatureLevel(level))
+func crowdedDiskCell(t *testing.T) (c *sizedCell, checkDisk func()) {
+	c = newSizedCell(t, 1<<30, 2<<30)
 	checkDisk = func() { c.lead.SetUsableDisk(64 << 20) }
 	checkDisk()
 	c.mustSubmit(100, sizedJob{tenant: smallTenant, payload: 60_000})
@@ -73,22 +59,18 @@ func (c *sizedCell) workInSteps(between func(), outcome func(Leased) Outcome) {
 }
 
 func TestBacklogOnACrowdedDiskEvictsNoFailedJobs(t *testing.T) {
-	for _, level := range []int{cell.Level8, cell.Level9, cell.Level10} {
-		t.Run(fmt.Sprint("level ", level), func(t *testing.T) {
-			c, checkDisk := crowdedDiskCell(t, level)
-			before := c.state.Footprint().Disk
+	c, checkDisk := crowdedDiskCell(t)
+	before := c.state.Footprint().Disk
 
-			c.workInSteps(checkDisk, smallResult)
-			wantFailedJobsKept(t, c)
-			if got := c.state.Footprint().Disk; got > before {
-				t.Errorf("the state grew from %d to %d bytes while it drained", before, got)
-			}
-		})
+	c.workInSteps(checkDisk, smallResult)
+	wantFailedJobsKept(t, c)
+	if got := c.state.Footprint().Disk; got > before {
+		t.Errorf("the state grew from %d to %d bytes while it drained", before, got)
 	}
 }
 
 func TestResultsOnACrowdedDiskEvictNoFailedJobs(t *testing.T) {
-	c, checkDisk := crowdedDiskCell(t, cell.Level10)
+	c, checkDisk := crowdedDiskCell(t)
 	before := c.state.Footprint().Disk
 
 	c.workInSteps(func() {
@@ -101,7 +83,7 @@ func TestResultsOnACrowdedDiskEvictNoFailedJobs(t *testing.T) {
 }
 
 func TestFailuresStopGrowingOnACrowdedDisk(t *testing.T) {
-	c, checkDisk := crowdedDiskCell(t, cell.Level10)
+	c, checkDisk := crowdedDiskCell(t)
 	for range 5 {
 		c.workInSteps(checkDisk, distinctErrors(engine.OutcomeFatal, 10))
 		c.mustSubmit(100, sizedJob{tenant: residentTenant, payload: 60_000})
@@ -112,8 +94,8 @@ func TestFailuresStopGrowingOnACrowdedDisk(t *testing.T) {
 }
 
 func TestFloodsEvictNoFailedJobs(t *testing.T) {
-	eachSparingCell(t, func(t *testing.T, s scarcity, level int) {
-		c := newSizedCell(t, 16<<20, s.disk, atFeatureLevel(level))
+	eachScarcity(t, func(t *testing.T, s scarcity) {
+		c := newSizedCell(t, 16<<20, s.disk)
 		s.fail(c, smallTenant, 0.22)
 		s.succeed(c, moverTenant, 0.2)
 
@@ -127,8 +109,8 @@ func TestFloodsEvictNoFailedJobs(t *testing.T) {
 
 // The protection has a limit, so that a tenant whose jobs all fail cannot take the whole cell.
 func TestManyFailedJobsLeaveSpaceForOthers(t *testing.T) {
-	eachSparingCell(t, func(t *testing.T, s scarcity, level int) {
-		c := newSizedCell(t, 16<<20, s.disk, atFeatureLevel(level))
+	eachScarcity(t, func(t *testing.T, s scarcity) {
+		c := newSizedCell(t, 16<<20, s.disk)
 		s.fail(c, smallTenant, 0.9)
 
 		c.flood(sizedJob{tenant: residentTenant, payload: s.payload})
@@ -141,16 +123,12 @@ func TestManyFailedJobsLeaveSpaceForOthers(t *testing.T) {
 
 func TestCopyDisplacesResultsButNoFailedJobs(t *testing.T) {
 	testenv.NeedFull(t, "it fills a cell")
-	eachSparingCell(t, func(t *testing.T, s scarcity, level int) {
-		source, target := s.cellsAt(t, level)
+	eachScarcity(t, func(t *testing.T, s scarcity) {
+		source, target := s.cells(t)
 		s.fail(source, moverTenant, 0.6)
-		failed, results := 0.4, 0.08
-		if level >= cell.Level10 { // the copy must leave each tenant half of an equal share
-			failed, results = 0.28, 0.1
-		}
-		s.fail(target, smallTenant, failed)
+		s.fail(target, smallTenant, 0.28) // the copy must leave each tenant half of an equal share
 		for tenant := 10; tenant < 16; tenant++ {
-			s.succeed(target, tenant, results)
+			s.succeed(target, tenant, 0.1)
 		}
 
 		l := source.lane(moverTenant)
@@ -168,8 +146,8 @@ func TestCopyDisplacesResultsButNoFailedJobs(t *testing.T) {
 
 func TestCopyStopsWhenOnlyFailedJobsAreLeft(t *testing.T) {
 	testenv.NeedFull(t, "it fills a cell")
-	eachSparingCell(t, func(t *testing.T, s scarcity, level int) {
-		source, target := s.cellsAt(t, level)
+	eachScarcity(t, func(t *testing.T, s scarcity) {
+		source, target := s.cells(t)
 		s.fail(source, moverTenant, 0.7)
 		s.fail(target, smallTenant, 0.7)
 		s.succeed(target, residentTenant, 0.12)
@@ -181,12 +159,4 @@ func TestCopyStopsWhenOnlyFailedJobsAreLeft(t *testing.T) {
 		wantTenantLimit(t, "the copy", source.copyInto(target, moverTenant))
 		wantFailedJobsKept(t, target)
 	})
-}
-
-// A replica of release 0.9.0 would not evict the same jobs.
-func TestFailedJobsAreNotSparedBelowLevel9(t *testing.T) {
-	c := newSizedCell(t, 16<<20, 0, atFeatureLevel(cell.Level8))
-	if got := c.state.Limits().FailedBytesSpared; got != 0 {
-		t.Errorf("level 8 spares %d bytes of failed jobs, want none", got)
-	}
 }

@@ -79,16 +79,7 @@ func (a *attempt) describe(r *Report) {
 // handlersSimulation has the default settings and the given tenants.
 func handlersSimulation(t *testing.T, seed uint64, tenants ...cell.TenantID) *simulation {
 	t.Helper()
-	return handlersSimulationAt(t, cell.Level6, seed, tenants...)
-}
-
-func handlersSimulationAt(
-	t *testing.T, level int, seed uint64, tenants ...cell.TenantID,
-) *simulation {
-	t.Helper()
-	cfg := DefaultConfig()
-	cfg.Level = level
-	w := newSimulation(t, cfg, engine.DefaultLimits(), seed)
+	w := newSimulation(t, DefaultConfig(), engine.DefaultLimits(), seed)
 	w.commit = func() time.Duration { return 2 * time.Millisecond }
 	w.idleAllowed = true
 	for _, id := range tenants {

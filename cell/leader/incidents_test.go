@@ -118,7 +118,7 @@ func newIncident(t *testing.T, seed uint64) *incident {
 func newCell(t *testing.T, seed uint64) *incident {
 	t.Helper()
 	cfg := DefaultConfig()
-	cfg.Level, cfg.ThrottleMax = cell.Level9, ThrottleMaxDefault
+	cfg.ThrottleMax = ThrottleMaxDefault
 	for i := range cfg.Measure.Objectives {
 		cfg.Measure.Objectives[i].Within = incidentWithin
 	}

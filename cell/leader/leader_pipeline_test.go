@@ -31,7 +31,6 @@ func busySimulation(t *testing.T, seed uint64) *simulation {
 	t.Helper()
 	rng := rand.New(rand.NewPCG(seed, 4))
 	cfg := testConfig()
-	cfg.Level = cell.Level4
 	cfg.EntryBytesMax, cfg.CallBytesPerEntry = 600, 400
 	cfg.EntryBytesAloneMax = 600
 	cfg.GrantsPerEntryMax, cfg.EntriesAheadMax = 1+rng.IntN(6), 1+rng.IntN(15)

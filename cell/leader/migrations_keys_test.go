@@ -12,12 +12,9 @@ import (
 
 // newReceivingCell returns a cell that has had neither class of tenant a, and has just received
 // the batch class.
-func newReceivingCell(t *testing.T, level int) *manualMigration {
+func newReceivingCell(t *testing.T) *manualMigration {
 	t.Helper()
 	m := newManualMigration(t)
-	m.cfg.Level = level
-	m.restart()
-
 	for _, class := range cell.Classes() {
 		m.lane.Class = class
 		m.mode(cell.ModeFenced)
@@ -44,7 +41,7 @@ func (m *manualMigration) withKey(key cell.ConcurrencyKey) *plan {
 func accountKey() cell.ConcurrencyKey { return cell.ConcurrencyKey{Key: "account", Max: 1} }
 
 func TestKeysWaitForTheOtherClass(t *testing.T) {
-	m := newReceivingCell(t, cell.Level13)
+	m := newReceivingCell(t)
 	keyed, plain := m.withKey(accountKey()), m.one(time.Second)
 	scheduled := m.withKey(engine.OverlapKey("report"))
 	if keyed.started != 0 || plain.started == 0 || scheduled.started == 0 {
@@ -73,7 +70,7 @@ func TestKeysWaitForTheOtherClass(t *testing.T) {
 
 // The mover ends the first canary on this report, so nothing else may cause it.
 func TestCellReportsJobsThatAwaitTheOtherClass(t *testing.T) {
-	m := newReceivingCell(t, cell.Level13)
+	m := newReceivingCell(t)
 	batch := m.lane
 	run := job{tenant: "a", class: batch.Class, run: time.Hour}
 	run.spec.Operation, run.spec.Keys = "op", []cell.ConcurrencyKey{engine.OverlapKey("report")}
@@ -98,7 +95,7 @@ func TestCellReportsJobsThatAwaitTheOtherClass(t *testing.T) {
 }
 
 func TestKeysWaitForAtMostFiveMinutes(t *testing.T) {
-	m := newReceivingCell(t, cell.Level13)
+	m := newReceivingCell(t)
 	began := m.now
 	keyed := m.withKey(accountKey())
 	m.run(began.Add(time.Minute))
@@ -110,31 +107,20 @@ func TestKeysWaitForAtMostFiveMinutes(t *testing.T) {
 	}
 }
 
-// Below level 13, the control plane may be one that does not expect the wait. It would keep every
-// moving tenant split for a whole canary, and extend the canary because too few jobs start.
-func TestKeysDoNotWaitDuringAnUpgrade(t *testing.T) {
-	m := newReceivingCell(t, cell.Level12)
-	if m.withKey(accountKey()).started == 0 {
-		t.Error("the job waits")
-	}
-}
-
 func TestNewLeaderDoesNotRepeatAFinishedKeyWait(t *testing.T) {
-	for _, level := range []int{cell.Level12, cell.Level13} {
-		m := newReceivingCell(t, level)
-		m.runFor(time.Hour)
-		m.restart()
-		m.runFor(time.Minute)
-		if m.withKey(accountKey()).started == 0 {
-			t.Errorf("at level %d, a job waits an hour after the split", level)
-		}
+	m := newReceivingCell(t)
+	m.runFor(time.Hour)
+	m.restart()
+	m.runFor(time.Minute)
+	if m.withKey(accountKey()).started == 0 {
+		t.Error("a job waits an hour after the split")
 	}
 }
 
 // Otherwise the migration would take the cell for one that starts no jobs, and be reversed.
 func TestJobsWithManyWithheldKeysCountAsBlocked(t *testing.T) {
 	const jobs = 200
-	m := newReceivingCell(t, cell.Level13)
+	m := newReceivingCell(t)
 	for i := range jobs {
 		m.withKey(cell.ConcurrencyKey{Key: strconv.Itoa(i), Max: 1})
 	}
@@ -165,9 +151,6 @@ func TestNewLeaderOfTheSourceWaitsOnlyForMovedKeys(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			m := newManualMigration(t)
-			m.cfg.Level = cell.Level13
-			m.restart()
-
 			spec := engine.Spec{
 				Operation: "op",
 				Keys:      movedKeys,
@@ -193,9 +176,6 @@ func TestNewLeaderOfTheSourceWaitsOnlyForMovedKeys(t *testing.T) {
 // The handler of a cancelled job may still be stopping, although its lease has ended.
 func TestNewLeaderOfTheSourceWaitsForACancelledJobsKey(t *testing.T) {
 	m := newManualMigration(t)
-	m.cfg.Level = cell.Level13
-	m.restart()
-
 	spec := engine.Spec{
 		Operation: "op",
 		Keys:      []cell.ConcurrencyKey{accountKey()},

@@ -22,8 +22,6 @@ func newSplitPair(t *testing.T) splitPair {
 	source.lane.Class = cell.ClassInteractive
 
 	for _, m := range []*manualMigration{source, &target} {
-		m.cfg.Level = cell.Level14
-		m.restart()
 		m.worker("w", 4, 0).start()
 	}
 	return splitPair{source, &target}

@@ -24,7 +24,7 @@ func TestOthersRejectionsNeverRepeatAJobOfOneAttempt(t *testing.T) {
 			s := providerSituation{
 				tenants: 5, jobs: 10, attempts: 25, limit: byOutage, size: 1e6, budget: budget,
 			}
-			w, _ := s.start(t, cell.Level8)
+			w, _ := s.start(t)
 			w.runFor(wait)
 
 			if got := w.rejectedJob("healthy", 1); got != 1 {
@@ -44,7 +44,7 @@ func TestOthersRejectionsDoNotCountWhileOwnCallsSucceed(t *testing.T) {
 		for _, budget := range []string{"", "1000/s per tenant"} {
 			for _, idle := range []time.Duration{time.Second, 20 * time.Second} {
 				others.attempts, others.budget = 25, budget
-				w, _ := others.start(t, cell.Level8)
+				w, _ := others.start(t)
 				w.runFor(2 * time.Second)
 				w.submit(providerCalls(1, "healthy", nil)...)
 				w.runFor(idle)
@@ -62,7 +62,7 @@ func TestOthersRejectionsDoNotCountWhileOwnCallsSucceed(t *testing.T) {
 func TestHealthyTenantsSurviveALaterOutage(t *testing.T) {
 	for name, earlier := range map[string]int{"after an outage": 30, "beside broken accounts": 1e6} {
 		s := providerSituation{tenants: 5, jobs: 10, attempts: 25, limit: byOutage, size: earlier}
-		w, _ := s.start(t, cell.Level8)
+		w, _ := s.start(t)
 
 		var tenants []cell.TenantID
 		for i := range 10 {
@@ -105,7 +105,7 @@ func TestAnEarlierRejectionDoesNotHideAnOutage(t *testing.T) {
 	// In a history, each tenant in turn runs a job that is accepted (a), rejected once (r) or
 	// rejected at its only attempt (f).
 	for _, history := range []string{"ra", "ar", "r", "fa", "rar", "rrrrrra"} {
-		w, _ := providerSituation{tenants: 1}.start(t, cell.Level9)
+		w, _ := providerSituation{tenants: 1}.start(t)
 
 		var tenants []cell.TenantID
 		for i := range 8 {

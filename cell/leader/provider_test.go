@@ -44,6 +44,7 @@ type providerSituation struct {
 	limit         providerLimit
 	size          int
 	separate      bool // each tenant has its own account at the provider
+	unforgiving   bool // every rejection uses up an attempt
 	budget        string
 	interval      time.Duration // between submissions
 }
@@ -100,9 +101,11 @@ func (s providerSituation) account(w *simulation) func() time.Duration {
 }
 
 // start returns a simulation in which the situation's jobs have been submitted.
-func (s providerSituation) start(t *testing.T, level int) (*simulation, []*plan) {
+func (s providerSituation) start(t *testing.T) (*simulation, []*plan) {
 	cfg := testConfig()
-	cfg.Level, cfg.ThrottleMax = level, ThrottleMaxDefault
+	if s.unforgiving {
+		cfg.ThrottleMax = 0
+	}
 	w := newSimulation(t, cfg, engine.DefaultLimits(), s.seed)
 	w.unchecked = true
 	w.tenant(tenancy.TenantPolicy{Tenant: "healthy", Weight: cell.WeightDefault})
@@ -145,8 +148,8 @@ func (s providerSituation) start(t *testing.T, level int) (*simulation, []*plan)
 	return w, plans
 }
 
-func (s providerSituation) run(t *testing.T, level int) providerResult {
-	w, plans := s.start(t, level)
+func (s providerSituation) run(t *testing.T) providerResult {
+	w, plans := s.start(t)
 	return w.awaitResult(plans, providerPatience)
 }
 
@@ -170,13 +173,14 @@ func (w *simulation) awaitResult(plans []*plan, within time.Duration) (result pr
 	return result
 }
 
-// Feature level 7 judges each tenant's rejections alone, which makes it the baseline. Run the test
-// with -v to see every situation.
+// The baseline is a cell that forgives no rejection. Run the test with -v to see every situation.
 func TestGeneratedProviderSituations(t *testing.T) {
 	for seed := range *providerSituations {
 		s := drawProviderSituation(seed)
-		baseline, got := s.run(t, cell.Level7), s.run(t, cell.Level8)
-		t.Logf("%+v: level 7 %+v, level 8 %+v", s, baseline, got)
+		strict := s
+		strict.unforgiving = true
+		baseline, got := strict.run(t), s.run(t)
+		t.Logf("%+v: baseline %+v, got %+v", s, baseline, got)
 
 		if got.unfinished > baseline.unfinished {
 			t.Errorf("%+v: %d jobs are unfinished, want at most %d",
@@ -205,7 +209,7 @@ func TestGeneratedProviderSituations(t *testing.T) {
 		merged := s
 		merged.tenants = 1
 		// Small tenants are not paced, so their jobs meet other rejections than one tenant's do.
-		if want := merged.run(t, cell.Level8).failed + s.jobs/20; got.failed > want {
+		if want := merged.run(t).failed + s.jobs/20; got.failed > want {
 			t.Errorf("%+v: %d jobs failed, want at most %d as of one tenant", s, got.failed, want)
 		}
 	}
@@ -218,7 +222,7 @@ func TestSmallTenantsSurviveAnOutage(t *testing.T) {
 		{tenants: 6, jobs: 6, attempts: 2, size: 3 * 3600}, // retries become rare
 	} {
 		s.limit = byOutage
-		if got := s.run(t, cell.Level8); got.failed+got.unfinished > 0 {
+		if got := s.run(t); got.failed+got.unfinished > 0 {
 			t.Errorf("%+v: got %+v, want every job to succeed", s, got)
 		}
 	}
@@ -226,7 +230,7 @@ func TestSmallTenantsSurviveAnOutage(t *testing.T) {
 
 func TestSmallTenantsSurviveAFailoverDuringAnOutage(t *testing.T) {
 	s := providerSituation{tenants: 10, jobs: 10, attempts: 5, limit: byOutage, size: 3600}
-	w, plans := s.start(t, cell.Level8)
+	w, plans := s.start(t)
 	w.runFor(20 * time.Minute)
 	w.failOver()
 
@@ -240,7 +244,7 @@ func TestRejectedTenantsDoNotSlowAHealthyOne(t *testing.T) {
 		s := providerSituation{
 			tenants: 30, jobs: 60, attempts: 25, limit: byOutage, size: 600, budget: budget,
 		}
-		w, _ := s.start(t, cell.Level8)
+		w, _ := s.start(t)
 		w.runFor(10 * time.Second)
 		w.submit(providerCalls(1, "healthy", alwaysRetryAfter(10*time.Minute))...)
 		w.runFor(time.Second)
@@ -255,7 +259,7 @@ func TestHopelessJobsFailWhileOthersSucceed(t *testing.T) {
 		s := providerSituation{
 			seed: seed, tenants: 12, jobs: 12, attempts: 3, limit: byOutage, size: 1e6,
 		}
-		w, plans := s.start(t, cell.Level8)
+		w, plans := s.start(t)
 		for range 120 {
 			w.submit(providerCalls(1, "healthy", nil)...)
 			w.runFor(time.Second)
@@ -269,7 +273,7 @@ func TestHopelessJobsFailWhileOthersSucceed(t *testing.T) {
 
 func TestSmallTenantsFailAfterThrottleMax(t *testing.T) {
 	s := providerSituation{tenants: 10, jobs: 10, attempts: 3, limit: byOutage, size: 1e6}
-	w, plans := s.start(t, cell.Level8)
+	w, plans := s.start(t)
 	got := w.awaitResult(plans, ThrottleMaxDefault+4*time.Hour)
 
 	if got.failed != s.jobs {
@@ -285,7 +289,7 @@ func TestHopelessJobsFailBesideLimitedAccounts(t *testing.T) {
 		s := providerSituation{
 			seed: seed, tenants: 5, jobs: 3000, attempts: 25, limit: byRate, size: 1, separate: true,
 		}
-		w, _ := s.start(t, cell.Level8)
+		w, _ := s.start(t)
 		w.runFor(5 * time.Second)
 		hopeless := providerCalls(3, "healthy", alwaysRetryAfter(time.Second))
 		for i := range hopeless {

@@ -11,38 +11,36 @@ import (
 func TestLoggedWaits(t *testing.T) {
 	const s = time.Second
 	for name, c := range map[string]struct {
-		level, script string
-		want          cell.WaitParts // of the job A1
+		script string
+		want   cell.WaitParts // of the job A1
 	}{
 		"no worker, then a neighbour": {
-			"4", "submit B run=3s\nsubmit A\nrun 2s\nworker w",
+			"submit B run=3s\nsubmit A\nrun 2s\nworker w",
 			cell.WaitParts{cell.WaitNoWorker: 2 * s, cell.WaitNeighbours: 3 * s},
 		},
 		"before this leader": {
-			"4", "submit A\nrun 2s\nrestart after=3s\nrun 1s\nworker w",
+			"submit A\nrun 2s\nrestart after=3s\nrun 1s\nworker w",
 			cell.WaitParts{cell.WaitUnknown: 5 * s, cell.WaitNoWorker: s},
 		},
 		"a delay does not count as waiting": {
-			"4", "submit A delay=2s\nrun 3s\nworker w", cell.WaitParts{cell.WaitNoWorker: s},
+			"submit A delay=2s\nrun 3s\nworker w", cell.WaitParts{cell.WaitNoWorker: s},
 		},
 		"a delay ends without a leader": {
-			"4", "submit A delay=2s\nrestart after=5s\nworker w",
+			"submit A delay=2s\nrestart after=5s\nworker w",
 			cell.WaitParts{cell.WaitUnknown: 3 * s},
 		},
 		"its own worker is busy": {
-			"4", "submit A\nsubmit A priority=5 run=2s\nworker w tenant=A",
+			"submit A\nsubmit A priority=5 run=2s\nworker w tenant=A",
 			cell.WaitParts{cell.WaitOwnJobs: 2 * s},
 		},
 		"a retry begins another wait": {
-			"4", "submit A fails=1\nrun 2s\nworker w", cell.WaitParts{},
+			"submit A fails=1\nrun 2s\nworker w", cell.WaitParts{},
 		},
-		"a short wait":   {"4", "submit A\nrun 99ms\nworker w", cell.WaitParts{}},
-		"older replicas": {"3", "submit A\nrun 2s\nworker w", cell.WaitParts{}},
+		"a short wait": {"submit A\nrun 99ms\nworker w", cell.WaitParts{}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			x := &script{t: t}
-			x.runLines("cell level=" + c.level + "\ntenant A\ntenant B\n" + c.script +
-				"\nrun 10s\nrestart")
+			x.runLines("tenant A\ntenant B\n" + c.script + "\nrun 10s\nrestart")
 			j := x.w.state.Job(x.w.names["A1"].id)
 			got := x.w.lead.Query().Waited(j)
 			if !j.State.Ended() || got != (cell.Wait{Parts: c.want}) {

@@ -82,7 +82,6 @@ func (w *simulation) shareNamed(limit string) {
 // first job wait for the lane's first job, and explaining that overflowed the stack.
 func TestExplainBehindJobsThatWaitForABudget(t *testing.T) {
 	cfg := testConfig()
-	cfg.Level = cell.Level4
 	w := newSimulation(t, cfg, engine.DefaultLimits(), 1)
 	w.unchecked = true
 	w.tenant(tenancy.TenantPolicy{Tenant: "a", Weight: cell.WeightDefault})
@@ -111,7 +110,7 @@ func TestReadsWithAllFeatures(t *testing.T) {
 	for seed := range (*simulations + 1) / 2 {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			cfg, limits := testConfig(), engine.DefaultLimits()
-			cfg.Level, limits.FinishedJobsMax = cell.Level6, 2+10*int64(seed%2)
+			limits.FinishedJobsMax = 2 + 10*int64(seed%2)
 			w := newSimulation(t, cfg, limits, seed)
 			w.idleAllowed = true
 			c := &chaosRun{

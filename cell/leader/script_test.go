@@ -19,7 +19,7 @@ import (
 // TestScripts runs the scripts in testdata. The commands are:
 //
 //	cell [fifo] [parts=3:2] [lend=100:100] [borrow=100:100] [lend_after=0s] [preempt_after=0s]
-//	    [capacity=I:B] [quantum=1000] [sessions=N] [unit=tokens] [level=N]
+//	    [capacity=I:B] [quantum=1000] [sessions=N] [unit=tokens]
 //	organization NAME [weight=1] [reserve=I:B] [limit=R]
 //	                                rates are in slots, or units of cost a second
 //	tenant NAME [org=NAME] [weight=1] [reserve=I:B] [limit=R] [credit=MAX:REFILL:EXTRA]
@@ -186,7 +186,6 @@ func (s *script) cell(a args) {
 	s.t.Helper()
 	cfg := testConfig()
 	cfg.Sched.Quantum = a.int("quantum", cfg.Sched.Quantum)
-	cfg.Level = int(a.int("level", int64(cfg.Level)))
 	cfg.SessionsMax = int(a.int("sessions", int64(cfg.SessionsMax)))
 	if len(a.words) > 1 && a.has("fifo") {
 		cfg.Sched.Policy = sched.PolicyFIFO

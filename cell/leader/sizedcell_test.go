@@ -24,23 +24,35 @@ type sizedCell struct {
 	sequence int64
 }
 
-// newSizedCell returns a cell of 200 tenants for a value of the setting limits.memory.
-func newSizedCell(tb rapid.TB, memory, disk int64, options ...func(*Config)) *sizedCell {
+// sizedConfig returns the configuration for a value of the setting limits.memory.
+func sizedConfig(memory int64, options ...func(*Config)) Config {
 	cfg := DefaultConfig()
-	cfg.Level, cfg.Capacity.MemoryBytes = cell.Level7, memory/100*92
+	cfg.Capacity.MemoryBytes = memory / 100 * 92
 	if memory >= 256<<20 { // a real size, to which the least memory for decoding applies
 		cfg.Capacity.MemoryBytes = min(cfg.Capacity.MemoryBytes, memory-96<<20)
 	}
 	for _, option := range options {
 		option(&cfg)
 	}
-	c := &sizedCell{tb: tb, now: epoch}
+	return cfg
+}
+
+// reopen gives the cell's state to a new leader.
+func (c *sizedCell) reopen(memory, disk int64, options ...func(*Config)) {
 	var err error
-	c.state, err = engine.New(cfg.Limits)
-	c.must(err)
-	c.lead, err = New(cfg, c.state, c.now)
+	c.lead, err = New(sizedConfig(memory, options...), c.state, c.now)
 	c.must(err)
 	c.lead.SetDiskSize(disk)
+}
+
+// newSizedCell returns a cell of 200 tenants for a value of the setting limits.memory.
+func newSizedCell(tb rapid.TB, memory, disk int64, options ...func(*Config)) *sizedCell {
+	c := &sizedCell{tb: tb, now: epoch}
+	var err error
+	c.state, err = engine.New(engine.DefaultLimits())
+	c.must(err)
+	c.reopen(memory, disk, options...)
+
 	p := &Policy{}
 	for i := range 200 {
 		p.Policies = append(p.Policies,

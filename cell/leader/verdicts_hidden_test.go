@@ -44,8 +44,8 @@ func (s *blameScene) keepOneWorker(end func(*worker)) {
 	}
 }
 
-// failOver restarts the leader, and passes on its last report as the servers do at a feature level.
-func (s *blameScene) failOver(level int) {
+// failOver restarts the leader, and passes on its last report as the servers do.
+func (s *blameScene) failOver() {
 	s.runFor(time.Second)
 	round := s.lead.Query().Measures(s.now).BeginRound()
 	round.Prepare()
@@ -55,9 +55,6 @@ func (s *blameScene) failOver(level int) {
 
 	s.restart()
 	for late := range round.Late() {
-		if level < cell.Level15 {
-			late.Wait, late.Slots = nil, 0
-		}
 		s.lead.Query().Measures(s.now).Inherit(late.Lane, late.Cause, late.Wait, late.Slots)
 	}
 }
@@ -116,22 +113,20 @@ func TestAFailoverDoesNotHideAShortage(t *testing.T) {
 	}
 
 	for name, begin := range kinds {
-		for _, level := range []int{cell.Level14, cell.Level15} {
-			t.Run(fmt.Sprint(name, " at level ", level), func(t *testing.T) {
-				eachSeed(t, func(t *testing.T, seed uint64) {
-					s := newFewTenants(t, seed, 1+int(seed+1)%3)
-					begin(s)
-					s.pass(s.seconds(20, 90))
-					if !s.hasIncident() {
-						t.Skip("the growth is blamed on a tenant")
-					}
+		t.Run(name, func(t *testing.T) {
+			eachSeed(t, func(t *testing.T, seed uint64) {
+				s := newFewTenants(t, seed, 1+int(seed+1)%3)
+				begin(s)
+				s.pass(s.seconds(20, 90))
+				if !s.hasIncident() {
+					t.Skip("the growth is blamed on a tenant")
+				}
 
-					s.failOver(level)
-					s.wantIncident(120)
-					s.wantNobodyBlamed()
-				})
+				s.failOver()
+				s.wantIncident(120)
+				s.wantNobodyBlamed()
 			})
-		}
+		})
 	}
 }
 
@@ -264,7 +259,7 @@ func TestAFailoverDoesNotTakeOverAMisspelledOperation(t *testing.T) {
 	s := newFewTenants(t, 1, 3)
 	s.streams[0].spec.Operation = "misspelled"
 	s.pass(time.Minute)
-	s.failOver(cell.Level15)
+	s.failOver()
 	s.pass(20 * time.Second)
 
 	standing := s.standing()
@@ -284,7 +279,7 @@ func TestAWorkerThatDiedBeforeAFailoverIsNotConnected(t *testing.T) {
 	s := newFewTenants(t, 1, 3)
 	dead := s.workers[0]
 	dead.kill()
-	s.failOver(cell.Level15)
+	s.failOver()
 	s.pass(10 * time.Second)
 
 	var unheard []SessionID

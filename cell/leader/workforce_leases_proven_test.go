@@ -4,12 +4,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
 )
 
 func TestQuickFailureProvesNoOperation(t *testing.T) {
-	w := handlersSimulationAt(t, cell.Level11, 1, "A")
+	w := handlersSimulation(t, 1, "A")
 	w.sdkWorker("w", 8)
 
 	failing := plan{tenant: "A", run: time.Millisecond, failures: 1_000}

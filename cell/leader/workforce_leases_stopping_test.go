@@ -18,7 +18,7 @@ const exportRun = 10 * time.Minute
 // of its polls.
 func stoppingSimulation(t *testing.T) (*simulation, *worker) {
 	t.Helper()
-	w := handlersSimulationAt(t, cell.Level12, 1, "a", "b")
+	w := handlersSimulation(t, 1, "a", "b")
 	k := w.worker("w", 8, 0)
 	k.every, k.wait = time.Second, 2*time.Second
 	k.insists, k.omitsStopped = true, true
@@ -241,7 +241,7 @@ func TestCancellingJobsWinsNoLargerShare(t *testing.T) {
 }
 
 func TestPreemptionDoesNotWaitForIgnoredCancellations(t *testing.T) {
-	w := handlersSimulationAt(t, cell.Level12, 1, "a", "b")
+	w := handlersSimulation(t, 1, "a", "b")
 	w.cfg.Sched.Bulkheads[cell.ClassInteractive.Index()].PreemptAfter = time.Second
 	w.restart()
 	k := w.worker("w", 8, 0)
@@ -281,7 +281,7 @@ type hangingProvider struct {
 
 func newHangingProvider(t *testing.T) *hangingProvider {
 	t.Helper()
-	s := &hangingProvider{simulation: handlersSimulationAt(t, cell.Level12, 1)}
+	s := &hangingProvider{simulation: handlersSimulation(t, 1)}
 	s.unchecked = true
 	for i := range 10 {
 		id := cell.TenantID(fmt.Sprint("t", i))
@@ -413,7 +413,7 @@ func TestRetryWaitsForTheHandlerThatHoldsItsKey(t *testing.T) {
 }
 
 func TestPreemptedJobDoesNotWaitForAnIgnoredCancellation(t *testing.T) {
-	w := handlersSimulationAt(t, cell.Level12, 1, "a", "b")
+	w := handlersSimulation(t, 1, "a", "b")
 	w.cfg.Sched.Bulkheads[cell.ClassInteractive.Index()].PreemptAfter = time.Second
 	w.restart()
 	k := w.worker("w", 8, 0)

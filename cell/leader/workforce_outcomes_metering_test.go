@@ -11,10 +11,11 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-// meteredSimulation is budgetSimulation at level 8. Without a limit it has no budget.
+// meteredSimulation is like budgetSimulation, but forgives rejections for an hour. Without a limit
+// it has no budget.
 func meteredSimulation(t *testing.T, limit string) *simulation {
 	cfg := testConfig()
-	cfg.Level, cfg.ThrottleMax = cell.Level8, time.Hour
+	cfg.ThrottleMax = time.Hour
 	w := newSimulation(t, cfg, engine.DefaultLimits(), 1)
 	w.unchecked = true
 	for _, id := range []cell.TenantID{"a", "b"} {

@@ -118,12 +118,12 @@ func TestAttemptsCountAnOutcomeThatIsNotApplied(t *testing.T) {
 
 func TestWhichWorkersCanStartATrialJob(t *testing.T) {
 	for name, change := range map[string]func(*streak){
-		"available":         func(*streak) {},
-		"full":              func(k *streak) { k.session.slots = 0 },
-		"set aside":         func(k *streak) { k.session.setAside = true },
-		"expecting one":     func(k *streak) { k.session.withheld = []*lease{{}} },
-		"slowed elsewhere":  func(k *streak) { k.state = stateWatched },
-		"of an old gateway": func(k *streak) { k.session.operations = []cell.Operation{"op"} },
+		"available":        func(*streak) {},
+		"full":             func(k *streak) { k.session.slots = 0 },
+		"set aside":        func(k *streak) { k.session.setAside = true },
+		"expecting one":    func(k *streak) { k.session.withheld = []*lease{{}} },
+		"slowed elsewhere": func(k *streak) { k.state = stateWatched },
+		"still offering":   func(k *streak) { k.session.operations = []cell.Operation{"op"} },
 	} {
 		k := &streak{state: stateSlowed, operation: "op"}
 		k.session = &session{slots: 1, operations: withoutOp()}

@@ -1,13 +1,11 @@
 package leader
 
 import (
-	"cmp"
 	"fmt"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
 )
 
@@ -37,11 +35,8 @@ func (k *worker) announce(busy bool) {
 func TestOnlyAnAnnouncedShutdownExcusesADeath(t *testing.T) {
 	for name, tt := range map[string]struct {
 		say     func(*worker)
-		level   int // 11 unless it is set
 		suspect bool
 	}{
-		"silent, before the upgrade": {say: func(*worker) {}, level: cell.Level10},
-
 		"silent":   {say: func(*worker) {}, suspect: true},
 		"busy":     {say: func(k *worker) { k.announce(true) }, suspect: true},
 		"stopping": {say: func(k *worker) { k.announce(false) }},
@@ -52,7 +47,7 @@ func TestOnlyAnAnnouncedShutdownExcusesADeath(t *testing.T) {
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := handlersSimulationAt(t, cmp.Or(tt.level, cell.Level11), 1, "A")
+			w := handlersSimulation(t, 1, "A")
 			long := w.submitMany(1, plan{tenant: "A", run: time.Hour}, engine.Spec{})[0]
 			for i := range suspectAfter {
 				k := w.sdkWorker(fmt.Sprint("w", i), 8)

@@ -353,7 +353,13 @@ func TestRetryBesideAnEnd(t *testing.T) {
 	c.call(&Call{Cancel: first}, nil)
 	c.run(c.now)
 	retry := &Retry{Tenant: "a", JobID: held[0].JobID}
-	c.report(1, 1, held[1])
+
+	// The other job must fail, because a success would be evicted before the cancelled job.
+	fatal := Outcome{JobID: held[1].JobID, Token: held[1].Token, Kind: engine.OutcomeFatal}
+	report := &Report{
+		Session: SessionID{Name: "s"}, Sequence: 1, Want: 1, Outcomes: []Outcome{fatal},
+	}
+	c.call(&Call{Report: report}, nil)
 	c.call(&Call{Retry: retry}, nil)
 	c.run(c.now)
 	if !errors.Is(retry.Result.Err, engine.ErrJobUnknown) {

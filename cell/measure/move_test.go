@@ -15,12 +15,12 @@ func TestCauseOfAnArrivedBacklog(t *testing.T) {
 		keysWithheld bool
 		want         cause.Reason
 	}{
-		"from an earlier release": {want: cause.Unknown},
-		"a flood":                 {adopted: cause.OwnVolume, want: cause.OwnVolume},
-		"at its cap":              {adopted: cause.RunningCap, want: cause.RunningCap},
-		"a flood's victim":        {adopted: cause.Neighbour, want: cause.Neighbour},
-		"after a long fence":      {adopted: cause.Move, want: cause.Move},
-		"its keys wait":           {keysWithheld: true, want: cause.Move},
+		"without a cause":    {want: cause.Unknown},
+		"a flood":            {adopted: cause.OwnVolume, want: cause.OwnVolume},
+		"at its cap":         {adopted: cause.RunningCap, want: cause.RunningCap},
+		"a flood's victim":   {adopted: cause.Neighbour, want: cause.Neighbour},
+		"after a long fence": {adopted: cause.Move, want: cause.Move},
+		"its keys wait":      {keysWithheld: true, want: cause.Move},
 	} {
 		f := newLeader(nil)
 		f.c.Ready(batch("acme"), start.Add(-time.Hour))

@@ -24,7 +24,7 @@ type fleetTest struct {
 	workers  []*sdkworker.Worker
 	finished sync.Map // from cell to *atomic.Int64
 	repeats  atomic.Int64
-	released bool // new workers behave like those of earlier releases
+	released bool // new workers serve one cell at a time; see unshared
 }
 
 const fleetSlots = 4

@@ -11,7 +11,7 @@ import (
 	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
-// unshared makes a worker serve one cell at a time, as those of earlier releases do.
+// unshared makes a worker serve one cell at a time, as one that is built on the HTTP API may.
 type unshared struct{ http.RoundTripper }
 
 func (u unshared) RoundTrip(req *http.Request) (*http.Response, error) {

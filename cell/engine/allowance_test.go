@@ -13,8 +13,8 @@ import (
 )
 
 func allowanceLimits(memory, disk int64) engine.Limits {
-	l := engine.DefaultLimits()
-	l.TieredRetention, l.AttemptHistory, l.FinishedBytesMax = true, true, engine.Unlimited
+	l := currentLimits()
+	l.FinishedBytesMax = engine.Unlimited
 	l.LiveBytesMax, l.KeyRecordsMax = engine.Unlimited, engine.Unlimited
 	l.MemoryBytesMax, l.DiskBytesMax = memory, disk
 	return l

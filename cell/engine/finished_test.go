@@ -49,7 +49,7 @@ func (x *ends) end(tenant cell.TenantID, n int) {
 // Many tenants finish far more jobs than the cell keeps. A tenant with few keeps them all, and the
 // cell stays within its limit.
 func TestSmallTenantKeepsItsFinishedJobs(t *testing.T) {
-	limits := engine.DefaultLimits()
+	limits := currentLimits()
 	limits.FinishedCellBytesMax = 1 << 20
 	s, err := engine.New(limits)
 	if err != nil {
@@ -101,7 +101,7 @@ func TestTenantLimitsOnFinishedJobs(t *testing.T) {
 		"less bytes": {tenancy.TermEndedBytesMax, 8000, 10, 2},
 	} {
 		t.Run(name, func(t *testing.T) {
-			limits := engine.DefaultLimits()
+			limits := currentLimits()
 			limits.FinishedJobsMax = 10
 			s, err := engine.New(limits)
 			if err != nil {

@@ -40,7 +40,7 @@ func TestInspectionFindsCorruption(t *testing.T) {
 	}
 	for name, breakIt := range cases {
 		for _, before := range []int{0, 3} {
-			s, err := New(DefaultLimits())
+			s, err := New(DefaultLimits().WithCurrentRules())
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -29,7 +29,7 @@ func (i *inspector) look(s *engine.State, steps int) error {
 
 // BenchmarkInspect measures the cost per job of a running cell's self-check.
 func BenchmarkInspect(b *testing.B) {
-	s, err := engine.New(engine.DefaultLimits())
+	s, err := engine.New(currentLimits())
 	if err != nil {
 		b.Fatal(err)
 	}

@@ -26,7 +26,7 @@ func keysAtFullRate(t testing.TB, window time.Duration, windows int) {
 		perSecond = 20_000
 		step      = 10 * time.Millisecond
 	)
-	s, err := engine.New(engine.DefaultLimits())
+	s, err := engine.New(currentLimits())
 	if err != nil {
 		t.Fatal(err)
 	}

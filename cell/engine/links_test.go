@@ -42,7 +42,7 @@ func withGoldenLinks(spec engine.Spec) engine.Spec {
 }
 
 func linkCell(t testing.TB) *testCell {
-	x := newTestCell(t, engine.DefaultLimits())
+	x := newTestCell(t, currentLimits())
 	x.must(&engine.PolicyFact{Policy: cellPolicy()})
 	return x
 }

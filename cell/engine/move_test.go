@@ -551,7 +551,7 @@ func TestTrackedDeletions(t *testing.T) {
 
 // A seed may take longer than the tracker keeps deletions.
 func TestLongSeedKeepsUpWithDeletions(t *testing.T) {
-	a, b := newTestCell(t, engine.DefaultLimits()), newTestCell(t, engine.DefaultLimits())
+	a, b := newTestCell(t, currentLimits()), newTestCell(t, currentLimits())
 	a.s.LetGoBeyond(20)
 	a.s.ShelveAll()
 	b.s.ShelveAll()
@@ -744,7 +744,7 @@ func TestModeCost(t *testing.T) {
 		t.Skip("it takes seconds: set FAIRLEAD_FULL=1")
 	}
 	cost := func(jobs int) int64 {
-		s := filledLane(t, engine.DefaultLimits(), jobs)
+		s := filledLane(t, currentLimits(), jobs)
 		index, epoch := s.Index(), cell.Epoch(10)
 		return testing.Benchmark(func(b *testing.B) {
 			for b.Loop() {
@@ -807,7 +807,7 @@ func filledLane(t testing.TB, limits engine.Limits, jobs int) *engine.State {
 
 // BenchmarkMove copies a lane of 200,000 jobs.
 func BenchmarkMove(b *testing.B) {
-	limits := engine.DefaultLimits()
+	limits := currentLimits()
 	a := filledLane(b, limits, 200_000)
 	a.Apply(2, &engine.Entry{
 		Time: start, Facts: []engine.Fact{&engine.TrackFact{Lane: testLane, Move: siteMove}},

@@ -248,8 +248,8 @@ func TestRepeatedSubmissionReplacesNothing(t *testing.T) {
 }
 
 func TestReplacedJobsSpareTheHistory(t *testing.T) {
-	limits := engine.DefaultLimits()
-	limits.FinishedJobsMax, limits.TieredRetention = 50, true
+	limits := currentLimits()
+	limits.FinishedJobsMax = 50
 	x := newTestCell(t, limits)
 	x.must(&engine.PolicyFact{Policy: cellPolicy()})
 	for range 45 {

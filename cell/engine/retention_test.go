@@ -12,8 +12,7 @@ import (
 )
 
 func tieredCell(t testing.TB, change func(*engine.Limits)) *testCell {
-	limits := engine.DefaultLimits()
-	limits.TieredRetention = true
+	limits := currentLimits()
 	change(&limits)
 	x := newTestCell(t, limits)
 	x.must(&engine.PolicyFact{Policy: cellPolicy()})
@@ -188,7 +187,11 @@ func (r *linkRun) neededJobs() map[cell.JobID]cell.JobID {
 }
 
 func TestGoldenPinnedSnapshot(t *testing.T) {
-	x := tieredCell(t, func(l *engine.Limits) { l.FinishedJobsMax, l.CrashesMax = 1, 3 })
+	x := tieredCell(t, func(l *engine.Limits) {
+		*l = engine.DefaultLimits() // the snapshot was stored before the other rules
+		l.TieredRetention = true
+		l.FinishedJobsMax, l.CrashesMax = 1, 3
+	})
 	x.must(&engine.BatchFact{Lane: testLane, ID: "b", Retention: time.Hour})
 	member := x.finish(&engine.Links{Batch: "b"}, engine.OutcomeFatal)
 	x.finish(nil, engine.OutcomeFatal)

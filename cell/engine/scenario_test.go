@@ -334,7 +334,7 @@ func TestDeadline(t *testing.T) {
 
 // TestRetentionFreesMemory runs many jobs through one lane and checks the remaining memory.
 func TestRetentionFreesMemory(t *testing.T) {
-	limits := engine.DefaultLimits()
+	limits := currentLimits()
 	limits.KeyWindow = time.Second
 	x := &fixture{t: t, s: newState(t, limits), now: start}
 	apply := func(facts ...engine.Fact) {

@@ -203,7 +203,7 @@ func TestTheCollectorDoesNotWalkABacklog(t *testing.T) {
 // Turning a backlog into records would make the garbage collector delay the cell's other tenants.
 func TestMigrationKeepsABacklogInSlabs(t *testing.T) {
 	const jobs = 600
-	a, b := newTestCell(t, engine.DefaultLimits()), newTestCell(t, engine.DefaultLimits())
+	a, b := newTestCell(t, currentLimits()), newTestCell(t, currentLimits())
 	a.must(&engine.PolicyFact{Policy: cellPolicy()})
 	var ids []cell.JobID
 	for i := range jobs {

@@ -32,7 +32,7 @@ func largeStateJobID(i uint64) (id cell.JobID) {
 // delayed for a second, and one expires in a second.
 func newLargeState(t testing.TB, n uint64) *largeState {
 	t.Helper()
-	s, err := engine.New(engine.DefaultLimits())
+	s, err := engine.New(currentLimits())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -345,7 +345,7 @@ func BenchmarkRestore100k(b *testing.B) {
 func TestTrimIsBounded(t *testing.T) {
 	testenv.NeedFull(t, "it creates 100,000 jobs")
 	c := newLargeState(t, 100_000) // two lanes have 5,000 finished jobs each
-	l := engine.DefaultLimits()
+	l := currentLimits()
 	l.FinishedJobsMax = 10
 	c.apply(&engine.LimitsFact{Limits: l})
 	lane := c.s.Lane(cell.Lane{Tenant: largeStateTenant(4), Class: cell.ClassBatch})

@@ -26,9 +26,7 @@ func TestEveryBudgetKeyMigrates(t *testing.T) {
 		}
 	}
 	newCell := func() *State {
-		limits := DefaultLimits()
-		limits.KeepBudgetKeys = true
-		s, err := New(limits)
+		s, err := New(DefaultLimits().WithCurrentRules())
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -34,6 +34,9 @@ type fixture struct {
 	key   string
 }
 
+// currentLimits returns the default limits with the rules that a leader turns on.
+func currentLimits() engine.Limits { return engine.DefaultLimits().WithCurrentRules() }
+
 func fixtureLimits() engine.Limits {
 	return engine.Limits{
 		LiveJobsMax: 20, LiveBytesMax: 100_000, FinishedBytesMax: 4000, FinishedJobsMax: 5,

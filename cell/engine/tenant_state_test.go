@@ -168,7 +168,7 @@ func TestStarts(t *testing.T) {
 	rate(0)
 	want()
 
-	// From level 10, a rate that a migration halves for a while loses no start. The level is raised
+	// With KeepStarts, a rate that a migration halves for a while loses no start. It is turned on
 	// when the ring has wrapped around.
 	rate(3)
 	run(100, 101, 102, 103)
@@ -311,7 +311,7 @@ func TestSnapshotWithoutItsParts(t *testing.T) {
 
 // Another customer may sign up with the id of a deleted tenant.
 func TestReusedTenantIDInheritsNoUsage(t *testing.T) {
-	x := newTestCell(t, engine.DefaultLimits())
+	x := newTestCell(t, currentLimits())
 	policy := cellPolicy()
 	x.must(&engine.PolicyFact{Policy: policy})
 	quota := engine.QuotaCount{

@@ -19,8 +19,7 @@ import (
 // touchCell returns a cell with one tenant. change adjusts the limits and may be nil.
 func touchCell(t *testing.T, change func(*engine.Limits)) *testCell {
 	t.Helper()
-	limits := engine.DefaultLimits()
-	limits.TieredRetention, limits.AttemptHistory, limits.Supersede = true, true, true
+	limits := currentLimits()
 	limits.MemoryBytesMax, limits.DiskBytesMax, limits.KeyWindow = 1<<20, 1<<20, time.Minute
 	if change != nil {
 		change(&limits)

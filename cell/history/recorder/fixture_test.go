@@ -69,7 +69,7 @@ func (w *recordedCell) restart() {
 	w.Close()
 	w.Recorder = Open(w.config)
 	var err error
-	w.state, err = engine.New(engine.DefaultLimits())
+	w.state, err = engine.New(engine.DefaultLimits().WithCurrentRules())
 	w.must(err)
 	for i, e := range w.log {
 		w.Apply(w.state, uint64(2*i+2), e)

@@ -10,6 +10,7 @@
 //     edge. Raft and memberlist have one importer each.
 //   - The ledger and the generated users import no package of the server, and can read no file.
 //   - A stored enumeration or bit set widens only with a feature level: see stored.txt.
+//   - Only replay.go and stored.go name a feature level under the minimum.
 //   - Every package has a descriptive name and one package comment in the usual form.
 //   - Tests do not sleep outside synctest bubbles, and no committed file refers to the machine that
 //     it was written on.

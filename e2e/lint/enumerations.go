@@ -8,6 +8,7 @@ import (
 	"go/token"
 	"go/types"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -24,6 +25,9 @@ type Enumerations struct {
 	Members []Member
 	// Encoded maps each type that is known to reach an encoder to the position of such a call.
 	Encoded map[string]string
+	// LevelMin is the minimum feature level, and Level the highest that has a constant. Those
+	// constants are not members, because each release deletes the oldest.
+	LevelMin, Level int
 }
 
 // mayStore reports whether a package's constants can reach a server's disk. The scheduler and the
@@ -128,7 +132,7 @@ func (s *enumerationSearch) addMembers(block *ast.GenDecl) {
 		enumerated = enumerated || name.Name == "iota"
 
 		c, ok := s.info.Defs[name].(*types.Const)
-		if !ok {
+		if !ok || s.found.addLevel(c) {
 			continue
 		}
 		if named, ok := types.Unalias(c.Type()).(*types.Named); !ok {
@@ -144,6 +148,22 @@ func (s *enumerationSearch) addMembers(block *ast.GenDecl) {
 			add(plain[0], c)
 		}
 	}
+}
+
+// addLevel records a constant such as cell.LevelMin or cell.Level16, and reports whether c is one.
+func (e *Enumerations) addLevel(c *types.Const) bool {
+	suffix, isLevel := strings.CutPrefix(qualified(c), "cell.Level")
+	value := c.Val().ExactString()
+	level, err := strconv.Atoi(value)
+	if !isLevel || err != nil || (suffix != "Min" && suffix != value) {
+		return false
+	}
+
+	if suffix == "Min" {
+		e.LevelMin = level
+	}
+	e.Level = max(e.Level, level)
+	return true
 }
 
 // countsUp reports whether the last two constants are consecutive numbers.

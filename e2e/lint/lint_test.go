@@ -11,6 +11,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/fairlead/fairlead/cell"
 )
 
 // parseModule parses the module once for all tests.
@@ -48,6 +50,7 @@ func TestTree(t *testing.T) {
 	t.Run("sleeps", func(t *testing.T) { report(t, tree.CheckSleeps()) })
 	t.Run("seeds", func(t *testing.T) { report(t, tree.CheckSeeds()) })
 	t.Run("function length", func(t *testing.T) { report(t, tree.CheckFunctionLength()) })
+	t.Run("levels", func(t *testing.T) { report(t, tree.CheckLevels(cell.LevelMin)) })
 	t.Run("headers", func(t *testing.T) { report(t, tree.CheckHeaders()) })
 	t.Run("log keys", func(t *testing.T) { report(t, tree.CheckLogKeys()) })
 	t.Run("purity", func(t *testing.T) {

@@ -15,8 +15,8 @@ const (
 	storedFile   = "e2e/lint/stored.txt"
 	releasedFile = "e2e/lint/testdata/stored-released.txt"
 
-	levelPrefix = "cell.Level"
-	levelSet    = levelPrefix + "1"
+	// baselineHead is the first line of releasedFile. It has the release's highest feature level.
+	baselineHead = "feature level %d\n"
 )
 
 // The kinds of line in storedFile, which explains them.
@@ -75,7 +75,7 @@ func (e *Enumerations) Baseline(declarations string) string {
 		lines = append(lines, m.String()+"\n")
 	}
 	slices.Sort(lines)
-	return strings.Join(lines, "")
+	return fmt.Sprintf(baselineHead, e.Level) + strings.Join(lines, "")
 }
 
 // CheckStored compares the stored enumerations with the last release's baseline.
@@ -83,16 +83,22 @@ func (t *Tree) CheckStored(e *Enumerations, declarations, baseline string) []Fin
 	declared, out := parseDeclarations(declarations)
 	released := strings.FieldsFunc(baseline, func(r rune) bool { return r == '\n' || r == '\r' })
 
-	next := 1
-	for slices.Contains(released, fmt.Sprintf("%s%d = %[2]d", levelPrefix, next)) {
-		next++
+	var level int
+	if _, err := fmt.Sscanf(baseline, baselineHead, &level); err != nil {
+		out.addf(releasedFile, "does not begin with the release's feature level: %v", err)
+		return out
+	}
+	released, next := released[1:], level+1
+	if e.LevelMin > level {
+		out.addf(releasedFile, "the last release ends at feature level %d, and could not run "+
+			"together with a cell.LevelMin of %d", level, e.LevelMin)
 	}
 
 	current := map[string]bool{}
 	for _, m := range e.stored(declared) {
 		current[m.String()] = true
 		gated := slices.ContainsFunc(declared, func(d declaration) bool { return d.names(m) })
-		if !gated && m.Set != levelSet && !slices.Contains(released, m.String()) {
+		if !gated && !slices.Contains(released, m.String()) {
 			out.addf(m.Pos, "the last release cannot read %v: store it only from feature level %d, "+
 				"and add `level %[2]d %[3]s TEST` to %s; or declare there that %s is never stored",
 				m, next, m.Name, storedFile, m.Set)

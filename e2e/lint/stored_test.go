@@ -41,7 +41,7 @@ func TestStoredEnumerations(t *testing.T) {
 }
 
 const releasedSource = `package cell
-const (Level1 = 1; Level2 = 2)
+const (LevelMin = 1; Level2 = 2)
 type Color uint8
 const (Red Color = iota; Green)
 const (bold = 1 << iota; italic)
@@ -81,12 +81,22 @@ func TestCheckStored(t *testing.T) {
 	after := func(text, added string) string {
 		return strings.Replace(releasedSource, text, text+added, 1)
 	}
+	levels := func(constants string) string {
+		return strings.Replace(releasedSource, "LevelMin = 1; Level2 = 2", constants, 1)
+	}
 	blue := after("Green", "; Blue")
 	shape := releasedSource + `type Shape string; const Round Shape = "round"`
 	encoded := shape + "; func save(job *struct{ Shapes []Shape }) { Marshal(job) }"
 
 	for name, test := range map[string]struct{ source, declarations, want string }{
-		"a level":          {after("Level2 = 2", "; Level3 = 3"), "", ""},
+		"a level":        {after("Level2 = 2", "; Level3 = 3"), "", ""},
+		"a new minimum":  {levels("LevelMin = 2"), "", ""},
+		"a high minimum": {levels("LevelMin = 3"), "", "cell.LevelMin of 3"},
+		"after a new minimum": {
+			levels("LevelMin = 2; Level3 = 3") + "const Blue Color = 9",
+			"level 3 cell.Blue TestBlue", "",
+		},
+
 		"a quantity":       {releasedSource + "const jobsMax = 100", "", ""},
 		"a member":         {blue, "", "cannot read cell.Blue = 2"},
 		"a distant member": {releasedSource + "const Blue Color = 9", "", "cell.Blue = 9"},

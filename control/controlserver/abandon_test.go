@@ -87,11 +87,6 @@ func TestAbandonCell(t *testing.T) {
 		c.tenantIn("oak", &pb.PlacementRules{Cell: "east"})
 		id := c.startMove("ash", "west").GetId()
 		c.drive(m, id, eventsUntilRamping()...)
-		_, err := c.Cluster().SetFeatureLevel(c.ctx,
-			&pb.SetFeatureLevelRequest{Level: cell.Level6})
-		if err != nil {
-			t.Fatal(err)
-		}
 		abandon := func(dryRun bool) (*pb.AbandonCellResponse, error) {
 			return c.CellService().AbandonCell(c.ctx,
 				&pb.AbandonCellRequest{Name: "east", DryRun: dryRun})

@@ -23,29 +23,22 @@ func (r *backupRig) moveDuring(file string, to cell.ID) backup.Progress {
 	}
 }
 
-func (r *backupRig) setLevel(level int) {
-	r.cluster.mustPropose(command.SetFeatureLevel{Level: level, Time: r.cluster.instant()})
-}
-
 // The cells are saved in the order east, west, and ash begins in west.
 func TestBackupOfAMovingTenant(t *testing.T) {
 	east, west := backup.CellFile("east"), backup.CellFile("west")
 	for name, c := range map[string]struct {
-		level      int
 		formatMax  uint32
 		during     string
 		wantSaves  int // of east
 		wantFormat uint32
 	}{
-		"its old cell has it":          {cell.Level13, backup.FormatMax, west, 1, backup.FormatSearch},
-		"no snapshot has it":           {cell.Level13, backup.FormatMax, east, 2, 0},
-		"it moves after the last cell": {cell.Level13, backup.FormatMax, backup.ControlFile, 1, backup.FormatSearch},
-		"below the feature level":      {cell.Level12, backup.FormatMax, west, 2, 0},
-		"for a released command":       {cell.Level13, 0, west, 2, 0},
+		"its old cell has it":          {backup.FormatMax, west, 1, backup.FormatSearch},
+		"no snapshot has it":           {backup.FormatMax, east, 2, 0},
+		"it moves after the last cell": {backup.FormatMax, backup.ControlFile, 1, backup.FormatSearch},
+		"for a reader of format 1":     {0, west, 2, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withBackups(t, func(t *testing.T, r *backupRig) {
-				r.setLevel(c.level)
 				b, err := r.scheduler().Download(t.Context(), c.formatMax, r.moveDuring(c.during, "east"))
 				if err != nil || !backup.Complete(b) {
 					t.Fatalf("the backup is %v (error %v), want a complete one", b, err)
@@ -61,7 +54,6 @@ func TestBackupOfAMovingTenant(t *testing.T) {
 
 func TestOnlyNewReadersGetABackupOfAMovingTenant(t *testing.T) {
 	withBackups(t, func(t *testing.T, r *backupRig) {
-		r.setLevel(cell.Level13)
 		move := r.moveDuring(backup.CellFile("west"), "east")
 		for _, moves := range []bool{true, false} {
 			b, err := r.scheduler().Create(t.Context(), move)
@@ -74,7 +66,7 @@ func TestOnlyNewReadersGetABackupOfAMovingTenant(t *testing.T) {
 
 			err = r.catalog.CheckFormat(t.Context(), b.GetId(), 0)
 			if _, rejected := errors.AsType[*cell.FieldError](err); rejected != moves {
-				t.Errorf("a released reader gets %v, and the tenant moved: %t", err, moves)
+				t.Errorf("a reader of format 1 gets %v, and the tenant moved: %t", err, moves)
 			}
 		}
 	})
@@ -83,7 +75,6 @@ func TestOnlyNewReadersGetABackupOfAMovingTenant(t *testing.T) {
 // West breaks off once. While the backup pauses before it tries again, ash returns to west.
 func TestBackupOfATenantThatMovesAndReturns(t *testing.T) {
 	withBackups(t, func(t *testing.T, r *backupRig) {
-		r.setLevel(cell.Level13)
 		r.breaks["west"] = 1
 		time.AfterFunc(2*r.saveTime+time.Second, func() {
 			_ = r.moveDuring("", "west")("", "", 0, nil) // it never fails

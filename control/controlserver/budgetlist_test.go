@@ -4,25 +4,14 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/control/command"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
-	"github.com/fairlead/fairlead/proto/rejection"
 )
 
-func TestBudgetListNeedsLevel6AndReachesTheCell(t *testing.T) {
+func TestBudgetListReachesTheCell(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
 		east := c.openCell("east", 100, nil)
 		c.tenantIn("ash", nil)
-		raise := func(level int) {
-			_, err := c.propose(c.ctx,
-				command.SetFeatureLevel{Level: level, Time: c.instant()})
-			if err != nil {
-				t.Fatal(err)
-			}
-		}
 		plan := &pb.CreatePlanRequest{Id: "free", Settings: map[string]string{"budgets": "sms, db"}}
-		raise(cell.Level5)
 		for _, id := range []string{"db", "sms"} {
 			_, err := c.Plans().CreatePlan(c.ctx, plan)
 			if err == nil || !strings.Contains(err.Error(), id+", which is not a budget") {
@@ -34,15 +23,11 @@ func TestBudgetListNeedsLevel6AndReachesTheCell(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if _, err := c.Plans().CreatePlan(c.ctx, plan); rejection.From(err).GetField() != "budgets" {
-			t.Errorf("a list at level 5: %v", err)
-		}
 		_, err := c.Tenants().UpdateTenant(c.ctx,
 			&pb.UpdateTenantRequest{Id: "ash", Inherit: []string{"all"}})
 		if err != nil {
-			t.Errorf("inheriting all settings at level 5: %v", err)
+			t.Errorf("inheriting all settings: %v", err)
 		}
-		raise(cell.Level6)
 		if _, err := c.Plans().CreatePlan(c.ctx, plan); err != nil {
 			t.Fatal(err)
 		}

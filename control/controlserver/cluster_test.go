@@ -220,7 +220,7 @@ type fakeAgents struct {
 	hang          bool  // calls end only with their contexts
 	fail          error // returned by every call
 	onMeasure     func()
-	countTime     *timestamppb.Timestamp // nil for a release that counts no attempts
+	countTime     *timestamppb.Timestamp // nil for a cell that counts no attempts
 	latency       time.Duration
 	lagging       bool // a new replica does not catch up
 	requests      []string
@@ -343,13 +343,37 @@ func (f *fakeAgents) GetLog(
 	m := &pb.GetLogResponse{
 		Open: len(f.voters) > 0, CommitIndex: 1000, LastIndex: 1001, Term: 4,
 	}
-	for _, v := range f.voters {
+	for i, v := range f.voters {
 		v = proto.CloneOf(v)
+		v.Leader = i == 0
 		v.LastIndex, v.LastContact = 1000, durationpb.New(0)
 		if f.lagging {
 			v.LastIndex = 1
 		}
 		m.Peers = append(m.Peers, v)
+	}
+	return m, nil
+}
+
+// ListLanes reports open lanes that never moved, for every tenant whose policy the cell has.
+func (f *fakeAgents) ListLanes(
+	ctx context.Context, _ *pb.ListLanesRequest,
+) (*pb.ListLanesResponse, error) {
+	if err := f.enter(ctx, "list"); err != nil {
+		return nil, err
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+
+	m := &pb.ListLanesResponse{}
+	for _, id := range slices.Sorted(maps.Keys(f.tenants)) {
+		t := &pb.TenantLanes{Policy: f.tenants[id]}
+		for _, class := range cell.Classes() {
+			t.Lanes = append(t.Lanes, &pb.LaneSummary{
+				Class: pb.Class(class), Mode: pb.LaneMode_LANE_MODE_OPEN,
+			})
+		}
+		m.Tenants = append(m.Tenants, t)
 	}
 	return m, nil
 }

@@ -43,7 +43,6 @@ func inClusterWithoutCapacity(t *testing.T, test func(*cluster)) {
 		defer c.run()()
 		c.bootstrap()
 		c.openCell("hidden-cell", 1000, nil)
-		c.mustPropose(command.SetFeatureLevel{Level: command.FeatureLevelMax(), Time: c.instant()})
 
 		_, err := c.Organizations().CreateOrganization(c.ctx,
 			&pb.CreateOrganizationRequest{Id: "hidden-holding", ReservationBatch: 2})

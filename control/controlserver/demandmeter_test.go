@@ -63,11 +63,11 @@ func TestJobRateIsShownAtOnce(t *testing.T) {
 		}
 
 		c.advance(time.Minute)
-		wantUnknown("with a cell of an earlier release")
+		wantUnknown("with a cell that does not count attempts")
 
 		east.startJobs("t3", 0, 50)
 		c.advance(2 * time.Minute)
-		wantRate("after the cell's upgrade", 50)
+		wantRate("once the cell counts them", 50)
 
 		east.startJobs("t3", 0, 50)
 		c.advance(30 * time.Second)
@@ -106,10 +106,6 @@ func TestLateArrivalIsNotExtrapolated(t *testing.T) {
 		const hour = 100 * time.Second
 		c.cfg.Reconcile.Placement.Hour = placement.HourLength(hour)
 		east := c.openCell("east", 0, nil)
-		req := &pb.SetFeatureLevelRequest{Level: cell.Level12}
-		if _, err := c.Cluster().SetFeatureLevel(c.ctx, req); err != nil {
-			t.Fatal(err)
-		}
 
 		c.advance(time.Until(time.Now().Truncate(hour).Add(2*hour - 20*time.Second)))
 		c.tenantIn("acme", nil)
@@ -121,7 +117,7 @@ func TestLateArrivalIsNotExtrapolated(t *testing.T) {
 	})
 }
 
-func TestJobCountsAreStoredFromLevel12(t *testing.T) {
+func TestJobCountsAreStored(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
 		c.cfg.Reconcile.Placement.Hour = placement.HourLength(10 * time.Second)
 		east := c.openCell("east", 0, nil)
@@ -129,21 +125,11 @@ func TestJobCountsAreStoredFromLevel12(t *testing.T) {
 		c.tenantIn("idle", nil)
 		east.startJobs("acme", 0, 50)
 
-		for _, step := range []struct {
-			level   int32
-			started int64
-		}{{cell.Level11, 0}, {cell.Level12, 500}} {
-			req := &pb.SetFeatureLevelRequest{Level: step.level}
-			if _, err := c.Cluster().SetFeatureLevel(c.ctx, req); err != nil {
-				t.Fatal(err)
-			}
-			c.advance(30 * time.Second)
-
-			for id, want := range map[cell.TenantID]int64{"acme": step.started, "idle": 0} {
-				got := new(c.machine.View().Profile(id)).Latest()
-				if got.Hour == 0 || got.Started != want || got.Counted != (step.level == cell.Level12) {
-					t.Errorf("level %d: %s has %+v, want %d attempts", step.level, id, got, want)
-				}
+		c.advance(30 * time.Second)
+		for id, want := range map[cell.TenantID]int64{"acme": 500, "idle": 0} {
+			got := new(c.machine.View().Profile(id)).Latest()
+			if got.Hour == 0 || got.Started != want || !got.Counted {
+				t.Errorf("%s has %+v, want %d attempts", id, got, want)
 			}
 		}
 	})

@@ -59,7 +59,6 @@ func floodWithTenants(t *testing.T, organization string, cells int) {
 	}
 	submit := []cell.Permission{cell.PermissionSubmit}
 	for _, setup := range []command.Command{
-		command.SetFeatureLevel{Level: command.FeatureLevelMax(), Time: c.instant()},
 		command.CreateOrganization{
 			Organization: "reseller", TenantPrefix: "reseller-", Time: c.instant(),
 		},
@@ -97,7 +96,6 @@ func floodWithTenants(t *testing.T, organization string, cells int) {
 func TestRejectedFirstUseNamesTheSetting(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
 		for _, setup := range []command.Command{
-			command.SetFeatureLevel{Level: command.FeatureLevelMax(), Time: c.instant()},
 			command.CreateKey{
 				Key: "key_app", Hash: [32]byte{1}, Time: c.instant(),
 				Permissions: []cell.Permission{cell.PermissionSubmit},

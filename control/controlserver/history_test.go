@@ -148,31 +148,21 @@ func TestHistoryReusesSlots(t *testing.T) {
 	}
 }
 
-// Audit records show terms in words from the feature level that allows it, and as numbers before.
 func TestAuditShowsTermsInWords(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
 		c.openCell("east", 100, nil)
 		c.tenantIn("ash", nil)
-		for _, step := range []struct {
-			level int
-			want  string
-		}{
-			{cell.Level4, "payload_bytes_max=1024 overflow=2"},
-			{cell.Level5, "payload_bytes_max=1KiB overflow=sideline"},
-		} {
-			_, err := c.propose(c.ctx, command.SetFeatureLevel{
-				Level: step.level, Time: c.instant(),
-			})
-			_, updated := c.Tenants().UpdateTenant(c.ctx, &fairleadv1.UpdateTenantRequest{
-				Id: "ash", Terms: map[string]int64{"overflow": 2, "payload_bytes_max": 1024},
-			})
-			l, listed := c.Audit().ListAudit(c.ctx, &fairleadv1.ListAuditRequest{PageSize: 1})
-			if err := errors.Join(err, updated, listed); err != nil {
-				t.Fatal(err)
-			}
-			if got := l.GetRecords()[0].GetDetail(); got != step.want {
-				t.Errorf("level %d: %q, want %q", step.level, got, step.want)
-			}
+		_, updated := c.Tenants().UpdateTenant(c.ctx, &fairleadv1.UpdateTenantRequest{
+			Id: "ash", Terms: map[string]int64{"overflow": 2, "payload_bytes_max": 1024},
+		})
+		l, listed := c.Audit().ListAudit(c.ctx, &fairleadv1.ListAuditRequest{PageSize: 1})
+		if err := errors.Join(updated, listed); err != nil {
+			t.Fatal(err)
+		}
+
+		const want = "payload_bytes_max=1KiB overflow=sideline"
+		if got := l.GetRecords()[0].GetDetail(); got != want {
+			t.Errorf("got %q, want %q", got, want)
 		}
 	})
 }

@@ -11,7 +11,6 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/state"
 	"github.com/fairlead/fairlead/migrate"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -28,19 +27,9 @@ func (f *fakeAgents) setDown(down bool) {
 	})
 }
 
-func (c *cluster) allowPauses() {
-	c.t.Helper()
-	_, err := c.propose(c.ctx,
-		command.SetFeatureLevel{Level: cell.Level3, Time: c.instant()})
-	if err != nil {
-		c.t.Fatal(err)
-	}
-}
-
 // halfMoved leaves tenant ash with its interactive lane in east and its batch lane in west.
 func (c *cluster) halfMoved() {
 	c.t.Helper()
-	c.allowPauses()
 	m := c.moves()
 	c.drive(m, c.startMove("ash", "west").GetId(),
 		append(eventsUntilRamping(), switchEvents(cell.ClassBatch)...)...)
@@ -86,7 +75,6 @@ func TestChangeOfHalfMovedTenantNeedsBothCells(t *testing.T) {
 // A target that only receives the copy runs no jobs, so a pause does not depend on it.
 func TestPauseDoesNotNeedATargetThatOnlyCopies(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
-		c.allowPauses()
 		m, id := c.moves(), c.startMove("ash", "west").GetId()
 		c.drive(m, id, eventsUntilRamping()[:3]...)
 		c.dialer.cell("west").setDown(true)
@@ -146,7 +134,6 @@ func (c rejectingCell) Configure(
 // A cell that rejects one tenant's policy still confirms the changes of its other tenants.
 func TestRejectedPolicyBlocksOnlyItsTenant(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
-		c.allowPauses()
 		synctest.Wait()
 		c.cfg.Dialer = rejectingDialer{c.dialer}
 		c.openCell("east", 100, nil)

@@ -43,7 +43,7 @@ func TestBootstrapOnce(t *testing.T) {
 			t.Errorf("%+v, %v", caller, ok)
 		}
 		g, err := c.Cluster().GetCluster(c.ctx, &pb.GetClusterRequest{})
-		if err != nil || g.GetClusterId() != "cluster-x" || g.GetFeatureLevel() != 1 ||
+		if err != nil || g.GetClusterId() != "cluster-x" || g.GetFeatureLevel() != cell.LevelMin ||
 			int(g.GetFeatureLevelMax()) != command.FeatureLevelMax() ||
 			g.GetLeader() != "control-1" {
 			t.Errorf("%v, %v", g, err)
@@ -244,14 +244,14 @@ func TestRegister(t *testing.T) {
 		agent := func(change func(*pb.Agent)) *pb.RegisterRequest {
 			a := &pb.Agent{
 				Name: "g", Role: pb.AgentRole_AGENT_ROLE_GATEWAY, ApiAddress: "g:1",
-				Version: "v1", FeatureLevelMax: 1,
+				Version: "v1", FeatureLevelMax: cell.LevelMin,
 			}
 			change(a)
 			return &pb.RegisterRequest{Agent: a}
 		}
 		ctx := asPeer(t.Context(), command.RoleGateway, "g", "")
 		a, err := c.Registry().Register(ctx, agent(func(*pb.Agent) {}))
-		if err != nil || a.GetFeatureLevel() != 1 {
+		if err != nil || a.GetFeatureLevel() != cell.LevelMin {
 			t.Errorf("%v, %v", a, err)
 		}
 		index := c.machine.View().Index()
@@ -308,11 +308,11 @@ func TestFeatureLevel(t *testing.T) {
 			t.Errorf("the agents support level %d, want %d", got, command.FeatureLevelMax())
 		}
 		if a, err := c.Cluster().SetFeatureLevel(c.ctx,
-			&pb.SetFeatureLevelRequest{Level: 1}); err != nil || a.GetLevel() != 1 {
+			&pb.SetFeatureLevelRequest{Level: cell.LevelMin}); err != nil || a.GetLevel() != cell.LevelMin {
 			t.Errorf("%v, %v", a, err)
 		}
 		above := int32(command.FeatureLevelMax()) + 1
-		for _, level := range []int32{0, -1, above, 100} {
+		for _, level := range []int32{0, -1, cell.LevelMin - 1, above, 100} {
 			_, err := c.Cluster().SetFeatureLevel(c.ctx,
 				&pb.SetFeatureLevelRequest{Level: level})
 			if rejection.From(err).GetField() != "level" {
@@ -322,29 +322,25 @@ func TestFeatureLevel(t *testing.T) {
 		ctx := asPeer(t.Context(), command.RoleGateway, "old", "")
 		old := &pb.Agent{
 			Name: "old", Role: pb.AgentRole_AGENT_ROLE_GATEWAY, ApiAddress: "old:1",
-			Version: "v1", FeatureLevelMax: 1,
+			Version: "v1", FeatureLevelMax: cell.LevelMin - 1,
 		}
 		if a, err := c.Registry().Register(ctx,
-			&pb.RegisterRequest{Agent: old}); err != nil || a.GetFeatureLevel() != 1 {
+			&pb.RegisterRequest{Agent: old}); err != nil || a.GetFeatureLevel() != cell.LevelMin {
 			t.Errorf("%v, %v", a, err)
 		}
 		_, err = c.Cluster().SetFeatureLevel(c.ctx,
-			&pb.SetFeatureLevelRequest{Level: 2})
+			&pb.SetFeatureLevelRequest{Level: cell.LevelMin})
 		if rejection.From(err).GetField() != "level" {
 			t.Errorf("an agent does not understand it: %v", err)
 		}
-		old.FeatureLevelMax = 2
+		old.FeatureLevelMax = cell.LevelMin
 		if a, err := c.Registry().Register(ctx,
-			&pb.RegisterRequest{Agent: old}); err != nil || a.GetFeatureLevel() != 1 {
+			&pb.RegisterRequest{Agent: old}); err != nil || a.GetFeatureLevel() != cell.LevelMin {
 			t.Errorf("%v, %v", a, err)
 		}
 		if a, err := c.Cluster().SetFeatureLevel(c.ctx,
-			&pb.SetFeatureLevelRequest{Level: 2}); err != nil || a.GetLevel() != 2 {
+			&pb.SetFeatureLevelRequest{Level: cell.LevelMin}); err != nil || a.GetLevel() != cell.LevelMin {
 			t.Errorf("%v, %v", a, err)
-		}
-		if a, err := c.Registry().Register(ctx,
-			&pb.RegisterRequest{Agent: old}); err != nil || a.GetFeatureLevel() != 2 {
-			t.Errorf("agents received %v, %v", a, err)
 		}
 	})
 }

@@ -108,7 +108,7 @@ func TestFileDoesNotReviveAnEndedKey(t *testing.T) {
 			a.revoke(first)
 			return first
 		},
-		"revoked by an earlier release": func(a keyAdmin, _ offer, first Secret) Secret {
+		"revoked without a mark": func(a keyAdmin, _ offer, first Secret) Secret {
 			k, _ := a.machine.View().KeyByHash(first.Hash())
 			a.must(second(a.propose(a.t.Context(), command.RevokeKey{Key: k.ID, Time: a.instant()})))
 			return first

@@ -292,7 +292,6 @@ func TestCellWithoutALogIsSentNothing(t *testing.T) {
 
 		c.openCell("east", 100, nil)
 		east := lead.link("east")
-		commit(command.SetFeatureLevel{Level: cell.Level6, Time: c.instant()})
 		commit(command.AbandonCell{Cell: "east", Time: c.instant()})
 		wantNoCall("abandoned", east)
 

@@ -275,7 +275,7 @@ func TestAudit(t *testing.T) {
 		}
 		slices.Reverse(got)
 		want := []string{
-			"control:control-1 create-cluster cluster-x",
+			"control:control-1 create-cluster cluster-x", "control set-feature-level ",
 			"control:control-1 create-key key_bootstrap", "key_ops create-cell east",
 			"cell:east-a register-agent east-a", "control set-cell-voters east",
 			"cell:east-a register-agent east-a", "key_ops create-tenant ash",
@@ -612,6 +612,9 @@ func TestSaveAndRestore(t *testing.T) {
 		}
 		synctest.Wait() // it leads again
 		c.advance(5 * time.Second)
+		if !c.machine.View().Suspended("lost") {
+			t.Error("the tenant that only the cell knows is not held")
+		}
 		if got := east.tenant("kept"); got.GetEpoch() != kept.GetEpoch()+1<<32 {
 			t.Errorf("the cell has %v, before %v", got, kept)
 		}

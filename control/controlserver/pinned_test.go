@@ -30,10 +30,6 @@ func TestRestoreRemovesAPinToTheLostCell(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
 		c.moves()
 		c.tenantIn("oak", &fairleadv1.PlacementRules{Cell: "east", Apart: "rivals"})
-		level := &fairleadv1.SetFeatureLevelRequest{Level: cell.Level6}
-		if _, err := c.Cluster().SetFeatureLevel(c.ctx, level); err != nil {
-			t.Fatal(err)
-		}
 		prepare := func(dryRun, wantOK bool, wantPin cell.ID) {
 			t.Helper()
 			_, err := restoreService{c.Server}.prepare(c.ctx, &fairleadv1.BeginRestoreRequest{

@@ -25,10 +25,9 @@ func (c *cluster) check(_ any, err error) {
 	}
 }
 
-// planAtLevel creates a cell and the plan pro.
-func (c *cluster) planAtLevel(level int) *fakeAgents {
+// openCellWithPlan creates a cell and the plan pro.
+func (c *cluster) openCellWithPlan() *fakeAgents {
 	east := c.openCell("east", 100, nil)
-	c.check(c.propose(c.ctx, command.SetFeatureLevel{Level: level, Time: c.instant()}))
 	c.check(c.Plans().CreatePlan(c.ctx, &pb.CreatePlanRequest{Id: "pro"}))
 	return east
 }
@@ -47,7 +46,7 @@ func (f *fakeAgents) planSchedules(id cell.TenantID) []*schedulespec.Definition 
 
 func TestPlanScheduleIsStoredOnce(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
-		east := c.planAtLevel(cell.Level6)
+		east := c.openCellWithPlan()
 		const tenants, payloadBytes = 100, 4000
 		for i := range tenants {
 			c.check(c.Tenants().CreateTenant(c.ctx, &pb.CreateTenantRequest{
@@ -70,7 +69,7 @@ func TestPlanScheduleIsStoredOnce(t *testing.T) {
 
 func TestPlanScheduleFollowsMembership(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
-		east := c.planAtLevel(cell.Level6)
+		east := c.openCellWithPlan()
 		c.tenantIn("ash", nil)
 		c.check(c.Plans().CreatePlanSchedule(c.ctx, newPlanSchedule("s", 0)))
 		c.advance(time.Second)
@@ -112,7 +111,7 @@ func TestPlanScheduleFollowsMembership(t *testing.T) {
 
 func TestPlanSchedulesAreLimitedUnderConcurrency(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
-		c.planAtLevel(cell.Level6)
+		c.openCellWithPlan()
 		_, err := c.Plans().CreatePlanSchedule(c.ctx,
 			newPlanSchedule("s", tenancy.PlanSchedulesBytesMax))
 		if rejection.From(err).GetField() != "spec" {
@@ -145,29 +144,9 @@ func TestPlanSchedulesAreLimitedUnderConcurrency(t *testing.T) {
 	})
 }
 
-func TestPlanSchedulesAndTimeZonesNeedLevel6(t *testing.T) {
-	inCluster(t, func(t *testing.T, c *cluster) {
-		c.planAtLevel(cell.Level5)
-		c.tenantIn("ash", nil)
-		_, schedule := c.Plans().CreatePlanSchedule(c.ctx, newPlanSchedule("s", 0))
-		_, create := c.Tenants().CreateTenant(c.ctx,
-			&pb.CreateTenantRequest{Id: "elm", TimeZone: "UTC"})
-		_, update := c.Tenants().UpdateTenant(c.ctx, &pb.UpdateTenantRequest{
-			Id: "ash", TimeZone: new("UTC"),
-		})
-		_, plan := c.Plans().UpdatePlan(c.ctx,
-			&pb.UpdatePlanRequest{Id: "pro", Settings: map[string]string{"time_zone": "UTC"}})
-		for i, err := range []error{schedule, create, update, plan} {
-			if !strings.Contains(fmt.Sprint(err), "needs feature level 6") {
-				t.Errorf("call %d: %v", i, err)
-			}
-		}
-	})
-}
-
 func TestTenantNamedAsteriskIsNotCreatedButRemainsUsable(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
-		c.planAtLevel(cell.Level6)
+		c.openCellWithPlan()
 		_, create := c.Tenants().CreateTenant(c.ctx, &pb.CreateTenantRequest{Id: "*"})
 		_, firstUse := c.FindTenant(c.ctx, &pb.FindTenantRequest{Tenant: "*", Create: true})
 		for _, err := range []error{create, firstUse} {
@@ -176,7 +155,7 @@ func TestTenantNamedAsteriskIsNotCreatedButRemainsUsable(t *testing.T) {
 				t.Error(err)
 			}
 		}
-		c.check(c.changeTenant(c.ctx, c.defaultTenant("*"))) // as an earlier release did
+		c.check(c.changeTenant(c.ctx, c.defaultTenant("*"))) // stored data may have one
 		c.check(c.FindTenant(c.ctx, &pb.FindTenantRequest{Tenant: "*", Create: true}))
 		c.check(c.Tenants().UpdateTenant(c.ctx, &pb.UpdateTenantRequest{Id: "*", Plan: new("pro")}))
 		c.check(c.propose(c.ctx, command.DeleteTenant{Tenant: "*", Time: c.instant()}))

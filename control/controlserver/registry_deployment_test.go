@@ -18,10 +18,6 @@ func (c *cluster) deploy(req *pb.BootstrapRequest) (*pb.BootstrapResponse, error
 func TestDeploymentMustFitTheCluster(t *testing.T) {
 	type cells = []*pb.CreateCellRequest
 	inCluster(t, func(t *testing.T, c *cluster) {
-		level := command.SetFeatureLevel{Level: command.FeatureLevelMax(), Time: c.instant()}
-		if _, err := c.propose(c.ctx, level); err != nil {
-			t.Fatal(err)
-		}
 		c.openCell("east", 100, nil)
 		east := &pb.CreateCellRequest{Name: "east", Replicas: 3}
 		west := &pb.CreateCellRequest{Name: "west", Replicas: 3}

@@ -3,21 +3,8 @@ package controlserver
 import (
 	"testing"
 
-	"github.com/fairlead/fairlead/cell"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
-
-// inHealingCluster is inCluster at a feature level that has incarnations.
-func inHealingCluster(t *testing.T, test func(*testing.T, *cluster)) {
-	t.Helper()
-	inCluster(t, func(t *testing.T, c *cluster) {
-		_, err := c.Cluster().SetFeatureLevel(c.ctx, &pb.SetFeatureLevelRequest{Level: cell.Level6})
-		if err != nil {
-			t.Fatal(err)
-		}
-		test(t, c)
-	})
-}
 
 // expectOrder registers east-a without a log, and checks the order that it receives.
 func (c *cluster) expectOrder(when, incarnation string, want pb.AgentOrder) *pb.RegisterResponse {
@@ -41,7 +28,7 @@ func (c *cluster) expectWaitForCell(when string) {
 }
 
 func TestEmptyAgentRejoinsOnlyACellThatExists(t *testing.T) {
-	inHealingCluster(t, func(t *testing.T, c *cluster) {
+	inCluster(t, func(t *testing.T, c *cluster) {
 		for _, life := range []string{"first cell", "second cell of that name"} {
 			c.expectWaitForCell(life + ", before its creation")
 
@@ -60,7 +47,7 @@ func TestEmptyAgentRejoinsOnlyACellThatExists(t *testing.T) {
 }
 
 func TestAgentOfAFormingCellMayVote(t *testing.T) {
-	inHealingCluster(t, func(t *testing.T, c *cluster) {
+	inCluster(t, func(t *testing.T, c *cluster) {
 		_, err := c.CellService().CreateCell(c.ctx, &pb.CreateCellRequest{Name: "east", Replicas: 3})
 		if err != nil {
 			t.Fatal(err)

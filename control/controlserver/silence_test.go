@@ -41,7 +41,7 @@ func TestSilentVotersLimitTheFeatureLevel(t *testing.T) {
 		c.register(command.RoleControl, "control-1", "")
 		c.register(command.RoleGateway, "gateway-1", "")
 		for a := range c.machine.View().Agents("") {
-			a.FeatureLevelMax = cell.Level6
+			a.FeatureLevelMax = cell.LevelMin - 1
 			_, err := c.propose(c.ctx, command.RegisterAgent{Agent: a.Agent, Time: c.instant()})
 			if err != nil {
 				t.Fatal(err)
@@ -49,7 +49,7 @@ func TestSilentVotersLimitTheFeatureLevel(t *testing.T) {
 		}
 		<-time.After(recentlySeenMax + time.Minute)
 
-		_, err := c.Cluster().SetFeatureLevel(c.ctx, &pb.SetFeatureLevelRequest{Level: cell.Level7})
+		_, err := c.Cluster().SetFeatureLevel(c.ctx, &pb.SetFeatureLevelRequest{Level: cell.LevelMin})
 		const want = "on control-1, east-a:"
 		if !strings.Contains(rejection.From(err).GetMessage(), want) {
 			t.Errorf("got %v, want an error with %q", err, want)
@@ -88,16 +88,12 @@ func TestAbandonDoesNotDiscardTheCopyOfASilentCell(t *testing.T) {
 		m := c.moves()
 		events := append(eventsUntilRamping(), migrate.Event{Kind: migrate.EventAbort})
 		c.drive(m, c.startMove("ash", "west").GetId(), events...)
-		_, err := c.Cluster().SetFeatureLevel(c.ctx, &pb.SetFeatureLevelRequest{Level: cell.Level6})
-		if err != nil {
-			t.Fatal(err)
-		}
 		c.kill("east")
 		c.advance(15 * time.Second)
 
 		west, req := c.dialer.cell("west"), &pb.AbandonCellRequest{Name: "east"}
 		west.set(func() { west.hang = true })
-		_, err = c.CellService().AbandonCell(c.ctx, req)
+		_, err := c.CellService().AbandonCell(c.ctx, req)
 		if rejection.From(err).GetReason() != reasonCellUnreachable {
 			t.Errorf("while west is silent, got %v, want %s", err, reasonCellUnreachable)
 		}

@@ -17,7 +17,6 @@ import (
 func (c *cluster) withDedicatedCell(labels map[string]string) {
 	c.t.Helper()
 	c.openCell("pool", 100, nil)
-	c.mustPropose(command.SetFeatureLevel{Level: command.FeatureLevelMax(), Time: c.instant()})
 	_, err := c.Organizations().CreateOrganization(c.ctx, &pb.CreateOrganizationRequest{Id: "pod"})
 	if err != nil {
 		c.t.Fatal(err)

@@ -7,7 +7,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/fairlead/fairlead/cell"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
@@ -23,7 +22,7 @@ func (f *fakeAgents) pausedTenants() (n int) {
 // A pause for all tenants reaches those with jobs first, and delays no other change for long.
 func TestOperationPauseIsSentInPieces(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
-		east := c.planAtLevel(cell.Level6)
+		east := c.openCellWithPlan()
 		const tenants, busy = 2*policiesPerCall + 1, "t999"
 		for i := range tenants {
 			c.check(c.Tenants().CreateTenant(c.ctx, &pb.CreateTenantRequest{

@@ -1,7 +1,6 @@
 package gateway
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
@@ -49,9 +48,6 @@ func (c jsonCodec) Unmarshal(data []byte, message any) error {
 	}
 
 	if err := (protojson.UnmarshalOptions{}).Unmarshal(data, m); err != nil {
-		if !json.Valid(data) {
-			return fmt.Errorf("the body is not JSON: %s", withoutPrefix(err))
-		}
 		fault := messageFault(data, m.ProtoReflect().Descriptor(), "")
 		if fault != nil && utf8.Valid(data) {
 			return fault

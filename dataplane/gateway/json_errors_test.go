@@ -77,7 +77,7 @@ func TestFaults(t *testing.T) {
 			`states is ["failed"]: give a list of JOB_STATE_DELAYED or `,
 		},
 		"no JSON": {
-			submit, `{"job": {},}`, `the body is not JSON: syntax error (line 1:12)`,
+			submit, `{"job": {},}`, `the body is not JSON: syntax error (line 1:11)`,
 		},
 		"not one field":  {submit, `{"job": {}, "job": {}}`, `duplicate field "job"`},
 		"no object":      {submit, `[]`, `unexpected token [`},

@@ -167,8 +167,7 @@ func measure(data []byte, s *shape, json bool, bound int64) (int64, error) {
 
 	var err error
 	if json {
-		q := quoter{in: data}
-		if err = m.json(&q, s); errors.Is(err, errNotJSON) || isBadJSON(err) {
+		if err = m.json(newJSONReader(data), s); isBadJSON(err) {
 			err = nil
 		}
 	} else {
@@ -177,7 +176,7 @@ func measure(data []byte, s *shape, json bool, bound int64) (int64, error) {
 	return m.cost, err
 }
 
-// isBadJSON reports whether err is a syntax error that the decoder will also report.
+// isBadJSON reports whether err is a syntax error that [quotePayloads] will also report.
 func isBadJSON(err error) bool {
 	_, field := errors.AsType[*cell.FieldError](err)
 	return err != nil && !field && !errors.Is(err, errCostly)
@@ -257,70 +256,65 @@ func (m *meter) element(field *fieldShape) error {
 }
 
 // json measures a message in JSON form.
-func (m *meter) json(q *quoter, s *shape) error {
-	q.space()
-	if q.peek() != '{' { // null, or a timestamp or duration string
-		return q.skip()
+func (m *meter) json(r jsonReader, s *shape) error {
+	if r.PeekKind() != '{' { // null, or a timestamp or duration string
+		return r.skip()
 	}
 
-	return q.each('}', func() error {
-		name, err := q.key()
-		if err != nil {
-			return err
-		}
+	return r.members(func(name string) error {
 		f := fieldNamed(s.descriptor, name)
 		if f == nil {
-			return q.skip()
+			return r.skip()
 		}
-		return m.member(q, s.field(f.Number()))
+		return m.member(r, s.field(f.Number()))
 	})
 }
 
 // member measures the value of a field.
-func (m *meter) member(q *quoter, field *fieldShape) error {
-	q.space()
+func (m *meter) member(r jsonReader, field *fieldShape) error {
 	switch {
 	case field.payload:
-		return m.payload(q)
-	case field.isList && q.peek() == '[':
-		return q.each(']', func() error { return m.single(q, field) })
-	case field.isMap && q.peek() == '{':
-		return q.each('}', func() error {
-			from := q.at
-			if _, err := q.key(); err != nil {
-				return err
-			}
-			if err := q.skip(); err != nil {
-				return err
-			}
-			return m.add(costEntry + roundUp(int64(q.at-from)))
-		})
+		return m.payload(r)
+	case field.isList && r.PeekKind() == '[':
+		return r.elements(func() error { return m.single(r, field) })
+	case field.isMap && r.PeekKind() == '{':
+		return r.elements(func() error { return m.entry(r) })
 	default:
-		return m.single(q, field)
+		return m.single(r, field)
 	}
 }
 
+// entry measures the key and the value of a map's entry.
+func (m *meter) entry(r jsonReader) error {
+	from := r.InputOffset()
+	if _, err := r.ReadToken(); err != nil {
+		return err
+	}
+	if err := r.skip(); err != nil {
+		return err
+	}
+	return m.add(costEntry + roundUp(r.InputOffset()-from))
+}
+
 // single measures one value of a field.
-func (m *meter) single(q *quoter, field *fieldShape) error {
+func (m *meter) single(r jsonReader, field *fieldShape) error {
 	if field.message != nil {
 		if err := m.element(field); err != nil {
 			return err
 		}
-		return m.json(q, field.message)
+		return m.json(r, field.message)
 	}
-	from := q.at
-	if err := q.skip(); err != nil {
+
+	raw, err := r.value()
+	if err != nil {
 		return err
 	}
-	return m.add(costField + costElement + roundUp(int64(q.at-from)))
+	return m.add(costField + costElement + roundUp(int64(len(raw))))
 }
 
-// payload measures inline JSON, which [quotePayloads] turns into a string. A newline then takes six
-// bytes.
-func (m *meter) payload(q *quoter) error {
-	from := q.at
-	err := q.skip()
-	raw := q.in[from:q.at]
+// payload measures inline JSON, which [quotePayloads] turns into a string.
+func (m *meter) payload(r jsonReader) error {
+	raw, err := r.value()
 	if over := m.add(costField + 8*int64(len(raw)) + 2*int64(quotedOverhead(raw))); over != nil {
 		return over
 	}

@@ -115,11 +115,15 @@ func TestBadJSONIsNamed(t *testing.T) {
 			`{"job":{"payload":{"json":{"a":`, "job.payload.json is not JSON: the request ends",
 		},
 		"no value": {
-			`{"job":{"payload":{"json":}}}`, "job.payload.json is not JSON: there is no value",
+			`{"job":{"payload":{"json":}}}`, "job.payload.json is not JSON: syntax error (line 1:27)",
 		},
 		"cut off outside": {`{"job":{"payload":{"json":[]`, "the body is not JSON"},
-		"bad number":      {`{"job":{"payload":{"json":01}}}`, "job.payload.json is not JSON"},
-		"bad word":        {`{"job":{"payload":{"json":[NaN]}}}`, "job.payload.json is not JSON"},
+		"bad number":      {`{"job":{"payload":{"json":[01]}}}`, "job.payload.json is not JSON"},
+		"bad bare number": {`{"job":{"payload":{"json":01}}}`, "is not JSON: syntax error (line 1:28)"},
+		"second line":     {"{\n  x}", "the body is not JSON: syntax error (line 2:3)"},
+		// protojson accepts this number, but the meter would not count what follows it.
+		"empty exponent": {`{"job":{"priority":1e,"operation":"o"}}`, "the body is not JSON"},
+		"bad word":       {`{"job":{"payload":{"json":[NaN]}}}`, "job.payload.json is not JSON"},
 		"single quotes": {
 			`{"job":{"payload":{"json":{'a':1}}}}`, "job.payload.json is not JSON",
 		},
@@ -224,7 +228,7 @@ func TestAnyDocumentSurvives(t *testing.T) {
 	})
 }
 
-// FuzzCodec checks that the codec never panics and agrees with protojson on input that protojson
+// FuzzCodec checks that the codec never panics and agrees with protojson on JSON that protojson
 // accepts. Any other accepted input must have valid JSON payloads.
 func FuzzCodec(f *testing.F) {
 	for _, seed := range []string{
@@ -244,6 +248,10 @@ func FuzzCodec(f *testing.F) {
 		}
 		wantErr := protojson.Unmarshal(data, &want)
 		switch {
+		case !json.Valid(data):
+			if gotErr == nil {
+				t.Fatalf("accepted %q", data)
+			}
 		case wantErr == nil && gotErr != nil:
 			t.Fatalf("rejected: %v", gotErr)
 		case wantErr == nil && !proto.Equal(&got, &want):

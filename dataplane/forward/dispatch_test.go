@@ -88,20 +88,3 @@ func TestSharedLeaseIsValidated(t *testing.T) {
 		}
 	}
 }
-
-func TestSharedLeaseWaitsForUpgradedCells(t *testing.T) {
-	caller := cell.Caller{Permissions: []cell.Permission{cell.PermissionWork}}
-	for field, req := range map[string]*pb.LeaseRequest{
-		"operations": {Session: "s", Sequence: 1, Operations: []string{"mail.*"}},
-		"worker":     {Session: "s", Sequence: 1, Operations: []string{"mail"}, Worker: "celery@host"},
-	} {
-		poll, err := parseSharedPoll(req, caller)
-		if err != nil || checkSharedLevel(poll, cell.Level9) != nil {
-			t.Fatalf("%v is rejected at level 9: %v", req, err)
-		}
-		err = checkSharedLevel(poll, cell.Level8)
-		if got, ok := errors.AsType[*cell.FieldError](err); !ok || got.Field != field {
-			t.Errorf("got %v, want an error about %s", err, field)
-		}
-	}
-}

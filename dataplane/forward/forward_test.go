@@ -42,7 +42,6 @@ func TestTarget(t *testing.T) {
 			"lease of a moved tenant":  {"t-b", lease, "a", "b-1"},
 			"report of a stranger":     {"t-b", report, "a", "NOT_ALLOWED"},
 			"lease of the platform":    {"platform", lease, "b", "b-1"},
-			"lease nowhere":            {"platform", lease, "", "a-1"},
 			"status nowhere":           {"platform", status, "", "BAD_FIELD"},
 			"lease of no cell":         {"platform", lease, "z", "NOT_FOUND"},
 			"status":                   {"platform", status, "a", "a-1"},
@@ -70,14 +69,24 @@ func TestTarget(t *testing.T) {
 			}
 		}
 	})
-	synctest.Test(t, func(t *testing.T) {
-		tc := newTestCluster(t, map[cell.ID]int{"a": 1}, nil)
-		defer tc.close()
-		if got := tc.do(tc.request(t.Context(), "platform", lease)); !strings.Contains(got.body,
-			"a-1") {
-			t.Errorf("the only cell there is: %s", got.body)
-		}
-	})
+}
+
+// A platform worker that names no cell and is not shared serves the default cell.
+func TestLeaseWithoutCell(t *testing.T) {
+	for _, cells := range []map[cell.ID]int{{"a": 1}, {"a": 1, "b": 1}} {
+		synctest.Test(t, func(t *testing.T) {
+			tc := newTestCluster(t, cells, nil)
+			defer tc.close()
+			tc.agents["a-1"].serve = func(rw http.ResponseWriter, _ *http.Request) {
+				rw.Header().Set("Content-Type", "application/proto") // with an empty response
+			}
+
+			lease := tc.request(t.Context(), "platform", fairleadv1connect.WorkerServiceLeaseProcedure)
+			if got := tc.do(lease); got.status != http.StatusOK || tc.agents["a-1"].count() != 1 {
+				t.Errorf("with %d cells: %d %s", len(cells), got.status, got.body)
+			}
+		})
+	}
 }
 
 // Internal headers are removed from requests and responses. The gateway forwards the caller's

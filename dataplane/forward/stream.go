@@ -14,7 +14,7 @@ import (
 
 // A stream is only a faster way to make one attempt. No call waits for one: a call is a plain
 // request while its leader has no stream, and whenever the stream does not take it. The probes open
-// and retire streams, so an agent of an older release is never asked for one.
+// and retire streams, so an agent that offers none is never asked for one.
 
 const (
 	// dialTimeout limits the time to open a stream.

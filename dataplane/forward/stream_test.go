@@ -97,7 +97,7 @@ func TestStreamsCarryEveryProtocol(t *testing.T) {
 	}
 }
 
-func TestLargeBodiesAndOlderCellsGetPlainRequests(t *testing.T) {
+func TestLargeBodiesAndCellsWithoutStreamsGetPlainRequests(t *testing.T) {
 	w := newStreamingCluster(t)
 	_, before := w.fwd.Attempts()
 	_, err := w.jobs(t).Submit(t.Context(), &pb.SubmitRequest{

@@ -248,13 +248,7 @@ func (w *Watcher) follow(ctx context.Context, agent route.Replica) (heard bool, 
 	defer silence.Stop()
 	defer w.abandon()
 
-	index := w.Table().Index()
-	if cells := w.Table().Cells(); len(cells) > 1 &&
-		slices.ContainsFunc(cells, func(c route.Cell) bool { return c.Created == 0 }) {
-		index = 0 // the routes of an earlier release lack fields, which no delta would bring
-	}
-
-	for msg, err := range w.cfg.Source.Watch(ctx, agent, index) {
+	for msg, err := range w.cfg.Source.Watch(ctx, agent, resumeIndex(w.Table())) {
 		if err != nil {
 			if cause := context.Cause(ctx); errors.Is(cause, errSilent) {
 				err = cause

@@ -255,7 +255,7 @@ func TestCallsArePlainWhereNoStreamWorks(t *testing.T) {
 		"middleware": {client: func(_ *streamRig, c *client.Config) {
 			c.HTTPClient.Transport = passing{c.HTTPClient.Transport}
 		}},
-		"an older server": {proxy: func(w http.ResponseWriter, r *http.Request, gw http.Handler) {
+		"a server without streams": {proxy: func(w http.ResponseWriter, r *http.Request, gw http.Handler) {
 			r.URL.Path += "NotKnown"
 			gw.ServeHTTP(w, r)
 		}},

@@ -330,9 +330,9 @@ func TestRestartDuringRotation(t *testing.T) {
 	})
 }
 
-// An older agent does not advertise its keys, so no key that it may need is dropped, and none that
-// it may lack is used.
-func TestKeysOfEarlierReleases(t *testing.T) {
+// If an agent does not advertise its keys, no key that it may need is dropped, and none that it
+// may lack is used.
+func TestNextKeysWaitForEveryAgent(t *testing.T) {
 	old, fresh := fingerprintOf(secret(1)), fingerprintOf(secret(2))
 	both := []fingerprint{old, fresh}
 	silent := peerKeys{agent: "silent"}
@@ -342,10 +342,10 @@ func TestKeysOfEarlierReleases(t *testing.T) {
 		use    fingerprint
 		unused int
 	}{
-		"alone":    {nil, fresh, 1},
-		"ready":    {[]peerKeys{ready}, fresh, 1},
-		"released": {[]peerKeys{ready, silent}, old, 0},
-		"lagging":  {[]peerKeys{ready, {agent: "lagging", keys: both[:1]}}, old, 0},
+		"alone":   {nil, fresh, 1},
+		"ready":   {[]peerKeys{ready}, fresh, 1},
+		"silent":  {[]peerKeys{ready, silent}, old, 0},
+		"lagging": {[]peerKeys{ready, {agent: "lagging", keys: both[:1]}}, old, 0},
 	} {
 		use, unused, lacking := nextKeys(both, []fingerprint{fresh}, c.others)
 		if use != c.use || len(unused) != c.unused || (use == fresh) != (len(lacking) == 0) {

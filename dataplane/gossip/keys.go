@@ -38,7 +38,7 @@ func fingerprintsOf(keys [][]byte) []fingerprint {
 	return out
 }
 
-// peerKeys holds the keys that an agent advertises. Agents of earlier releases advertise none.
+// peerKeys holds the keys that an agent advertises. If there are none, it may use any.
 type peerKeys struct {
 	agent string
 	keys  []fingerprint

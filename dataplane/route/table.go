@@ -100,7 +100,7 @@ type Cell struct {
 	Name     cell.ID
 	Phase    Phase
 	Replicas []Replica
-	// The remaining fields are zero if they came from a control plane or a file before level 6.
+	// The remaining fields are zero if they came from a stored file without them.
 	Created      cell.Instant
 	Dedicated    bool
 	WorkerLabels []string // required of floating workers, each as key=value

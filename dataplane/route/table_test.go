@@ -219,7 +219,7 @@ func TestCodec(t *testing.T) {
 		Lanes: []route.Lane{split(2, "a", 4, "b", 6), split(7, "a", 4, "a", 6), lane(8, "a", 4)},
 	})
 	owned := apart.Apply(route.Update{
-		Index: 12, FeatureLevel: cell.Level3,
+		Index: 12,
 		Keys: []route.Key{{
 			Hash: hashOf(9), Caller: cell.Caller{Key: "key_9", Organization: "größe|1"},
 		}},
@@ -272,7 +272,7 @@ func TestCodec(t *testing.T) {
 // Every corrupt byte and every wrong length is detected.
 func TestDamage(t *testing.T) {
 	owner := route.Update{
-		Index: 11, FeatureLevel: cell.Level3,
+		Index: 11,
 		Lanes: []route.Lane{{Tenant: "t2", Cell: "a", Epoch: 5, Organization: "o"}},
 	}
 	for _, tab := range []*route.Table{
@@ -307,8 +307,7 @@ const oldFile = "ZmFpcmxlYWQtcm91dGVzLTEKAmMxuWAKAQMHBAIKBQMNBwMQCAQTCgUWCwYZDQY
 	"JhQKLBcMMhoNOB0PPiAQRCMSAAIFa2V5XzICdDICAQICAWEDYi5jABUMBh4QCScVCzAZDTkeD0IiEksnFFQrFl0wGGY0GwADBWtleV8zAAAA9AMCAnQxAWID" +
 	"AnQyAWEEAgFhBAEDYS0xBGgzOjEBYgICA2ItMQRoMToxA2ItMgRoMjoxAgNjLTEEaDQ6MQNjLTIEaDU6MdmNCngt4LKV"
 
-// The format in which a tenant's lanes share one cell is still read, and is written when it
-// suffices.
+// The format in which a tenant's lanes share one cell is still read.
 func TestOldFile(t *testing.T) {
 	data, err := base64.StdEncoding.DecodeString(oldFile)
 	if err != nil {
@@ -326,11 +325,9 @@ func TestOldFile(t *testing.T) {
 		Index: 11, Lanes: []route.Lane{split(2, "a", 4, "b", 6)},
 	}).
 		Apply(route.Update{Index: 12, Lanes: []route.Lane{split(2, "b", 7, "b", 7)}})
-	for name, tab := range map[string]*route.Table{"whole": whole(), "read": s.Table} {
-		got := route.Encode(route.Saved{Cluster: "c1", Heard: 12345, Table: tab})
-		if !slices.Equal(got, data) {
-			t.Errorf("%s is written as %x", name, got)
-		}
+	want := route.Encode(route.Saved{Cluster: "c1", Heard: 12345, Table: whole()})
+	if got := route.Encode(s); !slices.Equal(got, want) {
+		t.Errorf("the file is written as %x, want %x", got, want)
 	}
 	again, err := route.Decode(route.Encode(route.Saved{Table: together}))
 	if l, _ := again.Table.Lane("t2"); err != nil || l != lane(2, "b", 7) {

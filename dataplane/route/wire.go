@@ -18,13 +18,8 @@ func (w *wire) require(ok bool) bool {
 	return ok
 }
 
-// more reports whether the file goes on: a writer has rows left, or a reader has bytes left.
-func (w *wire) more(rows int) bool {
-	if w.reading {
-		return len(w.b) > 0
-	}
-	return rows > 0
-}
+// more reports whether the file goes on, as it always does for a writer.
+func (w *wire) more() bool { return !w.reading || len(w.b) > 0 }
 
 func number[N ~int | ~int64 | ~uint8 | ~uint64](w *wire, v *N) {
 	if !w.reading {
@@ -70,8 +65,15 @@ func list[T any](w *wire, v *[]T, one func(*wire, *T)) {
 }
 
 // section describes further fields of some of the rows, each after its name, in the rows' order.
-// A writer writes the chosen ones.
-func section[T any](w *wire, rows []T, chosen []*T, name func(*T) string, fields func(*T)) {
+// A writer writes the rows that have such fields.
+func section[T any](w *wire, rows []T, has func(*T) bool, name func(*T) string, fields func(*T)) {
+	var chosen []*T
+	for i := range rows {
+		if has(&rows[i]) {
+			chosen = append(chosen, &rows[i])
+		}
+	}
+
 	for i := range w.count(len(chosen)) {
 		if !w.reading {
 			text(w, new(name(chosen[i])))
@@ -90,13 +92,4 @@ func section[T any](w *wire, rows []T, chosen []*T, name func(*T) string, fields
 		}
 		fields(&rows[0])
 	}
-}
-
-func where[T any](rows []T, holds func(*T) bool) (chosen []*T) {
-	for i := range rows {
-		if holds(&rows[i]) {
-			chosen = append(chosen, &rows[i])
-		}
-	}
-	return chosen
 }

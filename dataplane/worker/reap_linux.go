@@ -87,7 +87,7 @@ func zombies() []int {
 		}
 
 		// The second field is the program's name in brackets, which may hold any character.
-		if i := bytes.LastIndexByte(stat, ')'); i > 0 && bytes.HasPrefix(stat[i+1:], parent) {
+		if _, rest, _ := bytes.CutLast(stat, []byte(")")); bytes.HasPrefix(rest, parent) {
 			if pid, err := strconv.Atoi(filepath.Base(filepath.Dir(name))); err == nil {
 				list = append(list, pid)
 			}

@@ -139,7 +139,7 @@ func TestTheQueryForOperations(t *testing.T) {
 			more: append(report("b", "20x40", "18x40"), floating("b", "4x40", "2x40")...), want: 84,
 			autoscaling: "metric: fairlead_fleet_slots_wanted_with_backlog",
 		},
-		"a cell of 0.17.0 leaves the replicas alone": {
+		"a cell without the metrics leaves the replicas alone": {
 			more: append(report("a", "3x40", "2x40"), leaderSeries("old", "")[0]), want: noValue,
 		},
 		"so does one that was just upgraded": {

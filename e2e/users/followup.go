@@ -76,10 +76,8 @@ func (r *run) get(ctx context.Context, o *order, id string) ledger.State {
 	v := r.begin()
 	job, err := r.clients[o.Tenant].Get(ctx, id)
 
-	// Before 0.10.0, a cell that dropped both the payload and the result named only the result.
-	dropped := job.GetPayloadExpired() || job.GetResultExpired() && !r.cluster.Simulated()
 	v.Dropped = job.GetPayloadExpired() || job.GetResultExpired()
-	if !dropped {
+	if !job.GetPayloadExpired() {
 		v.Payload = digest(client.PayloadOf(job.GetPayload()))
 	}
 	if !job.GetResultExpired() {

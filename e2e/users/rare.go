@@ -18,8 +18,7 @@ const (
 const lateMishap = Length - 8*time.Second
 
 // AddRarities adds tenants to a plan from [Generate] that bring about the [ledger.Moments], which
-// chance seldom reaches. They use prefixes and at-most-once jobs, so the plan then needs release
-// 0.10.0. It returns the plan.
+// chance seldom reaches. It returns the plan.
 func (p *Plan) AddRarities() *Plan {
 	g := &generator{dice: newDice(p.Seed, 1), plan: p, weather: weatherOf(p.Seed)}
 

@@ -12,8 +12,7 @@ import (
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-// This file carries the account of a delay through the API. A cell of an earlier release sends
-// fewer fields, which still make an account.
+// This file carries the account of a delay through the API.
 
 // DelayTo converts an account for the API. Only an operator gets the names of neighbors.
 func DelayTo(a cause.Account, operator bool) *pb.DelayAccount {
@@ -38,7 +37,7 @@ func DelayTo(a cause.Account, operator bool) *pb.DelayAccount {
 
 // Delay converts an account from the API. Of its facts, it only knows those that change the advice.
 func Delay(m *pb.DelayAccount) cause.Account {
-	reason := cmp.Or(cause.Named(m.GetReason()), cause.Named(m.GetLimit()), cause.Named(m.GetCause()))
+	reason := cmp.Or(cause.Named(m.GetReason()), cause.Named(m.GetCause()))
 	return cause.Account{
 		Cause: reason, Neighbour: cell.TenantID(m.GetNeighbour()),
 		Operation: cell.Operation(m.GetOperation()), Labels: m.GetWorkerLabels(),
@@ -100,9 +99,7 @@ func Reason(e *pb.ExplainJobResponse) cause.Reason {
 	if r := cause.Named(e.GetReasonName()); r != cause.Unknown {
 		return r
 	}
-	if cause.Named(e.GetLimit()) == cause.Probation { // the API's reason is the same as for throttling
-		return cause.Probation
-	}
+	// The cell may know a more specific reason than this program.
 	return cause.Named(strings.ToLower(strings.TrimPrefix(e.GetReason().String(), "WAIT_REASON_")))
 }
 

@@ -124,7 +124,7 @@ func (s *Selection) Merge(cells []*pb.GetSituationResponse) *pb.TenantPage {
 		page.NextPageToken = page.Rows[s.size-1].PageToken
 	}
 
-	// A tenant may have switched between two cells' answers, or a cell may run an earlier release.
+	// A tenant may have switched between two cells' answers.
 	page.Rows = joinTenants(page.Rows)
 	return page
 }

@@ -106,7 +106,7 @@ func TestSplitTenantIsListedOnce(t *testing.T) {
 	}
 }
 
-func TestRowsFromEarlierReleasesAreJoined(t *testing.T) {
+func TestRowsOfATenantInTwoCellsAreJoined(t *testing.T) {
 	s, _ := Select(&pb.TenantQuery{})
 	part := &pb.TenantPage{Rows: []*pb.TenantLoad{{Tenant: "acme", Running: 2}}}
 	page := s.Merge([]*pb.GetSituationResponse{{Tenants: part}, {Tenants: part}})

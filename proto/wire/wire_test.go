@@ -64,7 +64,7 @@ func equal[T any](t *testing.T, got, want T) {
 	}
 }
 
-// The literal values are those that earlier releases send.
+// The literal values are those that the previous release sends.
 func TestHeadersRoundTrip(t *testing.T) {
 	tenant, err := DecodeTenant(EncodeTenant("acme"))
 	equal(t, []any{tenant, err}, []any{cell.TenantID("acme"), nil})

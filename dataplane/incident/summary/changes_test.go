@@ -21,7 +21,7 @@ func TestTheLargestChangesOfAllCellsAreListedOnce(t *testing.T) {
 	merged := mergeChanges([]*pb.GetSituationResponse{
 		in("a", row("operation", "sms", 2), row("tenant", "t1", 1), row("tenant", "t2", 0.1),
 			row("total", "", 1)),
-		{}, // it is down, or runs an earlier release
+		{}, // it is down
 		in("b", row("operation", "sms", 3), row("tenant", "t3", 0.5), row("tenant", "t4", 0.4),
 			&pb.Change{Kind: "operation", Name: "calm"}, row("total", "", 9)),
 	})

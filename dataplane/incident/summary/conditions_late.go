@@ -109,7 +109,6 @@ func (c *conditions) replaceIncidents(late []*pb.Problem) []*pb.Problem {
 		}
 	}
 
-	// A cell of an earlier release has incidents, but no observations.
 	rest, overdue := &pb.Problem{Kind: problem.LateJobs}, false
 	counted := map[string]bool{} // a tenant may be in an incident of each class
 	for _, x := range c.overview.Incidents {

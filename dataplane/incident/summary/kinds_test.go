@@ -105,9 +105,9 @@ func TestKindsAreListedOnlyIfEveryCellWithWorkersHasThem(t *testing.T) {
 		other *pb.CellOverview
 		rows  int
 	}{
-		"an earlier release": {&pb.CellOverview{State: Kept, Workers: 1, SlotsConnected: 4}, 0},
-		"no workers":         {&pb.CellOverview{State: Kept}, 2},
-		"no answer":          {&pb.CellOverview{State: Unknown}, 2},
+		"no survey yet": {&pb.CellOverview{State: Kept, Workers: 1, SlotsConnected: 4}, 0},
+		"no workers":    {&pb.CellOverview{State: Kept}, 2},
+		"no answer":     {&pb.CellOverview{State: Unknown}, 2},
 	} {
 		cells := []*pb.GetSituationResponse{cellOfKinds(2), {Cell: c.other}}
 		if got := Overview(time.Now(), cells, nil).Workers.Kinds; len(got) != c.rows {

@@ -9,8 +9,8 @@ import (
 	"github.com/fairlead/fairlead/proto/problem"
 )
 
-// This file fills in the parts of a verdict that only programs and earlier CLIs read. The screens
-// show the conditions instead.
+// This file fills in the parts of a verdict that only programs read. The screens show the
+// conditions instead.
 
 // problemNotes returns a sentence for each problem of a green status. See [problem.ScreenNotes].
 func problemNotes(h *pb.Health) (notes []string) {

@@ -13,7 +13,7 @@ import (
 	"github.com/fairlead/fairlead/proto/problem"
 )
 
-// Programs and earlier CLIs read the fields in this file, which no screen shows.
+// Programs read the fields in this file, which no screen shows.
 
 func TestAGreenVerdictHasANoteForEachProblem(t *testing.T) {
 	rejected := problem.Of(problem.Rejections, problem.Warning,

@@ -6,9 +6,7 @@ import (
 	"testing"
 
 	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/cell/sched/headroom"
 	"github.com/fairlead/fairlead/cell/sharing"
-	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // fill gives every field a value of its own, so that a forgotten or swapped one shows.
@@ -53,17 +51,4 @@ func TestEveryFieldSurvives(t *testing.T) {
 	checkRoundTrip(t, func(s *sharing.Status) *sharing.Status { return ParseStatus(Status(s)) })
 	checkRoundTrip(t, func(r sharing.Roster) sharing.Roster { return ParseRoster(Roster(r)) })
 	checkRoundTrip(t, func(x sharing.Turn) sharing.Turn { return ParseTurn(Turn(x, nil)) })
-}
-
-// Release 0.9.0 knows no floor, and counts the load of short jobs instead.
-func TestStatusOfThePreviousRelease(t *testing.T) {
-	status := ParseStatus(&pb.DispatchStatus{
-		Uses:    []*pb.DispatchUse{{Long: 7, Flooding: 5}},
-		Demands: []*pb.DispatchDemand{{LongMax: []int64{headroom.Unlimited, 15, 15, 12}, Load: 2}},
-	})
-
-	use, demand := status.Uses[0].Taken(), status.Demands[0]
-	if spare := demand.Limits.Spare(use, headroom.Bulk); spare != 5 || demand.Load != 2 {
-		t.Errorf("got %d spare slots and a load of %v, want 5 and 2", spare, demand.Load)
-	}
 }

@@ -696,8 +696,8 @@ type UpdateBudgetRequest struct {
 	Reservations map[string]int32 `protobuf:"bytes,4,rep,name=reservations,proto3" json:"reservations,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	// Validate the change and return the resulting budget without saving it.
 	DryRun bool `protobuf:"varint,5,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
-	// Also set the usage of a shared rate limit to zero, in every reachable cell. It needs feature
-	// level 8. For a limit per tenant or per key, use TenantService.ResetQuota.
+	// Also set the usage of a shared rate limit to zero, in every reachable cell. For a limit per
+	// tenant or per key, use TenantService.ResetQuota.
 	ResetUsage    bool `protobuf:"varint,6,opt,name=reset_usage,json=resetUsage,proto3" json:"reset_usage,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

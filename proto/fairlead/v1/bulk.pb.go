@@ -39,8 +39,7 @@ const (
 	BulkAction_BULK_ACTION_DELETE BulkAction = 3
 	// Set the priority of jobs that are delayed or ready.
 	BulkAction_BULK_ACTION_PRIORITIZE BulkAction = 4
-	// End the delay or backoff of delayed jobs, as JobService.RunJobNow does. It needs feature level
-	// 6.
+	// End the delay or backoff of delayed jobs, as JobService.RunJobNow does.
 	BulkAction_BULK_ACTION_RUN_NOW BulkAction = 5
 )
 

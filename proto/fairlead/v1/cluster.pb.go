@@ -1661,8 +1661,7 @@ type RestoreSnapshotResponse struct {
 	// API keys that are valid again and that the running cluster did not know, as in a new cluster.
 	// It is unknown whether they were revoked after the snapshot.
 	KeysUnknown int64 `protobuf:"varint,6,opt,name=keys_unknown,json=keysUnknown,proto3" json:"keys_unknown,omitempty"`
-	// How far the state was reconciled with the cells when the call returned. Not set below feature
-	// level 6, where the cells are not asked.
+	// How far the state was reconciled with the cells when the call returned.
 	Recovery      *Recovery `protobuf:"bytes,7,opt,name=recovery,proto3" json:"recovery,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2528,7 +2527,7 @@ type Traffic struct {
 	// The jobs started per second in the last minute. Unset if the cell has not reported them.
 	JobsPerSecond *float64 `protobuf:"fixed64,1,opt,name=jobs_per_second,json=jobsPerSecond,proto3,oneof" json:"jobs_per_second,omitempty"`
 	// The same in the busiest of the last 24 hours, including the current one. Unset if no hour was
-	// counted. Below feature level 12, only the current hour is.
+	// counted.
 	JobsPerSecondPeak *float64 `protobuf:"fixed64,2,opt,name=jobs_per_second_peak,json=jobsPerSecondPeak,proto3,oneof" json:"jobs_per_second_peak,omitempty"`
 	// The number and the size of the unfinished jobs. Unset if the cell has not reported them.
 	BacklogJobs   *int64 `protobuf:"varint,3,opt,name=backlog_jobs,json=backlogJobs,proto3,oneof" json:"backlog_jobs,omitempty"`
@@ -3294,8 +3293,7 @@ type UpdateCellRequest struct {
 	Capacity     *Load             `protobuf:"bytes,4,opt,name=capacity,proto3" json:"capacity,omitempty"`
 	WorkerGroups *int32            `protobuf:"varint,5,opt,name=worker_groups,json=workerGroups,proto3,oneof" json:"worker_groups,omitempty"`
 	Hand         *int32            `protobuf:"varint,6,opt,name=hand,proto3,oneof" json:"hand,omitempty"`
-	// Sets Cell.pinned_workers. False is rejected while pinned workers are connected. It needs feature
-	// level 12.
+	// Sets Cell.pinned_workers. False is rejected while pinned workers are connected.
 	PinnedWorkers *bool `protobuf:"varint,7,opt,name=pinned_workers,json=pinnedWorkers,proto3,oneof" json:"pinned_workers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3802,8 +3800,7 @@ type EvacuateCellRequest struct {
 	// Return the plan without changing anything.
 	DryRun bool `protobuf:"varint,2,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	// How long the cell keeps each moved tenant for a rollback. It also limits the delay before that
-	// copy is wiped. If unset, an evacuation in progress keeps its window, and a new one has 1 h. It
-	// needs feature level 12.
+	// copy is wiped. If unset, an evacuation in progress keeps its window, and a new one has 1 h.
 	RollbackWindow *durationpb.Duration `protobuf:"bytes,3,opt,name=rollback_window,json=rollbackWindow,proto3" json:"rollback_window,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache

@@ -159,8 +159,8 @@ func (x *AssignRequest) GetShared() bool {
 // AssignResponse is the response of FleetService.Assign.
 type AssignResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The cell to serve. It is empty if the worker needs none, because it has a tenant's API key, the
-	// server is a single process, or the cluster is below feature level 6.
+	// The cell to serve. It is empty if the worker needs none, because it has a tenant's API key or
+	// the server is a single process.
 	Cell string `protobuf:"bytes,1,opt,name=cell,proto3" json:"cell,omitempty"`
 	// The group to send in LeaseRequest.
 	Group int32 `protobuf:"varint,2,opt,name=group,proto3" json:"group,omitempty"`

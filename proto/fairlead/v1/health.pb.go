@@ -1346,8 +1346,8 @@ type ListProblemsResponse struct {
 	Problems []*Problem `protobuf:"bytes,1,rep,name=problems,proto3" json:"problems,omitempty"`
 	// Empty on the last page.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
-	// The cells that did not respond, have not examined all tenants yet or run an earlier release.
-	// Their problems are missing.
+	// The cells that did not respond or have not examined all tenants yet. Their problems are
+	// missing.
 	MissingCells  []string `protobuf:"bytes,3,rep,name=missing_cells,json=missingCells,proto3" json:"missing_cells,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2032,7 +2032,7 @@ type SlotPoint struct {
 	Interactive *WorstWait `protobuf:"bytes,8,opt,name=interactive,proto3" json:"interactive,omitempty"`
 	Batch       *WorstWait `protobuf:"bytes,9,opt,name=batch,proto3" json:"batch,omitempty"`
 	// All slots of the connected workers. A shared worker counts once for each of its cells, so this
-	// changes only if workers come or go. Earlier releases omit it.
+	// changes only if workers come or go.
 	SlotsConnected float64 `protobuf:"fixed64,190,opt,name=slots_connected,json=slotsConnected,proto3" json:"slots_connected,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache

@@ -282,7 +282,7 @@ type GetOverviewResponse struct {
 	Tenants *TenantPage `protobuf:"bytes,171,opt,name=tenants,proto3" json:"tenants,omitempty"`
 	// What has changed most. Unset if no cell reports it.
 	Changes *Changes `protobuf:"bytes,172,opt,name=changes,proto3" json:"changes,omitempty"`
-	// The active tenants, and those that are late or cannot submit. Earlier releases omit it.
+	// The active tenants, and those that are late or cannot submit.
 	Census *TenantCensus `protobuf:"bytes,180,opt,name=census,proto3" json:"census,omitempty"`
 	// The present conditions, with which all screens begin. Each is a measured fact, and they have a
 	// fixed order: servers, missing workers, failing attempts, late jobs, and then all others. A
@@ -291,7 +291,7 @@ type GetOverviewResponse struct {
 	Conditions []*Problem `protobuf:"bytes,200,rep,name=conditions,proto3" json:"conditions,omitempty"`
 	// The number of further conditions.
 	ConditionsOmitted int64 `protobuf:"varint,201,opt,name=conditions_omitted,json=conditionsOmitted,proto3" json:"conditions_omitted,omitempty"`
-	// The connected workers. Earlier releases omit it, and have no conditions either.
+	// The connected workers.
 	Workers *WorkerSummary `protobuf:"bytes,202,opt,name=workers,proto3" json:"workers,omitempty"`
 	// Up to ten lanes with late jobs, those of an incident first, and then the largest other backlogs.
 	Backlogs      []*Party `protobuf:"bytes,203,rep,name=backlogs,proto3" json:"backlogs,omitempty"`
@@ -855,7 +855,7 @@ type TenantPage struct {
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	// The tenants on all pages. A migrating tenant counts in the cell of its interactive class.
 	TotalSize int64 `protobuf:"varint,3,opt,name=total_size,json=totalSize,proto3" json:"total_size,omitempty"`
-	// The cells that did not respond or run an earlier release. Their tenants are missing.
+	// The cells that did not respond. Their tenants are missing.
 	MissingCells []string `protobuf:"bytes,4,rep,name=missing_cells,json=missingCells,proto3" json:"missing_cells,omitempty"`
 	// Only in a cell's part of a page; see GetSituationRequest.separate_split_tenants.
 	SplitRows     []*TenantLoad `protobuf:"bytes,5,rep,name=split_rows,json=splitRows,proto3" json:"split_rows,omitempty"`
@@ -1212,7 +1212,7 @@ type Incident struct {
 	NeighbourCell string `protobuf:"bytes,15,opt,name=neighbour_cell,json=neighbourCell,proto3" json:"neighbour_cell,omitempty"`
 	// The cause with its details.
 	Delay *DelayAccount `protobuf:"bytes,16,opt,name=delay,proto3" json:"delay,omitempty"`
-	// When a job was last seen to be late. Earlier releases omit it.
+	// When a job was last seen to be late.
 	LastTime      *timestamppb.Timestamp `protobuf:"bytes,200,opt,name=last_time,json=lastTime,proto3" json:"last_time,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1400,7 +1400,7 @@ type Party struct {
 	// The tenant's worst problem in this cell, other than late jobs. Unset if it has none, and in a
 	// past incident.
 	Problem ProblemKind `protobuf:"varint,140,opt,name=problem,proto3,enum=fairlead.v1.ProblemKind" json:"problem,omitempty"`
-	// The waiting jobs that are beyond the target. Earlier releases omit it.
+	// The waiting jobs that are beyond the target.
 	Overdue       int64 `protobuf:"varint,200,opt,name=overdue,proto3" json:"overdue,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1655,7 +1655,7 @@ type CellOverview struct {
 	// How many of those serve other cells too.
 	WorkersShared int64 `protobuf:"varint,171,opt,name=workers_shared,json=workersShared,proto3" json:"workers_shared,omitempty"`
 	// All slots of the connected workers, including those that serve other cells, but not those that
-	// use a tenant's own API key. Earlier releases omit it.
+	// use a tenant's own API key.
 	SlotsConnected int64 `protobuf:"varint,190,opt,name=slots_connected,json=slotsConnected,proto3" json:"slots_connected,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -2092,7 +2092,6 @@ func (x *SlotsHeld) GetOthers() float64 {
 type Remedy struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// One of nothing, workers, running_max, running_max_and_workers, limit, weight, reservation.
-	// Releases before 0.18.0 also return move.
 	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
 	// A short description, such as "Cap hooli at 20 jobs running at a time".
 	Title string `protobuf:"bytes,2,opt,name=title,proto3" json:"title,omitempty"`
@@ -2101,9 +2100,8 @@ type Remedy struct {
 	Helps  bool   `protobuf:"varint,4,opt,name=helps,proto3" json:"helps,omitempty"`
 	// The shell commands that apply it, in order.
 	Commands []string `protobuf:"bytes,5,rep,name=commands,proto3" json:"commands,omitempty"`
-	// The same steps for programs: UpdateTenant calls, a migration, and workers to start.
+	// The same steps for programs: UpdateTenant calls and workers to start.
 	Updates []*UpdateTenantRequest `protobuf:"bytes,6,rep,name=updates,proto3" json:"updates,omitempty"`
-	Move    *RemedyMove            `protobuf:"bytes,7,opt,name=move,proto3" json:"move,omitempty"`
 	Workers *RemedyWorkers         `protobuf:"bytes,8,opt,name=workers,proto3" json:"workers,omitempty"`
 	// The time from which SLOs are met. Unset if that is not before trial_to.
 	KeptTime *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=kept_time,json=keptTime,proto3" json:"kept_time,omitempty"`
@@ -2193,13 +2191,6 @@ func (x *Remedy) GetUpdates() []*UpdateTenantRequest {
 	return nil
 }
 
-func (x *Remedy) GetMove() *RemedyMove {
-	if x != nil {
-		return x.Move
-	}
-	return nil
-}
-
 func (x *Remedy) GetWorkers() *RemedyWorkers {
 	if x != nil {
 		return x.Workers
@@ -2249,68 +2240,6 @@ func (x *Remedy) GetCauseDoneTime() *timestamppb.Timestamp {
 	return nil
 }
 
-// RemedyMove is a migration of a tenant to another cell. It is no longer set since 0.18.0.
-type RemedyMove struct {
-	state  protoimpl.MessageState `protogen:"open.v1"`
-	Tenant string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	Target string                 `protobuf:"bytes,2,opt,name=target,proto3" json:"target,omitempty"`
-	// The migration has already started.
-	UnderWay      bool `protobuf:"varint,3,opt,name=under_way,json=underWay,proto3" json:"under_way,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *RemedyMove) Reset() {
-	*x = RemedyMove{}
-	mi := &file_fairlead_v1_incident_proto_msgTypes[17]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *RemedyMove) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*RemedyMove) ProtoMessage() {}
-
-func (x *RemedyMove) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_incident_proto_msgTypes[17]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use RemedyMove.ProtoReflect.Descriptor instead.
-func (*RemedyMove) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{17}
-}
-
-func (x *RemedyMove) GetTenant() string {
-	if x != nil {
-		return x.Tenant
-	}
-	return ""
-}
-
-func (x *RemedyMove) GetTarget() string {
-	if x != nil {
-		return x.Target
-	}
-	return ""
-}
-
-func (x *RemedyMove) GetUnderWay() bool {
-	if x != nil {
-		return x.UnderWay
-	}
-	return false
-}
-
 // RemedyWorkers asks for more workers, which Fairlead does not start.
 type RemedyWorkers struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -2325,7 +2254,7 @@ type RemedyWorkers struct {
 
 func (x *RemedyWorkers) Reset() {
 	*x = RemedyWorkers{}
-	mi := &file_fairlead_v1_incident_proto_msgTypes[18]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2337,7 +2266,7 @@ func (x *RemedyWorkers) String() string {
 func (*RemedyWorkers) ProtoMessage() {}
 
 func (x *RemedyWorkers) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_incident_proto_msgTypes[18]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2350,7 +2279,7 @@ func (x *RemedyWorkers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemedyWorkers.ProtoReflect.Descriptor instead.
 func (*RemedyWorkers) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{18}
+	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *RemedyWorkers) GetMore() int64 {
@@ -2392,7 +2321,7 @@ type LateSpell struct {
 
 func (x *LateSpell) Reset() {
 	*x = LateSpell{}
-	mi := &file_fairlead_v1_incident_proto_msgTypes[19]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2404,7 +2333,7 @@ func (x *LateSpell) String() string {
 func (*LateSpell) ProtoMessage() {}
 
 func (x *LateSpell) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_incident_proto_msgTypes[19]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2417,7 +2346,7 @@ func (x *LateSpell) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LateSpell.ProtoReflect.Descriptor instead.
 func (*LateSpell) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{19}
+	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *LateSpell) GetStartTime() *timestamppb.Timestamp {
@@ -2451,7 +2380,7 @@ type GetSituationRequest struct {
 
 func (x *GetSituationRequest) Reset() {
 	*x = GetSituationRequest{}
-	mi := &file_fairlead_v1_incident_proto_msgTypes[20]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2463,7 +2392,7 @@ func (x *GetSituationRequest) String() string {
 func (*GetSituationRequest) ProtoMessage() {}
 
 func (x *GetSituationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_incident_proto_msgTypes[20]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2476,7 +2405,7 @@ func (x *GetSituationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSituationRequest.ProtoReflect.Descriptor instead.
 func (*GetSituationRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{20}
+	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *GetSituationRequest) GetList() *ListProblemsRequest {
@@ -2508,29 +2437,27 @@ type GetSituationResponse struct {
 	Incidents []*Incident `protobuf:"bytes,2,rep,name=incidents,proto3" json:"incidents,omitempty"`
 	Nearest   []*Party    `protobuf:"bytes,3,rep,name=nearest,proto3" json:"nearest,omitempty"`
 	OwnDoing  []*Party    `protobuf:"bytes,4,rep,name=own_doing,json=ownDoing,proto3" json:"own_doing,omitempty"`
-	// The cell's problems other than late jobs, without summaries or commands. Unset if the cell runs
-	// an earlier release.
+	// The cell's problems other than late jobs, without summaries or commands.
 	Health *Health  `protobuf:"bytes,140,opt,name=health,proto3" json:"health,omitempty"`
 	Floods []*Party `protobuf:"bytes,170,rep,name=floods,proto3" json:"floods,omitempty"`
 	// The cell's part of the requested page, with one more row if there is another page.
 	Tenants *TenantPage `protobuf:"bytes,171,opt,name=tenants,proto3" json:"tenants,omitempty"`
-	// Unset if the cell collects no statistics or runs an earlier release.
+	// Unset if the cell collects no statistics.
 	Changes *Changes `protobuf:"bytes,172,opt,name=changes,proto3" json:"changes,omitempty"`
-	// The active tenants, and those that are late or cannot submit. Earlier releases omit it.
+	// The active tenants, and those that are late or cannot submit.
 	Census *TenantCensus `protobuf:"bytes,180,opt,name=census,proto3" json:"census,omitempty"`
-	// The slots of each connected worker that serves other cells too, by session. Earlier releases
-	// omit it.
+	// The slots of each connected worker that serves other cells too, by session.
 	SharedSlots map[string]int64 `protobuf:"bytes,190,rep,name=shared_slots,json=sharedSlots,proto3" json:"shared_slots,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	// The sessions of such workers that hold this cell's jobs, but have stopped reporting on them.
 	SilentSessions []string `protobuf:"bytes,191,rep,name=silent_sessions,json=silentSessions,proto3" json:"silent_sessions,omitempty"`
 	// The late jobs by obstacle, and the failed attempts of the last minute by operation. Late jobs
-	// have a severity if they belong to an incident. Earlier releases omit these three fields.
+	// have a severity if they belong to an incident.
 	Observations []*Problem `protobuf:"bytes,200,rep,name=observations,proto3" json:"observations,omitempty"`
 	// Up to 256 of the latest events.
 	WorkerEvents []*WorkerEvent `protobuf:"bytes,201,rep,name=worker_events,json=workerEvents,proto3" json:"worker_events,omitempty"`
 	// See GetOverviewResponse.
 	Backlogs []*Party `protobuf:"bytes,202,rep,name=backlogs,proto3" json:"backlogs,omitempty"`
-	// The cell's part of each kind of worker. Earlier releases omit it.
+	// The cell's part of each kind of worker.
 	WorkerKinds   []*WorkerKind `protobuf:"bytes,210,rep,name=worker_kinds,json=workerKinds,proto3" json:"worker_kinds,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2538,7 +2465,7 @@ type GetSituationResponse struct {
 
 func (x *GetSituationResponse) Reset() {
 	*x = GetSituationResponse{}
-	mi := &file_fairlead_v1_incident_proto_msgTypes[21]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2550,7 +2477,7 @@ func (x *GetSituationResponse) String() string {
 func (*GetSituationResponse) ProtoMessage() {}
 
 func (x *GetSituationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_incident_proto_msgTypes[21]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2563,7 +2490,7 @@ func (x *GetSituationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSituationResponse.ProtoReflect.Descriptor instead.
 func (*GetSituationResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{21}
+	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *GetSituationResponse) GetCell() *CellOverview {
@@ -2685,7 +2612,7 @@ type ReadSceneRequest struct {
 
 func (x *ReadSceneRequest) Reset() {
 	*x = ReadSceneRequest{}
-	mi := &file_fairlead_v1_incident_proto_msgTypes[22]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2697,7 +2624,7 @@ func (x *ReadSceneRequest) String() string {
 func (*ReadSceneRequest) ProtoMessage() {}
 
 func (x *ReadSceneRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_incident_proto_msgTypes[22]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2710,7 +2637,7 @@ func (x *ReadSceneRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadSceneRequest.ProtoReflect.Descriptor instead.
 func (*ReadSceneRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{22}
+	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ReadSceneRequest) GetIncidentTime() *timestamppb.Timestamp {
@@ -2748,7 +2675,7 @@ type ReadSceneResponse struct {
 
 func (x *ReadSceneResponse) Reset() {
 	*x = ReadSceneResponse{}
-	mi := &file_fairlead_v1_incident_proto_msgTypes[23]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2760,7 +2687,7 @@ func (x *ReadSceneResponse) String() string {
 func (*ReadSceneResponse) ProtoMessage() {}
 
 func (x *ReadSceneResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_incident_proto_msgTypes[23]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2773,7 +2700,7 @@ func (x *ReadSceneResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadSceneResponse.ProtoReflect.Descriptor instead.
 func (*ReadSceneResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{23}
+	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ReadSceneResponse) GetScene() []byte {
@@ -2985,15 +2912,14 @@ const file_fairlead_v1_incident_proto_rawDesc = "" +
 	"\x05slots\x18\x02 \x01(\x01R\x05slots\x12\x14\n" +
 	"\x05cause\x18\x03 \x01(\x01R\x05cause\x12\x16\n" +
 	"\x06harmed\x18\x04 \x01(\x01R\x06harmed\x12\x16\n" +
-	"\x06others\x18\x05 \x01(\x01R\x06others\"\xcd\x04\n" +
+	"\x06others\x18\x05 \x01(\x01R\x06others\"\xac\x04\n" +
 	"\x06Remedy\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x14\n" +
 	"\x05title\x18\x02 \x01(\tR\x05title\x12\x16\n" +
 	"\x06detail\x18\x03 \x01(\tR\x06detail\x12\x14\n" +
 	"\x05helps\x18\x04 \x01(\bR\x05helps\x12\x1a\n" +
 	"\bcommands\x18\x05 \x03(\tR\bcommands\x12:\n" +
-	"\aupdates\x18\x06 \x03(\v2 .fairlead.v1.UpdateTenantRequestR\aupdates\x12+\n" +
-	"\x04move\x18\a \x01(\v2\x17.fairlead.v1.RemedyMoveR\x04move\x124\n" +
+	"\aupdates\x18\x06 \x03(\v2 .fairlead.v1.UpdateTenantRequestR\aupdates\x124\n" +
 	"\aworkers\x18\b \x01(\v2\x1a.fairlead.v1.RemedyWorkersR\aworkers\x127\n" +
 	"\tkept_time\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\bkeptTime\x12.\n" +
 	"\x06spells\x18\n" +
@@ -3001,12 +2927,7 @@ const file_fairlead_v1_incident_proto_rawDesc = "" +
 	"\tlate_jobs\x18\v \x01(\x03R\blateJobs\x12(\n" +
 	"\x10late_jobs_others\x18\f \x01(\x03R\x0elateJobsOthers\x12<\n" +
 	"\fwait_longest\x18\r \x01(\v2\x19.google.protobuf.DurationR\vwaitLongest\x12B\n" +
-	"\x0fcause_done_time\x18\x0e \x01(\v2\x1a.google.protobuf.TimestampR\rcauseDoneTime\"Y\n" +
-	"\n" +
-	"RemedyMove\x12\x16\n" +
-	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
-	"\x06target\x18\x02 \x01(\tR\x06target\x12\x1b\n" +
-	"\tunder_way\x18\x03 \x01(\bR\bunderWay\"v\n" +
+	"\x0fcause_done_time\x18\x0e \x01(\v2\x1a.google.protobuf.TimestampR\rcauseDoneTimeJ\x04\b\a\x10\bR\x04move\"v\n" +
 	"\rRemedyWorkers\x12\x12\n" +
 	"\x04more\x18\x01 \x01(\x03R\x04more\x12\x18\n" +
 	"\apresent\x18\x02 \x01(\x03R\apresent\x12\x1d\n" +
@@ -3090,7 +3011,7 @@ func file_fairlead_v1_incident_proto_rawDescGZIP() []byte {
 }
 
 var file_fairlead_v1_incident_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_fairlead_v1_incident_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
+var file_fairlead_v1_incident_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
 var file_fairlead_v1_incident_proto_goTypes = []any{
 	(TenantStatus)(0),                // 0: fairlead.v1.TenantStatus
 	(VerdictState)(0),                // 1: fairlead.v1.VerdictState
@@ -3112,145 +3033,143 @@ var file_fairlead_v1_incident_proto_goTypes = []any{
 	(*GetIncidentResponse)(nil),      // 17: fairlead.v1.GetIncidentResponse
 	(*SlotsHeld)(nil),                // 18: fairlead.v1.SlotsHeld
 	(*Remedy)(nil),                   // 19: fairlead.v1.Remedy
-	(*RemedyMove)(nil),               // 20: fairlead.v1.RemedyMove
-	(*RemedyWorkers)(nil),            // 21: fairlead.v1.RemedyWorkers
-	(*LateSpell)(nil),                // 22: fairlead.v1.LateSpell
-	(*GetSituationRequest)(nil),      // 23: fairlead.v1.GetSituationRequest
-	(*GetSituationResponse)(nil),     // 24: fairlead.v1.GetSituationResponse
-	(*ReadSceneRequest)(nil),         // 25: fairlead.v1.ReadSceneRequest
-	(*ReadSceneResponse)(nil),        // 26: fairlead.v1.ReadSceneResponse
-	nil,                              // 27: fairlead.v1.GetSituationResponse.SharedSlotsEntry
-	(*timestamppb.Timestamp)(nil),    // 28: google.protobuf.Timestamp
-	(*Health)(nil),                   // 29: fairlead.v1.Health
-	(*Changes)(nil),                  // 30: fairlead.v1.Changes
-	(*TenantCensus)(nil),             // 31: fairlead.v1.TenantCensus
-	(*Problem)(nil),                  // 32: fairlead.v1.Problem
-	(ProblemKind)(0),                 // 33: fairlead.v1.ProblemKind
-	(*durationpb.Duration)(nil),      // 34: google.protobuf.Duration
-	(Class)(0),                       // 35: fairlead.v1.Class
-	(*DelayAccount)(nil),             // 36: fairlead.v1.DelayAccount
-	(*UpdateTenantRequest)(nil),      // 37: fairlead.v1.UpdateTenantRequest
-	(*ListProblemsRequest)(nil),      // 38: fairlead.v1.ListProblemsRequest
-	(*GetSeriesRequest)(nil),         // 39: fairlead.v1.GetSeriesRequest
-	(*ListPlanMeasuresRequest)(nil),  // 40: fairlead.v1.ListPlanMeasuresRequest
-	(*GetCellSeriesRequest)(nil),     // 41: fairlead.v1.GetCellSeriesRequest
-	(*GetCellPlansRequest)(nil),      // 42: fairlead.v1.GetCellPlansRequest
-	(*ListProblemsResponse)(nil),     // 43: fairlead.v1.ListProblemsResponse
-	(*GetSeriesResponse)(nil),        // 44: fairlead.v1.GetSeriesResponse
-	(*ListPlanMeasuresResponse)(nil), // 45: fairlead.v1.ListPlanMeasuresResponse
-	(*GetCellSeriesResponse)(nil),    // 46: fairlead.v1.GetCellSeriesResponse
-	(*GetCellPlansResponse)(nil),     // 47: fairlead.v1.GetCellPlansResponse
+	(*RemedyWorkers)(nil),            // 20: fairlead.v1.RemedyWorkers
+	(*LateSpell)(nil),                // 21: fairlead.v1.LateSpell
+	(*GetSituationRequest)(nil),      // 22: fairlead.v1.GetSituationRequest
+	(*GetSituationResponse)(nil),     // 23: fairlead.v1.GetSituationResponse
+	(*ReadSceneRequest)(nil),         // 24: fairlead.v1.ReadSceneRequest
+	(*ReadSceneResponse)(nil),        // 25: fairlead.v1.ReadSceneResponse
+	nil,                              // 26: fairlead.v1.GetSituationResponse.SharedSlotsEntry
+	(*timestamppb.Timestamp)(nil),    // 27: google.protobuf.Timestamp
+	(*Health)(nil),                   // 28: fairlead.v1.Health
+	(*Changes)(nil),                  // 29: fairlead.v1.Changes
+	(*TenantCensus)(nil),             // 30: fairlead.v1.TenantCensus
+	(*Problem)(nil),                  // 31: fairlead.v1.Problem
+	(ProblemKind)(0),                 // 32: fairlead.v1.ProblemKind
+	(*durationpb.Duration)(nil),      // 33: google.protobuf.Duration
+	(Class)(0),                       // 34: fairlead.v1.Class
+	(*DelayAccount)(nil),             // 35: fairlead.v1.DelayAccount
+	(*UpdateTenantRequest)(nil),      // 36: fairlead.v1.UpdateTenantRequest
+	(*ListProblemsRequest)(nil),      // 37: fairlead.v1.ListProblemsRequest
+	(*GetSeriesRequest)(nil),         // 38: fairlead.v1.GetSeriesRequest
+	(*ListPlanMeasuresRequest)(nil),  // 39: fairlead.v1.ListPlanMeasuresRequest
+	(*GetCellSeriesRequest)(nil),     // 40: fairlead.v1.GetCellSeriesRequest
+	(*GetCellPlansRequest)(nil),      // 41: fairlead.v1.GetCellPlansRequest
+	(*ListProblemsResponse)(nil),     // 42: fairlead.v1.ListProblemsResponse
+	(*GetSeriesResponse)(nil),        // 43: fairlead.v1.GetSeriesResponse
+	(*ListPlanMeasuresResponse)(nil), // 44: fairlead.v1.ListPlanMeasuresResponse
+	(*GetCellSeriesResponse)(nil),    // 45: fairlead.v1.GetCellSeriesResponse
+	(*GetCellPlansResponse)(nil),     // 46: fairlead.v1.GetCellPlansResponse
 }
 var file_fairlead_v1_incident_proto_depIdxs = []int32{
 	8,  // 0: fairlead.v1.GetOverviewRequest.tenants:type_name -> fairlead.v1.TenantQuery
-	28, // 1: fairlead.v1.GetOverviewResponse.time:type_name -> google.protobuf.Timestamp
+	27, // 1: fairlead.v1.GetOverviewResponse.time:type_name -> google.protobuf.Timestamp
 	11, // 2: fairlead.v1.GetOverviewResponse.verdict:type_name -> fairlead.v1.Verdict
 	12, // 3: fairlead.v1.GetOverviewResponse.incidents:type_name -> fairlead.v1.Incident
 	12, // 4: fairlead.v1.GetOverviewResponse.past:type_name -> fairlead.v1.Incident
 	13, // 5: fairlead.v1.GetOverviewResponse.nearest:type_name -> fairlead.v1.Party
 	13, // 6: fairlead.v1.GetOverviewResponse.own_doing:type_name -> fairlead.v1.Party
 	15, // 7: fairlead.v1.GetOverviewResponse.cells:type_name -> fairlead.v1.CellOverview
-	29, // 8: fairlead.v1.GetOverviewResponse.health:type_name -> fairlead.v1.Health
+	28, // 8: fairlead.v1.GetOverviewResponse.health:type_name -> fairlead.v1.Health
 	13, // 9: fairlead.v1.GetOverviewResponse.floods:type_name -> fairlead.v1.Party
 	9,  // 10: fairlead.v1.GetOverviewResponse.tenants:type_name -> fairlead.v1.TenantPage
-	30, // 11: fairlead.v1.GetOverviewResponse.changes:type_name -> fairlead.v1.Changes
-	31, // 12: fairlead.v1.GetOverviewResponse.census:type_name -> fairlead.v1.TenantCensus
-	32, // 13: fairlead.v1.GetOverviewResponse.conditions:type_name -> fairlead.v1.Problem
+	29, // 11: fairlead.v1.GetOverviewResponse.changes:type_name -> fairlead.v1.Changes
+	30, // 12: fairlead.v1.GetOverviewResponse.census:type_name -> fairlead.v1.TenantCensus
+	31, // 13: fairlead.v1.GetOverviewResponse.conditions:type_name -> fairlead.v1.Problem
 	5,  // 14: fairlead.v1.GetOverviewResponse.workers:type_name -> fairlead.v1.WorkerSummary
 	13, // 15: fairlead.v1.GetOverviewResponse.backlogs:type_name -> fairlead.v1.Party
 	7,  // 16: fairlead.v1.WorkerSummary.events:type_name -> fairlead.v1.WorkerEvent
 	6,  // 17: fairlead.v1.WorkerSummary.kinds:type_name -> fairlead.v1.WorkerKind
-	28, // 18: fairlead.v1.WorkerEvent.time:type_name -> google.protobuf.Timestamp
-	28, // 19: fairlead.v1.WorkerEvent.join_time:type_name -> google.protobuf.Timestamp
+	27, // 18: fairlead.v1.WorkerEvent.time:type_name -> google.protobuf.Timestamp
+	27, // 19: fairlead.v1.WorkerEvent.join_time:type_name -> google.protobuf.Timestamp
 	10, // 20: fairlead.v1.TenantPage.rows:type_name -> fairlead.v1.TenantLoad
 	10, // 21: fairlead.v1.TenantPage.split_rows:type_name -> fairlead.v1.TenantLoad
 	0,  // 22: fairlead.v1.TenantLoad.status:type_name -> fairlead.v1.TenantStatus
-	33, // 23: fairlead.v1.TenantLoad.problem:type_name -> fairlead.v1.ProblemKind
-	34, // 24: fairlead.v1.TenantLoad.wait_p95:type_name -> google.protobuf.Duration
+	32, // 23: fairlead.v1.TenantLoad.problem:type_name -> fairlead.v1.ProblemKind
+	33, // 24: fairlead.v1.TenantLoad.wait_p95:type_name -> google.protobuf.Duration
 	1,  // 25: fairlead.v1.Verdict.state:type_name -> fairlead.v1.VerdictState
-	35, // 26: fairlead.v1.Incident.class:type_name -> fairlead.v1.Class
-	28, // 27: fairlead.v1.Incident.start_time:type_name -> google.protobuf.Timestamp
-	28, // 28: fairlead.v1.Incident.end_time:type_name -> google.protobuf.Timestamp
-	28, // 29: fairlead.v1.Incident.onset_time:type_name -> google.protobuf.Timestamp
+	34, // 26: fairlead.v1.Incident.class:type_name -> fairlead.v1.Class
+	27, // 27: fairlead.v1.Incident.start_time:type_name -> google.protobuf.Timestamp
+	27, // 28: fairlead.v1.Incident.end_time:type_name -> google.protobuf.Timestamp
+	27, // 29: fairlead.v1.Incident.onset_time:type_name -> google.protobuf.Timestamp
 	13, // 30: fairlead.v1.Incident.parties:type_name -> fairlead.v1.Party
 	14, // 31: fairlead.v1.Incident.events:type_name -> fairlead.v1.IncidentEvent
-	36, // 32: fairlead.v1.Incident.delay:type_name -> fairlead.v1.DelayAccount
-	28, // 33: fairlead.v1.Incident.last_time:type_name -> google.protobuf.Timestamp
-	35, // 34: fairlead.v1.Party.class:type_name -> fairlead.v1.Class
+	35, // 32: fairlead.v1.Incident.delay:type_name -> fairlead.v1.DelayAccount
+	27, // 33: fairlead.v1.Incident.last_time:type_name -> google.protobuf.Timestamp
+	34, // 34: fairlead.v1.Party.class:type_name -> fairlead.v1.Class
 	2,  // 35: fairlead.v1.Party.role:type_name -> fairlead.v1.PartyRole
-	34, // 36: fairlead.v1.Party.wait_now:type_name -> google.protobuf.Duration
-	34, // 37: fairlead.v1.Party.wait_longest:type_name -> google.protobuf.Duration
-	34, // 38: fairlead.v1.Party.promised:type_name -> google.protobuf.Duration
-	34, // 39: fairlead.v1.Party.run:type_name -> google.protobuf.Duration
-	36, // 40: fairlead.v1.Party.delay:type_name -> fairlead.v1.DelayAccount
-	33, // 41: fairlead.v1.Party.problem:type_name -> fairlead.v1.ProblemKind
-	28, // 42: fairlead.v1.IncidentEvent.time:type_name -> google.protobuf.Timestamp
+	33, // 36: fairlead.v1.Party.wait_now:type_name -> google.protobuf.Duration
+	33, // 37: fairlead.v1.Party.wait_longest:type_name -> google.protobuf.Duration
+	33, // 38: fairlead.v1.Party.promised:type_name -> google.protobuf.Duration
+	33, // 39: fairlead.v1.Party.run:type_name -> google.protobuf.Duration
+	35, // 40: fairlead.v1.Party.delay:type_name -> fairlead.v1.DelayAccount
+	32, // 41: fairlead.v1.Party.problem:type_name -> fairlead.v1.ProblemKind
+	27, // 42: fairlead.v1.IncidentEvent.time:type_name -> google.protobuf.Timestamp
 	1,  // 43: fairlead.v1.CellOverview.state:type_name -> fairlead.v1.VerdictState
-	28, // 44: fairlead.v1.CellOverview.known_since:type_name -> google.protobuf.Timestamp
-	33, // 45: fairlead.v1.CellOverview.problems:type_name -> fairlead.v1.ProblemKind
-	28, // 46: fairlead.v1.GetIncidentRequest.from:type_name -> google.protobuf.Timestamp
-	28, // 47: fairlead.v1.GetIncidentRequest.to:type_name -> google.protobuf.Timestamp
-	28, // 48: fairlead.v1.GetIncidentResponse.from:type_name -> google.protobuf.Timestamp
-	28, // 49: fairlead.v1.GetIncidentResponse.to:type_name -> google.protobuf.Timestamp
+	27, // 44: fairlead.v1.CellOverview.known_since:type_name -> google.protobuf.Timestamp
+	32, // 45: fairlead.v1.CellOverview.problems:type_name -> fairlead.v1.ProblemKind
+	27, // 46: fairlead.v1.GetIncidentRequest.from:type_name -> google.protobuf.Timestamp
+	27, // 47: fairlead.v1.GetIncidentRequest.to:type_name -> google.protobuf.Timestamp
+	27, // 48: fairlead.v1.GetIncidentResponse.from:type_name -> google.protobuf.Timestamp
+	27, // 49: fairlead.v1.GetIncidentResponse.to:type_name -> google.protobuf.Timestamp
 	11, // 50: fairlead.v1.GetIncidentResponse.verdict:type_name -> fairlead.v1.Verdict
 	12, // 51: fairlead.v1.GetIncidentResponse.incident:type_name -> fairlead.v1.Incident
 	19, // 52: fairlead.v1.GetIncidentResponse.remedies:type_name -> fairlead.v1.Remedy
-	28, // 53: fairlead.v1.GetIncidentResponse.trial_from:type_name -> google.protobuf.Timestamp
-	28, // 54: fairlead.v1.GetIncidentResponse.trial_to:type_name -> google.protobuf.Timestamp
+	27, // 53: fairlead.v1.GetIncidentResponse.trial_from:type_name -> google.protobuf.Timestamp
+	27, // 54: fairlead.v1.GetIncidentResponse.trial_to:type_name -> google.protobuf.Timestamp
 	18, // 55: fairlead.v1.GetIncidentResponse.series:type_name -> fairlead.v1.SlotsHeld
-	28, // 56: fairlead.v1.SlotsHeld.start_time:type_name -> google.protobuf.Timestamp
-	37, // 57: fairlead.v1.Remedy.updates:type_name -> fairlead.v1.UpdateTenantRequest
-	20, // 58: fairlead.v1.Remedy.move:type_name -> fairlead.v1.RemedyMove
-	21, // 59: fairlead.v1.Remedy.workers:type_name -> fairlead.v1.RemedyWorkers
-	28, // 60: fairlead.v1.Remedy.kept_time:type_name -> google.protobuf.Timestamp
-	22, // 61: fairlead.v1.Remedy.spells:type_name -> fairlead.v1.LateSpell
-	34, // 62: fairlead.v1.Remedy.wait_longest:type_name -> google.protobuf.Duration
-	28, // 63: fairlead.v1.Remedy.cause_done_time:type_name -> google.protobuf.Timestamp
-	28, // 64: fairlead.v1.LateSpell.start_time:type_name -> google.protobuf.Timestamp
-	28, // 65: fairlead.v1.LateSpell.end_time:type_name -> google.protobuf.Timestamp
-	38, // 66: fairlead.v1.GetSituationRequest.list:type_name -> fairlead.v1.ListProblemsRequest
-	8,  // 67: fairlead.v1.GetSituationRequest.tenants:type_name -> fairlead.v1.TenantQuery
-	15, // 68: fairlead.v1.GetSituationResponse.cell:type_name -> fairlead.v1.CellOverview
-	12, // 69: fairlead.v1.GetSituationResponse.incidents:type_name -> fairlead.v1.Incident
-	13, // 70: fairlead.v1.GetSituationResponse.nearest:type_name -> fairlead.v1.Party
-	13, // 71: fairlead.v1.GetSituationResponse.own_doing:type_name -> fairlead.v1.Party
-	29, // 72: fairlead.v1.GetSituationResponse.health:type_name -> fairlead.v1.Health
-	13, // 73: fairlead.v1.GetSituationResponse.floods:type_name -> fairlead.v1.Party
-	9,  // 74: fairlead.v1.GetSituationResponse.tenants:type_name -> fairlead.v1.TenantPage
-	30, // 75: fairlead.v1.GetSituationResponse.changes:type_name -> fairlead.v1.Changes
-	31, // 76: fairlead.v1.GetSituationResponse.census:type_name -> fairlead.v1.TenantCensus
-	27, // 77: fairlead.v1.GetSituationResponse.shared_slots:type_name -> fairlead.v1.GetSituationResponse.SharedSlotsEntry
-	32, // 78: fairlead.v1.GetSituationResponse.observations:type_name -> fairlead.v1.Problem
-	7,  // 79: fairlead.v1.GetSituationResponse.worker_events:type_name -> fairlead.v1.WorkerEvent
-	13, // 80: fairlead.v1.GetSituationResponse.backlogs:type_name -> fairlead.v1.Party
-	6,  // 81: fairlead.v1.GetSituationResponse.worker_kinds:type_name -> fairlead.v1.WorkerKind
-	28, // 82: fairlead.v1.ReadSceneRequest.incident_time:type_name -> google.protobuf.Timestamp
-	28, // 83: fairlead.v1.ReadSceneRequest.from:type_name -> google.protobuf.Timestamp
-	28, // 84: fairlead.v1.ReadSceneRequest.to:type_name -> google.protobuf.Timestamp
-	13, // 85: fairlead.v1.ReadSceneResponse.late:type_name -> fairlead.v1.Party
-	3,  // 86: fairlead.v1.IncidentService.GetOverview:input_type -> fairlead.v1.GetOverviewRequest
-	38, // 87: fairlead.v1.IncidentService.ListProblems:input_type -> fairlead.v1.ListProblemsRequest
-	16, // 88: fairlead.v1.IncidentService.GetIncident:input_type -> fairlead.v1.GetIncidentRequest
-	39, // 89: fairlead.v1.IncidentService.GetSeries:input_type -> fairlead.v1.GetSeriesRequest
-	40, // 90: fairlead.v1.IncidentService.ListPlanMeasures:input_type -> fairlead.v1.ListPlanMeasuresRequest
-	23, // 91: fairlead.v1.SituationService.GetSituation:input_type -> fairlead.v1.GetSituationRequest
-	25, // 92: fairlead.v1.SituationService.ReadScene:input_type -> fairlead.v1.ReadSceneRequest
-	41, // 93: fairlead.v1.SituationService.GetCellSeries:input_type -> fairlead.v1.GetCellSeriesRequest
-	42, // 94: fairlead.v1.SituationService.GetCellPlans:input_type -> fairlead.v1.GetCellPlansRequest
-	4,  // 95: fairlead.v1.IncidentService.GetOverview:output_type -> fairlead.v1.GetOverviewResponse
-	43, // 96: fairlead.v1.IncidentService.ListProblems:output_type -> fairlead.v1.ListProblemsResponse
-	17, // 97: fairlead.v1.IncidentService.GetIncident:output_type -> fairlead.v1.GetIncidentResponse
-	44, // 98: fairlead.v1.IncidentService.GetSeries:output_type -> fairlead.v1.GetSeriesResponse
-	45, // 99: fairlead.v1.IncidentService.ListPlanMeasures:output_type -> fairlead.v1.ListPlanMeasuresResponse
-	24, // 100: fairlead.v1.SituationService.GetSituation:output_type -> fairlead.v1.GetSituationResponse
-	26, // 101: fairlead.v1.SituationService.ReadScene:output_type -> fairlead.v1.ReadSceneResponse
-	46, // 102: fairlead.v1.SituationService.GetCellSeries:output_type -> fairlead.v1.GetCellSeriesResponse
-	47, // 103: fairlead.v1.SituationService.GetCellPlans:output_type -> fairlead.v1.GetCellPlansResponse
-	95, // [95:104] is the sub-list for method output_type
-	86, // [86:95] is the sub-list for method input_type
-	86, // [86:86] is the sub-list for extension type_name
-	86, // [86:86] is the sub-list for extension extendee
-	0,  // [0:86] is the sub-list for field type_name
+	27, // 56: fairlead.v1.SlotsHeld.start_time:type_name -> google.protobuf.Timestamp
+	36, // 57: fairlead.v1.Remedy.updates:type_name -> fairlead.v1.UpdateTenantRequest
+	20, // 58: fairlead.v1.Remedy.workers:type_name -> fairlead.v1.RemedyWorkers
+	27, // 59: fairlead.v1.Remedy.kept_time:type_name -> google.protobuf.Timestamp
+	21, // 60: fairlead.v1.Remedy.spells:type_name -> fairlead.v1.LateSpell
+	33, // 61: fairlead.v1.Remedy.wait_longest:type_name -> google.protobuf.Duration
+	27, // 62: fairlead.v1.Remedy.cause_done_time:type_name -> google.protobuf.Timestamp
+	27, // 63: fairlead.v1.LateSpell.start_time:type_name -> google.protobuf.Timestamp
+	27, // 64: fairlead.v1.LateSpell.end_time:type_name -> google.protobuf.Timestamp
+	37, // 65: fairlead.v1.GetSituationRequest.list:type_name -> fairlead.v1.ListProblemsRequest
+	8,  // 66: fairlead.v1.GetSituationRequest.tenants:type_name -> fairlead.v1.TenantQuery
+	15, // 67: fairlead.v1.GetSituationResponse.cell:type_name -> fairlead.v1.CellOverview
+	12, // 68: fairlead.v1.GetSituationResponse.incidents:type_name -> fairlead.v1.Incident
+	13, // 69: fairlead.v1.GetSituationResponse.nearest:type_name -> fairlead.v1.Party
+	13, // 70: fairlead.v1.GetSituationResponse.own_doing:type_name -> fairlead.v1.Party
+	28, // 71: fairlead.v1.GetSituationResponse.health:type_name -> fairlead.v1.Health
+	13, // 72: fairlead.v1.GetSituationResponse.floods:type_name -> fairlead.v1.Party
+	9,  // 73: fairlead.v1.GetSituationResponse.tenants:type_name -> fairlead.v1.TenantPage
+	29, // 74: fairlead.v1.GetSituationResponse.changes:type_name -> fairlead.v1.Changes
+	30, // 75: fairlead.v1.GetSituationResponse.census:type_name -> fairlead.v1.TenantCensus
+	26, // 76: fairlead.v1.GetSituationResponse.shared_slots:type_name -> fairlead.v1.GetSituationResponse.SharedSlotsEntry
+	31, // 77: fairlead.v1.GetSituationResponse.observations:type_name -> fairlead.v1.Problem
+	7,  // 78: fairlead.v1.GetSituationResponse.worker_events:type_name -> fairlead.v1.WorkerEvent
+	13, // 79: fairlead.v1.GetSituationResponse.backlogs:type_name -> fairlead.v1.Party
+	6,  // 80: fairlead.v1.GetSituationResponse.worker_kinds:type_name -> fairlead.v1.WorkerKind
+	27, // 81: fairlead.v1.ReadSceneRequest.incident_time:type_name -> google.protobuf.Timestamp
+	27, // 82: fairlead.v1.ReadSceneRequest.from:type_name -> google.protobuf.Timestamp
+	27, // 83: fairlead.v1.ReadSceneRequest.to:type_name -> google.protobuf.Timestamp
+	13, // 84: fairlead.v1.ReadSceneResponse.late:type_name -> fairlead.v1.Party
+	3,  // 85: fairlead.v1.IncidentService.GetOverview:input_type -> fairlead.v1.GetOverviewRequest
+	37, // 86: fairlead.v1.IncidentService.ListProblems:input_type -> fairlead.v1.ListProblemsRequest
+	16, // 87: fairlead.v1.IncidentService.GetIncident:input_type -> fairlead.v1.GetIncidentRequest
+	38, // 88: fairlead.v1.IncidentService.GetSeries:input_type -> fairlead.v1.GetSeriesRequest
+	39, // 89: fairlead.v1.IncidentService.ListPlanMeasures:input_type -> fairlead.v1.ListPlanMeasuresRequest
+	22, // 90: fairlead.v1.SituationService.GetSituation:input_type -> fairlead.v1.GetSituationRequest
+	24, // 91: fairlead.v1.SituationService.ReadScene:input_type -> fairlead.v1.ReadSceneRequest
+	40, // 92: fairlead.v1.SituationService.GetCellSeries:input_type -> fairlead.v1.GetCellSeriesRequest
+	41, // 93: fairlead.v1.SituationService.GetCellPlans:input_type -> fairlead.v1.GetCellPlansRequest
+	4,  // 94: fairlead.v1.IncidentService.GetOverview:output_type -> fairlead.v1.GetOverviewResponse
+	42, // 95: fairlead.v1.IncidentService.ListProblems:output_type -> fairlead.v1.ListProblemsResponse
+	17, // 96: fairlead.v1.IncidentService.GetIncident:output_type -> fairlead.v1.GetIncidentResponse
+	43, // 97: fairlead.v1.IncidentService.GetSeries:output_type -> fairlead.v1.GetSeriesResponse
+	44, // 98: fairlead.v1.IncidentService.ListPlanMeasures:output_type -> fairlead.v1.ListPlanMeasuresResponse
+	23, // 99: fairlead.v1.SituationService.GetSituation:output_type -> fairlead.v1.GetSituationResponse
+	25, // 100: fairlead.v1.SituationService.ReadScene:output_type -> fairlead.v1.ReadSceneResponse
+	45, // 101: fairlead.v1.SituationService.GetCellSeries:output_type -> fairlead.v1.GetCellSeriesResponse
+	46, // 102: fairlead.v1.SituationService.GetCellPlans:output_type -> fairlead.v1.GetCellPlansResponse
+	94, // [94:103] is the sub-list for method output_type
+	85, // [85:94] is the sub-list for method input_type
+	85, // [85:85] is the sub-list for extension type_name
+	85, // [85:85] is the sub-list for extension extendee
+	0,  // [0:85] is the sub-list for field type_name
 }
 
 func init() { file_fairlead_v1_incident_proto_init() }
@@ -3268,7 +3187,7 @@ func file_fairlead_v1_incident_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fairlead_v1_incident_proto_rawDesc), len(file_fairlead_v1_incident_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   25,
+			NumMessages:   24,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

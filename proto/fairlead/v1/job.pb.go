@@ -740,17 +740,17 @@ type JobSpec struct {
 	// fairlead.batch) and class too. After that attempt has ended, the job is rejected with the
 	// reason BATCH_PARENT. The field after may only name jobs of the same batch. It is not stored and
 	// is ignored when submissions are compared, so a retried parent that repeats an idempotency key
-	// gets the first job back. It needs feature level 6.
+	// gets the first job back.
 	BatchParent string `protobuf:"bytes,130,opt,name=batch_parent,json=batchParent,proto3" json:"batch_parent,omitempty"`
 	// The name of a sequence, at most 128 bytes. The tenant's jobs of one class and sequence run one
 	// at a time in the order of acceptance, whatever their operations and priorities. A job is
 	// delayed until all earlier ones have finished, in any final state. Within one request the order
-	// is the list's; after a rejected job, later new jobs of its sequence are rejected with the reason
-	// EARLIER_JOB_REJECTED. Needs feature level 6.
+	// is the list's; after a rejected job, later new jobs of its sequence are rejected with the
+	// reason EARLIER_JOB_REJECTED.
 	Sequence string `protobuf:"bytes,110,opt,name=sequence,proto3" json:"sequence,omitempty"`
 	// At most one job of the same class and operation waits under this key, which has at most 128
 	// bytes. A job releases the key when it first starts or is prefetched. It cannot be combined with
-	// batch_id, after or callback. Needs feature level 6.
+	// batch_id, after or callback.
 	UniqueKey string `protobuf:"bytes,111,opt,name=unique_key,json=uniqueKey,proto3" json:"unique_key,omitempty"`
 	// What happens when a job is already waiting under unique_key.
 	UniquePolicy UniquePolicy `protobuf:"varint,112,opt,name=unique_policy,json=uniquePolicy,proto3,enum=fairlead.v1.UniquePolicy" json:"unique_policy,omitempty"`
@@ -1078,10 +1078,10 @@ type Callback struct {
 	// returned.
 	Secret string `protobuf:"bytes,2,opt,name=secret,proto3" json:"secret,omitempty"`
 	// The value of the request's Authorization header, such as "Bearer abc": at most 4,096 printable
-	// ASCII characters. It is never returned. It needs feature level 6.
+	// ASCII characters. It is never returned.
 	Authorization string `protobuf:"bytes,130,opt,name=authorization,proto3" json:"authorization,omitempty"`
 	// Another signing secret, for rotation. The request then carries a signature for each secret. It
-	// has the form of secret and is never returned. It needs feature level 6.
+	// has the form of secret and is never returned.
 	SecondSecret  string `protobuf:"bytes,131,opt,name=second_secret,json=secondSecret,proto3" json:"second_secret,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1251,8 +1251,8 @@ type Job struct {
 	// The expected usage, and the usage that the attempts reported, by resource.
 	Resources     map[string]float64 `protobuf:"bytes,29,rep,name=resources,proto3" json:"resources,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"fixed64,2,opt,name=value"`
 	UsedResources map[string]float64 `protobuf:"bytes,30,rep,name=used_resources,json=usedResources,proto3" json:"used_resources,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"fixed64,2,opt,name=value"`
-	// The wait before the last attempt. It is absent if the wait was shorter than 100 ms, below
-	// feature level 4, and if the cell collects no statistics.
+	// The wait before the last attempt. It is absent if the wait was shorter than 100 ms, and if the
+	// cell collects no statistics.
 	Wait *JobWait `protobuf:"bytes,31,opt,name=wait,proto3" json:"wait,omitempty"`
 	// The job exceeded a rate limit or quota and is in the overflow queue. It runs only when no other
 	// job needs the slot.
@@ -1282,7 +1282,7 @@ type Job struct {
 	// kept for at most 3 minutes. The successor of a job that never started inherits create_time.
 	ReplacedByJobId string `protobuf:"bytes,114,opt,name=replaced_by_job_id,json=replacedByJobId,proto3" json:"replaced_by_job_id,omitempty"`
 	// When the job was last retried after it had finished, and the total time that it spent finished
-	// before such retries. They are unset for retries below feature level 8.
+	// before such retries. They omit retries that were stored below feature level 8.
 	RetryTime        *timestamppb.Timestamp `protobuf:"bytes,115,opt,name=retry_time,json=retryTime,proto3" json:"retry_time,omitempty"`
 	FinishedDuration *durationpb.Duration   `protobuf:"bytes,116,opt,name=finished_duration,json=finishedDuration,proto3" json:"finished_duration,omitempty"`
 	// If a retry changed execution_timeout: the value before the last change, and the first attempt
@@ -2908,7 +2908,7 @@ type RetryJobRequest struct {
 	Now bool `protobuf:"varint,2,opt,name=now,proto3" json:"now,omitempty"`
 	// Remove the job's deadline.
 	DropDeadline bool `protobuf:"varint,3,opt,name=drop_deadline,json=dropDeadline,proto3" json:"drop_deadline,omitempty"`
-	// Replace the job's execution timeout, with 1 s to 24 h. It needs feature level 15.
+	// Replace the job's execution timeout, with 1 s to 24 h.
 	ExecutionTimeout *durationpb.Duration `protobuf:"bytes,4,opt,name=execution_timeout,json=executionTimeout,proto3" json:"execution_timeout,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
@@ -3130,8 +3130,7 @@ type JobFilter struct {
 	// The minimum and maximum time since submission, by the server's clock.
 	OlderThan *durationpb.Duration `protobuf:"bytes,5,opt,name=older_than,json=olderThan,proto3" json:"older_than,omitempty"`
 	NewerThan *durationpb.Duration `protobuf:"bytes,6,opt,name=newer_than,json=newerThan,proto3" json:"newer_than,omitempty"`
-	// Only these jobs; at most 100. A bulk operation needs feature level 6 for this field and the
-	// next two.
+	// Only these jobs; at most 100.
 	JobIds []string `protobuf:"bytes,150,rep,name=job_ids,json=jobIds,proto3" json:"job_ids,omitempty"`
 	// A job id, or its first or last 4 or more digits, such as job_0190a1b2, 0190a1b2 or …9f3c2a.
 	// After "job_" only the start of an id matches, and after "…" or "..." only the end.
@@ -3149,9 +3148,8 @@ type JobFilter struct {
 	EndedAfter  *timestamppb.Timestamp `protobuf:"bytes,74,opt,name=ended_after,json=endedAfter,proto3" json:"ended_after,omitempty"`
 	EndedBefore *timestamppb.Timestamp `protobuf:"bytes,75,opt,name=ended_before,json=endedBefore,proto3" json:"ended_before,omitempty"`
 	// Only stranded jobs: those that were cancelled because a dependency did not succeed, and whose
-	// dependencies have since been retried or are selected too. A bulk operation needs feature level
-	// 8 for it. With RetryJobs, start over until no job is retried. A search lists only the first
-	// stranded job of each chain.
+	// dependencies have since been retried or are selected too. With RetryJobs, start over until no
+	// job is retried. A search lists only the first stranded job of each chain.
 	Stranded      bool `protobuf:"varint,76,opt,name=stranded,proto3" json:"stranded,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

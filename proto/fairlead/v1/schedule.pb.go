@@ -213,7 +213,7 @@ type ScheduleSpec struct {
 	// an asterisk, a date must match both; otherwise it must match one.
 	//
 	// "@every 3d at 09:00" and "@every 2w on mon,thu at 09:00" count calendar days or weeks and keep
-	// the local time. They need feature level 6.
+	// the local time.
 	Cron string `protobuf:"bytes,1,opt,name=cron,proto3" json:"cron,omitempty"`
 	// The IANA time zone in which cron is evaluated. The default is UTC.
 	TimeZone string `protobuf:"bytes,2,opt,name=time_zone,json=timeZone,proto3" json:"time_zone,omitempty"`
@@ -1754,7 +1754,7 @@ type StoredSchedule struct {
 	// When the tenant lost the plan's schedule. The record is kept for a while, so that a schedule
 	// that comes back repeats no fire time.
 	Retired int64 `protobuf:"varint,123,opt,name=retired,proto3" json:"retired,omitempty"`
-	// When the calendar last changed; 0 if that is not known. It needs feature level 7.
+	// When the calendar last changed; 0 if that is not known.
 	Retimed       int64 `protobuf:"varint,124,opt,name=retimed,proto3" json:"retimed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2087,7 +2087,7 @@ type StoredSchedule_Run struct {
 	Count int64                  `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
 	Job   []byte                 `protobuf:"bytes,4,opt,name=job,proto3" json:"job,omitempty"`
 	State JobState               `protobuf:"varint,5,opt,name=state,proto3,enum=fairlead.v1.JobState" json:"state,omitempty"`
-	// The job of the schedule was edited after this run was submitted. It needs feature level 7.
+	// The job of the schedule was edited after this run was submitted.
 	Outdated      bool `protobuf:"varint,6,opt,name=outdated,proto3" json:"outdated,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -406,8 +406,7 @@ type CountMatchesResponse struct {
 	Jobs    int64                  `protobuf:"varint,1,opt,name=jobs,proto3" json:"jobs,omitempty"`
 	Tenants int64                  `protobuf:"varint,2,opt,name=tenants,proto3" json:"tenants,omitempty"`
 	Gaps    []*SearchGap           `protobuf:"bytes,3,rep,name=gaps,proto3" json:"gaps,omitempty"`
-	// The jobs by the number of their JobState. It omits stranded jobs, and the jobs of cells that run
-	// an earlier release.
+	// The jobs by the number of their JobState. It omits stranded jobs.
 	States        map[int32]int64 `protobuf:"bytes,4,rep,name=states,proto3" json:"states,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -135,10 +135,9 @@ type GetStatusResponse struct {
 	// name. Those beyond the first 1,024 are combined as "(other)". Webhooks are omitted.
 	Operations []*OperationStatus `protobuf:"bytes,46,rep,name=operations,proto3" json:"operations,omitempty"`
 	// The period in which their attempts are counted: five minutes, or less if the replica started
-	// more recently. Unset if they were not requested or the cell runs an earlier release.
+	// more recently. Unset if they were not requested.
 	OperationsWindow *durationpb.Duration `protobuf:"bytes,47,opt,name=operations_window,json=operationsWindow,proto3" json:"operations_window,omitempty"`
-	// The isolation mode in effect: balanced, strict or off. It is off under the fifo policy. Empty if
-	// the cell runs an earlier release, which does not report kept_max_percent either.
+	// The isolation mode in effect: balanced, strict or off. It is off under the fifo policy.
 	Isolation string `protobuf:"bytes,48,opt,name=isolation,proto3" json:"isolation,omitempty"`
 	// The policy's limit on the slots that isolation keeps idle for quiet tenants.
 	KeptMaxPercent int64 `protobuf:"varint,49,opt,name=kept_max_percent,json=keptMaxPercent,proto3" json:"kept_max_percent,omitempty"`
@@ -639,8 +638,8 @@ type Activity struct {
 	AttemptsLost   int64 `protobuf:"varint,6,opt,name=attempts_lost,json=attemptsLost,proto3" json:"attempts_lost,omitempty"`
 	// Failed and lost attempts whose job will run again. The other jobs have failed permanently.
 	Retried int64 `protobuf:"varint,7,opt,name=retried,proto3" json:"retried,omitempty"`
-	// Attempts that ended with a Failure.retry_after and whose job will run again, whether or not they
-	// used one of its attempts. Below feature level 8, those that used one count as failed.
+	// Attempts that ended with a Failure.retry_after and whose job will run again, whether or not
+	// they used one of its attempts.
 	AttemptsThrottled int64 `protobuf:"varint,8,opt,name=attempts_throttled,json=attemptsThrottled,proto3" json:"attempts_throttled,omitempty"`
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
@@ -1409,8 +1408,7 @@ type ClassStatus struct {
 	HeldBackUntil *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=held_back_until,json=heldBackUntil,proto3" json:"held_back_until,omitempty"`
 	// The total of all reservations in the class, in cost units per second.
 	Reserved float64 `protobuf:"fixed64,10,opt,name=reserved,proto3" json:"reserved,omitempty"`
-	// Its share of the slots in the policy, relative to the other class's parts. It is 0 if the cell
-	// runs an earlier release.
+	// Its share of the slots in the policy, relative to the other class's parts.
 	NominalParts  int64 `protobuf:"varint,11,opt,name=nominal_parts,json=nominalParts,proto3" json:"nominal_parts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1553,8 +1551,8 @@ type WorkerStatus struct {
 	Fault string `protobuf:"bytes,13,opt,name=fault,proto3" json:"fault,omitempty"`
 	// The operations of which it gets only an occasional job, because it keeps failing them.
 	SlowedOperations []string `protobuf:"bytes,14,rep,name=slowed_operations,json=slowedOperations,proto3" json:"slowed_operations,omitempty"`
-	// The worker holds jobs, but has stopped reporting on them. It has died, hangs or cannot reach the
-	// cell. Its jobs stay leased until their leases expire. Earlier releases omit it.
+	// The worker holds jobs, but has stopped reporting on them. It has died, hangs or cannot reach
+	// the cell. Its jobs stay leased until their leases expire.
 	Silent        bool `protobuf:"varint,15,opt,name=silent,proto3" json:"silent,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -74,7 +74,7 @@ type LeaseRequest struct {
 	// A shared worker's labels, as in AssignRequest.
 	Labels []string `protobuf:"bytes,121,rep,name=labels,proto3" json:"labels,omitempty"`
 	// With leaving: the worker is not shutting down, but cannot start jobs now, as when its event
-	// loop is blocked. Its death counts like any other. Send it only after JobLease.accepts_busy.
+	// loop is blocked. Its death counts like any other.
 	Busy          bool `protobuf:"varint,160,opt,name=busy,proto3" json:"busy,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -386,15 +386,13 @@ type JobLease struct {
 	AttemptsFailed int32 `protobuf:"varint,16,opt,name=attempts_failed,json=attemptsFailed,proto3" json:"attempts_failed,omitempty"`
 	// The last checkpoint that an earlier attempt stored. Unset if there is none.
 	Checkpoint *Payload `protobuf:"bytes,20,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
-	// The size limit of a checkpoint. It is 0 below feature level 6.
+	// The size limit of a checkpoint.
 	CheckpointBytesMax int32 `protobuf:"varint,21,opt,name=checkpoint_bytes_max,json=checkpointBytesMax,proto3" json:"checkpoint_bytes_max,omitempty"`
-	// How many bytes of an attempt's log the cell keeps. It is 0 below feature level 6 and if logs
-	// are turned off.
+	// How many bytes of an attempt's log the cell keeps. It is 0 if logs are turned off.
 	LogBytesMax int32 `protobuf:"varint,100,opt,name=log_bytes_max,json=logBytesMax,proto3" json:"log_bytes_max,omitempty"`
 	// The job's sequence, if it has one.
 	Sequence string `protobuf:"bytes,110,opt,name=sequence,proto3" json:"sequence,omitempty"`
-	// The cell accepts Outcome.progress, Outcome.stepped and Extension.stepped. It is false below
-	// feature level 8.
+	// The cell accepts Outcome.progress, Outcome.stepped and Extension.stepped. It is always true.
 	AcceptsProgress bool `protobuf:"varint,120,opt,name=accepts_progress,json=acceptsProgress,proto3" json:"accepts_progress,omitempty"`
 	// For a shared worker, the cell to send as Fairlead-Cell with this lease's Report calls. A lease
 	// that a Report returns has none, and belongs to that call's cell.
@@ -409,13 +407,13 @@ type JobLease struct {
 	TenantSlotsMax int32 `protobuf:"varint,140,opt,name=tenant_slots_max,json=tenantSlotsMax,proto3" json:"tenant_slots_max,omitempty"`
 	// The job runs at most once. See Release for the outcomes that requeue it.
 	AtMostOnce bool `protobuf:"varint,150,opt,name=at_most_once,json=atMostOnce,proto3" json:"at_most_once,omitempty"`
-	// The cell accepts LeaseRequest.busy. It is false below feature level 11.
+	// The cell accepts LeaseRequest.busy. It is always true.
 	AcceptsBusy bool `protobuf:"varint,160,opt,name=accepts_busy,json=acceptsBusy,proto3" json:"accepts_busy,omitempty"`
 	// A worker that cannot run this job may leave its operation out of LeaseRequest.operations. It is
-	// false below feature level 11, and for a platform worker while the cell has not seen any of them
-	// run the operation, whose name may be misspelled.
+	// false for a platform worker while the cell has not seen any of them run the operation, whose
+	// name may be misspelled.
 	Excludable bool `protobuf:"varint,161,opt,name=excludable,proto3" json:"excludable,omitempty"`
-	// The cell accepts Success.retried_error.
+	// The cell accepts Success.retried_error. It is always true.
 	AcceptsRetriedError bool `protobuf:"varint,170,opt,name=accepts_retried_error,json=acceptsRetriedError,proto3" json:"accepts_retried_error,omitempty"`
 	unknownFields       protoimpl.UnknownFields
 	sizeCache           protoimpl.SizeCache

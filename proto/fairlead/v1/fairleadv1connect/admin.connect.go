@@ -111,8 +111,7 @@ type TenantServiceClient interface {
 	// ResumeTenant lifts a pause. It is safe to repeat.
 	ResumeTenant(context.Context, *v1.ResumeTenantRequest) (*v1.ResumeTenantResponse, error)
 	// PauseOperation stops an operation's jobs from starting for all tenants, including those created
-	// later. Tenants' own pauses are independent of it. It is safe to repeat, and needs feature level
-	// 6.
+	// later. Tenants' own pauses are independent of it. It is safe to repeat.
 	PauseOperation(context.Context, *v1.PauseOperationRequest) (*v1.PauseOperationResponse, error)
 	// ResumeOperation lifts the pause of PauseOperation. It also ends the pauses and debts that
 	// throttling or reported usage caused for the operation and its budgets. It is safe to repeat.
@@ -343,8 +342,7 @@ type TenantServiceHandler interface {
 	// ResumeTenant lifts a pause. It is safe to repeat.
 	ResumeTenant(context.Context, *v1.ResumeTenantRequest) (*v1.ResumeTenantResponse, error)
 	// PauseOperation stops an operation's jobs from starting for all tenants, including those created
-	// later. Tenants' own pauses are independent of it. It is safe to repeat, and needs feature level
-	// 6.
+	// later. Tenants' own pauses are independent of it. It is safe to repeat.
 	PauseOperation(context.Context, *v1.PauseOperationRequest) (*v1.PauseOperationResponse, error)
 	// ResumeOperation lifts the pause of PauseOperation. It also ends the pauses and debts that
 	// throttling or reported usage caused for the operation and its budgets. It is safe to repeat.
@@ -523,8 +521,8 @@ type OrganizationServiceClient interface {
 	// UpdateOrganization changes the fields that are set. The change also applies to jobs that are
 	// already waiting.
 	UpdateOrganization(context.Context, *v1.UpdateOrganizationRequest) (*v1.UpdateOrganizationResponse, error)
-	// DeleteOrganization deletes an organization that has no tenants and no active API keys. It
-	// requires feature level 6. A retry after a successful call returns NOT_FOUND.
+	// DeleteOrganization deletes an organization that has no tenants and no active API keys. A retry
+	// after a successful call returns NOT_FOUND.
 	DeleteOrganization(context.Context, *v1.DeleteOrganizationRequest) (*v1.DeleteOrganizationResponse, error)
 }
 
@@ -639,8 +637,8 @@ type OrganizationServiceHandler interface {
 	// UpdateOrganization changes the fields that are set. The change also applies to jobs that are
 	// already waiting.
 	UpdateOrganization(context.Context, *v1.UpdateOrganizationRequest) (*v1.UpdateOrganizationResponse, error)
-	// DeleteOrganization deletes an organization that has no tenants and no active API keys. It
-	// requires feature level 6. A retry after a successful call returns NOT_FOUND.
+	// DeleteOrganization deletes an organization that has no tenants and no active API keys. A retry
+	// after a successful call returns NOT_FOUND.
 	DeleteOrganization(context.Context, *v1.DeleteOrganizationRequest) (*v1.DeleteOrganizationResponse, error)
 }
 

@@ -67,8 +67,7 @@ type BackupServiceClient interface {
 	ReadBackup(context.Context, *v1.ReadBackupRequest) (*connect.ServerStreamForClient[v1.ReadBackupResponse], error)
 	// GetBackupStatus reports on the scheduled backups. It does not contact the target.
 	GetBackupStatus(context.Context, *v1.GetBackupStatusRequest) (*v1.GetBackupStatusResponse, error)
-	// ListHourRecords names the cost and SLO records that a backup would hold now. It names none
-	// below feature level 13.
+	// ListHourRecords names the cost and SLO records that a backup would hold now.
 	ListHourRecords(context.Context, *v1.ListHourRecordsRequest) (*connect.ServerStreamForClient[v1.ListHourRecordsResponse], error)
 	// ReadHourRecord streams one of those records.
 	ReadHourRecord(context.Context, *v1.ReadHourRecordRequest) (*connect.ServerStreamForClient[v1.ReadHourRecordResponse], error)
@@ -203,8 +202,7 @@ type BackupServiceHandler interface {
 	ReadBackup(context.Context, *v1.ReadBackupRequest, *connect.ServerStream[v1.ReadBackupResponse]) error
 	// GetBackupStatus reports on the scheduled backups. It does not contact the target.
 	GetBackupStatus(context.Context, *v1.GetBackupStatusRequest) (*v1.GetBackupStatusResponse, error)
-	// ListHourRecords names the cost and SLO records that a backup would hold now. It names none
-	// below feature level 13.
+	// ListHourRecords names the cost and SLO records that a backup would hold now.
 	ListHourRecords(context.Context, *v1.ListHourRecordsRequest, *connect.ServerStream[v1.ListHourRecordsResponse]) error
 	// ReadHourRecord streams one of those records.
 	ReadHourRecord(context.Context, *v1.ReadHourRecordRequest, *connect.ServerStream[v1.ReadHourRecordResponse]) error

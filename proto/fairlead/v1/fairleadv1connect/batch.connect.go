@@ -65,13 +65,13 @@ type BatchServiceClient interface {
 	CloseBatch(context.Context, *v1.CloseBatchRequest) (*v1.CloseBatchResponse, error)
 	// CancelBatch closes a batch for good and starts a bulk operation that cancels its unfinished
 	// jobs. Adding or retrying a job of the batch is then rejected with the reason BATCH_CANCELLED.
-	// Jobs that wait for the batch treat it as failed, and its webhook reports the state cancelled.
-	// A finished batch is returned unchanged. It needs feature level 6.
+	// Jobs that wait for the batch treat it as failed, and its webhook reports the state cancelled. A
+	// finished batch is returned unchanged.
 	CancelBatch(context.Context, *v1.CancelBatchRequest) (*v1.CancelBatchResponse, error)
 	// DeleteBatch removes a finished batch, which frees its id, and starts a bulk operation that
 	// deletes its jobs. Webhooks that are on their way are still delivered. A batch that has not
 	// finished, or that an unfinished job depends on, is rejected with failed_precondition and the
-	// reason BATCH_IN_USE. Repeating the call returns not_found. It needs feature level 6.
+	// reason BATCH_IN_USE. Repeating the call returns not_found.
 	DeleteBatch(context.Context, *v1.DeleteBatchRequest) (*v1.DeleteBatchResponse, error)
 	// GetBatch returns a batch with its counts and a forecast.
 	GetBatch(context.Context, *v1.GetBatchRequest) (*v1.GetBatchResponse, error)
@@ -226,13 +226,13 @@ type BatchServiceHandler interface {
 	CloseBatch(context.Context, *v1.CloseBatchRequest) (*v1.CloseBatchResponse, error)
 	// CancelBatch closes a batch for good and starts a bulk operation that cancels its unfinished
 	// jobs. Adding or retrying a job of the batch is then rejected with the reason BATCH_CANCELLED.
-	// Jobs that wait for the batch treat it as failed, and its webhook reports the state cancelled.
-	// A finished batch is returned unchanged. It needs feature level 6.
+	// Jobs that wait for the batch treat it as failed, and its webhook reports the state cancelled. A
+	// finished batch is returned unchanged.
 	CancelBatch(context.Context, *v1.CancelBatchRequest) (*v1.CancelBatchResponse, error)
 	// DeleteBatch removes a finished batch, which frees its id, and starts a bulk operation that
 	// deletes its jobs. Webhooks that are on their way are still delivered. A batch that has not
 	// finished, or that an unfinished job depends on, is rejected with failed_precondition and the
-	// reason BATCH_IN_USE. Repeating the call returns not_found. It needs feature level 6.
+	// reason BATCH_IN_USE. Repeating the call returns not_found.
 	DeleteBatch(context.Context, *v1.DeleteBatchRequest) (*v1.DeleteBatchResponse, error)
 	// GetBatch returns a batch with its counts and a forecast.
 	GetBatch(context.Context, *v1.GetBatchRequest) (*v1.GetBatchResponse, error)

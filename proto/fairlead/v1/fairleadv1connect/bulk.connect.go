@@ -49,7 +49,7 @@ const (
 // BulkServiceClient is a client for the fairlead.v1.BulkService service.
 type BulkServiceClient interface {
 	// StartBulk stores a bulk operation and returns immediately. It is safe to repeat with the same
-	// id. Below feature level 4 it is rejected with the reason FEATURE_LEVEL.
+	// id.
 	StartBulk(context.Context, *v1.StartBulkRequest) (*v1.StartBulkResponse, error)
 	// GetBulk returns a bulk operation's progress.
 	GetBulk(context.Context, *v1.GetBulkRequest) (*v1.GetBulkResponse, error)
@@ -166,7 +166,7 @@ func (c *bulkServiceClient) GroupFailures(ctx context.Context, req *v1.GroupFail
 // BulkServiceHandler is an implementation of the fairlead.v1.BulkService service.
 type BulkServiceHandler interface {
 	// StartBulk stores a bulk operation and returns immediately. It is safe to repeat with the same
-	// id. Below feature level 4 it is rejected with the reason FEATURE_LEVEL.
+	// id.
 	StartBulk(context.Context, *v1.StartBulkRequest) (*v1.StartBulkResponse, error)
 	// GetBulk returns a bulk operation's progress.
 	GetBulk(context.Context, *v1.GetBulkRequest) (*v1.GetBulkResponse, error)

@@ -154,7 +154,7 @@ type ClusterServiceClient interface {
 	TransferLeadership(context.Context, *v1.TransferLeadershipRequest) (*v1.TransferLeadershipResponse, error)
 	// RecoverCell rebuilds a cell that has lost its quorum from one surviving replica, and fences the
 	// others. The latest accepted writes may be missing afterward. It is rejected with the reason
-	// QUORUM_INTACT while the cell can elect a leader, and needs feature level 6.
+	// QUORUM_INTACT while the cell can elect a leader.
 	RecoverCell(context.Context, *v1.RecoverCellRequest) (*v1.RecoverCellResponse, error)
 	// SaveSnapshot streams the state of the control plane or of a cell as a snapshot file.
 	SaveSnapshot(context.Context, *v1.SaveSnapshotRequest) (*connect.ServerStreamForClient[v1.SaveSnapshotResponse], error)
@@ -473,7 +473,7 @@ type ClusterServiceHandler interface {
 	TransferLeadership(context.Context, *v1.TransferLeadershipRequest) (*v1.TransferLeadershipResponse, error)
 	// RecoverCell rebuilds a cell that has lost its quorum from one surviving replica, and fences the
 	// others. The latest accepted writes may be missing afterward. It is rejected with the reason
-	// QUORUM_INTACT while the cell can elect a leader, and needs feature level 6.
+	// QUORUM_INTACT while the cell can elect a leader.
 	RecoverCell(context.Context, *v1.RecoverCellRequest) (*v1.RecoverCellResponse, error)
 	// SaveSnapshot streams the state of the control plane or of a cell as a snapshot file.
 	SaveSnapshot(context.Context, *v1.SaveSnapshotRequest, *connect.ServerStream[v1.SaveSnapshotResponse]) error
@@ -736,7 +736,7 @@ type CellServiceClient interface {
 	// AbandonCell gives up a cell that is permanently lost. It ends the migrations and deletions that
 	// wait for the cell, fences its agents, and places its tenants in other cells without their jobs.
 	// It is rejected with the reason CELL_ALIVE while the cell has a leader. It is safe to repeat,
-	// cannot be undone, and needs feature level 6.
+	// and cannot be undone.
 	AbandonCell(context.Context, *v1.AbandonCellRequest) (*v1.AbandonCellResponse, error)
 }
 
@@ -928,7 +928,7 @@ type CellServiceHandler interface {
 	// AbandonCell gives up a cell that is permanently lost. It ends the migrations and deletions that
 	// wait for the cell, fences its agents, and places its tenants in other cells without their jobs.
 	// It is rejected with the reason CELL_ALIVE while the cell has a leader. It is safe to repeat,
-	// cannot be undone, and needs feature level 6.
+	// and cannot be undone.
 	AbandonCell(context.Context, *v1.AbandonCellRequest) (*v1.AbandonCellResponse, error)
 }
 

@@ -81,8 +81,8 @@ type JobServiceClient interface {
 	RetryJob(context.Context, *v1.RetryJobRequest) (*v1.RetryJobResponse, error)
 	// RunJobNow ends a delayed job's wait for its not-before time or its backoff. The job then waits
 	// for its turn like any ready job, and still waits for its dependencies, its sequence, its
-	// concurrency keys and pauses. A job that is ready or running is returned unchanged. A
-	// finished job is rejected with failed_precondition. It needs feature level 6.
+	// concurrency keys and pauses. A job that is ready or running is returned unchanged. A finished
+	// job is rejected with failed_precondition.
 	RunJobNow(context.Context, *v1.RunJobNowRequest) (*v1.RunJobNowResponse, error)
 	// CountJobs counts the jobs that match a filter. Each call counts one page.
 	CountJobs(context.Context, *v1.CountJobsRequest) (*v1.CountJobsResponse, error)
@@ -352,8 +352,8 @@ type JobServiceHandler interface {
 	RetryJob(context.Context, *v1.RetryJobRequest) (*v1.RetryJobResponse, error)
 	// RunJobNow ends a delayed job's wait for its not-before time or its backoff. The job then waits
 	// for its turn like any ready job, and still waits for its dependencies, its sequence, its
-	// concurrency keys and pauses. A job that is ready or running is returned unchanged. A
-	// finished job is rejected with failed_precondition. It needs feature level 6.
+	// concurrency keys and pauses. A job that is ready or running is returned unchanged. A finished
+	// job is rejected with failed_precondition.
 	RunJobNow(context.Context, *v1.RunJobNowRequest) (*v1.RunJobNowResponse, error)
 	// CountJobs counts the jobs that match a filter. Each call counts one page.
 	CountJobs(context.Context, *v1.CountJobsRequest) (*v1.CountJobsResponse, error)

@@ -86,8 +86,8 @@ type PlanServiceClient interface {
 	// Nothing changes until the whole manifest has arrived and been validated. It is safe to repeat.
 	ApplyManifest(context.Context) (*connect.ClientStreamForClientSimple[v1.ApplyManifestRequest, v1.ApplyManifestResponse], error)
 	// CreatePlanSchedule creates a schedule that runs once for each tenant of a plan, in the tenant's
-	// time zone if it has one. It needs feature level 6, and is safe to repeat. Like the other calls
-	// that change a plan's schedule, it returns when the tenants' cells have the change.
+	// time zone if it has one. It is safe to repeat. Like the other calls that change a plan's
+	// schedule, it returns when the tenants' cells have the change.
 	CreatePlanSchedule(context.Context, *v1.CreatePlanScheduleRequest) (*v1.CreatePlanScheduleResponse, error)
 	// GetPlanSchedule returns the definition of a plan's schedule. ScheduleService has each tenant's
 	// runs.
@@ -347,8 +347,8 @@ type PlanServiceHandler interface {
 	// Nothing changes until the whole manifest has arrived and been validated. It is safe to repeat.
 	ApplyManifest(context.Context, *connect.ClientStream[v1.ApplyManifestRequest]) (*v1.ApplyManifestResponse, error)
 	// CreatePlanSchedule creates a schedule that runs once for each tenant of a plan, in the tenant's
-	// time zone if it has one. It needs feature level 6, and is safe to repeat. Like the other calls
-	// that change a plan's schedule, it returns when the tenants' cells have the change.
+	// time zone if it has one. It is safe to repeat. Like the other calls that change a plan's
+	// schedule, it returns when the tenants' cells have the change.
 	CreatePlanSchedule(context.Context, *v1.CreatePlanScheduleRequest) (*v1.CreatePlanScheduleResponse, error)
 	// GetPlanSchedule returns the definition of a plan's schedule. ScheduleService has each tenant's
 	// runs.

@@ -96,8 +96,7 @@ type CrossTenantServiceClient interface {
 	SearchBulks(context.Context, *v1.SearchBulksRequest) (*v1.SearchBulksResponse, error)
 	// StartClusterBulk starts a bulk operation with the same id for every tenant that has a matching
 	// job. The tenants' operations take turns and continue without the caller. If the response has
-	// gaps, repeat the request with the same id to reach the remaining tenants. It needs feature
-	// level 6.
+	// gaps, repeat the request with the same id to reach the remaining tenants.
 	StartClusterBulk(context.Context, *v1.StartClusterBulkRequest) (*v1.StartClusterBulkResponse, error)
 	// GetClusterBulk returns a cross-tenant operation's progress, summed over its tenants.
 	GetClusterBulk(context.Context, *v1.GetClusterBulkRequest) (*v1.GetClusterBulkResponse, error)
@@ -315,8 +314,7 @@ type CrossTenantServiceHandler interface {
 	SearchBulks(context.Context, *v1.SearchBulksRequest) (*v1.SearchBulksResponse, error)
 	// StartClusterBulk starts a bulk operation with the same id for every tenant that has a matching
 	// job. The tenants' operations take turns and continue without the caller. If the response has
-	// gaps, repeat the request with the same id to reach the remaining tenants. It needs feature
-	// level 6.
+	// gaps, repeat the request with the same id to reach the remaining tenants.
 	StartClusterBulk(context.Context, *v1.StartClusterBulkRequest) (*v1.StartClusterBulkResponse, error)
 	// GetClusterBulk returns a cross-tenant operation's progress, summed over its tenants.
 	GetClusterBulk(context.Context, *v1.GetClusterBulkRequest) (*v1.GetClusterBulkResponse, error)

@@ -71,12 +71,12 @@ func ParseSpec(line []byte) (*pb.JobSpec, error) {
 	}
 
 	spec.Payload = payload
-	GuardAtMostOnce(spec)
+	NormalizeAttempts(spec)
 	return spec, nil
 }
 
-// GuardAtMostOnce makes older servers reject a job that runs at most once; see [cell.AttemptsOnce].
-func GuardAtMostOnce(spec *pb.JobSpec) {
+// NormalizeAttempts sets the attempts of a job that runs at most once; see [cell.AttemptsToSend].
+func NormalizeAttempts(spec *pb.JobSpec) {
 	if r := spec.GetRetry(); r != nil {
 		r.AttemptsMax = cell.AttemptsToSend(r.GetAttemptsMax(), r.GetAtMostOnce())
 	}

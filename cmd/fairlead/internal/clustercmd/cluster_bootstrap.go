@@ -55,8 +55,8 @@ certificate from --tls-dir. Repeating it changes nothing and is not an error.
 A cluster is created only once every voter, and every agent in agent.control, has reported that it
 has no log. Until then, the command names the missing agents.
 
-A new cluster starts at the newest feature level. Pass --upgrade=false if agents of an older
-release will join.
+A new cluster starts at the newest feature level. With --upgrade=false it starts at the minimum
+level, so that agents of the previous release can join.
 
 With --wait, the command waits until the control plane is reachable and ready, so you can start it
 together with the agents.
@@ -89,7 +89,7 @@ its own way forward.`,
 	flags.BoolVar(&f.wait, "wait", false, "wait until the control plane is reachable and ready")
 	flags.Var(f.timeout, "wait-timeout", "maximum time to wait")
 	flags.BoolVar(&f.upgrade, "upgrade", true,
-		"start a new cluster at the newest feature level; --upgrade=false starts at level 1")
+		"start a new cluster at the newest feature level; --upgrade=false starts at the minimum")
 	cli.Must(cmd.MarkFlagDirname("tls-dir"))
 	return cmd
 }
@@ -242,8 +242,8 @@ func (b *bootstrapper) form(ctx context.Context) (*pb.BootstrapResponse, error) 
 // roll back.
 func (b *bootstrapper) raiseLevel(ctx context.Context, key string) error {
 	if !b.flags.upgrade {
-		b.app.Notef("A new cluster starts at feature level 1. To enable all features, run: fairlead " +
-			"cluster upgrade")
+		b.app.Notef("A new cluster starts at the minimum feature level. To enable all features, " +
+			"run: fairlead cluster upgrade")
 		return nil
 	}
 

@@ -105,10 +105,6 @@ func recoveryProblem(r *pb.Recovery) *failure.Problem {
 // reportRecovery prints the work that remains after a restore, and reports whether there is any.
 func reportRecovery(a *cli.App, r *pb.Recovery) bool {
 	switch {
-	case r == nil:
-		a.Notef("Warning: below feature level 6 the cells are not asked for their tenants. Tenants " +
-			"that were created, deleted or migrated after the snapshot are not reconciled.")
-		return false
 	case r.GetActive():
 		p := recoveryProblem(r)
 		a.Notef("Warning: %s", strings.TrimSuffix(p.What+": "+p.Why, ": "))

@@ -237,13 +237,6 @@ func TestExplain(t *testing.T) {
 			}
 		})
 	}
-	level := &fairleadv1.Rejection{
-		Field:   "pauses",
-		Message: "pauses needs feature level 3: run fairlead cluster upgrade --level 3",
-	}
-	if p := failure.Explain(call(rejected(connect.CodeInvalidArgument, level))); p.Remedy != "" {
-		t.Errorf("an error that needs an upgrade has the remedy %q", p.Remedy)
-	}
 	if p := failure.Explain(nil); p != nil {
 		t.Errorf("Explain(nil) = %v, want nil", p)
 	}

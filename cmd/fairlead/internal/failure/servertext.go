@@ -7,19 +7,12 @@ import (
 
 	"github.com/fairlead/fairlead/cell/lib/text/display"
 	"github.com/fairlead/fairlead/dataplane/client"
-	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
 // Errors are classified by their type, code, reason and field. This file holds the exceptions, for
-// facts that released servers and proxies give only in a message. They affect the advice and the
-// wording, but never the exit code.
-
-// needsUpgrade reports whether a field was rejected because of the cluster's feature level. Servers
-// give that the same reason as any other invalid field.
-func needsUpgrade(r *pb.Rejection) bool {
-	return strings.Contains(r.GetMessage(), "fairlead cluster upgrade")
-}
+// facts that servers and proxies give only in a message. They affect the advice and the wording,
+// but never the exit code.
 
 // inCommandTerms replaces the tenant header in a server's message, which the user never wrote.
 func inCommandTerms(message string, call *Call) string {

@@ -77,10 +77,9 @@ func (p *page) addBacklogs(title string, backlogs []*pb.Party, withCell, withLoa
 			return append(row, output.None, output.None)
 		}
 
-		// The API's short names leave space for the division. An earlier release has none.
+		// The API's short names leave space for the division.
 		sides := strings.ReplaceAll(strings.Join(t.GetDelay().GetResponsible(), " and "), "_", " ")
-		return append(row, cmp.Or(display.Line(sides), problem.ResponsibleText(t.GetDelay())),
-			cmp.Or(problem.DivisionText(t.GetDelay()), output.None))
+		return append(row, display.Line(sides), cmp.Or(problem.DivisionText(t.GetDelay()), output.None))
 	})
 }
 

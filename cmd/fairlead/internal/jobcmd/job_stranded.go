@@ -13,14 +13,15 @@ import (
 func noteStranded(ctx context.Context, s *cli.Session) {
 	var jobs int64
 	flags := []display.Option{display.Switch("all"), display.Switch("stranded")}
+	stranded := &pb.JobFilter{Stranded: true}
 
 	if _, allTenants := s.Bulks.(*clusterBulks); allTenants {
 		flags[0] = display.Switch("all-tenants")
 		resp, _ := cli.Call(ctx, s, "count the jobs", s.CrossTenant.CountMatches,
-			&pb.CountMatchesRequest{Filter: strandedJobs()})
+			&pb.CountMatchesRequest{Filter: stranded})
 		jobs = resp.GetJobs()
 	} else {
-		jobs, _ = countJobs(ctx, s, strandedJobs(), nil)
+		jobs, _ = countJobs(ctx, s, stranded, nil)
 		if s.Target.Tenant != s.Tenant.ID { // an operator named only the job
 			flags = append(flags, display.Flag("tenant", s.Target.Tenant))
 		}
@@ -38,15 +39,5 @@ func noteStrandedAfter(ctx context.Context, s *cli.Session, b *pb.Bulk) {
 	if spec.GetAction() == pb.BulkAction_BULK_ACTION_RETRY && !spec.GetFilter().GetStranded() &&
 		b.GetChanged() > 0 {
 		noteStranded(ctx, s)
-	}
-}
-
-// strandedJobs returns the filter that counts the jobs that retries have left cancelled. An earlier
-// release ignores Stranded, so the other conditions keep it from counting every job.
-func strandedJobs() *pb.JobFilter {
-	return &pb.JobFilter{
-		Stranded:      true,
-		States:        []pb.JobState{pb.JobState_JOB_STATE_CANCELLED},
-		ErrorContains: "not run: ",
 	}
 }

@@ -162,9 +162,8 @@ func backfillText(b *pb.ScheduleBackfill, zone *time.Location) string {
 
 func describeSchedule(a *cli.App, p *output.Printer, x *pb.Schedule) error {
 	spec, status, zone := x.GetSpec(), x.GetStatus(), zoneOf(x.GetSpec())
-	// The status of an older server has no warning.
-	if warning := schedulespec.Warning(spec); warning != "" {
-		a.Notef("Warning: %s.", warning)
+	if warning := status.GetWarning(); warning != "" {
+		a.Notef("Warning: %s.", output.Safe(warning))
 	}
 
 	var next []string

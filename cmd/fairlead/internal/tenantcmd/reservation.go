@@ -17,8 +17,7 @@ type reserver interface {
 }
 
 // warnOfReservation warns if the workers of a cell cannot keep a reservation, unless the server's
-// warnings say so. A development server and earlier releases do not check. The empty name means the
-// only cell.
+// warnings say so. A development server does not check. The empty name means the only cell.
 func warnOfReservation(a *cli.App, t reserver, cellName string, warnings []string) {
 	warned := slices.ContainsFunc(warnings, func(w string) bool {
 		return strings.HasPrefix(w, fleet.ShortagePrefix)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/lib/text/display"
+	"github.com/fairlead/fairlead/cell/schedule"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -111,8 +112,11 @@ func createSchedule(
 	a *cli.App, cmd *cobra.Command, req *pb.CreateScheduleRequest, dryRun bool,
 ) error {
 	times, err := schedulespec.FirstTimes(req.GetSpec(), a.Now(), dryRunTimes)
-	if req.GetUpdateExisting() && !dryRun { // an unchanged schedule may have no fire time left
-		_, err = schedulespec.Rule(req.GetSpec(), cell.InstantOf(a.Now()))
+
+	// An unchanged schedule may have no fire time left, or an expression that a new one cannot have.
+	spec := req.GetSpec()
+	if !dryRun && (req.GetUpdateExisting() || schedule.Respell(spec.GetCron()) != spec.GetCron()) {
+		_, err = schedulespec.EditedRule(spec, spec, cell.InstantOf(a.Now()))
 	}
 	if err != nil {
 		return asScheduleFlag(cmd, err)

@@ -44,7 +44,6 @@ func (c CostCopies) problems(agent string) []*pb.Problem {
 	subject := &pb.ProblemSubject{Agent: agent}
 	p := problem.Of(problem.CostCopies, problem.Warning, subject)
 
-	// The summary is set here, so that a gateway of an earlier release can show it.
 	switch percent := 100 * c.Bytes / max(1, c.BytesMax); {
 	case c.Failure != nil:
 		p.Name, p.Summary = "failing", "The control plane cannot keep all cost records."

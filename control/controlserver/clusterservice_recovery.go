@@ -77,7 +77,7 @@ func holdMessage(h state.Hold) *pb.HeldTenant {
 }
 
 // awaitRecovery waits until the recovery has finished or depends on a cell that does not answer.
-// It returns nil below feature level 6.
+// It returns nil if no recovery has ever begun.
 func (s clusterService) awaitRecovery(ctx context.Context) *pb.Recovery {
 	for deadline := time.Now().Add(recoveryWait); ; {
 		view, report := s.machine.View(), &recoveryReport{}

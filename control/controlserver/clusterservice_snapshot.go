@@ -131,6 +131,9 @@ func (s clusterService) restoreSnapshot(
 	if s.cfg.Group == nil {
 		return nil, errNoGroup
 	}
+	if err := s.checkMinimumLevel(command.Restored{}); err != nil {
+		return nil, err
+	}
 
 	// Proposals are blocked from the end of the upload until the epochs are raised, so that none is
 	// based on the outgoing or half-restored state. They may continue during the upload.

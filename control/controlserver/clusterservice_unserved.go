@@ -12,7 +12,7 @@ import (
 const heldProblem = "held tenants"
 
 // unservedTenants reports the tenants whose requests are rejected until an operator acts. No cell
-// can report them. The problems bring their own text, for gateways of an earlier release.
+// can report them.
 func unservedTenants(view state.View) (all []*pb.Problem) {
 	keepsTenants := func(c state.Cell) bool { return c.KeepsTenants && c.Tenants > 0 }
 

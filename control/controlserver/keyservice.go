@@ -122,8 +122,7 @@ func (s keyService) resolveKeyID(ctx context.Context, text string) (command.KeyI
 }
 
 func (s *Server) changeKey(ctx context.Context, c command.Command) (state.Key, error) {
-	// The change may drop a platform key that was revoked by an earlier release, or just before a
-	// crash.
+	// The change may drop a platform key whose revocation has no mark yet, as after a crash.
 	if create, _ := c.(command.CreateKey); create.Tenant == "" {
 		s.mark(ctx, s.machine.View().KeysToMark()...)
 	}

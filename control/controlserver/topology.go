@@ -193,8 +193,8 @@ func (t topology) assignOnlyCell(ctx context.Context, id cell.TenantID) error {
 	return err
 }
 
-// assignUnplaced assigns every tenant without a cell, such as those stored by a release that
-// predates placement.
+// assignUnplaced assigns every tenant without a cell, such as one whose creation a crash
+// interrupted, or one that was stored before placement existed.
 func (t topology) assignUnplaced(ctx context.Context) error {
 	var all errgroup.Group
 	all.SetLimit(assignsAtOnce)

@@ -92,7 +92,7 @@ func TestSecretsRotate(t *testing.T) {
 func TestSigningOutEndsOneSessionEverywhere(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ts := newTestSite(t, nil)
-		go ts.servers[0].Share(ts.t.Context(), ts.servers[1], func() bool { return true })
+		go ts.servers[0].Share(ts.t.Context(), ts.servers[1])
 		ts.signIn("operator")
 		time.Sleep(time.Second)
 		ts.signIn("operator")

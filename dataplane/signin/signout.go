@@ -114,17 +114,13 @@ func (s *Server) ShareSignOuts(
 	return &pb.ShareSignOutsResponse{SignOuts: s.signOuts.all()}, nil
 }
 
-// Share syncs sign-outs with the control plane's leader whenever able returns true, until ctx ends.
-func (s *Server) Share(ctx context.Context, control rpc.SessionServiceClient, able func() bool) {
+// Share syncs sign-outs with the control plane's leader until ctx ends.
+func (s *Server) Share(ctx context.Context, control rpc.SessionServiceClient) {
 	for tick := time.Tick(shareInterval); ; {
 		select {
 		case <-ctx.Done():
 			return
 		case <-tick:
-		}
-
-		if !able() {
-			continue
 		}
 
 		call, cancel := context.WithTimeout(ctx, shareInterval)

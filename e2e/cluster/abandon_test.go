@@ -147,38 +147,6 @@ func (r *restoreFixture) wantRestoredFromTheFile() {
 	}
 }
 
-// A voter that restarts with an empty disk stays out of the group until it is removed from it.
-func TestVoterThatLostItsLogDoesNotVote(t *testing.T) {
-	simulated.Run(t, testVoterThatLostItsLogDoesNotVote)
-}
-
-func testVoterThatLostItsLogDoesNotVote(t *testing.T) {
-	c := harness.StartCluster(t, harness.ClusterConfig{
-		Control: 1, Cells: map[string]int{pool: 3}, Tenants: []string{"acme"},
-		BootstrapFlags: []string{"--upgrade=false"}, // from level 6 on, it rejoins by itself
-	})
-	wiped := c.Replicas(pool)[0]
-	harness.Eventually(t, moveTimeout, "the agent has reported its log", func() bool {
-		audit, _ := c.TryCLI(nil, "audit", "list", "-o", "json")
-		return strings.Count(audit, `"subject": "`+wiped.Name+`"`) >= 2
-	})
-	wiped.Process.Kill()
-	if err := os.RemoveAll(filepath.Join(c.Dir(wiped.Name), "cell")); err != nil {
-		t.Fatal(err)
-	}
-	wiped.Launch()
-	harness.Eventually(t, moveTimeout, "the agent says why it does not vote", func() bool {
-		return strings.Contains(wiped.Process.Output(), "has lost its log")
-	})
-
-	// Once the old voter is removed, the control plane adds the agent as a new member.
-	harness.Eventually(t, moveTimeout, "the old voter is removed", func() bool {
-		_, err := c.TryCLI(nil, "cluster", "leave", wiped.Name, "--cell", pool, "--force", "--yes")
-		return err == nil
-	})
-	wiped.Healthy()
-}
-
 // The control plane must know of a new cell's logs before any heartbeat is due. Otherwise it would
 // replace lost logs with empty ones, and the cell would serve as if it had never had a job.
 func TestNewCellThatLosesItsDisksStaysDown(t *testing.T) {

@@ -62,13 +62,7 @@ tenants: [{id: acme, plan: small}, {id: globex, plan: small}, {id: initech, plan
 				a.Env = append(a.Env, "FAIRLEAD_AGENT_POLICY="+file)
 			}
 		},
-		BootstrapFlags: []string{"--upgrade=false"},
 	})
-	c.Bootstrap("--upgrade") // repeated, it leaves the level of a cluster in use alone
-	if _, err := c.TryCLI(nil, "apply", "-f", file); !strings.Contains(fmt.Sprint(err), "level 4") {
-		t.Errorf("below the level: %v", err)
-	}
-	c.CLI(nil, "cluster", "upgrade", "--yes")
 	await := func(args ...string) {
 		harness.Eventually(t, time.Minute, strings.Join(args, " "), func() bool {
 			_, err := c.TryCLI(nil, args...)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -39,7 +38,6 @@ func TestRoutineOperationsAreQuiet(t *testing.T) {
 		},
 	})
 	prometheus := startPrometheus(t, targets)
-	c.CLI(nil, "cluster", "upgrade", "--level", strconv.Itoa(harness.ReleasedLevel), "--yes")
 	for _, tenant := range []string{"acme", "globex"} {
 		// A slow machine must not breach the SLO.
 		c.CLI(nil, "tenant", "update", tenant, "--slo", "interactive=99%,5m")

@@ -18,7 +18,6 @@ func TestOneKeyForAllTenants(t *testing.T) { simulated.Run(t, testOneKeyForAllTe
 func testOneKeyForAllTenants(t *testing.T) {
 	c := harness.StartCluster(t, harness.ClusterConfig{
 		Control: 1, Cells: map[string]int{"cell-a": 1}, Tenants: []string{"acme"},
-		BootstrapFlags: []string{"--upgrade=false"},
 		Each: func(a *harness.Agent) {
 			if a.Role == "control" {
 				a.Env = append(a.Env, "FAIRLEAD_AGENT_FIRST_USE_TENANTS_MAX=10")
@@ -26,12 +25,6 @@ func testOneKeyForAllTenants(t *testing.T) {
 		},
 	})
 	create := []string{"key", "create", "--scope", "submit,read", "-o", "json"}
-	_, err := c.TryCLI(nil, create...)
-	if err == nil || !strings.Contains(err.Error(), "cluster upgrade --level 3") {
-		t.Errorf("below the level: %v", err)
-	}
-	c.CLI(nil, "cluster", "upgrade", "--level", "3", "--yes")
-	c.CLI(nil, "cluster", "upgrade", "--yes")
 	c.CLI(nil, "organization", "create", "group|größe", "--tenant-prefix", "Größe,")
 	with := func(flags ...string) *client.Client {
 		t.Helper()

@@ -9,22 +9,17 @@ import (
 	"github.com/fairlead/fairlead/e2e/simulated"
 )
 
-// The tenant limits of feature level 2 are rejected until the level is raised. The cell then
-// enforces them, even after it restarts without the control plane.
-func TestTermsNeedTheFeatureLevel(t *testing.T) { simulated.Run(t, testTermsNeedTheFeatureLevel) }
+// A cell stores its feature level and its tenants' limits. It serves and enforces them after it
+// restarts without the control plane.
+func TestTermsOutlastTheControlPlane(t *testing.T) {
+	simulated.Run(t, testTermsOutlastTheControlPlane)
+}
 
-func testTermsNeedTheFeatureLevel(t *testing.T) {
+func testTermsOutlastTheControlPlane(t *testing.T) {
 	c := harness.StartCluster(t, harness.ClusterConfig{
 		Control: 1, Cells: map[string]int{"cell-a": 1}, Tenants: []string{"acme"},
-		BootstrapFlags: []string{"--upgrade=false"},
 	})
-	limit := []string{"tenant", "update", "acme", "--payload-bytes-max", "100"}
-	_, err := c.TryCLI(nil, limit...)
-	if err == nil || !strings.Contains(err.Error(), "cluster upgrade --level 2") {
-		t.Errorf("below the level: %v", err)
-	}
-	c.CLI(nil, "cluster", "upgrade", "--level", "2", "--yes")
-	c.CLI(nil, limit...)
+	c.CLI(nil, "tenant", "update", "acme", "--payload-bytes-max", "100")
 	wantRejected := func(when string) {
 		t.Helper()
 		large := client.Job{Operation: "op", Payload: client.Bytes("text/plain", make([]byte, 101))}

@@ -32,6 +32,8 @@ type ClusterConfig struct {
 	Gateways int
 	// Standbys is the number of standby agents.
 	Standbys int
+	// ID is that of a stored cluster, for which new certificates are made. The default is random.
+	ID string
 	// Lifetime is that of the certificates. The default is a year.
 	Lifetime time.Duration
 	// Tenants are created with one API key each. Placed optionally gives a tenant's required cell.
@@ -42,8 +44,8 @@ type ClusterConfig struct {
 	Network *Network
 	// Binaries overrides the binary of individual agents, by name.
 	Binaries map[string]string
-	// BootstrapFlags are added to fairlead cluster bootstrap. A test of an old feature level passes
-	// --upgrade=false.
+	// BootstrapFlags are added to fairlead cluster bootstrap. A test that sets the feature level
+	// itself passes --upgrade=false.
 	BootstrapFlags []string
 	// Env is added to the environment of every agent.
 	Env []string
@@ -175,6 +177,9 @@ func (c *Cluster) Prepare() {
 	var flags []string
 	if c.cfg.Lifetime > 0 {
 		flags = []string{"--lifetime", c.cfg.Lifetime.String()}
+	}
+	if c.cfg.ID != "" {
+		flags = append(flags, "--cluster-id", c.cfg.ID)
 	}
 	must(c.tb, c.layout.Prepare(c.tb.Context(), flags...))
 }

@@ -10,7 +10,7 @@ import (
 )
 
 // This file carries a gateway's counts of API keys to the control plane's leader. In a cluster they
-// travel with the agent's registration, where a leader of an earlier release ignores them.
+// travel with the agent's registration.
 
 // gatewayReport returns the report for the next registration, or nil if the agent has no gateway.
 // It repeats a report until that is answered, so that an election loses no use of a key.

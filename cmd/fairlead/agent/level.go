@@ -1,21 +1,33 @@
 package agent
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
+	"time"
 
+	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/identity"
+	"github.com/fairlead/fairlead/dataplane/gateway"
 )
 
 // levelFile stores the cluster's feature level in a cell agent's state directory, so that the cell
 // keeps its level while the control plane is down.
 const levelFile = "feature-level"
+
+// An agent that awaits an upgrade logs upgradeAdvice every levelReminder.
+const (
+	levelReminder = 15 * time.Second
+	upgradeAdvice = "the feature level is below this release's minimum: start the control plane and " +
+		"all other voters on this release"
+)
 
 // readLevel returns the stored feature level, or the first level if none is stored.
 func readLevel(dir string) (int, error) {
@@ -68,4 +80,49 @@ func (h *cellHost) learnLevel(level int) {
 
 	h.server.RaiseLevel(level)
 	h.node.logger.Info("feature level raised", "feature_level", level)
+	select {
+	case h.levelRaised <- struct{}{}:
+	default:
+	}
+}
+
+// hasLevel reports whether the cell may serve. Below [cell.LevelMin], a replica of an outdated
+// release may still follow its log.
+func (h *cellHost) hasLevel() bool { return h.server.Level() >= cell.LevelMin }
+
+// awaitLevel returns when the cell may serve, or when ctx ends.
+func (h *cellHost) awaitLevel(ctx context.Context) {
+	remind := time.NewTicker(levelReminder)
+	defer remind.Stop()
+
+	for !h.hasLevel() {
+		select {
+		case <-h.levelRaised:
+		case <-ctx.Done():
+			return
+		case <-remind.C:
+			if h.awaitsUpgrade() {
+				h.node.logger.Warn(upgradeAdvice, "feature_level", h.server.Level())
+			}
+		}
+	}
+}
+
+// upgradeWaiter is a roleHost with a log, which may be stored at a level below the minimum.
+type upgradeWaiter interface{ awaitsUpgrade() bool }
+
+// An agent without a log only waits for its cell to be formed.
+func (h *cellHost) awaitsUpgrade() bool { return !h.hasLevel() && h.log.formed() }
+
+func (h *controlHost) awaitsUpgrade() bool { return h.server.AwaitsUpgrade() }
+
+// withUpgradeAdvice makes the health check of an agent that awaits an upgrade say so.
+func (n *node) withUpgradeAdvice(next http.Handler) http.Handler {
+	return withPath(gateway.PathHealth, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if h, ok := n.host.(upgradeWaiter); ok && h.awaitsUpgrade() {
+			http.Error(w, upgradeAdvice, http.StatusServiceUnavailable)
+			return
+		}
+		next.ServeHTTP(w, r)
+	}), next)
 }

@@ -215,7 +215,8 @@ func (n *node) startRoles(ctx context.Context) (_ http.Handler, _ *tls.Config, e
 	}
 
 	tlsConfig, err := n.withPublicCertificate(n.store.GatewayTLS(peers...))
-	return n.withReady(n.withDump(n.withReach(n.host.handler()))), tlsConfig, err
+	handler := n.withUpgradeAdvice(n.withDump(n.withReach(n.host.handler())))
+	return n.withReady(handler), tlsConfig, err
 }
 
 func (n *node) startHost(ctx context.Context) (roleHost, error) {

@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/fairlead/fairlead/control/identity"
-	"github.com/fairlead/fairlead/dataplane/route"
 )
 
 // ownerFile holds the id of the cluster that a replica's state directory belongs to.
@@ -38,14 +37,7 @@ func readOwner(dir string) (string, error) {
 	if !errors.Is(err, fs.ErrNotExist) {
 		return strings.TrimSpace(string(text)), err
 	}
-
-	// Earlier releases wrote no such file, but a control agent's cached routes name the cluster.
-	if data, err := os.ReadFile(filepath.Join(dir, routesFile)); err == nil {
-		if saved, err := route.Decode(data); err == nil {
-			return saved.Cluster, nil
-		}
-	}
-	return "", nil
+	return ownerInRoutes(dir), nil
 }
 
 // recordOwner marks an unmarked state directory. Call it only once the control plane has accepted

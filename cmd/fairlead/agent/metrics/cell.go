@@ -78,7 +78,7 @@ func writeOccupancy(w writer, o replica.Occupancy) {
 
 func writeAllowance(w writer, limit, held, used int64) {
 	w.gauge("fairlead_allowance_limit_bytes", float64(limit),
-		"Memory or disk space for jobs and idempotency keys; 0 below feature level 7.")
+		"Memory or disk space for jobs and idempotency keys.")
 	w.gauge("fairlead_allowance_held_bytes", float64(held),
 		"Part of the allowance that unfinished jobs and idempotency keys use or reserve.")
 	w.gauge("fairlead_allowance_used_bytes", float64(used),

@@ -27,15 +27,14 @@ func TestLeaseInEveryEncoding(t *testing.T) {
 	le := leader.Leased{
 		JobID: cell.JobID{1}, Token: engine.Token{Nonce: 7}, Attempt: 3, Failed: 2,
 		Lane:    cell.Lane{Tenant: "acme", Class: cell.ClassBatch},
-		Created: cell.InstantOf(at), Duration: 1500 * time.Millisecond, CanCheckpoint: true,
+		Created: cell.InstantOf(at), Duration: 1500 * time.Millisecond,
 	}
 	le.Spec = engine.Spec{
 		Operation: "op", NotBefore: le.Created + 1, Deadline: le.Created + 2,
 		ExecutionTimeout: time.Hour, Retry: engine.Retry{AttemptsMax: 9},
 	}
 	le.LogBytesMax = 8 << 10
-	le.AcceptsProgress, le.TenantSlotsMax = true, 7
-	le.AcceptsBusy, le.Excludable = true, true
+	le.TenantSlotsMax, le.Excludable = 7, true
 	le.ReportUsageEvery = &cell.Resources{cell.ResourceCalls: 3 * cell.Unit}
 	le.Spec.Links = &engine.Links{Sequence: "ledger"}
 	var leases []leader.Leased

@@ -203,21 +203,20 @@ func (s *State) PrecheckRetry(f *RetryFact, extra Extra) Result {
 	return r
 }
 
-// Unmet returns the dependencies that never released the job, divided into those that the lane
-// still has and those that it has forgotten.
-func (s *State) Unmet(j *Job) (known, forgotten []Dependency) {
+// ForgottenDependency returns the first dependency that never released the job and that the lane
+// no longer has.
+func (s *State) ForgottenDependency(j *Job) (Dependency, bool) {
 	if j.Spec.Links == nil {
-		return nil, nil
+		return Dependency{}, false
 	}
 
 	for _, d := range j.Spec.Links.Awaited {
 		_, exists := j.batch(d.Batch)
 		other := s.Job(d.Job)
-		if exists || (d.Batch == "" && other != nil && other.Lane == j.Lane) {
-			known = append(known, d)
-		} else {
-			forgotten = append(forgotten, d)
+		known := exists || (d.Batch == "" && other != nil && other.Lane == j.Lane)
+		if !known {
+			return d, true
 		}
 	}
-	return known, forgotten
+	return Dependency{}, false
 }

@@ -37,7 +37,7 @@ func messageFault(data []byte, d protoreflect.MessageDescriptor, path string) er
 		if err != nil || protojson.Unmarshal(one, dynamicpb.NewMessage(d)) == nil {
 			continue
 		}
-		return fieldFault(fields[name], f, joinPath(path, name))
+		return fieldFault(fields[name], f, document.Under(path, name))
 	}
 	return nil
 }
@@ -100,13 +100,6 @@ func listFault(value json.RawMessage, d protoreflect.MessageDescriptor, path str
 		}
 	}
 	return nil
-}
-
-func joinPath(path, name string) string {
-	if path == "" {
-		return name
-	}
-	return path + "." + name
 }
 
 // unknownField reports an unknown field and suggests the intended name or place.

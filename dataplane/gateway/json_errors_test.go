@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/fairlead/fairlead/cell/lib/text/document"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
@@ -102,7 +103,7 @@ func TestInvalidValueNamesItsField(t *testing.T) {
 	) {
 		for i := range d.Fields().Len() {
 			f := d.Fields().Get(i)
-			at := joinPath(path, f.JSONName())
+			at := document.Under(path, f.JSONName())
 			within := func(value string) string {
 				return wrap(`{"` + f.JSONName() + `": ` + value + `}`)
 			}

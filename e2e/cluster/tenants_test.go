@@ -61,7 +61,7 @@ func testOneKeyForAllTenants(t *testing.T) {
 		}
 		jobs[id] = got.ID
 	}
-	_, err = group.ForTenant("acme").Get(t.Context(), jobs["acme"])
+	_, err := group.ForTenant("acme").Get(t.Context(), jobs["acme"])
 	if !errors.Is(err, client.ErrNotFound) {
 		t.Errorf("another organization's tenant: %v", err)
 	}

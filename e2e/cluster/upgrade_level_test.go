@@ -38,7 +38,7 @@ func startReleasedAt(t *testing.T, level int, cfg harness.ClusterConfig) *harnes
 // levelOf returns the cluster's feature level, or 0 if the control plane does not respond.
 func levelOf(c *harness.Cluster) int {
 	var cluster struct {
-		Level int `json:"feature_level"`
+		Level int `json:"featureLevel"`
 	}
 	out, _ := c.TryCLI(nil, "cluster", "get", "-o", "json")
 	_ = json.Unmarshal([]byte(out), &cluster) // an error leaves 0

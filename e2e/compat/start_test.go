@@ -16,8 +16,14 @@ import (
 // stored at their own feature levels, and restores the snapshots that those releases saved.
 func TestClusterStarts(t *testing.T) {
 	harness.NeedCluster(t)
-	for level, release := range map[int]string{1: "b1d2579", 3: "84dbf7f", 7: "2dcd629a", 14: "a44575a7"} {
-		t.Run(release, func(t *testing.T) { clusterStarts(t, release, level) })
+
+	// The release of level 3 was recorded at level 2. e2e/cluster starts a cluster of level 3.
+	releases := map[int]string{1: "b1d2579", 2: "84dbf7f", 7: "2dcd629a", 14: "a44575a7"}
+	for level, release := range releases { // order-free: they run in parallel
+		t.Run(release, func(t *testing.T) {
+			t.Parallel()
+			clusterStarts(t, release, level)
+		})
 	}
 }
 

@@ -29,7 +29,7 @@ func Released(tb testing.TB) string {
 	})
 }
 
-// releasedSource returns a directory with the release's source and this tree's version of Raft.
+// releasedSource returns a directory with the release's source.
 func releasedSource(tb testing.TB, module string) string {
 	tb.Helper()
 	git := exec.CommandContext(tb.Context(), "git", "-C", module, "cat-file", "-e", ReleasedCommit)

@@ -22,7 +22,7 @@ import (
 // keeps its level while the control plane is down.
 const levelFile = "feature-level"
 
-// An agent that awaits an upgrade logs upgradeAdvice every levelReminder.
+// An agent that awaits an upgrade logs upgradeAdvice and hands over every levelReminder.
 const (
 	levelReminder = 15 * time.Second
 	upgradeAdvice = "the feature level is below this release's minimum: start the control plane and " +
@@ -103,6 +103,9 @@ func (h *cellHost) awaitLevel(ctx context.Context) {
 		case <-remind.C:
 			if h.awaitsUpgrade() {
 				h.node.logger.Warn(upgradeAdvice, "feature_level", h.server.Level())
+			}
+			if leads, _ := h.logLeadership(); leads {
+				h.transferLeadership(ctx) // a replica of the last release could serve
 			}
 		}
 	}

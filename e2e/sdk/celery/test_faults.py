@@ -22,7 +22,9 @@ class Faults(Case):
     @classmethod
     def setUpClass(cls):
         super().setUpClass()
-        cls.main = cls.rig.worker("celery", "-c", "3", LOST_WAIT="0.1")
+        # A heartbeat that is due when the broker dies is retried until the broker is back. That
+        # blocks the worker before it can notice the loss, for which a test waits.
+        cls.main = cls.rig.worker("celery", "-c", "3", "--without-heartbeat", LOST_WAIT="0.1")
 
     def start_tasks(self, test):
         """Return a running task that is acknowledged early, and one that is acknowledged late."""

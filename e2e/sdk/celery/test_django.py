@@ -11,7 +11,7 @@ import unittest
 from pathlib import Path
 from typing import Any
 
-from celery import Celery
+from celery import VERSION, Celery
 
 import fairlead.celery
 
@@ -138,6 +138,28 @@ class Middleware(unittest.TestCase):
         # On another thread, the query could reach another tenant's schema or database.
         with self.assertLogs("django.request"), self.assertRaises(SynchronousOnlyOperation):
             wsgi.get("/querying_view")
+
+
+class OnCommit(unittest.TestCase):
+    @unittest.skipIf(VERSION < (5, 4), "Celery has delay_on_commit from 5.4")
+    def test_the_tenant_is_chosen_at_the_call(self) -> None:
+        from django.db import transaction
+
+        task_class = "celery.contrib.django.task:DjangoTask"
+        shop = Celery(broker="memory://", task_cls=task_class, set_as_current=False)
+        fairlead.celery.install(shop)
+
+        @shop.task(shared=False)
+        def export(task: int) -> None:
+            pass
+
+        with fairlead.celery.tenant("staff"), transaction.atomic():
+            with fairlead.celery.tenant("acme"):
+                export.delay_on_commit(task=1)
+            with fairlead.celery.tenant("globex"):
+                export.apply_async_on_commit([2])
+            export.delay_on_commit(3)
+        self.assertEqual([take_tenant() for _ in range(3)], ["acme", "globex", "staff"])
 
 
 def create_records() -> None:

@@ -8,11 +8,24 @@ module Fairlead
       ADAPTER = "ActiveJob::QueueAdapters::SidekiqAdapter"
 
       # ActiveJob.perform_all_later does not call #enqueue.
+      #
+      # From 8.1.2, Rails prepends a method that calls `super` after the commit. It does so when
+      # Active Record loads, which may be before or after the installation. Ruby cannot reorder
+      # prepended modules, so each one gets a new wrapper, and only the outermost wrapper acts.
       module Bulk
-        def perform_all_later(*jobs)
-          jobs.flatten.grep(ActiveJobTenant).each(&:choose_fairlead_tenant)
-          super
+        def self.install = ::ActiveJob.singleton_class.prepend(wrapper).extend(self)
+
+        def self.wrapper
+          Module.new.tap do |wrapper|
+            wrapper.define_method(:perform_all_later) do |*jobs|
+              outermost = singleton_class.ancestors.first == wrapper
+              jobs.flatten.grep(ActiveJobTenant).each(&:choose_fairlead_tenant) if outermost
+              super(*jobs)
+            end
+          end
         end
+
+        def prepend(*modules) = super(Bulk.wrapper, *modules)
       end
 
       def enqueue(...)

@@ -30,6 +30,7 @@ func TestCelery(t *testing.T) {
 		"spawn":    {"RIG_BROKER=redis", "RIG_START_METHOD=spawn"},
 	}
 	for _, suite := range []struct{ tests, variant string }{
+		{"beat", "redis"},
 		{"deploys", "redis"},
 		{"differential", "redis"},
 		{"django", "redis"},

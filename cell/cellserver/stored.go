@@ -35,7 +35,7 @@ func (how hashScheme) hash(job *pb.JobSpec) (hash [16]byte) {
 	}
 
 	retry := job.GetRetryKey()
-	job.RetryKey = how == hashMarked
+	job.RetryKey = how != hashSent
 	hash, _ = hashBody(job, nil)
 	job.RetryKey = retry
 	return hash

@@ -88,7 +88,7 @@ func rewriteFields(expression string, rewrite func(fields []string) []string) st
 	switch {
 	case len(words) == 6 && words[0] == "@every" && words[2] == "on":
 		rewritten[3] = rewrite([]string{"*", "*", "*", "*", words[3]})[weekdayField]
-	case len(words) == len(cronFields()) && words[0] != "@every":
+	case len(words) == weekdayField+1 && words[0] != "@every":
 		rewritten = rewrite(words)
 	}
 

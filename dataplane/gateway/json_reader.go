@@ -92,5 +92,17 @@ func (r jsonReader) problem(err error) string {
 func (r jsonReader) syntaxProblem(offset int64, cause string) string {
 	before := r.in[:min(offset, int64(len(r.in)))]
 	line, column := bytes.Count(before, []byte("\n"))+1, len(before)-bytes.LastIndexByte(before, '\n')
+	if word := r.wordAt(len(before)); len(word) > 1 { // such as NaN, of which cause has one letter
+		cause += fmt.Sprintf(", near %.20q", word)
+	}
 	return fmt.Sprintf("is not JSON: syntax error (line %d:%d): %s", line, column, cause)
+}
+
+// wordAt returns the text from an offset to the next delimiter.
+func (r jsonReader) wordAt(offset int) []byte {
+	rest := r.in[offset:]
+	if end := bytes.IndexAny(rest, " \t\r\n,:]}\""); end >= 0 {
+		return rest[:end]
+	}
+	return rest
 }

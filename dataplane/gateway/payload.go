@@ -151,7 +151,9 @@ func (q *quoter) quote() error {
 	if err != nil {
 		return errors.New("is not valid UTF-8: send text as UTF-8, or other bytes as data")
 	}
-	q.copied, q.inPayload = end, false
+
+	// The decoder ends a number such as 01 early, and its next error then belongs to this payload.
+	q.copied, q.inPayload = end, len(q.wordAt(end)) > 0
 	return nil
 }
 

@@ -119,7 +119,7 @@ func TestBadJSONIsNamed(t *testing.T) {
 		},
 		"cut off outside": {`{"job":{"payload":{"json":[]`, "the body is not JSON"},
 		"bad number":      {`{"job":{"payload":{"json":[01]}}}`, "job.payload.json is not JSON"},
-		"bad bare number": {`{"job":{"payload":{"json":01}}}`, "is not JSON: syntax error (line 1:28)"},
+		"bad bare number": {`{"job":{"payload":{"json":01}}}`, "payload.json is not JSON"},
 		"second line":     {"{\n  x}", "the body is not JSON: syntax error (line 2:3)"},
 		// protojson accepts this number, but the meter would not count what follows it.
 		"empty exponent": {`{"job":{"priority":1e,"operation":"o"}}`, "the body is not JSON"},

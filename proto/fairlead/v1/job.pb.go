@@ -672,10 +672,11 @@ type JobSpec struct {
 	Operation string   `protobuf:"bytes,1,opt,name=operation,proto3" json:"operation,omitempty"`
 	Class     Class    `protobuf:"varint,2,opt,name=class,proto3,enum=fairlead.v1.Class" json:"class,omitempty"`
 	Payload   *Payload `protobuf:"bytes,3,opt,name=payload,proto3" json:"payload,omitempty"`
-	// Makes a repeated submission return the first submission's job. The key is unique per tenant and
-	// class for the life of the job plus the tenant's idempotency window. A repeated submission must
-	// describe the same job. Only not_before, delay, deadline, deadline_after and traceparent may
-	// differ, and they keep their first values. Any other difference is rejected with already_exists.
+	// Makes a repeated submission return the first submission's job. The key is unique per tenant for
+	// the life of the job plus the tenant's idempotency window. A repeated submission must describe
+	// the same job. Only not_before, delay, deadline, deadline_after and traceparent may differ, and
+	// they keep their first values. Any other difference is rejected with already_exists, and so are
+	// other times for a job that was cancelled or has expired.
 	IdempotencyKey string `protobuf:"bytes,4,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
 	// A head start in the tenant's own queue, in seconds: -86,400 to 86,400. A negative value moves
 	// the job back.
@@ -685,8 +686,8 @@ type JobSpec struct {
 	NotBefore *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=not_before,json=notBefore,proto3" json:"not_before,omitempty"`
 	// The job does not run until this long after its submission.
 	Delay *durationpb.Duration `protobuf:"bytes,7,opt,name=delay,proto3" json:"delay,omitempty"`
-	// The job expires if it is still waiting at this time. The time comes from the caller's clock;
-	// deadline_after does not depend on it.
+	// The job expires if it is still waiting at this time, unless it continues from a checkpoint. The
+	// time comes from the caller's clock; deadline_after does not depend on it.
 	Deadline *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=deadline,proto3" json:"deadline,omitempty"`
 	// The maximum run time of one attempt: 1 s to 24 h. The default is 1 h.
 	ExecutionTimeout *durationpb.Duration `protobuf:"bytes,9,opt,name=execution_timeout,json=executionTimeout,proto3" json:"execution_timeout,omitempty"`
@@ -742,11 +743,15 @@ type JobSpec struct {
 	// is ignored when submissions are compared, so a retried parent that repeats an idempotency key
 	// gets the first job back.
 	BatchParent string `protobuf:"bytes,130,opt,name=batch_parent,json=batchParent,proto3" json:"batch_parent,omitempty"`
-	// The name of a sequence, at most 128 bytes. The tenant's jobs of one class and sequence run one
-	// at a time in the order of acceptance, whatever their operations and priorities. A job is
-	// delayed until all earlier ones have finished, in any final state. Within one request the order
-	// is the list's; after a rejected job, later new jobs of its sequence are rejected with the
-	// reason EARLIER_JOB_REJECTED.
+	// The job whose handler submits this one. For that job's submissions, idempotency_key then lasts
+	// as long as that job can be retried, or for 15 days if it is another tenant's. batch_parent
+	// implies it. It is ignored with retry_key, and when submissions are compared.
+	ParentJobId string `protobuf:"bytes,131,opt,name=parent_job_id,json=parentJobId,proto3" json:"parent_job_id,omitempty"`
+	// The name of a sequence, at most 128 bytes. The tenant's jobs of one sequence run one at a time
+	// in the order of acceptance, whatever their operations and priorities. A job is delayed until
+	// all earlier ones have finished, in any final state, and is rejected if they have another class.
+	// Within one request the order is the list's; after a rejected job, later new jobs of its
+	// sequence are rejected with the reason EARLIER_JOB_REJECTED.
 	Sequence string `protobuf:"bytes,110,opt,name=sequence,proto3" json:"sequence,omitempty"`
 	// At most one job of the same class and operation waits under this key, which has at most 128
 	// bytes. A job releases the key when it first starts or is prefetched. It cannot be combined with
@@ -970,6 +975,13 @@ func (x *JobSpec) GetBudgets() map[string]int32 {
 func (x *JobSpec) GetBatchParent() string {
 	if x != nil {
 		return x.BatchParent
+	}
+	return ""
+}
+
+func (x *JobSpec) GetParentJobId() string {
+	if x != nil {
+		return x.ParentJobId
 	}
 	return ""
 }
@@ -4646,7 +4658,7 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\tdelay_min\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\bdelayMin\x126\n" +
 	"\tdelay_max\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\bdelayMax\x12 \n" +
 	"\fat_most_once\x18\x04 \x01(\bR\n" +
-	"atMostOnce\"\x9a\f\n" +
+	"atMostOnce\"\xbf\f\n" +
 	"\aJobSpec\x12\x1c\n" +
 	"\toperation\x18\x01 \x01(\tR\toperation\x12(\n" +
 	"\x05class\x18\x02 \x01(\x0e2\x12.fairlead.v1.ClassR\x05class\x12.\n" +
@@ -4675,7 +4687,8 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\x05after\x183 \x01(\v2\x12.fairlead.v1.AfterR\x05after\x121\n" +
 	"\bcallback\x184 \x01(\v2\x15.fairlead.v1.CallbackR\bcallback\x12;\n" +
 	"\abudgets\x18< \x03(\v2!.fairlead.v1.JobSpec.BudgetsEntryR\abudgets\x12\"\n" +
-	"\fbatch_parent\x18\x82\x01 \x01(\tR\vbatchParent\x12\x1a\n" +
+	"\fbatch_parent\x18\x82\x01 \x01(\tR\vbatchParent\x12#\n" +
+	"\rparent_job_id\x18\x83\x01 \x01(\tR\vparentJobId\x12\x1a\n" +
 	"\bsequence\x18n \x01(\tR\bsequence\x12\x1d\n" +
 	"\n" +
 	"unique_key\x18o \x01(\tR\tuniqueKey\x12>\n" +

@@ -75,9 +75,11 @@ type LeaseRequest struct {
 	Labels []string `protobuf:"bytes,121,rep,name=labels,proto3" json:"labels,omitempty"`
 	// With leaving: the worker is not shutting down, but cannot start jobs now, as when its event
 	// loop is blocked. Its death counts like any other.
-	Busy          bool `protobuf:"varint,160,opt,name=busy,proto3" json:"busy,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Busy bool `protobuf:"varint,160,opt,name=busy,proto3" json:"busy,omitempty"`
+	// The worker obeys JobLease.confirm_start. Set it in every call of the session.
+	ConfirmsStarts bool `protobuf:"varint,170,opt,name=confirms_starts,json=confirmsStarts,proto3" json:"confirms_starts,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *LeaseRequest) Reset() {
@@ -232,6 +234,13 @@ func (x *LeaseRequest) GetLabels() []string {
 func (x *LeaseRequest) GetBusy() bool {
 	if x != nil {
 		return x.Busy
+	}
+	return false
+}
+
+func (x *LeaseRequest) GetConfirmsStarts() bool {
+	if x != nil {
+		return x.ConfirmsStarts
 	}
 	return false
 }
@@ -415,8 +424,12 @@ type JobLease struct {
 	Excludable bool `protobuf:"varint,161,opt,name=excludable,proto3" json:"excludable,omitempty"`
 	// The cell accepts Success.retried_error. It is always true.
 	AcceptsRetriedError bool `protobuf:"varint,170,opt,name=accepts_retried_error,json=acceptsRetriedError,proto3" json:"accepts_retried_error,omitempty"`
-	unknownFields       protoimpl.UnknownFields
-	sizeCache           protoimpl.SizeCache
+	// The job runs at most once, and the worker must not call its handler before
+	// ReportResponse.starts lists the lease. See Extension.start. Until then, a lost lease returns to
+	// the queue instead of failing the job. It is set only after LeaseRequest.confirms_starts.
+	ConfirmStart  bool `protobuf:"varint,180,opt,name=confirm_start,json=confirmStart,proto3" json:"confirm_start,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *JobLease) Reset() {
@@ -641,6 +654,13 @@ func (x *JobLease) GetExcludable() bool {
 func (x *JobLease) GetAcceptsRetriedError() bool {
 	if x != nil {
 		return x.AcceptsRetriedError
+	}
+	return false
+}
+
+func (x *JobLease) GetConfirmStart() bool {
+	if x != nil {
+		return x.ConfirmStart
 	}
 	return false
 }
@@ -939,9 +959,10 @@ func (*Outcome_Release) isOutcome_Result() {}
 // Success finishes the job.
 type Success struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// At most 64 KiB. If the handler's result cannot be encoded, send up to 512 bytes of text that say
-	// why, as data of the type application/vnd.fairlead.result-error. Readers of the job then get that
-	// text as Job.result_error, and no result.
+	// If the handler's result cannot be encoded or sent, send up to 512 bytes of text that say why, as
+	// data of the type application/vnd.fairlead.result-error. Readers of the job then get that text as
+	// Job.result_error, and no result. The cell does the same with a result above the tenant's limit,
+	// which is 64 KiB by default.
 	Result *Payload `protobuf:"bytes,1,opt,name=result,proto3" json:"result,omitempty"`
 	// The run failed with this error, and a framework such as Sidekiq retries it as a new job. This
 	// job still succeeds, and keeps the first 1 KiB as Job.error. Statistics, the health summary and
@@ -1148,7 +1169,11 @@ type Extension struct {
 	// This attempt has completed a step of an iteration, so its checkpoint marks work that no later
 	// attempt repeats. Such a checkpoint clears far more failures than one that is merely new. Once
 	// it is true, send it with every extension and with the outcome.
-	Stepped       bool `protobuf:"varint,120,opt,name=stepped,proto3" json:"stepped,omitempty"`
+	Stepped bool `protobuf:"varint,120,opt,name=stepped,proto3" json:"stepped,omitempty"`
+	// The worker has a slot for a lease with confirm_start, and asks to call its handler. Set
+	// unstarted too. Repeat the request until the lease is in ReportResponse.starts or cancels, or
+	// release the lease.
+	Start         bool `protobuf:"varint,180,opt,name=start,proto3" json:"start,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1253,6 +1278,13 @@ func (x *Extension) GetStepped() bool {
 	return false
 }
 
+func (x *Extension) GetStart() bool {
+	if x != nil {
+		return x.Start
+	}
+	return false
+}
+
 // ReportResponse is the response of WorkerService.Report.
 type ReportResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1270,7 +1302,9 @@ type ReportResponse struct {
 	// extension is not listed.
 	Yields []*LeaseRef `protobuf:"bytes,20,rep,name=yields,proto3" json:"yields,omitempty"`
 	// One result for each extension that has a checkpoint and names a valid lease.
-	Checkpoints   []*CheckpointResult `protobuf:"bytes,21,rep,name=checkpoints,proto3" json:"checkpoints,omitempty"`
+	Checkpoints []*CheckpointResult `protobuf:"bytes,21,rep,name=checkpoints,proto3" json:"checkpoints,omitempty"`
+	// The leases of extensions with start whose handlers may now be called. Their start is on disk.
+	Starts        []*LeaseRef `protobuf:"bytes,180,rep,name=starts,proto3" json:"starts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1343,6 +1377,13 @@ func (x *ReportResponse) GetYields() []*LeaseRef {
 func (x *ReportResponse) GetCheckpoints() []*CheckpointResult {
 	if x != nil {
 		return x.Checkpoints
+	}
+	return nil
+}
+
+func (x *ReportResponse) GetStarts() []*LeaseRef {
+	if x != nil {
+		return x.Starts
 	}
 	return nil
 }
@@ -1479,7 +1520,7 @@ var File_fairlead_v1_worker_proto protoreflect.FileDescriptor
 
 const file_fairlead_v1_worker_proto_rawDesc = "" +
 	"\n" +
-	"\x18fairlead/v1/worker.proto\x12\vfairlead.v1\x1a\x15fairlead/v1/job.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xcd\x04\n" +
+	"\x18fairlead/v1/worker.proto\x12\vfairlead.v1\x1a\x15fairlead/v1/job.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xf7\x04\n" +
 	"\fLeaseRequest\x12\x18\n" +
 	"\asession\x18\x01 \x01(\tR\asession\x12\x16\n" +
 	"\x06worker\x18\x02 \x01(\tR\x06worker\x12\x1e\n" +
@@ -1501,7 +1542,8 @@ const file_fairlead_v1_worker_proto_rawDesc = "" +
 	"\aleaving\x18\x15 \x01(\bR\aleaving\x12\x16\n" +
 	"\x06shared\x18x \x01(\bR\x06shared\x12\x16\n" +
 	"\x06labels\x18y \x03(\tR\x06labels\x12\x13\n" +
-	"\x04busy\x18\xa0\x01 \x01(\bR\x04busy\"e\n" +
+	"\x04busy\x18\xa0\x01 \x01(\bR\x04busy\x12(\n" +
+	"\x0fconfirms_starts\x18\xaa\x01 \x01(\bR\x0econfirmsStarts\"e\n" +
 	"\bLeaseRef\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\tR\x05token\x12\x12\n" +
@@ -1509,7 +1551,7 @@ const file_fairlead_v1_worker_proto_rawDesc = "" +
 	"\astalled\x18y \x01(\bR\astalled\"X\n" +
 	"\rLeaseResponse\x12-\n" +
 	"\x06leases\x18\x01 \x03(\v2\x15.fairlead.v1.JobLeaseR\x06leases\x12\x18\n" +
-	"\asession\x18\x02 \x01(\tR\asession\"\xcf\n" +
+	"\asession\x18\x02 \x01(\tR\asession\"\xf5\n" +
 	"\n" +
 	"\bJobLease\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x14\n" +
@@ -1547,7 +1589,8 @@ const file_fairlead_v1_worker_proto_rawDesc = "" +
 	"\n" +
 	"excludable\x18\xa1\x01 \x01(\bR\n" +
 	"excludable\x123\n" +
-	"\x15accepts_retried_error\x18\xaa\x01 \x01(\bR\x13acceptsRetriedError\x1a9\n" +
+	"\x15accepts_retried_error\x18\xaa\x01 \x01(\bR\x13acceptsRetriedError\x12$\n" +
+	"\rconfirm_start\x18\xb4\x01 \x01(\bR\fconfirmStart\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1aC\n" +
@@ -1594,7 +1637,7 @@ const file_fairlead_v1_worker_proto_rawDesc = "" +
 	"retryAfter\x12\x1b\n" +
 	"\ttimed_out\x18d \x01(\bR\btimedOut\":\n" +
 	"\aRelease\x12/\n" +
-	"\x05delay\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x05delay\"\xb0\x03\n" +
+	"\x05delay\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x05delay\"\xc7\x03\n" +
 	"\tExtension\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\tR\x05token\x121\n" +
@@ -1608,17 +1651,19 @@ const file_fairlead_v1_worker_proto_rawDesc = "" +
 	"\tunstarted\x18\x16 \x01(\bR\tunstarted\x12\x10\n" +
 	"\x03log\x18d \x01(\tR\x03log\x12#\n" +
 	"\rlog_truncated\x18e \x01(\bR\flogTruncated\x12\x18\n" +
-	"\astepped\x18x \x01(\bR\astepped\x1a<\n" +
+	"\astepped\x18x \x01(\bR\astepped\x12\x15\n" +
+	"\x05start\x18\xb4\x01 \x01(\bR\x05start\x1a<\n" +
 	"\x0eResourcesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\"\xc7\x02\n" +
+	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\"\xf7\x02\n" +
 	"\x0eReportResponse\x124\n" +
 	"\aresults\x18\x01 \x03(\v2\x1a.fairlead.v1.OutcomeResultR\aresults\x12/\n" +
 	"\acancels\x18\x02 \x03(\v2\x15.fairlead.v1.LeaseRefR\acancels\x12-\n" +
 	"\x06leases\x18\x03 \x03(\v2\x15.fairlead.v1.JobLeaseR\x06leases\x12/\n" +
 	"\arecalls\x18\x04 \x03(\v2\x15.fairlead.v1.LeaseRefR\arecalls\x12-\n" +
 	"\x06yields\x18\x14 \x03(\v2\x15.fairlead.v1.LeaseRefR\x06yields\x12?\n" +
-	"\vcheckpoints\x18\x15 \x03(\v2\x1d.fairlead.v1.CheckpointResultR\vcheckpoints\"u\n" +
+	"\vcheckpoints\x18\x15 \x03(\v2\x1d.fairlead.v1.CheckpointResultR\vcheckpoints\x12.\n" +
+	"\x06starts\x18\xb4\x01 \x03(\v2\x15.fairlead.v1.LeaseRefR\x06starts\"u\n" +
 	"\x10CheckpointResult\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\tR\x05token\x124\n" +
@@ -1707,19 +1752,20 @@ var file_fairlead_v1_worker_proto_depIdxs = []int32{
 	1,  // 33: fairlead.v1.ReportResponse.recalls:type_name -> fairlead.v1.LeaseRef
 	1,  // 34: fairlead.v1.ReportResponse.yields:type_name -> fairlead.v1.LeaseRef
 	11, // 35: fairlead.v1.ReportResponse.checkpoints:type_name -> fairlead.v1.CheckpointResult
-	22, // 36: fairlead.v1.CheckpointResult.rejection:type_name -> fairlead.v1.Rejection
-	23, // 37: fairlead.v1.OutcomeResult.state:type_name -> fairlead.v1.JobState
-	22, // 38: fairlead.v1.OutcomeResult.rejection:type_name -> fairlead.v1.Rejection
-	18, // 39: fairlead.v1.OutcomeResult.retry_in:type_name -> google.protobuf.Duration
-	0,  // 40: fairlead.v1.WorkerService.Lease:input_type -> fairlead.v1.LeaseRequest
-	4,  // 41: fairlead.v1.WorkerService.Report:input_type -> fairlead.v1.ReportRequest
-	2,  // 42: fairlead.v1.WorkerService.Lease:output_type -> fairlead.v1.LeaseResponse
-	10, // 43: fairlead.v1.WorkerService.Report:output_type -> fairlead.v1.ReportResponse
-	42, // [42:44] is the sub-list for method output_type
-	40, // [40:42] is the sub-list for method input_type
-	40, // [40:40] is the sub-list for extension type_name
-	40, // [40:40] is the sub-list for extension extendee
-	0,  // [0:40] is the sub-list for field type_name
+	1,  // 36: fairlead.v1.ReportResponse.starts:type_name -> fairlead.v1.LeaseRef
+	22, // 37: fairlead.v1.CheckpointResult.rejection:type_name -> fairlead.v1.Rejection
+	23, // 38: fairlead.v1.OutcomeResult.state:type_name -> fairlead.v1.JobState
+	22, // 39: fairlead.v1.OutcomeResult.rejection:type_name -> fairlead.v1.Rejection
+	18, // 40: fairlead.v1.OutcomeResult.retry_in:type_name -> google.protobuf.Duration
+	0,  // 41: fairlead.v1.WorkerService.Lease:input_type -> fairlead.v1.LeaseRequest
+	4,  // 42: fairlead.v1.WorkerService.Report:input_type -> fairlead.v1.ReportRequest
+	2,  // 43: fairlead.v1.WorkerService.Lease:output_type -> fairlead.v1.LeaseResponse
+	10, // 44: fairlead.v1.WorkerService.Report:output_type -> fairlead.v1.ReportResponse
+	43, // [43:45] is the sub-list for method output_type
+	41, // [41:43] is the sub-list for method input_type
+	41, // [41:41] is the sub-list for extension type_name
+	41, // [41:41] is the sub-list for extension extendee
+	0,  // [0:41] is the sub-list for field type_name
 }
 
 func init() { file_fairlead_v1_worker_proto_init() }

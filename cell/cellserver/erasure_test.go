@@ -92,7 +92,7 @@ func TestEraseAtEveryStepOfAMove(t *testing.T) {
 				Outcomes: []*fairleadv1.Outcome{succeeded(done, `"`+secretMarker+`"`)},
 			})
 			running := source.leaseOne(source.worker, "s2", secretMarker)
-			source.submit(source.acme, markedJob(fairleadv1.Class_CLASS_INTERACTIVE, 0))
+			source.submit(source.acme, markedJob(fairleadv1.Class_CLASS_INTERACTIVE, 6))
 			kept := source.submit(source.globex, &fairleadv1.JobSpec{Operation: "op"})
 			for _, step := range steps[:last+1] {
 				step(p)

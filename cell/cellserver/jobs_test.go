@@ -151,11 +151,6 @@ func TestKeys(t *testing.T) {
 		if w.submit(w.globex, spec("2")) == first {
 			t.Error("two tenants share a key")
 		}
-		batch := spec("2")
-		batch.Class = fairleadv1.Class_CLASS_BATCH
-		if w.submit(w.acme, batch) == first {
-			t.Error("two lanes share a key")
-		}
 		// Concurrent submissions with one idempotency key create one job.
 		release := w.log.hold()
 		ids := make(chan string, 8)

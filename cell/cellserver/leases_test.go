@@ -62,6 +62,7 @@ func TestLeaseInEveryEncoding(t *testing.T) {
 		})
 	}
 	leases[0].Spec.Retry.AttemptsMax = cell.AttemptsOnce
+	leases[0].ConfirmStart, want.Leases[0].ConfirmStart = true, true
 	want.Leases[0].AttemptsMax, want.Leases[0].AtMostOnce = 1, true
 
 	whole := want.GetLeases()[0].ProtoReflect()

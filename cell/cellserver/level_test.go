@@ -11,7 +11,7 @@ import (
 // The feature level reaches the current and every later leader, and never falls.
 func TestLevelReachesTheLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, nil)
+		w := startCell(t, atLevelMin)
 		leads := func(want int) {
 			t.Helper()
 			w.View(func(v replica.View) {

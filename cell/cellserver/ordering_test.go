@@ -150,16 +150,15 @@ func TestRejectionStopsTheRestOfTheSequence(t *testing.T) {
 		large.Payload = jsonPayload(`"` + strings.Repeat("x", 10_000) + `"`)
 		w.submit(w.acme, known)
 		w.submit(w.acme, &pb.JobSpec{Operation: "op", Class: batch, Payload: large.GetPayload()})
-		otherClass := &pb.JobSpec{Operation: "op", Sequence: "a"}
 		r := w.submitList(inSequence("a"), invalid, large, inSequence("a"), inSequence("b"), known,
-			otherClass, inSequence("c"))
+			inSequence("c"))
 		var reasons []string
 		for _, x := range r {
 			reasons = append(reasons, x.GetRejection().GetReason())
 		}
 		const behind = ordering.ReasonEarlierRejected
 		if !slices.Equal(reasons,
-			[]string{"", "BAD_FIELD", "BACKLOG_BYTES_MAX", behind, behind, "", "", ""}) {
+			[]string{"", "BAD_FIELD", "BACKLOG_BYTES_MAX", behind, behind, "", ""}) {
 			t.Fatalf("the reasons are %q", reasons)
 		}
 		if r[3].GetRejection().GetRetryAfter() != nil ||

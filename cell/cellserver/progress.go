@@ -11,8 +11,12 @@ import (
 // addHandlers copies what a request's extensions say about their handlers into the parsed report.
 func (h Workers) addHandlers(r *leader.Report, extensions []*pb.Extension) {
 	for i, x := range extensions {
+		if x.GetStart() {
+			r.Starting = append(r.Starting, r.Extensions[i])
+		}
+
 		state := leader.Handler{
-			Unstarted: x.GetUnstarted(), CanYield: x.GetCanYield(),
+			Unstarted: x.GetUnstarted() || x.GetStart(), CanYield: x.GetCanYield(),
 			Log:      h.parseLog(r.Extensions[i].JobID, x),
 			Progress: h.parseProgress(r.Extensions[i].JobID, x.GetProgress()), Stepped: x.GetStepped(),
 		}

@@ -4,8 +4,10 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/fairlead/fairlead/cell/cellserver"
+	"github.com/fairlead/fairlead/cell/engine"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
@@ -57,15 +59,31 @@ func TestEveryReadSaysWhyAResultIsMissing(t *testing.T) {
 	}
 }
 
+func TestALargeResultDoesNotFailItsJob(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := startCell(t, nil)
+		id := w.submit(w.acme, &pb.JobSpec{Operation: "op"})
+		next := w.submitDependent("next", id)
+
+		w.reportOne(succeeded(w.leaseOne(w.worker, "s", "op"), `"`+strings.Repeat("x", 70_000)+`"`))
+		time.Sleep(time.Second)
+
+		j := w.wantState(w.acme, id, engine.Succeeded)
+		if j.GetResult() != nil || !strings.Contains(j.GetResultError(), "result_bytes_max") {
+			t.Errorf("the result's error is %q", j.GetResultError())
+		}
+		w.wantState(w.acme, next, engine.Ready)
+	})
+}
+
 func TestLongResultErrorCountsAsAResult(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, func(c *cellserver.Config) { c.Admit.ResultBytesMax = 4 })
 		for _, size := range []int{512, 513} {
-			id := w.succeedWithout(strings.Repeat("x", size))
-			got, err := w.Jobs().GetJob(w.acme, &pb.GetJobRequest{JobId: id})
-			state := got.GetJob().GetState()
-			if err != nil || (state == pb.JobState_JOB_STATE_SUCCEEDED) != (size == 512) {
-				t.Errorf("after a reason of %d bytes, the job is %v: %v", size, state, err)
+			reason := strings.Repeat("x", size)
+			j := w.wantState(w.acme, w.succeedWithout(reason), engine.Succeeded)
+			if (j.GetResultError() == reason) != (size == 512) {
+				t.Errorf("a reason of %d bytes is stored as %q", size, j.GetResultError())
 			}
 		}
 	})

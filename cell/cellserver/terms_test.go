@@ -80,19 +80,13 @@ func TestPayloadTerms(t *testing.T) {
 			if _, err := w.Jobs().Submit(w.acme, spec(payload)); err != nil {
 				t.Errorf("%s: a payload at the limit: %v", what, err)
 			}
-			l := w.leaseOne(w.worker, "s", "op")
-			above := w.report(w.worker, &fairleadv1.ReportRequest{
-				Session: "s", Outcomes: []*fairleadv1.Outcome{succeeded(l, text(result+1))},
-			})
-			got := above.GetResults()[0].GetRejection().GetField()
-			if got != "outcomes[0].success.result" {
-				t.Errorf("%s: a result above the limit got %v", what, above)
-			}
-			at := w.report(w.worker, &fairleadv1.ReportRequest{
-				Session: "s", Outcomes: []*fairleadv1.Outcome{succeeded(l, text(result))},
-			})
-			if at.GetResults()[0].GetRejection() != nil {
-				t.Errorf("%s: a result at the limit got %v", what, at)
+			w.submit(w.acme, spec(payload).GetJob())
+			for _, size := range []int{result + 1, result} {
+				l := w.leaseOne(w.worker, "s", "op")
+				w.reportOne(succeeded(l, text(size)))
+				if j := w.job(w.acme, l.GetJobId()); (j.GetResultError() != "") != (size > result) {
+					t.Errorf("%s: a result of %d bytes left %v", what, size, j)
+				}
 			}
 		}
 		bounded("the cell's", 100, 100)

@@ -170,6 +170,8 @@ func (s *State) applyFact(f Fact, a *Applied) Result {
 		return s.applyCharge(f)
 	case *CheckpointFact:
 		return s.applyCheckpoint(f)
+	case *StartFact:
+		return s.applyStart(f)
 	case *LogFact:
 		return s.applyLog(f)
 	case *PolicyFact:
@@ -231,7 +233,10 @@ func (s *State) end(j *Job, event jobEvent, a *Applied) {
 	s.touch(j)
 	s.disarm(j)
 	s.ownProgress(j)
-	s.setCarryover(j, Carryover{}) // only a further attempt would need it
+
+	// Only a further attempt would need these.
+	s.setCarryover(j, Carryover{})
+	j.Continues = false
 
 	s.serials.ended++
 	j.Finished = s.time

@@ -128,7 +128,7 @@ func (s *State) requeue(j *Job, f *OutcomeFact) {
 	s.touch(j)
 	s.disarm(j)
 
-	j.WakeAt = wakeAt
+	j.WakeAt, j.Continues = wakeAt, f.Continues
 	delayed := wakeAt > s.time
 	s.changeStateDisarmed(j, event, delayed)
 }

@@ -15,26 +15,22 @@ import "github.com/fairlead/fairlead/cell"
 // applySubmit accepts a job, unless it is a duplicate or exceeds a limit.
 func (s *State) applySubmit(f *SubmitFact, a *Applied) Result {
 	l := s.Lane(cell.Lane{Tenant: f.Tenant, Class: f.Class})
-	result, hash, decided := s.precheck(l, f, s.withoutPinned(l))
+	result, key, decided := s.precheck(l, f, s.withoutPinned(l))
 	if decided {
 		return result
 	}
 
-	hasKey := f.Spec.Key != ""
-	hasMigrated := l.Epoch != 0
-	if hasMigrated {
-		// Any old record of the key is past its window, or the job would be a duplicate.
-		if old := s.key(l, hash).ended; old != nil && hasKey {
-			s.expireKey(l, old)
-		}
-
+	if key.expired != nil {
+		s.expireKey(l, key.expired)
+	}
+	if hasMigrated := l.Epoch != 0; hasMigrated {
 		s.touchLane(l)
 		l.Submitted++
 	}
 
 	j, replaced := s.storeSubmitted(s.draftJob(l, f), a)
-	if hasKey {
-		s.addKey(l, hash, liveKey(j))
+	if f.Spec.Key != "" {
+		s.addKey(l, key.hash, liveKey(j))
 	}
 
 	return Result{JobID: j.ID, State: j.State, Sidelined: j.Spec.Sidelined, Replaced: replaced}

@@ -246,7 +246,7 @@ func TestFrozenJobKeepsEveryField(t *testing.T) {
 	n := reflect.TypeFor[engine.Progress]().NumField() +
 		reflect.TypeFor[engine.Metering]().NumField() +
 		reflect.TypeFor[engine.Lease]().NumField()
-	if n != 36 {
+	if n != 38 {
 		t.Errorf("there are %d fields: add the new one to frozenFields and to this test", n)
 	}
 	var snapshots [2][]byte
@@ -266,14 +266,14 @@ func TestFrozenJobKeepsEveryField(t *testing.T) {
 		})
 		x.must(&engine.GrantFact{ID: f.ID, Units: "\x01a\x02", Lease: engine.Lease{
 			Session: "s", Worker: "w", Sequence: 3, Duration: 4, Charged: 5,
-			Channel: engine.ChannelReport, Tier: 2, Waited: "\x01\x02",
+			Channel: engine.ChannelReport, Tier: 2, Waited: "\x01\x02", Unconfirmed: true,
 		}})
 		token := x.s.Job(f.ID).Lease.Token
 		x.must(&engine.CheckpointFact{ID: f.ID, Token: token, State: logOf("page 3").Text})
 		x.must(&engine.OutcomeFact{
 			ID: f.ID, Token: token, Kind: engine.OutcomeFailure, Error: "slow down",
 			Throttled: true, Used: &cell.Resources{7}, Ran: 8, Charged: 9, WakeAt: x.now + second,
-			Carryover: wholeCarryover(),
+			Carryover: wholeCarryover(), Continues: true,
 		})
 		x.must(&engine.LogFact{ID: f.ID, Token: token, Log: logOf("429")})
 		j := x.s.Job(f.ID)

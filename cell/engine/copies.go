@@ -83,7 +83,7 @@ func (s *Size) addJob(j *Job, hasKey bool, n int64) {
 		s.Keys += n
 	}
 	if hasKey && j.State.Ended() {
-		key := keyRecord{brief: j.Spec.KeyWindow != 0}
+		key := keyRecord{brief: j.Spec.briefKey()}
 		s.Held.Add(key.footprint(), n)
 	}
 }

@@ -65,11 +65,12 @@
 //     apply_outcome.go.
 //   - The state: state.go, directory.go, tenant.go, lane.go, jobstore.go, job.go, totals.go.
 //   - Core: entry.go, apply.go, apply_policy.go, transition.go, timers.go, checkpoint.go,
-//     attempts.go, history.go.
+//     start.go, attempts.go, history.go.
 //   - The rules that only stored logs select: replay.go.
-//   - Retention and idempotency keys: finished.go, pin.go, keys.go, keyset.go.
+//   - Retention and idempotency keys: finished.go, pin.go, stranded.go, keys.go, keyset.go,
+//     keyparent.go.
 //   - Dependencies, job batches and callbacks: links.go, batch.go, post.go, object.go.
-//   - Sequences and unique keys: ordering.go, unique.go.
+//   - Sequences and unique keys: ordering.go, unique.go, otherclass.go.
 //   - Migration: modes.go, modes_stage.go, move.go, track.go, export.go, import.go, digest.go,
 //     credit.go.
 //   - Encoding: wire.go, codec.go, fields.go, records.go, portable.go, content.go.

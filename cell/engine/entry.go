@@ -126,6 +126,8 @@ type OutcomeFact struct {
 	// Rejected marks a failure that spends an attempt although the destination only asked the job to
 	// wait. Only statistics depend on it.
 	Rejected bool
+	// Continues exempts the job's next wait from its deadline, because it resumes from a checkpoint.
+	Continues bool
 }
 
 // RejectedAfterStep reports whether the fact records [ThrottlingAfterStep].

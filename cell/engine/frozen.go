@@ -150,6 +150,8 @@ func (j *Job) frozenFields(w *wire, sp *Spec) {
 	j.carryoverEnd(w)
 	j.retriesEnd(w)
 	j.timeoutEnd(w)
+	w.bool(&j.Lease.Unconfirmed)
+	w.bool(&j.Continues)
 	w.partOf(string(m.history), &j.Error)
 }
 

@@ -183,7 +183,7 @@ func (s *State) importGone(j *Job) {
 	s.remove(j)
 }
 
-// importKey adds the idempotency key of a finished job.
+// importKey adds the idempotency key of a finished job, behind all others.
 func (s *State) importKey(l *Lane, r *keyRecord) {
 	r.seq = s.number()
 	s.addKey(l, r.hash, endedKey(r.seq))
@@ -261,7 +261,8 @@ func (s *State) importJob(l *Lane, p *portable) *Job {
 		s.addKey(l, h, liveKey(j))
 	} else {
 		s.importKey(l, &keyRecord{
-			hash: h, job: j.ID, body: j.BodyHash, expires: p.expires, brief: j.Spec.KeyWindow != 0,
+			hash: h, job: j.ID, body: j.BodyHash, expires: p.expires,
+			brief: j.Spec.briefKey(), parent: j.Spec.keyParent(), held: p.holds == keyHeld,
 		})
 	}
 	return j

@@ -111,7 +111,7 @@ type Spec struct {
 	Content   Content
 	Key       string // idempotency key, empty for none
 	// KeyWindow is how long the key outlives the job, for keys that only deduplicate retries of the
-	// submission. 0 means Limits.KeyWindow.
+	// submission. Unless it is above 0, Limits.KeyWindow applies: see [Spec.SetKeyParent].
 	KeyWindow        time.Duration
 	NotBefore        cell.Instant
 	Deadline         cell.Instant
@@ -136,6 +136,8 @@ type Lease struct {
 	Channel  Channel       // the kind of call that delivered it
 	Private  bool          // the tenant's own worker: nothing is charged
 	Tier     uint8         // The scheduler tier that granted it; 0 if nothing is charged.
+	// Unconfirmed is set until a StartFact, if the worker does not call the handler before that.
+	Unconfirmed bool
 	// Waited is empty for a short wait.
 	Waited Waited
 }
@@ -183,6 +185,8 @@ type Progress struct {
 	pin         pinReason
 	// PayloadDropped is set if a succeeded job has lost its payload, but not necessarily its result.
 	PayloadDropped bool
+	// Continues is the last OutcomeFact.Continues of an unfinished job.
+	Continues bool
 
 	Attempt int32 // grants so far
 	Failed  int32 // attempts the handler failed
@@ -258,24 +262,32 @@ func (j *Job) finishedBytes() int64 {
 	return j.Bytes() + j.Output().Bytes() + int64(len(j.Error))
 }
 
+// Expiry returns when the job expires if it is still waiting, or 0 for never.
+func (j *Job) Expiry() cell.Instant {
+	if j.Spec.Deadline != 0 && j.Continues {
+		return 0
+	}
+	return j.Spec.Deadline
+}
+
 // timerAt returns when the job's timer fires, or 0 for never. A job has one timer, whose meaning
 // depends on the job's state.
 func (j *Job) timerAt() cell.Instant {
 	switch j.State {
 	case Delayed:
-		if j.Blocked() || (j.Spec.Deadline != 0 && j.Spec.Deadline < j.WakeAt) {
-			return j.Spec.Deadline
+		if expiry := j.Expiry(); j.Blocked() || (expiry != 0 && expiry < j.WakeAt) {
+			return expiry
 		}
 		return j.WakeAt
 	case Ready:
-		return j.Spec.Deadline
+		return j.Expiry()
 	case Leased:
 		return 0 // deadlines only limit waiting; the leader times leases
 	case Succeeded, Failed, Cancelled, Expired, Quarantined:
 		if j.Pinned() {
 			return 0
 		}
-		return after(j.Finished, j.Retention())
+		return j.retentionEnd()
 	default:
 		panic(fmt.Sprintf("engine: job %v in %v", j.ID, j.State))
 	}

@@ -23,7 +23,7 @@ type keyRun struct {
 }
 
 // keyRunMax is the most records in a slab. They fill 8 KiB.
-const keyRunMax = 113
+const keyRunMax = 102
 
 func keyRunOf(records []keyRecord) keyRun {
 	return keyRun{records: slices.Clone(records), last: records[len(records)-1].seq}

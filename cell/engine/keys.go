@@ -119,10 +119,10 @@ func (s *State) expireKey(l *Lane, r *keyRecord) {
 	s.removeKey(l, keyTarget{ended: r})
 }
 
-// keyExpired reports whether a key's window has ended although the key has not been collected. In a
-// lane that never migrated, a key is valid until it is collected.
+// keyExpired reports whether a key's window has ended although the key is held, or has not been
+// collected. In a lane that never migrated, a window lasts until the key is collected or held.
 func (s *State) keyExpired(l *Lane, k keyTarget) bool {
-	return l.Epoch != 0 && k.ended != nil && k.ended.expires <= s.time
+	return k.ended != nil && (k.ended.held || (l.Epoch != 0 && k.ended.expires <= s.time))
 }
 
 // holder returns the finished job that owns the key, or nil if the key has outlived it.
@@ -150,7 +150,7 @@ func (s *State) keyOf(j *Job) keyTarget {
 	return keyTarget{}
 }
 
-// expireKeys forgets keys whose window is over.
+// expireKeys forgets the keys whose window is over, unless their parents may need them.
 func (s *State) expireKeys() {
 	left := s.limits.TimersPerEntryMax
 	for i := range s.agenda.keys {
@@ -159,7 +159,12 @@ func (s *State) expireKeys() {
 			if q.expires > s.time {
 				break
 			}
-			s.expireKey(q.lane, q.lane.keys.head(i/2))
+
+			if l, r := q.lane, q.lane.keys.head(i/2); s.parentMayRun(l, r) {
+				s.renewKey(l, r)
+			} else {
+				s.expireKey(l, r)
+			}
 		}
 	}
 }
@@ -187,7 +192,7 @@ func (s *State) startWindow(j *Job) {
 		return
 	}
 	r, window := keyTarget{live: j}.record(), s.limits.KeyWindow
-	r.brief = j.Spec.KeyWindow != 0
+	r.brief, r.parent = j.Spec.briefKey(), j.Spec.keyParent()
 	if r.brief {
 		window = min(window, j.Spec.KeyWindow)
 	}

@@ -25,8 +25,10 @@ type keyRecord struct {
 	// seq is the job's finish sequence number, and expires is the end of the key's window.
 	seq     uint64
 	expires cell.Instant
+	parent  KeyParent
 	written uint32 // the last snapshot generation that has this record
 	brief   bool   // only deduplicates submission retries, and has its own window
+	held    bool   // has outlived its window for its parent's sake
 }
 
 // keySet holds a lane's idempotency keys. A nil keySet is empty and can be read.

@@ -102,7 +102,7 @@ func (s *State) unpin(j *Job) {
 	case reason == j.pin:
 	case reason != unpinned:
 		s.setPin(j, reason)
-	case j.droppableBytes() < jobOverheadBytes || after(j.Finished, j.Retention()) <= s.time:
+	case j.droppableBytes() < jobOverheadBytes || j.retentionEnd() <= s.time:
 		s.countEviction(j)
 		s.forget(j)
 	default:

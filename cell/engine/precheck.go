@@ -22,39 +22,48 @@ func (s *State) Precheck(f *SubmitFact, extra Extra) (Result, bool) {
 	return r, done
 }
 
-// precheck is like Precheck but also returns the idempotency key's hash. l is the submission's
-// lane, or nil if the cell does not have it.
-func (s *State) precheck(l *Lane, f *SubmitFact, extra Extra) (_ Result, hash keyHash, done bool) {
+// newKey is the idempotency key of a submission that is no duplicate.
+type newKey struct {
+	hash    keyHash
+	expired *keyRecord // the record that it replaces, or nil
+}
+
+// precheck is like Precheck but also returns the idempotency key. l is the submission's lane, or
+// nil if the cell does not have it.
+func (s *State) precheck(l *Lane, f *SubmitFact, extra Extra) (_ Result, key newKey, done bool) {
 	if l == nil {
-		return Result{Err: ErrTenantUnknown}, hash, true
+		return Result{Err: ErrTenantUnknown}, key, true
 	}
 	if err := l.CheckLane(f.Epoch); err != nil {
-		return Result{JobID: f.ID, Err: err}, hash, true
+		return Result{JobID: f.ID, Err: err}, key, true
 	}
 
 	// Duplicates come before limits, so that a retry finds its job even in a full cell.
 	if f.Spec.Key != "" {
-		hash = hashKey(f.Spec.Key)
-		if k := s.key(l, hash); k.stands() && !s.keyExpired(l, k) {
-			return s.resubmitted(f, k.record()), hash, true
+		key.hash = hashKey(f.Spec.Key)
+		k, parent := s.key(l, key.hash), (*shape)(&f.Spec).keyParent()
+		if k.stands() && (!s.keyExpired(l, k) || k.ended.parent.matches(parent)) {
+			return s.resubmitted(f, k.record()), key, true
 		}
+
+		key.expired = k.ended
 		if err := s.checkKeys(extra); err != nil {
-			return Result{Err: err}, hash, true
+			return Result{Err: err}, key, true
 		}
 	}
 	if f.Spec.Links != nil {
 		if r, done := s.precheckLinks(l, f, extra.Closes); done {
-			return r, hash, true
+			return r, key, true
 		}
 	}
 
 	if _, taken := s.store.positionOf(f.ID); taken {
-		return Result{Err: ErrJobIDTaken}, hash, true
+		return Result{Err: ErrJobIDTaken}, key, true
 	}
 	if err := s.checkBacklog(l, f.Spec.Bytes(), extra); err != nil {
-		return Result{Err: err}, hash, true
+		return Result{Err: err}, key, true
 	}
-	return Result{}, hash, false
+	return Result{}, key, false
 }
 
 // resubmitted returns the result of a submission whose idempotency key is in use: the original

@@ -47,6 +47,8 @@ func replayScenarios() map[string]func(*logWriter) {
 		"EvictByTenant-memory":     under(memory, (*logWriter).competeForMemory),
 		"EvictByTenant-disk":       under(disk, (*logWriter).competeForDisk),
 		"KeepStarts-halved":        (*logWriter).halveStartRate,
+		"KeepStranded-follow-up":   (*logWriter).strandFollowUp,
+		"KeepStranded-batch":       (*logWriter).failInBatch,
 		"Packed-content":           (*logWriter).submitUnpacked,
 		"KeepConditions-deadline":  func(w *logWriter) { w.retryExpired(false) },
 		"KeepConditions-delay":     (*logWriter).retryDelayed,
@@ -231,6 +233,26 @@ func (w *logWriter) outliveBatch() {
 
 	w.attempt(member, engine.OutcomeFact{Kind: engine.OutcomeSuccess})
 	w.pass(time.Second)
+	w.pass(10 * time.Minute)
+}
+
+func (w *logWriter) strandFollowUp() {
+	first := w.submit("globex", 1, engine.Spec{Retention: time.Hour})
+	w.submit("globex", 1, engine.Spec{
+		Retention: time.Minute, Links: &engine.Links{After: []engine.Dependency{{Job: first}}},
+	})
+
+	w.attempt(first, engine.OutcomeFact{Kind: engine.OutcomeFatal})
+	w.pass(time.Second)
+	w.pass(10 * time.Minute)
+}
+
+func (w *logWriter) failInBatch() {
+	lane := cell.Lane{Tenant: "globex", Class: cell.ClassBatch}
+	w.must(&engine.BatchFact{Lane: lane, ID: "b", Retention: time.Minute})
+	member := w.submit("globex", 1, engine.Spec{Retention: time.Hour, Links: &engine.Links{Batch: "b"}})
+
+	w.attempt(member, engine.OutcomeFact{Kind: engine.OutcomeFatal})
 	w.pass(10 * time.Minute)
 }
 

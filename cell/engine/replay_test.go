@@ -21,7 +21,7 @@ import (
 
 // Each log in replayDir is named after a switch of replay.go, which it has off. NAME.bin holds its
 // entries, each after its length, compressed with gzip. NAME.hash holds the hash of its final
-// state, as release 0.18.0 computed it. Neither file may ever change.
+// state, as 0.18.0 or the switch's own release computed it. Neither file may ever change.
 const replayDir = "testdata/replay"
 
 // A replaySwitch turns on one rule, either in limits or in a fact.
@@ -61,6 +61,7 @@ func replaySwitches() []replaySwitch {
 		}},
 		{name: "EvictByTenant", limits: func(l *engine.Limits) { l.EvictByTenant = true }},
 		{name: "KeepStarts", limits: func(l *engine.Limits) { l.KeepStarts = true }},
+		{name: "KeepStranded", limits: func(l *engine.Limits) { l.KeepStranded = true }},
 
 		{name: "Packed", fact: inFact(func(f *engine.SubmitFact) { f.Packed = true })},
 		{name: "KeepConditions", fact: inFact(func(f *engine.RetryFact) {

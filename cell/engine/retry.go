@@ -129,6 +129,9 @@ func (s *State) applyRetry(f *RetryFact) Result {
 	s.changeStateDisarmed(j, eventRetry, linked || j.WakeAt > s.time)
 	// The move uncounts the finished job by these fields, so they are cleared after it.
 	j.pin = unpinned
+	if j.Spec.Links != nil && j.Spec.Links.KeptUntil != 0 {
+		j.editLinks().KeptUntil = 0
+	}
 	s.setError(j, "")
 	return Result{JobID: j.ID, State: j.State}
 }

@@ -116,7 +116,7 @@ func (e *laneExport) findKey(p *portable) error {
 	var k laneKey
 	err := e.keyIn.decode(e.keys[i].offset, &k)
 	if err == nil && k.job == p.job.ID {
-		p.holds, p.expires, e.exported[i] = keyWindow, k.expires, true
+		p.holds, p.expires, e.exported[i] = k.status(), k.expires, true
 	}
 	return err
 }

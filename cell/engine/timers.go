@@ -105,8 +105,10 @@ func (s *State) dueLanes(n int) []*Lane {
 }
 
 func (s *State) fireTimer(j *Job, a *Applied) {
-	deadline := j.Spec.Deadline != 0 && j.Spec.Deadline <= s.time
+	deadline := j.Expiry() != 0 && j.Expiry() <= s.time
 	switch {
+	case j.keptForRetry() && s.dependenciesExpire(j) > s.time:
+		s.keepForRetry(j)
 	case j.State.Ended():
 		s.evict(j)
 	case j.IsPost():
@@ -115,6 +117,9 @@ func (s *State) fireTimer(j *Job, a *Applied) {
 		s.touch(j)
 		s.ownProgress(j)
 		s.setError(j, j.Spec.Links.RuledOut)
+		if s.limits.KeepStranded && s.awaitsFailure(j) {
+			s.keepForRetry(j)
+		}
 		s.end(j, eventCancel, a)
 	case deadline:
 		s.end(j, eventExpire, a)

@@ -30,7 +30,7 @@ func (ad *admission) checkSubmission(
 ) (engine.Result, bool) {
 	r, done := ad.core.state.Precheck(f, extra)
 	if r.Duplicate {
-		if err := ad.checkBatchDuplicate(lane.lane, f.Spec.Links, r.JobID); err != nil {
+		if err := ad.checkDuplicate(lane.lane, &f.Spec, r.JobID); err != nil {
 			return engine.Result{JobID: r.JobID, Err: err}, true
 		}
 	}
@@ -56,10 +56,11 @@ func (ad *admission) checkSubmission(
 	return r, r.Err != nil
 }
 
-// checkTenantRules checks a submission against pauses, links, budgets, the limit on operations and
-// the tenant's allowance.
+// checkTenantRules checks a submission against pauses, its other class, links, budgets, the limit on
+// operations and the tenant's allowance.
 func (ad *admission) checkTenantRules(s *Submit, lane *laneState, f *engine.SubmitFact) error {
-	err := cmp.Or(ad.refusePaused(f), ad.checkLinks(lane, f.Spec.Links), ad.refuseBudgets(f))
+	err := cmp.Or(ad.refusePaused(f), ad.checkOtherClass(lane, &f.Spec),
+		ad.checkLinks(lane, f.Spec.Links), ad.refuseBudgets(f))
 	if err != nil {
 		return err
 	}

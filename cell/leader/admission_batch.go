@@ -1,7 +1,6 @@
 package leader
 
 import (
-	"encoding/binary"
 	"fmt"
 	"time"
 
@@ -9,24 +8,12 @@ import (
 	"github.com/fairlead/fairlead/cell/engine"
 )
 
-// EarlierBatchError is returned when a job's idempotency key belongs to a job of an earlier batch
-// with the same id. Answering with that job would let the new batch succeed without the work.
-type EarlierBatchError struct {
-	Batch string
-	JobID cell.JobID
-}
-
-func (e *EarlierBatchError) Error() string {
-	return fmt.Sprintf("the idempotency key belongs to %v, a job of an earlier batch with the id "+
-		"%q: use a new idempotency key, for example one with the date in it", e.JobID, e.Batch)
-}
-
 // batchClockSkew is how much older than its batch a job's id may be, because another server's clock
 // may have generated the id.
 const batchClockSkew = time.Minute
 
-// checkBatchDuplicate returns an *EarlierBatchError if the job that a submission repeats is not in
-// the batch that now has the submission's batch id.
+// checkBatchDuplicate returns a *KeyConflictError if the job that a submission repeats is not in
+// the batch that now has the submission's batch id. That batch would succeed without the work.
 func (ad *admission) checkBatchDuplicate(lane cell.Lane, links *engine.Links, id cell.JobID) error {
 	if links == nil || links.Batch == "" {
 		return nil
@@ -43,13 +30,13 @@ func (ad *admission) checkBatchDuplicate(lane cell.Lane, links *engine.Links, id
 	} else {
 		// A forgotten job has finished, so its batch has counted it. Beyond that, only the time in
 		// its id is known. Entries are ahead of the clock after the clock was set back.
-		submitted := time.UnixMilli(int64(binary.BigEndian.Uint64(id[:8]) >> 16)) //nolint:gosec // 48 bits
 		skew := batchClockSkew + max(0, ad.core.draft.entry.Time.Sub(ad.core.draft.now))
-		earlier = b.Live() == b.Jobs || b.Created.Time().Sub(submitted) > skew
+		earlier = b.Live() == b.Jobs || b.Created.Sub(id.Created()) > skew
 	}
 
 	if earlier {
-		return &EarlierBatchError{Batch: b.ID, JobID: id}
+		return &KeyConflictError{JobID: id, Problem: fmt.Sprintf("a job of an earlier batch with "+
+			"the id %q: use a new idempotency key, for example one with the date in it", b.ID)}
 	}
 	return nil
 }
@@ -70,11 +57,21 @@ func (ad *admission) checkChildSequence(lane *engine.Lane, links *engine.Links) 
 			"batch %q", links.Sequence, j.ID, links.Batch)
 }
 
-// checkRetriedSequence rejects a retry that would put a job behind one that waits for it.
+// checkRetriedSequence rejects a retry that would put a job behind one that waits for it, or beside
+// the jobs of its sequence in the other class.
 func (ad *admission) checkRetriedSequence(j *engine.Job) error {
 	links := j.Spec.Links
 	if links == nil {
 		return nil
+	}
+
+	if head := ad.headInOtherClass(j.Lane.ID, links); head != nil {
+		return &ConditionError{
+			JobID: j.ID,
+			Problem: fmt.Sprintf("the sequence %q now has jobs of the other class, such as %v",
+				links.Sequence, head.ID),
+			Remedy: "retry it after they have finished",
+		}
 	}
 
 	waiter := ad.core.state.WouldDeadlock(j.Lane, j.ID, links)

@@ -151,7 +151,7 @@ func (g *growth) add(more growth) {
 }
 
 // setKey adds the idempotency key of a job with the given Spec.KeyWindow.
-func (g *growth) setKey(window time.Duration) { g.keys, g.lastingKey = 1, window == 0 }
+func (g *growth) setKey(window time.Duration) { g.keys, g.lastingKey = 1, window <= 0 }
 
 // growthOf returns the growth caused by a new job.
 func growthOf(spec *engine.Spec) growth {

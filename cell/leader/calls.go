@@ -79,7 +79,7 @@ func (cs *callSealer) settle(f *flight, fact int, result *engine.Result) error {
 	case c.Submit != nil:
 		return cs.settleSubmit(c, r.item, result, f.ahead > 0)
 	case c.Report != nil:
-		if r.item != checkpointItem {
+		if r.item != extensionItem {
 			c.Report.Results[r.item] = *result // finished with the entry's answers
 		}
 		return result.Err

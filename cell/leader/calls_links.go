@@ -107,6 +107,7 @@ func (cs *callSealer) linksWait(f *engine.SubmitFact) bool {
 // acceptLinks notes the links of a job that the entry has accepted.
 func (cs *callSealer) acceptLinks(lane *laneState, links *engine.Links) {
 	cs.core.draft.bytes += links.EntryBytes()
+	cs.core.draft.takeSequence(lane, links)
 	if links != nil && links.Follows {
 		cs.claimBatch(lane.lane, links.After[0].Batch)
 	}

@@ -25,6 +25,8 @@ type draft struct {
 	// A second call about one of these jobs must wait
 	jobs          map[cell.JobID]struct{}
 	keys          map[laneKey]struct{}             // idempotency keys taken
+	once          map[cell.JobID]bool              // new jobs that run at most once
+	sequences     map[laneKey]bool                 // sequences joined
 	unique        map[uniqueKey]bool               // unique keys taken; true if by a replacement
 	tenants       map[cell.TenantID]struct{}       // policies changed
 	organizations map[cell.OrganizationID]struct{} // policies changed
@@ -49,7 +51,7 @@ type draft struct {
 	reports []*Call // reports whose outcomes are all sealed
 }
 
-// laneKey is an idempotency key in its lane.
+// laneKey is an idempotency key or a sequence in its lane.
 type laneKey struct {
 	laneState *laneState
 	key       string
@@ -77,6 +79,8 @@ func (d *draft) reset(now, at cell.Instant, seed uint64) {
 		now: now, seed: seed, entry: &engine.Entry{Time: at, Facts: make([]engine.Fact, 0, facts)},
 		refs: emptied(d.refs), jobs: clearOrMake(d.jobs), keys: clearOrMake(d.keys),
 		tenants:       clearOrMake(d.tenants),
+		once:          clearOrMake(d.once),
+		sequences:     clearOrMake(d.sequences),
 		unique:        clearOrMake(d.unique),
 		objects:       clearOrMake(d.objects),
 		organizations: clearOrMake(d.organizations), grown: clearOrMake(d.grown),

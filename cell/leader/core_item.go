@@ -14,7 +14,7 @@ import (
 func (co *core) itemOf(j *engine.Job) sched.Item {
 	spec := j.Spec.Whole()
 	it := co.item(j.ID, j.Lane.ID, &spec, j.Seq, j.Created)
-	it.Keys = boundsNow(j.Lane.Tenant, it.Keys)
+	it.Deadline, it.Keys = j.Expiry(), boundsNow(j.Lane.Tenant, it.Keys)
 	it.Bytes += j.Checkpoint().Bytes()
 	it.Retried = retriesOf(j) > 0 && co.sched.Throttles().MayThrottle(j.Lane.ID.Tenant)
 	it.Delayed = int32(min(max(0, j.WakeAt.Sub(j.Created)/time.Second), math.MaxInt32))

@@ -78,7 +78,7 @@ func (q *Query) CheckJob(j *engine.Job) error {
 func (q *Query) checkJob(f *faults, j *engine.Job) {
 	le := q.leases.get(j.ID)
 	waits := q.core.sched.Query().Waits(j.ID)
-	late := j.State == engine.Ready && j.Spec.Deadline != 0 && j.Spec.Deadline <= q.core.last
+	late := j.State == engine.Ready && j.Expiry() != 0 && j.Expiry() <= q.core.last
 	if waits != (j.State == engine.Ready) && !late {
 		f.add("%v is %v, and waits in the scheduler: %v", j.ID, j.State, waits)
 	}

@@ -2,13 +2,18 @@ package leader
 
 import (
 	"fmt"
+	"slices"
 
+	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
 )
 
 // [engine.Decide] ends a job that runs at most once with every outcome but a release. The leader
-// must therefore log a release only if the handler did not start, or asked to run again. A grant is
-// committed before any worker sees it, so this needs no further commit.
+// must therefore log a release only if the handler did not start, or asked to run again.
+//
+// A lease that expires does not show which of the two happened: its worker may have been frozen or
+// dead before it got the job. A worker that confirms starts therefore asks before it calls the
+// handler, and waits until the log has its request. Any earlier loss is a release.
 
 // onceNote ends the error of a job that failed because it runs at most once.
 const onceNote = "the job runs at most once, and its handler may have started"
@@ -17,6 +22,42 @@ const onceNote = "the job runs at most once, and its handler may have started"
 func (lt *leaseTable) runsOnce(le *lease) bool {
 	j := lt.core.state.Job(le.job)
 	return j != nil && j.Spec.Retry.AtMostOnce()
+}
+
+// needsConfirmation reports whether a session must confirm the start of a job. The job may still be
+// in the draft.
+func (lt *leaseTable) needsConfirmation(s *session, id cell.JobID) bool {
+	if !s.confirmsStarts || lt.core.cfg.Level < cell.Level16 {
+		return false
+	}
+	if j := lt.core.state.Job(id); j != nil {
+		return j.Spec.Retry.AtMostOnce()
+	}
+	return lt.core.draft.once[id]
+}
+
+// unconfirmed reports whether a lease's worker cannot have called the handler yet.
+func (lt *leaseTable) unconfirmed(le *lease) bool {
+	j := lt.core.state.Job(le.job)
+	return j != nil && j.Lease.Unconfirmed && !le.confirmed && !le.clock.started
+}
+
+// confirmStarts logs the starts that a report asks for. A repeated request is logged again, so that
+// every confirmation waits for a commit.
+func (lt *leaseTable) confirmStarts(c *Call, r *Report) {
+	for _, leaseRef := range r.Starting {
+		le := lt.get(leaseRef.JobID)
+		if le == nil || le.token != leaseRef.Token || le.token == (engine.Token{}) ||
+			le.session.id != r.Session || le.revoked() || slices.Contains(r.Recalls, leaseRef) ||
+			lt.core.state.Job(le.job).Lane.CheckLane(0) != nil {
+			continue // the answer to its extension says why, or the worker asks again
+		}
+
+		le.confirmed = true
+		f := &engine.StartFact{ID: le.job, Token: le.token}
+		lt.core.draft.add(f, factBytes, ref{call: c, item: extensionItem})
+		r.Starts = append(r.Starts, leaseRef)
+	}
 }
 
 // lostOnceError returns the error of a job that runs at most once and was lost with a worker.
@@ -51,7 +92,8 @@ func (lt *leaseTable) noteInvalidOutcomes(r *Report) {
 // unlistedOutcome returns the outcome of a lease that its worker does not list. Usually the
 // response with the lease was lost. But a worker also forgets a lease whose outcome was rejected.
 func (lt *leaseTable) unlistedOutcome(le *lease) engine.OutcomeKind {
-	if !le.undelivered() && (le.mayHaveRun || le.clock.started) && lt.runsOnce(le) {
+	mayHaveRun := le.mayHaveRun || le.clock.started || le.confirmed
+	if mayHaveRun && !le.undelivered() && lt.runsOnce(le) && !lt.unconfirmed(le) {
 		return engine.OutcomeLoss
 	}
 	return engine.OutcomeRelease

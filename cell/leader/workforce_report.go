@@ -24,6 +24,7 @@ func (wf *workforce) sealReport(c *Call, r *Report, part int) sealResult {
 	d := &wf.core.draft
 	if firstTurn := r.Results == nil; firstTurn {
 		wf.beginReport(r)
+		wf.leases.confirmStarts(c, r)
 	}
 
 	bytesMax := d.bytes + part
@@ -180,7 +181,7 @@ func (wf *workforce) reportDependent(r *Report) bool {
 	// A repeated report would be given grants that are not committed yet.
 	s := wf.sessions.byID[r.Session]
 	mayBeRepeated := s != nil && r.Sequence > 0 && r.Sequence <= s.reportSeq
-	if mayBeRepeated || len(r.Checkpoints) > 0 {
+	if mayBeRepeated || len(r.Checkpoints) > 0 || len(r.Starting) > 0 {
 		return true
 	}
 

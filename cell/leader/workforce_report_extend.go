@@ -114,8 +114,8 @@ func (wf *workforce) noteYield(r *Report, le *lease, handlerCanYield bool) {
 
 	var canYield, budgetSpent bool
 	if handlerCanYield {
-		// A job with a deadline is never asked, because it could expire while it waits again. A
-		// fenced lane could not log the release.
+		// A job with a deadline is never asked, because somebody is waiting for it. A fenced
+		// lane could not log the release.
 		j := wf.core.state.Job(le.job)
 		mayBeAsked := j.Spec.Deadline == 0 && !le.frozen()
 

@@ -45,6 +45,8 @@ type session struct {
 	overstaying                   int64 // number of overstaying leases in held
 	// honorsLimit is set once the worker has said that it obeys [Leased.TenantSlotsMax].
 	honorsLimit bool
+	// confirmsStarts is set if its last poll said that it obeys [Leased.ConfirmStart].
+	confirmsStarts bool
 	// stoppedAsking and absent are explained in workforce_sessions_absence.go.
 	stoppedAsking bool
 	absent        int64

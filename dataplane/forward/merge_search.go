@@ -109,6 +109,7 @@ func (s *leaseSearch) addOrders(resp *pb.ReportResponse, extensions []*pb.Extens
 		resp.Cancels = append(resp.Cancels, orders.GetCancels()...)
 		resp.Recalls = append(resp.Recalls, orders.GetRecalls()...)
 		resp.Yields = append(resp.Yields, orders.GetYields()...)
+		resp.Starts = append(resp.Starts, orders.GetStarts()...)
 		resp.Checkpoints = append(resp.Checkpoints, orders.GetCheckpoints()...)
 	}
 }
@@ -201,13 +202,14 @@ func ordersByLease(
 ) map[leaseName]*pb.ReportResponse {
 	cancels, recalls := byLease(resp.GetCancels()), byLease(resp.GetRecalls())
 	yields, checkpoints := byLease(resp.GetYields()), byLease(resp.GetCheckpoints())
+	starts := byLease(resp.GetStarts())
 
 	orders := make(map[leaseName]*pb.ReportResponse, len(extensions))
 	for _, x := range extensions {
 		name := nameOf(x)
 		orders[name] = &pb.ReportResponse{
 			Cancels: cancels[name], Recalls: recalls[name], Yields: yields[name],
-			Checkpoints: checkpoints[name],
+			Checkpoints: checkpoints[name], Starts: starts[name],
 		}
 	}
 	return orders

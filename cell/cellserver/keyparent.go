@@ -1,0 +1,43 @@
+package cellserver
+
+import (
+	"strings"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/replica"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+// knownParent is the last parent that a request named. Its jobs nearly always have the same one,
+// and a lookup takes the cell's lock.
+type knownParent struct {
+	id     cell.JobID
+	stored engine.KeyParent
+}
+
+// parentJobOf returns the job whose handler submits a job, or the zero ID.
+func parentJobOf(job *pb.JobSpec) (cell.JobID, error) {
+	id := job.GetParentJobId()
+	if id == "" {
+		id, _, _ = strings.Cut(job.GetBatchParent(), ":")
+	}
+	if id == "" {
+		return cell.JobID{}, nil
+	}
+	return cell.ParseJobID("parent_job_id", id)
+}
+
+// keyParent returns the stored form of the parent of the intake's job, or 0 if it has none.
+func (s *Server) keyParent(tenant cell.TenantID, in *intake) engine.KeyParent {
+	if in.parent == (cell.JobID{}) || s.replica.Level() < cell.Level16 {
+		return 0
+	}
+
+	if in.known.id != in.parent {
+		in.known = knownParent{in.parent, replica.Query(s.replica, func(v replica.View) engine.KeyParent {
+			return v.State.KeyParent(tenant, in.parent)
+		})}
+	}
+	return in.known.stored
+}

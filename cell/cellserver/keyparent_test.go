@@ -1,0 +1,189 @@
+package cellserver_test
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/fairlead/fairlead/cell/cellserver"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/rejection"
+)
+
+func shortKeys(c *cellserver.Config) { c.Leader.Limits.KeyWindow = time.Minute }
+
+// failFanOut runs a parent that is kept for an hour. It submits one invoice, which is sent, and
+// then fails. failFanOut returns the invoice's spec and ID.
+func (w *testCell) failFanOut(class pb.Class, retention time.Duration) (*pb.JobSpec, string) {
+	parent := w.submit(w.acme, &pb.JobSpec{
+		Operation: "fan-out", Class: class, Retention: durationpb.New(time.Hour),
+	})
+	invoice := &pb.JobSpec{
+		Operation: "invoice", Class: batch, IdempotencyKey: "invoice-1", ParentJobId: parent,
+		Retention: durationpb.New(retention),
+	}
+	id := w.submit(w.acme, invoice)
+	w.runOne("invoice", true)
+	w.runOne("fan-out", false)
+	return invoice, id
+}
+
+func (w *testCell) wantKeys(n int64) {
+	w.t.Helper()
+	if got := stateOf(w.Node).Keys(); got != n {
+		w.t.Errorf("the cell has %d idempotency keys, want %d", got, n)
+	}
+	w.checkInvariants()
+}
+
+func (w *testCell) wantDuplicate(who context.Context, job *pb.JobSpec, of string) {
+	w.t.Helper()
+	if got := w.submit(who, job); got != of {
+		w.t.Errorf("the repeat created %s beside %s", got, of)
+	}
+}
+
+func TestAHandlersKeysLastWhileItsJobCanBeRetried(t *testing.T) {
+	for _, class := range []pb.Class{batch, interactive} {
+		for _, retention := range []time.Duration{time.Second, time.Hour} {
+			synctest.Test(t, func(t *testing.T) {
+				p := openPair(t, shortKeys)
+				a, b := p.cells[0], p.cells[1]
+				invoice, id := a.failFanOut(class, retention)
+
+				time.Sleep(10 * time.Minute)
+				a.wantDuplicate(a.acme, invoice, id)
+				restarted := a.restarted()
+				restarted.wantDuplicate(restarted.acme, invoice, id)
+
+				// The key is renewed during the copy, and while the classes are in different cells.
+				for _, c := range []pb.Class{batch, interactive} {
+					p.stage(c)
+					p.copy(c, 0)
+					time.Sleep(3 * time.Minute)
+					p.switchOver(c)
+					time.Sleep(3 * time.Minute)
+					b.wantDuplicate(b.acme, invoice, id)
+				}
+
+				time.Sleep(time.Hour)
+				b.wantKeys(0)
+			})
+		}
+	}
+}
+
+func TestAHandlersKeysEndAfterItsJobSucceeds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := startCell(t, shortKeys)
+		invoice, _ := w.failFanOut(batch, time.Second)
+		time.Sleep(10 * time.Minute)
+		w.wantKeys(1)
+
+		w.mustRetryJob(&pb.RetryJobRequest{JobId: invoice.GetParentJobId()})
+		w.runOne("fan-out", true)
+		time.Sleep(time.Minute)
+
+		w.wantKeys(0)
+	})
+}
+
+// Next week's run must not lose its jobs because this week's run has failed.
+func TestAHeldKeyIsFreeForOtherSubmitters(t *testing.T) {
+	for _, fromJob := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			w := startCell(t, shortKeys)
+			invoice, id := w.failFanOut(batch, time.Hour)
+			next := proto.CloneOf(invoice)
+			next.ParentJobId = ""
+			if fromJob {
+				next.ParentJobId = w.submit(w.acme, &pb.JobSpec{Operation: "fan-out"})
+			}
+			w.wantDuplicate(w.acme, next, id)
+
+			time.Sleep(10 * time.Minute)
+
+			if w.submit(w.acme, next) == id {
+				t.Error("the key outlasts its window for another submitter")
+			}
+			w.wantKeys(1)
+		})
+	}
+}
+
+func TestKeysFromAnotherTenantsJobLastForItsRetry(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := startCell(t, shortKeys)
+		parent := w.submit(w.globex, &pb.JobSpec{Operation: "all-customers"})
+		invoice := &pb.JobSpec{Operation: "invoice", IdempotencyKey: "k", ParentJobId: parent}
+		id := w.submit(w.acme, invoice)
+		w.runOne("invoice", true)
+
+		time.Sleep(10 * time.Minute)
+
+		w.wantDuplicate(w.acme, invoice, id)
+	})
+}
+
+func TestARetriedParentMayCreateItsBatchAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := startCell(t, shortKeys)
+		create := &pb.CreateBatchRequest{BatchId: "b", Retention: durationpb.New(time.Minute)}
+		invoice := &pb.JobSpec{
+			Operation: "invoice", IdempotencyKey: "k", BatchId: "b",
+			ParentJobId: w.submit(w.acme, &pb.JobSpec{Operation: "fan-out"}),
+		}
+		w.createBatch(create)
+		id := w.submit(w.acme, invoice)
+		w.runOne("invoice", true)
+		w.runOne("fan-out", false)
+
+		time.Sleep(10 * time.Minute)
+		w.createBatch(create)
+
+		w.wantDuplicate(w.acme, invoice, id)
+	})
+}
+
+func TestAChildOfABatchNeedsNoParentJobID(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := startCell(t, shortKeys)
+		w.createBatch(&pb.CreateBatchRequest{BatchId: "b"})
+		parent := w.submit(w.acme, &pb.JobSpec{Operation: "fan-out", BatchId: "b"})
+		attempt := func() (*pb.JobLease, string) {
+			l := w.leaseOne(w.worker, "s", "fan-out")
+			return l, w.submit(w.acme, &pb.JobSpec{
+				Operation: "invoice", IdempotencyKey: "k", BatchId: "b",
+				BatchParent: l.GetJobId() + ":" + l.GetToken(),
+			})
+		}
+		l, id := attempt()
+		w.runOne("invoice", true)
+		w.reportOne(failed(l, &pb.Failure{Fatal: true}))
+
+		time.Sleep(10 * time.Minute)
+		w.mustRetryJob(&pb.RetryJobRequest{JobId: parent})
+
+		if _, again := attempt(); again != id {
+			t.Errorf("the retry created %s beside %s", again, id)
+		}
+	})
+}
+
+func TestAParentIsIgnoredBelowItsLevel(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := startCell(t, func(c *cellserver.Config) { shortKeys(c); atLevelMin(c) })
+		w.failFanOut(batch, time.Hour)
+
+		time.Sleep(2 * time.Minute)
+
+		w.wantKeys(0)
+		w.wantRejected(&pb.JobSpec{Operation: "op", ParentJobId: "17"},
+			connect.CodeInvalidArgument, rejection.ReasonBadField, "job.parent_job_id")
+	})
+}

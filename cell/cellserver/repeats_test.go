@@ -1,0 +1,112 @@
+package cellserver_test
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"connectrpc.com/connect"
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/rejection"
+)
+
+func TestACancelledJobsKeyRejectsAnotherTime(t *testing.T) {
+	in := func(d time.Duration) *timestamppb.Timestamp { return timestamppb.New(time.Now().Add(d)) }
+	for name, at := range map[string]func(time.Duration) *pb.JobSpec{
+		"delay":      func(d time.Duration) *pb.JobSpec { return &pb.JobSpec{Delay: durationpb.New(d)} },
+		"not before": func(d time.Duration) *pb.JobSpec { return &pb.JobSpec{NotBefore: in(d)} },
+		"deadline":   func(d time.Duration) *pb.JobSpec { return &pb.JobSpec{Deadline: in(d)} },
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := startCell(t, nil)
+				reminder := func(d time.Duration) *pb.JobSpec {
+					job := at(d)
+					job.Operation, job.IdempotencyKey = "remind", "visit-7"
+					return job
+				}
+				first := reminder(day24h)
+				id := w.submit(w.acme, first)
+				w.wantDuplicate(w.acme, reminder(3*day24h), id) // it will still run
+
+				w.mustCancelJob(id)
+				time.Sleep(10 * time.Minute)
+
+				w.wantDuplicate(w.acme, first, id)
+				w.wantDuplicate(w.acme, reminder(day24h), id) // as a retried parent computes it
+				for _, other := range []*pb.JobSpec{
+					reminder(3 * day24h), reminder(day24h + 5*time.Minute),
+					{Operation: "remind", IdempotencyKey: "visit-7"},
+				} {
+					w.wantRejected(other, connect.CodeAlreadyExists, "KEY_TAKEN", "idempotency_key")
+				}
+			})
+		})
+	}
+}
+
+func TestAnExpiredJobsKeyRejectsAnotherDeadline(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := startCell(t, nil)
+		within := func(d time.Duration) *pb.JobSpec {
+			return &pb.JobSpec{Operation: "op", IdempotencyKey: "k", DeadlineAfter: durationpb.New(d)}
+		}
+		id := w.submit(w.acme, within(time.Minute))
+
+		time.Sleep(2 * time.Minute)
+
+		w.wantDuplicate(w.acme, within(time.Minute), id)
+		w.wantRejected(within(time.Hour), connect.CodeAlreadyExists, "KEY_TAKEN", "idempotency_key")
+	})
+}
+
+func TestAKeyAndASequenceHaveOneClass(t *testing.T) {
+	for reason, of := range map[string]func(pb.Class) *pb.JobSpec{
+		"KEY_TAKEN": func(c pb.Class) *pb.JobSpec {
+			return &pb.JobSpec{Operation: "op", Class: c, IdempotencyKey: "k"}
+		},
+		rejection.ReasonBadField: func(c pb.Class) *pb.JobSpec {
+			return &pb.JobSpec{Operation: "op", Class: c, Sequence: "account-17"}
+		},
+	} {
+		t.Run(reason, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				p := openPair(t, nil)
+				a, b := p.cells[0], p.cells[1]
+				wantRejection := func(when string, r *pb.SubmitResult) {
+					if r.GetRejection().GetReason() != reason {
+						t.Errorf("%s, the second class gets %v", when, r)
+					}
+				}
+
+				wantRejection("in one request", a.submitList(of(batch), of(interactive))[1])
+				wantRejection("later", a.submitList(of(interactive))[0])
+				a.submit(a.globex, of(interactive))
+
+				p.stage(batch)
+				p.stage(interactive)
+				p.copy(batch, 0)
+				p.copy(interactive, 0)
+				p.switchOver(interactive)
+				wantRejection("during a migration", b.submitList(of(interactive))[0])
+			})
+		})
+	}
+}
+
+func TestAnEmptySequenceMayChangeItsClass(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := startCell(t, nil)
+		first := w.submit(w.acme, &pb.JobSpec{Operation: "op", Class: batch, Sequence: "s"})
+		w.runOne("op", false)
+
+		w.submit(w.acme, &pb.JobSpec{Operation: "op", Class: interactive, Sequence: "s"})
+		w.wantRetryRejected(&pb.RetryJobRequest{JobId: first}, "RETRY_CONDITION", "")
+
+		w.runOne("op", true)
+		w.mustRetryJob(&pb.RetryJobRequest{JobId: first})
+	})
+}

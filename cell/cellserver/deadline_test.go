@@ -40,7 +40,11 @@ func TestACheckpointOutlivesTheDeadline(t *testing.T) {
 		},
 		"lost worker": func(*testCell, *pb.JobLease) {},
 		"failure":     func(w *testCell, l *pb.JobLease) { w.reportOne(failed(l, &pb.Failure{})) },
-		"snooze":      func(w *testCell, l *pb.JobLease) { w.reportOne(snoozed(l)) },
+		"snooze after a step": func(w *testCell, l *pb.JobLease) {
+			snooze := snoozed(l)
+			snooze.Stepped = true
+			w.reportOne(snooze)
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -90,11 +94,10 @@ func TestALastCheckpointOutlivesTheDeadlineInAnotherCell(t *testing.T) {
 func TestASnoozeWithoutProgressKeepsTheDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, nil)
-		l := w.startExport(`"remote-id"`)
-		w.reportOne(snoozed(l))
+		l := w.startExport(`{"polls":1}`)
 
-		w.reportOne(snoozed(w.leaseOne(w.worker, "s", "op")))
-		time.Sleep(time.Second)
+		w.reportOne(snoozed(l))
+		time.Sleep(time.Minute)
 
 		w.wantState(w.acme, l.GetJobId(), engine.Expired)
 	})

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/cellserver"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
@@ -127,27 +128,37 @@ func TestKeysFromAnotherTenantsJobLastForItsRetry(t *testing.T) {
 		time.Sleep(10 * time.Minute)
 
 		w.wantDuplicate(w.acme, invoice, id)
+		invoice.ParentJobId = w.submit(w.acme, &pb.JobSpec{Operation: "own"})
+		if w.submit(w.acme, invoice) == id {
+			t.Error("the key is held for another parent too")
+		}
 	})
 }
 
 func TestARetriedParentMayCreateItsBatchAgain(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, shortKeys)
-		create := &pb.CreateBatchRequest{BatchId: "b", Retention: durationpb.New(time.Minute)}
-		invoice := &pb.JobSpec{
-			Operation: "invoice", IdempotencyKey: "k", BatchId: "b",
-			ParentJobId: w.submit(w.acme, &pb.JobSpec{Operation: "fan-out"}),
-		}
-		w.createBatch(create)
-		id := w.submit(w.acme, invoice)
-		w.runOne("invoice", true)
-		w.runOne("fan-out", false)
+	for _, sent := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			w := startCell(t, shortKeys)
+			create := &pb.CreateBatchRequest{BatchId: "b", Retention: durationpb.New(time.Minute)}
+			invoice := &pb.JobSpec{
+				Operation: "invoice", IdempotencyKey: "k", BatchId: "b",
+				ParentJobId: w.submit(w.acme, &pb.JobSpec{Operation: "fan-out"}),
+			}
+			w.createBatch(create)
+			id := w.submit(w.acme, invoice)
+			w.runOne("invoice", sent)
+			w.runOne("fan-out", false)
 
-		time.Sleep(10 * time.Minute)
-		w.createBatch(create)
+			time.Sleep(10 * time.Minute)
+			w.createBatch(create)
 
-		w.wantDuplicate(w.acme, invoice, id)
-	})
+			if sent {
+				w.wantDuplicate(w.acme, invoice, id)
+			} else { // or the new batch would succeed without the invoice
+				w.wantRejected(invoice, connect.CodeAlreadyExists, "KEY_TAKEN", "idempotency_key")
+			}
+		})
+	}
 }
 
 func TestAChildOfABatchNeedsNoParentJobID(t *testing.T) {
@@ -175,15 +186,44 @@ func TestAChildOfABatchNeedsNoParentJobID(t *testing.T) {
 	})
 }
 
-func TestAParentIsIgnoredBelowItsLevel(t *testing.T) {
+func TestAKeyParentNeedsItsLevel(t *testing.T) {
+	for _, level := range []int{cell.LevelMin, cell.Level16} {
+		synctest.Test(t, func(t *testing.T) {
+			w := startCell(t, func(c *cellserver.Config) { shortKeys(c); c.Leader.Level = level })
+			parentIsBatch := w.submit(w.acme, &pb.JobSpec{Operation: "fan-out", Class: batch})
+			parentIsRemote := w.submit(w.globex, &pb.JobSpec{Operation: "fan-out"})
+			for _, parent := range []string{parentIsBatch, parentIsRemote} {
+				w.submit(w.acme, &pb.JobSpec{Operation: "op", IdempotencyKey: parent, ParentJobId: parent})
+				w.runOne("op", true)
+			}
+
+			time.Sleep(2 * time.Minute)
+
+			if keyHeld := stateOf(w.Node).Keys() > 0; keyHeld != (level == cell.Level16) {
+				t.Errorf("at level %d, a key is held: %v", level, keyHeld)
+			}
+		})
+	}
+}
+
+func TestAMalformedParentIsRejected(t *testing.T) {
+	startCell(t, nil).wantRejected(&pb.JobSpec{Operation: "op", ParentJobId: "17"},
+		connect.CodeInvalidArgument, rejection.ReasonBadField, "job.parent_job_id")
+}
+
+func TestARetriedParentCanWaitForItsEarlierChild(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, func(c *cellserver.Config) { shortKeys(c); atLevelMin(c) })
-		w.failFanOut(batch, time.Hour)
+		w := startCell(t, func(c *cellserver.Config) { shortKeys(c); shortRetention(c) })
+		_, id := w.failFanOut(batch, 0)
 
-		time.Sleep(2 * time.Minute)
+		time.Sleep(10 * time.Minute)
+		next := w.submit(w.acme, followUp(id))
+		w.runOne("next", true)
+		w.checkInvariants()
 
-		w.wantKeys(0)
-		w.wantRejected(&pb.JobSpec{Operation: "op", ParentJobId: "17"},
-			connect.CodeInvalidArgument, rejection.ReasonBadField, "job.parent_job_id")
+		time.Sleep(time.Hour)
+		if n := w.retained(id, next); n != 0 {
+			t.Errorf("%d jobs outlast the parent", n)
+		}
 	})
 }

@@ -1,6 +1,7 @@
 package cellserver_test
 
 import (
+	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -173,5 +174,42 @@ func TestOtherLeasesNeedNoConfirmation(t *testing.T) {
 				t.Errorf("%s needs a confirmation", name)
 			}
 		}
+	})
+}
+
+func TestAStartNeedsItsLevel(t *testing.T) {
+	for _, level := range []int{cell.LevelMin, cell.Level16} {
+		synctest.Test(t, func(t *testing.T) {
+			w := startCell(t, atLevelMin)
+			w.RaiseLevel(level)
+			w.submit(w.acme, onceJob())
+
+			w.mayStart(w.pollConfirming(1, "op")[0])
+
+			kindStart := false
+			w.rewritten(func(f engine.Fact) {
+				_, isStart := f.(*engine.StartFact)
+				kindStart = kindStart || isStart
+			})
+			if kindStart != (level == cell.Level16) {
+				t.Errorf("at level %d, the log has a start: %v", level, kindStart)
+			}
+		})
+	}
+}
+
+func TestAJobThatKillsWorkersBeforeItsStartFails(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := startCell(t, nil)
+		id := w.submit(w.acme, onceJob())
+
+		for n := range engine.AttemptsKept {
+			w.lease(w.worker, &pb.LeaseRequest{
+				Session: fmt.Sprint("s", n), Operations: []string{"op"}, ConfirmsStarts: true,
+			})
+			time.Sleep(time.Minute)
+		}
+
+		w.wantState(w.acme, id, engine.Failed)
 	})
 }

@@ -10,7 +10,6 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
-	"github.com/fairlead/fairlead/proto/rejection"
 )
 
 func TestACancelledJobsKeyRejectsAnotherTime(t *testing.T) {
@@ -63,12 +62,29 @@ func TestAnExpiredJobsKeyRejectsAnotherDeadline(t *testing.T) {
 	})
 }
 
+func TestAStalledSubmissionIsTheSameWhenRepeated(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := startCell(t, nil)
+		job := &pb.JobSpec{
+			Operation: "op", IdempotencyKey: "k", DeadlineAfter: durationpb.New(10 * time.Second),
+		}
+		time.AfterFunc(3*time.Second, w.log.hold())
+		go w.submit(w.globex, &pb.JobSpec{Operation: "first"})
+		synctest.Wait()
+		id := w.submit(w.acme, job)
+
+		time.Sleep(time.Minute)
+
+		w.wantDuplicate(w.acme, job, id)
+	})
+}
+
 func TestAKeyAndASequenceHaveOneClass(t *testing.T) {
 	for reason, of := range map[string]func(pb.Class) *pb.JobSpec{
 		"KEY_TAKEN": func(c pb.Class) *pb.JobSpec {
 			return &pb.JobSpec{Operation: "op", Class: c, IdempotencyKey: "k"}
 		},
-		rejection.ReasonBadField: func(c pb.Class) *pb.JobSpec {
+		"SEQUENCE_CLASS": func(c pb.Class) *pb.JobSpec {
 			return &pb.JobSpec{Operation: "op", Class: c, Sequence: "account-17"}
 		},
 	} {

@@ -8,32 +8,33 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/cellserver"
 	"github.com/fairlead/fairlead/cell/engine"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-func keptFor(d time.Duration, operation string, after ...string) *pb.JobSpec {
-	job := &pb.JobSpec{Operation: operation, Class: batch, Retention: durationpb.New(d)}
-	if len(after) > 0 {
-		job.After = &pb.After{JobIds: after}
-	}
-	return job
+// shortRetention keeps failed jobs for an hour, and others for a minute.
+func shortRetention(c *cellserver.Config) {
+	c.Admit.RetentionDefault, c.Admit.FailedRetentionDefault = time.Minute, time.Hour
+}
+
+func followUp(after ...string) *pb.JobSpec {
+	return &pb.JobSpec{Operation: "next", Class: batch, After: &pb.After{JobIds: after}}
 }
 
 func briefBatch() *pb.CreateBatchRequest {
 	return &pb.CreateBatchRequest{BatchId: "b", Class: batch, Retention: durationpb.New(time.Minute)}
 }
 
-// failWithFollowUps fails a job that is kept for an hour. Its batch and its three follow-up jobs
-// are kept for a minute.
+// failWithFollowUps fails a job that has a batch and three follow-up jobs.
 func (w *testCell) failWithFollowUps() (failure string, followUps []string) {
 	w.createBatch(briefBatch())
-	first := keptFor(time.Hour, "first")
-	first.BatchId = "b"
-	failure = w.submit(w.acme, first)
-	second := w.submit(w.acme, keptFor(time.Minute, "next", failure))
-	third := w.submit(w.acme, keptFor(time.Minute, "next", second))
-	closed := w.closeBatch(&pb.CloseBatchRequest{BatchId: "b", OnSuccess: keptFor(time.Minute, "next")})
+	failure = w.submit(w.acme, &pb.JobSpec{Operation: "first", Class: batch, BatchId: "b"})
+	second := w.submit(w.acme, followUp(failure))
+	third := w.submit(w.acme, followUp(second))
+	closed := w.closeBatch(&pb.CloseBatchRequest{
+		BatchId: "b", OnSuccess: &pb.JobSpec{Operation: "next"},
+	})
 
 	w.runOne("first", false)
 	time.Sleep(time.Second)
@@ -47,7 +48,7 @@ func (w *testCell) hasBatch(id string) bool {
 
 func TestFollowUpsLastAsLongAsTheFailedJob(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := openPair(t, nil)
+		p := openPair(t, shortRetention)
 		failure, followUps := p.cells[0].failWithFollowUps()
 		for _, class := range []pb.Class{batch, interactive} {
 			p.stage(class)
@@ -76,6 +77,9 @@ func TestFollowUpsLastAsLongAsTheFailedJob(t *testing.T) {
 		if n := w.retained(followUps...); n != 0 {
 			t.Errorf("%d follow-up jobs outlast their retention after they succeeded", n)
 		}
+		if w.hasBatch("b") {
+			t.Error("the batch outlasts its retention after it succeeded")
+		}
 		w.checkInvariants()
 	})
 }
@@ -83,8 +87,7 @@ func TestFollowUpsLastAsLongAsTheFailedJob(t *testing.T) {
 func TestFollowUpsEndWithTheFailedJob(t *testing.T) {
 	for level, kept := range map[int]time.Duration{cell.LevelMin: time.Minute, cell.Level16: time.Hour} {
 		synctest.Test(t, func(t *testing.T) {
-			w := startCell(t, atLevelMin)
-			w.RaiseLevel(level)
+			w := startCell(t, func(c *cellserver.Config) { shortRetention(c); c.Leader.Level = level })
 			_, followUps := w.failWithFollowUps()
 
 			time.Sleep(kept - 10*time.Second)
@@ -101,17 +104,39 @@ func TestFollowUpsEndWithTheFailedJob(t *testing.T) {
 	}
 }
 
-func TestFollowUpsAreEvictedWithFailedJobs(t *testing.T) {
+func TestAFollowUpRemembersADependencyThatSucceededLater(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, smallRetention)
-		_, followUps := w.failWithFollowUps()
+		w := startCell(t, shortRetention)
+		first := w.submit(w.acme, &pb.JobSpec{Operation: "first", Class: batch})
+		slow := w.submit(w.acme, &pb.JobSpec{Operation: "slow", Class: batch})
+		both := w.submit(w.acme, followUp(first, slow))
+		w.runOne("first", false)
+		time.Sleep(90 * time.Second)
+		w.runOne("slow", true)
 
-		for range 200 {
-			w.mustCancelJob(w.submit(w.acme, keptFor(time.Hour, "unwanted")))
-		}
+		time.Sleep(30 * time.Minute)
+		w.retryFailed("first")
+		w.wantBulkDone(w.beginBulk(strandedRetry()), 1)
 
-		if n := w.retained(followUps...); n != 3 {
-			t.Errorf("cancelled jobs left %d of 3 follow-up jobs", n)
+		w.wantState(w.acme, both, engine.Delayed)
+		w.runOne("first", true)
+		w.runOne("next", true)
+		w.checkInvariants()
+	})
+}
+
+func TestAFollowUpKeepsItsOwnRetention(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := startCell(t, shortRetention)
+		next := followUp(w.submit(w.acme, &pb.JobSpec{Operation: "first", Class: batch}))
+		next.Retention = durationpb.New(time.Minute)
+		id := w.submit(w.acme, next)
+		w.runOne("first", false)
+
+		time.Sleep(2 * time.Minute)
+
+		if w.retained(id) != 0 {
+			t.Error("the job outlasts the retention that it asked for")
 		}
 	})
 }
@@ -119,7 +144,7 @@ func TestFollowUpsAreEvictedWithFailedJobs(t *testing.T) {
 // A nightly script that reuses an ID must not stop for two weeks after one failure.
 func TestAKeptBatchGivesUpItsID(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, nil)
+		w := startCell(t, shortRetention)
 		failure, _ := w.failWithFollowUps()
 		time.Sleep(2 * time.Minute)
 

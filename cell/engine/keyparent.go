@@ -45,10 +45,10 @@ func (s *State) KeyParent(tenant cell.TenantID, id cell.JobID) KeyParent {
 	}
 }
 
-// matches reports whether p and q may be the same job. While a tenant is split between cells, a
-// parent can be local at one submission and remote at the next.
-func (p KeyParent) matches(q KeyParent) bool {
-	return p != 0 && q != 0 && (p == q || (p^q)&parentIsRemote != 0)
+// matches reports whether p and q may be the same job of the tenant. While that is split between
+// cells, a parent can be local at one submission and remote at the next.
+func (p KeyParent) matches(q KeyParent, t *Tenant) bool {
+	return p != 0 && q != 0 && (p == q || (t.Split() && (p^q)&parentIsRemote != 0))
 }
 
 // SetKeyParent records the parent of a key that is not brief. It is stored as a negative KeyWindow,
@@ -95,4 +95,22 @@ func (s *State) renewKey(l *Lane, r *keyRecord) {
 	if l.watched() && s.holder(l, &renewed) == nil {
 		s.markKey(l, &renewed)
 	}
+}
+
+// keepForParent extends the default retention of a finished job while its parent may run, and
+// reports whether it did. The parent's retry gets the job's ID again, and may wait for it.
+func (s *State) keepForParent(j *Job) bool {
+	r := keyRecord{job: j.ID, parent: j.Spec.keyParent()}
+	if r.parent&parentIsRemote != 0 || j.Spec.Retry.FailedRetentionSeconds == 0 || j.Replaced() ||
+		!s.parentMayRun(j.Lane, &r) {
+		return false
+	}
+
+	s.touch(j)
+	s.disarm(j)
+	sp := j.Spec.Whole()
+	sp.Retention = j.Retention() + s.limits.KeyWindow
+	j.Spec = s.store.shapes.keep(&sp)
+	s.arm(j)
+	return true
 }

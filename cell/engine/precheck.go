@@ -42,7 +42,7 @@ func (s *State) precheck(l *Lane, f *SubmitFact, extra Extra) (_ Result, key new
 	if f.Spec.Key != "" {
 		key.hash = hashKey(f.Spec.Key)
 		k, parent := s.key(l, key.hash), (*shape)(&f.Spec).keyParent()
-		if k.stands() && (!s.keyExpired(l, k) || k.ended.parent.matches(parent)) {
+		if k.stands() && (!s.keyExpired(l, k) || k.ended.parent.matches(parent, l.Tenant)) {
 			return s.resubmitted(f, k.record()), key, true
 		}
 

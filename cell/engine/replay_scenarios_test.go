@@ -239,7 +239,8 @@ func (w *logWriter) outliveBatch() {
 func (w *logWriter) strandFollowUp() {
 	first := w.submit("globex", 1, engine.Spec{Retention: time.Hour})
 	w.submit("globex", 1, engine.Spec{
-		Retention: time.Minute, Links: &engine.Links{After: []engine.Dependency{{Job: first}}},
+		Retention: time.Minute, Retry: engine.Retry{FailedRetentionSeconds: 3600},
+		Links: &engine.Links{After: []engine.Dependency{{Job: first}}},
 	})
 
 	w.attempt(first, engine.OutcomeFact{Kind: engine.OutcomeFatal})

@@ -72,14 +72,15 @@ func (j *Job) keptForRetry() bool {
 	return j.State == Cancelled && j.Spec.Links != nil && j.Spec.Links.KeptUntil != 0
 }
 
-// awaitsFailure reports whether a job needs the success of a job or a batch that has failed.
+// awaitsFailure reports whether a job needs the success of a job or a batch that has failed. It is
+// false for a job whose retention was chosen for any outcome.
 func (s *State) awaitsFailure(j *Job) bool {
-	if j.Spec.Links.When != WhenSucceeded {
+	if j.Spec.Links.When != WhenSucceeded || j.Spec.Retry.FailedRetentionSeconds == 0 {
 		return false
 	}
 
 	for _, d := range j.Spec.Links.Awaited {
-		if b, ok := j.batch(d.Batch); ok && b.keptUntil != 0 && b.CancelledAt == 0 {
+		if b, ok := j.batch(d.Batch); ok && b.keptUntil != 0 && b.Outcome() == Failed {
 			return true
 		}
 		if other := s.Job(d.Job); other != nil && other.Lane == j.Lane && other.failed() {
@@ -89,31 +90,50 @@ func (s *State) awaitsFailure(j *Job) bool {
 	return false
 }
 
-// dependenciesExpire returns when the last of the dependencies that never released the job will be
-// gone, or 0 if all are gone. For one that is unfinished, it returns the time to ask again.
-func (s *State) dependenciesExpire(j *Job) (last cell.Instant) {
-	later := after(s.time, max(j.Spec.Retention, time.Minute))
-	for _, d := range j.Spec.Links.Awaited {
-		b, isBatch := j.batch(d.Batch)
-		switch other := s.Job(d.Job); {
-		case isBatch && b.Live() == 0:
-			last = max(last, b.retentionEnd())
-		case isBatch:
-			last = max(last, b.keptUntil, later)
-		case other == nil || other.Lane != j.Lane:
-		case other.State.Ended():
-			last = max(last, other.retentionEnd())
-		default:
-			last = max(last, later)
-		}
+// dependencyEnd returns the state of a job's dependency, and when a finished one is removed. The
+// state is 0 if the dependency is gone.
+func (s *State) dependencyEnd(j *Job, d Dependency) (JobState, cell.Instant) {
+	b, isBatch := j.batch(d.Batch)
+	switch other := s.Job(d.Job); {
+	case isBatch && b.Finished == 0:
+		return Ready, 0
+	case isBatch:
+		return b.Outcome(), b.retentionEnd()
+	case other == nil || other.Lane != j.Lane:
+		return 0, 0
+	default:
+		return other.State, other.retentionEnd()
 	}
-	return last
 }
 
-// keepForRetry makes a job last as long as its dependencies, whose retries can extend that.
-func (s *State) keepForRetry(j *Job) {
+// keepForRetry makes a job last as long as the dependencies that never released it, whose retries
+// can extend that. It reports false if they are gone.
+//
+// A dependency may succeed after another has cancelled the job, and is then removed long before the
+// failed one. The job must note that success in time, so it looks again after its own retention.
+func (s *State) keepForRetry(j *Job) bool {
+	var until cell.Instant
+	pending, unfinished := j.Spec.Links.Pending, false
+	for i, d := range j.Spec.Links.Awaited {
+		state, end := s.dependencyEnd(j, d)
+		until = max(until, end)
+		unfinished = unfinished || (state != 0 && !state.Ended())
+		if state == Succeeded {
+			pending &^= 1 << i
+		}
+	}
+
+	if unfinished {
+		until = after(s.time, max(j.Spec.Retention, time.Second))
+	}
+	if until <= s.time {
+		return false
+	}
+
 	s.touch(j)
 	s.disarm(j)
-	j.editLinks().KeptUntil = s.dependenciesExpire(j)
+	links := j.editLinks()
+	links.Pending, links.KeptUntil = pending, until
 	s.arm(j)
+	return true
 }

@@ -107,10 +107,10 @@ func (s *State) dueLanes(n int) []*Lane {
 func (s *State) fireTimer(j *Job, a *Applied) {
 	deadline := j.Expiry() != 0 && j.Expiry() <= s.time
 	switch {
-	case j.keptForRetry() && s.dependenciesExpire(j) > s.time:
-		s.keepForRetry(j)
 	case j.State.Ended():
-		s.evict(j)
+		if kept := (j.keptForRetry() && s.keepForRetry(j)) || s.keepForParent(j); !kept {
+			s.evict(j)
+		}
 	case j.IsPost():
 		s.postAt(j, 0)
 	case j.Spec.Links != nil && j.Spec.Links.RuledOut != "":

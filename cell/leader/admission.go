@@ -30,7 +30,7 @@ func (ad *admission) checkSubmission(
 ) (engine.Result, bool) {
 	r, done := ad.core.state.Precheck(f, extra)
 	if r.Duplicate {
-		if err := ad.checkDuplicate(lane.lane, &f.Spec, r.JobID); err != nil {
+		if err := ad.checkDuplicate(lane.lane, f, r.JobID); err != nil {
 			return engine.Result{JobID: r.JobID, Err: err}, true
 		}
 	}

@@ -24,29 +24,48 @@ func (e *KeyConflictError) Error() string {
 	return fmt.Sprintf("the idempotency key belongs to %v, %s", e.JobID, e.Problem)
 }
 
+// SequenceClassError is returned when a job's sequence has unfinished jobs of the other class.
+type SequenceClassError struct {
+	Sequence string
+	Head     cell.JobID
+	Class    cell.Class // of Head
+}
+
+func (e *SequenceClassError) Error() string {
+	return fmt.Sprintf("the sequence %q has unfinished jobs of the class %v, such as %v: give all "+
+		"jobs of a sequence one class, or wait until those have finished", e.Sequence, e.Class, e.Head)
+}
+
 // checkDuplicate returns an error if the job with the given ID does not do a duplicate's work.
-func (ad *admission) checkDuplicate(lane cell.Lane, spec *engine.Spec, id cell.JobID) error {
-	if err := ad.checkDuplicateTimes(spec, ad.core.state.Job(id)); err != nil {
+func (ad *admission) checkDuplicate(lane cell.Lane, f *engine.SubmitFact, id cell.JobID) error {
+	state, j := ad.core.state, ad.core.state.Job(id)
+	if err := checkDuplicateTimes(f, j); err != nil {
 		return err
 	}
 
-	// A parent that is retried days later may have had to create its batch again.
-	err := ad.checkBatchDuplicate(lane, spec.Links, id)
-	if err != nil && ad.core.state.HoldsKey(ad.core.state.Lane(lane), spec.Key) {
+	// A parent that is retried days later may have had to create its batch again. That batch can do
+	// without a job whose work is done.
+	err := ad.checkBatchDuplicate(lane, f.Spec.Links, id)
+	done := j == nil || j.State == engine.Succeeded
+	if err != nil && done && state.HoldsKey(state.Lane(lane), f.Spec.Key) {
 		return nil
 	}
 	return err
 }
 
 // checkDuplicateTimes rejects other times for a job that will not run. j may be nil.
-func (ad *admission) checkDuplicateTimes(spec *engine.Spec, j *engine.Job) error {
-	if j == nil || spec.BriefKey() || (j.State != engine.Cancelled && j.State != engine.Expired) {
+func checkDuplicateTimes(f *engine.SubmitFact, j *engine.Job) error {
+	if j == nil || f.Spec.BriefKey() || (j.State != engine.Cancelled && j.State != engine.Expired) {
 		return nil
 	}
+	if j.Replaced() {
+		return nil // its successor does the work, and a debounce may have changed its time
+	}
 
-	now := ad.core.draft.entry.Time
-	if sameTime(j.Spec.NotBefore, j.Created, spec.NotBefore, now) &&
-		sameTime(j.Spec.Deadline, j.Created, spec.Deadline, now) {
+	// A delay counts from the arrival of the request, which is the time in the ID.
+	first, again := j.ID.Created(), f.ID.Created()
+	if sameTime(j.Spec.NotBefore, first, f.Spec.NotBefore, again) &&
+		sameTime(j.Spec.Deadline, first, f.Spec.Deadline, again) {
 		return nil
 	}
 	return &KeyConflictError{JobID: j.ID, Problem: fmt.Sprintf("which is %v and had another start "+
@@ -79,20 +98,23 @@ func (ad *admission) checkOtherClass(lane *laneState, spec *engine.Spec) error {
 	}
 
 	if head := ad.headInOtherClass(lane.lane, spec.Links); head != nil {
-		return cell.Invalidf("job.class",
-			"give all jobs of a sequence one class, or wait until those have finished",
-			"is %v, but the sequence %q has unfinished jobs of the class %v, such as %v",
-			lane.lane.Class, spec.Links.Sequence, head.Lane.ID.Class, head.ID)
+		return &SequenceClassError{spec.Links.Sequence, head.ID, head.Lane.ID.Class}
 	}
 	return nil
 }
 
 // headInOtherClass returns the first unfinished job of the same sequence in the other class, or nil.
-func (ad *admission) headInOtherClass(lane cell.Lane, links *engine.Links) *engine.Job {
+// A stored sequence may have jobs in both classes, and then accepts both until one has drained.
+func (ad *admission) headInOtherClass(id cell.Lane, links *engine.Links) *engine.Job {
 	if links == nil || links.Sequence == "" {
 		return nil
 	}
-	return ad.core.state.Lane(lane).HeadInOtherClass(links.Sequence)
+
+	lane := ad.core.state.Lane(id)
+	if lane.Head(links.Sequence) != nil {
+		return nil
+	}
+	return lane.HeadInOtherClass(links.Sequence)
 }
 
 // otherClassTakes reports whether the entry gives the job's idempotency key or sequence to the

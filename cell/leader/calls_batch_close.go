@@ -16,7 +16,7 @@ import (
 func (cs *callSealer) sealClose(c *Call, link *Link, closed bool) sealResult {
 	d, s, lane := &cs.core.draft, link.Followers, cs.core.laneState(link.Batch.Lane)
 	for i := range s.Items {
-		if cs.linksWait(&s.Items[i]) {
+		if cs.linksWait(&s.Items[i]) || cs.core.otherClassTakes(lane, &s.Items[i].Spec) {
 			return deferred
 		}
 	}

@@ -42,14 +42,30 @@ func (lt *leaseTable) unconfirmed(le *lease) bool {
 	return j != nil && j.Lease.Unconfirmed && !le.confirmed && !le.clock.started
 }
 
+// mayReturn reports whether the job of an expired lease returns to the queue as unstarted. It does
+// not if all attempts in its history ended that way, because it may be killing its workers.
+func (lt *leaseTable) mayReturn(le *lease) bool {
+	if !lt.unconfirmed(le) {
+		return false
+	}
+
+	attempts := lt.core.state.Job(le.job).Attempts()
+	return len(attempts) < engine.AttemptsKept ||
+		slices.ContainsFunc(attempts, func(a engine.Attempt) bool { return a.Ran > 0 })
+}
+
 // confirmStarts logs the starts that a report asks for. A repeated request is logged again, so that
 // every confirmation waits for a commit.
 func (lt *leaseTable) confirmStarts(c *Call, r *Report) {
+	if lt.core.cfg.Level < cell.Level16 {
+		return
+	}
+
 	for _, leaseRef := range r.Starting {
 		le := lt.get(leaseRef.JobID)
 		if le == nil || le.token != leaseRef.Token || le.token == (engine.Token{}) ||
 			le.session.id != r.Session || le.revoked() || slices.Contains(r.Recalls, leaseRef) ||
-			lt.core.state.Job(le.job).Lane.CheckLane(0) != nil {
+			!lt.runsOnce(le) || lt.core.state.Job(le.job).Lane.CheckLane(0) != nil {
 			continue // the answer to its extension says why, or the worker asks again
 		}
 

@@ -181,12 +181,10 @@ func repeatSubmissions(e *errand) {
 	changed := j.spec
 	changed.Operation = "another"
 	got(e.Submit(e.ctx, changed)).rejected(e, client.ErrAlreadyExists)
-	for _, elsewhere := range []*job{
-		other.submit(client.Job{IdempotencyKey: "order-1"}),
-		e.submit(client.Job{IdempotencyKey: "order-1", Class: cell.ClassBatch}),
-	} {
-		e.expect(!elsewhere.Duplicate, "another tenant or class cannot use the idempotency key")
-	}
+	e.try(client.Job{IdempotencyKey: "order-1", Class: cell.ClassBatch}).
+		rejected(e, client.ErrAlreadyExists)
+	elsewhere := other.submit(client.Job{IdempotencyKey: "order-1"})
+	e.expect(!elsewhere.Duplicate, "another tenant cannot use the idempotency key")
 
 	for _, s := range []stage{upheaval, hour23} {
 		e.until(s)

@@ -93,7 +93,7 @@ func (m *model) checkAdmission(known *job, j *engine.Job) {
 		return
 	}
 	l, key := &t.lanes[known.lane.Class.Index()], j.Spec.Key
-	if key != "" && j.Spec.KeyWindow == 0 {
+	if key != "" && j.Spec.KeyWindow <= 0 {
 		if first, ok := l.keys[key]; ok {
 			m.fail("an idempotency key makes one job",
 				"%q of %v made %v and %v", key, known.lane, first, j.ID)

@@ -371,7 +371,7 @@ func (f *flow) spec(n int) *pb.JobSpec {
 			&pb.ConcurrencyKey{Key: k.nth(n), Max: int64(k.limit)})
 	}
 	if f.sequence.count > 0 {
-		spec.Sequence = f.sequence.nth(n)
+		spec.Sequence = f.sequence.nth(n) + "-" + f.class.String()
 	}
 	for b, units := range f.budgets {
 		spec.Budgets[f.budgetName(b, n)] = int32(units)

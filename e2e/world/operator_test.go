@@ -343,7 +343,9 @@ func (c client) cancelAll(filter *pb.JobFilter) {
 func (o operator) probeTenant() error {
 	o.removeEndlessWork()
 	for _, class := range []pb.Class{pb.Class_CLASS_INTERACTIVE, pb.Class_CLASS_BATCH} {
-		job := &pb.JobSpec{Operation: o.defaultOperation(), Class: class, IdempotencyKey: "probe"}
+		job := &pb.JobSpec{
+			Operation: o.defaultOperation(), Class: class, IdempotencyKey: "probe-" + class.String(),
+		}
 		if _, err := o.call(&pb.SubmitRequest{Job: job}); err != nil {
 			return fmt.Errorf("%s, %v: %w", o.tenant, class, err)
 		}

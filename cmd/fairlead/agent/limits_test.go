@@ -53,17 +53,16 @@ func TestEveryTermIsCarried(t *testing.T) {
 }
 
 // Payloads and results of the maximum size pass through every layer, several to one worker. If the
-// cell has a lower limit, a larger result fails the job permanently with an explanation.
+// cell has a lower limit, an explanation replaces a larger result.
 func TestMebibytePayloads(t *testing.T) {
 	t.Parallel()
 	large := strings.Repeat("<", 1<<20)
 	for name, tc := range map[string]struct {
 		result  setting.Size
-		state   fairleadv1.JobState
 		message string
 	}{
-		"raised limit":  {1 << 20, fairleadv1.JobState_JOB_STATE_SUCCEEDED, ""},
-		"default limit": {64 << 10, fairleadv1.JobState_JOB_STATE_FAILED, "result_bytes_max"},
+		"raised limit":  {1 << 20, ""},
+		"default limit": {64 << 10, "result_bytes_max"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -89,9 +88,9 @@ func TestMebibytePayloads(t *testing.T) {
 			d.startEchoWorker()
 			for _, id := range ids {
 				job := d.wait(id)
-				if job.GetState() != tc.state || !strings.Contains(job.GetError(), tc.message) {
-					t.Fatalf("the job is %v (%s), want %v", job.GetState(), job.GetError(),
-						tc.state)
+				if job.GetState() != fairleadv1.JobState_JOB_STATE_SUCCEEDED ||
+					!strings.Contains(job.GetResultError(), tc.message) {
+					t.Fatalf("the job is %v (%s)", job.GetState(), job.GetResultError())
 				}
 				if got := job.GetResult().GetData(); tc.message == "" && string(got) != large {
 					t.Errorf("the result of %d bytes differs from the payload", len(got))

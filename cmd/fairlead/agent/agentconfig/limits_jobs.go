@@ -12,7 +12,8 @@ type JobLimits struct {
 	// PayloadBytesMax limits a job's payload, up to 1 MiB. Larger ones are rejected. The default
 	// keeps log entries small.
 	PayloadBytesMax setting.Size `mapstructure:"payload-bytes-max" role:"cell" cell:"Admit.PayloadBytesMax"`
-	// ResultBytesMax limits a job's result, up to 1 MiB. Larger ones are rejected.
+	// ResultBytesMax limits a job's result, up to 1 MiB. With a larger one the job succeeds, but
+	// has no result.
 	ResultBytesMax setting.Size `mapstructure:"result-bytes-max" role:"cell" cell:"Admit.ResultBytesMax"`
 	// ErrorBytesMax limits a job's error message. Longer ones are truncated.
 	ErrorBytesMax setting.Size `mapstructure:"error-bytes-max" role:"cell" range:"1..64KiB" cell:"Leader.Limits.ErrorBytesMax"`

@@ -44,7 +44,8 @@
 // # Other formats
 //
 // Any other CSV or JSONL is read once [Options.Columns] maps its columns to arrival, tenant,
-// and run or both start and end. Where these are missing the error suggests columns.
+// and run or both start and end. Where these are missing the error suggests columns. A trace with a
+// mapping, or one that is recognized by its header, has only the optional columns that are mapped.
 //
 // The export of Slurm's accounting, sacct -P, is recognized by its header: the tenant is the user, the
 // organization the account. Steps of jobs, and jobs that did not run to an end, are left out.

@@ -104,10 +104,10 @@ func (rd *reading) try(h *header) int {
 		}
 	}
 
-	switch {
-	case tokens == len(tokensHeader):
+	switch complete := len(trial.lacking()) == 0; {
+	case tokens == len(tokensHeader) && (!complete || !trial.mapped()):
 		h.kind = FormTokens
-	case len(trial.lacking()) == 0:
+	case complete:
 		h.kind = FormCSV
 	}
 	return known*headerColumnsMax + min(len(h.names), headerColumnsMax-1)

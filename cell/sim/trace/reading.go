@@ -63,7 +63,7 @@ func (rd *reading) source(name string) *source {
 			s.time.unit, s.time.said = unit, true
 		}
 	} else if f := fieldNamed(name); f != nil && f.name != "" && folded(name) == folded(f.name) &&
-		!rd.told(f.what) {
+		rd.readsByName(f.what) {
 		s.field = *f
 		s.time.unit = cmp.Or(s.time.unit, time.Millisecond)
 	}
@@ -77,6 +77,34 @@ func (rd *reading) source(name string) *source {
 		rd.unread = append(rd.unread, name)
 	}
 	return s
+}
+
+// readsByName reports whether a field is read from an unmapped column of its usual name. In another
+// system's trace, a name such as priority means something else, so only required fields are.
+func (rd *reading) readsByName(what string) bool {
+	switch {
+	case rd.told(what):
+		return false
+	case what == "run":
+		return !rd.maps("start") || !rd.maps("end")
+	default:
+		return required[what] != 0 || !rd.mapped()
+	}
+}
+
+// mapped reports whether the trace has a mapping. Hiding a column is none, and neither is stating
+// the unit of one of Fairlead's own.
+func (rd *reading) mapped() bool {
+	return slices.ContainsFunc(rd.columns, func(c Column) bool {
+		return c.Name != "" && (c.Unit == 0 || folded(c.Name) != folded(fieldNamed(c.What).name))
+	})
+}
+
+// maps reports whether a field is mapped to a column.
+func (rd *reading) maps(what string) bool {
+	return slices.ContainsFunc(rd.columns, func(c Column) bool {
+		return c.What == what && c.Name != ""
+	})
 }
 
 // told reports whether a field has an explicit mapping, even to no column.
@@ -123,7 +151,7 @@ func (r *row) set(s *source, text string) error {
 	}
 
 	err := s.set(r, &s.time, text)
-	if err != nil && s.must == 0 { // the column's name may match by accident
+	if err != nil && s.must == 0 && !s.given { // the column's name may match by accident
 		fieldError := placed(err)
 		fieldError.Remedy += "; --column " + s.what + "= ignores it"
 		return &fieldError

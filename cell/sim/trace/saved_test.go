@@ -173,6 +173,45 @@ func TestSacct(t *testing.T) {
 	}
 }
 
+// Another system's column does not become an option because of its name.
+func TestMappedTraceHasOnlyMappedColumns(t *testing.T) {
+	const (
+		foreign = "at,took,customer,priority,class\n0s,2s,acme,100,interactive\n"
+		mapping = "arrival=at run=took tenant=customer"
+		own     = "arrival_ms,service_ms,tenant,priority,class\n0,2000,acme,100,interactive\n"
+	)
+	for name, c := range map[string]struct{ text, columns, want string }{
+		"CSV":             {foreign, mapping, "2s 0 batch"},
+		"a mapped option": {foreign, mapping + " priority=priority", "2s 100 batch"},
+		"JSON lines": {
+			`{"at":"0s","took":"2s","customer":"acme","priority":100,"keys":7}`,
+			mapping, "2s 0 batch",
+		},
+		"sacct": {
+			"JobID|User|Submit|Elapsed|Priority\n1|ada|2026-11-03T08:00:01|00:00:02|4294901759\n",
+			"", "2s 0 batch",
+		},
+		"start and end": {
+			"at,a,b,tenant,service_ms\n0s,1s,3s,acme,7\n", "arrival=at start=a end=b", "2s 0 batch",
+		},
+		"token columns": {
+			"TIMESTAMP,ContextTokens,GeneratedTokens,took,customer\n2026-11-03T08:00:01,1,1,2s,a\n",
+			"arrival=TIMESTAMP run=took tenant=customer", "2s 0 batch",
+		},
+		"no mapping":      {own, "", "2s 100 interactive"},
+		"only a unit":     {own, "arrival=arrival_ms:ms", "2s 100 interactive"},
+		"a hidden column": {own, "priority=", "2s 0 interactive"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			options := trace.Options{Columns: columns(t, strings.Fields(c.columns)...)}
+			j := read(t, c.text, options).Jobs[0]
+			if got := fmt.Sprint(j.Service, j.Priority, j.Class); got != c.want {
+				t.Errorf("got %s, want %s", got, c.want)
+			}
+		})
+	}
+}
+
 // Ambiguous input is rejected with both readings, and an option selects one.
 func TestTwoReadings(t *testing.T) {
 	const head = "arrival_ms;tenant;service_ms\n"

@@ -46,7 +46,7 @@ completion time and slot utilization in one table.
 
 SCENARIO is a name from "fairlead sim list", a scenario file (.yaml), or a trace (.csv, .jsonl or
 .swf, optionally with .gz; - reads standard input). The output of Slurm's sacct -P works as is.
-For other exports, map the columns with --column.
+For other exports, map each column to read with --column, including optional ones such as priority.
 
 A policy is a policy file or one of these names:
 

@@ -152,3 +152,111 @@ func TestScriptGetsAnErrorForEachLineOfABulkFile(t *testing.T) {
 		}
 	}
 }
+
+const (
+	parentJob = "job_0190a1b2-0000-7000-8000-000000000001"
+	otherJob  = "job_0190a1b2-0000-7000-8000-000000000002"
+)
+
+// dryRunInJob returns what job submit would send from a job's handler. The input is in the file
+// jobs.jsonl, and on standard input.
+func dryRunInJob(t *testing.T, job, flags, input string) string {
+	t.Helper()
+	t.Setenv("FAIRLEAD_JOB_ID", job)
+	writeFile(t, "jobs.jsonl", input)
+	a, out, stderr := fakeApp(input)
+	code := a.Execute(t.Context(), strings.Fields("job submit x --dry-run "+flags))
+	if code != failure.OK {
+		t.Fatalf("%s: exit code %d: %s", flags, code, stderr)
+	}
+	return out.String()
+}
+
+func TestBulkFileInAJobRepeatsOnlyItsOwnKeys(t *testing.T) {
+	inEmptyDir(t)
+	const (
+		file, pipe = "--batch-file jobs.jsonl", "--batch-file -"
+		parent     = " --batch b --batch-parent "
+		a, b       = "{}\n", `{"priority": 1}` + "\n"
+	)
+	pattern := regexp.MustCompile(`"idempotencyKey":"[^"]+"`)
+	type run struct{ job, flags, input string }
+	for name, c := range map[string]struct {
+		first, second run
+		shared        int
+	}{
+		"no job":         {run{"", file, a}, run{"", file, a}, 0},
+		"an invalid job": {run{"7", file, a}, run{"7", file, a}, 0},
+		"a retried file": {run{parentJob, file, a + a}, run{parentJob, file, a + a}, 2},
+		"a retried pipe": {run{parentJob, pipe, a + a}, run{parentJob, pipe, a + a}, 2},
+		"a cut pipe":     {run{parentJob, pipe, a}, run{parentJob, pipe, a + b}, 1},
+		"another job":    {run{parentJob, file, a}, run{otherJob, file, a}, 0},
+		"another file":   {run{parentJob, file, a + a}, run{parentJob, file, a + b}, 0},
+		"another pipe":   {run{parentJob, pipe, a + b}, run{parentJob, pipe, b + b}, 0},
+		"other flags":    {run{parentJob, pipe, a}, run{parentJob, pipe + " --delay 1h", a}, 0},
+		"another lease": {
+			run{"", pipe + parent + parentJob + ":1", a},
+			run{"", pipe + parent + parentJob + ":2", a},
+			1,
+		},
+	} {
+		keys := map[string]bool{}
+		shared := 0
+		for _, r := range []run{c.first, c.second} {
+			sent := dryRunInJob(t, r.job, r.flags, r.input)
+			for _, key := range pattern.FindAllString(sent, -1) {
+				if keys[key] {
+					shared++
+				}
+				keys[key] = true
+			}
+		}
+		if shared != c.shared || len(keys) == 0 {
+			t.Errorf("%s: the runs share %d of %v, want %d", name, shared, keys, c.shared)
+		}
+	}
+}
+
+func TestSubmissionInAJobNamesItsParent(t *testing.T) {
+	inEmptyDir(t)
+	for flags, want := range map[string]bool{
+		"": false, "--idempotency-key k": true, "--batch-file -": true,
+		"--batch-file jobs.jsonl --idempotency-key k": true,
+	} {
+		sent := dryRunInJob(t, parentJob, flags, "{}")
+		if strings.Contains(sent, parentJob) != want {
+			t.Errorf("%q sent %s", flags, sent)
+		}
+		if sent = dryRunInJob(t, "7", flags, "{}"); strings.Contains(sent, "parentJobId") {
+			t.Errorf("%q sent an invalid parent: %s", flags, sent)
+		}
+	}
+}
+
+func TestZeroInABulkFileMeansWhatItSays(t *testing.T) {
+	inEmptyDir(t)
+	for _, c := range []struct{ flag, line, replaced string }{
+		{"--priority 5", `{"priority": 0}`, "priority"},
+		{"--cost 5", `{"cost": 0}`, "cost"},
+		{"--preemptible", `{"preemptible": false}`, "preemptible"},
+		{"--keep-log", `{"keep_log": false}`, "keepLog"},
+		{"--at-most-once", `{"retry": {"atMostOnce": false}}`, "atMostOnce"},
+		{"--after-batch b --run-on-failure", `{"after": {"runOnFailure": false}}`, "runOnFailure"},
+		{"--attempt-timeout 1.5s", `{"executionTimeout": "10s"}`, ".500s"},
+	} {
+		sent := dryRunInJob(t, "", "--batch-file - "+c.flag, c.line+"\n{}")
+		if own, other, _ := strings.Cut(sent, "\n"); strings.Contains(own, c.replaced) ||
+			!strings.Contains(other, c.replaced) {
+			t.Errorf("%s with %s sent:\n%s", c.line, c.flag, sent)
+		}
+	}
+
+	for _, line := range []string{
+		`{"retry": {"attempts_max": 0}}`, `{"retry": {"delayMax": "0s"}}`, `{"retention": "0s"}`,
+		`{"executionTimeout": "0s"}`, `{"deadlineAfter": "0s"}`,
+	} {
+		writeFile(t, "jobs.jsonl", line)
+		runCommand(t, "job", "submit", "x", "--dry-run", "--batch-file", "jobs.jsonl").
+			want(failure.Usage, "line 1: ", " is 0")
+	}
+}

@@ -1,12 +1,15 @@
 package jobcmd
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"hash"
 	"io"
+	"math"
 	"os"
 	"strings"
 
@@ -28,6 +31,10 @@ type fileRun struct {
 	key        string // the prefix of the lines' idempotency keys
 	total      int    // the number of lines, or 0 if unknown
 	resumeHint string // tells the user how to resume the run
+
+	// digest replaces key for a pipe inside a job. A pipe's end is unknown, and an attempt may cut
+	// it short, so each line's key covers only the lines up to it.
+	digest hash.Hash
 }
 
 // openBulkFile opens a bulk file. For standard input, file is nil.
@@ -52,64 +59,124 @@ func rereadable(file *os.File) bool {
 	return err == nil && info.Mode().IsRegular()
 }
 
-// runOf identifies the run by the user's key, or else by a hash of the file, or randomly if the
-// input can be read only once. The hash includes the flags, because they are part of each job.
-func runOf(
-	ctx context.Context, a *cli.App, key string, file *os.File, template *pb.JobSpec,
-) (fileRun, error) {
-	const same = "run the same command again; it creates no duplicate jobs"
-	if key != "" {
-		if err := cell.CheckID("--idempotency-key", key); err != nil {
-			return fileRun{}, err
-		}
-		if len(key) > runKeyBytesMax {
-			return fileRun{}, cell.Invalidf("--idempotency-key", "use a shorter key",
-				"is %d bytes long, but the limit for a bulk file is %d", len(key), runKeyBytesMax)
-		}
-		return fileRun{key: key, resumeHint: same}, nil
-	}
-
+// rereadableInput returns the rest of the input as a second reader, or nil if it is a stream.
+func rereadableInput(from io.Reader) io.Reader {
+	file, _ := from.(*os.File) // standard input may be a file too
 	if !rereadable(file) {
-		key = newKey()
-		return fileRun{
-			key: key,
-			resumeHint: "send the same lines again with --idempotency-key " + display.ShellWord(key) +
-				", which creates no duplicate jobs",
-		}, nil
+		return nil
+	}
+	offset, err := file.Seek(0, io.SeekCurrent)
+	if err != nil {
+		return nil
+	}
+	return io.NewSectionReader(file, offset, math.MaxInt64-offset)
+}
+
+// runOf identifies a run by the user's key, or else by the job whose handler runs the command, or
+// else randomly.
+func runOf(
+	ctx context.Context, a *cli.App, key string, from io.Reader, template *pb.JobSpec,
+) (run fileRun, err error) {
+	run.key, run.resumeHint = key, "run the same command again; it creates no duplicate jobs"
+	switch {
+	case key != "":
+		err = cmp.Or(cell.CheckID("--idempotency-key", key),
+			cli.InvalidIf(len(key) > runKeyBytesMax, "--idempotency-key", "use a shorter key",
+				"is %d bytes long, but the limit for a bulk file is %d", len(key), runKeyBytesMax))
+	case template.GetParentJobId() != "" || template.GetBatchParent() != "":
+		run.digest, err = digestOf(template)
+	default:
+		run.key = newKey()
+		run.resumeHint = "send the same lines again with --idempotency-key " + run.key +
+			", which creates no duplicate jobs"
 	}
 
-	sum := sha256.New()
-	flags := proto.CloneOf(template)
-	if flags.GetDeadlineAfter() != nil {
-		flags.Deadline = nil // derived from DeadlineAfter and the local clock
+	whole := rereadableInput(from)
+	if err != nil || whole == nil {
+		return run, err
 	}
 
+	if err := run.scan(ctx, a, whole); err != nil {
+		return run, err
+	}
+	if run.digest != nil {
+		run.key, run.digest = run.derivedKey(), nil
+	}
+	return run, nil
+}
+
+// digestOf starts the digest of a run inside a job. It covers that job and the flags, so that the
+// handler's other commands get other keys. It omits the tenant, because each has its own keys.
+func digestOf(template *pb.JobSpec) (hash.Hash, error) {
 	// Without the lease token, every attempt of a parent gives its children the same keys.
+	flags := proto.CloneOf(template)
 	flags.BatchParent, _, _ = strings.Cut(flags.GetBatchParent(), ":")
+	flags.ParentJobId = cmp.Or(flags.GetParentJobId(), flags.GetBatchParent())
 	text, err := proto.MarshalOptions{Deterministic: true}.Marshal(flags)
 	if err != nil {
-		return fileRun{}, fmt.Errorf("building the job from the flags: %w", err)
+		return nil, fmt.Errorf("building the job from the flags: %w", err)
 	}
 
-	sum.Write(append(text, '\n'))
-	lines, progress := newLineReader(file), a.NewProgress()
+	digest := sha256.New()
+	digest.Write(fmt.Appendf(nil, "%d\n%s", len(text), text))
+	return digest, nil
+}
+
+// scan reads a whole file ahead of its submission, for the total and the digest.
+func (r *fileRun) scan(ctx context.Context, a *cli.App, from io.Reader) error {
+	lines, progress := newLineReader(from), a.NewProgress()
 	defer progress.End()
 
 	for {
 		line, err := lines.next()
 		switch {
 		case errors.Is(err, io.EOF):
-			_, err := file.Seek(0, io.SeekStart)
-			return fileRun{
-				key: "file-" + hex.EncodeToString(sum.Sum(nil)[:16]), total: lines.job, resumeHint: same,
-			}, err
+			r.total = lines.job
+			return nil
 		case err != nil:
-			return fileRun{}, fmt.Errorf("reading the bulk file: %w", err)
+			return fmt.Errorf("reading the bulk file: %w", err)
 		case ctx.Err() != nil:
-			return fileRun{}, context.Cause(ctx)
+			return context.Cause(ctx)
 		}
 
-		sum.Write(append(line.text, '\n'))
+		r.note(line)
 		progress.Updatef("reading the file: %d lines", line.number)
 	}
+}
+
+// note adds a line to the digest, if the run has one.
+func (r *fileRun) note(line fileLine) {
+	if r.digest != nil {
+		r.digest.Write(line.text)
+		r.digest.Write([]byte{'\n'})
+	}
+}
+
+func (r *fileRun) derivedKey() string { return "run-" + hex.EncodeToString(r.digest.Sum(nil)[:16]) }
+
+// keyOf returns the idempotency key of the line that was noted last.
+func (r *fileRun) keyOf(line fileLine) string {
+	if r.digest != nil {
+		return fmt.Sprintf("%s-%d", r.derivedKey(), line.job)
+	}
+	return fmt.Sprintf("%s-%d", r.key, line.job)
+}
+
+// announce says how to resume the run. A killed command could not say so later.
+func (r *fileRun) announce(a *cli.App) {
+	if r.key == "" {
+		a.Notef("To resume this run if it is interrupted, repeat the command in the same job.")
+		return
+	}
+	a.Notef("To resume this run if it is interrupted, add --idempotency-key %s", r.key)
+}
+
+// correctionHint says how to submit rejected lines without repeating the others.
+func (r *fileRun) correctionHint() string {
+	if r.key == "" {
+		return "resolve the errors listed above, and submit only those lines again"
+	}
+	return "resolve the errors listed above, and submit the whole file again with " +
+		"--idempotency-key " + display.ShellWord(r.key) + "; add and remove no lines, " +
+		"because earlier jobs are recognized by their position"
 }

@@ -1,0 +1,116 @@
+package jobcmd
+
+import (
+	"cmp"
+	"encoding/json"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+// mergeLine returns a line's job, own, with the template's values for the fields that the line
+// omits. The error is for a zero that the server would take for a default.
+func mergeLine(template, own *pb.JobSpec, text []byte) (*pb.JobSpec, error) {
+	spec := proto.CloneOf(template)
+	if own.GetNotBefore() != nil || own.GetDelay() != nil { // the two are mutually exclusive
+		spec.NotBefore, spec.Delay = nil, nil
+	}
+	if own.GetDeadline() != nil || own.GetDeadlineAfter() != nil {
+		spec.Deadline, spec.DeadlineAfter = nil, nil
+	}
+	if len(own.GetConcurrencyKeys()) > 0 { // merging would append them
+		spec.ConcurrencyKeys = nil
+	}
+
+	written := &writtenFields{text: text}
+	written.clearReplaced(spec, own)
+	proto.Merge(spec, own)
+	cli.NormalizeAttempts(spec)
+
+	// Merging combines one duration's seconds with the other's fraction.
+	spec.ExecutionTimeout = cmp.Or(own.GetExecutionTimeout(), spec.GetExecutionTimeout())
+	spec.Retention = cmp.Or(own.GetRetention(), spec.GetRetention())
+	spec.DelayMax = cmp.Or(own.GetDelayMax(), spec.GetDelayMax())
+	return spec, written.checkZeros(own)
+}
+
+// writtenFields tells a line's 0 or false from an omitted field, which a parsed job cannot. It
+// parses the line again only if it is asked.
+type writtenFields struct {
+	text   []byte
+	fields map[string]json.RawMessage
+}
+
+// has reports whether the line has a value under one of a field's names.
+func (w *writtenFields) has(names ...string) bool {
+	for _, name := range names {
+		if raw := w.value(name); raw != nil && string(raw) != "null" {
+			return true
+		}
+	}
+	return false
+}
+
+func (w *writtenFields) value(name string) json.RawMessage {
+	if w.fields == nil {
+		w.fields, _ = cli.ParseObject(w.text) // anything but an object has no fields
+	}
+	return w.fields[name]
+}
+
+func (w *writtenFields) under(name string) *writtenFields {
+	return &writtenFields{text: w.value(name)}
+}
+
+// clearReplaced removes the numbers and switches from spec that the line sets, because merging
+// skips a 0 or false.
+func (w *writtenFields) clearReplaced(spec, own *pb.JobSpec) {
+	if spec.GetPriority() != 0 && w.has("priority") {
+		spec.Priority = 0
+	}
+	if spec.GetCost() != 0 && w.has("cost") {
+		spec.Cost = 0
+	}
+
+	spec.Preemptible = spec.GetPreemptible() && !w.has("preemptible")
+	spec.KeepLog = spec.GetKeepLog() && !w.has("keepLog", "keep_log")
+	if spec.GetRetry().GetAtMostOnce() && own.GetRetry() != nil &&
+		w.under("retry").has("atMostOnce", "at_most_once") {
+		spec.Retry = nil
+	}
+	if spec.GetAfter().GetRunOnFailure() && own.GetAfter() != nil &&
+		w.under("after").has("runOnFailure", "run_on_failure") {
+		spec.After.RunOnFailure = false
+	}
+}
+
+// checkZeros returns an error for the line's first zero that the server would take for a default.
+func (w *writtenFields) checkZeros(own *pb.JobSpec) error {
+	retry := own.GetRetry()
+	if retry != nil && retry.GetAttemptsMax() == 0 &&
+		w.under("retry").has("attemptsMax", "attempts_max") {
+		return cell.Invalidf("retry.attemptsMax", "use a number from 1 to 100", "is 0, below 1")
+	}
+
+	for _, d := range []struct {
+		field string
+		value *durationpb.Duration
+	}{
+		{"executionTimeout", own.GetExecutionTimeout()},
+		{"retention", own.GetRetention()},
+		{"deadlineAfter", own.GetDeadlineAfter()},
+		{"delayMax", own.GetDelayMax()},
+		{"retry.delayMin", retry.GetDelayMin()},
+		{"retry.delayMax", retry.GetDelayMax()},
+	} {
+		if d.value != nil && d.value.AsDuration() == 0 {
+			return cell.Invalidf(d.field, `use a duration such as "10m", or omit the field`,
+				"is 0s, but must be greater than 0")
+		}
+	}
+	return nil
+}

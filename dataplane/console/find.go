@@ -23,7 +23,7 @@ type findView struct {
 // findPage searches for job IDs or their parts, idempotency keys and tenants. It leads straight to
 // the only match.
 func findPage(ctx context.Context, v *visit, tenant string) (*page, error) {
-	q := v.get("q")
+	q := strings.TrimSpace(v.get("q"))
 	if q == "" {
 		return nil, invalid("type something to search for")
 	}

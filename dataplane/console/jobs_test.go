@@ -92,6 +92,22 @@ func TestBulkActionIsTheOneShown(t *testing.T) {
 	})
 }
 
+// A field with only a space must not select every job, or every tenant.
+func TestBlankFilterIsNotDropped(t *testing.T) {
+	const form = `id="confirm"`
+	for _, field := range []string{"tenant", "state", "class", "label", "from", "to"} {
+		c, api := New(Config{}), &fakeAPI{}
+		api.answer("CountMatches", &pb.CountMatchesResponse{Jobs: 2})
+		path := "do/jobs?action=cancel&scope=all&" + field + "="
+		for value, offered := range map[string]bool{"": true, "+": false} {
+			_, body := serve(c, request(t, api.caller("", "operate"), http.MethodGet, path+value))
+			if strings.Contains(body, form) != offered {
+				t.Errorf("%s%s: the action is offered: %t", path, value, !offered)
+			}
+		}
+	}
+}
+
 func TestPagesNameCellsThatDidNotAnswer(t *testing.T) {
 	c, api := New(Config{}), &fakeAPI{}
 	gaps := []*pb.SearchGap{{Cell: "east", Problem: "it is down"}}

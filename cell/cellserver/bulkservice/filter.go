@@ -233,6 +233,11 @@ func filterOf(req filterMessage) (filter, error) {
 
 	var badNewer, badSubmitted, badEnded error
 	f.newer, badNewer = wire.ParseDuration("newer_than", req.GetNewerThan())
+	if badNewer == nil && f.newer == 0 && req.GetNewerThan() != nil {
+		badNewer = cell.Invalidf("newer_than", "give a duration such as 90s, or leave it out",
+			"is 0s, but must be greater than 0")
+	}
+
 	f.submitted, badSubmitted = filterPeriod("submitted", req.GetSubmittedAfter(), req.GetSubmittedBefore())
 	f.ended, badEnded = filterPeriod("ended", req.GetEndedAfter(), req.GetEndedBefore())
 	f.errorText, f.errorGroup = []byte(strings.ToLower(req.GetErrorContains())), req.GetErrorGroup()

@@ -45,7 +45,7 @@ func FuzzBulkRecord(f *testing.F) {
 		if b.decode() != nil {
 			return
 		}
-		_, filter, err := bulkPlan(b.GetBulk().GetSpec())
+		_, filter, err := storedPlan(b.GetBulk().GetSpec())
 		if err == nil && len(filter.states) == 0 || !b.position().class.Valid() {
 			t.Errorf("the invalid record %v was accepted", b.BulkRecord)
 		}

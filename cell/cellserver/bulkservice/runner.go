@@ -109,7 +109,7 @@ func (s *Service) stepBulk(ctx context.Context, b *storedBulk) (cost int64, err 
 	size := min(max(s.cfg.Bulk.Rate/bulkStepsPerSecond, 1), bulkStepMax)
 	least := max(size/2, 1) // an entry costs about the same however few jobs it has
 	unread := b.decode()
-	action, f, unknown := bulkPlan(b.GetBulk().GetSpec())
+	action, f, unknown := storedPlan(b.GetBulk().GetSpec())
 	if err := cmp.Or(unread, unknown); err != nil {
 		s.cfg.Logger.Warn("bulk operation is not supported by this release; skipping it for an hour",
 			"tenant", string(b.was.Lane.Tenant), "bulk", b.was.ID, "error", err)

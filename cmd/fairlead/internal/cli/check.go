@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"errors"
 	"strings"
 	"time"
@@ -28,6 +29,20 @@ func CheckGiven(cmd *cobra.Command, flag string, check func(field, text string) 
 		return nil
 	}
 	return check("--"+flag, cmd.Flags().Lookup(flag).Value.String())
+}
+
+// NotEmpty rejects an empty text in any of the flags. An unset shell variable must not remove a
+// filter.
+func NotEmpty(cmd *cobra.Command, flags ...string) error {
+	var errs []error
+	for _, flag := range flags {
+		errs = append(errs, CheckGiven(cmd, flag, notEmpty))
+	}
+	return errors.Join(errs...)
+}
+
+func notEmpty(field, text string) error {
+	return InvalidIf(text == "", field, "specify a value, or leave it out", "is empty")
 }
 
 // CheckOptional validates a text unless it is empty.
@@ -139,13 +154,13 @@ func UTF8Arguments(_ *cobra.Command, args []string) error {
 	return nil
 }
 
-// OptionalArgument accepts zero arguments or one with the given name.
+// OptionalArgument accepts zero arguments or one with the given name that is not empty.
 func OptionalArgument(name string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if len(args) == 0 {
 			return nil
 		}
-		return Arguments(false, name)(cmd, args)
+		return cmp.Or(Arguments(false, name)(cmd, args), notEmpty(name, args[0]))
 	}
 }
 

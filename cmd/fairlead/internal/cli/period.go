@@ -72,6 +72,14 @@ func (v *AgoValue) Set(s string) error {
 		return BadValue("expected a time or a duration",
 			"use a time such as 2030-01-31T15:04:05Z, or a duration ago such as 90s, 24h or 7d")
 	}
+
+	// As the end of a period, either would select everything.
+	if v.Offset < 0 {
+		return BadValue("the duration is negative", "write how long ago it was, such as 7d")
+	}
+	if t, ok := ParseTimestamp(s); ok && t.IsZero() {
+		return BadValue("it is the zero time", "use a time such as 2030-01-31T15:04:05Z")
+	}
 	return nil
 }
 

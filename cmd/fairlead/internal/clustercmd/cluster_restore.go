@@ -105,7 +105,7 @@ func (f *cellRestoreFlags) check(cmd *cobra.Command, target string) error {
 	}
 
 	return errors.Join(cli.Exclusive(cmd, "tenant", "rest-empty"), cli.Exclusive(cmd, "abort", "rest-empty"),
-		cli.Exclusive(cmd, "abort", "dry-run"))
+		cli.Exclusive(cmd, "abort", "dry-run"), cli.NotEmpty(cmd, "lost"))
 }
 
 // restoreRow is one tenant of a restore, and also the machine-readable output.

@@ -59,6 +59,9 @@ recurring batch its own id, such as nightly-2027-01-31.`,
 		Run: func(ctx context.Context, s *cli.Session) (err error) {
 			req := &pb.CreateBatchRequest{BatchId: s.Arg, Class: cli.ClassOf(class.Value)}
 			req.Retention = retention.IfSet(s.Cmd, "retention")
+			if req.GetRetention() != nil && retention.Value == 0 {
+				return cli.Positive("--retention", retention, "7d")
+			}
 			if req.Callback, err = readCallback(a, s.Cmd, &callback, false); err != nil {
 				return err
 			}

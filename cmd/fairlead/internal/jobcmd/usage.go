@@ -40,6 +40,9 @@ Requires an API key with the read, submit, operate or admin scope; --organizatio
 		Example: "  fairlead usage\n  fairlead usage --operation invoice.export\n" +
 			"  fairlead usage acme -o json\n  fairlead usage --organization globex",
 		Complete: a.CompleteOne(cli.TenantNames),
+		Check: func(cmd *cobra.Command, _ []string) error {
+			return cli.NotEmpty(cmd, "tenant", "organization", "operation")
+		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if !cmd.Flags().Changed("organization") {
 				empty := func(id string) bool { return id == "" }

@@ -32,6 +32,7 @@ Requires an API key with the operate scope.`,
 		Example: `  fairlead incident
   fairlead incident --since 02:10 --until 03:30 --cell cell-a
   fairlead incident --since 2h -o json`,
+		Check: cli.CheckCell,
 		Run: func(ctx context.Context, s *cli.Session) (err error) {
 			if req.From, req.To, err = period.Bounds(s.Now()); err != nil {
 				return err

@@ -26,8 +26,8 @@ func (w windowFlag) add(cmd *cobra.Command) {
 	cli.CompleteFlag(cmd, "window", cli.CompleteWords("1m", "5m", "1h", "24h"))
 }
 
-func (w windowFlag) check(*cobra.Command, []string) error {
-	return measure.CheckWindow("--window", w.Value)
+func (w windowFlag) check(cmd *cobra.Command, _ []string) error {
+	return cmp.Or(measure.CheckWindow("--window", w.Value), cli.NotEmpty(cmd, "cell"))
 }
 
 func tenantMeasuresCommand(a *cli.App) *cobra.Command {

@@ -48,7 +48,8 @@ Requires an API key with the operate or admin scope.`,
 				return failure.Usagef("use one of "+strings.Join(problem.Labels(), ", "),
 					"--kind is %.40q, which is not a kind of problem", kind)
 			}
-			return cli.CheckGiven(cmd, "cell", cli.CheckCellName)
+			return cmp.Or(cli.NotEmpty(cmd, "kind", "name"),
+				cli.CheckGiven(cmd, "cell", cli.CheckCellName))
 		},
 		Run: func(ctx context.Context, s *cli.Session) error {
 			return listProblems(ctx, s, req)

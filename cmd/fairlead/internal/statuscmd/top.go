@@ -39,6 +39,7 @@ it.
 Requires an API key with the operate or admin scope.`,
 		Example: "  fairlead top\n  fairlead top --cell cell-a --once\n  fairlead top --watch -o json",
 		Cell:    "show only this `cell`",
+		Check:   cli.CheckCell,
 		Run: func(ctx context.Context, s *cli.Session) error {
 			if once && watch {
 				return cli.Exclusive(s.Cmd, "once", "watch")

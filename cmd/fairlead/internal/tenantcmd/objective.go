@@ -43,7 +43,10 @@ Requires an API key with the operate or admin scope.`,
 		Example: "  fairlead slo list\n  fairlead slo list --broken --class batch -o wide",
 		Limit:   true,
 		Cell:    "only this `cell`",
-		Check: func(_ *cobra.Command, _ []string) error {
+		Check: func(cmd *cobra.Command, _ []string) error {
+			if err := cli.NotEmpty(cmd, "cell", "class"); err != nil {
+				return err
+			}
 			if class != "" {
 				c, err := cell.ParseClass("--class", class)
 				if err != nil {

@@ -57,6 +57,9 @@ Requires an API key with the admin and operate scopes.`,
 		Example: "  fairlead plan try plans.yaml --since 24h\n" +
 			"  fairlead plan try --plan free --since 7d -o json",
 		Complete: cli.CompleteWordsAndFiles(),
+		Check: func(cmd *cobra.Command, _ []string) error {
+			return cli.NotEmpty(cmd, "plan", "cell")
+		},
 		Run: func(ctx context.Context, s *cli.Session) error {
 			if len(s.Args) == 0 && f.plan == "" {
 				return failure.Usagef("specify a FILE, --plan NAME or both", "no limits to test")

@@ -193,6 +193,7 @@ func TestBulkFileInAJobRepeatsOnlyItsOwnKeys(t *testing.T) {
 		"another job":    {run{parentJob, file, a}, run{otherJob, file, a}, 0},
 		"another file":   {run{parentJob, file, a + a}, run{parentJob, file, a + b}, 0},
 		"another pipe":   {run{parentJob, pipe, a + b}, run{parentJob, pipe, b + b}, 0},
+		"file and pipe":  {run{parentJob, file, a}, run{parentJob, pipe, a + b}, 0},
 		"other flags":    {run{parentJob, pipe, a}, run{parentJob, pipe + " --delay 1h", a}, 0},
 		"another lease": {
 			run{"", pipe + parent + parentJob + ":1", a},
@@ -259,4 +260,8 @@ func TestZeroInABulkFileMeansWhatItSays(t *testing.T) {
 		runCommand(t, "job", "submit", "x", "--dry-run", "--batch-file", "jobs.jsonl").
 			want(failure.Usage, "line 1: ", " is 0")
 	}
+
+	writeFile(t, "jobs.jsonl", `{"retention": "0s", "cost": -1}`)
+	runCommand(t, "job", "submit", "x", "--dry-run", "--batch-file", "jobs.jsonl").
+		want(failure.Usage, "omit the field; cost is -1")
 }

@@ -100,6 +100,7 @@ func runOf(
 		return run, err
 	}
 	if run.digest != nil {
+		run.digest.Write([]byte("end")) // or a pipe with these lines would share the last one's key
 		run.key, run.digest = run.derivedKey(), nil
 	}
 	return run, nil

@@ -43,7 +43,6 @@ If any agent setting is present, the agent's configuration must be complete. Pas
 normally give as flags through the environment, such as FAIRLEAD_AGENT_NAME for --name.`,
 		Example: "  fairlead config validate\n  fairlead config validate ./fairlead.yaml -o wide\n" +
 			"  FAIRLEAD_AGENT_NAME=cell-a-1 fairlead config validate /etc/fairlead/agent.yaml",
-		Args:     cobra.MatchAll(cobra.MaximumNArgs(1), cli.UTF8Arguments),
 		Complete: cli.CompleteWordsAndFiles(),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			file := a.ConfigFile

@@ -95,7 +95,6 @@ func tenantReceiptCommand(a *cli.App) *cobra.Command {
 what it is waiting for, and what it does not remove. When the receipt says finished, no replica
 has a file with the tenant's data.`,
 		Example: "  fairlead tenant receipt\n  fairlead tenant receipt acme --wait",
-		Args:    cobra.MaximumNArgs(1),
 		Limit:   true,
 		Run: func(ctx context.Context, s *cli.Session) error {
 			if len(s.Args) == 0 {

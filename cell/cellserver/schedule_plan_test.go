@@ -158,6 +158,45 @@ func TestPlanScheduleUsesTheTenantsZone(t *testing.T) {
 	})
 }
 
+func TestScheduleEditsKeepOneRunPerDate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, leapTo := openLeaping(t)
+		spec := definition("0 9 * * *").GetSpec()
+		w.newSchedule(w.acme, "s", spec)
+		for i, zone := range []string{"America/New_York", "Asia/Tokyo"} {
+			leapTo(1, 10+40*i)
+			spec = proto.CloneOf(spec)
+			spec.TimeZone = zone
+			_, err := w.Schedules().UpdateSchedule(w.acme, &pb.UpdateScheduleRequest{Id: "s", Spec: spec})
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+
+		leapTo(4, 2)
+		w.wantFired("1 09:00", "2 14:00", "3 00:00", "4 00:00")
+	})
+}
+
+func TestPlanScheduleKeepsItsCycle(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, leapTo := openLeaping(t)
+		d := definition("@every 2d at 03:00")
+		p := onPlan(t, "acme", d)
+		w.storePolicy(p)
+		leapTo(1, 4)
+
+		p.TimeZone = "America/New_York" // where 03:00 is 08:00 UTC
+		w.storePolicy(p)
+		leapTo(2, 0)
+
+		p.TimeZone = "Asia/Tokyo" // where the schedule was created after 03:00
+		w.storePolicy(p)
+		leapTo(4, 20)
+		w.wantFired("1 03:00", "2 18:00", "4 18:00")
+	})
+}
+
 func TestTenantCannotEditPlanSchedule(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, nil)

@@ -161,6 +161,7 @@ func TestScheduleRejections(t *testing.T) {
 		"job.idempotency_key": func(s *pb.ScheduleSpec) { s.Job.IdempotencyKey = "k" },
 		"job.payload.json":    func(s *pb.ScheduleSpec) { s.Job.Payload = jsonPayload("{") },
 		"job.batch_id":        func(s *pb.ScheduleSpec) { s.Job.BatchId = "b" },
+		"job.parent_job_id":   func(s *pb.ScheduleSpec) { s.Job.ParentJobId = "j" },
 		"job.unique_key":      func(s *pb.ScheduleSpec) { s.Job.UniqueKey = "k" },
 		"job.after":           func(s *pb.ScheduleSpec) { s.Job.After = &pb.After{} },
 		"job.callback":        func(s *pb.ScheduleSpec) { s.Job.Callback = &pb.Callback{} },

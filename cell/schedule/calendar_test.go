@@ -29,6 +29,9 @@ func location(tb testing.TB, name string) *time.Location {
 		"America/Havana":      "CST5CDT,M3.2.0/0,M11.1.0/1",
 		"America/Santiago":    "<-04>4<-03>,M9.1.6/24,M4.1.6/24",
 		"America/Sao_Paulo":   "<-03>3<-02>,M11.1.0/0,M2.3.0/0", // until 2019
+		"Asia/Tokyo":          "JST-9",
+		"Pacific/Kiritimati":  "<+14>-14",
+		"Pacific/Pago_Pago":   "SST11",
 		"Asia/Kathmandu":      "<+0545>-5:45",
 		"Australia/Lord_Howe": "<+1030>-10:30<+11>-11,M10.1.0,M4.1.0",
 	}[name]

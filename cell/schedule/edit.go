@@ -2,6 +2,7 @@ package schedule
 
 import (
 	"slices"
+	"time"
 
 	"github.com/fairlead/fairlead/cell"
 )
@@ -20,11 +21,21 @@ func (s *Schedule) Resume(now cell.Instant) {
 	s.Paused = false
 	s.Begin(now)
 	if first == 0 || first > now {
+		if first != 0 && s.movedAhead(now) {
+			s.Next = s.unfired(first - 1)
+		}
 		return
 	}
 	s.Next = first
 	if s.hasFired(first) { // by a backfill
 		s.Next = s.unfired(first)
+	}
+
+	// An edit during the pause moved this run into the past, and its date is not over.
+	if s.overtaken(s.Next) && (now.Sub(s.Retimed) <= Grace ||
+		s.Calendar.dateOf(s.Next) == s.Calendar.localSeconds(now)/secondsPerDay) {
+		s.Retimed = max(s.Retimed, now)
+		return
 	}
 	s.Skipped += s.passOver(min(now.Add(-s.Offset), s.beginning(now)), KindSkipped)
 }
@@ -32,16 +43,50 @@ func (s *Schedule) Resume(now cell.Instant) {
 // Retime accounts for the fire times of the previous rule after the calendar has changed. The new
 // calendar applies from now on. Of the old fire times that are due, the latest still gets its job
 // and the others count as missed, unless the new calendar has the same ones.
+//
+// If both calendars have one time of day, a date that had its job gets no other, and the next run
+// keeps its date. That run is due at once if its new time has passed.
 func (s *Schedule) Retime(now cell.Instant, previous Rule) {
-	s.splitSpans(now, previous.Calendar)
-	defer s.noteRetimed(now)
 	next := s.Rule
 	s.Rule = previous
-
 	if s.Paused {
 		s.Resume(now)
 		defer s.Pause()
 	}
+
+	dated := next.Calendar.sharesDates(previous.Calendar)
+	if dated {
+		s.scheduled(now) // the edit must not revive a run that is already too late
+	}
+
+	s.Rule = next
+	switch {
+	case !dated:
+		if previous.Calendar.dated() && s.movedAhead(now) {
+			s.releaseDates(now)
+		}
+		s.splitSpans(now, previous.Calendar)
+	case s.keepDates(now, previous.Calendar):
+		s.Retimed = max(s.Retimed, now)
+		return
+	}
+
+	s.replaceTimes(now, previous)
+	s.noteRetimed(now)
+}
+
+// Respread keeps the job of a fire time that was waiting for the previous offset, and that a
+// shorter one makes late.
+func (s *Schedule) Respread(now cell.Instant, previous time.Duration) {
+	if s.Next != 0 && s.Next.Add(s.Offset) < now && now <= s.Next.Add(previous) {
+		s.Behind, s.Retimed = max(s.Behind, s.Next), max(s.Retimed, now)
+	}
+}
+
+// replaceTimes settles the due fire times of the previous rule, and continues with the new one.
+func (s *Schedule) replaceTimes(now cell.Instant, previous Rule) {
+	next := s.Rule
+	s.Rule = previous
 
 	due := s.Next != 0 && s.Next <= now
 	if due && previous.Calendar.agrees(next.Calendar, s.Next, now) {

@@ -12,6 +12,7 @@
 //     one.
 //   - Each fire time gets a job or counts as skipped or missed, across pauses and edits. Fire times
 //     during a pause are counted when it ends.
+//   - With one time of day, editing that time or the zone neither repeats, skips nor moves a date.
 //   - The state and the work per step are bounded, even after a long outage.
 package schedule
 
@@ -101,7 +102,7 @@ func (r Rule) Check() error {
 	switch {
 	case r.Window < Grace || r.Window > WindowMax:
 		return fault("catch_up_window", "is "+cell.FormatDuration(r.Window)+", outside 1m to 365d",
-			"use a value in that range, or none for 24h")
+			"use a value in that range, such as the default of 24h")
 	case r.Spread != 0 && (r.Spread < time.Second || r.Spread > SpreadMax):
 		return fault("spread", "is "+cell.FormatDuration(r.Spread)+", outside 1s to 24h",
 			"use a value in that range, such as 10m")
@@ -125,7 +126,7 @@ type State struct {
 	Waiting cell.Instant
 	Refusal string
 
-	// Retimed is when the calendar last changed, or 0 if it never did.
+	// Retimed is when an edit last moved a run or changed the calendar, or 0 if none did.
 	Retimed cell.Instant
 
 	Fired    []Span    // in order
@@ -284,6 +285,14 @@ func (s *Schedule) scheduled(now cell.Instant) (Firing, bool) {
 	window := s.Window
 	if s.CatchUp == CatchUpNone && s.Next > s.Behind {
 		window = Grace
+	}
+
+	// A run that an edit moved into the past is late only from the time of the edit.
+	if s.overtaken(s.Next) && s.Retimed <= now && horizon.Add(-window) <= s.Retimed {
+		if latest := s.latestDue(horizon); latest <= s.Retimed {
+			s.Behind = max(s.Behind, latest)
+			return Firing{Time: s.Next, Kind: KindScheduled}, s.Next <= horizon
+		}
 	}
 
 	s.miss(horizon.Add(-window) - 1)

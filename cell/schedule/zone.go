@@ -1,7 +1,6 @@
 package schedule
 
 import (
-	"math/bits"
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
@@ -53,22 +52,6 @@ func (c Calendar) In(zone *time.Location) Calendar {
 	move(&c.times.End, DayEnd)
 	c.times.Zone = zone
 	return c
-}
-
-// Rezone is [Schedule.Retime] for a calendar that differs from the previous one only in its zone. A
-// schedule with one fire time a day keeps the date of its next run, so that no date is repeated or
-// left out. That run is due at once if the new zone is already past it.
-func (s *Schedule) Rezone(now cell.Instant, previous Rule) {
-	const minutes = 1<<60 - 1
-	defer s.noteRetimed(now)
-	switch f := s.Calendar.fields; {
-	case f == nil:
-	case bits.OnesCount64(f.Hour&everyHour) != 1 || bits.OnesCount64(f.Minute&minutes) != 1:
-		s.Retime(now, previous)
-	case s.Next != 0:
-		date := s.Next.Time().In(previous.Calendar.zone())
-		s.Next = s.Calendar.Next(cell.InstantOf(DayStart(date, s.Calendar.zone())) - 1)
-	}
 }
 
 // Bounds returns the start and the end of the calendar, each 0 if there is none.

@@ -141,8 +141,11 @@ func (sch *storedSchedule) adopt(
 	sch.created = created
 	sch.updated = now
 	sch.planOrigin, sch.fault, sch.followed = origin, nil, true
+
+	offset := sch.Offset
 	sum := sha256.Sum256([]byte(sch.id + " " + string(sch.lane.Tenant)))
 	sch.FixOffset(since, binary.BigEndian.Uint64(sum[:]))
+	sch.Respread(now, offset)
 }
 
 // rezone moves the schedule's current definition to another time zone.
@@ -151,7 +154,7 @@ func (sch *storedSchedule) rezone(now cell.Instant, zone tenancy.TimeZone) {
 	if err == nil && zone != sch.zone {
 		previous := sch.Rule
 		sch.Rule = rule
-		sch.Rezone(now, previous)
+		sch.Retime(now, previous)
 	}
 }
 
@@ -162,7 +165,10 @@ func (sch *storedSchedule) revise(at cell.Instant, d *schedulespec.Definition, r
 	if !schedulespec.SameTimes(sch.spec, d.GetSpec()) ||
 		sch.created != cell.Instant(d.GetCreated()) {
 		sch.Retime(at, previous)
+	} else {
+		sch.Anchor()
 	}
+
 	if d.GetPaused() && !sch.Paused {
 		sch.Pause()
 	} else if sch.Paused && !d.GetPaused() {

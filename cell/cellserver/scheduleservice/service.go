@@ -285,10 +285,12 @@ func (s *Service) replaceSpec(
 
 	retimed := !schedulespec.SameTimes(was, is)
 	if retimed {
+		sch.Retime(now, previous)
 		if err := sch.Upcoming(now); err != nil {
 			return nil, convert.Under("spec.", err)
 		}
-		sch.Retime(now, previous)
+	} else {
+		sch.Anchor()
 	}
 
 	if dryRun {
@@ -298,9 +300,11 @@ func (s *Service) replaceSpec(
 		return nil, err
 	}
 	if retimed || was.GetSpread().AsDuration() != sch.Spread {
+		offset := sch.Offset
 		if err := s.chooseOffset(ctx, sch, now); err != nil {
 			return nil, err
 		}
+		sch.Respread(now, offset)
 	}
 	return sch.change(now), nil
 }

@@ -14,6 +14,7 @@ import (
 
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/lib/text/document"
@@ -283,4 +284,49 @@ func RankNames() []string { return []string{"critical", "interactive", "batch", 
 // RankOf returns the shedding priority with the given name, or 0 for an unknown name.
 func RankOf(name string) pb.Rank {
 	return pb.Rank(slices.Index(RankNames(), name) + 1)
+}
+
+// CheckZeros rejects the zeros that the API would replace with a default, in a job that [ParseSpec]
+// has accepted. Whoever writes a zero for a limit does not mean the default.
+func CheckZeros(line []byte) error {
+	var errs []error
+	check := func(prefix string, fields map[string]json.RawMessage, names ...string) {
+		for _, name := range names {
+			zero := isZero(strings.Trim(string(fields[name]), `"`))
+			errs = append(errs,
+				InvalidIf(zero, prefix+name, "give a value above 0, or leave it out", "is 0"))
+		}
+	}
+
+	job, _ := ParseObject(line)
+	check("", job, "execution_timeout", "executionTimeout", "retention", "deadline_after",
+		"deadlineAfter", "delay_max", "delayMax")
+
+	retry, _ := ParseObject(job["retry"]) // it may be absent
+	check("retry.", retry, "attempts_max", "attemptsMax", "delay_min", "delayMin", "delay_max",
+		"delayMax")
+	return errors.Join(errs...)
+}
+
+func isZero(text string) bool {
+	d, badDuration := cell.ParseDuration(text)
+	n, badNumber := strconv.ParseFloat(text, 64)
+	return (badDuration == nil && d == 0) || (badNumber == nil && n == 0)
+}
+
+// ClearZeros removes the zeros that [CheckZeros] rejects from a job that the API has accepted. The
+// job keeps its meaning.
+func ClearZeros(job *pb.JobSpec) {
+	durations := []**durationpb.Duration{
+		&job.ExecutionTimeout, &job.Retention, &job.DeadlineAfter, &job.DelayMax,
+	}
+	if r := job.GetRetry(); r != nil {
+		durations = append(durations, &r.DelayMin, &r.DelayMax)
+	}
+
+	for _, d := range durations {
+		if (*d).AsDuration() == 0 {
+			*d = nil
+		}
+	}
 }

@@ -262,9 +262,14 @@ the batch class. The ids of those that come from its plan start with plan/.`,
   fairlead schedule list --all-plans`,
 		Limit: true,
 		RunE: withSchedules(a, func(ctx context.Context, s *cli.Session) error {
+			items := func(page *pb.ListSchedulesResponse) (all []*pb.Schedule) {
+				for _, x := range page.GetSchedules() {
+					all = append(all, exported(s.Out, x))
+				}
+				return all
+			}
 			return cli.List(ctx, s, "list schedules", s.Schedules.ListSchedules,
-				&pb.ListSchedulesRequest{},
-				(*pb.ListSchedulesResponse).GetSchedules, schedulesView(a, s.Cmd))
+				&pb.ListSchedulesRequest{}, items, schedulesView(a, s.Cmd))
 		}),
 	})
 	cmd.Flags().Bool("all-plans", false, "list the schedules of all plans")
@@ -324,7 +329,8 @@ func pauseSchedules(a *cli.App, paused bool) cli.Handler {
 	return withSchedules(a, func(ctx context.Context, s *cli.Session) error {
 		return cli.ForEach(s, schedulesView(a, s.Cmd),
 			func(id string) (*pb.Schedule, error) {
-				return PauseSchedule(ctx, s, id, paused)
+				x, err := PauseSchedule(ctx, s, id, paused)
+				return exported(s.Out, x), err
 			})
 	})
 }

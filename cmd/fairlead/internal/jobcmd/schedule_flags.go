@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/fairlead/fairlead/cell"
@@ -16,6 +17,9 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/schedulespec"
+	"github.com/fairlead/fairlead/proto/timezone"
+	"github.com/fairlead/fairlead/proto/wire"
 )
 
 // Sections of the help that several commands extend.
@@ -132,10 +136,15 @@ func applyScheduleFlags(
 		delete(texts, "at")
 	}
 
+	if given("timezone") {
+		keepBoundDates(spec, texts["time_zone"])
+	}
 	if given("cron") || given("every") || given("at") {
 		spec.Cron, spec.At = "", nil
 	}
-	if err := setScheduleFields(spec, texts, a.Now()); err != nil {
+
+	err = setScheduleFields(spec, texts, a.Now())
+	if err = cmp.Or(err, checkPlanSpread(planFlag(cmd), spec, texts)); err != nil {
 		return asScheduleFlag(cmd, err)
 	}
 
@@ -147,9 +156,7 @@ func applyScheduleFlags(
 		return failure.Usagef("use a duration such as 1h",
 			"--deadline must be a duration, because a fixed time would apply to every job")
 	}
-	if retry := spec.GetJob().GetRetry(); retry != nil && job.GetRetry() != nil {
-		job.Retry.DelayMin, job.Retry.DelayMax = retry.GetDelayMin(), retry.GetDelayMax()
-	}
+	job.Retry = editedRetry(spec.GetJob().GetRetry(), job.GetRetry())
 
 	from, to := job.ProtoReflect(), spec.GetJob().ProtoReflect()
 	for flag, name := range templateFlags() {
@@ -160,6 +167,32 @@ func applyScheduleFlags(
 		}
 	}
 	return checkSpec(spec.GetJob(), flagFields)
+}
+
+// keepBoundDates moves a start or an end that is the boundary of a day to that day in another zone.
+func keepBoundDates(spec *pb.ScheduleSpec, zone string) {
+	rule, err := schedulespec.StoredRule(spec, 0)
+	if to := timezone.Find(zone); err == nil && to != nil { // other code reports the errors
+		start, end := rule.Calendar.In(to).Bounds()
+		spec.StartTime, spec.EndTime = wire.Time(start), wire.Time(end)
+	}
+}
+
+// editedRetry returns a retry policy with the attempts that the flags give. Without any, as after
+// --at-most-once=false, the job merely stops running at most once.
+func editedRetry(current, flags *pb.RetryPolicy) *pb.RetryPolicy {
+	if flags == nil && !current.GetAtMostOnce() {
+		return current
+	}
+
+	edited := &pb.RetryPolicy{
+		AttemptsMax: flags.GetAttemptsMax(), AtMostOnce: flags.GetAtMostOnce(),
+		DelayMin: current.GetDelayMin(), DelayMax: current.GetDelayMax(),
+	}
+	if proto.Size(edited) == 0 {
+		return nil
+	}
+	return edited
 }
 
 // asScheduleFlag rewrites a field error to name the flag instead of the field.

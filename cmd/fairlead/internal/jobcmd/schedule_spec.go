@@ -58,6 +58,8 @@ func setScheduleFields(spec *pb.ScheduleSpec, texts map[string]string, now time.
 			spec.EndTime, err = parseScheduleEnd(name, text, zoneOf(spec), now)
 		case "catch_up_window":
 			spec.CatchUpWindow, err = parseScheduleDuration(name, text)
+			err = cmp.Or(err, cli.InvalidIf(spec.GetCatchUpWindow() == nil, name,
+				"use 1m to 365d, or the catch-up policy none", "is %.40q", text))
 		case "spread":
 			spec.Spread, err = parseScheduleDuration(name, text)
 		case "overlap":
@@ -73,6 +75,13 @@ func setScheduleFields(spec *pb.ScheduleSpec, texts map[string]string, now time.
 		}
 	}
 	return nil
+}
+
+// checkPlanSpread rejects a spread of zero in a plan's schedule, where it would mean the default.
+func checkPlanSpread(plan string, spec *pb.ScheduleSpec, texts map[string]string) error {
+	_, given := texts["spread"]
+	return cli.InvalidIf(plan != "" && given && spec.GetSpread() == nil, "spread",
+		"use 1s for the least spread", "cannot be turned off for a plan")
 }
 
 func zoneOf(spec *pb.ScheduleSpec) *time.Location {
@@ -184,8 +193,10 @@ func scheduleClass(job *pb.JobSpec) string {
 // jobFields returns every field of a job as compact JSON, so that a new field needs no change here.
 func jobFields(job *pb.JobSpec) (pairs []output.Pair) {
 	job = proto.CloneOf(cmp.Or(job, &pb.JobSpec{}))
-	if job.GetPayload().GetJson() != "" {
-		job.Payload.ContentType = ""
+	cli.ClearZeros(job)
+	cli.NormalizeAttempts(job)
+	if text := job.GetPayload().GetJson(); text != "" {
+		job.Payload = &pb.Payload{Body: &pb.Payload_Json{Json: plainJSON(text)}}
 	}
 
 	var texts map[string]json.RawMessage
@@ -213,6 +224,9 @@ func ManifestSchedule(s policy.Schedule) (*pb.ScheduleSpec, error) {
 	if err := setScheduleFields(spec, s.Fields, time.Time{}); err != nil {
 		return spec, err
 	}
+	if err := checkPlanSpread(string(s.Plan), spec, s.Fields); err != nil {
+		return spec, err
+	}
 	if document.Resolved(s.Job).Kind != yaml.MappingNode {
 		return spec, errors.New("job is not a mapping: write job: {operation: NAME}")
 	}
@@ -223,7 +237,7 @@ func ManifestSchedule(s policy.Schedule) (*pb.ScheduleSpec, error) {
 		spec.Job, err = cli.ParseSpec(w.Bytes())
 	}
 	if err == nil {
-		err = checkSpec(spec.GetJob(), lineFields)
+		err = cmp.Or(cli.CheckZeros(w.Bytes()), checkSpec(spec.GetJob(), lineFields))
 	}
 	if err != nil {
 		return spec, fmt.Errorf("in its job, %w", err)

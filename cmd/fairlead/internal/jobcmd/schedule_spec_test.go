@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"google.golang.org/protobuf/types/known/durationpb"
+
 	"github.com/fairlead/fairlead/cell/policy"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -15,26 +17,41 @@ func TestPrintedSchedulesKeepTheirPayloads(t *testing.T) {
 		`{"z":1,"a":{"<<":"no","null":"","1":[]}}`,
 		`[1e999,-0,12345678901234567890123,0.10]`, `"123"`,
 		`"a\nb"`, `null`, `true`, `"2030-01-31"`, `{"payload":{"json":"x"}}`,
+		`"[1]"`, `" {\"a\": 1}"`, `"[urgent] call"`, `"\"quoted\""`, `"null"`, `""`, `"1e999"`,
+		`"\u00e9\/\u003c"`, `["\ud83d\ude00"]`, `"\ud83d"`, `{"a":1,"a":2}`, "{\n\t\"a\": 1\n}",
+		`["\n a\n", "\t", "\u0085\u2028\u007f"]`, "[\"\u0085\u2028\u007f\"]",
+		`18446744073709551616`, strings.Repeat("[", 300) + strings.Repeat("]", 300),
 	} {
-		spec := &fairleadv1.ScheduleSpec{Cron: "@daily", Job: &fairleadv1.JobSpec{
-			Operation: "op",
-			Payload:   &fairleadv1.Payload{Body: &fairleadv1.Payload_Json{Json: document}},
-		}}
+		wantPayloadKept(t, &fairleadv1.Payload{Body: &fairleadv1.Payload_Json{Json: document}})
+	}
+
+	// The last two are 1234 and null in base64.
+	for _, data := range []string{"", "[1]", "\xd7\x6d\xf8", "\x9e\xe9\x65"} {
+		wantPayloadKept(t, &fairleadv1.Payload{Body: &fairleadv1.Payload_Data{Data: []byte(data)}})
+	}
+}
+
+func wantPayloadKept(t *testing.T, payload *fairleadv1.Payload) {
+	t.Helper()
+	spec := &fairleadv1.ScheduleSpec{Cron: "@daily", Job: &fairleadv1.JobSpec{
+		Operation: "op", Payload: payload, Retention: durationpb.New(0),
+	}}
+	for _, format := range []output.Format{output.FormatYAML, output.FormatJSON} {
 		var text strings.Builder
-		p := &output.Printer{Out: &text, Format: output.FormatYAML}
-		err := p.Object("", &fairleadv1.Schedule{
-			Kind: "Schedule", Tenant: "t", Id: "s", Spec: spec,
-		})
-		if err != nil {
+		p := &output.Printer{Out: &text, Format: format}
+		x := &fairleadv1.Schedule{Kind: "Schedule", Tenant: "t", Id: "s", Spec: spec}
+		if err := p.Object("", exported(p, x)); err != nil {
 			t.Fatal(err)
 		}
+
 		m, err := policy.ParseManifest("printed", []byte(text.String()))
 		if err != nil {
-			t.Fatal(err)
+			t.Fatalf("%v as %s: %v", payload, format, err)
 		}
+
 		read, err := ManifestSchedule(m.Schedules[0])
 		if err != nil || !slices.Equal(ScheduleFields(read), ScheduleFields(spec)) {
-			t.Errorf("%s was read as %v: %v", document, read, err)
+			t.Errorf("%v as %s was read as %v: %v", payload, format, read, err)
 		}
 	}
 }

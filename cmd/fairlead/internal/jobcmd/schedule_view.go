@@ -221,5 +221,5 @@ func describeSchedule(a *cli.App, p *output.Printer, x *pb.Schedule) error {
 		}
 		runs.Add(fireTimeText(r.GetFireTime(), zone), runOutcome(r), kind, r.GetJobId())
 	}
-	return p.Result(x.GetId(), x, desc)
+	return p.Result(x.GetId(), exported(p, x), desc)
 }

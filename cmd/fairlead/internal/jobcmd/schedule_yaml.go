@@ -143,11 +143,19 @@ func isPayloadJSON(field protoreflect.FieldDescriptor) bool {
 	return field != nil && field.FullName() == "fairlead.v1.Payload.json"
 }
 
+// isDocumentText reports whether a string under payload.json is the text of a document, as in the
+// API, instead of a document that consists of that string.
+func isDocumentText(text string) bool {
+	text = strings.TrimSpace(text)
+	return strings.IndexAny(text, "{[") == 0 ||
+		(strings.HasPrefix(text, `"`) && json.Valid([]byte(text)))
+}
+
 // scalar writes a scalar value of a field, or of the payload if field is nil.
 func (w *jobWriter) scalar(n *yaml.Node, field protoreflect.FieldDescriptor) error {
 	text, isText := n.Value, n.Tag == "!!str" || n.Tag == "!!timestamp"
 	switch {
-	case isPayloadJSON(field) && isText && strings.IndexAny(strings.TrimSpace(text), "{[") == 0:
+	case isPayloadJSON(field) && isText && isDocumentText(text):
 		w.text(text)
 	case isPayloadJSON(field):
 		// ParseSpec treats a string as the document's text, but this value is the document itself,

@@ -148,7 +148,7 @@ func TestRezoneKeepsOneRunPerDate(t *testing.T) {
 			if rapid.IntRange(0, 9).Draw(r, "move") == 0 {
 				previous := s.Rule
 				s.Calendar = daily.In(location(t, rapid.SampledFrom(zoneNames).Draw(r, "zone")))
-				s.Retime(now, previous)
+				s.Rezone(now, previous)
 			}
 			if f, fires := s.Step(now); fires {
 				if got := f.Time.Time().In(s.Calendar.zone()); got.YearDay() != want.YearDay() {

@@ -74,8 +74,13 @@ func (s *Schedule) Anchor() {
 	if n := len(s.Fired); t == 0 && n > 0 && s.Fired[n-1].Last > s.Retimed {
 		t = s.Fired[n-1].Last
 	}
-	if t != 0 && s.Calendar.cycle.period != 0 && !s.inherited(t) {
-		s.Calendar.cycle.include(s.Calendar.dateOf(t))
+	if t == 0 || s.Calendar.cycle.period == 0 || s.inherited(t) {
+		return
+	}
+
+	// Up to 0.18.0, a change of zone during a pause left Behind in the previous zone.
+	if date := s.Calendar.dateOf(t); s.Calendar.on(date).Sub(t).Abs() <= zoneShiftMax {
+		s.Calendar.cycle.include(date)
 	}
 }
 

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/fairlead/fairlead/cell"
 )
 
 // reload computes the calendar again, as the server does whenever it reads a schedule.
@@ -126,5 +128,38 @@ func TestEditsAtNoon(t *testing.T) {
 		if got := strings.Join(s.datesFired(0, "2 15")[:3], ", "); got != c.want {
 			t.Errorf("%s: fired at %s, want %s", c.edits, got, c.want)
 		}
+	}
+}
+
+// A server without Anchor would replace a next run that the spec lacks, and could lose it.
+func TestCycleFromSpecStoresTheSpecsDates(t *testing.T) {
+	for name, c := range map[string]struct {
+		cron, zone string
+		edit       func(*Schedule, cell.Instant, Rule)
+	}{
+		"time": {"@every 1w at 00:00", "UTC", (*Schedule).Retime},
+		"zone": {"@every 1w at 03:00", "Asia/Tokyo", (*Schedule).Rezone},
+	} {
+		s := everyTenMinutes(t, OverlapSkip, CatchUpOne)
+		s.Calendar, s.CycleFromSpec = calendar(t, "@every 1w at 03:00", "UTC"), true
+		s.Begin(origin)
+		s.runUntil(12 * 60)
+
+		previous, spec := s.Rule, calendar(t, c.cron, c.zone)
+		s.Calendar = spec
+		c.edit(&s.Schedule, s.now, previous)
+		if spec.Next(s.Next-1) != s.Next {
+			t.Errorf("%s: the spec lacks the next run, %v", name, s.Next.Time())
+		}
+	}
+}
+
+func TestAnchorIgnoresATimeOfAnotherZone(t *testing.T) {
+	spec := calendar(t, "@every 1w at 09:00", "Asia/Tokyo")
+	first := spec.Next(origin)
+	s := Schedule{Calendar: spec, Paused: true, Behind: first.Add(14 * time.Hour)}
+	s.Anchor()
+	if got := s.Calendar.Next(origin); got != first {
+		t.Errorf("the first run moved from %v to %v", first.Time(), got.Time())
 	}
 }

@@ -54,7 +54,7 @@ func (s *Schedule) Retime(now cell.Instant, previous Rule) {
 		defer s.Pause()
 	}
 
-	dated := next.Calendar.sharesDates(previous.Calendar)
+	dated := next.Calendar.sharesDates(previous.Calendar) && !s.recounts(next.Calendar)
 	if dated {
 		s.scheduled(now) // the edit must not revive a run that is already too late
 	}
@@ -72,6 +72,23 @@ func (s *Schedule) Retime(now cell.Instant, previous Rule) {
 	}
 
 	s.replaceTimes(now, previous)
+	s.noteRetimed(now)
+}
+
+// recounts reports whether an edit to c cannot keep the dates of a cycle.
+func (s *Schedule) recounts(c Calendar) bool { return s.CycleFromSpec && c.cycle.period > 1 }
+
+// Rezone is [Schedule.Retime] for a calendar that differs from the previous one only in its zone. A
+// cycle that cannot keep its dates continues no earlier than the date of its next run.
+func (s *Schedule) Rezone(now cell.Instant, previous Rule) {
+	if !s.recounts(s.Calendar) {
+		s.Retime(now, previous)
+		return
+	}
+
+	if s.Next != 0 {
+		s.Next = s.Calendar.Next(s.Calendar.on(previous.Calendar.dateOf(s.Next)) - 1)
+	}
 	s.noteRetimed(now)
 }
 

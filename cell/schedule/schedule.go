@@ -170,6 +170,9 @@ type Firing struct {
 type Schedule struct {
 	Rule
 	State
+	// CycleFromSpec is set while the state may reach a server that does not call [Schedule.Anchor].
+	// An edit then counts a cycle of days from the start or the creation again. It is not stored.
+	CycleFromSpec bool
 }
 
 // Clone returns a copy that shares no mutable state.

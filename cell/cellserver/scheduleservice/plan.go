@@ -154,7 +154,7 @@ func (sch *storedSchedule) rezone(now cell.Instant, zone tenancy.TimeZone) {
 	if err == nil && zone != sch.zone {
 		previous := sch.Rule
 		sch.Rule = rule
-		sch.Retime(now, previous)
+		sch.Rezone(now, previous)
 	}
 }
 

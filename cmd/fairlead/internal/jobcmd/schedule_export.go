@@ -23,8 +23,18 @@ func exported(p *output.Printer, x *pb.Schedule) *pb.Schedule {
 	}
 
 	x = proto.CloneOf(x)
-	cli.ClearZeros(x.GetSpec().GetJob())
-	payload := x.GetSpec().GetJob().GetPayload()
+	spec := x.GetSpec()
+
+	// The API accepts a zero for a default, but apply does not.
+	cli.ClearZeros(spec.GetJob())
+	if spec.GetCatchUpWindow().AsDuration() == 0 {
+		spec.CatchUpWindow = nil
+	}
+	if spec.GetSpread().AsDuration() == 0 {
+		spec.Spread = nil
+	}
+
+	payload := spec.GetJob().GetPayload()
 	if json.Valid([]byte(payload.GetJson())) && !readsBack(p.Format, payload) {
 		var w jobWriter
 		w.text(payload.GetJson())

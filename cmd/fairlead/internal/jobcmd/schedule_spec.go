@@ -59,7 +59,7 @@ func setScheduleFields(spec *pb.ScheduleSpec, texts map[string]string, now time.
 		case "catch_up_window":
 			spec.CatchUpWindow, err = parseScheduleDuration(name, text)
 			err = cmp.Or(err, cli.InvalidIf(spec.GetCatchUpWindow() == nil, name,
-				"use 1m to 365d, or the catch-up policy none", "is %.40q", text))
+				"use 1m to 365d, 24h for the default, or the catch-up policy none", "is %.40q", text))
 		case "spread":
 			spec.Spread, err = parseScheduleDuration(name, text)
 		case "overlap":
@@ -81,7 +81,7 @@ func setScheduleFields(spec *pb.ScheduleSpec, texts map[string]string, now time.
 func checkPlanSpread(plan string, spec *pb.ScheduleSpec, texts map[string]string) error {
 	_, given := texts["spread"]
 	return cli.InvalidIf(plan != "" && given && spec.GetSpread() == nil, "spread",
-		"use 1s for the least spread", "cannot be turned off for a plan")
+		"use 1s for the least spread, or 5m for the default", "cannot be turned off for a plan")
 }
 
 func zoneOf(spec *pb.ScheduleSpec) *time.Location {

@@ -36,6 +36,8 @@ func wantPayloadKept(t *testing.T, payload *fairleadv1.Payload) {
 	spec := &fairleadv1.ScheduleSpec{Cron: "@daily", Job: &fairleadv1.JobSpec{
 		Operation: "op", Payload: payload, Retention: durationpb.New(0),
 	}}
+	spec.CatchUpWindow = durationpb.New(0)
+
 	for _, format := range []output.Format{output.FormatYAML, output.FormatJSON} {
 		var text strings.Builder
 		p := &output.Printer{Out: &text, Format: format}

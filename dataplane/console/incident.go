@@ -72,7 +72,7 @@ func incidentPage(ctx context.Context, v *visit) (*page, error) {
 	}
 	p := &page{
 		template: "incident", summary: overviewSummary(o), Title: "Incident", Data: view,
-		Command: command("incident", "cell", v.get("cell"), "from", stamp(from), "to", stamp(to)),
+		Command: command("incident", "cell", v.get("cell"), "since", stamp(from), "until", stamp(to)),
 	}
 	p.setConditions(v, o)
 	p.missing("the present conditions and other incidents", err)

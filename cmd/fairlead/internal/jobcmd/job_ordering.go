@@ -23,7 +23,7 @@ type orderingFlags struct {
 func (f *orderingFlags) add(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.StringVar(&f.sequence, "sequence", "",
-		"run the jobs of one class with this `name` one at a time, in the order of submission")
+		"run the jobs with this `name` one at a time, in the order of submission")
 	flags.StringVar(&f.uniqueKey, "unique-key", "",
 		"let at most one job of the operation wait under this `key`")
 	f.policy, f.delayMax = cli.NewEnum("", cli.UniquePolicyNames()), cli.NewDuration(0)

@@ -45,6 +45,7 @@ func TestCelery(t *testing.T) {
 		{"spawn", "spawn"},
 		{"tasks", "redis"},
 		{"tasks", "spawn"},
+		{"unanswered", "redis"},
 	} {
 		t.Run(suite.tests+"/"+suite.variant, func(t *testing.T) {
 			t.Parallel()

@@ -3,6 +3,7 @@
 import gc
 import marshal
 import os
+import signal
 import time
 from pathlib import Path
 
@@ -75,6 +76,18 @@ def pass_gate(name):
 @app.task
 def echo(value, tenant_id=None):
     return value
+
+
+@app.task
+def tally(name, tenant_id=None):
+    note(name)
+
+
+@app.task(retry_on_worker_lost=True, default_retry_delay=0)
+def die_once(name):
+    note(name)
+    if len(runs(name)) == 1:
+        os.kill(os.getpid(), signal.SIGKILL)
 
 
 @app.task

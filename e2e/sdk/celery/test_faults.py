@@ -13,7 +13,7 @@ from support import PATIENCE, eventually
 
 from fairlead._endpoint import resolve
 from fairlead.celery import _submit
-from fairlead.celery._blocking import BlockingTransport
+from fairlead.celery._blocking import BlockingTransport, _Connection
 
 
 class Faults(Case):
@@ -104,6 +104,12 @@ class Faults(Case):
         self.assertEqual(self.value(sent), "meanwhile")
         self.check_both_succeed_once("broker", results)
         eventually(lambda: self.inspect("celery", "ping"))
+
+    def test_a_submission_is_lost(self):
+        with mock.patch.object(_Connection, "exchange", side_effect=ConnectionResetError):
+            sent = self.shop.echo.apply_async(["lost"], retry=False)
+        self.assertEqual(self.value(sent), "lost")
+        self.assertEqual(self.finished_job(sent).state, "succeeded")
 
     def test_the_server_is_killed(self):
         results = self.start_tasks("server")

@@ -9,13 +9,14 @@ from __future__ import annotations
 import io
 import os
 import socket
+import ssl
 import time
 import weakref
 from collections import deque
 
 from .._clock import monotonic
 from .._endpoint import Endpoint
-from .._errors import FairleadError, Unavailable
+from .._errors import FairleadError, Unavailable, with_outcome
 from .._http import BODY_BYTES_MAX, Response
 from .._retry import TRY_TIMEOUT, backoff, worth_retrying
 from .._transport import IDLE_CONNECTIONS_MAX, IDLE_SECONDS_MAX, Transport, _id_header, interpret
@@ -31,9 +32,17 @@ class _Connection:
         self._socket, self._reader = sock, sock.makefile("rb")
         self.close = weakref.finalize(self, _close, sock, self._reader)
 
+    def is_open(self) -> bool:
+        """A request to a server that has already hung up would have an unknown outcome."""
+        try:
+            self._socket.settimeout(0)
+            self._socket.recv(1)
+        except OSError as error:
+            return isinstance(error, (BlockingIOError, ssl.SSLWantReadError))
+        return False
+
     def exchange(self, request: bytes, timeout: float) -> Response:
-        if timeout != self._socket.gettimeout():
-            self._socket.settimeout(timeout)
+        self._socket.settimeout(timeout)
         self._socket.sendall(request)
         try:
             return self._read_response()
@@ -101,18 +110,22 @@ class BlockingTransport(Transport):
     def call(
         self, method: str, body: str, tenant: str, retry_for: float, timeout: float = TRY_TIMEOUT
     ) -> Message:
-        """Return the answer to a request that is safe to repeat, or raise FairleadError."""
+        """Return the answer to a request that is safe to repeat, or raise FairleadError.
+
+        The error's outcome is unknown if that of any try was.
+        """
         request = (
             f"POST {self._target}/fairlead.v1.{method} HTTP/1.1\r\n{self._headers}"
             f"{_id_header('Fairlead-Tenant', tenant)}Content-Length: {len(body)}\r\n\r\n{body}"
         ).encode()
 
-        until, failures = monotonic() + retry_for, 0
+        until, failures, unknown = monotonic() + retry_for, 0, False
         while True:
             try:
                 return interpret(self._exchange(request, timeout))
             except FairleadError as error:
                 failures, left = failures + 1, until - monotonic()
+                unknown = error.outcome_unknown = unknown or error.outcome_unknown
                 if not worth_retrying(error, left):
                     raise
                 time.sleep(min(left, backoff(failures, error.retry_after)))
@@ -126,7 +139,8 @@ class BlockingTransport(Transport):
             return response
         except OSError as error:
             self._connections.clear()  # whatever broke this one has probably broken them all
-            raise Unavailable(f"no answer from {self.server}: {error}") from None
+            silence = Unavailable(f"no answer from {self.server}: {error}")
+            raise with_outcome(silence, unknown=connection is not None) from None
         finally:
             # A soft time limit can interrupt the exchange, and leave its response unread.
             if connection and reusable:
@@ -142,7 +156,8 @@ class BlockingTransport(Transport):
             except IndexError:
                 return None
             inherited = connection.pid != os.getpid()
-            if not inherited and monotonic() - connection.used_at < IDLE_SECONDS_MAX:
+            fresh = monotonic() - connection.used_at < IDLE_SECONDS_MAX
+            if not inherited and fresh and connection.is_open():
                 return connection
             connection.close()
 

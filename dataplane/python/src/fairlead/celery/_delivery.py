@@ -62,6 +62,8 @@ class Delivery(Message):
         self.request: Any = None
         self.pool_result: Any = None
         self.hidden_eta: str | None = None
+        self.event = ""
+        """The last event that Celery has sent about the task, even if events are turned off."""
         self.in_pool = self.ended = self.discarded = self.requeued = False
 
     def ack(self, multiple: bool = False) -> None:
@@ -152,6 +154,11 @@ def _subclass(base: Any) -> Any:
                 error = _unwrap(exc_info.exception)
                 if isinstance(error, (Retry, Ignore, Terminated)) and self.acknowledged:
                     delivery.end(_handled(error, exc_info.traceback))
+                # Celery 5.7 retries a task whose process died, or finds that it had succeeded.
+                elif delivery.event == "task-retried" and not isinstance(error, Terminated):
+                    delivery.end(retried(f"{error!r}\n{exc_info.traceback}"))
+                elif delivery.event == "task-succeeded":
+                    delivery.end(SUCCESS)
                 else:
                     delivery.failed(f"{error!r}\n{exc_info.traceback}")
 
@@ -161,8 +168,15 @@ def _subclass(base: Any) -> Any:
                 return super().on_timeout(soft, timeout)
             finally:
                 handling.reset(token)
-                if not soft:
-                    self.message.end(failure(f"TimeLimitExceeded({timeout})"))
+                text = f"TimeLimitExceeded({timeout})"
+                if not soft and self.message.requeued:  # acks_on_timeout is off
+                    self.message.failed(text)
+                elif not soft:
+                    self.message.end(failure(text))
+
+        def send_event(self, type: str, **fields: Any) -> Any:
+            self.message.event = type
+            return super().send_event(type, **fields)
 
         def reject(self, requeue: bool = False) -> Any:
             if requeue and not self.acknowledged:

@@ -9,7 +9,8 @@ from __future__ import annotations
 import asyncio
 import os
 import threading
-from contextlib import suppress
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from typing import Any
 
 # The fork goes ahead after this time, so that a blocked log handler cannot stop the pool.
@@ -19,11 +20,19 @@ DIAL_TIMEOUT = 0.25
 
 _guarded: dict[int, tuple[asyncio.AbstractEventLoop, int]] = {}
 _forking = threading.local()
+_between_forks = threading.Lock()
 
 
 def guard() -> None:
     """Call it in the network thread."""
     _guarded[os.getpid()] = asyncio.get_running_loop(), threading.get_ident()
+
+
+@contextmanager
+def postponed() -> Iterator[None]:
+    """Make a fork wait for this block of another thread, unless it is waiting for the network."""
+    with _between_forks:
+        yield
 
 
 def _before() -> None:
@@ -43,11 +52,14 @@ def _before() -> None:
     for other in threading.enumerate():
         if other.name == "fairlead-dial" and other.is_alive():
             other.join(DIAL_TIMEOUT)
+    _forking.locked = _between_forks.acquire(timeout=DIAL_TIMEOUT)
 
 
 def _in_parent() -> None:
     if forked := getattr(_forking, "forked", None):
         forked.set()
+    if vars(_forking).pop("locked", False):
+        _between_forks.release()
 
 
 def _in_child() -> None:

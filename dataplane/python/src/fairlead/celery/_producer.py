@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import secrets
 from base64 import b64encode
 from collections.abc import Mapping
 from typing import Any
@@ -19,7 +18,7 @@ from ._log import warn
 from ._names import RATE_LIMITED
 from ._parents import note_subtask
 from ._settings import Settings
-from ._submit import Outgoing, Submitter
+from ._submit import Outgoing, Submitter, Tries
 
 # Fairlead's longest attempt. Celery enforces its own time limits.
 EXECUTION_TIMEOUT = "86400s"
@@ -35,13 +34,16 @@ def has_own_strategy(task: Any) -> bool:
 
 
 class Producer:
-    """Stands in for kombu's producer, and passes on whatever Fairlead does not take."""
+    """Stands in for kombu's producer, and passes on whatever Fairlead does not take.
+
+    Each message has its own. Celery 5.7 calls `publish` again if a callback's message fails.
+    """
 
     def __init__(
         self, settings: Settings, submitter: Submitter, tenant_check: TenantCheck, producer: Any
     ) -> None:
         self._settings, self._submitter, self._producer = settings, submitter, producer
-        self._tenant_check = tenant_check
+        self._tenant_check, self._tries = tenant_check, Tries()
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self._producer, name)
@@ -80,12 +82,16 @@ class Producer:
             return False
 
         note_subtask(settings.app, queue.name)
-        retry = bool(options.get("retry", True))
-        outgoing = Outgoing(job, tenant, name, headers["id"], tenants.in_accepted_work(), retry)
+        continues, retry = tenants.in_accepted_work(), bool(options.get("retry", True))
+        pipeline = pipelines.current()
+        producer = None if pipeline else self._producer
+        outgoing = Outgoing(
+            job, tenant, name, headers["id"], continues, retry, queue.name, self._tries, producer
+        )
         if not outgoing.continues:
             self._tenant_check.count(name, has_tenant=bool(found))
 
-        if not (pipeline := pipelines.current()):
+        if not pipeline:
             return self._submitter.submit(outgoing)
         pipeline.add(
             self._submitter,
@@ -104,7 +110,7 @@ class Producer:
             "labels": names.labels(queue.name, str(headers["id"])),
             "executionTimeout": EXECUTION_TIMEOUT,
             "retry": RETRY,
-            "idempotencyKey": secrets.token_hex(16),
+            "idempotencyKey": self._tries.key,
             "retryKey": True,
         }
         if queue.name in self._settings.background:

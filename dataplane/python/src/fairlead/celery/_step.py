@@ -15,6 +15,7 @@ from ._delivery import Delivery
 from ._feed import Feed
 from ._log import log
 from ._settings import ATTRIBUTE, settings_of
+from ._unanswered import Resubmitter
 
 
 class Step(bootsteps.StartStopStep):
@@ -42,6 +43,7 @@ class Step(bootsteps.StartStopStep):
             signals.task_received.connect(_follow, weak=False)
             self._capacity.steady_autoscaler()
             self._feed = Feed(settings, consumer, self._capacity)
+            self._resubmitter = Resubmitter(settings, consumer)
 
         # Eventlet's os.read ignores O_NONBLOCK, so the first offer would wait forever for a report
         # from a parent task.
@@ -63,6 +65,7 @@ class Step(bootsteps.StartStopStep):
         feed, self._feed = self._feed, None
         if feed:
             feed.close()
+            self._resubmitter.close()
 
         # A retry leaves a result as garbage, and its finalizer connects to a Redis backend. During
         # the interpreter's exit, that would wait forever for gevent's resolver thread.

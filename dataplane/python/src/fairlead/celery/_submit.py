@@ -2,18 +2,20 @@
 
 from __future__ import annotations
 
+import secrets
 from collections.abc import Sequence
 from itertools import cycle
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from kombu.exceptions import OperationalError
 
 from .._clock import monotonic
-from .._errors import FairleadError
+from .._errors import FairleadError, from_rejection
 from .._retry import worth_retrying
 from ._log import warn
 from ._settings import Settings
 from ._tenants import OVERFLOW_TENANT
+from ._unanswered import TO_BROKER, WAITS, park
 
 
 # Outlasts a cell's failover, and is short enough for a web request.
@@ -22,7 +24,8 @@ RETRY_FOR = 5.0
 OUTAGE_PAUSE = 5.0
 # The timeouts of successive probes, as parts of RETRY_FOR. The last one lets a slow link recover.
 PROBE_TIMEOUTS = (0.05, 0.05, 0.05, 0.05, 0.05, 0.4)
-TO_BROKER = "goes to the broker, without fair scheduling"
+# No server accepts a larger job, and it may hang up on one without an answer.
+JOB_BYTES_MAX = 3 << 19
 
 
 class Rejected(OperationalError):
@@ -32,6 +35,15 @@ class Rejected(OperationalError):
     """
 
     task_ids: Sequence[str] = ()
+
+
+class Tries:
+    """What all tries to submit one message share."""
+
+    def __init__(self) -> None:
+        self.key = secrets.token_hex(16)
+        self.unanswered_as: str | None = None
+        """The tenant that may have the job. No later rejection rules that out."""
 
 
 class Outgoing(NamedTuple):
@@ -44,6 +56,14 @@ class Outgoing(NamedTuple):
     """A running task sends it, as a retry, a callback or a subtask."""
     retry: bool
     """Celery's option of that name: whether the sender waits for an outage to end."""
+    queue: str
+    tries: Tries
+    producer: Any
+    """The sender's, if it still has one. Senders that each waited for a second would deadlock."""
+
+    def note(self, tenant: str, error: FairleadError) -> None:
+        if error.outcome_unknown and len(self.job) <= JOB_BYTES_MAX:
+            self.tries.unanswered_as = tenant
 
 
 class Submitter:
@@ -60,10 +80,18 @@ class Submitter:
         body = f'{{"jobs":[{",".join([task.job for task in tasks])}]}}'
         try:
             answer = self._settings.application.call("JobService/SubmitBatch", body, tenant, 0)
-        except FairleadError:
-            answer = {}
-        accepted = ["jobId" in result for result in answer.get("results", ())]
-        return accepted if len(accepted) == len(tasks) else [False] * len(tasks)
+        except FairleadError as error:
+            for task in tasks:
+                task.note(tenant, error)
+            return [False] * len(tasks)
+
+        results = answer.get("results", ())
+        if len(results) != len(tasks):
+            results = [{"rejection": {"reason": "OUTCOME_UNKNOWN"}}] * len(tasks)
+        for task, result in zip(tasks, results):
+            if "rejection" in result:
+                task.note(tenant, from_rejection(result["rejection"]))
+        return ["jobId" in result for result in results]
 
     def submit(self, task: Outgoing) -> bool:
         """Return False if the broker must carry the task instead.
@@ -72,15 +100,16 @@ class Submitter:
         then never finish.
         """
         if not self._is_reachable(task):
-            return False
+            return self._park(task, "it does not answer")
 
         tenant, name, continues = task.tenant, task.name, task.continues
-        error = self._call(task, tenant)
-        if error and (_lacks_tenant(error) or continues and _is_limit(error)):
+        error = self._call(task, task.tries.unanswered_as or tenant)
+        overflows = error and (_lacks_tenant(error) or continues and _is_limit(error))
+        if overflows and not task.tries.unanswered_as:
             if not self._call(task, OVERFLOW_TENANT):
                 warn(name, f"runs as the tenant {OVERFLOW_TENANT}", f"{tenant!r}: {error}")
                 return True
-        if not error:
+        if not error or self._park(task, error):
             return True
 
         # An operator who rejects a tenant's submissions means to stop its running work too.
@@ -92,8 +121,15 @@ class Submitter:
         rejected.task_ids = [task.task_id]
         raise rejected from error
 
+    def _park(self, task: Outgoing, cause: object) -> bool:
+        """Leave a job that Fairlead may have to the workers. Return False for any other."""
+        if tenant := task.tries.unanswered_as:
+            warn(task.name, WAITS, cause)
+            park(self._settings.app, task.producer, task.queue, tenant, task.job, task.continues)
+        return bool(tenant)
+
     def _is_reachable(self, task: Outgoing) -> bool:
-        """Probe with a read. A hung server could accept the task later, and it would run twice."""
+        """Probe with a read. A task that is sent to a hung server must wait for that server."""
         if not (since := self._unreachable_at):
             return True
         if monotonic() < since + OUTAGE_PAUSE:
@@ -112,22 +148,24 @@ class Submitter:
         return True
 
     def _call(self, task: Outgoing, tenant: str) -> FairleadError | None:
-        body = f'{{"job":{task.job}}}'
         until = monotonic() + RETRY_FOR
-        error = self._try(body, tenant, 0)
+        error = self._try(task, tenant, 0)
         if error and worth_retrying(error, until - monotonic()):
             # A task that waited for its tenant's rate limit would hold a slot in the meantime.
-            waits = task.retry if _is_outage(error) else not task.continues
+            # Celery 5.7 turns retry off for callbacks, only to repeat them after a broker's error.
+            waits = (task.retry or task.continues) if _is_outage(error) else not task.continues
             if waits:
-                error = self._try(body, tenant, until - monotonic())
+                error = self._try(task, tenant, until - monotonic())
 
         self._unreachable_at = monotonic() if error and _is_outage(error) else None
         return error
 
-    def _try(self, body: str, tenant: str, retry_for: float) -> FairleadError | None:
+    def _try(self, task: Outgoing, tenant: str, retry_for: float) -> FairleadError | None:
+        body = f'{{"job":{task.job}}}'
         try:
             self._settings.application.call("JobService/Submit", body, tenant, retry_for, RETRY_FOR)
         except FairleadError as error:
+            task.note(tenant, error)
             return error
         return None
 

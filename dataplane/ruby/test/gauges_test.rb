@@ -58,7 +58,7 @@ class GaugesTest < AdapterTest
     queue = Sidekiq::Queue.new
     assert_equal [216, 0], [queue.size, Sidekiq::Queue.new("imports").latency]
     server.on("CountReadyJobs") { :drop }
-    server.on("SubmitBatch") { :drop }
+    server.on("SubmitBatch") { rejection("unavailable", "CELL_UNREACHABLE") }
     Job.perform_async
 
     3.times do |round|

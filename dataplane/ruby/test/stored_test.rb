@@ -31,6 +31,16 @@ class StoredTest < AdapterTest
                  ["mail:bulk", "q" * 47].map { Adapter.settings.prefix(_1) }
   end
 
+  def test_an_unanswered_job_in_redis
+    server.on("SubmitBatch") { :drop }
+    jid = Job.perform_async
+    entry = JSON.parse(Sidekiq.redis { _1.call("ZRANGE", "fairlead:unanswered", 0, -1) }.first)
+
+    assert_equal %w[job spec at], entry.keys
+    assert_equal [jid, specs.first], [entry.dig("job", "jid"), entry["spec"]]
+    assert_equal(%w[fairlead:unanswered], Sidekiq.redis { _1.call("KEYS", "*") })
+  end
+
   def test_a_rejected_job_in_redis
     server.on("SubmitBatch") { rejection("resource_exhausted", "QUOTA") }
     Adapter::Resubmitter.new(config).push_due

@@ -44,6 +44,15 @@ class Program
 
   def signal(signal) = Process.kill(signal, pid)
 
+  # Runs the block while the process is stopped. The signal alone may take effect later.
+  def suspended
+    signal("STOP")
+    Process.wait(pid, Process::WUNTRACED)
+    yield
+  ensure
+    signal("CONT")
+  end
+
   def stop
     signal("TERM")
     finish

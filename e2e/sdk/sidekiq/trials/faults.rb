@@ -47,6 +47,24 @@ class FaultsTrial < Trial
     assert_same_jobs redis.finished - running, fairlead.finished - running, "the other jobs"
   end
 
+  # Each producer gives up and exits, and then the server reads its request.
+  def test_stalled_server
+    names = numbered("acme/stalled", 4)
+
+    outcome = on_fairlead do
+      worker = shop.start_worker
+      shop.server.program.suspended do
+        names.map { |name| shop.start_runner { enqueue([name]) } }.each(&:finish)
+      end
+
+      Patience.await("the resubmissions") { shop.redis("EXISTS", "fairlead:unanswered").zero? }
+      await_reports(names)
+      drain(worker, names)
+    end
+
+    assert_same_jobs names, outcome.started, "the jobs that started"
+  end
+
   def test_migration_between_cells
     running = %w[acme/running globex/running]
     before, during, after = %w[before during after].map do |phase|

@@ -2,7 +2,8 @@
 
 module Fairlead
   module Sidekiq
-    # Pushes deferred jobs when they are due. Each worker process has one, with its own thread.
+    # Pushes deferred and unanswered jobs when they are due. Each worker process has one, with its
+    # own thread.
     class Resubmitter
       POLL_SECONDS = 1.0
       # No push starts in the last part of a claim, because another process could repeat it.
@@ -30,6 +31,7 @@ module Fairlead
       def initialize(config)
         @preparer = Preparer.new(config:)
         @client = ::Sidekiq::Client.new(config:)
+        @unanswered = Unanswered.new
         @running = Thread::Queue.new
       end
 
@@ -47,12 +49,27 @@ module Fairlead
       def join = @thread.join(JOIN_SECONDS)
 
       def push_due
-        while !@running.closed? && (entries = Deferred.claim)
-          push(entries, Deadline.new(Deferred::CLAIM_SECONDS - PUSH_SECONDS))
+        until @running.closed?
+          settled = guarded { @unanswered.settle_due { |job, error| divert(job, error) } }
+          entries = Deferred.claim
+          push(entries, Deadline.new(Deferred::CLAIM_SECONDS - PUSH_SECONDS)) if entries
+          break unless settled || entries
         end
       end
 
       private
+
+      # Sidekiq's client would submit a ready job to Fairlead once more.
+      def divert(job, error)
+        Sidekiq.producer.divert([[job, error]]) do |jobs|
+          next @client.send(:raw_push, jobs) if jobs.first.key?("at")
+
+          ::Sidekiq.redis do |redis|
+            redis.call("SADD", "queues", job["queue"])
+            redis.call("LPUSH", "queue:#{job["queue"]}", ::Sidekiq.dump_json(jobs.first))
+          end
+        end
+      end
 
       def push(entries, deadline)
         prepared = entries.filter_map do |entry|

@@ -189,6 +189,17 @@ class Unanswered(Case):
         self.settle("b", {"code": "invalid_argument", "reason": "BAD_FIELD"})
         eventually(lambda: self.redis.llen("b") == 1)
 
+    def test_accepted_work_passes_a_job_that_waits_for_a_limit(self):
+        with faults(script("request lost")):
+            self.send("new", queue="d")
+        self.addCleanup(_tenants.handling.reset, _tenants.handling.set("system"))
+        with faults(script("request lost", QUOTA)):
+            self.send("continued", queue="d")
+
+        with faults(script(QUOTA)), self.resubmitting("d"):
+            eventually(lambda: self.redis.llen("d") == 1)
+        eventually(lambda: self.parked("d") == 1)
+
     def test_a_waiting_job_outlasts_its_worker_until_its_queue_moves_back(self):
         with faults(script("request lost")):
             self.send("c", queue="c")

@@ -64,6 +64,9 @@ def _in_parent() -> None:
 
 def _in_child() -> None:
     """Drop the parent's connections, or the server would not notice when the parent closes one."""
+    global _between_forks
+    _between_forks, _forking.locked = threading.Lock(), False  # the parent's is usually held
+
     if not _guarded:
         return
     loop: Any = _guarded.popitem()[1][0]

@@ -127,19 +127,20 @@ class Resubmitter:
         return [queue for queue in queues if not isinstance(queue, Broadcast)]
 
     def _settle_due(self, held: list[_Held]) -> list[_Held]:
-        """Return the jobs that still wait. One failure postpones all of its tenant's due jobs."""
+        """Return the jobs that still wait. One failure postpones its tenant's similar jobs."""
         waiting, failed = [], set()
         for each in held:
             if each.due > monotonic() or self._stopping.is_set():
                 waiting.append(each)
                 continue
 
+            kind = each.tenant, each.continues  # accepted work does not wait for a limit
             with forks.postponed():
-                if each.tenant not in failed and self._settle(each):
+                if kind not in failed and self._settle(each):
                     each.message.ack()
                     continue
 
-            failed.add(each.tenant)
+            failed.add(kind)
             each.due, each.delay = monotonic() + each.delay, min(2 * each.delay, DELAY_MAX)
             waiting.append(each)
         return waiting

@@ -20,6 +20,7 @@ DIRECTORY = Path(os.environ["RIG_DIRECTORY"])
 # A slow machine must not look like an outage, and a test should not wait for the next search.
 _submit.RETRY_FOR = float(os.getenv("RETRY_FOR", 90))
 _submit.OUTAGE_PAUSE = 0
+_submit.PROBE_TIMEOUTS = (1,)
 _cancellations.SEARCH_EVERY = 0.1 if os.getenv("SEARCH_OFTEN") else 3600
 _cancellations.SETTLE_TIME = 0
 

@@ -47,16 +47,17 @@ class FaultsTrial < Trial
     assert_same_jobs redis.finished - running, fairlead.finished - running, "the other jobs"
   end
 
-  # Each producer gives up and exits, and then the server reads its request.
+  # Each producer gives up and exits, and then the server reads its request. The worker starts
+  # afterwards, or a poll that it had given up could take a job for the whole lease.
   def test_stalled_server
     names = numbered("acme/stalled", 4)
 
     outcome = on_fairlead do
-      worker = shop.start_worker
       shop.server.program.suspended do
         names.map { |name| shop.start_runner { enqueue([name]) } }.each(&:finish)
       end
 
+      worker = shop.start_worker
       Patience.await("the resubmissions") { shop.redis("EXISTS", "fairlead:unanswered").zero? }
       await_reports(names)
       drain(worker, names)

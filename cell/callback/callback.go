@@ -15,10 +15,10 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
-	"strconv"
 	"syscall"
 	"time"
 
+	"github.com/fairlead/fairlead/proto/rejection"
 	"github.com/fairlead/fairlead/proto/webhook"
 )
 
@@ -132,13 +132,8 @@ func outcomeOf(resp *http.Response) Outcome {
 		o.Error += ", and redirects are not followed"
 	}
 
-	asked := resp.Header.Get("Retry-After")
-	if seconds, err := strconv.ParseUint(asked, 10, 31); err == nil {
-		o.RetryAfter = time.Duration(seconds) * time.Second //nolint:gosec // 31 bits
-	} else if at, err := http.ParseTime(asked); err == nil {
-		o.RetryAfter = max(0, time.Until(at))
-	}
-
+	asked := resp.Header.Get(rejection.HeaderRetryAfter)
+	o.RetryAfter, _ = rejection.ParseRetryAfter(asked, time.Now())
 	if code == http.StatusTooManyRequests ||
 		(code == http.StatusServiceUnavailable && o.RetryAfter > 0) {
 		o.Throttled, o.RetryAfter = true, max(o.RetryAfter, time.Second)

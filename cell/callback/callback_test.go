@@ -137,7 +137,7 @@ func TestPost(t *testing.T) {
 		}
 		switch r.URL.Path {
 		case "/busy":
-			w.Header().Set("Retry-After", "120")
+			w.Header().Set("Retry-After", "120.0")
 			http.Error(w, "inner detail", http.StatusTooManyRequests)
 		case "/gone":
 			w.WriteHeader(http.StatusGone)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"time"
 
 	"connectrpc.com/connect"
@@ -114,10 +113,7 @@ func AsError(err error) *Error {
 		return e
 	}
 
-	return &Error{
-		Code: ce.Code(), Message: ce.Message(), RetryAfter: retryAfterDate(ce.Meta()),
-		Unknown: mayBeApplied(ce, nil), cause: err,
-	}
+	return &Error{Code: ce.Code(), Message: ce.Message(), Unknown: mayBeApplied(ce, nil), cause: err}
 }
 
 // FromRejection returns the error for the item of a batch that was rejected with r.
@@ -149,15 +145,6 @@ func mayBeApplied(ce *connect.Error, r *pb.Rejection) bool {
 	code := ce.Code()
 	rejected := kindByCode[code] != nil || code == connect.CodeUnimplemented
 	return code == connect.CodeUnavailable || !rejected
-}
-
-// retryAfterDate parses the date form of Retry-After, which only proxies send.
-func retryAfterDate(h http.Header) time.Duration {
-	at, err := http.ParseTime(h.Get(rejection.HeaderRetryAfter))
-	if err != nil {
-		return 0
-	}
-	return max(0, time.Until(at))
 }
 
 func codeOfContext(err error) connect.Code {

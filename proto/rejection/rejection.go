@@ -146,8 +146,7 @@ func From(err error) *pb.Rejection {
 func fromStandard(
 	ce *connect.Error, info *errdetails.ErrorInfo, retry *errdetails.RetryInfo,
 ) *pb.Rejection {
-	seconds, err := strconv.ParseInt(ce.Meta().Get(HeaderRetryAfter), 10, 32)
-	hasHeader := err == nil && seconds >= 0
+	delay, hasHeader := ParseRetryAfter(ce.Meta().Get(HeaderRetryAfter), time.Now())
 	if info == nil && retry == nil && !hasHeader {
 		return nil
 	}
@@ -163,7 +162,7 @@ func fromStandard(
 	case retry != nil:
 		r.RetryAfter = retry.GetRetryDelay()
 	case hasHeader:
-		r.RetryAfter = durationpb.New(time.Duration(seconds) * time.Second)
+		r.RetryAfter = durationpb.New(delay)
 	}
 	return r
 }

@@ -101,6 +101,7 @@ func (c *Client) CloseBatch(ctx context.Context, id string, next Followers) (*pb
 		if specs[i], err = job.spec(); err != nil {
 			return nil, err
 		}
+		specs[i].ParentJobId = job.parentID(ctx)
 	}
 
 	answer, err := call(ctx, c, c.batchService().CloseBatch, &pb.CloseBatchRequest{

@@ -20,6 +20,10 @@ type Changed struct {
 
 // Count returns how many jobs match.
 func (c *Client) Count(ctx context.Context, f Filter) (int64, error) {
+	if err := f.check(); err != nil {
+		return 0, err
+	}
+
 	req := &pb.CountJobsRequest{Filter: f.message()}
 	for n := int64(0); ; {
 		answer, err := call(ctx, c, c.service.CountJobs, req)
@@ -41,6 +45,10 @@ func (c *Client) Count(ctx context.Context, f Filter) (int64, error) {
 //
 // To keep the work going after the caller exits, use [Client.StartBulk].
 func (c *Client) CancelAll(ctx context.Context, f Filter, progress func(Changed)) (Changed, error) {
+	if err := f.check(); err != nil {
+		return Changed{}, err
+	}
+
 	req := &pb.CancelJobsRequest{Filter: f.message()}
 	return changeAll(progress, func(sum *Changed) (more bool, err error) {
 		answer, err := call(ctx, c, c.service.CancelJobs, req)
@@ -65,6 +73,10 @@ func (c *Client) RetryAll(ctx context.Context, f Filter, progress func(Changed))
 func (c *Client) RetryAllWith(
 	ctx context.Context, f Filter, o RetryOptions, progress func(Changed),
 ) (Changed, error) {
+	if err := f.check(); err != nil {
+		return Changed{}, err
+	}
+
 	req := &pb.RetryJobsRequest{
 		Filter: f.message(), Now: o.Now, DropDeadline: o.DropDeadline,
 		ExecutionTimeout: durationProto(o.ExecutionTimeout),
@@ -100,6 +112,23 @@ func changeAll(progress func(Changed), step func(*Changed) (bool, error)) (Chang
 		if !more {
 			return sum, nil
 		}
+	}
+}
+
+// check rejects the values that the wire form would turn into no condition at all.
+func (f *Filter) check() error {
+	const remedy = "give at least one, or leave the field nil"
+	switch {
+	case f.States != nil && len(f.States) == 0:
+		return badField("filter.states", "is empty", remedy)
+	case f.Labels != nil && len(f.Labels) == 0:
+		return badField("filter.labels", "is empty", remedy)
+	case f.OlderThan < 0:
+		return badField("filter.older_than", "is negative", "give a positive age")
+	case f.NewerThan < 0:
+		return badField("filter.newer_than", "is negative", "give a positive age")
+	default:
+		return nil
 	}
 }
 

@@ -226,7 +226,7 @@ func checkUTF8(field string, texts ...string) error {
 func specBytes(s *pb.JobSpec) int {
 	const fixed = 160
 	n := fixed + len(s.Operation) + len(s.IdempotencyKey) + len(s.Traceparent) +
-		len(s.BatchParent) +
+		len(s.BatchParent) + len(s.ParentJobId) +
 		len(s.GetPayload().GetContentType()) +
 		len(s.GetPayload().GetJson()) + len(s.GetPayload().GetData())
 	for name, value := range s.Labels {

@@ -47,8 +47,9 @@ func (o Operation[P, R]) Result(job *pb.Job) (result R, err error) {
 			job.GetId(), job.GetState(), job.GetError())
 	}
 
-	// An operation whose result type is empty, such as struct{}, has no result to lose.
-	if err := missingResult(job); err != nil && reflect.TypeFor[R]().Size() > 0 {
+	// An operation whose result type is empty, such as struct{}, has no result that could expire.
+	expected := reflect.TypeFor[R]().Size() > 0 || job.GetResultError() != ""
+	if err := missingResult(job); err != nil && expected {
 		return result, err
 	}
 	return Decode[R](PayloadOf(job.GetResult()))

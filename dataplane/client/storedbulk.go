@@ -36,6 +36,10 @@ func (c *Client) bulks() rpc.BulkServiceClient {
 // StartBulk starts a bulk operation and returns once it is durable. The operation continues even if
 // the caller exits.
 func (c *Client) StartBulk(ctx context.Context, b Bulk) (*pb.Bulk, error) {
+	if err := b.Filter.check(); err != nil {
+		return nil, err
+	}
+
 	answer, err := call(ctx, c, c.bulks().StartBulk, &pb.StartBulkRequest{
 		Id: cmp.Or(b.ID, "bulk_"+strings.ToLower(rand.Text()[:12])),
 		Spec: &pb.BulkSpec{
@@ -90,6 +94,10 @@ func (c *Client) WaitBulk(
 // Failures groups matching jobs by operation and kind of error, largest group first. A filter
 // without states matches failed, expired and quarantined jobs.
 func (c *Client) Failures(ctx context.Context, f Filter) ([]*pb.FailureGroup, error) {
+	if err := f.check(); err != nil {
+		return nil, err
+	}
+
 	var all []*pb.FailureGroup
 	for req := (&pb.GroupFailuresRequest{Filter: f.message()}); ; {
 		answer, err := call(ctx, c, c.bulks().GroupFailures, req)

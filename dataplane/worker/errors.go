@@ -3,8 +3,6 @@ package worker
 import (
 	"errors"
 	"fmt"
-	"strconv"
-	"strings"
 	"time"
 )
 
@@ -40,14 +38,7 @@ func RetryAfter(err error, d time.Duration) error {
 // RetryAfterHeader is [RetryAfter] for the text of a Retry-After header, with seconds or a date.
 // The delay is between 1 second and 1 day. An empty or unreadable header gives 1 second.
 func RetryAfterHeader(err error, header string) error {
-	header = strings.TrimSpace(header)
-	delay, _ := parseRetryAfter(header, time.Now())
-
-	// Some providers send fractions, which the standard does not allow.
-	if seconds, _ := strconv.ParseFloat(header, 64); seconds > 0 {
-		delay = time.Duration(min(seconds, retryAfterMax.Seconds()) * float64(time.Second))
-	}
-	return RetryAfter(err, max(delay, time.Second))
+	return RetryAfter(err, max(retryAfterDelay(header), time.Second))
 }
 
 // Snooze returns an error that postpones the job for d. The attempt does not count, so only a

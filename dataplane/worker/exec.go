@@ -66,7 +66,7 @@ type ExecConfig struct {
 //
 // The program reads the payload from standard input. Exit code 0 means success, and standard output
 // becomes the result: JSON if it is a JSON document, text if it is UTF-8, and bytes otherwise.
-// Empty output means no result, and more than [ResultBytesHard] is a fatal failure. Any other exit
+// Empty output means no result, and more than [ResultBytesHard] is not stored. Any other exit
 // code is a failure whose message is the tail of standard error; [ExitFatal] prevents retries.
 // Death by a signal is also a failure. The exception is SIGTERM, SIGINT or SIGHUP, or the matching
 // exit code, while the worker is shutting down too, as under systemd: the job is then released.
@@ -306,9 +306,8 @@ func (p *program) result(
 		return client.Payload{}, withStderr(err, stderr)
 	}
 	if stdout.total > ResultBytesHard {
-		return client.Payload{}, Fatal(fmt.Errorf(
-			"standard output has %d bytes, but the limit is %d: "+
-				"store the result elsewhere and print a reference", stdout.total, ResultBytesHard))
+		return resultError(fmt.Sprintf("standard output has %d bytes, but the limit is %d: "+
+			"store the result elsewhere and print a reference", stdout.total, ResultBytesHard)), nil
 	}
 	return outputPayload(stdout.kept), nil
 }

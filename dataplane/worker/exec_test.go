@@ -88,8 +88,7 @@ func TestExecOutcomes(t *testing.T) {
 		"result is too large": {
 			line: "head -c 1048577 /dev/zero",
 			want: Outcome{
-				Verdict: VerdictFailure, Fatal: true,
-				Error: "standard output has 1048577 bytes, but the limit is 1048576: " +
+				ResultError: "standard output has 1048577 bytes, but the limit is 1048576: " +
 					"store the result elsewhere and print a reference",
 			},
 		},
@@ -101,7 +100,7 @@ func TestExecOutcomes(t *testing.T) {
 				tt.want.Verdict = VerdictSuccess
 			}
 			if got.Verdict != tt.want.Verdict || got.Error != tt.want.Error ||
-				got.Fatal != tt.want.Fatal {
+				got.Fatal != tt.want.Fatal || got.ResultError != tt.want.ResultError {
 				t.Errorf("outcome %+v, want %+v", got, tt.want)
 			}
 			if string(got.Result.Body()) != tt.body || got.Result.ContentType() != tt.content {

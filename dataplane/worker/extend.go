@@ -118,6 +118,7 @@ func (s *session) expire(p *pipeline) {
 	s.mu.Lock()
 	running, dropped := s.ledger.expire(p, time.Now())
 	s.applyWindowLocked()
+	s.flushLocked()
 	s.stats.Lost += int64(len(running) + dropped)
 	var list []context.CancelCauseFunc
 	for _, a := range running {

@@ -1,15 +1,12 @@
 package worker
 
-import (
-	"testing"
-	"time"
-)
+import "testing"
 
 func FuzzRetryAfter(f *testing.F) {
 	f.Add("120")
 	f.Add("Fri, 31 Dec 9999 23:59:59 GMT")
 	f.Fuzz(func(t *testing.T, header string) {
-		if wait, _ := parseRetryAfter(header, time.Unix(0, 0)); wait < 0 || wait > retryAfterMax {
+		if wait := retryAfterDelay(header); wait < 0 || wait > retryAfterMax {
 			t.Errorf("a wait of %v", wait)
 		}
 	})

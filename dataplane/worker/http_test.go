@@ -146,7 +146,7 @@ func TestHTTPOutcomes(t *testing.T) {
 		},
 		"204": {status: 204, want: "success"},
 		"too large": {
-			status: 200, body: strings.Repeat("x", ResultBytesHard+1), want: "fatal",
+			status: 200, body: strings.Repeat("x", ResultBytesHard+1), want: "not stored",
 		},
 		"redirect": {
 			status: 302, header: map[string]string{"Location": "/elsewhere"}, want: "retry",
@@ -163,6 +163,9 @@ func TestHTTPOutcomes(t *testing.T) {
 		"429": {status: 429, want: "1s"},
 		"429 and when": {
 			status: 429, header: map[string]string{"Retry-After": "7"}, want: "7s",
+		},
+		"429 and a fraction": {
+			status: 429, header: map[string]string{"Retry-After": "600.0"}, want: "10m0s",
 		},
 		"429 and nonsense": {
 			status: 429, header: map[string]string{"Retry-After": "soon"}, want: "1s",
@@ -194,6 +197,8 @@ func TestHTTPOutcomes(t *testing.T) {
 			got := post(t, HTTPConfig{URL: s.URL, AllowPlain: true, AllowPrivate: true}, postTask())
 			kind := "retry"
 			switch {
+			case got.ResultError != "":
+				kind = "not stored"
 			case got.Verdict == VerdictSuccess:
 				kind = "success"
 			case got.Fatal:

@@ -86,6 +86,7 @@ func (s *session) leaseRequestLocked(operations []string) *pb.LeaseRequest {
 		Wait:           durationpb.New(s.pollWait),
 		LeaseDuration:  durationpb.New(s.cfg.LeaseDuration),
 		Classes:        s.classes,
+		ConfirmsStarts: true,
 	}
 	v.setMode(req, &s.cfg)
 	return req

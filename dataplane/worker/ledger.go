@@ -39,9 +39,10 @@ func keyOf(r leaseRef) leaseKey { return leaseKey{r.GetJobId(), r.GetToken()} }
 type phase uint8
 
 const (
-	phaseQueued  phase = iota // waits for a slot
-	phaseRunning              // a handler has it
-	phaseEnded                // its outcome waits for a Report, or is in one
+	phaseQueued   phase = iota // waits for a slot
+	phaseStarting              // has a slot, and waits for the cell to confirm its start
+	phaseRunning               // a handler has it
+	phaseEnded                 // its outcome waits for a Report, or is in one
 )
 
 // attempt is one lease that the worker holds.
@@ -70,6 +71,9 @@ type attempt struct {
 	lingers     bool      // its handler has ignored the revocation for cancelGrace
 	defiant     bool      // and for Config.TimeoutGrace, so that it counts as stuck
 
+	decided    chan struct{} // closed when it leaves phaseStarting
+	unanswered chan struct{} // capacity 1: a request to start has brought no decision
+
 	endedAt time.Time // zero unless its outcome can stall
 	stalled bool      // its outcome is overdue, and it no longer takes a slot
 
@@ -89,7 +93,7 @@ type report struct {
 func reportOf(lease *pb.JobLease, o Outcome) report {
 	const fixed = 128
 	bytes := fixed + len(o.Error) + len(o.Result.Body()) + len(o.Checkpoint.Body()) +
-		len(o.Log.Text)
+		len(o.Log.Text) + len(o.ResultError)
 	return report{verdict: o.Verdict, outcome: o.proto(lease), bytes: bytes}
 }
 
@@ -268,8 +272,14 @@ func (l *ledger) next(now time.Time) *attempt {
 		if a.revoked {
 			continue
 		}
-		a.phase, a.started = phaseRunning, now
+
 		l.countRunning(a, 1)
+		if a.lease.GetConfirmStart() {
+			a.phase = phaseStarting
+			a.decided, a.unanswered = make(chan struct{}), make(chan struct{}, 1)
+		} else {
+			a.phase, a.started = phaseRunning, now
+		}
 		return a
 	}
 	l.queue = nil
@@ -326,18 +336,22 @@ func (l *ledger) settle(batch []*attempt) {
 	}
 }
 
-// amend turns a success whose result the cell rejected into a fatal failure and queues it again. It
-// reports whether it did. Otherwise the lease would expire and the job would rerun with the same
-// result.
+// amend replaces the result of a success that the cell rejected with the reason, and queues it
+// again. If that is rejected too, the job fails. It reports whether it did either. Otherwise the
+// lease would expire and the job would rerun with the same result.
 func (l *ledger) amend(a *attempt, why *pb.Rejection) bool {
 	if a.report.verdict != VerdictSuccess || why.GetReason() != rejection.ReasonBadField {
 		return false
 	}
 	was := a.report.outcome
-	a.report = reportOf(a.lease, Outcome{
-		Verdict: VerdictFailure, Fatal: true, Log: a.log.take(true),
-		Error: clip("the cell rejected the result: " + why.GetMessage()),
-	})
+	problem := clip("the cell rejected the result: " + why.GetMessage())
+	out := Outcome{Verdict: VerdictSuccess, ResultError: problem, Log: a.log.take(true)}
+	sent := was.GetSuccess().GetResult()
+	if sent == nil || sent.GetContentType() == resultErrorType {
+		out = Outcome{Verdict: VerdictFailure, Fatal: true, Error: problem, Log: out.Log}
+	}
+
+	a.report = reportOf(a.lease, out)
 	a.report.outcome.RunTime, a.report.outcome.Resources = was.GetRunTime(), was.GetResources()
 	l.hold(a)
 	l.enqueue(a)
@@ -352,6 +366,10 @@ func (l *ledger) revoke(ref *pb.LeaseRef) context.CancelCauseFunc {
 		return nil
 	}
 	a.revoked = true
+	if a.phase == phaseStarting {
+		l.abandonStart(a)
+		return nil
+	}
 	if a.phase == phaseQueued {
 		l.release(a)
 	}
@@ -361,6 +379,10 @@ func (l *ledger) revoke(ref *pb.LeaseRef) context.CancelCauseFunc {
 // recall releases a lease if it has not started, and reports whether it did.
 func (l *ledger) recall(ref *pb.LeaseRef) bool {
 	a := l.held[keyOf(ref)]
+	if a != nil && a.phase == phaseStarting {
+		l.abandonStart(a)
+		return true
+	}
 	if a == nil || a.revoked || a.phase != phaseQueued {
 		return false
 	}
@@ -379,11 +401,15 @@ func (l *ledger) expire(p *pipeline, now time.Time) (running []*attempt, dropped
 		}
 
 		a.overdue = true
-		if a.phase == phaseQueued {
+		switch a.phase {
+		case phaseQueued:
 			dropped++
 			a.revoked = true
 			l.forget(a)
-		} else {
+		case phaseStarting: // the cell may have logged the start, and only a release undoes that
+			dropped++
+			l.abandonStart(a)
+		case phaseRunning, phaseEnded:
 			running = append(running, a)
 		}
 	}
@@ -425,6 +451,12 @@ func (l *ledger) refs(v *visit) []*pb.LeaseRef {
 // drain stops new attempts from starting and releases the queued ones.
 func (l *ledger) drain() {
 	l.draining = true
+	for _, a := range l.held {
+		if a.phase == phaseStarting {
+			l.abandonStart(a)
+		}
+	}
+
 	l.leaving = l.visit.shared || l.running > 0
 	l.trim(0)
 }

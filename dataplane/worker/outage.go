@@ -122,7 +122,7 @@ func (l *ledger) offers(
 func (l *ledger) trying() bool {
 	for _, a := range l.held {
 		if o := l.outages[a.entry]; o != nil && a.phase != phaseEnded &&
-			(a.phase == phaseQueued || a.started.After(o.failed)) {
+			(a.started.IsZero() || a.started.After(o.failed)) {
 			return true
 		}
 	}

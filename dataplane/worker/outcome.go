@@ -19,10 +19,9 @@ import (
 // The cell's limits on the size of an outcome.
 const (
 	// ResultBytesMax is a cell's default limit on a result. A result that exceeds the cell's limit
-	// fails the job permanently, because a retry would produce the same result.
+	// is not stored. The job still succeeds, and reading its result returns an error.
 	ResultBytesMax = 64 << 10
-	// ResultBytesHard is the highest result limit of any cell. A larger result fails the job
-	// without being sent.
+	// ResultBytesHard is the highest result limit of any cell. A larger result is not even sent.
 	ResultBytesHard = 1 << 20
 	// ErrorBytesMax limits the text of a failure; the rest is cut off.
 	ErrorBytesMax = 8 << 10
@@ -70,6 +69,9 @@ type Outcome struct {
 	// Log is the log that the cell keeps: that of an attempt that failed or was stopped, or whose
 	// job asked to keep it. See [Task.Logger].
 	Log Log
+	// ResultError says why a success has no Result, although the handler returned one: it cannot be
+	// encoded, or it exceeds [ResultBytesHard]. Readers of the result get this text as an error.
+	ResultError string
 
 	reported resourceSet // tells a reported zero in Used from no report
 	// postponed is set if the handler of a job that runs at most once has asked for the release.
@@ -211,8 +213,12 @@ func successOf(result client.Payload) Outcome {
 		err = fmt.Errorf("has %d bytes, but the limit is %d: store it elsewhere and return a "+
 			"reference", n, ResultBytesHard)
 	}
-	if err != nil {
-		return Outcome{Verdict: VerdictFailure, Fatal: true, Error: clip("result: " + err.Error())}
+	if err != nil { // the work is done, so the job succeeds all the same
+		result = resultError("result: " + err.Error())
+	}
+
+	if result.ContentType() == resultErrorType {
+		return Outcome{Verdict: VerdictSuccess, ResultError: string(result.Body())}
 	}
 	return Outcome{Verdict: VerdictSuccess, Result: result}
 }
@@ -230,6 +236,9 @@ func (o Outcome) proto(l *pb.JobLease) *pb.Outcome {
 
 	switch o.Verdict {
 	case VerdictSuccess:
+		if o.ResultError != "" {
+			o.Result = resultError(o.ResultError)
+		}
 		result, _ := o.Result.Proto() // successOf has validated it
 		p.Result = &pb.Outcome_Success{Success: &pb.Success{Result: result}}
 	case VerdictFailure:

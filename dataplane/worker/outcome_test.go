@@ -54,16 +54,16 @@ func TestVerdicts(t *testing.T) {
 		"result too large": {
 			result: client.Bytes("", make([]byte, ResultBytesHard+1)),
 			want: Outcome{
-				Verdict: VerdictFailure, Fatal: true,
-				Error: "result: has 1048577 bytes, but the limit is 1048576: " +
+				Verdict: VerdictSuccess,
+				ResultError: "result: has 1048577 bytes, but the limit is 1048576: " +
 					"store it elsewhere and return a reference",
 			},
 		},
 		"result without JSON form": {
 			result: client.JSON(make(chan int)),
 			want: Outcome{
-				Verdict: VerdictFailure, Fatal: true,
-				Error: "result: invalid_argument: payload cannot be encoded as JSON: " +
+				Verdict: VerdictSuccess,
+				ResultError: "result: invalid_argument: payload cannot be encoded as JSON: " +
 					"json: unsupported type: chan int: give a value that encoding/json accepts",
 			},
 		},

@@ -25,6 +25,9 @@ type pipeline struct {
 	due       bool // the pipeline is in ledger.due
 	spare     int  // goroutines in runReport that have no call in flight
 	extending bool // runExtend is running
+
+	starts []*attempt // to be named in the next request to start
+	asking bool       // runStarts is running
 }
 
 // pipeline returns the pipeline to a cell. It lasts as long as the visit, because the cell

@@ -159,6 +159,13 @@ func (s *session) runSlot(base context.Context) {
 
 		ctx, cancel := context.WithCancelCause(base)
 		a.cancel, a.goroutine = cancel, goroutine
+		if !s.confirmStartLocked(a) {
+			s.mu.Unlock()
+			cancel(nil)
+			s.mu.Lock()
+			continue
+		}
+
 		s.watchTrialLocked(a)
 		s.mu.Unlock()
 		s.runAttempt(ctx, a)
@@ -172,8 +179,9 @@ func (s *session) runSlot(base context.Context) {
 // nextLocked waits for a lease to run. It returns nil once the slots are closed.
 func (s *session) nextLocked() *attempt {
 	for !s.slots.closed {
-		if a := s.ledger.next(time.Now()); a != nil {
-			s.window.started(a.started, a.granted)
+		now := time.Now()
+		if a := s.ledger.next(now); a != nil {
+			s.window.started(now, a.granted)
 			// Each slot that starts wakes the next, so one wakeup is enough per response. With very
 			// short jobs, one slot runs them all before another wakes.
 			s.wakeSlotLocked()

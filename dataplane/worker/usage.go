@@ -13,6 +13,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/dataplane/client"
+	"github.com/fairlead/fairlead/dataplane/internal/sdkrpc"
 )
 
 // ErrNoAttempt is returned by [Use] when its context does not belong to an attempt.
@@ -82,6 +83,8 @@ func (c *attemptContext) Value(key any) any {
 		return &c.usage
 	case taskKey:
 		return c.task
+	case sdkrpc.ParentJobKey:
+		return c.task.ID
 	default:
 		return c.Context.Value(key)
 	}

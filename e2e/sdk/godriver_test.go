@@ -104,7 +104,7 @@ func goApplication(ctx context.Context, cfg client.Config, req request) (err err
 	case "result":
 		j, err := c.Wait(ctx, req.IDs[0])
 		if err == nil {
-			_, err = returning.Result(j)
+			_, err = client.Operation[any, struct{}]{Name: j.GetOperation()}.Result(j)
 		}
 		emit(submitted(client.Submitted{}, err))
 	case "wait_all":

@@ -27,8 +27,6 @@ func failuresAreReported(r *rig) {
 		{job{Operation: "fail_once", JSON: `"error"`, Attempts: 1}, "failed", "out of paper", 1},
 		{job{Operation: "fail_once", JSON: `"fatal"`}, "failed", "out of paper", 1},
 		{job{Operation: "fail_once", JSON: `"snooze"`}, "succeeded", "", 0},
-		{job{Operation: "fill", JSON: "100000"}, "failed", "rejected the result", 1},
-		{job{Operation: "fill", JSON: "5000000"}, "failed", "return a reference", 1},
 		{slow, "failed", "time", 1},
 		{job{Operation: "nobody_offers", Deadline: 1}, "expired", "", 0},
 	}

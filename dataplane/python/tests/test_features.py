@@ -237,8 +237,8 @@ class AgainstAServer(WithServer):
             for name in "failing", "huge":
                 operation = Operation[None, None](name, attempts_max=2, backoff=(0.1, 0.1))
                 self.client.submit(operation(None)).wait(PATIENCE)
-            eventually(lambda: len(seen) == 3)
-        self.assertEqual(seen, [(False, False), (True, True), (False, True)])
+            eventually(lambda: len(seen) == 2)
+        self.assertEqual(seen, [(False, False), (True, True)])
 
     def test_schedules(self) -> None:
         client, job = self.server.client("globex"), Operation[int, None]("report")(1)

@@ -52,7 +52,7 @@ class Results(WithServer):
         with self.assertLogs("fairlead"), self.server.working(returning(values)):
             for index in range(len(values)):
                 job = self.client.submit(send(index))
-                self.assertIsNone(job.result(PATIENCE))
+                self.assertRaises(NotFound, job.result, PATIENCE)
                 with self.assertRaisesRegex(NotFound, "succeeded.*no JSON form") as raised:
                     self.client.job(job.id).result(PATIENCE)
                 self.assertEqual(raised.exception.reason, "RESULT_NOT_STORED")
@@ -63,7 +63,7 @@ class Results(WithServer):
                 log = self.finish(program, "job", "logs", job.id, "--tenant=acme")
                 self.assertRegex(log, "without a result.*no JSON form")
 
-    def test_only_a_declared_result_is_missed(self) -> None:
+    def test_every_operation_misses_its_result(self) -> None:
         with self.assertLogs("fairlead"), self.server.working(returning([object()])):
             job_id = self.client.submit(send(0)).wait(PATIENCE).id
 
@@ -71,14 +71,9 @@ class Results(WithServer):
             async with AsyncClient(self.server.addr, self.server.keys["acme"]) as client:
                 return await client.job(job_id, operation).result(PATIENCE)
 
-        operation: Operation[Any, Any]
-        for operation in Operation("send", payload=int), Operation[int, None]("send"):
-            with self.assertLogs("fairlead", "WARNING") as logs:
-                self.assertIsNone(self.client.job(job_id, operation).result(PATIENCE))
-                self.assertIsNone(asyncio.run(awaited(operation)))
-            self.assertRegex(logs.output[0], f"{job_id}.*no JSON form")
-
-        for operation in Operation("send", payload=int, result=str), Operation[int, str]("send"):
+        operations: list[Operation[Any, Any]] = [send, Operation[int, None]("send")]
+        operations.append(Operation("send", payload=int, result=str))
+        for operation in operations:
             self.assertRaises(NotFound, self.client.job(job_id, operation).result, PATIENCE)
             self.assertRaises(NotFound, asyncio.run, awaited(operation))
 
@@ -163,8 +158,17 @@ class Results(WithServer):
             with self.assertLogs("fairlead"):
                 self.assertEqual(testing.run(returning([value]), send(0)).state, "failed")
 
-    def test_a_declared_result_is_required(self) -> None:
+    def test_a_declared_result_may_be_missing(self) -> None:
         total = Operation("total", payload=int, result=float)
         for value in object(), math.nan:
             with self.assertLogs("fairlead"):
-                self.assertEqual(testing.run(returning([value], total), total(0)).state, "failed")
+                outcome = testing.run(returning([value], total), total(0))
+            self.assertEqual((outcome.state, bool(outcome.result_error)), ("succeeded", True))
+
+    def test_a_result_that_no_server_takes_is_left_out(self) -> None:
+        for value in "é" * 600_000, bytes(2 << 20):
+            with self.assertLogs("fairlead"):
+                outcome = testing.run(returning([value]), send(0))
+            self.assertEqual(outcome.state, "succeeded")
+            self.assertIn("above 1 MiB", outcome.result_error)
+        self.assertFalse(testing.run(returning(["é" * 500_000]), send(0)).result_error)

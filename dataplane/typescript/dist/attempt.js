@@ -134,7 +134,7 @@ class Attempt {
     keepLog = () => void (this.#keepsLog = true);
     child = (job) => {
         if (!this.batchId)
-            return job;
+            return job?.key ? { ...job, parent: this.id } : job;
         const batchParent = `${this.id}:${this.#lease.token}`;
         return (0, job_1.withFields)(job, { batchId: this.batchId, batchParent, class: this.#lease.class });
     };
@@ -271,7 +271,8 @@ class Attempt {
             const size = Buffer.byteLength(value instanceof Uint8Array ? value : result?.json ?? "");
             if (size <= RESULT_BYTES_MAX)
                 return { success: { result } };
-            throw (0, errors_1.badField)("result", "is above 1 MiB: return a reference to it instead");
+            const why = "result is above 1 MiB: return a reference to it instead";
+            return { success: { result: this.#withoutResult(why) } };
         }
         catch (error) {
             this.error = error;
@@ -296,7 +297,8 @@ class Attempt {
             return this.#withoutResult(rejection ? `${why}; its first rejection was ${rejection}` : why);
         }
         (0, unfinished_1.requireFinished)(value, "stored");
-        return result;
+        const number = encoded ? (0, intact_1.findNonFinite)(value) : undefined;
+        return number ? this.#withoutResult(`result ${(0, intact_1.explain)(number)}`) : result;
     }
     #withoutResult(why) {
         this.resultWarning = `is left out: ${why}`;

@@ -27,6 +27,7 @@ Object.defineProperty(exports, "__esModule", { value: true });
 exports.Batch = exports.encodeBatch = void 0;
 const errors_1 = require("./errors");
 const job_1 = require("./job");
+const parent_1 = require("./parent");
 const webhook_1 = require("./webhook");
 const wire = __importStar(require("./wire"));
 const COUNTS = [
@@ -44,7 +45,7 @@ function encodeBatch(batchId, options) {
     return {
         batchId,
         class: wire.encodeEnum("CLASS_", options.class),
-        retention: wire.encodeDuration("retention", options.retention),
+        retention: wire.encodePositive("retention", options.retention),
         callback: (0, webhook_1.checkedWebhook)(options),
     };
 }
@@ -79,7 +80,7 @@ class Batch {
         const request = { batchId: this.id };
         for (const [kind, job] of Object.entries(followUps)) {
             if (job)
-                request[kind] = await (0, job_1.toMessage)(job);
+                request[kind] = { ...(await (0, job_1.toMessage)(job)), parentJobId: (0, parent_1.parentOf)(job) };
         }
         const to = "BatchService/CloseBatch";
         return decodeBatch((await this.#channel.call(this.#tenant, to, request, options)).batch);

@@ -198,6 +198,16 @@ function findLoss(value, json) {
   });
   return loss;
 }
+function findNonFinite(value) {
+  let found;
+  JSON.stringify(value, (path, member) => {
+    if (typeof member === "number" && !Number.isFinite(member)) {
+      found ??= { ...change(`${member}`, "send null or a string"), path };
+    }
+    return typeof member === "object" ? member : null;
+  });
+  return found;
+}
 var tagOf = (value) => Object.prototype.toString.call(value).slice("[object ".length, -1);
 function explain({ path, what, remedy }) {
   const place = path && ` in "${path.replace(/^\./, "")}"`;
@@ -364,6 +374,12 @@ function encodeDuration(field, value) {
   if (milliseconds(field, value) <= MILLISECONDS_MAX)
     return `${(value / 1e3).toFixed(9)}s`;
   throw badField(field, `is ${value}, which looks like a timestamp: give milliseconds from now`);
+}
+function encodePositive(field, value) {
+  const text2 = encodeDuration(field, value);
+  if (text2 === void 0 || parseFloat(text2) > 0)
+    return text2;
+  throw badField(field, `is ${value}: give a positive duration, or leave it out for the default`);
 }
 function encodeTime(field, value) {
   if (value === void 0)
@@ -545,6 +561,11 @@ function encodeOptions(options) {
   const { timeout, concurrency, retention, contentType, webhook, ...verbatim } = others;
   if (typeof (key ?? "") !== "string")
     throw badField("key", `is ${key}: give a string`);
+  for (const name of ["attemptsMax", "cost", "backoff", "concurrency"]) {
+    if (!(options[name] ?? true)) {
+      throw badField(name, `is ${options[name]}: give a value above 0, or leave it out`);
+    }
+  }
   if (backoff2)
     checkOptions("backoff", backoff2, { min: true, max: true });
   if (rest2.after) {
@@ -556,8 +577,8 @@ function encodeOptions(options) {
   const retry = {
     attemptsMax: atMostOnce && (attemptsMax || 1) === 1 ? ATTEMPTS_ONCE : attemptsMax,
     atMostOnce: atMostOnce || void 0,
-    delayMin: encodeDuration("backoff.min", backoff2?.min),
-    delayMax: encodeDuration("backoff.max", backoff2?.max)
+    delayMin: encodePositive("backoff.min", backoff2?.min),
+    delayMax: encodePositive("backoff.max", backoff2?.max)
   };
   const relative = typeof deadline === "number";
   return {
@@ -569,10 +590,10 @@ function encodeOptions(options) {
     notBefore: encodeTime("notBefore", notBefore),
     deadline: relative ? void 0 : encodeTime("deadline", deadline),
     deadlineAfter: relative ? encodeDuration("deadline", notZero(deadline)) : void 0,
-    executionTimeout: encodeDuration("timeout", timeout),
+    executionTimeout: encodePositive("timeout", timeout),
     retry: attemptsMax || atMostOnce || backoff2 ? retry : void 0,
     concurrencyKeys: concurrency && Object.entries(concurrency).map(([key2, max]) => ({ key: key2, max })),
-    retention: encodeDuration("retention", retention),
+    retention: encodePositive("retention", retention),
     ...verbatim,
     callback: checkedWebhook(options),
     keepLog: options.keepLog || void 0,
@@ -589,10 +610,10 @@ function encodeOrdering({ sequence, uniqueKey, uniquePolicy, delayMax }) {
     checkedId("uniqueKey", uniqueKey);
   return {
     uniquePolicy: encodeEnum("UNIQUE_POLICY_", uniquePolicy),
-    delayMax: encodeDuration("delayMax", delayMax)
+    delayMax: encodePositive("delayMax", delayMax)
   };
 }
-var notZero = (ms) => ms === 0 ? 1e-3 : ms;
+var notZero = (ms) => Math.abs(ms) < 1e-3 ? 1e-3 : ms;
 function decodeAttempt(attempt) {
   return {
     number: attempt.number ?? 0,
@@ -633,6 +654,18 @@ function decodeJob(job) {
   };
 }
 
+// src/parent.ts
+import { AsyncLocalStorage } from "node:async_hooks";
+var JOB_ID = /^job_[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
+var shared = globalThis;
+var runningJob = shared[Symbol.for("fairlead.runningJob")] ??= new AsyncLocalStorage();
+function parentOf(job) {
+  if (!job.key)
+    return void 0;
+  const id = job.parent ?? runningJob.getStore() ?? process.env.FAIRLEAD_JOB_ID;
+  return id && JOB_ID.test(id) ? id : void 0;
+}
+
 // src/batch.ts
 var COUNTS = [
   "total",
@@ -649,7 +682,7 @@ function encodeBatch(batchId, options) {
   return {
     batchId,
     class: encodeEnum("CLASS_", options.class),
-    retention: encodeDuration("retention", options.retention),
+    retention: encodePositive("retention", options.retention),
     callback: checkedWebhook(options)
   };
 }
@@ -681,7 +714,7 @@ var Batch = class {
     const request2 = { batchId: this.id };
     for (const [kind, job] of Object.entries(followUps)) {
       if (job)
-        request2[kind] = await toMessage(job);
+        request2[kind] = { ...await toMessage(job), parentJobId: parentOf(job) };
     }
     const to = "BatchService/CloseBatch";
     return decodeBatch((await this.#channel.call(this.#tenant, to, request2, options)).batch);
@@ -950,6 +983,22 @@ function tunnel(agent, proxy, server2) {
   };
 }
 
+// src/retry-after.ts
+var [DELAY_MIN2, DELAY_MAX2] = [1e3, 24 * 36e5];
+function headerDelay(text2, now2) {
+  return Math.min(Math.max(DELAY_MIN2, headerMilliseconds(text2, now2)), DELAY_MAX2);
+}
+function headerMilliseconds(text2, now2) {
+  return Math.max(0, parse2(text2.trim(), now2) || 0);
+}
+function parse2(text2, now2) {
+  if (/^\d+(\.\d+)?$/.test(text2))
+    return 1e3 * Number(text2);
+  if (!/\d\d:\d\d:\d\d/.test(text2) || /:\d\d:\d\d(\.\d+)?$/.test(text2))
+    return NaN;
+  return Date.parse(/ \d{4}$/.test(text2) ? `${text2} GMT` : text2) - now2;
+}
+
 // src/transport.ts
 var POOL = { keepAlive: true, maxFreeSockets: 16, timeout: 3e4, noDelay: true };
 var FOREIGN = "not a Fairlead response";
@@ -1056,7 +1105,7 @@ function interpret2({ head, chunks }) {
       return answer;
     refusal = fromRejection(findRejection(answer.details));
   } catch {
-    const asked = Math.max(0, 1e3 * Number(head.headers["retry-after"]) || 0);
+    const asked = headerMilliseconds(head.headers["retry-after"] ?? "", Date.now());
     refusal = foreign(`HTTP ${status} ${JSON.stringify(text2.slice(0, 160).trim())}`, {
       outcomeUnknown: status < 300 || status >= 500,
       retryAfter: Math.min(asked, DELAY_MAX)
@@ -1086,9 +1135,12 @@ var Submission = class {
     const prefix = randomUUID2();
     const trace = traceparent ? `,"traceparent":${JSON.stringify(traceparent)}` : "";
     this.signal = signal;
-    this.pending = specs.map(({ key, fields, order, traceparent: own }, index) => {
+    this.pending = specs.map((spec, index) => {
+      const { key, fields, order, traceparent: own } = spec;
+      const parentId = parentOf(spec);
+      const parent = parentId ? `,"parentJobId":"${parentId}"` : "";
       const retryKey = key ? "" : `,"idempotencyKey":"${prefix}${index}","retryKey":true`;
-      const text2 = `{${fields}${retryKey}${own === void 0 ? trace : ""}}`;
+      const text2 = `{${fields}${retryKey}${parent}${own === void 0 ? trace : ""}}`;
       if (order)
         this.orders.add(order);
       return { index, text: text2, order, unknown: false };
@@ -1798,7 +1850,7 @@ async function encodeSchedule(job, options) {
     endTime: encodeTime("end", typeof end === "string" ? endOfDay(end, options) : end),
     overlap: encodeEnum("OVERLAP_", options.overlap),
     catchUp: encodeEnum("CATCH_UP_", options.catchUp),
-    catchUpWindow: encodeDuration("catchUpWindow", options.catchUpWindow),
+    catchUpWindow: encodePositive("catchUpWindow", options.catchUpWindow),
     spread: encodeDuration("spread", options.spread),
     job: await toMessage(job)
   };
@@ -1806,6 +1858,8 @@ async function encodeSchedule(job, options) {
 function calendarInterval({ everyDays, everyWeeks, weekdays, localTime }) {
   if (weekdays && everyWeeks === void 0)
     throw badField("weekdays", "needs everyWeeks");
+  if (weekdays?.length === 0)
+    throw badField("weekdays", "is empty: give a day, or leave it out");
   if ((everyDays ?? everyWeeks) === void 0 !== (localTime === void 0)) {
     throw badField("localTime", 'goes with everyDays or everyWeeks, as in "09:00"');
   }
@@ -2038,11 +2092,11 @@ var Client = class {
   #channel;
   #tenant;
   #ownsChannel;
-  constructor(options = {}, shared) {
+  constructor(options = {}, shared2) {
     this.#tenant = options.tenant === void 0 ? "" : checkedId("tenant", options.tenant);
-    this.#ownsChannel = !shared;
-    if (shared) {
-      this.#channel = shared;
+    this.#ownsChannel = !shared2;
+    if (shared2) {
+      this.#channel = shared2;
       return;
     }
     checkOptions("a client", options, OPTIONS4);
@@ -2095,6 +2149,11 @@ var Client = class {
       pageSize: BATCH_ITEMS_MAX,
       pageToken: ""
     };
+    for (const name of ["operation", "states", "labels"]) {
+      if (filter[name] !== void 0 && Object.keys(request2[name] ?? "").length === 0) {
+        throw badField(name, "is empty: give a value, or leave it out to list jobs with any");
+      }
+    }
     do {
       const page = await this.#channel.call(this.#tenant, "JobService/ListJobs", request2, options);
       for (const job of page.jobs ?? [])
@@ -2248,7 +2307,7 @@ var Job = class {
   async retry(options) {
     const { now: now2, dropDeadline, attemptTimeout, ...rest2 } = { ...options };
     const flags = { now: now2 || void 0, dropDeadline: dropDeadline || void 0 };
-    const executionTimeout = encodeDuration("attemptTimeout", attemptTimeout);
+    const executionTimeout = encodePositive("attemptTimeout", attemptTimeout);
     const request2 = { jobId: this.id, ...flags, executionTimeout };
     await this.#channel.call(this.#tenant, "JobService/RetryJob", request2, rest2);
   }
@@ -2321,19 +2380,6 @@ async function outboxStatement(tenant, job, options = {}) {
   const text2 = `INSERT INTO "${table.replace(".", '"."')}" (id, tenant, operation, payload, options) VALUES ($1::text::uuid, $2, $3, $4::text::json, $5::text::jsonb)`;
   const values = [id, checkedId("tenant", tenant), operation2, payload?.json ?? null, more];
   return { id, text: text2, values };
-}
-
-// src/retry-after.ts
-var [DELAY_MIN2, DELAY_MAX2] = [1e3, 24 * 36e5];
-function headerDelay(text2, now2) {
-  return Math.min(Math.max(DELAY_MIN2, parse2(text2.trim(), now2) || 0), DELAY_MAX2);
-}
-function parse2(text2, now2) {
-  if (/^\d+(\.\d+)?$/.test(text2))
-    return 1e3 * Number(text2);
-  if (!/\d\d:\d\d:\d\d/.test(text2))
-    return NaN;
-  return Date.parse(/ \d{4}$/.test(text2) ? `${text2} GMT` : text2) - now2;
 }
 
 // src/task.ts
@@ -2821,7 +2867,7 @@ var Attempt = class {
   keepLog = () => void (this.#keepsLog = true);
   child = (job) => {
     if (!this.batchId)
-      return job;
+      return job?.key ? { ...job, parent: this.id } : job;
     const batchParent = `${this.id}:${this.#lease.token}`;
     return withFields(job, { batchId: this.batchId, batchParent, class: this.#lease.class });
   };
@@ -2948,7 +2994,8 @@ var Attempt = class {
       const size = Buffer.byteLength(value instanceof Uint8Array ? value : result?.json ?? "");
       if (size <= RESULT_BYTES_MAX)
         return { success: { result } };
-      throw badField("result", "is above 1 MiB: return a reference to it instead");
+      const why = "result is above 1 MiB: return a reference to it instead";
+      return { success: { result: this.#withoutResult(why) } };
     } catch (error) {
       this.error = error;
       return failure(error.message, { fatal: true });
@@ -2971,7 +3018,8 @@ var Attempt = class {
       return this.#withoutResult(rejection ? `${why}; its first rejection was ${rejection}` : why);
     }
     requireFinished(value, "stored");
-    return result;
+    const number = encoded ? findNonFinite(value) : void 0;
+    return number ? this.#withoutResult(`result ${explain(number)}`) : result;
   }
   #withoutResult(why) {
     this.resultWarning = `is left out: ${why}`;
@@ -3018,7 +3066,8 @@ var Runner = class {
   #hasEnded = false;
   /** Never rejects. */
   run(task) {
-    return this.tracing ? this.tracing.process(task, () => this.#run(task)) : this.#run(task);
+    const run2 = () => runningJob.run(task.id, () => this.#run(task));
+    return this.tracing ? this.tracing.process(task, run2) : run2();
   }
   abandon(task, error) {
     task.abandoned = true;
@@ -3133,10 +3182,13 @@ var Slots = class {
     this.send = send;
   }
   #waiting = /* @__PURE__ */ new Map();
+  /** Jobs that have a slot, and wait for the server to confirm their start. */
+  #confirming = /* @__PURE__ */ new Map();
   #running = /* @__PURE__ */ new Map();
   /** The asynchronous context in which the worker was started. No handler runs in it. */
   #origin = new AsyncResource2("FairleadWorker");
   #ended = [];
+  #toStart = [];
   #turnBegan;
   /** The tenant and operation of the handlers started since outcomes were last sent. */
   #kind;
@@ -3149,22 +3201,39 @@ var Slots = class {
       this.drain();
     this.#fill();
   }
-  recall(keys, reason) {
+  /** Starts the jobs that the server has confirmed, unless they were handed back meanwhile. */
+  confirm(keys) {
+    const confirmed = [];
     for (const key of keys) {
-      const lease = this.#waiting.get(key);
+      const lease = this.#confirming.get(key);
+      this.#confirming.delete(key);
+      if (lease)
+        confirmed.push([key, { ...lease, confirmStart: false }]);
+    }
+    this.#waiting = new Map([...confirmed, ...this.#waiting]);
+    this.#fill();
+  }
+  recall(keys, reason) {
+    const confirming = this.#confirming.size;
+    for (const key of keys) {
+      const lease = this.#waiting.get(key) ?? this.#confirming.get(key);
       this.#waiting.delete(key);
+      this.#confirming.delete(key);
       if (lease)
         this.#end({ jobId: lease.jobId, token: lease.token, release: {} });
       if (reason)
         this.#running.get(key)?.stop(reason);
     }
+    if (this.#confirming.size < confirming)
+      this.#fill();
   }
   /** Starts no more handlers. With a reason, stops those that run. */
   drain(reason) {
     this.#draining = true;
     for (const attempt of this.#running.values())
       attempt.draining = true;
-    this.recall([...this.#waiting.keys(), ...this.#running.keys()], reason);
+    const unstarted = [...this.#waiting.keys(), ...this.#confirming.keys()];
+    this.recall([...unstarted, ...this.#running.keys()], reason);
   }
   attempt(key) {
     return this.#running.get(key);
@@ -3195,12 +3264,18 @@ var Slots = class {
   #fill() {
     const passed = [];
     for (const [key, lease] of this.#waiting) {
-      const occupied = this.#running.size + this.runner.slotsKept;
+      const occupied = this.#running.size + this.#confirming.size + this.runner.slotsKept;
       if (occupied >= this.size || this.#turnLength() > TURN_MAX)
         return;
       if (passed.includes(lease.tenant) || this.#mustWait(lease)) {
         if (passed.push(lease.tenant) === LOOK_AHEAD_MAX)
           return;
+        continue;
+      }
+      if (lease.confirmStart) {
+        this.#waiting.delete(key);
+        if (this.tickets.waits(lease.ticket))
+          this.#askToStart(key, lease);
         continue;
       }
       const kind = lease.tenant + "\n" + lease.operation;
@@ -3211,12 +3286,19 @@ var Slots = class {
         void this.#inFreshContext(() => this.#run(key, lease));
     }
   }
+  #askToStart(key, lease) {
+    this.#confirming.set(key, lease);
+    if (this.#toStart.push(key) > 1)
+      return;
+    nextTick(() => this.send({ type: "start", keys: this.#toStart.splice(0) }));
+  }
   /** Whether the free slots are held for other tenants than the lease's. */
   #mustWait({ tenant, ticket, tenantSlotsMax = Infinity }) {
-    if (this.#running.size < tenantSlotsMax || !this.tickets.waits(ticket))
+    const occupied = this.#running.size + this.#confirming.size;
+    if (occupied < tenantSlotsMax || !this.tickets.waits(ticket))
       return false;
-    const own = [...this.#running.values()].filter((attempt) => attempt.tenant === tenant);
-    return own.length >= tenantSlotsMax;
+    const all = [...this.#running.values(), ...this.#confirming.values()];
+    return all.filter((job) => job.tenant === tenant).length >= tenantSlotsMax;
   }
   /** Otherwise a job would inherit the AsyncLocalStorage values of the job that freed its slot. */
   #inFreshContext(work) {
@@ -3358,6 +3440,9 @@ var Worker = class {
       stopAtLeaseEnd = flag("FAIRLEAD_WORKER_STOP_AT_LEASE_END"),
       classes = list("FAIRLEAD_WORKER_CLASS")
     } = options;
+    if (options.classes?.length === 0) {
+      throw badField("classes", "is empty: give at least one, or leave it out for both");
+    }
     this.#options = options;
     this.#settings = {
       cell: options.cell ?? text("FAIRLEAD_WORKER_CELL"),
@@ -3488,7 +3573,7 @@ function defaultName() {
 }
 function startSession(workerData) {
   const options = { workerData, execArgv: [] };
-  return true ? new Thread('"use strict";var Pe=Object.create;var ne=Object.defineProperty;var $e=Object.getOwnPropertyDescriptor;var Ne=Object.getOwnPropertyNames;var Be=Object.getPrototypeOf,Ce=Object.prototype.hasOwnProperty;var je=(i,e,t,n)=>{if(e&&typeof e=="object"||typeof e=="function")for(let r of Ne(e))!Ce.call(i,r)&&r!==t&&ne(i,r,{get:()=>e[r],enumerable:!(n=$e(e,r))||n.enumerable});return i};var y=(i,e,t)=>(t=i!=null?Pe(Be(i)):{},je(e||!i||!i.__esModule?ne(t,"default",{value:i,enumerable:!0}):t,i));var Me=require("node:crypto"),R=require("node:timers/promises"),M=require("node:worker_threads");var h=i=>i.jobId+i.token;var _=class{constructor(e){this.warn=e}problem="not connected yet";#t=!1;#n;#r;answered(){this.#r!==void 0&&this.warn("the server is reachable again"),this.#t=!0,this.problem=this.#n=this.#r=void 0}isFinal(e,{code:t,message:n}){if(this.problem=`the last call to the server failed: ${t}`,t==="invalid_argument"||t==="unimplemented")return!0;if(t==="unauthenticated"||t==="permission_denied"){if(this.#n??=e,!this.#t||e-this.#n>=6e4)return!0}else this.#n=void 0;return e-(this.#r??-1/0)>=6e4&&(this.#r=e,this.warn(`a call to the server failed; the worker keeps trying: ${n}`)),!1}};function U(i,e,t){let n=Symbol.for(`fairlead.${e}`);Object.defineProperty(i.prototype,n,{value:!0}),Object.defineProperty(i,Symbol.hasInstance,{value(r){return this!==i?Function.prototype[Symbol.hasInstance].call(this,r):r?.[n]===!0||!!t&&r?.name===e&&t(r)}})}var g=class extends Error{constructor(t,n,r={}){let{cause:s,...o}=r;super(n,s===void 0?void 0:{cause:s});this.code=t;Object.assign(this,o)}name="FairleadError";reason="";field="";limit="";scope="";value=0;bound=0;retryAfter=0;existingJobId="";outcomeUnknown=!1;get transient(){return this.code==="resource_exhausted"||this.code==="aborted"?this.retryAfter>0&&this.reason!=="QUOTA":this.code==="unavailable"||this.code==="deadline_exceeded"}};function re(i){let e=(t="")=>t.replace(/^jobs\\[\\d+\\]/,"job");return new g(i.code,e(i.message),{reason:i.reason??"",field:e(i.field),limit:i.limit??"",scope:i.scope??"",value:Number(i.value??0),bound:Number(i.bound??0),retryAfter:1e3*parseFloat(i.retryAfter??"0s"),existingJobId:i.existingJobId??"",outcomeUnknown:i.reason==="OUTCOME_UNKNOWN"})}function S(i,e){let t={reason:"BAD_FIELD",field:i};return new g("invalid_argument",`${i} ${e}`,t)}function p(i){if(i instanceof g)return i;throw i}var H=class extends Error{name="WorkerStuck"};U(g,"FairleadError");U(H,"WorkerStuck");var De=32,Je=96<<10;function se(i){let[e,t,n]=[0,0,0];for(let r of i){if(t===De||n>Je||e===500)break;r.checkpoint&&t++,n+=r.log?.bytesDue??0,e++}return i.splice(0,e)}function oe(i){let{ref:e,lease:t,started:n,progress:r,used:s,checkpoint:o,canYield:c}=i,d={progress:r,resources:s,unstarted:t&&n===void 0?!0:void 0,canYield:c,checkpoint:o?.state};return{...e,...d,stepped:i.stepped,...i.log?.forExtension()}}function ie(i,e,{checkpoints:t=[],yields:n=[]},r){let s=new Map(t.map(c=>[h(c),c])),o=new Set(n.map(h));i.forEach((c,a)=>{let[d,l]=[h(c.ref),e[a]];if(o.has(d)!==!!c.asked&&r({type:"yield",key:d,asked:c.asked=o.has(d)}),!l)return;let u=s.get(d),f=u?u.rejection?.message:"its lease is no longer valid";!f&&c.checkpoint===l&&(c.checkpoint=void 0);let m=u?.rejection?.retryAfter!==void 0;r({type:"stored",key:d,version:l.version,error:f,again:m})})}var N=require("node:timers/promises");var $=y(require("node:http")),he=y(require("node:https")),fe=require("node:url");function ce(i){let e=i.find(({type:s})=>/(^|\\/)fairlead\\.v1\\.Rejection$/.test(s)),t=ae(Buffer.from(e.value,"base64")),n=s=>t.get(s)?.toString(),r=ae(t.get(9)??Buffer.alloc(0));if(!n(1))throw new Error("the rejection has no code");return{code:n(1),reason:n(2),message:n(3)??"",field:n(4),limit:n(5),scope:n(6),value:n(7),bound:n(8),retryAfter:`${(Number(r.get(1)??0)+Number(r.get(2)??0)/1e9).toFixed(9)}s`,existingJobId:n(10)}}function ae(i){let e=0,t=o=>{if(o<0||e+o>i.length)throw new Error("the message is truncated");return i.subarray(e,e+=o)},n=()=>{for(let o=0n,c=0n;c<70n;c+=7n){let[a]=t(1);if(o|=BigInt(a&127)<<c,a<128)return BigInt.asIntN(64,o)}throw new Error("a varint is too long")},r={0:n,1:()=>t(8),2:()=>t(Number(n())),5:()=>t(4)},s=new Map;for(;e<i.length;){let o=Number(n());s.set(o>>3,r[o&7]())}return s}var We=y(require("node:http")),Xe=y(require("node:https")),X=require("node:net"),de=require("node:url");function q(i,e=0){return e+Math.random()*Math.min(2e3,50*2**(i-1))}var Tt=10/1e3;var I=class{ms=25e3;answered(e){e>=this.ms&&(this.ms=Math.min(25e3,this.ms*17/16))}wasCut(e,t){let n=!t.reason&&e>2e3&&e<this.ms;return n&&(this.ms=Math.max(2e3,e*3/4)),n}};var Ue=y(require("node:perf_hooks")),He=y(require("node:timers")),qe=y(require("node:timers/promises")),{clearInterval:Ot,clearTimeout:T,setImmediate:Mt,setInterval:_t,setTimeout:L}=He,{setImmediate:It,setTimeout:Lt}=qe,{performance:W}=Ue,{nextTick:Pt}=process,{queueMicrotask:$t}=globalThis;function G(i){let{protocol:e,hostname:t,port:n,auth:r}=(0,de.urlToHttpOptions)(new URL(i)),s={};r&&(s["Proxy-Authorization"]=`Basic ${Buffer.from(r).toString("base64")}`);let o=(0,X.isIP)(t)?"":t;return{protocol:e,hostname:t,port:n,servername:o,headers:s}}var A=class extends Error{};function le(i,e,t){let n=i,r=n.createConnection.bind(i),s=`${t.hostname}:${t.port||443}`,o={...G(e),method:"CONNECT",path:s,agent:!1};o.headers.Host=s,n.createConnection=(c,a)=>{let d=(o.protocol==="https:"?Xe:We).request(o),l=L(()=>d.destroy(new Error("timed out")),1e4),u=f=>{T(l),a(new A(`the proxy ${new URL(e).host} failed: ${f}`))};d.on("error",f=>u(f.message||`${f.code}`)),d.on("connect",({statusCode:f=0},m)=>{if(f<200||f>299)return m.destroy(),u(`HTTP ${f}`);T(l);try{a(null,r({...c,socket:m.setNoDelay()},a))}catch(E){m.destroy(),a(E)}}),d.end()}}var ue={keepAlive:!0,maxFreeSockets:16,timeout:3e4,noDelay:!0},O="not a Fairlead response",P=class{#t;#n;#r;#s;#e;#a=new WeakMap;constructor(e,t){let n=new URL(e.url),{tls:r,proxy:s}=e,{protocol:o,hostname:c,port:a}=(0,fe.urlToHttpOptions)(n);this.#t=e.url;let d=s&&!r?G(s):void 0,l=d??{protocol:o,hostname:c,port:a},u=l.protocol==="https:";this.#n=u?new he.Agent({...ue,...r}):new $.Agent(ue),this.#n.on("free",f=>this.#a.set(f,W.now())),s&&r&&le(this.#n,s,n),this.#r={...l,method:"POST",agent:this.#n},this.#s=`${d?e.url:n.pathname.replace(/\\/$/,"")}/fairlead.v1.`,this.#e={...d&&{...d.headers,Host:n.host},Authorization:`Bearer ${e.token}`,"User-Agent":"fairlead-node","Content-Type":"application/json","Connect-Protocol-Version":"1","Accept-Encoding":"identity"},t&&(this.#e["Fairlead-Cell"]=encodeURIComponent(t))}async post(e,t,n){let{tenant:r,cell:s,signal:o,timeout:c=1e4}=n;o?.throwIfAborted();let a=this.#s+e,d=$.request({...this.#r,path:a,headers:this.#e,signal:o});r&&d.setHeader("Fairlead-Tenant",encodeURIComponent(r)),s&&d.setHeader("Fairlead-Cell",encodeURIComponent(s));let u=L(()=>d.destroy(new Error(`timed out after ${Math.round(c)} ms`)),c),f=W.now(),m;try{m=await Ye(d,t)}catch(E){throw this.#i(o?.aborted?f:1/0),o?.throwIfAborted(),this.#o(d,E)}finally{T(u)}return o?.throwIfAborted(),ze(m)}close(){this.#n.maxFreeSockets=0,this.#i(1/0)}#i(e){for(let t of Object.values(this.#n.freeSockets).flat())t&&(this.#a.get(t)??0)<=e&&t.destroy()}#o(e,t){let n=t.message||t.code;if(e.socket?.authorizationError)return new g("unauthenticated",`the certificate of ${this.#t} is not trusted (${n}): check the address, and give the cluster\'s ca.crt as caFile or FAIRLEAD_CA_FILE`,{cause:t});let r=t.code==="ECONNREFUSED"||t.syscall==="getaddrinfo"||t instanceof A,s=`${r?"cannot connect to":"no answer from"} ${this.#t}: ${n}`;return new g("unavailable",s,{outcomeUnknown:!r,cause:t})}};function Ye(i,e){return new Promise((t,n)=>{i.on("error",n).on("response",r=>{let s=[];r.on("data",o=>s.push(o)),r.on("error",n).on("end",()=>t({head:r,chunks:s}))}),i.end(e)})}function ze({head:i,chunks:e}){let t=i.statusCode??0,n=Buffer.concat(e).toString(),r;try{let s=JSON.parse(n);if(t===200&&s&&typeof s=="object")return s;r=re(ce(s.details))}catch{let s=Math.max(0,1e3*Number(i.headers["retry-after"])||0);r=Y(`HTTP ${t} ${JSON.stringify(n.slice(0,160).trim())}`,{outcomeUnknown:t<300||t>=500,retryAfter:Math.min(s,2e3)})}throw r}function Y(i,e){let t=`${O} (${i}): check the address and any proxy`;return new g("unavailable",t,{outcomeUnknown:!0,...e})}var x=class{constructor(e,t={}){this.session=e;this.assignment=t}#t=new Map;get shared(){return this.assignment.mayShare===!0}route(e=this.assignment.cell){let t=this.#t.get(e);return t||this.#t.set(e,t=new z(this,e)),t}},z=class{constructor(e,t){this.visit=e;this.cell=t}ended=[];inFlight=new Set;sequence=0;extending=!1;extendedAt;get answeredSequence(){return Math.min(this.sequence+1,...this.inFlight)-1}};var pe=1e4,Ke=100,me=1e3,ge=(i="0s")=>1e3*parseFloat(i),B=class{constructor(e,t){this.transport=e;this.host=t}#t=0;#n=pe;#r;#s=!1;async lease(e,t){this.#t===0&&await this.#e(t.signal);let{visit:n,accepting:r,draining:s}=this.host.ledger,{cell:o,group:c,unassigned:a}=n.assignment;if(a||e.slots<1)return(0,N.setTimeout)(ge(e.wait),{},{signal:t.signal});let{labels:d}=this.host.request,l=!r&&!s,u=n.shared?{shared:!0,labels:d,leaving:!r,busy:l}:{},f={...e,...u,floating:Boolean(o),group:c};return this.#r=f,this.#l(n,f,t)}async leave(){this.#s=!0;let{cell:e,unassigned:t,mayShare:n}=this.host.ledger.visit.assignment;if(!e&&!t&&!n)return;let r=JSON.stringify({...this.host.request,leaving:!0});await this.transport.post("FleetService/Assign",r,{timeout:me}).catch(p)}async#e(e){try{await this.#i(e)}catch(t){e?.throwIfAborted();let{code:n,message:r,outcomeUnknown:s}=p(t);if(!(r.includes(O)&&!s)&&n!=="permission_denied"&&n!=="unimplemented")throw t;this.#o({})}}async#a(){for(await(0,N.setTimeout)(this.#n);!this.#s;await(0,N.setTimeout)(this.#n))await this.#i().catch(p)}async#i(e){let{request:t,ledger:n}=this.host,r=Math.min(t.slots,n.occupied),{cell:s,group:o,mayShare:c}=n.visit.assignment,a=JSON.stringify({...t,slotsBusy:r,cell:s,group:o,shared:c}),d=await this.transport.post("FleetService/Assign",a,{signal:e}),l=ge(d.interval)||pe,u=d.mayShare||Boolean(d.sharedGroup);this.#n=Math.max(Ke,u&&!c?0:l),this.#o(u?{mayShare:u,group:d.sharedGroup||void 0}:d)}#o(e){let{ledger:t,request:n}=this.host,[r,s]=[t.visit,this.#t===0],c=["cell","group","unassigned","mayShare"].every(a=>e[a]===r.assignment[a]);if(!(!s&&(c||t.draining))){if(e.unassigned&&this.host.warn(`no cell is assigned to this worker; waiting: ${e.reason}`),this.#t++,t.visit=new x(n.session+(s?"":`-${this.#t}`),e),s)return void this.#a();this.#d(r),this.host.announce()}}async#d(e){let t=this.#r;if(this.#r=void 0,!t)return;let n=this.host.ledger.describe(e),r={...t,...n,sequence:t.sequence+1,wait:"0s",leaving:!0};await this.#l(e,r,{timeout:me}).catch(p)}#l({session:e,assignment:t},n,r){let s=JSON.stringify({...n,session:e});return this.transport.post("WorkerService/Lease",s,{...r,cell:t.cell})}};var be=require("node:events"),ye=require("node:http");async function we(i,e){let t=(0,ye.createServer)(({url:s=""},o)=>{let c=e.get(s.split("?")[0]),a=c?c():`not found: use ${[...e.keys()].join(" or ")}`;o.writeHead(a?c?503:404:200,{"Content-Type":"text/plain"}),o.end(`${a??"ok"}\n`)});try{await(0,be.once)(t.listen(i),"listening")}catch(s){throw S("healthListen",`cannot be used: ${s.message}`)}let{address:n,port:r}=t.address();return`http://${n.includes(":")?`[${n}]`:n}:${r}`}var Ze=2,ke=64,Se=1e3,Qe=250,et=1e3,tt=250,K=250,V=1e3,nt=10,C=class{constructor(e,t){this.capacity=e;this.visit=t}held=new Map;active=0;draining=!1;blocked=!1;heldUp=!1;slotLost=!1;freed=0;refusedAt;#t=new Set;#n=0;#r=new Map;#s=0;#e=0;#a=!1;grant({jobId:e,token:t},n,r,s){let o={jobId:e,token:t};this.held.set(h(o),{ref:o,route:n,expires:r,lease:s}),this.active++}end(e){let t=this.held.get(h(e));!t||t.ended||(t.ended=!0,this.active--,this.#e>0&&1e3*parseFloat(e.runTime??"")<V&&this.#e--,!e.success&&t.lease&&(e={...e,progress:t.progress,stepped:t.stepped}),t.route.ended.push(t.log?{...e,...t.log.fields}:e),this.#t.add(t.route))}noteRunTime(e,t){this.#s=1e3*parseFloat(t)<tt?e+K:0}mayPrefetch(e){return!this.degraded&&(!this.visit.shared||e<this.#s)}pausePrefetch(e){this.#e=Math.max(this.#e,nt*e)}isHome(e){return e.visit===this.visit&&!this.visit.shared}markStalled(e){let t=[];for(let[n,r]of this.held)!r.ended||r.stalled||this.isHome(r.route)||e-(r.endedAt??=e)<Qe||this.#n>=et||(r.stalled=!0,this.#n++,this.freed++,t.push(n));return t}describe(e){return{held:[...this.held.values()].filter(({route:n})=>n.visit===e).map(({ref:n,route:{cell:r},stalled:s})=>e.shared?{...n,cell:r,stalled:s}:n),reportSequence:e.route().answeredSequence}}get occupied(){return this.held.size-this.#n}get away(){return[...this.held.values()].filter(({route:t,stalled:n})=>t.visit!==this.visit&&!n).length}get degraded(){return this.slotLost||this.#e>0}get accepting(){return!this.draining&&!this.blocked&&!this.heldUp}get announcesDrain(){return this.draining&&this.active>0}get room(){return Math.max(0,this.capacity-this.occupied)}get leaseSize(){return Math.min(Se,this.degraded?Math.max(1,this.room):this.capacity)}get live(){return[...this.held.values()].filter(e=>!e.cancelled)}get wantsLease(){return this.visit.shared?this.room>0&&this.refusedAt!==this.freed:this.room>0&&(this.#a||this.active===this.occupied)}nextRoute(e){for(let t of this.#t)if((e||t.ended.length>=ke||this.active===0)&&t.inFlight.size<Ze)return t}openReport(e){let[t,n]=[0,0];for(let c of e.ended){if(n+=rt(c),t===ke||t>0&&n>1048576)break;t++}let r=e.ended.splice(0,t);e.ended.length===0&&this.#t.delete(e),e.inFlight.add(++e.sequence);let s=this.#i(e,r),o={sequence:e.sequence,outcomes:r,maxJobs:s};return this.#r.set(o,Math.max(0,r.length-s)),o}#i(e,t){if(!this.accepting||e.visit!==this.visit)return 0;let n=t.filter(s=>!this.#o(s)).length,r=this.capacity-this.occupied+n;if(this.visit.shared&&this.#n===0)for(let s of this.#r.values())r+=s;return Math.max(0,Math.min(r,this.visit.shared?n:Se))}#o(e){return this.#n>0&&this.held.get(h(e))?.stalled===!0}closeReport(e,t,n){e.inFlight.delete(t.sequence),this.#r.delete(t),this.#a=n===0,this.freed+=t.outcomes.length;for(let r of t.outcomes)this.#o(r)&&this.#n--,this.held.delete(h(r))}};function rt({success:i,failure:e,checkpoint:t,log:n=""}){let r=i?.result??t;return 2*(n.length+(e?.error.length??0))+(r?.json??r?.data??"").length}var st=10;var j=class{constructor(e){this.bytesMax=e}#t="";#n=!1;#r=0;add(e){this.#t+=e,this.#r=0,this.#t.length>2*this.bytesMax&&this.#s()}get fields(){return this.#s(),{log:this.#t,logTruncated:this.#n}}get bytesDue(){return this.#r>0?0:Math.min(3*this.#t.length,this.bytesMax)}forExtension(){if(!(--this.#r>=0))return this.#r=st-1,this.fields}resend(){this.#r=0}#s(){let e=Buffer.from(this.#t),t=Math.max(0,e.length-this.bytesMax);for(;(e[t]&192)===128;)t++;this.#n||=t>0,this.#t=e.toString("utf8",t)}};var Z=require("node:os"),ot=1e3;function xe(i){let e=-1/0,t=()=>{performance.now()-e<ot||(e=performance.now(),i())};try{let n=process;n.noDeprecation||(n.noDeprecation=!0);let{Signal:r}=n.binding("signal_wrap");for(let s of[Z.constants.signals.SIGINT,Z.constants.signals.SIGTERM]){let o=new r;o.onsignal=t,o.start(s)}}catch{}}var F=class{constructor(e=new SharedArrayBuffer(4*16384)){this.buffer=e;this.#t=new Int32Array(e)}#t;#n=[];#r=0;#s=0;beat(){Atomics.add(this.#t,0,1)}start([e,t]){return Atomics.compareExchange(this.#t,e,t,-t)===t}waits([e,t]){return Atomics.load(this.#t,e)===t}get beats(){return Atomics.load(this.#t,0)}issue(){let e=this.#n.pop()??++this.#r;return this.#s=this.#s%2147483647+1,Atomics.store(this.#t,e,this.#s),[e,this.#s]}hasStarted([e,t]){return Atomics.load(this.#t,e)===-t}takeBack([e,t]){return Atomics.compareExchange(this.#t,e,t,0)===t}discard([e]){Atomics.store(this.#t,e,0),this.#n.push(e)}};var Re=require("node:fs"),Ee=require("node:timers/promises");var ve=50,it=2,at=1e3,ct=1e3,D=class{constructor(e,t,n,r){this.settings=e;this.ledger=t;this.tickets=n;this.send=r;this.#t=e.offer.slots}failure;problem;#t;#n=new Map;#r=new Set;#s=new Set;#e=0;#a=0;#i=0;#o=Promise.resolve();get stuck(){return this.#n.size}get defiant(){for(let e of this.#s)e.ended&&this.#s.delete(e);return this.#s.size}get stillRunning(){return[...this.#n].filter(([t])=>!this.ledger.held.has(t)).map(([,t])=>t)}returned(e){let t=this.#n.size>0&&this.#n.get(h(e));t&&(this.#n.delete(h(e)),this.#r.add(t))}check(e){let{ledger:t,tickets:n}=this,{beats:r}=n;[this.#i,this.#a]=[r===this.#a?this.#i+1:0,r],t.blocked=this.#i>=ve,this.#i===ve&&Q("the event loop is blocked; leasing no jobs until it runs again");for(let s of t.held.values()){let{lease:o}=s;!o||s.ended||(n.hasStarted(o.ticket)?this.#y(s,o,e):this.#h()&&this.takeBack(s))}this.#b(e),this.#l(),this.#g(e),this.#d()}#d(){let{stuck:e}=this;e>0&&(this.ledger.blocked||2*e>=this.#t)&&(this.failure??=`${e} of ${this.#t} slots are stuck: restart the worker`)}takeBack({ref:e,lease:t,ended:n}){return!t||n||!this.tickets.takeBack(t.ticket)?!1:(this.ledger.end({...e,release:{}}),!0)}async finish(){await this.#o,this.failure&&this.ledger.blocked&&this.kill(this.failure)}kill(e){Q(`${e}; killing the process, because its event loop is blocked`),process.kill(process.pid,"SIGKILL")}#l(){for(let e of this.#r){let{ref:t,route:n}=e;this.ledger.held.has(h(t))||(this.#r.delete(e),this.ledger.grant(t,n,1/0),this.ledger.end({...t,release:{}}))}}#g(e){let{ledger:t}=this,n=[...t.held.values()].filter(o=>o.started&&!o.ended),r=({cancelled:o=1/0})=>e-o>=ct;t.slotLost=this.stuck>0||n.some(r),this.#x(n,e);let s=t.blocked&&n.length<this.#t;this.stuck+this.defiant>=this.#t?this.problem="all slots are stuck":this.problem=s?"the event loop is blocked":void 0}#x(e,t){let{blocked:n}=this.ledger;if(!(this.#c&&!n)){n&&e.some(r=>!r.cancelled)&&(this.#e=t);for(let r of e){let{lease:s,cancelled:o=1/0}=r,c=t-Math.max(o,this.#e);!s||this.#s.has(r)||c<=this.settings.timeoutGrace||(this.#s.add(r),this.#k(s,"is stuck after its cancellation"))}}}#h(){let{active:e,blocked:t,degraded:n}=this.ledger;return t||n&&e+this.stuck>this.#t}#b(e){let{ledger:t}=this,n=[...t.held.values()].filter(s=>!s.started&&!s.ended);for(let s of n)s.queuedAt??=e;let r=n.some(({queuedAt:s=e})=>e-s>V);t.heldUp=this.#c&&(r||t.heldUp),!(!r&&!t.heldUp)&&t.pausePrefetch(n.filter(s=>this.takeBack(s)).length)}get#c(){return this.#i>it}#y(e,t,n){let r=parseFloat(t.executionTimeout??"Infinity");if(n-(e.started??=n)<1e3*r+this.settings.timeoutGrace||this.#c&&!this.ledger.blocked)return;let s=`execution time-out of ${r}s: the handler did not stop`,o={error:s,timedOut:!0};this.ledger.end({...e.ref,failure:o,checkpoint:e.checkpoint?.state}),this.#n.set(h(t),{ref:e.ref,route:e.route,expires:1/0}),this.send({type:"stuck",key:h(t),error:s}),this.#k(t,"is stuck")}#k(e,t){let r=`the handler of ${`${e.jobId} (${e.operation}, tenant ${e.tenant})`} ${t}; its slot is out of service`;if(!this.ledger.blocked){let o="It awaits a promise, for which Node keeps no stack";return this.send({type:"log",level:"warn",message:`${r}. ${o}`})}let s=o=>Q(`${r}:\n${o}`);this.#o=this.#o.then(dt).then(s)}};function Q(i){try{(0,Re.writeSync)(2,`fairlead: ${i}\n`)}catch{}}async function dt(){let i="    its stack is not available, as when it waits in native code";try{let e=new(await import("node:inspector")).Session;e.connectToMainThread();let t=new Map;e.on("Debugger.scriptParsed",({params:r})=>t.set(r.scriptId,r.url));let n=new Promise(r=>e.once("Debugger.paused",({params:s})=>{let o=s.callFrames.slice(0,30).map(({functionName:c,location:a})=>{let d=`${t.get(a.scriptId)}:${a.lineNumber+1}`;return`    at ${c||"<anonymous>"} (${d})`});r(o.join(`\n`))}));return e.post("Debugger.enable"),e.post("Debugger.pause"),await Promise.race([n,(0,Ee.setTimeout)(at,i)]).finally(()=>{e.disconnect()})}catch{return i}}var J=class{constructor(e,t,n){this.slots=e;this.minimum=t;this.horizon=n;this.size=t}size;#t={since:0,ended:0,busy:0,heldMax:0};#n=0;#r=0;#s=0;#e=!1;observe(e,t,n){if(this.horizon===0||this.minimum===0||this.minimum>=256)return!1;let r=this.#t;return this.#n>0&&(r.busy+=e-this.#r),r.ended+=Math.max(0,this.#n-n),r.heldMax=Math.max(r.heldMax,t),this.#n=n,this.#r=e,e-r.since>=5*this.horizon&&this.#a(e)}#a(e){let{ended:t,busy:n,heldMax:r}=this.#t;this.#t={since:e,ended:0,busy:0,heldMax:0};let s=this.#n-this.slots>Math.max(this.minimum,t),o=s&&this.#e;this.#e=s,o&&(this.#s=e+100*5*this.horizon);let c=t*this.horizon/Math.max(n,1e-6),a=Math.min(c,2*(r-this.slots),256),d=a>=1&&e>=this.#s?2**Math.floor(Math.log2(a)):0;return this.size=Math.max(this.minimum,d),o}};var{hasOwnProperty:ln}=Object.prototype;var Te=require("node:crypto"),lt=(0,Te.randomUUID)(),hn=new RegExp(`"${lt}(-?\\\\d+)"`,"g");var ut=1e12;function ht(i,e){if(!Number.isFinite(e))throw S(i,`is ${e}: give milliseconds`);return e}function Ae(i,e){if(e!==void 0){if(ht(i,e)<=ut)return`${(e/1e3).toFixed(9)}s`;throw S(i,`is ${e}, which looks like a timestamp: give milliseconds from now`)}}var ft=1,Oe=3e3,pt=1e3,mt=1e4,gt=500,ee=1e3,b=i=>M.parentPort?.postMessage(JSON.stringify(i)),k=i=>b({type:"log",level:"warn",message:i}),te=class{constructor(e){this.settings=e;if(this.#s=new P(e.endpoint,e.cell),this.#e=new C(e.offer.slots+e.offer.prefetch,new x(this.#t)),this.#a=new J(e.offer.slots,e.offer.prefetch,e.prefetchTime),this.#i=new F(e.tickets),this.#o=new D(e,this.#e,this.#i,b),e.cell||e.offer.group)return;let{worker:t,operations:n,classes:r,slots:s}=e.offer;this.#d=new B(this.#s,{request:{session:this.#t,worker:t,operations:n,classes:r,slots:s,labels:e.labels},ledger:this.#e,announce:()=>void(this.#e.draining||this.#u()),warn:k})}#t=(0,Me.randomUUID)();#n=new _(k);#r=new I;#s;#e;#a;#i;#o;#d;#l=0;#g=0;#x=0;#h=0;#b=0;#c;#y;async start(){let{health:e,handlesSignals:t}=this.settings;t&&xe(()=>{this.#g++,this.#m()});try{let n=e&&await we(e,this.#k());n&&b({type:"log",level:"info",message:`health endpoint: ${n}/-/health`})}catch(n){return this.#m(p(n))}setInterval(()=>this.#C(),100),this.#p()}#k(){let e=()=>this.#o.failure??this.#o.problem,t=()=>e()??(this.#e.draining?"stopping":this.#n.problem);return new Map(Object.entries({"/-/health":e,"/-/ready":t}))}handle(e){switch(e.type){case"ended":{let{runTime:t}=e.outcomes[e.outcomes.length-1];t&&this.#e.noteRunTime(performance.now(),t);for(let n of e.outcomes)this.#o.returned(n),this.#e.end(n);return this.#p()}case"progress":{let t=this.#e.held.get(e.key);t&&(t.progress=e.progress);return}case"used":{let t=this.#e.held.get(e.key);t&&(t.used=e.resources);return}case"stepped":{let t=this.#e.held.get(e.key);t&&(t.stepped=!0);return}case"logged":{let t=this.#e.held.get(e.key);if(!t?.lease?.logBytesMax)return;e.line===void 0?t.log=void 0:(t.log??=new j(t.lease.logBytesMax)).add(e.line);return}case"checkpoint":case"canYield":{let t=this.#e.held.get(e.key);return t?(e.type==="canYield"?t.canYield=!0:t.checkpoint=e,void this.#R(t.route)):void 0}case"stop":this.#l++,this.#m()}}#f(e,t){for(let n of e){let r=this.#e.held.get(n);r&&this.#o.takeBack(r)}e.length>0&&b({type:"recall",keys:e,reason:t})}#p(e=!1){let t=this.#e;this.#o.failure&&this.#m(),t.accepting&&this.#M();for(let r;r=t.nextRoute(e);)this.#P(r,t.openReport(r));if(t.nextRoute(!0)?this.#y??=setTimeout(()=>this.#p(!0),ft):(clearTimeout(this.#y),this.#y=void 0),this.#c)return;let n=performance.now()-this.#h;t.accepting&&(t.wantsLease||n>mt)&&this.#u(),t.announcesDrain&&n>Oe&&this.#u()}#M(){let[e,t,n]=[this.#e,this.#a,performance.now()],{offer:r}=this.settings;if(t.observe(n,e.held.size,e.active)){let a=[...e.held].filter(([,d])=>!d.ended);this.#f(a.slice(t.slots+t.minimum).map(([d])=>d))}let s=t.slots-this.#o.stuck,o=e.mayPrefetch(n)?t.size:0;e.capacity=s+o,e.visit.shared&&(r.prefetch=o),!(!(s!==r.slots||o!==r.prefetch)||e.occupied>e.capacity)&&(this.#c&&n-this.#h<gt||(Object.assign(r,{slots:s,prefetch:o}),this.#u()))}#v(){let e=this.#e;(this.#c||e.visit.shared||e.announcesDrain)&&this.#u()}async#u(){this.#c?.abort();let{signal:e}=this.#c=new AbortController,[{offer:t},n]=[this.settings,this.#b=this.#e.away],r={...t,...this.#e.describe(this.#e.visit),slots:t.slots-n,prefetch:n>0?0:t.prefetch,maxJobs:this.#e.leaseSize,sequence:++this.#x};try{if(this.#e.accepting)await this.#I(r,e);else{let s=this.#e.announcesDrain||void 0;s&&(this.#h=performance.now());let o={...r,maxJobs:1,wait:"0.001s",leaving:s};this.#S(await this.#T(o,{signal:e,timeout:ee}))}}catch(s){e.aborted||p(s)}e.aborted||(this.#c=void 0,this.#p())}#_(){let[e,{offer:t}]=[this.#e,this.settings];return e.visit.shared?e.occupied>=t.slots?0:t.prefetch>0?K:1/0:e.room>0?1/0:0}async#I(e,t){let[n,{freed:r}]=[this.#_(),this.#e];for(let s=0;;){let o=this.#h=performance.now(),a=this.settings.health&&this.#n.problem?0:Math.min(n,this.#r.ms),d={...e,wait:Ae("wait",a)};try{let l=await this.#T(d,{signal:t,timeout:a+1e4}),u=performance.now()-o;this.#r.answered(u),this.#S(l),this.#e.refusedAt=!l.leases&&n===0?r:void 0,!l.leases&&u<Math.min(1e3,a)/2&&await(0,R.setTimeout)(100);return}catch(l){let u=p(l);if(this.#r.wasCut(performance.now()-o,u))continue;await this.#O(++s,u)}}}async#L(e,t){for(let n=0;;)try{let r=await this.#A(e,{...t,honorsTenantSlotsMax:!0},{});if(r.results?.length===t.outcomes.length)return[r,n];throw Y("results are missing")}catch(r){let s=p(r);if(this.#e.isHome(e)){await this.#O(++n,s);continue}let{code:o,message:c}=s;if(o==="not_found"&&!c.includes(O)){let a={rejection:{code:o,message:c}};return[{results:t.outcomes.map(()=>a)},n]}++n===1&&k(`cannot report to cell ${e.cell}; trying again: ${c}`),t.maxJobs=0,await(0,R.setTimeout)(q(n,s.retryAfter))}}async#P(e,t){let[n,r]=await this.#L(e,t);for(let o of t.outcomes){let c=this.#e.held.get(h(o))?.lease?.ticket;c&&this.#i.discard(c)}this.#e.closeReport(e,t,n.leases?.length??0),n.results?.forEach(({rejection:o,state:c},a)=>{let d=t.outcomes[a];if(o&&this.#$(e,d,o),!d.failure)return;let l=h(d);if(this.#e.held.has(l))return;b({type:"answered",key:l,jobFailed:c==="JOB_STATE_FAILED",rejected:!!o})}),this.#S(n,e);let s=t.sequence<e.sequence;r>0&&s&&this.#e.isHome(e)&&this.#u(),this.#p()}#$(e,t,{reason:n,message:r,field:s}){let{jobId:o,token:c,release:a,runTime:d}=t;if(a||k(`the outcome of ${o} does not count: ${r}`),n!=="BAD_FIELD"||!d)return;let l={error:`the server rejected the result: ${r}`,fatal:!0};b({type:"log",level:"error",message:`${o} failed permanently: ${l.error}`}),this.#e.grant({jobId:o,token:c},e,1/0);let u=s?.includes("resources")?void 0:t.resources;this.#e.end({jobId:o,token:c,failure:l,resources:u})}#S({cancels:e=[],recalls:t=[],leases:n=[]},r){let s=this.#e;for(let a of e.map(h)){let d=s.held.get(a);!d||d.cancelled||(d.cancelled=performance.now(),this.#f([a],"cancelled"))}this.#f(t.map(h));let o=performance.now()+this.settings.leaseDuration,c=n.map(a=>Object.assign(a,{ticket:this.#i.issue()}));for(let a of c)s.grant(a,r??s.visit.route(a.cell),o,a),s.accepting||s.end({jobId:a.jobId,token:a.token,release:{}});n.length>0&&s.accepting&&b({type:"add",leases:c})}async#R(e){if(!e.extending){e.extending=!0;for(let t;(t=this.#N(e)).length>0;)await this.#B(e,t);e.extending=!1}}#E(){return[...this.#e.held.values(),...this.#o.stillRunning]}#N(e){let t=performance.now(),n=this.#E().filter(o=>o.route===e),r=Math.min(Oe,this.settings.leaseDuration/3),s=n.some(o=>o.checkpoint??o.canYield)?pt:r;return t-(e.extendedAt??=t)<s?n.filter(o=>o.checkpoint?.awaited):(e.extendedAt=t,n)}async#B(e,t){let{leaseDuration:n}=this.settings,r=Math.min(1e4,n/3);for(;t.length>0;){let s=se(t),[o,c]=[performance.now(),s.map(a=>a.checkpoint)];for(let a of c)a&&(a.awaited=!1);try{let a=s.map(oe),d=await this.#A(e,{extensions:a},{timeout:r});this.#S(d,e);for(let l of s)l.expires=o+n;ie(s,c,d,b)}catch(a){p(a);for(let d of s)d.log?.resend()}}}#C(){let e=performance.now()+100,n=this.#e.live.filter(s=>!s.ended&&s.expires<e).map(s=>h(s.ref));this.#f(n,this.settings.stopAtLeaseEnd?"lease_lost":void 0);let r=this.#e.accepting;this.#o.check(performance.now()),r&&!this.#e.accepting&&this.#v(),this.#o.failure&&this.#m();for(let s of new Set(this.#E().map(o=>o.route)))this.#R(s);this.#j(),this.#p()}#j(){let e=this.#e,t=e.markStalled(performance.now());t.length>0&&b({type:"stalled",keys:t}),this.#b>0&&this.#b!==e.away&&!e.draining&&this.#u()}async#m(e){let t=this.#e,{held:n}=t,{drainTimeout:r,stopGrace:s}=this.settings;if(t.draining)return;t.draining=!0;let o=performance.now()+r+s;this.#f([...n.keys()]),this.#v();let c=this.#d?.leave(),a=this.#o.failure!==void 0,d=()=>t.active===(a?this.#o.defiant:0);await this.#w(d,100,0),d()||k(`stopping: ${t.active} running jobs have ${r/1e3} s`),await this.#w(d,r,0),this.#f([...n.keys()],"shutdown"),await this.#w(d,s,ee),t.active>0&&k(`${t.active} handlers did not stop; releasing their jobs`);for(let{ref:u,checkpoint:f,lease:m,started:E=performance.now()}of n.values()){let Ie=Math.max(1,performance.now()-E),Le=m?.atMostOnce?`${(Ie/1e3).toFixed(3)}s`:void 0;t.end({...u,release:{},runTime:Le,checkpoint:f?.state})}await this.#w(()=>n.size===0&&!this.#c,1e4,ee),await c,n.size>0&&k(`${n.size} outcomes were not reported; those jobs run again`);let l=this.#o.failure;await this.#o.finish(),b({type:"end",refusal:e&&{...e,message:e.message},stuck:l}),await this.#F(o)}async#F(e){for(await this.#w(()=>!1,e-performance.now(),0);this.#g===0||!this.#e.blocked;)await(0,R.setTimeout)(100);this.#o.kill("the worker was told to stop")}async#w(e,t,n){let r=performance.now()+t;for(;!e()&&performance.now()<r;)(this.#l>1||this.#g>1)&&(r=Math.min(r,performance.now()+n)),await(0,R.setTimeout)(100/10)}async#T(e,t){let n=()=>JSON.stringify({session:this.#t,...e}),r=await(this.#d?.lease(e,t)??this.#s.post("WorkerService/Lease",n(),t));return this.#n.answered(),r}async#A(e,t,n){let[r,{cell:s}]=[JSON.stringify({session:e.visit.session,...t}),e],o=await this.#s.post("WorkerService/Report",r,{...n,cell:s});return this.#n.answered(),o}async#O(e,t){this.#n.isFinal(performance.now(),t)&&this.#m(t),await(0,R.setTimeout)(q(e,t.retryAfter))}},_e=new te(M.workerData);M.parentPort?.on("message",i=>_e.handle(JSON.parse(i)));_e.start();', { ...options, eval: true }) : new Thread(join(__dirname, "session.js"), options);
+  return true ? new Thread('"use strict";var De=Object.create;var se=Object.defineProperty;var Je=Object.getOwnPropertyDescriptor;var He=Object.getOwnPropertyNames;var Ue=Object.getPrototypeOf,qe=Object.prototype.hasOwnProperty;var We=(i,e,t,n)=>{if(e&&typeof e=="object"||typeof e=="function")for(let r of He(e))!qe.call(i,r)&&r!==t&&se(i,r,{get:()=>e[r],enumerable:!(n=Je(e,r))||n.enumerable});return i};var y=(i,e,t)=>(t=i!=null?De(Ue(i)):{},We(e||!i||!i.__esModule?se(t,"default",{value:i,enumerable:!0}):t,i));var Ce=require("node:crypto"),R=require("node:timers/promises"),_=require("node:worker_threads");var h=i=>i.jobId+i.token;var O=class{constructor(e){this.warn=e}problem="not connected yet";#t=!1;#n;#r;answered(){this.#r!==void 0&&this.warn("the server is reachable again"),this.#t=!0,this.problem=this.#n=this.#r=void 0}isFinal(e,{code:t,message:n}){if(this.problem=`the last call to the server failed: ${t}`,t==="invalid_argument"||t==="unimplemented")return!0;if(t==="unauthenticated"||t==="permission_denied"){if(this.#n??=e,!this.#t||e-this.#n>=6e4)return!0}else this.#n=void 0;return e-(this.#r??-1/0)>=6e4&&(this.#r=e,this.warn(`a call to the server failed; the worker keeps trying: ${n}`)),!1}};function q(i,e,t){let n=Symbol.for(`fairlead.${e}`);Object.defineProperty(i.prototype,n,{value:!0}),Object.defineProperty(i,Symbol.hasInstance,{value(r){return this!==i?Function.prototype[Symbol.hasInstance].call(this,r):r?.[n]===!0||!!t&&r?.name===e&&t(r)}})}var b=class extends Error{constructor(t,n,r={}){let{cause:s,...o}=r;super(n,s===void 0?void 0:{cause:s});this.code=t;Object.assign(this,o)}name="FairleadError";reason="";field="";limit="";scope="";value=0;bound=0;retryAfter=0;existingJobId="";outcomeUnknown=!1;get transient(){return this.code==="resource_exhausted"||this.code==="aborted"?this.retryAfter>0&&this.reason!=="QUOTA":this.code==="unavailable"||this.code==="deadline_exceeded"}};function ie(i){let e=(t="")=>t.replace(/^jobs\\[\\d+\\]/,"job");return new b(i.code,e(i.message),{reason:i.reason??"",field:e(i.field),limit:i.limit??"",scope:i.scope??"",value:Number(i.value??0),bound:Number(i.bound??0),retryAfter:1e3*parseFloat(i.retryAfter??"0s"),existingJobId:i.existingJobId??"",outcomeUnknown:i.reason==="OUTCOME_UNKNOWN"})}function S(i,e){let t={reason:"BAD_FIELD",field:i};return new b("invalid_argument",`${i} ${e}`,t)}function m(i){if(i instanceof b)return i;throw i}var W=class extends Error{name="WorkerStuck"};q(b,"FairleadError");q(W,"WorkerStuck");var Xe=32,Ye=96<<10;function oe(i){let[e,t,n]=[0,0,0];for(let r of i){if(t===Xe||n>Ye||e===500)break;r.checkpoint&&t++,n+=r.log?.bytesDue??0,e++}return i.splice(0,e)}function ae(i){let{ref:e,lease:t,started:n,progress:r,used:s,checkpoint:o,canYield:c}=i,d={progress:r,resources:s,unstarted:t&&n===void 0?!0:void 0,canYield:c,checkpoint:o?.state};return{...e,...d,stepped:i.stepped,...i.log?.forExtension()}}function ce(i,e,{checkpoints:t=[],yields:n=[]},r){let s=new Map(t.map(c=>[h(c),c])),o=new Set(n.map(h));i.forEach((c,a)=>{let[d,l]=[h(c.ref),e[a]];if(o.has(d)!==!!c.asked&&r({type:"yield",key:d,asked:c.asked=o.has(d)}),!l)return;let u=s.get(d),f=u?u.rejection?.message:"its lease is no longer valid";!f&&c.checkpoint===l&&(c.checkpoint=void 0);let p=u?.rejection?.retryAfter!==void 0;r({type:"stored",key:d,version:l.version,error:f,again:p})})}var C=require("node:timers/promises");var N=y(require("node:http")),me=y(require("node:https")),ge=require("node:url");function le(i){let e=i.find(({type:s})=>/(^|\\/)fairlead\\.v1\\.Rejection$/.test(s)),t=de(Buffer.from(e.value,"base64")),n=s=>t.get(s)?.toString(),r=de(t.get(9)??Buffer.alloc(0));if(!n(1))throw new Error("the rejection has no code");return{code:n(1),reason:n(2),message:n(3)??"",field:n(4),limit:n(5),scope:n(6),value:n(7),bound:n(8),retryAfter:`${(Number(r.get(1)??0)+Number(r.get(2)??0)/1e9).toFixed(9)}s`,existingJobId:n(10)}}function de(i){let e=0,t=o=>{if(o<0||e+o>i.length)throw new Error("the message is truncated");return i.subarray(e,e+=o)},n=()=>{for(let o=0n,c=0n;c<70n;c+=7n){let[a]=t(1);if(o|=BigInt(a&127)<<c,a<128)return BigInt.asIntN(64,o)}throw new Error("a varint is too long")},r={0:n,1:()=>t(8),2:()=>t(Number(n())),5:()=>t(4)},s=new Map;for(;e<i.length;){let o=Number(n());s.set(o>>3,r[o&7]())}return s}var Ve=y(require("node:http")),Ze=y(require("node:https")),G=require("node:net"),ue=require("node:url");function L(i,e=0){return e+Math.random()*Math.min(2e3,50*2**(i-1))}var Ct=10/1e3;var I=class{ms=25e3;answered(e){e>=this.ms&&(this.ms=Math.min(25e3,this.ms*17/16))}wasCut(e,t){let n=!t.reason&&e>2e3&&e<this.ms;return n&&(this.ms=Math.max(2e3,e*3/4)),n}};var Ge=y(require("node:perf_hooks")),ze=y(require("node:timers")),Ke=y(require("node:timers/promises")),{clearInterval:Ft,clearTimeout:E,setImmediate:jt,setInterval:Dt,setTimeout:P}=ze,{setImmediate:Jt,setTimeout:Ht}=Ke,{performance:Y}=Ge,{nextTick:Ut}=process,{queueMicrotask:qt}=globalThis;function z(i){let{protocol:e,hostname:t,port:n,auth:r}=(0,ue.urlToHttpOptions)(new URL(i)),s={};r&&(s["Proxy-Authorization"]=`Basic ${Buffer.from(r).toString("base64")}`);let o=(0,G.isIP)(t)?"":t;return{protocol:e,hostname:t,port:n,servername:o,headers:s}}var A=class extends Error{};function he(i,e,t){let n=i,r=n.createConnection.bind(i),s=`${t.hostname}:${t.port||443}`,o={...z(e),method:"CONNECT",path:s,agent:!1};o.headers.Host=s,n.createConnection=(c,a)=>{let d=(o.protocol==="https:"?Ze:Ve).request(o),l=P(()=>d.destroy(new Error("timed out")),1e4),u=f=>{E(l),a(new A(`the proxy ${new URL(e).host} failed: ${f}`))};d.on("error",f=>u(f.message||`${f.code}`)),d.on("connect",({statusCode:f=0},p)=>{if(f<200||f>299)return p.destroy(),u(`HTTP ${f}`);E(l);try{a(null,r({...c,socket:p.setNoDelay()},a))}catch(T){p.destroy(),a(T)}}),d.end()}}var[Kt,Vt]=[1e3,864e5];function fe(i,e){return Math.max(0,Qe(i.trim(),e)||0)}function Qe(i,e){return/^\\d+(\\.\\d+)?$/.test(i)?1e3*Number(i):!/\\d\\d:\\d\\d:\\d\\d/.test(i)||/:\\d\\d:\\d\\d(\\.\\d+)?$/.test(i)?NaN:Date.parse(/ \\d{4}$/.test(i)?`${i} GMT`:i)-e}var pe={keepAlive:!0,maxFreeSockets:16,timeout:3e4,noDelay:!0},M="not a Fairlead response",$=class{#t;#n;#r;#s;#e;#a=new WeakMap;constructor(e,t){let n=new URL(e.url),{tls:r,proxy:s}=e,{protocol:o,hostname:c,port:a}=(0,ge.urlToHttpOptions)(n);this.#t=e.url;let d=s&&!r?z(s):void 0,l=d??{protocol:o,hostname:c,port:a},u=l.protocol==="https:";this.#n=u?new me.Agent({...pe,...r}):new N.Agent(pe),this.#n.on("free",f=>this.#a.set(f,Y.now())),s&&r&&he(this.#n,s,n),this.#r={...l,method:"POST",agent:this.#n},this.#s=`${d?e.url:n.pathname.replace(/\\/$/,"")}/fairlead.v1.`,this.#e={...d&&{...d.headers,Host:n.host},Authorization:`Bearer ${e.token}`,"User-Agent":"fairlead-node","Content-Type":"application/json","Connect-Protocol-Version":"1","Accept-Encoding":"identity"},t&&(this.#e["Fairlead-Cell"]=encodeURIComponent(t))}async post(e,t,n){let{tenant:r,cell:s,signal:o,timeout:c=1e4}=n;o?.throwIfAborted();let a=this.#s+e,d=N.request({...this.#r,path:a,headers:this.#e,signal:o});r&&d.setHeader("Fairlead-Tenant",encodeURIComponent(r)),s&&d.setHeader("Fairlead-Cell",encodeURIComponent(s));let u=P(()=>d.destroy(new Error(`timed out after ${Math.round(c)} ms`)),c),f=Y.now(),p;try{p=await tt(d,t)}catch(T){throw this.#o(o?.aborted?f:1/0),o?.throwIfAborted(),this.#i(d,T)}finally{E(u)}return o?.throwIfAborted(),nt(p)}close(){this.#n.maxFreeSockets=0,this.#o(1/0)}#o(e){for(let t of Object.values(this.#n.freeSockets).flat())t&&(this.#a.get(t)??0)<=e&&t.destroy()}#i(e,t){let n=t.message||t.code;if(e.socket?.authorizationError)return new b("unauthenticated",`the certificate of ${this.#t} is not trusted (${n}): check the address, and give the cluster\'s ca.crt as caFile or FAIRLEAD_CA_FILE`,{cause:t});let r=t.code==="ECONNREFUSED"||t.syscall==="getaddrinfo"||t instanceof A,s=`${r?"cannot connect to":"no answer from"} ${this.#t}: ${n}`;return new b("unavailable",s,{outcomeUnknown:!r,cause:t})}};function tt(i,e){return new Promise((t,n)=>{i.on("error",n).on("response",r=>{let s=[];r.on("data",o=>s.push(o)),r.on("error",n).on("end",()=>t({head:r,chunks:s}))}),i.end(e)})}function nt({head:i,chunks:e}){let t=i.statusCode??0,n=Buffer.concat(e).toString(),r;try{let s=JSON.parse(n);if(t===200&&s&&typeof s=="object")return s;r=ie(le(s.details))}catch{let s=fe(i.headers["retry-after"]??"",Date.now());r=K(`HTTP ${t} ${JSON.stringify(n.slice(0,160).trim())}`,{outcomeUnknown:t<300||t>=500,retryAfter:Math.min(s,2e3)})}throw r}function K(i,e){let t=`${M} (${i}): check the address and any proxy`;return new b("unavailable",t,{outcomeUnknown:!0,...e})}var x=class{constructor(e,t={}){this.session=e;this.assignment=t}#t=new Map;get shared(){return this.assignment.mayShare===!0}route(e=this.assignment.cell){let t=this.#t.get(e);return t||this.#t.set(e,t=new V(this,e)),t}},V=class{constructor(e,t){this.visit=e;this.cell=t}ended=[];inFlight=new Set;sequence=0;extending=!1;toStart=[];starting=!1;extendedAt;get answeredSequence(){return Math.min(this.sequence+1,...this.inFlight)-1}};var be=1e4,rt=100,ye=1e3,we=(i="0s")=>1e3*parseFloat(i),B=class{constructor(e,t){this.transport=e;this.host=t}#t=0;#n=be;#r;#s=!1;async lease(e,t){this.#t===0&&await this.#e(t.signal);let{visit:n,accepting:r,draining:s}=this.host.ledger,{cell:o,group:c,unassigned:a}=n.assignment;if(a||e.slots<1)return(0,C.setTimeout)(we(e.wait),{},{signal:t.signal});let{labels:d}=this.host.request,l=!r&&!s,u=n.shared?{shared:!0,labels:d,leaving:!r,busy:l}:{},f={...e,...u,floating:Boolean(o),group:c};return this.#r=f,this.#l(n,f,t)}async leave(){this.#s=!0;let{cell:e,unassigned:t,mayShare:n}=this.host.ledger.visit.assignment;if(!e&&!t&&!n)return;let r=JSON.stringify({...this.host.request,leaving:!0});await this.transport.post("FleetService/Assign",r,{timeout:ye}).catch(m)}async#e(e){try{await this.#o(e)}catch(t){e?.throwIfAborted();let{code:n,message:r,outcomeUnknown:s}=m(t);if(!(r.includes(M)&&!s)&&n!=="permission_denied"&&n!=="unimplemented")throw t;this.#i({})}}async#a(){for(await(0,C.setTimeout)(this.#n);!this.#s;await(0,C.setTimeout)(this.#n))await this.#o().catch(m)}async#o(e){let{request:t,ledger:n}=this.host,r=Math.min(t.slots,n.occupied),{cell:s,group:o,mayShare:c}=n.visit.assignment,a=JSON.stringify({...t,slotsBusy:r,cell:s,group:o,shared:c}),d=await this.transport.post("FleetService/Assign",a,{signal:e}),l=we(d.interval)||be,u=d.mayShare||Boolean(d.sharedGroup);this.#n=Math.max(rt,u&&!c?0:l),this.#i(u?{mayShare:u,group:d.sharedGroup||void 0}:d)}#i(e){let{ledger:t,request:n}=this.host,[r,s]=[t.visit,this.#t===0],c=["cell","group","unassigned","mayShare"].every(a=>e[a]===r.assignment[a]);if(!(!s&&(c||t.draining))){if(e.unassigned&&this.host.warn(`no cell is assigned to this worker; waiting: ${e.reason}`),this.#t++,t.visit=new x(n.session+(s?"":`-${this.#t}`),e),s)return void this.#a();this.#d(r),this.host.announce()}}async#d(e){let t=this.#r;if(this.#r=void 0,!t)return;let n=this.host.ledger.describe(e),r={...t,...n,sequence:t.sequence+1,wait:"0s",leaving:!0};await this.#l(e,r,{timeout:ye}).catch(m)}#l({session:e,assignment:t},n,r){let s=JSON.stringify({...n,session:e});return this.transport.post("WorkerService/Lease",s,{...r,cell:t.cell})}};var ke=require("node:events"),Se=require("node:http");async function xe(i,e){let t=(0,Se.createServer)(({url:s=""},o)=>{let c=e.get(s.split("?")[0]),a=c?c():`not found: use ${[...e.keys()].join(" or ")}`;o.writeHead(a?c?503:404:200,{"Content-Type":"text/plain"}),o.end(`${a??"ok"}\n`)});try{await(0,ke.once)(t.listen(i),"listening")}catch(s){throw S("healthListen",`cannot be used: ${s.message}`)}let{address:n,port:r}=t.address();return`http://${n.includes(":")?`[${n}]`:n}:${r}`}var it=2,ve=64,Re=1e3,ot=250,at=1e3,ct=250,Z=250,Q=1e3,dt=10,F=class{constructor(e,t){this.capacity=e;this.visit=t}held=new Map;active=0;draining=!1;blocked=!1;heldUp=!1;slotLost=!1;freed=0;refusedAt;#t=new Set;#n=0;#r=new Map;#s=0;#e=0;#a=!1;grant({jobId:e,token:t},n,r,s){let o={jobId:e,token:t};this.held.set(h(o),{ref:o,route:n,expires:r,lease:s}),this.active++}end(e){let t=this.held.get(h(e));!t||t.ended||(t.ended=!0,this.active--,this.#e>0&&1e3*parseFloat(e.runTime??"")<Q&&this.#e--,!e.success&&t.lease&&(e={...e,progress:t.progress,stepped:t.stepped}),t.route.ended.push(t.log?{...e,...t.log.fields}:e),this.#t.add(t.route))}noteRunTime(e,t){this.#s=1e3*parseFloat(t)<ct?e+Z:0}mayPrefetch(e){return!this.degraded&&(!this.visit.shared||e<this.#s)}pausePrefetch(e){this.#e=Math.max(this.#e,dt*e)}isHome(e){return e.visit===this.visit&&!this.visit.shared}markStalled(e){let t=[];for(let[n,r]of this.held)!r.ended||r.stalled||this.isHome(r.route)||e-(r.endedAt??=e)<ot||this.#n>=at||(r.stalled=!0,this.#n++,this.freed++,t.push(n));return t}describe(e){return{held:[...this.held.values()].filter(({route:n})=>n.visit===e).map(({ref:n,route:{cell:r},stalled:s})=>e.shared?{...n,cell:r,stalled:s}:n),reportSequence:e.route().answeredSequence}}get occupied(){return this.held.size-this.#n}get away(){return[...this.held.values()].filter(({route:t,stalled:n})=>t.visit!==this.visit&&!n).length}get degraded(){return this.slotLost||this.#e>0}get accepting(){return!this.draining&&!this.blocked&&!this.heldUp}get announcesDrain(){return this.draining&&this.active>0}get room(){return Math.max(0,this.capacity-this.occupied)}get leaseSize(){return Math.min(Re,this.degraded?Math.max(1,this.room):this.capacity)}get live(){return[...this.held.values()].filter(e=>!e.cancelled)}get wantsLease(){return this.visit.shared?this.room>0&&this.refusedAt!==this.freed:this.room>0&&(this.#a||this.active===this.occupied)}nextRoute(e){for(let t of this.#t)if((e||t.ended.length>=ve||this.active===0)&&t.inFlight.size<it)return t}openReport(e){let[t,n]=[0,0];for(let c of e.ended){if(n+=lt(c),t===ve||t>0&&n>1048576)break;t++}let r=e.ended.splice(0,t);e.ended.length===0&&this.#t.delete(e),e.inFlight.add(++e.sequence);let s=this.#o(e,r),o={sequence:e.sequence,outcomes:r,maxJobs:s};return this.#r.set(o,Math.max(0,r.length-s)),o}#o(e,t){if(!this.accepting||e.visit!==this.visit)return 0;let n=t.filter(s=>!this.#i(s)).length,r=this.capacity-this.occupied+n;if(this.visit.shared&&this.#n===0)for(let s of this.#r.values())r+=s;return Math.max(0,Math.min(r,this.visit.shared?n:Re))}#i(e){return this.#n>0&&this.held.get(h(e))?.stalled===!0}closeReport(e,t,n){e.inFlight.delete(t.sequence),this.#r.delete(t),this.#a=n===0,this.freed+=t.outcomes.length;for(let r of t.outcomes)this.#i(r)&&this.#n--,this.held.delete(h(r))}};function lt({success:i,failure:e,checkpoint:t,log:n=""}){let r=i?.result??t;return 2*(n.length+(e?.error.length??0))+(r?.json??r?.data??"").length}var ut=10;var j=class{constructor(e){this.bytesMax=e}#t="";#n=!1;#r=0;add(e){this.#t+=e,this.#r=0,this.#t.length>2*this.bytesMax&&this.#s()}get fields(){return this.#s(),{log:this.#t,logTruncated:this.#n}}get bytesDue(){return this.#r>0?0:Math.min(3*this.#t.length,this.bytesMax)}forExtension(){if(!(--this.#r>=0))return this.#r=ut-1,this.fields}resend(){this.#r=0}#s(){let e=Buffer.from(this.#t),t=Math.max(0,e.length-this.bytesMax);for(;(e[t]&192)===128;)t++;this.#n||=t>0,this.#t=e.toString("utf8",t)}};var ee=require("node:os"),ht=1e3;function Te(i){let e=-1/0,t=()=>{performance.now()-e<ht||(e=performance.now(),i())};try{let n=process;n.noDeprecation||(n.noDeprecation=!0);let{Signal:r}=n.binding("signal_wrap");for(let s of[ee.constants.signals.SIGINT,ee.constants.signals.SIGTERM]){let o=new r;o.onsignal=t,o.start(s)}}catch{}}var D=class{constructor(e=new SharedArrayBuffer(4*16384)){this.buffer=e;this.#t=new Int32Array(e)}#t;#n=[];#r=0;#s=0;beat(){Atomics.add(this.#t,0,1)}start([e,t]){return Atomics.compareExchange(this.#t,e,t,-t)===t}waits([e,t]){return Atomics.load(this.#t,e)===t}get beats(){return Atomics.load(this.#t,0)}issue(){let e=this.#n.pop()??++this.#r;return this.#s=this.#s%2147483647+1,Atomics.store(this.#t,e,this.#s),[e,this.#s]}hasStarted([e,t]){return Atomics.load(this.#t,e)===-t}takeBack([e,t]){return Atomics.compareExchange(this.#t,e,t,0)===t}discard([e]){Atomics.store(this.#t,e,0),this.#n.push(e)}};var Ae=require("node:fs"),Me=require("node:timers/promises");var Ee=50,ft=2,pt=1e3,mt=1e3,J=class{constructor(e,t,n,r){this.settings=e;this.ledger=t;this.tickets=n;this.send=r;this.#t=e.offer.slots}failure;problem;#t;#n=new Map;#r=new Set;#s=new Set;#e=0;#a=0;#o=0;#i=Promise.resolve();get stuck(){return this.#n.size}get defiant(){for(let e of this.#s)e.ended&&this.#s.delete(e);return this.#s.size}get stillRunning(){return[...this.#n].filter(([t])=>!this.ledger.held.has(t)).map(([,t])=>t)}returned(e){let t=this.#n.size>0&&this.#n.get(h(e));t&&(this.#n.delete(h(e)),this.#r.add(t))}check(e){let{ledger:t,tickets:n}=this,{beats:r}=n;[this.#o,this.#a]=[r===this.#a?this.#o+1:0,r],t.blocked=this.#o>=Ee,this.#o===Ee&&te("the event loop is blocked; leasing no jobs until it runs again");for(let s of t.held.values()){let{lease:o}=s;!o||s.ended||(n.hasStarted(o.ticket)?this.#y(s,o,e):this.#f()&&this.takeBack(s))}this.#b(e),this.#l(),this.#g(e),this.#d()}#d(){let{stuck:e}=this;e>0&&(this.ledger.blocked||2*e>=this.#t)&&(this.failure??=`${e} of ${this.#t} slots are stuck: restart the worker`)}takeBack({ref:e,lease:t,ended:n}){return!t||n||!this.tickets.takeBack(t.ticket)?!1:(this.ledger.end({...e,release:{}}),!0)}async finish(){await this.#i,this.failure&&this.ledger.blocked&&this.kill(this.failure)}kill(e){te(`${e}; killing the process, because its event loop is blocked`),process.kill(process.pid,"SIGKILL")}#l(){for(let e of this.#r){let{ref:t,route:n}=e;this.ledger.held.has(h(t))||(this.#r.delete(e),this.ledger.grant(t,n,1/0),this.ledger.end({...t,release:{}}))}}#g(e){let{ledger:t}=this,n=[...t.held.values()].filter(o=>o.started&&!o.ended),r=({cancelled:o=1/0})=>e-o>=mt;t.slotLost=this.stuck>0||n.some(r),this.#x(n,e);let s=t.blocked&&n.length<this.#t;this.stuck+this.defiant>=this.#t?this.problem="all slots are stuck":this.problem=s?"the event loop is blocked":void 0}#x(e,t){let{blocked:n}=this.ledger;if(!(this.#c&&!n)){n&&e.some(r=>!r.cancelled)&&(this.#e=t);for(let r of e){let{lease:s,cancelled:o=1/0}=r,c=t-Math.max(o,this.#e);!s||this.#s.has(r)||c<=this.settings.timeoutGrace||(this.#s.add(r),this.#S(s,"is stuck after its cancellation"))}}}#f(){let{active:e,blocked:t,degraded:n}=this.ledger;return t||n&&e+this.stuck>this.#t}#b(e){let{ledger:t}=this,n=[...t.held.values()].filter(s=>!s.started&&!s.ended&&s.startTries===void 0);for(let s of n)s.queuedAt??=e;let r=n.some(({queuedAt:s=e})=>e-s>Q);t.heldUp=this.#c&&(r||t.heldUp),!(!r&&!t.heldUp)&&t.pausePrefetch(n.filter(s=>this.takeBack(s)).length)}get#c(){return this.#o>ft}#y(e,t,n){let r=parseFloat(t.executionTimeout??"Infinity");if(n-(e.started??=n)<1e3*r+this.settings.timeoutGrace||this.#c&&!this.ledger.blocked)return;let s=`execution time-out of ${r}s: the handler did not stop`,o={error:s,timedOut:!0};this.ledger.end({...e.ref,failure:o,checkpoint:e.checkpoint?.state}),this.#n.set(h(t),{ref:e.ref,route:e.route,expires:1/0}),this.send({type:"stuck",key:h(t),error:s}),this.#S(t,"is stuck")}#S(e,t){let r=`the handler of ${`${e.jobId} (${e.operation}, tenant ${e.tenant})`} ${t}; its slot is out of service`;if(!this.ledger.blocked){let o="It awaits a promise, for which Node keeps no stack";return this.send({type:"log",level:"warn",message:`${r}. ${o}`})}let s=o=>te(`${r}:\n${o}`);this.#i=this.#i.then(gt).then(s)}};function te(i){try{(0,Ae.writeSync)(2,`fairlead: ${i}\n`)}catch{}}async function gt(){let i="    its stack is not available, as when it waits in native code";try{let e=new(await import("node:inspector")).Session;e.connectToMainThread();let t=new Map;e.on("Debugger.scriptParsed",({params:r})=>t.set(r.scriptId,r.url));let n=new Promise(r=>e.once("Debugger.paused",({params:s})=>{let o=s.callFrames.slice(0,30).map(({functionName:c,location:a})=>{let d=`${t.get(a.scriptId)}:${a.lineNumber+1}`;return`    at ${c||"<anonymous>"} (${d})`});r(o.join(`\n`))}));return e.post("Debugger.enable"),e.post("Debugger.pause"),await Promise.race([n,(0,Me.setTimeout)(pt,i)]).finally(()=>{e.disconnect()})}catch{return i}}var H=class{constructor(e,t,n){this.slots=e;this.minimum=t;this.horizon=n;this.size=t}size;#t={since:0,ended:0,busy:0,heldMax:0};#n=0;#r=0;#s=0;#e=!1;observe(e,t,n){if(this.horizon===0||this.minimum===0||this.minimum>=256)return!1;let r=this.#t;return this.#n>0&&(r.busy+=e-this.#r),r.ended+=Math.max(0,this.#n-n),r.heldMax=Math.max(r.heldMax,t),this.#n=n,this.#r=e,e-r.since>=5*this.horizon&&this.#a(e)}#a(e){let{ended:t,busy:n,heldMax:r}=this.#t;this.#t={since:e,ended:0,busy:0,heldMax:0};let s=this.#n-this.slots>Math.max(this.minimum,t),o=s&&this.#e;this.#e=s,o&&(this.#s=e+100*5*this.horizon);let c=t*this.horizon/Math.max(n,1e-6),a=Math.min(c,2*(r-this.slots),256),d=a>=1&&e>=this.#s?2**Math.floor(Math.log2(a)):0;return this.size=Math.max(this.minimum,d),o}};var{hasOwnProperty:Rn}=Object.prototype;var _e=require("node:crypto"),U=(0,_e.randomUUID)(),En=new RegExp(`"${U}(-?\\\\d+)"`,"g"),bt=/"[^"\\\\]*(?:\\\\.[^"\\\\]*)*"|-?\\d[\\d.eE+-]*/g;function Oe(i){if(!/\\d{16}/.test(i))return JSON.parse(i);let e=i.replace(bt,t=>/^-?\\d+$/.test(t)&&!Number.isSafeInteger(Number(t))?`"${U}${t}"`:t);return JSON.parse(e,(t,n)=>typeof n=="string"&&n.startsWith(U)?BigInt(n.slice(U.length)):n)}var yt=1e12,Ie="application/vnd.fairlead.result-error",wt=512;function kt(i){return i?.json!==void 0?Oe(i.json):i?.data===void 0?void 0:Buffer.from(i.data,"base64")}function Le(i){let e=Buffer.alloc(wt),t=e.write(i);return{data:e.toString("base64",0,t),contentType:Ie}}function Pe(i){let e=kt(i?.result);return i?.result?.contentType===Ie?{result:void 0,resultError:String(e)}:{result:e,resultError:i?.resultError??""}}function St(i,e){if(!Number.isFinite(e))throw S(i,`is ${e}: give milliseconds`);return e}function $e(i,e){if(e!==void 0){if(St(i,e)<=yt)return`${(e/1e3).toFixed(9)}s`;throw S(i,`is ${e}, which looks like a timestamp: give milliseconds from now`)}}var xt=1,Ne=3e3,vt=1e3,Rt=1e4,Tt=500,Et=1e3,ne=1e3,g=i=>_.parentPort?.postMessage(JSON.stringify(i)),k=i=>g({type:"log",level:"warn",message:i}),re=class{constructor(e){this.settings=e;if(this.#s=new $(e.endpoint,e.cell),this.#e=new F(e.offer.slots+e.offer.prefetch,new x(this.#t)),this.#a=new H(e.offer.slots,e.offer.prefetch,e.prefetchTime),this.#o=new D(e.tickets),this.#i=new J(e,this.#e,this.#o,g),e.cell||e.offer.group)return;let{worker:t,operations:n,classes:r,slots:s}=e.offer;this.#d=new B(this.#s,{request:{session:this.#t,worker:t,operations:n,classes:r,slots:s,labels:e.labels},ledger:this.#e,announce:()=>void(this.#e.draining||this.#h()),warn:k})}#t=(0,Ce.randomUUID)();#n=new O(k);#r=new I;#s;#e;#a;#o;#i;#d;#l=0;#g=0;#x=0;#f=0;#b=0;#c;#y;async start(){let{health:e,handlesSignals:t}=this.settings;t&&Te(()=>{this.#g++,this.#m()});try{let n=e&&await xe(e,this.#S());n&&g({type:"log",level:"info",message:`health endpoint: ${n}/-/health`})}catch(n){return this.#m(m(n))}setInterval(()=>this.#J(),100),this.#u()}#S(){let e=()=>this.#i.failure??this.#i.problem,t=()=>e()??(this.#e.draining?"stopping":this.#n.problem);return new Map(Object.entries({"/-/health":e,"/-/ready":t}))}handle(e){switch(e.type){case"ended":{let{runTime:t}=e.outcomes[e.outcomes.length-1];t&&this.#e.noteRunTime(performance.now(),t);for(let n of e.outcomes)this.#i.returned(n),this.#e.end(n);return this.#u()}case"start":return this.#E(e.keys);case"progress":{let t=this.#e.held.get(e.key);t&&(t.progress=e.progress);return}case"used":{let t=this.#e.held.get(e.key);t&&(t.used=e.resources);return}case"stepped":{let t=this.#e.held.get(e.key);t&&(t.stepped=!0);return}case"logged":{let t=this.#e.held.get(e.key);if(!t?.lease?.logBytesMax)return;e.line===void 0?t.log=void 0:(t.log??=new j(t.lease.logBytesMax)).add(e.line);return}case"checkpoint":case"canYield":{let t=this.#e.held.get(e.key);return t?(e.type==="canYield"?t.canYield=!0:t.checkpoint=e,void this.#A(t.route)):void 0}case"stop":this.#l++,this.#m()}}#p(e,t){for(let n of e){let r=this.#e.held.get(n);r&&this.#i.takeBack(r)}e.length>0&&g({type:"recall",keys:e,reason:t})}#u(e=!1){let t=this.#e;this.#i.failure&&this.#m(),t.accepting&&this.#I();for(let r;r=t.nextRoute(e);)this.#N(r,t.openReport(r));if(t.nextRoute(!0)?this.#y??=setTimeout(()=>this.#u(!0),xt):(clearTimeout(this.#y),this.#y=void 0),this.#c)return;let n=performance.now()-this.#f;t.accepting&&(t.wantsLease||n>Rt)&&this.#h(),t.announcesDrain&&n>Ne&&this.#h()}#I(){let[e,t,n]=[this.#e,this.#a,performance.now()],{offer:r}=this.settings;if(t.observe(n,e.held.size,e.active)){let a=[...e.held].filter(([,d])=>!d.ended);this.#p(a.slice(t.slots+t.minimum).map(([d])=>d))}let s=t.slots-this.#i.stuck,o=e.mayPrefetch(n)?t.size:0;e.capacity=s+o,e.visit.shared&&(r.prefetch=o),!(!(s!==r.slots||o!==r.prefetch)||e.occupied>e.capacity)&&(this.#c&&n-this.#f<Tt||(Object.assign(r,{slots:s,prefetch:o}),this.#h()))}#T(){let e=this.#e;(this.#c||e.visit.shared||e.announcesDrain)&&this.#h()}async#h(){this.#c?.abort();let{signal:e}=this.#c=new AbortController,[{offer:t},n]=[this.settings,this.#b=this.#e.away],r={...t,...this.#e.describe(this.#e.visit),slots:t.slots-n,prefetch:n>0?0:t.prefetch,maxJobs:this.#e.leaseSize,sequence:++this.#x,confirmsStarts:!0};try{if(this.#e.accepting)await this.#P(r,e);else{let s=this.#e.announcesDrain||void 0;s&&(this.#f=performance.now());let o={...r,maxJobs:1,wait:"0.001s",leaving:s};this.#w(await this.#_(o,{signal:e,timeout:ne}))}}catch(s){e.aborted||m(s)}e.aborted||(this.#c=void 0,this.#u())}#L(){let[e,{offer:t}]=[this.#e,this.settings];return e.visit.shared?e.occupied>=t.slots?0:t.prefetch>0?Z:1/0:e.room>0?1/0:0}async#P(e,t){let[n,{freed:r}]=[this.#L(),this.#e];for(let s=0;;){let o=this.#f=performance.now(),a=this.settings.health&&this.#n.problem?0:Math.min(n,this.#r.ms),d={...e,wait:$e("wait",a)};try{let l=await this.#_(d,{signal:t,timeout:a+1e4}),u=performance.now()-o;this.#r.answered(u),this.#w(l),this.#e.refusedAt=!l.leases&&n===0?r:void 0,!l.leases&&u<Math.min(1e3,a)/2&&await(0,R.setTimeout)(100);return}catch(l){let u=m(l);if(this.#r.wasCut(performance.now()-o,u))continue;await this.#O(++s,u)}}}async#$(e,t){for(let n=0;;)try{let r=await this.#R(e,{...t,honorsTenantSlotsMax:!0},{});if(r.results?.length===t.outcomes.length)return[r,n];throw K("results are missing")}catch(r){let s=m(r);if(this.#e.isHome(e)){await this.#O(++n,s);continue}let{code:o,message:c}=s;if(o==="not_found"&&!c.includes(M)){let a={rejection:{code:o,message:c}};return[{results:t.outcomes.map(()=>a)},n]}++n===1&&k(`cannot report to cell ${e.cell}; trying again: ${c}`),t.maxJobs=0,await(0,R.setTimeout)(L(n,s.retryAfter))}}async#N(e,t){let[n,r]=await this.#$(e,t);for(let o of t.outcomes){let c=this.#e.held.get(h(o))?.lease?.ticket;c&&this.#o.discard(c)}this.#e.closeReport(e,t,n.leases?.length??0),n.results?.forEach(({rejection:o,state:c},a)=>{let d=t.outcomes[a];if(o&&this.#C(e,d,o),!d.failure)return;let l=h(d);if(this.#e.held.has(l))return;g({type:"answered",key:l,jobFailed:c==="JOB_STATE_FAILED",rejected:!!o})}),this.#w(n,e);let s=t.sequence<e.sequence;r>0&&s&&this.#e.isHome(e)&&this.#h(),this.#u()}#C(e,t,{reason:n,message:r,field:s}){let{jobId:o,token:c,release:a,runTime:d}=t,l=t.success?.result&&!Pe(t.success).resultError;if(n==="BAD_FIELD"&&l&&!s?.includes("resources")){let p=`the server rejected the result: ${r}`;return k(`${o} succeeds without a result: ${p}`),this.#e.grant({jobId:o,token:c},e,1/0),this.#e.end({...t,success:{result:Le(p)}})}if(a||k(`the outcome of ${o} does not count: ${r}`),n!=="BAD_FIELD"||!d)return;let u={error:`the server rejected the result: ${r}`,fatal:!0};g({type:"log",level:"error",message:`${o} failed permanently: ${u.error}`}),this.#e.grant({jobId:o,token:c},e,1/0);let f=s?.includes("resources")?void 0:t.resources;this.#e.end({jobId:o,token:c,failure:u,resources:f})}#w({cancels:e=[],recalls:t=[],leases:n=[]},r){let s=this.#e;for(let a of e.map(h)){let d=s.held.get(a);!d||d.cancelled||(d.cancelled=performance.now(),this.#p([a],"cancelled"))}this.#p(t.map(h));let o=performance.now()+this.settings.leaseDuration,c=n.map(a=>Object.assign(a,{ticket:this.#o.issue()}));for(let a of c)s.grant(a,r??s.visit.route(a.cell),o,a),s.accepting||s.end({jobId:a.jobId,token:a.token,release:{}});n.length>0&&s.accepting&&g({type:"add",leases:c})}#v(e){let t=this.#e.held.get(e);if(t&&!t.ended)return t;g({type:"recall",keys:[e]})}#E(e){let t=new Set;for(let n of e){let r=this.#v(n);r&&(r.startTries??=0,r.route.toStart.push(n),t.add(r.route))}for(let n of t)this.#B(n)}async#B(e){if(!e.starting){for(e.starting=!0;e.toStart.length>0;){let n=e.toStart.splice(0,500).flatMap(r=>this.#v(r)??[]);n.length>0&&await this.#F(e,n).catch(m);for(let r of n){if(r.startTries===void 0)continue;let s=Math.min(L(++r.startTries),Et);setTimeout(()=>this.#E([h(r.ref)]),s)}}e.starting=!1}}async#F(e,t){let[{leaseDuration:n},r]=[this.settings,performance.now()],s=t.map(({ref:d})=>({...d,unstarted:!0,start:!0})),o=Math.min(1e4,n/2),c=await this.#R(e,{extensions:s},{timeout:o});this.#w(c,e);let a=(c.starts??[]).map(h).filter(d=>{let l=this.#v(d),u=r+n;return l&&Object.assign(l,{startTries:void 0,queuedAt:void 0,expires:u})});a.length>0&&g({type:"confirmed",keys:a}),this.#u()}async#A(e){if(!e.extending){e.extending=!0;for(let t;(t=this.#j(e)).length>0;)await this.#D(e,t);e.extending=!1}}#M(){return[...this.#e.held.values(),...this.#i.stillRunning]}#j(e){let t=performance.now(),n=this.#M().filter(o=>o.route===e),r=Math.min(Ne,this.settings.leaseDuration/3),s=n.some(o=>o.checkpoint??o.canYield)?vt:r;return t-(e.extendedAt??=t)<s?n.filter(o=>o.checkpoint?.awaited):(e.extendedAt=t,n)}async#D(e,t){let{leaseDuration:n}=this.settings,r=Math.min(1e4,n/3);for(;t.length>0;){let s=oe(t),[o,c]=[performance.now(),s.map(a=>a.checkpoint)];for(let a of c)a&&(a.awaited=!1);try{let a=s.map(ae),d=await this.#R(e,{extensions:a},{timeout:r});this.#w(d,e);for(let l of s)l.expires=o+n;ce(s,c,d,g)}catch(a){m(a);for(let d of s)d.log?.resend()}}}#J(){let e=performance.now()+100,n=this.#e.live.filter(s=>!s.ended&&s.expires<e).map(s=>h(s.ref));this.#p(n,this.settings.stopAtLeaseEnd?"lease_lost":void 0);let r=this.#e.accepting;this.#i.check(performance.now()),r&&!this.#e.accepting&&this.#T(),this.#i.failure&&this.#m();for(let s of new Set(this.#M().map(o=>o.route)))this.#A(s);this.#H(),this.#u()}#H(){let e=this.#e,t=e.markStalled(performance.now());t.length>0&&g({type:"stalled",keys:t}),this.#b>0&&this.#b!==e.away&&!e.draining&&this.#h()}async#m(e){let t=this.#e,{held:n}=t,{drainTimeout:r,stopGrace:s}=this.settings;if(t.draining)return;t.draining=!0;let o=performance.now()+r+s;this.#p([...n.keys()]),this.#T();let c=this.#d?.leave(),a=this.#i.failure!==void 0,d=()=>t.active===(a?this.#i.defiant:0);await this.#k(d,100,0),d()||k(`stopping: ${t.active} running jobs have ${r/1e3} s`),await this.#k(d,r,0),this.#p([...n.keys()],"shutdown"),await this.#k(d,s,ne),t.active>0&&k(`${t.active} handlers did not stop; releasing their jobs`);for(let{ref:u,checkpoint:f,lease:p,started:T=performance.now()}of n.values()){let Fe=Math.max(1,performance.now()-T),je=p?.atMostOnce?`${(Fe/1e3).toFixed(3)}s`:void 0;t.end({...u,release:{},runTime:je,checkpoint:f?.state})}await this.#k(()=>n.size===0&&!this.#c,1e4,ne),await c,n.size>0&&k(`${n.size} outcomes were not reported; those jobs run again`);let l=this.#i.failure;await this.#i.finish(),g({type:"end",refusal:e&&{...e,message:e.message},stuck:l}),await this.#U(o)}async#U(e){for(await this.#k(()=>!1,e-performance.now(),0);this.#g===0||!this.#e.blocked;)await(0,R.setTimeout)(100);this.#i.kill("the worker was told to stop")}async#k(e,t,n){let r=performance.now()+t;for(;!e()&&performance.now()<r;)(this.#l>1||this.#g>1)&&(r=Math.min(r,performance.now()+n)),await(0,R.setTimeout)(100/10)}async#_(e,t){let n=()=>JSON.stringify({session:this.#t,...e}),r=await(this.#d?.lease(e,t)??this.#s.post("WorkerService/Lease",n(),t));return this.#n.answered(),r}async#R(e,t,n){let[r,{cell:s}]=[JSON.stringify({session:e.visit.session,...t}),e],o=await this.#s.post("WorkerService/Report",r,{...n,cell:s});return this.#n.answered(),o}async#O(e,t){this.#n.isFinal(performance.now(),t)&&this.#m(t),await(0,R.setTimeout)(L(e,t.retryAfter))}},Be=new re(_.workerData);_.parentPort?.on("message",i=>Be.handle(JSON.parse(i)));Be.start();', { ...options, eval: true }) : new Thread(join(__dirname, "session.js"), options);
 }
 function onStopSignal(stop) {
   let [last, listening] = [-Infinity, true];
@@ -3532,6 +3617,8 @@ function relay(thread, slots, log) {
       switch (message.type) {
         case "add":
           return slots.add(message.leases);
+        case "confirmed":
+          return slots.confirm(message.keys);
         case "recall":
           return slots.recall(message.keys, message.reason);
         case "yield":

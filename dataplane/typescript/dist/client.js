@@ -76,6 +76,12 @@ class Client {
             pageSize: api_1.BATCH_ITEMS_MAX,
             pageToken: "",
         };
+        for (const name of ["operation", "states", "labels"]) {
+            // The server would list every job.
+            if (filter[name] !== undefined && Object.keys(request[name] ?? "").length === 0) {
+                throw (0, errors_1.badField)(name, "is empty: give a value, or leave it out to list jobs with any");
+            }
+        }
         do {
             const page = await this.#channel.call(this.#tenant, "JobService/ListJobs", request, options);
             for (const job of page.jobs ?? [])
@@ -231,7 +237,7 @@ class Job {
     async retry(options) {
         const { now, dropDeadline, attemptTimeout, ...rest } = { ...options };
         const flags = { now: now || undefined, dropDeadline: dropDeadline || undefined };
-        const executionTimeout = (0, wire_1.encodeDuration)("attemptTimeout", attemptTimeout);
+        const executionTimeout = (0, wire_1.encodePositive)("attemptTimeout", attemptTimeout);
         const request = { jobId: this.id, ...flags, executionTimeout };
         await this.#channel.call(this.#tenant, "JobService/RetryJob", request, rest);
     }

@@ -10,5 +10,7 @@ export declare function findChange(value: any): Change | undefined;
 export declare const isLoss: ({ what }: Change) => boolean;
 /** Finds such a loss even behind other changes. `json` is the value's encoding. */
 export declare function findLoss(value: unknown, json: string): Change | undefined;
+/** Finds a number that JSON writes as null, even behind other changes. */
+export declare function findNonFinite(value: unknown): Change | undefined;
 export declare const tagOf: (value: object) => string;
 export declare function explain({ path, what, remedy }: Change): string;

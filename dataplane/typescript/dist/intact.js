@@ -1,7 +1,7 @@
 "use strict";
 // Finds the values that JSON.stringify changes without an error.
 Object.defineProperty(exports, "__esModule", { value: true });
-exports.explain = exports.tagOf = exports.findLoss = exports.isLoss = exports.findChange = void 0;
+exports.explain = exports.tagOf = exports.findNonFinite = exports.findLoss = exports.isLoss = exports.findChange = void 0;
 const change = (what, remedy) => ({ path: "", what, remedy });
 const { hasOwnProperty } = Object.prototype;
 const LOST_KINDS = /^(Map|Set|Promise|ArrayBuffer|Blob)$/;
@@ -86,6 +86,18 @@ function findLoss(value, json) {
     return loss;
 }
 exports.findLoss = findLoss;
+/** Finds a number that JSON writes as null, even behind other changes. */
+function findNonFinite(value) {
+    let found;
+    JSON.stringify(value, (path, member) => {
+        if (typeof member === "number" && !Number.isFinite(member)) {
+            found ??= { ...change(`${member}`, "send null or a string"), path };
+        }
+        return typeof member === "object" ? member : null;
+    });
+    return found;
+}
+exports.findNonFinite = findNonFinite;
 const tagOf = (value) => Object.prototype.toString.call(value).slice("[object ".length, -1);
 exports.tagOf = tagOf;
 function explain({ path, what, remedy }) {

@@ -201,6 +201,12 @@ function encodeOptions(options) {
     const { timeout, concurrency, retention, contentType, webhook, ...verbatim } = others;
     if (typeof (key ?? "") !== "string")
         throw (0, errors_1.badField)("key", `is ${key}: give a string`);
+    for (const name of ["attemptsMax", "cost", "backoff", "concurrency"]) {
+        // The server would use its default. Null stands for that, as undefined does.
+        if (!(options[name] ?? true)) {
+            throw (0, errors_1.badField)(name, `is ${options[name]}: give a value above 0, or leave it out`);
+        }
+    }
     if (backoff)
         (0, errors_1.checkOptions)("backoff", backoff, { min: true, max: true });
     if (rest.after) {
@@ -212,8 +218,8 @@ function encodeOptions(options) {
     const retry = {
         attemptsMax: atMostOnce && (attemptsMax || 1) === 1 ? ATTEMPTS_ONCE : attemptsMax,
         atMostOnce: atMostOnce || undefined,
-        delayMin: wire.encodeDuration("backoff.min", backoff?.min),
-        delayMax: wire.encodeDuration("backoff.max", backoff?.max),
+        delayMin: wire.encodePositive("backoff.min", backoff?.min),
+        delayMax: wire.encodePositive("backoff.max", backoff?.max),
     };
     const relative = typeof deadline === "number";
     return {
@@ -225,10 +231,10 @@ function encodeOptions(options) {
         notBefore: wire.encodeTime("notBefore", notBefore),
         deadline: relative ? undefined : wire.encodeTime("deadline", deadline),
         deadlineAfter: relative ? wire.encodeDuration("deadline", notZero(deadline)) : undefined,
-        executionTimeout: wire.encodeDuration("timeout", timeout),
+        executionTimeout: wire.encodePositive("timeout", timeout),
         retry: attemptsMax || atMostOnce || backoff ? retry : undefined,
         concurrencyKeys: concurrency && Object.entries(concurrency).map(([key, max]) => ({ key, max })),
-        retention: wire.encodeDuration("retention", retention),
+        retention: wire.encodePositive("retention", retention),
         ...verbatim,
         callback: (0, webhook_1.checkedWebhook)(options),
         keepLog: options.keepLog || undefined,
@@ -246,11 +252,11 @@ function encodeOrdering({ sequence, uniqueKey, uniquePolicy, delayMax }) {
         wire.checkedId("uniqueKey", uniqueKey);
     return {
         uniquePolicy: wire.encodeEnum("UNIQUE_POLICY_", uniquePolicy),
-        delayMax: wire.encodeDuration("delayMax", delayMax),
+        delayMax: wire.encodePositive("delayMax", delayMax),
     };
 }
 /** The server would read 0 as "no deadline". */
-const notZero = (ms) => (ms === 0 ? 0.001 : ms);
+const notZero = (ms) => (Math.abs(ms) < 0.001 ? 0.001 : ms);
 function decodeAttempt(attempt) {
     return {
         number: attempt.number ?? 0,

@@ -40,6 +40,11 @@ export declare type Granted = Lease & {
 export declare type ToSlots = {
     type: "add";
     leases: Granted[];
+}
+/** The server has confirmed these starts. */
+ | {
+    type: "confirmed";
+    keys: string[];
 } | {
     type: "yield";
     key: string;
@@ -91,6 +96,11 @@ export declare type ToSlots = {
 export declare type ToSession = {
     type: "ended";
     outcomes: Outcome[];
+}
+/** These jobs run at most once. They have slots, and wait for "confirmed" or "recall". */
+ | {
+    type: "start";
+    keys: string[];
 } | {
     type: "progress";
     key: string;

@@ -4,6 +4,7 @@ Object.defineProperty(exports, "__esModule", { value: true });
 exports.Runner = exports.findHandler = exports.isLikelyFinal = void 0;
 const node_async_hooks_1 = require("node:async_hooks");
 const causes_1 = require("./causes");
+const parent_1 = require("./parent");
 const schema_1 = require("./schema");
 const task_1 = require("./task");
 const timers_1 = require("./timers");
@@ -45,7 +46,8 @@ class Runner {
     }
     /** Never rejects. */
     run(task) {
-        return this.tracing ? this.tracing.process(task, () => this.#run(task)) : this.#run(task);
+        const run = () => parent_1.runningJob.run(task.id, () => this.#run(task));
+        return this.tracing ? this.tracing.process(task, run) : run();
     }
     abandon(task, error) {
         task.abandoned = true;

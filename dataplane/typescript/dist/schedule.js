@@ -64,7 +64,7 @@ async function encodeSchedule(job, options) {
         endTime: wire.encodeTime("end", typeof end === "string" ? endOfDay(end, options) : end),
         overlap: wire.encodeEnum("OVERLAP_", options.overlap),
         catchUp: wire.encodeEnum("CATCH_UP_", options.catchUp),
-        catchUpWindow: wire.encodeDuration("catchUpWindow", options.catchUpWindow),
+        catchUpWindow: wire.encodePositive("catchUpWindow", options.catchUpWindow),
         spread: wire.encodeDuration("spread", options.spread),
         job: await (0, job_1.toMessage)(job),
     };
@@ -73,6 +73,8 @@ exports.encodeSchedule = encodeSchedule;
 function calendarInterval({ everyDays, everyWeeks, weekdays, localTime }) {
     if (weekdays && everyWeeks === undefined)
         throw (0, errors_1.badField)("weekdays", "needs everyWeeks");
+    if (weekdays?.length === 0)
+        throw (0, errors_1.badField)("weekdays", "is empty: give a day, or leave it out");
     if (((everyDays ?? everyWeeks) === undefined) !== (localTime === undefined)) {
         throw (0, errors_1.badField)("localTime", 'goes with everyDays or everyWeeks, as in "09:00"');
     }

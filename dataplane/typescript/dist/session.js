@@ -35,6 +35,8 @@ const CHECKPOINT_EVERY = 1000;
 const ANNOUNCE_EVERY = 10000;
 /** A Lease that is open this long waits for jobs, so replacing it is unlikely to lose any. */
 const REPLACE_AFTER = 500;
+/** Limits the pause between two requests to start a job, during which its slot is idle. */
+const START_RETRY_MAX = 1000;
 /** Replaces the grace after a second request to stop. */
 const HURRIED_GRACE = 1000;
 const send = (message) => node_worker_threads_1.parentPort?.postMessage(JSON.stringify(message));
@@ -111,6 +113,8 @@ class Session {
                 }
                 return this.#advance();
             }
+            case "start":
+                return this.#queueStarts(message.keys);
             case "progress": {
                 const held = this.#ledger.held.get(message.key);
                 if (held)
@@ -232,6 +236,7 @@ class Session {
             prefetch: away > 0 ? 0 : offer.prefetch,
             maxJobs: this.#ledger.leaseSize,
             sequence: ++this.#leaseSequence,
+            confirmsStarts: true,
         };
         try {
             if (!this.#ledger.accepting) {
@@ -348,6 +353,13 @@ class Session {
     }
     #refused(route, outcome, { reason, message, field }) {
         const { jobId, token, release, runTime } = outcome;
+        const hasResult = outcome.success?.result && !(0, wire_1.decodeResult)(outcome.success).resultError;
+        if (reason === "BAD_FIELD" && hasResult && !field?.includes("resources")) {
+            const why = `the server rejected the result: ${message}`;
+            warn(`${jobId} succeeds without a result: ${why}`);
+            this.#ledger.grant({ jobId, token }, route, Infinity);
+            return this.#ledger.end({ ...outcome, success: { result: (0, wire_1.encodeResultError)(why) } });
+        }
         if (!release)
             warn(`the outcome of ${jobId} does not count: ${message}`);
         if (reason !== "BAD_FIELD" || !runTime)
@@ -380,6 +392,65 @@ class Session {
         }
         if (leases.length > 0 && ledger.accepting)
             send({ type: "add", leases: granted });
+    }
+    /** Returns a lease that may still start. For any other, it frees the slot. */
+    #startable(key) {
+        const held = this.#ledger.held.get(key);
+        if (held && !held.ended)
+            return held;
+        send({ type: "recall", keys: [key] });
+        return undefined;
+    }
+    #queueStarts(keys) {
+        const routes = new Set();
+        for (const key of keys) {
+            const held = this.#startable(key);
+            if (!held)
+                continue;
+            held.startTries ??= 0;
+            held.route.toStart.push(key);
+            routes.add(held.route);
+        }
+        for (const route of routes)
+            void this.#confirmStarts(route);
+    }
+    /**
+     * Requests that arrive during one call share the next. Periodic extensions do not carry them,
+     * because they must not wait for the cell's disk.
+     */
+    async #confirmStarts(route) {
+        if (route.starting)
+            return;
+        route.starting = true;
+        while (route.toStart.length > 0) {
+            const keys = route.toStart.splice(0, api_1.BATCH_ITEMS_MAX);
+            const part = keys.flatMap((key) => this.#startable(key) ?? []);
+            if (part.length > 0)
+                await this.#sendStarts(route, part).catch(errors_1.failedCall);
+            // Each has its own backoff, so that one fenced tenant delays no other.
+            for (const held of part) {
+                if (held.startTries === undefined)
+                    continue;
+                const pause = Math.min((0, retry_1.backoff)(++held.startTries), START_RETRY_MAX);
+                setTimeout(() => this.#queueStarts([(0, api_1.leaseKey)(held.ref)]), pause);
+            }
+        }
+        route.starting = false;
+    }
+    async #sendStarts(route, part) {
+        const [{ leaseDuration }, sent] = [this.settings, performance.now()];
+        const extensions = part.map(({ ref }) => ({ ...ref, unstarted: true, start: true }));
+        const timeout = Math.min(retry_1.TRY_TIMEOUT, leaseDuration / 2);
+        const answer = await this.#postReport(route, { extensions }, { timeout });
+        this.#receive(answer, route);
+        const keys = (answer.starts ?? []).map(api_1.leaseKey).filter((key) => {
+            const held = this.#startable(key);
+            const expires = sent + leaseDuration;
+            return held && Object.assign(held, { startTries: undefined, queuedAt: undefined, expires });
+        });
+        if (keys.length > 0)
+            send({ type: "confirmed", keys });
+        this.#advance();
     }
     /** Makes one call at a time, so that an older checkpoint does not overtake a newer one. */
     async #extendLeases(route) {

@@ -11,6 +11,8 @@ export declare class Slots {
     private readonly send;
     constructor(size: number, runner: Runner, tickets: Tickets, send: (message: ToSession) => void);
     add(leases: Granted[]): void;
+    /** Starts the jobs that the server has confirmed, unless they were handed back meanwhile. */
+    confirm(keys: string[]): void;
     recall(keys: Iterable<string>, reason?: StopReason): void;
     /** Starts no more handlers. With a reason, stops those that run. */
     drain(reason?: StopReason): void;

@@ -15,10 +15,13 @@ class Slots {
     tickets;
     send;
     #waiting = new Map();
+    /** Jobs that have a slot, and wait for the server to confirm their start. */
+    #confirming = new Map();
     #running = new Map();
     /** The asynchronous context in which the worker was started. No handler runs in it. */
     #origin = new node_async_hooks_1.AsyncResource("FairleadWorker");
     #ended = [];
+    #toStart = [];
     #turnBegan;
     /** The tenant and operation of the handlers started since outcomes were last sent. */
     #kind;
@@ -37,22 +40,39 @@ class Slots {
             this.drain();
         this.#fill();
     }
-    recall(keys, reason) {
+    /** Starts the jobs that the server has confirmed, unless they were handed back meanwhile. */
+    confirm(keys) {
+        const confirmed = [];
         for (const key of keys) {
-            const lease = this.#waiting.get(key);
+            const lease = this.#confirming.get(key);
+            this.#confirming.delete(key);
+            if (lease)
+                confirmed.push([key, { ...lease, confirmStart: false }]);
+        }
+        this.#waiting = new Map([...confirmed, ...this.#waiting]);
+        this.#fill();
+    }
+    recall(keys, reason) {
+        const confirming = this.#confirming.size;
+        for (const key of keys) {
+            const lease = this.#waiting.get(key) ?? this.#confirming.get(key);
             this.#waiting.delete(key);
+            this.#confirming.delete(key);
             if (lease)
                 this.#end({ jobId: lease.jobId, token: lease.token, release: {} });
             if (reason)
                 this.#running.get(key)?.stop(reason);
         }
+        if (this.#confirming.size < confirming)
+            this.#fill();
     }
     /** Starts no more handlers. With a reason, stops those that run. */
     drain(reason) {
         this.#draining = true;
         for (const attempt of this.#running.values())
             attempt.draining = true;
-        this.recall([...this.#waiting.keys(), ...this.#running.keys()], reason);
+        const unstarted = [...this.#waiting.keys(), ...this.#confirming.keys()];
+        this.recall([...unstarted, ...this.#running.keys()], reason);
     }
     attempt(key) {
         return this.#running.get(key);
@@ -83,12 +103,18 @@ class Slots {
     #fill() {
         const passed = [];
         for (const [key, lease] of this.#waiting) {
-            const occupied = this.#running.size + this.runner.slotsKept;
+            const occupied = this.#running.size + this.#confirming.size + this.runner.slotsKept;
             if (occupied >= this.size || this.#turnLength() > messages_1.TURN_MAX)
                 return;
             if (passed.includes(lease.tenant) || this.#mustWait(lease)) {
                 if (passed.push(lease.tenant) === LOOK_AHEAD_MAX)
                     return;
+                continue;
+            }
+            if (lease.confirmStart) {
+                this.#waiting.delete(key);
+                if (this.tickets.waits(lease.ticket))
+                    this.#askToStart(key, lease);
                 continue;
             }
             const kind = lease.tenant + "\n" + lease.operation;
@@ -99,12 +125,19 @@ class Slots {
                 void this.#inFreshContext(() => this.#run(key, lease));
         }
     }
+    #askToStart(key, lease) {
+        this.#confirming.set(key, lease);
+        if (this.#toStart.push(key) > 1)
+            return;
+        (0, timers_1.nextTick)(() => this.send({ type: "start", keys: this.#toStart.splice(0) }));
+    }
     /** Whether the free slots are held for other tenants than the lease's. */
     #mustWait({ tenant, ticket, tenantSlotsMax = Infinity }) {
-        if (this.#running.size < tenantSlotsMax || !this.tickets.waits(ticket))
+        const occupied = this.#running.size + this.#confirming.size;
+        if (occupied < tenantSlotsMax || !this.tickets.waits(ticket))
             return false;
-        const own = [...this.#running.values()].filter((attempt) => attempt.tenant === tenant);
-        return own.length >= tenantSlotsMax;
+        const all = [...this.#running.values(), ...this.#confirming.values()];
+        return all.filter((job) => job.tenant === tenant).length >= tenantSlotsMax;
     }
     /** Otherwise a job would inherit the AsyncLocalStorage values of the job that freed its slot. */
     #inFreshContext(work) {

@@ -8,6 +8,7 @@ const node_crypto_1 = require("node:crypto");
 const api_1 = require("./api");
 const errors_1 = require("./errors");
 const job_1 = require("./job");
+const parent_1 = require("./parent");
 const retry_1 = require("./retry");
 const timers_1 = require("./timers");
 const transport_1 = require("./transport");
@@ -46,9 +47,12 @@ class Submission {
         const prefix = (0, node_crypto_1.randomUUID)();
         const trace = traceparent ? `,"traceparent":${JSON.stringify(traceparent)}` : "";
         this.signal = signal;
-        this.pending = specs.map(({ key, fields, order, traceparent: own }, index) => {
+        this.pending = specs.map((spec, index) => {
+            const { key, fields, order, traceparent: own } = spec;
+            const parentId = (0, parent_1.parentOf)(spec);
+            const parent = parentId ? `,"parentJobId":"${parentId}"` : "";
             const retryKey = key ? "" : `,"idempotencyKey":"${prefix}${index}","retryKey":true`;
-            const text = `{${fields}${retryKey}${own === undefined ? trace : ""}}`;
+            const text = `{${fields}${retryKey}${parent}${own === undefined ? trace : ""}}`;
             if (order)
                 this.orders.add(order);
             return { index, text, order, unknown: false };

@@ -32,6 +32,7 @@ const details_1 = require("./details");
 const errors_1 = require("./errors");
 const proxy_1 = require("./proxy");
 const retry_1 = require("./retry");
+const retry_after_1 = require("./retry-after");
 const timers_1 = require("./timers");
 // Firewalls and load balancers drop idle connections without notice, few sooner than 30 s.
 const POOL = { keepAlive: true, maxFreeSockets: 16, timeout: 30000, noDelay: true };
@@ -146,7 +147,7 @@ function interpret({ head, chunks }) {
         refusal = (0, errors_1.fromRejection)((0, details_1.findRejection)(answer.details));
     }
     catch {
-        const asked = Math.max(0, 1000 * Number(head.headers["retry-after"]) || 0);
+        const asked = (0, retry_after_1.headerMilliseconds)(head.headers["retry-after"] ?? "", Date.now());
         refusal = foreign(`HTTP ${status} ${JSON.stringify(text.slice(0, 160).trim())}`, {
             outcomeUnknown: status < 300 || status >= 500,
             retryAfter: Math.min(asked, retry_1.DELAY_MAX), // a proxy can only guess

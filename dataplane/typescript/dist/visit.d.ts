@@ -18,6 +18,9 @@ export declare class Route {
     readonly inFlight: Set<number>;
     sequence: number;
     extending: boolean;
+    /** The leases to name in the next request to start, and whether one is in flight. */
+    readonly toStart: string[];
+    starting: boolean;
     /** When all of its leases were last extended. */
     extendedAt?: number;
     constructor(visit: Visit, cell?: string | undefined);

@@ -32,6 +32,9 @@ class Route {
     inFlight = new Set();
     sequence = 0;
     extending = false;
+    /** The leases to name in the next request to start, and whether one is in flight. */
+    toStart = [];
+    starting = false;
     /** When all of its leases were last extended. */
     extendedAt;
     constructor(visit, cell) {

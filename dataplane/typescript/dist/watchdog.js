@@ -165,7 +165,7 @@ class Watchdog {
     /** Releases all unstarted jobs once one is overdue, so that they keep their order. */
     #releaseOverdue(now) {
         const { ledger } = this;
-        const waiting = [...ledger.held.values()].filter((held) => !held.started && !held.ended);
+        const waiting = [...ledger.held.values()].filter((held) => !held.started && !held.ended && held.startTries === undefined);
         for (const held of waiting)
             held.queuedAt ??= now;
         const overdue = waiting.some(({ queuedAt = now }) => now - queuedAt > ledger_1.QUEUED_MAX);

@@ -14,6 +14,8 @@ export declare function decodeResult<R>(from?: {
 };
 export declare function milliseconds(field: string, value: number): number;
 export declare function encodeDuration(field: string, value?: number): string | undefined;
+/** Encodes a duration for which the server would read 0 as its default. */
+export declare function encodePositive(field: string, value?: number): string | undefined;
 export declare function encodeTime(field: string, value?: Date): string | undefined;
 export declare const decodeTime: (text?: string) => Date | undefined;
 export declare const encodeEnum: (prefix: string, name?: string) => string | undefined;

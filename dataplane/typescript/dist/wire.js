@@ -1,7 +1,7 @@
 "use strict";
 // Values in the API's JSON form. An absent value stays absent.
 Object.defineProperty(exports, "__esModule", { value: true });
-exports.checkedId = exports.clip = exports.decodeEnum = exports.encodeEnum = exports.decodeTime = exports.encodeTime = exports.encodeDuration = exports.milliseconds = exports.decodeResult = exports.encodeResultError = exports.decodePayload = exports.encodePayload = void 0;
+exports.checkedId = exports.clip = exports.decodeEnum = exports.encodeEnum = exports.decodeTime = exports.encodeTime = exports.encodePositive = exports.encodeDuration = exports.milliseconds = exports.decodeResult = exports.encodeResultError = exports.decodePayload = exports.encodePayload = void 0;
 const errors_1 = require("./errors");
 const intact_1 = require("./intact");
 const json_1 = require("./json");
@@ -70,6 +70,14 @@ function encodeDuration(field, value) {
     throw (0, errors_1.badField)(field, `is ${value}, which looks like a timestamp: give milliseconds from now`);
 }
 exports.encodeDuration = encodeDuration;
+/** Encodes a duration for which the server would read 0 as its default. */
+function encodePositive(field, value) {
+    const text = encodeDuration(field, value);
+    if (text === undefined || parseFloat(text) > 0)
+        return text;
+    throw (0, errors_1.badField)(field, `is ${value}: give a positive duration, or leave it out for the default`);
+}
+exports.encodePositive = encodePositive;
 function encodeTime(field, value) {
     if (value === undefined)
         return undefined;

@@ -76,6 +76,9 @@ class Worker {
         (0, errors_1.checkOptions)("a worker", options, OPTIONS);
         const { slots = env.count("FAIRLEAD_WORKER_SLOTS", SLOTS_MAX) || defaultSlots(), prefetch = env.count("FAIRLEAD_WORKER_PREFETCH", SLOTS_MAX), prefetchTime = env.duration("FAIRLEAD_WORKER_PREFETCH_TIME", 0, 1000) ??
             (prefetch === undefined ? 4 : 0), leaseDuration = env.duration("FAIRLEAD_WORKER_LEASE", 5000, HOUR) ?? 30000, drainTimeout = env.duration("FAIRLEAD_WORKER_DRAIN_TIMEOUT", 0, 24 * HOUR), stopAtLeaseEnd = env.flag("FAIRLEAD_WORKER_STOP_AT_LEASE_END"), classes = env.list("FAIRLEAD_WORKER_CLASS"), } = options;
+        if (options.classes?.length === 0) {
+            throw (0, errors_1.badField)("classes", "is empty: give at least one, or leave it out for both");
+        }
         this.#options = options;
         this.#settings = {
             cell: options.cell ?? env.text("FAIRLEAD_WORKER_CELL"),
@@ -263,6 +266,8 @@ function relay(thread, slots, log) {
             switch (message.type) {
                 case "add":
                     return slots.add(message.leases);
+                case "confirmed":
+                    return slots.confirm(message.keys);
                 case "recall":
                     return slots.recall(message.keys, message.reason);
                 case "yield":

@@ -97,6 +97,8 @@ export interface Lease extends LeaseRef {
   attempt: number;
   attemptsMax?: number;
   atMostOnce?: boolean;
+  /** The handler must wait until a response lists the lease in `starts`. */
+  confirmStart?: boolean;
   attemptsFailed?: number;
   payload?: Payload;
   labels?: Record<string, string>;
@@ -130,6 +132,7 @@ export interface WorkerAnswer {
   cancels?: LeaseRef[];
   recalls?: LeaseRef[];
   yields?: LeaseRef[];
+  starts?: LeaseRef[];
   checkpoints?: (LeaseRef & { rejection?: Rejection })[];
 }
 

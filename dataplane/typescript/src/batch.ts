@@ -4,6 +4,7 @@ import type * as api from "./api";
 import type { CallOptions, Channel } from "./channel";
 import { checkOptions } from "./errors";
 import { type JobClass, type JobSpec, toMessage } from "./job";
+import { parentOf } from "./parent";
 import { checkedWebhook, type Webhook } from "./webhook";
 import * as wire from "./wire";
 
@@ -58,7 +59,7 @@ export function encodeBatch(batchId: string, options: BatchOptions): object {
   return {
     batchId,
     class: wire.encodeEnum("CLASS_", options.class),
-    retention: wire.encodeDuration("retention", options.retention),
+    retention: wire.encodePositive("retention", options.retention),
     callback: checkedWebhook(options),
   };
 }
@@ -93,7 +94,7 @@ export class Batch {
     checkOptions("closing a batch", followUps, { then: true, onSuccess: true, onFailure: true });
     const request: Record<string, unknown> = { batchId: this.id };
     for (const [kind, job] of Object.entries(followUps)) {
-      if (job) request[kind] = await toMessage(job);
+      if (job) request[kind] = { ...(await toMessage(job)), parentJobId: parentOf(job) };
     }
     const to = "BatchService/CloseBatch";
     return decodeBatch((await this.#channel.call(this.#tenant, to, request, options)).batch);

@@ -36,6 +36,8 @@ export interface Held {
   expires: number;
   /** Absent if the lease never went to the slots. */
   lease?: Granted;
+  /** Set while it has a slot and waits for its confirmation: how many requests have failed. */
+  startTries?: number;
   /** When its handler was first seen to run. */
   started?: number;
   progress?: Progress;

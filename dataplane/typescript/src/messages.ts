@@ -43,6 +43,8 @@ export type Granted = Lease & { ticket: Ticket };
 
 export type ToSlots =
   | { type: "add"; leases: Granted[] }
+  /** The server has confirmed these starts. */
+  | { type: "confirmed"; keys: string[] }
   | { type: "yield"; key: string; asked: boolean }
   /** The server has stored a checkpoint, or says why not. With `again`, it will be sent again. */
   | { type: "stored"; key: string; version: number; error?: string; again?: boolean }
@@ -59,6 +61,8 @@ export type ToSlots =
 
 export type ToSession =
   | { type: "ended"; outcomes: Outcome[] }
+  /** These jobs run at most once. They have slots, and wait for "confirmed" or "recall". */
+  | { type: "start"; keys: string[] }
   | { type: "progress"; key: string; progress: Progress }
   | { type: "used"; key: string; resources: Record<string, number> }
   | { type: "checkpoint"; key: string; state: Payload; version: number; awaited: boolean }

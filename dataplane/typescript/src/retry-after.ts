@@ -5,13 +5,18 @@ const [DELAY_MIN, DELAY_MAX] = [1000, 24 * 3_600_000];
 
 /** Returns milliseconds. An unreadable header gives the minimum: the provider still throttles. */
 export function headerDelay(text: string, now: number): number {
-  return Math.min(Math.max(DELAY_MIN, parse(text.trim(), now) || 0), DELAY_MAX);
+  return Math.min(Math.max(DELAY_MIN, headerMilliseconds(text, now)), DELAY_MAX);
+}
+
+/** Returns 0 for an unreadable header or a past date. All SDKs read the same forms. */
+export function headerMilliseconds(text: string, now: number): number {
+  return Math.max(0, parse(text.trim(), now) || 0);
 }
 
 function parse(text: string, now: number): number {
   if (/^\d+(\.\d+)?$/.test(text)) return 1000 * Number(text);
 
   // Date.parse finds a date in almost any text, and reads one without a zone as local time.
-  if (!/\d\d:\d\d:\d\d/.test(text)) return NaN;
+  if (!/\d\d:\d\d:\d\d/.test(text) || /:\d\d:\d\d(\.\d+)?$/.test(text)) return NaN;
   return Date.parse(/ \d{4}$/.test(text) ? `${text} GMT` : text) - now;
 }

@@ -4,6 +4,7 @@ import { AsyncResource } from "node:async_hooks";
 import type { Outcome } from "./api";
 import type { Attempt } from "./attempt";
 import { describe } from "./causes";
+import { runningJob } from "./parent";
 import { type StandardSchema, validate } from "./schema";
 import { Fatal, type FailureHook, type Handler, type Middleware } from "./task";
 import { startTimeout } from "./timers";
@@ -65,7 +66,8 @@ export class Runner {
 
   /** Never rejects. */
   run(task: Attempt): Promise<Outcome> {
-    return this.tracing ? this.tracing.process(task, () => this.#run(task)) : this.#run(task);
+    const run = () => runningJob.run(task.id, () => this.#run(task));
+    return this.tracing ? this.tracing.process(task, run) : run();
   }
 
   abandon(task: Attempt, error: string): Promise<void> {

@@ -105,7 +105,7 @@ export async function encodeSchedule(job: JobSpec, options: ScheduleOptions): Pr
     endTime: wire.encodeTime("end", typeof end === "string" ? endOfDay(end, options) : end),
     overlap: wire.encodeEnum("OVERLAP_", options.overlap),
     catchUp: wire.encodeEnum("CATCH_UP_", options.catchUp),
-    catchUpWindow: wire.encodeDuration("catchUpWindow", options.catchUpWindow),
+    catchUpWindow: wire.encodePositive("catchUpWindow", options.catchUpWindow),
     spread: wire.encodeDuration("spread", options.spread),
     job: await toMessage(job),
   };
@@ -113,6 +113,7 @@ export async function encodeSchedule(job: JobSpec, options: ScheduleOptions): Pr
 
 function calendarInterval({ everyDays, everyWeeks, weekdays, localTime }: ScheduleOptions) {
   if (weekdays && everyWeeks === undefined) throw badField("weekdays", "needs everyWeeks");
+  if (weekdays?.length === 0) throw badField("weekdays", "is empty: give a day, or leave it out");
   if (((everyDays ?? everyWeeks) === undefined) !== (localTime === undefined)) {
     throw badField("localTime", 'goes with everyDays or everyWeeks, as in "09:00"');
   }

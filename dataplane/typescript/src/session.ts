@@ -4,7 +4,7 @@
 import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import { parentPort, workerData } from "node:worker_threads";
-import { leaseKey } from "./api";
+import { BATCH_ITEMS_MAX, leaseKey } from "./api";
 import type { Outcome, Rejection, WorkerAnswer } from "./api";
 import { Contact } from "./contact";
 import { failedCall, type FairleadError } from "./errors";
@@ -22,7 +22,7 @@ import { FOREIGN, foreign, Transport, type TryOptions } from "./transport";
 import { type Route, Visit } from "./visit";
 import { Watchdog } from "./watchdog";
 import { Window } from "./window";
-import { encodeDuration } from "./wire";
+import { decodeResult, encodeDuration, encodeResultError } from "./wire";
 
 /** How long an outcome waits for others to share its Report. */
 const LINGER = 1;
@@ -37,6 +37,8 @@ const CHECKPOINT_EVERY = 1000;
 const ANNOUNCE_EVERY = 10_000;
 /** A Lease that is open this long waits for jobs, so replacing it is unlikely to lose any. */
 const REPLACE_AFTER = 500;
+/** Limits the pause between two requests to start a job, during which its slot is idle. */
+const START_RETRY_MAX = 1000;
 /** Replaces the grace after a second request to stop. */
 const HURRIED_GRACE = 1000;
 
@@ -113,6 +115,8 @@ class Session {
         }
         return this.#advance();
       }
+      case "start":
+        return this.#queueStarts(message.keys);
       case "progress": {
         const held = this.#ledger.held.get(message.key);
         if (held) held.progress = message.progress;
@@ -219,6 +223,7 @@ class Session {
       prefetch: away > 0 ? 0 : offer.prefetch,
       maxJobs: this.#ledger.leaseSize,
       sequence: ++this.#leaseSequence,
+      confirmsStarts: true,
     };
     try {
       if (!this.#ledger.accepting) {
@@ -323,6 +328,14 @@ class Session {
 
   #refused(route: Route, outcome: Outcome, { reason, message, field }: Rejection): void {
     const { jobId, token, release, runTime } = outcome;
+    const hasResult = outcome.success?.result && !decodeResult(outcome.success).resultError;
+    if (reason === "BAD_FIELD" && hasResult && !field?.includes("resources")) {
+      const why = `the server rejected the result: ${message}`;
+      warn(`${jobId} succeeds without a result: ${why}`);
+      this.#ledger.grant({ jobId, token }, route, Infinity);
+      return this.#ledger.end({ ...outcome, success: { result: encodeResultError(why) } });
+    }
+
     if (!release) warn(`the outcome of ${jobId} does not count: ${message}`);
     if (reason !== "BAD_FIELD" || !runTime) return;
     // Otherwise the lease would expire, and the job run again to the same end. The replacement has
@@ -351,6 +364,64 @@ class Session {
       if (!ledger.accepting) ledger.end({ jobId: lease.jobId, token: lease.token, release: {} });
     }
     if (leases.length > 0 && ledger.accepting) send({ type: "add", leases: granted });
+  }
+
+  /** Returns a lease that may still start. For any other, it frees the slot. */
+  #startable(key: string): Held | undefined {
+    const held = this.#ledger.held.get(key);
+    if (held && !held.ended) return held;
+    send({ type: "recall", keys: [key] });
+    return undefined;
+  }
+
+  #queueStarts(keys: string[]): void {
+    const routes = new Set<Route>();
+    for (const key of keys) {
+      const held = this.#startable(key);
+      if (!held) continue;
+      held.startTries ??= 0;
+      held.route.toStart.push(key);
+      routes.add(held.route);
+    }
+    for (const route of routes) void this.#confirmStarts(route);
+  }
+
+  /**
+   * Requests that arrive during one call share the next. Periodic extensions do not carry them,
+   * because they must not wait for the cell's disk.
+   */
+  async #confirmStarts(route: Route): Promise<void> {
+    if (route.starting) return;
+    route.starting = true;
+    while (route.toStart.length > 0) {
+      const keys = route.toStart.splice(0, BATCH_ITEMS_MAX);
+      const part = keys.flatMap((key) => this.#startable(key) ?? []);
+      if (part.length > 0) await this.#sendStarts(route, part).catch(failedCall);
+
+      // Each has its own backoff, so that one fenced tenant delays no other.
+      for (const held of part) {
+        if (held.startTries === undefined) continue;
+        const pause = Math.min(backoff(++held.startTries), START_RETRY_MAX);
+        setTimeout(() => this.#queueStarts([leaseKey(held.ref)]), pause);
+      }
+    }
+    route.starting = false;
+  }
+
+  async #sendStarts(route: Route, part: Held[]): Promise<void> {
+    const [{ leaseDuration }, sent] = [this.settings, performance.now()];
+    const extensions = part.map(({ ref }) => ({ ...ref, unstarted: true, start: true }));
+    const timeout = Math.min(TRY_TIMEOUT, leaseDuration / 2);
+    const answer = await this.#postReport(route, { extensions }, { timeout });
+    this.#receive(answer, route);
+
+    const keys = (answer.starts ?? []).map(leaseKey).filter((key) => {
+      const held = this.#startable(key);
+      const expires = sent + leaseDuration;
+      return held && Object.assign(held, { startTries: undefined, queuedAt: undefined, expires });
+    });
+    if (keys.length > 0) send({ type: "confirmed", keys });
+    this.#advance();
   }
 
   /** Makes one call at a time, so that an older checkpoint does not overtake a newer one. */

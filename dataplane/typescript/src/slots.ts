@@ -13,11 +13,14 @@ import { nextTick, performance, queueMicrotask, setImmediate } from "./timers";
 const LOOK_AHEAD_MAX = 64;
 
 export class Slots {
-  readonly #waiting = new Map<string, Granted>();
+  #waiting = new Map<string, Granted>();
+  /** Jobs that have a slot, and wait for the server to confirm their start. */
+  readonly #confirming = new Map<string, Granted>();
   readonly #running = new Map<string, Attempt>();
   /** The asynchronous context in which the worker was started. No handler runs in it. */
   readonly #origin = new AsyncResource("FairleadWorker");
   #ended: Outcome[] = [];
+  #toStart: string[] = [];
   #turnBegan?: number;
   /** The tenant and operation of the handlers started since outcomes were last sent. */
   #kind?: string;
@@ -37,20 +40,36 @@ export class Slots {
     this.#fill();
   }
 
-  recall(keys: Iterable<string>, reason?: StopReason): void {
+  /** Starts the jobs that the server has confirmed, unless they were handed back meanwhile. */
+  confirm(keys: string[]): void {
+    const confirmed: [string, Granted][] = [];
     for (const key of keys) {
-      const lease = this.#waiting.get(key);
+      const lease = this.#confirming.get(key);
+      this.#confirming.delete(key);
+      if (lease) confirmed.push([key, { ...lease, confirmStart: false }]);
+    }
+    this.#waiting = new Map([...confirmed, ...this.#waiting]);
+    this.#fill();
+  }
+
+  recall(keys: Iterable<string>, reason?: StopReason): void {
+    const confirming = this.#confirming.size;
+    for (const key of keys) {
+      const lease = this.#waiting.get(key) ?? this.#confirming.get(key);
       this.#waiting.delete(key);
+      this.#confirming.delete(key);
       if (lease) this.#end({ jobId: lease.jobId, token: lease.token, release: {} });
       if (reason) this.#running.get(key)?.stop(reason);
     }
+    if (this.#confirming.size < confirming) this.#fill();
   }
 
   /** Starts no more handlers. With a reason, stops those that run. */
   drain(reason?: StopReason): void {
     this.#draining = true;
     for (const attempt of this.#running.values()) attempt.draining = true;
-    this.recall([...this.#waiting.keys(), ...this.#running.keys()], reason);
+    const unstarted = [...this.#waiting.keys(), ...this.#confirming.keys()];
+    this.recall([...unstarted, ...this.#running.keys()], reason);
   }
 
   attempt(key: string): Attempt | undefined {
@@ -84,10 +103,16 @@ export class Slots {
   #fill(): void {
     const passed: string[] = [];
     for (const [key, lease] of this.#waiting) {
-      const occupied = this.#running.size + this.runner.slotsKept;
+      const occupied = this.#running.size + this.#confirming.size + this.runner.slotsKept;
       if (occupied >= this.size || this.#turnLength() > TURN_MAX) return;
       if (passed.includes(lease.tenant) || this.#mustWait(lease)) {
         if (passed.push(lease.tenant) === LOOK_AHEAD_MAX) return;
+        continue;
+      }
+
+      if (lease.confirmStart) {
+        this.#waiting.delete(key);
+        if (this.tickets.waits(lease.ticket)) this.#askToStart(key, lease);
         continue;
       }
 
@@ -98,11 +123,18 @@ export class Slots {
     }
   }
 
+  #askToStart(key: string, lease: Granted): void {
+    this.#confirming.set(key, lease);
+    if (this.#toStart.push(key) > 1) return;
+    nextTick(() => this.send({ type: "start", keys: this.#toStart.splice(0) }));
+  }
+
   /** Whether the free slots are held for other tenants than the lease's. */
   #mustWait({ tenant, ticket, tenantSlotsMax = Infinity }: Granted): boolean {
-    if (this.#running.size < tenantSlotsMax || !this.tickets.waits(ticket)) return false;
-    const own = [...this.#running.values()].filter((attempt) => attempt.tenant === tenant);
-    return own.length >= tenantSlotsMax;
+    const occupied = this.#running.size + this.#confirming.size;
+    if (occupied < tenantSlotsMax || !this.tickets.waits(ticket)) return false;
+    const all = [...this.#running.values(), ...this.#confirming.values()];
+    return all.filter((job) => job.tenant === tenant).length >= tenantSlotsMax;
   }
 
   /** Otherwise a job would inherit the AsyncLocalStorage values of the job that freed its slot. */

@@ -6,6 +6,7 @@ import { randomUUID } from "node:crypto";
 import { BATCH_BYTES_MAX, BATCH_ITEMS_MAX, type SubmitResult } from "./api";
 import { badField, failedCall, FairleadError, fromRejection, withOutcome } from "./errors";
 import { checkedSpec, type JobSpec } from "./job";
+import { parentOf } from "./parent";
 import { backoff, type Budget, provesAbsence, resendSize, rest, worthRetrying } from "./retry";
 import { nextTick, nextTurn, performance, setTimeout, sleep } from "./timers";
 import { foreign, type Transport } from "./transport";
@@ -79,9 +80,12 @@ class Submission {
     const prefix = randomUUID();
     const trace = traceparent ? `,"traceparent":${JSON.stringify(traceparent)}` : "";
     this.signal = signal;
-    this.pending = specs.map(({ key, fields, order, traceparent: own }, index) => {
+    this.pending = specs.map((spec, index) => {
+      const { key, fields, order, traceparent: own } = spec;
+      const parentId = parentOf(spec);
+      const parent = parentId ? `,"parentJobId":"${parentId}"` : "";
       const retryKey = key ? "" : `,"idempotencyKey":"${prefix}${index}","retryKey":true`;
-      const text = `{${fields}${retryKey}${own === undefined ? trace : ""}}`;
+      const text = `{${fields}${retryKey}${parent}${own === undefined ? trace : ""}}`;
       if (order) this.orders.add(order);
       return { index, text, order, unknown: false };
     });

@@ -10,6 +10,7 @@ import type { Endpoint } from "./endpoint";
 import { FairleadError, fromRejection } from "./errors";
 import { proxyRequest, tunnel, TunnelError } from "./proxy";
 import { DELAY_MAX, TRY_TIMEOUT } from "./retry";
+import { headerMilliseconds } from "./retry-after";
 import { clearTimeout, performance, setTimeout } from "./timers";
 
 // Firewalls and load balancers drop idle connections without notice, few sooner than 30 s.
@@ -141,7 +142,7 @@ function interpret({ head, chunks }: Response): object {
     if (status === 200 && answer && typeof answer === "object") return answer;
     refusal = fromRejection(findRejection(answer.details));
   } catch {
-    const asked = Math.max(0, 1000 * Number(head.headers["retry-after"]) || 0);
+    const asked = headerMilliseconds(head.headers["retry-after"] ?? "", Date.now());
     refusal = foreign(`HTTP ${status} ${JSON.stringify(text.slice(0, 160).trim())}`, {
       outcomeUnknown: status < 300 || status >= 500,
       retryAfter: Math.min(asked, DELAY_MAX), // a proxy can only guess

@@ -27,6 +27,9 @@ export class Route {
   readonly inFlight = new Set<number>();
   sequence = 0;
   extending = false;
+  /** The leases to name in the next request to start, and whether one is in flight. */
+  readonly toStart: string[] = [];
+  starting = false;
   /** When all of its leases were last extended. */
   extendedAt?: number;
 

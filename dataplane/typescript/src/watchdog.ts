@@ -168,7 +168,9 @@ export class Watchdog {
   /** Releases all unstarted jobs once one is overdue, so that they keep their order. */
   #releaseOverdue(now: number): void {
     const { ledger } = this;
-    const waiting = [...ledger.held.values()].filter((held) => !held.started && !held.ended);
+    const waiting = [...ledger.held.values()].filter(
+      (held) => !held.started && !held.ended && held.startTries === undefined,
+    );
     for (const held of waiting) held.queuedAt ??= now;
     const overdue = waiting.some(({ queuedAt = now }) => now - queuedAt > QUEUED_MAX);
 

@@ -136,6 +136,9 @@ export class Worker {
       stopAtLeaseEnd = env.flag("FAIRLEAD_WORKER_STOP_AT_LEASE_END"),
       classes = env.list("FAIRLEAD_WORKER_CLASS"),
     } = options;
+    if (options.classes?.length === 0) {
+      throw badField("classes", "is empty: give at least one, or leave it out for both");
+    }
     this.#options = options;
     this.#settings = {
       cell: options.cell ?? env.text("FAIRLEAD_WORKER_CELL"),
@@ -326,6 +329,8 @@ function relay(thread: Thread, slots: Slots, log: Log): Promise<void> {
       switch (message.type) {
         case "add":
           return slots.add(message.leases);
+        case "confirmed":
+          return slots.confirm(message.keys);
         case "recall":
           return slots.recall(message.keys, message.reason);
         case "yield":

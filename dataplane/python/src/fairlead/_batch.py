@@ -8,7 +8,7 @@ from typing import Any, Literal
 
 from . import _wire as wire
 from ._channel import Call
-from ._job import JobClass, JobSpec, to_message
+from ._job import JobClass, JobSpec, to_submission
 from ._retry import TRY_TIMEOUT
 from ._webhook import Callback, encode_callback
 from ._wire import Duration, Message
@@ -38,7 +38,7 @@ async def create(
 ) -> BatchInfo:
     request: Message = {"batchId": batch_id, "class": wire.encode_class("job_class", job_class)}
     if retention is not None:
-        request["retention"] = wire.encode_duration("retention", retention)
+        request["retention"] = wire.encode_positive("retention", retention)
     if callback:
         request["callback"] = encode_callback(callback)
     return _decode(await call("BatchService/CreateBatch", request))
@@ -46,7 +46,7 @@ async def create(
 
 async def close(call: Call, batch_id: str, *jobs: JobSpec[Any] | None) -> BatchInfo:
     names = ("then", "onSuccess", "onFailure")
-    followers = {name: to_message(job) for name, job in zip(names, jobs) if job is not None}
+    followers = {name: to_submission(job) for name, job in zip(names, jobs) if job is not None}
     return _decode(await call("BatchService/CloseBatch", {"batchId": batch_id, **followers}))
 
 

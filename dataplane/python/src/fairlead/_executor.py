@@ -19,6 +19,7 @@ from typing import Any
 
 from ._background import settle
 from ._clock import monotonic
+from ._parent import run_as, running_job
 from ._task import Task
 
 # As many calls run at once as in asyncio's own executor.
@@ -38,7 +39,8 @@ calling_job: ContextVar[Task[Any] | None] = ContextVar("fairlead_job", default=N
 class _Call(Future[Any]):
     def __init__(self, work: Callable[[], Any], abandon: Callable[[_Call], None]) -> None:
         super().__init__()
-        self.work, self._abandon = work, abandon
+        # Unlike asyncio.to_thread, run_in_executor does not pass the context on.
+        self.work, self._abandon = partial(run_as, running_job.get(), work), abandon
         self._job = calling_job.get()
 
     @property

@@ -24,6 +24,7 @@ from ._executor import calling_job
 from ._job import Operation
 from ._log import capture_records, capturing
 from ._observers import Observer, Observing, log_error, sentry_scope
+from ._parent import running_job
 from ._task import Failure, Fatal, Task
 
 T = TypeVar("T")
@@ -123,6 +124,7 @@ class Runner:
 
     def _run(self, task: Task[Any]) -> str:
         operation, handler = self.routes[self.entry_of(task.operation)]
+        running_job.set(task.id)
         if self._captures:
             capturing.set(task._add_record)
         try:
@@ -150,6 +152,7 @@ class Runner:
             operation, handler = self.routes[self.entry_of(task.operation)]
             task._coroutine, loop = asyncio.current_task(), asyncio.get_running_loop()
             calling_job.set(task)
+            running_job.set(task.id)
             if self._captures:
                 capturing.set(task._add_record)
             try:

@@ -34,7 +34,7 @@ class Schedule:
         every: Duration | None = None,
         every_days: int | None = None,
         every_weeks: int | None = None,
-        weekdays: Sequence[str] = (),
+        weekdays: Sequence[str] | None = None,
         local_time: str | None = None,
         at: datetime | None = None,
         time_zone: str = "",
@@ -86,21 +86,23 @@ class Schedule:
         if catch_up is not None:
             self._spec["catchUp"] = _choice("catch_up", catch_up, CatchUp)
         if catch_up_window is not None:
-            self._spec["catchUpWindow"] = wire.encode_duration("catch_up_window", catch_up_window)
+            self._spec["catchUpWindow"] = wire.encode_positive("catch_up_window", catch_up_window)
         if spread is not None:
             self._spec["spread"] = wire.encode_duration("spread", spread)
 
 
 def _calendar_interval(
-    days: int | None, weeks: int | None, weekdays: Sequence[str], local_time: str | None
+    days: int | None, weeks: int | None, weekdays: Sequence[str] | None, local_time: str | None
 ) -> str | None:
     if weekdays and weeks is None:
         raise bad_field("weekdays", "needs every_weeks")
+    if weeks is not None and weekdays is not None and not weekdays:
+        raise bad_field("weekdays", "is empty: give at least one day, or None")
     if (days is None and weeks is None) != (local_time is None):
         raise bad_field("local_time", 'goes with every_days or every_weeks, as in "09:00"')
     if local_time is None:
         return None
-    names = weekdays if isinstance(weekdays, str) else ",".join(weekdays)
+    names = weekdays if isinstance(weekdays, str) else ",".join(weekdays or ())
     interval = f"{days}d" if weeks is None else f"{weeks}w"
     return f"@every {interval}{names and ' on '}{names} at {local_time}"
 

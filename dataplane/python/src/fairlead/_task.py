@@ -14,7 +14,7 @@ from typing import Any, Generic, Literal, NamedTuple, TypeVar
 from . import _wire as wire
 from ._checkpoint import Checkpoints, Storing
 from ._errors import InvalidArgument, bad_field, check_range
-from ._job import JobClass, JobSpec, with_fields
+from ._job import JobClass, JobSpec, with_fields, with_parent
 from ._log import Tail, TaskLogger
 from ._retry_after import header_delay
 from ._wire import Duration, Message
@@ -120,7 +120,9 @@ class Task(Generic[P]):
     _outcome: str | None = None
     """Set when the handler has returned, before its hooks run."""
     _coroutine: asyncio.Task[None] | None = None
-    _thread = 0
+    _ask_to_start: Callable[[Task[Any]], None] | None = None
+    """Set until the server has confirmed the start of a job that runs at most once."""
+    _thread = _start_tries = 0
     _draining = _notified = _concluded = _warned_of_usage = _keep_log = False
     _log: Tail | None = None
     _logger: TaskLogger | None = None
@@ -191,10 +193,10 @@ class Task(Generic[P]):
         """Return the job as a member of this task's batch, which accepts it even if it is closed.
 
         Submit it before the handler returns. Give it a key that does not depend on the attempt, so
-        that a retry does not add it again. If this task is in no batch, the job is unchanged.
+        that a retry does not add it again. If this task is in no batch, the job joins none.
         """
         if not self.batch_id:
-            return job
+            return with_parent(job, self.id)
         parent = f"{self.id}:{self._lease['token']}"
         job_class = wire.encode_class("job_class", self.job_class)
         return with_fields(

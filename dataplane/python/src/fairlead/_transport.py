@@ -7,6 +7,7 @@ import json
 import math
 import ssl
 from contextlib import suppress
+from datetime import datetime, timezone
 from urllib.parse import quote
 
 from . import _rejection
@@ -15,6 +16,7 @@ from ._endpoint import Endpoint
 from ._errors import FairleadError, Unauthenticated, Unavailable, from_rejection, with_outcome
 from ._http import Connection, Response, connect
 from ._retry import DELAY_MAX, TRY_TIMEOUT
+from ._retry_after import header_seconds
 from ._wire import Message
 
 FOREIGN = "not a Fairlead response"
@@ -120,8 +122,9 @@ def interpret(response: Response) -> Message:
     text = " ".join(response.body[:160].decode("utf-8", "replace").split())
     error = foreign(f"HTTP {response.status} {text!r}")
     error.outcome_unknown = not 300 <= response.status < 500
-    if (retry_after := response.headers.get("retry-after", "")).isdecimal():
-        error.retry_after = min(float(retry_after), DELAY_MAX)  # a proxy can only guess
+    if header := response.headers.get("retry-after"):
+        asked = header_seconds(header, datetime.now(timezone.utc))
+        error.retry_after = min(asked, DELAY_MAX)  # a proxy can only guess
     raise error
 
 

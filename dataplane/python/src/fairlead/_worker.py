@@ -76,7 +76,7 @@ class Worker:
         cell: str | None = None,
         labels: Mapping[str, str] | None = None,
         group: int | None = None,
-        classes: Iterable[JobClass] = (),
+        classes: Iterable[JobClass] | None = None,
         lease_duration: Duration | None = None,
         drain_timeout: Duration | None = None,
         stop_grace: Duration = 10,
@@ -145,7 +145,9 @@ class Worker:
         check_range("drain_timeout", drain, 0, 24 * 3600)
         check_range("stop_grace", grace, 0, 3600)
         check_range("timeout_grace", overtime, 0, 3600)
-        served: list[str] = [*classes] or words(os.getenv("FAIRLEAD_WORKER_CLASS", ""))
+        served: list[str] = words(os.getenv("FAIRLEAD_WORKER_CLASS", ""))
+        if classes is not None and not (served := [*classes]):
+            raise bad_field("classes", "is empty: give at least one, or None for both")
         offer = {
             "worker": name or os.getenv("FAIRLEAD_WORKER_NAME") or _default_name(),
             "slots": slots,

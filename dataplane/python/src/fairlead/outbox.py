@@ -12,7 +12,7 @@ from typing import Any
 
 from . import _tracing as tracing
 from ._errors import bad_field, checked_id
-from ._job import JobSpec, to_message
+from ._job import JobSpec, to_submission
 
 __all__ = ["insert", "insert_async"]
 
@@ -57,7 +57,7 @@ def _statement(
 ) -> tuple[str, tuple[str, str, str, str | None, str]]:
     if not re.fullmatch(r"(\w+\.)?\w+", table):
         raise bad_field("table", f"is {table!r}: give a name or schema.name")
-    options = to_message(job)
+    options = to_submission(job)
     key = options.pop("idempotencyKey", None)
     try:
         row_id = str(uuid.UUID(key) if key else uuid.uuid4())

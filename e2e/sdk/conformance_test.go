@@ -36,6 +36,7 @@ func TestConformance(t *testing.T) {
 		"at most once":   {run: atMostOnceIsNotRepeated},
 		"frozen poll":    {run: unstartedJobOutlivesItsWorker},
 		"lost start":     {run: lostConfirmationIsRequestedAgain},
+		"many starts":    {run: confirmedBacklogRunsOnce},
 		"no start":       {run: unconfirmedJobIsReleased},
 		"large results":  {run: largeResultsAreNotStored},
 		"parent":         {run: keysNameTheirParent},

@@ -76,6 +76,28 @@ func lostConfirmationIsRequestedAgain(r *rig) {
 	equal(r, "handlers started", len(w.printed()), 1)
 }
 
+// Every slot asks at once, and a third of the confirmations are lost.
+func confirmedBacklogRunsOnce(r *rig) {
+	var requests atomic.Int32
+	addr := r.proxy(func(c call) *answer {
+		if a := c.forward(); !c.asksToStart() || requests.Add(1)%3 != 0 {
+			return a
+		}
+		return nil
+	})
+	held, open := r.gated("hold")
+	held.AtMostOnce = true
+	open()
+	ids := r.submit(slices.Repeat([]job{held}, 100)...)
+
+	w := r.work(request{Addr: addr})
+	for _, id := range ids {
+		r.reaches(id, "succeeded")
+	}
+	w.Terminate(patience)
+	equal(r, "handlers started", len(w.printed()), len(ids))
+}
+
 // The cell logs the start, but the worker never hears of it and is stopped.
 func unconfirmedJobIsReleased(r *rig) {
 	id := r.once()

@@ -248,7 +248,8 @@ func evictJobs(e *errand) {
 	e.lists(client.Filter{}, slices.Concat(failed, succeeded[5:])...)
 
 	e.update(&pb.UpdateTenantRequest{Terms: map[string]int64{"result_bytes_max": 2}})
-	e.submit(client.Job{Retry: tries(1)}).ends(ledger.Failed)
+	large := e.submit(client.Job{Retry: tries(1)}).ends(ledger.Succeeded)
+	e.expect(large.GetResultError() != "", "a result above the limit was stored")
 }
 
 func delayJobs(e *errand) {

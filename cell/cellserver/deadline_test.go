@@ -32,10 +32,6 @@ func snoozed(l *pb.JobLease) *pb.Outcome {
 func TestACheckpointOutlivesTheDeadline(t *testing.T) {
 	for name, interrupt := range map[string]func(*testCell, *pb.JobLease){
 		"deploy": func(w *testCell, l *pb.JobLease) {
-			time.Sleep(15 * time.Second)
-			w.reportOne(afterRunning(released(l, &pb.Release{})))
-		},
-		"deploy before the deadline": func(w *testCell, l *pb.JobLease) {
 			w.reportOne(afterRunning(released(l, &pb.Release{})))
 		},
 		"lost worker": func(*testCell, *pb.JobLease) {},
@@ -46,29 +42,31 @@ func TestACheckpointOutlivesTheDeadline(t *testing.T) {
 			w.reportOne(snooze)
 		},
 	} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				w, plain, old := startCell(t, nil), startCell(t, nil), startCell(t, atLevelMin)
-				export := w.startExport("77")
-				interrupt(w, export)
-				code := plain.startExport("")
-				interrupt(plain, code)
-				early := old.startExport("77")
-				interrupt(old, early)
+		for _, after := range []time.Duration{0, 15 * time.Second} {
+			t.Run(name+" after "+after.String(), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					w, plain, old := startCell(t, nil), startCell(t, nil), startCell(t, atLevelMin)
+					export, code := w.startExport("77"), plain.startExport("")
+					early := old.startExport("77")
 
-				time.Sleep(2 * time.Minute)
+					time.Sleep(after)
+					interrupt(w, export)
+					interrupt(plain, code)
+					interrupt(old, early)
+					time.Sleep(2 * time.Minute)
 
-				plain.wantState(plain.acme, code.GetJobId(), engine.Expired)
-				old.wantState(old.acme, early.GetJobId(), engine.Expired)
-				w.wantState(w.acme, export.GetJobId(), engine.Ready)
-				w.checkInvariants()
-				for _, w := range []*testCell{w.restarted(), w} {
-					if l := w.leaseOne(w.worker, "next", "op"); l.GetCheckpoint().GetJson() != "77" {
-						t.Errorf("the job continues as %v", l)
+					plain.wantState(plain.acme, code.GetJobId(), engine.Expired)
+					old.wantState(old.acme, early.GetJobId(), engine.Expired)
+					w.wantState(w.acme, export.GetJobId(), engine.Ready)
+					w.checkInvariants()
+					for _, w := range []*testCell{w.restarted(), w} {
+						if l := w.leaseOne(w.worker, "next", "op"); l.GetCheckpoint().GetJson() != "77" {
+							t.Errorf("the job continues as %v", l)
+						}
 					}
-				}
+				})
 			})
-		})
+		}
 	}
 }
 

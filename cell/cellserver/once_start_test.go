@@ -33,37 +33,32 @@ func (w *testCell) mayStart(l *pb.JobLease) bool {
 	return len(w.report(w.worker, startRequest("s", l)).GetStarts()) == 1
 }
 
-// leaseLosses are the ways in which a lease ends without an outcome. Each returns the cell that
-// has the job afterwards.
-func leaseLosses() map[string]func(*pair) *testCell {
-	return map[string]func(*pair) *testCell{
-		"expiry": func(p *pair) *testCell { return p.cells[0] },
-		"exit": func(p *pair) *testCell {
-			w := p.cells[0]
-			w.report(w.worker, &pb.ReportRequest{Session: "s", ExitCause: exitCause})
-			return w
-		},
-		"unlisted": func(p *pair) *testCell {
-			p.cells[0].pollConfirming(2, "other")
-			return p.cells[0]
-		},
-		"unlisted after an election": func(p *pair) *testCell {
-			p.cells[0].elect()
-			p.cells[0].pollConfirming(2, "other")
-			return p.cells[0]
-		},
-		"restart": func(p *pair) *testCell { return p.cells[0].restarted() },
-		"migration": func(p *pair) *testCell {
-			p.stage(batch)
-			p.copy(batch, 0)
-			p.switchOver(batch)
-			return p.cells[1]
-		},
+// loseLease ends a lease without an outcome, and returns the cell that then has its job.
+func (p *pair) loseLease(how string) *testCell {
+	w := p.cells[0]
+	switch how {
+	case "exit":
+		w.report(w.worker, &pb.ReportRequest{Session: "s", ExitCause: exitCause})
+	case "election":
+		w.elect()
+		w.pollConfirming(2, "other")
+	case "unlisted":
+		w.pollConfirming(2, "other")
+	case "restart":
+		w = w.restarted()
+	case "migration":
+		p.stage(batch)
+		p.copy(batch, 0)
+		p.switchOver(batch)
+		w = p.cells[1]
 	}
+
+	time.Sleep(2 * time.Minute)
+	return w
 }
 
 func TestOnlyAConfirmedStartFailsAnAtMostOnceJob(t *testing.T) {
-	for name, lose := range leaseLosses() {
+	for _, name := range []string{"expiry", "exit", "election", "unlisted", "restart", "migration"} {
 		for stage, confirmed := range map[string]bool{"unconfirmed": false, "confirmed": true} {
 			t.Run(name+"/"+stage, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
@@ -75,8 +70,7 @@ func TestOnlyAConfirmedStartFailsAnAtMostOnceJob(t *testing.T) {
 						t.Errorf("the start of %v was not confirmed", l)
 					}
 
-					w = lose(p)
-					time.Sleep(2 * time.Minute)
+					w = p.loseLease(name)
 
 					if w.mayStart(l) {
 						t.Error("a lost lease may start")

@@ -228,7 +228,7 @@ func TestSubmissionInAJobNamesItsParent(t *testing.T) {
 		if strings.Contains(sent, parentJob) != want {
 			t.Errorf("%q sent %s", flags, sent)
 		}
-		if sent = dryRunInJob(t, "7", flags, "{}"); strings.Contains(sent, "parentJobId") {
+		if sent := dryRunInJob(t, "7", flags, "{}"); strings.Contains(sent, "parentJobId") {
 			t.Errorf("%q sent an invalid parent: %s", flags, sent)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/fairlead/fairlead/cell"
@@ -69,15 +70,16 @@ func (w *writtenFields) under(name string) *writtenFields {
 // clearReplaced removes the numbers and switches from spec that the line sets, because merging
 // skips a 0 or false.
 func (w *writtenFields) clearReplaced(spec, own *pb.JobSpec) {
-	if spec.GetPriority() != 0 && w.has("priority") {
-		spec.Priority = 0
-	}
-	if spec.GetCost() != 0 && w.has("cost") {
-		spec.Cost = 0
+	message := spec.ProtoReflect()
+	for field := range message.Range {
+		kind := field.Kind()
+		plain := kind == protoreflect.BoolKind || kind == protoreflect.Int32Kind ||
+			kind == protoreflect.Int64Kind
+		if plain && w.has(field.JSONName(), field.TextName()) {
+			message.Clear(field)
+		}
 	}
 
-	spec.Preemptible = spec.GetPreemptible() && !w.has("preemptible")
-	spec.KeepLog = spec.GetKeepLog() && !w.has("keepLog", "keep_log")
 	if spec.GetRetry().GetAtMostOnce() && own.GetRetry() != nil &&
 		w.under("retry").has("atMostOnce", "at_most_once") {
 		spec.Retry = nil

@@ -12,6 +12,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/cellserver"
+	"github.com/fairlead/fairlead/cell/engine"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
 )
@@ -136,7 +137,7 @@ func TestKeysFromAnotherTenantsJobLastForItsRetry(t *testing.T) {
 }
 
 func TestARetriedParentMayCreateItsBatchAgain(t *testing.T) {
-	for _, sent := range []bool{true, false} {
+	for _, end := range []engine.JobState{engine.Succeeded, engine.Cancelled, engine.Failed} {
 		synctest.Test(t, func(t *testing.T) {
 			w := startCell(t, shortKeys)
 			create := &pb.CreateBatchRequest{BatchId: "b", Retention: durationpb.New(time.Minute)}
@@ -146,19 +147,47 @@ func TestARetriedParentMayCreateItsBatchAgain(t *testing.T) {
 			}
 			w.createBatch(create)
 			id := w.submit(w.acme, invoice)
-			w.runOne("invoice", sent)
+			if end == engine.Cancelled {
+				w.mustCancelJob(id)
+			} else {
+				w.runOne("invoice", end == engine.Succeeded)
+			}
 			w.runOne("fan-out", false)
 
 			time.Sleep(10 * time.Minute)
 			w.createBatch(create)
 
-			if sent {
+			if end != engine.Failed {
 				w.wantDuplicate(w.acme, invoice, id)
 			} else { // or the new batch would succeed without the invoice
 				w.wantRejected(invoice, connect.CodeAlreadyExists, "KEY_TAKEN", "idempotency_key")
 			}
 		})
 	}
+}
+
+func TestAKeyFindsAParentThatWasInAnotherCell(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := openPair(t, shortKeys)
+		a, b := p.cells[0], p.cells[1]
+		move := func(c pb.Class) {
+			p.stage(c)
+			p.copy(c, 0)
+			p.switchOver(c)
+		}
+		move(batch)
+		invoice := &pb.JobSpec{
+			Operation: "invoice", Class: batch, IdempotencyKey: "k",
+			ParentJobId: a.submit(a.acme, &pb.JobSpec{Operation: "fan-out"}),
+		}
+		id := b.submit(b.acme, invoice)
+		b.runOne("invoice", true)
+
+		move(interactive)
+		time.Sleep(10 * time.Minute)
+
+		b.wantDuplicate(b.acme, invoice, id)
+	})
 }
 
 func TestAChildOfABatchNeedsNoParentJobID(t *testing.T) {

@@ -27,9 +27,9 @@ const (
 	parentIsBatch  KeyParent = 2
 	parentFlagBits           = 2
 
-	// remoteParentHold replaces the state of a parent that this cell cannot see. It exceeds the
-	// default retention of a failed job by a day, for the parent's own run time.
-	remoteParentHold = 15 * 24 * time.Hour
+	// openEndedHold limits the hold for a parent that this cell cannot see, or that may never finish.
+	// It exceeds the default retention of a failed job by a day, for the parent's own run time.
+	openEndedHold = 15 * 24 * time.Hour
 )
 
 // KeyParent returns the form in which a tenant's keys refer to a parent.
@@ -37,7 +37,7 @@ func (s *State) KeyParent(tenant cell.TenantID, id cell.JobID) KeyParent {
 	j := s.JobOf(tenant, id)
 	switch {
 	case j == nil:
-		return KeyParent(binary.BigEndian.Uint64(id[8:])<<parentFlagBits>>1) | parentIsRemote
+		return remoteParent(id)
 	case j.Lane.ID.Class == cell.ClassBatch:
 		return KeyParent(j.Seq<<parentFlagBits) | parentIsBatch
 	default:
@@ -45,10 +45,35 @@ func (s *State) KeyParent(tenant cell.TenantID, id cell.JobID) KeyParent {
 	}
 }
 
-// matches reports whether p and q may be the same job of the tenant. While that is split between
-// cells, a parent can be local at one submission and remote at the next.
+func remoteParent(id cell.JobID) KeyParent {
+	return KeyParent(binary.BigEndian.Uint64(id[8:])<<parentFlagBits>>1) | parentIsRemote
+}
+
+// find returns a parent, or nil if it is gone. It returns false if this cell cannot know.
+func (p KeyParent) find(t *Tenant) (*Job, bool) {
+	home := t.Lane(cell.ClassInteractive)
+	if p&parentIsBatch != 0 {
+		home = t.Lane(cell.ClassBatch)
+	}
+	if p&parentIsRemote != 0 || !home.countsLeases() {
+		return nil, false
+	}
+	return home.numbered(uint64(p >> parentFlagBits)), true
+}
+
+// matches reports whether a key's parent p may be a submission's parent q. While the tenant is split
+// between cells, one job can be local at one submission and remote at the next.
 func (p KeyParent) matches(q KeyParent, t *Tenant) bool {
-	return p != 0 && q != 0 && (p == q || (t.Split() && (p^q)&parentIsRemote != 0))
+	if p == 0 || q == 0 || (p^q)&parentIsRemote == 0 {
+		return p != 0 && p == q
+	}
+
+	local, remote := p, q
+	if p&parentIsRemote != 0 {
+		local, remote = q, p
+	}
+	j, known := local.find(t)
+	return !known || (j != nil && remoteParent(j.ID) == remote)
 }
 
 // SetKeyParent records the parent of a key that is not brief. It is stored as a negative KeyWindow,
@@ -72,16 +97,10 @@ func (s *State) parentMayRun(l *Lane, r *keyRecord) bool {
 		return false
 	}
 
-	class := cell.ClassInteractive
-	if r.parent&parentIsBatch != 0 {
-		class = cell.ClassBatch
+	parent, known := r.parent.find(l.Tenant)
+	if !known || (parent != nil && !parent.State.Ended()) {
+		return s.time < r.job.Created().Add(openEndedHold)
 	}
-	home := l.Tenant.Lane(class)
-	if r.parent&parentIsRemote != 0 || !home.countsLeases() {
-		return s.time < r.job.Created().Add(remoteParentHold)
-	}
-
-	parent := home.numbered(uint64(r.parent >> parentFlagBits))
 	return parent != nil && parent.State != Succeeded
 }
 

@@ -44,9 +44,9 @@ func (ad *admission) checkDuplicate(lane cell.Lane, f *engine.SubmitFact, id cel
 	}
 
 	// A parent that is retried days later may have had to create its batch again. That batch can do
-	// without a job whose work is done.
+	// without a job whose work is done or no longer wanted.
 	err := ad.checkBatchDuplicate(lane, f.Spec.Links, id)
-	done := j == nil || j.State == engine.Succeeded
+	done := j == nil || j.State == engine.Succeeded || (j.State == engine.Cancelled && j.Error == "")
 	if err != nil && done && state.HoldsKey(state.Lane(lane), f.Spec.Key) {
 		return nil
 	}

@@ -57,15 +57,11 @@ func (lt *leaseTable) mayReturn(le *lease) bool {
 // confirmStarts logs the starts that a report asks for. A repeated request is logged again, so that
 // every confirmation waits for a commit.
 func (lt *leaseTable) confirmStarts(c *Call, r *Report) {
-	if lt.core.cfg.Level < cell.Level16 {
-		return
-	}
-
 	for _, leaseRef := range r.Starting {
 		le := lt.get(leaseRef.JobID)
 		if le == nil || le.token != leaseRef.Token || le.token == (engine.Token{}) ||
 			le.session.id != r.Session || le.revoked() || slices.Contains(r.Recalls, leaseRef) ||
-			!lt.runsOnce(le) || lt.core.state.Job(le.job).Lane.CheckLane(0) != nil {
+			!lt.mayLogStart(lt.core.state.Job(le.job)) {
 			continue // the answer to its extension says why, or the worker asks again
 		}
 
@@ -74,6 +70,13 @@ func (lt *leaseTable) confirmStarts(c *Call, r *Report) {
 		lt.core.draft.add(f, factBytes, ref{call: c, item: extensionItem})
 		r.Starts = append(r.Starts, leaseRef)
 	}
+}
+
+// mayLogStart reports whether the log can take the start of a leased job. An unconfirmed lease shows
+// that the cluster has the feature level, even if this leader has not heard of it yet.
+func (lt *leaseTable) mayLogStart(j *engine.Job) bool {
+	hasLevel := lt.core.cfg.Level >= cell.Level16 || j.Lease.Unconfirmed
+	return hasLevel && j.Spec.Retry.AtMostOnce() && j.Lane.CheckLane(0) == nil
 }
 
 // lostOnceError returns the error of a job that runs at most once and was lost with a worker.

@@ -63,7 +63,7 @@ type Job struct {
 	// Callback is the webhook to send when the job finishes.
 	Callback Callback
 
-	// Sequence names the jobs of one class that run one at a time, in the order of submission. A
+	// Sequence names jobs that have one class and run one at a time, in submission order. A
 	// client sends the calls for one sequence one after another, in the order in which they began.
 	Sequence string
 	// UniqueKey lets at most one job of the operation and class wait under this key. A job releases

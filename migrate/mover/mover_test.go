@@ -379,6 +379,8 @@ func TestMoveSurvivesDriverRestarts(t *testing.T) {
 					go func() {
 						select {
 						case <-killed:
+							// A concurrent call must reach its own point before it is cancelled.
+							time.Sleep(time.Nanosecond)
 						case <-ctx.Done():
 						}
 						stop()

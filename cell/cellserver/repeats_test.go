@@ -69,7 +69,10 @@ func TestAStalledSubmissionIsTheSameWhenRepeated(t *testing.T) {
 			Operation: "op", IdempotencyKey: "k", DeadlineAfter: durationpb.New(10 * time.Second),
 		}
 		time.AfterFunc(3*time.Second, w.log.hold())
-		go w.submit(w.globex, &pb.JobSpec{Operation: "first"})
+		inBackground(func() error { // its entry waits for the log, and the next waits for that
+			_, err := w.offer(w.globex, &pb.JobSpec{Operation: "first"})
+			return err
+		})
 		synctest.Wait()
 		id := w.submit(w.acme, job)
 

@@ -150,10 +150,17 @@ func (s *Schedule) keepDates(now cell.Instant, previous Calendar) bool {
 		after = max(now, move(s.Fired[n-1].Last))
 	}
 
-	s.moveSpans(move)
-	s.splitSpans(after, previous.withTimeOf(s.Calendar))
+	// The same holds for the days before a schedule's first run. Zones differ by less than two days.
+	owed, moved := move(s.Next), previous.withTimeOf(s.Calendar)
+	if len(s.Fired) == 0 && previous.zone().String() != s.Calendar.zone().String() {
+		for t := moved.Next(now); t != 0 && t < min(owed, now.Add(2*oneDay)); t = moved.Next(t) {
+			after = t
+		}
+	}
 
-	owed := move(s.Next)
+	s.moveSpans(move)
+	s.splitSpans(after, moved)
+
 	if s.Next == 0 || s.inherited(s.Next) || s.Calendar.Next(owed-1) != owed {
 		return false
 	}

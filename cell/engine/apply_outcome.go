@@ -149,12 +149,21 @@ func (s *State) applyCancel(f *CancelFact, a *Applied) Result {
 		return Result{JobID: j.ID, State: j.State, Duplicate: true}
 	}
 
+	event, outcome := eventCancel, AttemptCancelled
+	if f.MayHaveRun {
+		event, outcome = eventLoseTrack, AttemptLost
+	}
+
 	s.touch(j)
 	if j.State == Leased {
 		s.charge(j, f.Charged)
-		s.recordAttempt(j, j.lastAttempt(AttemptCancelled, s.time.Sub(j.LeasedAt)))
+		s.recordAttempt(j, j.lastAttempt(outcome, s.time.Sub(j.LeasedAt)))
+	}
+	if f.MayHaveRun {
+		s.ownProgress(j)
+		s.setError(j, MayHaveRunError)
 	}
 
-	s.end(j, eventCancel, a)
+	s.end(j, event, a)
 	return resultFor(j)
 }

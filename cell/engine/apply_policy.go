@@ -59,6 +59,7 @@ func (s *State) setPolicy(t *Tenant, p *tenancy.TenantPolicy) {
 	t.Policy = *p
 	t.Policy.PlanSchedules = s.directory.internPlanSchedules(p.PlanSchedules)
 	s.enroll(t)
+	s.followHold(t)
 	if kept := s.startsKept(t); kept != len(t.starts.at) {
 		t.starts.keep(kept)
 	}

@@ -48,7 +48,7 @@
 //   - A lane's live jobs and bytes are the sums over its jobs.
 //   - An idempotency key refers to one job.
 //   - Only the head of a sequence can be ready or leased, and one job waits under a unique key.
-//   - Timers match the jobs' states exactly, and only those of open lanes fire.
+//   - Timers match the jobs' states exactly, and fire only in open lanes that are not on hold.
 //   - Each changed record of a tracked lane has one number, that of its last change.
 //   - Time never goes back.
 //
@@ -65,7 +65,7 @@
 //     apply_outcome.go.
 //   - The state: state.go, directory.go, tenant.go, lane.go, jobstore.go, job.go, totals.go.
 //   - Core: entry.go, apply.go, apply_policy.go, transition.go, timers.go, checkpoint.go,
-//     start.go, attempts.go, history.go.
+//     start.go, attempts.go, history.go, hold.go.
 //   - The rules that only stored logs select: replay.go.
 //   - Retention and idempotency keys: finished.go, pin.go, stranded.go, keys.go, keyset.go,
 //     keyparent.go.

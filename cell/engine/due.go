@@ -47,7 +47,7 @@ func (s *State) placeDue(o *Object, in bool) {
 	kind := o.dueKind()
 	q := &o.Lane.objects.due[kind]
 	q.objects.Place(o, in)
-	s.agenda.objects[kind].Place(q, o.Lane.isOpen() && len(q.objects) > 0)
+	s.agenda.objects[kind].Place(q, o.Lane.isOnAgenda(kind) && len(q.objects) > 0)
 }
 
 // placeDueQueues adds a lane's queues to State.agenda.objects, or removes them.
@@ -57,7 +57,7 @@ func (s *State) placeDueQueues(l *Lane, in bool) {
 	}
 	for kind := range l.objects.due {
 		q := &l.objects.due[kind]
-		s.agenda.objects[kind].Place(q, in && len(q.objects) > 0)
+		s.agenda.objects[kind].Place(q, in && l.isOnAgenda(ObjectKind(kind)) && len(q.objects) > 0)
 	}
 }
 

@@ -209,6 +209,8 @@ type CancelFact struct {
 	// Charged is the total charge of the running attempt, if any.
 	Charged cell.Cost
 	Epoch   cell.Epoch
+	// MayHaveRun makes the job fail instead, because a restore has lost track of it. See hold.go.
+	MayHaveRun bool
 }
 
 // GrantFact leases a ready job to a worker session.

@@ -219,13 +219,13 @@ func (c *checker) place(l *Lane) {
 	if !s.retention.inPlace(l) {
 		c.fault("lane %v is out of place among those that keep ended jobs", l.ID)
 	}
-	if !placed(s.agenda.timers, l, l.isOpen() && l.timers.first() != nil) {
+	if !placed(s.agenda.timers, l, l.keepsTime() && l.timers.first() != nil) {
 		c.fault("lane %v is out of place among those with timers", l.ID)
 	}
 
 	for i := 0; l.keys != nil && i < len(l.keys.queues); i++ {
 		q, r := &l.keys.queues[i], l.keys.head(i)
-		in := l.isOpen() && r != nil
+		in := l.keepsTime() && r != nil
 		if !placed(*s.keyHeap(l, i), q, in) || (in && (q.seq != r.seq || q.expires != r.expires)) {
 			c.fault("lane %v, with %d keys of ended jobs, is out of place among those with such",
 				l.ID, l.keys.ended())

@@ -83,7 +83,7 @@ func (s *State) pushKey(l *Lane, r *keyRecord) {
 	r.written = uint32(s.snapshots.generation)
 	s.totals.addHeld(l, r.footprint(), 1)
 	l.keys.runsOf(r).put(r)
-	s.rekey(l, l.isOpen())
+	s.rekey(l, l.keepsTime())
 }
 
 // pullKey undoes pushKey and invalidates r.
@@ -92,7 +92,7 @@ func (s *State) pullKey(l *Lane, r *keyRecord) {
 	delete(l.keys.changeEntries, r.seq)
 	s.totals.addHeld(l, r.footprint(), -1)
 	l.keys.runsOf(r).take(r.seq)
-	s.rekey(l, l.isOpen())
+	s.rekey(l, l.keepsTime())
 }
 
 // removeKey removes an idempotency key, if it exists. It does not change the key's job.

@@ -219,7 +219,7 @@ func (s *State) addToHeaps(l *Lane) {
 	s.totals.countOpen(l, 1)
 	s.retention.place(l, true)
 	s.retime(l)
-	s.rekey(l, true)
+	s.rekey(l, l.keepsTime())
 	s.placeDueQueues(l, true)
 }
 

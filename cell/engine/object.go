@@ -331,7 +331,7 @@ func (c *checker) objects(l *Lane) {
 
 	for kind := range objects.due {
 		q := &objects.due[kind]
-		if !placed(c.state.agenda.objects[kind], q, l.isOpen() && len(q.objects) > 0) {
+		if !placed(c.state.agenda.objects[kind], q, l.isOnAgenda(ObjectKind(kind)) && len(q.objects) > 0) {
 			c.fault("lane %v is out of place among those with a %v that is due", l.ID, ObjectKind(kind))
 		}
 	}

@@ -226,7 +226,7 @@ func (rs *restorer) buildKeys(doubted []*Job) {
 	for _, l := range s.directory.lanes {
 		s.countKey(l, l.Keys())
 		s.totals.addHeld(l, l.keysFootprint(), 1)
-		s.rekey(l, l.isOpen())
+		s.rekey(l, l.keepsTime())
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // The sizes of the reads of a snapshot: in order, and by offset.
@@ -168,6 +169,19 @@ func (si *SnapshotIndex) Lanes() []SavedLane {
 			saved.Ended, saved.Empty = int64(len(in.jobs))-saved.Waiting-saved.Running, false
 		}
 		all = append(all, saved)
+	}
+	return all
+}
+
+// Time returns the log's time in the snapshot.
+func (si *SnapshotIndex) Time() cell.Instant { return si.state.time }
+
+// Policies returns the policies of the tenants that are still in the cell, ordered by id.
+func (si *SnapshotIndex) Policies() (all []tenancy.TenantPolicy) {
+	for _, t := range si.state.Tenants() {
+		if !t.lanes[0].Erased() && !t.away() {
+			all = append(all, t.Policy)
+		}
 	}
 	return all
 }

@@ -29,6 +29,7 @@ type Tenant struct {
 	written uint64 // the last snapshot generation that has this tenant's record
 
 	memoryRank int32 // its index in State.retention.keepers
+	held       bool  // its policy has a hold
 }
 
 // tenantBlock holds a tenant and its lanes. Tenants are never freed, so they are allocated in bulk.

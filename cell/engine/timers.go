@@ -28,7 +28,9 @@ func (l *Lane) before(m *Lane) bool {
 }
 
 // retime updates the lane's position in State.agenda.timers.
-func (s *State) retime(l *Lane) { s.agenda.timers.Place(l, l.isOpen() && l.timers.first() != nil) }
+func (s *State) retime(l *Lane) {
+	s.agenda.timers.Place(l, l.keepsTime() && l.timers.first() != nil)
+}
 
 // disarm removes the job from the timers and link indexes, which depend on its state. Every call
 // must be followed by arm or by the job's removal.

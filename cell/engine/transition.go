@@ -22,14 +22,15 @@ const (
 	eventResume // the last lost lease resumes
 	eventPost   // the receiver accepted the callback
 	eventAbandonPost
-	jobEvents // how many there are
+	eventLoseTrack // a restore cannot tell whether it has run
+	jobEvents      // how many there are
 )
 
 func (e jobEvent) String() string {
 	names := [jobEvents]string{
 		"wake", "expire", "grant", "succeed", "fail", "fail finally", "release", "lose", "preempt",
 		"quarantine", "cancel", "retry", "forget", "resume",
-		"post", "abandon the post",
+		"post", "abandon the post", "fail after a restore",
 	}
 	if e >= jobEvents {
 		return fmt.Sprintf("event(%d)", uint8(e))
@@ -90,6 +91,8 @@ func nextWaiting(e, forward jobEvent, to JobState) (JobState, bool) {
 		return Expired, true
 	case eventCancel:
 		return Cancelled, true
+	case eventLoseTrack:
+		return Failed, true
 	case eventResume:
 		return Leased, true
 	default:
@@ -105,7 +108,7 @@ func nextLeased(e jobEvent, again JobState) (JobState, bool) {
 		return again, true
 	case eventPreempt:
 		return Ready, true // preemption is not the job's fault
-	case eventFailFinally:
+	case eventFailFinally, eventLoseTrack:
 		return Failed, true
 	case eventQuarantine:
 		return Quarantined, true

@@ -19,6 +19,9 @@ type callSealer struct {
 	migrations *migrations
 
 	wokenUnique map[cell.JobID]struct{} // see noteWoken
+
+	reviews  []laneReview          // see calls_restore.go
+	reviewed map[cell.TenantID]int // counts each tenant's reviews
 }
 
 // sealResult is a call's progress in the entry being sealed.

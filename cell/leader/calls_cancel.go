@@ -22,6 +22,7 @@ func (cs *callSealer) cancel(req *Cancel, to ref) sealResult {
 
 	f := &engine.CancelFact{
 		ID: req.JobID, Tenant: req.Tenant, Epoch: req.Epochs.of(j.Lane.ID.Class),
+		MayHaveRun: req.mayHaveRun,
 	}
 	log := cs.workforce.leases.runningLog(req.JobID)
 	f.Charged = cs.workforce.leases.cancel(req.JobID)

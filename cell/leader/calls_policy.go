@@ -82,6 +82,8 @@ func (cs *callSealer) prepareTenantPolicy(
 			return nil, engine.Result{Duplicate: true}, true
 		case p.Epoch < t.Policy.Epoch:
 			return nil, engine.Result{Err: engine.ErrPolicyStale}, true
+		case cs.reviewed[p.Tenant] > 0 && !p.HeldForRestore():
+			return nil, engine.Result{}, false // the review of its restore needs the hold
 		}
 	}
 

@@ -22,6 +22,7 @@ func (l *Leader) Applied(now cell.Instant, a engine.Applied) ([]*Call, error) {
 	l.measureApplied(f, &a)
 	migrationErr := l.migrations.follow(now, &a)
 	timerErr := l.followTimers(&a)
+	l.calls.reviewOpened(a.Lanes)
 
 	for _, c := range f.answer {
 		l.workforce.answer(c)

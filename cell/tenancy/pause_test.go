@@ -116,7 +116,7 @@ func TestPausesRejected(t *testing.T) {
 		t.Error("NewPauses accepted a duplicate")
 	}
 	for _, text := range []Pauses{
-		"x", "0 0 1 a", "3 0 1 a\n", "0 4 1 a\n", "0 0 01 a\n", "0 0 1 b\n0 0 1 a\n",
+		"x", "0 0 1 a", "3 0 1 a\n", "0 4 1 a\n", "0 8 1 a\n", "0 0 01 a\n", "0 0 1 b\n0 0 1 a\n",
 		"0 0 1 a\n0 0 1 a\n", "\n",
 	} {
 		if text.Valid() {

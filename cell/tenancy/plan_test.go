@@ -15,6 +15,7 @@ func TestPlansCarryTheWholePolicy(t *testing.T) {
 			Plan: plan.Plan, Pauses: plan.Pauses, DataKey: plan.DataKey, Epoch: plan.Epoch,
 			QuotaResets: plan.QuotaResets, PlanSchedules: plan.PlanSchedules,
 			PlanJoined: plan.PlanJoined, PredecessorEpoch: plan.PredecessorEpoch,
+			Restore: plan.Restore,
 		}
 		if got := own.Inherit(&plan, 0); got != plan {
 			t.Fatalf("inherits %+v", got)

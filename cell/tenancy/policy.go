@@ -50,6 +50,8 @@ type TenantPolicy struct {
 	PlanJoined cell.Instant
 	// Pauses lists the work that an operator has paused.
 	Pauses Pauses
+	// Restore outlasts its hold, because schedules catch up only afterward.
+	Restore Restore
 	// DataKey encrypts its payloads and results; empty for none.
 	DataKey DataKey
 	// Epoch increases with every change of the record, or of the assignment that makes this cell

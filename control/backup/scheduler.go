@@ -107,9 +107,9 @@ func (s *Scheduler) Run(ctx context.Context) {
 	_ = s.prune(ctx) // for the status; it reports its own failure
 	for sleep.For(ctx, delay) == nil {
 		delay = min(failureDelay, s.cfg.Interval)
-		if !hasCells(s.source.View()) {
-			// A rebuilt control plane must not add a backup that a restore could mistake for the
-			// newest.
+		if !hasCells(s.source.View()) || s.onHold() {
+			// A rebuilt control plane or a rehearsal must not add a backup that a restore could
+			// mistake for the newest.
 			s.mu.Lock()
 			s.since = s.source.Now()
 			s.mu.Unlock()
@@ -150,6 +150,13 @@ func (s *Scheduler) createScheduled(
 	return max(s.cfg.Interval-age, s.cfg.Interval/restDivisor), err
 }
 
+// ErrOnHold rejects a backup into the target of a restored server or cluster.
+var ErrOnHold = errors.New("nothing is written to the backup target after a restore: run " +
+	"fairlead cluster resume, or name another directory or bucket with --target")
+
+// onHold reports whether the target must be left as it is.
+func (s *Scheduler) onHold() bool { return s.source.View().OnHold().Backups != 0 }
+
 func hasCells(v state.View) bool {
 	for range v.Cells("") {
 		return true
@@ -173,6 +180,10 @@ func ignoreProgress(string, string, int64, []byte) error { return nil }
 
 // Create takes a manual backup into the target.
 func (s *Scheduler) Create(ctx context.Context, progress Progress) (*pb.Backup, error) {
+	if s.onHold() {
+		return nil, ErrOnHold
+	}
+
 	b := &pb.Backup{}
 	return b, s.create(ctx, s.newRun(b, progress))
 }
@@ -271,7 +282,7 @@ func (s *Scheduler) abandon(ctx context.Context, b *pb.Backup, cause error) {
 // prune deletes expired backups, and remembers the others.
 func (s *Scheduler) prune(ctx context.Context) error {
 	history := s.history()
-	if history.Cluster == "" {
+	if history.Cluster == "" || s.onHold() {
 		return nil
 	}
 

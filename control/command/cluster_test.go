@@ -175,7 +175,7 @@ func anyClusterCommand(t *rapid.T) Command {
 		return Assign{
 			cell.TenantID(str.Draw(t, "tenant")), id, cell.Epoch(unsigned.Draw(t, "epoch")),
 			unsigned.Draw(t, "generation"), unsigned.Draw(t, "groups"),
-			str.Draw(t, "decision"), at,
+			str.Draw(t, "decision"), at, cell.Instant(rapid.Int64().Draw(t, "saved")),
 		}
 	case TypeOf(CreateJoinToken{}):
 		return CreateJoinToken{
@@ -207,7 +207,7 @@ func anyClusterCommand(t *rapid.T) Command {
 		}
 		return c
 	}
-	return Restored{at}
+	return Restored{at, rapid.Bool().Draw(t, "hold")}
 }
 
 // anyRules draws placement rules, which may be invalid.

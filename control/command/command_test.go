@@ -114,6 +114,11 @@ func corpus() map[string]Command {
 		},
 		"pause-operation":    PauseOperation{Operation: "invoice.export", Time: 4},
 		"resume-operation":   ResumeOperation{Operation: "invoice.export", Time: 4},
+		"hold-all":           HoldAll{Time: 4},
+		"resume-all":         ResumeAll{Time: 4},
+		"resume-tenant-hold": ResumeTenant{Tenant: "acme", HoldOnly: true, Time: 4},
+		"restored-hold":      Restored{Time: 4, HoldBackups: true},
+		"assign-restored":    Assign{Tenant: "acme", Cell: "cell-a", Time: 4, Saved: 3},
 		"pause-tenant-least": PauseTenant{Tenant: "a", Time: 1},
 		"resume-tenant": ResumeTenant{
 			Tenant: "acme", Class: cell.ClassBatch, Operation: "invoice.export", AcceptOnly: true,

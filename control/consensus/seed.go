@@ -9,9 +9,9 @@ import (
 )
 
 // Seed creates the directory of a group whose only voter is cfg.ID, with a snapshot that write
-// supplies. The log continues after the entry that info names. If Seed fails, the caller must
-// remove the directory.
-func Seed(cfg Config, info SavedInfo, write func(io.Writer) error) error {
+// supplies. The log continues after the entry that info names, with the given commands. If Seed
+// fails, the caller must remove the directory.
+func Seed(cfg Config, info SavedInfo, write func(io.Writer) error, commands ...[]byte) error {
 	return withFiles(cfg, func(f *files) error {
 		if !f.fresh {
 			return fmt.Errorf("%s already holds a log", cfg.Dir)
@@ -32,6 +32,17 @@ func Seed(cfg Config, info SavedInfo, write func(io.Writer) error) error {
 		if err := write(sink); err != nil {
 			return errors.Join(err, sink.Cancel())
 		}
-		return sink.Close()
+		if err := sink.Close(); err != nil || len(commands) == 0 {
+			return err
+		}
+
+		var entries []*raft.Log
+		index := info.Index
+		for _, data := range commands {
+			index++
+			entries = append(entries,
+				&raft.Log{Index: index, Term: info.Term, Type: raft.LogCommand, Data: data})
+		}
+		return f.guard.StoreLogs(entries)
 	})
 }

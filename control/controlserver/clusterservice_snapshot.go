@@ -158,7 +158,8 @@ func (s clusterService) restoreSnapshot(
 
 	// Epochs are raised even if the outcome is unknown, because raising them is harmless.
 	_, raised := s.proposeLocked(finish, command.Audited{
-		Actor: s.actor(ctx), Command: command.Restored{Time: s.instant()},
+		Actor:   s.actor(ctx),
+		Command: command.Restored{Time: s.instant(), HoldBackups: !file.resume && s.checkHolds() == nil},
 	})
 	if err := errors.Join(err, raised); err != nil {
 		return nil, fmt.Errorf("%w: the state may have been restored without raising its epochs: "+
@@ -186,6 +187,7 @@ func (s clusterService) restoreSnapshot(
 type chunkReader struct {
 	stream restoreStream
 	rest   []byte
+	resume bool   // from the first chunk
 	end    func() // called after the last chunk
 	// watchdog is restarted by each chunk after the first.
 	watchdog *time.Timer
@@ -206,7 +208,7 @@ func (r *chunkReader) first() error {
 				"and RestoreService restores a cell", "names the cell %.140q", m.GetCell())
 	}
 
-	r.rest = r.stream.Msg().GetData()
+	r.rest, r.resume = r.stream.Msg().GetData(), r.stream.Msg().GetResume()
 	return nil
 }
 

@@ -42,6 +42,7 @@ const (
 	reasonNoReturn   = "PAST_NO_RETURN"
 	reasonHistory    = "HISTORY_UNREADABLE"
 	reasonNoTarget   = "NO_TARGET"
+	reasonLevel      = "FEATURE_LEVEL"
 )
 
 // requestError is an error that the caller is shown as it is.
@@ -169,6 +170,8 @@ func stateRejection(err error) error {
 	switch {
 	case errors.Is(err, state.ErrRecovering):
 		return reject(connect.CodeFailedPrecondition, reasonRecovering, "", state.ErrRecovering)
+	case is[*cell.LevelError](err):
+		return reject(connect.CodeFailedPrecondition, reasonLevel, "", err)
 	case isExists:
 		return reject(connect.CodeAlreadyExists, rejection.ReasonAlreadyExists, "id", exists)
 	case isMissing:

@@ -36,6 +36,8 @@ type leadership struct {
 	server  *Server
 	wake    chan struct{} // holds a token when there may be work
 
+	openings *semaphore.Weighted // see excludeOpenings
+
 	// Each of these does one part of the leader's work.
 	placer     *placer
 	reconciler *reconciler
@@ -69,6 +71,8 @@ func (s *Server) newLeadership(term uint64) *leadership {
 		seen:    make(map[command.AgentName]reconcile.Seen),
 		links:   make(map[cell.ID]*cellLink),
 		storage: make(map[cell.ID]*placement.Storage),
+
+		openings: semaphore.NewWeighted(openingsMax),
 	}
 
 	lead.placer = &placer{server: s, leadership: lead, held: semaphore.NewWeighted(1)}

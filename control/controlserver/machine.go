@@ -175,7 +175,8 @@ func (p *published) record(index uint64, c command.Command, r state.Result) {
 		command.CreateOrganization, command.UpdateOrganization, command.DeleteOrganization,
 		command.ForgetMigration, command.PauseTenant, command.ResumeTenant, command.ResetQuota,
 		command.DivideBudgets, command.AdvanceDeletion, command.SetDataKeys,
-		command.DivideOrganizations, command.SetAutopilot, command.RecordKeyUse:
+		command.DivideOrganizations, command.SetAutopilot, command.RecordKeyUse,
+		command.HoldAll, command.ResumeAll:
 		return // neither routes nor placement depend on these
 	case command.CreateCell, command.UpdateCell, command.SetCellPhase, command.SetCellVoters, command.DeleteCell:
 		touch(touchCell, string(r.Cell.ID))

@@ -229,6 +229,7 @@ func (s *Server) abortRestore(
 	})
 	resp := &pb.AbortRestoreResponse{Aborted: len(classes) > 0}
 	if resp.GetAborted() && call.Home == call.Target {
+		call.jobsSaved = 0 // nothing is restored
 		return resp, call.openEmpty(ctx, classes)
 	}
 

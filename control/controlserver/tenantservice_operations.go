@@ -28,7 +28,7 @@ func (s tenantService) PauseOperation(
 ) (_ *pb.PauseOperationResponse, err error) {
 	defer s.convertError(ctx, &err)
 	op := cell.Operation(r.GetOperation())
-	changed, pending, err := s.changeOperation(ctx,
+	changed, pending, err := s.changeAllPolicies(ctx,
 		command.PauseOperation{Operation: op, Time: s.instant()})
 	if err != nil {
 		return nil, err
@@ -46,7 +46,7 @@ func (s tenantService) ResumeOperation(
 	ctx context.Context, r *pb.ResumeOperationRequest,
 ) (_ *pb.ResumeOperationResponse, err error) {
 	defer s.convertError(ctx, &err)
-	changed, pending, err := s.changeOperation(ctx,
+	changed, pending, err := s.changeAllPolicies(ctx,
 		command.ResumeOperation{Operation: cell.Operation(r.GetOperation()), Time: s.instant()})
 	if err != nil {
 		return nil, err
@@ -75,9 +75,9 @@ func (s tenantService) ListOperationPauses(
 	return &pb.ListOperationPausesResponse{Pauses: pauses}, s.verify(ctx)
 }
 
-// changeOperation commits a change to the pauses of all tenants and sends every policy again. It
+// changeAllPolicies commits a change to the pauses of all tenants and sends every policy again. It
 // returns the cells that have not confirmed that in time; their links keep trying.
-func (s tenantService) changeOperation(
+func (s tenantService) changeAllPolicies(
 	ctx context.Context, c command.Command,
 ) (changed bool, pending []string, err error) {
 	lead, err := s.leading()

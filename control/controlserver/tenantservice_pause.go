@@ -37,11 +37,27 @@ func (s tenantService) ResumeTenant(
 			"cannot be combined with a class or an operation")
 	}
 
+	if r.GetHoldOnly() {
+		if r.GetAll() || r.GetAcceptOnly() || r.GetClass() != 0 || r.GetOperation() != "" {
+			return nil, cell.Invalidf("hold_only", "set no other field but id",
+				"cannot be combined with a choice of pauses")
+		}
+		if err := s.checkHolds(); err != nil {
+			return nil, err
+		}
+	} else if t, err := s.tenant("id", r.GetId()); err == nil && t.Policy.HeldForRestore() {
+		release, err := s.excludeOpenings(ctx)
+		if err != nil {
+			return nil, err
+		}
+		defer release()
+	}
+
 	t, changed, err := s.changePauses(ctx, r.GetId(), func(id cell.TenantID) command.Command {
 		return command.ResumeTenant{
 			Tenant: id, Class: pausedClass(r.GetClass()), Operation: cell.Operation(r.GetOperation()),
-			AcceptOnly: r.GetAcceptOnly(),
-			All:        r.GetAll(), Time: s.instant(),
+			AcceptOnly: r.GetAcceptOnly(), HoldOnly: r.GetHoldOnly(),
+			All: r.GetAll(), Time: s.instant(),
 		}
 	})
 	return &pb.ResumeTenantResponse{Tenant: t, Changed: changed}, err

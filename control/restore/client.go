@@ -86,6 +86,7 @@ func (c Client) spec() *pb.RestoreSpec {
 	spec := &pb.RestoreSpec{Tenant: c.Tenant, Cell: c.Cell, LostCell: c.LostCell}
 	if c.Saved.Whole() {
 		spec.SavedTime = timestamppb.New(c.Saved.Time())
+		spec.LogTime = timestamppb.New(c.Saved.logTime().Time())
 	}
 	return spec
 }

@@ -3,10 +3,12 @@ package restore
 import (
 	"encoding/hex"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/consensus"
 )
 
@@ -30,6 +32,26 @@ func Index(file io.ReaderAt, size int64, info consensus.SavedInfo) (*Snapshot, e
 	return &Snapshot{Saved: info.Saved, index: index, id: hex.EncodeToString(sum)}, err
 }
 
+// LogTime returns the time of the snapshot's last log entry.
+func (s *Snapshot) LogTime() cell.Instant { return s.index.Time() }
+
+// policiesPerEntry keeps the entries of [Snapshot.HoldEntries] as small as a leader's.
+const policiesPerEntry = 16
+
+// HoldEntries returns log entries that put every tenant of the snapshot on hold. They follow the
+// snapshot in a log that starts from it, so that its first leader never acts without the holds.
+func (s *Snapshot) HoldEntries(r tenancy.Restore) (entries [][]byte) {
+	for policies := range slices.Chunk(s.index.Policies(), policiesPerEntry) {
+		entry := &engine.Entry{Time: s.LogTime()} // no time passes
+		for _, p := range policies {
+			p.HoldForRestore(r)
+			entry.Facts = append(entry.Facts, &engine.PolicyFact{Policy: p})
+		}
+		entries = append(entries, engine.AppendEntry(nil, entry))
+	}
+	return entries
+}
+
 // Lane is a lane of a snapshot.
 type Lane struct {
 	engine.SavedLane
@@ -46,6 +68,9 @@ func (t Tenant) Whole() bool { return t[0].snapshot != nil && t[1].snapshot != n
 
 // Time returns when a whole tenant was saved.
 func (t Tenant) Time() time.Time { return t[0].snapshot.Saved }
+
+// logTime returns a time after which a whole tenant's snapshots have no job.
+func (t Tenant) logTime() cell.Instant { return max(t[0].snapshot.LogTime(), t[1].snapshot.LogTime()) }
 
 // fileID identifies the snapshots to the server, which resumes only a restore of the same files.
 func (t Tenant) fileID() string {

@@ -196,6 +196,7 @@ func (s *State) dropTenant(t Tenant) (keys []command.KeyID) {
 	s.putDecision(decision{tenant: id})
 	s.profiles.Drop(packedProfile{tenant: id})
 	s.putTenant(t.Policy, Tenant{Policy: tenancy.TenantPolicy{Tenant: id}}) // frees its reservation
+	s.head.onHold.Tenants -= s.tenants.Ref(string(id)).holds()
 	s.tenants.Drop(tenantRow{id: id})
 	return keys
 }

@@ -102,6 +102,7 @@ func (s *State) Keep(running View) Kept {
 	s.keepMarks(running)
 	s.keepDataKeys(running)
 	s.keepAbandonments(running)
+	s.keepHolds(running)
 	s.keepRecovery(running, s.head.cluster.Restores-saved.head.cluster.Restores)
 	return kept
 }

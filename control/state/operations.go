@@ -9,7 +9,13 @@ import (
 func (v View) PausedOperations() tenancy.Pauses { return v.head.paused }
 
 // PausesOf returns all pauses that apply to a tenant. Its record has only its own.
-func (v View) PausesOf(t Tenant) tenancy.Pauses { return t.Policy.Pauses.Join(v.head.paused) }
+func (v View) PausesOf(t Tenant) tenancy.Pauses {
+	pauses := t.Policy.Pauses.Join(v.head.paused)
+	if since := v.head.onHold.All; since != 0 {
+		return pauses.WithHold(since)
+	}
+	return pauses
+}
 
 func pauseOperation(s *State, c command.PauseOperation) Result {
 	paused, err := s.head.paused.With("paused operations",

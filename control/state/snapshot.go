@@ -70,6 +70,7 @@ func (h *header) fields(w *codec.Wire) {
 	codec.Number(w, 60, &h.budgetChanges)
 	codec.Number(w, 75, &h.deletedOrganizationEpoch)
 	codec.Text(w, 80, &h.paused)
+	h.onHold.fields(w)
 }
 
 // counts is the last record: how many rows each table has.

@@ -99,6 +99,7 @@ type head struct {
 	decisionBytes int    // of the texts of decisions
 	cluster       Cluster
 	paused        tenancy.Pauses // the operations that are paused for all tenants
+	onHold        OnHold
 	audit         auditHead
 	deletedEpoch  cell.Epoch // the highest of any deletion
 	// deletedOrganizationEpoch is the highest epoch of any deleted organization. Cells remember

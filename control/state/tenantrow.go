@@ -57,6 +57,8 @@ func (s *State) storeTenant(t Tenant) {
 	if r := &t.Rules; !r.IsZero() {
 		row.rules = new(*r)
 	}
+
+	s.head.onHold.Tenants += row.holds() - s.tenants.Ref(string(row.id)).holds()
 	s.tenants.Put(row)
 }
 

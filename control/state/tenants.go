@@ -52,6 +52,7 @@ func (t *Tenant) fields(w *codec.Wire) {
 	codec.Text(w, 50, &t.Policy.QuotaResets)
 	codec.TextSettings(w, &t.Policy)
 	codec.Number(w, 122, &t.Policy.PlanJoined)
+	codec.Restore(w, &t.Policy.Restore)
 }
 
 // ID returns the tenant's id.

@@ -39,6 +39,7 @@ func (s *Service) ListProblems(
 		problem.RejectedKeys, problem.ExpiringKeys, problem.ExpiredCertificates,
 		problem.DeadAgents, problem.StuckOutbox, problem.HeldMigrations, problem.StaleBackup,
 		problem.CostCopies, problem.SharedMachine, problem.TenantsRejected, problem.StalledDeletions,
+		problem.OnHold,
 	}
 	for _, p := range control.GetProblems() {
 		if p.GetKind() == problem.ControlDown && slices.Contains(fromControl, req.GetKind()) {

@@ -101,13 +101,13 @@ func clusterStarts(t *testing.T, release string, level int) {
 	u.submit("globex", "new", nil)
 	u.finish("new", object{"success": object{}})
 
-	succeed("cluster", "snapshot", "restore", filepath.Join(saved, "control.snap"), "--yes")
+	succeed("cluster", "snapshot", "restore", filepath.Join(saved, "control.snap"), "--yes", "--resume")
 	wantServed("after the control plane's restore")
 
 	succeed("cell", "create", "cell-c", "--replicas", "1")
 	c.Agent("cell-c-1").Healthy()
 	c.Agent("cell-b-1").Process.Kill()
 	succeed("cluster", "snapshot", "restore", filepath.Join(saved, "cell-b.snap"), "--yes",
-		"--cell", "cell-c", "--lost", "cell-b", "--tenant", "globex")
+		"--cell", "cell-c", "--lost", "cell-b", "--tenant", "globex", "--resume")
 	wantServed("after the cell's restore")
 }

@@ -154,5 +154,6 @@ control:
 	r.operate("backup restore --all --yes")
 	r.upgrade(values)
 	contains(t, r.operate("job get --tenant acme --token "+key+" "+id), "unserved")
+	r.operate("cluster resume")
 	r.runJob()
 }

@@ -95,19 +95,25 @@ func TestADeniedRestoreSaysHowToKeepItsDirectory(t *testing.T) {
 		restore)
 }
 
-func TestARehearsalSendsNoWebhook(t *testing.T) {
+func TestARehearsalRunsNoJobAndSendsNoWebhook(t *testing.T) {
 	t.Parallel()
 	onOwnMachine(t, "postinst",
 		// Production may reach the receiver, and the copy has the same settings.
 		"export FAIRLEAD_SERVER_LIMITS_CALLBACK_ALLOW_NETWORKS=127.0.0.0/8",
 		"start_unit",
-		"fairlead job submit export --tenant acme --callback http://127.0.0.1:9/hook",
+		"fairlead job submit export --tenant acme",
+		"fairlead job cancel --tenant acme $(fairlead job submit mail --tenant acme -o name"+
+			" --callback http://127.0.0.1:9/hook)",
+		`attempts() { fairlead job list --tenant acme -o json | grep '"attempt"' || true; }`,
 		"back_up; stop_server",
 		guideCommand(t, "backup.md", "backup restore --target /mnt/backups --dir rehearsal"),
 		guideCommand(t, "backup.md", "server --dir rehearsal")+" &",
 		"FAIRLEAD_CA_FILE=rehearsal/tls/ca.crt; await fairlead job list --tenant acme",
 		"fairlead worker --operation export --echo &",
-		`failure() { fairlead job list --tenant acme -o json | grep '"error"'; }`,
-		"await failure",
-		`[[ $(failure) == *"no address that webhooks may be sent to"* ]]`)
+		"before=$(attempts); sleep 3",
+		`[[ $(attempts) == "$before" && $(fairlead status) == *"fairlead cluster resume"* ]]`,
+		`[[ -n $(fairlead job list --tenant acme --operation export --state ready -o name) ]]`,
+		guideCommand(t, "backup.md", "cluster resume"),
+		`ran() { [[ -n $(fairlead job list --tenant acme --state succeeded -o name) ]]; }`,
+		"await ran")
 }

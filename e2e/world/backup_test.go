@@ -66,7 +66,7 @@ func backupGenerators() []*generator {
 			files := s.backups.of("")
 			i := s.IntN(len(files))
 			s.history.addf(s.name, "restore the control plane from backup %d", i+1)
-			s.quietly().try(&pb.RestoreSnapshotRequest{Data: files[i]})
+			s.quietly().try(&pb.RestoreSnapshotRequest{Data: files[i], Resume: true})
 		}),
 		fixed(controlRestore, &pb.GetRecoveryRequest{}),
 		fixed(always, &pb.CreateBackupRequest{Download: true}),

@@ -293,6 +293,7 @@ func (o operator) verifyService() {
 		return err
 	})
 	o.retryCall(goal, &pb.ResumeOperationRequest{Operation: plainOperation})
+	o.retryCall(goal, &pb.ResumeAllTenantsRequest{})
 	o.retryCall(goal, &pb.DeleteBudgetRequest{Id: heldBudget})
 	o.retryCall(goal, &pb.DeleteBudgetRequest{Id: rateBudget})
 	for _, t := range tenants {

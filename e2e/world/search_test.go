@@ -63,6 +63,8 @@ func searchGenerators() []*generator {
 			return &pb.ResumeOperationRequest{Operation: plainOperation}
 		}),
 		fixed(pauses, &pb.ListOperationPausesRequest{}),
+		request(pauses, 1, func(*step) *pb.HoldAllTenantsRequest { return &pb.HoldAllTenantsRequest{} }),
+		request(pauses, 8, func(*step) *pb.ResumeAllTenantsRequest { return &pb.ResumeAllTenantsRequest{} }),
 	}
 }
 

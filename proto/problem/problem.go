@@ -52,6 +52,7 @@ const (
 	TenantsRejected  = pb.ProblemKind_PROBLEM_KIND_TENANTS_REJECTED
 	StalledWrites    = pb.ProblemKind_PROBLEM_KIND_STALLED_WRITES
 	StalledDeletions = pb.ProblemKind_PROBLEM_KIND_STALLED_DELETIONS
+	OnHold           = pb.ProblemKind_PROBLEM_KIND_ON_HOLD
 
 	Note     = pb.Severity_SEVERITY_UNSPECIFIED // of a condition that leaves the status green
 	Warning  = pb.Severity_SEVERITY_WARNING
@@ -195,9 +196,10 @@ func tier(p *pb.Problem) int {
 }
 
 // rank orders the kinds. A faulty worker comes right before the failures that it may cause, and a
-// rejected API key or an expired certificate before the late jobs. A stalled disk causes them all.
+// rejected API key or an expired certificate before the late jobs. A stalled disk or a hold can cause
+// them all.
 func rank(k pb.ProblemKind) int32 {
-	if k == StalledWrites {
+	if k == StalledWrites || k == OnHold {
 		return 2*int32(CellDown) + 1
 	}
 	if k == RejectedKeys || k == ExpiredCertificates {

@@ -22,6 +22,7 @@ func PolicyMessage(p tenancy.TenantPolicy) *pb.TenantPromise {
 		Groups: p.Groups, Terms: p.Terms.ByName(), Quotas: p.Quotas.Texts(), DataKey: string(p.DataKey),
 		QuotaResets: string(p.QuotaResets), PlanJoined: int64(p.PlanJoined),
 		Plan: string(p.Plan), PredecessorEpoch: uint64(p.PredecessorEpoch),
+		RestoreSaved: int64(p.Restore.Saved), RestoreAt: int64(p.Restore.At),
 	}
 	for _, t := range p.TextSettings() {
 		SetText(m, t, *t.Value)
@@ -44,7 +45,7 @@ func PolicyMessage(p tenancy.TenantPolicy) *pb.TenantPromise {
 func PauseMessage(p tenancy.Pause) *pb.TenantPause {
 	return &pb.TenantPause{
 		Class: pb.Class(p.Class), Operation: string(p.Operation), Refuse: p.Refuse,
-		PauseTime: timestamppb.New(p.Since.Time()), AllTenants: p.AllTenants,
+		PauseTime: timestamppb.New(p.Since.Time()), AllTenants: p.AllTenants, Hold: p.Hold,
 	}
 }
 
@@ -52,8 +53,8 @@ func PauseMessage(p tenancy.Pause) *pb.TenantPause {
 func PauseOf(m *pb.TenantPause) tenancy.Pause {
 	return tenancy.Pause{
 		Class: cell.Class(m.GetClass()), Operation: cell.Operation(m.GetOperation()),
-		Refuse: m.GetRefuse(),
-		Since:  cell.InstantOf(m.GetPauseTime().AsTime()), AllTenants: m.GetAllTenants(),
+		Refuse: m.GetRefuse(), Hold: m.GetHold(),
+		Since: cell.InstantOf(m.GetPauseTime().AsTime()), AllTenants: m.GetAllTenants(),
 	}
 }
 
@@ -82,6 +83,9 @@ func ParsePolicy(field string, m *pb.TenantPromise) (tenancy.TenantPolicy, error
 		Plan:        tenancy.PlanID(m.GetPlan()), PredecessorEpoch: cell.Epoch(m.GetPredecessorEpoch()),
 		PlanJoined:    cell.Instant(m.GetPlanJoined()),
 		PlanSchedules: tenancy.PlanSchedules(m.GetPlanSchedules()),
+		Restore: tenancy.Restore{
+			Saved: cell.Instant(m.GetRestoreSaved()), At: cell.Instant(m.GetRestoreAt()),
+		},
 	}
 	for _, t := range p.TextSettings() {
 		*t.Value = Text(m, t)

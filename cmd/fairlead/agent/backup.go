@@ -14,11 +14,13 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/history/copies"
 	"github.com/fairlead/fairlead/cell/lib/atomicfile"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/cmd/fairlead/agent/agentconfig"
 	"github.com/fairlead/fairlead/control/backup"
 	"github.com/fairlead/fairlead/control/backup/target"
 	"github.com/fairlead/fairlead/control/consensus"
 	"github.com/fairlead/fairlead/control/identity"
+	"github.com/fairlead/fairlead/control/restore"
 	"github.com/fairlead/fairlead/control/state"
 )
 
@@ -76,6 +78,7 @@ type Backup struct {
 	ControlInfo, CellInfo consensus.SavedInfo
 	Control               *state.State
 	Cell                  io.Reader
+	CellIndex             *restore.Snapshot
 	Files                 map[string][]byte // by name in the backup
 	// Hours calls add for each cost and SLO record.
 	Hours func(add func(name string, data []byte) error) error
@@ -96,9 +99,9 @@ func CheckRestorable(dir string) error {
 	return nil
 }
 
-// Restore creates a single server's state in dir. If it is interrupted, no server starts on the
-// directory until it has been repeated.
-func Restore(ctx context.Context, dir string, b Backup) error {
+// Restore creates a single server's state in dir, on hold unless resume is set. If it is interrupted,
+// no server starts on the directory until it has been repeated.
+func Restore(ctx context.Context, dir string, b Backup, resume bool) error {
 	marker := filepath.Join(dir, restoringFile)
 	if err := errors.Join(CheckRestorable(dir), atomicfile.MakeDir(dir)); err != nil {
 		return err
@@ -107,7 +110,9 @@ func Restore(ctx context.Context, dir string, b Backup) error {
 		return err
 	}
 
-	seed := func(log, id string, info consensus.SavedInfo, write func(io.Writer) (int64, error)) error {
+	seed := func(
+		log, id string, info consensus.SavedInfo, write func(io.Writer) (int64, error), entries ...[]byte,
+	) error {
 		cfg := consensus.DefaultConfig(filepath.Join(dir, log), id)
 		cfg.Logger = slog.New(slog.DiscardHandler)
 		if err := os.RemoveAll(cfg.Dir); err != nil {
@@ -116,20 +121,27 @@ func Restore(ctx context.Context, dir string, b Backup) error {
 		return consensus.Seed(cfg, info, func(w io.Writer) error {
 			_, err := write(w)
 			return err
-		})
+		}, entries...)
 	}
 
 	// The cell was saved first, so it may have a tenant that the control plane takes for erased.
 	b.Control.RepeatErasures(cellName, cell.InstantOf(b.Started))
 
 	// The new history begins after the backup even if this machine's clock is behind.
-	b.Control.MarkRestored(max(cell.InstantOf(time.Now()), cell.InstantOf(b.Started)+1))
+	r := tenancy.Restore{
+		Saved: b.CellIndex.LogTime(), At: max(cell.InstantOf(time.Now()), cell.InstantOf(b.Started)+1),
+	}
+	b.Control.MarkRestored(r.At)
+	b.Control.RecordRestore(r, resume)
 	if err := seed(controlLogDir, localControlID, b.ControlInfo, b.Control.View().WriteTo); err != nil {
 		return err
 	}
 
+	// The cell always starts on hold, to fail its at-most-once jobs. With resume, the control plane's
+	// first policies lift that hold.
 	copyCell := func(w io.Writer) (int64, error) { return io.Copy(w, b.Cell) }
-	if err := seed(cellName, localCellID, b.CellInfo, copyCell); err != nil {
+	holds := b.CellIndex.HoldEntries(r)
+	if err := seed(cellName, localCellID, b.CellInfo, copyCell, holds...); err != nil {
 		return err
 	}
 	if err := restoreHours(ctx, dir, b); err != nil {

@@ -118,7 +118,14 @@ func Policy(w *Wire, num int, p *tenancy.TenantPolicy) {
 		Number(w, 122, &p.PlanJoined)
 		Text(w, 140, &p.Plan)
 		Number(w, 150, &p.PredecessorEpoch)
+		Restore(w, &p.Restore)
 	})
+}
+
+// Restore describes a tenant's latest restore, which has the same numbers in every record.
+func Restore(w *Wire, r *tenancy.Restore) {
+	Number(w, 170, &r.Saved)
+	Number(w, 171, &r.At)
 }
 
 // TextSettings describes a policy's text settings, which have the same numbers in every record.

@@ -115,7 +115,7 @@ func (c *Cluster) BackUp() (restore func(tenants []string) error, err error) {
 	_, err = c.cluster.TryCLI(nil, "backup", "create", "--target", target)
 
 	return func(tenants []string) error {
-		args := []string{"backup", "restore", "--target", target, "--overwrite", "--yes"}
+		args := []string{"backup", "restore", "--target", target, "--overwrite", "--yes", "--resume"}
 		for _, tenant := range tenants {
 			args = append(args, "--tenant", tenant)
 		}

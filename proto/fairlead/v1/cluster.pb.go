@@ -1596,8 +1596,11 @@ func (x *SaveSnapshotResponse) GetData() []byte {
 type RestoreSnapshotRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The cell whose state is replaced. If empty, the control plane. Set it in the first chunk.
-	Cell          string `protobuf:"bytes,1,opt,name=cell,proto3" json:"cell,omitempty"`
-	Data          []byte `protobuf:"bytes,2,opt,name=data,proto3" json:"data,omitempty"`
+	Cell string `protobuf:"bytes,1,opt,name=cell,proto3" json:"cell,omitempty"`
+	Data []byte `protobuf:"bytes,2,opt,name=data,proto3" json:"data,omitempty"`
+	// Continue to write to the backup target, instead of waiting for TenantService.ResumeAllTenants.
+	// Set it in the first chunk.
+	Resume        bool `protobuf:"varint,3,opt,name=resume,proto3" json:"resume,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1644,6 +1647,13 @@ func (x *RestoreSnapshotRequest) GetData() []byte {
 		return x.Data
 	}
 	return nil
+}
+
+func (x *RestoreSnapshotRequest) GetResume() bool {
+	if x != nil {
+		return x.Resume
+	}
+	return false
 }
 
 // RestoreSnapshotResponse is the response of ClusterService.RestoreSnapshot.
@@ -6366,10 +6376,11 @@ const file_fairlead_v1_cluster_proto_rawDesc = "" +
 	"\x13SaveSnapshotRequest\x12\x12\n" +
 	"\x04cell\x18\x01 \x01(\tR\x04cell\"*\n" +
 	"\x14SaveSnapshotResponse\x12\x12\n" +
-	"\x04data\x18\x01 \x01(\fR\x04data\"@\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data\"X\n" +
 	"\x16RestoreSnapshotRequest\x12\x12\n" +
 	"\x04cell\x18\x01 \x01(\tR\x04cell\x12\x12\n" +
-	"\x04data\x18\x02 \x01(\fR\x04data\"\xb0\x02\n" +
+	"\x04data\x18\x02 \x01(\fR\x04data\x12\x16\n" +
+	"\x06resume\x18\x03 \x01(\bR\x06resume\"\xb0\x02\n" +
 	"\x17RestoreSnapshotResponse\x129\n" +
 	"\n" +
 	"saved_time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\tsavedTime\x12\x14\n" +

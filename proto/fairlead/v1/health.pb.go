@@ -176,6 +176,9 @@ const (
 	// Deleted tenants whose purge from a log's files has lasted over 30 minutes. Subjects: tenant
 	// and cell, which is empty for the control plane.
 	ProblemKind_PROBLEM_KIND_STALLED_DELETIONS ProblemKind = 36
+	// Tenants or backups that are on hold, after a restore or at an operator's request. It comes right
+	// after the cells that are down. Subject: one of the tenants, unless all are on hold.
+	ProblemKind_PROBLEM_KIND_ON_HOLD ProblemKind = 38
 )
 
 // Enum value maps for ProblemKind.
@@ -218,6 +221,7 @@ var (
 		34: "PROBLEM_KIND_TENANTS_AFFECTED",
 		35: "PROBLEM_KIND_STALLED_WRITES",
 		36: "PROBLEM_KIND_STALLED_DELETIONS",
+		38: "PROBLEM_KIND_ON_HOLD",
 	}
 	ProblemKind_value = map[string]int32{
 		"PROBLEM_KIND_UNSPECIFIED":          0,
@@ -257,6 +261,7 @@ var (
 		"PROBLEM_KIND_TENANTS_AFFECTED":     34,
 		"PROBLEM_KIND_STALLED_WRITES":       35,
 		"PROBLEM_KIND_STALLED_DELETIONS":    36,
+		"PROBLEM_KIND_ON_HOLD":              38,
 	}
 )
 
@@ -2917,7 +2922,7 @@ const file_fairlead_v1_health_proto_rawDesc = "" +
 	"\bSeverity\x12\x18\n" +
 	"\x14SEVERITY_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10SEVERITY_WARNING\x10\x01\x12\x15\n" +
-	"\x11SEVERITY_CRITICAL\x10\x02*\xb1\t\n" +
+	"\x11SEVERITY_CRITICAL\x10\x02*\xcb\t\n" +
 	"\vProblemKind\x12\x1c\n" +
 	"\x18PROBLEM_KIND_UNSPECIFIED\x10\x00\x12\x1a\n" +
 	"\x16PROBLEM_KIND_CELL_DOWN\x10\x01\x12\x1d\n" +
@@ -2956,7 +2961,8 @@ const file_fairlead_v1_health_proto_rawDesc = "" +
 	"\x18PROBLEM_KIND_COST_COPIES\x10!\x12!\n" +
 	"\x1dPROBLEM_KIND_TENANTS_AFFECTED\x10\"\x12\x1f\n" +
 	"\x1bPROBLEM_KIND_STALLED_WRITES\x10#\x12\"\n" +
-	"\x1ePROBLEM_KIND_STALLED_DELETIONS\x10$B;Z9github.com/fairlead/fairlead/proto/fairlead/v1;fairleadv1b\x06proto3"
+	"\x1ePROBLEM_KIND_STALLED_DELETIONS\x10$\x12\x18\n" +
+	"\x14PROBLEM_KIND_ON_HOLD\x10&B;Z9github.com/fairlead/fairlead/proto/fairlead/v1;fairleadv1b\x06proto3"
 
 var (
 	file_fairlead_v1_health_proto_rawDescOnce sync.Once

@@ -32,7 +32,10 @@ type RestoreSpec struct {
 	LostCell string `protobuf:"bytes,3,opt,name=lost_cell,json=lostCell,proto3" json:"lost_cell,omitempty"`
 	// When the snapshot was taken. A tenant that was created later is a different tenant with the
 	// same id.
-	SavedTime     *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=saved_time,json=savedTime,proto3" json:"saved_time,omitempty"`
+	SavedTime *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=saved_time,json=savedTime,proto3" json:"saved_time,omitempty"`
+	// The time of the last log entry in the snapshot, which is later than saved_time if the cell's
+	// clock had been set back.
+	LogTime       *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=log_time,json=logTime,proto3" json:"log_time,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -91,6 +94,13 @@ func (x *RestoreSpec) GetLostCell() string {
 func (x *RestoreSpec) GetSavedTime() *timestamppb.Timestamp {
 	if x != nil {
 		return x.SavedTime
+	}
+	return nil
+}
+
+func (x *RestoreSpec) GetLogTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.LogTime
 	}
 	return nil
 }
@@ -685,13 +695,14 @@ var File_fairlead_v1_restore_proto protoreflect.FileDescriptor
 
 const file_fairlead_v1_restore_proto_rawDesc = "" +
 	"\n" +
-	"\x19fairlead/v1/restore.proto\x12\vfairlead.v1\x1a\x17fairlead/v1/agent.proto\x1a\x15fairlead/v1/job.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x91\x01\n" +
+	"\x19fairlead/v1/restore.proto\x12\vfairlead.v1\x1a\x17fairlead/v1/agent.proto\x1a\x15fairlead/v1/job.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xc8\x01\n" +
 	"\vRestoreSpec\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x12\n" +
 	"\x04cell\x18\x02 \x01(\tR\x04cell\x12\x1b\n" +
 	"\tlost_cell\x18\x03 \x01(\tR\blostCell\x129\n" +
 	"\n" +
-	"saved_time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\tsavedTime\"\xbc\x01\n" +
+	"saved_time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\tsavedTime\x125\n" +
+	"\blog_time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\alogTime\"\xbc\x01\n" +
 	"\x13BeginRestoreRequest\x12,\n" +
 	"\x04spec\x18\x01 \x01(\v2\x18.fairlead.v1.RestoreSpecR\x04spec\x12\x12\n" +
 	"\x04file\x18\x02 \x01(\tR\x04file\x12\x17\n" +
@@ -767,30 +778,31 @@ var file_fairlead_v1_restore_proto_goTypes = []any{
 }
 var file_fairlead_v1_restore_proto_depIdxs = []int32{
 	11, // 0: fairlead.v1.RestoreSpec.saved_time:type_name -> google.protobuf.Timestamp
-	0,  // 1: fairlead.v1.BeginRestoreRequest.spec:type_name -> fairlead.v1.RestoreSpec
-	12, // 2: fairlead.v1.BeginRestoreResponse.move:type_name -> fairlead.v1.Move
-	13, // 3: fairlead.v1.BeginRestoreResponse.classes:type_name -> fairlead.v1.Class
-	14, // 4: fairlead.v1.BeginRestoreResponse.cursors:type_name -> fairlead.v1.LaneCursor
-	15, // 5: fairlead.v1.ImportRestoreRequest.chunk:type_name -> fairlead.v1.ImportLaneRequest
-	14, // 6: fairlead.v1.ImportRestoreResponse.cursor:type_name -> fairlead.v1.LaneCursor
-	0,  // 7: fairlead.v1.FinishRestoreRequest.spec:type_name -> fairlead.v1.RestoreSpec
-	12, // 8: fairlead.v1.FinishRestoreRequest.move:type_name -> fairlead.v1.Move
-	12, // 9: fairlead.v1.AbortRestoreRequest.move:type_name -> fairlead.v1.Move
-	1,  // 10: fairlead.v1.RestoreService.BeginRestore:input_type -> fairlead.v1.BeginRestoreRequest
-	3,  // 11: fairlead.v1.RestoreService.ImportRestore:input_type -> fairlead.v1.ImportRestoreRequest
-	5,  // 12: fairlead.v1.RestoreService.FinishRestore:input_type -> fairlead.v1.FinishRestoreRequest
-	7,  // 13: fairlead.v1.RestoreService.AbortRestore:input_type -> fairlead.v1.AbortRestoreRequest
-	9,  // 14: fairlead.v1.RestoreService.RebuildCell:input_type -> fairlead.v1.RebuildCellRequest
-	2,  // 15: fairlead.v1.RestoreService.BeginRestore:output_type -> fairlead.v1.BeginRestoreResponse
-	4,  // 16: fairlead.v1.RestoreService.ImportRestore:output_type -> fairlead.v1.ImportRestoreResponse
-	6,  // 17: fairlead.v1.RestoreService.FinishRestore:output_type -> fairlead.v1.FinishRestoreResponse
-	8,  // 18: fairlead.v1.RestoreService.AbortRestore:output_type -> fairlead.v1.AbortRestoreResponse
-	10, // 19: fairlead.v1.RestoreService.RebuildCell:output_type -> fairlead.v1.RebuildCellResponse
-	15, // [15:20] is the sub-list for method output_type
-	10, // [10:15] is the sub-list for method input_type
-	10, // [10:10] is the sub-list for extension type_name
-	10, // [10:10] is the sub-list for extension extendee
-	0,  // [0:10] is the sub-list for field type_name
+	11, // 1: fairlead.v1.RestoreSpec.log_time:type_name -> google.protobuf.Timestamp
+	0,  // 2: fairlead.v1.BeginRestoreRequest.spec:type_name -> fairlead.v1.RestoreSpec
+	12, // 3: fairlead.v1.BeginRestoreResponse.move:type_name -> fairlead.v1.Move
+	13, // 4: fairlead.v1.BeginRestoreResponse.classes:type_name -> fairlead.v1.Class
+	14, // 5: fairlead.v1.BeginRestoreResponse.cursors:type_name -> fairlead.v1.LaneCursor
+	15, // 6: fairlead.v1.ImportRestoreRequest.chunk:type_name -> fairlead.v1.ImportLaneRequest
+	14, // 7: fairlead.v1.ImportRestoreResponse.cursor:type_name -> fairlead.v1.LaneCursor
+	0,  // 8: fairlead.v1.FinishRestoreRequest.spec:type_name -> fairlead.v1.RestoreSpec
+	12, // 9: fairlead.v1.FinishRestoreRequest.move:type_name -> fairlead.v1.Move
+	12, // 10: fairlead.v1.AbortRestoreRequest.move:type_name -> fairlead.v1.Move
+	1,  // 11: fairlead.v1.RestoreService.BeginRestore:input_type -> fairlead.v1.BeginRestoreRequest
+	3,  // 12: fairlead.v1.RestoreService.ImportRestore:input_type -> fairlead.v1.ImportRestoreRequest
+	5,  // 13: fairlead.v1.RestoreService.FinishRestore:input_type -> fairlead.v1.FinishRestoreRequest
+	7,  // 14: fairlead.v1.RestoreService.AbortRestore:input_type -> fairlead.v1.AbortRestoreRequest
+	9,  // 15: fairlead.v1.RestoreService.RebuildCell:input_type -> fairlead.v1.RebuildCellRequest
+	2,  // 16: fairlead.v1.RestoreService.BeginRestore:output_type -> fairlead.v1.BeginRestoreResponse
+	4,  // 17: fairlead.v1.RestoreService.ImportRestore:output_type -> fairlead.v1.ImportRestoreResponse
+	6,  // 18: fairlead.v1.RestoreService.FinishRestore:output_type -> fairlead.v1.FinishRestoreResponse
+	8,  // 19: fairlead.v1.RestoreService.AbortRestore:output_type -> fairlead.v1.AbortRestoreResponse
+	10, // 20: fairlead.v1.RestoreService.RebuildCell:output_type -> fairlead.v1.RebuildCellResponse
+	16, // [16:21] is the sub-list for method output_type
+	11, // [11:16] is the sub-list for method input_type
+	11, // [11:11] is the sub-list for extension type_name
+	11, // [11:11] is the sub-list for extension extendee
+	0,  // [0:11] is the sub-list for field type_name
 }
 
 func init() { file_fairlead_v1_restore_proto_init() }

@@ -26,6 +26,7 @@ type backupRestoreFlags struct {
 	location, dir, cell                       string
 	tenants, into                             []string
 	all, control, records, overwrite, foreign bool
+	resume                                    bool
 }
 
 func backupRestoreCommand(a *cli.App) *cobra.Command {
@@ -48,10 +49,12 @@ Every file is downloaded and verified before anything changes. Downloads go to T
 Changes made after the backup are lost, and jobs that were waiting or running then run again. A
 tenant that has jobs is rejected, with exit code 4, unless you add --overwrite.
 
-Restoring a server or a control plane starts a new history of backups. If histories overlap, as after
-a rehearsal, you must name the backup.
+` + restoreHoldHelp + `
 
-If a restore is interrupted, repeat the command to resume it.`,
+Restoring a server or a control plane starts a new history of backups. If histories overlap, you must
+name the backup.
+
+If a restore is interrupted, repeat the command to continue it.`,
 		Example: `  fairlead backup restore --target /mnt/backups --dir /var/lib/fairlead/server
   fairlead backup restore --all
   fairlead backup restore --cell cell-a --dry-run
@@ -101,6 +104,7 @@ func (f *backupRestoreFlags) add(cmd *cobra.Command) {
 		"delete the tenants' current jobs and schedules instead of rejecting those tenants")
 	flags.BoolVar(&f.foreign, "allow-foreign", false,
 		"with --all or --control and --target, accept a backup of a cluster with another id")
+	resumeFlag(cmd, &f.resume)
 	cli.Must(cmd.MarkFlagDirname("dir"))
 }
 
@@ -110,6 +114,7 @@ func (f *backupRestoreFlags) check(cmd *cobra.Command) error {
 		cli.CheckEach("--into", f.into, cli.CheckCellName),
 		cli.Exclusive(cmd, "dir", "all", "control", "cell", "tenant", "records"),
 		cli.Exclusive(cmd, "overwrite", "dir", "control", "into", "records"),
+		cli.Exclusive(cmd, "resume", "records"),
 		cli.Exclusive(cmd, "allow-foreign", "dir", "cell", "tenant", "records"))
 	for i, name := range f.tenants {
 		id, invalid := cell.ParseTenantID("--tenant", name)
@@ -180,7 +185,7 @@ func restoreServer(ctx context.Context, source *backupSource, f *backupRestoreFl
 	content.Cell = io.TeeReader(content.Cell, &progressWriter{stop: ctx.Err, report: func(n int64) {
 		shown.Updatef("write the cell: %s of %s", output.Bytes(n), output.Bytes(content.CellInfo.Size))
 	}})
-	err = agent.Restore(ctx, f.dir, content)
+	err = agent.Restore(ctx, f.dir, content, f.resume)
 	shown.End()
 	if err != nil {
 		return cmp.Or[error](context.Cause(ctx),
@@ -191,8 +196,9 @@ func restoreServer(ctx context.Context, source *backupSource, f *backupRestoreFl
 	a.Notef("Restored %s into %s. Changes made after the backup are lost.",
 		display.Count(int64(content.Control.View().TenantsLen()), "tenant", "tenants"), f.dir)
 	a.Notef("A backup holds no flags. Start the server with its usual ones, such as --hosts.")
-	a.Notef("For a rehearsal, leave out --backup-target, and block webhooks with " +
-		"FAIRLEAD_SERVER_LIMITS_CALLBACK_DENY_NETWORKS=0.0.0.0/0,::/0.")
+	if !f.resume {
+		noteHold(a, "The server will start")
+	}
 	defer a.HintCommand("server", display.Flag("dir", f.dir),
 		display.Flag("backup-target", f.location))
 	return printBackup(a, source.out, b)
@@ -208,6 +214,7 @@ func loadServer(ctx context.Context, source *backupSource, b *pb.Backup) (agent.
 			content.Control, content.ControlInfo = f.control, f.snapshot.info
 		case f.cell != nil:
 			content.Cell, content.CellInfo = f.snapshot.body(), f.snapshot.info
+			content.CellIndex = f.cell
 		default:
 			content.Files[entry.GetName()] = f.data
 		}

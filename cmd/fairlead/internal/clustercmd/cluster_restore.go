@@ -26,7 +26,7 @@ import (
 const cellRestoreHelp = `With --cell, the file is a cell's snapshot, and its tenants (all, or those
 in --tenant) are copied into that cell. A tenant is restored only into a cell where it has had no
 jobs, and leaves its current cell only if --lost names that cell. Jobs that were waiting or running
-at the time of the snapshot run again, and later changes are lost. Repeat the command to resume an
+at the time of the snapshot run again, and later changes are lost. Repeat the command to continue an
 interrupted restore. The exit code is 4 if a tenant is rejected.`
 
 const cellRestoreExamples = `
@@ -66,6 +66,7 @@ type cellRestoreFlags struct {
 	tenants          []string
 	lost             string
 	restEmpty, abort bool
+	resume           bool
 }
 
 func (f *cellRestoreFlags) add(cmd *cobra.Command) {
@@ -79,6 +80,7 @@ func (f *cellRestoreFlags) add(cmd *cobra.Command) {
 		"with --lost, start the lost cell's tenants that are not in the snapshot with no jobs")
 	flags.BoolVar(&f.abort, "abort", false,
 		"with --cell, remove the data of an interrupted restore instead of restoring")
+	resumeFlag(cmd, &f.resume)
 }
 
 func (f *cellRestoreFlags) check(cmd *cobra.Command, target string) error {
@@ -105,7 +107,8 @@ func (f *cellRestoreFlags) check(cmd *cobra.Command, target string) error {
 	}
 
 	return errors.Join(cli.Exclusive(cmd, "tenant", "rest-empty"), cli.Exclusive(cmd, "abort", "rest-empty"),
-		cli.Exclusive(cmd, "abort", "dry-run"), cli.NotEmpty(cmd, "lost"))
+		cli.Exclusive(cmd, "abort", "dry-run"), cli.Exclusive(cmd, "abort", "resume"),
+		cli.NotEmpty(cmd, "lost"))
 }
 
 // restoreRow is one tenant of a restore, and also the machine-readable output.
@@ -137,6 +140,7 @@ type cellRestore struct {
 	// overwrite allows deleting the tenants' current data. rebuilt is true if this command has
 	// rebuilt the cells, and so has already shown the plan.
 	overwrite, rebuilt bool
+	holds              bool // see checkHolds
 
 	// loss is the effect of abandoning the lost cell, or nil if it cannot be abandoned. discard
 	// lists the tenants whose migration copies are older than the file.
@@ -166,6 +170,9 @@ func restoreCell(a *cli.App, cmd *cobra.Command, f *cellRestoreFlags, path strin
 		return err
 	}
 	if err := r.choose(ctx, file); err != nil {
+		return err
+	}
+	if r.holds, err = checkHolds(ctx, r.session, f.resume || f.abort); err != nil {
 		return err
 	}
 	return r.execute(ctx)
@@ -426,7 +433,7 @@ func (r *cellRestore) plan() string {
 func (r *cellRestore) run(ctx context.Context) error {
 	todo := r.count(restorePlanned) + r.count(restoreToEmpty)
 	if todo == 0 && !r.abandons() && (r.lost == "" || r.count(restoreBefore) == 0) {
-		return r.report()
+		return errors.Join(r.endHolds(ctx), r.report())
 	}
 
 	noteEndedWaits(r.session.App, r.loss)
@@ -454,6 +461,9 @@ func (r *cellRestore) run(ctx context.Context) error {
 		return &p
 	}
 
+	if err := r.endHolds(ctx); err != nil {
+		return errors.Join(err, r.report())
+	}
 	if r.count(restoreFailed) > 0 { // the lost cell stays for the next run
 		return r.report()
 	}

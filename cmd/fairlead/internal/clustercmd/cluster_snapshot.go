@@ -138,7 +138,7 @@ func snapshotRestoreCommand(a *cli.App) *cobra.Command {
 			"command verifies the whole file and asks for confirmation before it changes " +
 			"anything.\n\nThe control plane then asks every cell for its tenants, so tenants that moved " +
 			"or were deleted since the snapshot stay that way. See \"fairlead cluster recovery\".\n\n" +
-			cellRestoreHelp,
+			cellRestoreHelp + "\n\n" + restoreHoldHelp,
 		Example: "  fairlead cluster snapshot restore control.snap\n" +
 			"  fairlead cluster snapshot restore control.snap --dry-run\n" +
 			"  fairlead cluster snapshot restore control.snap --yes -o json" + cellRestoreExamples,
@@ -153,7 +153,7 @@ func snapshotRestoreCommand(a *cli.App) *cobra.Command {
 			if a.Cell != "" {
 				return restoreCell(a, cmd, &into, args[0])
 			}
-			return restoreSnapshot(a, cmd, args[0])
+			return restoreSnapshot(a, cmd, args[0], into.resume)
 		},
 	})
 }
@@ -173,7 +173,7 @@ func openSnapshot(path string) (*os.File, int64, error) {
 	return f, info.Size(), nil
 }
 
-func restoreSnapshot(a *cli.App, cmd *cobra.Command, path string) error {
+func restoreSnapshot(a *cli.App, cmd *cobra.Command, path string, resume bool) error {
 	f, size, err := openSnapshot(path)
 	if err != nil {
 		return err
@@ -187,6 +187,11 @@ func restoreSnapshot(a *cli.App, cmd *cobra.Command, path string) error {
 
 	ctx := cmd.Context()
 	c, err := cli.Call(ctx, s, "get the cluster", s.Cluster.GetCluster, &pb.GetClusterRequest{})
+	if err != nil {
+		return err
+	}
+
+	holds, err := checkHolds(ctx, s, resume)
 	if err != nil {
 		return err
 	}
@@ -207,7 +212,7 @@ func restoreSnapshot(a *cli.App, cmd *cobra.Command, path string) error {
 		return err
 	}
 
-	resp, err := sendSnapshot(ctx, s, f, size)
+	resp, err := sendSnapshot(ctx, s, f, size, resume || !holds)
 	if err != nil {
 		return err
 	}
@@ -247,7 +252,7 @@ func reportControlRestore(a *cli.App, p *output.Printer, resp *pb.RestoreSnapsho
 // sendSnapshot streams a file to the server. An interrupted stream changes nothing, because the
 // server verifies the whole file before using it.
 func sendSnapshot(
-	ctx context.Context, s *cli.Session, from io.Reader, size int64,
+	ctx context.Context, s *cli.Session, from io.Reader, size int64, resume bool,
 ) (*pb.RestoreSnapshotResponse, error) {
 	const doing = "restore the state of control"
 	ctx, progress, stop := untilStalled(ctx)
@@ -266,7 +271,7 @@ func sendSnapshot(
 			return nil, fmt.Errorf("reading the snapshot: %w", err)
 		}
 		// Send encodes the message before it returns, so the buffer can be reused.
-		err = stream.Send(&pb.RestoreSnapshotRequest{Data: buf[:n]})
+		err = stream.Send(&pb.RestoreSnapshotRequest{Data: buf[:n], Resume: resume})
 		if errors.Is(err, io.EOF) {
 			break // the server responded early; CloseAndReceive has the reason
 		}
@@ -280,6 +285,11 @@ func sendSnapshot(
 	resp, err := stream.CloseAndReceive()
 	if err != nil {
 		return nil, s.CallError(doing, cli.InterruptOr(ctx, err))
+	}
+
+	if !resume {
+		bar.End()
+		noteHold(s.App, "Backups are")
 	}
 	return resp, nil
 }

@@ -16,7 +16,7 @@ import (
 // other tenants then fail at once, because each of them would wait for restoreOutageMax.
 const targetOutagesMax = restoreConcurrency
 
-const resumeRemedy = "run the same command to resume; until then, a partly restored tenant " +
+const resumeRemedy = "run the same command to continue; until then, a partly restored tenant " +
 	"accepts no jobs"
 
 // targetOutages tells a target that is down from a tenant that fails.

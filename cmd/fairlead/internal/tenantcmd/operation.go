@@ -3,7 +3,6 @@ package tenantcmd
 import (
 	"cmp"
 	"context"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -62,7 +61,7 @@ cell and exits with code 3. The cell applies the pause as soon as it can be reac
 				warnIfUnused(ctx, s, op)
 			}
 			s.Hintf("%s", s.Suggest("operation resume", op))
-			return unconfirmed("pause", resp.GetPendingCells())
+			return cli.Unconfirmed("pause", resp.GetPendingCells())
 		},
 	})
 }
@@ -77,19 +76,6 @@ func warnIfUnused(ctx context.Context, s *cli.Session, op string) {
 	if err == nil && len(resp.GetJobs()) == 0 && len(resp.GetGaps()) == 0 {
 		s.Notef("No tenant currently has a job of %s: check the operation's name.", op)
 	}
-}
-
-// unconfirmed returns the error for cells that have not confirmed a change, or nil.
-func unconfirmed(change string, cells []string) error {
-	if len(cells) == 0 {
-		return nil
-	}
-	return failure.New(failure.Unreachable, "the "+change+" is stored, but not confirmed by "+
-		output.Safe(strings.Join(cells, ", "))).
-		Because(display.Count(int64(len(cells)), "cell is", "cells are") +
-			" unreachable or still applying it").
-		Fix("the control plane keeps trying; run the command again to check, or see the cells " +
-			"with: fairlead cell list")
 }
 
 func operationResumeCommand(a *cli.App) *cobra.Command {
@@ -121,7 +107,7 @@ until the operation has recovered and its backlog is gone. It may then take ever
 			}
 			s.Hintf("%s", s.Suggest("job failures", display.Switch("all-tenants"),
 				display.Flag("operation", op)))
-			return unconfirmed("end of the pause", resp.GetPendingCells())
+			return cli.Unconfirmed("end of the pause", resp.GetPendingCells())
 		},
 	})
 }

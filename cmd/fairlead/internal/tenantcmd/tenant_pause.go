@@ -110,7 +110,7 @@ func tenantResumeCommand(a *cli.App) *cobra.Command {
 		Use: "resume TENANT", Short: "Resume a paused tenant",
 		Long: `End a pause. Pass the same --class and --operation as you did to "fairlead tenant
 pause". Other pauses stay in effect and are listed, unless you pass --all. With --refuse, new jobs
-are accepted again but stay paused.
+are accepted again but stay paused. Resuming the whole tenant also lifts the hold of its restore.
 
 Waiting jobs start in order, at the tenant's usual share. The tenant earns no extra share for the
 paused time.`,

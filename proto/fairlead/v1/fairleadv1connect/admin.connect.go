@@ -60,6 +60,12 @@ const (
 	// TenantServiceResumeOperationProcedure is the fully-qualified name of the TenantService's
 	// ResumeOperation RPC.
 	TenantServiceResumeOperationProcedure = "/fairlead.v1.TenantService/ResumeOperation"
+	// TenantServiceHoldAllTenantsProcedure is the fully-qualified name of the TenantService's
+	// HoldAllTenants RPC.
+	TenantServiceHoldAllTenantsProcedure = "/fairlead.v1.TenantService/HoldAllTenants"
+	// TenantServiceResumeAllTenantsProcedure is the fully-qualified name of the TenantService's
+	// ResumeAllTenants RPC.
+	TenantServiceResumeAllTenantsProcedure = "/fairlead.v1.TenantService/ResumeAllTenants"
 	// TenantServiceListOperationPausesProcedure is the fully-qualified name of the TenantService's
 	// ListOperationPauses RPC.
 	TenantServiceListOperationPausesProcedure = "/fairlead.v1.TenantService/ListOperationPauses"
@@ -116,6 +122,13 @@ type TenantServiceClient interface {
 	// ResumeOperation lifts the pause of PauseOperation. It also ends the pauses and debts that
 	// throttling or reported usage caused for the operation and its budgets. It is safe to repeat.
 	ResumeOperation(context.Context, *v1.ResumeOperationRequest) (*v1.ResumeOperationResponse, error)
+	// HoldAllTenants puts all tenants on hold, including those created later. Jobs are accepted and
+	// running jobs continue, but no job starts or expires, no webhook is posted and no schedule fires.
+	// It is safe to repeat, and needs feature level 16.
+	HoldAllTenants(context.Context, *v1.HoldAllTenantsRequest) (*v1.HoldAllTenantsResponse, error)
+	// ResumeAllTenants lifts the hold of HoldAllTenants and the holds of all restores. Pauses stay in
+	// effect. It is safe to repeat.
+	ResumeAllTenants(context.Context, *v1.ResumeAllTenantsRequest) (*v1.ResumeAllTenantsResponse, error)
 	// ListOperationPauses returns the operations that are paused for all tenants.
 	ListOperationPauses(context.Context, *v1.ListOperationPausesRequest) (*v1.ListOperationPausesResponse, error)
 	// ResetQuota sets the usage of a tenant's quotas to zero for the current period, in every cell
@@ -186,6 +199,18 @@ func NewTenantServiceClient(httpClient connect.HTTPClient, baseURL string, opts 
 			connect.WithSchema(tenantServiceMethods.ByName("ResumeOperation")),
 			connect.WithClientOptions(opts...),
 		),
+		holdAllTenants: connect.NewClient[v1.HoldAllTenantsRequest, v1.HoldAllTenantsResponse](
+			httpClient,
+			baseURL+TenantServiceHoldAllTenantsProcedure,
+			connect.WithSchema(tenantServiceMethods.ByName("HoldAllTenants")),
+			connect.WithClientOptions(opts...),
+		),
+		resumeAllTenants: connect.NewClient[v1.ResumeAllTenantsRequest, v1.ResumeAllTenantsResponse](
+			httpClient,
+			baseURL+TenantServiceResumeAllTenantsProcedure,
+			connect.WithSchema(tenantServiceMethods.ByName("ResumeAllTenants")),
+			connect.WithClientOptions(opts...),
+		),
 		listOperationPauses: connect.NewClient[v1.ListOperationPausesRequest, v1.ListOperationPausesResponse](
 			httpClient,
 			baseURL+TenantServiceListOperationPausesProcedure,
@@ -219,6 +244,8 @@ type tenantServiceClient struct {
 	resumeTenant        *connect.Client[v1.ResumeTenantRequest, v1.ResumeTenantResponse]
 	pauseOperation      *connect.Client[v1.PauseOperationRequest, v1.PauseOperationResponse]
 	resumeOperation     *connect.Client[v1.ResumeOperationRequest, v1.ResumeOperationResponse]
+	holdAllTenants      *connect.Client[v1.HoldAllTenantsRequest, v1.HoldAllTenantsResponse]
+	resumeAllTenants    *connect.Client[v1.ResumeAllTenantsRequest, v1.ResumeAllTenantsResponse]
 	listOperationPauses *connect.Client[v1.ListOperationPausesRequest, v1.ListOperationPausesResponse]
 	resetQuota          *connect.Client[v1.ResetQuotaRequest, v1.ResetQuotaResponse]
 	explainTenant       *connect.Client[v1.ExplainTenantRequest, v1.ExplainTenantResponse]
@@ -296,6 +323,24 @@ func (c *tenantServiceClient) ResumeOperation(ctx context.Context, req *v1.Resum
 	return nil, err
 }
 
+// HoldAllTenants calls fairlead.v1.TenantService.HoldAllTenants.
+func (c *tenantServiceClient) HoldAllTenants(ctx context.Context, req *v1.HoldAllTenantsRequest) (*v1.HoldAllTenantsResponse, error) {
+	response, err := c.holdAllTenants.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
+// ResumeAllTenants calls fairlead.v1.TenantService.ResumeAllTenants.
+func (c *tenantServiceClient) ResumeAllTenants(ctx context.Context, req *v1.ResumeAllTenantsRequest) (*v1.ResumeAllTenantsResponse, error) {
+	response, err := c.resumeAllTenants.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
 // ListOperationPauses calls fairlead.v1.TenantService.ListOperationPauses.
 func (c *tenantServiceClient) ListOperationPauses(ctx context.Context, req *v1.ListOperationPausesRequest) (*v1.ListOperationPausesResponse, error) {
 	response, err := c.listOperationPauses.CallUnary(ctx, connect.NewRequest(req))
@@ -347,6 +392,13 @@ type TenantServiceHandler interface {
 	// ResumeOperation lifts the pause of PauseOperation. It also ends the pauses and debts that
 	// throttling or reported usage caused for the operation and its budgets. It is safe to repeat.
 	ResumeOperation(context.Context, *v1.ResumeOperationRequest) (*v1.ResumeOperationResponse, error)
+	// HoldAllTenants puts all tenants on hold, including those created later. Jobs are accepted and
+	// running jobs continue, but no job starts or expires, no webhook is posted and no schedule fires.
+	// It is safe to repeat, and needs feature level 16.
+	HoldAllTenants(context.Context, *v1.HoldAllTenantsRequest) (*v1.HoldAllTenantsResponse, error)
+	// ResumeAllTenants lifts the hold of HoldAllTenants and the holds of all restores. Pauses stay in
+	// effect. It is safe to repeat.
+	ResumeAllTenants(context.Context, *v1.ResumeAllTenantsRequest) (*v1.ResumeAllTenantsResponse, error)
 	// ListOperationPauses returns the operations that are paused for all tenants.
 	ListOperationPauses(context.Context, *v1.ListOperationPausesRequest) (*v1.ListOperationPausesResponse, error)
 	// ResetQuota sets the usage of a tenant's quotas to zero for the current period, in every cell
@@ -413,6 +465,18 @@ func NewTenantServiceHandler(svc TenantServiceHandler, opts ...connect.HandlerOp
 		connect.WithSchema(tenantServiceMethods.ByName("ResumeOperation")),
 		connect.WithHandlerOptions(opts...),
 	)
+	tenantServiceHoldAllTenantsHandler := connect.NewUnaryHandlerSimple(
+		TenantServiceHoldAllTenantsProcedure,
+		svc.HoldAllTenants,
+		connect.WithSchema(tenantServiceMethods.ByName("HoldAllTenants")),
+		connect.WithHandlerOptions(opts...),
+	)
+	tenantServiceResumeAllTenantsHandler := connect.NewUnaryHandlerSimple(
+		TenantServiceResumeAllTenantsProcedure,
+		svc.ResumeAllTenants,
+		connect.WithSchema(tenantServiceMethods.ByName("ResumeAllTenants")),
+		connect.WithHandlerOptions(opts...),
+	)
 	tenantServiceListOperationPausesHandler := connect.NewUnaryHandlerSimple(
 		TenantServiceListOperationPausesProcedure,
 		svc.ListOperationPauses,
@@ -451,6 +515,10 @@ func NewTenantServiceHandler(svc TenantServiceHandler, opts ...connect.HandlerOp
 			tenantServicePauseOperationHandler.ServeHTTP(w, r)
 		case TenantServiceResumeOperationProcedure:
 			tenantServiceResumeOperationHandler.ServeHTTP(w, r)
+		case TenantServiceHoldAllTenantsProcedure:
+			tenantServiceHoldAllTenantsHandler.ServeHTTP(w, r)
+		case TenantServiceResumeAllTenantsProcedure:
+			tenantServiceResumeAllTenantsHandler.ServeHTTP(w, r)
 		case TenantServiceListOperationPausesProcedure:
 			tenantServiceListOperationPausesHandler.ServeHTTP(w, r)
 		case TenantServiceResetQuotaProcedure:
@@ -496,6 +564,14 @@ func (UnimplementedTenantServiceHandler) PauseOperation(context.Context, *v1.Pau
 
 func (UnimplementedTenantServiceHandler) ResumeOperation(context.Context, *v1.ResumeOperationRequest) (*v1.ResumeOperationResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fairlead.v1.TenantService.ResumeOperation is not implemented"))
+}
+
+func (UnimplementedTenantServiceHandler) HoldAllTenants(context.Context, *v1.HoldAllTenantsRequest) (*v1.HoldAllTenantsResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fairlead.v1.TenantService.HoldAllTenants is not implemented"))
+}
+
+func (UnimplementedTenantServiceHandler) ResumeAllTenants(context.Context, *v1.ResumeAllTenantsRequest) (*v1.ResumeAllTenantsResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fairlead.v1.TenantService.ResumeAllTenants is not implemented"))
 }
 
 func (UnimplementedTenantServiceHandler) ListOperationPauses(context.Context, *v1.ListOperationPausesRequest) (*v1.ListOperationPausesResponse, error) {

@@ -58,7 +58,7 @@ type RestoreServiceClient interface {
 	// ImportRestore adds records to a staged lane.
 	ImportRestore(context.Context, *v1.ImportRestoreRequest) (*v1.ImportRestoreResponse, error)
 	// FinishRestore compares the lanes with the file's digests, assigns the tenant to the cell and
-	// opens the lanes.
+	// opens the lanes. From feature level 16, the tenant is then on hold.
 	FinishRestore(context.Context, *v1.FinishRestoreRequest) (*v1.FinishRestoreResponse, error)
 	// AbortRestore empties the lanes that a restore has staged. If the tenant is assigned to the
 	// cell, the lanes accept jobs again.
@@ -174,7 +174,7 @@ type RestoreServiceHandler interface {
 	// ImportRestore adds records to a staged lane.
 	ImportRestore(context.Context, *v1.ImportRestoreRequest) (*v1.ImportRestoreResponse, error)
 	// FinishRestore compares the lanes with the file's digests, assigns the tenant to the cell and
-	// opens the lanes.
+	// opens the lanes. From feature level 16, the tenant is then on hold.
 	FinishRestore(context.Context, *v1.FinishRestoreRequest) (*v1.FinishRestoreResponse, error)
 	// AbortRestore empties the lanes that a restore has staged. If the tenant is assigned to the
 	// cell, the lanes accept jobs again.

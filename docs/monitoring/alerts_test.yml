@@ -532,6 +532,20 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: fairlead_health_problem{cell="",kind="on_hold",severity="critical",name=""}
+        values: _x30 1x60
+    alert_rule_test:
+      - {alertname: FairleadOnHold, eval_time: 40m, exp_alerts: []}
+      - alertname: FairleadOnHold
+        eval_time: 89m
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              summary: Tenants or backups are on hold
+              runbook: docs/operate/troubleshooting.md#work-on-hold
+
+  - interval: 1m
+    input_series:
       - series: fairlead_control_cell_tenants{cell="a"}
         values: 5x29 5x60
       - series: fairlead_control_cell_tenants{cell="new"}

@@ -64,14 +64,14 @@ func testReportsOutliveTheCluster(t *testing.T) {
 
 	m.survivesRoutine("the restore of a cell", func() {
 		loseDisks(t, m.Cluster, m.Replicas(pool))
-		m.run("backup restore --yes --cell "+pool, succeeded)
+		m.run("backup restore --resume --yes --cell "+pool, succeeded)
 	})
 	m.survivesRoutine("the restore of the cluster", func() {
 		m.run("backup create", succeeded)
 		m.loseEverything()
-		m.run("backup restore --all --yes", "Restored the cost and SLO records", succeeded)
+		m.run("backup restore --resume --all --yes", "Restored the cost and SLO records", succeeded)
 	})
-	m.survivesRoutine("a second restore", func() { m.run("backup restore --all --yes", succeeded) })
+	m.survivesRoutine("a second restore", func() { m.run("backup restore --resume --all --yes", succeeded) })
 	m.survivesRoutine("the loss of the control agent that received the records", func() {
 		harness.Pause(t, 90*time.Second)
 		m.MustLead("").Process.Kill()
@@ -119,7 +119,7 @@ func testDownloadedRecordsAreStoredOnceAndVerified(t *testing.T) {
 
 	// The damage costs one hour, and no job. The next backup lacks that hour.
 	m.loseEverything()
-	m.run("backup restore --all --yes"+target, "Warning: reports may lack some hours", succeeded)
+	m.run("backup restore --resume --all --yes"+target, "Warning: reports may lack some hours", succeeded)
 	m.run("backup create"+target, succeeded)
 	m.run("backup verify"+target, succeeded)
 
@@ -127,7 +127,7 @@ func testDownloadedRecordsAreStoredOnceAndVerified(t *testing.T) {
 		if err := os.WriteFile(damaged, intact, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		m.run("backup restore --all --yes"+target, succeeded)
+		m.run("backup restore --resume --all --yes"+target, succeeded)
 	})
 }
 
@@ -218,7 +218,7 @@ func TestReportsOutliveTheServer(t *testing.T) {
 	if err := os.RemoveAll(s.Dir()); err != nil {
 		t.Fatal(err)
 	}
-	runAdmin(t, admin, "backup restore --target "+target+" --dir "+s.Dir(), succeeded)
+	runAdmin(t, admin, "backup restore --resume --target "+target+" --dir "+s.Dir(), succeeded)
 	s.Start()
 	if got := reports(); got != want {
 		t.Errorf("after the restore, the reports are\n%s\nwant\n%s", got, want)
@@ -256,7 +256,7 @@ func TestUnreadableRecordsDoNotStopARestore(t *testing.T) {
 
 	runAdmin(t, admin, "backup verify --target "+target, "make the files readable", "exit status 1")
 	advice := "backup restore --records --target " + target
-	runAdmin(t, admin, "backup restore --target "+target+" --dir "+s.Dir(), succeeded,
+	runAdmin(t, admin, "backup restore --resume --target "+target+" --dir "+s.Dir(), succeeded,
 		"Warning: reports may lack some hours", "hours.gz cannot be read", advice)
 	s.Start()
 	runAdmin(t, s.ClientConfig("acme"), "job list", "invoice.export", succeeded)
@@ -294,7 +294,7 @@ func testRestoreIntoNeedsNoControlSnapshot(t *testing.T) {
 	c.Replicas(pool)[0].Process.Kill()
 	harness.Pause(t, 20*time.Second)
 
-	runAdmin(t, admin, "backup restore --yes --cell "+pool+" --into cell-b --target "+target,
+	runAdmin(t, admin, "backup restore --resume --yes --cell "+pool+" --into cell-b --target "+target,
 		succeeded)
 	runAdmin(t, admin, "job list --tenant acme", "invoice.export", succeeded)
 }

@@ -99,12 +99,12 @@ func TestEvacuationBackupRestoresTheCluster(t *testing.T) {
 				loseDisks(t, e.Cluster, e.Agents(""))
 				e.Bootstrap()
 
-				got := runAdmin(t, e.admin, "backup restore --all --yes "+e.id, "TENANTS", succeeded)
+				got := runAdmin(t, e.admin, "backup restore --resume --all --yes "+e.id, "TENANTS", succeeded)
 				if strings.Contains(got, "t07") {
 					t.Errorf("the restore lists every tenant:\n%s", got)
 				}
 				e.wantEveryJob(t)
-				runAdmin(t, e.admin, "backup restore --all --yes -o wide "+e.id, "t07", succeeded)
+				runAdmin(t, e.admin, "backup restore --resume --all --yes -o wide "+e.id, "t07", succeeded)
 			})
 		})
 	}
@@ -116,7 +116,7 @@ func TestEvacuationBackupRestoresEitherCell(t *testing.T) {
 			simulated.Run(t, func(t *testing.T) {
 				e := backUpEvacuation(t, restoreCell)
 				loseDisks(t, e.Cluster, e.Replicas(lost))
-				runAdmin(t, e.admin, "backup restore --yes --cell "+lost+" "+e.id, succeeded)
+				runAdmin(t, e.admin, "backup restore --resume --yes --cell "+lost+" "+e.id, succeeded)
 				e.wantEveryJob(t)
 			})
 		})
@@ -163,7 +163,7 @@ func TestReleasedCommandRestoresAllOrNothing(t *testing.T) {
 
 	const want = "is from a later release"
 	for _, args := range [][]string{nil, {"--target", e.bucket}} {
-		cmd := adminCommand(t, e.admin, append([]string{"backup", "restore", "--all", "--yes"}, args...)...)
+		cmd := adminCommand(t, e.admin, append([]string{"backup", "restore", "--resume", "--all", "--yes"}, args...)...)
 		cmd.Path = released
 		out, err := cmd.CombinedOutput()
 		t.Logf("%v: %s", err, out)
@@ -176,7 +176,7 @@ func TestReleasedCommandRestoresAllOrNothing(t *testing.T) {
 		}
 	}
 
-	runAdmin(t, e.admin, "backup restore --all --yes", succeeded)
+	runAdmin(t, e.admin, "backup restore --resume --all --yes", succeeded)
 	e.wantEveryJob(t)
 }
 

@@ -131,7 +131,7 @@ func testDiskLostWithTheControlPlaneHeals(t *testing.T) {
 	loseDisks(t, c, append(c.Agents(launch.RoleControl), wiped))
 	c.Bootstrap()
 	w.awaitRegistrations()
-	runAdmin(t, admin, "backup restore --all --yes", "Restored the control plane", succeeded)
+	runAdmin(t, admin, "backup restore --resume --all --yes", "Restored the control plane", succeeded)
 
 	w.awaitVoters(pool, func(p *fairleadv1.Peer) bool {
 		return rejoinedPeer(p) == (p.GetName() == wiped.Name)

@@ -292,7 +292,7 @@ func testReportsOutliveReplicasAndCells(t *testing.T) {
 		m.run("backup create"+target, succeeded)
 		m.destroy(m.Replicas("cell-c")[0])
 		harness.Pause(t, 20*time.Second)
-		m.run("backup restore --yes --cell cell-c --into "+pool+target, "Deleted cell-c", succeeded)
+		m.run("backup restore --resume --yes --cell cell-c --into "+pool+target, "Deleted cell-c", succeeded)
 	})
 
 	// By now, only the control agents have the month.

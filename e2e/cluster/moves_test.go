@@ -64,7 +64,7 @@ func testCustomersDoNotNoticeMoves(t *testing.T) {
 
 	loseDisks(t, p.Cluster, p.Agents(""))
 	p.Bootstrap()
-	runAdmin(t, admin, "backup restore --all --yes", succeeded)
+	runAdmin(t, admin, "backup restore --resume --all --yes", succeeded)
 	for tenant, ids := range backedUp {
 		wantJobIDs(t, p.Client(tenant), ids)
 	}

@@ -47,7 +47,7 @@ func TestRehearsalIsNotMistakenForProduction(t *testing.T) {
 			submitBackupJobs(t, acme, 100+i, 101+i)
 		}
 	}
-	restore := "backup restore --target " + target + " --dir "
+	restore := "backup restore --resume --target " + target + " --dir "
 	createBackup(t, admin)
 	runAdmin(t, admin, restore+spare, succeeded)
 	submitBackupJobs(t, acme, 0, 20)

@@ -31,7 +31,7 @@ func testRestoreWhereATenantWasDeleted(t *testing.T) {
 	reuse("hooli")
 
 	c.Replicas(pool)[0].Process.Kill()
-	runAdmin(t, admin, "backup restore --yes --into cell-b --cell "+pool+target,
+	runAdmin(t, admin, "backup restore --resume --yes --into cell-b --cell "+pool+target,
 		"started empty", "Deleted "+pool, succeeded)
 	wantServed(t, c.Client("t00"), 2)
 	for _, tenant := range []string{"acme", "hooli"} {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -33,6 +34,9 @@ func (r *restoreFixture) restore(flags ...string) string {
 	args := append([]string{
 		"cluster", "snapshot", "restore", r.file, "--cell", restoreCell, "--yes",
 	}, flags...)
+	if !slices.Contains(flags, "--abort") {
+		args = append(args, "--resume")
+	}
 	return fmt.Sprint(r.TryCLI(nil, args...))
 }
 

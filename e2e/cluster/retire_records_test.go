@@ -87,7 +87,7 @@ func testALostCellsLastSecondsAreNamed(t *testing.T) {
 	runAdmin(t, admin, "backup create"+target, succeeded)
 
 	c.Replicas(pool)[0].Process.Kill()
-	runAdmin(t, admin, "backup restore --yes --into cell-b --cell "+pool+target, succeeded)
+	runAdmin(t, admin, "backup restore --resume --yes --into cell-b --cell "+pool+target, succeeded)
 	for _, format := range []string{"table", "csv"} {
 		runAdmin(t, admin, costReport+" -o "+format, pool+" was lost", succeeded)
 	}

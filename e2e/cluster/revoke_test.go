@@ -73,7 +73,7 @@ func testRevokedKeysStopWorking(t *testing.T) {
 		t.Errorf("a revoked key lived for %v", took)
 	}
 	c.CLI(nil, "cluster", "snapshot", "restore", backup, "--dry-run")
-	c.CLI(nil, "cluster", "snapshot", "restore", backup, "--yes")
+	c.CLI(nil, "cluster", "snapshot", "restore", backup, "--yes", "--resume")
 	harness.Pause(t, 3*time.Second) // gateways receive the restored state
 	for _, g := range []string{"gateway-1", "gateway-2"} {
 		if err := poll(g); connect.CodeOf(err) != connect.CodeUnauthenticated {

@@ -1,6 +1,7 @@
 package cellserver_test
 
 import (
+	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -43,6 +44,62 @@ func TestACancelledJobsKeyRejectsAnotherTime(t *testing.T) {
 					w.wantRejected(other, connect.CodeAlreadyExists, "KEY_TAKEN", "idempotency_key")
 				}
 			})
+		})
+	}
+}
+
+func TestARepeatIsTheSameAfterTheCellChangedItsTimes(t *testing.T) {
+	retry := func(w *testCell, req *pb.RetryJobRequest) {
+		w.mustCancelJob(req.GetJobId())
+		w.mustRetryJob(req)
+	}
+	for name, change := range map[string]func(w *testCell, id string){
+		"run now": func(w *testCell, id string) { w.leaseNow(id) },
+		"retry now": func(w *testCell, id string) {
+			retry(w, &pb.RetryJobRequest{JobId: id, Now: true})
+		},
+		"drop deadline": func(w *testCell, id string) {
+			retry(w, &pb.RetryJobRequest{JobId: id, DropDeadline: true})
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := startCell(t, nil)
+				job := &pb.JobSpec{
+					Operation: "op", IdempotencyKey: "k",
+					Delay: durationpb.New(time.Hour), DeadlineAfter: durationpb.New(day24h),
+				}
+				id := w.submit(w.acme, job)
+
+				change(w, id)
+				w.mustCancelJob(id)
+
+				w.wantDuplicate(w.acme, job, id)
+				job.Delay, job.DeadlineAfter = durationpb.New(2*time.Hour), durationpb.New(2*day24h)
+				w.wantRejected(job, connect.CodeAlreadyExists, "KEY_TAKEN", "idempotency_key")
+			})
+		})
+	}
+}
+
+func TestARepeatIsTheSameAfterADebounceLimitedItsDelay(t *testing.T) {
+	for _, limit := range []*durationpb.Duration{nil, durationpb.New(2 * time.Minute)} {
+		synctest.Test(t, func(t *testing.T) {
+			w := startCell(t, nil)
+			job := &pb.JobSpec{
+				Operation: "op", UniqueKey: "u", UniquePolicy: pb.UniquePolicy_UNIQUE_POLICY_REPLACE,
+				Delay: durationpb.New(time.Minute), DelayMax: limit,
+			}
+			var id string
+			for n := range 12 {
+				time.Sleep(50 * time.Second)
+				job.IdempotencyKey = fmt.Sprint(n)
+				id = w.submit(w.acme, job)
+			}
+
+			w.mustCancelJob(id)
+
+			w.wantDuplicate(w.acme, job, id)
 		})
 	}
 }

@@ -46,11 +46,16 @@ func (ad *admission) checkDuplicate(lane cell.Lane, f *engine.SubmitFact, id cel
 	// A parent that is retried days later may have had to create its batch again. That batch can do
 	// without a job whose work is done or no longer wanted.
 	err := ad.checkBatchDuplicate(lane, f.Spec.Links, id)
-	done := j == nil || j.State == engine.Succeeded || (j.State == engine.Cancelled && j.Error == "")
+	done := j == nil || j.State == engine.Succeeded || unwanted(j)
 	if err != nil && done && state.HoldsKey(state.Lane(lane), f.Spec.Key) {
 		return nil
 	}
 	return err
+}
+
+// unwanted reports whether a job was cancelled on purpose, and not because of a dependency.
+func unwanted(j *engine.Job) bool {
+	return j.State == engine.Cancelled && (j.Spec.Links == nil || j.Spec.Links.RuledOut == "")
 }
 
 // checkDuplicateTimes rejects other times for a job that will not run. j may be nil.
@@ -64,13 +69,35 @@ func checkDuplicateTimes(f *engine.SubmitFact, j *engine.Job) error {
 
 	// A delay counts from the arrival of the request, which is the time in the ID.
 	first, again := j.ID.Created(), f.ID.Created()
-	if sameTime(j.Spec.NotBefore, first, f.Spec.NotBefore, again) &&
-		sameTime(j.Spec.Deadline, first, f.Spec.Deadline, again) {
+	sameStart := sameTime(j.Spec.NotBefore, first, f.Spec.NotBefore, again) ||
+		(j.Spec.NotBefore < f.Spec.NotBefore && startMayHaveMoved(j))
+	sameDeadline := sameTime(j.Spec.Deadline, first, f.Spec.Deadline, again) ||
+		(j.Spec.Deadline == 0 && wasRetried(j)) // the retry may have dropped it
+	if sameStart && sameDeadline {
 		return nil
 	}
 	return &KeyConflictError{JobID: j.ID, Problem: fmt.Sprintf("which is %v and had another start "+
 		"time or deadline: use a new idempotency key, for example one with the time in it", j.State)}
 }
+
+// startMayHaveMoved reports whether a finished job's start time may be earlier than the one that
+// was submitted, which is not kept.
+func startMayHaveMoved(j *engine.Job) bool {
+	start, o := j.Spec.NotBefore, j.Ordering()
+	switch {
+	case start == 0:
+		return wasRetried(j) // the retry may have skipped its delay
+	case start <= j.Finished:
+		return true // run-now may have set it
+	case o.Burst != nil: // a debounce may have reached its limit
+		return o.Burst.Last > o.Burst.First &&
+			start >= o.Burst.First.Add(engine.BurstDelays*o.Burst.Delay)
+	default:
+		return o.DelayMax > 0 && start == j.Created.Add(o.DelayMax)
+	}
+}
+
+func wasRetried(j *engine.Job) bool { return j.Metering().Retries.Last != 0 }
 
 // sameTime reports whether two submissions ask for the same time, or for the same delay. A caller
 // that adds a delay to its own clock gets a slightly different one each time.

@@ -2,6 +2,8 @@ package cellserver_test
 
 import (
 	"context"
+	"fmt"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -12,7 +14,6 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/cellserver"
-	"github.com/fairlead/fairlead/cell/engine"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
 )
@@ -137,31 +138,50 @@ func TestKeysFromAnotherTenantsJobLastForItsRetry(t *testing.T) {
 }
 
 func TestARetriedParentMayCreateItsBatchAgain(t *testing.T) {
-	for _, end := range []engine.JobState{engine.Succeeded, engine.Cancelled, engine.Failed} {
-		synctest.Test(t, func(t *testing.T) {
-			w := startCell(t, shortKeys)
-			create := &pb.CreateBatchRequest{BatchId: "b", Retention: durationpb.New(time.Minute)}
-			invoice := &pb.JobSpec{
-				Operation: "invoice", IdempotencyKey: "k", BatchId: "b",
-				ParentJobId: w.submit(w.acme, &pb.JobSpec{Operation: "fan-out"}),
-			}
-			w.createBatch(create)
-			id := w.submit(w.acme, invoice)
-			if end == engine.Cancelled {
-				w.mustCancelJob(id)
-			} else {
-				w.runOne("invoice", end == engine.Succeeded)
-			}
-			w.runOne("fan-out", false)
+	for name, c := range map[string]struct {
+		end     func(w *testCell, invoice string)
+		missing bool // the new batch would succeed without work that is still wanted
+	}{
+		"succeeded": {end: func(w *testCell, _ string) {
+			w.runOne("first", true)
+			w.runOne("invoice", true)
+		}},
+		"cancelled": {end: (*testCell).mustCancelJob},
+		"cancelled after a failed attempt": {end: func(w *testCell, invoice string) {
+			w.runOne("first", true)
+			w.reportOne(failed(w.leaseOne(w.worker, "s", "invoice"), &pb.Failure{Error: "no"}))
+			w.mustCancelJob(invoice)
+		}},
+		"failed": {missing: true, end: func(w *testCell, _ string) {
+			w.runOne("first", true)
+			w.runOne("invoice", false)
+		}},
+		"stranded": {missing: true, end: func(w *testCell, _ string) { w.runOne("first", false) }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := startCell(t, shortKeys)
+				create := &pb.CreateBatchRequest{BatchId: "b", Retention: durationpb.New(time.Minute)}
+				first := w.submit(w.acme, &pb.JobSpec{Operation: "first"})
+				invoice := &pb.JobSpec{
+					Operation: "invoice", IdempotencyKey: "k", BatchId: "b",
+					After:       &pb.After{JobIds: []string{first}},
+					ParentJobId: w.submit(w.acme, &pb.JobSpec{Operation: "fan-out"}),
+				}
+				w.createBatch(create)
+				id := w.submit(w.acme, invoice)
+				c.end(w, id)
+				w.runOne("fan-out", false)
 
-			time.Sleep(10 * time.Minute)
-			w.createBatch(create)
+				time.Sleep(10 * time.Minute)
+				w.createBatch(create)
 
-			if end != engine.Failed {
-				w.wantDuplicate(w.acme, invoice, id)
-			} else { // or the new batch would succeed without the invoice
-				w.wantRejected(invoice, connect.CodeAlreadyExists, "KEY_TAKEN", "idempotency_key")
-			}
+				if c.missing {
+					w.wantRejected(invoice, connect.CodeAlreadyExists, "KEY_TAKEN", "idempotency_key")
+				} else {
+					w.wantDuplicate(w.acme, invoice, id)
+				}
+			})
 		})
 	}
 }
@@ -253,6 +273,60 @@ func TestARetriedParentCanWaitForItsEarlierChild(t *testing.T) {
 		time.Sleep(time.Hour)
 		if n := w.retained(id, next); n != 0 {
 			t.Errorf("%d jobs outlast the parent", n)
+		}
+	})
+}
+
+func TestARetryEndsTheRetentionThatAParentAdded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := openPair(t, func(c *cellserver.Config) { shortKeys(c); shortRetention(c) })
+		w := p.cells[0]
+		parent := w.submit(w.acme, &pb.JobSpec{Operation: "fan-out", Class: batch})
+		id := w.submit(w.acme, &pb.JobSpec{
+			Operation: "invoice", Class: batch, IdempotencyKey: "k", ParentJobId: parent,
+		})
+		w.mustCancelJob(id)
+		w.runOne("fan-out", false)
+		time.Sleep(30 * time.Minute)
+
+		p.stage(batch)
+		p.copy(batch, 0)
+		p.switchOver(batch)
+		w = p.cells[1].restarted()
+		if kept := w.job(w.acme, id).GetRetention().AsDuration(); kept < 30*time.Minute {
+			t.Errorf("the job is kept for %v, although its parent can be retried", kept)
+		}
+
+		w.mustRetryJob(&pb.RetryJobRequest{JobId: id})
+		w.runOne("invoice", true)
+		w.mustRetryJob(&pb.RetryJobRequest{JobId: parent})
+		w.runOne("fan-out", true)
+		time.Sleep(2 * time.Minute)
+
+		if w.retained(id) != 0 {
+			t.Error("the job outlasts its retention, although its parent has succeeded")
+		}
+		w.checkInvariants()
+	})
+}
+
+func TestALimitOnKeysPromisesNoEndOfAHeldKey(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := startCell(t, func(c *cellserver.Config) {
+			shortKeys(c)
+			c.Leader.Limits.KeyRecordsMax = 100
+		})
+		w.failFanOut(batch, time.Hour)
+
+		var err error
+		for n := 0; err == nil; n++ {
+			_, err = w.offer(w.acme, &pb.JobSpec{
+				Operation: "op", Class: batch, IdempotencyKey: fmt.Sprint(n),
+			})
+		}
+
+		if !strings.Contains(err.Error(), "or later") {
+			t.Errorf("the rejection is %v", err)
 		}
 	})
 }

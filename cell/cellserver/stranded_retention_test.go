@@ -1,6 +1,8 @@
 package cellserver_test
 
 import (
+	"fmt"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -155,5 +157,29 @@ func TestAKeptBatchGivesUpItsID(t *testing.T) {
 		w.wantState(w.acme, failure, engine.Succeeded)
 		w.wantBatch("b", pb.BatchState_BATCH_STATE_OPEN, 0)
 		w.checkInvariants()
+	})
+}
+
+// A shorter retention does not free the place of a batch with failed jobs.
+func TestTheLimitOnBatchesNamesARemedyForKeptOnes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := startCell(t, func(c *cellserver.Config) {
+			shortRetention(c)
+			c.Leader.Links.BatchesMax = 1
+		})
+		w.failWithFollowUps()
+		time.Sleep(2 * time.Minute)
+		next := &pb.CreateBatchRequest{BatchId: "next", Class: batch}
+
+		_, err := w.Batches().CreateBatch(w.acme, next)
+		if !strings.Contains(fmt.Sprint(err), "delete finished batches") {
+			t.Errorf("the rejection is %v", err)
+		}
+
+		if _, err := w.Batches().DeleteBatch(w.acme, &pb.DeleteBatchRequest{BatchId: "b"}); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Second)
+		w.createBatch(next)
 	})
 }

@@ -246,7 +246,7 @@ func TestFrozenJobKeepsEveryField(t *testing.T) {
 	n := reflect.TypeFor[engine.Progress]().NumField() +
 		reflect.TypeFor[engine.Metering]().NumField() +
 		reflect.TypeFor[engine.Lease]().NumField()
-	if n != 38 {
+	if n != 39 {
 		t.Errorf("there are %d fields: add the new one to frozenFields and to this test", n)
 	}
 	var snapshots [2][]byte

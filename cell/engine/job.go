@@ -28,6 +28,8 @@ const jobStates = 9
 // Ended reports whether s is a final state, which no outcome changes.
 func (s JobState) Ended() bool { return s >= Succeeded }
 
+func (s JobState) failed() bool { return s == Failed || s == Quarantined }
+
 // Valid reports whether s is a state of a job.
 func (s JobState) Valid() bool { return s >= Delayed && s <= Quarantined }
 
@@ -187,6 +189,8 @@ type Progress struct {
 	PayloadDropped bool
 	// Continues is the last OutcomeFact.Continues of an unfinished job.
 	Continues bool
+	// keptMinutes replaces a shorter Spec.Retention until the next retry: see State.keepForParent.
+	keptMinutes uint16
 
 	Attempt int32 // grants so far
 	Failed  int32 // attempts the handler failed

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"encoding/binary"
+	"math"
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
@@ -125,11 +126,16 @@ func (s *State) keepForParent(j *Job) bool {
 		return false
 	}
 
+	// The limit is 45 days, which is longer than any retention of the parent.
+	kept := (j.Retention() + s.limits.KeyWindow + time.Minute - 1).Truncate(time.Minute)
+	kept = min(kept, math.MaxUint16*time.Minute)
+	if kept <= j.Retention() {
+		return false
+	}
+
 	s.touch(j)
 	s.disarm(j)
-	sp := j.Spec.Whole()
-	sp.Retention = j.Retention() + s.limits.KeyWindow
-	j.Spec = s.store.shapes.keep(&sp)
+	j.keptMinutes = uint16(kept / time.Minute) //nolint:gosec // limited above
 	s.arm(j)
 	return true
 }

@@ -169,18 +169,17 @@ func (s *State) expireKeys() {
 	}
 }
 
-// KeyExpires returns when the first of the lane's keys expires; 0 while none of their jobs has
-// ended.
-func (l *Lane) KeyExpires() cell.Instant {
+// KeyExpires returns when the first window of the lane's keys ends; 0 while none of their jobs has
+// ended. It also reports whether that key has a parent, for which it may then be renewed.
+func (l *Lane) KeyExpires() (at cell.Instant, hasParent bool) {
 	first, brief := l.keys.head(0), l.keys.head(1)
-	switch {
-	case first == nil:
-		return 0
-	case brief == nil:
-		return first.expires
-	default:
-		return min(first.expires, brief.expires)
+	if first == nil {
+		return 0, false
 	}
+	if brief != nil && brief.expires < first.expires {
+		first = brief
+	}
+	return first.expires, first.parent != 0
 }
 
 // HasKey reports whether the job's idempotency key still refers to it.

@@ -115,7 +115,7 @@ func (s *State) applyRetry(f *RetryFact) Result {
 	s.touch(j)
 	s.disarm(j)
 	j.finishedList().remove(j)
-	j.finishSeq, j.Finished = 0, 0
+	j.finishSeq, j.Finished, j.keptMinutes = 0, 0, 0
 	s.endWindow(j)
 	j.Failed, j.Lost, j.Crashes = 0, 0, 0
 	j.setMetering(Metering{Used: j.Metering().Used, Retries: retries, history: j.history()})

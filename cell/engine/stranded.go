@@ -39,7 +39,7 @@ func (stranded *Stranded) Select(s *State, j *Job) bool {
 	return true
 }
 
-// cancelledByDependency is false for a job that somebody cancelled, and for the failure job of a
+// cancelledByDependency is false for a job that a caller cancelled, and for the failure job of a
 // batch that succeeded.
 func (j *Job) cancelledByDependency() bool {
 	links := j.Spec.Links
@@ -64,7 +64,7 @@ func (stranded *Stranded) maySucceed(s *State, j *Job, d Dependency) bool {
 }
 
 // failed reports whether the job has failed, or is kept for the retry of one that has.
-func (j *Job) failed() bool { return j.State == Failed || j.State == Quarantined || j.keptForRetry() }
+func (j *Job) failed() bool { return j.State.failed() || j.keptForRetry() }
 
 // keptForRetry reports whether a failed dependency has cancelled the job. It then lasts as long as
 // its dependencies do, so that it can be retried with them.

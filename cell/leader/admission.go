@@ -129,10 +129,15 @@ func (ad *admission) untilKeyExpires(limit string, lane *engine.Lane) string {
 	if limit != "key_records_max" && limit != "keys_max" {
 		return ""
 	}
-	at := lane.KeyExpires()
+	at, hasParent := lane.KeyExpires()
 	if at == 0 {
 		return "; no idempotency key expires before its job has finished"
 	}
-	return fmt.Sprintf("; the next idempotency key expires in %v",
+
+	text := fmt.Sprintf("; the next idempotency key expires in %v",
 		short(max(0, at.Sub(ad.core.last))))
+	if hasParent {
+		text += " or later, because a handler's keys last while its job can be retried"
+	}
+	return text
 }

@@ -2,6 +2,7 @@ package cellserver_test
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -192,18 +193,51 @@ func TestAStartNeedsItsLevel(t *testing.T) {
 	}
 }
 
+// leaseUnconfirmed leases the one waiting job to a new session.
+func (w *testCell) leaseUnconfirmed(session string) *pb.JobLease {
+	w.t.Helper()
+	leases := w.lease(w.worker, &pb.LeaseRequest{
+		Session: session, Operations: []string{"op"}, ConfirmsStarts: true,
+	})
+	if len(leases) != 1 {
+		w.t.Fatalf("the session %s has %d leases", session, len(leases))
+	}
+	return leases[0]
+}
+
 func TestAJobThatKillsWorkersBeforeItsStartFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, nil)
 		id := w.submit(w.acme, onceJob())
 
-		for n := range engine.AttemptsKept {
-			w.lease(w.worker, &pb.LeaseRequest{
-				Session: fmt.Sprint("s", n), Operations: []string{"op"}, ConfirmsStarts: true,
-			})
-			time.Sleep(time.Minute)
+		for round := range 2 { // a retry gets new attempts, but no more than that
+			losses := 0
+			for ; losses < engine.AttemptsKept && w.job(w.acme, id).GetFinishTime() == nil; losses++ {
+				w.leaseUnconfirmed(fmt.Sprintf("s%d-%d", round, losses))
+				time.Sleep(time.Minute)
+			}
+
+			j := w.wantState(w.acme, id, engine.Failed)
+			if losses <= engine.AttemptsKept/2 || strings.Contains(j.GetError(), "may have started") {
+				t.Fatalf("round %d: after %d losses, the error is %q", round, losses, j.GetError())
+			}
+			w.mustRetryJob(&pb.RetryJobRequest{JobId: id})
+		}
+	})
+}
+
+func TestLeasesThatWorkersReturnedAreNoLosses(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := startCell(t, nil)
+		id := w.submit(w.acme, onceJob())
+		for range engine.AttemptsKept { // as draining workers do
+			w.reportOne(released(w.leaseUnconfirmed("s"), &pb.Release{}))
 		}
 
-		w.wantState(w.acme, id, engine.Failed)
+		w.leaseUnconfirmed("lost")
+		time.Sleep(time.Minute)
+
+		w.wantState(w.acme, id, engine.Ready)
+		w.checkInvariants()
 	})
 }

@@ -15,8 +15,12 @@ import (
 // dead before it got the job. A worker that confirms starts therefore asks before it calls the
 // handler, and waits until the log has its request. Any earlier loss is a release.
 
-// onceNote ends the error of a job that failed because it runs at most once.
-const onceNote = "the job runs at most once, and its handler may have started"
+// These end the error of a lost attempt of a job that runs at most once.
+const (
+	onceNote      = "the job runs at most once, and its handler may have started"
+	unstartedNote = "the handler had not started"
+	killerNote    = unstartedNote + ", but the job has lost so many workers that it may be the cause"
+)
 
 // runsOnce reports whether a lease's job runs at most once.
 func (lt *leaseTable) runsOnce(le *lease) bool {
@@ -43,15 +47,20 @@ func (lt *leaseTable) unconfirmed(le *lease) bool {
 }
 
 // mayReturn reports whether the job of an expired lease returns to the queue as unstarted. It does
-// not if all attempts in its history ended that way, because it may be killing its workers.
+// not once such losses have filled its history, because it may be killing its workers.
 func (lt *leaseTable) mayReturn(le *lease) bool {
 	if !lt.unconfirmed(le) {
 		return false
 	}
 
-	attempts := lt.core.state.Job(le.job).Attempts()
-	return len(attempts) < engine.AttemptsKept ||
-		slices.ContainsFunc(attempts, func(a engine.Attempt) bool { return a.Ran > 0 })
+	// The history never evicts the first attempt, and evicts releases before other outcomes. Only
+	// the release of an expired lease has an error.
+	j := lt.core.state.Job(le.job)
+	attempts, retried := j.Attempts(), j.Metering().Retries.Last
+	harmless := func(a engine.Attempt) bool {
+		return a.Outcome == engine.AttemptReleased && (a.Error == "" || a.Started < retried)
+	}
+	return len(attempts) < engine.AttemptsKept || slices.ContainsFunc(attempts[1:], harmless)
 }
 
 // confirmStarts logs the starts that a report asks for. A repeated request is logged again, so that
@@ -59,9 +68,8 @@ func (lt *leaseTable) mayReturn(le *lease) bool {
 func (lt *leaseTable) confirmStarts(c *Call, r *Report) {
 	for _, leaseRef := range r.Starting {
 		le := lt.get(leaseRef.JobID)
-		if le == nil || le.token != leaseRef.Token || le.token == (engine.Token{}) ||
-			le.session.id != r.Session || le.revoked() || slices.Contains(r.Recalls, leaseRef) ||
-			!lt.mayLogStart(lt.core.state.Job(le.job)) {
+		if !le.validFor(lt.sessions.byID[r.Session], leaseRef.Token) ||
+			slices.Contains(r.Recalls, leaseRef) || !lt.mayLogStart(lt.core.state.Job(le.job)) {
 			continue // the answer to its extension says why, or the worker asks again
 		}
 
@@ -79,12 +87,24 @@ func (lt *leaseTable) mayLogStart(j *engine.Job) bool {
 	return hasLevel && j.Spec.Retry.AtMostOnce() && j.Lane.CheckLane(0) == nil
 }
 
-// lostOnceError returns the error of a job that runs at most once and was lost with a worker.
-func lostOnceError(s *session) string {
-	if s.exit != "" {
-		return fmt.Sprintf("worker lost: %q exited (%s); %s", s.worker, s.exit, onceNote)
+// lossError returns the error of an attempt whose lease was lost.
+func (lt *leaseTable) lossError(le *lease) string {
+	switch {
+	case lt.unconfirmed(le):
+		return lostOnceError(le.session, killerNote)
+	case lt.runsOnce(le):
+		return lostOnceError(le.session, onceNote)
+	default:
+		return le.session.lossError()
 	}
-	return fmt.Sprintf("worker lost: %q reported no outcome; %s", s.worker, onceNote)
+}
+
+// lostOnceError returns the error of a job that runs at most once and was lost with a worker.
+func lostOnceError(s *session, note string) string {
+	if s.exit != "" {
+		return fmt.Sprintf("worker lost: %q exited (%s); %s", s.worker, s.exit, note)
+	}
+	return fmt.Sprintf("worker lost: %q reported no outcome; %s", s.worker, note)
 }
 
 // failInterrupted turns a worker's release into a failure if it stopped the handler of a job that

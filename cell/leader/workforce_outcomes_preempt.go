@@ -48,7 +48,7 @@ func (oc *outcomes) sealPreemption(le *lease) {
 	oc.addOutcome(j, f, le.log, ref{})
 	oc.leases.revoke(le)
 	if decided.RunsAgain() {
-		oc.queueAgain(j, decided)
+		oc.queueAgain(j, f, decided)
 	}
 
 	if le.undelivered() {

@@ -41,17 +41,14 @@ func (wf *workforce) answerExtensions(r *Report) {
 // tells the worker to stop. s is nil if the worker's session is unknown.
 func (wf *workforce) answerExtension(r *Report, s *session, leaseRef LeaseRef) {
 	le := wf.leases.get(leaseRef.JobID)
-
-	// Until a grant commits, it has no token, and the state may not have its job.
-	inSession := le != nil && le.token != (engine.Token{}) && le.session == s
-	current := inSession && le.token == leaseRef.Token
-	if current && !le.revoked() {
+	if le.validFor(s, leaseRef.Token) {
 		wf.extendRunning(r, le, leaseRef)
 		return
 	}
 
 	// A migration must not interrupt a running job.
-	parted := inSession && le.parted()
+	current := le.inSession(s) && le.token == leaseRef.Token
+	parted := le.inSession(s) && le.parted()
 	if (current && parted) || wf.ownedElsewhere(r.Session.Tenant, leaseRef) {
 		if parted {
 			wf.leases.extend(le) // the job still occupies a slot here
@@ -114,8 +111,8 @@ func (wf *workforce) noteYield(r *Report, le *lease, handlerCanYield bool) {
 
 	var canYield, budgetSpent bool
 	if handlerCanYield {
-		// A job with a deadline is never asked, because somebody is waiting for it. A fenced
-		// lane could not log the release.
+		// A job with a deadline is never asked, because its submitter needs the result
+		// soon. A fenced lane could not log the release.
 		j := wf.core.state.Job(le.job)
 		mayBeAsked := j.Spec.Deadline == 0 && !le.frozen()
 

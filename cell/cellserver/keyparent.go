@@ -1,8 +1,6 @@
 package cellserver
 
 import (
-	"strings"
-
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/replica"
@@ -16,16 +14,16 @@ type knownParent struct {
 	stored engine.KeyParent
 }
 
-// parentJobOf returns the job whose handler submits a job, or the zero ID.
-func parentJobOf(job *pb.JobSpec) (cell.JobID, error) {
-	id := job.GetParentJobId()
-	if id == "" {
-		id, _, _ = strings.Cut(job.GetBatchParent(), ":")
-	}
-	if id == "" {
+// parentJobOf returns the job whose handler submits a job, or the zero ID. links may be nil.
+func parentJobOf(job *pb.JobSpec, links *engine.Links) (cell.JobID, error) {
+	switch id := job.GetParentJobId(); {
+	case id != "":
+		return cell.ParseJobID("parent_job_id", id)
+	case links != nil && links.Parent != nil:
+		return links.Parent.Job, nil
+	default:
 		return cell.JobID{}, nil
 	}
-	return cell.ParseJobID("parent_job_id", id)
 }
 
 // keyParent returns the stored form of the parent of the intake's job, or 0 if it has none.

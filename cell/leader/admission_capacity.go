@@ -150,14 +150,14 @@ func (g *growth) add(more growth) {
 	g.footprint.Add(more.footprint, 1)
 }
 
-// setKey adds the idempotency key of a job with the given Spec.KeyWindow.
-func (g *growth) setKey(window time.Duration) { g.keys, g.lastingKey = 1, window <= 0 }
+// setKey adds the idempotency key of a job.
+func (g *growth) setKey(spec *engine.Spec) { g.keys, g.lastingKey = 1, !spec.BriefKey() }
 
 // growthOf returns the growth caused by a new job.
 func growthOf(spec *engine.Spec) growth {
 	g := growth{jobs: 1, bytes: spec.Bytes(), footprint: spec.Footprint()}
 	if spec.Key != "" {
-		g.setKey(spec.KeyWindow)
+		g.setKey(spec)
 	}
 	return g
 }

@@ -263,5 +263,5 @@ func TestZeroInABulkFileMeansWhatItSays(t *testing.T) {
 
 	writeFile(t, "jobs.jsonl", `{"retention": "0s", "cost": -1}`)
 	runCommand(t, "job", "submit", "x", "--dry-run", "--batch-file", "jobs.jsonl").
-		want(failure.Usage, "omit the field; cost is -1")
+		want(failure.Usage, "leave it out; cost is -1")
 }

@@ -17,14 +17,7 @@ func (j *Job) parentID(ctx context.Context) string {
 
 	id, inHandler := ctx.Value(sdkrpc.ParentJobKey{}).(string)
 	if !inHandler {
-		id = os.Getenv("FAIRLEAD_JOB_ID") // set by fairlead worker --exec
+		id = os.Getenv(cell.EnvJobID)
 	}
-	if id == "" {
-		return ""
-	}
-
-	if _, err := cell.ParseJobID("parent_job_id", id); err != nil {
-		return "" // the server would reject the job
-	}
-	return id
+	return cell.ParentJobID(id)
 }

@@ -347,7 +347,7 @@ func (l *ledger) amend(a *attempt, why *pb.Rejection) bool {
 	problem := clip("the cell rejected the result: " + why.GetMessage())
 	out := Outcome{Verdict: VerdictSuccess, ResultError: problem, Log: a.log.take(true)}
 	sent := was.GetSuccess().GetResult()
-	if sent == nil || sent.GetContentType() == resultErrorType {
+	if sent == nil || sent.GetContentType() == cell.ResultErrorType {
 		out = Outcome{Verdict: VerdictFailure, Fatal: true, Error: problem, Log: out.Log}
 	}
 

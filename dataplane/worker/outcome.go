@@ -217,7 +217,7 @@ func successOf(result client.Payload) Outcome {
 		result = resultError("result: " + err.Error())
 	}
 
-	if result.ContentType() == resultErrorType {
+	if result.ContentType() == cell.ResultErrorType {
 		return Outcome{Verdict: VerdictSuccess, ResultError: string(result.Body())}
 	}
 	return Outcome{Verdict: VerdictSuccess, Result: result}

@@ -287,8 +287,13 @@ func RankOf(name string) pb.Rank {
 }
 
 // CheckZeros rejects the zeros that the API would replace with a default, in a job that [ParseSpec]
-// has accepted. Whoever writes a zero for a limit does not mean the default.
-func CheckZeros(line []byte) error {
+// has returned for the line. A user who sets a limit to zero does not mean the default.
+func CheckZeros(spec *pb.JobSpec, line []byte) error {
+	// Only the text tells 0 attempts from an omitted field. Most lines need no second parse.
+	if spec.GetRetry() == nil && len(zeroDurations(spec)) == 0 {
+		return nil
+	}
+
 	var errs []error
 	check := func(prefix string, fields map[string]json.RawMessage, names ...string) {
 		for _, name := range names {
@@ -317,6 +322,13 @@ func isZero(text string) bool {
 // ClearZeros removes the zeros that [CheckZeros] rejects from a job that the API has accepted. The
 // job keeps its meaning.
 func ClearZeros(job *pb.JobSpec) {
+	for _, d := range zeroDurations(job) {
+		*d = nil
+	}
+}
+
+// zeroDurations returns the job's durations that have a default and are set to zero.
+func zeroDurations(job *pb.JobSpec) []**durationpb.Duration {
 	durations := []**durationpb.Duration{
 		&job.ExecutionTimeout, &job.Retention, &job.DeadlineAfter, &job.DelayMax,
 	}
@@ -324,9 +336,7 @@ func ClearZeros(job *pb.JobSpec) {
 		durations = append(durations, &r.DelayMin, &r.DelayMax)
 	}
 
-	for _, d := range durations {
-		if (*d).AsDuration() == 0 {
-			*d = nil
-		}
-	}
+	return slices.DeleteFunc(durations, func(d **durationpb.Duration) bool {
+		return *d == nil || (*d).AsDuration() != 0
+	})
 }

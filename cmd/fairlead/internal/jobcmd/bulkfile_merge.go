@@ -6,16 +6,14 @@ import (
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
-	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // mergeLine returns a line's job, own, with the template's values for the fields that the line
-// omits. The error is for a zero that the server would take for a default.
-func mergeLine(template, own *pb.JobSpec, text []byte) (*pb.JobSpec, error) {
+// omits.
+func mergeLine(template, own *pb.JobSpec, text []byte) *pb.JobSpec {
 	spec := proto.CloneOf(template)
 	if own.GetNotBefore() != nil || own.GetDelay() != nil { // the two are mutually exclusive
 		spec.NotBefore, spec.Delay = nil, nil
@@ -36,7 +34,7 @@ func mergeLine(template, own *pb.JobSpec, text []byte) (*pb.JobSpec, error) {
 	spec.ExecutionTimeout = cmp.Or(own.GetExecutionTimeout(), spec.GetExecutionTimeout())
 	spec.Retention = cmp.Or(own.GetRetention(), spec.GetRetention())
 	spec.DelayMax = cmp.Or(own.GetDelayMax(), spec.GetDelayMax())
-	return spec, written.checkZeros(own)
+	return spec
 }
 
 // writtenFields tells a line's 0 or false from an omitted field, which a parsed job cannot. It
@@ -88,31 +86,4 @@ func (w *writtenFields) clearReplaced(spec, own *pb.JobSpec) {
 		w.under("after").has("runOnFailure", "run_on_failure") {
 		spec.After.RunOnFailure = false
 	}
-}
-
-// checkZeros returns an error for the line's first zero that the server would take for a default.
-func (w *writtenFields) checkZeros(own *pb.JobSpec) error {
-	retry := own.GetRetry()
-	if retry != nil && retry.GetAttemptsMax() == 0 &&
-		w.under("retry").has("attemptsMax", "attempts_max") {
-		return cell.Invalidf("retry.attemptsMax", "use a number from 1 to 100", "is 0, below 1")
-	}
-
-	for _, d := range []struct {
-		field string
-		value *durationpb.Duration
-	}{
-		{"executionTimeout", own.GetExecutionTimeout()},
-		{"retention", own.GetRetention()},
-		{"deadlineAfter", own.GetDeadlineAfter()},
-		{"delayMax", own.GetDelayMax()},
-		{"retry.delayMin", retry.GetDelayMin()},
-		{"retry.delayMax", retry.GetDelayMax()},
-	} {
-		if d.value != nil && d.value.AsDuration() == 0 {
-			return cell.Invalidf(d.field, `use a duration such as "10m", or omit the field`,
-				"is 0s, but must be greater than 0")
-		}
-	}
-	return nil
 }

@@ -237,7 +237,7 @@ func ManifestSchedule(s policy.Schedule) (*pb.ScheduleSpec, error) {
 		spec.Job, err = cli.ParseSpec(w.Bytes())
 	}
 	if err == nil {
-		err = cmp.Or(cli.CheckZeros(w.Bytes()), checkSpec(spec.GetJob(), lineFields))
+		err = cmp.Or(cli.CheckZeros(spec.GetJob(), w.Bytes()), checkSpec(spec.GetJob(), lineFields))
 	}
 	if err != nil {
 		return spec, fmt.Errorf("in its job, %w", err)

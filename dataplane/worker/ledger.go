@@ -3,6 +3,7 @@ package worker
 import (
 	"context"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -336,15 +337,29 @@ func (l *ledger) settle(batch []*attempt) {
 	}
 }
 
-// amend replaces the result of a success that the cell rejected with the reason, and queues it
-// again. If that is rejected too, the job fails. It reports whether it did either. Otherwise the
-// lease would expire and the job would rerun with the same result.
+// amend queues an outcome again without the part that the cell rejected, and reports whether it
+// did. Otherwise the lease would expire and the job would rerun to the same end.
 func (l *ledger) amend(a *attempt, why *pb.Rejection) bool {
-	if a.report.verdict != VerdictSuccess || why.GetReason() != rejection.ReasonBadField {
+	switch was := a.report.outcome; {
+	case why.GetReason() != rejection.ReasonBadField:
+		return false
+	case was.GetResources() != nil && strings.Contains(why.GetField(), "resources"):
+		was.Resources = nil
+	case a.report.verdict == VerdictSuccess:
+		a.replaceResult(clip("the cell rejected the result: " + why.GetMessage()))
+	default:
 		return false
 	}
+
+	l.hold(a)
+	l.enqueue(a)
+	return true
+}
+
+// replaceResult puts the problem in the place of a success's result. If the success has no result
+// to replace, the job fails.
+func (a *attempt) replaceResult(problem string) {
 	was := a.report.outcome
-	problem := clip("the cell rejected the result: " + why.GetMessage())
 	out := Outcome{Verdict: VerdictSuccess, ResultError: problem, Log: a.log.take(true)}
 	sent := was.GetSuccess().GetResult()
 	if sent == nil || sent.GetContentType() == cell.ResultErrorType {
@@ -353,9 +368,6 @@ func (l *ledger) amend(a *attempt, why *pb.Rejection) bool {
 
 	a.report = reportOf(a.lease, out)
 	a.report.outcome.RunTime, a.report.outcome.Resources = was.GetRunTime(), was.GetResources()
-	l.hold(a)
-	l.enqueue(a)
-	return true
 }
 
 // revoke records that the cell revoked a lease, and returns the cancel function of its handler if

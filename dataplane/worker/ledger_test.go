@@ -5,8 +5,11 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/fairlead/fairlead/dataplane/client"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/rejection"
 )
 
 // A Lease is opened for capacity that no Report will fill, or that the last one did not.
@@ -129,5 +132,27 @@ func TestRecall(t *testing.T) {
 	}
 	if a := l.next(time.Time{}); a == nil || a.key.job != "c" || running.phase != phaseRunning {
 		t.Errorf("%v is next", a)
+	}
+}
+
+// An older cell may not know a resource. The job would otherwise run again after every rejection.
+func TestRejectedUsageCostsNoOutcome(t *testing.T) {
+	why := &fairleadv1.Rejection{Reason: rejection.ReasonBadField, Field: "outcomes[0].resources"}
+	for _, out := range []Outcome{
+		{Verdict: VerdictSuccess, Result: client.Encode(7)},
+		{Verdict: VerdictSuccess},
+		{Verdict: VerdictFailure, Error: "no"},
+	} {
+		l := newLedger(1, newVisit(assignment{}, nil))
+		l.grant(l.home, []*fairleadv1.JobLease{{JobId: "a"}}, time.Time{}, time.Minute)
+		a := l.next(time.Time{})
+		want := out.proto(a.lease)
+		out.Used[0] = 1
+		l.end(a, reportOf(a.lease, out))
+		l.settle(l.takeEnded(l.home, 1))
+
+		if !l.amend(a, why) || !proto.Equal(a.report.outcome, want) {
+			t.Errorf("the next outcome is %v, want %v", a.report.outcome, want)
+		}
 	}
 }

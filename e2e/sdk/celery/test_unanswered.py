@@ -196,9 +196,21 @@ class Unanswered(Case):
         with faults(script("request lost", QUOTA)):
             self.send("continued", queue="d")
 
-        with faults(script(QUOTA)), self.resubmitting("d"):
-            eventually(lambda: self.redis.llen("d") == 1)
+        with mock.patch.object(_unanswered, "IN_FLIGHT_FOR", 0):
+            with faults(script(QUOTA)), self.resubmitting("d"):
+                eventually(lambda: self.redis.llen("d") == 1)
         eventually(lambda: self.parked("d") == 1)
+
+    def test_a_limit_does_not_settle_a_submission_that_may_still_arrive(self):
+        self.addCleanup(_tenants.handling.reset, _tenants.handling.set("system"))
+        with faults(script("request lost", QUOTA)):
+            self.send("continued", queue="e")
+
+        choose = mock.Mock(return_value=QUOTA)
+        with faults(choose), self.resubmitting("e"):
+            eventually(lambda: choose.called)
+        self.assertEqual(self.redis.llen("e"), 0)
+        eventually(lambda: self.parked("e") == 1)
 
     def test_a_waiting_job_outlasts_its_worker_until_its_queue_moves_back(self):
         with faults(script("request lost")):

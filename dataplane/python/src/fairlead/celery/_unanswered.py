@@ -32,6 +32,8 @@ CALL_TIMEOUT = 5.0
 # The delay doubles up to this, which is well within the three minutes that a key outlasts its job.
 DELAY_MAX = 30.0
 HELD_MAX = 10_000
+# A limit may reject a job whose first submission is still on its way, but not this late.
+IN_FLIGHT_FOR = 60.0
 # After this long, a job whose queue has moved back to the broker stops waiting for Fairlead.
 GIVE_UP_AFTER = 600.0
 WAITS = "waits until Fairlead can tell whether it was accepted"
@@ -213,5 +215,6 @@ def _is_final(error: FairleadError, absent: bool, held: _Held) -> bool:
 
     # The sender can no longer be told of a limit, so the job waits for it. Accepted work must not.
     if error.code == "resource_exhausted" and not error.reason.startswith("FIRST_USE_TENANTS"):
-        return held.continues and not error.transient
+        may_arrive = time.time() - held.parked_at < IN_FLIGHT_FOR
+        return held.continues and not error.transient and not may_arrive
     return not (error.transient and error.reason)

@@ -77,7 +77,7 @@ func (t *Task) ShouldYield() bool {
 	c.polled = now
 	asked := c.asked
 	if c.outOfTimeLocked(now, t.ExecutionTimeout) {
-		// A job past its deadline would expire instead of resuming.
+		// Below feature level 16, a job past its deadline would expire instead of resuming.
 		asked = t.Deadline.IsZero() || now.Before(t.Deadline)
 	}
 	return asked && !c.rejected

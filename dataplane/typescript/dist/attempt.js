@@ -174,7 +174,7 @@ class Attempt {
     shouldYield = () => {
         const checkpoints = this.#ownCheckpoints();
         const asked = checkpoints.poll();
-        // A job past its deadline would expire instead of resuming.
+        // Below feature level 16, a job past its deadline would expire instead of resuming.
         const inTime = !this.deadline || Date.now() < this.deadline.getTime();
         const outOfTime = this.draining || checkpoints.nearTimeout(this.started, this.timeout);
         return (outOfTime ? inTime : asked) && !checkpoints.rejected;

@@ -1024,8 +1024,8 @@ type Failure struct {
 	// The error is permanent, so the job fails without further retries.
 	Fatal bool `protobuf:"varint,2,opt,name=fatal,proto3" json:"fatal,omitempty"`
 	// Set if the job's destination asked it to wait. The job waits at least this long. If several jobs
-	// are rejected and few succeed, the destination is paused. Attempts are then not spent while the
-	// job has a deadline, or within 24 hours (by default) of its first throttled attempt.
+	// are rejected and few succeed, the destination is paused. Attempts are then not spent before the
+	// job's deadline, or within 24 hours (by default) of its first throttled attempt.
 	RetryAfter *durationpb.Duration `protobuf:"bytes,3,opt,name=retry_after,json=retryAfter,proto3" json:"retry_after,omitempty"`
 	// The attempt timed out. With "did not stop" in error, its sequence waits while it is extended.
 	TimedOut      bool `protobuf:"varint,100,opt,name=timed_out,json=timedOut,proto3" json:"timed_out,omitempty"`

@@ -50,8 +50,8 @@ type JobLimits struct {
 	// CrashesMax is the number of workers that a job may crash while it runs alone, before it is
 	// quarantined. A job runs alone once it has been lost twice.
 	CrashesMax int `mapstructure:"crashes-max" role:"cell" range:"1..100" cell:"Leader.Limits.CrashesMax"`
-	// ThrottleMax is how long after a job's first throttled attempt such attempts stay free, unless
-	// the job has a deadline. After that they count as failures. With 0 they always count.
+	// ThrottleMax is how long after a job's first throttled attempt such attempts stay free. A
+	// later deadline extends that. Then they count as failures. With 0 they always count.
 	ThrottleMax time.Duration `mapstructure:"throttle-max" role:"cell" cell:"Leader.ThrottleMax"`
 	// SessionsMax limits the workers connected to a cell. Further ones are rejected.
 	SessionsMax int `mapstructure:"sessions-max" role:"cell" range:"1..1000000" cell:"Leader.SessionsMax"`

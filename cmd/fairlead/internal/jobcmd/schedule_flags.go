@@ -106,8 +106,8 @@ func (f *scheduleFlags) add(cmd *cobra.Command) {
 			}
 		})
 	}
-	flags.Lookup("deadline").Usage = "expire a job that is still waiting this `duration` after its " +
-		"submission"
+	flags.Lookup("deadline").Usage = "expire a job that waits without a checkpoint this " +
+		"`duration` after its submission"
 }
 
 // applyScheduleFlags updates the fields of a spec whose flags were given.

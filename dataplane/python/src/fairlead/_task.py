@@ -288,7 +288,7 @@ class Task(Generic[P]):
             or self._started
             and checkpoints.near_timeout(self._started, self.timeout)
         ):
-            # A job past its deadline would expire instead of resuming.
+            # Below feature level 16, a job past its deadline would expire instead of resuming.
             asked = not self.deadline or datetime.now(timezone.utc) < self.deadline
         return asked and not checkpoints.rejected
 

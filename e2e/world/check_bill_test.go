@@ -2,6 +2,7 @@ package world
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
@@ -10,7 +11,7 @@ import (
 
 const billInvariant = "the cost report matches the ledger"
 
-// account identifies a tenant id's jobs in one cell. Reports do not tell an id's tenants apart.
+// account identifies a tenant id's jobs in one cell. It adds up all tenants with that id.
 type account struct {
 	tenant cell.TenantID
 	cell   cell.ID
@@ -46,9 +47,10 @@ func (o operator) readBill() (map[string]usage, []*pb.CostCoverage, error) {
 	})
 
 	bill := map[string]usage{}
-	for _, l := range resp.GetReport().GetLines() { // a tenant has one for each organization
-		u := bill[l.GetTenant()]
-		bill[l.GetTenant()] = usage{u.jobs + l.GetJobs(), u.slotSeconds + 3600*l.GetUsedSlotHours()}
+	for _, l := range resp.GetReport().GetLines() { // one for each generation and organization
+		id, _, _ := strings.Cut(l.GetTenant(), " ")
+		u := bill[id]
+		bill[id] = usage{u.jobs + l.GetJobs(), u.slotSeconds + 3600*l.GetUsedSlotHours()}
 	}
 	return bill, resp.GetReport().GetCells(), err
 }

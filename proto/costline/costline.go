@@ -15,17 +15,12 @@ func Merge(lines []*pb.CostLine) (merged []*pb.CostLine, sum *pb.CostLine) {
 	sum = &pb.CostLine{}
 	byName := map[[3]string]*pb.CostLine{}
 	for _, l := range lines {
-		name := [3]string{l.GetTenant(), l.GetOrganization()}
-		if l.GetTenant() == "" { // a cell that a tenant has left may know an older plan of it
-			name[2] = l.GetPlan()
-		}
-
+		name := [3]string{l.GetTenant(), l.GetOrganization(), l.GetPlan()}
 		if byName[name] == nil {
-			byName[name] = &pb.CostLine{Tenant: name[0], Organization: name[1]}
+			byName[name] = &pb.CostLine{Tenant: name[0], Organization: name[1], Plan: name[2]}
 			merged = append(merged, byName[name])
 		}
 
-		byName[name].Plan = cmp.Or(byName[name].Plan, l.GetPlan())
 		add(byName[name], l)
 		add(sum, l)
 	}

@@ -3,6 +3,7 @@ package costline
 import (
 	"cmp"
 	"crypto/rand"
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -56,23 +57,49 @@ func (q Query) Response() *pb.GetCostReportResponse {
 	}
 }
 
-// Lines converts a report's lines.
-func (q Query) Lines(report costing.Report) (lines []*pb.CostLine) {
-	for _, l := range report.Lines {
-		if q.byOrganization && l.Organization != "" {
-			l.Tenant = ""
-		}
-		lines = append(lines, costLineTo(&l, q.Rule))
-	}
-	return lines
+// Tenant is a tenant as it is now.
+type Tenant struct {
+	Plan       tenancy.PlanID
+	Generation cell.Epoch // see [costing.Payer]
 }
 
-// SetPlan gives a tenant's line its plan. In a report by plan, that replaces its other names.
-func (q Query) SetPlan(l *pb.CostLine, plan tenancy.PlanID) {
-	l.Plan = string(plan)
-	if q.byPlan && l.Tenant != "" {
-		l.Tenant, l.Organization, l.Plan = "", "", cmp.Or(l.Plan, string(tenancy.NoPlan))
+// Tenants has the tenants of a report that still exist.
+type Tenants map[cell.TenantID]Tenant
+
+// Lines converts a report's lines, and gives them the names by which [Merge] groups them.
+//
+// Only the latest tenant with an id has that id as its name. A program that bills by name then
+// never charges a customer for an earlier one.
+func (q Query) Lines(priced []costing.Line, present Tenants) (lines []*pb.CostLine) {
+	latest := map[cell.TenantID]cell.Epoch{}
+	for i := range priced {
+		if p := &priced[i].Payer; p.Generation > latest[p.Tenant] {
+			latest[p.Tenant] = p.Generation
+		}
 	}
+
+	for i := range priced {
+		p, l := &priced[i].Payer, costLineTo(&priced[i], q.Rule)
+		t, exists := present[p.Tenant]
+		if !exists {
+			t.Generation = latest[p.Tenant]
+		}
+
+		recorded := p.Plan != ""
+		switch {
+		case p.Tenant == "":
+		case q.byPlan:
+			l.Tenant, l.Organization, l.Plan = "", "", string(cmp.Or(p.Plan, t.Plan, tenancy.NoPlan))
+		case q.byOrganization && p.Organization != "":
+			l.Tenant = ""
+		case recorded && p.Generation < t.Generation:
+			l.Tenant = fmt.Sprintf("%s (deleted generation %d)", p.Tenant, p.Generation)
+		default:
+			l.Plan = string(t.Plan)
+		}
+		lines = append(lines, l)
+	}
+	return lines
 }
 
 // costPeriod returns the whole hours that a request overlaps, up to now.

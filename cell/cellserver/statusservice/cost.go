@@ -5,9 +5,8 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/history/costing"
 	"github.com/fairlead/fairlead/cell/replica"
-	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/proto/costline"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/wire"
@@ -56,27 +55,30 @@ func (s *Service) costReport(
 	report := period.Report(q.Price)
 	coverage.SlotHours, coverage.FirstRecord = period.Total.Hours(), wire.Time(first)
 	coverage.Unrecorded = durationpb.New(max(0, q.To.Sub(q.From)-period.Recorded))
-	coverage.AppliedRule, resp.Lines = costline.RuleMessage(report.Applied[q.Rule]), q.Lines(report)
-	if err := s.addPlans(ctx, resp.Lines, q); err != nil {
+	coverage.AppliedRule = costline.RuleMessage(report.Applied[q.Rule])
+	present, err := s.tenantsOf(ctx, report.Lines)
+	if err != nil {
 		return nil, err
 	}
 
-	resp.Lines, resp.Total = costline.Merge(resp.Lines)
+	resp.Lines, resp.Total = costline.Merge(q.Lines(report.Lines, present))
 	return resp, nil
 }
 
-// addPlans gives each tenant's line its current plan.
-func (s *Service) addPlans(ctx context.Context, lines []*pb.CostLine, q costline.Query) error {
-	return s.replica.Scan(ctx, func(v replica.View) (bool, error) {
+// tenantsOf returns the lines' tenants that have not been deleted.
+func (s *Service) tenantsOf(ctx context.Context, lines []costing.Line) (costline.Tenants, error) {
+	present := costline.Tenants{}
+	err := s.replica.Scan(ctx, func(v replica.View) (bool, error) {
 		piece := lines[:min(len(lines), censusPiece)]
-		for _, l := range piece {
-			var plan tenancy.PlanID
-			if t := v.State.Tenant(cell.TenantID(l.Tenant)); t != nil {
-				plan = t.Policy.Plan
+		for i := range piece {
+			if t := v.State.Tenant(piece[i].Tenant); t != nil && !t.ErasedAt(t.Policy.Epoch) {
+				present[piece[i].Tenant] = costline.Tenant{
+					Plan: t.Policy.Plan, Generation: t.Policy.PredecessorEpoch,
+				}
 			}
-			q.SetPlan(l, plan)
 		}
 		lines = lines[len(piece):]
 		return len(lines) > 0, nil
 	})
+	return present, err
 }

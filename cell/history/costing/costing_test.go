@@ -54,6 +54,21 @@ func TestHundredSlotHours(t *testing.T) {
 	}
 }
 
+func TestEqualPartIsDividedAmongATenantsPlans(t *testing.T) {
+	pro, free := lane("a", 15, 0, 0), lane("a", 5, 0, 0)
+	pro.Payer.Plan, free.Payer.Plan = "pro", "free"
+	var p Period
+	p.Add(&Hour{Capacity: 110 * SlotHour, Lanes: []*Usage{pro, free, lane("b", 10, 0, 0)}})
+
+	var got []Money
+	for _, l := range p.Report(1).Lines {
+		got = append(got, l.Shared[RuleEqual])
+	}
+	if want := []Money{10, 30, 40}; !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
 func TestPartsAddUp(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		amount := func() SlotTime { return SlotTime(rapid.Int64Range(0, 1e13).Draw(t, "amount")) }

@@ -56,8 +56,8 @@ func (p *Period) Report(price Money) Report {
 			Direct: charge(a.direct), Retried: charge(a.retried), Reserved: charge(a.reserved),
 		})
 		heads := int64(1)
-		if i > 0 && r.Lines[i-1].Tenant == payer.Tenant {
-			heads = 0 // it changed its organization, and is still one tenant
+		if i > 0 && payer.continues(r.Lines[i-1].Payer) {
+			heads = 0
 		}
 
 		weights[RuleUsage] = append(weights[RuleUsage], int64(a.direct+a.retried))
@@ -72,11 +72,41 @@ func (p *Period) Report(price Money) Report {
 
 	for rule := range rules {
 		r.Applied[rule] = applicable(rule, &weights)
-		for i, part := range split(int64(shared), weights[r.Applied[rule]]) {
+		parts := split(int64(shared), weights[r.Applied[rule]])
+		if r.Applied[rule] == RuleEqual {
+			divideHeads(parts, &weights)
+		}
+		for i, part := range parts {
 			r.Lines[i].Shared[rule] = Money(part)
 		}
 	}
 	return r
+}
+
+// continues reports whether p is the same tenant as the payer that is ordered before it, with
+// another organization or plan.
+func (p Payer) continues(previous Payer) bool {
+	return p.Tenant == previous.Tenant && (p.Generation == previous.Generation || previous.Plan == "")
+}
+
+// divideHeads divides each tenant's equal part among its lines, by their usage and reservations.
+// The first line has all of it before.
+func divideHeads(parts []int64, weights *[rules][]int64) {
+	for first := 0; first < len(parts); {
+		end := first + 1
+		for end < len(parts) && weights[RuleEqual][end] == 0 {
+			end++
+		}
+
+		if end-first > 1 {
+			var own []int64
+			for i := first; i < end; i++ {
+				own = append(own, max(1, weights[RuleUsage][i]+weights[RuleReservation][i]))
+			}
+			copy(parts[first:], split(parts[first], own))
+		}
+		first = end
+	}
 }
 
 func applicable(wanted Rule, weights *[rules][]int64) Rule {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/lib/arith"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // SlotTime is slots multiplied by time, in microseconds.
@@ -27,19 +28,29 @@ func Reserve(rate cell.Rate, d time.Duration) SlotTime {
 	return SlotTime(arith.MulDiv(int64(rate), int64(d), int64(time.Second)))
 }
 
-// Payer is a tenant in the organization that it had at the time. The zero value stands for cost
-// that no tenant can be given.
+// Payer is a tenant with the organization and the plan that it had at the time. The zero value
+// stands for cost that no tenant can be given. Field names are stored.
 type Payer struct {
 	Tenant       cell.TenantID
 	Organization cell.OrganizationID
+	// Plan is [tenancy.NoPlan] for a tenant without one. It is empty in a record of release 0.18 or
+	// earlier, which has no generation either.
+	Plan tenancy.PlanID
+	// Generation tells the tenants of one id apart, and is higher for each later one. It is
+	// [tenancy.TenantPolicy.PredecessorEpoch].
+	Generation cell.Epoch
 }
 
-// Compare orders payers by tenant, then by organization.
+// Compare orders payers by tenant, generation, plan and organization.
 func (p Payer) Compare(q Payer) int {
-	return cmp.Or(cmp.Compare(p.Tenant, q.Tenant), cmp.Compare(p.Organization, q.Organization))
+	if p.Tenant != q.Tenant {
+		return cmp.Compare(p.Tenant, q.Tenant)
+	}
+	return cmp.Or(cmp.Compare(p.Generation, q.Generation), cmp.Compare(p.Plan, q.Plan),
+		cmp.Compare(p.Organization, q.Organization))
 }
 
-// Usage is one lane's usage in one hour. No amount is negative. Field names are stored.
+// Usage is one lane's usage in one hour. Only Moved can be negative. Field names are stored.
 type Usage struct {
 	Payer Payer
 	Class cell.Class
@@ -49,13 +60,35 @@ type Usage struct {
 	Reservation SlotTime // used or not
 	Jobs        int64    // that started for the first time
 	OnTime      int64    // those of them that met the objective
+
+	// Running is the time of attempts that had not ended when the record was written. Reports count
+	// it as direct.
+	Running SlotTime
+	// Moved is the time that attempts had run elsewhere when they arrived, less the time that
+	// attempts had run when they left. See [FollowMoves].
+	Moved SlotTime
 }
+
+// Used returns the time of all attempts, ended or not.
+func (u *Usage) Used() SlotTime { return u.Direct + u.Retried + u.Running }
+
+// Settled reports whether the row has anything besides Running and Moved.
+func (u *Usage) Settled() bool { return u.Direct+u.Retried+u.Reservation > 0 || u.Jobs > 0 }
 
 // Hour is a cell's capacity and usage in one hour. Field names are stored.
 type Hour struct {
 	Capacity SlotTime      // of the workers that were connected
 	Recorded time.Duration // for how much of the hour both jobs and slots are known
 	Lanes    []*Usage
+}
+
+// Slots returns the slot time to price. Jobs can be known for a time in which slots are not.
+func (h *Hour) Slots() SlotTime {
+	var used SlotTime
+	for _, u := range h.Lanes {
+		used += u.Used()
+	}
+	return max(used, h.Capacity)
 }
 
 // Period adds up hours. The zero value is empty.
@@ -81,9 +114,9 @@ func (p *Period) Add(h *Hour) {
 	var used, unusedSum SlotTime
 	unused := make([]int64, len(h.Lanes))
 	for i, u := range h.Lanes {
-		used += u.Direct + u.Retried
+		used += u.Used()
 		if !p.ByUnit {
-			unused[i] = int64(max(0, u.Reservation-u.Direct-u.Retried))
+			unused[i] = int64(max(0, u.Reservation-u.Used()))
 			unusedSum += SlotTime(unused[i])
 		}
 	}
@@ -92,8 +125,12 @@ func (p *Period) Add(h *Hour) {
 	reserved := min(idle, unusedSum)
 	for i, part := range split(int64(reserved), unused) {
 		u := h.Lanes[i]
+		if !u.Settled() && u.Running == 0 {
+			continue
+		}
+
 		a := p.account(u.Payer)
-		a.direct += u.Direct
+		a.direct += u.Direct + u.Running
 		a.retried += u.Retried
 		a.reserved += SlotTime(part)
 		a.reservation += u.Reservation
@@ -116,6 +153,7 @@ func (p *Period) account(payer Payer) *account {
 		// The names may be parts of a large string, which the period must not keep alive.
 		payer.Tenant = cell.TenantID(strings.Clone(string(payer.Tenant)))
 		payer.Organization = cell.OrganizationID(strings.Clone(string(payer.Organization)))
+		payer.Plan = tenancy.PlanID(strings.Clone(string(payer.Plan)))
 		p.accounts[payer] = a
 	}
 	return a

@@ -29,6 +29,8 @@ const (
 type Block struct {
 	From, To Position
 	Bytes    []byte // the stored form, with the header
+
+	sources []Source // in the order of their first use; nil in a block that was parsed
 }
 
 // Size returns the size that a block's header states, or 0 when b does not begin with a header.

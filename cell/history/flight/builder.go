@@ -157,6 +157,12 @@ func (b *Builder) Seal() Block {
 	block := Block{From: b.from, To: b.to, Bytes: make([]byte, HeaderBytes+len(b.bytes))}
 	copy(block.Bytes[HeaderBytes:], b.bytes)
 	block.writeHeader()
+
+	block.sources = make([]Source, len(b.sources))
+	for s, place := range b.sources { // order-free: each has its own place
+		block.sources[place-1] = s
+	}
+
 	b.Reset(b.to)
 	return block
 }

@@ -11,7 +11,7 @@ import (
 // Events calls visit for each event in order. The event is reused, so copy it to keep it. Events
 // returns ErrDamaged if it cannot continue.
 func (b Block) Events(visit func(*Event)) error {
-	d := decoder{rest: b.Bytes[HeaderBytes:], sources: []Source{{}}}
+	d := decoder{rest: b.Bytes[HeaderBytes:], sources: []Source{{}}, whole: b.sources}
 	e := Event{Position: b.From}
 	for len(d.rest) > 0 {
 		d.next(&e)
@@ -33,6 +33,7 @@ func (b Block) Events(visit func(*Event)) error {
 type decoder struct {
 	rest    []byte
 	sources []Source
+	whole   []Source // see Block.sources
 	place   int64
 	damaged bool
 
@@ -94,6 +95,9 @@ func (d *decoder) source(step int64) Source {
 			Lane:         cell.Lane{Class: cell.Class(d.unsigned()), Tenant: cell.TenantID(d.text())},
 			Organization: cell.OrganizationID(d.text()), Operation: cell.Operation(d.text()),
 		})
+		if d.place <= int64(len(d.whole)) {
+			d.sources[d.place] = d.whole[d.place-1]
+		}
 	}
 	return d.sources[d.place]
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // Kind is the type of an event. The numbers are stored, and readers skip unknown kinds.
@@ -44,6 +45,11 @@ type Source struct {
 	Lane         cell.Lane
 	Organization cell.OrganizationID
 	Operation    cell.Operation
+
+	// Plan and Generation are for cost records. They are not part of the stored form, so only a block
+	// that comes straight from [Builder.Seal] has them.
+	Plan       tenancy.PlanID
+	Generation cell.Epoch
 }
 
 // Event is one thing that happened. Fields that its kind has no use for are zero. Durations are

@@ -34,7 +34,17 @@ func TestEventsRoundTripAndCorruptionIsDetected(t *testing.T) {
 				b.Advance(e.Position)
 				b.Add(e)
 			}
-			stored := b.Seal().Bytes
+			block := b.Seal()
+			var sealed []Event
+			err := block.Events(func(e *Event) { sealed = append(sealed, *e) })
+			if err != nil || !reflect.DeepEqual(sealed, want) {
+				t.Fatalf("the sealed block has %+v, want %+v: %v", sealed, want, err)
+			}
+
+			for i := range want {
+				want[i].Plan, want[i].Generation = "", 0
+			}
+			stored := block.Bytes
 			if got := events(t, stored); !reflect.DeepEqual(got, want) {
 				t.Fatalf("got %+v, want %+v", got, want)
 			}
@@ -64,7 +74,7 @@ func sample() Block {
 	var b Builder
 	b.Advance(Position{1, 2})
 	b.Add(&Event{
-		Source: Source{cell.Lane{Tenant: "a", Class: cell.ClassBatch}, "o", "op"},
+		Source: Source{cell.Lane{Tenant: "a", Class: cell.ClassBatch}, "o", "op", "plan", 17},
 		Kind:   End, Flags: Final, Outcome: 1, State: 4, Job: 3, Cost: 20, Amount: 8,
 		Ready: 5000, Deadline: 6000, Ran: 7000,
 		Priority: 9, Preemptible: true, Keys: []cell.ConcurrencyKey{{Key: "k", Max: 10}},

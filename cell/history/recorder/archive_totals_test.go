@@ -88,6 +88,8 @@ func scatterUsage(r *rand.Rand) Offers {
 			Payer: costing.Payer{
 				Tenant:       []cell.TenantID{"acme", "globex", "hooli", "initech"}[r.IntN(4)],
 				Organization: []cell.OrganizationID{"", "umbrella", "wayne"}[r.IntN(3)],
+				Plan:         []tenancy.PlanID{"", "free", "pro"}[r.IntN(3)],
+				Generation:   cell.Epoch(17 * r.IntN(2)),
 			},
 			Class: cell.ClassBatch, Reservation: costing.SlotTime(r.IntN(3) * r.IntN(pieceCapacity)),
 			Direct: pieceDirect, Retried: pieceRetried, Jobs: pieceJobs, OnTime: pieceOnTime,
@@ -113,12 +115,11 @@ func billOf(
 		t.Fatal(err)
 	}
 
+	var priced []costing.Line
 	for _, pool := range usage.Pools {
-		lines = append(lines, q.Lines(pool.Report(q.Price))...)
+		priced = append(priced, pool.Report(q.Price).Lines...)
 	}
-	plans := map[string]tenancy.PlanID{"acme": "pro", "globex": "pro", "hooli": "free"}
-	for _, l := range lines {
-		q.SetPlan(l, plans[l.Tenant])
-	}
-	return costline.Merge(lines)
+	return costline.Merge(q.Lines(priced, costline.Tenants{
+		"acme": {Plan: "pro", Generation: 17}, "globex": {Plan: "pro"}, "hooli": {Plan: "free"},
+	}))
 }

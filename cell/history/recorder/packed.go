@@ -8,16 +8,31 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/history/costing"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // The archive's files have the same parts as a cell's, but their usage rows are packed: a month of
 // 30,000 tenants has 20 million rows, for which gob is too slow. A packed part has packedMark, the
 // size of the rows, the rows, and a gob of the rest. A row has the tenant, the organization and
 // rowNumbers varints.
+//
+// The rows' details follow the gob, where release 0.18 and earlier do not look. They end with their
+// size and detailsMark. Each row has the index of its details among the part's distinct ones, and
+// an index that is new is followed by their content.
 const (
 	packedMark = 0 // a gob begins with the length of a message, which is never 0
 	rowNumbers = 6
+
+	detailsMark      = 1 // a gob ends with 0
+	detailsTailBytes = 5
 )
+
+// details are the fields of a row that most rows have in common.
+type details struct {
+	plan           tenancy.PlanID
+	generation     cell.Epoch
+	running, moved costing.SlotTime
+}
 
 // pack returns the content of an archive's file. It sorts the rows, because their order decides how
 // amounts are rounded, and differs between replicas.
@@ -41,10 +56,61 @@ func packPart(part *sums) ([]byte, error) {
 		}
 	}
 
+	tail := packDetails(part.Hour.Lanes)
 	part.Hour.Lanes = nil
 	rest, err := encodeGob(part)
 	head := binary.AppendUvarint([]byte{packedMark}, uint64(len(rows)))
-	return slices.Concat(head, rows, rest), err
+	return slices.Concat(head, rows, rest, tail), err
+}
+
+func packDetails(lanes []*costing.Usage) (out []byte) {
+	indexes := map[details]int{}
+	for _, u := range lanes {
+		d := details{u.Payer.Plan, u.Payer.Generation, u.Running, u.Moved}
+		if i, known := indexes[d]; known {
+			out = binary.AppendUvarint(out, uint64(i))
+			continue
+		}
+
+		out = binary.AppendUvarint(out, uint64(len(indexes)))
+		indexes[d] = len(indexes)
+		out = append(binary.AppendUvarint(out, uint64(len(d.plan))), d.plan...)
+		for _, n := range [...]uint64{uint64(d.generation), uint64(d.running), uint64(d.moved)} {
+			out = binary.AppendUvarint(out, n)
+		}
+	}
+	return append(binary.BigEndian.AppendUint32(out, uint32(len(out))), detailsMark)
+}
+
+// unpackDetails completes a part's rows from the bytes that follow them, and returns the gob.
+func unpackDetails(lanes []*costing.Usage, rest []byte) ([]byte, error) {
+	end := len(rest) - detailsTailBytes
+	if end < 0 || rest[len(rest)-1] != detailsMark {
+		return rest, nil
+	}
+	begin := int64(end) - int64(binary.BigEndian.Uint32(rest[end:]))
+	if begin < 0 {
+		return nil, errSumsDamaged
+	}
+
+	r := rowReader{bytes: rest[begin:end], text: string(rest[begin:end])}
+	var distinct []details
+	for _, u := range lanes {
+		i := r.number()
+		if i == int64(len(distinct)) {
+			distinct = append(distinct, details{
+				tenancy.PlanID(r.name()), cell.Epoch(r.number()),
+				costing.SlotTime(r.number()), costing.SlotTime(r.number()),
+			})
+		}
+		if r.failed || i < 0 || i >= int64(len(distinct)) {
+			return nil, errSumsDamaged
+		}
+
+		d := &distinct[i]
+		u.Payer.Plan, u.Payer.Generation, u.Running, u.Moved = d.plan, d.generation, d.running, d.moved
+	}
+	return rest[:begin], nil
 }
 
 // unpackRows appends a part's packed rows to lanes, if it has any, and returns the part's gob.
@@ -61,6 +127,7 @@ func unpackRows(lanes []*costing.Usage, part []byte) (_ []*costing.Usage, rest [
 	// All names share one string, and the rows are allocated in batches.
 	r := rowReader{bytes: rows, text: string(rows)}
 	var batch []costing.Usage
+	before := len(lanes)
 	for r.offset < len(rows) && !r.failed {
 		if len(batch) == 0 {
 			batch = make([]costing.Usage, rowsPerPart/8)
@@ -81,7 +148,9 @@ func unpackRows(lanes []*costing.Usage, part []byte) (_ []*costing.Usage, rest [
 	if r.failed {
 		return nil, nil, errSumsDamaged
 	}
-	return lanes, rest, nil
+
+	rest, err := unpackDetails(lanes[before:], rest)
+	return lanes, rest, err
 }
 
 // rowReader reads packed rows. bytes and text have the same content.

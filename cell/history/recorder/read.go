@@ -126,6 +126,7 @@ func (r *Recorder) Usage(
 
 		began := time.Now()
 		if s, err := readSums(r.cfg.Dir, f.begins); err == nil {
+			costing.FollowDepartures(&s.Hour)
 			period.Add(&s.Hour)
 			first = cmp.Or(first, s.First)
 		}

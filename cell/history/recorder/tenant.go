@@ -101,7 +101,7 @@ func (s *sums) recordOf(start cell.Instant, id cell.TenantID) hours.Record {
 		return r.Lanes[c.Index()]
 	}
 	for _, u := range s.Hour.Lanes {
-		if u.Payer.Tenant == id && u.Class.Valid() {
+		if u.Payer.Tenant == id && u.Class.Valid() && u.Settled() {
 			l := lane(u.Class)
 			l.Used, l.Reserved = l.Used+u.Direct+u.Retried, l.Reserved+u.Reservation
 		}

@@ -112,6 +112,8 @@ func TestDamageNeverHidesATenant(t *testing.T) {
 func FuzzDecodeSums(f *testing.F) {
 	b, _ := crowdedHour(2).encode()
 	f.Add(b)
+	b, _ = crowdedHour(2).pack()
+	f.Add(b)
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if s, err := decodeSums(b); err == nil {
 			_, err = s.encode()

@@ -57,6 +57,11 @@ func (r *Recorder) seal() {
 // write passes the queued blocks to the ring and the ledger.
 func (r *Recorder) write() {
 	r.mu.Lock()
+	r.writeAndUnlock()
+}
+
+// writeAndUnlock is like write, but the caller has locked mu. It unlocks mu before any I/O.
+func (r *Recorder) writeAndUnlock() {
 	queue, dropped := r.queue, r.dropped
 	r.queue, r.queueBytes, r.dropped = nil, 0, 0
 	r.mu.Unlock()
@@ -78,8 +83,12 @@ func (r *Recorder) write() {
 		hours := len(r.ledger.open)
 		r.warn(warnSums, r.ledger.add(b.Block))
 		r.ledger.countLateness(b.lateness)
+		for i := range b.interrupted {
+			r.ledger.spread(&b.interrupted[i])
+		}
+
 		if len(r.ledger.open) > max(1, hours) { // a replay passes through hours quickly
-			r.saveSums()
+			r.saveSums(nil)
 		}
 	}
 }
@@ -92,15 +101,23 @@ func (r *Recorder) currentReservations() reservations {
 
 func (r *Recorder) flush() {
 	r.write() // makes room in the queue
-	r.seal()
-	r.write()
+
+	// The attempts must be those at the end of the last block. One that ended in between would count
+	// twice.
+	r.mu.Lock()
+	r.sealLocked()
+	running := r.runningLocked()
+	r.writeAndUnlock()
+
 	r.warn(warnEvents, r.ring.sync())
-	r.saveSums()
+	r.saveSums(r.ledger.runningTime(running))
 }
 
 // saveSums keeps writing on a filling disk after the ring has stopped, because sums are small and
 // billing needs them.
-func (r *Recorder) saveSums() { r.warn(warnSums, r.ledger.save(r.free() > r.cfg.FreeMin/2)) }
+func (r *Recorder) saveSums(running runningTime) {
+	r.warn(warnSums, r.ledger.save(r.free() > r.cfg.FreeMin/2, running))
+}
 
 // spare returns how many more bytes the ring may use. A negative result is the amount to free.
 func (r *Recorder) spare() int64 { return r.free() - r.cfg.FreeMin - headroomBytes }

@@ -51,17 +51,19 @@ func (v View) Marked(hash [sha256.Size]byte) bool { return v.keys.Has(string(mar
 // Mark returns the command that marks the key's secret.
 func (k Key) Mark(now cell.Instant) command.CreateKey {
 	// Finding a secret for the inverted hash is as hard as finding any API key from its hash.
-	unmatched := k.Hash
-	for i := range unmatched {
-		unmatched[i] = ^unmatched[i]
-	}
-
 	return command.CreateKey{
-		Key: markID(k.Hash), Hash: unmatched, Time: now,
+		Key: markID(k.Hash), Hash: inverted(k.Hash), Time: now,
 		Description: "has no secret, and keeps a revoked API key from being added again",
 		// A row needs a scope.
 		Permissions: []cell.Permission{cell.PermissionWork}, Operations: []cell.Operation{"none"},
 	}
+}
+
+func inverted(hash [sha256.Size]byte) [sha256.Size]byte {
+	for i := range hash {
+		hash[i] = ^hash[i]
+	}
+	return hash
 }
 
 // Supplied reports whether the key was created from a secret that a deployment supplied.

@@ -4,7 +4,7 @@
 // A backup is a directory that is named after its id. It holds snapshots in the format of "fairlead
 // cluster snapshot save", and a manifest with their checksums. The manifest is written last and
 // deleted first, so a backup that has one is whole. Several clusters may share a target. The cost and
-// SLO records are beside the backups, which share them.
+// SLO records are beside the backups, which share them. So are the revocations that [Recorder] stores.
 package backup
 
 import (
@@ -155,6 +155,9 @@ func (c Catalog) deleteFiles(ctx context.Context, id string, match func(name str
 func (c Catalog) Open(ctx context.Context, id, name string) (io.ReadCloser, error) {
 	if err := CheckName(id, name); err != nil {
 		return nil, err
+	}
+	if name == RevocationsFile {
+		return c.openRevocations(ctx, id)
 	}
 	return c.Store.Open(ctx, pathOf(id, name))
 }

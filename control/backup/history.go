@@ -6,6 +6,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/control/state"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
@@ -23,6 +24,12 @@ func HistoryOf(b *pb.Backup) History {
 		Created:  cell.InstantOf(b.GetClusterCreateTime().AsTime()),
 		Restored: cell.InstantOf(b.GetRestoreTime().AsTime()),
 	}
+}
+
+// HistoryIn returns the history of a control plane's state.
+func HistoryIn(v state.View) History {
+	c, _ := v.Cluster()
+	return History{Cluster: c.ID, Created: c.Created, Restored: c.Restored}
 }
 
 // SameOrigin reports whether two histories descend from the same installation.

@@ -92,10 +92,7 @@ func NewScheduler(cfg Config, source Source) *Scheduler {
 }
 
 // history returns the history to which new backups belong.
-func (s *Scheduler) history() History {
-	c, _ := s.source.View().Cluster()
-	return History{Cluster: c.ID, Created: c.Created, Restored: c.Restored}
-}
+func (s *Scheduler) history() History { return HistoryIn(s.source.View()) }
 
 func (s *Scheduler) catalog() Catalog {
 	return Catalog{Store: s.cfg.Store}

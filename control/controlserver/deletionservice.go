@@ -43,6 +43,7 @@ func (s deletionService) DeleteTenant(
 	if !res.Repeated {
 		s.cfg.Log.InfoContext(ctx, "tenant deleted; erasing it in the cells", "tenant", string(id))
 	}
+	s.awaitRecorded(ctx)
 	return &pb.DeleteTenantResponse{Deletion: s.deletionMessage(res.Deletion)}, nil
 }
 

@@ -59,6 +59,27 @@ func (lead *leadership) runErasers(ctx context.Context) {
 	}
 }
 
+// CloseDeleted has the only cell close the tenants whose deletion it has not seen yet. Call it
+// before the first request, because a restored cell still has the jobs of tenants that were deleted
+// after its backup.
+func (s *Server) CloseDeleted(ctx context.Context) error {
+	lead, err := s.leading()
+	if err != nil {
+		return err
+	}
+
+	e := eraser{server: s, leadership: lead, log: s.cfg.OnlyCell}
+	for _, c := range reconcile.Erasures(s.machine.View())[e.log] {
+		if c.Erasure.Stage != command.StagePending {
+			continue
+		}
+		if err := e.close(ctx, &c); err != nil {
+			return fmt.Errorf("deleting tenant %s is waiting for %w", c.Tenant, err)
+		}
+	}
+	return nil
+}
+
 // eraser works on the deletions in one log.
 type eraser struct {
 	server     *Server

@@ -101,6 +101,7 @@ func (s keyService) RevokeKey(
 	if err == nil && k.Tenant == "" {
 		s.mark(ctx, s.machine.View().KeysToMark()...)
 	}
+	s.awaitRecorded(ctx)
 	return &pb.RevokeKeyResponse{Key: s.keyMessage(k)}, err
 }
 

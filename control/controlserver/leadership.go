@@ -50,6 +50,8 @@ type leadership struct {
 	autopilot  *autopilot
 	backups    *backup.Scheduler
 
+	revocations *revocationWatcher
+
 	erasing  sync.Map // from erasureKey to erasureWait
 	outboxes outboxes
 	survey   atomic.Pointer[reconcile.Survey] // the autopilot's latest, for metrics
@@ -90,6 +92,7 @@ func (s *Server) newLeadership(term uint64) *leadership {
 	lead.dataKeys = &dataKeyIssuer{server: s, leadership: lead}
 	lead.auth = newAuthWatcher(s)
 	lead.backups = s.newBackupScheduler()
+	lead.revocations = &revocationWatcher{machine: s.machine, recorder: lead.backups.NewRecorder()}
 	return lead
 }
 

@@ -488,12 +488,20 @@ groups:
       - alert: FairleadBackupStale
         expr: |
           fairlead_backup_age_seconds
-            and on (namespace) fairlead_health_problem{kind="stale_backup"}
+            and on (namespace) fairlead_health_problem{kind="stale_backup",name=""}
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: 'The newest complete backup is {{ $value | humanizeDuration }} old'
           runbook: docs/operate/troubleshooting.md#backup-stale
+
+      - alert: FairleadRevocationsUnrecorded
+        expr: max by (namespace) (fairlead_health_problem{kind="stale_backup",name="revocations"})
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The backup target may lack recent revocations and deletions
+          runbook: docs/operate/troubleshooting.md#revocations-unrecorded
 
       - alert: FairleadCostCopiesFull
         expr: |

@@ -852,6 +852,23 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: fairlead_backup_age_seconds{instance="x"}
+        values: 0+60x30
+      - series: fairlead_health_problem{kind="stale_backup",severity="warning",name="revocations"}
+        values: _x10 1x20
+    alert_rule_test:
+      - {alertname: FairleadRevocationsUnrecorded, eval_time: 12m, exp_alerts: []}
+      - {alertname: FairleadBackupStale, eval_time: 20m, exp_alerts: []}
+      - alertname: FairleadRevocationsUnrecorded
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              summary: The backup target may lack recent revocations and deletions
+              runbook: docs/operate/troubleshooting.md#revocations-unrecorded
+
+  - interval: 1m
+    input_series:
       - series: fairlead_cost_copies_bytes{instance="x"}
         values: 79x29 80x60
       - series: fairlead_cost_copies_limit_bytes{instance="x"}

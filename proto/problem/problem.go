@@ -63,6 +63,10 @@ const (
 // minority of their replicas has a full disk. It also covers the control agents' disks.
 const FullReplicas = "disk"
 
+// Revocations is the name of the StaleBackup problem of a backup target that has not stored all
+// revocations of API keys and deletions of tenants.
+const Revocations = "revocations"
+
 // Unplaced is the name of the TenantsRejected problem of tenants that exist but have no cell.
 const Unplaced = "unplaced"
 

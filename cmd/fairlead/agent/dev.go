@@ -105,6 +105,10 @@ func (a *Agent) openRoles(ctx context.Context) error {
 	if err := outlastSlowDisk(ctx, a.control.server.ConfigureCells); err != nil {
 		return err
 	}
+	if err := outlastSlowDisk(ctx, a.control.server.CloseDeleted); err != nil {
+		// A server with a full disk must still start, or nobody could free space in it.
+		a.logger.WarnContext(ctx, "cannot erase a deleted tenant; retrying", "error", err)
+	}
 	a.control.run(ctx)
 	return nil
 }

@@ -125,7 +125,9 @@ func (r *Recorder) Run(ctx context.Context) {
 }
 
 // mayWrite reports whether the recorder may change the target.
-func (r *Recorder) mayWrite() bool { return r.scheduler.history().Cluster != "" }
+func (r *Recorder) mayWrite() bool {
+	return r.scheduler.history().Cluster != "" && !r.scheduler.onHold()
+}
 
 // awaitPermission returns true once the recorder may write, or false when ctx ends.
 func (r *Recorder) awaitPermission(ctx context.Context) bool {

@@ -171,6 +171,9 @@ func (cr *clusterRestore) planCells(ctx context.Context, cells []string) (*cellR
 		if err == nil && !cr.all && len(placed) > 0 {
 			err = cr.checkSaved(name, found)
 		}
+		if err == nil {
+			err = cr.dropDeleted(ctx, found)
+		}
 		if err != nil {
 			return nil, err
 		}

@@ -49,6 +49,8 @@ Every file is downloaded and verified before anything changes. Downloads go to T
 Changes made after the backup are lost, and jobs that were waiting or running then run again. A
 tenant that has jobs is rejected, with exit code 4, unless you add --overwrite.
 
+API keys that were revoked after the backup stay revoked, and deleted tenants stay deleted.
+
 ` + restoreHoldHelp + `
 
 Restoring a server or a control plane starts a new history of backups. If histories overlap, you must
@@ -223,5 +225,5 @@ func loadServer(ctx context.Context, source *backupSource, b *pb.Backup) (agent.
 	if content.Cell == nil {
 		return content, damagedProblem(b, errors.New("it has no cell"))
 	}
-	return content, nil
+	return content, source.revokeInServer(ctx, b, content.Control)
 }

@@ -43,6 +43,7 @@ type backupSource struct {
 	catalog backup.Catalog
 	session *cli.Session // nil if the target is read directly
 	all     []*pb.Backup // newest first
+	listed  []*pb.Backup // all, before it was narrowed
 	named   bool         // all has only the backup that the operator named
 	tempDir string       // for downloads; empty for the system's
 	loaded  map[string]*loadedFile
@@ -118,7 +119,7 @@ func (s *backupSource) narrow(id string) error {
 	}
 
 	other := func(b *pb.Backup) bool { return id != "" && b.GetId() != id }
-	s.all = slices.DeleteFunc(s.all, other)
+	s.listed, s.all = s.all, slices.DeleteFunc(slices.Clone(s.all), other)
 	if len(s.all) > 0 {
 		return nil
 	}

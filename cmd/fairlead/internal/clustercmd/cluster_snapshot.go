@@ -134,7 +134,7 @@ func snapshotRestoreCommand(a *cli.App) *cobra.Command {
 		Long: "Replace the control plane's state with a snapshot. All changes made after the " +
 			"snapshot are lost. Every epoch is raised, so nothing issued since then is treated as " +
 			"current, and join tokens become invalid. API keys that were revoked since then stay " +
-			"revoked if the running cluster knows about it, which a new cluster does not. The " +
+			"revoked if the running cluster or its backup target knows about it. The " +
 			"command verifies the whole file and asks for confirmation before it changes " +
 			"anything.\n\nThe control plane then asks every cell for its tenants, so tenants that moved " +
 			"or were deleted since the snapshot stay that way. See \"fairlead cluster recovery\".\n\n" +
@@ -196,6 +196,11 @@ func restoreSnapshot(a *cli.App, cmd *cobra.Command, path string, resume bool) e
 		return err
 	}
 
+	upload, err := prepareSnapshot(ctx, s, &snapshotFile{File: f, size: size})
+	if err != nil {
+		return err
+	}
+
 	what := fmt.Sprintf("the state of control in cluster %s (%d tenants, %d cells) with %s of %s",
 		output.Safe(c.GetClusterId()), c.GetTenants(),
 		c.GetCells(), output.Bytes(size), path)
@@ -212,7 +217,7 @@ func restoreSnapshot(a *cli.App, cmd *cobra.Command, path string, resume bool) e
 		return err
 	}
 
-	resp, err := sendSnapshot(ctx, s, f, size, resume || !holds)
+	resp, err := upload.send(ctx, s, resume || !holds)
 	if err != nil {
 		return err
 	}

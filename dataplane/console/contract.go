@@ -16,8 +16,7 @@ type contractView struct {
 	Chart *chart
 }
 
-// contractPage builds the SLO report, which is worded for the customer. Only operators see other
-// tenants' names.
+// contractPage builds the SLO report, which is worded for the customer.
 func contractPage(ctx context.Context, v *visit, tenant string) (*page, error) {
 	c, err := api(v, rpc.NewContractServiceClient).GetContract(ctx,
 		&pb.GetContractRequest{Days: contractDays})

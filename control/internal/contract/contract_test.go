@@ -56,26 +56,22 @@ func TestAMonth(t *testing.T) {
 	}
 }
 
-func TestOnlyOperatorsSeeOthersNames(t *testing.T) {
+func TestReportNamesNoOtherTenant(t *testing.T) {
 	f := month()
-	f.Neighbours.Add(0, &tenancy.TenantPolicy{Tenant: "globex"})
+	f.Neighbours.Add(&tenancy.TenantPolicy{Tenant: "globex"})
 	f.Tenant.Rules.Apart = "globex-rivals"
 	for c := range cause.Count {
 		miss(&f.Hours[c], hours.Waits{Late: 1},
 			cause.Diagnosis{Cause: cause.Reason(c), Neighbour: "globex"})
 	}
-	for _, f.Operator = range []bool{false, true} {
-		c := contract.Write(f)
-		if strings.Contains(c.String(), "globex") != f.Operator {
-			t.Errorf("operator: %v, and reads %v", f.Operator, c)
-		}
-		if strings.Contains(strings.Join(c.Notes, " "), "do not pass it on") != f.Operator {
-			t.Errorf("operator: %v, got %q", f.Operator, c.Notes)
-		}
-		for _, m := range c.Missed {
-			if m.Text == "" {
-				t.Errorf("the cause %s has no sentence", m.Cause)
-			}
+
+	c := contract.Write(f)
+	if strings.Contains(c.String(), "globex") {
+		t.Errorf("the report reads %v", c)
+	}
+	for _, m := range c.Missed {
+		if m.Text == "" {
+			t.Errorf("the cause %s has no sentence", m.Cause)
 		}
 	}
 }
@@ -96,7 +92,7 @@ func TestItAdmits(t *testing.T) {
 			f.Hours[0].Outcomes[0] = hours.Unknown
 		},
 		"currently has fewer batch slots than are reserved": func(f *contract.Facts) {
-			f.Neighbours.Add(0, &tenancy.TenantPolicy{Reservation: [2]cell.Rate{0, 1}})
+			f.Neighbours.Add(&tenancy.TenantPolicy{Reservation: [2]cell.Rate{0, 1}})
 		},
 		"reject nothing: quota": func(f *contract.Facts) {
 			f.Tenant.Policy.Terms.Set(tenancy.TermObserve, 1<<tenancy.LimitQuota)
@@ -123,15 +119,10 @@ func TestADrainedBudgetIsOurs(t *testing.T) {
 	f := month()
 	miss(&f.Hours[5], hours.Waits{Late: 20}, cause.Diagnosis{Cause: cause.Drained, Neighbour: "hooli"})
 
-	for operator, want := range map[bool]string{
-		false: "Ours: Probably other tenants' jobs came first for a budget that tenants share.",
-		true:  "Ours: Probably jobs of hooli came first for a budget that tenants share.",
-	} {
-		f.Operator = operator
-		missed := contract.Write(f).Missed[0]
-		if got := missed.Whose + ": " + missed.Text; got != want {
-			t.Errorf("got %q, want %q", got, want)
-		}
+	const want = "Ours: Probably other tenants' jobs came first for a budget that tenants share."
+	missed := contract.Write(f).Missed[0]
+	if got := missed.Whose + ": " + missed.Text; got != want {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
 
@@ -203,34 +194,27 @@ func TestATenantAloneInItsCellStillSharesWorkers(t *testing.T) {
 	}
 }
 
-func TestCustomersCopyNamesNoCellAndCountsNoNeighbors(t *testing.T) {
+func TestReportNamesNoCellAndCountsNoNeighbors(t *testing.T) {
 	crowd := func(f *contract.Facts) {
 		for range 777 {
-			f.Neighbours.Add(f.Tenant.Policy.Groups, &tenancy.TenantPolicy{Groups: 1})
+			f.Neighbours.Add(&tenancy.TenantPolicy{Groups: 1})
 		}
 	}
 
 	for name, change := range map[string]func(*contract.Facts){
 		"alone":         func(*contract.Facts) {},
 		"dedicated":     func(f *contract.Facts) { f.Cell.Kind = placement.KindDedicated },
-		"moving":        func(f *contract.Facts) { f.MovesTo = "cell-b" },
 		"pinned":        func(f *contract.Facts) { f.Tenant.Rules.Cell = "cell-b" },
 		"neighbors":     crowd,
 		"worker groups": func(f *contract.Facts) { f.Tenant.Policy.Groups = 3; crowd(f) },
 	} {
 		f := month()
 		change(f)
-		customer := contract.Write(f)
-		f.Operator = true
-		operator := contract.Write(f)
+		c := contract.Write(f)
 
-		facts := fmt.Sprint(customer.Isolation)
-		if strings.Contains(customer.String(), "cell-") || strings.Contains(facts, "777") {
-			t.Errorf("%s: the customer reads %s", name, facts)
-		}
-		sameFacts := len(operator.Isolation) == len(customer.Isolation)
-		if !sameFacts || !strings.Contains(operator.String(), "cell-a") {
-			t.Errorf("%s: the operator reads %v", name, operator.Isolation)
+		facts := fmt.Sprint(c.Isolation)
+		if strings.Contains(c.String(), "cell-") || strings.Contains(facts, "777") {
+			t.Errorf("%s: the report reads %s", name, facts)
 		}
 	}
 }

@@ -23,8 +23,9 @@ records; an hour without records counts as unknown.
 
 TENANT defaults to the API key's own tenant. -o wide lists every day and every missed hour.
 
-Requires an API key with the read, operate or admin scope. Only the last two reveal other tenants'
-names.`,
+The report is the same for every reader, and names no other tenant.
+
+Requires an API key with the read, operate or admin scope.`,
 		Example: "  fairlead tenant contract acme\n" +
 			"  fairlead tenant contract acme --days 7 --price slot_hour=0.04",
 		Flags: addPriceFlag,

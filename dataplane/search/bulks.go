@@ -87,13 +87,17 @@ func (s *Service) StartClusterBulk(
 ) (*pb.StartClusterBulkResponse, error) {
 	id := cmp.Or(req.GetId(), fmt.Sprintf("bulk_%012x", rand.Uint64()>>16))
 	spec := cmp.Or(req.GetSpec(), &pb.BulkSpec{})
-	if req.GetId() != "" {
-		if err := s.checkRepeat(ctx, id, spec); err != nil {
-			return nil, err
-		}
+	repeats, err := s.checkRepeat(ctx, req.GetId(), spec)
+	if err != nil {
+		return nil, err
 	}
 
-	b, gaps, err := s.change(ctx, &pb.ChangeCellBulkRequest{Id: id, Spec: spec})
+	shares, err := s.rateShares(ctx, spec, repeats)
+	if err != nil {
+		return nil, err
+	}
+
+	b, gaps, err := s.change(ctx, &pb.ChangeCellBulkRequest{Id: id, Spec: spec}, shares)
 	if err != nil {
 		return nil, err
 	}
@@ -108,16 +112,20 @@ func (s *Service) StartClusterBulk(
 	return &pb.StartClusterBulkResponse{Bulk: b, Gaps: gaps}, nil
 }
 
-// checkRepeat returns an error if the id belongs to an operation with another spec. The cells
-// cannot tell, because the two operations may concern different tenants.
-func (s *Service) checkRepeat(ctx context.Context, id string, spec *pb.BulkSpec) error {
+// checkRepeat reports whether the operation has already started. It returns an error if the id
+// belongs to one with another spec. The cells cannot tell, because the two operations may concern
+// different tenants.
+func (s *Service) checkRepeat(ctx context.Context, id string, spec *pb.BulkSpec) (bool, error) {
+	if id == "" {
+		return false, nil
+	}
 	if err := cell.CheckID("id", id); err != nil {
-		return invalid(err)
+		return false, invalid(err)
 	}
 
 	found, _, err := s.bulks(ctx, id, 1)
 	if err != nil || len(found) == 0 {
-		return err
+		return false, err
 	}
 
 	// The stored parts have only the ids of jobs that exist.
@@ -128,10 +136,10 @@ func (s *Service) checkRepeat(ctx context.Context, id string, spec *pb.BulkSpec)
 		was.Filter.JobIds = selected
 	}
 	if proto.Equal(was, spec) {
-		return nil
+		return true, nil
 	}
 
-	return rejection.New(connect.CodeAlreadyExists, &pb.Rejection{
+	return false, rejection.New(connect.CodeAlreadyExists, &pb.Rejection{
 		Reason: rejection.ReasonAlreadyExists, Field: "id",
 		Message: "the id belongs to another bulk operation: use another id, or the same spec",
 	})
@@ -141,7 +149,7 @@ func (s *Service) checkRepeat(ctx context.Context, id string, spec *pb.BulkSpec)
 func (s *Service) StopClusterBulk(
 	ctx context.Context, req *pb.StopClusterBulkRequest,
 ) (*pb.StopClusterBulkResponse, error) {
-	b, gaps, err := s.change(ctx, &pb.ChangeCellBulkRequest{Id: req.GetId(), Stop: true})
+	b, gaps, err := s.change(ctx, &pb.ChangeCellBulkRequest{Id: req.GetId(), Stop: true}, nil)
 	if err != nil || b == nil {
 		return nil, cmp.Or(err, notFound(req.GetId(), gaps))
 	}
@@ -149,14 +157,15 @@ func (s *Service) StopClusterBulk(
 }
 
 // change sends a change to all cells, and returns the operation's sum, or nil if it has no part.
+// shares holds the cells' shares of the rate.
 func (s *Service) change(
-	ctx context.Context, req *pb.ChangeCellBulkRequest,
+	ctx context.Context, req *pb.ChangeCellBulkRequest, shares map[string]int64,
 ) (*pb.ClusterBulk, []*pb.SearchGap, error) {
 	type result = cellResult[[]*pb.ClusterBulk]
 	cells, gaps, err := gather(ctx, s,
 		func(ctx context.Context, resume []byte, r *result) (*pb.ScanProgress, error) {
 			piece := proto.CloneOf(req)
-			piece.Resume = resume
+			piece.Resume, piece.RateSharePpm = resume, shares[r.cell]
 			resp, err := s.scans.ChangeCellBulk(ctx, piece)
 			r.sum, r.gaps = append(r.sum, resp.GetBulk()), append(r.gaps, resp.GetGaps()...)
 			return resp.GetProgress(), err

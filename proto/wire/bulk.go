@@ -8,6 +8,9 @@ import (
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
+// WholeRate is the rate_share_ppm of a cell that has all of a cross-tenant operation's rate.
+const WholeRate = 1_000_000
+
 // BulkPart returns one tenant's bulk operation in the form that [MergeBulks] adds up.
 func BulkPart(tenant string, b *pb.Bulk) *pb.ClusterBulk {
 	part := &pb.ClusterBulk{Bulk: b, Tenants: 1}

@@ -51,6 +51,7 @@ func (s *Service) runBulks(ctx context.Context) {
 
 		b, release, idle := s.dueBulk()
 		if b == nil {
+			s.paces.prune(s.replica.Now())
 			freed = s.locks.freed
 			timer.Reset(idle)
 			continue
@@ -100,6 +101,8 @@ type bulkStep struct {
 	limits    cellserver.BulkLimits
 	now       cell.Instant
 	walk      *walk
+	size      int64          // the most jobs that it may change
+	pace      *pace          // nil unless the operation shares its rate with other tenants
 	positions []walkPosition // before each job that the walk found
 	wait      error          // the reason why the operation cannot continue now
 }
@@ -131,11 +134,20 @@ func (s *Service) stepBulk(ctx context.Context, b *storedBulk) (cost int64, err 
 		filter: f, walkPosition: b.position(), service: s, tenant: x.Tenant,
 		scanMax: int(size * bulkVisitsPerJob), batch: b.GetBulk().GetBatchId(),
 	}
-	if rate := spec.GetRate(); rate > 0 {
-		size = min(size, max(rate/10, 1))
+	step.size, step.pace = size, s.paces.of(b, b.GetRateSharePpm(), step.now)
+	if step.pace != nil {
+		step.size = min(size, step.pace.stepSize())
+	} else if rate := spec.GetRate(); rate > 0 {
+		step.size = min(size, max(rate/rateStepsPerSecond, 1))
 	}
 
-	step.scan(ctx, x, int(size))
+	running := b.GetBulk().GetState() == pb.BulkState_BULK_STATE_RUNNING
+	if running && step.pace != nil && step.pace.early(step.now) {
+		b.was.Due = step.pace.queue(b, step.size)
+		return least, s.writeBulk(ctx, b.was)
+	}
+
+	step.scan(ctx, x)
 	if err := ctx.Err(); err != nil {
 		return 0, err
 	}
@@ -163,8 +175,8 @@ func (b *storedBulk) position() walkPosition {
 	return p
 }
 
-// scan counts the next matching jobs, or adds up to size of them to x.
-func (s *bulkStep) scan(ctx context.Context, x *leader.Bulk, size int) {
+// scan counts the next matching jobs, or adds the step's jobs to x.
+func (s *bulkStep) scan(ctx context.Context, x *leader.Bulk) {
 	m := s.GetBulk()
 	if m.GetState() == pb.BulkState_BULK_STATE_COUNTING {
 		s.walk.total = &m.Matched
@@ -181,7 +193,7 @@ func (s *bulkStep) scan(ctx context.Context, x *leader.Bulk, size int) {
 			return
 		}
 	}
-	s.positions, s.wait = s.walk.collect(ctx, x, size)
+	s.positions, s.wait = s.walk.collect(ctx, x, int(s.size))
 }
 
 // update updates the record to reflect the jobs that the leader has sealed.
@@ -189,6 +201,10 @@ func (s *bulkStep) update(results []engine.Result, f *engine.ObjectFact) {
 	m, handled := s.GetBulk(), s.count(results)
 	if s.walk.stranded != nil { // a count does not follow a chain from one step to the next
 		m.Matched = max(m.GetMatched(), m.GetChanged()+m.GetPassed()+m.GetRefused())
+	}
+
+	if s.pace != nil && handled > 0 {
+		s.pace.spend(s.now, handled)
 	}
 
 	at, done := s.walk.walkPosition, s.walk.done
@@ -217,6 +233,8 @@ func (s *bulkStep) update(results []engine.Result, f *engine.ObjectFact) {
 	case done:
 		s.end(pb.BulkState_BULK_STATE_DONE, s.now)
 		due = due.Add(s.limits.Retention)
+	case s.pace != nil && handled > 0:
+		due = s.pace.queue(s.storedBulk, s.size)
 	case rate > 0:
 		due = due.Add(time.Duration(handled) * time.Second / time.Duration(rate))
 	}

@@ -79,10 +79,13 @@ func (s *Service) ChangeCellBulk(
 		return nil, s.fail(ctx, err)
 	}
 
-	c := &bulkChange{scan: w, id: req.GetId(), spec: req.GetSpec()}
+	c := &bulkChange{scan: w, id: req.GetId(), spec: req.GetSpec(), share: req.GetRateSharePpm()}
 	switch {
 	case req.GetStop() == (req.GetSpec() != nil):
 		err = cell.Invalidf("spec", "set one", "or stop must be set, but not both")
+	case c.share < 0 || c.share > wire.WholeRate:
+		err = cell.Invalidf("rate_share_ppm", "give a share in millionths",
+			"is %d, outside 0 to %d", c.share, wire.WholeRate)
 	case req.GetStop():
 		err = c.stop(ctx)
 	default:
@@ -105,6 +108,7 @@ type bulkChange struct {
 	*scan
 	id    string
 	spec  *pb.BulkSpec
+	share int64 // of the rate, in millionths
 	parts []*pb.ClusterBulk
 	gaps  []*pb.SearchGap
 }
@@ -157,7 +161,8 @@ func (c *bulkChange) start(ctx context.Context) error {
 		if f.ids != nil && len(spec.GetFilter().GetJobIds()) == 0 {
 			return nil, errBulkUnknown // a filter without ids would select all of the tenant's jobs
 		}
-		return c.service.startBulk(ctx, tenant, &pb.Bulk{Id: c.id, Spec: spec, AllTenants: true})
+		part := &pb.Bulk{Id: c.id, Spec: spec, AllTenants: true}
+		return c.service.startBulk(ctx, tenant, part, c.share)
 	})
 }
 

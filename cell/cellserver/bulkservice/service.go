@@ -21,6 +21,7 @@ type Service struct {
 	replica *replica.Replica
 	locks   *tenantLocks
 	scans   scanState
+	paces   paces
 }
 
 // New returns the service of a server.
@@ -30,7 +31,7 @@ func New(server *cellserver.Server) *Service {
 	})
 	return &Service{
 		server: server, cfg: server.Config(), replica: server.Replica(),
-		locks: newTenantLocks(), scans: newScanState(),
+		locks: newTenantLocks(), scans: newScanState(), paces: paces{byID: map[paceKey]*pace{}},
 	}
 }
 

@@ -158,7 +158,8 @@ type BulkSpec struct {
 	Filter *JobFilter `protobuf:"bytes,2,opt,name=filter,proto3" json:"filter,omitempty"`
 	// The new priority, -86,400 to 86,400. Only with BULK_ACTION_PRIORITIZE.
 	Priority int32 `protobuf:"varint,3,opt,name=priority,proto3" json:"priority,omitempty"`
-	// The maximum number of jobs per second for each tenant. With 0, the cell's limit applies.
+	// The maximum number of jobs per second. In a cross-tenant operation, it holds for all tenants
+	// together. With 0, the cell's limit applies.
 	Rate int64 `protobuf:"varint,4,opt,name=rate,proto3" json:"rate,omitempty"`
 	// See RetryJobRequest. Only with BULK_ACTION_RETRY.
 	Now bool `protobuf:"varint,5,opt,name=now,proto3" json:"now,omitempty"`
@@ -428,8 +429,10 @@ type BulkRecord struct {
 	LastBatch       uint64 `protobuf:"varint,5,opt,name=last_batch,json=lastBatch,proto3" json:"last_batch,omitempty"`
 	// For a retry of stranded jobs, Bulk.changed at the start of the current pass over the lanes.
 	ChangedBeforePass int64 `protobuf:"varint,6,opt,name=changed_before_pass,json=changedBeforePass,proto3" json:"changed_before_pass,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// See ChangeCellBulkRequest. It is stored from feature level 16.
+	RateSharePpm  int64 `protobuf:"varint,7,opt,name=rate_share_ppm,json=rateSharePpm,proto3" json:"rate_share_ppm,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *BulkRecord) Reset() {
@@ -500,6 +503,13 @@ func (x *BulkRecord) GetLastBatch() uint64 {
 func (x *BulkRecord) GetChangedBeforePass() int64 {
 	if x != nil {
 		return x.ChangedBeforePass
+	}
+	return 0
+}
+
+func (x *BulkRecord) GetRateSharePpm() int64 {
+	if x != nil {
+		return x.RateSharePpm
 	}
 	return 0
 }
@@ -1137,7 +1147,7 @@ const file_fairlead_v1_bulk_proto_rawDesc = "" +
 	"stopped_by\x18\r \x01(\tR\tstoppedBy\x12\x1a\n" +
 	"\bbatch_id\x18\x82\x01 \x01(\tR\abatchId\x12 \n" +
 	"\vall_tenants\x18\x96\x01 \x01(\bR\n" +
-	"allTenants\"\xe9\x01\n" +
+	"allTenants\"\x8f\x02\n" +
 	"\n" +
 	"BulkRecord\x12%\n" +
 	"\x04bulk\x18\x01 \x01(\v2\x11.fairlead.v1.BulkR\x04bulk\x12(\n" +
@@ -1146,7 +1156,8 @@ const file_fairlead_v1_bulk_proto_rawDesc = "" +
 	"\x10last_interactive\x18\x04 \x01(\x04R\x0flastInteractive\x12\x1d\n" +
 	"\n" +
 	"last_batch\x18\x05 \x01(\x04R\tlastBatch\x12.\n" +
-	"\x13changed_before_pass\x18\x06 \x01(\x03R\x11changedBeforePass\"M\n" +
+	"\x13changed_before_pass\x18\x06 \x01(\x03R\x11changedBeforePass\x12$\n" +
+	"\x0erate_share_ppm\x18\a \x01(\x03R\frateSharePpm\"M\n" +
 	"\x10StartBulkRequest\x12)\n" +
 	"\x04spec\x18\x01 \x01(\v2\x15.fairlead.v1.BulkSpecR\x04spec\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\":\n" +

@@ -1296,7 +1296,7 @@ func (x *SearchBulksResponse) GetGaps() []*SearchGap {
 // StartClusterBulkRequest is the request for CrossTenantService.StartClusterBulk.
 type StartClusterBulkRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// To change selected jobs, set filter.job_ids. The rate applies to each tenant.
+	// To change selected jobs, set filter.job_ids. The rate holds for all tenants together.
 	Spec *BulkSpec `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
 	// See StartBulkRequest.
 	Id            string `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
@@ -1998,8 +1998,10 @@ type ChangeCellBulkRequest struct {
 	// See ScanCellRequest.
 	Resume []byte `protobuf:"bytes,2,opt,name=resume,proto3" json:"resume,omitempty"`
 	// The operation to start. Set either spec or stop.
-	Spec          *BulkSpec `protobuf:"bytes,3,opt,name=spec,proto3" json:"spec,omitempty"`
-	Stop          bool      `protobuf:"varint,4,opt,name=stop,proto3" json:"stop,omitempty"`
+	Spec *BulkSpec `protobuf:"bytes,3,opt,name=spec,proto3" json:"spec,omitempty"`
+	Stop bool      `protobuf:"varint,4,opt,name=stop,proto3" json:"stop,omitempty"`
+	// The share of spec.rate that this cell's tenants get together, in millionths. 0 is all of it.
+	RateSharePpm  int64 `protobuf:"varint,5,opt,name=rate_share_ppm,json=rateSharePpm,proto3" json:"rate_share_ppm,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2060,6 +2062,13 @@ func (x *ChangeCellBulkRequest) GetStop() bool {
 		return x.Stop
 	}
 	return false
+}
+
+func (x *ChangeCellBulkRequest) GetRateSharePpm() int64 {
+	if x != nil {
+		return x.RateSharePpm
+	}
+	return 0
 }
 
 // ChangeCellBulkResponse is the response of CellScanService.ChangeCellBulk.
@@ -2262,12 +2271,13 @@ const file_fairlead_v1_search_proto_rawDesc = "" +
 	"\x06states\x18\x03 \x03(\v2\".fairlead.v1.ScanGroup.StatesEntryR\x06states\x1a9\n" +
 	"\vStatesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\x05R\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"~\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xa4\x01\n" +
 	"\x15ChangeCellBulkRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06resume\x18\x02 \x01(\fR\x06resume\x12)\n" +
 	"\x04spec\x18\x03 \x01(\v2\x15.fairlead.v1.BulkSpecR\x04spec\x12\x12\n" +
-	"\x04stop\x18\x04 \x01(\bR\x04stop\"\xa9\x01\n" +
+	"\x04stop\x18\x04 \x01(\bR\x04stop\x12$\n" +
+	"\x0erate_share_ppm\x18\x05 \x01(\x03R\frateSharePpm\"\xa9\x01\n" +
 	"\x16ChangeCellBulkResponse\x125\n" +
 	"\bprogress\x18\x01 \x01(\v2\x19.fairlead.v1.ScanProgressR\bprogress\x12,\n" +
 	"\x04bulk\x18\x02 \x01(\v2\x18.fairlead.v1.ClusterBulkR\x04bulk\x12*\n" +

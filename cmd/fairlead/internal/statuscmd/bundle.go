@@ -62,6 +62,10 @@ func fetchResponse[Req any, Resp proto.Message](
 		if err != nil {
 			return nil, err
 		}
+		if err := redact(resp); err != nil {
+			return nil, err
+		}
+
 		text, err := output.AppendMessage(nil, resp, "", false)
 		return map[string][]byte{"": dump.Mask(append(text, '\n'))}, err
 	}
@@ -88,7 +92,7 @@ func (b *bundle) plan(ctx context.Context, s *cli.Session) error {
 	b.planCluster(s)
 	for _, c := range overview.GetCells() {
 		name, dir := c.GetCell(), "cells/"+c.GetCell()
-		b.add(dir+"/status.json", "jobs, workers, frequent errors and rejections",
+		b.add(dir+"/status.json", "jobs, workers, patterns of errors and rejections",
 			fetchResponse(name, s.Status.GetStatus, &pb.GetStatusRequest{LanesMax: cli.LanesMax}))
 		b.add(dir+"/measures.json", "wait times and slot usage in the last hour", fetchResponse(name,
 			s.Measures.GetCellMeasures, &pb.GetCellMeasuresRequest{Window: durationpb.New(time.Hour)}))
@@ -133,7 +137,7 @@ func (b *bundle) planCluster(s *cli.Session) {
 	b.add("control/cells.json", "cells", fetchResponse("", s.Cells.ListCells, &pb.ListCellsRequest{}))
 	b.add("control/placement.json", "load and capacity",
 		fetchResponse("", s.Placement.ShowPlacement, &pb.ShowPlacementRequest{}))
-	b.add("control/tenants.json", "the first 500 tenants, with names and policies",
+	b.add("control/tenants.json", "the first 500 tenants, with their policies",
 		fetchResponse("", s.Tenants.ListTenants, &pb.ListTenantsRequest{PageSize: most}))
 }
 
@@ -208,8 +212,9 @@ func debugBundleCommand(a *cli.App) *cobra.Command {
 events, and each agent's configuration, recent log lines and profiles. The command first lists
 what it will collect. Only you can read the file, and nothing is uploaded.
 
-The bundle masks secrets and contains no payloads or results. It does contain tenant and operation
-names, addresses and frequent error messages, so review it before you share it.
+The bundle has no secrets, payloads, results, job logs, or idempotency and concurrency keys. It has
+errors only as the patterns of "fairlead job failures". It names tenants, operations, schedules, job
+batches, the console's users and network addresses.
 
 Anything that is unavailable, such as data from an agent that is down, is reported and omitted.
 

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	apps "k8s.io/api/apps/v1"
 	batch "k8s.io/api/batch/v1"
 	meta "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -14,7 +15,7 @@ import (
 )
 
 // An upgrade of the chart alone must restart no pod, whether it takes this chart's defaults or,
-// with --reuse-values, those of the last release.
+// with --reuse-values, those of the last release. Only workers that used the agents' Secret change.
 func TestReleasedValuesRenderTheSameWorkloads(t *testing.T) {
 	t.Parallel()
 	const everyOption = "e2e/deploy/testdata/every-option.yaml"
@@ -37,9 +38,27 @@ func TestReleasedValuesRenderTheSameWorkloads(t *testing.T) {
 		for _, to := range []target{{chart: current}, {chart: reusing, live: before}} {
 			after := comparableObjects(to.objects(t, values))
 			for id, old := range comparableObjects(target{chart: released}.objects(t, values)) {
+				useWorkersSecret(old, before)
 				if !reflect.DeepEqual(old, after[id]) {
 					t.Errorf("%s changes from\n%v\nto\n%v\nwith:\n%s", id, old, after[id], values)
 				}
+			}
+		}
+	}
+}
+
+// useWorkersSecret gives a Deployment the workers' Secret, if it has that of the agents in objects.
+func useWorkersSecret(o meta.Object, objects []meta.Object) {
+	workers, ok := o.(*apps.Deployment)
+	if !ok {
+		return
+	}
+
+	for _, agents := range all[*apps.StatefulSet](objects) {
+		shared := *secretNames(&agents.Spec.Template.Spec)[0]
+		for _, name := range secretNames(&workers.Spec.Template.Spec) {
+			if *name == shared {
+				*name += "-workers"
 			}
 		}
 	}

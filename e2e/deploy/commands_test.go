@@ -77,6 +77,9 @@ func (c *fakeCluster) execute(line string) (string, error) {
 	case is(`kubectl create namespace fairlead`), is(`kubectl config set-context --current`):
 	case is(`kubectl create secret generic --from-file=(\S+) (\S+)`):
 		c.secrets = append(c.secrets, secretFrom(c.fakeKubelet, m[2], filepath.Join(c.dir, m[1])))
+	case is(`kubectl create secret generic --from-file=(\S+) --from-file=(\S+) (\S+)`):
+		c.secrets = append(c.secrets,
+			secretFrom(c.fakeKubelet, m[3], filepath.Join(c.dir, m[1]), filepath.Join(c.dir, m[2])))
 	case is(`kubectl create configmap --from-file=(\S+/ca.crt) fairlead-ca`):
 		contains(c.t, read(c.t, filepath.Join(c.dir, m[1])), "BEGIN CERTIFICATE")
 	case is(`kubectl port-forward service/(\S+) 7700`):

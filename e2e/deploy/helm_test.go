@@ -25,21 +25,28 @@ type release struct {
 	token   string // the operator's API key
 }
 
-// newRelease prepares the Secret from the files in dir, as the manual does.
+// newRelease prepares the Secrets from the files in dir, as the manual does.
 func newRelease(k *fakeKubelet, dir string) *release {
 	run(k.t, harness.Binary(k.t), prepareArgs(dir, "helm", "")...)
 	secret := secretFrom(k, "fairlead", dir)
 	token := strings.TrimSpace(string(secret.Data["admin.key"]))
-	return &release{fakeKubelet: k, secrets: []meta.Object{secret}, token: token}
+	workers := secretFrom(k, "fairlead-workers",
+		filepath.Join(dir, "ca.crt"), filepath.Join(dir, "worker.key"))
+	return &release{fakeKubelet: k, secrets: []meta.Object{secret, workers}, token: token}
 }
 
-func secretFrom(k *fakeKubelet, name, dir string) *core.Secret {
+// secretFrom is kubectl create secret generic, with --from-file for each file or directory.
+func secretFrom(k *fakeKubelet, name string, paths ...string) *core.Secret {
 	secret := &core.Secret{Name: name, Data: map[string][]byte{}}
-	entries, err := os.ReadDir(dir)
-	must(k.t, err)
-	for _, entry := range entries {
-		if !entry.IsDir() {
-			secret.Data[entry.Name()] = []byte(read(k.t, filepath.Join(dir, entry.Name())))
+	for _, path := range paths {
+		entries, err := os.ReadDir(path)
+		if err != nil {
+			secret.Data[filepath.Base(path)] = []byte(read(k.t, path))
+		}
+		for _, entry := range entries {
+			if !entry.IsDir() {
+				secret.Data[entry.Name()] = []byte(read(k.t, filepath.Join(path, entry.Name())))
+			}
 		}
 	}
 	return secret

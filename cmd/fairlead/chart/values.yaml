@@ -12,7 +12,8 @@ image:
 # For all pods, such as [{name: registry}].
 imagePullSecrets: []
 
-# The Secret with the files from "fairlead cluster prepare -o helm". The chart never creates it.
+# The agents' Secret, with the files from "fairlead cluster prepare -o helm". Workers have another:
+# see workerDefaults.secret. The chart creates neither.
 secret: fairlead
 
 # The DNS suffix of the Kubernetes cluster.
@@ -102,7 +103,8 @@ workerDefaults:
   # It is ignored while an autoscaler is on.
   replicas: 2
   slots: 8
-  # A Secret with ca.crt and worker.key. The default is the chart's Secret.
+  # A Secret with only ca.crt and worker.key. The default is the name of the agents' Secret followed
+  # by "-workers".
   secret: ""
   # Keep it above the worker's drain timeout, which is 30 seconds by default.
   terminationGracePeriodSeconds: 60

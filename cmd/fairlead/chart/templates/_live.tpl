@@ -100,3 +100,25 @@ same API group, so a StatefulSet that was accepted with the default request keep
 {{- end }}
 {{- toJson $resources }}
 {{- end }}
+
+{{/*
+The name of the workers' default Secret. A node can read all of each Secret that its pods use, so
+it is not the agents' Secret. A missing one is reported before an upgrade changes anything.
+*/}}
+{{- define "fairlead.workerSecret" -}}
+{{- $namespace := .Release.Namespace }}
+{{- $name := printf "%s-workers" .Values.secret }}
+{{- $live := lookup "v1" "Secret" $namespace $name }}
+{{- if and (not $live) (lookup "v1" "Secret" $namespace .Values.secret) }}
+  {{- $kubectl := printf "kubectl --namespace=%s" $namespace }}
+  {{- $copy := printf `{apiVersion, kind, metadata: {name: %q}, data: (.data | {"ca.crt", "worker.key"})}` $name }}
+  {{- $create := printf "%s get secret %s -o json | jq '%s' | %s create -f -" $kubectl .Values.secret $copy $kubectl }}
+  {{- fail (printf "the workers need the Secret %s, with only ca.crt and worker.key: run this command, and then try again: %s" $name $create) }}
+{{- end }}
+{{- range list "ca.key" "admin.key" "gossip.keys" }}
+  {{- if hasKey ($live.data | default dict) . }}
+    {{- fail (printf "the Secret %s has %s, which every worker's node could read: keep only ca.crt and worker.key in it" $name .) }}
+  {{- end }}
+{{- end }}
+{{- $name }}
+{{- end }}

@@ -4,7 +4,10 @@
 {{- $name := .name }}
 {{- $worker := .options }}
 {{- $labels := .labels }}
-{{- $secret := $worker.secret | default .root.Values.secret -}}
+{{- $secret := $worker.secret }}
+{{- if not $secret }}
+  {{- $secret = include "fairlead.workerSecret" .root }}
+{{- end -}}
 metadata:
   labels: {{ merge dict $labels ($worker.podLabels | default dict) | toJson }}
   {{- with $worker.podAnnotations }}

@@ -53,7 +53,7 @@ agents and gateways are also valid for localhost.
 The targets subdirectory lists the agents for Prometheus (file_sd_configs). Start the agents with
 --metrics-listen :7703, or with an address on a network that tenants cannot reach.
 
--o helm creates only the files of the Helm chart's Secret, including an API key for workers, and
+-o helm creates only the files of the Helm chart's Secrets, including an API key for workers, and
 takes no agents.
 
 -o systemd adds unit files and a configuration file for each agent, and prints each agent's

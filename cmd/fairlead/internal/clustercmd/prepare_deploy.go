@@ -28,7 +28,7 @@ const (
 	formatSystemd = "systemd"
 )
 
-// prepareHelm creates the files of the chart's Secret.
+// prepareHelm creates the files of the chart's Secrets.
 func prepareHelm(a *cli.App, f *prepareFlags, requests []identity.Request) error {
 	if len(requests) > 0 || f.renew {
 		return failure.Usagef("omit --agent, --file and --renew",
@@ -46,8 +46,12 @@ func prepareHelm(a *cli.App, f *prepareFlags, requests []identity.Request) error
 		return err
 	}
 
-	a.Hintf("kubectl --namespace=fairlead create secret generic fairlead --from-file %s",
-		display.ShellWord(f.dir))
+	const create = "kubectl --namespace=fairlead create secret generic"
+	from := func(name string) string {
+		return "--from-file " + display.ShellWord(filepath.Join(f.dir, name))
+	}
+	a.Hintf("%s fairlead %s", create, from(""))
+	a.Hintf("%s fairlead-workers %s %s", create, from(identity.CAFile), from(identity.WorkerKeyFile))
 	return nil
 }
 

@@ -23,12 +23,16 @@ func TestParseTenantID(t *testing.T) {
 		"a path":                      {"org/acme", "org/acme"},
 		"two dots":                    {"..", ".."},
 		"an umlaut":                   {"größe", "größe"},
-		"a decomposed umlaut":         {"gro\u0308\u00dfe", "größe"},
+		"a decomposed umlaut":         {"gro\u0308\u00dfe", ""},
+		"a Kelvin sign":               {"\u212aate", ""},
+		"a compatibility ideograph":   {"\uf900", ""},
+		"a ligature":                  {"\ufb01rm", "\ufb01rm"},
+		"capitals":                    {"ACME", "ACME"},
 		"another script":              {"株式会社", "株式会社"},
 		"a name with a space":         {"Acme, Inc. 100%", "Acme, Inc. 100%"},
 		"joined emoji":                {"👩\u200d🚀", "👩\u200d🚀"},
 		"the longest":                 {strings.Repeat("x", 128), strings.Repeat("x", 128)},
-		"short enough once composed":  {strings.Repeat("o\u0308", 64), strings.Repeat("ö", 64)},
+		"short enough once composed":  {strings.Repeat("o\u0308", 64), ""},
 		"one byte too long":           {strings.Repeat("x", 129), ""},
 		"a megabyte":                  {strings.Repeat("o\u0308", 1<<18), ""},
 		"nothing":                     {"", ""},
@@ -67,21 +71,35 @@ func TestParseTenantID(t *testing.T) {
 
 // Stored IDs are in the normal form of Unicode 15, whatever the toolchain's version.
 func TestTenantIDIgnoresLaterUnicode(t *testing.T) {
-	for name, c := range map[string]struct{ id, want string }{
-		"a later mark is not reordered":    {"x\u0897\u0323", "x\u0897\u0323"},
-		"a later mark blocks composition":  {"e\u1add\u0301", "e\u1add\u0301"},
-		"a later letter does not compose":  {"\U000105d2\u0307", "\U000105d2\u0307"},
-		"later vowels do not compose":      {"\U00016d67\U00016d67", "\U00016d67\U00016d67"},
-		"the text around them is composed": {"o\u0308\u0897u\u0308", "ö\u0897ü"},
-		"a mark of Unicode 15 is ordered":  {"x\U0001e08f\u0323", "x\u0323\U0001e08f"},
-		"later marks get no joiner": {
-			"x" + strings.Repeat("\u0897", 31), "x" + strings.Repeat("\u0897", 31),
-		},
+	for name, c := range map[string]struct {
+		id    string
+		valid bool
+	}{
+		"a later mark is not reordered":    {"x\u0897\u0323", true},
+		"a later mark blocks composition":  {"e\u1add\u0301", true},
+		"a later letter does not compose":  {"\U000105d2\u0307", true},
+		"later vowels do not compose":      {"\U00016d67\U00016d67", true},
+		"the text around them is composed": {"ö\u0897ü", true},
+		"the text after them is not":       {"ö\u0897u\u0308", false},
+		"a mark of Unicode 15 is ordered":  {"x\u0323\U0001e08f", true},
+		"a mark of Unicode 15 is not":      {"x\U0001e08f\u0323", false},
+		"later marks need no joiner":       {"x" + strings.Repeat("\u0897", 31), true},
 	} {
-		if id, err := cell.ParseTenantID("id", c.id); err != nil || string(id) != c.want {
+		if id, err := cell.ParseTenantID("id", c.id); (err == nil) != c.valid || string(id) != c.id {
 			t.Errorf("%s: %+q became %+q, %v", name, c.id, id, err)
 		}
 	}
+}
+
+// Earlier releases stored the normal form of any ID, so every normal form must stay valid.
+func TestStoredTenantIDsStayValid(t *testing.T) {
+	marks := rapid.StringMatching(`[aKx\x{212a}\x{1100}\x{1161}]{1,3}[\x{301}\x{323}\x{344}]{0,40}`)
+	rapid.Check(t, func(t *rapid.T) {
+		stored := norm.NFC.String(marks.Draw(t, "id"))
+		if _, err := cell.ParseTenantID("f", stored); err != nil && len(stored) <= cell.IDBytesMax {
+			t.Fatal(err)
+		}
+	})
 }
 
 // anyText draws ordinary characters, and occasionally invalid UTF-8.
@@ -111,9 +129,8 @@ func TestTenantIDProperties(t *testing.T) {
 		if err != nil {
 			return
 		}
-		again, err := cell.ParseTenantID("f", string(id))
-		if err != nil || again != id || len(id) > cell.IDBytesMax {
-			t.Fatalf("%q is %q and then %q, %v", s, id, again, err)
+		if string(id) != s || len(id) > cell.IDBytesMax {
+			t.Fatalf("%+q became %+q", s, id)
 		}
 		if strings.ContainsFunc(s, func(r rune) bool {
 			return !unicode.Is(rangetable.Assigned("15.0.0"), r)

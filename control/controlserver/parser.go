@@ -188,7 +188,7 @@ func (p *parser) member(
 	return command.PlanChange{ID: (*tenancy.PlanID)(plan), Inherit: named}
 }
 
-// tenantPrefix normalizes a prefix in the same way as the ids that it is compared with.
+// tenantPrefix parses a prefix, which needs the same Unicode form as the ids that it must match.
 func (p *parser) tenantPrefix(to *string, text string) {
 	if text != "" {
 		p.tenant(command.FieldTenantPrefix, (*cell.TenantID)(to), text)

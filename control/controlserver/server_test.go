@@ -276,17 +276,30 @@ func TestTenantsAlike(t *testing.T) {
 			t.Errorf("%s: %v, %v", id, a, err)
 		}
 	}
-	// The decomposed Unicode form names the same tenant.
-	r.clock.move(time.Second)
-	_, err := r.tenants.CreateTenant(t.Context(), &fairleadv1.CreateTenantRequest{
-		Id: "Gro\u0308ße|1",
-	})
-	if connect.CodeOf(err) != connect.CodeAlreadyExists {
-		t.Errorf("creating the decomposed ID: got %v, want AlreadyExists", err)
-	}
-	g, err := r.tenants.GetTenant(t.Context(), &fairleadv1.GetTenantRequest{Id: "Gro\u0308ße|1"})
-	if err != nil || g.GetTenant().GetId() != "Größe|1" {
-		t.Errorf("getting the decomposed ID: %v, %v", g, err)
+}
+
+func TestAnotherUnicodeFormNamesNothing(t *testing.T) {
+	r, ctx := start(t), t.Context()
+	for stored, other := range map[string]string{"Kate": "\u212aate", "Größe": "Gro\u0308ße"} {
+		r.create(t, stored)
+		for call, err := range map[string]error{
+			"create": second(r.tenants.CreateTenant(ctx,
+				&fairleadv1.CreateTenantRequest{Id: other})),
+			"get": second(r.tenants.GetTenant(ctx, &fairleadv1.GetTenantRequest{Id: other})),
+			"update": second(r.tenants.UpdateTenant(ctx,
+				&fairleadv1.UpdateTenantRequest{Id: other})),
+			"find": second(r.FindTenant(ctx, &fairleadv1.FindTenantRequest{Tenant: other})),
+			"key": second(r.keys.CreateKey(ctx, &fairleadv1.CreateKeyRequest{
+				Tenant: other, Scopes: []fairleadv1.Scope{fairleadv1.Scope_SCOPE_READ},
+			})),
+			"organization": second(r.groups.CreateOrganization(ctx,
+				&fairleadv1.CreateOrganizationRequest{Id: other})),
+		} {
+			if connect.CodeOf(err) != connect.CodeInvalidArgument ||
+				!strings.Contains(err.Error(), "NFC") {
+				t.Errorf("%s %+q: %v", call, other, err)
+			}
+		}
 	}
 }
 

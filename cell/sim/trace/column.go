@@ -169,23 +169,17 @@ func timeFields() []field {
 	}
 }
 
-// plainSpaces replaces a name's no-break spaces, and trims those without width. Text that was
-// copied from a web page has them, and would become a second tenant that looks like the first.
-func plainSpaces(name string) string {
-	name = strings.Map(func(r rune) rune {
-		if r == '\u00a0' || r == '\u2007' || r == '\u202f' {
-			return ' '
-		}
-		return r
-	}, name)
-	return strings.Trim(name, " \u200b\u2060\ufeff")
+// trimSpaces removes the spaces around a name, including those without width, which text from a web
+// page often has. No ID starts or ends with one, so this cannot make two tenants one.
+func trimSpaces(name string) string {
+	return strings.Trim(name, " \u00a0\u2007\u202f\u200b\u2060\ufeff")
 }
 
 func textFields() []field {
 	id := func(name string, to func(*row) *string, get func(*Job) string) field {
 		return field{name, name, func(r *row, _ *timeColumn, s string) error {
 			// Organizations' ids follow the same rule, and cohorts are named after tenants.
-			id, err := cell.ParseTenantID(name, plainSpaces(s))
+			id, err := cell.ParseTenantID(name, trimSpaces(s))
 			*to(r) = string(id)
 			return err
 		}, func(b []byte, j *Job) []byte { return append(b, get(j)...) }}

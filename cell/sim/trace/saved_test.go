@@ -341,10 +341,13 @@ func TestOtherFiles(t *testing.T) {
 	}
 }
 
-func TestNoBreakSpacesMakeNoSecondTenant(t *testing.T) {
-	for _, name := range []string{
-		"Acme Corp\u00a0", "Acme\u00a0Corp", "Acme\u202fCorp", "Acme\u2007Corp",
-		"Acme Corp\ufeff", "\u2060Acme Corp", "Acme Corp \u200b",
+// No ID ends with a space, but IDs with different spaces inside are different tenants.
+func TestOnlySurroundingSpacesAreTrimmed(t *testing.T) {
+	for name, want := range map[string]string{
+		"Acme Corp\u00a0": "Acme Corp", "Acme Corp\ufeff": "Acme Corp",
+		"\u2060Acme Corp": "Acme Corp", "Acme Corp \u200b": "Acme Corp",
+		"Acme Corp\u202f\u200b": "Acme Corp", "Acme\u00a0Corp": "Acme\u00a0Corp",
+		"Acme\u202fCorp": "Acme\u202fCorp", "Acme\u2007Corp": "Acme\u2007Corp",
 	} {
 		for _, format := range []string{
 			"arrival_ms,tenant,organization,service_ms\n0,%s,%[1]s,5\n",
@@ -354,7 +357,7 @@ func TestNoBreakSpacesMakeNoSecondTenant(t *testing.T) {
 			tr, err := trace.Read(strings.NewReader(text), trace.Options{})
 			if err != nil {
 				t.Errorf("%q: %v", text, err)
-			} else if j := tr.Jobs[0]; j.Tenant != "Acme Corp" || j.Organization != "Acme Corp" {
+			} else if j := tr.Jobs[0]; j.Tenant != want || j.Organization != want {
 				t.Errorf("%q has the tenant %q of %q", text, j.Tenant, j.Organization)
 			}
 		}

@@ -38,9 +38,6 @@ func wantedKeys(tenants []string) []config.CredentialKey {
 		{Name: "application", Scopes: []string{"submit", "read"}},
 	}
 	for _, t := range tenants {
-		if id, err := cell.ParseTenantID("", t); err == nil { // startOf reports an invalid id
-			t = string(id)
-		}
 		keys = append(keys, config.CredentialKey{Name: t, Tenant: t, Scopes: []string{"submit", "read"}})
 	}
 	return keys

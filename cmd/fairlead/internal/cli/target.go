@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/lib/smallfile"
 	"github.com/fairlead/fairlead/cell/lib/text/document"
 	"github.com/fairlead/fairlead/cmd/fairlead/config"
@@ -130,11 +129,6 @@ func (a *App) devIdentity(l *config.Loaded, id Target, r role) (Target, error) {
 // chooseKey returns the API key named as. If as is empty, it returns a key that suits r and can act
 // for the tenant, if one is given.
 func chooseKey(keys []config.CredentialKey, as string, r role, tenant string) (config.CredentialKey, error) {
-	// Most keys are named after their tenant.
-	if id, err := cell.ParseTenantID("--as", as); err == nil {
-		as = string(id)
-	}
-
 	var names []string
 	for _, k := range keys {
 		names = append(names, k.Name)

@@ -128,9 +128,8 @@ func (e *explainer) subject(ctx context.Context, kind, name string) error {
 		if err := cli.CheckTenant("NAME", name); err != nil {
 			return err
 		}
-		flag := e.s.Tenant.ID
-		if id, _ := cell.ParseTenantID("NAME", name); flag != "" && flag != string(id) {
-			return failure.Usagef("leave out --tenant", "NAME is %s, but --tenant is %s", id, flag)
+		if flag := e.s.Tenant.ID; flag != "" && flag != name {
+			return failure.Usagef("leave out --tenant", "NAME is %s, but --tenant is %s", name, flag)
 		}
 		return e.tenant(ctx, name)
 	case kindBudget:

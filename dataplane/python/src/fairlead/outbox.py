@@ -52,6 +52,14 @@ async def insert_async(
     return row[0]
 
 
+def _parse_uuid(key: str) -> uuid.UUID:
+    """UUID() ignores hyphens anywhere, so it would give the keys 1-23... and 12-3... one row."""
+    parsed = uuid.UUID(key)
+    if key.lower() not in (str(parsed), parsed.hex, parsed.urn, f"{{{parsed}}}"):
+        raise ValueError(key)
+    return parsed
+
+
 def _statement(
     job: JobSpec[Any], tenant: str, table: str, marks: list[str]
 ) -> tuple[str, tuple[str, str, str, str | None, str]]:
@@ -60,7 +68,7 @@ def _statement(
     options = to_submission(job)
     key = options.pop("idempotencyKey", None)
     try:
-        row_id = str(uuid.UUID(key) if key else uuid.uuid4())
+        row_id = str(_parse_uuid(key) if key else uuid.uuid4())
     except ValueError:
         remedy = "leave it out, or derive one with uuid.uuid5()"
         raise bad_field("key", f"is {key!r:.60}, but an outbox key is a UUID: {remedy}") from None

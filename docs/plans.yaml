@@ -4,7 +4,7 @@
 plans:
   - id: free
     display_name: Free
-    default: true # applies to tenants created on first use
+    default: true # for new tenants that name no plan
     submit_rate: 10
     submit_burst: 20
     running_max: 2

@@ -135,7 +135,7 @@ tenants:
   - id: cedar
     reservation: {batch: 1_800}
 
-# The default plan, for tenants that are not listed. It cannot include a reservation.
+# The default plan, for new tenants that name no plan. It cannot include a reservation.
 default:
   weight: 1
   running_max: 20

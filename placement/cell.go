@@ -40,6 +40,9 @@ func ParseKind(field, s string) (Kind, error) {
 	return 0, cell.Invalidf(field, "use pooled or dedicated", "%.40q is not a cell kind", s)
 }
 
+// ReplicasDefault is the number of replicas of a new cell, so that it survives a lost machine.
+const ReplicasDefault = 3
+
 // Phase is a cell's lifecycle state. The numbers are part of the control plane's log format and the
 // API.
 type Phase uint8

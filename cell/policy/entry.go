@@ -66,8 +66,8 @@ func (r *reader) object(spec kindSpec, n *yaml.Node, at string) {
 	r.read(Object{Kind: spec.kind, Fields: map[string]string{}}, n, at, r.keys[spec.kind])
 }
 
-// defaultPlan reads the policy of tenants without an entry, as the default plan. It allows no
-// reservation, because an unlimited number of tenants would overcommit the cell.
+// defaultPlan reads the default plan's section. It allows no reservation, because an unlimited
+// number of tenants would overcommit the cell.
 func (r *reader) defaultPlan(n *yaml.Node, at string) {
 	if n := document.Resolved(n); len(n.Content) == 0 && (n.Tag == "!!map" || n.Tag == "!!null") {
 		return

@@ -29,6 +29,11 @@ var manifests = [][2]string{
 	{"organizations: [{id: o, submit_rate: 1}]", "submit_rate is not a known key"},
 	{"items: [{kind: CELL_KIND_DEDICATED, name: c, tenants: '3'}]", "map[kind:dedicated]"},
 	{printedTenant + "createTime: x\nweight: 1\nplan: p", "map[plan:p]"},
+	{printedTenant + "createTime: x", "map[plan:]"},
+	{`tenants: [{id: "\u212aate"}]`, "not in Unicode form NFC"},
+	{`tenants: [{id: a, organization: "cafe\u0301"}]`, "not in Unicode form NFC"},
+	{`budgets: [{id: b, reservations: {"\u212aate": 1}}]`, "not in Unicode form NFC"},
+	{"items: [{kind: CELL_KIND_POOLED, name: c, missingAgents: 2}]", "map[kind:pooled]"},
 	{printedTenant + "weight: 1\nplan: p", "map[plan:p weight:1]"},
 	{"plans: [{<<: [{limit: 1, weight: 2}, {limit: 3}], id: p, weight: 4}]", "[limit:1 weight:4]"},
 	{"plans: [&p {id: p, weight: 2, <<: *p}, {<<: *p, id: q}]", "map[weight:2]"},
@@ -77,6 +82,24 @@ func TestExamplePlans(t *testing.T) {
 		if terms.Of(tenancy.TermSubmitRate) != want[0] ||
 			terms.Of(tenancy.TermSubmitBurst) != want[1] {
 			t.Errorf("%s has %v", id, terms.ByName())
+		}
+	}
+}
+
+func TestListedTenantsGetTheDefaultPlan(t *testing.T) {
+	f, err := Parse("p", []byte(`
+tenants:
+  - {id: plain}
+  - {id: own, running_max: 7}
+  - {id: none, plan: ""}
+  - {id: older, reservation: {batch: 3}}
+default: {running_max: 2, limit: 1}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for id, want := range map[cell.TenantID]int64{"plain": 2, "own": 7, "none": 0, "older": 0} {
+		if got := f.TenantPolicy(id).RunningMax; got != want {
+			t.Errorf("%s may run %d jobs, want %d", id, got, want)
 		}
 	}
 }

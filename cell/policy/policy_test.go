@@ -67,7 +67,7 @@ func TestExample(t *testing.T) {
 		},
 		{Tenant: "cedar", Weight: 1000, Reservation: [2]cell.Rate{0, 1_800_000_000}, Epoch: 1},
 	}
-	want.Default.RunningMax = 20
+	want.Default.RunningMax, want.Tenants[1].RunningMax, want.Tenants[2].RunningMax = 20, 20, 20
 	got.Objects = nil // TestManifest covers these
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("got  %+v\nwant %+v", got, want)

@@ -56,6 +56,11 @@ func (r *reader) printed(n *yaml.Node, at string) {
 		}
 		return v
 	}), at)
+
+	// The server omits an empty plan. A copy of that tenant must not get the default plan.
+	if kind == KindTenant && valueOf(n, "createTime") != nil && valueOf(n, FieldPlan) == nil {
+		r.entry.Fields[FieldPlan] = ""
+	}
 }
 
 // printedWithoutPlan reports whether the server printed the object, and named no sources of values.
@@ -77,7 +82,7 @@ func isStatus(kind, name string) bool {
 		return kind == KindPlan || kind == KindCell
 	case "phase", "voters", "silent_voters", "leader", "load", "last_seen", "generation",
 		"workers", "spare", "claimed_by", "abandon_time", "traffic", "used", "used_by", "evacuation",
-		"pool_replicas", "pinned_workers":
+		"pool_replicas", "pinned_workers", "missing_agents":
 		return kind == KindCell
 	}
 	return false

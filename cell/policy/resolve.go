@@ -1,6 +1,8 @@
 package policy
 
 import (
+	"slices"
+
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
@@ -9,6 +11,10 @@ import (
 // that it names, because the simulator has no control plane to ask.
 func (r *reader) resolve(f *File) {
 	f.Objects = r.objects()
+	byDefault := slices.IndexFunc(r.entries, func(e *entry) bool {
+		return e.Fields[FieldDefault] == "true"
+	})
+
 	for _, e := range r.entries {
 		r.refer(e, KindOrganization)
 		p := e.policy
@@ -21,6 +27,9 @@ func (r *reader) resolve(f *File) {
 
 		switch {
 		case e.Kind == KindTenant:
+			if byDefault >= 0 {
+				p = e.withDefault(p, r.entries[byDefault])
+			}
 			p.Tenant = cell.TenantID(e.ID)
 			f.Tenants = append(f.Tenants, p)
 		case e.Kind == KindOrganization:
@@ -34,6 +43,16 @@ func (r *reader) resolve(f *File) {
 			f.Default = p
 		}
 	}
+}
+
+// withDefault applies the default plan to p if the tenant names no plan. A conflict is not a fault,
+// because a server may have the tenant from before that plan, and must still start.
+func (e *entry) withDefault(p tenancy.TenantPolicy, plan *entry) tenancy.TenantPolicy {
+	enrolled := p.Inherit(&plan.policy, e.given)
+	if _, named := e.Fields[FieldPlan]; named || enrolled.Check() != nil {
+		return p
+	}
+	return enrolled
 }
 
 // refer returns the entry of the given kind that e refers to, or nil.

@@ -144,7 +144,7 @@ func (c *cluster) checkFenced(id cell.ID) {
 		c.t.Fatal(err)
 	}
 	_, err = c.CellService().CreateCell(c.ctx,
-		&pb.CreateCellRequest{Name: string(id)})
+		&pb.CreateCellRequest{Name: string(id), Replicas: 1})
 	if err != nil {
 		c.t.Fatal(err)
 	}

@@ -602,7 +602,7 @@ func (c *cluster) register(role command.Role, name command.AgentName, id cell.ID
 func (c *cluster) openCell(id cell.ID, capacity float64, labels map[string]string) *fakeAgents {
 	c.t.Helper()
 	_, err := c.CellService().CreateCell(c.ctx, &pb.CreateCellRequest{
-		Name: string(id), Labels: labels, Capacity: &pb.Load{Compute: capacity},
+		Name: string(id), Replicas: 1, Labels: labels, Capacity: &pb.Load{Compute: capacity},
 	})
 	if err != nil {
 		c.t.Fatal(err)

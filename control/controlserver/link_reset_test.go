@@ -284,7 +284,7 @@ func TestCellWithoutALogIsSentNothing(t *testing.T) {
 
 		lead := c.leadership.Load()
 		_, err := c.CellService().CreateCell(c.ctx,
-			&pb.CreateCellRequest{Name: "west", Capacity: &pb.Load{Compute: 100}})
+			&pb.CreateCellRequest{Name: "west", Replicas: 1, Capacity: &pb.Load{Compute: 100}})
 		if err != nil {
 			t.Fatal(err)
 		}

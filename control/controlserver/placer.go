@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/lib/text/display"
 	"github.com/fairlead/fairlead/control/reconcile"
 	"github.com/fairlead/fairlead/control/state"
 	"github.com/fairlead/fairlead/placement"
@@ -50,8 +51,15 @@ func (e *unplacedError) Error() string {
 		return b.String()
 	}
 
-	b.WriteString(": it is placed as soon as one can; create a cell, or change the tenant's rules")
-	return b.String()
+	b.WriteString(": it is placed as soon as one can; ")
+	for _, c := range e.decision.Candidates {
+		if strings.HasSuffix(c.Rejected, "is "+placement.PhaseForming.String()) {
+			fmt.Fprintf(&b, "see what %s waits for with %s, ",
+				c.Cell, display.Command("cell get", string(c.Cell)))
+			break
+		}
+	}
+	return b.String() + "create a cell, or change the tenant's rules"
 }
 
 // placer assigns tenants to cells during one term of leadership.

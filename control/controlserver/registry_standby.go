@@ -9,11 +9,7 @@ import (
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-const (
-	reasonNoStandby = "NO_STANDBY"
-	// standbyReplicas is the default size of a cell that is formed from standbys.
-	standbyReplicas = 3
-)
+const reasonNoStandby = "NO_STANDBY"
 
 // assignment returns the role that a caller with a standby's certificate is to take, if any.
 func (reg registry) assignment(p Peer) (Peer, bool) {

@@ -30,7 +30,7 @@ func (c *cluster) withDedicatedCell(labels map[string]string) {
 	}
 
 	_, err = c.CellService().CreateCell(c.ctx, &pb.CreateCellRequest{
-		Name: "own", Kind: pb.CellKind_CELL_KIND_DEDICATED, Labels: labels,
+		Name: "own", Replicas: 1, Kind: pb.CellKind_CELL_KIND_DEDICATED, Labels: labels,
 	})
 	if err != nil {
 		c.t.Fatal(err)

@@ -47,6 +47,18 @@ func CheckVoters(v state.View, o Observed, now cell.Instant, cfg Config, c state
 	return health
 }
 
+// MissingAgents returns the number of running agents that a cell needs to fill its replicas.
+func (o Observed) MissingAgents(
+	v state.View, id cell.ID, replicas int, now cell.Instant, cfg Config,
+) int {
+	for a := range v.AgentsOf(id) {
+		if !o.Silent(a.Name, now, cfg) {
+			replicas--
+		}
+	}
+	return max(0, replicas)
+}
+
 // silent reports whether the cell has agents and none has reported recently.
 func (o Observed) silent(v state.View, id cell.ID, now cell.Instant, cfg Config) bool {
 	agents := agentsOf(v, id)

@@ -55,7 +55,7 @@ func (v View) Plan(id tenancy.PlanID) (Plan, bool) { return v.plans.Get(string(i
 // Plans returns the plans whose id is above after, ordered by id.
 func (v View) Plans(after tenancy.PlanID) iter.Seq[Plan] { return v.plans.After(string(after)) }
 
-// DefaultPlan returns the plan of tenants that first use creates, if there is one.
+// DefaultPlan returns the plan of new tenants that name none, if there is one.
 func (v View) DefaultPlan() (Plan, bool) { return v.plans.First(byDefault, "") }
 
 // Members counts the members of a plan.

@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"os"
 	"strings"
 	"testing"
 	"time"
@@ -27,7 +26,7 @@ func TestTenantCreateWaitsForANewCell(t *testing.T) {
 		t.Run(pause.String(), func(t *testing.T) {
 			simulated.Run(t, func(t *testing.T) {
 				c := startWithoutCells(t, map[string]int{pool: 3})
-				c.CLI(nil, "cell", "create", pool, "--replicas", "3")
+				c.CLI(nil, "cell", "create", pool)
 				harness.Pause(t, pause)
 
 				if out := c.CLI(nil, "tenant", "create", "acme"); !strings.Contains(out, pool) {
@@ -38,33 +37,29 @@ func TestTenantCreateWaitsForANewCell(t *testing.T) {
 	}
 }
 
-func TestASmallCellIsReplacedAsItsWarningSays(t *testing.T) { simulated.Run(t, testReplaceCell) }
+func TestACellThatLacksAgentsSaysSo(t *testing.T) { simulated.Run(t, testMissingAgents) }
 
-func testReplaceCell(t *testing.T) {
-	const small = "cell-small"
-	c := startWithoutCells(t, map[string]int{pool: 3, small: 3})
-	awaitLeader := func(cell string) {
-		harness.Eventually(t, moveTimeout, cell+" has a leader", func() bool {
-			harness.Pause(t, time.Second)
-			return strings.Contains(c.CLI(nil, "cell", "get", cell, "-o", "json"), `"leader"`)
-		})
+func testMissingAgents(t *testing.T) {
+	const lacks = pool + " lacks 2 of its 3 agents"
+	c := startWithoutCells(t, map[string]int{pool: 1})
+	admin := c.ClientConfig("admin")
+	harness.Pause(t, 5*time.Second) // for the agent to register
+
+	runAdmin(t, admin, "cell create "+pool, lacks, "fairlead cell delete "+pool, "--replicas 1",
+		succeeded)
+	for _, command := range []string{"cell get " + pool, "cell list", "status"} {
+		runAdmin(t, admin, command, lacks)
 	}
-	c.CLI(nil, "cell", "create", pool, "--replicas", "3")
-	awaitLeader(pool)
+	runAdmin(t, admin, "tenant create acme", "fairlead cell get "+pool)
 
-	runAdmin(t, c.ClientConfig("admin"), "cell create "+small, "fewer copies",
-		"fairlead cell delete "+small, "empty state directories",
-		"repeat this command with --replicas 3", succeeded)
-	awaitLeader(small)
-
-	c.CLI(nil, "cell", "delete", small, "--yes", "--wait")
-	for _, a := range c.Agents("") {
-		if a.Cell == small {
-			a.Process.Kill()
-			noError(t, os.RemoveAll(c.Dir(a.Name)))
-			a.Launch()
-		}
+	// The advice works without a restart of the agent.
+	c.CLI(nil, "cell", "delete", pool, "--yes")
+	c.CLI(nil, "cell", "create", pool, "--replicas", "1")
+	if out := c.CLI(nil, "tenant", "create", "globex"); !strings.Contains(out, pool) {
+		t.Errorf("the tenant is not in %s:\n%s", pool, out)
 	}
-	c.CLI(nil, "cell", "create", small, "--replicas", "3")
-	awaitLeader(small)
+
+	// Beside a cell that serves, it is only a note.
+	runAdmin(t, admin, "cell create cell-new", succeeded)
+	runAdmin(t, admin, "status", "cell-new lacks 3 of its 3 agents", succeeded)
 }

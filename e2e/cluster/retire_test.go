@@ -135,12 +135,6 @@ func testFewerReplicasAreReported(t *testing.T) {
 	runAdmin(t, admin, "migrate start t00 --to-cell spare-1 --canary-time 1s --wait",
 		"Warning: spare-1 has 1 replica", succeeded)
 	runAdmin(t, admin, "status", "its 1 tenant has fewer copies")
-
-	runAdmin(t, admin, "cell create spare-2 --kind dedicated", "--replicas 3", succeeded)
-	got := runAdmin(t, admin, "cell create spare-3 --kind dedicated --replicas 3", succeeded)
-	if strings.Contains(got, "Warning") {
-		t.Errorf("a cell with enough replicas gets a warning:\n%s", got)
-	}
 }
 
 // Neither survivor could take the lost cell alone. The restore continues an interrupted one.

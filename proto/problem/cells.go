@@ -1,6 +1,7 @@
 package problem
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
@@ -26,6 +27,24 @@ func PhaseText(c *pb.Cell) string {
 		return progress
 	}
 	return phase + "," + progress
+}
+
+// MissingAgentsText says that a forming cell lacks agents, and what to do. It is empty otherwise.
+func MissingAgentsText(c *pb.Cell) string {
+	switch {
+	case c.GetMissingAgents() == 0:
+		return ""
+	case c.GetReplicas() == 1:
+		return c.GetName() + " lacks its agent, and opens once that runs."
+	}
+
+	text := fmt.Sprintf("%s lacks %d of its %d agents, and opens once they run.",
+		c.GetName(), c.GetMissingAgents(), c.GetReplicas())
+	if c.GetTenants() > 0 { // it is being rebuilt, and cannot be deleted
+		return text
+	}
+	return text + " For a cell of one replica, run " + display.Command("cell delete", c.GetName()) +
+		", and create it again with --replicas 1."
 }
 
 // EvacuationText describes the progress of an evacuation. It is empty for nil.

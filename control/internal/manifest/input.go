@@ -17,7 +17,9 @@ type input struct {
 	fields fields // those that were not read yet
 	before fields // of the existing object; nil for a new one
 	now    cell.Instant
-	err    error
+	// defaultPlan is the default plan once the manifest is applied; empty for none.
+	defaultPlan string
+	err         error
 }
 
 func (in *input) note(err error) {

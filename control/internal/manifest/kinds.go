@@ -6,6 +6,7 @@ import (
 	"iter"
 	"maps"
 	"slices"
+	"strconv"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/policy"
@@ -140,7 +141,12 @@ func readOrganization(in *input) (fields, func(*command.Declare)) {
 	prefix := in.kept(command.FieldTenantPrefix)
 	m := readMember(in, tenancy.OrganizationSettings)
 	m.TenantPrefix = prefix
-	in.note(m.Check())
+	err := m.Check()
+	if err == nil && prefix != "" && prefix != in.before[command.FieldTenantPrefix] {
+		_, err = cell.ParseTenantID(command.FieldTenantPrefix, prefix) // or it would match no id
+	}
+
+	in.note(err)
 	add := func(c *command.Declare) { c.Organizations = append(c.Organizations, m) }
 	return memberFields(m), add
 }
@@ -159,6 +165,12 @@ func currentTenant(v state.View, id string) (fields, bool) {
 }
 
 func readTenant(in *input) (fields, func(*command.Declare)) {
+	// An existing tenant without a plan stays so, or a new default would limit old customers.
+	_, named := in.fields[policy.FieldPlan]
+	if !named && (in.before == nil || in.before[policy.FieldPlan] != "") {
+		in.fields[policy.FieldPlan] = in.defaultPlan
+	}
+
 	parent := in.text(policy.FieldOrganization)
 	rules := placement.Rules{
 		Require: in.labels("placement.require"), Apart: in.kept("placement.apart"),
@@ -205,9 +217,13 @@ func cellFields(c command.CreateCell) fields {
 
 func readCell(in *input) (fields, func(*command.Declare)) {
 	count := func(name string) int { return int(in.number(name, tenancy.FormCount)) }
+	if _, given := in.fields["replicas"]; !given && in.before == nil {
+		in.fields["replicas"] = strconv.Itoa(placement.ReplicasDefault)
+	}
+
 	kind, err := placement.ParseKind("kind", cmp.Or(in.kept("kind"), placement.KindPooled.String()))
 	c := command.CreateCell{
-		Cell: cell.ID(in.id), Kind: kind, Replicas: cmp.Or(count("replicas"), 1), Time: in.now,
+		Cell: cell.ID(in.id), Kind: kind, Replicas: count("replicas"), Time: in.now,
 		Labels: in.labels("labels"), Groups: count("worker_groups"), Hand: count("hand"),
 		Capacity: placement.Load{
 			Compute: cell.Rate(in.number("capacity.compute", tenancy.FormCost)),

@@ -61,6 +61,8 @@ type decision struct {
 	whole  command.Declare
 	named  map[name]*policy.Object
 	faults []*document.Fault
+	// defaultPlan is the default plan once the manifest is applied; empty for none.
+	defaultPlan string
 }
 
 type name struct{ kind, id string }
@@ -70,6 +72,7 @@ type name struct{ kind, id string }
 func Decide(w World, r Request) (Outcome, error) {
 	d := &decision{World: w, named: make(map[name]*policy.Object, len(r.Objects))}
 	byKind := d.index(r.Objects)
+	d.chooseDefault(byKind, slices.Contains(r.Prune, policy.KindPlan))
 	for _, k := range kinds() {
 		if k.name == policy.KindCell && w.OnlyCell != "" {
 			byKind[k.name] = slices.DeleteFunc(byKind[k.name], d.isOtherCell)
@@ -82,7 +85,6 @@ func Decide(w World, r Request) (Outcome, error) {
 		}
 	}
 
-	d.checkDefault(byKind[policy.KindPlan])
 	if len(d.faults) > 0 {
 		return Outcome{}, &document.FaultsError{Faults: d.faults}
 	}
@@ -101,6 +103,7 @@ func Decide(w World, r Request) (Outcome, error) {
 	}
 
 	d.place()
+	d.warnOfMissingAgents()
 	return d.Outcome, nil
 }
 
@@ -149,9 +152,21 @@ func (d *decision) isOtherCell(o *policy.Object) bool {
 	return other
 }
 
+// warnOfMissingAgents names the new cells that cannot form yet.
+func (d *decision) warnOfMissingAgents() {
+	for _, c := range d.whole.NewCells {
+		missing := d.Observed.MissingAgents(d.View, c.Cell, c.Replicas, d.Now, d.Config)
+		if missing > 0 && c.Replicas > 1 {
+			d.warnf("cell %s lacks %d of its %d agents, and takes no tenants until they run; for "+
+				"one replica, write replicas: 1, and delete the cell first if it exists",
+				c.Cell, missing, c.Replicas)
+		}
+	}
+}
+
 // compare adds the object to the command if it differs from the current state.
 func (d *decision) compare(k kind, o *policy.Object) error {
-	in := &input{id: o.ID, fields: make(fields), now: d.Now}
+	in := &input{id: o.ID, fields: make(fields), now: d.Now, defaultPlan: d.defaultPlan}
 	before, exists := k.current(d.View, o.ID)
 	in.before = before
 	maps.Copy(in.fields, o.Fields)
@@ -189,20 +204,32 @@ func (d *decision) refer(kind string, f fields) error {
 	return fmt.Errorf("%s %.140q does not exist: check the id, or add it to %ss", kind, id, kind)
 }
 
-func (d *decision) checkDefault(plans []*policy.Object) {
-	chosen := ""
-	for _, o := range plans {
+// chooseDefault sets defaultPlan. The stored default stays, unless the manifest replaces, redefines
+// or prunes it.
+func (d *decision) chooseDefault(byKind map[string][]*policy.Object, prunes bool) {
+	for _, o := range byKind[policy.KindPlan] {
 		if o.Fields[policy.FieldDefault] != "true" {
 			continue
 		}
-		if chosen != "" {
-			d.fault(o, fmt.Errorf("plan %s is also marked as the default: choose one", chosen))
+		if d.defaultPlan != "" {
+			d.fault(o,
+				fmt.Errorf("plan %s is also marked as the default: choose one", d.defaultPlan))
 		}
-		chosen = o.ID
+		d.defaultPlan = o.ID
 	}
 
-	if old, ok := d.View.DefaultPlan(); ok && chosen != "" && chosen != string(old.ID) {
-		d.warnf("plan %s replaces %s as the default; existing tenants keep theirs", chosen, old.ID)
+	old, ok := d.View.DefaultPlan()
+	switch id := string(old.ID); {
+	case !ok || d.defaultPlan == id:
+	case d.defaultPlan != "":
+		except := ""
+		if len(byKind[policy.KindTenant]) > 0 {
+			except = ", unless the manifest lists them without a plan"
+		}
+		d.warnf("plan %s replaces %s as the default; existing tenants keep theirs%s",
+			d.defaultPlan, id, except)
+	case !prunes && d.named[name{policy.KindPlan, id}] == nil:
+		d.defaultPlan = id
 	}
 }
 

@@ -5,7 +5,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/policy"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/reconcile"
 	"github.com/fairlead/fairlead/control/state"
@@ -19,8 +21,8 @@ func platform(t testing.TB) *state.State {
 			t.Fatal(err)
 		}
 	}
-	must(apply(t, s, `cells: [{id: a, capacity: &c {compute: 10}}, {id: b, capacity: *c},
-  {id: c, capacity: *c}]`))
+	must(apply(t, s, `cells: [&a {id: a, replicas: 1, capacity: {compute: 10}}, {<<: *a, id: b},
+  {<<: *a, id: c}]`))
 	for c := range s.View().Cells("") {
 		must(Outcome{}, s.Apply(s.Index()+1, command.SetCellVoters{
 			Cell: c.ID, Voters: []command.Replica{{Name: "one"}}, Generation: 1, Time: 1,
@@ -87,7 +89,15 @@ var cases = map[string]struct{ text, prune, want string }{
 	"name and rules stay": {"tenants: [{id: x, plan: p}]", "", "x [{organization o }]"},
 	"rules cleared":       {"tenants: [{id: x, placement: {}}]", "", "{placement.cell a }"},
 	"replicas":            {"cells: [{id: a, replicas: 3}]", "", "m:1: cell a: replicas cannot"},
-	"unknown plan":        {"tenants: [{id: x, plan: q}]", "", `plan "q" does not exist`},
+	"replicas by default": {"cells: [{id: d}]", "", "{replicas  3}"},
+	"replicas stay":       {"cells: [{id: a}]", "", "[] affects 0 [] <nil>"},
+	"no replicas":         {"cells: [{id: d, replicas: 0}]", "", "cell d: replicas is 0"},
+	"no replicas left":    {"cells: [{id: a, replicas: 0}]", "", "cell a: replicas is 0"},
+	"too few agents":      {"cells: [{id: d}]", "", "cell d lacks 3 of its 3 agents"},
+	"a decomposed prefix": {
+		`organizations: [{id: n, tenant_prefix: "e\u0301-"}]`, "", "not in Unicode form NFC",
+	},
+	"unknown plan": {"tenants: [{id: x, plan: q}]", "", `plan "q" does not exist`},
 	"two defaults": {
 		"plans: [{id: q, default: true}]\ndefault: {weight: 2}", "", "choose one",
 	},
@@ -104,6 +114,49 @@ func TestDecide(t *testing.T) {
 		if !strings.Contains(got, c.want) {
 			t.Errorf("%s: %s", name, got)
 		}
+	}
+}
+
+func TestDefaultPlan(t *testing.T) {
+	const free = "plans: [{id: free, default: true, running_max: 3}]\n"
+	type step struct{ text, prune string }
+	for name, c := range map[string]struct {
+		steps  []step
+		tenant cell.TenantID
+		want   tenancy.PlanID
+	}{
+		"stored before":        {[]step{{text: free}, {text: "tenants: [{id: n}]"}}, "n", "free"},
+		"in the same manifest": {[]step{{text: free + "tenants: [{id: n}]"}}, "n", "free"},
+		"another plan":         {[]step{{text: free + "tenants: [{id: n, plan: p}]"}}, "n", "p"},
+		"no plan":              {[]step{{text: free + `tenants: [{id: n, plan: ""}]`}}, "n", ""},
+		"an older tenant": {
+			[]step{{text: "tenants: [{id: n}]"}, {text: free + "tenants: [{id: n, weight: 2}]"}},
+			"n", "",
+		},
+		"its plan is left out": {[]step{{text: free + "tenants: [{id: x}]"}}, "x", "free"},
+		"replaced": {
+			[]step{
+				{text: free + "tenants: [{id: n}]"},
+				{text: "plans: [{id: trial, default: true}]\ntenants: [{id: n}]"},
+			},
+			"n", "trial",
+		},
+		"no longer the default": {
+			[]step{{text: free}, {text: "plans: [{id: free}]\ntenants: [{id: n}]"}}, "n", "",
+		},
+		"pruned": {[]step{{text: free}, {"plans: [{id: p}]\ntenants: [{id: n}]", "plan"}}, "n", ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := platform(t)
+			for _, step := range c.steps {
+				if _, err := apply(t, s, step.text, step.prune); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if got, ok := s.View().Tenant(c.tenant); !ok || got.Plan != c.want {
+				t.Errorf("the plan is %q, want %q", got.Plan, c.want)
+			}
+		})
 	}
 }
 

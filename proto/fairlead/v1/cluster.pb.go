@@ -2655,6 +2655,8 @@ type Cell struct {
 	// The pooled cell may have pinned workers, even if none is running, so it is not leveled. It is set
 	// when such a worker connects, and for a cell that had tenants before feature level 12.
 	PinnedWorkers bool `protobuf:"varint,52,opt,name=pinned_workers,json=pinnedWorkers,proto3" json:"pinned_workers,omitempty"`
+	// The number of running agents that a forming cell still needs. It is 0 in every other phase.
+	MissingAgents int32 `protobuf:"varint,53,opt,name=missing_agents,json=missingAgents,proto3" json:"missing_agents,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2869,6 +2871,13 @@ func (x *Cell) GetPinnedWorkers() bool {
 		return x.PinnedWorkers
 	}
 	return false
+}
+
+func (x *Cell) GetMissingAgents() int32 {
+	if x != nil {
+		return x.MissingAgents
+	}
+	return 0
 }
 
 // Evacuation is the progress of moving every tenant out of a cell.
@@ -3150,13 +3159,13 @@ type CreateCellRequest struct {
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// The default is pooled.
 	Kind CellKind `protobuf:"varint,2,opt,name=kind,proto3,enum=fairlead.v1.CellKind" json:"kind,omitempty"`
-	// 1 or 3. The default is 1.
+	// 1 or 3. The default is 3.
 	Replicas     int32             `protobuf:"varint,3,opt,name=replicas,proto3" json:"replicas,omitempty"`
 	Labels       map[string]string `protobuf:"bytes,4,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	Capacity     *Load             `protobuf:"bytes,5,opt,name=capacity,proto3" json:"capacity,omitempty"`
 	WorkerGroups int32             `protobuf:"varint,6,opt,name=worker_groups,json=workerGroups,proto3" json:"worker_groups,omitempty"`
 	Hand         int32             `protobuf:"varint,7,opt,name=hand,proto3" json:"hand,omitempty"`
-	// Forms the cell from running standbys. The default of replicas is then 3.
+	// Forms the cell from running standbys.
 	FromStandby   bool `protobuf:"varint,12,opt,name=from_standby,json=fromStandby,proto3" json:"from_standby,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -6448,7 +6457,7 @@ const file_fairlead_v1_cluster_proto_rawDesc = "" +
 	"\x10_jobs_per_secondB\x17\n" +
 	"\x15_jobs_per_second_peakB\x0f\n" +
 	"\r_backlog_jobsB\x10\n" +
-	"\x0e_backlog_bytes\"\x9f\b\n" +
+	"\x0e_backlog_bytes\"\xc6\b\n" +
 	"\x04Cell\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12)\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x15.fairlead.v1.CellKindR\x04kind\x12,\n" +
@@ -6482,7 +6491,8 @@ const file_fairlead_v1_cluster_proto_rawDesc = "" +
 	"evacuation\x182 \x01(\v2\x17.fairlead.v1.EvacuationR\n" +
 	"evacuation\x12#\n" +
 	"\rpool_replicas\x183 \x01(\x05R\fpoolReplicas\x12%\n" +
-	"\x0epinned_workers\x184 \x01(\bR\rpinnedWorkers\x1a9\n" +
+	"\x0epinned_workers\x184 \x01(\bR\rpinnedWorkers\x12%\n" +
+	"\x0emissing_agents\x185 \x01(\x05R\rmissingAgents\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xce\x04\n" +

@@ -30,9 +30,10 @@ type Plan struct {
 	// At most 128 bytes of letters, digits and . _ : -, starting with a letter or digit.
 	Id          string `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
 	DisplayName string `protobuf:"bytes,3,opt,name=display_name,json=displayName,proto3" json:"display_name,omitempty"`
-	// Tenants that are created on first use get this plan. At most one plan is the default.
+	// New tenants that name no plan get this one. At most one plan is the default.
 	Default bool `protobuf:"varint,4,opt,name=default,proto3" json:"default,omitempty"`
-	// The organization that such tenants join, unless the submitting API key has one.
+	// The organization that a tenant joins if it is created on first use with this plan, unless the
+	// submitting API key has one.
 	Organization string `protobuf:"bytes,5,opt,name=organization,proto3" json:"organization,omitempty"`
 	// Values by setting name, in their text form: "weight": "2", "retention": "7d".
 	Settings map[string]string `protobuf:"bytes,6,rep,name=settings,proto3" json:"settings,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`

@@ -77,6 +77,7 @@ func noteOutage(a *cli.App, status cli.CellStatus) {
 	name := output.Safe(c.GetName())
 	restore := display.Command("backup restore", display.Flag("cell", c.GetName()))
 
+	noteMissingAgents(a, c)
 	switch {
 	case isSilent(status):
 		a.Notef("%s does not respond, so its tenants are not served. Start a majority of its agents "+

@@ -96,8 +96,8 @@ func recoveryProblem(r *pb.Recovery) *failure.Problem {
 	} else if cells := r.GetUnknownCells(); len(cells) > 0 {
 		p.Why = "these cells are running but are not in the snapshot: " +
 			output.Safe(strings.Join(cells, ", "))
-		p.Remedy = "stop their agents, or create each again with its former settings: " +
-			display.Command("cell create", cells[0])
+		p.Remedy = "stop their agents, or create each again with its former replicas and " +
+			"settings: " + display.Command("cell create", cells[0])
 	}
 	return p
 }

@@ -141,13 +141,14 @@ type memberFlags struct {
 }
 
 func (f *memberFlags) addPlan(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&f.plan, "plan", "",
-		"`id` of the plan that supplies the settings that are not overridden; empty for none")
+	usage := "`id` of the plan that supplies the settings that are not overridden"
 	if cmd.Name() == "update" {
+		usage += "; empty for none"
 		cmd.Flags().StringSliceVar(&f.inherit, "inherit", nil,
 			"remove the overrides of these `settings`, such as weight,limit, or all")
 		cli.CompleteFlag(cmd, "inherit", cli.CompleteWords(append(tenancy.AllSettings.Names(), "all")...))
 	}
+	cmd.Flags().StringVar(&f.plan, "plan", "", usage)
 }
 
 // overrides lists the settings whose flags were given, because a create request cannot distinguish
@@ -156,7 +157,7 @@ func (f *shareFlags) overrides(cmd *cobra.Command) (names []string) {
 	for s := range tenancy.AllSettings.Each() {
 		flag, class := settingFlag(s)
 		reserves := flag == "reservation" && f.reservation.Get(class) != nil
-		if f.plan != "" && cmd.Flags().Changed(flag) && (class == "" || reserves) {
+		if cmd.Flags().Changed(flag) && (class == "" || reserves) {
 			names = append(names, s.String())
 		}
 	}

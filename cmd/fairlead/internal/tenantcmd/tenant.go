@@ -140,8 +140,9 @@ func tenantCreateCommand(a *cli.App) *cobra.Command {
 		Use: "create TENANT", Short: "Create a tenant",
 		Common: commonSettingFlags,
 		Long: `Create a tenant. Its id is your own name for the customer: up to 128 bytes of text,
-such as auth0|5f7c or ops@acme.com. The id cannot be changed. Ids are compared in Unicode NFC and
-are case-sensitive; the command warns if an id differs from another only in case.
+such as auth0|5f7c or ops@acme.com. The id cannot be changed. Ids must be in Unicode form NFC and
+are case-sensitive; the command warns if an id differs from another only in case. Without --plan,
+the tenant gets the default plan, if there is one.
 
 Reservations, compute limits and credits use the cell's cost unit, which is slot time by default:
 a reservation of 2 means two slots at all times. Other tenants can use an idle reservation.

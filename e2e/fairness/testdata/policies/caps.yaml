@@ -6,8 +6,8 @@ classes:
 organizations:
   - {id: acme, limit: 1.5}
 tenants:
-  - {id: a, organization: acme, limit: 1}
+  - {id: a, organization: acme, limit: 1, plan: ""}
   - {id: b, organization: acme, running_max: 2}
-  - {id: c, starts: {jobs: 3, per: 50ms}}
-  - {id: d, credit: {max: 0.5, refill: 0.1, extra: 1}}
+  - {id: c, starts: {jobs: 3, per: 50ms}, plan: ""}
+  - {id: d, credit: {max: 0.5, refill: 0.1, extra: 1}, plan: ""}
 default: {weight: 1, running_max: 3}

@@ -250,7 +250,7 @@ func (s *State) end(j *Job, event jobEvent, a *Applied) {
 
 	// A job without links of its own may still be another job's dependency.
 	if j.Spec.Links != nil || j.Lane.links != nil {
-		s.endLinks(j, a)
+		s.endLinks(j, event, a)
 	}
 
 	// This comes last, because it may evict the job itself.

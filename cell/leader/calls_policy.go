@@ -96,6 +96,7 @@ func (cs *callSealer) prepareTenantPolicy(
 		cs.core.sched.Restore(sched.Saved{Tenant: p.Tenant, Starts: slices.Values(t.Starts())})
 	}
 
+	cs.noteResumption(p)
 	cs.budgets.prepareResets(p)
 	d.tenants[p.Tenant] = struct{}{}
 	return &engine.PolicyFact{Policy: *p}, engine.Result{}, true

@@ -6,6 +6,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/measure"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // This file fails the at-most-once jobs that may have run between a backup and its restore.
@@ -89,6 +90,21 @@ func (cs *callSealer) review(r *laneReview, jobs, failures *int) (finished bool)
 		cs.cancel(&Cancel{Tenant: r.lane.Tenant, JobID: id, mayHaveRun: true}, ref{})
 	}
 	return finished
+}
+
+// noteResumption records the end of a hold, which is why the tenant's timers then fire late.
+func (cs *callSealer) noteResumption(p *tenancy.TenantPolicy) {
+	t := cs.core.state.Tenant(p.Tenant)
+	if t == nil {
+		return
+	}
+
+	_, was := t.Policy.Pauses.Hold()
+	if _, held := p.Pauses.Hold(); was && !held {
+		for _, class := range cell.Classes() {
+			cs.core.laneState(t.Lane(class).ID).resumed = cs.core.draft.entry.Time
+		}
+	}
 }
 
 // failSubmitted fails a job in the entry that accepts it, if that is among the given facts.

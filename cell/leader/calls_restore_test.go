@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/cause"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
@@ -88,6 +89,7 @@ func TestAHoldStopsOnlyItsTenantsTime(t *testing.T) {
 	c := newRestoredCell(t)
 	expiring := func(sp *engine.Spec) { sp.Deadline = c.now.Add(time.Minute) }
 	held, bystander := c.submitTo("a", 1, expiring), c.submitTo("b", 1, expiring)
+	delayed := c.submitTo("a", 1, func(sp *engine.Spec) { sp.NotBefore = c.now.Add(time.Minute) })
 	finished := c.submitTo("a", 1, func(*engine.Spec) {})
 	c.do(&Call{Cancel: &Cancel{Tenant: "a", JobID: finished}})
 	lane := c.state.Job(held).Lane
@@ -97,14 +99,17 @@ func TestAHoldStopsOnlyItsTenantsTime(t *testing.T) {
 	c.wantState("a job past its deadline", held, engine.Ready)
 	c.wantState("a job past its retention", finished, engine.Cancelled)
 	c.wantState("the bystander's job", bystander, engine.Expired)
-	if lane.Keys() != 2 {
-		t.Errorf("%d idempotency keys are left, want both", lane.Keys())
+	if lane.Keys() != 3 {
+		t.Errorf("%d idempotency keys are left, want all", lane.Keys())
+	}
+	if why := c.lead.Query().explainJob(c.now, c.state.Job(delayed)); why.Reason != cause.Paused {
+		t.Errorf("a job whose delay is over waits because %s", why.Message)
 	}
 
 	c.do(c.policyCall(liftHold))
 	c.settle()
 	c.wantState("after the hold", held, engine.Expired)
-	if c.state.Job(finished) != nil || lane.Keys() != 1 {
+	if c.state.Job(finished) != nil || lane.Keys() != 2 {
 		t.Errorf("the finished job or its key outlasts the hold: %d keys", lane.Keys())
 	}
 }
@@ -129,6 +134,7 @@ func TestARestoreFailsTheAtMostOnceJobsThatMayHaveRun(t *testing.T) {
 	doubtful := map[string]cell.JobID{
 		"ready":                 submit(0, nil),
 		"due during the outage": submit(time.Minute, nil),
+		"with a webhook":        submit(0, &engine.Links{Callback: engine.Callback{URL: "https://a.example"}}),
 		"after a ready job":     submit(0, after(ordinary)),
 		"first in a sequence":   submit(0, sequence("now")),
 		"second in a sequence":  submit(0, sequence("now")),
@@ -151,6 +157,9 @@ func TestARestoreFailsTheAtMostOnceJobsThatMayHaveRun(t *testing.T) {
 	}
 	for _, what := range slices.Sorted(maps.Keys(safe)) {
 		c.wantState(what, safe[what], engine.Delayed)
+	}
+	for range c.state.PostingLanes {
+		t.Error("a job that may have succeeded posts its failure")
 	}
 	c.wantState("an ordinary job", ordinary, engine.Ready)
 	c.wantState("the bystander's job", bystander, engine.Ready)

@@ -85,11 +85,13 @@ func (l *Leader) Failed(err error) []*Call {
 }
 
 // addWoken queues a job whose delay has ended. A timer is very late only if the cell had no leader
-// or the lane was not open.
+// or the lane was on hold or not open.
 func (l *Leader) addWoken(j *engine.Job) error {
 	_, err := l.core.add(l.core.itemOf(j))
 	switch {
 	case l.core.state.Time().Sub(j.WakeAt) < waitLoggedMin:
+	case j.WakeAt < l.core.laneState(j.Lane.ID).resumed:
+		l.core.sched.Backdate(j.ID, readySince(j), cell.WaitPaused)
 	case j.WakeAt < l.migrations.opened:
 		l.core.sched.Backdate(j.ID, readySince(j), cell.WaitSuspended)
 	default:

@@ -7,7 +7,7 @@ import (
 )
 
 // A hold is a pause of a whole tenant during which time changes nothing either: no job expires, and
-// no finished job or idempotency key is forgotten. A restore sets it, because the restored jobs may
+// no finished job is forgotten. A restore sets it, because the restored jobs may
 // be out of date. An operator can set it for all tenants.
 
 // Hold returns when the tenant's hold began, or false if it is not on hold.

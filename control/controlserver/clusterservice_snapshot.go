@@ -151,6 +151,7 @@ func (s clusterService) restoreSnapshot(
 	file.watchdog = time.AfterFunc(restoreTimeout, func() { cancel(context.DeadlineExceeded) })
 	defer file.watchdog.Stop()
 
+	wasOnHold := s.machine.View().OnHold()
 	info, err := s.cfg.Group.Restore(finish, file)
 	if err != nil && !errors.Is(err, consensus.ErrUnknown) {
 		return nil, err
@@ -161,6 +162,9 @@ func (s clusterService) restoreSnapshot(
 		Actor:   s.actor(ctx),
 		Command: command.Restored{Time: s.instant(), HoldBackups: !file.resume && s.checkHolds() == nil},
 	})
+	if raised == nil && file.resume {
+		raised = s.resumeRestored(finish, s.actor(ctx), wasOnHold)
+	}
 	if err := errors.Join(err, raised); err != nil {
 		return nil, fmt.Errorf("%w: the state may have been restored without raising its epochs: "+
 			"restore again: %w", consensus.ErrUnknown, err)

@@ -50,6 +50,18 @@ func (s tenantService) ResumeAllTenants(
 	return &pb.ResumeAllTenantsResponse{Changed: changed, PendingCells: pending}, err
 }
 
+// resumeRestored lifts the holds that a restored control plane's snapshot has brought, unless
+// tenants were on hold before, which is the operator's business. The caller holds s.proposing.
+func (s *Server) resumeRestored(ctx context.Context, actor string, was state.OnHold) error {
+	if was.All != 0 || was.Tenants > 0 || s.machine.View().OnHold() == (state.OnHold{}) {
+		return nil
+	}
+
+	_, err := s.proposeLocked(ctx,
+		command.Audited{Actor: actor, Command: command.ResumeAll{Time: s.instant()}})
+	return err
+}
+
 // checkHolds returns an error if the cluster's feature level has no holds.
 func (s *Server) checkHolds() error {
 	return cell.RequireLevel(s.topology.featureLevel(), cell.Level16, "a hold")

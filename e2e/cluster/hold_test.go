@@ -161,7 +161,7 @@ func (s *holdScene) restore(flags string, resume, backupsHeld bool, start func()
 		return
 	}
 
-	s.run("backup restore --yes "+flags, "on hold", "fairlead cluster resume", succeeded)
+	s.run("backup restore --yes "+flags, "on hold", "fairlead cluster resume\n", succeeded)
 	files := s.targetFiles()
 	start()
 	s.await("charge", pb.JobState_JOB_STATE_FAILED)
@@ -292,6 +292,27 @@ func testOperatorsHold(t *testing.T) {
 	}
 	s.run("tenant get globex", "Paused", succeeded)
 	s.run("cluster resume", "Nothing was on hold", succeeded)
+}
+
+// A backup from the time of a hold must not stop the cells that have survived.
+func TestResumingARestoreLiftsTheBackupsHold(t *testing.T) {
+	simulated.Run(t, func(t *testing.T) {
+		c, s := startHoldCluster(t)
+		s.fill()
+		s.run("cluster hold", succeeded)
+		s.run("backup create", succeeded)
+		s.run("cluster resume", succeeded)
+
+		loseDisks(t, c, c.Agents(launch.RoleControl))
+		c.Bootstrap()
+		for _, flags := range []string{"--all", "--control"} {
+			if out := s.run("backup restore --yes --resume "+flags, succeeded); strings.Contains(out, "on hold") {
+				t.Errorf("something is on hold after %s:\n%s", flags, out)
+			}
+			s.run("backup restore --yes --control", "Backups are on hold", succeeded)
+		}
+		s.awaitStart("plain")
+	})
 }
 
 func TestBelowItsLevelARestoreNeedsResume(t *testing.T) {

@@ -27,6 +27,7 @@ func DelayTo(a cause.Account, operator bool) *pb.DelayAccount {
 		AdvisedSlots: a.Advised, NeighbourHangs: a.NeighbourHangs, Worker: a.Worker, Hangs: a.Hangs,
 		Parts: PartsTo(a.Parts), Responsible: PartiesTo(a.Parties()),
 		Ended: a.Facts.Ended, InBatch: a.Facts.InBatch, Succeeds: a.Facts.Succeeds,
+		OnHold:  a.Facts.OnHold,
 		Failing: a.Facts.Failing,
 	}
 	if a.Cause.Category() == cause.OwnLimit && a.Cause != cause.OwnLimit {
@@ -46,6 +47,7 @@ func Delay(m *pb.DelayAccount) cause.Account {
 		Worker: m.GetWorker(), Hangs: m.GetHangs(),
 		Facts: cause.Facts{
 			Ended: m.GetEnded(), InBatch: m.GetInBatch(), Succeeds: m.GetSucceeds(),
+			OnHold:  m.GetOnHold(),
 			Failing: m.GetFailing(),
 		},
 		Parts: Parts(m.GetParts()), Sides: parties(m.GetResponsible()),

@@ -86,7 +86,7 @@ func (sv *survey) addObstacle(v replica.View, p *pb.Problem, o *leader.Obstacle)
 	case o.Reason == cause.Paused:
 		pause, _ := o.Job.Lane.Tenant.Policy.Pauses.Of(o.Job.Lane.ID.Class, o.Job.Spec.Operation)
 		m.Name, p.Command = string(pause.Operation), leader.ResumeCommand(o.Job.Lane.ID.Tenant, pause)
-		s.Detail = pauseText(o.Job.Lane.ID.Tenant, pause)
+		s.Detail, m.OnHold = pauseText(o.Job.Lane.ID.Tenant, pause), pause.Hold
 		if pause.AllTenants {
 			m.Reason, p.Name = cause.OperationPaused.String(), m.Name
 		}
@@ -98,12 +98,16 @@ func (sv *survey) addObstacle(v replica.View, p *pb.Problem, o *leader.Obstacle)
 
 // pauseText says when a pause began. Only the audit log records who set it.
 func pauseText(tenant cell.TenantID, p tenancy.Pause) string {
-	whose := string(tenant)
+	whose, began := string(tenant), p.Since.Time().UTC().Format("2 January at 15:04:05")
+	if p.Hold {
+		return fmt.Sprintf("The hold of %s began on %s.", whose, began)
+	}
+
 	if p.AllTenants {
 		whose = string(p.Operation)
 	}
 	return fmt.Sprintf("The pause of %s began on %s; fairlead audit list shows who set it.",
-		whose, p.Since.Time().UTC().Format("2 January at 15:04:05"))
+		whose, began)
 }
 
 // operationSlots is a result of [leader.Query.OperationSlots].

@@ -294,6 +294,8 @@ func obstacleText(o *pb.Obstacle) string {
 		return "for the concurrency key " + o.Name
 	case reason == cause.OperationPaused:
 		return "because an operator has paused " + o.Name + " for all tenants"
+	case reason == cause.Paused && o.OnHold:
+		return "because of a hold"
 	case reason == cause.Paused:
 		return "because an operator has paused " + cmp.Or(o.Name, "the tenant's jobs")
 	case reason == cause.Probation:

@@ -559,7 +559,9 @@ type Obstacle struct {
 	Held bool `protobuf:"varint,7,opt,name=held,proto3" json:"held,omitempty"`
 	// For a budget whose free units are kept for a larger job, that job. Its count is the units that
 	// it needs.
-	KeptFor       *ProblemSubject `protobuf:"bytes,8,opt,name=kept_for,json=keptFor,proto3" json:"kept_for,omitempty"`
+	KeptFor *ProblemSubject `protobuf:"bytes,8,opt,name=kept_for,json=keptFor,proto3" json:"kept_for,omitempty"`
+	// For a pause, set if it is a hold.
+	OnHold        bool `protobuf:"varint,9,opt,name=on_hold,json=onHold,proto3" json:"on_hold,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -648,6 +650,13 @@ func (x *Obstacle) GetKeptFor() *ProblemSubject {
 		return x.KeptFor
 	}
 	return nil
+}
+
+func (x *Obstacle) GetOnHold() bool {
+	if x != nil {
+		return x.OnHold
+	}
+	return false
 }
 
 // ProblemSubject identifies an affected object. ProblemKind lists the fields that are set. A tenant
@@ -2730,7 +2739,7 @@ const file_fairlead_v1_health_proto_rawDesc = "" +
 	"\bisolated\x18\x0e \x01(\bR\bisolated\x127\n" +
 	"\tlast_time\x18\x0f \x01(\v2\x1a.google.protobuf.TimestampR\blastTime\x12\x16\n" +
 	"\x06advice\x18\x10 \x01(\tR\x06advice\x121\n" +
-	"\bobstacle\x18\x11 \x01(\v2\x15.fairlead.v1.ObstacleR\bobstacle\"\x87\x02\n" +
+	"\bobstacle\x18\x11 \x01(\v2\x15.fairlead.v1.ObstacleR\bobstacle\"\xa0\x02\n" +
 	"\bObstacle\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1b\n" +
@@ -2739,7 +2748,8 @@ const file_fairlead_v1_health_proto_rawDesc = "" +
 	"\x04used\x18\x05 \x01(\x03R\x04used\x12\x14\n" +
 	"\x05limit\x18\x06 \x01(\x03R\x05limit\x12\x12\n" +
 	"\x04held\x18\a \x01(\bR\x04held\x126\n" +
-	"\bkept_for\x18\b \x01(\v2\x1b.fairlead.v1.ProblemSubjectR\akeptFor\"\xe3\x03\n" +
+	"\bkept_for\x18\b \x01(\v2\x1b.fairlead.v1.ProblemSubjectR\akeptFor\x12\x17\n" +
+	"\aon_hold\x18\t \x01(\bR\x06onHold\"\xe3\x03\n" +
 	"\x0eProblemSubject\x12\x12\n" +
 	"\x04cell\x18\x01 \x01(\tR\x04cell\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12(\n" +

@@ -4276,7 +4276,9 @@ type DelayAccount struct {
 	// Set if the jobs of a slow operation still succeed.
 	Succeeds bool `protobuf:"varint,17,opt,name=succeeds,proto3" json:"succeeds,omitempty"`
 	// Set if jobs wait for a budget while most attempts of the operation fail.
-	Failing       bool `protobuf:"varint,18,opt,name=failing,proto3" json:"failing,omitempty"`
+	Failing bool `protobuf:"varint,18,opt,name=failing,proto3" json:"failing,omitempty"`
+	// Set if the pause is a hold, after a restore or for all tenants.
+	OnHold        bool `protobuf:"varint,19,opt,name=on_hold,json=onHold,proto3" json:"on_hold,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4433,6 +4435,13 @@ func (x *DelayAccount) GetSucceeds() bool {
 func (x *DelayAccount) GetFailing() bool {
 	if x != nil {
 		return x.Failing
+	}
+	return false
+}
+
+func (x *DelayAccount) GetOnHold() bool {
+	if x != nil {
+		return x.OnHold
 	}
 	return false
 }
@@ -5008,7 +5017,7 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\x0ebudget_holders\x18= \x03(\v2\x19.fairlead.v1.BudgetHolderR\rbudgetHolders\x12/\n" +
 	"\x05delay\x18\x17 \x01(\v2\x19.fairlead.v1.DelayAccountR\x05delay\x12\x1f\n" +
 	"\vreason_name\x18\x18 \x01(\tR\n" +
-	"reasonName\"\xa9\x04\n" +
+	"reasonName\"\xc2\x04\n" +
 	"\fDelayAccount\x12\x14\n" +
 	"\x05cause\x18\x01 \x01(\tR\x05cause\x12\x14\n" +
 	"\x05limit\x18\x02 \x01(\tR\x05limit\x12\x1c\n" +
@@ -5028,7 +5037,8 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\x05ended\x18\x0f \x01(\bR\x05ended\x12\x19\n" +
 	"\bin_batch\x18\x10 \x01(\bR\ainBatch\x12\x1a\n" +
 	"\bsucceeds\x18\x11 \x01(\bR\bsucceeds\x12\x18\n" +
-	"\afailing\x18\x12 \x01(\bR\afailing\"Z\n" +
+	"\afailing\x18\x12 \x01(\bR\afailing\x12\x17\n" +
+	"\aon_hold\x18\x13 \x01(\bR\x06onHold\"Z\n" +
 	"\tDelayPart\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\x125\n" +
 	"\bduration\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\bduration\"\x93\x01\n" +

@@ -199,7 +199,7 @@ func restoreServer(ctx context.Context, source *backupSource, f *backupRestoreFl
 		display.Count(int64(content.Control.View().TenantsLen()), "tenant", "tenants"), f.dir)
 	a.Notef("A backup holds no flags. Start the server with its usual ones, such as --hosts.")
 	if !f.resume {
-		noteHold(a, "The server will start")
+		noteHold(a, "The server will start on hold.")
 	}
 	defer a.HintCommand("server", display.Flag("dir", f.dir),
 		display.Flag("backup-target", f.location))

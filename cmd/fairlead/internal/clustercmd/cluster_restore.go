@@ -175,6 +175,8 @@ func restoreCell(a *cli.App, cmd *cobra.Command, f *cellRestoreFlags, path strin
 	if r.holds, err = checkHolds(ctx, r.session, f.resume || f.abort); err != nil {
 		return err
 	}
+
+	defer noteRemainingHold(ctx, r.session)
 	return r.execute(ctx)
 }
 
@@ -406,7 +408,7 @@ func (r *cellRestore) plan() string {
 	}
 
 	text := fmt.Sprintf("The snapshot was saved at %s. Tenants to restore into %s: %d, with %s "+
-		"jobs that will run even if they have run since.",
+		"unfinished jobs, which can run again even if they have run since.",
 		r.session.TimeWithAge(timestamppb.New(r.saved)), cmp.Or(r.targetsText(), "their cells"),
 		r.count(restorePlanned), display.Number(runs))
 	if r.overwrite {

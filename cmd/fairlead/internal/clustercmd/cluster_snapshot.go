@@ -191,10 +191,10 @@ func restoreSnapshot(a *cli.App, cmd *cobra.Command, path string, resume bool) e
 		return err
 	}
 
-	holds, err := checkHolds(ctx, s, resume)
-	if err != nil {
+	if _, err := checkHolds(ctx, s, resume); err != nil {
 		return err
 	}
+	defer noteRemainingHold(ctx, s)
 
 	upload, err := prepareSnapshot(ctx, s, &snapshotFile{File: f, size: size})
 	if err != nil {
@@ -217,7 +217,7 @@ func restoreSnapshot(a *cli.App, cmd *cobra.Command, path string, resume bool) e
 		return err
 	}
 
-	resp, err := upload.send(ctx, s, resume || !holds)
+	resp, err := upload.send(ctx, s, resume)
 	if err != nil {
 		return err
 	}
@@ -290,11 +290,6 @@ func sendSnapshot(
 	resp, err := stream.CloseAndReceive()
 	if err != nil {
 		return nil, s.CallError(doing, cli.InterruptOr(ctx, err))
-	}
-
-	if !resume {
-		bar.End()
-		noteHold(s.App, "Backups are")
 	}
 	return resp, nil
 }

@@ -8,7 +8,9 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
+	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/problem"
 )
 
 const restoreHoldHelp = `Restored tenants are on hold: they accept jobs, but no job starts or expires, no webhook is posted
@@ -39,10 +41,26 @@ func checkHolds(ctx context.Context, s *cli.Session, resume bool) (holds bool, e
 		Fix("run fairlead cluster upgrade first, or accept that with --resume")
 }
 
-// noteHold tells the operator how to end the hold of a restore. what is its subject and verb.
+// noteHold tells the operator what is on hold, and how to end that.
 func noteHold(a *cli.App, what string) {
-	a.Notef("%s on hold. When you have checked the restored data, run: %s", what,
-		a.Suggest("cluster resume"))
+	a.Notef("%s When you have checked the restored data, run: %s", what, a.Suggest("cluster resume"))
+}
+
+// noteRemainingHold names whatever is on hold after a restore into a running cluster. That may be
+// more than this run has restored, even with --resume.
+func noteRemainingHold(ctx context.Context, s *cli.Session) {
+	if s.DryRun {
+		return
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, cli.CellTimeout)
+	defer cancel()
+	health, _ := s.Cluster.GetClusterHealth(ctx, &pb.GetClusterHealthRequest{}) // status has it too
+	for _, p := range health.GetProblems() {
+		if p.GetKind() == problem.OnHold {
+			noteHold(s.App, output.Safe(p.GetSummary()))
+		}
+	}
 }
 
 // resumeOne lifts the hold of a tenant's restore, and leaves the operator's pauses and hold.
@@ -52,15 +70,11 @@ func (r *cellRestore) resumeOne(ctx context.Context, row *restoreRow) error {
 	return err
 }
 
-// endHolds resumes the restored tenants if the operator asked for that, and otherwise says how to.
-// It includes the tenants of an interrupted run.
+// endHolds resumes the restored tenants if the operator asked for that, including those of an
+// interrupted run.
 func (r *cellRestore) endHolds(ctx context.Context) error {
-	switch {
-	case !r.holds:
-	case r.resume:
-		return r.each(ctx, "resumed", r.resumeOne, restoreDone, restoreEmptied, restoreBefore)
-	case r.count(restoreDone)+r.count(restoreEmptied) > 0:
-		noteHold(r.session.App, "The restored tenants are")
+	if !r.holds || !r.resume {
+		return nil
 	}
-	return nil
+	return r.each(ctx, "resumed", r.resumeOne, restoreDone, restoreEmptied, restoreBefore)
 }

@@ -150,6 +150,7 @@ func TestTheTimeBeyondTheTargetDecidesTheCauseOfAnHour(t *testing.T) {
 	wait := []engine.LatePart{part(cause.OwnVolume, 55_000), part(cause.NoWorker, 20_000)}
 
 	run(t, func(t *testing.T, w *recordedCell) {
+		w.apply(0, w.job("acme"), w.job("acme"))
 		w.apply(time.Minute)
 		e, err := engine.DecodeEntry(engine.AppendEntry(nil, &engine.Entry{
 			Time: w.now, Lateness: []engine.Lateness{{
@@ -181,5 +182,20 @@ func TestTheTimeBeyondTheTargetDecidesTheCauseOfAnHour(t *testing.T) {
 			l.Beyond.Text() != "no worker 30 s, own jobs 20 s" {
 			t.Errorf("got %+v", l)
 		}
+	})
+}
+
+// A report is sampled before it is logged, so its overdue jobs may have left by then.
+func TestOnlyWaitingJobsAreOverdue(t *testing.T) {
+	run(t, func(t *testing.T, w *recordedCell) {
+		first, second := w.job("acme"), w.job("acme")
+		w.apply(0, first, second)
+		w.apply(2*time.Minute, grant(first))
+		w.report(cause.NoWorker, "", 2)
+		equal(t, "acme", w.waits("acme"), []string{"0 on time, 1 late, 1 overdue: no_worker "})
+
+		w.apply(0, &engine.CancelFact{Tenant: "acme", ID: second.ID})
+		w.report(cause.NoWorker, "", 2)
+		equal(t, "acme", w.waits("acme"), []string{"0 on time, 2 late, 0 overdue: no_worker "})
 	})
 }

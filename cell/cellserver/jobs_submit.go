@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"time"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/admit"
@@ -130,6 +131,11 @@ func (h Jobs) submit(
 		return nil, err
 	}
 
+	ages, err := agesOf(ctx, len(jobs))
+	if err != nil {
+		return nil, err
+	}
+
 	// A cell that is full or draining should not spend time on validation.
 	results := make([]engine.Result, len(jobs))
 	if noCapacity := s.replica.CheckCapacity(); noCapacity != nil {
@@ -137,7 +143,7 @@ func (h Jobs) submit(
 	}
 
 	call.Epochs = epochs
-	in := s.prepareAll(tenant, call, jobs, fieldPrefix, results)
+	in := s.prepareAll(tenant, call, jobs, ages, fieldPrefix, results)
 	if len(call.Items) == 0 {
 		return results, nil
 	}
@@ -195,10 +201,11 @@ func (h Jobs) submit(
 	return results, nil
 }
 
-// prepareAll puts the valid jobs into the call, and the errors of the others into results.
+// prepareAll puts the valid jobs into the call, and the errors of the others into results. ages
+// may be nil.
 func (s *Server) prepareAll(
-	tenant cell.TenantID, call *leader.Submit, jobs []*pb.JobSpec, fieldPrefix func(int) string,
-	results []engine.Result,
+	tenant cell.TenantID, call *leader.Submit, jobs []*pb.JobSpec, ages []time.Duration,
+	fieldPrefix func(int) string, results []engine.Result,
 ) *intake {
 	in := s.getIntake()
 	now := s.replica.Now()
@@ -229,6 +236,9 @@ func (s *Server) prepareAll(
 			continue
 		}
 
+		if ages != nil {
+			s.labelOutage(now, ages[i], job, &in.job)
+		}
 		s.pack(job, in, &f)
 		setRank(call, f.ID, job.GetRank())
 		in.facts = append(in.facts, f)

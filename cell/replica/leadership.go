@@ -69,6 +69,7 @@ func (r *Replica) beginTerm(lead *leader.Leader, log Log) {
 	r.lead, r.log, r.stale, r.rejected = lead, log, nil, 0
 	r.accepted, r.ended = r.state.Totals()
 	r.passed = r.state.Passed()
+	r.outages.begin(max(r.state.Time(), r.cfg.Recorder.LastRecord()), r.Now())
 	r.unapplied.reset()
 	r.commits.reset()
 	r.responses.reset()
@@ -170,6 +171,7 @@ func (r *Replica) shutDown(ctx context.Context, inFlight *pipeline, why error) {
 		// Calls of a lost entry must not get why, which says nothing was done.
 		done = r.failStaleCalls()
 		done = append(done, correctErrors(r.lead.Failed(why), why)...)
+		r.recordStopLocked()
 		r.endTerm()
 	}
 

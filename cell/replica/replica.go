@@ -53,6 +53,7 @@ type Replica struct {
 	wake      chan struct{} // capacity 1
 	encoded   []byte        // encode's buffer, owned by the run loop
 
+	outages    outages
 	leadership leadership
 	term       atomic.Uint64 // odd while this replica leads
 

@@ -133,6 +133,7 @@ func (u *upstream) attempt(
 	defer cancel(nil)
 	tracked, stream := u.track(r, cancel)
 	defer u.untrack(r, tracked)
+	c.setHeld()
 
 	if !c.cellStreamed || c.verb != http.MethodPost {
 		return c.sendPlain(ctx, r, w)

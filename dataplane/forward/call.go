@@ -7,6 +7,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/dataplane/gateway"
+	"github.com/fairlead/fairlead/proto/jobage"
 )
 
 // call is a request that is being forwarded.
@@ -31,6 +32,16 @@ type call struct {
 	follows    bool              // buffer a response that has a redirect
 	buffersAll bool              // buffer every response
 	response   *bufferedResponse // the buffered response, if any
+}
+
+// setHeld tells the cell for how long a submission has waited here, such as for an election.
+func (c *call) setHeld() {
+	if !c.submits {
+		return
+	}
+	if held := jobage.Encode(time.Since(c.arrived)); held != "" {
+		c.header[jobage.HeaderHeld] = []string{held}
+	}
 }
 
 // asRequest returns c as it arrived, for a merge handler.

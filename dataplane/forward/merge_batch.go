@@ -3,11 +3,14 @@ package forward
 import (
 	"context"
 	"fmt"
+	"net/http"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/fairlead/fairlead/cell"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/jobage"
 	"github.com/fairlead/fairlead/proto/rejection"
 )
 
@@ -93,7 +96,7 @@ func (b *batch) send(ctx context.Context, to cell.ID, items []int) {
 	}
 
 	resp, result, err := callCell[pb.SubmitBatchRequest, pb.SubmitBatchResponse](ctx,
-		b.mergeRequest, to, req, nil)
+		b.mergeRequest, to, req, b.agesOf(items))
 	switch {
 	case result.rejected:
 		b.requeue(to, items...)
@@ -116,6 +119,20 @@ func (b *batch) send(ctx context.Context, to cell.ID, items []int) {
 		reindex(r.GetRejection(), k, i)
 		b.results[i] = r
 	}
+}
+
+// agesOf returns the header with the ages of some jobs, which replaces that of the whole batch.
+func (b *batch) agesOf(items []int) http.Header {
+	all, _ := jobage.Decode(b.c.header, jobage.Header, len(b.jobs))
+	if all == nil {
+		return nil // the cell rejects a malformed header
+	}
+
+	ages := make([]time.Duration, len(items))
+	for k, i := range items {
+		ages[k] = all[i]
+	}
+	return http.Header{jobage.Header: {jobage.Encode(ages...)}}
 }
 
 // requeue makes redirected jobs pending again.

@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/types/descriptorpb"
 
 	"github.com/fairlead/fairlead/dataplane/gateway"
+	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
@@ -19,6 +20,7 @@ type method struct {
 	serverStream bool // the response is passed on as it arrives
 	safe         bool // has no side effect
 	cellStreamed bool // a cell stream may carry it
+	submits      bool // it submits jobs
 }
 
 // forwardedMethods combines the schema and the procedure table for all public procedures.
@@ -30,6 +32,8 @@ func forwardedMethods() map[string]method {
 		out[path] = method{
 			Procedure: proc, procedure: path, service: string(m.Parent().FullName()),
 			cellStreamed: gateway.CellStreamed(path),
+			submits: path == rpc.JobServiceSubmitProcedure ||
+				path == rpc.JobServiceSubmitBatchProcedure,
 			clientStream: m.IsStreamingClient(), serverStream: m.IsStreamingServer(),
 			safe: options.GetIdempotencyLevel() == descriptorpb.MethodOptions_NO_SIDE_EFFECTS,
 		}

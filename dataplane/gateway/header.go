@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/fairlead/fairlead/proto/jobage"
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
@@ -54,6 +55,9 @@ func ForwardHeader(r *http.Request) http.Header {
 	CopyHeaders(h, r.Header)
 	delete(h, "Authorization")
 	delete(h, "Cookie")
+	if ages, ok := r.Header[jobage.Header]; ok {
+		h[jobage.Header] = slices.Clip(ages) // the cell limits what a client can claim with it
+	}
 	if strings.Contains(strings.ToLower(strings.Join(r.Header["Te"], ",")), "trailers") {
 		h.Set("Te", "trailers") // gRPC requires it
 	}

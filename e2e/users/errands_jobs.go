@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -36,11 +37,12 @@ func describeJobs(e *errand) {
 	j.ends(ledger.Succeeded)
 	want, seen, task := j.spec, j.get(), j.visit(1).task
 	created := seen.GetCreateTime().AsTime()
+	labels, taskLabels := ownLabels(seen.GetLabels()), ownLabels(task.Labels)
 
 	equal(e, "the fields in the API", fmt.Sprintln(
 		seen.GetOperation(), seen.GetClass(), seen.GetIdempotencyKey(), seen.GetPriority(),
 		seen.GetDeadline().AsTime().Sub(created).Round(time.Second),
-		seen.GetExecutionTimeout().AsDuration(), seen.GetCost(), policyOf(seen), seen.GetLabels(),
+		seen.GetExecutionTimeout().AsDuration(), seen.GetCost(), policyOf(seen), labels,
 		seen.GetRetention().AsDuration(), seen.GetSequence(), seen.GetTraceparent(),
 		len(seen.GetConcurrencyKeys()), seen.GetResources(), seen.GetPreemptible(),
 		seen.GetWorker(),
@@ -50,7 +52,7 @@ func describeJobs(e *errand) {
 		want.Traceparent, 1, want.Resources, true, e.name,
 	))
 	equal(e, "the fields of the task", fmt.Sprintln(
-		task.ID, task.Tenant, task.Class, task.Labels, task.Traceparent, task.CreateTime.UTC(),
+		task.ID, task.Tenant, task.Class, taskLabels, task.Traceparent, task.CreateTime.UTC(),
 		task.Deadline.UTC(), task.ExecutionTimeout, task.Sequence, task.Attempt, task.LastAttempt,
 	), fmt.Sprintln(
 		j.ID, e.tenant, want.Class, want.Labels, want.Traceparent, created,
@@ -462,4 +464,11 @@ func changeInBulk(e *errand) {
 	e.lists(states(pb.JobState_JOB_STATE_DELAYED), spared.delayed...)
 	e.lists(states(pb.JobState_JOB_STATE_FAILED), spared.failed...)
 	spared.done[0].is(ledger.Succeeded)
+}
+
+// ownLabels leaves out the label that a job gets if an outage delays its submission.
+func ownLabels(labels map[string]string) map[string]string {
+	labels = maps.Clone(labels)
+	delete(labels, "fairlead.outage")
+	return labels
 }

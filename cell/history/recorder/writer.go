@@ -82,6 +82,7 @@ func (r *Recorder) writeAndUnlock() {
 
 		hours := len(r.ledger.open)
 		r.warn(warnSums, r.ledger.add(b.Block))
+		r.ledger.countOutages(b.outages)
 		r.ledger.countLateness(b.lateness)
 		r.ledger.limitOverdue(b.waiting)
 		for i := range b.interrupted {

@@ -40,9 +40,11 @@ const fullBatchesInFlight = 2
 // scheduled.
 const wakeWaitMax = time.Millisecond
 
-// sendFunc submits one batch for a tenant. It calls failed after each attempt that fails.
+// sendFunc submits one batch for a tenant. began returns when a job's caller asked to submit it.
+// It calls failed after each attempt that fails.
 type sendFunc func(
-	ctx context.Context, as *actingTenant, specs []*pb.JobSpec, failed func(),
+	ctx context.Context, as *actingTenant, specs []*pb.JobSpec, began func(i int) time.Time,
+	failed func(),
 ) ([]*pb.SubmitResult, error)
 
 // coalescer merges a tenant's concurrent submissions into batches. A submission waits only while an
@@ -78,6 +80,7 @@ type queue struct {
 // submission is one caller's pending job.
 type submission struct {
 	spec  *pb.JobSpec
+	began time.Time
 	bytes int
 	lock  *orderLock    // kept until the request ends, even if the caller gives up
 	done  chan struct{} // closed once result and err are set
@@ -143,13 +146,15 @@ func newCoalescer(cfg Config, send sendFunc) *coalescer {
 // submit returns the server's result for spec. If ctx ends first, it returns an *[Error] that says
 // whether the job may have been accepted.
 func (c *coalescer) submit(
-	ctx context.Context, as *actingTenant, spec *pb.JobSpec, lock *orderLock,
+	ctx context.Context, as *actingTenant, spec *pb.JobSpec, began time.Time, lock *orderLock,
 ) (*pb.SubmitResult, error) {
 	if ctx.Err() != nil {
 		return nil, contextError(ctx, nil, false)
 	}
 
-	s := &submission{spec: spec, bytes: specBytes(spec), lock: lock, done: make(chan struct{})}
+	s := &submission{
+		spec: spec, began: began, bytes: specBytes(spec), lock: lock, done: make(chan struct{}),
+	}
 	if !c.enqueue(ctx, as, s) {
 		return nil, &Error{Code: connect.CodeCanceled, Message: ErrClosed.Error(), cause: ErrClosed}
 	}
@@ -310,7 +315,8 @@ func (c *coalescer) sendFlight(ctx context.Context, f *flight) {
 		specs[i] = s.spec
 	}
 
-	results, err := c.send(ctx, f.queue.as, specs, func() { f.queue.failed.Store(true) })
+	began := func(i int) time.Time { return f.submissions[i].began }
+	results, err := c.send(ctx, f.queue.as, specs, began, func() { f.queue.failed.Store(true) })
 	for i, s := range f.submissions {
 		if err != nil {
 			s.err = err

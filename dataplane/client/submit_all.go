@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/fairlead/fairlead/cell/tenancy"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -48,6 +49,7 @@ type listSubmission struct {
 	client   *Client
 	tries    *tries
 	begun    int                      // the number of jobs in the earlier parts
+	began    time.Time                // of the present part
 	window   int                      // the most jobs in the next request
 	failures ordering.Failures[error] // only final ones
 	gaveUp   *Error                   // why nothing more is sent
@@ -67,7 +69,7 @@ func (s *listSubmission) sendPart(ctx context.Context, specs []*pb.JobSpec, resu
 	for i, spec := range specs {
 		pending[i] = &pendingJob{index: s.begun + i, spec: spec, result: &results[i]}
 	}
-	s.begun += len(specs)
+	s.begun, s.began = s.begun+len(specs), time.Now()
 	s.tries.restart()
 
 	for {
@@ -133,7 +135,8 @@ func (s *listSubmission) request(ctx context.Context, jobs []*pendingJob) []*pb.
 	}
 
 	repeated := false
-	answers, err := s.client.sendBatch(ctx, s.client.actingAs, specs, func() { repeated = true })
+	answers, err := s.client.sendBatch(ctx, s.client.actingAs, specs,
+		func(int) time.Time { return s.began }, func() { repeated = true })
 	if err == nil {
 		for i, job := range jobs {
 			why := answers[i].GetRejection()

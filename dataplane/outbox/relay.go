@@ -13,6 +13,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/dataplane/client"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/jobage"
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
@@ -215,6 +216,7 @@ func (r *Relay) submit(ctx context.Context, tenant string, rows []row) ([]mark, 
 	var (
 		marks []mark
 		sent  []row
+		ages  []time.Duration
 		req   pb.SubmitBatchRequest
 	)
 	id, badTenant := cell.ParseTenantID("tenant", tenant)
@@ -230,6 +232,7 @@ func (r *Relay) submit(ctx context.Context, tenant string, rows []row) ([]mark, 
 					"check whether the job ran"))
 		default:
 			sent, req.Jobs = append(sent, row), append(req.Jobs, job)
+			ages = append(ages, row.age())
 		}
 	}
 
@@ -239,6 +242,9 @@ func (r *Relay) submit(ctx context.Context, tenant string, rows []row) ([]mark, 
 
 	ctx, call := connect.NewClientContext(ctx)
 	call.RequestHeader().Set(wire.HeaderTenant, cell.EscapeID(string(id)))
+	if value := jobage.Encode(ages...); value != "" {
+		call.RequestHeader().Set(jobage.Header, value)
+	}
 	resp, err := r.Jobs.SubmitBatch(ctx, &req)
 	if n := len(resp.GetResults()); err == nil && n != len(sent) {
 		err = fmt.Errorf("the server responded for %d of %d jobs", n, len(sent))

@@ -13,6 +13,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/dataplane/client"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/jobage"
 	"github.com/fairlead/fairlead/proto/ordering"
 )
 
@@ -101,6 +102,12 @@ func (r row) job(parse ParseFunc) (*pb.JobSpec, error) {
 // window is reserved for the call itself and for clock drift.
 func (r row) keyMayBeGone(window time.Duration) bool {
 	return r.Sent && r.SentSeconds >= 0.9*window.Seconds()
+}
+
+// age returns the time since the application asked for the job. The first try would not do, because
+// a relay tries only one of a tenant's rows during an outage.
+func (r row) age() time.Duration {
+	return time.Duration(min(r.AgeSeconds, jobage.Max.Seconds()) * float64(time.Second))
 }
 
 func (r row) marked(state, why string) mark {

@@ -27,3 +27,6 @@ Metrics/PerceivedComplexity:
 
 Metrics/ClassLength:
   Max: 150
+
+Metrics/ParameterLists:
+  CountKeywordArgs: false

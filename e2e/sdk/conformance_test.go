@@ -43,6 +43,8 @@ func TestConformance(t *testing.T) {
 		"prefix":         {run: prefixIsOffered},
 		"lost answers":   {run: lostResponsesCostNoAttempt},
 		"server away":    {run: clientsSurviveAnOutage},
+		"outage":         {run: retriesHideNoOutage},
+		"outage of list": {run: retriesOfAListHideNoOutage},
 		"lease end":      {run: handlerStopsAtLeaseEnd},
 		"checkpoint":     {run: checkpointSurvivesACrash},
 		"yield":          {run: iterationYields},

@@ -26,7 +26,7 @@ class Server:
         self.rng, self.accepted = rng, dict[int, None]()
         self.invalid, self.undecodable = (set(rng.sample(range(200), 4)) for _ in range(2))
 
-    async def post(self, _method: str, body: str, _tenant: str) -> dict[str, Any]:
+    async def post(self, _method: str, body: str, _tenant: str, **_: Any) -> dict[str, Any]:
         await asyncio.sleep(0)
         jobs = [(int(j["payload"]["json"]), j["sequence"]) for j in json.loads(body)["jobs"]]
         if self.rng.random() < 0.1:

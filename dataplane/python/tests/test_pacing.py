@@ -43,7 +43,7 @@ class LimitedServer:
         self.last_seen: dict[int, float] = {}
         self.always_rejected: dict[int, dict[str, str]] = {}
 
-    async def post(self, _method: str, body: str, _tenant: str) -> dict[str, Any]:
+    async def post(self, _method: str, body: str, _tenant: str, **_: Any) -> dict[str, Any]:
         await asyncio.sleep(0.005)
         jobs = json.loads(body)["jobs"]
         self.received += len(jobs)

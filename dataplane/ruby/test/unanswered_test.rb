@@ -74,6 +74,18 @@ class UnansweredTest < AdapterTest
     assert_equal [[1], [0, 0, 0]], [runs, sizes]
   end
 
+  def test_later_tries_carry_the_time_since_the_first
+    script(:request_lost)
+    Job.perform_async(1)
+    ages = server.calls("SubmitBatch").map { _1.headers["fairlead-age-ms"] }
+    assert_nil ages.first
+    assert_includes 3500..5000, Integer(ages.last)
+
+    script(:none)
+    resubmit
+    assert_includes 31_000..60_000, Integer(server.calls("Submit").last.headers["fairlead-age-ms"])
+  end
+
   def test_a_job_is_found_after_its_key_has_expired
     script(:response_lost)
     Job.perform_async(1)

@@ -45,6 +45,7 @@ class Submission {
         this.failed = failed;
         this.progress = progress;
         const prefix = (0, node_crypto_1.randomUUID)();
+        const began = timers_1.performance.now();
         const trace = traceparent ? `,"traceparent":${JSON.stringify(traceparent)}` : "";
         this.signal = signal;
         this.pending = specs.map((spec, index) => {
@@ -55,7 +56,7 @@ class Submission {
             const text = `{${fields}${retryKey}${parent}${own === undefined ? trace : ""}}`;
             if (order)
                 this.orders.add(order);
-            return { index, text, order, unknown: false };
+            return { index, text, order, began, unknown: false };
         });
         this.done = new Promise((resolve) => (this.#resolve = resolve));
         if (specs.some((spec) => spec.invalid)) {
@@ -297,7 +298,8 @@ class Submitter {
         }
         const body = `{"jobs":[${jobs.map((job) => job.text).join()}]}`;
         try {
-            const { results } = await this.transport.post("JobService/SubmitBatch", body, { tenant });
+            const options = { tenant, jobs };
+            const { results } = await this.transport.post("JobService/SubmitBatch", body, options);
             if (results?.length !== jobs.length)
                 throw (0, transport_1.foreign)("results are missing");
             return results.map((result) => (result.rejection ? (0, errors_1.fromRejection)(result.rejection) : result));

@@ -7,6 +7,10 @@ export interface TryOptions {
     cell?: string;
     timeout?: number;
     signal?: AbortSignal;
+    /** When the application asked to submit each job, so that SLO reports count an outage. */
+    jobs?: readonly {
+        began: number;
+    }[];
 }
 export declare class Transport {
     #private;

@@ -36,6 +36,8 @@ const retry_after_1 = require("./retry-after");
 const timers_1 = require("./timers");
 // Firewalls and load balancers drop idle connections without notice, few sooner than 30 s.
 const POOL = { keepAlive: true, maxFreeSockets: 16, timeout: 30000, noDelay: true };
+/** Younger jobs are sent without their ages, so that an ordinary first try has no such header. */
+const AGE_MIN = 250;
 exports.FOREIGN = "not a Fairlead response";
 class Transport {
     #url;
@@ -72,7 +74,7 @@ class Transport {
     }
     /** Resolves with the server's answer. Rejects with a FairleadError, or the signal's reason. */
     async post(to, body, options) {
-        const { tenant, cell, signal, timeout = retry_1.TRY_TIMEOUT } = options;
+        const { tenant, cell, signal, jobs, timeout = retry_1.TRY_TIMEOUT } = options;
         signal?.throwIfAborted();
         const path = this.#prefix + to;
         const request = http.request({ ...this.#target, path, headers: this.#headers, signal });
@@ -83,6 +85,10 @@ class Transport {
         const late = () => request.destroy(new Error(`timed out after ${Math.round(timeout)} ms`));
         const timer = (0, timers_1.setTimeout)(late, timeout);
         const began = timers_1.performance.now();
+        if (jobs?.some((job) => began - job.began >= AGE_MIN)) {
+            const ages = jobs.map((job) => Math.max(0, Math.floor(began - job.began)));
+            request.setHeader("Fairlead-Age-Ms", ages.join());
+        }
         let response;
         try {
             response = await exchange(request, body);

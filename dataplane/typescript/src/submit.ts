@@ -19,10 +19,11 @@ export interface Caller {
   traceparent?: string;
 }
 
-/** A job's JSON text and order key. */
+/** A job's JSON text, its order key, and when the application asked to submit it. */
 interface Outgoing {
   text: string;
   order?: string;
+  began: number;
 }
 
 interface Pending extends Outgoing {
@@ -78,6 +79,7 @@ class Submission {
     readonly progress: CallProgress,
   ) {
     const prefix = randomUUID();
+    const began = performance.now();
     const trace = traceparent ? `,"traceparent":${JSON.stringify(traceparent)}` : "";
     this.signal = signal;
     this.pending = specs.map((spec, index) => {
@@ -87,7 +89,7 @@ class Submission {
       const retryKey = key ? "" : `,"idempotencyKey":"${prefix}${index}","retryKey":true`;
       const text = `{${fields}${retryKey}${parent}${own === undefined ? trace : ""}}`;
       if (order) this.orders.add(order);
-      return { index, text, order, unknown: false };
+      return { index, text, order, began, unknown: false };
     });
     this.done = new Promise((resolve) => (this.#resolve = resolve));
     if (specs.some((spec) => spec.invalid)) {
@@ -325,7 +327,8 @@ export class Submitter {
     }
     const body = `{"jobs":[${jobs.map((job) => job.text).join()}]}`;
     try {
-      const { results } = await this.transport.post("JobService/SubmitBatch", body, { tenant });
+      const options = { tenant, jobs };
+      const { results } = await this.transport.post("JobService/SubmitBatch", body, options);
       if (results?.length !== jobs.length) throw foreign("results are missing");
       return results.map((result) => (result.rejection ? fromRejection(result.rejection) : result));
     } catch (thrown) {

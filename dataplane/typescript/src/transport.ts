@@ -16,6 +16,9 @@ import { clearTimeout, performance, setTimeout } from "./timers";
 // Firewalls and load balancers drop idle connections without notice, few sooner than 30 s.
 const POOL = { keepAlive: true, maxFreeSockets: 16, timeout: 30_000, noDelay: true };
 
+/** Younger jobs are sent without their ages, so that an ordinary first try has no such header. */
+const AGE_MIN = 250;
+
 export const FOREIGN = "not a Fairlead response";
 
 export interface TryOptions {
@@ -23,6 +26,8 @@ export interface TryOptions {
   cell?: string;
   timeout?: number;
   signal?: AbortSignal;
+  /** When the application asked to submit each job, so that SLO reports count an outage. */
+  jobs?: readonly { began: number }[];
 }
 
 export class Transport {
@@ -60,7 +65,7 @@ export class Transport {
 
   /** Resolves with the server's answer. Rejects with a FairleadError, or the signal's reason. */
   async post<P extends Procedure>(to: P, body: string, options: TryOptions): Promise<Answers[P]> {
-    const { tenant, cell, signal, timeout = TRY_TIMEOUT } = options;
+    const { tenant, cell, signal, jobs, timeout = TRY_TIMEOUT } = options;
     signal?.throwIfAborted();
     const path = this.#prefix + to;
     const request = http.request({ ...this.#target, path, headers: this.#headers, signal });
@@ -69,6 +74,10 @@ export class Transport {
     const late = () => request.destroy(new Error(`timed out after ${Math.round(timeout)} ms`));
     const timer = setTimeout(late, timeout);
     const began = performance.now();
+    if (jobs?.some((job) => began - job.began >= AGE_MIN)) {
+      const ages = jobs.map((job) => Math.max(0, Math.floor(began - job.began)));
+      request.setHeader("Fairlead-Age-Ms", ages.join());
+    }
     let response: Response;
     try {
       response = await exchange(request, body);

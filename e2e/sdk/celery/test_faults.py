@@ -6,6 +6,7 @@ RIG_BROKER=rabbitmq runs them with RabbitMQ for remote control.
 import json
 import os
 import signal
+import time
 from unittest import mock
 
 from case import Case
@@ -110,6 +111,24 @@ class Faults(Case):
             sent = self.shop.echo.apply_async(["lost"], retry=False)
         self.assertEqual(self.value(sent), "lost")
         self.assertEqual(self.finished_job(sent).state, "succeeded")
+
+    def test_an_outage_counts_from_the_first_try(self):
+        exchange = _Connection.exchange
+
+        def after_an_outage(*_):
+            patch.side_effect = exchange
+            self.server.kill()
+            time.sleep(1)
+            self.server.start()
+            raise ConnectionResetError
+
+        # Without a retry, the job is parked and a worker submits it.
+        for retry in False, True:
+            self.value(self.shop.echo.apply_async([1]))  # the adapter forgets any earlier outage
+            with mock.patch.object(_Connection, "exchange", autospec=True) as patch:
+                patch.side_effect = after_an_outage
+                sent = self.shop.echo.apply_async(["late"], retry=retry)
+            self.assertIn("fairlead.outage", self.finished_job(sent).labels)
 
     def test_the_server_is_killed(self):
         results = self.start_tasks("server")

@@ -13,6 +13,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	"github.com/fairlead/fairlead/dataplane/client"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/jobage"
 	"github.com/fairlead/fairlead/proto/rejection"
 	"github.com/fairlead/fairlead/proto/tracing"
 )
@@ -139,9 +140,18 @@ func (s *fileSubmitter) startCall(ctx context.Context, jobs []queued) *fileCall 
 		ctx, cancel := context.WithTimeout(ctx,
 			min(s.session.Timeout, client.AttemptTimeoutDefault))
 		defer cancel()
-		call.resp, call.err = s.session.Jobs.SubmitBatch(ctx, call.req)
+		s.try(ctx, call)
 	})
 	return call
+}
+
+// try makes one attempt of a call.
+func (s *fileSubmitter) try(ctx context.Context, call *fileCall) {
+	ages := make([]time.Duration, len(call.jobs))
+	for i, q := range call.jobs {
+		ages[i] = time.Since(q.read)
+	}
+	call.resp, call.err = s.session.Jobs.SubmitBatch(jobage.Attach(ctx, ages...), call.req)
 }
 
 // oldestDone returns the done channel of the oldest call, or nil if no call is in flight.
@@ -216,7 +226,7 @@ func (s *fileSubmitter) await(
 			<-call.done
 		} else {
 			s.retried = true
-			call.resp, call.err = s.session.Jobs.SubmitBatch(ctx, call.req)
+			s.try(ctx, call)
 		}
 		return call.err
 	})

@@ -26,8 +26,8 @@ from ._transport import Transport, foreign
 from ._wire import BATCH_BYTES_MAX, BATCH_ITEMS_MAX, Message
 
 Result = Union[Message, FairleadError]
-Outgoing = tuple[str, Optional[OrderKey]]
-"""A job's JSON text and order key."""
+Outgoing = tuple[str, Optional[OrderKey], float]
+"""A job's JSON text, its order key, and when the application asked to submit it."""
 
 # No server takes a job whose encoding is larger. Sending it would hold up other tenants' calls.
 JOB_BYTES_MAX = 4 << 20
@@ -62,6 +62,7 @@ class Submission:
         self.pending = {i: spec._encode(f"{prefix}{i}", parent) for i, spec in enumerate(specs)}
         self.results: dict[int, Result] = {}
         self.done: Future[None] = Future()
+        self.began = monotonic()
         self.until = 0.0
         self.failures = 0
         self.gave_up: FairleadError | None = None  # why the caller sends no further parts
@@ -85,7 +86,7 @@ class Submission:
 
     def outgoing(self) -> list[Outgoing]:
         jobs = islice(self.pending.items(), self.next_size)
-        return [(text, self.order.get(i)) for i, text in jobs]
+        return [(text, self.order.get(i), self.began) for i, text in jobs]
 
     def renew(self, retry_for: float) -> None:
         """Count the time for retries from the call's last accepted job."""
@@ -272,9 +273,10 @@ class Submitter:
     async def _send(self, tenant: str, jobs: list[Outgoing]) -> list[Result]:
         if len(jobs) == 1 and len(jobs[0][0]) > JOB_BYTES_MAX:
             return [bad_field("job", "is above 1 MiB: pass a reference to the data")]
-        body = f'{{"jobs":[{",".join([text for text, _ in jobs])}]}}'
+        body = f'{{"jobs":[{",".join([text for text, _, _ in jobs])}]}}'
+        began = [at for _, _, at in jobs]
         try:
-            answer = await self._transport.post("JobService/SubmitBatch", body, tenant)
+            answer = await self._transport.post("JobService/SubmitBatch", body, tenant, began=began)
         except FairleadError as error:
             if error.code != "invalid_argument" or error.field == "Fairlead-Tenant":
                 raise
@@ -289,13 +291,17 @@ class Submitter:
         results: list[Result] = []
         middle = len(jobs) // 2
         for half in (jobs[:middle], jobs[middle:]):
-            failed = {k for (_, k), r in zip(jobs, results) if k and isinstance(r, FairleadError)}
+            failed = {
+                k for (_, k, _), r in zip(jobs, results) if k and isinstance(r, FairleadError)
+            }
             sent = [job for job in half if job[1] not in failed]
             try:
                 answers = iter(await self._send(tenant, sent) if sent else [])
             except FairleadError as error:
                 answers = iter([detached(error)] * len(sent))
-            results += [_after_rejection() if key in failed else next(answers) for _, key in half]
+            results += [
+                _after_rejection() if key in failed else next(answers) for _, key, _ in half
+            ]
         return results
 
     def _distribute(self, tenant: str, batch: list[Submission], results: list[Result]) -> None:

@@ -6,6 +6,7 @@ import asyncio
 import json
 import math
 import ssl
+from collections.abc import Sequence
 from contextlib import suppress
 from datetime import datetime, timezone
 from urllib.parse import quote
@@ -23,6 +24,8 @@ FOREIGN = "not a Fairlead response"
 IDLE_CONNECTIONS_MAX = 16
 # Firewalls and load balancers drop idle connections without notice, few sooner than this.
 IDLE_SECONDS_MAX = 30
+# Younger jobs are sent without their ages, so that an ordinary first try has no such header.
+AGE_MIN = 0.25
 
 
 class Transport:
@@ -49,21 +52,30 @@ class Transport:
         return f"{self._url.scheme}://{self._url.netloc}"
 
     async def post(
-        self, method: str, body: str, tenant: str = "", timeout: float = TRY_TIMEOUT, cell: str = ""
+        self,
+        method: str,
+        body: str,
+        tenant: str = "",
+        timeout: float = TRY_TIMEOUT,
+        cell: str = "",
+        began: Sequence[float] = (),
     ) -> Message:
-        """Return the server's answer, or raise FairleadError. The body must be ASCII."""
+        """Return the server's answer, or raise FairleadError. The body must be ASCII.
+
+        `began` is as in `age_header`.
+        """
+        connection = await self._connection(min(timeout, TRY_TIMEOUT))
         request = (
             f"POST {self._target}/fairlead.v1.{method} HTTP/1.1\r\n{self._headers}"
-            f"{_id_header('Fairlead-Cell', cell)}"
+            f"{_id_header('Fairlead-Cell', cell)}{age_header(began)}"
             f"{_id_header('Fairlead-Tenant', tenant)}Content-Length: {len(body)}\r\n\r\n{body}"
         )
-        connection = await self._connection(min(timeout, TRY_TIMEOUT))
-        began = monotonic()
+        sent_at = monotonic()
         try:
             response = await connection.exchange(request.encode(), timeout)
         except asyncio.CancelledError:
             # The caller's timeout may be shorter than ours. Keep what has worked in the meantime.
-            self._close_idle(unused_since=began)
+            self._close_idle(unused_since=sent_at)
             raise
         except OSError as error:
             # A NAT or load balancer forgets all connections at once, and each would cost a timeout.
@@ -106,6 +118,17 @@ class Transport:
 
 def _id_header(name: str, value: str | None) -> str:
     return f"{name}: {quote(value, safe='', errors='surrogatepass')}\r\n" if value else ""
+
+
+def age_header(began: Sequence[float]) -> str:
+    """`began` has the time at which the application asked to submit each job of a request.
+
+    With their ages, the tenant's SLO report counts an outage that retries would hide.
+    """
+    if not began or (now := monotonic()) - min(began) < AGE_MIN:
+        return ""
+    ages = ",".join([str(max(0, int(1000 * (now - at)))) for at in began])
+    return f"Fairlead-Age-Ms: {ages}\r\n"
 
 
 def interpret(response: Response) -> Message:

@@ -8,9 +8,11 @@ module Fairlead
     def self.now = Process.clock_gettime(Process::CLOCK_MONOTONIC)
 
     def initialize(seconds)
-      @at = Deadline.now + seconds
+      @began = Deadline.now
+      @at = @began + seconds
     end
 
+    def elapsed = Deadline.now - @began
     def left = [@at - Deadline.now, 0.0].max
     def passed? = left.zero?
 

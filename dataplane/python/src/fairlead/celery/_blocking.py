@@ -13,13 +13,21 @@ import ssl
 import time
 import weakref
 from collections import deque
+from collections.abc import Sequence
 
 from .._clock import monotonic
 from .._endpoint import Endpoint
 from .._errors import FairleadError, Unavailable, with_outcome
 from .._http import BODY_BYTES_MAX, Response
 from .._retry import TRY_TIMEOUT, backoff, worth_retrying
-from .._transport import IDLE_CONNECTIONS_MAX, IDLE_SECONDS_MAX, Transport, _id_header, interpret
+from .._transport import (
+    IDLE_CONNECTIONS_MAX,
+    IDLE_SECONDS_MAX,
+    Transport,
+    _id_header,
+    age_header,
+    interpret,
+)
 from .._wire import Message
 
 LINE_BYTES_MAX = 16 << 10
@@ -108,19 +116,26 @@ class BlockingTransport(Transport):
         self._connections: deque[_Connection] = deque(maxlen=IDLE_CONNECTIONS_MAX)
 
     def call(
-        self, method: str, body: str, tenant: str, retry_for: float, timeout: float = TRY_TIMEOUT
+        self,
+        method: str,
+        body: str,
+        tenant: str,
+        retry_for: float,
+        timeout: float = TRY_TIMEOUT,
+        began: Sequence[float] = (),
     ) -> Message:
         """Return the answer to a request that is safe to repeat, or raise FairleadError.
 
-        The error's outcome is unknown if that of any try was.
+        The error's outcome is unknown if that of any try was. `began` is as in `age_header`.
         """
-        request = (
+        head = (
             f"POST {self._target}/fairlead.v1.{method} HTTP/1.1\r\n{self._headers}"
-            f"{_id_header('Fairlead-Tenant', tenant)}Content-Length: {len(body)}\r\n\r\n{body}"
-        ).encode()
+            f"{_id_header('Fairlead-Tenant', tenant)}Content-Length: {len(body)}\r\n"
+        )
 
         until, failures, unknown = monotonic() + retry_for, 0, False
         while True:
+            request = f"{head}{age_header(began)}\r\n{body}".encode()
             try:
                 return interpret(self._exchange(request, timeout))
             except FairleadError as error:

@@ -42,6 +42,7 @@ class Tries:
 
     def __init__(self) -> None:
         self.key = secrets.token_hex(16)
+        self.began = monotonic()
         self.unanswered_as: str | None = None
         """The tenant that may have the job. No later rejection rules that out."""
 
@@ -78,8 +79,9 @@ class Submitter:
             return [False] * len(tasks)
 
         body = f'{{"jobs":[{",".join([task.job for task in tasks])}]}}'
+        server, began = self._settings.application, [task.tries.began for task in tasks]
         try:
-            answer = self._settings.application.call("JobService/SubmitBatch", body, tenant, 0)
+            answer = server.call("JobService/SubmitBatch", body, tenant, 0, began=began)
         except FairleadError as error:
             for task in tasks:
                 task.note(tenant, error)
@@ -125,7 +127,8 @@ class Submitter:
         """Leave a job that Fairlead may have to the workers. Return False for any other."""
         if tenant := task.tries.unanswered_as:
             warn(task.name, WAITS, cause)
-            park(self._settings.app, task.producer, task.queue, tenant, task.job, task.continues)
+            app, age = self._settings.app, monotonic() - task.tries.began
+            park(app, task.producer, task.queue, tenant, task.job, task.continues, age)
         return bool(tenant)
 
     def _is_reachable(self, task: Outgoing) -> bool:
@@ -162,8 +165,9 @@ class Submitter:
 
     def _try(self, task: Outgoing, tenant: str, retry_for: float) -> FairleadError | None:
         body = f'{{"job":{task.job}}}'
+        server, began = self._settings.application, [task.tries.began]
         try:
-            self._settings.application.call("JobService/Submit", body, tenant, retry_for, RETRY_FOR)
+            server.call("JobService/Submit", body, tenant, retry_for, RETRY_FOR, began)
         except FairleadError as error:
             task.note(tenant, error)
             return error

@@ -50,12 +50,17 @@ def _queue_beside(name: str) -> Any:
     )
 
 
-def park(app: Any, producer: Any, queue: str, tenant: str, job: str, continues: bool) -> None:
-    """`job` is the JobSpec that was sent. Raises Celery's usual error if the broker is down."""
-    beside = _queue_beside(queue)
+def park(
+    app: Any, producer: Any, queue: str, tenant: str, job: str, continues: bool, age: float
+) -> None:
+    """`job` is the JobSpec that was first sent `age` seconds ago.
+
+    Raises Celery's usual error if the broker is down.
+    """
+    beside, at = _queue_beside(queue), time.time() - age
     with app.producer_or_acquire(producer) as publisher:
         publisher.publish(
-            dumps({"tenant": tenant, "job": job, "continues": continues, "at": time.time()}),
+            dumps({"tenant": tenant, "job": job, "continues": continues, "at": at}),
             exchange="",
             routing_key=beside.name,
             declare=[beside],
@@ -76,7 +81,7 @@ class _Held:
     tenant: str
     job: Message
     continues: bool
-    parked_at: float
+    sent_at: float
     task: envelope.Message
     due: float = 0.0
     delay: float = POLL_EVERY
@@ -152,7 +157,8 @@ class Resubmitter:
         exists = None
         try:
             if not (exists := self._exists(held)):
-                self._call("JobService/Submit", {"job": held.job}, held.tenant)
+                began = monotonic() - (time.time() - held.sent_at)
+                self._call("JobService/Submit", {"job": held.job}, held.tenant, began)
         except FairleadError as error:
             if error.existing_job_id:
                 return True
@@ -188,10 +194,11 @@ class Resubmitter:
 
     def _is_given_up(self, held: _Held) -> bool:
         moved_back = not self._settings.is_fair(held.queue.name)
-        return moved_back and time.time() - held.parked_at > GIVE_UP_AFTER
+        return moved_back and time.time() - held.sent_at > GIVE_UP_AFTER
 
-    def _call(self, method: str, request: Message, tenant: str) -> Message:
-        return self._settings.application.call(method, dumps(request), tenant, 0, CALL_TIMEOUT)
+    def _call(self, method: str, request: Message, tenant: str, *began: float) -> Message:
+        server = self._settings.application
+        return server.call(method, dumps(request), tenant, 0, CALL_TIMEOUT, began)
 
 
 def _read(message: Any, queue: Any) -> list[_Held]:

@@ -35,6 +35,12 @@ module Fairlead
       Entry = Struct.new(:member, :job, :spec, :at) do
         def tenant = Tenant.of(job)
         def age = Time.now.to_f - at
+
+        # The time since the first try. Sidekiq 8 has "enqueued_at" in milliseconds.
+        def waited
+          began = job["enqueued_at"] || at
+          Time.now.to_f - (began.is_a?(Integer) ? began / 1000.0 : began)
+        end
       end
 
       # Takes pairs of a job and the JobSpec that was sent for it.
@@ -75,7 +81,7 @@ module Fairlead
       def settle(entry)
         begin
           found = find(entry)
-          call("Submit", { job: entry.spec }, entry) unless found == :present
+          call("Submit", { job: entry.spec }, entry, age: entry.waited) unless found == :present
         rescue Error => e
           return keep(e) unless final?(entry, e, found) || given_up?(entry)
 
@@ -125,8 +131,9 @@ module Fairlead
         redis("ZADD", KEY, "XX", due, entry.member)
       end
 
-      def call(method, request, entry)
-        @client.call("JobService/#{method}", request, tenant: entry.tenant, timeout: CALL_SECONDS)
+      def call(method, request, entry, age: 0)
+        @client.call("JobService/#{method}", request,
+                     tenant: entry.tenant, timeout: CALL_SECONDS, age:)
       end
 
       def redis(*command) = ::Sidekiq.redis { |connection| connection.call(*command) }

@@ -255,6 +255,14 @@ groups:
           summary: 'Migrations are held'
           runbook: docs/operate/troubleshooting.md#migration-held
 
+      - alert: FairleadOnHold
+        expr: max by (namespace) (fairlead_health_problem{kind="on_hold"})
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Tenants or backups are on hold'
+          runbook: docs/operate/troubleshooting.md#work-on-hold
+
   - name: fairlead-cluster
     rules:
       # The control plane's list of cells catches a cell in which no replica responds.

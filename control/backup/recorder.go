@@ -297,6 +297,8 @@ func (r *Recorder) Check() error {
 	switch since := r.behindSinceLocked(); {
 	case since.IsZero():
 		return nil
+	case r.scheduler.onHold():
+		return ErrOnHold
 	case r.err == nil && time.Since(since) > recordDelayMax:
 		return fmt.Errorf("the oldest has waited for %v", time.Since(since).Round(time.Second))
 	default:

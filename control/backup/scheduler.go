@@ -147,9 +147,9 @@ func (s *Scheduler) createScheduled(
 	return max(s.cfg.Interval-age, s.cfg.Interval/restDivisor), err
 }
 
-// ErrOnHold rejects a backup into the target of a restored server or cluster.
-var ErrOnHold = errors.New("nothing is written to the backup target after a restore: run " +
-	"fairlead cluster resume, or name another directory or bucket with --target")
+// ErrOnHold means that a restored server or cluster must not write to its target yet.
+var ErrOnHold = errors.New("nothing is written to the backup target after a restore, until you run " +
+	"fairlead cluster resume")
 
 // onHold reports whether the target must be left as it is.
 func (s *Scheduler) onHold() bool { return s.source.View().OnHold().Backups != 0 }
@@ -178,7 +178,7 @@ func ignoreProgress(string, string, int64, []byte) error { return nil }
 // Create takes a manual backup into the target.
 func (s *Scheduler) Create(ctx context.Context, progress Progress) (*pb.Backup, error) {
 	if s.onHold() {
-		return nil, ErrOnHold
+		return nil, fmt.Errorf("%w; --target can name another directory or bucket", ErrOnHold)
 	}
 
 	b := &pb.Backup{}

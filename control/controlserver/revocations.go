@@ -2,10 +2,12 @@ package controlserver
 
 import (
 	"context"
+	"errors"
 	"sync"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/lib/sleep"
+	"github.com/fairlead/fairlead/cell/lib/text/display"
 	"github.com/fairlead/fairlead/control/backup"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/state"
@@ -77,10 +79,15 @@ func (w *revocationWatcher) problems() []*pb.Problem {
 	if err == nil {
 		return nil
 	}
-	return []*pb.Problem{{
+
+	p := &pb.Problem{
 		Kind: problem.StaleBackup, Name: problem.Revocations, Severity: problem.Warning, Count: 1,
 		Detail: err.Error(),
-	}}
+	}
+	if errors.Is(err, backup.ErrOnHold) {
+		p.Command = display.Command("cluster resume")
+	}
+	return []*pb.Problem{p}
 }
 
 // awaitRecorded gives a working backup target a moment to store the revocations so far.

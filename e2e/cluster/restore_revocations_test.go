@@ -149,6 +149,39 @@ func TestRestoredServerKeepsRevocations(t *testing.T) {
 	}
 }
 
+// Production may have outlived a copy without leaving a trace of that in the target.
+func TestARehearsalsDeletionCostsProductionNoTenant(t *testing.T) {
+	harness.NeedCluster(t)
+	t.Parallel()
+	target := t.TempDir()
+	s := harness.NewServer(t, harness.Config{
+		Tenants: []string{"acme"}, Env: []string{"FAIRLEAD_DEV_BACKUP_TARGET=" + target},
+	})
+	s.Start()
+	admin, acme := s.ClientConfig("admin"), s.Client("acme")
+	submitBackupJobs(t, acme, 0, 2)
+	b := createBackup(t, admin)
+	restore := func(parts ...string) {
+		s.Kill()
+		if err := os.RemoveAll(s.Dir()); err != nil {
+			t.Fatal(err)
+		}
+		runAdmin(t, admin, "backup restore "+b.GetId()+" --target "+target+" --dir "+s.Dir(), parts...)
+		s.Start()
+	}
+
+	restore(succeeded)
+	runAdmin(t, admin, "tenant delete acme --yes", succeeded)
+	runAdmin(t, admin, "status", "may lack recent revocations", "until you run")
+	runAdmin(t, admin, "cluster resume", succeeded)
+	harness.Eventually(t, moveTimeout, "the deletion is recorded", func() bool {
+		return !strings.Contains(runAdmin(t, admin, "status"), "may lack recent revocations")
+	})
+
+	restore("may be a rehearsal", "acme", succeeded)
+	wantServed(t, acme, 2)
+}
+
 // startLeaking starts a cluster that has acme and globex in one cell, and a backup with a leak.
 func startLeaking(t *testing.T, control int) (_ *harness.Cluster, _ *leak, target string) {
 	t.Helper()

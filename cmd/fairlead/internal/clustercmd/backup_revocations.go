@@ -51,13 +51,15 @@ func (s *backupSource) revokeLater(
 	chain, apart := backup.Sequels(b, s.listed, records, running)
 	for _, sequel := range chain {
 		// Earlier releases stored no records, and an outage of the target can lose some.
+		found := sequel.Revocations
 		newer, view := s.firstControl(ctx, sequel.Backups)
 		if newer != nil {
 			// If a restore in between has brought a tenant back, it may have new jobs in the cells.
-			later.all = append(view.WithoutUndone(later.all), view.RevocationsAfter(saved.View())...)
+			later.all = view.WithoutUndone(later.all)
+			found = append(view.RevocationsAfter(saved.View()), found...)
 			later.knownUntil = newer.GetStartTime()
 		}
-		later.all = append(later.all, sequel.Revocations...)
+		later.add(found, sequel.History == backup.HistoryOf(b) || sequel.History == running)
 
 		if sequel.Recorded || sequel.History == running {
 			later.knownUntil = nil
@@ -75,6 +77,18 @@ func (s *backupSource) revokeLater(
 	later.applied = saved.Revoke(later.all)
 	later.report(s.app, saved.View())
 	return later, nil
+}
+
+// add takes the revocations of one history. Any history but the backup's and the running one may be
+// a rehearsal that production outlived, and a tenant's deletion cannot be taken back.
+func (l *laterRevocations) add(found []state.Revocation, certain bool) {
+	for _, r := range found {
+		if certain || !r.OfTenant() {
+			l.all = append(l.all, r)
+		} else {
+			l.doubtful = append(l.doubtful, r)
+		}
+	}
 }
 
 // readRecords returns the revocations that a backup's cluster has recorded in the target.

@@ -49,7 +49,8 @@ func (p *polls) cut(after time.Duration) {
 // there is no such job, and [ErrUnavailable] if the server is unreachable for 5 minutes. It
 // survives server restarts and proxies that cut off long requests.
 func (c *Client) Wait(ctx context.Context, id string) (*pb.Job, error) {
-	return lastOf(c.Watch(ctx, id))
+	answer, err := lastOf(c.pollJob(ctx, id, func() time.Duration { return pollMax }))
+	return answer.GetJob(), err
 }
 
 // lastOf returns the final value or the error of a watch.
@@ -60,10 +61,12 @@ func lastOf[T any](watch iter.Seq2[*T, error]) (last *T, err error) {
 	return last, err
 }
 
-// Watch yields the job after each failed attempt, at least every 30 seconds in between, and a last
-// time when it finishes. It yields the same errors as [Client.Wait], and iteration stops after one.
-func (c *Client) Watch(ctx context.Context, id string) iter.Seq2[*pb.Job, error] {
-	return func(yield func(*pb.Job, error) bool) {
+// pollJob yields the response to each long poll, until the job has finished. A poll ends at a
+// failed attempt, or after the time that lengthMax returns.
+func (c *Client) pollJob(
+	ctx context.Context, id string, lengthMax func() time.Duration,
+) iter.Seq2[*pb.WaitJobResponse, error] {
+	return func(yield func(*pb.WaitJobResponse, error) bool) {
 		var answer *pb.WaitJobResponse
 		var failed int32 // failed attempts yielded so far
 		w := c.newWatch(func(ctx context.Context, d *durationpb.Duration) (news bool, err error) {
@@ -72,12 +75,13 @@ func (c *Client) Watch(ctx context.Context, id string) iter.Seq2[*pb.Job, error]
 			return answer.GetDone() || answer.GetJob().GetFailedAttempts() > failed, err
 		})
 		for {
+			w.lengthMax = lengthMax()
 			if err := w.next(ctx); err != nil {
 				yield(nil, err)
 				return
 			}
 			failed = max(failed, answer.GetJob().GetFailedAttempts())
-			if !yield(answer.GetJob(), nil) || answer.GetDone() {
+			if !yield(answer, nil) || answer.GetDone() {
 				return
 			}
 		}
@@ -88,7 +92,9 @@ func (c *Client) Watch(ctx context.Context, id string) iter.Seq2[*pb.Job, error]
 type pollFunc func(ctx context.Context, length *durationpb.Duration) (news bool, err error)
 
 func (c *Client) newWatch(ask pollFunc) *watch {
-	return &watch{client: c, ask: ask, polls: polls{length: pollMax}, heard: time.Now()}
+	return &watch{
+		client: c, ask: ask, polls: polls{length: pollMax}, lengthMax: pollMax, heard: time.Now(),
+	}
 }
 
 // watch is a series of long polls.
@@ -96,6 +102,8 @@ type watch struct {
 	client *Client
 	ask    pollFunc
 	polls  polls
+	// lengthMax shortens the next poll, without changing what polls has learned about proxies.
+	lengthMax time.Duration
 
 	heard time.Time // when the server answered last
 	fast  int       // consecutive polls that returned immediately
@@ -106,7 +114,7 @@ type watch struct {
 func (w *watch) next(ctx context.Context) error {
 	var last *Error
 	for {
-		length, began := w.polls.length, time.Now()
+		length, began := min(w.polls.length, w.lengthMax), time.Now()
 		news, err := w.poll(ctx, length)
 		took := time.Since(began)
 		if err == nil {
@@ -159,7 +167,9 @@ func (w *watch) take(ctx context.Context, news bool, took, length time.Duration)
 	switch {
 	case took >= length:
 		w.fast = 0
-		w.polls.answered()
+		if length == w.polls.length {
+			w.polls.answered()
+		}
 	case news:
 		w.fast = 0
 	case took < waitFast && !w.pause(ctx, nil): // back off if the server did not hold the call

@@ -204,7 +204,6 @@ func waitOne(
 func follow(
 	ctx context.Context, s *cli.Session, c *client.Client, attempts *attemptReporter, id string,
 ) (*pb.Job, error) {
-	defer reportProgress(ctx, s, id)()
 	reasons := &reasonReporter{session: s, id: id, began: time.Now()}
 	soon, cancel := context.WithTimeout(ctx, s.ExplainAfter)
 	defer cancel()
@@ -216,12 +215,15 @@ func follow(
 	return last, err
 }
 
-// reasonReporter reports why one job is not running.
+// reasonReporter reports one job's progress, or why it is not running.
 type reasonReporter struct {
 	session *cli.Session
 	id      string
 	began   time.Time
 	last    pb.WaitReason
+
+	progress   string // as last printed
+	progressAt time.Time
 }
 
 // watch follows the job until it finishes or ctx is done.
@@ -233,12 +235,31 @@ func (r *reasonReporter) watch(
 		if err != nil {
 			return nil, err
 		}
-		if !attempts.report(job) && !client.Ended(job.GetState()) {
+		failed := attempts.report(job)
+		advanced := r.reportProgress(job)
+		if !failed && !advanced && !client.Ended(job.GetState()) {
 			r.report(ctx)
 		}
 		last = job
 	}
 	return last, nil
+}
+
+// progressEvery is the shortest time between two lines of progress without a terminal.
+const progressEvery = 5 * time.Second
+
+// reportProgress prints the job's progress if it is new, and reports whether it is.
+func (r *reasonReporter) reportProgress(job *pb.Job) bool {
+	text := progressText(job.GetProgress())
+	if text == "" || text == r.progress {
+		return false
+	}
+
+	if r.session.Interactive || time.Since(r.progressAt) >= progressEvery {
+		r.progress, r.progressAt = text, time.Now()
+		r.session.Notef("%s: %s", r.id, text)
+	}
+	return true
 }
 
 // report prints the job's state. Without a terminal, it prints only a new reason for not running.

@@ -24,6 +24,9 @@ type Task struct {
 	NotBefore        time.Time     // the earliest start time, or zero
 	Deadline         time.Time     // the latest start time, or zero
 	ExecutionTimeout time.Duration // how long this attempt may run; 0 when there is no bound
+	// FireTime is the time for which a schedule submitted the job, or zero. Retries and delays do
+	// not change it.
+	FireTime time.Time
 	// LastCheckpoint is the state that an earlier attempt stored with [Task.Checkpoint]. It is zero
 	// if there is none.
 	LastCheckpoint client.Payload
@@ -86,6 +89,7 @@ func taskOf(l *pb.JobLease) *Task {
 		Labels:           l.GetLabels(),
 		Traceparent:      l.GetTraceparent(),
 		Sequence:         l.GetSequence(),
+		FireTime:         fireTimeOf(l.GetLabels()),
 		ExecutionTimeout: l.GetExecutionTimeout().AsDuration(),
 		LastCheckpoint:   client.PayloadOf(l.GetCheckpoint()),
 		LastAttempt:      l.GetAttemptsMax() > 0 && l.GetAttemptsFailed()+1 >= l.GetAttemptsMax(),
@@ -105,4 +109,19 @@ func taskOf(l *pb.JobLease) *Task {
 		t.Deadline = l.Deadline.AsTime()
 	}
 	return t
+}
+
+// fireTimeOf returns the fire time in a job's labels. Any submitter can set the label, so an
+// invalid value counts as none.
+func fireTimeOf(labels map[string]string) time.Time {
+	text := labels["fairlead.fire-time"]
+	if text == "" {
+		return time.Time{} // the usual case allocates no error
+	}
+
+	fired, err := time.Parse(time.RFC3339, text)
+	if err != nil {
+		return time.Time{}
+	}
+	return fired.UTC()
 }

@@ -334,8 +334,7 @@ func handlers(req request) *worker.Registry {
 	}
 	worker.Handle(r, "chatty", chatty)
 	worker.HandleResult(r, "context", func(_ context.Context, j *worker.Job[any]) (any, error) {
-		fired, err := time.Parse(time.RFC3339, j.Labels["fairlead.fire-time"])
-		return []any{j.Sequence, fired.Unix()}, err
+		return []any{j.Sequence, j.FireTime.Unix()}, nil
 	})
 	worker.Handle(r, "parent", req.parent)
 	worker.Handle(r, "hold", hold)

@@ -2,7 +2,8 @@
 //
 // [Run] treats a task as a [worker.Worker] does, with middleware, payload decoding, the execution
 // timeout and panic recovery, and returns the outcome that would be reported. The package keeps no
-// state between calls, and a failed outcome does not fail the test.
+// state between calls, and a failed outcome does not fail the test. A [Recorder] gives a
+// handler a client, and records the jobs that it submits.
 package workertest
 
 import (

@@ -75,6 +75,20 @@ func (r Resources) Map() map[string]float64 {
 	return m
 }
 
+// String returns the amounts above zero in their own units, as in "tokens=200,calls=1", or "none".
+func (r Resources) String() string {
+	var pairs []string
+	for i, n := range r {
+		if n != 0 {
+			pairs = append(pairs, Resource(i).String()+"="+FormatUnits(n))
+		}
+	}
+	if len(pairs) == 0 {
+		return "none"
+	}
+	return strings.Join(pairs, ",")
+}
+
 // parseAmount rounds f units to micro-units.
 func parseAmount(field string, f float64, most int64) (int64, error) {
 	remedy := "give 0 to " + FormatUnits(most) + ", in steps of 0.000001"

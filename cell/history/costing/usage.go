@@ -50,7 +50,8 @@ func (p Payer) Compare(q Payer) int {
 		cmp.Compare(p.Organization, q.Organization))
 }
 
-// Usage is one lane's usage in one hour. Only Moved can be negative. Field names are stored.
+// Usage is one lane's usage in one hour under one payer. A lane can have several such rows, so add
+// them up before comparing two columns. Only Moved can be negative. Field names are stored.
 type Usage struct {
 	Payer Payer
 	Class cell.Class
@@ -113,12 +114,12 @@ type account struct {
 func (p *Period) Add(h *Hour) {
 	var used, unusedSum SlotTime
 	unused := make([]int64, len(h.Lanes))
+	if !p.ByUnit {
+		unused = unusedReservations(h.Lanes)
+	}
 	for i, u := range h.Lanes {
 		used += u.Used()
-		if !p.ByUnit {
-			unused[i] = int64(max(0, u.Reservation-u.Used()))
-			unusedSum += SlotTime(unused[i])
-		}
+		unusedSum += SlotTime(unused[i])
 	}
 
 	idle := max(0, h.Capacity-used) // jobs can be known for a time in which slots are not
@@ -141,6 +142,44 @@ func (p *Period) Add(h *Hour) {
 	p.shared += idle - reserved
 	p.Total += used + idle
 	p.Recorded += h.Recorded
+}
+
+// unusedReservations returns each row's part of its lane's unused reservation. A lane has a row for
+// each plan, organization and cell that it had in the hour, and an attempt in one of them may have
+// used the reservation in another.
+func unusedReservations(rows []*Usage) []int64 {
+	type holder struct {
+		lane       cell.Lane
+		generation cell.Epoch
+	}
+	unused := make([]int64, len(rows))
+	spare := map[holder][]int{} // the rows that reserved more than they used
+	for i, u := range rows {
+		if u.Reservation > u.Used() {
+			key := holder{u.lane(), u.Payer.Generation}
+			unused[i], spare[key] = int64(u.Reservation-u.Used()), append(spare[key], i)
+		}
+	}
+
+	excess := map[holder]int64{}
+	for _, u := range rows {
+		key := holder{u.lane(), u.Payer.Generation}
+		if u.Used() > u.Reservation && spare[key] != nil {
+			excess[key] += int64(u.Used() - u.Reservation)
+		}
+	}
+
+	for key, used := range excess { // order-free: each has its own rows
+		var weights []int64
+		left := -used
+		for _, i := range spare[key] {
+			weights, left = append(weights, unused[i]), left+unused[i]
+		}
+		for n, part := range split(max(0, left), weights) {
+			unused[spare[key][n]] = part
+		}
+	}
+	return unused
 }
 
 func (p *Period) account(payer Payer) *account {

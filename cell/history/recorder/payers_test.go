@@ -63,9 +63,9 @@ func TestEarlierCostKeepsItsPlan(t *testing.T) {
 			t.Helper()
 			w.must(a.pull(0, w.offers()))
 			equal(t, "by plan", a.named(&pb.GetCostReportRequest{ByPlan: true}, present, nil),
-				[]string{"(none): 10+0 of 70", "free: 10+0 of 70", "pro: 30+50 of 260"})
+				[]string{"(none): 10+0 of 74", "free: 10+0 of 74", "pro: 30+30 of 252"})
 			equal(t, "by tenant", a.named(&pb.GetCostReportRequest{}, present, nil),
-				[]string{"acme free: 50+50 of 400"})
+				[]string{"acme free: 50+30 of 400"})
 		}
 		check()
 		w.apply(0, outcome(long, 1, engine.OutcomeSuccess, 30*second))

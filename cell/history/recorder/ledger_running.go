@@ -2,9 +2,11 @@ package recorder
 
 import (
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/history/copies"
 	"github.com/fairlead/fairlead/cell/history/costing"
 	"github.com/fairlead/fairlead/cell/history/hours"
 )
@@ -43,31 +45,53 @@ func (t runningTime) differences(other runningTime) (starts []cell.Instant) {
 	return starts
 }
 
-// storedRunning returns the running time in the files, whose attempts may have ended since.
-func storedRunning(dir string) runningTime {
-	stored := runningTime{}
+// storedRunning returns the running time in the files, whose attempts may have ended since, and the
+// outages that it leaves out.
+func storedRunning(dir string) (stored runningTime, outages []copies.Span) {
+	stored = runningTime{}
 	files, _ := list(dir, sumsSuffix)
 	for _, f := range files {
-		if totals, err := readSumsOf(dir, f.begins, ""); err != nil || totals.Running == 0 {
+		totals, err := readSumsOf(dir, f.begins, "")
+		outages = append(outages, totals.Outages...)
+		if err != nil || totals.Running == 0 {
 			continue
 		}
 		for key, u := range loadSheet(dir, f.begins).rows {
 			stored.add(f.begins, key, u.Running)
 		}
 	}
-	return stored
+	return stored, outages
+}
+
+// noteOutage notes a time without slot counts if it is long, and forgets the outages that no
+// attempt can span. from is 0 before a cell's first count, which ends no outage.
+func (l *ledger) noteOutage(from, to cell.Instant) {
+	l.outages = slices.DeleteFunc(l.outages, func(o copies.Span) bool {
+		return to.Sub(o.To) > attemptMax
+	})
+	if n := len(l.outages); n > 0 {
+		from = max(from, l.outages[n-1].To) // a replay may find an outage again
+	}
+
+	if from != 0 && to.Sub(from) > slotsValid {
+		s, outage := l.sheet(hours.Start(to)), copies.Span{From: from, To: to}
+		s.Outages, l.outages = append(s.Outages, outage), append(l.outages, outage)
+	}
 }
 
 // runningTime divides the attempts' time among the hours, as far as the slots are counted. It
-// leaves out the last outage, which the attempts' workers may not have survived.
+// leaves out the outages, which the attempts' workers may not have survived.
 func (l *ledger) runningTime(running []attempt) runningTime {
 	t, until := runningTime{}, min(l.watched, l.position.At)
 	for i := range running {
 		from, key := max(running[i].since, until.Add(-attemptMax)), keyOf(&running[i].source)
 		for hour := hours.Start(from); hour < until; hour = hour.Add(time.Hour) {
 			begins, ends := max(from, hour), min(until, hour.Add(time.Hour))
-			down := max(0, min(ends, l.outage.To).Sub(max(begins, l.outage.From)))
-			t.add(hour, key, costing.SlotTime((ends.Sub(begins) - down).Microseconds()))
+			ran := ends.Sub(begins)
+			for _, o := range l.outages {
+				ran -= max(0, min(ends, o.To).Sub(max(begins, o.From)))
+			}
+			t.add(hour, key, costing.SlotTime(ran.Microseconds()))
 		}
 	}
 	return t

@@ -149,6 +149,34 @@ func TestOutageIsNotBilledToARunningAttempt(t *testing.T) {
 	})
 }
 
+func TestOutagesStayUnbilled(t *testing.T) {
+	for first, stop := range map[string]func(*recordedCell){
+		"a stop": (*recordedCell).reopen, "a restore": (*recordedCell).loseDisk,
+	} {
+		for then, restart := range map[string]func(*recordedCell){
+			"a replay":   (*recordedCell).restart,
+			"a snapshot": (*recordedCell).reopen,
+			"an outage":  func(w *recordedCell) { w.reopen(); w.now = w.now.Add(2 * time.Hour) },
+		} {
+			run(t, func(t *testing.T, w *recordedCell) {
+				j := w.job("acme")
+				w.apply(0, j, grant(j))
+				w.apply(10 * second)
+				stop(w)
+				w.now = w.now.Add(100 * second)
+
+				for _, want := range []string{"[acme:15s]", "[acme:20s]", "[acme:25s]"} {
+					w.apply(0)
+					w.apply(5 * second)
+					got, _, _ := strings.Cut(newTestArchive(t).bill(w), " of ")
+					equal(t, first+", then "+then, got, want)
+					restart(w)
+				}
+			})
+		}
+	}
+}
+
 var (
 	movingLane = cell.Lane{Tenant: "hooli", Class: cell.ClassBatch}
 	testMove   = cell.Move{Migration: "m", Attempt: 1}

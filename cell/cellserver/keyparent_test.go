@@ -138,52 +138,51 @@ func TestKeysFromAnotherTenantsJobLastForItsRetry(t *testing.T) {
 }
 
 func TestARetriedParentMayCreateItsBatchAgain(t *testing.T) {
-	for name, c := range map[string]struct {
-		end     func(w *testCell, invoice string)
-		missing bool // the new batch would succeed without work that is still wanted
-	}{
-		"succeeded": {end: func(w *testCell, _ string) {
-			w.runOne("first", true)
-			w.runOne("invoice", true)
-		}},
-		"cancelled": {end: (*testCell).mustCancelJob},
-		"cancelled after a failed attempt": {end: func(w *testCell, invoice string) {
-			w.runOne("first", true)
-			w.reportOne(failed(w.leaseOne(w.worker, "s", "invoice"), &pb.Failure{Error: "no"}))
-			w.mustCancelJob(invoice)
-		}},
-		"failed": {missing: true, end: func(w *testCell, _ string) {
-			w.runOne("first", true)
-			w.runOne("invoice", false)
-		}},
-		"stranded": {missing: true, end: func(w *testCell, _ string) { w.runOne("first", false) }},
-	} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				w := startCell(t, shortKeys)
-				create := &pb.CreateBatchRequest{BatchId: "b", Retention: durationpb.New(time.Minute)}
-				first := w.submit(w.acme, &pb.JobSpec{Operation: "first"})
-				invoice := &pb.JobSpec{
-					Operation: "invoice", IdempotencyKey: "k", BatchId: "b",
-					After:       &pb.After{JobIds: []string{first}},
-					ParentJobId: w.submit(w.acme, &pb.JobSpec{Operation: "fan-out"}),
-				}
-				w.createBatch(create)
-				id := w.submit(w.acme, invoice)
-				c.end(w, id)
-				w.runOne("fan-out", false)
+	synctest.Test(t, func(t *testing.T) {
+		for name, c := range map[string]struct {
+			end     func(w *testCell, invoice string)
+			missing bool // the new batch would succeed without work that is still wanted
+		}{
+			"succeeded": {end: func(w *testCell, _ string) {
+				w.runOne("first", true)
+				w.runOne("invoice", true)
+			}},
+			"cancelled": {end: (*testCell).mustCancelJob},
+			"cancelled after a failed attempt": {end: func(w *testCell, invoice string) {
+				w.runOne("first", true)
+				w.reportOne(failed(w.leaseOne(w.worker, "s", "invoice"), &pb.Failure{Error: "no"}))
+				w.mustCancelJob(invoice)
+			}},
+			"failed": {missing: true, end: func(w *testCell, _ string) {
+				w.runOne("first", true)
+				w.runOne("invoice", false)
+			}},
+			"stranded": {missing: true, end: func(w *testCell, _ string) { w.runOne("first", false) }},
+		} {
+			t.Log(name)
+			w := startCell(t, shortKeys)
+			create := &pb.CreateBatchRequest{BatchId: "b", Retention: durationpb.New(time.Minute)}
+			first := w.submit(w.acme, &pb.JobSpec{Operation: "first"})
+			invoice := &pb.JobSpec{
+				Operation: "invoice", IdempotencyKey: "k", BatchId: "b",
+				After:       &pb.After{JobIds: []string{first}},
+				ParentJobId: w.submit(w.acme, &pb.JobSpec{Operation: "fan-out"}),
+			}
+			w.createBatch(create)
+			id := w.submit(w.acme, invoice)
+			c.end(w, id)
+			w.runOne("fan-out", false)
 
-				time.Sleep(10 * time.Minute)
-				w.createBatch(create)
+			time.Sleep(10 * time.Minute)
+			w.createBatch(create)
 
-				if c.missing {
-					w.wantRejected(invoice, connect.CodeAlreadyExists, "KEY_TAKEN", "idempotency_key")
-				} else {
-					w.wantDuplicate(w.acme, invoice, id)
-				}
-			})
-		})
-	}
+			if c.missing {
+				w.wantRejected(invoice, connect.CodeAlreadyExists, "KEY_TAKEN", "idempotency_key")
+			} else {
+				w.wantDuplicate(w.acme, invoice, id)
+			}
+		}
+	})
 }
 
 func TestAKeyFindsAParentThatWasInAnotherCell(t *testing.T) {

@@ -178,7 +178,7 @@ const (
 	ProblemKind_PROBLEM_KIND_STALLED_DELETIONS ProblemKind = 36
 	// Tenants or backups that are on hold, after a restore or at an operator's request. It comes right
 	// after the cells that are down. Subject: one of the tenants, unless all are on hold.
-	ProblemKind_PROBLEM_KIND_ON_HOLD ProblemKind = 38
+	ProblemKind_PROBLEM_KIND_ON_HOLD ProblemKind = 37
 )
 
 // Enum value maps for ProblemKind.
@@ -221,7 +221,7 @@ var (
 		34: "PROBLEM_KIND_TENANTS_AFFECTED",
 		35: "PROBLEM_KIND_STALLED_WRITES",
 		36: "PROBLEM_KIND_STALLED_DELETIONS",
-		38: "PROBLEM_KIND_ON_HOLD",
+		37: "PROBLEM_KIND_ON_HOLD",
 	}
 	ProblemKind_value = map[string]int32{
 		"PROBLEM_KIND_UNSPECIFIED":          0,
@@ -261,7 +261,7 @@ var (
 		"PROBLEM_KIND_TENANTS_AFFECTED":     34,
 		"PROBLEM_KIND_STALLED_WRITES":       35,
 		"PROBLEM_KIND_STALLED_DELETIONS":    36,
-		"PROBLEM_KIND_ON_HOLD":              38,
+		"PROBLEM_KIND_ON_HOLD":              37,
 	}
 )
 
@@ -2972,7 +2972,7 @@ const file_fairlead_v1_health_proto_rawDesc = "" +
 	"\x1dPROBLEM_KIND_TENANTS_AFFECTED\x10\"\x12\x1f\n" +
 	"\x1bPROBLEM_KIND_STALLED_WRITES\x10#\x12\"\n" +
 	"\x1ePROBLEM_KIND_STALLED_DELETIONS\x10$\x12\x18\n" +
-	"\x14PROBLEM_KIND_ON_HOLD\x10&B;Z9github.com/fairlead/fairlead/proto/fairlead/v1;fairleadv1b\x06proto3"
+	"\x14PROBLEM_KIND_ON_HOLD\x10%B;Z9github.com/fairlead/fairlead/proto/fairlead/v1;fairleadv1b\x06proto3"
 
 var (
 	file_fairlead_v1_health_proto_rawDescOnce sync.Once

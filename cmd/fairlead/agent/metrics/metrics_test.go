@@ -112,6 +112,10 @@ func everyProblem() *fairleadv1.Health {
 		h.Problems = append(h.Problems,
 			&fairleadv1.Problem{Kind: kind, Severity: problem.Critical, Name: "x", Count: 50})
 	}
+	for _, name := range []string{"", problem.Revocations} {
+		h.Problems = append(h.Problems,
+			&fairleadv1.Problem{Kind: problem.StaleBackup, Severity: problem.Warning, Name: name, Count: 1})
+	}
 	return h
 }
 

@@ -222,6 +222,6 @@ def _is_final(error: FairleadError, absent: bool, held: _Held) -> bool:
 
     # The sender can no longer be told of a limit, so the job waits for it. Accepted work must not.
     if error.code == "resource_exhausted" and not error.reason.startswith("FIRST_USE_TENANTS"):
-        may_arrive = time.time() - held.parked_at < IN_FLIGHT_FOR
+        may_arrive = time.time() - held.sent_at < IN_FLIGHT_FOR
         return held.continues and not error.transient and not may_arrive
     return not (error.transient and error.reason)

@@ -63,6 +63,9 @@ type Config struct {
 	Disk func() (Disk, error)
 	// StalledWrite returns how long a write to the log has been stalled, or 0. It may be nil.
 	StalledWrite func() time.Duration
+	// LeaderSilence returns how long ago this process last heard from a leader, or false if it never
+	// has. It may be nil.
+	LeaderSilence func() (time.Duration, bool)
 	// DiskFreeMin is the number of free bytes below which submissions and retries are rejected.
 	// Calls that finish work are still accepted. The default is 128 MiB.
 	DiskFreeMin int64

@@ -69,7 +69,7 @@ func (r *Replica) beginTerm(lead *leader.Leader, log Log) {
 	r.lead, r.log, r.stale, r.rejected = lead, log, nil, 0
 	r.accepted, r.ended = r.state.Totals()
 	r.passed = r.state.Passed()
-	r.outages.begin(max(r.state.Time(), r.cfg.Recorder.LastRecord()), r.Now())
+	r.outages.begin(r.lastServedLocked(), r.Now())
 	r.unapplied.reset()
 	r.commits.reset()
 	r.responses.reset()

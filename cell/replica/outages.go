@@ -68,3 +68,16 @@ func (r *Replica) OutageWait(now cell.Instant, age time.Duration) time.Duration 
 	}
 	return min(age, down)
 }
+
+// lastServedLocked returns the last sign of the previous leader, or 0. The log and the records of an
+// idle cell can be a minute older than its leader's last heartbeat.
+func (r *Replica) lastServedLocked() cell.Instant {
+	last := max(r.state.Time(), r.cfg.Recorder.LastRecord())
+	if r.cfg.LeaderSilence == nil {
+		return last
+	}
+	if silence, heard := r.cfg.LeaderSilence(); heard {
+		return max(last, r.Now().Add(-silence))
+	}
+	return last
+}

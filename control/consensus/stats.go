@@ -91,3 +91,10 @@ func (g *Group) Disk() (DiskSpace, error) {
 		g.files.snapshots.lastSize.Load()
 	return space, err
 }
+
+// LeaderSilence returns how long ago this replica last heard from another leader or stopped leading,
+// even if it leads now. It returns false if neither has happened since the start.
+func (g *Group) LeaderSilence() (time.Duration, bool) {
+	heard := g.raft.LastContact()
+	return time.Since(heard), !heard.IsZero()
+}

@@ -67,6 +67,7 @@ class Workers(WithServer):
             queued.append(task.id)
             try:
                 await asyncio.to_thread(call, task)
+                await asyncio.sleep(PATIENCE)  # or a late cancellation would hit the cleanup
             finally:
                 await asyncio.to_thread(cleaned.append, task.id)
 

@@ -2,6 +2,7 @@ package cellserver_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -125,8 +126,9 @@ func TestAStallIsTimeWithoutService(t *testing.T) {
 		})
 		synctest.Wait()
 		release()
-		<-stuck
-		<-during
+		if err := errors.Join(<-stuck, <-during); err != nil {
+			t.Fatal(err)
+		}
 
 		w.submit(w.aged("60000", ""), &fairleadv1.JobSpec{Operation: "op"})
 		w.runAll()

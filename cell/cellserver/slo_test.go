@@ -43,10 +43,10 @@ func (w *testCell) runAll() {
 
 // The SLO is relaxed at each second between two of the leader's reports.
 func TestJobsThatAreNoLongerOverdueCountOnce(t *testing.T) {
-	for phase := range time.Duration(5) {
+	for phase := range 5 {
 		for _, wait := range []time.Duration{0, 12 * time.Second} {
-			t.Run(fmt.Sprint(int(phase), "/", wait), func(t *testing.T) {
-				synctest.Test(t, func(t *testing.T) { relaxSLO(t, phase*time.Second, wait) })
+			t.Run(fmt.Sprint(phase, "/", wait), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) { relaxSLO(t, time.Duration(phase)*time.Second, wait) })
 			})
 		}
 	}

@@ -126,7 +126,7 @@ func TestARestoreFailsTheAtMostOnceJobsThatMayHaveRun(t *testing.T) {
 		return &engine.Links{After: []engine.Dependency{{Job: id}}}
 	}
 	sequence := func(name string) *engine.Links {
-		return &engine.Links{Ordering: engine.Ordering{Sequence: name}}
+		return &engine.Links{Sequence: name}
 	}
 
 	ordinary := c.submitTo("a", 1, func(*engine.Spec) {})

@@ -27,8 +27,10 @@ func TestRowsAreSentWithTheirAges(t *testing.T) {
 	}
 
 	r.submit(t.Context(), "acme", []row{
-		{Operation: "op", AgeSeconds: 25}, {Operation: "in valid", AgeSeconds: 9},
-		{Operation: "op", AgeSeconds: 0.5}, {Operation: "op", AgeSeconds: math.MaxFloat32},
+		{Operation: "op", AgeSeconds: 25},
+		{Operation: "in valid", AgeSeconds: 9},
+		{Operation: "op", AgeSeconds: 0.5},
+		{Operation: "op", AgeSeconds: math.MaxFloat32},
 	})
 	if want := "25000,500,86400000"; w.ages != want {
 		t.Errorf("got %q, want %q", w.ages, want)

@@ -57,8 +57,8 @@ func TestCellsShareTheRate(t *testing.T) {
 		"one starts later":  {matching(0, started), matching(90), [2]int64{50_000, 500_000}},
 	} {
 		cells := &startingCells{
-			fakeCells: fakeCells{scans: map[string]scanFunc{"a": c.a, "b": c.b}},
-			shares:    map[string]int64{},
+			scans:  map[string]scanFunc{"a": c.a, "b": c.b},
+			shares: map[string]int64{},
 		}
 		_, handler := rpc.NewCellScanServiceHandler(cells)
 		s := New(Config{

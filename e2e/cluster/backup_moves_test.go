@@ -163,7 +163,7 @@ func TestReleasedCommandRestoresAllOrNothing(t *testing.T) {
 
 	const want = "is from a later release"
 	for _, args := range [][]string{nil, {"--target", e.bucket}} {
-		cmd := adminCommand(t, e.admin, append([]string{"backup", "restore", "--resume", "--all", "--yes"}, args...)...)
+		cmd := adminCommand(t, e.admin, append([]string{"backup", "restore", "--all", "--yes"}, args...)...)
 		cmd.Path = released
 		out, err := cmd.CombinedOutput()
 		t.Logf("%v: %s", err, out)

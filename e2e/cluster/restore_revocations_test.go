@@ -175,7 +175,8 @@ func TestARehearsalsDeletionCostsProductionNoTenant(t *testing.T) {
 	runAdmin(t, admin, "status", "may lack recent revocations", "until you run")
 	runAdmin(t, admin, "cluster resume", succeeded)
 	harness.Eventually(t, moveTimeout, "the deletion is recorded", func() bool {
-		return !strings.Contains(runAdmin(t, admin, "status"), "may lack recent revocations")
+		preview := "backup restore --dry-run --target " + target + " --dir " + t.TempDir()
+		return strings.Contains(runAdmin(t, admin, preview+" "+b.GetId()), "acme")
 	})
 
 	restore("may be a rehearsal", "acme", succeeded)

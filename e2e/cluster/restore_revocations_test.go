@@ -158,8 +158,8 @@ func TestARehearsalsDeletionCostsProductionNoTenant(t *testing.T) {
 		Tenants: []string{"acme"}, Env: []string{"FAIRLEAD_DEV_BACKUP_TARGET=" + target},
 	})
 	s.Start()
-	admin, acme := s.ClientConfig("admin"), s.Client("acme")
-	submitBackupJobs(t, acme, 0, 2)
+	admin := s.ClientConfig("admin")
+	submitBackupJobs(t, s.Client("acme"), 0, 2)
 	b := createBackup(t, admin)
 	restore := func(parts ...string) {
 		s.Kill()
@@ -179,8 +179,11 @@ func TestARehearsalsDeletionCostsProductionNoTenant(t *testing.T) {
 		return strings.Contains(runAdmin(t, admin, preview+" "+b.GetId()), "acme")
 	})
 
-	restore("may be a rehearsal", "acme", succeeded)
-	wantServed(t, acme, 2)
+	// The copy may also have been production, so the API key that went with the tenant stays revoked.
+	restore("may be a rehearsal", "acme", "stays revoked", succeeded)
+	if out := runAdmin(t, admin, "job list -o name --tenant acme", succeeded); strings.Count(out, "job_") != 2 {
+		t.Errorf("acme lacks its two jobs:\n%s", out)
+	}
 }
 
 // startLeaking starts a cluster that has acme and globex in one cell, and a backup with a leak.

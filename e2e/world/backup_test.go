@@ -103,7 +103,7 @@ func backupGenerators() []*generator {
 }
 
 // restoreTenant restores the client's tenant from the lost cell's latest backup, if that has it,
-// like "fairlead cluster snapshot restore --lost". It gives up at the first error.
+// like "fairlead cluster snapshot restore --lost --resume". It gives up at the first error.
 func (c client) restoreTenant(target string) error {
 	lost := c.model.lost()
 	files := c.backups.of(lost)
@@ -125,6 +125,10 @@ func (c client) restoreTenant(target string) error {
 		},
 		Tenant: c.tenant, Saved: saved, Cell: target, LostCell: lost,
 	}.Run(c.alive)
+	if err == nil {
+		resume := &pb.ResumeTenantRequest{Id: c.tenant, HoldOnly: true}
+		_, err = call[*pb.ResumeTenantResponse](c, resume)
+	}
 	return err
 }
 

@@ -41,7 +41,7 @@ func (o operator) restoreOldBackup() {
 
 	o.nodes[target].crash()
 	restored, err := call[*pb.RestoreSnapshotResponse](o.client,
-		&pb.RestoreSnapshotRequest{Data: backups[len(backups)-1]})
+		&pb.RestoreSnapshotRequest{Data: backups[len(backups)-1], Resume: true})
 	if r := restored.GetRecovery(); !r.GetActive() ||
 		fmt.Sprint(r.GetWaitingCells()) != "["+target+"]" {
 		o.fail(goal, "with %s down, the restore answers %v, %v", target, restored, err)
@@ -121,7 +121,8 @@ func TestFenceArrivesAfterTheNextRestore(t *testing.T) {
 			}), false)
 		}
 		for _, backup := range o.backups.of("") {
-			o.tasks.Go(func() { o.quietly().try(&pb.RestoreSnapshotRequest{Data: backup}) })
+			restore := &pb.RestoreSnapshotRequest{Data: backup, Resume: true}
+			o.tasks.Go(func() { o.quietly().try(restore) })
 			pause(o.alive, time.Second)
 		}
 	})
@@ -139,7 +140,7 @@ func TestUpdateDoesNotPlaceAStrandedTenant(t *testing.T) {
 		pause(o.alive, 3*time.Second)
 		source := resp.GetMigration().GetSource()
 		loseCell(&step{client: o.inCell(source)})
-		o.quietly().try(&pb.RestoreSnapshotRequest{Data: backups[len(backups)-1]})
+		o.quietly().try(&pb.RestoreSnapshotRequest{Data: backups[len(backups)-1], Resume: true})
 		o.retryCall(goal, &pb.AbandonCellRequest{Name: source})
 		pause(o.alive, 10*time.Second)
 		o.try(&pb.UpdateTenantRequest{Id: id, Weight: new(2.0)})

@@ -63,8 +63,12 @@ func searchGenerators() []*generator {
 			return &pb.ResumeOperationRequest{Operation: plainOperation}
 		}),
 		fixed(pauses, &pb.ListOperationPausesRequest{}),
-		request(pauses, 1, func(*step) *pb.HoldAllTenantsRequest { return &pb.HoldAllTenantsRequest{} }),
-		request(pauses, 8, func(*step) *pb.ResumeAllTenantsRequest { return &pb.ResumeAllTenantsRequest{} }),
+		request(pauses, 1, func(*step) *pb.HoldAllTenantsRequest {
+			return &pb.HoldAllTenantsRequest{}
+		}),
+		request(pauses, 8, func(*step) *pb.ResumeAllTenantsRequest {
+			return &pb.ResumeAllTenantsRequest{}
+		}),
 	}
 }
 

@@ -27,11 +27,15 @@ func TestCluster(t *testing.T) {
 		}
 		jobs, ca := numbered(100), cluster.CAFile()
 
-		// On a busy machine, the handshake can time out before the certificate arrives.
+		// On a busy machine, the handshake or the call can time out before the certificate arrives.
+		timedOut := func(e event) bool {
+			return e.Code == "deadline_exceeded" ||
+				strings.Contains(e.Message, "TLS handshake timeout")
+		}
 		untrusting := request{Do: "submit", Jobs: jobs[:1], RetryFor: 0.1}
 		deadline := time.Now().Add(patience)
 		e := start(language, untrusting).finish()[0]
-		for strings.Contains(e.Message, "TLS handshake timeout") && time.Now().Before(deadline) {
+		for timedOut(e) && time.Now().Before(deadline) {
 			e = start(language, untrusting).finish()[0]
 		}
 		if !strings.Contains(e.Message, "certificate") {

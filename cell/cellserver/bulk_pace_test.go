@@ -1,7 +1,6 @@
 package cellserver_test
 
 import (
-	"bytes"
 	"fmt"
 	"slices"
 	"testing"
@@ -137,17 +136,7 @@ func TestRateShareNeedsItsLevelToBeStored(t *testing.T) {
 				t.Errorf("at level %d, %d jobs in ten seconds, want 50", level, before)
 			}
 
-			var saved bytes.Buffer
-			snapshot, err := w.Snapshot()
-			if err == nil {
-				_, err = snapshot.WriteTo(&saved)
-			}
-			if err != nil {
-				t.Fatal(err)
-			}
-			snapshot.Release()
-
-			w = w.restored(bytes.NewReader(saved.Bytes()))
+			w = w.restarted()
 			time.Sleep(5 * time.Second) // the turns that were queued before
 			w.wantPace(w.cancelledOfAll(), total, afterRestart)
 		})

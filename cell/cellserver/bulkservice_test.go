@@ -1,7 +1,6 @@
 package cellserver_test
 
 import (
-	"bytes"
 	"fmt"
 	"slices"
 	"strings"
@@ -166,16 +165,7 @@ func TestBulkOutlivesItsLeader(t *testing.T) {
 		if b := w.bulkAfter(0, id); b.GetChanged() == 0 || b.GetEndTime() != nil {
 			t.Fatalf("want a bulk operation in progress, got %v", b)
 		}
-		var saved bytes.Buffer
-		snapshot, err := w.Snapshot()
-		if err == nil {
-			_, err = snapshot.WriteTo(&saved)
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-		snapshot.Release()
-		w.restored(bytes.NewReader(saved.Bytes())).wantBulkDone(id, 200)
+		w.restarted().wantBulkDone(id, 200)
 	})
 }
 

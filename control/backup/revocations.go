@@ -88,7 +88,7 @@ func ReadRecords(cluster string, file io.Reader) ([]Record, error) {
 	return all, lines.Err()
 }
 
-// Sequel is what a target has of one history from a backup on.
+// Sequel holds one history's revocations and backups that follow a given backup.
 type Sequel struct {
 	History     History
 	Revocations []state.Revocation

@@ -11,7 +11,7 @@ import (
 )
 
 // Progress is not in the cell's log, so it does not end a long poll. Watch reads it with shorter
-// polls, and jobs that nobody watches cost the server nothing. These constants limit those polls.
+// polls, so unwatched jobs add no load on the server. These constants limit those polls.
 const (
 	// A watch polls at most once in watchEveryMin. While its job does not change, it slows to
 	// watchEveryIdle, and sees a change late by at most 1/watchSlowdown of the time since the last.
@@ -72,7 +72,7 @@ func (c *Client) watchEvery(bytes int, changed time.Time) time.Duration {
 	)
 }
 
-// sighting is what a watch remembers of a job. The job itself belongs to the caller.
+// sighting is a copy of a job's last observed state. The job itself belongs to the caller.
 type sighting struct {
 	state    pb.JobState
 	failed   int32

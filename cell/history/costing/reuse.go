@@ -14,9 +14,9 @@ type Reuse struct {
 // Reuses has the tenants whose ids were reused.
 type Reuses map[cell.TenantID]Reuse
 
-// Identify decides by time whose rows of an hour those without a generation are. Such a row may mix
-// two tenants in the hour of the deletion. It then goes to the earlier one, so that nobody pays for
-// a predecessor.
+// Identify assigns a generation to an hour's rows that lack one, based on the hour. A row from the
+// hour of the deletion may mix two tenants. It goes to the earlier one, so that a new tenant is
+// never billed for its predecessor.
 func (r Reuses) Identify(hour cell.Instant, rows []*Usage) {
 	if len(r) == 0 {
 		return

@@ -12,7 +12,7 @@ import (
 )
 
 // This file adds to a job's first wait the time for which an outage delayed its submission. The
-// events keep only the wait in the cell, which is what a simulation can replay.
+// events keep only the wait in the cell, because a simulation can replay only that.
 
 // LabelOutage is the label with that time, such as "20.5s". Only the cell sets it.
 const LabelOutage = "fairlead.outage"

@@ -106,7 +106,7 @@ func (a *Agent) openRoles(ctx context.Context) error {
 		return err
 	}
 	if err := outlastSlowDisk(ctx, a.control.server.CloseDeleted); err != nil {
-		// A server with a full disk must still start, or nobody could free space in it.
+		// A server with a full disk must still start, so that an operator can free space.
 		a.logger.WarnContext(ctx, "cannot erase a deleted tenant; retrying", "error", err)
 	}
 	a.control.run(ctx)

@@ -11,7 +11,7 @@ import (
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-// deletedTenants is what a restore of cells knows of the control plane's deletions.
+// deletedTenants caches the control plane's deletions during a restore of cells.
 type deletedTenants struct {
 	began map[cell.TenantID]time.Time // nil until they are listed
 	noted []cell.TenantID             // those that the command has named

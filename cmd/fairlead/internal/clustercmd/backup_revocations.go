@@ -27,7 +27,7 @@ import (
 // and deletions of tenants. The restore of a cell or a tenant changes no API key, and the control
 // plane rejects the data of a deleted tenant.
 
-// laterRevocations is what a target knows of the time after a backup.
+// laterRevocations holds the revocations that a target has recorded since a backup.
 type laterRevocations struct {
 	all []state.Revocation
 	// doubtful are the revocations of histories that may be rehearsals.

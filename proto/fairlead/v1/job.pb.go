@@ -143,7 +143,7 @@ type JobState int32
 
 const (
 	JobState_JOB_STATE_UNSPECIFIED JobState = 0
-	// Waiting for its not-before time or for the backoff before a retry.
+	// Waiting for its not-before time, the backoff before a retry, other jobs or a wake-up.
 	JobState_JOB_STATE_DELAYED JobState = 1
 	// Waiting for a slot.
 	JobState_JOB_STATE_READY JobState = 2
@@ -269,6 +269,66 @@ func (UniquePolicy) EnumDescriptor() ([]byte, []int) {
 	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{3}
 }
 
+// WaitResult is how a wait ended.
+type WaitResult int32
+
+const (
+	WaitResult_WAIT_RESULT_UNSPECIFIED WaitResult = 0
+	// It has not ended. A retry of a finished job also makes its last wait pending, if that timed out
+	// or counted a failure. The handler should then ask for the same wait, and submit no children.
+	WaitResult_WAIT_RESULT_PENDING WaitResult = 1
+	// All of its jobs have finished.
+	WaitResult_WAIT_RESULT_FINISHED WaitResult = 2
+	// RunJobNow ended it.
+	WaitResult_WAIT_RESULT_WOKEN     WaitResult = 3
+	WaitResult_WAIT_RESULT_TIMED_OUT WaitResult = 4
+)
+
+// Enum value maps for WaitResult.
+var (
+	WaitResult_name = map[int32]string{
+		0: "WAIT_RESULT_UNSPECIFIED",
+		1: "WAIT_RESULT_PENDING",
+		2: "WAIT_RESULT_FINISHED",
+		3: "WAIT_RESULT_WOKEN",
+		4: "WAIT_RESULT_TIMED_OUT",
+	}
+	WaitResult_value = map[string]int32{
+		"WAIT_RESULT_UNSPECIFIED": 0,
+		"WAIT_RESULT_PENDING":     1,
+		"WAIT_RESULT_FINISHED":    2,
+		"WAIT_RESULT_WOKEN":       3,
+		"WAIT_RESULT_TIMED_OUT":   4,
+	}
+)
+
+func (x WaitResult) Enum() *WaitResult {
+	p := new(WaitResult)
+	*p = x
+	return p
+}
+
+func (x WaitResult) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (WaitResult) Descriptor() protoreflect.EnumDescriptor {
+	return file_fairlead_v1_job_proto_enumTypes[4].Descriptor()
+}
+
+func (WaitResult) Type() protoreflect.EnumType {
+	return &file_fairlead_v1_job_proto_enumTypes[4]
+}
+
+func (x WaitResult) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use WaitResult.Descriptor instead.
+func (WaitResult) EnumDescriptor() ([]byte, []int) {
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{4}
+}
+
 // AttemptOutcome is how an attempt ended.
 type AttemptOutcome int32
 
@@ -283,7 +343,8 @@ const (
 	AttemptOutcome_ATTEMPT_OUTCOME_TIMED_OUT AttemptOutcome = 4
 	// The job's destination throttled it, and it did not count as a failure.
 	AttemptOutcome_ATTEMPT_OUTCOME_THROTTLED AttemptOutcome = 5
-	// The worker gave the job back: it yielded, snoozed or never started, or the worker shut down.
+	// The worker gave the job back: it yielded, snoozed, began a wait or never started, or the worker
+	// shut down.
 	AttemptOutcome_ATTEMPT_OUTCOME_RELEASED AttemptOutcome = 6
 	// Its lease expired because the worker died or became unreachable.
 	AttemptOutcome_ATTEMPT_OUTCOME_LOST AttemptOutcome = 7
@@ -336,11 +397,11 @@ func (x AttemptOutcome) String() string {
 }
 
 func (AttemptOutcome) Descriptor() protoreflect.EnumDescriptor {
-	return file_fairlead_v1_job_proto_enumTypes[4].Descriptor()
+	return file_fairlead_v1_job_proto_enumTypes[5].Descriptor()
 }
 
 func (AttemptOutcome) Type() protoreflect.EnumType {
-	return &file_fairlead_v1_job_proto_enumTypes[4]
+	return &file_fairlead_v1_job_proto_enumTypes[5]
 }
 
 func (x AttemptOutcome) Number() protoreflect.EnumNumber {
@@ -349,7 +410,7 @@ func (x AttemptOutcome) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use AttemptOutcome.Descriptor instead.
 func (AttemptOutcome) EnumDescriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{4}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{5}
 }
 
 // WaitReason is the reason that a job is not running.
@@ -363,7 +424,7 @@ const (
 	WaitReason_WAIT_REASON_RUNNING WaitReason = 2
 	// Its not-before time is in the future.
 	WaitReason_WAIT_REASON_NOT_BEFORE WaitReason = 3
-	// It is in backoff after a failed attempt.
+	// It is in backoff after a failed attempt, or its handler has snoozed.
 	WaitReason_WAIT_REASON_BACKOFF WaitReason = 4
 	// No live worker offers its operation.
 	WaitReason_WAIT_REASON_NO_WORKER WaitReason = 5
@@ -395,8 +456,10 @@ const (
 	WaitReason_WAIT_REASON_OPERATION_HANGS WaitReason = 20
 	// Its operation is limited, because it has a backlog for many tenants.
 	WaitReason_WAIT_REASON_OPERATION_FLOODS WaitReason = 21
-	// Jobs or job batches that it depends on have not finished.
+	// Jobs or job batches that it depends on, or that its handler waits for, have not finished.
 	WaitReason_WAIT_REASON_AFTER WaitReason = 50
+	// Its handler waits for RunJobNow.
+	WaitReason_WAIT_REASON_WAKE_UP WaitReason = 52
 	// It is a webhook that is being delivered or is behind earlier deliveries.
 	WaitReason_WAIT_REASON_RECEIVER WaitReason = 51
 	// A budget that it needs has too few free units.
@@ -432,6 +495,7 @@ var (
 		20:  "WAIT_REASON_OPERATION_HANGS",
 		21:  "WAIT_REASON_OPERATION_FLOODS",
 		50:  "WAIT_REASON_AFTER",
+		52:  "WAIT_REASON_WAKE_UP",
 		51:  "WAIT_REASON_RECEIVER",
 		60:  "WAIT_REASON_BUDGET",
 		61:  "WAIT_REASON_THROTTLED",
@@ -459,6 +523,7 @@ var (
 		"WAIT_REASON_OPERATION_HANGS":    20,
 		"WAIT_REASON_OPERATION_FLOODS":   21,
 		"WAIT_REASON_AFTER":              50,
+		"WAIT_REASON_WAKE_UP":            52,
 		"WAIT_REASON_RECEIVER":           51,
 		"WAIT_REASON_BUDGET":             60,
 		"WAIT_REASON_THROTTLED":          61,
@@ -477,11 +542,11 @@ func (x WaitReason) String() string {
 }
 
 func (WaitReason) Descriptor() protoreflect.EnumDescriptor {
-	return file_fairlead_v1_job_proto_enumTypes[5].Descriptor()
+	return file_fairlead_v1_job_proto_enumTypes[6].Descriptor()
 }
 
 func (WaitReason) Type() protoreflect.EnumType {
-	return &file_fairlead_v1_job_proto_enumTypes[5]
+	return &file_fairlead_v1_job_proto_enumTypes[6]
 }
 
 func (x WaitReason) Number() protoreflect.EnumNumber {
@@ -490,7 +555,7 @@ func (x WaitReason) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use WaitReason.Descriptor instead.
 func (WaitReason) EnumDescriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{5}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{6}
 }
 
 // Payload is a job's input or its result.
@@ -1301,8 +1366,13 @@ type Job struct {
 	// after it.
 	PreviousExecutionTimeout     *durationpb.Duration `protobuf:"bytes,117,opt,name=previous_execution_timeout,json=previousExecutionTimeout,proto3" json:"previous_execution_timeout,omitempty"`
 	ExecutionTimeoutSinceAttempt int32                `protobuf:"varint,118,opt,name=execution_timeout_since_attempt,json=executionTimeoutSinceAttempt,proto3" json:"execution_timeout_since_attempt,omitempty"`
-	unknownFields                protoimpl.UnknownFields
-	sizeCache                    protoimpl.SizeCache
+	// The waits that the job's handler has asked for, oldest first. Lists have only the last, unless
+	// they include payloads. A delayed job whose last wait is pending is in that wait.
+	Waits []*WaitRecord `protobuf:"bytes,190,rep,name=waits,proto3" json:"waits,omitempty"`
+	// RunJobNow was called, and no wait has used that wake-up yet.
+	WakeUpPending bool `protobuf:"varint,191,opt,name=wake_up_pending,json=wakeUpPending,proto3" json:"wake_up_pending,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Job) Reset() {
@@ -1692,6 +1762,132 @@ func (x *Job) GetExecutionTimeoutSinceAttempt() int32 {
 	return 0
 }
 
+func (x *Job) GetWaits() []*WaitRecord {
+	if x != nil {
+		return x.Waits
+	}
+	return nil
+}
+
+func (x *Job) GetWakeUpPending() bool {
+	if x != nil {
+		return x.WakeUpPending
+	}
+	return false
+}
+
+// WaitRecord is a wait that a job's handler has asked for. See Wait.
+type WaitRecord struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Name      string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	JobIds    []string               `protobuf:"bytes,2,rep,name=job_ids,json=jobIds,proto3" json:"job_ids,omitempty"`
+	BatchIds  []string               `protobuf:"bytes,3,rep,name=batch_ids,json=batchIds,proto3" json:"batch_ids,omitempty"`
+	Result    WaitResult             `protobuf:"varint,4,opt,name=result,proto3,enum=fairlead.v1.WaitResult" json:"result,omitempty"`
+	StartTime *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=start_time,json=startTime,proto3" json:"start_time,omitempty"`
+	// Unset if the wait has no timeout.
+	TimeoutTime *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=timeout_time,json=timeoutTime,proto3" json:"timeout_time,omitempty"`
+	// The named jobs and those of the named batches, by their state at the end of the wait. Every
+	// final state but succeeded counts as failed. Only a timeout leaves jobs unfinished.
+	Succeeded     int64 `protobuf:"varint,7,opt,name=succeeded,proto3" json:"succeeded,omitempty"`
+	Failed        int64 `protobuf:"varint,8,opt,name=failed,proto3" json:"failed,omitempty"`
+	Unfinished    int64 `protobuf:"varint,9,opt,name=unfinished,proto3" json:"unfinished,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WaitRecord) Reset() {
+	*x = WaitRecord{}
+	mi := &file_fairlead_v1_job_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WaitRecord) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WaitRecord) ProtoMessage() {}
+
+func (x *WaitRecord) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_job_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WaitRecord.ProtoReflect.Descriptor instead.
+func (*WaitRecord) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *WaitRecord) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *WaitRecord) GetJobIds() []string {
+	if x != nil {
+		return x.JobIds
+	}
+	return nil
+}
+
+func (x *WaitRecord) GetBatchIds() []string {
+	if x != nil {
+		return x.BatchIds
+	}
+	return nil
+}
+
+func (x *WaitRecord) GetResult() WaitResult {
+	if x != nil {
+		return x.Result
+	}
+	return WaitResult_WAIT_RESULT_UNSPECIFIED
+}
+
+func (x *WaitRecord) GetStartTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.StartTime
+	}
+	return nil
+}
+
+func (x *WaitRecord) GetTimeoutTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.TimeoutTime
+	}
+	return nil
+}
+
+func (x *WaitRecord) GetSucceeded() int64 {
+	if x != nil {
+		return x.Succeeded
+	}
+	return 0
+}
+
+func (x *WaitRecord) GetFailed() int64 {
+	if x != nil {
+		return x.Failed
+	}
+	return 0
+}
+
+func (x *WaitRecord) GetUnfinished() int64 {
+	if x != nil {
+		return x.Unfinished
+	}
+	return 0
+}
+
 // Attempt is one run of a job.
 type Attempt struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1727,7 +1923,7 @@ type Attempt struct {
 
 func (x *Attempt) Reset() {
 	*x = Attempt{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[7]
+	mi := &file_fairlead_v1_job_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1739,7 +1935,7 @@ func (x *Attempt) String() string {
 func (*Attempt) ProtoMessage() {}
 
 func (x *Attempt) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[7]
+	mi := &file_fairlead_v1_job_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1752,7 +1948,7 @@ func (x *Attempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attempt.ProtoReflect.Descriptor instead.
 func (*Attempt) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{7}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Attempt) GetNumber() int32 {
@@ -1838,7 +2034,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[8]
+	mi := &file_fairlead_v1_job_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1850,7 +2046,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[8]
+	mi := &file_fairlead_v1_job_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1863,7 +2059,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{8}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Progress) GetFraction() float64 {
@@ -1895,7 +2091,7 @@ type JobWait struct {
 
 func (x *JobWait) Reset() {
 	*x = JobWait{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[9]
+	mi := &file_fairlead_v1_job_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1907,7 +2103,7 @@ func (x *JobWait) String() string {
 func (*JobWait) ProtoMessage() {}
 
 func (x *JobWait) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[9]
+	mi := &file_fairlead_v1_job_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1920,7 +2116,7 @@ func (x *JobWait) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobWait.ProtoReflect.Descriptor instead.
 func (*JobWait) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{9}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *JobWait) GetTotal() *durationpb.Duration {
@@ -1958,7 +2154,7 @@ type JobWaitPart struct {
 
 func (x *JobWaitPart) Reset() {
 	*x = JobWaitPart{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[10]
+	mi := &file_fairlead_v1_job_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1970,7 +2166,7 @@ func (x *JobWaitPart) String() string {
 func (*JobWaitPart) ProtoMessage() {}
 
 func (x *JobWaitPart) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[10]
+	mi := &file_fairlead_v1_job_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1983,7 +2179,7 @@ func (x *JobWaitPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobWaitPart.ProtoReflect.Descriptor instead.
 func (*JobWaitPart) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{10}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *JobWaitPart) GetName() string {
@@ -2010,7 +2206,7 @@ type SubmitRequest struct {
 
 func (x *SubmitRequest) Reset() {
 	*x = SubmitRequest{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[11]
+	mi := &file_fairlead_v1_job_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2022,7 +2218,7 @@ func (x *SubmitRequest) String() string {
 func (*SubmitRequest) ProtoMessage() {}
 
 func (x *SubmitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[11]
+	mi := &file_fairlead_v1_job_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2035,7 +2231,7 @@ func (x *SubmitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitRequest.ProtoReflect.Descriptor instead.
 func (*SubmitRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{11}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *SubmitRequest) GetJob() *JobSpec {
@@ -2068,7 +2264,7 @@ type SubmitResponse struct {
 
 func (x *SubmitResponse) Reset() {
 	*x = SubmitResponse{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[12]
+	mi := &file_fairlead_v1_job_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2080,7 +2276,7 @@ func (x *SubmitResponse) String() string {
 func (*SubmitResponse) ProtoMessage() {}
 
 func (x *SubmitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[12]
+	mi := &file_fairlead_v1_job_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2093,7 +2289,7 @@ func (x *SubmitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitResponse.ProtoReflect.Descriptor instead.
 func (*SubmitResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{12}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *SubmitResponse) GetJobId() string {
@@ -2155,7 +2351,7 @@ type SubmitBatchRequest struct {
 
 func (x *SubmitBatchRequest) Reset() {
 	*x = SubmitBatchRequest{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[13]
+	mi := &file_fairlead_v1_job_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2167,7 +2363,7 @@ func (x *SubmitBatchRequest) String() string {
 func (*SubmitBatchRequest) ProtoMessage() {}
 
 func (x *SubmitBatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[13]
+	mi := &file_fairlead_v1_job_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2180,7 +2376,7 @@ func (x *SubmitBatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitBatchRequest.ProtoReflect.Descriptor instead.
 func (*SubmitBatchRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{13}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *SubmitBatchRequest) GetJobs() []*JobSpec {
@@ -2201,7 +2397,7 @@ type SubmitBatchResponse struct {
 
 func (x *SubmitBatchResponse) Reset() {
 	*x = SubmitBatchResponse{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[14]
+	mi := &file_fairlead_v1_job_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2213,7 +2409,7 @@ func (x *SubmitBatchResponse) String() string {
 func (*SubmitBatchResponse) ProtoMessage() {}
 
 func (x *SubmitBatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[14]
+	mi := &file_fairlead_v1_job_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2226,7 +2422,7 @@ func (x *SubmitBatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitBatchResponse.ProtoReflect.Descriptor instead.
 func (*SubmitBatchResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{14}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *SubmitBatchResponse) GetResults() []*SubmitResult {
@@ -2254,7 +2450,7 @@ type SubmitResult struct {
 
 func (x *SubmitResult) Reset() {
 	*x = SubmitResult{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[15]
+	mi := &file_fairlead_v1_job_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2266,7 +2462,7 @@ func (x *SubmitResult) String() string {
 func (*SubmitResult) ProtoMessage() {}
 
 func (x *SubmitResult) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[15]
+	mi := &file_fairlead_v1_job_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2279,7 +2475,7 @@ func (x *SubmitResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitResult.ProtoReflect.Descriptor instead.
 func (*SubmitResult) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{15}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *SubmitResult) GetJobId() string {
@@ -2366,7 +2562,7 @@ type Rejection struct {
 
 func (x *Rejection) Reset() {
 	*x = Rejection{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[16]
+	mi := &file_fairlead_v1_job_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2378,7 +2574,7 @@ func (x *Rejection) String() string {
 func (*Rejection) ProtoMessage() {}
 
 func (x *Rejection) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[16]
+	mi := &file_fairlead_v1_job_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2391,7 +2587,7 @@ func (x *Rejection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rejection.ProtoReflect.Descriptor instead.
 func (*Rejection) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{16}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Rejection) GetCode() string {
@@ -2476,7 +2672,7 @@ type GetJobRequest struct {
 
 func (x *GetJobRequest) Reset() {
 	*x = GetJobRequest{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[17]
+	mi := &file_fairlead_v1_job_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2488,7 +2684,7 @@ func (x *GetJobRequest) String() string {
 func (*GetJobRequest) ProtoMessage() {}
 
 func (x *GetJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[17]
+	mi := &file_fairlead_v1_job_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2501,7 +2697,7 @@ func (x *GetJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetJobRequest.ProtoReflect.Descriptor instead.
 func (*GetJobRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{17}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *GetJobRequest) GetJobId() string {
@@ -2528,7 +2724,7 @@ type GetJobResponse struct {
 
 func (x *GetJobResponse) Reset() {
 	*x = GetJobResponse{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[18]
+	mi := &file_fairlead_v1_job_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2540,7 +2736,7 @@ func (x *GetJobResponse) String() string {
 func (*GetJobResponse) ProtoMessage() {}
 
 func (x *GetJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[18]
+	mi := &file_fairlead_v1_job_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2553,7 +2749,7 @@ func (x *GetJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetJobResponse.ProtoReflect.Descriptor instead.
 func (*GetJobResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{18}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *GetJobResponse) GetJob() *Job {
@@ -2595,7 +2791,7 @@ type ListJobsRequest struct {
 
 func (x *ListJobsRequest) Reset() {
 	*x = ListJobsRequest{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[19]
+	mi := &file_fairlead_v1_job_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2607,7 +2803,7 @@ func (x *ListJobsRequest) String() string {
 func (*ListJobsRequest) ProtoMessage() {}
 
 func (x *ListJobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[19]
+	mi := &file_fairlead_v1_job_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2620,7 +2816,7 @@ func (x *ListJobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobsRequest.ProtoReflect.Descriptor instead.
 func (*ListJobsRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{19}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ListJobsRequest) GetStates() []JobState {
@@ -2763,7 +2959,7 @@ type ListJobsResponse struct {
 
 func (x *ListJobsResponse) Reset() {
 	*x = ListJobsResponse{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[20]
+	mi := &file_fairlead_v1_job_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2775,7 +2971,7 @@ func (x *ListJobsResponse) String() string {
 func (*ListJobsResponse) ProtoMessage() {}
 
 func (x *ListJobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[20]
+	mi := &file_fairlead_v1_job_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2788,7 +2984,7 @@ func (x *ListJobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobsResponse.ProtoReflect.Descriptor instead.
 func (*ListJobsResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{20}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ListJobsResponse) GetJobs() []*Job {
@@ -2822,7 +3018,7 @@ type CancelJobRequest struct {
 
 func (x *CancelJobRequest) Reset() {
 	*x = CancelJobRequest{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[21]
+	mi := &file_fairlead_v1_job_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2834,7 +3030,7 @@ func (x *CancelJobRequest) String() string {
 func (*CancelJobRequest) ProtoMessage() {}
 
 func (x *CancelJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[21]
+	mi := &file_fairlead_v1_job_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2847,7 +3043,7 @@ func (x *CancelJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelJobRequest.ProtoReflect.Descriptor instead.
 func (*CancelJobRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{21}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *CancelJobRequest) GetJobId() string {
@@ -2869,7 +3065,7 @@ type CancelJobResponse struct {
 
 func (x *CancelJobResponse) Reset() {
 	*x = CancelJobResponse{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[22]
+	mi := &file_fairlead_v1_job_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2881,7 +3077,7 @@ func (x *CancelJobResponse) String() string {
 func (*CancelJobResponse) ProtoMessage() {}
 
 func (x *CancelJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[22]
+	mi := &file_fairlead_v1_job_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2894,7 +3090,7 @@ func (x *CancelJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelJobResponse.ProtoReflect.Descriptor instead.
 func (*CancelJobResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{22}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *CancelJobResponse) GetJob() *Job {
@@ -2928,7 +3124,7 @@ type RetryJobRequest struct {
 
 func (x *RetryJobRequest) Reset() {
 	*x = RetryJobRequest{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[23]
+	mi := &file_fairlead_v1_job_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2940,7 +3136,7 @@ func (x *RetryJobRequest) String() string {
 func (*RetryJobRequest) ProtoMessage() {}
 
 func (x *RetryJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[23]
+	mi := &file_fairlead_v1_job_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2953,7 +3149,7 @@ func (x *RetryJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryJobRequest.ProtoReflect.Descriptor instead.
 func (*RetryJobRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{23}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *RetryJobRequest) GetJobId() string {
@@ -2994,7 +3190,7 @@ type RetryJobResponse struct {
 
 func (x *RetryJobResponse) Reset() {
 	*x = RetryJobResponse{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[24]
+	mi := &file_fairlead_v1_job_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3006,7 +3202,7 @@ func (x *RetryJobResponse) String() string {
 func (*RetryJobResponse) ProtoMessage() {}
 
 func (x *RetryJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[24]
+	mi := &file_fairlead_v1_job_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3019,7 +3215,7 @@ func (x *RetryJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryJobResponse.ProtoReflect.Descriptor instead.
 func (*RetryJobResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{24}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *RetryJobResponse) GetJob() *Job {
@@ -3039,7 +3235,7 @@ type RunJobNowRequest struct {
 
 func (x *RunJobNowRequest) Reset() {
 	*x = RunJobNowRequest{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[25]
+	mi := &file_fairlead_v1_job_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3051,7 +3247,7 @@ func (x *RunJobNowRequest) String() string {
 func (*RunJobNowRequest) ProtoMessage() {}
 
 func (x *RunJobNowRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[25]
+	mi := &file_fairlead_v1_job_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3064,7 +3260,7 @@ func (x *RunJobNowRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunJobNowRequest.ProtoReflect.Descriptor instead.
 func (*RunJobNowRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{25}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *RunJobNowRequest) GetJobId() string {
@@ -3079,7 +3275,7 @@ type RunJobNowResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// It is still delayed if it waits for other jobs.
 	Job *Job `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
-	// False if the job had no delay or backoff left.
+	// False if the job had no delay, backoff or wait for a wake-up to end.
 	Changed       bool `protobuf:"varint,2,opt,name=changed,proto3" json:"changed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3087,7 +3283,7 @@ type RunJobNowResponse struct {
 
 func (x *RunJobNowResponse) Reset() {
 	*x = RunJobNowResponse{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[26]
+	mi := &file_fairlead_v1_job_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3099,7 +3295,7 @@ func (x *RunJobNowResponse) String() string {
 func (*RunJobNowResponse) ProtoMessage() {}
 
 func (x *RunJobNowResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[26]
+	mi := &file_fairlead_v1_job_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3112,7 +3308,7 @@ func (x *RunJobNowResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunJobNowResponse.ProtoReflect.Descriptor instead.
 func (*RunJobNowResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{26}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *RunJobNowResponse) GetJob() *Job {
@@ -3169,7 +3365,7 @@ type JobFilter struct {
 
 func (x *JobFilter) Reset() {
 	*x = JobFilter{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[27]
+	mi := &file_fairlead_v1_job_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3181,7 +3377,7 @@ func (x *JobFilter) String() string {
 func (*JobFilter) ProtoMessage() {}
 
 func (x *JobFilter) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[27]
+	mi := &file_fairlead_v1_job_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3194,7 +3390,7 @@ func (x *JobFilter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobFilter.ProtoReflect.Descriptor instead.
 func (*JobFilter) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{27}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *JobFilter) GetStates() []JobState {
@@ -3321,7 +3517,7 @@ type CountJobsRequest struct {
 
 func (x *CountJobsRequest) Reset() {
 	*x = CountJobsRequest{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[28]
+	mi := &file_fairlead_v1_job_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3333,7 +3529,7 @@ func (x *CountJobsRequest) String() string {
 func (*CountJobsRequest) ProtoMessage() {}
 
 func (x *CountJobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[28]
+	mi := &file_fairlead_v1_job_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3346,7 +3542,7 @@ func (x *CountJobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountJobsRequest.ProtoReflect.Descriptor instead.
 func (*CountJobsRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{28}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *CountJobsRequest) GetFilter() *JobFilter {
@@ -3376,7 +3572,7 @@ type CountJobsResponse struct {
 
 func (x *CountJobsResponse) Reset() {
 	*x = CountJobsResponse{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[29]
+	mi := &file_fairlead_v1_job_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3388,7 +3584,7 @@ func (x *CountJobsResponse) String() string {
 func (*CountJobsResponse) ProtoMessage() {}
 
 func (x *CountJobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[29]
+	mi := &file_fairlead_v1_job_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3401,7 +3597,7 @@ func (x *CountJobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountJobsResponse.ProtoReflect.Descriptor instead.
 func (*CountJobsResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{29}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *CountJobsResponse) GetJobs() int64 {
@@ -3429,7 +3625,7 @@ type CancelJobsRequest struct {
 
 func (x *CancelJobsRequest) Reset() {
 	*x = CancelJobsRequest{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[30]
+	mi := &file_fairlead_v1_job_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3441,7 +3637,7 @@ func (x *CancelJobsRequest) String() string {
 func (*CancelJobsRequest) ProtoMessage() {}
 
 func (x *CancelJobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[30]
+	mi := &file_fairlead_v1_job_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3454,7 +3650,7 @@ func (x *CancelJobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelJobsRequest.ProtoReflect.Descriptor instead.
 func (*CancelJobsRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{30}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *CancelJobsRequest) GetFilter() *JobFilter {
@@ -3485,7 +3681,7 @@ type CancelJobsResponse struct {
 
 func (x *CancelJobsResponse) Reset() {
 	*x = CancelJobsResponse{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[31]
+	mi := &file_fairlead_v1_job_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3497,7 +3693,7 @@ func (x *CancelJobsResponse) String() string {
 func (*CancelJobsResponse) ProtoMessage() {}
 
 func (x *CancelJobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[31]
+	mi := &file_fairlead_v1_job_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3510,7 +3706,7 @@ func (x *CancelJobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelJobsResponse.ProtoReflect.Descriptor instead.
 func (*CancelJobsResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{31}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *CancelJobsResponse) GetCancelled() int64 {
@@ -3551,7 +3747,7 @@ type RetryJobsRequest struct {
 
 func (x *RetryJobsRequest) Reset() {
 	*x = RetryJobsRequest{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[32]
+	mi := &file_fairlead_v1_job_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3563,7 +3759,7 @@ func (x *RetryJobsRequest) String() string {
 func (*RetryJobsRequest) ProtoMessage() {}
 
 func (x *RetryJobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[32]
+	mi := &file_fairlead_v1_job_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3576,7 +3772,7 @@ func (x *RetryJobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryJobsRequest.ProtoReflect.Descriptor instead.
 func (*RetryJobsRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{32}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *RetryJobsRequest) GetFilter() *JobFilter {
@@ -3631,7 +3827,7 @@ type RetryJobsResponse struct {
 
 func (x *RetryJobsResponse) Reset() {
 	*x = RetryJobsResponse{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[33]
+	mi := &file_fairlead_v1_job_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3643,7 +3839,7 @@ func (x *RetryJobsResponse) String() string {
 func (*RetryJobsResponse) ProtoMessage() {}
 
 func (x *RetryJobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[33]
+	mi := &file_fairlead_v1_job_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3656,7 +3852,7 @@ func (x *RetryJobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryJobsResponse.ProtoReflect.Descriptor instead.
 func (*RetryJobsResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{33}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *RetryJobsResponse) GetRetried() int64 {
@@ -3708,7 +3904,7 @@ type WaitJobRequest struct {
 
 func (x *WaitJobRequest) Reset() {
 	*x = WaitJobRequest{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[34]
+	mi := &file_fairlead_v1_job_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3720,7 +3916,7 @@ func (x *WaitJobRequest) String() string {
 func (*WaitJobRequest) ProtoMessage() {}
 
 func (x *WaitJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[34]
+	mi := &file_fairlead_v1_job_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3733,7 +3929,7 @@ func (x *WaitJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitJobRequest.ProtoReflect.Descriptor instead.
 func (*WaitJobRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{34}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *WaitJobRequest) GetJobId() string {
@@ -3769,7 +3965,7 @@ type WaitJobResponse struct {
 
 func (x *WaitJobResponse) Reset() {
 	*x = WaitJobResponse{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[35]
+	mi := &file_fairlead_v1_job_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3781,7 +3977,7 @@ func (x *WaitJobResponse) String() string {
 func (*WaitJobResponse) ProtoMessage() {}
 
 func (x *WaitJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[35]
+	mi := &file_fairlead_v1_job_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3794,7 +3990,7 @@ func (x *WaitJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitJobResponse.ProtoReflect.Descriptor instead.
 func (*WaitJobResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{35}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *WaitJobResponse) GetJob() *Job {
@@ -3824,7 +4020,7 @@ type WaitJobsRequest struct {
 
 func (x *WaitJobsRequest) Reset() {
 	*x = WaitJobsRequest{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[36]
+	mi := &file_fairlead_v1_job_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3836,7 +4032,7 @@ func (x *WaitJobsRequest) String() string {
 func (*WaitJobsRequest) ProtoMessage() {}
 
 func (x *WaitJobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[36]
+	mi := &file_fairlead_v1_job_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3849,7 +4045,7 @@ func (x *WaitJobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitJobsRequest.ProtoReflect.Descriptor instead.
 func (*WaitJobsRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{36}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *WaitJobsRequest) GetJobIds() []string {
@@ -3879,7 +4075,7 @@ type WaitJobsResponse struct {
 
 func (x *WaitJobsResponse) Reset() {
 	*x = WaitJobsResponse{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[37]
+	mi := &file_fairlead_v1_job_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3891,7 +4087,7 @@ func (x *WaitJobsResponse) String() string {
 func (*WaitJobsResponse) ProtoMessage() {}
 
 func (x *WaitJobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[37]
+	mi := &file_fairlead_v1_job_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3904,7 +4100,7 @@ func (x *WaitJobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitJobsResponse.ProtoReflect.Descriptor instead.
 func (*WaitJobsResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{37}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *WaitJobsResponse) GetJobs() []*Job {
@@ -3931,7 +4127,7 @@ type ExplainJobRequest struct {
 
 func (x *ExplainJobRequest) Reset() {
 	*x = ExplainJobRequest{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[38]
+	mi := &file_fairlead_v1_job_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3943,7 +4139,7 @@ func (x *ExplainJobRequest) String() string {
 func (*ExplainJobRequest) ProtoMessage() {}
 
 func (x *ExplainJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[38]
+	mi := &file_fairlead_v1_job_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3956,7 +4152,7 @@ func (x *ExplainJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainJobRequest.ProtoReflect.Descriptor instead.
 func (*ExplainJobRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{38}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ExplainJobRequest) GetJobId() string {
@@ -4024,7 +4220,7 @@ type ExplainJobResponse struct {
 
 func (x *ExplainJobResponse) Reset() {
 	*x = ExplainJobResponse{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[39]
+	mi := &file_fairlead_v1_job_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4036,7 +4232,7 @@ func (x *ExplainJobResponse) String() string {
 func (*ExplainJobResponse) ProtoMessage() {}
 
 func (x *ExplainJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[39]
+	mi := &file_fairlead_v1_job_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4049,7 +4245,7 @@ func (x *ExplainJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainJobResponse.ProtoReflect.Descriptor instead.
 func (*ExplainJobResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{39}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ExplainJobResponse) GetJobId() string {
@@ -4285,7 +4481,7 @@ type DelayAccount struct {
 
 func (x *DelayAccount) Reset() {
 	*x = DelayAccount{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[40]
+	mi := &file_fairlead_v1_job_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4297,7 +4493,7 @@ func (x *DelayAccount) String() string {
 func (*DelayAccount) ProtoMessage() {}
 
 func (x *DelayAccount) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[40]
+	mi := &file_fairlead_v1_job_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4310,7 +4506,7 @@ func (x *DelayAccount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DelayAccount.ProtoReflect.Descriptor instead.
 func (*DelayAccount) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{40}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *DelayAccount) GetCause() string {
@@ -4458,7 +4654,7 @@ type DelayPart struct {
 
 func (x *DelayPart) Reset() {
 	*x = DelayPart{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[41]
+	mi := &file_fairlead_v1_job_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4470,7 +4666,7 @@ func (x *DelayPart) String() string {
 func (*DelayPart) ProtoMessage() {}
 
 func (x *DelayPart) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[41]
+	mi := &file_fairlead_v1_job_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4483,7 +4679,7 @@ func (x *DelayPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DelayPart.ProtoReflect.Descriptor instead.
 func (*DelayPart) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{41}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *DelayPart) GetReason() string {
@@ -4519,7 +4715,7 @@ type BudgetHolder struct {
 
 func (x *BudgetHolder) Reset() {
 	*x = BudgetHolder{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[42]
+	mi := &file_fairlead_v1_job_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4531,7 +4727,7 @@ func (x *BudgetHolder) String() string {
 func (*BudgetHolder) ProtoMessage() {}
 
 func (x *BudgetHolder) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[42]
+	mi := &file_fairlead_v1_job_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4544,7 +4740,7 @@ func (x *BudgetHolder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BudgetHolder.ProtoReflect.Descriptor instead.
 func (*BudgetHolder) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{42}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *BudgetHolder) GetTenant() string {
@@ -4596,7 +4792,7 @@ type SlotHolder struct {
 
 func (x *SlotHolder) Reset() {
 	*x = SlotHolder{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[43]
+	mi := &file_fairlead_v1_job_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4608,7 +4804,7 @@ func (x *SlotHolder) String() string {
 func (*SlotHolder) ProtoMessage() {}
 
 func (x *SlotHolder) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[43]
+	mi := &file_fairlead_v1_job_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4621,7 +4817,7 @@ func (x *SlotHolder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlotHolder.ProtoReflect.Descriptor instead.
 func (*SlotHolder) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{43}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *SlotHolder) GetTenant() string {
@@ -4723,7 +4919,7 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\rsecond_secret\x18\x83\x01 \x01(\tR\fsecondSecret\"4\n" +
 	"\x0eConcurrencyKey\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x10\n" +
-	"\x03max\x18\x02 \x01(\x03R\x03max\"\xba\x14\n" +
+	"\x03max\x18\x02 \x01(\x03R\x03max\"\x93\x15\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\toperation\x18\x02 \x01(\tR\toperation\x12(\n" +
@@ -4784,7 +4980,9 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"retry_time\x18s \x01(\v2\x1a.google.protobuf.TimestampR\tretryTime\x12F\n" +
 	"\x11finished_duration\x18t \x01(\v2\x19.google.protobuf.DurationR\x10finishedDuration\x12W\n" +
 	"\x1aprevious_execution_timeout\x18u \x01(\v2\x19.google.protobuf.DurationR\x18previousExecutionTimeout\x12E\n" +
-	"\x1fexecution_timeout_since_attempt\x18v \x01(\x05R\x1cexecutionTimeoutSinceAttempt\x1a9\n" +
+	"\x1fexecution_timeout_since_attempt\x18v \x01(\x05R\x1cexecutionTimeoutSinceAttempt\x12.\n" +
+	"\x05waits\x18\xbe\x01 \x03(\v2\x17.fairlead.v1.WaitRecordR\x05waits\x12'\n" +
+	"\x0fwake_up_pending\x18\xbf\x01 \x01(\bR\rwakeUpPending\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a<\n" +
@@ -4796,7 +4994,21 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\x1a:\n" +
 	"\fBudgetsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x05R\x05value:\x028\x01\"\xed\x02\n" +
+	"\x05value\x18\x02 \x01(\x05R\x05value:\x028\x01\"\xd7\x02\n" +
+	"\n" +
+	"WaitRecord\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x17\n" +
+	"\ajob_ids\x18\x02 \x03(\tR\x06jobIds\x12\x1b\n" +
+	"\tbatch_ids\x18\x03 \x03(\tR\bbatchIds\x12/\n" +
+	"\x06result\x18\x04 \x01(\x0e2\x17.fairlead.v1.WaitResultR\x06result\x129\n" +
+	"\n" +
+	"start_time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\tstartTime\x12=\n" +
+	"\ftimeout_time\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\vtimeoutTime\x12\x1c\n" +
+	"\tsucceeded\x18\a \x01(\x03R\tsucceeded\x12\x16\n" +
+	"\x06failed\x18\b \x01(\x03R\x06failed\x12\x1e\n" +
+	"\n" +
+	"unfinished\x18\t \x01(\x03R\n" +
+	"unfinished\"\xed\x02\n" +
 	"\aAttempt\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x05R\x06number\x12\x16\n" +
 	"\x06worker\x18\x02 \x01(\tR\x06worker\x129\n" +
@@ -5079,7 +5291,14 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\fUniquePolicy\x12\x1d\n" +
 	"\x19UNIQUE_POLICY_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12UNIQUE_POLICY_KEEP\x10\x01\x12\x19\n" +
-	"\x15UNIQUE_POLICY_REPLACE\x10\x02*\xda\x02\n" +
+	"\x15UNIQUE_POLICY_REPLACE\x10\x02*\x8e\x01\n" +
+	"\n" +
+	"WaitResult\x12\x1b\n" +
+	"\x17WAIT_RESULT_UNSPECIFIED\x10\x00\x12\x17\n" +
+	"\x13WAIT_RESULT_PENDING\x10\x01\x12\x18\n" +
+	"\x14WAIT_RESULT_FINISHED\x10\x02\x12\x15\n" +
+	"\x11WAIT_RESULT_WOKEN\x10\x03\x12\x19\n" +
+	"\x15WAIT_RESULT_TIMED_OUT\x10\x04*\xda\x02\n" +
 	"\x0eAttemptOutcome\x12\x1f\n" +
 	"\x1bATTEMPT_OUTCOME_UNSPECIFIED\x10\x00\x12\x1b\n" +
 	"\x17ATTEMPT_OUTCOME_RUNNING\x10\x01\x12\x1d\n" +
@@ -5092,7 +5311,7 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\x17ATTEMPT_OUTCOME_CRASHED\x10\b\x12\x1d\n" +
 	"\x19ATTEMPT_OUTCOME_PREEMPTED\x10\t\x12\x1d\n" +
 	"\x19ATTEMPT_OUTCOME_CANCELLED\x10\n" +
-	"*\xb8\x05\n" +
+	"*\xd1\x05\n" +
 	"\n" +
 	"WaitReason\x12\x1b\n" +
 	"\x17WAIT_REASON_UNSPECIFIED\x10\x00\x12\x15\n" +
@@ -5116,7 +5335,8 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\x15WAIT_REASON_SIDELINED\x10\x13\x12\x1f\n" +
 	"\x1bWAIT_REASON_OPERATION_HANGS\x10\x14\x12 \n" +
 	"\x1cWAIT_REASON_OPERATION_FLOODS\x10\x15\x12\x15\n" +
-	"\x11WAIT_REASON_AFTER\x102\x12\x18\n" +
+	"\x11WAIT_REASON_AFTER\x102\x12\x17\n" +
+	"\x13WAIT_REASON_WAKE_UP\x104\x12\x18\n" +
 	"\x14WAIT_REASON_RECEIVER\x103\x12\x16\n" +
 	"\x12WAIT_REASON_BUDGET\x10<\x12\x19\n" +
 	"\x15WAIT_REASON_THROTTLED\x10=\x12\x18\n" +
@@ -5151,211 +5371,217 @@ func file_fairlead_v1_job_proto_rawDescGZIP() []byte {
 	return file_fairlead_v1_job_proto_rawDescData
 }
 
-var file_fairlead_v1_job_proto_enumTypes = make([]protoimpl.EnumInfo, 6)
-var file_fairlead_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 54)
+var file_fairlead_v1_job_proto_enumTypes = make([]protoimpl.EnumInfo, 7)
+var file_fairlead_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 55)
 var file_fairlead_v1_job_proto_goTypes = []any{
 	(Class)(0),                    // 0: fairlead.v1.Class
 	(Rank)(0),                     // 1: fairlead.v1.Rank
 	(JobState)(0),                 // 2: fairlead.v1.JobState
 	(UniquePolicy)(0),             // 3: fairlead.v1.UniquePolicy
-	(AttemptOutcome)(0),           // 4: fairlead.v1.AttemptOutcome
-	(WaitReason)(0),               // 5: fairlead.v1.WaitReason
-	(*Payload)(nil),               // 6: fairlead.v1.Payload
-	(*RetryPolicy)(nil),           // 7: fairlead.v1.RetryPolicy
-	(*JobSpec)(nil),               // 8: fairlead.v1.JobSpec
-	(*After)(nil),                 // 9: fairlead.v1.After
-	(*Callback)(nil),              // 10: fairlead.v1.Callback
-	(*ConcurrencyKey)(nil),        // 11: fairlead.v1.ConcurrencyKey
-	(*Job)(nil),                   // 12: fairlead.v1.Job
-	(*Attempt)(nil),               // 13: fairlead.v1.Attempt
-	(*Progress)(nil),              // 14: fairlead.v1.Progress
-	(*JobWait)(nil),               // 15: fairlead.v1.JobWait
-	(*JobWaitPart)(nil),           // 16: fairlead.v1.JobWaitPart
-	(*SubmitRequest)(nil),         // 17: fairlead.v1.SubmitRequest
-	(*SubmitResponse)(nil),        // 18: fairlead.v1.SubmitResponse
-	(*SubmitBatchRequest)(nil),    // 19: fairlead.v1.SubmitBatchRequest
-	(*SubmitBatchResponse)(nil),   // 20: fairlead.v1.SubmitBatchResponse
-	(*SubmitResult)(nil),          // 21: fairlead.v1.SubmitResult
-	(*Rejection)(nil),             // 22: fairlead.v1.Rejection
-	(*GetJobRequest)(nil),         // 23: fairlead.v1.GetJobRequest
-	(*GetJobResponse)(nil),        // 24: fairlead.v1.GetJobResponse
-	(*ListJobsRequest)(nil),       // 25: fairlead.v1.ListJobsRequest
-	(*ListJobsResponse)(nil),      // 26: fairlead.v1.ListJobsResponse
-	(*CancelJobRequest)(nil),      // 27: fairlead.v1.CancelJobRequest
-	(*CancelJobResponse)(nil),     // 28: fairlead.v1.CancelJobResponse
-	(*RetryJobRequest)(nil),       // 29: fairlead.v1.RetryJobRequest
-	(*RetryJobResponse)(nil),      // 30: fairlead.v1.RetryJobResponse
-	(*RunJobNowRequest)(nil),      // 31: fairlead.v1.RunJobNowRequest
-	(*RunJobNowResponse)(nil),     // 32: fairlead.v1.RunJobNowResponse
-	(*JobFilter)(nil),             // 33: fairlead.v1.JobFilter
-	(*CountJobsRequest)(nil),      // 34: fairlead.v1.CountJobsRequest
-	(*CountJobsResponse)(nil),     // 35: fairlead.v1.CountJobsResponse
-	(*CancelJobsRequest)(nil),     // 36: fairlead.v1.CancelJobsRequest
-	(*CancelJobsResponse)(nil),    // 37: fairlead.v1.CancelJobsResponse
-	(*RetryJobsRequest)(nil),      // 38: fairlead.v1.RetryJobsRequest
-	(*RetryJobsResponse)(nil),     // 39: fairlead.v1.RetryJobsResponse
-	(*WaitJobRequest)(nil),        // 40: fairlead.v1.WaitJobRequest
-	(*WaitJobResponse)(nil),       // 41: fairlead.v1.WaitJobResponse
-	(*WaitJobsRequest)(nil),       // 42: fairlead.v1.WaitJobsRequest
-	(*WaitJobsResponse)(nil),      // 43: fairlead.v1.WaitJobsResponse
-	(*ExplainJobRequest)(nil),     // 44: fairlead.v1.ExplainJobRequest
-	(*ExplainJobResponse)(nil),    // 45: fairlead.v1.ExplainJobResponse
-	(*DelayAccount)(nil),          // 46: fairlead.v1.DelayAccount
-	(*DelayPart)(nil),             // 47: fairlead.v1.DelayPart
-	(*BudgetHolder)(nil),          // 48: fairlead.v1.BudgetHolder
-	(*SlotHolder)(nil),            // 49: fairlead.v1.SlotHolder
-	nil,                           // 50: fairlead.v1.JobSpec.LabelsEntry
-	nil,                           // 51: fairlead.v1.JobSpec.ResourcesEntry
-	nil,                           // 52: fairlead.v1.JobSpec.BudgetsEntry
-	nil,                           // 53: fairlead.v1.Job.LabelsEntry
-	nil,                           // 54: fairlead.v1.Job.ResourcesEntry
-	nil,                           // 55: fairlead.v1.Job.UsedResourcesEntry
-	nil,                           // 56: fairlead.v1.Job.BudgetsEntry
-	nil,                           // 57: fairlead.v1.ListJobsRequest.LabelsEntry
-	nil,                           // 58: fairlead.v1.JobFilter.LabelsEntry
-	nil,                           // 59: fairlead.v1.WaitJobsResponse.RejectionsEntry
-	(*durationpb.Duration)(nil),   // 60: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil), // 61: google.protobuf.Timestamp
+	(WaitResult)(0),               // 4: fairlead.v1.WaitResult
+	(AttemptOutcome)(0),           // 5: fairlead.v1.AttemptOutcome
+	(WaitReason)(0),               // 6: fairlead.v1.WaitReason
+	(*Payload)(nil),               // 7: fairlead.v1.Payload
+	(*RetryPolicy)(nil),           // 8: fairlead.v1.RetryPolicy
+	(*JobSpec)(nil),               // 9: fairlead.v1.JobSpec
+	(*After)(nil),                 // 10: fairlead.v1.After
+	(*Callback)(nil),              // 11: fairlead.v1.Callback
+	(*ConcurrencyKey)(nil),        // 12: fairlead.v1.ConcurrencyKey
+	(*Job)(nil),                   // 13: fairlead.v1.Job
+	(*WaitRecord)(nil),            // 14: fairlead.v1.WaitRecord
+	(*Attempt)(nil),               // 15: fairlead.v1.Attempt
+	(*Progress)(nil),              // 16: fairlead.v1.Progress
+	(*JobWait)(nil),               // 17: fairlead.v1.JobWait
+	(*JobWaitPart)(nil),           // 18: fairlead.v1.JobWaitPart
+	(*SubmitRequest)(nil),         // 19: fairlead.v1.SubmitRequest
+	(*SubmitResponse)(nil),        // 20: fairlead.v1.SubmitResponse
+	(*SubmitBatchRequest)(nil),    // 21: fairlead.v1.SubmitBatchRequest
+	(*SubmitBatchResponse)(nil),   // 22: fairlead.v1.SubmitBatchResponse
+	(*SubmitResult)(nil),          // 23: fairlead.v1.SubmitResult
+	(*Rejection)(nil),             // 24: fairlead.v1.Rejection
+	(*GetJobRequest)(nil),         // 25: fairlead.v1.GetJobRequest
+	(*GetJobResponse)(nil),        // 26: fairlead.v1.GetJobResponse
+	(*ListJobsRequest)(nil),       // 27: fairlead.v1.ListJobsRequest
+	(*ListJobsResponse)(nil),      // 28: fairlead.v1.ListJobsResponse
+	(*CancelJobRequest)(nil),      // 29: fairlead.v1.CancelJobRequest
+	(*CancelJobResponse)(nil),     // 30: fairlead.v1.CancelJobResponse
+	(*RetryJobRequest)(nil),       // 31: fairlead.v1.RetryJobRequest
+	(*RetryJobResponse)(nil),      // 32: fairlead.v1.RetryJobResponse
+	(*RunJobNowRequest)(nil),      // 33: fairlead.v1.RunJobNowRequest
+	(*RunJobNowResponse)(nil),     // 34: fairlead.v1.RunJobNowResponse
+	(*JobFilter)(nil),             // 35: fairlead.v1.JobFilter
+	(*CountJobsRequest)(nil),      // 36: fairlead.v1.CountJobsRequest
+	(*CountJobsResponse)(nil),     // 37: fairlead.v1.CountJobsResponse
+	(*CancelJobsRequest)(nil),     // 38: fairlead.v1.CancelJobsRequest
+	(*CancelJobsResponse)(nil),    // 39: fairlead.v1.CancelJobsResponse
+	(*RetryJobsRequest)(nil),      // 40: fairlead.v1.RetryJobsRequest
+	(*RetryJobsResponse)(nil),     // 41: fairlead.v1.RetryJobsResponse
+	(*WaitJobRequest)(nil),        // 42: fairlead.v1.WaitJobRequest
+	(*WaitJobResponse)(nil),       // 43: fairlead.v1.WaitJobResponse
+	(*WaitJobsRequest)(nil),       // 44: fairlead.v1.WaitJobsRequest
+	(*WaitJobsResponse)(nil),      // 45: fairlead.v1.WaitJobsResponse
+	(*ExplainJobRequest)(nil),     // 46: fairlead.v1.ExplainJobRequest
+	(*ExplainJobResponse)(nil),    // 47: fairlead.v1.ExplainJobResponse
+	(*DelayAccount)(nil),          // 48: fairlead.v1.DelayAccount
+	(*DelayPart)(nil),             // 49: fairlead.v1.DelayPart
+	(*BudgetHolder)(nil),          // 50: fairlead.v1.BudgetHolder
+	(*SlotHolder)(nil),            // 51: fairlead.v1.SlotHolder
+	nil,                           // 52: fairlead.v1.JobSpec.LabelsEntry
+	nil,                           // 53: fairlead.v1.JobSpec.ResourcesEntry
+	nil,                           // 54: fairlead.v1.JobSpec.BudgetsEntry
+	nil,                           // 55: fairlead.v1.Job.LabelsEntry
+	nil,                           // 56: fairlead.v1.Job.ResourcesEntry
+	nil,                           // 57: fairlead.v1.Job.UsedResourcesEntry
+	nil,                           // 58: fairlead.v1.Job.BudgetsEntry
+	nil,                           // 59: fairlead.v1.ListJobsRequest.LabelsEntry
+	nil,                           // 60: fairlead.v1.JobFilter.LabelsEntry
+	nil,                           // 61: fairlead.v1.WaitJobsResponse.RejectionsEntry
+	(*durationpb.Duration)(nil),   // 62: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil), // 63: google.protobuf.Timestamp
 }
 var file_fairlead_v1_job_proto_depIdxs = []int32{
-	60,  // 0: fairlead.v1.RetryPolicy.delay_min:type_name -> google.protobuf.Duration
-	60,  // 1: fairlead.v1.RetryPolicy.delay_max:type_name -> google.protobuf.Duration
+	62,  // 0: fairlead.v1.RetryPolicy.delay_min:type_name -> google.protobuf.Duration
+	62,  // 1: fairlead.v1.RetryPolicy.delay_max:type_name -> google.protobuf.Duration
 	0,   // 2: fairlead.v1.JobSpec.class:type_name -> fairlead.v1.Class
-	6,   // 3: fairlead.v1.JobSpec.payload:type_name -> fairlead.v1.Payload
-	61,  // 4: fairlead.v1.JobSpec.not_before:type_name -> google.protobuf.Timestamp
-	60,  // 5: fairlead.v1.JobSpec.delay:type_name -> google.protobuf.Duration
-	61,  // 6: fairlead.v1.JobSpec.deadline:type_name -> google.protobuf.Timestamp
-	60,  // 7: fairlead.v1.JobSpec.execution_timeout:type_name -> google.protobuf.Duration
-	7,   // 8: fairlead.v1.JobSpec.retry:type_name -> fairlead.v1.RetryPolicy
-	50,  // 9: fairlead.v1.JobSpec.labels:type_name -> fairlead.v1.JobSpec.LabelsEntry
-	60,  // 10: fairlead.v1.JobSpec.retention:type_name -> google.protobuf.Duration
-	11,  // 11: fairlead.v1.JobSpec.concurrency_keys:type_name -> fairlead.v1.ConcurrencyKey
-	51,  // 12: fairlead.v1.JobSpec.resources:type_name -> fairlead.v1.JobSpec.ResourcesEntry
-	60,  // 13: fairlead.v1.JobSpec.deadline_after:type_name -> google.protobuf.Duration
+	7,   // 3: fairlead.v1.JobSpec.payload:type_name -> fairlead.v1.Payload
+	63,  // 4: fairlead.v1.JobSpec.not_before:type_name -> google.protobuf.Timestamp
+	62,  // 5: fairlead.v1.JobSpec.delay:type_name -> google.protobuf.Duration
+	63,  // 6: fairlead.v1.JobSpec.deadline:type_name -> google.protobuf.Timestamp
+	62,  // 7: fairlead.v1.JobSpec.execution_timeout:type_name -> google.protobuf.Duration
+	8,   // 8: fairlead.v1.JobSpec.retry:type_name -> fairlead.v1.RetryPolicy
+	52,  // 9: fairlead.v1.JobSpec.labels:type_name -> fairlead.v1.JobSpec.LabelsEntry
+	62,  // 10: fairlead.v1.JobSpec.retention:type_name -> google.protobuf.Duration
+	12,  // 11: fairlead.v1.JobSpec.concurrency_keys:type_name -> fairlead.v1.ConcurrencyKey
+	53,  // 12: fairlead.v1.JobSpec.resources:type_name -> fairlead.v1.JobSpec.ResourcesEntry
+	62,  // 13: fairlead.v1.JobSpec.deadline_after:type_name -> google.protobuf.Duration
 	1,   // 14: fairlead.v1.JobSpec.rank:type_name -> fairlead.v1.Rank
-	9,   // 15: fairlead.v1.JobSpec.after:type_name -> fairlead.v1.After
-	10,  // 16: fairlead.v1.JobSpec.callback:type_name -> fairlead.v1.Callback
-	52,  // 17: fairlead.v1.JobSpec.budgets:type_name -> fairlead.v1.JobSpec.BudgetsEntry
+	10,  // 15: fairlead.v1.JobSpec.after:type_name -> fairlead.v1.After
+	11,  // 16: fairlead.v1.JobSpec.callback:type_name -> fairlead.v1.Callback
+	54,  // 17: fairlead.v1.JobSpec.budgets:type_name -> fairlead.v1.JobSpec.BudgetsEntry
 	3,   // 18: fairlead.v1.JobSpec.unique_policy:type_name -> fairlead.v1.UniquePolicy
-	60,  // 19: fairlead.v1.JobSpec.delay_max:type_name -> google.protobuf.Duration
+	62,  // 19: fairlead.v1.JobSpec.delay_max:type_name -> google.protobuf.Duration
 	0,   // 20: fairlead.v1.Job.class:type_name -> fairlead.v1.Class
 	2,   // 21: fairlead.v1.Job.state:type_name -> fairlead.v1.JobState
-	6,   // 22: fairlead.v1.Job.payload:type_name -> fairlead.v1.Payload
-	61,  // 23: fairlead.v1.Job.not_before:type_name -> google.protobuf.Timestamp
-	61,  // 24: fairlead.v1.Job.deadline:type_name -> google.protobuf.Timestamp
-	60,  // 25: fairlead.v1.Job.execution_timeout:type_name -> google.protobuf.Duration
-	7,   // 26: fairlead.v1.Job.retry:type_name -> fairlead.v1.RetryPolicy
-	53,  // 27: fairlead.v1.Job.labels:type_name -> fairlead.v1.Job.LabelsEntry
-	60,  // 28: fairlead.v1.Job.retention:type_name -> google.protobuf.Duration
-	61,  // 29: fairlead.v1.Job.create_time:type_name -> google.protobuf.Timestamp
-	61,  // 30: fairlead.v1.Job.lease_time:type_name -> google.protobuf.Timestamp
-	61,  // 31: fairlead.v1.Job.finish_time:type_name -> google.protobuf.Timestamp
-	6,   // 32: fairlead.v1.Job.result:type_name -> fairlead.v1.Payload
-	11,  // 33: fairlead.v1.Job.concurrency_keys:type_name -> fairlead.v1.ConcurrencyKey
-	54,  // 34: fairlead.v1.Job.resources:type_name -> fairlead.v1.Job.ResourcesEntry
-	55,  // 35: fairlead.v1.Job.used_resources:type_name -> fairlead.v1.Job.UsedResourcesEntry
-	15,  // 36: fairlead.v1.Job.wait:type_name -> fairlead.v1.JobWait
-	14,  // 37: fairlead.v1.Job.progress:type_name -> fairlead.v1.Progress
-	6,   // 38: fairlead.v1.Job.checkpoint:type_name -> fairlead.v1.Payload
-	13,  // 39: fairlead.v1.Job.attempts:type_name -> fairlead.v1.Attempt
-	9,   // 40: fairlead.v1.Job.after:type_name -> fairlead.v1.After
-	56,  // 41: fairlead.v1.Job.budgets:type_name -> fairlead.v1.Job.BudgetsEntry
+	7,   // 22: fairlead.v1.Job.payload:type_name -> fairlead.v1.Payload
+	63,  // 23: fairlead.v1.Job.not_before:type_name -> google.protobuf.Timestamp
+	63,  // 24: fairlead.v1.Job.deadline:type_name -> google.protobuf.Timestamp
+	62,  // 25: fairlead.v1.Job.execution_timeout:type_name -> google.protobuf.Duration
+	8,   // 26: fairlead.v1.Job.retry:type_name -> fairlead.v1.RetryPolicy
+	55,  // 27: fairlead.v1.Job.labels:type_name -> fairlead.v1.Job.LabelsEntry
+	62,  // 28: fairlead.v1.Job.retention:type_name -> google.protobuf.Duration
+	63,  // 29: fairlead.v1.Job.create_time:type_name -> google.protobuf.Timestamp
+	63,  // 30: fairlead.v1.Job.lease_time:type_name -> google.protobuf.Timestamp
+	63,  // 31: fairlead.v1.Job.finish_time:type_name -> google.protobuf.Timestamp
+	7,   // 32: fairlead.v1.Job.result:type_name -> fairlead.v1.Payload
+	12,  // 33: fairlead.v1.Job.concurrency_keys:type_name -> fairlead.v1.ConcurrencyKey
+	56,  // 34: fairlead.v1.Job.resources:type_name -> fairlead.v1.Job.ResourcesEntry
+	57,  // 35: fairlead.v1.Job.used_resources:type_name -> fairlead.v1.Job.UsedResourcesEntry
+	17,  // 36: fairlead.v1.Job.wait:type_name -> fairlead.v1.JobWait
+	16,  // 37: fairlead.v1.Job.progress:type_name -> fairlead.v1.Progress
+	7,   // 38: fairlead.v1.Job.checkpoint:type_name -> fairlead.v1.Payload
+	15,  // 39: fairlead.v1.Job.attempts:type_name -> fairlead.v1.Attempt
+	10,  // 40: fairlead.v1.Job.after:type_name -> fairlead.v1.After
+	58,  // 41: fairlead.v1.Job.budgets:type_name -> fairlead.v1.Job.BudgetsEntry
 	3,   // 42: fairlead.v1.Job.unique_policy:type_name -> fairlead.v1.UniquePolicy
-	60,  // 43: fairlead.v1.Job.delay_max:type_name -> google.protobuf.Duration
-	61,  // 44: fairlead.v1.Job.retry_time:type_name -> google.protobuf.Timestamp
-	60,  // 45: fairlead.v1.Job.finished_duration:type_name -> google.protobuf.Duration
-	60,  // 46: fairlead.v1.Job.previous_execution_timeout:type_name -> google.protobuf.Duration
-	61,  // 47: fairlead.v1.Attempt.start_time:type_name -> google.protobuf.Timestamp
-	60,  // 48: fairlead.v1.Attempt.duration:type_name -> google.protobuf.Duration
-	4,   // 49: fairlead.v1.Attempt.outcome:type_name -> fairlead.v1.AttemptOutcome
-	60,  // 50: fairlead.v1.JobWait.total:type_name -> google.protobuf.Duration
-	16,  // 51: fairlead.v1.JobWait.parts:type_name -> fairlead.v1.JobWaitPart
-	16,  // 52: fairlead.v1.JobWait.neighbours:type_name -> fairlead.v1.JobWaitPart
-	60,  // 53: fairlead.v1.JobWaitPart.time:type_name -> google.protobuf.Duration
-	8,   // 54: fairlead.v1.SubmitRequest.job:type_name -> fairlead.v1.JobSpec
-	2,   // 55: fairlead.v1.SubmitResponse.state:type_name -> fairlead.v1.JobState
-	8,   // 56: fairlead.v1.SubmitBatchRequest.jobs:type_name -> fairlead.v1.JobSpec
-	21,  // 57: fairlead.v1.SubmitBatchResponse.results:type_name -> fairlead.v1.SubmitResult
-	2,   // 58: fairlead.v1.SubmitResult.state:type_name -> fairlead.v1.JobState
-	22,  // 59: fairlead.v1.SubmitResult.rejection:type_name -> fairlead.v1.Rejection
-	60,  // 60: fairlead.v1.Rejection.retry_after:type_name -> google.protobuf.Duration
-	12,  // 61: fairlead.v1.GetJobResponse.job:type_name -> fairlead.v1.Job
-	2,   // 62: fairlead.v1.ListJobsRequest.states:type_name -> fairlead.v1.JobState
-	0,   // 63: fairlead.v1.ListJobsRequest.class:type_name -> fairlead.v1.Class
-	57,  // 64: fairlead.v1.ListJobsRequest.labels:type_name -> fairlead.v1.ListJobsRequest.LabelsEntry
-	60,  // 65: fairlead.v1.ListJobsRequest.older_than:type_name -> google.protobuf.Duration
-	60,  // 66: fairlead.v1.ListJobsRequest.newer_than:type_name -> google.protobuf.Duration
-	61,  // 67: fairlead.v1.ListJobsRequest.submitted_after:type_name -> google.protobuf.Timestamp
-	61,  // 68: fairlead.v1.ListJobsRequest.submitted_before:type_name -> google.protobuf.Timestamp
-	61,  // 69: fairlead.v1.ListJobsRequest.ended_after:type_name -> google.protobuf.Timestamp
-	61,  // 70: fairlead.v1.ListJobsRequest.ended_before:type_name -> google.protobuf.Timestamp
-	12,  // 71: fairlead.v1.ListJobsResponse.jobs:type_name -> fairlead.v1.Job
-	12,  // 72: fairlead.v1.CancelJobResponse.job:type_name -> fairlead.v1.Job
-	60,  // 73: fairlead.v1.RetryJobRequest.execution_timeout:type_name -> google.protobuf.Duration
-	12,  // 74: fairlead.v1.RetryJobResponse.job:type_name -> fairlead.v1.Job
-	12,  // 75: fairlead.v1.RunJobNowResponse.job:type_name -> fairlead.v1.Job
-	2,   // 76: fairlead.v1.JobFilter.states:type_name -> fairlead.v1.JobState
-	0,   // 77: fairlead.v1.JobFilter.class:type_name -> fairlead.v1.Class
-	58,  // 78: fairlead.v1.JobFilter.labels:type_name -> fairlead.v1.JobFilter.LabelsEntry
-	60,  // 79: fairlead.v1.JobFilter.older_than:type_name -> google.protobuf.Duration
-	60,  // 80: fairlead.v1.JobFilter.newer_than:type_name -> google.protobuf.Duration
-	61,  // 81: fairlead.v1.JobFilter.submitted_after:type_name -> google.protobuf.Timestamp
-	61,  // 82: fairlead.v1.JobFilter.submitted_before:type_name -> google.protobuf.Timestamp
-	61,  // 83: fairlead.v1.JobFilter.ended_after:type_name -> google.protobuf.Timestamp
-	61,  // 84: fairlead.v1.JobFilter.ended_before:type_name -> google.protobuf.Timestamp
-	33,  // 85: fairlead.v1.CountJobsRequest.filter:type_name -> fairlead.v1.JobFilter
-	33,  // 86: fairlead.v1.CancelJobsRequest.filter:type_name -> fairlead.v1.JobFilter
-	33,  // 87: fairlead.v1.RetryJobsRequest.filter:type_name -> fairlead.v1.JobFilter
-	60,  // 88: fairlead.v1.RetryJobsRequest.execution_timeout:type_name -> google.protobuf.Duration
-	22,  // 89: fairlead.v1.RetryJobsResponse.rejection:type_name -> fairlead.v1.Rejection
-	60,  // 90: fairlead.v1.WaitJobRequest.timeout:type_name -> google.protobuf.Duration
-	12,  // 91: fairlead.v1.WaitJobResponse.job:type_name -> fairlead.v1.Job
-	60,  // 92: fairlead.v1.WaitJobsRequest.timeout:type_name -> google.protobuf.Duration
-	12,  // 93: fairlead.v1.WaitJobsResponse.jobs:type_name -> fairlead.v1.Job
-	59,  // 94: fairlead.v1.WaitJobsResponse.rejections:type_name -> fairlead.v1.WaitJobsResponse.RejectionsEntry
-	2,   // 95: fairlead.v1.ExplainJobResponse.state:type_name -> fairlead.v1.JobState
-	5,   // 96: fairlead.v1.ExplainJobResponse.reason:type_name -> fairlead.v1.WaitReason
-	61,  // 97: fairlead.v1.ExplainJobResponse.next_time:type_name -> google.protobuf.Timestamp
-	60,  // 98: fairlead.v1.ExplainJobResponse.period:type_name -> google.protobuf.Duration
-	49,  // 99: fairlead.v1.ExplainJobResponse.slot_holders:type_name -> fairlead.v1.SlotHolder
-	15,  // 100: fairlead.v1.ExplainJobResponse.wait:type_name -> fairlead.v1.JobWait
-	48,  // 101: fairlead.v1.ExplainJobResponse.budget_holders:type_name -> fairlead.v1.BudgetHolder
-	46,  // 102: fairlead.v1.ExplainJobResponse.delay:type_name -> fairlead.v1.DelayAccount
-	47,  // 103: fairlead.v1.DelayAccount.parts:type_name -> fairlead.v1.DelayPart
-	60,  // 104: fairlead.v1.DelayPart.duration:type_name -> google.protobuf.Duration
-	0,   // 105: fairlead.v1.SlotHolder.class:type_name -> fairlead.v1.Class
-	22,  // 106: fairlead.v1.WaitJobsResponse.RejectionsEntry.value:type_name -> fairlead.v1.Rejection
-	17,  // 107: fairlead.v1.JobService.Submit:input_type -> fairlead.v1.SubmitRequest
-	19,  // 108: fairlead.v1.JobService.SubmitBatch:input_type -> fairlead.v1.SubmitBatchRequest
-	23,  // 109: fairlead.v1.JobService.GetJob:input_type -> fairlead.v1.GetJobRequest
-	25,  // 110: fairlead.v1.JobService.ListJobs:input_type -> fairlead.v1.ListJobsRequest
-	27,  // 111: fairlead.v1.JobService.CancelJob:input_type -> fairlead.v1.CancelJobRequest
-	29,  // 112: fairlead.v1.JobService.RetryJob:input_type -> fairlead.v1.RetryJobRequest
-	31,  // 113: fairlead.v1.JobService.RunJobNow:input_type -> fairlead.v1.RunJobNowRequest
-	34,  // 114: fairlead.v1.JobService.CountJobs:input_type -> fairlead.v1.CountJobsRequest
-	36,  // 115: fairlead.v1.JobService.CancelJobs:input_type -> fairlead.v1.CancelJobsRequest
-	38,  // 116: fairlead.v1.JobService.RetryJobs:input_type -> fairlead.v1.RetryJobsRequest
-	40,  // 117: fairlead.v1.JobService.WaitJob:input_type -> fairlead.v1.WaitJobRequest
-	42,  // 118: fairlead.v1.JobService.WaitJobs:input_type -> fairlead.v1.WaitJobsRequest
-	44,  // 119: fairlead.v1.JobService.ExplainJob:input_type -> fairlead.v1.ExplainJobRequest
-	18,  // 120: fairlead.v1.JobService.Submit:output_type -> fairlead.v1.SubmitResponse
-	20,  // 121: fairlead.v1.JobService.SubmitBatch:output_type -> fairlead.v1.SubmitBatchResponse
-	24,  // 122: fairlead.v1.JobService.GetJob:output_type -> fairlead.v1.GetJobResponse
-	26,  // 123: fairlead.v1.JobService.ListJobs:output_type -> fairlead.v1.ListJobsResponse
-	28,  // 124: fairlead.v1.JobService.CancelJob:output_type -> fairlead.v1.CancelJobResponse
-	30,  // 125: fairlead.v1.JobService.RetryJob:output_type -> fairlead.v1.RetryJobResponse
-	32,  // 126: fairlead.v1.JobService.RunJobNow:output_type -> fairlead.v1.RunJobNowResponse
-	35,  // 127: fairlead.v1.JobService.CountJobs:output_type -> fairlead.v1.CountJobsResponse
-	37,  // 128: fairlead.v1.JobService.CancelJobs:output_type -> fairlead.v1.CancelJobsResponse
-	39,  // 129: fairlead.v1.JobService.RetryJobs:output_type -> fairlead.v1.RetryJobsResponse
-	41,  // 130: fairlead.v1.JobService.WaitJob:output_type -> fairlead.v1.WaitJobResponse
-	43,  // 131: fairlead.v1.JobService.WaitJobs:output_type -> fairlead.v1.WaitJobsResponse
-	45,  // 132: fairlead.v1.JobService.ExplainJob:output_type -> fairlead.v1.ExplainJobResponse
-	120, // [120:133] is the sub-list for method output_type
-	107, // [107:120] is the sub-list for method input_type
-	107, // [107:107] is the sub-list for extension type_name
-	107, // [107:107] is the sub-list for extension extendee
-	0,   // [0:107] is the sub-list for field type_name
+	62,  // 43: fairlead.v1.Job.delay_max:type_name -> google.protobuf.Duration
+	63,  // 44: fairlead.v1.Job.retry_time:type_name -> google.protobuf.Timestamp
+	62,  // 45: fairlead.v1.Job.finished_duration:type_name -> google.protobuf.Duration
+	62,  // 46: fairlead.v1.Job.previous_execution_timeout:type_name -> google.protobuf.Duration
+	14,  // 47: fairlead.v1.Job.waits:type_name -> fairlead.v1.WaitRecord
+	4,   // 48: fairlead.v1.WaitRecord.result:type_name -> fairlead.v1.WaitResult
+	63,  // 49: fairlead.v1.WaitRecord.start_time:type_name -> google.protobuf.Timestamp
+	63,  // 50: fairlead.v1.WaitRecord.timeout_time:type_name -> google.protobuf.Timestamp
+	63,  // 51: fairlead.v1.Attempt.start_time:type_name -> google.protobuf.Timestamp
+	62,  // 52: fairlead.v1.Attempt.duration:type_name -> google.protobuf.Duration
+	5,   // 53: fairlead.v1.Attempt.outcome:type_name -> fairlead.v1.AttemptOutcome
+	62,  // 54: fairlead.v1.JobWait.total:type_name -> google.protobuf.Duration
+	18,  // 55: fairlead.v1.JobWait.parts:type_name -> fairlead.v1.JobWaitPart
+	18,  // 56: fairlead.v1.JobWait.neighbours:type_name -> fairlead.v1.JobWaitPart
+	62,  // 57: fairlead.v1.JobWaitPart.time:type_name -> google.protobuf.Duration
+	9,   // 58: fairlead.v1.SubmitRequest.job:type_name -> fairlead.v1.JobSpec
+	2,   // 59: fairlead.v1.SubmitResponse.state:type_name -> fairlead.v1.JobState
+	9,   // 60: fairlead.v1.SubmitBatchRequest.jobs:type_name -> fairlead.v1.JobSpec
+	23,  // 61: fairlead.v1.SubmitBatchResponse.results:type_name -> fairlead.v1.SubmitResult
+	2,   // 62: fairlead.v1.SubmitResult.state:type_name -> fairlead.v1.JobState
+	24,  // 63: fairlead.v1.SubmitResult.rejection:type_name -> fairlead.v1.Rejection
+	62,  // 64: fairlead.v1.Rejection.retry_after:type_name -> google.protobuf.Duration
+	13,  // 65: fairlead.v1.GetJobResponse.job:type_name -> fairlead.v1.Job
+	2,   // 66: fairlead.v1.ListJobsRequest.states:type_name -> fairlead.v1.JobState
+	0,   // 67: fairlead.v1.ListJobsRequest.class:type_name -> fairlead.v1.Class
+	59,  // 68: fairlead.v1.ListJobsRequest.labels:type_name -> fairlead.v1.ListJobsRequest.LabelsEntry
+	62,  // 69: fairlead.v1.ListJobsRequest.older_than:type_name -> google.protobuf.Duration
+	62,  // 70: fairlead.v1.ListJobsRequest.newer_than:type_name -> google.protobuf.Duration
+	63,  // 71: fairlead.v1.ListJobsRequest.submitted_after:type_name -> google.protobuf.Timestamp
+	63,  // 72: fairlead.v1.ListJobsRequest.submitted_before:type_name -> google.protobuf.Timestamp
+	63,  // 73: fairlead.v1.ListJobsRequest.ended_after:type_name -> google.protobuf.Timestamp
+	63,  // 74: fairlead.v1.ListJobsRequest.ended_before:type_name -> google.protobuf.Timestamp
+	13,  // 75: fairlead.v1.ListJobsResponse.jobs:type_name -> fairlead.v1.Job
+	13,  // 76: fairlead.v1.CancelJobResponse.job:type_name -> fairlead.v1.Job
+	62,  // 77: fairlead.v1.RetryJobRequest.execution_timeout:type_name -> google.protobuf.Duration
+	13,  // 78: fairlead.v1.RetryJobResponse.job:type_name -> fairlead.v1.Job
+	13,  // 79: fairlead.v1.RunJobNowResponse.job:type_name -> fairlead.v1.Job
+	2,   // 80: fairlead.v1.JobFilter.states:type_name -> fairlead.v1.JobState
+	0,   // 81: fairlead.v1.JobFilter.class:type_name -> fairlead.v1.Class
+	60,  // 82: fairlead.v1.JobFilter.labels:type_name -> fairlead.v1.JobFilter.LabelsEntry
+	62,  // 83: fairlead.v1.JobFilter.older_than:type_name -> google.protobuf.Duration
+	62,  // 84: fairlead.v1.JobFilter.newer_than:type_name -> google.protobuf.Duration
+	63,  // 85: fairlead.v1.JobFilter.submitted_after:type_name -> google.protobuf.Timestamp
+	63,  // 86: fairlead.v1.JobFilter.submitted_before:type_name -> google.protobuf.Timestamp
+	63,  // 87: fairlead.v1.JobFilter.ended_after:type_name -> google.protobuf.Timestamp
+	63,  // 88: fairlead.v1.JobFilter.ended_before:type_name -> google.protobuf.Timestamp
+	35,  // 89: fairlead.v1.CountJobsRequest.filter:type_name -> fairlead.v1.JobFilter
+	35,  // 90: fairlead.v1.CancelJobsRequest.filter:type_name -> fairlead.v1.JobFilter
+	35,  // 91: fairlead.v1.RetryJobsRequest.filter:type_name -> fairlead.v1.JobFilter
+	62,  // 92: fairlead.v1.RetryJobsRequest.execution_timeout:type_name -> google.protobuf.Duration
+	24,  // 93: fairlead.v1.RetryJobsResponse.rejection:type_name -> fairlead.v1.Rejection
+	62,  // 94: fairlead.v1.WaitJobRequest.timeout:type_name -> google.protobuf.Duration
+	13,  // 95: fairlead.v1.WaitJobResponse.job:type_name -> fairlead.v1.Job
+	62,  // 96: fairlead.v1.WaitJobsRequest.timeout:type_name -> google.protobuf.Duration
+	13,  // 97: fairlead.v1.WaitJobsResponse.jobs:type_name -> fairlead.v1.Job
+	61,  // 98: fairlead.v1.WaitJobsResponse.rejections:type_name -> fairlead.v1.WaitJobsResponse.RejectionsEntry
+	2,   // 99: fairlead.v1.ExplainJobResponse.state:type_name -> fairlead.v1.JobState
+	6,   // 100: fairlead.v1.ExplainJobResponse.reason:type_name -> fairlead.v1.WaitReason
+	63,  // 101: fairlead.v1.ExplainJobResponse.next_time:type_name -> google.protobuf.Timestamp
+	62,  // 102: fairlead.v1.ExplainJobResponse.period:type_name -> google.protobuf.Duration
+	51,  // 103: fairlead.v1.ExplainJobResponse.slot_holders:type_name -> fairlead.v1.SlotHolder
+	17,  // 104: fairlead.v1.ExplainJobResponse.wait:type_name -> fairlead.v1.JobWait
+	50,  // 105: fairlead.v1.ExplainJobResponse.budget_holders:type_name -> fairlead.v1.BudgetHolder
+	48,  // 106: fairlead.v1.ExplainJobResponse.delay:type_name -> fairlead.v1.DelayAccount
+	49,  // 107: fairlead.v1.DelayAccount.parts:type_name -> fairlead.v1.DelayPart
+	62,  // 108: fairlead.v1.DelayPart.duration:type_name -> google.protobuf.Duration
+	0,   // 109: fairlead.v1.SlotHolder.class:type_name -> fairlead.v1.Class
+	24,  // 110: fairlead.v1.WaitJobsResponse.RejectionsEntry.value:type_name -> fairlead.v1.Rejection
+	19,  // 111: fairlead.v1.JobService.Submit:input_type -> fairlead.v1.SubmitRequest
+	21,  // 112: fairlead.v1.JobService.SubmitBatch:input_type -> fairlead.v1.SubmitBatchRequest
+	25,  // 113: fairlead.v1.JobService.GetJob:input_type -> fairlead.v1.GetJobRequest
+	27,  // 114: fairlead.v1.JobService.ListJobs:input_type -> fairlead.v1.ListJobsRequest
+	29,  // 115: fairlead.v1.JobService.CancelJob:input_type -> fairlead.v1.CancelJobRequest
+	31,  // 116: fairlead.v1.JobService.RetryJob:input_type -> fairlead.v1.RetryJobRequest
+	33,  // 117: fairlead.v1.JobService.RunJobNow:input_type -> fairlead.v1.RunJobNowRequest
+	36,  // 118: fairlead.v1.JobService.CountJobs:input_type -> fairlead.v1.CountJobsRequest
+	38,  // 119: fairlead.v1.JobService.CancelJobs:input_type -> fairlead.v1.CancelJobsRequest
+	40,  // 120: fairlead.v1.JobService.RetryJobs:input_type -> fairlead.v1.RetryJobsRequest
+	42,  // 121: fairlead.v1.JobService.WaitJob:input_type -> fairlead.v1.WaitJobRequest
+	44,  // 122: fairlead.v1.JobService.WaitJobs:input_type -> fairlead.v1.WaitJobsRequest
+	46,  // 123: fairlead.v1.JobService.ExplainJob:input_type -> fairlead.v1.ExplainJobRequest
+	20,  // 124: fairlead.v1.JobService.Submit:output_type -> fairlead.v1.SubmitResponse
+	22,  // 125: fairlead.v1.JobService.SubmitBatch:output_type -> fairlead.v1.SubmitBatchResponse
+	26,  // 126: fairlead.v1.JobService.GetJob:output_type -> fairlead.v1.GetJobResponse
+	28,  // 127: fairlead.v1.JobService.ListJobs:output_type -> fairlead.v1.ListJobsResponse
+	30,  // 128: fairlead.v1.JobService.CancelJob:output_type -> fairlead.v1.CancelJobResponse
+	32,  // 129: fairlead.v1.JobService.RetryJob:output_type -> fairlead.v1.RetryJobResponse
+	34,  // 130: fairlead.v1.JobService.RunJobNow:output_type -> fairlead.v1.RunJobNowResponse
+	37,  // 131: fairlead.v1.JobService.CountJobs:output_type -> fairlead.v1.CountJobsResponse
+	39,  // 132: fairlead.v1.JobService.CancelJobs:output_type -> fairlead.v1.CancelJobsResponse
+	41,  // 133: fairlead.v1.JobService.RetryJobs:output_type -> fairlead.v1.RetryJobsResponse
+	43,  // 134: fairlead.v1.JobService.WaitJob:output_type -> fairlead.v1.WaitJobResponse
+	45,  // 135: fairlead.v1.JobService.WaitJobs:output_type -> fairlead.v1.WaitJobsResponse
+	47,  // 136: fairlead.v1.JobService.ExplainJob:output_type -> fairlead.v1.ExplainJobResponse
+	124, // [124:137] is the sub-list for method output_type
+	111, // [111:124] is the sub-list for method input_type
+	111, // [111:111] is the sub-list for extension type_name
+	111, // [111:111] is the sub-list for extension extendee
+	0,   // [0:111] is the sub-list for field type_name
 }
 
 func init() { file_fairlead_v1_job_proto_init() }
@@ -5367,14 +5593,14 @@ func file_fairlead_v1_job_proto_init() {
 		(*Payload_Json)(nil),
 		(*Payload_Data)(nil),
 	}
-	file_fairlead_v1_job_proto_msgTypes[34].OneofWrappers = []any{}
+	file_fairlead_v1_job_proto_msgTypes[35].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fairlead_v1_job_proto_rawDesc), len(file_fairlead_v1_job_proto_rawDesc)),
-			NumEnums:      6,
-			NumMessages:   54,
+			NumEnums:      7,
+			NumMessages:   55,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

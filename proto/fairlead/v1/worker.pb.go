@@ -427,7 +427,9 @@ type JobLease struct {
 	// The job runs at most once, and the worker must not call its handler before
 	// ReportResponse.starts lists the lease. See Extension.start. Until then, a lost lease returns to
 	// the queue instead of failing the job. It is set only after LeaseRequest.confirms_starts.
-	ConfirmStart  bool `protobuf:"varint,180,opt,name=confirm_start,json=confirmStart,proto3" json:"confirm_start,omitempty"`
+	ConfirmStart bool `protobuf:"varint,180,opt,name=confirm_start,json=confirmStart,proto3" json:"confirm_start,omitempty"`
+	// The waits of earlier attempts, oldest first. See Wait.
+	Waits         []*WaitRecord `protobuf:"bytes,190,rep,name=waits,proto3" json:"waits,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -665,6 +667,13 @@ func (x *JobLease) GetConfirmStart() bool {
 	return false
 }
 
+func (x *JobLease) GetWaits() []*WaitRecord {
+	if x != nil {
+		return x.Waits
+	}
+	return nil
+}
+
 // ReportRequest is the request for WorkerService.Report.
 type ReportRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -780,6 +789,7 @@ type Outcome struct {
 	//	*Outcome_Success
 	//	*Outcome_Failure
 	//	*Outcome_Release
+	//	*Outcome_Wait
 	Result isOutcome_Result `protobuf_oneof:"result"`
 	// How long the handler ran.
 	RunTime *durationpb.Duration `protobuf:"bytes,6,opt,name=run_time,json=runTime,proto3" json:"run_time,omitempty"`
@@ -787,8 +797,8 @@ type Outcome struct {
 	// used none, and returns what it took from budgets of that resource. Leave out a resource that
 	// the handler did not report, so that its estimate counts.
 	Resources map[string]float64 `protobuf:"bytes,7,rep,name=resources,proto3" json:"resources,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"fixed64,2,opt,name=value"`
-	// A checkpoint to store with a failure or a release, as in Extension. A release with a checkpoint
-	// is how a job yields. If the cell cannot store the checkpoint, the outcome still counts.
+	// A checkpoint to store with any result but a success, as in Extension. A release with a
+	// checkpoint is how a job yields. If the cell cannot store it, the outcome still counts.
 	Checkpoint *Payload `protobuf:"bytes,20,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
 	// The last JobLease.log_bytes_max bytes that the handler logged. Send it with a failure, and with
 	// the release of a handler that was stopped: the cell keeps it even if it rejects the outcome
@@ -885,6 +895,15 @@ func (x *Outcome) GetRelease() *Release {
 	return nil
 }
 
+func (x *Outcome) GetWait() *Wait {
+	if x != nil {
+		if x, ok := x.Result.(*Outcome_Wait); ok {
+			return x.Wait
+		}
+	}
+	return nil
+}
+
 func (x *Outcome) GetRunTime() *durationpb.Duration {
 	if x != nil {
 		return x.RunTime
@@ -950,11 +969,17 @@ type Outcome_Release struct {
 	Release *Release `protobuf:"bytes,5,opt,name=release,proto3,oneof"`
 }
 
+type Outcome_Wait struct {
+	Wait *Wait `protobuf:"bytes,190,opt,name=wait,proto3,oneof"`
+}
+
 func (*Outcome_Success) isOutcome_Result() {}
 
 func (*Outcome_Failure) isOutcome_Result() {}
 
 func (*Outcome_Release) isOutcome_Result() {}
+
+func (*Outcome_Wait) isOutcome_Result() {}
 
 // Success finishes the job.
 type Success struct {
@@ -1097,7 +1122,8 @@ func (x *Failure) GetTimedOut() bool {
 // handler has asked to run again.
 type Release struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The job does not run again until this long from now.
+	// The job does not run again until this long from now, unless RunJobNow was called during this
+	// attempt.
 	Delay         *durationpb.Duration `protobuf:"bytes,1,opt,name=delay,proto3" json:"delay,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1136,6 +1162,87 @@ func (*Release) Descriptor() ([]byte, []int) {
 func (x *Release) GetDelay() *durationpb.Duration {
 	if x != nil {
 		return x.Delay
+	}
+	return nil
+}
+
+// Wait gives up the job's slot without spending an attempt. The job is delayed until all the named
+// jobs and job batches have finished, with any outcome. If none is named, it is delayed until
+// RunJobNow wakes it. Its next leases have the result in JobLease.waits, and its deadline no longer
+// applies. An invalid wait fails the job, and so does one for anything that waits for this job.
+//
+// The job's children belong in the batch "wait:JOB_ID:NAME", which can be created and filled while
+// the job is unfinished. A wait for that batch closes it. Cancelling the job cancels the jobs of
+// such batches, and those in job_ids that it submitted with parent_job_id and an idempotency key.
+type Wait struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// 1 to 64 letters, digits and . _ : - starting with a letter or digit. The wait replaces an
+	// earlier one of the same name. A job can have 1,000 waits, where a wait that names several jobs
+	// or batches counts once for each.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// Jobs and closed job batches of the job's own class, at most 16 in total by default.
+	JobIds   []string `protobuf:"bytes,2,rep,name=job_ids,json=jobIds,proto3" json:"job_ids,omitempty"`
+	BatchIds []string `protobuf:"bytes,3,rep,name=batch_ids,json=batchIds,proto3" json:"batch_ids,omitempty"`
+	// The longest wait, at most 365 days. If unset, there is no limit.
+	Timeout       *durationpb.Duration `protobuf:"bytes,4,opt,name=timeout,proto3" json:"timeout,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Wait) Reset() {
+	*x = Wait{}
+	mi := &file_fairlead_v1_worker_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Wait) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Wait) ProtoMessage() {}
+
+func (x *Wait) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_worker_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Wait.ProtoReflect.Descriptor instead.
+func (*Wait) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_worker_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *Wait) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Wait) GetJobIds() []string {
+	if x != nil {
+		return x.JobIds
+	}
+	return nil
+}
+
+func (x *Wait) GetBatchIds() []string {
+	if x != nil {
+		return x.BatchIds
+	}
+	return nil
+}
+
+func (x *Wait) GetTimeout() *durationpb.Duration {
+	if x != nil {
+		return x.Timeout
 	}
 	return nil
 }
@@ -1180,7 +1287,7 @@ type Extension struct {
 
 func (x *Extension) Reset() {
 	*x = Extension{}
-	mi := &file_fairlead_v1_worker_proto_msgTypes[9]
+	mi := &file_fairlead_v1_worker_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1192,7 +1299,7 @@ func (x *Extension) String() string {
 func (*Extension) ProtoMessage() {}
 
 func (x *Extension) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_worker_proto_msgTypes[9]
+	mi := &file_fairlead_v1_worker_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1205,7 +1312,7 @@ func (x *Extension) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Extension.ProtoReflect.Descriptor instead.
 func (*Extension) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_worker_proto_rawDescGZIP(), []int{9}
+	return file_fairlead_v1_worker_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Extension) GetJobId() string {
@@ -1311,7 +1418,7 @@ type ReportResponse struct {
 
 func (x *ReportResponse) Reset() {
 	*x = ReportResponse{}
-	mi := &file_fairlead_v1_worker_proto_msgTypes[10]
+	mi := &file_fairlead_v1_worker_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1323,7 +1430,7 @@ func (x *ReportResponse) String() string {
 func (*ReportResponse) ProtoMessage() {}
 
 func (x *ReportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_worker_proto_msgTypes[10]
+	mi := &file_fairlead_v1_worker_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1336,7 +1443,7 @@ func (x *ReportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportResponse.ProtoReflect.Descriptor instead.
 func (*ReportResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_worker_proto_rawDescGZIP(), []int{10}
+	return file_fairlead_v1_worker_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ReportResponse) GetResults() []*OutcomeResult {
@@ -1401,7 +1508,7 @@ type CheckpointResult struct {
 
 func (x *CheckpointResult) Reset() {
 	*x = CheckpointResult{}
-	mi := &file_fairlead_v1_worker_proto_msgTypes[11]
+	mi := &file_fairlead_v1_worker_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1413,7 +1520,7 @@ func (x *CheckpointResult) String() string {
 func (*CheckpointResult) ProtoMessage() {}
 
 func (x *CheckpointResult) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_worker_proto_msgTypes[11]
+	mi := &file_fairlead_v1_worker_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1426,7 +1533,7 @@ func (x *CheckpointResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointResult.ProtoReflect.Descriptor instead.
 func (*CheckpointResult) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_worker_proto_rawDescGZIP(), []int{11}
+	return file_fairlead_v1_worker_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *CheckpointResult) GetJobId() string {
@@ -1459,7 +1566,7 @@ type OutcomeResult struct {
 	// Set if the outcome was rejected. The code is aborted if the lease is no longer valid for the
 	// job.
 	Rejection *Rejection `protobuf:"bytes,2,opt,name=rejection,proto3" json:"rejection,omitempty"`
-	// For a delayed job, the time until it may run again.
+	// For a delayed job, the time until it may run again. Unset after a wait.
 	RetryIn       *durationpb.Duration `protobuf:"bytes,3,opt,name=retry_in,json=retryIn,proto3" json:"retry_in,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1467,7 +1574,7 @@ type OutcomeResult struct {
 
 func (x *OutcomeResult) Reset() {
 	*x = OutcomeResult{}
-	mi := &file_fairlead_v1_worker_proto_msgTypes[12]
+	mi := &file_fairlead_v1_worker_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1479,7 +1586,7 @@ func (x *OutcomeResult) String() string {
 func (*OutcomeResult) ProtoMessage() {}
 
 func (x *OutcomeResult) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_worker_proto_msgTypes[12]
+	mi := &file_fairlead_v1_worker_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1492,7 +1599,7 @@ func (x *OutcomeResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutcomeResult.ProtoReflect.Descriptor instead.
 func (*OutcomeResult) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_worker_proto_rawDescGZIP(), []int{12}
+	return file_fairlead_v1_worker_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *OutcomeResult) GetState() JobState {
@@ -1551,8 +1658,7 @@ const file_fairlead_v1_worker_proto_rawDesc = "" +
 	"\astalled\x18y \x01(\bR\astalled\"X\n" +
 	"\rLeaseResponse\x12-\n" +
 	"\x06leases\x18\x01 \x03(\v2\x15.fairlead.v1.JobLeaseR\x06leases\x12\x18\n" +
-	"\asession\x18\x02 \x01(\tR\asession\"\xf5\n" +
-	"\n" +
+	"\asession\x18\x02 \x01(\tR\asession\"\xa5\v\n" +
 	"\bJobLease\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\tR\x05token\x12\x16\n" +
@@ -1590,7 +1696,8 @@ const file_fairlead_v1_worker_proto_rawDesc = "" +
 	"excludable\x18\xa1\x01 \x01(\bR\n" +
 	"excludable\x123\n" +
 	"\x15accepts_retried_error\x18\xaa\x01 \x01(\bR\x13acceptsRetriedError\x12$\n" +
-	"\rconfirm_start\x18\xb4\x01 \x01(\bR\fconfirmStart\x1a9\n" +
+	"\rconfirm_start\x18\xb4\x01 \x01(\bR\fconfirmStart\x12.\n" +
+	"\x05waits\x18\xbe\x01 \x03(\v2\x17.fairlead.v1.WaitRecordR\x05waits\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1aC\n" +
@@ -1607,13 +1714,14 @@ const file_fairlead_v1_worker_proto_rawDesc = "" +
 	"\bmax_jobs\x18\x05 \x01(\x05R\amaxJobs\x12\x1e\n" +
 	"\n" +
 	"exit_cause\x18\x82\x01 \x01(\tR\texitCause\x126\n" +
-	"\x17honors_tenant_slots_max\x18\x8c\x01 \x01(\bR\x14honorsTenantSlotsMax\"\xc7\x04\n" +
+	"\x17honors_tenant_slots_max\x18\x8c\x01 \x01(\bR\x14honorsTenantSlotsMax\"\xf1\x04\n" +
 	"\aOutcome\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\tR\x05token\x120\n" +
 	"\asuccess\x18\x03 \x01(\v2\x14.fairlead.v1.SuccessH\x00R\asuccess\x120\n" +
 	"\afailure\x18\x04 \x01(\v2\x14.fairlead.v1.FailureH\x00R\afailure\x120\n" +
-	"\arelease\x18\x05 \x01(\v2\x14.fairlead.v1.ReleaseH\x00R\arelease\x124\n" +
+	"\arelease\x18\x05 \x01(\v2\x14.fairlead.v1.ReleaseH\x00R\arelease\x12(\n" +
+	"\x04wait\x18\xbe\x01 \x01(\v2\x11.fairlead.v1.WaitH\x00R\x04wait\x124\n" +
 	"\brun_time\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\arunTime\x12A\n" +
 	"\tresources\x18\a \x03(\v2#.fairlead.v1.Outcome.ResourcesEntryR\tresources\x124\n" +
 	"\n" +
@@ -1637,7 +1745,12 @@ const file_fairlead_v1_worker_proto_rawDesc = "" +
 	"retryAfter\x12\x1b\n" +
 	"\ttimed_out\x18d \x01(\bR\btimedOut\":\n" +
 	"\aRelease\x12/\n" +
-	"\x05delay\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x05delay\"\xc7\x03\n" +
+	"\x05delay\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x05delay\"\x85\x01\n" +
+	"\x04Wait\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x17\n" +
+	"\ajob_ids\x18\x02 \x03(\tR\x06jobIds\x12\x1b\n" +
+	"\tbatch_ids\x18\x03 \x03(\tR\bbatchIds\x123\n" +
+	"\atimeout\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\atimeout\"\xc7\x03\n" +
 	"\tExtension\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\tR\x05token\x121\n" +
@@ -1688,7 +1801,7 @@ func file_fairlead_v1_worker_proto_rawDescGZIP() []byte {
 	return file_fairlead_v1_worker_proto_rawDescData
 }
 
-var file_fairlead_v1_worker_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
+var file_fairlead_v1_worker_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
 var file_fairlead_v1_worker_proto_goTypes = []any{
 	(*LeaseRequest)(nil),          // 0: fairlead.v1.LeaseRequest
 	(*LeaseRef)(nil),              // 1: fairlead.v1.LeaseRef
@@ -1699,73 +1812,78 @@ var file_fairlead_v1_worker_proto_goTypes = []any{
 	(*Success)(nil),               // 6: fairlead.v1.Success
 	(*Failure)(nil),               // 7: fairlead.v1.Failure
 	(*Release)(nil),               // 8: fairlead.v1.Release
-	(*Extension)(nil),             // 9: fairlead.v1.Extension
-	(*ReportResponse)(nil),        // 10: fairlead.v1.ReportResponse
-	(*CheckpointResult)(nil),      // 11: fairlead.v1.CheckpointResult
-	(*OutcomeResult)(nil),         // 12: fairlead.v1.OutcomeResult
-	nil,                           // 13: fairlead.v1.JobLease.LabelsEntry
-	nil,                           // 14: fairlead.v1.JobLease.ReportUsageEveryEntry
-	nil,                           // 15: fairlead.v1.Outcome.ResourcesEntry
-	nil,                           // 16: fairlead.v1.Extension.ResourcesEntry
-	(Class)(0),                    // 17: fairlead.v1.Class
-	(*durationpb.Duration)(nil),   // 18: google.protobuf.Duration
-	(*Payload)(nil),               // 19: fairlead.v1.Payload
-	(*timestamppb.Timestamp)(nil), // 20: google.protobuf.Timestamp
-	(*Progress)(nil),              // 21: fairlead.v1.Progress
-	(*Rejection)(nil),             // 22: fairlead.v1.Rejection
-	(JobState)(0),                 // 23: fairlead.v1.JobState
+	(*Wait)(nil),                  // 9: fairlead.v1.Wait
+	(*Extension)(nil),             // 10: fairlead.v1.Extension
+	(*ReportResponse)(nil),        // 11: fairlead.v1.ReportResponse
+	(*CheckpointResult)(nil),      // 12: fairlead.v1.CheckpointResult
+	(*OutcomeResult)(nil),         // 13: fairlead.v1.OutcomeResult
+	nil,                           // 14: fairlead.v1.JobLease.LabelsEntry
+	nil,                           // 15: fairlead.v1.JobLease.ReportUsageEveryEntry
+	nil,                           // 16: fairlead.v1.Outcome.ResourcesEntry
+	nil,                           // 17: fairlead.v1.Extension.ResourcesEntry
+	(Class)(0),                    // 18: fairlead.v1.Class
+	(*durationpb.Duration)(nil),   // 19: google.protobuf.Duration
+	(*Payload)(nil),               // 20: fairlead.v1.Payload
+	(*timestamppb.Timestamp)(nil), // 21: google.protobuf.Timestamp
+	(*WaitRecord)(nil),            // 22: fairlead.v1.WaitRecord
+	(*Progress)(nil),              // 23: fairlead.v1.Progress
+	(*Rejection)(nil),             // 24: fairlead.v1.Rejection
+	(JobState)(0),                 // 25: fairlead.v1.JobState
 }
 var file_fairlead_v1_worker_proto_depIdxs = []int32{
-	17, // 0: fairlead.v1.LeaseRequest.classes:type_name -> fairlead.v1.Class
+	18, // 0: fairlead.v1.LeaseRequest.classes:type_name -> fairlead.v1.Class
 	1,  // 1: fairlead.v1.LeaseRequest.held:type_name -> fairlead.v1.LeaseRef
-	18, // 2: fairlead.v1.LeaseRequest.wait:type_name -> google.protobuf.Duration
-	18, // 3: fairlead.v1.LeaseRequest.lease_duration:type_name -> google.protobuf.Duration
+	19, // 2: fairlead.v1.LeaseRequest.wait:type_name -> google.protobuf.Duration
+	19, // 3: fairlead.v1.LeaseRequest.lease_duration:type_name -> google.protobuf.Duration
 	3,  // 4: fairlead.v1.LeaseResponse.leases:type_name -> fairlead.v1.JobLease
-	17, // 5: fairlead.v1.JobLease.class:type_name -> fairlead.v1.Class
-	19, // 6: fairlead.v1.JobLease.payload:type_name -> fairlead.v1.Payload
-	13, // 7: fairlead.v1.JobLease.labels:type_name -> fairlead.v1.JobLease.LabelsEntry
-	20, // 8: fairlead.v1.JobLease.deadline:type_name -> google.protobuf.Timestamp
-	18, // 9: fairlead.v1.JobLease.execution_timeout:type_name -> google.protobuf.Duration
-	20, // 10: fairlead.v1.JobLease.create_time:type_name -> google.protobuf.Timestamp
-	18, // 11: fairlead.v1.JobLease.lease_duration:type_name -> google.protobuf.Duration
-	20, // 12: fairlead.v1.JobLease.not_before:type_name -> google.protobuf.Timestamp
-	19, // 13: fairlead.v1.JobLease.checkpoint:type_name -> fairlead.v1.Payload
-	14, // 14: fairlead.v1.JobLease.report_usage_every:type_name -> fairlead.v1.JobLease.ReportUsageEveryEntry
-	5,  // 15: fairlead.v1.ReportRequest.outcomes:type_name -> fairlead.v1.Outcome
-	9,  // 16: fairlead.v1.ReportRequest.extensions:type_name -> fairlead.v1.Extension
-	6,  // 17: fairlead.v1.Outcome.success:type_name -> fairlead.v1.Success
-	7,  // 18: fairlead.v1.Outcome.failure:type_name -> fairlead.v1.Failure
-	8,  // 19: fairlead.v1.Outcome.release:type_name -> fairlead.v1.Release
-	18, // 20: fairlead.v1.Outcome.run_time:type_name -> google.protobuf.Duration
-	15, // 21: fairlead.v1.Outcome.resources:type_name -> fairlead.v1.Outcome.ResourcesEntry
-	19, // 22: fairlead.v1.Outcome.checkpoint:type_name -> fairlead.v1.Payload
-	21, // 23: fairlead.v1.Outcome.progress:type_name -> fairlead.v1.Progress
-	19, // 24: fairlead.v1.Success.result:type_name -> fairlead.v1.Payload
-	18, // 25: fairlead.v1.Failure.retry_after:type_name -> google.protobuf.Duration
-	18, // 26: fairlead.v1.Release.delay:type_name -> google.protobuf.Duration
-	21, // 27: fairlead.v1.Extension.progress:type_name -> fairlead.v1.Progress
-	16, // 28: fairlead.v1.Extension.resources:type_name -> fairlead.v1.Extension.ResourcesEntry
-	19, // 29: fairlead.v1.Extension.checkpoint:type_name -> fairlead.v1.Payload
-	12, // 30: fairlead.v1.ReportResponse.results:type_name -> fairlead.v1.OutcomeResult
-	1,  // 31: fairlead.v1.ReportResponse.cancels:type_name -> fairlead.v1.LeaseRef
-	3,  // 32: fairlead.v1.ReportResponse.leases:type_name -> fairlead.v1.JobLease
-	1,  // 33: fairlead.v1.ReportResponse.recalls:type_name -> fairlead.v1.LeaseRef
-	1,  // 34: fairlead.v1.ReportResponse.yields:type_name -> fairlead.v1.LeaseRef
-	11, // 35: fairlead.v1.ReportResponse.checkpoints:type_name -> fairlead.v1.CheckpointResult
-	1,  // 36: fairlead.v1.ReportResponse.starts:type_name -> fairlead.v1.LeaseRef
-	22, // 37: fairlead.v1.CheckpointResult.rejection:type_name -> fairlead.v1.Rejection
-	23, // 38: fairlead.v1.OutcomeResult.state:type_name -> fairlead.v1.JobState
-	22, // 39: fairlead.v1.OutcomeResult.rejection:type_name -> fairlead.v1.Rejection
-	18, // 40: fairlead.v1.OutcomeResult.retry_in:type_name -> google.protobuf.Duration
-	0,  // 41: fairlead.v1.WorkerService.Lease:input_type -> fairlead.v1.LeaseRequest
-	4,  // 42: fairlead.v1.WorkerService.Report:input_type -> fairlead.v1.ReportRequest
-	2,  // 43: fairlead.v1.WorkerService.Lease:output_type -> fairlead.v1.LeaseResponse
-	10, // 44: fairlead.v1.WorkerService.Report:output_type -> fairlead.v1.ReportResponse
-	43, // [43:45] is the sub-list for method output_type
-	41, // [41:43] is the sub-list for method input_type
-	41, // [41:41] is the sub-list for extension type_name
-	41, // [41:41] is the sub-list for extension extendee
-	0,  // [0:41] is the sub-list for field type_name
+	18, // 5: fairlead.v1.JobLease.class:type_name -> fairlead.v1.Class
+	20, // 6: fairlead.v1.JobLease.payload:type_name -> fairlead.v1.Payload
+	14, // 7: fairlead.v1.JobLease.labels:type_name -> fairlead.v1.JobLease.LabelsEntry
+	21, // 8: fairlead.v1.JobLease.deadline:type_name -> google.protobuf.Timestamp
+	19, // 9: fairlead.v1.JobLease.execution_timeout:type_name -> google.protobuf.Duration
+	21, // 10: fairlead.v1.JobLease.create_time:type_name -> google.protobuf.Timestamp
+	19, // 11: fairlead.v1.JobLease.lease_duration:type_name -> google.protobuf.Duration
+	21, // 12: fairlead.v1.JobLease.not_before:type_name -> google.protobuf.Timestamp
+	20, // 13: fairlead.v1.JobLease.checkpoint:type_name -> fairlead.v1.Payload
+	15, // 14: fairlead.v1.JobLease.report_usage_every:type_name -> fairlead.v1.JobLease.ReportUsageEveryEntry
+	22, // 15: fairlead.v1.JobLease.waits:type_name -> fairlead.v1.WaitRecord
+	5,  // 16: fairlead.v1.ReportRequest.outcomes:type_name -> fairlead.v1.Outcome
+	10, // 17: fairlead.v1.ReportRequest.extensions:type_name -> fairlead.v1.Extension
+	6,  // 18: fairlead.v1.Outcome.success:type_name -> fairlead.v1.Success
+	7,  // 19: fairlead.v1.Outcome.failure:type_name -> fairlead.v1.Failure
+	8,  // 20: fairlead.v1.Outcome.release:type_name -> fairlead.v1.Release
+	9,  // 21: fairlead.v1.Outcome.wait:type_name -> fairlead.v1.Wait
+	19, // 22: fairlead.v1.Outcome.run_time:type_name -> google.protobuf.Duration
+	16, // 23: fairlead.v1.Outcome.resources:type_name -> fairlead.v1.Outcome.ResourcesEntry
+	20, // 24: fairlead.v1.Outcome.checkpoint:type_name -> fairlead.v1.Payload
+	23, // 25: fairlead.v1.Outcome.progress:type_name -> fairlead.v1.Progress
+	20, // 26: fairlead.v1.Success.result:type_name -> fairlead.v1.Payload
+	19, // 27: fairlead.v1.Failure.retry_after:type_name -> google.protobuf.Duration
+	19, // 28: fairlead.v1.Release.delay:type_name -> google.protobuf.Duration
+	19, // 29: fairlead.v1.Wait.timeout:type_name -> google.protobuf.Duration
+	23, // 30: fairlead.v1.Extension.progress:type_name -> fairlead.v1.Progress
+	17, // 31: fairlead.v1.Extension.resources:type_name -> fairlead.v1.Extension.ResourcesEntry
+	20, // 32: fairlead.v1.Extension.checkpoint:type_name -> fairlead.v1.Payload
+	13, // 33: fairlead.v1.ReportResponse.results:type_name -> fairlead.v1.OutcomeResult
+	1,  // 34: fairlead.v1.ReportResponse.cancels:type_name -> fairlead.v1.LeaseRef
+	3,  // 35: fairlead.v1.ReportResponse.leases:type_name -> fairlead.v1.JobLease
+	1,  // 36: fairlead.v1.ReportResponse.recalls:type_name -> fairlead.v1.LeaseRef
+	1,  // 37: fairlead.v1.ReportResponse.yields:type_name -> fairlead.v1.LeaseRef
+	12, // 38: fairlead.v1.ReportResponse.checkpoints:type_name -> fairlead.v1.CheckpointResult
+	1,  // 39: fairlead.v1.ReportResponse.starts:type_name -> fairlead.v1.LeaseRef
+	24, // 40: fairlead.v1.CheckpointResult.rejection:type_name -> fairlead.v1.Rejection
+	25, // 41: fairlead.v1.OutcomeResult.state:type_name -> fairlead.v1.JobState
+	24, // 42: fairlead.v1.OutcomeResult.rejection:type_name -> fairlead.v1.Rejection
+	19, // 43: fairlead.v1.OutcomeResult.retry_in:type_name -> google.protobuf.Duration
+	0,  // 44: fairlead.v1.WorkerService.Lease:input_type -> fairlead.v1.LeaseRequest
+	4,  // 45: fairlead.v1.WorkerService.Report:input_type -> fairlead.v1.ReportRequest
+	2,  // 46: fairlead.v1.WorkerService.Lease:output_type -> fairlead.v1.LeaseResponse
+	11, // 47: fairlead.v1.WorkerService.Report:output_type -> fairlead.v1.ReportResponse
+	46, // [46:48] is the sub-list for method output_type
+	44, // [44:46] is the sub-list for method input_type
+	44, // [44:44] is the sub-list for extension type_name
+	44, // [44:44] is the sub-list for extension extendee
+	0,  // [0:44] is the sub-list for field type_name
 }
 
 func init() { file_fairlead_v1_worker_proto_init() }
@@ -1778,6 +1896,7 @@ func file_fairlead_v1_worker_proto_init() {
 		(*Outcome_Success)(nil),
 		(*Outcome_Failure)(nil),
 		(*Outcome_Release)(nil),
+		(*Outcome_Wait)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -1785,7 +1904,7 @@ func file_fairlead_v1_worker_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fairlead_v1_worker_proto_rawDesc), len(file_fairlead_v1_worker_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   17,
+			NumMessages:   18,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -79,10 +79,11 @@ type JobServiceClient interface {
 	// passed, or whose dependency is no longer kept, is rejected with failed_precondition and the
 	// reason RETRY_CONDITION; the rejection's field names the option that overrides the condition.
 	RetryJob(context.Context, *v1.RetryJobRequest) (*v1.RetryJobResponse, error)
-	// RunJobNow ends a delayed job's wait for its not-before time or its backoff. The job then waits
-	// for its turn like any ready job, and still waits for its dependencies, its sequence, its
-	// concurrency keys and pauses. A job that is ready or running is returned unchanged. A finished
-	// job is rejected with failed_precondition.
+	// RunJobNow wakes a job: it ends the job's delay, backoff, snooze or wait for a wake-up. The job
+	// then waits for its turn like any ready job, and still waits for its dependencies, its children,
+	// its sequence, its concurrency keys and pauses. A wake-up that comes early ends the job's next
+	// wait for one, and the snooze of an attempt that is running. A call that ends the delay of a job
+	// that has never started is not kept. A finished job is rejected with failed_precondition.
 	RunJobNow(context.Context, *v1.RunJobNowRequest) (*v1.RunJobNowResponse, error)
 	// CountJobs counts the jobs that match a filter. Each call counts one page.
 	CountJobs(context.Context, *v1.CountJobsRequest) (*v1.CountJobsResponse, error)
@@ -350,10 +351,11 @@ type JobServiceHandler interface {
 	// passed, or whose dependency is no longer kept, is rejected with failed_precondition and the
 	// reason RETRY_CONDITION; the rejection's field names the option that overrides the condition.
 	RetryJob(context.Context, *v1.RetryJobRequest) (*v1.RetryJobResponse, error)
-	// RunJobNow ends a delayed job's wait for its not-before time or its backoff. The job then waits
-	// for its turn like any ready job, and still waits for its dependencies, its sequence, its
-	// concurrency keys and pauses. A job that is ready or running is returned unchanged. A finished
-	// job is rejected with failed_precondition.
+	// RunJobNow wakes a job: it ends the job's delay, backoff, snooze or wait for a wake-up. The job
+	// then waits for its turn like any ready job, and still waits for its dependencies, its children,
+	// its sequence, its concurrency keys and pauses. A wake-up that comes early ends the job's next
+	// wait for one, and the snooze of an attempt that is running. A call that ends the delay of a job
+	// that has never started is not kept. A finished job is rejected with failed_precondition.
 	RunJobNow(context.Context, *v1.RunJobNowRequest) (*v1.RunJobNowResponse, error)
 	// CountJobs counts the jobs that match a filter. Each call counts one page.
 	CountJobs(context.Context, *v1.CountJobsRequest) (*v1.CountJobsResponse, error)

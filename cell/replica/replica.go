@@ -10,6 +10,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/leader"
+	"github.com/fairlead/fairlead/cell/lib/sleep"
 )
 
 // Replica is one replica of a running cell. Its methods are safe for concurrent use.
@@ -152,6 +153,9 @@ func (r *Replica) until(at cell.Instant) time.Duration {
 	return max(0, at.Sub(r.Now()))
 }
 
+// rebuildPause is the time between the loss of an entry and the building of the next leader.
+const rebuildPause = 10 * time.Millisecond
+
 // rebuildLeader replaces a stale leader. The old leader's calls fail at once, and new calls wait
 // for the new leader, which takes seconds to build in a large cell. Reads are served in the
 // meantime.
@@ -165,6 +169,11 @@ func (r *Replica) rebuildLeader(ctx context.Context) {
 	done := r.failStaleCalls()
 	r.mu.Unlock()
 	finish(done)
+
+	// Raft rejects entries at once while it transfers the leadership. A leader with a timer that is
+	// due would otherwise be built and discarded in a tight loop.
+	_ = sleep.For(ctx, rebuildPause) // ctx is never cancelled
+
 	err := r.makeLeader(ctx, func(*engine.Tenant) {}, func(lead *leader.Leader) {
 		if r.lead != nil { // otherwise another replica leads by now
 			r.rejected += r.lead.Query().Rejected()

@@ -9,7 +9,7 @@ import (
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-// RunJobNow ends a job's delay or backoff.
+// RunJobNow wakes a job.
 func (h Jobs) RunJobNow(
 	ctx context.Context, req *pb.RunJobNowRequest,
 ) (*pb.RunJobNowResponse, error) {
@@ -21,9 +21,10 @@ func (h Jobs) RunJobNow(
 	bulk := &leader.Bulk{
 		Tenant: ref.tenant,
 		Action: leader.ActionRunNow,
+		Wakes:  true,
 		Jobs:   []cell.JobID{ref.id},
 		Epochs: ref.known,
-		States: []engine.JobState{engine.Delayed},
+		States: []engine.JobState{engine.Delayed, engine.Ready, engine.Leased},
 	}
 	if err := h.server.replica.Do(ctx, &leader.Call{Bulk: bulk}); err != nil {
 		return nil, h.server.Fail(ctx, err)
@@ -49,5 +50,5 @@ func (h Jobs) RunJobNow(
 			JobID: ref.id, State: state, Asked: asked,
 		})
 	}
-	return &pb.RunJobNowResponse{Job: job, Changed: !result.Duplicate}, nil
+	return &pb.RunJobNowResponse{Job: job, Changed: !result.Duplicate && !result.Early}, nil
 }

@@ -65,6 +65,8 @@ type Result struct {
 	Sidelined bool
 	// Replaced is the waiting job that the submitted job replaced, if any.
 	Replaced cell.JobID
+	// Early is set if a wake-up found nothing to end, and was only stored.
+	Early bool
 
 	// Index is the log index at which a lane operation took effect, now or earlier.
 	Index uint64
@@ -237,6 +239,9 @@ func (s *State) end(j *Job, event jobEvent, a *Applied) {
 	// Only a further attempt would need these.
 	s.setCarryover(j, Carryover{})
 	j.Continues = false
+	if j.Parked() {
+		s.abandonWait(j)
+	}
 
 	s.serials.ended++
 	j.Finished = s.time
@@ -249,9 +254,13 @@ func (s *State) end(j *Job, event jobEvent, a *Applied) {
 	s.startWindow(j)
 
 	// A job without links of its own may still be another job's dependency.
-	if j.Spec.Links != nil || j.Lane.links != nil {
+	if j.Spec.Links != nil || j.Lane.links != nil || j.Lane.waits != nil {
 		s.endLinks(j, event, a)
 	}
+	if event == eventCancel && j.Attempt > 0 && s.limits.Children {
+		s.orphanChildren(j)
+	}
+	s.endWaits(j)
 
 	// This comes last, because it may evict the job itself.
 	s.trimFinished(j.Lane)

@@ -103,7 +103,11 @@ func (s *State) endOrRequeue(j *Job, f *OutcomeFact, a *Applied) {
 		// It would run again, but a newer job with the same unique key does that work.
 		s.replace(j, j.Spec.Links.ReplacedBy, a)
 	case Ready:
-		s.requeue(j, f)
+		if f.Wait != nil {
+			s.park(j, f, a)
+		} else {
+			s.requeue(j, f)
+		}
 	case Delayed, Leased, Expired:
 		panic("engine: an outcome cannot leave a job " + decision.State.String())
 	}

@@ -25,6 +25,7 @@ func (s *State) Check() error {
 	for _, l := range s.Lanes() {
 		c.lane(l)
 		c.links(l)
+		c.waits(l)
 		c.operations(l)
 		c.taskIndex(l)
 		total.plus(l.laneSums)

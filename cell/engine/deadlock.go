@@ -101,6 +101,14 @@ func (s *State) WouldDeadlock(l *Lane, id cell.JobID, links *Links) *Job {
 		return head
 	}
 
+	if w, _ := head.LastWait(); head.Parked() {
+		for _, d := range w.Awaited {
+			if slices.Contains(own, d) {
+				return head
+			}
+		}
+	}
+
 	b, _ := l.Batch(links.Batch)
 	var waiters []*Job
 	for _, follower := range b.Next {

@@ -22,6 +22,7 @@
 //   - A fact is one command in an entry.
 //   - A live job is unfinished. A pinned job is finished, but another job may read its result.
 //   - Held memory or disk space cannot be evicted.
+//   - A parked job has given up its slot, because its handler waits for other jobs or a wake-up.
 //   - A post is a job that delivers a webhook.
 //   - To touch a record is to announce a change, so that a snapshot in progress saves the old value
 //     and a migration sends the new one. To mark a record is to tell only the migration.
@@ -70,6 +71,7 @@
 //   - Retention and idempotency keys: finished.go, pin.go, stranded.go, keys.go, keyset.go,
 //     keyparent.go.
 //   - Dependencies, job batches and callbacks: links.go, batch.go, post.go, object.go.
+//   - A handler's waits: wait.go, wait_apply.go, wait_check.go, wait_index.go, children.go.
 //   - Sequences and unique keys: ordering.go, unique.go, otherclass.go.
 //   - Migration: modes.go, modes_stage.go, move.go, track.go, export.go, import.go, digest.go,
 //     credit.go.

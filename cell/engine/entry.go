@@ -128,6 +128,8 @@ type OutcomeFact struct {
 	Rejected bool
 	// Continues exempts the job's next wait from its deadline, because it resumes from a checkpoint.
 	Continues bool
+	// Wait, unless it is nil, parks the job of a release. It replaces WakeAt.
+	Wait *Wait
 }
 
 // RejectedAfterStep reports whether the fact records [ThrottlingAfterStep].

@@ -72,14 +72,14 @@ func (j *Job) Footprint() Footprint {
 	}
 	f := j.Spec.footprint(j.Spec.Content, j.Spec.Key)
 	f.Memory += finishedJobBytes
-	f.Add(DataFootprint(j.Result.Bytes()+j.attemptBytes()), 1)
+	f.Add(DataFootprint(j.Result.Bytes()+j.attemptBytes()+int64(len(j.waitList()))), 1)
 	return f
 }
 
 // LiveFootprint returns the footprint that the job has while it is unfinished, or after a retry.
 func (j *Job) LiveFootprint() Footprint {
 	f := j.Spec.liveFootprint(j.Spec.Content, j.Spec.Key, j.attemptBytes())
-	f.Add(DataFootprint(j.Result.Bytes()+j.carryoverBytes()), 1)
+	f.Add(DataFootprint(j.Result.Bytes()+j.carryoverBytes()+j.waitBytes()), 1)
 	return f
 }
 

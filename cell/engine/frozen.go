@@ -23,10 +23,10 @@ func (j *Job) is(record *Job) bool {
 	return j == record || (j.thawed && record.frozen() && j.ID == record.ID)
 }
 
-// waitsAgain reports whether the job waits, has or had a delay or a backoff, and is in no index of
-// links.
+// waitsAgain reports whether the job waits, has or had a delay, a backoff or a Wait, and is in no
+// index of links.
 func (j *Job) waitsAgain() bool {
-	return j.WakeAt != 0 && j.State <= Ready && j.Spec.Links == nil
+	return (j.WakeAt != 0 || j.Parked()) && j.State <= Ready && j.Spec.Links == nil
 }
 
 // freezeLater queues a job for freezing. That must wait, because the caller holds its record.
@@ -42,7 +42,7 @@ func (s *State) freezeQueued() {
 	for len(s.store.cooling) > 0 {
 		j := takeLast(&s.store.cooling)
 		if j.gone || j.thawed || !j.waitsAgain() || j.Lane.watched() ||
-			len(j.Error)+j.HistoryBytes()+len(j.Result.Data) > frozenBytesMax {
+			len(j.Error)+j.HistoryBytes()+len(j.Result.Data)+len(j.waitList()) > frozenBytesMax {
 			continue
 		}
 
@@ -153,6 +153,7 @@ func (j *Job) frozenFields(w *wire, sp *Spec) {
 	w.bool(&j.Lease.Unconfirmed)
 	w.bool(&j.Continues)
 	w.partOf(string(m.history), &j.Error)
+	j.waitsEnd(w)
 }
 
 // partOf encodes a text by its position in whole, if whole contains it.

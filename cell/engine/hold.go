@@ -60,7 +60,8 @@ const predecessorLookupsMax = 2 * AfterHard
 // couldStart reports whether an unfinished job was due before a restore, and so were the jobs that
 // it waits for. A job batch is assumed to have finished.
 func (s *State) couldStart(j *Job, r tenancy.Restore, lookups *int) bool {
-	if !r.Covers(j.Created) || (j.State == Delayed && !r.Covers(j.WakeAt)) {
+	// A parked job may have been woken at any time.
+	if !r.Covers(j.Created) || (j.State == Delayed && !j.Parked() && !r.Covers(j.WakeAt)) {
 		return false
 	}
 	if !j.Blocked() {

@@ -171,7 +171,7 @@ type Job struct {
 	written uint32 // the last snapshot generation that has this job's record
 
 	Created cell.Instant
-	// WakeAt is when a delayed job becomes ready.
+	// WakeAt is when a delayed job becomes ready. It is 0 during a wait without a timeout.
 	WakeAt cell.Instant
 
 	timer       int32        // 1 + index in the lane's timers; 0 for none
@@ -214,9 +214,10 @@ type Progress struct {
 	older, newer *Job   // neighbours among the lane's ended jobs
 }
 
-// untried reports whether the job has neither been granted nor finished.
+// untried reports whether the job has not been granted, woken or finished.
 func (j *Job) untried() bool {
-	return j.Attempt == 0 && !j.State.Ended() && j.finishSeq == 0 && j.Metering().Retries.Last == 0
+	return j.Attempt == 0 && !j.State.Ended() && j.finishSeq == 0 && !j.WakeUpPending() &&
+		j.Metering().Retries.Last == 0
 }
 
 // shareProgress switches a decoded job to the shared empty Progress if possible, and reports
@@ -255,10 +256,10 @@ func (sp *shape) bytes(content Content, key string) int64 {
 	return int64(n)
 }
 
-// Bytes returns the job's backlog size, which includes its checkpoint and its history.
+// Bytes returns the job's backlog size, which includes its checkpoint, history and waits.
 func (j *Job) Bytes() int64 {
 	return j.Spec.bytes(j.Spec.Content, j.Spec.Key) + j.Checkpoint().Bytes() +
-		int64(j.HistoryBytes()) + j.carryoverBytes()
+		int64(j.HistoryBytes()) + j.carryoverBytes() + j.waitBytes()
 }
 
 // finishedBytes returns the size that a finished job counts against the retention limits.

@@ -62,6 +62,7 @@ type contents struct {
 	evictions Evictions
 	timers    *timerHeap // nil until it has one
 	links     *laneLinks // nil while no live job has links
+	waits     laneWaits  // nil while no live job has waited for other jobs
 	tasks     *taskIndex // nil while no live job has LabelTaskID
 }
 

@@ -55,8 +55,8 @@ type Limits struct {
 	TimerTurns, TieredRetention, AttemptHistory bool
 	KeepFailures, Supersede, KeepBudgetKeys     bool
 	CopyOverdraft, EvictByTenant, KeepStarts    bool
-	// KeepStranded is off below feature level 16 too.
-	KeepStranded bool
+	// These are off below feature level 16 too.
+	KeepStranded, Children bool
 }
 
 // Unlimited is the value of a size limit that is left to the allowances.

@@ -18,10 +18,11 @@ const (
 	ObjectSchedule ObjectKind = 1
 	ObjectBatch    ObjectKind = 2
 	ObjectBulk     ObjectKind = 3
+	ObjectOrphans  ObjectKind = 4 // see children.go
 )
 
 // objectKinds bounds arrays that are indexed by kind.
-const objectKinds = 4
+const objectKinds = 5
 
 func (k ObjectKind) valid() bool { return k >= ObjectSchedule && k < objectKinds }
 
@@ -29,7 +30,7 @@ func (k ObjectKind) String() string {
 	if !k.valid() {
 		return fmt.Sprintf("object(%d)", uint8(k))
 	}
-	return [...]string{"schedule", "batch", "bulk operation"}[k-1]
+	return [...]string{"schedule", "batch", "bulk operation", "cancelled parent"}[k-1]
 }
 
 // ErrObjectChanged is returned when an object is not at the expected version.

@@ -14,7 +14,7 @@ type pinReason uint8
 
 const (
 	unpinned    pinReason = 0
-	pinnedByJob pinReason = 1 // an unfinished job names it in Links.After
+	pinnedByJob pinReason = 1 // an unfinished job names it in Links.After or in a Wait
 	// pinnedByBatch means that an unfinished job names its batch, or that the batch is open and may
 	// still get a follow-up job.
 	pinnedByBatch pinReason = 2
@@ -31,7 +31,7 @@ func (l *Lane) PinnedBytes() int64 { return l.tiers[tierPinned].bytes }
 
 // hasDependents reports whether an unfinished job names d, even if d has released it already.
 func (l *Lane) hasDependents(d Dependency) bool {
-	return l.links != nil && l.links.dependents[d] > 0
+	return (l.links != nil && l.links.dependents[d] > 0) || l.waits[d].readers > 0
 }
 
 // resultsNeeded reports whether a job may still read the results of the batch's jobs.
@@ -112,11 +112,10 @@ func (s *State) unpin(j *Job) {
 	}
 }
 
-// releaseDependencies unpins the jobs that only j, which has just finished, depended on. A batch
+// releaseDependencies unpins those of a job's former dependencies that no other job needs. A batch
 // may have any number of pinned jobs, so it is only marked as due: see unpinBatch.
-func (s *State) releaseDependencies(j *Job) {
-	l := j.Lane
-	for _, d := range j.Spec.Links.After {
+func (s *State) releaseDependencies(l *Lane, former []Dependency) {
+	for _, d := range former {
 		if l.hasDependents(d) {
 			continue
 		}

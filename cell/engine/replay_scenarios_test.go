@@ -49,6 +49,7 @@ func replayScenarios() map[string]func(*logWriter) {
 		"KeepStarts-halved":        (*logWriter).halveStartRate,
 		"KeepStranded-follow-up":   (*logWriter).strandFollowUp,
 		"KeepStranded-batch":       (*logWriter).failInBatch,
+		"Children-cancelled":       (*logWriter).cancelNamedParent,
 		"Packed-content":           (*logWriter).submitUnpacked,
 		"KeepConditions-deadline":  func(w *logWriter) { w.retryExpired(false) },
 		"KeepConditions-delay":     (*logWriter).retryDelayed,
@@ -255,6 +256,16 @@ func (w *logWriter) failInBatch() {
 
 	w.attempt(member, engine.OutcomeFact{Kind: engine.OutcomeFatal})
 	w.pass(10 * time.Minute)
+}
+
+func (w *logWriter) cancelNamedParent() {
+	parent := w.submit("globex", 1, engine.Spec{})
+	w.attempt(parent, engine.OutcomeFact{Kind: engine.OutcomeRelease})
+
+	lane, id := cell.Lane{Tenant: "globex", Class: cell.ClassBatch}, "wait:"+parent.String()+":a"
+	w.must(&engine.BatchFact{Lane: lane, ID: id, Retention: time.Minute})
+	w.submit("globex", 1, engine.Spec{Links: &engine.Links{Batch: id}})
+	w.must(&engine.CancelFact{ID: parent, Tenant: "globex"})
 }
 
 // Three failures are followed by more releases than a history keeps.

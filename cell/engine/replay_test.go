@@ -62,6 +62,7 @@ func replaySwitches() []replaySwitch {
 		{name: "EvictByTenant", limits: func(l *engine.Limits) { l.EvictByTenant = true }},
 		{name: "KeepStarts", limits: func(l *engine.Limits) { l.KeepStarts = true }},
 		{name: "KeepStranded", limits: func(l *engine.Limits) { l.KeepStranded = true }},
+		{name: "Children", limits: func(l *engine.Limits) { l.Children = true }},
 
 		{name: "Packed", fact: inFact(func(f *engine.SubmitFact) { f.Packed = true })},
 		{name: "KeepConditions", fact: inFact(func(f *engine.RetryFact) {

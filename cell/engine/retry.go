@@ -118,7 +118,12 @@ func (s *State) applyRetry(f *RetryFact) Result {
 	j.finishSeq, j.Finished, j.keptMinutes = 0, 0, 0
 	s.endWindow(j)
 	j.Failed, j.Lost, j.Crashes = 0, 0, 0
-	j.setMetering(Metering{Used: j.Metering().Used, Retries: retries, history: j.history()})
+	m := j.Metering()
+	j.setMetering(Metering{
+		Used: m.Used, Retries: retries, history: m.history, waits: m.waits, woken: m.woken,
+	})
+	s.retryWait(j)
+	s.adoptOrphans(j)
 	j.WakeAt = s.time
 	if f.KeepConditions {
 		s.restoreConditions(j, f.Overrides)

@@ -9,6 +9,8 @@ const kindRunNow factKind = 60
 type RunNowFact struct {
 	ID     cell.JobID
 	Tenant cell.TenantID
+	// Wakes makes it a wake-up too: see wait_apply.go.
+	Wakes bool
 }
 
 func (*RunNowFact) kind() factKind { return kindRunNow }
@@ -16,11 +18,13 @@ func (*RunNowFact) kind() factKind { return kindRunNow }
 func (f *RunNowFact) fields(w *wire) {
 	w.fixed(f.ID[:])
 	name(w, &f.Tenant)
+	w.later()
+	w.bool(&f.Wakes)
 }
 
 // Sleeping reports whether the job's not-before time or backoff lasts beyond now.
 func (j *Job) Sleeping(now cell.Instant) bool {
-	return j.State == Delayed && max(j.WakeAt, j.Spec.NotBefore) > now
+	return j.State == Delayed && !j.Parked() && max(j.WakeAt, j.Spec.NotBefore) > now
 }
 
 func (s *State) applyRunNow(f *RunNowFact) Result {
@@ -29,8 +33,14 @@ func (s *State) applyRunNow(f *RunNowFact) Result {
 		return r
 	}
 
-	r.Duplicate = !j.Sleeping(s.time)
-	if r.Duplicate {
+	// Whoever starts a job ahead of its time does not answer a question that it has yet to ask.
+	sleeping := j.Sleeping(s.time)
+	if f.Wakes && !j.State.Ended() && (!sleeping || j.Attempt > 0) {
+		r.Early = !s.wake(j) && !sleeping
+	} else {
+		r.Duplicate = !sleeping
+	}
+	if !sleeping {
 		return r
 	}
 

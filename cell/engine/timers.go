@@ -38,6 +38,9 @@ func (s *State) disarm(j *Job) {
 	if j.Spec.Links != nil {
 		s.indexLinks(j, -1)
 	}
+	if j.metering != nil {
+		j.Lane.indexWaits(j, -1)
+	}
 	if l, first := j.Lane, j.timer == 1; j.timer != 0 {
 		l.timers.remove(j)
 		if first {
@@ -50,6 +53,9 @@ func (s *State) disarm(j *Job) {
 func (s *State) arm(j *Job) {
 	if j.Spec.Links != nil {
 		s.indexLinks(j, 1)
+	}
+	if j.metering != nil {
+		j.Lane.indexWaits(j, 1)
 	}
 
 	s.freezeLater(j)
@@ -126,6 +132,9 @@ func (s *State) fireTimer(j *Job, a *Applied) {
 	case deadline:
 		s.end(j, eventExpire, a)
 		a.Expired = append(a.Expired, j)
+	case j.Parked():
+		s.unpark(j)
+		a.Woken = append(a.Woken, j)
 	default:
 		s.changeState(j, eventWake, false)
 		a.Woken = append(a.Woken, j)

@@ -17,6 +17,7 @@ type uniqueStage uint8
 const (
 	stageWaiting   uniqueStage = iota // it has never started, and holds the key
 	stageStarted                      // it is running, or waits for another attempt
+	stageParked                       // its handler waits, and it holds the key again
 	stageRetriable                    // it has finished without success
 )
 
@@ -39,6 +40,8 @@ func (j *Job) uniqueName() (uniqueName, bool) {
 		return name, false
 	case j.State.Ended():
 		name.stage = stageRetriable
+	case j.Parked():
+		name.stage = stageParked
 	case j.State == Leased || j.Attempt > 0: // a grant changes the state before the count
 		name.stage = stageStarted
 	}
@@ -67,9 +70,20 @@ func (l *Lane) versions(name uniqueName, limit int) (jobs []*Job) {
 	return jobs
 }
 
-// Waiting returns the job that holds a unique key, or nil.
+// Waiting returns the job that waits under a unique key and has never started, or nil.
 func (l *Lane) Waiting(op cell.Operation, key string) *Job {
 	if jobs := l.versions(uniqueName{op, key, stageWaiting}, 1); len(jobs) > 0 {
+		return jobs[0]
+	}
+	return nil
+}
+
+// keyHolder returns the job of which a new one with a unique key is a duplicate, or nil.
+func (l *Lane) keyHolder(op cell.Operation, key string) *Job {
+	if j := l.Waiting(op, key); j != nil {
+		return j
+	}
+	if jobs := l.versions(uniqueName{op, key, stageParked}, 1); len(jobs) > 0 {
 		return jobs[0]
 	}
 	return nil
@@ -79,6 +93,7 @@ func (l *Lane) Waiting(op cell.Operation, key string) *Job {
 func (s *State) Predecessors(l *Lane, op cell.Operation, key string) (jobs []*Job) {
 	if s.limits.Supersede {
 		jobs = l.versions(uniqueName{op, key, stageStarted}, math.MaxInt)
+		jobs = append(jobs, l.versions(uniqueName{op, key, stageParked}, math.MaxInt)...)
 	}
 	return append(jobs, l.versions(uniqueName{op, key, stageWaiting}, 1)...)
 }

@@ -44,6 +44,14 @@ func (ad *admission) checkBatchDuplicate(lane cell.Lane, links *engine.Links, id
 // checkChildSequence rejects a child that would wait in its sequence behind a job that waits for
 // the child's batch. Any other new job follows only jobs that cannot be waiting for it.
 func (ad *admission) checkChildSequence(lane *engine.Lane, links *engine.Links) error {
+	if id, ok := engine.ParentOfBatch(links.Batch); ok && links.Sequence != "" {
+		parent := ad.core.state.JobOf(lane.ID.Tenant, id)
+		if parent != nil && parent.Ordering().Sequence == links.Sequence {
+			return cell.Invalidf("job.sequence", "give the job another sequence or none",
+				"is %q, where the job would wait behind its parent %v", links.Sequence, id)
+		}
+	}
+
 	if links.Parent == nil {
 		return nil
 	}

@@ -54,6 +54,8 @@ func revives(fact engine.Fact, batch *engine.BatchFact) bool {
 	switch f := fact.(type) {
 	case *engine.RetryFact:
 		return f.Tenant == batch.Lane.Tenant
+	case *engine.OutcomeFact:
+		return f.Wait != nil && slices.Contains(f.Wait.For, engine.Dependency{Batch: batch.ID})
 	case *engine.SubmitFact:
 		links := f.Spec.Links
 		onBatch := engine.Dependency{Batch: batch.ID}

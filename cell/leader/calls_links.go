@@ -35,7 +35,7 @@ func (cs *callSealer) sealLink(c *Call, link *Link) sealResult {
 	}
 
 	d, f := &cs.core.draft, link.Batch
-	if cs.changesBatch(f.Lane.Tenant, f.ID) {
+	if cs.changesBatch(f.Lane.Tenant, f.ID) || cs.changesParent(f.ID) {
 		return deferred
 	}
 	if link.Bulk != nil {
@@ -94,10 +94,17 @@ func (cs *callSealer) changesBatch(tenant cell.TenantID, id string) bool {
 	return false
 }
 
+// changesParent reports whether a batch holds the children of a job that the entry changes.
+func (cs *callSealer) changesParent(batch string) bool {
+	parent, ok := engine.ParentOfBatch(batch)
+	return ok && cs.core.draft.busy(parent)
+}
+
 // linksWait reports whether a submission names a batch or a parent that the entry changes.
 func (cs *callSealer) linksWait(f *engine.SubmitFact) bool {
 	links := f.Spec.Links
 	return links != nil && (cs.changesBatch(f.Tenant, links.Batch) ||
+		cs.changesParent(links.Batch) ||
 		(links.Parent != nil && cs.core.draft.busy(links.Parent.Job)) ||
 		slices.ContainsFunc(links.After, func(d engine.Dependency) bool {
 			return cs.changesBatch(f.Tenant, d.Batch)

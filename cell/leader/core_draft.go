@@ -32,6 +32,7 @@ type draft struct {
 	organizations map[cell.OrganizationID]struct{} // policies changed
 	parents       map[cell.OrganizationID]struct{} // organizations of charged lanes
 	objects       map[laneObject]struct{}          // objects written
+	awaited       map[engine.Dependency]struct{}   // jobs and batches that new waits name
 	laneStates    []*laneState                     // lanes grown or charged
 	grown         map[cell.OrganizationID]growth   // growth by organization
 	parts         map[cell.TenantID]int            // bytes used in this round
@@ -83,6 +84,7 @@ func (d *draft) reset(now, at cell.Instant, seed uint64) {
 		sequences:     clearOrMake(d.sequences),
 		unique:        clearOrMake(d.unique),
 		objects:       clearOrMake(d.objects),
+		awaited:       clearOrMake(d.awaited),
 		organizations: clearOrMake(d.organizations), grown: clearOrMake(d.grown),
 		parents: clearOrMake(d.parents), parts: clearOrMake(d.parts),
 		laneStates: emptied(d.laneStates),

@@ -93,8 +93,12 @@ func (f *flight) plain() bool {
 			if c == nil || c.Submit == nil || !plainJob(&fact.Spec) {
 				return false
 			}
-		case *engine.OutcomeFact, *engine.GrantFact:
-			if c == nil { // the leader's own fact: a lost or resumed lease
+		case *engine.OutcomeFact:
+			if c == nil || fact.Wait != nil { // without a call, it is a lost lease
+				return false
+			}
+		case *engine.GrantFact:
+			if c == nil { // the leader's own fact: a resumed lease
 				return false
 			}
 		case *engine.ChargeFact, *engine.SpendFact, *engine.BudgetStopFact, *engine.LogFact:

@@ -2,6 +2,7 @@ package leader
 
 import (
 	"fmt"
+	"iter"
 	"strings"
 
 	"github.com/fairlead/fairlead/cell"
@@ -13,8 +14,8 @@ import (
 // awaitedNamed is how many dependencies an explanation names.
 const awaitedNamed = 10
 
-// explainLinks explains a job that is delayed by its sequence or dependencies, or is a callback. It
-// returns false for any other job.
+// explainLinks explains a job that is delayed by its sequence, its dependencies or a wait, or is a
+// callback. It returns false for any other job.
 func (q *Query) explainLinks(why *Explanation, now cell.Instant) bool {
 	j := why.Job
 	switch {
@@ -24,20 +25,38 @@ func (q *Query) explainLinks(why *Explanation, now cell.Instant) bool {
 	case j.Behind():
 		q.explainSequence(why, now)
 		return true
+	case j.Parked():
+		return q.explainWait(why, now)
 	case !j.Blocked():
 		return false
 	}
 
 	links := j.Spec.Links
+	format := map[engine.When]string{
+		engine.WhenSucceeded: "it runs after %s, and is cancelled if any of those jobs does not " +
+			"succeed",
+		engine.WhenEnded:  "it runs after %s, whatever the outcome of those jobs",
+		engine.WhenFailed: "it runs if a job of %s does not succeed, and is cancelled otherwise",
+	}[links.When]
+	why.Reason, why.Message = cause.After, fmt.Sprintf(format, q.nameAwaited(why, links.Awaited))
+	if behind := q.core.state.Deadlock(j); behind != nil {
+		why.Message += fmt.Sprintf("; this is a deadlock, because it waits for %v, which is "+
+			"behind it in the sequence %q: cancel one of the two", behind.ID, links.Sequence)
+	}
+	return true
+}
+
+// nameAwaited lists unfinished dependencies with their states, and adds the jobs to the holders.
+func (q *Query) nameAwaited(why *Explanation, awaited iter.Seq2[int, engine.Dependency]) string {
 	var names []string
-	for _, d := range links.Awaited {
+	for _, d := range awaited {
 		if len(names) == awaitedNamed {
 			names = append(names, "more")
 			break
 		}
 
 		name := d.String()
-		if b, ok := j.Lane.Batch(d.Batch); ok {
+		if b, ok := why.Job.Lane.Batch(d.Batch); ok {
 			name += fmt.Sprintf(" (%d of %d jobs have finished)", b.Jobs-b.Live(), b.Jobs)
 		} else if other := q.core.state.Job(d.Job); other != nil {
 			name += fmt.Sprintf(" (%v)", other.State)
@@ -45,17 +64,26 @@ func (q *Query) explainLinks(why *Explanation, now cell.Instant) bool {
 		}
 		names = append(names, name)
 	}
+	return strings.Join(names, ", ")
+}
 
-	format := map[engine.When]string{
-		engine.WhenSucceeded: "it runs after %s, and is cancelled if any of those jobs does not " +
-			"succeed",
-		engine.WhenEnded:  "it runs after %s, whatever the outcome of those jobs",
-		engine.WhenFailed: "it runs if a job of %s does not succeed, and is cancelled otherwise",
-	}[links.When]
-	why.Reason, why.Message = cause.After, fmt.Sprintf(format, strings.Join(names, ", "))
-	if behind := q.core.state.Deadlock(j); behind != nil {
-		why.Message += fmt.Sprintf("; this is a deadlock, because it waits for %v, which is "+
-			"behind it in the sequence %q: cancel one of the two", behind.ID, links.Sequence)
+// explainWait explains a parked job. It returns false if the job only waits for its timer to fire.
+func (q *Query) explainWait(why *Explanation, now cell.Instant) bool {
+	w, _ := why.Job.LastWait()
+	if w.Result != engine.WaitPending || (w.Until != 0 && w.Until <= now) {
+		return false
+	}
+
+	what := "a wake-up"
+	why.Reason = cause.WakeUp
+	if len(w.For) > 0 {
+		why.Reason, what = cause.After, q.nameAwaited(why, w.Awaited)
+	}
+
+	why.Message = fmt.Sprintf("its handler has been in the wait %q for %s, without a slot, and "+
+		"needs %s", w.Name, short(max(0, now.Sub(w.Since))), what)
+	if w.Until != 0 {
+		why.Message += fmt.Sprintf("; the wait times out in %s", short(w.Until.Sub(now)))
 	}
 	return true
 }

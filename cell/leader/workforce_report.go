@@ -39,14 +39,14 @@ func (wf *workforce) sealReport(c *Call, r *Report, part int) sealResult {
 
 		// The state cannot check an outcome while another fact in this entry affects its job.
 		o := &r.Outcomes[r.next]
-		if d.busy(o.JobID) {
+		if d.busy(o.JobID) || (o.Wait != nil && wf.outcomes.waitDepends(o)) {
 			return deferred
 		}
 
 		// The lease may have expired while the worker was unreachable. Resuming it saves running
-		// the job again, but must commit first. A release has no work to save.
+		// the job again, but must commit first. A plain release has no work to save.
 		leaseRef := LeaseRef{JobID: o.JobID, Token: o.Token}
-		didWork := o.Kind != engine.OutcomeRelease
+		didWork := o.Kind != engine.OutcomeRelease || o.Wait != nil
 		if didWork && wf.leases.resume(r.Session.Tenant, leaseRef, attemptEnded) {
 			return deferred
 		}
@@ -189,7 +189,7 @@ func (wf *workforce) reportDependent(r *Report) bool {
 	for i := r.next; i < len(r.Outcomes); i++ {
 		o := &r.Outcomes[i]
 		hasCheckpoint := o.Checkpoint.Kind != engine.PayloadNone
-		if wf.leases.get(o.JobID) == nil || hasCheckpoint {
+		if wf.leases.get(o.JobID) == nil || hasCheckpoint || o.Wait != nil {
 			return true
 		}
 	}

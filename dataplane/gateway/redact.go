@@ -26,7 +26,7 @@ var visibleFields = map[protoreflect.FullName][]protoreflect.Name{
 		"charged_cost", "preemptible", "wait", "payload_expired", "payload_damaged",
 		"sidelined", "unique_policy",
 		"delay_max", "replaced_by_job_id", "retry_time", "finished_duration",
-		"previous_execution_timeout", "execution_timeout_since_attempt",
+		"previous_execution_timeout", "execution_timeout_since_attempt", "wake_up_pending",
 	},
 	"fairlead.v1.JobSpec": {
 		"operation", "class", "priority", "delay", "execution_timeout", "cost", "retry",

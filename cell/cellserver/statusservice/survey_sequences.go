@@ -51,6 +51,13 @@ func (sv *survey) stalledSequence(head *engine.Job) {
 		return
 	}
 
+	// A wait is intended too, but one without a timeout could block the sequence for ever.
+	wait, hasWaited := head.LastWait()
+	endless := head.Parked() && wait.Until == 0
+	if hasWaited && !endless && head.Failed+head.Lost == 0 {
+		return
+	}
+
 	since := max(head.Attempts()[0].Started, next.Created, next.Spec.NotBefore)
 	if sv.now.Sub(since) < sequenceStallMin {
 		return
@@ -60,6 +67,9 @@ func (sv *survey) stalledSequence(head *engine.Job) {
 	s.Detail = fmt.Sprintf("the sequence %q has %s behind %v, which is unfinished after %s",
 		head.Ordering().Sequence, display.Plural(int64(head.SequenceLength()-1), "job"), head.ID,
 		display.Plural(int64(head.Attempt), "attempt"))
+	if endless {
+		s.Detail += fmt.Sprintf(", and is in the wait %q without a timeout", wait.Name)
+	}
 	sv.report(sv.warn(problem.StalledSequences, "", since, s))
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/jobtable"
 	"github.com/fairlead/fairlead/proto/webhook"
 )
 
@@ -175,7 +176,7 @@ func (f credentialFile) read() error {
 	return nil
 }
 
-// addLinks adds the lines of job get for a job's batch, dependencies and webhook.
+// addLinks adds the lines of job get for a job's batch, dependencies, waits and webhook.
 func addLinks(desc *output.Fields, j *pb.Job) {
 	after := append([]string{}, j.GetAfter().GetJobIds()...)
 	for _, id := range j.GetAfter().GetBatchIds() {
@@ -183,5 +184,9 @@ func addLinks(desc *output.Fields, j *pb.Job) {
 	}
 	desc.Line("Batch", j.GetBatchId())
 	desc.Line("After", strings.Join(after, ", "))
+	if w := jobtable.CurrentWait(j); w != nil {
+		desc.Line("Waits for", jobtable.Awaited(w))
+	}
+	desc.Line("Past waits", jobtable.EndedWaits(j))
 	desc.Line("Callback", j.GetCallbackUrl())
 }

@@ -63,6 +63,13 @@ func TestLeaseInEveryEncoding(t *testing.T) {
 	}
 	leases[0].Spec.Retry.AttemptsMax = cell.AttemptsOnce
 	leases[0].ConfirmStart, want.Leases[0].ConfirmStart = true, true
+	leases[0].Waits = []engine.Wait{{
+		Name: "pages", For: []engine.Dependency{{Batch: "b"}}, Result: engine.WaitTimedOut, Unfinished: 2,
+	}}
+	want.Leases[0].Waits = []*fairleadv1.WaitRecord{{
+		Name: "pages", BatchIds: []string{"b"}, Result: fairleadv1.WaitResult_WAIT_RESULT_TIMED_OUT,
+		Unfinished: 2,
+	}}
 	want.Leases[0].AttemptsMax, want.Leases[0].AtMostOnce = 1, true
 
 	whole := want.GetLeases()[0].ProtoReflect()

@@ -34,12 +34,20 @@ var backlogs = []struct {
 		d.submit(true, func(j *pb.JobSpec) {
 			j.Retry = &pb.RetryPolicy{DelayMin: year, DelayMax: year}
 		})
-		d.fail()
+		d.endAttempts(func(l *pb.JobLease) *pb.Outcome {
+			return failed(l, &pb.Failure{Error: "dial tcp 10.0.3.7:5432: connection refused"})
+		})
+	}, 700},
+	{"parked", func(d *handlerCell) {
+		d.submit(true)
+		d.endAttempts(func(l *pb.JobLease) *pb.Outcome {
+			return waiting(l, &pb.Wait{Name: "approval", Timeout: durationpb.New(time.Hour)})
+		})
 	}, 700},
 }
 
-// fail leases a batch of jobs and reports a short error for each.
-func (d *handlerCell) fail() {
+// endAttempts leases a batch of jobs and reports an outcome for each.
+func (d *handlerCell) endAttempts(outcome func(*pb.JobLease) *pb.Outcome) {
 	ctx := as(d.t.Context(), platformWorker())
 	poll := &pb.LeaseRequest{
 		Session: "JBSWY3DPEHPK3PXPJBSWY3DPEH", Worker: "worker-7f9c4-x2k8q-1",
@@ -50,8 +58,7 @@ func (d *handlerCell) fail() {
 		d.call(ctx, rpc.WorkerServiceLeaseProcedure, poll, &got)
 		report := &pb.ReportRequest{Session: poll.GetSession()}
 		for _, l := range got.GetLeases() {
-			failure := &pb.Failure{Error: "dial tcp 10.0.3.7:5432: connection refused"}
-			report.Outcomes = append(report.Outcomes, failed(l, failure))
+			report.Outcomes = append(report.Outcomes, outcome(l))
 		}
 		d.call(ctx, rpc.WorkerServiceReportProcedure, report, &pb.ReportResponse{})
 	}

@@ -194,7 +194,7 @@ func TestReportAnswersPerOutcome(t *testing.T) {
 			{"invalid_argument", "BAD_FIELD", "outcomes[1].token", "pass the lease's token"},
 			{"aborted", "LEASE_STALE", "", ""},
 			{"invalid_argument", "BAD_FIELD", "outcomes[3].job_id", "job_"},
-			{"invalid_argument", "BAD_FIELD", "outcomes[4].result", "success, failure or release"},
+			{"invalid_argument", "BAD_FIELD", "outcomes[4].result", "failure, release or wait"},
 			{"invalid_argument", "BAD_FIELD", "outcomes[5].run_time", "negative"},
 			{},
 			{"invalid_argument", "BAD_FIELD", "outcomes[7].success.result.json", "JSON"},

@@ -246,7 +246,7 @@ func TestFrozenJobKeepsEveryField(t *testing.T) {
 	n := reflect.TypeFor[engine.Progress]().NumField() +
 		reflect.TypeFor[engine.Metering]().NumField() +
 		reflect.TypeFor[engine.Lease]().NumField()
-	if n != 39 {
+	if n != 41 {
 		t.Errorf("there are %d fields: add the new one to frozenFields and to this test", n)
 	}
 	var snapshots [2][]byte
@@ -264,6 +264,12 @@ func TestFrozenJobKeepsEveryField(t *testing.T) {
 			ID: f.ID, Tenant: f.Tenant, KeepConditions: true, Timed: true,
 			Overrides: engine.RetryOverrides{ExecutionTimeout: 7 * time.Minute},
 		})
+		x.must(&engine.GrantFact{ID: f.ID})
+		x.must(&engine.OutcomeFact{
+			ID: f.ID, Token: x.s.Job(f.ID).Lease.Token, Kind: engine.OutcomeRelease,
+			Wait: &engine.Wait{Name: "approval", Until: 1},
+		})
+		x.must(&engine.RunNowFact{ID: f.ID, Tenant: f.Tenant, Wakes: true})
 		x.must(&engine.GrantFact{ID: f.ID, Units: "\x01a\x02", Lease: engine.Lease{
 			Session: "s", Worker: "w", Sequence: 3, Duration: 4, Charged: 5,
 			Channel: engine.ChannelReport, Tier: 2, Waited: "\x01\x02", Unconfirmed: true,

@@ -79,6 +79,7 @@ func (m *model) updateJob(in cell.ID, known *job, j *engine.Job) {
 			j.ID, known.state, j.State, in)
 	}
 	m.checkHistory(known, j)
+	m.checkWait(in, known, j)
 	known.state, known.gone = j.State, known.tenant.deleted != 0
 	known.expires = 0
 	if j.State.Ended() {

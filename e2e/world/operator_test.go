@@ -322,8 +322,10 @@ func (o operator) verifyService() {
 	o.model.checkDisks()
 }
 
-// removeEndlessWork deletes the tenant's schedule, and cancels the jobs that no worker takes.
+// removeEndlessWork wakes the tenant's jobs, deletes its schedule, and cancels the jobs that no
+// worker takes.
 func (c client) removeEndlessWork() {
+	c.wakeSleepers()
 	if c.has(schedules) {
 		c.try(&pb.DeleteScheduleRequest{Id: scheduleID})
 	}

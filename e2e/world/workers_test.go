@@ -34,10 +34,12 @@ const (
 	failsOnce  = "fails-once"
 	failsHard  = "fails-hard"
 	isReleased = "is-released"
+	fansOut    = "fans-out"
+	isWoken    = "is-woken"
 )
 
 var behaviors = []string{
-	succeeds, succeeds, succeeds, succeeds, runsLong, failsOnce, failsHard, isReleased,
+	succeeds, succeeds, fansOut, isWoken, runsLong, failsOnce, failsHard, isReleased,
 }
 
 // worker is a worker with one slot.
@@ -174,7 +176,12 @@ func (w worker) run(l *pb.JobLease) {
 		}
 	}
 	w.addChild(l)
-	w.report(w.outcome(l))
+
+	o := w.outcome(l)
+	if wait := w.nextWait(l); wait != nil {
+		o.Result = &pb.Outcome_Wait{Wait: wait}
+	}
+	w.report(o)
 }
 
 // checkpoint returns state that carries the tenant's marker, like everything else that it stores.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell/tenancy"
+	"github.com/fairlead/fairlead/dataplane/internal/sdkrpc"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/ordering"
 )
@@ -25,6 +26,7 @@ import (
 // with [ErrAborted], so submitting the failed jobs again keeps the order.
 func (c *Client) SubmitAll(ctx context.Context, jobs []Job) ([]BatchResult, error) {
 	s := &listSubmission{client: c, window: batchJobsMax, tries: c.retry.tries()}
+	s.stopsAtLimit = ctx.Value(sdkrpc.StopAtLimitKey{}) != nil
 	results, err := c.submitInParts(ctx, jobs, s.sendPart)
 	if err != nil {
 		return results, err
@@ -53,6 +55,9 @@ type listSubmission struct {
 	window   int                      // the most jobs in the next request
 	failures ordering.Failures[error] // only final ones
 	gaveUp   *Error                   // why nothing more is sent
+
+	// stopsAtLimit is set for a handler that must give up its slot instead of waiting for capacity.
+	stopsAtLimit bool
 }
 
 // pendingJob is a job that has been neither accepted nor given up.
@@ -179,6 +184,9 @@ func (s *listSubmission) record(
 		switch {
 		case followsRetry:
 			again = append(again, job)
+		case s.stopsAtLimit && e.Limit != "":
+			s.gaveUp = e
+			fallthrough
 		case followsFailure || !s.client.retry.canOutwait(e):
 			s.fail(job, renameJob(e, fmt.Sprintf("jobs[%d]", job.index)))
 		default:

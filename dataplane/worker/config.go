@@ -52,6 +52,9 @@ type Config struct {
 	// Client says how to reach the server; see [client.Config]. Its Addr is required unless Service
 	// is set.
 	Client client.Config
+	// ChildToken is the API key with which [Task.WaitFor] submits children and [Waited.Jobs] reads
+	// them. It needs the scopes submit and read, and defaults to Client.Token.
+	ChildToken client.Token
 	// Service, if set, is used instead of the server named in Client. See [Connect].
 	Service Service
 	// Name is a display name of at most 128 bytes. It defaults to the host name.

@@ -5,7 +5,8 @@
 // [HandleResult] register typed handlers, [Exec] runs a program for each job, and [HTTP] posts each
 // job to a URL. [ConfigFromEnv] reads the settings from the environment.
 // [Execute] runs one task without a server, for tests. A long job saves its progress with
-// [Task.Checkpoint] or [Iterate].
+// [Task.Checkpoint] or [Iterate]. It waits for children with [Task.WaitFor], and for a person with
+// [Task.Wait], without holding a slot.
 //
 // # Protocol
 //

@@ -22,6 +22,12 @@ func ConfigFromEnv() (Config, error) {
 		Client: connection, Name: variable("NAME"), Cell: variable("CELL"),
 		Labels: splitList(variable("LABEL")), HealthListen: variable("HEALTH_LISTEN"),
 	}
+
+	// The worker key of fairlead dev cannot submit. Elsewhere, both keys are the same.
+	if application, err := client.ConfigFromEnv(); err == nil && application.Token != connection.Token {
+		cfg.ChildToken = application.Token
+	}
+
 	const number, duration = "a whole number", "a duration such as 30s"
 	err = errors.Join(err,
 		parseVariable("GROUP", &cfg.Group, strconv.Atoi, number),

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // The causes of a handler's cancellation, as returned by [context.Cause].
@@ -83,6 +85,7 @@ type outcomeError struct {
 	unable   bool
 	hasDelay bool
 	delay    time.Duration
+	wait     *pb.Wait
 	// interrupted marks a release that the job did not ask for, after it may have done some work.
 	interrupted bool
 	cause       outageCause // if unable is set

@@ -32,7 +32,7 @@ const (
 	ExitNotFound      = 127
 
 	ExitTemporary = 75  // EX_TEMPFAIL in sysexits: a temporary failure, retried by the job's policy
-	ExitYield     = 99  // the job gives its slot back, if it has a checkpoint
+	ExitYield     = 99  // the job gives its slot back, if it has a checkpoint or a wait
 	ExitFatal     = 100 // a permanent failure, as in qmail
 )
 
@@ -90,6 +90,10 @@ type ExecConfig struct {
 // The file named by FAIRLEAD_YIELD_FILE exists while the job is asked to yield, which the program
 // does by exiting with [ExitYield]. A program that fails or yields with a checkpoint above
 // [CheckpointBytesMax] fails its job permanently.
+//
+// To wait (see [Task.Wait]), the program writes a Wait message as JSON to the file named by
+// FAIRLEAD_WAIT_FILE, and exits with [ExitYield]. Later runs get the last WaitRecord as JSON in
+// FAIRLEAD_LAST_WAIT. An invalid wait, or a wait with exit code 0, fails the job permanently.
 //
 // The program inherits the worker's environment except FAIRLEAD_TOKEN. Where known, it also gets
 // FAIRLEAD_JOB_ID, FAIRLEAD_OPERATION, FAIRLEAD_TENANT, FAIRLEAD_CLASS, FAIRLEAD_ATTEMPT,
@@ -351,7 +355,8 @@ func inheritedEnv(env []string) []string {
 		case "FAIRLEAD_TOKEN", "FAIRLEAD_JOB_ID", "FAIRLEAD_OPERATION", "FAIRLEAD_TENANT",
 			"FAIRLEAD_CLASS", "FAIRLEAD_ATTEMPT", "FAIRLEAD_BATCH_ID", "FAIRLEAD_BATCH_PARENT",
 			"FAIRLEAD_DEADLINE", "FAIRLEAD_FIRE_TIME", envUsageFile, envCheckpointFile,
-			envYieldFile, "FAIRLEAD_SEQUENCE", "TRACEPARENT", "FAIRLEAD_SERVER_FIRST_ADMIN_KEY":
+			envYieldFile, envWaitFile, envLastWait, "FAIRLEAD_SEQUENCE", "TRACEPARENT",
+			"FAIRLEAD_SERVER_FIRST_ADMIN_KEY":
 			return true
 		default:
 			return false
@@ -376,6 +381,7 @@ func taskEnv(ctx context.Context, task *Task) []string {
 		}
 	}
 	addIfSet("FAIRLEAD_SEQUENCE", task.Sequence)
+	addIfSet(envLastWait, lastWaitJSON(task))
 	addIfSet("FAIRLEAD_TENANT", task.Tenant)
 	addIfSet("FAIRLEAD_FIRE_TIME", task.Labels["fairlead.fire-time"])
 	addIfSet("TRACEPARENT", task.Traceparent)

@@ -2,6 +2,7 @@ package worker
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,8 +22,8 @@ const (
 	checkpointFileEvery = 200 * time.Millisecond
 )
 
-// checkpointFiles are the files through which a program stores checkpoints and is asked to yield.
-// Their directory is readable only by the worker's user, and is removed after the attempt.
+// checkpointFiles are the files through which a program stores checkpoints, waits and is asked to
+// yield. Their directory is readable only by the worker's user, and is removed after the attempt.
 type checkpointFiles struct {
 	task    *Task
 	dir     string // empty if there are no files
@@ -51,12 +52,16 @@ func newCheckpointFiles(task *Task) (*checkpointFiles, error) {
 
 func (f *checkpointFiles) checkpoint() string { return filepath.Join(f.dir, "checkpoint") }
 func (f *checkpointFiles) yield() string      { return filepath.Join(f.dir, "yield") }
+func (f *checkpointFiles) wait() string       { return filepath.Join(f.dir, "wait") }
 
 func (f *checkpointFiles) env() []string {
 	if f.dir == "" {
 		return nil
 	}
-	return []string{envCheckpointFile + "=" + f.checkpoint(), envYieldFile + "=" + f.yield()}
+	return []string{
+		envCheckpointFile + "=" + f.checkpoint(), envYieldFile + "=" + f.yield(),
+		envWaitFile + "=" + f.wait(),
+	}
 }
 
 func (f *checkpointFiles) remove() {
@@ -111,16 +116,39 @@ func readAtMost(path string, n int64) ([]byte, error) {
 }
 
 // outcome returns the error of a program that has exited with code, given its error without regard
-// to checkpoints.
+// to checkpoints and waits.
 func (f *checkpointFiles) outcome(code int, err error) error {
 	switch {
+	case err == nil && f.waitOutcome() != nil:
+		return Fatal(fmt.Errorf("the program wrote to %s, but exited with 0: exit with %d to wait",
+			envWaitFile, ExitYield))
 	case err == nil:
 		return nil
 	case f.err != nil:
 		return fmt.Errorf("%w (the checkpoint was not stored: %w)", err, f.err)
-	case len(f.content) > 0 && code == ExitYield:
-		return ErrYield
-	default:
+	case code != ExitYield:
 		return err
+	case len(f.content) > 0:
+		return cmp.Or(f.waitOutcome(), ErrYield)
+	default:
+		return cmp.Or(f.waitOutcome(), err)
+	}
+}
+
+// waitOutcome returns the error that the wait file calls for, or nil if the program has not
+// created it. An empty file is invalid: the command that should have filled it has failed.
+func (f *checkpointFiles) waitOutcome() error {
+	if f.dir == "" {
+		return nil
+	}
+
+	text, err := readAtMost(f.wait(), waitJSONBytesMax+1)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil
+	case err != nil:
+		return fmt.Errorf("read %s: %w", envWaitFile, err)
+	default:
+		return waitFromJSON(envWaitFile, text)
 	}
 }

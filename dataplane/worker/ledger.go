@@ -347,6 +347,8 @@ func (l *ledger) amend(a *attempt, why *pb.Rejection) bool {
 		was.Resources = nil
 	case a.report.verdict == VerdictSuccess:
 		a.replaceResult(clip("the cell rejected the result: " + why.GetMessage()))
+	case a.report.verdict == VerdictWait:
+		a.replaceResult(clip("the cell rejected the wait: " + why.GetMessage()))
 	default:
 		return false
 	}
@@ -356,7 +358,7 @@ func (l *ledger) amend(a *attempt, why *pb.Rejection) bool {
 	return true
 }
 
-// replaceResult puts the problem in the place of a success's result. If the success has no result
+// replaceResult puts the problem in the place of a success's result. If the outcome has no result
 // to replace, the job fails.
 func (a *attempt) replaceResult(problem string) {
 	was := a.report.outcome

@@ -34,6 +34,12 @@ func (s *session) logOutcome(n note) {
 		}
 	case a.report.verdict == VerdictRelease:
 		s.log.Debug("attempt released", args...)
+	case a.report.verdict == VerdictWait && n.result.GetState() == pb.JobState_JOB_STATE_FAILED:
+		s.log.Error("the job failed, because the server rejected its wait",
+			append(args, "wait", a.report.outcome.GetWait().GetName())...)
+	case a.report.verdict == VerdictWait:
+		s.log.Debug("attempt ended in a wait",
+			append(args, "wait", a.report.outcome.GetWait().GetName())...)
 	default:
 		s.log.Debug("attempt succeeded",
 			append(args, "run_time", a.report.outcome.GetRunTime().AsDuration())...)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/dataplane/client"
+	"github.com/fairlead/fairlead/dataplane/internal/sdkrpc"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
@@ -37,6 +38,7 @@ const (
 	VerdictSuccess Verdict = iota + 1 // the job ends with a result
 	VerdictFailure                    // the attempt counts
 	VerdictRelease                    // the job goes back, and the attempt does not count
+	VerdictWait                       // like a release, but the job waits; see [Task.Wait]
 )
 
 func (v Verdict) String() string {
@@ -47,6 +49,8 @@ func (v Verdict) String() string {
 		return "failure"
 	case VerdictRelease:
 		return "release"
+	case VerdictWait:
+		return "wait"
 	default:
 		return fmt.Sprintf("verdict(%d)", uint8(v))
 	}
@@ -64,7 +68,7 @@ type Outcome struct {
 	RunTime    time.Duration  // how long the handler ran
 	Used       cell.Resources // the usage that the handler reported; see [Use]
 	UsageFault string         // the first error in parsing that usage, if any
-	Checkpoint client.Payload // of a failure or release: the last one, unless the cell has it
+	Checkpoint client.Payload // unless a success: the last one, unless the cell has it
 	TimedOut   bool           // of a failure: the execution timeout caused it
 	// Log is the log that the cell keeps: that of an attempt that failed or was stopped, or whose
 	// job asked to keep it. See [Task.Logger].
@@ -72,6 +76,10 @@ type Outcome struct {
 	// ResultError says why a success has no Result, although the handler returned one: it cannot be
 	// encoded, or it exceeds [ResultBytesHard]. Readers of the result get this text as an error.
 	ResultError string
+	// Wait is what the job waits for, with [VerdictWait].
+	Wait *pb.Wait
+	// Children has the jobs that [Task.WaitFor] would have submitted. Only [Execute] sets it.
+	Children []client.Job
 
 	reported resourceSet // tells a reported zero in Used from no report
 	// postponed is set if the handler of a job that runs at most once has asked for the release.
@@ -84,7 +92,8 @@ type Outcome struct {
 
 // Execute runs task as a [Worker] would: through middleware, of which the first is the outermost,
 // with the task's execution timeout, and with panics turned into failures. It returns a failure
-// when reg has no handler for the task's operation.
+// when reg has no handler for the task's operation. The children of a wait are not submitted, but
+// returned in [Outcome.Children].
 func Execute(ctx context.Context, reg *Registry, task *Task, middleware ...Middleware) Outcome {
 	entry, _ := cell.MatchOffer(reg.Operations(), task.Operation)
 	h := reg.handlers[entry]
@@ -131,6 +140,10 @@ func execute(ctx context.Context, h HandlerFunc, task *Task, out *Outcome) {
 	began, checkpoints := time.Now(), task.checkpoints
 	checkpoints.began = began
 	within := &attemptContext{Context: ctx, task: task}
+	task.waits = &within.waits
+	if checkpoints.session == nil {
+		task.waits.supplied, _ = ctx.Value(sdkrpc.WaitedJobsKey{}).(map[string][]*pb.Job)
+	}
 	if task.usage != nil {
 		task.usage.Store(&within.usage)
 	}
@@ -162,8 +175,14 @@ func execute(ctx context.Context, h HandlerFunc, task *Task, out *Outcome) {
 	}()
 
 	result, err := h(within, task)
+	children, dropped := within.waits.take()
+	if err == nil {
+		err = dropped
+	}
+
 	task.err = err
 	*out = outcomeOf(result, err, context.Cause(ctx), task)
+	out.Children = children
 }
 
 // outcomeOf converts a handler's return values to an outcome. A success counts even after the
@@ -182,6 +201,8 @@ func outcomeOf(result client.Payload, err, cause error, task *Task) Outcome {
 				Verdict: VerdictRelease, Unable: clip(err.Error()), postponed: postponed,
 				cause: v.cause, service: v.service,
 			}
+		case v.wait != nil:
+			return Outcome{Verdict: VerdictWait, Wait: v.wait}
 		case errors.Is(v, ErrYield) && !task.checkpoints.advanced() && !task.ShouldYield():
 			return Outcome{Verdict: VerdictRelease, Delay: unchangedPause}
 		case v.snooze:
@@ -253,6 +274,8 @@ func (o Outcome) proto(l *pb.JobLease) *pb.Outcome {
 			r.Delay = durationpb.New(o.Delay)
 		}
 		p.Result = &pb.Outcome_Release{Release: r}
+	case VerdictWait:
+		p.Result = &pb.Outcome_Wait{Wait: o.Wait}
 	default:
 		panic(fmt.Sprintf("worker: outcome of job %s has %v", l.GetJobId(), o.Verdict))
 	}

@@ -18,7 +18,7 @@ func Progress(ctx context.Context, fraction float64, text string) {
 	}
 }
 
-// addProgress adds how far the attempt got to a failure or a release.
+// addProgress adds how far the attempt got to any outcome but a success.
 func (a *attempt) addProgress(outcome *pb.Outcome) {
 	if outcome.GetSuccess() == nil {
 		outcome.Progress = a.progress.Load()

@@ -211,7 +211,9 @@ func (s *session) countLocked(batch []*attempt, results []*pb.OutcomeResult) []n
 			continue
 		}
 
-		if s.verbose || a.report.verdict == VerdictFailure {
+		invalidWait := a.report.verdict == VerdictWait &&
+			result.GetState() == pb.JobState_JOB_STATE_FAILED
+		if s.verbose || a.report.verdict == VerdictFailure || invalidWait {
 			notes = append(notes, note{a, result})
 		}
 
@@ -220,7 +222,7 @@ func (s *session) countLocked(batch []*attempt, results []*pb.OutcomeResult) []n
 			s.stats.Succeeded++
 		case VerdictFailure:
 			s.stats.Failed++
-		case VerdictRelease:
+		case VerdictRelease, VerdictWait:
 			s.stats.Released++
 		default:
 			panic(fmt.Sprintf("worker: reported job %s has %v", a.key.job, a.report.verdict))

@@ -47,6 +47,8 @@ type session struct {
 	unreachable atomic.Bool // the latest call failed
 	verbose     bool        // successes are logged too
 
+	childClient lazyClient // submits and reads the children of waits
+
 	leaseWake chan struct{} // capacity 1: wakes runLease
 	changed   chan struct{} // capacity 1: wakes await during a drain
 	fatal     chan error    // capacity 1: the server's final rejection

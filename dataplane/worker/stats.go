@@ -15,7 +15,7 @@ type Stats struct {
 	Leased     int64 // jobs leased
 	Succeeded  int64 // outcomes reported, by verdict
 	Failed     int64
-	Released   int64
+	Released   int64 // including waits
 	Refused    int64 // outcomes rejected because the lease was stale or its cell was deleted
 	Unreported int64 // outcomes that never reached the cell
 	Cancelled  int64 // handlers told to stop because the cell took the job back

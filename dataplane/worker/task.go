@@ -33,8 +33,8 @@ type Task struct {
 	// LastAttempt is set if no attempt is left. A new checkpoint or a [RetryAfter] can still earn
 	// another.
 	LastAttempt bool
-	// AtMostOnce is set if the job fails instead of running again, unless the handler snoozes or
-	// yields. See [client.RetryPolicy].
+	// AtMostOnce is set if the job fails instead of running again, unless the handler snoozes,
+	// waits or yields. See [client.RetryPolicy].
 	AtMostOnce bool
 	// Sequence is the job's sequence, if any. Its later jobs wait until this one has finished.
 	Sequence string
@@ -42,10 +42,13 @@ type Task struct {
 	// if the job is in no batch. See [Task.Child].
 	BatchID     string
 	BatchParent client.Token
+	// Waits has the records of the job's earlier waits, oldest first. See [Task.Wait].
+	Waits []*pb.WaitRecord
 
 	err         error                  // what the handler returned or panicked with
 	checkpoints *checkpoints           // set while a handler runs
 	log         *taskLog               // likewise
+	waits       *waitState             // likewise
 	usage       *atomic.Pointer[usage] // where lease extensions find the usage; may be nil
 	viaPrefix   bool                   // the handler is registered for a prefix
 	unproven    bool                   // the cell knows of no worker that can run the operation
@@ -71,8 +74,8 @@ type Job[T any] struct {
 // be called concurrently.
 //
 // An error fails the attempt, and the job's retry policy applies unless the error comes from
-// [Fatal], [RetryAfter] or [Snooze]. The context is cancelled when the attempt should stop, and
-// [context.Cause] returns the reason.
+// [Fatal], [RetryAfter], [Snooze] or a wait. The context is cancelled when the attempt should stop,
+// and [context.Cause] returns the reason.
 type HandlerFunc func(ctx context.Context, task *Task) (client.Payload, error)
 
 // Middleware wraps every handler of a worker, for example to add tracing, metrics or transactions.
@@ -94,6 +97,7 @@ func taskOf(l *pb.JobLease) *Task {
 		LastCheckpoint:   client.PayloadOf(l.GetCheckpoint()),
 		LastAttempt:      l.GetAttemptsMax() > 0 && l.GetAttemptsFailed()+1 >= l.GetAttemptsMax(),
 		AtMostOnce:       l.GetAtMostOnce(),
+		Waits:            l.GetWaits(),
 	}
 	t.BatchID = t.Labels["fairlead.batch"]
 	if t.BatchID != "" {

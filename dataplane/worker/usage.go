@@ -74,6 +74,7 @@ type attemptContext struct {
 
 	task  *Task
 	usage usage
+	waits waitState
 }
 
 // Value implements [context.Context].

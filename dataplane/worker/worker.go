@@ -116,6 +116,7 @@ func (w *Worker) Run(ctx context.Context) error {
 		return err
 	}
 	defer w.finish()
+	defer s.childClient.close()
 
 	stopHealth, err := s.serveHealth(ctx)
 	if err != nil {

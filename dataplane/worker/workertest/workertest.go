@@ -4,6 +4,9 @@
 // timeout and panic recovery, and returns the outcome that would be reported. The package keeps no
 // state between calls, and a failed outcome does not fail the test. A [Recorder] gives a
 // handler a client, and records the jobs that it submits.
+//
+// The outcome of a handler that waits has the wait and its children. [WithFinishedWait],
+// [WithWakeUp] and [WithTimedOutWait] then run the handler's next step.
 package workertest
 
 import (
@@ -13,13 +16,17 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/dataplane/client"
+	"github.com/fairlead/fairlead/dataplane/internal/sdkrpc"
 	"github.com/fairlead/fairlead/dataplane/worker"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // Option changes how a task is run.
 type Option func(*run)
 
 type run struct {
+	tb         testing.TB
+	waited     map[string][]*pb.Job // by the wait's name
 	ctx        func(context.Context) context.Context
 	task       worker.Task
 	middleware []worker.Middleware
@@ -68,6 +75,7 @@ func Run(
 ) worker.Outcome {
 	tb.Helper()
 	r := &run{
+		tb: tb, waited: map[string][]*pb.Job{},
 		ctx: func(ctx context.Context) context.Context { return ctx },
 		task: worker.Task{
 			ID: "job_00000000-0000-7000-8000-000000000001", Tenant: "test", Operation: operation,
@@ -79,7 +87,7 @@ func Run(
 		o(r)
 	}
 
-	ctx := r.ctx(tb.Context())
+	ctx := context.WithValue(r.ctx(tb.Context()), sdkrpc.WaitedJobsKey{}, r.waited)
 	if r.yield {
 		ctx = worker.RequestYield(ctx)
 	}

@@ -1,6 +1,10 @@
 package worker
 
-import "testing"
+import (
+	"testing"
+
+	"google.golang.org/protobuf/proto"
+)
 
 func FuzzRetryAfter(f *testing.F) {
 	f.Add("120")
@@ -20,6 +24,18 @@ func FuzzUsage(f *testing.F) {
 		for _, amount := range u.used {
 			if amount < 0 {
 				t.Errorf("the job used %v", u.used)
+			}
+		}
+	})
+}
+
+func FuzzWait(f *testing.F) {
+	f.Add(`{"name":"pages","batch_ids":["import"],"timeout":"3600s"}`)
+	f.Add(`{"name":"\ud800","job_ids":null}`)
+	f.Fuzz(func(t *testing.T, text string) {
+		if wait, err := parseWait([]byte(text)); err == nil {
+			if _, err := proto.Marshal(wait); err != nil {
+				t.Errorf("the wait would spoil its Report: %v", err)
 			}
 		}
 	})

@@ -25,9 +25,21 @@ from ._errors import (
     Unavailable,
     WorkerStuck,
 )
-from ._job import AttemptInfo, JobClass, JobFailed, JobInfo, JobSpec, JobState, Operation, Progress
+from ._job import (
+    AttemptInfo,
+    JobClass,
+    JobFailed,
+    JobInfo,
+    JobSpec,
+    JobState,
+    Operation,
+    Progress,
+    WaitInfo,
+)
 from ._schedule import Schedule, ScheduleInfo
 from ._task import Fatal, RetryAfter, Snooze, Stopped, StopReason, Task, Yield
+from ._waited import Waited
+from ._waiting import Waiting
 from ._webhook import InvalidWebhook, Webhook, verify_webhook
 from ._worker import Worker
 
@@ -68,6 +80,9 @@ __all__ = [
     "Task",
     "Unauthenticated",
     "Unavailable",
+    "WaitInfo",
+    "Waited",
+    "Waiting",
     "Webhook",
     "Worker",
     "WorkerStuck",

@@ -19,6 +19,7 @@ from . import _tracing as tracing
 from . import _typed as typed
 from . import _wire as wire
 from ._background import settle
+from ._channel import Channel
 from ._clock import use_real_time
 from ._executor import calling_job
 from ._job import Operation
@@ -64,11 +65,15 @@ class Runner:
     """Its `run` methods return the fields of an Outcome."""
 
     def __init__(
-        self, registry: Registry, loop: asyncio.AbstractEventLoop | None, has_server: bool = False
+        self,
+        registry: Registry,
+        loop: asyncio.AbstractEventLoop | None,
+        has_server: bool = False,
+        connect: Callable[[], Channel] | None = None,
     ) -> None:
         """Without a loop, each coroutine that a thread awaits gets a loop of its own."""
         self.routes, self._hooks, self._loop = registry.routes, registry.hooks, loop
-        self._has_server = has_server
+        self._has_server, self._connect = has_server, connect
         self._django: Any = None
         self.asynchronous = {
             name
@@ -124,6 +129,7 @@ class Runner:
 
     def _run(self, task: Task[Any]) -> str:
         operation, handler = self.routes[self.entry_of(task.operation)]
+        task._connect = self._connect
         running_job.set(task.id)
         if self._captures:
             capturing.set(task._add_record)
@@ -151,6 +157,7 @@ class Runner:
         with Observing(self._observers, task) if self._observers else _UNOBSERVED:
             operation, handler = self.routes[self.entry_of(task.operation)]
             task._coroutine, loop = asyncio.current_task(), asyncio.get_running_loop()
+            task._connect = self._connect
             calling_job.set(task)
             running_job.set(task.id)
             if self._captures:

@@ -65,6 +65,7 @@ class Submission:
         self.began = monotonic()
         self.until = 0.0
         self.failures = 0
+        self.stops_at_limit = False  # a job that a limit rejects is not sent again
         self.gave_up: FairleadError | None = None  # why the caller sends no further parts
         self.outlasted: FairleadError | None = None  # an error that outlasted the time for retries
         self._last_errors: dict[int, FairleadError] = {}
@@ -150,6 +151,10 @@ class Submission:
             self._in_doubt.setdefault(i, self.until)
         elif proves_absence(error):
             self._in_doubt.pop(i, None)
+
+        if self.stops_at_limit and error.limit:
+            self.gave_up = error
+            return False
 
         until = min(self.until, self._in_doubt.get(i, math.inf))
         again = worth_retrying(error, until - now)

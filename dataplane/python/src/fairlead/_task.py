@@ -6,17 +6,23 @@ import asyncio
 import inspect
 import logging
 import threading
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Coroutine, Iterable, Iterator, Mapping
+from contextlib import contextmanager
 from contextvars import Context
 from datetime import datetime, timezone
 from typing import Any, Generic, Literal, NamedTuple, TypeVar
 
 from . import _wire as wire
+from ._channel import Channel
 from ._checkpoint import Checkpoints, Storing
+from ._client import AsyncJob, Job
 from ._errors import InvalidArgument, bad_field, check_range
+from ._fan_out import AsyncChildren, Children, FanOut
 from ._job import JobClass, JobSpec, with_fields, with_parent
 from ._log import Tail, TaskLogger
 from ._retry_after import header_delay
+from ._waited import Waited
+from ._waiting import Waits
 from ._wire import Duration, Message
 
 log = logging.getLogger("fairlead")
@@ -44,6 +50,20 @@ class InvalidCheckpoint(InvalidArgument, Fatal):
     """Fails the job unless the handler catches it, since a retry would only repeat the work."""
 
     reason, field = "BAD_FIELD", "checkpoint"
+
+
+class InvalidWait(InvalidArgument, Fatal):
+    """A wait or one of its children is invalid, and would be in a retry too."""
+
+
+@contextmanager
+def _fatal_if_invalid() -> Iterator[None]:
+    try:
+        yield
+    except InvalidArgument as error:
+        fatal = InvalidWait(str(error))
+        vars(fatal).update(vars(error))
+        raise fatal.with_traceback(error.__traceback__) from None
 
 
 class RetryAfter(Exception):
@@ -128,6 +148,9 @@ class Task(Generic[P]):
     _logger: TaskLogger | None = None
     _failure: Failure | None = None
     _checkpoints: Checkpoints | None = None
+    _waits: Waits | None = None
+    _connect: Callable[[], Channel] | None = None
+    """Returns the channel for the children of waits. A test's run has none."""
     _progress: Message | None = None
     _used: Mapping[str, float] = {}
 
@@ -321,6 +344,70 @@ class Task(Generic[P]):
                 await report
             self._check_between_steps()
             await asyncio.sleep(0)  # a step that never suspends must not block the loop
+
+    def wait_for(
+        self, name: str, children: Callable[[], Children], *, timeout: Duration | None = None
+    ) -> Waited:
+        """Submit the jobs that `children` returns, and give up the slot until all have finished.
+
+        The call raises `Waiting`, which ends this run without using an attempt. When the wait is
+        over, the handler runs again from the top with its checkpoint, and the call with the same
+        name returns the result. The name has 1 to 64 letters, digits and . _ : -, and is unique
+        within the job. A timeout cancels no child.
+
+        The children get this job's tenant and class, and are cancelled with it. `children` is
+        called again only if a run ends before all are submitted. A child without a key gets one
+        from its operation and payload, so make the same payloads in each run, in any order. If the
+        tenant's backlog is full or its rate limit is reached, the job snoozes and then continues.
+        An invalid child fails the job permanently. The worker's API key needs the scope `submit`.
+        """
+        with _fatal_if_invalid():
+            if in_event_loop():
+                remedy = "use `await task.wait_for_async(name, children)`"
+                raise bad_field("wait_for", f"would block the event loop: {remedy}")
+            return FanOut(self._own_waits(), name, timeout, self.check).run(children)
+
+    def wait_for_async(
+        self, name: str, children: Callable[[], AsyncChildren], *, timeout: Duration | None = None
+    ) -> Coroutine[Any, Any, Waited]:
+        """Like `wait_for`, for an async handler. `children` may be async, or an async generator."""
+        waits = self._own_waits()
+        waits.unawaited.append(name)  # before the coroutine starts, which it may never do
+
+        async def wait() -> Waited:
+            try:
+                with _fatal_if_invalid():
+                    return await FanOut(waits, name, timeout, self.check).run_async(children)
+            finally:
+                waits.unawaited.remove(name)
+
+        return wait()
+
+    def wait(
+        self,
+        name: str,
+        *,
+        jobs: Iterable[str | Job[Any] | AsyncJob[Any]] | None = None,
+        batches: Iterable[str] | None = None,
+        timeout: Duration | None = None,
+    ) -> Waited:
+        """Give up the slot until jobs and closed batches of this job's class have finished.
+
+        It works like `wait_for`, but does no I/O, so async handlers call it too. Empty lists return
+        at once. Without `jobs` and `batches`, it waits until `Job.run_now` wakes this job. Anybody
+        may do that, so check your own condition in a loop. Such a wait returns its result once in
+        each run, and then waits again:
+
+            while not approved(task.id):
+                if task.wait("approval", timeout=timedelta(days=1)).timed_out:
+                    raise Fatal("nobody approved it")
+        """
+        with _fatal_if_invalid():
+            return self._own_waits().wait(name, jobs, batches, timeout)
+
+    def _own_waits(self) -> Waits:
+        """Most jobs have none, so they are made on demand. setdefault is atomic."""
+        return self._waits or vars(self).setdefault("_waits", Waits(self._lease, self._connect))
 
     def _resume(self, first: object) -> Any:
         self.check()

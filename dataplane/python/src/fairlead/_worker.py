@@ -12,6 +12,7 @@ import sys
 import traceback
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from contextlib import asynccontextmanager, contextmanager
+from functools import cache
 from typing import Any, NoReturn, Protocol, TypeVar, overload
 
 from . import _background as background
@@ -20,8 +21,10 @@ from . import _green as green
 from . import _health as health
 from . import _signals as signals
 from . import _wire as wire
+from ._channel import Channel
+from ._client import RETRY_FOR_DEFAULT
 from ._clock import monotonic, use_real_time
-from ._endpoint import resolve
+from ._endpoint import Endpoint, resolve
 from ._errors import FairleadError, WorkerStuck, bad_field, check_range
 from ._job import JobClass, Operation
 from ._member import EXIT_FINAL, Member
@@ -165,6 +168,10 @@ class Worker:
             resolve("worker", addr, token, ca_file, ssl_context, allow_plain),
             cell or os.getenv("FAIRLEAD_WORKER_CELL"),
         )
+        # The key is the worker's own, except under `fairlead dev`, whose worker key cannot submit.
+        self._children_endpoint: Callable[[], Endpoint] = lambda: resolve(
+            "application", addr, token, ca_file, ssl_context, allow_plain
+        )
         self._registry = Registry(capture_logging=capture_logging)
         self._member: Member | None = None
         self._session: Session | None = None
@@ -276,7 +283,9 @@ class Worker:
         if not self._registry.routes:
             raise RuntimeError("the worker has no handler: add one with @worker.on(operation)")
         transport, member = self._connect(), self._member
-        runner = Runner(self._registry, asyncio.get_running_loop(), has_server=True)
+        connect = cache(lambda: Channel(self._children_endpoint(), RETRY_FOR_DEFAULT))
+        loop = asyncio.get_running_loop()
+        runner = Runner(self._registry, loop, has_server=True, connect=connect)
 
         def stops() -> int:
             # A service manager may signal the supervisor and its processes at the same time.

@@ -16,7 +16,7 @@ import shutil
 import subprocess
 import tempfile
 import threading
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from contextvars import copy_context
@@ -34,10 +34,11 @@ from ._job import JobSpec, Progress, to_message
 from ._outcome import log_failure
 from ._runner import Runner, uses_django
 from ._task import Task
+from ._testing_waits import Child, EndedWaits, Wait, decode_wait, supply
 from ._transport import Transport
 from ._worker import Worker
 
-__all__ = ["Outcome", "Server", "run", "run_async", "server"]
+__all__ = ["Child", "Outcome", "Server", "Wait", "run", "run_async", "server"]
 
 R = TypeVar("R")
 
@@ -50,7 +51,7 @@ _ATTEMPTS_MAX, _TIMEOUT, _LOG_BYTES_MAX = 25, "3600s", 8 << 10
 class Outcome(Generic[R]):
     """What a worker would report about an attempt."""
 
-    state: Literal["succeeded", "retrying", "failed", "released"]
+    state: Literal["succeeded", "retrying", "failed", "released", "waiting"]
     """The state "failed" is permanent. "released" follows Snooze or Yield, and uses no attempt."""
     result: R | None
     error: BaseException | None
@@ -62,6 +63,10 @@ class Outcome(Generic[R]):
     """The end of what the handler logged, whatever the outcome."""
     result_error: str = ""
     """Why the handler's return value would not be stored, although the job succeeds."""
+    wait: Wait | None = None
+    """What the handler waits for, in the state "waiting"."""
+    children: Sequence[Child] = ()
+    """The jobs that `Task.wait_for` would have submitted."""
 
 
 def run(
@@ -71,19 +76,24 @@ def run(
     tenant: str = "acme",
     attempt: int = 1,
     checkpoint: object = None,
+    waits: EndedWaits | None = None,
 ) -> Outcome[R]:
     """Run one attempt in this thread, with the worker's middleware and failure hooks.
 
     The payload and the result are encoded as for a server, and the job's timeout applies. All
     attempts before `attempt` count as failed, and `checkpoint` is the last one that they stored.
     A failure in the last attempt is final here, although a server may forgive it.
+
+    `waits` has the job's earlier waits by name. Each is "woken", "timed_out", or a list of `Child`.
     """
     runner = _runner(worker, None)
     if job._operation.name in runner.asynchronous:
         return runner.wait_for(
-            run_async(worker, job, tenant=tenant, attempt=attempt, checkpoint=checkpoint)
+            run_async(
+                worker, job, tenant=tenant, attempt=attempt, checkpoint=checkpoint, waits=waits
+            )
         )
-    with _task(runner, job, tenant, attempt, checkpoint) as task:
+    with _task(runner, job, tenant, attempt, checkpoint, waits) as task:
         return _outcome(job, task, runner.run(task))
 
 
@@ -94,10 +104,11 @@ async def run_async(
     tenant: str = "acme",
     attempt: int = 1,
     checkpoint: object = None,
+    waits: EndedWaits | None = None,
 ) -> Outcome[R]:
     """Like `run`, with async handlers on the running event loop."""
     runner = _runner(worker, asyncio.get_running_loop())
-    with _task(runner, job, tenant, attempt, checkpoint) as task:
+    with _task(runner, job, tenant, attempt, checkpoint, waits) as task:
         if not runner.is_async(task):
             return _outcome(job, task, await runner.run_in_thread(task))
         return _outcome(job, task, await asyncio.create_task(runner.run_async(task)))
@@ -113,7 +124,12 @@ def _runner(worker: Worker, loop: asyncio.AbstractEventLoop | None) -> Runner:
 
 @contextmanager
 def _task(
-    runner: Runner, job: JobSpec[Any], tenant: str, attempt: int, checkpoint: object
+    runner: Runner,
+    job: JobSpec[Any],
+    tenant: str,
+    attempt: int,
+    checkpoint: object,
+    waits: EndedWaits | None,
 ) -> Iterator[Task[Any]]:
     lease: wire.Message = {"executionTimeout": _TIMEOUT, **to_message(job), "tenant": tenant}
     if not runner.entry_of(lease["operation"]):
@@ -134,7 +150,7 @@ def _task(
         checkpoints.extended(checkpoints.unsent, {"jobId": task.id}, asked=False)
 
     task: Task[Any] = Task(lease, store_checkpoint)
-    task._started = monotonic()
+    task._started, task._waits = monotonic(), supply(lease, waits or {})
     timer = threading.Timer(task.timeout, task._stop, ["timed_out"])
     timer.start()
     try:
@@ -145,7 +161,7 @@ def _task(
 
 def _outcome(job: JobSpec[R], task: Task[Any], fields: str) -> Outcome[R]:
     ((kind, report),) = json.loads(f"{{{fields}}}").items()
-    state: Any = "succeeded" if kind == "success" else "released"
+    state: Any = {"success": "succeeded", "wait": "waiting"}.get(kind, "released")
     error = result = None
     if task._failure:
         state, error = "retrying", task._failure.error
@@ -160,7 +176,11 @@ def _outcome(job: JobSpec[R], task: Task[Any], fields: str) -> Outcome[R]:
     progress = Progress(**task._progress) if task._progress else None
     log = task._log.fields()["log"] if task._log else ""
     seconds = delay and float(delay[:-1])
-    return Outcome(state, result, error, seconds, checkpoint, progress, log, result_error)
+    wait = decode_wait(report) if kind == "wait" else None
+    children = [Child(child) for child in task._own_waits().children]
+    return Outcome(
+        state, result, error, seconds, checkpoint, progress, log, result_error, wait, children
+    )
 
 
 @dataclass(frozen=True)
@@ -187,7 +207,9 @@ class Server:
     def working(self, worker: Worker) -> Iterator[None]:
         """Run the worker's handlers against this server, whatever address the worker has."""
         local = copy.copy(worker)
-        local._connect = lambda: Transport(Endpoint(urlsplit(self.addr), self.keys["worker"]))
+        url = urlsplit(self.addr)
+        local._connect = lambda: Transport(Endpoint(url, self.keys["worker"]))
+        local._children_endpoint = lambda: Endpoint(url, self.keys["application"])
         with ThreadPoolExecutor(1) as thread:
             context = copy_context()
             running = thread.submit(lambda: context.run(local.run))
